@@ -106,8 +106,10 @@ move_idle_slot(uint64_t wanted)
 {
 	uint64_t	position = tk_settled_position();
 
-	if (tk_wal_position() >= recorded.end_lsn)
-		tk_move_slot(recorded.position);
+	/* Behind a standby that always lags, the slot would never move if each record replaced an unread record. */
+	if (tk_wal_position() < recorded.end_lsn)
+		return;
+	tk_move_slot(recorded.position);
 	if (!is_worth_recording(position, wanted))
 		return;
 	note_recorded(position, tk_catalog_position(position));

@@ -1,0 +1,59 @@
+# An idle pipeline releases WAL although the standby that it waits for never has the newest WAL.
+use strict;
+use warnings;
+
+use IO::Socket::UNIX;
+use Test::More;
+use TransactionalKafka;
+
+my $node = new_node('primary');
+query($node, 'ALTER SYSTEM SET wal_sender_timeout = 0');
+$node->reload;
+create_server($node);
+table_pipeline($node, 'lagging');
+query($node, 'CREATE TABLE unpublished (id int)');
+
+# This test plays the standby, because a real standby can't be told which position to confirm.
+my $standby = IO::Socket::UNIX->new(Peer => $node->host . '/.s.PGSQL.' . $node->port) or die "no connection: $!";
+
+sub send_message
+{
+	my ($type, $body) = @_;
+	return syswrite($standby, $type . pack('N', 4 + length $body) . $body) || die "could not send: $!";
+}
+
+sub confirm
+{
+	my ($position) = @_;
+
+	send_message('d', pack('a Q>4 C', 'r', ($position) x 3, 0, 0));
+	return wait_until { query($node, qq(SELECT read_lsn - '0/0' >= $position FROM kafka.stat_pipelines)) eq 't' }
+	'the pipeline to read what is confirmed';
+}
+
+# Writes more WAL than an idle pipeline retains, and returns its end.
+sub write_wal
+{
+	query($node, 'SELECT pg_switch_wal(); INSERT INTO unpublished VALUES (1);' x 2);
+	return query($node, q(SELECT pg_current_wal_flush_lsn() - '0/0'));
+}
+
+sub slot_position { return query($node, q(SELECT confirmed_flush_lsn - '0/0' FROM pg_replication_slots)); }
+
+send_message('', pack('n n (Z*)*', 3, 0, user => query($node, 'SELECT current_user'), replication => 'true', ''));
+send_message('Q', pack('Z*', 'START_REPLICATION ' . query($node, 'SELECT pg_current_wal_flush_lsn()')));
+wait_until { query($node, 'SELECT state FROM pg_stat_replication') eq 'streaming' } 'the walsender';
+query($node, q(CALL kafka.pause('lagging'); SELECT kafka.alter_pipeline('lagging', '{"standby_confirms": 1}'); CALL kafka.resume('lagging')));
+wait_for_state($node, 'lagging', 'running');
+
+my @ends = (write_wal());
+while (@ends <= 12 && slot_position() < $ends[0])
+{
+	push @ends, write_wal();
+	confirm($ends[-2]);
+}
+cmp_ok(slot_position(), '>=', $ends[0], 'the slot follows a standby that is always one step behind');
+cmp_ok(slot_position(), '<', $ends[-2], '… and does not overtake it');
+
+close $standby;
+done_testing();
