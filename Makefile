@@ -6,7 +6,7 @@
 #   make demo             shows what it does, likewise
 #   make bench            measures it beside what PostgreSQL and librdkafka alone can do here
 #   make bounds           the test of large and many at full size (15 minutes, 10 GB of disk); "make check" has it in small
-#   make matrix           all tests with PostgreSQL 14 to 19 and librdkafka 2.0 to 2.14 (as root; three hours)
+#   make matrix           all tests with PostgreSQL 14 to 19 and librdkafka 2.0 to 2.14 (as root, with micromamba; three hours)
 #   make packages         Debian packages built, installed, updated and removed in clean Debians (as root; slow at first)
 #   make suite            PostgreSQL's own regression tests in a database whose tables are all published (10 minutes)
 #   make failovers        70 failovers under load, at each step of a checkpoint (15 minutes); "make check" has two

@@ -139,7 +139,7 @@ query($node, q(CALL kafka.drop_pipeline('wo_loop')));
 #
 # Rows that can't be decoded
 #
-query($node, 'CREATE TABLE wo_blobs (id int PRIMARY KEY, body bytea COMPRESSION lz4)');
+query($node, 'CREATE TABLE wo_blobs (id int PRIMARY KEY, body bytea COMPRESSION ' . fast_compression($node) . ')');
 create_pipeline($node, 'wo_blobs', tables => ['wo_blobs']);
 query($node, <<'SQL');
 BEGIN;

@@ -69,7 +69,8 @@ if ($node->pg_version >= 15)
 #
 # A row can have more than fits into memory. The process that decodes it must not even try.
 #
-query($node, q(CREATE TABLE giant (id int PRIMARY KEY, a text COMPRESSION lz4, b text COMPRESSION lz4); INSERT INTO giant VALUES (1), (2)));
+my $method = fast_compression($node);
+query($node, "CREATE TABLE giant (id int PRIMARY KEY, a text COMPRESSION $method, b text COMPRESSION $method); INSERT INTO giant VALUES (1), (2)");
 query($node, "UPDATE giant SET $_ = repeat(repeat('x', 1000000), 540) WHERE id = 2") foreach 'a', 'b';
 create_pipeline($node, 'tr_giant', tables => ['giant'], options => { snapshot => 'initial', undeliverable => 'dead_letter', topic_partitions => 1 });
 consume_until('tr_giant.dead_letter', 1);

@@ -27,7 +27,7 @@ use Test::More ();
 our @EXPORT = qw(broker start_broker create_topic kafka_tool new_node freeze crash await_crash create_server create_pipeline pipeline_field state
   wait_for_state worker_pid peak_memory with_new_worker between_ends terminate_worker query quote consume consume_until value values_of
   wait_until set_failpoint clear_failpoint logged start_anew table_pipeline is_sent all_sent fails_with is_stopped resume_stops background_sql
-  new_standby);
+  new_standby fast_compression);
 
 # A test that hangs ends after this time, and the other tests run.
 my $limit = $ENV{TK_TEST_LIMIT} || 600;
@@ -394,7 +394,7 @@ sub with_new_worker(&$$)
 # of the pipeline's transactions; the worker is suspended for this. A broker that stops or starts alone has no leaders
 # for its partitions and takes them for deleted. It writes no markers for transactions in the states PrepareCommit and
 # PrepareAbort. They stay open forever, although the coordinator considers them complete. This is a bug in Kafka
-# ("Couldn't find leader endpoint for partitions ... likely deleted already and hence can be skipped").
+# (KAFKA-20734, see 076_offline_partition.pl).
 sub between_ends(&$$$)
 {
 	my ($down, $node, $pipeline, $address) = @_;
@@ -425,6 +425,12 @@ sub terminate_worker
 	query($node, "SELECT pg_terminate_backend($pid)");
 	wait_until { !running($pid) } "the end of worker $pid";
 	return $pid;
+}
+
+# Returns the method of compression for huge values. A server may have been built without lz4.
+sub fast_compression
+{
+	return query($_[0], q(SELECT 'lz4' = ANY (enumvals) FROM pg_settings WHERE name = 'default_toast_compression')) eq 't' ? 'lz4' : 'pglz';
 }
 
 # Sets a fail-point: set_failpoint($node, 'after-flush:exit'), 'after-append:kill@150' for the n-th visit of a process,
