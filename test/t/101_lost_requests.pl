@@ -18,7 +18,9 @@ my ($produce, $end_txn, $write_markers, $describe) = (0, 26, 27, 65);
 
 my $proxy   = Proxy->new;
 my $between = Proxy->new;
-my $broker  = start_broker('own');
+
+# The broker must not be fenced while it is suspended, or it may omit markers (see between_ends).
+my $broker = start_broker('own', 'broker.session.timeout.ms=60000');
 put_behind_proxies();
 
 # The workload reads from the broker directly. The pipeline's server connects through the proxy.
@@ -50,14 +52,28 @@ PROPERTIES
 	return;
 }
 
+# The two transactional ids take turns. This makes exactly one checkpoint.
+sub take_turn
+{
+	query($node, <<'SQL');
+BEGIN;
+UPDATE account SET tx = '0.0.' || txid_current(), step = 1 WHERE id = (SELECT min(id) FROM account);
+INSERT INTO ledger VALUES ('0.0.' || txid_current(), 8);
+COMMIT;
+SQL
+	all_sent($node, 'lost');
+	return $workload->check('a single transaction');
+}
+
 # Stops the next checkpoint with the same transactional id as the given one, while its transaction is open.
 sub stand_at_next_of
 {
 	my ($held, $point) = @_;
 	my $next;
 
-	foreach (1 .. 40)    # the number of checkpoints in a round is a matter of chance
+	foreach (1 .. 10)
 	{
+		take_turn() if $scenario->newest->{transactional_id} eq $held->{transactional_id};
 		$next = $scenario->stand_at($point);
 		last if $next->{transactional_id} eq $held->{transactional_id} && $next->{checkpoint_id} > $held->{checkpoint_id};
 		$scenario->go_on;
