@@ -64,8 +64,10 @@ foreach my $rule (qw(lose-request lose-answer))
 	{
 		is(scalar $workload->consume_new('ledger'), 0, '... consumers see nothing of it');
 	}
-	$proxy->rule('pass');
+	set_failpoint($node, 'recovery-start:wait');
 	terminate_worker($node, 'half_open');
+	$proxy->rule('pass');
+	set_failpoint($node, '');
 	$workload->heals("EndTxn, $rule, and the end of its worker");
 	is(query($node, "SELECT state, attempt, outcome FROM kafka.checkpoints WHERE checkpoint_id = $id"),
 		'committed|1|' . ($rule eq 'lose-answer' ? 'already_committed' : 'redriven'),
