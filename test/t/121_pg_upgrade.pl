@@ -18,6 +18,7 @@ sub install
 	my $install = "$PostgreSQL::Test::Utils::tmp_check/install";
 	my ($bindir, $lib, $share) = map { `$pg_config --$_` =~ s/\n//r } qw(bindir pkglibdir sharedir);
 
+	return dirname($bindir) if $ENV{TK_OWN_POSTGRESQL};    # has the extension already, see test/stage_conf
 	foreach my $directory ($bindir, $lib, $share)
 	{
 		system_or_bail('mkdir', '-p', "$install$directory");
