@@ -875,7 +875,7 @@ tk_serve_sessions(bool dry)
 void
 tk_serve_server(bool dry)
 {
-	if (sim.calm && sim.committed == sim.nsource && sim.position_lsn >= last_commit() &&
+	if (sim.calm && sim.committed == sim.nsource && sim.position_lsn >= sim.wal_end &&
 		tk_current_checkpoint->state == TK_CHECKPOINT_NONE && tk_closing->n == 0 && tk_closing->committed_at == 0 &&
 		sim.catalog.settled_lsn <= sim.catalog.confirmed && sim.catalog.finished_tables > TABLES &&
 		sim.on_their_way == 0)
