@@ -10,7 +10,7 @@ my $node = new_node('primary');
 query($node, 'ALTER SYSTEM SET wal_sender_timeout = 0');
 $node->reload;
 create_server($node);
-table_pipeline($node, 'trailing');
+table_pipeline($node, 'laggard');
 query($node, 'CREATE TABLE unpublished (id int)');
 
 # This test plays the standby, because a real standby can't be told which position to confirm.
@@ -43,8 +43,8 @@ sub slot_position { return query($node, q(SELECT confirmed_flush_lsn - '0/0' FRO
 send_message('', pack('n n (Z*)*', 3, 0, user => query($node, 'SELECT current_user'), replication => 'true', ''));
 send_message('Q', pack('Z*', 'START_REPLICATION ' . query($node, 'SELECT pg_current_wal_flush_lsn()')));
 wait_until { query($node, 'SELECT state FROM pg_stat_replication') eq 'streaming' } 'the walsender';
-query($node, q(CALL kafka.pause('trailing'); SELECT kafka.alter_pipeline('trailing', '{"standby_confirms": 1}'); CALL kafka.resume('trailing')));
-wait_for_state($node, 'trailing', 'running');
+query($node, q(CALL kafka.pause('laggard'); SELECT kafka.alter_pipeline('laggard', '{"standby_confirms": 1}'); CALL kafka.resume('laggard')));
+wait_for_state($node, 'laggard', 'running');
 
 my @ends = (write_wal());
 while (@ends <= 12 && slot_position() < $ends[0])

@@ -122,7 +122,7 @@ is_sent('rested', [ 1, 2 ]);
 
 # The slot stays before a message of produce(), because a standby lacks the position at which the pipeline stops.
 query($old, q(CREATE TABLE unpublished (id int); SELECT kafka.produce('upgrade_other', 'x', pipeline => 'sold')));
-all_sent($old, 'rested');
+all_sent($old, $_) foreach @pipelines;
 query($old, q(ALTER SYSTEM SET synchronous_standby_names = 'gone'));
 $old->reload;
 wait_until { query($old, q(SET synchronous_commit = local; INSERT INTO unpublished VALUES (0); SELECT kafka.wait_for(timeout => '1s'))) eq 'f' }
