@@ -72,7 +72,9 @@ list_running(Ids *running, bool subtransactions)
 	{
 		for (uint32 i = 0; i < snapshot->xcnt; i++)
 			add_id(snapshot->xip[i], running);
-		for (int32 i = 0; i < snapshot->subxcnt; i++)
+
+		/* The copy of a snapshot that has overflowed keeps the number of subtransactions, but not their list. */
+		for (int32 i = 0; !snapshot->suboverflowed && i < snapshot->subxcnt; i++)
 			add_id(snapshot->subxip[i], running);
 	}
 
