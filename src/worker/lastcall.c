@@ -20,6 +20,7 @@
 #include "miscadmin.h"
 #include "replication/walsender.h"
 #include "replication/walsender_private.h"
+#include "storage/ipc.h"
 #include "storage/latch.h"
 #include "storage/proc.h"
 #include "storage/procarray.h"
@@ -47,8 +48,11 @@ handle_order(SIGNAL_ARGS)
 {
 	int			save_errno = errno;
 
-	/* A process that waits for a lock, or at a fail-point, can't look at the order. */
-	if (MyProc->waitLock != NULL || tk_failpoint_waits)
+	/*
+	 * A process that waits for a lock, or at a fail-point, can't look at the order.  A process that is exiting may
+	 * have no MyProc any more, and die() leaves it alone.
+	 */
+	if (proc_exit_inprogress || MyProc->waitLock != NULL || tk_failpoint_waits)
 		die(TK_SIGNAL);
 	else
 	{
