@@ -31,11 +31,11 @@ sub confirm
 	'the pipeline to read what is confirmed';
 }
 
-# Writes more WAL than an idle pipeline retains, and returns its end.
+# Writes more WAL than an idle pipeline retains, and returns the end of a record. The flushed WAL may end within a record.
 sub write_wal
 {
 	query($node, 'SELECT pg_switch_wal(); INSERT INTO unpublished VALUES (1);' x 2);
-	return query($node, q(SELECT pg_current_wal_flush_lsn() - '0/0'));
+	return query($node, q(SELECT pg_logical_emit_message(true, 'test', '') - '0/0'));
 }
 
 sub slot_position { return query($node, q(SELECT confirmed_flush_lsn - '0/0' FROM pg_replication_slots)); }
