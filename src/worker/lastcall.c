@@ -49,8 +49,8 @@ handle_order(SIGNAL_ARGS)
 	int			save_errno = errno;
 
 	/*
-	 * A process that waits for a lock, or at a fail-point, can't look at the order.  A process that is exiting may
-	 * have no MyProc any more, and die() leaves it alone.
+	 * A process that waits for a lock, or at a fail-point, can't look at the order.  A process that is exiting
+	 * may have no MyProc any more, and die() leaves it alone.
 	 */
 	if (proc_exit_inprogress || MyProc->waitLock != NULL || tk_failpoint_waits)
 		die(TK_SIGNAL);
