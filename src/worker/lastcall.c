@@ -13,8 +13,15 @@
  * Nobody tells a process whether the server is being shut down.  But then the
  * launcher ends, too.  If it stays, somebody wants only this process to end
  * (pg_terminate_backend()), and it does so at once.
+ *
+ * PostgreSQL's own code, such as that of a row filter, doesn't look at the order, so
+ * the signal handler itself starts the clock.  It uses a timer of the operating system,
+ * because a signal handler must not change PostgreSQL's timeouts.
  */
 #include "postgres.h"
+
+#include <signal.h>
+#include <time.h>
 
 #include "access/xlog.h"
 #include "miscadmin.h"
@@ -25,7 +32,6 @@
 #include "storage/proc.h"
 #include "storage/procarray.h"
 #include "tcop/tcopprot.h"
-#include "utils/timeout.h"
 
 #include "protocol/outside.h"
 #include "server/pg_compat.h"
@@ -37,11 +43,21 @@
 #define LAUNCHER_MS 200
 
 /* How long a last call takes at most.  A fast shutdown shall not wait long for a Kafka that doesn't answer. */
-#define LAST_CALL_MS 2000
+#define LAST_CALL_SECONDS 2
 
 static volatile sig_atomic_t told_to_end = false;
+static volatile sig_atomic_t timer_started = false;
 static bool last_call = false;
-static TimeoutId timeout;
+static timer_t timer;
+
+/* Lets the process die after so many seconds; 0: never. */
+static void
+set_timer(int seconds)
+{
+	struct itimerspec setting = {.it_value.tv_sec = seconds};
+
+	(void) timer_settime(timer, 0, &setting, NULL);
+}
 
 static void
 handle_order(SIGNAL_ARGS)
@@ -56,6 +72,9 @@ handle_order(SIGNAL_ARGS)
 		die(TK_SIGNAL);
 	else
 	{
+		if (!timer_started)
+			set_timer(LAST_CALL_SECONDS);
+		timer_started = true;
 		told_to_end = true;
 		InterruptPending = true;
 		SetLatch(MyLatch);
@@ -63,18 +82,16 @@ handle_order(SIGNAL_ARGS)
 	errno = save_errno;
 }
 
-/* The handler of SIGALRM sets the latch. */
-static void
-time_is_over(void)
-{
-	ProcDiePending = true;
-	InterruptPending = true;
-}
-
 void
 tk_last_call_begin(void)
 {
-	timeout = RegisterTimeout(USER_TIMEOUT, time_is_over);
+	struct sigevent expiry = {.sigev_notify = SIGEV_SIGNAL,.sigev_signo = SIGUSR2};
+
+	if (timer_create(CLOCK_MONOTONIC, &expiry, &timer) != 0)
+		ereport(ERROR,
+				(errcode(ERRCODE_INSUFFICIENT_RESOURCES),
+				 errmsg("could not create a timer: %m")));
+	pqsignal(SIGUSR2, die);
 	pqsignal(SIGTERM, handle_order);
 }
 
@@ -92,19 +109,19 @@ tk_last_call_decide(void)
 	while (tk_shared->launcher_pid != 0 && tk_ms_until(until) > 0)
 		pg_usleep(1000);
 	if (tk_shared->launcher_pid == 0 && tk_pipeline->entry->state == TK_STATE_RUNNING)
-	{
 		last_call = true;
-		enable_timeout_after(timeout, LAST_CALL_MS);
-	}
 	else
-		time_is_over();
+	{
+		ProcDiePending = true;
+		InterruptPending = true;
+	}
 }
 
 void
 tk_last_call_end(void)
 {
-	if (last_call)
-		disable_timeout(timeout, false);
+	if (timer_started)
+		set_timer(0);
 }
 
 bool

@@ -1,4 +1,4 @@
-# A signal may reach a pipeline's process at any moment of its exit, also after it has left the shared memory.
+# A signal may reach a pipeline's process at any moment: during its exit, or while it runs PostgreSQL's own code.
 use strict;
 use warnings;
 
@@ -19,6 +19,22 @@ foreach my $id (2 .. 6)
 	all_sent($node, 'signalled');
 }
 is_sent('signalled', [ 1 .. 6 ]);
+
+# PostgreSQL's own code doesn't know of the last call. This row filter would keep it busy for hours.
+if ($node->pg_version >= 15)
+{
+	query($node, 'CREATE TABLE costly (id int PRIMARY KEY); CREATE PUBLICATION costly FOR TABLE costly WHERE ('
+		  . join(' OR ', map { "factorial(id - $_) < 0" } 1 .. 20) . ')');
+	create_pipeline($node, 'costly', publication => 'costly');
+	all_sent($node, 'costly');
+	my $pid   = worker_pid($node, 'costly');
+	my $ticks = sub { (split ' ', PostgreSQL::Test::Utils::slurp_file("/proc/$pid/stat"))[13] };
+	my $idle  = $ticks->();
+
+	query($node, 'INSERT INTO costly SELECT generate_series(29000, 32000)');
+	wait_until { $ticks->() > $idle + 30 } 'the worker to compute';
+	is(query($node, "SELECT pg_terminate_backend($pid, 60000)"), 't', 'a worker ends in the middle of a row filter');
+}
 is(logged($node, qr/was terminated by signal/), 0, 'no process of the server has crashed');
 
 done_testing();
