@@ -140,8 +140,8 @@ tk_copies_take_repeated(void)
 }
 
 /* While much WAL is decoded without a pause no snapshot is taken that could tell. */
-static void
-forget_old_sent(void)
+void
+tk_copies_forget_ended(void)
 {
 	TransactionId oldest = tk_oldest_running();
 	int			n = 0;
@@ -157,7 +157,7 @@ tk_copies_sent_before(TransactionId xid)
 {
 	if (nunseen == unseen_capacity)
 	{
-		forget_old_sent();
+		tk_copies_forget_ended();
 		if (nunseen >= unseen_capacity / 2)
 		{
 			unseen_capacity = Max(64, 2 * unseen_capacity);

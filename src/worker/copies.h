@@ -58,6 +58,9 @@ extern List *tk_copies_take_repeated(void);
 extern void tk_copies_sent(TransactionId xid);
 extern void tk_copies_sent_before(TransactionId xid);
 
+/* Forgets sent transactions that have ended.  After 2^31 more transactions their ids would look like future ids. */
+extern void tk_copies_forget_ended(void);
+
 /* How long ago has the stream sent a transaction? */
 extern int64 tk_copies_idle_us(void);
 

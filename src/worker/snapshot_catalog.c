@@ -661,23 +661,54 @@ finish_tables(void)
 	TK_FAILPOINT(SNAPSHOT_FINISHED);
 }
 
+/*
+ * Lets the open checkpoint wait until the reader has passed the requests to copy these tables.  is_new: one of them was
+ * just written.  It waits only once for each request, or a reader behind a lagging standby would never arrive.
+ */
+static void
+await_requests(List *tables, bool is_new)
+{
+	static List *known = NIL;
+	static int64 checkpoint = 0;	/* the checkpoint that waits for the known tables' requests */
+	MemoryContext caller;
+	int			before;
+
+	if (checkpoint != tk_current_checkpoint->id)
+	{
+		list_free(known);
+		known = NIL;
+		checkpoint = tk_current_checkpoint->id;
+	}
+	before = list_length(known);
+	caller = MemoryContextSwitchTo(TopMemoryContext);
+	known = list_concat_unique_oid(known, tables);
+	MemoryContextSwitchTo(caller);
+	if (is_new || list_length(known) > before)
+		tk_append_copied(&tk_current_checkpoint->copied, tk_wal_end());
+}
+
 void
 tk_snapshot_note_repeated(void)
 {
 	List	   *tables = tk_copies_take_repeated();
+	bool		is_new = false;
 	ListCell   *lc;
 
 	if (tables == NIL)
 		return;
 	tk_transaction_begin();
 	foreach(lc, has_catalog() ? tables : NIL)
-		if (!tk_has_request(tk_pipeline->definition, lfirst_oid(lc)))
+	{
+		if (tk_has_request(tk_pipeline->definition, lfirst_oid(lc)))
+			continue;
 		tk_request_later(tk_pipeline->definition, lfirst_oid(lc), TK_REQUEST_COPY);
+		is_new = true;
+	}
 	tk_catalog_commit();
 
 	/* Amid a backlog the checkpoint would have to hold all of it. */
 	if (is_close_to_end())
-		tk_append_copied(&tk_current_checkpoint->copied, tk_wal_end());
+		await_requests(tables, is_new);
 	list_free(tables);
 	next_look_us = 0;
 }
@@ -708,6 +739,7 @@ look_for_tables(void)
 
 	if (tk_now_us() < next_look_us)
 		return;
+	tk_copies_forget_ended();
 	tk_transaction_begin();		/* not tk_catalog_begin(): the names of all tables go with the transaction */
 	if (has_catalog())
 		any = take_requests() | (tk_pipeline->options->snapshot && request_missing());

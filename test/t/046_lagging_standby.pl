@@ -1,4 +1,4 @@
-# An idle pipeline releases WAL although the standby that it waits for never has the newest WAL.
+# A pipeline releases WAL and commits checkpoints although the standby that it waits for never has the newest WAL.
 use strict;
 use warnings;
 
@@ -12,6 +12,8 @@ $node->reload;
 create_server($node);
 table_pipeline($node, 'laggard');
 query($node, 'CREATE TABLE unpublished (id int)');
+query($node, q(ALTER TABLE laggard ADD large text; ALTER TABLE laggard ALTER large SET STORAGE EXTERNAL; UPDATE laggard SET large = repeat('x', 9000)));
+all_sent($node, 'laggard');
 
 # This test plays the standby, because a real standby can't be told which position to confirm.
 my $standby = IO::Socket::UNIX->new(Peer => $node->host . '/.s.PGSQL.' . $node->port) or die "no connection: $!";
@@ -31,11 +33,14 @@ sub confirm
 	'the pipeline to read what is confirmed';
 }
 
-# Writes more WAL than an idle pipeline retains, and returns the end of a record. The flushed WAL may end within a record.
+# Returns the end of a new record. The flushed WAL may end within a record.
+sub mark { return query($node, q(SELECT pg_logical_emit_message(true, 'test', '') - '0/0')); }
+
+# Writes more WAL than an idle pipeline retains, and returns its end.
 sub write_wal
 {
 	query($node, 'SELECT pg_switch_wal(); INSERT INTO unpublished VALUES (1);' x 2);
-	return query($node, q(SELECT pg_logical_emit_message(true, 'test', '') - '0/0'));
+	return mark();
 }
 
 sub slot_position { return query($node, q(SELECT confirmed_flush_lsn - '0/0' FROM pg_replication_slots)); }
@@ -54,6 +59,21 @@ while (@ends <= 12 && slot_position() < $ends[0])
 }
 cmp_ok(slot_position(), '>=', $ends[0], 'the slot follows a standby that is always one step behind');
 cmp_ok(slot_position(), '<', $ends[-2], '… and does not overtake it');
+
+#
+# A large value is locked, so each UPDATE of the key asks for a copy, and the checkpoint waits for that request.
+#
+my $index = query($node, q(SELECT indexrelid::regclass FROM pg_index JOIN pg_class ON indrelid = reltoastrelid WHERE relname = 'laggard'));
+query($node, "BEGIN; REINDEX INDEX $index; PREPARE TRANSACTION 'locker'; UPDATE laggard SET id = id + 1");
+@ends = (mark());
+while (@ends <= 100 && slot_position() < $ends[0])
+{
+	query($node, 'UPDATE laggard SET id = id + 1');
+	push @ends, mark();
+	confirm($ends[-2]);
+}
+cmp_ok(slot_position(), '>=', $ends[0], 'checkpoints are committed while a large value is locked');
+query($node, q(ROLLBACK PREPARED 'locker'));
 
 close $standby;
 done_testing();
