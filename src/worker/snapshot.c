@@ -468,6 +468,8 @@ tk_copy_rows(long *timeout)
 			*timeout = Min(*timeout, LOCKED_MS);
 			return false;
 		case CHUNK_UNSEEN:
+			if (pg_atomic_read_u32(&tk_pipeline->entry->copied_table) != table->relid)
+				report_progress(table, next_block(table), 0);
 			report_wait(TK_COPY_WAITS_COMMIT);
 			*timeout = Min(*timeout, UNSEEN_MS);
 			return false;
