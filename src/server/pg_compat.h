@@ -900,17 +900,6 @@ tk_counts_as_connection(const PGPROC * process)
 #endif
 }
 
-/* The oldest transaction that is running, in any database */
-static inline TransactionId
-tk_oldest_running_xid(void)
-{
-#if PG_VERSION_NUM >= 190000
-	return GetOldestActiveTransactionId(false, true);
-#else
-	return GetOldestActiveTransactionId();
-#endif
-}
-
 /* A jsonb value that is built step by step */
 #if PG_VERSION_NUM >= 190000
 typedef JsonbInState TkJsonb;

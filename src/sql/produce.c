@@ -259,7 +259,7 @@ older_keys_are_settled(TkPipelineEntry *entry)
 		signed_before_xid = U64FromFullTransactionId(ReadNextFullTransactionId());
 	}
 	if (XLogRecPtrIsInvalid(signed_before_lsn) &&
-		TransactionIdFollowsOrEquals(tk_oldest_running_xid(), (TransactionId) signed_before_xid))
+		TransactionIdFollowsOrEquals(tk_oldest_running(), (TransactionId) signed_before_xid))
 		signed_before_lsn = GetXLogInsertRecPtr();
 	return !XLogRecPtrIsInvalid(signed_before_lsn) && pg_atomic_read_u64(&entry->confirmed_lsn) >= signed_before_lsn;
 }
