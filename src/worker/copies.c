@@ -139,13 +139,16 @@ tk_copies_take_repeated(void)
 	return result;
 }
 
-/* While much WAL is decoded without a pause no snapshot is taken that could tell. */
+/* A chunk's snapshot also shortens the list, but no chunk is copied amid a backlog or between two copies. */
 void
 tk_copies_forget_ended(void)
 {
-	TransactionId oldest = tk_oldest_running();
+	TransactionId oldest;
 	int			n = 0;
 
+	if (nunseen == 0)
+		return;
+	oldest = tk_oldest_running();
 	for (int i = 0; i < nunseen; i++)
 		if (!TransactionIdPrecedes(unseen[i], oldest))
 			unseen[n++] = unseen[i];
