@@ -13,8 +13,14 @@ table_pipeline($node, 'signalled');
 foreach my $id (2 .. 6)
 {
 	my $pid = wait_until { worker_pid($node, 'signalled') } 'a worker';
+	my $deadline = time + $PostgreSQL::Test::Utils::timeout_default;
 
-	usleep(20) while grep { kill $_, $pid } qw(TERM HUP INT USR1);
+	# wait_until pauses too long to hit the exit. The short pause lets the worker run between the signals.
+	while (grep { kill $_, $pid } qw(TERM HUP INT USR1))
+	{
+		die 'timed out waiting for the worker to end' if time > $deadline;
+		usleep(20);
+	}
 	query($node, "INSERT INTO signalled VALUES ($id)");
 	all_sent($node, 'signalled');
 }
