@@ -50,7 +50,7 @@ static volatile sig_atomic_t timer_started = false;
 static bool last_call = false;
 static timer_t timer;
 
-/* Lets the process die after so many seconds; 0: never. */
+/* Lets the process die after so many seconds.  Zero stops the timer. */
 static void
 set_timer(int seconds)
 {

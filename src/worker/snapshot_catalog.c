@@ -662,8 +662,9 @@ finish_tables(void)
 }
 
 /*
- * Lets the open checkpoint wait until the reader has passed the requests to copy these tables.  is_new: one of them was
- * just written.  It waits only once for each request, or a reader behind a lagging standby would never arrive.
+ * Lets the open checkpoint wait until the reader has passed the requests to copy these tables.  is_new says that a
+ * request was just written.  The checkpoint waits only once for each request, or a reader behind a lagging standby would
+ * never arrive.
  */
 static void
 await_requests(List *tables, bool is_new)

@@ -52,7 +52,7 @@ PROPERTIES
 	return;
 }
 
-# The two transactional ids take turns. This makes exactly one checkpoint.
+# Makes exactly one checkpoint, so that the other transactional id comes next.
 sub take_turn
 {
 	query($node, <<'SQL');

@@ -18,7 +18,8 @@ sub install
 	my $install = "$PostgreSQL::Test::Utils::tmp_check/install";
 	my ($bindir, $lib, $share) = map { `$pg_config --$_` =~ s/\n//r } qw(bindir pkglibdir sharedir);
 
-	return dirname($bindir) if $ENV{TK_OWN_POSTGRESQL};    # has the extension already, see test/stage_conf
+	# A PostgreSQL that belongs to the tests has the extension already (see test/stage_conf).
+	return dirname($bindir) if $ENV{TK_OWN_POSTGRESQL};
 	foreach my $directory ($bindir, $lib, $share)
 	{
 		system_or_bail('mkdir', '-p', "$install$directory");
