@@ -21,13 +21,12 @@
 
 #include "kafka/kafka_conf.h"
 #include "protocol/checkpoint.h"
+#include "protocol/control.h"
 #include "protocol/pipeline.h"
 #include "protocol/recovery.h"
 #include "server/clock.h"
 #include "server/failpoint.h"
 #include "server/report.h"
-
-#define TK_NORETURN __attribute__((noreturn))
 
 /* ----------------------------------------------------------------
  * The process
@@ -47,23 +46,8 @@ extern void tk_sleep(long timeout, TkWaitKind awaited);
 /* The end of a producer's task is written there: see tk_producer_start(). */
 extern int	tk_wake_fd(void);
 
-/* Sleeps for some ms, or until somebody wakes the process. */
-extern void tk_sleep_briefly(long ms);
-
-/* Raises an error if the process is to end or to stop what it does. */
-extern void tk_check_interrupts(void);
-
-/* Does somebody want this process to end or to start anew (pause, drop, a changed definition)? */
-extern bool tk_stop_wanted(void);
-
-/* The same, or is there an interrupt to look at?  Then a wait for Kafka pauses. */
-extern bool tk_is_interrupted(void);
-
-/* The same, or has the configuration changed?  Then reading pauses.  Cheap enough for each WAL record. */
+/* Is tk_is_interrupted() true, or has the configuration changed?  Then reading pauses.  Cheap enough for each WAL record. */
 extern bool tk_is_called(void);
-
-/* Uses a changed configuration.  Not to be called while a record is decoded. */
-extern void tk_follow_reload(void);
 
 /* Was the process told to end by a signal? */
 extern bool tk_is_dying(void);
@@ -79,23 +63,10 @@ extern bool tk_is_last_round(void);
 /* From now on an order to end, which has been heard, interrupts nothing. */
 extern void tk_ignore_interrupts(void);
 
-/* Does the registry say that the pipeline runs, so that recovery is behind it? */
-extern bool tk_is_running(void);
-
 /* ----------------------------------------------------------------
  * Errors and messages
  * ----------------------------------------------------------------
  */
-
-/*
- * Ends this start in a state that only the operator ends.  The format is the
- * reason; hint may be NULL.  All text is UTF-8.
- */
-extern void tk_stop_sticky(TkPipelineStateKind state, const char *hint, const char *reason,...)
-			__attribute__((noreturn, format(printf, 3, 4)));
-
-/* Raises a failed call to Kafka as the error, or the sticky state, that it is. */
-extern void tk_kafka_failed(const char *doing, const TkKafkaError *error) TK_NORETURN;
 
 /*
  * A record that was sent alone has failed.  Stops there, or remembers the record
@@ -106,20 +77,11 @@ struct TkDestination;
 extern void tk_judge_refused(const void *change, const struct TkDestination *to, const char *key, size_t key_len,
 							 const TkKafkaError *error);
 
-/* Gives up a wait because somebody wants the process to stop.  prepared: the checkpoint that stays prepared, or 0. */
-extern void tk_stop_waiting(const char *doing, int64_t prepared) TK_NORETURN;
-
-/* Ends the process so that a start follows at once; this is no failure.  The format is the reason, for the log. */
-extern void tk_restart(const char *reason,...) __attribute__((noreturn, format(printf, 1, 2)));
-
 /* There can't be another thread; errno says why. */
 extern void tk_no_thread(void) TK_NORETURN;
 
 /* Something that can't happen. */
 extern void tk_impossible(const char *format,...) __attribute__((noreturn, format(printf, 1, 2)));
-
-/* librdkafka's log lines go to the server's log. */
-extern void tk_forward_logs(void);
 
 /* Kafka hasn't answered for a while: the state says so until it answers again. */
 extern void tk_outage_begins(const char *doing, const TkKafkaError *error);

@@ -45,6 +45,7 @@
 #include "utils/snapmgr.h"
 #include "utils/syscache.h"
 
+#include "decode/callbacks.h"
 #include "protocol/outside.h"
 #include "protocol/pipeline.h"
 #include "server/catalog.h"
@@ -426,6 +427,12 @@ enter(char op, XLogRecPtr lsn)
 	}
 	place.lsn = lsn;
 	place.op = op;
+}
+
+void
+tk_count_dropped_changes(int64 n)
+{
+	place.number += n;
 }
 
 static inline void

@@ -42,6 +42,7 @@
 #include "utils/snapmgr.h"
 #include "utils/syscache.h"
 
+#include "decode/reorder.h"
 #include "protocol/outside.h"
 #include "server/failpoint.h"
 #include "server/options.h"
@@ -411,6 +412,7 @@ tk_wal_open(MemoryContext context, XLogRecPtr start, const char *publications, T
 	watch_other_plugin();
 	CommitTransactionCommand();
 	watch_catalog();
+	tk_reorder_init(decoding, has_other_plugin);
 	Assert((MyProc->statusFlags & PROC_IN_LOGICAL_DECODING) == 0);
 
 	source_owner = ResourceOwnerCreate(NULL, "transactional_kafka decoding");
@@ -488,8 +490,7 @@ tk_wal_next(XLogRecPtr limit)
 		return TK_WAL_DRY;
 	if (!is_decoded_whole())
 		return TK_WAL_NO_SNAPSHOT;
-	if (!tk_pass_foreign_message(decoding->reader, decoding->reorder))
-		LogicalDecodingProcessRecord(decoding, decoding->reader);
+	tk_reorder_record(decoding);
 	tk_shrink_reader(decoding->reader);
 	return TK_WAL_RECORD;
 }
