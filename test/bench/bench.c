@@ -4,11 +4,14 @@
  *	  librdkafka can do alone, for comparison with the pipeline.
  *
  *	create TOPIC, delete TOPIC
+ *		For "delete" and "read", a TOPIC that ends with a dot stands for all
+ *		topics that begin with it.
  *	read TOPIC FIRST LAST ARRIVALS
  *		Reads from the beginning, read_committed, until each "id" from FIRST to
- *		LAST has arrived.  Then it waits a moment, in which no record may arrive
- *		a second time.  It writes the times of arrival to the file ARRIVALS, as
- *		text in the order of the ids; "" for no file.
+ *		LAST has arrived, in ascending order within each topic.  Then it waits a
+ *		moment, in which no record may arrive a second time.  It writes the times
+ *		of arrival to the file ARRIVALS, as text in the order of the ids; "" for
+ *		no file.
  *	produce TOPIC SAMPLE N TXN
  *		Sends N records in transactions of TXN: the maximal throughput.
  *	commit TOPIC SAMPLE N PAUSE_MS
@@ -18,7 +21,7 @@
  *
  * The records are copies of records that a pipeline wrote to the topic SAMPLE.
  * So they have the same size and compress equally well, and only the sending
- * is measured.  (Headers are moved into the value.)
+ * is measured.  They have the same headers, too.
  *
  * The broker is $BROKER, and $COMPRESSION is compression.type.  Each command
  * prints one JSON object.
@@ -36,12 +39,13 @@
 
 #define TIMEOUT_MS 60000
 #define PATIENCE_S 120			/* longest wait for a record */
-#define QUIET_S 1				/* time after the last record in which no other may come */
+#define QUIET_S 0.5				/* time after the last record in which no other may come */
 #define SAMPLES 20000
 #define BATCH 500
 #define PRODUCERS 2				/* used in turn, because a transactional id can't be used again directly after a
 								 * commit */
 #define MAX_VALUE (1 << 20)
+#define MAX_TOPICS 10000
 
 static void
 die(const char *what, const char *why)
@@ -120,6 +124,29 @@ print_percentiles(double *seconds, long n)
  * Topics
  */
 
+/* Returns the first partition of the topic, or of each topic with this prefix if it ends with a dot. */
+static rd_kafka_topic_partition_list_t *
+list_topics(rd_kafka_t *rk, const char *topic)
+{
+	rd_kafka_topic_partition_list_t *list = rd_kafka_topic_partition_list_new(1);
+	const struct rd_kafka_metadata *metadata;
+	rd_kafka_resp_err_t err;
+
+	if (topic[strlen(topic) - 1] != '.')
+	{
+		rd_kafka_topic_partition_list_add(list, topic, 0);
+		return list;
+	}
+	err = rd_kafka_metadata(rk, 1, NULL, &metadata, TIMEOUT_MS);
+	if (err)
+		die("metadata", rd_kafka_err2str(err));
+	for (int i = 0; i < metadata->topic_cnt; i++)
+		if (strncmp(metadata->topics[i].topic, topic, strlen(topic)) == 0)
+			rd_kafka_topic_partition_list_add(list, metadata->topics[i].topic, 0);
+	rd_kafka_metadata_destroy(metadata);
+	return list;
+}
+
 static void
 admin(const char *what, const char *topic)
 {
@@ -139,9 +166,15 @@ admin(const char *what, const char *topic)
 	}
 	else
 	{
-		rd_kafka_DeleteTopic_t *request = rd_kafka_DeleteTopic_new(topic);
+		rd_kafka_topic_partition_list_t *list = list_topics(rk, topic);
+		rd_kafka_DeleteTopic_t **requests;
 
-		rd_kafka_DeleteTopics(rk, &request, 1, NULL, queue);
+		if (list->cnt == 0)
+			return;
+		requests = calloc(list->cnt, sizeof(rd_kafka_DeleteTopic_t *));
+		for (int i = 0; i < list->cnt; i++)
+			requests[i] = rd_kafka_DeleteTopic_new(list->elems[i].topic);
+		rd_kafka_DeleteTopics(rk, requests, list->cnt, NULL, queue);
 	}
 	event = rd_kafka_queue_poll(queue, TIMEOUT_MS);
 	if (event == NULL || rd_kafka_event_error(event))
@@ -150,9 +183,9 @@ admin(const char *what, const char *topic)
 		results = rd_kafka_CreateTopics_result_topics(rd_kafka_event_CreateTopics_result(event), &n);
 	else
 		results = rd_kafka_DeleteTopics_result_topics(rd_kafka_event_DeleteTopics_result(event), &n);
-	if (n != 1 || rd_kafka_topic_result_error(results[0]))
-		die(what, n == 1 ? rd_kafka_topic_result_error_string(results[0]) : "no result");
-	printf("{}\n");
+	for (size_t i = 0; i < n; i++)
+		if (rd_kafka_topic_result_error(results[i]))
+			die(what, rd_kafka_topic_result_error_string(results[i]));
 }
 
 /*
@@ -163,7 +196,7 @@ static rd_kafka_t *
 consumer(const char *topic)
 {
 	rd_kafka_conf_t *conf = rd_kafka_conf_new();
-	rd_kafka_topic_partition_list_t *list = rd_kafka_topic_partition_list_new(1);
+	rd_kafka_topic_partition_list_t *list;
 	rd_kafka_t *rk;
 
 	set(conf, "group.id", topic);
@@ -172,9 +205,14 @@ consumer(const char *topic)
 	set(conf, "fetch.wait.max.ms", "10");
 	set(conf, "fetch.error.backoff.ms", "5");
 	set(conf, "fetch.message.max.bytes", "8388608");
+	/* With a full queue, librdkafka would fetch nothing for a second. */
+	set(conf, "queued.min.messages", "10000000");
+	set(conf, "queued.max.messages.kbytes", "2097151");
 	rk = client(RD_KAFKA_CONSUMER, conf);
 	rd_kafka_poll_set_consumer(rk);
-	rd_kafka_topic_partition_list_add(list, topic, 0)->offset = RD_KAFKA_OFFSET_BEGINNING;
+	list = list_topics(rk, topic);
+	for (int i = 0; i < list->cnt; i++)
+		list->elems[i].offset = RD_KAFKA_OFFSET_BEGINNING;
 	rd_kafka_assign(rk, list);
 	rd_kafka_topic_partition_list_destroy(list);
 	return rk;
@@ -216,6 +254,26 @@ find_avro_id(const unsigned char *key, size_t len)
 	return (long) (n >> 1);
 }
 
+/* Returns where the last id of the record's topic is kept. */
+static long *
+last_id_of_topic(const rd_kafka_message_t *m)
+{
+	static struct
+	{
+		const rd_kafka_topic_t *topic;
+		long		id;
+	}			topics[MAX_TOPICS];
+
+	for (int i = 0; i < MAX_TOPICS; i++)
+		if (topics[i].topic == m->rkt || topics[i].topic == NULL)
+		{
+			topics[i].topic = m->rkt;
+			return &topics[i].id;
+		}
+	die("read", "too many topics");
+	return NULL;
+}
+
 static void
 read_topic(const char *topic, long first, long last, const char *arrivals)
 {
@@ -231,7 +289,6 @@ read_topic(const char *topic, long first, long last, const char *arrivals)
 	long		twice = 0;
 	long		strange = 0;
 	long		backward = 0;
-	long		before = first - 1;
 	long		records = 0;
 	long		offsets = 0;
 
@@ -255,12 +312,14 @@ read_topic(const char *topic, long first, long last, const char *arrivals)
 			twice++;
 		else if (id >= first)
 		{
+			long	   *before = last_id_of_topic(m);
+
 			got++;
 			last_at = arrived;
 			bytes += m->key_len + m->len;
-			if (id < before)
+			if (id < *before)
 				backward++;
-			before = id;
+			*before = id;
 			arrived_at[id - first] = arrived;
 		}
 		rd_kafka_message_destroy(m);
@@ -297,6 +356,7 @@ typedef struct Producer
 }			Producer;
 
 static rd_kafka_message_t samples[SAMPLES];
+static rd_kafka_headers_t *sample_headers[SAMPLES];
 static long nsamples = 0;
 
 static void
@@ -310,26 +370,16 @@ load_samples(const char *topic)
 		rd_kafka_message_t *m = next_record(rk);
 		rd_kafka_message_t *s = &samples[nsamples];
 		rd_kafka_headers_t *headers;
-		const char *name;
-		const void *value;
-		size_t		len;
-		char	   *end;
 
 		if (m == NULL)
 			continue;
 		heard = now();
 		s->key = memcpy(malloc(m->key_len + 1), m->key, m->key_len);
 		s->key_len = m->key_len;
-		s->payload = malloc(m->len + 4096);
-		end = mempcpy(s->payload, m->payload, m->len);
-		if (rd_kafka_message_headers(m, &headers) == RD_KAFKA_RESP_ERR_NO_ERROR)
-			for (size_t i = 0; rd_kafka_header_get_all(headers, i, &name, &value, &len) == 0; i++)
-			{
-				if ((size_t) (end - (char *) s->payload) + strlen(name) + len > m->len + 4096)
-					die("sample", "its headers are too large");
-				end = mempcpy(stpcpy(end, name), value, len);
-			}
-		s->len = end - (char *) s->payload;
+		s->payload = memcpy(malloc(m->len), m->payload, m->len);
+		s->len = m->len;
+		if (rd_kafka_message_detach_headers(m, &headers) == RD_KAFKA_RESP_ERR_NO_ERROR)
+			sample_headers[nsamples] = headers;
 		nsamples++;
 		rd_kafka_message_destroy(m);
 	}
@@ -371,18 +421,42 @@ open_producer(Producer * p, const char *topic, int number, const char *linger_ms
 	check(rd_kafka_init_transactions(p->rk, TIMEOUT_MS), "init_transactions");
 }
 
+/* librdkafka has no call for a batch of records with headers. */
+static void
+send_with_headers(Producer * p, long sample)
+{
+	const rd_kafka_message_t *s = &samples[sample];
+	rd_kafka_headers_t *headers = rd_kafka_headers_copy(sample_headers[sample]);
+	rd_kafka_resp_err_t err;
+
+	while ((err = rd_kafka_producev(p->rk, RD_KAFKA_V_RKT(p->topic), RD_KAFKA_V_PARTITION(0),
+									RD_KAFKA_V_MSGFLAGS(RD_KAFKA_MSG_F_COPY), RD_KAFKA_V_KEY(s->key, s->key_len),
+									RD_KAFKA_V_VALUE(s->payload, s->len), RD_KAFKA_V_HEADERS(headers),
+									RD_KAFKA_V_END)) == RD_KAFKA_RESP_ERR__QUEUE_FULL)
+		rd_kafka_poll(p->rk, 5);
+	if (err)
+		die("producev", rd_kafka_err2str(err));
+}
+
 /* Sends copies of "n" samples, beginning with "from".  Waits while the queue is full. */
 static void
 send_batch(Producer * p, long from, int n)
 {
 	rd_kafka_message_t batch[BATCH];
 
+	p->unacknowledged += n;
+	if (sample_headers[0])
+	{
+		for (int i = 0; i < n; i++)
+			send_with_headers(p, (from + i) % nsamples);
+		rd_kafka_poll(p->rk, 0);
+		return;
+	}
 	for (int i = 0; i < n; i++)
 	{
 		batch[i] = samples[(from + i) % nsamples];
 		batch[i].partition = 0;
 	}
-	p->unacknowledged += n;
 	while (rd_kafka_produce_batch(p->topic, RD_KAFKA_PARTITION_UA, RD_KAFKA_MSG_F_COPY | RD_KAFKA_MSG_F_PARTITION,
 								  batch, n) < n)
 	{
@@ -491,7 +565,10 @@ main(int argc, char **argv)
 	if (getenv("BROKER") == NULL)
 		die("BROKER", "is not set");
 	if (argc == 3 && (strcmp(what, "create") == 0 || strcmp(what, "delete") == 0))
+	{
 		admin(what, argv[2]);
+		printf("{}\n");
+	}
 	else if (argc == 6 && strcmp(what, "read") == 0)
 		read_topic(argv[2], atol(argv[3]), atol(argv[4]), argv[5]);
 	else if (argc == 6 && strcmp(what, "produce") == 0)

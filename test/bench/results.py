@@ -1,0 +1,58 @@
+"""What a part has found: tables of figures, and goals that it must reach."""
+import statistics
+
+MEMORY_MB = 128
+
+
+def medians(runs):
+    """Merges the rounds of one measurement: medians, but the most memory, and exact only if each round was."""
+    merge = {"exact": all, "private_mb": max}
+    return {key: merge.get(key, statistics.median)([run[key] for run in runs if key in run]) for key in runs[0]}
+
+
+class Results:
+    def __init__(self):
+        self.tables, self.goals = {}, []
+
+    def table(self, name, title, rows, columns):
+        """Adds a table. "rows" maps labels to figures by key, and a column is (heading, key, format).
+
+        A row with the key "exact" is a run whose records were checked. The benchmark fails unless it is true.
+        """
+        self.tables[name] = {"title": title, "rows": rows, "columns": columns}
+
+    def at_most(self, what, value, bound, unit=""):
+        self.goals.append({"what": what, "value": value, "unit": unit, "bound": f"at most {bound}{unit}",
+                           "met": value <= bound})
+
+    def at_least(self, what, value, bound, unit=""):
+        self.goals.append({"what": what, "value": value, "unit": unit, "bound": f"at least {bound}{unit}",
+                           "met": value >= bound})
+
+    def memory(self, what, runs):
+        self.at_most(f"private memory, {what}", max(run["private_mb"] for run in runs), MEMORY_MB, " MB")
+
+
+def inexact_runs(part):
+    return [f"{name}: {label}" for name, table in part["tables"].items() for label, row in table["rows"].items()
+            if not row.get("exact", True)]
+
+
+def table_cells(table):
+    lines = [["", *(heading for heading, _, _ in table["columns"])]]
+    for label, row in table["rows"].items():
+        lines.append([label, *(form.format(row[key]) if key in row else "" for _, key, form in table["columns"])])
+    return lines
+
+
+def goal_cells(goals):
+    return [["", "measured", "goal", "met"]] + [
+        [goal["what"], f"{goal['value']:,.{0 if goal['unit'] == ' MB' else 2}f}{goal['unit']}", goal["bound"],
+         "yes" if goal["met"] else "NO"] for goal in goals]
+
+
+def print_cells(title, lines):
+    print(f"\n{title}\n")
+    widths = [max(map(len, column)) for column in zip(*lines, strict=True)]
+    for label, *cells in lines:
+        print("  " + "  ".join([label.ljust(widths[0]), *map(str.rjust, cells, widths[1:])]))
