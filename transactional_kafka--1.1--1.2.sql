@@ -139,4 +139,27 @@ CREATE TABLE kafka.masked_topic (
 ALTER TABLE kafka.masked_topic REPLICA IDENTITY FULL;	-- with a key an open transaction would hold up others
 ALTER TABLE kafka.masked_topic ENABLE ROW LEVEL SECURITY;
 
+-- What resume() must know about a restore. The columns are those of kafka.pipeline_table, whose rows arrive here first.
+CREATE TABLE kafka.unrestored (
+	pipeline_id integer,				-- NULL = the COPY into kafka.pipeline_table has succeeded
+	"table" text,					-- it did not exist; NULL = the pipeline depends on that COPY
+	options jsonb DEFAULT '{}',
+	dropped_at pg_lsn
+);
+ALTER TABLE kafka.unrestored REPLICA IDENTITY FULL;
+ALTER TABLE kafka.unrestored ENABLE ROW LEVEL SECURITY;
+
+CREATE FUNCTION kafka.note_restore() RETURNS trigger
+AS 'MODULE_PATHNAME', 'tk_note_restore' LANGUAGE C;
+REVOKE ALL ON FUNCTION kafka.note_restore() FROM PUBLIC;
+CREATE TRIGGER note_restore AFTER INSERT ON kafka.pipeline
+	FOR EACH ROW WHEN (NEW.publication IS NOT NULL) EXECUTE FUNCTION kafka.note_restore();
+ALTER TABLE kafka.pipeline ENABLE ALWAYS TRIGGER note_restore;
+CREATE TRIGGER note_restore AFTER INSERT ON kafka.pipeline_table
+	FOR EACH STATEMENT EXECUTE FUNCTION kafka.note_restore();
+ALTER TABLE kafka.pipeline_table ENABLE ALWAYS TRIGGER note_restore;
+
+-- DDL on a partitioned table makes a request for each partition.
+CREATE INDEX ON kafka.copy_request (pipeline_id, "table");
+
 SELECT kafka.secure_schema();

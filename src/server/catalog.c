@@ -39,6 +39,7 @@
 
 #include "server/catalog.h"
 #include "server/members.h"
+#include "server/oids.h"
 #include "server/pg_compat.h"
 #include "server/properties.h"
 #include "server/process.h"
@@ -336,9 +337,9 @@ tk_forget_dropped_tables(int32 pipeline_id, XLogRecPtr position)
 	};
 	Datum		values[2] = {Int32GetDatum(pipeline_id), LSNGetDatum(position)};
 
-	tk_execute(&statement, values, NULL, false);
-	tk_execute(&keep_masks, values, NULL, false);
-	tk_execute(&note, values, NULL, false);
+	tk_execute_join(&statement, values, false);
+	tk_execute_join(&keep_masks, values, false);
+	tk_execute_join(&note, values, false);
 }
 
 void
@@ -533,6 +534,7 @@ tk_make_table_entry(Oid relid, Jsonb *options, const char *pipeline)
 	ListCell   *lc;
 
 	entry->relid = relid;
+	entry->options = options;
 	entry->operations = tk_table_operations(parsed, 0);
 	entry->outbox = parsed->route == TK_ROUTE_OUTBOX;
 	entry->event_type_header = parsed->event_type_header;
@@ -557,31 +559,70 @@ tk_make_table_entry(Oid relid, Jsonb *options, const char *pipeline)
 	return entry;
 }
 
-List *
-tk_table_entries(const TkDefinition *d)
+/* Reads the entries with OIDs from "first" to "last".  relids: a set that they must be in; NIL = any. */
+static List *
+load_table_entries(const TkDefinition *d, Oid first, Oid last, const List *relids)
 {
 	static TkStatement statement = {
-		"SELECT \"table\"::oid, options, dropped_at IS NOT NULL FROM kafka.pipeline_table WHERE pipeline_id = $1 ORDER BY 1",
-		1, {INT4OID}, NULL
+		"SELECT \"table\"::oid, options, dropped_at IS NOT NULL FROM kafka.pipeline_table WHERE pipeline_id = $1 "
+		"AND \"table\" BETWEEN $2 AND $3 ORDER BY 1", 3, {INT4OID, OIDOID, OIDOID}, NULL
 	};
 	MemoryContext caller = CurrentMemoryContext;
-	Datum		key = Int32GetDatum(d->pipeline_id);
-	uint64		n = tk_execute(&statement, &key, NULL, false);
+	Datum		values[3] = {Int32GetDatum(d->pipeline_id), ObjectIdGetDatum(first), ObjectIdGetDatum(last)};
+	uint64		n = tk_execute(&statement, values, NULL, false);
 	List	   *result = NIL;
 
 	for (uint64 row = 0; row < n; row++)
 	{
 		bool		isnull;
 		Oid			relid = DatumGetObjectId(column(row, 1, &isnull));
-		Jsonb	   *options = column_jsonb(caller, row, 2);
-		MemoryContext spi = MemoryContextSwitchTo(caller);
-		TkTableEntry *entry = tk_make_table_entry(relid, options, d->name);
+		TkTableEntry *entry;
 
+		if (relids != NIL && !tk_oid_set_has(relids, relid))
+			continue;
+		entry = tk_make_table_entry(relid, column_jsonb(caller, row, 2), d->name);
 		entry->removed = DatumGetBool(column(row, 3, &isnull));
 		result = lappend(result, entry);
-		MemoryContextSwitchTo(spi);
 	}
+	SPI_freetuptable(SPI_tuptable);
 	return result;
+}
+
+List *
+tk_table_entries(const TkDefinition *d)
+{
+	return load_table_entries(d, InvalidOid, OID_MAX, NIL);
+}
+
+List *
+tk_load_table_entries(const TkDefinition *d, const List *relids)
+{
+	return relids == NIL ? NIL : load_table_entries(d, linitial_oid(relids), llast_oid(relids), relids);
+}
+
+TkTableEntry *
+tk_load_table_entry(const TkDefinition *d, Oid relid)
+{
+	return tk_find_table_entry(load_table_entries(d, relid, relid, NIL), relid);
+}
+
+static int
+compare_with_entry(const void *key, const void *cell)
+{
+	Oid			relid = *(const Oid *) key;
+	Oid			other = ((const TkTableEntry *) lfirst((const ListCell *) cell))->relid;
+
+	return (relid > other) - (relid < other);
+}
+
+TkTableEntry *
+tk_find_table_entry(const List *entries, Oid relid)
+{
+	const ListCell *found = NULL;
+
+	if (entries != NIL)
+		found = bsearch(&relid, entries->elements, list_length(entries), sizeof(ListCell), compare_with_entry);
+	return found != NULL ? (TkTableEntry *) lfirst(found) : NULL;
 }
 
 char *
@@ -600,7 +641,7 @@ tk_publication(Oid publication)
 	return SearchSysCacheExists1(PUBLICATIONOID, ObjectIdGetDatum(publication)) ? GetPublication(publication) : NULL;
 }
 
-/* Tells whether the list contains a table of which this one is a partition. */
+/* Tells whether the set contains a table of which this one is a partition. */
 static bool
 has_ancestor_in(List *tables, Oid relid)
 {
@@ -610,7 +651,7 @@ has_ancestor_in(List *tables, Oid relid)
 		return false;
 	foreach(lc, get_partition_ancestors(relid))
 	{
-		if (list_member_oid(tables, lfirst_oid(lc)))
+		if (tk_oid_set_has(tables, lfirst_oid(lc)))
 			return true;
 	}
 	return false;
@@ -618,17 +659,16 @@ has_ancestor_in(List *tables, Oid relid)
 
 /*
  * Returns the tables of a user's publication, without the extension's own, as
- * an array of OIDs.  This does the same as pg_get_publication_tables(), which
+ * a set of OIDs.  This does the same as pg_get_publication_tables(), which
  * from version 16 on opens each table and fails if somebody drops one
  * meanwhile.
  */
-static Datum
+static List *
 tables_of_publication(Oid oid)
 {
 	Publication *publication = tk_publication(oid);
 	List	   *tables = NIL;
-	Datum	   *elements;
-	int			n = 0;
+	List	   *result = NIL;
 	ListCell   *lc;
 
 	if (publication != NULL && publication->alltables)
@@ -637,51 +677,54 @@ tables_of_publication(Oid oid)
 	{
 		PublicationPartOpt part = publication->pubviaroot ? PUBLICATION_PART_ROOT : PUBLICATION_PART_LEAF;
 
-		tables = list_concat_unique_oid(tk_named_tables(oid, part), tk_schema_tables(oid, part));
+		tables = list_concat(tk_named_tables(oid, part), tk_schema_tables(oid, part));
 	}
-	tables = list_difference_oid(tables, tk_list_own_tables());
-	elements = palloc(sizeof(Datum) * Max(list_length(tables), 1));
+	tables = tk_oids_not_in_set(tk_make_oid_set(tables), tk_make_oid_set(tk_list_own_tables()));
 	foreach(lc, tables)
 	{
 		/* If the publication publishes changes by the partition root, a partition's rows belong to the root. */
 		if (publication->alltables || !publication->pubviaroot || !has_ancestor_in(tables, lfirst_oid(lc)))
-			elements[n++] = ObjectIdGetDatum(lfirst_oid(lc));
+			result = lappend_oid(result, lfirst_oid(lc));
 	}
-	return PointerGetDatum(construct_array(elements, n, OIDOID, sizeof(Oid), true, TYPALIGN_INT));
+	return result;
 }
 
 /* The tables that the pipeline's own publications have, likewise. */
-static Datum
+static List *
 tables_of_own_publications(int32 pipeline_id)
 {
 	List	   *tables = NIL;
-	Datum	   *elements;
 
 	for (int i = 0; i < TK_OPERATIONS; i++)
 	{
 		Oid			publication = tk_find_owned_publication(pipeline_id, i);
 
 		if (OidIsValid(publication))
-			tables = list_concat_unique_oid(tables, tk_named_tables(publication, PUBLICATION_PART_ROOT));
+			tables = list_concat(tables, tk_named_tables(publication, PUBLICATION_PART_ROOT));
 	}
-	elements = palloc(sizeof(Datum) * Max(list_length(tables), 1));
-	for (int i = 0; i < list_length(tables); i++)
-		elements[i] = ObjectIdGetDatum(list_nth_oid(tables, i));
-	return PointerGetDatum(construct_array(elements, list_length(tables), OIDOID, sizeof(Oid), true, TYPALIGN_INT));
+	return tk_make_oid_set(tables);
+}
+
+List *
+tk_published_oids(const TkDefinition *d)
+{
+	return d->publication != NULL ? tables_of_publication(d->publication_oid) :
+		tables_of_own_publications(d->pipeline_id);
 }
 
 List *
 tk_published_tables(const TkDefinition *d)
 {
 	static TkStatement statement = {
-		"SELECT c.oid, n.oid, n.nspname, c.relname FROM pg_catalog.pg_class c, pg_catalog.pg_namespace n "
-		"WHERE c.oid OPERATOR(pg_catalog.=) ANY ($1) AND n.oid OPERATOR(pg_catalog.=) c.relnamespace ORDER BY 1", 1, {OIDARRAYOID}, NULL
+		"SELECT c.oid, n.oid, n.nspname, c.relname FROM pg_catalog.unnest($1) t(oid) "
+		"JOIN pg_catalog.pg_class c ON c.oid OPERATOR(pg_catalog.=) t.oid "
+		"JOIN pg_catalog.pg_namespace n ON n.oid OPERATOR(pg_catalog.=) c.relnamespace ORDER BY 1",
+		1, {OIDARRAYOID}, NULL
 	};
 	MemoryContext caller = CurrentMemoryContext;
 	List	   *result = NIL;
-	Datum		oids = d->publication != NULL ? tables_of_publication(d->publication_oid) :
-	tables_of_own_publications(d->pipeline_id);
-	uint64		n = tk_execute(&statement, &oids, NULL, false);
+	Datum		oids = tk_make_oid_array(tk_published_oids(d));
+	uint64		n = tk_execute_join(&statement, &oids, false);
 
 	for (uint64 row = 0; row < n; row++)
 	{

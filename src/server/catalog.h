@@ -160,10 +160,11 @@ typedef struct TkTableSettings
 	bool		keyless;		/* the rows themselves are never sent, so the table needs no key */
 } TkTableSettings;
 
-/* Returns the settings of all tables that have some, as a List of TkTableEntry. */
+/* A row of kafka.pipeline_table */
 typedef struct TkTableEntry
 {
 	Oid			relid;
+	Jsonb	   *options;		/* as they are stored */
 	TkTableSettings settings;	/* keys in UTF-8 */
 	int			operations;		/* 0 = those of the pipeline */
 	int			published;		/* operations that the pipeline's own publications had at the process's start */
@@ -177,7 +178,16 @@ typedef struct TkTableEntry
 	bool		removed;		/* dropped, or no part of the pipeline any more; the WAL may still have rows of it */
 } TkTableEntry;
 
+/* Returns the entries of all tables that have one, in the order of their OIDs. */
 extern List *tk_table_entries(const TkDefinition *definition);
+
+/* The same for a set of tables (oids.h), and for one table.  NULL: it has no entry. */
+extern List *tk_load_table_entries(const TkDefinition *d, const List *relids);
+extern TkTableEntry *tk_load_table_entry(const TkDefinition *d, Oid relid);
+
+/* Searches such a list, in logarithmic time.  NULL: the table has no entry. */
+extern TkTableEntry *tk_find_table_entry(const List *entries, Oid relid);
+
 extern TkTableEntry *tk_make_table_entry(Oid relid, Jsonb *options, const char *pipeline);
 
 /*
@@ -195,6 +205,9 @@ typedef struct TkTableName
 } TkTableName;
 
 extern List *tk_published_tables(const TkDefinition *definition);
+
+/* Returns only their OIDs, as a set (oids.h). */
+extern List *tk_published_oids(const TkDefinition *d);
 
 /* Does the publication name that table? */
 extern bool tk_is_published_by(Oid relid, Oid publication);

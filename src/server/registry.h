@@ -38,6 +38,7 @@ typedef struct TkCaution
 	XLogRecPtr	failed;			/* commit record of the transaction in which decoding has failed; Invalid = none */
 	XLogRecPtr	careful_until;	/* transactions that commit before this position are decoded change by change */
 	XLogRecPtr	careful_copies; /* the same for copies of tables with lower numbers, row by row */
+	XLogRecPtr	unfiltered_until;	/* no change before this position is dropped by a guess; see wal_filter.c */
 	bool		apart;			/* the publications differ in a table's columns, so each operation needs its own */
 	bool		unreadable;		/* a WAL record can't be read; accept_position() then needs a slot behind it */
 } TkCaution;
@@ -138,6 +139,7 @@ typedef struct TkPipelineEntry
 	pg_atomic_uint32 signing_key;	/* the key by which produce() signs: the newest that the worker knows; 0 = not
 									 * known yet */
 	pg_atomic_uint32 settled_key;	/* all messages that were signed by an older key are processed */
+	pg_atomic_uint32 table_changes; /* counts the commits that may have changed its tables; see table_changes.h */
 
 	/* The table whose rows are being copied */
 	pg_atomic_uint32 copied_table;	/* 0: none */

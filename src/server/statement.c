@@ -11,11 +11,15 @@
 #include "storage/proc.h"
 #include "utils/guc.h"
 #include "utils/memutils.h"
+#include "utils/plancache.h"
 #include "utils/snapmgr.h"
 
 #include "server/members.h"
 #include "server/pg_compat.h"
 #include "server/statement.h"
+
+/* A plan is made anew after so many executions. */
+#define PLAN_EXECUTIONS 256
 
 void
 tk_write_begin(void)
@@ -52,6 +56,13 @@ tk_transaction_commit(void)
 	tk_forget_catalog_caches();
 }
 
+/* The setting lasts until the end of the current nesting level. */
+static void
+turn_off(const char *setting)
+{
+	(void) set_config_option(setting, "off", PGC_USERSET, PGC_S_SESSION, GUC_ACTION_SAVE, true, 0, false);
+}
+
 void
 tk_begin_privileged(Privileged *saved)
 {
@@ -60,6 +71,9 @@ tk_begin_privileged(Privileged *saved)
 	saved->guc_level = NewGUCNestLevel();
 	(void) set_config_option("search_path", "pg_catalog, pg_temp", PGC_USERSET, PGC_S_SESSION,
 							 GUC_ACTION_SAVE, true, 0, false);
+
+	/* The planner overestimates our recursive queries, and compiling one takes longer than running it. */
+	turn_off("jit");
 }
 
 void
@@ -67,6 +81,24 @@ tk_end_privileged(const Privileged *saved)
 {
 	AtEOXact_GUC(false, saved->guc_level);
 	SetUserIdAndSecContext(saved->user, saved->security_context);
+}
+
+/*
+ * A plan that was made for a small table reads all of it, and only ANALYZE would replace it.  That doesn't come while
+ * one transaction adds thousands of rows.  A new plan goes by the table's present size.
+ */
+static void
+expire_old_plan(SPIPlanPtr plan)
+{
+	ListCell   *lc;
+
+	foreach(lc, SPI_plan_get_plan_sources(plan))
+	{
+		CachedPlanSource *source = (CachedPlanSource *) lfirst(lc);
+
+		if (source->gplan != NULL && source->num_generic_plans % PLAN_EXECUTIONS == 0)
+			source->gplan->is_valid = false;
+	}
 }
 
 uint64
@@ -85,11 +117,25 @@ tk_execute(TkStatement *s, Datum *values, const char *nulls, bool read_only)
 		SPI_keepplan(plan);
 		s->plan = plan;
 	}
+	expire_old_plan(s->plan);
 	result = SPI_execute_plan(s->plan, values, nulls, read_only, 0);
 	if (result < 0)
 		elog(ERROR, "could not execute \"%s\": %s", s->sql, SPI_result_code_string(result));
 	MemoryContextSwitchTo(caller);	/* SPI has changed it */
 	return SPI_processed;
+}
+
+uint64
+tk_execute_join(TkStatement *statement, Datum *values, bool read_only)
+{
+	int			level = NewGUCNestLevel();
+	uint64		n;
+
+	turn_off("enable_nestloop");
+	turn_off("jit");			/* A nested loop that can't be avoided now looks very expensive. */
+	n = tk_execute(statement, values, NULL, read_only);
+	AtEOXact_GUC(false, level);
+	return n;
 }
 
 void

@@ -47,6 +47,12 @@ typedef struct TkStatement
 extern uint64 tk_execute(TkStatement *statement, Datum *values, const char *nulls, bool read_only);
 
 /*
+ * The same for a statement that joins sets with a row for each table.  The planner often takes these for a few rows,
+ * because they come from functions or have no statistics yet.  So nested loops, which would be quadratic, are avoided.
+ */
+extern uint64 tk_execute_join(TkStatement *statement, Datum *values, bool read_only);
+
+/*
  * Executes a utility or DML command, in a privileged section.  If the command is
  * on one of the extension's tables, call tk_require_own_table() before.
  */

@@ -68,6 +68,7 @@
 #include "sql/masked.h"
 #include "sql/masked_topics.h"
 #include "sql/publications.h"
+#include "sql/restored.h"
 #include "sql/resync.h"
 #include "sql/tables.h"
 
@@ -467,7 +468,10 @@ process_utility(PlannedStmt * pstmt, const char *queryString, bool readOnlyTree,
 {
 	Node	   *stmt = pstmt->utilityStmt;
 	bool		owners = IsA(stmt, DropOwnedStmt) || IsA(stmt, ReassignOwnedStmt);
+	PlannedStmt *diverted = tk_divert_restored_options(pstmt);
 
+	if (diverted != NULL)
+		pstmt = diverted;
 	if (IsA(stmt, DropdbStmt))
 		check_drop_database((DropdbStmt *) stmt);
 	if (owners && !OidIsValid(tk_catalog_oid()))
@@ -480,6 +484,8 @@ process_utility(PlannedStmt * pstmt, const char *queryString, bool readOnlyTree,
 	else
 		standard_ProcessUtility(pstmt, queryString, readOnlyTree, context, params, queryEnv, dest, qc);
 
+	if (diverted != NULL)
+		tk_store_restored_options();
 	if (owners && IsA(stmt, ReassignOwnedStmt))
 		follow_owners((ReassignOwnedStmt *) stmt);
 	tk_follow_masks(stmt);

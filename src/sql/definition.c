@@ -33,6 +33,7 @@
 #include "sql/masked.h"
 #include "sql/masked_topics.h"
 #include "sql/publications.h"
+#include "sql/restored.h"
 #include "sql/resync.h"
 #include "sql/tables.h"
 
@@ -459,33 +460,6 @@ tk_create_pipeline(PG_FUNCTION_ARGS)
 }
 
 /*
- * Each table in the pipeline's own publications has a row with its options.  If a restore has left that out, the
- * pipeline would send the table without its masks.  A user's publication may have tables without a row.
- */
-static void
-check_restored_options(const TkDefinition *d)
-{
-	List	   *known = NIL;
-	ListCell   *lc;
-
-	if (d->publication != NULL)
-		return;
-	foreach(lc, tk_table_entries(d))
-		known = lappend_oid(known, ((const TkTableEntry *) lfirst(lc))->relid);
-	foreach(lc, tk_published_tables(d))
-	{
-		const TkTableName *table = (const TkTableName *) lfirst(lc);
-
-		if (!list_member_oid(known, table->relid))
-			ereport(ERROR,
-					(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
-					 errmsg("the options of table %s in pipeline \"%s\" were not restored", table->qualified, d->name),
-					 errdetail("The pipeline would send it without the masks, topic and key that it may have had."),
-					 errhint("Restore the data of kafka.pipeline_table, or set the options by kafka.set_table().")));
-	}
-}
-
-/*
  * Makes a pipeline of this database from a definition that was restored or
  * cloned.  The OIDs in it may belong to another database, so objects are
  * looked up by their names.
@@ -514,7 +488,7 @@ tk_adopt_definition(const TkDefinition *d)
 	tk_execute(&statement, values, NULL, false);
 	tk_state_create(d->pipeline_id);
 	adopted = tk_definition_by_id(d->pipeline_id);
-	check_restored_options(adopted);
+	tk_check_restored_options(adopted);
 	tk_compare_masked_topics(adopted);
 	tk_end_privileged(&saved);
 	return adopted;

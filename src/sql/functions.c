@@ -39,6 +39,7 @@
 #include "sql/checks.h"
 #include "sql/functions.h"
 #include "sql/publications.h"
+#include "sql/restored.h"
 
 PG_FUNCTION_INFO_V1(tk_drop_pipeline);
 PG_FUNCTION_INFO_V1(tk_pause);
@@ -299,6 +300,7 @@ remove_pipeline(const TkDefinition *d, int64 generation)
 	tk_begin_privileged(&saved);
 	if (d->publication == NULL)
 		tk_drop_publications(d->pipeline_id);
+	tk_forget_restore(d->pipeline_id);
 	for (int i = 0; i < (int) lengthof(newer); i++)
 		if (OidIsValid(tk_own_table(newer[i])))
 			tk_utility(psprintf("DELETE FROM kafka.%s WHERE pipeline_id = %d", newer[i], d->pipeline_id));

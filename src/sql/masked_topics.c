@@ -25,18 +25,11 @@
 #include "server/leaves.h"
 #include "server/members.h"
 #include "server/pg_compat.h"
+#include "sql/masked.h"
 #include "sql/masked_topics.h"
 
-/* "masked": the columns that pipeline $1 masks, with their tables.  "sent": the tables $2 with their topics $3. */
-#define WITH_MASKS \
-	"WITH RECURSIVE own(oid, name) AS (SELECT \"table\"::oid, pg_catalog.jsonb_object_keys(options -> 'mask')::name " \
-	"FROM kafka.pipeline_table WHERE pipeline_id = $1), " \
-	"above AS (TABLE own UNION SELECT i.inhparent, a.name FROM above a " \
-	"JOIN pg_catalog.pg_inherits i ON i.inhrelid = a.oid), " \
-	"below AS (TABLE own UNION SELECT i.inhrelid, b.name FROM below b " \
-	"JOIN pg_catalog.pg_inherits i ON i.inhparent = b.oid), " \
-	"masked AS (TABLE above UNION TABLE below), " \
-	"sent(oid, topic) AS (SELECT pg_catalog.unnest($2), pg_catalog.unnest($3)) "
+/* "sent": the tables $2 with their topics $3 */
+#define WITH_MASKS TK_WITH_MASKS ", sent(oid, topic) AS (SELECT pg_catalog.unnest($2), pg_catalog.unnest($3)) "
 
 /* A condition: the table s of "sent" has the topic m.topic, and the column m."column" without a mask. */
 #define IN_CLEAR \

@@ -56,6 +56,7 @@
 #include "sql/literal.h"
 #include "sql/masked.h"
 #include "sql/masked_topics.h"
+#include "sql/restored.h"
 #include "sql/resync.h"
 #include "sql/tables.h"
 
@@ -1178,6 +1179,7 @@ tk_set_table(PG_FUNCTION_ARGS)
 		d = tk_locked_definition(d->name);
 
 	tk_begin_privileged(&saved);
+	tk_find_restored_publication(d);
 	before = load_options(d, relid, false);
 	if (before == NULL && owned && change_kept_masks(d, relid, change))
 	{
