@@ -162,4 +162,55 @@ ALTER TABLE kafka.pipeline_table ENABLE ALWAYS TRIGGER note_restore;
 -- DDL on a partitioned table makes a request for each partition.
 CREATE INDEX ON kafka.copy_request (pipeline_id, "table");
 
+CREATE FUNCTION kafka.live_decoding(OUT database oid, OUT pipeline name, OUT filtered_changes_total bigint,
+	OUT spilled_bytes_total bigint, OUT xid xid, OUT since timestamptz, OUT first_lsn pg_lsn, OUT current_lsn pg_lsn,
+	OUT commit_lsn pg_lsn, OUT subtransactions bigint, OUT changes bigint, OUT filtered_changes bigint,
+	OUT memory_bytes bigint, OUT spilled_bytes bigint)
+RETURNS SETOF record
+AS 'MODULE_PATHNAME', 'tk_live_decoding' LANGUAGE C STRICT VOLATILE PARALLEL UNSAFE;
+COMMENT ON FUNCTION kafka.live_decoding() IS
+'what the pipelines of all databases decode; see the views kafka.stat_progress_decoding and kafka.metrics';
+
+CREATE VIEW kafka.stat_progress_decoding WITH (security_barrier) AS
+SELECT l.pipeline, l.xid, CASE WHEN l.commit_lsn IS NULL THEN 'reading' ELSE 'sending' END AS phase, l.since,
+	l.first_lsn, l.current_lsn, l.commit_lsn, l.subtransactions, l.changes, l.filtered_changes, l.memory_bytes,
+	l.spilled_bytes
+FROM kafka.live_decoding() l
+	JOIN pg_catalog.pg_database d ON d.oid = l.database
+WHERE d.datname = pg_catalog.current_database() AND l.xid IS NOT NULL;
+COMMENT ON VIEW kafka.stat_progress_decoding IS
+'The large transaction that a pipeline is sending, or else the largest of which it has not read the end yet.';
+COMMENT ON COLUMN kafka.stat_progress_decoding.phase IS
+'reading: its changes are collected from the WAL; sending: it has committed, and its changes become records';
+COMMENT ON COLUMN kafka.stat_progress_decoding.since IS 'since when it is large, or is being sent';
+COMMENT ON COLUMN kafka.stat_progress_decoding.current_lsn IS 'the latest of its changes that was read, or sent';
+COMMENT ON COLUMN kafka.stat_progress_decoding.changes IS 'changes read since it is large, to within a thousand';
+COMMENT ON COLUMN kafka.stat_progress_decoding.filtered_changes IS 'those of them that were not kept, because they are not sent';
+COMMENT ON COLUMN kafka.stat_progress_decoding.memory_bytes IS 'size of its changes in memory';
+COMMENT ON COLUMN kafka.stat_progress_decoding.spilled_bytes IS 'size of its changes in files, in the directory of the slot';
+GRANT SELECT ON kafka.stat_progress_decoding TO PUBLIC;
+
+CREATE OR REPLACE VIEW kafka.metrics WITH (security_barrier) AS
+SELECT p.database AS datname, p.pipeline, p.state, p.reason, p.hint,
+	extract(epoch FROM p.lag_time)::double precision AS lag_seconds,
+	CASE WHEN p.lag_time IS NOT NULL THEN p.lag_bytes END AS lag_bytes, p.retained_wal_bytes,
+	p.safe_wal_size AS wal_until_slot_lost_bytes,
+	p.transactions AS transactions_total, p.records AS records_total, p.bytes AS record_bytes_total,
+	p.dead_letters AS dead_letters_total, p.rejected_messages AS rejected_messages_total, m.queued_records,
+	p.checkpoints AS checkpoints_total, m.failed_checkpoints AS failed_checkpoints_total,
+	m.measured_checkpoints AS measured_checkpoints_total, m.flush_seconds AS checkpoint_flush_seconds_total,
+	m.postgres_commit_seconds AS checkpoint_postgres_commit_seconds_total,
+	m.kafka_commit_seconds AS checkpoint_kafka_commit_seconds_total,
+	m.copied_bytes AS snapshot_copied_bytes, m.copied_table_bytes AS snapshot_table_bytes,
+	l.filtered_changes_total, l.spilled_bytes_total, l.changes AS large_transaction_changes,
+	l.spilled_bytes AS large_transaction_spilled_bytes
+FROM kafka.server_pipelines p
+	JOIN pg_catalog.pg_database d ON d.datname = p.database
+	JOIN kafka.live_metrics() m ON m.database = d.oid AND m.pipeline = p.pipeline
+	JOIN kafka.live_decoding() l ON l.database = d.oid AND l.pipeline = p.pipeline;
+COMMENT ON COLUMN kafka.metrics.filtered_changes_total IS 'Changes of large transactions that were not kept, because they are not sent';
+COMMENT ON COLUMN kafka.metrics.spilled_bytes_total IS 'Changes that were written to files until their transaction ended';
+COMMENT ON COLUMN kafka.metrics.large_transaction_changes IS 'Changes of the large transaction that is being decoded; none without one';
+COMMENT ON COLUMN kafka.metrics.large_transaction_spilled_bytes IS 'How much of that transaction is in files; none without one';
+
 SELECT kafka.secure_schema();

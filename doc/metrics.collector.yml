@@ -164,6 +164,42 @@ metrics:
     values:
       - snapshot_table_bytes
     query_ref: transactional_kafka
+  - metric_name: transactional_kafka_filtered_changes_total
+    type: counter
+    help: Changes of large transactions that were not kept, because they are not sent
+    key_labels:
+      - datname
+      - pipeline
+    values:
+      - filtered_changes_total
+    query_ref: transactional_kafka
+  - metric_name: transactional_kafka_spilled_bytes_total
+    type: counter
+    help: Changes that were written to files until their transaction ended
+    key_labels:
+      - datname
+      - pipeline
+    values:
+      - spilled_bytes_total
+    query_ref: transactional_kafka
+  - metric_name: transactional_kafka_large_transaction_changes
+    type: gauge
+    help: Changes of the large transaction that is being decoded; none without one
+    key_labels:
+      - datname
+      - pipeline
+    values:
+      - large_transaction_changes
+    query_ref: transactional_kafka
+  - metric_name: transactional_kafka_large_transaction_spilled_bytes
+    type: gauge
+    help: How much of that transaction is in files; none without one
+    key_labels:
+      - datname
+      - pipeline
+    values:
+      - large_transaction_spilled_bytes
+    query_ref: transactional_kafka
   - metric_name: transactional_kafka_pipeline_info
     type: gauge
     help: Always 1; the label says in which state the pipeline is
@@ -223,7 +259,8 @@ queries:
         rejected_messages_total, queued_records, checkpoints_total, failed_checkpoints_total,
         measured_checkpoints_total, checkpoint_flush_seconds_total,
         checkpoint_postgres_commit_seconds_total, checkpoint_kafka_commit_seconds_total,
-        snapshot_copied_bytes, snapshot_table_bytes
+        snapshot_copied_bytes, snapshot_table_bytes, filtered_changes_total, spilled_bytes_total,
+        large_transaction_changes, large_transaction_spilled_bytes
       FROM kafka.metrics
   - query_name: transactional_kafka_pipeline
     query: SELECT datname, pipeline, state, 1 AS info FROM kafka.metrics

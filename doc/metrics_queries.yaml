@@ -7,7 +7,8 @@ transactional_kafka:
       rejected_messages_total, queued_records, checkpoints_total, failed_checkpoints_total,
       measured_checkpoints_total, checkpoint_flush_seconds_total,
       checkpoint_postgres_commit_seconds_total, checkpoint_kafka_commit_seconds_total,
-      snapshot_copied_bytes, snapshot_table_bytes
+      snapshot_copied_bytes, snapshot_table_bytes, filtered_changes_total, spilled_bytes_total,
+      large_transaction_changes, large_transaction_spilled_bytes
     FROM kafka.metrics
   metrics:
     - datname:
@@ -70,6 +71,18 @@ transactional_kafka:
     - snapshot_table_bytes:
         usage: GAUGE
         description: Size of the table whose existing rows are being copied; none without a copy
+    - filtered_changes_total:
+        usage: COUNTER
+        description: Changes of large transactions that were not kept, because they are not sent
+    - spilled_bytes_total:
+        usage: COUNTER
+        description: Changes that were written to files until their transaction ended
+    - large_transaction_changes:
+        usage: GAUGE
+        description: Changes of the large transaction that is being decoded; none without one
+    - large_transaction_spilled_bytes:
+        usage: GAUGE
+        description: How much of that transaction is in files; none without one
 
 transactional_kafka_pipeline:
   query: SELECT datname, pipeline, state, 1 AS info FROM kafka.metrics

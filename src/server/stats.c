@@ -130,6 +130,7 @@ tk_stats_clear(int index)
 	stats->last_commit_at = stats->unsent_since = stats->last_error_at = 0;
 	pg_atomic_write_u64(&stats->sent_until, 0);
 	stats->last_error[0] = '\0';
+	stats->decoding.xid = InvalidTransactionId;
 	for (int i = 0; i < TK_RUNNING_CHECKPOINTS; i++)
 		set_running_state(&stats->running[i], TK_CHECKPOINT_NONE, 0);
 	LWLockRelease(&stats->lock);
@@ -257,6 +258,7 @@ tk_stats_detach(void)
 	if (mine == NULL)
 		return;
 	tk_stats_failed("its process was ended", false);
+	tk_stats_decoding(NULL, 0, 0);
 	tk_wait_end();
 	tk_stats_queued(0);
 	mine = NULL;
@@ -573,6 +575,19 @@ tk_stats_settled(TimestampTz at)
 		return;
 	LWLockAcquire(&mine->lock, LW_EXCLUSIVE);
 	mine->unsent_since = 0;
+	LWLockRelease(&mine->lock);
+}
+
+void
+tk_stats_decoding(const TkDecoding *decoding, int64 spilled_bytes, int64 filtered_changes)
+{
+	LWLockAcquire(&mine->lock, LW_EXCLUSIVE);
+	if (decoding != NULL)
+		mine->decoding = *decoding;
+	else
+		mine->decoding.xid = InvalidTransactionId;
+	mine->counted.spilled_bytes += spilled_bytes;
+	mine->counted.filtered_changes += filtered_changes;
 	LWLockRelease(&mine->lock);
 }
 

@@ -97,6 +97,21 @@ typedef struct TkSecond
 	int64		bytes;
 } TkSecond;
 
+/* A large transaction that the worker decodes.  What is counted begins when it has become large. */
+typedef struct TkDecoding
+{
+	TransactionId xid;			/* Invalid: there is none */
+	TimestampTz since;			/* when it became large, or when its replay began */
+	XLogRecPtr	first_lsn;
+	XLogRecPtr	current_lsn;	/* the latest change that was read, or replayed */
+	XLogRecPtr	commit_lsn;		/* Invalid: it is still being read */
+	int64		subtransactions;
+	int64		changes;
+	int64		filtered_changes;
+	int64		memory_bytes;
+	int64		spilled_bytes;
+} TkDecoding;
+
 /* What a reset sets to zero.  Protected by the lock. */
 typedef struct TkCounted
 {
@@ -108,6 +123,8 @@ typedef struct TkCounted
 	int64		outcomes[TK_OUTCOMES];
 	int64		alarms;
 	int64		pool_waits;
+	int64		spilled_bytes;
+	int64		filtered_changes;
 
 	/* sums over all checkpoints that Kafka has committed */
 	int64		transactions;
@@ -133,6 +150,7 @@ typedef struct TkStats
 	TimestampTz unsent_since;	/* commit time of the oldest transaction in a failed checkpoint; 0: none */
 	TimestampTz last_error_at;
 	char		last_error[TK_REASON_MAX];
+	TkDecoding	decoding;
 
 	/* These are written without the lock. */
 	pg_atomic_uint64 triggered;
@@ -161,6 +179,9 @@ extern void tk_stats_rates(const TkStats *stats, double *transactions, double *r
 
 /* Returns the commit time of the oldest transaction that was read and isn't in Kafka yet; 0 if none is known. */
 extern TimestampTz tk_stats_oldest_unsent(const TkStats *stats);
+
+/* Called by the worker: shows this transaction (NULL: none), and adds to the counters of decoding. */
+extern void tk_stats_decoding(const TkDecoding *decoding, int64 spilled_bytes, int64 filtered_changes);
 
 extern const char *tk_wait_name(TkWaitKind kind);
 extern const char *tk_outcome_name(TkOutcome outcome);

@@ -30,6 +30,7 @@ PG_FUNCTION_INFO_V1(tk_live_redrive);
 PG_FUNCTION_INFO_V1(tk_live_checkpoints);
 PG_FUNCTION_INFO_V1(tk_live_progress);
 PG_FUNCTION_INFO_V1(tk_live_snapshots);
+PG_FUNCTION_INFO_V1(tk_live_decoding);
 PG_FUNCTION_INFO_V1(tk_stat_reset);
 PG_FUNCTION_INFO_V1(tk_live_metrics);
 
@@ -397,6 +398,37 @@ Datum
 tk_live_snapshots(PG_FUNCTION_ARGS)
 {
 	return return_rows(fcinfo, add_snapshot);
+}
+
+static void
+add_decoding(const TkPipelineEntry *entry, const TkStats *stats, ReturnSetInfo *set)
+{
+	const TkDecoding *d = &stats->decoding;
+	bool		none = !TransactionIdIsValid(d->xid);
+	Row			row = {0};
+
+	put_value(&row, ObjectIdGetDatum(entry->database), false);
+	put_value(&row, NameGetDatum(&entry->name), false);
+	put_bigint(&row, stats->counted.filtered_changes);
+	put_bigint(&row, stats->counted.spilled_bytes);
+	put_value(&row, TransactionIdGetDatum(d->xid), none);
+	put_time(&row, none ? 0 : d->since);
+	put_value(&row, LSNGetDatum(d->first_lsn), none);
+	put_value(&row, LSNGetDatum(d->current_lsn), none);
+	put_value(&row, LSNGetDatum(d->commit_lsn), none || XLogRecPtrIsInvalid(d->commit_lsn));
+	put_value(&row, Int64GetDatum(d->subtransactions), none);
+	put_value(&row, Int64GetDatum(d->changes), none);
+	put_value(&row, Int64GetDatum(d->filtered_changes), none);
+	put_value(&row, Int64GetDatum(d->memory_bytes), none);
+	put_value(&row, Int64GetDatum(d->spilled_bytes), none);
+	end_row(&row, set);
+}
+
+/* SQL: kafka.live_decoding() → setof record: the counters of decoding and the large transaction, in all databases */
+Datum
+tk_live_decoding(PG_FUNCTION_ARGS)
+{
+	return return_rows_of(fcinfo, InvalidOid, add_decoding);
 }
 
 /* Tells whether the entry still has this pipeline of this database.  The caller must hold the lock. */
