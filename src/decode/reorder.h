@@ -1,6 +1,6 @@
 /*
  * reorder.h
- *	  Gives WAL records to PostgreSQL's reorder buffer.
+ *	  Gives WAL records to PostgreSQL's reorder buffer, and keeps large transactions small there.
  */
 #ifndef TK_REORDER_H
 #define TK_REORDER_H

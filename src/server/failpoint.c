@@ -26,6 +26,17 @@ PG_FUNCTION_INFO_V1(tk_failpoints);
 
 #ifdef TK_FAILPOINTS
 
+int			tk_reorder_test = TK_REORDER_DEFAULT;
+
+static const struct config_enum_entry reorder_tests[] = {
+	{"default", TK_REORDER_DEFAULT, false},
+	{"never", TK_REORDER_NEVER, false},
+	{"always", TK_REORDER_ALWAYS, false},
+	{"spill", TK_REORDER_SPILL, false},
+	{"drop_all", TK_REORDER_DROP_ALL, false},
+	{NULL, 0, false}
+};
+
 typedef enum FailAction
 {
 	FAIL_NOT,
@@ -161,6 +172,10 @@ tk_failpoint_init(void)
 							   "Where a worker is made to fail, as \"name:action\" (test builds only).",
 							   NULL, &failpoints_setting, "", PGC_SUSET, GUC_NOT_IN_SAMPLE,
 							   check_setting, NULL, NULL);
+	DefineCustomEnumVariable("transactional_kafka.test_reorder",
+							 "Which transactions are filtered and packed while they are decoded (test builds only).",
+							 NULL, &tk_reorder_test, TK_REORDER_DEFAULT, reorder_tests, PGC_SUSET, GUC_NOT_IN_SAMPLE,
+							 NULL, NULL, NULL);
 #endif
 }
 

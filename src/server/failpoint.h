@@ -60,14 +60,26 @@ typedef enum TkFailpoint
 	TK_FP_COUNT
 } TkFailpoint;
 
+/* The setting transactional_kafka.test_reorder: which transactions decode/reorder.c treats as large */
+typedef enum TkReorderTest
+{
+	TK_REORDER_DEFAULT,
+	TK_REORDER_NEVER,			/* none: this is the reference */
+	TK_REORDER_ALWAYS,			/* all, and the filter guesses at a file's first change */
+	TK_REORDER_SPILL,			/* the same, and they are spilled early */
+	TK_REORDER_DROP_ALL			/* all, and the filter guesses that nothing is sent */
+} TkReorderTest;
+
 #ifdef TK_FAILPOINTS
 extern void tk_failpoint(TkFailpoint point);
 extern bool tk_failpoint_waits;
+extern int	tk_reorder_test;
 
 #define TK_FAILPOINT(symbol) tk_failpoint(TK_FP_##symbol)
 #else
 #define TK_FAILPOINT(symbol) ((void) 0)
 #define tk_failpoint_waits false
+#define tk_reorder_test TK_REORDER_DEFAULT
 #endif
 
 extern void tk_failpoint_init(void);
