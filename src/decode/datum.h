@@ -12,12 +12,14 @@
 #include "records/change.h"
 
 typedef struct TkDatumReader TkDatumReader;
+typedef struct TkElementReader TkElementReader;
 
 /* How the values of one column are read */
 struct TkDatumReader
 {
 	void		(*read) (TkDatumReader *reader, Datum datum, TkValue *value);
 	FmgrInfo	output;
+	TkElementReader *element;	/* of an array that is read typed; else NULL */
 };
 
 /*

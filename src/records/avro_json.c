@@ -18,9 +18,9 @@
 #include "records/avro.h"
 #include "records/avro_type.h"
 #include "records/binary.h"
-#include "records/encode_value.h"
 #include "records/string_json.h"
 #include "records/text.h"
+#include "records/value.h"
 
 #define DEPTH_MAX		(2 * TK_JSON_DEPTH_MAX) /* of a value, with the defaults in it */
 #define DEFAULTS_MAX	(1024 * 1024)	/* size of a schema's defaults, in bytes.  Defaults that consist of others
@@ -320,12 +320,11 @@ has_digits(const char *text, int before, int behind)
 static bool
 append_decimal(TkBuffer *out, const TkAvroType *type, TkJson value)
 {
-	TkType		numeric = {.kind = TK_KIND_NUMERIC,.typmod = type->scale + 4};
 	char		text[2100];		/* up to 1000 digits on each side of the point */
 
 	return copy_text(value, text, sizeof(text)) && tk_is_json_number(text, strlen(text)) &&
 		has_digits(text, type->precision - type->scale, type->scale) &&
-		tk_append_decimal(out, &numeric, text, strlen(text), append_bytes);
+		tk_append_unscaled(out, tk_text_value(text, strlen(text)), type->scale, append_bytes);
 }
 
 /* Writes bytes or a fixed, whose numbers have their sign in front. */
@@ -435,7 +434,7 @@ write_time(TkBuffer *out, TkAvroLogical logical, TkJson value)
 		type.kind = TK_KIND_TIME;
 	else if (normalize_timestamp(text) && local)
 		return false;
-	if (!tk_read_number(&type, text, strlen(text), TK_STYLE_LOGICAL, &n) || n == INT64_MAX ||
+	if (!tk_read_number(&type, tk_text_value(text, strlen(text)), TK_STYLE_LOGICAL, &n) || n == INT64_MAX ||
 		(logical == TK_AVRO_DATE && (n < INT32_MIN || n > INT32_MAX)))
 		return false;
 	tk_avro_long(out, millis ? tk_to_ms(n) : n);

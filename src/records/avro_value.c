@@ -9,7 +9,7 @@
 
 #include "records/avro.h"
 #include "records/binary.h"
-#include "records/encode_value.h"
+#include "records/value.h"
 
 void
 tk_avro_bytes(TkBuffer *out, const unsigned char *bytes, size_t len)

@@ -11,24 +11,6 @@
 #include "records/text.h"
 
 bool
-tk_read_integer(const char *text, size_t len, int64_t *n)
-{
-	const char *p = text;
-	const char *end = text + len;
-	bool		negative = len > 0 && *p == '-';
-	uint64_t	digits = 0;
-
-	if (negative)
-		p++;
-	if (p == end)
-		return false;
-	for (; p < end && tk_is_digit(*p); p++)
-		digits = digits * 10 + (uint64_t) (*p - '0');
-	*n = (int64_t) (negative ? -digits : digits);
-	return p == end;
-}
-
-bool
 tk_append_bytea(TkBuffer *out, const char *text, size_t len)
 {
 	unsigned char *w;
@@ -84,39 +66,56 @@ read_short_double(const char *text, size_t len, double *d)
 	return true;
 }
 
-bool
-tk_append_real(TkBuffer *out, const char *text, size_t len, bool single)
+/* Appends a float or a double.  Both formats have the lowest byte first. */
+static void
+append_ieee(TkBuffer *out, double number, bool single)
 {
-	char		copy[1100];		/* numeric and jsonb have all digits of a double, and no exponent */
-	char	   *end;
-	uint64_t	bits = 0;
+	uint64_t	bits;
 
-	if (len == 0 || len >= sizeof(copy))
-		return false;
-	memcpy(copy, text, len);
-	copy[len] = '\0';
 	if (single)
 	{
-		float		f = strtof(copy, &end);
+		float		f = (float) number;
 		uint32_t	word;
 
 		memcpy(&word, &f, sizeof(word));
 		bits = word;
 	}
 	else
-	{
-		double		d;
+		memcpy(&bits, &number, sizeof(bits));
+	bits = tk_little_endian(bits);
+	if (single)
+		tk_buffer_append(out, (const char *) &bits, sizeof(float));
+	else
+		tk_buffer_append(out, (const char *) &bits, sizeof(double));
+}
 
-		end = copy + len;
-		if (!read_short_double(text, len, &d))
-			d = strtod(copy, &end);
-		memcpy(&bits, &d, sizeof(d));
-	}
+bool
+tk_append_real(TkBuffer *out, const char *text, size_t len, bool single)
+{
+	char		copy[1100];		/* numeric and jsonb have all digits of a double, and no exponent */
+	char	   *end;
+	double		d;
 
-	/* Both formats have the lowest byte first. */
-	for (int i = 0; i < (single ? 4 : 8); i++)
-		tk_buffer_char(out, (char) (bits >> 8 * i));
+	if (len == 0 || len >= sizeof(copy))
+		return false;
+	memcpy(copy, text, len);
+	copy[len] = '\0';
+	end = copy + len;
+	if (single)
+		d = strtof(copy, &end);
+	else if (!read_short_double(text, len, &d))
+		d = strtod(copy, &end);
+	append_ieee(out, d, single);
 	return *end == '\0';
+}
+
+bool
+tk_append_real_value(TkBuffer *out, const TkValue *value, bool single)
+{
+	if (value->kind != TK_VALUE_REAL)
+		return tk_append_real(out, value->data, value->len, single);
+	append_ieee(out, value->real.number, single);
+	return true;
 }
 
 bool
@@ -163,30 +162,27 @@ tk_append_short_string(TkBuffer *out, const TkType *type, const TkValue *value, 
 size_t
 tk_write_transaction_id(char id[TK_ID_MAX], const TkTransaction *transaction)
 {
-	TkBuffer	out = {id, 0, TK_ID_MAX, false};
+	char	   *w = tk_write_unsigned(id, transaction->xid);
 
-	tk_unsigned(&out, transaction->xid);
-	tk_buffer_char(&out, ':');
-	tk_unsigned(&out, transaction->commit_lsn);
-	return out.len;
+	*w++ = ':';
+	return (size_t) (tk_write_unsigned(w, transaction->commit_lsn) - id);
 }
 
 size_t
-tk_write_sequence(char sequence[TK_ID_MAX], const TkTransaction *transaction, const TkChange *change)
+tk_write_sequence(char sequence[TK_ID_MAX], TkTransaction *transaction, const TkChange *change)
 {
-	TkBuffer	out = {sequence, 0, TK_ID_MAX, false};
+	char	   *w = sequence;
 
 	if (transaction->previous_commit_lsn == 0)
-		append_literal(&out, "[null,\"");
+		w = write_literal(w, "[null,\"");
 	else
 	{
-		append_literal(&out, "[\"");
-		tk_unsigned(&out, transaction->previous_commit_lsn);
-		append_literal(&out, "\",\"");
+		w = write_literal(w, "[\"");
+		w = tk_write_repeated(w, &transaction->repeated.previous_commit_lsn, transaction->previous_commit_lsn);
+		w = write_literal(w, "\",\"");
 	}
-	tk_unsigned(&out, change->lsn);
-	append_literal(&out, "\"]");
-	return out.len;
+	w = tk_write_unsigned(w, change->lsn);
+	return (size_t) (write_literal(w, "\"]") - sequence);
 }
 
 /*

@@ -26,11 +26,11 @@ tk_is_ascii(const char *text, size_t len)
 	return (all & UINT64_C(0x8080808080808080)) == 0;
 }
 
-/* Reads an integer.  Returns false if the text is none. */
-extern bool tk_read_integer(const char *text, size_t len, int64_t *n);
-
 /* Reads a number or one of its special values, and appends it as a float or a double. */
 extern bool tk_append_real(TkBuffer *out, const char *text, size_t len, bool single);
+
+/* The same for a column's value */
+extern bool tk_append_real_value(TkBuffer *out, const TkValue *value, bool single);
 
 /* Appends the bytes of a bytea, whose text looks like '\x00ff'.  Returns false for another text. */
 extern bool tk_append_bytea(TkBuffer *out, const char *text, size_t len);
@@ -56,7 +56,7 @@ extern bool tk_append_short_string(TkBuffer *out, const TkType *type, const TkVa
  */
 #define TK_ID_MAX	64
 extern size_t tk_write_transaction_id(char id[TK_ID_MAX], const TkTransaction *transaction);
-extern size_t tk_write_sequence(char sequence[TK_ID_MAX], const TkTransaction *transaction, const TkChange *change);
+extern size_t tk_write_sequence(char sequence[TK_ID_MAX], TkTransaction *transaction, const TkChange *change);
 
 /* Returns the milliseconds of a time in µs, rounded down also before 1970. */
 static inline int64_t

@@ -49,6 +49,22 @@ tk_buffer_reserve(TkBuffer *b, size_t more)
 	return b->cap - b->len >= more || tk_buffer_grow(b, more);
 }
 
+/*
+ * For code that writes by a pointer: makes room for "more" bytes, at least one, and returns where they go; NULL if that
+ * is impossible.  tk_buffer_end_at() then takes the end of what was written.
+ */
+static inline char *
+tk_buffer_room(TkBuffer *b, size_t more)
+{
+	return tk_buffer_reserve(b, more) ? b->data + b->len : NULL;
+}
+
+static inline void
+tk_buffer_end_at(TkBuffer *b, const char *end)
+{
+	b->len = (size_t) (end - b->data);
+}
+
 static inline void
 tk_buffer_append(TkBuffer *b, const char *bytes, size_t len)
 {

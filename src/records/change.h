@@ -1,18 +1,19 @@
 /*
  * change.h
- *	  A change of a table, as change.c reads it from pgoutput's messages and
- *	  the encoders write it.
+ *	  A change of a table, as the encoders get it.
  *
  * Plain C without postgres.h, because the encoders and their unit tests
- * include it.  The bytes of values belong to the message from pgoutput and are
- * valid until the next message.  A TkRelation is valid until pgoutput
- * describes the relation again.
+ * include it.  The bytes of values belong to whoever has made the change, and
+ * are valid until the next change.  A TkRelation is valid until the table is
+ * described again.
  */
 #ifndef TK_CHANGE_H
 #define TK_CHANGE_H
 
 #include <stdbool.h>
 #include <stdint.h>
+
+#include "records/digits.h"
 
 /* Decides how the text of a column's value becomes JSON.  A domain has the kind of its base type. */
 typedef enum TkKind
@@ -26,7 +27,7 @@ typedef enum TkKind
 	TK_KIND_LTREE,
 	TK_KIND_ENUM,				/* see TkType.labels */
 	TK_KIND_BOOL,				/* 't' | 'f' */
-	TK_KIND_SMALLINT,			/* its digits are valid JSON */
+	TK_KIND_SMALLINT,			/* its digits are valid JSON, as for all kinds up to OID */
 	TK_KIND_INTEGER,
 	TK_KIND_BIGINT,
 	TK_KIND_OID,
@@ -131,13 +132,42 @@ typedef struct TkRelation
 /* The kinds of a column's value in a tuple, as pgoutput sends them */
 #define TK_VALUE_NULL		'n'
 #define TK_VALUE_UNCHANGED	'u' /* a TOASTed value that the UPDATE didn't change: the WAL doesn't have it */
-#define TK_VALUE_TEXT		't'
+#define TK_VALUE_TEXT		't' /* PostgreSQL's text, in UTF-8; a value of any type may come so */
+
+/*
+ * The kinds of typed values, which decode/datum.c takes straight from a tuple.  Each gives the same bytes as its text.
+ * Within a change, values of a column that have the same text must have the same kind, because keys are compared by it.
+ */
+#define TK_VALUE_INTEGER	'i' /* bool, integers; finite date, time, timestamp[tz] as PostgreSQL counts them */
+#define TK_VALUE_REAL		'r' /* a finite real or double precision */
+#define TK_VALUE_BYTES		'y' /* bytea, uuid */
+#define TK_VALUE_NUMERIC	'd' /* the bytes that PostgreSQL stores, without the header of the varlena */
+#define TK_VALUE_JSONB		'j' /* likewise */
+#define TK_VALUE_ARRAY		'a' /* an array that is empty, or has one dimension that begins at 1 */
+
+/* Writes the text of a float, without a NUL, and returns its length.  It needs TK_REAL_ROOM bytes. */
+typedef int (*TkPrintReal) (double number, char *text);
+
+#define TK_REAL_ROOM		32
+
+/* {kind, len, data} initializes a value, although "data" is in a union. */
+#pragma GCC diagnostic ignored "-Wmissing-braces"
 
 typedef struct TkValue
 {
 	char		kind;
-	uint32_t	len;
-	const char *data;			/* UTF-8, not NUL-terminated */
+	uint32_t	len;			/* number of bytes, or of elements */
+	union
+	{
+		const char *data;		/* not NUL-terminated, and not aligned */
+		int64_t		integer;
+		struct
+		{
+			double		number;
+			TkPrintReal print;	/* the shortest digits come from PostgreSQL, which the encoders can't call */
+		}			real;
+		const struct TkValue *elements;
+	};
 } TkValue;
 
 typedef enum TkOperation
@@ -158,6 +188,16 @@ typedef struct TkChange
 	uint64_t	lsn;			/* position of the change's WAL record */
 } TkChange;
 
+/* The numbers that all records of a transaction repeat.  Only the encoders use them; they need no reset. */
+typedef struct TkRepeated
+{
+	TkDigits	xid;
+	TkDigits	commit_lsn;
+	TkDigits	previous_commit_lsn;
+	TkDigits	commit_us;
+	TkDigits	processing_us;
+} TkRepeated;
+
 /* The transaction that the change belongs to. */
 typedef struct TkTransaction
 {
@@ -169,6 +209,7 @@ typedef struct TkTransaction
 	int64_t		processing_us;	/* when this worker began to process it, µs since the Unix epoch */
 	uint64_t	sequence;		/* number of the latest record; the first has 1 */
 	uint64_t	total_order;	/* number of the latest event; the first has 1 */
+	TkRepeated	repeated;
 } TkTransaction;
 
 #endif							/* TK_CHANGE_H */

@@ -1,7 +1,6 @@
 /*
  * encode_json.c
- *	  Parts of JSON: strings, numbers, and column values from PostgreSQL's
- *	  text.
+ *	  Parts of JSON: strings, numbers, and column values.
  *
  * These functions append valid JSON in valid UTF-8 whatever bytes they get.
  * Text is written without quotes only after its bytes have been checked.
@@ -15,293 +14,56 @@
  * extra_float_digits = 1 and lc_monetary = C.
  */
 
-#include <stdlib.h>
-
-#include "records/encode_value.h"
 #include "records/text.h"
+#include "records/value.h"
 
-/* Length of the longest escape of one byte: \u001f */
-#define ESCAPE_MAX	6
+#define UUID_BYTES	16
 
-/*
- * Room for the escapes is reserved for this many input bytes at a time.
- * Otherwise a large string would ask for six times its size.
- */
-#define CHUNK		((size_t) 16384)
-
-#define EACH_BYTE(b)	(UINT64_C(0x0101010101010101) * (b))
-
-enum
-{
-	PLAIN = 0,					/* written as it is */
-	ESCAPE,						/* control characters, quote, backslash */
-	MULTIBYTE					/* part of a character that is not ASCII */
-};
-
-#define FIRST_CONTROL	0x00
-#define LAST_CONTROL	0x1F
-#define FIRST_MULTIBYTE	0x80
-#define LAST_MULTIBYTE	0xFF
-
-static const unsigned char byte_class[256] = {
-	[FIRST_CONTROL...LAST_CONTROL] = ESCAPE,
-	['"'] = ESCAPE,
-	['\\'] = ESCAPE,
-	[FIRST_MULTIBYTE...LAST_MULTIBYTE] = MULTIBYTE
-};
-
-static const char digit_pairs[] =
-"00010203040506070809"
-"10111213141516171819"
-"20212223242526272829"
-"30313233343536373839"
-"40414243444546474849"
-"50515253545556575859"
-"60616263646566676869"
-"70717273747576777879"
-"80818283848586878889"
-"90919293949596979899";
-
-static const char upper_hex_digits[] = "0123456789ABCDEF";
 static const char hex_digits[] = "0123456789abcdef";
 static const char base64_digits[] = "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789+/";
 
 void
 tk_unsigned(TkBuffer *out, uint64_t n)
 {
-	char		digits[20];
-	char	   *p = digits + sizeof(digits);
-	unsigned	rest;
+	char	   *w = tk_buffer_room(out, TK_DIGITS_ROOM);
 
-	/*
-	 * Most numbers here are WAL positions and times with 12 to 16 digits.  So divide the 64-bit number only once
-	 * for each four digits, and compute the rest in 32 bits.
-	 */
-	while (n >= 10000)
-	{
-		rest = (unsigned) (n % 10000);
-		n /= 10000;
-		p -= 4;
-		memcpy(p, digit_pairs + rest / 100 * 2, 2);
-		memcpy(p + 2, digit_pairs + rest % 100 * 2, 2);
-	}
-	rest = (unsigned) n;
-	if (rest >= 100)
-	{
-		p -= 2;
-		memcpy(p, digit_pairs + rest % 100 * 2, 2);
-		rest /= 100;
-	}
-	if (rest >= 10)
-	{
-		p -= 2;
-		memcpy(p, digit_pairs + rest * 2, 2);
-	}
-	else
-		*--p = (char) ('0' + rest);
-	tk_buffer_append(out, p, (size_t) (digits + sizeof(digits) - p));
+	if (w != NULL)
+		tk_buffer_end_at(out, tk_write_unsigned(w, n));
+}
+
+static inline void
+append_integer(TkBuffer *out, int64_t n)
+{
+	char	   *w = tk_buffer_room(out, TK_DIGITS_ROOM);
+
+	if (w != NULL)
+		tk_buffer_end_at(out, tk_write_signed(w, n));
 }
 
 void
 tk_decimal(TkBuffer *out, int64_t n)
 {
-	if (n < 0)
-	{
-		tk_buffer_char(out, '-');
-		tk_unsigned(out, -(uint64_t) n);
-	}
-	else
-		tk_unsigned(out, (uint64_t) n);
-}
-
-/* Returns true if any of the eight bytes is not PLAIN. */
-static inline bool
-word_needs_care(uint64_t w)
-{
-	uint64_t	quote = w ^ EACH_BYTE('"');
-	uint64_t	backslash = w ^ EACH_BYTE('\\');
-
-	/*
-	 * A subtraction sets the top bit of each byte that was smaller than the subtracted one.  The borrow may set
-	 * it wrongly in the next higher byte, but only if the lower byte has it rightly.  Bytes whose own top bit is
-	 * set are not PLAIN anyway, so they need no mask.
-	 */
-	return (((w - EACH_BYTE(0x20)) |
-			 (quote - EACH_BYTE(1)) |
-			 (backslash - EACH_BYTE(1)) |
-			 w) & EACH_BYTE(0x80)) != 0;
-}
-
-static inline char *
-write_escape(char *w, unsigned char c, const char *digits)
-{
-	*w++ = '\\';
-	switch (c)
-	{
-		case '"':
-		case '\\':
-			*w++ = (char) c;
-			break;
-		case '\b':
-			*w++ = 'b';
-			break;
-		case '\f':
-			*w++ = 'f';
-			break;
-		case '\n':
-			*w++ = 'n';
-			break;
-		case '\r':
-			*w++ = 'r';
-			break;
-		case '\t':
-			*w++ = 't';
-			break;
-		default:
-			memcpy(w, "u00", 3);
-			w[3] = digits[c >> 4];
-			w[4] = digits[c & 15];
-			w += 5;
-	}
-	return w;
-}
-
-static char *
-write_utf16(char *w, uint32_t unit)
-{
-	w[0] = '\\';
-	w[1] = 'u';
-	w[2] = upper_hex_digits[unit >> 12];
-	w[3] = upper_hex_digits[unit >> 8 & 15];
-	w[4] = upper_hex_digits[unit >> 4 & 15];
-	w[5] = upper_hex_digits[unit & 15];
-	return w + 6;
-}
-
-/* Writes a character, given as four bytes of UTF-8, as two surrogates. */
-static char *
-write_surrogates(char *w, const unsigned char *p)
-{
-	uint32_t	c = (uint32_t) (p[0] & 7) << 18 | (uint32_t) (p[1] & 63) << 12 | (uint32_t) (p[2] & 63) << 6 | (p[3] & 63);
-
-	c -= 0x10000;
-	w = write_utf16(w, 0xD800 + (c >> 10));
-	return write_utf16(w, 0xDC00 + (c & 0x3FF));
-}
-
-/*
- * Inline, so that the compiler makes one copy for each caller.  In two of the
- * copies the way of escaping is a constant.
- */
-static inline void
-append_text(TkBuffer *out, const char *text, size_t len, TkEscape escape)
-{
-	const unsigned char *p = (const unsigned char *) text;
-	const unsigned char *end = p + len;
-	const char *digits = escape == TK_ESCAPE_JSON ? hex_digits : upper_hex_digits;
-
-	while (p < end)
-	{
-		size_t		chunk = (size_t) (end - p) < CHUNK ? (size_t) (end - p) : CHUNK;
-		const unsigned char *stop = p + chunk;
-		char	   *w;
-
-		/* The last character of the chunk may end up to three bytes behind it, and may become two escapes. */
-		if (!tk_buffer_reserve(out, chunk * ESCAPE_MAX + ESCAPE_MAX))
-			return;
-		w = out->data + out->len;
-		while (p < stop)
-		{
-			while (stop - p >= 8)
-			{
-				uint64_t	word;
-
-				memcpy(&word, p, 8);
-				if (word_needs_care(word))
-					break;
-				memcpy(w, &word, 8);
-				w += 8;
-				p += 8;
-			}
-			while (p < stop && byte_class[*p] == PLAIN)
-				*w++ = (char) *p++;
-			while (p < stop && byte_class[*p] == MULTIBYTE)
-			{
-				size_t		n = tk_utf8_length(p, end);
-
-				if (n == 0)
-				{
-					memcpy(w, "\xEF\xBF\xBD", 3);	/* U+FFFD */
-					w += 3;
-					p++;
-				}
-				else if (n == 4 && escape == TK_ESCAPE_JACKSON_UTF8)
-				{
-					w = write_surrogates(w, p);
-					p += n;
-				}
-				else
-				{
-					memcpy(w, p, n);
-					w += n;
-					p += n;
-				}
-			}
-			while (p < stop && byte_class[*p] == ESCAPE)
-			{
-				if (escape != TK_ESCAPE_NONE)
-					w = write_escape(w, *p++, digits);
-				else
-					*w++ = (char) *p++;
-			}
-		}
-		out->len = (size_t) (w - out->data);
-	}
-}
-
-static void
-append_readable(TkBuffer *out, const char *text, size_t len)
-{
-	append_text(out, text, len, TK_ESCAPE_JSON);
-}
-
-static void
-append_jackson(TkBuffer *out, const char *text, size_t len)
-{
-	append_text(out, text, len, TK_ESCAPE_JACKSON_UTF8);
-}
-
-void
-tk_append_text(TkBuffer *out, const char *text, size_t len, TkEscape escape)
-{
-	if (escape == TK_ESCAPE_JSON)
-		append_readable(out, text, len);
-	else if (escape == TK_ESCAPE_JACKSON_UTF8)
-		append_jackson(out, text, len);
-	else
-		append_text(out, text, len, escape);
+	append_integer(out, n);
 }
 
 void
 tk_json_string(TkBuffer *out, const char *text, size_t len)
 {
-	tk_buffer_char(out, '"');
-	append_readable(out, text, len);
-	tk_buffer_char(out, '"');
+	tk_append_quoted(out, text, len, TK_ESCAPE_JSON);
+}
+
+static inline TkEscape
+escape_for(int style)
+{
+	if ((style & TK_STYLE_INNER) != 0)
+		return TK_ESCAPE_JACKSON;
+	return (style & TK_STYLE_DEBEZIUM) != 0 ? TK_ESCAPE_JACKSON_UTF8 : TK_ESCAPE_JSON;
 }
 
 void
 tk_json_text(TkBuffer *out, const char *text, size_t len, int style)
 {
-	TkEscape	escape = TK_ESCAPE_JSON;
-
-	if ((style & TK_STYLE_INNER) != 0)
-		escape = TK_ESCAPE_JACKSON;
-	else if ((style & TK_STYLE_DEBEZIUM) != 0)
-		escape = TK_ESCAPE_JACKSON_UTF8;
-	tk_buffer_char(out, '"');
-	tk_append_text(out, text, len, escape);
-	tk_buffer_char(out, '"');
+	tk_append_quoted(out, text, len, escape_for(style));
 }
 
 bool
@@ -338,6 +100,15 @@ tk_is_json_number(const char *p, size_t len)
 	return p == end;
 }
 
+static inline void
+append_bool(TkBuffer *out, const TkValue *value)
+{
+	if (tk_value_is_true(value))
+		append_literal(out, "true");
+	else
+		append_literal(out, "false");
+}
+
 /* Appends a number without quotes.  NaN and the infinities, which JSON doesn't have, become strings. */
 static void
 append_number(TkBuffer *out, const char *text, size_t len)
@@ -363,69 +134,73 @@ append_money(TkBuffer *out, const char *text, size_t len)
 	tk_buffer_char(out, '"');
 }
 
+static inline char *
+write_base64_group(char *w, uint32_t bits)
+{
+	w[0] = base64_digits[bits >> 18];
+	w[1] = base64_digits[bits >> 12 & 63];
+	w[2] = base64_digits[bits >> 6 & 63];
+	w[3] = base64_digits[bits & 63];
+	return w + 4;
+}
+
+static char *
+write_base64(char *w, const unsigned char *bytes, size_t len)
+{
+	for (; len >= 3; bytes += 3, len -= 3)
+		w = write_base64_group(w, (uint32_t) bytes[0] << 16 | (uint32_t) bytes[1] << 8 | bytes[2]);
+	if (len == 0)
+		return w;
+	w = write_base64_group(w, (uint32_t) bytes[0] << 16 | (len > 1 ? (uint32_t) bytes[1] << 8 : 0));
+	w[-1] = '=';
+	if (len == 1)
+		w[-2] = '=';
+	return w;
+}
+
 void
 tk_append_base64(TkBuffer *out, const unsigned char *bytes, size_t len)
 {
-	char	   *w;
+	char	   *w = tk_buffer_room(out, (len + 2) / 3 * 4 + 2);
 
-	if (!tk_buffer_reserve(out, (len + 2) / 3 * 4 + 2))
+	if (w == NULL)
 		return;
-	w = out->data + out->len;
 	*w++ = '"';
-	for (; len > 0; bytes += 3)
-	{
-		size_t		n = len < 3 ? len : 3;
-		uint32_t	bits = (uint32_t) bytes[0] << 16 | (n > 1 ? (uint32_t) bytes[1] << 8 : 0) | (n > 2 ? bytes[2] : 0);
-
-		w[0] = base64_digits[bits >> 18];
-		w[1] = base64_digits[bits >> 12 & 63];
-		w[2] = n > 1 ? base64_digits[bits >> 6 & 63] : '=';
-		w[3] = n > 2 ? base64_digits[bits & 63] : '=';
-		w += 4;
-		len -= n;
-	}
+	w = write_base64(w, bytes, len);
 	*w++ = '"';
-	out->len = (size_t) (w - out->data);
+	tk_buffer_end_at(out, w);
 }
 
 bool
 tk_append_hex(TkBuffer *out, const char *text, size_t len)
 {
-	const char *p = text;
-	size_t		left = len / 2;
+	const char *end = text + len;
 	char	   *w;
 
 	if (len % 2 != 0)
 		return false;
-	if (!tk_buffer_reserve(out, (left + 2) / 3 * 4 + 2))
+	w = tk_buffer_room(out, (len / 2 + 2) / 3 * 4 + 2);
+	if (w == NULL)
 		return true;
-	w = out->data + out->len;
 	*w++ = '"';
-	while (left > 0)
+	while (text < end)
 	{
-		unsigned	n = left < 3 ? (unsigned) left : 3;
-		uint32_t	bits = 0;
-		unsigned	i;
+		unsigned char bytes[3 * 32];	/* whole groups, so that only the last part is padded */
+		size_t		n;
 
-		for (i = 0; i < n * 2; i++)
+		for (n = 0; n < sizeof(bytes) && text < end; n++, text += 2)
 		{
-			int			digit = tk_hex_digit(p[i]);
+			int			byte = tk_hex_byte(text);
 
 			/* out->len is not changed yet, so nothing is appended. */
-			if (digit < 0)
+			if (byte < 0)
 				return false;
-			bits |= (uint32_t) digit << (20 - 4 * i);
+			bytes[n] = (unsigned char) byte;
 		}
-		w[0] = base64_digits[bits >> 18];
-		w[1] = base64_digits[bits >> 12 & 63];
-		w[2] = n > 1 ? base64_digits[bits >> 6 & 63] : '=';
-		w[3] = n > 2 ? base64_digits[bits & 63] : '=';
-		w += 4;
-		p += n * 2;
-		left -= n;
+		w = write_base64(w, bytes, n);
 	}
 	*w++ = '"';
-	out->len = (size_t) (w - out->data);
+	tk_buffer_end_at(out, w);
 	return true;
 }
 
@@ -499,35 +274,17 @@ append_nested(bool (*nested) (TkBuffer *, const TkType *, const char *, size_t, 
 	}
 }
 
-void
-tk_json_value(TkBuffer *out, const TkType *type, const TkValue *value, int style)
+/* Appends the readable form of a value that came as text. */
+static void
+append_readable_text(TkBuffer *out, const TkType *type, const TkValue *value, int style)
 {
 	const char *text = value->data;
 	size_t		len = value->len;
 
-	if (value->kind == TK_VALUE_NULL)
-	{
-		tk_buffer_append(out, "null", 4);
-		return;
-	}
-	if ((style & TK_STYLE_TYPED) != 0 && (type->kind == TK_KIND_REAL || type->kind == TK_KIND_FLOAT) &&
-		!tk_is_json_number(text, len))
-	{
-		tk_buffer_append(out, "null", 4);
-		return;
-	}
-	if ((style & TK_STYLE_DEBEZIUM) != 0 && tk_append_debezium_value(out, type, text, len, style))
-		return;
-	if ((style & TK_STYLE_LOGICAL) != 0 && tk_append_logical_value(out, type, text, len, style))
-		return;
-
 	switch (type->kind)
 	{
 		case TK_KIND_BOOL:
-			if (len == 1 && text[0] == 't')
-				tk_buffer_append(out, "true", 4);
-			else
-				tk_buffer_append(out, "false", 5);
+			append_bool(out, value);
 			break;
 		case TK_KIND_SMALLINT:
 		case TK_KIND_INTEGER:
@@ -593,4 +350,122 @@ tk_json_value(TkBuffer *out, const TkType *type, const TkValue *value, int style
 			tk_json_text(out, text, len, style);
 			break;
 	}
+}
+
+static void
+append_real(TkBuffer *out, const TkValue *value)
+{
+	char	   *w = tk_buffer_room(out, TK_REAL_ROOM);
+
+	if (w != NULL)
+		tk_buffer_end_at(out, w + value->real.print(value->real.number, w));
+}
+
+static void
+append_uuid(TkBuffer *out, const unsigned char *bytes)
+{
+	/* Where the digits of each byte go */
+	static const unsigned char places[UUID_BYTES] = {1, 3, 5, 7, 10, 12, 15, 17, 20, 22, 25, 27, 29, 31, 33, 35};
+	static const char form[] = "\"00000000-0000-0000-0000-000000000000\"";
+	char	   *w = tk_buffer_room(out, sizeof(form));
+
+	if (w == NULL)
+		return;
+	tk_buffer_end_at(out, write_literal(w, form));
+#pragma GCC unroll 16
+	for (int i = 0; i < UUID_BYTES; i++)
+	{
+		unsigned	byte = bytes[i];
+
+		w[places[i]] = hex_digits[byte >> 4];
+		w[places[i] + 1] = hex_digits[byte & 15];
+	}
+}
+
+static void
+append_elements(TkBuffer *out, const TkType *type, const TkValue *array, int style)
+{
+	tk_buffer_char(out, '[');
+	for (uint32_t i = 0; i < array->len; i++)
+	{
+		if (i > 0)
+			tk_buffer_char(out, ',');
+		tk_json_value(out, type->element, &array->elements[i], style | TK_STYLE_ELEMENT);
+	}
+	tk_buffer_char(out, ']');
+}
+
+static void
+append_jsonb(TkBuffer *out, const TkValue *value, int style)
+{
+	if ((style & TK_STYLE_INLINE_JSON) != 0)
+	{
+		tk_append_jsonb(out, value, TK_ESCAPE_NONE);
+		return;
+	}
+	tk_buffer_char(out, '"');
+	tk_append_jsonb(out, value, escape_for(style));
+	tk_buffer_char(out, '"');
+}
+
+/* Appends a value whose form may depend on the style.  It is not inline, so that its caller needs no stack frame. */
+static __attribute__((noinline)) void
+append_styled(TkBuffer *out, const TkType *type, const TkValue *value, int style)
+{
+	if ((style & TK_STYLE_TYPED) != 0 && value->kind == TK_VALUE_TEXT &&
+		(type->kind == TK_KIND_REAL || type->kind == TK_KIND_FLOAT) && !tk_is_json_number(value->data, value->len))
+	{
+		append_literal(out, "null");
+		return;
+	}
+	if ((style & TK_STYLE_DEBEZIUM) != 0 && tk_append_debezium_value(out, type, value, style))
+		return;
+	if ((style & TK_STYLE_LOGICAL) != 0 && tk_append_logical_value(out, type, value, style))
+		return;
+
+	switch (value->kind)
+	{
+		case TK_VALUE_INTEGER:
+			if (type->kind == TK_KIND_BOOL)
+				append_bool(out, value);
+			else
+				tk_append_iso_time(out, type, value->integer);
+			break;
+		case TK_VALUE_REAL:
+			append_real(out, value);
+			break;
+		case TK_VALUE_BYTES:
+			if (type->kind == TK_KIND_UUID)
+				append_uuid(out, (const unsigned char *) value->data);
+			else
+				tk_append_base64(out, (const unsigned char *) value->data, value->len);
+			break;
+		case TK_VALUE_NUMERIC:
+			tk_buffer_char(out, '"');
+			tk_append_numeric_text(out, value->data, value->len);
+			tk_buffer_char(out, '"');
+			break;
+		case TK_VALUE_JSONB:
+			append_jsonb(out, value, style);
+			break;
+		case TK_VALUE_ARRAY:
+			append_elements(out, type, value, style);
+			break;
+		default:
+			append_readable_text(out, type, value, style);
+	}
+}
+
+void
+tk_json_value(TkBuffer *out, const TkType *type, const TkValue *value, int style)
+{
+	/* Most values are integers and strings, which have the same form in all styles. */
+	if (value->kind == TK_VALUE_INTEGER && type->kind >= TK_KIND_SMALLINT && type->kind <= TK_KIND_OID)
+		append_integer(out, value->integer);
+	else if (value->kind == TK_VALUE_TEXT && type->kind <= TK_KIND_ENUM)
+		tk_append_quoted(out, value->data, value->len, escape_for(style));
+	else if (value->kind == TK_VALUE_NULL)
+		append_literal(out, "null");
+	else
+		append_styled(out, type, value, style);
 }

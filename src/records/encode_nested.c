@@ -29,7 +29,7 @@ append_escaped(TkBuffer *out, const TkType *type, const char *text, size_t len, 
 {
 	char		scratch[SCRATCH];
 	char	   *copy = scratch;
-	TkValue		value = {TK_VALUE_TEXT, 0, NULL};
+	TkValue		value = {.kind = TK_VALUE_TEXT};
 	size_t		n = 0;
 	size_t		i;
 
@@ -58,7 +58,7 @@ append_escaped(TkBuffer *out, const TkType *type, const char *text, size_t len, 
 static void
 append_inner(TkBuffer *out, const TkType *type, const char *text, size_t len, bool escapes, int style)
 {
-	TkValue		value = {TK_VALUE_TEXT, (uint32_t) len, text};
+	TkValue		value = {.kind = TK_VALUE_TEXT,.len = (uint32_t) len,.data = text};
 
 	if (escapes)
 		append_escaped(out, type, text, len, style);
@@ -179,7 +179,7 @@ tk_append_array(TkBuffer *out, const TkType *type, const char *text, size_t len,
 		}
 		else if (*p != '}')
 		{
-			TkValue		value = {TK_VALUE_TEXT, 0, p};
+			TkValue		value = {.kind = TK_VALUE_TEXT,.data = p};
 
 			while (p < end && *p != type->delimiter && *p != '{' && *p != '}' && *p != '"')
 				p++;

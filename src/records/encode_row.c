@@ -11,8 +11,8 @@
 #include <stdlib.h>
 
 #include "records/encode_row.h"
-#include "records/encode_value.h"
 #include "records/mask.h"
+#include "records/value.h"
 
 TkPiece
 tk_cut_piece(const TkRowPlan *plan, size_t *start)
@@ -178,7 +178,11 @@ tk_row_plan_init(TkRowPlan *plan, const TkEncodeOptions *options, const TkRelati
 void *
 tk_row_plan_done(void *plan)
 {
-	if (!((TkRowPlan *) plan)->text.failed)
+	static const char padding[TK_PIECE_ROOM];
+	TkBuffer   *text = &((TkRowPlan *) plan)->text;
+
+	tk_buffer_append(text, padding, sizeof(padding));
+	if (!text->failed)
 		return plan;
 	tk_row_plan_free(plan);
 	return NULL;
@@ -416,11 +420,7 @@ tk_row_key_changed(const TkChange *change)
 		 * Compare the texts, not by the type's equality operator.  The consumer's key is the text, so changing
 		 * 1.0 to 1.00 changes the key.
 		 */
-		if (before->kind != after->kind)
-			return true;
-		if (before->kind == TK_VALUE_TEXT &&
-			(before->len != after->len ||
-			 (before->len > 0 && memcmp(before->data, after->data, before->len) != 0)))
+		if (!tk_values_equal(before, after))
 			return true;
 	}
 	return false;
@@ -486,23 +486,6 @@ tk_end_value(const TkRowPlan *plan, TkBuffer *out, size_t start)
 	return tk_span_since(out, start);
 }
 
-/* True if the value is JSON's null.  Type json keeps the white space around it. */
-static bool
-is_json_null(const TkValue *value)
-{
-	const char *p = value->data;
-	const char *end;
-
-	if (value->kind != TK_VALUE_TEXT || value->len < 4 || *p == '{' || *p == '[' || *p == '"')
-		return false;
-	end = p + value->len;
-	while (p < end && memchr(" \t\n\r", *p, 4) != NULL)
-		p++;
-	while (end > p && memchr(" \t\n\r", end[-1], 4) != NULL)
-		end--;
-	return end - p == 4 && memcmp(p, "null", 4) == 0;
-}
-
 /*
  * Appends the name of a column to a JSON array.  The array begins at "start".
  */
@@ -542,7 +525,7 @@ tk_add_row_headers(const TkRowPlan *plan, const TkChange *change, int unknown, T
 	{
 		const TkValue *value = find_new_value(change, plan->json[i]);
 
-		if (value != NULL && is_json_null(value))
+		if (value != NULL && tk_is_json_null(value))
 			append_name(out, start, relation->columns[plan->json[i]].name);
 	}
 	add_names(out, start, "pg.json_null", record);
@@ -586,28 +569,33 @@ tk_record_add_op(TkRecord *record, char op, TkBuffer *out)
 	tk_record_add_header(record, "pg.op", tk_span_since(out, start));
 }
 
-static void
-add_unsigned_header(TkRecord *record, const char *name, uint64_t n, TkBuffer *out)
+/* Adds the header whose value was written from the buffer's end up to "end".  Returns that end. */
+static inline char *
+add_written_header(TkRecord *record, const char *name, char *end, TkBuffer *out)
 {
 	size_t		start = out->len;
 
-	tk_unsigned(out, n);
-	tk_record_add_header(record, name, tk_span_since(out, start));
+	tk_buffer_end_at(out, end);
+	record->headers[record->nheaders++] = (TkHeader) {name, tk_span_since(out, start)};
+	return end;
 }
 
 void
-tk_record_add_metadata(TkRecord *record, char op, const TkEncodeOptions *options, const TkTransaction *transaction,
+tk_record_add_metadata(TkRecord *record, char op, const TkEncodeOptions *options, TkTransaction *transaction,
 					   TkBuffer *out)
 {
+	TkRepeated *last = &transaction->repeated;
+	char	   *w = tk_buffer_room(out, 2 + 4 * TK_DIGITS_ROOM);
 	size_t		start;
 
-	tk_record_add_op(record, op, out);
-	add_unsigned_header(record, "pg.xid", transaction->xid, out);
-	add_unsigned_header(record, "pg.lsn", transaction->commit_lsn, out);
-	add_unsigned_header(record, "pg.seq", transaction->sequence, out);
-	start = out->len;
-	tk_decimal(out, transaction->commit_us);
-	tk_record_add_header(record, "pg.ts", tk_span_since(out, start));
+	if (w == NULL)
+		return;
+	*w = op;
+	w = add_written_header(record, "pg.op", w + 1, out);
+	w = add_written_header(record, "pg.xid", tk_write_repeated(w, &last->xid, transaction->xid), out);
+	w = add_written_header(record, "pg.lsn", tk_write_repeated(w, &last->commit_lsn, transaction->commit_lsn), out);
+	w = add_written_header(record, "pg.seq", tk_write_unsigned(w, transaction->sequence), out);
+	(void) add_written_header(record, "pg.ts", tk_write_repeated_signed(w, &last->commit_us, transaction->commit_us), out);
 	if (options->source_name == NULL)
 		return;
 	start = out->len;

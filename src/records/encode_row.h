@@ -75,7 +75,7 @@ typedef struct TkEventPlan
 /* A record in the envelope "debezium" */
 typedef struct TkEvent
 {
-	const TkTransaction *transaction;
+	TkTransaction *transaction;
 	const TkChange *change;
 	char		op;
 	bool		before;			/* has the old row */
@@ -151,11 +151,27 @@ extern void tk_row_plan_free(void *plan);
 /* Returns the schemas that the plan's records need; NULL: the format has none. */
 extern TkRecordSchemas *tk_row_plan_schemas(void *plan);
 
+/*
+ * A short piece is copied with a constant size, which is faster.  So this many bytes can be read after each piece of a
+ * finished plan, and must be reserved after the place that it is written to.
+ */
+#define TK_PIECE_ROOM	32
+
+static inline char *
+tk_write_piece(char *w, const TkRowPlan *plan, TkPiece piece)
+{
+	if (piece.len <= TK_PIECE_ROOM)
+		memcpy(w, plan->text.data + piece.at, TK_PIECE_ROOM);
+	else
+		memcpy(w, plan->text.data + piece.at, piece.len);
+	return w + piece.len;
+}
+
 static inline void
 tk_append_piece(TkBuffer *out, const TkRowPlan *plan, TkPiece piece)
 {
-	if (piece.len > 0)
-		tk_buffer_append(out, plan->text.data + piece.at, piece.len);
+	if (piece.len > 0 && tk_buffer_reserve(out, piece.len + TK_PIECE_ROOM))
+		tk_buffer_end_at(out, tk_write_piece(out->data + out->len, plan, piece));
 }
 
 /* Returns the piece that was appended to the text since *start, and lets the next piece begin behind it. */
@@ -242,6 +258,6 @@ extern void tk_record_add_op(TkRecord *record, char op, TkBuffer *out);
  * transaction->sequence must already count this record.
  */
 extern void tk_record_add_metadata(TkRecord *record, char op, const TkEncodeOptions *options,
-								   const TkTransaction *transaction, TkBuffer *out);
+								   TkTransaction *transaction, TkBuffer *out);
 
 #endif							/* TK_ENCODE_ROW_H */

@@ -2,7 +2,7 @@
  * encode_value.h
  *	  Functions that write column values, shared by the files that do so.
  *
- * Only encode_*.c include this file.  All other code uses encode.h.  Texts are
+ * Only this layer includes this file.  All other code uses encode.h.  Texts are
  * UTF-8 with "len" bytes and no terminating NUL.  No function keeps a pointer
  * to them.
  */
@@ -10,8 +10,12 @@
 #define TK_ENCODE_VALUE_H
 
 #include "records/encode.h"
+#include "records/escape.h"
 
 #define append_literal(out, literal) tk_buffer_append(out, literal, sizeof(literal) - 1)
+
+/* Writes to reserved memory, and returns the end. */
+#define write_literal(w, literal) ((char *) memcpy(w, literal, sizeof(literal) - 1) + sizeof(literal) - 1)
 
 /* More bits of "style", used only by these files */
 #define TK_STYLE_ELEMENT	4	/* the value is an array's element, for which Debezium has other rules */
@@ -22,18 +26,6 @@
 
 #define TK_STYLE_TYPED		32	/* no value has another type than its schema in JSON Schema says: NaN and the
 								 * infinities are null */
-
-/* How to escape text for the inside of a JSON string */
-typedef enum TkEscape
-{
-	TK_ESCAPE_NONE,				/* don't escape: the text is JSON already */
-	TK_ESCAPE_JSON,				/* like PostgreSQL: \u001f */
-	TK_ESCAPE_JACKSON,			/* like Java's Jackson library when it writes text: \u001F */
-	TK_ESCAPE_JACKSON_UTF8		/* like Jackson when it writes bytes: \u001F, and beyond U+FFFF \uD83D\uDC18 */
-} TkEscape;
-
-/* Appends text with these escapes.  Bytes that are not valid UTF-8 are replaced by U+FFFD. */
-extern void tk_append_text(TkBuffer *out, const char *text, size_t len, TkEscape escape);
 
 /*
  * Appends a JSON string with the escapes that "style" asks for.  In the style
@@ -67,24 +59,13 @@ extern bool tk_append_hstore(TkBuffer *out, const TkType *type, const char *text
  * Appends a value as Debezium writes it.  Returns false, and appends nothing,
  * if Debezium's form is the same as that of TK_SCALARS_READABLE.
  */
-extern bool tk_append_debezium_value(TkBuffer *out, const TkType *type, const char *text, size_t len, int style);
+extern bool tk_append_debezium_value(TkBuffer *out, const TkType *type, const TkValue *value, int style);
 
 /* The same for TK_STYLE_LOGICAL */
-extern bool tk_append_logical_value(TkBuffer *out, const TkType *type, const char *text, size_t len, int style);
+extern bool tk_append_logical_value(TkBuffer *out, const TkType *type, const TkValue *value, int style);
 
-/*
- * Reads a date, time, timestamp or interval as the number that stands for it in
- * this style.  Returns false if there is none.
- */
-extern bool tk_read_number(const TkType *type, const char *text, size_t len, int style, int64_t *n);
-
-/*
- * Appends money, or a numeric with a scale, without its decimal point: as a
- * big-endian number in two's complement.  Returns false, and appends nothing,
- * for NaN and the infinities.
- */
-typedef void (*TkAppendBytes) (TkBuffer *out, const unsigned char *bytes, size_t len);
-extern bool tk_append_decimal(TkBuffer *out, const TkType *type, const char *text, size_t len, TkAppendBytes append);
+/* Appends the text of a float as Java writes the number. */
+extern void tk_append_java_float(TkBuffer *out, const char *text, size_t len, bool single);
 
 /* True if the type is a decimal in the style TK_STYLE_LOGICAL: other numerics have no scale, or one that no format has. */
 static inline bool

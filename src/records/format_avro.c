@@ -8,7 +8,7 @@
 #include "records/avro.h"
 #include "records/binary.h"
 #include "records/encode_row.h"
-#include "records/encode_value.h"
+#include "records/value.h"
 
 #define append_constant(out, s) tk_avro_string(out, s, strlen(s))
 
@@ -16,29 +16,67 @@
  * Values
  */
 static bool
-append_integer(TkBuffer *out, const char *text, size_t len)
+append_bytea(TkBuffer *out, const TkValue *value)
 {
-	int64_t		n;
+	if (value->kind == TK_VALUE_BYTES)
+	{
+		tk_avro_bytes(out, (const unsigned char *) value->data, value->len);
+		return true;
+	}
+	tk_avro_long(out, (int64_t) value->len / 2 - 1);
+	return tk_append_bytea(out, value->data, value->len);
+}
 
-	if (!tk_read_integer(text, len, &n))
+static void
+append_jsonb(TkBuffer *out, const TkValue *value)
+{
+	size_t		start = tk_avro_begin_sized(out);
+
+	tk_append_jsonb(out, value, TK_ESCAPE_NONE);
+	tk_avro_end_sized(out, start, out->len - start);
+}
+
+/* Appends Debezium's record for a numeric whose type has no scale. */
+static bool
+append_variable_scale(TkBuffer *out, const TkValue *value)
+{
+	int			scale;
+
+	if (!tk_least_scale(value, &scale))
 		return false;
-	tk_avro_long(out, n);
+	tk_avro_long(out, scale);
+	return tk_append_unscaled(out, value, scale, tk_avro_bytes);
+}
+
+static bool append_value(TkBuffer *out, const TkSchema *schema, const TkType *type, const TkValue *value, int style);
+
+/* Appends a typed array.  Returns false, and appends nothing, if an element has no form: then its JSON decides. */
+static bool
+append_elements(TkBuffer *out, const TkSchema *element, const TkType *type, const TkValue *array, int style)
+{
+	size_t		start = out->len;
+
+	if (array->len > 0)
+		tk_avro_long(out, array->len);
+	for (uint32_t i = 0; i < array->len; i++)
+	{
+		const TkValue *value = &array->elements[i];
+
+		if (value->kind == TK_VALUE_NULL && element->optional)
+			tk_buffer_char(out, TK_AVRO_NULL);
+		else if (value->kind == TK_VALUE_NULL || !append_value(out, element, type, value, style | TK_STYLE_ELEMENT))
+		{
+			out->len = start;
+			return false;
+		}
+	}
+	tk_avro_long(out, 0);
 	return true;
 }
 
 static bool
-append_bytea(TkBuffer *out, const char *text, size_t len)
+append_value(TkBuffer *out, const TkSchema *schema, const TkType *type, const TkValue *value, int style)
 {
-	tk_avro_long(out, (int64_t) len / 2 - 1);
-	return tk_append_bytea(out, text, len);
-}
-
-static bool
-avro_value(TkBuffer *out, const TkColumnPlan *column, const TkType *type, const TkValue *value, int style)
-{
-	const TkSchema *schema = column->schema;
-	const char *text = value->data;
-	size_t		len = value->len;
 	int64_t		n;
 
 	if (schema->optional)
@@ -46,16 +84,19 @@ avro_value(TkBuffer *out, const TkColumnPlan *column, const TkType *type, const 
 	switch (type->kind)
 	{
 		case TK_KIND_BOOL:
-			tk_buffer_char(out, len == 1 && text[0] == 't');
+			tk_buffer_char(out, tk_value_is_true(value));
 			return true;
 		case TK_KIND_SMALLINT:
 		case TK_KIND_INTEGER:
 		case TK_KIND_BIGINT:
 		case TK_KIND_OID:
-			return append_integer(out, text, len);
+			if (!tk_value_integer(value, &n))
+				return false;
+			tk_avro_long(out, n);
+			return true;
 		case TK_KIND_REAL:
 		case TK_KIND_FLOAT:
-			return tk_append_real(out, text, len, type->kind == TK_KIND_REAL);
+			return tk_append_real_value(out, value, type->kind == TK_KIND_REAL);
 		case TK_KIND_TEXT:
 		case TK_KIND_OTHER:
 		case TK_KIND_NAME:
@@ -65,16 +106,21 @@ avro_value(TkBuffer *out, const TkColumnPlan *column, const TkType *type, const 
 		case TK_KIND_LTREE:
 		case TK_KIND_ENUM:
 		case TK_KIND_JSON:
-			tk_avro_string(out, text, len);
+			if (value->kind == TK_VALUE_TEXT)
+				tk_avro_string(out, value->data, value->len);
+			else if (value->kind == TK_VALUE_JSONB)
+				append_jsonb(out, value);
+			else
+				break;
 			return true;
 		case TK_KIND_BYTEA:
-			return append_bytea(out, text, len);
+			return append_bytea(out, value);
 		case TK_KIND_DATE:
 		case TK_KIND_TIME:
 		case TK_KIND_TIMESTAMP:
 		case TK_KIND_TIMESTAMPTZ:
 		case TK_KIND_INTERVAL:
-			if (tk_read_number(type, text, len, style, &n))
+			if (tk_read_number(type, value, style, &n))
 			{
 				tk_avro_long(out, n);
 				return true;
@@ -83,7 +129,14 @@ avro_value(TkBuffer *out, const TkColumnPlan *column, const TkType *type, const 
 		case TK_KIND_NUMERIC:
 		case TK_KIND_MONEY:
 			if (schema->type == TK_SCHEMA_BYTES)
-				return tk_append_decimal(out, type, text, len, tk_avro_bytes);
+				return tk_append_decimal(out, type, value, tk_avro_bytes);
+			if (schema->type == TK_SCHEMA_STRUCT)
+				return append_variable_scale(out, value);
+			break;
+		case TK_KIND_ARRAY:
+			if (value->kind == TK_VALUE_ARRAY && schema->type == TK_SCHEMA_ARRAY &&
+				append_elements(out, schema->children, type->element, value, style))
+				return true;
 			break;
 		default:
 			break;
@@ -91,6 +144,12 @@ avro_value(TkBuffer *out, const TkColumnPlan *column, const TkType *type, const 
 	if (schema->type == TK_SCHEMA_STRING && tk_append_short_string(out, type, value, style, 1))
 		return true;
 	return tk_append_by_json(out, schema, type, value, style, tk_avro_from_json);
+}
+
+static bool
+avro_value(TkBuffer *out, const TkColumnPlan *column, const TkType *type, const TkValue *value, int style)
+{
+	return append_value(out, column->schema, type, value, style);
 }
 
 /*
@@ -124,7 +183,7 @@ static TkPiece
 plan_zero(TkRowPlan *plan, const TkColumn *column, const TkColumnPlan *result)
 {
 	const char *text = zeros[column->type.kind] != NULL ? zeros[column->type.kind] : "";
-	TkValue		zero = {TK_VALUE_TEXT, (uint32_t) strlen(text), text};
+	TkValue		zero = {.kind = TK_VALUE_TEXT,.len = (uint32_t) strlen(text),.data = text};
 	size_t		start = plan->text.len;
 
 	(void) avro_value(&plan->text, result, &column->type, &zero, plan->style);
@@ -232,14 +291,14 @@ append_transaction_id(const TkTransaction *transaction, TkBuffer *out)
 }
 
 static void
-append_source(const TkEventPlan *plan, const TkTransaction *transaction, const TkChange *change, TkBuffer *out)
+append_source(const TkEventPlan *plan, TkTransaction *transaction, const TkChange *change, TkBuffer *out)
 {
 	char		sequence[TK_ID_MAX];
 
 	tk_append_piece(out, &plan->row, plan->to_ts_ms);
 	tk_avro_long(out, tk_to_ms(transaction->commit_us));
 	tk_append_piece(out, &plan->row, transaction->copied ? plan->copied_to_sequence : plan->to_sequence);
-	tk_avro_string(out, sequence, tk_write_sequence(sequence, transaction, change));
+	tk_avro_bytes(out, (const unsigned char *) sequence, tk_write_sequence(sequence, transaction, change));
 	append_us_and_ns(out, transaction->commit_us);
 	tk_append_piece(out, &plan->row, plan->to_xid);
 	tk_avro_long(out, transaction->xid);
@@ -250,7 +309,7 @@ append_source(const TkEventPlan *plan, const TkTransaction *transaction, const T
 static int
 avro_event(const TkEventPlan *plan, const TkEvent *event, TkBuffer *out)
 {
-	const TkTransaction *transaction = event->transaction;
+	TkTransaction *transaction = event->transaction;
 	int			unknown = 0;
 
 	tk_buffer_char(out, event->before ? TK_AVRO_VALUE : TK_AVRO_NULL);

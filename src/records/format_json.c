@@ -12,6 +12,7 @@
  * between them.
  */
 #include "records/avro.h"
+#include "records/binary.h"
 #include "records/encode_row.h"
 #include "records/encode_value.h"
 
@@ -103,96 +104,100 @@ json_plan_event(TkEventPlan *plan, const TkEncodeOptions *options, const TkRelat
 }
 
 /*
- * A time, to be written in the envelope's three units.  All three use the
- * digits of the microseconds: the milliseconds have three digits less, and the
- * nanoseconds have three zeros more.  Nanoseconds are not computed, because
- * they may not fit into 64 bits.
+ * The envelope has each time in three units.  All three use the digits of the microseconds: the milliseconds have three
+ * digits less, and the nanoseconds have three zeros more.  Nanoseconds are not computed, because they may not fit into
+ * 64 bits.
  */
-typedef struct Stamp
+static inline char *
+write_ms(char *w, TkDigits *last, int64_t us)
 {
-	char		digits[24];
-	size_t		len;
-	int64_t		us;
-} Stamp;
-
-static void
-stamp_init(Stamp *stamp, int64_t us)
-{
-	TkBuffer	digits = {stamp->digits, 0, sizeof(stamp->digits), false};
-
-	tk_decimal(&digits, us);
-	stamp->len = digits.len;
-	stamp->us = us;
+	if (us < 1000)
+		return tk_write_signed(w, tk_to_ms(us));
+	return tk_write_repeated(w, last, (uint64_t) us) - 3;
 }
 
-static void
-append_ms(TkBuffer *out, const Stamp *stamp)
+static inline char *
+write_us_and_ns(char *w, TkDigits *last, int64_t us)
 {
-	if (stamp->us >= 1000)
-		tk_buffer_append(out, stamp->digits, stamp->len - 3);
-	else
-	{
-		/* Round down, also before 1970 */
-		tk_decimal(out, stamp->us / 1000 - (stamp->us % 1000 < 0));
-	}
+	w = tk_write_repeated_signed(w, last, us);
+	w = write_literal(w, ",\"ts_ns\":");
+	w = tk_write_repeated_signed(w, last, us);
+	return us != 0 ? write_literal(w, "000") : w;
 }
 
-static void
-append_us_and_ns(TkBuffer *out, const Stamp *stamp)
+static char *
+write_source(char *w, const TkEventPlan *plan, TkTransaction *transaction, const TkChange *change)
 {
-	tk_buffer_append(out, stamp->digits, stamp->len);
-	append_literal(out, ",\"ts_ns\":");
-	tk_buffer_append(out, stamp->digits, stamp->len);
-	if (stamp->us != 0)
-		append_literal(out, "000");
-}
+	TkRepeated *last = &transaction->repeated;
+	TkDigits	lsn = {0};
 
-/* Appends "id":"xid:lsn". */
-static void
-append_transaction_id(TkBuffer *out, const TkTransaction *transaction)
-{
-	append_literal(out, "\"id\":\"");
-	tk_unsigned(out, transaction->xid);
-	tk_buffer_char(out, ':');
-	tk_unsigned(out, transaction->commit_lsn);
-	tk_buffer_char(out, '"');
-}
-
-static void
-append_source(const TkEventPlan *plan, const TkTransaction *transaction, const TkChange *change, TkBuffer *out)
-{
-	Stamp		committed;
-
-	stamp_init(&committed, transaction->commit_us);
-	tk_append_piece(out, &plan->row, plan->to_ts_ms);
-	append_ms(out, &committed);
-	tk_append_piece(out, &plan->row, transaction->copied ? plan->copied_to_sequence : plan->to_sequence);
+	w = tk_write_piece(w, &plan->row, plan->to_ts_ms);
+	w = write_ms(w, &last->commit_us, transaction->commit_us);
+	w = tk_write_piece(w, &plan->row, transaction->copied ? plan->copied_to_sequence : plan->to_sequence);
 
 	/* This is a JSON array within a JSON string: [null,"23"] or ["12","23"]. */
 	if (transaction->previous_commit_lsn == 0)
-		append_literal(out, "null,\\\"");
+		w = write_literal(w, "null,\\\"");
 	else
 	{
-		append_literal(out, "\\\"");
-		tk_unsigned(out, transaction->previous_commit_lsn);
-		append_literal(out, "\\\",\\\"");
+		w = write_literal(w, "\\\"");
+		w = tk_write_repeated(w, &last->previous_commit_lsn, transaction->previous_commit_lsn);
+		w = write_literal(w, "\\\",\\\"");
 	}
-	tk_unsigned(out, change->lsn);
-	append_literal(out, "\\\"");
-	tk_append_piece(out, &plan->row, plan->to_ts_us);
-	append_us_and_ns(out, &committed);
-	tk_append_piece(out, &plan->row, plan->to_xid);
-	tk_unsigned(out, transaction->xid);
-	append_literal(out, ",\"lsn\":");
-	tk_unsigned(out, change->lsn);
-	tk_append_piece(out, &plan->row, plan->to_transaction);
+	w = tk_write_repeated(w, &lsn, change->lsn);
+	w = write_literal(w, "\\\"");
+	w = tk_write_piece(w, &plan->row, plan->to_ts_us);
+	w = write_us_and_ns(w, &last->commit_us, transaction->commit_us);
+	w = tk_write_piece(w, &plan->row, plan->to_xid);
+	w = tk_write_repeated(w, &last->xid, transaction->xid);
+	w = write_literal(w, ",\"lsn\":");
+	w = tk_write_repeated(w, &lsn, change->lsn);
+	return tk_write_piece(w, &plan->row, plan->to_transaction);
+}
+
+static char *
+write_block(char *w, TkTransaction *transaction, const TkRelation *relation)
+{
+	w = write_literal(w, "{\"id\":\"");
+	w = tk_write_repeated(w, &transaction->repeated.xid, transaction->xid);
+	*w++ = ':';
+	w = tk_write_repeated(w, &transaction->repeated.commit_lsn, transaction->commit_lsn);
+	w = write_literal(w, "\",\"total_order\":");
+	w = tk_write_unsigned(w, transaction->total_order);
+	w = write_literal(w, ",\"data_collection_order\":");
+	w = tk_write_unsigned(w, relation->order);
+	*w++ = '}';
+	return w;
+}
+
+/* Room for what follows the rows of an event, apart from the plan's pieces: 14 numbers, and less than 200 other bytes */
+#define EVENT_ROOM	(14 * TK_DIGITS_ROOM + 200 + TK_PIECE_ROOM)
+
+/* Appends all fields that follow the rows. */
+static void
+append_after_rows(const TkEventPlan *plan, const TkEvent *event, TkBuffer *out)
+{
+	TkTransaction *transaction = event->transaction;
+	size_t		pieces = plan->to_transaction.at + plan->to_transaction.len - plan->to_ts_ms.at;
+	char	   *w = tk_buffer_room(out, pieces + EVENT_ROOM);
+
+	if (w == NULL)
+		return;
+	w = write_source(w, plan, transaction, event->change);
+	w = event->numbered ? write_block(w, transaction, event->change->relation) : write_literal(w, "null");
+	w = write_literal(w, ",\"op\":\"");
+	*w++ = event->op;
+	w = write_literal(w, "\",\"ts_ms\":");
+	w = write_ms(w, &transaction->repeated.processing_us, transaction->processing_us);
+	w = write_literal(w, ",\"ts_us\":");
+	w = write_us_and_ns(w, &transaction->repeated.processing_us, transaction->processing_us);
+	*w++ = '}';
+	tk_buffer_end_at(out, w);
 }
 
 static int
 json_event(const TkEventPlan *plan, const TkEvent *event, TkBuffer *out)
 {
-	const TkTransaction *transaction = event->transaction;
-	Stamp		processed;
 	int			unknown = 0;
 
 	append_literal(out, "{\"before\":");
@@ -205,31 +210,19 @@ json_event(const TkEventPlan *plan, const TkEvent *event, TkBuffer *out)
 		unknown = tk_append_new_row(&plan->row, event->change, out);
 	else
 		append_literal(out, "null");
-
-	append_source(plan, transaction, event->change, out);
-
-	if (event->numbered)
-	{
-		tk_buffer_char(out, '{');
-		append_transaction_id(out, transaction);
-		append_literal(out, ",\"total_order\":");
-		tk_unsigned(out, transaction->total_order);
-		append_literal(out, ",\"data_collection_order\":");
-		tk_unsigned(out, event->change->relation->order);
-		tk_buffer_char(out, '}');
-	}
-	else
-		append_literal(out, "null");
-
-	append_literal(out, ",\"op\":\"");
-	tk_buffer_char(out, event->op);
-	append_literal(out, "\",\"ts_ms\":");
-	stamp_init(&processed, transaction->processing_us);
-	append_ms(out, &processed);
-	append_literal(out, ",\"ts_us\":");
-	append_us_and_ns(out, &processed);
-	tk_buffer_char(out, '}');
+	append_after_rows(plan, event, out);
 	return unknown;
+}
+
+/* Appends "id":"xid:lsn". */
+static void
+append_transaction_id(TkBuffer *out, const TkTransaction *transaction)
+{
+	append_literal(out, "\"id\":\"");
+	tk_unsigned(out, transaction->xid);
+	tk_buffer_char(out, ':');
+	tk_unsigned(out, transaction->commit_lsn);
+	tk_buffer_char(out, '"');
 }
 
 static void
@@ -270,7 +263,6 @@ static void
 json_transaction(const TkTransaction *transaction, bool end, TkRelation *const *collections, int ncollections,
 				 int style, TkBuffer *out)
 {
-	Stamp		committed;
 	int			i;
 
 	append_literal(out, "{\"status\":\"");
@@ -289,8 +281,7 @@ json_transaction(const TkTransaction *transaction, bool end, TkRelation *const *
 	else
 		append_literal(out, "null,\"data_collections\":null");
 	append_literal(out, ",\"ts_ms\":");
-	stamp_init(&committed, transaction->commit_us);
-	append_ms(out, &committed);
+	tk_decimal(out, tk_to_ms(transaction->commit_us));
 	tk_buffer_char(out, '}');
 }
 

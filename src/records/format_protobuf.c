@@ -9,96 +9,178 @@
 
 #include "records/binary.h"
 #include "records/encode_row.h"
-#include "records/encode_value.h"
 #include "records/protobuf.h"
+#include "records/value.h"
 
 /*
  * Values
  */
+
+/* Appends a value whose schema is a number or a boolean, without a tag.  Returns false if its type isn't a common one. */
 static bool
-append_integer(TkBuffer *out, int number, const char *text, size_t len)
+append_number(TkBuffer *out, const TkType *type, const TkValue *value, int style)
 {
 	int64_t		n;
 
-	if (!tk_read_integer(text, len, &n))
-		return false;
-	tk_protobuf_number(out, number, n);
+	switch (type->kind)
+	{
+		case TK_KIND_BOOL:
+			n = tk_value_is_true(value);
+			break;
+		case TK_KIND_SMALLINT:
+		case TK_KIND_INTEGER:
+		case TK_KIND_BIGINT:
+		case TK_KIND_OID:
+			if (!tk_value_integer(value, &n))
+				return false;
+			break;
+		case TK_KIND_REAL:
+		case TK_KIND_FLOAT:
+			return tk_append_real_value(out, value, type->kind == TK_KIND_REAL);
+		default:
+			if (!tk_read_number(type, value, style, &n))
+				return false;
+	}
+	tk_protobuf_varint(out, (uint64_t) n);
 	return true;
 }
 
-static bool
-append_bytea(TkBuffer *out, int number, const char *text, size_t len)
+static void
+append_bytes(TkBuffer *out, int number, const unsigned char *bytes, size_t len)
 {
-	TkProtobufPart part = tk_protobuf_begin(out, number, len / 2);
-	bool		done = tk_append_bytea(out, text, len);
+	TkProtobufPart part = tk_protobuf_begin(out, number, len);
 
+	tk_buffer_append(out, (const char *) bytes, len);
+	tk_protobuf_end(out, part);
+}
+
+static bool
+append_bytea(TkBuffer *out, int number, const TkValue *value)
+{
+	TkProtobufPart part;
+	bool		done;
+
+	if (value->kind == TK_VALUE_BYTES)
+	{
+		append_bytes(out, number, (const unsigned char *) value->data, value->len);
+		return true;
+	}
+	part = tk_protobuf_begin(out, number, value->len / 2);
+	done = tk_append_bytea(out, value->data, value->len);
 	tk_protobuf_end(out, part);
 	return done;
 }
 
-/* Appends a value whose form is a short string.  Returns false, and appends nothing, if it is another one. */
-static bool
-append_short_string(TkBuffer *out, int number, const TkType *type, const TkValue *value, int style)
+static void
+append_jsonb(TkBuffer *out, int number, const TkValue *value)
 {
-	size_t		start = out->len;
+	TkProtobufPart part = tk_protobuf_begin(out, number, value->len);
 
-	tk_protobuf_tag(out, number, TK_WIRE_LENGTH);
-	if (tk_append_short_string(out, type, value, style, 0))
-		return true;
-	out->len = start;
-	return false;
+	tk_append_jsonb(out, value, TK_ESCAPE_NONE);
+	tk_protobuf_end(out, part);
+}
+
+static void
+append_fixed_scale_digits(TkBuffer *out, const unsigned char *bytes, size_t len)
+{
+	append_bytes(out, TK_DECIMAL_VALUE, bytes, len);
+}
+
+static void
+append_variable_scale_digits(TkBuffer *out, const unsigned char *bytes, size_t len)
+{
+	append_bytes(out, 2, bytes, len);
+}
+
+/* Appends one of the two messages that Debezium has for a numeric. */
+static bool
+append_decimal(TkBuffer *out, const TkSchema *schema, int number, const TkType *type, const TkValue *value)
+{
+	TkProtobufPart part = tk_protobuf_begin(out, number, 20);
+	int			scale;
+
+	if (schema->logical == TK_LOGICAL_DECIMAL)
+	{
+		if (!tk_append_decimal(out, type, value, append_fixed_scale_digits))
+			return false;
+		tk_protobuf_number(out, TK_DECIMAL_SCALE, tk_type_scale(type));
+	}
+	else
+	{
+		if (!tk_least_scale(value, &scale))
+			return false;
+		tk_protobuf_number(out, 1, scale);
+		(void) tk_append_unscaled(out, value, scale, append_variable_scale_digits);
+	}
+	tk_protobuf_end(out, part);
+	return true;
+}
+
+/*
+ * Appends a field of a common type.  Returns false if the type or the value is another one.  Then the caller removes
+ * what was appended, and the value's JSON decides.
+ */
+static bool
+append_field(TkBuffer *out, const TkSchema *schema, int number, const TkType *type, const TkValue *value, int style)
+{
+	TkWireType	wire_type = tk_protobuf_wire_type(schema);
+
+	if (wire_type != TK_WIRE_LENGTH)
+	{
+		tk_protobuf_tag(out, number, wire_type);
+		return append_number(out, type, value, style);
+	}
+	if (value->kind == TK_VALUE_TEXT && (type->kind <= TK_KIND_ENUM || type->kind == TK_KIND_JSON))
+		tk_protobuf_string(out, number, value->data, value->len);
+	else if (value->kind == TK_VALUE_JSONB)
+		append_jsonb(out, number, value);
+	else if (type->kind == TK_KIND_BYTEA)
+		return append_bytea(out, number, value);
+	else if (schema->type == TK_SCHEMA_STRING)
+	{
+		tk_protobuf_tag(out, number, TK_WIRE_LENGTH);
+		return tk_append_short_string(out, type, value, style, 0);
+	}
+	else
+		return (type->kind == TK_KIND_NUMERIC || type->kind == TK_KIND_MONEY) &&
+			append_decimal(out, schema, number, type, value);
+	return true;
+}
+
+/* The same for a typed array.  Numbers stand in one part, one after the other. */
+static bool
+append_elements(TkBuffer *out, const TkSchema *schema, const TkType *type, const TkValue *array, int style)
+{
+	bool		packed = array->len > 0 && tk_protobuf_wire_type(schema->children) != TK_WIRE_LENGTH;
+	TkProtobufPart part = {0, 0};
+
+	if (packed)
+		part = tk_protobuf_begin(out, schema->number, array->len);
+	for (uint32_t i = 0; i < array->len; i++)
+	{
+		const TkValue *value = &array->elements[i];
+
+		if (value->kind == TK_VALUE_NULL)
+			return false;
+		if (packed ? !append_number(out, type, value, style) :
+			!append_field(out, schema->children, schema->number, type, value, style))
+			return false;
+	}
+	if (packed)
+		tk_protobuf_end(out, part);
+	return true;
 }
 
 static bool
 protobuf_value(TkBuffer *out, const TkColumnPlan *column, const TkType *type, const TkValue *value, int style)
 {
 	const TkSchema *schema = column->schema;
-	const char *text = value->data;
-	size_t		len = value->len;
-	int64_t		n;
+	size_t		start = out->len;
 
-	switch (type->kind)
-	{
-		case TK_KIND_BOOL:
-			tk_protobuf_number(out, schema->number, len == 1 && text[0] == 't');
-			return true;
-		case TK_KIND_SMALLINT:
-		case TK_KIND_INTEGER:
-		case TK_KIND_BIGINT:
-		case TK_KIND_OID:
-			return append_integer(out, schema->number, text, len);
-		case TK_KIND_TEXT:
-		case TK_KIND_OTHER:
-		case TK_KIND_NAME:
-		case TK_KIND_UUID:
-		case TK_KIND_XML:
-		case TK_KIND_TSVECTOR:
-		case TK_KIND_LTREE:
-		case TK_KIND_ENUM:
-		case TK_KIND_JSON:
-			tk_protobuf_string(out, schema->number, text, len);
-			return true;
-		case TK_KIND_REAL:
-		case TK_KIND_FLOAT:
-			tk_protobuf_tag(out, schema->number, tk_protobuf_wire_type(schema));
-			return tk_append_real(out, text, len, type->kind == TK_KIND_REAL);
-		case TK_KIND_BYTEA:
-			return append_bytea(out, schema->number, text, len);
-		case TK_KIND_DATE:
-		case TK_KIND_TIME:
-		case TK_KIND_TIMESTAMP:
-		case TK_KIND_INTERVAL:
-			if ((style & TK_STYLE_DEBEZIUM) != 0 && tk_read_number(type, text, len, style, &n))
-			{
-				tk_protobuf_number(out, schema->number, n);
-				return true;
-			}
-			break;
-		default:
-			break;
-	}
-	if (schema->type == TK_SCHEMA_STRING && append_short_string(out, schema->number, type, value, style))
+	if (value->kind != TK_VALUE_ARRAY ? append_field(out, schema, schema->number, type, value, style) :
+		schema->type == TK_SCHEMA_ARRAY && append_elements(out, schema, type->element, value, style | TK_STYLE_ELEMENT))
 		return true;
+	out->len = start;
 	return tk_append_by_json(out, schema, type, value, style, tk_protobuf_from_json);
 }
 
@@ -177,7 +259,7 @@ append_transaction_id(const TkTransaction *transaction, TkBuffer *out)
 }
 
 static void
-append_source(const TkEventPlan *plan, const TkTransaction *transaction, const TkChange *change, TkBuffer *out)
+append_source(const TkEventPlan *plan, TkTransaction *transaction, const TkChange *change, TkBuffer *out)
 {
 	char		sequence[TK_ID_MAX];
 

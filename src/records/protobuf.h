@@ -55,6 +55,9 @@ tk_protobuf_field_number(const TkSchema *schema, int i)
 
 extern TkWireType tk_protobuf_wire_type(const TkSchema *schema);
 
+/* Appends a number without a tag. */
+extern void tk_protobuf_varint(TkBuffer *out, uint64_t n);
+
 /* Append a field. */
 extern void tk_protobuf_tag(TkBuffer *out, int number, TkWireType type);
 extern void tk_protobuf_number(TkBuffer *out, int number, int64_t n);

@@ -9,8 +9,8 @@
 #include <stdlib.h>
 
 #include "records/binary.h"
-#include "records/encode_value.h"
 #include "records/protobuf.h"
+#include "records/value.h"
 
 static bool read_field(TkJsonReader *r, const TkSchema *field, int number);
 
@@ -41,8 +41,8 @@ length_size(size_t len)
 	return len < 0x80 ? 1 : len < 0x4000 ? 2 : len < 0x200000 ? 3 : len < 0x10000000 ? 4 : 5;
 }
 
-static void
-append_varint(TkBuffer *out, uint64_t n)
+void
+tk_protobuf_varint(TkBuffer *out, uint64_t n)
 {
 	if (tk_buffer_reserve(out, VARINT_MAX))
 		out->len = (size_t) (write_varint(out->data + out->len, n) - out->data);
@@ -51,7 +51,7 @@ append_varint(TkBuffer *out, uint64_t n)
 void
 tk_protobuf_tag(TkBuffer *out, int number, TkWireType type)
 {
-	append_varint(out, (uint64_t) number << 3 | type);
+	tk_protobuf_varint(out, (uint64_t) number << 3 | type);
 }
 
 void
@@ -141,7 +141,7 @@ read_number(TkJsonReader *r, const TkSchema *schema)
 	if (schema->type == TK_SCHEMA_BOOLEAN)
 	{
 		n = tk_skip_word(r, "true");
-		append_varint(r->out, (uint64_t) n);
+		tk_protobuf_varint(r->out, (uint64_t) n);
 		return n != 0 || tk_skip_word(r, "false");
 	}
 	if (!tk_find_number(r, &text, &len))
@@ -150,7 +150,7 @@ read_number(TkJsonReader *r, const TkSchema *schema)
 		return tk_append_real(r->out, text, len, schema->type == TK_SCHEMA_FLOAT);
 	if (!tk_read_integer(text, len, &n))
 		return false;
-	append_varint(r->out, (uint64_t) n);
+	tk_protobuf_varint(r->out, (uint64_t) n);
 	return true;
 }
 
