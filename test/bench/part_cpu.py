@@ -1,16 +1,15 @@
 """The CPU time of the worker's main thread, beside that of the session that wrote and of pgoutput alone.
 
-A workload is a script in workloads/. Its first half creates tables and the publication "p", and the half after
-"-- load" writes, while the pipelines are paused. The published changes have the numbers 1, 2, ... in their column "id",
-in the order of their commits. Then each round resumes one pipeline, so all rounds and pgoutput decode the same WAL.
+The pipelines are paused while the session writes. Then each round resumes one, so all rounds and pgoutput decode the
+same WAL.
 """
 import dataclasses
 from collections.abc import Callable
 
-from pipelines import create_pipeline, database, drain, drop_pipeline, flushed_lsn, pause, pgoutput_cpu
+from pipelines import create_pipeline, database, drain, drop_pipeline, pause, pgoutput_cpu
 from results import medians
-from servers import TOP, note, script, sql
-from usage import SESSION_CPU
+from servers import note, sql
+from workload import load, set_up
 
 
 @dataclasses.dataclass
@@ -48,38 +47,20 @@ COLUMNS = [("records", "records", "{:,}"), ("WAL, MB", "wal_mb", "{:,.0f}"), ("s
            ("spilled, MB", "spilled_mb", "{:,.0f}"), ("memory, MB", "private_mb", "{:.0f}")]
 
 
-def read_workload(file):
-    """Returns the two halves of a workload's script."""
-    with open(f"{TOP}/test/bench/workloads/{file}.sql") as source:
-        return source.read().split("\n-- load\n")
-
-
-def run_load(load, size):
-    """Returns the CPU seconds of the session that runs the load, the size of its WAL, and where that ends."""
-    start = flushed_lsn()
-    # Parallel workers would use CPU time that isn't counted, and waiting for the disk would only take longer.
-    lines = script(f"SET max_parallel_workers_per_gather = 0; SET synchronous_commit = off;\n"
-                   f"{SESSION_CPU};\n{load}\n{SESSION_CPU};", size=size).split()
-    end = flushed_lsn()
-    return {"session_s": float(lines[-1]) - float(lines[0]),
-            "wal_mb": int(sql(f"SELECT '{end}'::pg_lsn - '{start}'")) / 2**20}, end
-
-
 def spilled_mb(pipeline):
     return int(sql("SELECT spill_bytes FROM pg_stat_replication_slots, kafka.pipeline "
                    f"WHERE name = '{pipeline}' AND slot_name LIKE 'tk\\_%\\_' || pipeline_id")) / 2**20
 
 
 def measure_workload(settings, name, workload, size):
-    setup, load = read_workload(workload.file)
     pipelines = [f"{name}_{number}" for number in range(settings.rounds)]
     records, runs = workload.records(size), []
-    script(setup, size=size)
+    set_up(workload.file, size)
     for pipeline in pipelines:
         create_pipeline(pipeline, **workload.options)
         pause(pipeline)
     sql("SELECT pg_create_logical_replication_slot('alone', 'pgoutput')")
-    written, end = run_load(load, size)
+    written, end = load(workload.file, size)
     for pipeline in pipelines:
         run = drain(settings, pipeline, end, records)
         run["spilled_mb"] = spilled_mb(pipeline)

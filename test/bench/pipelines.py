@@ -71,7 +71,7 @@ def wait_for(name, lsn=None):
 
 
 def statistic(name, expression):
-    return json.loads(sql(f"SELECT to_json({expression}) FROM kafka.stat_pipelines WHERE pipeline = '{name}'") or "null")
+    return json.loads(sql(f"SELECT to_json({expression}) FROM kafka.stat_pipelines WHERE pipeline = '{name}'"))
 
 
 def worker_pid(name):
@@ -87,6 +87,25 @@ def flushed_lsn():
     """Flushes the WAL, also that of asynchronous commits, and returns its end."""
     sql("CHECKPOINT")
     return sql("SELECT pg_current_wal_flush_lsn()")
+
+
+def kafka_alone(command, *arguments):
+    """Runs "produce" or "commit" of bench.c on a new topic."""
+    kafka("create", "alone")
+    found = kafka(command, "alone", *arguments)
+    kafka("delete", "alone")
+    return found
+
+
+def warm_broker_for_bulk(rows):
+    """A broker that has just started has half the throughput, until its JVM has compiled the code.
+
+    This sends the table "orders" a few times.
+    """
+    create_pipeline("warm", envelope="plain", metadata_headers=False)
+    wait_for_snapshot("warm")
+    kafka_alone("produce", "warm.public.orders", 3 * rows, rows // 100)
+    drop_pipeline("warm")
 
 
 def start_consumer(topic, first, last, arrivals=""):

@@ -1,6 +1,11 @@
 """What a part has found: tables of figures, and goals that it must reach."""
+import json
+import os
 import statistics
 
+from servers import BUILD
+
+RESULTS = BUILD + "/results.json"
 MEMORY_MB = 128
 
 
@@ -8,6 +13,16 @@ def medians(runs):
     """Merges the rounds of one measurement: medians, but the most memory, and exact only if each round was."""
     merge = {"exact": all, "private_mb": max}
     return {key: merge.get(key, statistics.median)([run[key] for run in runs if key in run]) for key in runs[0]}
+
+
+def medians_by_label(rounds):
+    """Merges rounds that each map labels to runs."""
+    return {label: medians([found[label] for found in rounds]) for label in rounds[0]}
+
+
+def median_ratio(rounds, above, below):
+    """Divides two figures, each given as (label, key), within each round, so that a slow phase cancels out."""
+    return statistics.median(found[above[0]][above[1]] / found[below[0]][below[1]] for found in rounds)
 
 
 class Results:
@@ -31,6 +46,19 @@ class Results:
 
     def memory(self, what, runs):
         self.at_most(f"private memory, {what}", max(run["private_mb"] for run in runs), MEMORY_MB, " MB")
+
+
+def read_results():
+    """Returns the last results of each part that has run."""
+    if not os.path.exists(RESULTS):
+        return {}
+    with open(RESULTS) as file:
+        return json.load(file)
+
+
+def store_results(parts):
+    with open(RESULTS, "w") as file:
+        json.dump(parts, file, indent=1)
 
 
 def inexact_runs(part):

@@ -63,6 +63,12 @@ def kafka(*arguments):
     return json.loads(output(BUILD + "/bench", *map(str, arguments)))
 
 
+def pgbench_rate(seconds, *arguments):
+    """Returns pgbench's transactions a second."""
+    printed = output(servers.bindir + "/pgbench", "-n", "-T", str(max(1, round(seconds))), *arguments)
+    return float(printed.split("tps = ")[1].split()[0])
+
+
 def note(text):
     print(f"  {text}", flush=True)
 
@@ -118,7 +124,7 @@ class Servers:
         with open(self.dir + "/postgres.log", "w") as log:
             self.postgres = self.child(TOP + "/test/run_as", self.bindir + "/postgres", "-D", data, stdout=log,
                                        stderr=log, cwd=self.dir)
-        wait_until("PostgreSQL has started", lambda: subprocess.run([self.bindir + "/pg_isready", "-q"]).returncode == 0)
+        wait_until("PostgreSQL has started", lambda: subprocess.call([self.bindir + "/pg_isready", "-q"]) == 0)
 
     def as_user(self, *command):
         return output(TOP + "/test/run_as", *command, cwd=self.dir)

@@ -1,0 +1,97 @@
+"""The time from a commit to its record, also during a snapshot, and what an idle pipeline costs."""
+import concurrent.futures
+import time
+
+from commits import (COLUMNS, INSERT, RATE, TICKS, create_ticks, measure_latency, percentiles, pgbench_log,
+                     warm_broker_for_commits)
+from pipelines import create_pipeline, database, drop_pipeline, kafka_alone, wait_for, wait_for_snapshot, worker_pid
+from results import medians_by_label
+from servers import kafka, note, servers, sql
+from usage import Meter, profiled
+from workload import load, set_up
+
+WARM_UP_S = 40
+RUN_S = 20
+IDLE_S = 10
+SNAPSHOT_ROWS = 3_000_000
+DEFAULT = "default options"
+DURING = "default options, during a snapshot"
+
+
+def start_pipeline(name, what=TICKS, **options):
+    kafka("create", f"{name}.public.ticks")
+    create_pipeline(name, what, **options)
+
+
+def measure_pipeline(settings, name, seconds, **more):
+    with profiled(settings.perf, name, worker_pid(name)):
+        return measure_latency(f"{name}.public.ticks", lambda: [worker_pid(name)], seconds, **more)
+
+
+def measure_round(settings, number):
+    found, seconds, name = {}, RUN_S * settings.scale, f"latency_zero_{number}"
+    start_pipeline(name, checkpoint_interval=0)
+    zero = measure_pipeline(settings, name, seconds / 2)
+    drop_pipeline(name)
+
+    name = f"latency_default_{number}"
+    start_pipeline(name)
+    found[DEFAULT] = measure_pipeline(settings, name, seconds)
+    found["checkpoint_interval 0"] = zero
+    _, durations = pgbench_log(f"{INSERT}SELECT kafka.wait_for(pipeline => '{name}');\n", settings.scaled(300))
+    found["an INSERT and wait_for(), as the client sees them"] = percentiles(durations)
+    found["librdkafka alone, a transaction of one record"] = kafka_alone(
+        "commit", f"{name}.public.ticks", settings.scaled(300), 1000 // RATE)
+    drop_pipeline(name)
+    sql("TRUNCATE ticks")
+    return found
+
+
+def await_snapshot_end(name):
+    wait_for_snapshot(name)
+    return time.time()
+
+
+def measure_during_snapshot(settings, name):
+    """Only the commits before the end of the snapshot count."""
+    note("during a snapshot")
+    rows = settings.scaled(SNAPSHOT_ROWS)
+    set_up("large", rows)
+    load("large", rows)
+    start_pipeline(name, "tables => '{ticks, orders}'")
+    with concurrent.futures.ThreadPoolExecutor() as pool:
+        end = pool.submit(await_snapshot_end, name)
+        found = measure_pipeline(settings, name, RUN_S / 4 * settings.scale, warm_up_s=0, counts_until=end.result)
+    return {key: found[key] for key in ("exact", "p50_ms", "p95_ms", "p99_ms", "private_mb")}
+
+
+def count_wal_records(start, end):
+    """Leaves out those of the resource manager Standby, which the background writer adds."""
+    if start == end:
+        return 0
+    dump = servers.as_user(servers.bindir + "/pg_waldump", "-p", servers.dir + "/data/pg_wal", "-s", start, "-e", end)
+    return sum("rmgr: Standby" not in line for line in dump.splitlines())
+
+
+def measure_idle(name, seconds):
+    note("idle")
+    wait_for(name)
+    time.sleep(3)  # The worker marks its last checkpoint as committed within a second or two.
+    start, meter = sql("SELECT pg_current_wal_flush_lsn()"), Meter(worker_pid(name))
+    time.sleep(seconds)
+    return {**meter.stop(), "wal_records": count_wal_records(start, sql("SELECT pg_current_wal_flush_lsn()"))}
+
+
+def measure(settings, results):
+    with database("latency"):
+        create_ticks()
+        warm_broker_for_commits(WARM_UP_S * settings.scale)
+        found = medians_by_label([measure_round(settings, number) for number in range(settings.rounds)])
+        found[DURING] = measure_during_snapshot(settings, "latency_snapshot")
+        found["idle"] = measure_idle("latency_snapshot", IDLE_S * settings.scale)
+    results.table("latency", f"From COMMIT to the consumer, at {RATE} commits a second", found, COLUMNS)
+    results.at_most("median latency during a snapshot, beyond that without one",
+                    found[DURING]["p50_ms"] - found[DEFAULT]["p50_ms"], 20, " ms")
+    results.at_most("CPU time of an idle pipeline", found["idle"]["cpu_percent"], 0.5, " %")
+    results.at_most("WAL records of an idle pipeline", found["idle"]["wal_records"], 0)
+    results.memory("latency", [run for run in found.values() if "private_mb" in run])
