@@ -33,6 +33,7 @@
 #include <unistd.h>
 
 #include "kafka/kafka_client.h"
+#include "kafka/kafka_nap.h"
 #include "kafka/kafka_producer.h"
 #include "kafka/kafka_thread.h"
 
@@ -118,6 +119,7 @@ struct TkProducer
 	int64_t		refused_last;
 	const void *refused_topic;	/* they cover only the first refused batch, which was for this topic */
 	int32_t		refused_partition;
+	TkNap	   *nap;			/* NULL = librdkafka's main thread doesn't spin */
 	TkDescriber *describer;		/* NULL = nobody asks for descriptions of transactions */
 	bool		asked;			/* the describer was asked about this transaction */
 	bool		asked_early;	/* likewise, by librdkafka's thread because the coordinator is distant; atomic */
@@ -409,8 +411,19 @@ on_request(rd_kafka_t *rk, int socket, const char *broker, int32_t broker_id, in
 	return RD_KAFKA_RESP_ERR_NO_ERROR;
 }
 
+static _Thread_local bool is_librdkafka_main;
+
+static rd_kafka_resp_err_t
+on_thread_start(rd_kafka_t *rk, rd_kafka_thread_type_t type, const char *name, void *opaque)
+{
+	is_librdkafka_main = type == RD_KAFKA_THREAD_MAIN;
+	return RD_KAFKA_RESP_ERR_NO_ERROR;
+}
+
 /*
- * Called by librdkafka's threads when they have read an answer.
+ * Called twice for an answer to AddPartitionsToTxn: by the thread that has read
+ * it, and then by librdkafka's main thread, which is about to handle it and to
+ * start a timer.
  *
  * Once a partition has been added, the transaction is open, and the
  * coordinator's description of it won't change any more.  If the coordinator
@@ -423,7 +436,15 @@ on_response(rd_kafka_t *rk, int socket, const char *broker, int32_t broker_id, i
 {
 	TkProducer *p = opaque;
 
-	if (kind != ADD_PARTITIONS_TO_TXN || error != 0 || microseconds < DISTANT_US || p->describer == NULL)
+	if (kind != ADD_PARTITIONS_TO_TXN || error != 0)
+		return RD_KAFKA_RESP_ERR_NO_ERROR;
+	if (is_librdkafka_main)
+	{
+		tk_nap_begin(p->nap);
+		return RD_KAFKA_RESP_ERR_NO_ERROR;
+	}
+	tk_nap_end(p->nap);
+	if (microseconds < DISTANT_US || p->describer == NULL)
 		return RD_KAFKA_RESP_ERR_NO_ERROR;
 	__atomic_store_n(&p->asked_early, true, __ATOMIC_SEQ_CST);
 	tk_describer_ask(p->describer);
@@ -435,6 +456,7 @@ watch_requests(rd_kafka_t *rk, const rd_kafka_conf_t *conf, void *opaque, char *
 {
 	TkProducer *p = opaque;
 
+	(void) rd_kafka_interceptor_add_on_thread_start(rk, "transactional_kafka", on_thread_start, p);
 	p->watched = rd_kafka_interceptor_add_on_request_sent(rk, "transactional_kafka", on_request, p) == 0 &&
 		rd_kafka_interceptor_add_on_response_received(rk, "transactional_kafka", on_response, p) == 0;
 	return RD_KAFKA_RESP_ERR_NO_ERROR;
@@ -561,6 +583,7 @@ tk_producer_create(const TkKafkaConf *user, const char *transactional_id, int tr
 		free(p);
 		return NULL;
 	}
+	p->nap = tk_nap_create(p->client.rk);
 	p->queue_bytes = queue_bytes(p);
 	p->queue_headed = tk_conf_has(user, "queue.buffering.max.messages") ? LONG_MAX : QUEUE_HEADED;
 	return p;
@@ -981,6 +1004,16 @@ refused(TkProducer *p, TkProducerTopic *topic, int code, int32_t partition, cons
 				   rd_kafka_err2str(code), TK_NEEDS(code, "Write on the topic"));
 }
 
+/* The transaction's first record in a topic starts librdkafka's timer for AddPartitionsToTxn. */
+static inline void
+join_transaction(TkProducer *p, TkProducerTopic *topic)
+{
+	if (topic->transaction == p->transaction)
+		return;
+	topic->transaction = p->transaction;
+	tk_nap_begin(p->nap);
+}
+
 static int
 send_with_headers(TkProducer *p, TkProducerTopic *topic, int32_t partition, const void *key, size_t key_len,
 				  const void *value, size_t value_len, const TkRecordHeader *headers, int nheaders)
@@ -1032,7 +1065,7 @@ tk_producer_send(TkProducer *p, TkProducerTopic *topic, int32_t partition, const
 {
 	int			code = 0;
 
-	topic->transaction = p->transaction;
+	join_transaction(p, topic);
 	if (nheaders > 0 && p->unacknowledged >= p->queue_headed)
 		code = RD_KAFKA_RESP_ERR__QUEUE_FULL;
 	else if (nheaders > 0)
@@ -1062,7 +1095,7 @@ tk_producer_send_batch(TkProducer *p, TkProducerTopic *topic, const TkKeyValue *
 	rd_kafka_message_t batch[BATCH_MAX];
 
 	*sent = 0;
-	topic->transaction = p->transaction;
+	join_transaction(p, topic);
 	while (*sent < n)
 	{
 		const TkKeyValue *from = records + *sent;
@@ -1190,6 +1223,7 @@ tk_producer_commit(TkProducer *p, const TkKafkaWait *wait, TkKafkaError *error)
 
 	p->open = false;
 	__atomic_store_n(&p->ends, 0, __ATOMIC_SEQ_CST);
+	tk_nap_end(p->nap);
 	status = call_until(p, rd_kafka_commit_transaction, "commit_transaction", wait, error);
 	if (status == TK_KAFKA_ABORT)
 		p->open = true;
@@ -1348,6 +1382,8 @@ tk_producer_destroy(TkProducer *p, bool abort_open, int timeout_ms)
 		return true;
 	if (p->tasks.running && !tk_thread_end(&p->tasks.thread, timeout_ms))
 		return false;
+	tk_nap_close(p->nap);
+
 	/* rd_kafka_destroy() waits until all topic handles are released.  librdkafka uses our topics until then. */
 	for (i = 0; i < TOPIC_BUCKETS; i++)
 		for (topic = p->topics[i]; topic; topic = topic->next)
@@ -1355,7 +1391,8 @@ tk_producer_destroy(TkProducer *p, bool abort_open, int timeout_ms)
 	if (!tk_client_close(&p->client, abort_open, tk_slice(&deadline, timeout_ms)))
 		return false;			/* not freed, because librdkafka may still use it */
 
-	/* Only now, because librdkafka's threads asked it. */
+	/* Only now, because librdkafka's threads used them. */
+	tk_nap_free(p->nap);
 	(void) tk_describer_destroy(p->describer, tk_slice(&deadline, timeout_ms));
 	for (i = 0; i < TOPIC_BUCKETS; i++)
 	{

@@ -25,10 +25,14 @@
 #define STEADY_STREAM_US 20000
 
 /*
- * With an interval that adapts the pipeline uses a tenth of a core at most: for CPU time that it has used it waits so
- * many times as long.  A busy stream, which needs more than that, has the longest interval.
+ * With an interval that adapts, the CPU time that the pipeline has used must be paid for with a multiple of elapsed time.
+ * A pipeline whose checkpoints have single transactions may use a quarter of a core, which is enough to send each at
+ * once.  Many transactions in a checkpoint show a busy server, whose sessions need the CPU and the disk.  So the share
+ * shrinks to a twentieth, and a stream that needs more than that for decoding alone has the longest interval.
  */
-#define WAIT_FOR_CPU 10
+#define LEAST_MULTIPLE 4
+#define MOST_MULTIPLE 20
+#define TRANSACTIONS_PER_MULTIPLE 4
 
 /* legal[from] has a bit for each state that may follow "from". */
 #define BIT(state) (1u << (state))
@@ -101,13 +105,21 @@ tk_checkpoint_next(TkCheckpoint *checkpoint)
 }
 
 int64_t
-tk_checkpoint_interval(const TkCheckpointPolicy *policy, int64_t before_us, int64_t elapsed_us, int64_t cpu_us)
+tk_checkpoint_interval(const TkCheckpointPolicy *policy, int64_t *owed_us, int64_t elapsed_us, int64_t cpu_us,
+					   int64_t transactions)
 {
-	int64_t		owed = before_us - elapsed_us + WAIT_FOR_CPU * cpu_us;
+	int64_t		multiple = LEAST_MULTIPLE + transactions / TRANSACTIONS_PER_MULTIPLE;
 
-	if (!policy->adapts || owed > policy->interval_us)
+	if (!policy->adapts)
 		return policy->interval_us;
-	return owed > 0 ? owed : 0;
+	*owed_us += (multiple < MOST_MULTIPLE ? multiple : MOST_MULTIPLE) * cpu_us - elapsed_us;
+
+	/* Some credit is kept, so that commits which happen to come close together don't wait. */
+	if (*owed_us < -policy->interval_us)
+		*owed_us = -policy->interval_us;
+	if (*owed_us > policy->interval_us)
+		*owed_us = policy->interval_us;
+	return *owed_us > 0 ? *owed_us : 0;
 }
 
 bool

@@ -28,10 +28,12 @@ extern const char *tk_checkpoint_state_name(TkCheckpointState state);
 extern void tk_checkpoint_next(TkCheckpoint *checkpoint);
 
 /*
- * Returns the interval that follows a checkpoint.  before_us: the interval that followed the one before it.  Since then
- * elapsed_us have passed, and this process with all its threads has used cpu_us of CPU time.
+ * Returns the interval that follows a checkpoint of so many transactions.  Since the checkpoint before, elapsed_us have
+ * passed, and this process with all its threads has used cpu_us of CPU time.  *owed_us is the account that this function
+ * keeps; it begins at 0.
  */
-extern int64_t tk_checkpoint_interval(const TkCheckpointPolicy *policy, int64_t before_us, int64_t elapsed_us, int64_t cpu_us);
+extern int64_t tk_checkpoint_interval(const TkCheckpointPolicy *policy, int64_t *owed_us, int64_t elapsed_us,
+									  int64_t cpu_us, int64_t transactions);
 
 /*
  * Should the open checkpoint be closed now?  To be asked at a transaction

@@ -406,8 +406,8 @@ begin_interval(void)
 	int64_t		now = tk_now_us();
 	int64_t		cpu_us = tk_cpu_us();
 
-	queue.interval_us = tk_checkpoint_interval(&tk_pipeline->policy, queue.interval_us, now - queue.last_triggered_us,
-											   cpu_us - queue.cpu_us);
+	queue.interval_us = tk_checkpoint_interval(&tk_pipeline->policy, &queue.owed_us, now - queue.last_triggered_us,
+											   cpu_us - queue.cpu_us, tk_current_checkpoint->transactions);
 	queue.cpu_us = cpu_us;
 	queue.last_triggered_us = now;
 }

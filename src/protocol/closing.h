@@ -26,6 +26,7 @@ typedef struct TkClosingQueue
 	TkClosing	checkpoints[TK_MAX_CONCURRENT_CHECKPOINTS]; /* the oldest first */
 	int64_t		last_triggered_us;	/* 0: this process hasn't triggered any yet */
 	int64_t		cpu_us;			/* the CPU time that it had used then */
+	int64_t		owed_us;		/* the account of tk_checkpoint_interval() */
 	int64_t		interval_us;	/* the next one waits so long after that, unless it is full or wanted */
 	int64_t		committed_at;	/* when Kafka committed the last one, by PostgreSQL's clock; 0: its row says so */
 } TkClosingQueue;

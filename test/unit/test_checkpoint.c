@@ -277,32 +277,52 @@ interval_0_is_as_soon_as_the_one_before_is_done(void)
 	CHECK(tk_checkpoint_due(&checkpoint, &at_once, NOW, NOW, false, false, false));
 }
 
+static const TkCheckpointPolicy adapting = {.interval_us = 100 * MS,.adapts = true,.max_records = 1000,.max_bytes = 1000000};
+
+/* Returns the interval that a steady stream of commits settles at.  A checkpoint needs 1.2 ms, a transaction 15 us. */
+static int64_t
+settled_interval(int64_t commits_per_second)
+{
+	int64_t		gap = SECOND / commits_per_second;
+	int64_t		owed = 0;
+	int64_t		interval = 0;
+
+	for (int i = 0; i < 1000; i++)
+	{
+		int64_t		elapsed = interval > gap ? interval : gap;
+
+		interval = tk_checkpoint_interval(&adapting, &owed, elapsed, 1200 + 15 * (elapsed / gap), elapsed / gap);
+	}
+	return interval;
+}
+
 static void
 an_interval_that_adapts_follows_the_load(void)
 {
-	const TkCheckpointPolicy adapting = {.interval_us = 100 * MS,.adapts = true,.max_records = 1000,.max_bytes = 1000000};
+	int64_t		owed = 0;
 
-	int64_t		interval = 0;
-
-	/* Checkpoints that need 0.4 ms and come as soon as they may: one in 4 ms. */
-	for (int i = 0; i < 10; i++)
-		interval = tk_checkpoint_interval(&adapting, interval, interval > 3 * MS ? interval : 3 * MS, 400);
-	CHECK_INT(interval, 4 * MS);
-
-	/* one in 10 ms: none waits */
-	for (int i = 0; i < 10; i++)
-		interval = tk_checkpoint_interval(&adapting, interval, 10 * MS, 400);
-	CHECK_INT(interval, 0);
+	CHECK_INT(settled_interval(1), 0);
+	CHECK_INT(settled_interval(100), 0);
+	CHECK_INT(settled_interval(200), 0);
+	CHECK_INT(settled_interval(300), 4 * 1215);
+	CHECK(settled_interval(1000) > 5 * MS && settled_interval(1000) < 10 * MS);
+	CHECK(settled_interval(2000) > 10 * MS && settled_interval(2000) < 100 * MS);
+	CHECK_INT(settled_interval(3000), 100 * MS);
 
 	/* after a pause, although the process has done this and that meanwhile */
-	CHECK_INT(tk_checkpoint_interval(&adapting, 100 * MS, 60 * SECOND, 100 * MS), 0);
+	owed = 100 * MS;
+	CHECK_INT(tk_checkpoint_interval(&adapting, &owed, 60 * SECOND, 100 * MS, 1), 0);
 
-	/* a busy stream, and the time after it */
-	interval = tk_checkpoint_interval(&adapting, 0, 100 * MS, 150 * MS);
-	CHECK_INT(interval, 100 * MS);
-	CHECK_INT(tk_checkpoint_interval(&adapting, interval, interval, 400), 4 * MS);
+	/* The pause has earned credit for 25 checkpoints of 1 ms, and no more. */
+	for (int i = 0; i < 25; i++)
+		CHECK_INT(tk_checkpoint_interval(&adapting, &owed, 0, MS, 1), 0);
+	CHECK_INT(tk_checkpoint_interval(&adapting, &owed, 0, MS, 1), 4 * MS);
 
-	CHECK_INT(tk_checkpoint_interval(&usual, 0, SECOND, 400), 100 * MS);
+	/* a stream of large transactions, and the time after it */
+	CHECK_INT(tk_checkpoint_interval(&adapting, &owed, 100 * MS, 150 * MS, 1), 100 * MS);
+	CHECK_INT(tk_checkpoint_interval(&adapting, &owed, 100 * MS, 400, 1), 1600);
+
+	CHECK_INT(tk_checkpoint_interval(&usual, &owed, SECOND, 400, 1), 100 * MS);
 }
 
 int
