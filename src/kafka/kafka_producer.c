@@ -25,11 +25,13 @@
  * own thread.  The mutex of that thread hands the producer over, so the other
  * fields need no protection.
  */
+#include <assert.h>
 #include <limits.h>
 #include <poll.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <time.h>
 #include <unistd.h>
 
 #include "kafka/kafka_client.h"
@@ -39,8 +41,8 @@
 
 #define TOPIC_BUCKETS 64
 
-/* The most records that are passed to librdkafka at once */
-#define BATCH_MAX 512
+/* With more partitions, too few records of a batch have the same one. */
+#define SORTED_PARTITIONS_MAX 128
 
 /*
  * After SILENCE_MS without an acknowledgement, ask a broker whether the
@@ -114,7 +116,7 @@ struct TkProducer
 	int64_t		acknowledged;	/* records since the producer was created */
 	int			failure_code;	/* error of the first failed record of this transaction; 0 = none */
 	char		failure[384];
-	int64_t		sent;			/* records of this transaction so far; each record's opaque pointer is its number */
+	int64_t		sent;			/* records of this transaction so far */
 	int64_t		refused_first;	/* numbers of records that the broker refused because of their content; 0 = none */
 	int64_t		refused_last;
 	const void *refused_topic;	/* they cover only the first refused batch, which was for this topic */
@@ -163,11 +165,29 @@ struct TkProducer
 #define QUEUE_HEADED 50000
 
 static const TkDefault producer_defaults[] = {
-	{"linger.ms", "5", "queue.buffering.max.ms"},
 	{"queue.buffering.max.messages", "100000", NULL},
 	{"queue.buffering.max.kbytes", QUEUE_KBYTES, NULL},
 	{"topic.metadata.propagation.max.ms", "10000", NULL},
 };
+
+/* A record's opaque pointer has its number within the transaction, and the slab of its headers. */
+static inline void *
+make_opaque(int64_t number, unsigned slab)
+{
+	return (void *) ((uintptr_t) number << TK_SLAB_BITS | slab);
+}
+
+static inline int64_t
+number_of(const rd_kafka_message_t *message)
+{
+	return (int64_t) ((uintptr_t) message->_private >> TK_SLAB_BITS);
+}
+
+static inline unsigned
+slab_of(const rd_kafka_message_t *message)
+{
+	return (uintptr_t) message->_private & ((1u << TK_SLAB_BITS) - 1);
+}
 
 static const char *
 what_of(const TkProducer *p, const char *call, char *buffer, size_t size)
@@ -219,7 +239,7 @@ describe_failure(TkProducer *p, int code, const char *topic, int32_t partition, 
 static void
 note_refusal(TkProducer *p, const rd_kafka_message_t *message)
 {
-	int64_t		number = (int64_t) (intptr_t) message->_private;
+	int64_t		number = number_of(message);
 
 	if (p->refused_first == 0)
 	{
@@ -370,8 +390,11 @@ static void
 on_delivery(rd_kafka_t *rk, const rd_kafka_message_t *message, void *opaque)
 {
 	TkProducer *p = opaque;
+	rd_kafka_headers_t *headers;
 
 	(void) rk;
+	if (slab_of(message) != 0 && rd_kafka_message_detach_headers((rd_kafka_message_t *) message, &headers) == 0)
+		tk_headers_return(slab_of(message));
 	p->unacknowledged--;
 	if (message->err == 0)
 	{
@@ -483,6 +506,26 @@ make_room(rd_kafka_conf_t *conf, const TkKafkaConf *user, TkKafkaError *error)
 	return true;
 }
 
+/*
+ * librdkafka sends nothing more to a partition while a batch is on its way there.  If a record waits longer than
+ * linger.ms for that reason, the broker's thread spins until the answer comes.  So linger.ms is longer than a
+ * broker nearby needs.  A checkpoint doesn't wait for it, but its flush has to send all that lingers, so it isn't much
+ * longer.  A small queue would be full, and the worker idle, before it is over.
+ */
+static bool
+set_linger(rd_kafka_conf_t *conf, const TkKafkaConf *user, TkKafkaError *error)
+{
+	bool		own_queue = tk_conf_has(user, "queue.buffering.max.messages") ||
+	tk_conf_has(user, "queue.buffering.max.kbytes");
+
+	if (tk_conf_has(user, "linger.ms") || tk_conf_has(user, "queue.buffering.max.ms"))
+		return true;
+
+	/* Records without a key move on to the next partition as often as with librdkafka's defaults. */
+	return tk_conf_set(conf, "linger.ms", own_queue ? "5" : "20", error) &&
+		tk_conf_set(conf, "sticky.partitioning.linger.ms", "10", error);
+}
+
 /* Returns a property that is a number, or SIZE_MAX if librdkafka doesn't know it. */
 static size_t
 conf_size(const TkProducer *p, const char *property)
@@ -561,6 +604,7 @@ tk_producer_create(const TkKafkaConf *user, const char *transactional_id, int tr
 	if (!tk_conf_defaults(conf, producer_defaults, sizeof(producer_defaults) / sizeof(producer_defaults[0]),
 						  user, error) ||
 		!make_room(conf, user, error) ||
+		!set_linger(conf, user, error) ||
 		!tk_conf_set_int(conf, "socket.timeout.ms", request_timeout, error) ||
 		!tk_conf_set(conf, "transactional.id", transactional_id, error) ||
 		!tk_conf_set_int(conf, "transaction.timeout.ms", transaction_timeout_ms, error) ||
@@ -1014,25 +1058,20 @@ join_transaction(TkProducer *p, TkProducerTopic *topic)
 	tk_nap_begin(p->nap);
 }
 
+/* Returns librdkafka's error, or 0.  timestamp_ms: 0 = now. */
 static int
-send_with_headers(TkProducer *p, TkProducerTopic *topic, int32_t partition, const void *key, size_t key_len,
-				  const void *value, size_t value_len, const TkRecordHeader *headers, int nheaders)
+produce_one(TkProducer *p, TkProducerTopic *topic, int32_t partition, const TkBatchRecord *record, int64_t timestamp_ms)
 {
-	rd_kafka_headers_t *list = rd_kafka_headers_new(nheaders);
-	rd_kafka_vu_t vu[7];
+	unsigned	slab = 0;
+	rd_kafka_headers_t *list = NULL;
+	rd_kafka_vu_t vu[8];
 	rd_kafka_error_t *result;
 	int			code;
-	int			i;
 
-	for (i = 0; i < nheaders; i++)
-	{
-		code = rd_kafka_header_add(list, headers[i].name, -1, headers[i].value, (ssize_t) headers[i].len);
-		if (code)
-		{
-			rd_kafka_headers_destroy(list);
-			return code;
-		}
-	}
+	if (record->nheaders > 0 && p->unacknowledged >= p->queue_headed)
+		return RD_KAFKA_RESP_ERR__QUEUE_FULL;
+	if (record->nheaders > 0)
+		list = tk_headers_make(record->headers, record->nheaders, &slab);
 	vu[0].vtype = RD_KAFKA_VTYPE_RKT;
 	vu[0].u.rkt = topic->handle;
 	vu[1].vtype = RD_KAFKA_VTYPE_PARTITION;
@@ -1040,21 +1079,32 @@ send_with_headers(TkProducer *p, TkProducerTopic *topic, int32_t partition, cons
 	vu[2].vtype = RD_KAFKA_VTYPE_MSGFLAGS;
 	vu[2].u.i = RD_KAFKA_MSG_F_COPY;
 	vu[3].vtype = RD_KAFKA_VTYPE_KEY;
-	vu[3].u.mem.ptr = (void *) key;
-	vu[3].u.mem.size = key_len;
+	vu[3].u.mem.ptr = (void *) record->key;
+	vu[3].u.mem.size = record->key_len;
 	vu[4].vtype = RD_KAFKA_VTYPE_VALUE;
-	vu[4].u.mem.ptr = (void *) value;
-	vu[4].u.mem.size = value_len;
-	vu[5].vtype = RD_KAFKA_VTYPE_HEADERS;
-	vu[5].u.headers = list;
-	vu[6].vtype = RD_KAFKA_VTYPE_OPAQUE;
-	vu[6].u.ptr = (void *) (intptr_t) (p->sent + 1);
-	result = rd_kafka_produceva(p->client.rk, vu, 7);
+	vu[4].u.mem.ptr = (void *) record->value;
+	vu[4].u.mem.size = record->value_len;
+	vu[5].vtype = RD_KAFKA_VTYPE_OPAQUE;
+	vu[5].u.ptr = make_opaque(record->number, slab);
+	vu[6].vtype = RD_KAFKA_VTYPE_TIMESTAMP;
+	vu[6].u.i64 = timestamp_ms;
+	vu[7].vtype = RD_KAFKA_VTYPE_HEADERS;
+	vu[7].u.headers = list;
+	result = rd_kafka_produceva(p->client.rk, vu, list != NULL ? 8 : 7);
 	if (result == NULL)
+	{
+		p->unacknowledged++;
+		p->sent++;
 		return 0;
+	}
 	code = rd_kafka_error_code(result);
 	rd_kafka_error_destroy(result);
-	rd_kafka_headers_destroy(list); /* after a failure the list is still ours */
+
+	/* After a failure librdkafka doesn't have the list. */
+	if (slab != 0)
+		tk_headers_return(slab);
+	else if (list != NULL)
+		rd_kafka_headers_destroy(list);
 	return code;
 }
 
@@ -1063,71 +1113,150 @@ tk_producer_send(TkProducer *p, TkProducerTopic *topic, int32_t partition, const
 				 const void *value, size_t value_len, const TkRecordHeader *headers, int nheaders,
 				 TkKafkaError *error)
 {
-	int			code = 0;
+	const TkBatchRecord record = {key, key_len, value, value_len, headers, nheaders, partition, p->sent + 1};
+	int			code;
 
 	join_transaction(p, topic);
-	if (nheaders > 0 && p->unacknowledged >= p->queue_headed)
-		code = RD_KAFKA_RESP_ERR__QUEUE_FULL;
-	else if (nheaders > 0)
-		code = send_with_headers(p, topic, partition, key, key_len, value, value_len, headers, nheaders);
-	else if (rd_kafka_produce(topic->handle, partition, RD_KAFKA_MSG_F_COPY, (void *) value, value_len,
-							  key, key_len, (void *) (intptr_t) (p->sent + 1)) != 0)
-		code = rd_kafka_last_error();
-	if (code == 0)
-	{
-		p->unacknowledged++;
-		p->sent++;
-		return TK_KAFKA_OK;
-	}
-	return refused(p, topic, code, partition, key, key_len, value_len, error);
+	code = produce_one(p, topic, partition, &record, 0);
+	return code == 0 ? TK_KAFKA_OK : refused(p, topic, code, partition, key, key_len, value_len, error);
 }
 
 /*
- * librdkafka chooses the partitions, as for tk_producer_send(). With
- * partitions chosen here it would leak a record whose partition it doesn't
- * know.  If the queue is full, it also refuses all records that follow, so
- * their order is kept.
+ * Sorts the records by the partitions that choose_partition() will choose, and keeps the order within each.  librdkafka
+ * then takes many records with one lock.  And it reads and frees neighbours in memory, which halves its CPU time.
+ */
+static void
+sort_by_partition(const TkProducerTopic *topic, TkBatchRecord *records, int n)
+{
+	int			agreed = __atomic_load_n(&topic->agreed, __ATOMIC_RELAXED);
+	TkBatchRecord unsorted[TK_BATCH_MAX];
+	int			next[SORTED_PARTITIONS_MAX + 1] = {0};
+
+	if (agreed == 1 && tk_topic_partitions(topic) == 1)
+	{
+		for (int i = 0; i < n; i++)
+			records[i].partition = 0;
+		return;
+	}
+	if (agreed == 0 || agreed > SORTED_PARTITIONS_MAX)
+		return;
+
+	/* Nobody knows yet which partition a record without a key will get. */
+	for (int i = 0; i < n; i++)
+		if (records[i].key == NULL)
+			return;
+	for (int i = 0; i < n; i++)
+	{
+		unsorted[i] = records[i];
+		unsorted[i].partition =
+			rd_kafka_msg_partitioner_murmur2(topic->handle, records[i].key, records[i].key_len, agreed, NULL, NULL);
+		next[unsorted[i].partition + 1]++;
+	}
+	for (int partition = 1; partition < agreed; partition++)
+		next[partition] += next[partition - 1];
+	for (int i = 0; i < n; i++)
+		records[next[unsorted[i].partition]++] = unsorted[i];
+}
+
+/* Sends the first records that have headers.  Returns their number, and in *code why the next one was refused. */
+static int
+produce_with_headers(TkProducer *p, TkProducerTopic *topic, const TkBatchRecord *records, int n, int *code)
+{
+	struct timespec now;
+	int64_t		timestamp_ms;
+	int			taken = 0;
+
+	clock_gettime(CLOCK_REALTIME, &now);
+	timestamp_ms = (int64_t) now.tv_sec * 1000 + now.tv_nsec / 1000000;
+	while (taken < n && records[taken].nheaders > 0 &&
+		   (*code = produce_one(p, topic, RD_KAFKA_PARTITION_UA, &records[taken], timestamp_ms)) == 0)
+		taken++;
+	return taken;
+}
+
+/*
+ * The same for the first records without headers.  All go to this partition, or librdkafka chooses.  (With a partition
+ * for each record it would leak one whose partition it doesn't know.)  If the queue is full, it also refuses all records
+ * that follow, so their order is kept.
+ */
+static int
+produce_without_headers(TkProducer *p, TkProducerTopic *topic, int32_t partition, const TkBatchRecord *records, int n,
+						int *code)
+{
+	rd_kafka_message_t batch[TK_BATCH_MAX];
+	int			size;
+	int			taken;
+
+	for (size = 0; size < n && records[size].nheaders == 0; size++)
+	{
+		if (partition != RD_KAFKA_PARTITION_UA && records[size].partition != partition)
+			break;
+		batch[size].key = (void *) records[size].key;
+		batch[size].key_len = records[size].key_len;
+		batch[size].payload = (void *) records[size].value;
+		batch[size].len = records[size].value_len;
+		batch[size].partition = partition;
+		batch[size].err = 0;
+		batch[size]._private = make_opaque(records[size].number, 0);
+	}
+	taken = rd_kafka_produce_batch(topic->handle, partition, RD_KAFKA_MSG_F_COPY, batch, size);
+	p->unacknowledged += taken;
+	p->sent += taken;
+	for (int i = 0; taken < size; i++)
+		if ((*code = batch[i].err) != 0)
+			return i;
+	return size;
+}
+
+/*
+ * The first record always passes choose_partition(), which notices if the handle knows fewer partitions than were
+ * agreed.  Then records wait for a partition, and the others must not overtake them.  Otherwise librdkafka is told the
+ * partition, which saves it a third of its work.
  */
 TkKafkaStatus
-tk_producer_send_batch(TkProducer *p, TkProducerTopic *topic, const TkKeyValue *records, int n, int *sent,
+tk_producer_send_batch(TkProducer *p, TkProducerTopic *topic, TkBatchRecord *records, int n, int *sent,
 					   TkKafkaError *error)
 {
-	rd_kafka_message_t batch[BATCH_MAX];
+	int			code = 0;
 
-	*sent = 0;
+	assert(n > 0 && n <= TK_BATCH_MAX);
 	join_transaction(p, topic);
-	while (*sent < n)
+	if (records[0].number == 0)
 	{
-		const TkKeyValue *from = records + *sent;
-		int			size = n - *sent < BATCH_MAX ? n - *sent : BATCH_MAX;
-		int			taken;
-		int			i;
-
-		for (i = 0; i < size; i++)
+		for (int i = 0; i < n; i++)
 		{
-			batch[i].key = (void *) from[i].key;
-			batch[i].key_len = from[i].key_len;
-			batch[i].payload = (void *) from[i].value;
-			batch[i].len = from[i].value_len;
-			batch[i].partition = RD_KAFKA_PARTITION_UA;
-			batch[i].err = 0;
-			batch[i]._private = (void *) (intptr_t) (p->sent + i + 1);
+			records[i].number = p->sent + i + 1;
+			records[i].partition = RD_KAFKA_PARTITION_UA;
 		}
-		taken = rd_kafka_produce_batch(topic->handle, RD_KAFKA_PARTITION_UA, RD_KAFKA_MSG_F_COPY, batch, size);
-		p->unacknowledged += taken;
-		p->sent += taken;
-		if (taken == size)
-		{
-			*sent += size;
-			continue;
-		}
-		for (i = 0; i < size && batch[i].err == 0; i++)
-			 /* find the first refused record */ ;
-		*sent += i;
-		return refused(p, topic, batch[i].err, TK_PARTITION_BY_KEY, from[i].key, from[i].key_len, from[i].value_len,
-					   error);
+		if (n > 1)
+			sort_by_partition(topic, records, n);
 	}
-	return TK_KAFKA_OK;
+	for (*sent = 0; *sent < n && code == 0;)
+	{
+		const TkBatchRecord *next = &records[*sent];
+		int			left = n - *sent;
+		bool		lacking = tk_topic_partitions(topic) < __atomic_load_n(&topic->agreed, __ATOMIC_RELAXED);
+
+		if (next->nheaders > 0)
+			*sent += produce_with_headers(p, topic, next, left, &code);
+		else if (*sent == 0 || lacking || next->partition == RD_KAFKA_PARTITION_UA)
+			*sent += produce_without_headers(p, topic, RD_KAFKA_PARTITION_UA, next, *sent == 0 ? 1 : left, &code);
+		else
+		{
+			*sent += produce_without_headers(p, topic, next->partition, next, left, &code);
+
+			/* The handle has just forgotten the partition, and has refused all of these records. */
+			if (code == RD_KAFKA_RESP_ERR__UNKNOWN_PARTITION)
+			{
+				code = 0;
+				*sent += produce_without_headers(p, topic, RD_KAFKA_PARTITION_UA, next, left, &code);
+			}
+		}
+	}
+	if (code == 0)
+		return TK_KAFKA_OK;
+	records += *sent;
+	return refused(p, topic, code, TK_PARTITION_BY_KEY, records->key, records->key_len, records->value_len, error);
 }
 
 void

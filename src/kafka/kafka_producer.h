@@ -11,17 +11,11 @@
 #define TK_KAFKA_PRODUCER_H
 
 #include "kafka/kafka_describer.h"
+#include "kafka/kafka_headers.h"
 #include "kafka/kafka_log.h"
 
 typedef struct TkProducer TkProducer;
 typedef struct TkProducerTopic TkProducerTopic;
-
-typedef struct TkRecordHeader
-{
-	const char *name;
-	const void *value;			/* NULL is Kafka's null */
-	size_t		len;
-} TkRecordHeader;
 
 #define TK_PARTITION_BY_KEY (-1)
 
@@ -83,20 +77,27 @@ extern TkKafkaStatus tk_producer_send(TkProducer *p, TkProducerTopic *topic, int
 									  const void *key, size_t key_len, const void *value, size_t value_len,
 									  const TkRecordHeader *headers, int nheaders, TkKafkaError *error);
 
-/*
- * The same for several records without headers, whose keys decide their
- * partitions.  This is cheaper than single calls.  *sent is the number of
- * accepted records, from the first on.
- */
-typedef struct TkKeyValue
+#define TK_BATCH_MAX 512
+
+typedef struct TkBatchRecord
 {
 	const void *key;
 	size_t		key_len;
 	const void *value;
 	size_t		value_len;
-} TkKeyValue;
+	const TkRecordHeader *headers;
+	int			nheaders;
+	int32_t		partition;		/* for the producer's own use */
+	int64_t		number;			/* likewise; the caller sets it to 0 */
+} TkBatchRecord;
 
-extern TkKafkaStatus tk_producer_send_batch(TkProducer *p, TkProducerTopic *topic, const TkKeyValue *records, int n,
+/*
+ * The same for up to TK_BATCH_MAX records whose keys decide their partitions.
+ * This is cheaper than single calls.  It may reorder the array, but not the
+ * records of a partition.  *sent is the number of accepted records, from the
+ * first on.  After RETRY, pass the rest of the array as it is.
+ */
+extern TkKafkaStatus tk_producer_send_batch(TkProducer *p, TkProducerTopic *topic, TkBatchRecord *records, int n,
 											int *sent, TkKafkaError *error);
 
 /*

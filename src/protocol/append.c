@@ -32,9 +32,6 @@
 /* A buffer larger than this is given back after the records that needed it. */
 #define BUFFER_KEEP (2 * HOLD_BYTES)
 
-/* The most records of one call */
-#define BATCH 512
-
 /* How long a full queue is waited for before interrupts are served */
 #define QUEUE_POLL_MS 10
 
@@ -69,7 +66,7 @@ static GatheredHeader *headers;
 static int	nheaders;
 static int	header_capacity;
 
-/* The headers of one record, as librdkafka wants them */
+/* The headers of the records of one call, as librdkafka wants them */
 static TkRecordHeader *out_headers;
 static int	out_capacity;
 
@@ -106,7 +103,7 @@ tk_append_init(uint64_t new_instance, int64_t checkpoint_id, int attempt, uint64
 
 	tk_buffer_reset(&buffer, BUFFER_KEEP);
 	nrecords = nheaders = nsuspects = since_poll = 0;
-	record_capacity = header_capacity = BATCH + 1;
+	record_capacity = header_capacity = TK_BATCH_MAX + 1;
 	records = tk_allocate(record_capacity * sizeof(Gathered));
 	headers = tk_allocate(header_capacity * sizeof(GatheredHeader));
 	out_capacity = TK_MAX_HEADERS;
@@ -326,50 +323,57 @@ send_record(TkProducer *producer, TkProducerTopic *topic, int32_t partition, con
 		await_queue(producer, status, &error);
 }
 
+/* Fills out_headers with the headers of n records in a row. */
 static void
-send_with_headers(TkProducer *producer, TkProducerTopic *topic, const Gathered *record)
+convert_headers(const Gathered *first, int n)
 {
-	if (record->nheaders > out_capacity)
+	const GatheredHeader *header = &headers[first->first_header];
+	int			count = first[n - 1].first_header + first[n - 1].nheaders - first->first_header;
+
+	if (count > out_capacity)
 	{
-		out_capacity = record->nheaders;
+		out_capacity = 2 * count;
 		out_headers = tk_reallocate(out_headers, out_capacity * sizeof(TkRecordHeader));
 	}
-	for (int i = 0; i < record->nheaders; i++)
+	for (int i = 0; i < count; i++, header++)
 	{
-		const GatheredHeader *header = &headers[record->first_header + i];
-
 		out_headers[i].name = header->name ? header->name : buffer.data + header->name_at;
 		out_headers[i].value = bytes_of(header->value);
 		out_headers[i].len = header->value.len;
 	}
-	send_record(producer, topic, record->partition, bytes_of(record->key), record->key.len,
-				bytes_of(record->value), record->value.len, out_headers, record->nheaders);
 }
 
 /* Sends the record "first", and those behind it that can go in the same call.  Returns how many. */
 static int
 send_some(TkProducer *producer, int first, int end)
 {
-	TkKeyValue	batch[BATCH];
+	TkBatchRecord batch[TK_BATCH_MAX];
 	const Gathered *record = &records[first];
 	TkProducerTopic *topic = open_handle(record->to, producer);
-	int			n = 0;
+	int			n = 1;
 	int			sent = 0;
 
-	if (record->nheaders > 0 || record->partition != TK_PARTITION_BY_KEY)
+	if (record->partition != TK_PARTITION_BY_KEY)
 	{
-		send_with_headers(producer, topic, record);
+		convert_headers(record, 1);
+		send_record(producer, topic, record->partition, bytes_of(record->key), record->key.len,
+					bytes_of(record->value), record->value.len, out_headers, record->nheaders);
 		return 1;
 	}
 
-	while (n < BATCH && first + n < end && record[n].to == record->to && record[n].nheaders == 0 &&
-		   record[n].partition == TK_PARTITION_BY_KEY && (n == 0 || record[n].suspect == NULL))
-	{
-		batch[n].key = bytes_of(record[n].key);
-		batch[n].key_len = record[n].key.len;
-		batch[n].value = bytes_of(record[n].value);
-		batch[n].value_len = record[n].value.len;
+	while (n < TK_BATCH_MAX && first + n < end && record[n].to == record->to &&
+		   record[n].partition == TK_PARTITION_BY_KEY && record[n].suspect == NULL)
 		n++;
+	convert_headers(record, n);
+	for (int i = 0; i < n; i++)
+	{
+		batch[i].key = bytes_of(record[i].key);
+		batch[i].key_len = record[i].key.len;
+		batch[i].value = bytes_of(record[i].value);
+		batch[i].value_len = record[i].value.len;
+		batch[i].headers = &out_headers[record[i].first_header - record->first_header];
+		batch[i].nheaders = record[i].nheaders;
+		batch[i].number = 0;
 	}
 	while (sent < n)
 	{

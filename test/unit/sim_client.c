@@ -184,14 +184,14 @@ tk_producer_send(TkProducer *client, TkProducerTopic *topic, int32_t partition, 
 }
 
 TkKafkaStatus
-tk_producer_send_batch(TkProducer *client, TkProducerTopic *topic, const TkKeyValue *records, int n, int *sent,
+tk_producer_send_batch(TkProducer *client, TkProducerTopic *topic, TkBatchRecord *records, int n, int *sent,
 					   TkKafkaError *error)
 {
 	TkKafkaStatus status = TK_KAFKA_OK;
 
 	for (*sent = 0; *sent < n && status == TK_KAFKA_OK; *sent += status == TK_KAFKA_OK)
-		status = tk_producer_send(client, topic, 0, NULL, 0, records[*sent].value, records[*sent].value_len, NULL, 0,
-								  error);
+		status = tk_producer_send(client, topic, 0, NULL, 0, records[*sent].value, records[*sent].value_len,
+								  records[*sent].headers, records[*sent].nheaders, error);
 	work(1, 50);
 	return status;
 }

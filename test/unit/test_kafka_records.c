@@ -1,0 +1,300 @@
+/*
+ * test_kafka_records.c
+ *	  Tests that a real broker gets each record of a batch with its own bytes, headers and partition, and in order,
+ *	  although the producer sorts batches and uses lists of headers again.  And that librdkafka doesn't spin.
+ *
+ * Environment: BROKER (host:port).
+ */
+#include <stdlib.h>
+
+#include "kafka/kafka_producer.h"
+
+/* This test uses only some of the shared functions. */
+#pragma GCC diagnostic ignored "-Wunused-function"
+#include "broker.h"
+
+#define HEADERS 3
+#define PARTITIONS_MAX 5
+
+typedef enum Kind
+{
+	NO_HEADERS,
+	SAME_HEADERS,				/* few shapes, as the metadata headers have */
+	MIXED						/* many shapes, and records without headers or keys */
+} Kind;
+
+/* A record that follows from its number alone, so that the consumer can make it again */
+typedef struct Example
+{
+	char		key[16];
+	char		value[16];
+	char		name[16];
+	char		texts[HEADERS][320];
+	TkRecordHeader headers[HEADERS];
+} Example;
+
+static TkBatchRecord
+make_record(Kind kind, int number, Example *example)
+{
+	TkBatchRecord record = {.key = example->key,.value = example->value,.headers = example->headers};
+	int			phase = kind == MIXED ? number / 1500 % 8 : 0;
+
+	record.key_len = (size_t) snprintf(example->key, sizeof(example->key), "%d", number % 1000);
+	record.value_len = (size_t) snprintf(example->value, sizeof(example->value), "%d", number);
+	record.nheaders = kind == NO_HEADERS || (phase == 1 && number % 7 < 4) ? 0 : HEADERS - (number % 100 != 0);
+
+	/* The phases 2 and 3 have the same lengths as phase 0, but other names. */
+	snprintf(example->name, sizeof(example->name), "h%d", phase == 2 ? 1 : phase == 3 ? number % 3 : 0);
+	for (int i = 0; i < HEADERS; i++)
+	{
+		int			width = phase == 4 ? number % 40 : phase == 5 ? 300 : 6;
+
+		example->headers[i].name = example->name;
+		example->headers[i].value = example->texts[i];
+		example->headers[i].len = (size_t) snprintf(example->texts[i], sizeof(example->texts[i]), "%0*d", width, number + i);
+	}
+
+	/* A null and an empty value have the same length. */
+	if (phase == 6)
+	{
+		example->headers[0].len = 0;
+		example->headers[0].value = number % 1500 < 1000 ? NULL : "";
+	}
+	if (phase == 7 && number % 700 == 0)
+	{
+		record.key = NULL;
+		record.key_len = 0;
+	}
+	return record;
+}
+
+static bool
+is_same(const void *a, size_t a_len, const void *b, size_t b_len)
+{
+	return (a == NULL) == (b == NULL) && a_len == b_len && (a == NULL || memcmp(a, b, a_len) == 0);
+}
+
+static bool
+is_intact(const rd_kafka_message_t *message, const TkBatchRecord *record, int partitions)
+{
+	rd_kafka_headers_t *headers = NULL;
+
+	if (!is_same(message->key, message->key_len, record->key, record->key_len) ||
+		(record->key != NULL &&
+		 message->partition != rd_kafka_msg_partitioner_murmur2(NULL, record->key, record->key_len, partitions, NULL, NULL)))
+		return false;
+	if (rd_kafka_message_headers(message, &headers) != 0)
+		return record->nheaders == 0;
+	for (int i = 0; i < record->nheaders; i++)
+	{
+		const char *name;
+		const void *value;
+		size_t		len;
+
+		if (rd_kafka_header_get_all(headers, (size_t) i, &name, &value, &len) != 0 ||
+			strcmp(name, record->headers[i].name) != 0 ||
+			!is_same(value, len, record->headers[i].value, record->headers[i].len))
+			return false;
+	}
+	return rd_kafka_header_cnt(headers) == (size_t) record->nheaders;
+}
+
+/* Returns how many records are intact and follow those with lower numbers in their partition. */
+static int
+count_intact(const char *topic, int partitions, Kind kind, int expected)
+{
+	char		why[300];
+	rd_kafka_conf_t *conf = rd_kafka_conf_new();
+	rd_kafka_topic_partition_list_t *list = rd_kafka_topic_partition_list_new(partitions);
+	rd_kafka_t *consumer;
+	int			next[PARTITIONS_MAX] = {0};
+	int			intact = 0;
+	double		end = now() + 120;
+
+	rd_kafka_conf_set(conf, "bootstrap.servers", broker, why, sizeof(why));
+	rd_kafka_conf_set(conf, "group.id", "test", why, sizeof(why));
+	rd_kafka_conf_set(conf, "enable.auto.commit", "false", why, sizeof(why));
+	rd_kafka_conf_set(conf, "fetch.wait.max.ms", "10", why, sizeof(why));
+	consumer = rd_kafka_new(RD_KAFKA_CONSUMER, conf, why, sizeof(why));
+	for (int i = 0; i < partitions; i++)
+		rd_kafka_topic_partition_list_add(list, topic, i)->offset = RD_KAFKA_OFFSET_BEGINNING;
+	rd_kafka_assign(consumer, list);
+	rd_kafka_topic_partition_list_destroy(list);
+	while (expected > 0 && now() < end)
+	{
+		rd_kafka_message_t *message = rd_kafka_consumer_poll(consumer, 100);
+
+		if (message != NULL && message->err == 0)
+		{
+			Example		example;
+			TkBatchRecord record;
+			int			number;
+
+			snprintf(why, sizeof(why), "%.*s", (int) message->len, (const char *) message->payload);
+			number = (int) strtol(why, NULL, 10);
+			record = make_record(kind, number, &example);
+			intact += number >= next[message->partition] && is_intact(message, &record, partitions);
+			next[message->partition] = number + 1;
+			expected--;
+		}
+		if (message != NULL)
+			rd_kafka_message_destroy(message);
+	}
+	rd_kafka_destroy(consumer);
+	return intact;
+}
+
+/* queue: the most records that may wait, or NULL for the default */
+static TkProducer *
+open_producer(const char *topic, int partitions, const char *queue)
+{
+	TkKafkaProperty properties[] = {{"bootstrap.servers", broker}, {"queue.buffering.max.messages", queue}};
+	TkKafkaConf conf = {queue == NULL ? 1 : 2, properties};
+	TkTopicSpec spec = {partitions, 1, 0, NULL};
+	TkKafkaError error;
+	TkProducer *p = tk_producer_create(&conf, topic, 300000, &error);
+
+	if (!CHECK(p != NULL))
+		exit(1);
+	OK(tk_producer_init(p, &patient, &error));
+	OK(tk_topic_create(p, topic, &spec, &patient, &error));
+	return p;
+}
+
+/* Returns how often the queue was full. */
+static int
+send_batch(TkProducer *p, const char *topic, Kind kind, int first, int n)
+{
+	static Example examples[TK_BATCH_MAX];
+	TkBatchRecord batch[TK_BATCH_MAX];
+	TkKafkaError error;
+	TkProducerTopic *handle = tk_producer_topic(p, topic, &error);
+	int			full = 0;
+
+	for (int i = 0; i < n; i++)
+		batch[i] = make_record(kind, first + i, &examples[i]);
+	for (int sent = 0, taken; sent < n; sent += taken)
+	{
+		if (tk_producer_send_batch(p, handle, batch + sent, n - sent, &taken, &error) == TK_KAFKA_OK)
+			continue;
+		if (!CHECK_INT(error.cause, TK_CAUSE_QUEUE_FULL))
+			exit(1);
+		full++;
+		tk_producer_poll(p, 10);
+	}
+	return full;
+}
+
+static void
+commit(TkProducer *p)
+{
+	TkKafkaError error;
+
+	OK(tk_producer_flush(p, &patient, &error));
+	OK(tk_producer_commit(p, &patient, &error));
+}
+
+static void
+records_arrive_as_they_were_given(const char *label, Kind kind, int partitions, const char *queue, int records)
+{
+	const char *topic = name(label);
+	TkProducer *p = open_producer(topic, partitions, queue);
+	TkKafkaError error;
+	int			full = 0;
+
+	OK(tk_producer_begin(p, &error));
+	for (int sent = 0, n; sent < records; sent += n)
+	{
+		n = 1 + (sent * 7) % TK_BATCH_MAX;
+		n = n < records - sent ? n : records - sent;
+		full += send_batch(p, topic, kind, sent, n);
+
+		/* In the first half no list comes back, so that all slabs are in use.  In the second half they do. */
+		if (sent > records / 2)
+			tk_producer_poll(p, 0);
+	}
+	commit(p);
+	CHECK(tk_producer_destroy(p, false, 30000));
+	CHECK_INT(full > 0, queue != NULL && strtol(queue, NULL, 10) < records);
+	CHECK_INT(count_intact(topic, partitions, kind, records), records);
+}
+
+/* Returns the CPU time of the only thread with this name, in microseconds; -1 if the system doesn't tell it. */
+static long
+thread_cpu_us(const char *wanted)
+{
+	DIR		   *dir = opendir("/proc/self/task");
+	const struct dirent *thread;
+	long		us = -1;
+
+	while (dir != NULL && (thread = readdir(dir)) != NULL)
+	{
+		char		lines[2][64] = {"", ""};
+
+		for (int i = 0; i < 2; i++)
+		{
+			char		path[320];
+			FILE	   *file;
+
+			snprintf(path, sizeof(path), "/proc/self/task/%s/%s", thread->d_name, i == 0 ? "comm" : "schedstat");
+			if ((file = fopen(path, "r")) == NULL)
+				continue;
+			if (fgets(lines[i], sizeof(lines[i]), file) == NULL)
+				lines[i][0] = '\0';
+			fclose(file);
+		}
+		if (strcmp(lines[0], wanted) == 0 && lines[1][0] != '\0')
+			us = (long) (strtoll(lines[1], NULL, 10) / 1000);
+	}
+	if (dir != NULL)
+		closedir(dir);
+	return us;
+}
+
+/*
+ * A thread that spins uses 2 ms of CPU time for a transaction, on a machine of any speed, and one that sleeps a fraction of
+ * that.  Not all transactions need to be cheap, because a retry starts more timers.
+ */
+static void
+the_main_thread_of_librdkafka_sleeps_through_its_timers(void)
+{
+	const char *topic = name("timers");
+	TkProducer *p = open_producer(topic, 1, NULL);
+	TkKafkaError error;
+	int			cheap = 0;
+
+	for (int i = 0; i < 50; i++)
+	{
+		long		before = thread_cpu_us("rdk:main\n");
+
+		OK(tk_producer_begin(p, &error));
+		(void) send_batch(p, topic, NO_HEADERS, i, 1);
+		commit(p);
+		cheap += thread_cpu_us("rdk:main\n") - before < 1000;
+		usleep(10000);			/* for the markers, or the next transaction has to retry */
+	}
+	CHECK(cheap >= 10);
+	CHECK(tk_producer_destroy(p, false, 30000));
+}
+
+int
+main(void)
+{
+	setvbuf(stdout, NULL, _IOLBF, 0);
+	broker = getenv("BROKER");
+	if (broker == NULL)
+	{
+		fprintf(stderr, "BROKER is not set\n");
+		return 2;
+	}
+	snprintf(run, sizeof(run), "%ld-%d", (long) time(NULL), (int) getpid());
+
+	the_main_thread_of_librdkafka_sleeps_through_its_timers();
+	records_arrive_as_they_were_given("one", NO_HEADERS, 1, NULL, 5000);
+	records_arrive_as_they_were_given("sorted", NO_HEADERS, 5, NULL, 5000);
+	records_arrive_as_they_were_given("sorted-full", NO_HEADERS, 5, "300", 5000);
+	records_arrive_as_they_were_given("same", SAME_HEADERS, 1, "1000000", 150000);
+	records_arrive_as_they_were_given("mixed", MIXED, 5, NULL, 36000);
+	records_arrive_as_they_were_given("mixed-full", MIXED, 3, "300", 12000);
+	return unit_done();
+}
