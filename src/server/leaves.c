@@ -25,8 +25,11 @@
 
 #include "server/leaves.h"
 #include "server/members.h"
+#include "server/oids.h"
 #include "server/pg_compat.h"
+#include "server/relatives.h"
 #include "server/statement.h"
+#include "server/table_changes.h"
 
 List *
 tk_leaves_of(Oid relid)
@@ -50,9 +53,69 @@ tk_published_leaves(const TkDefinition *definition)
 	List	   *result = NIL;
 	ListCell   *lc;
 
-	foreach(lc, tk_published_tables(definition))
-		result = list_concat_unique_oid(result, tk_leaves_of(((TkTableName *) lfirst(lc))->relid));
-	return result;
+	foreach(lc, tk_published_oids(definition))
+		result = list_concat(result, tk_leaves_of(lfirst_oid(lc)));
+	return tk_make_oid_set(result);
+}
+
+/* Returns the tables that this one is a partition of.  A partition that is being detached has none any more. */
+static List *
+partition_ancestors(Oid relid)
+{
+	return get_rel_relispartition(relid) ? get_partition_ancestors(relid) : NIL;
+}
+
+/* Does the user's publication name the table, or have it by its schema or FOR ALL TABLES? */
+static bool
+has_directly(const Publication *publication, Oid relid)
+{
+	HeapTuple	row = SearchSysCache1(RELOID, ObjectIdGetDatum(relid));
+	FormData_pg_class form;
+
+	if (!HeapTupleIsValid(row))
+		return false;
+	memcpy(&form, GETSTRUCT(row), CLASS_TUPLE_SIZE);
+	ReleaseSysCache(row);
+	if ((form.relkind != RELKIND_RELATION && form.relkind != RELKIND_PARTITIONED_TABLE) ||
+		form.relpersistence != RELPERSISTENCE_PERMANENT || relid < FirstNormalObjectId)
+		return false;
+	if (publication->alltables)
+		return !(form.relispartition && publication->pubviaroot) && !tk_publication_excepts(publication->oid, relid);
+	return tk_is_published_by(relid, publication->oid) ||
+		list_member_oid(tk_schema_publications(form.relnamespace), publication->oid);
+}
+
+bool
+tk_publishes_table(const TkDefinition *d, Oid relid)
+{
+	Publication *publication = d->publication != NULL ? tk_publication(d->publication_oid) : NULL;
+	bool		by_ancestor = false;
+	ListCell   *lc;
+
+	if (publication == NULL)
+		return d->publication == NULL && OidIsValid(tk_publication_of_table(d, relid));
+	if (tk_is_member(RelationRelationId, relid))
+		return false;
+	foreach(lc, publication->alltables ? NIL : partition_ancestors(relid))
+		by_ancestor |= has_directly(publication, lfirst_oid(lc));
+	if (publication->pubviaroot)
+		return !by_ancestor && has_directly(publication, relid);
+	return get_rel_relkind(relid) != RELKIND_PARTITIONED_TABLE && (by_ancestor || has_directly(publication, relid));
+}
+
+bool
+tk_publishes_leaf(const TkDefinition *d, Oid relid)
+{
+	ListCell   *lc;
+
+	if (get_rel_relkind(relid) != RELKIND_RELATION)
+		return false;
+	foreach(lc, lappend_oid(partition_ancestors(relid), relid))
+	{
+		if (tk_publishes_table(d, lfirst_oid(lc)))
+			return true;
+	}
+	return false;
 }
 
 /* Does the user's publication name the table or its schema? */
@@ -415,19 +478,32 @@ tk_same_publishers(Datum a, Datum b)
 bool
 tk_is_outbox(const List *entries, Oid relid)
 {
-	List	   *relids = list_make1_oid(relid);
+	List	   *relids = lappend_oid(partition_ancestors(relid), relid);
 	bool		result = false;
 	ListCell   *lc;
 
-	if (get_rel_relispartition(relid))
-		relids = list_concat(relids, get_partition_ancestors(relid));
-	foreach(lc, entries)
+	foreach(lc, relids)
 	{
-		const TkTableEntry *entry = (const TkTableEntry *) lfirst(lc);
+		const TkTableEntry *entry = tk_find_table_entry(entries, lfirst_oid(lc));
 
-		result |= entry->outbox && list_member_oid(relids, entry->relid);
+		result |= entry != NULL && entry->outbox;
 	}
 	list_free(relids);
+	return result;
+}
+
+List *
+tk_without_outboxes(const TkDefinition *d, const List *relids)
+{
+	List	   *entries = tk_load_table_entries(d, tk_tables_above(relids));
+	List	   *result = NIL;
+	const ListCell *lc;
+
+	foreach(lc, relids)
+	{
+		if (!tk_is_outbox(entries, lfirst_oid(lc)))
+			result = lappend_oid(result, lfirst_oid(lc));
+	}
 	return result;
 }
 
@@ -527,27 +603,37 @@ tk_repeat_unfinished_copy(const TkDefinition *d, Oid relid)
 }
 
 void
-tk_request_later(const TkDefinition *d, Oid relid, const char *kind)
+tk_request_all_later(const TkDefinition *d, const List *relids, const char *kind)
 {
 	static TkStatement request = {
-		"INSERT INTO kafka.copy_request (pipeline_id, \"table\", kind) VALUES ($1, $2, $3)", 3, {INT4OID, OIDOID, TEXTOID}, NULL
+		"INSERT INTO kafka.copy_request (pipeline_id, \"table\", kind) SELECT $1, pg_catalog.unnest($2), $3",
+		3, {INT4OID, OIDARRAYOID, TEXTOID}, NULL
 	};
-	Datum		values[3] = {Int32GetDatum(d->pipeline_id), ObjectIdGetDatum(relid), CStringGetTextDatum(kind)};
+	Datum		values[3] = {Int32GetDatum(d->pipeline_id), tk_make_oid_array(relids), CStringGetTextDatum(kind)};
 
-	(void) tk_require_own_table("copy_request");
+	if (relids == NIL)
+		return;
 	tk_execute(&request, values, NULL, false);
+	tk_note_table_change();
+}
+
+void
+tk_request_later(const TkDefinition *d, Oid relid, const char *kind)
+{
+	tk_request_all_later(d, list_make1_oid(relid), kind);
 }
 
 bool
 tk_has_request(const TkDefinition *d, Oid relid)
 {
-	static TkStatement find = {
-		"SELECT FROM kafka.copy_request WHERE pipeline_id = $1 AND ($2 = 0 OR (\"table\" = $2 AND kind = '" TK_REQUEST_COPY "')) LIMIT 1",
+	static TkStatement find_any = {"SELECT FROM kafka.copy_request WHERE pipeline_id = $1 LIMIT 1", 1, {INT4OID}, NULL};
+	static TkStatement find_copy = {
+		"SELECT FROM kafka.copy_request WHERE pipeline_id = $1 AND \"table\" = $2 AND kind = '" TK_REQUEST_COPY "'",
 		2, {INT4OID, OIDOID}, NULL
 	};
 	Datum		values[2] = {Int32GetDatum(d->pipeline_id), ObjectIdGetDatum(relid)};
 
-	return tk_execute(&find, values, NULL, false) > 0;
+	return tk_execute(OidIsValid(relid) ? &find_copy : &find_any, values, NULL, false) > 0;
 }
 
 void

@@ -14,8 +14,12 @@
 /* Returns the partitions of a partitioned table that hold rows, or the table itself: a List of OIDs. */
 extern List *tk_leaves_of(Oid relid);
 
-/* Returns the same for all tables that the pipeline publishes. */
+/* Returns the same for all tables that the pipeline publishes, as a set (oids.h). */
 extern List *tk_published_leaves(const TkDefinition *definition);
+
+/* Tell whether tk_published_oids() and tk_published_leaves() have a table, without the cost of listing all others. */
+extern bool tk_publishes_table(const TkDefinition *d, Oid relid);
+extern bool tk_publishes_leaf(const TkDefinition *d, Oid relid);
 
 /* Does the table exist, and is it published under its own name? */
 extern bool tk_is_published(const TkDefinition *definition, Oid relid);
@@ -71,6 +75,9 @@ extern bool tk_same_publishers(Datum a, Datum b);
  */
 extern bool tk_is_outbox(const List *entries, Oid relid);
 
+/* Returns those of the tables (OIDs) that are none. */
+extern List *tk_without_outboxes(const TkDefinition *d, const List *relids);
+
 /*
  * Asks for the copy of a table that has joined the pipeline.  Of transactions that are open now the
  * stream sends only a part, so everything that they have written is copied, and for that they must have ended.
@@ -93,6 +100,7 @@ extern void tk_repeat_unfinished_copy(const TkDefinition *d, Oid relid);
 #define TK_REQUEST_JOIN "join"
 #define TK_REQUEST_FORGET "forget"
 extern void tk_request_later(const TkDefinition *d, Oid relid, const char *kind);
+extern void tk_request_all_later(const TkDefinition *d, const List *relids, const char *kind);
 
 /*
  * For that process alone: is there any?  Or, if relid is valid, one for the copy of this table?

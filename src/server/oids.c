@@ -5,6 +5,7 @@
 #include "postgres.h"
 
 #include "catalog/pg_type.h"
+#include "executor/spi.h"
 #include "utils/array.h"
 
 #include "server/oids.h"
@@ -58,6 +59,22 @@ List *
 tk_oids_not_in_set(const List *oids, const List *set)
 {
 	return select_oids(oids, set, false);
+}
+
+List *
+tk_result_oids(void)
+{
+	List	   *result = NIL;
+
+	for (uint64 row = 0; row < SPI_processed; row++)
+	{
+		bool		isnull;
+		Datum		value = SPI_getbinval(SPI_tuptable->vals[row], SPI_tuptable->tupdesc, 1, &isnull);
+
+		Assert(!isnull);
+		result = lappend_oid(result, DatumGetObjectId(value));
+	}
+	return tk_make_oid_set(result);
 }
 
 Datum

@@ -21,6 +21,9 @@ extern bool tk_oid_set_has(const List *set, Oid oid);
 extern List *tk_oids_in_set(const List *oids, const List *set);
 extern List *tk_oids_not_in_set(const List *oids, const List *set);
 
+/* Returns the first column of SPI's last result as a set. */
+extern List *tk_result_oids(void);
+
 /* Returns any list of OIDs as oid[]. */
 extern Datum tk_make_oid_array(const List *oids);
 

@@ -26,6 +26,7 @@
 #include "kafka/schema_registry.h"
 #include "records/encode_outbox.h"
 #include "records/route.h"
+#include "server/leaves.h"
 #include "server/members.h"
 #include "server/pg_compat.h"
 #include "server/registry.h"
@@ -309,19 +310,6 @@ typedef struct TableTopic
 	bool		meant;			/* it is asked about */
 }			TableTopic;
 
-static const TkTableEntry *
-entry_of(List *entries, Oid relid)
-{
-	ListCell   *lc;
-
-	foreach(lc, entries)
-	{
-		if (((TkTableEntry *) lfirst(lc))->relid == relid)
-			return (TkTableEntry *) lfirst(lc);
-	}
-	return NULL;
-}
-
 static int
 compare_topics(const ListCell *a, const ListCell *b)
 {
@@ -372,6 +360,37 @@ exclude_each_other(const TableTopic * a, const TableTopic * b)
 }
 
 /*
+ * Checks the tables from index "first" to before "end", whose topics Kafka takes for the same one.  If one of them may
+ * share it with all others, so may they with each other.
+ */
+static void
+check_shared_topic(const TkDefinition *d, List *topics, int first, int end)
+{
+	int			meant = first;
+
+	while (meant < end && !((const TableTopic *) list_nth(topics, meant))->meant)
+		meant++;
+	for (int i = first; i < end && meant < end; i++)
+	{
+		const TableTopic *topic = (const TableTopic *) list_nth(topics, Min(i, meant));
+		const TableTopic *next = (const TableTopic *) list_nth(topics, Max(i, meant));
+
+		if (i == meant || !exclude_each_other(topic, next))
+			continue;
+		ereport(ERROR,
+				(errcode(ERRCODE_DUPLICATE_OBJECT),
+				 errmsg("tables %s and %s of pipeline \"%s\" would share the topic \"%s\"",
+						topic->table, next->table, d->name, topic->topic),
+				 strcmp(topic->topic, next->topic) != 0 ?
+				 errdetail("Kafka refuses topics whose names differ only in \".\" and \"_\", as \"%s\" and \"%s\" do.",
+						   topic->topic, next->topic) : 0,
+				 !topic->given && !next->given ?
+				 errhint("Leave one of them out, or give it to a pipeline of its own.") :
+				 errhint("Give one of them a topic of its own" BY_OPTION)));
+	}
+}
+
+/*
  * Each table needs a legal topic, and two tables may share a topic only if it
  * was chosen for both.  The tables and their names come from one snapshot,
  * because another session may drop or rename a table meanwhile.
@@ -387,7 +406,7 @@ tk_check_topics(const TkDefinition *d, Oid object)
 	foreach(lc, tk_published_tables(d))
 	{
 		TkTableName *table = (TkTableName *) lfirst(lc);
-		const TkTableEntry *entry = entry_of(entries, table->relid);
+		const TkTableEntry *entry = tk_find_table_entry(entries, table->relid);
 		TableTopic *topic;
 		const char *problem;
 
@@ -411,29 +430,12 @@ tk_check_topics(const TkDefinition *d, Oid object)
 		topics = lappend(topics, topic);
 	}
 	list_sort(topics, compare_topics);
-	foreach(lc, topics)
+	for (int first = 0, end = 1; first < list_length(topics); first = end++)
 	{
-		const		TableTopic *topic = (const TableTopic *) lfirst(lc);
-
-		for (ListCell *other = lnext(topics, lc); other != NULL; other = lnext(topics, other))
-		{
-			const		TableTopic *next = (const TableTopic *) lfirst(other);
-
-			if (tk_compare_topics(topic->topic, next->topic) != 0)
-				break;
-			if (!exclude_each_other(topic, next) || (!topic->meant && !next->meant))
-				continue;
-			ereport(ERROR,
-					(errcode(ERRCODE_DUPLICATE_OBJECT),
-					 errmsg("tables %s and %s of pipeline \"%s\" would share the topic \"%s\"",
-							topic->table, next->table, d->name, topic->topic),
-					 strcmp(topic->topic, next->topic) != 0 ?
-					 errdetail("Kafka refuses topics whose names differ only in \".\" and \"_\", as \"%s\" and \"%s\" do.",
-							   topic->topic, next->topic) : 0,
-					 !topic->given && !next->given ?
-					 errhint("Leave one of them out, or give it to a pipeline of its own.") :
-					 errhint("Give one of them a topic of its own" BY_OPTION)));
-		}
+		while (end < list_length(topics) &&
+			   compare_topics(list_nth_cell(topics, first), list_nth_cell(topics, end)) == 0)
+			end++;
+		check_shared_topic(d, topics, first, end);
 	}
 }
 
@@ -546,16 +548,21 @@ void
 tk_check_default_keys(const TkDefinition *d, Oid relid)
 {
 	const Publication *publication = d->publication != NULL ? tk_publication(d->publication_oid) : NULL;
-	List	   *entries = tk_table_entries(d);
+	List	   *tables = NIL;
+	List	   *entries;
 	ListCell   *lc;
 
-	foreach(lc, tk_published_tables(d))
+	if (!OidIsValid(relid))
+		tables = tk_published_oids(d);
+	else if (tk_publishes_table(d, relid))
+		tables = list_make1_oid(relid);
+	entries = tk_load_table_entries(d, tables);
+	foreach(lc, tables)
 	{
-		TkTableName *table = (TkTableName *) lfirst(lc);
-		const TkTableEntry *entry = entry_of(entries, table->relid);
+		const TkTableEntry *entry = tk_find_table_entry(entries, lfirst_oid(lc));
 
-		if ((!OidIsValid(relid) || table->relid == relid) && (entry == NULL || (!entry->outbox && entry->settings.nkeys == 0)))
-			tk_check_default_key(d, publication, table->relid);
+		if (entry == NULL || (!entry->outbox && entry->settings.nkeys == 0))
+			tk_check_default_key(d, publication, lfirst_oid(lc));
 	}
 }
 

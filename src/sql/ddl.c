@@ -58,9 +58,12 @@
 #include "server/catalog.h"
 #include "server/leaves.h"
 #include "server/members.h"
+#include "server/oids.h"
 #include "server/pg_compat.h"
 #include "server/registry.h"
+#include "server/relatives.h"
 #include "server/slot.h"
+#include "server/table_changes.h"
 #include "sql/allowed.h"
 #include "sql/checks.h"
 #include "sql/ddl.h"
@@ -186,6 +189,7 @@ object_access(ObjectAccessType access, Oid classId, Oid objectId, int subId, voi
 {
 	if (previous_access_hook)
 		previous_access_hook(access, classId, objectId, subId, arg);
+	tk_note_object_access(access, classId, objectId, subId);
 
 	/* The database may accept connections from now on. */
 	if (access == OAT_POST_ALTER && classId == DatabaseRelationId)
@@ -479,6 +483,7 @@ process_utility(PlannedStmt * pstmt, const char *queryString, bool readOnlyTree,
 	if (owners && IsA(stmt, DropOwnedStmt))
 		check_drop_owned((DropOwnedStmt *) stmt);
 	tk_guard_allowed_topics(stmt);
+	tk_note_utility(stmt);
 	if (previous_utility_hook)
 		previous_utility_hook(pstmt, queryString, readOnlyTree, context, params, queryEnv, dest, qc);
 	else
@@ -500,6 +505,7 @@ tk_ddl_init(void)
 	previous_utility_hook = ProcessUtility_hook;
 	ProcessUtility_hook = process_utility;
 	RegisterXactCallback(after_transaction, NULL);
+	tk_table_changes_init();
 }
 
 /* ----------------------------------------------------------------
@@ -532,10 +538,9 @@ check_published_tables(void)
 		"JOIN kafka.pipeline p ON p.publication IS NULL AND NOT p.dropping AND o.address_args[1] IN "
 		"(SELECT pg_catalog.format('tk_%s_%s', p.pipeline_id, operation) "
 		"FROM pg_catalog.unnest(ARRAY['insert', 'update', 'delete', 'truncate']) operation) "
-		"JOIN pg_catalog.pg_namespace n ON n.nspname = o.address_names[1] "
-		"JOIN pg_catalog.pg_class c ON c.relnamespace = n.oid AND c.relname = o.address_names[2] "
-		"WHERE o.object_type = 'publication relation' AND NOT EXISTS (SELECT FROM "
-		"pg_catalog.pg_event_trigger_dropped_objects() d WHERE d.object_type = 'publication' AND d.address_names = o.address_args) "
+		"CROSS JOIN LATERAL (SELECT CASE WHEN o.object_type = 'publication relation' THEN pg_catalog.to_regclass("
+		"pg_catalog.format('%I.%I', o.address_names[1], o.address_names[2]))::oid END) c(oid) "
+		"WHERE c.oid IS NOT NULL AND EXISTS (SELECT FROM pg_catalog.pg_publication WHERE pubname = o.address_args[1]) "
 		"AND " AT_HOME " ORDER BY 1, 2, 3", 0, {0}, NULL
 	};
 	uint64		n = tk_execute(&find, NULL, NULL, false);
@@ -602,10 +607,9 @@ static void
 warn_of_dropped_masks(void)
 {
 	static TkStatement find = {
-		"SELECT o.object_identity, p.name, t.options -> 'mask' FROM pg_catalog.pg_event_trigger_dropped_objects() o "
-		"JOIN kafka.pipeline_table t ON t.\"table\"::oid = o.objid AND (t.dropped_at IS NULL OR $1) "
-		"AND t.options ? 'mask' "
-		"JOIN kafka.pipeline p ON p.pipeline_id = t.pipeline_id AND NOT p.dropping "
+		"SELECT o.object_identity, p.name, (SELECT t.options -> 'mask' FROM kafka.pipeline_table t "
+		"WHERE t.pipeline_id = p.pipeline_id AND t.\"table\" = o.objid AND (t.dropped_at IS NULL OR $1)) "
+		"FROM pg_catalog.pg_event_trigger_dropped_objects() o JOIN kafka.pipeline p ON NOT p.dropping "
 		"WHERE o.object_type = 'table' AND " AT_HOME " ORDER BY 1, 2", 1, {BOOLOID}, NULL
 	};
 	Datum		unhooked = BoolGetDatum(tk_shared == NULL);
@@ -616,6 +620,8 @@ warn_of_dropped_masks(void)
 		HeapTuple	tuple = SPI_tuptable->vals[row];
 		TupleDesc	desc = SPI_tuptable->tupdesc;
 
+		if (SPI_getvalue(tuple, desc, 3) == NULL)
+			continue;
 		ereport(WARNING,
 				(errmsg("the masks of table %s in pipeline \"%s\" are dropped with it",
 						SPI_getvalue(tuple, desc, 1), SPI_getvalue(tuple, desc, 2)),
@@ -645,8 +651,8 @@ tk_on_drop(PG_FUNCTION_ARGS)
 	};
 	static TkStatement note_tables = {
 		"UPDATE kafka.pipeline_table t SET dropped_at = '" TK_DROPPED_NOW "' "
-		"FROM pg_catalog.pg_event_trigger_dropped_objects() o "
-		"WHERE o.object_type = 'table' AND t.\"table\" = o.objid::regclass", 0, {0}, NULL
+		"WHERE pipeline_id = ANY (ARRAY(SELECT pipeline_id FROM kafka.pipeline)) AND t.\"table\" = ANY (ARRAY("
+		"SELECT objid FROM pg_catalog.pg_event_trigger_dropped_objects() WHERE object_type = 'table'))", 0, {0}, NULL
 	};
 	Privileged	saved;
 
@@ -881,7 +887,9 @@ check_all_topics(const char *publication)
 
 		TkDefinition *d = tk_definition_by_id(id);
 
-		if (d != NULL)			/* else it was dropped just now */
+		/* The pipeline may have been dropped just now.  A relation that it doesn't send has no topic. */
+		if (d != NULL && (!SearchSysCacheExists1(RELOID, ObjectIdGetDatum(object)) || tk_publishes_table(d, object) ||
+						  SearchSysCacheExists1(NAMESPACEOID, ObjectIdGetDatum(object))))
 			tk_check_topics(d, object);
 	}
 }
@@ -890,12 +898,38 @@ check_all_topics(const char *publication)
  * The tables that the current command has altered; those that inherit from them, are
  * their partitions, or have their type: most changes of columns concern these, too.
  */
-#define ALTERED_TABLES \
-	"WITH RECURSIVE altered(oid) AS (SELECT objid FROM pg_catalog.pg_event_trigger_ddl_commands() " \
-	"WHERE classid = 'pg_catalog.pg_class'::pg_catalog.regclass " \
-	"UNION SELECT n.oid FROM altered a CROSS JOIN LATERAL (SELECT inhrelid FROM pg_catalog.pg_inherits WHERE inhparent = a.oid " \
-	"UNION ALL SELECT t.oid FROM pg_catalog.pg_class t JOIN pg_catalog.pg_class c ON t.reloftype = c.reltype " \
-	"WHERE c.oid = a.oid AND t.reloftype <> 0) n(oid)) "
+static List *
+find_altered_tables(void)
+{
+	static TkStatement find = {
+		"SELECT objid FROM pg_catalog.pg_event_trigger_ddl_commands() "
+		"WHERE classid = 'pg_catalog.pg_class'::pg_catalog.regclass", 0, {0}, NULL
+	};
+
+	(void) tk_execute(&find, NULL, NULL, false);
+	return tk_tables_below(tk_result_oids());
+}
+
+/* Returns the pipelines that belong to this database, as a List of TkDefinition. */
+static List *
+find_pipelines_at_home(void)
+{
+	static TkStatement find = {
+		"SELECT pipeline_id::oid FROM kafka.pipeline p WHERE NOT dropping AND " AT_HOME, 0, {0}, NULL
+	};
+	List	   *result = NIL;
+	ListCell   *lc;
+
+	(void) tk_execute(&find, NULL, NULL, false);
+	foreach(lc, tk_result_oids())
+	{
+		TkDefinition *d = tk_definition_by_id((int32) lfirst_oid(lc));
+
+		if (d != NULL)			/* Otherwise it was dropped just now. */
+			result = lappend(result, d);
+	}
+	return result;
+}
 
 /*
  * Has this transaction locked the table?  A command that changes columns locks all tables whose columns it changes.  The
@@ -921,64 +955,48 @@ is_locked_here(Oid relid)
  * the pipeline will stop.
  */
 static void
-check_keys(void)
+check_keys(const TkDefinition *d, const TkTableEntry *entry, Node *stmt)
 {
-	static TkStatement find = {
-		ALTERED_TABLES "SELECT t.pipeline_id, t.\"table\"::oid, t.options FROM kafka.pipeline_table t "
-		"JOIN altered a ON a.oid = t.\"table\"::oid "
-		"WHERE t.dropped_at IS NULL AND t.options OPERATOR(pg_catalog.?|) ARRAY['key', 'route', 'mask']", 0, {0}, NULL
-	};
-	uint64		n = tk_execute(&find, NULL, NULL, false);
-	SPITupleTable *rows = SPI_tuptable;
+	Oid			relid = entry->relid;
+	int			elevel = tk_is_table_of(relid, d->owner) ? ERROR : WARNING;
+	char	   *what;
+	TkTableOptions *table;
 
-	for (uint64 row = 0; row < n; row++)
-	{
-		bool		isnull;
-		TkDefinition *d = tk_definition_by_id(DatumGetInt32(SPI_getbinval(rows->vals[row], rows->tupdesc, 1, &isnull)));
-		Oid			relid = DatumGetObjectId(SPI_getbinval(rows->vals[row], rows->tupdesc, 2, &isnull));
-		Jsonb	   *raw = DatumGetJsonbPCopy(SPI_getbinval(rows->vals[row], rows->tupdesc, 3, &isnull));
-		char	   *what;
-		TkTableOptions *table;
-		int			elevel;
-
-		if (d == NULL || !is_locked_here(relid))
-			continue;			/* the pipeline was dropped just now, or this command has left the table alone */
-		elevel = tk_is_table_of(relid, d->owner) ? ERROR : WARNING;
-		what = psprintf("pipeline \"%s\"", d->name);
-		table = tk_parse_table_options(raw, what);
-		if (table->route == TK_ROUTE_OUTBOX)
-			tk_check_outbox(d, relid, table->event_type_header, elevel);
-		tk_check_key(d, relid, table->keys,
-					 tk_table_operations(table, tk_parse_pipeline_options(d->raw_options, what)->operations), elevel);
-		tk_check_masked_key(d, relid, table, elevel);
-	}
+	if (!tk_has_option(entry->options, "key") && !tk_has_option(entry->options, "route") &&
+		!tk_has_option(entry->options, "mask"))
+		return;
+	what = psprintf("pipeline \"%s\"", d->name);
+	table = tk_parse_table_options(entry->options, what);
+	if (table->route == TK_ROUTE_OUTBOX)
+		tk_check_outbox(d, relid, table->event_type_header, elevel);
+	tk_check_key(d, relid, table->keys,
+				 tk_table_operations(table, tk_parse_pipeline_options(d->raw_options, what)->operations), elevel);
+	tk_check_masked_key(d, relid, table, elevel);
 }
 
-/* Calls "visit" for each table of a pipeline whose columns the current command may have changed. */
+/* Calls "visit" for each table of a pipeline that is in the set, unless the current command has left it alone. */
 static void
-for_altered_tables(void (*visit) (const TkDefinition *d, Oid relid, Node *stmt), Node *stmt)
+visit_tables(List *altered, void (*visit) (const TkDefinition *d, const TkTableEntry *entry, Node *stmt), Node *stmt)
 {
-	static TkStatement find = {
-		ALTERED_TABLES "SELECT t.pipeline_id, t.\"table\"::oid FROM kafka.pipeline_table t "
-		"JOIN altered a ON a.oid = t.\"table\"::oid WHERE t.dropped_at IS NULL", 0, {0}, NULL
-	};
-	uint64		n = tk_execute(&find, NULL, NULL, false);
-	SPITupleTable *rows = SPI_tuptable;
+	ListCell   *pipeline;
+	ListCell   *lc;
 
-	for (uint64 row = 0; row < n; row++)
+	foreach(pipeline, altered != NIL ? tk_all_definitions() : NIL)
 	{
-		bool		isnull;
-		TkDefinition *d = tk_definition_by_id(DatumGetInt32(SPI_getbinval(rows->vals[row], rows->tupdesc, 1, &isnull)));
-		Oid			relid = DatumGetObjectId(SPI_getbinval(rows->vals[row], rows->tupdesc, 2, &isnull));
+		const TkDefinition *d = (const TkDefinition *) lfirst(pipeline);
 
-		/* Otherwise the pipeline was dropped just now, or this command has left the table alone. */
-		if (d != NULL && is_locked_here(relid))
-			visit(d, relid, stmt);
+		foreach(lc, tk_load_table_entries(d, altered))
+		{
+			const TkTableEntry *entry = (const TkTableEntry *) lfirst(lc);
+
+			if (!entry->removed && is_locked_here(entry->relid))
+				visit(d, entry, stmt);
+		}
 	}
 }
 
 static void
-follow_new_columns(const TkDefinition *d, Oid relid, Node *stmt)
+follow_new_columns(const TkDefinition *d, const TkTableEntry *entry, Node *stmt)
 {
 	List	   *added = NIL;
 	ListCell   *lc;
@@ -990,16 +1008,16 @@ follow_new_columns(const TkDefinition *d, Oid relid, Node *stmt)
 		if (command->subtype == AT_AddColumn)
 			added = lappend(added, castNode(ColumnDef, command->def)->colname);
 	}
-	tk_follow_columns(d, relid, added);
-	tk_warn_of_identity(d, relid);
+	tk_follow_columns(d, entry, added);
+	tk_warn_of_identity(d, entry->relid);
 }
 
 static void
-follow_renamed_column(const TkDefinition *d, Oid relid, Node *stmt)
+follow_renamed_column(const TkDefinition *d, const TkTableEntry *entry, Node *stmt)
 {
 	const		RenameStmt *rename = castNode(RenameStmt, stmt);
 
-	tk_follow_column_name(d, relid, rename->subname, rename->newname);
+	tk_follow_column_name(d, entry, rename->subname, rename->newname);
 }
 
 /* Was this column added by the current transaction, with a default that existing rows have without being written anew? */
@@ -1019,32 +1037,25 @@ has_new_default(Oid relid, const char *name)
 
 /* Existing rows have got values that no event contains, as if the table had been rewritten: see tk_on_rewrite(). */
 static void
-follow_new_defaults(const AlterTableStmt * stmt)
+follow_new_defaults(const AlterTableStmt * stmt, List *altered)
 {
-	static TkStatement find = {
-		ALTERED_TABLES "SELECT p.pipeline_id, a.oid FROM kafka.pipeline p, altered a WHERE NOT p.dropping "
-		"AND p.options OPERATOR(pg_catalog.?) 'resync_after_rewrite' AND " AT_HOME, 0, {0}, NULL
-	};
-	uint64		n = tk_execute(&find, NULL, NULL, false);
-	SPITupleTable *rows = SPI_tuptable;
+	List	   *filled = NIL;
+	ListCell   *lc;
+	ListCell   *table;
 
-	for (uint64 row = 0; row < n; row++)
+	foreach(lc, stmt->cmds)
 	{
-		bool		isnull;
-		TkDefinition *d = tk_definition_by_id(DatumGetInt32(SPI_getbinval(rows->vals[row], rows->tupdesc, 1, &isnull)));
-		Oid			relid = DatumGetObjectId(SPI_getbinval(rows->vals[row], rows->tupdesc, 2, &isnull));
-		ListCell   *lc;
+		const		AlterTableCmd *command = lfirst_node(AlterTableCmd, lc);
 
-		foreach(lc, d != NULL ? stmt->cmds : NIL)
+		foreach(table, command->subtype == AT_AddColumn ? altered : NIL)
 		{
-			const		AlterTableCmd *command = lfirst_node(AlterTableCmd, lc);
-
-			if (command->subtype != AT_AddColumn || !has_new_default(relid, castNode(ColumnDef, command->def)->colname))
-				continue;
-			tk_follow_rewrite(d, relid, false);
-			break;
+			if (has_new_default(lfirst_oid(table), castNode(ColumnDef, command->def)->colname))
+				filled = lappend_oid(filled, lfirst_oid(table));
 		}
 	}
+	filled = tk_make_oid_set(filled);
+	foreach(lc, filled != NIL ? find_pipelines_at_home() : NIL)
+		tk_follow_rewrite((const TkDefinition *) lfirst(lc), filled, false);
 }
 
 /*
@@ -1054,35 +1065,36 @@ follow_new_defaults(const AlterTableStmt * stmt)
 static void
 repeat_renamed(void)
 {
-	static TkStatement find = {
-		"WITH RECURSIVE renamed(oid) AS (SELECT c.oid FROM pg_catalog.pg_event_trigger_ddl_commands() e JOIN pg_catalog.pg_class c "
-		"ON e.classid = 'pg_catalog.pg_class'::pg_catalog.regclass AND c.oid = e.objid "
-		"OR e.classid = 'pg_catalog.pg_namespace'::pg_catalog.regclass AND c.relnamespace = e.objid WHERE e.objsubid = 0 "
-		"UNION SELECT i.inhrelid FROM renamed r JOIN pg_catalog.pg_inherits i ON i.inhparent = r.oid) "
-		"SELECT p.pipeline_id, r.oid FROM renamed r JOIN kafka.snapshot s ON s.\"table\" = r.oid "
-		"JOIN kafka.pipeline p ON p.pipeline_id = s.pipeline_id WHERE s.finished_at IS NULL AND NOT p.dropping AND " AT_HOME,
-		0, {0}, NULL
+	static TkStatement find_renamed = {
+		"SELECT pg_catalog.unnest(CASE classid WHEN 'pg_catalog.pg_class'::pg_catalog.regclass THEN ARRAY[objid] "
+		"WHEN 'pg_catalog.pg_namespace'::pg_catalog.regclass THEN "
+		"ARRAY(SELECT oid FROM pg_catalog.pg_class WHERE relnamespace = objid AND relkind IN ('r', 'p')) END) "
+		"FROM pg_catalog.pg_event_trigger_ddl_commands() WHERE objsubid = 0", 0, {0}, NULL
 	};
-	uint64		n;
-	SPITupleTable *rows;
+	static TkStatement find_unfinished = {
+		"SELECT \"table\" FROM kafka.snapshot WHERE pipeline_id = $1 AND \"table\" BETWEEN $2 AND $3 "
+		"AND finished_at IS NULL", 3, {INT4OID, OIDOID, OIDOID}, NULL
+	};
+	List	   *renamed;
+	ListCell   *lc;
 
 	if (!OidIsValid(tk_own_table("copy_request")))
 		return;
-	n = tk_execute(&find, NULL, NULL, false);
-	rows = SPI_tuptable;
-	for (uint64 row = 0; row < n; row++)
+	(void) tk_execute(&find_renamed, NULL, NULL, false);
+	renamed = tk_tables_below(tk_result_oids());
+	foreach(lc, renamed != NIL ? find_pipelines_at_home() : NIL)
 	{
-		bool		isnull;
-		TkDefinition *d = tk_definition_by_id(DatumGetInt32(SPI_getbinval(rows->vals[row], rows->tupdesc, 1, &isnull)));
-		Oid			relid = DatumGetObjectId(SPI_getbinval(rows->vals[row], rows->tupdesc, 2, &isnull));
+		const TkDefinition *d = (const TkDefinition *) lfirst(lc);
+		Datum		values[3] = {Int32GetDatum(d->pipeline_id), ObjectIdGetDatum(linitial_oid(renamed)),
+		ObjectIdGetDatum(llast_oid(renamed))};
 
 		/*
 		 * As if the table joined when others know its new name: what is written until then goes to the old topic.
 		 * Whoever renames a schema doesn't lock its tables.  The events of an outbox go to the same topics as
 		 * before.
 		 */
-		if (d != NULL && !tk_is_outbox(tk_table_entries(d), relid))
-			tk_request_later(d, relid, TK_REQUEST_JOIN);
+		(void) tk_execute(&find_unfinished, values, NULL, false);
+		tk_request_all_later(d, tk_without_outboxes(d, tk_oids_in_set(tk_result_oids(), renamed)), TK_REQUEST_JOIN);
 	}
 }
 
@@ -1116,6 +1128,7 @@ tk_on_alter(PG_FUNCTION_ARGS)
 	};
 	Privileged	saved;
 	Node	   *stmt;
+	List	   *altered;
 
 	check_event_trigger(fcinfo, "kafka.on_alter()");
 	if (!OidIsValid(tk_catalog_oid()))
@@ -1140,9 +1153,10 @@ tk_on_alter(PG_FUNCTION_ARGS)
 			if (((RenameStmt *) stmt)->renameType == OBJECT_SCHEMA && strcmp(((RenameStmt *) stmt)->newname, "kafka") == 0)
 				tk_all_definitions_change();
 			(void) tk_execute(&follow_servers, NULL, NULL, false);
+			altered = find_altered_tables();
 			if (((RenameStmt *) stmt)->renameType == OBJECT_COLUMN || ((RenameStmt *) stmt)->renameType == OBJECT_ATTRIBUTE)
-				for_altered_tables(follow_renamed_column, stmt);
-			check_keys();
+				visit_tables(altered, follow_renamed_column, stmt);
+			visit_tables(altered, check_keys, stmt);
 			check_all_topics(NULL);
 			repeat_renamed();
 			break;
@@ -1155,9 +1169,10 @@ tk_on_alter(PG_FUNCTION_ARGS)
 			check_all_topics(((AlterPublicationStmt *) stmt)->pubname);
 			break;
 		case T_AlterTableStmt:
-			check_keys();
-			for_altered_tables(follow_new_columns, stmt);
-			follow_new_defaults(castNode(AlterTableStmt, stmt));
+			altered = find_altered_tables();
+			visit_tables(altered, check_keys, stmt);
+			visit_tables(altered, follow_new_columns, stmt);
+			follow_new_defaults(castNode(AlterTableStmt, stmt), altered);
 			break;
 		case T_AlterForeignServerStmt:
 		case T_AlterUserMappingStmt:
@@ -1204,9 +1219,10 @@ tk_on_rewrite(PG_FUNCTION_ARGS)
 	{
 		bool		isnull;
 		TkDefinition *d = tk_definition_by_id(DatumGetInt32(SPI_getbinval(rows->vals[row], rows->tupdesc, 1, &isnull)));
+		Oid			relid = DatumGetObjectId(SPI_getbinval(rows->vals[row], rows->tupdesc, 2, &isnull));
 
 		if (d != NULL)			/* else it was dropped just now */
-			tk_follow_rewrite(d, DatumGetObjectId(SPI_getbinval(rows->vals[row], rows->tupdesc, 2, &isnull)),
+			tk_follow_rewrite(d, list_make1_oid(relid),
 							  DatumGetBool(SPI_getbinval(rows->vals[row], rows->tupdesc, 3, &isnull)));
 	}
 	tk_end_privileged(&saved);

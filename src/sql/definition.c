@@ -26,6 +26,7 @@
 #include "utils/syscache.h"
 
 #include "server/members.h"
+#include "server/oids.h"
 #include "server/pg_compat.h"
 #include "sql/checks.h"
 #include "sql/functions.h"
@@ -140,6 +141,7 @@ check_tables(const char *pipeline, ArrayType *array)
 	bool	   *nulls;
 	int			n;
 	List	   *result = NIL;
+	List	   *sorted;
 
 	deconstruct_array(array, REGCLASSOID, sizeof(Oid), true, TYPALIGN_INT, &elements, &nulls, &n);
 	for (int i = 0; i < n; i++)
@@ -159,24 +161,40 @@ check_tables(const char *pipeline, ArrayType *array)
 		tk_check_table(pipeline, relid);
 		LockRelationOid(relid, ShareUpdateExclusiveLock);
 		tk_check_table(pipeline, relid);
-		if (list_member_oid(result, relid))
+		result = lappend_oid(result, relid);
+	}
+	sorted = list_copy(result);
+	list_sort(sorted, list_oid_cmp);
+	for (int i = 1; i < n; i++)
+	{
+		if (list_nth_oid(sorted, i) == list_nth_oid(sorted, i - 1))
 			ereport(ERROR,
 					(errcode(ERRCODE_DUPLICATE_OBJECT),
-					 errmsg("table %s is given twice for pipeline \"%s\"", tk_qualified_name(relid), pipeline)));
-		result = lappend_oid(result, relid);
+					 errmsg("table %s is given twice for pipeline \"%s\"", tk_qualified_name(list_nth_oid(sorted, i)),
+							pipeline)));
 	}
 	return result;
 }
 
+static int
+compare_choices(const ListCell *a, const ListCell *b)
+{
+	const TkTableChoice *first = (const TkTableChoice *) lfirst(a);
+	const TkTableChoice *second = (const TkTableChoice *) lfirst(b);
+
+	if (first->relid != second->relid)
+		return first->relid < second->relid ? -1 : 1;
+	return first->position - second->position;
+}
+
 /* The options under one of the two names would be lost, and they may be masks. */
 static void
-check_first_choice(List *choices, const TkTableChoice *choice, const char *pipeline)
+check_repeated_choices(List *choices, const char *pipeline)
 {
-	ListCell   *lc;
-
-	foreach(lc, choices)
+	for (int i = 1; i < list_length(choices); i++)
 	{
-		const TkTableChoice *other = (const TkTableChoice *) lfirst(lc);
+		const TkTableChoice *other = (const TkTableChoice *) list_nth(choices, i - 1);
+		const TkTableChoice *choice = (const TkTableChoice *) list_nth(choices, i);
 
 		if (other->relid == choice->relid)
 			ereport(ERROR,
@@ -217,11 +235,13 @@ tk_take_table_choices(Jsonb **options, const char *pipeline)
 
 		choice->name = pnstrdup(v.val.string.val, v.val.string.len);
 		choice->relid = DatumGetObjectId(DirectFunctionCall1(regclassin, CStringGetDatum(choice->name)));
-		check_first_choice(result, choice, pipeline);
+		choice->position = list_length(result);
 		(void) JsonbIteratorNext(&it, &v, true);
 		choice->options = JsonbValueToJsonb(&v);
 		result = lappend(result, choice);
 	}
+	list_sort(result, compare_choices);
+	check_repeated_choices(result, pipeline);
 	*options = tk_merge_options(*options, DatumGetJsonbP(DirectFunctionCall1(jsonb_in, CStringGetDatum("{\"tables\": null}"))));
 	return result;
 }
@@ -232,24 +252,35 @@ empty_options(void)
 	return DatumGetJsonbP(DirectFunctionCall1(jsonb_in, CStringGetDatum("{}")));
 }
 
+static int
+compare_with_choice(const void *key, const void *cell)
+{
+	Oid			relid = *(const Oid *) key;
+	Oid			other = ((const TkTableChoice *) lfirst((const ListCell *) cell))->relid;
+
+	return (relid > other) - (relid < other);
+}
+
+Jsonb *
+tk_chosen_options(const List *choices, Oid relid)
+{
+	const ListCell *found = NULL;
+
+	if (choices != NIL)
+		found = bsearch(&relid, choices->elements, list_length(choices), sizeof(ListCell), compare_with_choice);
+	return found != NULL ? ((const TkTableChoice *) lfirst(found))->options : empty_options();
+}
+
 /* Gives a new pipeline its tables, with their options. */
 static void
 include_tables(const TkDefinition *d, List *tables, List *choices, Oid owner)
 {
 	ListCell   *lc;
-	ListCell   *lc2;
 
 	foreach(lc, tables)
 	{
-		Jsonb	   *options = empty_options();
+		Jsonb	   *options = tk_merge_options(empty_options(), tk_chosen_options(choices, lfirst_oid(lc)));
 
-		foreach(lc2, choices)
-		{
-			const TkTableChoice *choice = (const TkTableChoice *) lfirst(lc2);
-
-			if (choice->relid == lfirst_oid(lc))
-				options = tk_merge_options(empty_options(), choice->options);
-		}
 		tk_include_table(d, lfirst_oid(lc), options, owner);
 	}
 }
@@ -258,18 +289,16 @@ include_tables(const TkDefinition *d, List *tables, List *choices, Oid owner)
 static List *
 chosen_tables(const TkDefinition *d, List *tables, List *choices)
 {
-	List	   *published = NIL;
+	List	   *published = d->publication != NULL ? tk_published_oids(d) : tk_make_oid_set(list_copy(tables));
 	List	   *result = NIL;
 	ListCell   *lc;
 
-	foreach(lc, choices != NIL && d->publication != NULL ? tk_published_tables(d) : NIL)
-		published = lappend_oid(published, ((TkTableName *) lfirst(lc))->relid);
 	foreach(lc, choices)
 	{
 		const TkTableChoice *choice = (const TkTableChoice *) lfirst(lc);
 		Oid			relid = choice->relid;
 
-		if (!list_member_oid(d->publication != NULL ? published : tables, relid) && !tk_masks_partitions(d, relid, choice->options))
+		if (!tk_oid_set_has(published, relid) && !tk_masks_partitions(d, relid, choice->options))
 			ereport(ERROR,
 					(errcode(ERRCODE_UNDEFINED_OBJECT),
 					 errmsg("table %s is not part of pipeline \"%s\"", tk_qualified_name(relid), d->name),
@@ -543,7 +572,7 @@ tk_await_definition(const char *name)
 	CurrentResourceOwner = owner;
 }
 
-/* The tables (OIDs) whose publications have to change if the pipeline's options change like this */
+/* The set of tables whose publications have to change if the pipeline's options change like this */
 static List *
 find_affected_tables(const char *name, Jsonb *change)
 {
@@ -581,7 +610,7 @@ lock_with_affected_tables(const char *name, Jsonb *change)
 		MemoryContextSwitchTo(caller);
 		d = tk_lock_with_tables(name, tables);
 		affected = find_affected_tables(name, change);
-		if (list_difference_oid(affected, tables) == NIL)
+		if (tk_oids_not_in_set(affected, tables) == NIL)
 			ReleaseCurrentSubTransaction();
 		else
 		{

@@ -40,9 +40,13 @@ extern TkDefinition *tk_adopt_definition(const TkDefinition *d);
 
 /*
  * Takes the option "tables" out of a new pipeline's options: an object that has
- * the options of some tables, by their names.  Returns a List of TkTableChoice.
+ * the options of some tables, by their names.  Returns a List of TkTableChoice,
+ * in the order of their OIDs.
  */
 extern List *tk_take_table_choices(Jsonb **options, const char *pipeline);
+
+/* Returns the options that this list has for a table, or else an empty object. */
+extern Jsonb *tk_chosen_options(const List *choices, Oid relid);
 
 /*
  * Raises an error if the pipeline's transactional ids could be another one's, which

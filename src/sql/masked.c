@@ -39,8 +39,10 @@
 
 #include "server/leaves.h"
 #include "server/members.h"
+#include "server/oids.h"
 #include "server/pg_compat.h"
 #include "server/registry.h"
+#include "server/relatives.h"
 #include "sql/checks.h"
 #include "sql/functions.h"
 #include "sql/masked.h"
@@ -131,12 +133,16 @@ tk_check_masked_key(const TkDefinition *d, Oid relid, const TkTableOptions *tabl
 bool
 tk_masks_partitions(const TkDefinition *d, Oid relid, Jsonb *options)
 {
-	List	   *published;
+	ListCell   *lc;
 
 	if (d->publication == NULL || JB_ROOT_COUNT(options) != 1 || !tk_has_option(options, "mask"))
 		return false;
-	published = tk_published_leaves(d);
-	return list_length(list_difference_oid(published, tk_leaves_of(relid))) < list_length(published);
+	foreach(lc, tk_leaves_of(relid))
+	{
+		if (tk_publishes_leaf(d, lfirst_oid(lc)))
+			return true;
+	}
+	return false;
 }
 
 void
@@ -182,7 +188,7 @@ find_latest(TkStatement *find, Datum *values)
 
 	CommandCounterIncrement();
 	PushActiveSnapshot(GetLatestSnapshot());
-	n = tk_execute(find, values, NULL, true);
+	n = tk_execute_join(find, values, true);
 	PopActiveSnapshot();
 	return n;
 }
@@ -254,7 +260,17 @@ tk_has_masks_of_parent(const TkDefinition *d, Oid relid)
  * ----------------------------------------------------------------
  */
 
-/* Adds masks to those that a table of a pipeline has: "others" only for columns that have none, "new" for any. */
+/* Counts a change of the definition, which also locks it. */
+static void
+begin_change(int32 pipeline_id)
+{
+	(void) tk_update_definition(pipeline_id, "enabled = enabled", false);
+}
+
+/*
+ * Adds masks to those that a table of a pipeline has: "others" only for columns that have none, "new" for any.  Call
+ * begin_change() first.
+ */
 static void
 add_masks(int32 pipeline_id, Datum table, Datum others, Datum new)
 {
@@ -269,8 +285,6 @@ add_masks(int32 pipeline_id, Datum table, Datum others, Datum new)
 	};
 	Datum		values[5] = {Int32GetDatum(pipeline_id), table, others, new};
 
-	/* This also locks the definition. */
-	(void) tk_update_definition(pipeline_id, "enabled = enabled", false);
 	if (tk_execute(&change, values, NULL, false) == 0)
 	{
 		const TkDefinition *d = tk_definition_by_id(pipeline_id);
@@ -289,15 +303,17 @@ tk_restore_masks(const TkDefinition *d, Oid relid, Jsonb *options)
 {
 	Datum		masks = DirectFunctionCall2(jsonb_object_field, JsonbPGetDatum(options), CStringGetTextDatum("mask"));
 
+	begin_change(d->pipeline_id);
 	add_masks(d->pipeline_id, ObjectIdGetDatum(relid), masks, DirectFunctionCall1(jsonb_in, CStringGetDatum("{}")));
 }
 
-/* Calls add_masks() for each row of a query, whose columns are the arguments. */
+/* Calls add_masks() for each row of a query, whose columns are the arguments, ordered by the first. */
 static void
 add_found_masks(TkStatement *find, Datum *values)
 {
 	Privileged	saved;
 	SPITupleTable *rows;
+	int32		pipeline_id = 0;
 	uint64		n;
 
 	SPI_connect();
@@ -311,7 +327,12 @@ add_found_masks(TkStatement *find, Datum *values)
 
 		for (int i = 0; i < (int) lengthof(found); i++)
 			found[i] = SPI_getbinval(rows->vals[row], rows->tupdesc, i + 1, &isnull);
-		add_masks(DatumGetInt32(found[0]), found[1], found[2], found[3]);
+		if (DatumGetInt32(found[0]) != pipeline_id)
+		{
+			pipeline_id = DatumGetInt32(found[0]);
+			begin_change(pipeline_id);
+		}
+		add_masks(pipeline_id, found[1], found[2], found[3]);
 	}
 	tk_end_privileged(&saved);
 	SPI_finish();
@@ -325,19 +346,19 @@ follow_column(const RenameStmt * stmt)
 	 * mask the old name, if only that table has dropped the column.
 	 */
 	static TkStatement find = {
-		"WITH RECURSIVE altered(oid) AS (SELECT $1 UNION SELECT n.oid FROM altered a CROSS JOIN LATERAL "
-		"(SELECT inhrelid FROM pg_catalog.pg_inherits WHERE inhparent = a.oid "
-		"UNION ALL SELECT t.oid FROM pg_catalog.pg_class t JOIN pg_catalog.pg_class c ON t.reloftype = c.reltype "
-		"WHERE c.oid = a.oid AND t.reloftype <> 0) n(oid)), " ABOVE("$1")
-		"SELECT p.pipeline_id, a.oid, m.mask, CASE WHEN a.oid IN (TABLE altered) THEN m.mask ELSE '{}' END "
-		"FROM (TABLE altered UNION TABLE above) a JOIN kafka.pipeline_table t ON t.\"table\"::oid = a.oid "
+		"SELECT p.pipeline_id, a.oid, m.mask, CASE WHEN a.altered THEN m.mask ELSE '{}' END "
+		"FROM (SELECT pg_catalog.unnest($1), true UNION ALL SELECT pg_catalog.unnest($4), false) a(oid, altered) "
+		"JOIN kafka.pipeline_table t ON t.\"table\"::oid = a.oid "
 		"JOIN kafka.pipeline p ON p.pipeline_id = t.pipeline_id "
 		"CROSS JOIN pg_catalog.jsonb_build_object($3, t.options -> 'mask' -> $2) m(mask) "
-		"WHERE t.options -> 'mask' -> $2 IS NOT NULL AND NOT p.dropping ORDER BY 1", 3, {OIDOID, TEXTOID, TEXTOID}, NULL
+		"WHERE t.options -> 'mask' -> $2 IS NOT NULL AND NOT p.dropping ORDER BY 1",
+		4, {OIDARRAYOID, TEXTOID, TEXTOID, OIDARRAYOID}, NULL
 	};
-	Datum		values[3];
+	List	   *table = list_make1_oid(RangeVarGetRelid(stmt->relation, NoLock, true));
+	Datum		values[4];
 
-	values[0] = ObjectIdGetDatum(RangeVarGetRelid(stmt->relation, NoLock, true));
+	values[0] = tk_make_oid_array(tk_tables_below(table));
+	values[3] = tk_make_oid_array(tk_oids_not_in_set(tk_tables_above(table), table));
 	values[1] = CStringGetTextDatum(stmt->subname);
 	values[2] = CStringGetTextDatum(stmt->newname);
 	add_found_masks(&find, values);
@@ -348,17 +369,11 @@ static bool
 is_sent(const TkDefinition *d, Oid relid)
 {
 	TkDefinition here = *d;
-	ListCell   *lc;
 
 	/* Until a restored definition is resumed, its OIDs belong to another database. */
 	if (d->publication != NULL)
 		here.publication_oid = get_publication_oid(d->publication, true);
-	foreach(lc, tk_published_tables(&here))
-	{
-		if (((const TkTableName *) lfirst(lc))->relid == relid)
-			return true;
-	}
-	return false;
+	return tk_publishes_table(&here, relid);
 }
 
 /*
@@ -402,6 +417,7 @@ leave_masks_behind(Oid table, Oid parent)
 			tk_warn_at_return(d, relid, column);
 		else if (get_rel_relkind(relid) == RELKIND_PARTITIONED_TABLE)
 		{
+			begin_change(id);
 			add_masks(id, ObjectIdGetDatum(relid), SPI_getbinval(rows->vals[row], rows->tupdesc, 4, &isnull),
 					  DirectFunctionCall1(jsonb_in, CStringGetDatum("{}")));
 			tk_masks_change(relid);
@@ -456,23 +472,43 @@ tk_reset_dropped_tables(void)
 	dropped_below = NIL;
 }
 
+/* Returns the set of tables that have masks in any pipeline. */
+static List *
+find_masked_tables(void)
+{
+	static TkStatement find = {"SELECT \"table\"::oid FROM kafka.pipeline_table WHERE options ? 'mask'", 0, {0}, NULL};
+	MemoryContext caller = CurrentMemoryContext;
+	List	   *result;
+	Privileged	saved;
+
+	SPI_connect();
+	tk_begin_privileged(&saved);
+	(void) find_latest(&find, NULL);
+	MemoryContextSwitchTo(caller);
+	result = tk_result_oids();
+	tk_end_privileged(&saved);
+	SPI_finish();
+	return result;
+}
+
 static void
 follow_drops(void)
 {
 	List	   *pairs = dropped_below;
+	List	   *masked;
 	ListCell   *lc;
 
 	dropped_below = NIL;
 	if (pairs == NIL || !OidIsValid(tk_catalog_oid()))
 		return;
-	CommandCounterIncrement();
+	masked = find_masked_tables();
 	foreach(lc, pairs)
 	{
 		Oid			table = linitial_oid((List *) lfirst(lc));
 		Oid			above = lsecond_oid((List *) lfirst(lc));
 
 		/* The table still exists if its DROP has failed in a subtransaction. */
-		if (!SearchSysCacheExists1(RELOID, ObjectIdGetDatum(table)) &&
+		if (tk_oid_set_has(masked, table) && !SearchSysCacheExists1(RELOID, ObjectIdGetDatum(table)) &&
 			SearchSysCacheExists1(RELOID, ObjectIdGetDatum(above)))
 			leave_masks_behind(table, above);
 	}

@@ -9,6 +9,7 @@
  */
 #include "postgres.h"
 
+#include "access/htup_details.h"
 #include "access/xact.h"
 #include "catalog/namespace.h"
 #include "catalog/pg_class.h"
@@ -18,23 +19,30 @@
 #include "nodes/parsenodes.h"
 #include "utils/array.h"
 #include "utils/builtins.h"
-#include "utils/guc.h"
+#include "utils/catcache.h"
 #include "utils/lsyscache.h"
+#include "utils/syscache.h"
 
 #include "records/route.h"
 #include "server/leaves.h"
 #include "server/members.h"
+#include "server/oids.h"
 #include "server/pg_compat.h"
+#include "server/relatives.h"
 #include "sql/masked.h"
 #include "sql/masked_topics.h"
 
 /* "sent": the tables $2 with their topics $3 */
 #define WITH_MASKS TK_WITH_MASKS ", sent(oid, topic) AS (SELECT pg_catalog.unnest($2), pg_catalog.unnest($3)) "
 
-/* A condition: the table s of "sent" has the topic m.topic, and the column m."column" without a mask. */
-#define IN_CLEAR \
-	"s.topic = m.topic AND (s.oid, m.\"column\") NOT IN (TABLE masked) AND EXISTS " \
-	"(SELECT FROM pg_catalog.pg_attribute a WHERE a.attrelid = s.oid AND a.attname = m.\"column\")"
+/*
+ * "clear": the sent tables that have a topic and a column of "wanted", and no mask for it.  "wanted" has each pair
+ * once, because thousands of tables may share a topic.
+ */
+#define CLEAR \
+	"clear AS MATERIALIZED (SELECT s.oid, w.topic, w.name FROM wanted w JOIN sent s ON s.topic = w.topic " \
+	"WHERE NOT EXISTS (SELECT FROM masked m WHERE m.oid = s.oid AND m.name = w.name) " \
+	"AND (SELECT true FROM pg_catalog.pg_attribute a WHERE a.attrelid = s.oid AND a.attname = w.name)) "
 
 /* The catalogs of versions 1.0 and 1.1 lack the table, and pg_upgrade brings its rows along. */
 static bool
@@ -58,20 +66,32 @@ is_left_out(const TkDefinition *d, Oid relid, const char *column)
 	return columns != NULL;
 }
 
+static Datum
+make_text_array(Datum *texts, int n)
+{
+	return PointerGetDatum(construct_array(texts, n, TEXTOID, -1, false, TYPALIGN_INT));
+}
+
 /* values: the parameters of WITH_MASKS */
 static void
 warn_of_clear_columns(const TkDefinition *d, Datum *values)
 {
 	static TkStatement find = {
-		WITH_MASKS "SELECT s.oid, m.topic, m.\"column\"::text, pg_catalog.bool_or(m.\"table\" = s.oid) "
-		"FROM kafka.masked_topic m JOIN sent s ON " IN_CLEAR " WHERE m.pipeline_id = $1 GROUP BY 1, 2, 3 ORDER BY 1, 3",
+		WITH_MASKS ", wanted(topic, name) AS (SELECT DISTINCT topic, \"column\" FROM kafka.masked_topic "
+		"WHERE pipeline_id = $1), " CLEAR "SELECT DISTINCT c.oid, c.topic, c.name::text, m.topic IS NOT NULL "
+		"FROM clear c LEFT JOIN kafka.masked_topic m ON m.pipeline_id = $1 "
+		"AND (m.topic, m.\"column\", m.\"table\") = (c.topic, c.name, c.oid) ORDER BY 1, 3",
 		3, {INT4OID, OIDARRAYOID, TEXTARRAYOID}, NULL
 	};
 	static TkStatement forget = {
-		"DELETE FROM kafka.masked_topic WHERE pipeline_id = $1 AND topic = $2 AND \"column\" = $3::name",
-		3, {INT4OID, TEXTOID, TEXTOID}, NULL
+		"DELETE FROM kafka.masked_topic WHERE pipeline_id = $1 "
+		"AND (topic, \"column\") IN (SELECT pg_catalog.unnest($2), pg_catalog.unnest($3)::name)",
+		3, {INT4OID, TEXTARRAYOID, TEXTARRAYOID}, NULL
 	};
-	uint64		n = tk_execute(&find, values, NULL, false);
+	uint64		n = tk_execute_join(&find, values, false);
+	Datum	   *topics = palloc(sizeof(Datum) * Max(n, 1));
+	Datum	   *columns = palloc(sizeof(Datum) * Max(n, 1));
+	int			lost = 0;
 	SPITupleTable *rows = SPI_tuptable;
 
 	for (uint64 row = 0; row < n; row++)
@@ -80,7 +100,6 @@ warn_of_clear_columns(const TkDefinition *d, Datum *values)
 		Oid			relid = DatumGetObjectId(SPI_getbinval(rows->vals[row], rows->tupdesc, 1, &isnull));
 		char	   *topic = SPI_getvalue(rows->vals[row], rows->tupdesc, 2);
 		char	   *column = SPI_getvalue(rows->vals[row], rows->tupdesc, 3);
-		Datum		key[3] = {values[0], CStringGetTextDatum(topic), CStringGetTextDatum(column)};
 
 		if (is_left_out(d, relid, column))
 			continue;
@@ -92,7 +111,14 @@ warn_of_clear_columns(const TkDefinition *d, Datum *values)
 							d->name, column, tk_qualified_name(relid)),
 					 errdetail("Until now this column was masked or left out in topic \"%s\".", topic),
 					 errhint("If that is a mistake, roll back, or hide it at once by kafka.set_table().")));
-		tk_execute(&forget, key, NULL, false);
+		topics[lost] = CStringGetTextDatum(topic);
+		columns[lost++] = CStringGetTextDatum(column);
+	}
+	if (lost > 0)
+	{
+		Datum		keys[3] = {values[0], make_text_array(topics, lost), make_text_array(columns, lost)};
+
+		tk_execute_join(&forget, keys, false);
 	}
 }
 
@@ -101,22 +127,31 @@ static void
 remember_masked_columns(Datum *values)
 {
 	static TkStatement remember = {
-		WITH_MASKS "INSERT INTO kafka.masked_topic (pipeline_id, topic, \"column\", \"table\") SELECT $1, m.* "
-		"FROM (SELECT topic, name, oid FROM sent JOIN masked USING (oid)) m(topic, \"column\", \"table\") "
-		"WHERE NOT EXISTS (SELECT FROM sent s WHERE " IN_CLEAR ") AND NOT EXISTS (SELECT FROM kafka.masked_topic o "
-		"WHERE (o.pipeline_id, o.topic, o.\"column\", o.\"table\") = ($1, m.topic, m.\"column\", m.\"table\"))",
+		WITH_MASKS ", hidden AS (SELECT topic, name, oid FROM sent JOIN masked USING (oid)), "
+		"wanted AS (SELECT DISTINCT topic, name FROM hidden), " CLEAR
+		"INSERT INTO kafka.masked_topic (pipeline_id, topic, \"column\", \"table\") SELECT $1, h.* FROM hidden h "
+		"WHERE NOT EXISTS (SELECT FROM clear c WHERE c.topic = h.topic AND c.name = h.name) "
+		"AND NOT EXISTS (SELECT FROM kafka.masked_topic o "
+		"WHERE (o.pipeline_id, o.topic, o.\"column\", o.\"table\") = ($1, h.topic, h.name, h.oid))",
 		3, {INT4OID, OIDARRAYOID, TEXTARRAYOID}, NULL
 	};
 
-	tk_execute(&remember, values, NULL, false);
+	tk_execute_join(&remember, values, false);
 }
 
-/* tables: of TkTableName, in the order of their OIDs */
+/* Returns false if the table has no topic of its own.  entry: its options, or NULL. */
+static bool
+find_topic(const TkDefinition *d, const TkTableName *table, const TkTableEntry *entry, char topic[TK_TOPIC_MAX + 1])
+{
+	return (entry == NULL || !entry->outbox) &&
+		tk_route_topic(d->name, table->schema, table->table, entry ? entry->settings.topic : NULL, topic) == NULL;
+}
+
+/* tables: of TkTableName */
 static void
 compare_tables(const TkDefinition *d, List *tables)
 {
 	List	   *entries = tk_table_entries(d);
-	ListCell   *next = list_head(entries);
 	Datum	   *relids = palloc(sizeof(Datum) * Max(list_length(tables), 1));
 	Datum	   *topics = palloc(sizeof(Datum) * Max(list_length(tables), 1));
 	Datum		values[3];
@@ -126,53 +161,39 @@ compare_tables(const TkDefinition *d, List *tables)
 	foreach(lc, tables)
 	{
 		const TkTableName *table = (const TkTableName *) lfirst(lc);
-		const TkTableEntry *entry = NULL;
 		char		topic[TK_TOPIC_MAX + 1];
 
-		while (next != NULL && ((const TkTableEntry *) lfirst(next))->relid < table->relid)
-			next = lnext(entries, next);
-		if (next != NULL && ((const TkTableEntry *) lfirst(next))->relid == table->relid)
-			entry = (const TkTableEntry *) lfirst(next);
-		if ((entry != NULL && entry->outbox) ||
-			tk_route_topic(d->name, table->schema, table->table, entry ? entry->settings.topic : NULL, topic) != NULL)
+		if (!find_topic(d, table, tk_find_table_entry(entries, table->relid), topic))
 			continue;
 		relids[n] = ObjectIdGetDatum(table->relid);
 		topics[n++] = CStringGetTextDatum(topic);
 	}
 	values[0] = Int32GetDatum(d->pipeline_id);
 	values[1] = PointerGetDatum(construct_array(relids, n, OIDOID, sizeof(Oid), true, TYPALIGN_INT));
-	values[2] = PointerGetDatum(construct_array(topics, n, TEXTOID, -1, false, TYPALIGN_INT));
-
-	/* The planner overestimates recursive queries.  The end of the privileged section restores the setting. */
-	(void) set_config_option("jit", "off", PGC_USERSET, PGC_S_SESSION, GUC_ACTION_SAVE, true, 0, false);
+	values[2] = make_text_array(topics, n);
 	warn_of_clear_columns(d, values);
 	remember_masked_columns(values);
 }
 
-/* Returns the ids of the pipelines that have or had masks.  A restored definition counts from resume() on. */
-static List *
-find_masking_pipelines(void)
+/* Tells whether the pipeline has or had masks.  A restored definition counts from resume() on. */
+static bool
+is_masking(const TkDefinition *d)
 {
 	static TkStatement find = {
-		"SELECT pipeline_id FROM kafka.pipeline p JOIN kafka.pipeline_state s USING (pipeline_id) "
-		"WHERE NOT p.dropping AND s.database_oid = $1 AND pipeline_id IN (SELECT pipeline_id FROM kafka.masked_topic "
-		"UNION ALL SELECT pipeline_id FROM kafka.pipeline_table WHERE options ? 'mask') ORDER BY 1", 1, {OIDOID}, NULL
+		"SELECT FROM kafka.pipeline_state WHERE pipeline_id = $1 AND database_oid = $2 "
+		"AND (EXISTS (SELECT FROM kafka.masked_topic WHERE pipeline_id = $1) "
+		"OR EXISTS (SELECT FROM kafka.pipeline_table WHERE pipeline_id = $1 AND options ? 'mask'))",
+		2, {INT4OID, OIDOID}, NULL
 	};
-	Datum		database = ObjectIdGetDatum(MyDatabaseId);
-	uint64		n = tk_execute(&find, &database, NULL, false);
-	List	   *result = NIL;
-	bool		isnull;
+	Datum		values[2] = {Int32GetDatum(d->pipeline_id), ObjectIdGetDatum(MyDatabaseId)};
 
-	for (uint64 row = 0; row < n; row++)
-		result = lappend_int(result, DatumGetInt32(SPI_getbinval(SPI_tuptable->vals[row], SPI_tuptable->tupdesc, 1,
-																 &isnull)));
-	return result;
+	return !d->dropping && tk_execute(&find, values, NULL, false) > 0;
 }
 
 void
 tk_compare_masked_topics(const TkDefinition *d)
 {
-	if (remembers_topics() && list_member_int(find_masking_pipelines(), d->pipeline_id))
+	if (remembers_topics() && is_masking(d))
 		compare_tables(d, tk_published_tables(d));
 }
 
@@ -206,23 +227,85 @@ find_created_table(Node *stmt)
 	return get_rel_persistence(relid) == RELPERSISTENCE_PERMANENT ? relid : InvalidOid;
 }
 
+static List *
+add_table_by_name(List *tables, const RangeVar *name)
+{
+	return lappend_oid(tables, RangeVarGetRelid(name, NoLock, true));
+}
+
+/* After a table has got another name or schema, the search path may find another one.  So all schemas are searched. */
+static List *
+find_namesakes(const char *name)
+{
+	CatCList   *rows = SearchSysCacheList1(RELNAMENSP, CStringGetDatum(name));
+	List	   *result = NIL;
+
+	for (int i = 0; i < rows->n_members; i++)
+		result = lappend_oid(result, ((Form_pg_class) GETSTRUCT(&rows->members[i]->tuple))->oid);
+	ReleaseSysCacheList(rows);
+	return result;
+}
+
+static List *
+find_altered_tables(const AlterTableStmt *stmt)
+{
+	List	   *result = NIL;
+	ListCell   *lc;
+
+	foreach(lc, stmt->cmds)
+	{
+		const AlterTableCmd *command = lfirst_node(AlterTableCmd, lc);
+		AlterTableType type = command->subtype;
+
+		if (type == AT_AttachPartition || type == AT_DetachPartition || type == AT_DetachPartitionFinalize)
+			result = add_table_by_name(result, castNode(PartitionCmd, command->def)->name);
+		else if (type != AT_AddColumn && type != AT_SetLogged && type != AT_AddInherit)
+			continue;
+		result = add_table_by_name(result, stmt->relation);
+	}
+	return result;
+}
+
+/* Returns the tables to which the command may have given another topic or column, and perhaps others. */
+static List *
+find_changed_tables(Node *stmt)
+{
+	const RenameStmt *rename = IsA(stmt, RenameStmt) ? (RenameStmt *) stmt : NULL;
+	const AlterObjectSchemaStmt *move = IsA(stmt, AlterObjectSchemaStmt) ? (AlterObjectSchemaStmt *) stmt : NULL;
+
+	if (IsA(stmt, AlterTableStmt))
+		return find_altered_tables((AlterTableStmt *) stmt);
+	if ((rename == NULL || rename->relation == NULL) && (move == NULL || move->relation == NULL))
+		return NIL;
+	CommandCounterIncrement();
+	if (move != NULL)
+		return find_namesakes(move->relation->relname);
+	if (rename->renameType == OBJECT_COLUMN || rename->renameType == OBJECT_ATTRIBUTE)
+		return add_table_by_name(NIL, rename->relation);
+	return find_namesakes(rename->newname);
+}
+
+/* ALTER EXTENSION ... UPDATE creates kafka.masked_topic, which has to learn of the masks that exist. */
 static bool
-may_change_topics(Node *stmt)
+may_change_any_table(Node *stmt)
+{
+	return IsA(stmt, AlterPublicationStmt) || IsA(stmt, AlterExtensionStmt) ||
+		(IsA(stmt, RenameStmt) && ((RenameStmt *) stmt)->renameType == OBJECT_SCHEMA) ||
+		(IsA(stmt, AlterObjectSchemaStmt) && ((AlterObjectSchemaStmt *) stmt)->objectType == OBJECT_EXTENSION);
+}
+
+/* Does the pipeline send one of the tables in this set, or have options for one? */
+static bool
+concerns_pipeline(const TkDefinition *d, List *relids)
 {
 	ListCell   *lc;
 
-	foreach(lc, IsA(stmt, AlterTableStmt) ? ((AlterTableStmt *) stmt)->cmds : NIL)
+	foreach(lc, relids)
 	{
-		AlterTableType type = lfirst_node(AlterTableCmd, lc)->subtype;
-
-		if (type == AT_AddColumn || type == AT_SetLogged || type == AT_AttachPartition || type == AT_DetachPartition ||
-			type == AT_DetachPartitionFinalize || type == AT_AddInherit)
+		if (tk_publishes_table(d, lfirst_oid(lc)))
 			return true;
 	}
-
-	/* ALTER EXTENSION ... UPDATE creates kafka.masked_topic, which has to learn of the masks that exist. */
-	return IsA(stmt, RenameStmt) || IsA(stmt, AlterObjectSchemaStmt) || IsA(stmt, AlterPublicationStmt) ||
-		IsA(stmt, AlterExtensionStmt);
+	return tk_load_table_entries(d, relids) != NIL;
 }
 
 /* Returns a table as tk_published_tables() would, without the cost of listing all others. */
@@ -250,46 +333,61 @@ tk_remember_left_out(const TkDefinition *d, Oid relid)
 	};
 	List	   *tables = list_if_published(d, relid);
 	int2vector *columns = tables != NIL ? tk_column_list(relid, tk_publication_of_table(d, relid)) : NULL;
-	ListCell   *lc;
+	const TkTableEntry *entry = columns != NULL && remembers_topics() ? tk_load_table_entry(d, relid) : NULL;
+	char		topic[TK_TOPIC_MAX + 1];
 
-	foreach(lc, columns != NULL && remembers_topics() ? tk_table_entries(d) : NIL)
+	if (entry != NULL && find_topic(d, (const TkTableName *) linitial(tables), entry, topic))
 	{
-		const TkTableEntry *entry = (const TkTableEntry *) lfirst(lc);
-		const TkTableName *table = (const TkTableName *) linitial(tables);
-		char		topic[TK_TOPIC_MAX + 1];
+		Datum		values[4] = {Int32GetDatum(d->pipeline_id), ObjectIdGetDatum(relid), CStringGetTextDatum(topic),
+		PointerGetDatum(columns)};
 
-		if (entry->relid == relid && !entry->outbox &&
-			tk_route_topic(d->name, table->schema, table->table, entry->settings.topic, topic) == NULL)
-		{
-			Datum		values[4] = {Int32GetDatum(d->pipeline_id), ObjectIdGetDatum(relid), CStringGetTextDatum(topic),
-			PointerGetDatum(columns)};
-
-			tk_execute(&remember, values, NULL, false);
-		}
+		tk_execute(&remember, values, NULL, false);
 	}
+}
+
+/* Most new tables have neither a topic that is remembered nor masks from a table above them. */
+static void
+compare_created_table(const TkDefinition *d, Oid relid)
+{
+	static TkStatement find = {
+		"SELECT FROM kafka.masked_topic WHERE pipeline_id = $1 AND topic = $2 LIMIT 1", 2, {INT4OID, TEXTOID}, NULL
+	};
+	List	   *tables = list_if_published(d, relid);
+	List	   *entries = tables != NIL ? tk_load_table_entries(d, tk_tables_above(list_make1_oid(relid))) : NIL;
+	char		topic[TK_TOPIC_MAX + 1];
+	Datum		values[2] = {Int32GetDatum(d->pipeline_id)};
+
+	if (tables == NIL ||
+		!find_topic(d, (const TkTableName *) linitial(tables), tk_find_table_entry(entries, relid), topic))
+		return;
+	values[1] = CStringGetTextDatum(topic);
+	if ((entries != NIL || tk_execute(&find, values, NULL, false) > 0) && is_masking(d))
+		compare_tables(d, tables);
 }
 
 void
 tk_follow_masked_topics(Node *stmt)
 {
 	Oid			created = find_created_table(stmt);
+	List	   *changed = find_changed_tables(stmt);
+	bool		any = may_change_any_table(stmt);
 	Privileged	saved;
 	ListCell   *lc;
 
-	if ((!OidIsValid(created) && !may_change_topics(stmt)) || !remembers_topics())
+	if ((!OidIsValid(created) && changed == NIL && !any) || !remembers_topics())
 		return;
 	SPI_connect();
 	tk_begin_privileged(&saved);
-	foreach(lc, find_masking_pipelines())
+	CommandCounterIncrement();
+	changed = tk_make_oid_set(list_concat(tk_tables_above(changed), tk_tables_below(changed)));
+	foreach(lc, tk_all_definitions())
 	{
-		const TkDefinition *d = tk_definition_by_id(lfirst_int(lc));
-		List	   *tables;
+		const TkDefinition *d = (const TkDefinition *) lfirst(lc);
 
-		if (d == NULL)
-			continue;			/* It was dropped just now. */
-		tables = OidIsValid(created) ? list_if_published(d, created) : tk_published_tables(d);
-		if (tables != NIL)
-			compare_tables(d, tables);
+		if (OidIsValid(created))
+			compare_created_table(d, created);
+		else if (any || concerns_pipeline(d, changed))
+			tk_compare_masked_topics(d);
 	}
 	tk_end_privileged(&saved);
 	SPI_finish();

@@ -31,6 +31,7 @@
 #include "catalog/pg_authid.h"
 #include "catalog/pg_type.h"
 #include "common/cryptohash.h"
+#include "common/hashfn.h"
 #include "common/hmac.h"
 #include "common/sha2.h"
 #include "executor/spi.h"
@@ -220,6 +221,8 @@ delete_old_keys(Oid catalog)
 	int			n = 0;
 	uint32		newest = worker_keys[nworker_keys - 1].id;
 	uint32		oldest = newest;
+	uint64		situation = 0;
+	static uint64 tried = 0;
 	bool		done;
 
 	LWLockAcquire(tk_shared->lock, LW_SHARED);
@@ -228,14 +231,25 @@ delete_old_keys(Oid catalog)
 		TkPipelineEntry *entry = &tk_shared->entries[i];
 		uint32		settled = pg_atomic_read_u32(&entry->settled_key);
 
+		if (!entry->in_use || entry->gone || entry->database != MyDatabaseId || entry->catalog != catalog)
+			continue;
+		situation = hash_combine64(situation, hash_bytes_uint32_extended(settled, entry->pipeline_id));
+
 		/* A pipeline that isn't as far isn't in the list.  If it has a slot, nothing is deleted. */
-		if (!entry->in_use || entry->gone || entry->database != MyDatabaseId || entry->catalog != catalog || settled == 0)
+		if (settled == 0)
 			continue;
 		oldest = Min(oldest, settled);
 		ids[n++] = Int32GetDatum(entry->pipeline_id);
 	}
 	LWLockRelease(tk_shared->lock);
 
+	/* A paused pipeline can need its key for ever, and each transaction empties this worker's caches. */
+	if (situation == tried)
+	{
+		pfree(ids);
+		return false;
+	}
+	tried = situation;
 	tk_transaction_begin();
 	values[0] = Int32GetDatum((int32) oldest);
 	values[1] = PointerGetDatum(construct_array(ids, n, INT4OID, sizeof(int32), true, TYPALIGN_INT));

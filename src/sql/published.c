@@ -132,7 +132,6 @@ add_tables(TkDefinition *d, ReturnSetInfo *set)
 	List	   *entries = tk_table_entries(d);
 	int			operations = tk_parse_pipeline_options(d->raw_options, psprintf("pipeline \"%s\"", d->name))->operations;
 	ListCell   *lc;
-	ListCell   *lc2;
 
 	/* In a database that was restored or cloned the OID is still that of the other one. */
 	if (d->publication != NULL)
@@ -140,14 +139,8 @@ add_tables(TkDefinition *d, ReturnSetInfo *set)
 	foreach(lc, tk_published_tables(d))
 	{
 		const TkTableName *table = (const TkTableName *) lfirst(lc);
-		const TkTableEntry *found = NULL;
 
-		foreach(lc2, entries)
-		{
-			if (((const TkTableEntry *) lfirst(lc2))->relid == table->relid)
-				found = (const TkTableEntry *) lfirst(lc2);
-		}
-		add_table(d, table, found, operations, set);
+		add_table(d, table, tk_find_table_entry(entries, table->relid), operations, set);
 	}
 }
 

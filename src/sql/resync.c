@@ -18,6 +18,7 @@
 
 #include "server/leaves.h"
 #include "server/members.h"
+#include "server/oids.h"
 #include "server/options.h"
 #include "server/registry.h"
 #include "sql/checks.h"
@@ -53,7 +54,7 @@ find_tables(FunctionCallInfo fcinfo, const TkDefinition *d)
 
 	if (PG_ARGISNULL(1))
 		return tables;
-	tables = list_difference_oid(tables, list_difference_oid(tables, tk_leaves_of(PG_GETARG_OID(1))));
+	tables = tk_oids_in_set(tk_leaves_of(PG_GETARG_OID(1)), tables);
 	if (tables == NIL)
 		ereport(ERROR,
 				(errcode(ERRCODE_UNDEFINED_OBJECT),
@@ -165,24 +166,28 @@ tk_forget_copy(const TkDefinition *d, Oid relid)
 void
 tk_forget_copy_later(const TkDefinition *d, Oid relid)
 {
-	ListCell   *lc;
-
-	if (!OidIsValid(tk_own_table("copy_request")))
-		return;
-	foreach(lc, tk_leaves_of(relid))
-		tk_request_later(d, lfirst_oid(lc), TK_REQUEST_FORGET);
+	if (OidIsValid(tk_own_table("copy_request")))
+		tk_request_all_later(d, tk_leaves_of(relid), TK_REQUEST_FORGET);
 }
 
 void
-tk_follow_rewrite(const TkDefinition *d, Oid relid, bool persistence)
+tk_follow_rewrite(const TkDefinition *d, const List *relids, bool persistence)
 {
 	const TkPipelineOptions *options = tk_parse_pipeline_options(d->raw_options, psprintf("pipeline \"%s\"", d->name));
+	List	   *published = NIL;
+	const ListCell *lc;
 
-	/* The events of an outbox are what they were. */
-	if (!OidIsValid(tk_own_table("copy_request")) || (!persistence && tk_is_outbox(tk_table_entries(d), relid)))
+	if ((!persistence && !options->resync_after_rewrite) || !OidIsValid(tk_own_table("copy_request")))
 		return;
-	if ((persistence || options->resync_after_rewrite) && list_member_oid(tk_published_leaves(d), relid))
-		tk_request_later(d, relid, persistence ? TK_REQUEST_FORGET : TK_REQUEST_COPY);
+	foreach(lc, relids)
+	{
+		if (tk_publishes_leaf(d, lfirst_oid(lc)))
+			published = lappend_oid(published, lfirst_oid(lc));
+	}
+	if (persistence)
+		tk_request_all_later(d, published, TK_REQUEST_FORGET);
+	else						/* The events of an outbox are what they were. */
+		tk_request_all_later(d, tk_without_outboxes(d, published), TK_REQUEST_COPY);
 }
 
 /* SQL: kafka.cancel_snapshot(pipeline name, "table" regclass) → void */
@@ -215,12 +220,9 @@ void
 tk_copy_returned(const TkDefinition *d, Oid relid)
 {
 	const TkPipelineOptions *options = tk_parse_pipeline_options(d->raw_options, psprintf("pipeline \"%s\"", d->name));
-	ListCell   *lc;
 
-	if (!options->snapshot || !OidIsValid(tk_own_table("copy_request")))
-		return;
-	foreach(lc, tk_leaves_of(relid))
-		tk_request_later(d, lfirst_oid(lc), TK_REQUEST_COPY);
+	if (options->snapshot && OidIsValid(tk_own_table("copy_request")))
+		tk_request_all_later(d, tk_leaves_of(relid), TK_REQUEST_COPY);
 }
 
 void

@@ -10,12 +10,12 @@
 #include "server/catalog.h"
 
 /*
- * ALTER TABLE rewrites this table, and no event will contain its new values.  Asks
- * for a copy if the table belongs to the pipeline, and the pipeline has the option
- * resync_after_rewrite.  persistence: the table becomes unlogged, and so leaves the
+ * ALTER TABLE rewrites these tables, and no event will contain their new values.  Asks
+ * for a copy of those that belong to the pipeline, if the pipeline has the option
+ * resync_after_rewrite.  persistence: a table becomes unlogged, and so leaves the
  * pipeline; if it comes back, it is copied.  Needs SPI, in a privileged section.
  */
-extern void tk_follow_rewrite(const TkDefinition *d, Oid relid, bool persistence);
+extern void tk_follow_rewrite(const TkDefinition *d, const List *relids, bool persistence);
 
 /*
  * Forgets that the table's existing rows were copied, or are to be.  If the table is

@@ -16,6 +16,7 @@
 #include "access/xact.h"
 #include "access/xlog.h"
 #include "catalog/pg_type.h"
+#include "common/hashfn.h"
 #include "executor/spi.h"
 #include "fmgr.h"
 #include "miscadmin.h"
@@ -23,6 +24,7 @@
 #include "utils/array.h"
 #include "utils/builtins.h"
 #include "utils/guc.h"
+#include "utils/hsearch.h"
 #include "utils/lsyscache.h"
 #include "utils/resowner.h"
 
@@ -75,6 +77,7 @@ typedef struct Survey
 	Oid			publication_oid;
 	Oid			table;			/* the one that is being looked at */
 	List	   *topics;			/* of PlannedTopic */
+	HTAB	   *topics_by_name; /* those of tables; NULL: none yet */
 	TkCluster	cluster;
 	TkSchemaRegistry *registry;
 	int			brokers;
@@ -281,22 +284,6 @@ look_at_name(Survey *s)
 		add_row(s, "pipeline", STATE_OK, psprintf("the name \"%s\" is free", s->pipeline), NULL);
 }
 
-/* The options that the caller has given for the table */
-static Jsonb *
-chosen_options(const Survey *s, Oid relid)
-{
-	ListCell   *lc;
-
-	foreach(lc, s->choices)
-	{
-		const TkTableChoice *choice = (const TkTableChoice *) lfirst(lc);
-
-		if (choice->relid == relid)
-			return choice->options;
-	}
-	return DatumGetJsonbP(DirectFunctionCall1(jsonb_in, CStringGetDatum("{}")));
-}
-
 /* The pipeline as create_pipeline() would define it */
 static TkDefinition
 planned_definition(const Survey *s)
@@ -313,7 +300,7 @@ static void
 check_table(Survey *s)
 {
 	TkDefinition d = planned_definition(s);
-	Jsonb	   *options = chosen_options(s, s->table);
+	Jsonb	   *options = tk_chosen_options(s->choices, s->table);
 
 	if (s->tables != NULL)		/* of the caller's publication every table may be looked at */
 		tk_check_table(s->pipeline, s->table);
@@ -322,16 +309,46 @@ check_table(Survey *s)
 		tk_check_default_key(&d, tk_publication(s->publication_oid), s->table);
 }
 
+/* Names that differ only in "." and "_" are the same key, as they are for Kafka. */
+static uint32
+hash_topic(const void *key, Size size)
+{
+	uint32		hash = 0;
+
+	for (const char *c = (const char *) key; *c != '\0'; c++)
+		hash = hash_combine(hash, *c == '.' ? '_' : (unsigned char) *c);
+	return murmurhash32(hash);
+}
+
+static int
+match_topics(const void *a, const void *b, Size size)
+{
+	return tk_compare_topics((const char *) a, (const char *) b);
+}
+
+static HTAB *
+create_topic_table(void)
+{
+	HASHCTL		control = {
+		.keysize = TK_TOPIC_MAX + 1,.entrysize = sizeof(PlannedTopic),.hash = hash_topic,.match = match_topics,
+		.hcxt = CurrentMemoryContext
+	};
+
+	return hash_create("transactional_kafka planned topics", 64, &control,
+					   HASH_ELEM | HASH_FUNCTION | HASH_COMPARE | HASH_CONTEXT);
+}
+
 /* Notes the table's topic, unless it is an outbox, whose rows name theirs. */
 static void
 note_topic(Survey *s)
 {
-	TkTableEntry *entry = tk_make_table_entry(s->table, chosen_options(s, s->table), s->pipeline);
+	TkTableEntry *entry = tk_make_table_entry(s->table, tk_chosen_options(s->choices, s->table), s->pipeline);
 	PlannedTopic *planned = palloc0(sizeof(PlannedTopic));
 	char	   *table = get_rel_name(s->table);
 	char	   *schema = table != NULL ? get_namespace_name(get_rel_namespace(s->table)) : NULL;
 	const char *problem;
-	ListCell   *lc;
+	PlannedTopic *other;
+	bool		found;
 
 	if (entry->outbox || schema == NULL)
 		return;					/* without a schema it was dropped just now */
@@ -343,12 +360,11 @@ note_topic(Survey *s)
 				(errcode(ERRCODE_INVALID_NAME),
 				 errmsg("the table has no legal topic: %s", problem),
 				 errhint("Give it one: options => '{\"tables\": {\"%s\": {\"topic\": \"...\"}}}'.", tk_qualified_name(s->table))));
-	foreach(lc, s->topics)
+	if (s->topics_by_name == NULL)
+		s->topics_by_name = create_topic_table();
+	other = (PlannedTopic *) hash_search(s->topics_by_name, planned->name, HASH_ENTER, &found);
+	if (found)
 	{
-		const PlannedTopic *other = (const PlannedTopic *) lfirst(lc);
-
-		if (tk_compare_topics(other->name, planned->name) != 0)
-			continue;
 		if (other->given && planned->given && strcmp(other->name, planned->name) == 0)
 			return;				/* both tables shall have it */
 		ereport(ERROR,
@@ -356,6 +372,7 @@ note_topic(Survey *s)
 				 errmsg("the table would share the topic \"%s\" with another one", other->name),
 				 errhint("Give one of them another topic by the option \"tables\".")));
 	}
+	other->given = planned->given;
 	s->topics = lappend(s->topics, planned);
 }
 

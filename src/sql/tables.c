@@ -47,7 +47,9 @@
 #include "utils/syscache.h"
 
 #include "records/encode_outbox.h"
+#include "server/leaves.h"
 #include "server/members.h"
+#include "server/oids.h"
 #include "server/pg_compat.h"
 #include "server/process.h"
 #include "sql/checks.h"
@@ -375,8 +377,8 @@ add_tables_below(List *tables)
 	ListCell   *lc;
 
 	foreach(lc, tables)
-		result = list_concat_unique_oid(result, find_all_inheritors(lfirst_oid(lc), NoLock, NULL));
-	return result;
+		result = list_concat(result, find_all_inheritors(lfirst_oid(lc), NoLock, NULL));
+	return tk_make_oid_set(result);
 }
 
 /* Waits without a lock, so that new writers don't have to wait for an old one, or for a VACUUM. */
@@ -442,7 +444,7 @@ static List *
 hold_up_writers(List *relids, Oid caller)
 {
 	List	   *tables = add_tables_below(relids);
-	Oid			first = linitial_oid(tables);
+	Oid			first = linitial_oid(relids);
 	ListCell   *lc;
 
 	for (int attempt = 0;; attempt++)
@@ -457,7 +459,7 @@ hold_up_writers(List *relids, Oid caller)
 		wait_for_writers(tables);
 		if (!lock_tables(tables, &first))
 			continue;
-		if (list_difference_oid(add_tables_below(relids), tables) == NIL)
+		if (tk_oids_not_in_set(add_tables_below(relids), tables) == NIL)
 			break;
 		unlock_tables(tables);	/* a table was added below just now */
 		tables = add_tables_below(relids);
@@ -637,7 +639,6 @@ load_options(const TkDefinition *d, Oid relid, bool removed)
 		3, {INT4OID, OIDOID, BOOLOID}, NULL
 	};
 	Datum		values[3] = {Int32GetDatum(d->pipeline_id), ObjectIdGetDatum(relid), BoolGetDatum(removed)};
-	ListCell   *lc;
 
 	if (tk_execute(&load, values, NULL, false) > 0)
 	{
@@ -645,34 +646,16 @@ load_options(const TkDefinition *d, Oid relid, bool removed)
 
 		return DatumGetJsonbPCopy(SPI_getbinval(SPI_tuptable->vals[0], SPI_tuptable->tupdesc, 1, &isnull));
 	}
-	foreach(lc, tk_published_tables(d))
-	{
-		if (((TkTableName *) lfirst(lc))->relid == relid)
-			return DatumGetJsonbP(DirectFunctionCall1(jsonb_in, CStringGetDatum("{}")));
-	}
-	return NULL;
-}
-
-static TkTableEntry *
-find_entry(const TkDefinition *d, Oid relid)
-{
-	ListCell   *lc;
-
-	foreach(lc, tk_table_entries(d))
-	{
-		TkTableEntry *entry = (TkTableEntry *) lfirst(lc);
-
-		if (entry->relid == relid && !entry->removed)
-			return entry;
-	}
+	if (tk_publishes_table(d, relid))
+		return DatumGetJsonbP(DirectFunctionCall1(jsonb_in, CStringGetDatum("{}")));
 	return NULL;
 }
 
 void
-tk_follow_columns(const TkDefinition *d, Oid relid, List *added)
+tk_follow_columns(const TkDefinition *d, const TkTableEntry *entry, List *added)
 {
-	TkTableEntry *entry = d->publication == NULL ? find_entry(d, relid) : NULL;
-	int			operations = entry != NULL && entry->except ? tk_published_operations(d, relid) : 0;
+	Oid			relid = entry->relid;
+	int			operations = d->publication == NULL && entry->except ? tk_published_operations(d, relid) : 0;
 	Relation	rel;
 	List	   *published;
 	List	   *columns;
@@ -781,14 +764,14 @@ update_options(const TkDefinition *d, Oid relid, Jsonb *options)
 }
 
 void
-tk_follow_column_name(const TkDefinition *d, Oid relid, const char *old_name, const char *new_name)
+tk_follow_column_name(const TkDefinition *d, const TkTableEntry *entry, const char *old_name, const char *new_name)
 {
-	TkTableEntry *entry = d->publication == NULL ? find_entry(d, relid) : NULL;
+	Oid			relid = entry->relid;
 	List	   *names = NIL;
 	ListCell   *lc;
 
 	/* A table that inherits from the altered one may have another column with that name. */
-	if (entry == NULL || get_attnum(relid, old_name) > 0 || get_attnum(relid, new_name) <= 0)
+	if (d->publication != NULL || get_attnum(relid, old_name) > 0 || get_attnum(relid, new_name) <= 0)
 		return;
 	if (has_name(entry->columns, new_name))
 	{
@@ -1016,6 +999,7 @@ tk_add_table(PG_FUNCTION_ARGS)
 	Jsonb	   *options = tk_merge_options(nothing, PG_GETARG_JSONB_P(2));
 	bool		unmasked = tk_has_option(PG_GETARG_JSONB_P(2), "mask") && !tk_has_option(options, "mask");
 	bool		detached;
+	const TkTableEntry *entry;
 	Jsonb	   *before;
 	Privileged	saved;
 
@@ -1025,7 +1009,8 @@ tk_add_table(PG_FUNCTION_ARGS)
 	d = tk_lock_with_tables(d->name, list_make1_oid(relid));
 
 	tk_begin_privileged(&saved);
-	if (find_entry(d, relid) != NULL)
+	entry = tk_load_table_entry(d, relid);
+	if (entry != NULL && !entry->removed)
 		ereport(ERROR,
 				(errcode(ERRCODE_DUPLICATE_OBJECT),
 				 errmsg("table %s is part of pipeline \"%s\" already", tk_qualified_name(relid), d->name),

@@ -15,6 +15,7 @@
 typedef struct TkTableChoice
 {
 	char	   *name;			/* as the caller has written it */
+	int			position;		/* among the others in the option */
 	Oid			relid;
 	Jsonb	   *options;
 } TkTableChoice;
@@ -56,10 +57,11 @@ extern bool tk_exclude_table(const TkDefinition *d, Oid relid);
  * In an event trigger: these columns (names) were added to the table.  A pipeline
  * that sends all columns except some gets them, unless it leaves out their names.
  */
-extern void tk_follow_columns(const TkDefinition *d, Oid relid, List *added);
+extern void tk_follow_columns(const TkDefinition *d, const TkTableEntry *entry, List *added);
 
 /* Likewise: a column has another name.  The option "columns" may name it. */
-extern void tk_follow_column_name(const TkDefinition *d, Oid relid, const char *old_name, const char *new_name);
+extern void tk_follow_column_name(const TkDefinition *d, const TkTableEntry *entry, const char *old_name,
+								  const char *new_name);
 
 /*
  * In an event trigger: the table may have another replica identity.  Warns if

@@ -21,8 +21,10 @@
 #include "server/failpoint.h"
 #include "server/leaves.h"
 #include "server/members.h"
+#include "server/oids.h"
 #include "server/pg_compat.h"
 #include "server/registry.h"
+#include "server/table_changes.h"
 #include "worker/snapshot_catalog.h"
 #include "worker/snapshot_xids.h"
 #include "worker/wal_source.h"
@@ -53,6 +55,9 @@ typedef struct Finished
 static MemoryContext context;
 static bool stream_begun;		/* this start has made the slot */
 static bool requested;			/* there are tables whose copy is to begin */
+static uint64 first_joined;		/* none of them can before all transactions before this one have ended */
+static bool up_to_date;			/* the last look has found nothing, and this process has changed nothing since */
+static TkSurvey last_survey;	/* at the last look of this process; zero: there was none */
 static int64 next_look_us;		/* when to look for new tables, and for requests */
 static Finished newest;			/* not noted in the catalog yet … */
 static int64 definition_free_us;	/* a session has locked the definition: not to be tried before */
@@ -72,6 +77,7 @@ has_catalog(void)
 static bool
 lock_definition(void)
 {
+	up_to_date = false;
 	if (tk_try_lock_definition(tk_pipeline->definition->pipeline_id))
 		return true;
 	definition_free_us = tk_now_us() + DEFINITION_MS * 1000;
@@ -199,9 +205,9 @@ find_changes(void)
 			changes.returned = lappend_oid(changes.returned, relid);
 	}
 	leaves = tk_published_leaves(tk_pipeline->definition);
-	changes.gone = list_difference_oid(old, leaves);
-	changes.joined = list_difference_oid(leaves, old);
-	changes.returned = list_difference_oid(changes.returned, changes.gone);
+	changes.gone = tk_oids_not_in_set(old, leaves);
+	changes.joined = tk_oids_not_in_set(leaves, tk_make_oid_set(old));
+	changes.returned = tk_oids_in_set(changes.returned, leaves);
 	return changes;
 }
 
@@ -236,6 +242,7 @@ follow_changes(const Changes *changes, const TkSurvey *first, const TkSurvey *la
 		tk_request_joined(tk_pipeline->definition, lfirst_oid(lc));
 		tk_copies_await(lfirst_oid(lc));
 		requested = true;
+		first_joined = 0;
 	}
 }
 
@@ -243,7 +250,6 @@ follow_changes(const Changes *changes, const TkSurvey *first, const TkSurvey *la
 static bool
 request_missing(void)
 {
-	static TkSurvey last;		/* the last look of this process; zero: there was none */
 	TkSurvey	now = tk_survey_now();
 	Changes		changes = find_changes();
 	bool		any = changes.gone != NIL || changes.joined != NIL || changes.returned != NIL;
@@ -256,11 +262,11 @@ request_missing(void)
 			return true;
 		changes = find_changes();	/* add_table() may have asked for a copy just now */
 		first = load_survey();
-		follow_changes(&changes, &first, &last);
+		follow_changes(&changes, &first, &last_survey);
 	}
-	if (last.next == 0)
+	if (last_survey.next == 0)
 		tk_store_survey(tk_pipeline->definition, now);
-	last = now;
+	last_survey = now;
 	return any;
 }
 
@@ -281,7 +287,7 @@ number_tables(void)
 	};
 	Datum		values[2] = {Int32GetDatum(tk_pipeline->definition->pipeline_id), Int64GetDatum(tk_current_checkpoint->copied.number)};
 
-	tk_execute(&number, values, NULL, false);
+	tk_execute_join(&number, values, false);
 }
 
 /*
@@ -455,7 +461,7 @@ static void
 load_tables(void)
 {
 	static TkStatement load = {
-		"SELECT number, \"table\", existing::pg_catalog.text, filenode FROM kafka.snapshot "
+		"SELECT number, \"table\", existing::pg_catalog.text, filenode, joined FROM kafka.snapshot "
 		"WHERE pipeline_id = $1 AND finished_at IS NULL ORDER BY number", 1, {INT4OID}, NULL
 	};
 	Datum		value = Int32GetDatum(tk_pipeline->definition->pipeline_id);
@@ -465,6 +471,7 @@ load_tables(void)
 	uint64		n;
 
 	requested = false;
+	first_joined = PG_UINT64_MAX;
 	n = tk_execute(&load, &value, NULL, false);
 	for (uint64 row = 0; row < n; row++)
 	{
@@ -480,6 +487,10 @@ load_tables(void)
 		number = DatumGetInt64(SPI_getbinval(tuple, desc, 1, &isnull));
 		if (existing == NULL || isnull)
 		{
+			const char *joined = existing == NULL ? SPI_getvalue(tuple, desc, 5) : NULL;
+			uint64		xid = joined != NULL ? strtoull(joined, NULL, 10) : 0;
+
+			first_joined = Min(first_joined, xid);
 			requested = true;
 			awaited = lappend_oid(awaited, DatumGetObjectId(SPI_getbinval(tuple, desc, 2, &isnull)));
 			continue;
@@ -528,7 +539,10 @@ is_close_to_end(void)
 	return GetXLogInsertRecPtr() - tk_wal_position() <= CLOSE_WAL_MAX;
 }
 
-/* Begins the copies that were asked for.  False: the reader is too far behind, or a session changes the pipeline. */
+/*
+ * Begins the copies that were asked for.  False: the reader is too far behind, open transactions hold up all of them,
+ * or a session changes the pipeline.
+ */
 static bool
 take_up_requests(void)
 {
@@ -541,17 +555,23 @@ take_up_requests(void)
 	if (tk_now_us() < next_us || !is_close_to_end())
 		return false;
 	next_us = tk_now_us() + DEFINITION_MS * 1000;
+
+	/* A transaction may stay open for hours, so the wait for it must not read the catalogs. */
+	if (ended < first_joined)
+	{
+		ended = tk_snapshot_oldest_running();
+		ended_lsn = tk_wal_end();
+		if (ended >= first_joined)
+			XLogFlush(ended_lsn);	/* The reader gets only WAL that is flushed. */
+	}
+	if (first_joined > (position >= ended_lsn ? ended : 0))
+		return false;
 	tk_transaction_begin();
 	locked = lock_definition();
 	if (locked)
 	{
 		begin_requested(position, position >= ended_lsn ? ended : 0);
 		number_tables();
-	}
-	if (position >= ended_lsn)
-	{
-		ended = tk_snapshot_oldest_running();
-		ended_lsn = tk_wal_end();
 	}
 	tk_catalog_commit();
 	if (!locked)
@@ -563,14 +583,20 @@ take_up_requests(void)
 	return true;
 }
 
+/* One command can rewrite thousands of partitions, so later tables that have another file begin again, too. */
 bool
 tk_snapshot_begin_again(const TkCopiedTable *table)
 {
 	static TkStatement request = {
-		"UPDATE kafka.snapshot SET existing = NULL, joined = NULL WHERE pipeline_id = $1 AND \"table\" = $2", 2, {INT4OID, OIDOID}, NULL
+		"UPDATE kafka.snapshot s SET existing = NULL, joined = NULL WHERE pipeline_id = $1 AND (\"table\" = $2 "
+		"OR number > $3 AND existing IS NOT NULL AND finished_at IS NULL "
+		"AND filenode <> (SELECT relfilenode FROM pg_catalog.pg_class WHERE oid = s.\"table\")) RETURNING \"table\"",
+		3, {INT4OID, OIDOID, INT8OID}, NULL
 	};
-	Datum		values[2] = {Int32GetDatum(tk_pipeline->definition->pipeline_id), ObjectIdGetDatum(table->relid)};
+	Datum		values[3] = {Int32GetDatum(tk_pipeline->definition->pipeline_id), ObjectIdGetDatum(table->relid),
+	Int64GetDatum(table->number)};
 	bool		locked;
+	ListCell   *lc;
 
 	if (tk_now_us() < definition_free_us)
 		return false;
@@ -578,10 +604,11 @@ tk_snapshot_begin_again(const TkCopiedTable *table)
 	locked = lock_definition();
 	if (locked)
 	{
-		ereport(LOG,
-				(errmsg("pipeline \"%s\" begins the copy of table %s again: it was changed as a whole", NameStr(tk_pipeline->entry->name),
-						table->name)));
 		tk_execute(&request, values, NULL, false);
+		foreach(lc, tk_result_oids())
+			ereport(LOG,
+					(errmsg("pipeline \"%s\" begins the copy of table %s again: it was changed as a whole",
+							NameStr(tk_pipeline->entry->name), tk_qualified_name(lfirst_oid(lc)))));
 		load_tables();
 	}
 	tk_catalog_commit();
@@ -630,6 +657,7 @@ static void
 finish_tables(void)
 {
 	static int64 next_us = 0;
+	int64		begun;
 	bool		noted;
 
 	if (tk_now_us() < next_us && tk_copies_current() != NULL)
@@ -649,6 +677,7 @@ finish_tables(void)
 	if ((int64) pg_atomic_read_u64(&tk_pipeline->entry->checkpoint_id) < next_noted.checkpoint &&
 		(tk_current_checkpoint->state != TK_CHECKPOINT_NONE || tk_closing->n > 0 || tk_wal_position() < next_noted.horizon))
 		return;
+	begun = tk_thread_cpu_us();
 	tk_transaction_begin();
 	noted = note_finished(next_noted.number, false);
 	if (noted)
@@ -656,7 +685,9 @@ finish_tables(void)
 	tk_catalog_commit();
 	if (!noted)
 		return;
-	next_us = tk_now_us() + NOTE_US;
+
+	/* All tables that are still to come were read, which shall take at most a twentieth of the time. */
+	next_us = tk_now_us() + Max(NOTE_US, 20 * (tk_thread_cpu_us() - begun));
 	next_noted.number = 0;
 	TK_FAILPOINT(SNAPSHOT_FINISHED);
 }
@@ -682,7 +713,7 @@ await_requests(List *tables, bool is_new)
 	}
 	before = list_length(known);
 	caller = MemoryContextSwitchTo(TopMemoryContext);
-	known = list_concat_unique_oid(known, tables);
+	known = tk_make_oid_set(list_concat(known, tables));
 	MemoryContextSwitchTo(caller);
 	if (is_new || list_length(known) > before)
 		tk_append_copied(&tk_current_checkpoint->copied, tk_wal_end());
@@ -729,22 +760,38 @@ take_requests(void)
 }
 
 /*
- * Tables join a publication without a word to the pipeline: by ALTER PUBLICATION,
- * and when they are created or attached.  Looks that find nothing take at most a hundredth of a processor.
+ * Tables join a publication by ALTER PUBLICATION, and when they are created or attached.  The catalogs are read only
+ * after such commands.  Looks that find nothing take at most a hundredth of a processor.
  */
 static void
 look_for_tables(void)
 {
-	int64		begun = tk_thread_cpu_us();
+	static uint32 seen = 0;
+	TkSurvey	now;
+	uint32		changes;
+	int64		begun;
 	bool		any = false;
 
 	if (tk_now_us() < next_look_us)
 		return;
 	tk_copies_forget_ended();
+	now = tk_survey_now();
+	changes = tk_count_table_changes(tk_pipeline->entry);
+	if (up_to_date && changes == seen)
+	{
+		/* This is as good as a look that has found nothing. */
+		if (last_survey.next != 0)
+			last_survey = now;
+		next_look_us = tk_now_us() + LOOK_US;
+		return;
+	}
+	begun = tk_thread_cpu_us();
 	tk_transaction_begin();		/* not tk_catalog_begin(): the names of all tables go with the transaction */
 	if (has_catalog())
 		any = take_requests() | (tk_pipeline->options->snapshot && request_missing());
 	tk_catalog_commit();
+	seen = changes;
+	up_to_date = !any;
 	next_look_us = tk_now_us() + (any ? LOOK_US : Max(LOOK_US, 100 * (tk_thread_cpu_us() - begun)));
 }
 

@@ -1,4 +1,4 @@
-# What costs no memory, however long it lasts: a pipeline looks every second for tables that have joined its publication, and
+# What costs no memory, however long it lasts: a pipeline looks for tables that have joined its publication, and
 # it waits for a table that is locked while others are written to.
 use strict;
 use warnings;
@@ -21,14 +21,20 @@ sub memory_of
 	return wait_until { slurp_file($node->logfile, $log) =~ /; \Q$context\E: .* (\d+) used/ ? $1 : 0 } 'the process to log its memory';
 }
 
-# Only the worker commits in this database.
+# The pipeline notes each new table when it has looked.
 sub await_looks
 {
 	my ($n) = @_;
-	my $commits = q(SELECT xact_commit FROM pg_stat_database WHERE datname = 'idle');
-	my $before = query($node, $commits);
 
-	wait_until { query($node, $commits) >= $before + $n } "$n looks for tables";
+	foreach (1 .. $n)
+	{
+		query($node, 'CREATE TABLE passing (id int)', database => 'idle');
+		my $oid = query($node, q(SELECT 'passing'::regclass::oid), database => 'idle');
+
+		wait_until { query($node, qq(SELECT count(*) FROM kafka.snapshot WHERE "table" = $oid), database => 'idle') }
+		'a look for tables';
+		query($node, 'DROP TABLE passing', database => 'idle');
+	}
 	return;
 }
 
@@ -39,9 +45,9 @@ query($node, q(CREATE PUBLICATION everything FOR ALL TABLES WITH (publish = 'ins
 create_pipeline($node, 'idle_memory', publication => 'everything', database => 'idle', options => { snapshot => 'initial', topic_partitions => 1 });
 wait_until { query($node, 'SELECT state FROM kafka.pipelines', database => 'idle') eq 'running' } 'the pipeline to run';
 wait_until { query($node, 'SELECT count(finished_at) FROM kafka.snapshot', database => 'idle') == 100 } 'the copies';
-await_looks(3);
+await_looks(2);
 my $before = memory_of('transactional_kafka pipeline');
-await_looks(8);
+await_looks(4);
 is(memory_of('transactional_kafka pipeline'), $before, 'a look for tables leaves nothing in the memory that lasts');
 
 # From here on a pipeline has its own publications, because the copy of a user's publication waits for all open transactions,

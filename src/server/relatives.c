@@ -1,0 +1,94 @@
+/*
+ * relatives.c
+ *	  Finds the tables above and below others: see relatives.h.
+ *
+ * A recursive query would do the same.  But if one table has most rows of pg_inherits, the planner reads the whole
+ * catalog for each of its partitions.
+ */
+#include "postgres.h"
+
+#include "access/genam.h"
+#include "access/htup_details.h"
+#include "access/table.h"
+#include "catalog/dependency.h"
+#include "catalog/pg_class.h"
+#include "catalog/pg_inherits.h"
+#include "catalog/pg_type.h"
+#include "utils/fmgroids.h"
+#include "utils/lsyscache.h"
+
+#include "server/members.h"
+#include "server/oids.h"
+#include "server/relatives.h"
+
+/* Appends the table's parents, or its children. */
+static List *
+add_neighbours(List *found, Relation catalog, Oid relid, bool parents)
+{
+	ScanKeyData key;
+	SysScanDesc scan;
+	HeapTuple	row;
+
+	ScanKeyInit(&key, parents ? Anum_pg_inherits_inhrelid : Anum_pg_inherits_inhparent, BTEqualStrategyNumber, F_OIDEQ,
+				ObjectIdGetDatum(relid));
+	scan = systable_beginscan(catalog, parents ? InheritsRelidSeqnoIndexId : InheritsParentIndexId, true, NULL, 1,
+							  &key);
+	while (HeapTupleIsValid(row = systable_getnext(scan)))
+	{
+		Form_pg_inherits form = (Form_pg_inherits) GETSTRUCT(row);
+
+		found = lappend_oid(found, parents ? form->inhparent : form->inhrelid);
+	}
+	systable_endscan(scan);
+	return found;
+}
+
+static List *
+walk_inheritance(const List *relids, bool upwards)
+{
+	Relation	catalog = table_open(InheritsRelationId, AccessShareLock);
+	List	   *result = NIL;
+	List	   *level = tk_make_oid_set(list_copy(relids));
+
+	while (level != NIL)
+	{
+		List	   *next = NIL;
+		ListCell   *lc;
+
+		foreach(lc, level)
+			next = add_neighbours(next, catalog, lfirst_oid(lc), upwards);
+		result = tk_make_oid_set(list_concat(result, level));
+		level = tk_oids_not_in_set(tk_make_oid_set(next), result);
+	}
+	table_close(catalog, AccessShareLock);
+	return result;
+}
+
+List *
+tk_tables_above(const List *relids)
+{
+	return walk_inheritance(relids, true);
+}
+
+/* A table with a column of the type depends on it by that column, and not as a whole. */
+static bool
+add_typed_table(const ObjectAddress *dependent, char type, void *arg)
+{
+	if (dependent->classId == RelationRelationId && dependent->objectSubId == 0 && type == DEPENDENCY_NORMAL)
+		*(List **) arg = lappend_oid(*(List **) arg, dependent->objectId);
+	return false;
+}
+
+List *
+tk_tables_below(const List *relids)
+{
+	List	   *tops = list_copy(relids);
+	const ListCell *lc;
+
+	foreach(lc, relids)
+	{
+		if (get_rel_relkind(lfirst_oid(lc)) == RELKIND_COMPOSITE_TYPE)
+			(void) tk_find_dependent(TypeRelationId, get_rel_type_id(lfirst_oid(lc)), add_typed_table, &tops);
+	}
+	return walk_inheritance(tops, false);
+}

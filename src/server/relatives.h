@@ -1,0 +1,21 @@
+/*
+ * relatives.h
+ *	  Finds the tables above and below others.
+ *
+ * Both functions return a set of OIDs (oids.h) that includes the given ones.  They take no locks, and unlike
+ * find_all_inheritors() they don't fail if somebody drops one of the tables meanwhile.
+ */
+#ifndef TK_RELATIVES_H
+#define TK_RELATIVES_H
+
+#include "postgres.h"
+
+#include "nodes/pg_list.h"
+
+/* The tables that they inherit from, or are partitions of */
+extern List *tk_tables_above(const List *relids);
+
+/* The tables that get their columns from them: partitions, heirs, and the tables OF a composite type */
+extern List *tk_tables_below(const List *relids);
+
+#endif							/* TK_RELATIVES_H */
