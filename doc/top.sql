@@ -77,9 +77,17 @@ WITH now AS MATERIALIZED (
 	FROM kafka.stat_progress_snapshots
 
 	UNION ALL
-	SELECT 5, '', format(E'\n\x1b[7m%-98s\x1b[0m', 'WHAT A FAILOVER WOULD LACK')
+	SELECT 5, '', format(E'\n\x1b[7m%-31s %9s %10s %14s %14s %15s\x1b[0m',
+		'LARGE TRANSACTIONS', 'PHASE', 'CHANGES', 'NOT SENT', 'SPILLED', 'SINCE')
 	UNION ALL
-	SELECT 5, problem, concat_ws(': ', pipeline, standby, problem) || coalesce(E'\n  ' || hint, '')
+	SELECT 5, format('%s', pipeline), format('%-31s %9s %10s %14s %14s %15s', pipeline || ' ' || xid::text, phase, changes,
+		filtered_changes, pg_size_pretty(spilled_bytes), date_trunc('second', clock_timestamp() - since))
+	FROM kafka.stat_progress_decoding
+
+	UNION ALL
+	SELECT 6, '', format(E'\n\x1b[7m%-98s\x1b[0m', 'WHAT A FAILOVER WOULD LACK')
+	UNION ALL
+	SELECT 6, problem, concat_ws(': ', pipeline, standby, problem) || coalesce(E'\n  ' || hint, '')
 	FROM kafka.check_failover()
 ), saved AS MATERIALIZED (	-- for the next page; the count makes sure that this one has read the old values
 	SELECT set_config('kafka_top.before',

@@ -28,12 +28,16 @@
 
 #include "access/htup_details.h"
 #include "miscadmin.h"
+#include "utils/memutils.h"
 
 #include "decode/packing.h"
 #include "server/pg_compat.h"
 
-/* PostgreSQL restores 4096 changes at a time, whatever their size.  With the anchors, that makes 16 MB of packs. */
-#define PACK_SIZE 8192
+/*
+ * A pack is full when it has outgrown this.  PostgreSQL restores 4096 changes at a time, whatever their size; with the anchors
+ * that makes 16 MB of packs.  A memory context would never give smaller chunks back to the system.
+ */
+#define PACK_SIZE ALLOCSET_SEPARATE_THRESHOLD
 
 /* A larger change stays in its queue, where the costs of one change don't matter. */
 #define PACKED_CHANGE_MAX ((Size) 1024 * 1024)
@@ -131,12 +135,12 @@ add_entry(ReorderBuffer * reorder, ReorderBufferTXN * top, const Entry * entry, 
 	Entry	   *added;
 
 	Assert(size == MAXALIGN(size));
-	if (pack == NULL || pack->data.msg.message_size + size > PACK_SIZE)
+	if (pack == NULL || pack->data.msg.message_size > PACK_SIZE)
 		pack = open_pack(reorder, top, entry->lsn);
 	if (pack == NULL)
 		return NULL;
 
-	/* Chunks of this size are powers of two, so this seldom copies.  PostgreSQL subtracts the final size later. */
+	/* Small chunks are powers of two, so this seldom copies.  PostgreSQL subtracts the final size later. */
 	used = pack->data.msg.message_size;
 	pack->data.msg.message = repalloc(pack->data.msg.message, used + size);
 	pack->data.msg.message_size += size;

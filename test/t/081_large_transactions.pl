@@ -26,11 +26,12 @@ CREATE TABLE joiner (id int PRIMARY KEY, v text);
 CREATE TABLE leaver (id int PRIMARY KEY, v text);
 CREATE TABLE unsent (id int PRIMARY KEY, v text);
 CREATE TABLE unkeyed (id int);
+CREATE TABLE unmoved (id int);
 CREATE TABLE unattached (id int PRIMARY KEY, v text);
 CREATE MATERIALIZED VIEW unviewed AS SELECT v FROM unsent;
 CREATE PUBLICATION pub FOR TABLE t, whole, parts, probe, leaver WITH (publish_via_partition_root);
 
--- The second row conflicts only after it was inserted speculatively, because the index's function has moved its key.
+-- A negative id conflicts only after its row was inserted speculatively, because the index's function moves its key.
 CREATE SEQUENCE calls;
 CREATE FUNCTION moving(id int) RETURNS int LANGUAGE sql IMMUTABLE
 AS $$ SELECT CASE WHEN id < 0 AND nextval('public.calls') > 1 THEN 1 ELSE id END $$;
@@ -39,6 +40,9 @@ CREATE UNIQUE INDEX ON racing (moving(id));
 CREATE TABLE unracing (LIKE racing INCLUDING ALL);
 ALTER PUBLICATION pub ADD TABLE racing;
 SQL
+my $has_schemas = $node->pg_version >= 15;
+query($node, 'CREATE SCHEMA s');
+query($node, 'ALTER PUBLICATION pub ADD TABLES IN SCHEMA s') if $has_schemas;
 foreach my $mode (@modes)
 {
 	create_pipeline($node, "lt_$mode",
@@ -127,7 +131,6 @@ query($node, $large . <<'SQL' . 'SAVEPOINT b; INSERT INTO unkeyed VALUES (2);' .
 INSERT INTO unkeyed VALUES (1);
 SAVEPOINT a;
 INSERT INTO unkeyed VALUES (1);
-SELECT kafka.produce('lt_default.huge', repeat('x', 50000), pipeline => 'lt_default');
 CREATE TABLE unwhole AS SELECT 1 AS id, repeat('x', 2000000) AS v;
 ALTER TABLE unwhole REPLICA IDENTITY FULL, ALTER v SET STORAGE EXTERNAL;
 UPDATE unwhole SET v = v || 'y';
@@ -143,6 +146,11 @@ ALTER TABLE unsent ALTER id TYPE bigint;
 UPDATE unsent SET v = 'rewritten' WHERE id < 300;
 REFRESH MATERIALIZED VIEW unviewed;
 CREATE TABLE uncopied AS SELECT * FROM unsent;
+CREATE TABLE s.created AS SELECT generate_series(1, 100) AS id;
+CREATE MATERIALIZED VIEW s.unviewed AS SELECT * FROM s.created;
+INSERT INTO unmoved SELECT generate_series(1, 100);
+ALTER TABLE unmoved SET SCHEMA s;
+INSERT INTO s.unmoved SELECT generate_series(1, 100);
 CREATE TABLE part_2 PARTITION OF parts FOR VALUES FROM (1000) TO (2000);
 INSERT INTO parts SELECT i, 'both partitions' FROM generate_series(900, 1100) i;
 INSERT INTO unattached SELECT i, 'before' FROM generate_series(2000, 2100) i;
@@ -179,6 +187,8 @@ $node->start;
 query($node, 'CHECKPOINT');
 query($node, $large . "INSERT INTO t (id, v) VALUES (5302, 'last'); COMMIT");
 
+my $end = query($node, 'SELECT pg_current_wal_flush_lsn()');
+
 sub set_mode
 {
 	my ($mode) = @_;
@@ -189,18 +199,15 @@ sub set_mode
 	return;
 }
 
-# Returns true if the pipeline has stopped, and false if it has sent everything.
+# Returns true if the pipeline has stopped, and false if it has read everything.
 sub stops
 {
 	my ($name) = @_;
-	my $end = query($node, 'SELECT pg_current_wal_flush_lsn()');
 
 	return 'stopped' eq wait_until
 	{
-		query($node, "SELECT CASE WHEN state = 'failed' THEN 'stopped' WHEN covered_lsn >= '$end' THEN 'sent' END "
-			  . "FROM kafka.stat_pipelines WHERE pipeline = '$name'") || do {
-			eval { query($node, "SELECT kafka.checkpoint('$name', '200ms')") } and 0;
-		  };
+		query($node, "SELECT CASE WHEN state = 'failed' THEN 'stopped' WHEN read_lsn >= '$end' THEN 'read' END "
+			  . "FROM kafka.stat_pipelines WHERE pipeline = '$name'");
 	}
 	"the end of $name";
 }
@@ -211,7 +218,7 @@ sub records
 
 	return {
 		map { $_ => [ map { join ' ', $_->{key} // '', $_->{payload} // '', map { $_ // '' } @{ $_->{header_list} } } consume("$name.$_") ] }
-		  'messages', map { "public.$_" } qw(t whole parts racing joiner leaver)
+		  'messages', 's.created', 's.unmoved', map { "public.$_" } qw(t whole parts racing joiner leaver)
 	};
 }
 
@@ -228,6 +235,7 @@ my $expected = records('lt_never');
 is_deeply({ map { $_ => scalar @{ $expected->{$_} } } qw(messages public.racing public.joiner public.leaver public.parts) },
 	{ messages => 1, 'public.racing' => 51, 'public.joiner' => 100, 'public.leaver' => 1, 'public.parts' => 304 },
 	'... and has sent what was published');
+is(@{ $expected->{'s.created'} } + @{ $expected->{'s.unmoved'} }, $has_schemas ? 200 : 0, '... also by its schema');
 is(query($node, q(SELECT last_value > 1 FROM calls)), 't', '... also after a failed speculative insertion');
 
 # The others get these skips. They would stop if a probe had another number.
