@@ -13,6 +13,7 @@
 #include "miscadmin.h"
 #include "utils/guc.h"
 
+#include "decode/pgoutput_reader.h"
 #include "server/failpoint.h"
 #include "server/launcher.h"
 #include "server/pg_compat.h"
@@ -42,6 +43,7 @@ _PG_init(void)
 
 	tk_registry_init();
 	tk_failpoint_init();
+	tk_define_pgoutput_setting();
 	tk_launcher_init();
 	tk_ddl_init();
 	EmitWarningsOnPlaceholders("transactional_kafka");

@@ -7,6 +7,10 @@
 
 #include "postgres.h"
 
+/* Replaces the callbacks of the slot's plugin. */
+struct LogicalDecodingContext;
+extern void tk_install_callbacks(struct LogicalDecodingContext *ctx);
+
 /* The transaction has n changes here that the reorder buffer doesn't deliver.  They keep their numbers. */
 extern void tk_count_dropped_changes(int64 n);
 

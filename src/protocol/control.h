@@ -1,12 +1,14 @@
 /*
  * control.h
- *	  How the process of a pipeline is interrupted, and how it ends.
+ *	  Where the process of a pipeline stands, how it is interrupted, and how it ends.
  *
  * The protocol and all layers above it call these functions.  The worker implements them, and so does the simulation.
  * A function that raises an error doesn't return.  The error ends the process, and the next start recovers.
  */
 #ifndef TK_CONTROL_H
 #define TK_CONTROL_H
+
+#include <stdint.h>
 
 #include "kafka/kafka_result.h"
 #include "server/report.h"
@@ -46,6 +48,12 @@ extern void tk_stop_waiting(const char *doing, int64_t prepared) TK_NORETURN;
 
 /* Ends the process so that a start follows at once; this is no failure.  The format is the reason, for the log. */
 extern void tk_restart(const char *reason,...) __attribute__((noreturn, format(printf, 1, 2)));
+
+/* The same without a line in the log.  The reason is in the database's encoding. */
+extern void tk_restart_silently(const char *reason) TK_NORETURN;
+
+/* Returns the end of the last WAL record that was read. */
+extern uint64_t tk_wal_position(void);
 
 /* librdkafka's log lines go to the server's log. */
 extern void tk_forward_logs(void);

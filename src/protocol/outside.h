@@ -113,9 +113,6 @@ extern uint64_t tk_wal_read_limit(void);
  */
 extern bool tk_read_wal(uint64_t limit);
 
-/* Returns the end of the last record that was read. */
-extern uint64_t tk_wal_position(void);
-
 /* Makes the WAL durable up to a position. */
 extern void tk_flush_wal(uint64_t position);
 

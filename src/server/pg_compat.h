@@ -9,6 +9,7 @@
 #ifndef TK_PG_COMPAT_H
 #define TK_PG_COMPAT_H
 
+#include "access/attmap.h"
 #if PG_VERSION_NUM < 160000
 #include "access/heapam_xlog.h"
 #endif
@@ -660,58 +661,54 @@ tk_never_null(TupleDesc descriptor, int i)
 #endif
 }
 
-/* Returns the new row of a decoded change, or the old row if there is no new one.  NULL if the WAL has neither. */
+/* A tuple as a decoded change has it, and back.  Both take NULL. */
+#if PG_VERSION_NUM >= 170000
+#define tk_wrap_tuple(tuple) (tuple)
+#define tk_unwrap_tuple(wrapped) (wrapped)
+#else
+static inline ReorderBufferTupleBuf *
+tk_wrap_tuple(HeapTuple tuple)
+{
+	ReorderBufferTupleBuf *wrapped = tuple != NULL ? palloc0(sizeof(ReorderBufferTupleBuf)) : NULL;
+
+	if (wrapped != NULL)
+		wrapped->tuple = *tuple;
+	return wrapped;
+}
+
 static inline HeapTuple
-tk_changed_tuple(const ReorderBufferChange * change)
+tk_unwrap_tuple(ReorderBufferTupleBuf *wrapped)
 {
-#if PG_VERSION_NUM >= 170000
-	return change->data.tp.newtuple != NULL ? change->data.tp.newtuple : change->data.tp.oldtuple;
+	return wrapped != NULL ? &wrapped->tuple : NULL;
+}
+#endif
+
+static inline TimestampTz
+tk_commit_time(const ReorderBufferTXN *txn)
+{
+#if PG_VERSION_NUM >= 150000 && PG_VERSION_NUM < 190000
+	return txn->xact_time.commit_time;
 #else
-	return change->data.tp.newtuple != NULL ? &change->data.tp.newtuple->tuple :
-		change->data.tp.oldtuple != NULL ? &change->data.tp.oldtuple->tuple : NULL;
+	return txn->commit_time;
 #endif
 }
 
-/* A copy of the change of a row.  Whoever gets it can replace the rows, and the original keeps its own. */
-typedef struct TkChangeCopy
+static inline AttrMap *
+tk_build_attrmap_by_name(TupleDesc from, TupleDesc to)
 {
-	ReorderBufferChange change;
-#if PG_VERSION_NUM < 170000
-	ReorderBufferTupleBuf new;
-	ReorderBufferTupleBuf old;
-#endif
-} TkChangeCopy;
-
-static inline ReorderBufferChange *
-tk_copy_change(TkChangeCopy *copy, const ReorderBufferChange * change)
-{
-	copy->change = *change;
-#if PG_VERSION_NUM < 170000
-	if (change->data.tp.newtuple != NULL)
-	{
-		copy->new = *change->data.tp.newtuple;
-		copy->change.data.tp.newtuple = &copy->new;
-	}
-	if (change->data.tp.oldtuple != NULL)
-	{
-		copy->old = *change->data.tp.oldtuple;
-		copy->change.data.tp.oldtuple = &copy->old;
-	}
-#endif
-	return &copy->change;
-}
-
-/* Gives an UPDATE another new row. */
-static inline void
-tk_set_new_row(ReorderBufferChange * change, HeapTuple tuple)
-{
-#if PG_VERSION_NUM >= 170000
-	change->data.tp.newtuple = tuple;
+#if PG_VERSION_NUM >= 160000
+	return build_attrmap_by_name(from, to, false);
 #else
-	change->data.tp.newtuple = palloc0(sizeof(ReorderBufferTupleBuf));
-	change->data.tp.newtuple->tuple = *tuple;
+	return build_attrmap_by_name(from, to);
 #endif
 }
+
+/* The catalog cache that says which schemas a publication has, or one that is watched anyway */
+#if PG_VERSION_NUM >= 150000
+#define TK_PUBLICATION_SCHEMA_CACHE PUBLICATIONNAMESPACEMAP
+#else
+#define TK_PUBLICATION_SCHEMA_CACHE PUBLICATIONRELMAP
+#endif
 
 /* Lets an open relation read another file; its storage must be closed. */
 static inline void
@@ -724,28 +721,6 @@ tk_set_file(Relation relation, Oid tablespace, Oid file)
 	relation->rd_node.spcNode = OidIsValid(tablespace) ? tablespace : MyDatabaseTableSpace;
 	relation->rd_node.relNode = file;
 #endif
-}
-
-/* Turns the change into the deletion of this row. */
-static inline void
-tk_make_deletion(ReorderBufferChange * change, HeapTuple tuple)
-{
-	change->action = REORDER_BUFFER_CHANGE_DELETE;
-	change->data.tp.newtuple = NULL;
-#if PG_VERSION_NUM >= 170000
-	change->data.tp.oldtuple = tuple;
-#else
-	change->data.tp.oldtuple = palloc0(sizeof(ReorderBufferTupleBuf));
-	change->data.tp.oldtuple->tuple = *tuple;
-#endif
-}
-
-/* Makes the change the insertion of that row. */
-static inline void
-tk_make_insertion(ReorderBufferChange * change, HeapTuple tuple)
-{
-	change->action = REORDER_BUFFER_CHANGE_INSERT;
-	tk_set_new_row(change, tuple);
 }
 
 /* Transactions whose commit may be in the WAL while others can't know of it yet; palloc'd */

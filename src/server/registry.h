@@ -32,14 +32,13 @@
 
 #define TK_HINT_MAX 320
 
-/* What is known from failures of decoding; see careful.c */
+/* What is known from failures of decoding; see decode/retry.c */
 typedef struct TkCaution
 {
 	XLogRecPtr	failed;			/* commit record of the transaction in which decoding has failed; Invalid = none */
-	XLogRecPtr	careful_until;	/* transactions that commit before this position are decoded change by change */
-	XLogRecPtr	careful_copies; /* the same for copies of tables with lower numbers, row by row */
+	XLogRecPtr	retry_until;	/* transactions that commit before this position are decoded in retry mode */
+	XLogRecPtr	retry_snapshots;	/* the same for snapshots of tables with lower numbers */
 	XLogRecPtr	unfiltered_until;	/* no change before this position is dropped by a guess; see wal_filter.c */
-	bool		apart;			/* the publications differ in a table's columns, so each operation needs its own */
 	bool		unreadable;		/* a WAL record can't be read; accept_position() then needs a slot behind it */
 } TkCaution;
 

@@ -46,7 +46,7 @@ tk_skipped_load(int32 pipeline_id, XLogRecPtr position)
 		"WHERE pipeline_id = $1 AND (commit_lsn >= $2 OR commit_lsn < '0/100000' OR number < $3) AND skipped_at IS NOT NULL", 3, {INT4OID, LSNOID, INT8OID}, NULL
 	};
 	MemoryContext caller = CurrentMemoryContext;
-	Datum		values[3] = {Int32GetDatum(pipeline_id), LSNGetDatum(position), Int64GetDatum(TK_PLACE_END)};
+	Datum		values[3] = {Int32GetDatum(pipeline_id), LSNGetDatum(position), Int64GetDatum(TK_CHANGE_END)};
 	List	   *result = NIL;
 	uint64		n;
 
@@ -57,22 +57,22 @@ tk_skipped_load(int32 pipeline_id, XLogRecPtr position)
 	{
 		HeapTuple	tuple = SPI_tuptable->vals[row];
 		TupleDesc	descriptor = SPI_tuptable->tupdesc;
-		TkException *exception = MemoryContextAllocZero(caller, sizeof(TkException));
+		TkSkip *skip = MemoryContextAllocZero(caller, sizeof(TkSkip));
 		bool		isnull;
 
-		exception->commit_lsn = DatumGetLSN(SPI_getbinval(tuple, descriptor, 1, &isnull));
-		exception->number = DatumGetInt64(SPI_getbinval(tuple, descriptor, 2, &isnull));
-		exception->lsn = DatumGetLSN(SPI_getbinval(tuple, descriptor, 3, &isnull));
+		skip->commit_lsn = DatumGetLSN(SPI_getbinval(tuple, descriptor, 1, &isnull));
+		skip->number = DatumGetInt64(SPI_getbinval(tuple, descriptor, 2, &isnull));
+		skip->lsn = DatumGetLSN(SPI_getbinval(tuple, descriptor, 3, &isnull));
 		if (DatumGetBool(SPI_getbinval(tuple, descriptor, 4, &isnull)))
-			exception->refused = MemoryContextStrdup(caller, tk_to_utf8(SPI_getvalue(tuple, descriptor, 5)));
+			skip->refused = MemoryContextStrdup(caller, tk_to_utf8(SPI_getvalue(tuple, descriptor, 5)));
 		MemoryContextSwitchTo(caller);
-		result = lappend(result, exception);
+		result = lappend(result, skip);
 	}
 	return result;
 }
 
 bool
-tk_skipped_store(int32 pipeline_id, const TkPlace *place, const char *description, const char *reason, bool stopped)
+tk_skipped_store(int32 pipeline_id, const TkChangeId *id, const char *description, const char *reason, bool stopped)
 {
 	static TkStatement forget = {
 		"DELETE FROM kafka.skipped_change WHERE pipeline_id = $1 AND skipped_at IS NULL", 1, {INT4OID}, NULL
@@ -91,9 +91,9 @@ tk_skipped_store(int32 pipeline_id, const TkPlace *place, const char *descriptio
 		return false;
 	values[0] = Int32GetDatum(pipeline_id);
 	tk_execute(&forget, values, NULL, false);
-	values[1] = LSNGetDatum(place->commit_lsn);
-	values[2] = Int64GetDatum(place->number);
-	values[3] = LSNGetDatum(place->lsn);
+	values[1] = LSNGetDatum(id->commit_lsn);
+	values[2] = Int64GetDatum(id->number);
+	values[3] = LSNGetDatum(id->lsn);
 	values[4] = CStringGetTextDatum(description);
 	values[5] = CStringGetTextDatum(reason);
 	values[6] = BoolGetDatum(stopped);
@@ -161,7 +161,7 @@ tk_skip(PG_FUNCTION_ARGS)
 	tk_state_load(d, &state);
 	values[0] = Int32GetDatum(d->pipeline_id);
 	values[1] = NameGetDatum(&caller);
-	values[2] = Int64GetDatum(TK_PLACE_END);
+	values[2] = Int64GetDatum(TK_CHANGE_END);
 	values[3] = LSNGetDatum(GetXLogInsertRecPtr()); /* what commits from now on is not meant */
 	if (state.sticky_state == NULL || tk_execute(&mark, values, NULL, false) == 0)
 		refuse(d, &state);

@@ -9,11 +9,11 @@
 
 #include "nodes/pg_list.h"
 
-#include "server/place.h"
+#include "server/change_id.h"
 
 /*
  * Returns the changes and the tables to leave out, for transactions that
- * commit from "position" on, as a List of TkException.  Needs SPI.  The list
+ * commit from "position" on, as a List of TkSkip.  Needs SPI.  The list
  * is empty if the extension's catalog is still that of version 1.0.
  */
 extern List *tk_skipped_load(int32 pipeline_id, XLogRecPtr position);
@@ -25,7 +25,7 @@ extern List *tk_skipped_load(int32 pipeline_id, XLogRecPtr position);
  * on a description replaces it.  Returns false if the catalog is still that of
  * version 1.0.
  */
-extern bool tk_skipped_store(int32 pipeline_id, const TkPlace *place, const char *description, const char *reason,
+extern bool tk_skipped_store(int32 pipeline_id, const TkChangeId *id, const char *description, const char *reason,
 							 bool stopped);
 
 #endif							/* TK_SKIPPED_H */

@@ -15,11 +15,11 @@
  */
 #include "postgres.h"
 
+#include "decode/relation.h"
 #include "protocol/pipeline.h"
 #include "server/catalog.h"
 #include "server/clock.h"
 #include "server/registry.h"
-#include "worker/change_reader.h"
 #include "worker/churn.h"
 
 /* How many dropped tables are worth a start, and how many times as long as its start the process must have run */

@@ -33,11 +33,11 @@
 #include "storage/procarray.h"
 #include "tcop/tcopprot.h"
 
+#include "decode/wal_source.h"
 #include "protocol/outside.h"
 #include "server/pg_compat.h"
 #include "server/registry.h"
 #include "worker/lastcall.h"
-#include "worker/wal_source.h"
 
 /* The launcher ends within this time, or the server is not being shut down. */
 #define LAUNCHER_MS 200

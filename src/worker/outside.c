@@ -2,8 +2,7 @@
  * outside.c
  *	  PostgreSQL, as the protocol sees it: the worker's side of protocol/outside.h.
  *
- * The functions about errors are in trouble.c and refusal.c, those that read the
- * WAL in wal_source.c.
+ * The functions about errors are in trouble.c and refusal.c.
  */
 #include "postgres.h"
 
@@ -23,6 +22,14 @@
 #include "utils/timestamp.h"
 #include "utils/wait_event.h"
 
+#include "decode/relation.h"
+#include "decode/wal_source.h"
+#include "emit/encoding.h"
+#include "emit/message.h"
+#include "emit/schemas.h"
+#include "emit/skips.h"
+#include "emit/topics.h"
+#include "emit/transaction.h"
 #include "protocol/committable.h"
 #include "protocol/outside.h"
 #include "protocol/pool.h"
@@ -32,20 +39,12 @@
 #include "server/slot.h"
 #include "sql/produce.h"
 #include "sql/skipped.h"
-#include "worker/careful.h"
 #include "worker/churn.h"
 #include "worker/lastcall.h"
-#include "worker/schemas.h"
 #include "worker/snapshot_catalog.h"
 #include "worker/standbys.h"
-#include "worker/stream.h"
-#include "worker/topics.h"
 #include "worker/trouble.h"
 #include "worker/vacuumed.h"
-#include "worker/wal_source.h"
-
-/* Publications that disagree are looked at again after so long. */
-#define PUBLICATIONS_US INT64CONST(2000000)
 
 /* A worker that has run so long without a failure has no failures to count any more. */
 #define SOUND_AFTER_US INT64CONST(10000000)
@@ -189,8 +188,14 @@ tk_restart(const char *reason,...)
 	vsnprintf(text, sizeof(text), reason, args);
 	va_end(args);
 	ereport(LOG, (errmsg("pipeline \"%s\" restarts: %s", NameStr(tk_pipeline->entry->name), text)));
+	tk_restart_silently(text);
+}
+
+void
+tk_restart_silently(const char *reason)
+{
 	tk_stopping = true;
-	ereport(ERROR, (errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE), errmsg("%s", text)));
+	ereport(ERROR, (errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE), errmsg("%s", reason)));
 	pg_unreachable();
 }
 
@@ -291,7 +296,7 @@ tk_read_wal(uint64_t limit)
 		case TK_WAL_DRY:
 			return false;
 		case TK_WAL_FORGERY:
-			tk_stream_reject(InvalidTransactionId);
+			tk_reject_message(InvalidTransactionId);
 			break;
 		case TK_WAL_NO_SNAPSHOT:
 			tk_stop_sticky(TK_STATE_SLOT_LOST,
@@ -299,6 +304,18 @@ tk_read_wal(uint64_t limit)
 						   "its replication slot can't decode all transactions from its position on: it was copied without its snapshot");
 	}
 	return true;
+}
+
+uint64_t
+tk_wal_read_limit(void)
+{
+	return tk_find_read_limit();
+}
+
+size_t
+tk_wal_held(void)
+{
+	return tk_wal_reordered();
 }
 
 void
@@ -628,6 +645,12 @@ tk_producer_conf(void)
 }
 
 void
+tk_check_progress_topic(void)
+{
+	tk_ensure_progress_topic();
+}
+
+void
 tk_claim_progress(void)
 {
 	tk_claim_progress_topic(tk_pipeline->entry, tk_pipeline->progress_topic);
@@ -654,10 +677,12 @@ void
 tk_begin_stream(uint64_t start)
 {
 	tk_catalog_begin();
-	tk_careful_leave_out(tk_skipped_load(pipeline_id(), start));
+	tk_skips_init(tk_skipped_load(pipeline_id(), start));
+	MemoryContextSwitchTo(tk_pipeline->context);
+	tk_encoding_init();
+	tk_relations_init();
 	tk_catalog_commit();
-	tk_schemas_init();
-	tk_stream_init();
+	tk_emit_init();
 	tk_ensure_table_topics();
 }
 
@@ -666,11 +691,10 @@ tk_begin_decoding(uint64_t start)
 {
 	XLogRecPtr	readable;
 
-	tk_wal_open(tk_pipeline->context, start, tk_pipeline->publications, tk_careful_message);
+	tk_wal_open(tk_pipeline->context, start, tk_pipeline->publications);
 	readable = tk_find_readable_wal(tk_last_promotion(&tk_pipeline->remembered));
 	if (start < readable)
 		stop_without_catalog(readable);
-	tk_careful_init(&tk_pipeline->entry->caution, tk_pipeline->definition->publication == NULL, tk_stream_message);
 	MemoryContextSwitchTo(tk_pipeline->context);
 	tk_snapshot_load();
 }
@@ -696,38 +720,11 @@ tk_do_chores(void)
 	tk_check_churn();
 }
 
-/*
- * Publications that disagreed may agree again: what is read from now on then goes
- * by all of them.  If some WAL of before is still to come, decoding fails once more
- * and learns it again.
- */
-static void
-look_at_publications(void)
-{
-	static int64 looked_us = 0;
-	bool		agree;
-
-	if (!tk_pipeline->entry->caution.apart || tk_now_us() - looked_us < PUBLICATIONS_US)
-		return;
-	looked_us = tk_now_us();
-	tk_transaction_begin();		/* not tk_catalog_begin(): this comes again and again, and must leave no memory
-								 * behind */
-	agree = tk_publications_agree(pipeline_id());
-	tk_catalog_commit();
-	if (!agree)
-		return;
-	tk_careful_together();
-	ereport(LOG,
-			(errmsg("the publications of pipeline \"%s\" agree again", NameStr(tk_pipeline->entry->name))));
-}
-
 uint64_t
 tk_serve_sessions(bool dry)
 {
 	XLogRecPtr	standbys = tk_help_standbys();
 
-	if (dry)
-		look_at_publications();
 	return Max(tk_produce_settle_keys(tk_pipeline->entry), standbys);
 }
 

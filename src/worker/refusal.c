@@ -5,7 +5,7 @@
  * Some refusals are known only when the broker has the record: it is too large
  * for a topic whose limit may not be asked for, or has no key where the topic is
  * compacted.  Then the whole Kafka transaction is lost, and the broker names a
- * batch.  So the next start sends the records of that batch one by one; the same
+ * batch.  So the next start sends the records of that batch one by one (emit/suspect.c); the same
  * transactions make the same records, so counting finds them again.  A topic that
  * may not be written loses the transaction without naming a record.  Then the
  * first record of each topic that was named by data is sent by itself.
@@ -13,27 +13,21 @@
  * Only a verdict (tk_kafka_verdict()) counts as a refusal.  After any other error the next start sends the same records again.
  *
  * The record that is refused alone is treated as any other that can't be sent
- * (letters.c).  For a dead letter that has to be remembered, because this
+ * (emit/dead_letter.c).  For a dead letter that has to be remembered, because this
  * transaction is lost too: a record in kafka.skipped_change, a topic in shared
  * memory.  After a crash the same is found out once more.
  */
 #include "postgres.h"
 
+#include "decode/retry.h"
+#include "emit/dead_letter.h"
+#include "emit/suspect.h"
+#include "emit/topics.h"
 #include "protocol/closing.h"
 #include "protocol/outside.h"
 #include "protocol/patience.h"
 #include "server/registry.h"
-#include "worker/careful.h"
-#include "worker/letters.h"
-#include "worker/refusal.h"
-#include "worker/topics.h"
 #include "worker/trouble.h"
-
-/* More than one change can have: suspects are sent at the end of their change. */
-#define SUSPECTS_MAX 64
-
-/* How many records have come since the transaction from which the refused ones are counted */
-static int64 counted = 0;
 
 /* Is an ACL of a topic missing, and not one that all records need? */
 static bool
@@ -64,49 +58,17 @@ note_refusal(const TkKafkaError *error)
 	return true;
 }
 
-/* Can the record that was appended last be one that Kafka has refused? */
-static bool
-is_suspect(const TkTopicRoute *route)
-{
-	TkRefusal  *refusal = &tk_pipeline->entry->refusal;
-
-	if (refusal->topic && route->chosen_by_data && !route->to.proven)
-		return true;
-
-	/* The copy of existing rows makes other records each time, so they aren't counted: each is sent alone. */
-	if (tk_place()->op == 'r')
-		return refusal->first != 0;
-	if (refusal->first == 0 || tk_place()->commit_lsn < refusal->start_lsn)
-		return false;
-	counted++;
-	if (counted > refusal->last && tk_append_suspects() == 0)
-		refusal->first = 0;
-	return refusal->first != 0 && counted >= refusal->first && counted <= refusal->last;
-}
-
-void
-tk_send_suspect_alone(const TkTopicRoute *route)
-{
-	static TkPlace places[SUSPECTS_MAX];
-	static int	next = 0;
-
-	if (!is_suspect(route))
-		return;
-	next = (next + 1) % SUSPECTS_MAX;
-	places[next] = *tk_place();
-	tk_append_alone(&places[next]);
-}
-
 void
 tk_judge_refused(const void *change, const TkDestination *to, const char *key, size_t key_len, const TkKafkaError *error)
 {
 	const TkTopicRoute *route = (const TkTopicRoute *) to;	/* its first field */
+	const TkSuspect *suspect = (const TkSuspect *) change;
 	char		shown[80];
 
 	if (tk_kafka_verdict(error->code) != TK_REFUSES_RECORD && !(is_denied_topic(error) && route->chosen_by_data))
 		return;
 	tk_describe_key(shown, sizeof(shown), key, key_len);
-	tk_letters_refused((const TkPlace *) change, route, shown, error);
+	tk_handle_refused(&suspect->id, suspect->is_letter, route, shown, error);
 }
 
 /*
@@ -116,8 +78,10 @@ tk_judge_refused(const void *change, const TkDestination *to, const char *key, s
 static XLogRecPtr
 find_long_transaction(const TkCheckpoint *checkpoint)
 {
-	if (checkpoint == tk_current_checkpoint && tk_place()->commit_lsn >= TK_PLACE_COPIED_END)
-		return tk_place()->commit_lsn;
+	const TkChangeId *id = tk_error_scope.id;
+
+	if (checkpoint == tk_current_checkpoint && id != NULL && id->op != 'r')
+		return id->commit_lsn;
 	return checkpoint->transactions == 1 && checkpoint->horizon == 0 ? checkpoint->commit_lsn : InvalidXLogRecPtr;
 }
 
@@ -180,10 +144,7 @@ tk_kafka_failed(const char *doing, const TkKafkaError *error)
 			ereport(WARNING,
 					(errmsg("pipeline \"%s\" restarts: %s", NameStr(tk_pipeline->entry->name), error->message),
 					 errdetail("The records of the deleted topic are gone.")));
-			tk_stopping = true;
-			ereport(ERROR,
-					(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
-					 errmsg("%s", error->message)));
+			tk_restart_silently(error->message);
 		case TK_CAUSE_ID_EXPIRED:
 
 			/*

@@ -25,10 +25,8 @@
  *	  How far the copy is stands in the checkpoint's progress record, so Kafka has
  *	  the rows and the position, or neither.
  *
- * The rows go through pgoutput, as if they had just been inserted.  So what the
- * publications say of columns, filters and partitions holds for them, and
- * nothing runs that doesn't run in decoding.  Where pgoutput would change nothing,
- * plain_row.c sends them faster.
+ * The rows take the same way as those of the stream (decode/change.c), as if they had just been inserted.  So what the
+ * publications say of columns, filters and partitions holds for them, and nothing runs that doesn't run in decoding.
  */
 #include "postgres.h"
 
@@ -48,6 +46,10 @@
 #include "utils/snapmgr.h"
 #include "utils/syscache.h"
 
+#include "decode/change.h"
+#include "decode/copies.h"
+#include "decode/wal_source.h"
+#include "emit/transaction.h"
 #include "protocol/closing.h"
 #include "protocol/outside.h"
 #include "protocol/pipeline.h"
@@ -56,12 +58,7 @@
 #include "server/failpoint.h"
 #include "server/pg_compat.h"
 #include "server/registry.h"
-#include "worker/careful.h"
-#include "worker/copies.h"
-#include "worker/plain_row.h"
 #include "worker/snapshot_catalog.h"
-#include "worker/stream.h"
-#include "worker/wal_source.h"
 
 /*
  * A chunk takes so long.  A commit that comes meanwhile waits for its end, and for its rows to be acknowledged.  So it is
@@ -187,7 +184,7 @@ lock_type(Oid type)
 	return locked;
 }
 
-/* Locks the table, and all else that its rows' way through pgoutput opens, without ever waiting for others. */
+/* Locks the table, and all else that reading its rows opens, without ever waiting for others. */
 static ChunkResult
 open_table(const TkCopiedTable *table, Relation *rel)
 {
@@ -217,12 +214,9 @@ open_table(const TkCopiedTable *table, Relation *rel)
 static void
 copy_rows(TkCopiedTable *table, Relation rel, TableScanDesc scan, BlockNumber block, TupleTableSlot * slot, XLogRecPtr position)
 {
-	static MemoryContext row = NULL;
 	uint64		next = U64FromFullTransactionId(ReadNextFullTransactionId());
 
-	if (row == NULL)
-		row = AllocSetContextCreate(tk_pipeline->context, "transactional_kafka copied row", ALLOCSET_DEFAULT_SIZES);
-	if (!tk_careful_begin_block(block, table->number))
+	if (!tk_begin_block(tk_snapshot_row_id(table->number, block, InvalidOffsetNumber, InvalidTransactionId)))
 		return;
 	table_rescan(scan, NULL);
 	heap_setscanlimits(scan, block, 1);
@@ -230,17 +224,17 @@ copy_rows(TkCopiedTable *table, Relation rel, TableScanDesc scan, BlockNumber bl
 	{
 		HeapTuple	tuple = ExecFetchSlotHeapTuple(slot, false, NULL);
 		TransactionId xmin = HeapTupleHeaderGetRawXmin(tuple->t_data);
-		MemoryContext caller;
+		TkTuples	row = {
+			.id = tk_snapshot_row_id(table->number, block, ItemPointerGetOffsetNumber(&tuple->t_self), xmin),
+			.relation = rel,.operation = TK_INSERT,.lsn = position,.new = tuple
+		};
 
 		if (!tk_snapshot_set_has(&table->set, xmin, HeapTupleHeaderXminFrozen(tuple->t_data), next))
 			continue;
-		caller = MemoryContextSwitchTo(row);
-		tk_careful_copy(rel, tuple, xmin, position, table->number, tk_send_plain_row);
+		tk_decode_row(&row);
 		table->rows++;
-		MemoryContextSwitchTo(caller);
-		MemoryContextReset(row);
 	}
-	tk_careful_end_block();
+	tk_end_block();
 }
 
 /* Shows how far the copy of the table is.  blocks: 0 if that isn't known yet, because it is locked. */
@@ -324,7 +318,6 @@ copy_blocks(TkCopiedTable *table, Relation rel, Chunk *chunk)
 
 	report_beginning(table, block, end);
 	report_progress(table, block, end);
-	tk_stream_begin_table();
 	while (block < end)
 	{
 		copy_rows(table, rel, scan, block, slot, chunk->position);
@@ -379,7 +372,7 @@ copy_chunk(TkCopiedTable *table)
 	result = tk_copies_see_all_sent(chunk.snapshot) ? open_table(table, &rel) : CHUNK_UNSEEN;
 	if (result == CHUNK_COPIED)
 	{
-		tk_stream_begin_copy(chunk.position);
+		tk_emit_begin_snapshot(chunk.position);
 		tk_hold_records(true);
 		copy_tables(table, rel, &chunk);
 		tk_hold_records(false);

@@ -13,6 +13,7 @@
 #include "utils/builtins.h"
 #include "utils/memutils.h"
 
+#include "decode/wal_source.h"
 #include "protocol/closing.h"
 #include "protocol/outside.h"
 #include "protocol/pipeline.h"
@@ -27,7 +28,6 @@
 #include "server/table_changes.h"
 #include "worker/snapshot_catalog.h"
 #include "worker/snapshot_xids.h"
-#include "worker/wal_source.h"
 
 /* A definition that a session has locked is tried again after so long. */
 #define DEFINITION_MS 100

@@ -10,8 +10,8 @@
 
 #include "access/xlogdefs.h"
 
+#include "decode/copies.h"
 #include "server/leaves.h"
-#include "worker/copies.h"
 
 /*
  * For a pipeline whose slot was just made, in the transaction that says so:

@@ -10,11 +10,11 @@
 #include "storage/procarray.h"
 #include "utils/snapmgr.h"
 
+#include "decode/copies.h"
+#include "decode/wal_source.h"
 #include "protocol/snapshot_set.h"
 #include "server/pg_compat.h"
-#include "worker/copies.h"
 #include "worker/snapshot_xids.h"
-#include "worker/wal_source.h"
 
 /* Transaction ids with their epoch */
 typedef struct Ids

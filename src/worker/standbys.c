@@ -27,6 +27,10 @@
 #include "server/registry.h"
 #include "worker/standbys.h"
 
+/* The log names standbys of synchronized_standby_slots that are waited for after so long, and so often. */
+#define STANDBYS_LATE_US INT64CONST(1000000)
+#define STANDBYS_TOLD_US INT64CONST(60000000)
+
 /* The pipeline shows that it waits for standbys after so long. */
 #define LATE_US INT64CONST(5000000)
 
@@ -104,8 +108,12 @@ report_wait(bool waits, int n, int connected)
 	shown = true;
 }
 
-XLogRecPtr
-tk_standbys_confirmed(XLogRecPtr limit)
+/*
+ * Returns the part of the WAL below "limit" that as many standbys have flushed as the
+ * pipeline's option says.  While it waits for them for long, the pipeline shows that.
+ */
+static XLogRecPtr
+confirmed_limit(XLogRecPtr limit)
 {
 	static XLogRecPtr reached = InvalidXLogRecPtr;	/* stays confirmed when a standby goes */
 	int			n = tk_pipeline->options->standby_confirms;
@@ -169,4 +177,61 @@ tk_help_standbys(void)
 		wanted = tk_log_running_transactions();
 	}
 	return wanted;
+}
+
+/*
+ * The part of the WAL below "end" that all standbys of synchronized_standby_slots have: one of them will be promoted,
+ * and must not lack what Kafka has.  Core answers for one position only.  Under load the end is always ahead of the
+ * standbys, so the position that was asked for stays the same until they have it.
+ */
+static XLogRecPtr
+standbys_limit(XLogRecPtr end)
+{
+	static XLogRecPtr reached = InvalidXLogRecPtr;
+	static XLogRecPtr asked = InvalidXLogRecPtr;
+	static int64 asked_us = 0;	/* since when */
+	static int64 told_us = 0;
+	int64		now;
+	bool		tell;
+
+	if (tk_standbys_have(end, false))
+	{
+		reached = end;
+		return end;
+	}
+	now = tk_now_us();
+	if (asked <= reached || asked > end)
+	{
+		asked = end;
+		asked_us = now;
+	}
+	tell = now - asked_us >= STANDBYS_LATE_US && now - told_us >= STANDBYS_TOLD_US;
+	if (tk_standbys_have(asked, tell))
+		reached = asked;
+	else if (tell)
+		told_us = now;
+	return Min(reached, end);
+}
+
+/*
+ * A failover can lose WAL that synchronous standbys have not flushed.  Kafka must not
+ * have more than they do, so this WAL isn't read yet.  The position in WalSndCtl is
+ * the one up to which waiting commits return (syncrep.c).  SyncRepRequested() can't
+ * be used, because it goes by this process's own synchronous_commit.
+ */
+XLogRecPtr
+tk_find_read_limit(void)
+{
+	XLogRecPtr	limit = tk_flush_position(NULL);
+
+	if (tk_synchronous_standbys())
+	{
+		XLogRecPtr	standby;
+
+		LWLockAcquire(SyncRepLock, LW_SHARED);
+		standby = WalSndCtl->lsn[SYNC_REP_WAIT_FLUSH];
+		LWLockRelease(SyncRepLock);
+		limit = Min(limit, standby);
+	}
+	return standbys_limit(confirmed_limit(limit));
 }

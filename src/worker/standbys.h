@@ -9,11 +9,8 @@
 
 #include "access/xlogdefs.h"
 
-/*
- * Returns the part of the WAL below "limit" that as many standbys have flushed as the
- * pipeline's option says.  While it waits for them for long, the pipeline shows that.
- */
-extern XLogRecPtr tk_standbys_confirmed(XLogRecPtr limit);
+/* Returns up to where the WAL may be read: what is flushed here, and by all standbys that must have it. */
+extern XLogRecPtr tk_find_read_limit(void);
 
 /* Returns a position that the pipeline shall record for new standbys once it has nothing to send before it; 0: none. */
 extern XLogRecPtr tk_help_standbys(void);

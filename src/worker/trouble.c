@@ -14,7 +14,6 @@
 #include "protocol/outside.h"
 #include "server/process.h"
 #include "server/registry.h"
-#include "worker/careful.h"
 #include "worker/trouble.h"
 
 /* For so long a topic that was made anew is told of once: each producer of the pool notices by itself. */
@@ -23,8 +22,6 @@
 static TkPipelineStateKind sticky_state = TK_STATE_STOPPED;
 static char sticky_reason[TK_REASON_MAX];
 static char sticky_hint[TK_HINT_MAX];
-static char sticky_change[TK_REASON_MAX];	/* "": the error is not about a change */
-static TkPlace sticky_place;
 
 bool		tk_stopping = false;
 static TkPipelineStateKind state_before_outage;
@@ -63,74 +60,6 @@ tk_stop_sticky(TkPipelineStateKind state, const char *hint, const char *reason,.
 	va_end(args);
 	tk_show_utf8(sticky_hint, sizeof(sticky_hint), hint ? hint : "");
 	raise_sticky(state);
-}
-
-void
-tk_stop_at_change(const char *description, const char *hint, const char *reason,...)
-{
-	va_list		args;
-
-	va_start(args, reason);
-	note_reason(reason, args);
-	va_end(args);
-	snprintf(sticky_hint, sizeof(sticky_hint), "%s CALL kafka.skip() goes on without this change.", hint);
-	tk_show_utf8(sticky_change, sizeof(sticky_change), description);
-	sticky_place = *tk_place();
-	raise_sticky(TK_STATE_FAILED);
-}
-
-void
-tk_stop_at_transaction(XLogRecPtr commit_lsn, const char *hint, const char *reason)
-{
-	tk_show_utf8(sticky_reason, sizeof(sticky_reason), reason);
-	snprintf(sticky_hint, sizeof(sticky_hint), "%s CALL kafka.skip() goes on without this transaction.", hint);
-	snprintf(sticky_change, sizeof(sticky_change), "the transaction that committed at " TK_LSN ", as a whole",
-			 LSN_FORMAT_ARGS(commit_lsn));
-	sticky_place.commit_lsn = sticky_place.lsn = commit_lsn;
-	sticky_place.number = 0;
-	raise_sticky(TK_STATE_FAILED);
-}
-
-void
-tk_stop_at_table(Oid relid, const char *schema, const char *table, const TkTableTrouble *trouble)
-{
-	tk_show_utf8(sticky_reason, sizeof(sticky_reason), trouble->reason);
-	snprintf(sticky_hint, sizeof(sticky_hint), "%s CALL kafka.skip() goes on without what this table has committed until then and can't be sent.",
-			 trouble->hint);
-	tk_show_utf8(sticky_change, sizeof(sticky_change), psprintf("the changes of table \"%s.%s\" that can't be sent", schema, table));
-	sticky_place = *tk_place();
-	sticky_place.number = TK_PLACE_OF_TABLE(relid);
-	if (XLogRecPtrIsInvalid(sticky_place.commit_lsn))
-		sticky_place.commit_lsn = sticky_place.lsn = tk_current_checkpoint->end_lsn;	/* nothing has been read
-																						 * yet */
-	raise_sticky(TK_STATE_FAILED);
-}
-
-const char *
-tk_sticky_change(TkPlace *place)
-{
-	*place = sticky_place;
-	return sticky_change[0] != '\0' ? sticky_change : NULL;
-}
-
-void
-tk_refused(const TkPlace *place, const char *description, const char *reason, const char *hint)
-{
-	tk_show_utf8(sticky_reason, sizeof(sticky_reason), reason);
-	tk_show_utf8(sticky_change, sizeof(sticky_change), description);
-	sticky_place = *place;
-	if (hint != NULL)
-	{
-		snprintf(sticky_hint, sizeof(sticky_hint), "%s CALL kafka.skip() goes on without this change.", hint);
-		raise_sticky(TK_STATE_FAILED);
-	}
-
-	/* This is no failure: the next start sends a description in the record's place. */
-	tk_stopping = true;
-	ereport(ERROR,
-			(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
-			 errmsg("pipeline \"%s\" leaves out %s", NameStr(tk_pipeline->entry->name), sticky_change)));
-	pg_unreachable();
 }
 
 TkPipelineStateKind

@@ -42,11 +42,11 @@
 #include "utils/hsearch.h"
 #include "utils/memutils.h"
 
+#include "decode/wal_source.h"
 #include "server/members.h"
 #include "server/pg_compat.h"
 #include "server/statement.h"
 #include "worker/vacuumed.h"
-#include "worker/wal_source.h"
 
 /* A RUNNING_XACTS record */
 typedef struct Moment

@@ -28,6 +28,10 @@
 #include "tcop/tcopprot.h"
 #include "utils/memutils.h"
 
+#include "decode/copies.h"
+#include "decode/retry.h"
+#include "decode/wal_source.h"
+#include "emit/stop.h"
 #include "protocol/closing.h"
 #include "protocol/committable.h"
 #include "protocol/outside.h"
@@ -38,13 +42,10 @@
 #include "server/process.h"
 #include "server/slot.h"
 #include "sql/skipped.h"
-#include "worker/careful.h"
 #include "worker/churn.h"
-#include "worker/copies.h"
 #include "worker/keeper.h"
 #include "worker/load.h"
 #include "worker/trouble.h"
-#include "worker/wal_source.h"
 
 PGDLLEXPORT void tk_pipeline_main(Datum arg);
 
@@ -140,7 +141,7 @@ attach(int index)
  * change: describes the change that kafka.skip() would leave out; NULL: there is none.
  */
 static void
-store_sticky(TkPipelineStateKind state, const char *reason, const char *hint, const char *change, const TkPlace *place)
+store_sticky(TkPipelineStateKind state, const char *reason, const char *hint, const char *change, const TkChangeId *id)
 {
 	tk_transaction_begin();
 
@@ -150,7 +151,7 @@ store_sticky(TkPipelineStateKind state, const char *reason, const char *hint, co
 							  NULL);
 	tk_state_sticky(tk_pipeline->definition, tk_state_name(state), reason, hint);
 	if (change != NULL)
-		(void) tk_skipped_store(tk_pipeline->definition->pipeline_id, place, change, reason, true);
+		(void) tk_skipped_store(tk_pipeline->definition->pipeline_id, id, change, reason, true);
 	tk_transaction_commit();
 }
 
@@ -159,10 +160,10 @@ store_sticky(TkPipelineStateKind state, const char *reason, const char *hint, co
  * that, the next start finds the change again.
  */
 static void
-store_refused(const char *change, const TkPlace *place, const char *reason)
+store_refused(const char *change, const TkChangeId *id, const char *reason)
 {
 	tk_transaction_begin();
-	if (!tk_skipped_store(tk_pipeline->definition->pipeline_id, place, change, reason, false))
+	if (!tk_skipped_store(tk_pipeline->definition->pipeline_id, id, change, reason, false))
 		tk_state_sticky(tk_pipeline->definition, tk_state_name(TK_STATE_FAILED), reason,
 						"ALTER EXTENSION transactional_kafka UPDATE, then CALL kafka.resume().");
 	tk_transaction_commit();
@@ -245,20 +246,20 @@ count_failed_checkpoint(const char *message)
 				 failed, p->options->tolerable_failed_checkpoints, message);
 }
 
-/* Decoding carefully has not got past this place: the transaction, or the block with existing rows, can't be read. */
+/* Retry mode has not got past the transaction, or the block with existing rows: it can't be read. */
 static void
-describe_unreadable(const TkPlace *place, const char *message, const char **whole, const char **reason, const char **hint)
+describe_unreadable(const TkChangeId *id, const char *message, const char **whole, const char **reason, const char **hint)
 {
-	if (place->op == 'r')
+	if (id->op == 'r')
 	{
-		*whole = psprintf("block " INT64_FORMAT " of table %s, with its existing rows", place->number >> 16, tk_copies_current()->name);
-		*reason = psprintf("block " INT64_FORMAT " of table %s can't be read: %s", place->number >> 16, tk_copies_current()->name, message);
+		*whole = psprintf("block " INT64_FORMAT " of table %s, with its existing rows", TK_BLOCK_OF(id), tk_copies_current()->name);
+		*reason = psprintf("block " INT64_FORMAT " of table %s can't be read: %s", TK_BLOCK_OF(id), tk_copies_current()->name, message);
 		*hint = "CALL kafka.resume() tries again, CALL kafka.skip() goes on without the existing rows of this block.";
 		return;
 	}
-	*whole = psprintf("transaction %u, which committed at " TK_LSN ", as a whole", place->xid, LSN_FORMAT_ARGS(place->commit_lsn));
-	*reason = psprintf("transaction %u, which committed at " TK_LSN ", can't be decoded: %s", place->xid,
-					   LSN_FORMAT_ARGS(place->commit_lsn), message);
+	*whole = psprintf("transaction %u, which committed at " TK_LSN ", as a whole", id->xid, LSN_FORMAT_ARGS(id->commit_lsn));
+	*reason = psprintf("transaction %u, which committed at " TK_LSN ", can't be decoded: %s", id->xid,
+					   LSN_FORMAT_ARGS(id->commit_lsn), message);
 	*hint = "CALL kafka.resume() tries again, CALL kafka.skip() goes on without this transaction.";
 }
 
@@ -283,10 +284,11 @@ handle_error(void)
 	const char *reason;
 	const char *hint;
 	TkPipelineStateKind sticky = tk_sticky_asked(&reason, &hint);
-	TkPlace		place;
-	const char *change = tk_sticky_change(&place);
+	TkChangeId	id = tk_last_stop()->id;
+	const char *change = tk_last_stop()->description;
+	const TkChangeId *decoded = tk_error_scope.id;
 	const char *lost;
-	const char *copied = tk_place()->op == 'r' && tk_copies_current() != NULL ? tk_copies_current()->name : NULL;
+	const char *copied = decoded != NULL && decoded->op == 'r' && tk_copies_current() != NULL ? tk_copies_current()->name : NULL;
 	ErrorData  *error;
 	bool		told;
 	bool		concealed;
@@ -303,7 +305,7 @@ handle_error(void)
 	if (error->sqlerrcode == ERRCODE_QUERY_CANCELED && p->definition != NULL && tk_stop_wanted())
 		tk_stopping = true;
 	told = !tk_stopping && is_news(sticky, error->sqlerrcode);
-	concealed = tk_careful_conceal(error);
+	concealed = tk_conceal_error(error);
 	if (told && !concealed)
 		EmitErrorReport();
 	FlushErrorState();
@@ -319,12 +321,12 @@ handle_error(void)
 	if (tk_wal_is_open())
 		p->entry->caution.unreadable = tk_wal_is_reading();
 	if (sticky == TK_STATE_STOPPED && !tk_stopping)
-		suspect = tk_careful_failed(error->sqlerrcode, &again);
+		suspect = tk_note_decoding_error(error->sqlerrcode, &again);
 	if (again)
 	{
-		place = *tk_place();
+		id = *decoded;
 		sticky = TK_STATE_FAILED;
-		describe_unreadable(&place, error->message, &change, &reason, &hint);
+		describe_unreadable(&id, error->message, &change, &reason, &hint);
 	}
 	if (sticky == TK_STATE_STOPPED && !suspect && p->definition != NULL && !heals(error->sqlerrcode))
 	{
@@ -347,8 +349,8 @@ handle_error(void)
 	MemoryContextSwitchTo(p->context);
 	RESUME_INTERRUPTS();
 
-	if (tk_stopping && change != NULL)
-		store_refused(change, &place, reason);
+	if (tk_stopping && tk_last_stop()->refusal != NULL)
+		store_refused(change, &id, tk_last_stop()->refusal);
 	if (tk_stopping)
 	{
 		tk_stats_failed(error->message, false);
@@ -359,7 +361,7 @@ handle_error(void)
 	tk_stats_failed(sticky != TK_STATE_STOPPED ? reason : error->message, true);
 	if (sticky != TK_STATE_STOPPED)
 	{
-		store_sticky(sticky, reason, hint, change, &place);
+		store_sticky(sticky, reason, hint, change, &id);
 
 		/* If resume() was called meanwhile the next start follows; the catalog says so, too. */
 		tk_set_state(p->entry, p->entry->generation > p->definition->generation ? TK_STATE_RETRYING : sticky,

@@ -46,7 +46,7 @@ foreach my $publication (split / /, $publications)
 	more_rows();
 	all_sent($node, 'lists');
 }
-ok(logged($node, qr/the publications of a pipeline disagree: cannot use different column lists for table "public.lists"/), 'they disagreed for a while');
+is(logged($node, qr/different column lists/), 0, 'they disagreed for a while, which was no error');
 is(logged($node, qr/reference leak/), 0, '… and decoding has released the relations that it had opened');
 terminate_worker($node, 'lists');    # a restart in the middle
 more_rows();
@@ -64,12 +64,5 @@ cmp_ok(scalar @with, '<', $last, 'later records are without the column');
 is_deeply([ map { value($_)->{after}->{id} } @with ], [ 1 .. @with ], '… from one row on');
 my @keys = grep { ($_->{key} || '') !~ /^\{"id":\d+\}$/ } @records;
 is(scalar @keys, 0, 'each has its key');
-
-# When the publications agree again, the pipeline uses all of them together again, which is faster.
-wait_until { logged($node, qr/the publications of pipeline "lists" agree again/) } 'the end of the disagreement', 30;
-my $log = -s $node->logfile;
-query($node, 'INSERT INTO lists (secret) VALUES (NULL); UPDATE lists SET version = 2');
-all_sent($node, 'lists');
-is(logged($node, qr/disagree/, $log), 0, 'they agree again');
 
 done_testing();

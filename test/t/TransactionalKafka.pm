@@ -203,6 +203,7 @@ sub new_node
 	$node->append_conf('postgresql.conf', join "\n",
 		"shared_preload_libraries = 'transactional_kafka'",
 		$ENV{TK_STAGE} ? slurp_file("$ENV{TK_STAGE}.conf") : '',
+		$ENV{TK_PGOUTPUT} ? "transactional_kafka.pgoutput_pipelines = '*'" : '',
 		'shared_buffers = 16MB',
 		'max_connections = 40',
 		'max_worker_processes = 40',

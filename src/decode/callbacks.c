@@ -1,0 +1,144 @@
+/*
+ * callbacks.c
+ *	  What the reorder buffer calls when it replays a transaction.  Each change gets its id here.
+ *
+ * These functions run in a transaction of logical decoding.  The catalog is as it was at the time of the change, and neither
+ * transaction ids nor SPI may be used.
+ */
+#include "postgres.h"
+
+#include "replication/logical.h"
+#include "utils/snapmgr.h"
+
+#include "decode/callbacks.h"
+#include "decode/change.h"
+#include "decode/pgoutput_reader.h"
+#include "emit/message.h"
+#include "emit/skips.h"
+#include "protocol/control.h"
+#include "records/message.h"
+#include "server/failpoint.h"
+#include "server/pg_compat.h"
+
+/*
+ * After so many changes the process looks whether it is told to end, because a transaction may take minutes.  It also
+ * releases its snapshot of the catalog, which would keep others from vacuuming.
+ */
+#define PAUSE_CHANGES 4096
+
+static TkChangeId transaction;
+static int64 changes;			/* of that transaction so far */
+
+static inline TkChangeId
+assign_id(char op, XLogRecPtr lsn)
+{
+	static int	until_pause = PAUSE_CHANGES;
+	TkChangeId	id = {transaction.commit_lsn, ++changes, lsn, transaction.xid, op};
+
+	if (unlikely(--until_pause == 0))
+	{
+		until_pause = PAUSE_CHANGES;
+		InvalidateCatalogSnapshot();
+		tk_check_interrupts();
+	}
+	return id;
+}
+
+void
+tk_count_dropped_changes(int64 n)
+{
+	Assert(n >= 0);
+	changes += n;
+}
+
+static void
+begin_transaction(LogicalDecodingContext *ctx, ReorderBufferTXN *txn)
+{
+	Assert(txn->final_lsn == ctx->reader->ReadRecPtr);
+	transaction.commit_lsn = transaction.lsn = txn->final_lsn;
+	transaction.xid = txn->xid;
+	changes = 0;
+	tk_begin_changes(transaction, tk_commit_time(txn));
+	tk_pgoutput_begin(txn);
+}
+
+static void
+commit_transaction(LogicalDecodingContext *ctx, ReorderBufferTXN *txn, XLogRecPtr commit_lsn)
+{
+	if (changes > 0)
+		TK_FAILPOINT(TRANSACTION_DECODED);
+	tk_pgoutput_commit(commit_lsn);
+	tk_end_changes(txn->end_lsn);
+}
+
+static void
+change_row(LogicalDecodingContext *ctx, ReorderBufferTXN *txn, Relation relation, ReorderBufferChange *change)
+{
+	bool		inserts = change->action == REORDER_BUFFER_CHANGE_INSERT;
+	bool		updates = change->action == REORDER_BUFFER_CHANGE_UPDATE;
+	TkTuples	tuples = {
+		.id = assign_id(inserts ? 'c' : updates ? 'u' : 'd', change->lsn),
+		.relation = relation,
+		.operation = inserts ? TK_INSERT : updates ? TK_UPDATE : TK_DELETE,
+		.lsn = change->lsn,
+		.old = tk_unwrap_tuple(change->data.tp.oldtuple),
+		.new = tk_unwrap_tuple(change->data.tp.newtuple)
+	};
+
+	tk_decode_row(&tuples);
+}
+
+/* One statement is one change, however many tables it empties. */
+static void
+truncate_tables(LogicalDecodingContext *ctx, ReorderBufferTXN *txn, int nrelations, Relation relations[],
+				ReorderBufferChange *change)
+{
+	TkChangeId	id = assign_id('t', change->lsn);
+
+	for (int i = 0; i < nrelations; i++)
+	{
+		TkTuples	tuples = {.id = id,.relation = relations[i],.operation = TK_TRUNCATE,.lsn = change->lsn};
+
+		tk_decode_row(&tuples);
+	}
+}
+
+static void
+receive_message(LogicalDecodingContext *ctx, ReorderBufferTXN *txn, XLogRecPtr lsn, bool transactional, const char *prefix,
+				Size size, const char *content)
+{
+	bool		has_our_prefix = strcmp(prefix, TK_MESSAGE_PREFIX) == 0;
+
+	if (transactional)
+	{
+		TkChangeId	id = assign_id('m', lsn);
+
+		if (has_our_prefix)
+			tk_decode_message(id, content, size);
+	}
+	else if (has_our_prefix)
+		tk_reject_message(InvalidTransactionId);
+}
+
+/*
+ * Decoding asks this for each record.  At a commit the answer decides whether the whole transaction is skipped.  Its changes
+ * of the catalog still take effect.
+ */
+static bool
+is_left_out(LogicalDecodingContext *ctx, RepOriginId origin)
+{
+	TkChangeId	id = {.commit_lsn = ctx->reader->ReadRecPtr};
+
+	return tk_is_skipped(&id) || tk_pgoutput_filters_origin(origin);
+}
+
+void
+tk_install_callbacks(LogicalDecodingContext *ctx)
+{
+	ctx->callbacks.begin_cb = begin_transaction;
+	ctx->callbacks.commit_cb = commit_transaction;
+	ctx->callbacks.change_cb = change_row;
+	ctx->callbacks.truncate_cb = truncate_tables;
+	ctx->callbacks.message_cb = receive_message;
+	ctx->callbacks.filter_by_origin_cb = is_left_out;
+}

@@ -1,0 +1,334 @@
+/*
+ * change.c
+ *	  The way of a row from PostgreSQL's tuples to emit/, for the stream and for snapshots.
+ *
+ * A row is described (relation.c), gets the TOASTed values that it needs (toasted.c), is read (tuple_reader.c, or
+ * pgoutput_reader.c where that can't) and masked (masks.c).  All memory for it is freed before the next one.
+ */
+#include "postgres.h"
+
+#include "access/htup_details.h"
+#include "port/pg_bitutils.h"
+#include "utils/lsyscache.h"
+#include "utils/memutils.h"
+#include "utils/rel.h"
+
+#include "decode/change.h"
+#include "decode/copies.h"
+#include "decode/masks.h"
+#include "decode/pgoutput_reader.h"
+#include "decode/retry.h"
+#include "decode/toasted.h"
+#include "emit/message.h"
+#include "emit/row.h"
+#include "emit/skips.h"
+#include "emit/transaction.h"
+#include "protocol/pipeline.h"
+#include "server/catalog.h"
+#include "server/clock.h"
+#include "server/process.h"
+
+static MemoryContext change_context = NULL;
+static bool always_pgoutput;
+
+/* The transaction or block in work */
+static TkChangeId whole;
+static TimestampTz whole_commit_time;
+static bool has_begun;			/* emit/ knows of it */
+
+static void
+begin_whole(const TkChangeId *id)
+{
+	if (change_context == NULL)
+	{
+		change_context = AllocSetContextCreate(tk_pipeline->context, "transactional_kafka change", ALLOCSET_DEFAULT_SIZES);
+		always_pgoutput = tk_needs_pgoutput();
+	}
+	Assert(tk_error_scope.id == NULL);
+	whole = *id;
+	tk_error_scope.id = &whole;
+	tk_error_scope.retry = tk_needs_retry_mode(id);
+}
+
+void
+tk_begin_changes(TkChangeId id, TimestampTz commit_time)
+{
+	begin_whole(&id);
+	whole_commit_time = commit_time;
+	has_begun = false;
+}
+
+void
+tk_end_changes(XLogRecPtr end_lsn)
+{
+	if (has_begun)
+	{
+		MemoryContext caller = MemoryContextSwitchTo(change_context);
+
+		tk_error_scope.emitting = true;
+		if (tk_emit_commit(end_lsn))
+			tk_copies_sent(whole.xid);
+		tk_error_scope.emitting = false;
+		MemoryContextSwitchTo(caller);
+		MemoryContextReset(change_context);
+	}
+	tk_error_scope.id = NULL;
+}
+
+bool
+tk_begin_block(TkChangeId id)
+{
+	if (tk_is_skipped(&id))
+		return false;
+	begin_whole(&id);
+	has_begun = true;
+	return true;
+}
+
+void
+tk_end_block(void)
+{
+	tk_error_scope.id = NULL;
+}
+
+/*
+ * Tells emit/ of the transaction at its first published change.  That change needn't be one that this process would send,
+ * because the transaction itself may have changed the pipeline's definition.
+ */
+static inline void
+begin_emitting(void)
+{
+	tk_error_scope.emitting = true;
+	if (has_begun)
+		return;
+	tk_emit_begin(whole.xid, whole.commit_lsn, whole_commit_time);
+	has_begun = true;
+}
+
+/* Both readers end here. */
+static inline void
+emit_change(const TkTuples *tuples, const TkTable *table, const TkChange *change)
+{
+	TkRowChange row = {tuples->id, tuples->as_snapshot, *change};
+
+	begin_emitting();
+	if ((table->sent & tk_operation_bit(change->operation)) != 0)
+	{
+		if (row.change.relation->masked)
+			tk_apply_masks(&row.change);
+		tk_emit_row(&row);
+	}
+	tk_error_scope.emitting = false;
+}
+
+/*
+ * A snapshot leaves out rows that were updated since it began, because the stream sends their new versions.  If the stream
+ * sends no updates, it must send such a row in the snapshot's place.  Returns true in this case.
+ */
+static bool
+replaces_snapshot(const TkTable *table, Relation relation)
+{
+	static Oid	warned = InvalidOid;
+
+	if ((table->sent & TK_OP_UPDATE) != 0 || table->relation == NULL || !tk_copies_has(table->relid))
+		return false;
+	if (!table->relation->outbox.routed)
+		return true;
+
+	/* The event may have been sent, by the snapshot or when the row was inserted.  The WAL doesn't tell. */
+	if (warned != table->relid)
+		ereport(WARNING,
+				(errmsg("pipeline \"%s\": outbox \"%s\" is updated while its existing rows are copied",
+						NameStr(tk_pipeline->entry->name), RelationGetRelationName(relation)),
+				 errdetail("The events of rows that were updated before they were copied are not sent.")));
+	warned = table->relid;
+	return false;
+}
+
+/*
+ * Adds the TOASTed values of which the new row has only a pointer, if consumers can't have them from an earlier record.  That
+ * is so if the row has a new key, or if its snapshot is still to come.
+ */
+static void
+complete_row(const TkTable *table, TkTuples *tuples)
+{
+	static int64 logged_us = 0;
+	Relation	relation = tuples->relation;
+	TkLostValues lost;
+
+	if (tuples->id.op == 'r')
+	{
+		tuples->new = tk_add_toasted(table, relation, tuples->new, NULL);
+		return;
+	}
+	if (!tuples->as_snapshot &&
+		(tuples->operation != TK_UPDATE || relation->rd_rel->relreplident == REPLICA_IDENTITY_FULL ||
+		 (tuples->old == NULL && !tk_copies_has(table->relid))))
+		return;
+	tuples->new = tk_add_toasted(table, relation, tuples->new, &lost);
+
+	/* The row must come once more.  After a rewrite that is for the option resync_after_rewrite to decide. */
+	if ((lost == TK_LOST_LOCKED || (lost == TK_LOST_REWRITTEN && tk_copies_has(table->relid))) &&
+		tk_copies_repeat(table->relid) && tk_minute_has_passed(&logged_us))
+		ereport(LOG,
+				(errmsg("pipeline \"%s\" will copy the existing rows of table \"%s.%s\", because large values could not be read",
+						NameStr(tk_pipeline->entry->name), get_namespace_name(RelationGetNamespace(relation)),
+						RelationGetRelationName(relation)),
+				 errdetail(lost == TK_LOST_LOCKED ? "A session has locked the table, or its TOAST table, for long." :
+						   "The table was rewritten.")));
+}
+
+static void
+read_by_pgoutput(const TkTable *table, const TkTuples *tuples)
+{
+	int			choice = table->choice;
+
+	/* Only the other plugin knows the table that it sends, whose publications may disagree. */
+	if (tk_has_other_plugin() && tk_error_scope.retry && tk_pipeline->definition->publication == NULL)
+		choice = pg_rightmost_one_pos32(tk_operation_bit(tuples->operation));
+	tk_read_by_pgoutput(tuples, choice, emit_change);
+}
+
+/* Is there a record for the change, by the pipeline's definition? */
+static inline bool
+is_sent(const TkTable *table, const TkTuples *tuples)
+{
+	if ((table->sent & tk_operation_bit(tuples->operation)) == 0)
+		return false;
+	if (tuples->operation == TK_TRUNCATE)
+		return table->relation->relid == table->relid;	/* only that of a root is one of all its rows */
+	return tuples->new != NULL || tuples->old != NULL;
+}
+
+static inline void
+decode_row(TkTuples *tuples)
+{
+	const TkTable *table = tk_get_table(tuples->relation, tk_operation_bit(tuples->operation));
+	bool		sent;
+	TkChange	change;
+
+	if (tuples->operation == TK_UPDATE && unlikely(replaces_snapshot(table, tuples->relation)))
+	{
+		tuples->operation = TK_INSERT;
+		tuples->as_snapshot = true;
+		tuples->old = NULL;
+		tuples->id.op = 'c';
+		table = tk_get_table(tuples->relation, TK_OP_INSERT);
+	}
+	sent = is_sent(table, tuples);
+	if (tuples->new != NULL && HeapTupleHasExternal(tuples->new) && (sent || (tk_has_other_plugin() && table->published == 0)))
+		complete_row(table, tuples);
+
+	if (unlikely(always_pgoutput || table->filtered))
+		read_by_pgoutput(table, tuples);
+	else if (!sent)
+	{
+		if ((table->published & tk_operation_bit(tuples->operation)) != 0)
+			begin_emitting();
+		tk_error_scope.emitting = false;
+	}
+	else if (tuples->operation == TK_TRUNCATE)
+		emit_change(tuples, table, &(TkChange) {.operation = TK_TRUNCATE,.relation = table->relation,.lsn = tuples->lsn});
+	else if (likely(tk_read_tuples(table, tuples, &change)))
+		emit_change(tuples, table, &change);
+	else
+		read_by_pgoutput(table, tuples);
+}
+
+static void
+try_row(void *original)
+{
+	TkTuples	tuples = *(const TkTuples *) original;
+
+	decode_row(&tuples);
+}
+
+/* What can be found out about a change that can't be decoded */
+typedef struct Remains
+{
+	const TkTuples *tuples;
+	bool		unwanted;
+	TkRowChange row;
+} Remains;
+
+static void
+try_key(void *arg)
+{
+	Remains    *remains = (Remains *) arg;
+	const TkTuples *tuples = remains->tuples;
+	const TkTable *table = tk_get_table(tuples->relation, tk_operation_bit(tuples->operation));
+	TkChange	change;
+
+	remains->unwanted = !is_sent(table, tuples) && (table->published != 0 || !tk_has_other_plugin()) &&
+		!(tuples->operation == TK_UPDATE && replaces_snapshot(table, tuples->relation));
+
+	/* Another plugin may send the row as that of a table with other masks. */
+	if (table->relation == NULL || table->relation->plan == NULL || (tk_has_other_plugin() && tk_has_masks()) ||
+		!tk_read_key(table, tuples, &change))
+		return;
+	if (change.relation->masked)
+		tk_apply_masks(&change);
+	remains->row.change = change;
+}
+
+static void
+give_up_row(const TkTuples *tuples, const ErrorData *error)
+{
+	Remains		remains = {.tuples = tuples,.row.id = tuples->id};
+	char		message[TK_REASON_MAX]; /* cut, because it may repeat a value of any length */
+
+	tk_extend_retry_mode();
+	tk_copy_text(message, sizeof(message), tk_mask_error(error));
+	(void) tk_try_decoding(try_key, &remains);
+	begin_emitting();
+	if (!remains.unwanted)
+		tk_emit_undecodable(&remains.row, tk_to_utf8(get_namespace_name(RelationGetNamespace(tuples->relation))),
+							tk_to_utf8(RelationGetRelationName(tuples->relation)), tk_to_utf8(message));
+	tk_error_scope.emitting = false;
+}
+
+static pg_noinline void
+retry_row(TkTuples *tuples)
+{
+	ErrorData  *error;
+
+	if (tk_try_decoding(try_row, tuples) == NULL)
+		return;
+	MemoryContextReset(change_context);
+	error = tk_try_decoding(try_row, tuples);
+	if (error != NULL)
+		give_up_row(tuples, error);
+}
+
+void
+tk_decode_row(TkTuples *tuples)
+{
+	MemoryContext caller;
+
+	Assert(tk_error_scope.id == &whole && tuples->id.commit_lsn == whole.commit_lsn);
+	if (tk_is_skipped(&tuples->id))
+		return;
+	caller = MemoryContextSwitchTo(change_context);
+	tk_refresh_masks();
+	if (unlikely(tk_error_scope.retry))
+		retry_row(tuples);
+	else
+		decode_row(tuples);
+	MemoryContextSwitchTo(caller);
+	MemoryContextReset(change_context);
+}
+
+void
+tk_decode_message(TkChangeId id, const char *content, Size size)
+{
+	MemoryContext caller;
+
+	if (tk_is_skipped(&id))
+		return;
+	caller = MemoryContextSwitchTo(change_context);
+	begin_emitting();
+	tk_emit_message(&id, content, size);
+	tk_error_scope.emitting = false;
+	MemoryContextSwitchTo(caller);
+	MemoryContextReset(change_context);
+}

@@ -1,0 +1,225 @@
+/*
+ * copies.c
+ *	  The tables whose existing rows are being copied: see copies.h.
+ */
+#include "postgres.h"
+
+#include "access/transam.h"
+#include "utils/hsearch.h"
+#include "utils/memutils.h"
+#include "utils/snapmgr.h"
+
+#include "decode/copies.h"
+#include "protocol/append.h"
+#include "protocol/control.h"
+#include "server/clock.h"
+#include "server/pg_compat.h"
+
+/* What is known of a table that is still to be copied */
+typedef struct Pending
+{
+	Oid			relid;			/* hash key */
+	TkCopiedTable *table;		/* NULL: its copy has not begun */
+	bool		awaited;		/* it is to begin */
+} Pending;
+
+static List *tables = NIL;
+static int	first_open = 0;		/* the tables before this one are done */
+static HTAB *pending = NULL;	/* NULL: there is none */
+static List *repeated = NIL;	/* OIDs of tables whose copy has to begin again, which the catalog doesn't know yet */
+
+/* Transactions that the stream has sent, and that may not be visible to everybody yet */
+static TransactionId *unseen;
+static int	nunseen;
+static int	unseen_capacity;
+
+static int64 last_sent_us = PG_INT64_MIN / 2;	/* when the stream has sent the last transaction */
+
+static inline Pending *
+find_pending(Oid relid)
+{
+	return pending != NULL ? hash_search(pending, &relid, HASH_FIND, NULL) : NULL;
+}
+
+static TkCopiedTable *
+find_table(Oid relid)
+{
+	const Pending *entry = find_pending(relid);
+
+	return entry != NULL ? entry->table : NULL;
+}
+
+static Pending *
+add_pending(Oid relid)
+{
+	HASHCTL		control = {.keysize = sizeof(Oid),.entrysize = sizeof(Pending)};
+	Pending    *entry;
+	bool		found;
+
+	if (pending == NULL)
+		pending = hash_create("transactional_kafka copies", 16, &control, HASH_ELEM | HASH_BLOBS);
+	entry = hash_search(pending, &relid, HASH_ENTER, &found);
+	if (!found)
+		*entry = (Pending) {.relid = relid};
+	return entry;
+}
+
+void
+tk_copies_set(List *list)
+{
+	List	   *old = tables;
+	ListCell   *lc;
+
+	foreach(lc, list)
+	{
+		TkCopiedTable *table = (TkCopiedTable *) lfirst(lc);
+		const TkCopiedTable *before = find_table(table->relid);
+
+		if (before == NULL || before->number != table->number)
+			continue;
+		table->rows = before->rows;
+		table->horizon = before->horizon;
+		table->repeat = before->repeat;
+	}
+	tables = list;
+	first_open = 0;
+	hash_destroy(pending);
+	pending = NULL;
+	foreach(lc, list)
+		add_pending(((TkCopiedTable *) lfirst(lc))->relid)->table = lfirst(lc);
+	foreach(lc, old)
+	{
+		TkCopiedTable *table = (TkCopiedTable *) lfirst(lc);
+
+		tk_snapshot_set_free(&table->set);
+		pfree(table->name);
+		pfree(table);
+	}
+	list_free(old);
+}
+
+/* Are all rows of the table in this checkpoint, or in earlier ones? */
+static bool
+is_done(const TkCopiedTable *table)
+{
+	return table->number < tk_current_checkpoint->copied.number && !table->repeat;
+}
+
+TkCopiedTable *
+tk_copies_current(void)
+{
+	while (first_open < list_length(tables) && is_done(list_nth(tables, first_open)))
+		first_open++;
+	return first_open < list_length(tables) ? list_nth(tables, first_open) : NULL;
+}
+
+bool
+tk_copies_has_others(const TkCopiedTable *table)
+{
+	ListCell   *lc;
+
+	for_each_from(lc, tables, first_open)
+		if (lfirst(lc) != table && !is_done((TkCopiedTable *) lfirst(lc)))
+		return true;
+	return false;
+}
+
+bool
+tk_copies_has(Oid relid)
+{
+	const Pending *entry = find_pending(relid);
+
+	return entry != NULL && (entry->awaited || !is_done(entry->table) || tk_wal_position() <= entry->table->horizon);
+}
+
+void
+tk_copies_await(Oid relid)
+{
+	add_pending(relid)->awaited = true;
+}
+
+bool
+tk_copies_repeat(Oid relid)
+{
+	TkCopiedTable *table = find_table(relid);
+	MemoryContext caller;
+
+	if (list_member_oid(repeated, relid))
+		return false;
+	if (table != NULL)
+		table->repeat = true;
+	first_open = 0;
+	caller = MemoryContextSwitchTo(TopMemoryContext);
+	repeated = lappend_oid(repeated, relid);
+	MemoryContextSwitchTo(caller);
+	return true;
+}
+
+List *
+tk_copies_take_repeated(void)
+{
+	List	   *result = repeated;
+
+	repeated = NIL;
+	return result;
+}
+
+/* A chunk's snapshot also shortens the list, but no chunk is copied amid a backlog or between two copies. */
+void
+tk_copies_forget_ended(void)
+{
+	TransactionId oldest;
+	int			n = 0;
+
+	if (nunseen == 0)
+		return;
+	oldest = tk_oldest_running();
+	for (int i = 0; i < nunseen; i++)
+		if (!TransactionIdPrecedes(unseen[i], oldest))
+			unseen[n++] = unseen[i];
+	nunseen = n;
+}
+
+void
+tk_copies_sent_before(TransactionId xid)
+{
+	if (nunseen == unseen_capacity)
+	{
+		tk_copies_forget_ended();
+		if (nunseen >= unseen_capacity / 2)
+		{
+			unseen_capacity = Max(64, 2 * unseen_capacity);
+			unseen = unseen == NULL ? MemoryContextAlloc(TopMemoryContext, unseen_capacity * sizeof(TransactionId)) :
+				repalloc_huge(unseen, unseen_capacity * sizeof(TransactionId));
+		}
+	}
+	unseen[nunseen++] = xid;
+}
+
+void
+tk_copies_sent(TransactionId xid)
+{
+	if (tk_copies_current() == NULL)
+		return;
+	tk_copies_sent_before(xid);
+	last_sent_us = tk_now_us();
+}
+
+int64
+tk_copies_idle_us(void)
+{
+	return tk_now_us() - last_sent_us;
+}
+
+/* What this snapshot sees is forgotten, because later snapshots see it, too. */
+bool
+tk_copies_see_all_sent(Snapshot snapshot)
+{
+	int			n = 0;
+
+	for (int i = 0; i < nunseen; i++)
+		if (XidInMVCCSnapshot(unseen[i], snapshot))
+			unseen[n++] = unseen[i];
+	nunseen = n;
+	return n == 0;
+}

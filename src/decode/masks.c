@@ -1,0 +1,426 @@
+/*
+ * masks.c
+ *	  Hides the values of masked columns before they leave this layer.
+ *
+ * Each change passes here, whether it comes from the WAL or from a snapshot.  The code that makes records, keys, headers,
+ * dead letters and messages sees no clear value.
+ *
+ * A publication decides under which name a row comes: that of its partition or that of
+ * a table above.  So the masks of a table also hold for those above and below it.
+ *
+ * A new mask holds for all that is not sent yet.  One that was taken off still holds for
+ * what had committed before, because personal data may have been removed in between.
+ * So kafka.pipeline_table is marked as a catalog, and decoding reads it as it was when
+ * the row was written.
+ */
+#include "postgres.h"
+
+#include "access/genam.h"
+#include "access/htup_details.h"
+#include "access/table.h"
+#include "catalog/catalog.h"
+#include "catalog/indexing.h"
+#include "catalog/pg_inherits.h"
+#include "common/hmac.h"
+#include "common/sha2.h"
+#include "utils/fmgroids.h"
+#include "utils/hsearch.h"
+#include "utils/lsyscache.h"
+#include "utils/memutils.h"
+#include "utils/rel.h"
+
+#include "decode/masks.h"
+#include "protocol/pipeline.h"
+#include "records/mask.h"
+#include "server/catalog.h"
+#include "server/members.h"
+
+typedef struct MaskedTable
+{
+	Oid			relid;			/* hash key */
+	int			position;		/* among the tables of its set; of two masks for a column the first one counts */
+	Jsonb	   *options;		/* not parsed yet; NULL: "masks" is set */
+	List	   *masks;			/* of TkMask */
+} MaskedTable;
+
+typedef struct Ancestor
+{
+	Oid			relid;			/* hash key */
+	List	   *below;			/* of MaskedTable */
+} Ancestor;
+
+/* The tables that have masks at some time */
+typedef struct MaskSet
+{
+	MemoryContext context;
+	HTAB	   *tables;			/* of MaskedTable; NULL: there is none */
+	MemoryContext ancestors_context;
+	HTAB	   *ancestors;		/* of Ancestor: the tables above them */
+	uint64		ancestors_read; /* "table_changes" at that time; 0: never */
+} MaskSet;
+
+static MaskSet present;			/* of the definition that this process has loaded */
+static MaskSet past;			/* at the time of the change */
+static bool has_seen_masks = false;
+
+static Oid	definitions;
+static uint64 table_changes = 1;	/* counts all invalidations */
+static uint64 definition_changes = 1;	/* counts those that concern "definitions" */
+static uint64 past_read = 0;	/* "definition_changes" when "past" was read */
+
+static void
+init_set(MaskSet *set)
+{
+	set->context = AllocSetContextCreate(tk_pipeline->context, "transactional_kafka masks", ALLOCSET_DEFAULT_SIZES);
+	set->ancestors_context = AllocSetContextCreate(tk_pipeline->context, "transactional_kafka masked ancestors",
+												   ALLOCSET_DEFAULT_SIZES);
+}
+
+static void
+add_table(MaskSet *set, Oid relid, Jsonb *options, List *masks)
+{
+	HASHCTL		control = {.keysize = sizeof(Oid),.entrysize = sizeof(MaskedTable),.hcxt = set->context};
+	MaskedTable *table;
+
+	if (set->tables == NULL)
+		set->tables = hash_create("transactional_kafka masks", 16, &control, HASH_ELEM | HASH_BLOBS | HASH_CONTEXT);
+	table = hash_search(set->tables, &relid, HASH_ENTER, NULL);
+	table->position = (int) hash_get_num_entries(set->tables);
+	table->options = options;
+	table->masks = masks;
+	has_seen_masks = true;
+}
+
+void
+tk_masks_init(void)
+{
+	ListCell   *lc;
+
+	definitions = tk_require_own_table("pipeline_table");
+	init_set(&present);
+	init_set(&past);
+	foreach(lc, tk_pipeline->tables)
+	{
+		const TkTableEntry *entry = (const TkTableEntry *) lfirst(lc);
+
+		if (entry->masks != NIL)
+			add_table(&present, entry->relid, NULL, entry->masks);
+	}
+}
+
+bool
+tk_invalidate_masks(Oid relid)
+{
+	table_changes++;
+	if (OidIsValid(relid) && relid != definitions)
+		return false;
+	definition_changes++;
+	return true;
+}
+
+/* The index isn't used, because decoding can't follow it into a new file. */
+static void
+read_past(void)
+{
+	uint64		seen = definition_changes;	/* before the rows are read, so that no change is missed */
+	Relation	rel = table_open(definitions, AccessShareLock);
+	AttrNumber	id = get_attnum(definitions, "pipeline_id");
+	AttrNumber	table = get_attnum(definitions, "table");
+	AttrNumber	options = get_attnum(definitions, "options");
+	MemoryContext caller = MemoryContextSwitchTo(past.context);
+	SysScanDesc scan;
+	HeapTuple	row;
+
+	past.tables = NULL;
+	past.ancestors_read = 0;
+	MemoryContextReset(past.context);
+
+	/* Before the update to version 1.1 the table was no catalog, and there were no masks. */
+	scan = RelationIsAccessibleInLogicalDecoding(rel) ? systable_beginscan(rel, InvalidOid, false, NULL, 0, NULL) : NULL;
+	while (scan != NULL && HeapTupleIsValid(row = systable_getnext(scan)))
+	{
+		bool		isnull;
+		Datum		stored = heap_getattr(row, options, RelationGetDescr(rel), &isnull);
+		Jsonb	   *copy;
+
+		/* Decoding can't read options that are stored apart, of more than 8 kB. */
+		if (DatumGetInt32(heap_getattr(row, id, RelationGetDescr(rel), &isnull)) != tk_pipeline->definition->pipeline_id ||
+			VARATT_IS_EXTERNAL(DatumGetPointer(stored)))
+			continue;
+		copy = DatumGetJsonbPCopy(stored);
+		if (tk_has_option(copy, "mask"))
+			add_table(&past, DatumGetObjectId(heap_getattr(row, table, RelationGetDescr(rel), &isnull)), copy, NIL);
+	}
+	if (scan != NULL)
+		systable_endscan(scan);
+	MemoryContextSwitchTo(caller);
+	table_close(rel, AccessShareLock);
+	past_read = seen;
+}
+
+void
+tk_refresh_masks(void)
+{
+	if (unlikely(past_read != definition_changes))
+		read_past();
+}
+
+bool
+tk_has_masks(void)
+{
+	return has_seen_masks;
+}
+
+/* Returns the OIDs of the tables that this one is a partition of or inherits from, at any depth. */
+static List *
+list_ancestors(Oid relid)
+{
+	Relation	catalog = table_open(InheritsRelationId, AccessShareLock);
+	List	   *found = list_make1_oid(relid);
+
+	for (int i = 0; i < list_length(found); i++)
+	{
+		ScanKeyData key;
+		SysScanDesc scan;
+		HeapTuple	row;
+
+		ScanKeyInit(&key, Anum_pg_inherits_inhrelid, BTEqualStrategyNumber, F_OIDEQ, ObjectIdGetDatum(list_nth_oid(found, i)));
+		scan = systable_beginscan(catalog, InheritsRelidSeqnoIndexId, true, NULL, 1, &key);
+		while (HeapTupleIsValid(row = systable_getnext(scan)))
+			found = list_append_unique_oid(found, ((Form_pg_inherits) GETSTRUCT(row))->inhparent);
+		systable_endscan(scan);
+	}
+	table_close(catalog, AccessShareLock);
+	return list_delete_first(found);
+}
+
+/* Returns the tables of the set that stand below this one.  One walk upwards from each of them serves all ancestors. */
+static List *
+list_masked_descendants(MaskSet *set, Oid relid)
+{
+	const Ancestor *found;
+
+	if (set->ancestors_read != table_changes)
+	{
+		HASHCTL		control = {.keysize = sizeof(Oid),.entrysize = sizeof(Ancestor),.hcxt = set->ancestors_context};
+		MemoryContext caller = MemoryContextSwitchTo(set->ancestors_context);
+		uint64		seen = table_changes;
+		HASH_SEQ_STATUS status;
+		MaskedTable *table;
+
+		set->ancestors_read = 0;
+		MemoryContextReset(set->ancestors_context);
+		set->ancestors = hash_create("transactional_kafka masked ancestors", 16, &control, HASH_ELEM | HASH_BLOBS | HASH_CONTEXT);
+		hash_seq_init(&status, set->tables);
+		while ((table = hash_seq_search(&status)) != NULL)
+		{
+			ListCell   *lc;
+
+			foreach(lc, list_ancestors(table->relid))
+			{
+				bool		known;
+				Ancestor   *ancestor = hash_search(set->ancestors, &lfirst_oid(lc), HASH_ENTER, &known);
+
+				ancestor->below = lappend(known ? ancestor->below : NIL, table);
+			}
+		}
+		MemoryContextSwitchTo(caller);
+		set->ancestors_read = seen;
+	}
+	found = hash_search(set->ancestors, &relid, HASH_FIND, NULL);
+	return found != NULL ? list_copy(found->below) : NIL;
+}
+
+static int
+compare_positions(const ListCell *a, const ListCell *b)
+{
+	return ((const MaskedTable *) lfirst(a))->position - ((const MaskedTable *) lfirst(b))->position;
+}
+
+/* Returns the masks of the set that hold for a table, its own first.  They are valid until the set is read again. */
+static List *
+find_masks(MaskSet *set, Relation relation)
+{
+	Oid			relid = RelationGetRelid(relation);
+	List	   *tables = NIL;
+	List	   *masks = NIL;
+	MaskedTable *table;
+	ListCell   *lc;
+
+	if (set->tables == NULL)
+		return NIL;
+	if (relation->rd_rel->relhassubclass || relation->rd_rel->relkind == RELKIND_PARTITIONED_TABLE)
+		tables = list_masked_descendants(set, relid);
+	foreach(lc, list_ancestors(relid))
+	{
+		if ((table = hash_search(set->tables, &lfirst_oid(lc), HASH_FIND, NULL)) != NULL)
+			tables = lappend(tables, table);
+	}
+	list_sort(tables, compare_positions);
+	if ((table = hash_search(set->tables, &relid, HASH_FIND, NULL)) != NULL)
+		tables = lcons(table, tables);
+	foreach(lc, tables)
+	{
+		table = (MaskedTable *) lfirst(lc);
+		if (table->options != NULL)
+		{
+			MemoryContext caller = MemoryContextSwitchTo(set->context);
+
+			table->masks = tk_make_table_entry(table->relid, table->options, tk_pipeline->name)->masks;
+			table->options = NULL;
+			MemoryContextSwitchTo(caller);
+		}
+		masks = list_concat(masks, table->masks);
+	}
+	return masks;
+}
+
+static const TkMask *
+find_mask(const List *masks, const char *column)
+{
+	ListCell   *lc;
+
+	foreach(lc, masks)
+	{
+		const TkMask *mask = (const TkMask *) lfirst(lc);
+
+		if (strcmp(mask->column, column) == 0)
+			return mask;
+	}
+	return NULL;
+}
+
+/* A truncation that is set now may show what the mask at the time of the change has hidden. */
+static const TkMask *
+choose_mask(const TkMask *now, const TkMask *then)
+{
+	if (now == NULL || (then != NULL && now->kind == TK_MASK_TRUNCATE &&
+						(then->kind != TK_MASK_TRUNCATE || then->length < now->length)))
+		return then;
+	return now;
+}
+
+/* The description may outlive "past". */
+static const TkMask *
+copy_mask(const TkMask *mask, const char *column)
+{
+	TkMask	   *copy = palloc(sizeof(TkMask));
+
+	*copy = *mask;
+	copy->column = column;
+	if (mask->text != NULL)
+		copy->text = pstrdup(mask->text);
+
+	/* The start has found no secret, but no hash in today's masks either: this one was taken off with its secret. */
+	if (mask->kind == TK_MASK_HASH && tk_pipeline->mask_key == NULL)
+		copy->kind = TK_MASK_OMIT;
+	return copy;
+}
+
+void
+tk_describe_masks(TkRelation *relation, Relation root)
+{
+	List	   *now;
+	List	   *then;
+
+	tk_refresh_masks();
+	now = find_masks(&present, root);
+	then = find_masks(&past, root);
+	for (int i = 0; i < relation->ncolumns; i++)
+	{
+		TkColumn   *column = &relation->columns[i];
+		const TkMask *mask = choose_mask(find_mask(now, column->name), find_mask(then, column->name));
+
+		if (mask == NULL)
+			continue;
+		tk_mask_column(column, copy_mask(mask, column->name));
+		relation->masked = true;
+	}
+	for (int i = 0; i < relation->nkeys; i++)
+	{
+		const TkColumn *column = &relation->columns[relation->keys[i]];
+
+		if (column->mask != NULL && column->mask->kind != TK_MASK_HASH)
+			relation->masked_key = column->name;
+	}
+}
+
+bool
+tk_lacks_masks_of(const TkRelation *relation, Relation partition)
+{
+	List	   *masks;
+
+	tk_refresh_masks();
+	masks = list_concat(find_masks(&present, partition), find_masks(&past, partition));
+	for (int i = 0; masks != NIL && i < relation->ncolumns; i++)
+	{
+		if (relation->columns[i].mask == NULL && find_mask(masks, relation->columns[i].name) != NULL)
+			return true;
+	}
+	return false;
+}
+
+/* HMAC-SHA-256 with the secret of the user mapping */
+static void
+hash_text(const char *text, size_t len, char *digits)
+{
+	static const char hex[] = "0123456789abcdef";
+	uint8		mac[PG_SHA256_DIGEST_LENGTH];
+	pg_hmac_ctx *ctx = pg_hmac_create(PG_SHA256);
+	bool		failed;
+
+	StaticAssertStmt(2 * PG_SHA256_DIGEST_LENGTH == TK_HASH_DIGITS, "size of a hash");
+	if (ctx == NULL)
+		ereport(ERROR,
+				(errcode(ERRCODE_OUT_OF_MEMORY),
+				 errmsg("out of memory")));
+	failed = pg_hmac_init(ctx, (const uint8 *) tk_pipeline->mask_key, strlen(tk_pipeline->mask_key)) < 0 ||
+		pg_hmac_update(ctx, (const uint8 *) text, len) < 0 ||
+		pg_hmac_final(ctx, mac, sizeof(mac)) < 0;
+	pg_hmac_free(ctx);
+	if (failed)
+		ereport(ERROR,
+				(errcode(ERRCODE_INTERNAL_ERROR),
+				 errmsg("could not compute the hash of a masked value")));
+	for (int i = 0; i < PG_SHA256_DIGEST_LENGTH; i++)
+	{
+		digits[2 * i] = hex[mac[i] >> 4];
+		digits[2 * i + 1] = hex[mac[i] & 15];
+	}
+}
+
+static const TkValue *
+mask_row(const TkRelation *relation, const TkValue *values)
+{
+	TkValue    *masked = palloc(relation->ncolumns * sizeof(TkValue));
+
+	for (int i = 0; i < relation->ncolumns; i++)
+	{
+		const TkMask *mask = relation->columns[i].mask;
+
+		/* tk_mask_value() would let any other form of a value pass. */
+		if (mask != NULL && values[i].kind != TK_VALUE_TEXT && values[i].kind != TK_VALUE_NULL &&
+			values[i].kind != TK_VALUE_UNCHANGED)
+			elog(ERROR, "the value of a masked column is not text");
+		masked[i] = mask == NULL ? values[i] :
+			tk_mask_value(mask, &values[i], hash_text, mask->kind == TK_MASK_HASH ? palloc(TK_HASH_DIGITS) : NULL);
+	}
+	return masked;
+}
+
+void
+tk_apply_masks(TkChange *change)
+{
+	if (change->old_kind != 0)
+		change->old = mask_row(change->relation, change->old);
+	if (change->operation == TK_INSERT || change->operation == TK_UPDATE)
+		change->new = mask_row(change->relation, change->new);
+}
+
+char *
+tk_mask_error(const ErrorData *error)
+{
+	if (!tk_has_masks())
+		return pstrdup(error->message);
+	return psprintf("error %s, whose message is not shown because the pipeline masks columns", unpack_sql_state(error->sqlerrcode));
+}

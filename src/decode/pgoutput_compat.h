@@ -1,0 +1,18 @@
+/*
+ * pgoutput_compat.h
+ *	  Tells pgoutput about changes of the catalog that older versions don't notice.
+ */
+#ifndef TK_PGOUTPUT_COMPAT_H
+#define TK_PGOUTPUT_COMPAT_H
+
+#include "postgres.h"
+
+#include "utils/relcache.h"
+
+/* To be called once, when pgoutput has started. */
+extern void tk_watch_catalog_for_pgoutput(void);
+
+/* Lets pgoutput see the table as it is.  To be called before pgoutput gets a change of it. */
+extern void tk_refresh_pgoutput(Relation relation);
+
+#endif							/* TK_PGOUTPUT_COMPAT_H */

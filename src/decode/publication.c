@@ -1,0 +1,159 @@
+/*
+ * publication.c
+ *	  What the pipeline's publications say about a table.
+ *
+ * The answers must be those of get_rel_sync_entry() in pgoutput.c, because a table's rows may take either way.  Like
+ * pgoutput, this file looks publications up by name, in the catalog of the time of the change.  039_both_ways.pl compares
+ * the two.
+ */
+#include "postgres.h"
+
+#include "catalog/pg_publication.h"
+#include "utils/lsyscache.h"
+#include "utils/rel.h"
+
+#include "decode/publication.h"
+#include "protocol/pipeline.h"
+#include "server/catalog.h"
+#include "server/pg_compat.h"
+
+static List *
+list_names(int choice)
+{
+	const TkDefinition *definition = tk_pipeline->definition;
+	List	   *names = NIL;
+
+	if (definition->publication != NULL)
+		return list_make1(definition->publication);
+	for (int i = 0; i < TK_OPERATIONS; i++)
+	{
+		if (choice == TK_ALL_PUBLICATIONS || choice == i)
+			names = lappend(names, tk_owned_publication(definition->pipeline_id, i));
+	}
+	return names;
+}
+
+bool
+tk_publications_exist(void)
+{
+	ListCell   *lc;
+
+	foreach(lc, list_names(TK_ALL_PUBLICATIONS))
+	{
+		if (!OidIsValid(get_publication_oid(lfirst(lc), true)))
+			return false;
+	}
+	return true;
+}
+
+static bool
+names_table(const Publication *publication, Oid relid)
+{
+	return SearchSysCacheExists2(PUBLICATIONRELMAP, ObjectIdGetDatum(relid), ObjectIdGetDatum(publication->oid)) ||
+		list_member_oid(tk_schema_publications(get_rel_namespace(relid)), publication->oid);
+}
+
+/* Returns how many levels above the table its root is in this publication; -1 if the table isn't published. */
+static int
+find_level(const Publication *publication, Relation relation, const List *ancestors)
+{
+	Oid			relid = RelationGetRelid(relation);
+	int			level = list_length(ancestors);
+
+	if (relation->rd_rel->relkind == RELKIND_PARTITIONED_TABLE && !publication->pubviaroot)
+		return -1;
+	if (publication->alltables)
+	{
+		if (tk_publication_excepts(publication->oid, relid))
+			return -1;
+	}
+	else
+	{
+		while (level >= 0 && !names_table(publication, level > 0 ? list_nth_oid(ancestors, level - 1) : relid))
+			level--;
+	}
+	return publication->pubviaroot ? level : Min(level, 0);
+}
+
+static int
+list_operations(const Publication *publication)
+{
+	const PublicationActions *actions = &publication->pubactions;
+
+	return (actions->pubinsert ? TK_OP_INSERT : 0) | (actions->pubupdate ? TK_OP_UPDATE : 0) |
+		(actions->pubdelete ? TK_OP_DELETE : 0) | (actions->pubtruncate ? TK_OP_TRUNCATE : 0);
+}
+
+/* list: the table's column list; NULL: it has none. */
+static Bitmapset *
+list_columns(const Publication *publication, Relation relation, const int2vector *list)
+{
+	TupleDesc	descriptor = RelationGetDescr(relation);
+	Bitmapset  *columns = NULL;
+
+	for (int i = 0; list != NULL && i < list->dim1; i++)
+		columns = bms_add_member(columns, list->values[i]);
+	for (int i = 0; list == NULL && i < descriptor->natts; i++)
+	{
+		Form_pg_attribute attribute = TupleDescAttr(descriptor, i);
+
+		if (!attribute->attisdropped &&
+			(!attribute->attgenerated ||
+			 (attribute->attgenerated == ATTRIBUTE_GENERATED_STORED && tk_publishes_generated(publication))))
+			columns = bms_add_member(columns, attribute->attnum);
+	}
+	return columns;
+}
+
+/* Finds the columns and rows that these publications have of a root. */
+static void
+find_selection(const List *publications, Relation relation, TkPublished *published)
+{
+	bool		listed = false;
+	ListCell   *lc;
+
+	foreach(lc, publications)
+	{
+		const Publication *publication = (const Publication *) lfirst(lc);
+		int2vector *list = tk_column_list(published->root, publication->oid);
+		Bitmapset  *columns = list_columns(publication, relation, list);
+
+		/* PostgreSQL 15 may take a list of all columns for something else than no list. */
+		if (foreach_current_index(lc) > 0 && (listed != (list != NULL) || !bms_equal(columns, published->columns)))
+			published->disagree = true;
+		listed = list != NULL;
+		published->columns = columns;
+		published->filtered |= tk_row_filter(published->root, publication->oid) != NULL;
+	}
+	if (publications == NIL)
+		published->columns = list_columns(&(Publication) {0}, relation, NULL);
+}
+
+TkPublished
+tk_find_published(Relation relation, const List *ancestors, int choice)
+{
+	TkPublished published = {.root = RelationGetRelid(relation)};
+	List	   *publications = NIL;
+	int			top = 0;
+	ListCell   *lc;
+
+	Assert(choice >= 0 && choice <= TK_ALL_PUBLICATIONS);
+	if (!is_publishable_relation(relation))
+		return published;
+	foreach(lc, list_names(choice))
+	{
+		Publication *publication = GetPublicationByName(lfirst(lc), false);
+		int			level = find_level(publication, relation, ancestors);
+
+		if (level < 0)
+			continue;
+		publications = lappend(publications, publication);
+		published.operations |= list_operations(publication);
+		top = Max(top, level);
+	}
+	if (top > 0)
+		published.root = list_nth_oid(ancestors, top - 1);
+	else
+		find_selection(publications, relation, &published);
+	return published;
+}

@@ -1,0 +1,39 @@
+/*
+ * publication.h
+ *	  What the pipeline's publications say about a table.
+ */
+#ifndef TK_PUBLICATION_H
+#define TK_PUBLICATION_H
+
+#include "postgres.h"
+
+#include "nodes/bitmapset.h"
+#include "nodes/pg_list.h"
+#include "utils/relcache.h"
+
+#include "server/options.h"
+
+/* A choice of publications is this, or the number of an operation, which stands for its own publication. */
+#define TK_ALL_PUBLICATIONS TK_OPERATIONS
+
+typedef struct TkPublished
+{
+	int			operations;		/* TK_OP_* bits; 0: the table isn't published */
+	Oid			root;			/* the table as whose rows its rows are sent: itself or an ancestor */
+
+	/* These are set only if the table is its own root. */
+	Bitmapset  *columns;		/* numbers of the published attributes */
+	bool		filtered;		/* there is a row filter */
+	bool		disagree;		/* the publications differ in the columns, so each operation needs its own */
+} TkPublished;
+
+/* Do all of the pipeline's publications exist in the catalog that is current in this process? */
+extern bool tk_publications_exist(void);
+
+/*
+ * Asks that catalog.  ancestors: the OIDs of the partitioned tables above the table, the nearest first.  Raises an error if
+ * a publication doesn't exist.
+ */
+extern TkPublished tk_find_published(Relation relation, const List *ancestors, int choice);
+
+#endif							/* TK_PUBLICATION_H */

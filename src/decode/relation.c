@@ -1,0 +1,334 @@
+/*
+ * relation.c
+ *	  The cache of table descriptions.
+ *
+ * The stream, the snapshot, TOASTed values and the reader of pgoutput's messages all ask here what is sent of a table, so
+ * their answers can't differ.  A partition that is sent as its root shares the root's columns, key, masks and plan, and adds
+ * only the order of its own attributes.
+ *
+ * An invalidation can arrive whenever a catalog is read.  So the callbacks only note its number, and tk_get_table() replaces
+ * a description that is older than an invalidation of its table, of a table above it, or of everything.
+ */
+#include "postgres.h"
+
+#include "access/attmap.h"
+#include "catalog/partition.h"
+#include "mb/pg_wchar.h"
+#include "port/pg_bitutils.h"
+#include "utils/hsearch.h"
+#include "utils/inval.h"
+#include "utils/memutils.h"
+#include "utils/rel.h"
+#include "utils/syscache.h"
+
+#include "decode/columns.h"
+#include "decode/masks.h"
+#include "decode/pgoutput_reader.h"
+#include "decode/relation.h"
+#include "emit/encoding.h"
+#include "emit/row.h"
+#include "emit/topics.h"
+#include "protocol/pipeline.h"
+#include "server/members.h"
+#include "server/pg_compat.h"
+
+typedef struct Entry Entry;
+
+typedef struct Description
+{
+	TkTable		table;
+	MemoryContext context;
+	uint64		built;			/* "invalidations" before the catalog was read */
+	uint64		checked;		/* the same when it was last found valid */
+	List	   *ancestors;		/* of Entry */
+	Entry	   *root;			/* NULL: it shares nothing */
+	bool		disagree;
+} Description;
+
+struct Entry
+{
+	Oid			relid;			/* hash key */
+	uint64		invalidated;	/* number of its latest invalidation */
+	bool		is_type;		/* a description has its row type in a column */
+	Description *descriptions[TK_ALL_PUBLICATIONS + 1];
+};
+
+static MemoryContext cache_context;
+static HTAB *entries;
+static List *own_tables;		/* a publication FOR ALL TABLES has them too, and one of them holds a key */
+static bool has_labels = false; /* some description has the labels of an enum */
+static uint64 invalidations = 0;
+static uint64 all_invalidated = 0;
+static Description *latest = NULL;	/* rows mostly come in runs of one table */
+
+static void
+invalidate_table(Datum arg, Oid relid)
+{
+	Entry	   *entry = OidIsValid(relid) ? hash_search(entries, &relid, HASH_FIND, NULL) : NULL;
+
+	if (tk_invalidate_masks(relid) || !OidIsValid(relid) || (entry != NULL && entry->is_type))
+		all_invalidated = ++invalidations;
+	else if (entry != NULL)
+		entry->invalidated = ++invalidations;
+}
+
+static void
+invalidate_all(Datum arg, int cache, uint32 hash)
+{
+	if (cache != ENUMOID || has_labels)
+		all_invalidated = ++invalidations;
+}
+
+void
+tk_relations_init(void)
+{
+	static const int caches[] = {ENUMOID, NAMESPACEOID, PUBLICATIONOID, PUBLICATIONRELMAP, TK_PUBLICATION_SCHEMA_CACHE};
+	MemoryContext caller = MemoryContextSwitchTo(tk_pipeline->context);
+	HASHCTL		control = {.keysize = sizeof(Oid),.entrysize = sizeof(Entry)};
+
+	cache_context = AllocSetContextCreate(tk_pipeline->context, "transactional_kafka relations", ALLOCSET_DEFAULT_SIZES);
+	control.hcxt = cache_context;
+	entries = hash_create("transactional_kafka relations", 128, &control, HASH_ELEM | HASH_BLOBS | HASH_CONTEXT);
+	own_tables = tk_list_own_tables();
+	tk_masks_init();
+	CacheRegisterRelcacheCallback(invalidate_table, (Datum) 0);
+	for (int i = 0; i < (int) lengthof(caches); i++)
+		CacheRegisterSyscacheCallback(caches[i], invalidate_all, (Datum) 0);
+	MemoryContextSwitchTo(caller);
+}
+
+static Entry *
+find_entry(Oid relid)
+{
+	bool		found;
+	Entry	   *entry = hash_search(entries, &relid, HASH_ENTER, &found);
+
+	if (!found)
+		*entry = (Entry) {.relid = relid};
+	return entry;
+}
+
+/*
+ * Returns the operations that the pipeline sends of a root, as far as they are published.
+ *
+ * The pipeline's own publications have had, at the time of each row, the operations that were wanted then.  All of these
+ * are sent: the row may be older than a set_table() or remove_table(), or newer than an add_table().  But the publications
+ * keep operations that aren't wanted any more if another role owns the table.
+ */
+static int
+find_wanted(const TkRelation *relation)
+{
+	const TkTableEntry *entry = tk_table_entry(relation->relid);
+	int			wanted = entry != NULL && entry->operations != 0 ? entry->operations : tk_pipeline->options->operations;
+
+	/* The rows of an outbox are events, and only INSERT makes one. */
+	if (relation->outbox.routed)
+		return TK_OP_INSERT;
+	if (tk_pipeline->definition->publication != NULL)
+		return wanted;
+	return entry != NULL ? wanted | ~entry->published : ~0;
+}
+
+/* Describes a table that is its own root, in the current memory context. */
+static void
+describe_root(TkTable *table, Relation root, const TkPublished *published)
+{
+	static uint64 serial = 0;
+	TkTypeContext types = {.wants_labels = tk_encode_options->schemas || tk_encode_options->format != TK_FORMAT_JSON};
+	TkRelation *relation = tk_describe_columns(root, published->columns, &types);
+	bool		as_text;
+	ListCell   *lc;
+
+	has_labels |= types.enums != NIL;
+	foreach(lc, types.composites)
+		find_entry(lfirst_oid(lc))->is_type = true;
+	tk_describe_masks(relation, root);
+	tk_plan_relation(relation, CurrentMemoryContext);
+
+	as_text = relation->outbox.routed || GetDatabaseEncoding() != PG_UTF8;
+	table->relation = relation;
+	table->filtered = published->filtered;
+	table->serial = ++serial;
+	table->readers = palloc0((relation->ncolumns + 1) * sizeof(TkDatumReader));
+	table->attributes = palloc((relation->ncolumns + 1) * sizeof(int));
+	for (int i = 0; i < relation->ncolumns; i++)
+	{
+		const TkColumn *column = &relation->columns[i];
+
+		table->attributes[i] = column->number - 1;
+		tk_init_datum_reader(&table->readers[i], TupleDescAttr(RelationGetDescr(root), column->number - 1)->atttypid,
+							 &column->type, as_text || column->mask != NULL);
+	}
+}
+
+/* Partitions that share the description notice this by its serial. */
+static void
+drop_description(Entry *entry, int choice)
+{
+	if (entry->descriptions[choice] != NULL)
+		MemoryContextDelete(entry->descriptions[choice]->context);
+	entry->descriptions[choice] = NULL;
+	latest = NULL;
+}
+
+static Description *get_description(Relation relation, int choice);
+
+/* Describes a partition that is sent as its root, in the current memory context. */
+static void
+describe_partition(Description *description, Relation partition, Oid relid)
+{
+	TkTable    *table = &description->table;
+	Relation	root = RelationIdGetRelation(relid);
+	const Description *shared;
+	AttrMap    *map;
+
+	if (!RelationIsValid(root))
+		elog(ERROR, "could not open relation with OID %u", relid);
+	map = tk_build_attrmap_by_name(RelationGetDescr(partition), RelationGetDescr(root));
+	description->root = find_entry(relid);
+	shared = get_description(root, table->choice);
+	Assert(shared->root == NULL && shared->table.relation != NULL);
+
+	/* A partition brings its masks along, and PostgreSQL tells only its parent that it was attached. */
+	if (tk_lacks_masks_of(shared->table.relation, partition))
+	{
+		drop_description(description->root, table->choice);
+		shared = get_description(root, table->choice);
+	}
+	RelationClose(root);
+
+	description->disagree = shared->disagree;
+	table->relation = shared->table.relation;
+	table->readers = shared->table.readers;
+	table->filtered = shared->table.filtered;
+	table->serial = shared->table.serial;
+	table->attributes = palloc((table->relation->ncolumns + 1) * sizeof(int));
+	for (int i = 0; i < table->relation->ncolumns; i++)
+		table->attributes[i] = map->attnums[shared->table.attributes[i]] - 1;
+	free_attrmap(map);
+}
+
+/* The description belongs to the caller's memory context until it is complete, so an error leaves nothing behind. */
+static Description *
+build_description(Relation relation, int choice)
+{
+	uint64		built = invalidations;
+	Oid			relid = RelationGetRelid(relation);
+	List	   *ancestors = relation->rd_rel->relispartition ? get_partition_ancestors(relid) : NIL;
+	TkPublished published = tk_find_published(relation, ancestors, choice);
+	MemoryContext context = AllocSetContextCreate(CurrentMemoryContext, "transactional_kafka relation", ALLOCSET_SMALL_SIZES);
+	MemoryContext caller = MemoryContextSwitchTo(context);
+	Description *description = palloc0(sizeof(Description));
+	TkTable    *table = &description->table;
+	ListCell   *lc;
+
+	description->context = context;
+	description->built = built;
+	description->disagree = published.disagree;
+	foreach(lc, ancestors)
+		description->ancestors = lappend(description->ancestors, find_entry(lfirst_oid(lc)));
+	table->relid = relid;
+	table->choice = choice;
+
+	/* Another plugin may send the rows of a table that isn't published. */
+	if ((published.operations != 0 || (tk_has_other_plugin() && is_publishable_relation(relation))) &&
+		!list_member_oid(own_tables, relid))
+	{
+		if (published.root == relid)
+			describe_root(table, relation, &published);
+		else
+			describe_partition(description, relation, published.root);
+		table->published = published.operations;
+		table->sent = published.operations & find_wanted(table->relation);
+	}
+	MemoryContextSwitchTo(caller);
+	MemoryContextSetParent(context, cache_context);
+	return description;
+}
+
+static bool
+is_valid(const Entry *entry, const Description *description)
+{
+	const Description *shared;
+	ListCell   *lc;
+
+	if (description == NULL || description->built < Max(all_invalidated, entry->invalidated))
+		return false;
+	foreach(lc, description->ancestors)
+	{
+		if (description->built < ((const Entry *) lfirst(lc))->invalidated)
+			return false;
+	}
+	if (description->root == NULL)
+		return true;
+	shared = description->root->descriptions[description->table.choice];
+	return is_valid(description->root, shared) && shared->table.serial == description->table.serial;
+}
+
+static Description *
+get_description(Relation relation, int choice)
+{
+	uint64		checked = invalidations;
+	Entry	   *entry = find_entry(RelationGetRelid(relation));
+	Description *description = entry->descriptions[choice];
+
+	if (!is_valid(entry, description))
+	{
+		drop_description(entry, choice);
+		description = entry->descriptions[choice] = build_description(relation, choice);
+	}
+	description->checked = checked;
+	return description;
+}
+
+const TkTable *
+tk_get_table(Relation relation, int operation)
+{
+	Assert(pg_popcount32(operation) == 1 && operation <= TK_OP_TRUNCATE);
+	if (latest == NULL || latest->table.relid != RelationGetRelid(relation) || latest->checked != invalidations)
+		latest = get_description(relation, TK_ALL_PUBLICATIONS);
+
+	/*
+	 * Publications that were changed by hand may disagree, and old WAL stays that way when they are corrected.  But each
+	 * of the pipeline's own publications has a single operation, so exactly one of them counts for a change.
+	 */
+	if (unlikely(latest->disagree))
+		return &get_description(relation, pg_rightmost_one_pos32(operation))->table;
+	return &latest->table;
+}
+
+bool
+tk_may_be_sent(Relation relation)
+{
+	Entry	   *entry = find_entry(RelationGetRelid(relation));
+	const Description *description = entry->descriptions[TK_ALL_PUBLICATIONS];
+
+	if (tk_has_other_plugin())
+		return true;
+	if (is_valid(entry, description))
+		return description->table.published != 0;
+
+	/* Describing the columns could raise an error about a row that hasn't committed. */
+	return !tk_publications_exist() ||
+		tk_find_published(relation, relation->rd_rel->relispartition ? get_partition_ancestors(entry->relid) : NIL,
+						  TK_ALL_PUBLICATIONS).operations != 0;
+}
+
+int
+tk_relations_described(void)
+{
+	return (int) hash_get_num_entries(entries);
+}
+
+int
+tk_relations_dropped(void)
+{
+	HASH_SEQ_STATUS status;
+	Entry	   *entry;
+	int			n = 0;
+
+	hash_seq_init(&status, entries);
+	while ((entry = hash_seq_search(&status)) != NULL)
+		n += !SearchSysCacheExists1(RELOID, ObjectIdGetDatum(entry->relid));
+	return n;
+}

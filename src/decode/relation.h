@@ -1,0 +1,54 @@
+/*
+ * relation.h
+ *	  The one description of a table: its root, operations, columns, key, filter and masks.
+ */
+#ifndef TK_RELATION_H
+#define TK_RELATION_H
+
+#include "postgres.h"
+
+#include "utils/relcache.h"
+
+#include "decode/datum.h"
+#include "decode/publication.h"
+#include "records/change.h"
+
+typedef struct TkTable
+{
+	Oid			relid;
+	int			choice;			/* the publications that were asked: see publication.h */
+	int			published;		/* TK_OP_* bits that the publications have */
+	int			sent;			/* those of them that the pipeline sends */
+
+	/* The rest is the root's, and is missing if no row can come from this table. */
+	TkRelation *relation;		/* columns, key, masks and plan */
+	TkDatumReader *readers;		/* one for each column of "relation" */
+	bool		filtered;		/* there is a row filter, which only pgoutput evaluates */
+	int		   *attributes;		/* for each column of "relation", its index in this table's tuples */
+	uint64		serial;			/* changes whenever "relation" is replaced */
+} TkTable;
+
+static inline int
+tk_operation_bit(TkOperation operation)
+{
+	return operation == TK_INSERT ? TK_OP_INSERT : operation == TK_UPDATE ? TK_OP_UPDATE :
+		operation == TK_DELETE ? TK_OP_DELETE : TK_OP_TRUNCATE;
+}
+
+/* To be called once, in a transaction. */
+extern void tk_relations_init(void);
+
+/*
+ * Describes a table for one operation, a TK_OP_* bit, by the catalog that is current in this process.  In decoding that is
+ * the catalog of the time of the change.  Takes no lock on the table.  The result is valid until the next call.
+ */
+extern const TkTable *tk_get_table(Relation relation, int operation);
+
+/* Could a row of this table be sent, by that catalog?  True in doubt.  Takes no lock on the table either. */
+extern bool tk_may_be_sent(Relation relation);
+
+/* Return how many tables have been described, and how many of them are dropped by now; the latter in a transaction. */
+extern int	tk_relations_described(void);
+extern int	tk_relations_dropped(void);
+
+#endif							/* TK_RELATION_H */

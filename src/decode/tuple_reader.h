@@ -1,0 +1,36 @@
+/*
+ * tuple_reader.h
+ *	  Reads the values of a change straight from its tuples.
+ */
+#ifndef TK_TUPLE_READER_H
+#define TK_TUPLE_READER_H
+
+#include "postgres.h"
+
+#include "access/htup.h"
+
+#include "decode/relation.h"
+#include "server/change_id.h"
+
+/* A change of a row as PostgreSQL has it, from the WAL or from a snapshot */
+typedef struct TkTuples
+{
+	TkChangeId	id;
+	Relation	relation;
+	TkOperation operation;
+	bool		as_snapshot;	/* see TkRowChange */
+	XLogRecPtr	lsn;			/* the position that its records name */
+	HeapTuple	old;			/* NULL: the WAL has none */
+	HeapTuple	new;			/* NULL: a DELETE */
+} TkTuples;
+
+/*
+ * Fills in "change", whose values are valid until the next call, or until the current memory context is reset.  Returns
+ * false if the values are so large that pgoutput shall decide about them.
+ */
+extern bool tk_read_tuples(const TkTable *table, const TkTuples *tuples, TkChange *change);
+
+/* The same with only the columns of the key, as the new row of an INSERT.  Returns false if there is no such key. */
+extern bool tk_read_key(const TkTable *table, const TkTuples *tuples, TkChange *change);
+
+#endif							/* TK_TUPLE_READER_H */

@@ -1,0 +1,256 @@
+/*
+ * wal_source.c
+ *	  Reads the WAL from the pipeline's slot on.
+ *
+ * Decoding runs in the worker itself, so no walsender, socket or second process stands between the WAL and Kafka.  The
+ * slot's plugin is pgoutput, but callbacks.c gets the changes first.
+ *
+ * The process also writes to the database.  That is safe for two reasons:
+ *
+ *	- CreateDecodingContext runs inside a transaction.  Outside of one it sets
+ *	  PROC_IN_LOGICAL_DECODING (logical.c, StartupDecodingContext), which hides
+ *	  the xid and xmin of the process from all others, and rows that it commits
+ *	  could vanish.
+ *
+ *	- The reader never sleeps, and never reads beyond the limit that it is given.
+ *	  There the page-read callback returns -1, and XLogReadRecord returns NULL
+ *	  without an error.  A later call goes on where this one stopped.
+ */
+#include "postgres.h"
+
+#include "access/xact.h"
+#include "access/xlog_internal.h"
+#include "access/xlogreader.h"
+#include "miscadmin.h"
+#include "replication/logical.h"
+#include "replication/slot.h"
+#include "storage/proc.h"
+#include "utils/resowner.h"
+
+#include "decode/callbacks.h"
+#include "decode/pgoutput_reader.h"
+#include "decode/reorder.h"
+#include "decode/wal_source.h"
+#include "protocol/control.h"
+#include "server/failpoint.h"
+#include "server/pg_compat.h"
+#include "server/slot.h"
+
+static LogicalDecodingContext *decoding = NULL;
+static XLogRecPtr read_limit = InvalidXLogRecPtr;
+static ResourceOwner source_owner = NULL;
+static MemoryContext source_context = NULL;
+static XLogRecPtr start_lsn = InvalidXLogRecPtr;	/* transactions that end from here on are wanted */
+static bool consistent = false; /* decoding has a snapshot of the catalog */
+static bool reading = false;	/* a record is being read, not decoded */
+
+/* The reader's callback: reads a page, but returns -1 if the bytes end beyond read_limit. */
+static int
+read_page(XLogReaderState *state, XLogRecPtr page, int reqLen, XLogRecPtr record, char *buffer)
+{
+	TimeLineID	timeline;
+	XLogRecPtr	limit = read_limit;
+	int			count;
+	WALReadError problem;
+
+	(void) tk_flush_position(&timeline);
+	tk_determine_timeline(state, page, reqLen, timeline);
+
+	/* WAL of an older timeline ends where the next one begins. */
+	if (state->currTLI != timeline)
+		limit = Min(limit, state->currTLIValidUntil);
+	if (page + reqLen > limit)
+		return -1;
+
+	/* The reader keeps the bytes that this returns, so there must be none that can still change. */
+	count = (int) Min((XLogRecPtr) XLOG_BLCKSZ, limit - page);
+	if (!WALRead(state, buffer, page, count, state->currTLI, &problem))
+		WALReadRaiseError(&problem);
+	return count;
+}
+
+void
+tk_wal_open(MemoryContext context, XLogRecPtr start, const char *publications)
+{
+	Assert(decoding == NULL);
+
+	start_lsn = Max(start, MyReplicationSlot->data.confirmed_flush);
+	source_context = context;
+	StartTransactionCommand();
+	MemoryContextSwitchTo(context);
+	decoding = CreateDecodingContext(start, tk_plugin_options(publications), false,
+									 XL_ROUTINE(.page_read = read_page,
+												.segment_open = wal_segment_open,
+												.segment_close = wal_segment_close),
+									 tk_pgoutput_prepare_write, tk_pgoutput_write, NULL);
+	tk_pgoutput_init(decoding);
+	CommitTransactionCommand();
+	tk_reorder_init(decoding, tk_has_other_plugin());
+	tk_install_callbacks(decoding);
+	Assert((MyProc->statusFlags & PROC_IN_LOGICAL_DECODING) == 0);
+
+	source_owner = ResourceOwnerCreate(NULL, "transactional_kafka decoding");
+	XLogBeginRead(decoding->reader, MyReplicationSlot->data.restart_lsn);
+}
+
+/*
+ * Does decoding see everything of the record that was read last?  Until it has a
+ * consistent snapshot of the catalog, PostgreSQL silently omits the transactions that
+ * commit, and those that are open at that time.  A slot that was made here has its
+ * snapshot before its start position: decoding restores the one that was written at
+ * restart_lsn, or finds the point again where the slot was made.  A slot whose state
+ * file was copied from another server may lack it.  RUNNING_XACTS records bring the
+ * snapshot; the first one, at restart_lsn, may be at the start position itself.  So may the
+ * checkpoint of a shutdown, to which pg_upgrade --check moves restart_lsn.  Neither has a change.
+ */
+static bool
+is_decoded_whole(void)
+{
+	if (!consistent && DecodingContextReady(decoding))
+		consistent = true;
+	return consistent || decoding->reader->ReadRecPtr < start_lsn ||
+		XLogRecGetRmid(decoding->reader) == RM_STANDBY_ID || XLogRecGetRmid(decoding->reader) == RM_XLOG_ID;
+}
+
+/* ----------------------------------------------------------------
+ * Reading
+ * ----------------------------------------------------------------
+ */
+
+bool
+tk_wal_has_reached_start(void)
+{
+	return decoding->reader->EndRecPtr >= start_lsn;
+}
+
+bool
+tk_wal_is_open(void)
+{
+	return decoding != NULL;
+}
+
+bool
+tk_wal_is_reading(void)
+{
+	return reading;
+}
+
+TkWalResult
+tk_wal_next(XLogRecPtr limit)
+{
+	XLogRecord *record;
+	char	   *problem = NULL;
+	TkWalResult result;
+
+	read_limit = limit;
+	CurrentResourceOwner = source_owner;
+	MemoryContextSwitchTo(source_context);
+	reading = true;
+	TK_FAILPOINT(READING_WAL);
+	result = tk_skip_large_messages(decoding->reader, decoding->reorder, limit);
+	if (result != TK_WAL_RECORD)
+	{
+		reading = false;
+		return result;
+	}
+	record = XLogReadRecord(decoding->reader, &problem);
+	if (problem != NULL)
+		ereport(ERROR,
+				(errcode(ERRCODE_DATA_CORRUPTED),
+				 errmsg("could not read WAL at " TK_LSN ": %s",
+						LSN_FORMAT_ARGS(decoding->reader->EndRecPtr), problem)));
+	reading = false;
+	if (record == NULL)
+		return TK_WAL_DRY;
+	if (!is_decoded_whole())
+		return TK_WAL_NO_SNAPSHOT;
+	tk_reorder_record(decoding);
+	tk_shrink_reader(decoding->reader);
+	return TK_WAL_RECORD;
+}
+
+void
+tk_wal_look_through(XLogRecPtr end, void (*visit) (XLogReaderState *record, void *arg), void *arg)
+{
+	XLogReaderState *reader = decoding->reader;
+	TkWalResult result;
+
+	MemoryContextSwitchTo(source_context);
+	read_limit = end;
+	reading = true;
+	while ((result = tk_skip_large_messages(reader, NULL, end)) != TK_WAL_DRY)
+	{
+		char	   *problem = NULL;
+
+		CHECK_FOR_INTERRUPTS();
+		if (tk_stop_wanted())
+		{
+			reading = false;	/* the WAL is readable */
+			tk_stop_waiting("reading the old primary's WAL", 0);
+		}
+		if (result == TK_WAL_FORGERY)
+			continue;
+		if (XLogReadRecord(reader, &problem) != NULL)
+			visit(reader, arg);
+		else if (problem == NULL)
+			break;
+		else
+			ereport(ERROR,
+					(errcode(ERRCODE_DATA_CORRUPTED),
+					 errmsg("could not read WAL at " TK_LSN ": %s", LSN_FORMAT_ARGS(reader->EndRecPtr), problem)));
+	}
+	reading = false;
+	tk_shrink_reader(reader);
+
+	/* PostgreSQL's reader doesn't notice that an earlier page may be of an earlier timeline than this one. */
+	reader->currTLI = 0;
+	reader->currTLIValidUntil = InvalidXLogRecPtr;
+	XLogBeginRead(reader, MyReplicationSlot->data.restart_lsn);
+}
+
+void
+tk_wal_list_commits(XLogRecPtr from, XLogRecPtr to, void (*visit) (TransactionId xid, void *arg), void *arg)
+{
+	XLogReaderState *reader = XLogReaderAllocate(wal_segment_size, NULL,
+												 XL_ROUTINE(.page_read = read_page,
+															.segment_open = wal_segment_open,
+															.segment_close = wal_segment_close), NULL);
+	char	   *problem = NULL;
+
+	if (reader == NULL)
+		ereport(ERROR,
+				(errcode(ERRCODE_OUT_OF_MEMORY),
+				 errmsg("out of memory")));
+	read_limit = to;
+	XLogBeginRead(reader, tk_wal_next_record(from));
+	while (XLogReadRecord(reader, &problem) != NULL)
+	{
+		uint8		info = XLogRecGetInfo(reader) & XLOG_XACT_OPMASK;
+		xl_xact_parsed_commit commit;
+
+		CHECK_FOR_INTERRUPTS();
+		if (XLogRecGetRmid(reader) != RM_XACT_ID || (info != XLOG_XACT_COMMIT && info != XLOG_XACT_COMMIT_PREPARED))
+			continue;
+		ParseCommitRecord(XLogRecGetInfo(reader), (xl_xact_commit *) XLogRecGetData(reader), &commit);
+		visit(info == XLOG_XACT_COMMIT_PREPARED ? commit.twophase_xid : XLogRecGetXid(reader), arg);
+		for (int i = 0; i < commit.nsubxacts; i++)
+			visit(commit.subxacts[i], arg);
+	}
+	if (problem != NULL)
+		ereport(ERROR,
+				(errcode(ERRCODE_DATA_CORRUPTED),
+				 errmsg("could not read WAL at " TK_LSN ": %s", LSN_FORMAT_ARGS(reader->EndRecPtr), problem)));
+	XLogReaderFree(reader);
+}
+
+size_t
+tk_wal_reordered(void)
+{
+	return decoding->reorder->size;
+}
+
+uint64_t
+tk_wal_position(void)
+{
+	return decoding->reader->EndRecPtr;
+}

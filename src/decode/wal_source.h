@@ -1,0 +1,51 @@
+/*
+ * wal_source.h
+ *	  Reads the WAL from the pipeline's slot on.
+ */
+#ifndef TK_WAL_SOURCE_H
+#define TK_WAL_SOURCE_H
+
+#include "postgres.h"
+
+#include "access/xlogdefs.h"
+
+#include "server/pg_compat.h"
+#include "server/wal_reader.h"
+
+/*
+ * Starts decoding with the acquired slot.  Transactions whose commit record
+ * begins before "start" are skipped.  publications: comma-separated quoted
+ * identifiers.  To be called outside a transaction; memory lives in "context".
+ */
+extern void tk_wal_open(MemoryContext context, XLogRecPtr start, const char *publications);
+
+/*
+ * For the handling of an error: has decoding begun in this process, and did the error come from reading a record?
+ * Then every start will fail at this record.
+ */
+extern bool tk_wal_is_open(void);
+extern bool tk_wal_is_reading(void);
+
+/* The reader begins before the start position.  Has it passed all transactions that are skipped? */
+extern bool tk_wal_has_reached_start(void);
+
+/* Returns how many bytes of transactions that haven't ended are in memory. */
+extern size_t tk_wal_reordered(void);
+
+/* Decodes the next record below "limit". */
+extern TkWalResult tk_wal_next(XLogRecPtr limit);
+
+/*
+ * Shows all records from the slot's beginning to "end" to "visit", without decoding them.  To be called before
+ * tk_wal_next(), which begins at the same place.
+ */
+struct XLogReaderState;
+extern void tk_wal_look_through(XLogRecPtr end, void (*visit) (struct XLogReaderState *record, void *arg), void *arg);
+
+/*
+ * Calls "visit" for the id of each transaction whose commit record begins in [from, to), and for its subtransactions'.
+ * The WAL must be flushed up to "to".  Reads apart from decoding, which may not have begun.
+ */
+extern void tk_wal_list_commits(XLogRecPtr from, XLogRecPtr to, void (*visit) (TransactionId xid, void *arg), void *arg);
+
+#endif							/* TK_WAL_SOURCE_H */

@@ -1,0 +1,127 @@
+/*
+ * dead_letter.c
+ *	  What becomes of a record that can't be sent: the option undeliverable.
+ *
+ * Either the pipeline stops at the record's change, so that kafka.skip() can go on after it.  Or a dead letter describes the
+ * record in a topic of its own, in the same Kafka transaction, which stays whole.
+ */
+#include "postgres.h"
+
+#include "emit/dead_letter.h"
+#include "emit/encoding.h"
+#include "emit/stop.h"
+#include "protocol/pipeline.h"
+#include "server/process.h"
+#include "server/registry.h"
+
+static TkTopicRoute *dead_letters = NULL;
+
+void
+tk_dead_letter_init(void)
+{
+	char		topic[TK_TOPIC_MAX + 1];
+
+	if (!tk_wants_dead_letters())
+		return;
+	snprintf(topic, sizeof(topic), "%s.dead_letter", tk_pipeline->definition->name);
+	dead_letters = tk_reserved_route(topic);
+}
+
+TkTopicRoute *
+tk_dead_letter_route(void)
+{
+	return dead_letters;
+}
+
+static void
+warn_of_letter(const char *description, const char *reason)
+{
+	static int64 warned_us = 0;
+	static int64 unwarned = 0;
+
+	unwarned++;
+	if (!tk_minute_has_passed(&warned_us))
+		return;
+	ereport(WARNING,
+			(errmsg("pipeline \"%s\" left out %s", NameStr(tk_pipeline->entry->name), tk_shown(description)),
+			 errdetail("%s. Since this was said last: " INT64_FORMAT ".", tk_shown(reason), unwarned),
+			 errhint("See topic \"%s\".", dead_letters->to.topic)));
+	unwarned = 0;
+}
+
+/* Describes a change for people.  object: what it is; key: its record's. */
+static char *
+describe_change(const TkChangeId *id, const char *object, const char *topic, const char *key)
+{
+	if (id->number < 0)
+		return psprintf("the %s of transaction %u for topic \"%s\", at " TK_LSN, id->number == TK_CHANGE_BEGIN ? "BEGIN" : "END",
+						id->xid, topic, LSN_FORMAT_ARGS(id->commit_lsn));
+	if (id->op == 'r')
+		return psprintf("%s, %s: row " INT64_FORMAT " of block " INT64_FORMAT ", which transaction %u has written", object, key,
+						TK_OFFSET_OF(id), TK_BLOCK_OF(id), id->xid);
+	return psprintf("%s, %s: change " INT64_FORMAT " of transaction %u, at " TK_LSN, object, key, id->number, id->xid,
+					LSN_FORMAT_ARGS(id->lsn));
+}
+
+static char *
+describe_object(const TkDeadLetter *letter)
+{
+	static const char ops[] = "cudtr";
+	static const char *const names[] = {"an INSERT into", "an UPDATE of", "a DELETE from", "a TRUNCATE of", "an existing row of"};
+	const char *op = letter->op != 0 ? strchr(ops, letter->op) : NULL;
+
+	if (letter->table == NULL)
+		return psprintf("a record of kafka.produce() for topic \"%s\"", letter->topic);
+	return psprintf("%s table \"%s.%s\"", op != NULL ? names[op - ops] : "a change of", letter->schema, letter->table);
+}
+
+TkSpan
+tk_make_dead_letter(const TkChangeId *id, TkDeadLetter *letter, TkSpan key, const char *reason, const char *hint)
+{
+	TkBuffer   *buffer = tk_append_buffer();
+	char		shown[80];
+	char	   *description;
+	TkSpan		value;
+
+	letter->pipeline = tk_encode_options->pipeline;
+	if (!tk_span_is_null(key))
+	{
+		/* The buffer may move while the letter is written to it. */
+		letter->key = memcpy(MemoryContextAllocHuge(CurrentMemoryContext, key.len), buffer->data + key.at, key.len);
+		letter->key_len = key.len;
+	}
+	tk_describe_key(shown, sizeof(shown), letter->key, letter->key_len);
+	description = describe_change(id, describe_object(letter), letter->topic, shown);
+	if (dead_letters == NULL)
+		tk_stop_at_change(id, description, hint, reason);
+
+	warn_of_letter(description, reason);
+	value = tk_encode_dead_letter(letter, buffer);
+	tk_check_buffer(buffer, NULL, 0);
+	tk_count_dead_letter();
+	return value;
+}
+
+void
+tk_handle_refused(const TkChangeId *id, bool is_letter, const TkTopicRoute *route, const char *key, const TkKafkaError *error)
+{
+	TkRefusal  *refusal = &tk_pipeline->entry->refusal;
+	const char *topic = route->to.topic;
+	char	   *description = describe_change(id, psprintf("a record for topic \"%s\"", topic), topic, key);
+	char	   *reason = psprintf("%s: %s", error->cause == TK_CAUSE_OVERSIZE ? "record too large" :
+								  error->cause == TK_CAUSE_AUTHORIZATION ? "not authorized" : "record refused by Kafka",
+								  error->message);
+
+	/* Kafka would refuse the dead letter of a dead letter, too. */
+	if (is_letter)
+		tk_stop_at_change(id, description,
+						  "Have the topic of dead letters take records with and without a key, or set the pipeline's option undeliverable to fail; then CALL kafka.resume().",
+						  psprintf("dead letter refused: %s", reason));
+	if (dead_letters == NULL)
+		tk_stop_at_change(id, description, TK_REFUSED_HINT, reason);
+
+	/* No record for the topic can be sent, so the topic is remembered beside the record. */
+	if (error->cause == TK_CAUSE_AUTHORIZATION)
+		strlcpy(refusal->topics[refusal->ntopics++ % TK_REFUSED_TOPICS], topic, TK_TOPIC_MAX + 1);
+	tk_restart_without_change(id, description, reason);
+}

@@ -1,0 +1,35 @@
+/*
+ * dead_letter.h
+ *	  What becomes of a record that can't be sent: the option undeliverable.
+ */
+#ifndef TK_DEAD_LETTER_H
+#define TK_DEAD_LETTER_H
+
+#include "postgres.h"
+
+#include "emit/topics.h"
+#include "records/oversize.h"
+#include "server/change_id.h"
+
+#define TK_REFUSED_HINT "Mend the cause, or set the pipeline's option undeliverable to dead_letter; then CALL kafka.resume()."
+
+/* Needs the pool. */
+extern void tk_dead_letter_init(void);
+
+/* Returns the route of the topic for dead letters; NULL: the pipeline stops instead. */
+extern TkTopicRoute *tk_dead_letter_route(void);
+
+/*
+ * Stops the pipeline at the change, with the reason and the hint, or returns the value of its dead letter.  The caller has
+ * filled in all of "letter" except the pipeline and the key.
+ */
+extern TkSpan tk_make_dead_letter(const TkChangeId *id, TkDeadLetter *letter, TkSpan key, const char *reason, const char *hint);
+
+/*
+ * Kafka has refused a record that was sent alone.  The next start sends the dead letter, because Kafka's transaction is
+ * lost.  is_letter: the record was a dead letter itself.  key: for messages.
+ */
+pg_noreturn extern void tk_handle_refused(const TkChangeId *id, bool is_letter, const TkTopicRoute *route, const char *key,
+										  const TkKafkaError *error);
+
+#endif							/* TK_DEAD_LETTER_H */

@@ -1,0 +1,63 @@
+/*
+ * encoding.c
+ *	  Gives the encoders the pipeline's options, and raises their failures as errors.
+ */
+#include "postgres.h"
+
+#include "commands/dbcommands.h"
+#include "miscadmin.h"
+#include "utils/lsyscache.h"
+
+#include "emit/encoding.h"
+#include "protocol/pipeline.h"
+#include "server/catalog.h"
+#include "server/process.h"
+
+static TkEncodeOptions encode_options;
+const TkEncodeOptions *const tk_encode_options = &encode_options;
+
+void
+tk_encoding_init(void)
+{
+	const TkPipelineOptions *options = tk_pipeline->options;
+
+	encode_options.pipeline = tk_to_utf8(tk_pipeline->definition->name);
+	encode_options.database = tk_to_utf8(get_database_name(MyDatabaseId));
+	encode_options.version = TK_VERSION;
+	encode_options.tombstones = options->tombstones;
+	encode_options.source_name = options->source_name;
+	encode_options.metadata_headers = options->metadata_headers;
+	encode_options.transaction_metadata = options->transaction_metadata;
+	encode_options.json = options->json;
+	encode_options.scalars = options->scalars;
+	encode_options.schemas = options->schemas;
+	encode_options.format = options->format;
+	encode_options.confluent_decimal = options->confluent_decimal;
+}
+
+void
+tk_check_buffer(TkBuffer *buffer, TkRelation *relation, size_t begin)
+{
+	const char *unfit;
+
+	if (likely(!buffer->failed))
+		return;
+
+	/* Retry mode catches the error and goes on with the same buffer. */
+	tk_buffer_take_back(buffer, begin);
+	if (relation == NULL)
+		ereport(ERROR,
+				(errcode(ERRCODE_OUT_OF_MEMORY),
+				 errmsg("out of memory")));
+	unfit = relation->unfit;
+	relation->unfit = NULL;
+	if (unfit != NULL)
+		ereport(ERROR,
+				(errcode(ERRCODE_PROGRAM_LIMIT_EXCEEDED),
+				 errmsg("column \"%s\" of table \"%s.%s\" needs a value, which was not logged, or has no form in the pipeline's format, such as NaN",
+						tk_shown(unfit), tk_shown(relation->schema), tk_shown(relation->table))));
+	ereport(ERROR,
+			(errcode(ERRCODE_PROGRAM_LIMIT_EXCEEDED),
+			 errmsg("a row of table \"%s.%s\" makes a record that is larger than memory or Kafka's format allows",
+					tk_shown(relation->schema), tk_shown(relation->table))));
+}

@@ -1,0 +1,221 @@
+/*
+ * record.c
+ *	  Decides whether records can be sent, and appends them or their dead letters to the open checkpoint.
+ *
+ * Every record of rows, outboxes, kafka.produce() and transaction metadata passes here.  The broker refuses a record only
+ * after it was sent, and then the whole Kafka transaction is lost.  So all that is known of the topic is checked first.  If
+ * something isn't known, because the topic may not be described or was changed since, see worker/refusal.c.
+ */
+#include "postgres.h"
+
+#include "emit/dead_letter.h"
+#include "emit/encoding.h"
+#include "emit/record.h"
+#include "emit/skips.h"
+#include "emit/suspect.h"
+#include "records/oversize.h"
+
+#define OR_DEAD_LETTER ", or set the pipeline's option undeliverable to dead_letter; then CALL kafka.resume()."
+
+static inline void
+append_record(const TkDelivery *delivery, TkTopicRoute *route, int32 partition, TkSpan key, TkSpan value, bool is_letter)
+{
+	Assert(tk_current_checkpoint->state == TK_CHECKPOINT_OPEN);
+	tk_append(&route->to, partition, key, value);
+	if (tk_has_open_refusal())
+		tk_isolate_suspect(delivery->id, route, is_letter);
+}
+
+/* Does a dead letter get this header of its record?  These are short, and tell of the transaction. */
+static bool
+is_metadata(const TkHeader *header)
+{
+	static const char *const names[] = {"pg.op", "pg.xid", "pg.lsn", "pg.seq", "pg.ts", "pg.source"};
+
+	for (int i = 0; i < (int) lengthof(names); i++)
+	{
+		if (strcmp(header->name, names[i]) == 0)
+			return true;
+	}
+	return false;
+}
+
+/* Returns a record's key as its dead letter has it, which is JSON in every format. */
+static TkSpan
+make_readable_key(const TkDelivery *delivery, TkSpan key)
+{
+	if (delivery->keyed == NULL || tk_encode_options->format == TK_FORMAT_JSON || tk_span_is_null(key))
+		return key;
+	key = tk_encode_json_key(tk_encode_options, delivery->keyed, tk_append_buffer());
+	tk_check_buffer(tk_append_buffer(), NULL, 0);
+	return key;
+}
+
+static void
+append_dead_letter(const TkDelivery *delivery, const TkRecord *record, TkSpan key, TkDeadLetter *letter, const char *reason,
+				   const char *hint)
+{
+	TkTopicRoute *route = tk_dead_letter_route();
+	TkSpan		value;
+
+	letter->topic = delivery->topic;
+	letter->schema = delivery->schema;
+	letter->table = delivery->table;
+	letter->op = delivery->op;
+	letter->transaction = delivery->transaction;
+	letter->lsn = delivery->lsn;
+	value = tk_make_dead_letter(delivery->id, letter, key, reason, hint);
+
+	/* The key alone may be too large. */
+	append_record(delivery, route, TK_PARTITION_BY_KEY, key.len + value.len < route->easy ? key : TK_NULL_SPAN, value, true);
+	for (int i = 0; i < record->nheaders; i++)
+	{
+		if (is_metadata(&record->headers[i]))
+			tk_append_header(record->headers[i].name, 0, record->headers[i].value);
+	}
+}
+
+/* Returns the name of the limit that the record exceeds, or NULL.  Fills in the letter's sizes. */
+static const char *
+find_exceeded_limit(const TkDelivery *delivery, const TkRecord *record, TkDeadLetter *letter)
+{
+	size_t		headers = delivery->more_headers_size;
+	int			nheaders = delivery->more_headers + record->nheaders;
+	size_t		batch_limit = tk_batch_limit(delivery->route);
+	TkRecordSize size;
+
+	for (int i = 0; i < record->nheaders; i++)
+		headers += tk_header_size(strlen(record->headers[i].name), record->headers[i].value);
+
+	/* The record may still get the header pg.last. */
+	if (tk_encode_options->metadata_headers)
+	{
+		const TkSpan last = {0, strlen("true")};
+
+		headers += tk_header_size(strlen("pg.last"), last);
+		nheaders++;
+	}
+	size = tk_record_size(record->key, record->value, headers, nheaders);
+	letter->size = size.bytes;
+	letter->limit = tk_client_limits->record;
+	if (size.client > letter->limit)
+		return "message.max.bytes";
+	letter->limit = tk_client_limits->queue;
+	if (record->value.len > letter->limit)
+		return "queue.buffering.max.kbytes";
+	letter->limit = batch_limit;
+	return batch_limit > 0 && size.batch > batch_limit ? "max.message.bytes" : NULL;
+}
+
+/*
+ * Appends the dead letter of a record that is too large; returns false if it isn't.  of_old_key: the record tells that the
+ * old key of an UPDATE is gone.
+ */
+static bool
+replace_oversized(const TkDelivery *original, const TkRecord *record, bool of_old_key)
+{
+	TkDelivery	delivery = *original;
+	TkDeadLetter letter = {0};
+	TkChange	old_row;
+	TkSpan		key;
+	char		shown[80];
+
+	letter.limit_name = find_exceeded_limit(&delivery, record, &letter);
+	if (letter.limit_name == NULL)
+		return false;
+	if (of_old_key)
+	{
+		old_row = *delivery.keyed;
+		old_row.operation = TK_DELETE;
+		delivery.keyed = &old_row;
+		delivery.op = 'd';
+	}
+	key = make_readable_key(&delivery, record->key);
+	tk_describe_key(shown, sizeof(shown), tk_span_is_null(key) ? NULL : tk_append_buffer()->data + key.at, key.len);
+	append_dead_letter(&delivery, record, key, &letter,
+					   psprintf("record too large: topic \"%s\": a record%s (%s) of %zu bytes is larger than %s (%zu), at " TK_LSN,
+								delivery.topic,
+								delivery.table == NULL ? "" : psprintf(" of table \"%s.%s\"", delivery.schema, delivery.table),
+								shown, letter.size, letter.limit_name, letter.limit, LSN_FORMAT_ARGS((XLogRecPtr) delivery.lsn)),
+					   strcmp(letter.limit_name, "max.message.bytes") == 0 ?
+					   "Raise the topic's max.message.bytes" OR_DEAD_LETTER :
+					   "Raise that option of the server with ALTER SERVER" OR_DEAD_LETTER);
+	return true;
+}
+
+static inline bool
+may_be_oversized(const TkDelivery *delivery, const TkRecord *record)
+{
+	size_t		bytes = record->key.len + record->value.len + delivery->more_headers_size;
+
+	for (int i = 0; i < record->nheaders; i++)
+		bytes += record->headers[i].value.len;
+	return bytes >= delivery->route->easy;
+}
+
+TkObstacle
+tk_topic_obstacle(const char *problem)
+{
+	TkObstacle	obstacle = {problem != NULL ? "topic can't be used" : NULL, problem,
+	"Create the topic, or grant its ACLs" OR_DEAD_LETTER};
+
+	return obstacle;
+}
+
+/* Returns what keeps all records of the change from being sent.  key: that of the last record. */
+static inline TkObstacle
+find_obstacle(const TkDelivery *delivery, TkSpan key)
+{
+	TkObstacle	obstacle = delivery->obstacle;
+	const char *refusal = tk_find_refusal(delivery->id);
+
+	if (unlikely(refusal != NULL))
+	{
+		obstacle.error = "record refused by Kafka";
+		obstacle.reason = refusal;
+		obstacle.hint = TK_REFUSED_HINT;
+	}
+	else if (obstacle.error != NULL)
+		return obstacle;
+	else if (tk_span_is_null(key) && delivery->route->compacted)
+	{
+		obstacle.error = "no key";
+		obstacle.reason = psprintf("topic \"%s\" is compacted and takes no record without a key", delivery->topic);
+		obstacle.hint = "Set the topic's cleanup.policy to delete, or the pipeline's option undeliverable to dead_letter; then CALL kafka.resume().";
+	}
+	else if (delivery->partition != TK_PARTITION_BY_KEY && !tk_has_partition(delivery->id, delivery->route, delivery->partition))
+	{
+		obstacle.error = "no such partition";
+		obstacle.reason = psprintf("topic \"%s\" has no partition %d", delivery->topic, delivery->partition);
+		obstacle.hint = "Add partitions to the topic" OR_DEAD_LETTER;
+	}
+	return obstacle;
+}
+
+bool
+tk_deliver(const TkDelivery *delivery, const TkRecord *records, int n)
+{
+	const TkRecord *last = &records[n - 1]; /* if the key has changed, this one has the new key */
+	TkObstacle	obstacle;
+	bool		replaced = false;
+
+	Assert(n == 1 || (n > 1 && delivery->keyed != NULL));
+	obstacle = find_obstacle(delivery, last->key);
+	if (unlikely(obstacle.error != NULL))
+	{
+		TkDeadLetter letter = {.error = obstacle.error,.reason = obstacle.reason};
+
+		append_dead_letter(delivery, last, make_readable_key(delivery, last->key), &letter, obstacle.reason, obstacle.hint);
+		return false;
+	}
+	for (const TkRecord *record = records; record <= last; record++)
+	{
+		replaced = unlikely(may_be_oversized(delivery, record)) && replace_oversized(delivery, record, record != last);
+		if (replaced)
+			continue;
+		append_record(delivery, delivery->route, delivery->partition, record->key, record->value, false);
+		for (int i = 0; i < record->nheaders; i++)
+			tk_append_header(record->headers[i].name, 0, record->headers[i].value);
+	}
+	return !replaced;
+}

@@ -1,0 +1,50 @@
+/*
+ * record.h
+ *	  Decides whether records can be sent, and appends them or their dead letters to the open checkpoint.
+ */
+#ifndef TK_RECORD_H
+#define TK_RECORD_H
+
+#include "postgres.h"
+
+#include "emit/topics.h"
+#include "records/encode.h"
+#include "server/change_id.h"
+
+/* Why a record can't be sent */
+typedef struct TkObstacle
+{
+	const char *error;			/* the dead letter's field; NULL: there is no obstacle */
+	const char *reason;
+	const char *hint;
+} TkObstacle;
+
+/* Where the records of one change come from, and where they shall go */
+typedef struct TkDelivery
+{
+	const TkChangeId *id;
+	const TkTransaction *transaction;
+	uint64		lsn;			/* the position that a dead letter names */
+	char		op;				/* 0: the records are of no table */
+	const char *schema;			/* of the table, UTF-8 */
+	const char *table;
+	const TkChange *keyed;		/* the records have this change's key in the pipeline's format; NULL: their keys are
+								 * readable as they are */
+	const char *topic;
+	TkTopicRoute *route;		/* may be NULL if there is an obstacle */
+	int32		partition;		/* or TK_PARTITION_BY_KEY */
+	int			more_headers;	/* the caller appends so many headers itself … */
+	size_t		more_headers_size;	/* … which take so many bytes in the record */
+	TkObstacle	obstacle;		/* one that the caller knows already */
+} TkDelivery;
+
+/* Returns the obstacle for a topic that a record has named; none if "problem" is NULL. */
+extern TkObstacle tk_topic_obstacle(const char *problem);
+
+/*
+ * Appends the n > 0 records of a change, whose bytes are in the checkpoint's buffer.  What can't be sent becomes a dead
+ * letter or stops the pipeline.  Returns false if a dead letter has replaced the last record.
+ */
+extern bool tk_deliver(const TkDelivery *delivery, const TkRecord *records, int n);
+
+#endif							/* TK_RECORD_H */

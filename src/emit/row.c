@@ -1,0 +1,275 @@
+/*
+ * row.c
+ *	  Changes of tables become records.
+ *
+ * This is the hot path.  A record's bytes are written once, into the checkpoint's buffer, and copied once, by librdkafka.
+ * All that is the same for the rows of a table, such as the encoder's plan and the topic, is kept with its description.
+ */
+#include "postgres.h"
+
+#include "mb/pg_wchar.h"
+#include "utils/memutils.h"
+
+#include "emit/dead_letter.h"
+#include "emit/encoding.h"
+#include "emit/record.h"
+#include "emit/row.h"
+#include "emit/schemas.h"
+#include "emit/skips.h"
+#include "emit/transaction.h"
+#include "protocol/pipeline.h"
+#include "records/encode_outbox.h"
+#include "records/encode_row.h"
+
+/* Messages show so many bytes of a value. */
+#define SHOWN_BYTES 60
+
+void
+tk_plan_relation(TkRelation *relation, MemoryContext context)
+{
+	const TkEncoder *encoder = tk_pipeline->options->envelope;
+	const TkTableEntry *entry = tk_table_entry(relation->relid);
+	MemoryContextCallback *cleanup;
+	char		topic[TK_TOPIC_MAX + 1] = "";
+
+	/* An outbox with all of its columns needs no plan. */
+	if (entry != NULL && entry->outbox)
+		relation->missing_outbox = tk_outbox_describe(relation, entry->event_type_header);
+	if (relation->outbox.routed)
+		return;
+
+	/* If the table can't have a topic, its first row says why.  So an empty table never disturbs a pipeline. */
+	(void) tk_table_topic(relation->relid, relation->schema, relation->table, topic);
+	relation->topic = MemoryContextStrdup(context, topic);
+	cleanup = MemoryContextAlloc(context, sizeof(MemoryContextCallback));
+	relation->plan = encoder->plan(tk_encode_options, relation);
+	if (relation->plan == NULL)
+		ereport(ERROR,
+				(errcode(ERRCODE_OUT_OF_MEMORY),
+				 errmsg("out of memory")));
+	cleanup->func = encoder->free_plan;
+	cleanup->arg = relation->plan;
+	MemoryContextRegisterResetCallback(context, cleanup);
+	relation->schemas = encoder->schemas(relation->plan);
+}
+
+static inline void
+begin_delivery(TkDelivery *delivery, const TkRowChange *row)
+{
+	const TkChange *change = &row->change;
+
+	*delivery = (TkDelivery)
+	{
+		.id = &row->id,
+			.transaction = tk_emitted,
+			.lsn = change->lsn,
+			.op = change->operation == TK_INSERT ? (tk_emitted->copied ? 'r' : 'c') :
+			change->operation == TK_UPDATE ? 'u' : change->operation == TK_DELETE ? 'd' : 't',
+			.schema = change->relation->schema,
+			.table = change->relation->table,
+			.partition = TK_PARTITION_BY_KEY
+	};
+}
+
+static char *
+quote_beginning(const TkValue *value)
+{
+	if (value->kind != TK_VALUE_TEXT)
+		return pstrdup("null");
+	return psprintf("\"%.*s\"", pg_encoding_mbcliplen(PG_UTF8, value->data, (int) value->len, SHOWN_BYTES), value->data);
+}
+
+/* Sends the record that a row of an outbox holds. */
+static void
+emit_outbox(const TkRowChange *row)
+{
+	const TkChange *change = &row->change;
+	TkRelation *relation = change->relation;
+	TkBuffer   *buffer = tk_append_buffer();
+	char		topic[TK_TOPIC_MAX + 1];
+	const char *problem = tk_outbox_topic(change, topic);
+	TkRecord	record;
+	TkDelivery	delivery;
+
+	begin_delivery(&delivery, row);
+	tk_begin_event(relation);
+	if (problem != NULL)
+	{
+		delivery.obstacle.error = "no topic";
+		delivery.obstacle.reason = psprintf("aggregatetype %s of outbox \"%s.%s\", id %s, at " TK_LSN ", makes no topic: %s",
+											quote_beginning(&change->new[relation->outbox.aggregatetype]), relation->schema,
+											relation->table, quote_beginning(&change->new[relation->outbox.id]),
+											LSN_FORMAT_ARGS((XLogRecPtr) change->lsn), problem);
+		delivery.obstacle.hint = TK_NO_OUTBOX_HINT;
+		tk_record_init(&record, TK_NULL_SPAN, TK_NULL_SPAN);
+	}
+	else
+	{
+		size_t		begin = buffer->len;
+
+		delivery.topic = topic;
+		delivery.route = tk_outbox_route(&row->id, relation->relid, topic, &problem);
+		delivery.obstacle = tk_topic_obstacle(problem);
+		tk_outbox_encode(tk_encode_options, tk_emitted, change, buffer, &record);
+		tk_check_buffer(buffer, relation, begin);
+	}
+	(void) tk_deliver(&delivery, &record, 1);
+	tk_end_event(relation);
+}
+
+/* Returns why no row of the table can be sent.  This is asked at each row, because the reason may pass. */
+static inline TkTableTrouble
+find_trouble(const TkRowChange *row)
+{
+	TkRelation *relation = row->change.relation;
+	bool		needs_key = row->change.operation != TK_TRUNCATE;
+	TkTableTrouble trouble = {0};
+
+	if (relation->missing_outbox != NULL)
+	{
+		trouble.reason = psprintf("table \"%s.%s\" with the route \"outbox\" has no column \"%s\", or it is not published",
+								  relation->schema, relation->table, relation->missing_outbox);
+		trouble.hint = "Publish the column; or let kafka.set_table() take the option route back: its rows are then sent as changes. Then CALL kafka.resume().";
+	}
+	else if (relation->missing_key != NULL && needs_key)
+	{
+		trouble.reason = psprintf("key column \"%s\" of table \"%s.%s\" is not among the published columns",
+								  relation->missing_key, relation->schema, relation->table);
+		trouble.hint = "Choose another key: kafka.set_table(..., '{\"key\": [\"...\"]}'). Then CALL kafka.resume().";
+	}
+	else if (relation->masked_key != NULL && needs_key)
+	{
+		trouble.reason = psprintf("key column \"%s\" of table \"%s.%s\" is masked, and not by a hash: different rows would have the same key",
+								  relation->masked_key, relation->schema, relation->table);
+		trouble.hint = "Let kafka.set_table() change the option mask, or choose another key. Then CALL kafka.resume().";
+	}
+	else if (relation->route == NULL)
+		relation->route = tk_table_route(&row->id, relation->relid, relation->schema, relation->table, &trouble);
+	if (trouble.reason != NULL)
+		return trouble;
+
+	Assert(relation->route != NULL);
+	if (relation->nkeys == 0 && needs_key && ((const TkTopicRoute *) relation->route)->compacted)
+	{
+		trouble.reason = psprintf("table \"%s.%s\" has no key, and topic \"%s\" is compacted and takes no record without one",
+								  relation->schema, relation->table, relation->topic);
+		trouble.hint = "Choose a key: kafka.set_table(..., '{\"key\": [\"...\"]}'); or set the topic's cleanup.policy to delete. Then CALL kafka.resume().";
+	}
+	else if (relation->schemas != NULL && tk_schemas_register(relation->schemas, relation->topic, &trouble))
+		relation->schemas = NULL;
+	return trouble;
+}
+
+/* Returns the number of records. */
+static inline int
+encode_row(const TkRowChange *row, TkRecord *records)
+{
+	TkRelation *relation = row->change.relation;
+	TkTransaction *transaction = tk_emitted;
+	TkBuffer   *buffer = tk_append_buffer();
+	size_t		begin = buffer->len;
+	uint64		sequence = transaction->sequence;
+	uint64		total_order = transaction->total_order;
+	bool		copied = transaction->copied;
+	int			n;
+
+	transaction->copied |= row->as_snapshot;
+	n = tk_pipeline->options->envelope->encode(tk_encode_options, relation->plan, transaction, &row->change, buffer, records);
+	transaction->copied = copied;
+	if (unlikely(buffer->failed))
+	{
+		/* The change comes again, and counts then. */
+		transaction->total_order = total_order;
+		transaction->sequence = sequence;
+		tk_check_buffer(buffer, relation, begin);
+	}
+	return n;
+}
+
+void
+tk_emit_row(const TkRowChange *row)
+{
+	TkRelation *relation = row->change.relation;
+	TkRecord	records[TK_MAX_RECORDS];
+	TkTableTrouble trouble;
+	TkDelivery	delivery;
+	int			n;
+
+	Assert(tk_emitted->copied == (row->id.op == 'r'));
+	tk_emitted->xid = row->id.xid;
+	if (relation->outbox.routed)
+	{
+		Assert(row->change.operation == TK_INSERT);
+		emit_outbox(row);
+		return;
+	}
+
+	begin_delivery(&delivery, row);
+	trouble = find_trouble(row);
+	if (unlikely(trouble.reason != NULL))
+	{
+		if (tk_is_table_skipped(relation->relid, row->id.commit_lsn))
+			return;
+		if (!tk_wants_dead_letters())
+			tk_stop_at_table(&row->id, relation->relid, relation->schema, relation->table, &trouble);
+		delivery.obstacle.error = "table can't be sent";
+		delivery.obstacle.reason = trouble.reason;
+		delivery.obstacle.hint = trouble.hint;
+	}
+	delivery.keyed = &row->change;
+	delivery.topic = relation->topic;
+	delivery.route = relation->route;
+
+	tk_begin_event(relation);
+	n = encode_row(row, records);
+	(void) tk_deliver(&delivery, records, n);
+	tk_end_event(relation);
+}
+
+/* Appends the key of a change that has nothing else.  Returns null if it has no form in the pipeline's format either. */
+static TkSpan
+encode_key_alone(const TkChange *change)
+{
+	TkBuffer   *buffer = tk_append_buffer();
+	size_t		begin = buffer->len;
+	TkSpan		key = tk_encode_options->format == TK_FORMAT_JSON ? tk_append_new_key(change->relation->plan, change, buffer) :
+		tk_encode_json_key(tk_encode_options, change, buffer);
+
+	if (!buffer->failed)
+		return key;
+	tk_buffer_take_back(buffer, begin);
+	change->relation->unfit = NULL;
+	return TK_NULL_SPAN;
+}
+
+void
+tk_emit_undecodable(const TkRowChange *row, const char *schema, const char *table, const char *error)
+{
+	TkRelation *relation = row->change.relation;
+	TkRecord	record;
+	TkDelivery	delivery = {
+		.id = &row->id,.transaction = tk_emitted,.lsn = row->id.lsn,.op = row->id.op,
+		.schema = schema,.table = table,.partition = TK_PARTITION_BY_KEY,
+		.obstacle = {.error = "change can't be decoded",.hint = TK_REFUSED_HINT}
+	};
+
+	delivery.obstacle.reason = psprintf(row->id.op == 'r' ? "an existing row of table \"%s.%s\" can't be read: %s" :
+										"a change of table \"%s.%s\" can't be decoded: %s", schema, table, error);
+	tk_emitted->xid = row->id.xid;
+	tk_begin_event(relation);
+	tk_record_init(&record, TK_NULL_SPAN, TK_NULL_SPAN);
+	if (relation != NULL)
+	{
+		Assert(relation->plan != NULL);
+		delivery.schema = relation->schema;
+		delivery.table = relation->table;
+		delivery.topic = relation->topic;
+		record.key = encode_key_alone(&row->change);
+		tk_count_event(tk_emitted, relation);
+		tk_emitted->sequence++;
+		if (tk_encode_options->metadata_headers)
+			tk_record_add_metadata(&record, row->id.op, tk_encode_options, tk_emitted, tk_append_buffer());
+	}
+	(void) tk_deliver(&delivery, &record, 1);
+	tk_end_event(relation);
+}

@@ -1,0 +1,32 @@
+/*
+ * row.h
+ *	  Changes of tables become records.
+ */
+#ifndef TK_ROW_H
+#define TK_ROW_H
+
+#include "postgres.h"
+
+#include "records/change.h"
+#include "server/change_id.h"
+
+/* A change of a table, whose masks are applied already */
+typedef struct TkRowChange
+{
+	TkChangeId	id;
+	bool		as_snapshot;	/* the stream sends this row in place of the snapshot, with op "r" */
+	TkChange	change;
+} TkRowChange;
+
+/* Finds the name of a new description's topic, and has the encoder plan its rows.  The plan lasts as long as "context". */
+extern void tk_plan_relation(TkRelation *relation, MemoryContext context);
+
+extern void tk_emit_row(const TkRowChange *row);
+
+/*
+ * A change can't be decoded.  row->change.relation is NULL, or row->change.new has the columns of the key.  schema, table:
+ * of the table that was changed.  All texts are UTF-8.
+ */
+extern void tk_emit_undecodable(const TkRowChange *row, const char *schema, const char *table, const char *error);
+
+#endif							/* TK_ROW_H */

@@ -1,0 +1,29 @@
+/*
+ * skips.h
+ *	  The changes that kafka.skip() has left out, and those that Kafka has refused.
+ */
+#ifndef TK_SKIPS_H
+#define TK_SKIPS_H
+
+#include "postgres.h"
+
+#include "nodes/pg_list.h"
+
+#include "server/change_id.h"
+
+/* Takes a List of TkSkip, which must last as long as the process. */
+extern void tk_skips_init(List *skips);
+
+/* Has kafka.skip() left out this change, transaction or block? */
+extern bool tk_is_skipped(const TkChangeId *id);
+
+/* Returns why Kafka has refused a record of this change in an earlier start, or NULL. */
+extern const char *tk_find_refusal(const TkChangeId *id);
+
+/*
+ * Has kafka.skip() left out the table's changes that can't be sent, in the transaction with this commit record?  Invalid
+ * asks for any transaction.
+ */
+extern bool tk_is_table_skipped(Oid relid, XLogRecPtr commit_lsn);
+
+#endif							/* TK_SKIPS_H */

@@ -1,0 +1,75 @@
+/*
+ * stop.c
+ *	  Stops a pipeline at something that kafka.skip() can leave out.
+ *
+ * Decoding forbids writes, so these functions only note the change and raise an error.  The worker stores the note in
+ * kafka.skipped_change when it handles that error.  After a crash before that, the next start finds the change again.
+ */
+#include "postgres.h"
+
+#include "emit/stop.h"
+#include "protocol/append.h"
+#include "protocol/control.h"
+#include "protocol/pipeline.h"
+#include "server/process.h"
+#include "server/registry.h"
+
+static TkStop stop;
+
+static void
+note_stop(const TkChangeId *id, const char *description)
+{
+	static char shown[TK_REASON_MAX];
+
+	tk_show_utf8(shown, sizeof(shown), description);
+	stop.id = *id;
+	stop.description = shown;
+}
+
+void
+tk_stop_at_change(const TkChangeId *id, const char *description, const char *hint, const char *reason)
+{
+	note_stop(id, description);
+	tk_stop_sticky(TK_STATE_FAILED, psprintf("%s CALL kafka.skip() goes on without this change.", hint), "%s", reason);
+}
+
+void
+tk_stop_at_transaction(XLogRecPtr commit_lsn, const char *hint, const char *reason)
+{
+	TkChangeId	id = {.commit_lsn = commit_lsn,.lsn = commit_lsn};
+
+	note_stop(&id, psprintf("the transaction that committed at " TK_LSN ", as a whole", LSN_FORMAT_ARGS(commit_lsn)));
+	tk_stop_sticky(TK_STATE_FAILED, psprintf("%s CALL kafka.skip() goes on without this transaction.", hint), "%s", reason);
+}
+
+void
+tk_stop_at_table(const TkChangeId *id, Oid relid, const char *schema, const char *table, const TkTableTrouble *trouble)
+{
+	TkChangeId	all = {.commit_lsn = tk_current_checkpoint->end_lsn,.lsn = tk_current_checkpoint->end_lsn};
+
+	if (id != NULL)
+		all = *id;
+	all.number = TK_CHANGES_OF_TABLE(relid);
+	note_stop(&all, psprintf("the changes of table \"%s.%s\" that can't be sent", schema, table));
+	tk_stop_sticky(TK_STATE_FAILED,
+				   psprintf("%s CALL kafka.skip() goes on without what this table has committed until then and can't be sent.",
+							trouble->hint),
+				   "%s", trouble->reason);
+}
+
+void
+tk_restart_without_change(const TkChangeId *id, const char *description, const char *reason)
+{
+	static char shown[TK_REASON_MAX];
+
+	note_stop(id, description);
+	tk_show_utf8(shown, sizeof(shown), reason);
+	stop.refusal = shown;
+	tk_restart_silently(psprintf("pipeline \"%s\" leaves out %s", NameStr(tk_pipeline->entry->name), stop.description));
+}
+
+const TkStop *
+tk_last_stop(void)
+{
+	return &stop;
+}

@@ -1,0 +1,34 @@
+/*
+ * suspect.h
+ *	  Sends records alone, to find the one for which Kafka has refused a batch.
+ */
+#ifndef TK_SUSPECT_H
+#define TK_SUSPECT_H
+
+#include "postgres.h"
+
+#include "emit/topics.h"
+#include "protocol/pipeline.h"
+#include "server/change_id.h"
+#include "server/registry.h"
+
+/* What tk_judge_refused() is told about a record that was sent alone */
+typedef struct TkSuspect
+{
+	TkChangeId	id;
+	bool		is_letter;		/* the record is the change's dead letter */
+} TkSuspect;
+
+/* Has Kafka refused something that hasn't been found yet? */
+static inline bool
+tk_has_open_refusal(void)
+{
+	const TkRefusal *refusal = &tk_pipeline->entry->refusal;
+
+	return unlikely(refusal->first != 0 || refusal->topic);
+}
+
+/* In that case: has the record that was appended last sent alone, if it may be the one. */
+extern void tk_isolate_suspect(const TkChangeId *id, const TkTopicRoute *route, bool is_letter);
+
+#endif							/* TK_SUSPECT_H */

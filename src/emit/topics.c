@@ -1,0 +1,834 @@
+/*
+ * topics.c
+ *	  The topics of a pipeline: which table has which, and that they exist.
+ *
+ * Names of tables are longer and freer than those of topics, so two tables may get
+ * the same topic.  Defining a pipeline, renaming a table and altering a publication
+ * fail in this case (sql/checks.c).  But a table can join a publication without any
+ * of these: FOR ALL TABLES and FOR TABLES IN SCHEMA include new tables, and event
+ * triggers can be switched off.  So the worker checks again, each time that a table
+ * is described, and stops rather than mix two tables in one topic.
+ *
+ * It goes by the catalog at the time of the change: a topic passes from one table to
+ * another if the first was dropped, renamed or removed from the publication before.
+ */
+#include "postgres.h"
+
+#include "catalog/partition.h"
+#include "catalog/pg_publication.h"
+#include "miscadmin.h"
+#include "common/hashfn.h"
+#include "utils/builtins.h"
+#include "utils/hsearch.h"
+#include "utils/lsyscache.h"
+#include "utils/memutils.h"
+#include "utils/syscache.h"
+
+#include "emit/skips.h"
+#include "emit/topics.h"
+#include "kafka/kafka_survey.h"
+#include "kafka/progress_topic.h"
+#include "protocol/control.h"
+#include "protocol/patience.h"
+#include "protocol/pipeline.h"
+#include "protocol/task.h"
+#include "records/route.h"
+#include "server/clock.h"
+#include "server/leaves.h"
+#include "server/pg_compat.h"
+#include "server/process.h"
+#include "server/registry.h"
+
+/* How long a topic may take to be described or created. */
+#define TOPIC_PATIENCE_US INT64CONST(30000000)
+
+/* How long a start waits for Kafka's first answer, before the launcher's backoff takes over */
+#define REACH_PATIENCE_US INT64CONST(5000000)
+
+/* How long the progress topic's configuration may take to be read */
+#define POLICY_PATIENCE_US INT64CONST(60000000)
+
+/* Kafka's answer that a topic or partition can't be used holds for at most so long. */
+#define ANSWER_LASTS_US INT64CONST(10000000)
+
+/* The same question is not asked more often than this. */
+#define ASK_PAUSE_US INT64CONST(100000)
+
+/* After so long every broker knows of a new topic or partition. */
+#define PROPAGATION_US INT64CONST(1000000)
+
+/* How long a start waits for the limits of topics, and how many topics it asks about at a time */
+#define LIMITS_PATIENCE_US INT64CONST(10000000)
+#define LIMITS_AT_A_TIME 200
+
+/* Headers and varints of a record are counted only if its key and value come so close to the limit. */
+#define MARGIN 2048
+
+/* A topic that kafka.set_table() has given to tables */
+typedef struct ChosenTopic
+{
+	char		topic[TK_TOPIC_MAX + 1];	/* hash key */
+	List	   *tables;			/* their OIDs */
+} ChosenTopic;
+
+static HTAB *routes;
+static HTAB *chosen_topics;
+static TkClientLimits client_limits;
+const TkClientLimits *const tk_client_limits = &client_limits;
+
+/* The end of the WAL when this start had checked the topics of all tables; Invalid: it hasn't yet */
+static XLogRecPtr claimed_until = InvalidXLogRecPtr;
+static bool started = false;	/* the topics of all tables are there, and their limits have been asked for */
+
+/* Names that Kafka takes for the same have one route, which has the spelling of the first of them. */
+static int
+match_topics(const void *a, const void *b, Size size)
+{
+	return tk_compare_topics((const char *) a, (const char *) b);
+}
+
+static uint32
+hash_topic(const void *topic, Size size)
+{
+	char		unified[TK_TOPIC_MAX + 1];
+	int			len = 0;
+
+	for (const char *c = (const char *) topic; *c != '\0'; c++)
+		unified[len++] = *c == '.' ? '_' : *c;
+	return hash_bytes((unsigned char *) unified, len);
+}
+
+void
+tk_topics_init(void)
+{
+	TkProducer *producer = tk_current_producer();
+	HASHCTL		control = {0};
+	ListCell   *lc;
+
+	client_limits.record = tk_producer_max_record(producer);
+	client_limits.queue = tk_producer_max_queue(producer);
+	client_limits.compresses = tk_producer_compresses(producer);
+	control.keysize = TK_TOPIC_MAX + 1;
+	control.entrysize = sizeof(TkTopicRoute);
+	control.hash = hash_topic;
+	control.match = match_topics;
+	control.hcxt = tk_pipeline->context;
+	routes = hash_create("transactional_kafka topics", 64, &control, HASH_ELEM | HASH_FUNCTION | HASH_COMPARE | HASH_CONTEXT);
+
+	control.entrysize = sizeof(ChosenTopic);
+	control.keycopy = (HashCopyFunc) (pg_funcptr_t) strlcpy;
+	chosen_topics = hash_create("transactional_kafka chosen topics", 64, &control,
+								HASH_ELEM | HASH_FUNCTION | HASH_COMPARE | HASH_KEYCOPY | HASH_CONTEXT);
+	foreach(lc, tk_pipeline->tables)
+	{
+		const TkTableEntry *entry = (const TkTableEntry *) lfirst(lc);
+		ChosenTopic *chosen;
+		bool		found;
+
+		if (entry->settings.topic == NULL)
+			continue;
+		Assert(strlen(entry->settings.topic) <= TK_TOPIC_MAX && CurrentMemoryContext == tk_pipeline->context);
+		chosen = hash_search(chosen_topics, entry->settings.topic, HASH_ENTER, &found);
+		chosen->tables = lappend_oid(found ? chosen->tables : NIL, entry->relid);
+	}
+}
+
+bool
+tk_wants_dead_letters(void)
+{
+	return tk_pipeline->options->undeliverable == TK_UNDELIVERABLE_DEAD_LETTER;
+}
+
+size_t
+tk_batch_limit(const TkTopicRoute *route)
+{
+	return client_limits.compresses && !tk_wants_dead_letters() ? 0 : route->max_batch;
+}
+
+/* The topic was asked for its limits: precomputes the size up to which a record needs no closer look. */
+static void
+note_limit(TkTopicRoute *route)
+{
+	size_t		limit = Min(client_limits.record, client_limits.queue);
+
+	if (tk_batch_limit(route) > 0)
+		limit = Min(limit, tk_batch_limit(route));
+	route->easy = limit > MARGIN ? limit - MARGIN : 0;
+}
+
+const TkTableEntry *
+tk_table_entry(Oid relid)
+{
+	return tk_find_table_entry(tk_pipeline->tables, relid);
+}
+
+/*
+ * Does an earlier answer hold for this change, or with NULL for the start?  It doesn't if the transaction has committed later, because
+ * somebody may have created the topic just before.
+ */
+static bool
+answer_holds(const TkChangeId *id, const TkAsked *asked)
+{
+	return asked->us != 0 && (id == NULL || id->commit_lsn < asked->lsn) && tk_now_us() - asked->us < ANSWER_LASTS_US;
+}
+
+static void
+note_asking(TkAsked *asked)
+{
+	while (asked->us != 0 && tk_now_us() < asked->us + ASK_PAUSE_US)
+		tk_sleep_briefly(tk_ms_until(asked->us + ASK_PAUSE_US));
+	asked->lsn = tk_flush_position(NULL);
+	asked->us = tk_now_us();
+}
+
+/* Does every broker know by now what was created before the change committed?  A backlog waits only once. */
+static bool
+has_propagated(const TkChangeId *id)
+{
+	static TkAsked first;
+
+	if (!answer_holds(id, &first))
+		note_asking(&first);
+	return tk_now_us() - first.us >= PROPAGATION_US;
+}
+
+static bool
+is_verdict(TkKafkaStatus status, const TkKafkaError *error)
+{
+	return status != TK_KAFKA_OK && tk_kafka_verdict(error->code) == TK_REFUSES_TOPIC;
+}
+
+/*
+ * Asks how many partitions a topic has; 0: it doesn't exist.  Returns false if Kafka refuses the topic.  With fewer
+ * than "expected", asks until the broker must know the truth.
+ */
+static bool
+count_partitions(const TkChangeId *id, const char *topic, int64 expected, const char *doing, int *partitions, TkKafkaError *error)
+{
+	TkProducer *producer = tk_current_producer();	/* threads may be using the others */
+	int64		deadline = tk_now_us() + TOPIC_PATIENCE_US;
+	TkKafkaStatus status;
+
+	for (;;)
+	{
+		bool		certain = expected == 0 || has_propagated(id);
+
+		do
+		{
+			status = tk_topic_describe(producer, topic, &tk_kafka_slice, partitions, error);
+		} while (tk_kafka_again(is_verdict(status, error) ? TK_KAFKA_OK : status, error, deadline, doing));
+		if (status != TK_KAFKA_OK || certain || *partitions >= expected)
+			return status == TK_KAFKA_OK;
+		tk_sleep_briefly(ASK_PAUSE_US / 1000);
+	}
+}
+
+/* Returns false if Kafka refuses the topic. */
+static bool
+create_topic(const char *topic, TkTopicSpec *spec, const char *doing, TkKafkaError *error)
+{
+	int64		deadline = tk_now_us() + TOPIC_PATIENCE_US;
+	bool		progress = strcmp(topic, tk_pipeline->progress_topic) == 0;
+	TkKafkaStatus status;
+
+	do
+	{
+		status = tk_topic_create(tk_current_producer(), topic, spec, &tk_kafka_slice, error);
+		if (status != TK_KAFKA_OK && progress && tk_progress_topic_reduce(spec, error->code))
+			status = TK_KAFKA_RETRY;
+		else if (is_verdict(status, error))
+			status = TK_KAFKA_OK;
+	} while (tk_kafka_again(status, error, deadline, doing));
+	if (error->status != TK_KAFKA_OK)
+		return false;
+	ereport(LOG, (errmsg("pipeline \"%s\" created topic \"%s\"", NameStr(tk_pipeline->entry->name), topic)));
+	return true;
+}
+
+static char *
+describe_refusal(const char *doing, const TkKafkaError *error, bool *denied)
+{
+	if (denied == NULL)
+		tk_kafka_failed(doing, error);
+	*denied = error->cause == TK_CAUSE_AUTHORIZATION;
+	return psprintf("%s while %s: %s", *denied ? "not authorized" : "refused configuration", doing, error->message);
+}
+
+/*
+ * Makes sure that the topic exists.  If it can't be used, the pipeline stops; or,
+ * with "denied", the reason is returned (palloc'd), and *denied says whether an ACL
+ * is missing.  *partitions: how many the topic has, 0 if it is new.  expected: see count_partitions().
+ */
+static char *
+ensure_topic(const TkChangeId *id, const char *topic, TkTopicSpec *spec, int expected, bool *denied, int *partitions)
+{
+	TkKafkaError error;
+	char		doing[TK_TOPIC_MAX + 32];
+
+	if (denied != NULL)
+		*denied = false;
+	snprintf(doing, sizeof(doing), "looking for topic \"%s\"", topic);
+	if (!count_partitions(id, topic, expected, doing, partitions, &error))
+		return describe_refusal(doing, &error, denied);
+	if (*partitions > 0)
+		return NULL;
+	if (!tk_pipeline->options->create_topics)
+	{
+		if (denied != NULL)
+			return psprintf("topic \"%s\" does not exist and create_topics is false", topic);
+		tk_stop_sticky(TK_STATE_FAILED,
+					   "Create the topic, or set the option create_topics to true; then CALL kafka.resume().",
+					   "topic \"%s\" does not exist and create_topics is false", topic);
+	}
+	snprintf(doing, sizeof(doing), "creating topic \"%s\"", topic);
+	return create_topic(topic, spec, doing, &error) ? NULL : describe_refusal(doing, &error, denied);
+}
+
+/* Returns the route of a topic, which may not exist yet. */
+static TkTopicRoute *
+route_entry(const char *topic)
+{
+	char		key[TK_TOPIC_MAX + 1] = {0};
+	TkTopicRoute *route;
+	bool		found;
+
+	strlcpy(key, topic, sizeof(key));
+	route = hash_search(routes, key, HASH_ENTER, &found);
+	if (!found)
+		memset((char *) route + sizeof(key), 0, sizeof(TkTopicRoute) - sizeof(key));
+	return route;
+}
+
+/*
+ * Asks for the topics' max.message.bytes.  If Kafka doesn't tell, only the broker's
+ * refusal of a record will.
+ */
+static void
+ask_limits(TkTopicRoute **asked, int n)
+{
+	TkProducer *producer = tk_current_producer();
+	int64		deadline = tk_now_us() + LIMITS_PATIENCE_US;
+	const char *topics[LIMITS_AT_A_TIME];
+	TkTopicLimits limits[LIMITS_AT_A_TIME];
+	TkKafkaStatus status;
+	TkKafkaError error;
+
+	for (int i = 0; i < n; i++)
+		topics[i] = asked[i]->to.topic;
+	while ((status = tk_topic_limits(producer, topics, n, &tk_kafka_slice, limits, &error)) == TK_KAFKA_RETRY &&
+		   tk_now_us() < deadline)
+		(void) tk_kafka_again(status, &error, PG_INT64_MAX, "reading the limits of topics");
+	tk_wait_end();
+	if (status == TK_KAFKA_OK)
+		(void) tk_kafka_again(status, &error, PG_INT64_MAX, "reading the limits of topics");
+	else
+		ereport(LOG,
+				(errmsg("pipeline \"%s\" can't ask for the limits of its topics: %s",
+						NameStr(tk_pipeline->entry->name), error.message),
+				 errdetail("A record that is too large for its topic is noticed only when Kafka refuses it.")));
+	for (int i = 0; i < n; i++)
+	{
+		static bool said = false;
+
+		asked[i]->asked = true;
+		asked[i]->max_batch = limits[i].max_batch;
+		asked[i]->compacted = limits[i].compacted;
+		note_limit(asked[i]);
+		if (status != TK_KAFKA_OK || limits[i].max_batch > 0 || said)
+			continue;
+		said = true;
+		ereport(LOG,
+				(errmsg("pipeline \"%s\" may not ask for the max.message.bytes of topic \"%s\", and perhaps others",
+						NameStr(tk_pipeline->entry->name), asked[i]->to.topic),
+				 errdetail("A record that is too large for it is noticed only when Kafka refuses it."),
+				 errhint("Grant the ACL DescribeConfigs on the topic.")));
+	}
+}
+
+/* Are the producers' batches too large for the topic?  Then notes how large they may be, for the next start. */
+static bool
+batches_too_large(const TkTopicRoute *route)
+{
+	TkPipelineEntry *entry = tk_pipeline->entry;
+
+	if (route->max_batch == 0 || route->max_batch >= tk_producer_batch_size(tk_current_producer()))
+		return false;
+	if (entry->batch_limit == 0 || (int64) route->max_batch < entry->batch_limit)
+		entry->batch_limit = (int64) route->max_batch;
+	return true;
+}
+
+/* Asks for the limits of all topics that exist, before the start begins its first transaction. */
+static void
+ask_all_limits(void)
+{
+	HASH_SEQ_STATUS status;
+	TkTopicRoute *route;
+	TkTopicRoute *asked[LIMITS_AT_A_TIME];
+	int			n = 0;
+	bool		renew = false;
+
+	hash_seq_init(&status, routes);
+	while ((route = hash_seq_search(&status)) != NULL)
+	{
+		if (!route->exists || route->asked)
+			continue;
+		asked[n++] = route;
+		if (n == LIMITS_AT_A_TIME)
+		{
+			ask_limits(asked, n);
+			n = 0;
+		}
+	}
+	if (n > 0)
+		ask_limits(asked, n);
+
+	hash_seq_init(&status, routes);
+	while ((route = hash_seq_search(&status)) != NULL)
+		renew |= batches_too_large(route);
+	if (renew)
+	{
+		for (int i = 0; i < tk_pool->size; i++)
+			tk_renew_producer(i);
+	}
+	started = true;
+}
+
+/*
+ * Returns why the topic can't exist beside the one that has the route, or NULL.
+ * Kafka refuses to create a topic whose name is too like another's.  A table's new
+ * name in the WAL can ask for one, and anybody's call of produce().
+ */
+static char *
+spelling_problem(const TkTopicRoute *route, const char *topic)
+{
+	if (strcmp(route->to.topic, topic) == 0)
+		return NULL;
+	return psprintf("topic \"%s\" can't exist beside \"%s\": Kafka refuses names that differ only in \".\" and \"_\"", topic,
+					route->to.topic);
+}
+
+static void
+note_problem(TkTopicRoute *route, char *problem)
+{
+	if (route->problem != NULL)
+		pfree(route->problem);
+	route->problem = problem == NULL ? NULL : MemoryContextStrdup(tk_pipeline->context, problem);
+	if (problem != NULL)
+		pfree(problem);
+}
+
+/* Makes sure that the route's topic exists.  forgiving: the route notes why it can't be used, for a while. */
+static void
+ensure_route(const TkChangeId *id, TkTopicRoute *route, bool forgiving)
+{
+	TkTopicSpec spec = {0};
+	bool		expected;
+
+	if (route->exists || (forgiving && route->problem != NULL && answer_holds(id, &route->problem_asked)))
+		return;
+
+	/* A topic's absence is doubted when it is news, and would make dead letters. */
+	expected = route->problem == NULL && !tk_pipeline->options->create_topics && tk_wants_dead_letters();
+	note_asking(&route->problem_asked);
+	spec.partitions = tk_pipeline->options->topic_partitions;
+	spec.replication_factor = tk_pipeline->options->topic_replication_factor;
+	spec.nconfigs = tk_pipeline->options->ntopic_configs;
+	spec.configs = tk_pipeline->options->topic_configs;
+	note_problem(route, ensure_topic(id, route->to.topic, &spec, expected ? 1 : 0, forgiving ? &route->denied : NULL,
+									 &route->to.partitions));
+	if (route->problem != NULL)
+		return;
+	route->exists = true;
+	if (!started)
+		return;
+	ask_limits(&route, 1);
+
+	/*
+	 * A transaction may be open, so the producers can't be replaced now.  The next start does that; this is no
+	 * failure.
+	 */
+	if (batches_too_large(route))
+	{
+		ereport(LOG,
+				(errmsg("pipeline \"%s\" restarts with smaller batches: topic \"%s\" allows at most %zu bytes",
+						NameStr(tk_pipeline->entry->name), route->to.topic, route->max_batch)));
+		tk_restart_silently(psprintf("batches are larger than topic \"%s\" allows", route->to.topic));
+	}
+}
+
+/*
+ * Asks whether we may write to a topic by now.  librdkafka could find that out only at the cost of a transaction, so our
+ * own connection asks.  If that fails, Kafka's earlier refusal stands for as long as this process runs.
+ */
+static bool
+may_write_again(const char *topic)
+{
+	static const TkKafkaWait wait = {TOPIC_PATIENCE_US / 1000, tk_is_interrupted};
+	static TkRpc *rpc = NULL;
+	static bool unable = false;
+	TkTopicSurvey survey = {.topic = topic};
+	TkKafkaError error;
+
+	if (rpc == NULL && !unable)
+		unable = (rpc = tk_rpc_create(tk_pipeline->conf, &error)) == NULL;
+	while (!unable && tk_survey_writing(rpc, &survey, 1, &wait, &error) != TK_KAFKA_OK)
+	{
+		unable = error.cause != TK_CAUSE_INTERRUPTED;
+		if (!unable)
+			(void) tk_kafka_again(TK_KAFKA_RETRY, &error, PG_INT64_MAX, "asking for the ACLs of a topic");
+	}
+	return !unable && survey.may_write;
+}
+
+/* Kafka has refused an earlier start's record for the topic.  remembered: the topic's entry in shared memory. */
+static void
+check_denied(const TkChangeId *id, TkTopicRoute *route, char *remembered)
+{
+	if (route->problem != NULL && answer_holds(id, &route->problem_asked))
+		return;
+	note_asking(&route->problem_asked);
+	if (!may_write_again(route->to.topic))
+	{
+		note_problem(route, psprintf("topic \"%s\" may not be written: it needs the ACL Write", route->to.topic));
+		return;
+	}
+	note_problem(route, NULL);
+	remembered[0] = '\0';
+}
+
+/* Makes the route of a topic that a record names.  Returns why the topic can't be used, or NULL. */
+static const char *
+ensure_chosen_route(const TkChangeId *id, TkTopicRoute *route)
+{
+	TkRefusal  *refusal = &tk_pipeline->entry->refusal;
+
+	if (!route->chosen_by_data)
+		route->chosen_by_data = !OidIsValid(route->table) && !route->reserved;
+	if (!route->exists)
+		ensure_route(id, route, true);
+	for (int i = 0; i < Min(refusal->ntopics, TK_REFUSED_TOPICS) && route->exists; i++)
+		if (strcmp(refusal->topics[i], route->to.topic) == 0)
+			check_denied(id, route, refusal->topics[i]);
+	return route->problem;
+}
+
+bool
+tk_topics_chosen_by_data(void)
+{
+	HASH_SEQ_STATUS status;
+	TkTopicRoute *route;
+	bool		any = false;
+
+	if (routes == NULL)
+		return false;			/* the start has not made any route yet */
+	hash_seq_init(&status, routes);
+	while ((route = hash_seq_search(&status)) != NULL)
+		any |= route->chosen_by_data;
+	return any;
+}
+
+TkTopicRoute *
+tk_find_route(const TkChangeId *id, const char *topic, const char **problem)
+{
+	TkTopicRoute *route = route_entry(topic);
+
+	*problem = tk_topic_problem(topic);
+	if (*problem == NULL)
+		*problem = spelling_problem(route, topic);
+	if (*problem == NULL)
+		*problem = ensure_chosen_route(id, route);
+	return route;
+}
+
+bool
+tk_has_partition(const TkChangeId *id, TkTopicRoute *route, int partition)
+{
+	bool		news = route->partitions_asked.us == 0;
+	TkKafkaError error;
+	char		doing[TK_TOPIC_MAX + 32];
+
+	if (partition < route->known_partitions)
+		return true;
+	if (answer_holds(id, &route->partitions_asked))
+		return false;
+
+	/* The topic may have got more partitions. */
+	note_asking(&route->partitions_asked);
+	snprintf(doing, sizeof(doing), "looking for topic \"%s\"", route->to.topic);
+	if (!count_partitions(id, route->to.topic, news ? (int64) partition + 1 : 0, doing, &route->known_partitions, &error))
+		tk_kafka_failed(doing, &error);
+	if (partition >= route->known_partitions && route->known_partitions > 0)
+		return false;
+
+	/* An unknown topic says nothing of the partition.  If the topic was deleted, the producer finds that out. */
+	route->partitions_asked.us = 0;
+	return true;
+}
+
+TkTopicRoute *
+tk_reserved_route(const char *topic)
+{
+	TkTopicRoute *route = route_entry(topic);
+
+	ensure_route(NULL, route, false);
+	route->reserved = true;
+	return route;
+}
+
+/* ----------------------------------------------------------------
+ * Tables
+ * ----------------------------------------------------------------
+ */
+
+const char *
+tk_table_topic(Oid relid, const char *schema, const char *table, char topic[TK_TOPIC_MAX + 1])
+{
+	const TkTableEntry *entry = tk_table_entry(relid);
+	const char *problem = tk_route_topic(tk_pipeline->definition->name, schema, table,
+										 entry ? entry->settings.topic : NULL, topic);
+
+	if (problem != NULL)
+		return psprintf("topic of table \"%s.%s\": %s", schema, table, problem);
+	if (tk_compare_topics(topic, tk_pipeline->progress_topic) == 0)
+		return psprintf("topic of table \"%s.%s\": \"%s\" is the progress topic", schema, table, topic);
+	return NULL;
+}
+
+/* Is this the topic that the table gets by its name? */
+static bool
+has_default_topic(Oid relid, const char *topic)
+{
+	char	   *table = get_rel_name(relid);
+	char	   *schema = table != NULL ? get_namespace_name(get_rel_namespace(relid)) : NULL;
+	char		its[TK_TOPIC_MAX + 1];
+
+	if (schema == NULL)
+		return false;
+	return tk_table_topic(relid, tk_to_utf8(schema), tk_to_utf8(table), its) == NULL && tk_compare_topics(its, topic) == 0;
+}
+
+/* Returns another table that has a right to the topic; Invalid: there is none. */
+static Oid
+rival_of(Oid relid, const TkTopicRoute *route, bool given)
+{
+	const ChosenTopic *chosen;
+	ListCell   *lc;
+
+	if (OidIsValid(route->table) && route->table != relid && tk_is_published(tk_pipeline->definition, route->table) &&
+		has_default_topic(route->table, route->to.topic))
+		return route->table;
+	if (given)
+		return InvalidOid;
+	if (OidIsValid(route->outbox) && route->outbox != relid && tk_is_published(tk_pipeline->definition, route->outbox))
+		return route->outbox;
+
+	/*
+	 * kafka.set_table() and each start compare the settings with the tables' names of that time.  WAL from before
+	 * has other names, so only tables that were created since are compared here.
+	 */
+	if (claimed_until != InvalidXLogRecPtr && tk_wal_position() <= claimed_until)
+		return InvalidOid;
+	chosen = hash_search(chosen_topics, route->to.topic, HASH_FIND, NULL);
+	foreach(lc, chosen != NULL ? chosen->tables : NIL)
+	{
+		if (lfirst_oid(lc) != relid && tk_is_published(tk_pipeline->definition, lfirst_oid(lc)))
+			return lfirst_oid(lc);
+	}
+	return InvalidOid;
+}
+
+/* Gives the table its topic; or returns NULL, and *trouble says why. */
+static TkTopicRoute *
+claim(Oid relid, const char *schema, const char *table, TkTableTrouble *trouble)
+{
+	char		topic[TK_TOPIC_MAX + 1];
+	const TkTableEntry *entry = tk_table_entry(relid);
+	bool		given = entry != NULL && entry->settings.topic != NULL;
+	TkTopicRoute *route;
+	Oid			rival;
+
+	trouble->hint = "Give the table another topic with kafka.set_table(), then CALL kafka.resume().";
+	trouble->reason = tk_table_topic(relid, schema, table, topic);
+	if (trouble->reason != NULL)
+		return NULL;
+	route = route_entry(topic);
+	if (route->reserved)
+	{
+		trouble->reason = psprintf("topic of table \"%s.%s\": \"%s\" is for what the pipeline itself writes", schema, table,
+								   route->to.topic);
+		return NULL;
+	}
+	rival = rival_of(relid, route, given);
+	if (OidIsValid(rival))
+	{
+		trouble->reason = psprintf("tables %s and \"%s.%s\" would share the topic \"%s\"",
+								   tk_to_utf8(tk_qualified_name(rival)), schema, table, route->to.topic);
+		trouble->hint = "Give one of them a topic of its own with kafka.set_table(), then CALL kafka.resume().";
+		return NULL;
+	}
+	trouble->reason = spelling_problem(route, topic);
+	if (trouble->reason != NULL)
+	{
+		trouble->hint = "Give one table another topic with kafka.set_table(), or delete the topic that is not needed any more; then CALL kafka.resume().";
+		return NULL;
+	}
+	if (!given)
+		route->table = relid;
+	return route;
+}
+
+/* Makes sure that the topic exists; or returns false, and *trouble says why it doesn't. */
+static bool
+ensure_table_route(const TkChangeId *id, TkTopicRoute *route, TkTableTrouble *trouble)
+{
+	ensure_route(id, route, true);
+	trouble->reason = route->problem;
+	trouble->hint = route->denied ? "Grant it in Kafka's ACLs, then CALL kafka.resume()." :
+		"Create the topic, or give the table another one with kafka.set_table(); then CALL kafka.resume().";
+	return route->problem == NULL;
+}
+
+TkTopicRoute *
+tk_table_route(const TkChangeId *id, Oid relid, const char *schema, const char *table, TkTableTrouble *trouble)
+{
+	TkTopicRoute *route = claim(relid, schema, table, trouble);
+
+	return route != NULL && ensure_table_route(id, route, trouble) ? route : NULL;
+}
+
+TkTopicRoute *
+tk_outbox_route(const TkChangeId *id, Oid relid, const char *topic, const char **problem)
+{
+	TkTopicRoute *route = route_entry(topic);
+	Oid			rival;
+
+	*problem = spelling_problem(route, topic);
+	if (*problem != NULL || route->outbox == relid)
+		return route;
+	if (route->reserved || tk_compare_topics(topic, tk_pipeline->progress_topic) == 0)
+		tk_stop_at_change(id, psprintf("a row of outbox %s", tk_to_utf8(tk_qualified_name(relid))), TK_NO_OUTBOX_HINT,
+						  psprintf("outbox %s: the topic \"%s\" is for what the pipeline itself writes",
+								   tk_to_utf8(tk_qualified_name(relid)), topic));
+
+	/* Several outboxes may share a topic, because their rows name it. */
+	rival = rival_of(relid, route, true);
+	if (OidIsValid(rival))
+		tk_stop_at_change(id, psprintf("a row of outbox %s", tk_to_utf8(tk_qualified_name(relid))),
+						  "Give the table another topic with kafka.set_table(), then CALL kafka.resume().",
+						  psprintf("table %s and outbox %s would share the topic \"%s\"", tk_to_utf8(tk_qualified_name(rival)),
+								   tk_to_utf8(tk_qualified_name(relid)), topic));
+	*problem = ensure_chosen_route(id, route);
+	if (*problem == NULL)
+		route->outbox = relid;
+	return route;
+}
+
+/*
+ * A table has no topic at a start: stops the pipeline, unless the table's rows are left out or become dead letters.
+ * In this case each row decides again.
+ */
+static void
+judge_trouble(const TkTableName *table, const TkTableTrouble *trouble)
+{
+	if (!tk_wants_dead_letters() && !tk_is_table_skipped(table->relid, InvalidXLogRecPtr))
+		tk_stop_at_table(NULL, table->relid, table->schema, table->table, trouble);
+	ereport(WARNING,
+			(errmsg("pipeline \"%s\" has no topic for table %s: %s", NameStr(tk_pipeline->entry->name), table->qualified,
+					tk_shown(trouble->reason)),
+			 errhint("%s", trouble->hint)));
+}
+
+void
+tk_ensure_table_topics(void)
+{
+	List	   *tables;
+	List	   *theirs = NIL;
+	ListCell   *lc;
+	ListCell   *lc2;
+	TkTableTrouble trouble;
+
+	/* Each table claims its topic before the first one is created.  The older table has the older right. */
+	tk_transaction_begin();
+	MemoryContextSwitchTo(tk_pipeline->context);
+	tables = tk_published_tables(tk_pipeline->definition);
+	foreach(lc, tables)
+	{
+		TkTableName *table = (TkTableName *) lfirst(lc);
+		const TkTableEntry *entry = tk_table_entry(table->relid);
+		TkTopicRoute *route = NULL;
+
+		if (entry == NULL || !entry->outbox)
+		{
+			route = claim(table->relid, table->schema, table->table, &trouble);
+			if (route == NULL)
+				judge_trouble(table, &trouble);
+		}
+		theirs = lappend(theirs, route);
+	}
+	claimed_until = tk_flush_position(NULL);
+	tk_transaction_commit();
+	MemoryContextSwitchTo(tk_pipeline->context);
+
+	forboth(lc, tables, lc2, theirs)
+	{
+		if (lfirst(lc2) != NULL && !ensure_table_route(NULL, (TkTopicRoute *) lfirst(lc2), &trouble))
+			judge_trouble((TkTableName *) lfirst(lc), &trouble);
+	}
+	ask_all_limits();
+	list_free(theirs);
+	list_free_deep(tables);
+}
+
+/* ----------------------------------------------------------------
+ * The progress topic
+ * ----------------------------------------------------------------
+ */
+
+/* The progress topic has one partition and is compacted.  The first start creates it. */
+void
+tk_ensure_progress_topic(void)
+{
+	const TkPipeline *p = tk_pipeline;
+	int64		began = tk_now_us();
+	int64		deadline;
+	TkKafkaStatus status;
+	int			partitions = 0;
+	char		policy[64] = "";
+	TkKafkaError error;
+
+	/*
+	 * This is the first call that needs an answer from Kafka.  Without an error it waits longer, because
+	 * librdkafka opens two connections in a row, each of which takes seconds with a distant broker.
+	 */
+	do
+		status = tk_topic_describe(tk_current_producer(), p->progress_topic, &tk_kafka_slice, &partitions, &error);
+	while (tk_kafka_again(status, &error, began + (error.cause == TK_CAUSE_TIMED_OUT ? TOPIC_PATIENCE_US : REACH_PATIENCE_US),
+						  "looking for the progress topic"));
+	if (partitions == 0)
+	{
+		TkTopicSpec spec = tk_progress_topic_spec(p->options->topic_replication_factor);
+
+		/* If the topic was used before, step 4 judges what its absence means. */
+		if (p->remembered.started && !p->accepting)
+			return;
+		(void) ensure_topic(NULL, p->progress_topic, &spec, 0, NULL, &partitions);
+		tk_claim_progress_topic(p->entry, p->progress_topic);
+		return;
+	}
+	if (partitions != 1)
+		tk_stop_sticky(TK_STATE_FAILED,
+					   p->remembered.started ? "Delete that topic, then CALL kafka.accept_position()." :
+					   "Delete that topic, then CALL kafka.resume(); or drop the pipeline and create it with another progress_topic.",
+					   "progress topic \"%s\" has %d partitions instead of 1", p->progress_topic, partitions);
+
+	deadline = tk_now_us() + POLICY_PATIENCE_US;
+	while (tk_kafka_again(tk_topic_config(tk_current_producer(), p->progress_topic, "cleanup.policy", &tk_kafka_slice,
+										  policy, sizeof(policy), &error), &error, deadline,
+						  "reading the progress topic's configuration"))
+		 /* again */ ;
+	if (strcmp(policy, "compact") != 0)
+		tk_stop_sticky(TK_STATE_FAILED, "Set the topic's cleanup.policy to compact, then CALL kafka.resume().",
+					   "progress topic \"%s\" has cleanup.policy \"%s\": Kafka would delete the pipeline's position",
+					   p->progress_topic, policy);
+}

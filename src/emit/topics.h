@@ -1,0 +1,105 @@
+/*
+ * topics.h
+ *	  The topics of a pipeline: which table has which, and that they exist.
+ */
+#ifndef TK_TOPICS_H
+#define TK_TOPICS_H
+
+#include "postgres.h"
+
+#include "emit/stop.h"
+#include "protocol/append.h"
+#include "server/catalog.h"
+
+/* When Kafka was asked something */
+typedef struct TkAsked
+{
+	XLogRecPtr	lsn;			/* the end of the WAL at that time */
+	int64		us;				/* 0: never */
+} TkAsked;
+
+/* A topic, and what is known of it */
+typedef struct TkTopicRoute
+{
+	TkDestination to;			/* the first field, as it begins with the name, which is the hash key */
+	bool		exists;
+	bool		chosen_by_data; /* a record names it, and no definition */
+	char	   *problem;		/* why the topic can't be used; NULL: it can, or wasn't tried */
+	TkAsked		problem_asked;	/* when that was found */
+	bool		denied;			/* an ACL is missing */
+	int			known_partitions;	/* it has at least so many; only records that name a partition ask */
+	TkAsked		partitions_asked;	/* when a partition was found missing */
+	bool		reserved;		/* for the pipeline's own records: no table may have it */
+	Oid			table;			/* the table that has the topic by its name; Invalid: none yet */
+	Oid			outbox;			/* an outbox whose records go there; Invalid: none yet */
+	bool		asked;			/* Kafka was asked for the topic's limits */
+	size_t		max_batch;		/* its max.message.bytes; 0: not known */
+	bool		compacted;		/* it takes no record without a key; false also if that is not known */
+	size_t		easy;			/* a record whose key and value are smaller is not too large */
+} TkTopicRoute;
+
+/* Needs the pool. */
+extern void tk_topics_init(void);
+
+/* What the pool's producers take: one record, the values in their queue.  Do they compress? */
+typedef struct TkClientLimits
+{
+	size_t		record;
+	size_t		queue;
+	bool		compresses;
+} TkClientLimits;
+
+extern const TkClientLimits *const tk_client_limits;
+
+/* Returns how large a batch of the topic may be; 0: that is not known, or only the broker can tell. */
+extern size_t tk_batch_limit(const TkTopicRoute *route);
+
+/* Does a description take the place of a record that can't be sent?  Else such a record stops the pipeline. */
+extern bool tk_wants_dead_letters(void);
+
+/* Makes sure that the topics of all published tables are there. */
+extern void tk_ensure_table_topics(void);
+
+/* Returns what kafka.set_table() has set for a table; NULL: nothing. */
+extern const TkTableEntry *tk_table_entry(Oid relid);
+
+/*
+ * Returns the route of a topic that a record of produce() names, and creates the
+ * topic if it doesn't exist.  *problem: why it can't be used, or NULL.
+ */
+extern TkTopicRoute *tk_find_route(const TkChangeId *id, const char *topic, const char **problem);
+
+/* Are there topics that records have named, and no definition? */
+extern bool tk_topics_chosen_by_data(void);
+
+/* Does the topic have that partition? */
+extern bool tk_has_partition(const TkChangeId *id, TkTopicRoute *route, int partition);
+
+/*
+ * Finds the name of the topic of a table's rows, by the table's names in UTF-8.
+ * Returns why there is none, or NULL.
+ */
+extern const char *tk_table_topic(Oid relid, const char *schema, const char *table, char topic[TK_TOPIC_MAX + 1]);
+
+/*
+ * Returns the route of a table, by its names in UTF-8.  NULL: it has
+ * none, and *trouble says why.  One reason is that the topic belongs to another
+ * table, unless kafka.set_table() gave it to both.  While a transaction is decoded
+ * this goes by the catalog at the time of the change.
+ */
+extern TkTopicRoute *tk_table_route(const TkChangeId *id, Oid relid, const char *schema, const char *table,
+									TkTableTrouble *trouble);
+
+#define TK_NO_OUTBOX_HINT \
+	"Let kafka.set_table() take the option route back, and CALL kafka.resume(): its rows are sent as changes."
+
+/* The same as tk_find_route() for a topic that a row of an outbox names. */
+extern TkTopicRoute *tk_outbox_route(const TkChangeId *id, Oid relid, const char *topic, const char **problem);
+
+/* Makes sure that a topic exists, and keeps it for the pipeline's own records. */
+extern TkTopicRoute *tk_reserved_route(const char *topic);
+
+/* Makes sure that the progress topic is there, and fit for its job. */
+extern void tk_ensure_progress_topic(void);
+
+#endif							/* TK_TOPICS_H */

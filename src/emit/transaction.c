@@ -1,0 +1,266 @@
+/*
+ * transaction.c
+ *	  The transaction whose changes become records: its begin, its end, and the records about both.
+ *
+ * With metadata headers the last record of a transaction says that it is the last.  So the newest record is sent only after
+ * the next one, or the commit, was read.
+ */
+#include "postgres.h"
+
+#include "mb/pg_wchar.h"
+#include "utils/hsearch.h"
+#include "utils/memutils.h"
+#include "utils/timestamp.h"
+
+#include "emit/dead_letter.h"
+#include "emit/encoding.h"
+#include "emit/record.h"
+#include "emit/schemas.h"
+#include "emit/skips.h"
+#include "emit/transaction.h"
+#include "protocol/closing.h"
+#include "protocol/control.h"
+#include "protocol/pipeline.h"
+#include "server/clock.h"
+#include "server/registry.h"
+
+/* The pipeline shows after so long that it waits for a new definition, and looks for it so often. */
+#define DEFINITION_LATE_US INT64CONST(5000000)
+#define DEFINITION_POLL_MS 10
+
+/* From the Unix epoch to PostgreSQL's */
+#define EPOCH_OFFSET_US ((int64) (POSTGRES_EPOCH_JDATE - UNIX_EPOCH_JDATE) * USECS_PER_DAY)
+
+/* Counts a table's events for transaction_metadata.  The table's description may be replaced within a transaction. */
+typedef struct Collection
+{
+	Oid			relid;			/* hash key */
+	TkRelation	counted;		/* has only the names and the order */
+	char		schema[NAMEDATALEN * MAX_CONVERSION_GROWTH];
+	char		table[NAMEDATALEN * MAX_CONVERSION_GROWTH];
+} Collection;
+
+static TkTransaction transaction;
+TkTransaction *const tk_emitted = &transaction;
+
+static bool has_records;
+static uint64 last_commit_end;	/* of the transaction before; 0: there was none */
+
+/* transaction_metadata */
+static TkTopicRoute *metadata_route;
+static TkRecordSchemas metadata_schemas;
+static HTAB *collections;
+static List *touched = NIL;		/* of TkRelation in "collections", in the order of their first events */
+
+static void
+init_metadata(void)
+{
+	HASHCTL		control = {.keysize = sizeof(Oid),.entrysize = sizeof(Collection),.hcxt = tk_pipeline->context};
+	char		topic[TK_TOPIC_MAX + 1];
+	TkTableTrouble trouble;
+
+	collections = hash_create("transactional_kafka collections", 16, &control, HASH_ELEM | HASH_BLOBS | HASH_CONTEXT);
+	snprintf(topic, sizeof(topic), "%s.transaction", tk_pipeline->definition->name);
+	metadata_route = tk_reserved_route(topic);
+	if (!tk_transaction_schemas(tk_encode_options, &metadata_schemas))
+		ereport(ERROR,
+				(errcode(ERRCODE_OUT_OF_MEMORY),
+				 errmsg("out of memory")));
+	if (!tk_schemas_register(&metadata_schemas, topic, &trouble))
+		tk_stop_sticky(TK_STATE_FAILED,
+					   "Let the registry accept the schema, or set the option transaction_metadata to false; then CALL kafka.resume().",
+					   "%s", trouble.reason);
+}
+
+void
+tk_emit_init(void)
+{
+	tk_schemas_init();
+	tk_topics_init();
+	tk_dead_letter_init();
+	if (tk_encode_options->transaction_metadata)
+		init_metadata();
+}
+
+/* Appends Debezium's BEGIN or END.  If it can't be sent, the changes of the transaction still are. */
+static void
+emit_metadata(bool end)
+{
+	XLogRecPtr	lsn = transaction.commit_lsn;
+	TkChangeId	id = {lsn, end ? TK_CHANGE_END : TK_CHANGE_BEGIN, lsn, transaction.xid, 'm'};
+	TkDelivery	delivery = {
+		.id = &id,.transaction = &transaction,.lsn = lsn,
+		.topic = metadata_route->to.topic,.route = metadata_route,.partition = TK_PARTITION_BY_KEY
+	};
+	TkRelation **relations;
+	TkRecord	record;
+
+	if (tk_is_skipped(&id))
+		return;
+	relations = palloc((list_length(touched) + 1) * sizeof(TkRelation *));
+	for (int i = 0; i < list_length(touched); i++)
+		relations[i] = list_nth(touched, i);
+	tk_encode_transaction(tk_encode_options, &metadata_schemas, &transaction, end, relations, list_length(touched),
+						  tk_append_buffer(), &record);
+	tk_check_buffer(tk_append_buffer(), NULL, 0);
+	(void) tk_deliver(&delivery, &record, 1);
+	pfree(relations);
+}
+
+static inline bool
+counts_events(const TkRelation *relation)
+{
+	return tk_encode_options->transaction_metadata && relation != NULL && !transaction.copied;
+}
+
+/* Lets the relation go on counting where the table's last event in this transaction has stopped. */
+static void
+resume_counting(TkRelation *relation)
+{
+	bool		found;
+	Collection *collection = hash_search(collections, &relation->relid, HASH_ENTER, &found);
+	TkRelation *counted = &collection->counted;
+
+	if (touched == NIL)
+		emit_metadata(false);
+	if (!found || counted->order_in != transaction.commit_lsn)
+	{
+		MemoryContext caller = MemoryContextSwitchTo(tk_pipeline->context);
+
+		memset(counted, 0, sizeof(TkRelation));
+		counted->relid = relation->relid;
+		counted->schema = collection->schema;
+		counted->table = collection->table;
+		counted->order_in = transaction.commit_lsn;
+		touched = lappend(touched, counted);
+		MemoryContextSwitchTo(caller);
+	}
+	strlcpy(collection->schema, relation->schema, sizeof(collection->schema));
+	strlcpy(collection->table, relation->table, sizeof(collection->table));
+	relation->order_in = counted->order_in;
+	relation->order = counted->order;
+}
+
+void
+tk_begin_event(TkRelation *relation)
+{
+	Assert(!XLogRecPtrIsInvalid(transaction.commit_lsn));
+	if (tk_current_checkpoint->state != TK_CHECKPOINT_OPEN)
+		tk_open_checkpoint(transaction.commit_us);
+	has_records = true;
+	if (counts_events(relation))
+		resume_counting(relation);
+}
+
+/* Says in a header that the last record is its transaction's last. */
+static void
+mark_last(void)
+{
+	TkBuffer   *buffer = tk_append_buffer();
+	TkSpan		value = {buffer->len, strlen("true")};
+
+	tk_buffer_string(buffer, "true");
+	tk_check_buffer(buffer, NULL, 0);
+	tk_append_header("pg.last", 0, value);
+}
+
+void
+tk_end_event(const TkRelation *relation)
+{
+	if (counts_events(relation))
+		((Collection *) hash_search(collections, &relation->relid, HASH_FIND, NULL))->counted.order = relation->order;
+
+	/* A row of a snapshot stands alone. */
+	if (tk_encode_options->metadata_headers && transaction.copied)
+		mark_last();
+	tk_append_done(tk_encode_options->metadata_headers && !transaction.copied);
+}
+
+/*
+ * The transaction has itself changed the pipeline's definition, say by kafka.add_table().  Its rows go by the new
+ * definition, which this process doesn't have.  The session announces the change once others see it.  Then this process
+ * ends, and the next one reads the transaction again.
+ */
+pg_noreturn static void
+await_definition(void)
+{
+	int64		late_us = tk_now_us() + DEFINITION_LATE_US;
+
+	while (!tk_stop_wanted())
+	{
+		tk_check_interrupts();
+		if (tk_now_us() >= late_us)
+		{
+			tk_set_state(tk_pipeline->entry, TK_STATE_RUNNING,
+						 "waits for the session that has changed its definition, which waits for a standby",
+						 "The session goes on when the standby answers (synchronous_standby_names), or if it is cancelled.");
+			late_us = PG_INT64_MAX;
+		}
+		tk_sleep_briefly(DEFINITION_POLL_MS);
+	}
+	tk_restart_silently(psprintf("the definition of pipeline \"%s\" has changed", NameStr(tk_pipeline->entry->name)));
+}
+
+static void
+reset_transaction(XLogRecPtr commit_lsn)
+{
+	memset(&transaction, 0, sizeof(transaction));
+	transaction.commit_lsn = commit_lsn;
+	transaction.previous_commit_lsn = last_commit_end;
+	transaction.processing_us = GetCurrentTimestamp() + EPOCH_OFFSET_US;
+}
+
+void
+tk_emit_begin(TransactionId xid, XLogRecPtr commit_lsn, TimestampTz commit_time)
+{
+	bool		altered = xid == tk_pipeline->entry->altered_by;
+
+	/* Its session may have withdrawn the announcement just now.  Before that it has told of the new definition. */
+	pg_read_barrier();
+	if (altered)
+		ereport(LOG,
+				(errmsg("pipeline \"%s\" restarts, because transaction %u changes its definition",
+						NameStr(tk_pipeline->entry->name), xid)));
+	if (altered || tk_pipeline->entry->altered)
+		await_definition();
+
+	Assert(touched == NIL);
+	reset_transaction(commit_lsn);
+	transaction.xid = xid;
+	transaction.commit_us = commit_time + EPOCH_OFFSET_US;
+	has_records = false;
+}
+
+bool
+tk_emit_commit(XLogRecPtr end_lsn)
+{
+	Assert(!transaction.copied && end_lsn > transaction.commit_lsn);
+	last_commit_end = end_lsn;
+	if (!has_records)
+		return false;
+	if (tk_encode_options->metadata_headers)
+		mark_last();
+	if (touched != NIL)
+	{
+		emit_metadata(true);
+		list_free(touched);
+		touched = NIL;
+	}
+	tk_append_commit(transaction.commit_lsn, end_lsn, transaction.commit_us);
+	return true;
+}
+
+void
+tk_emit_begin_snapshot(XLogRecPtr position)
+{
+	static uint64 sequence;		/* of the rows that were read at the same position */
+
+	if (transaction.copied)
+		sequence = transaction.sequence;
+	if (transaction.commit_lsn != position)
+		sequence = 0;
+	reset_transaction(position);
+	transaction.copied = true;
+	transaction.commit_us = transaction.processing_us;
+	transaction.sequence = sequence;
+}
