@@ -1,11 +1,13 @@
 # PostgreSQL's own regression tests, many at the same time, in a database whose tables are all published by a pipeline.
 # No process may crash, no command may fail because of the pipeline, and at the end the topics must match the tables.
+# A second pipeline passes all rows through pgoutput, and must have the same records.
 #
 # "make suite" runs this test. The regression tests come from Debian's source package (test/install suite). Their output
 # differs from the expected one, because all tables have publications and replica identities. So only errors count.
 use strict;
 use warnings;
 
+use BothWays;
 use TableNotes;
 use Test::More;
 use TransactionalKafka;
@@ -22,7 +24,7 @@ my $output = "$PostgreSQL::Test::Utils::tmp_check/suite";
 query($node, 'CREATE DATABASE regression TEMPLATE template0');
 query($node, "ALTER DATABASE regression SET $_") foreach "lc_messages = 'C'", "lc_monetary = 'C'", "lc_numeric = 'C'", "lc_time = 'C'",
   "bytea_output = 'hex'", "timezone_abbreviations = 'Default'";
-publish_all_tables($node, 'regression');
+create_twin($node, 'noted', publish_all_tables($node, 'regression'));
 
 mkdir $output or die "$output: $!";
 my $log = '';
@@ -41,5 +43,6 @@ is(logged($node, qr/terminated by signal/), 0, 'no process crashes');
 is_deeply([ grep { /kafka|pipeline|server closed|connection to server|could not open relation/ } @errors ], [], 'no command fails because of the pipeline');
 is(pipeline_field($node, 'noted', q(concat_ws(': ', state, reason)), database => 'regression'), 'running', 'the pipeline runs');
 tables_are_in_kafka($node, 'regression');
+same_records('noted', without_snapshots => 1);
 
 done_testing();

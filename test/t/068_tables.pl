@@ -219,7 +219,9 @@ cmp_ok($marks, '>=', 3, "the table has come, gone or changed $marks times");
 cmp_ok(scalar @expected, '>', 100, '… and ' . @expected . ' of ' . @all . ' records belong to the pipeline');
 is_deeply(\@sent, \@expected, 'exactly these are in Kafka, in order');
 is(scalar(() = consume('comes.public.t')), 0, '… and none is where it would go without its options');
-is(logged($node, qr/publications of a pipeline disagree/), 0, 'the pipeline\'s publications have always agreed');
+is(query($node, q(SELECT count(*) FROM (SELECT FROM pg_publication_rel r JOIN pg_publication p ON p.oid = prpubid WHERE pubname ~ '^tk_'
+	GROUP BY prrelid, split_part(pubname, '_', 2) HAVING count(DISTINCT coalesce(to_jsonb(r) ->> 'prattrs', '')) > 1) t)), 0,
+	'the publications of each pipeline agree');
 
 # The worker must not read such a transaction while nobody could say how its definition is from then on.
 fails_with($node, q(BEGIN; SELECT kafka.add_table('comes', 'marks'); PREPARE TRANSACTION 'p'),

@@ -19,7 +19,7 @@ use TransactionalKafka;
 our @EXPORT = qw(publish_all_tables tables_are_in_kafka);
 
 # Creates the publication "everything" and the pipeline "noted" in a database. Other tests have no topics with that
-# name.
+# name. Returns the arguments with which it has called create_pipeline().
 sub publish_all_tables
 {
 	my ($node, $database, %options) = @_;
@@ -67,7 +67,7 @@ CREATE EVENT TRIGGER note_drop ON sql_drop EXECUTE FUNCTION noted.note_drop();
 CREATE PUBLICATION everything FOR ALL TABLES;
 SQL
 	create_server($node, database => $database, options => { 'message.max.bytes' => 100_000_000 });
-	create_pipeline($node, 'noted', publication => 'everything', database => $database, options => {
+	my @pipeline = (publication => 'everything', database => $database, options => {
 			envelope         => 'debezium',
 			metadata_headers => JSON::PP::true,
 			tombstones       => JSON::PP::false,
@@ -76,7 +76,8 @@ SQL
 			operations       => [qw(insert update delete truncate)],
 			%options
 	});
-	return;
+	create_pipeline($node, 'noted', @pipeline);
+	return @pipeline;
 }
 
 # Checks that Kafka has exactly the tables' rows. Deletes every row of every table: the rows that result from all
