@@ -9,7 +9,10 @@
 #   make updates          updates from the binaries of the released versions, which it builds from git's history
 #   make stored-records   writes test/upgrade/records anew, with the binary of version 1.1
 #   make demo             shows what it does, on servers of its own
-#   make bench            measures it beside what PostgreSQL and librdkafka alone can do here
+#   make bench            measures it beside what PostgreSQL and librdkafka alone can do here (doc/performance.md)
+#   make bench-short      the same in five minutes, with one round and smaller sizes
+#   make peers            measures it beside Debezium and Flink CDC (5 minutes)
+#   make figures          writes the last results of these into doc/performance.md, its chart and README.md
 #   make bounds           the test of large and many at full size (15 minutes, 10 GB of disk); "make check" has it in small
 #   make matrix           all tests with PostgreSQL 14 to 19 and librdkafka 2.0 to 2.14 (as root, with micromamba; three hours)
 #   make packages         Debian packages built, installed, updated and removed in clean Debians (as root; slow at first)
@@ -49,7 +52,9 @@ CJSON_LIBS := $(or $(shell pkg-config --libs libcjson 2>/dev/null),-lcjson)
 LIBRARIES = $(RDKAFKA_LIBS) $(OPENSSL_LIBS) $(CURL_LIBS) $(CJSON_LIBS)
 LIBRARIES_CFLAGS = $(RDKAFKA_CFLAGS) $(OPENSSL_CFLAGS) $(CURL_CFLAGS)
 
-SHLIB_LINK = $(LIBRARIES)
+# -Bsymbolic: calls between our files don't go through the linker's table, as with the hidden symbols of version 16
+SHLIB_LINK = $(LIBRARIES) $(if $(filter linux,$(PORTNAME)),$(BIND_LOCALLY))
+BIND_LOCALLY = -Wl,-Bsymbolic
 # -Wno-unused-parameter: callbacks have the parameters that PostgreSQL and librdkafka give them
 WARNINGS = -Wall -Wextra -Wno-unused-parameter $(if $(WERROR),-Werror)
 # -isystem: warnings are about our code, not about PostgreSQL's headers
@@ -63,7 +68,8 @@ override with_llvm = no
 # of its own.
 ONE_TEST = $(patsubst test/unit/%.c,%,$(wildcard test/unit/test_*.c))
 OWN_GOALS = check quick lint cassert updates stored-records demo deb bench bounds matrix packages suite failovers cluster \
-	kerberos patroni monitoring recipes chaos unit unit-programs simulate indent indent-check $(ONE_TEST)
+	kerberos patroni monitoring recipes chaos unit unit-programs simulate indent indent-check bench-short peers figures \
+	$(ONE_TEST)
 ifneq ($(filter $(OWN_GOALS),$(MAKECMDGOALS)),)
 
 .PHONY: $(MAKECMDGOALS)
@@ -127,6 +133,15 @@ chaos:
 
 bench:
 	@test/install bench && test/bench/run
+
+bench-short:
+	@test/install bench && test/bench/run --short
+
+peers:
+	@test/install peers && test/bench/run --rounds 1 peers
+
+figures:
+	@test/bench/publish
 
 indent:
 	@test/indent src/*.[ch] src/*/*.[ch] test/unit/*.[ch] test/bench/*.c

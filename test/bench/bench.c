@@ -503,7 +503,7 @@ produce(const char *topic, long n, long transaction)
 	double		cpu_before;
 
 	for (int i = 0; i < PRODUCERS; i++)
-		open_producer(&producers[i], topic, i, "5");
+		open_producer(&producers[i], topic, i, "20");
 	begun = now();
 	cpu_before = cpu();
 	for (long sent = 0, round = 0; sent < n; round++)

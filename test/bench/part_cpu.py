@@ -6,7 +6,7 @@ same WAL.
 import dataclasses
 from collections.abc import Callable
 
-from pipelines import create_pipeline, database, drain, drop_pipeline, pause, pgoutput_cpu
+from pipelines import PATIENCE_S, create_pipeline, database, drain, drop_pipeline, pause, pgoutput_cpu
 from results import medians
 from servers import note, sql
 from workload import load, set_up
@@ -41,6 +41,7 @@ WORKLOADS = {
     "savepoints": Workload("{size:,} savepoints", "savepoints", 100_000, bounded_memory=False),
     "savepoints_10x": Workload("{size:,} savepoints", "savepoints", 1_000_000, bounded_memory=False),
 }
+FOR_SIZING = "narrow", "single", "wide", "large", "updates", "documents"
 COLUMNS = [("records", "records", "{:,}"), ("WAL, MB", "wal_mb", "{:,.0f}"), ("session, s", "session_s", "{:.2f}"),
            ("pgoutput, s", "pgoutput_s", "{:.2f}"), ("main thread, s", "main_s", "{:.2f}"),
            ("all threads, s", "cpu_s", "{:.2f}"), ("elapsed, s", "seconds", "{:.2f}"),
@@ -68,9 +69,9 @@ def measure_workload(settings, name, workload, size):
         if workload.pgoutput_bound:
             run["pgoutput_s"] = pgoutput_cpu("alone", end)
         runs.append(run)
-        if not run["exact"]:
+        if not run["finished"]:
             break
-    return {"records": records, **written, **medians(runs)}
+    return {"records": records, "for_sizing": name in FOR_SIZING, **written, **medians(runs)}
 
 
 def measure(settings, results):
@@ -82,6 +83,8 @@ def measure(settings, results):
         note(f"{name}: {titles[name]}")
         with database(name):
             found[name] = measure_workload(settings, name, workload, size)
+        if not found[name]["finished"]:
+            titles[name] += f" (stopped after {PATIENCE_S} s)"
     results.table("cpu", "CPU time for the same WAL", {titles[name]: row for name, row in found.items()}, COLUMNS)
 
     for name, row in found.items():

@@ -27,6 +27,8 @@ COLUMNS = [("records/s", "rate", "{:,.0f}"), ("librdkafka alone", "alone_rate", 
 
 def finish_run(pipeline, run, rows):
     """Adds the rates to a pipeline's run, also that of librdkafka alone, and drops the pipeline."""
+    if not run.get("finished", True):
+        raise RuntimeError(f"pipeline {pipeline} does not catch up")
     alone = kafka_alone("produce", f"{pipeline}.public.orders", rows, run["records_a_transaction"])
     drop_pipeline(pipeline)
     return {**run, "rate": rows / run["seconds"], "alone_rate": rows / alone["seconds"],

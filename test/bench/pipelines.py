@@ -136,8 +136,8 @@ def drain(settings, name, end, records):
         finished = has_sent(name, end)
         used = meter.stop()
     if not finished:
-        return {**used, "seconds": PATIENCE_S, "exact": False}
-    return {**used, "seconds": busy_seconds(name), **check_records(name + ".", records)}
+        return {**used, "seconds": PATIENCE_S, "finished": False}
+    return {**used, "seconds": busy_seconds(name), "finished": True, **check_records(name + ".", records)}
 
 
 def pgoutput_cpu(slot, end):

@@ -1,17 +1,19 @@
 """What a part has found: tables of figures, and goals that it must reach."""
 import json
 import os
+import pathlib
 import statistics
 
-from servers import BUILD
+from servers import BUILD, TOP
 
+PARTS = sorted(path.stem.removeprefix("part_") for path in pathlib.Path(TOP, "test/bench").glob("part_*.py"))
 RESULTS = BUILD + "/results.json"
 MEMORY_MB = 128
 
 
 def medians(runs):
     """Merges the rounds of one measurement: medians, but the most memory, and exact only if each round was."""
-    merge = {"exact": all, "private_mb": max}
+    merge = {"exact": all, "finished": all, "private_mb": max}
     return {key: merge.get(key, statistics.median)([run[key] for run in runs if key in run]) for key in runs[0]}
 
 
@@ -32,7 +34,7 @@ class Results:
     def table(self, name, title, rows, columns):
         """Adds a table. "rows" maps labels to figures by key, and a column is (heading, key, format).
 
-        A row with the key "exact" is a run whose records were checked. The benchmark fails unless it is true.
+        The benchmark fails if a row has the key "exact" or "finished", and it is false.
         """
         self.tables[name] = {"title": title, "rows": rows, "columns": columns}
 
@@ -61,9 +63,9 @@ def store_results(parts):
         json.dump(parts, file, indent=1)
 
 
-def inexact_runs(part):
+def failed_runs(part, check):
     return [f"{name}: {label}" for name, table in part["tables"].items() for label, row in table["rows"].items()
-            if not row.get("exact", True)]
+            if not row.get(check, True)]
 
 
 def table_cells(table):
