@@ -13,7 +13,7 @@
 #include "miscadmin.h"
 #include "utils/guc.h"
 
-#include "decode/pgoutput_reader.h"
+#include "decode/plugin.h"
 #include "server/failpoint.h"
 #include "server/launcher.h"
 #include "server/pg_compat.h"

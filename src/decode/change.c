@@ -17,6 +17,7 @@
 #include "decode/copies.h"
 #include "decode/masks.h"
 #include "decode/pgoutput_reader.h"
+#include "decode/plugin.h"
 #include "decode/retry.h"
 #include "decode/toasted.h"
 #include "emit/message.h"

@@ -12,10 +12,7 @@
 #include "postgres.h"
 
 #include "catalog/pg_index.h"
-#include "fmgr.h"
 #include "libpq/pqformat.h"
-#include "mb/pg_wchar.h"
-#include "miscadmin.h"
 #include "replication/logicalproto.h"
 #include "replication/pgoutput.h"
 #include "utils/inval.h"
@@ -23,10 +20,10 @@
 #include "utils/resowner.h"
 #include "utils/snapmgr.h"
 #include "utils/syscache.h"
-#include "utils/varlena.h"
 
 #include "decode/pgoutput_compat.h"
 #include "decode/pgoutput_reader.h"
+#include "decode/plugin.h"
 #include "protocol/pipeline.h"
 #include "server/pg_compat.h"
 
@@ -43,7 +40,6 @@ typedef struct Announced
 
 static LogicalDecodingContext *decoding;
 static OutputPluginCallbacks pgoutput;
-static bool has_other_plugin = false;
 static HTAB *announced;
 
 /*
@@ -63,53 +59,6 @@ static const TkTuples *current = NULL;
 static TkReceiveChange receiver;
 static Snapshot describing = NULL;	/* see begin_description() */
 
-static char *forced_pipelines = "";
-static bool forced = false;
-
-void
-tk_define_pgoutput_setting(void)
-{
-#ifdef TK_FAILPOINTS
-	DefineCustomStringVariable("transactional_kafka.pgoutput_pipelines",
-							   "Pipelines whose rows all go through pgoutput, or * for all (test builds only).",
-							   NULL, &forced_pipelines, "", PGC_SUSET, GUC_NOT_IN_SAMPLE, NULL, NULL, NULL);
-#endif
-}
-
-static bool
-is_forced(void)
-{
-	List	   *names;
-	ListCell   *lc;
-
-	(void) SplitGUCList(pstrdup(forced_pipelines), ',', &names);
-	foreach(lc, names)
-	{
-		if (strcmp(lfirst(lc), "*") == 0 || strcmp(lfirst(lc), tk_pipeline->name) == 0)
-			return true;
-	}
-	return false;
-}
-
-bool
-tk_needs_pgoutput(void)
-{
-	return has_other_plugin || forced || GetDatabaseEncoding() != PG_UTF8;
-}
-
-static bool
-is_other_plugin(void)
-{
-	OutputPluginCallbacks core = {0};
-	LogicalOutputPluginInit init;
-
-	/* From version 18 on, "$libdir/pgoutput" is looked for in dynamic_library_path, too. */
-	init = (LogicalOutputPluginInit) load_external_function(psprintf("%s/pgoutput", pkglib_path), "_PG_output_plugin_init",
-															true, NULL);
-	init(&core);
-	return pgoutput.change_cb != core.change_cb;
-}
-
 void
 tk_pgoutput_init(LogicalDecodingContext *ctx)
 {
@@ -117,24 +66,15 @@ tk_pgoutput_init(LogicalDecodingContext *ctx)
 
 	decoding = ctx;
 	pgoutput = ctx->callbacks;
-	has_other_plugin = is_other_plugin();
-	forced = is_forced();
-	if (forced)
-		ereport(LOG, (errmsg("pipeline \"%s\" passes all rows through pgoutput", tk_pipeline->name)));
+	tk_identify_plugin(&pgoutput);
 	announced = hash_create("transactional_kafka announced tables", 16, &control, HASH_ELEM | HASH_BLOBS | HASH_CONTEXT);
 	tk_watch_catalog_for_pgoutput();
-}
-
-bool
-tk_has_other_plugin(void)
-{
-	return has_other_plugin;
 }
 
 void
 tk_pgoutput_begin(ReorderBufferTXN *txn)
 {
-	if (!has_other_plugin)
+	if (!tk_has_other_plugin())
 		return;
 	transaction = txn;
 	pgoutput.begin_cb(decoding, txn);
@@ -143,7 +83,7 @@ tk_pgoutput_begin(ReorderBufferTXN *txn)
 void
 tk_pgoutput_commit(XLogRecPtr commit_lsn)
 {
-	if (has_other_plugin)
+	if (tk_has_other_plugin())
 		pgoutput.commit_cb(decoding, transaction, commit_lsn);
 	transaction = &no_transaction.transaction;
 }
@@ -151,7 +91,7 @@ tk_pgoutput_commit(XLogRecPtr commit_lsn)
 bool
 tk_pgoutput_filters_origin(RepOriginId origin)
 {
-	return has_other_plugin && pgoutput.filter_by_origin_cb != NULL && pgoutput.filter_by_origin_cb(decoding, origin);
+	return tk_has_other_plugin() && pgoutput.filter_by_origin_cb != NULL && pgoutput.filter_by_origin_cb(decoding, origin);
 }
 
 /* ----------------------------------------------------------------

@@ -11,9 +11,6 @@
 
 #include "decode/tuple_reader.h"
 
-/* In a build for tests, defines the setting that makes pipelines take this way. */
-extern void tk_define_pgoutput_setting(void);
-
 /* Takes pgoutput's callbacks, before others replace them.  To be called in a transaction. */
 extern void tk_pgoutput_init(LogicalDecodingContext *ctx);
 
@@ -21,16 +18,7 @@ extern void tk_pgoutput_init(LogicalDecodingContext *ctx);
 extern void tk_pgoutput_prepare_write(LogicalDecodingContext *ctx, XLogRecPtr lsn, TransactionId xid, bool last_write);
 extern void tk_pgoutput_write(LogicalDecodingContext *ctx, XLogRecPtr lsn, TransactionId xid, bool last_write);
 
-/*
- * Has dynamic_library_path another library named pgoutput, before PostgreSQL's own?  It may replace or leave out tables and
- * rows, as that of Citus does, so each row must go through it.
- */
-extern bool tk_has_other_plugin(void);
-
-/* Must all rows of this pipeline go through pgoutput? */
-extern bool tk_needs_pgoutput(void);
-
-/* Such a library gets what it would get without us. */
+/* Another library in pgoutput's place gets these calls, as it would without us. */
 extern void tk_pgoutput_begin(ReorderBufferTXN *txn);
 extern void tk_pgoutput_commit(XLogRecPtr commit_lsn);
 extern bool tk_pgoutput_filters_origin(RepOriginId origin);

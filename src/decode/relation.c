@@ -23,7 +23,7 @@
 
 #include "decode/columns.h"
 #include "decode/masks.h"
-#include "decode/pgoutput_reader.h"
+#include "decode/plugin.h"
 #include "decode/relation.h"
 #include "emit/encoding.h"
 #include "emit/row.h"

@@ -38,7 +38,7 @@
 #include "utils/rel.h"
 #include "utils/snapmgr.h"
 
-#include "decode/pgoutput_reader.h"
+#include "decode/plugin.h"
 #include "decode/toasted.h"
 #include "server/clock.h"
 #include "server/pg_compat.h"

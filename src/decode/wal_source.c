@@ -29,6 +29,7 @@
 
 #include "decode/callbacks.h"
 #include "decode/pgoutput_reader.h"
+#include "decode/plugin.h"
 #include "decode/reorder.h"
 #include "decode/wal_source.h"
 #include "protocol/control.h"
