@@ -4,49 +4,19 @@
  */
 #include "postgres.h"
 
-#include "access/htup_details.h"
-#include "catalog/pg_index.h"
 #include "utils/lsyscache.h"
 #include "utils/rel.h"
-#include "utils/syscache.h"
 
 #include "decode/columns.h"
 #include "emit/topics.h"
 #include "server/pg_compat.h"
+#include "server/table_shape.h"
 
-/*
- * Returns the numbers of an index's key columns, in its order.  RelationGetIdentityKeyBitmap() has no order, and needs a
- * historic snapshot.
- */
-static List *
-list_index_columns(Oid index)
-{
-	HeapTuple	tuple = SearchSysCache1(INDEXRELID, ObjectIdGetDatum(index));
-	List	   *numbers = NIL;
-	Form_pg_index form;
-
-	if (!HeapTupleIsValid(tuple))
-		return NIL;
-	form = (Form_pg_index) GETSTRUCT(tuple);
-	for (int i = 0; i < form->indnkeyatts; i++)
-	{
-		if (form->indkey.values[i] <= 0)
-			elog(ERROR, "index %u of a table's key has an expression", index);
-		numbers = lappend_int(numbers, form->indkey.values[i]);
-	}
-	ReleaseSysCache(tuple);
-	return numbers;
-}
-
-/*
- * Returns the names of the key's columns.  They are those that kafka.set_table() has set, or else those of the replica
- * identity's index.  With REPLICA IDENTITY FULL or NOTHING they are those of the primary key, if there is one.
- */
+/* Returns the names of the key's columns: those that kafka.set_table() has set, or else the table's own. */
 static List *
 list_key_names(Relation root)
 {
 	const TkTableEntry *entry = tk_table_entry(RelationGetRelid(root));
-	Oid			index = RelationGetReplicaIndex(root);	/* this also sets rd_pkindex */
 	List	   *names = NIL;
 	ListCell   *lc;
 
@@ -54,7 +24,7 @@ list_key_names(Relation root)
 		names = lappend(names, entry->settings.keys[i]);
 	if (names != NIL || (entry != NULL && entry->settings.keyless))
 		return names;
-	foreach(lc, list_index_columns(OidIsValid(index) ? index : root->rd_pkindex))
+	foreach(lc, tk_key_columns(root))
 		names = lappend(names, tk_copy_name(NameStr(TupleDescAttr(RelationGetDescr(root), lfirst_int(lc) - 1)->attname)));
 	return names;
 }
@@ -89,7 +59,7 @@ tk_describe_columns(Relation root, const Bitmapset *columns, TkTypeContext *type
 {
 	TupleDesc	descriptor = RelationGetDescr(root);
 	TkRelation *relation = palloc0(sizeof(TkRelation));
-	List	   *identity = list_index_columns(RelationGetReplicaIndex(root));
+	List	   *identity = tk_identity_columns(root);
 	char	   *schema = get_namespace_name(RelationGetNamespace(root));
 
 	if (schema == NULL)

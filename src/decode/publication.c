@@ -16,6 +16,7 @@
 #include "protocol/pipeline.h"
 #include "server/catalog.h"
 #include "server/pg_compat.h"
+#include "server/table_shape.h"
 
 static List *
 list_names(int choice)
@@ -84,27 +85,6 @@ list_operations(const Publication *publication)
 		(actions->pubdelete ? TK_OP_DELETE : 0) | (actions->pubtruncate ? TK_OP_TRUNCATE : 0);
 }
 
-/* list: the table's column list; NULL: it has none. */
-static Bitmapset *
-list_columns(const Publication *publication, Relation relation, const int2vector *list)
-{
-	TupleDesc	descriptor = RelationGetDescr(relation);
-	Bitmapset  *columns = NULL;
-
-	for (int i = 0; list != NULL && i < list->dim1; i++)
-		columns = bms_add_member(columns, list->values[i]);
-	for (int i = 0; list == NULL && i < descriptor->natts; i++)
-	{
-		Form_pg_attribute attribute = TupleDescAttr(descriptor, i);
-
-		if (!attribute->attisdropped &&
-			(!attribute->attgenerated ||
-			 (attribute->attgenerated == ATTRIBUTE_GENERATED_STORED && tk_publishes_generated(publication))))
-			columns = bms_add_member(columns, attribute->attnum);
-	}
-	return columns;
-}
-
 /* Finds the columns and rows that these publications have of a root. */
 static void
 find_selection(const List *publications, Relation relation, TkPublished *published)
@@ -116,7 +96,7 @@ find_selection(const List *publications, Relation relation, TkPublished *publish
 	{
 		const Publication *publication = (const Publication *) lfirst(lc);
 		int2vector *list = tk_column_list(published->root, publication->oid);
-		Bitmapset  *columns = list_columns(publication, relation, list);
+		Bitmapset  *columns = tk_published_columns(relation, publication, list);
 
 		/* PostgreSQL 15 may take a list of all columns for something else than no list. */
 		if (foreach_current_index(lc) > 0 && (listed != (list != NULL) || !bms_equal(columns, published->columns)))
@@ -126,7 +106,7 @@ find_selection(const List *publications, Relation relation, TkPublished *publish
 		published->filtered |= tk_row_filter(published->root, publication->oid) != NULL;
 	}
 	if (publications == NIL)
-		published->columns = list_columns(&(Publication) {0}, relation, NULL);
+		published->columns = tk_published_columns(relation, NULL, NULL);
 }
 
 TkPublished
