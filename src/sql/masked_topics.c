@@ -29,7 +29,7 @@
 #include "server/oids.h"
 #include "server/pg_compat.h"
 #include "server/relatives.h"
-#include "sql/masked.h"
+#include "sql/masked_columns.h"
 #include "sql/masked_topics.h"
 
 /* "sent": the tables $2 with their topics $3 */

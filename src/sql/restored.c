@@ -32,7 +32,7 @@
 
 #include "server/members.h"
 #include "server/oids.h"
-#include "sql/masked.h"
+#include "sql/masked_columns.h"
 #include "sql/restored.h"
 
 PG_FUNCTION_INFO_V1(tk_note_restore);

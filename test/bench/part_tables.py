@@ -56,7 +56,7 @@ PARTITION_COMMANDS = {
     "partitions: RENAME of a masked column": "ALTER TABLE parted RENAME email TO address",
     "partitions: RENAME of their table": "ALTER TABLE parted RENAME TO renamed",
     "partitions: DETACH of one": "ALTER TABLE tenants.g0 DETACH PARTITION tenants.t1",
-    "partitions: set_table": """SELECT kafka.set_table('many', 'parted', '{"mask": {"email": "null"}}')""",
+    "partitions: set_table": """SELECT kafka.set_table('many', 'parted', '{"mask": {"email": {"truncate": 3}}}')""",
     "partitions: resync": "SELECT kafka.resync('many', 'parted')",
 }
 
