@@ -165,7 +165,7 @@ is_listed(const TkPipelineEntry *entry, const List *pipelines)
 
 /*
  * Tells the workers which transaction is changing their definitions, before its
- * commit record is written: see await_definition() in stream.c.
+ * commit record is written: see await_definition() in emit/transaction.c.
  *
  * Another transaction can only be announced there if it has ended for everybody: it
  * had locked the same row of kafka.pipeline.  But its session has not come to

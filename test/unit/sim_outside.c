@@ -374,7 +374,7 @@ tk_wal_read_limit(void)
 	return mutation == READ_UNREPLICATED ? sim.flushed_lsn : sim.replicated_lsn;
 }
 
-/* What stream.c does with the changes of a transaction */
+/* What src/emit does with the changes of a transaction */
 static void
 stream(const SourceTransaction *transaction)
 {

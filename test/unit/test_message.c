@@ -65,7 +65,7 @@ write_message(TkBuffer *out, TkProduced *m, const Header * headers, int nheaders
 }
 
 /*
- * Reads all parts of a message, as stream.c does.  The result is a sum, so
+ * Reads all parts of a message, as emit/message.c does.  The result is a sum, so
  * that the compiler can't omit the reading.
  */
 static unsigned
