@@ -20,12 +20,14 @@ def database(name):
     os.environ["PGDATABASE"] = name
     sql("CREATE EXTENSION transactional_kafka")
     create_server("kafka", os.environ["BROKER"])
-    yield
-    for pipeline in sql("SELECT pipeline FROM kafka.pipelines").split():
-        drop_pipeline(pipeline)
-    sql("SELECT pg_drop_replication_slot(slot_name) FROM pg_replication_slots")
-    os.environ["PGDATABASE"] = "postgres"
-    sql(f"DROP DATABASE {name} (FORCE)")
+    try:
+        yield
+    finally:
+        for pipeline in sql("SELECT pipeline FROM kafka.pipelines").split():
+            drop_pipeline(pipeline)
+        sql("SELECT pg_drop_replication_slot(slot_name) FROM pg_replication_slots")
+        os.environ["PGDATABASE"] = "postgres"
+        sql(f"DROP DATABASE {name} (FORCE)")
 
 
 def create_server(name, address, **options):
