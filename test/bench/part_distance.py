@@ -8,12 +8,13 @@ import socket
 import threading
 import time
 
-from commits import COLUMNS, RATE, TICKS, create_ticks, measure_latency
+from commits import COLUMNS, RATE, TICKS, create_ticks, measure_latency, warm_broker_for_commits
 from pipelines import create_pipeline, create_server, database, worker_pid
 from results import medians_by_label
 from servers import kafka, note, servers
 
 ROUND_TRIPS_MS = 5, 20, 80
+WARM_UP_S = 20
 RUN_S = 6
 
 
@@ -77,6 +78,7 @@ def measure(settings, results):
     proxy, rounds = Proxy(), []
     with database("distance"):
         create_ticks()
+        warm_broker_for_commits(WARM_UP_S * settings.scale)
         create_server("distant", proxy.address)
         kafka("create", "distant.public.ticks")
         create_pipeline("distant", TICKS, server="distant", checkpoint_interval=0)
