@@ -17,12 +17,15 @@
 
 #include "access/heapam_xlog.h"
 #include "utils/hsearch.h"
+#include "utils/memutils.h"
 
+#include "decode/relation.h"
 #include "decode/wal_filter.h"
 #include "decode/wal_guess.h"
 #include "protocol/control.h"
 #include "protocol/pipeline.h"
 #include "server/failpoint.h"
+#include "server/options.h"
 #include "server/registry.h"
 #include "server/wal_reader.h"
 
@@ -178,6 +181,25 @@ restart_unfiltered(Oid file)
 	tk_restart("it has passed over changes of file %u that it may have to send", file);
 }
 
+/* A transaction may ask this a million times, and what decoding allocates stays until its end. */
+static bool
+is_published(Relation relation)
+{
+	static MemoryContext context = NULL;
+	MemoryContext caller;
+	bool		published;
+
+	if (context == NULL)
+		context = AllocSetContextCreate(TopMemoryContext, "transactional_kafka dropped changes", ALLOCSET_SMALL_SIZES);
+	caller = MemoryContextSwitchTo(context);
+
+	/* The second question is the one that a row asks, and its answer is cached.  After the first it raises no error. */
+	published = tk_may_be_sent(relation) || tk_get_table(relation, TK_OP_INSERT)->published != 0;
+	MemoryContextSwitchTo(caller);
+	MemoryContextReset(context);
+	return published;
+}
+
 int64
 tk_filter_verify(const TkDropped * dropped)
 {
@@ -190,7 +212,7 @@ tk_filter_verify(const TkDropped * dropped)
 	if (!RelationIsValid(relation))
 		restart_unfiltered(dropped->file.number);
 	delivered = tk_is_delivered(relation);
-	sent = delivered && tk_may_be_published(relation);
+	sent = delivered && is_published(relation);
 	RelationClose(relation);
 	if (sent)
 		restart_unfiltered(dropped->file.number);

@@ -17,10 +17,9 @@
 #include "utils/resowner.h"
 #include "utils/snapmgr.h"
 
+#include "decode/relation.h"
 #include "decode/wal_guess.h"
-#include "protocol/pipeline.h"
 #include "server/pg_compat.h"
-#include "utils/varlena.h"
 
 /* For each change of a file, so many of the transaction's changes of catalogs may be searched for its row in pg_class. */
 #define SEARCH_PER_CHANGE 64
@@ -28,33 +27,6 @@
 /* The catalog caches may have entries that were read with this snapshot, at this position. */
 static Snapshot guessed_with = NULL;
 static XLogRecPtr guessed_at = InvalidXLogRecPtr;
-
-bool
-tk_may_be_published(Relation relation)
-{
-	List	   *names;
-	List	   *relids = list_make1_oid(RelationGetRelid(relation));
-	ListCell   *lc;
-	ListCell   *lr;
-
-	if (!is_publishable_relation(relation))
-		return false;
-	if (relation->rd_rel->relispartition)
-		relids = list_concat(relids, get_partition_ancestors(RelationGetRelid(relation)));
-	SplitIdentifierString(pstrdup(tk_pipeline->publications), ',', &names);
-	foreach(lc, names)
-	{
-		Publication *publication = GetPublicationByName(lfirst(lc), true);
-
-		if (publication == NULL || publication->alltables)
-			return true;
-		foreach(lr, relids)
-			if (list_member_oid(tk_table_publications(lfirst_oid(lr)), publication->oid) ||
-				list_member_oid(tk_schema_publications(get_rel_namespace(lfirst_oid(lr))), publication->oid))
-			return true;
-	}
-	return false;
-}
 
 /* These are the tests of ReorderBufferProcessTXN(). */
 bool
@@ -151,9 +123,9 @@ guess_by_catalog(TkGuesser * guesser, ReorderBufferTXN * top, TkRelationFile fil
 		sent = !has_own || may_new_table_be_sent(&own);
 	else if (has_own && (own.relispartition != relation->rd_rel->relispartition ||
 						 own.relnamespace != relation->rd_rel->relnamespace))
-		sent = tk_may_be_published(relation) || may_new_table_be_sent(&own);
+		sent = tk_may_be_sent(relation) || may_new_table_be_sent(&own);
 	else
-		sent = tk_may_be_published(relation);
+		sent = tk_may_be_sent(relation);
 	if (RelationIsValid(relation))
 		RelationClose(relation);
 	return sent ? TK_GUESS_SENT : TK_GUESS_UNSENT;

@@ -38,6 +38,4 @@ extern void tk_forget_guesses(const ReorderBufferTXN * txn);
 /* Does the reorder buffer deliver the changes of this relation to the output plugin? */
 extern bool tk_is_delivered(Relation relation);
 
-extern bool tk_may_be_published(Relation relation);
-
 #endif							/* TK_WAL_GUESS_H */
