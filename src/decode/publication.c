@@ -47,6 +47,22 @@ tk_publications_exist(void)
 	return true;
 }
 
+bool
+tk_publishes_schema(Oid schema)
+{
+	ListCell   *lc;
+
+	foreach(lc, list_names(TK_ALL_PUBLICATIONS))
+	{
+		const Publication *publication = GetPublicationByName(lfirst(lc), true);
+
+		if (publication == NULL || publication->alltables ||
+			list_member_oid(tk_schema_publications(schema), publication->oid))
+			return true;
+	}
+	return false;
+}
+
 static bool
 names_table(const Publication *publication, Oid relid)
 {

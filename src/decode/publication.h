@@ -30,6 +30,9 @@ typedef struct TkPublished
 /* Do all of the pipeline's publications exist in the catalog that is current in this process? */
 extern bool tk_publications_exist(void);
 
+/* Would a new table of this schema be published, by that catalog?  True in doubt. */
+extern bool tk_publishes_schema(Oid schema);
+
 /*
  * Asks that catalog.  ancestors: the OIDs of the partitioned tables above the table, the nearest first.  Raises an error if
  * a publication doesn't exist.

@@ -2,10 +2,10 @@
  * wal_guess.c
  *	  Guesses, while a transaction is read, whether the changes of a file will be sent.
  *
- * The guess goes by the catalog at the reader's position, because today's says little to a worker that lags.  PostgreSQL's
- * snapshot for that position lacks what the open transaction itself has done, and large transactions often write to files
- * that they have made: REFRESH MATERIALIZED VIEW, CREATE TABLE AS, TRUNCATE and COPY, ALTER TABLE.  So the transaction's own
- * version of the row in pg_class is looked for, too.
+ * The guess goes by the catalog at the reader's position, because today's says little to a worker that lags.
+ * PostgreSQL's snapshot for that position lacks what the open transaction itself has done, and large transactions
+ * often write to files that they have made: REFRESH MATERIALIZED VIEW, CREATE TABLE AS, TRUNCATE and COPY, ALTER
+ * TABLE.  So the transaction's own version of the row in pg_class is looked for, too.
  *
  * Nothing depends on a guess being right; see wal_filter.c.
  */
@@ -17,11 +17,15 @@
 #include "utils/resowner.h"
 #include "utils/snapmgr.h"
 
+#include "decode/publication.h"
 #include "decode/relation.h"
 #include "decode/wal_guess.h"
 #include "server/pg_compat.h"
 
-/* For each change of a file, so many of the transaction's changes of catalogs may be searched for its row in pg_class. */
+/*
+ * For each change of a file, so many of the transaction's changes of catalogs may be searched for its row in
+ * pg_class.
+ */
 #define SEARCH_PER_CHANGE 64
 
 /* The catalog caches may have entries that were read with this snapshot, at this position. */
@@ -85,22 +89,22 @@ find_own_class(ReorderBufferTXN * top, TkRelationFile file, uint64 limit, FormDa
 }
 
 static bool
-has_changed_publications(TkGuesser * guesser, const ReorderBufferTXN * top)
+has_changed_publications(TkGuesser *guesser, const ReorderBufferTXN * top)
 {
 	for (; guesser->invalidations < top->ninvalidations; guesser->invalidations++)
 		guesser->publishes |= top->invalidations[guesser->invalidations].id == PUBLICATIONRELMAP;
 	return guesser->publishes;
 }
 
-/* Guesses for a table that the transaction has created or moved.  The publications of others count as ours here. */
+/* Guesses for a table that the transaction has created or moved. */
 static bool
 may_new_table_be_sent(const FormData_pg_class * class)
 {
-	return class->relispartition || GetAllTablesPublications() != NIL || tk_schema_publications(class->relnamespace) != NIL;
+	return class->relispartition || tk_publishes_schema(class->relnamespace);
 }
 
 static TkGuess
-guess_by_catalog(TkGuesser * guesser, ReorderBufferTXN * top, TkRelationFile file, uint64 changes)
+guess_by_catalog(TkGuesser *guesser, ReorderBufferTXN * top, TkRelationFile file, uint64 changes)
 {
 	FormData_pg_class own;
 	bool		has_own = find_own_class(top, file, changes * SEARCH_PER_CHANGE, &own);
@@ -132,8 +136,8 @@ guess_by_catalog(TkGuesser * guesser, ReorderBufferTXN * top, TkRelationFile fil
 }
 
 /*
- * Returns the snapshot of the catalog at the reader's position, or NULL if it can't be used.  Before the slot's position,
- * VACUUM may have removed rows that it sees.
+ * Returns the snapshot of the catalog at the reader's position, or NULL if it can't be used.  Before the slot's
+ * position, VACUUM may have removed rows that it sees.
  */
 static Snapshot
 get_reader_snapshot(LogicalDecodingContext *ctx)
@@ -150,12 +154,12 @@ get_reader_snapshot(LogicalDecodingContext *ctx)
 }
 
 TkGuess
-tk_guess(TkGuesser * guesser, LogicalDecodingContext *ctx, ReorderBufferTXN * top, TkRelationFile file, uint64 changes)
+tk_guess(TkGuesser *guesser, LogicalDecodingContext *ctx, ReorderBufferTXN * top, TkRelationFile file, uint64 changes)
 {
 	Snapshot	snapshot = get_reader_snapshot(ctx);
 	MemoryContext caller = CurrentMemoryContext;
 	ResourceOwner owner = CurrentResourceOwner;
-	volatile	TkGuess guess = TK_GUESS_NONE;
+	volatile TkGuess guess = TK_GUESS_NONE;
 
 	Assert(!IsTransactionOrTransactionBlock());
 	if (snapshot == NULL)
@@ -182,8 +186,9 @@ tk_guess(TkGuesser * guesser, LogicalDecodingContext *ctx, ReorderBufferTXN * to
 }
 
 /*
- * A transaction that began with an older snapshot must not be decoded by what a guess has left in the caches: a table may
- * have left its publication since the first rows.  Such a transaction still holds its snapshot, so the addresses differ.
+ * A transaction that began with an older snapshot must not be decoded by what a guess has left in the caches: a table
+ * may have left its publication since the first rows.  Such a transaction still holds its snapshot, so the addresses
+ * differ.
  */
 void
 tk_forget_guesses(const ReorderBufferTXN * txn)
