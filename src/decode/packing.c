@@ -8,8 +8,8 @@
  * frees them like any other change.
  *
  * When PostgreSQL replays a pack, we put its changes back into the queue, and PostgreSQL replays them as if they had
- * never left.  So joining TOAST chunks, speculative insertions, snapshots and the choice of what is delivered all remain
- * its work.  The order is the same as without packs, for two reasons:
+ * never left.  So joining TOAST chunks, speculative insertions, snapshots and the choice of what is delivered all
+ * remain its work.  The order is the same as without packs, for two reasons:
  *
  *	- A change is added to a pack only while that pack is the end of the queue.  Whatever else is queued there, such as
  *	  the snapshot of another transaction's DDL, closes it.  No state outside the queue says which pack is open.
@@ -17,9 +17,9 @@
  *	- A pack has the position of its first change, and unpacked changes have their own.  PostgreSQL merges them by
  *	  position with the changes that have stayed in the queues of subtransactions.
  *
- * PostgreSQL's iterator has already stepped to the next change of the queue when it replays one, and it forgets a queue
- * that has ended.  So each pack is followed by an anchor, a change that does nothing, and the unpacked changes are linked
- * in after the anchor.
+ * PostgreSQL's iterator has already stepped to the next change of the queue when it replays one, and it forgets a
+ * queue that has ended.  So each pack is followed by an anchor, a change that does nothing, and the unpacked changes
+ * are linked in after the anchor.
  *
  * The changes of a subtransaction that is rolled back stay in their packs.  PostgreSQL forgets the subtransaction, so
  * unpacking leaves out the changes of those that it no longer knows.
@@ -33,16 +33,22 @@
 #include "decode/packing.h"
 #include "server/pg_compat.h"
 
+/* PostgreSQL restores so many spilled changes at a time, whatever their size. */
+#define RESTORED_CHANGES 4096
+
 /*
- * A pack is full when it has outgrown this.  PostgreSQL restores 4096 changes at a time, whatever their size; with the anchors
- * that makes 16 MB of packs.  A memory context would never give smaller chunks back to the system.
+ * A pack is full when it has outgrown this.  With the anchors, 16 MB of packs are restored at a time.  A memory
+ * context would never give smaller chunks back to the system.
  */
 #define PACK_SIZE ALLOCSET_SEPARATE_THRESHOLD
 
 /* A larger change stays in its queue, where the costs of one change don't matter. */
 #define PACKED_CHANGE_MAX ((Size) 1024 * 1024)
 
-/* A dropped change is counted with an earlier one of its file if that is among so many entries at the end of the pack. */
+/*
+ * A dropped change is counted with an earlier one of its file if that is among so many entries at the end of the
+ * pack.
+ */
 #define DROPPED_LOOKBACK 16
 
 /* Instead of a ReorderBufferChangeType: the entry counts dropped changes. */
@@ -61,7 +67,7 @@ typedef struct PackHeader
 {
 	ReorderBufferTXN *owner;	/* the transaction in whose queue the pack is */
 	Size		dropped_from;	/* from this offset on all entries have ACTION_DROPPED */
-}			PackHeader;
+} PackHeader;
 
 /* One change in a pack.  Two strings of bytes follow, and then padding up to the alignment of the next entry. */
 typedef struct Entry
@@ -81,7 +87,7 @@ typedef struct Entry
 		uint32		lengths[2];
 		uint32		dropped_rows;
 	}			n;
-}			Entry;
+} Entry;
 
 static inline bool
 is_anchor(const ReorderBufferChange * change)
@@ -117,7 +123,8 @@ open_pack(ReorderBuffer * reorder, ReorderBufferTXN * top, XLogRecPtr lsn)
 	uint64		before = top->nentries_mem;
 	ReorderBufferChange *anchor;
 
-	ReorderBufferQueueMessage(reorder, top->xid, NULL, lsn, true, TK_PACK_PREFIX, sizeof(header), (const char *) &header);
+	ReorderBufferQueueMessage(reorder, top->xid, NULL, lsn, true, TK_PACK_PREFIX, sizeof(header),
+							  (const char *) &header);
 	if (top->nentries_mem != before + 1)
 		return NULL;
 	ReorderBufferAddNewCommandId(reorder, top->xid, lsn, FirstCommandId);
@@ -128,7 +135,7 @@ open_pack(ReorderBuffer * reorder, ReorderBufferTXN * top, XLogRecPtr lsn)
 
 /* Adds room for an entry to the open pack or to a new one, and returns it.  NULL: see open_pack(). */
 static inline Entry *
-add_entry(ReorderBuffer * reorder, ReorderBufferTXN * top, const Entry * entry, Size size)
+add_entry(ReorderBuffer * reorder, ReorderBufferTXN * top, const Entry *entry, Size size)
 {
 	ReorderBufferChange *pack = find_open_pack(top);
 	Size		used;
@@ -157,7 +164,7 @@ add_entry(ReorderBuffer * reorder, ReorderBufferTXN * top, const Entry * entry, 
 
 /* Describes a change by an entry and two strings of bytes.  Returns false for the kinds that aren't packed. */
 static inline bool
-describe_change(const ReorderBufferChange * change, Entry * entry, const void *bytes[2], Size lengths[2])
+describe_change(const ReorderBufferChange * change, Entry *entry, const void *bytes[2], Size lengths[2])
 {
 	if (tk_is_row_change(change))
 	{
@@ -200,23 +207,32 @@ describe_change(const ReorderBufferChange * change, Entry * entry, const void *b
 	}
 }
 
+/*
+ * Queues changes that do nothing, so that a long change counts as many when it is restored.  They close the open
+ * pack.
+ */
+static inline void
+pad_queue(ReorderBuffer * reorder, ReorderBufferTXN * top, XLogRecPtr lsn, Size length)
+{
+	for (Size n = Min(length / PACK_SIZE, RESTORED_CHANGES); n > 0; n--)
+		ReorderBufferAddNewCommandId(reorder, top->xid, lsn, FirstCommandId);
+}
+
 bool
 tk_pack_change(ReorderBuffer * reorder, ReorderBufferTXN * top, const ReorderBufferChange * change)
 {
-	Entry		entry = {.lsn = change->lsn,.xid = change->txn->xid,.action = change->action,.origin = change->origin_id};
+	Entry		entry = {.lsn = change->lsn,.xid = change->txn->xid,.action = change->action};
 	const void *bytes[2] = {"", ""};
 	Size		lengths[2] = {0, 0};
 	Entry	   *added;
 
 	if (!describe_change(change, &entry, bytes, lengths) || lengths[0] + lengths[1] > PACKED_CHANGE_MAX)
 	{
-		ReorderBufferChange *pack = find_open_pack(top);
-
-		/* Changes that are dropped after this one must not be counted before it. */
-		if (pack != NULL)
-			((PackHeader *) pack->data.msg.message)->dropped_from = pack->data.msg.message_size;
+		/* The open pack must be closed, or changes that are dropped after this one would be counted before it. */
+		pad_queue(reorder, top, change->lsn, Max(lengths[0] + lengths[1], PACK_SIZE));
 		return false;
 	}
+	entry.origin = change->origin_id;
 	entry.n.lengths[0] = (uint32) lengths[0];
 	entry.n.lengths[1] = (uint32) lengths[1];
 	added = add_entry(reorder, top, &entry, MAXALIGN(sizeof(Entry) + lengths[0] + lengths[1]));
@@ -224,18 +240,19 @@ tk_pack_change(ReorderBuffer * reorder, ReorderBufferTXN * top, const ReorderBuf
 		return false;
 	memcpy(added + 1, bytes[0], lengths[0]);
 	memcpy((char *) (added + 1) + lengths[0], bytes[1], lengths[1]);
+	pad_queue(reorder, top, change->lsn, lengths[0] + lengths[1]);
 	return true;
 }
 
 /*
- * Returns an entry that can count one more dropped change of this subtransaction and file, or NULL.  Only dropped changes
- * have followed it, so all that it counts have the same view of the catalog, and their order doesn't matter.
+ * Returns an entry that can count one more dropped change of this subtransaction and file, or NULL.  Only dropped
+ * changes have followed it, so all that it counts have the same view of the catalog, and their order doesn't matter.
  */
 static inline Entry *
 find_dropped(ReorderBufferTXN * top, TransactionId xid, TkRelationFile file)
 {
 	ReorderBufferChange *pack = find_open_pack(top);
-	const		PackHeader *header;
+	const PackHeader *header;
 	Entry	   *end;
 	Size		n;
 
@@ -244,7 +261,7 @@ find_dropped(ReorderBufferTXN * top, TransactionId xid, TkRelationFile file)
 	header = (const PackHeader *) pack->data.msg.message;
 	end = (Entry *) (pack->data.msg.message + pack->data.msg.message_size);
 	n = Min((pack->data.msg.message_size - header->dropped_from) / sizeof(Entry), DROPPED_LOOKBACK);
-	for (Entry * entry = end - 1; entry >= end - n && entry->xid == xid; entry--)
+	for (Entry *entry = end - 1; entry >= end - n && entry->xid == xid; entry--)
 	{
 		Assert(entry->action == ACTION_DROPPED);
 		if (entry->of.file.number == file.number && entry->of.file.tablespace == file.tablespace)
@@ -302,7 +319,7 @@ restore_bytes(ReorderBuffer * reorder, const void *bytes, Size length)
 
 /* Makes the change that an entry describes.  Dropped changes become a message with TK_DROPPED_PREFIX. */
 static inline ReorderBufferChange *
-restore_change(ReorderBuffer * reorder, const Entry * entry)
+restore_change(ReorderBuffer * reorder, const Entry *entry)
 {
 	ReorderBufferChange *change = ReorderBufferAllocChange(reorder);
 	const char *bytes = (const char *) (entry + 1);
@@ -360,8 +377,8 @@ free_replayed(ReorderBuffer * reorder, ReorderBufferChange * change)
 }
 
 /*
- * Returns the anchor of the pack that is being replayed.  All changes before it have been replayed, and are freed here, or
- * the unpacked changes would pile up.  Two are still in use: the pack itself, and the latest snapshot.
+ * Returns the anchor of the pack that is being replayed.  All changes before it have been replayed, and are freed
+ * here, or the unpacked changes would pile up.  Two are still in use: the pack itself, and the latest snapshot.
  */
 static ReorderBufferChange *
 advance_to_anchor(ReorderBuffer * reorder, ReorderBufferTXN * owner, const char *pack)
@@ -402,7 +419,7 @@ tk_unpack(ReorderBuffer * reorder, const char *pack, Size size)
 	last->origin_id = 0;		/* it is no anchor any more */
 	while (offset < size)
 	{
-		const		Entry *entry = (const Entry *) (pack + offset);
+		const Entry *entry = (const Entry *) (pack + offset);
 		ReorderBufferChange *change;
 
 		offset += sizeof(Entry);

@@ -10,8 +10,8 @@
 #include "server/pg_compat_reorder.h"
 
 /*
- * The prefixes of our messages in the reorder buffer.  No message of the WAL can pose as one, because only those with the
- * prefix of produce() are queued (wal_reader.c).
+ * The prefixes of our messages in the reorder buffer.  No message of the WAL can pose as one, because only those with
+ * the prefix of produce() are queued (wal_reader.c).
  */
 #define TK_PACK_PREFIX "pack"
 #define TK_DROPPED_PREFIX "dropped"
@@ -21,7 +21,7 @@ typedef struct TkDropped
 {
 	TkRelationFile file;
 	uint32		rows;			/* so many of them would be delivered if the file is that of a table */
-}			TkDropped;
+} TkDropped;
 
 /* Is this a change of a row, or a step of a speculative insertion? */
 static inline bool
@@ -37,8 +37,8 @@ tk_is_row_change(const ReorderBufferChange * change)
 
 /*
  * These two take the newest change of the transaction "top" or of one of its subtransactions, which the caller has
- * unlinked from its queue.  They copy it, or count it, at the end of the queue of "top".  If they return false, they
- * have done nothing and the change must be put back.  The reorder buffer must not spill meanwhile.
+ * unlinked from its queue.  They copy it, or count it, at the end of the queue of "top".  If they return false, the
+ * change must be put back.  The reorder buffer must not spill meanwhile.
  */
 extern bool tk_pack_change(ReorderBuffer * reorder, ReorderBufferTXN * top, const ReorderBufferChange * change);
 extern bool tk_pack_dropped(ReorderBuffer * reorder, ReorderBufferTXN * top, const ReorderBufferChange * change);

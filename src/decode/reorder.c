@@ -2,12 +2,12 @@
  * reorder.c
  *	  Gives WAL records to PostgreSQL's reorder buffer, and keeps large transactions small there.
  *
- * PostgreSQL decodes every record.  If the record belongs to a large transaction, the changes that it has just queued are
- * taken out again: those that won't be sent are dropped (wal_filter.c), and the others are packed (packing.c).  Nothing is
- * done to a small transaction.  README has the whole argument, and lists what this relies on.
+ * PostgreSQL decodes every record.  If the record belongs to a large transaction, the changes that it has just queued
+ * are taken out again: those that won't be sent are dropped (wal_filter.c), and the others are packed (packing.c).
+ * Nothing is done to a small transaction.  README has the whole argument, and lists what this relies on.
  *
- * This file also decides when the reorder buffer spills: only between two records, so that no change is spilled before we
- * have seen it.
+ * This file also decides when the reorder buffer spills: only between two records, so that no change is spilled
+ * before we have seen it.
  */
 #include "postgres.h"
 
@@ -30,8 +30,9 @@
 #define LARGE_SUBTRANSACTIONS 64
 
 /*
- * Each spill visits all transactions and subtransactions.  The limit of memory grows by so much for each of them, which is
- * less than PostgreSQL needs for it anyway.  So these visits take a constant time for each byte that is spilled.
+ * Each spill visits all transactions and subtransactions.  The limit of memory grows by so much for each of them,
+ * which is less than PostgreSQL needs for it anyway.  So these visits take a constant time for each byte that is
+ * spilled.
  */
 #define BYTES_PER_TRANSACTION 256
 
@@ -51,10 +52,10 @@ typedef struct Large
 	TkWalFilter *filter;		/* NULL: all changes are kept */
 	XLogRecPtr	changed_at;		/* it has no change after this position */
 	TkDecoding	progress;
-}			Large;
+} Large;
 
 static dlist_head large_transactions = DLIST_STATIC_INIT(large_transactions);
-static Large * replayed = NULL; /* the large transaction that is being replayed */
+static Large *replayed = NULL;	/* the large transaction that is being replayed */
 static bool may_compact;
 static bool may_filter;
 static Size memory_limit;
@@ -121,7 +122,8 @@ has_become_large(const ReorderBufferTXN * top)
 static Large *
 add_large(LogicalDecodingContext *ctx, ReorderBufferTXN * top)
 {
-	MemoryContext context = AllocSetContextCreate(ctx->context, "transactional_kafka large transaction", ALLOCSET_SMALL_SIZES);
+	MemoryContext context = AllocSetContextCreate(ctx->context, "transactional_kafka large transaction",
+												  ALLOCSET_SMALL_SIZES);
 	MemoryContext caller = MemoryContextSwitchTo(context);
 	Large	   *large = palloc0(sizeof(Large));
 
@@ -295,9 +297,9 @@ drop_unused_snapshots(ReorderBuffer * reorder)
  */
 
 /*
- * When PostgreSQL spills a transaction, it marks all subtransactions as spilled, and in the end it tries to remove a file for
- * each of them and each segment of the WAL from their first_lsn to their final_lsn.  Those without changes have no file.  A
- * replay begins with one more spill, so the range of segments is made empty, too.
+ * When PostgreSQL spills a transaction, it marks all subtransactions as spilled, and in the end it tries to remove a
+ * file for each of them and each segment of the WAL from their first_lsn to their final_lsn.  Those without changes
+ * have no file.  A replay begins with one more spill, so the range of segments is made empty, too.
  */
 static void
 unmark_empty_subtransactions(ReorderBufferTXN * top)
@@ -439,7 +441,8 @@ static inline bool
 may_end_transaction(XLogReaderState *record)
 {
 	return XLogRecGetRmid(record) == RM_STANDBY_ID ||
-		(XLogRecGetRmid(record) == RM_XACT_ID && (XLogRecGetInfo(record) & XLOG_XACT_OPMASK) != XLOG_XACT_INVALIDATIONS);
+		(XLogRecGetRmid(record) == RM_XACT_ID &&
+		 (XLogRecGetInfo(record) & XLOG_XACT_OPMASK) != XLOG_XACT_INVALIDATIONS);
 }
 
 void

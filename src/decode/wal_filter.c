@@ -2,11 +2,11 @@
  * wal_filter.c
  *	  Chooses the changes of a large transaction that needn't be kept, and checks the choice at replay.
  *
- * Whether a row is sent is known only at replay, by the catalog as its transaction saw it.  So the filter drops changes
- * by a guess (wal_guess.c), and their file and their number stay in the queue, at their position (packing.c).  At replay
- * tk_filter_verify() asks the question that would have been asked for the rows themselves, under the same snapshot.  If
- * the table may be sent, the worker restarts, which aborts the open Kafka transaction, and reads the WAL up to its present
- * end without the filter.  So a wrong guess costs a restart, and never a row.
+ * Whether a row is sent is known only at replay, by the catalog as its transaction saw it.  So the filter drops
+ * changes by a guess (wal_guess.c), and their file and their number stay in the queue, at their position
+ * (packing.c).  At replay tk_filter_verify() asks the question that would have been asked for the rows themselves,
+ * under the same snapshot.  If the table may be sent, the worker restarts, which aborts the open Kafka transaction,
+ * and reads the WAL up to its present end without the filter.  So a wrong guess costs a restart, and never a row.
  *
  * Some changes make sense only together.  TOAST chunks precede their row, or all the rows of a multi-insert, and a
  * speculative insertion precedes its confirmation.  Without its chunks a row would have lost a value, and PostgreSQL
@@ -41,7 +41,7 @@ typedef struct FileState
 	TkGuess		guess;
 	bool		owner_unsent;	/* of a TOAST table: the row after its latest chunks was of a table that isn't
 								 * sent */
-}			FileState;
+} FileState;
 
 struct TkWalFilter
 {
@@ -62,8 +62,9 @@ TkWalFilter *
 tk_filter_create(LogicalDecodingContext *ctx, ReorderBufferTXN * top)
 {
 	TkWalFilter *filter = palloc0(sizeof(TkWalFilter));
-	HASHCTL		ctl = {.keysize = sizeof(TkRelationFile),.entrysize = sizeof(FileState),.hcxt = CurrentMemoryContext};
+	HASHCTL		ctl = {.keysize = sizeof(TkRelationFile),.entrysize = sizeof(FileState)};
 
+	ctl.hcxt = CurrentMemoryContext;
 	filter->ctx = ctx;
 	filter->top = top;
 	filter->files = hash_create("files of a large transaction", 16, &ctl, HASH_ELEM | HASH_BLOBS | HASH_CONTEXT);
@@ -74,7 +75,7 @@ tk_filter_create(LogicalDecodingContext *ctx, ReorderBufferTXN * top)
 }
 
 static inline FileState *
-find_file(TkWalFilter * filter, const ReorderBufferChange * change)
+find_file(TkWalFilter *filter, const ReorderBufferChange * change)
 {
 	TkRelationFile file = tk_changed_file(change);
 	FileState  *state = filter->latest;
@@ -92,7 +93,7 @@ find_file(TkWalFilter * filter, const ReorderBufferChange * change)
 
 /* Is the file probably not sent?  Where no guess can be made, it is tried again whenever the changes have doubled. */
 static inline bool
-seems_unsent(TkWalFilter * filter, const ReorderBufferChange * change)
+seems_unsent(TkWalFilter *filter, const ReorderBufferChange * change)
 {
 	FileState  *state = find_file(filter, change);
 
@@ -118,7 +119,7 @@ is_chunk(XLogReaderState *record)
 }
 
 static inline void
-open_group(TkWalFilter * filter, TransactionId xid, bool dropping, FileState * chunks)
+open_group(TkWalFilter *filter, TransactionId xid, bool dropping, FileState *chunks)
 {
 	filter->in_group = true;
 	filter->dropping = dropping;
@@ -127,7 +128,7 @@ open_group(TkWalFilter * filter, TransactionId xid, bool dropping, FileState * c
 }
 
 bool
-tk_filter_drops(TkWalFilter * filter, const ReorderBufferChange * change)
+tk_filter_drops(TkWalFilter *filter, const ReorderBufferChange * change)
 {
 	TransactionId xid = change->txn->xid;
 	bool		unsent;
@@ -193,7 +194,7 @@ is_published(Relation relation)
 		context = AllocSetContextCreate(TopMemoryContext, "transactional_kafka dropped changes", ALLOCSET_SMALL_SIZES);
 	caller = MemoryContextSwitchTo(context);
 
-	/* The second question is the one that a row asks, and its answer is cached.  After the first it raises no error. */
+	/* A row would ask the second question, whose answer is cached.  After the first it raises no error. */
 	published = tk_may_be_sent(relation) || tk_get_table(relation, TK_OP_INSERT)->published != 0;
 	MemoryContextSwitchTo(caller);
 	MemoryContextReset(context);
@@ -201,7 +202,7 @@ is_published(Relation relation)
 }
 
 int64
-tk_filter_verify(const TkDropped * dropped)
+tk_filter_verify(const TkDropped *dropped)
 {
 	Oid			relid = RelidByRelfilenumber(dropped->file.tablespace, dropped->file.number);
 	Relation	relation = OidIsValid(relid) ? RelationIdGetRelation(relid) : NULL;

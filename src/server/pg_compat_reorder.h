@@ -49,7 +49,7 @@ typedef struct TkRelationFile
 {
 	Oid			tablespace;
 	Oid			number;
-}			TkRelationFile;
+} TkRelationFile;
 
 /* Returns the file that the change of a row has changed. */
 static inline TkRelationFile

@@ -1,6 +1,6 @@
 # Large transactions are filtered and packed while they are decoded. One pipeline for each value of
-# transactional_kafka.test_reorder reads the same WAL. All send the records that PostgreSQL's own reorder buffer gives, and
-# their changes have the same numbers.
+# transactional_kafka.test_reorder reads the same WAL. All send the records that PostgreSQL's own reorder buffer
+# gives, and their changes have the same numbers.
 use strict;
 use warnings;
 
@@ -47,7 +47,10 @@ foreach my $mode (@modes)
 {
 	create_pipeline($node, "lt_$mode",
 		publication => 'pub',
-		options     => { envelope => 'plain', snapshot => 'none', topic_partitions => 1, operations => [qw(insert update delete truncate)] });
+		options     => {
+			envelope   => 'plain', snapshot => 'none', topic_partitions => 1,
+			operations => [qw(insert update delete truncate)]
+		});
 	query($node, "CALL kafka.pause('lt_$mode')");
 }
 
@@ -76,11 +79,13 @@ sub both
 }
 
 # Rows with and without TOASTed values, by every kind of WAL record
-query($node, "COPY (SELECT i, noise(CASE WHEN i % 3 = 0 THEN 5000 ELSE 64 END, i) FROM generate_series(201, 400) i) TO '$file'");
+query($node,
+	"COPY (SELECT i, noise(CASE WHEN i % 3 = 0 THEN 5000 ELSE 64 END, i) FROM generate_series(201, 400) i) TO '$file'");
 query($node, $large
-	  . both('INSERT INTO %t SELECT i, noise(CASE WHEN i % 2 = 0 THEN 5000 ELSE 32 END, i) FROM generate_series(1, 100) i;')
+	  . both('INSERT INTO %t SELECT i, noise(32 + i % 2 * 5000, i) FROM generate_series(1, 100) i;')
 	  . both("COPY %t FROM '$file';")
-	  . both('INSERT INTO %t SELECT i, noise(4000, -i) FROM generate_series(50, 150) i ON CONFLICT (id) DO UPDATE SET v = excluded.v;')
+	  . both('INSERT INTO %t SELECT i, noise(4000, -i) FROM generate_series(50, 150) i '
+		  . 'ON CONFLICT (id) DO UPDATE SET v = excluded.v;')
 	  . both('UPDATE %t SET v = noise(3000, id) WHERE id % 5 = 0; DELETE FROM %t WHERE id % 7 = 0;')
 	  . both(<<'SQL', qw(racing unracing))
 INSERT INTO %t SELECT i, noise(4000, i) FROM generate_series(1, 50) i ON CONFLICT DO NOTHING;
@@ -88,7 +93,8 @@ SELECT setval('calls', 1, false);
 INSERT INTO %t VALUES (-1, noise(4000, 0)) ON CONFLICT DO NOTHING;
 INSERT INTO %t VALUES (51, 'after the failed speculation');
 SQL
-	  . 'INSERT INTO whole SELECT i, noise(12000, i), 0 FROM generate_series(1, 5) i; UPDATE whole SET w = 1; DELETE FROM whole WHERE id = 2;'
+	  . 'INSERT INTO whole SELECT i, noise(12000, i), 0 FROM generate_series(1, 5) i;'
+	  . 'UPDATE whole SET w = 1; DELETE FROM whole WHERE id = 2;'
 	  . 'DELETE FROM unkeyed WHERE id < 100;'
 	  . probe() . 'COMMIT');
 
@@ -161,12 +167,14 @@ ALTER PUBLICATION pub ADD TABLE joiner;
 INSERT INTO joiner SELECT i, 'joined' FROM generate_series(101, 200) i;
 SQL
 
-# Others commit, change the catalog, roll back and prepare beside an open transaction, and a table leaves the publication.
+# Others commit, change the catalog, roll back and prepare beside an open transaction, and a table leaves the
+# publication.
 in_open("BEGIN; INSERT INTO leaver VALUES (0, 'published')");
 query($node, 'ALTER PUBLICATION pub DROP TABLE leaver');
 in_open("INSERT INTO leaver SELECT i, 'left' FROM generate_series(1, 3000) i");
 query($node, $large . "INSERT INTO t (id, v) SELECT i, 'rolled back' FROM generate_series(5001, 5100) i; ROLLBACK");
-query($node, $large . "SAVEPOINT a; INSERT INTO t (id, v) VALUES (5200, 'prepared');" . probe() . "PREPARE TRANSACTION 'kept'");
+query($node,
+	$large . "SAVEPOINT a; INSERT INTO t (id, v) VALUES (5200, 'prepared');" . probe() . "PREPARE TRANSACTION 'kept'");
 query($node, $large . "INSERT INTO t (id, v) VALUES (5201, 'rolled back'); PREPARE TRANSACTION 'undone'");
 query($node, "COMMIT PREPARED 'kept'");
 query($node, "ROLLBACK PREPARED 'undone'");
@@ -212,12 +220,19 @@ sub stops
 	"the end of $name";
 }
 
+sub as_text
+{
+	my ($record) = @_;
+
+	return join ' ', map { $_ // '' } $record->{key}, $record->{payload}, @{ $record->{header_list} };
+}
+
 sub records
 {
 	my ($name) = @_;
 
 	return {
-		map { $_ => [ map { join ' ', $_->{key} // '', $_->{payload} // '', map { $_ // '' } @{ $_->{header_list} } } consume("$name.$_") ] }
+		map { $_ => [ map { as_text($_) } consume("$name.$_") ] }
 		  'messages', 's.created', 's.unmoved', map { "public.$_" } qw(t whole parts racing joiner leaver)
 	};
 }
@@ -232,7 +247,8 @@ all_sent($node, 'lt_never');
 query($node, q(CALL kafka.pause('lt_never')));
 is(query($node, q(SELECT count(*) FROM kafka.skipped)), $probes, 'the reference has skipped each probe');
 my $expected = records('lt_never');
-is_deeply({ map { $_ => scalar @{ $expected->{$_} } } qw(messages public.racing public.joiner public.leaver public.parts) },
+is_deeply(
+	{ map { $_ => scalar @{ $expected->{$_} } } qw(messages public.racing public.joiner public.leaver public.parts) },
 	{ messages => 1, 'public.racing' => 51, 'public.joiner' => 100, 'public.leaver' => 1, 'public.parts' => 304 },
 	'... and has sent what was published');
 is(@{ $expected->{'s.created'} } + @{ $expected->{'s.unmoved'} }, $has_schemas ? 200 : 0, '... also by its schema');
@@ -255,7 +271,7 @@ foreach my $mode (@modes[ 1 .. $#modes ])
 	query($node, "CALL kafka.resume('$name')");
 	if ($mode eq 'spill')
 	{
-		wait_until { query($node, "SELECT phase FROM kafka.stat_progress_decoding WHERE pipeline = '$name'") eq 'sending' } 'the replay';
+		wait_until { query($node, "SELECT phase FROM kafka.stat_progress_decoding") eq 'sending' } 'the replay';
 		my $pid = worker_pid($node, $name);
 		query($node, "SELECT pg_terminate_backend($pid)");
 		set_failpoint($node, '');
@@ -269,7 +285,9 @@ foreach my $mode (@modes[ 1 .. $#modes ])
 	is(query($node, "SELECT last_error FROM kafka.stat_pipelines WHERE pipeline = '$name'"), '', "$mode: no failure")
 	  unless $mode eq 'spill';
 	next if $mode eq 'drop_all';
-	is(query($node, "SELECT filtered_changes_total > 5000, spilled_bytes_total > 0 FROM kafka.metrics WHERE pipeline = '$name'"),
+	is(query($node,
+			"SELECT filtered_changes_total > 5000, spilled_bytes_total > 0 "
+			  . "FROM kafka.metrics WHERE pipeline = '$name'"),
 		$mode eq 'spill' ? 't|t' : 't|f', "$mode: what was filtered and spilled");
 }
 

@@ -1,5 +1,5 @@
-# What the filter of large transactions saves, what its wrong guesses cost, and what the views show meanwhile. All with the
-# default thresholds.
+# What the filter of large transactions saves, what its wrong guesses cost, and what the views show meanwhile. All
+# with the default thresholds.
 use strict;
 use warnings;
 
@@ -18,6 +18,7 @@ CREATE TABLE leaf PARTITION OF middle FOR VALUES FROM (0) TO (100000);
 CREATE TABLE unsent (LIKE t INCLUDING ALL);
 ALTER TABLE unsent ALTER v SET STORAGE EXTERNAL;
 CREATE MATERIALIZED VIEW report AS SELECT i, repeat('x', 1500) FROM generate_series(1, 30000) i WITH NO DATA;
+CREATE PUBLICATION of_others FOR ALL TABLES WITH (publish = insert);
 CREATE PUBLICATION pub FOR TABLE t, parts WITH (publish_via_partition_root);
 SQL
 create_pipeline($node, 'wf', publication => 'pub', options => { snapshot => 'none', topic_partitions => 1 });
@@ -69,7 +70,8 @@ foreach my $case (
 		"$what: the changes are not kept");
 	in_open('COMMIT');
 }
-is(metrics('spilled_bytes_total, filtered_changes_total > 100000, large_transaction_changes'), '0|t|', 'nothing was spilled');
+is(metrics('spilled_bytes_total, filtered_changes_total > 100000, large_transaction_changes'), '0|t|',
+	'nothing was spilled');
 is(progress('count(*)'), 0, 'no transaction is shown after its end');
 is_deeply(ids('t'), [ 1 .. $id ], 'the published rows are sent');
 is(wrong_guesses(), 0, 'no guess was wrong');
@@ -94,10 +96,11 @@ END $$
 SQL
 my ($xid) = $open->run('SELECT pg_current_xact_id()');
 my ($files, $bytes) = split /\|/, spill_files();
-is(progress('xid, phase, subtransactions > 24000, changes > 23000, current_lsn > first_lsn, commit_lsn'), "$xid|reading|t|t|t|",
-	'the view shows the open transaction');
+is(progress('xid, phase, subtransactions > 24000, changes > 23000, current_lsn > first_lsn, commit_lsn'),
+	"$xid|reading|t|t|t|", 'the view shows the open transaction');
 cmp_ok($files, '<', 40, 'it has a file for each segment of the WAL, and few more');
-is(progress("spilled_bytes BETWEEN $bytes * 0.95 AND $bytes * 1.05, spilled_bytes > 30e6"), 't|t', '... whose size the view shows');
+is(progress("spilled_bytes BETWEEN $bytes * 0.95 AND $bytes * 1.05, spilled_bytes > 30e6"), 't|t',
+	'... whose size the view shows');
 is(metrics('large_transaction_spilled_bytes = spilled_bytes_total'), 't', '... and the metrics');
 is(query($node, 'CREATE ROLE stranger; SET ROLE stranger; SELECT count(*) FROM kafka.stat_progress_decoding'), 0,
 	'... but not to other roles');
@@ -107,8 +110,20 @@ wait_until { progress('phase') eq 'sending' } 'the replay';
 is(progress('xid, commit_lsn > first_lsn'), "$xid|t", 'then it is being sent');
 set_failpoint($node, '');
 all_sent($node, 'wf');
-is_deeply(ids('t'), [ 1 .. $id, map { $_ * 1000 } 1 .. 25 ], 'only the rows of the subtransactions that have committed');
+is_deeply(ids('t'), [ 1 .. $id, map { $_ * 1000 } 1 .. 25 ], 'no row of a subtransaction that was rolled back');
 is(spill_files(), '0|0', 'the files are removed');
+
+#
+# Long changes are not restored by the thousand. These have 56 MB.
+#
+with_new_worker { set_failpoint($node, 'after-append:wait@40'); start_anew($node, 'wf') } $node, 'wf';
+query($node,
+	q(SELECT count(kafka.produce('wf.long', repeat('x', 80000), key => i::text)) FROM generate_series(1, 700) i));
+wait_until { progress('phase, current_lsn > first_lsn + 1000000') eq 'sending|t' } 'the replay';
+is(progress('memory_bytes < 36e6, spilled_bytes > 55e6'), 't|t', 'only some of the long changes are in memory');
+set_failpoint($node, '');
+all_sent($node, 'wf');
+is_deeply([ map { $_->{key} } consume('wf.long', from => -3) ], [ 699, 700 ], '... and the last of them are sent');
 
 #
 # An open transaction doesn't keep a snapshot for each commit of DDL. These would take 18 MB.
@@ -124,7 +139,8 @@ BEGIN
 	END LOOP;
 END $$
 SQL
-query($node, q(ALTER TABLE parts ADD added text DEFAULT 'seen'; CREATE TABLE late PARTITION OF parts FOR VALUES FROM (-9) TO (0)));
+query($node, q(ALTER TABLE parts ADD added text DEFAULT 'seen'));
+query($node, q(CREATE TABLE late PARTITION OF parts FOR VALUES FROM (-9) TO (0)));
 in_open('INSERT INTO parts VALUES (-1); INSERT INTO unsent SELECT generate_series(10001, 12000)');
 is(progress('memory_bytes < 2000000, spilled_bytes'), 't|0', 'the DDL of others takes little room');
 in_open('COMMIT');
