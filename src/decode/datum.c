@@ -251,6 +251,7 @@ count_elements(const ArrayType *array, Oid element_type)
 static void
 read_array(TkDatumReader *reader, Datum datum, TkValue *value)
 {
+	static const TkValue null = {.kind = TK_VALUE_NULL};
 	TkElementReader *element = reader->element;
 	ArrayType  *array;
 	TkValue    *elements;
@@ -269,12 +270,13 @@ read_array(TkDatumReader *reader, Datum datum, TkValue *value)
 		read_output(reader, PointerGetDatum(array), value);
 		return;
 	}
-	deconstruct_array(array, element->typid, element->length, element->by_value, element->alignment, &datums, &nulls, &n);
+	deconstruct_array(array, element->typid, element->length, element->by_value, element->alignment,
+					  &datums, &nulls, &n);
 	elements = palloc(n * sizeof(TkValue));
 	for (int i = 0; i < n; i++)
 	{
 		if (nulls[i])
-			elements[i] = (TkValue) {.kind = TK_VALUE_NULL};
+			elements[i] = null;
 		else
 			tk_read_datum(&element->reader, datums[i], &elements[i]);
 	}

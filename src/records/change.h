@@ -27,7 +27,7 @@ typedef enum TkKind
 	TK_KIND_LTREE,
 	TK_KIND_ENUM,				/* see TkType.labels */
 	TK_KIND_BOOL,				/* 't' | 'f' */
-	TK_KIND_SMALLINT,			/* its digits are valid JSON, as for all kinds up to OID */
+	TK_KIND_SMALLINT,			/* its digits are valid JSON */
 	TK_KIND_INTEGER,
 	TK_KIND_BIGINT,
 	TK_KIND_OID,

@@ -58,14 +58,19 @@ tk_write_padded(char *w, uint32_t n, int count)
 	return tk_write_split(w, tk_split_digits(n), count);
 }
 
+/* Writes eight digits without their leading zeros.  Needs room for 8 bytes. */
+static inline char *
+tk_write_significant(char *w, uint64_t digits)
+{
+	/* The added bit keeps the last digit of the number 0. */
+	return tk_write_split(w, digits, 8 - __builtin_ctzll(digits | UINT64_C(1) << 56) / 8);
+}
+
 /* Writes a number below 100,000,000.  Needs room for 8 bytes. */
 static inline char *
 tk_write_small(char *w, uint32_t n)
 {
-	uint64_t	digits = tk_split_digits(n);
-
-	/* The added bit keeps the last digit of the number 0. */
-	return tk_write_split(w, digits, 8 - __builtin_ctzll(digits | UINT64_C(1) << 56) / 8);
+	return tk_write_significant(w, tk_split_digits(n));
 }
 
 static inline char *

@@ -346,7 +346,8 @@ tk_append_debezium_value(TkBuffer *out, const TkType *type, const TkValue *value
 			append_real(out, value, type->kind == TK_KIND_REAL);
 			return true;
 		case TK_KIND_NUMERIC:
-			if (!(type->typmod < 0 ? append_variable_scale(out, value) : tk_append_decimal(out, type, value, tk_append_base64)))
+			if (type->typmod < 0 ? !append_variable_scale(out, value) :
+				!tk_append_decimal(out, type, value, tk_append_base64))
 				append_literal(out, "null");
 			return true;
 		case TK_KIND_MONEY:
@@ -386,7 +387,8 @@ tk_append_debezium_value(TkBuffer *out, const TkType *type, const TkValue *value
 		case TK_KIND_HSTORE:
 			return append_hstore(out, type, text, len);
 		case TK_KIND_ARRAY:
-			if (type->element->kind != TK_KIND_BIT && !(type->element->kind == TK_KIND_NUMERIC && has_special_number(value)))
+			if (type->element->kind != TK_KIND_BIT &&
+				!(type->element->kind == TK_KIND_NUMERIC && has_special_number(value)))
 				return false;
 			append_literal(out, "null");
 			return true;

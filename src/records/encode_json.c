@@ -31,19 +31,13 @@ tk_unsigned(TkBuffer *out, uint64_t n)
 		tk_buffer_end_at(out, tk_write_unsigned(w, n));
 }
 
-static inline void
-append_integer(TkBuffer *out, int64_t n)
+void
+tk_decimal(TkBuffer *out, int64_t n)
 {
 	char	   *w = tk_buffer_room(out, TK_DIGITS_ROOM);
 
 	if (w != NULL)
 		tk_buffer_end_at(out, tk_write_signed(w, n));
-}
-
-void
-tk_decimal(TkBuffer *out, int64_t n)
-{
-	append_integer(out, n);
 }
 
 void
@@ -98,15 +92,6 @@ tk_is_json_number(const char *p, size_t len)
 			p++;
 	}
 	return p == end;
-}
-
-static inline void
-append_bool(TkBuffer *out, const TkValue *value)
-{
-	if (tk_value_is_true(value))
-		append_literal(out, "true");
-	else
-		append_literal(out, "false");
 }
 
 /* Appends a number without quotes.  NaN and the infinities, which JSON doesn't have, become strings. */
@@ -284,7 +269,7 @@ append_readable_text(TkBuffer *out, const TkType *type, const TkValue *value, in
 	switch (type->kind)
 	{
 		case TK_KIND_BOOL:
-			append_bool(out, value);
+			tk_buffer_string(out, tk_value_is_true(value) ? "true" : "false");
 			break;
 		case TK_KIND_SMALLINT:
 		case TK_KIND_INTEGER:
@@ -352,26 +337,36 @@ append_readable_text(TkBuffer *out, const TkType *type, const TkValue *value, in
 	}
 }
 
-static void
-append_real(TkBuffer *out, const TkValue *value)
+static char *
+write_bool(char *w, const TkType *type, const TkValue *value)
 {
-	char	   *w = tk_buffer_room(out, TK_REAL_ROOM);
+	static const char words[2][8] = {"false", "true"};
+	bool		yes = value->integer != 0;
 
-	if (w != NULL)
-		tk_buffer_end_at(out, w + value->real.print(value->real.number, w));
+	memcpy(w, words[yes], sizeof(words[0]));
+	return w + strlen("false") - yes;
 }
 
-static void
-append_uuid(TkBuffer *out, const unsigned char *bytes)
+static char *
+write_integer(char *w, const TkType *type, const TkValue *value)
+{
+	return tk_write_signed(w, value->integer);
+}
+
+static char *
+write_real(char *w, const TkType *type, const TkValue *value)
+{
+	return w + value->real.print(value->real.number, w);
+}
+
+static char *
+write_uuid(char *w, const TkType *type, const TkValue *value)
 {
 	/* Where the digits of each byte go */
 	static const unsigned char places[UUID_BYTES] = {1, 3, 5, 7, 10, 12, 15, 17, 20, 22, 25, 27, 29, 31, 33, 35};
-	static const char form[] = "\"00000000-0000-0000-0000-000000000000\"";
-	char	   *w = tk_buffer_room(out, sizeof(form));
+	const unsigned char *bytes = (const unsigned char *) value->data;
+	char	   *end = write_literal(w, "\"00000000-0000-0000-0000-000000000000\"");
 
-	if (w == NULL)
-		return;
-	tk_buffer_end_at(out, write_literal(w, form));
 #pragma GCC unroll 16
 	for (int i = 0; i < UUID_BYTES; i++)
 	{
@@ -380,6 +375,44 @@ append_uuid(TkBuffer *out, const unsigned char *bytes)
 		w[places[i]] = hex_digits[byte >> 4];
 		w[places[i] + 1] = hex_digits[byte & 15];
 	}
+	return end;
+}
+
+/* The types whose typed values have a short readable form, and the styles that have another form for them */
+static const struct
+{
+	TkScalarWriter writer;
+	int			other_styles;
+}			scalars[TK_KIND_COMPOSITE + 1] = {
+	[TK_KIND_BOOL] = {{TK_VALUE_INTEGER, write_bool}, 0},
+	[TK_KIND_SMALLINT] = {{TK_VALUE_INTEGER, write_integer}, 0},
+	[TK_KIND_INTEGER] = {{TK_VALUE_INTEGER, write_integer}, 0},
+	[TK_KIND_BIGINT] = {{TK_VALUE_INTEGER, write_integer}, 0},
+	[TK_KIND_OID] = {{TK_VALUE_INTEGER, write_integer}, 0},
+	[TK_KIND_UUID] = {{TK_VALUE_BYTES, write_uuid}, 0},
+	[TK_KIND_REAL] = {{TK_VALUE_REAL, write_real}, TK_STYLE_DEBEZIUM},
+	[TK_KIND_FLOAT] = {{TK_VALUE_REAL, write_real}, TK_STYLE_DEBEZIUM},
+	[TK_KIND_DATE] = {{TK_VALUE_INTEGER, tk_write_iso_time}, TK_STYLE_DEBEZIUM | TK_STYLE_LOGICAL},
+	[TK_KIND_TIME] = {{TK_VALUE_INTEGER, tk_write_iso_time}, TK_STYLE_DEBEZIUM | TK_STYLE_LOGICAL},
+	[TK_KIND_TIMESTAMP] = {{TK_VALUE_INTEGER, tk_write_iso_time}, TK_STYLE_DEBEZIUM | TK_STYLE_LOGICAL},
+	[TK_KIND_TIMESTAMPTZ] = {{TK_VALUE_INTEGER, tk_write_iso_time}, TK_STYLE_DEBEZIUM | TK_STYLE_LOGICAL}
+};
+
+TkScalarWriter
+tk_find_json_scalar(const TkType *type, int style)
+{
+	static const TkScalarWriter none;
+
+	return (scalars[type->kind].other_styles & style) == 0 ? scalars[type->kind].writer : none;
+}
+
+static void
+append_scalar(TkBuffer *out, const TkType *type, const TkValue *value)
+{
+	char	   *w = tk_buffer_room(out, TK_SCALAR_ROOM);
+
+	if (w != NULL)
+		tk_buffer_end_at(out, scalars[type->kind].writer.write(w, type, value));
 }
 
 static void
@@ -409,7 +442,8 @@ append_jsonb(TkBuffer *out, const TkValue *value, int style)
 }
 
 /* Appends a value whose form may depend on the style.  It is not inline, so that its caller needs no stack frame. */
-static __attribute__((noinline)) void
+static __attribute__((noinline))
+void
 append_styled(TkBuffer *out, const TkType *type, const TkValue *value, int style)
 {
 	if ((style & TK_STYLE_TYPED) != 0 && value->kind == TK_VALUE_TEXT &&
@@ -426,17 +460,12 @@ append_styled(TkBuffer *out, const TkType *type, const TkValue *value, int style
 	switch (value->kind)
 	{
 		case TK_VALUE_INTEGER:
-			if (type->kind == TK_KIND_BOOL)
-				append_bool(out, value);
-			else
-				tk_append_iso_time(out, type, value->integer);
-			break;
 		case TK_VALUE_REAL:
-			append_real(out, value);
+			append_scalar(out, type, value);
 			break;
 		case TK_VALUE_BYTES:
 			if (type->kind == TK_KIND_UUID)
-				append_uuid(out, (const unsigned char *) value->data);
+				append_scalar(out, type, value);
 			else
 				tk_append_base64(out, (const unsigned char *) value->data, value->len);
 			break;
@@ -459,10 +488,8 @@ append_styled(TkBuffer *out, const TkType *type, const TkValue *value, int style
 void
 tk_json_value(TkBuffer *out, const TkType *type, const TkValue *value, int style)
 {
-	/* Most values are integers and strings, which have the same form in all styles. */
-	if (value->kind == TK_VALUE_INTEGER && type->kind >= TK_KIND_SMALLINT && type->kind <= TK_KIND_OID)
-		append_integer(out, value->integer);
-	else if (value->kind == TK_VALUE_TEXT && type->kind <= TK_KIND_ENUM)
+	/* Strings are common, and have no other form in any style. */
+	if (value->kind == TK_VALUE_TEXT && type->kind <= TK_KIND_ENUM)
 		tk_append_quoted(out, value->data, value->len, escape_for(style));
 	else if (value->kind == TK_VALUE_NULL)
 		append_literal(out, "null");

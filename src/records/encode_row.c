@@ -243,13 +243,22 @@ refuse_change(const TkChange *change, int column, TkBuffer *out)
 }
 
 /* Appends a column's value, or NULL if the value has no form in this format. */
-static inline void
+static inline __attribute__((always_inline))
+void
 append_column(const TkRowPlan *plan, const TkColumnPlan *column, const TkChange *change, int number,
 			  const TkValue *value, TkBuffer *out)
 {
 	const TkType *type = &change->relation->columns[number].type;
 	size_t		start = out->len;
 
+	if (column->scalar.write != NULL && value->kind == column->scalar.kind)
+	{
+		char	   *w = tk_buffer_room(out, column->before.len + TK_PIECE_ROOM + TK_SCALAR_ROOM);
+
+		if (w != NULL)
+			tk_buffer_end_at(out, column->scalar.write(tk_write_piece(w, plan, column->before), type, value));
+		return;
+	}
 	if (value->kind != TK_VALUE_NULL)
 	{
 		tk_append_piece(out, plan, column->before);
@@ -576,7 +585,7 @@ add_written_header(TkRecord *record, const char *name, char *end, TkBuffer *out)
 	size_t		start = out->len;
 
 	tk_buffer_end_at(out, end);
-	record->headers[record->nheaders++] = (TkHeader) {name, tk_span_since(out, start)};
+	tk_record_add_header(record, name, tk_span_since(out, start));
 	return end;
 }
 

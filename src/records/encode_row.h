@@ -12,7 +12,7 @@
 #ifndef TK_ENCODE_ROW_H
 #define TK_ENCODE_ROW_H
 
-#include "records/encode.h"
+#include "records/encode_value.h"
 #include "records/schema.h"
 
 /* Constant bytes within TkRowPlan.text */
@@ -30,6 +30,7 @@ typedef struct TkColumnPlan
 	bool		required;		/* NULL has no form, so there must be a value */
 	bool		identifies;		/* if null took the place of a value, the key would be another row's */
 	TkPiece		before;			/* comes before a value */
+	TkScalarWriter scalar;		/* a shorter way than TkWriter.value for values of its kind */
 	TkPiece		null;			/* may be empty */
 	TkPiece		unknown;		/* takes the place of a value that the WAL doesn't have; may be empty */
 	TkPiece		placeholder;	/* the same in a new row, where it says so; empty: there is none, and a header

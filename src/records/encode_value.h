@@ -34,6 +34,21 @@
  */
 extern void tk_json_text(TkBuffer *out, const char *text, size_t len, int style);
 
+/*
+ * Writes a typed value of this kind into TK_SCALAR_ROOM bytes, and returns the end.  A plan keeps it for a column, so
+ * that nothing is left to decide for each row.
+ */
+typedef struct TkScalarWriter
+{
+	char		kind;
+	char	   *(*write) (char *w, const TkType *type, const TkValue *value);	/* NULL: there is none */
+} TkScalarWriter;
+
+#define TK_SCALAR_ROOM	64
+
+/* Finds the function that writes the same as tk_json_value(). */
+extern TkScalarWriter tk_find_json_scalar(const TkType *type, int style);
+
 /* Appends bytes as a JSON string in base64. */
 extern void tk_append_base64(TkBuffer *out, const unsigned char *bytes, size_t len);
 

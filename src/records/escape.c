@@ -11,7 +11,7 @@
 /* Length of the longest escape of one byte: \\u001f */
 #define ESCAPE_MAX	7
 
-/* Room for escapes is reserved for this many bytes at a time, or else a large string would ask for seven times its size. */
+/* Room for escapes is reserved for this many bytes at a time, or a large string would ask for seven times its size. */
 #define CHUNK		((size_t) 16384)
 
 #define EACH_BYTE(b)	(UINT64_C(0x0101010101010101) * (b))
@@ -36,11 +36,12 @@ static inline bool
 is_plain_word(uint64_t word, bool escapes)
 {
 	/*
-	 * A subtraction sets the top bit of each byte that was smaller than the subtracted one.  The borrow may set it
-	 * wrongly in the next higher byte, but only if the lower byte has it rightly.
+	 * A subtraction sets the top bit of each byte that was smaller than the subtracted one.  The borrow may set
+	 * it wrongly in the next higher byte, but only if the lower byte has it rightly.
 	 */
 	if (escapes)
-		word |= (word - EACH_BYTE(' ')) | ((word ^ EACH_BYTE('"')) - EACH_BYTE(1)) | ((word ^ EACH_BYTE('\\')) - EACH_BYTE(1));
+		word |= (word - EACH_BYTE(' ')) | ((word ^ EACH_BYTE('"')) - EACH_BYTE(1)) |
+			((word ^ EACH_BYTE('\\')) - EACH_BYTE(1));
 	return (word & EACH_BYTE(0x80)) == 0;
 }
 

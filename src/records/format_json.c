@@ -36,6 +36,7 @@ plan_name(TkRowPlan *plan, const TkColumn *column)
 static void
 json_plan_column(TkRowPlan *plan, const TkColumn *column, TkColumnPlan *result)
 {
+	result->scalar = tk_find_json_scalar(&column->type, plan->style);
 	result->before = plan_name(plan, column);
 	result->null = plan_name(plan, column);
 	append_literal(&plan->text, "null");

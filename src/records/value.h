@@ -56,8 +56,8 @@ extern bool tk_values_equal(const TkValue *a, const TkValue *b);
  * value_time.c
  */
 
-/* Appends a typed date, time or timestamp as a JSON string in ISO 8601. */
-extern void tk_append_iso_time(TkBuffer *out, const TkType *type, int64_t n);
+/* Writes a typed date, time or timestamp as a JSON string in ISO 8601: see TkScalarWriter. */
+extern char *tk_write_iso_time(char *w, const TkType *type, const TkValue *value);
 
 /*
  * Reads a date, time, timestamp or interval as the number that stands for it in

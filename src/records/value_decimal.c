@@ -113,10 +113,20 @@ parse_numeric(const char *text, size_t len, Decimal *d)
 static inline bool
 read_decimal(const TkValue *value, Decimal *d)
 {
-	*d = (Decimal) {0};
+	memset(d, 0, sizeof(*d));
 	if (value->kind == TK_VALUE_NUMERIC)
 		return unpack_numeric(value->data, value->len, d);
 	return parse_numeric(value->data, value->len, d);
+}
+
+/* Returns the four digits of a group, as tk_split_digits() does for eight. */
+static inline uint64_t
+split_group(uint32_t group)
+{
+	uint32_t	twos = group / 100 | group % 100 << 16;
+	uint32_t	tens = twos * 103 >> 10 & 0x000F000F;
+
+	return (uint64_t) (tens | (twos - tens * 10) << 8) << 32;
 }
 
 static void
@@ -145,15 +155,15 @@ tk_append_numeric_text(TkBuffer *out, const char *stored, size_t len)
 	if (w == NULL)
 		return;
 	*w = '-';
-	w = tk_write_small(w + d.negative, d.weight >= 0 ? group_at(&d, 0) : 0);
+	w = tk_write_significant(w + d.negative, split_group(d.weight >= 0 ? group_at(&d, 0) : 0));
 	for (int i = 1; i <= d.weight; i++)
-		w = tk_write_padded(w, group_at(&d, i), GROUP_DIGITS);
+		w = tk_write_split(w, split_group(group_at(&d, i)), GROUP_DIGITS);
 	if (d.scale > 0)
 		*w++ = '.';
 
 	/* The last group may have more digits than the scale allows.  They are written, and cut off. */
-	for (int i = 0; i * GROUP_DIGITS < d.scale; i++)
-		(void) tk_write_padded(w + (ptrdiff_t) i * GROUP_DIGITS, group_at(&d, d.weight + 1 + i), GROUP_DIGITS);
+	for (int at = 0, i = d.weight + 1; at < d.scale; at += GROUP_DIGITS)
+		(void) tk_write_split(w + at, split_group(group_at(&d, i++)), GROUP_DIGITS);
 	tk_buffer_end_at(out, w + d.scale);
 }
 
@@ -271,9 +281,10 @@ append_twos_complement(TkBuffer *out, Limbs *n, bool negative, unsigned char *by
 static void
 append_unscaled(TkBuffer *out, const Decimal *d, int scale, TkAppendBytes append)
 {
-	size_t		nwhole = d->groups == NULL ? (size_t) d->nwhole : d->weight < 0 ? 0 : ((size_t) d->weight + 1) * GROUP_DIGITS;
-	size_t		capacity = (nwhole + (size_t) scale) / 9 + 2;	/* 9 digits fit into a limb; then the rest and the
-																 * sign */
+	int			nwhole = d->groups == NULL ? d->nwhole : d->weight < 0 ? 0 : (d->weight + 1) * GROUP_DIGITS;
+
+	/* Nine digits fit into a limb.  One more is for the rest, and one for the sign. */
+	size_t		capacity = ((size_t) nwhole + (size_t) scale) / 9 + 2;
 	uint32_t	on_stack[2 * STACK_LIMBS];	/* the limbs, and then their bytes */
 	Limbs		n = {capacity <= STACK_LIMBS ? on_stack : malloc(2 * capacity * sizeof(uint32_t)), 0};
 

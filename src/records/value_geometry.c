@@ -37,7 +37,7 @@ next_coordinate(TkCursor *c, Coordinate *number)
 static bool
 parse_coordinates(const char *text, size_t len, Coordinate *numbers, int n)
 {
-	TkCursor		c = {text, text + len};
+	TkCursor	c = {text, text + len};
 	Coordinate	more;
 	int			i;
 
@@ -203,7 +203,7 @@ append_box(TkBuffer *out, const char *text, size_t len)
 static bool
 append_points(TkBuffer *out, const char *text, size_t len, bool ring, const char *extensions)
 {
-	TkCursor		c = {text, text + len};
+	TkCursor	c = {text, text + len};
 	TkBuffer	binary = {0};
 	Coordinate	first[2] = {{"", 0}, {"", 0}};
 	Coordinate	last[2] = {{"", 0}, {"", 0}};
@@ -229,7 +229,8 @@ append_points(TkBuffer *out, const char *text, size_t len, bool ring, const char
 		return false;
 	}
 	if (ring && n > 1 &&
-		(strtod(first[0].text, NULL) != strtod(last[0].text, NULL) || strtod(first[1].text, NULL) != strtod(last[1].text, NULL)))
+		(strtod(first[0].text, NULL) != strtod(last[0].text, NULL) ||
+		 strtod(first[1].text, NULL) != strtod(last[1].text, NULL)))
 	{
 		n++;
 		append_wkb_point(&binary, &first[0], &first[1]);
@@ -300,8 +301,9 @@ tk_append_debezium_geometry(TkBuffer *out, TkKind kind, const char *text, size_t
 		case TK_KIND_LSEG:
 			return append_points(out, text, len, false, "\"lseg\"");
 		case TK_KIND_PATH:
-			return append_points(out, text, len, false,
-								 len > 0 && text[0] == '[' ? "\"path\",\"closed\":\"false\"" : "\"path\",\"closed\":\"true\"");
+			if (len > 0 && text[0] == '[')
+				return append_points(out, text, len, false, "\"path\",\"closed\":\"false\"");
+			return append_points(out, text, len, false, "\"path\",\"closed\":\"true\"");
 		case TK_KIND_POLYGON:
 			return append_points(out, text, len, true, "\"polygon\"");
 		case TK_KIND_LINE:

@@ -2,15 +2,13 @@
  * value_jsonb.c
  *	  Writes the text of a jsonb from the bytes that PostgreSQL stores.
  *
- * The text is that of jsonb_out(), which allocates for each string and number and is ten times slower.  It goes straight
- * into the record, with the escapes of the string that it may stand in.
+ * The text is that of jsonb_out(), which allocates for each string and number.  Here it goes straight into the
+ * record, with the escapes of the string that it may stand in.
  *
  * utils/jsonb.h describes the bytes.  They can't change, because pg_upgrade keeps them.  A container has a header, an
  * entry for each child, and the children's data.  An object has all its keys first, and then the values.  Every length
  * is checked here, nothing has to be aligned in memory, and there is no recursion.
  */
-#include <stdlib.h>
-
 #include "records/value.h"
 
 #define WORD_SIZE		sizeof(uint32_t)
@@ -33,6 +31,9 @@
 
 /* PostgreSQL's limit for a text.  A numeric of 8 bytes can have 131072 digits, so a small jsonb can reach it. */
 #define TEXT_MAX		((size_t) 0x3FFFFFFF)
+
+/* Room for a member apart from its strings: separators, quotes, "false", and the rest of a block */
+#define MEMBER_ROOM		(16 + TK_BLOCK)
 
 /* More containers within each other than this get their memory from the heap. */
 #define STACK_DEPTH		16
@@ -114,6 +115,14 @@ read_child(const JsonbLevel *level, size_t number, size_t *at, JsonbChild *child
 	return true;
 }
 
+/* What doesn't change while a jsonb is written */
+typedef struct JsonbWriter
+{
+	TkBuffer   *out;
+	TkEscape	escape;
+	const char *end;			/* of the whole jsonb: up to there a block may be read beyond a string */
+} JsonbWriter;
+
 static inline char *
 write_quote(char *w, TkEscape escape)
 {
@@ -123,84 +132,84 @@ write_quote(char *w, TkEscape escape)
 	return w;
 }
 
-/* Appends a string.  "end" is that of the whole jsonb: up to there a block may be read beyond a short string. */
-static inline __attribute__((always_inline)) void
-append_string(TkBuffer *out, const JsonbChild *string, const char *end, TkEscape escape)
+/*
+ * Writes a string, for which there is room as long as it needs no escapes.  If it does, "room" bytes are reserved again
+ * after it.  Returns NULL if there is no memory.
+ */
+static inline __attribute__((always_inline))
+char *
+write_string(char *w, JsonbWriter writer, JsonbChild string, size_t room)
 {
-	char	   *w = tk_buffer_room(out, string->len + TK_BLOCK + 4);
 	size_t		plain = 0;
 
-	if (w == NULL)
-		return;
-	w = write_quote(w, escape);
-	if ((size_t) (end - string->data) >= string->len + TK_BLOCK)
+	w = write_quote(w, writer.escape);
+	if ((size_t) (writer.end - string.data) >= string.len + TK_BLOCK)
 	{
 		/* Stepping by a constant lets the processor load the next block before this one is tested. */
-		for (size_t i = 0; i < string->len && plain == i; i += TK_BLOCK)
-			plain = i + tk_copy_block(w + i, string->data + i, true);
+		for (size_t i = 0; i < string.len && plain == i; i += TK_BLOCK)
+			plain = i + tk_copy_block(w + i, string.data + i, true);
 	}
-	if (plain >= string->len)
-		w += string->len;
-	else
-	{
-		tk_buffer_end_at(out, w + plain);
-		tk_append_escaped_twice(out, string->data + plain, string->len - plain, escape);
-		w = tk_buffer_room(out, 2);
-		if (w == NULL)
-			return;
-	}
-	tk_buffer_end_at(out, write_quote(w, escape));
+	if (__builtin_expect(plain >= string.len, 1))
+		return write_quote(w + string.len, writer.escape);
+
+	tk_buffer_end_at(writer.out, w + plain);
+	tk_append_escaped_twice(writer.out, string.data + plain, string.len - plain, writer.escape);
+	w = tk_buffer_room(writer.out, room);
+	return w != NULL ? write_quote(w, writer.escape) : NULL;
 }
 
 /* Appends a numeric.  It begins with the header of a varlena, which has one byte or four. */
 static inline bool
-append_numeric(TkBuffer *out, const JsonbChild *numeric)
+append_numeric(TkBuffer *out, JsonbChild numeric)
 {
 	const int	short_bit = __BYTE_ORDER__ == __ORDER_BIG_ENDIAN__ ? 0x80 : 0x01;
-	size_t		header = numeric->len > 0 && (numeric->data[0] & short_bit) != 0 ? 1 : 4;
+	size_t		header = numeric.len > 0 && (numeric.data[0] & short_bit) != 0 ? 1 : 4;
 
-	if (numeric->len < header)
+	if (numeric.len < header)
 		return false;
-	tk_append_numeric_text(out, numeric->data + header, numeric->len - header);
+	tk_append_numeric_text(out, numeric.data + header, numeric.len - header);
 	return true;
 }
 
+/* Appends the next element or pair of a container.  A value that is a container is only found, and not appended. */
 static inline bool
-append_scalar(TkBuffer *out, const JsonbChild *child, const char *end, TkEscape escape)
+append_member(JsonbWriter writer, JsonbLevel *level, JsonbChild *value)
 {
-	if (child->type == ENTRY_STRING)
-		append_string(out, child, end, escape);
-	else if (child->type == ENTRY_NUMERIC)
-		return append_numeric(out, child);
-	else if (child->type == ENTRY_FALSE)
-		append_literal(out, "false");
-	else if (child->type == ENTRY_TRUE)
-		append_literal(out, "true");
-	else if (child->type == ENTRY_NULL)
-		append_literal(out, "null");
-	else
-		return false;
-	return true;
-}
-
-/* Appends what comes before the next value of a container, and finds that value. */
-static inline bool
-begin_member(TkBuffer *out, JsonbLevel *level, const char *end, TkEscape escape, JsonbChild *value)
-{
+	bool		object = (level->header & HEADER_OBJECT) != 0;
 	size_t		number = level->next++;
-	JsonbChild	key;
+	JsonbChild	key = {0};
+	size_t		room;
+	char	   *w;
 
+	if ((object && !read_child(level, number, &level->key_at, &key)) ||
+		!read_child(level, object ? number + (level->header & HEADER_COUNT) : number, &level->value_at, value))
+		return false;
+	room = key.len + (value->type == ENTRY_STRING ? value->len : 0) + MEMBER_ROOM;
+	w = tk_buffer_room(writer.out, room);
+	if (w == NULL)
+		return false;
 	if (number > 0)
-		append_literal(out, ", ");
-	if ((level->header & HEADER_OBJECT) != 0)
+		w = write_literal(w, ", ");
+	if (object)
 	{
-		if (!read_child(level, number, &level->key_at, &key))
+		w = write_string(w, writer, key, room);
+		if (w == NULL)
 			return false;
-		append_string(out, &key, end, escape);
-		append_literal(out, ": ");
-		number += level->header & HEADER_COUNT;
+		w = write_literal(w, ": ");
 	}
-	return read_child(level, number, &level->value_at, value);
+
+	if (value->type == ENTRY_STRING)
+		w = write_string(w, writer, *value, MEMBER_ROOM);
+	else if (value->type == ENTRY_FALSE)
+		w = write_literal(w, "false");
+	else if (value->type == ENTRY_TRUE)
+		w = write_literal(w, "true");
+	else if (value->type == ENTRY_NULL)
+		w = write_literal(w, "null");
+	if (w == NULL || value->type > ENTRY_CONTAINER)
+		return false;
+	tk_buffer_end_at(writer.out, w);
+	return value->type != ENTRY_NUMERIC || append_numeric(writer.out, *value);
 }
 
 /* "brackets" has that of an array and that of an object. */
@@ -211,67 +220,53 @@ append_bracket(TkBuffer *out, const JsonbLevel *level, const char *brackets)
 		tk_buffer_char(out, brackets[(level->header & HEADER_OBJECT) != 0]);
 }
 
-/* The containers around the one that is being written */
+/* The open containers, the outermost first */
 typedef struct JsonbStack
 {
-	size_t		depth;
 	JsonbLevel	first[STACK_DEPTH];
 	TkBuffer	further;
 } JsonbStack;
 
-static inline bool
-push_level(JsonbStack *stack, JsonbLevel level)
+/* Returns the memory for the container at this depth, from 0; NULL if there is none. */
+static inline JsonbLevel *
+find_level(JsonbStack *stack, size_t depth)
 {
-	if (stack->depth < STACK_DEPTH)
-		stack->first[stack->depth] = level;
-	else
-		tk_buffer_append(&stack->further, (const char *) &level, sizeof(level));
-	stack->depth++;
-	return !stack->further.failed;
-}
-
-static inline JsonbLevel
-pop_level(JsonbStack *stack)
-{
-	JsonbLevel	level;
-
-	if (--stack->depth < STACK_DEPTH)
-		return stack->first[stack->depth];
-	stack->further.len -= sizeof(level);
-	memcpy(&level, stack->further.data + stack->further.len, sizeof(level));
-	return level;
+	if (depth < STACK_DEPTH)
+		return &stack->first[depth];
+	stack->further.len = (depth - STACK_DEPTH) * sizeof(JsonbLevel);
+	return (JsonbLevel *) tk_buffer_room(&stack->further, sizeof(JsonbLevel));
 }
 
 static bool
 append_containers(TkBuffer *out, const TkValue *value, TkEscape escape, JsonbStack *stack)
 {
-	const char *end = value->data + value->len;
-	size_t		start = out->len;
-	JsonbLevel	level;
+	JsonbWriter writer = {out, escape, value->data + value->len};
+	JsonbLevel *level = stack->first;
+	size_t		limit = out->len + TEXT_MAX;
+	size_t		depth = 0;
 	JsonbChild	child;
 
-	if (!open_container(&level, value->data, value->len))
+	if (!open_container(level, value->data, value->len))
 		return false;
-	append_bracket(out, &level, "[{");
-	while (out->len - start <= TEXT_MAX)
+	append_bracket(out, level, "[{");
+	while (out->len <= limit)
 	{
-		if (level.next == (level.header & HEADER_COUNT))
+		if (level->next == (level->header & HEADER_COUNT))
 		{
-			append_bracket(out, &level, "]}");
-			if (stack->depth == 0)
+			append_bracket(out, level, "]}");
+			if (depth == 0)
 				return true;
-			level = pop_level(stack);
+			level = find_level(stack, --depth);
 		}
-		else if (!begin_member(out, &level, end, escape, &child))
+		else if (!append_member(writer, level, &child))
 			return false;
 		else if (child.type == ENTRY_CONTAINER)
 		{
-			if (!push_level(stack, level) || !open_container(&level, child.data, child.len))
+			level = find_level(stack, ++depth);
+			if (level == NULL || !open_container(level, child.data, child.len))
 				return false;
-			append_bracket(out, &level, "[{");
+			append_bracket(out, level, "[{");
 		}
-		else if (!append_scalar(out, &child, end, escape))
-			return false;
 	}
 	return false;
 }
@@ -281,11 +276,11 @@ tk_append_jsonb(TkBuffer *out, const TkValue *value, TkEscape escape)
 {
 	JsonbStack	stack;
 
-	stack.depth = 0;
-	stack.further = (TkBuffer) {0};
+	memset(&stack.further, 0, sizeof(stack.further));
 	if (!append_containers(out, value, escape, &stack))
 		out->failed = true;
-	free(stack.further.data);
+	if (stack.further.data != NULL)
+		tk_buffer_free(&stack.further);
 }
 
 static bool

@@ -15,16 +15,13 @@
 /* From 1970 to 2000, where PostgreSQL's numbers begin */
 #define EPOCH_DAYS		INT64_C(10957)
 
-/* The calendar repeats itself every 400 years.  An era begins on March 1, so that a leap day is the last of its year. */
+/* The calendar repeats itself every 400 years.  Its years begin on March 1 here, so that a leap day comes last. */
 #define DAYS_PER_ERA	146097
 #define FIRST_ERA		(-12)	/* before PostgreSQL's first day */
 #define ERA_0_TO_2000	730425	/* days */
 
 /* PostgreSQL's first timestamp, 4714-11-24 BC */
 #define TIMESTAMP_MIN	INT64_C(-211813488000000000)
-
-/* The room that the text of any date, time or timestamp needs */
-#define TIME_ROOM		64
 
 /*
  * Debezium's values for infinity.  A timestamp has those of pgjdbc, in ms.  A
@@ -254,7 +251,7 @@ find_day(int64_t days)
 	uint32_t	month = (5 * day_of_year + 2) / 153;	/* 0 is March */
 	Day			day;
 
-	day.year = (int64_t) (quarters / DAYS_PER_ERA * 100 + in_century / 1461 + (month >= 10)) + (int64_t) FIRST_ERA * 400;
+	day.year = ((int64_t) (quarters / DAYS_PER_ERA) + FIRST_ERA * 4L) * 100 + in_century / 1461 + (month >= 10);
 	day.month = (int) (month < 10 ? month + 3 : month - 9);
 	day.day = (int) (day_of_year - (153 * month + 2) / 5 + 1);
 	return day;
@@ -270,12 +267,20 @@ split_timestamp(int64_t *us)
 	return find_day((int64_t) (since_first / US_PER_DAY) + TIMESTAMP_MIN / US_PER_DAY);
 }
 
+#define TEN_PAIRS(first) \
+	{first, '0'}, {first, '1'}, {first, '2'}, {first, '3'}, {first, '4'}, \
+	{first, '5'}, {first, '6'}, {first, '7'}, {first, '8'}, {first, '9'}
+
+static const char digit_pairs[60][2] = {
+	TEN_PAIRS('0'), TEN_PAIRS('1'), TEN_PAIRS('2'), TEN_PAIRS('3'), TEN_PAIRS('4'), TEN_PAIRS('5')
+};
+
+/* Writes a character and a number below 60. */
 static inline char *
 write_part(char *w, char separator, uint32_t n)
 {
 	w[0] = separator;
-	w[1] = (char) ('0' + n / 10);
-	w[2] = (char) ('0' + n % 10);
+	memcpy(w + 1, digit_pairs[n], 2);
 	return w + 3;
 }
 
@@ -306,13 +311,11 @@ write_clock(char *w, char before, int64_t us, int digits)
 	return w + digits;
 }
 
-void
-tk_append_iso_time(TkBuffer *out, const TkType *type, int64_t n)
+char *
+tk_write_iso_time(char *w, const TkType *type, const TkValue *value)
 {
-	char	   *w = tk_buffer_room(out, TIME_ROOM);
+	int64_t		n = value->integer;
 
-	if (w == NULL)
-		return;
 	if (type->kind == TK_KIND_TIME)
 		w = write_clock(w, '"', n, -1);
 	else
@@ -329,7 +332,7 @@ tk_append_iso_time(TkBuffer *out, const TkType *type, int64_t n)
 			w = write_literal(w, " BC");
 	}
 	*w++ = '"';
-	tk_buffer_end_at(out, w);
+	return w;
 }
 
 /* Returns the number of digits of a second's fraction, from the type modifier of a time or timestamp. */
@@ -342,7 +345,7 @@ time_precision(const TkType *type)
 bool
 tk_append_debezium_timetz(TkBuffer *out, const char *text, size_t len)
 {
-	TkCursor		c = {text, text + len};
+	TkCursor	c = {text, text + len};
 	int64_t		us;
 	int64_t		offset;
 	char	   *w;
@@ -351,7 +354,7 @@ tk_append_debezium_timetz(TkBuffer *out, const char *text, size_t len)
 		return false;
 	if (us != US_PER_DAY || offset != 0)
 		us = ((us - offset * US_PER_SECOND) % US_PER_DAY + US_PER_DAY) % US_PER_DAY;
-	w = tk_buffer_room(out, TIME_ROOM);
+	w = tk_buffer_room(out, TK_SCALAR_ROOM);
 	if (w != NULL)
 		tk_buffer_end_at(out, write_literal(write_clock(w, '"', us, -1), "Z\""));
 	return true;
@@ -370,7 +373,7 @@ tk_append_debezium_timestamptz(TkBuffer *out, const TkType *type, const TkValue 
 
 	if (!read_finite(type, value, false, &us) || us < TIMESTAMP_MIN)
 		return false;
-	w = tk_buffer_room(out, TIME_ROOM);
+	w = tk_buffer_room(out, TK_SCALAR_ROOM);
 	if (w == NULL)
 		return true;
 	day = split_timestamp(&us);
@@ -500,7 +503,7 @@ parse_quantity(TkCursor *c, int64_t *whole, int64_t *fraction)
 static bool
 read_interval(const char *text, size_t len, int64_t *n)
 {
-	TkCursor		c = {text, text + len};
+	TkCursor	c = {text, text + len};
 	int64_t		months = 0;
 	int64_t		days = 0;
 	int64_t		hours = 0;
