@@ -4,8 +4,8 @@
  *
  * Plain C without postgres.h, because the encoders and their unit tests
  * include it.  The bytes of values belong to whoever has made the change, and
- * are valid until the next change.  A TkRelation is valid until the table is
- * described again.
+ * are valid until the next change.  A TkRelation comes from decode/relation.c,
+ * and is valid until that describes the table again.
  */
 #ifndef TK_CHANGE_H
 #define TK_CHANGE_H
@@ -124,12 +124,11 @@ typedef struct TkRelation
 	TkOutbox	outbox;
 	const char *unfit;			/* set when a record can't be made: a NOT NULL column with a value that the format
 								 * has no form for */
-	int			operations;		/* which operations are sent: bits of the option "operations" */
 	uint64_t	order_in;		/* commit LSN of the transaction that "order" counts for */
 	uint64_t	order;			/* the relation's events in it so far: Debezium's data_collection_order */
 } TkRelation;
 
-/* The kinds of a column's value in a tuple, as pgoutput sends them */
+/* The kinds of a column's value.  These three are also the letters in pgoutput's messages. */
 #define TK_VALUE_NULL		'n'
 #define TK_VALUE_UNCHANGED	'u' /* a TOASTed value that the UPDATE didn't change: the WAL doesn't have it */
 #define TK_VALUE_TEXT		't' /* PostgreSQL's text, in UTF-8; a value of any type may come so */

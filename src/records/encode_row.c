@@ -2,10 +2,10 @@
  * encode_row.c
  *	  Writes keys, rows and headers for all envelopes and formats.
  *
- * No value is invented.  pgoutput fills the columns outside the replica
- * identity with nulls in an old tuple of kind 'K'.  And a TOASTed value that
- * an UPDATE didn't change is known only if the old tuple contains it.
- * find_old_value() handles both cases.
+ * No value is invented.  The columns outside the replica identity are null in
+ * an old tuple of kind 'K'.  And a TOASTed value that an UPDATE didn't change
+ * is known only if the old tuple contains it.  find_old_value() handles both
+ * cases.
  */
 
 #include <stdlib.h>

@@ -6,8 +6,8 @@
  * are, and which rows and headers they have.  encode_row.c decides which value
  * each column has.  The format (format_*.c) only writes what it is given.
  *
- * Only these files and encode_schema.c include this file.  All other code uses
- * encode.h.
+ * Outside this layer only emit/row.c includes this file, for the records of
+ * changes that can't be sent.  All other code uses encode.h.
  */
 #ifndef TK_ENCODE_ROW_H
 #define TK_ENCODE_ROW_H
