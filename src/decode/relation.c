@@ -252,7 +252,7 @@ is_valid(const Entry *entry, const Description *description)
 	const Description *shared;
 	ListCell   *lc;
 
-	if (description == NULL || description->built < Max(all_invalidated, entry->invalidated))
+	if (description->built < Max(all_invalidated, entry->invalidated))
 		return false;
 	foreach(lc, description->ancestors)
 	{
@@ -262,7 +262,7 @@ is_valid(const Entry *entry, const Description *description)
 	if (description->root == NULL)
 		return true;
 	shared = description->root->descriptions[description->table.choice];
-	return is_valid(description->root, shared) && shared->table.serial == description->table.serial;
+	return shared != NULL && is_valid(description->root, shared) && shared->table.serial == description->table.serial;
 }
 
 static Description *
@@ -272,7 +272,7 @@ get_description(Relation relation, int choice)
 	Entry	   *entry = find_entry(RelationGetRelid(relation));
 	Description *description = entry->descriptions[choice];
 
-	if (!is_valid(entry, description))
+	if (description == NULL || !is_valid(entry, description))
 	{
 		drop_description(entry, choice);
 		description = entry->descriptions[choice] = build_description(relation, choice);
@@ -305,7 +305,7 @@ tk_may_be_sent(Relation relation)
 
 	if (tk_has_other_plugin())
 		return true;
-	if (is_valid(entry, description))
+	if (description != NULL && is_valid(entry, description))
 		return description->table.published != 0;
 
 	/* Describing the columns could raise an error about a row that hasn't committed. */

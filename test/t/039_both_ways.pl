@@ -57,12 +57,12 @@ foreach my $name (sort keys %pipelines)
 {
 	my %o = %{ $pipelines{$name} };
 
-	$o{options} = { %{ $o{options} }, topic_partitions => 1, operations => [qw(insert update delete truncate)] };
+	# Which records a snapshot changes depends on when it runs. So snapshots are compared below, on tables at rest.
+	$o{options} = { %{ $o{options} }, snapshot => 'none', topic_partitions => 1, operations => [qw(insert update delete truncate)] };
 	create_pipeline($node, $name, %o);
 	create_twin($node, $name, %o);
 }
 my @all = map { ($_, twin_of($_)) } sort keys %pipelines;
-await_snapshots($node, $_) foreach @all;
 
 # Inserts a row into each table, changes it with and without its key and its TOASTed value, and deletes another one.
 sub write_rows
@@ -91,6 +91,9 @@ DELETE FROM leaf WHERE id = $next;
 INSERT INTO outside VALUES ($id);
 COMMIT;
 SQL
+
+	# A row with a new key gets its TOASTed value from the table, where later statements could remove it.
+	query($node, 'SELECT kafka.wait_for()') eq 't' or die 'the rows were not sent';
 	return;
 }
 
@@ -115,8 +118,7 @@ query($node, 'TRUNCATE shop.items; ALTER SCHEMA shop RENAME TO store');
 query($node, 'INSERT INTO store.items VALUES (2)');
 all_sent($node, $_) foreach @all;
 
-# Tables that have moved are copied again, each time with the rows that they have by then.
-my %records = map { $_ => same_records($_, without_snapshots => 1) } sort keys %pipelines;
+my %records = map { $_ => same_records($_) } sort keys %pipelines;
 
 sub count_records
 {
