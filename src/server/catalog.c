@@ -429,32 +429,6 @@ tk_publication_list(const TkDefinition *d)
 	return list.data;
 }
 
-bool
-tk_publications_agree(int32 pipeline_id)
-{
-	/*
-	 * Compares rows as jsonb, because their columns differ between versions: column lists, and whether generated
-	 * columns are published.
-	 */
-	static TkStatement statement = {
-		"SELECT FROM pg_catalog.pg_publication_rel r JOIN pg_catalog.pg_publication p ON p.oid = r.prpubid "
-		"WHERE p.pubname = ANY ($1) GROUP BY r.prrelid HAVING pg_catalog.count(DISTINCT pg_catalog.jsonb_build_array("
-		"pg_catalog.to_jsonb(r) -> 'prattrs', pg_catalog.to_jsonb(p) -> 'pubgencols')) > 1 LIMIT 1", 1, {NAMEARRAYOID}, NULL
-	};
-	Datum		names[TK_OPERATIONS];
-	Datum		list;
-
-	for (int i = 0; i < TK_OPERATIONS; i++)
-	{
-		Name		name = palloc(sizeof(NameData));
-
-		namestrcpy(name, tk_owned_publication(pipeline_id, i));
-		names[i] = NameGetDatum(name);
-	}
-	list = PointerGetDatum(construct_array(names, TK_OPERATIONS, NAMEOID, NAMEDATALEN, false, TYPALIGN_CHAR));
-	return tk_execute(&statement, &list, NULL, false) == 0;
-}
-
 /* Returns the options of a user's own mapping, as a List of DefElem; of that for PUBLIC if "user" is Invalid. */
 static List *
 mapping_options(Oid user, Oid server)

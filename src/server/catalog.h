@@ -142,9 +142,6 @@ extern char *tk_owned_publication(int32 pipeline_id, int operation);
  */
 extern Oid	tk_find_owned_publication(int32 pipeline_id, int operation);
 
-/* Tells whether all of the pipeline's own publications have the same columns of each table. */
-extern bool tk_publications_agree(int32 pipeline_id);
-
 /* Returns the options of the server and of the owner's user mapping together, allocated by palloc. */
 extern TkKafkaConf *tk_server_conf(const TkDefinition *definition);
 

@@ -23,7 +23,7 @@ typedef enum TkCheckpointState
 
 #define TK_CHECKPOINT_STATES (TK_CHECKPOINT_COMMITTED + 1)
 
-/* How far existing rows have been copied: see worker/snapshot.c */
+/* How far existing rows have been copied: see snapshot/scan.c */
 typedef struct TkCopied
 {
 	int64_t		number;			/* the tables with lower numbers are done; 0: none was ever copied … */

@@ -153,21 +153,6 @@ tk_is_published(const TkDefinition *d, Oid relid)
 	return false;
 }
 
-Oid
-tk_published_as(const TkDefinition *d, Oid relid)
-{
-	Publication *publication = d->publication != NULL ? tk_publication(d->publication_oid) : NULL;
-	Oid			result = tk_is_published(d, relid) ? relid : InvalidOid;
-	ListCell   *lc;
-
-	/* The pipeline's own publications publish partitions by their root. */
-	if (get_rel_relispartition(relid) && (publication != NULL ? publication->pubviaroot : d->publication == NULL))
-		foreach(lc, get_partition_ancestors(relid))
-			if (tk_is_published(d, lfirst_oid(lc)))
-			result = lfirst_oid(lc);
-	return result;
-}
-
 /* The id with its epoch.  A frozen one may be older than that, but never younger. */
 static uint64
 full_id(TransactionId xid)

@@ -24,9 +24,6 @@ extern bool tk_publishes_leaf(const TkDefinition *d, Oid relid);
 /* Does the table exist, and is it published under its own name? */
 extern bool tk_is_published(const TkDefinition *definition, Oid relid);
 
-/* Returns the table as whose rows those of this one are published: itself, or one that it is a partition of.  Invalid: none. */
-extern Oid	tk_published_as(const TkDefinition *definition, Oid relid);
-
 /*
  * A moment in the life of a pipeline.  The stream sends everything that is published and committed later,
  * and later transactions know what the earlier ones have published.

@@ -9,7 +9,6 @@
 #include "access/xlog.h"
 #include "catalog/pg_class.h"
 #include "catalog/pg_foreign_data_wrapper.h"
-#include "catalog/pg_index.h"
 #include "catalog/pg_inherits.h"
 #include "executor/spi.h"
 #include "foreign/foreign.h"
@@ -30,6 +29,7 @@
 #include "server/members.h"
 #include "server/pg_compat.h"
 #include "server/registry.h"
+#include "server/table_shape.h"
 #include "sql/checks.h"
 
 /* Functions that concern a pipeline need a server that can write, and that has loaded the library at its start. */
@@ -454,46 +454,25 @@ tk_check_outbox(const TkDefinition *d, Oid relid, bool event_type, int elevel)
 	}
 }
 
+static char *
+column_name(Relation rel, AttrNumber number)
+{
+	return pstrdup(NameStr(TupleDescAttr(RelationGetDescr(rel), number - 1)->attname));
+}
+
 List *
 tk_default_key(Oid relid)
 {
 	Relation	rel = RelationIdGetRelation(relid);
 	List	   *result = NIL;
-	Oid			index;
-	HeapTuple	tuple;
+	ListCell   *lc;
 
 	if (!RelationIsValid(rel))
 		return NIL;				/* it was dropped just now */
-	index = RelationGetReplicaIndex(rel);
-	if (!OidIsValid(index))
-		index = rel->rd_pkindex;
-	tuple = SearchSysCache1(INDEXRELID, ObjectIdGetDatum(index));
-	if (HeapTupleIsValid(tuple))
-	{
-		Form_pg_index form = (Form_pg_index) GETSTRUCT(tuple);
-
-		for (int i = 0; i < form->indnkeyatts; i++)
-			if (form->indkey.values[i] > 0)
-				result = lappend(result, pstrdup(NameStr(TupleDescAttr(RelationGetDescr(rel), form->indkey.values[i] - 1)->attname)));
-		ReleaseSysCache(tuple);
-	}
+	foreach(lc, tk_key_columns(rel))
+		result = lappend(result, column_name(rel, lfirst_int(lc)));
 	RelationClose(rel);
 	return result;
-}
-
-/* Tells whether the publication sends the column.  columns: the table's column list, or NULL if it has none. */
-static bool
-is_column_published(const Publication *publication, int2vector * columns, Relation rel, AttrNumber attnum)
-{
-	if (columns == NULL)
-		return TupleDescAttr(RelationGetDescr(rel), attnum - 1)->attgenerated == '\0' ||
-			(publication != NULL && tk_publishes_generated(publication));
-	for (int i = 0; i < columns->dim1; i++)
-	{
-		if (columns->values[i] == attnum)
-			return true;
-	}
-	return false;
 }
 
 /* Returns a column of the table's default key that isn't published, or NULL if there is none. */
@@ -501,30 +480,17 @@ static char *
 unpublished_key_column(const TkDefinition *d, const Publication *publication, Oid relid)
 {
 	Relation	rel = RelationIdGetRelation(relid);
-	int2vector *columns;
-	Oid			index;
-	HeapTuple	tuple;
+	Bitmapset  *published;
 	char	   *result = NULL;
+	ListCell   *lc;
 
 	if (!RelationIsValid(rel))
 		return NULL;
-	columns = tk_column_list(relid, tk_publication_of_table(d, relid));
-	index = RelationGetReplicaIndex(rel);
-	if (!OidIsValid(index))
-		index = rel->rd_pkindex;
-	tuple = SearchSysCache1(INDEXRELID, ObjectIdGetDatum(index));
-	if (HeapTupleIsValid(tuple))
+	published = tk_published_columns(rel, publication, tk_column_list(relid, tk_publication_of_table(d, relid)));
+	foreach(lc, tk_key_columns(rel))
 	{
-		Form_pg_index form = (Form_pg_index) GETSTRUCT(tuple);
-
-		for (int i = 0; i < form->indnkeyatts && result == NULL; i++)
-		{
-			AttrNumber	attnum = form->indkey.values[i];
-
-			if (attnum > 0 && !is_column_published(publication, columns, rel, attnum))
-				result = pstrdup(NameStr(TupleDescAttr(RelationGetDescr(rel), attnum - 1)->attname));
-		}
-		ReleaseSysCache(tuple);
+		if (result == NULL && !bms_is_member(lfirst_int(lc), published))
+			result = column_name(rel, lfirst_int(lc));
 	}
 	RelationClose(rel);
 	return result;

@@ -73,7 +73,7 @@ extern void tk_check_replica_identity(const char *pipeline, Oid relid, int opera
  */
 extern void tk_check_key(const TkDefinition *d, Oid relid, List *keys, int operations, int elevel);
 
-/* Returns the columns (char *) of the key that the table has by itself, as change.c finds it. */
+/* Returns the columns (char *) of the key that the table has by itself. */
 extern List *tk_default_key(Oid relid);
 
 /*

@@ -24,6 +24,7 @@
 
 #include "records/route.h"
 #include "server/pg_compat.h"
+#include "server/table_shape.h"
 #include "sql/checks.h"
 #include "sql/functions.h"
 
@@ -46,19 +47,12 @@ text_array(List *texts, bool *isnull)
 static List *
 published_columns(const Publication *publication, Relation rel, int2vector * columns)
 {
-	TupleDesc	descriptor = RelationGetDescr(rel);
+	Bitmapset  *published = tk_published_columns(rel, publication, columns);
 	List	   *result = NIL;
+	int			number = -1;
 
-	for (int i = 0; i < descriptor->natts; i++)
-	{
-		Form_pg_attribute attribute = TupleDescAttr(descriptor, i);
-		bool		published = columns == NULL && (attribute->attgenerated == '\0' || tk_publishes_generated(publication));
-
-		for (int j = 0; columns != NULL && j < columns->dim1; j++)
-			published |= columns->values[j] == i + 1;
-		if (published && !attribute->attisdropped)
-			result = lappend(result, pstrdup(NameStr(attribute->attname)));
-	}
+	while ((number = bms_next_member(published, number)) >= 0)
+		result = lappend(result, pstrdup(NameStr(TupleDescAttr(RelationGetDescr(rel), number - 1)->attname)));
 	return result;
 }
 

@@ -6,7 +6,7 @@
  * transaction that stores the pipeline's state.  kafka.skip() marks this row and
  * starts the pipeline, also in one transaction.  The start leaves out all marked
  * changes.  A change is identified by its transaction's commit record and its number
- * in the transaction (careful.h).  So a start leaves out exactly these changes, even
+ * in the transaction (server/change_id.h).  So a start leaves out exactly these changes, even
  * if it is repeated.  The rows remain as a record for the operator.
  *
  * If the pipeline has stopped because of a table, there may be any number of such

@@ -14,7 +14,7 @@
 #include "utils/memutils.h"
 
 #include "protocol/committable.h"
-#include "protocol/outside.h"
+#include "protocol/control.h"
 #include "server/catalog.h"
 #include "server/pg_compat.h"
 #include "server/properties.h"

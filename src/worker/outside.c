@@ -37,11 +37,12 @@
 #include "server/pg_compat.h"
 #include "server/registry.h"
 #include "server/slot.h"
+#include "snapshot/scan.h"
+#include "snapshot/scheduler.h"
 #include "sql/produce.h"
 #include "sql/skipped.h"
 #include "worker/churn.h"
 #include "worker/lastcall.h"
-#include "worker/snapshot_catalog.h"
 #include "worker/standbys.h"
 #include "worker/trouble.h"
 #include "worker/vacuumed.h"
@@ -706,6 +707,18 @@ tk_begin_running(void)
 	running_since_us = tk_now_us();
 	tk_last_call_begin();
 	tk_churn_run();
+}
+
+bool
+tk_copy_rows(long *timeout)
+{
+	return tk_scan_tables(timeout);
+}
+
+bool
+tk_is_copying(void)
+{
+	return tk_copies_current() != NULL;
 }
 
 bool

@@ -7,7 +7,7 @@
  * the row.  A version belongs to the copy if its transaction had committed before the
  * stream began, and else to the stream.
  *
- * The copy follows the rules of worker/snapshot.c and copies.c, which need a server.
+ * The copy follows the rules of snapshot/scan.c and copies.c, which need a server.
  * What it calls of the protocol is real: the open checkpoint, the position in the
  * progress record, and the horizon that holds a checkpoint back.
  *

@@ -467,7 +467,7 @@ typedef struct Sim
 	short		seen_versions[ROWS];	/* by a consumer; -1: none */
 	bool		table_given_up; /* an operator has accepted that transactions are missing in Kafka */
 	uint32_t	copy_unseen;	/* transactions that were sent and may not be visible yet */
-	int64_t		copy_newest_table;	/* "newest" and "next_noted" in snapshot_catalog.c */
+	int64_t		copy_newest_table;	/* "newest" and "next_noted" in snapshot/scheduler.c */
 	int64_t		copy_newest_checkpoint;
 	int64_t		copy_noted_table;
 	int64_t		copy_noted_checkpoint;

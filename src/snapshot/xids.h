@@ -1,5 +1,5 @@
 /*
- * snapshot_xids.h
+ * xids.h
  *	  The transactions whose rows are copied, when the copy of a table begins.
  */
 #ifndef TK_SNAPSHOT_XIDS_H
@@ -20,5 +20,11 @@ extern uint64 tk_snapshot_oldest_running(void);
 
 /* At a start: what an earlier process has sent may not be visible yet.  copies.c is told of it. */
 extern void tk_snapshot_note_ending(void);
+
+/*
+ * Tells whether the snapshot with this set sends what the transaction "xid" and all of "xids" (xid[]) have written.
+ * "xid" may be invalid.
+ */
+extern bool tk_set_has_writers(const char *text, TransactionId xid, Datum xids);
 
 #endif							/* TK_SNAPSHOT_XIDS_H */

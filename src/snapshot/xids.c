@@ -1,11 +1,12 @@
 /*
- * snapshot_xids.c
- *	  The transactions whose rows are copied: see snapshot_xids.h.
+ * xids.c
+ *	  The transactions whose rows are copied: see xids.h.
  */
 #include "postgres.h"
 
 #include "access/transam.h"
 #include "access/xlog.h"
+#include "catalog/pg_type.h"
 #include "miscadmin.h"
 #include "storage/procarray.h"
 #include "utils/snapmgr.h"
@@ -14,7 +15,8 @@
 #include "decode/wal_source.h"
 #include "protocol/snapshot_set.h"
 #include "server/pg_compat.h"
-#include "worker/snapshot_xids.h"
+#include "snapshot/xids.h"
+#include "utils/array.h"
 
 /* Transaction ids with their epoch */
 typedef struct Ids
@@ -178,4 +180,23 @@ tk_snapshot_existing(XLogRecPtr position)
 	text = pstrdup(made);
 	free(made);
 	return text;
+}
+
+bool
+tk_set_has_writers(const char *text, TransactionId xid, Datum xids)
+{
+	uint64		next = U64FromFullTransactionId(ReadNextFullTransactionId());
+	TkSnapshotSet set;
+	Datum	   *elements;
+	int			n;
+	bool		result;
+
+	if (!tk_snapshot_set_parse(text, &set))
+		elog(ERROR, "a snapshot can't be read");
+	deconstruct_array(DatumGetArrayTypeP(xids), XIDOID, sizeof(TransactionId), true, TYPALIGN_INT, &elements, NULL, &n);
+	result = tk_snapshot_set_has(&set, xid, false, next);
+	for (int i = 0; i < n; i++)
+		result &= tk_snapshot_set_has(&set, DatumGetTransactionId(elements[i]), false, next);
+	tk_snapshot_set_free(&set);
+	return result;
 }

@@ -1,6 +1,6 @@
 /*
- * snapshot_catalog.c
- *	  The table kafka.snapshot, which has a row for each table whose copy is
+ * scheduler.c
+ *	  Begins, orders and finishes the snapshots of tables.  kafka.snapshot has a row for each table whose snapshot is
  *	  asked for, under way, or done.
  */
 #include "postgres.h"
@@ -9,16 +9,16 @@
 #include "access/xlog.h"
 #include "catalog/pg_type.h"
 #include "executor/spi.h"
-#include "utils/array.h"
 #include "utils/builtins.h"
 #include "utils/memutils.h"
 
 #include "decode/wal_source.h"
 #include "protocol/closing.h"
-#include "protocol/outside.h"
+#include "protocol/control.h"
 #include "protocol/pipeline.h"
 #include "protocol/snapshot_set.h"
 #include "server/catalog.h"
+#include "server/clock.h"
 #include "server/failpoint.h"
 #include "server/leaves.h"
 #include "server/members.h"
@@ -26,8 +26,9 @@
 #include "server/pg_compat.h"
 #include "server/registry.h"
 #include "server/table_changes.h"
-#include "worker/snapshot_catalog.h"
-#include "worker/snapshot_xids.h"
+#include "snapshot/membership.h"
+#include "snapshot/scheduler.h"
+#include "snapshot/xids.h"
 
 /* A definition that a session has locked is tried again after so long. */
 #define DEFINITION_MS 100
@@ -57,13 +58,19 @@ static bool stream_begun;		/* this start has made the slot */
 static bool requested;			/* there are tables whose copy is to begin */
 static uint64 first_joined;		/* none of them can before all transactions before this one have ended */
 static bool up_to_date;			/* the last look has found nothing, and this process has changed nothing since */
-static TkSurvey last_survey;	/* at the last look of this process; zero: there was none */
 static int64 next_look_us;		/* when to look for new tables, and for requests */
-static Finished newest;			/* not noted in the catalog yet … */
+static Finished newest;			/* not noted in the catalog yet ... */
 static int64 definition_free_us;	/* a session has locked the definition: not to be tried before */
-static Finished next_noted;		/* … nor this, which is noted once Kafka has it */
+static Finished next_noted;		/* ... nor this, which is noted once Kafka has it */
 
-/* Not before ALTER EXTENSION … UPDATE. */
+static void
+commit_transaction(void)
+{
+	tk_transaction_commit();
+	MemoryContextSwitchTo(tk_pipeline->context);
+}
+
+/* Not before ALTER EXTENSION ... UPDATE. */
 static bool
 has_catalog(void)
 {
@@ -84,189 +91,21 @@ lock_definition(void)
 	return false;
 }
 
-/*
- * The survey that the catalog has is from the first look of a process, so it also tells of tables that are created
- * while none runs.  After an ALTER PUBLICATION only a newer one does.
- */
-static TkSurvey
-load_survey(void)
-{
-	static TkStatement load = {
-		"SELECT pg_catalog.pg_snapshot_xmin(surveyed), pg_catalog.pg_snapshot_xmax(surveyed) "
-		"FROM kafka.pipeline_state WHERE pipeline_id = $1 AND surveyed IS NOT NULL", 1, {INT4OID}, NULL
-	};
-	Datum		value = Int32GetDatum(tk_pipeline->definition->pipeline_id);
-	TkSurvey	survey = {0, 0};
-
-	if (tk_execute(&load, &value, NULL, false) > 0)
-	{
-		survey.ended = strtoull(SPI_getvalue(SPI_tuptable->vals[0], SPI_tuptable->tupdesc, 1), NULL, 10);
-		survey.next = strtoull(SPI_getvalue(SPI_tuptable->vals[0], SPI_tuptable->tupdesc, 2), NULL, 10);
-	}
-	return survey;
-}
-
-/* Does the copy with this set send what this transaction and all these (xid[]) have written?  Invalid: there is none. */
-static bool
-set_has_all(const char *text, TransactionId xid, Datum xids)
-{
-	uint64		next = U64FromFullTransactionId(ReadNextFullTransactionId());
-	TkSnapshotSet set;
-	Datum	   *elements;
-	int			n;
-	bool		result;
-
-	if (!tk_snapshot_set_parse(text, &set))
-		elog(ERROR, "a snapshot can't be read");
-	deconstruct_array(DatumGetArrayTypeP(xids), XIDOID, sizeof(TransactionId), true, TYPALIGN_INT, &elements, NULL, &n);
-	result = tk_snapshot_set_has(&set, xid, false, next);
-	for (int i = 0; i < n; i++)
-		result &= tk_snapshot_set_has(&set, DatumGetTransactionId(elements[i]), false, next);
-	tk_snapshot_set_free(&set);
-	return result;
-}
-
-/*
- * The stream begins: asks for the copy of all published tables.  PostgreSQL makes a slot in two steps.  Transactions that had
- * begun before the slot have ended after the first one.  All that don't know what these have published have ended after the
- * second one, so the stream sends none of them.  "next" is the first transaction that had not begun.  What it and later ones
- * have published may be unknown to transactions that the stream sends, so such a table joins.
- */
-static void
-request_all(uint64 next)
-{
-	static TkStatement request = {
-		"INSERT INTO kafka.snapshot (pipeline_id, \"table\") VALUES ($1, $2) ON CONFLICT DO NOTHING",
-		2, {INT4OID, OIDOID}, NULL
-	};
-	const TkDefinition *d = tk_pipeline->definition;
-	Datum		values[2] = {Int32GetDatum(d->pipeline_id)};
-	char	   *known = psprintf(UINT64_FORMAT ":" UINT64_FORMAT ":", next, next);
-	ListCell   *lc;
-
-	foreach(lc, tk_published_leaves(d))
-	{
-		TkPublishers publishers;
-
-		values[1] = ObjectIdGetDatum(lfirst_oid(lc));
-		if (tk_execute(&request, values, NULL, false) == 0 || d->publication == NULL)
-			continue;
-		tk_find_publishers(d, lfirst_oid(lc), &publishers);
-		if (!set_has_all(known, InvalidTransactionId, publishers.sent))
-			tk_request_joined(d, lfirst_oid(lc));
-	}
-}
-
-/* The stream has all rows of the table. */
-static void
-note_born(Oid relid)
-{
-	static TkStatement note = {
-		"INSERT INTO kafka.snapshot (pipeline_id, \"table\", existing, finished_at, attached) "
-		"VALUES ($1, $2, '1:1:'::pg_catalog.pg_snapshot, pg_catalog.now(), $3)", 3, {INT4OID, OIDOID, XIDARRAYOID}, NULL
-	};
-	Datum		values[3] = {Int32GetDatum(tk_pipeline->definition->pipeline_id), ObjectIdGetDatum(relid)};
-
-	values[2] = tk_published_by(tk_pipeline->definition, relid);
-	tk_execute(&note, values, NULL, false);
-}
-
-/* What has changed since the last look: lists of OIDs */
-typedef struct Changes
-{
-	List	   *gone;			/* they have left the publications */
-	List	   *joined;
-	List	   *returned;		/* they were away: somebody may have changed them meanwhile */
-} Changes;
-
-static Changes
-find_changes(void)
-{
-	static TkStatement known = {
-		"SELECT \"table\", finished_at IS NOT NULL, attached FROM kafka.snapshot WHERE pipeline_id = $1", 1, {INT4OID}, NULL
-	};
-	Datum		value = Int32GetDatum(tk_pipeline->definition->pipeline_id);
-	uint64		n = tk_execute(&known, &value, NULL, false);
-	SPITupleTable *found = SPI_tuptable;
-	List	   *old = NIL;
-	Changes		changes = {NIL, NIL, NIL};
-	List	   *leaves;
-
-	for (uint64 row = 0; row < n; row++)
-	{
-		bool		isnull;
-		Oid			relid = DatumGetObjectId(SPI_getbinval(found->vals[row], found->tupdesc, 1, &isnull));
-
-		old = lappend_oid(old, relid);
-		if (!DatumGetBool(SPI_getbinval(found->vals[row], found->tupdesc, 2, &isnull)))
-			continue;
-		if (!tk_same_publishers(SPI_getbinval(found->vals[row], found->tupdesc, 3, &isnull),
-								tk_published_by(tk_pipeline->definition, relid)))
-			changes.returned = lappend_oid(changes.returned, relid);
-	}
-	leaves = tk_published_leaves(tk_pipeline->definition);
-	changes.gone = tk_oids_not_in_set(old, leaves);
-	changes.joined = tk_oids_not_in_set(leaves, tk_make_oid_set(old));
-	changes.returned = tk_oids_in_set(changes.returned, leaves);
-	return changes;
-}
-
-/* Forgets the copy of a table that has left, and asks for those of tables that have come. */
-static void
-follow_changes(const Changes *changes, const TkSurvey *first, const TkSurvey *last)
-{
-	static TkStatement forget = {
-		"DELETE FROM kafka.snapshot WHERE pipeline_id = $1 AND \"table\" = $2 "
-		"AND (finished_at IS NOT NULL OR existing IS NULL)",
-		2, {INT4OID, OIDOID}, NULL
-	};
-	Datum		values[2] = {Int32GetDatum(tk_pipeline->definition->pipeline_id)};
-	List	   *missing = list_copy(changes->returned);
-	ListCell   *lc;
-
-	foreach(lc, changes->gone)
-	{
-		values[1] = ObjectIdGetDatum(lfirst_oid(lc));
-		tk_execute(&forget, values, NULL, false);
-	}
-	foreach(lc, changes->joined)
-	{
-		if (tk_was_born_published(tk_pipeline->definition, lfirst_oid(lc), first) ||
-			tk_was_born_published(tk_pipeline->definition, lfirst_oid(lc), last))
-			note_born(lfirst_oid(lc));
-		else
-			missing = lappend_oid(missing, lfirst_oid(lc));
-	}
-	foreach(lc, missing)
-	{
-		tk_request_joined(tk_pipeline->definition, lfirst_oid(lc));
-		tk_copies_await(lfirst_oid(lc));
-		requested = true;
-		first_joined = 0;
-	}
-}
-
 /* Looks for tables that have joined or left the publications since the last look.  Returns whether there are any. */
 static bool
 request_missing(void)
 {
 	TkSurvey	now = tk_survey_now();
-	Changes		changes = find_changes();
-	bool		any = changes.gone != NIL || changes.joined != NIL || changes.returned != NIL;
+	bool		any = tk_has_membership_changed();
 
-	if (any)
+	if (any && !lock_definition())
+		return true;
+	if (any && tk_follow_membership())
 	{
-		TkSurvey	first;
-
-		if (!lock_definition())
-			return true;
-		changes = find_changes();	/* add_table() may have asked for a copy just now */
-		first = load_survey();
-		follow_changes(&changes, &first, &last_survey);
+		requested = true;
+		first_joined = 0;
 	}
-	if (last_survey.next == 0)
-		tk_store_survey(tk_pipeline->definition, now);
-	last_survey = now;
+	tk_note_survey(now);
 	return any;
 }
 
@@ -282,10 +121,12 @@ number_tables(void)
 		"UPDATE kafka.snapshot s SET number = n.number FROM ("
 		"SELECT \"table\", pg_catalog.row_number() OVER (ORDER BY \"table\") + greatest($2, "
 		"(SELECT pg_catalog.max(number) FROM kafka.snapshot WHERE pipeline_id = $1)) AS number "
-		"FROM kafka.snapshot WHERE pipeline_id = $1 AND number IS NULL AND existing IS NOT NULL AND finished_at IS NULL) n "
+		"FROM kafka.snapshot WHERE pipeline_id = $1 AND number IS NULL AND existing IS NOT NULL "
+		"AND finished_at IS NULL) n "
 		"WHERE s.pipeline_id = $1 AND s.\"table\" = n.\"table\"", 2, {INT4OID, INT8OID}, NULL
 	};
-	Datum		values[2] = {Int32GetDatum(tk_pipeline->definition->pipeline_id), Int64GetDatum(tk_current_checkpoint->copied.number)};
+	Datum		values[2] = {Int32GetDatum(tk_pipeline->definition->pipeline_id),
+	Int64GetDatum(tk_current_checkpoint->copied.number)};
 
 	tk_execute_join(&number, values, false);
 }
@@ -298,8 +139,8 @@ number_tables(void)
  * Rewriting a table gives all rows the id of the transaction that does it, and the
  * stream sends none of them.  So that transaction must be in the set, or the table joins
  * once more.  The file of a table that has joined was noted then: all that had written it is in
- * the set.  For other tables the row in pg_class tells, which has the file's name.  Its last writer isn't older than the
- * file in the order of commits, which such a set goes by.  Both are read before the set is made: a table that is
+ * the set.  For other tables the row in pg_class tells, which has the file's name.  Its last writer isn't older than
+ * the file in the order of commits, which such a set goes by.  Both are read before the set is made: a table that is
  * rewritten in between is found to be another, and begun again.
  *
  * If it is doubtful whether the stream has sent all since the table joined, the set has what committed until now, too.
@@ -311,7 +152,8 @@ static void
 begin_requested(XLogRecPtr position, uint64 ended)
 {
 	static TkStatement find = {
-		"SELECT s.\"table\", c.relfilenode, s.joined::pg_catalog.text, s.attached, CASE WHEN s.joined IS NULL THEN c.xmin END, "
+		"SELECT s.\"table\", c.relfilenode, s.joined::pg_catalog.text, s.attached, "
+		"CASE WHEN s.joined IS NULL THEN c.xmin END, "
 		"s.joined IS NOT NULL AND s.filenode IS DISTINCT FROM c.relfilenode FROM kafka.snapshot s "
 		"LEFT JOIN pg_catalog.pg_class c ON c.oid = s.\"table\" WHERE s.pipeline_id = $1 AND s.existing IS NULL "
 		"AND (s.joined IS NULL OR s.joined <= $2::pg_catalog.xid8) ORDER BY 1", 2, {INT4OID, TEXTOID}, NULL
@@ -324,7 +166,8 @@ begin_requested(XLogRecPtr position, uint64 ended)
 	static TkStatement forget = {
 		"DELETE FROM kafka.snapshot WHERE pipeline_id = $1 AND \"table\" = $2", 2, {INT4OID, OIDOID}, NULL
 	};
-	Datum		values[5] = {Int32GetDatum(tk_pipeline->definition->pipeline_id), CStringGetTextDatum(psprintf(UINT64_FORMAT, ended))};
+	Datum		values[5] = {Int32GetDatum(tk_pipeline->definition->pipeline_id),
+	CStringGetTextDatum(psprintf(UINT64_FORMAT, ended))};
 	uint64		n = tk_execute(&find, values, NULL, false);
 	SPITupleTable *found = SPI_tuptable;
 	bool		doubtful = tk_pipeline->definition->publication != NULL && tk_publishes_late();
@@ -359,8 +202,10 @@ begin_requested(XLogRecPtr position, uint64 ended)
 		}
 		tk_find_publishers(tk_pipeline->definition, relid, &publishers);
 		values[4] = publishers.sent;
-		if (!rewritten && (fresh || tk_same_publishers(before, publishers.sent) || tk_same_publishers(before, publishers.published)) &&
-			set_has_all(existing, writer, publishers.sent))
+		if (!rewritten &&
+			(fresh || tk_same_publishers(before, publishers.sent) ||
+			 tk_same_publishers(before, publishers.published)) &&
+			tk_set_has_writers(existing, writer, publishers.sent))
 			tk_execute(&begin, values, NULL, false);
 		else
 			tk_request_joined(tk_pipeline->definition, relid);
@@ -378,7 +223,8 @@ tk_snapshot_begin_stream(XLogRecPtr position, uint64 next)
 		"WHERE pipeline_id = $1 AND finished_at IS NULL",
 		1, {INT4OID}, NULL
 	};
-	Datum		values[2] = {Int32GetDatum(tk_pipeline->definition->pipeline_id), BoolGetDatum(tk_pipeline->slot_created)};
+	Datum		values[2] = {Int32GetDatum(tk_pipeline->definition->pipeline_id),
+	BoolGetDatum(tk_pipeline->slot_created)};
 
 	if (!has_catalog())
 		return;
@@ -390,7 +236,7 @@ tk_snapshot_begin_stream(XLogRecPtr position, uint64 next)
 	tk_execute(&forget, values, NULL, false);
 	tk_execute(&repeat, values, NULL, false);
 	if (tk_pipeline->options->snapshot)
-		request_all(next);
+		tk_request_all_tables(next);
 	tk_store_survey(tk_pipeline->definition, tk_survey_now());
 	begin_requested(position, 0);
 	stream_begun = true;
@@ -428,10 +274,12 @@ note_finished(int64 number, bool all)
 		"AND existing IS NOT NULL AND finished_at IS NULL", 3, {INT4OID, INT8OID, BOOLOID}, NULL
 	};
 	static TkStatement finish = {
-		"UPDATE kafka.snapshot SET finished_at = pg_catalog.now(), attached = $3 WHERE pipeline_id = $1 AND \"table\" = $2",
+		"UPDATE kafka.snapshot SET finished_at = pg_catalog.now(), attached = $3 "
+		"WHERE pipeline_id = $1 AND \"table\" = $2",
 		3, {INT4OID, OIDOID, XIDARRAYOID}, NULL
 	};
-	Datum		values[3] = {Int32GetDatum(tk_pipeline->definition->pipeline_id), Int64GetDatum(number), BoolGetDatum(all)};
+	Datum		values[3] = {Int32GetDatum(tk_pipeline->definition->pipeline_id), Int64GetDatum(number),
+	BoolGetDatum(all)};
 	SPITupleTable *found;
 	uint64		n;
 
@@ -529,7 +377,7 @@ tk_snapshot_load(void)
 
 		tk_snapshot_note_ending();
 	}
-	tk_catalog_commit();
+	commit_transaction();
 }
 
 /* May something wait until the reader has read what is in the WAL by now? */
@@ -547,8 +395,8 @@ static bool
 take_up_requests(void)
 {
 	static int64 next_us = 0;
-	static uint64 ended = 0;	/* all transactions before this one had ended … */
-	static XLogRecPtr ended_lsn = InvalidXLogRecPtr;	/* … when the WAL ended here */
+	static uint64 ended = 0;	/* all transactions before this one had ended ... */
+	static XLogRecPtr ended_lsn = InvalidXLogRecPtr;	/* ... when the WAL ended here */
 	XLogRecPtr	position = tk_wal_position();
 	bool		locked;
 
@@ -573,13 +421,13 @@ take_up_requests(void)
 		begin_requested(position, position >= ended_lsn ? ended : 0);
 		number_tables();
 	}
-	tk_catalog_commit();
+	commit_transaction();
 	if (!locked)
 		return false;
 	TK_FAILPOINT(SNAPSHOT_BEGUN);
 	tk_transaction_begin();
 	load_tables();
-	tk_catalog_commit();
+	commit_transaction();
 	return true;
 }
 
@@ -611,7 +459,7 @@ tk_snapshot_begin_again(const TkCopiedTable *table)
 							NameStr(tk_pipeline->entry->name), tk_qualified_name(lfirst_oid(lc)))));
 		load_tables();
 	}
-	tk_catalog_commit();
+	commit_transaction();
 	return locked;
 }
 
@@ -620,7 +468,8 @@ void
 tk_snapshot_postpone(const TkCopiedTable *table)
 {
 	static TkStatement postpone = {
-		"UPDATE kafka.snapshot SET number = 1 + (SELECT pg_catalog.max(number) FROM kafka.snapshot WHERE pipeline_id = $1) "
+		"UPDATE kafka.snapshot SET number = 1 + "
+		"(SELECT pg_catalog.max(number) FROM kafka.snapshot WHERE pipeline_id = $1) "
 		"WHERE pipeline_id = $1 AND \"table\" = $2", 2, {INT4OID, OIDOID}, NULL
 	};
 	static int64 number = 0;
@@ -632,7 +481,8 @@ tk_snapshot_postpone(const TkCopiedTable *table)
 		number = table->number;
 		since_us = tk_now_us();
 	}
-	if (tk_now_us() - since_us < LOCK_PATIENCE_US || (tk_current_checkpoint->copied.number == number && tk_current_checkpoint->copied.block > 0) ||
+	if (tk_now_us() - since_us < LOCK_PATIENCE_US ||
+		(tk_current_checkpoint->copied.number == number && tk_current_checkpoint->copied.block > 0) ||
 		!tk_copies_has_others(table) || tk_now_us() < definition_free_us)
 		return;
 	tk_transaction_begin();
@@ -641,7 +491,7 @@ tk_snapshot_postpone(const TkCopiedTable *table)
 		tk_execute(&postpone, values, NULL, false);
 		load_tables();
 	}
-	tk_catalog_commit();
+	commit_transaction();
 }
 
 void
@@ -675,14 +525,15 @@ finish_tables(void)
 	 * snapshot has seen: after a crash it would not know any more that the table was being copied.
 	 */
 	if ((int64) pg_atomic_read_u64(&tk_pipeline->entry->checkpoint_id) < next_noted.checkpoint &&
-		(tk_current_checkpoint->state != TK_CHECKPOINT_NONE || tk_closing->n > 0 || tk_wal_position() < next_noted.horizon))
+		(tk_current_checkpoint->state != TK_CHECKPOINT_NONE || tk_closing->n > 0 ||
+		 tk_wal_position() < next_noted.horizon))
 		return;
 	begun = tk_thread_cpu_us();
 	tk_transaction_begin();
 	noted = note_finished(next_noted.number, false);
 	if (noted)
 		load_tables();
-	tk_catalog_commit();
+	commit_transaction();
 	if (!noted)
 		return;
 
@@ -694,8 +545,8 @@ finish_tables(void)
 
 /*
  * Lets the open checkpoint wait until the reader has passed the requests to copy these tables.  is_new says that a
- * request was just written.  The checkpoint waits only once for each request, or a reader behind a lagging standby would
- * never arrive.
+ * request was just written.  The checkpoint waits only once for each request, or a reader behind a lagging standby
+ * would never arrive.
  */
 static void
 await_requests(List *tables, bool is_new)
@@ -736,7 +587,7 @@ tk_snapshot_note_repeated(void)
 		tk_request_later(tk_pipeline->definition, lfirst_oid(lc), TK_REQUEST_COPY);
 		is_new = true;
 	}
-	tk_catalog_commit();
+	commit_transaction();
 
 	/* Amid a backlog the checkpoint would have to hold all of it. */
 	if (is_close_to_end())
@@ -779,17 +630,15 @@ look_for_tables(void)
 	changes = tk_count_table_changes(tk_pipeline->entry);
 	if (up_to_date && changes == seen)
 	{
-		/* This is as good as a look that has found nothing. */
-		if (last_survey.next != 0)
-			last_survey = now;
+		tk_renew_survey(now);
 		next_look_us = tk_now_us() + LOOK_US;
 		return;
 	}
 	begun = tk_thread_cpu_us();
-	tk_transaction_begin();		/* not tk_catalog_begin(): the names of all tables go with the transaction */
+	tk_transaction_begin();
 	if (has_catalog())
 		any = take_requests() | (tk_pipeline->options->snapshot && request_missing());
-	tk_catalog_commit();
+	commit_transaction();
 	seen = changes;
 	up_to_date = !any;
 	next_look_us = tk_now_us() + (any ? LOOK_US : Max(LOOK_US, 100 * (tk_thread_cpu_us() - begun)));

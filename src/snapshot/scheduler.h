@@ -1,10 +1,10 @@
 /*
- * snapshot_catalog.h
+ * scheduler.h
  *	  The table kafka.snapshot: for which tables a copy of the existing rows is
  *	  asked for, under way, or done.
  */
-#ifndef TK_SNAPSHOT_CATALOG_H
-#define TK_SNAPSHOT_CATALOG_H
+#ifndef TK_SCHEDULER_H
+#define TK_SCHEDULER_H
 
 #include "postgres.h"
 
@@ -37,9 +37,9 @@ extern void tk_snapshot_load(void);
 extern void tk_snapshot_serve(long *timeout);
 
 /*
- * Stores which copies have to begin again: see tk_copies_repeat().  To be called between the record that has led to that and
- * the end of the open checkpoint, which has rows without their large values.  It then ends behind what is stored here, so that
- * no failover can bring one without the other, unless the reader is far behind.
+ * Stores which copies have to begin again: see tk_copies_repeat().  To be called between the record that has led to
+ * that and the end of the open checkpoint, which has rows without their large values.  It then ends behind what is
+ * stored here, so that no failover can bring one without the other, unless the reader is far behind.
  */
 extern void tk_snapshot_note_repeated(void);
 
@@ -52,4 +52,4 @@ extern bool tk_snapshot_begin_again(const TkCopiedTable *table);
 /* Somebody has locked the table.  If that lasts, the tables behind it come first. */
 extern void tk_snapshot_postpone(const TkCopiedTable *table);
 
-#endif							/* TK_SNAPSHOT_CATALOG_H */
+#endif							/* TK_SCHEDULER_H */

@@ -1,5 +1,5 @@
 /*
- * snapshot.c
+ * scan.c
  *	  Copies the rows that a table has already, while the stream goes on.
  *
  * Between two WAL records the worker reads some blocks of a table under a
@@ -51,18 +51,21 @@
 #include "decode/wal_source.h"
 #include "emit/transaction.h"
 #include "protocol/closing.h"
-#include "protocol/outside.h"
+#include "protocol/control.h"
 #include "protocol/pipeline.h"
 #include "protocol/snapshot_set.h"
 #include "server/catalog.h"
+#include "server/clock.h"
 #include "server/failpoint.h"
 #include "server/pg_compat.h"
 #include "server/registry.h"
-#include "worker/snapshot_catalog.h"
+#include "snapshot/scan.h"
+#include "snapshot/scheduler.h"
 
 /*
- * A chunk takes so long.  A commit that comes meanwhile waits for its end, and for its rows to be acknowledged.  So it is
- * shorter while transactions are being sent.  In a build for tests a chunk is as small as can be, so that they meet many.
+ * A chunk takes so long.  A commit that comes meanwhile waits for its end, and for its rows to be acknowledged.  So it
+ * is shorter while transactions are being sent.  In a build for tests a chunk is as small as can be, so that they meet
+ * many.
  */
 #ifdef TK_FAILPOINTS
 #define CHUNK_US 0
@@ -79,8 +82,8 @@
 #define CHUNK_TABLES 64
 
 /*
- * With more records that Kafka hasn't acknowledged nothing is copied: a commit would have to wait for them.  They are looked at
- * again after so long.
+ * With more records that Kafka hasn't acknowledged nothing is copied: a commit would have to wait for them.  They are
+ * looked at again after so long.
  */
 #define QUEUE_MAX 20000
 #define BUSY_QUEUE_MAX 2000
@@ -123,8 +126,8 @@ static bool lock_type(Oid type);
 
 /*
  * Locks the relations that are opened while a row of this table, or type, is read, without ever waiting for others.
- * They can be locked while the table itself is not: REINDEX TABLE locks the index of the TOAST table, and ALTER TYPE the
- * relation of a composite type.  False: one is.
+ * They can be locked while the table itself is not: REINDEX TABLE locks the index of the TOAST table, and ALTER TYPE
+ * the relation of a composite type.  False: one is.
  */
 static bool
 lock_inner(Relation rel)
@@ -212,7 +215,8 @@ open_table(const TkCopiedTable *table, Relation *rel)
 
 /* Sends the rows of this block that are to be copied. */
 static void
-copy_rows(TkCopiedTable *table, Relation rel, TableScanDesc scan, BlockNumber block, TupleTableSlot * slot, XLogRecPtr position)
+copy_rows(TkCopiedTable *table, Relation rel, TableScanDesc scan, BlockNumber block, TupleTableSlot *slot,
+		  XLogRecPtr position)
 {
 	uint64		next = U64FromFullTransactionId(ReadNextFullTransactionId());
 
@@ -265,8 +269,8 @@ report_beginning(const TkCopiedTable *table, BlockNumber block, BlockNumber bloc
 	begun = table->number;
 	pg_atomic_write_u32(&tk_pipeline->entry->copied_table, 0);	/* it may have waited for a lock */
 	ereport(LOG,
-			(errmsg("pipeline \"%s\" copies table %s from block %u of %u", NameStr(tk_pipeline->entry->name), table->name, block,
-					blocks)));
+			(errmsg("pipeline \"%s\" copies table %s from block %u of %u", NameStr(tk_pipeline->entry->name),
+					table->name, block, blocks)));
 }
 
 /* The next block of the table to be copied */
@@ -290,7 +294,8 @@ leave_table(TkCopiedTable *table, XLogRecPtr horizon, bool gone)
 	tk_snapshot_finished(table);
 	if (gone)
 		ereport(LOG,
-				(errmsg("pipeline \"%s\" has no table %s to copy any more", NameStr(tk_pipeline->entry->name), table->name)));
+				(errmsg("pipeline \"%s\" has no table %s to copy any more", NameStr(tk_pipeline->entry->name),
+						table->name)));
 	else
 		ereport(LOG,
 				(errmsg("pipeline \"%s\" has copied table %s: " INT64_FORMAT " rows", NameStr(tk_pipeline->entry->name),
@@ -342,7 +347,8 @@ copy_tables(TkCopiedTable *table, Relation rel, Chunk *chunk)
 	{
 		leave_table(table, chunk->horizon, false);
 		table = tk_copies_current();
-		if (table == NULL || ++chunk->tables >= CHUNK_TABLES || is_over(chunk) || open_table(table, &rel) != CHUNK_COPIED)
+		if (table == NULL || ++chunk->tables >= CHUNK_TABLES || is_over(chunk) ||
+			open_table(table, &rel) != CHUNK_COPIED)
 			break;
 	}
 }
@@ -363,13 +369,24 @@ copy_chunk(TkCopiedTable *table)
 	Chunk		chunk = {.position = tk_wal_position(),.until = tk_now_us() + time};
 	ChunkResult result;
 	Relation	rel;
+	bool		reads_catalogs = false;
 
-	tk_forget_catalog_caches();
 	SetCurrentStatementStartTimestamp();
 	StartTransactionCommand();
 	chunk.snapshot = RegisterSnapshot(GetLatestSnapshot());
 	chunk.horizon = tk_wal_end();	/* all that the snapshot sees has committed before */
-	result = tk_copies_see_all_sent(chunk.snapshot) ? open_table(table, &rel) : CHUNK_UNSEEN;
+
+	/* Both waits can last long while the stream goes on, so they leave the caches alone. */
+	if (!tk_copies_see_all_sent(chunk.snapshot))
+		result = CHUNK_UNSEEN;
+	else if (!ConditionalLockRelationOid(table->relid, AccessShareLock))
+		result = CHUNK_LOCKED;
+	else
+	{
+		reads_catalogs = true;
+		tk_forget_catalog_caches();
+		result = open_table(table, &rel);
+	}
 	if (result == CHUNK_COPIED)
 	{
 		tk_emit_begin_snapshot(chunk.position);
@@ -379,7 +396,8 @@ copy_chunk(TkCopiedTable *table)
 	}
 	UnregisterSnapshot(chunk.snapshot);
 	AbortCurrentTransaction();
-	tk_forget_catalog_caches();
+	if (reads_catalogs)
+		tk_forget_catalog_caches();
 	MemoryContextSwitchTo(tk_pipeline->context);
 	if (result == CHUNK_COPIED)
 	{
@@ -401,8 +419,8 @@ report_wait(TkCopyWait wait)
 }
 
 /*
- * May more be copied?  While Kafka acknowledges the checkpoint before, one chunk can gather, unless a transaction would have
- * to wait for it.
+ * May more be copied?  While Kafka acknowledges the checkpoint before, one chunk can gather, unless a transaction
+ * would have to wait for it.
  */
 static bool
 kafka_keeps_up(void)
@@ -414,13 +432,7 @@ kafka_keeps_up(void)
 }
 
 bool
-tk_is_copying(void)
-{
-	return tk_copies_current() != NULL;
-}
-
-bool
-tk_copy_rows(long *timeout)
+tk_scan_tables(long *timeout)
 {
 	TkCopiedTable *table;
 
