@@ -41,6 +41,14 @@
 
 #define TOPIC_BUCKETS 64
 
+#define LINGER_MS 20
+
+/* See tk_producer_is_ahead(). */
+#define BATCHES_AHEAD 3
+
+/* What a header usually needs in a batch besides its value */
+#define HEADER_BYTES 8
+
 /* With more partitions, too few records of a batch have the same one. */
 #define SORTED_PARTITIONS_MAX 128
 
@@ -129,6 +137,12 @@ struct TkProducer
 	int			ends;			/* EndTxn requests that were sent since the commit began; atomic */
 	size_t		queue_bytes;	/* the size of librdkafka's queue; a larger value never fits */
 	long		queue_headed;	/* the most records that may wait when a record with headers is added */
+	size_t		batch_bytes;	/* batch.size */
+	size_t		batch_records;	/* batch.num.messages */
+	size_t		sent_bytes;		/* of the records that this transaction has sent in batches, roughly */
+	size_t		partitions;		/* of this transaction's topics */
+	int64_t		awaited_in_vain;	/* value of "acknowledged" when the broker was last awaited in vain; -1 =
+									 * never */
 	TkProducerTopic *topics[TOPIC_BUCKETS];
 	int64_t		transaction;	/* number of the current transaction; the first is 1 */
 	bool		lacking;		/* records wait for partitions that this handle doesn't know yet; atomic */
@@ -522,7 +536,7 @@ set_linger(rd_kafka_conf_t *conf, const TkKafkaConf *user, TkKafkaError *error)
 		return true;
 
 	/* Records without a key move on to the next partition as often as with librdkafka's defaults. */
-	return tk_conf_set(conf, "linger.ms", own_queue ? "5" : "20", error) &&
+	return tk_conf_set_int(conf, "linger.ms", own_queue ? 5 : LINGER_MS, error) &&
 		tk_conf_set(conf, "sticky.partitioning.linger.ms", "10", error);
 }
 
@@ -561,7 +575,7 @@ tk_producer_max_queue(const TkProducer *p)
 size_t
 tk_producer_batch_size(const TkProducer *p)
 {
-	return conf_size(p, "batch.size");
+	return p->batch_bytes;
 }
 
 bool
@@ -629,6 +643,9 @@ tk_producer_create(const TkKafkaConf *user, const char *transactional_id, int tr
 	}
 	p->nap = tk_nap_create(p->client.rk);
 	p->queue_bytes = queue_bytes(p);
+	p->batch_bytes = conf_size(p, "batch.size");
+	p->batch_records = conf_size(p, "batch.num.messages");
+	p->awaited_in_vain = -1;
 	p->queue_headed = tk_conf_has(user, "queue.buffering.max.messages") ? LONG_MAX : QUEUE_HEADED;
 	return p;
 }
@@ -716,6 +733,7 @@ tk_producer_begin(TkProducer *p, TkKafkaError *error)
 	p->open = true;
 	p->failure_code = 0;
 	p->sent = 0;
+	p->sent_bytes = p->partitions = 0;
 	p->nwritten = 0;
 	p->refused_first = p->refused_last = 0;
 	p->failed_topic = NULL;
@@ -1055,6 +1073,7 @@ join_transaction(TkProducer *p, TkProducerTopic *topic)
 	if (topic->transaction == p->transaction)
 		return;
 	topic->transaction = p->transaction;
+	p->partitions += tk_topic_partitions(topic) > 0 ? (size_t) tk_topic_partitions(topic) : 1;
 	tk_nap_begin(p->nap);
 }
 
@@ -1209,6 +1228,43 @@ produce_without_headers(TkProducer *p, TkProducerTopic *topic, int32_t partition
 }
 
 /*
+ * With several batches waiting in each partition, more records wouldn't be sent any earlier.  They would only leave the
+ * caches, and make the broker's thread spin (set_linger).  A broker that needs longer than linger.ms isn't waited for, so
+ * the queue still bridges its pauses.
+ */
+bool
+tk_producer_is_ahead(const TkProducer *p)
+{
+	double		per_batch;
+
+	if (p->partitions == 0 || p->awaited_in_vain == p->acknowledged)
+		return false;
+	per_batch = (double) p->unacknowledged / (double) (BATCHES_AHEAD * p->partitions);
+	return per_batch > (double) p->batch_records ||
+		per_batch * (double) p->sent_bytes > (double) p->batch_bytes * (double) p->sent;
+}
+
+void
+tk_producer_await_broker(TkProducer *p)
+{
+	int64_t		before = p->acknowledged;
+
+	rd_kafka_poll(p->client.rk, LINGER_MS);
+	if (p->acknowledged == before)
+		p->awaited_in_vain = before;
+}
+
+static inline size_t
+record_bytes(const TkBatchRecord *record)
+{
+	size_t		bytes = record->key_len + record->value_len;
+
+	for (int i = 0; i < record->nheaders; i++)
+		bytes += HEADER_BYTES + record->headers[i].len;
+	return bytes;
+}
+
+/*
  * The first record always passes choose_partition(), which notices if the handle knows fewer partitions than were
  * agreed.  Then records wait for a partition, and the others must not overtake them.  Otherwise librdkafka is told the
  * partition, which saves it a third of its work.
@@ -1225,6 +1281,7 @@ tk_producer_send_batch(TkProducer *p, TkProducerTopic *topic, TkBatchRecord *rec
 	{
 		for (int i = 0; i < n; i++)
 		{
+			p->sent_bytes += record_bytes(&records[i]);
 			records[i].number = p->sent + i + 1;
 			records[i].partition = RD_KAFKA_PARTITION_UA;
 		}

@@ -101,6 +101,14 @@ extern TkKafkaStatus tk_producer_send_batch(TkProducer *p, TkProducerTopic *topi
 											int *sent, TkKafkaError *error);
 
 /*
+ * Tells whether the caller is so far ahead of the broker that it had better call
+ * tk_producer_await_broker() before the next batch.  That waits for an
+ * acknowledgement, but only for some milliseconds.
+ */
+extern bool tk_producer_is_ahead(const TkProducer *p);
+extern void tk_producer_await_broker(TkProducer *p);
+
+/*
  * The handle's limits: message.max.bytes, the queue's size in bytes,
  * batch.size.  And whether it compresses records.
  */

@@ -375,6 +375,12 @@ send_some(TkProducer *producer, int first, int end)
 		batch[i].nheaders = record[i].nheaders;
 		batch[i].number = 0;
 	}
+	if (tk_producer_is_ahead(producer))
+	{
+		(void) tk_wait_begin(TK_WAIT_QUEUE);
+		tk_producer_await_broker(producer);
+		tk_wait_end();
+	}
 	while (sent < n)
 	{
 		TkKafkaError error;

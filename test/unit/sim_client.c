@@ -196,6 +196,18 @@ tk_producer_send_batch(TkProducer *client, TkProducerTopic *topic, TkBatchRecord
 	return status;
 }
 
+bool
+tk_producer_is_ahead(const TkProducer *client)
+{
+	return chance(2);
+}
+
+void
+tk_producer_await_broker(TkProducer *client)
+{
+	tk_producer_poll(client, 5);
+}
+
 void
 tk_producer_poll(TkProducer *client, int timeout_ms)
 {

@@ -3,7 +3,7 @@
  *	  Tests that a real broker gets each record of a batch with its own bytes, headers and partition, and in order,
  *	  although the producer sorts batches and uses lists of headers again.  And that librdkafka doesn't spin.
  *
- * Environment: BROKER (host:port).
+ * Environment: BROKER (host:port) and BROKER_PID (the test suspends the broker for a moment).
  */
 #include <stdlib.h>
 
@@ -219,6 +219,29 @@ records_arrive_as_they_were_given(const char *label, Kind kind, int partitions, 
 	CHECK_INT(count_intact(topic, partitions, kind, records), records);
 }
 
+/* The broker is suspended, so it acknowledges nothing.  A batch has 10,000 records. */
+static void
+a_caller_that_is_three_batches_ahead_waits_once(pid_t broker_pid)
+{
+	const char *topic = name("ahead");
+	TkProducer *p = open_producer(topic, 1, NULL);
+	TkKafkaError error;
+
+	OK(tk_producer_begin(p, &error));
+	CHECK(!tk_producer_is_ahead(p));
+	suspend_process(broker_pid);
+	for (int sent = 0; sent < 30000; sent += 500)
+		(void) send_batch(p, topic, NO_HEADERS, sent, 500);
+	CHECK(!tk_producer_is_ahead(p));
+	(void) send_batch(p, topic, NO_HEADERS, 30000, 1);
+	CHECK(tk_producer_is_ahead(p));
+	tk_producer_await_broker(p);
+	CHECK(!tk_producer_is_ahead(p));
+	kill(broker_pid, SIGCONT);
+	commit(p);
+	CHECK(tk_producer_destroy(p, false, 30000));
+}
+
 /* Returns the CPU time of the only thread with this name, in microseconds; -1 if the system doesn't tell it. */
 static long
 thread_cpu_us(const char *wanted)
@@ -280,11 +303,13 @@ the_main_thread_of_librdkafka_sleeps_through_its_timers(void)
 int
 main(void)
 {
+	const char *broker_pid = getenv("BROKER_PID");
+
 	setvbuf(stdout, NULL, _IOLBF, 0);
 	broker = getenv("BROKER");
-	if (broker == NULL)
+	if (broker == NULL || broker_pid == NULL)
 	{
-		fprintf(stderr, "BROKER is not set\n");
+		fprintf(stderr, "BROKER or BROKER_PID is not set\n");
 		return 2;
 	}
 	snprintf(run, sizeof(run), "%ld-%d", (long) time(NULL), (int) getpid());
@@ -296,5 +321,6 @@ main(void)
 	records_arrive_as_they_were_given("same", SAME_HEADERS, 1, "1000000", 150000);
 	records_arrive_as_they_were_given("mixed", MIXED, 5, NULL, 36000);
 	records_arrive_as_they_were_given("mixed-full", MIXED, 3, "300", 12000);
+	a_caller_that_is_three_batches_ahead_waits_once((pid_t) strtol(broker_pid, NULL, 10));
 	return unit_done();
 }
