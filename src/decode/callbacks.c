@@ -52,7 +52,7 @@ tk_count_dropped_changes(int64 n)
 }
 
 static void
-begin_transaction(LogicalDecodingContext *ctx, ReorderBufferTXN *txn)
+begin_transaction(LogicalDecodingContext *ctx, ReorderBufferTXN * txn)
 {
 	Assert(txn->final_lsn == ctx->reader->ReadRecPtr);
 	transaction.commit_lsn = transaction.lsn = txn->final_lsn;
@@ -63,7 +63,7 @@ begin_transaction(LogicalDecodingContext *ctx, ReorderBufferTXN *txn)
 }
 
 static void
-commit_transaction(LogicalDecodingContext *ctx, ReorderBufferTXN *txn, XLogRecPtr commit_lsn)
+commit_transaction(LogicalDecodingContext *ctx, ReorderBufferTXN * txn, XLogRecPtr commit_lsn)
 {
 	if (changes > 0)
 		TK_FAILPOINT(TRANSACTION_DECODED);
@@ -72,7 +72,7 @@ commit_transaction(LogicalDecodingContext *ctx, ReorderBufferTXN *txn, XLogRecPt
 }
 
 static void
-change_row(LogicalDecodingContext *ctx, ReorderBufferTXN *txn, Relation relation, ReorderBufferChange *change)
+change_row(LogicalDecodingContext *ctx, ReorderBufferTXN * txn, Relation relation, ReorderBufferChange * change)
 {
 	bool		inserts = change->action == REORDER_BUFFER_CHANGE_INSERT;
 	bool		updates = change->action == REORDER_BUFFER_CHANGE_UPDATE;
@@ -90,8 +90,8 @@ change_row(LogicalDecodingContext *ctx, ReorderBufferTXN *txn, Relation relation
 
 /* One statement is one change, however many tables it empties. */
 static void
-truncate_tables(LogicalDecodingContext *ctx, ReorderBufferTXN *txn, int nrelations, Relation relations[],
-				ReorderBufferChange *change)
+truncate_tables(LogicalDecodingContext *ctx, ReorderBufferTXN * txn, int nrelations, Relation relations[],
+				ReorderBufferChange * change)
 {
 	TkChangeId	id = assign_id('t', change->lsn);
 
@@ -104,7 +104,7 @@ truncate_tables(LogicalDecodingContext *ctx, ReorderBufferTXN *txn, int nrelatio
 }
 
 static void
-receive_message(LogicalDecodingContext *ctx, ReorderBufferTXN *txn, XLogRecPtr lsn, bool transactional, const char *prefix,
+receive_message(LogicalDecodingContext *ctx, ReorderBufferTXN * txn, XLogRecPtr lsn, bool transactional, const char *prefix,
 				Size size, const char *content)
 {
 	bool		has_our_prefix = strcmp(prefix, TK_MESSAGE_PREFIX) == 0;

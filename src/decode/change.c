@@ -229,7 +229,11 @@ decode_row(TkTuples *tuples)
 		tk_error_scope.emitting = false;
 	}
 	else if (tuples->operation == TK_TRUNCATE)
-		emit_change(tuples, table, &(TkChange) {.operation = TK_TRUNCATE,.relation = table->relation,.lsn = tuples->lsn});
+	{
+		TkChange	truncation = {.operation = TK_TRUNCATE,.relation = table->relation,.lsn = tuples->lsn};
+
+		emit_change(tuples, table, &truncation);
+	}
 	else if (likely(tk_read_tuples(table, tuples, &change)))
 		emit_change(tuples, table, &change);
 	else

@@ -26,7 +26,8 @@ typedef struct Pending
 static List *tables = NIL;
 static int	first_open = 0;		/* the tables before this one are done */
 static HTAB *pending = NULL;	/* NULL: there is none */
-static List *repeated = NIL;	/* OIDs of tables whose copy has to begin again, which the catalog doesn't know yet */
+static List *repeated = NIL;	/* OIDs of tables whose copy has to begin again, which the catalog doesn't know
+								 * yet */
 
 /* Transactions that the stream has sent, and that may not be visible to everybody yet */
 static TransactionId *unseen;
@@ -60,7 +61,10 @@ add_pending(Oid relid)
 		pending = hash_create("transactional_kafka copies", 16, &control, HASH_ELEM | HASH_BLOBS);
 	entry = hash_search(pending, &relid, HASH_ENTER, &found);
 	if (!found)
-		*entry = (Pending) {.relid = relid};
+	{
+		entry->table = NULL;
+		entry->awaited = false;
+	}
 	return entry;
 }
 

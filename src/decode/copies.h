@@ -1,7 +1,7 @@
 /*
  * copies.h
  *	  The tables whose existing rows are being copied, for those who decode the
- *	  WAL meanwhile.  snapshot.c makes the copies.
+ *	  WAL meanwhile.  snapshot/scan.c makes the copies.
  */
 #ifndef TK_COPIES_H
 #define TK_COPIES_H

@@ -52,7 +52,7 @@ static union
 	char		room[sizeof(ReorderBufferTXN) + 1024];
 }			no_transaction;
 
-static ReorderBufferTXN *transaction = &no_transaction.transaction;
+static ReorderBufferTXN * transaction = &no_transaction.transaction;
 
 /* The call of pgoutput that is under way */
 static const TkTuples *current = NULL;
@@ -72,7 +72,7 @@ tk_pgoutput_init(LogicalDecodingContext *ctx)
 }
 
 void
-tk_pgoutput_begin(ReorderBufferTXN *txn)
+tk_pgoutput_begin(ReorderBufferTXN * txn)
 {
 	if (!tk_has_other_plugin())
 		return;
@@ -289,7 +289,10 @@ choose_publications(int choice)
 	data->publication_names = choices[choice];
 	chosen = choice;
 
-	/* The first callback makes it forget the publications.  Which of the others does so for tables depends on the version. */
+	/*
+	 * The first callback makes it forget the publications.  Which of the others does so for tables depends on the
+	 * version.
+	 */
 	CallSyscacheCallbacks(PUBLICATIONOID, 0);
 	CallSyscacheCallbacks(PUBLICATIONRELMAP, 0);
 	CallSyscacheCallbacks(NAMESPACEOID, 0);

@@ -46,7 +46,7 @@ is_forced(void)
 }
 
 void
-tk_identify_plugin(const OutputPluginCallbacks *callbacks)
+tk_identify_plugin(const OutputPluginCallbacks * callbacks)
 {
 	OutputPluginCallbacks core = {0};
 	LogicalOutputPluginInit init;

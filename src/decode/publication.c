@@ -95,7 +95,7 @@ find_level(const Publication *publication, Relation relation, const List *ancest
 static int
 list_operations(const Publication *publication)
 {
-	const PublicationActions *actions = &publication->pubactions;
+	const		PublicationActions *actions = &publication->pubactions;
 
 	return (actions->pubinsert ? TK_OP_INSERT : 0) | (actions->pubupdate ? TK_OP_UPDATE : 0) |
 		(actions->pubdelete ? TK_OP_DELETE : 0) | (actions->pubtruncate ? TK_OP_TRUNCATE : 0);

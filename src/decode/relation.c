@@ -104,7 +104,10 @@ find_entry(Oid relid)
 	Entry	   *entry = hash_search(entries, &relid, HASH_ENTER, &found);
 
 	if (!found)
-		*entry = (Entry) {.relid = relid};
+	{
+		memset(entry, 0, sizeof(Entry));
+		entry->relid = relid;
+	}
 	return entry;
 }
 
@@ -289,8 +292,9 @@ tk_get_table(Relation relation, int operation)
 		latest = get_description(relation, TK_ALL_PUBLICATIONS);
 
 	/*
-	 * Publications that were changed by hand may disagree, and old WAL stays that way when they are corrected.  But each
-	 * of the pipeline's own publications has a single operation, so exactly one of them counts for a change.
+	 * Publications that were changed by hand may disagree, and old WAL stays that way when they are corrected.
+	 * But each of the pipeline's own publications has a single operation, so exactly one of them counts for a
+	 * change.
 	 */
 	if (unlikely(latest->disagree))
 		return &get_description(relation, pg_rightmost_one_pos32(operation))->table;

@@ -20,6 +20,9 @@
  */
 #define CHANGE_MAX ((Size) 256 * 1024 * 1024)
 
+static const TkValue null_value = {.kind = TK_VALUE_NULL};
+static const TkValue unchanged_value = {.kind = TK_VALUE_UNCHANGED};
+
 static Datum datums[MaxHeapAttributeNumber];
 static bool nulls[MaxHeapAttributeNumber];
 static TkValue old_values[MaxHeapAttributeNumber];
@@ -34,7 +37,7 @@ read_column(const TkTable *table, TupleDesc descriptor, int column, TkValue *val
 
 	if (nulls[attribute])
 	{
-		*value = (TkValue) {.kind = TK_VALUE_NULL};
+		*value = null_value;
 		return true;
 	}
 	if (TupleDescAttr(descriptor, attribute)->attlen == -1)
@@ -45,7 +48,7 @@ read_column(const TkTable *table, TupleDesc descriptor, int column, TkValue *val
 		/* An UPDATE has left the value alone.  Its chunks may be gone, so only toasted.c follows such a pointer. */
 		if (VARATT_IS_EXTERNAL_ONDISK(stored))
 		{
-			*value = (TkValue) {.kind = TK_VALUE_UNCHANGED};
+			*value = unchanged_value;
 			return true;
 		}
 		if (VARATT_IS_EXTERNAL(stored) || VARATT_IS_COMPRESSED(stored))
@@ -68,11 +71,19 @@ read_tuple(const TkTable *table, TupleDesc descriptor, HeapTuple tuple, bool ide
 	for (int i = 0; i < relation->ncolumns; i++)
 	{
 		if (identity_only && !relation->columns[i].identity)
-			values[i] = (TkValue) {.kind = TK_VALUE_NULL};
+			values[i] = null_value;
 		else if (!read_column(table, descriptor, i, &values[i]))
 			return false;
 	}
 	return true;
+}
+
+static inline void
+begin_change(TkChange *change, TkOperation operation, const TkTable *table, const TkTuples *tuples)
+{
+	TkChange	empty = {.operation = operation,.relation = table->relation,.old = old_values,.new = new_values,.lsn = tuples->lsn};
+
+	*change = empty;
 }
 
 bool
@@ -82,7 +93,7 @@ tk_read_tuples(const TkTable *table, const TkTuples *tuples, TkChange *change)
 
 	Assert(table->relid == RelationGetRelid(tuples->relation) && !table->filtered);
 	Assert((tuples->new == NULL) == (tuples->operation == TK_DELETE));
-	*change = (TkChange) {.operation = tuples->operation,.relation = table->relation,.old = old_values,.new = new_values,.lsn = tuples->lsn};
+	begin_change(change, tuples->operation, table, tuples);
 	if (tuples->old != NULL)
 	{
 		change->old_kind = table->relation->replica_identity == REPLICA_IDENTITY_FULL ? 'O' : 'K';
@@ -101,10 +112,10 @@ tk_read_key(const TkTable *table, const TkTuples *tuples, TkChange *change)
 
 	if (tuple == NULL)
 		return false;
-	*change = (TkChange) {.operation = TK_INSERT,.relation = table->relation,.new = new_values,.lsn = tuples->lsn};
+	begin_change(change, TK_INSERT, table, tuples);
 	heap_deform_tuple(tuple, descriptor, datums, nulls);
 	for (int i = 0; i < relation->ncolumns; i++)
-		new_values[i] = (TkValue) {.kind = TK_VALUE_NULL};
+		new_values[i] = null_value;
 	for (int i = 0; i < relation->nkeys; i++)
 	{
 		TkValue    *value = &new_values[relation->keys[i]];

@@ -121,7 +121,10 @@ tk_emit_message(const TkChangeId *id, const char *content, Size size)
 	if (!verify_message(id, content, size, &produced))
 		return;
 
-	/* produce() refuses the progress topic.  But it may not have known that topic yet, and nobody may forge our position. */
+	/*
+	 * produce() refuses the progress topic.  But it may not have known that topic yet, and nobody may forge our
+	 * position.
+	 */
 	snprintf(topic, sizeof(topic), "%.*s", (int) produced.topic.len, produced.topic.data);
 	if (tk_compare_topics(topic, tk_pipeline->progress_topic) == 0)
 	{

@@ -28,8 +28,8 @@ typedef struct TkDelivery
 	char		op;				/* 0: the records are of no table */
 	const char *schema;			/* of the table, UTF-8 */
 	const char *table;
-	const TkChange *keyed;		/* the records have this change's key in the pipeline's format; NULL: their keys are
-								 * readable as they are */
+	const TkChange *keyed;		/* the records have this change's key in the pipeline's format; NULL: their keys
+								 * are readable as they are */
 	const char *topic;
 	TkTopicRoute *route;		/* may be NULL if there is an obstacle */
 	int32		partition;		/* or TK_PARTITION_BY_KEY */

@@ -53,22 +53,24 @@ tk_plan_relation(TkRelation *relation, MemoryContext context)
 	relation->schemas = encoder->schemas(relation->plan);
 }
 
+static inline char
+name_operation(TkOperation operation)
+{
+	if (operation == TK_INSERT)
+		return tk_emitted->copied ? 'r' : 'c';
+	return operation == TK_UPDATE ? 'u' : operation == TK_DELETE ? 'd' : 't';
+}
+
 static inline void
 begin_delivery(TkDelivery *delivery, const TkRowChange *row)
 {
 	const TkChange *change = &row->change;
-
-	*delivery = (TkDelivery)
-	{
-		.id = &row->id,
-			.transaction = tk_emitted,
-			.lsn = change->lsn,
-			.op = change->operation == TK_INSERT ? (tk_emitted->copied ? 'r' : 'c') :
-			change->operation == TK_UPDATE ? 'u' : change->operation == TK_DELETE ? 'd' : 't',
-			.schema = change->relation->schema,
-			.table = change->relation->table,
-			.partition = TK_PARTITION_BY_KEY
+	TkDelivery	begun = {
+		.id = &row->id,.transaction = tk_emitted,.lsn = change->lsn,.op = name_operation(change->operation),
+		.schema = change->relation->schema,.table = change->relation->table,.partition = TK_PARTITION_BY_KEY
 	};
+
+	*delivery = begun;
 }
 
 static char *
@@ -233,7 +235,7 @@ encode_key_alone(const TkChange *change)
 	TkBuffer   *buffer = tk_append_buffer();
 	size_t		begin = buffer->len;
 	TkSpan		key = tk_encode_options->format == TK_FORMAT_JSON ? tk_append_new_key(change->relation->plan, change, buffer) :
-		tk_encode_json_key(tk_encode_options, change, buffer);
+	tk_encode_json_key(tk_encode_options, change, buffer);
 
 	if (!buffer->failed)
 		return key;

@@ -24,7 +24,8 @@ typedef struct TkChangeId
 	int64		number;			/* from 1; 0: the whole transaction; below 0: see the macros */
 	XLogRecPtr	lsn;			/* position of the change */
 	TransactionId xid;
-	char		op;				/* 'c', 'u', 'd', 't'; 'm': a message; 'r': of a snapshot; 0: the whole transaction */
+	char		op;				/* 'c', 'u', 'd', 't'; 'm': a message; 'r': of a snapshot; 0: the whole
+								 * transaction */
 } TkChangeId;
 
 /* Numbers for the records about a transaction's begin and end (transaction_metadata) */

@@ -677,14 +677,14 @@ tk_wrap_tuple(HeapTuple tuple)
 }
 
 static inline HeapTuple
-tk_unwrap_tuple(ReorderBufferTupleBuf *wrapped)
+tk_unwrap_tuple(ReorderBufferTupleBuf * wrapped)
 {
 	return wrapped != NULL ? &wrapped->tuple : NULL;
 }
 #endif
 
 static inline TimestampTz
-tk_commit_time(const ReorderBufferTXN *txn)
+tk_commit_time(const ReorderBufferTXN * txn)
 {
 #if PG_VERSION_NUM >= 150000 && PG_VERSION_NUM < 190000
 	return txn->xact_time.commit_time;

@@ -72,7 +72,7 @@ tk_tables_above(const List *relids)
 
 /* A table with a column of the type depends on it by that column, and not as a whole. */
 static bool
-add_typed_table(const ObjectAddress *dependent, char type, void *arg)
+add_typed_table(const ObjectAddress * dependent, char type, void *arg)
 {
 	if (dependent->classId == RelationRelationId && dependent->objectSubId == 0 && type == DEPENDENCY_NORMAL)
 		*(List **) arg = lappend_oid(*(List **) arg, dependent->objectId);

@@ -51,7 +51,7 @@ tk_key_columns(Relation relation)
 }
 
 Bitmapset *
-tk_published_columns(Relation relation, const Publication *publication, const int2vector *list)
+tk_published_columns(Relation relation, const Publication *publication, const int2vector * list)
 {
 	TupleDesc	descriptor = RelationGetDescr(relation);
 	Bitmapset  *columns = NULL;

@@ -22,6 +22,6 @@ extern List *tk_identity_columns(Relation relation);
 extern List *tk_key_columns(Relation relation);
 
 /* Returns the numbers of the published columns.  list: the table's column list.  Both it and "publication" may be NULL. */
-extern Bitmapset *tk_published_columns(Relation relation, const Publication *publication, const int2vector *list);
+extern Bitmapset *tk_published_columns(Relation relation, const Publication *publication, const int2vector * list);
 
 #endif							/* TK_TABLE_SHAPE_H */

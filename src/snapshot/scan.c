@@ -215,7 +215,7 @@ open_table(const TkCopiedTable *table, Relation *rel)
 
 /* Sends the rows of this block that are to be copied. */
 static void
-copy_rows(TkCopiedTable *table, Relation rel, TableScanDesc scan, BlockNumber block, TupleTableSlot *slot,
+copy_rows(TkCopiedTable *table, Relation rel, TableScanDesc scan, BlockNumber block, TupleTableSlot * slot,
 		  XLogRecPtr position)
 {
 	uint64		next = U64FromFullTransactionId(ReadNextFullTransactionId());

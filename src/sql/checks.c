@@ -372,8 +372,8 @@ check_shared_topic(const TkDefinition *d, List *topics, int first, int end)
 		meant++;
 	for (int i = first; i < end && meant < end; i++)
 	{
-		const TableTopic *topic = (const TableTopic *) list_nth(topics, Min(i, meant));
-		const TableTopic *next = (const TableTopic *) list_nth(topics, Max(i, meant));
+		const		TableTopic *topic = (const TableTopic *) list_nth(topics, Min(i, meant));
+		const		TableTopic *next = (const TableTopic *) list_nth(topics, Max(i, meant));
 
 		if (i == meant || !exclude_each_other(topic, next))
 			continue;

@@ -228,7 +228,7 @@ find_created_table(Node *stmt)
 }
 
 static List *
-add_table_by_name(List *tables, const RangeVar *name)
+add_table_by_name(List *tables, const RangeVar * name)
 {
 	return lappend_oid(tables, RangeVarGetRelid(name, NoLock, true));
 }
@@ -247,14 +247,14 @@ find_namesakes(const char *name)
 }
 
 static List *
-find_altered_tables(const AlterTableStmt *stmt)
+find_altered_tables(const AlterTableStmt * stmt)
 {
 	List	   *result = NIL;
 	ListCell   *lc;
 
 	foreach(lc, stmt->cmds)
 	{
-		const AlterTableCmd *command = lfirst_node(AlterTableCmd, lc);
+		const		AlterTableCmd *command = lfirst_node(AlterTableCmd, lc);
 		AlterTableType type = command->subtype;
 
 		if (type == AT_AttachPartition || type == AT_DetachPartition || type == AT_DetachPartitionFinalize)
@@ -270,8 +270,8 @@ find_altered_tables(const AlterTableStmt *stmt)
 static List *
 find_changed_tables(Node *stmt)
 {
-	const RenameStmt *rename = IsA(stmt, RenameStmt) ? (RenameStmt *) stmt : NULL;
-	const AlterObjectSchemaStmt *move = IsA(stmt, AlterObjectSchemaStmt) ? (AlterObjectSchemaStmt *) stmt : NULL;
+	const		RenameStmt *rename = IsA(stmt, RenameStmt) ? (RenameStmt *) stmt : NULL;
+	const		AlterObjectSchemaStmt *move = IsA(stmt, AlterObjectSchemaStmt) ? (AlterObjectSchemaStmt *) stmt : NULL;
 
 	if (IsA(stmt, AlterTableStmt))
 		return find_altered_tables((AlterTableStmt *) stmt);

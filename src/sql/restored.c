@@ -50,9 +50,9 @@ has_catalog(void)
  */
 
 PlannedStmt *
-tk_divert_restored_options(const PlannedStmt *command)
+tk_divert_restored_options(const PlannedStmt * command)
 {
-	const CopyStmt *copy = (const CopyStmt *) command->utilityStmt;
+	const		CopyStmt *copy = (const CopyStmt *) command->utilityStmt;
 	PlannedStmt *diverted;
 
 	if (!IsA(copy, CopyStmt) || !copy->is_from || copy->options != NIL || copy->whereClause != NULL ||

@@ -57,7 +57,7 @@ tk_skipped_load(int32 pipeline_id, XLogRecPtr position)
 	{
 		HeapTuple	tuple = SPI_tuptable->vals[row];
 		TupleDesc	descriptor = SPI_tuptable->tupdesc;
-		TkSkip *skip = MemoryContextAllocZero(caller, sizeof(TkSkip));
+		TkSkip	   *skip = MemoryContextAllocZero(caller, sizeof(TkSkip));
 		bool		isnull;
 
 		skip->commit_lsn = DatumGetLSN(SPI_getbinval(tuple, descriptor, 1, &isnull));
