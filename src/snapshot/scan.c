@@ -48,6 +48,7 @@
 
 #include "decode/change.h"
 #include "decode/copies.h"
+#include "decode/masks.h"
 #include "decode/wal_source.h"
 #include "emit/transaction.h"
 #include "protocol/closing.h"
@@ -366,7 +367,7 @@ static ChunkResult
 copy_chunk(TkCopiedTable *table)
 {
 	int64		time = tk_copies_idle_us() < BUSY_US ? BUSY_CHUNK_US : CHUNK_US;
-	Chunk		chunk = {.position = tk_wal_position(),.until = tk_now_us() + time};
+	Chunk		chunk = {.position = tk_wal_position()};
 	ChunkResult result;
 	Relation	rel;
 	bool		reads_catalogs = false;
@@ -389,6 +390,9 @@ copy_chunk(TkCopiedTable *table)
 	}
 	if (result == CHUNK_COPIED)
 	{
+		/* Each chunk reads the masks of all tables.  If that counted, many tables would leave no time for rows. */
+		tk_refresh_masks();
+		chunk.until = tk_now_us() + time;
 		tk_emit_begin_snapshot(chunk.position);
 		tk_hold_records(true);
 		copy_tables(table, rel, &chunk);
