@@ -5,6 +5,8 @@
 #ifndef TK_PG_COMPAT_REORDER_H
 #define TK_PG_COMPAT_REORDER_H
 
+#include "postgres.h"
+
 #include "access/xlog_internal.h"
 #include "replication/reorderbuffer.h"
 #include "replication/snapbuild.h"

@@ -28,7 +28,7 @@ typedef struct Sample
 static uint32_t
 below(uint32_t n)
 {
-	return random_u32() % n;
+	return n > 0 ? random_u32() % n : 0;
 }
 
 static int64_t
@@ -434,6 +434,8 @@ damaged_bytes_are_read_within_their_bounds(void)
 		TkBuffer	out = {0};
 		char	   *exact;
 
+		if (!tk_buffer_grow(&sample.text, 1) || !tk_buffer_grow(&sample.stored, 1))
+			abort();
 		(type.kind == TK_KIND_JSON ? make_jsonb : make_numeric) (&type, &sample);
 		for (uint32_t n = below(4); n > 0; n--)
 			sample.stored.data[below(sample.typed.len)] ^= (char) (1 << below(8));
