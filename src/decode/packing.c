@@ -176,8 +176,8 @@ describe_change(const ReorderBufferChange * change, Entry *entry, const void *by
 		{
 			if (rows[i] == NULL)
 				continue;
-			bytes[i] = tk_buffered_tuple(rows[i])->t_data;
-			lengths[i] = tk_buffered_tuple(rows[i])->t_len;
+			bytes[i] = tk_unwrap_tuple(rows[i])->t_data;
+			lengths[i] = tk_unwrap_tuple(rows[i])->t_len;
 		}
 		return true;
 	}
@@ -303,7 +303,7 @@ restore_row(ReorderBuffer * reorder, const char *bytes, uint32 length)
 	if (length == 0)
 		return NULL;
 	buffer = ReorderBufferAllocTupleBuf(reorder, length - SizeofHeapTupleHeader);
-	row = tk_buffered_tuple(buffer);
+	row = tk_unwrap_tuple(buffer);
 	row->t_len = length;
 	ItemPointerSetInvalid(&row->t_self);
 	row->t_tableOid = InvalidOid;

@@ -36,16 +36,6 @@ typedef HeapTuple TkTupleBuf;
 typedef ReorderBufferTupleBuf * TkTupleBuf;
 #endif
 
-static inline HeapTuple
-tk_buffered_tuple(TkTupleBuf buffer)
-{
-#if PG_VERSION_NUM >= 170000
-	return buffer;
-#else
-	return &buffer->tuple;
-#endif
-}
-
 /* The file of a relation of this database */
 typedef struct TkRelationFile
 {
