@@ -5,15 +5,14 @@
 #include "postgres.h"
 
 #include "access/transam.h"
+#include "storage/procarray.h"
 #include "utils/hsearch.h"
 #include "utils/memutils.h"
-#include "utils/snapmgr.h"
 
 #include "decode/copies.h"
 #include "protocol/append.h"
 #include "protocol/control.h"
 #include "server/clock.h"
-#include "server/pg_compat.h"
 
 /* What is known of a table that is still to be copied */
 typedef struct Pending
@@ -29,7 +28,7 @@ static HTAB *pending = NULL;	/* NULL: there is none */
 static List *repeated = NIL;	/* OIDs of tables whose copy has to begin again, which the catalog doesn't know
 								 * yet */
 
-/* Transactions that the stream has sent, and that may not be visible to everybody yet */
+/* Transactions that the stream has sent, and that may not be in the commit log yet */
 static TransactionId *unseen;
 static int	nunseen;
 static int	unseen_capacity;
@@ -82,6 +81,7 @@ tk_copies_set(List *list)
 		if (before == NULL || before->number != table->number)
 			continue;
 		table->rows = before->rows;
+		table->doubted = before->doubted;
 		table->horizon = before->horizon;
 		table->repeat = before->repeat;
 	}
@@ -168,18 +168,15 @@ tk_copies_take_repeated(void)
 	return result;
 }
 
-/* A chunk's snapshot also shortens the list, but no chunk is copied amid a backlog or between two copies. */
+/* Each chunk also shortens the list, but no chunk is copied amid a backlog or between two copies. */
 void
 tk_copies_forget_ended(void)
 {
-	TransactionId oldest;
 	int			n = 0;
 
-	if (nunseen == 0)
-		return;
-	oldest = tk_oldest_running();
+	/* The commit log may be truncated for a transaction that has ended. */
 	for (int i = 0; i < nunseen; i++)
-		if (!TransactionIdPrecedes(unseen[i], oldest))
+		if (TransactionIdIsInProgress(unseen[i]) && !TransactionIdDidCommit(unseen[i]))
 			unseen[n++] = unseen[i];
 	nunseen = n;
 }
@@ -215,15 +212,9 @@ tk_copies_idle_us(void)
 	return tk_now_us() - last_sent_us;
 }
 
-/* What this snapshot sees is forgotten, because later snapshots see it, too. */
 bool
-tk_copies_see_all_sent(Snapshot snapshot)
+tk_copies_see_all_sent(void)
 {
-	int			n = 0;
-
-	for (int i = 0; i < nunseen; i++)
-		if (XidInMVCCSnapshot(unseen[i], snapshot))
-			unseen[n++] = unseen[i];
-	nunseen = n;
-	return n == 0;
+	tk_copies_forget_ended();
+	return nunseen == 0;
 }

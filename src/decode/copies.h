@@ -10,7 +10,6 @@
 
 #include "access/xlogdefs.h"
 #include "nodes/pg_list.h"
-#include "utils/snapshot.h"
 
 #include "protocol/snapshot_set.h"
 
@@ -21,6 +20,8 @@ typedef struct TkCopiedTable
 	char	   *name;			/* for messages */
 	Oid			filenode;		/* the set belongs to this file of the table */
 	TkSnapshotSet set;			/* the transactions whose rows are copied */
+	uint64		last_row;		/* see TkSnapshot */
+	bool		doubted;		/* a frozen row was counted as a repetition */
 	int64		rows;			/* that this process has copied */
 	XLogRecPtr	horizon;		/* the last ones were read when the WAL ended here */
 	bool		repeat;			/* the copy has to begin again */
@@ -58,13 +59,13 @@ extern List *tk_copies_take_repeated(void);
 extern void tk_copies_sent(TransactionId xid);
 extern void tk_copies_sent_before(TransactionId xid);
 
-/* Forgets sent transactions that have ended.  After 2^31 more transactions their ids would look like future ids. */
+/* Forgets those that the commit log has.  After 2^31 more transactions their ids would look like future ids. */
 extern void tk_copies_forget_ended(void);
 
 /* How long ago has the stream sent a transaction? */
 extern int64 tk_copies_idle_us(void);
 
-/* Does the snapshot see all transactions that were sent? */
-extern bool tk_copies_see_all_sent(Snapshot snapshot);
+/* Has the commit log all transactions that were sent? */
+extern bool tk_copies_see_all_sent(void);
 
 #endif							/* TK_COPIES_H */

@@ -11,14 +11,13 @@
  *	  pg_snapshot): those that the stream doesn't send any more.  Only rows that
  *	  they have written are copied; all others come by the stream.
  *
- *	  The snapshot of a chunk must see every transaction that the stream has sent.
- *	  PostgreSQL doesn't give that by itself: a commit is in the WAL before others
- *	  see it, with synchronous standbys long before.  So a row that is copied has
- *	  not been replaced or deleted by anything that was sent; what does so later
- *	  comes later.
+ *	  A chunk must see every transaction that the stream has sent.  It goes by the
+ *	  commit log (block.c), which has a commit microseconds after the WAL.  So a row
+ *	  that is copied has not been replaced or deleted by anything that was sent; what
+ *	  does so later comes later.
  *
  *	  A row of the set that a chunk doesn't find was replaced or deleted by a
- *	  transaction that its snapshot saw.  The checkpoint that the chunk is in ends
+ *	  transaction that it saw.  The checkpoint that the chunk is in ends
  *	  only once the reader has passed the position that the WAL had then, so it
  *	  holds that transaction too, and a crash or a failover can't take it back.
  *
@@ -37,7 +36,6 @@
 #include "access/xact.h"
 #include "catalog/partition.h"
 #include "catalog/pg_class.h"
-#include "executor/tuptable.h"
 #include "miscadmin.h"
 #include "storage/lmgr.h"
 #include "utils/lsyscache.h"
@@ -60,6 +58,7 @@
 #include "server/failpoint.h"
 #include "server/pg_compat.h"
 #include "server/registry.h"
+#include "snapshot/block.h"
 #include "snapshot/scan.h"
 #include "snapshot/scheduler.h"
 
@@ -93,7 +92,7 @@
 /* Transactions are being sent if the last one was sent so recently. */
 #define BUSY_US INT64CONST(100000)
 
-/* A table that is locked is tried again after so long; a commit that others don't see yet is looked at again. */
+/* A table that is locked is tried again after so long; a commit that isn't in the commit log yet is, too. */
 #define LOCKED_MS 100
 #define UNSEEN_MS 2
 
@@ -106,8 +105,9 @@
 typedef struct Chunk
 {
 	Snapshot	snapshot;
+	BufferAccessStrategy strategy;
 	XLogRecPtr	position;		/* the stream has sent what committed up to here */
-	XLogRecPtr	horizon;		/* what the snapshot sees has committed up to here */
+	XLogRecPtr	horizon;		/* what it has seen has committed up to here */
 	int64		until;			/* when the time is over */
 	int			blocks;			/* so many were read, with one for each table */
 	int			tables;
@@ -120,7 +120,7 @@ typedef enum ChunkResult
 	CHUNK_GONE,					/* there is nothing (more) to copy: the table was dropped */
 	CHUNK_REWRITTEN,			/* it has another file now */
 	CHUNK_LOCKED,				/* somebody has locked it */
-	CHUNK_UNSEEN				/* a commit that was sent is not visible yet */
+	CHUNK_UNSEEN				/* a commit that was sent is not in the commit log yet */
 } ChunkResult;
 
 static bool lock_type(Oid type);
@@ -216,22 +216,22 @@ open_table(const TkCopiedTable *table, Relation *rel)
 
 /* Sends the rows of this block that are to be copied. */
 static void
-copy_rows(TkCopiedTable *table, Relation rel, TableScanDesc scan, BlockNumber block, TupleTableSlot * slot,
-		  XLogRecPtr position)
+copy_rows(TkCopiedTable *table, Relation rel, BlockNumber block, const Chunk *chunk)
 {
-	uint64		next = U64FromFullTransactionId(ReadNextFullTransactionId());
+	TkBlockRows found;
+	uint64		next;
 
 	if (!tk_begin_block(tk_snapshot_row_id(table->number, block, InvalidOffsetNumber, InvalidTransactionId)))
 		return;
-	table_rescan(scan, NULL);
-	heap_setscanlimits(scan, block, 1);
-	while (table_scan_getnextslot(scan, ForwardScanDirection, slot))
+	tk_read_block(rel, block, chunk->strategy, chunk->snapshot, &found);
+	next = U64FromFullTransactionId(ReadNextFullTransactionId());
+	for (int i = 0; i < found.n; i++)
 	{
-		HeapTuple	tuple = ExecFetchSlotHeapTuple(slot, false, NULL);
+		HeapTuple	tuple = &found.rows[i].tuple;
 		TransactionId xmin = HeapTupleHeaderGetRawXmin(tuple->t_data);
 		TkTuples	row = {
 			.id = tk_snapshot_row_id(table->number, block, ItemPointerGetOffsetNumber(&tuple->t_self), xmin),
-			.relation = rel,.operation = TK_INSERT,.lsn = position,.new = tuple
+			.relation = rel,.operation = TK_INSERT,.lsn = chunk->position,.new = tuple
 		};
 
 		if (!tk_snapshot_set_has(&table->set, xmin, HeapTupleHeaderXminFrozen(tuple->t_data), next))
@@ -239,6 +239,7 @@ copy_rows(TkCopiedTable *table, Relation rel, TableScanDesc scan, BlockNumber bl
 		tk_decode_row(&row);
 		table->rows++;
 	}
+	ReleaseBuffer(found.buffer);
 	tk_end_block();
 }
 
@@ -318,22 +319,19 @@ copy_blocks(TkCopiedTable *table, Relation rel, Chunk *chunk)
 {
 	BlockNumber block = next_block(table);
 	BlockNumber end = RelationGetNumberOfBlocks(rel);
-	TableScanDesc scan = table_beginscan_strat(rel, chunk->snapshot, 0, NULL, true, false);
-	TupleTableSlot *slot = table_slot_create(rel, NULL);
 	TkCopied	copied;
 
 	report_beginning(table, block, end);
 	report_progress(table, block, end);
 	while (block < end)
 	{
-		copy_rows(table, rel, scan, block, slot, chunk->position);
+		copy_rows(table, rel, block, chunk);
 		block++;
 		if (is_over(chunk))
 			break;
 	}
 	report_progress(table, block, end);
-	ExecDropSingleTupleTableSlot(slot);
-	table_endscan(scan);
+	chunk->horizon = tk_wal_end();
 	copied.number = table->number;
 	copied.block = block;
 	tk_append_copied(&copied, chunk->horizon);
@@ -375,10 +373,9 @@ copy_chunk(TkCopiedTable *table)
 	SetCurrentStatementStartTimestamp();
 	StartTransactionCommand();
 	chunk.snapshot = RegisterSnapshot(GetLatestSnapshot());
-	chunk.horizon = tk_wal_end();	/* all that the snapshot sees has committed before */
 
 	/* Both waits can last long while the stream goes on, so they leave the caches alone. */
-	if (!tk_copies_see_all_sent(chunk.snapshot))
+	if (!tk_copies_see_all_sent())
 		result = CHUNK_UNSEEN;
 	else if (!ConditionalLockRelationOid(table->relid, AccessShareLock))
 		result = CHUNK_LOCKED;
@@ -392,6 +389,7 @@ copy_chunk(TkCopiedTable *table)
 	{
 		/* Each chunk reads the masks of all tables.  If that counted, many tables would leave no time for rows. */
 		tk_refresh_masks();
+		chunk.strategy = GetAccessStrategy(BAS_BULKREAD);
 		chunk.until = tk_now_us() + time;
 		tk_emit_begin_snapshot(chunk.position);
 		tk_hold_records(true);
