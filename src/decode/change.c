@@ -15,6 +15,8 @@
 
 #include "decode/change.h"
 #include "decode/copies.h"
+#include "decode/key.h"
+#include "decode/key_holders.h"
 #include "decode/masks.h"
 #include "decode/pgoutput_reader.h"
 #include "decode/plugin.h"
@@ -72,6 +74,7 @@ tk_end_changes(XLogRecPtr end_lsn)
 		tk_error_scope.emitting = false;
 		MemoryContextSwitchTo(caller);
 		MemoryContextReset(change_context);
+		tk_reset_key_holders();
 	}
 	tk_error_scope.id = NULL;
 }
@@ -106,18 +109,36 @@ begin_emitting(void)
 	has_begun = true;
 }
 
+static inline void
+mask_and_emit(const TkTuples *tuples, const TkChange *change)
+{
+	TkRowChange row = {tuples->id, tuples->as_snapshot, *change};
+
+	if (row.change.relation->masked)
+		tk_apply_masks(&row.change);
+	tk_emit_row(&row);
+}
+
+/* The change is sent.  If it has deleted a key that another row holds, that row must follow. */
+static pg_noinline void
+guard_key(const TkTuples *tuples, const TkTable *table, const TkChange *change)
+{
+	TkChange	holder;
+
+	if (table->key_risks->shared && tk_track_key(table, tuples, change, &holder))
+		mask_and_emit(tuples, &holder);
+}
+
 /* Both readers end here. */
 static inline void
 emit_change(const TkTuples *tuples, const TkTable *table, const TkChange *change)
 {
-	TkRowChange row = {tuples->id, tuples->as_snapshot, *change};
-
 	begin_emitting();
 	if ((table->sent & tk_operation_bit(change->operation)) != 0)
 	{
-		if (row.change.relation->masked)
-			tk_apply_masks(&row.change);
-		tk_emit_row(&row);
+		mask_and_emit(tuples, change);
+		if (unlikely(table->key_risks != NULL))
+			guard_key(tuples, table, change);
 	}
 	tk_error_scope.emitting = false;
 }
@@ -216,6 +237,8 @@ decode_row(TkTuples *tuples)
 		tuples->id.op = 'c';
 		table = tk_get_table(tuples->relation, TK_OP_INSERT);
 	}
+	if (unlikely(tuples->operation == TK_TRUNCATE))
+		tk_truncate_key_holders(table->relid);
 	sent = is_sent(table, tuples);
 	if (tuples->new != NULL && HeapTupleHasExternal(tuples->new) && (sent || (tk_has_other_plugin() && table->published == 0)))
 		complete_row(table, tuples);

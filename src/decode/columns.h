@@ -1,6 +1,6 @@
 /*
  * columns.h
- *	  Describes the published columns and the key of a table for the encoders.
+ *	  Describes the published columns of a table for the encoders.
  */
 #ifndef TK_COLUMNS_H
 #define TK_COLUMNS_H
@@ -12,7 +12,7 @@
 
 #include "decode/types.h"
 
-/* Returns a description without masks or plan, in the current memory context.  columns: numbers of attributes. */
+/* Returns a description without masks, key or plan, in the current memory context.  columns: numbers of attributes. */
 extern TkRelation *tk_describe_columns(Relation root, const Bitmapset *columns, TkTypeContext *types);
 
 #endif							/* TK_COLUMNS_H */

@@ -156,6 +156,20 @@ find_table(Oid relid)
 	return table;
 }
 
+/* A message names the root, but the key and the logged columns are those of the partition that has the row. */
+static const TkTable *
+find_leaf(Oid relid)
+{
+	const TkTable *table = find_table(relid);
+
+	if (relid == RelationGetRelid(current->relation) || table->relation == NULL)
+		return table;
+	table = tk_get_table(current->relation, tk_operation_bit(current->operation));
+
+	/* Another plugin may send the row as that of an unrelated table. */
+	return table->relation != NULL && table->relation->relid == relid ? table : find_table(relid);
+}
+
 static TkValue *
 read_tuple(StringInfo in, const TkRelation *relation)
 {
@@ -187,7 +201,7 @@ read_change(StringInfo in, TkOperation operation)
 	/* Each call truncates one table. */
 	if (operation == TK_TRUNCATE)
 		(void) pq_getmsgbytes(in, 5);	/* number of tables, options */
-	table = find_table(pq_getmsgint(in, 4));
+	table = find_leaf(pq_getmsgint(in, 4));
 	change.relation = table->relation;
 	if (change.relation == NULL)
 		return;					/* one of the extension's own tables */
@@ -199,7 +213,7 @@ read_change(StringInfo in, TkOperation operation)
 			change.new = read_tuple(in, change.relation);
 		else if (kind == 'K' || kind == 'O')
 		{
-			change.old_kind = kind;
+			change.old_kind = tk_old_kind(current);
 			change.old = read_tuple(in, change.relation);
 		}
 		else

@@ -4,7 +4,8 @@
  *
  * The stream, the snapshot, TOASTed values and the reader of pgoutput's messages all ask here what is sent of a table, so
  * their answers can't differ.  A partition that is sent as its root shares the root's columns, key, masks and plan, and adds
- * only the order of its own attributes.
+ * only the order of its own attributes.  If it has another key, or logs less of old rows, it shares a variant of the root's
+ * description with the partitions that are like it.
  *
  * An invalidation can arrive whenever a catalog is read.  So the callbacks only note its number, and tk_get_table() replaces
  * a description that is older than an invalidation of its table, of a table above it, or of everything.
@@ -42,6 +43,7 @@ typedef struct Description
 	uint64		checked;		/* the same when it was last found valid */
 	List	   *ancestors;		/* of Entry */
 	Entry	   *root;			/* NULL: it shares nothing */
+	List	   *variants;		/* of TkRelation, for its partitions */
 	bool		disagree;
 } Description;
 
@@ -146,6 +148,7 @@ describe_root(TkTable *table, Relation root, const TkPublished *published)
 	foreach(lc, types.composites)
 		find_entry(lfirst_oid(lc))->is_type = true;
 	tk_describe_masks(relation, root);
+	tk_choose_key(relation, root, root, 0);
 	tk_plan_relation(relation, CurrentMemoryContext);
 
 	as_text = relation->outbox.routed || GetDatabaseEncoding() != PG_UTF8;
@@ -176,19 +179,54 @@ drop_description(Entry *entry, int choice)
 
 static Description *get_description(Relation relation, int choice);
 
+/* Returns the operations that decide about a partition's key.  They must not depend on the choice of publications. */
+static int
+find_keyed_operations(const TkTable *table, const TkRelation *relation)
+{
+	const TkTableEntry *entry = tk_table_entry(relation->relid);
+
+	if (table->choice == TK_ALL_PUBLICATIONS)
+		return table->published & find_wanted(relation);
+	return entry != NULL && entry->operations != 0 ? entry->operations : tk_pipeline->options->operations;
+}
+
+/* Returns the root's description, or the variant of it that fits the partition.  A variant lasts as long as the original. */
+static TkRelation *
+find_variant(Description *shared, Relation root, Relation partition, int operations)
+{
+	MemoryContext context = AllocSetContextCreate(CurrentMemoryContext, "transactional_kafka variant", ALLOCSET_SMALL_SIZES);
+	MemoryContext caller = MemoryContextSwitchTo(context);
+	TkRelation *variant = tk_describe_variant(shared->table.relation, root, partition, operations);
+	TkRelation *known = variant == NULL ? shared->table.relation : NULL;
+
+	for (int i = 0; known == NULL && i < list_length(shared->variants); i++)
+	{
+		if (tk_same_variant(variant, list_nth(shared->variants, i)))
+			known = list_nth(shared->variants, i);
+	}
+	if (known == NULL)
+	{
+		tk_plan_relation(variant, context);
+		MemoryContextSetParent(context, shared->context);
+		shared->variants = lappend(shared->variants, variant);
+	}
+	MemoryContextSwitchTo(caller);
+	if (known == NULL)
+		return variant;
+	MemoryContextDelete(context);
+	return known;
+}
+
 /* Describes a partition that is sent as its root, in the current memory context. */
 static void
-describe_partition(Description *description, Relation partition, Oid relid)
+describe_partition(Description *description, Relation partition, Relation root)
 {
 	TkTable    *table = &description->table;
-	Relation	root = RelationIdGetRelation(relid);
-	const Description *shared;
+	Description *shared;
 	AttrMap    *map;
 
-	if (!RelationIsValid(root))
-		elog(ERROR, "could not open relation with OID %u", relid);
 	map = tk_build_attrmap_by_name(RelationGetDescr(partition), RelationGetDescr(root));
-	description->root = find_entry(relid);
+	description->root = find_entry(RelationGetRelid(root));
 	shared = get_description(root, table->choice);
 	Assert(shared->root == NULL && shared->table.relation != NULL);
 
@@ -198,10 +236,9 @@ describe_partition(Description *description, Relation partition, Oid relid)
 		drop_description(description->root, table->choice);
 		shared = get_description(root, table->choice);
 	}
-	RelationClose(root);
 
 	description->disagree = shared->disagree;
-	table->relation = shared->table.relation;
+	table->relation = find_variant(shared, root, partition, find_keyed_operations(table, shared->table.relation));
 	table->readers = shared->table.readers;
 	table->filtered = shared->table.filtered;
 	table->serial = shared->table.serial;
@@ -237,12 +274,19 @@ build_description(Relation relation, int choice)
 	if ((published.operations != 0 || (tk_has_other_plugin() && is_publishable_relation(relation))) &&
 		!list_member_oid(own_tables, relid))
 	{
+		Relation	root = RelationIdGetRelation(published.root);
+
+		if (!RelationIsValid(root))
+			elog(ERROR, "could not open relation with OID %u", published.root);
+		table->published = published.operations;
 		if (published.root == relid)
 			describe_root(table, relation, &published);
 		else
-			describe_partition(description, relation, published.root);
-		table->published = published.operations;
+			describe_partition(description, relation, root);
 		table->sent = published.operations & find_wanted(table->relation);
+		if (relation->rd_rel->relkind == RELKIND_RELATION)
+			table->key_risks = tk_find_key_risks(table->relation, root, relation, table->sent);
+		RelationClose(root);
 	}
 	MemoryContextSwitchTo(caller);
 	MemoryContextSetParent(context, cache_context);

@@ -10,6 +10,7 @@
 #include "utils/relcache.h"
 
 #include "decode/datum.h"
+#include "decode/key.h"
 #include "decode/publication.h"
 #include "records/change.h"
 
@@ -25,6 +26,7 @@ typedef struct TkTable
 	TkDatumReader *readers;		/* one for each column of "relation" */
 	bool		filtered;		/* there is a row filter, which only pgoutput evaluates */
 	int		   *attributes;		/* for each column of "relation", its index in this table's tuples */
+	const TkKeyRisks *key_risks;	/* NULL: none */
 	uint64		serial;			/* changes whenever "relation" is replaced */
 } TkTable;
 

@@ -60,9 +60,8 @@ read_column(const TkTable *table, TupleDesc descriptor, int column, TkValue *val
 	return true;
 }
 
-/* identity_only: the other columns aren't logged. */
 static inline bool
-read_tuple(const TkTable *table, TupleDesc descriptor, HeapTuple tuple, bool identity_only, TkValue *values)
+read_tuple(const TkTable *table, TupleDesc descriptor, HeapTuple tuple, TkValue *values)
 {
 	const TkRelation *relation = table->relation;
 
@@ -70,9 +69,7 @@ read_tuple(const TkTable *table, TupleDesc descriptor, HeapTuple tuple, bool ide
 	heap_deform_tuple(tuple, descriptor, datums, nulls);
 	for (int i = 0; i < relation->ncolumns; i++)
 	{
-		if (identity_only && !relation->columns[i].identity)
-			values[i] = null_value;
-		else if (!read_column(table, descriptor, i, &values[i]))
+		if (!read_column(table, descriptor, i, &values[i]))
 			return false;
 	}
 	return true;
@@ -96,11 +93,11 @@ tk_read_tuples(const TkTable *table, const TkTuples *tuples, TkChange *change)
 	begin_change(change, tuples->operation, table, tuples);
 	if (tuples->old != NULL)
 	{
-		change->old_kind = table->relation->replica_identity == REPLICA_IDENTITY_FULL ? 'O' : 'K';
-		if (!read_tuple(table, descriptor, tuples->old, change->old_kind == 'K', old_values))
+		change->old_kind = tk_old_kind(tuples);
+		if (!read_tuple(table, descriptor, tuples->old, old_values))
 			return false;
 	}
-	return tuples->new == NULL || read_tuple(table, descriptor, tuples->new, false, new_values);
+	return tuples->new == NULL || read_tuple(table, descriptor, tuples->new, new_values);
 }
 
 bool
@@ -120,7 +117,7 @@ tk_read_key(const TkTable *table, const TkTuples *tuples, TkChange *change)
 	{
 		TkValue    *value = &new_values[relation->keys[i]];
 
-		if ((tuples->new == NULL && !relation->columns[relation->keys[i]].identity) ||
+		if ((tuples->new == NULL && tk_old_kind(tuples) == 'K' && nulls[table->attributes[relation->keys[i]]]) ||
 			!read_column(table, descriptor, relation->keys[i], value) || value->kind == TK_VALUE_UNCHANGED)
 			return false;
 		if (GetDatabaseEncoding() != PG_UTF8 && value->kind == TK_VALUE_TEXT)

@@ -8,6 +8,7 @@
 #include "postgres.h"
 
 #include "access/htup.h"
+#include "utils/rel.h"
 
 #include "decode/relation.h"
 #include "server/change_id.h"
@@ -23,6 +24,13 @@ typedef struct TkTuples
 	HeapTuple	old;			/* NULL: the WAL has none */
 	HeapTuple	new;			/* NULL: a DELETE */
 } TkTuples;
+
+/* Returns TkChange.old_kind for a change with an old row.  The table that holds the row decides that, and not its root. */
+static inline char
+tk_old_kind(const TkTuples *tuples)
+{
+	return tuples->relation->rd_rel->relreplident == REPLICA_IDENTITY_FULL ? 'O' : 'K';
+}
 
 /*
  * Fills in "change", whose values are valid until the next call, or until the current memory context is reset.  Returns

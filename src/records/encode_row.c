@@ -2,10 +2,10 @@
  * encode_row.c
  *	  Writes keys, rows and headers for all envelopes and formats.
  *
- * No value is invented.  The columns outside the replica identity are null in
- * an old tuple of kind 'K'.  And a TOASTed value that an UPDATE didn't change
- * is known only if the old tuple contains it.  find_old_value() handles both
- * cases.
+ * No value is invented.  In an old tuple of kind 'K' null means that a column
+ * isn't logged, because the index of a replica identity has only NOT NULL
+ * columns.  And a TOASTed value that an UPDATE didn't change is known only if
+ * the old tuple contains it.  find_old_value() handles both cases.
  */
 
 #include <stdlib.h>
@@ -62,6 +62,14 @@ tk_find_writer(const TkEncodeOptions *options)
 			return &tk_json_schema_writer;
 	}
 	return NULL;
+}
+
+/* Without a schema nothing says that the value must be a number. */
+bool
+tk_key_has_special_text(const TkEncodeOptions *options, const TkType *type)
+{
+	return type->kind == TK_KIND_NUMERIC && options->scalars == TK_SCALARS_DEBEZIUM && options->format == TK_FORMAT_JSON &&
+		!options->schemas;
 }
 
 static TkPiece
@@ -163,6 +171,7 @@ tk_row_plan_init(TkRowPlan *plan, const TkEncodeOptions *options, const TkRelati
 	for (i = 0; i < relation->nkeys; i++)
 	{
 		plan->keys[i].identifies = plan->writer->binary;
+		plan->keys[i].special_text = tk_key_has_special_text(options, &relation->columns[relation->keys[i]].type);
 		if (plan->keys[i].sent)
 			plan->writer->plan_column(plan, &relation->columns[relation->keys[i]], &plan->keys[i]);
 	}
@@ -216,7 +225,7 @@ static inline const TkValue *
 find_old_value(const TkChange *change, int column)
 {
 	if (change->old_kind == 0 ||
-		(change->old_kind == 'K' && !change->relation->columns[column].identity) ||
+		(change->old_kind == 'K' && change->old[column].kind == TK_VALUE_NULL) ||
 		change->old[column].kind == TK_VALUE_UNCHANGED)
 		return NULL;
 	return &change->old[column];
@@ -269,6 +278,23 @@ append_column(const TkRowPlan *plan, const TkColumnPlan *column, const TkChange 
 	if (column->required || (column->identifies && value->kind != TK_VALUE_NULL))
 		refuse_change(change, number, out);
 	tk_append_piece(out, plan, column->null);
+}
+
+/* The same for a column of the key. */
+static inline __attribute__((always_inline))
+void
+append_key_column(const TkRowPlan *plan, const TkColumnPlan *column, const TkChange *change, int number,
+				  const TkValue *value, TkBuffer *out)
+{
+	int			scale;
+
+	if (column->special_text && value->kind != TK_VALUE_NULL && !tk_least_scale(value, &scale))
+	{
+		tk_append_piece(out, plan, column->before);
+		tk_json_value(out, &change->relation->columns[number].type, value, 0);
+	}
+	else
+		append_column(plan, column, change, number, value, out);
 }
 
 /* Appends what takes the place of an unknown value.  Returns false if that doesn't say so. */
@@ -339,11 +365,23 @@ tk_append_new_key(const TkRowPlan *plan, const TkChange *change, TkBuffer *out)
 		 * the key as it does in the row.
 		 */
 		if (column->sent && value != NULL)
-			append_column(plan, column, change, relation->keys[i], value, out);
+			append_key_column(plan, column, change, relation->keys[i], value, out);
 		else if (column->sent)
 			(void) append_unknown(plan, column, change, relation->keys[i], out);
 	}
 	return end_key(plan, out, start, columns);
+}
+
+/* A part of a key would be the key of no row, or that of another one. */
+static inline bool
+has_old_key(const TkChange *change)
+{
+	for (int i = 0; i < change->relation->nkeys; i++)
+	{
+		if (find_old_value(change, change->relation->keys[i]) == NULL)
+			return false;
+	}
+	return change->relation->nkeys > 0;
 }
 
 TkSpan
@@ -352,35 +390,17 @@ tk_append_old_key(const TkRowPlan *plan, const TkChange *change, TkBuffer *out)
 	const TkRelation *relation = change->relation;
 	size_t		start = out->len;
 	size_t		columns;
-	bool		logged = false;
-	int			lacking = -1;
 	int			i;
+
+	if (!has_old_key(change))
+		return TK_NULL_SPAN;
 
 	columns = begin_key(plan, out);
 	for (i = 0; i < relation->nkeys; i++)
 	{
-		const TkColumnPlan *column = &plan->keys[i];
-		const TkValue *value = find_old_value(change, relation->keys[i]);
-
-		logged = logged || value != NULL;
-		if (column->sent && value != NULL)
-			append_column(plan, column, change, relation->keys[i], value, out);
-		else if (column->sent)
-		{
-			tk_append_piece(out, plan, column->unknown);
-			if (column->required || column->identifies)
-				lacking = relation->keys[i];
-		}
+		if (plan->keys[i].sent)
+			append_key_column(plan, &plan->keys[i], change, relation->keys[i], &change->old[relation->keys[i]], out);
 	}
-	if (!logged)
-	{
-		out->len = start;
-		return TK_NULL_SPAN;
-	}
-
-	/* The key of another row would be worse than none. */
-	if (lacking >= 0)
-		refuse_change(change, lacking, out);
 	return end_key(plan, out, start, columns);
 }
 
@@ -415,14 +435,14 @@ tk_row_key_changed(const TkChange *change)
 	const TkRelation *relation = change->relation;
 	int			i;
 
-	if (change->operation != TK_UPDATE)
+	if (change->operation != TK_UPDATE || !has_old_key(change))
 		return false;
 	for (i = 0; i < relation->nkeys; i++)
 	{
-		const TkValue *before = find_old_value(change, relation->keys[i]);
+		const TkValue *before = &change->old[relation->keys[i]];
 		const TkValue *after = &change->new[relation->keys[i]];
 
-		if (before == NULL || after->kind == TK_VALUE_UNCHANGED)
+		if (after->kind == TK_VALUE_UNCHANGED)
 			continue;
 
 		/*

@@ -6,8 +6,8 @@
  * are, and which rows and headers they have.  encode_row.c decides which value
  * each column has.  The format (format_*.c) only writes what it is given.
  *
- * Outside this layer only emit/row.c includes this file, for the records of
- * changes that can't be sent.  All other code uses encode.h.
+ * Outside this layer only emit/row.c and decode/key_holders.c include this
+ * file, for the keys of changes.  All other code uses encode.h.
  */
 #ifndef TK_ENCODE_ROW_H
 #define TK_ENCODE_ROW_H
@@ -29,6 +29,7 @@ typedef struct TkColumnPlan
 	const TkSchema *schema;		/* NULL if the format is JSON without schemas */
 	bool		required;		/* NULL has no form, so there must be a value */
 	bool		identifies;		/* if null took the place of a value, the key would be another row's */
+	bool		special_text;	/* see tk_key_has_special_text() */
 	TkPiece		before;			/* comes before a value */
 	TkScalarWriter scalar;		/* a shorter way than TkWriter.value for values of its kind */
 	TkPiece		null;			/* may be empty */
@@ -132,6 +133,9 @@ extern const TkWriter tk_confluent_protobuf_writer;
 
 extern const TkWriter *tk_find_writer(const TkEncodeOptions *options);
 
+/* True if a key has NaN and the infinities of this type as PostgreSQL's text, where a row has null. */
+extern bool tk_key_has_special_text(const TkEncodeOptions *options, const TkType *type);
+
 /* Builds plan->value_schema and plan->row_schema. */
 typedef void (*TkSchemaBuilder) (TkRowPlan *plan, const TkRelation *relation);
 
@@ -189,7 +193,7 @@ tk_span_since(const TkBuffer *out, size_t start)
 
 /*
  * Append the key.  Return a null span if the relation has no key, or if the old
- * tuple has none of its columns.
+ * tuple lacks one of its columns.
  */
 extern TkSpan tk_append_new_key(const TkRowPlan *plan, const TkChange *change, TkBuffer *out);
 extern TkSpan tk_append_old_key(const TkRowPlan *plan, const TkChange *change, TkBuffer *out);
@@ -200,7 +204,7 @@ extern TkSpan tk_append_old_key(const TkRowPlan *plan, const TkChange *change, T
  */
 extern TkSpan tk_key_for_header(const TkRowPlan *plan, const TkChange *change, bool old, TkSpan key, TkBuffer *out);
 
-/* True if the change is an UPDATE that changed a key column. */
+/* True if the change is an UPDATE that changed a key column, and has the whole old key. */
 extern bool tk_row_key_changed(const TkChange *change);
 
 /* Appends the old tuple.  It has only the columns that the WAL has, as far as the format can leave out others. */

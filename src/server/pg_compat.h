@@ -661,6 +661,13 @@ tk_never_null(TupleDesc descriptor, int i)
 #endif
 }
 
+/* Does a unique index, given by its row of pg_index, take any number of rows with a null? */
+#if PG_VERSION_NUM >= 150000
+#define tk_nulls_are_distinct(index) (!(index)->indnullsnotdistinct)
+#else
+#define tk_nulls_are_distinct(index) true
+#endif
+
 /* A tuple as a decoded change has it, and back.  Both take NULL. */
 #if PG_VERSION_NUM >= 170000
 #define tk_wrap_tuple(tuple) (tuple)

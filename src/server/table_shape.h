@@ -1,6 +1,6 @@
 /*
  * table_shape.h
- *	  A table's own key, and the columns that a publication has of it.
+ *	  The columns that a publication has of a table.
  *
  * Workers describe tables by these functions, and sessions check definitions by them, so both have the same answer.  They go
  * by the catalog that is current in the process, and take no lock.
@@ -14,12 +14,6 @@
 #include "nodes/bitmapset.h"
 #include "nodes/pg_list.h"
 #include "utils/relcache.h"
-
-/* Returns the numbers of the columns of the replica identity's index, in its order; NIL if there is no such index. */
-extern List *tk_identity_columns(Relation relation);
-
-/* The same for the key that records have by default.  With REPLICA IDENTITY FULL or NOTHING that is the primary key. */
-extern List *tk_key_columns(Relation relation);
 
 /* Returns the numbers of the published columns.  list: the table's column list.  Both it and "publication" may be NULL. */
 extern Bitmapset *tk_published_columns(Relation relation, const Publication *publication, const int2vector * list);

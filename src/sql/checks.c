@@ -29,6 +29,8 @@
 #include "server/members.h"
 #include "server/pg_compat.h"
 #include "server/registry.h"
+#include "server/relatives.h"
+#include "server/table_key.h"
 #include "server/table_shape.h"
 #include "sql/checks.h"
 
@@ -454,25 +456,45 @@ tk_check_outbox(const TkDefinition *d, Oid relid, bool event_type, int elevel)
 	}
 }
 
-static char *
-column_name(Relation rel, AttrNumber number)
+/* Returns the tables that hold a table's rows.  No locks: see tk_without_replica_identity(). */
+static List *
+list_leaves(Relation root)
 {
-	return pstrdup(NameStr(TupleDescAttr(RelationGetDescr(rel), number - 1)->attname));
+	List	   *leaves = NIL;
+	ListCell   *lc;
+
+	if (root->rd_rel->relkind != RELKIND_PARTITIONED_TABLE)
+		return list_make1_oid(RelationGetRelid(root));
+	foreach(lc, tk_tables_below(list_make1_oid(RelationGetRelid(root))))
+	{
+		if (get_rel_relkind(lfirst_oid(lc)) == RELKIND_RELATION)
+			leaves = lappend_oid(leaves, lfirst_oid(lc));
+	}
+	return leaves;
 }
 
 List *
 tk_default_key(Oid relid)
 {
-	Relation	rel = RelationIdGetRelation(relid);
-	List	   *result = NIL;
-	ListCell   *lc;
+	Relation	root = RelationIdGetRelation(relid);
+	List	   *key;
+	List	   *leaves;
 
-	if (!RelationIsValid(rel))
+	if (!RelationIsValid(root))
 		return NIL;				/* it was dropped just now */
-	foreach(lc, tk_key_columns(rel))
-		result = lappend(result, column_name(rel, lfirst_int(lc)));
-	RelationClose(rel);
-	return result;
+	key = tk_own_key(root);
+	leaves = key == NIL ? list_leaves(root) : NIL;
+	for (int i = 0; key == NIL && i < list_length(leaves); i++)
+	{
+		Relation	leaf = RelationIdGetRelation(list_nth_oid(leaves, i));
+
+		if (!RelationIsValid(leaf))
+			continue;
+		key = tk_own_key(leaf);
+		RelationClose(leaf);
+	}
+	RelationClose(root);
+	return key;
 }
 
 /* Returns a column of the table's default key that isn't published, or NULL if there is none. */
@@ -487,10 +509,10 @@ unpublished_key_column(const TkDefinition *d, const Publication *publication, Oi
 	if (!RelationIsValid(rel))
 		return NULL;
 	published = tk_published_columns(rel, publication, tk_column_list(relid, tk_publication_of_table(d, relid)));
-	foreach(lc, tk_key_columns(rel))
+	foreach(lc, tk_own_key(rel))
 	{
-		if (result == NULL && !bms_is_member(lfirst_int(lc), published))
-			result = column_name(rel, lfirst_int(lc));
+		if (result == NULL && !bms_is_member(get_attnum(relid, lfirst(lc)), published))
+			result = lfirst(lc);
 	}
 	RelationClose(rel);
 	return result;
@@ -532,20 +554,45 @@ tk_check_default_keys(const TkDefinition *d, Oid relid)
 	}
 }
 
+/*
+ * Tells whether the replica identity of the table has a column, or those of all its partitions have it.  In the first case
+ * review_key.c warns of partitions that lack it.
+ */
+static bool
+is_logged(Relation root, char *column)
+{
+	List	   *columns = list_make1(column);
+	List	   *leaves;
+	bool		logged;
+
+	if (tk_find_unlogged(root, columns) == NULL)
+		return true;
+	leaves = list_leaves(root);
+	logged = leaves != NIL;
+	for (int i = 0; logged && i < list_length(leaves); i++)
+	{
+		Relation	leaf = RelationIdGetRelation(list_nth_oid(leaves, i));
+
+		if (!RelationIsValid(leaf))
+			continue;
+		logged = tk_find_unlogged(leaf, columns) == NULL;
+		RelationClose(leaf);
+	}
+	return logged;
+}
+
 /* Each chosen key column must exist, and the WAL must contain it for each old row. */
 void
 tk_check_key(const TkDefinition *d, Oid relid, List *keys, int operations, int elevel)
 {
 	Relation	rel = try_relation_open(relid, AccessShareLock);
 	bool		old_rows = (operations & (TK_OP_UPDATE | TK_OP_DELETE)) != 0;
-	Bitmapset  *identity;
 	ListCell   *lc;
 
 	if (rel == NULL)
 		ereport(ERROR,
 				(errcode(ERRCODE_UNDEFINED_TABLE),
 				 errmsg("relation with OID %u does not exist", relid)));
-	identity = RelationGetIndexAttrBitmap(rel, INDEX_ATTR_BITMAP_IDENTITY_KEY);
 	foreach(lc, keys)
 	{
 		char	   *name = (char *) lfirst(lc);
@@ -562,8 +609,7 @@ tk_check_key(const TkDefinition *d, Oid relid, List *keys, int operations, int e
 					(errcode(ERRCODE_UNDEFINED_COLUMN),
 					 errmsg("column \"%s\" of table %s does not exist", name, tk_qualified_name(relid)),
 					 errdetail("It is part of the key that pipeline \"%s\" uses for this table.", d->name)));
-		else if (old_rows && rel->rd_rel->relreplident != REPLICA_IDENTITY_FULL &&
-				 !bms_is_member(attnum - FirstLowInvalidHeapAttributeNumber, identity))
+		else if (old_rows && !is_logged(rel, name))
 			ereport(elevel,
 					(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
 					 errmsg("key column \"%s\" of table %s is not in its replica identity", name, tk_qualified_name(relid)),

@@ -913,16 +913,11 @@ a_key_is_complete_or_none(void)
 	orders.keys = both;
 	orders.nkeys = 2;
 	describe(&tk_encoder_debezium);
-	encode(TK_DELETE, 'K', old, NULL);
-	CHECK(out.failed);
-	CHECK_STR(orders.unfit, "b");
+	CHECK_INT(encode(TK_DELETE, 'K', old, NULL), 1);
+	CHECK(!out.failed);
+	KEY(0, NULL);
 
 	two[1].not_null = false;
-	describe(&tk_encoder_debezium);
-	encode(TK_DELETE, 'K', old, NULL);
-	CHECK(out.failed);
-
-	two[0].identity = false;
 	describe(&tk_encoder_debezium);
 	CHECK_INT(encode(TK_DELETE, 'K', old, NULL), 1);
 	CHECK(!out.failed);
@@ -935,7 +930,7 @@ a_key_is_complete_or_none(void)
 		.kind = TK_KIND_NUMERIC,.typmod = (5 << 16 | 2) + 4
 	};
 	describe(&tk_encoder_debezium);
-	encode(TK_DELETE, 'K', old, NULL);
+	CHECK_INT(encode(TK_DELETE, 'O', old, NULL), 2);
 	CHECK(!out.failed);
 	encode(TK_DELETE, 'K', nan, NULL);
 	CHECK(out.failed);

@@ -1870,6 +1870,7 @@ names_are_verbatim_and_keys_in_the_order_of_their_index(void)
 	static const TkValue row[] = {T("1"), T("k"), T("v")};
 	static const TkValue toasted_key[] = {T("1"), SAME, T("w")};
 	static const TkValue old_key[] = {T("1"), T("k"), NIL};
+	static const TkValue half_key[] = {T("2"), NIL, NIL};
 	static const TkValue first_changed[] = {T("2"), SAME, T("w")};
 
 	start();
@@ -1892,14 +1893,12 @@ names_are_verbatim_and_keys_in_the_order_of_their_index(void)
 	KEY(0, "{\"A\":\"k\",\"a\":1}");
 	KEY(1, "{\"A\":\"k\",\"a\":2}");
 
-	/* A key column that the old tuple doesn't have is left out and not null. */
-	odd[1].identity = false;
-	CHECK_INT(encode(&tk_encoder_plain, TK_DELETE, 'K', old_key, NULL), 1);
-	KEY(0, "{\"a\":1}");
-	odd[0].identity = false;
-	CHECK_INT(encode(&tk_encoder_debezium, TK_DELETE, 'K', old_key, NULL), 1);
+	/* A part of a key is no key, so neither a tombstone follows nor does the key count as changed. */
+	CHECK_INT(encode(&tk_encoder_debezium, TK_DELETE, 'K', half_key, NULL), 1);
 	KEY(0, NULL);
-	CONTENT(0, EVENT("{}", "null", "d"));
+	CONTENT(0, EVENT("{\"a\":2}", "null", "d"));
+	CHECK_INT(encode(&tk_encoder_plain, TK_UPDATE, 'K', half_key, row), 1);
+	KEY(0, "{\"A\":\"k\",\"a\":1}");
 }
 
 static void

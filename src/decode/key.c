@@ -1,0 +1,179 @@
+/*
+ * key.c
+ *	  Describes the key of a table's records, and warns of changes whose key doesn't identify their row.
+ *
+ * The usual key is unique at each moment, is logged with each old row, and is written without loss.  Such a table has no
+ * TkKeyRisks, and its rows never come here.  sql/review_key.c tells of the other keys in advance.
+ */
+#include "postgres.h"
+
+#include "common/hashfn.h"
+#include "utils/rel.h"
+
+#include "decode/key.h"
+#include "decode/types.h"
+#include "emit/encoding.h"
+#include "emit/topics.h"
+#include "records/key_loss.h"
+#include "records/mask.h"
+#include "server/process.h"
+
+#define ROW_OPERATIONS (TK_OP_INSERT | TK_OP_UPDATE | TK_OP_DELETE)
+
+/* Returns a column's name in the database's encoding. */
+static char *
+get_column_name(Relation root, const TkColumn *column)
+{
+	return NameStr(TupleDescAttr(RelationGetDescr(root), column->number - 1)->attname);
+}
+
+/* Returns the names of the key's columns in UTF-8: those that kafka.set_table() has set, or else the default ones. */
+static List *
+list_key_names(Relation root, Relation leaf, int operations)
+{
+	const TkTableEntry *entry = tk_table_entry(RelationGetRelid(root));
+	List	   *names = NIL;
+	ListCell   *lc;
+
+	for (int i = 0; entry != NULL && i < entry->settings.nkeys; i++)
+		names = lappend(names, entry->settings.keys[i]);
+	if (names != NIL || (entry != NULL && entry->settings.keyless))
+		return names;
+	foreach(lc, tk_leaf_key(root, leaf, operations))
+		names = lappend(names, tk_copy_name(lfirst(lc)));
+	return names;
+}
+
+void
+tk_choose_key(TkRelation *relation, Relation root, Relation leaf, int operations)
+{
+	List	   *names = list_key_names(root, leaf, operations);
+	int		   *keys = palloc((list_length(names) + 1) * sizeof(int));
+
+	relation->keys = keys;
+	relation->nkeys = 0;
+	relation->missing_key = relation->masked_key = NULL;
+	for (int i = 0; i < list_length(names); i++)
+	{
+		const char *name = list_nth(names, i);
+		const TkMask *mask;
+
+		keys[i] = 0;
+		while (keys[i] < relation->ncolumns && strcmp(relation->columns[keys[i]].name, name) != 0)
+			keys[i]++;
+
+		/* The column is generated, or the column list omits it. */
+		if (keys[i] == relation->ncolumns)
+		{
+			relation->missing_key = name;
+			return;
+		}
+		mask = relation->columns[keys[i]].mask;
+		if (mask != NULL && mask->kind != TK_MASK_HASH)
+			relation->masked_key = name;
+	}
+	relation->nkeys = list_length(names);
+}
+
+/* Returns for each column whether the leaf's old rows have it. */
+static bool *
+find_logged(const TkRelation *relation, Relation root, Relation leaf)
+{
+	bool		full = leaf->rd_rel->relreplident == REPLICA_IDENTITY_FULL;
+	List	   *identity = full ? NIL : tk_identity_columns(leaf);
+	bool	   *logged = palloc((relation->ncolumns + 1) * sizeof(bool));
+
+	for (int i = 0; i < relation->ncolumns; i++)
+		logged[i] = full || tk_has_column(identity, get_column_name(root, &relation->columns[i]));
+	return logged;
+}
+
+bool
+tk_same_variant(const TkRelation *a, const TkRelation *b)
+{
+	Assert(a->relid == b->relid && a->ncolumns == b->ncolumns);
+	if (a->replica_identity != b->replica_identity || a->nkeys != b->nkeys ||
+		memcmp(a->keys, b->keys, a->nkeys * sizeof(int)) != 0 ||
+		strcmp(a->missing_key != NULL ? a->missing_key : "", b->missing_key != NULL ? b->missing_key : "") != 0)
+		return false;
+	for (int i = 0; i < a->ncolumns; i++)
+	{
+		if (a->columns[i].identity != b->columns[i].identity)
+			return false;
+	}
+	return true;
+}
+
+/* A leaf that logs more than its root keeps the root's schema, because a registry refuses fields that become required. */
+TkRelation *
+tk_describe_variant(const TkRelation *shared, Relation root, Relation leaf, int operations)
+{
+	TkRelation *variant;
+	const bool *logged;
+
+	if ((operations & (TK_OP_UPDATE | TK_OP_DELETE)) == 0 || shared->outbox.routed)
+		return NULL;
+	variant = memcpy(palloc(sizeof(TkRelation)), shared, sizeof(TkRelation));
+	variant->plan = variant->route = NULL;
+	variant->schemas = NULL;
+	variant->columns = palloc((shared->ncolumns + 1) * sizeof(TkColumn));
+	logged = find_logged(shared, root, leaf);
+	for (int i = 0; i < shared->ncolumns; i++)
+	{
+		variant->columns[i] = shared->columns[i];
+		variant->columns[i].identity &= logged[i];
+	}
+	if (shared->replica_identity == REPLICA_IDENTITY_FULL && leaf->rd_rel->relreplident != REPLICA_IDENTITY_FULL)
+		variant->replica_identity = REPLICA_IDENTITY_DEFAULT;
+	tk_choose_key(variant, root, leaf, operations);
+	return tk_same_variant(variant, shared) ? NULL : variant;
+}
+
+static uint64
+hash_type(uint64 hash, const TkType *type)
+{
+	hash = hash_combine64(hash_combine64(hash, type->oid), (uint32) type->typmod);
+	for (int i = 0; i < type->nattributes; i++)
+		hash = hash_type(hash_combine64(hash, type->attributes[i].number), &type->attributes[i].type);
+	return type->element != NULL ? hash_type(hash, type->element) : hash;
+}
+
+static void
+hash_shapes(const TkRelation *relation, TkKeyRisks *risks)
+{
+	for (int i = 0; i < relation->ncolumns; i++)
+	{
+		risks->root_shape = hash_type(hash_combine64(risks->root_shape, relation->columns[i].number), &relation->columns[i].type);
+		risks->leaf_shape = hash_combine64(risks->leaf_shape, risks->logged[i]);
+	}
+	for (int i = 0; i < relation->nkeys; i++)
+		risks->leaf_shape = hash_combine64(risks->leaf_shape, relation->keys[i]);
+}
+
+const TkKeyRisks *
+tk_find_key_risks(const TkRelation *relation, Relation root, Relation leaf, int operations)
+{
+	TkKeyRisks	risks = {.logged = find_logged(relation, root, leaf)};
+	List	   *key = NIL;
+
+	for (int i = 0; i < relation->nkeys; i++)
+	{
+		const TkColumn *column = &relation->columns[relation->keys[i]];
+
+		key = lappend(key, get_column_name(root, column));
+		if (!risks.logged[relation->keys[i]] && (operations & (TK_OP_UPDATE | TK_OP_DELETE)) != 0)
+			risks.unlogged = column->name;
+		risks.inexact |= tk_key_type_may_lose(tk_encode_options, &column->type);
+	}
+	if (key == NIL)
+		return NULL;
+	risks.uniqueness = tk_key_uniqueness(root, leaf, key);
+
+	/* If an operation isn't sent, the topic differs from the table anyway. */
+	risks.shared = risks.uniqueness != TK_UNIQUE_ALWAYS && risks.unlogged == NULL &&
+		(operations & ROW_OPERATIONS) == ROW_OPERATIONS;
+	if (risks.unlogged == NULL && !risks.inexact && !risks.shared)
+		return NULL;
+	hash_shapes(relation, &risks);
+	return memcpy(palloc(sizeof(TkKeyRisks)), &risks, sizeof(TkKeyRisks));
+}

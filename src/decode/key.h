@@ -1,0 +1,46 @@
+/*
+ * key.h
+ *	  Describes the key of a table's records, and warns of changes whose key doesn't identify their row.
+ */
+#ifndef TK_KEY_H
+#define TK_KEY_H
+
+#include "postgres.h"
+
+#include "records/change.h"
+#include "server/table_key.h"
+
+/* What can go wrong with the keys of a table that holds rows */
+typedef struct TkKeyRisks
+{
+	const char *unlogged;		/* a key column that old rows lack, in UTF-8; NULL: none */
+	bool		inexact;		/* some values of the key are written like others */
+	TkUniqueness uniqueness;
+	bool		shared;			/* two rows can hold a key at once, so key_holders.c follows the changes */
+	const bool *logged;			/* for each column, whether old rows have it */
+	uint64		root_shape;		/* a hash of the columns and their types */
+	uint64		leaf_shape;		/* a hash of which of them are logged, and which are the key */
+} TkKeyRisks;
+
+/*
+ * Gives a description, which has its masks, the key of this leaf.  operations: the TK_OP_* bits that are sent.  The functions
+ * that describe allocate in the current memory context.
+ */
+extern void tk_choose_key(TkRelation *relation, Relation root, Relation leaf, int operations);
+
+/*
+ * Returns a copy of the root's description, without a plan, for a leaf that has another key or logs less of old rows.  NULL:
+ * the root's description fits.
+ */
+extern TkRelation *tk_describe_variant(const TkRelation *shared, Relation root, Relation leaf, int operations);
+
+/* Do two such copies of one description say the same? */
+extern bool tk_same_variant(const TkRelation *a, const TkRelation *b);
+
+/* Returns what can go wrong with the keys of a leaf whose description is otherwise complete; NULL: nothing. */
+extern const TkKeyRisks *tk_find_key_risks(const TkRelation *relation, Relation root, Relation leaf, int operations);
+
+/* Warns if a change of a table with such risks has no key, or one that other rows can have.  Needs the unmasked values. */
+extern void tk_check_row_key(const TkKeyRisks *risks, Oid leaf, const TkChange *change);
+
+#endif							/* TK_KEY_H */

@@ -1,0 +1,394 @@
+/*
+ * key_holders.c
+ *	  Remembers which rows of a transaction hold a key that isn't unique at each moment.
+ *
+ * With a DEFERRABLE primary key, "UPDATE t SET id = 3 - id" moves the first row to key 2 while the second is still there.
+ * When the second row leaves, its delete is the last record of a key that the first row holds.  So the versions that a
+ * transaction writes are kept by their keys.  If a row leaves a key that one of them holds, that one is sent again.  No
+ * record is left out or moved, because some consumers identify rows by other columns than the key.
+ *
+ * In two cases the holder is unknown, and there is a warning:
+ *
+ *	- A row comes to a key and leaves it again.  An older row may have held the key all the time, and the WAL doesn't have it.
+ *	- The holder was forgotten, because the versions needed more than logical_decoding_work_mem, or DDL changed their table.
+ *
+ * All of this follows from the transaction's WAL, and lasts until its end.  After a crash the transaction is read again.
+ */
+#include "postgres.h"
+
+#include "access/htup_details.h"
+#include "common/hashfn.h"
+#include "lib/bloomfilter.h"
+#include "lib/ilist.h"
+#include "replication/reorderbuffer.h"
+#include "utils/memutils.h"
+
+#include "decode/key_holders.h"
+#include "emit/encoding.h"
+#include "protocol/pipeline.h"
+#include "records/encode_row.h"
+#include "server/catalog.h"
+
+/* The filter of forgotten keys is made for so many, and has so many kB. */
+#define FORGOTTEN_KEYS 4000000
+#define FORGOTTEN_KB 8192
+
+/* The seeds of the hashes that stand for the four kinds of entries */
+enum
+{
+	OF_KEY = 1, OF_ROW, OF_ROOT, OF_LEAF
+};
+
+/* A version of a row that the transaction has written, and not deleted or updated since */
+typedef struct Version
+{
+	dlist_node	node;			/* in Key.holders */
+	struct Version *twin;		/* an earlier one with the same logged values */
+	bool		inserted;
+	TkValue		values[FLEXIBLE_ARRAY_MEMBER];	/* the elements and bytes of the values follow */
+} Version;
+
+typedef struct Key
+{
+	uint64		hash;
+	dlist_head	holders;		/* of Version, the oldest first */
+	bool		vacated;		/* a row has left that held it before the transaction */
+} Key;
+
+/* Entries are found by a hash of 64 bits alone.  Among a million, two have the same hash with a probability of 3e-8. */
+typedef struct Slot
+{
+	uint64		hash;
+	char		status;
+	union
+	{
+		Key		   *key;
+		Version    *version;
+		uint64		shape;
+	}			of;
+} Slot;
+
+#define SH_PREFIX slots
+#define SH_ELEMENT_TYPE Slot
+#define SH_KEY_TYPE uint64
+#define SH_KEY hash
+#define SH_HASH_KEY(table, key) ((uint32) (key))
+#define SH_EQUAL(table, a, b) ((a) == (b))
+#define SH_SCOPE static inline
+#define SH_DECLARE
+#define SH_DEFINE
+#include "lib/simplehash.h"
+
+static MemoryContext context = NULL;
+static slots_hash *slots = NULL;	/* NULL: nothing is remembered */
+static List *keys = NIL;		/* of Key */
+static bloom_filter *forgotten = NULL;	/* hashes of the keys whose holders were forgotten */
+static TkBuffer key_text;
+
+static void
+clear_slots(void)
+{
+	MemoryContextReset(context);
+	slots = NULL;
+	keys = NIL;
+	tk_buffer_free(&key_text);
+}
+
+void
+tk_reset_key_holders(void)
+{
+	if (slots != NULL)
+		clear_slots();
+	if (forgotten != NULL)
+		bloom_free(forgotten);
+	forgotten = NULL;
+}
+
+static void
+forget_holders(void)
+{
+	ListCell   *lc;
+
+	if (forgotten == NULL)
+	{
+		MemoryContext caller = MemoryContextSwitchTo(tk_pipeline->context);
+
+		forgotten = bloom_create(FORGOTTEN_KEYS, FORGOTTEN_KB, 0);
+		MemoryContextSwitchTo(caller);
+	}
+	foreach(lc, keys)
+	{
+		Key		   *key = (Key *) lfirst(lc);
+
+		if (!dlist_is_empty(&key->holders))
+			bloom_add_element(forgotten, (unsigned char *) &key->hash, sizeof(key->hash));
+	}
+	clear_slots();
+}
+
+/* A new slot has zeros. */
+static Slot *
+enter_slot(uint64 hash)
+{
+	bool		found;
+	Slot	   *slot;
+
+	if (context == NULL)
+		context = AllocSetContextCreate(tk_pipeline->context, "transactional_kafka key holders", ALLOCSET_DEFAULT_SIZES);
+	if (slots == NULL)
+		slots = slots_create(context, 8, NULL);
+	slot = slots_insert(slots, hash, &found);
+	if (!found)
+		memset(&slot->of, 0, sizeof(slot->of));
+	return slot;
+}
+
+void
+tk_truncate_key_holders(Oid relid)
+{
+	if (slots != NULL && slots_lookup(slots, hash_bytes_uint32_extended(relid, OF_LEAF)) != NULL)
+		forget_holders();
+}
+
+/* Notes the shape of a table.  Returns false if it had another one. */
+static bool
+keeps_shape(Oid relid, int seed, uint64 shape)
+{
+	Slot	   *slot = enter_slot(hash_bytes_uint32_extended(relid, seed));
+
+	if (slot->of.shape == 0)
+		slot->of.shape = shape;
+	return slot->of.shape == shape;
+}
+
+/* Versions can neither be compared with rows of another shape, nor be sent by their description. */
+static bool
+keeps_shapes(const TkTable *table)
+{
+	return keeps_shape(table->relation->relid, OF_ROOT, table->key_risks->root_shape) &&
+		keeps_shape(table->relid, OF_LEAF, table->key_risks->leaf_shape);
+}
+
+static inline bool
+has_bytes(const TkValue *value)
+{
+	return value->kind == TK_VALUE_TEXT || value->kind == TK_VALUE_BYTES || value->kind == TK_VALUE_NUMERIC ||
+		value->kind == TK_VALUE_JSONB;
+}
+
+static uint64
+hash_value(uint64 hash, const TkValue *value)
+{
+	hash = hash_bytes_uint32_extended(value->kind, hash);
+	if (has_bytes(value))
+		return hash_bytes_extended((const unsigned char *) value->data, (int) value->len, hash);
+	if (value->kind == TK_VALUE_INTEGER)
+		return hash_bytes_extended((const unsigned char *) &value->integer, sizeof(int64), hash);
+	if (value->kind == TK_VALUE_REAL)
+		return hash_bytes_extended((const unsigned char *) &value->real.number, sizeof(double), hash);
+	for (uint32 i = 0; value->kind == TK_VALUE_ARRAY && i < value->len; i++)
+		hash = hash_value(hash, &value->elements[i]);
+	return hash;
+}
+
+/* Identifies a version by what the WAL has of it when it is updated or deleted.  That includes the key. */
+static uint64
+hash_row(const TkTable *table, const TkValue *values)
+{
+	uint64		hash = hash_bytes_uint32_extended(table->relid, OF_ROW);
+
+	for (int i = 0; i < table->relation->ncolumns; i++)
+	{
+		if (table->key_risks->logged[i])
+			hash = hash_value(hash, &values[i]);
+	}
+	return hash;
+}
+
+/* Keys are the same if their texts are, however the values are stored. */
+static Key *
+enter_key(const TkRelation *relation, const TkValue *values)
+{
+	uint64		hash = hash_bytes_uint32_extended(relation->relid, OF_KEY);
+	Slot	   *slot;
+
+	for (int i = 0; i < relation->nkeys; i++)
+	{
+		int			column = relation->keys[i];
+
+		hash = hash_bytes_uint32_extended(column, hash);
+		if (values[column].kind == TK_VALUE_UNCHANGED)
+			continue;
+		tk_buffer_take_back(&key_text, 0);
+		tk_json_value(&key_text, &relation->columns[column].type, &values[column], 0);
+		tk_check_buffer(&key_text, NULL, 0);
+		hash = hash_bytes_extended((const unsigned char *) key_text.data, (int) key_text.len, hash);
+	}
+	slot = enter_slot(hash);
+	if (slot->of.key == NULL)
+	{
+		MemoryContext caller = MemoryContextSwitchTo(context);
+
+		slot->of.key = palloc0(sizeof(Key));
+		slot->of.key->hash = hash;
+		dlist_init(&slot->of.key->holders);
+		keys = lappend(keys, slot->of.key);
+		MemoryContextSwitchTo(caller);
+	}
+	return slot->of.key;
+}
+
+static Size
+measure_values(const TkValue *values, uint32 n)
+{
+	Size		size = n * sizeof(TkValue);
+
+	for (const TkValue *value = values; value < values + n; value++)
+	{
+		if (has_bytes(value))
+			size += MAXALIGN(value->len);
+		else if (value->kind == TK_VALUE_ARRAY)
+			size += measure_values(value->elements, value->len);
+	}
+	return size;
+}
+
+/* Copies values with all that they point to, and returns the end of the copy. */
+static char *
+copy_values(TkValue *copies, const TkValue *values, uint32 n)
+{
+	char	   *end = (char *) (copies + n);
+
+	for (uint32 i = 0; i < n; i++)
+	{
+		copies[i] = values[i];
+		if (has_bytes(&values[i]))
+		{
+			copies[i].data = memcpy(end, values[i].data, values[i].len);
+			end += MAXALIGN(values[i].len);
+		}
+		else if (values[i].kind == TK_VALUE_ARRAY)
+		{
+			copies[i].elements = (TkValue *) end;
+			end = copy_values((TkValue *) end, values[i].elements, values[i].len);
+		}
+	}
+	return end;
+}
+
+static void
+add_version(const TkTable *table, const TkValue *values, bool inserted)
+{
+	int			n = table->relation->ncolumns;
+	Version    *version = MemoryContextAllocHuge(context, offsetof(Version, values) + measure_values(values, n));
+	Slot	   *slot;
+
+	(void) copy_values(version->values, values, n);
+	version->inserted = inserted;
+	dlist_push_tail(&enter_key(table->relation, values)->holders, &version->node);
+	slot = enter_slot(hash_row(table, values));
+	version->twin = slot->of.version;
+	slot->of.version = version;
+}
+
+/*
+ * Tells whether the old row of a change can be this version, which has the same values.
+ *
+ * With REPLICA IDENTITY FULL two rows can be equal in all columns, but the WAL has the flags of the old row's header.  A
+ * transaction that updates or deletes its own row gives it a combo command id.  The flags are those from before the DELETE if
+ * the row had TOASTed values; then only a hint bit can tell.  COPY FREEZE sets that bit in new rows too.
+ */
+static bool
+can_be_version(const TkTuples *tuples, const TkChange *change, const Version *version)
+{
+	uint16		flags;
+
+	if (change->old_kind != 'O')
+		return true;
+	flags = tuples->old->t_data->t_infomask;
+	if ((flags & HEAP_XMIN_COMMITTED) != 0)
+		return (flags & HEAP_XMIN_INVALID) != 0 && version->inserted;
+	return (flags & HEAP_COMBOCID) != 0 ||
+		(tuples->operation == TK_DELETE && ((flags & HEAP_XMAX_INVALID) != 0 || HEAP_XMAX_IS_LOCKED_ONLY(flags)));
+}
+
+/* Notes that the old row is gone.  Returns its key. */
+static Key *
+remove_version(const TkTable *table, const TkTuples *tuples, const TkChange *change, const TkValue *values)
+{
+	Key		   *key = enter_key(table->relation, values);
+	Slot	   *slot = slots_lookup(slots, hash_row(table, values));
+	Version    *version = slot != NULL ? slot->of.version : NULL;
+
+	if (version == NULL || !can_be_version(tuples, change, version))
+	{
+		key->vacated = true;
+		return key;
+	}
+	slot->of.version = version->twin;
+	if (version->twin == NULL)
+		slots_delete_item(slots, slot);
+	dlist_delete(&version->node);
+	pfree(version);
+	return key;
+}
+
+/* Returns the new row with those unchanged values that the old row has. */
+static const TkValue *
+complete_new_row(const TkTable *table, const TkChange *change)
+{
+	TkValue    *values;
+
+	if (change->old_kind == 0)
+		return change->new;
+	values = palloc((change->relation->ncolumns + 1) * sizeof(TkValue));
+	for (int i = 0; i < change->relation->ncolumns; i++)
+		values[i] = change->new[i].kind == TK_VALUE_UNCHANGED && table->key_risks->logged[i] ? change->old[i] : change->new[i];
+	return values;
+}
+
+/*
+ * The row comes as an UPDATE that changes nothing, which is harmless to consumers that have it already.  Its position is
+ * within the WAL record of the change, so that it is newer than the delete and older than the next change.
+ */
+static void
+repeat_holder(const TkChange *change, const Version *version, TkChange *holder)
+{
+	*holder = *change;
+	holder->operation = TK_UPDATE;
+	holder->old_kind = change->old_kind == 'O' ? 'O' : 0;
+	holder->lsn = change->lsn + 1;
+
+	/* The version itself may be forgotten before it is sent. */
+	holder->old = holder->new = palloc_extended(measure_values(version->values, change->relation->ncolumns), MCXT_ALLOC_HUGE);
+	(void) copy_values(unconstify(TkValue *, holder->new), version->values, change->relation->ncolumns);
+}
+
+bool
+tk_track_key(const TkTable *table, const TkTuples *tuples, const TkChange *change, TkChange *holder)
+{
+	bool		repeats = false;
+
+	Assert(table->key_risks->shared && change->relation == table->relation);
+	if (tuples->id.op == 'r' || change->operation == TK_TRUNCATE)
+		return false;
+	while (!keeps_shapes(table))
+		forget_holders();
+
+	if (change->operation != TK_INSERT)
+	{
+		/* Without an old row the UPDATE has left the replica identity alone. */
+		Key		   *key = remove_version(table, tuples, change, change->old_kind != 0 ? change->old : change->new);
+		bool		deletes = change->operation == TK_DELETE || tk_row_key_changed(change);
+
+		repeats = deletes && !dlist_is_empty(&key->holders);
+		if (repeats)
+			repeat_holder(change, dlist_tail_element(Version, node, &key->holders), holder);
+	}
+	if (change->operation != TK_DELETE)
+		add_version(table, complete_new_row(table, change), tuples->operation == TK_INSERT);
+
+	if (MemoryContextMemAllocated(context, false) > (Size) logical_decoding_work_mem * 1024)
+		forget_holders();
+	return repeats;
+}

@@ -1,0 +1,24 @@
+/*
+ * key_holders.h
+ *	  Remembers which rows of a transaction hold a key that isn't unique at each moment.
+ */
+#ifndef TK_KEY_HOLDERS_H
+#define TK_KEY_HOLDERS_H
+
+#include "postgres.h"
+
+#include "decode/tuple_reader.h"
+
+/*
+ * Notes a change that was sent, of a table whose TkKeyRisks say "shared".  Returns true if it has deleted a key that another
+ * row holds.  Then "holder" is a change that sends this row again.  Both changes are unmasked.
+ */
+extern bool tk_track_key(const TkTable *table, const TkTuples *tuples, const TkChange *change, TkChange *holder);
+
+/* The transaction has truncated this table. */
+extern void tk_truncate_key_holders(Oid relid);
+
+/* The transaction has ended. */
+extern void tk_reset_key_holders(void);
+
+#endif							/* TK_KEY_HOLDERS_H */

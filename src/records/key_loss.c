@@ -1,0 +1,92 @@
+/*
+ * key_loss.c
+ *	  Finds the values of key columns that a format writes like other values: see key_loss.h.
+ */
+#include "records/encode_row.h"
+#include "records/key_loss.h"
+#include "records/value.h"
+
+/* From this year on a timestamp may not fit into 64 bits of microseconds since 1970. */
+#define LATE_YEAR "294247"
+
+/* Its beginning, in microseconds since 2000 */
+#define LATE_TIMESTAMP INT64_C(9222424560000000000)
+
+static int
+find_style(const TkEncodeOptions *options)
+{
+	int			style = tk_find_writer(options)->style;
+
+	return options->scalars == TK_SCALARS_DEBEZIUM ? (style & ~TK_STYLE_LOGICAL) | TK_STYLE_DEBEZIUM : style;
+}
+
+/* The binary formats refuse a key with a scalar that has no form, so only those in JSON count here. */
+bool
+tk_key_type_may_lose(const TkEncodeOptions *options, const TkType *type)
+{
+	int			style = find_style(options);
+
+	switch (type->kind)
+	{
+		case TK_KIND_ARRAY:
+		case TK_KIND_COMPOSITE:
+			return true;
+		case TK_KIND_NUMERIC:
+			return (style & TK_STYLE_DEBEZIUM) != 0 && !tk_find_writer(options)->binary && !tk_key_has_special_text(options, type);
+		case TK_KIND_REAL:
+		case TK_KIND_FLOAT:
+			return options->format == TK_FORMAT_JSON_SCHEMA;
+		case TK_KIND_TIMESTAMP:
+			return (style & (TK_STYLE_DEBEZIUM | TK_STYLE_LOGICAL)) != 0;
+		case TK_KIND_TIMESTAMPTZ:
+			return (style & TK_STYLE_LOGICAL) != 0;
+		default:
+			return false;
+	}
+}
+
+static bool
+is_late(const TkValue *value)
+{
+	size_t		digits = strlen(LATE_YEAR);
+
+	if (value->kind == TK_VALUE_INTEGER)
+		return value->integer >= LATE_TIMESTAMP;
+	return value->len > digits && value->data[digits] == '-' && memcmp(value->data, LATE_YEAR, digits) >= 0 &&
+		value->data[4] != '-';
+}
+
+/* Counts the nulls in the JSON of a value.  Those within strings are the same in all styles. */
+static int
+count_nulls(const TkType *type, const TkValue *value, int style)
+{
+	TkBuffer	json = {0};
+	int			n = 0;
+
+	tk_json_value(&json, type, value, style);
+	for (size_t i = 0; i + 4 <= json.len; i++)
+		n += memcmp(json.data + i, "null", 4) == 0;
+	tk_buffer_free(&json);
+	return n;
+}
+
+bool
+tk_key_value_loses(const TkEncodeOptions *options, const TkType *type, const TkValue *value)
+{
+	int			style = find_style(options);
+	int			scale;
+
+	if (value->kind == TK_VALUE_NULL || value->kind == TK_VALUE_UNCHANGED || !tk_key_type_may_lose(options, type))
+		return false;
+	if (type->kind == TK_KIND_TIMESTAMP || type->kind == TK_KIND_TIMESTAMPTZ)
+		return is_late(value);
+	if (type->kind == TK_KIND_NUMERIC)
+		return !tk_least_scale(value, &scale);
+
+	/* No format has the bounds of an array, as in [0:1]={1,2}. */
+	if (type->kind == TK_KIND_ARRAY && value->kind == TK_VALUE_TEXT && value->len > 0 && value->data[0] == '[')
+		return true;
+
+	/* What has no form in a style becomes null, such as NaN or a further dimension. */
+	return style != 0 && count_nulls(type, value, style) > count_nulls(type, value, 0);
+}
