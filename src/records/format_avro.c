@@ -8,6 +8,7 @@
 #include "records/avro.h"
 #include "records/binary.h"
 #include "records/encode_row.h"
+#include "records/placeholder.h"
 #include "records/value.h"
 
 #define append_constant(out, s) tk_avro_string(out, s, strlen(s))
@@ -190,17 +191,16 @@ plan_zero(TkRowPlan *plan, const TkColumn *column, const TkColumnPlan *result)
 	return tk_cut_piece(plan, &start);
 }
 
-/* The placeholder is always Debezium's.  If the type has no form for it, there is none. */
 static TkPiece
-plan_placeholder(TkRowPlan *plan, const TkColumn *column, const TkColumnPlan *result)
+plan_placeholder(TkRowPlan *plan, const TkColumn *column, TkColumnPlan *result)
 {
 	size_t		start = plan->text.len;
 	TkBuffer	json = {0};
 
-	tk_append_unavailable(&json, &column->type, TK_STYLE_DEBEZIUM);
 	if (result->schema->optional)
 		tk_buffer_char(&plan->text, TK_AVRO_VALUE);
-	if (!tk_avro_from_json(&plan->text, result->schema, json.data, json.len))
+	if (!tk_append_placeholder(&json, &column->type, result) ||
+		!tk_avro_from_json(&plan->text, result->schema, json.data, json.len))
 		plan->text.len = start;
 	plan->text.failed = plan->text.failed || json.failed;
 	tk_buffer_free(&json);

@@ -11,10 +11,10 @@
  * parts as a few pieces of JSON, and the values that change are written
  * between them.
  */
-#include "records/avro.h"
 #include "records/binary.h"
 #include "records/encode_row.h"
 #include "records/encode_value.h"
+#include "records/placeholder.h"
 
 static void
 append_json(TkBuffer *out, const char *s, int style)
@@ -33,6 +33,19 @@ plan_name(TkRowPlan *plan, const TkColumn *column)
 	return tk_cut_piece(plan, &start);
 }
 
+static TkPiece
+plan_placeholder(TkRowPlan *plan, const TkColumn *column, TkColumnPlan *result)
+{
+	size_t		start = plan->text.len;
+
+	(void) plan_name(plan, column);
+	if (result->schema == NULL)
+		tk_append_unavailable(&plan->text, &column->type, plan->style);
+	else if (!tk_append_placeholder(&plan->text, &column->type, result))
+		plan->text.len = start;
+	return tk_cut_piece(plan, &start);
+}
+
 static void
 json_plan_column(TkRowPlan *plan, const TkColumn *column, TkColumnPlan *result)
 {
@@ -41,10 +54,7 @@ json_plan_column(TkRowPlan *plan, const TkColumn *column, TkColumnPlan *result)
 	result->null = plan_name(plan, column);
 	append_literal(&plan->text, "null");
 	result->null.len += 4;
-	result->placeholder = plan_name(plan, column);
-	result->placeholder.len -= plan->text.len;
-	tk_append_unavailable(&plan->text, &column->type, plan->style);
-	result->placeholder.len += plan->text.len;
+	result->placeholder = plan_placeholder(plan, column, result);
 }
 
 static bool
@@ -300,32 +310,11 @@ const TkWriter tk_json_writer = {
  * With JSON Schema the same JSON is written, but each value must have the type
  * that the schema says.
  */
-
-/* The placeholder is always Debezium's.  If the type has no form for it, there is none. */
-static TkPiece
-plan_typed_placeholder(TkRowPlan *plan, const TkColumn *column, const TkColumnPlan *result)
-{
-	size_t		start = plan->text.len;
-	size_t		value;
-	TkBuffer	converted = {0};
-
-	(void) plan_name(plan, column);
-	value = plan->text.len;
-	tk_append_unavailable(&plan->text, &column->type, TK_STYLE_DEBEZIUM);
-
-	/* What can be converted to Avro has the right type. */
-	if (!tk_avro_from_json(&converted, result->schema, plan->text.data + value, plan->text.len - value))
-		plan->text.len = start;
-	tk_buffer_free(&converted);
-	return tk_cut_piece(plan, &start);
-}
-
 static void
 json_schema_plan_column(TkRowPlan *plan, const TkColumn *column, TkColumnPlan *result)
 {
 	json_plan_column(plan, column, result);
 	result->required = !tk_json_schema_allows_null(result->schema);
-	result->placeholder = plan_typed_placeholder(plan, column, result);
 }
 
 static bool

@@ -57,6 +57,7 @@ check_row(TkType type, TkValue value, const char *expected, int line)
 
 	tk_encoder_debezium.schemas(plan)->value.id = 0x01020304;
 	(void) tk_encoder_debezium.encode(&options, plan, &transaction, &change, &out, records);
+	CHECK(!out.failed);
 	tk_buffer_char(&out, '\0');
 	CHECK_BYTES(out.data, 5, "\0\1\2\3\4", 5);
 	row = strstr(out.data + 5, "\"after\":") + 8;
@@ -83,8 +84,8 @@ each_value_has_the_type_that_the_schema_says(void)
 	UNCHANGED(SCALAR(TEXT), "{\"c\":\"__debezium_unavailable_value\"}");
 	UNCHANGED(SCALAR(BYTEA), "{\"c\":\"X19kZWJleml1bV91bmF2YWlsYWJsZV92YWx1ZQ==\"}");
 	UNCHANGED(ARRAY_OF(TEXT), "{\"c\":[\"__debezium_unavailable_value\"]}");
-	UNCHANGED(SCALAR(HSTORE), "{}");
-	UNCHANGED(ARRAY_OF(FLOAT), "{}");
+	UNCHANGED(SCALAR(HSTORE), "{\"c\":{\"__debezium_unavailable_value\":\"__debezium_unavailable_value\"}}");
+	UNCHANGED(ARRAY_OF(BOOL), "{\"c\":[false]}");
 }
 
 int
