@@ -28,6 +28,7 @@
 #include "utils/resowner.h"
 
 #include "decode/callbacks.h"
+#include "decode/committed.h"
 #include "decode/pgoutput_reader.h"
 #include "decode/plugin.h"
 #include "decode/reorder.h"
@@ -165,6 +166,7 @@ tk_wal_next(XLogRecPtr limit)
 		return TK_WAL_DRY;
 	if (!is_decoded_whole())
 		return TK_WAL_NO_SNAPSHOT;
+	tk_note_commits(decoding->reader);
 	tk_reorder_record(decoding);
 	tk_shrink_reader(decoding->reader);
 	return TK_WAL_RECORD;

@@ -1,0 +1,21 @@
+/*
+ * committed.h
+ *	  Which transactions had ended at the position up to which the WAL was read.
+ */
+#ifndef TK_COMMITTED_H
+#define TK_COMMITTED_H
+
+#include "postgres.h"
+
+#include "access/xlogreader.h"
+
+/* To be called for each record before it is decoded, so a transaction that is replayed counts as committed. */
+extern void tk_note_commits(XLogReaderState *record);
+
+/*
+ * Is it certain that this transaction or subtransaction has written nothing after that position?  To be called while a
+ * transaction is replayed.  False may be wrong, but seldom is.
+ */
+extern bool tk_had_ended(TransactionId xid);
+
+#endif							/* TK_COMMITTED_H */
