@@ -243,6 +243,12 @@ find_new_value(const TkChange *change, int column)
 	return find_old_value(change, column);
 }
 
+bool
+tk_lacks_new_value(const TkChange *change, int column)
+{
+	return find_new_value(change, column) == NULL;
+}
+
 /* No record can be made of the change: this column has no value, but the format needs one. */
 static void
 refuse_change(const TkChange *change, int column, TkBuffer *out)
@@ -304,7 +310,7 @@ append_unknown(const TkRowPlan *plan, const TkColumnPlan *column, const TkChange
 	if (column->placeholder.len > 0)
 	{
 		tk_append_piece(out, plan, column->placeholder);
-		return true;
+		return !column->filled;
 	}
 	if (column->required || column->identifies)
 		refuse_change(change, number, out);
@@ -544,7 +550,9 @@ tk_add_row_headers(const TkRowPlan *plan, const TkChange *change, int unknown, T
 
 	for (i = 0; unknown > 0 && i < relation->ncolumns; i++)
 	{
-		if (plan->columns[i].sent && plan->columns[i].placeholder.len == 0 && find_new_value(change, i) == NULL)
+		const TkColumnPlan *column = &plan->columns[i];
+
+		if (column->sent && (column->placeholder.len == 0 || column->filled) && find_new_value(change, i) == NULL)
 			append_name(out, start, relation->columns[i].name);
 	}
 	add_names(out, start, "pg.unavailable", record);

@@ -30,6 +30,7 @@ typedef struct TkColumnPlan
 	bool		required;		/* NULL has no form, so there must be a value */
 	bool		identifies;		/* if null took the place of a value, the key would be another row's */
 	bool		special_text;	/* see tk_key_has_special_text() */
+	bool		filled;			/* the placeholder is not Debezium's, so the header names the column too */
 	TkPiece		before;			/* comes before a value */
 	TkScalarWriter scalar;		/* a shorter way than TkWriter.value for values of its kind */
 	TkPiece		null;			/* may be empty */
@@ -204,6 +205,9 @@ extern TkSpan tk_append_old_key(const TkRowPlan *plan, const TkChange *change, T
  */
 extern TkSpan tk_key_for_header(const TkRowPlan *plan, const TkChange *change, bool old, TkSpan key, TkBuffer *out);
 
+/* True if neither tuple has the column's value in the new row. */
+extern bool tk_lacks_new_value(const TkChange *change, int column);
+
 /* True if the change is an UPDATE that changed a key column, and has the whole old key. */
 extern bool tk_row_key_changed(const TkChange *change);
 
@@ -224,7 +228,7 @@ extern TkSpan tk_end_value(const TkRowPlan *plan, TkBuffer *out, size_t start);
 /*
  * Adds headers that say more about the new row:
  *
- * pg.unavailable names the unknown values without a placeholder.  "unknown" is
+ * pg.unavailable names the unknown values without Debezium's placeholder.  "unknown" is
  * their number.
  *
  * pg.json_null names the columns that hold JSON's null.  If JSON is written

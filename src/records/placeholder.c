@@ -90,8 +90,8 @@ tk_append_placeholder(TkBuffer *out, const TkType *type, TkColumnPlan *column)
 	out->len = start;
 
 	/* A filled key would be that of other rows, too. */
-	if (column->schema->optional || column->identifies)
-		return false;
-	append_filler(out, column->schema);
-	return true;
+	column->filled = !column->schema->optional && !column->identifies;
+	if (column->filled)
+		append_filler(out, column->schema);
+	return column->filled;
 }
