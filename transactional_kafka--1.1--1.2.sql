@@ -190,6 +190,47 @@ COMMENT ON COLUMN kafka.stat_progress_decoding.memory_bytes IS 'size of its chan
 COMMENT ON COLUMN kafka.stat_progress_decoding.spilled_bytes IS 'size of its changes in files, in the directory of the slot';
 GRANT SELECT ON kafka.stat_progress_decoding TO PUBLIC;
 
+-- Why topics may differ from their tables. A key would let the application's DDL wait for other transactions.
+CREATE TABLE kafka.warning (
+	pipeline_id integer NOT NULL,			-- a reference would lock the pipeline's row
+	"table" oid NOT NULL,				-- as it is sent; it may be gone
+	kind text COLLATE "C" NOT NULL,
+	member oid NOT NULL,				-- the table, or the partition or heir that is concerned
+	topic text COLLATE "C" NOT NULL,		-- of the table at that time
+	reason text NOT NULL,
+	hint text NOT NULL,
+	since timestamptz NOT NULL,
+	latest timestamptz NOT NULL,			-- when it happened last; only a later snapshot settles it
+	dismissed boolean NOT NULL			-- a lasting condition that a user has accepted
+);
+CREATE INDEX ON kafka.warning (pipeline_id, "table", kind);
+CREATE INDEX ON kafka.warning (pipeline_id, member);
+ALTER TABLE kafka.warning REPLICA IDENTITY FULL;
+ALTER TABLE kafka.warning ENABLE ROW LEVEL SECURITY;
+
+CREATE VIEW kafka.warnings WITH (security_barrier) AS
+SELECT DISTINCT ON (p.name, w."table", w.kind) p.name AS pipeline, w."table"::regclass AS "table",
+	pg_catalog.min(w.since) OVER (PARTITION BY p.name, w."table", w.kind) AS since, w.reason, w.hint, w.kind
+FROM kafka.pipeline p
+	JOIN kafka.warning w USING (pipeline_id)
+WHERE NOT w.dismissed AND (pg_catalog.pg_has_role(p.owner, 'USAGE') OR pg_catalog.pg_has_role('pg_monitor', 'USAGE'))
+ORDER BY p.name, w."table", w.kind, w.latest DESC;
+COMMENT ON VIEW kafka.warnings IS 'why a consumer that applies a topic may not have the table';
+COMMENT ON COLUMN kafka.warnings.since IS 'when it happened first';
+COMMENT ON COLUMN kafka.warnings.reason IS 'what has happened last';
+COMMENT ON COLUMN kafka.warnings.kind IS 'its name for kafka.dismiss_warnings() and the option ignore_warnings';
+GRANT SELECT ON kafka.warnings TO PUBLIC;
+
+CREATE FUNCTION kafka.dismiss_warnings(pipeline name, "table" regclass DEFAULT NULL, kind text DEFAULT NULL)
+RETURNS bigint AS 'MODULE_PATHNAME', 'tk_dismiss' LANGUAGE C PARALLEL UNSAFE;
+COMMENT ON FUNCTION kafka.dismiss_warnings(name, regclass, text) IS
+'takes rows out of kafka.warnings, by default all of the pipeline; returns their number';
+
+CREATE FUNCTION kafka.live_warnings(OUT database oid, OUT pipeline name, OUT warnings bigint) RETURNS SETOF record
+AS 'MODULE_PATHNAME', 'tk_live_warnings' LANGUAGE C STRICT VOLATILE PARALLEL UNSAFE;
+COMMENT ON FUNCTION kafka.live_warnings() IS
+'the number of warnings of the pipelines of all databases; see the view kafka.metrics';
+
 CREATE OR REPLACE VIEW kafka.metrics WITH (security_barrier) AS
 SELECT p.database AS datname, p.pipeline, p.state, p.reason, p.hint,
 	extract(epoch FROM p.lag_time)::double precision AS lag_seconds,
@@ -203,11 +244,13 @@ SELECT p.database AS datname, p.pipeline, p.state, p.reason, p.hint,
 	m.kafka_commit_seconds AS checkpoint_kafka_commit_seconds_total,
 	m.copied_bytes AS snapshot_copied_bytes, m.copied_table_bytes AS snapshot_table_bytes,
 	l.filtered_changes_total, l.spilled_bytes_total, l.changes AS large_transaction_changes,
-	l.spilled_bytes AS large_transaction_spilled_bytes
+	l.spilled_bytes AS large_transaction_spilled_bytes, w.warnings
 FROM kafka.server_pipelines p
 	JOIN pg_catalog.pg_database d ON d.datname = p.database
 	JOIN kafka.live_metrics() m ON m.database = d.oid AND m.pipeline = p.pipeline
-	JOIN kafka.live_decoding() l ON l.database = d.oid AND l.pipeline = p.pipeline;
+	JOIN kafka.live_decoding() l ON l.database = d.oid AND l.pipeline = p.pipeline
+	JOIN kafka.live_warnings() w ON w.database = d.oid AND w.pipeline = p.pipeline;
+COMMENT ON COLUMN kafka.metrics.warnings IS 'Rows in the view kafka.warnings, each a reason why a topic may differ from its table';
 COMMENT ON COLUMN kafka.metrics.filtered_changes_total IS 'Changes of large transactions that were not kept, because they are not sent';
 COMMENT ON COLUMN kafka.metrics.spilled_bytes_total IS 'Changes that were written to files until their transaction ended';
 COMMENT ON COLUMN kafka.metrics.large_transaction_changes IS 'Changes of the large transaction that is being decoded; none without one';

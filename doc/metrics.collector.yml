@@ -200,6 +200,15 @@ metrics:
     values:
       - large_transaction_spilled_bytes
     query_ref: transactional_kafka
+  - metric_name: transactional_kafka_warnings
+    type: gauge
+    help: Rows in the view kafka.warnings, each a reason why a topic may differ from its table
+    key_labels:
+      - datname
+      - pipeline
+    values:
+      - warnings
+    query_ref: transactional_kafka
   - metric_name: transactional_kafka_pipeline_info
     type: gauge
     help: Always 1; the label says in which state the pipeline is
@@ -260,7 +269,7 @@ queries:
         measured_checkpoints_total, checkpoint_flush_seconds_total,
         checkpoint_postgres_commit_seconds_total, checkpoint_kafka_commit_seconds_total,
         snapshot_copied_bytes, snapshot_table_bytes, filtered_changes_total, spilled_bytes_total,
-        large_transaction_changes, large_transaction_spilled_bytes
+        large_transaction_changes, large_transaction_spilled_bytes, warnings
       FROM kafka.metrics
   - query_name: transactional_kafka_pipeline
     query: SELECT datname, pipeline, state, 1 AS info FROM kafka.metrics

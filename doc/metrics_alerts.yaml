@@ -52,6 +52,17 @@ groups:
             pg_reload_conf(), if the disk has room. Then correct what SELECT state, reason, hint FROM kafka.metrics
             WHERE pipeline = '{{ $labels.pipeline }}' shows.
 
+      - alert: KafkaTopicMayDiffer
+        expr: transactional_kafka_warnings > 0
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: A topic of pipeline {{ $labels.pipeline }} may differ from its table
+          description: >-
+            In database {{ $labels.datname }} of {{ $labels.instance }}, SELECT * FROM kafka.warnings WHERE
+            pipeline = '{{ $labels.pipeline }}' says why, and what to do.
+
       - alert: KafkaPipelineDeadLetters
         expr: increase(transactional_kafka_dead_letters_total[15m]) > 0
         labels:

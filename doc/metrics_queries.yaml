@@ -8,7 +8,7 @@ transactional_kafka:
       measured_checkpoints_total, checkpoint_flush_seconds_total,
       checkpoint_postgres_commit_seconds_total, checkpoint_kafka_commit_seconds_total,
       snapshot_copied_bytes, snapshot_table_bytes, filtered_changes_total, spilled_bytes_total,
-      large_transaction_changes, large_transaction_spilled_bytes
+      large_transaction_changes, large_transaction_spilled_bytes, warnings
     FROM kafka.metrics
   metrics:
     - datname:
@@ -83,6 +83,9 @@ transactional_kafka:
     - large_transaction_spilled_bytes:
         usage: GAUGE
         description: How much of that transaction is in files; none without one
+    - warnings:
+        usage: GAUGE
+        description: Rows in the view kafka.warnings, each a reason why a topic may differ from its table
 
 transactional_kafka_pipeline:
   query: SELECT datname, pipeline, state, 1 AS info FROM kafka.metrics

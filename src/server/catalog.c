@@ -158,6 +158,21 @@ tk_all_definitions(void)
 	return definitions;
 }
 
+List *
+tk_definitions_at_home(void)
+{
+	static TkStatement statement = {
+		"SELECT " DEFINITION_COLUMNS " FROM kafka.pipeline WHERE pipeline_id IN "
+		"(SELECT pipeline_id FROM kafka.pipeline p WHERE NOT dropping AND " AT_HOME ") ORDER BY pipeline_id", 0, {0}, NULL
+	};
+	uint64		n = tk_execute(&statement, NULL, NULL, false);
+	List	   *definitions = NIL;
+
+	for (uint64 row = 0; row < n; row++)
+		definitions = lappend(definitions, definition_of_row(CurrentMemoryContext, row));
+	return definitions;
+}
+
 /* Returns this cluster's system identifier in the form that the catalog stores. */
 static char *
 system_identifier(void)
@@ -231,6 +246,9 @@ tk_state_create(int32 pipeline_id)
 	static TkStatement forget_topics = {
 		"DELETE FROM kafka.written_topic WHERE pipeline_id = $1", 1, {INT4OID}, NULL
 	};
+	static TkStatement forget_warnings = {
+		"DELETE FROM kafka.warning WHERE pipeline_id = $1", 1, {INT4OID}, NULL
+	};
 
 	/* A call of accept_position() that a dump or a template has brought was meant for the other database. */
 	static TkStatement insert = {
@@ -245,6 +263,8 @@ tk_state_create(int32 pipeline_id)
 	tk_execute(&forget_checkpoints, values, NULL, false);
 	if (OidIsValid(tk_own_table("written_topic")))
 		tk_execute(&forget_topics, values, NULL, false);
+	if (OidIsValid(tk_own_table("warning")))
+		tk_execute(&forget_warnings, values, NULL, false);
 	values[1] = CStringGetTextDatum(system_identifier());
 	values[2] = ObjectIdGetDatum(MyDatabaseId);
 	tk_execute(&insert, values, NULL, false);
@@ -529,6 +549,7 @@ tk_make_table_entry(Oid relid, Jsonb *options, const char *pipeline)
 			mask->text = tk_to_utf8(mask->text);
 	}
 	entry->masks = parsed->masks;
+	entry->ignored_warnings = parsed->ignored_warnings;
 	entry->misreadings = parsed->misreadings;
 	return entry;
 }
@@ -775,11 +796,24 @@ tk_describe_for_registry(const TkDefinition *d, TkPublication *p)
 	p->state = TK_STATE_STOPPED;
 }
 
+/* Returns the number of the pipeline's rows in the view kafka.warnings. */
+static uint32
+count_warnings(const TkDefinition *d)
+{
+	static TkStatement find = {
+		"SELECT DISTINCT \"table\", kind FROM kafka.warning WHERE pipeline_id = $1 AND NOT dismissed", 1, {INT4OID}, NULL
+	};
+	Datum		value = Int32GetDatum(d->pipeline_id);
+
+	return OidIsValid(tk_own_table("warning")) ? (uint32) tk_execute(&find, &value, NULL, false) : 0;
+}
+
 /* Publishes the definition of one pipeline in the registry. */
 static void
 publish_definition(const TkDefinition *d)
 {
 	TkPublication p;
+	TkPipelineEntry *entry;
 	TkState		state;
 
 	tk_state_load(d, &state);
@@ -813,8 +847,11 @@ publish_definition(const TkDefinition *d)
 	}
 	else
 		p.wanted = d->enabled && !d->dropping;
-	if (tk_registry_publish(&p) == NULL)
+	entry = tk_registry_publish(&p);
+	if (entry == NULL)
 		tk_report_registry_full(RecoveryInProgress() ? DEBUG1 : LOG, d->name);
+	else
+		pg_atomic_write_u32(&entry->warnings, state.exists ? count_warnings(d) : 0);
 }
 
 /* Returns copies of this database's entries in the registry. */

@@ -70,6 +70,18 @@ extern TkDefinition *tk_definition_by_id(int32 pipeline_id);
 /* Returns the definitions of all pipelines, as a List of TkDefinition. */
 extern List *tk_all_definitions(void);
 
+/*
+ * A condition that is true for a pipeline of this database.  Until a restored
+ * or cloned definition is resumed, its OIDs belong to another database.
+ */
+#define AT_HOME \
+	"EXISTS (SELECT FROM kafka.pipeline_state s, pg_catalog.pg_database d, pg_catalog.pg_control_system() c " \
+	"WHERE s.pipeline_id = p.pipeline_id AND s.database_oid = d.oid AND d.datname = pg_catalog.current_database() " \
+	"AND s.system_identifier = c.system_identifier)"
+
+/* Returns the pipelines for which that is true, and that are not being dropped. */
+extern List *tk_definitions_at_home(void);
+
 extern void tk_state_load(const TkDefinition *definition, TkState *state);
 
 /* Inserts the state of a new pipeline, or of one that comes from another database, with a new uuid. */
@@ -172,6 +184,7 @@ typedef struct TkTableEntry
 	char	   *where;
 	List	   *masks;			/* of TkMask, UTF-8 */
 	List	   *misreadings;	/* as in TkTableOptions */
+	uint64		ignored_warnings;	/* as in TkTableOptions */
 	bool		removed;		/* dropped, or no part of the pipeline any more; the WAL may still have rows of it */
 } TkTableEntry;
 

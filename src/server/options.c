@@ -21,6 +21,7 @@
 #include "records/route.h"
 #include "server/options.h"
 #include "server/pg_compat.h"
+#include "server/warning_kinds.h"
 
 const char *const tk_operation_names[TK_OPERATIONS] = {"insert", "update", "delete", "truncate"};
 
@@ -50,6 +51,7 @@ typedef enum OptionKind
 	OPTION_CONFIGS,				/* object of strings */
 	OPTION_KEYS,				/* List of char * */
 	OPTION_COLUMNS,				/* List of char *, and whether it names the columns that are left out */
+	OPTION_WARNINGS,			/* uint64, bits */
 	OPTION_TEXT,				/* char * */
 	OPTION_MASKS				/* List of TkMask * */
 } OptionKind;
@@ -112,6 +114,7 @@ static const OptionSpec table_specs[] = {
 	{"columns", OPTION_COLUMNS, TABLE(columns), 0, 0},
 	{"where", OPTION_TEXT, TABLE(where), 0, 0},
 	{"mask", OPTION_MASKS, TABLE(masks), 0, 0},
+	{"ignore_warnings", OPTION_WARNINGS, TABLE(ignored_warnings), 0, 0},
 	{NULL, 0, 0, 0, 0}
 };
 
@@ -255,6 +258,17 @@ parse_operations(const JsonbValue *value)
 			return 0;
 		bits |= 1 << i;
 	}
+	return bits;
+}
+
+static uint64
+parse_warning_kinds(const JsonbValue *value)
+{
+	uint64		bits = 0;
+	ListCell   *lc;
+
+	foreach(lc, string_list(value))
+		bits |= pg_strcasecmp(lfirst(lc), "all") == 0 ? PG_UINT64_MAX : TK_WARNING_BIT(tk_find_warning_kind(lfirst(lc)));
 	return bits;
 }
 
@@ -546,6 +560,11 @@ parse_value(const OptionSpec *spec, const JsonbValue *value, char *target, const
 					bad_value(what, spec, text, "a list of column names, or {\"except\": [\"...\"]}");
 				return;
 			}
+		case OPTION_WARNINGS:
+			*(uint64 *) field = parse_warning_kinds(value);
+			if (*(uint64 *) field == 0)
+				bad_value(what, spec, text, "a list of kinds of warnings, such as [\"partition_removed\"], or \"all\"");
+			return;
 		case OPTION_TEXT:
 			if (value->type != jbvString || strspn(text, " \t\r\n") == strlen(text))
 				bad_value(what, spec, text, "a condition such as \"region = 'eu'\"");

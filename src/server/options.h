@@ -101,6 +101,7 @@ typedef struct TkTableOptions
 	bool		except;			/* … all but these; NIL: all */
 	char	   *where;			/* which rows are sent: a condition in SQL; NULL: all */
 	List	   *masks;			/* of TkMask, database encoding: which columns are not sent in clear */
+	uint64		ignored_warnings;	/* TK_WARNING_BIT()s */
 	List	   *misreadings;	/* of TkMisreading: values that don't mean what they say */
 } TkTableOptions;
 

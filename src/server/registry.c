@@ -99,6 +99,7 @@ init_entry(TkPipelineEntry *entry)
 	pg_atomic_init_u32(&entry->signing_key, 0);
 	pg_atomic_init_u32(&entry->settled_key, 0);
 	pg_atomic_init_u32(&entry->table_changes, 0);
+	pg_atomic_init_u32(&entry->warnings, 0);
 	pg_atomic_init_u32(&entry->copied_table, 0);
 	pg_atomic_init_u32(&entry->copy_waits, 0);
 	pg_atomic_init_u64(&entry->copied_block, 0);
@@ -407,6 +408,7 @@ take_entry(const TkPublication *p)
 		pg_atomic_write_u64(&entry->confirmed_lsn, 0);
 		pg_atomic_write_u64(&entry->checkpoint_id, 0);
 		pg_atomic_write_u64(&entry->rejected, 0);
+	pg_atomic_write_u32(&entry->warnings, 0);
 		pg_atomic_write_u32(&entry->signing_key, 0);
 		pg_atomic_write_u32(&entry->settled_key, 0);
 		tk_stats_clear(i);

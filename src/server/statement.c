@@ -101,12 +101,9 @@ expire_old_plan(SPIPlanPtr plan)
 	}
 }
 
-uint64
-tk_execute(TkStatement *s, Datum *values, const char *nulls, bool read_only)
+static SPIPlanPtr
+get_plan(TkStatement *s)
 {
-	MemoryContext caller = CurrentMemoryContext;
-	int			result;
-
 	tk_check_named_tables(s->sql);
 	if (s->plan == NULL)
 	{
@@ -118,11 +115,35 @@ tk_execute(TkStatement *s, Datum *values, const char *nulls, bool read_only)
 		s->plan = plan;
 	}
 	expire_old_plan(s->plan);
-	result = SPI_execute_plan(s->plan, values, nulls, read_only, 0);
+	return s->plan;
+}
+
+static uint64
+end_execution(const TkStatement *s, int result, MemoryContext caller)
+{
 	if (result < 0)
 		elog(ERROR, "could not execute \"%s\": %s", s->sql, SPI_result_code_string(result));
 	MemoryContextSwitchTo(caller);	/* SPI has changed it */
 	return SPI_processed;
+}
+
+uint64
+tk_execute(TkStatement *s, Datum *values, const char *nulls, bool read_only)
+{
+	MemoryContext caller = CurrentMemoryContext;
+
+	return end_execution(s, SPI_execute_plan(get_plan(s), values, nulls, read_only, 0), caller);
+}
+
+uint64
+tk_execute_latest(TkStatement *statement, Datum *values)
+{
+	MemoryContext caller = CurrentMemoryContext;
+	SPIPlanPtr	plan = get_plan(statement);
+
+	return end_execution(statement,
+						 SPI_execute_snapshot(plan, values, NULL, GetLatestSnapshot(), InvalidSnapshot, false, true, 0),
+						 caller);
 }
 
 uint64

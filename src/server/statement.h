@@ -46,6 +46,9 @@ typedef struct TkStatement
 /* Executes it.  "nulls" is as SPI expects it.  Returns SPI_processed. */
 extern uint64 tk_execute(TkStatement *statement, Datum *values, const char *nulls, bool read_only);
 
+/* The same with a new snapshot, also in a transaction of the level REPEATABLE READ. */
+extern uint64 tk_execute_latest(TkStatement *statement, Datum *values);
+
 /*
  * The same for a statement that joins sets with a row for each table.  The planner often takes these for a few rows,
  * because they come from functions or have no statistics yet.  So nested loops, which would be quadratic, are avoided.

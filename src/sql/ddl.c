@@ -64,9 +64,11 @@
 #include "server/relatives.h"
 #include "server/slot.h"
 #include "server/table_changes.h"
+#include "server/warnings.h"
 #include "sql/allowed.h"
 #include "sql/checks.h"
 #include "sql/ddl.h"
+#include "sql/ddl_notes.h"
 #include "sql/functions.h"
 #include "sql/masked.h"
 #include "sql/masked_topics.h"
@@ -80,15 +82,6 @@ PG_FUNCTION_INFO_V1(tk_on_alter);
 PG_FUNCTION_INFO_V1(tk_on_rewrite);
 PG_FUNCTION_INFO_V1(tk_on_uninstall);
 PG_FUNCTION_INFO_V1(tk_keep_owner);
-
-/*
- * A condition that is true for a pipeline of this database.  Until a restored
- * or cloned definition is resumed, its OIDs belong to another database.
- */
-#define AT_HOME \
-	"EXISTS (SELECT FROM kafka.pipeline_state s, pg_catalog.pg_database d, pg_catalog.pg_control_system() c " \
-	"WHERE s.pipeline_id = p.pipeline_id AND s.database_oid = d.oid AND d.datname = pg_catalog.current_database() " \
-	"AND s.system_identifier = c.system_identifier)"
 
 static object_access_hook_type previous_access_hook = NULL;
 static ProcessUtility_hook_type previous_utility_hook = NULL;
@@ -190,6 +183,7 @@ object_access(ObjectAccessType access, Oid classId, Oid objectId, int subId, voi
 	if (previous_access_hook)
 		previous_access_hook(access, classId, objectId, subId, arg);
 	tk_note_object_access(access, classId, objectId, subId);
+	tk_watch_object_access(access, classId, objectId, subId, arg);
 
 	/* The database may accept connections from now on. */
 	if (access == OAT_POST_ALTER && classId == DatabaseRelationId)
@@ -495,6 +489,7 @@ process_utility(PlannedStmt * pstmt, const char *queryString, bool readOnlyTree,
 		follow_owners((ReassignOwnedStmt *) stmt);
 	tk_follow_masks(stmt);
 	tk_follow_masked_topics(stmt);
+	tk_report_ddl(stmt);
 }
 
 void
@@ -506,6 +501,8 @@ tk_ddl_init(void)
 	ProcessUtility_hook = process_utility;
 	RegisterXactCallback(after_transaction, NULL);
 	tk_table_changes_init();
+	tk_ddl_notes_init();
+	tk_warnings_init();
 }
 
 /* ----------------------------------------------------------------
@@ -910,27 +907,6 @@ find_altered_tables(void)
 	return tk_tables_below(tk_result_oids());
 }
 
-/* Returns the pipelines that belong to this database, as a List of TkDefinition. */
-static List *
-find_pipelines_at_home(void)
-{
-	static TkStatement find = {
-		"SELECT pipeline_id::oid FROM kafka.pipeline p WHERE NOT dropping AND " AT_HOME, 0, {0}, NULL
-	};
-	List	   *result = NIL;
-	ListCell   *lc;
-
-	(void) tk_execute(&find, NULL, NULL, false);
-	foreach(lc, tk_result_oids())
-	{
-		TkDefinition *d = tk_definition_by_id((int32) lfirst_oid(lc));
-
-		if (d != NULL)			/* Otherwise it was dropped just now. */
-			result = lappend(result, d);
-	}
-	return result;
-}
-
 /*
  * Has this transaction locked the table?  A command that changes columns locks all tables whose columns it changes.  The
  * others must not be opened, because somebody else may have locked them for long, or drop them.
@@ -1054,7 +1030,9 @@ follow_new_defaults(const AlterTableStmt * stmt, List *altered)
 		}
 	}
 	filled = tk_make_oid_set(filled);
-	foreach(lc, filled != NIL ? find_pipelines_at_home() : NIL)
+	foreach(lc, filled)
+		tk_note_eventless(TK_WARNING_COLUMN_ADDED, lfirst_oid(lc));
+	foreach(lc, filled != NIL ? tk_definitions_at_home() : NIL)
 		tk_follow_rewrite((const TkDefinition *) lfirst(lc), filled, false);
 }
 
@@ -1082,7 +1060,7 @@ repeat_renamed(void)
 		return;
 	(void) tk_execute(&find_renamed, NULL, NULL, false);
 	renamed = tk_tables_below(tk_result_oids());
-	foreach(lc, renamed != NIL ? find_pipelines_at_home() : NIL)
+	foreach(lc, renamed != NIL ? tk_definitions_at_home() : NIL)
 	{
 		const TkDefinition *d = (const TkDefinition *) lfirst(lc);
 		Datum		values[3] = {Int32GetDatum(d->pipeline_id), ObjectIdGetDatum(linitial_oid(renamed)),
@@ -1187,6 +1165,32 @@ tk_on_alter(PG_FUNCTION_ARGS)
 	PG_RETURN_NULL();
 }
 
+/* A table that becomes unlogged may leave its publication, so that is reported before the command's end. */
+static void
+note_rewrite(void)
+{
+	static TkStatement find = {
+		"SELECT pg_catalog.pg_event_trigger_table_rewrite_oid(), pg_catalog.pg_event_trigger_table_rewrite_reason()",
+		0, {0}, NULL
+	};
+	bool		isnull;
+	Oid			relid;
+	int			reason;
+
+	(void) tk_execute(&find, NULL, NULL, false);
+	relid = DatumGetObjectId(SPI_getbinval(SPI_tuptable->vals[0], SPI_tuptable->tupdesc, 1, &isnull));
+	reason = DatumGetInt32(SPI_getbinval(SPI_tuptable->vals[0], SPI_tuptable->tupdesc, 2, &isnull));
+	if ((reason & AT_REWRITE_COLUMN_REWRITE) != 0)
+		tk_note_eventless(TK_WARNING_REWRITTEN, relid);
+	if ((reason & AT_REWRITE_DEFAULT_VAL) != 0)
+		tk_note_eventless(TK_WARNING_COLUMN_ADDED, relid);
+	if ((reason & AT_REWRITE_ALTER_PERSISTENCE) != 0)
+	{
+		tk_note_eventless(TK_WARNING_UNLOGGED, relid);
+		tk_report_ddl(NULL);
+	}
+}
+
 /*
  * SQL: kafka.on_rewrite() → event_trigger, ON table_rewrite
  *
@@ -1213,6 +1217,7 @@ tk_on_rewrite(PG_FUNCTION_ARGS)
 		PG_RETURN_NULL();
 	SPI_connect();
 	tk_begin_privileged(&saved);
+	note_rewrite();
 	n = tk_execute(&find, &persistence, NULL, false);
 	rows = SPI_tuptable;
 	for (uint64 row = 0; row < n; row++)

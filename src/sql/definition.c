@@ -36,6 +36,7 @@
 #include "sql/publications.h"
 #include "sql/restored.h"
 #include "sql/resync.h"
+#include "sql/review.h"
 #include "sql/tables.h"
 
 PG_FUNCTION_INFO_V1(tk_create_pipeline);
@@ -356,6 +357,7 @@ insert_definition(const char *name, Oid owner, const char *server_name, Oid serv
 	tk_check_topics(d, InvalidOid);
 	tk_check_default_keys(d, InvalidOid);
 	tk_compare_masked_topics(d);
+	tk_review_pipeline(d);
 	return d;
 }
 
@@ -519,6 +521,7 @@ tk_adopt_definition(const TkDefinition *d)
 	adopted = tk_definition_by_id(d->pipeline_id);
 	tk_check_restored_options(adopted);
 	tk_compare_masked_topics(adopted);
+	tk_review_pipeline(adopted);
 	tk_end_privileged(&saved);
 	return adopted;
 }
@@ -696,6 +699,7 @@ tk_alter_pipeline(PG_FUNCTION_ARGS)
 		tk_forget_unfinished_copies(d);
 	d->raw_options = merged;
 	tk_check_reserved_topics(d);
+	tk_review_pipeline(d);
 	tk_end_privileged(&saved);
 	tk_definition_changes(d->pipeline_id);
 	SPI_finish();

@@ -37,6 +37,7 @@
 #include "server/slot.h"
 #include "server/upgraded.h"
 #include "sql/checks.h"
+#include "sql/eventless.h"
 #include "sql/functions.h"
 #include "sql/publications.h"
 #include "sql/restored.h"
@@ -286,7 +287,7 @@ remove_pipeline(const TkDefinition *d, int64 generation)
 	static const char *const tables[] = {"checkpoint", "pipeline_state", "pipeline", "pipeline_table"};
 
 	/* These don't exist before ALTER EXTENSION … UPDATE. */
-	static const char *const newer[] = {"copy_request", "written_topic", "masked_topic"};
+	static const char *const newer[] = {"copy_request", "written_topic", "masked_topic", "warning"};
 	Privileged	saved;
 
 	tk_spi_commit();
@@ -612,6 +613,7 @@ explain_position(const TkDefinition *d, const TkState *state, XLogRecPtr lsn)
 				(errmsg("pipeline \"%s\" gets a new replication slot", d->name),
 				 errdetail("Transactions that commit after " TK_LSN " and before the slot is ready are skipped, unless Kafka has them.",
 						   LSN_FORMAT_ARGS(settled))));
+		tk_warn_of_skipped(d, InvalidOid, true, "accept_position() has made a new slot");
 		return;
 	}
 	start = Max(lsn, confirmed);
@@ -626,6 +628,11 @@ explain_position(const TkDefinition *d, const TkState *state, XLogRecPtr lsn)
 		ereport(NOTICE,
 				(errmsg("transactions that committed between " TK_LSN " and " TK_LSN " are sent again",
 						LSN_FORMAT_ARGS(start), LSN_FORMAT_ARGS(known))));
+	if (start > settled)
+		tk_warn_of_skipped(d, InvalidOid, true, "accept_position() has skipped transactions");
+	else if (state->sticky_state != NULL && (tk_state_find(state->sticky_state) == TK_STATE_DIVERGED ||
+											 tk_state_find(state->sticky_state) == TK_STATE_FENCED))
+		tk_warn_of_skipped(d, InvalidOid, true, "accept_position() has overruled what Kafka says of its position");
 	if (start < prepared)
 		ereport(NOTICE,
 				(errmsg("transactions that committed between " TK_LSN " and " TK_LSN " are sent, and so a second time if Kafka has committed them already",

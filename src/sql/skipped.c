@@ -26,6 +26,7 @@
 #include "server/members.h"
 #include "server/pg_compat.h"
 #include "sql/checks.h"
+#include "sql/eventless.h"
 #include "sql/functions.h"
 #include "sql/skipped.h"
 
@@ -131,6 +132,20 @@ refuse(const TkDefinition *d, const TkState *state)
 			 errhint("%s", hint)));
 }
 
+/* Only the worker knows the table of a single change or of a snapshot's block.  It warns when it passes them. */
+static void
+warn_of_skipped(const TkDefinition *d, const SPITupleTable *marked)
+{
+	bool		isnull;
+	int64		number = DatumGetInt64(SPI_getbinval(marked->vals[0], marked->tupdesc, 3, &isnull));
+	XLogRecPtr	commit_lsn = DatumGetLSN(SPI_getbinval(marked->vals[0], marked->tupdesc, 4, &isnull));
+
+	if (number < TK_CHANGE_END)
+		tk_warn_of_skipped(d, (Oid) -number, true, "skip() has left out its changes");
+	else if (number == 0 && commit_lsn >= TK_SNAPSHOTS_END)
+		tk_warn_of_skipped(d, InvalidOid, true, "skip() has left out a transaction");
+}
+
 /* SQL: CALL kafka.skip(pipeline) */
 Datum
 tk_skip(PG_FUNCTION_ARGS)
@@ -141,7 +156,7 @@ tk_skip(PG_FUNCTION_ARGS)
 		"description = c.description || CASE WHEN c.number < $3 THEN ' and committed before ' || $4 ELSE '' END "
 		"FROM kafka.pipeline_state s "
 		"WHERE c.pipeline_id = $1 AND s.pipeline_id = c.pipeline_id AND c.skipped_at IS NULL AND c.stopped_at = s.sticky_since "
-		"RETURNING c.description, c.reason", 4, {INT4OID, NAMEOID, INT8OID, LSNOID}, NULL
+		"RETURNING c.description, c.reason, c.number, c.commit_lsn", 4, {INT4OID, NAMEOID, INT8OID, LSNOID}, NULL
 	};
 	Privileged	saved;
 	TkDefinition *d;
@@ -167,6 +182,7 @@ tk_skip(PG_FUNCTION_ARGS)
 		refuse(d, &state);
 	description = SPI_getvalue(SPI_tuptable->vals[0], SPI_tuptable->tupdesc, 1);
 	reason = SPI_getvalue(SPI_tuptable->vals[0], SPI_tuptable->tupdesc, 2);
+	warn_of_skipped(d, SPI_tuptable);
 	tk_end_privileged(&saved);
 	ereport(NOTICE,
 			(errmsg("pipeline \"%s\" leaves out %s", d->name, description),

@@ -39,6 +39,7 @@
 #include "sql/checks.h"
 #include "sql/cluster.h"
 #include "sql/functions.h"
+#include "sql/review.h"
 #include "sql/tables.h"
 
 PG_FUNCTION_INFO_V1(tk_check);
@@ -386,6 +387,20 @@ lacks_identity(const Survey *s, Oid relid)
 		OidIsValid(tk_without_replica_identity(relid));
 }
 
+/* Adds what kafka.warnings would show of the table.  Returns whether there is anything. */
+static bool
+add_findings(const Survey *s, const char *item, Oid relid)
+{
+	TkDefinition d = planned_definition(s);
+	TkTableEntry *entry = tk_make_table_entry(relid, tk_chosen_options(s->choices, relid), s->pipeline);
+	List	   *findings = tk_list_findings(tk_make_sent_table(&d, s->options, relid, entry));
+	ListCell   *lc;
+
+	foreach(lc, findings)
+		add_row(s, item, STATE_WARNING, ((TkWarning *) lfirst(lc))->reason, ((TkWarning *) lfirst(lc))->hint);
+	return findings != NIL;
+}
+
 static void
 look_at_table(Survey *s, Oid relid)
 {
@@ -397,7 +412,7 @@ look_at_table(Survey *s, Oid relid)
 	if (lacks_identity(s, relid))
 		add_row(s, item, STATE_WARNING, "it has no replica identity, so PostgreSQL refuses its UPDATEs and DELETEs while it publishes them",
 				"Give it a primary key or ALTER TABLE ... REPLICA IDENTITY.");
-	else
+	else if (!add_findings(s, item, relid))
 		add_row(s, item, STATE_OK, "it can be published", NULL);
 }
 

@@ -60,6 +60,7 @@
 #include "sql/masked_topics.h"
 #include "sql/restored.h"
 #include "sql/resync.h"
+#include "sql/review.h"
 #include "sql/tables.h"
 
 PG_FUNCTION_INFO_V1(tk_add_table);
@@ -926,9 +927,10 @@ begin_call(FunctionCallInfo fcinfo, const char *function)
 
 /* The pipeline goes by its changed tables from the commit on. */
 static void
-end_call(const TkDefinition *d, const Privileged *saved)
+end_call(const TkDefinition *d, Oid relid, const Privileged *saved)
 {
 	tk_compare_masked_topics(d);
+	tk_review_tables(d, list_make1_oid(relid));
 	(void) tk_update_definition(d->pipeline_id, "enabled = enabled", false);
 	tk_end_privileged(saved);
 	tk_definition_changes(d->pipeline_id);
@@ -1028,7 +1030,7 @@ tk_add_table(PG_FUNCTION_ARGS)
 	tk_check_topics(d, relid);
 	tk_check_default_keys(d, relid);
 	tk_copy_joined(d, relid);	/* now, while nobody else can write to it: who begins later is sent by the stream */
-	end_call(d, &saved);
+	end_call(d, relid, &saved);
 	PG_RETURN_VOID();
 }
 
@@ -1070,7 +1072,7 @@ tk_remove_table(PG_FUNCTION_ARGS)
 				(errcode(ERRCODE_UNDEFINED_OBJECT),
 				 errmsg("table %s is not part of pipeline \"%s\"", tk_qualified_name(relid), d->name)));
 	tk_forget_copy(d, relid);
-	end_call(d, &saved);
+	end_call(d, relid, &saved);
 	PG_RETURN_VOID();
 }
 
@@ -1168,7 +1170,7 @@ tk_set_table(PG_FUNCTION_ARGS)
 	before = load_options(d, relid, false);
 	if (before == NULL && owned && change_kept_masks(d, relid, change))
 	{
-		end_call(d, &saved);
+		end_call(d, relid, &saved);
 		PG_RETURN_VOID();
 	}
 	if (before == NULL && owned && tk_masks_partitions(d, relid, change))
@@ -1196,6 +1198,6 @@ tk_set_table(PG_FUNCTION_ARGS)
 	tk_check_default_keys(d, relid);
 	if (changes_records(before, stored, change))
 		tk_follow_options(d, relid);
-	end_call(d, &saved);
+	end_call(d, relid, &saved);
 	PG_RETURN_VOID();
 }

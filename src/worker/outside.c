@@ -30,6 +30,7 @@
 #include "emit/skips.h"
 #include "emit/topics.h"
 #include "emit/transaction.h"
+#include "emit/warn.h"
 #include "protocol/committable.h"
 #include "protocol/outside.h"
 #include "protocol/pool.h"
@@ -293,6 +294,7 @@ tk_read_wal(uint64_t limit)
 	{
 		case TK_WAL_RECORD:
 			tk_snapshot_note_repeated();
+			tk_store_noted_warnings();
 			break;
 		case TK_WAL_DRY:
 			return false;
@@ -712,7 +714,10 @@ tk_begin_running(void)
 bool
 tk_copy_rows(long *timeout)
 {
-	return tk_scan_tables(timeout);
+	bool		copied = tk_scan_tables(timeout);
+
+	tk_store_noted_warnings();
+	return copied;
 }
 
 bool

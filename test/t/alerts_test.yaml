@@ -18,12 +18,15 @@ tests:
         values: 1e11x60
       - series: transactional_kafka_dead_letters_total{datname="app", pipeline="shop", instance="db1"}
         values: 7x60
+      - series: transactional_kafka_warnings{datname="app", pipeline="shop", instance="db1"}
+        values: 0x26 1x2 0x30
     alert_rule_test: &silent
       - { eval_time: 30m, alertname: KafkaPipelineBehind }
       - { eval_time: 30m, alertname: KafkaPipelineStopped }
       - { eval_time: 30m, alertname: KafkaPipelineRetainsWal }
       - { eval_time: 30m, alertname: KafkaPipelineMayLoseSlot }
       - { eval_time: 30m, alertname: KafkaPipelineDeadLetters }
+      - { eval_time: 30m, alertname: KafkaTopicMayDiffer }
       - { eval_time: 30m, alertname: KafkaPipelinesNotMonitored }
       - { eval_time: 30m, alertname: KafkaFailoverUnsafe }
 
@@ -121,6 +124,22 @@ tests:
                 db1, SELECT * FROM kafka.skipped WHERE pipeline = 'shop' lists those that Kafka
                 has refused. Correct the cause, then kafka.resync() copies the rows of their tables again.
       - { eval_time: 40m, alertname: KafkaPipelineDeadLetters }
+
+  # A warning that no resync settles
+  - interval: 1m
+    input_series:
+      - series: transactional_kafka_warnings{datname="app", pipeline="shop", instance="db1"}
+        values: 1x10
+    alert_rule_test:
+      - eval_time: 6m
+        alertname: KafkaTopicMayDiffer
+        exp_alerts:
+          - exp_labels: { severity: warning, datname: app, pipeline: shop, instance: db1 }
+            exp_annotations:
+              summary: A topic of pipeline shop may differ from its table
+              description: >-
+                In database app of db1, SELECT * FROM kafka.warnings WHERE
+                pipeline = 'shop' says why, and what to do.
 
   # No exporter, and a standby without a setting
   - interval: 1m

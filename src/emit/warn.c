@@ -1,0 +1,120 @@
+/*
+ * warn.c
+ *	  Warnings that the worker finds while it decodes: see warn.h.
+ *
+ * The first warning for a table is stored before the next WAL record is read, and so before Kafka commits its change.
+ * Storing empties the catalog caches, so repetitions wait for a second.  They only keep a snapshot or a dismissal in
+ * between from settling the warning.
+ */
+#include "postgres.h"
+
+#include "utils/hsearch.h"
+#include "utils/memutils.h"
+
+#include "emit/warn.h"
+#include "protocol/pipeline.h"
+#include "server/clock.h"
+#include "server/leaves.h"
+#include "server/relatives.h"
+#include "sql/sent.h"
+
+#define REPEAT_US INT64CONST(1000000)
+
+typedef struct NotedKey
+{
+	Oid			member;
+	TkWarningKind kind;
+} NotedKey;
+
+typedef struct Noted
+{
+	NotedKey	key;
+	TkWarning  *warning;		/* in noted_context; NULL: it is stored */
+} Noted;
+
+static HTAB *known = NULL;
+static MemoryContext noted_context = NULL;
+static List *unstored = NIL;	/* of Noted */
+static int64 due_us = 0;
+
+bool
+tk_is_warning_noted(TkWarningKind kind, Oid member)
+{
+	NotedKey	key = {member, kind};
+	const Noted *noted = known != NULL ? hash_search(known, &key, HASH_FIND, NULL) : NULL;
+
+	return noted != NULL && noted->warning != NULL;
+}
+
+void
+tk_warn_later(TkWarningKind kind, Oid member, const char *reason, const char *hint)
+{
+	NotedKey	key = {member, kind};
+	MemoryContext caller;
+	Noted	   *noted;
+	bool		found;
+
+	Assert(tk_warning_remedy(kind) != TK_REMEDY_DEFINITION);
+	if (known == NULL)
+	{
+		HASHCTL		control = {.keysize = sizeof(NotedKey),.entrysize = sizeof(Noted)};
+
+		noted_context = AllocSetContextCreate(TopMemoryContext, "transactional_kafka warnings", ALLOCSET_SMALL_SIZES);
+		known = hash_create("transactional_kafka warnings", 16, &control, HASH_ELEM | HASH_BLOBS);
+	}
+	noted = hash_search(known, &key, HASH_ENTER, &found);
+	if (found && noted->warning != NULL)
+		return;
+	if (!found)
+		due_us = 0;
+	caller = MemoryContextSwitchTo(noted_context);
+	noted->warning = palloc0(sizeof(TkWarning));
+	noted->warning->kind = kind;
+	noted->warning->reason = pstrdup(reason);
+	noted->warning->hint = hint != NULL ? pstrdup(hint) : NULL;
+	unstored = lappend(unstored, noted);
+	MemoryContextSwitchTo(caller);
+}
+
+/* The table may have left the pipeline since the change. */
+static void
+store_warning(TkWarning *warning, Oid member)
+{
+	const TkDefinition *d = tk_pipeline->definition;
+	ListCell   *lc;
+
+	if (tk_warning_remedy(warning->kind) == TK_REMEDY_RESYNC)
+		warning->members = tk_leaves_of(member);
+	foreach(lc, tk_find_sent_tables(d, tk_tables_above(list_make1_oid(member))))
+	{
+		const TkSentTable *table = (const TkSentTable *) lfirst(lc);
+
+		warning->table = table->relid;
+		if ((table->entry->ignored_warnings & TK_WARNING_BIT(warning->kind)) == 0 && tk_sends_rows_of(table, member) &&
+			tk_store_warning(d, warning))
+			tk_report_warning(d, warning);
+	}
+}
+
+void
+tk_store_noted_warnings(void)
+{
+	MemoryContext caller = CurrentMemoryContext;
+	ListCell   *lc;
+
+	if (likely(unstored == NIL) || tk_now_us() < due_us)
+		return;
+	tk_transaction_begin();
+	foreach(lc, unstored)
+	{
+		Noted	   *noted = (Noted *) lfirst(lc);
+
+		store_warning(noted->warning, noted->key.member);
+		noted->warning = NULL;
+	}
+	tk_transaction_commit();
+	MemoryContextSwitchTo(caller);
+	unstored = NIL;
+	MemoryContextReset(noted_context);
+	due_us = tk_now_us() + REPEAT_US;
+}

@@ -1,0 +1,24 @@
+/*
+ * warn.h
+ *	  Warnings that the worker finds while it decodes, when it can't write to tables.
+ */
+#ifndef TK_WARN_H
+#define TK_WARN_H
+
+#include "postgres.h"
+
+#include "server/warnings.h"
+
+/*
+ * Notes a warning about a table, or a partition of the one that is sent.  reason: like an errmsg(), in the database's
+ * encoding.  hint: NULL for the usual one.  Both are copied.
+ */
+extern void tk_warn_later(TkWarningKind kind, Oid member, const char *reason, const char *hint);
+
+/* Is this one noted already?  Then a caller with many rows can save making the reason. */
+extern bool tk_is_warning_noted(TkWarningKind kind, Oid member);
+
+/* Stores what was noted, at most once a second.  To be called outside of transactions. */
+extern void tk_store_noted_warnings(void);
+
+#endif							/* TK_WARN_H */

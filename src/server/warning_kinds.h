@@ -1,0 +1,46 @@
+/*
+ * warning_kinds.h
+ *	  The ways in which a topic can come to differ from its table, and what settles each.
+ */
+#ifndef TK_WARNING_KINDS_H
+#define TK_WARNING_KINDS_H
+
+typedef enum TkRemedy
+{
+	TK_REMEDY_RESYNC,			/* The topic lacks rows or values.  A snapshot that begins later brings them. */
+	TK_REMEDY_NEW_TOPIC,		/* The topic may have keys that the table lacks, and no snapshot removes those. */
+	TK_REMEDY_DEFINITION		/* It holds while the table or its options are as they are: see sql/review.h. */
+} TkRemedy;
+
+/* The names are stored in kafka.warning, and users write them in options.  doc/warnings.md explains each. */
+#define TK_WARNING_KINDS \
+	X(TRUNCATED, "truncated", TK_REMEDY_NEW_TOPIC) \
+	X(PARTITION_REMOVED, "partition_removed", TK_REMEDY_NEW_TOPIC) \
+	X(UNLOGGED, "unlogged", TK_REMEDY_NEW_TOPIC) \
+	X(SKIPPED, "skipped", TK_REMEDY_NEW_TOPIC) \
+	X(ROWS_MISSING, "rows_missing", TK_REMEDY_RESYNC) \
+	X(REWRITTEN, "rewritten", TK_REMEDY_RESYNC) \
+	X(COLUMN_ADDED, "column_added", TK_REMEDY_RESYNC) \
+	X(LABEL_RENAMED, "label_renamed", TK_REMEDY_RESYNC) \
+	X(INVALID_BYTES, "invalid_bytes", TK_REMEDY_RESYNC) \
+	X(VALUE_MISSING, "value_missing", TK_REMEDY_RESYNC) \
+	X(PARTITION_NOT_SENT, "partition_not_sent", TK_REMEDY_DEFINITION)
+
+typedef enum TkWarningKind
+{
+#define X(id, name, remedy) TK_WARNING_##id,
+	TK_WARNING_KINDS
+#undef X
+	TK_NUM_WARNING_KINDS
+} TkWarningKind;
+
+/* A set of kinds is a uint64 with these bits. */
+#define TK_WARNING_BIT(kind) (UINT64CONST(1) << (kind))
+
+extern const char *tk_warning_name(TkWarningKind kind);
+extern TkRemedy tk_warning_remedy(TkWarningKind kind);
+
+/* Raises an error for an unknown name. */
+extern TkWarningKind tk_find_warning_kind(const char *name);
+
+#endif							/* TK_WARNING_KINDS_H */

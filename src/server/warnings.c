@@ -1,0 +1,255 @@
+/*
+ * warnings.c
+ *	  The table kafka.warning: see warnings.h.
+ *
+ * It has a row for each member of a table, and the view shows one for each table and kind.  The application's DDL writes
+ * here, and must neither wait nor fail because of that.  So the table has no key, rows that another transaction has locked
+ * are left alone, and statements see what has committed whatever the isolation level is.  At worst a row is there twice.
+ */
+#include "postgres.h"
+
+#include "access/xact.h"
+#include "catalog/pg_type.h"
+#include "executor/spi.h"
+#include "miscadmin.h"
+#include "utils/array.h"
+#include "utils/builtins.h"
+#include "utils/lsyscache.h"
+#include "utils/timestamp.h"
+
+#include "records/route.h"
+#include "server/leaves.h"
+#include "server/members.h"
+#include "server/oids.h"
+#include "server/warnings.h"
+
+/* The condition for the rows of pipeline $1 that fulfil another one, and that nobody else has locked */
+#define UNLOCKED(condition) \
+	"ctid = ANY (ARRAY(SELECT ctid FROM kafka.warning WHERE pipeline_id = $1 AND " condition " FOR UPDATE SKIP LOCKED))"
+
+/* This transaction may have changed the number of warnings. */
+static bool count_changes = false;
+
+/* A scout counts them for kafka.metrics, which shows all databases, and paused pipelines too. */
+static void
+recount_after_commit(XactEvent event, void *arg)
+{
+	if (event == XACT_EVENT_COMMIT && count_changes)
+		tk_request_scout(MyDatabaseId);
+	if (event == XACT_EVENT_COMMIT || event == XACT_EVENT_ABORT || event == XACT_EVENT_PREPARE)
+		count_changes = false;
+}
+
+void
+tk_warnings_init(void)
+{
+	RegisterXactCallback(recount_after_commit, NULL);
+}
+
+static bool
+has_catalog(void)
+{
+	return !IsBinaryUpgrade && OidIsValid(tk_own_table("warning"));
+}
+
+static Datum
+make_kind_array(uint64 kinds)
+{
+	Datum		names[TK_NUM_WARNING_KINDS];
+	int			n = 0;
+
+	for (int kind = 0; kind < TK_NUM_WARNING_KINDS; kind++)
+	{
+		if ((kinds & TK_WARNING_BIT(kind)) != 0)
+			names[n++] = CStringGetTextDatum(tk_warning_name((TkWarningKind) kind));
+	}
+	return PointerGetDatum(construct_array(names, n, TEXTOID, -1, false, TYPALIGN_INT));
+}
+
+static Datum
+make_remedy_array(TkRemedy remedy)
+{
+	uint64		kinds = 0;
+
+	for (int kind = 0; kind < TK_NUM_WARNING_KINDS; kind++)
+	{
+		if (tk_warning_remedy((TkWarningKind) kind) == remedy)
+			kinds |= TK_WARNING_BIT(kind);
+	}
+	return make_kind_array(kinds);
+}
+
+static void
+remove_rows(TkStatement *statement, Datum *values)
+{
+	if (has_catalog() && tk_execute_latest(statement, values) > 0)
+		count_changes = true;
+}
+
+/* Returns the table's topic as a text, which is empty if it has none. */
+static Datum
+find_topic(const TkDefinition *d, Oid table)
+{
+	const TkTableEntry *entry = tk_load_table_entry(d, table);
+	char	   *name = get_rel_name(table);
+	char	   *schema = name != NULL ? get_namespace_name(get_rel_namespace(table)) : NULL;
+	char		topic[TK_TOPIC_MAX + 1];
+
+	if (schema == NULL ||
+		tk_route_topic(d->name, tk_to_utf8(schema), tk_to_utf8(name), entry ? entry->settings.topic : NULL, topic) != NULL)
+		topic[0] = '\0';
+	return CStringGetTextDatum(topic);
+}
+
+const char *
+tk_warning_hint(const TkDefinition *d, const TkWarning *warning)
+{
+	const char *arguments;
+
+	if (warning->hint != NULL)
+		return warning->hint;
+	Assert(tk_warning_remedy(warning->kind) != TK_REMEDY_DEFINITION);
+	arguments = psprintf("%s, %s", quote_literal_cstr(d->name), quote_literal_cstr(tk_qualified_name(warning->table)));
+	if (tk_warning_remedy(warning->kind) == TK_REMEDY_RESYNC)
+		return psprintf("SELECT kafka.resync(%s) sends the rows as they are now.", arguments);
+	return psprintf("Give the table a new topic and resync it, or accept the difference: SELECT kafka.dismiss_warnings(%s).",
+					arguments);
+}
+
+void
+tk_report_warning(const TkDefinition *d, const TkWarning *warning)
+{
+	ereport(WARNING,
+			(errmsg("pipeline \"%s\": %s", d->name, warning->reason),
+			 errhint("%s", tk_warning_hint(d, warning))));
+}
+
+static List *
+list_members(const TkWarning *warning)
+{
+	if (warning->members != NIL)
+		return warning->members;
+	if (tk_warning_remedy(warning->kind) == TK_REMEDY_RESYNC)
+		return tk_leaves_of(warning->table);
+	return list_make1_oid(warning->table);
+}
+
+/* A row replaces the member's earlier one, so a table that is truncated every minute has only one. */
+bool
+tk_store_warning(const TkDefinition *d, const TkWarning *warning)
+{
+	static TkStatement store = {
+		"WITH known AS (SELECT dismissed FROM kafka.warning WHERE pipeline_id = $1 AND \"table\" = $2 AND kind = $3 LIMIT 1), "
+		"old AS (DELETE FROM kafka.warning WHERE " UNLOCKED("member = ANY ($4) AND \"table\" = $2 AND kind = $3")
+		" RETURNING since) "
+		"INSERT INTO kafka.warning (pipeline_id, \"table\", kind, member, topic, reason, hint, since, latest, dismissed) "
+		"SELECT $1, $2, $3, pg_catalog.unnest($4), $5, $6, $7, coalesce((SELECT pg_catalog.min(since) FROM old), $8), $8, "
+		"coalesce((TABLE known), false) RETURNING NOT EXISTS (TABLE known)",
+		8, {INT4OID, OIDOID, TEXTOID, OIDARRAYOID, TEXTOID, TEXTOID, TEXTOID, TIMESTAMPTZOID}, NULL
+	};
+	Datum		values[8] = {Int32GetDatum(d->pipeline_id), ObjectIdGetDatum(warning->table)};
+	bool		isnull;
+	bool		is_new;
+
+	if (!has_catalog())
+		return false;
+	values[2] = CStringGetTextDatum(tk_warning_name(warning->kind));
+	values[3] = tk_make_oid_array(list_members(warning));
+	values[4] = find_topic(d, warning->table);
+	values[5] = CStringGetTextDatum(warning->reason);
+	values[6] = CStringGetTextDatum(tk_warning_hint(d, warning));
+	values[7] = TimestampTzGetDatum(GetCurrentTimestamp());
+	is_new = tk_execute_latest(&store, values) > 0 &&
+		DatumGetBool(SPI_getbinval(SPI_tuptable->vals[0], SPI_tuptable->tupdesc, 1, &isnull));
+	count_changes |= is_new;
+	return is_new;
+}
+
+void
+tk_warn(const TkDefinition *d, const TkWarning *warning)
+{
+	const TkTableEntry *entry = tk_load_table_entry(d, warning->table);
+
+	Assert(tk_warning_remedy(warning->kind) != TK_REMEDY_DEFINITION);
+	if (entry != NULL && (entry->ignored_warnings & TK_WARNING_BIT(warning->kind)) != 0)
+		return;
+	tk_report_warning(d, warning);
+	(void) tk_store_warning(d, warning);
+}
+
+/* The command that causes a warning has locked the table by then, so a snapshot that begins later sees its result. */
+void
+tk_settle_warnings(const TkDefinition *d, Oid leaf, TimestampTz began_at)
+{
+	static TkStatement settle = {
+		"DELETE FROM kafka.warning WHERE " UNLOCKED("member = $2 AND kind = ANY ($3) AND latest <= $4"),
+		4, {INT4OID, OIDOID, TEXTARRAYOID, TIMESTAMPTZOID}, NULL
+	};
+	Datum		values[4] = {Int32GetDatum(d->pipeline_id), ObjectIdGetDatum(leaf), make_remedy_array(TK_REMEDY_RESYNC),
+	TimestampTzGetDatum(began_at)};
+
+	remove_rows(&settle, values);
+}
+
+void
+tk_withdraw_warnings(const TkDefinition *d, Oid table, uint64 kinds, const List *members)
+{
+	static TkStatement of_table = {
+		"DELETE FROM kafka.warning WHERE " UNLOCKED("\"table\" = $2 AND kind = ANY ($3)"),
+		3, {INT4OID, OIDOID, TEXTARRAYOID}, NULL
+	};
+	static TkStatement of_members = {
+		"DELETE FROM kafka.warning WHERE " UNLOCKED("member = ANY ($4) AND \"table\" = $2 AND kind = ANY ($3)"),
+		4, {INT4OID, OIDOID, TEXTARRAYOID, OIDARRAYOID}, NULL
+	};
+	Datum		values[4] = {Int32GetDatum(d->pipeline_id), ObjectIdGetDatum(table), make_kind_array(kinds),
+	tk_make_oid_array(members)};
+
+	remove_rows(members == NIL ? &of_table : &of_members, values);
+}
+
+void
+tk_settle_old_topics(const TkDefinition *d, Oid table)
+{
+	static TkStatement settle = {
+		"DELETE FROM kafka.warning WHERE " UNLOCKED("\"table\" = $2 AND kind = ANY ($3) AND topic <> $4"),
+		4, {INT4OID, OIDOID, TEXTARRAYOID, TEXTOID}, NULL
+	};
+	Datum		values[4] = {Int32GetDatum(d->pipeline_id), ObjectIdGetDatum(table),
+	make_remedy_array(TK_REMEDY_NEW_TOPIC), find_topic(d, table)};
+
+	remove_rows(&settle, values);
+}
+
+void
+tk_forget_warnings(const TkDefinition *d, const List *relids)
+{
+	static TkStatement forget = {
+		"DELETE FROM kafka.warning WHERE "
+		UNLOCKED("(\"table\" = ANY ($2) OR member = ANY ($2)) AND (kind <> ALL ($3) OR latest < pg_catalog.now())"),
+		3, {INT4OID, OIDARRAYOID, TEXTARRAYOID}, NULL
+	};
+	Datum		values[3] = {Int32GetDatum(d->pipeline_id), tk_make_oid_array(relids),
+	make_remedy_array(TK_REMEDY_NEW_TOPIC)};
+
+	remove_rows(&forget, values);
+}
+
+/* The rows of a condition stay, or the next review would find it anew. */
+int64
+tk_dismiss_warnings(const TkDefinition *d, Oid table, uint64 kinds)
+{
+	static TkStatement dismiss = {
+		"WITH events AS (DELETE FROM kafka.warning WHERE "
+		UNLOCKED("$2 IN (0, \"table\") AND kind = ANY ($3) AND kind <> ALL ($4)") " RETURNING \"table\", kind), "
+		"conditions AS (UPDATE kafka.warning SET dismissed = true WHERE "
+		UNLOCKED("$2 IN (0, \"table\") AND kind = ANY ($3) AND kind = ANY ($4) AND NOT dismissed")
+		" RETURNING \"table\", kind) TABLE events UNION TABLE conditions",
+		4, {INT4OID, OIDOID, TEXTARRAYOID, TEXTARRAYOID}, NULL
+	};
+	Datum		values[4] = {Int32GetDatum(d->pipeline_id), ObjectIdGetDatum(table), make_kind_array(kinds),
+	make_remedy_array(TK_REMEDY_DEFINITION)};
+
+	count_changes = true;
+	return (int64) tk_execute_latest(&dismiss, values);
+}

@@ -1,0 +1,379 @@
+/*
+ * ddl_notes.c
+ *	  Notes what a command does to tables, and has that reported at its end.
+ *
+ * Hooks take the notes, because they can't be disabled as event triggers can, and because they come while the rows can still
+ * be seen: a table without rows loses nothing.  What concerns which pipeline is found out once for the whole command.
+ */
+#include "postgres.h"
+
+#include "access/xact.h"
+#include "catalog/index.h"
+#include "catalog/namespace.h"
+#include "catalog/pg_class.h"
+#include "catalog/pg_inherits.h"
+#include "catalog/pg_type.h"
+#include "commands/extension.h"
+#include "executor/spi.h"
+#include "miscadmin.h"
+#include "nodes/makefuncs.h"
+#include "parser/parse_type.h"
+#include "storage/lmgr.h"
+#include "utils/acl.h"
+#include "utils/lsyscache.h"
+#include "utils/memutils.h"
+#include "utils/snapmgr.h"
+
+#include "server/leaves.h"
+#include "server/members.h"
+#include "server/oids.h"
+#include "server/relatives.h"
+#include "sql/ddl_notes.h"
+#include "sql/eventless.h"
+#include "sql/review.h"
+
+/* What the current command has done */
+typedef struct Notes
+{
+	List	   *events;			/* of TkEventless */
+	List	   *truncated;		/* OIDs, also of tables without rows */
+	List	   *changed;		/* OIDs of relations that were created or altered */
+	List	   *dropped;
+	List	   *moved;			/* OIDs of tables that have got or lost a parent ... */
+	List	   *parents;		/* ... and of that parent */
+} Notes;
+
+static Notes notes;
+static MemoryContext notes_context = NULL;	/* NULL: there are none */
+static SubTransactionId noted_in;
+
+static void
+forget_notes(void)
+{
+	if (notes_context != NULL)
+		MemoryContextDelete(notes_context);
+	notes_context = NULL;
+	memset(&notes, 0, sizeof(notes));
+}
+
+static void
+end_transaction(XactEvent event, void *arg)
+{
+	if (event == XACT_EVENT_COMMIT || event == XACT_EVENT_ABORT || event == XACT_EVENT_PREPARE)
+		forget_notes();
+}
+
+static void
+end_subtransaction(SubXactEvent event, SubTransactionId id, SubTransactionId parent, void *arg)
+{
+	if (event == SUBXACT_EVENT_ABORT_SUB && noted_in >= id)
+		forget_notes();
+}
+
+void
+tk_ddl_notes_init(void)
+{
+	RegisterXactCallback(end_transaction, NULL);
+	RegisterSubXactCallback(end_subtransaction, NULL);
+}
+
+static MemoryContext
+switch_to_notes(void)
+{
+	if (notes_context == NULL)
+	{
+		notes_context = AllocSetContextCreate(TopMemoryContext, "transactional_kafka DDL", ALLOCSET_SMALL_SIZES);
+		noted_in = GetCurrentSubTransactionId();
+	}
+	return MemoryContextSwitchTo(notes_context);
+}
+
+static void
+note_oid(List **list, Oid oid)
+{
+	MemoryContext caller = switch_to_notes();
+
+	*list = lappend_oid(*list, oid);
+	MemoryContextSwitchTo(caller);
+}
+
+static bool
+is_watching(void)
+{
+	return tk_shared != NULL && !IsBinaryUpgrade && OidIsValid(tk_own_table("warning"));
+}
+
+static bool
+is_lasting_table(Oid relid)
+{
+	char		kind = get_rel_relkind(relid);
+
+	return (kind == RELKIND_RELATION || kind == RELKIND_PARTITIONED_TABLE || kind == RELKIND_FOREIGN_TABLE) &&
+		get_rel_persistence(relid) != RELPERSISTENCE_TEMP;
+}
+
+/* above: the lowest table among whose rows the table's count */
+static void
+note_event(TkWarningKind kind, Oid relid, Oid above)
+{
+	MemoryContext caller = switch_to_notes();
+	TkEventless *event = palloc(sizeof(TkEventless));
+
+	event->kind = kind;
+	event->relid = relid;
+	event->name = tk_qualified_name(relid);
+	event->above = tk_tables_above(list_make1_oid(above));
+	notes.events = lappend(notes.events, event);
+	MemoryContextSwitchTo(caller);
+}
+
+static bool
+is_logged_leaf(Oid relid)
+{
+	return get_rel_relkind(relid) == RELKIND_RELATION && get_rel_persistence(relid) == RELPERSISTENCE_PERMANENT;
+}
+
+void
+tk_note_eventless(TkWarningKind kind, Oid relid)
+{
+	if (is_watching() && is_logged_leaf(relid) && tk_has_rows(relid))
+		note_event(kind, relid, relid);
+}
+
+/*
+ * The hook comes before TRUNCATE locks a table that the statement names, and others could still add rows.  So that lock is
+ * taken here.  Waiting for it is left to the command, which looks up the name again afterwards.
+ */
+static void
+note_truncation(Oid relid)
+{
+	note_oid(&notes.truncated, relid);
+	if (!is_logged_leaf(relid))
+		return;
+	if ((pg_class_aclcheck(relid, GetUserId(), ACL_TRUNCATE) == ACLCHECK_OK &&
+		 !ConditionalLockRelationOid(relid, AccessExclusiveLock)) || tk_has_rows(relid))
+		note_event(TK_WARNING_TRUNCATED, relid, relid);
+}
+
+static void
+note_drop(Oid relid, int column)
+{
+	if (column != 0)
+		note_oid(&notes.changed, relid);
+	else
+	{
+		note_oid(&notes.dropped, relid);
+		if (has_superclass(relid))
+			tk_note_eventless(TK_WARNING_PARTITION_REMOVED, relid);
+	}
+}
+
+void
+tk_watch_object_access(ObjectAccessType access, Oid class, Oid object, int column, const void *arg)
+{
+	char		kind;
+
+	if (class == InheritsRelationId && access == OAT_POST_ALTER)
+	{
+		note_oid(&notes.moved, object);
+		note_oid(&notes.parents, ((const ObjectAccessPostAlter *) arg)->auxiliary_id);
+	}
+	if (class != RelationRelationId)
+		return;
+	if (access == OAT_POST_CREATE || access == OAT_POST_ALTER)
+		note_oid(&notes.changed, object);
+	if (access != OAT_DROP && access != OAT_TRUNCATE)
+		return;
+	kind = get_rel_relkind(object);
+	if (kind == RELKIND_INDEX || kind == RELKIND_PARTITIONED_INDEX)
+		note_oid(&notes.changed, IndexGetRelation(object, true));
+	else if (!is_lasting_table(object) || !is_watching())
+		return;
+	else if (access == OAT_TRUNCATE)
+		note_truncation(object);
+	else
+		note_drop(object, column);
+}
+
+/* No hook tells of REPLICA IDENTITY.  A command about one partition must not have all others reviewed. */
+static void
+note_altered_table(const AlterTableStmt * stmt)
+{
+	ListCell   *lc;
+
+	foreach(lc, stmt->cmds)
+	{
+		if (lfirst_node(AlterTableCmd, lc)->subtype == AT_ReplicaIdentity)
+			note_oid(&notes.changed, RangeVarGetRelid(stmt->relation, NoLock, true));
+	}
+}
+
+/* The type may lie within arrays, domains, ranges and composite types. */
+static void
+note_renamed_label(const AlterEnumStmt * stmt)
+{
+	static TkStatement find = {
+		"WITH RECURSIVE users(type, rel) AS (SELECT $1, 0::oid UNION "
+		"SELECT coalesce(c.reltype, d.objid), coalesce(c.oid, 0) FROM users u JOIN pg_catalog.pg_depend d "
+		"ON d.refclassid = 'pg_catalog.pg_type'::pg_catalog.regclass AND d.refobjid = u.type "
+		"LEFT JOIN pg_catalog.pg_class c ON d.classid = c.tableoid AND c.oid = d.objid "
+		"WHERE c.oid IS NOT NULL OR d.classid = d.refclassid) SELECT rel FROM users", 1, {OIDOID}, NULL
+	};
+	Datum		type = ObjectIdGetDatum(typenameTypeId(NULL, makeTypeNameFromNameList(stmt->typeName)));
+	Privileged	saved;
+	ListCell   *lc;
+
+	SPI_connect();
+	tk_begin_privileged(&saved);
+	(void) tk_execute(&find, &type, NULL, false);
+	foreach(lc, tk_result_oids())
+		tk_note_eventless(TK_WARNING_LABEL_RENAMED, lfirst_oid(lc));
+	tk_end_privileged(&saved);
+	SPI_finish();
+}
+
+/* The catalog tells by now whether a table has got its parent or lost it. */
+static bool
+is_below(Oid relid, Oid parent)
+{
+	return tk_oid_set_has(tk_tables_above(list_make1_oid(relid)), parent);
+}
+
+static void
+note_moves(void)
+{
+	ListCell   *child;
+	ListCell   *parent;
+	ListCell   *lc;
+
+	forboth(child, notes.moved, parent, notes.parents)
+	{
+		bool		attached = is_below(lfirst_oid(child), lfirst_oid(parent));
+
+		note_oid(&notes.changed, lfirst_oid(child));
+		foreach(lc, tk_tables_below(list_make1_oid(lfirst_oid(child))))
+		{
+			if (is_logged_leaf(lfirst_oid(lc)) && tk_has_rows(lfirst_oid(lc)))
+				note_event(attached ? TK_WARNING_ROWS_MISSING : TK_WARNING_PARTITION_REMOVED, lfirst_oid(lc),
+						   lfirst_oid(parent));
+		}
+	}
+}
+
+static void
+note_statement(const Node *stmt)
+{
+	if (IsA(stmt, AlterTableStmt))
+		note_altered_table((const AlterTableStmt *) stmt);
+	else if (IsA(stmt, IndexStmt))	/* With CONCURRENTLY the hook was called in an earlier transaction. */
+		note_oid(&notes.changed, RangeVarGetRelid(((const IndexStmt *) stmt)->relation, NoLock, true));
+	else if (IsA(stmt, AlterEnumStmt) && ((const AlterEnumStmt *) stmt)->oldVal != NULL && is_watching())
+		note_renamed_label((const AlterEnumStmt *) stmt);
+}
+
+/* Returns the set of tables among the relations, and of those whose indexes are among them. */
+static List *
+find_changed_tables(const List *relids)
+{
+	List	   *tables = NIL;
+	const ListCell *lc;
+
+	foreach(lc, relids)
+	{
+		char		kind = get_rel_relkind(lfirst_oid(lc));
+		Oid			table = kind == RELKIND_INDEX || kind == RELKIND_PARTITIONED_INDEX ?
+			IndexGetRelation(lfirst_oid(lc), true) : lfirst_oid(lc);
+
+		if (is_lasting_table(table))
+			tables = lappend_oid(tables, table);
+	}
+	return tk_make_oid_set(tables);
+}
+
+/* What was said of a partition doesn't hold for its former parent any more. */
+static void
+forget_detached(const TkDefinition *d, const Notes *taken)
+{
+	const ListCell *child;
+	const ListCell *parent;
+	ListCell   *lc;
+
+	forboth(child, taken->moved, parent, taken->parents)
+	{
+		foreach(lc, tk_tables_above(list_make1_oid(lfirst_oid(parent))))
+		{
+			if (!is_below(lfirst_oid(child), lfirst_oid(lc)))
+				tk_withdraw_warnings(d, lfirst_oid(lc), PG_UINT64_MAX, tk_tables_below(list_make1_oid(lfirst_oid(child))));
+		}
+	}
+}
+
+static void
+report_notes(const Notes *taken, const Node *stmt)
+{
+	const char *publication = stmt != NULL && IsA(stmt, AlterPublicationStmt) ?
+		((const AlterPublicationStmt *) stmt)->pubname : NULL;
+	Privileged	saved;
+	ListCell   *lc;
+
+	PushActiveSnapshot(GetTransactionSnapshot());
+	SPI_connect();
+	tk_begin_privileged(&saved);
+	foreach(lc, tk_definitions_at_home())
+	{
+		const TkDefinition *d = (const TkDefinition *) lfirst(lc);
+
+		if (taken->dropped != NIL)
+			tk_forget_warnings(d, taken->dropped);
+		forget_detached(d, taken);
+		if ((stmt != NULL && IsA(stmt, AlterExtensionStmt)) ||
+			(publication != NULL && d->publication != NULL && strcmp(publication, d->publication) == 0))
+			tk_review_pipeline(d);
+		else
+			tk_review_tables(d, taken->changed);
+		tk_warn_of_eventless(d, taken->events, taken->truncated);
+	}
+	tk_end_privileged(&saved);
+	SPI_finish();
+	PopActiveSnapshot();
+}
+
+static bool
+concerns_any_table(const Node *stmt)
+{
+	return stmt != NULL && (IsA(stmt, AlterExtensionStmt) || IsA(stmt, AlterPublicationStmt));
+}
+
+void
+tk_report_ddl(const Node *stmt)
+{
+	MemoryContext context;
+	MemoryContext caller;
+	Notes		taken;
+
+	if (stmt != NULL && IsA(stmt, TransactionStmt))
+		return;
+	if (stmt != NULL)
+		note_statement(stmt);
+
+	/* The script of an extension is reported as a whole, because our own tables may be incomplete until its end. */
+	if ((notes_context == NULL && !concerns_any_table(stmt)) || creating_extension)
+		return;
+	CommandCounterIncrement();
+	caller = switch_to_notes();
+	if (is_watching())
+		note_moves();
+	notes.changed = find_changed_tables(notes.changed);
+	notes.truncated = tk_make_oid_set(notes.truncated);
+	MemoryContextSwitchTo(caller);
+
+	taken = notes;
+	context = notes_context;
+	MemoryContextSetParent(context, caller);
+	notes_context = NULL;
+	forget_notes();
+	if ((taken.changed != NIL || taken.dropped != NIL || taken.events != NIL || concerns_any_table(stmt)) && is_watching() &&
+		OidIsValid(tk_catalog_oid()))
+		report_notes(&taken, stmt);
+	MemoryContextDelete(context);
+}

@@ -1,0 +1,114 @@
+/*
+ * sent.c
+ *	  What a pipeline sends of a table, as a session sees it.
+ */
+#include "postgres.h"
+
+#include "access/genam.h"
+#include "access/relation.h"
+#include "catalog/pg_class.h"
+#include "storage/bufmgr.h"
+#include "storage/lmgr.h"
+#include "utils/builtins.h"
+#include "utils/lsyscache.h"
+#include "utils/rel.h"
+#include "utils/snapmgr.h"
+
+#include "server/leaves.h"
+#include "server/oids.h"
+#include "sql/sent.h"
+
+/* A larger table is taken to have rows, because DDL must not read all that VACUUM hasn't truncated. */
+#define SEARCHED_BLOCKS 1024
+
+static int
+published_operations(const TkDefinition *d)
+{
+	const Publication *publication = d->publication != NULL ? tk_publication(d->publication_oid) : NULL;
+
+	if (publication == NULL)
+		return TK_OP_INSERT | TK_OP_UPDATE | TK_OP_DELETE | TK_OP_TRUNCATE;
+	return (publication->pubactions.pubinsert ? TK_OP_INSERT : 0) | (publication->pubactions.pubupdate ? TK_OP_UPDATE : 0) |
+		(publication->pubactions.pubdelete ? TK_OP_DELETE : 0) | (publication->pubactions.pubtruncate ? TK_OP_TRUNCATE : 0);
+}
+
+TkSentTable *
+tk_make_sent_table(const TkDefinition *d, const TkPipelineOptions *options, Oid relid, const TkTableEntry *entry)
+{
+	TkSentTable *table = palloc(sizeof(TkSentTable));
+
+	if (options == NULL)
+		options = tk_parse_pipeline_options(d->raw_options, psprintf("pipeline \"%s\"", d->name));
+	if (entry == NULL)
+		entry = tk_make_table_entry(relid, DatumGetJsonbP(DirectFunctionCall1(jsonb_in, CStringGetDatum("{}"))), d->name);
+	table->d = d;
+	table->options = options;
+	table->relid = relid;
+	table->entry = entry;
+	table->operations = (entry->operations != 0 ? entry->operations : options->operations) & published_operations(d);
+	return table;
+}
+
+List *
+tk_find_sent_tables(const TkDefinition *d, const List *relids)
+{
+	const TkPipelineOptions *options = NULL;
+	List	   *published = NIL;
+	List	   *entries;
+	List	   *result = NIL;
+	const ListCell *lc;
+
+	foreach(lc, relids)
+	{
+		if (tk_publishes_table(d, lfirst_oid(lc)))
+			published = lappend_oid(published, lfirst_oid(lc));
+	}
+	entries = published != NIL ? tk_load_table_entries(d, published) : NIL;
+	foreach(lc, published)
+	{
+		TkSentTable *table = tk_make_sent_table(d, options, lfirst_oid(lc), tk_find_table_entry(entries, lfirst_oid(lc)));
+
+		options = table->options;
+		result = lappend(result, table);
+	}
+	return result;
+}
+
+bool
+tk_sends_rows_of(const TkSentTable *table, Oid member)
+{
+	return member == table->relid || get_rel_relkind(table->relid) == RELKIND_PARTITIONED_TABLE;
+}
+
+List *
+tk_sent_leaves(const TkSentTable *table)
+{
+	return tk_make_oid_set(tk_leaves_of(table->relid));
+}
+
+bool
+tk_has_rows(Oid relid)
+{
+	Relation	rel;
+	bool		result;
+
+	if (get_rel_relkind(relid) != RELKIND_RELATION)
+		return false;
+	if (!ConditionalLockRelationOid(relid, AccessShareLock))
+		return true;
+	rel = try_relation_open(relid, NoLock);
+	result = rel != NULL && RelationGetNumberOfBlocks(rel) > 0;
+	if (result && RelationGetNumberOfBlocks(rel) <= SEARCHED_BLOCKS)
+	{
+		Snapshot	snapshot = RegisterSnapshot(GetLatestSnapshot());
+		SysScanDesc scan = systable_beginscan(rel, InvalidOid, false, snapshot, 0, NULL);
+
+		result = HeapTupleIsValid(systable_getnext(scan));
+		systable_endscan(scan);
+		UnregisterSnapshot(snapshot);
+	}
+	if (rel != NULL)
+		relation_close(rel, NoLock);
+	UnlockRelationOid(relid, AccessShareLock);
+	return result;
+}

@@ -1,0 +1,37 @@
+/*
+ * sent.h
+ *	  What a pipeline sends of a table, as a session sees it.
+ */
+#ifndef TK_SENT_H
+#define TK_SENT_H
+
+#include "postgres.h"
+
+#include "server/catalog.h"
+
+typedef struct TkSentTable
+{
+	const TkDefinition *d;		/* for kafka.check() it doesn't exist yet, and its pipeline_id is 0 */
+	const TkPipelineOptions *options;
+	Oid			relid;			/* it has the topic */
+	const TkTableEntry *entry;	/* its options; never NULL */
+	int			operations;		/* TK_OP_* bits that are published and sent */
+} TkSentTable;
+
+/* entry: NULL if the table has no options.  options: those of the pipeline, or NULL to have them parsed. */
+extern TkSentTable *tk_make_sent_table(const TkDefinition *d, const TkPipelineOptions *options, Oid relid,
+									   const TkTableEntry *entry);
+
+/* Returns those of a set of tables that the pipeline sends, as a List of TkSentTable.  Needs SPI and privileges. */
+extern List *tk_find_sent_tables(const TkDefinition *d, const List *relids);
+
+/* Do the rows of this table, which is the sent one or lies below it, go to the sent one's topic? */
+extern bool tk_sends_rows_of(const TkSentTable *table, Oid member);
+
+/* Returns the set of tables for which that is true. */
+extern List *tk_sent_leaves(const TkSentTable *table);
+
+/* Has the table itself any rows, by what has committed and what this transaction has written?  True in doubt. */
+extern bool tk_has_rows(Oid relid);
+
+#endif							/* TK_SENT_H */
