@@ -212,13 +212,14 @@ tk_wal_look_through(XLogRecPtr end, void (*visit) (XLogReaderState *record, void
 }
 
 void
-tk_wal_list_commits(XLogRecPtr from, XLogRecPtr to, void (*visit) (TransactionId xid, void *arg), void *arg)
+tk_wal_read_apart(XLogRecPtr from, XLogRecPtr to, bool (*visit) (XLogReaderState *record, void *arg), void *arg)
 {
 	XLogReaderState *reader = XLogReaderAllocate(wal_segment_size, NULL,
 												 XL_ROUTINE(.page_read = read_page,
 															.segment_open = wal_segment_open,
 															.segment_close = wal_segment_close), NULL);
 	char	   *problem = NULL;
+	TkWalResult result;
 
 	if (reader == NULL)
 		ereport(ERROR,
@@ -226,24 +227,62 @@ tk_wal_list_commits(XLogRecPtr from, XLogRecPtr to, void (*visit) (TransactionId
 				 errmsg("out of memory")));
 	read_limit = to;
 	XLogBeginRead(reader, tk_wal_next_record(from));
-	while (XLogReadRecord(reader, &problem) != NULL)
+	while ((result = tk_skip_large_messages(reader, NULL, to)) != TK_WAL_DRY)
 	{
-		uint8		info = XLogRecGetInfo(reader) & XLOG_XACT_OPMASK;
-		xl_xact_parsed_commit commit;
-
 		CHECK_FOR_INTERRUPTS();
-		if (XLogRecGetRmid(reader) != RM_XACT_ID || (info != XLOG_XACT_COMMIT && info != XLOG_XACT_COMMIT_PREPARED))
-			continue;
-		ParseCommitRecord(XLogRecGetInfo(reader), (xl_xact_commit *) XLogRecGetData(reader), &commit);
-		visit(info == XLOG_XACT_COMMIT_PREPARED ? commit.twophase_xid : XLogRecGetXid(reader), arg);
-		for (int i = 0; i < commit.nsubxacts; i++)
-			visit(commit.subxacts[i], arg);
+		if (result != TK_WAL_FORGERY && (XLogReadRecord(reader, &problem) == NULL || !visit(reader, arg)))
+			break;
 	}
 	if (problem != NULL)
 		ereport(ERROR,
 				(errcode(ERRCODE_DATA_CORRUPTED),
 				 errmsg("could not read WAL at " TK_LSN ": %s", LSN_FORMAT_ARGS(reader->EndRecPtr), problem)));
 	XLogReaderFree(reader);
+}
+
+typedef struct CommitVisitor
+{
+	void		(*visit) (TransactionId xid, void *arg);
+	void	   *arg;
+} CommitVisitor;
+
+static bool
+visit_commit(XLogReaderState *record, void *arg)
+{
+	const CommitVisitor *visitor = (const CommitVisitor *) arg;
+	uint8		info = XLogRecGetInfo(record) & XLOG_XACT_OPMASK;
+	xl_xact_parsed_commit commit;
+
+	if (XLogRecGetRmid(record) != RM_XACT_ID || (info != XLOG_XACT_COMMIT && info != XLOG_XACT_COMMIT_PREPARED))
+		return true;
+	ParseCommitRecord(XLogRecGetInfo(record), (xl_xact_commit *) XLogRecGetData(record), &commit);
+	visitor->visit(info == XLOG_XACT_COMMIT_PREPARED ? commit.twophase_xid : XLogRecGetXid(record), visitor->arg);
+	for (int i = 0; i < commit.nsubxacts; i++)
+		visitor->visit(commit.subxacts[i], visitor->arg);
+	return true;
+}
+
+void
+tk_wal_list_commits(XLogRecPtr from, XLogRecPtr to, void (*visit) (TransactionId xid, void *arg), void *arg)
+{
+	CommitVisitor visitor = {visit, arg};
+
+	tk_wal_read_apart(from, to, visit_commit, &visitor);
+}
+
+XLogRecPtr
+tk_wal_first_record(TransactionId xid)
+{
+	dlist_iter	iter;
+
+	dlist_foreach(iter, &decoding->reorder->toplevel_by_lsn)
+	{
+		const		ReorderBufferTXN *top = dlist_container(ReorderBufferTXN, node, iter.cur);
+
+		if (top->xid == xid)
+			return top->first_lsn;
+	}
+	return InvalidXLogRecPtr;
 }
 
 size_t

@@ -43,8 +43,18 @@ struct XLogReaderState;
 extern void tk_wal_look_through(XLogRecPtr end, void (*visit) (struct XLogReaderState *record, void *arg), void *arg);
 
 /*
+ * Shows the records between two positions to "visit", until it returns false.  The WAL must be flushed up to "to".
+ * Reads apart from decoding, which may not have begun.
+ */
+extern void tk_wal_read_apart(XLogRecPtr from, XLogRecPtr to, bool (*visit) (struct XLogReaderState *record, void *arg),
+							  void *arg);
+
+/* Returns where the first record of an open top transaction begins; invalid if the reader has seen none. */
+extern XLogRecPtr tk_wal_first_record(TransactionId xid);
+
+/*
  * Calls "visit" for the id of each transaction whose commit record begins in [from, to), and for its subtransactions'.
- * The WAL must be flushed up to "to".  Reads apart from decoding, which may not have begun.
+ * Reads as tk_wal_read_apart().
  */
 extern void tk_wal_list_commits(XLogRecPtr from, XLogRecPtr to, void (*visit) (TransactionId xid, void *arg), void *arg);
 

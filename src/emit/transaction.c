@@ -44,7 +44,7 @@ static TkTransaction transaction;
 TkTransaction *const tk_emitted = &transaction;
 
 static bool has_records;
-static uint64 last_commit_end;	/* of the transaction before; 0: there was none */
+static uint64 last_commit_end;	/* of the transaction before, or where an earlier process stopped; 0: none */
 
 /* transaction_metadata */
 static TkTopicRoute *metadata_route;
@@ -75,6 +75,9 @@ init_metadata(void)
 void
 tk_emit_init(void)
 {
+	/* Sinks order the records of a key by this position, so it must not go back after a restart. */
+	if (tk_current_checkpoint->id > 1)
+		last_commit_end = tk_current_checkpoint->start_lsn;
 	tk_schemas_init();
 	tk_topics_init();
 	tk_dead_letter_init();
@@ -255,6 +258,8 @@ tk_emit_begin_snapshot(XLogRecPtr position)
 {
 	static uint64 sequence;		/* of the rows that were read at the same position */
 
+	/* The next commit may begin at the reader's position, and its records count from 1. */
+	position--;
 	if (transaction.copied)
 		sequence = transaction.sequence;
 	if (transaction.commit_lsn != position)

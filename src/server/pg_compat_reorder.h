@@ -87,6 +87,23 @@ tk_is_tuplecid_of(const ReorderBufferChange * change, Relation catalog)
 #endif
 }
 
+/* Tells whether a block that the WAL record names is one of this relation, and which. */
+static inline bool
+tk_is_block_of(XLogReaderState *record, uint8 id, Relation rel, BlockNumber *block)
+{
+#if PG_VERSION_NUM >= 160000
+	RelFileLocator file;
+
+	XLogRecGetBlockTag(record, id, &file, NULL, block);
+	return RelFileLocatorEquals(file, rel->rd_locator);
+#else
+	RelFileNode file;
+
+	(void) XLogRecGetBlockTag(record, id, &file, NULL, block);
+	return RelFileNodeEquals(file, rel->rd_node);
+#endif
+}
+
 /* Has an extension its own kind of WAL records that logical decoding reads? */
 static inline bool
 tk_has_custom_decoder(void)

@@ -59,6 +59,7 @@
 #include "server/pg_compat.h"
 #include "server/registry.h"
 #include "snapshot/block.h"
+#include "snapshot/positions.h"
 #include "snapshot/scan.h"
 #include "snapshot/scheduler.h"
 
@@ -231,11 +232,12 @@ copy_rows(TkCopiedTable *table, Relation rel, BlockNumber block, const Chunk *ch
 		TransactionId xmin = HeapTupleHeaderGetRawXmin(tuple->t_data);
 		TkTuples	row = {
 			.id = tk_snapshot_row_id(table->number, block, ItemPointerGetOffsetNumber(&tuple->t_self), xmin),
-			.relation = rel,.operation = TK_INSERT,.lsn = chunk->position,.new = tuple
+			.relation = rel,.operation = TK_INSERT,.new = tuple
 		};
 
 		if (!tk_snapshot_set_has(&table->set, xmin, HeapTupleHeaderXminFrozen(tuple->t_data), next))
 			continue;
+		row.lsn = tk_find_row_position(rel, &found.rows[i]);
 		tk_decode_row(&row);
 		table->rows++;
 	}
@@ -321,6 +323,7 @@ copy_blocks(TkCopiedTable *table, Relation rel, Chunk *chunk)
 	BlockNumber end = RelationGetNumberOfBlocks(rel);
 	TkCopied	copied;
 
+	tk_begin_positions(table->number, chunk->position);
 	report_beginning(table, block, end);
 	report_progress(table, block, end);
 	while (block < end)
