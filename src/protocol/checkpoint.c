@@ -34,6 +34,20 @@
 #define MOST_MULTIPLE 20
 #define TRANSACTIONS_PER_MULTIPLE 4
 
+/*
+ * A snapshot shares its checkpoints with the stream, so it is paced in round trips to the broker.  It can send nothing for
+ * about two of them in each checkpoint, so the interval is several times that.  A commit waits until the snapshot's
+ * records before it are acknowledged, so there are only as many of them as the broker takes in a few round trips.  With a
+ * broker nearby the two least times apply.
+ */
+#define COPY_INTERVAL_TRIPS 6
+#define COPY_INTERVAL_LEAST_US 10000
+#define COPY_INTERVAL_MOST_US 2000000
+#define COPY_FLUSH_TRIPS 3
+#define COPY_FLUSH_LEAST_US 5000
+#define COPY_WINDOW_LEAST 1000
+#define COPY_WINDOW_MOST 20000
+
 /* legal[from] has a bit for each state that may follow "from". */
 #define BIT(state) (1u << (state))
 
@@ -120,6 +134,52 @@ tk_checkpoint_interval(const TkCheckpointPolicy *policy, int64_t *owed_us, int64
 	if (*owed_us > policy->interval_us)
 		*owed_us = policy->interval_us;
 	return *owed_us > 0 ? *owed_us : 0;
+}
+
+static int64_t
+clamp(int64_t value, int64_t least, int64_t most)
+{
+	if (value < least)
+		value = least;
+	return value < most ? value : most;
+}
+
+int64_t
+tk_copy_interval(TkCopyPace *pace, int64_t now_us, int64_t most_us)
+{
+	int64_t		trips_us = clamp(COPY_INTERVAL_TRIPS * pace->round_trip_us, 0, COPY_INTERVAL_MOST_US);
+	int64_t		waited_us = pace->uncovered_us != 0 ? now_us - pace->uncovered_us : 0;
+
+	/* Nothing is copied while a checkpoint waits for a standby.  One long wait is an outage, and two are a lag. */
+	int64_t		lag_us = clamp(waited_us, 0, pace->waited_us);
+
+	pace->waited_us = waited_us;
+	pace->uncovered_us = 0;
+	return clamp(trips_us + lag_us, COPY_INTERVAL_LEAST_US, most_us);
+}
+
+void
+tk_adapt_copy_pace(TkCopyPace *pace, const TkCheckpoint *checkpoint)
+{
+	int64_t		commit_us = clamp(checkpoint->committed_us - checkpoint->prepared_us, 1, INT32_MAX);
+	int64_t		flush_us = clamp(checkpoint->acknowledged_us - checkpoint->triggered_us, 1, INT32_MAX);
+	int64_t		window = tk_copy_window(pace, true);
+	int64_t		wanted_us;
+
+	/* A commit is one request.  Its answer may be noticed late but never early, so the estimate rises slowly. */
+	pace->round_trip_us = pace->round_trip_us == 0 ? commit_us : clamp(commit_us, 1, pace->round_trip_us * 5 / 4 + 1);
+	if (checkpoint->horizon == 0 || checkpoint->transactions == 0)
+		return;
+	wanted_us = clamp(COPY_FLUSH_TRIPS * pace->round_trip_us, COPY_FLUSH_LEAST_US, INT32_MAX);
+	pace->window = clamp(clamp(window * wanted_us / flush_us, window / 2, 2 * window), COPY_WINDOW_LEAST, COPY_WINDOW_MOST);
+}
+
+int64_t
+tk_copy_window(const TkCopyPace *pace, bool shared)
+{
+	if (!shared)
+		return COPY_WINDOW_MOST;
+	return pace->window != 0 ? pace->window : 2 * COPY_WINDOW_LEAST;
 }
 
 bool

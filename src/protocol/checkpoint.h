@@ -19,6 +19,15 @@ typedef struct TkCheckpointPolicy
 	int64_t		max_bytes;
 } TkCheckpointPolicy;
 
+/* What recent checkpoints tell about how a snapshot shall share the next ones with the stream.  It begins as zeros. */
+typedef struct TkCopyPace
+{
+	int64_t		round_trip_us;	/* to the broker; 0: not known yet */
+	int64_t		window;			/* see tk_copy_window(); 0: not adapted yet */
+	int64_t		uncovered_us;	/* since when the open checkpoint waits for its horizon; 0: it doesn't */
+	int64_t		waited_us;		/* how long the last checkpoint has waited for that */
+} TkCopyPace;
+
 /* Changes the state.  Returns false, and changes nothing, if the move isn't legal. */
 extern bool tk_checkpoint_move(TkCheckpoint *checkpoint, TkCheckpointState to, int64_t now_us);
 
@@ -34,6 +43,18 @@ extern void tk_checkpoint_next(TkCheckpoint *checkpoint);
  */
 extern int64_t tk_checkpoint_interval(const TkCheckpointPolicy *policy, int64_t *owed_us, int64_t elapsed_us,
 									  int64_t cpu_us, int64_t transactions);
+
+/*
+ * A checkpoint is triggered.  Returns the least interval that follows while a snapshot is under way, in which that makes
+ * up for the time that it can't send.  It is at most most_us.
+ */
+extern int64_t tk_copy_interval(TkCopyPace *pace, int64_t now_us, int64_t most_us);
+
+/* Learns from a checkpoint that Kafka has committed. */
+extern void tk_adapt_copy_pace(TkCopyPace *pace, const TkCheckpoint *checkpoint);
+
+/* Returns how many records a snapshot may leave unacknowledged.  shared: transactions are being sent, too. */
+extern int64_t tk_copy_window(const TkCopyPace *pace, bool shared);
 
 /*
  * Should the open checkpoint be closed now?  To be asked at a transaction

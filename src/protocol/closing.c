@@ -262,6 +262,7 @@ static void
 committed(TkClosing *closing)
 {
 	tk_move_checkpoint(&closing->checkpoint, TK_CHECKPOINT_COMMITTED);
+	tk_adapt_copy_pace(&queue.pace, &closing->checkpoint);
 	tk_note_prepared(0);
 	closing->repeated = tk_producer_repeated_end(producer_of(closing));
 	queue.committed_at = tk_timestamp();
@@ -399,15 +400,28 @@ await_free_id(void)
 	}
 }
 
-/* A checkpoint is triggered, so from now on the interval counts. */
+void
+tk_note_uncovered(void)
+{
+	if (queue.pace.uncovered_us == 0)
+		queue.pace.uncovered_us = tk_now_us();
+}
+
+/*
+ * A checkpoint is triggered, so from now on the interval counts.  A snapshot uses all the CPU time that it gets.  If that
+ * were charged to the checkpoints, each commit would wait for the longest interval.
+ */
 static void
 begin_interval(void)
 {
 	int64_t		now = tk_now_us();
 	int64_t		cpu_us = tk_cpu_us();
+	bool		copies = tk_current_checkpoint->horizon != 0;
+	int64_t		copy_us = tk_copy_interval(&queue.pace, now, tk_pipeline->transaction_timeout * INT64_C(1000) / 8);
 
+	queue.copy_interval_us = copies ? copy_us : 0;
 	queue.interval_us = tk_checkpoint_interval(&tk_pipeline->policy, &queue.owed_us, now - queue.last_triggered_us,
-											   cpu_us - queue.cpu_us, tk_current_checkpoint->transactions);
+											   copies ? 0 : cpu_us - queue.cpu_us, tk_current_checkpoint->transactions);
 	queue.cpu_us = cpu_us;
 	queue.last_triggered_us = now;
 }

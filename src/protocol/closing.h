@@ -28,6 +28,8 @@ typedef struct TkClosingQueue
 	int64_t		cpu_us;			/* the CPU time that it had used then */
 	int64_t		owed_us;		/* the account of tk_checkpoint_interval() */
 	int64_t		interval_us;	/* the next one waits so long after that, unless it is full or wanted */
+	int64_t		copy_interval_us;	/* and at least so long while a snapshot goes on */
+	TkCopyPace	pace;
 	int64_t		committed_at;	/* when Kafka committed the last one, by PostgreSQL's clock; 0: its row says so */
 } TkClosingQueue;
 
@@ -45,6 +47,9 @@ extern void tk_commit_start_record(void);
 
 /* Closes the open checkpoint, at a transaction boundary.  dry: there is nothing to read meanwhile. */
 extern void tk_trigger_checkpoint(uint64_t read_lsn, bool dry);
+
+/* The open checkpoint is due, but has to wait until the reader has passed its horizon. */
+extern void tk_note_uncovered(void);
 
 /* Is there no room for another closing checkpoint? */
 extern bool tk_closing_is_full(void);

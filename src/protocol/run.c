@@ -48,8 +48,8 @@
 
 /*
  * While existing rows are copied, a checkpoint without anything else stays open so long, because nobody waits for it.
- * The first transaction that joins it closes it as ever, and by then the brokers have most of its records.  With a short
- * transaction_timeout it is a quarter of that.
+ * The first transaction that joins it closes it after tk_copy_interval(), and by then the brokers have most of its
+ * records.  With a short transaction_timeout it is a quarter of that.
  */
 #define COPY_INTERVAL_US INT64_C(1000000)
 
@@ -96,7 +96,9 @@ current_policy(void)
 	policy.interval_us = tk_closing->interval_us;
 	if (copy_us > COPY_INTERVAL_US)
 		copy_us = COPY_INTERVAL_US;
-	if (tk_current_checkpoint->transactions == 0 && policy.interval_us < copy_us && tk_is_copying())
+	if (tk_current_checkpoint->transactions > 0 || copy_us < tk_closing->copy_interval_us)
+		copy_us = tk_closing->copy_interval_us;
+	if (policy.interval_us < copy_us && tk_is_copying())
 		policy.interval_us = copy_us;
 	return policy;
 }
@@ -114,6 +116,7 @@ checkpoint_due(bool dry, bool wanted)
 	if (is_covered(tk_current_checkpoint))
 		return true;
 	loop.uncovered = true;
+	tk_note_uncovered();
 	tk_flush_wal(tk_current_checkpoint->horizon);	/* an asynchronous commit would take its time */
 	return false;
 }

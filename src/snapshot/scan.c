@@ -82,13 +82,12 @@
 /* The most tables of a chunk: their locks take room that all sessions share. */
 #define CHUNK_TABLES 64
 
-/*
- * With more records that Kafka hasn't acknowledged nothing is copied: a commit would have to wait for them.  They are
- * looked at again after so long.
- */
-#define QUEUE_MAX 20000
-#define BUSY_QUEUE_MAX 2000
+/* While too many records aren't acknowledged, they are counted again after so long. */
 #define QUEUE_MS 1
+
+/* With more WAL than this that the reader may not read yet, a standby may need long for it. */
+#define FAR_BEHIND (UINT64CONST(64) * 1024 * 1024)
+#define STANDBY_MS 100
 
 /* Transactions are being sent if the last one was sent so recently. */
 #define BUSY_US INT64CONST(100000)
@@ -423,6 +422,15 @@ report_wait(TkCopyWait wait)
 	pg_atomic_write_u32(&tk_pipeline->entry->copy_waits, wait);
 }
 
+/* The same for a wait that may come before the table's first block. */
+static void
+report_pause(const TkCopiedTable *table, TkCopyWait wait)
+{
+	if (pg_atomic_read_u32(&tk_pipeline->entry->copied_table) != table->relid)
+		report_progress(table, next_block(table), 0);
+	report_wait(wait);
+}
+
 /*
  * May more be copied?  While Kafka acknowledges the checkpoint before, one chunk can gather, unless a transaction
  * would have to wait for it.
@@ -433,7 +441,35 @@ kafka_keeps_up(void)
 	bool		busy = tk_copies_idle_us() < BUSY_US;
 
 	return (tk_may_send() || !(busy || tk_is_worth_sending())) &&
-		tk_producer_unacknowledged(tk_current_producer()) <= (busy ? BUSY_QUEUE_MAX : QUEUE_MAX);
+		tk_producer_unacknowledged(tk_current_producer()) <= tk_copy_window(&tk_closing->pace, busy);
+}
+
+/*
+ * A checkpoint with copied rows stays open until standbys have the WAL that exists now.  Will they have it before the
+ * Kafka transaction times out?  If they are far behind, their lag is measured first.
+ */
+static bool
+standbys_keep_up(void)
+{
+	static XLogRecPtr probe = InvalidXLogRecPtr;	/* the end of the WAL at probed_us */
+	static int64 probed_us;
+	static int64 lag_us;
+	XLogRecPtr	end = tk_wal_end();
+	int64		now;
+
+	if (end - tk_wal_position() <= FAR_BEHIND)
+	{
+		probe = InvalidXLogRecPtr;
+		return true;
+	}
+	now = tk_now_us();
+	if (tk_wal_position() >= probe)
+	{
+		lag_us = XLogRecPtrIsInvalid(probe) ? PG_INT64_MAX : now - probed_us;
+		probe = end;
+		probed_us = now;
+	}
+	return Max(lag_us, now - probed_us) < tk_pipeline->transaction_timeout * INT64CONST(1000) / 2;
 }
 
 bool
@@ -459,6 +495,12 @@ tk_scan_tables(long *timeout)
 		*timeout = Min(*timeout, QUEUE_MS);
 		return false;
 	}
+	if (!standbys_keep_up())
+	{
+		report_pause(table, TK_COPY_WAITS_COMMIT);
+		*timeout = Min(*timeout, STANDBY_MS);
+		return false;
+	}
 	switch (copy_chunk(table))
 	{
 		case CHUNK_COPIED:
@@ -478,9 +520,7 @@ tk_scan_tables(long *timeout)
 			*timeout = Min(*timeout, LOCKED_MS);
 			return false;
 		case CHUNK_UNSEEN:
-			if (pg_atomic_read_u32(&tk_pipeline->entry->copied_table) != table->relid)
-				report_progress(table, next_block(table), 0);
-			report_wait(TK_COPY_WAITS_COMMIT);
+			report_pause(table, TK_COPY_WAITS_COMMIT);
 			*timeout = Min(*timeout, UNSEEN_MS);
 			return false;
 	}

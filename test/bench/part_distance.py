@@ -2,20 +2,28 @@
 
 A checkpoint needs three round trips, one after the other: the partitions join the transaction, its records are written,
 and it is committed. So a row that commits at any moment of a checkpoint is visible after 1.5 + 3 of them on average.
+
+Also the rate of a snapshot with such a broker, alone and beside a stream of commits.
 """
 import queue
 import socket
+import subprocess
 import threading
 import time
 
-from commits import COLUMNS, RATE, TICKS, create_ticks, measure_latency, warm_broker_for_commits
-from pipelines import create_pipeline, create_server, database, worker_pid
-from results import medians_by_label
-from servers import kafka, note, servers
+from commits import COLUMNS, INSERT, RATE, TICKS, create_ticks, measure_latency, warm_broker_for_commits
+from pipelines import check_records, create_pipeline, create_server, database, drop_pipeline, wait_for, worker_pid
+from results import median_ratio, medians_by_label
+from servers import kafka, note, servers, sql
+from workload import load, set_up
 
 ROUND_TRIPS_MS = 5, 20, 80
 WARM_UP_S = 20
 RUN_S = 6
+SNAPSHOT_ROUND_TRIP_MS = 60
+SNAPSHOT_ROWS = 600_000
+SNAPSHOT_PARTITIONS = {"1 partition": 1, "4 partitions": 4}
+BUSY_RATE = 1000  # commits a second
 
 
 class Proxy:
@@ -74,6 +82,35 @@ def measure_round(proxy, seconds):
     return found
 
 
+def measure_snapshot(name: str, rows: int, partitions: int) -> dict:
+    """The rate is the last one that the progress view has shown."""
+    create_pipeline(name, "tables => '{ticks, orders}'", server="distant", topic_partitions=partitions)
+    progress = ("SELECT coalesce(rows_per_second, 0) FROM kafka.stat_progress_snapshots "
+                f"WHERE pipeline = '{name}' AND \"table\" = 'orders'::regclass")
+    rate = 0.0
+    while shown := sql(progress):
+        rate = float(shown) or rate
+        time.sleep(0.2)
+    wait_for(name)
+    exact = partitions > 1 or check_records(name + ".public.orders", rows)["exact"]  # It reads one partition.
+    drop_pipeline(name)
+    return {"rate": rate, "exact": exact}
+
+
+def measure_snapshots(number: int, rows: int) -> dict:
+    found = {}
+    for label, partitions in SNAPSHOT_PARTITIONS.items():
+        sql("TRUNCATE ticks")
+        idle = measure_snapshot(f"idle_{partitions}_{number}", rows, partitions)
+        commits = servers.child(servers.bindir + "/pgbench", "-n", "-f", servers.write("script.sql", INSERT), "-c", "4",
+                                "-T", "600", "-R", str(BUSY_RATE), stdout=subprocess.DEVNULL)
+        busy = measure_snapshot(f"busy_{partitions}_{number}", rows, partitions)
+        commits.terminate()
+        commits.wait()
+        found[label] = {"idle_rate": idle["rate"], "busy_rate": busy["rate"], "exact": idle["exact"] and busy["exact"]}
+    return found
+
+
 def measure(settings, results):
     proxy, rounds = Proxy(), []
     with database("distance"):
@@ -86,8 +123,22 @@ def measure(settings, results):
             note(f"round {number + 1}")
             rounds.append(measure_round(proxy, RUN_S * settings.scale))
         proxy.round_trip_s = 0
+        drop_pipeline("distant")
+        note("snapshots")
+        rows = settings.scaled(SNAPSHOT_ROWS)
+        set_up("large", rows)
+        load("large", rows)
+        proxy.round_trip_s = SNAPSHOT_ROUND_TRIP_MS / 1000
+        snapshots = [measure_snapshots(number, rows) for number in range(settings.rounds)]
+        proxy.round_trip_s = 0
     found = medians_by_label(rounds)
     results.table("distance", f"By the broker's round trip, at {RATE} commits a second with checkpoint_interval 0",
                   found, [*COLUMNS[:3], ("median in round trips", "round_trips", "{:.1f}"), COLUMNS[4]])
     for label, run in found.items():
         results.at_most(f"median latency with a round trip of {label} / 4.5 round trips", run["round_trips"] / 4.5, 2)
+    results.table("distant_snapshot", f"Rows a second of a snapshot, with a round trip of {SNAPSHOT_ROUND_TRIP_MS} ms",
+                  medians_by_label(snapshots),
+                  [("alone", "idle_rate", "{:,.0f}"), (f"beside {BUSY_RATE:,} commits a second", "busy_rate", "{:,.0f}")])
+    for label in SNAPSHOT_PARTITIONS:
+        results.at_least(f"distant snapshot, {label}: beside commits / alone",
+                         median_ratio(snapshots, (label, "busy_rate"), (label, "idle_rate")), 0.5)

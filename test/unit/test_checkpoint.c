@@ -325,6 +325,64 @@ an_interval_that_adapts_follows_the_load(void)
 	CHECK_INT(tk_checkpoint_interval(&usual, &owed, SECOND, 400, 1), 100 * MS);
 }
 
+/* Lets the pace learn from a checkpoint that a snapshot has shared with the stream. */
+static void
+learn(TkCopyPace *pace, int64_t flush_us, int64_t commit_us)
+{
+	TkCheckpoint checkpoint = {
+		.transactions = 1,.horizon = 1,.triggered_us = NOW,.acknowledged_us = NOW + flush_us,
+		.prepared_us = NOW + flush_us,.committed_us = NOW + flush_us + commit_us
+	};
+
+	tk_adapt_copy_pace(pace, &checkpoint);
+}
+
+/* Returns the pace that settles with a broker that takes so many records in a round trip. */
+static TkCopyPace
+settled_pace(int64_t round_trip_us, int64_t records)
+{
+	TkCopyPace	pace = {0};
+
+	for (int i = 0; i < 100; i++)
+		learn(&pace, round_trip_us + round_trip_us * tk_copy_window(&pace, true) / records, round_trip_us);
+	return pace;
+}
+
+static void
+a_snapshot_is_paced_in_round_trips(void)
+{
+	TkCopyPace	near = settled_pace(MS, 500);
+	TkCopyPace	far = settled_pace(60 * MS, 2000);
+	TkCopyPace	wide = settled_pace(60 * MS, 50000);
+	TkCopyPace	slow = settled_pace(MS, 10);
+
+	CHECK_INT(tk_copy_interval(&near, NOW, 60 * SECOND), 10 * MS);
+	CHECK_INT(tk_copy_window(&near, true), 2000);
+	CHECK_INT(tk_copy_window(&near, false), 20000);
+	CHECK_INT(tk_copy_interval(&far, NOW, 60 * SECOND), 360 * MS);
+	CHECK_INT(tk_copy_interval(&far, NOW, 125 * MS), 125 * MS);
+	CHECK(tk_copy_window(&far, true) > 3900 && tk_copy_window(&far, true) <= 4000);
+	CHECK_INT(tk_copy_window(&wide, true), 20000);
+	CHECK_INT(tk_copy_window(&slow, true), 1000);
+
+	/* One late answer changes little. */
+	learn(&near, 10 * SECOND, 10 * SECOND);
+	CHECK_INT(tk_copy_interval(&near, NOW, 60 * SECOND), 10 * MS);
+	CHECK_INT(tk_copy_window(&near, true), 1000);
+}
+
+static void
+a_snapshot_makes_up_for_a_lag_but_not_for_an_outage(void)
+{
+	TkCopyPace	pace = settled_pace(MS, 500);
+
+	pace.uncovered_us = NOW;
+	CHECK_INT(tk_copy_interval(&pace, NOW + 30 * SECOND, 60 * SECOND), 10 * MS);
+	pace.uncovered_us = NOW;
+	CHECK_INT(tk_copy_interval(&pace, NOW + 2 * SECOND, 60 * SECOND), 2 * SECOND + 6 * MS);
+	CHECK_INT(tk_copy_interval(&pace, NOW + 5 * SECOND, 60 * SECOND), 10 * MS);
+}
+
 int
 main(void)
 {
@@ -333,6 +391,8 @@ main(void)
 	states_have_names();
 	only_an_open_checkpoint_comes_due();
 	an_interval_that_adapts_follows_the_load();
+	a_snapshot_is_paced_in_round_trips();
+	a_snapshot_makes_up_for_a_lag_but_not_for_an_outage();
 	a_lone_commit_is_sent_at_once();
 	commits_in_quick_succession_wait_for_the_interval();
 	a_stream_that_never_runs_dry_is_cut_an_interval_after_its_first_record();
