@@ -98,7 +98,9 @@ SQL
 	  . 'DELETE FROM unkeyed WHERE id < 100;'
 	  . probe() . 'COMMIT');
 
-# Subtransactions: nested, rolled back, failing between their chunks and their row, with DDL, TRUNCATE and messages
+# Subtransactions: nested, rolled back, failing between their chunks and their row, with DDL, TRUNCATE and messages.
+# Only the last DDL is rolled back: PostgreSQL fails an assertion if a transaction uses the place of an aborted
+# catalog row again.
 query($node, 'CREATE TABLE unfit (id int, v text, w char(8130)); ALTER TABLE unfit ALTER w SET STORAGE PLAIN');
 query($node, <<'SQL' . probe() . 'COMMIT');
 BEGIN;
@@ -109,7 +111,7 @@ BEGIN
 			INSERT INTO unsent VALUES (i, noise(CASE WHEN i % 4 = 0 THEN 4000 ELSE 32 END, i));
 			BEGIN
 				INSERT INTO t VALUES (i, noise(CASE WHEN i % 6 = 0 THEN 4000 ELSE 32 END, i)) ON CONFLICT DO NOTHING;
-				IF i % 50 = 0 THEN
+				IF i IN (1100, 1150, 1250, 1299) THEN
 					EXECUTE format('ALTER TABLE t ADD c%s int DEFAULT %s', i, i);
 					TRUNCATE whole;
 				END IF;
