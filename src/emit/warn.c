@@ -76,6 +76,15 @@ tk_warn_later(TkWarningKind kind, Oid member, const char *reason, const char *hi
 	MemoryContextSwitchTo(caller);
 }
 
+void
+tk_warn_of_left_out(Oid member, bool removes_key, const char *why)
+{
+	TkWarningKind kind = removes_key ? TK_WARNING_SKIPPED : TK_WARNING_ROWS_MISSING;
+
+	if (!tk_is_warning_noted(kind, member))
+		tk_warn_later(kind, member, psprintf("a change of table %s is not in its topic: %s", tk_qualified_name(member), why), NULL);
+}
+
 /* The table may have left the pipeline since the change. */
 static void
 store_warning(TkWarning *warning, Oid member)
@@ -90,8 +99,8 @@ store_warning(TkWarning *warning, Oid member)
 		const TkSentTable *table = (const TkSentTable *) lfirst(lc);
 
 		warning->table = table->relid;
-		if ((table->entry->ignored_warnings & TK_WARNING_BIT(warning->kind)) == 0 && tk_sends_rows_of(table, member) &&
-			tk_store_warning(d, warning))
+		if ((table->entry->ignored_warnings & TK_WARNING_BIT(warning->kind)) == 0 && !table->entry->outbox &&
+			tk_sends_rows_of(table, member) && tk_store_warning(d, warning))
 			tk_report_warning(d, warning);
 	}
 }

@@ -15,6 +15,9 @@
  */
 extern void tk_warn_later(TkWarningKind kind, Oid member, const char *reason, const char *hint);
 
+/* A change of the table is skipped, or becomes a dead letter.  removes_key: it may be the end of a key. */
+extern void tk_warn_of_left_out(Oid member, bool removes_key, const char *why);
+
 /* Is this one noted already?  Then a caller with many rows can save making the reason. */
 extern bool tk_is_warning_noted(TkWarningKind kind, Oid member);
 

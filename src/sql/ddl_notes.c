@@ -7,6 +7,7 @@
  */
 #include "postgres.h"
 
+#include "access/htup_details.h"
 #include "access/xact.h"
 #include "catalog/index.h"
 #include "catalog/namespace.h"
@@ -20,9 +21,11 @@
 #include "parser/parse_type.h"
 #include "storage/lmgr.h"
 #include "utils/acl.h"
+#include "utils/catcache.h"
 #include "utils/lsyscache.h"
 #include "utils/memutils.h"
 #include "utils/snapmgr.h"
+#include "utils/syscache.h"
 
 #include "server/leaves.h"
 #include "server/members.h"
@@ -133,10 +136,30 @@ is_logged_leaf(Oid relid)
 	return get_rel_relkind(relid) == RELKIND_RELATION && get_rel_persistence(relid) == RELPERSISTENCE_PERMANENT;
 }
 
+/* PostgreSQL also rewrites a table to check the nulls of a new column against the constraints of its domain. */
+static bool
+has_new_column_with_values(Oid relid)
+{
+	CatCList   *columns = SearchSysCacheList1(ATTNUM, ObjectIdGetDatum(relid));
+	bool		result = false;
+
+	for (int i = 0; i < columns->n_members && !result; i++)
+	{
+		HeapTuple	row = &columns->members[i]->tuple;
+		Form_pg_attribute column = (Form_pg_attribute) GETSTRUCT(row);
+
+		result = !column->attisdropped && TransactionIdIsCurrentTransactionId(HeapTupleHeaderGetRawXmin(row->t_data)) &&
+			(column->atthasdef || column->atthasmissing || column->attidentity || get_typdefault(column->atttypid) != NULL);
+	}
+	ReleaseSysCacheList(columns);
+	return result;
+}
+
 void
 tk_note_eventless(TkWarningKind kind, Oid relid)
 {
-	if (is_watching() && is_logged_leaf(relid) && tk_has_rows(relid))
+	if (is_watching() && is_logged_leaf(relid) && (kind != TK_WARNING_COLUMN_ADDED || has_new_column_with_values(relid)) &&
+		tk_has_rows(relid))
 		note_event(kind, relid, relid);
 }
 

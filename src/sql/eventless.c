@@ -118,7 +118,7 @@ tk_warn_of_skipped(const TkDefinition *d, Oid relid, bool deletes, const char *w
 		warning.kind = deletes && (table->operations & (TK_OP_DELETE | TK_OP_TRUNCATE)) != 0 ? TK_WARNING_SKIPPED :
 			TK_WARNING_ROWS_MISSING;
 		warning.reason = psprintf("table %s may differ from its topic, because %s", tk_qualified_name(table->relid), what);
-		if ((table->entry->ignored_warnings & TK_WARNING_BIT(warning.kind)) != 0 ||
+		if ((table->entry->ignored_warnings & TK_WARNING_BIT(warning.kind)) != 0 || table->entry->outbox ||
 			(OidIsValid(relid) && !tk_sends_rows_of(table, relid)))
 			continue;
 		(void) tk_store_warning(d, &warning);
