@@ -139,6 +139,21 @@ CREATE TABLE kafka.masked_topic (
 ALTER TABLE kafka.masked_topic REPLICA IDENTITY FULL;	-- with a key an open transaction would hold up others
 ALTER TABLE kafka.masked_topic ENABLE ROW LEVEL SECURITY;
 
+-- The names that sent tables have given up. A table that gets one is a warning, or inherits the options.
+CREATE TABLE kafka.vacated_name (
+	pipeline_id integer NOT NULL,			-- a reference would lock the pipeline's row
+	schema name NOT NULL,
+	name name NOT NULL,
+	"table" oid NOT NULL,				-- it had the name, and may be gone; 0 = it has taken over another one
+	options jsonb NOT NULL,
+	columns text[] NOT NULL,
+	had_rows boolean NOT NULL,
+	since timestamptz NOT NULL DEFAULT pg_catalog.clock_timestamp()
+);
+CREATE INDEX ON kafka.vacated_name (pipeline_id, schema, name);
+ALTER TABLE kafka.vacated_name REPLICA IDENTITY FULL;	-- with a key an open transaction would hold up others
+ALTER TABLE kafka.vacated_name ENABLE ROW LEVEL SECURITY;
+
 -- What resume() must know about a restore. The columns are those of kafka.pipeline_table, whose rows arrive here first.
 CREATE TABLE kafka.unrestored (
 	pipeline_id integer,				-- NULL = the COPY into kafka.pipeline_table has succeeded

@@ -4,10 +4,12 @@
  *
  * The answers must be those of get_rel_sync_entry() in pgoutput.c, because a table's rows may take either way.  Like
  * pgoutput, this file looks publications up by name, in the catalog of the time of the change.  039_both_ways.pl compares
- * the two.
+ * the two.  The pipeline's own options come on top: its patterns take tables away from a user's publication, and a child is
+ * published as its parent is if that has the option "children".
  */
 #include "postgres.h"
 
+#include "catalog/partition.h"
 #include "catalog/pg_publication.h"
 #include "utils/lsyscache.h"
 #include "utils/rel.h"
@@ -15,7 +17,9 @@
 #include "decode/publication.h"
 #include "protocol/pipeline.h"
 #include "server/catalog.h"
+#include "server/children.h"
 #include "server/pg_compat.h"
+#include "server/relatives.h"
 #include "server/table_shape.h"
 
 static List *
@@ -52,6 +56,9 @@ tk_publishes_schema(Oid schema)
 {
 	ListCell   *lc;
 
+	/* A child may lie in any schema. */
+	if (tk_sends_children(tk_pipeline->definition->pipeline_id, InvalidOid))
+		return true;
 	foreach(lc, list_names(TK_ALL_PUBLICATIONS))
 	{
 		const Publication *publication = GetPublicationByName(lfirst(lc), true);
@@ -125,8 +132,18 @@ find_selection(const List *publications, Relation relation, TkPublished *publish
 		published->columns = tk_published_columns(relation, NULL, NULL);
 }
 
-TkPublished
-tk_find_published(Relation relation, const List *ancestors, int choice)
+List *
+tk_list_ancestors(Relation relation)
+{
+	Oid			relid = RelationGetRelid(relation);
+
+	if (relation->rd_rel->relispartition)
+		return get_partition_ancestors(relid);
+	return list_delete_oid(tk_tables_above(list_make1_oid(relid)), relid);
+}
+
+static TkPublished
+ask_publications(Relation relation, const List *ancestors, int choice)
 {
 	TkPublished published = {.root = RelationGetRelid(relation)};
 	List	   *publications = NIL;
@@ -151,5 +168,33 @@ tk_find_published(Relation relation, const List *ancestors, int choice)
 		published.root = list_nth_oid(ancestors, top - 1);
 	else
 		find_selection(publications, relation, &published);
+	return published;
+}
+
+static TkPublished
+ask_parent(Oid relid, int choice)
+{
+	Relation	parent = RelationIdGetRelation(relid);
+	TkPublished published = {.root = relid};
+
+	if (!RelationIsValid(parent))
+		elog(ERROR, "could not open relation with OID %u", relid);
+	published.operations = ask_publications(parent, NIL, choice).operations;
+	RelationClose(parent);
+	return published;
+}
+
+/* The pipeline's own publications have only tables that it wants. */
+TkPublished
+tk_find_published(Relation relation, const List *ancestors, int choice)
+{
+	const TkDefinition *d = tk_pipeline->definition;
+	bool		inherits = ancestors != NIL && !relation->rd_rel->relispartition;
+	Oid			parent = inherits ? tk_sending_parent(d->pipeline_id, RelationGetRelid(relation)) : InvalidOid;
+	TkPublished published = OidIsValid(parent) ? ask_parent(parent, choice) :
+		ask_publications(relation, inherits ? NIL : ancestors, choice);
+
+	if (published.operations != 0 && d->publication != NULL && !tk_selects_table(&d->patterns, published.root))
+		published.operations = 0;
 	return published;
 }

@@ -33,10 +33,10 @@ extern bool tk_publications_exist(void);
 /* Would a new table of this schema be published, by that catalog?  True in doubt. */
 extern bool tk_publishes_schema(Oid schema);
 
-/*
- * Asks that catalog.  ancestors: the OIDs of the partitioned tables above the table, the nearest first.  Raises an error if
- * a publication doesn't exist.
- */
+/* Returns the OIDs of the tables on which the next answer depends: those above a partition, the nearest first, or a child. */
+extern List *tk_list_ancestors(Relation relation);
+
+/* Asks that catalog.  ancestors: from the function above.  Raises an error if a publication doesn't exist. */
 extern TkPublished tk_find_published(Relation relation, const List *ancestors, int choice);
 
 #endif							/* TK_PUBLICATION_H */

@@ -22,6 +22,7 @@
 #include "utils/hsearch.h"
 #include "utils/lsyscache.h"
 #include "utils/memutils.h"
+#include "utils/snapmgr.h"
 #include "utils/syscache.h"
 
 #include "emit/skips.h"
@@ -34,6 +35,7 @@
 #include "protocol/task.h"
 #include "records/route.h"
 #include "server/clock.h"
+#include "server/dated_options.h"
 #include "server/leaves.h"
 #include "server/pg_compat.h"
 #include "server/process.h"
@@ -581,12 +583,24 @@ tk_reserved_route(const char *topic)
  * ----------------------------------------------------------------
  */
 
+/*
+ * Returns the table's option "topic", or NULL.  A table that has left its topic to a successor may still be published, and
+ * its changes from before the swap belong there.
+ */
+static const char *
+given_topic(Oid relid)
+{
+	const TkTableEntry *entry = tk_table_entry(relid);
+
+	if (entry != NULL && entry->settings.topic == NULL && tk_pipeline->options->follow_name && HistoricSnapshotActive())
+		return tk_dated_topic(tk_pipeline->definition->pipeline_id, relid);
+	return entry != NULL ? entry->settings.topic : NULL;
+}
+
 const char *
 tk_table_topic(Oid relid, const char *schema, const char *table, char topic[TK_TOPIC_MAX + 1])
 {
-	const TkTableEntry *entry = tk_table_entry(relid);
-	const char *problem = tk_route_topic(tk_pipeline->definition->name, schema, table,
-										 entry ? entry->settings.topic : NULL, topic);
+	const char *problem = tk_route_topic(tk_pipeline->definition->name, schema, table, given_topic(relid), topic);
 
 	if (problem != NULL)
 		return psprintf("topic of table \"%s.%s\": %s", schema, table, problem);
@@ -643,8 +657,7 @@ static TkTopicRoute *
 claim(Oid relid, const char *schema, const char *table, TkTableTrouble *trouble)
 {
 	char		topic[TK_TOPIC_MAX + 1];
-	const TkTableEntry *entry = tk_table_entry(relid);
-	bool		given = entry != NULL && entry->settings.topic != NULL;
+	bool		given = given_topic(relid) != NULL;
 	TkTopicRoute *route;
 	Oid			rival;
 

@@ -38,6 +38,7 @@
 #include "utils/wait_event.h"
 
 #include "server/catalog.h"
+#include "server/children.h"
 #include "server/members.h"
 #include "server/oids.h"
 #include "server/pg_compat.h"
@@ -87,6 +88,7 @@ static TkDefinition *
 definition_of_row(MemoryContext context, uint64 row)
 {
 	TkDefinition *d = MemoryContextAllocZero(context, sizeof(TkDefinition));
+	MemoryContext caller;
 	Datum		value;
 	bool		isnull;
 
@@ -98,6 +100,9 @@ definition_of_row(MemoryContext context, uint64 row)
 	d->publication = column_text(context, row, 6);
 	d->publication_oid = DatumGetObjectId(column(row, 7, &isnull));
 	d->raw_options = column_jsonb(context, row, 8);
+	caller = MemoryContextSwitchTo(context);
+	d->patterns = tk_parse_patterns(d->raw_options);
+	MemoryContextSwitchTo(caller);
 	d->enabled = DatumGetBool(column(row, 9, &isnull));
 	d->dropping = DatumGetBool(column(row, 10, &isnull));
 	d->generation = DatumGetInt64(column(row, 11, &isnull));
@@ -165,7 +170,7 @@ tk_definitions_at_home(void)
 		"SELECT " DEFINITION_COLUMNS " FROM kafka.pipeline WHERE pipeline_id IN "
 		"(SELECT pipeline_id FROM kafka.pipeline p WHERE NOT dropping AND " AT_HOME ") ORDER BY pipeline_id", 0, {0}, NULL
 	};
-	uint64		n = tk_execute(&statement, NULL, NULL, false);
+	uint64		n = tk_execute_latest(&statement, NULL);
 	List	   *definitions = NIL;
 
 	for (uint64 row = 0; row < n; row++)
@@ -535,6 +540,7 @@ tk_make_table_entry(Oid relid, Jsonb *options, const char *pipeline)
 	entry->columns = parsed->columns;
 	entry->except = parsed->except;
 	entry->where = parsed->where;
+	entry->children = parsed->children;
 	entry->settings.topic = parsed->topic;
 	entry->settings.keyless = entry->outbox;
 	entry->settings.keys = palloc(sizeof(char *) * Max(list_length(parsed->keys), 1));
@@ -700,11 +706,30 @@ tables_of_own_publications(int32 pipeline_id)
 	return tk_make_oid_set(tables);
 }
 
+/* The pipeline's own publications have only tables that its patterns allow. */
+bool
+tk_is_passed_over(const TkDefinition *d, Oid relid)
+{
+	return (d->publication != NULL && !tk_selects_table(&d->patterns, relid)) ||
+		OidIsValid(tk_sending_parent(d->pipeline_id, relid));
+}
+
 List *
 tk_published_oids(const TkDefinition *d)
 {
-	return d->publication != NULL ? tables_of_publication(d->publication_oid) :
+	List	   *tables = d->publication != NULL ? tables_of_publication(d->publication_oid) :
 		tables_of_own_publications(d->pipeline_id);
+	List	   *result = NIL;
+	ListCell   *lc;
+
+	if (!tk_has_patterns(&d->patterns) && !tk_sends_children(d->pipeline_id, InvalidOid))
+		return tables;
+	foreach(lc, tables)
+	{
+		if (!tk_is_passed_over(d, lfirst_oid(lc)))
+			result = lappend_oid(result, lfirst_oid(lc));
+	}
+	return result;
 }
 
 List *

@@ -28,6 +28,7 @@ typedef struct TkDefinition
 	char	   *publication;	/* a publication that the user has made; NULL = the pipeline's own ones */
 	Oid			publication_oid;
 	Jsonb	   *raw_options;
+	TkPatterns	patterns;		/* from these */
 	bool		enabled;
 	bool		dropping;
 	int64		generation;
@@ -182,6 +183,7 @@ typedef struct TkTableEntry
 	List	   *columns;		/* as in TkTableOptions */
 	bool		except;
 	char	   *where;
+	bool		children;
 	List	   *masks;			/* of TkMask, UTF-8 */
 	List	   *misreadings;	/* as in TkTableOptions */
 	uint64		ignored_warnings;	/* as in TkTableOptions */
@@ -218,6 +220,9 @@ extern List *tk_published_tables(const TkDefinition *definition);
 
 /* Returns only their OIDs, as a set (oids.h). */
 extern List *tk_published_oids(const TkDefinition *d);
+
+/* Do the pipeline's options keep a table from being sent under its own name, although a publication has it? */
+extern bool tk_is_passed_over(const TkDefinition *d, Oid relid);
 
 /* Does the publication name that table? */
 extern bool tk_is_published_by(Oid relid, Oid publication);

@@ -46,6 +46,8 @@ typedef enum OptionKind
 	OPTION_SUBJECT_STRATEGY,
 	OPTION_UNDELIVERABLE,
 	OPTION_SNAPSHOT,			/* bool */
+	OPTION_FOLLOW,				/* bool */
+	OPTION_PATTERNS,			/* List of char * */
 	OPTION_ROUTE,
 	OPTION_OPERATIONS,			/* int, bits */
 	OPTION_CONFIGS,				/* object of strings */
@@ -96,6 +98,9 @@ static const OptionSpec pipeline_specs[] = {
 	{"standby_confirms", OPTION_INT, PIPELINE(standby_confirms), 0, 100},
 	{"snapshot", OPTION_SNAPSHOT, PIPELINE(snapshot), 0, 0},
 	{"resync_after_rewrite", OPTION_BOOL, PIPELINE(resync_after_rewrite), 0, 0},
+	{"follow", OPTION_FOLLOW, PIPELINE(follow_name), 0, 0},
+	{"include", OPTION_PATTERNS, PIPELINE(include), 0, 0},
+	{"exclude", OPTION_PATTERNS, PIPELINE(exclude), 0, 0},
 	{"create_topics", OPTION_BOOL, PIPELINE(create_topics), 0, 0},
 	{"topic_partitions", OPTION_INT, PIPELINE(topic_partitions), 1, TK_PARTITIONS_MAX},
 	{"topic_replication_factor", OPTION_INT, PIPELINE(topic_replication_factor), 1, 1000},
@@ -114,6 +119,7 @@ static const OptionSpec table_specs[] = {
 	{"columns", OPTION_COLUMNS, TABLE(columns), 0, 0},
 	{"where", OPTION_TEXT, TABLE(where), 0, 0},
 	{"mask", OPTION_MASKS, TABLE(masks), 0, 0},
+	{"children", OPTION_BOOL, TABLE(children), 0, 0},
 	{"ignore_warnings", OPTION_WARNINGS, TABLE(ignored_warnings), 0, 0},
 	{NULL, 0, 0, 0, 0}
 };
@@ -522,6 +528,14 @@ parse_value(const OptionSpec *spec, const JsonbValue *value, char *target, const
 		case OPTION_SNAPSHOT:
 			*(bool *) field = is_first(what, spec, text, "initial", "none");
 			return;
+		case OPTION_FOLLOW:
+			*(bool *) field = !is_first(what, spec, text, "table", "name");
+			return;
+		case OPTION_PATTERNS:
+			*(List **) field = string_list(value);
+			if (*(List **) field == NIL)
+				bad_value(what, spec, text, "a list of regular expressions for \"schema.table\"");
+			return;
 		case OPTION_ROUTE:
 			if (text == NULL || strcmp(text, "outbox") != 0)
 				bad_value(what, spec, text, "\"outbox\"");
@@ -673,9 +687,30 @@ tk_parse_pipeline_options(Jsonb *options, const char *what)
 void
 tk_check_pipeline_options(Jsonb *options, const char *what)
 {
-	TkPipelineOptions ignored;
+	TkPipelineOptions alone = {0};
 
-	tk_refuse_misreadings(parse_options(options, pipeline_specs, (char *) &ignored, what));
+	tk_refuse_misreadings(parse_options(options, pipeline_specs, (char *) &alone, what));
+	tk_check_patterns(alone.include, "include", what);
+	tk_check_patterns(alone.exclude, "exclude", what);
+}
+
+static text *
+parse_pattern_option(Jsonb *options, const char *name)
+{
+	JsonbValue	value;
+	List	   *patterns = NIL;
+
+	if (JB_ROOT_IS_OBJECT(options) && getKeyJsonValueFromContainer(&options->root, name, (int) strlen(name), &value))
+		patterns = string_list(&value);
+	return patterns != NIL ? tk_join_patterns(patterns) : NULL;
+}
+
+TkPatterns
+tk_parse_patterns(Jsonb *options)
+{
+	TkPatterns	patterns = {parse_pattern_option(options, "include"), parse_pattern_option(options, "exclude")};
+
+	return patterns;
 }
 
 TkTableOptions *

@@ -15,6 +15,7 @@
 #include "records/mask.h"
 #include "server/checkpoint_data.h"
 #include "server/misreading.h"
+#include "server/patterns.h"
 
 /* The options of user mappings that aren't properties of librdkafka: see allowed.h, and the secret for TK_MASK_HASH */
 #define TK_ALLOWED_TOPICS "allowed_topics"
@@ -76,6 +77,9 @@ typedef struct TkPipelineOptions
 	int			standby_confirms;	/* only WAL that so many standbys have flushed is sent */
 	bool		snapshot;		/* existing rows are copied */
 	bool		resync_after_rewrite;	/* … and again when ALTER TABLE has rewritten their table */
+	bool		follow_name;	/* a table that gets the name of a sent one takes its place */
+	List	   *include;		/* of char *: patterns for tables; NIL: not set */
+	List	   *exclude;
 	bool		create_topics;
 	int			topic_partitions;	/* -1: the broker's default */
 	int			topic_replication_factor;	/* -1: likewise */
@@ -100,6 +104,7 @@ typedef struct TkTableOptions
 	List	   *columns;		/* of char *, database encoding: the columns that are sent, or … */
 	bool		except;			/* … all but these; NIL: all */
 	char	   *where;			/* which rows are sent: a condition in SQL; NULL: all */
+	bool		children;		/* the rows of tables that inherit from it are sent as its own */
 	List	   *masks;			/* of TkMask, database encoding: which columns are not sent in clear */
 	uint64		ignored_warnings;	/* TK_WARNING_BIT()s */
 	List	   *misreadings;	/* of TkMisreading: values that don't mean what they say */
@@ -115,6 +120,9 @@ typedef struct TkTableOptions
 extern TkPipelineOptions *tk_parse_pipeline_options(Jsonb *options, const char *what);
 extern void tk_check_pipeline_options(Jsonb *options, const char *what);
 extern TkTableOptions *tk_parse_table_options(Jsonb *options, const char *what);
+
+/* Returns only the options include and exclude of a pipeline, which were checked before. */
+extern TkPatterns tk_parse_patterns(Jsonb *options);
 
 /* Returns the table's operations, given those of the pipeline. */
 extern int	tk_table_operations(const TkTableOptions *table, int pipeline_operations);

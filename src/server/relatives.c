@@ -16,6 +16,7 @@
 #include "catalog/pg_type.h"
 #include "utils/fmgroids.h"
 #include "utils/lsyscache.h"
+#include "utils/syscache.h"
 
 #include "server/members.h"
 #include "server/oids.h"
@@ -91,4 +92,43 @@ tk_tables_below(const List *relids)
 			(void) tk_find_dependent(TypeRelationId, get_rel_type_id(lfirst_oid(lc)), add_typed_table, &tops);
 	}
 	return walk_inheritance(tops, false);
+}
+
+List *
+tk_parents_of(Oid relid)
+{
+	Relation	catalog = table_open(InheritsRelationId, AccessShareLock);
+	List	   *result = add_neighbours(NIL, catalog, relid, true);
+
+	table_close(catalog, AccessShareLock);
+	return result;
+}
+
+/* Copies the row in pg_class of an ordinary table.  Returns false for other relations, and if the table is gone. */
+static bool
+read_class(Oid relid, FormData_pg_class * form)
+{
+	HeapTuple	row = SearchSysCache1(RELOID, ObjectIdGetDatum(relid));
+
+	if (!HeapTupleIsValid(row))
+		return false;
+	memcpy(form, GETSTRUCT(row), CLASS_TUPLE_SIZE);
+	ReleaseSysCache(row);
+	return form->relkind == RELKIND_RELATION;
+}
+
+bool
+tk_may_have_children(Oid relid)
+{
+	FormData_pg_class form;
+
+	return read_class(relid, &form) && form.relhassubclass;
+}
+
+bool
+tk_is_logged_table(Oid relid)
+{
+	FormData_pg_class form;
+
+	return read_class(relid, &form) && form.relpersistence == RELPERSISTENCE_PERMANENT;
 }

@@ -2,7 +2,7 @@
  * relatives.h
  *	  Finds the tables above and below others.
  *
- * Both functions return a set of OIDs (oids.h) that includes the given ones.  They take no locks, and unlike
+ * The first two functions return a set of OIDs (oids.h) that includes the given ones.  They take no locks, and unlike
  * find_all_inheritors() they don't fail if somebody drops one of the tables meanwhile.
  */
 #ifndef TK_RELATIVES_H
@@ -17,5 +17,14 @@ extern List *tk_tables_above(const List *relids);
 
 /* The tables that get their columns from them: partitions, heirs, and the tables OF a composite type */
 extern List *tk_tables_below(const List *relids);
+
+/* The table's direct parents, in the order of its INHERITS clause */
+extern List *tk_parents_of(Oid relid);
+
+/* Is it an ordinary table from which another one inherits, or has once? */
+extern bool tk_may_have_children(Oid relid);
+
+/* Is it an ordinary table whose rows are in the WAL? */
+extern bool tk_is_logged_table(Oid relid);
 
 #endif							/* TK_RELATIVES_H */

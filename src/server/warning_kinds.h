@@ -18,12 +18,19 @@ typedef enum TkRemedy
 	X(PARTITION_REMOVED, "partition_removed", TK_REMEDY_NEW_TOPIC) \
 	X(UNLOGGED, "unlogged", TK_REMEDY_NEW_TOPIC) \
 	X(SKIPPED, "skipped", TK_REMEDY_NEW_TOPIC) \
+	X(TABLE_GONE, "table_gone", TK_REMEDY_NEW_TOPIC) \
+	X(REPLACED, "replaced", TK_REMEDY_NEW_TOPIC) \
+	X(RENAMED, "renamed", TK_REMEDY_RESYNC) \
 	X(ROWS_MISSING, "rows_missing", TK_REMEDY_RESYNC) \
 	X(REWRITTEN, "rewritten", TK_REMEDY_RESYNC) \
 	X(COLUMN_ADDED, "column_added", TK_REMEDY_RESYNC) \
 	X(LABEL_RENAMED, "label_renamed", TK_REMEDY_RESYNC) \
 	X(INVALID_BYTES, "invalid_bytes", TK_REMEDY_RESYNC) \
 	X(VALUE_MISSING, "value_missing", TK_REMEDY_RESYNC) \
+	X(NOT_SENT, "not_sent", TK_REMEDY_DEFINITION) \
+	X(CHILDREN_NOT_SENT, "children_not_sent", TK_REMEDY_DEFINITION) \
+	X(CHILD_IDENTITY, "child_identity", TK_REMEDY_DEFINITION) \
+	X(COMPRESSED_CHUNKS, "compressed_chunks", TK_REMEDY_DEFINITION) \
 	X(PARTITION_NOT_SENT, "partition_not_sent", TK_REMEDY_DEFINITION)
 
 typedef enum TkWarningKind

@@ -18,6 +18,7 @@
 #include "utils/timestamp.h"
 
 #include "records/route.h"
+#include "server/children.h"
 #include "server/leaves.h"
 #include "server/members.h"
 #include "server/oids.h"
@@ -125,12 +126,12 @@ tk_report_warning(const TkDefinition *d, const TkWarning *warning)
 }
 
 static List *
-list_members(const TkWarning *warning)
+list_members(const TkDefinition *d, const TkWarning *warning)
 {
 	if (warning->members != NIL)
 		return warning->members;
 	if (tk_warning_remedy(warning->kind) == TK_REMEDY_RESYNC)
-		return tk_leaves_of(warning->table);
+		return list_concat(tk_leaves_of(warning->table), tk_sent_children(d->pipeline_id, warning->table));
 	return list_make1_oid(warning->table);
 }
 
@@ -154,7 +155,7 @@ tk_store_warning(const TkDefinition *d, const TkWarning *warning)
 	if (!has_catalog())
 		return false;
 	values[2] = CStringGetTextDatum(tk_warning_name(warning->kind));
-	values[3] = tk_make_oid_array(list_members(warning));
+	values[3] = tk_make_oid_array(list_members(d, warning));
 	values[4] = find_topic(d, warning->table);
 	values[5] = CStringGetTextDatum(warning->reason);
 	values[6] = CStringGetTextDatum(tk_warning_hint(d, warning));
@@ -221,12 +222,14 @@ tk_settle_old_topics(const TkDefinition *d, Oid table)
 	remove_rows(&settle, values);
 }
 
+/* That a table is not sent although it should be remains true while it exists. */
 void
 tk_forget_warnings(const TkDefinition *d, const List *relids)
 {
 	static TkStatement forget = {
 		"DELETE FROM kafka.warning WHERE "
-		UNLOCKED("(\"table\" = ANY ($2) OR member = ANY ($2)) AND (kind <> ALL ($3) OR latest < pg_catalog.now())"),
+		UNLOCKED("(\"table\" = ANY ($2) OR member = ANY ($2)) AND (kind <> ALL ($3) OR latest < pg_catalog.now()) "
+				 "AND (kind <> 'not_sent' OR NOT EXISTS (SELECT FROM pg_catalog.pg_class WHERE oid = member))"),
 		3, {INT4OID, OIDARRAYOID, TEXTARRAYOID}, NULL
 	};
 	Datum		values[3] = {Int32GetDatum(d->pipeline_id), tk_make_oid_array(relids),

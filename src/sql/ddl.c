@@ -75,7 +75,9 @@
 #include "sql/publications.h"
 #include "sql/restored.h"
 #include "sql/resync.h"
+#include "sql/swaps.h"
 #include "sql/tables.h"
+#include "sql/touched.h"
 
 PG_FUNCTION_INFO_V1(tk_on_drop);
 PG_FUNCTION_INFO_V1(tk_on_alter);
@@ -184,6 +186,7 @@ object_access(ObjectAccessType access, Oid classId, Oid objectId, int subId, voi
 		previous_access_hook(access, classId, objectId, subId, arg);
 	tk_note_object_access(access, classId, objectId, subId);
 	tk_watch_object_access(access, classId, objectId, subId, arg);
+	tk_note_touched(access, classId, objectId, subId);
 
 	/* The database may accept connections from now on. */
 	if (access == OAT_POST_ALTER && classId == DatabaseRelationId)
@@ -283,6 +286,12 @@ forget_database(Oid database)
 static void
 after_transaction(XactEvent event, void *arg)
 {
+	/* Extensions such as TimescaleDB create and drop tables without a command. */
+	if (event == XACT_EVENT_PRE_COMMIT || event == XACT_EVENT_PRE_PREPARE)
+	{
+		tk_follow_tables();
+		tk_report_ddl(NULL);
+	}
 	if (event == XACT_EVENT_COMMIT && OidIsValid(dropped_database))
 		forget_database(dropped_database);
 	if (event == XACT_EVENT_COMMIT && OidIsValid(altered_database))
@@ -292,6 +301,7 @@ after_transaction(XactEvent event, void *arg)
 		dropped_database = altered_database = InvalidOid;
 		drop_matters = false;
 		tk_reset_dropped_tables();
+		tk_reset_touched();
 	}
 }
 
@@ -466,6 +476,7 @@ process_utility(PlannedStmt * pstmt, const char *queryString, bool readOnlyTree,
 {
 	Node	   *stmt = pstmt->utilityStmt;
 	bool		owners = IsA(stmt, DropOwnedStmt) || IsA(stmt, ReassignOwnedStmt);
+	bool		whole = context != PROCESS_UTILITY_SUBCOMMAND && !IsA(stmt, TransactionStmt);
 	PlannedStmt *diverted = tk_divert_restored_options(pstmt);
 
 	if (diverted != NULL)
@@ -478,6 +489,8 @@ process_utility(PlannedStmt * pstmt, const char *queryString, bool readOnlyTree,
 		check_drop_owned((DropOwnedStmt *) stmt);
 	tk_guard_allowed_topics(stmt);
 	tk_note_utility(stmt);
+	if (whole)
+		tk_follow_tables();		/* what functions have done since the last command */
 	if (previous_utility_hook)
 		previous_utility_hook(pstmt, queryString, readOnlyTree, context, params, queryEnv, dest, qc);
 	else
@@ -488,6 +501,9 @@ process_utility(PlannedStmt * pstmt, const char *queryString, bool readOnlyTree,
 	if (owners && IsA(stmt, ReassignOwnedStmt))
 		follow_owners((ReassignOwnedStmt *) stmt);
 	tk_follow_masks(stmt);
+	tk_note_touched_by(stmt);
+	if (whole)
+		tk_follow_tables();
 	tk_follow_masked_topics(stmt);
 	tk_report_ddl(stmt);
 }
@@ -607,7 +623,7 @@ warn_of_dropped_masks(void)
 		"SELECT o.object_identity, p.name, (SELECT t.options -> 'mask' FROM kafka.pipeline_table t "
 		"WHERE t.pipeline_id = p.pipeline_id AND t.\"table\" = o.objid AND (t.dropped_at IS NULL OR $1)) "
 		"FROM pg_catalog.pg_event_trigger_dropped_objects() o JOIN kafka.pipeline p ON NOT p.dropping "
-		"WHERE o.object_type = 'table' AND " AT_HOME " ORDER BY 1, 2", 1, {BOOLOID}, NULL
+		"WHERE o.object_type = 'table' AND ($1 OR NOT p.options @> '{\"follow\": \"name\"}') AND " AT_HOME " ORDER BY 1, 2", 1, {BOOLOID}, NULL
 	};
 	Datum		unhooked = BoolGetDatum(tk_shared == NULL);
 	uint64		n = tk_execute(&find, &unhooked, NULL, false);

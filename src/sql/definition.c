@@ -33,11 +33,15 @@
 #include "sql/literal.h"
 #include "sql/masked.h"
 #include "sql/masked_topics.h"
+#include "sql/matching.h"
 #include "sql/publications.h"
 #include "sql/restored.h"
 #include "sql/resync.h"
 #include "sql/review.h"
+#include "sql/swaps.h"
 #include "sql/tables.h"
+#include "sql/vacated.h"
+#include "sql/wanted.h"
 
 PG_FUNCTION_INFO_V1(tk_create_pipeline);
 PG_FUNCTION_INFO_V1(tk_alter_pipeline);
@@ -299,7 +303,9 @@ chosen_tables(const TkDefinition *d, List *tables, List *choices)
 		const TkTableChoice *choice = (const TkTableChoice *) lfirst(lc);
 		Oid			relid = choice->relid;
 
-		if (!tk_oid_set_has(published, relid) && !tk_masks_partitions(d, relid, choice->options))
+		if (!tk_oid_set_has(published, relid) && tk_is_wanted_by_patterns(d, relid) && tk_is_table_of(relid, d->owner))
+			tables = lappend_oid(tables, relid);
+		else if (!tk_oid_set_has(published, relid) && !tk_masks_partitions(d, relid, choice->options))
 			ereport(ERROR,
 					(errcode(ERRCODE_UNDEFINED_OBJECT),
 					 errmsg("table %s is not part of pipeline \"%s\"", tk_qualified_name(relid), d->name),
@@ -354,6 +360,7 @@ insert_definition(const char *name, Oid owner, const char *server_name, Oid serv
 	if (publication == NULL)
 		tk_create_publications(d->pipeline_id);
 	include_tables(d, chosen_tables(d, tables, choices), choices, owner);
+	tk_apply_patterns(NULL, d);
 	tk_check_topics(d, InvalidOid);
 	tk_check_default_keys(d, InvalidOid);
 	tk_compare_masked_topics(d);
@@ -458,6 +465,10 @@ tk_create_pipeline(PG_FUNCTION_ARGS)
 		publication = pstrdup(NameStr(*PG_GETARG_NAME(3)));
 		publication_oid = tk_check_publication(name, publication, !PG_ARGISNULL(2));
 	}
+	tk_check_version_of_options(raw_options);
+	tk_check_patterns_have_tables(options, publication != NULL || !PG_ARGISNULL(2), name);
+	if (options->include != NIL && publication == NULL)
+		tk_lock_table_names(true);
 	if (!PG_ARGISNULL(2))
 		tables = check_tables(name, PG_GETARG_ARRAYTYPE_P(2));
 
@@ -575,19 +586,41 @@ tk_await_definition(const char *name)
 	CurrentResourceOwner = owner;
 }
 
+/* Returns a copy of the definition with these options. */
+static TkDefinition *
+redefine(const TkDefinition *d, Jsonb *options)
+{
+	TkDefinition *changed = palloc(sizeof(TkDefinition));
+
+	*changed = *d;
+	changed->raw_options = options;
+	changed->patterns = tk_parse_patterns(options);
+	return changed;
+}
+
+static bool
+changes_patterns(Jsonb *change)
+{
+	return tk_has_option(change, "include") || tk_has_option(change, "exclude");
+}
+
 /* The set of tables whose publications have to change if the pipeline's options change like this */
 static List *
 find_affected_tables(const char *name, Jsonb *change)
 {
 	TkDefinition *d = tk_owned_definition(name);
-	TkPipelineOptions *after = tk_parse_pipeline_options(tk_merge_options(d->raw_options, change), psprintf("pipeline \"%s\"", name));
+	Jsonb	   *merged = tk_merge_options(d->raw_options, change);
+	TkPipelineOptions *after = tk_parse_pipeline_options(merged, psprintf("pipeline \"%s\"", name));
 	Privileged	saved;
-	List	   *result;
+	List	   *result = NIL;
 
-	if (d->publication != NULL || !tk_has_option(change, "operations"))
+	if (d->publication != NULL)
 		return NIL;
 	tk_begin_privileged(&saved);
-	result = tk_tables_to_arrange(d, after->operations, saved.user);
+	if (tk_has_option(change, "operations"))
+		result = tk_tables_to_arrange(d, after->operations, saved.user);
+	if (changes_patterns(change))
+		result = tk_make_oid_set(list_concat(result, tk_tables_to_match(d, redefine(d, merged))));
 	tk_end_privileged(&saved);
 	return result;
 }
@@ -651,6 +684,7 @@ tk_alter_pipeline(PG_FUNCTION_ARGS)
 	char	   *name;
 	char	   *what;
 	TkDefinition *d;
+	const TkDefinition *old;
 	TkPipelineOptions *before;
 	TkPipelineOptions *after;
 	Jsonb	   *merged;
@@ -670,6 +704,12 @@ tk_alter_pipeline(PG_FUNCTION_ARGS)
 
 	/* Check the names in the change itself, because null for an unknown option is a mistake too. */
 	tk_check_pipeline_options(PG_GETARG_JSONB_P(1), what);
+	tk_check_version_of_options(PG_GETARG_JSONB_P(1));
+	if (changes_patterns(PG_GETARG_JSONB_P(1)) || tk_has_option(PG_GETARG_JSONB_P(1), "follow"))
+	{
+		(void) tk_owned_definition(name);	/* Only its owner may hold up DDL. */
+		tk_lock_table_names(true);
+	}
 	d = lock_with_affected_tables(name, PG_GETARG_JSONB_P(1));
 	merged = tk_merge_options(d->raw_options, PG_GETARG_JSONB_P(1));
 	before = tk_parse_pipeline_options(d->raw_options, what);
@@ -697,7 +737,12 @@ tk_alter_pipeline(PG_FUNCTION_ARGS)
 	}
 	if (before->snapshot && !after->snapshot)
 		tk_forget_unfinished_copies(d);
-	d->raw_options = merged;
+	old = d;
+	d = redefine(old, merged);
+	if (after->follow_name && tk_has_option(PG_GETARG_JSONB_P(1), "follow"))
+		tk_follow_waiting_tables(d);
+	if (changes_patterns(PG_GETARG_JSONB_P(1)))
+		tk_apply_patterns(old, d);
 	tk_check_reserved_topics(d);
 	tk_review_pipeline(d);
 	tk_end_privileged(&saved);

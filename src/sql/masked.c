@@ -149,8 +149,8 @@ void
 tk_check_stored_masks(int32 pipeline_id, Oid relid)
 {
 	static TkStatement load = {
-		"SELECT options FROM kafka.pipeline_table WHERE pipeline_id = $1 AND \"table\" = $2::regclass AND options ? 'mask'",
-		2, {INT4OID, OIDOID}, NULL
+		"SELECT options FROM kafka.pipeline_table WHERE pipeline_id = $1 AND \"table\" = $2::regclass "
+		"AND options ?| '{mask, children}'", 2, {INT4OID, OIDOID}, NULL
 	};
 	Datum		values[2] = {Int32GetDatum(pipeline_id), ObjectIdGetDatum(relid)};
 	bool		isnull;
@@ -160,7 +160,7 @@ tk_check_stored_masks(int32 pipeline_id, Oid relid)
 		ereport(ERROR,
 				(errcode(ERRCODE_PROGRAM_LIMIT_EXCEEDED),
 				 errmsg("the options of table %s are too long", tk_qualified_name(relid)),
-				 errdetail("A table with masks can have about 8 kB of options, so that decoding can read them."),
+				 errdetail("A table with masks or children can have about 8 kB of options, so that decoding can read them."),
 				 errhint("Use shorter texts in the options mask and where.")));
 }
 

@@ -36,6 +36,7 @@ review_partition(TkReview *review)
 
 static void (*const reviewers[]) (TkReview *review) = {
 	review_partition,
+	tk_review_children,
 };
 
 /* The first member's reason stands for all. */

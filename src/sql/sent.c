@@ -14,6 +14,7 @@
 #include "utils/rel.h"
 #include "utils/snapmgr.h"
 
+#include "server/children.h"
 #include "server/leaves.h"
 #include "server/oids.h"
 #include "sql/sent.h"
@@ -35,7 +36,7 @@ published_operations(const TkDefinition *d)
 TkSentTable *
 tk_make_sent_table(const TkDefinition *d, const TkPipelineOptions *options, Oid relid, const TkTableEntry *entry)
 {
-	TkSentTable *table = palloc(sizeof(TkSentTable));
+	TkSentTable *table = palloc0(sizeof(TkSentTable));
 
 	if (options == NULL)
 		options = tk_parse_pipeline_options(d->raw_options, psprintf("pipeline \"%s\"", d->name));
@@ -74,16 +75,43 @@ tk_find_sent_tables(const TkDefinition *d, const List *relids)
 	return result;
 }
 
+/* A child that has just left its parent has no sending parent any more, and neither has any in kafka.check(). */
 bool
 tk_sends_rows_of(const TkSentTable *table, Oid member)
 {
-	return member == table->relid || get_rel_relkind(table->relid) == RELKIND_PARTITIONED_TABLE;
+	Oid			parent;
+
+	if (member == table->relid || get_rel_relkind(table->relid) == RELKIND_PARTITIONED_TABLE)
+		return true;
+	if (!table->entry->children)
+		return false;
+	parent = tk_sending_parent(table->d->pipeline_id, member);
+	return parent == table->relid || !OidIsValid(parent);
+}
+
+static List *
+list_leaves(const TkDefinition *d, Oid relid)
+{
+	return tk_make_oid_set(list_concat(tk_leaves_of(relid), tk_sent_children(d->pipeline_id, relid)));
 }
 
 List *
 tk_sent_leaves(const TkSentTable *table)
 {
-	return tk_make_oid_set(tk_leaves_of(table->relid));
+	return list_leaves(table->d, table->relid);
+}
+
+bool
+tk_sends_any_rows(const TkDefinition *d, Oid relid)
+{
+	ListCell   *lc;
+
+	foreach(lc, list_leaves(d, relid))
+	{
+		if (tk_has_rows(lfirst_oid(lc)))
+			return true;
+	}
+	return false;
 }
 
 bool

@@ -16,6 +16,7 @@ typedef struct TkSentTable
 	Oid			relid;			/* it has the topic */
 	const TkTableEntry *entry;	/* its options; never NULL */
 	int			operations;		/* TK_OP_* bits that are published and sent */
+	List	   *planned;		/* for kafka.check(): the set of the other tables that the pipeline would get */
 } TkSentTable;
 
 /* entry: NULL if the table has no options.  options: those of the pipeline, or NULL to have them parsed. */
@@ -30,6 +31,9 @@ extern bool tk_sends_rows_of(const TkSentTable *table, Oid member);
 
 /* Returns the set of tables for which that is true. */
 extern List *tk_sent_leaves(const TkSentTable *table);
+
+/* Has any of them rows? */
+extern bool tk_sends_any_rows(const TkDefinition *d, Oid relid);
 
 /* Has the table itself any rows, by what has committed and what this transaction has written?  True in doubt. */
 extern bool tk_has_rows(Oid relid);

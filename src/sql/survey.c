@@ -33,14 +33,18 @@
 #include "kafka/schema_registry.h"
 #include "records/route.h"
 #include "server/catalog.h"
+#include "server/oids.h"
 #include "server/pg_compat.h"
 #include "server/properties.h"
 #include "server/registry.h"
+#include "server/relatives.h"
 #include "sql/checks.h"
 #include "sql/cluster.h"
 #include "sql/functions.h"
 #include "sql/review.h"
 #include "sql/tables.h"
+#include "sql/vacated.h"
+#include "sql/wanted.h"
 
 PG_FUNCTION_INFO_V1(tk_check);
 
@@ -76,7 +80,9 @@ typedef struct Survey
 	ArrayType  *tables;			/* NULL: the caller has named none */
 	char	   *publication;	/* likewise */
 	Oid			publication_oid;
+	List	   *planned;		/* the set of tables that its own publications would get */
 	Oid			table;			/* the one that is being looked at */
+	bool		optional;		/* it only matches a pattern */
 	List	   *topics;			/* of PlannedTopic */
 	HTAB	   *topics_by_name; /* those of tables; NULL: none yet */
 	TkCluster	cluster;
@@ -124,7 +130,8 @@ passes(Survey *s, const char *item, void (*check) (Survey *s))
 		return true;
 	if (error->sqlerrcode == ERRCODE_QUERY_CANCELED)
 		ReThrowError(error);
-	add_row(s, item, STATE_MISSING, error->detail == NULL ? error->message : psprintf("%s. %s", error->message, error->detail),
+	add_row(s, item, s->optional ? STATE_WARNING : STATE_MISSING,
+			error->detail == NULL ? error->message : psprintf("%s. %s", error->message, error->detail),
 			error->hint);
 	return false;
 }
@@ -257,6 +264,9 @@ check_options(Survey *s)
 	s->choices = tk_take_table_choices(&s->raw_options, s->pipeline != NULL ? s->pipeline : "");
 	tk_check_pipeline_options(s->raw_options, what);
 	s->options = tk_parse_pipeline_options(s->raw_options, what);
+	tk_check_version_of_options(s->raw_options);
+	tk_check_patterns_have_tables(s->options, s->tables != NULL || s->publication != NULL,
+								  s->pipeline != NULL ? s->pipeline : "");
 }
 
 static void
@@ -293,6 +303,7 @@ planned_definition(const Survey *s)
 	{
 		.name = unconstify(char *, s->pipeline),.owner = GetUserId(),.server = s->cluster.server,
 			.server_name = unconstify(char *, s->server),.raw_options = s->raw_options,
+			.patterns = tk_parse_patterns(s->raw_options),
 			.publication = s->publication,.publication_oid = s->publication_oid
 	};
 }
@@ -303,7 +314,7 @@ check_table(Survey *s)
 	TkDefinition d = planned_definition(s);
 	Jsonb	   *options = tk_chosen_options(s->choices, s->table);
 
-	if (s->tables != NULL)		/* of the caller's publication every table may be looked at */
+	if (s->publication == NULL) /* of the caller's publication every table may be looked at */
 		tk_check_table(s->pipeline, s->table);
 	tk_check_choice(&d, s->table, options);
 	if (s->publication != NULL && !tk_has_option(options, "key") && !tk_has_option(options, "route"))
@@ -393,9 +404,12 @@ add_findings(const Survey *s, const char *item, Oid relid)
 {
 	TkDefinition d = planned_definition(s);
 	TkTableEntry *entry = tk_make_table_entry(relid, tk_chosen_options(s->choices, relid), s->pipeline);
-	List	   *findings = tk_list_findings(tk_make_sent_table(&d, s->options, relid, entry));
+	TkSentTable *table = tk_make_sent_table(&d, s->options, relid, entry);
+	List	   *findings;
 	ListCell   *lc;
 
+	table->planned = s->planned;
+	findings = tk_list_findings(table);
 	foreach(lc, findings)
 		add_row(s, item, STATE_WARNING, ((TkWarning *) lfirst(lc))->reason, ((TkWarning *) lfirst(lc))->hint);
 	return findings != NIL;
@@ -416,17 +430,57 @@ look_at_table(Survey *s, Oid relid)
 		add_row(s, item, STATE_OK, "it can be published", NULL);
 }
 
+static List *
+list_named_tables(const Survey *s)
+{
+	List	   *tables = NIL;
+	Datum	   *elements;
+	bool	   *nulls;
+	int			n = 0;
+
+	if (s->tables != NULL)
+		deconstruct_array(s->tables, REGCLASSOID, sizeof(Oid), true, TYPALIGN_INT, &elements, &nulls, &n);
+	for (int i = 0; i < n; i++)
+		if (!nulls[i] && get_rel_name(DatumGetObjectId(elements[i])) != NULL)
+			tables = lappend_oid(tables, DatumGetObjectId(elements[i]));
+	return tables;
+}
+
+/* Will the table go to the topic of a table that it inherits from? */
+static bool
+is_planned_child(const Survey *s, Oid relid)
+{
+	ListCell   *lc;
+
+	foreach(lc, s->choices != NIL ? tk_tables_above(tk_parents_of(relid)) : NIL)
+	{
+		if (tk_make_table_entry(lfirst_oid(lc), tk_chosen_options(s->choices, lfirst_oid(lc)), s->pipeline)->children)
+			return true;
+	}
+	return false;
+}
+
+/* A table that only matches a pattern doesn't make create_pipeline() fail. */
 static void
 look_at_tables(Survey *s)
 {
-	Datum	   *elements;
-	bool	   *nulls;
-	int			n;
+	TkDefinition d = planned_definition(s);
+	List	   *named = list_named_tables(s);
+	List	   *matching = tk_oids_not_in_set(tk_tables_wanted_by_patterns(&d), tk_make_oid_set(list_copy(named)));
+	ListCell   *lc;
 
-	deconstruct_array(s->tables, REGCLASSOID, sizeof(Oid), true, TYPALIGN_INT, &elements, &nulls, &n);
-	for (int i = 0; i < n; i++)
-		if (!nulls[i] && get_rel_name(DatumGetObjectId(elements[i])) != NULL)
-			look_at_table(s, DatumGetObjectId(elements[i]));
+	s->planned = tk_make_oid_set(list_concat_copy(named, matching));
+	foreach(lc, named)
+		look_at_table(s, lfirst_oid(lc));
+	foreach(lc, matching)
+	{
+		Jsonb	   *options = tk_chosen_options(s->choices, lfirst_oid(lc));
+
+		s->optional = JB_ROOT_COUNT(options) == 0;
+		if (!is_planned_child(s, lfirst_oid(lc)))
+			look_at_table(s, lfirst_oid(lc));
+	}
+	s->optional = false;
 }
 
 static void
@@ -449,7 +503,10 @@ look_at_publication(Survey *s)
 	tables = tk_published_tables(&d);
 	add_row(s, item, STATE_OK, psprintf("it has %d tables", list_length(tables)), NULL);
 	foreach(lc, tables)
-		look_at_table(s, ((TkTableName *) lfirst(lc))->relid);
+	{
+		if (!is_planned_child(s, ((TkTableName *) lfirst(lc))->relid))
+			look_at_table(s, ((TkTableName *) lfirst(lc))->relid);
+	}
 }
 
 /* ----------------------------------------------------------------
@@ -851,7 +908,7 @@ tk_check(PG_FUNCTION_ARGS)
 	{
 		if (s->pipeline != NULL)
 			look_at_name(s);
-		if (s->tables != NULL)
+		if (s->tables != NULL || (s->pipeline != NULL && s->options->include != NIL))
 			look_at_tables(s);
 		if (s->publication != NULL)
 			look_at_publication(s);

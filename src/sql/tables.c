@@ -47,11 +47,13 @@
 #include "utils/syscache.h"
 
 #include "records/encode_outbox.h"
+#include "server/children.h"
 #include "server/leaves.h"
 #include "server/members.h"
 #include "server/oids.h"
 #include "server/pg_compat.h"
 #include "server/process.h"
+#include "server/relatives.h"
 #include "sql/checks.h"
 #include "sql/filter.h"
 #include "sql/functions.h"
@@ -62,6 +64,8 @@
 #include "sql/resync.h"
 #include "sql/review.h"
 #include "sql/tables.h"
+#include "sql/vacated.h"
+#include "sql/wanted.h"
 
 PG_FUNCTION_INFO_V1(tk_add_table);
 PG_FUNCTION_INFO_V1(tk_remove_table);
@@ -169,14 +173,14 @@ wanted_columns(const TkDefinition *d, Relation rel, const TkTableEntry *entry, i
 	return result;
 }
 
-/* For an option that is set now: later, names that it leaves out may be missing. */
+/* is_new: the option is set now.  Later, names that it leaves out may be missing. */
 static void
-check_column_names(const TkDefinition *d, const TkTableEntry *entry)
+check_column_names(const TkDefinition *d, const TkTableEntry *entry, bool is_new)
 {
 	Relation	rel = table_open(entry->relid, AccessShareLock);
 	ListCell   *lc;
 
-	foreach(lc, entry->columns)
+	foreach(lc, is_new || !entry->except ? entry->columns : NIL)
 	{
 		char	   *name = (char *) lfirst(lc);
 
@@ -473,6 +477,12 @@ hold_up_writers(List *relids, Oid caller)
 		return NIL;
 	}
 	return tables;
+}
+
+bool
+tk_hold_up_writers(Oid relid, Oid role)
+{
+	return hold_up_writers(list_make1_oid(relid), role) != NIL;
 }
 
 pg_noreturn static void
@@ -809,6 +819,8 @@ check_options(const TkDefinition *d, Oid relid, Jsonb *raw, bool owned)
 	int			operations = tk_table_operations(table, options->operations);
 
 	tk_check_table_options(table, what);
+	tk_check_version_of_options(raw);
+	tk_check_children(d, relid, table);
 	if (d->publication != NULL && (table->columns != NIL || table->where != NULL))
 		ereport(ERROR,
 				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
@@ -828,8 +840,8 @@ check_options(const TkDefinition *d, Oid relid, Jsonb *raw, bool owned)
  * DDL locks a table, and then its row here.  So nobody may wait for the table's lock
  * after this.
  */
-static void
-store_options(const TkDefinition *d, Oid relid, Jsonb *raw)
+void
+tk_store_table_options(const TkDefinition *d, Oid relid, Jsonb *raw)
 {
 	static TkStatement change = {
 		"UPDATE kafka.pipeline_table SET options = $3, dropped_at = NULL WHERE pipeline_id = $1 AND \"table\" = $2::regclass",
@@ -846,6 +858,7 @@ store_options(const TkDefinition *d, Oid relid, Jsonb *raw)
 		tk_execute(&insert, values, NULL, false);
 	tk_check_stored_masks(d->pipeline_id, relid);
 	tk_masks_change(relid);
+	CommandCounterIncrement();
 }
 
 /*
@@ -861,24 +874,40 @@ hold_up_ddl(Oid relid, bool masks)
 	return masks ? find_all_inheritors(relid, AccessShareLock, NULL) : list_make1_oid(relid);
 }
 
-void
-tk_include_table(const TkDefinition *d, Oid relid, Jsonb *options, Oid caller)
+/* is_new: a caller sets the options now, so the columns that they hide must exist. */
+static void
+include_table(const TkDefinition *d, Oid relid, Jsonb *options, Oid caller, bool is_new)
 {
 	TkPipelineOptions *defaults = tk_parse_pipeline_options(d->raw_options, psprintf("pipeline \"%s\"", d->name));
 	char	   *what = psprintf("table %s of pipeline \"%s\"", tk_qualified_name(relid), d->name);
 	TkTableEntry *entry;
 
 	(void) hold_up_ddl(relid, true);
-	tk_refuse_misreadings(tk_parse_table_options(options, what)->misreadings);
+	if (is_new)
+		tk_refuse_misreadings(tk_parse_table_options(options, what)->misreadings);
+	tk_check_not_excluded(d, relid);
 	check_options(d, relid, options, true);
-	tk_check_masks(d, relid, tk_parse_table_options(options, d->name));
-	store_options(d, relid, options);
+	if (is_new)
+		tk_check_masks(d, relid, tk_parse_table_options(options, d->name));
+	tk_store_table_options(d, relid, options);
 	if (d->publication != NULL)
 		return;
 	entry = tk_make_table_entry(relid, options, d->name);
-	check_column_names(d, entry);
+	check_column_names(d, entry, is_new);
 	check_columns(d, entry, NEW_COLUMNS);
 	publish_table(d, entry, entry->operations ? entry->operations : defaults->operations, NEW_COLUMNS | NEW_FILTER, caller);
+}
+
+void
+tk_include_table(const TkDefinition *d, Oid relid, Jsonb *options, Oid caller)
+{
+	include_table(d, relid, options, caller, true);
+}
+
+void
+tk_admit_table(const TkDefinition *d, Oid relid, Jsonb *options)
+{
+	include_table(d, relid, options, d->owner, false);
 }
 
 void
@@ -892,9 +921,10 @@ tk_check_choice(const TkDefinition *d, Oid relid, Jsonb *options)
 	Node	   *filter;
 
 	tk_refuse_misreadings(table->misreadings);
+	tk_check_not_excluded(d, relid);
 	check_options(d, relid, options, true);
 	tk_check_masks(d, relid, table);
-	check_column_names(d, entry);
+	check_column_names(d, entry, true);
 	columns = choose_columns(rel, entry);
 	check_needed_columns(d, entry, columns);
 	filter = entry->where != NULL ? tk_parse_filter(rel, entry->where, GetUserId()) : NULL;
@@ -1011,6 +1041,7 @@ tk_add_table(PG_FUNCTION_ARGS)
 	d = tk_lock_with_tables(d->name, list_make1_oid(relid));
 
 	tk_begin_privileged(&saved);
+	tk_check_not_sent_as_parent(d, relid);
 	entry = tk_load_table_entry(d, relid);
 	if (entry != NULL && !entry->removed)
 		ereport(ERROR,
@@ -1029,6 +1060,7 @@ tk_add_table(PG_FUNCTION_ARGS)
 		tk_tell_of_unmasked(d, relid, before, options, WARNING);
 	tk_check_topics(d, relid);
 	tk_check_default_keys(d, relid);
+	tk_occupy_name(d, relid);
 	tk_copy_joined(d, relid);	/* now, while nobody else can write to it: who begins later is sent by the stream */
 	end_call(d, relid, &saved);
 	PG_RETURN_VOID();
@@ -1046,6 +1078,9 @@ tk_exclude_table(const TkDefinition *d, Oid relid)
 	bool		known = tk_execute(&remove, values, NULL, false) > 0;
 	bool		published = unpublish_table(d, relid);
 
+	/* Its children aren't sent any more. */
+	if (known && tk_may_have_children(relid))
+		tk_masks_change(relid);
 	return known || published;
 }
 
@@ -1066,12 +1101,13 @@ tk_remove_table(PG_FUNCTION_ARGS)
 		d = tk_locked_definition(d->name);
 
 	tk_begin_privileged(&saved);
+	tk_check_not_included(d, relid);
 	tk_remember_left_out(d, relid);
+	tk_forget_copy(d, relid);	/* while its children count as its own */
 	if (!tk_exclude_table(d, relid))
 		ereport(ERROR,
 				(errcode(ERRCODE_UNDEFINED_OBJECT),
 				 errmsg("table %s is not part of pipeline \"%s\"", tk_qualified_name(relid), d->name)));
-	tk_forget_copy(d, relid);
 	end_call(d, relid, &saved);
 	PG_RETURN_VOID();
 }
@@ -1096,7 +1132,7 @@ changes_records(Jsonb *before, Jsonb *after, Jsonb *change)
 static bool
 needs_owner(Jsonb *options)
 {
-	return changes_publication(options) || tk_has_option(options, "mask");
+	return changes_publication(options) || tk_has_option(options, "mask") || tk_has_option(options, "children");
 }
 
 /* The table has new masks.  Those that it had are in "before". */
@@ -1130,12 +1166,31 @@ refuse_stranger(const TkDefinition *d, Oid relid)
 {
 	char	   *table = tk_qualified_name(relid);
 
+	tk_check_not_sent_as_parent(d, relid);
 	ereport(ERROR,
 			(errcode(ERRCODE_UNDEFINED_OBJECT),
 			 errmsg("table %s is not part of pipeline \"%s\"", table, d->name),
+			 d->publication != NULL && !tk_selects_table(&d->patterns, relid) ?
+			 errhint("Change the options include and exclude with kafka.alter_pipeline().") :
 			 d->publication != NULL ?
 			 errhint("Use ALTER PUBLICATION %s ADD TABLE %s.", quote_identifier(d->publication), table) :
 			 errhint("Add it: SELECT kafka.add_table('%s', '%s').", d->name, table)));
+}
+
+/* The table's children go to another topic than before, or to none.  Their writers are held up. */
+static void
+copy_children(const TkDefinition *d, Oid relid)
+{
+	ListCell   *lc;
+
+	CommandCounterIncrement();
+	foreach(lc, tk_tables_below(list_make1_oid(relid)))
+	{
+		if (lfirst_oid(lc) != relid && tk_publishes_leaf(d, lfirst_oid(lc)))
+			tk_copy_joined(d, lfirst_oid(lc));
+		else if (lfirst_oid(lc) != relid)
+			tk_forget_copy(d, lfirst_oid(lc));
+	}
 }
 
 /* SQL: kafka.set_table(pipeline name, table regclass, options jsonb) → void */
@@ -1158,7 +1213,7 @@ tk_set_table(PG_FUNCTION_ARGS)
 		tk_check_kind_of_table(d->name, relid);
 	what = psprintf("table %s of pipeline \"%s\"", tk_qualified_name(relid), d->name);
 	tk_refuse_misreadings(tk_parse_table_options(change, what)->misreadings);
-	if (d->publication == NULL && owned && changes_publication(change))
+	if (owned && ((d->publication == NULL && changes_publication(change)) || tk_has_option(change, "children")))
 		d = tk_lock_with_tables(d->name, list_make1_oid(relid));
 	else if (owned && (tk_has_option(change, "mask") || tk_has_option(change, "key") || tk_has_option(change, "route")))
 		d = lock_against_ddl(d->name, relid, tk_has_option(change, "mask"));
@@ -1188,16 +1243,18 @@ tk_set_table(PG_FUNCTION_ARGS)
 		TkTableEntry *entry = tk_make_table_entry(relid, stored, d->name);
 
 		if (tk_has_option(change, "columns"))
-			check_column_names(d, entry);
+			check_column_names(d, entry, true);
 		arrange_tables(d, list_make1(entry), tk_parse_pipeline_options(d->raw_options, psprintf("pipeline \"%s\"", d->name))->operations,
 					   (tk_has_option(change, "columns") ? NEW_COLUMNS : 0) | (tk_has_option(change, "where") ? NEW_FILTER : 0),
 					   saved.user);
 	}
-	store_options(d, relid, stored);
+	tk_store_table_options(d, relid, stored);
 	tk_check_topics(d, relid);
 	tk_check_default_keys(d, relid);
 	if (changes_records(before, stored, change))
 		tk_follow_options(d, relid);
+	if (tk_parse_table_options(before, what)->children != tk_parse_table_options(stored, what)->children)
+		copy_children(d, relid);
 	end_call(d, relid, &saved);
 	PG_RETURN_VOID();
 }

@@ -27,6 +27,18 @@ typedef struct TkTableChoice
 extern void tk_include_table(const TkDefinition *d, Oid relid, Jsonb *options, Oid caller);
 
 /*
+ * The same for a table that joins by itself, with the rights of the pipeline's owner.  The options may be those of another
+ * table, and so may hide columns that this one lacks.
+ */
+extern void tk_admit_table(const TkDefinition *d, Oid relid, Jsonb *options);
+
+/* Only stores the options.  The pipeline must be locked. */
+extern void tk_store_table_options(const TkDefinition *d, Oid relid, Jsonb *raw);
+
+/* Locks the table and those below it against writers.  Returns false, without a lock, unless it belongs to the role. */
+extern bool tk_hold_up_writers(Oid relid, Oid role);
+
+/*
  * For kafka.check(): raises the error that the function above would raise for a table of a pipeline that doesn't exist.
  * This one is called outside of privileged sections.
  */

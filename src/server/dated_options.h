@@ -1,0 +1,18 @@
+/*
+ * dated_options.h
+ *	  Options of tables as the catalog has them that is current in this process: in decoding, at the time of the change.
+ *
+ * No function needs SPI.  Tables that have left their pipeline don't count.
+ */
+#ifndef TK_DATED_OPTIONS_H
+#define TK_DATED_OPTIONS_H
+
+#include "postgres.h"
+
+/* Has the table the option "children"?  With InvalidOid: has any table of the pipeline? */
+extern bool tk_sends_children(int32 pipeline_id, Oid relid);
+
+/* Returns a copy of the table's option "topic", or NULL. */
+extern char *tk_dated_topic(int32 pipeline_id, Oid relid);
+
+#endif							/* TK_DATED_OPTIONS_H */

@@ -1,0 +1,42 @@
+/*
+ * patterns.h
+ *	  The options "include" and "exclude": which tables they select.
+ *
+ * A pattern is a regular expression that must match the whole of "schema.table", without quotes and regardless of the
+ * case of ASCII letters.  No function here reads anything but the catalog caches, so decoding can call them.
+ */
+#ifndef TK_PATTERNS_H
+#define TK_PATTERNS_H
+
+#include "postgres.h"
+
+#include "nodes/pg_list.h"
+
+/* Each option as one regular expression; NULL: it isn't set. */
+typedef struct TkPatterns
+{
+	text	   *include;
+	text	   *exclude;
+} TkPatterns;
+
+/* Returns one expression that matches what any of these (char *) does. */
+extern text *tk_join_patterns(const List *patterns);
+
+/* Raises an error if one of them is invalid.  option, what: for the message. */
+extern void tk_check_patterns(const List *patterns, const char *option, const char *what);
+
+static inline bool
+tk_has_patterns(const TkPatterns *patterns)
+{
+	return patterns->include != NULL || patterns->exclude != NULL;
+}
+
+/* Does the expression match?  NULL matches nothing. */
+extern bool tk_name_matches(text *expression, const char *schema, const char *table);
+extern bool tk_table_matches(text *expression, Oid relid);
+
+/* Does the table pass both options?  Without "include" all tables pass that one. */
+extern bool tk_selects_name(const TkPatterns *patterns, const char *schema, const char *table);
+extern bool tk_selects_table(const TkPatterns *patterns, Oid relid);
+
+#endif							/* TK_PATTERNS_H */

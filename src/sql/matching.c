@@ -1,0 +1,190 @@
+/*
+ * matching.c
+ *	  Makes a pipeline's tables agree with its patterns: see matching.h.
+ *
+ * Nothing marks a table as one that has joined by a pattern.  A table leaves if the patterns wanted it before a change and
+ * don't afterwards, or if it is excluded.  So one that add_table() has added stays, whatever "include" says of others.
+ */
+#include "postgres.h"
+
+#include "catalog/pg_class.h"
+#include "storage/lmgr.h"
+#include "utils/builtins.h"
+#include "utils/lsyscache.h"
+
+#include "server/leaves.h"
+#include "server/oids.h"
+#include "server/warnings.h"
+#include "sql/admission.h"
+#include "sql/checks.h"
+#include "sql/masked_topics.h"
+#include "sql/matching.h"
+#include "sql/resync.h"
+#include "sql/vacated.h"
+#include "sql/wanted.h"
+
+#define BY_PATTERN "matches the option include"
+
+/* The sub-object distinguishes this lock from locks on the table, and from tk_lock_scouting(). */
+void
+tk_lock_table_names(bool exclusive)
+{
+	LockDatabaseObject(RelationRelationId, tk_catalog_oid(), 2, exclusive ? ExclusiveLock : ShareLock);
+}
+
+/* A table that was removed or detached has kept its masks, and no other option. */
+static Jsonb *
+find_kept_masks(const TkDefinition *d, Oid relid)
+{
+	TkVacated	nothing = {.options = DatumGetJsonbP(DirectFunctionCall1(jsonb_in, CStringGetDatum("{}")))};
+
+	return tk_inherit_masks(d, relid, &nothing);
+}
+
+/* Nobody looks at a table that joins by itself, so it must not show what its topic has been hiding. */
+static bool
+join_by_pattern(const TkDefinition *d, TkJoin *join)
+{
+	const TkVacated *vacated = tk_find_vacated(d, join->relid);
+	char	   *table = tk_qualified_name(join->relid);
+	const ErrorData *refusal;
+
+	if (vacated != NULL && tk_hides_anything(vacated))
+	{
+		tk_warn_not_sent(d, join->relid,
+						 psprintf("table %s " BY_PATTERN ", but is not sent: the table that had its name hid columns or rows",
+								  table),
+						 psprintf("SELECT kafka.add_table(%s, %s, options), or set the pipeline's option follow to \"name\".",
+								  quote_literal_cstr(d->name), quote_literal_cstr(table)));
+		return false;
+	}
+	join->options = find_kept_masks(d, join->relid);
+	refusal = tk_try_join(d, join);
+	if (refusal != NULL)
+		tk_warn_of_refusal(d, join->relid, BY_PATTERN, refusal);
+	return refusal == NULL;
+}
+
+static bool
+is_member(const TkDefinition *d, Oid relid)
+{
+	return OidIsValid(tk_publication_of_table(d, relid));
+}
+
+bool
+tk_join_if_wanted(const TkDefinition *d, Oid relid)
+{
+	TkJoin		join = {.relid = relid,.copy = true};
+
+	return tk_is_wanted_by_patterns(d, relid) && !is_member(d, relid) && join_by_pattern(d, &join);
+}
+
+/* A partition that was attached is sent by its root, if at all. */
+void
+tk_match_again(const TkDefinition *d, const TkTouched *table)
+{
+	Oid			relid = table->relid;
+	bool		selected = tk_selects_name(&d->patterns, table->schema, table->name);
+
+	if (d->publication != NULL)
+	{
+		if (!selected && tk_publishes_table(d, relid))
+			tk_copy_returned(d, relid);
+	}
+	else if (tk_table_matches(d->patterns.exclude, relid) ||
+			 (d->patterns.include != NULL && selected && !table->partition &&
+			  (!tk_selects_table(&d->patterns, relid) || get_rel_relispartition(relid))))
+	{
+		tk_withdraw_warnings(d, relid, TK_WARNING_BIT(TK_WARNING_NOT_SENT), NIL);
+		if (is_member(d, relid))
+			tk_leave(d, relid);
+	}
+}
+
+static List *
+find_leaving(const TkDefinition *before, const TkDefinition *d)
+{
+	List	   *leaving = NIL;
+	ListCell   *lc;
+
+	foreach(lc, tk_published_oids(d))
+	{
+		Oid			relid = lfirst_oid(lc);
+
+		if (tk_table_matches(d->patterns.exclude, relid) ||
+			(tk_is_wanted_by_patterns(before, relid) && !tk_is_wanted_by_patterns(d, relid)))
+			leaving = lappend_oid(leaving, relid);
+	}
+	return leaving;
+}
+
+static List *
+find_joining(const TkDefinition *d)
+{
+	return tk_oids_not_in_set(tk_tables_wanted_by_patterns(d), tk_published_oids(d));
+}
+
+List *
+tk_tables_to_match(const TkDefinition *before, const TkDefinition *d)
+{
+	List	   *owned = NIL;
+	ListCell   *lc;
+
+	foreach(lc, d->publication == NULL ? list_concat(find_leaving(before, d), find_joining(d)) : NIL)
+	{
+		if (tk_is_table_of(lfirst_oid(lc), d->owner))
+			owned = lappend_oid(owned, lfirst_oid(lc));
+	}
+	return tk_make_oid_set(owned);
+}
+
+/* The slot of a new pipeline comes later, and with it the copies of all its tables. */
+static void
+fill_own_publications(const TkDefinition *before, const TkDefinition *d)
+{
+	ListCell   *lc;
+
+	if (before != NULL)
+	{
+		foreach(lc, find_leaving(before, d))
+			tk_leave(d, lfirst_oid(lc));
+		foreach(lc, tk_oids_not_in_set(tk_tables_wanted_by_patterns(before), tk_tables_wanted_by_patterns(d)))
+			tk_withdraw_warnings(d, lfirst_oid(lc), TK_WARNING_BIT(TK_WARNING_NOT_SENT), NIL);
+	}
+	foreach(lc, find_joining(d))
+	{
+		TkJoin		join = {.relid = lfirst_oid(lc),.copy = before != NULL,.one_of_many = true};
+
+		if (join_by_pattern(d, &join))
+			tk_occupy_name(d, join.relid);
+	}
+}
+
+static void
+filter_publication(const TkDefinition *before, const TkDefinition *d)
+{
+	List	   *old = tk_published_oids(before);
+	List	   *new = tk_published_oids(d);
+	ListCell   *lc;
+
+	foreach(lc, tk_oids_not_in_set(old, new))
+		tk_forget_copy(d, lfirst_oid(lc));
+	foreach(lc, tk_oids_not_in_set(new, old))
+	{
+		tk_check_default_keys(d, lfirst_oid(lc));
+		tk_copy_returned(d, lfirst_oid(lc));
+	}
+}
+
+void
+tk_apply_patterns(const TkDefinition *before, const TkDefinition *d)
+{
+	if (d->publication == NULL)
+		fill_own_publications(before, d);
+	else if (before != NULL)
+		filter_publication(before, d);
+	if (before == NULL)
+		return;
+	tk_check_topics(d, InvalidOid);
+	tk_compare_masked_topics(d);
+}

@@ -1,0 +1,35 @@
+/*
+ * matching.h
+ *	  Makes a pipeline's tables agree with its options "include" and "exclude".
+ *
+ * With a user's publication the patterns only filter it (server/patterns.h), and a table that comes to pass them needs its
+ * copy.  Otherwise they decide which tables the pipeline's own publications get.  Unless a function says otherwise, it
+ * needs SPI, in a privileged section.
+ */
+#ifndef TK_MATCHING_H
+#define TK_MATCHING_H
+
+#include "postgres.h"
+
+#include "server/catalog.h"
+#include "sql/touched.h"
+
+/*
+ * Whoever sets patterns doesn't see the tables of open transactions, and these don't see the patterns.  So DDL takes this
+ * lock shared before it reads the definitions, and the other side exclusively before it lists the tables.  Needs no SPI.
+ */
+extern void tk_lock_table_names(bool exclusive);
+
+/* Lets a table join the pipeline's own publications if the patterns want it.  Returns whether it has joined. */
+extern bool tk_join_if_wanted(const TkDefinition *d, Oid relid);
+
+/* A table has got another name or parent.  Lets it leave, or asks for its copy. */
+extern void tk_match_again(const TkDefinition *d, const TkTouched *table);
+
+/* The patterns have changed from those of "before", or with NULL the pipeline is new. */
+extern void tk_apply_patterns(const TkDefinition *before, const TkDefinition *d);
+
+/* Returns the set of tables whose writers that would hold up. */
+extern List *tk_tables_to_match(const TkDefinition *before, const TkDefinition *d);
+
+#endif							/* TK_MATCHING_H */

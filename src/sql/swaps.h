@@ -1,0 +1,21 @@
+/*
+ * swaps.h
+ *	  What becomes of a topic when its table gives up its name, and when another table takes that name.
+ */
+#ifndef TK_SWAPS_H
+#define TK_SWAPS_H
+
+#include "postgres.h"
+
+#include "server/catalog.h"
+
+/*
+ * Lets the pipelines react to the tables that the transaction has created, altered or dropped since the last call.  To be
+ * called before and after each utility command, and before the transaction ends.
+ */
+extern void tk_follow_tables(void);
+
+/* The option follow was set: tables that wait under a vacated name take it over.  Needs SPI, in a privileged section. */
+extern void tk_follow_waiting_tables(const TkDefinition *d);
+
+#endif							/* TK_SWAPS_H */

@@ -1,0 +1,53 @@
+/*
+ * touched.h
+ *	  Notes which tables the transaction has created, altered or dropped, and what they were before.
+ */
+#ifndef TK_TOUCHED_H
+#define TK_TOUCHED_H
+
+#include "postgres.h"
+
+#include "catalog/objectaccess.h"
+#include "nodes/pg_list.h"
+
+typedef struct TkTouched
+{
+	Oid			relid;
+	bool		created;
+
+	/* What it was before, unless it was created */
+	Oid			schema_oid;
+	char	   *schema;
+	char	   *name;
+	bool		partition;
+	bool		partitioned;
+	bool		logged;
+
+	/* These are set only if it was dropped. */
+	bool		dropped;
+	bool		had_rows;
+	List	   *columns;		/* of char * */
+	List	   *parents;		/* OIDs */
+	List	   *named_by;		/* OIDs of the publications that had the table, ... */
+	List	   *schema_in;		/* ... and of those that had its schema */
+} TkTouched;
+
+/* To be called by the object-access hook, and after a utility command. */
+extern void tk_note_touched(ObjectAccessType access, Oid class, Oid object, int column);
+extern void tk_note_touched_by(const Node *stmt);
+
+extern bool tk_has_touched(void);
+
+/* Returns the notes since the last call, in the order of their OIDs.  They last until the transaction ends. */
+extern List *tk_take_touched(void);
+
+/* To be called when the transaction has ended. */
+extern void tk_reset_touched(void);
+
+/* Has the table still the name that was noted? */
+extern bool tk_has_kept_name(const TkTouched *table);
+
+/* Returns the names (char *) of a table's columns. */
+extern List *tk_column_names(Oid relid);
+
+#endif							/* TK_TOUCHED_H */
