@@ -287,7 +287,7 @@ remove_pipeline(const TkDefinition *d, int64 generation)
 	static const char *const tables[] = {"checkpoint", "pipeline_state", "pipeline", "pipeline_table"};
 
 	/* These don't exist before ALTER EXTENSION … UPDATE. */
-	static const char *const newer[] = {"copy_request", "written_topic", "masked_topic", "vacated_name", "warning"};
+	static const char *const newer[] = {"copy_request", "snapshot_end", "written_topic", "masked_topic", "vacated_name", "warning"};
 	Privileged	saved;
 
 	tk_spi_commit();
@@ -819,21 +819,33 @@ entry_by_name(const char *name, int32 *pipeline_id)
 	return result;
 }
 
+int64
+tk_begin_waiting(FunctionCallInfo fcinfo, const char *function, int timeout)
+{
+	tk_check_server_ready(function);
+	check_no_xid(function);
+	return PG_ARGISNULL(timeout) ? 0 : tk_deadline_in(timeout_ms(PG_GETARG_INTERVAL_P(timeout)));
+}
+
+bool
+tk_await_all_sent(const char *name, int64 give_up)
+{
+	int32		pipeline_id;
+	TkPipelineEntry *entry = entry_by_name(name, &pipeline_id);
+
+	return await_visible(entry, pipeline_id, name, flushed_now(), give_up, "");
+}
+
 /* SQL: kafka.checkpoint(pipeline name, timeout interval) → bigint */
 Datum
 tk_checkpoint(PG_FUNCTION_ARGS)
 {
-	char	   *name;
+	int64		give_up = tk_begin_waiting(fcinfo, "checkpoint()", 1);
+	char	   *name = tk_required_name(fcinfo, 0, "pipeline");
 	TkPipelineEntry *entry;
 	int32		pipeline_id;
 	XLogRecPtr	target;
-	int64		give_up = 0;
 
-	tk_check_server_ready("checkpoint()");
-	check_no_xid("checkpoint()");
-	name = tk_required_name(fcinfo, 0, "pipeline");
-	if (!PG_ARGISNULL(1))
-		give_up = tk_deadline_in(timeout_ms(PG_GETARG_INTERVAL_P(1)));
 	entry = entry_by_name(name, &pipeline_id);
 	if (!has_privs_of_role(GetUserId(), entry->owner))
 		ereport(ERROR,
@@ -880,17 +892,10 @@ await_all_pipelines(XLogRecPtr target, int64 give_up)
 Datum
 tk_wait_for(PG_FUNCTION_ARGS)
 {
-	XLogRecPtr	target;
-	int64		give_up = 0;
-	const char *name;
+	int64		give_up = tk_begin_waiting(fcinfo, "wait_for()", 2);
+	XLogRecPtr	target = PG_ARGISNULL(0) ? flushed_now() : PG_GETARG_LSN(0);
+	const char *name = PG_ARGISNULL(1) ? tk_chosen_default() : NameStr(*PG_GETARG_NAME(1));
 
-	tk_check_server_ready("wait_for()");
-	check_no_xid("wait_for()");
-	target = PG_ARGISNULL(0) ? flushed_now() : PG_GETARG_LSN(0);
-	if (!PG_ARGISNULL(2))
-		give_up = tk_deadline_in(timeout_ms(PG_GETARG_INTERVAL_P(2)));
-
-	name = PG_ARGISNULL(1) ? tk_chosen_default() : NameStr(*PG_GETARG_NAME(1));
 	if (name != NULL)
 	{
 		int32		pipeline_id;

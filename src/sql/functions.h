@@ -8,6 +8,8 @@
 
 #include "postgres.h"
 
+#include "fmgr.h"
+
 #include "server/catalog.h"
 #include "server/pg_compat.h"
 #include "server/registry.h"
@@ -34,6 +36,15 @@ extern void tk_await_start(TkPipelineEntry *entry, const TkDefinition *d);
  * outlives transactions.
  */
 pg_noreturn extern void tk_creation_failed(const TkDefinition *d, MemoryContext context);
+
+/*
+ * Raises an error if the caller can't wait for Kafka now.  Returns the deadline of the argument with the number
+ * "timeout"; 0: there is none.  This function and the next one need no SPI.
+ */
+extern int64 tk_begin_waiting(FunctionCallInfo fcinfo, const char *function, int timeout);
+
+/* Waits as kafka.wait_for() does for all that is flushed now.  Returns false at the deadline. */
+extern bool tk_await_all_sent(const char *name, int64 give_up);
 
 /* definition.c */
 extern TkDefinition *tk_adopt_definition(const TkDefinition *d);
