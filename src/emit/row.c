@@ -27,9 +27,7 @@
 void
 tk_plan_relation(TkRelation *relation, MemoryContext context)
 {
-	const TkEncoder *encoder = tk_pipeline->options->envelope;
 	const TkTableEntry *entry = tk_table_entry(relation->relid);
-	MemoryContextCallback *cleanup;
 	char		topic[TK_TOPIC_MAX + 1] = "";
 
 	/* An outbox with all of its columns needs no plan. */
@@ -41,16 +39,7 @@ tk_plan_relation(TkRelation *relation, MemoryContext context)
 	/* If the table can't have a topic, its first row says why.  So an empty table never disturbs a pipeline. */
 	(void) tk_table_topic(relation->relid, relation->schema, relation->table, topic);
 	relation->topic = MemoryContextStrdup(context, topic);
-	cleanup = MemoryContextAlloc(context, sizeof(MemoryContextCallback));
-	relation->plan = encoder->plan(tk_encode_options, relation);
-	if (relation->plan == NULL)
-		ereport(ERROR,
-				(errcode(ERRCODE_OUT_OF_MEMORY),
-				 errmsg("out of memory")));
-	cleanup->func = encoder->free_plan;
-	cleanup->arg = relation->plan;
-	MemoryContextRegisterResetCallback(context, cleanup);
-	relation->schemas = encoder->schemas(relation->plan);
+	tk_plan_records(relation, context);
 }
 
 static inline char
@@ -157,8 +146,8 @@ find_trouble(const TkRowChange *row)
 								  relation->schema, relation->table, relation->topic);
 		trouble.hint = "Choose a key: kafka.set_table(..., '{\"key\": [\"...\"]}'); or set the topic's cleanup.policy to delete. Then CALL kafka.resume().";
 	}
-	else if (relation->schemas != NULL && tk_schemas_register(relation->schemas, relation->topic, &trouble))
-		relation->schemas = NULL;
+	else if (relation->schemas != NULL)
+		tk_register_table(relation, &trouble);
 	return trouble;
 }
 

@@ -12,6 +12,9 @@
  * for an answer is short.  Then the process ends, and the next one waits at its start,
  * where it holds nothing up but the pipeline.
  *
+ * A table's own schema is tried first.  If the registry finds it incompatible, the plan is
+ * made anew with a schema that follows the subject's latest version (records/evolution.h).
+ *
  * Only a verdict (kafka/schema_answer.c) makes a table one that can't be sent.
  */
 #include "postgres.h"
@@ -23,16 +26,22 @@
 #include "utils/memutils.h"
 #include "utils/resowner.h"
 
+#include "emit/encoding.h"
 #include "emit/schemas.h"
+#include "emit/warn.h"
 #include "kafka/schema_difference.h"
 #include "kafka/schema_registry.h"
 #include "protocol/control.h"
 #include "protocol/pipeline.h"
+#include "records/encode_row.h"
+#include "records/evolution.h"
 #include "server/catalog.h"
 #include "server/clock.h"
+#include "server/field_names.h"
 #include "server/options.h"
 #include "server/process.h"
 #include "server/registry.h"
+#include "server/types.h"
 
 /* How long the registry has to answer while a transaction is decoded, and the first pause before it is asked again */
 #define ANSWER_PATIENCE_US INT64CONST(5000000)
@@ -45,15 +54,30 @@
 /* A schema that was refused is tried again after so long. */
 #define REFUSAL_LASTS_US INT64CONST(10000000)
 
+/* So many of a subject's newest versions are searched for one that a table has used before. */
+#define VERSIONS_SEARCHED 100
+
 /* A schema that a record has needed, and what the registry has said */
 typedef struct KnownSchema
 {
-	uint8		digest[PG_SHA256_DIGEST_LENGTH];	/* of the subject and the schema */
+	uint8		digest[PG_SHA256_DIGEST_LENGTH];	/* of the subject, the schema and the masked columns */
 	int32		id;				/* 0: it was refused */
+	char	   *former;			/* the id is that of a schema which follows this text; NULL: its own */
 	char	   *refusal;
 	const char *hint;
 	int64		refused_us;
 } KnownSchema;
+
+/* The schema of keys or of values, while its id is looked for */
+typedef struct Wanted
+{
+	TkRelation *relation;		/* NULL: the schema never changes */
+	bool		key;
+	TkRecordSchemas *schemas;
+	const char *subject;
+	const char *own;			/* the text that follows no other one */
+	KnownSchema *entry;			/* of this text */
+} Wanted;
 
 static TkSchemaRegistry *registry;	/* NULL: the format needs none */
 static HTAB *known;
@@ -147,13 +171,102 @@ tk_schemas_init(void)
 }
 
 /* ----------------------------------------------------------------
+ * Plans
+ * ----------------------------------------------------------------
+ */
+
+static void
+free_plan(void *relation)
+{
+	tk_pipeline->options->envelope->free_plan(((TkRelation *) relation)->plan);
+}
+
+/* A relation keeps its old plan if there is no memory for the new one. */
+static void
+replace_plan(TkRelation *relation, const TkFormerSchemas *former)
+{
+	const TkEncoder *encoder = tk_pipeline->options->envelope;
+	void	   *plan;
+
+	relation->former = former;
+	plan = encoder->plan(tk_encode_options, relation);
+	relation->former = NULL;
+	if (plan == NULL)
+		ereport(ERROR,
+				(errcode(ERRCODE_OUT_OF_MEMORY),
+				 errmsg("out of memory")));
+	free_plan(relation);
+	relation->plan = plan;
+	relation->schemas = encoder->schemas(plan);
+}
+
+void
+tk_plan_records(TkRelation *relation, MemoryContext context)
+{
+	const TkPipelineOptions *options = tk_pipeline->options;
+	MemoryContextCallback *cleanup = MemoryContextAlloc(context, sizeof(MemoryContextCallback));
+
+	Assert(relation->plan == NULL);
+	cleanup->func = free_plan;
+	cleanup->arg = relation;
+	MemoryContextRegisterResetCallback(context, cleanup);
+	tk_fit_types(relation, options->format, options->scalars);
+
+	/* The variant of a relation for one of its partitions shares the names. */
+	if (tk_has_field_names(options->format) && relation->ncolumns > 0 && relation->columns[0].field == NULL)
+		tk_set_field_names(tk_pipeline->definition->pipeline_id, relation);
+	replace_plan(relation, NULL);
+}
+
+/*
+ * Returns the text of the schema that follows another one.  *moved receives a warning if a column goes on in another field.
+ * The relation's plan stays as it is.
+ */
+static char *
+make_following_text(const Wanted *wanted, const char *text, char **moved)
+{
+	TkFormerSchemas former = {tk_pipeline->options->format, wanted->key ? text : NULL, wanted->key ? NULL : text};
+	TkRelation	trial = *wanted->relation;
+	const TkRowPlan *plan;
+	const TkSchema *successor;
+	char	   *result;
+
+	trial.plan = NULL;
+	replace_plan(&trial, &former);
+	plan = trial.plan;
+	result = pstrdup(wanted->key ? trial.schemas->key.text : trial.schemas->value.text);
+	successor = wanted->key ? NULL : tk_find_successor(&plan->value_schema);
+	*moved = successor == NULL ? NULL :
+		psprintf("topic \"%s\" has the values of field \"%s\" in field \"%s\" from now on, because their type has changed",
+				 trial.topic, successor->predecessor, successor->field);
+	free_plan(&trial);
+	return result;
+}
+
+/* ----------------------------------------------------------------
  * Schemas
  * ----------------------------------------------------------------
  */
 
-static KnownSchema *
-find_known(const char *subject, const char *text)
+/* A masked column looks like any other string in the table's own schema, but follows an older one differently. */
+static bool
+hash_masks(pg_cryptohash_ctx * ctx, const TkRelation *relation)
 {
+	for (int i = 0; relation != NULL && relation->masked && i < relation->ncolumns; i++)
+	{
+		const TkColumn *column = &relation->columns[i];
+
+		if (column->mask != NULL && pg_cryptohash_update(ctx, (const uint8 *) column->name, strlen(column->name) + 1) < 0)
+			return false;
+	}
+	return true;
+}
+
+static KnownSchema *
+find_known(const Wanted *wanted)
+{
+	const char *subject = wanted->subject;
+	const char *text = wanted->own;
 	ResourceOwner former_owner = CurrentResourceOwner;
 	pg_cryptohash_ctx *ctx;
 	uint8		digest[PG_SHA256_DIGEST_LENGTH];
@@ -165,7 +278,7 @@ find_known(const char *subject, const char *text)
 	ctx = pg_cryptohash_create(PG_SHA256);
 	if (ctx == NULL || pg_cryptohash_init(ctx) < 0 ||
 		pg_cryptohash_update(ctx, (const uint8 *) subject, strlen(subject) + 1) < 0 ||
-		pg_cryptohash_update(ctx, (const uint8 *) text, strlen(text)) < 0 ||
+		pg_cryptohash_update(ctx, (const uint8 *) text, strlen(text)) < 0 || !hash_masks(ctx, wanted->relation) ||
 		pg_cryptohash_final(ctx, digest, sizeof(digest)) < 0)
 		elog(ERROR, "could not compute the hash of a schema");
 	pg_cryptohash_free(ctx);
@@ -192,13 +305,31 @@ give_up(const char *subject, const TkKafkaError *error)
 					 tk_schema_registry_remedy(error), tk_pipeline->definition->server_name)));
 }
 
-/* tk_schema_find() or tk_schema_register() */
-typedef TkKafkaStatus (*Request) (TkSchemaRegistry *registry, const char *subject, TkFormat format, const char *text,
-								  const TkKafkaWait *wait, TkRegistered *schema, TkKafkaError *error);
+typedef struct Request
+{
+	const char *text;			/* the schema to look for; NULL: a version is read */
+	bool		registers;		/* it is added if it isn't there */
+	int			version;		/* 0: the latest one */
+} Request;
+
+static TkKafkaStatus
+send_request(const Request *request, const char *subject, const TkKafkaWait *wait, TkRegistered *schema,
+			 TkKafkaError *error)
+{
+	TkFormat	format = tk_pipeline->options->format;
+
+	if (request->registers)
+		return tk_schema_register(registry, subject, format, request->text, wait, schema, error);
+	if (request->text != NULL)
+		return tk_schema_find(registry, subject, format, request->text, wait, schema, error);
+	if (request->version > 0)
+		return tk_schema_version(registry, subject, request->version, wait, schema, error);
+	return tk_schema_latest(registry, subject, wait, schema, error);
+}
 
 /* Repeats a request until the registry has answered or rejected it.  Returns true if there is an id. */
 static bool
-ask(Request request, const char *subject, const char *text, TkRegistered *schema, TkKafkaError *error)
+ask(const Request *request, const char *subject, TkRegistered *schema, TkKafkaError *error)
 {
 	int64		until_us = tk_now_us() + ANSWER_PATIENCE_US;
 	int64		pause_us = FIRST_PAUSE_US;
@@ -209,7 +340,7 @@ ask(Request request, const char *subject, const char *text, TkRegistered *schema
 	{
 		TkKafkaWait wait = {(int) tk_ms_until(until_us), has_interrupt};
 
-		status = request(registry, subject, tk_pipeline->options->format, text, &wait, schema, error);
+		status = send_request(request, subject, &wait, schema, error);
 		tk_check_interrupts();
 		if (status != TK_KAFKA_RETRY || tk_schema_request_rejected(error))
 			break;
@@ -320,50 +451,186 @@ check_rule(const char *subject, const TkSchemaRule *rule)
 				 errhint("The table's option mask can hide columns.")));
 }
 
+/* Looks for a schema's id, or registers the schema.  "former" is the text that it follows, or NULL. */
+static bool
+ask_for_id(const Wanted *wanted, const char *text, const char *former, bool registers, TkKafkaError *error)
+{
+	Request		request = {.text = text,.registers = registers};
+	TkRegistered schema;
+
+	if (!ask(&request, wanted->subject, &schema, error))
+		return false;
+	check_rule(wanted->subject, &schema.rule);
+	wanted->entry->former = former != NULL ? MemoryContextStrdup(tk_pipeline->context, former) : NULL;
+	wanted->entry->id = schema.id;
+	return true;
+}
+
+/*
+ * Returns the text of a version of the subject; NULL: there is none to follow.  *version is 0 for the latest one, and then
+ * receives its number.
+ */
+static char *
+read_version(const Wanted *wanted, int *version)
+{
+	Request		request = {.version = *version};
+	TkRegistered schema;
+	TkKafkaError error;
+	char	   *text;
+
+	if (wanted->relation == NULL || !ask(&request, wanted->subject, &schema, &error))
+		return NULL;
+	text = schema.format == tk_pipeline->options->format ? pstrdup(schema.text) : NULL;
+	free(schema.text);
+	if (*version == 0)
+		*version = schema.version;
+	return text;
+}
+
+/* Looks for a version that this shape of the table has used before.  Such a schema follows itself. */
+static bool
+find_used_version(const Wanted *wanted)
+{
+	int			latest = 0;
+	char	   *former = read_version(wanted, &latest);
+	bool		found = false;
+
+	for (int version = latest; !found && version > Max(latest - VERSIONS_SEARCHED, 0); version--)
+	{
+		TkKafkaError error;
+		char	   *moved;
+		char	   *text;
+
+		if (version < latest)
+			former = read_version(wanted, &version);
+		if (former == NULL)
+			continue;
+		text = make_following_text(wanted, former, &moved);
+		found = strcmp(text, wanted->own) != 0 && ask_for_id(wanted, text, former, false, &error);
+		pfree(text);
+		pfree(former);
+	}
+	return found;
+}
+
+/* Registers the schema that follows the latest version.  *text and *error tell of the last one that was refused. */
+static bool
+register_following(const Wanted *wanted, const char **text, TkKafkaError *error)
+{
+	int			version = 0;
+	char	   *former = read_version(wanted, &version);
+	char	   *moved;
+
+	if (former == NULL)
+		return false;
+	*text = make_following_text(wanted, former, &moved);
+	if (strcmp(*text, wanted->own) == 0 ||
+		!(ask_for_id(wanted, *text, former, false, error) || ask_for_id(wanted, *text, former, true, error)))
+		return false;
+	if (moved != NULL)
+		ereport(WARNING, (errmsg("%s", moved)));
+	return true;
+}
+
+/* Returns the schema that somebody else has to register: the table's own, unless the registry would refuse that. */
+static const char *
+propose_schema(const Wanted *wanted)
+{
+	TkKafkaWait wait = {QUESTION_MS, tk_is_interrupted};
+	int			version = 0;
+	char	   *former = read_version(wanted, &version);
+	char		why[240];
+	char	   *moved;
+	bool		compatible;
+	TkKafkaError ignored;
+
+	if (former == NULL ||
+		tk_schema_is_compatible(registry, wanted->subject, tk_pipeline->options->format, wanted->own, &wait, &compatible,
+								why, sizeof(why), &ignored) != TK_KAFKA_OK || compatible)
+		return wanted->own;
+	return make_following_text(wanted, former, &moved);
+}
+
 /*
  * An account that may only read needs no other right for a schema that is there
  * already.  One that may only write can still register it.
+ *
+ * A key keeps a version that it has used, even if the registry would accept its own schema by
+ * now: the id is a part of the key's bytes, and so decides the partition.  A value needs
+ * an older version only if rows are decoded again after a later shape was registered.
  */
 static void
-ask_for_id(KnownSchema *entry, const char *subject, const char *text)
+find_id(const Wanted *wanted)
 {
-	TkRegistered schema;
+	bool		registers = tk_pipeline->options->register_schemas;
+	bool		searches_first = wanted->key || !registers;
+	const char *text = wanted->own;
 	TkKafkaError error;
 
-	if (ask(tk_schema_find, subject, text, &schema, &error) ||
-		(tk_pipeline->options->register_schemas && ask(tk_schema_register, subject, text, &schema, &error)))
-	{
-		check_rule(subject, &schema.rule);
-		entry->id = schema.id;
-	}
-	else if (error.status == TK_KAFKA_RETRY)
-		give_up(subject, &error);
-	else
-		note_refusal(entry, subject, text, &error);
+	if (ask_for_id(wanted, text, NULL, false, &error) || (searches_first && find_used_version(wanted)) ||
+		(registers && ask_for_id(wanted, text, NULL, true, &error)))
+		return;
+	if (registers && error.code == TK_REGISTRY_INCOMPATIBLE &&
+		(register_following(wanted, &text, &error) || (!searches_first && find_used_version(wanted))))
+		return;
+	if (error.status == TK_KAFKA_RETRY)
+		give_up(wanted->subject, &error);
+	note_refusal(wanted->entry, wanted->subject, registers ? text : propose_schema(wanted), &error);
+}
+
+/* Returns what is known of a schema, with its id; NULL if the registry refuses it. */
+static const KnownSchema *
+look_up(Wanted *wanted, const char *topic, TkTableTrouble *trouble)
+{
+	static const KnownSchema none;
+	const TkRecordSchema *schema = wanted->key ? &wanted->schemas->key : &wanted->schemas->value;
+	KnownSchema *entry;
+
+	if (schema->text == NULL)
+		return &none;
+	wanted->subject = make_subject(schema, topic, wanted->key ? "key" : "value");
+	wanted->own = schema->text;
+	wanted->entry = entry = find_known(wanted);
+	if (entry->id == 0 && (entry->refusal == NULL || tk_now_us() - entry->refused_us >= REFUSAL_LASTS_US))
+		find_id(wanted);
+	if (entry->id != 0)
+		return entry;
+	trouble->reason = entry->refusal;
+	trouble->hint = entry->hint;
+	return NULL;
 }
 
 static bool
-fill_in_id(TkRecordSchema *schema, const char *topic, const char *part, TkTableTrouble *trouble)
+fill_in_ids(TkRelation *relation, TkRecordSchemas *schemas, const char *topic, TkTableTrouble *trouble)
 {
-	char	   *subject;
-	KnownSchema *entry;
+	Wanted		wanted_key = {.relation = relation,.key = true,.schemas = schemas};
+	Wanted		wanted_value = {.relation = relation,.schemas = schemas};
+	const KnownSchema *key = look_up(&wanted_key, topic, trouble);
+	const KnownSchema *value = key != NULL ? look_up(&wanted_value, topic, trouble) : NULL;
 
-	if (schema->text == NULL || schema->id != 0)
-		return true;
-	subject = make_subject(schema, topic, part);
-	entry = find_known(subject, schema->text);
-	if (entry->id == 0 && (entry->refusal == NULL || tk_now_us() - entry->refused_us >= REFUSAL_LASTS_US))
-		ask_for_id(entry, subject, schema->text);
-	schema->id = entry->id;
-	if (entry->id != 0)
-		return true;
-	trouble->reason = entry->refusal;
-	trouble->hint = entry->hint;
-	return false;
+	if (value == NULL)
+		return false;
+	if (relation != NULL && (key->former != NULL || value->former != NULL))
+	{
+		TkFormerSchemas former = {tk_pipeline->options->format, key->former, value->former};
+
+		replace_plan(relation, &former);
+		schemas = relation->schemas;
+	}
+	schemas->key.id = key->id;
+	schemas->value.id = value->id;
+	return true;
+}
+
+void
+tk_register_table(TkRelation *relation, TkTableTrouble *trouble)
+{
+	if (fill_in_ids(relation, relation->schemas, relation->topic, trouble))
+		relation->schemas = NULL;
 }
 
 bool
 tk_schemas_register(TkRecordSchemas *schemas, const char *topic, TkTableTrouble *trouble)
 {
-	return fill_in_id(&schemas->key, topic, "key", trouble) && fill_in_id(&schemas->value, topic, "value", trouble);
+	return schemas->value.id != 0 || fill_in_ids(NULL, schemas, topic, trouble);
 }

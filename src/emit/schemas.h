@@ -16,8 +16,17 @@
  */
 extern void tk_schemas_init(void);
 
+/* Makes the plan of a relation that has its topic.  It is freed with the context, which must hold the relation. */
+extern void tk_plan_records(TkRelation *relation, MemoryContext context);
+
 /*
- * Fills in the ids of the schemas of a topic's records, and registers those that are
+ * Gets the ids of a relation's schemas, and sets relation->schemas to NULL.  This may replace its plan.  If the registry
+ * refuses a schema, *trouble says why.
+ */
+extern void tk_register_table(TkRelation *relation, TkTableTrouble *trouble);
+
+/*
+ * For schemas that never change.  Fills in the ids of the schemas of a topic's records, and registers those that are
  * new.  Returns false if the registry refuses one, and *trouble says why.
  */
 extern bool tk_schemas_register(TkRecordSchemas *schemas, const char *topic, TkTableTrouble *trouble);

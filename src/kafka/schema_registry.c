@@ -251,13 +251,13 @@ fail_malformed(const TkSchemaRegistry *registry, TkKafkaError *error)
 				   registry->urls[registry->current].text);
 }
 
-/* Reads an id.  Returns 0 if there is none. */
+/* Reads an id or a version.  Returns 0 if there is none. */
 static int32_t
-read_id(const cJSON *json)
+read_number(const cJSON *json, const char *name)
 {
-	const cJSON *id = cJSON_GetObjectItemCaseSensitive(json, "id");
+	const cJSON *n = cJSON_GetObjectItemCaseSensitive(json, name);
 
-	return cJSON_IsNumber(id) && id->valuedouble >= 1 && id->valuedouble <= INT32_MAX ? (int32_t) id->valuedouble : 0;
+	return cJSON_IsNumber(n) && n->valuedouble >= 1 && n->valuedouble <= INT32_MAX ? (int32_t) n->valuedouble : 0;
 }
 
 /* Returns a path with a subject in it, which may have any characters.  The caller frees it; NULL: there is no memory. */
@@ -360,7 +360,8 @@ read_format(const cJSON *json)
 static void
 read_schema(const cJSON *json, TkRegistered *schema)
 {
-	schema->id = read_id(json);
+	schema->id = read_number(json, "id");
+	schema->version = read_number(json, "version");
 	schema->format = read_format(json);
 	schema->text = NULL;
 	tk_schema_find_rule(json, &schema->rule);
@@ -440,6 +441,16 @@ tk_schema_latest(TkSchemaRegistry *registry, const char *subject, const TkKafkaW
 				 TkKafkaError *error)
 {
 	return ask_for_text(registry, make_path("/subjects/", subject, VERSIONS "/latest"), 0, wait, schema, error);
+}
+
+TkKafkaStatus
+tk_schema_version(TkSchemaRegistry *registry, const char *subject, int version, const TkKafkaWait *wait,
+				  TkRegistered *schema, TkKafkaError *error)
+{
+	char		behind[30];
+
+	snprintf(behind, sizeof(behind), VERSIONS "/%d", version);
+	return ask_for_text(registry, make_path("/subjects/", subject, behind), 0, wait, schema, error);
 }
 
 /* Joins the registry's reasons: Confluent's has a list of them, Apicurio's a single one. */

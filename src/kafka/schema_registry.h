@@ -29,7 +29,8 @@ typedef struct TkRegistered
 {
 	int32_t		id;
 	TkFormat	format;
-	char	   *text;			/* only from tk_schema_by_id() and tk_schema_latest(); the caller frees it */
+	int			version;		/* within its subject; 0: the answer doesn't say */
+	char	   *text;			/* only from the functions that read a schema; the caller frees it */
 	TkSchemaRule rule;
 } TkRegistered;
 
@@ -62,6 +63,10 @@ extern TkKafkaStatus tk_schema_by_id(TkSchemaRegistry *registry, const char *con
 /* Reads a subject's newest schema. */
 extern TkKafkaStatus tk_schema_latest(TkSchemaRegistry *registry, const char *subject, const TkKafkaWait *wait,
 									  TkRegistered *schema, TkKafkaError *error);
+
+/* Reads an older one.  The refusal is NOT_FOUND if this version was deleted. */
+extern TkKafkaStatus tk_schema_version(TkSchemaRegistry *registry, const char *subject, int version,
+									   const TkKafkaWait *wait, TkRegistered *schema, TkKafkaError *error);
 
 /*
  * Asks whether the subject could have this schema as its next version.  "why"

@@ -138,6 +138,11 @@ append_member(Printer *p, const TkSchema *schema, const char *around)
 	/* A union's default must have its first type. */
 	tk_buffer_string(p->out, schema->default_value != NULL ? "[" : "[\"null\",");
 	append_type(p, schema, around);
+	for (int i = 0; i < schema->nalternatives; i++)
+	{
+		tk_buffer_char(p->out, ',');
+		append_type(p, &schema->alternatives[i], around);
+	}
 	tk_buffer_string(p->out, schema->default_value != NULL ? ",\"null\"]" : "]");
 }
 

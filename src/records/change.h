@@ -78,6 +78,7 @@ typedef struct TkAttribute
 	const char *name;			/* UTF-8 */
 	int			number;			/* as TkColumn.number */
 	TkType		type;
+	const char *field;			/* as TkColumn.field */
 } TkAttribute;
 
 typedef struct TkColumn
@@ -90,6 +91,8 @@ typedef struct TkColumn
 	bool		not_null;
 	const struct TkMask *mask;	/* hides the values, and then "type" is that of a text; NULL: they are sent as
 								 * they are */
+	const char *field;			/* its name in the binary formats; NULL in all columns: it follows from their
+								 * names */
 } TkColumn;
 
 /* The columns of an outbox table, as indexes into TkRelation.columns */
@@ -121,6 +124,7 @@ typedef struct TkRelation
 	void	   *plan;			/* made by TkEncoder.plan; NULL: rows of this table are never sent as changes */
 	void	   *route;			/* the pipeline's handles of the topic; NULL: it has none, or not yet */
 	struct TkRecordSchemas *schemas;	/* of the plan, until their ids are known; NULL: nothing is left to ask */
+	const struct TkFormerSchemas *former;	/* those that the plan's schemas follow; NULL: none */
 	TkOutbox	outbox;
 	const char *unfit;			/* set when a record can't be made: a NOT NULL column with a value that the format
 								 * has no form for */

@@ -15,6 +15,7 @@
  */
 #include "records/encode_row.h"
 #include "records/encode_value.h"
+#include "records/evolution.h"
 
 #define REQUIRED(t, n)	{.type = TK_SCHEMA_##t,.field = (n)}
 #define OPTIONAL(t, n)	{.type = TK_SCHEMA_##t,.field = (n),.optional = true}
@@ -256,28 +257,42 @@ array_schema(TkRowPlan *plan, const TkType *element, const char *path)
 	return schema;
 }
 
+/* In JSON a field has the name of its column. */
+static void
+complete_names(TkRowPlan *plan, TkFieldName *names, int n)
+{
+	if (!plan->writer->binary)
+	{
+		for (int i = 0; i < n; i++)
+			names[i].field = names[i].column;
+	}
+	else if (n > 0 && names[0].field == NULL)
+		tk_name_fields(&plan->pool, names, n, NULL, 0);
+}
+
 /* Kafka Connect needs no name for a struct, but the binary formats do.  They get a name like <topic>.<column>.Value. */
 static TkSchema
 composite_schema(TkRowPlan *plan, const TkType *type, const char *path)
 {
 	size_t		n = (size_t) type->nattributes;
-	TkSchema	schema = {.type = TK_SCHEMA_STRUCT};
+	TkSchema	schema = {.type = TK_SCHEMA_STRUCT,.of_columns = true};
 	TkSchema   *fields = tk_schema_alloc(&plan->pool, sizeof(TkSchema) * n);
-	const char **names = tk_schema_alloc(&plan->pool, sizeof(char *) * n);
+	TkFieldName *names = tk_schema_alloc(&plan->pool, sizeof(TkFieldName) * n);
 	int			i;
 
 	if (fields == NULL || names == NULL)
 		return schema;
 	for (i = 0; i < type->nattributes; i++)
-		names[i] = type->attributes[i].name;
-	if (plan->writer->binary)
 	{
-		tk_schema_identifiers(&plan->pool, names, type->nattributes);
-		schema.name = tk_schema_join(&plan->pool, path, ".Value");
+		names[i].column = type->attributes[i].name;
+		names[i].field = type->attributes[i].field;
 	}
+	complete_names(plan, names, type->nattributes);
+	if (plan->writer->binary)
+		schema.name = tk_schema_join(&plan->pool, path, ".Value");
 	for (i = 0; i < type->nattributes; i++)
 	{
-		fields[i] = column_schema(plan, &type->attributes[i].type, true, names[i], path);
+		fields[i] = column_schema(plan, &type->attributes[i].type, true, names[i].field, path);
 		fields[i].number = type->attributes[i].number;
 	}
 	schema.children = fields;
@@ -408,16 +423,19 @@ can_be_missing(const TkRowPlan *plan, const TkRelation *relation, const TkColumn
 }
 
 /* Returns the names of all columns as fields. */
-static const char **
+static const TkFieldName *
 field_names(TkRowPlan *plan, const TkRelation *relation)
 {
-	const char **names = tk_schema_alloc(&plan->pool, sizeof(char *) * (size_t) relation->ncolumns);
-	int			i;
+	TkFieldName *names = tk_schema_alloc(&plan->pool, sizeof(TkFieldName) * (size_t) relation->ncolumns);
 
-	for (i = 0; i < relation->ncolumns && names != NULL; i++)
-		names[i] = relation->columns[i].name;
-	if (plan->writer->binary && names != NULL)
-		tk_schema_identifiers(&plan->pool, names, relation->ncolumns);
+	if (names == NULL)
+		return NULL;
+	for (int i = 0; i < relation->ncolumns; i++)
+	{
+		names[i].column = relation->columns[i].name;
+		names[i].field = relation->columns[i].field;
+	}
+	complete_names(plan, names, relation->ncolumns);
 	return names;
 }
 
@@ -432,9 +450,9 @@ columns_schema(TkRowPlan *plan, const TkRelation *relation, Part part)
 {
 	int			n = part == PART_KEY ? relation->nkeys : relation->ncolumns;
 	TkSchema   *fields = tk_schema_alloc(&plan->pool, sizeof(TkSchema) * (size_t) n);
-	const char **names = field_names(plan, relation);
+	const TkFieldName *names = field_names(plan, relation);
 	const char *topic = topic_name(plan, relation);
-	TkSchema	schema = {.type = TK_SCHEMA_STRUCT,.children = fields};
+	TkSchema	schema = {.type = TK_SCHEMA_STRUCT,.children = fields,.of_columns = true};
 	int			i;
 
 	schema.name = tk_schema_join(&plan->pool, topic, part == PART_KEY ? ".Key" : ".Value");
@@ -446,7 +464,8 @@ columns_schema(TkRowPlan *plan, const TkRelation *relation, Part part)
 
 		if (!plan->columns[number].sent)
 			continue;
-		fields[schema.nchildren] = column_schema(plan, &column->type, optional, names[number], topic);
+		fields[schema.nchildren] = column_schema(plan, &column->type, optional, names[number].field, topic);
+		fields[schema.nchildren].masked = column->mask != NULL;
 		fields[schema.nchildren++].number = column->number;
 	}
 	return schema;
@@ -456,12 +475,22 @@ void
 tk_build_key_schema(TkRowPlan *plan, const TkRelation *relation)
 {
 	plan->key_schema = columns_schema(plan, relation, PART_KEY);
+	if (relation->former != NULL)
+		tk_follow_schema(&plan->pool, relation->former->format, &plan->key_schema, relation->former->key);
+}
+
+static void
+set_value_schema(TkRowPlan *plan, const TkRelation *relation, TkSchema schema)
+{
+	plan->value_schema = schema;
+	if (relation->former != NULL)
+		tk_follow_schema(&plan->pool, relation->former->format, &plan->value_schema, relation->former->value);
 }
 
 void
 tk_build_plain_schema(TkRowPlan *plan, const TkRelation *relation)
 {
-	plan->value_schema = columns_schema(plan, relation, PART_PLAIN);
+	set_value_schema(plan, relation, columns_schema(plan, relation, PART_PLAIN));
 	plan->row_schema = &plan->value_schema;
 }
 
@@ -543,8 +572,8 @@ tk_build_event_schema(TkRowPlan *plan, const TkRelation *relation)
 	schema.name = tk_schema_join(&plan->pool, topic_name(plan, relation), ".Envelope");
 	schema.children = fields;
 	schema.nchildren = 2 + sizeof(event_fields) / sizeof(TkSchema);
-	plan->value_schema = schema;
-	plan->row_schema = &fields[1];
+	set_value_schema(plan, relation, schema);
+	plan->row_schema = &plan->value_schema.children[1];
 }
 
 /*

@@ -16,7 +16,7 @@
  *	  be NULL or an array.  A column with such a value is left out, and the map
  *	  has the value as JSON, by the column's name.
  *
- * Only format_protobuf.c and protobuf_*.c include this file.
+ * Only format_protobuf.c, protobuf_*.c and evolution.c include this file.
  */
 #ifndef TK_PROTOBUF_H
 #define TK_PROTOBUF_H
@@ -85,6 +85,10 @@ extern void tk_protobuf_end(TkBuffer *out, TkProtobufPart part);
  * part, which the caller must remove.
  */
 extern bool tk_protobuf_from_json(TkBuffer *out, const TkSchema *column, const char *json, size_t len);
+
+/* Tells whether two fields can't stand in one message.  Then the later one gets its number behind its name. */
+extern bool tk_protobuf_names_clash(const char *a, bool a_is_map, const char *b, bool b_is_map);
+extern const char *tk_protobuf_numbered_name(TkSchemaPool *pool, const char *name, int number);
 
 /* Appends a file whose first message has this schema. */
 extern void tk_protobuf_schema(TkBuffer *out, const TkSchema *schema);

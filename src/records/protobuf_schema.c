@@ -19,7 +19,9 @@ static const TkSchema decimal = {
 /* A field of the message that is being written */
 typedef struct Field
 {
+	const TkSchema *schema;
 	const char *name;
+	bool		map;
 	const TkSchema *message;	/* of its values or elements; NULL: they have a simple or imported type */
 	const char *type;
 	const TkSchema *imported;	/* the decimal that is a confluent.type.Decimal; NULL: there is none */
@@ -54,37 +56,71 @@ is_similar(const char *a, const char *b)
 	return true;
 }
 
-/*
- * Returns a field's name, with its number behind it if one of the first n fields
- * has a similar name.  protoc refuses names that differ only in case and
- * underscores, because they are the same in JSON.
- */
+/* Is it the message that protoc makes for the entries of this map?  That of my_tags is MyTagsEntry. */
+static bool
+is_entry_of(const char *name, const char *map)
+{
+	bool		capital = true;
+
+	for (; *map != '\0'; map++)
+	{
+		if (*map != '_' && *name++ != (capital && *map >= 'a' && *map <= 'z' ? *map - ('a' - 'A') : *map))
+			return false;
+		capital = *map == '_';
+	}
+	return strcmp(name, "Entry") == 0;
+}
+
+/* protoc refuses names that differ only in case and underscores, because they are the same in JSON. */
+bool
+tk_protobuf_names_clash(const char *a, bool a_is_map, const char *b, bool b_is_map)
+{
+	return is_similar(a, b) || (a_is_map && is_entry_of(b, a)) || (b_is_map && is_entry_of(a, b));
+}
+
+const char *
+tk_protobuf_numbered_name(TkSchemaPool *pool, const char *name, int number)
+{
+	return tk_schema_join(pool, tk_schema_join(pool, name, "_"), tk_schema_number(pool, number));
+}
+
+/* Returns a field's name, with its number behind it if it clashes with one of the first n fields. */
 static const char *
-make_field_name(TkSchemaPool *pool, const Field *fields, int n, const char *name, int number)
+make_field_name(TkSchemaPool *pool, const Field *fields, int n, const char *name, bool map, int number)
 {
 	int			i = 0;
 
 	while (i < n && !pool->failed)
 	{
-		if (is_similar(fields[i++].name, name))
+		if (tk_protobuf_names_clash(fields[i].name, fields[i].map, name, map))
 		{
-			name = tk_schema_join(pool, tk_schema_join(pool, name, "_"), tk_schema_number(pool, number));
+			name = tk_protobuf_numbered_name(pool, name, number);
 			i = 0;
 		}
+		else
+			i++;
 	}
 	return name;
 }
 
-/* True if a field has this name, or one of the first n has another message of this name. */
+/* True if a message can't have this name: it means something else as a type, or a field or another message has it. */
 static bool
-is_taken(const Field *fields, int nfields, int n, const char *type)
+is_taken(const Field *fields, int nfields, const char *type)
 {
-	int			i;
+	static const char *const words[] = {
+		"double", "float", "int32", "int64", "uint32", "uint64", "sint32", "sint64", "fixed32", "fixed64", "sfixed32",
+		"sfixed64", "bool", "string", "bytes", "map", "group", "PgJsonEntry"
+	};
 
-	for (i = 0; i < nfields; i++)
+	for (size_t i = 0; i < sizeof(words) / sizeof(words[0]); i++)
 	{
-		if (strcmp(fields[i].name, type) == 0 ||
-			(i < n && fields[i].message != NULL && strcmp(fields[i].type, type) == 0))
+		if (strcmp(words[i], type) == 0)
+			return true;
+	}
+	for (int i = 0; i < nfields; i++)
+	{
+		if (strcmp(fields[i].name, type) == 0 || (fields[i].map && is_entry_of(type, fields[i].name)) ||
+			(fields[i].message != NULL && fields[i].type != NULL && strcmp(fields[i].type, type) == 0))
 			return true;
 	}
 	return false;
@@ -109,10 +145,10 @@ last_part(TkSchemaPool *pool, const TkSchema *field, const char *name)
  * the same name share the message.
  */
 static const char *
-make_message_name(TkSchemaPool *pool, const TkSchema *schema, const Field *fields, int n)
+make_message_name(TkSchemaPool *pool, const Field *fields, int nfields, int n)
 {
 	const char *name = fields[n].message->name;
-	const char *made = last_part(pool, &schema->children[n], name);
+	const char *made = last_part(pool, fields[n].schema, name);
 	int			i;
 
 	for (i = 0; i < n; i++)
@@ -120,7 +156,7 @@ make_message_name(TkSchemaPool *pool, const TkSchema *schema, const Field *field
 		if (fields[i].message != NULL && strcmp(fields[i].message->name, name) == 0)
 			return fields[i].type;
 	}
-	while (is_taken(fields, schema->nchildren, n, made) && !pool->failed)
+	while (is_taken(fields, nfields, made) && !pool->failed)
 		made = tk_schema_join(pool, made, "Message");
 	return made;
 }
@@ -169,30 +205,40 @@ find_type(const TkSchema *field)
 	return types[find_element(field)->type];
 }
 
+static int
+find_number(const TkSchema *schema, int i)
+{
+	return i < schema->nchildren ? tk_protobuf_field_number(schema, i) : tk_declared_field(schema, i)->number;
+}
+
 static Field *
 describe_fields(TkSchemaPool *pool, const TkSchema *schema, bool confluent)
 {
-	Field	   *fields = tk_schema_alloc(pool, sizeof(Field) * (size_t) (schema->nchildren + 1));
+	int			n = schema->nchildren + schema->nretired;
+	Field	   *fields = tk_schema_alloc(pool, sizeof(Field) * (size_t) (n + 1));
 	int			i;
 
-	for (i = 0; fields != NULL && i < schema->nchildren; i++)
+	for (i = 0; fields != NULL && i < n; i++)
 	{
-		fields[i].name = make_field_name(pool, fields, i, schema->children[i].field, tk_protobuf_field_number(schema, i));
-		fields[i].message = find_message(&schema->children[i]);
+		const TkSchema *field = tk_declared_field(schema, i);
+
+		fields[i].schema = field;
+		fields[i].map = field->type == TK_SCHEMA_MAP;
+		fields[i].name = make_field_name(pool, fields, i, field->field, fields[i].map, find_number(schema, i));
+		fields[i].message = find_message(field);
 		if (confluent && fields[i].message == &decimal)
 		{
-			fields[i].imported = find_element(&schema->children[i]);
+			fields[i].imported = find_element(field);
 			fields[i].message = NULL;
-		}
-	}
-	for (i = 0; fields != NULL && i < schema->nchildren; i++)
-	{
-		if (fields[i].message != NULL)
-			fields[i].type = make_message_name(pool, schema, fields, i);
-		else if (fields[i].imported != NULL)
 			fields[i].type = ".confluent.type.Decimal";
+		}
 		else
-			fields[i].type = find_type(&schema->children[i]);
+			fields[i].type = fields[i].message != NULL ? field->message : find_type(field);
+	}
+	for (i = 0; fields != NULL && i < n; i++)
+	{
+		if (fields[i].type == NULL)
+			fields[i].type = make_message_name(pool, fields, n, i);
 	}
 	return fields;
 }
@@ -232,7 +278,9 @@ append_field(TkBuffer *out, const char *label, const Field *field, int number, i
 	tk_buffer_string(out, field->name);
 	append_literal(out, " = ");
 	tk_decimal(out, number);
-	if (field->imported != NULL)
+	if (field->schema != NULL && field->schema->deprecated)
+		append_literal(out, " [deprecated = true]");
+	else if (field->imported != NULL)
 		append_decimal_option(out, field->imported);
 	tk_buffer_char(out, ';');
 }
@@ -241,6 +289,7 @@ static void
 append_message(TkBuffer *out, TkSchemaPool *pool, const TkSchema *schema, const char *name, bool confluent, int depth)
 {
 	Field	   *fields = describe_fields(pool, schema, confluent);
+	int			n = schema->nchildren + schema->nretired;
 	bool		repeated = false;
 	int			i;
 	int			j;
@@ -251,21 +300,22 @@ append_message(TkBuffer *out, TkSchemaPool *pool, const TkSchema *schema, const 
 	append_literal(out, "message ");
 	tk_buffer_string(out, name);
 	append_literal(out, " {");
-	for (i = 0; i < schema->nchildren; i++)
+	for (i = 0; i < n; i++)
 	{
-		const TkSchema *field = &schema->children[i];
+		const TkSchema *field = fields[i].schema;
 		const char *label = field->type == TK_SCHEMA_ARRAY ? "repeated " : field->type == TK_SCHEMA_MAP ? "" : "optional ";
 
-		append_field(out, label, &fields[i], tk_protobuf_field_number(schema, i), depth + 1);
-		repeated = repeated || (field->number > 0 && tk_protobuf_is_repeated(field));
+		append_field(out, label, &fields[i], find_number(schema, i), depth + 1);
+		repeated = repeated || (schema->of_columns && tk_protobuf_is_repeated(field));
 	}
 	if (repeated)
 	{
-		Field		json = {.name = make_field_name(pool, fields, i, "pg_json", TK_PG_JSON),.type = "map<string, string>"};
+		Field		json = {.type = "map<string, string>"};
 
+		json.name = make_field_name(pool, fields, n, "pg_json", true, TK_PG_JSON);
 		append_field(out, "", &json, TK_PG_JSON, depth + 1);
 	}
-	for (i = 0; i < schema->nchildren; i++)
+	for (i = 0; i < n; i++)
 	{
 		/* Fields may share a message. */
 		for (j = 0; j < i && (fields[j].message == NULL || strcmp(fields[j].type, fields[i].type) != 0); j++)
@@ -280,9 +330,9 @@ append_message(TkBuffer *out, TkSchemaPool *pool, const TkSchema *schema, const 
 static bool
 has_decimal(const TkSchema *schema)
 {
-	for (int i = 0; i < schema->nchildren; i++)
+	for (int i = 0; i < schema->nchildren + schema->nretired; i++)
 	{
-		const TkSchema *message = find_message(&schema->children[i]);
+		const TkSchema *message = find_message(tk_declared_field(schema, i));
 
 		if (message == &decimal || (message != NULL && has_decimal(message)))
 			return true;

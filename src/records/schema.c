@@ -92,6 +92,22 @@ replace_char(TkBuffer *out, char c)
 		tk_buffer_char(out, c);
 }
 
+static bool
+is_identifier(const char *name, bool dots)
+{
+	bool		first = true;
+
+	for (; *name != '\0' && is_valid(*name, first, dots); name++)
+		first = *name == '.';
+	return *name == '\0' && !first;
+}
+
+bool
+tk_is_identifier(const char *name)
+{
+	return is_identifier(name, false);
+}
+
 static const char *
 make_identifier(TkSchemaPool *pool, const char *name, bool dots)
 {
@@ -100,19 +116,15 @@ make_identifier(TkSchemaPool *pool, const char *name, bool dots)
 	const char *p;
 	bool		first = true;
 
-	for (p = name; *p != '\0' && is_valid(*p, first, dots); p++)
-		first = *p == '.';
-	if (*p == '\0' && !first)
+	if (is_identifier(name, dots))
 		return name;
-
-	first = true;
 	for (p = name; *p != '\0'; p++)
 	{
 		if (is_valid(*p, first, dots))
 			tk_buffer_char(&changed, *p);
 		else
 			replace_char(&changed, *p);
-		first = dots && *p == '.';
+		first = (dots && *p == '.') || changed.len == 0;	/* a stray byte of SQL_ASCII leaves nothing */
 	}
 	if (first)
 		tk_buffer_char(&changed, '_');
@@ -128,42 +140,99 @@ tk_schema_identifier(TkSchemaPool *pool, const char *name)
 	return make_identifier(pool, name, true);
 }
 
-static bool
-is_taken(const char *const *names, int n)
+const char *
+tk_field_identifier(TkSchemaPool *pool, const char *name)
 {
-	int			i;
-
-	for (i = 0; i < n; i++)
-		if (strcmp(names[i], names[n]) == 0)
-			return true;
-	return false;
+	return make_identifier(pool, name, false);
 }
 
-/*
- * If two names become equal, the first one keeps it and the other gets a
- * number.  Columns are in the order in which they were added, so a new column
- * never changes the name of an older one.
- */
-void
-tk_schema_identifiers(TkSchemaPool *pool, const char **names, int n)
+typedef struct NameSlot
 {
-	bool		changed = false;
-	int			i;
+	const char *name;			/* NULL: the slot is free */
+	int			number;
+} NameSlot;
 
-	for (i = 0; i < n; i++)
+/* A hash table with open addressing, which is never more than half full */
+typedef struct NameTable
+{
+	NameSlot   *slots;
+	size_t		size;
+} NameTable;
+
+static NameTable
+make_name_table(TkSchemaPool *pool, int n)
+{
+	NameTable	table = {.size = 2 * (size_t) n + 1};
+
+	table.slots = tk_schema_alloc(pool, sizeof(NameSlot) * table.size);
+	return table;
+}
+
+/* Returns the slot that has the name, or the free one where it belongs. */
+static NameSlot *
+find_slot(NameTable table, const char *name)
+{
+	uint32_t	hash = 2166136261U; /* FNV-1a */
+	size_t		i;
+
+	for (const char *p = name; *p != '\0'; p++)
+		hash = (hash ^ (unsigned char) *p) * 16777619U;
+	for (i = hash % table.size; table.slots[i].name != NULL; i = (i + 1) % table.size)
 	{
-		const char *name = names[i];
-
-		names[i] = make_identifier(pool, name, false);
-		changed = changed || names[i] != name;
+		if (strcmp(table.slots[i].name, name) == 0)
+			break;
 	}
-	for (i = 0; changed && !pool->failed && i < n; i++)
-	{
-		const char *name = tk_schema_join(pool, names[i], "_");
-		int			number;
+	return &table.slots[i];
+}
 
-		for (number = 2; is_taken(names, i) && !pool->failed; number++)
-			names[i] = tk_schema_join(pool, name, tk_schema_number(pool, number));
+/* Takes the identifier, or else the first free one of identifier_2, identifier_3 and so on.  Its slot counts these. */
+static const char *
+take_field(TkSchemaPool *pool, NameTable taken, const char *identifier)
+{
+	NameSlot   *first = find_slot(taken, identifier);
+	NameSlot   *slot = first;
+	const char *field = identifier;
+
+	while (slot->name != NULL && !pool->failed)
+	{
+		field = tk_schema_join(pool, tk_schema_join(pool, identifier, "_"), tk_schema_number(pool, 2 + first->number++));
+		slot = find_slot(taken, field);
+	}
+	slot->name = field;
+	return field;
+}
+
+/* Columns are in the order in which they were added, so a new column never changes the field of an older one. */
+void
+tk_name_fields(TkSchemaPool *pool, TkFieldName *names, int n, const TkFieldName *given, int ngiven)
+{
+	NameTable	taken = make_name_table(pool, n + ngiven);
+	NameTable	owners = make_name_table(pool, ngiven);
+
+	for (int i = 0; i < ngiven && !pool->failed; i++)
+	{
+		NameSlot   *slot = find_slot(taken, given[i].field);
+
+		/* Two transactions may have stored the same field at the same time. */
+		if (slot->name != NULL)
+			continue;
+		slot->name = given[i].field;
+		if (given[i].column != NULL)
+			*find_slot(owners, given[i].column) = (NameSlot)
+		{
+			given[i].column, i
+		};
+	}
+	for (int i = 0; i < n; i++)
+	{
+		const NameSlot *owner = pool->failed ? NULL : find_slot(owners, names[i].column);
+
+		if (owner == NULL)
+			names[i].field = "";
+		else if (owner->name != NULL)
+			names[i].field = given[owner->number].field;
+		else
+			names[i].field = take_field(pool, taken, tk_field_identifier(pool, names[i].column));
 	}
 }
 

@@ -64,7 +64,27 @@ typedef struct TkSchema
 	const TkSchemaParameter *parameters;
 	int			nchildren;
 	const struct TkSchema *children;
+
+	/* What evolution.h needs to know */
+	bool		of_columns;		/* a struct whose fields are the columns of a table or composite type */
+	bool		masked;			/* a string that takes the place of a column's own type */
+
+	/* What it adds, so that older records fit the schema.  No value is written by these parts. */
+	int			nretired;		/* fields of a struct that have no column any more */
+	const struct TkSchema *retired;
+	bool		deprecated;		/* it is one of these */
+	int			nalternatives;	/* other types that an optional field has had */
+	const struct TkSchema *alternatives;
+	const char *message;		/* the name that its message must keep in Protobuf; NULL: any */
+	const char *predecessor;	/* the field that has had the column's values so far; NULL: this one */
 } TkSchema;
+
+/* Returns one of the nchildren + nretired fields that the text of a struct has. */
+static inline const TkSchema *
+tk_declared_field(const TkSchema *schema, int i)
+{
+	return i < schema->nchildren ? &schema->children[i] : &schema->retired[i - schema->nchildren];
+}
 
 /* Initializes a constant struct or its parameters with the members of an array. */
 #define TK_SCHEMA_FIELDS(array) .nchildren = sizeof(array) / sizeof((array)[0]),.children = (array)
@@ -96,8 +116,24 @@ extern const char *tk_schema_copy(TkSchemaPool *pool, const char *text, size_t l
  */
 extern const char *tk_schema_identifier(TkSchemaPool *pool, const char *name);
 
-/* Makes identifiers of the names of a struct's fields, each of them different.  They have no parts. */
-extern void tk_schema_identifiers(TkSchemaPool *pool, const char **names, int n);
+/* The same for the name of a field, which has no parts */
+extern const char *tk_field_identifier(TkSchemaPool *pool, const char *name);
+
+/* Does that function leave the name as it is?  The answer is the same in each encoding of a database. */
+extern bool tk_is_identifier(const char *name);
+
+/* A column, and the name of its field in the binary formats */
+typedef struct TkFieldName
+{
+	const char *column;			/* NULL: no column may have the field again */
+	const char *field;
+} TkFieldName;
+
+/*
+ * Fills in the fields of a struct's columns, each of them different.  "given" has the fields that were given out before:
+ * each goes to its column again, and to no other.
+ */
+extern void tk_name_fields(TkSchemaPool *pool, TkFieldName *names, int n, const TkFieldName *given, int ngiven);
 
 extern void tk_schema_free(TkSchemaPool *pool);
 

@@ -133,13 +133,15 @@ append_properties(TkBuffer *out, const TkSchema *schema)
 	int			i;
 
 	append_literal(out, ",\"properties\":{");
-	for (i = 0; i < schema->nchildren; i++)
+	for (i = 0; i < schema->nchildren + schema->nretired; i++)
 	{
+		const TkSchema *field = tk_declared_field(schema, i);
+
 		if (i > 0)
 			tk_buffer_char(out, ',');
-		append_string(out, schema->children[i].field);
+		append_string(out, field->field);
 		tk_buffer_char(out, ':');
-		append_json_schema(out, &schema->children[i], i);
+		append_json_schema(out, field, i);
 	}
 	append_literal(out, "},\"additionalProperties\":false");
 }
@@ -191,8 +193,15 @@ append_json_schema(TkBuffer *out, const TkSchema *schema, int place)
 	if (tk_json_schema_allows_null(schema))
 		append_literal(out, "\"oneOf\":[{\"type\":\"null\"},{");
 	append_keywords(out, schema);
+	for (int i = 0; i < schema->nalternatives; i++)
+	{
+		append_literal(out, "},{");
+		append_keywords(out, &schema->alternatives[i]);
+	}
 	if (tk_json_schema_allows_null(schema))
 		append_literal(out, "}]");
+	if (schema->deprecated)
+		append_literal(out, ",\"deprecated\":true");
 	if (place >= 0)
 	{
 		append_name(out, "connect.index");

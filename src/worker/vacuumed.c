@@ -53,7 +53,7 @@ typedef struct Moment
 {
 	XLogRecPtr	lsn;
 	TransactionId horizon;		/* from here on no row is needed that an older transaction than this has deleted */
-}			Moment;
+} Moment;
 
 /* A transaction or subtransaction that has changed something and not ended */
 typedef struct Writer
@@ -68,7 +68,7 @@ typedef struct TableFile
 	Oid			file;			/* the key */
 	TransactionId creator;		/* Invalid: it is older */
 	TransactionId removed;		/* the newest transaction whose deleted rows were removed; Invalid: none */
-}			TableFile;
+} TableFile;
 
 /* A catalog, or one of its indexes */
 typedef struct Catalog
@@ -117,7 +117,7 @@ note_removed(Search *search, const Catalog *catalog, TransactionId removed)
 /*
  * Decoding reads kafka.pipeline_table, too, from the update to version 1.1 on.  That update has also given the column
  * "options" its storage, so the column's row in pg_attribute tells the transaction.  After a wraparound its id may seem
- * to be in the future.
+ * to be in the future.  kafka.field_name has always been a catalog.
  */
 static void
 look_at_catalogs(Search *search)
@@ -125,17 +125,18 @@ look_at_catalogs(Search *search)
 	static TkStatement statement = {
 		"SELECT c.oid, pg_catalog.pg_relation_filenode(c.oid), c.relfrozenxid, "
 		"CASE WHEN pg_catalog.age(a.xmin) > 0 THEN a.xmin ELSE '0' END, "
-		"c.oid = $1 AND ('user_catalog_table=true' = ANY (c.reloptions)) IS TRUE FROM pg_catalog.pg_class c "
+		"c.oid IN ($1, $2) AND ('user_catalog_table=true' = ANY (c.reloptions)) IS TRUE FROM pg_catalog.pg_class c "
 		"LEFT JOIN pg_catalog.pg_attribute a ON a.attrelid = c.oid AND a.attrelid = $1 AND a.attname = 'options' "
-		"WHERE NOT c.relisshared", 1, {OIDOID}, NULL
+		"WHERE NOT c.relisshared", 2, {OIDOID, OIDOID}, NULL
 	};
 	MemoryContext caller = CurrentMemoryContext;
-	Datum		masks;
+	Datum		own[2];
 	uint64		n;
 
 	tk_transaction_begin();
-	masks = ObjectIdGetDatum(tk_own_table("pipeline_table"));
-	n = tk_execute(&statement, &masks, NULL, true);
+	own[0] = ObjectIdGetDatum(tk_own_table("pipeline_table"));
+	own[1] = ObjectIdGetDatum(tk_own_table("field_name"));
+	n = tk_execute(&statement, own, NULL, true);
 	MemoryContextSwitchTo(caller);
 	for (uint64 row = 0; row < n; row++)
 	{
@@ -145,10 +146,10 @@ look_at_catalogs(Search *search)
 		Oid			relid = DatumGetObjectId(SPI_getbinval(tuple, columns, 1, &isnull));
 		Oid			file = DatumGetObjectId(SPI_getbinval(tuple, columns, 2, &isnull));
 		TransactionId frozen = DatumGetTransactionId(SPI_getbinval(tuple, columns, 3, &isnull));
-		bool		has_masks = DatumGetBool(SPI_getbinval(tuple, columns, 5, &isnull));
+		bool		is_own = DatumGetBool(SPI_getbinval(tuple, columns, 5, &isnull));
 		Catalog    *catalog;
 
-		if (!OidIsValid(file) || (!IsCatalogRelationOid(relid) && !has_masks))
+		if (!OidIsValid(file) || (!IsCatalogRelationOid(relid) && !is_own))
 			continue;
 		catalog = palloc(sizeof(Catalog));
 		catalog->file = file;

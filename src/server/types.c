@@ -2,14 +2,15 @@
  * types.c
  *	  Describes the types of columns for the encoders.
  *
- * The catalog is that of the time of the change, so a type that was altered or dropped since has the shape that the value
- * has.
+ * In decoding the catalog is that of the time of the change, so a type that was altered or dropped since has the shape that
+ * the value has.  Sessions describe types to compare a table before and after DDL.
  */
 #include "postgres.h"
 
 #include "access/genam.h"
 #include "access/htup_details.h"
 #include "access/table.h"
+#include "catalog/namespace.h"
 #include "catalog/pg_enum.h"
 #include "catalog/pg_type.h"
 #include "mb/pg_wchar.h"
@@ -19,7 +20,7 @@
 #include "utils/rel.h"
 #include "utils/syscache.h"
 
-#include "decode/types.h"
+#include "server/types.h"
 
 /* Limits for types within types, because their attributes multiply: the depth, and the attributes of one table */
 #define DEPTH_MAX 32
@@ -90,11 +91,31 @@ static const struct
 	{CIRCLEOID, TK_KIND_CIRCLE},
 };
 
+/* DDL must not fail because of a character that UTF-8 lacks.  The name ends before it, and the worker reports it. */
+static char *
+convert_leniently(const char *name)
+{
+	int			len = (int) strlen(name);
+	int			size = len * MAX_CONVERSION_GROWTH + 1;
+	char	   *converted = palloc0(size);
+	Oid			function = FindDefaultConversionProc(GetDatabaseEncoding(), PG_UTF8);
+
+	if (OidIsValid(function))
+		(void) pg_do_encoding_conversion_buf(function, GetDatabaseEncoding(), PG_UTF8, (unsigned char *) pstrdup(name), len,
+											 (unsigned char *) converted, size, true);
+	return converted;
+}
+
 char *
 tk_copy_name(const char *name)
 {
-	char	   *converted = pg_server_to_client(name, strlen(name));
+	char	   *converted;
 
+	if (GetDatabaseEncoding() == PG_UTF8 || GetDatabaseEncoding() == PG_SQL_ASCII)
+		return pstrdup(name);
+	if (MyBackendType != B_BG_WORKER)
+		return convert_leniently(name);
+	converted = pg_server_to_any(name, (int) strlen(name), PG_UTF8);
 	return converted == name ? pstrdup(name) : converted;
 }
 
@@ -289,4 +310,29 @@ void
 tk_describe_type(TkTypeContext *context, TkType *type, Oid oid, int32 typmod)
 {
 	describe_type(context, type, oid, typmod, 0);
+}
+
+/* PostgreSQL keeps the scale in 11 bits with a sign. */
+static void
+fit_decimal(TkType *type)
+{
+	if (type->kind == TK_KIND_NUMERIC && type->typmod >= (int32) VARHDRSZ)
+	{
+		int			precision = (type->typmod - VARHDRSZ) >> 16 & 0xFFFF;
+		int			scale = (((type->typmod - VARHDRSZ) & 0x7FF) ^ 1024) - 1024;
+
+		precision = scale < 0 ? precision - scale : Max(precision, scale);
+		type->typmod = (precision << 16 | Max(scale, 0)) + VARHDRSZ;
+	}
+	if (type->element != NULL)
+		fit_decimal(type->element);
+	for (int i = 0; i < type->nattributes; i++)
+		fit_decimal(&type->attributes[i].type);
+}
+
+void
+tk_fit_types(TkRelation *relation, TkFormat format, TkScalars scalars)
+{
+	for (int i = 0; format == TK_FORMAT_AVRO && scalars == TK_SCALARS_DEBEZIUM && i < relation->ncolumns; i++)
+		fit_decimal(&relation->columns[i].type);
 }
