@@ -528,7 +528,8 @@ register_following(const Wanted *wanted, const char **text, TkKafkaError *error)
 		!(ask_for_id(wanted, *text, former, false, error) || ask_for_id(wanted, *text, former, true, error)))
 		return false;
 	if (moved != NULL)
-		ereport(WARNING, (errmsg("%s", moved)));
+		tk_warn_later(TK_WARNING_FIELD_MOVED, wanted->relation->relid, moved,
+					  "Let consumers read the new field. kafka.resync() sends all rows with it.");
 	return true;
 }
 

@@ -21,6 +21,9 @@ typedef enum TkRemedy
 	X(TABLE_GONE, "table_gone", TK_REMEDY_NEW_TOPIC) \
 	X(REPLACED, "replaced", TK_REMEDY_NEW_TOPIC) \
 	X(RENAMED, "renamed", TK_REMEDY_RESYNC) \
+	X(KEY_CHANGED, "key_changed", TK_REMEDY_NEW_TOPIC) \
+	X(FIELD_MOVED, "field_moved", TK_REMEDY_RESYNC) \
+	X(FIELD_REUSED, "field_reused", TK_REMEDY_RESYNC) \
 	X(ROWS_MISSING, "rows_missing", TK_REMEDY_RESYNC) \
 	X(REWRITTEN, "rewritten", TK_REMEDY_RESYNC) \
 	X(COLUMN_ADDED, "column_added", TK_REMEDY_RESYNC) \
