@@ -20,6 +20,7 @@ typedef struct TkTuples
 	Relation	relation;
 	TkOperation operation;
 	bool		as_snapshot;	/* see TkRowChange */
+	bool		left_out;		/* the option "origin" leaves it out, unless it replaces a row of a snapshot */
 	XLogRecPtr	lsn;			/* the position that its records name */
 	HeapTuple	old;			/* NULL: the WAL has none */
 	HeapTuple	new;			/* NULL: a DELETE */

@@ -208,6 +208,8 @@ typedef struct TkTransaction
 	uint32_t	xid;
 	uint64_t	commit_lsn;		/* where its commit record begins */
 	uint64_t	previous_commit_lsn;	/* where the commit record of the previous transaction ended; 0 = unknown */
+	const char *origin;			/* the replication origin that has applied it, in UTF-8; NULL: none */
+	uint64_t	origin_lsn;		/* where it has committed there */
 	int64_t		commit_us;		/* commit time, µs since the Unix epoch */
 	int64_t		processing_us;	/* when this worker began to process it, µs since the Unix epoch */
 	uint64_t	sequence;		/* number of the latest record; the first has 1 */
