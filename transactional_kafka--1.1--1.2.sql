@@ -39,6 +39,15 @@ FROM kafka.pipeline p
 WHERE d.datname = pg_catalog.current_database()
 	AND (pg_catalog.pg_has_role(p.owner, 'USAGE') OR pg_catalog.pg_has_role('pg_monitor', 'USAGE'));
 
+CREATE FUNCTION kafka.live_decoding(OUT database oid, OUT pipeline name, OUT filtered_changes_total bigint,
+	OUT spilled_bytes_total bigint, OUT xid xid, OUT since timestamptz, OUT first_lsn pg_lsn, OUT current_lsn pg_lsn,
+	OUT commit_lsn pg_lsn, OUT subtransactions bigint, OUT changes bigint, OUT filtered_changes bigint,
+	OUT memory_bytes bigint, OUT spilled_bytes bigint, OUT toast_fetches bigint, OUT toast_misses bigint)
+RETURNS SETOF record
+AS 'MODULE_PATHNAME', 'tk_live_decoding' LANGUAGE C STRICT VOLATILE PARALLEL UNSAFE;
+COMMENT ON FUNCTION kafka.live_decoding() IS
+'what the pipelines of all databases decode; see the views kafka.stat_progress_decoding and kafka.metrics';
+
 CREATE OR REPLACE VIEW kafka.stat_pipelines WITH (security_barrier) AS
 SELECT p.name AS pipeline, l.pid, coalesce(l.state, 'stopped') AS state,
 	coalesce(nullif(l.reason, ''),
@@ -57,19 +66,24 @@ SELECT p.name AS pipeline, l.pid, coalesce(l.state, 'stopped') AS state,
 	l.oldest_unsent_commit_at, l.sent_until,
 	pg_catalog.pg_wal_lsn_diff(w.flushed, r.restart_lsn)::bigint AS retained_wal_bytes, r.wal_status,
 	l.transactions_per_second, l.records_per_second, l.bytes_per_second, l.queued_records, l.stats_reset,
-	(SELECT o.redrive_off FROM kafka.live_redrive() o WHERE o.pipeline_id = p.pipeline_id) AS redrive_off
+	(SELECT o.redrive_off FROM kafka.live_redrive() o WHERE o.pipeline_id = p.pipeline_id) AS redrive_off,
+	t.toast_fetches, t.toast_misses
 FROM kafka.pipeline p
 	CROSS JOIN pg_catalog.pg_database d
 	CROSS JOIN LATERAL (SELECT CASE WHEN pg_catalog.pg_is_in_recovery() THEN pg_catalog.pg_last_wal_replay_lsn()
 		ELSE pg_catalog.pg_current_wal_flush_lsn() END AS flushed) w
 	LEFT JOIN kafka.pipeline_state s ON s.pipeline_id = p.pipeline_id AND s.database_oid = d.oid
 	LEFT JOIN kafka.live() l ON l.pipeline_id = p.pipeline_id
+	LEFT JOIN kafka.live_decoding() t ON t.database = d.oid AND t.pipeline = p.name
 	LEFT JOIN pg_catalog.pg_replication_slots r
 		ON r.slot_name = pg_catalog.format('tk_%s_%s', d.oid, p.pipeline_id) AND r.database = d.datname
 	CROSS JOIN LATERAL (SELECT greatest(nullif(l.covered_lsn, '0/0'), r.confirmed_flush_lsn) AS lsn) sent
 WHERE d.datname = pg_catalog.current_database()
 	AND (pg_catalog.pg_has_role(p.owner, 'USAGE') OR pg_catalog.pg_has_role('pg_monitor', 'USAGE'));
 
+COMMENT ON COLUMN kafka.stat_pipelines.toast_fetches IS
+'TOASTed values that UPDATEs have left alone, and that were read from their tables';
+COMMENT ON COLUMN kafka.stat_pipelines.toast_misses IS 'such values that were wanted and could not be sent';
 COMMENT ON COLUMN kafka.stat_pipelines.redrive_off IS
 'why it can neither commit a prepared checkpoint after a crash nor repair missing transaction markers; null: it can';
 
@@ -177,15 +191,6 @@ ALTER TABLE kafka.pipeline_table ENABLE ALWAYS TRIGGER note_restore;
 -- DDL on a partitioned table makes a request for each partition.
 CREATE INDEX ON kafka.copy_request (pipeline_id, "table");
 
-CREATE FUNCTION kafka.live_decoding(OUT database oid, OUT pipeline name, OUT filtered_changes_total bigint,
-	OUT spilled_bytes_total bigint, OUT xid xid, OUT since timestamptz, OUT first_lsn pg_lsn, OUT current_lsn pg_lsn,
-	OUT commit_lsn pg_lsn, OUT subtransactions bigint, OUT changes bigint, OUT filtered_changes bigint,
-	OUT memory_bytes bigint, OUT spilled_bytes bigint)
-RETURNS SETOF record
-AS 'MODULE_PATHNAME', 'tk_live_decoding' LANGUAGE C STRICT VOLATILE PARALLEL UNSAFE;
-COMMENT ON FUNCTION kafka.live_decoding() IS
-'what the pipelines of all databases decode; see the views kafka.stat_progress_decoding and kafka.metrics';
-
 CREATE VIEW kafka.stat_progress_decoding WITH (security_barrier) AS
 SELECT l.pipeline, l.xid, CASE WHEN l.commit_lsn IS NULL THEN 'reading' ELSE 'sending' END AS phase, l.since,
 	l.first_lsn, l.current_lsn, l.commit_lsn, l.subtransactions, l.changes, l.filtered_changes, l.memory_bytes,
@@ -259,13 +264,16 @@ SELECT p.database AS datname, p.pipeline, p.state, p.reason, p.hint,
 	m.kafka_commit_seconds AS checkpoint_kafka_commit_seconds_total,
 	m.copied_bytes AS snapshot_copied_bytes, m.copied_table_bytes AS snapshot_table_bytes,
 	l.filtered_changes_total, l.spilled_bytes_total, l.changes AS large_transaction_changes,
-	l.spilled_bytes AS large_transaction_spilled_bytes, w.warnings
+	l.spilled_bytes AS large_transaction_spilled_bytes, w.warnings, l.toast_fetches AS toast_fetches_total,
+	l.toast_misses AS toast_misses_total
 FROM kafka.server_pipelines p
 	JOIN pg_catalog.pg_database d ON d.datname = p.database
 	JOIN kafka.live_metrics() m ON m.database = d.oid AND m.pipeline = p.pipeline
 	JOIN kafka.live_decoding() l ON l.database = d.oid AND l.pipeline = p.pipeline
 	JOIN kafka.live_warnings() w ON w.database = d.oid AND w.pipeline = p.pipeline;
 COMMENT ON COLUMN kafka.metrics.warnings IS 'Rows in the view kafka.warnings, each a reason why a topic may differ from its table';
+COMMENT ON COLUMN kafka.metrics.toast_fetches_total IS 'TOASTed values that UPDATEs have left alone, and that were read from their tables';
+COMMENT ON COLUMN kafka.metrics.toast_misses_total IS 'Such values that were wanted and could not be sent';
 COMMENT ON COLUMN kafka.metrics.filtered_changes_total IS 'Changes of large transactions that were not kept, because they are not sent';
 COMMENT ON COLUMN kafka.metrics.spilled_bytes_total IS 'Changes that were written to files until their transaction ended';
 COMMENT ON COLUMN kafka.metrics.large_transaction_changes IS 'Changes of the large transaction that is being decoded; none without one';

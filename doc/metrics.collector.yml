@@ -209,6 +209,24 @@ metrics:
     values:
       - warnings
     query_ref: transactional_kafka
+  - metric_name: transactional_kafka_toast_fetches_total
+    type: counter
+    help: TOASTed values that UPDATEs have left alone, and that were read from their tables
+    key_labels:
+      - datname
+      - pipeline
+    values:
+      - toast_fetches_total
+    query_ref: transactional_kafka
+  - metric_name: transactional_kafka_toast_misses_total
+    type: counter
+    help: Such values that were wanted and could not be sent
+    key_labels:
+      - datname
+      - pipeline
+    values:
+      - toast_misses_total
+    query_ref: transactional_kafka
   - metric_name: transactional_kafka_pipeline_info
     type: gauge
     help: Always 1; the label says in which state the pipeline is
@@ -269,7 +287,8 @@ queries:
         measured_checkpoints_total, checkpoint_flush_seconds_total,
         checkpoint_postgres_commit_seconds_total, checkpoint_kafka_commit_seconds_total,
         snapshot_copied_bytes, snapshot_table_bytes, filtered_changes_total, spilled_bytes_total,
-        large_transaction_changes, large_transaction_spilled_bytes, warnings
+        large_transaction_changes, large_transaction_spilled_bytes, warnings, toast_fetches_total,
+        toast_misses_total
       FROM kafka.metrics
   - query_name: transactional_kafka_pipeline
     query: SELECT datname, pipeline, state, 1 AS info FROM kafka.metrics

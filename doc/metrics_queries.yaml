@@ -8,7 +8,8 @@ transactional_kafka:
       measured_checkpoints_total, checkpoint_flush_seconds_total,
       checkpoint_postgres_commit_seconds_total, checkpoint_kafka_commit_seconds_total,
       snapshot_copied_bytes, snapshot_table_bytes, filtered_changes_total, spilled_bytes_total,
-      large_transaction_changes, large_transaction_spilled_bytes, warnings
+      large_transaction_changes, large_transaction_spilled_bytes, warnings, toast_fetches_total,
+      toast_misses_total
     FROM kafka.metrics
   metrics:
     - datname:
@@ -86,6 +87,12 @@ transactional_kafka:
     - warnings:
         usage: GAUGE
         description: Rows in the view kafka.warnings, each a reason why a topic may differ from its table
+    - toast_fetches_total:
+        usage: COUNTER
+        description: TOASTed values that UPDATEs have left alone, and that were read from their tables
+    - toast_misses_total:
+        usage: COUNTER
+        description: Such values that were wanted and could not be sent
 
 transactional_kafka_pipeline:
   query: SELECT datname, pipeline, state, 1 AS info FROM kafka.metrics

@@ -2,12 +2,13 @@
  * change.c
  *	  The way of a row from PostgreSQL's tuples to emit/, for the stream and for snapshots.
  *
- * A row is described (relation.c), gets the TOASTed values that it needs (toasted.c), is read (tuple_reader.c, or
- * pgoutput_reader.c where that can't) and masked (masks.c).  All memory for it is freed before the next one.
+ * A row is described (relation.c), is read (tuple_reader.c, or pgoutput_reader.c where that can't), gets the TOASTed values
+ * that an UPDATE has left alone (missing.c) and is masked (masks.c).  All memory for it is freed before the next one.
  */
 #include "postgres.h"
 
 #include "access/htup_details.h"
+#include "mb/pg_wchar.h"
 #include "port/pg_bitutils.h"
 #include "utils/lsyscache.h"
 #include "utils/memutils.h"
@@ -15,9 +16,11 @@
 
 #include "decode/change.h"
 #include "decode/copies.h"
+#include "decode/invalid_bytes.h"
 #include "decode/key.h"
 #include "decode/key_holders.h"
 #include "decode/masks.h"
+#include "decode/missing.h"
 #include "decode/pgoutput_reader.h"
 #include "decode/plugin.h"
 #include "decode/retry.h"
@@ -28,11 +31,11 @@
 #include "emit/transaction.h"
 #include "protocol/pipeline.h"
 #include "server/catalog.h"
-#include "server/clock.h"
 #include "server/process.h"
 
 static MemoryContext change_context = NULL;
 static bool always_pgoutput;
+static bool any_bytes;			/* the database's texts needn't be valid in any encoding */
 
 /* The transaction or block in work */
 static TkChangeId whole;
@@ -46,6 +49,7 @@ begin_whole(const TkChangeId *id)
 	{
 		change_context = AllocSetContextCreate(tk_pipeline->context, "transactional_kafka change", ALLOCSET_DEFAULT_SIZES);
 		always_pgoutput = tk_needs_pgoutput();
+		any_bytes = GetDatabaseEncoding() == PG_SQL_ASCII;
 	}
 	Assert(tk_error_scope.id == NULL);
 	whole = *id;
@@ -116,6 +120,8 @@ mask_and_emit(const TkTuples *tuples, const TkChange *change)
 
 	if (row.change.relation->masked)
 		tk_apply_masks(&row.change);
+	if (unlikely(any_bytes))
+		tk_warn_of_invalid_bytes(&row.change, tuples->relation);
 	tk_emit_row(&row);
 }
 
@@ -136,6 +142,14 @@ emit_change(const TkTuples *tuples, const TkTable *table, const TkChange *change
 	begin_emitting();
 	if ((table->sent & tk_operation_bit(change->operation)) != 0)
 	{
+		TkChange	completed;
+
+		if (unlikely(tk_may_lack_values(tuples)))
+		{
+			completed = *change;
+			tk_add_missing_values(table, tuples, &completed);
+			change = &completed;
+		}
 		mask_and_emit(tuples, change);
 		if (unlikely(table->key_risks != NULL))
 			guard_key(tuples, table, change);
@@ -165,39 +179,6 @@ replaces_snapshot(const TkTable *table, Relation relation)
 				 errdetail("The events of rows that were updated before they were copied are not sent.")));
 	warned = table->relid;
 	return false;
-}
-
-/*
- * Adds the TOASTed values of which the new row has only a pointer, if consumers can't have them from an earlier record.  That
- * is so if the row has a new key, or if its snapshot is still to come.
- */
-static void
-complete_row(const TkTable *table, TkTuples *tuples)
-{
-	static int64 logged_us = 0;
-	Relation	relation = tuples->relation;
-	TkLostValues lost;
-
-	if (tuples->id.op == 'r')
-	{
-		tuples->new = tk_add_toasted(table, relation, tuples->new, NULL);
-		return;
-	}
-	if (!tuples->as_snapshot &&
-		(tuples->operation != TK_UPDATE || relation->rd_rel->relreplident == REPLICA_IDENTITY_FULL ||
-		 (tuples->old == NULL && !tk_copies_has(table->relid))))
-		return;
-	tuples->new = tk_add_toasted(table, relation, tuples->new, &lost);
-
-	/* The row must come once more.  After a rewrite that is for the option resync_after_rewrite to decide. */
-	if ((lost == TK_LOST_LOCKED || (lost == TK_LOST_REWRITTEN && tk_copies_has(table->relid))) &&
-		tk_copies_repeat(table->relid) && tk_minute_has_passed(&logged_us))
-		ereport(LOG,
-				(errmsg("pipeline \"%s\" will copy the existing rows of table \"%s.%s\", because large values could not be read",
-						NameStr(tk_pipeline->entry->name), get_namespace_name(RelationGetNamespace(relation)),
-						RelationGetRelationName(relation)),
-				 errdetail(lost == TK_LOST_LOCKED ? "A session has locked the table, or its TOAST table, for long." :
-						   "The table was rewritten.")));
 }
 
 static void
@@ -240,8 +221,12 @@ decode_row(TkTuples *tuples)
 	if (unlikely(tuples->operation == TK_TRUNCATE))
 		tk_truncate_key_holders(table->relid);
 	sent = is_sent(table, tuples);
-	if (tuples->new != NULL && HeapTupleHasExternal(tuples->new) && (sent || (tk_has_other_plugin() && table->published == 0)))
-		complete_row(table, tuples);
+
+	/* An existing row needs its TOASTed values now.  So does a row filter for inserts, which may name any column. */
+	if (tuples->new != NULL && HeapTupleHasExternal(tuples->new) &&
+		(tuples->id.op == 'r' || (tuples->as_snapshot && (table->filtered || tk_has_other_plugin()))) &&
+		(sent || (tk_has_other_plugin() && table->published == 0)))
+		tuples->new = tk_add_toasted(table, tuples);
 
 	if (unlikely(always_pgoutput || table->filtered))
 		read_by_pgoutput(table, tuples);
@@ -324,6 +309,12 @@ retry_row(TkTuples *tuples)
 		return;
 	MemoryContextReset(change_context);
 	error = tk_try_decoding(try_row, tuples);
+	if (error != NULL && tk_forgo_values(&tuples->id))
+	{
+		tk_extend_retry_mode();
+		MemoryContextReset(change_context);
+		error = tk_try_decoding(try_row, tuples);
+	}
 	if (error != NULL)
 		give_up_row(tuples, error);
 }

@@ -329,16 +329,15 @@ void
 tk_init_datum_reader(TkDatumReader *reader, Oid typid, const TkType *type, bool as_text)
 {
 	Oid			function;
-	bool		is_varlena;
 	PGFunction	code;
 
-	getTypeOutputInfo(typid, &function, &is_varlena);
+	getTypeOutputInfo(typid, &function, &reader->is_varlena);
 	fmgr_info(function, &reader->output);
 	reader->element = NULL;
 
 	/* These types store their text.  citext has a function of its own with the code of textout(). */
 	code = reader->output.fn_addr;
-	if (is_varlena && (code == textout || code == varcharout || code == bpcharout || code == json_out))
+	if (reader->is_varlena && (code == textout || code == varcharout || code == bpcharout || code == json_out))
 		reader->read = read_text;
 	else
 		reader->read = function == F_NAMEOUT ? read_name : read_output;

@@ -19,6 +19,7 @@ struct TkDatumReader
 {
 	void		(*read) (TkDatumReader *reader, Datum datum, TkValue *value);
 	FmgrInfo	output;
+	bool		is_varlena;
 	TkElementReader *element;	/* of an array that is read typed; else NULL */
 };
 

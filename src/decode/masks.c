@@ -39,7 +39,8 @@ typedef struct MaskedTable
 {
 	Oid			relid;			/* hash key */
 	int			position;		/* among the tables of its set; of two masks for a column the first one counts */
-	Jsonb	   *options;		/* not parsed yet; NULL: "masks" is set */
+	Jsonb	   *options;		/* only in the past */
+	bool		parsed;			/* "masks" is set */
 	List	   *masks;			/* of TkMask */
 } MaskedTable;
 
@@ -49,7 +50,7 @@ typedef struct Ancestor
 	List	   *below;			/* of MaskedTable */
 } Ancestor;
 
-/* The tables that have masks at some time */
+/* The tables that have masks at some time.  The past also has those that choose among their generated columns. */
 typedef struct MaskSet
 {
 	MemoryContext context;
@@ -88,7 +89,7 @@ add_table(MaskSet *set, Oid relid, Jsonb *options, List *masks)
 	table->position = (int) hash_get_num_entries(set->tables);
 	table->options = options;
 	table->masks = masks;
-	has_seen_masks = true;
+	table->parsed = options == NULL;
 }
 
 void
@@ -103,6 +104,7 @@ tk_masks_init(void)
 	{
 		const TkTableEntry *entry = (const TkTableEntry *) lfirst(lc);
 
+		has_seen_masks |= entry->masks != NIL;
 		if (entry->masks != NIL)
 			add_table(&present, entry->relid, NULL, entry->masks);
 	}
@@ -148,7 +150,8 @@ read_past(void)
 			VARATT_IS_EXTERNAL(DatumGetPointer(stored)))
 			continue;
 		copy = DatumGetJsonbPCopy(stored);
-		if (tk_has_option(copy, "mask"))
+		has_seen_masks |= tk_has_option(copy, "mask");
+		if (tk_has_option(copy, "mask") || (tk_pipeline->options->generated_columns && tk_has_option(copy, "columns")))
 			add_table(&past, DatumGetObjectId(heap_getattr(row, table, RelationGetDescr(rel), &isnull)), copy, NIL);
 	}
 	if (scan != NULL)
@@ -163,6 +166,16 @@ tk_refresh_masks(void)
 {
 	if (unlikely(past_read != definition_changes))
 		read_past();
+}
+
+const TkTableEntry *
+tk_past_entry(Oid relid)
+{
+	const MaskedTable *table;
+
+	tk_refresh_masks();
+	table = past.tables != NULL ? hash_search(past.tables, &relid, HASH_FIND, NULL) : NULL;
+	return table != NULL ? tk_make_table_entry(relid, table->options, tk_pipeline->name) : NULL;
 }
 
 bool
@@ -262,12 +275,12 @@ find_masks(MaskSet *set, Relation relation)
 	foreach(lc, tables)
 	{
 		table = (MaskedTable *) lfirst(lc);
-		if (table->options != NULL)
+		if (!table->parsed)
 		{
 			MemoryContext caller = MemoryContextSwitchTo(set->context);
 
 			table->masks = tk_make_table_entry(table->relid, table->options, tk_pipeline->name)->masks;
-			table->options = NULL;
+			table->parsed = true;
 			MemoryContextSwitchTo(caller);
 		}
 		masks = list_concat(masks, table->masks);
@@ -335,13 +348,6 @@ tk_describe_masks(TkRelation *relation, Relation root)
 			continue;
 		tk_mask_column(column, copy_mask(mask, column->name));
 		relation->masked = true;
-	}
-	for (int i = 0; i < relation->nkeys; i++)
-	{
-		const TkColumn *column = &relation->columns[relation->keys[i]];
-
-		if (column->mask != NULL && column->mask->kind != TK_MASK_HASH)
-			relation->masked_key = column->name;
 	}
 }
 

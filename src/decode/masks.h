@@ -10,6 +10,7 @@
 #include "utils/relcache.h"
 
 #include "records/change.h"
+#include "server/catalog.h"
 
 /* To be called once, in a transaction. */
 extern void tk_masks_init(void);
@@ -34,5 +35,11 @@ extern bool tk_has_masks(void);
 
 /* PostgreSQL's errors about a row may quote its values.  Returns the error's message, or with masks only its SQLSTATE. */
 extern char *tk_mask_error(const ErrorData *error);
+
+/*
+ * Returns a table's options at the time of the change, if they have masks or choose among generated columns.  NULL: they
+ * don't, or are too long to be read by decoding.
+ */
+extern const TkTableEntry *tk_past_entry(Oid relid);
 
 #endif							/* TK_MASKS_H */

@@ -21,6 +21,7 @@
 #include "utils/snapmgr.h"
 #include "utils/syscache.h"
 
+#include "decode/attribute.h"
 #include "decode/pgoutput_compat.h"
 #include "decode/pgoutput_reader.h"
 #include "decode/plugin.h"
@@ -124,13 +125,15 @@ read_relation(StringInfo in)
 }
 
 static bool
-has_columns(const TkRelation *relation, const List *names)
+has_columns(const TkTable *table, const List *names)
 {
-	if (list_length(names) != relation->ncolumns)
+	int			n = 0;
+
+	if (list_length(names) != table->relation->ncolumns - bms_num_members(table->added))
 		return false;
-	for (int i = 0; i < relation->ncolumns; i++)
+	for (int i = 0; i < table->relation->ncolumns; i++)
 	{
-		if (strcmp(list_nth(names, i), relation->columns[i].name) != 0)
+		if (!tk_is_added(table, i) && strcmp(list_nth(names, n++), table->relation->columns[i].name) != 0)
 			return false;
 	}
 	return true;
@@ -150,7 +153,7 @@ find_table(Oid relid)
 	RelationClose(relation);
 	if (table->relation == NULL || entry->verified == table->serial)
 		return table;
-	if (table->relation->relid != relid || !has_columns(table->relation, entry->names))
+	if (table->relation->relid != relid || !has_columns(table, entry->names))
 		elog(ERROR, "pgoutput has described relation %u differently from the catalog", relid);
 	entry->verified = table->serial;
 	return table;
@@ -171,15 +174,20 @@ find_leaf(Oid relid)
 }
 
 static TkValue *
-read_tuple(StringInfo in, const TkRelation *relation)
+read_tuple(StringInfo in, const TkTable *table, HeapTuple tuple)
 {
-	int			n = pq_getmsgint(in, 2);
+	const TkRelation *relation = table->relation;
+	int			n = pq_getmsgint(in, 2) + bms_num_members(table->added);
 	TkValue    *values = palloc0((n + 1) * sizeof(TkValue));
 
 	if (n != relation->ncolumns)
 		elog(ERROR, "a row of relation %u has %d columns instead of %d", relation->relid, n, relation->ncolumns);
+	if (table->added != NULL)
+		tk_read_generated(table, current->relation, tuple, values);
 	for (TkValue *value = values; value < values + n; value++)
 	{
+		if (tk_is_added(table, (int) (value - values)))
+			continue;
 		value->kind = pq_getmsgbyte(in);
 		if (value->kind == TK_VALUE_TEXT)
 		{
@@ -210,11 +218,11 @@ read_change(StringInfo in, TkOperation operation)
 		char		kind = pq_getmsgbyte(in);
 
 		if (kind == 'N')
-			change.new = read_tuple(in, change.relation);
+			change.new = read_tuple(in, table, current->new);
 		else if (kind == 'K' || kind == 'O')
 		{
 			change.old_kind = tk_old_kind(current);
-			change.old = read_tuple(in, change.relation);
+			change.old = read_tuple(in, table, current->old);
 		}
 		else
 			elog(ERROR, "unexpected kind of tuple '%c' in a message of type '%c'", kind, operation);

@@ -30,6 +30,7 @@
 #include "emit/row.h"
 #include "emit/topics.h"
 #include "protocol/pipeline.h"
+#include "server/generated_columns.h"
 #include "server/members.h"
 #include "server/pg_compat.h"
 
@@ -134,13 +135,26 @@ find_wanted(const TkRelation *relation)
 	return entry != NULL ? wanted | ~entry->published : ~0;
 }
 
+/* Like a column list, the option "columns" holds as it was at the time of the change. */
+static Bitmapset *
+find_added(Relation root, const Bitmapset *published)
+{
+	const TkTableEntry *past;
+
+	if (!tk_pipeline->options->generated_columns)
+		return NULL;
+	past = tk_past_entry(RelationGetRelid(root));
+	return tk_added_columns(root, published, past != NULL ? past : tk_table_entry(RelationGetRelid(root)));
+}
+
 /* Describes a table that is its own root, in the current memory context. */
 static void
 describe_root(TkTable *table, Relation root, const TkPublished *published)
 {
 	static uint64 serial = 0;
 	TkTypeContext types = {.wants_labels = tk_encode_options->schemas || tk_encode_options->format != TK_FORMAT_JSON};
-	TkRelation *relation = tk_describe_columns(root, published->columns, &types);
+	Bitmapset  *added = find_added(root, published->columns);
+	TkRelation *relation = tk_describe_columns(root, bms_union(published->columns, added), &types);
 	bool		as_text;
 	ListCell   *lc;
 
@@ -153,6 +167,7 @@ describe_root(TkTable *table, Relation root, const TkPublished *published)
 
 	as_text = relation->outbox.routed || GetDatabaseEncoding() != PG_UTF8;
 	table->relation = relation;
+	table->added = added;
 	table->filtered = published->filtered;
 	table->serial = ++serial;
 	table->readers = palloc0((relation->ncolumns + 1) * sizeof(TkDatumReader));
@@ -240,6 +255,7 @@ describe_partition(Description *description, Relation partition, Relation root)
 	description->disagree = shared->disagree;
 	table->relation = find_variant(shared, root, partition, find_keyed_operations(table, shared->table.relation));
 	table->readers = shared->table.readers;
+	table->added = shared->table.added;
 	table->filtered = shared->table.filtered;
 	table->serial = shared->table.serial;
 	table->attributes = palloc((table->relation->ncolumns + 1) * sizeof(int));

@@ -24,9 +24,10 @@ typedef struct TkTable
 	/* The rest is the root's, and is missing if no row can come from this table. */
 	TkRelation *relation;		/* columns, key, masks and plan */
 	TkDatumReader *readers;		/* one for each column of "relation" */
+	const Bitmapset *added;		/* numbers of the generated columns that are sent though they aren't published */
 	bool		filtered;		/* there is a row filter, which only pgoutput evaluates */
 	int		   *attributes;		/* for each column of "relation", its index in this table's tuples */
-	const TkKeyRisks *key_risks;	/* NULL: none */
+	const		TkKeyRisks *key_risks;	/* NULL: none */
 	uint64		serial;			/* changes whenever "relation" is replaced */
 } TkTable;
 
@@ -35,6 +36,13 @@ tk_operation_bit(TkOperation operation)
 {
 	return operation == TK_INSERT ? TK_OP_INSERT : operation == TK_UPDATE ? TK_OP_UPDATE :
 		operation == TK_DELETE ? TK_OP_DELETE : TK_OP_TRUNCATE;
+}
+
+/* Is this column of table->relation one that pgoutput leaves out? */
+static inline bool
+tk_is_added(const TkTable *table, int column)
+{
+	return table->added != NULL && bms_is_member(table->relation->columns[column].number, table->added);
 }
 
 /* To be called once, in a transaction. */

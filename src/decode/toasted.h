@@ -1,31 +1,42 @@
 /*
  * toasted.h
- *	  Large values of which a row has only a pointer: those of existing rows, and
- *	  those that an UPDATE has left alone, so that the WAL doesn't have them.
+ *	  Reads TOASTed values of which a row has only a pointer: those of existing rows, and those that an UPDATE has left
+ *	  alone, so that the WAL doesn't have them.
  */
 #ifndef TK_TOASTED_H
 #define TK_TOASTED_H
 
 #include "postgres.h"
 
-#include "access/htup.h"
+#include "decode/tuple_reader.h"
 
-#include "decode/relation.h"
-
-/* Why some values can't be had though the row may still have them; what is worse comes later. */
-typedef enum TkLostValues
+/* Why a value that an UPDATE has left alone is not sent */
+typedef enum TkMiss
 {
-	TK_LOST_NONE,
-	TK_LOST_REWRITTEN,			/* ALTER TABLE has written the table anew, or it was dropped */
-	TK_LOST_LOCKED				/* somebody has locked the TOAST table for long */
-} TkLostValues;
+	TK_MISS_NONE,
+	TK_MISS_DROPPED,			/* the table is gone */
+	TK_MISS_SUPERSEDED,			/* a later change has replaced the value or deleted the row, and the chunks are
+								 * gone */
+	TK_MISS_REWRITTEN,			/* ALTER TABLE has given the table another TOAST table */
+	TK_MISS_MOVED,				/* the TOAST table has a new file without it: by VACUUM FULL, CLUSTER or TRUNCATE */
+	TK_MISS_UNPROVEN,			/* the chunks with its OID may be younger than the UPDATE */
+	TK_MISS_LOCKED,				/* a session has locked the TOAST table for long */
+	TK_MISS_UNDELIVERABLE		/* the record couldn't be sent with it */
+} TkMiss;
 
 /*
- * Returns the row with the large values that the pipeline sends, as far as they can be had.
- * Called in decoding, or with lost = NULL for an existing row, whose values must be there.
- *
- * An error (ERRCODE_PROGRAM_LIMIT_EXCEEDED) says that the row has more than a record can have.
+ * Returns the value that an on-disk pointer in the new tuple of a decoded change stands for.  It may be compressed.  NULL:
+ * it can't be had, and *miss says why.
  */
-extern HeapTuple tk_add_toasted(const TkTable *table, Relation relation, HeapTuple row, TkLostValues *lost);
+extern struct varlena *tk_fetch_toasted(const TkTuples *tuples, Datum pointer, TkMiss *miss);
+
+/*
+ * Returns the new tuple with the TOASTed values that are sent or that a row filter may need.  An existing row must have them.
+ * A decoded change gets those that can be had.
+ */
+extern HeapTuple tk_add_toasted(const TkTable *table, const TkTuples *tuples);
+
+/* Raises ERRCODE_PROGRAM_LIMIT_EXCEEDED if a row's TOASTed values have more bytes than a record can have. */
+extern void tk_check_toasted_size(Relation relation, uint64 size);
 
 #endif							/* TK_TOASTED_H */

@@ -153,6 +153,14 @@ may_be_oversized(const TkDelivery *delivery, const TkRecord *record)
 	return bytes >= delivery->route->easy;
 }
 
+bool
+tk_is_oversized(const TkDelivery *delivery, const TkRecord *record)
+{
+	TkDeadLetter letter;
+
+	return may_be_oversized(delivery, record) && find_exceeded_limit(delivery, record, &letter) != NULL;
+}
+
 TkObstacle
 tk_topic_obstacle(const char *problem)
 {

@@ -41,6 +41,9 @@ typedef struct TkDelivery
 /* Returns the obstacle for a topic that a record has named; none if "problem" is NULL. */
 extern TkObstacle tk_topic_obstacle(const char *problem);
 
+/* Does the record exceed a limit that is known?  The delivery needs its route. */
+extern bool tk_is_oversized(const TkDelivery *delivery, const TkRecord *record);
+
 /*
  * Appends the n > 0 records of a change, whose bytes are in the checkpoint's buffer.  What can't be sent becomes a dead
  * letter or stops the pipeline.  Returns false if a dead letter has replaced the last record.

@@ -9,6 +9,21 @@
 /* More than one change can have: suspects are sent at the end of their change. */
 #define SUSPECTS_MAX 64
 
+static TkSuspect with_extras;
+
+void
+tk_note_extras(const TkChangeId *id, size_t size)
+{
+	with_extras.id = *id;
+	with_extras.size_with_extras = size;
+}
+
+static bool
+has_extras(const TkChangeId *id)
+{
+	return id->op == with_extras.id.op && id->commit_lsn == with_extras.id.commit_lsn && id->number == with_extras.id.number;
+}
+
 static bool
 is_suspect(const TkChangeId *id, const TkTopicRoute *route)
 {
@@ -41,5 +56,6 @@ tk_isolate_suspect(const TkChangeId *id, const TkTopicRoute *route, bool is_lett
 	next = (next + 1) % SUSPECTS_MAX;
 	suspects[next].id = *id;
 	suspects[next].is_letter = is_letter;
+	suspects[next].size_with_extras = !is_letter && has_extras(id) ? with_extras.size_with_extras : 0;
 	tk_append_alone(&suspects[next]);
 }

@@ -48,6 +48,7 @@ typedef enum OptionKind
 	OPTION_SNAPSHOT,			/* bool */
 	OPTION_FOLLOW,				/* bool */
 	OPTION_PATTERNS,			/* List of char * */
+	OPTION_TOAST,
 	OPTION_ROUTE,
 	OPTION_OPERATIONS,			/* int, bits */
 	OPTION_CONFIGS,				/* object of strings */
@@ -101,6 +102,8 @@ static const OptionSpec pipeline_specs[] = {
 	{"follow", OPTION_FOLLOW, PIPELINE(follow_name), 0, 0},
 	{"include", OPTION_PATTERNS, PIPELINE(include), 0, 0},
 	{"exclude", OPTION_PATTERNS, PIPELINE(exclude), 0, 0},
+	{"toast", OPTION_TOAST, PIPELINE(toast), 0, 0},
+	{"generated_columns", OPTION_BOOL, PIPELINE(generated_columns), 0, 0},
 	{"create_topics", OPTION_BOOL, PIPELINE(create_topics), 0, 0},
 	{"topic_partitions", OPTION_INT, PIPELINE(topic_partitions), 1, TK_PARTITIONS_MAX},
 	{"topic_replication_factor", OPTION_INT, PIPELINE(topic_replication_factor), 1, 1000},
@@ -535,6 +538,9 @@ parse_value(const OptionSpec *spec, const JsonbValue *value, char *target, const
 			*(List **) field = string_list(value);
 			if (*(List **) field == NIL)
 				bad_value(what, spec, text, "a list of regular expressions for \"schema.table\"");
+			return;
+		case OPTION_TOAST:
+			*(TkToastMode *) field = is_first(what, spec, text, "fetch", "placeholder") ? TK_TOAST_FETCH : TK_TOAST_PLACEHOLDER;
 			return;
 		case OPTION_ROUTE:
 			if (text == NULL || strcmp(text, "outbox") != 0)

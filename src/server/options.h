@@ -39,6 +39,14 @@ typedef enum TkUndeliverable
 	TK_UNDELIVERABLE_DEAD_LETTER	/* a description of the record is sent to another topic */
 } TkUndeliverable;
 
+/* Whether records have the TOASTed values that an UPDATE has left alone, beside those that no earlier record has */
+typedef enum TkToastMode
+{
+	TK_TOAST_DEFAULT,			/* where the topic is known to be compacted */
+	TK_TOAST_FETCH,
+	TK_TOAST_PLACEHOLDER
+} TkToastMode;
+
 /* How the subject is named under which a schema is registered */
 typedef enum TkSubjectStrategy
 {
@@ -80,6 +88,8 @@ typedef struct TkPipelineOptions
 	bool		follow_name;	/* a table that gets the name of a sent one takes its place */
 	List	   *include;		/* of char *: patterns for tables; NIL: not set */
 	List	   *exclude;
+	TkToastMode toast;
+	bool		generated_columns;	/* stored generated columns are sent */
 	bool		create_topics;
 	int			topic_partitions;	/* -1: the broker's default */
 	int			topic_replication_factor;	/* -1: likewise */

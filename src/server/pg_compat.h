@@ -583,6 +583,18 @@ tk_publishes_generated(const Publication *publication)
 #endif
 }
 
+/* Can a publication have them, also in a column list? */
+#define TK_PUBLISHES_GENERATED (PG_VERSION_NUM >= 180000)
+
+/* Sets this option in a copy of a publication's row. */
+static inline void
+tk_set_publishes_generated(Form_pg_publication publication, bool publishes)
+{
+#if PG_VERSION_NUM >= 180000
+	publication->pubgencols = publishes ? PUBLISH_GENCOLS_STORED : PUBLISH_GENCOLS_NONE;
+#endif
+}
+
 /* Can a publication choose columns and rows of a table? */
 #define TK_CAN_SELECT (PG_VERSION_NUM >= 150000)
 

@@ -408,7 +408,7 @@ take_entry(const TkPublication *p)
 		pg_atomic_write_u64(&entry->confirmed_lsn, 0);
 		pg_atomic_write_u64(&entry->checkpoint_id, 0);
 		pg_atomic_write_u64(&entry->rejected, 0);
-	pg_atomic_write_u32(&entry->warnings, 0);
+		pg_atomic_write_u32(&entry->warnings, 0);
 		pg_atomic_write_u32(&entry->signing_key, 0);
 		pg_atomic_write_u32(&entry->settled_key, 0);
 		tk_stats_clear(i);
@@ -463,6 +463,7 @@ apply_publication(TkPipelineEntry *entry, const TkPublication *p, bool news)
 		entry->failures = 0;
 		entry->retry_us = 0;
 		entry->batch_limit = 0; /* the topics' limits may be higher now, so the worker must ask again */
+		entry->refusal.oversize = 0;
 		entry->refusal.ntopics = 0; /* and we may have the permission to write to them */
 		if (entry->pid == 0 || (p->wanted && tk_state_is_sticky(entry->state)))
 			note_state(entry, p->wanted ? TK_STATE_STARTING : p->state, p->reason, p->hint);

@@ -592,6 +592,15 @@ tk_stats_decoding(const TkDecoding *decoding, int64 spilled_bytes, int64 filtere
 }
 
 void
+tk_stats_toast(int fetches, int misses)
+{
+	LWLockAcquire(&mine->lock, LW_EXCLUSIVE);
+	mine->counted.toast_fetches += fetches;
+	mine->counted.toast_misses += misses;
+	LWLockRelease(&mine->lock);
+}
+
+void
 tk_stats_queued(long records)
 {
 	pg_atomic_write_u64(&mine->queued, (uint64) records);

@@ -125,6 +125,8 @@ typedef struct TkCounted
 	int64		pool_waits;
 	int64		spilled_bytes;
 	int64		filtered_changes;
+	int64		toast_fetches;
+	int64		toast_misses;
 
 	/* sums over all checkpoints that Kafka has committed */
 	int64		transactions;
@@ -182,6 +184,9 @@ extern TimestampTz tk_stats_oldest_unsent(const TkStats *stats);
 
 /* Called by the worker: shows this transaction (NULL: none), and adds to the counters of decoding. */
 extern void tk_stats_decoding(const TkDecoding *decoding, int64 spilled_bytes, int64 filtered_changes);
+
+/* Called by the worker: a change has so many TOASTed values that were read from their table, and lacks so many. */
+extern void tk_stats_toast(int fetches, int misses);
 
 extern const char *tk_wait_name(TkWaitKind kind);
 extern const char *tk_outcome_name(TkOutcome outcome);

@@ -25,6 +25,7 @@
 #include "utils/resowner.h"
 #include "utils/syscache.h"
 
+#include "server/generated_columns.h"
 #include "server/members.h"
 #include "server/oids.h"
 #include "server/pg_compat.h"
@@ -359,6 +360,8 @@ insert_definition(const char *name, Oid owner, const char *server_name, Oid serv
 	tk_state_create(d->pipeline_id);
 	if (publication == NULL)
 		tk_create_publications(d->pipeline_id);
+	if (publication == NULL && tk_sends_generated(d))
+		tk_publish_generated(d->pipeline_id, true);
 	include_tables(d, chosen_tables(d, tables, choices), choices, owner);
 	tk_apply_patterns(NULL, d);
 	tk_check_topics(d, InvalidOid);
@@ -743,6 +746,10 @@ tk_alter_pipeline(PG_FUNCTION_ARGS)
 		tk_follow_waiting_tables(d);
 	if (changes_patterns(PG_GETARG_JSONB_P(1)))
 		tk_apply_patterns(old, d);
+	if (d->publication == NULL && tk_has_option(PG_GETARG_JSONB_P(1), "generated_columns"))
+		tk_publish_generated(d->pipeline_id, after->generated_columns);
+	if (before->generated_columns && !after->generated_columns)
+		tk_check_default_keys(d, InvalidOid);
 	tk_check_reserved_topics(d);
 	tk_review_pipeline(d);
 	tk_end_privileged(&saved);

@@ -4,14 +4,21 @@
  */
 #include "postgres.h"
 
+#include "access/htup_details.h"
+#include "access/table.h"
+#include "access/xact.h"
 #include "catalog/dependency.h"
+#include "catalog/indexing.h"
 #include "catalog/pg_extension.h"
 #include "catalog/pg_publication.h"
 #include "commands/extension.h"
 #include "utils/builtins.h"
+#include "utils/inval.h"
 #include "utils/lsyscache.h"
+#include "utils/syscache.h"
 
 #include "server/catalog.h"
+#include "server/pg_compat.h"
 #include "server/statement.h"
 #include "sql/publications.h"
 
@@ -37,6 +44,33 @@ tk_create_publications(int32 pipeline_id)
 							quote_identifier(name), tk_operation_names[i]));
 		tk_publication_belongs_to_extension(name);
 	}
+}
+
+/*
+ * The worker doesn't need this.  But from version 18 on PostgreSQL refuses each UPDATE and DELETE of a table whose replica
+ * identity has a generated column that is not published.  Our event trigger refuses ALTER PUBLICATION.
+ */
+void
+tk_publish_generated(int32 pipeline_id, bool publishes)
+{
+	Relation	catalog;
+
+	if (!TK_PUBLISHES_GENERATED)
+		return;
+	catalog = table_open(PublicationRelationId, RowExclusiveLock);
+	for (int i = 0; i < TK_OPERATIONS; i++)
+	{
+		Oid			publication = tk_find_owned_publication(pipeline_id, i);
+		HeapTuple	row = SearchSysCacheCopy1(PUBLICATIONOID, ObjectIdGetDatum(publication));
+
+		if (!HeapTupleIsValid(row))
+			continue;
+		tk_set_publishes_generated((Form_pg_publication) GETSTRUCT(row), publishes);
+		CatalogTupleUpdate(catalog, &row->t_self, row);
+	}
+	table_close(catalog, RowExclusiveLock);
+	CacheInvalidateRelcacheAll();
+	CommandCounterIncrement();
 }
 
 void

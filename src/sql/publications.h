@@ -15,4 +15,7 @@ extern void tk_publication_belongs_to_extension(const char *publication);
 extern void tk_create_publications(int32 pipeline_id);
 extern void tk_drop_publications(int32 pipeline_id);
 
+/* Lets them publish stored generated columns, or not, if PostgreSQL can. */
+extern void tk_publish_generated(int32 pipeline_id, bool publishes);
+
 #endif							/* TK_PUBLICATIONS_H */

@@ -422,6 +422,8 @@ add_decoding(const TkPipelineEntry *entry, const TkStats *stats, ReturnSetInfo *
 	put_value(&row, Int64GetDatum(d->filtered_changes), none);
 	put_value(&row, Int64GetDatum(d->memory_bytes), none);
 	put_value(&row, Int64GetDatum(d->spilled_bytes), none);
+	put_bigint(&row, stats->counted.toast_fetches);
+	put_bigint(&row, stats->counted.toast_misses);
 	end_row(&row, set);
 }
 

@@ -48,6 +48,7 @@
 
 #include "records/encode_outbox.h"
 #include "server/children.h"
+#include "server/generated_columns.h"
 #include "server/leaves.h"
 #include "server/members.h"
 #include "server/oids.h"
@@ -129,9 +130,22 @@ has_name(List *names, const char *name)
 	return false;
 }
 
-/* The names (char *) of the columns that the options choose; NIL: all. */
+/*
+ * Is a generated column in the column list?  Before version 18 PostgreSQL refuses that, and the worker adds the column.  From
+ * then on it must be there if it is a part of the replica identity.
+ */
+static bool
+lists_generated(const TkDefinition *d, Relation rel, Form_pg_attribute attribute, const TkTableEntry *entry)
+{
+	if (attribute->attgenerated != ATTRIBUTE_GENERATED_STORED || !tk_sends_generated(d))
+		return !entry->except;
+	return TK_PUBLISHES_GENERATED && bms_is_member(attribute->attnum - FirstLowInvalidHeapAttributeNumber,
+												   RelationGetIndexAttrBitmap(rel, INDEX_ATTR_BITMAP_IDENTITY_KEY));
+}
+
+/* The names (char *) of the columns that the options choose for the column list; NIL: all. */
 static List *
-choose_columns(Relation rel, const TkTableEntry *entry)
+choose_columns(const TkDefinition *d, Relation rel, const TkTableEntry *entry)
 {
 	TupleDesc	descriptor = RelationGetDescr(rel);
 	List	   *result = NIL;
@@ -141,8 +155,8 @@ choose_columns(Relation rel, const TkTableEntry *entry)
 		Form_pg_attribute attribute = TupleDescAttr(descriptor, i);
 		bool		named = !attribute->attisdropped && has_name(entry->columns, NameStr(attribute->attname));
 
-		/* PostgreSQL sends a generated column only where it is named, and before 18 not at all. */
-		if (entry->except ? !named && !attribute->attisdropped && attribute->attgenerated == '\0' : named)
+		if (!attribute->attisdropped && named != entry->except &&
+			(attribute->attgenerated == '\0' || lists_generated(d, rel, attribute, entry)))
 			result = lappend(result, pstrdup(NameStr(attribute->attname)));
 	}
 	return result;
@@ -167,7 +181,7 @@ wanted_columns(const TkDefinition *d, Relation rel, const TkTableEntry *entry, i
 	if ((set & NEW_COLUMNS) == 0 && OidIsValid(tk_publication_of_table(d, relid)))
 		current = tk_column_list(relid, tk_publication_of_table(d, relid));
 	if (current == NULL)
-		return choose_columns(rel, entry);
+		return choose_columns(d, rel, entry);
 	for (int i = 0; i < current->dim1; i++)
 		result = lappend(result, get_attname(relid, current->values[i], false));
 	return result;
@@ -190,7 +204,7 @@ check_column_names(const TkDefinition *d, const TkTableEntry *entry, bool is_new
 					 errmsg("column \"%s\" of table %s does not exist", name, tk_qualified_name(entry->relid)),
 					 errdetail("The option columns of the table in pipeline \"%s\" names it.", d->name)));
 	}
-	if (entry->columns != NIL && choose_columns(rel, entry) == NIL)
+	if (entry->columns != NIL && choose_columns(d, rel, entry) == NIL)
 		ereport(ERROR,
 				(errcode(ERRCODE_INVALID_PARAMETER_VALUE),
 				 errmsg("no column of table %s is left for pipeline \"%s\"", tk_qualified_name(entry->relid), d->name)));
@@ -540,10 +554,16 @@ static void
 check_columns(const TkDefinition *d, const TkTableEntry *entry, int set)
 {
 	Relation	rel = entry->columns != NIL ? try_relation_open(entry->relid, AccessShareLock) : NULL;
+	List	   *columns;
+	Bitmapset  *added;
 
 	if (rel == NULL)
 		return;					/* all columns, or the table was dropped just now */
-	check_needed_columns(d, entry, wanted_columns(d, rel, entry, set));
+	columns = wanted_columns(d, rel, entry, set);
+	added = columns != NIL && tk_sends_generated(d) ? tk_added_columns(rel, NULL, entry) : NULL;
+	for (int number = -1; (number = bms_next_member(added, number)) >= 0;)
+		columns = lappend(columns, get_attname(entry->relid, (AttrNumber) number, false));
+	check_needed_columns(d, entry, columns);
 	relation_close(rel, AccessShareLock);
 }
 
@@ -802,6 +822,9 @@ tk_follow_column_name(const TkDefinition *d, const TkTableEntry *entry, const ch
 	names = lappend(names, unconstify(char *, new_name));
 	update_options(d, relid,
 				   tk_merge_options(load_options(d, relid, false), make_columns_option(names, entry->except)));
+
+	/* The worker chooses generated columns by these names, as they were at the time of each change. */
+	tk_masks_change(relid);
 }
 
 /* ----------------------------------------------------------------
@@ -925,7 +948,7 @@ tk_check_choice(const TkDefinition *d, Oid relid, Jsonb *options)
 	check_options(d, relid, options, true);
 	tk_check_masks(d, relid, table);
 	check_column_names(d, entry, true);
-	columns = choose_columns(rel, entry);
+	columns = choose_columns(d, rel, entry);
 	check_needed_columns(d, entry, columns);
 	filter = entry->where != NULL ? tk_parse_filter(rel, entry->where, GetUserId()) : NULL;
 	(void) check_identity(d, rel, tk_table_operations(table, defaults->operations), columns, filter, ERROR);

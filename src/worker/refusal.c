@@ -16,6 +16,9 @@
  * (emit/dead_letter.c).  For a dead letter that has to be remembered, because this
  * transaction is lost too: a record in kafka.skipped_change, a topic in shared
  * memory.  After a crash the same is found out once more.
+ *
+ * A record that is too large with the TOASTed values that the option "toast" has added is sent again without them.  Its size
+ * is remembered as a limit for such values (emit/trial.c), so each refusal lowers that limit.
  */
 #include "postgres.h"
 
@@ -67,6 +70,12 @@ tk_judge_refused(const void *change, const TkDestination *to, const char *key, s
 
 	if (tk_kafka_verdict(error->code) != TK_REFUSES_RECORD && !(is_denied_topic(error) && route->chosen_by_data))
 		return;
+	if (error->cause == TK_CAUSE_OVERSIZE && suspect->size_with_extras > 0)
+	{
+		tk_pipeline->entry->refusal.oversize = suspect->size_with_extras;
+		tk_restart("topic \"%s\" has refused a record of %zu bytes, which can do without some TOASTed values", to->topic,
+				   suspect->size_with_extras);
+	}
 	tk_describe_key(shown, sizeof(shown), key, key_len);
 	tk_handle_refused(&suspect->id, suspect->is_letter, route, shown, error);
 }
