@@ -7,7 +7,10 @@
  */
 #include "postgres.h"
 
+#include "catalog/namespace.h"
+#include "mb/pg_wchar.h"
 #include "replication/logical.h"
+#include "replication/origin.h"
 #include "utils/snapmgr.h"
 
 #include "decode/callbacks.h"
@@ -15,6 +18,7 @@
 #include "decode/pgoutput_reader.h"
 #include "emit/message.h"
 #include "emit/skips.h"
+#include "emit/transaction.h"
 #include "protocol/control.h"
 #include "records/message.h"
 #include "server/failpoint.h"
@@ -25,6 +29,9 @@
  * releases its snapshot of the catalog, which would keep others from vacuuming.
  */
 #define PAUSE_CHANGES 4096
+
+/* PostgreSQL's name for this value differs between versions. */
+#define NO_ORIGIN 0
 
 static TkChangeId transaction;
 static int64 changes;			/* of that transaction so far */
@@ -51,6 +58,30 @@ tk_count_dropped_changes(int64 n)
 	changes += n;
 }
 
+/*
+ * Returns the origin's name in UTF-8, or NULL if it has none.  All databases share these names, whatever their encodings
+ * are.  A name that isn't valid in this one must not stop the pipeline, so it ends before the first invalid character.
+ */
+static const char *
+name_origin(RepOriginId origin)
+{
+	char	   *name;
+	char	   *converted;
+	Oid			conversion;
+	int			size;
+
+	if (likely(origin == NO_ORIGIN) || origin == DoNotReplicateId || !replorigin_by_oid(origin, true, &name))
+		return NULL;
+	conversion = FindDefaultConversionProc(GetDatabaseEncoding(), PG_UTF8);
+	if (!OidIsValid(conversion))
+		return name;
+	size = (int) strlen(name) * MAX_CONVERSION_GROWTH + 1;
+	converted = palloc0(size);
+	(void) pg_do_encoding_conversion_buf(conversion, GetDatabaseEncoding(), PG_UTF8, (unsigned char *) name,
+										 (int) strlen(name), (unsigned char *) converted, size, true);
+	return converted;
+}
+
 static void
 begin_transaction(LogicalDecodingContext *ctx, ReorderBufferTXN * txn)
 {
@@ -59,6 +90,7 @@ begin_transaction(LogicalDecodingContext *ctx, ReorderBufferTXN * txn)
 	transaction.xid = txn->xid;
 	changes = 0;
 	tk_begin_changes(transaction, tk_commit_time(txn));
+	tk_emit_origin(name_origin(txn->origin_id), txn->origin_lsn);
 	tk_pgoutput_begin(txn);
 }
 

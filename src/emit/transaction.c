@@ -46,6 +46,9 @@ TkTransaction *const tk_emitted = &transaction;
 static bool has_records;
 static uint64 last_commit_end;	/* of the transaction before, or where an earlier process stopped; 0: none */
 
+static const char *origin;
+static XLogRecPtr origin_lsn;
+
 /* transaction_metadata */
 static TkTopicRoute *metadata_route;
 static TkRecordSchemas metadata_schemas;
@@ -214,6 +217,13 @@ reset_transaction(XLogRecPtr commit_lsn)
 }
 
 void
+tk_emit_origin(const char *name, XLogRecPtr lsn)
+{
+	origin = name;
+	origin_lsn = lsn;
+}
+
+void
 tk_emit_begin(TransactionId xid, XLogRecPtr commit_lsn, TimestampTz commit_time)
 {
 	bool		altered = xid == tk_pipeline->entry->altered_by;
@@ -230,6 +240,8 @@ tk_emit_begin(TransactionId xid, XLogRecPtr commit_lsn, TimestampTz commit_time)
 	Assert(touched == NIL);
 	reset_transaction(commit_lsn);
 	transaction.xid = xid;
+	transaction.origin = origin;
+	transaction.origin_lsn = origin_lsn;
 	transaction.commit_us = commit_time + EPOCH_OFFSET_US;
 	has_records = false;
 }

@@ -15,6 +15,9 @@
 /* Needs the pool, and the schema registry if the format has one. */
 extern void tk_emit_init(void);
 
+/* Says where the next transaction comes from.  name: in UTF-8, and valid until its commit; NULL: from this server. */
+extern void tk_emit_origin(const char *name, XLogRecPtr lsn);
+
 /* A transaction has its first published change.  If it has changed the pipeline's definition, the process ends here. */
 extern void tk_emit_begin(TransactionId xid, XLogRecPtr commit_lsn, TimestampTz commit_time);
 

@@ -303,7 +303,15 @@ append_source(const TkEventPlan *plan, TkTransaction *transaction, const TkChang
 	tk_append_piece(out, &plan->row, plan->to_xid);
 	tk_avro_long(out, transaction->xid);
 	append_optional_long(out, (int64_t) change->lsn);
-	tk_append_piece(out, &plan->row, plan->to_transaction);
+	if (transaction->origin == NULL)
+	{
+		tk_append_piece(out, &plan->row, plan->to_transaction);
+		return;
+	}
+	tk_buffer_char(out, TK_AVRO_NULL);	/* xmin */
+	tk_buffer_char(out, TK_AVRO_VALUE);
+	append_constant(out, transaction->origin);
+	append_optional_long(out, (int64_t) transaction->origin_lsn);
 }
 
 static int

@@ -163,7 +163,20 @@ write_source(char *w, const TkEventPlan *plan, TkTransaction *transaction, const
 	w = tk_write_repeated(w, &last->xid, transaction->xid);
 	w = write_literal(w, ",\"lsn\":");
 	w = tk_write_repeated(w, &lsn, change->lsn);
-	return tk_write_piece(w, &plan->row, plan->to_transaction);
+	return w;
+}
+
+/* Appends what takes the place of the piece to_transaction if the transaction has an origin. */
+static void
+append_origin(const TkEventPlan *plan, const TkTransaction *transaction, TkBuffer *out)
+{
+	char		digits[TK_DIGITS_ROOM];
+
+	append_literal(out, ",\"xmin\":null,\"origin\":");
+	append_json(out, transaction->origin, plan->row.style);
+	append_literal(out, ",\"origin_lsn\":");
+	tk_buffer_append(out, digits, (size_t) (tk_write_signed(digits, (int64_t) transaction->origin_lsn) - digits));
+	append_literal(out, "},\"transaction\":");
 }
 
 static char *
@@ -195,6 +208,15 @@ append_after_rows(const TkEventPlan *plan, const TkEvent *event, TkBuffer *out)
 	if (w == NULL)
 		return;
 	w = write_source(w, plan, transaction, event->change);
+	if (transaction->origin == NULL)
+		w = tk_write_piece(w, &plan->row, plan->to_transaction);
+	else
+	{
+		tk_buffer_end_at(out, w);
+		append_origin(plan, transaction, out);
+		if ((w = tk_buffer_room(out, EVENT_ROOM)) == NULL)
+			return;
+	}
 	w = event->numbered ? write_block(w, transaction, event->change->relation) : write_literal(w, "null");
 	w = write_literal(w, ",\"op\":\"");
 	*w++ = event->op;

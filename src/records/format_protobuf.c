@@ -272,6 +272,10 @@ append_source(const TkEventPlan *plan, TkTransaction *transaction, const TkChang
 	tk_append_piece(out, &plan->row, plan->to_xid);
 	tk_protobuf_number(out, 12, transaction->xid);
 	tk_protobuf_number(out, 13, (int64_t) change->lsn);
+	if (transaction->origin == NULL)
+		return;
+	append_string(out, 15, transaction->origin);
+	tk_protobuf_number(out, 16, (int64_t) transaction->origin_lsn);
 }
 
 static int

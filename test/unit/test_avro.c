@@ -434,10 +434,11 @@ check_header(const TkRecord *record, const char *name, const char *expected, int
 
 #define HEADER(i, name, expected) check_header(&records[i], (name), (expected), __LINE__)
 
-#define EVENT(before, after, op) \
+#define EVENT(before, after, op) EVENT_FROM("origin=null origin_lsn=null", before, after, op)
+#define EVENT_FROM(origin, before, after, op) \
 	"{before=" before " after=" after " source={version='1.1' connector='postgresql' name='shop' ts_ms=1500 snapshot='false'" \
 	" db='db' sequence='[\"100\",\"200\"]' ts_us=1500000 ts_ns=1500000000 schema='public' table='orders' txId=731 lsn=200" \
-	" xmin=null origin=null origin_lsn=null} transaction=null op='" op "' ts_ms=2500 ts_us=2500000 ts_ns=2500000000}"
+	" xmin=null " origin "} transaction=null op='" op "' ts_ms=2500 ts_us=2500000 ts_ns=2500000000}"
 
 /* Values from Avro's specification */
 static void
@@ -461,6 +462,17 @@ numbers_and_strings_are_as_avro_says(void)
 	tk_avro_string(&b, "a\xff\xc3\xa9", 4);
 	CHECK_BYTES(b.data, b.len, "\x0c" "a\xef\xbf\xbd\xc3\xa9", 7);
 	tk_buffer_free(&b);
+}
+
+static void
+an_event_names_its_origin(void)
+{
+	start();
+	transaction.origin = "east";
+	transaction.origin_lsn = 43981;
+	describe(&tk_encoder_debezium);
+	CHECK_INT(encode(TK_INSERT, 0, NULL, row1), 1);
+	CONTENT(0, EVENT_FROM("origin='east' origin_lsn=43981", "null", "{id=1 total=0x07c6 note='x' at=1500000}", "c"));
 }
 
 static void
@@ -1187,6 +1199,7 @@ main(int argc, char **argv)
 	printf("seed %llu\n", (unsigned long long) random_state);
 	numbers_and_strings_are_as_avro_says();
 	each_change_has_its_records();
+	an_event_names_its_origin();
 	the_transaction_metadata_has_schemas();
 	kafka_connect_makes_the_same();
 	readable_scalars_have_logical_types();

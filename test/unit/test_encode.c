@@ -1160,11 +1160,12 @@ check_headers(const TkRecord *record, const char *expected, int line)
 #define HEADERS(i, expected) check_headers(&records[i], (expected), __LINE__)
 
 /* The part between the row images and the operation, and the part behind it, for the transaction of start() */
-#define SOURCE \
+#define SOURCE SOURCE_FROM("null", "null")
+#define SOURCE_FROM(origin, lsn) \
 	"\"source\":{\"version\":\"1.0\",\"connector\":\"postgresql\",\"name\":\"shop\",\"ts_ms\":1478260290123," \
 	"\"snapshot\":\"false\",\"db\":\"db\",\"sequence\":\"[\\\"100\\\",\\\"200\\\"]\"," \
 	"\"ts_us\":1478260290123456,\"ts_ns\":1478260290123456000,\"schema\":\"public\",\"table\":\"orders\"," \
-	"\"txId\":731,\"lsn\":200,\"xmin\":null,\"origin\":null,\"origin_lsn\":null}"
+	"\"txId\":731,\"lsn\":200,\"xmin\":null,\"origin\":" origin ",\"origin_lsn\":" lsn "}"
 #define TIMES \
 	"\"ts_ms\":1478260290987,\"ts_us\":1478260290987654,\"ts_ns\":1478260290987654000}"
 #define EVENT(before, after, op) \
@@ -1184,6 +1185,17 @@ envelopes_are_found_by_name(void)
 	CHECK(tk_encoder_find("") == NULL);
 	CHECK(!tk_encoder_debezium.metadata_headers);
 	CHECK(tk_encoder_plain.metadata_headers);
+}
+
+static void
+an_event_names_its_origin(void)
+{
+	start();
+	transaction.origin = "east \"1\"";
+	transaction.origin_lsn = 43981;
+	CHECK_INT(encode(&tk_encoder_debezium, TK_DELETE, 'K', key1, NULL), 2);
+	CONTENT(0, "{\"before\":{\"id\":1},\"after\":null," SOURCE_FROM("\"east \\\"1\\\"\"", "43981")
+			",\"transaction\":null,\"op\":\"d\"," TIMES);
 }
 
 static void
@@ -2007,6 +2019,7 @@ main(int argc, char **argv)
 
 	envelopes_are_found_by_name();
 	debezium_insert_update_delete();
+	an_event_names_its_origin();
 	the_source_has_a_name();
 	a_copied_row_is_read();
 	debezium_full_identity_gives_the_whole_old_row();

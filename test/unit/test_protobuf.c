@@ -111,6 +111,8 @@ schemas_have_valid_names_and_the_numbers_of_the_columns(void)
 				  "}\n", __LINE__);
 }
 
+static const char *origin = NULL;	/* of the transaction of insert() */
+
 /*
  * Encodes the INSERT of a row whose only column has the number 3, and returns
  * the value.  NULL: the column is NULL.
@@ -126,6 +128,8 @@ insert(const TkEncoder *encoder, TkType type, TkScalars scalars, const char *tex
 	TkRecord	records[TK_MAX_RECORDS];
 	void	   *plan;
 
+	transaction.origin = origin;
+	transaction.origin_lsn = 5;
 	options.scalars = scalars;
 	plan = encoder->plan(&options, &relation);
 	encoder->schemas(plan)->value.id = 0x01020304;
@@ -245,6 +249,15 @@ an_event_has_the_fields_of_the_envelope(void)
 				"520173" "5a0174" "60db05" "68c801"
 				"2a0163"		/* op */
 				"3002" "38d20f" "40d0987a", __LINE__);
+
+	origin = "e";
+	check_bytes(&tk_encoder_debezium, SCALAR(INTEGER), TK_SCALARS_READABLE, "7",
+				"12021807" "1a4b" "0a03312e31" "120a706f737467726573716c" "1a0473686f70" "2001"
+				"2a0566616c7365" "32026462" "3a0c5b6e756c6c2c22323030225d" "40e907" "48a88c3d"
+				"520173" "5a0174" "60db05" "68c801"
+				"7a0165" "800105"	/* origin and origin_lsn */
+				"2a0163" "3002" "38d20f" "40d0987a", __LINE__);
+	origin = NULL;
 }
 
 static void
