@@ -69,6 +69,7 @@ typedef struct TkPipelineOptions
 	char	   *progress_topic; /* NULL: the default */
 	const TkEncoder *envelope;
 	bool		tombstones;
+	bool		any_origin;		/* false: replicated changes are left out */
 	int			operations;		/* TK_OP_* */
 	TkJsonMode	json;
 	TkScalars	scalars;
@@ -84,6 +85,7 @@ typedef struct TkPipelineOptions
 	TkUndeliverable oversize;	/* the name of "undeliverable" in version 1.0; if both are set, it has no effect */
 	int			standby_confirms;	/* only WAL that so many standbys have flushed is sent */
 	bool		snapshot;		/* existing rows are copied */
+	bool		snapshot_metadata;	/* a record tells of each snapshot's end */
 	bool		resync_after_rewrite;	/* … and again when ALTER TABLE has rewritten their table */
 	bool		follow_name;	/* a table that gets the name of a sent one takes its place */
 	List	   *include;		/* of char *: patterns for tables; NIL: not set */

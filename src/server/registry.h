@@ -62,7 +62,8 @@ typedef enum TkCopyWait
 {
 	TK_COPY_WAITS_NOT,
 	TK_COPY_WAITS_LOCK,			/* somebody has locked the table */
-	TK_COPY_WAITS_COMMIT,		/* a transaction that was sent isn't visible to others yet */
+	TK_COPY_WAITS_COMMIT,		/* a transaction that was sent isn't in the commit log yet */
+	TK_COPY_WAITS_STANDBY,		/* it lags by more than a Kafka transaction can wait */
 	TK_COPY_WAITS_KAFKA			/* Kafka hasn't acknowledged what was sent */
 } TkCopyWait;
 

@@ -375,6 +375,7 @@ add_snapshot(const TkPipelineEntry *entry, const TkStats *stats, ReturnSetInfo *
 		[TK_COPY_WAITS_NOT] = NULL,
 		[TK_COPY_WAITS_LOCK] = "a lock on the table",
 		[TK_COPY_WAITS_COMMIT] = "a commit to become visible",
+		[TK_COPY_WAITS_STANDBY] = "a standby to catch up",
 		[TK_COPY_WAITS_KAFKA] = "acknowledgements of Kafka"
 	};
 	TkPipelineEntry *e = unconstify(TkPipelineEntry *, entry);	/* as in add_live() */
