@@ -146,8 +146,8 @@ read_past(void)
 		Jsonb	   *copy;
 
 		/* Decoding can't read options that are stored apart, of more than 8 kB. */
-		if (DatumGetInt32(heap_getattr(row, id, RelationGetDescr(rel), &isnull)) != tk_pipeline->definition->pipeline_id ||
-			VARATT_IS_EXTERNAL(DatumGetPointer(stored)))
+		if (isnull || VARATT_IS_EXTERNAL(DatumGetPointer(stored)) ||
+			DatumGetInt32(heap_getattr(row, id, RelationGetDescr(rel), &isnull)) != tk_pipeline->definition->pipeline_id)
 			continue;
 		copy = DatumGetJsonbPCopy(stored);
 		has_seen_masks |= tk_has_option(copy, "mask");
