@@ -24,6 +24,7 @@
 #   make monitoring       Prometheus collects the metrics, and answers every query of the dashboard and the alerts
 #   make recipes          the examples of doc/recipes.md, also the one that needs Debezium's JDBC sink
 #   make chaos            faults in random order for half an hour; "make check" has a few
+#   make scenarios        10,000 random schemas and migrations, each topic compared with its table (test/generator/README)
 #   make unit             the unit tests of the pure parts only
 #   make test_oversize    one unit test; those that need a Kafka broker run by "test/check unit NAME"
 #   make simulate         the checkpoint protocol simulated, optimized: TK_SEEDS=1000000 make simulate
@@ -68,8 +69,8 @@ override with_llvm = no
 # of its own.
 ONE_TEST = $(patsubst test/unit/%.c,%,$(wildcard test/unit/test_*.c))
 OWN_GOALS = check quick lint cassert updates stored-records demo deb bench bounds matrix packages suite failovers cluster \
-	kerberos patroni monitoring recipes chaos unit unit-programs simulate indent indent-check bench-short peers figures \
-	$(ONE_TEST)
+	kerberos patroni monitoring recipes chaos scenarios unit unit-programs simulate indent indent-check bench-short peers \
+	figures $(ONE_TEST)
 ifneq ($(filter $(OWN_GOALS),$(MAKECMDGOALS)),)
 
 .PHONY: $(MAKECMDGOALS)
@@ -131,6 +132,9 @@ recipes:
 chaos:
 	@TK_FAULTS=$(or $(TK_FAULTS),800) TK_TEST_LIMIT=7200 test/check tap 012_chaos.pl
 
+scenarios:
+	@TK_SEEDS=$(or $(TK_SEEDS),10000) TK_SERVERS=$(or $(TK_SERVERS),3) TK_TEST_LIMIT=7200 test/check tap 160_scenarios.pl
+
 bench:
 	@test/install bench && test/bench/run
 
@@ -173,7 +177,7 @@ simulate: build/simulate
 
 # The simulation runs the protocol's own files, with a world of its own below them (protocol/outside.h) and with switches
 # for the mistakes that it must find (test/unit/plant).
-SIMULATED_AS_IS = src/protocol/checkpoint.c src/protocol/recovery.c src/records/buffer.c
+SIMULATED_AS_IS = src/protocol/checkpoint.c src/protocol/recovery.c src/records/buffer.c src/server/snapshot_rules.c
 SIMULATED = test/unit/test_protocol.c $(patsubst src/protocol/%,$(SIM)/%,$(PROTOCOL)) $(SIMULATED_AS_IS)
 SIMULATION_CFLAGS = -DTK_FAILPOINTS -Itest/unit -Wno-missing-field-initializers
 

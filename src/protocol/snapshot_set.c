@@ -110,6 +110,35 @@ tk_snapshot_set_free(TkSnapshotSet *set)
 	memset(set, 0, sizeof(*set));
 }
 
+static bool
+has_id(const TkSnapshotSet *set, uint64_t id)
+{
+	return id < set->xmin || (id < set->xmax && (set->nstreamed == 0 ||
+												 bsearch(&id, set->streamed, (size_t) set->nstreamed,
+														 sizeof(uint64_t), tk_compare_ids) == NULL));
+}
+
+char *
+tk_snapshot_set_unite(const TkSnapshotSet *a, const TkSnapshotSet *b)
+{
+	const TkSnapshotSet *newer = a->xmax > b->xmax ? a : b;
+	const TkSnapshotSet *older = newer == a ? b : a;
+	uint64_t   *streamed = malloc(((size_t) newer->nstreamed + 1) * sizeof(uint64_t));
+	int			n = 0;
+	char	   *text;
+
+	if (streamed == NULL)
+		return NULL;
+	for (int i = 0; i < newer->nstreamed; i++)
+	{
+		if (!has_id(older, newer->streamed[i]))
+			streamed[n++] = newer->streamed[i];
+	}
+	text = tk_snapshot_set_text(newer->xmax, streamed, n);
+	free(streamed);
+	return text;
+}
+
 bool
 tk_snapshot_set_has(const TkSnapshotSet *set, uint32_t xid, bool frozen, uint64_t next)
 {
@@ -119,11 +148,7 @@ tk_snapshot_set_has(const TkSnapshotSet *set, uint32_t xid, bool frozen, uint64_
 	if (xid < FIRST_NORMAL_XID || (distance < 0 && (uint64_t) -(int64_t) distance > set->xmax))
 		return true;
 	id = set->xmax + (uint64_t) (int64_t) distance;
-	if (id < set->xmin)
-		return true;
-	if (id < set->xmax &&
-		(set->nstreamed == 0 ||
-		 bsearch(&id, set->streamed, (size_t) set->nstreamed, sizeof(uint64_t), tk_compare_ids) == NULL))
+	if (has_id(set, id))
 		return true;
 
 	/* No id is above the next one: the row is so old that its distance has wrapped around. */

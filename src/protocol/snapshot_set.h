@@ -37,6 +37,9 @@ extern char *tk_snapshot_set_text(uint64_t xmax, uint64_t *streamed, int nstream
 extern bool tk_snapshot_set_parse(const char *text, TkSnapshotSet *set);
 extern void tk_snapshot_set_free(TkSnapshotSet *set);
 
+/* Returns the text of the set that has the transactions of both, as tk_snapshot_set_text() does. */
+extern char *tk_snapshot_set_unite(const TkSnapshotSet *a, const TkSnapshotSet *b);
+
 /*
  * Has that transaction written a row that is to be copied?  xid is what stands
  * in the row, "frozen" whether the row is frozen.  next: the next transaction id

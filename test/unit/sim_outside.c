@@ -579,8 +579,7 @@ tk_catalog_slot(uint64_t position)
 	tk_catalog_begin();
 	sim.catalog.slot_created = true;
 	sim.catalog.settled_lsn = position;
-	sim.catalog.existing = make_set(position);
-	sim.catalog.finished_tables = 1;
+	request_snapshots(position);
 	set_origin(position);
 	tk_catalog_commit();
 }
@@ -888,7 +887,7 @@ tk_serve_server(bool dry)
 {
 	if (sim.calm && sim.committed == sim.nsource && sim.position_lsn >= sim.wal_end &&
 		tk_current_checkpoint->state == TK_CHECKPOINT_NONE && tk_closing->n == 0 && tk_closing->committed_at == 0 &&
-		sim.catalog.settled_lsn <= sim.catalog.confirmed && sim.catalog.finished_tables > TABLES &&
+		sim.catalog.settled_lsn <= sim.catalog.confirmed && are_snapshots_done() &&
 		sim.on_their_way == 0 && !is_any_marker_missing())
 		longjmp(run_end, AT_REST);
 }

@@ -7,9 +7,9 @@
  * the row.  A version belongs to the copy if its transaction had committed before the
  * stream began, and else to the stream.
  *
- * The copy follows the rules of snapshot/scan.c and copies.c, which need a server.
- * What it calls of the protocol is real: the open checkpoint, the position in the
- * progress record, and the horizon that holds a checkpoint back.
+ * The states of the snapshots and the rule for their end are the real ones (server/snapshot_rules.c).  So is all that is
+ * called of the protocol: the open checkpoint, the position in the progress record, and the horizon that holds a
+ * checkpoint back.  This file has what needs a server: rows, their visibility, and the choice of the next event.
  *
  * A transaction commits in the WAL first, and others see it some time later.  But
  * whoever changes the same row has to wait until then, because the row is locked.
@@ -93,7 +93,7 @@ see_streamed(int record)
 	sim.seen_versions[(int) sim.record_row[record]] = (short) (ROWS + record);
 }
 
-/* A copied row must be the first that is seen of it: each version comes once, and none after a newer one. */
+/* No version comes after a newer one.  Without a resync a copied row is the first that is seen of it. */
 static void
 see_copied(int version)
 {
@@ -103,7 +103,9 @@ see_copied(int version)
 	HAPPENED(COPIED);
 	if (sim.table_given_up)
 		return;
-	if (version >= ROWS && sim.source[sim.record_source[version - ROWS]].end_lsn > sim.origin)
+	if (sim.resynced[row / (BLOCKS * BLOCK_ROWS)] && seen <= version)
+		seen = -1;
+	else if (version >= ROWS && sim.source[sim.record_source[version - ROWS]].end_lsn > sim.origin)
 		violated("version %d of row %d is copied, and the stream sends it, too", version, row);
 	if (seen >= 0)
 		violated("version %d of row %d is copied %s", version, row, seen == version ? "a second time" :
@@ -149,20 +151,95 @@ make_set(uint64_t position)
 	return set;
 }
 
+static void
+change_snapshot(TkSnapshot *snapshot, TkSnapshotEventKind kind, int64_t number)
+{
+	TkSnapshotEvent event = {.kind = kind,.number = number};
+
+	if (!tk_apply_snapshot_event(snapshot, &event))
+		violated("a snapshot in state %d has no event %d", (int) snapshot->state, (int) kind);
+}
+
+static bool
+has_state(TkSnapshotState state)
+{
+	for (int i = 0; i < TABLES; i++)
+		if (sim.catalog.tables[i].state == state)
+			return true;
+	return false;
+}
+
+static bool
+are_snapshots_done(void)
+{
+	return !has_state(TK_SNAPSHOT_REQUESTED) && !has_state(TK_SNAPSHOT_READY) && !has_state(TK_SNAPSHOT_COPYING);
+}
+
+static void
+prepare_snapshots(uint64_t position)
+{
+	for (int i = 0; i < TABLES; i++)
+	{
+		if (sim.catalog.tables[i].state != TK_SNAPSHOT_REQUESTED)
+			continue;
+		change_snapshot(&sim.catalog.tables[i], TK_ON_PREPARE, 0);
+		sim.catalog.existing[i] = make_set(position);
+	}
+}
+
+/* The slot was made. */
+static void
+request_snapshots(uint64_t position)
+{
+	for (int i = 0; i < TABLES; i++)
+		change_snapshot(&sim.catalog.tables[i], TK_ON_REQUEST, 0);
+	prepare_snapshots(position);
+}
+
+static int64_t
+next_number(void)
+{
+	return tk_next_snapshot_number(mutation == NUMBER_BY_CATALOG ? 0 : tk_current_checkpoint->copied.number,
+								   (int64_t) later(sim.catalog.tables[0].number, sim.catalog.tables[1].number));
+}
+
+static void
+begin_snapshots(void)
+{
+	for (int i = 0; i < TABLES; i++)
+		if (sim.catalog.tables[i].state == TK_SNAPSHOT_READY)
+			change_snapshot(&sim.catalog.tables[i], TK_ON_BEGIN, next_number());
+}
+
+static void
+finish_snapshots(int64_t number)
+{
+	for (int i = 0; i < TABLES; i++)
+		if (sim.catalog.tables[i].state == TK_SNAPSHOT_COPYING && sim.catalog.tables[i].number < number)
+			change_snapshot(&sim.catalog.tables[i], TK_ON_FINISH, 0);
+}
+
 /* The copy begins, or goes on, in a new process: earlier ones may have sent what isn't visible yet. */
 static void
 load_copy(void)
 {
-	int64_t		number = tk_current_checkpoint->copied.number;
+	int			resynced = !sim.calm && chance(100) ? (int) between(0, TABLES - 1) : -1;
 
 	sim.copy_unseen = mutation == FORGET_ENDING ? 0 : committed_up_to(sim.wal_end) & ~visible_transactions();
-	sim.copy_newest_table = sim.copy_noted_table = 0;
-	if (number > 0 && number <= TABLES)
+	memset(&sim.finishing, 0, sizeof(sim.finishing));
+	if (tk_current_checkpoint->copied.number > 0 && has_state(TK_SNAPSHOT_COPYING))
 		HAPPENED(COPY_CONTINUED);
-	if (number <= sim.catalog.finished_tables)
+	if (resynced < 0 && are_snapshots_done())
 		return;
 	tk_catalog_begin();
-	sim.catalog.finished_tables = number;
+	if (resynced >= 0)
+	{
+		HAPPENED(COPY_RESTARTED);
+		sim.resynced[resynced] = true;
+		change_snapshot(&sim.catalog.tables[resynced], TK_ON_REQUEST, 0);
+	}
+	finish_snapshots(tk_current_checkpoint->copied.number);
+	begin_snapshots();
 	tk_catalog_commit();
 }
 
@@ -170,30 +247,47 @@ load_copy(void)
 static void
 note_sent(int transaction)
 {
-	if (sim.catalog.finished_tables <= TABLES)
-		sim.copy_unseen |= 1u << transaction;
+	sim.copy_unseen |= 1u << transaction;
 }
 
-/* Notes in the catalog that tables are finished, once Kafka has their last rows. */
+/* Finishes the snapshots of which Kafka has the last rows, and begins those that are asked for. */
 static void
-finish_tables(void)
+serve_snapshots(void)
 {
-	if (sim.copy_noted_table == 0)
+	int64_t		number = tk_find_finished(&sim.finishing,
+										  mutation == FINISH_BEFORE_COMMIT ? INT64_MAX : sim.published_checkpoint,
+										  tk_current_checkpoint->state == TK_CHECKPOINT_NONE && tk_closing->n == 0,
+										  sim.position_lsn);
+
+	if (number != 0)
 	{
-		sim.copy_noted_table = sim.copy_newest_table;
-		sim.copy_noted_checkpoint = sim.copy_newest_checkpoint;
-		sim.copy_newest_table = 0;
+		tk_catalog_begin();
+		finish_snapshots(number);
+		tk_catalog_commit();
+		sim.finishing.next.number = 0;
+		TK_FAILPOINT(SNAPSHOT_FINISHED);
 	}
-	if (sim.copy_noted_table == 0)
-		return;
-	if (mutation != FINISH_BEFORE_COMMIT && sim.published_checkpoint < sim.copy_noted_checkpoint &&
-		(tk_current_checkpoint->state != TK_CHECKPOINT_NONE || tk_closing->n > 0))
-		return;
-	tk_catalog_begin();
-	sim.catalog.finished_tables = sim.copy_noted_table;
-	tk_catalog_commit();
-	sim.copy_noted_table = 0;
-	TK_FAILPOINT(SNAPSHOT_FINISHED);
+	if (has_state(TK_SNAPSHOT_REQUESTED))
+	{
+		tk_catalog_begin();
+		prepare_snapshots(sim.position_lsn);
+		begin_snapshots();
+		tk_catalog_commit();
+	}
+}
+
+/* Returns the table whose turn it is, or -1. */
+static int
+find_current(void)
+{
+	const TkSnapshot *tables = sim.catalog.tables;
+	int			current = -1;
+
+	for (int i = 0; i < TABLES; i++)
+		if (tables[i].state == TK_SNAPSHOT_COPYING && tables[i].number >= tk_current_checkpoint->copied.number &&
+			(current < 0 || tables[i].number < tables[current].number))
+			current = i;
+	return current;
 }
 
 static void
@@ -206,7 +300,7 @@ copy_row(int row, uint32_t snapshot)
 
 	if (version < 0 || is_deleted(version))
 		return;
-	if (version >= ROWS && (sim.catalog.existing & 1u << sim.record_source[version - ROWS]) == 0)
+	if (version >= ROWS && (sim.catalog.existing[row / (BLOCKS * BLOCK_ROWS)] & 1u << sim.record_source[version - ROWS]) == 0)
 		return;
 	if (tk_current_checkpoint->state != TK_CHECKPOINT_OPEN)
 		tk_open_checkpoint(sim.now);
@@ -217,12 +311,12 @@ copy_row(int row, uint32_t snapshot)
 
 /* Copies a block of the table, if there is one left.  False: a commit that was sent is not visible yet. */
 static bool
-copy_block(int64_t number, int64_t block)
+copy_block(int table, int64_t block)
 {
 	uint32_t	snapshot = visible_transactions();
 	uint64_t	horizon = sim.wal_end;
-	TkCopied	copied = {number, block + 1};
-	int			first = (int) ((number - 1) * BLOCKS + block) * BLOCK_ROWS;
+	TkCopied	copied = {sim.catalog.tables[table].number, block + 1};
+	int			first = (int) (table * BLOCKS + block) * BLOCK_ROWS;
 
 	sim.copy_unseen &= ~snapshot;
 	if (sim.copy_unseen != 0 && mutation != COPY_BEFORE_VISIBLE)
@@ -247,42 +341,64 @@ copy_block(int64_t number, int64_t block)
 bool
 tk_is_copying(void)
 {
-	return tk_current_checkpoint->copied.number <= TABLES && sim.catalog.finished_tables <= TABLES;
+	return find_current() >= 0;
+}
+
+/* The next table's turn */
+static void
+leave_table(const TkSnapshot *snapshot)
+{
+	TkCopied	next = {snapshot->number + 1, 0};
+
+	tk_append_copied(&next, 0);
+	sim.finishing.newest.number = next.number;
+	sim.finishing.newest.checkpoint = tk_current_checkpoint->id;
+	sim.finishing.newest.horizon = sim.wal_end;
+}
+
+/* Somebody has locked the table. */
+static bool
+postpone(TkSnapshot *snapshot)
+{
+	if (sim.calm || !chance(50) ||
+		(mutation != POSTPONE_MIDWAY && !tk_may_postpone_snapshot(snapshot->number, &tk_current_checkpoint->copied)))
+		return false;
+	HAPPENED(COPY_POSTPONED);
+	tk_catalog_begin();
+	change_snapshot(snapshot, TK_ON_POSTPONE, next_number());
+	tk_catalog_commit();
+	return true;
 }
 
 bool
 tk_copy_rows(long *timeout)
 {
-	TkCopied	copied;
-	TkCopied	next = {0, 0};
+	TkSnapshot *snapshot;
+	int64_t		block;
+	int			table;
 
-	finish_tables();
-	copied = tk_current_checkpoint->copied;
-	if (copied.number < sim.catalog.finished_tables)
-	{
-		copied.number = sim.catalog.finished_tables;
-		copied.block = 0;
-	}
-	if (copied.number > TABLES)
+	if (sim.position_lsn < sim.decode_from)
 		return false;
+	serve_snapshots();
+	table = find_current();
+	if (table < 0)
+		return false;
+	snapshot = &sim.catalog.tables[table];
+	block = tk_current_checkpoint->copied.number == snapshot->number ? tk_current_checkpoint->copied.block : 0;
 	if (!tk_may_send())
 	{
 		*timeout = 1;
 		return false;
 	}
-	if (!copy_block(copied.number, copied.block))
+	if (postpone(snapshot))
+		return true;
+	if (!copy_block(table, block))
 	{
 		HAPPENED(COPY_WAITED);
 		*timeout = 2;
 		return false;
 	}
-	if (copied.block + 1 < BLOCKS)
-		return true;
-
-	/* The next table's turn */
-	next.number = copied.number + 1;
-	tk_append_copied(&next, 0);
-	sim.copy_newest_table = next.number;
-	sim.copy_newest_checkpoint = tk_current_checkpoint->id;
+	if (block + 1 >= BLOCKS)
+		leave_table(snapshot);
 	return true;
 }

@@ -38,6 +38,7 @@
 #include "protocol/outside.h"
 #include "protocol/run.h"
 #include "protocol/start.h"
+#include "server/snapshot_rules.h"
 
 #define MS INT64_C(1000)
 #define SECOND INT64_C(1000000)
@@ -56,7 +57,7 @@
 #define SOURCE_MAX 24
 #define RECORDS_MAX (SOURCE_MAX * 4)
 
-/* The tables are numbered from 1 on.  A row's version is its own number if it was there from the start, or ROWS + record. */
+/* A row's version is its own number if it was there from the start, or ROWS + record. */
 #define TABLES 2
 #define BLOCKS 2
 #define BLOCK_ROWS 2
@@ -138,6 +139,8 @@ typedef enum Happening
 	HAPPENED_COPY_WAITED,
 	HAPPENED_COPY_CONTINUED,
 	HAPPENED_COPY_HELD,
+	HAPPENED_COPY_RESTARTED,
+	HAPPENED_COPY_POSTPONED,
 	HAPPENED_OMITTED_COMMIT,
 	HAPPENED_OMITTED_ABORT,
 	HAPPENED_REPAIRED_COMMIT,
@@ -197,8 +200,8 @@ typedef struct Catalog
 	int			prefix;			/* in use; -1: none yet */
 	int			pool_size;
 	uint64_t	settled_lsn;	/* stop_lsn there */
-	uint32_t	existing;		/* the source transactions whose rows are copied */
-	int64_t		finished_tables;	/* those with lower numbers are copied */
+	TkSnapshot	tables[TABLES]; /* kafka.snapshot */
+	uint32_t	existing[TABLES];	/* their sets: a bit for each source transaction */
 	TkCopied	copied;			/* only with a planted mistake */
 	bool		topics[PARTITIONS]; /* kafka.written_topic */
 	int64_t		topics_for;
@@ -467,10 +470,8 @@ typedef struct Sim
 	short		seen_versions[ROWS];	/* by a consumer; -1: none */
 	bool		table_given_up; /* an operator has accepted that transactions are missing in Kafka */
 	uint32_t	copy_unseen;	/* transactions that were sent and may not be visible yet */
-	int64_t		copy_newest_table;	/* "newest" and "next_noted" in snapshot/scheduler.c */
-	int64_t		copy_newest_checkpoint;
-	int64_t		copy_noted_table;
-	int64_t		copy_noted_checkpoint;
+	TkFinishing finishing;
+	bool		resynced[TABLES];	/* its rows may come again */
 	int64_t		published_checkpoint;	/* the newest that Kafka is known to have */
 
 	Catalog		catalog;

@@ -152,6 +152,32 @@ random_sets_are_read_back(void)
 	CHECK_INT(round, 2000);
 }
 
+static void
+check_union(const char *first, const char *second, const char *expected)
+{
+	TkSnapshotSet sets[2];
+
+	CHECK(tk_snapshot_set_parse(first, &sets[0]) && tk_snapshot_set_parse(second, &sets[1]));
+	for (int i = 0; i < 2; i++)
+	{
+		char	   *text = tk_snapshot_set_unite(&sets[i], &sets[1 - i]);
+
+		CHECK_STR(text, expected);
+		free(text);
+	}
+	tk_snapshot_set_free(&sets[0]);
+	tk_snapshot_set_free(&sets[1]);
+}
+
+static void
+a_union_has_the_transactions_of_both(void)
+{
+	check_union("20:20:", "30:30:", "30:30:");
+	check_union("25:25:", "20:30:20,23,25,28", "25:30:25,28");
+	check_union("20:26:20,22,23", "21:30:21,23,27", "23:30:23,27");
+	check_union("20:30:20,21", "21:30:21,29", "21:30:21");
+}
+
 int
 main(void)
 {
@@ -162,6 +188,7 @@ main(void)
 	rows_of_half_an_epoch_ago_are_copied();
 	ids_begin_again_after_an_epoch();
 	a_set_expires();
+	a_union_has_the_transactions_of_both();
 	random_sets_are_read_back();
 	return unit_done();
 }
