@@ -11,6 +11,11 @@ AS 'MODULE_PATHNAME', 'tk_live_redrive' LANGUAGE C STRICT VOLATILE PARALLEL UNSA
 COMMENT ON FUNCTION kafka.live_redrive() IS
 'the pipelines of this database that can''t ask Kafka''s coordinator about their transactions, and why';
 
+CREATE FUNCTION kafka.live_repetitions(OUT database oid, OUT pipeline name, OUT repetitions bigint) RETURNS SETOF record
+AS 'MODULE_PATHNAME', 'tk_live_repetitions' LANGUAGE C STRICT VOLATILE PARALLEL UNSAFE;
+COMMENT ON FUNCTION kafka.live_repetitions() IS
+'how often the pipelines of all databases may have sent rows again; see the views kafka.stat_pipelines and kafka.metrics';
+
 -- Only a pipeline that was created or resumed in this database has a state here. The server hasn't read the other
 -- definitions until it restarts, and nothing is wrong with that.
 CREATE OR REPLACE VIEW kafka.pipelines WITH (security_barrier) AS
@@ -67,7 +72,8 @@ SELECT p.name AS pipeline, l.pid, coalesce(l.state, 'stopped') AS state,
 	pg_catalog.pg_wal_lsn_diff(w.flushed, r.restart_lsn)::bigint AS retained_wal_bytes, r.wal_status,
 	l.transactions_per_second, l.records_per_second, l.bytes_per_second, l.queued_records, l.stats_reset,
 	(SELECT o.redrive_off FROM kafka.live_redrive() o WHERE o.pipeline_id = p.pipeline_id) AS redrive_off,
-	t.toast_fetches, t.toast_misses
+	t.toast_fetches, t.toast_misses,
+	(SELECT n.repetitions FROM kafka.live_repetitions() n WHERE n.database = d.oid AND n.pipeline = p.name) AS repetitions
 FROM kafka.pipeline p
 	CROSS JOIN pg_catalog.pg_database d
 	CROSS JOIN LATERAL (SELECT CASE WHEN pg_catalog.pg_is_in_recovery() THEN pg_catalog.pg_last_wal_replay_lsn()
@@ -84,6 +90,8 @@ WHERE d.datname = pg_catalog.current_database()
 COMMENT ON COLUMN kafka.stat_pipelines.toast_fetches IS
 'TOASTed values that UPDATEs have left alone, and that were read from their tables';
 COMMENT ON COLUMN kafka.stat_pipelines.toast_misses IS 'such values that were wanted and could not be sent';
+COMMENT ON COLUMN kafka.stat_pipelines.repetitions IS
+'snapshots of tables that may have sent rows again; the server''s log has the reasons';
 COMMENT ON COLUMN kafka.stat_pipelines.redrive_off IS
 'why it can neither commit a prepared checkpoint after a crash nor repair missing transaction markers; null: it can';
 
@@ -191,6 +199,31 @@ ALTER TABLE kafka.pipeline_table ENABLE ALWAYS TRIGGER note_restore;
 -- DDL on a partitioned table makes a request for each partition.
 CREATE INDEX ON kafka.copy_request (pipeline_id, "table");
 
+ALTER TABLE kafka.snapshot
+	ADD last_row bigint,				-- 65536 * block + offset: later rows were written when the table had joined
+	ADD repetition text,				-- why it may send rows again
+	ADD cancelled boolean NOT NULL DEFAULT false;
+
+-- A session that publishes a table while it locks out writers knows which rows to copy. The worker also reads the first
+-- five columns from the WAL.
+ALTER TABLE kafka.copy_request
+	ADD locked_at pg_lsn,				-- NULL = there was no such lock, and only the last column is set
+	ADD last_row bigint, ADD existing pg_snapshot, ADD joined xid8, ADD filenode oid, ADD attached xid[],
+	ADD repetition text;
+
+-- The events of an outbox that were sent while its snapshot is not finished. An UPDATE sends an event that isn't here.
+CREATE TABLE kafka.sent_event (
+	pipeline_id integer NOT NULL REFERENCES kafka.pipeline ON DELETE CASCADE,
+	"table" oid NOT NULL,
+	checkpoint_id bigint NOT NULL,
+	commit_lsn pg_lsn NOT NULL,			-- Kafka has the events if it has this transaction
+	number bigint NOT NULL,				-- and this block of this snapshot
+	block bigint NOT NULL,
+	hashes bytea NOT NULL,
+	PRIMARY KEY (pipeline_id, "table", checkpoint_id)
+);
+ALTER TABLE kafka.sent_event ALTER hashes SET STORAGE EXTERNAL, ENABLE ROW LEVEL SECURITY;
+
 CREATE VIEW kafka.stat_progress_decoding WITH (security_barrier) AS
 SELECT l.pipeline, l.xid, CASE WHEN l.commit_lsn IS NULL THEN 'reading' ELSE 'sending' END AS phase, l.since,
 	l.first_lsn, l.current_lsn, l.commit_lsn, l.subtransactions, l.changes, l.filtered_changes, l.memory_bytes,
@@ -265,15 +298,18 @@ SELECT p.database AS datname, p.pipeline, p.state, p.reason, p.hint,
 	m.copied_bytes AS snapshot_copied_bytes, m.copied_table_bytes AS snapshot_table_bytes,
 	l.filtered_changes_total, l.spilled_bytes_total, l.changes AS large_transaction_changes,
 	l.spilled_bytes AS large_transaction_spilled_bytes, w.warnings, l.toast_fetches AS toast_fetches_total,
-	l.toast_misses AS toast_misses_total
+	l.toast_misses AS toast_misses_total,
+	n.repetitions AS repetitions_total
 FROM kafka.server_pipelines p
 	JOIN pg_catalog.pg_database d ON d.datname = p.database
 	JOIN kafka.live_metrics() m ON m.database = d.oid AND m.pipeline = p.pipeline
+	JOIN kafka.live_repetitions() n ON n.database = d.oid AND n.pipeline = p.pipeline
 	JOIN kafka.live_decoding() l ON l.database = d.oid AND l.pipeline = p.pipeline
 	JOIN kafka.live_warnings() w ON w.database = d.oid AND w.pipeline = p.pipeline;
 COMMENT ON COLUMN kafka.metrics.warnings IS 'Rows in the view kafka.warnings, each a reason why a topic may differ from its table';
 COMMENT ON COLUMN kafka.metrics.toast_fetches_total IS 'TOASTed values that UPDATEs have left alone, and that were read from their tables';
 COMMENT ON COLUMN kafka.metrics.toast_misses_total IS 'Such values that were wanted and could not be sent';
+COMMENT ON COLUMN kafka.metrics.repetitions_total IS 'Snapshots of tables that may have sent rows again';
 COMMENT ON COLUMN kafka.metrics.filtered_changes_total IS 'Changes of large transactions that were not kept, because they are not sent';
 COMMENT ON COLUMN kafka.metrics.spilled_bytes_total IS 'Changes that were written to files until their transaction ended';
 COMMENT ON COLUMN kafka.metrics.large_transaction_changes IS 'Changes of the large transaction that is being decoded; none without one';

@@ -227,6 +227,15 @@ metrics:
     values:
       - toast_misses_total
     query_ref: transactional_kafka
+  - metric_name: transactional_kafka_repetitions_total
+    type: counter
+    help: Snapshots of tables that may have sent rows again
+    key_labels:
+      - datname
+      - pipeline
+    values:
+      - repetitions_total
+    query_ref: transactional_kafka
   - metric_name: transactional_kafka_pipeline_info
     type: gauge
     help: Always 1; the label says in which state the pipeline is
@@ -288,7 +297,8 @@ queries:
         checkpoint_postgres_commit_seconds_total, checkpoint_kafka_commit_seconds_total,
         snapshot_copied_bytes, snapshot_table_bytes, filtered_changes_total, spilled_bytes_total,
         large_transaction_changes, large_transaction_spilled_bytes, warnings, toast_fetches_total,
-        toast_misses_total
+        toast_misses_total,
+        repetitions_total
       FROM kafka.metrics
   - query_name: transactional_kafka_pipeline
     query: SELECT datname, pipeline, state, 1 AS info FROM kafka.metrics

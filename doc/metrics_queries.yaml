@@ -9,7 +9,8 @@ transactional_kafka:
       checkpoint_postgres_commit_seconds_total, checkpoint_kafka_commit_seconds_total,
       snapshot_copied_bytes, snapshot_table_bytes, filtered_changes_total, spilled_bytes_total,
       large_transaction_changes, large_transaction_spilled_bytes, warnings, toast_fetches_total,
-      toast_misses_total
+      toast_misses_total,
+      repetitions_total
     FROM kafka.metrics
   metrics:
     - datname:
@@ -93,6 +94,9 @@ transactional_kafka:
     - toast_misses_total:
         usage: COUNTER
         description: Such values that were wanted and could not be sent
+    - repetitions_total:
+        usage: COUNTER
+        description: Snapshots of tables that may have sent rows again
 
 transactional_kafka_pipeline:
   query: SELECT datname, pipeline, state, 1 AS info FROM kafka.metrics

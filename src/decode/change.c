@@ -24,6 +24,7 @@
 #include "decode/pgoutput_reader.h"
 #include "decode/plugin.h"
 #include "decode/retry.h"
+#include "decode/sent_events.h"
 #include "decode/toasted.h"
 #include "emit/message.h"
 #include "emit/row.h"
@@ -161,24 +162,18 @@ emit_change(const TkTuples *tuples, const TkTable *table, const TkChange *change
  * A snapshot leaves out rows that were updated since it began, because the stream sends their new versions.  If the stream
  * sends no updates, it must send such a row in the snapshot's place.  Returns true in this case.
  */
-static bool
-replaces_snapshot(const TkTable *table, Relation relation)
+static inline bool
+replaces_snapshot(const TkTable *table, const TkTuples *tuples)
 {
-	static Oid	warned = InvalidOid;
+	return ((table->sent & TK_OP_UPDATE) == 0 || tuples->left_out) && table->relation != NULL &&
+		tk_copies_has(table->relid);
+}
 
-	if ((table->sent & TK_OP_UPDATE) != 0 || table->relation == NULL || !tk_copies_has(table->relid))
-		return false;
-	if (!table->relation->outbox.routed)
-		return true;
-
-	/* The event may have been sent, by the snapshot or when the row was inserted.  The WAL doesn't tell. */
-	if (warned != table->relid)
-		ereport(WARNING,
-				(errmsg("pipeline \"%s\": outbox \"%s\" is updated while its existing rows are copied",
-						NameStr(tk_pipeline->entry->name), RelationGetRelationName(relation)),
-				 errdetail("The events of rows that were updated before they were copied are not sent.")));
-	warned = table->relid;
-	return false;
+/* Is the row an event that the snapshot of its outbox could send too?  The change must be one that is sent. */
+static inline bool
+is_contested_event(const TkTable *table, const TkTuples *tuples)
+{
+	return table->relation->outbox.routed && tuples->new != NULL && tk_copies_has(table->relid);
 }
 
 static void
@@ -208,9 +203,10 @@ decode_row(TkTuples *tuples)
 {
 	const TkTable *table = tk_get_table(tuples->relation, tk_operation_bit(tuples->operation));
 	bool		sent;
+	bool		contested;
 	TkChange	change;
 
-	if (tuples->operation == TK_UPDATE && unlikely(replaces_snapshot(table, tuples->relation)))
+	if (tuples->operation == TK_UPDATE && unlikely(replaces_snapshot(table, tuples)))
 	{
 		tuples->operation = TK_INSERT;
 		tuples->as_snapshot = true;
@@ -218,9 +214,14 @@ decode_row(TkTuples *tuples)
 		tuples->id.op = 'c';
 		table = tk_get_table(tuples->relation, TK_OP_INSERT);
 	}
+	else if (unlikely(tuples->left_out))
+		return;
 	if (unlikely(tuples->operation == TK_TRUNCATE))
 		tk_truncate_key_holders(table->relid);
 	sent = is_sent(table, tuples);
+	contested = sent && is_contested_event(table, tuples);
+	if (unlikely(contested) && tk_was_event_sent(table, tuples))
+		return;
 
 	/* An existing row needs its TOASTed values now.  So does a row filter for inserts, which may name any column. */
 	if (tuples->new != NULL && HeapTupleHasExternal(tuples->new) &&
@@ -246,6 +247,8 @@ decode_row(TkTuples *tuples)
 		emit_change(tuples, table, &change);
 	else
 		read_by_pgoutput(table, tuples);
+	if (unlikely(contested))
+		tk_note_sent_event(table, tuples);
 }
 
 static void
@@ -273,7 +276,7 @@ try_key(void *arg)
 	TkChange	change;
 
 	remains->unwanted = !is_sent(table, tuples) && (table->published != 0 || !tk_has_other_plugin()) &&
-		!(tuples->operation == TK_UPDATE && replaces_snapshot(table, tuples->relation));
+		!(tuples->operation == TK_UPDATE && replaces_snapshot(table, tuples));
 
 	/* Another plugin may send the row as that of a table with other masks. */
 	if (table->relation == NULL || table->relation->plan == NULL || (tk_has_other_plugin() && tk_has_masks()) ||

@@ -133,7 +133,9 @@ tk_copies_has(Oid relid)
 {
 	const Pending *entry = find_pending(relid);
 
-	return entry != NULL && (entry->awaited || !is_done(entry->table) || tk_wal_position() <= entry->table->horizon);
+	if (entry == NULL || entry->awaited)
+		return entry != NULL;
+	return entry->table->last_row != 0 && (!is_done(entry->table) || tk_wal_position() <= entry->table->horizon);
 }
 
 void
@@ -181,8 +183,8 @@ tk_copies_forget_ended(void)
 	nunseen = n;
 }
 
-void
-tk_copies_sent_before(TransactionId xid)
+static void
+add_unseen(TransactionId xid)
 {
 	if (nunseen == unseen_capacity)
 	{
@@ -202,7 +204,7 @@ tk_copies_sent(TransactionId xid)
 {
 	if (tk_copies_current() == NULL)
 		return;
-	tk_copies_sent_before(xid);
+	add_unseen(xid);
 	last_sent_us = tk_now_us();
 }
 

@@ -20,7 +20,7 @@ typedef struct TkCopiedTable
 	char	   *name;			/* for messages */
 	Oid			filenode;		/* the set belongs to this file of the table */
 	TkSnapshotSet set;			/* the transactions whose rows are copied */
-	uint64		last_row;		/* see TkSnapshot */
+	uint64		last_row;		/* see TkSnapshotBounds */
 	bool		doubted;		/* a frozen row was counted as a repetition */
 	int64		rows;			/* that this process has copied */
 	XLogRecPtr	horizon;		/* the last ones were read when the WAL ended here */
@@ -52,12 +52,8 @@ extern bool tk_copies_has(Oid relid);
 extern bool tk_copies_repeat(Oid relid);
 extern List *tk_copies_take_repeated(void);
 
-/*
- * The stream has sent changes of this transaction.  A snapshot for a copy must see
- * it.  The second function is for a transaction that an earlier process may have sent.
- */
+/* The stream has sent changes of this transaction.  A snapshot for a copy must see it. */
 extern void tk_copies_sent(TransactionId xid);
-extern void tk_copies_sent_before(TransactionId xid);
 
 /* Forgets those that the commit log has.  After 2^31 more transactions their ids would look like future ids. */
 extern void tk_copies_forget_ended(void);

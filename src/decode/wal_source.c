@@ -27,6 +27,7 @@
 #include "storage/proc.h"
 #include "utils/resowner.h"
 
+#include "decode/announced.h"
 #include "decode/callbacks.h"
 #include "decode/committed.h"
 #include "decode/pgoutput_reader.h"
@@ -167,6 +168,7 @@ tk_wal_next(XLogRecPtr limit)
 	if (!is_decoded_whole())
 		return TK_WAL_NO_SNAPSHOT;
 	tk_note_commits(decoding->reader);
+	tk_note_requests(decoding->reader);
 	tk_reorder_record(decoding);
 	tk_shrink_reader(decoding->reader);
 	return TK_WAL_RECORD;
@@ -226,11 +228,15 @@ tk_wal_read_apart(XLogRecPtr from, XLogRecPtr to, bool (*visit) (XLogReaderState
 				(errcode(ERRCODE_OUT_OF_MEMORY),
 				 errmsg("out of memory")));
 	read_limit = to;
-	XLogBeginRead(reader, tk_wal_next_record(from));
+
+	/* The start position needn't be that of a record. */
+	XLogBeginRead(reader, decoding != NULL && !tk_wal_has_reached_start() ? MyReplicationSlot->data.restart_lsn :
+				  tk_wal_next_record(from));
 	while ((result = tk_skip_large_messages(reader, NULL, to)) != TK_WAL_DRY)
 	{
 		CHECK_FOR_INTERRUPTS();
-		if (result != TK_WAL_FORGERY && (XLogReadRecord(reader, &problem) == NULL || !visit(reader, arg)))
+		if (result != TK_WAL_FORGERY &&
+			(XLogReadRecord(reader, &problem) == NULL || (reader->ReadRecPtr >= from && !visit(reader, arg))))
 			break;
 	}
 	if (problem != NULL)

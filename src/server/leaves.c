@@ -9,6 +9,7 @@
 #include "access/sysattr.h"
 #include "access/table.h"
 #include "access/transam.h"
+#include "access/xact.h"
 #include "catalog/indexing.h"
 #include "catalog/partition.h"
 #include "catalog/pg_class.h"
@@ -28,8 +29,8 @@
 #include "server/oids.h"
 #include "server/pg_compat.h"
 #include "server/relatives.h"
+#include "server/running.h"
 #include "server/statement.h"
-#include "server/table_changes.h"
 
 List *
 tk_leaves_of(Oid relid)
@@ -167,7 +168,7 @@ tk_survey_now(void)
 {
 	TkSurvey	survey;
 
-	survey.ended = full_id(tk_oldest_running());	/* first: whoever begins at "next" or later sees their commits */
+	survey.ended = full_id(tk_oldest_unended());	/* first: whoever begins at "next" or later sees their commits */
 	survey.next = U64FromFullTransactionId(ReadNextFullTransactionId());
 	return survey;
 }
@@ -461,6 +462,20 @@ tk_same_publishers(Datum a, Datum b)
 }
 
 bool
+tk_is_own_publisher(Datum publishers)
+{
+	ArrayType  *array = DatumGetArrayTypeP(publishers);
+	const TransactionId *xids = (const TransactionId *) ARR_DATA_PTR(array);
+
+	for (int i = 0; i < ArrayGetNItems(ARR_NDIM(array), ARR_DIMS(array)); i++)
+	{
+		if (TransactionIdIsCurrentTransactionId(xids[i]))
+			return true;
+	}
+	return false;
+}
+
+bool
 tk_is_outbox(const List *entries, Oid relid)
 {
 	List	   *relids = lappend_oid(partition_ancestors(relid), relid);
@@ -492,9 +507,8 @@ tk_without_outboxes(const TkDefinition *d, const List *relids)
 	return result;
 }
 
-/* Returns the number of the file that the table has; Invalid: it was dropped. */
-static Oid
-find_file(Oid relid)
+Oid
+tk_file_of_table(Oid relid)
 {
 	HeapTuple	class = SearchSysCache1(RELOID, ObjectIdGetDatum(relid));
 	Oid			result = InvalidOid;
@@ -505,148 +519,4 @@ find_file(Oid relid)
 		ReleaseSysCache(class);
 	}
 	return result;
-}
-
-void
-tk_request_joined(const TkDefinition *d, Oid relid)
-{
-	static TkStatement request = {
-		"INSERT INTO kafka.snapshot (pipeline_id, \"table\", joined, attached, filenode) VALUES ($1, $2, $3::pg_catalog.xid8, $4, $5) "
-		"ON CONFLICT (pipeline_id, \"table\") DO UPDATE SET joined = excluded.joined, attached = excluded.attached, "
-		"filenode = excluded.filenode, existing = NULL, finished_at = NULL", 5, {INT4OID, OIDOID, TEXTOID, XIDARRAYOID, OIDOID}, NULL
-	};
-	Datum		values[5] = {Int32GetDatum(d->pipeline_id), ObjectIdGetDatum(relid)};
-	TkPublishers publishers;
-
-	/*
-	 * First what publishes the table, then the transaction id: transactions that begin later know it.  The file
-	 * is read before the id for the same reason.  If the copy finds another one, the transaction that has made it
-	 * may have begun later.
-	 */
-	tk_find_publishers(d, relid, &publishers);
-	values[4] = ObjectIdGetDatum(find_file(relid));
-	values[2] = CStringGetTextDatum(psprintf(UINT64_FORMAT, U64FromFullTransactionId(ReadNextFullTransactionId())));
-	values[3] = publishers.sent;
-	tk_execute(&request, values, NULL, false);
-}
-
-/* Is the table's copy done, under way, or asked for? */
-static bool
-has_copy(const TkDefinition *d, Oid relid)
-{
-	static TkStatement find = {
-		"SELECT FROM kafka.snapshot WHERE pipeline_id = $1 AND \"table\" = $2", 2, {INT4OID, OIDOID}, NULL
-	};
-	Datum		values[2] = {Int32GetDatum(d->pipeline_id), ObjectIdGetDatum(relid)};
-
-	return tk_execute(&find, values, NULL, false) > 0;
-}
-
-void
-tk_request_copy(const TkDefinition *d, Oid relid)
-{
-	static TkStatement repeat = {
-		"UPDATE kafka.snapshot SET existing = NULL, joined = NULL, finished_at = NULL "
-		"WHERE pipeline_id = $1 AND \"table\" = $2 AND (existing IS NOT NULL OR joined IS NULL)", 2, {INT4OID, OIDOID}, NULL
-	};
-	static TkStatement request = {
-		"INSERT INTO kafka.snapshot (pipeline_id, \"table\") VALUES ($1, $2)", 2, {INT4OID, OIDOID}, NULL
-	};
-	Datum		values[2] = {Int32GetDatum(d->pipeline_id), ObjectIdGetDatum(relid)};
-	bool		repeated = tk_execute(&repeat, values, NULL, false) > 0;
-
-	if (repeated && d->publication == NULL)
-		return;
-
-	/*
-	 * A table that has joined waits for open transactions.  Its copy would leave out what the stream has sent
-	 * since, so it has to join once more, after this transaction has committed.
-	 */
-	if (repeated || has_copy(d, relid))
-		tk_request_later(d, relid, TK_REQUEST_JOIN);
-
-	/*
-	 * ALTER PUBLICATION may have added the table just now, or operations, amid open transactions.  So all of a
-	 * user's publication join.  add_table() and set_table() hold up writers.
-	 */
-	else if (d->publication != NULL)
-		tk_request_joined(d, relid);
-	else
-		tk_execute(&request, values, NULL, false);
-}
-
-void
-tk_repeat_unfinished_copy(const TkDefinition *d, Oid relid)
-{
-	static TkStatement find = {
-		"SELECT FROM kafka.snapshot WHERE pipeline_id = $1 AND \"table\" = $2 AND finished_at IS NULL", 2, {INT4OID, OIDOID}, NULL
-	};
-	Datum		values[2] = {Int32GetDatum(d->pipeline_id), ObjectIdGetDatum(relid)};
-
-	if (tk_execute(&find, values, NULL, false) > 0)
-		tk_request_copy(d, relid);
-}
-
-void
-tk_request_all_later(const TkDefinition *d, const List *relids, const char *kind)
-{
-	static TkStatement request = {
-		"INSERT INTO kafka.copy_request (pipeline_id, \"table\", kind) SELECT $1, pg_catalog.unnest($2), $3",
-		3, {INT4OID, OIDARRAYOID, TEXTOID}, NULL
-	};
-	Datum		values[3] = {Int32GetDatum(d->pipeline_id), tk_make_oid_array(relids), CStringGetTextDatum(kind)};
-
-	if (relids == NIL)
-		return;
-	tk_execute(&request, values, NULL, false);
-	tk_note_table_change();
-}
-
-void
-tk_request_later(const TkDefinition *d, Oid relid, const char *kind)
-{
-	tk_request_all_later(d, list_make1_oid(relid), kind);
-}
-
-bool
-tk_has_request(const TkDefinition *d, Oid relid)
-{
-	static TkStatement find_any = {"SELECT FROM kafka.copy_request WHERE pipeline_id = $1 LIMIT 1", 1, {INT4OID}, NULL};
-	static TkStatement find_copy = {
-		"SELECT FROM kafka.copy_request WHERE pipeline_id = $1 AND \"table\" = $2 AND kind = '" TK_REQUEST_COPY "'",
-		2, {INT4OID, OIDOID}, NULL
-	};
-	Datum		values[2] = {Int32GetDatum(d->pipeline_id), ObjectIdGetDatum(relid)};
-
-	return tk_execute(OidIsValid(relid) ? &find_copy : &find_any, values, NULL, false) > 0;
-}
-
-void
-tk_carry_out_requests(const TkDefinition *d)
-{
-	static TkStatement take = {
-		"DELETE FROM kafka.copy_request WHERE pipeline_id = $1 RETURNING \"table\", kind", 1, {INT4OID}, NULL
-	};
-	static TkStatement forget = {
-		"DELETE FROM kafka.snapshot WHERE pipeline_id = $1 AND \"table\" = $2", 2, {INT4OID, OIDOID}, NULL
-	};
-	Datum		values[2] = {Int32GetDatum(d->pipeline_id)};
-	uint64		n = tk_execute(&take, values, NULL, false);
-	SPITupleTable *taken = SPI_tuptable;
-
-	for (uint64 row = 0; row < n; row++)
-	{
-		char	   *kind = SPI_getvalue(taken->vals[row], taken->tupdesc, 2);
-		bool		isnull;
-		Oid			relid;
-
-		values[1] = SPI_getbinval(taken->vals[row], taken->tupdesc, 1, &isnull);
-		relid = DatumGetObjectId(values[1]);
-		if (strcmp(kind, TK_REQUEST_COPY) == 0 && d->publication == NULL)
-			tk_request_copy(d, relid);
-		else if (strcmp(kind, TK_REQUEST_FORGET) == 0)
-			tk_execute(&forget, values, NULL, false);
-		else if (strcmp(kind, TK_REQUEST_COPY) == 0 || has_copy(d, relid))
-			tk_request_joined(d, relid);
-	}
 }

@@ -66,6 +66,9 @@ extern void tk_find_publishers(const TkDefinition *definition, Oid relid, TkPubl
 /* Compares two arrays of them.  NULL is like nothing. */
 extern bool tk_same_publishers(Datum a, Datum b);
 
+/* Is the current transaction among them? */
+extern bool tk_is_own_publisher(Datum publishers);
+
 /*
  * Is the table, or one that it is a partition of, an outbox?  Its rows are events, which must not come twice.
  * entries: the pipeline's, of TkTableEntry.
@@ -75,35 +78,7 @@ extern bool tk_is_outbox(const List *entries, Oid relid);
 /* Returns those of the tables (OIDs) that are none. */
 extern List *tk_without_outboxes(const TkDefinition *d, const List *relids);
 
-/*
- * Asks for the copy of a table that has joined the pipeline.  Of transactions that are open now the
- * stream sends only a part, so everything that they have written is copied, and for that they must have ended.
- */
-extern void tk_request_joined(const TkDefinition *definition, Oid relid);
-
-/* Asks for the copy of a table, or lets it begin again.  The second function does only the latter, and only before the copy's end. */
-extern void tk_request_copy(const TkDefinition *d, Oid relid);
-extern void tk_repeat_unfinished_copy(const TkDefinition *d, Oid relid);
-
-/*
- * Both write to kafka.snapshot, and the pipeline must be locked for that.  This one locks nothing: the
- * pipeline's process does within a second what it says.
- *
- * COPY: as tk_request_copy()
- * JOIN: a table whose copy is known joins once more
- * FORGET: the table leaves the pipeline; if it is published, it joins again
- */
-#define TK_REQUEST_COPY "copy"
-#define TK_REQUEST_JOIN "join"
-#define TK_REQUEST_FORGET "forget"
-extern void tk_request_later(const TkDefinition *d, Oid relid, const char *kind);
-extern void tk_request_all_later(const TkDefinition *d, const List *relids, const char *kind);
-
-/*
- * For that process alone: is there any?  Or, if relid is valid, one for the copy of this table?
- * The second function carries them out and takes them away; the pipeline must be locked.
- */
-extern bool tk_has_request(const TkDefinition *d, Oid relid);
-extern void tk_carry_out_requests(const TkDefinition *d);
+/* Returns the number of the file that the table has; Invalid: it was dropped. */
+extern Oid	tk_file_of_table(Oid relid);
 
 #endif							/* TK_LEAVES_H */

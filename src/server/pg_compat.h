@@ -794,6 +794,34 @@ tk_publishes_late(void)
 	return version < (version >= 170000 ? 170005 : version >= 160000 ? 160009 : version >= 150000 ? 150013 : 140018);
 }
 
+/* Does the first block of a WAL record belong to this file of the current database? */
+static inline bool
+tk_record_changes_file(XLogReaderState *record, Oid file)
+{
+#if PG_VERSION_NUM >= 160000
+	RelFileLocator locator;
+
+	XLogRecGetBlockTag(record, 0, &locator, NULL, NULL);
+	return locator.relNumber == file && locator.dbOid == MyDatabaseId;
+#else
+	RelFileNode node;
+
+	XLogRecGetBlockTag(record, 0, &node, NULL, NULL);
+	return node.relNode == file && node.dbNode == MyDatabaseId;
+#endif
+}
+
+/* Has the current transaction created the table, or given it another file? */
+static inline bool
+tk_has_new_file(Relation rel)
+{
+#if PG_VERSION_NUM >= 160000
+	return rel->rd_createSubid != InvalidSubTransactionId || rel->rd_firstRelfilelocatorSubid != InvalidSubTransactionId;
+#else
+	return rel->rd_createSubid != InvalidSubTransactionId || rel->rd_firstRelfilenodeSubid != InvalidSubTransactionId;
+#endif
+}
+
 /* Checks of privileges, by class of object */
 static inline bool
 tk_owns_publication(Oid publication, Oid role)

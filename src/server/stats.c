@@ -601,6 +601,14 @@ tk_stats_toast(int fetches, int misses)
 }
 
 void
+tk_stats_repetition(void)
+{
+	LWLockAcquire(&mine->lock, LW_EXCLUSIVE);
+	mine->counted.repetitions++;
+	LWLockRelease(&mine->lock);
+}
+
+void
 tk_stats_queued(long records)
 {
 	pg_atomic_write_u64(&mine->queued, (uint64) records);

@@ -123,6 +123,7 @@ typedef struct TkCounted
 	int64		outcomes[TK_OUTCOMES];
 	int64		alarms;
 	int64		pool_waits;
+	int64		repetitions;
 	int64		spilled_bytes;
 	int64		filtered_changes;
 	int64		toast_fetches;
@@ -187,6 +188,9 @@ extern void tk_stats_decoding(const TkDecoding *decoding, int64 spilled_bytes, i
 
 /* Called by the worker: a change has so many TOASTed values that were read from their table, and lacks so many. */
 extern void tk_stats_toast(int fetches, int misses);
+
+/* Called by the worker: it may send rows again. */
+extern void tk_stats_repetition(void);
 
 extern const char *tk_wait_name(TkWaitKind kind);
 extern const char *tk_outcome_name(TkOutcome outcome);

@@ -31,6 +31,7 @@
 #include "server/leaves.h"
 #include "server/members.h"
 #include "server/slot.h"
+#include "server/snapshot_state.h"
 #include "server/upgraded.h"
 
 /* Version 1.0 of the extension has no place for the old server's identifier. */
@@ -44,25 +45,16 @@ has_column(void)
 static void
 note_publishers(const TkDefinition *d)
 {
-	static TkStatement find = {
-		"SELECT \"table\", finished_at IS NOT NULL FROM kafka.snapshot WHERE pipeline_id = $1", 1, {INT4OID}, NULL
-	};
-	static TkStatement note = {
-		"UPDATE kafka.snapshot SET attached = $3 WHERE pipeline_id = $1 AND \"table\" = $2", 3, {INT4OID, OIDOID, XIDARRAYOID}, NULL
-	};
-	Datum		values[3] = {Int32GetDatum(d->pipeline_id)};
-	uint64		n = tk_execute(&find, values, NULL, false);
-	SPITupleTable *found = SPI_tuptable;
+	ListCell   *lc;
 
-	for (uint64 row = 0; row < n; row++)
+	foreach(lc, tk_load_snapshots(d))
 	{
+		TkSnapshot *snapshot = (TkSnapshot *) lfirst(lc);
 		TkPublishers publishers;
-		bool		isnull;
 
-		values[1] = SPI_getbinval(found->vals[row], found->tupdesc, 1, &isnull);
-		tk_find_publishers(d, DatumGetObjectId(values[1]), &publishers);
-		values[2] = DatumGetBool(SPI_getbinval(found->vals[row], found->tupdesc, 2, &isnull)) ? publishers.published : publishers.sent;
-		tk_execute(&note, values, NULL, false);
+		tk_find_publishers(d, snapshot->table, &publishers);
+		(void) tk_end_snapshot(d, snapshot, TK_ON_UPGRADE,
+							   snapshot->state == TK_SNAPSHOT_DONE ? publishers.published : publishers.sent);
 	}
 	tk_store_survey(d, tk_survey_now());
 }

@@ -7,10 +7,10 @@
 #include "catalog/pg_type.h"
 #include "executor/spi.h"
 
-#include "decode/copies.h"
 #include "protocol/pipeline.h"
 #include "server/leaves.h"
 #include "server/oids.h"
+#include "server/snapshot_request.h"
 #include "snapshot/membership.h"
 #include "snapshot/xids.h"
 
@@ -48,40 +48,24 @@ load_survey(void)
 void
 tk_request_all_tables(uint64 next)
 {
-	static TkStatement request = {
-		"INSERT INTO kafka.snapshot (pipeline_id, \"table\") VALUES ($1, $2) ON CONFLICT DO NOTHING",
-		2, {INT4OID, OIDOID}, NULL
-	};
 	const TkDefinition *d = tk_pipeline->definition;
-	Datum		values[2] = {Int32GetDatum(d->pipeline_id)};
 	char	   *known = psprintf(UINT64_FORMAT ":" UINT64_FORMAT ":", next, next);
 	ListCell   *lc;
 
 	foreach(lc, tk_published_leaves(d))
 	{
+		TkSnapshot *snapshot = tk_load_snapshot(d, lfirst_oid(lc));
 		TkPublishers publishers;
 
-		values[1] = ObjectIdGetDatum(lfirst_oid(lc));
-		if (tk_execute(&request, values, NULL, false) == 0 || d->publication == NULL)
+		if (snapshot->state != TK_SNAPSHOT_NONE)
 			continue;
-		tk_find_publishers(d, lfirst_oid(lc), &publishers);
+		(void) tk_restart_snapshot(d, snapshot, TK_ON_REQUEST, TK_REPEAT_NONE);
+		if (d->publication == NULL)
+			continue;
+		tk_find_publishers(d, snapshot->table, &publishers);
 		if (!tk_set_has_writers(known, InvalidTransactionId, publishers.sent))
-			tk_request_joined(d, lfirst_oid(lc));
+			tk_request_joined(d, snapshot->table, TK_REPEAT_WRITERS);
 	}
-}
-
-/* The stream has all rows of the table. */
-static void
-note_born(Oid relid)
-{
-	static TkStatement note = {
-		"INSERT INTO kafka.snapshot (pipeline_id, \"table\", existing, finished_at, attached) "
-		"VALUES ($1, $2, '1:1:'::pg_catalog.pg_snapshot, pg_catalog.now(), $3)", 3, {INT4OID, OIDOID, XIDARRAYOID}, NULL
-	};
-	Datum		values[3] = {Int32GetDatum(tk_pipeline->definition->pipeline_id), ObjectIdGetDatum(relid)};
-
-	values[2] = tk_published_by(tk_pipeline->definition, relid);
-	tk_execute(&note, values, NULL, false);
 }
 
 /* What has changed since the last look: lists of OIDs */
@@ -95,68 +79,54 @@ typedef struct Changes
 static Changes
 find_changes(void)
 {
-	static TkStatement known = {
-		"SELECT \"table\", finished_at IS NOT NULL, attached FROM kafka.snapshot WHERE pipeline_id = $1",
-		1, {INT4OID}, NULL
-	};
-	Datum		value = Int32GetDatum(tk_pipeline->definition->pipeline_id);
-	uint64		n = tk_execute(&known, &value, NULL, false);
-	SPITupleTable *found = SPI_tuptable;
+	const TkDefinition *d = tk_pipeline->definition;
 	List	   *old = NIL;
 	Changes		changes = {NIL, NIL, NIL};
 	List	   *leaves;
+	ListCell   *lc;
 
-	for (uint64 row = 0; row < n; row++)
+	foreach(lc, tk_load_snapshots(d))
 	{
-		bool		isnull;
-		Oid			relid = DatumGetObjectId(SPI_getbinval(found->vals[row], found->tupdesc, 1, &isnull));
+		const TkSnapshot *snapshot = (const TkSnapshot *) lfirst(lc);
 
-		old = lappend_oid(old, relid);
-		if (!DatumGetBool(SPI_getbinval(found->vals[row], found->tupdesc, 2, &isnull)))
-			continue;
-		if (!tk_same_publishers(SPI_getbinval(found->vals[row], found->tupdesc, 3, &isnull),
-								tk_published_by(tk_pipeline->definition, relid)))
-			changes.returned = lappend_oid(changes.returned, relid);
+		old = lappend_oid(old, snapshot->table);
+		if (snapshot->state == TK_SNAPSHOT_DONE &&
+			!tk_same_publishers((Datum) snapshot->bounds.publishers, tk_published_by(d, snapshot->table)))
+			changes.returned = lappend_oid(changes.returned, snapshot->table);
 	}
-	leaves = tk_published_leaves(tk_pipeline->definition);
+	leaves = tk_published_leaves(d);
 	changes.gone = tk_oids_not_in_set(old, leaves);
 	changes.joined = tk_oids_not_in_set(leaves, tk_make_oid_set(old));
 	changes.returned = tk_oids_in_set(changes.returned, leaves);
 	return changes;
 }
 
-/* Forgets the copy of a table that has left, and asks for those of tables that have come. */
-static bool
+/* Forgets the snapshots of tables that have left, and asks for those of tables that have come. */
+static void
 follow_changes(const Changes *changes, const TkSurvey *first, const TkSurvey *last)
 {
-	static TkStatement forget = {
-		"DELETE FROM kafka.snapshot WHERE pipeline_id = $1 AND \"table\" = $2 "
-		"AND (finished_at IS NOT NULL OR existing IS NULL)",
-		2, {INT4OID, OIDOID}, NULL
-	};
-	Datum		values[2] = {Int32GetDatum(tk_pipeline->definition->pipeline_id)};
-	List	   *missing = list_copy(changes->returned);
+	const TkDefinition *d = tk_pipeline->definition;
 	ListCell   *lc;
 
+	/* Kafka's position may be within a table that is being read.  That it was away is noticed at its end. */
 	foreach(lc, changes->gone)
 	{
-		values[1] = ObjectIdGetDatum(lfirst_oid(lc));
-		tk_execute(&forget, values, NULL, false);
+		TkSnapshot *snapshot = tk_load_snapshot(d, lfirst_oid(lc));
+
+		if (snapshot->state != TK_SNAPSHOT_COPYING)
+			tk_forget_snapshot(d, snapshot);
 	}
 	foreach(lc, changes->joined)
 	{
-		if (tk_was_born_published(tk_pipeline->definition, lfirst_oid(lc), first) ||
-			tk_was_born_published(tk_pipeline->definition, lfirst_oid(lc), last))
-			note_born(lfirst_oid(lc));
+		Oid			relid = lfirst_oid(lc);
+
+		if (tk_was_born_published(d, relid, first) || tk_was_born_published(d, relid, last))
+			(void) tk_end_snapshot(d, tk_load_snapshot(d, relid), TK_ON_BORN, tk_published_by(d, relid));
 		else
-			missing = lappend_oid(missing, lfirst_oid(lc));
+			tk_request_noticed(d, relid, TK_REPEAT_WRITERS);
 	}
-	foreach(lc, missing)
-	{
-		tk_request_joined(tk_pipeline->definition, lfirst_oid(lc));
-		tk_copies_await(lfirst_oid(lc));
-	}
-	return missing != NIL;
+	foreach(lc, changes->returned)
+		tk_request_noticed(d, lfirst_oid(lc), TK_REPEAT_AWAY);
 }
 
 bool
@@ -168,13 +138,13 @@ tk_has_membership_changed(void)
 }
 
 /* The changes are searched again, because add_table() may have asked for a snapshot before the pipeline was locked. */
-bool
+void
 tk_follow_membership(void)
 {
 	Changes		changes = find_changes();
 	TkSurvey	first = load_survey();
 
-	return follow_changes(&changes, &first, &last_survey);
+	follow_changes(&changes, &first, &last_survey);
 }
 
 void

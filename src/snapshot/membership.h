@@ -17,8 +17,8 @@ extern void tk_request_all_tables(uint64 next);
 /* Tells whether tables have joined, left or come back since kafka.snapshot was written. */
 extern bool tk_has_membership_changed(void);
 
-/* Brings kafka.snapshot up to date.  Returns whether a snapshot was asked for.  The pipeline must be locked. */
-extern bool tk_follow_membership(void);
+/* Brings kafka.snapshot up to date.  The pipeline must be locked. */
+extern void tk_follow_membership(void);
 
 /* A look that began at this survey is complete. */
 extern void tk_note_survey(TkSurvey survey);

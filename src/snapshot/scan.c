@@ -62,6 +62,7 @@
 #include "snapshot/positions.h"
 #include "snapshot/scan.h"
 #include "snapshot/scheduler.h"
+#include "snapshot/xids.h"
 
 /*
  * A chunk takes so long.  A commit that comes meanwhile waits for its end, and for its rows to be acknowledged.  So it
@@ -234,7 +235,7 @@ copy_rows(TkCopiedTable *table, Relation rel, BlockNumber block, const Chunk *ch
 			.relation = rel,.operation = TK_INSERT,.new = tuple
 		};
 
-		if (!tk_snapshot_set_has(&table->set, xmin, HeapTupleHeaderXminFrozen(tuple->t_data), next))
+		if (!tk_is_snapshot_row(table, tuple, next))
 			continue;
 		row.lsn = tk_find_row_position(rel, &found.rows[i]);
 		tk_decode_row(&row);

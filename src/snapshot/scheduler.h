@@ -26,8 +26,8 @@ extern void tk_snapshot_begin_stream(XLogRecPtr position, uint64 next);
  */
 extern void tk_snapshot_accept(void);
 
-/* At a start, once decoding has been set up: reads what is to be copied. */
-extern void tk_snapshot_load(void);
+/* At a start, once decoding has been set up: reads what is to be copied.  start: where the stream goes on. */
+extern void tk_snapshot_load(XLogRecPtr start);
 
 /*
  * To be called often: notes which copies Kafka has, looks for tables that have joined the

@@ -4,19 +4,23 @@
  */
 #include "postgres.h"
 
+#include "access/htup_details.h"
 #include "access/transam.h"
 #include "access/xlog.h"
 #include "catalog/pg_type.h"
 #include "miscadmin.h"
 #include "storage/procarray.h"
+#include "utils/array.h"
 #include "utils/snapmgr.h"
 
 #include "decode/copies.h"
 #include "decode/wal_source.h"
+#include "emit/repetition.h"
 #include "protocol/snapshot_set.h"
 #include "server/pg_compat.h"
+#include "server/running.h"
+#include "server/snapshot_rules.h"
 #include "snapshot/xids.h"
-#include "utils/array.h"
 
 /* Transaction ids with their epoch */
 typedef struct Ids
@@ -93,7 +97,7 @@ list_running(Ids *running, bool subtransactions)
 uint64
 tk_snapshot_oldest_running(void)
 {
-	TransactionId oldest = tk_oldest_running();
+	TransactionId oldest = tk_oldest_undecided();
 	uint64		next = U64FromFullTransactionId(ReadNextFullTransactionId());
 
 	return next - (uint32) ((uint32) next - oldest);
@@ -121,10 +125,8 @@ list_ending(Ids *running, Ids *ending, bool subtransactions)
 	{
 		TransactionId xid = (TransactionId) running->ids[i];
 
-		if (!TransactionIdDidCommit(xid))
-			continue;
-		add_id(xid, ending);
-		tk_copies_sent_before(xid);
+		if (TransactionIdDidCommit(xid))
+			add_id(xid, ending);
 	}
 	return next;
 }
@@ -138,6 +140,45 @@ tk_snapshot_note_ending(void)
 	(void) list_ending(&running, &ending, false);
 }
 
+/* Takes over a set's text that was made by malloc. */
+static char *
+keep_text(char *made)
+{
+	char	   *text;
+
+	if (made == NULL)
+		ereport(ERROR,
+				(errcode(ERRCODE_OUT_OF_MEMORY),
+				 errmsg("out of memory")));
+	text = pstrdup(made);
+	free(made);
+	return text;
+}
+
+/*
+ * Returns the id after the newest transaction that is in the set and has committed, and removes the later ones from the
+ * list.  So the set stays small if the reader is far behind.
+ */
+static uint64
+trim_set(Ids *streamed, uint64 next)
+{
+	if (streamed->n > 0)
+		qsort(streamed->ids, streamed->n, sizeof(uint64), tk_compare_ids);
+	while (streamed->n > 0)
+	{
+		TransactionId newest = (TransactionId) (next - 1);
+
+		if (streamed->ids[streamed->n - 1] >= next)
+			streamed->n--;
+		else if (streamed->ids[streamed->n - 1] == next - 1 || !TransactionIdIsNormal(newest) ||
+				 !TransactionIdDidCommit(newest))
+			next--;
+		else
+			break;
+	}
+	return next;
+}
+
 /* A snapshot of now has more transactions, those that have committed since, and lacks some that are just ending. */
 char *
 tk_snapshot_existing(XLogRecPtr position)
@@ -148,8 +189,6 @@ tk_snapshot_existing(XLogRecPtr position)
 	uint64		next;
 	XLogRecPtr	now;
 	int			committed;
-	char	   *made;
-	char	   *text;
 
 	next = list_ending(&running, &ending, true);
 	now = tk_wal_end();
@@ -168,18 +207,48 @@ tk_snapshot_existing(XLogRecPtr position)
 			add_id((TransactionId) running.ids[i], &streamed);
 	}
 
-	/* Who has begun since is not in the set anyway. */
-	for (int i = streamed.n - 1; i >= 0; i--)
-		if (streamed.ids[i] >= next)
-			streamed.ids[i] = streamed.ids[--streamed.n];
-	made = tk_snapshot_set_text(next, streamed.ids, streamed.n);
-	if (made == NULL)
-		ereport(ERROR,
-				(errcode(ERRCODE_OUT_OF_MEMORY),
-				 errmsg("out of memory")));
-	text = pstrdup(made);
-	free(made);
-	return text;
+	next = trim_set(&streamed, next);
+	return keep_text(tk_snapshot_set_text(next, streamed.ids, streamed.n));
+}
+
+void
+tk_parse_set(const char *text, TkSnapshotSet *set)
+{
+	if (!tk_snapshot_set_parse(text, set))
+		elog(ERROR, "the transactions of a snapshot can't be read");
+}
+
+char *
+tk_unite_sets(const char *first, const char *second)
+{
+	TkSnapshotSet a;
+	TkSnapshotSet b;
+	char	   *made;
+
+	tk_parse_set(first, &a);
+	tk_parse_set(second, &b);
+	made = tk_snapshot_set_unite(&a, &b);
+	tk_snapshot_set_free(&a);
+	tk_snapshot_set_free(&b);
+	return keep_text(made);
+}
+
+bool
+tk_is_snapshot_row(TkCopiedTable *table, HeapTuple row, uint64 next)
+{
+	TransactionId xmin = HeapTupleHeaderGetRawXmin(row->t_data);
+
+	if ((uint64) TK_ROW_PLACE(ItemPointerGetBlockNumber(&row->t_self), ItemPointerGetOffsetNumber(&row->t_self)) >
+		table->last_row)
+		return false;
+	if (tk_snapshot_set_has(&table->set, xmin, false, next))
+		return true;
+	if (!tk_snapshot_set_has(&table->set, xmin, HeapTupleHeaderXminFrozen(row->t_data), next))
+		return false;
+	if (!table->doubted)
+		tk_count_repetition(table->name, "frozen rows");
+	table->doubted = true;
+	return true;
 }
 
 bool
@@ -191,8 +260,7 @@ tk_set_has_writers(const char *text, TransactionId xid, Datum xids)
 	int			n;
 	bool		result;
 
-	if (!tk_snapshot_set_parse(text, &set))
-		elog(ERROR, "a snapshot can't be read");
+	tk_parse_set(text, &set);
 	deconstruct_array(DatumGetArrayTypeP(xids), XIDOID, sizeof(TransactionId), true, TYPALIGN_INT, &elements, NULL, &n);
 	result = tk_snapshot_set_has(&set, xid, false, next);
 	for (int i = 0; i < n; i++)

@@ -7,7 +7,10 @@
 
 #include "postgres.h"
 
+#include "access/htup.h"
 #include "access/xlogdefs.h"
+
+#include "decode/copies.h"
 
 /*
  * The transactions that have committed before "position", from which on the
@@ -18,7 +21,7 @@ extern char *tk_snapshot_existing(XLogRecPtr position);
 /* All transactions before this one (with its epoch) have ended. */
 extern uint64 tk_snapshot_oldest_running(void);
 
-/* At a start: what an earlier process has sent may not be visible yet.  copies.c is told of it. */
+/* At a start: waits until the commit log has all that an earlier process may have sent. */
 extern void tk_snapshot_note_ending(void);
 
 /*
@@ -26,5 +29,14 @@ extern void tk_snapshot_note_ending(void);
  * "xid" may be invalid.
  */
 extern bool tk_set_has_writers(const char *text, TransactionId xid, Datum xids);
+
+/* Reads a set, which the caller frees. */
+extern void tk_parse_set(const char *text, TkSnapshotSet *set);
+
+/* Returns the set that has the transactions of both. */
+extern char *tk_unite_sets(const char *first, const char *second);
+
+/* Does the table's snapshot send this row, and not the stream?  next: the server's next transaction id. */
+extern bool tk_is_snapshot_row(TkCopiedTable *table, HeapTuple row, uint64 next);
 
 #endif							/* TK_SNAPSHOT_XIDS_H */

@@ -70,6 +70,7 @@
 #include "sql/ddl.h"
 #include "sql/ddl_notes.h"
 #include "sql/functions.h"
+#include "sql/joining.h"
 #include "sql/masked.h"
 #include "sql/masked_topics.h"
 #include "sql/publications.h"
@@ -1065,10 +1066,6 @@ repeat_renamed(void)
 		"ARRAY(SELECT oid FROM pg_catalog.pg_class WHERE relnamespace = objid AND relkind IN ('r', 'p')) END) "
 		"FROM pg_catalog.pg_event_trigger_ddl_commands() WHERE objsubid = 0", 0, {0}, NULL
 	};
-	static TkStatement find_unfinished = {
-		"SELECT \"table\" FROM kafka.snapshot WHERE pipeline_id = $1 AND \"table\" BETWEEN $2 AND $3 "
-		"AND finished_at IS NULL", 3, {INT4OID, OIDOID, OIDOID}, NULL
-	};
 	List	   *renamed;
 	ListCell   *lc;
 
@@ -1077,19 +1074,7 @@ repeat_renamed(void)
 	(void) tk_execute(&find_renamed, NULL, NULL, false);
 	renamed = tk_tables_below(tk_result_oids());
 	foreach(lc, renamed != NIL ? tk_definitions_at_home() : NIL)
-	{
-		const TkDefinition *d = (const TkDefinition *) lfirst(lc);
-		Datum		values[3] = {Int32GetDatum(d->pipeline_id), ObjectIdGetDatum(linitial_oid(renamed)),
-		ObjectIdGetDatum(llast_oid(renamed))};
-
-		/*
-		 * As if the table joined when others know its new name: what is written until then goes to the old topic.
-		 * Whoever renames a schema doesn't lock its tables.  The events of an outbox go to the same topics as
-		 * before.
-		 */
-		(void) tk_execute(&find_unfinished, values, NULL, false);
-		tk_request_all_later(d, tk_without_outboxes(d, tk_oids_in_set(tk_result_oids(), renamed)), TK_REQUEST_JOIN);
-	}
+		tk_follow_rename((const TkDefinition *) lfirst(lc), renamed);
 }
 
 /*
@@ -1123,6 +1108,8 @@ tk_on_alter(PG_FUNCTION_ARGS)
 	Privileged	saved;
 	Node	   *stmt;
 	List	   *altered;
+	List	   *joining;
+	ListCell   *lc;
 
 	check_event_trigger(fcinfo, "kafka.on_alter()");
 	if (!OidIsValid(tk_catalog_oid()))
@@ -1136,6 +1123,7 @@ tk_on_alter(PG_FUNCTION_ARGS)
 		tk_follow_masked_topics(stmt);
 	}
 	SPI_connect();
+	joining = tk_find_joining_tables(stmt);
 	tk_begin_privileged(&saved);
 	switch (nodeTag(stmt))
 	{
@@ -1176,6 +1164,8 @@ tk_on_alter(PG_FUNCTION_ARGS)
 		default:
 			break;
 	}
+	foreach(lc, joining != NIL ? tk_definitions_at_home() : NIL)
+		tk_follow_joining_tables((const TkDefinition *) lfirst(lc), joining);
 	tk_end_privileged(&saved);
 	SPI_finish();
 	PG_RETURN_NULL();

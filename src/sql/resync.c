@@ -3,7 +3,7 @@
  *	  Asks for the copy of existing rows, or ends it: the SQL functions, and
  *	  ALTER TABLE for pipelines that want it.
  *
- * All write to the table kafka.snapshot.  The pipeline's process starts anew when
+ * The SQL functions change kafka.snapshot.  The pipeline's process starts anew when
  * the caller's transaction commits, and then finds there what to do.
  */
 #include "postgres.h"
@@ -21,9 +21,14 @@
 #include "server/oids.h"
 #include "server/options.h"
 #include "server/registry.h"
+#include "server/relatives.h"
+#include "server/snapshot_request.h"
+#include "server/warnings.h"
 #include "sql/checks.h"
 #include "sql/functions.h"
+#include "sql/joining.h"
 #include "sql/resync.h"
+#include "sql/sent.h"
 
 PG_FUNCTION_INFO_V1(tk_resync);
 PG_FUNCTION_INFO_V1(tk_cancel_snapshot);
@@ -85,50 +90,72 @@ tell_of_missing_rows(const TkDefinition *d, Oid relid)
 			 blocks > 0 ? errdetail("It has read " UINT64_FORMAT " of " UINT64_FORMAT " blocks.", done, blocks) : 0));
 }
 
-/* Takes back what was asked for without the pipeline's lock.  Returns whether there was anything. */
-static bool
-withdraw_requests(const TkDefinition *d, Oid relid)
+/* Warns that the topics of these tables, which hold rows, lack some of them. */
+static void
+warn_of_missing_rows(const TkDefinition *d, List *leaves)
 {
-	static TkStatement withdraw = {
-		"DELETE FROM kafka.copy_request WHERE pipeline_id = $1 AND \"table\" = $2", 2, {INT4OID, OIDOID}, NULL
-	};
-	Datum		values[2] = {Int32GetDatum(d->pipeline_id), ObjectIdGetDatum(relid)};
+	ListCell   *lc;
 
-	(void) tk_require_own_table("copy_request");
-	return tk_execute(&withdraw, values, NULL, false) > 0;
+	leaves = tk_make_oid_set(leaves);
+	foreach(lc, leaves != NIL ? tk_find_sent_tables(d, tk_tables_above(leaves)) : NIL)
+	{
+		const TkSentTable *table = (const TkSentTable *) lfirst(lc);
+		TkWarning	warning = {.kind = TK_WARNING_ROWS_MISSING,.table = table->relid};
+
+		warning.members = tk_oids_in_set(tk_sent_leaves(table), leaves);
+		warning.reason = psprintf("the snapshot of table %s was cancelled, so its topic may lack rows",
+								  tk_qualified_name(warning.table));
+		if (warning.members != NIL)
+			tk_warn(d, &warning);
+	}
 }
 
-/* The table stays as it is in Kafka, and counts as copied. */
+/* The tables stay as they are in Kafka, and count as copied. */
 static void
-cancel_copy(const TkDefinition *d, Oid relid)
+cancel_snapshots(const TkDefinition *d, List *leaves)
 {
-	static TkStatement cancel = {
-		"UPDATE kafka.snapshot SET finished_at = pg_catalog.now(), existing = coalesce(existing, '1:1:'), "
-		"attached = $3 WHERE pipeline_id = $1 AND \"table\" = $2 AND finished_at IS NULL",
-		3, {INT4OID, OIDOID, XIDARRAYOID}, NULL
-	};
-	Datum		values[3] = {Int32GetDatum(d->pipeline_id), ObjectIdGetDatum(relid), tk_published_by(d, relid)};
-	bool		requested = withdraw_requests(d, relid);
+	List	   *cancelled = NIL;
+	ListCell   *lc;
 
-	if (tk_execute(&cancel, values, NULL, false) > 0 || requested)
+	foreach(lc, leaves)
+	{
+		Oid			relid = lfirst_oid(lc);
+
+		(void) tk_carry_out_requests(d, relid);
+		if (!tk_end_snapshot(d, tk_load_snapshot(d, relid), TK_ON_CANCEL, tk_published_by(d, relid)))
+			continue;
 		tell_of_missing_rows(d, relid);
+		cancelled = lappend_oid(cancelled, relid);
+	}
+	warn_of_missing_rows(d, cancelled);
+}
+
+/* An earlier request that is carried out later would ask for fewer rows. */
+static void
+resync_tables(const TkDefinition *d, List *leaves)
+{
+	ListCell   *lc;
+
+	foreach(lc, leaves)
+	{
+		(void) tk_carry_out_requests(d, lfirst_oid(lc));
+		tk_request_copy(d, lfirst_oid(lc), TK_REPEAT_RESYNC);
+	}
 }
 
 /* Changes the copies of the tables that the caller has named. */
 static void
-change_copies(FunctionCallInfo fcinfo, const char *function, void (*change) (const TkDefinition *d, Oid relid))
+change_copies(FunctionCallInfo fcinfo, const char *function, void (*change) (const TkDefinition *d, List *leaves))
 {
 	TkDefinition *d = find_pipeline(fcinfo, function);
 	Privileged	saved;
-	ListCell   *lc;
 
 	d = tk_locked_definition(d->name);
 	tk_begin_privileged(&saved);
 
 	/* First, because that locks the pipeline: see tk_try_lock_definition(). */
 	(void) tk_update_definition(d->pipeline_id, "enabled = enabled", false);
-	foreach(lc, find_tables(fcinfo, d))
-		change(d, lfirst_oid(lc));
+	change(d, find_tables(fcinfo, d));
 	tk_definition_changes(d->pipeline_id);
 	tk_end_privileged(&saved);
 	SPI_finish();
@@ -138,16 +165,13 @@ change_copies(FunctionCallInfo fcinfo, const char *function, void (*change) (con
 Datum
 tk_resync(PG_FUNCTION_ARGS)
 {
-	change_copies(fcinfo, "resync()", tk_request_copy);
+	change_copies(fcinfo, "resync()", resync_tables);
 	PG_RETURN_VOID();
 }
 
 void
 tk_forget_copy(const TkDefinition *d, Oid relid)
 {
-	static TkStatement forget = {
-		"DELETE FROM kafka.snapshot WHERE pipeline_id = $1 AND \"table\" = $2", 2, {INT4OID, OIDOID}, NULL
-	};
 	List	   *tables = list_make1_oid(relid);
 	ListCell   *lc;
 
@@ -157,9 +181,8 @@ tk_forget_copy(const TkDefinition *d, Oid relid)
 		tables = find_all_inheritors(relid, NoLock, NULL);
 	foreach(lc, tables)
 	{
-		Datum		values[2] = {Int32GetDatum(d->pipeline_id), ObjectIdGetDatum(lfirst_oid(lc))};
-
-		tk_execute(&forget, values, NULL, false);
+		(void) tk_withdraw_requests(d, lfirst_oid(lc));
+		tk_forget_snapshot(d, tk_load_snapshot(d, lfirst_oid(lc)));
 	}
 }
 
@@ -167,7 +190,7 @@ void
 tk_forget_copy_later(const TkDefinition *d, Oid relid)
 {
 	if (OidIsValid(tk_own_table("copy_request")))
-		tk_request_all_later(d, tk_leaves_of(relid), TK_REQUEST_FORGET);
+		tk_request_later(d, tk_leaves_of(relid), TK_REQUEST_FORGET, TK_REPEAT_AWAY);
 }
 
 void
@@ -185,65 +208,136 @@ tk_follow_rewrite(const TkDefinition *d, const List *relids, bool persistence)
 			published = lappend_oid(published, lfirst_oid(lc));
 	}
 	if (persistence)
-		tk_request_all_later(d, published, TK_REQUEST_FORGET);
+		tk_request_later(d, published, TK_REQUEST_FORGET, TK_REPEAT_AWAY);
 	else						/* The events of an outbox are what they were. */
-		tk_request_all_later(d, tk_without_outboxes(d, published), TK_REQUEST_COPY);
+		tk_request_later(d, tk_without_outboxes(d, published), TK_REQUEST_COPY, TK_REPEAT_REWRITE);
 }
 
 /* SQL: kafka.cancel_snapshot(pipeline name, "table" regclass) → void */
 Datum
 tk_cancel_snapshot(PG_FUNCTION_ARGS)
 {
-	change_copies(fcinfo, "cancel_snapshot()", cancel_copy);
+	change_copies(fcinfo, "cancel_snapshot()", cancel_snapshots);
 	PG_RETURN_VOID();
+}
+
+static bool
+wants_snapshots(const TkDefinition *d)
+{
+	return tk_has_snapshots() &&
+		tk_parse_pipeline_options(d->raw_options, psprintf("pipeline \"%s\"", d->name))->snapshot;
+}
+
+/* The pipeline is locked, and whatever was asked for the table before wants no rows that this snapshot leaves out. */
+static void
+join_now(const TkDefinition *d, Oid relid, TkRepetition repetition)
+{
+	TkSnapshot *snapshot = tk_load_snapshot(d, relid);
+	TkSnapshotEvent event;
+
+	if (!tk_make_locked_join(d, relid, &event))
+	{
+		tk_request_joined(d, relid, repetition != TK_REPEAT_NONE ? repetition : TK_REPEAT_WRITERS);
+		return;
+	}
+	if (repetition != TK_REPEAT_NONE)
+		event.repetition = repetition;
+	tk_forget_snapshot(d, snapshot);
+	(void) tk_change_snapshot(d, snapshot, &event);
 }
 
 void
 tk_copy_joined(const TkDefinition *d, Oid relid)
 {
-	const TkPipelineOptions *options = tk_parse_pipeline_options(d->raw_options, psprintf("pipeline \"%s\"", d->name));
 	ListCell   *lc;
 
-	if (!OidIsValid(tk_own_table("snapshot")))
-		return;
-	foreach(lc, tk_leaves_of(relid))
-	{
-		(void) withdraw_requests(d, lfirst_oid(lc));	/* one may be to forget this table */
-		if (options->snapshot)
-			tk_request_joined(d, lfirst_oid(lc));
-		else
-			tk_forget_copy(d, lfirst_oid(lc));
-	}
+	tk_forget_copy(d, relid);
+	foreach(lc, wants_snapshots(d) ? tk_leaves_of(relid) : NIL)
+		join_now(d, lfirst_oid(lc), TK_REPEAT_NONE);
+}
+
+void
+tk_copy_attached(const TkDefinition *d, Oid relid)
+{
+	if (wants_snapshots(d))
+		tk_request_later(d, tk_request_locked_joins(d, tk_leaves_of(relid), TK_REPEAT_NONE), TK_REQUEST_COPY,
+						 TK_REPEAT_WRITERS);
 }
 
 void
 tk_copy_returned(const TkDefinition *d, Oid relid)
 {
-	const TkPipelineOptions *options = tk_parse_pipeline_options(d->raw_options, psprintf("pipeline \"%s\"", d->name));
+	if (wants_snapshots(d))
+		tk_request_later(d, tk_leaves_of(relid), TK_REQUEST_COPY, TK_REPEAT_AWAY);
+}
 
-	if (options->snapshot && OidIsValid(tk_own_table("copy_request")))
-		tk_request_all_later(d, tk_leaves_of(relid), TK_REQUEST_COPY);
+/* Was nothing sent of the table yet, because this transaction has published it? */
+static bool
+joins_here(const TkSnapshot *snapshot)
+{
+	return snapshot->state == TK_SNAPSHOT_READY && tk_is_own_publisher((Datum) snapshot->bounds.publishers);
 }
 
 void
-tk_follow_options(const TkDefinition *d, Oid relid)
+tk_follow_options(const TkDefinition *d, Oid relid, bool selection)
 {
 	ListCell   *lc;
 
-	if (!OidIsValid(tk_own_table("snapshot")))
-		return;
-	foreach(lc, tk_leaves_of(relid))
-		tk_repeat_unfinished_copy(d, lfirst_oid(lc));
+	foreach(lc, tk_has_snapshots() ? tk_leaves_of(relid) : NIL)
+	{
+		TkSnapshotEvent move = {.kind = TK_ON_MOVE,.repetition = TK_REPEAT_OPTIONS};
+		TkSnapshot *snapshot;
+
+		(void) tk_carry_out_requests(d, lfirst_oid(lc));
+		snapshot = tk_load_snapshot(d, lfirst_oid(lc));
+		if (snapshot->state == TK_SNAPSHOT_NONE || snapshot->state == TK_SNAPSHOT_DONE)
+			continue;
+		if (selection)
+			join_now(d, snapshot->table, joins_here(snapshot) || snapshot->repetition == TK_REPEAT_RESYNC ?
+					 snapshot->repetition : TK_REPEAT_OPTIONS);
+		else if (!joins_here(snapshot))
+		{
+			move.bounds.set = psprintf(UINT64_FORMAT ":" UINT64_FORMAT ":", snapshot->bounds.joined, snapshot->bounds.joined);
+			(void) tk_change_snapshot(d, snapshot, &move);
+		}
+	}
+}
+
+/*
+ * The table joins when others know its new name: what is written until then goes to the old topic.  Whoever renames a schema
+ * doesn't lock its tables.  The events of an outbox go to the same topics as before.
+ */
+void
+tk_follow_rename(const TkDefinition *d, const List *relids)
+{
+	static TkStatement find_unfinished = {
+		"SELECT \"table\" FROM kafka.snapshot WHERE pipeline_id = $1 AND \"table\" BETWEEN $2 AND $3 "
+		"AND finished_at IS NULL", 3, {INT4OID, OIDOID, OIDOID}, NULL
+	};
+	Datum		values[3] = {Int32GetDatum(d->pipeline_id), ObjectIdGetDatum(linitial_oid(relids)),
+	ObjectIdGetDatum(llast_oid(relids))};
+	List	   *moved;
+
+	(void) tk_execute(&find_unfinished, values, NULL, false);
+	moved = tk_without_outboxes(d, tk_oids_in_set(tk_result_oids(), relids));
+	tk_request_later(d, tk_request_locked_joins(d, moved, TK_REPEAT_OPTIONS), TK_REQUEST_JOIN, TK_REPEAT_OPTIONS);
 }
 
 void
 tk_forget_unfinished_copies(const TkDefinition *d)
 {
-	static TkStatement forget = {
-		"DELETE FROM kafka.snapshot WHERE pipeline_id = $1 AND finished_at IS NULL", 1, {INT4OID}, NULL
-	};
-	Datum		value = Int32GetDatum(d->pipeline_id);
+	List	   *forgotten = NIL;
+	ListCell   *lc;
 
-	if (OidIsValid(tk_own_table("snapshot")))
-		tk_execute(&forget, &value, NULL, false);
+	if (!tk_has_snapshots())
+		return;
+	(void) tk_carry_out_requests(d, InvalidOid);
+	foreach(lc, tk_load_unfinished_snapshots(d))
+	{
+		TkSnapshot *snapshot = (TkSnapshot *) lfirst(lc);
+
+		forgotten = lappend_oid(forgotten, snapshot->table);
+		tk_forget_snapshot(d, snapshot);
+	}
+	warn_of_missing_rows(d, forgotten);
 }

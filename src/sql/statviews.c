@@ -31,6 +31,7 @@ PG_FUNCTION_INFO_V1(tk_live_checkpoints);
 PG_FUNCTION_INFO_V1(tk_live_progress);
 PG_FUNCTION_INFO_V1(tk_live_snapshots);
 PG_FUNCTION_INFO_V1(tk_live_decoding);
+PG_FUNCTION_INFO_V1(tk_live_repetitions);
 PG_FUNCTION_INFO_V1(tk_live_warnings);
 PG_FUNCTION_INFO_V1(tk_stat_reset);
 PG_FUNCTION_INFO_V1(tk_live_metrics);
@@ -451,6 +452,24 @@ Datum
 tk_live_warnings(PG_FUNCTION_ARGS)
 {
 	return return_rows_of(fcinfo, InvalidOid, add_warnings);
+}
+
+static void
+add_repetitions(const TkPipelineEntry *entry, const TkStats *stats, ReturnSetInfo *set)
+{
+	Row			row = {0};
+
+	put_value(&row, ObjectIdGetDatum(entry->database), false);
+	put_value(&row, NameGetDatum(&entry->name), false);
+	put_bigint(&row, stats->counted.repetitions);
+	end_row(&row, set);
+}
+
+/* SQL: kafka.live_repetitions() → setof record: how often the pipelines of all databases may have sent rows again */
+Datum
+tk_live_repetitions(PG_FUNCTION_ARGS)
+{
+	return return_rows_of(fcinfo, InvalidOid, add_repetitions);
 }
 
 /* Tells whether the entry still has this pipeline of this database.  The caller must hold the lock. */

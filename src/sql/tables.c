@@ -1151,6 +1151,13 @@ changes_records(Jsonb *before, Jsonb *after, Jsonb *change)
 		compareJsonbContainers(&before->root, &after->root) != 0;
 }
 
+/* The events of an outbox go to the same topics whatever its other options are. */
+static bool
+stays_outbox(const TkDefinition *d, Oid relid, Jsonb *before, Jsonb *after)
+{
+	return tk_make_table_entry(relid, before, d->name)->outbox && tk_make_table_entry(relid, after, d->name)->outbox;
+}
+
 /* The table's owner also decides what is sent in clear. */
 static bool
 needs_owner(Jsonb *options)
@@ -1274,8 +1281,10 @@ tk_set_table(PG_FUNCTION_ARGS)
 	tk_store_table_options(d, relid, stored);
 	tk_check_topics(d, relid);
 	tk_check_default_keys(d, relid);
-	if (changes_records(before, stored, change))
-		tk_follow_options(d, relid);
+	if (d->publication == NULL && changes_publication(change) && compareJsonbContainers(&before->root, &stored->root) != 0)
+		tk_follow_options(d, relid, true);
+	else if (changes_records(before, stored, change) && !stays_outbox(d, relid, before, stored))
+		tk_follow_options(d, relid, false);
 	if (tk_parse_table_options(before, what)->children != tk_parse_table_options(stored, what)->children)
 		copy_children(d, relid);
 	end_call(d, relid, &saved);

@@ -38,6 +38,7 @@
 #include "server/pg_compat.h"
 #include "server/registry.h"
 #include "server/slot.h"
+#include "snapshot/event_log.h"
 #include "snapshot/scan.h"
 #include "snapshot/scheduler.h"
 #include "sql/produce.h"
@@ -481,6 +482,7 @@ void
 tk_catalog_prepare(const TkCheckpoint *checkpoint, const TkKafkaTransaction *transaction, int64_t triggered_at,
 				   int64_t committed_at)
 {
+	tk_store_sent_events(checkpoint->id);
 	tk_write_begin();
 	tk_committable_prepare(pipeline_id(), retained(), checkpoint, transaction, tk_pipeline->remembered.timeline,
 						   triggered_at, committed_at);
@@ -699,7 +701,7 @@ tk_begin_decoding(uint64_t start)
 	if (start < readable)
 		stop_without_catalog(readable);
 	MemoryContextSwitchTo(tk_pipeline->context);
-	tk_snapshot_load();
+	tk_snapshot_load(start);
 }
 
 void

@@ -73,23 +73,18 @@ INSERT INTO early SELECT i, i FROM generate_series(1, 100) i;
 CREATE TABLE midway (id int PRIMARY KEY, v int, pad text DEFAULT repeat('x', 1500));
 ALTER TABLE midway ALTER pad SET STORAGE PLAIN;
 INSERT INTO midway SELECT i, i FROM generate_series(1, 200) i;
-CREATE TABLE others (id int);
 CREATE TABLE toasted (id int PRIMARY KEY, v int, large text);
 ALTER TABLE toasted ALTER large SET STORAGE EXTERNAL;
 INSERT INTO toasted SELECT i, i, repeat('x', 5000) FROM generate_series(1, 10) i;
 SQL
-my $old = $node->background_psql('postgres', on_error_stop => 1);
-$old->query_safe('BEGIN; INSERT INTO others VALUES (1)');
+query($node, q(CALL kafka.pause('st_slot')));
 query($node, q(SELECT kafka.add_table('st_slot', 'early')));
-wait_until { query($node, q(SELECT count(*) FROM kafka.snapshot WHERE "table" = 'early'::regclass AND joined IS NOT NULL)) } 'a copy that waits';
 query($node, 'ALTER TABLE early ALTER v TYPE bigint');
 query($node, q(SELECT kafka.add_table('st_slot', 'toasted')));
-wait_until { query($node, q(SELECT count(*) FROM kafka.snapshot WHERE "table" = 'toasted'::regclass AND joined IS NOT NULL)) } 'another copy that waits';
 query($node, 'UPDATE toasted SET v = 0 WHERE id <= 4');
-$old->query_safe('COMMIT');
-$old->quit;
+query($node, q(CALL kafka.resume('st_slot')));
 await_copy('st_slot');
-has_rows('st_slot.public.early', 100, 0, '… while its copy waits for an old transaction');
+has_rows('st_slot.public.early', 100, 1, '… while its copy waits');
 is(scalar(grep { length(value($_)->{after}{large}) == 5000 } consume('st_slot.public.toasted')), 10,
 	'updates that come before the copy begins have the large values that they left alone');
 
@@ -167,7 +162,7 @@ resync_with('st_slot', 'toasted', 'UPDATE toasted SET v = 1000 WHERE id <= 4');
 is(scalar(grep { value($_)->{after}{v} == 1000 && length(value($_)->{after}{large}) == 5000 } consume('st_slot.public.toasted')), 4,
 	'… and rows with large values have them');
 
-# An outbox's rows are events, and nobody can tell whether that of an updated row was sent: none comes twice.
+# An outbox's rows are events. Each comes once, also if its row is updated.
 query($node, <<'SQL');
 CREATE TABLE outbox (id int PRIMARY KEY, aggregatetype text NOT NULL, aggregateid text, type text, payload jsonb);
 INSERT INTO outbox SELECT i, 'st', i, 'Happened', jsonb_build_object('id', i) FROM generate_series(1, 3) i;
@@ -177,13 +172,11 @@ SQL
 create_pipeline($node, 'st_outbox', tables => ['outbox'], options => { snapshot => 'none', operations => ['insert'], topic_partitions => 1 });
 query($node, q(SELECT kafka.set_table('st_outbox', 'outbox', '{"route": "outbox"}')));
 wait_for_state($node, 'st_outbox', 'running');
-my $outbox_log = -s $node->logfile;
 resync_with('st_outbox', 'outbox', q(INSERT INTO outbox VALUES (4, 'st', 4, 'Happened', '{"id": 4}'); UPDATE outbox SET type = 'Seen' WHERE id IN (2, 4)));
 await_copy('st_outbox');
 all_sent($node, 'st_outbox');
-is_deeply([ sort { $a <=> $b } values_of('id', consume('outbox.event.st')) ], [ 1, 3, 4 ],
-	'an existing row of an outbox that is updated before its copy is not sent');
-is(logged($node, qr/WARNING:  pipeline "st_outbox": outbox "outbox" is updated/, $outbox_log), 1, '… which the log says');
+is_deeply([ sort { $a <=> $b } values_of('id', consume('outbox.event.st')) ], [ 1, 2, 3, 4 ],
+	'an existing row of an outbox that is updated before its copy is sent');
 
 # A table that stays locked doesn't keep the others waiting.
 query($node, "CREATE TABLE l$_ (id int PRIMARY KEY); INSERT INTO l$_ VALUES (1)") foreach 1 .. 3;

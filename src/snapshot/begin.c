@@ -1,0 +1,256 @@
+/*
+ * begin.c
+ *	  Gives waiting snapshots their sets and their numbers: see begin.h.
+ *
+ * The set of a table that has joined is fixed before the stream has passed its transactions, and the stream may have older
+ * versions of its rows to send.  So such a snapshot begins at a gate: the end of the WAL at a moment when the table had
+ * joined and all transactions of its set had ended.
+ */
+#include "postgres.h"
+
+#include "access/htup_details.h"
+#include "access/xlog.h"
+#include "utils/memutils.h"
+#include "utils/syscache.h"
+
+#include "decode/wal_source.h"
+#include "emit/repetition.h"
+#include "protocol/append.h"
+#include "protocol/control.h"
+#include "protocol/pipeline.h"
+#include "server/leaves.h"
+#include "server/oids.h"
+#include "server/pg_compat.h"
+#include "server/snapshot_request.h"
+#include "snapshot/begin.h"
+#include "snapshot/xids.h"
+
+typedef struct Gate
+{
+	XLogRecPtr	position;		/* Invalid: there is no gate */
+	uint64		ended;			/* all transactions before this one had ended */
+	List	   *tables;			/* these had joined: a set of OIDs */
+} Gate;
+
+/* The transactions that have committed before a position.  They are found when a table first needs them. */
+typedef struct Committed
+{
+	XLogRecPtr	position;
+	char	   *set;
+} Committed;
+
+static bool has_ungated;		/* some waiting snapshots need no gate */
+static List *joined_tables;		/* the others, in TopMemoryContext */
+static uint64 first_joined;		/* none of those can begin before all transactions before this one have ended */
+static Gate gate;
+
+static char *
+find_committed(Committed *committed)
+{
+	if (committed->set == NULL)
+		committed->set = tk_snapshot_existing(committed->position);
+	return committed->set;
+}
+
+/* Returns the transaction that has last written the table's row in pg_class, and the file that it names. */
+static TransactionId
+find_class_writer(Oid relid, Oid *file)
+{
+	HeapTuple	row = SearchSysCache1(RELOID, ObjectIdGetDatum(relid));
+	TransactionId writer;
+
+	*file = InvalidOid;
+	if (!HeapTupleIsValid(row))
+		return InvalidTransactionId;
+	writer = HeapTupleHeaderGetRawXmin(row->t_data);
+	*file = ((Form_pg_class) GETSTRUCT(row))->relfilenode;
+	ReleaseSysCache(row);
+	return writer;
+}
+
+/*
+ * Rewriting a table gives all rows the id of the transaction that does it, and the stream sends none of them.  So that
+ * transaction must be in the set, or the table joins once more.  The file of a table that has joined was noted then: all that
+ * had written it is in the set.  For other tables the row in pg_class tells, which has the file's name.  Its last writer isn't
+ * older than the file in the order of commits, which such a set goes by.  A table that is rewritten later is found to be
+ * another, and begun again.
+ *
+ * If it is doubtful whether the stream has sent all since the table joined, the set has what committed until now, too.
+ *
+ * A table also joins once more if something else publishes it than when its snapshot was asked for, or since a moment after
+ * the set: the stream lacks what was written before.
+ */
+static void
+prepare_snapshot(TkSnapshot *snapshot, Committed *committed)
+{
+	const TkDefinition *d = tk_pipeline->definition;
+	const TkSnapshotBounds *before = &snapshot->bounds;
+	TkSnapshotEvent event = {.kind = TK_ON_PREPARE};
+	TransactionId writer = find_class_writer(snapshot->table, &event.bounds.file);
+	bool		requested = snapshot->state == TK_SNAPSHOT_REQUESTED;
+	TkPublishers publishers;
+
+	if (!OidIsValid(event.bounds.file))
+	{
+		tk_forget_snapshot(d, snapshot);
+		return;
+	}
+	if (snapshot->state == TK_SNAPSHOT_MOVED)
+		event.bounds.set = tk_unite_sets(before->set, find_committed(committed));
+	else if (requested || (d->publication != NULL && tk_publishes_late()))
+		event.bounds.set = find_committed(committed);
+	else
+		event.bounds.set = psprintf(UINT64_FORMAT ":" UINT64_FORMAT ":", before->joined, before->joined);
+	tk_find_publishers(d, snapshot->table, &publishers);
+	event.bounds.publishers = (uintptr_t) publishers.sent;
+
+	if (!requested && before->file != event.bounds.file)
+		tk_request_joined(d, snapshot->table, TK_REPEAT_REWRITE);
+	else if (before->publishers != 0 && !tk_same_publishers((Datum) before->publishers, publishers.sent) &&
+			 !tk_same_publishers((Datum) before->publishers, publishers.published))
+		tk_request_joined(d, snapshot->table, TK_REPEAT_AWAY);
+	else if (snapshot->state != TK_SNAPSHOT_MOVED &&
+			 !tk_set_has_writers(event.bounds.set, requested ? writer : InvalidTransactionId, publishers.sent))
+		tk_request_joined(d, snapshot->table, TK_REPEAT_WRITERS);
+	else
+		(void) tk_change_snapshot(d, snapshot, &event);
+}
+
+void
+tk_prepare_snapshots(TkSnapshotState state, XLogRecPtr position)
+{
+	Committed	committed = {position, NULL};
+	ListCell   *lc;
+
+	foreach(lc, tk_load_unfinished_snapshots(tk_pipeline->definition))
+	{
+		if (((TkSnapshot *) lfirst(lc))->state == state)
+			prepare_snapshot(lfirst(lc), &committed);
+	}
+}
+
+int64
+tk_find_snapshot_number(void)
+{
+	return tk_next_snapshot_number(tk_current_checkpoint->copied.number, tk_last_snapshot_number(tk_pipeline->definition));
+}
+
+static void
+begin_snapshot(TkSnapshot *snapshot, int64 *number)
+{
+	TkSnapshotEvent event = {.kind = TK_ON_BEGIN,.number = *number};
+
+	if (!tk_change_snapshot(tk_pipeline->definition, snapshot, &event))
+		return;
+	(*number)++;
+	if (snapshot->repetition != TK_REPEAT_NONE)
+		tk_count_repetition(tk_qualified_name(snapshot->table), tk_repetition_name(snapshot->repetition));
+}
+
+void
+tk_begin_prepared_snapshots(void)
+{
+	int64		number = tk_find_snapshot_number();
+	ListCell   *lc;
+
+	foreach(lc, tk_load_unfinished_snapshots(tk_pipeline->definition))
+	{
+		if (((TkSnapshot *) lfirst(lc))->bounds.joined == 0)
+			begin_snapshot(lfirst(lc), &number);
+	}
+}
+
+void
+tk_note_waiting_snapshots(const List *snapshots)
+{
+	MemoryContext caller = MemoryContextSwitchTo(TopMemoryContext);
+	const ListCell *lc;
+
+	list_free(joined_tables);
+	joined_tables = NIL;
+	has_ungated = false;
+	first_joined = PG_UINT64_MAX;
+	foreach(lc, snapshots)
+	{
+		const TkSnapshot *snapshot = (const TkSnapshot *) lfirst(lc);
+
+		if (!tk_is_snapshot_waiting(snapshot))
+			continue;
+		if (snapshot->bounds.joined == 0 || snapshot->state == TK_SNAPSHOT_MOVED)
+			has_ungated = true;
+		else
+		{
+			joined_tables = lappend_oid(joined_tables, snapshot->table);
+			first_joined = Min(first_joined, snapshot->bounds.joined);
+		}
+	}
+	MemoryContextSwitchTo(caller);
+}
+
+bool
+tk_has_waiting_snapshots(void)
+{
+	return has_ungated || joined_tables != NIL;
+}
+
+static bool
+is_gate_open(void)
+{
+	return !XLogRecPtrIsInvalid(gate.position) && tk_wal_position() >= gate.position;
+}
+
+/* A transaction may stay open for hours, so the wait for it must not read the catalogs. */
+bool
+tk_has_due_snapshots(void)
+{
+	if (joined_tables != NIL && XLogRecPtrIsInvalid(gate.position))
+	{
+		gate.ended = tk_snapshot_oldest_running();
+		if (gate.ended >= first_joined)
+		{
+			MemoryContext caller = MemoryContextSwitchTo(TopMemoryContext);
+
+			gate.tables = tk_make_oid_set(list_copy(joined_tables));
+			MemoryContextSwitchTo(caller);
+			gate.position = tk_wal_end();
+			XLogFlush(gate.position);	/* The reader gets only WAL that is flushed. */
+		}
+	}
+	return has_ungated || is_gate_open();
+}
+
+void
+tk_forget_gate(void)
+{
+	list_free(gate.tables);
+	memset(&gate, 0, sizeof(gate));
+}
+
+static bool
+is_due(const TkSnapshot *snapshot)
+{
+	return snapshot->bounds.joined == 0 ||
+		(is_gate_open() && snapshot->bounds.joined <= gate.ended && tk_oid_set_has(gate.tables, snapshot->table));
+}
+
+void
+tk_begin_due_snapshots(void)
+{
+	Committed	committed = {tk_wal_position(), NULL};
+	int64		number = tk_find_snapshot_number();
+	ListCell   *lc;
+
+	foreach(lc, tk_load_unfinished_snapshots(tk_pipeline->definition))
+	{
+		TkSnapshot *snapshot = (TkSnapshot *) lfirst(lc);
+
+		if (!tk_is_snapshot_waiting(snapshot) || (snapshot->state != TK_SNAPSHOT_MOVED && !is_due(snapshot)))
+			continue;
+		if (snapshot->state != TK_SNAPSHOT_READY)
+			prepare_snapshot(snapshot, &committed);
+		if (is_due(snapshot))
+			begin_snapshot(snapshot, &number);
+	}
+	if (is_gate_open())
+		tk_forget_gate();
+}

@@ -1,0 +1,36 @@
+/*
+ * begin.h
+ *	  Gives waiting snapshots their sets and their numbers.
+ *
+ * The functions that change snapshots need the transaction of tk_transaction_begin(), and the pipeline's lock.
+ */
+#ifndef TK_SNAPSHOT_BEGIN_H
+#define TK_SNAPSHOT_BEGIN_H
+
+#include "postgres.h"
+
+#include "access/xlogdefs.h"
+
+#include "server/snapshot_state.h"
+
+/* Gives all snapshots in this state their sets, for a stream that sends what commits from this position on. */
+extern void tk_prepare_snapshots(TkSnapshotState state, XLogRecPtr position);
+
+/* Returns a number that is after those of all other snapshots. */
+extern int64 tk_find_snapshot_number(void);
+
+/* At a start, when Kafka's position is known: begins the snapshots that have their sets and needn't wait for the reader. */
+extern void tk_begin_prepared_snapshots(void);
+
+/* Remembers which of these (TkSnapshot) are waiting, so that the next two functions needn't read the catalog. */
+extern void tk_note_waiting_snapshots(const List *snapshots);
+extern bool tk_has_waiting_snapshots(void);
+extern bool tk_has_due_snapshots(void);
+
+/* Begins all that can begin at the reader's position. */
+extern void tk_begin_due_snapshots(void);
+
+/* Tables may have joined once more, so the reader has to pass a newer position before they begin. */
+extern void tk_forget_gate(void);
+
+#endif							/* TK_SNAPSHOT_BEGIN_H */

@@ -1,0 +1,112 @@
+/*
+ * event_log.c
+ *	  The table kafka.sent_event: see event_log.h.
+ *
+ * A row is stored before Kafka commits its checkpoint, and names the last transaction and the last block that it has events
+ * of.  A start keeps the row if Kafka is beyond both.  A row that a failover has lost only lets events come twice, and so
+ * does the catalog of version 1.1, which has no such table.
+ */
+#include "postgres.h"
+
+#include "catalog/pg_type.h"
+#include "executor/spi.h"
+#include "utils/builtins.h"
+#include "utils/pg_lsn.h"
+
+#include "decode/sent_events.h"
+#include "protocol/append.h"
+#include "protocol/control.h"
+#include "protocol/pipeline.h"
+#include "server/catalog.h"
+#include "server/members.h"
+#include "server/oids.h"
+#include "snapshot/event_log.h"
+
+static bool
+has_table(void)
+{
+	return OidIsValid(tk_own_table("sent_event"));
+}
+
+static void
+store_batch(const TkEventBatch *batch)
+{
+	static TkStatement store = {
+		"INSERT INTO kafka.sent_event VALUES ($1, $2, $3, $4, $5, $6, $7) ON CONFLICT DO NOTHING",
+		7, {INT4OID, OIDOID, INT8OID, LSNOID, INT8OID, INT8OID, BYTEAOID}, NULL
+	};
+	Datum		values[7] = {
+		Int32GetDatum(tk_pipeline->definition->pipeline_id), ObjectIdGetDatum(batch->relid),
+		Int64GetDatum(batch->checkpoint), LSNGetDatum(batch->commit_lsn), Int64GetDatum(batch->copied.number),
+		Int64GetDatum(batch->copied.block),
+		PointerGetDatum(cstring_to_text_with_len(batch->hashes.data, batch->hashes.len))
+	};
+
+	(void) tk_execute(&store, values, NULL, false);
+}
+
+void
+tk_store_sent_events(int64 checkpoint)
+{
+	const TkEventBatch *batch = tk_find_event_batch(checkpoint);
+
+	if (batch == NULL)
+		return;
+	tk_transaction_begin();
+	for (; batch != NULL; batch = tk_find_event_batch(checkpoint))
+	{
+		if (has_table())
+			store_batch(batch);
+		tk_drop_event_batch();
+	}
+	tk_transaction_commit();
+	MemoryContextSwitchTo(tk_pipeline->context);
+}
+
+void
+tk_load_sent_events(const List *relids, XLogRecPtr start)
+{
+	static TkStatement discard = {
+		"DELETE FROM kafka.sent_event WHERE pipeline_id = $1 AND (\"table\" <> ALL ($2) OR commit_lsn >= $3 "
+		"OR number > 0 AND (number, block) >= ($4, $5))", 5, {INT4OID, OIDARRAYOID, LSNOID, INT8OID, INT8OID}, NULL
+	};
+	static TkStatement load = {"SELECT \"table\", hashes FROM kafka.sent_event WHERE pipeline_id = $1", 1, {INT4OID}, NULL};
+	Datum		values[5] = {
+		Int32GetDatum(tk_pipeline->definition->pipeline_id), tk_make_oid_array(relids), LSNGetDatum(start),
+		Int64GetDatum(tk_current_checkpoint->copied.number), Int64GetDatum(tk_current_checkpoint->copied.block)
+	};
+	uint64		n;
+
+	if (!has_table())
+		return;
+	(void) tk_execute(&discard, values, NULL, false);
+	n = tk_execute(&load, values, NULL, false);
+	for (uint64 row = 0; row < n; row++)
+	{
+		bool		isnull;
+		Oid			relid = DatumGetObjectId(SPI_getbinval(SPI_tuptable->vals[row], SPI_tuptable->tupdesc, 1, &isnull));
+		bytea	   *hashes = DatumGetByteaPCopy(SPI_getbinval(SPI_tuptable->vals[row], SPI_tuptable->tupdesc, 2, &isnull));
+
+		tk_restore_sent_events(relid, VARDATA(hashes), VARSIZE(hashes) - VARHDRSZ);
+		pfree(hashes);
+	}
+}
+
+void
+tk_discard_sent_events(void)
+{
+	tk_load_sent_events(NIL, InvalidXLogRecPtr);
+}
+
+void
+tk_keep_sent_events(const List *relids)
+{
+	static TkStatement forget = {
+		"DELETE FROM kafka.sent_event WHERE pipeline_id = $1 AND \"table\" = ANY ($2)", 2, {INT4OID, OIDARRAYOID}, NULL
+	};
+	List	   *forgotten = tk_forget_sent_events(relids);
+	Datum		values[2] = {Int32GetDatum(tk_pipeline->definition->pipeline_id), tk_make_oid_array(forgotten)};
+
+	if (forgotten != NIL && has_table())
+		(void) tk_execute(&forget, values, NULL, false);
+}
