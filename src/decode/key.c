@@ -14,6 +14,7 @@
 #include "decode/types.h"
 #include "emit/encoding.h"
 #include "emit/topics.h"
+#include "emit/warn.h"
 #include "records/key_loss.h"
 #include "records/mask.h"
 #include "server/process.h"
@@ -176,4 +177,43 @@ tk_find_key_risks(const TkRelation *relation, Relation root, Relation leaf, int 
 		return NULL;
 	hash_shapes(relation, &risks);
 	return memcpy(palloc(sizeof(TkKeyRisks)), &risks, sizeof(TkKeyRisks));
+}
+
+static void
+warn_of_unlogged_key(const char *column, Oid leaf, const TkChange *change)
+{
+	if (tk_is_warning_noted(TK_WARNING_KEY_MISSING, leaf))
+		return;
+	tk_warn_later(TK_WARNING_KEY_MISSING, leaf,
+				  psprintf(change->operation == TK_DELETE ?
+						   "a DELETE of table %s was sent without a key, because column \"%s\" is not in its replica identity" :
+						   "an UPDATE of table %s may have changed the key unnoticed, because column \"%s\" is not in its replica identity",
+						   tk_qualified_name(leaf), tk_shown(column)), NULL);
+}
+
+static void
+warn_of_inexact_key(Oid leaf, const TkChange *change)
+{
+	const TkRelation *relation = change->relation;
+
+	for (int i = 0; i < relation->nkeys; i++)
+	{
+		const TkColumn *column = &relation->columns[relation->keys[i]];
+
+		if (tk_key_value_loses(tk_encode_options, &column->type, &change->new[relation->keys[i]]) &&
+			!tk_is_warning_noted(TK_WARNING_KEY_SHARED, leaf))
+			tk_warn_later(TK_WARNING_KEY_SHARED, leaf,
+						  psprintf("key column \"%s\" of table %s has a value that records can't tell from others",
+								   tk_shown(column->name), tk_qualified_name(leaf)),
+						  "Choose another key, or other scalars or another format for the pipeline. Then resync the table into a new topic.");
+	}
+}
+
+void
+tk_check_row_key(const TkKeyRisks *risks, Oid leaf, const TkChange *change)
+{
+	if (risks->unlogged != NULL && (change->operation == TK_UPDATE || change->operation == TK_DELETE))
+		warn_of_unlogged_key(risks->unlogged, leaf, change);
+	if (risks->inexact && (change->operation == TK_INSERT || change->operation == TK_UPDATE))
+		warn_of_inexact_key(leaf, change);
 }

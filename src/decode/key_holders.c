@@ -25,6 +25,7 @@
 
 #include "decode/key_holders.h"
 #include "emit/encoding.h"
+#include "emit/warn.h"
 #include "protocol/pipeline.h"
 #include "records/encode_row.h"
 #include "server/catalog.h"
@@ -44,7 +45,8 @@ typedef struct Version
 {
 	dlist_node	node;			/* in Key.holders */
 	struct Version *twin;		/* an earlier one with the same logged values */
-	bool		inserted;
+	Oid			leaf;
+	bool		frozen;			/* COPY FREEZE has written it */
 	TkValue		values[FLEXIBLE_ARRAY_MEMBER];	/* the elements and bytes of the values follow */
 } Version;
 
@@ -277,14 +279,15 @@ copy_values(TkValue *copies, const TkValue *values, uint32 n)
 }
 
 static void
-add_version(const TkTable *table, const TkValue *values, bool inserted)
+add_version(const TkTable *table, const TkValue *values, bool frozen)
 {
 	int			n = table->relation->ncolumns;
 	Version    *version = MemoryContextAllocHuge(context, offsetof(Version, values) + measure_values(values, n));
 	Slot	   *slot;
 
 	(void) copy_values(version->values, values, n);
-	version->inserted = inserted;
+	version->leaf = table->relid;
+	version->frozen = frozen;
 	dlist_push_tail(&enter_key(table->relation, values)->holders, &version->node);
 	slot = enter_slot(hash_row(table, values));
 	version->twin = slot->of.version;
@@ -307,44 +310,71 @@ can_be_version(const TkTuples *tuples, const TkChange *change, const Version *ve
 		return true;
 	flags = tuples->old->t_data->t_infomask;
 	if ((flags & HEAP_XMIN_COMMITTED) != 0)
-		return (flags & HEAP_XMIN_INVALID) != 0 && version->inserted;
+		return (flags & HEAP_XMIN_INVALID) != 0 && version->frozen;
 	return (flags & HEAP_COMBOCID) != 0 ||
 		(tuples->operation == TK_DELETE && ((flags & HEAP_XMAX_INVALID) != 0 || HEAP_XMAX_IS_LOCKED_ONLY(flags)));
 }
 
-/* Notes that the old row is gone.  Returns its key. */
-static Key *
-remove_version(const TkTable *table, const TkTuples *tuples, const TkChange *change, const TkValue *values)
+/* Notes that the old row has left its key.  Returns its version for the caller to free; NULL: it is an older row. */
+static Version *
+remove_version(const TkTable *table, const TkTuples *tuples, const TkChange *change, const TkValue *values, Key *key)
 {
-	Key		   *key = enter_key(table->relation, values);
 	Slot	   *slot = slots_lookup(slots, hash_row(table, values));
 	Version    *version = slot != NULL ? slot->of.version : NULL;
 
 	if (version == NULL || !can_be_version(tuples, change, version))
 	{
 		key->vacated = true;
-		return key;
+		return NULL;
 	}
 	slot->of.version = version->twin;
 	if (version->twin == NULL)
 		slots_delete_item(slots, slot);
 	dlist_delete(&version->node);
-	pfree(version);
-	return key;
+	return version;
 }
 
-/* Returns the new row with those unchanged values that the old row has. */
+/* Returns the new row with those unchanged values that the old row or its version has. */
 static const TkValue *
-complete_new_row(const TkTable *table, const TkChange *change)
+complete_new_row(const TkTable *table, const TkChange *change, const Version *previous)
 {
 	TkValue    *values;
 
-	if (change->old_kind == 0)
+	if (change->operation == TK_INSERT)
 		return change->new;
 	values = palloc((change->relation->ncolumns + 1) * sizeof(TkValue));
 	for (int i = 0; i < change->relation->ncolumns; i++)
-		values[i] = change->new[i].kind == TK_VALUE_UNCHANGED && table->key_risks->logged[i] ? change->old[i] : change->new[i];
+	{
+		values[i] = change->new[i];
+		if (values[i].kind == TK_VALUE_UNCHANGED && change->old_kind != 0 && table->key_risks->logged[i])
+			values[i] = change->old[i];
+		else if (values[i].kind == TK_VALUE_UNCHANGED && previous != NULL)
+			values[i] = previous->values[i];
+	}
 	return values;
+}
+
+/*
+ * A key was deleted, and no holder is known.  Where no constraint makes keys unique, older rows can share any key, and a
+ * standing warning says so.
+ */
+static void
+warn_of_unknown_holder(const TkTable *table, Key *key)
+{
+	Oid			root = table->relation->relid;
+	const char *cause;
+
+	if (forgotten != NULL && !bloom_lacks_element(forgotten, (unsigned char *) &key->hash, sizeof(key->hash)))
+		cause = "a transaction that outgrew logical_decoding_work_mem, or altered the table, deleted a key that it had written";
+	else if (!key->vacated && table->key_risks->uniqueness == TK_UNIQUE_AT_COMMIT)
+		cause = "a transaction gave a row a deferrable key and took it away again, which another row may hold";
+	else
+		return;
+
+	/* The holder may be in any partition. */
+	if (!tk_is_warning_noted(TK_WARNING_ROWS_MISSING, root))
+		tk_warn_later(TK_WARNING_ROWS_MISSING, root,
+					  psprintf("the last record of a row of table %s may be a delete: %s", tk_qualified_name(root), cause), NULL);
 }
 
 /*
@@ -362,11 +392,21 @@ repeat_holder(const TkChange *change, const Version *version, TkChange *holder)
 	/* The version itself may be forgotten before it is sent. */
 	holder->old = holder->new = palloc_extended(measure_values(version->values, change->relation->ncolumns), MCXT_ALLOC_HUGE);
 	(void) copy_values(unconstify(TkValue *, holder->new), version->values, change->relation->ncolumns);
+
+	/* The delete has taken from consumers what they knew of the row. */
+	for (int i = 0; i < change->relation->ncolumns; i++)
+	{
+		if (holder->new[i].kind == TK_VALUE_UNCHANGED && !tk_is_warning_noted(TK_WARNING_VALUE_MISSING, version->leaf))
+			tk_warn_later(TK_WARNING_VALUE_MISSING, version->leaf,
+						  psprintf("a row of table %s was sent again without its TOASTed values, after the delete of another row with its key",
+								   tk_qualified_name(version->leaf)), NULL);
+	}
 }
 
 bool
 tk_track_key(const TkTable *table, const TkTuples *tuples, const TkChange *change, TkChange *holder)
 {
+	Version    *previous = NULL;
 	bool		repeats = false;
 
 	Assert(table->key_risks->shared && change->relation == table->relation);
@@ -378,15 +418,21 @@ tk_track_key(const TkTable *table, const TkTuples *tuples, const TkChange *chang
 	if (change->operation != TK_INSERT)
 	{
 		/* Without an old row the UPDATE has left the replica identity alone. */
-		Key		   *key = remove_version(table, tuples, change, change->old_kind != 0 ? change->old : change->new);
+		const TkValue *old = change->old_kind != 0 ? change->old : change->new;
+		Key		   *key = enter_key(table->relation, old);
 		bool		deletes = change->operation == TK_DELETE || tk_row_key_changed(change);
 
+		previous = remove_version(table, tuples, change, old, key);
 		repeats = deletes && !dlist_is_empty(&key->holders);
 		if (repeats)
 			repeat_holder(change, dlist_tail_element(Version, node, &key->holders), holder);
+		else if (deletes)
+			warn_of_unknown_holder(table, key);
 	}
 	if (change->operation != TK_DELETE)
-		add_version(table, complete_new_row(table, change), tuples->operation == TK_INSERT);
+		add_version(table, complete_new_row(table, change, previous), HeapTupleHeaderXminFrozen(tuples->new->t_data));
+	if (previous != NULL)
+		pfree(previous);
 
 	if (MemoryContextMemAllocated(context, false) > (Size) logical_decoding_work_mem * 1024)
 		forget_holders();

@@ -24,6 +24,8 @@ typedef enum TkRemedy
 	X(KEY_CHANGED, "key_changed", TK_REMEDY_NEW_TOPIC) \
 	X(FIELD_MOVED, "field_moved", TK_REMEDY_RESYNC) \
 	X(FIELD_REUSED, "field_reused", TK_REMEDY_RESYNC) \
+	X(KEY_MISSING, "key_missing", TK_REMEDY_NEW_TOPIC) \
+	X(KEY_SHARED, "key_shared", TK_REMEDY_NEW_TOPIC) \
 	X(ROWS_MISSING, "rows_missing", TK_REMEDY_RESYNC) \
 	X(REWRITTEN, "rewritten", TK_REMEDY_RESYNC) \
 	X(COLUMN_ADDED, "column_added", TK_REMEDY_RESYNC) \
@@ -34,6 +36,10 @@ typedef enum TkRemedy
 	X(CHILDREN_NOT_SENT, "children_not_sent", TK_REMEDY_DEFINITION) \
 	X(CHILD_IDENTITY, "child_identity", TK_REMEDY_DEFINITION) \
 	X(COMPRESSED_CHUNKS, "compressed_chunks", TK_REMEDY_DEFINITION) \
+	X(NO_KEY, "no_key", TK_REMEDY_DEFINITION) \
+	X(KEY_NOT_LOGGED, "key_not_logged", TK_REMEDY_DEFINITION) \
+	X(KEY_NOT_UNIQUE, "key_not_unique", TK_REMEDY_DEFINITION) \
+	X(KEY_INEXACT, "key_inexact", TK_REMEDY_DEFINITION) \
 	X(PARTITION_NOT_SENT, "partition_not_sent", TK_REMEDY_DEFINITION)
 
 typedef enum TkWarningKind

@@ -474,7 +474,7 @@ list_leaves(Relation root)
 }
 
 List *
-tk_default_key(Oid relid)
+tk_default_key(Oid relid, int operations)
 {
 	Relation	root = RelationIdGetRelation(relid);
 	List	   *key;
@@ -490,7 +490,7 @@ tk_default_key(Oid relid)
 
 		if (!RelationIsValid(leaf))
 			continue;
-		key = tk_own_key(leaf);
+		key = tk_leaf_key(root, leaf, operations);
 		RelationClose(leaf);
 	}
 	RelationClose(root);

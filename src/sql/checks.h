@@ -73,8 +73,8 @@ extern void tk_check_replica_identity(const char *pipeline, Oid relid, int opera
  */
 extern void tk_check_key(const TkDefinition *d, Oid relid, List *keys, int operations, int elevel);
 
-/* Returns the columns (char *) of the key that the table has by itself, or else the first of its partitions with a key. */
-extern List *tk_default_key(Oid relid);
+/* Returns the columns (char *) of the table's default key, or else of its first partition with one: see tk_leaf_key(). */
+extern List *tk_default_key(Oid relid, int operations);
 
 /*
  * Checks that the default keys of the tables are published, because otherwise

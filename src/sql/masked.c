@@ -47,6 +47,7 @@
 #include "sql/functions.h"
 #include "sql/masked.h"
 #include "sql/masked_topics.h"
+#include "sql/sent.h"
 
 /* dropped_at of a table that has only got a row for the masks of its former parent; nothing of it is to be sent */
 #define NEVER_SENT "0/0"
@@ -115,7 +116,7 @@ tk_check_masked_key(const TkDefinition *d, Oid relid, const TkTableOptions *tabl
 	ListCell   *lc;
 
 	if (table->masks != NIL && key == NIL)
-		key = tk_default_key(relid);
+		key = tk_default_key(relid, tk_table_operations(table, tk_make_sent_table(d, NULL, relid, NULL)->operations));
 	foreach(lc, key)
 	{
 		const char *column = (const char *) lfirst(lc);

@@ -27,6 +27,7 @@
 #include "server/table_shape.h"
 #include "sql/checks.h"
 #include "sql/functions.h"
+#include "sql/sent.h"
 
 PG_FUNCTION_INFO_V1(tk_published);
 
@@ -108,7 +109,7 @@ add_table(const TkDefinition *d, const TkTableName *table, const TkTableEntry *e
 	for (int i = 0; entry != NULL && i < entry->settings.nkeys; i++)
 		key = lappend(key, pg_any_to_server(entry->settings.keys[i], strlen(entry->settings.keys[i]), PG_UTF8));
 	if (key == NIL && (entry == NULL || !entry->outbox))
-		key = tk_default_key(table->relid);
+		key = tk_default_key(table->relid, tk_make_sent_table(d, NULL, table->relid, entry)->operations);
 	values[3] = text_array(key, &nulls[3]);
 	values[4] = text_array(published_columns(publication, rel, tk_column_list(table->relid, oid)), &nulls[4]);
 	filter = tk_row_filter(table->relid, oid);

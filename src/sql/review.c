@@ -18,6 +18,7 @@
 #include "server/oids.h"
 #include "server/relatives.h"
 #include "sql/review.h"
+#include "sql/review_key.h"
 
 /* Neither kind of partition is in the WAL. */
 static void
@@ -36,6 +37,7 @@ review_partition(TkReview *review)
 
 static void (*const reviewers[]) (TkReview *review) = {
 	review_partition,
+	tk_review_key,
 	tk_review_children,
 };
 

@@ -11,7 +11,7 @@ use IPC::Run ();
 use JSON::PP ();
 use TransactionalKafka qw(broker);
 
-our @EXPORT = qw(read_bytes escape show_json show_avro show_protobuf show_headers);
+our @EXPORT = qw(read_bytes escape show_json show_avro decode_avro show_protobuf show_headers);
 
 my $times = qr/ts_ms|ts_us|ts_ns|pg\.ts/;
 my $varying = qr/$times|version|sequence|txId|lsn|id|pg\.xid|pg\.lsn/;
@@ -154,6 +154,31 @@ sub show_avro
 
 	croak 'bytes follow a value of Avro' if length $bytes;
 	return $shown;
+}
+
+sub take_avro_data
+{
+	my ($bytes, $schema) = @_;
+
+	$schema = $schema->[ (take_zigzag($bytes))[0] ] if ref $schema eq 'ARRAY';
+	return { map { $_->{name} => scalar take_avro_data($bytes, $_->{type}) } @{ $schema->{fields} } } if $schema->{type} eq 'record';
+	return if $schema->{type} eq 'null';
+	croak "type $schema->{type} of Avro can't be decoded" unless $schema->{type} =~ /^(?:int|long|string)$/;
+
+	my ($number) = take_zigzag($bytes);
+	return $schema->{type} eq 'string' ? take($bytes, $number) : $number;
+}
+
+# Returns a key or value as data, with nothing hidden. For records, integers and strings.
+sub decode_avro
+{
+	my ($bytes, $text) = @_;
+
+	take(\$bytes, 5);
+	my $data = take_avro_data(\$bytes, resolve_names(JSON::PP::decode_json($text), '', {}));
+
+	croak 'bytes follow a value of Avro' if length $bytes;
+	return $data;
 }
 
 # The length of the messages "source" and "transaction" depends on what is hidden in them, so braces take its place.
