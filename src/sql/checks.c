@@ -25,13 +25,13 @@
 #include "kafka/schema_registry.h"
 #include "records/encode_outbox.h"
 #include "records/route.h"
+#include "server/generated_columns.h"
 #include "server/leaves.h"
 #include "server/members.h"
 #include "server/pg_compat.h"
 #include "server/registry.h"
 #include "server/relatives.h"
 #include "server/table_key.h"
-#include "server/table_shape.h"
 #include "sql/checks.h"
 
 /* Functions that concern a pipeline need a server that can write, and that has loaded the library at its start. */
@@ -508,7 +508,7 @@ unpublished_key_column(const TkDefinition *d, const Publication *publication, Oi
 
 	if (!RelationIsValid(rel))
 		return NULL;
-	published = tk_published_columns(rel, publication, tk_column_list(relid, tk_publication_of_table(d, relid)));
+	published = tk_sent_columns(d, rel, publication, tk_column_list(relid, tk_publication_of_table(d, relid)));
 	foreach(lc, tk_own_key(rel))
 	{
 		if (result == NULL && !bms_is_member(get_attnum(relid, lfirst(lc)), published))
@@ -529,7 +529,7 @@ tk_check_default_key(const TkDefinition *d, const Publication *publication, Oid 
 				 errmsg("key column \"%s\" of table %s is not published, so records of pipeline \"%s\" would have no key",
 						column, tk_qualified_name(relid), d->name),
 				 errdetail("PostgreSQL doesn't publish generated columns, and columns that a column list leaves out."),
-				 errhint("Use ALTER TABLE ... REPLICA IDENTITY USING INDEX with an index of published columns, or leave the table out.")));
+				 errhint("Set the option generated_columns, use ALTER TABLE ... REPLICA IDENTITY USING INDEX with an index of published columns, or leave the table out.")));
 }
 
 void

@@ -23,8 +23,8 @@
 #include "utils/syscache.h"
 
 #include "records/route.h"
+#include "server/generated_columns.h"
 #include "server/pg_compat.h"
-#include "server/table_shape.h"
 #include "sql/checks.h"
 #include "sql/functions.h"
 #include "sql/sent.h"
@@ -46,9 +46,9 @@ text_array(List *texts, bool *isnull)
 }
 
 static List *
-published_columns(const Publication *publication, Relation rel, int2vector * columns)
+sent_columns(const TkDefinition *d, const Publication *publication, Relation rel, int2vector * columns)
 {
-	Bitmapset  *published = tk_published_columns(rel, publication, columns);
+	Bitmapset  *published = tk_sent_columns(d, rel, publication, columns);
 	List	   *result = NIL;
 	int			number = -1;
 
@@ -111,7 +111,7 @@ add_table(const TkDefinition *d, const TkTableName *table, const TkTableEntry *e
 	if (key == NIL && (entry == NULL || !entry->outbox))
 		key = tk_default_key(table->relid, tk_make_sent_table(d, NULL, table->relid, entry)->operations);
 	values[3] = text_array(key, &nulls[3]);
-	values[4] = text_array(published_columns(publication, rel, tk_column_list(table->relid, oid)), &nulls[4]);
+	values[4] = text_array(sent_columns(d, publication, rel, tk_column_list(table->relid, oid)), &nulls[4]);
 	filter = tk_row_filter(table->relid, oid);
 	nulls[5] = filter == NULL;
 	if (filter != NULL)
