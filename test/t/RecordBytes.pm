@@ -28,15 +28,21 @@ sub read_bytes
 			'-f', '%p %K %S %k%s%h\n', '-t', $topic, '-b', broker() ],
 		'<', \undef, '>', \$output, '2>', \$errors, IPC::Run::timeout(180))
 	  or croak "kcat failed: $errors";
-	while ($output =~ s/\A(\d+) (-?\d+) (-?\d+) //)
+	while ($output =~ /\G(\d+) (-?\d+) (-?\d+) /gc)
 	{
 		my %record = (partition => $1);
+		my %length = (key => $2, value => $3);
 
-		@record{qw(key value)} = map { $_ < 0 ? undef : take(\$output, $_) } 0 + $2, 0 + $3;
-		$record{headers} = $output =~ s/\A(.*)\n// ? $1 : croak "a record of $topic has no end";
+		# Taking the bytes away would copy the rest of the output for each record.
+		foreach my $part (qw(key value))
+		{
+			$record{$part} = $length{$part} < 0 ? undef : substr $output, pos $output, $length{$part};
+			pos($output) += length($record{$part} // '');
+		}
+		$record{headers} = $output =~ /\G(.*)\n/gc ? $1 : croak "a record of $topic has no end";
 		push @{ $partitions[ $record{partition} ] }, \%record;
 	}
-	croak "kcat has printed something else than records of $topic" if length $output;
+	croak "kcat has printed something else than records of $topic" if (pos($output) // 0) != length $output;
 	return map { @{ $_ // [] } } @partitions;
 }
 
