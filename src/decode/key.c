@@ -154,6 +154,7 @@ hash_shapes(const TkRelation *relation, TkKeyRisks *risks)
 const TkKeyRisks *
 tk_find_key_risks(const TkRelation *relation, Relation root, Relation leaf, int operations)
 {
+	const TkTableEntry *entry = tk_table_entry(relation->relid);
 	TkKeyRisks	risks = {.logged = find_logged(relation, root, leaf)};
 	List	   *key = NIL;
 
@@ -169,6 +170,10 @@ tk_find_key_risks(const TkRelation *relation, Relation root, Relation leaf, int 
 	if (key == NIL)
 		return NULL;
 	risks.uniqueness = tk_key_uniqueness(root, leaf, key);
+
+	/* The parent's index doesn't cover its children. */
+	if (entry != NULL && entry->children && root->rd_rel->relkind == RELKIND_RELATION)
+		risks.uniqueness = Min(risks.uniqueness, TK_UNIQUE_IN_LEAF);
 
 	/* If an operation isn't sent, the topic differs from the table anyway. */
 	risks.shared = risks.uniqueness != TK_UNIQUE_ALWAYS && risks.unlogged == NULL &&

@@ -18,7 +18,6 @@
 #include "server/oids.h"
 #include "server/relatives.h"
 #include "sql/review.h"
-#include "sql/review_key.h"
 
 /* Neither kind of partition is in the WAL. */
 static void

@@ -27,8 +27,9 @@ typedef struct TkReview
  */
 extern void tk_add_finding(TkReview *review, TkWarningKind kind, const char *reason, const char *hint);
 
-/* The reviewer in review_children.c */
+/* The reviewers in review_children.c and review_key.c */
 extern void tk_review_children(TkReview *review);
+extern void tk_review_key(TkReview *review);
 
 /* For kafka.check(): returns a TkWarning for each kind of condition that the table has. */
 extern List *tk_list_findings(const TkSentTable *table);

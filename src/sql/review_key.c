@@ -16,7 +16,7 @@
 
 #include "records/mask.h"
 #include "server/table_key.h"
-#include "sql/review_key.h"
+#include "sql/review.h"
 
 static List *
 find_key(const TkReview *review)

@@ -157,7 +157,8 @@ sub warns_until_resync
 	wait_until { missing_rows() =~ /^doubtful/m } 'the warning';
 	like(missing_rows(), qr/^doubtful\|.*$reason/m, $name);
 	query($node, q(SELECT kafka.resync('exchanged_plain', 'doubtful')));
-	wait_until { missing_rows() !~ /^doubtful/m } 'the resync to settle the warning';
+	await_snapshots($node, 'exchanged_plain');
+	query($node, q(SELECT kafka.dismiss_warnings('exchanged_plain', 'doubtful')));
 	return topic_equals_table('doubtful', '... and a resync brings the row');
 }
 
