@@ -30,6 +30,7 @@
 #include "emit/row.h"
 #include "emit/skips.h"
 #include "emit/transaction.h"
+#include "emit/warn.h"
 #include "protocol/pipeline.h"
 #include "server/catalog.h"
 #include "server/process.h"
@@ -88,7 +89,10 @@ bool
 tk_begin_block(TkChangeId id)
 {
 	if (tk_is_skipped(&id))
+	{
+		tk_warn_of_left_out(tk_copies_current()->relid, false, "a block of existing rows was skipped");
 		return false;
+	}
 	begin_whole(&id);
 	has_begun = true;
 	return true;
@@ -298,7 +302,8 @@ give_up_row(const TkTuples *tuples, const ErrorData *error)
 	(void) tk_try_decoding(try_key, &remains);
 	begin_emitting();
 	if (!remains.unwanted)
-		tk_emit_undecodable(&remains.row, tk_to_utf8(get_namespace_name(RelationGetNamespace(tuples->relation))),
+		tk_emit_undecodable(&remains.row, RelationGetRelid(tuples->relation),
+							tk_to_utf8(get_namespace_name(RelationGetNamespace(tuples->relation))),
 							tk_to_utf8(RelationGetRelationName(tuples->relation)), tk_to_utf8(message));
 	tk_error_scope.emitting = false;
 }
@@ -328,11 +333,11 @@ tk_decode_row(TkTuples *tuples)
 	MemoryContext caller;
 
 	Assert(tk_error_scope.id == &whole && tuples->id.commit_lsn == whole.commit_lsn);
-	if (tk_is_skipped(&tuples->id))
-		return;
 	caller = MemoryContextSwitchTo(change_context);
 	tk_refresh_masks();
-	if (unlikely(tk_error_scope.retry))
+	if (unlikely(tk_is_skipped(&tuples->id)))
+		tk_warn_of_left_out(RelationGetRelid(tuples->relation), tuples->new == NULL || tuples->old != NULL, "it was skipped");
+	else if (unlikely(tk_error_scope.retry))
 		retry_row(tuples);
 	else
 		decode_row(tuples);

@@ -13,6 +13,7 @@
 #include "emit/record.h"
 #include "emit/skips.h"
 #include "emit/suspect.h"
+#include "emit/warn.h"
 #include "records/oversize.h"
 
 #define OR_DEAD_LETTER ", or set the pipeline's option undeliverable to dead_letter; then CALL kafka.resume()."
@@ -51,6 +52,14 @@ make_readable_key(const TkDelivery *delivery, TkSpan key)
 	return key;
 }
 
+static bool
+may_remove_key(const TkDelivery *delivery)
+{
+	if (delivery->op == 'u')
+		return delivery->keyed == NULL || delivery->keyed->old_kind != 0;
+	return delivery->op == 'd' || delivery->op == 't';
+}
+
 static void
 append_dead_letter(const TkDelivery *delivery, const TkRecord *record, TkSpan key, TkDeadLetter *letter, const char *reason,
 				   const char *hint)
@@ -65,6 +74,8 @@ append_dead_letter(const TkDelivery *delivery, const TkRecord *record, TkSpan ke
 	letter->transaction = delivery->transaction;
 	letter->lsn = delivery->lsn;
 	value = tk_make_dead_letter(delivery->id, letter, key, reason, hint);
+	if (OidIsValid(delivery->relid))
+		tk_warn_of_left_out(delivery->relid, may_remove_key(delivery), "it has become a dead letter");
 
 	/* The key alone may be too large. */
 	append_record(delivery, route, TK_PARTITION_BY_KEY, key.len + value.len < route->easy ? key : TK_NULL_SPAN, value, true);

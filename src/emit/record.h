@@ -26,6 +26,7 @@ typedef struct TkDelivery
 	const TkTransaction *transaction;
 	uint64		lsn;			/* the position that a dead letter names */
 	char		op;				/* 0: the records are of no table */
+	Oid			relid;			/* of the table; Invalid if they are of none */
 	const char *schema;			/* of the table, UTF-8 */
 	const char *table;
 	const TkChange *keyed;		/* the records have this change's key in the pipeline's format; NULL: their keys

@@ -56,7 +56,8 @@ begin_delivery(TkDelivery *delivery, const TkRowChange *row)
 	const TkChange *change = &row->change;
 	TkDelivery	begun = {
 		.id = &row->id,.transaction = tk_emitted,.lsn = change->lsn,.op = name_operation(change->operation),
-		.schema = change->relation->schema,.table = change->relation->table,.partition = TK_PARTITION_BY_KEY
+		.relid = change->relation->relid,.schema = change->relation->schema,.table = change->relation->table,
+		.partition = TK_PARTITION_BY_KEY
 	};
 
 	*delivery = begun;
@@ -234,13 +235,13 @@ encode_key_alone(const TkChange *change)
 }
 
 void
-tk_emit_undecodable(const TkRowChange *row, const char *schema, const char *table, const char *error)
+tk_emit_undecodable(const TkRowChange *row, Oid relid, const char *schema, const char *table, const char *error)
 {
 	TkRelation *relation = row->change.relation;
 	TkRecord	record;
 	TkDelivery	delivery = {
 		.id = &row->id,.transaction = tk_emitted,.lsn = row->id.lsn,.op = row->id.op,
-		.schema = schema,.table = table,.partition = TK_PARTITION_BY_KEY,
+		.relid = relid,.schema = schema,.table = table,.partition = TK_PARTITION_BY_KEY,
 		.obstacle = {.error = "change can't be decoded",.hint = TK_REFUSED_HINT}
 	};
 

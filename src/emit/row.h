@@ -27,6 +27,7 @@ extern void tk_emit_row(const TkRowChange *row);
  * A change can't be decoded.  row->change.relation is NULL, or row->change.new has the columns of the key.  schema, table:
  * of the table that was changed.  All texts are UTF-8.
  */
-extern void tk_emit_undecodable(const TkRowChange *row, const char *schema, const char *table, const char *error);
+extern void tk_emit_undecodable(const TkRowChange *row, Oid relid, const char *schema, const char *table,
+								const char *error);
 
 #endif							/* TK_ROW_H */
