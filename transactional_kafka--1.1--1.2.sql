@@ -176,6 +176,30 @@ CREATE INDEX ON kafka.vacated_name (pipeline_id, schema, name);
 ALTER TABLE kafka.vacated_name REPLICA IDENTITY FULL;	-- with a key an open transaction would hold up others
 ALTER TABLE kafka.vacated_name ENABLE ROW LEVEL SECURITY;
 
+-- The names that columns have in a topic of Avro or Protobuf. Decoding reads this table as a catalog, so no value may be
+-- TOASTed. Everybody may read it, because each role that could run pg_dump must still be able to.
+CREATE TABLE kafka.field_name (
+	pipeline_id integer NOT NULL,			-- a reference would lock the pipeline's row
+	topic text COLLATE "C" NOT NULL,
+	path text COLLATE "C" NOT NULL,			-- of a composite type: the fields around it, each with a dot
+	"column" text COLLATE "C",			-- NULL = no column may have the field again
+	field text COLLATE "C" NOT NULL
+) WITH (user_catalog_table = true);
+ALTER TABLE kafka.field_name REPLICA IDENTITY FULL, ALTER topic SET STORAGE PLAIN, ALTER path SET STORAGE PLAIN,
+	ALTER "column" SET STORAGE PLAIN, ALTER field SET STORAGE PLAIN;
+GRANT SELECT ON kafka.field_name TO PUBLIC;
+SELECT pg_catalog.pg_extension_config_dump('kafka.field_name', '');
+
+-- The fields that earlier records of a topic have, and no column. A column that gets such a field gets a warning.
+CREATE TABLE kafka.former_field (
+	pipeline_id integer NOT NULL,			-- a reference would lock the pipeline's row
+	topic text COLLATE "C" NOT NULL,
+	field text COLLATE "C" NOT NULL
+);
+CREATE INDEX ON kafka.former_field (pipeline_id, topic);
+ALTER TABLE kafka.former_field REPLICA IDENTITY FULL;	-- with a key an open transaction would hold up others
+ALTER TABLE kafka.former_field ENABLE ROW LEVEL SECURITY;
+
 -- What resume() must know about a restore. The columns are those of kafka.pipeline_table, whose rows arrive here first.
 CREATE TABLE kafka.unrestored (
 	pipeline_id integer,				-- NULL = the COPY into kafka.pipeline_table has succeeded
