@@ -22,8 +22,8 @@ typedef struct Transition
 }			Transition;
 
 static const Transition transitions[TK_SNAPSHOT_EVENTS] = {
-	/* The set at the reader's position would lack the open transactions that a joining table waits for. */
-	[TK_ON_REQUEST] = {ANY & ~FROM(JOINING), TK_SNAPSHOT_REQUESTED},
+	/* The set at the reader's position would lack the open transactions that these two may be waiting for. */
+	[TK_ON_REQUEST] = {ANY & ~(FROM(JOINING) | FROM(MOVED)), TK_SNAPSHOT_REQUESTED},
 	[TK_ON_NEW_SLOT] = {UNFINISHED, TK_SNAPSHOT_REQUESTED},
 	[TK_ON_JOIN] = {ANY, TK_SNAPSHOT_JOINING},
 

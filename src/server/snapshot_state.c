@@ -38,11 +38,8 @@
 	"SELECT \"table\", number, began_at, finished_at, " bounds " FROM kafka.snapshot WHERE pipeline_id = $1 " \
 	condition " ORDER BY number, \"table\""
 
-/* A statement for the table of version 1.1, and one for that of today */
-#define LOADS(condition, ...) { \
-	{LOAD(OLD_BOUNDS_COLUMNS ", NULL, NULL, false", condition), __VA_ARGS__, NULL}, \
-	{LOAD(TK_BOUNDS_COLUMNS ", cancelled", condition), __VA_ARGS__, NULL} \
-}
+#define OLD_LOAD(condition) LOAD(OLD_BOUNDS_COLUMNS ", NULL, NULL, false", condition)
+#define NEW_LOAD(condition) LOAD(TK_BOUNDS_COLUMNS ", cancelled", condition)
 
 /* $4: its set is fixed; $5: that was so before; $6: it is finished */
 #define STORE(columns, values, updates) \
@@ -138,6 +135,7 @@ read_snapshot(HeapTuple row, TupleDesc desc)
 	return snapshot;
 }
 
+/* statements: one for the table of version 1.1, and one for that of today */
 static List *
 load_snapshots(TkStatement statements[2], const TkDefinition *d, Oid relid)
 {
@@ -154,7 +152,10 @@ load_snapshots(TkStatement statements[2], const TkDefinition *d, Oid relid)
 TkSnapshot *
 tk_load_snapshot(const TkDefinition *d, Oid relid)
 {
-	static TkStatement load[2] = LOADS("AND \"table\" = $2", 2, {INT4OID, OIDOID});
+	static TkStatement load[2] = {
+		{OLD_LOAD("AND \"table\" = $2"), 2, {INT4OID, OIDOID}, NULL},
+		{NEW_LOAD("AND \"table\" = $2"), 2, {INT4OID, OIDOID}, NULL}
+	};
 	List	   *found = load_snapshots(load, d, relid);
 	TkSnapshot *snapshot;
 
@@ -169,7 +170,10 @@ tk_load_snapshot(const TkDefinition *d, Oid relid)
 List *
 tk_load_snapshots(const TkDefinition *d)
 {
-	static TkStatement load[2] = LOADS("", 1, {INT4OID});
+	static TkStatement load[2] = {
+		{OLD_LOAD(""), 1, {INT4OID}, NULL},
+		{NEW_LOAD(""), 1, {INT4OID}, NULL}
+	};
 
 	return load_snapshots(load, d, InvalidOid);
 }
@@ -177,7 +181,10 @@ tk_load_snapshots(const TkDefinition *d)
 List *
 tk_load_unfinished_snapshots(const TkDefinition *d)
 {
-	static TkStatement load[2] = LOADS("AND finished_at IS NULL", 1, {INT4OID});
+	static TkStatement load[2] = {
+		{OLD_LOAD("AND finished_at IS NULL"), 1, {INT4OID}, NULL},
+		{NEW_LOAD("AND finished_at IS NULL"), 1, {INT4OID}, NULL}
+	};
 
 	return load_snapshots(load, d, InvalidOid);
 }

@@ -222,10 +222,8 @@ tk_snapshot_accept(void)
 	{
 		TkSnapshot *snapshot = (TkSnapshot *) lfirst(lc);
 
-		if (snapshot->bounds.joined != 0)
+		if (snapshot->bounds.joined != 0 || !tk_restart_snapshot(d, snapshot, TK_ON_REQUEST, TK_REPEAT_GAP))
 			tk_request_joined(d, snapshot->table, TK_REPEAT_GAP);
-		else
-			(void) tk_restart_snapshot(d, snapshot, TK_ON_REQUEST, TK_REPEAT_GAP);
 	}
 	tk_discard_sent_events();
 	tk_store_survey(d, tk_survey_now());

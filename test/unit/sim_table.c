@@ -199,8 +199,12 @@ request_snapshots(uint64_t position)
 static int64_t
 next_number(void)
 {
-	return tk_next_snapshot_number(mutation == NUMBER_BY_CATALOG ? 0 : tk_current_checkpoint->copied.number,
-								   (int64_t) later(sim.catalog.tables[0].number, sim.catalog.tables[1].number));
+	int64_t		stored = 0;
+
+	for (int i = 0; i < TABLES; i++)
+		if (sim.catalog.tables[i].number > stored)
+			stored = sim.catalog.tables[i].number;
+	return tk_next_snapshot_number(mutation == NUMBER_BY_CATALOG ? 0 : tk_current_checkpoint->copied.number, stored);
 }
 
 static void
