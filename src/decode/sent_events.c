@@ -29,13 +29,13 @@
 typedef struct EventHash
 {
 	uint32		words[3];
-}			EventHash;
+} EventHash;
 
 typedef struct EventEntry
 {
 	EventHash	hash;
 	char		status;
-}			EventEntry;
+} EventEntry;
 
 #define SH_PREFIX events
 #define SH_ELEMENT_TYPE EventEntry
@@ -54,7 +54,7 @@ typedef struct SentOutbox
 	events_hash *events;
 	TkEventBatch *batch;		/* the newest, until it is stored */
 	bool		overflowed;
-}			SentOutbox;
+} SentOutbox;
 
 /* Both are in TopMemoryContext. */
 static List *outboxes = NIL;
@@ -109,7 +109,7 @@ hash_column(const TkTuples *tuples, int attribute, uint64 hashes[2])
 
 /* The key is part of an event's identity, because ids may be unique only within a tenant, say. */
 static bool
-hash_event(const TkTable *table, const TkTuples *tuples, EventHash * hash)
+hash_event(const TkTable *table, const TkTuples *tuples, EventHash *hash)
 {
 	const TkRelation *relation = table->relation;
 	uint64		hashes[2] = {UINT64CONST(0x9e3779b97f4a7c15), UINT64CONST(0xc2b2ae3d27d4eb4f)};
@@ -125,7 +125,7 @@ hash_event(const TkTable *table, const TkTuples *tuples, EventHash * hash)
 bool
 tk_was_event_sent(const TkTable *table, const TkTuples *tuples)
 {
-	const		SentOutbox *outbox = find_outbox(table->relid, false);
+	const SentOutbox *outbox = find_outbox(table->relid, false);
 	EventHash	hash;
 
 	return outbox != NULL && (tuples->as_snapshot || (tuples->id.op == 'r' && table->relation->nkeys > 0)) &&
@@ -133,7 +133,7 @@ tk_was_event_sent(const TkTable *table, const TkTuples *tuples)
 }
 
 static void
-add_event(SentOutbox * outbox, EventHash hash)
+add_event(SentOutbox *outbox, EventHash hash)
 {
 	bool		found;
 
@@ -142,7 +142,7 @@ add_event(SentOutbox * outbox, EventHash hash)
 }
 
 static TkEventBatch *
-open_batch(SentOutbox * outbox)
+open_batch(SentOutbox *outbox)
 {
 	MemoryContext caller;
 
@@ -184,14 +184,14 @@ tk_note_sent_event(const TkTable *table, const TkTuples *tuples)
 		batch->commit_lsn = tuples->id.commit_lsn;
 }
 
-const		TkEventBatch *
+const TkEventBatch *
 tk_find_event_batch(int64 checkpoint)
 {
 	return batches != NIL && ((const TkEventBatch *) linitial(batches))->checkpoint <= checkpoint ? linitial(batches) : NULL;
 }
 
 static void
-free_batch(TkEventBatch * batch)
+free_batch(TkEventBatch *batch)
 {
 	SentOutbox *outbox = find_outbox(batch->relid, false);
 

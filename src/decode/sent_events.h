@@ -20,7 +20,7 @@ typedef struct TkEventBatch
 	XLogRecPtr	commit_lsn;		/* of the last one that the stream has sent; Invalid: none */
 	TkCopied	copied;			/* the block of the last one that the snapshot has sent; number 0: none */
 	StringInfoData hashes;
-}			TkEventBatch;
+} TkEventBatch;
 
 /* Both are for a new row of an outbox whose snapshot is not finished.  In doubt its event was not sent. */
 extern bool tk_was_event_sent(const TkTable *table, const TkTuples *tuples);

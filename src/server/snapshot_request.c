@@ -52,7 +52,7 @@ void
 tk_request_noticed(const TkDefinition *d, Oid relid, TkRepetition repetition)
 {
 	TkPublishers publishers;
-	const		TkSnapshot *snapshot;
+	const TkSnapshot *snapshot;
 
 	if (tk_carry_out_requests(d, relid))
 	{
@@ -104,7 +104,7 @@ tk_request_later(const TkDefinition *d, const List *relids, const char *kind, Tk
 }
 
 void
-tk_request_locked(const TkDefinition *d, Oid relid, const TkSnapshotEvent * event)
+tk_request_locked(const TkDefinition *d, Oid relid, const TkSnapshotEvent *event)
 {
 	static TkStatement request = {
 		"INSERT INTO kafka.copy_request (pipeline_id, \"table\", kind, locked_at, " TK_BOUNDS_COLUMNS ") VALUES ($1, $2, '"
@@ -160,7 +160,7 @@ tk_locked_request_tables(const TkDefinition *d)
 
 /* The bounds hold only if nothing else has published the table since. */
 static void
-join_locked(const TkDefinition *d, TkSnapshot * snapshot, TkSnapshotEvent * event)
+join_locked(const TkDefinition *d, TkSnapshot *snapshot, TkSnapshotEvent *event)
 {
 	TkPublishers publishers;
 
@@ -175,7 +175,7 @@ join_locked(const TkDefinition *d, TkSnapshot * snapshot, TkSnapshotEvent * even
 }
 
 static void
-carry_out(const TkDefinition *d, Oid relid, const char *kind, TkSnapshotEvent * event)
+carry_out(const TkDefinition *d, Oid relid, const char *kind, TkSnapshotEvent *event)
 {
 	TkSnapshot *snapshot = tk_load_snapshot(d, relid);
 	bool		copies = strcmp(kind, TK_REQUEST_COPY) == 0;

@@ -34,7 +34,7 @@ extern void tk_request_copy(const TkDefinition *d, Oid relid, TkRepetition repet
 extern void tk_request_later(const TkDefinition *d, const List *relids, const char *kind, TkRepetition repetition);
 
 /* Asks for an event TK_ON_JOIN_LOCKED.  Needs tk_stores_all_bounds(). */
-extern void tk_request_locked(const TkDefinition *d, Oid relid, const TkSnapshotEvent * event);
+extern void tk_request_locked(const TkDefinition *d, Oid relid, const TkSnapshotEvent *event);
 
 /* Tell whether there is any request, and whether there is one for all rows of this table. */
 extern bool tk_has_requests(const TkDefinition *d);

@@ -19,7 +19,7 @@ typedef struct Transition
 {
 	unsigned	from;
 	TkSnapshotState to;
-}			Transition;
+} Transition;
 
 static const Transition transitions[TK_SNAPSHOT_EVENTS] = {
 	/* The set at the reader's position would lack the open transactions that these two may be waiting for. */
@@ -51,7 +51,7 @@ static const char *const repetition_names[TK_REPETITIONS] = {
 };
 
 bool
-tk_is_snapshot_waiting(const TkSnapshot * snapshot)
+tk_is_snapshot_waiting(const TkSnapshot *snapshot)
 {
 	return (WAITING & 1U << snapshot->state) != 0;
 }
@@ -61,7 +61,7 @@ tk_is_snapshot_waiting(const TkSnapshot * snapshot)
  * waiting, its first reason stays, unless the user asks for all rows.
  */
 static void
-begin_again(TkSnapshot * snapshot, TkRepetition repetition)
+begin_again(TkSnapshot *snapshot, TkRepetition repetition)
 {
 	if (!tk_is_snapshot_waiting(snapshot) || snapshot->repetition == TK_REPEAT_NONE || repetition == TK_REPEAT_RESYNC)
 		snapshot->repetition = repetition;
@@ -70,9 +70,9 @@ begin_again(TkSnapshot * snapshot, TkRepetition repetition)
 }
 
 bool
-tk_apply_snapshot_event(TkSnapshot * snapshot, const TkSnapshotEvent * event)
+tk_apply_snapshot_event(TkSnapshot *snapshot, const TkSnapshotEvent *event)
 {
-	const		Transition *transition = &transitions[event->kind];
+	const Transition *transition = &transitions[event->kind];
 	TkSnapshotBounds *bounds = &snapshot->bounds;
 
 	if ((transition->from & 1U << snapshot->state) == 0)
@@ -170,9 +170,9 @@ tk_find_repetition(const char *name)
  * seen: after a crash it would not know any more that the table was being copied.
  */
 int64_t
-tk_find_finished(TkFinishing * finishing, int64_t committed, bool idle, uint64_t position)
+tk_find_finished(TkFinishing *finishing, int64_t committed, bool idle, uint64_t position)
 {
-	const		TkSnapshotsRead *next = &finishing->next;
+	const TkSnapshotsRead *next = &finishing->next;
 
 	if (next->number == 0)
 	{

@@ -30,7 +30,7 @@ typedef enum TkSnapshotState
 	TK_SNAPSHOT_COPYING,		/* it has its number; Kafka knows how far it is */
 	TK_SNAPSHOT_DONE,
 	TK_SNAPSHOT_STATES
-}			TkSnapshotState;
+} TkSnapshotState;
 
 /* Why a snapshot may send versions of rows that were sent before */
 typedef enum TkRepetition
@@ -44,7 +44,7 @@ typedef enum TkRepetition
 	TK_REPEAT_GAP,				/* the stream has left out WAL */
 	TK_REPEAT_VALUES,			/* the stream has sent a row without some of its values */
 	TK_REPETITIONS
-}			TkRepetition;
+} TkRepetition;
 
 /* The place of a row in its table's file, and a value for "last_row" that leaves out no row */
 #define TK_ROW_PLACE(block, offset) ((int64_t) (block) << 16 | (offset))
@@ -58,7 +58,7 @@ typedef struct TkSnapshotBounds
 	uint32_t	file;			/* the bounds hold for this file of the table */
 	int64_t		last_row;		/* rows after this place were written when the table had joined; 0: it was empty */
 	uintptr_t	publishers;		/* the bounds hold while these publish it: see leaves.h; 0: not known */
-}			TkSnapshotBounds;
+} TkSnapshotBounds;
 
 typedef struct TkSnapshot
 {
@@ -69,7 +69,7 @@ typedef struct TkSnapshot
 	TkRepetition repetition;
 	bool		cancelled;		/* it is DONE, but Kafka lacks rows */
 	int64_t		fixed_at;		/* as it was loaded: since when its set has been fixed; 0: it is not */
-}			TkSnapshot;
+} TkSnapshot;
 
 typedef enum TkSnapshotEventKind
 {
@@ -87,7 +87,7 @@ typedef enum TkSnapshotEventKind
 	TK_ON_UPGRADE,				/* pg_upgrade has given it other publishers */
 	TK_ON_FORGET,				/* it has left the pipeline */
 	TK_SNAPSHOT_EVENTS
-}			TkSnapshotEventKind;
+} TkSnapshotEventKind;
 
 typedef struct TkSnapshotEvent
 {
@@ -95,13 +95,13 @@ typedef struct TkSnapshotEvent
 	TkRepetition repetition;	/* of the events that let a snapshot begin again */
 	int64_t		number;
 	TkSnapshotBounds bounds;
-}			TkSnapshotEvent;
+} TkSnapshotEvent;
 
 /* The only function that changes a snapshot.  Returns false, and changes nothing, if its state has no such event. */
-extern bool tk_apply_snapshot_event(TkSnapshot * snapshot, const TkSnapshotEvent * event);
+extern bool tk_apply_snapshot_event(TkSnapshot *snapshot, const TkSnapshotEvent *event);
 
 /* Is the snapshot asked for, and has no number yet? */
-extern bool tk_is_snapshot_waiting(const TkSnapshot * snapshot);
+extern bool tk_is_snapshot_waiting(const TkSnapshot *snapshot);
 
 /* Returns a number for TK_ON_BEGIN or TK_ON_POSTPONE, from that of the open checkpoint and the highest that is stored. */
 extern int64_t tk_next_snapshot_number(int64_t copied, int64_t stored);
@@ -119,19 +119,19 @@ typedef struct TkSnapshotsRead
 	int64_t		number;			/* 0: none */
 	int64_t		checkpoint;
 	uint64_t	horizon;		/* they rely on the WAL up to here */
-}			TkSnapshotsRead;
+} TkSnapshotsRead;
 
 /* Snapshots that are read but not DONE.  The worker sets "newest", and clears "next" when it has finished those. */
 typedef struct TkFinishing
 {
 	TkSnapshotsRead newest;
 	TkSnapshotsRead next;		/* it stays while newer ones are read, so that Kafka catches up with it */
-}			TkFinishing;
+} TkFinishing;
 
 /*
  * Returns the number below which snapshots may be finished now, or 0.  committed: Kafka's latest checkpoint.  idle: no
  * checkpoint is open or on its way.  position: the reader's.
  */
-extern int64_t tk_find_finished(TkFinishing * finishing, int64_t committed, bool idle, uint64_t position);
+extern int64_t tk_find_finished(TkFinishing *finishing, int64_t committed, bool idle, uint64_t position);
 
 #endif							/* TK_SNAPSHOT_RULES_H */

@@ -232,7 +232,7 @@ tk_change_snapshot(const TkDefinition *d, TkSnapshot *snapshot, const TkSnapshot
 	};
 	Datum		values[2] = {Int32GetDatum(d->pipeline_id), ObjectIdGetDatum(snapshot->table)};
 	bool		fixes_set = event->kind == TK_ON_JOIN || event->kind == TK_ON_JOIN_LOCKED ||
-		(event->kind == TK_ON_PREPARE && snapshot->state != TK_SNAPSHOT_JOINING);
+	(event->kind == TK_ON_PREPARE && snapshot->state != TK_SNAPSHOT_JOINING);
 
 	if (!tk_apply_snapshot_event(snapshot, event))
 		return false;

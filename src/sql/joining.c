@@ -257,15 +257,15 @@ join_at_commit(const TkDefinition *d, Oid relid)
 
 /* Returns the partition that the command attaches or detaches in a single transaction. */
 static List *
-find_partitions(const AlterTableStmt *stmt)
+find_partitions(const AlterTableStmt * stmt)
 {
 	List	   *result = NIL;
 	const ListCell *lc;
 
 	foreach(lc, stmt->cmds)
 	{
-		const AlterTableCmd *command = lfirst_node(AlterTableCmd, lc);
-		const PartitionCmd *partition = (const PartitionCmd *) command->def;
+		const		AlterTableCmd *command = lfirst_node(AlterTableCmd, lc);
+		const		PartitionCmd *partition = (const PartitionCmd *) command->def;
 
 		if ((command->subtype == AT_AttachPartition || command->subtype == AT_DetachPartition) && !partition->concurrent)
 			result = lappend_oid(result, RangeVarGetRelid(partition->name, NoLock, true));
