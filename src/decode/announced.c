@@ -2,12 +2,13 @@
  * announced.c
  *	  Tables whose snapshots the WAL announces: see announced.h.
  *
- * A session that publishes a table fixes the bounds of its snapshot (sql/joining.c), and a row that is updated afterwards is
- * left to the stream.  So the stream must know from that moment on that consumers don't have the row: it adds its TOASTed
- * values, and sends it even if it sends no updates.  The worker reads requests only once a second, and never amid a backlog.
+ * A session that publishes a table fixes the bounds of its snapshot (sql/joining.c), and a row that is updated
+ * afterwards is left to the stream.  So the stream must know from that moment on that consumers don't have the row: it
+ * adds its TOASTed values, and sends it even if it sends no updates.  The worker reads requests only once a second, and
+ * never amid a backlog.
  *
- * Decoding leaves out the extension's tables (server/schema.c), so the row is taken from its WAL record.  That is before its
- * transaction has ended, but until then nobody else can write to the table.
+ * Decoding leaves out the extension's tables (server/schema.c), so the row is taken from its WAL record.  That is
+ * before its transaction has ended, but until then nobody else can write to the table.
  */
 #include "postgres.h"
 

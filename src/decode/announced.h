@@ -16,7 +16,9 @@ extern void tk_find_request_file(void);
 /* To be called for each record that the reader passes. */
 extern void tk_note_requests(XLogReaderState *record);
 
-/* Must tk_list_announced() be called before the next transaction is sent?  started: the reader has reached its start. */
+/*
+ * Must tk_list_announced() be called before the next transaction is sent?  started: the reader has reached its start.
+ */
 extern bool tk_is_announcement_void(bool started);
 
 extern bool tk_has_announced(void);

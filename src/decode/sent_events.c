@@ -2,10 +2,10 @@
  * sent_events.c
  *	  The events of an outbox that were sent while its snapshot is not finished.
  *
- * A snapshot leaves an updated row to the stream.  But an UPDATE of an outbox is no event, and the WAL doesn't tell whether the
- * row's event was sent: by the snapshot, at its INSERT, or at an earlier UPDATE.  So a hash of each event's id is kept until
- * the snapshot is finished, and an UPDATE sends the event if its hash is missing.  A snapshot that begins again leaves out
- * the events that are here.  snapshot/event_log.c stores the hashes with each checkpoint.
+ * A snapshot leaves an updated row to the stream.  But an UPDATE of an outbox is no event, and the WAL doesn't tell
+ * whether the row's event was sent: by the snapshot, at its INSERT, or at an earlier UPDATE.  So a hash of each event's
+ * id is kept until the snapshot is finished, and an UPDATE sends the event if its hash is missing.  A snapshot that
+ * begins again leaves out the events that are here.  snapshot/event_log.c stores the hashes with each checkpoint.
  *
  * A missing hash can only repeat an event.  Two ids have the same hash with a chance of 2^-96.
  */
@@ -187,7 +187,9 @@ tk_note_sent_event(const TkTable *table, const TkTuples *tuples)
 const TkEventBatch *
 tk_find_event_batch(int64 checkpoint)
 {
-	return batches != NIL && ((const TkEventBatch *) linitial(batches))->checkpoint <= checkpoint ? linitial(batches) : NULL;
+	const TkEventBatch *oldest = batches != NIL ? linitial(batches) : NULL;
+
+	return oldest != NULL && oldest->checkpoint <= checkpoint ? oldest : NULL;
 }
 
 static void

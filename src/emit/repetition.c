@@ -14,5 +14,6 @@ tk_count_repetition(const char *table, const char *reason)
 {
 	tk_stats_repetition();
 	ereport(LOG,
-			(errmsg("pipeline \"%s\" may send rows of table %s again: %s", NameStr(tk_pipeline->entry->name), table, reason)));
+			(errmsg("pipeline \"%s\" may send rows of table %s again: %s",
+					NameStr(tk_pipeline->entry->name), table, reason)));
 }

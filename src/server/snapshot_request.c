@@ -2,8 +2,8 @@
  * snapshot_request.c
  *	  Asks for the snapshots of tables: see snapshot_request.h.
  *
- * Event triggers must not lock the pipeline, because DDL may go on for hours.  So they write to kafka.copy_request, which has
- * no key and makes nobody wait.
+ * Event triggers must not lock the pipeline, because DDL may go on for hours.  So they write to kafka.copy_request,
+ * which has no key and makes nobody wait.
  */
 #include "postgres.h"
 
@@ -107,8 +107,9 @@ void
 tk_request_locked(const TkDefinition *d, Oid relid, const TkSnapshotEvent *event)
 {
 	static TkStatement request = {
-		"INSERT INTO kafka.copy_request (pipeline_id, \"table\", kind, locked_at, " TK_BOUNDS_COLUMNS ") VALUES ($1, $2, '"
-		TK_REQUEST_COPY "', pg_catalog.pg_current_wal_insert_lsn(), $3::pg_catalog.pg_snapshot, $4, $5, $6, $7, $8)",
+		"INSERT INTO kafka.copy_request (pipeline_id, \"table\", kind, locked_at, " TK_BOUNDS_COLUMNS ") "
+		"VALUES ($1, $2, '" TK_REQUEST_COPY "', pg_catalog.pg_current_wal_insert_lsn(), "
+		"$3::pg_catalog.pg_snapshot, $4, $5, $6, $7, $8)",
 		8, {INT4OID, OIDOID, TK_BOUNDS_TYPES}, NULL
 	};
 	Datum		values[8] = {Int32GetDatum(d->pipeline_id), ObjectIdGetDatum(relid)};
@@ -129,7 +130,8 @@ tk_has_requests(const TkDefinition *d)
 	return tk_execute(&find, &value, NULL, false) > 0;
 }
 
-#define FIND_COPY "SELECT FROM kafka.copy_request WHERE pipeline_id = $1 AND \"table\" = $2 AND kind = '" TK_REQUEST_COPY "'"
+#define FIND_COPY \
+	"SELECT FROM kafka.copy_request WHERE pipeline_id = $1 AND \"table\" = $2 AND kind = '" TK_REQUEST_COPY "'"
 
 bool
 tk_has_copy_request(const TkDefinition *d, Oid relid)

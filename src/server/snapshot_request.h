@@ -10,8 +10,9 @@
 #include "server/snapshot_state.h"
 
 /*
- * Asks for the snapshot of a table that has joined the pipeline at some earlier time.  Of transactions that are open now the
- * stream may send only a part, so everything that they have written is copied, and for that they must have ended.
+ * Asks for the snapshot of a table that has joined the pipeline at some earlier time.  Of transactions that are open
+ * now the stream may send only a part, so everything that they have written is copied, and for that they must have
+ * ended.
  */
 extern void tk_request_joined(const TkDefinition *d, Oid relid, TkRepetition repetition);
 
@@ -22,7 +23,8 @@ extern void tk_request_noticed(const TkDefinition *d, Oid relid, TkRepetition re
 extern void tk_request_copy(const TkDefinition *d, Oid relid, TkRepetition repetition);
 
 /*
- * The functions above need the pipeline's lock.  The next two lock nothing: the worker does within a second what they say.
+ * The functions above need the pipeline's lock.  The next two lock nothing: the worker does within a second what they
+ * say.
  *
  * COPY: as tk_request_copy()
  * JOIN: a table whose snapshot is known joins once more

@@ -134,7 +134,9 @@ tk_apply_snapshot_event(TkSnapshot *snapshot, const TkSnapshotEvent *event)
 	return true;
 }
 
-/* A number that Kafka is beyond would say that the table is copied.  The snapshots that had such numbers may be gone. */
+/*
+ * A number that Kafka is beyond would say that the table is copied.  The snapshots that had such numbers may be gone.
+ */
 int64_t
 tk_next_snapshot_number(int64_t copied, int64_t stored)
 {
@@ -166,8 +168,8 @@ tk_find_repetition(const char *name)
 }
 
 /*
- * The last blocks may have had nothing to send, and so no checkpoint.  Then the stream must have what their snapshot has
- * seen: after a crash it would not know any more that the table was being copied.
+ * The last blocks may have had nothing to send, and so no checkpoint.  Then the stream must have what their snapshot
+ * has seen: after a crash it would not know any more that the table was being copied.
  */
 int64_t
 tk_find_finished(TkFinishing *finishing, int64_t committed, bool idle, uint64_t position)

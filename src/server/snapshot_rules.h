@@ -103,7 +103,9 @@ extern bool tk_apply_snapshot_event(TkSnapshot *snapshot, const TkSnapshotEvent 
 /* Is the snapshot asked for, and has no number yet? */
 extern bool tk_is_snapshot_waiting(const TkSnapshot *snapshot);
 
-/* Returns a number for TK_ON_BEGIN or TK_ON_POSTPONE, from that of the open checkpoint and the highest that is stored. */
+/*
+ * Returns a number for TK_ON_BEGIN or TK_ON_POSTPONE, from that of the open checkpoint and the highest that is stored.
+ */
 extern int64_t tk_next_snapshot_number(int64_t copied, int64_t stored);
 
 /* May the snapshot with this number give way to later ones, when the open checkpoint is at that position? */

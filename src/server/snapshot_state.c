@@ -2,8 +2,8 @@
  * snapshot_state.c
  *	  The only writer of kafka.snapshot.
  *
- * A row has no column for its state, because this library also runs on the table of version 1.1.  The state is the pattern
- * of its nulls, and only this file and the view kafka.stat_progress_snapshots know that:
+ * A row has no column for its state, because this library also runs on the table of version 1.1.  The state is the
+ * pattern of its nulls, and only this file and the view kafka.stat_progress_snapshots know that:
  *
  *				  finished_at	existing	joined	number	began_at
  *	  REQUESTED	  null			null		null
@@ -13,7 +13,8 @@
  *	  COPYING	  null			set					set
  *	  DONE		  set
  *
- * That table lacks last_row, repetition and cancelled.  Without the first two a snapshot may send more rows, and isn't counted.
+ * That table lacks last_row, repetition and cancelled.  Without the first two a snapshot may send more rows, and isn't
+ * counted.
  */
 #include "postgres.h"
 
@@ -206,7 +207,8 @@ store_snapshot(const TkDefinition *d, const TkSnapshot *snapshot, bool keeps_beg
 {
 	static TkStatement store[2] = {
 		{STORE(OLD_BOUNDS_COLUMNS, "", ""), STORE_TYPES, NULL},
-		{STORE(TK_BOUNDS_COLUMNS ", cancelled", ", $11, $12, $13", ", last_row = $11, repetition = $12, cancelled = $13"),
+		{STORE(TK_BOUNDS_COLUMNS ", cancelled", ", $11, $12, $13",
+			   ", last_row = $11, repetition = $12, cancelled = $13"),
 		STORE_TYPES, NULL}
 	};
 	TkSnapshotBounds bounds = snapshot->bounds;

@@ -29,8 +29,8 @@ extern List *tk_load_unfinished_snapshots(const TkDefinition *d);
 extern int64 tk_last_snapshot_number(const TkDefinition *d);
 
 /*
- * Applies the event, and stores the result.  Returns false if the snapshot's state has no such event.  The pipeline must
- * have been locked before the snapshot was loaded.
+ * Applies the event, and stores the result.  Returns false if the snapshot's state has no such event.  The pipeline
+ * must have been locked before the snapshot was loaded.
  */
 extern bool tk_change_snapshot(const TkDefinition *d, TkSnapshot *snapshot, const TkSnapshotEvent *event);
 
@@ -41,8 +41,8 @@ extern bool tk_end_snapshot(const TkDefinition *d, TkSnapshot *snapshot, TkSnaps
 extern void tk_forget_snapshot(const TkDefinition *d, TkSnapshot *snapshot);
 
 /*
- * kafka.snapshot and kafka.copy_request have these columns.  The functions convert them from the given column of a result,
- * and to arguments of a statement.
+ * kafka.snapshot and kafka.copy_request have these columns.  The functions convert them from the given column of a
+ * result, and to arguments of a statement.
  */
 #define TK_BOUNDS_COLUMNS "existing, joined, filenode, attached, last_row, repetition"
 #define TK_BOUNDS_TYPES TEXTOID, XID8OID, OIDOID, XIDARRAYOID, INT8OID, TEXTOID

@@ -2,9 +2,9 @@
  * begin.c
  *	  Gives waiting snapshots their sets and their numbers: see begin.h.
  *
- * The set of a table that has joined is fixed before the stream has passed its transactions, and the stream may have older
- * versions of its rows to send.  So such a snapshot begins at a gate: the end of the WAL at a moment when the table had
- * joined and all transactions of its set had ended.
+ * The set of a table that has joined is fixed before the stream has passed its transactions, and the stream may have
+ * older versions of its rows to send.  So such a snapshot begins at a gate: the end of the WAL at a moment when the
+ * table had joined and all transactions of its set had ended.
  */
 #include "postgres.h"
 
@@ -70,15 +70,15 @@ find_class_writer(Oid relid, Oid *file)
 
 /*
  * Rewriting a table gives all rows the id of the transaction that does it, and the stream sends none of them.  So that
- * transaction must be in the set, or the table joins once more.  The file of a table that has joined was noted then: all that
- * had written it is in the set.  For other tables the row in pg_class tells, which has the file's name.  Its last writer isn't
- * older than the file in the order of commits, which such a set goes by.  A table that is rewritten later is found to be
- * another, and begun again.
+ * transaction must be in the set, or the table joins once more.  The file of a table that has joined was noted then:
+ * all that had written it is in the set.  For other tables the row in pg_class tells, which has the file's name.  Its
+ * last writer isn't older than the file in the order of commits, which such a set goes by.  A table that is rewritten
+ * later is found to be another, and begun again.
  *
  * If it is doubtful whether the stream has sent all since the table joined, the set has what committed until now, too.
  *
- * A table also joins once more if something else publishes it than when its snapshot was asked for, or since a moment after
- * the set: the stream lacks what was written before.
+ * A table also joins once more if something else publishes it than when its snapshot was asked for, or since a moment
+ * after the set: the stream lacks what was written before.
  */
 static void
 prepare_snapshot(TkSnapshot *snapshot, Committed *committed)
@@ -132,7 +132,8 @@ tk_prepare_snapshots(TkSnapshotState state, XLogRecPtr position)
 int64
 tk_find_snapshot_number(void)
 {
-	return tk_next_snapshot_number(tk_current_checkpoint->copied.number, tk_last_snapshot_number(tk_pipeline->definition));
+	return tk_next_snapshot_number(tk_current_checkpoint->copied.number,
+								   tk_last_snapshot_number(tk_pipeline->definition));
 }
 
 static void

@@ -19,7 +19,10 @@ extern void tk_prepare_snapshots(TkSnapshotState state, XLogRecPtr position);
 /* Returns a number that is after those of all other snapshots. */
 extern int64 tk_find_snapshot_number(void);
 
-/* At a start, when Kafka's position is known: begins the snapshots that have their sets and needn't wait for the reader. */
+/*
+ * At a start, when Kafka's position is known: begins the snapshots that have their sets and needn't wait for the
+ * reader.
+ */
 extern void tk_begin_prepared_snapshots(void);
 
 /* Remembers which of these (TkSnapshot) are waiting, so that the next two functions needn't read the catalog. */

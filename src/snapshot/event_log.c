@@ -2,9 +2,9 @@
  * event_log.c
  *	  The table kafka.sent_event: see event_log.h.
  *
- * A row is stored before Kafka commits its checkpoint, and names the last transaction and the last block that it has events
- * of.  A start keeps the row if Kafka is beyond both.  A row that a failover has lost only lets events come twice, and so
- * does the catalog of version 1.1, which has no such table.
+ * A row is stored before Kafka commits its checkpoint, and names the last transaction and the last block that it has
+ * events of.  A start keeps the row if Kafka is beyond both.  A row that a failover has lost only lets events come
+ * twice, and so does the catalog of version 1.1, which has no such table.
  */
 #include "postgres.h"
 
@@ -70,7 +70,9 @@ tk_load_sent_events(const List *relids, XLogRecPtr start)
 		"DELETE FROM kafka.sent_event WHERE pipeline_id = $1 AND (\"table\" <> ALL ($2) OR commit_lsn >= $3 "
 		"OR number > 0 AND (number, block) >= ($4, $5))", 5, {INT4OID, OIDARRAYOID, LSNOID, INT8OID, INT8OID}, NULL
 	};
-	static TkStatement load = {"SELECT \"table\", hashes FROM kafka.sent_event WHERE pipeline_id = $1", 1, {INT4OID}, NULL};
+	static TkStatement load = {
+		"SELECT \"table\", hashes FROM kafka.sent_event WHERE pipeline_id = $1", 1, {INT4OID}, NULL
+	};
 	Datum		values[5] = {
 		Int32GetDatum(tk_pipeline->definition->pipeline_id), tk_make_oid_array(relids), LSNGetDatum(start),
 		Int64GetDatum(tk_current_checkpoint->copied.number), Int64GetDatum(tk_current_checkpoint->copied.block)
@@ -83,9 +85,10 @@ tk_load_sent_events(const List *relids, XLogRecPtr start)
 	n = tk_execute(&load, values, NULL, false);
 	for (uint64 row = 0; row < n; row++)
 	{
+		HeapTuple	tuple = SPI_tuptable->vals[row];
 		bool		isnull;
-		Oid			relid = DatumGetObjectId(SPI_getbinval(SPI_tuptable->vals[row], SPI_tuptable->tupdesc, 1, &isnull));
-		bytea	   *hashes = DatumGetByteaPCopy(SPI_getbinval(SPI_tuptable->vals[row], SPI_tuptable->tupdesc, 2, &isnull));
+		Oid			relid = DatumGetObjectId(SPI_getbinval(tuple, SPI_tuptable->tupdesc, 1, &isnull));
+		bytea	   *hashes = DatumGetByteaPCopy(SPI_getbinval(tuple, SPI_tuptable->tupdesc, 2, &isnull));
 
 		tk_restore_sent_events(relid, VARDATA(hashes), VARSIZE(hashes) - VARHDRSZ);
 		pfree(hashes);

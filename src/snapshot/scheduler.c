@@ -122,8 +122,8 @@ list_tables(const List *snapshots, bool resyncs)
 }
 
 /*
- * Tells the stream and the scan of the snapshots that are not finished.  A request is in the WAL, then in its table, and
- * then in kafka.snapshot.  They are read in this order, so that none is missed.
+ * Tells the stream and the scan of the snapshots that are not finished.  A request is in the WAL, then in its table,
+ * and then in kafka.snapshot.  They are read in this order, so that none is missed.
  */
 static void
 load_tables(void)
@@ -230,9 +230,9 @@ tk_snapshot_accept(void)
 }
 
 /*
- * Finishes the snapshots with lower numbers, of which Kafka has all rows.  A table joins once more if it was away meanwhile,
- * or something else is published of it now.  all: look also at those that are still being read.  False: it has to be tried
- * again.
+ * Finishes the snapshots with lower numbers, of which Kafka has all rows.  A table joins once more if it was away
+ * meanwhile, or something else is published of it now.  all: look also at those that are still being read.  False: it
+ * has to be tried again.
  */
 static bool
 finish_snapshots(int64 number, bool all)
@@ -275,10 +275,10 @@ tk_snapshot_load(XLogRecPtr start)
 	if (tk_has_snapshots())
 	{
 		const TkDefinition *d = tk_pipeline->definition;
+		List	   *unfinished = list_tables(tk_load_unfinished_snapshots(d), false);
 
 		tk_find_request_file();
-		tk_load_sent_events(list_concat(tk_locked_request_tables(d), list_tables(tk_load_unfinished_snapshots(d), false)),
-							start);
+		tk_load_sent_events(list_concat(unfinished, tk_locked_request_tables(d)), start);
 
 		/* If a session has locked the definition, finish_tables() and begin_tables() do this later. */
 		if (finish_snapshots(tk_current_checkpoint->copied.number, true))
@@ -409,7 +409,8 @@ finish_tables(void)
 	if (tk_now_us() < next_us && tk_copies_current() != NULL)
 		return;
 	number = tk_find_finished(&finishing, (int64) pg_atomic_read_u64(&tk_pipeline->entry->checkpoint_id),
-							  tk_current_checkpoint->state == TK_CHECKPOINT_NONE && tk_closing->n == 0, tk_wal_position());
+							  tk_current_checkpoint->state == TK_CHECKPOINT_NONE && tk_closing->n == 0,
+							  tk_wal_position());
 	if (number == 0)
 		return;
 	begun = tk_thread_cpu_us();

@@ -2,17 +2,18 @@
  * joining.c
  *	  Tables that a session publishes: see joining.h.
  *
- * The stream sends a row if its table was published when the row was written.  add_table(), ATTACH PARTITION and SET SCHEMA
- * lock the table against writers.  So every other transaction has either ended, and its rows belong to the snapshot, or
- * writes to the table only after this one has committed.  Nobody has to wait for open transactions then, and no row is sent
- * twice.
+ * The stream sends a row if its table was published when the row was written.  add_table(), ATTACH PARTITION and SET
+ * SCHEMA lock the table against writers.  So every other transaction has either ended, and its rows belong to the
+ * snapshot, or writes to the table only after this one has committed.  Nobody has to wait for open transactions then,
+ * and no row is sent twice.
  *
- * This transaction itself may write before and after it publishes the table, under one id.  Its later rows are told by their
- * place: the file's last row is noted.  A later row that fills a gap before that place is sent twice.  Command ids would tell
- * more, but an UPDATE that is rolled back overwrites them, and a row would be lost.
+ * This transaction itself may write before and after it publishes the table, under one id.  Its later rows are told by
+ * their place: the file's last row is noted.  A later row that fills a gap before that place is sent twice.  Command
+ * ids would tell more, but an UPDATE that is rolled back overwrites them, and a row would be lost.
  *
- * ALTER PUBLICATION doesn't lock out writers, and must not begin to hold them up for a whole migration.  So the lock is tried
- * just before the commit.  If that fails, or event triggers are disabled, the worker notices the table (membership.c).
+ * ALTER PUBLICATION doesn't lock out writers, and must not begin to hold them up for a whole migration.  So the lock is
+ * tried just before the commit.  If that fails, or event triggers are disabled, the worker notices the table
+ * (membership.c).
  */
 #include "postgres.h"
 
@@ -51,7 +52,10 @@ typedef struct Unlocked
 
 static List *unlocked = NIL;	/* in TopTransactionContext */
 
-/* Returns the transactions that have ended, and with "own" the current one.  Subtransactions that PostgreSQL doesn't list count as ended. */
+/*
+ * Returns the transactions that have ended, and with "own" the current one.  Subtransactions that PostgreSQL doesn't
+ * list count as ended.
+ */
 static char *
 make_set(bool own)
 {

@@ -7,8 +7,8 @@
  * the row.  A version belongs to the copy if its transaction had committed before the
  * stream began, and else to the stream.
  *
- * The states of the snapshots and the rule for their end are the real ones (server/snapshot_rules.c).  So is all that is
- * called of the protocol: the open checkpoint, the position in the progress record, and the horizon that holds a
+ * The states of the snapshots and the rule for their end are the real ones (server/snapshot_rules.c).  So is all that
+ * is called of the protocol: the open checkpoint, the position in the progress record, and the horizon that holds a
  * checkpoint back.  This file has what needs a server: rows, their visibility, and the choice of the next event.
  *
  * A transaction commits in the WAL first, and others see it some time later.  But
@@ -66,7 +66,9 @@ is_deleted(int version)
 	return version >= ROWS && sim.record_deletes[version - ROWS];
 }
 
-/* Returns the row's version that a snapshot of these transactions finds, which may be a deleted one; -1: there is none. */
+/*
+ * Returns the row's version that a snapshot of these transactions finds, which may be a deleted one; -1: there is none.
+ */
 static int
 find_version(int row, uint32_t snapshot)
 {
@@ -304,7 +306,8 @@ copy_row(int row, uint32_t snapshot)
 
 	if (version < 0 || is_deleted(version))
 		return;
-	if (version >= ROWS && (sim.catalog.existing[row / (BLOCKS * BLOCK_ROWS)] & 1u << sim.record_source[version - ROWS]) == 0)
+	if (version >= ROWS &&
+		(sim.catalog.existing[row / (BLOCKS * BLOCK_ROWS)] & 1u << sim.record_source[version - ROWS]) == 0)
 		return;
 	if (tk_current_checkpoint->state != TK_CHECKPOINT_OPEN)
 		tk_open_checkpoint(sim.now);

@@ -32,7 +32,9 @@ a_locked_join_keeps_its_bounds_until_the_table_moves(void)
 static void
 no_event_takes_rows_from_a_joining_snapshot(void)
 {
-	static const TkSnapshotEventKind refused[] = {TK_ON_REQUEST, TK_ON_JOIN_LOCKED, TK_ON_BEGIN, TK_ON_FINISH, TK_ON_BORN};
+	static const TkSnapshotEventKind refused[] = {
+		TK_ON_REQUEST, TK_ON_JOIN_LOCKED, TK_ON_BEGIN, TK_ON_FINISH, TK_ON_BORN
+	};
 	TkSnapshot	snapshot = {0};
 
 	CHECK(apply(&snapshot, TK_ON_JOIN, TK_REPEAT_WRITERS));
