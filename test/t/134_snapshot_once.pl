@@ -130,6 +130,15 @@ settle('own', qw(parts3 logs1));
 is_deeply([ map { "$_->{op} " . length $_->{after}{large} } grep { $_->{after}{id} == 30 } map { value($_) } consume('own.public.parts') ],
 	['u 5000'], 'a row that is updated right after ATTACH PARTITION has its TOASTed value');
 is(events('own.public.logs'), 'r1 r2', '... and is sent even if updates are not');
+query($node, <<'SQL');
+BEGIN;
+ALTER TABLE logs DETACH PARTITION logs1;
+ALTER TABLE logs ATTACH PARTITION logs1 DEFAULT;
+ROLLBACK;
+UPDATE logs SET v = 3;
+SQL
+all_sent($node, 'own');
+is(events('own.public.logs'), 'r1 r2', '... but not if ATTACH PARTITION is rolled back');
 is(repetitions('own') . repetitions('pub'), '00', 'no repetition is counted so far');
 
 $open->query_safe('BEGIN; INSERT INTO busy VALUES (1)');
