@@ -21,6 +21,7 @@
 #include "utils/snapmgr.h"
 #include "utils/syscache.h"
 
+#include "decode/as_parent.h"
 #include "decode/attribute.h"
 #include "decode/pgoutput_compat.h"
 #include "decode/pgoutput_reader.h"
@@ -325,9 +326,13 @@ void
 tk_read_by_pgoutput(const TkTuples *tuples, int choice, TkReceiveChange receive)
 {
 	ReorderBufferChange change = {.lsn = tuples->lsn,.txn = transaction};
-	Relation	relation = tuples->relation;
+	TkTuples	passed = *tuples;
+	TkAsParent	as_parent = tk_convert_to_parent(&passed);
+	Relation	relation = passed.relation;
 	bool		accepted_writes = decoding->accept_writes;
 
+	if (as_parent == TK_CHILD_UNSENT)
+		return;
 	choose_publications(choice);
 	tk_refresh_pgoutput(relation);
 	current = tuples;
@@ -344,8 +349,8 @@ tk_read_by_pgoutput(const TkTuples *tuples, int choice, TkReceiveChange receive)
 		{
 			change.action = tuples->operation == TK_INSERT ? REORDER_BUFFER_CHANGE_INSERT :
 				tuples->operation == TK_UPDATE ? REORDER_BUFFER_CHANGE_UPDATE : REORDER_BUFFER_CHANGE_DELETE;
-			change.data.tp.oldtuple = tk_wrap_tuple(tuples->old);
-			change.data.tp.newtuple = tk_wrap_tuple(tuples->new);
+			change.data.tp.oldtuple = tk_wrap_tuple(passed.old);
+			change.data.tp.newtuple = tk_wrap_tuple(passed.new);
 			pgoutput.change_cb(decoding, transaction, relation, &change);
 		}
 	}
@@ -356,4 +361,6 @@ tk_read_by_pgoutput(const TkTuples *tuples, int choice, TkReceiveChange receive)
 		decoding->accept_writes = accepted_writes;
 	}
 	PG_END_TRY();
+	if (as_parent == TK_CHILD_CONVERTED)
+		RelationClose(relation);
 }

@@ -13,7 +13,6 @@
 #include "postgres.h"
 
 #include "access/attmap.h"
-#include "catalog/partition.h"
 #include "mb/pg_wchar.h"
 #include "port/pg_bitutils.h"
 #include "utils/hsearch.h"
@@ -232,7 +231,7 @@ find_variant(Description *shared, Relation root, Relation partition, int operati
 	return known;
 }
 
-/* Describes a partition that is sent as its root, in the current memory context. */
+/* Describes a partition or child that is sent as its root, in the current memory context. */
 static void
 describe_partition(Description *description, Relation partition, Relation root)
 {
@@ -270,7 +269,7 @@ build_description(Relation relation, int choice)
 {
 	uint64		built = invalidations;
 	Oid			relid = RelationGetRelid(relation);
-	List	   *ancestors = relation->rd_rel->relispartition ? get_partition_ancestors(relid) : NIL;
+	List	   *ancestors = tk_list_ancestors(relation);
 	TkPublished published = tk_find_published(relation, ancestors, choice);
 	MemoryContext context = AllocSetContextCreate(CurrentMemoryContext, "transactional_kafka relation", ALLOCSET_SMALL_SIZES);
 	MemoryContext caller = MemoryContextSwitchTo(context);
@@ -374,8 +373,7 @@ tk_may_be_sent(Relation relation)
 
 	/* Describing the columns could raise an error about a row that hasn't committed. */
 	return !tk_publications_exist() ||
-		tk_find_published(relation, relation->rd_rel->relispartition ? get_partition_ancestors(entry->relid) : NIL,
-						  TK_ALL_PUBLICATIONS).operations != 0;
+		tk_find_published(relation, tk_list_ancestors(relation), TK_ALL_PUBLICATIONS).operations != 0;
 }
 
 int

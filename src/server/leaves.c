@@ -24,6 +24,7 @@
 #include "utils/lsyscache.h"
 #include "utils/syscache.h"
 
+#include "server/children.h"
 #include "server/leaves.h"
 #include "server/members.h"
 #include "server/oids.h"
@@ -49,13 +50,19 @@ tk_leaves_of(Oid relid)
 }
 
 List *
+tk_sent_leaves_of(const TkDefinition *d, Oid relid)
+{
+	return list_concat(tk_leaves_of(relid), tk_sent_children(d->pipeline_id, relid));
+}
+
+List *
 tk_published_leaves(const TkDefinition *definition)
 {
 	List	   *result = NIL;
 	ListCell   *lc;
 
 	foreach(lc, tk_published_oids(definition))
-		result = list_concat(result, tk_leaves_of(lfirst_oid(lc)));
+		result = list_concat(result, tk_sent_leaves_of(definition, lfirst_oid(lc)));
 	return tk_make_oid_set(result);
 }
 
@@ -86,8 +93,8 @@ has_directly(const Publication *publication, Oid relid)
 		list_member_oid(tk_schema_publications(form.relnamespace), publication->oid);
 }
 
-bool
-tk_publishes_table(const TkDefinition *d, Oid relid)
+static bool
+is_in_publications(const TkDefinition *d, Oid relid)
 {
 	Publication *publication = d->publication != NULL ? tk_publication(d->publication_oid) : NULL;
 	bool		by_ancestor = false;
@@ -105,12 +112,22 @@ tk_publishes_table(const TkDefinition *d, Oid relid)
 }
 
 bool
+tk_publishes_table(const TkDefinition *d, Oid relid)
+{
+	return is_in_publications(d, relid) && !tk_is_passed_over(d, relid);
+}
+
+bool
 tk_publishes_leaf(const TkDefinition *d, Oid relid)
 {
+	Oid			parent;
 	ListCell   *lc;
 
 	if (get_rel_relkind(relid) != RELKIND_RELATION)
 		return false;
+	parent = tk_sending_parent(d->pipeline_id, relid);
+	if (OidIsValid(parent))
+		return tk_is_logged_table(relid) && tk_publishes_table(d, parent);
 	foreach(lc, lappend_oid(partition_ancestors(relid), relid))
 	{
 		if (tk_publishes_table(d, lfirst_oid(lc)))
@@ -134,7 +151,7 @@ tk_is_published(const TkDefinition *d, Oid relid)
 	List	   *ancestors;
 	ListCell   *lc;
 
-	if (!SearchSysCacheExists1(RELOID, ObjectIdGetDatum(relid)))
+	if (!SearchSysCacheExists1(RELOID, ObjectIdGetDatum(relid)) || tk_is_passed_over(d, relid))
 		return false;
 	if (d->publication == NULL)
 		return OidIsValid(tk_publication_of_table(d, relid));
@@ -277,6 +294,69 @@ find_attachment(Oid relid, Oid *parent)
 	return result;
 }
 
+/* The transaction that has let the table inherit from this parent */
+static TransactionId
+find_inheritance(Oid relid, Oid parent)
+{
+	Relation	catalog = table_open(InheritsRelationId, AccessShareLock);
+	TransactionId result = InvalidTransactionId;
+	ScanKeyData key;
+	SysScanDesc scan;
+	HeapTuple	row;
+
+	ScanKeyInit(&key, Anum_pg_inherits_inhrelid, BTEqualStrategyNumber, F_OIDEQ, ObjectIdGetDatum(relid));
+	scan = systable_beginscan(catalog, InheritsRelidSeqnoIndexId, true, NULL, 1, &key);
+	while (HeapTupleIsValid(row = systable_getnext(scan)))
+	{
+		if (((Form_pg_inherits) GETSTRUCT(row))->inhparent == parent)
+			result = HeapTupleHeaderGetRawXmin(row->t_data);
+	}
+	systable_endscan(scan);
+	table_close(catalog, AccessShareLock);
+	return result;
+}
+
+/* Has the table had this parent since CREATE TABLE?  INHERIT and NO INHERIT write all columns of the parent anew. */
+static bool
+was_born_below(Oid relid, Oid parent)
+{
+	HeapTuple	creation = find_creation(relid);
+	bool		result = false;
+	char	   *name;
+
+	if (!HeapTupleIsValid(creation))
+		return false;
+	for (AttrNumber i = 1; !result && (name = get_attname(parent, i, true)) != NULL; i++)
+	{
+		HeapTuple	column = SearchSysCacheAttName(relid, name);
+
+		if (!HeapTupleIsValid(column))
+			continue;
+		result = is_same_command(column, creation);
+		ReleaseSysCache(column);
+	}
+	ReleaseSysCache(creation);
+	return result;
+}
+
+/* Has a child been below these tables since its creation?  ancestors: the nearest first. */
+static bool
+had_ancestors(Oid relid, const List *ancestors, const TkSurvey *survey)
+{
+	const ListCell *lc;
+
+	foreach(lc, ancestors)
+	{
+		TransactionId inherited = find_inheritance(relid, lfirst_oid(lc));
+
+		if (!was_born_below(relid, lfirst_oid(lc)) &&
+			(!TransactionIdIsValid(inherited) || full_id(inherited) >= survey->ended))
+			return false;
+		relid = lfirst_oid(lc);
+	}
+	return true;
+}
+
 /* The transaction that has put the table into its schema */
 static TransactionId
 find_arrival(Oid relid)
@@ -340,7 +420,16 @@ tk_was_born_published(const TkDefinition *d, Oid relid, const TkSurvey *survey)
 	if (published == NULL || !is_older(SearchSysCache1(PUBLICATIONOID, ObjectIdGetDatum(publication)), survey) ||
 		!is_new(relid, survey) || !has_first_place(relid))
 		return false;
-	ancestors = get_rel_relispartition(relid) ? get_partition_ancestors(relid) : NIL;
+
+	/* Only the parent's place in the publication counts for a child.  set_table() copies those that precede its option. */
+	ancestors = tk_sending_ancestors(d->pipeline_id, relid);
+	if (ancestors != NIL)
+	{
+		if (!had_ancestors(relid, ancestors, survey) || !had_place(llast_oid(ancestors), survey))
+			return false;
+		relid = llast_oid(ancestors);
+	}
+	ancestors = partition_ancestors(relid);
 	foreach(lc, ancestors)
 		if (!had_place(lfirst_oid(lc), survey))
 		return false;
@@ -397,7 +486,13 @@ add_publishers(Writers *writers, const TkDefinition *d, Oid relid)
 {
 	Publication *published = d->publication != NULL ? tk_publication(d->publication_oid) : NULL;
 	List	   *tables = NIL;
+	ListCell   *lc;
 
+	foreach(lc, tk_sending_ancestors(d->pipeline_id, relid))
+	{
+		add_writer(writers, find_inheritance(relid, lfirst_oid(lc)));
+		relid = lfirst_oid(lc);
+	}
 	for (;;)
 	{
 		bool		itself = published != NULL && published->alltables;
@@ -478,7 +573,7 @@ tk_is_own_publisher(Datum publishers)
 bool
 tk_is_outbox(const List *entries, Oid relid)
 {
-	List	   *relids = lappend_oid(partition_ancestors(relid), relid);
+	List	   *relids = tk_tables_above(list_make1_oid(relid));
 	bool		result = false;
 	ListCell   *lc;
 
@@ -486,7 +581,8 @@ tk_is_outbox(const List *entries, Oid relid)
 	{
 		const TkTableEntry *entry = tk_find_table_entry(entries, lfirst_oid(lc));
 
-		result |= entry != NULL && entry->outbox;
+		result |= entry != NULL && entry->outbox &&
+			(entry->relid == relid || entry->children || get_rel_relispartition(relid));
 	}
 	list_free(relids);
 	return result;

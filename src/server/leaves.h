@@ -14,6 +14,9 @@
 /* Returns the partitions of a partitioned table that hold rows, or the table itself: a List of OIDs. */
 extern List *tk_leaves_of(Oid relid);
 
+/* The same, and the children that the pipeline sends as this table (children.h). */
+extern List *tk_sent_leaves_of(const TkDefinition *d, Oid relid);
+
 /* Returns the same for all tables that the pipeline publishes, as a set (oids.h). */
 extern List *tk_published_leaves(const TkDefinition *definition);
 
@@ -70,7 +73,7 @@ extern bool tk_same_publishers(Datum a, Datum b);
 extern bool tk_is_own_publisher(Datum publishers);
 
 /*
- * Is the table, or one that it is a partition of, an outbox?  Its rows are events, which must not come twice.
+ * Is the table, or one that it is sent as, an outbox?  Its rows are events, which must not come twice.
  * entries: the pipeline's, of TkTableEntry.
  */
 extern bool tk_is_outbox(const List *entries, Oid relid);

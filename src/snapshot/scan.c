@@ -54,6 +54,7 @@
 #include "protocol/pipeline.h"
 #include "protocol/snapshot_set.h"
 #include "server/catalog.h"
+#include "server/children.h"
 #include "server/clock.h"
 #include "server/failpoint.h"
 #include "server/pg_compat.h"
@@ -199,10 +200,12 @@ open_table(const TkCopiedTable *table, Relation *rel)
 		return CHUNK_LOCKED;
 	if (!SearchSysCacheExists1(RELOID, ObjectIdGetDatum(table->relid)))
 		return CHUNK_GONE;
-	if (get_rel_relispartition(table->relid))
-		foreach(lc, get_partition_ancestors(table->relid))
-			if (!ConditionalLockRelationOid(lfirst_oid(lc), AccessShareLock))
+	foreach(lc, get_rel_relispartition(table->relid) ? get_partition_ancestors(table->relid) :
+			tk_sending_ancestors(tk_pipeline->definition->pipeline_id, table->relid))
+	{
+		if (!ConditionalLockRelationOid(lfirst_oid(lc), AccessShareLock))
 			return CHUNK_LOCKED;
+	}
 	*rel = table_open(table->relid, NoLock);
 	if (!lock_inner(*rel))
 		return CHUNK_LOCKED;

@@ -16,6 +16,7 @@
 #include "miscadmin.h"
 #include "utils/lsyscache.h"
 
+#include "server/children.h"
 #include "server/leaves.h"
 #include "server/members.h"
 #include "server/oids.h"
@@ -59,7 +60,7 @@ find_tables(FunctionCallInfo fcinfo, const TkDefinition *d)
 
 	if (PG_ARGISNULL(1))
 		return tables;
-	tables = tk_oids_in_set(tk_leaves_of(PG_GETARG_OID(1)), tables);
+	tables = tk_oids_in_set(tk_sent_leaves_of(d, PG_GETARG_OID(1)), tables);
 	if (tables == NIL)
 		ereport(ERROR,
 				(errcode(ERRCODE_UNDEFINED_OBJECT),
@@ -172,7 +173,7 @@ tk_resync(PG_FUNCTION_ARGS)
 void
 tk_forget_copy(const TkDefinition *d, Oid relid)
 {
-	List	   *tables = list_make1_oid(relid);
+	List	   *tables = lcons_oid(relid, tk_sent_children(d->pipeline_id, relid));
 	ListCell   *lc;
 
 	if (!OidIsValid(tk_own_table("snapshot")))
@@ -190,7 +191,7 @@ void
 tk_forget_copy_later(const TkDefinition *d, Oid relid)
 {
 	if (OidIsValid(tk_own_table("copy_request")))
-		tk_request_later(d, tk_leaves_of(relid), TK_REQUEST_FORGET, TK_REPEAT_AWAY);
+		tk_request_later(d, tk_sent_leaves_of(d, relid), TK_REQUEST_FORGET, TK_REPEAT_AWAY);
 }
 
 void
@@ -252,7 +253,7 @@ tk_copy_joined(const TkDefinition *d, Oid relid)
 	ListCell   *lc;
 
 	tk_forget_copy(d, relid);
-	foreach(lc, wants_snapshots(d) ? tk_leaves_of(relid) : NIL)
+	foreach(lc, wants_snapshots(d) ? tk_sent_leaves_of(d, relid) : NIL)
 		join_now(d, lfirst_oid(lc), TK_REPEAT_NONE);
 }
 
@@ -260,7 +261,7 @@ void
 tk_copy_attached(const TkDefinition *d, Oid relid)
 {
 	if (wants_snapshots(d))
-		tk_request_later(d, tk_request_locked_joins(d, tk_leaves_of(relid), TK_REPEAT_NONE), TK_REQUEST_COPY,
+		tk_request_later(d, tk_request_locked_joins(d, tk_sent_leaves_of(d, relid), TK_REPEAT_NONE), TK_REQUEST_COPY,
 						 TK_REPEAT_WRITERS);
 }
 
@@ -268,7 +269,7 @@ void
 tk_copy_returned(const TkDefinition *d, Oid relid)
 {
 	if (wants_snapshots(d))
-		tk_request_later(d, tk_leaves_of(relid), TK_REQUEST_COPY, TK_REPEAT_AWAY);
+		tk_request_later(d, tk_sent_leaves_of(d, relid), TK_REQUEST_COPY, TK_REPEAT_AWAY);
 }
 
 /* Was nothing sent of the table yet, because this transaction has published it? */
@@ -283,7 +284,7 @@ tk_follow_options(const TkDefinition *d, Oid relid, bool selection)
 {
 	ListCell   *lc;
 
-	foreach(lc, tk_has_snapshots() ? tk_leaves_of(relid) : NIL)
+	foreach(lc, tk_has_snapshots() ? tk_sent_leaves_of(d, relid) : NIL)
 	{
 		TkSnapshotEvent move = {.kind = TK_ON_MOVE,.repetition = TK_REPEAT_OPTIONS};
 		TkSnapshot *snapshot;
