@@ -20,6 +20,7 @@ typedef enum TkRemedy
 	X(SKIPPED, "skipped", TK_REMEDY_NEW_TOPIC) \
 	X(TABLE_GONE, "table_gone", TK_REMEDY_NEW_TOPIC) \
 	X(REPLACED, "replaced", TK_REMEDY_NEW_TOPIC) \
+	X(REDEFINED, "redefined", TK_REMEDY_NEW_TOPIC) \
 	X(RENAMED, "renamed", TK_REMEDY_RESYNC) \
 	X(KEY_CHANGED, "key_changed", TK_REMEDY_NEW_TOPIC) \
 	X(FIELD_MOVED, "field_moved", TK_REMEDY_RESYNC) \

@@ -18,7 +18,6 @@
 #include "utils/timestamp.h"
 
 #include "records/route.h"
-#include "server/children.h"
 #include "server/leaves.h"
 #include "server/members.h"
 #include "server/oids.h"
@@ -131,7 +130,7 @@ list_members(const TkDefinition *d, const TkWarning *warning)
 	if (warning->members != NIL)
 		return warning->members;
 	if (tk_warning_remedy(warning->kind) == TK_REMEDY_RESYNC)
-		return list_concat(tk_leaves_of(warning->table), tk_sent_children(d->pipeline_id, warning->table));
+		return tk_sent_leaves_of(d, warning->table);
 	return list_make1_oid(warning->table);
 }
 

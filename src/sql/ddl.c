@@ -74,6 +74,7 @@
 #include "sql/masked.h"
 #include "sql/masked_topics.h"
 #include "sql/publications.h"
+#include "sql/redefined.h"
 #include "sql/restored.h"
 #include "sql/resync.h"
 #include "sql/swaps.h"
@@ -303,6 +304,7 @@ after_transaction(XactEvent event, void *arg)
 		drop_matters = false;
 		tk_reset_dropped_tables();
 		tk_reset_touched();
+		tk_reset_publications();
 	}
 }
 
@@ -491,7 +493,8 @@ process_utility(PlannedStmt * pstmt, const char *queryString, bool readOnlyTree,
 	tk_guard_allowed_topics(stmt);
 	tk_note_utility(stmt);
 	if (whole)
-		tk_follow_tables();		/* what functions have done since the last command */
+		tk_prepare_to_follow(stmt);
+	tk_note_publication(stmt);
 	if (previous_utility_hook)
 		previous_utility_hook(pstmt, queryString, readOnlyTree, context, params, queryEnv, dest, qc);
 	else
@@ -505,6 +508,7 @@ process_utility(PlannedStmt * pstmt, const char *queryString, bool readOnlyTree,
 	tk_note_touched_by(stmt);
 	if (whole)
 		tk_follow_tables();
+	tk_compare_publication(stmt);
 	tk_follow_masked_topics(stmt);
 	tk_report_ddl(stmt);
 }

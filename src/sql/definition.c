@@ -36,6 +36,7 @@
 #include "sql/masked_topics.h"
 #include "sql/matching.h"
 #include "sql/publications.h"
+#include "sql/redefined.h"
 #include "sql/restored.h"
 #include "sql/resync.h"
 #include "sql/review.h"
@@ -746,6 +747,8 @@ tk_alter_pipeline(PG_FUNCTION_ARGS)
 		tk_follow_waiting_tables(d);
 	if (changes_patterns(PG_GETARG_JSONB_P(1)))
 		tk_apply_patterns(old, d);
+	if ((after->operations & ~before->operations) != 0)
+		tk_warn_of_new_operations(d, before->operations);
 	if (d->publication == NULL && tk_has_option(PG_GETARG_JSONB_P(1), "generated_columns"))
 		tk_publish_generated(d->pipeline_id, after->generated_columns);
 	if (before->generated_columns && !after->generated_columns)

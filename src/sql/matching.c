@@ -19,6 +19,7 @@
 #include "sql/checks.h"
 #include "sql/masked_topics.h"
 #include "sql/matching.h"
+#include "sql/redefined.h"
 #include "sql/resync.h"
 #include "sql/vacated.h"
 #include "sql/wanted.h"
@@ -89,7 +90,7 @@ tk_match_again(const TkDefinition *d, const TkTouched *table)
 	if (d->publication != NULL)
 	{
 		if (!selected && tk_publishes_table(d, relid))
-			tk_copy_returned(d, relid);
+			tk_copy_attached(d, relid);
 	}
 	else if (tk_table_matches(d->patterns.exclude, relid) ||
 			 (d->patterns.include != NULL && selected && !table->partition &&
@@ -155,8 +156,10 @@ fill_own_publications(const TkDefinition *before, const TkDefinition *d)
 	{
 		TkJoin		join = {.relid = lfirst_oid(lc),.copy = before != NULL,.one_of_many = true};
 
-		if (join_by_pattern(d, &join))
-			tk_occupy_name(d, join.relid);
+		if (!join_by_pattern(d, &join) || before == NULL)
+			continue;
+		tk_occupy_name(d, join.relid);
+		tk_warn_of_used_topic(d, join.relid);
 	}
 }
 
@@ -172,6 +175,7 @@ filter_publication(const TkDefinition *before, const TkDefinition *d)
 	foreach(lc, tk_oids_not_in_set(new, old))
 	{
 		tk_check_default_keys(d, lfirst_oid(lc));
+		tk_warn_of_used_topic(d, lfirst_oid(lc));
 		tk_copy_returned(d, lfirst_oid(lc));
 	}
 }

@@ -101,6 +101,12 @@ classify(Relation table)
 	return result;
 }
 
+bool
+tk_is_hypertable(Relation table)
+{
+	return classify(table) != NO_HYPERTABLE;
+}
+
 static void
 add_unsent(TkReview *review, const char *reason)
 {

@@ -48,7 +48,8 @@ review_uniqueness(TkReview *review, const List *key)
 	const char *cause = "no unique index covers it";
 	const char *hint = "Add a unique index on these columns, or choose another key with kafka.set_table().";
 
-	if (uniqueness >= TK_UNIQUE_AT_COMMIT)
+	/* TimescaleDB allows only unique indexes that have the columns by which it chooses the chunk. */
+	if (uniqueness >= TK_UNIQUE_AT_COMMIT || (uniqueness == TK_UNIQUE_IN_LEAF && tk_is_hypertable(review->root)))
 		return;
 	if (uniqueness == TK_UNIQUE_UNLESS_NULL)
 	{

@@ -22,8 +22,8 @@
 /* A larger table is taken to have rows, because DDL must not read all that VACUUM hasn't truncated. */
 #define SEARCHED_BLOCKS 1024
 
-static int
-published_operations(const TkDefinition *d)
+int
+tk_operations_of_publication(const TkDefinition *d)
 {
 	const Publication *publication = d->publication != NULL ? tk_publication(d->publication_oid) : NULL;
 
@@ -46,7 +46,7 @@ tk_make_sent_table(const TkDefinition *d, const TkPipelineOptions *options, Oid 
 	table->options = options;
 	table->relid = relid;
 	table->entry = entry;
-	table->operations = (entry->operations != 0 ? entry->operations : options->operations) & published_operations(d);
+	table->operations = (entry->operations != 0 ? entry->operations : options->operations) & tk_operations_of_publication(d);
 	return table;
 }
 
@@ -89,16 +89,10 @@ tk_sends_rows_of(const TkSentTable *table, Oid member)
 	return parent == table->relid || !OidIsValid(parent);
 }
 
-static List *
-list_leaves(const TkDefinition *d, Oid relid)
-{
-	return tk_make_oid_set(list_concat(tk_leaves_of(relid), tk_sent_children(d->pipeline_id, relid)));
-}
-
 List *
 tk_sent_leaves(const TkSentTable *table)
 {
-	return list_leaves(table->d, table->relid);
+	return tk_make_oid_set(tk_sent_leaves_of(table->d, table->relid));
 }
 
 bool
@@ -106,7 +100,7 @@ tk_sends_any_rows(const TkDefinition *d, Oid relid)
 {
 	ListCell   *lc;
 
-	foreach(lc, list_leaves(d, relid))
+	foreach(lc, tk_sent_leaves_of(d, relid))
 	{
 		if (tk_has_rows(lfirst_oid(lc)))
 			return true;

@@ -19,6 +19,9 @@ typedef struct TkSentTable
 	List	   *planned;		/* for kafka.check(): the set of the other tables that the pipeline would get */
 } TkSentTable;
 
+/* Returns the TK_OP_* bits that a user's publication has; all without one. */
+extern int	tk_operations_of_publication(const TkDefinition *d);
+
 /* entry: NULL if the table has no options.  options: those of the pipeline, or NULL to have them parsed. */
 extern TkSentTable *tk_make_sent_table(const TkDefinition *d, const TkPipelineOptions *options, Oid relid,
 									   const TkTableEntry *entry);

@@ -10,6 +10,7 @@
 #include "postgres.h"
 
 #include "access/xact.h"
+#include "access/xlog.h"
 #include "catalog/pg_class.h"
 #include "commands/extension.h"
 #include "executor/spi.h"
@@ -24,6 +25,7 @@
 #include "server/warnings.h"
 #include "sql/admission.h"
 #include "sql/matching.h"
+#include "sql/redefined.h"
 #include "sql/resync.h"
 #include "sql/sent.h"
 #include "sql/swaps.h"
@@ -192,9 +194,15 @@ warn_of_replacement(const Pipeline *p, Oid relid, const TkVacated *vacated, bool
 	TkWarning	warning = {.kind = TK_WARNING_REPLACED,.table = relid};
 
 	tk_withdraw_warnings(p->d, vacated->relid, TK_WARNING_BIT(TK_WARNING_TABLE_GONE), NIL);
+
+	/* The option topic doesn't change with the name, so a table that has kept it has missed nothing. */
+	if (vacated->relid == relid && tk_has_option(vacated->options, "topic") && !tk_has_patterns(&p->d->patterns) &&
+		p->d->publication == NULL)
+		return;
 	if (!keys && !lost)
 		return;
-	warning.reason = psprintf("table %s has replaced another one%s%s", tk_qualified_name(relid),
+	warning.reason = psprintf("table %s %s%s%s", tk_qualified_name(relid),
+							  vacated->relid == relid ? "has its name back" : "has replaced another one",
 							  lost ? " without getting its options" : "",
 							  keys ? ", and the topic may have keys that it lacks" : "");
 	if (lost)
@@ -274,7 +282,7 @@ take_over(const Pipeline *p, Oid relid, const TkVacated *vacated, bool created)
 						d->name, refusal->message)));
 	warn_of_replacement(p, relid, vacated, refusal != NULL);
 	if (!created && (!join.copy || refusal != NULL))
-		tk_copy_returned(d, relid);
+		tk_copy_attached(d, relid);
 	if (!created || d->publication == NULL)
 		warn_of_missing_rows(p, relid);
 }
@@ -287,6 +295,7 @@ follow_arrival(const Pipeline *p, const TkTouched *table)
 	Oid			relid = table->relid;
 	bool		arrived = !tk_has_kept_name(table);
 	const TkVacated *vacated;
+	bool		joined;
 
 	if (!arrived && (d->publication != NULL || is_sent(d, relid)))
 		return;
@@ -299,16 +308,17 @@ follow_arrival(const Pipeline *p, const TkTouched *table)
 		take_over(p, relid, vacated, table->created);
 		return;
 	}
-	(void) tk_join_if_wanted(d, relid);
+	joined = tk_join_if_wanted(d, relid);
 	if (vacated != NULL && is_sent(d, relid))
 	{
 		const TkTableEntry *entry = tk_load_table_entry(d, relid);
 
 		tk_occupy_name(d, relid);
-		if (vacated->relid != relid)
-			warn_of_replacement(p, relid, vacated,
-								JB_ROOT_COUNT(vacated->options) > 0 && (entry == NULL || JB_ROOT_COUNT(entry->options) == 0));
+		warn_of_replacement(p, relid, vacated,
+							JB_ROOT_COUNT(vacated->options) > 0 && (entry == NULL || JB_ROOT_COUNT(entry->options) == 0));
 	}
+	else if (joined)
+		tk_warn_of_used_topic(d, relid);
 	else if (vacated != NULL && arrived && !tk_is_wanted_by_patterns(d, relid))
 		warn_of_stranger(d, relid);
 }
@@ -365,6 +375,7 @@ void
 tk_follow_tables(void)
 {
 	List	   *touched;
+	bool		remains = false;
 	Privileged	saved;
 	ListCell   *lc;
 
@@ -374,7 +385,12 @@ tk_follow_tables(void)
 	touched = tk_take_touched();
 	if (touched == NIL || !tk_remembers_names() || !OidIsValid(tk_catalog_oid()))
 		return;
-	tk_lock_table_names(false);
+
+	/* A table that is gone can't be missed by new patterns. */
+	foreach(lc, touched)
+		remains |= !((const TkTouched *) lfirst(lc))->dropped;
+	if (remains)
+		tk_lock_table_names(false);
 	PushActiveSnapshot(GetLatestSnapshot());
 	SPI_connect();
 	tk_begin_privileged(&saved);
@@ -383,4 +399,17 @@ tk_follow_tables(void)
 	tk_end_privileged(&saved);
 	SPI_finish();
 	PopActiveSnapshot();
+}
+
+/*
+ * What functions have done since the last command must not be taken for this one's work.  A command that waited for the
+ * lock on names with its table locked could deadlock with a call that sets patterns.
+ */
+void
+tk_prepare_to_follow(const Node *stmt)
+{
+	tk_follow_tables();
+	if ((IsA(stmt, AlterTableStmt) || IsA(stmt, RenameStmt) || IsA(stmt, AlterObjectSchemaStmt)) && !RecoveryInProgress() &&
+		OidIsValid(tk_catalog_oid()))
+		tk_lock_table_names(false);
 }

@@ -61,6 +61,7 @@
 #include "sql/literal.h"
 #include "sql/masked.h"
 #include "sql/masked_topics.h"
+#include "sql/redefined.h"
 #include "sql/restored.h"
 #include "sql/resync.h"
 #include "sql/review.h"
@@ -1084,6 +1085,7 @@ tk_add_table(PG_FUNCTION_ARGS)
 	tk_check_topics(d, relid);
 	tk_check_default_keys(d, relid);
 	tk_occupy_name(d, relid);
+	tk_warn_of_used_topic(d, relid);
 	tk_copy_joined(d, relid);	/* now, while nobody else can write to it: who begins later is sent by the stream */
 	end_call(d, relid, &saved);
 	PG_RETURN_VOID();
@@ -1281,6 +1283,7 @@ tk_set_table(PG_FUNCTION_ARGS)
 	tk_store_table_options(d, relid, stored);
 	tk_check_topics(d, relid);
 	tk_check_default_keys(d, relid);
+	tk_warn_of_new_options(d, relid, before);
 	if (d->publication == NULL && changes_publication(change) && compareJsonbContainers(&before->root, &stored->root) != 0)
 		tk_follow_options(d, relid, true);
 	else if (changes_records(before, stored, change) && !stays_outbox(d, relid, before, stored))
