@@ -136,6 +136,7 @@ guard_key(const TkTuples *tuples, const TkTable *table, const TkChange *change)
 {
 	TkChange	holder;
 
+	tk_check_row_key(table->key_risks, table->relid, change);
 	if (table->key_risks->shared && tk_track_key(table, tuples, change, &holder))
 		mask_and_emit(tuples, &holder);
 }
