@@ -62,7 +62,7 @@ typedef struct KnownSchema
 {
 	uint8		digest[PG_SHA256_DIGEST_LENGTH];	/* of the subject, the schema and the masked columns */
 	int32		id;				/* 0: it was refused */
-	char	   *former;			/* the id is that of a schema which follows this text; NULL: its own */
+	TkFormerSchema former;		/* the id is that of the schema which follows this one */
 	char	   *refusal;
 	const char *hint;
 	int64		refused_us;
@@ -223,9 +223,9 @@ tk_plan_records(TkRelation *relation, MemoryContext context)
  * The relation's plan stays as it is.
  */
 static char *
-make_following_text(const Wanted *wanted, const char *text, char **moved)
+make_following_text(const Wanted *wanted, TkFormerSchema followed, char **moved)
 {
-	TkFormerSchemas former = {tk_pipeline->options->format, wanted->key ? text : NULL, wanted->key ? NULL : text};
+	TkFormerSchemas former = {tk_pipeline->options->format, followed, followed};
 	TkRelation	trial = *wanted->relation;
 	const TkRowPlan *plan;
 	const TkSchema *successor;
@@ -451,9 +451,9 @@ check_rule(const char *subject, const TkSchemaRule *rule)
 				 errhint("The table's option mask can hide columns.")));
 }
 
-/* Looks for a schema's id, or registers the schema.  "former" is the text that it follows, or NULL. */
+/* Looks for a schema's id, or registers the schema.  "former" is the one that it follows. */
 static bool
-ask_for_id(const Wanted *wanted, const char *text, const char *former, bool registers, TkKafkaError *error)
+ask_for_id(const Wanted *wanted, const char *text, TkFormerSchema former, bool registers, TkKafkaError *error)
 {
 	Request		request = {.text = text,.registers = registers};
 	TkRegistered schema;
@@ -461,7 +461,9 @@ ask_for_id(const Wanted *wanted, const char *text, const char *former, bool regi
 	if (!ask(&request, wanted->subject, &schema, error))
 		return false;
 	check_rule(wanted->subject, &schema.rule);
-	wanted->entry->former = former != NULL ? MemoryContextStrdup(tk_pipeline->context, former) : NULL;
+	if (former.text != NULL)
+		former.text = MemoryContextStrdup(tk_pipeline->context, former.text);
+	wanted->entry->former = former;
 	wanted->entry->id = schema.id;
 	return true;
 }
@@ -497,6 +499,7 @@ find_used_version(const Wanted *wanted)
 
 	for (int version = latest; !found && version > Max(latest - VERSIONS_SEARCHED, 0); version--)
 	{
+		TkFormerSchema followed = {0};
 		TkKafkaError error;
 		char	   *moved;
 		char	   *text;
@@ -505,51 +508,67 @@ find_used_version(const Wanted *wanted)
 			former = read_version(wanted, &version);
 		if (former == NULL)
 			continue;
-		text = make_following_text(wanted, former, &moved);
-		found = strcmp(text, wanted->own) != 0 && ask_for_id(wanted, text, former, false, &error);
+		followed.text = former;
+		text = make_following_text(wanted, followed, &moved);
+		found = strcmp(text, wanted->own) != 0 && ask_for_id(wanted, text, followed, false, &error);
 		pfree(text);
 		pfree(former);
 	}
 	return found;
 }
 
-/* Registers the schema that follows the latest version.  *text and *error tell of the last one that was refused. */
+/* Registers a schema that follows the latest version.  *text and *error tell of the last one that was refused. */
 static bool
 register_following(const Wanted *wanted, const char **text, TkKafkaError *error)
 {
 	int			version = 0;
-	char	   *former = read_version(wanted, &version);
-	char	   *moved;
+	TkFormerSchema former = {.text = read_version(wanted, &version)};
 
-	if (former == NULL)
-		return false;
-	*text = make_following_text(wanted, former, &moved);
-	if (strcmp(*text, wanted->own) == 0 ||
-		!(ask_for_id(wanted, *text, former, false, error) || ask_for_id(wanted, *text, former, true, error)))
-		return false;
-	if (moved != NULL)
-		tk_warn_later(TK_WARNING_FIELD_MOVED, wanted->relation->relid, moved,
-					  "Let consumers read the new field. kafka.resync() sends all rows with it.");
-	return true;
+	for (int way = 0; way < 2 && former.text != NULL && error->code == TK_REGISTRY_INCOMPATIBLE; way++)
+	{
+		const char *refused = *text;
+		char	   *moved;
+
+		former.loose = way > 0;
+		*text = make_following_text(wanted, former, &moved);
+		if (strcmp(*text, refused) == 0 ||
+			!(ask_for_id(wanted, *text, former, false, error) || ask_for_id(wanted, *text, former, true, error)))
+			continue;
+		if (moved != NULL)
+			tk_warn_later(TK_WARNING_FIELD_MOVED, wanted->relation->relid, moved,
+						  "Let consumers read the new field. kafka.resync() sends all rows with it.");
+		return true;
+	}
+	return false;
+}
+
+static bool
+would_be_refused(const Wanted *wanted, const char *text)
+{
+	TkKafkaWait wait = {QUESTION_MS, tk_is_interrupted};
+	char		why[240];
+	bool		compatible;
+	TkKafkaError ignored;
+
+	return tk_schema_is_compatible(registry, wanted->subject, tk_pipeline->options->format, text, &wait, &compatible,
+								   why, sizeof(why), &ignored) == TK_KAFKA_OK && !compatible;
 }
 
 /* Returns the schema that somebody else has to register: the table's own, unless the registry would refuse that. */
 static const char *
 propose_schema(const Wanted *wanted)
 {
-	TkKafkaWait wait = {QUESTION_MS, tk_is_interrupted};
 	int			version = 0;
-	char	   *former = read_version(wanted, &version);
-	char		why[240];
+	TkFormerSchema former = {.text = read_version(wanted, &version)};
+	const char *text = wanted->own;
 	char	   *moved;
-	bool		compatible;
-	TkKafkaError ignored;
 
-	if (former == NULL ||
-		tk_schema_is_compatible(registry, wanted->subject, tk_pipeline->options->format, wanted->own, &wait, &compatible,
-								why, sizeof(why), &ignored) != TK_KAFKA_OK || compatible)
-		return wanted->own;
-	return make_following_text(wanted, former, &moved);
+	for (int way = 0; way < 2 && former.text != NULL && would_be_refused(wanted, text); way++)
+	{
+		former.loose = way > 0;
+		text = make_following_text(wanted, former, &moved);
+	}
+	return text;
 }
 
 /*
@@ -566,10 +585,11 @@ find_id(const Wanted *wanted)
 	bool		registers = tk_pipeline->options->register_schemas;
 	bool		searches_first = wanted->key || !registers;
 	const char *text = wanted->own;
+	TkFormerSchema none = {0};
 	TkKafkaError error;
 
-	if (ask_for_id(wanted, text, NULL, false, &error) || (searches_first && find_used_version(wanted)) ||
-		(registers && ask_for_id(wanted, text, NULL, true, &error)))
+	if (ask_for_id(wanted, text, none, false, &error) || (searches_first && find_used_version(wanted)) ||
+		(registers && ask_for_id(wanted, text, none, true, &error)))
 		return;
 	if (registers && error.code == TK_REGISTRY_INCOMPATIBLE &&
 		(register_following(wanted, &text, &error) || (!searches_first && find_used_version(wanted))))
@@ -611,7 +631,7 @@ fill_in_ids(TkRelation *relation, TkRecordSchemas *schemas, const char *topic, T
 
 	if (value == NULL)
 		return false;
-	if (relation != NULL && (key->former != NULL || value->former != NULL))
+	if (relation != NULL && (key->former.text != NULL || value->former.text != NULL))
 	{
 		TkFormerSchemas former = {tk_pipeline->options->format, key->former, value->former};
 

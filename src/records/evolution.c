@@ -16,6 +16,7 @@ typedef struct Evolution
 {
 	TkSchemaPool *pool;
 	TkFormat	format;
+	bool		loose;
 } Evolution;
 
 /*
@@ -174,7 +175,8 @@ follow_field(const Evolution *e, TkSchema *field, const TkSchema *former)
 	bool		keeps_types = field->masked || former->deprecated || former->nalternatives > 0;
 	TkSchema   *others = tk_schema_alloc(e->pool, sizeof(TkSchema) * (size_t) (former->nalternatives + 1));
 
-	for (int i = -1; others != NULL && i < former->nalternatives; i++)
+	field->untyped = former->untyped;
+	for (int i = -1; !field->untyped && others != NULL && i < former->nalternatives; i++)
 	{
 		const TkSchema *type = i < 0 ? former : &former->alternatives[i];
 
@@ -185,6 +187,9 @@ follow_field(const Evolution *e, TkSchema *field, const TkSchema *former)
 	}
 	field->alternatives = others;
 	field->optional = field->optional || former->optional || field->nalternatives > 0;
+	if (e->loose && !former->optional && tk_json_schema_allows_null(field) &&
+		(keeps_types || is_same_class(e->format, field, former)))
+		field->untyped = true;
 }
 
 static void
@@ -327,9 +332,9 @@ match_declarations(const Evolution *e, TkSchema *fields, const TkSchema *columns
 }
 
 static void
-retire_fields(TkSchemaPool *pool, TkSchema *schema, const TkSchema *former, const bool *in_use)
+retire_fields(const Evolution *e, TkSchema *schema, const TkSchema *former, const bool *in_use)
 {
-	TkSchema   *retired = tk_schema_alloc(pool, sizeof(TkSchema) * (size_t) former->nchildren);
+	TkSchema   *retired = tk_schema_alloc(e->pool, sizeof(TkSchema) * (size_t) former->nchildren);
 
 	schema->retired = retired;
 	for (int i = 0; retired != NULL && i < former->nchildren; i++)
@@ -337,7 +342,10 @@ retire_fields(TkSchemaPool *pool, TkSchema *schema, const TkSchema *former, cons
 		if (in_use[i] || former->children[i].number == TK_PG_JSON)
 			continue;
 		retired[schema->nretired] = former->children[i];
-		retired[schema->nretired].optional = true;
+
+		/* Kafka Connect lets only an optional field be missing. */
+		if (!e->loose && !former->children[i].deprecated)
+			retired[schema->nretired].optional = true;
 		retired[schema->nretired++].deprecated = true;
 	}
 }
@@ -356,7 +364,7 @@ follow_columns(const Evolution *e, TkSchema *schema, const TkSchema *former)
 	else
 		match_by_name(e, fields, schema->nchildren, former, in_use);
 	if (e->format != TK_FORMAT_AVRO)
-		retire_fields(e->pool, schema, former, in_use);
+		retire_fields(e, schema, former, in_use);
 }
 
 /* The fields of an envelope never change, only the rows in it. */
@@ -375,15 +383,15 @@ follow_envelope(const Evolution *e, TkSchema *schema, const TkSchema *former)
 }
 
 void
-tk_follow_schema(TkSchemaPool *pool, TkFormat format, TkSchema *schema, const char *former)
+tk_follow_schema(TkSchemaPool *pool, TkFormat format, TkSchema *schema, TkFormerSchema former)
 {
-	Evolution	e = {pool, format};
+	Evolution	e = {pool, format, former.loose && format == TK_FORMAT_JSON_SCHEMA};
 	TkSchema	old = {0};
 
-	if (former == NULL || pool->failed ||
-		!(format == TK_FORMAT_AVRO ? tk_read_avro_schema(pool, former, &old) :
-		  format == TK_FORMAT_PROTOBUF ? tk_read_protobuf_schema(pool, former, &old) :
-		  tk_read_json_schema(pool, former, &old)) ||
+	if (former.text == NULL || pool->failed ||
+		!(format == TK_FORMAT_AVRO ? tk_read_avro_schema(pool, former.text, &old) :
+		  format == TK_FORMAT_PROTOBUF ? tk_read_protobuf_schema(pool, former.text, &old) :
+		  tk_read_json_schema(pool, former.text, &old)) ||
 		old.type != TK_SCHEMA_STRUCT || old.name == NULL || strcmp(old.name, schema->name) != 0)
 		return;
 	if (schema->of_columns)

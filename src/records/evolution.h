@@ -12,6 +12,9 @@
  *	  dropped one.  A field of Protobuf has only one type.  There the column gets a new field with a new number, also if
  *	  its type has become wider.
  *
+ * Apicurio's registry doesn't let a type of JSON Schema become one of several, not even beside null.  For it there is a
+ * "loose" way to follow: such a field takes any value.  It is the last resort, because readers lose the type.
+ *
  * Any other change of a type is left for the registry to judge.
  *
  * A schema that follows itself stays the same.  So a restart finds the same schema and id again, without any state
@@ -23,19 +26,25 @@
 #include "records/encode.h"
 #include "records/schema.h"
 
-/* The texts of the schemas that those of a relation follow */
+typedef struct TkFormerSchema
+{
+	const char *text;			/* NULL: the relation has its own schema */
+	bool		loose;
+} TkFormerSchema;
+
+/* The schemas that those of a relation follow */
 typedef struct TkFormerSchemas
 {
 	TkFormat	format;
-	const char *key;			/* NULL: the relation has its own schema */
-	const char *value;
+	TkFormerSchema key;
+	TkFormerSchema value;
 } TkFormerSchemas;
 
 /*
  * Changes the schema of a key, row or envelope, but no part that it shares with others.  Nothing changes if the text is
  * NULL, or no schema of the same record.
  */
-extern void tk_follow_schema(TkSchemaPool *pool, TkFormat format, TkSchema *schema, const char *former);
+extern void tk_follow_schema(TkSchemaPool *pool, TkFormat format, TkSchema *schema, TkFormerSchema former);
 
 /* Tells whether the registries accept this change of a field's type in the mode BACKWARD, after tk_follow_schema(). */
 extern bool tk_can_follow_type(TkFormat format, const TkSchema *field, const TkSchema *former);

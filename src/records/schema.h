@@ -75,6 +75,7 @@ typedef struct TkSchema
 	bool		deprecated;		/* it is one of these */
 	int			nalternatives;	/* other types that an optional field has had */
 	const struct TkSchema *alternatives;
+	bool		untyped;		/* a field of JSON Schema that takes any value */
 	const char *message;		/* the name that its message must keep in Protobuf; NULL: any */
 	const char *predecessor;	/* the field that has had the column's values so far; NULL: this one */
 } TkSchema;

@@ -185,11 +185,9 @@ append_keywords(TkBuffer *out, const TkSchema *schema)
 	}
 }
 
-/* Appends a schema within another one.  "place" is that of a field in its struct; -1: it is no field. */
 static void
-append_json_schema(TkBuffer *out, const TkSchema *schema, int place)
+append_types(TkBuffer *out, const TkSchema *schema)
 {
-	tk_buffer_char(out, '{');
 	if (tk_json_schema_allows_null(schema))
 		append_literal(out, "\"oneOf\":[{\"type\":\"null\"},{");
 	append_keywords(out, schema);
@@ -200,6 +198,17 @@ append_json_schema(TkBuffer *out, const TkSchema *schema, int place)
 	}
 	if (tk_json_schema_allows_null(schema))
 		append_literal(out, "}]");
+}
+
+/* Appends a schema within another one.  "place" is that of a field in its struct; -1: it is no field. */
+static void
+append_json_schema(TkBuffer *out, const TkSchema *schema, int place)
+{
+	tk_buffer_char(out, '{');
+	if (schema->untyped)
+		append_literal(out, "\"description\":\"any value\"");
+	else
+		append_types(out, schema);
 	if (schema->deprecated)
 		append_literal(out, ",\"deprecated\":true");
 	if (place >= 0)

@@ -264,8 +264,9 @@ read_member(TkSchemaPool *pool, TkJson json, TkSchema *schema, int depth)
 	if (depth > TK_SCHEMA_DEPTH_MAX || !is_kind(json, '{'))
 		return false;
 	one_of = tk_json_member(json, "oneOf");
+	schema->untyped = schema->optional = has_text(json, "description", "any value");
 	if (!is_kind(one_of, '['))
-		return read_keywords(pool, json, schema, depth);
+		return schema->untyped || read_keywords(pool, json, schema, depth);
 	types = tk_schema_alloc(pool, sizeof(TkSchema) * count_members(one_of));
 	inside = tk_json_inside(one_of);
 	while (types != NULL && tk_json_next(&inside, NULL, &value))

@@ -721,7 +721,7 @@ check_value(TkType type, TkScalars scalars, const char *text, const char *schema
 static void
 readable_scalars_have_logical_types(void)
 {
-	TkAttribute parts[] = {{"my x", 1, {.kind = TK_KIND_SMALLINT}}, {"y", 2, {.kind = TK_KIND_DATE}}};
+	TkAttribute parts[] = {{.name = "my x",.number = 1,.type = {.kind = TK_KIND_SMALLINT}}, {.name = "y",.number = 2,.type = {.kind = TK_KIND_DATE}}};
 	TkType		composite = {.kind = TK_KIND_COMPOSITE,.nattributes = 2,.attributes = parts};
 
 	READABLE(TK_KIND_DATE, -1, "2016-11-04", DATE, "17109");
@@ -1151,7 +1151,7 @@ damaged_values_make_readable_records(void)
 {
 	static TkType text = {.kind = TK_KIND_TEXT};
 	static TkType date = {.kind = TK_KIND_DATE};
-	static TkAttribute parts[] = {{"x", 1, {.kind = TK_KIND_TEXT}}, {"y", 2, {.kind = TK_KIND_POINT}}};
+	static TkAttribute parts[] = {{.name = "x",.number = 1,.type = {.kind = TK_KIND_TEXT}}, {.name = "y",.number = 2,.type = {.kind = TK_KIND_POINT}}};
 	static const char *const samples[] = {
 		"", "1", "-", "t", "{a,NULL,\"b\"}", "{{1},{2}}", "(a,\"(1,2)\")", "\"a\"=>\"b\"", "(1,2)", "<(1,2),3>", "[1,2]",
 		"\\x00", "\\x0", "2020-01-01 00:00:00+00", "NaN", "1e400", "infinity", "P1Y", "0101",

@@ -574,13 +574,13 @@ static void
 composites_become_objects(void)
 {
 	TkType		numbers = {.kind = TK_KIND_ARRAY,.delimiter = ',',.element = &(TkType) {.kind = TK_KIND_INTEGER}};
-	TkAttribute point_parts[] = {{"x", 1, {.kind = TK_KIND_FLOAT}}, {"label", 2, {.kind = TK_KIND_TEXT}}};
+	TkAttribute point_parts[] = {{.name = "x",.number = 1,.type = {.kind = TK_KIND_FLOAT}}, {.name = "label",.number = 2,.type = {.kind = TK_KIND_TEXT}}};
 	TkType		point = {.kind = TK_KIND_COMPOSITE,.nattributes = 2,.attributes = point_parts};
 	TkType		points = {.kind = TK_KIND_ARRAY,.delimiter = ',',.element = &point};
-	TkAttribute shape_parts[] = {{"a\"b", 1, {.kind = TK_KIND_BYTEA}}, {"points", 2, points}, {"n", 3, numbers}, {"one", 4, point}};
+	TkAttribute shape_parts[] = {{.name = "a\"b",.number = 1,.type = {.kind = TK_KIND_BYTEA}}, {.name = "points",.number = 2,.type = points}, {.name = "n",.number = 3,.type = numbers}, {.name = "one",.number = 4,.type = point}};
 	TkType		shape = {.kind = TK_KIND_COMPOSITE,.nattributes = 4,.attributes = shape_parts};
 	TkType		shapes = {.kind = TK_KIND_ARRAY,.delimiter = ',',.element = &shape};
-	TkAttribute json_parts[] = {{"j", 1, {.kind = TK_KIND_JSON}}};
+	TkAttribute json_parts[] = {{.name = "j",.number = 1,.type = {.kind = TK_KIND_JSON}}};
 	TkType		holder = {.kind = TK_KIND_COMPOSITE,.nattributes = 1,.attributes = json_parts};
 	TkType		empty = {.kind = TK_KIND_COMPOSITE};
 
@@ -961,7 +961,7 @@ any_bytes_become_json(unsigned seed)
 		char	   *text = malloc(len > 0 ? len : 1);
 		TkType		element = {.kind = kinds[random_u32() % (sizeof(kinds) / sizeof(kinds[0]))]};
 		TkType		array = {.kind = TK_KIND_ARRAY,.typmod = -1,.delimiter = ',',.element = &element};
-		TkAttribute parts[2] = {{"a", 1, element}, {"b", 2, array}};
+		TkAttribute parts[2] = {{.name = "a",.number = 1,.type = element}, {.name = "b",.number = 2,.type = array}};
 		TkType		composite = {.kind = TK_KIND_COMPOSITE,.nattributes = random_u32() % 3,.attributes = parts};
 		int			style = random_u32() % 2 == 0 ? 0 : TK_STYLE_DEBEZIUM;
 		TkValue		value = {TK_VALUE_TEXT, (uint32_t) len, text};
@@ -1696,7 +1696,7 @@ check_schema(TkType type, TkScalars scalars, const char *expected, int line)
 static void
 each_type_has_its_schema(void)
 {
-	TkAttribute parts[] = {{"x", 1, {.kind = TK_KIND_SMALLINT}}, {"y", 2, {.kind = TK_KIND_UUID}}};
+	TkAttribute parts[] = {{.name = "x",.number = 1,.type = {.kind = TK_KIND_SMALLINT}}, {.name = "y",.number = 2,.type = {.kind = TK_KIND_UUID}}};
 	TkType		composite = {.kind = TK_KIND_COMPOSITE,.nattributes = 2,.attributes = parts};
 
 	SAME_SCHEMA(TK_KIND_BOOL, C("boolean", ""));

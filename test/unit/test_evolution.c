@@ -23,13 +23,14 @@
 
 static TkSchemaPool texts;
 static TkEncodeOptions options = {.pipeline = "p",.database = "db",.version = "1"};
+static bool loose = false;
 static const TkEncoder *encoder = &tk_encoder_plain;
 
 /* Returns the schema of the values of these columns.  former: the text that it follows, or NULL. */
 static const char *
 make_schema(TkFormat format, TkColumn *columns, int n, const char *former)
 {
-	TkFormerSchemas schemas = {.format = format,.value = former};
+	TkFormerSchemas schemas = {.format = format,.value = {former, loose}};
 	TkRelation	relation = {
 		.schema = "s",.table = "t",.topic = "p.t",.replica_identity = 'f',.ncolumns = n,.columns = columns,.former = &schemas
 	};
@@ -154,6 +155,20 @@ fields_follow_their_former_ones(void)
 	CHECK_HAS(text, "\"c\":{\"oneOf\":[{\"type\":\"null\"},{\"type\":\"boolean\"}],\"deprecated\":true,");
 }
 
+static void
+a_loose_schema_makes_no_union_of_a_single_type(void)
+{
+	TkColumn	old[] = {
+		{COLUMN(1, "a", INTEGER),.not_null = true,.identity = true}, {COLUMN(2, "b", BOOL),.not_null = true,.identity = true}
+	};
+	TkColumn	new[] = {{COLUMN(1, "a", INTEGER)}};
+
+	loose = true;
+	CHECK_HAS(make_schema(TK_FORMAT_JSON_SCHEMA, new, 1, make_schema(TK_FORMAT_JSON_SCHEMA, old, 2, NULL)),
+			  "{\"a\":{\"description\":\"any value\",\"connect.index\":0},\"b\":{\"type\":\"boolean\",\"deprecated\":true,");
+	loose = false;
+}
+
 /* A restore gives the column after a dropped one its number. */
 static void
 a_renumbered_column_keeps_its_field(void)
@@ -171,10 +186,10 @@ the_layout_of_a_former_schema_does_not_matter(void)
 {
 	TkColumn	columns[] = {{COLUMN(1, "a", TEXT)}};
 	const char *former = "// a comment\nsyntax = \"proto3\";\npackage p.t;\n\nimport \"confluent/meta.proto\";\n\n"
-		"message Value {\n  message Inner { repeated int64 x = 1; }\n"
-		"  optional .confluent.type.Decimal n = 2 [(confluent.field_meta) = {\n    params: [\n      {\n"
-		"        value: \"2;\",\n        key: \"scale\"\n      }\n    ]\n  }];\n"
-		"  optional .p.t.Value.Inner i = 3 [\n deprecated=true\n];\n  map<string,string> m = 4;\n}\n";
+	"message Value {\n  message Inner { repeated int64 x = 1; }\n"
+	"  optional .confluent.type.Decimal n = 2 [(confluent.field_meta) = {\n    params: [\n      {\n"
+	"        value: \"2;\",\n        key: \"scale\"\n      }\n    ]\n  }];\n"
+	"  optional .p.t.Value.Inner i = 3 [\n deprecated=true\n];\n  map<string,string> m = 4;\n}\n";
 	const char *text = make_schema(TK_FORMAT_PROTOBUF, columns, 1, former);
 
 	CHECK_HAS(text, "  optional Decimal n = 2 [deprecated = true];\n  optional Inner i = 3 [deprecated = true];\n"
@@ -233,15 +248,19 @@ a_schema_that_follows_itself_stays_the_same(void)
 			TkColumn	columns[10];
 			TkAttribute attributes[2] = {0};
 			int			n = make_random_columns(columns, attributes);
-			const char *text = make_schema(format, columns, n, former);
-			char	   *damaged = strdup(text);
+			const char *text;
+			char	   *damaged;
 			TkSchema	tree = {0};
 
+			loose = random_u32() % 2;
+			text = make_schema(format, columns, n, former);
+			loose = false;
 			unit_check((format == TK_FORMAT_AVRO ? tk_read_avro_schema : format == TK_FORMAT_PROTOBUF ?
 						tk_read_protobuf_schema : tk_read_json_schema) (&texts, text, &tree), __FILE__, __LINE__, text);
 			unit_check_str(make_schema(format, columns, n, text), text, __FILE__, __LINE__, former ? former : "the first");
 
 			/* The sanitizers watch what becomes of a text that isn't ours. */
+			damaged = strdup(text);
 			damaged[random_u32() % strlen(damaged)] = "\0\"x{}[];1 "[random_u32() % 10];
 			(void) make_schema(format, columns, n, damaged);
 			free(damaged);
@@ -260,6 +279,7 @@ main(void)
 	a_field_that_was_given_out_goes_to_no_other_column();
 	the_widest_table_is_named_within_a_second();
 	fields_follow_their_former_ones();
+	a_loose_schema_makes_no_union_of_a_single_type();
 	a_renumbered_column_keeps_its_field();
 	the_layout_of_a_former_schema_does_not_matter();
 	a_schema_that_follows_itself_stays_the_same();

@@ -17,8 +17,8 @@
 	.type = {.kind = TK_KIND_ARRAY,.typmod = -1,.delimiter = ',',.element = &(TkType) {.kind = TK_KIND_##k,.typmod = -1}}
 
 static TkAttribute address[] = {
-	{"street", 1, {.kind = TK_KIND_TEXT}},
-	{"floors", 3, {.kind = TK_KIND_ARRAY,.delimiter = ',',.element = &(TkType) {.kind = TK_KIND_INTEGER}}}
+	{.name = "street",.number = 1,.type = {.kind = TK_KIND_TEXT}},
+	{.name = "floors",.number = 3,.type = {.kind = TK_KIND_ARRAY,.delimiter = ',',.element = &(TkType) {.kind = TK_KIND_INTEGER}}}
 };
 
 /* The columns 2 and 8 were dropped. */
@@ -332,7 +332,7 @@ static void
 any_text_of_any_type_becomes_a_message(void)
 {
 	static const char characters[] = "\"\\{}(),=>[]<NULL0129.-+eE:xaftn\xC3\xA9\xF0\x9F\x98\x80 ";
-	static TkAttribute parts[] = {{"x", 1, {.kind = TK_KIND_TEXT}}, {"y", 2, {.kind = TK_KIND_POINT}}};
+	static TkAttribute parts[] = {{.name = "x",.number = 1,.type = {.kind = TK_KIND_TEXT}}, {.name = "y",.number = 2,.type = {.kind = TK_KIND_POINT}}};
 	int			bad = 0;
 
 	for (int round = 0; round < FUZZ_ROUNDS; round++)
