@@ -11,7 +11,6 @@
 #include "utils/rel.h"
 
 #include "decode/key.h"
-#include "decode/types.h"
 #include "emit/encoding.h"
 #include "emit/topics.h"
 #include "emit/warn.h"
@@ -20,6 +19,7 @@
 #include "records/mask.h"
 #include "server/children.h"
 #include "server/process.h"
+#include "server/types.h"
 #include "server/relatives.h"
 
 #define ROW_OPERATIONS (TK_OP_INSERT | TK_OP_UPDATE | TK_OP_DELETE)

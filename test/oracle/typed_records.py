@@ -93,21 +93,26 @@ def as_text(value):
     return value.isoformat() if isinstance(value, datetime.date) else str(value)
 
 
-def read(data, part):
+def read(data, topic, part):
     """Returns a key or value as JSON."""
     if data is None or data[0] != 0:
         return data and json.loads(data)
-    if reader == 'own' or part not in schemas:
-        schemas[part] = int.from_bytes(data[1:5], 'big')
-    value = deserializer(schemas[part])(data, SerializationContext(topic, part))
+    if reader == 'own' or (topic, part) not in schemas:
+        schemas[topic, part] = int.from_bytes(data[1:5], 'big')
+    value = deserializer(schemas[topic, part])(data, SerializationContext(topic, part))
     return value if isinstance(value, dict) else fields(value)
 
 
+schemas = {}
+unfinished = set(topics)
+consumer.assign([TopicPartition(topic, 0, 0) for topic in topics])
 with open(file, 'w', encoding='utf-8') as out:
-    for topic in topics:
-        schemas = {}
-        consumer.assign([TopicPartition(topic, 0, 0)])
-        while not (message := consumer.poll()).error():
-            record = [read(message.key(), MessageField.KEY), read(message.value(), MessageField.VALUE)]
-            out.write(f'{topic}\t{json.dumps(record, sort_keys=True, default=as_text)}\n')
+    while unfinished:
+        message = consumer.poll()
+        topic = message.topic()
+        if message.error():
+            unfinished.discard(topic)
+            continue
+        record = [read(message.key(), topic, MessageField.KEY), read(message.value(), topic, MessageField.VALUE)]
+        out.write(f'{topic}\t{json.dumps(record, sort_keys=True, default=as_text)}\n')
 consumer.close()
