@@ -259,7 +259,7 @@ join_at_commit(const TkDefinition *d, Oid relid)
 	MemoryContextSwitchTo(caller);
 }
 
-/* Returns the partition that the command attaches or detaches in a single transaction. */
+/* Returns the partition or child that the command attaches or detaches in a single transaction. */
 static List *
 find_partitions(const AlterTableStmt * stmt)
 {
@@ -273,6 +273,8 @@ find_partitions(const AlterTableStmt * stmt)
 
 		if ((command->subtype == AT_AttachPartition || command->subtype == AT_DetachPartition) && !partition->concurrent)
 			result = lappend_oid(result, RangeVarGetRelid(partition->name, NoLock, true));
+		else if (command->subtype == AT_AddInherit || command->subtype == AT_DropInherit)
+			result = lappend_oid(result, RangeVarGetRelid(stmt->relation, NoLock, true));
 	}
 	return result;
 }

@@ -1,0 +1,78 @@
+# New options, and tables that leave and return, can let a topic differ from its table. Each such call gets a warning.
+use strict;
+use warnings;
+
+use Swaps qw(warnings_of kinds_of);
+use Test::More;
+use TransactionalKafka;
+
+my $node = new_node('main');
+my @tables = qw(moved rekeyed same hashed filtered narrowed inserts returned shared plain);
+
+create_server($node);
+query($node, "CREATE USER MAPPING FOR PUBLIC SERVER kafka OPTIONS (mask_key '" . 'k' x 32 . "')");
+query($node, join '', map { "CREATE TABLE $_ (id int PRIMARY KEY, n int); INSERT INTO $_ VALUES (1, 1);" } @tables);
+query($node, <<'SQL');
+CREATE TABLE vacant (id int PRIMARY KEY, n int);
+CREATE TABLE newcomer (id int PRIMARY KEY, n int);
+ALTER TABLE rekeyed REPLICA IDENTITY FULL;
+CREATE PUBLICATION mine FOR TABLE returned, filtered, same;
+SQL
+create_pipeline(
+	$node, 'redefined',
+	tables  => [ @tables, 'vacant' ],
+	options => { tables => { inserts => { operations => 'insert' }, shared => { topic => 'redefined.shared' } } });
+create_pipeline($node, 'republished', publication => 'mine');
+await_snapshots($node, $_) foreach qw(redefined republished);
+
+# Checks the kinds that the call leaves in kafka.warnings, and that it gives a WARNING for each.
+sub leaves
+{
+	my ($pipeline, $table, $sql, $kinds, $name) = @_;
+	my @said = split /\n/, warnings_of($node, $sql);
+
+	is(kinds_of($node, $pipeline, $table) . ', ' . @said, "$kinds, " . (() = $kinds =~ /\w+/g), $name);
+	return;
+}
+
+sub set_leaves
+{
+	my ($table, $options, $kinds, $name) = @_;
+
+	return leaves('redefined', $table, "SELECT kafka.set_table('redefined', '$table', '$options')", $kinds, $name);
+}
+
+# No snapshot settles a warning before the test has seen it.
+query($node, q(CALL kafka.pause('redefined')));
+set_leaves('moved', '{"topic": "redefined.other"}', 'rows_missing', 'a new topic lacks the rows');
+set_leaves('vacant', '{"topic": "redefined.vacant"}', '', '... unless there are none');
+set_leaves('same', '{"topic": "redefined.public.same", "key": ["id"]}', '', 'options that say the same change nothing');
+set_leaves('rekeyed', '{"key": ["id", "n"]}', 'redefined', 'a new key leaves the old ones');
+set_leaves('hashed', '{"mask": {"id": "hash"}}', 'redefined', '... so does a hash of the key');
+set_leaves('inserts', '{"operations": null}', 'redefined rows_missing', 'more operations lack the earlier changes');
+SKIP:
+{
+	skip 'columns and where need PostgreSQL 15', 5 if $node->pg_version < 15;
+	set_leaves('filtered', '{"where": "id > 1"}', 'redefined', 'a filter leaves the rows that do not pass it');
+	set_leaves('filtered', '{"topic": "redefined.filtered"}', 'rows_missing', '... which a new topic settles');
+	set_leaves('narrowed', '{"columns": ["id"]}', 'rows_missing', 'other columns hold only for later records');
+	my $again = 'BEGIN; ALTER PUBLICATION mine DROP TABLE %s; ALTER PUBLICATION mine ADD TABLE %s; COMMIT';
+	leaves('republished', 'same', sprintf($again, 'same', 'same'), '', 'a table that leaves and returns at once was not away');
+	leaves('republished', 'filtered', sprintf($again, 'filtered', 'filtered WHERE (id > 1)'), 'redefined',
+		'... but a new filter leaves rows');
+}
+leaves('redefined', 'returned',
+	q(SELECT kafka.remove_table('redefined', 'returned'); SELECT kafka.add_table('redefined', 'returned')),
+	'replaced', 'a table that was removed may have lost rows');
+leaves('republished', 'returned', 'ALTER PUBLICATION mine DROP TABLE returned; ALTER PUBLICATION mine ADD TABLE returned',
+	'replaced', '... also if it has left a publication');
+leaves('redefined', 'newcomer', q(SELECT kafka.add_table('redefined', 'newcomer', '{"topic": "redefined.shared"}')),
+	'', 'a topic that tables share on purpose is no warning');
+query($node, q(SELECT kafka.alter_pipeline('redefined', '{"operations": "insert,update"}')));
+like(warnings_of($node, q(SELECT kafka.alter_pipeline('redefined', '{"operations": null}'))),
+	qr/table public.plain has its deletes sent from now on/, 'the operations of the pipeline count too');
+
+query($node, q(SELECT kafka.resync('redefined', 'moved'); CALL kafka.resume('redefined')));
+ok(wait_until(sub { kinds_of($node, 'redefined', 'moved') !~ /rows_missing/ }, 'the resync'), 'a resync brings the missing rows');
+
+done_testing();
