@@ -2,8 +2,8 @@
  * as_parent.c
  *	  Turns the change of a child into a change of its parent: see as_parent.h.
  *
- * pgoutput does this itself for partitions, but knows nothing of the option "children".  With the parent's tuples it applies
- * the parent's row filter and column list.
+ * pgoutput does this itself for partitions, but knows nothing of the option "children".  With the parent's tuples it
+ * applies the parent's row filter and column list.
  */
 #include "postgres.h"
 
@@ -17,7 +17,7 @@
 
 /* The tuple is always formed anew, because the two tables may have different values for columns that it lacks. */
 static HeapTuple
-convert_tuple(HeapTuple tuple, TupleDesc child, TupleDesc parent, const AttrMap *map)
+convert_tuple(HeapTuple tuple, TupleDesc child, TupleDesc parent, const AttrMap * map)
 {
 	Datum	   *values;
 	bool	   *nulls;
@@ -45,7 +45,7 @@ tk_convert_to_parent(TkTuples *tuples)
 	Relation	child = tuples->relation;
 	const TkTable *table = tk_get_table(child, tk_operation_bit(tuples->operation));
 	Relation	parent;
-	const AttrMap *map;
+	const		AttrMap *map;
 
 	if (child->rd_rel->relispartition || table->relation == NULL || table->relation->relid == table->relid)
 		return TK_NO_CHILD;

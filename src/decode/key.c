@@ -14,13 +14,10 @@
 #include "emit/encoding.h"
 #include "emit/topics.h"
 #include "emit/warn.h"
-#include "protocol/pipeline.h"
 #include "records/key_loss.h"
 #include "records/mask.h"
-#include "server/children.h"
 #include "server/process.h"
 #include "server/types.h"
-#include "server/relatives.h"
 
 #define ROW_OPERATIONS (TK_OP_INSERT | TK_OP_UPDATE | TK_OP_DELETE)
 
@@ -173,11 +170,6 @@ tk_find_key_risks(const TkRelation *relation, Relation root, Relation leaf, int 
 	if (key == NIL)
 		return NULL;
 	risks.uniqueness = tk_key_uniqueness(root, leaf, key);
-
-	/* A parent's own row may have the key of a child's. */
-	if (tk_may_have_children(RelationGetRelid(leaf)) &&
-		tk_sends_children(tk_pipeline->definition->pipeline_id, RelationGetRelid(leaf)))
-		risks.uniqueness = Min(risks.uniqueness, TK_UNIQUE_IN_LEAF);
 
 	/* The parent's index doesn't cover its children. */
 	if (entry != NULL && entry->children && root->rd_rel->relkind == RELKIND_RELATION)

@@ -2,8 +2,8 @@
  * dated_options.c
  *	  Options of tables at the time of a change: see dated_options.h.
  *
- * kafka.pipeline_table is marked as a catalog, and whoever changes a table's options invalidates it (tk_masks_change()).
- * The index isn't used, because decoding can't follow it into a new file.
+ * kafka.pipeline_table is marked as a catalog, and whoever changes a table's options invalidates it
+ * (tk_masks_change()).  The index isn't used, because decoding can't follow it into a new file.
  */
 #include "postgres.h"
 

@@ -29,7 +29,7 @@ tk_join_patterns(const List *patterns)
 }
 
 static bool
-execute(text *expression, char *name)
+execute(text * expression, char *name)
 {
 	return RE_compile_and_execute(expression, name, (int) strlen(name), REG_ADVANCED | REG_ICASE, C_COLLATION_OID, 0,
 								  NULL);
@@ -88,7 +88,7 @@ tk_check_patterns(const List *patterns, const char *option, const char *what)
 }
 
 bool
-tk_name_matches(text *expression, const char *schema, const char *table)
+tk_name_matches(text * expression, const char *schema, const char *table)
 {
 	char		name[2 * NAMEDATALEN];
 
@@ -99,7 +99,7 @@ tk_name_matches(text *expression, const char *schema, const char *table)
 }
 
 bool
-tk_table_matches(text *expression, Oid relid)
+tk_table_matches(text * expression, Oid relid)
 {
 	char	   *table = expression != NULL ? get_rel_name(relid) : NULL;
 	char	   *schema = table != NULL ? get_namespace_name(get_rel_namespace(relid)) : NULL;

@@ -20,7 +20,7 @@ typedef struct TkPatterns
 } TkPatterns;
 
 /* Returns one expression that matches what any of these (char *) does. */
-extern text *tk_join_patterns(const List *patterns);
+extern text * tk_join_patterns(const List *patterns);
 
 /* Raises an error if one of them is invalid.  option, what: for the message. */
 extern void tk_check_patterns(const List *patterns, const char *option, const char *what);
@@ -32,8 +32,8 @@ tk_has_patterns(const TkPatterns *patterns)
 }
 
 /* Does the expression match?  NULL matches nothing. */
-extern bool tk_name_matches(text *expression, const char *schema, const char *table);
-extern bool tk_table_matches(text *expression, Oid relid);
+extern bool tk_name_matches(text * expression, const char *schema, const char *table);
+extern bool tk_table_matches(text * expression, Oid relid);
 
 /* Does the table pass both options?  Without "include" all tables pass that one. */
 extern bool tk_selects_name(const TkPatterns *patterns, const char *schema, const char *table);

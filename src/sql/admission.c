@@ -2,9 +2,9 @@
  * admission.c
  *	  Lets a table join or leave a pipeline by itself: see admission.h.
  *
- * A table joins by the steps of add_table(), in the transaction that has given it its name.  So the stream has all that is
- * written under this name, and the masks commit together with it.  The steps run in a subtransaction, because a table that
- * doesn't fit must not make the application's DDL fail.
+ * A table joins by the steps of add_table(), in the transaction that has given it its name.  So the stream has all that
+ * is written under this name, and the masks commit together with it.  The steps run in a subtransaction, because a
+ * table that doesn't fit must not make the application's DDL fail.
  */
 #include "postgres.h"
 

@@ -2,8 +2,8 @@
  * admission.h
  *	  Lets a table join or leave a pipeline without a call of add_table() or remove_table().
  *
- * The pipeline's owner has asked for that in advance, by an option.  So it is the owner's rights that count, and not those
- * of the role that has changed the table.  All functions need SPI, in a privileged section.
+ * The pipeline's owner has asked for that in advance, by an option.  So it is the owner's rights that count, and not
+ * those of the role that has changed the table.  All functions need SPI, in a privileged section.
  */
 #ifndef TK_ADMISSION_H
 #define TK_ADMISSION_H

@@ -2,8 +2,9 @@
  * matching.c
  *	  Makes a pipeline's tables agree with its patterns: see matching.h.
  *
- * Nothing marks a table as one that has joined by a pattern.  A table leaves if the patterns wanted it before a change and
- * don't afterwards, or if it is excluded.  So one that add_table() has added stays, whatever "include" says of others.
+ * Nothing marks a table as one that has joined by a pattern.  A table leaves if the patterns wanted it before a change
+ * and don't afterwards, or if it is excluded.  So one that add_table() has added stays, whatever "include" says of
+ * others.
  */
 #include "postgres.h"
 
@@ -53,9 +54,11 @@ join_by_pattern(const TkDefinition *d, TkJoin *join)
 	if (vacated != NULL && tk_hides_anything(vacated))
 	{
 		tk_warn_not_sent(d, join->relid,
-						 psprintf("table %s " BY_PATTERN ", but is not sent: the table that had its name hid columns or rows",
+						 psprintf("table %s " BY_PATTERN ", but is not sent: "
+								  "the table that had its name hid columns or rows",
 								  table),
-						 psprintf("SELECT kafka.add_table(%s, %s, options), or set the pipeline's option follow to \"name\".",
+						 psprintf("SELECT kafka.add_table(%s, %s, options), "
+								  "or set the pipeline's option follow to \"name\".",
 								  quote_literal_cstr(d->name), quote_literal_cstr(table)));
 		return false;
 	}

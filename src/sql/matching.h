@@ -2,9 +2,9 @@
  * matching.h
  *	  Makes a pipeline's tables agree with its options "include" and "exclude".
  *
- * With a user's publication the patterns only filter it (server/patterns.h), and a table that comes to pass them needs its
- * copy.  Otherwise they decide which tables the pipeline's own publications get.  Unless a function says otherwise, it
- * needs SPI, in a privileged section.
+ * With a user's publication the patterns only filter it (server/patterns.h), and a table that comes to pass them needs
+ * its copy.  Otherwise they decide which tables the pipeline's own publications get.  Unless a function says otherwise,
+ * it needs SPI, in a privileged section.
  */
 #ifndef TK_MATCHING_H
 #define TK_MATCHING_H
@@ -15,8 +15,9 @@
 #include "sql/touched.h"
 
 /*
- * Whoever sets patterns doesn't see the tables of open transactions, and these don't see the patterns.  So DDL takes this
- * lock shared before it reads the definitions, and the other side exclusively before it lists the tables.  Needs no SPI.
+ * Whoever sets patterns doesn't see the tables of open transactions, and these don't see the patterns.  So DDL takes
+ * this lock shared before it reads the definitions, and the other side exclusively before it lists the tables.  Needs
+ * no SPI.
  */
 extern void tk_lock_table_names(bool exclusive);
 

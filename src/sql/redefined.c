@@ -2,8 +2,8 @@
  * redefined.c
  *	  Warns when a change of the definition lets a topic differ from its table: see redefined.h.
  *
- * A new definition holds for later records only.  A snapshot can bring the rows and values that the topic then lacks, but
- * doesn't delete the keys that it has too many.
+ * A new definition holds for later records only.  A snapshot can bring the rows and values that the topic then lacks,
+ * but doesn't delete the keys that it has too many.
  */
 #include "postgres.h"
 
@@ -46,7 +46,8 @@ find_topic(const TkDefinition *d, Oid relid, const TkTableEntry *entry)
 	char		topic[TK_TOPIC_MAX + 1];
 
 	if (schema == NULL || (entry != NULL && entry->outbox) ||
-		tk_route_topic(d->name, tk_to_utf8(schema), tk_to_utf8(name), entry ? entry->settings.topic : NULL, topic) != NULL)
+		tk_route_topic(d->name, tk_to_utf8(schema), tk_to_utf8(name), entry ? entry->settings.topic : NULL,
+					   topic) != NULL)
 		return pstrdup("");
 	return pstrdup(topic);
 }
@@ -91,7 +92,8 @@ tk_warn_of_used_topic(const TkDefinition *d, Oid relid)
 
 	if (table != NULL && (table->operations & TK_OP_DELETE) != 0 &&
 		is_written(d, relid, find_topic(d, relid, table->entry), false))
-		warn(table, TK_WARNING_REPLACED, "gets a topic that has records already, perhaps with keys that the table lacks");
+		warn(table, TK_WARNING_REPLACED,
+			 "gets a topic that has records already, perhaps with keys that the table lacks");
 }
 
 /* Has the table rows, and is it too late for its first snapshot to send them by the new definition? */
@@ -162,7 +164,8 @@ warn_of_operations(const TkSentTable *table, int before)
 	if ((gained & TK_OP_DELETE) != 0 && is_written(table->d, table->relid, topic, true))
 		warn(table, TK_WARNING_REDEFINED, "has its deletes sent from now on, but its topic lacks the earlier ones");
 	if ((gained & (TK_OP_INSERT | TK_OP_UPDATE)) != 0 && has_settled_rows(table, NULL))
-		warn(table, TK_WARNING_ROWS_MISSING, "has more operations sent from now on, but its topic lacks the earlier changes");
+		warn(table, TK_WARNING_ROWS_MISSING,
+			 "has more operations sent from now on, but its topic lacks the earlier changes");
 }
 
 static void
@@ -199,7 +202,8 @@ tk_warn_of_new_options(const TkDefinition *d, Oid relid, Jsonb *before)
 		warn(table, TK_WARNING_REDEFINED, "is sent without its children from now on, but their rows stay in its topic");
 	if (((old->where != NULL && !same_text(old->where, new->where)) || !same_columns(old, new)) &&
 		has_settled_rows(table, NULL))
-		warn(table, TK_WARNING_ROWS_MISSING, "has other columns or rows sent from now on, but its topic keeps what it has");
+		warn(table, TK_WARNING_ROWS_MISSING,
+			 "has other columns or rows sent from now on, but its topic keeps what it has");
 	warn_of_operations(table, tk_table_operations(old, table->options->operations));
 }
 

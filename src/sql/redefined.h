@@ -13,7 +13,9 @@
 
 #include "server/catalog.h"
 
-/* The table has just got its topic.  If the pipeline has written there before, nobody has seen the deletes in between. */
+/*
+ * The table has just got its topic.  If the pipeline has written there before, nobody has seen the deletes in between.
+ */
 extern void tk_warn_of_used_topic(const TkDefinition *d, Oid relid);
 
 /* set_table() has replaced these options of the table.  To be called before it lets the table's copy begin again. */

@@ -2,8 +2,8 @@
  * review_children.c
  *	  Finds tables whose rows lie in others: parents by INHERITS, and the hypertables of TimescaleDB.
  *
- * A query on a parent returns the rows of its children too, but a publication of the parent has only its own.  A hypertable
- * is such a parent without any rows of its own, so it is reported before it has its first chunk.
+ * A query on a parent returns the rows of its children too, but a publication of the parent has only its own.  A
+ * hypertable is such a parent without any rows of its own, so it is reported before it has its first chunk.
  */
 #include "postgres.h"
 
@@ -27,7 +27,10 @@
 #include "server/pg_compat.h"
 #include "sql/review.h"
 
-/* How TimescaleDB says that a hypertable may be compressed: by its column compression_state, or later by a bit of status */
+/*
+ * How TimescaleDB says that a hypertable may be compressed: by its column compression_state, or later by a bit of
+ * status
+ */
 #define COMPRESSION_STATE_ENABLED 1
 #define STATUS_COMPRESSION 4
 
@@ -38,7 +41,10 @@ typedef enum Hypertable
 	COMPRESSED_HYPERTABLE
 } Hypertable;
 
-/* Returns TimescaleDB's list of hypertables, or Invalid.  A table of this name that isn't the extension's doesn't count. */
+/*
+ * Returns TimescaleDB's list of hypertables, or Invalid.  A table of this name that isn't the extension's doesn't
+ * count.
+ */
 static Oid
 find_hypertable_catalog(void)
 {
@@ -113,7 +119,8 @@ add_unsent(TkReview *review, const char *reason)
 	const TkSentTable *table = review->table;
 
 	tk_add_finding(review, TK_WARNING_CHILDREN_NOT_SENT, reason,
-				   table->entry->children ? "Its other parent has the option children too. Take that off, or NO INHERIT." :
+				   table->entry->children ?
+				   "Its other parent has the option children too. Take that off, or NO INHERIT." :
 				   psprintf("SELECT kafka.set_table(%s, %s, '{\"children\": true}') sends them to its topic.",
 							quote_literal_cstr(table->d->name), quote_literal_cstr(tk_qualified_name(table->relid))));
 }
@@ -135,7 +142,8 @@ logs_filtered_columns(const TkReview *review)
 		char	   *name = get_attname(parent, (AttrNumber) (i + FirstLowInvalidHeapAttributeNumber), true);
 
 		if (name != NULL &&
-			!bms_is_member(get_attnum(RelationGetRelid(review->member), name) - FirstLowInvalidHeapAttributeNumber, identity))
+			!bms_is_member(get_attnum(RelationGetRelid(review->member), name) - FirstLowInvalidHeapAttributeNumber,
+						   identity))
 			return false;
 	}
 	return true;
@@ -149,8 +157,8 @@ review_identity(TkReview *review)
 	const char *name = tk_qualified_name(RelationGetRelid(child));
 	const char *problem = NULL;
 
-	if ((review->table->operations & (TK_OP_UPDATE | TK_OP_DELETE)) == 0 || child->rd_rel->relkind != RELKIND_RELATION ||
-		child->rd_rel->relreplident == REPLICA_IDENTITY_FULL)
+	if ((review->table->operations & (TK_OP_UPDATE | TK_OP_DELETE)) == 0 ||
+		child->rd_rel->relkind != RELKIND_RELATION || child->rd_rel->relreplident == REPLICA_IDENTITY_FULL)
 		return;
 	if (!OidIsValid(RelationGetReplicaIndex(child)))
 		problem = "has no replica identity";
@@ -160,7 +168,8 @@ review_identity(TkReview *review)
 		tk_add_finding(review, TK_WARNING_CHILD_IDENTITY,
 					   psprintf("%s %s, so its deletes don't reach the topic of table %s", name, problem,
 								tk_qualified_name(review->table->relid)),
-					   psprintf("Give it the primary key of its parent, or use ALTER TABLE %s REPLICA IDENTITY FULL.", name));
+					   psprintf("Give it the primary key of its parent, or use ALTER TABLE %s REPLICA IDENTITY FULL.",
+								name));
 }
 
 /* A child that has a topic of its own is what the user has asked for, unless it is a chunk. */
@@ -179,14 +188,16 @@ tk_review_children(TkReview *review)
 									tk_qualified_name(table->relid)));
 	else if (hypertable == COMPRESSED_HYPERTABLE)
 		tk_add_finding(review, TK_WARNING_COMPRESSED_CHUNKS,
-					   psprintf("hypertable %s may have compressed chunks, whose rows are not copied, and can change without events",
+					   psprintf("hypertable %s may have compressed chunks, whose rows are not copied, "
+								"and can change without events",
 								tk_qualified_name(table->relid)),
 					   "Decompress them before a snapshot, and before you update or delete their rows.");
 	if (member == table->relid)
 		return;
 	if (tk_sends_rows_of(table, member))
 		review_identity(review);
-	else if (!tk_oid_set_has(table->planned, member) && (table->entry->children || !tk_publishes_leaf(table->d, member)))
+	else if (!tk_oid_set_has(table->planned, member) &&
+			 (table->entry->children || !tk_publishes_leaf(table->d, member)))
 		add_unsent(review, psprintf("the rows of %s, which inherits from table %s, are not sent with it",
 									tk_qualified_name(member), tk_qualified_name(table->relid)));
 }

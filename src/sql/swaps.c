@@ -2,10 +2,10 @@
  * swaps.c
  *	  Follows the names of a pipeline's tables: see swaps.h.
  *
- * Publications know a table by its OID, and consumers by its name.  Every kind of swap consists of two steps, which may lie
- * in different transactions: a sent table gives up its name (DROP, RENAME, SET SCHEMA, or RENAME of its schema), and later
- * some table has it (CREATE, or the same commands).  The first step stores the name with the table's options (vacated.h).
- * The second one warns, or with the option follow hands these options over.
+ * Publications know a table by its OID, and consumers by its name.  Every kind of swap consists of two steps, which may
+ * lie in different transactions: a sent table gives up its name (DROP, RENAME, SET SCHEMA, or RENAME of its schema),
+ * and later some table has it (CREATE, or the same commands).  The first step stores the name with the table's options
+ * (vacated.h).  The second one warns, or with the option follow hands these options over.
  */
 #include "postgres.h"
 
@@ -66,7 +66,8 @@ sends_deletes(const Pipeline *p, Jsonb *options)
 static bool
 was_named_by(const TkTouched *table, Oid publication)
 {
-	return table->dropped ? list_member_oid(table->named_by, publication) : tk_is_published_by(table->relid, publication);
+	return table->dropped ? list_member_oid(table->named_by, publication) :
+		tk_is_published_by(table->relid, publication);
 }
 
 static bool
@@ -76,7 +77,8 @@ was_child(const TkDefinition *d, const TkTouched *table)
 
 	foreach(lc, table->parents)
 	{
-		if (tk_sends_children(d->pipeline_id, lfirst_oid(lc)) || OidIsValid(tk_sending_parent(d->pipeline_id, lfirst_oid(lc))))
+		if (tk_sends_children(d->pipeline_id, lfirst_oid(lc)) ||
+			OidIsValid(tk_sending_parent(d->pipeline_id, lfirst_oid(lc))))
 			return true;
 	}
 	return OidIsValid(tk_sending_parent(d->pipeline_id, table->relid));
@@ -106,14 +108,16 @@ was_sent(const TkDefinition *d, const TkTouched *table)
 	if (table->partition)
 		return !table->dropped && tk_publishes_table(d, table->relid);
 	return publication->alltables ||
-		list_member_oid(table->dropped ? table->schema_in : tk_schema_publications(table->schema_oid), publication->oid);
+		list_member_oid(table->dropped ? table->schema_in : tk_schema_publications(table->schema_oid),
+						publication->oid);
 }
 
 /* A table that isn't sent itself may have masks for its partitions, or be waiting for ALTER PUBLICATION. */
 static bool
 has_options_to_leave(const TkDefinition *d, const TkTouched *table)
 {
-	const TkTableEntry *entry = d->publication != NULL && !table->partition ? tk_load_table_entry(d, table->relid) : NULL;
+	const TkTableEntry *entry = d->publication != NULL && !table->partition ?
+	tk_load_table_entry(d, table->relid) : NULL;
 
 	return entry != NULL && tk_has_option(entry->options, "mask");
 }
@@ -206,7 +210,8 @@ warn_of_replacement(const Pipeline *p, Oid relid, const TkVacated *vacated, bool
 							  lost ? " without getting its options" : "",
 							  keys ? ", and the topic may have keys that it lacks" : "");
 	if (lost)
-		warning.hint = "Set them with kafka.set_table(). With the pipeline's option \"follow\": \"name\" that happens by itself.";
+		warning.hint = "Set them with kafka.set_table(). "
+			"With the pipeline's option \"follow\": \"name\" that happens by itself.";
 	tk_warn(p->d, &warning);
 }
 
@@ -218,7 +223,8 @@ warn_of_stranger(const TkDefinition *d, Oid relid)
 	tk_warn_not_sent(d, relid, psprintf("table %s " BY_NAME ", but is not sent", table),
 					 d->publication != NULL ?
 					 psprintf("Use ALTER PUBLICATION %s ADD TABLE %s.", quote_identifier(d->publication), table) :
-					 psprintf("SELECT kafka.add_table(%s, %s, options), or set the pipeline's option follow to \"name\".",
+					 psprintf("SELECT kafka.add_table(%s, %s, options), "
+							  "or set the pipeline's option follow to \"name\".",
 							  quote_literal_cstr(d->name), quote_literal_cstr(table)));
 }
 
@@ -275,11 +281,12 @@ take_over(const Pipeline *p, Oid relid, const TkVacated *vacated, bool created)
 	tk_occupy_name(d, relid);
 	if (refusal == NULL)
 		ereport(NOTICE,
-				(errmsg("table %s takes the place of its predecessor in pipeline \"%s\"", tk_qualified_name(relid), d->name)));
+				(errmsg("table %s takes the place of its predecessor in pipeline \"%s\"",
+						tk_qualified_name(relid), d->name)));
 	else
 		ereport(WARNING,
-				(errmsg("table %s gets only the masks of its predecessor in pipeline \"%s\": %s", tk_qualified_name(relid),
-						d->name, refusal->message)));
+				(errmsg("table %s gets only the masks of its predecessor in pipeline \"%s\": %s",
+						tk_qualified_name(relid), d->name, refusal->message)));
 	warn_of_replacement(p, relid, vacated, refusal != NULL);
 	if (!created && (!join.copy || refusal != NULL))
 		tk_copy_attached(d, relid);
@@ -315,7 +322,8 @@ follow_arrival(const Pipeline *p, const TkTouched *table)
 
 		tk_occupy_name(d, relid);
 		warn_of_replacement(p, relid, vacated,
-							JB_ROOT_COUNT(vacated->options) > 0 && (entry == NULL || JB_ROOT_COUNT(entry->options) == 0));
+							JB_ROOT_COUNT(vacated->options) > 0 &&
+							(entry == NULL || JB_ROOT_COUNT(entry->options) == 0));
 	}
 	else if (joined)
 		tk_warn_of_used_topic(d, relid);
@@ -409,7 +417,7 @@ void
 tk_prepare_to_follow(const Node *stmt)
 {
 	tk_follow_tables();
-	if ((IsA(stmt, AlterTableStmt) || IsA(stmt, RenameStmt) || IsA(stmt, AlterObjectSchemaStmt)) && !RecoveryInProgress() &&
-		OidIsValid(tk_catalog_oid()))
+	if ((IsA(stmt, AlterTableStmt) || IsA(stmt, RenameStmt) || IsA(stmt, AlterObjectSchemaStmt)) &&
+		!RecoveryInProgress() && OidIsValid(tk_catalog_oid()))
 		tk_lock_table_names(false);
 }

@@ -12,15 +12,17 @@
 #include "server/catalog.h"
 
 /*
- * Lets the pipelines react to the tables that the transaction has created, altered or dropped since the last call.  To be
- * called after each utility command, and before the transaction ends.
+ * Lets the pipelines react to the tables that the transaction has created, altered or dropped since the last call.  To
+ * be called after each utility command, and before the transaction ends.
  */
 extern void tk_follow_tables(void);
 
 /* To be called before a utility command. */
 extern void tk_prepare_to_follow(const Node *stmt);
 
-/* The option follow was set: tables that wait under a vacated name take it over.  Needs SPI, in a privileged section. */
+/*
+ * The option follow was set: tables that wait under a vacated name take it over.  Needs SPI, in a privileged section.
+ */
 extern void tk_follow_waiting_tables(const TkDefinition *d);
 
 #endif							/* TK_SWAPS_H */

@@ -2,8 +2,9 @@
  * touched.c
  *	  Notes which tables the transaction has created, altered or dropped: see touched.h.
  *
- * PostgreSQL calls the hook before a change becomes visible to its own transaction, so the catalog caches still have the
- * old name.  Notes of a command that has failed do no harm, because they are compared with the catalog when they are used.
+ * PostgreSQL calls the hook before a change becomes visible to its own transaction, so the catalog caches still have
+ * the old name.  Notes of a command that has failed do no harm, because they are compared with the catalog when they
+ * are used.
  */
 #include "postgres.h"
 

@@ -2,9 +2,10 @@
  * vacated.c
  *	  The table kafka.vacated_name: see vacated.h.
  *
- * A migration may drop a table in one transaction and bring its successor in another, and kafka.pipeline_table forgets a
- * dropped table soon.  The application's DDL writes here, so the table has no key, and statements see what has committed
- * whatever the isolation level is.  PostgreSQL lets only one open transaction at a time give up or take a name.
+ * A migration may drop a table in one transaction and bring its successor in another, and kafka.pipeline_table forgets
+ * a dropped table soon.  The application's DDL writes here, so the table has no key, and statements see what has
+ * committed whatever the isolation level is.  PostgreSQL lets only one open transaction at a time give up or take a
+ * name.
  */
 #include "postgres.h"
 
@@ -169,7 +170,8 @@ void
 tk_forget_old_names(const TkDefinition *d)
 {
 	static TkStatement forget = {
-		"DELETE FROM kafka.vacated_name WHERE " UNLOCKED("since < pg_catalog.now() - interval '30 days' AND options = '{}'"),
+		"DELETE FROM kafka.vacated_name WHERE "
+		UNLOCKED("since < pg_catalog.now() - interval '30 days' AND options = '{}'"),
 		1, {INT4OID}, NULL
 	};
 	Datum		value = Int32GetDatum(d->pipeline_id);

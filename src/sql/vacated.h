@@ -13,7 +13,8 @@
 
 typedef struct TkVacated
 {
-	Oid			relid;			/* the table that had the name; it may be gone.  Invalid: it has taken over another. */
+	Oid			relid;			/* the table that had the name; it may be gone.  Invalid: it has taken over
+								 * another. */
 	Jsonb	   *options;		/* its options then, with the masks of the tables above and below it */
 	List	   *columns;		/* of char *: its columns then */
 	bool		had_rows;

@@ -80,7 +80,8 @@ tk_check_children(const TkDefinition *d, Oid relid, const TkTableOptions *table)
 	if (table->children && (get_rel_relkind(relid) != RELKIND_RELATION || get_rel_relispartition(relid)))
 		ereport(ERROR,
 				(errcode(ERRCODE_WRONG_OBJECT_TYPE),
-				 errmsg("option \"children\" of table %s of pipeline \"%s\" can't be set", tk_qualified_name(relid), d->name),
+				 errmsg("option \"children\" of table %s of pipeline \"%s\" can't be set",
+						tk_qualified_name(relid), d->name),
 				 errdetail("It is for tables that others inherit from. Partitions are sent without it.")));
 }
 
