@@ -121,6 +121,45 @@ foreach my $round (1, -1)
 	$session->{run}->finish;
 	is($session->{errors}, '', 'a workload while the workers end');
 }
+
+#
+# An UPDATE leaves TOASTed values of all kinds alone, in columns that may be null and in columns that may not. The types of
+# PostGIS and pgvector are known by their names, so a text type stands in for them.
+#
+my %toasted = (
+	floats => [ 'float8[]', 'array_fill(1.5, ARRAY[500])' ],
+	flags  => [ 'bool[]', 'array_fill(true, ARRAY[3000])' ],
+	texts  => [ 'text[]', q(array_fill('a'::text, ARRAY[500])) ],
+	days   => [ 'date[]', 'array_fill(current_date, ARRAY[800])' ],
+	bin    => [ 'bytea', q(repeat('a', 3000)::bytea) ],
+	bits   => [ 'varbit', q(repeat('1', 30000)::varbit) ],
+	number => [ 'numeric', q(repeat('1', 6000)::numeric) ],
+	h      => [ 'hstore', q(hstore('k', repeat('a', 3000))) ],
+	pair   => [ 'con_pair', q(ROW(1, repeat('a', 3000))::con_pair) ],
+	shape  => [ 'polygon', q(polygon(200, '<(0,0),1>')) ],
+	map { $_ => [ $_, qq(repeat('0', 3000)::text::$_) ] } qw(geometry geography vector));
+my @toasted = sort keys %toasted;
+query($node, <<"SQL") foreach qw(geometry geography vector);
+SET client_min_messages = warning;
+CREATE TYPE $_;
+CREATE FUNCTION ${_}_in(cstring) RETURNS $_ LANGUAGE internal IMMUTABLE STRICT AS 'textin';
+CREATE FUNCTION ${_}_out($_) RETURNS cstring LANGUAGE internal IMMUTABLE STRICT AS 'textout';
+CREATE TYPE $_ (INPUT = ${_}_in, OUTPUT = ${_}_out, LIKE = text);
+SQL
+foreach my $case ([ con_nullable => 'NULL' ], [ con_required => 'NOT NULL' ])
+{
+	my ($table, $null) = @$case;
+
+	query($node, "CREATE TABLE $table (id int PRIMARY KEY, n int, " . join(', ', map { "$_ $toasted{$_}[0] $null" } @toasted) . ');'
+		  . "ALTER TABLE $table " . join(', ', map { "ALTER $_ SET STORAGE EXTERNAL" } @toasted) . ';'
+		  . "INSERT INTO $table VALUES (1, 1, " . join(', ', map { $toasted{$_}[1] } @toasted) . ')');
+}
+my %placeholders = (con_left => { schemas => \1 }, con_left_debezium => { schemas => \1, scalars => 'debezium' },
+	con_left_avro => { format => 'avro', scalars => 'debezium' });
+create_pipeline($node, $_, tables => [ 'con_nullable', 'con_required' ], options => { snapshot => 'none', %{ $placeholders{$_} } })
+  foreach sort keys %placeholders;
+query($node, 'UPDATE con_nullable SET n = 2; UPDATE con_required SET n = 2');
+
 is(query($node, q(SELECT kafka.wait_for(timeout => '120s'))), 't', 'all in Kafka') or die 'not in Kafka';
 
 #
@@ -140,9 +179,11 @@ my @consumers = (
 	map({ [ 'connect', "con_debezium.public.$_", 'json', '-' ] } @tables),
 	map({ [ 'connect', "con_schemas.public.$_", 'json', '-' ] } @tables),
 	map({ [ 'plain', "con_plain.public.$_", '-', '-' ] } @tables));
+my @left = map { ('connect', $_, /avro/ ? 'avro' : 'json', '-') }
+  map { ("$_.public.con_nullable", "$_.public.con_required") } sort keys %placeholders;
 my $file = PostgreSQL::Test::Utils::tempdir() . '/rows';
 my $output = '';
-ok( IPC::Run::run([ java_program('Consumers', broker(), $registry->url, $file, map { @$_ } @consumers) ], '<', \undef, '>&', \$output,
+ok( IPC::Run::run([ java_program('Consumers', broker(), $registry->url, $file, @left, map { @$_ } @consumers) ], '<', \undef, '>&', \$output,
 		IPC::Run::timeout(180)),
 	'the consumers read all topics') or diag $output;
 
@@ -204,6 +245,33 @@ UNION ALL
 (SELECT 'too much: ' || t.r::text FROM (SELECT r FROM theirs EXCEPT ALL SELECT r FROM ours) t LIMIT 3)
 SQL
 	is($wrong, '', "$kind rebuilds $table from $topic");
+}
+
+# What Kafka Connect has made of the placeholders. The header names all columns that don't have one of Debezium's.
+my $text = '__debezium_unavailable_value';
+my $bytes = '\\x' . unpack 'H*', $text;
+my @codes = unpack 'C*', $text;
+my %known = (id => 1, n => 2, texts => [$text], bin => $bytes);
+my %readable = (%known, map { $_ => $text } qw(bits number shape geometry geography vector));
+my %debezium = (%known, h => qq({"$text":"$text"}), days => [ map { query($node, "SELECT 'epoch'::date + $_") } @codes ]);
+my $number = query($node, "SELECT sum(get_byte('$text', i) * 256::numeric ^ (27 - i))::numeric(100) FROM generate_series(0, 27) i");
+foreach my $case (
+	[ 'con_left.public.con_nullable', \%readable, {} ],
+	[ 'con_left.public.con_required', \%readable,
+		{ floats => \@codes, flags => [JSON::PP::false], days => [$text], h => { $text => $text }, pair => { a => 0, B => $text } } ],
+	[ 'con_left_debezium.public.con_nullable', \%debezium, {} ],
+	[ 'con_left_debezium.public.con_required', \%debezium,
+		{ floats => \@codes, flags => [JSON::PP::false], bits => $bytes, number => $number, vector => \@codes,
+			geography => { wkb => $bytes, srid => 0 } } ],
+	[ 'con_left_avro.public.con_nullable', \%debezium, {} ],
+	[ 'con_left_avro.public.con_required', \%debezium, { number => $number } ])
+{
+	my ($topic, $known, $filled) = @$case;
+	my $row = JSON::PP::decode_json(query($node, "SELECT value FROM rebuilt WHERE consumer = 'connect $topic'"));
+	my @others = grep { !exists $known->{$_} && ($_ ne 'pair' || $known == \%readable) } @toasted;
+
+	is_deeply($row, { (map { $_ => undef } @others), %$known, %$filled }, "Connect reads the placeholders of $topic");
+	is((raw_records($topic))[0]{headers}, 'pg.unavailable=' . JSON::PP::encode_json(\@others), '... and the header names the others');
 }
 cmp_ok(query($node, "SELECT count(*) FROM $_"), '>', 20, "$_ has rows in the end") foreach @tables;
 done_testing();
