@@ -30,6 +30,7 @@
 #include "server/oids.h"
 #include "server/pg_compat.h"
 #include "sql/checks.h"
+#include "sql/eventless.h"
 #include "sql/functions.h"
 #include "sql/literal.h"
 #include "sql/masked.h"
@@ -749,6 +750,8 @@ tk_alter_pipeline(PG_FUNCTION_ARGS)
 		tk_apply_patterns(old, d);
 	if ((after->operations & ~before->operations) != 0)
 		tk_warn_of_new_operations(d, before->operations);
+	if (!before->generated_columns && after->generated_columns)
+		tk_warn_of_generated(d);
 	if (d->publication == NULL && tk_has_option(PG_GETARG_JSONB_P(1), "generated_columns"))
 		tk_publish_generated(d->pipeline_id, after->generated_columns);
 	if (before->generated_columns && !after->generated_columns)

@@ -27,4 +27,7 @@ extern void tk_warn_of_eventless(const TkDefinition *d, const List *events, cons
 /* The pipeline leaves out changes of a table, or of any table if relid is invalid.  They may include deletes, or not. */
 extern void tk_warn_of_skipped(const TkDefinition *d, Oid relid, bool deletes, const char *what);
 
+/* The option generated_columns is switched on, so earlier records lack these columns.  Call it before tk_publish_generated(). */
+extern void tk_warn_of_generated(const TkDefinition *d);
+
 #endif							/* TK_EVENTLESS_H */
