@@ -29,6 +29,7 @@
 #include "protocol/pipeline.h"
 #include "records/encode_row.h"
 #include "server/catalog.h"
+#include "server/stats.h"
 
 /* The filter of forgotten keys is made for so many, and has so many kB. */
 #define FORGOTTEN_KEYS 4000000
@@ -86,6 +87,7 @@ static slots_hash *slots = NULL;	/* NULL: nothing is remembered */
 static List *keys = NIL;		/* of Key */
 static bloom_filter *forgotten = NULL;	/* hashes of the keys whose holders were forgotten */
 static TkBuffer key_text;
+static bool has_repeated = false;
 
 static void
 clear_slots(void)
@@ -104,6 +106,7 @@ tk_reset_key_holders(void)
 	if (forgotten != NULL)
 		bloom_free(forgotten);
 	forgotten = NULL;
+	has_repeated = false;
 }
 
 static void
@@ -384,6 +387,11 @@ warn_of_unknown_holder(const TkTable *table, Key *key)
 static void
 repeat_holder(const TkChange *change, const Version *version, TkChange *holder)
 {
+	/* A transaction counts once, as a snapshot does. */
+	if (!has_repeated)
+		tk_stats_repetition();
+	has_repeated = true;
+
 	*holder = *change;
 	holder->operation = TK_UPDATE;
 	holder->old_kind = change->old_kind == 'O' ? 'O' : 0;
