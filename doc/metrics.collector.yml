@@ -229,7 +229,7 @@ metrics:
     query_ref: transactional_kafka
   - metric_name: transactional_kafka_repetitions_total
     type: counter
-    help: Snapshots of tables that may have sent rows again
+    help: Snapshots and transactions that may have sent rows again
     key_labels:
       - datname
       - pipeline

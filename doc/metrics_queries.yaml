@@ -96,7 +96,7 @@ transactional_kafka:
         description: Such values that were wanted and could not be sent
     - repetitions_total:
         usage: COUNTER
-        description: Snapshots of tables that may have sent rows again
+        description: Snapshots and transactions that may have sent rows again
 
 transactional_kafka_pipeline:
   query: SELECT datname, pipeline, state, 1 AS info FROM kafka.metrics

@@ -10,7 +10,7 @@
  * In two cases the holder is unknown, and there is a warning:
  *
  *	- A row comes to a key and leaves it again.  An older row may have held the key all the time, and the WAL doesn't have it.
- *	- The holder was forgotten, because the versions needed more than logical_decoding_work_mem, or DDL changed their table.
+ *	- The holder was forgotten, because the versions needed too much memory, or DDL changed their table.
  *
  * All of this follows from the transaction's WAL, and lasts until its end.  After a crash the transaction is read again.
  */
@@ -20,7 +20,6 @@
 #include "common/hashfn.h"
 #include "lib/bloomfilter.h"
 #include "lib/ilist.h"
-#include "replication/reorderbuffer.h"
 #include "utils/memutils.h"
 
 #include "decode/key_holders.h"
@@ -30,6 +29,8 @@
 #include "records/encode_row.h"
 #include "server/catalog.h"
 #include "server/stats.h"
+
+#define MEMORY_MAX ((Size) 64 * 1024 * 1024)
 
 /* The filter of forgotten keys is made for so many, and has so many kB. */
 #define FORGOTTEN_KEYS 4000000
@@ -368,7 +369,7 @@ warn_of_unknown_holder(const TkTable *table, Key *key)
 	const char *cause;
 
 	if (forgotten != NULL && !bloom_lacks_element(forgotten, (unsigned char *) &key->hash, sizeof(key->hash)))
-		cause = "a transaction that outgrew logical_decoding_work_mem, or altered the table, deleted a key that it had written";
+		cause = "a transaction that was very large, or altered the table, deleted a key that it had written";
 	else if (!key->vacated && table->key_risks->uniqueness == TK_UNIQUE_AT_COMMIT)
 		cause = "a transaction gave a row a deferrable key and took it away again, which another row may hold";
 	else
@@ -442,7 +443,7 @@ tk_track_key(const TkTable *table, const TkTuples *tuples, const TkChange *chang
 	if (previous != NULL)
 		pfree(previous);
 
-	if (MemoryContextMemAllocated(context, false) > (Size) logical_decoding_work_mem * 1024)
+	if (MemoryContextMemAllocated(context, false) > MEMORY_MAX)
 		forget_holders();
 	return repeats;
 }

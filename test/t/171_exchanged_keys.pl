@@ -12,7 +12,7 @@ my $seed = $ENV{TK_SEED} // int rand 1e9;
 note "TK_SEED=$seed";
 srand $seed;
 
-my $node = new_node('main', "client_min_messages = error\nlogical_decoding_work_mem = 1MB");
+my $node = new_node('main', 'client_min_messages = error');
 create_server($node);
 my $large = q((SELECT string_agg(md5(i::text), '') FROM generate_series(1, 200) i));
 
@@ -27,7 +27,7 @@ CREATE TABLE moving_0 PARTITION OF moving (PRIMARY KEY (id)) FOR VALUES IN (0);
 CREATE TABLE moving_1 (d int, name text NOT NULL, id int PRIMARY KEY);
 ALTER TABLE moving_1 REPLICA IDENTITY FULL;
 ALTER TABLE moving ATTACH PARTITION moving_1 FOR VALUES IN (1);
-CREATE TABLE doubtful (id int PRIMARY KEY DEFERRABLE INITIALLY DEFERRED, name text);
+CREATE TABLE doubtful (id int PRIMARY KEY DEFERRABLE INITIALLY DEFERRED, name text, secret text);
 ALTER TABLE doubtful REPLICA IDENTITY FULL;
 SQL
 my @tables = qw(deferred equal chosen moving);
@@ -36,7 +36,7 @@ foreach my $envelope (qw(debezium plain))
 {
 	my %o = (tables => [ @tables, 'doubtful' ], options => {
 			envelope => $envelope, snapshot => 'none', topic_partitions => 1,
-			tables   => { chosen => { key => ['id'], mask => { secret => 'omit' } } } });
+			tables   => { chosen => { key => ['id'], mask => { secret => 'omit' } }, doubtful => { mask => { secret => 'omit' } } } });
 
 	create_pipeline($node, "exchanged_$envelope", %o);
 	create_twin($node, "exchanged_$envelope", %o);
@@ -90,6 +90,8 @@ is(join(' ', map { ($_->{key} =~ s/\D//gr) . (value($_) ? value($_)->{op} : '-')
 	'1d 1- 2c 2d 2- 1c 2u', 'the row whose key was deleted comes again, as an update');
 is_deeply(value($records[-1])->{before}, value($records[-1])->{after}, '... that changes nothing');
 cmp_ok(value($records[-1])->{source}{lsn}, '>', value($records[3])->{source}{lsn}, '... and is newer than the delete');
+is(query($node, q(SELECT repetitions FROM kafka.stat_pipelines WHERE pipeline = 'exchanged_debezium')),
+	4, 'each transaction that repeats a row is counted');
 
 # Rows that are equal in all columns can only be told apart by their headers.
 query($node, <<"SQL");
@@ -164,21 +166,28 @@ sub warns_until_resync
 
 query($node, q(INSERT INTO doubtful VALUES (1, 'a'), (2, 'b')));
 query($node, q(UPDATE doubtful SET id = 3 - id));
-query($node, q(BEGIN; INSERT INTO doubtful SELECT i, 'n' FROM generate_series(11, 6000) i; DELETE FROM doubtful WHERE id = 2; COMMIT));
+
+# The values are compressed in the table and masked in the topic, so they are large only in the worker.
+my $many = sub { "INSERT INTO doubtful SELECT $_[0] + i, 'n', repeat('x', 1000000) FROM generate_series(1, 70) i" };
+query($node, 'BEGIN;' . $many->(100) . '; DELETE FROM doubtful WHERE id = 2; COMMIT');
 topic_equals_table('doubtful', 'a transaction that is too large to remember');
 unlike(missing_rows(), qr/doubtful/, '... gives no warning for a key that it has not written');
 
 warns_until_resync(q(INSERT INTO doubtful VALUES (1, 'passing'); UPDATE doubtful SET id = 2 WHERE name = 'passing'),
 	qr/took it away again/, 'a row passes the key of a row that the WAL does not have');
+warns_until_resync(q(INSERT INTO doubtful VALUES (1, 'new');) . $many->(200) . q(; DELETE FROM doubtful WHERE name = 'b'),
+	qr/was very large/, 'the row that holds a key was forgotten');
 warns_until_resync(
-	q(INSERT INTO doubtful VALUES (1, 'new'); UPDATE doubtful SET name = 'm' WHERE id > 10; DELETE FROM doubtful WHERE name = 'b'),
-	qr/outgrew logical_decoding_work_mem/, 'the row that holds a key was forgotten');
+	q(INSERT INTO doubtful VALUES (1, 'newer'); DELETE FROM doubtful WHERE name = 'new'; SET CONSTRAINTS ALL IMMEDIATE;
+	ALTER TABLE doubtful ADD extra int; SET CONSTRAINTS ALL DEFERRED;
+	INSERT INTO doubtful VALUES (1, 'passing by'); DELETE FROM doubtful WHERE name = 'passing by'),
+	qr/altered the table/, '... or has other columns');
 
 # Rows of COPY FREEZE look old, although the transaction has written them.
 query($node, <<'SQL');
 BEGIN;
 TRUNCATE doubtful;
-COPY doubtful FROM STDIN (FREEZE);
+COPY doubtful (id, name) FROM STDIN (FREEZE);
 -1	frozen
 \.
 DELETE FROM doubtful;
