@@ -228,11 +228,19 @@ decode_row(TkTuples *tuples)
 	if (unlikely(contested) && tk_was_event_sent(table, tuples))
 		return;
 
-	/* An existing row needs its TOASTed values now.  So does a row filter for inserts, which may name any column. */
+	/* An existing row needs its TOASTed values now.  So do an event, and a row filter for inserts. */
 	if (tuples->new != NULL && HeapTupleHasExternal(tuples->new) &&
-		(tuples->id.op == 'r' || (tuples->as_snapshot && (table->filtered || tk_has_other_plugin()))) &&
+		(tuples->id.op == 'r' ||
+		 (tuples->as_snapshot && (contested || table->filtered || tk_has_other_plugin()))) &&
 		(sent || (tk_has_other_plugin() && table->published == 0)))
 		tuples->new = tk_add_toasted(table, tuples);
+
+	/* An event can't be completed later.  The snapshot begins again, and sends it if its row still exists. */
+	if (unlikely(contested) && tk_is_event_incomplete(table, tuples))
+	{
+		(void) tk_copies_repeat(table->relid);
+		return;
+	}
 
 	if (unlikely(always_pgoutput || table->filtered))
 		read_by_pgoutput(table, tuples);

@@ -13,6 +13,7 @@
 
 #include "access/htup_details.h"
 #include "common/hashfn.h"
+#include "utils/lsyscache.h"
 #include "utils/memutils.h"
 #include "utils/rel.h"
 
@@ -22,6 +23,7 @@
 #include "protocol/append.h"
 #include "protocol/control.h"
 #include "server/oids.h"
+#include "server/table_key.h"
 
 /* The hashes of a process take 64 MB with this many. */
 #define EVENTS_MAX 3700000
@@ -54,6 +56,11 @@ typedef struct SentOutbox
 	events_hash *events;
 	TkEventBatch *batch;		/* the newest, until it is stored */
 	bool		overflowed;
+
+	/* The table's own key, as indexes into its tuples, for the description with this serial */
+	uint64		serial;
+	int			nkeys;
+	int			keys[INDEX_MAX_KEYS];
 } SentOutbox;
 
 /* Both are in TopMemoryContext. */
@@ -107,16 +114,28 @@ hash_column(const TkTuples *tuples, int attribute, uint64 hashes[2])
 	return true;
 }
 
+static void
+find_key(SentOutbox *outbox, const TkTable *table, Relation relation)
+{
+	ListCell   *lc;
+
+	outbox->nkeys = 0;
+	foreach(lc, tk_own_key(relation))
+		outbox->keys[outbox->nkeys++] = get_attnum(table->relid, lfirst(lc)) - 1;
+	outbox->serial = table->serial;
+}
+
 /* The key is part of an event's identity, because ids may be unique only within a tenant, say. */
 static bool
-hash_event(const TkTable *table, const TkTuples *tuples, EventHash *hash)
+hash_event(SentOutbox *outbox, const TkTable *table, const TkTuples *tuples, EventHash *hash)
 {
-	const TkRelation *relation = table->relation;
 	uint64		hashes[2] = {UINT64CONST(0x9e3779b97f4a7c15), UINT64CONST(0xc2b2ae3d27d4eb4f)};
-	bool		known = hash_column(tuples, table->attributes[relation->outbox.id], hashes);
+	bool		known = hash_column(tuples, table->attributes[table->relation->outbox.id], hashes);
 
-	for (int i = 0; i < relation->nkeys && known; i++)
-		known = hash_column(tuples, table->attributes[relation->keys[i]], hashes);
+	if (outbox->serial != table->serial)
+		find_key(outbox, table, tuples->relation);
+	for (int i = 0; i < outbox->nkeys && known; i++)
+		known = hash_column(tuples, outbox->keys[i], hashes);
 	memcpy(hash, hashes, sizeof(EventHash));
 	return known;
 }
@@ -125,11 +144,33 @@ hash_event(const TkTable *table, const TkTuples *tuples, EventHash *hash)
 bool
 tk_was_event_sent(const TkTable *table, const TkTuples *tuples)
 {
-	const SentOutbox *outbox = find_outbox(table->relid, false);
+	SentOutbox *outbox = find_outbox(table->relid, false);
 	EventHash	hash;
 
-	return outbox != NULL && (tuples->as_snapshot || (tuples->id.op == 'r' && table->relation->nkeys > 0)) &&
-		hash_event(table, tuples, &hash) && events_lookup(outbox->events, hash) != NULL;
+	return outbox != NULL && hash_event(outbox, table, tuples, &hash) &&
+		(tuples->as_snapshot || (tuples->id.op == 'r' && outbox->nkeys > 0)) &&
+		events_lookup(outbox->events, hash) != NULL;
+}
+
+bool
+tk_is_event_incomplete(const TkTable *table, const TkTuples *tuples)
+{
+	const TkOutbox *outbox = &table->relation->outbox;
+	const int	columns[] = {outbox->id, outbox->aggregatetype, outbox->aggregateid, outbox->payload, outbox->type};
+	TupleDesc	desc = RelationGetDescr(tuples->relation);
+
+	for (int i = 0; i < (int) lengthof(columns) && tuples->as_snapshot; i++)
+	{
+		bool		isnull;
+		Datum		value;
+
+		if (columns[i] < 0 || TupleDescAttr(desc, table->attributes[columns[i]])->attlen != -1)
+			continue;
+		value = heap_getattr(tuples->new, table->attributes[columns[i]] + 1, desc, &isnull);
+		if (!isnull && VARATT_IS_EXTERNAL_ONDISK(DatumGetPointer(value)))
+			return true;
+	}
+	return false;
 }
 
 static void
@@ -165,7 +206,7 @@ tk_note_sent_event(const TkTable *table, const TkTuples *tuples)
 	TkEventBatch *batch;
 	EventHash	hash;
 
-	if (nevents >= EVENTS_MAX || !hash_event(table, tuples, &hash))
+	if (nevents >= EVENTS_MAX || !hash_event(outbox, table, tuples, &hash))
 	{
 		if (!outbox->overflowed)
 			tk_count_repetition(RelationGetRelationName(tuples->relation), "events that it can't remember");

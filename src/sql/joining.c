@@ -48,6 +48,7 @@ typedef struct Unlocked
 {
 	int32		pipeline_id;
 	Oid			relid;
+	bool		had_written;	/* this transaction had written to it before */
 } Unlocked;
 
 static List *unlocked = NIL;	/* in TopTransactionContext */
@@ -109,12 +110,19 @@ find_last_row(Relation rel)
 	return place;
 }
 
+static bool
+is_writer(Relation rel)
+{
+	return CheckRelationLockedByMe(rel, RowExclusiveLock, false);
+}
+
+/* sent: the stream sends all rows that this transaction has written, other than by a rewrite. */
 static void
-find_bounds(const TkDefinition *d, Relation rel, TkSnapshotEvent *event)
+find_bounds(const TkDefinition *d, Relation rel, bool sent, TkSnapshotEvent *event)
 {
 	int64		last_row = find_last_row(rel);
 	bool		is_new = tk_has_new_file(rel);
-	bool		has_written = last_row != 0 && (is_new || CheckRelationLockedByMe(rel, RowExclusiveLock, false));
+	bool		has_written = last_row != 0 && (is_new || (!sent && is_writer(rel)));
 	TkPublishers publishers;
 
 	tk_find_publishers(d, RelationGetRelid(rel), &publishers);
@@ -146,7 +154,7 @@ tk_make_locked_join(const TkDefinition *d, Oid relid, TkSnapshotEvent *event)
 		return false;
 	locked = CheckRelationLockedByMe(rel, ShareLock, true);
 	if (locked)
-		find_bounds(d, rel, event);
+		find_bounds(d, rel, false, event);
 	RelationClose(rel);
 	return locked;
 }
@@ -219,9 +227,15 @@ join_unlocked(const List *tables)
 	{
 		const Unlocked *table = (const Unlocked *) lfirst(lc);
 		const TkDefinition *d = tk_definition_by_id(table->pipeline_id);
+		TkSnapshotEvent event;
+		Relation	rel;
 
-		if (d != NULL && has_joined(d, table->relid) && lock_out_writers(table->relid, &attempts))
-			(void) tk_request_locked_joins(d, list_make1_oid(table->relid), TK_REPEAT_NONE);
+		if (d == NULL || tk_publishes_late() || !has_joined(d, table->relid) ||
+			!lock_out_writers(table->relid, &attempts) || (rel = try_table_open(table->relid, NoLock)) == NULL)
+			continue;
+		find_bounds(d, rel, !table->had_written, &event);
+		table_close(rel, NoLock);
+		tk_request_locked(d, table->relid, &event);
 	}
 	tk_end_privileged(&saved);
 	SPI_finish();
@@ -245,8 +259,9 @@ join_at_commit(const TkDefinition *d, Oid relid)
 	static bool registered = false;
 	MemoryContext caller;
 	Unlocked   *table;
+	Relation	rel;
 
-	if (list_length(unlocked) >= max_locks_per_xact)
+	if (list_length(unlocked) >= max_locks_per_xact || (rel = RelationIdGetRelation(relid)) == NULL)
 		return;
 	if (!registered)
 		RegisterXactCallback(end_transaction, NULL);
@@ -255,6 +270,8 @@ join_at_commit(const TkDefinition *d, Oid relid)
 	table = palloc(sizeof(Unlocked));
 	table->pipeline_id = d->pipeline_id;
 	table->relid = relid;
+	table->had_written = is_writer(rel);
+	RelationClose(rel);
 	unlocked = lappend(unlocked, table);
 	MemoryContextSwitchTo(caller);
 }
@@ -271,7 +288,8 @@ find_partitions(const AlterTableStmt * stmt)
 		const		AlterTableCmd *command = lfirst_node(AlterTableCmd, lc);
 		const		PartitionCmd *partition = (const PartitionCmd *) command->def;
 
-		if ((command->subtype == AT_AttachPartition || command->subtype == AT_DetachPartition) && !partition->concurrent)
+		if ((command->subtype == AT_AttachPartition || command->subtype == AT_DetachPartition) &&
+			!partition->concurrent)
 			result = lappend_oid(result, RangeVarGetRelid(partition->name, NoLock, true));
 		else if (command->subtype == AT_AddInherit || command->subtype == AT_DropInherit)
 			result = lappend_oid(result, RangeVarGetRelid(stmt->relation, NoLock, true));
@@ -288,7 +306,8 @@ find_command_objects(void)
 		"UNION ALL SELECT r.prrelid FROM c JOIN pg_catalog.pg_publication_rel r ON r.oid = c.objid "
 		"WHERE object_type = 'publication relation' "
 		"UNION ALL SELECT t.oid FROM c JOIN pg_catalog.pg_namespace n ON n.nspname = CASE object_type "
-		"WHEN 'publication namespace' THEN (pg_catalog.pg_identify_object_as_address(classid, objid, 0)).object_names[1] END "
+		"WHEN 'publication namespace' THEN "
+		"(pg_catalog.pg_identify_object_as_address(classid, objid, 0)).object_names[1] END "
 		"JOIN pg_catalog.pg_class t ON t.relnamespace = n.oid AND t.relkind IN ('r', 'p')", 0, {0}, NULL
 	};
 	Privileged	saved;
@@ -320,6 +339,16 @@ tk_follow_joining_tables(const TkDefinition *d, const List *relids)
 	{
 		if (has_joined(d, lfirst_oid(lc)))
 			joined = lappend_oid(joined, lfirst_oid(lc));
+	}
+
+	/* What was noted of a table before it left and came back says nothing of the rows in between. */
+	joined = tk_make_oid_set(joined);
+	foreach(lc, unlocked)
+	{
+		const Unlocked *table = (const Unlocked *) lfirst(lc);
+
+		if (table->pipeline_id == d->pipeline_id && tk_oid_set_has(joined, table->relid))
+			unlocked = foreach_delete_current(unlocked, lc);
 	}
 	foreach(lc, tk_request_locked_joins(d, joined, TK_REPEAT_NONE))
 		join_at_commit(d, lfirst_oid(lc));

@@ -287,13 +287,18 @@ tk_follow_options(const TkDefinition *d, Oid relid, bool selection)
 	foreach(lc, tk_has_snapshots() ? tk_sent_leaves_of(d, relid) : NIL)
 	{
 		TkSnapshotEvent move = {.kind = TK_ON_MOVE,.repetition = TK_REPEAT_OPTIONS};
+		TkPublishers publishers;
 		TkSnapshot *snapshot;
 
 		(void) tk_carry_out_requests(d, lfirst_oid(lc));
 		snapshot = tk_load_snapshot(d, lfirst_oid(lc));
 		if (snapshot->state == TK_SNAPSHOT_NONE || snapshot->state == TK_SNAPSHOT_DONE)
 			continue;
-		if (selection)
+
+		/* A route changes the operations that are published, too. */
+		tk_find_publishers(d, snapshot->table, &publishers);
+		if (selection || (d->publication == NULL && snapshot->bounds.publishers != 0 &&
+						  !tk_same_publishers((Datum) snapshot->bounds.publishers, publishers.sent)))
 			join_now(d, snapshot->table, joins_here(snapshot) || snapshot->repetition == TK_REPEAT_RESYNC ?
 					 snapshot->repetition : TK_REPEAT_OPTIONS);
 		else if (!joins_here(snapshot))

@@ -24,6 +24,7 @@
 #include "server/pg_compat.h"
 #include "server/warnings.h"
 #include "sql/admission.h"
+#include "sql/joining.h"
 #include "sql/matching.h"
 #include "sql/redefined.h"
 #include "sql/resync.h"
@@ -373,6 +374,8 @@ follow_pipeline(const TkDefinition *d, const List *touched)
 
 		if (!table->dropped)
 			follow_arrival(&p, table);
+		if (table->created && !table->dropped && get_rel_relispartition(table->relid))
+			tk_follow_joining_tables(d, list_make1_oid(table->relid));
 	}
 	if (dropped && d->publication != NULL)
 		tk_forget_old_names(d);

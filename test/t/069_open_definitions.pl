@@ -54,7 +54,7 @@ foreach my $call (qw(cancel_snapshot resync))
 	$lock->query_safe('BEGIN; LOCK TABLE t');
 	query($node, q(SELECT kafka.resync('opened', 't')));
 	wait_until { query($node, qq($unfinished AND existing IS NOT NULL AND number IS NOT NULL AND "table" = 't'::regclass)) } 'the copy to begin', 30;
-	$session->query_safe("BEGIN; SET LOCAL client_min_messages = warning; SELECT kafka.$call('opened', 't')");
+	$session->query_safe("BEGIN; SET LOCAL client_min_messages = error; SELECT kafka.$call('opened', 't')");
 	$lock->query_safe('ROLLBACK');
 	$lock->quit;
 	wait_until { logged($node, qr/has copied table public\.t: 3000 rows/, $log) } 'the copy', 30;

@@ -200,7 +200,7 @@ my $log = -s $node->logfile;
 query($node, q(SELECT kafka.resync('re_big')));
 wait_until { logged($node, qr/fail-point "snapshot-chunk" waits/, $log) } 'the first chunk again';
 my (undef, undef, $notice) = $node->psql('postgres', q(SELECT kafka.cancel_snapshot('re_big')));
-like($notice, qr/NOTICE:  pipeline "re_big" leaves out the existing rows of table public\.big that it has not copied yet\nDETAIL:  It has read \d+ of \d+ blocks\.$/,
+like($notice, qr/NOTICE:  pipeline "re_big" leaves out the existing rows of table public\.big that it has not copied yet\nDETAIL:  It has read \d+ of \d+ blocks\.\n.*WARNING: .* was cancelled, so its topic may lack rows/,
 	'cancel_snapshot() says what it leaves out');
 set_failpoint($node, '');
 wait_for_state($node, 're_big', 'running');

@@ -103,12 +103,13 @@ CREATE TABLE migrated (id int PRIMARY KEY);
 ALTER PUBLICATION theirs ADD TABLE migrated;
 INSERT INTO migrated VALUES (1);
 ALTER PUBLICATION theirs ADD TABLE late;
+INSERT INTO late VALUES (3);
 COMMIT;
 INSERT INTO late VALUES (2);
 SQL
 settle('pub', qw(migrated late));
 is(events('pub.public.migrated'), 'c1', 'CREATE TABLE, ALTER PUBLICATION and INSERT in one transaction');
-is(events('pub.public.late'), 'c2 r1', 'a row that is written right after ALTER PUBLICATION');
+is(events('pub.public.late'), 'c2 c3 r1', 'rows that are written right after ALTER PUBLICATION');
 $open->query_safe('COMMIT');
 all_sent($node, 'own');
 is(events('own.public.holes'), 'c1 c2 r500', 'a transaction that is older than add_table()');
@@ -168,5 +169,16 @@ CALL kafka.resume('own');
 SQL
 settle('own', 'moved');
 is(events('own_moved'), 'c2 c3 r1', 'a table that gets another topic before its snapshot');
+
+# The worker has not run since set_table(), so only the session knows that the partition was published from its start.
+query($node, <<'SQL');
+CALL kafka.pause('own');
+SELECT kafka.set_table('own', 'logs', '{"operations": ["insert", "update"]}');
+CREATE TABLE logs2 PARTITION OF logs FOR VALUES FROM (100) TO (200);
+INSERT INTO logs VALUES (100, 1);
+CALL kafka.resume('own');
+SQL
+settle('own', 'logs2');
+is(events('own.public.logs'), 'c100 r1 r2', 'a partition that is created while the pipeline is paused');
 
 done_testing();

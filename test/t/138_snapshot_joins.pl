@@ -333,7 +333,7 @@ SQL
 
 	$begin_copy->('schemas', 'old.t');
 	my $session = $node->background_psql('postgres', on_error_stop => 1);
-	$session->query_safe(q(BEGIN; ALTER SCHEMA old RENAME TO new; SELECT kafka.add_table('schemas', 'log')));
+	$session->query_safe(q(BEGIN; SET LOCAL client_min_messages = error; ALTER SCHEMA old RENAME TO new; SELECT kafka.add_table('schemas', 'log')));
 	query($node, 'INSERT INTO old.t VALUES (101)');
 	$session->query_safe('COMMIT');
 	$session->quit;
