@@ -220,6 +220,20 @@ CREATE TRIGGER note_restore AFTER INSERT ON kafka.pipeline_table
 	FOR EACH STATEMENT EXECUTE FUNCTION kafka.note_restore();
 ALTER TABLE kafka.pipeline_table ENABLE ALWAYS TRIGGER note_restore;
 
+-- The tables whose latest snapshot is over, and whose consumers were told so (option snapshot_metadata).
+CREATE TABLE kafka.snapshot_end (
+	pipeline_id integer,				-- a reference would lock the pipeline's row
+	"table" oid,					-- the one that records name
+	PRIMARY KEY (pipeline_id, "table")
+);
+ALTER TABLE kafka.snapshot_end ENABLE ROW LEVEL SECURITY;
+
+CREATE FUNCTION kafka.wait_for_snapshots(pipeline name, "table" regclass DEFAULT NULL, timeout interval DEFAULT NULL)
+RETURNS boolean
+AS 'MODULE_PATHNAME', 'tk_wait_for_snapshots' LANGUAGE C PARALLEL UNSAFE;
+COMMENT ON FUNCTION kafka.wait_for_snapshots(name, regclass, interval) IS
+'true once consumers can see the existing rows of a table (default: of all tables) and all changes so far; false after the timeout';
+
 -- DDL on a partitioned table makes a request for each partition.
 CREATE INDEX ON kafka.copy_request (pipeline_id, "table");
 

@@ -20,6 +20,7 @@
 #include "emit/skips.h"
 #include "emit/transaction.h"
 #include "protocol/control.h"
+#include "protocol/pipeline.h"
 #include "records/message.h"
 #include "server/failpoint.h"
 #include "server/pg_compat.h"
@@ -103,6 +104,17 @@ commit_transaction(LogicalDecodingContext *ctx, ReorderBufferTXN * txn, XLogRecP
 	tk_end_changes(txn->end_lsn);
 }
 
+/*
+ * Does the option "origin" leave out this change?  is_left_out() can't decide that, because an UPDATE may have to
+ * replace a row of a snapshot, and because the messages of produce() are this server's own.
+ */
+static inline bool
+has_unwanted_origin(const ReorderBufferTXN * txn, const ReorderBufferChange * change)
+{
+	return !tk_pipeline->options->any_origin &&
+		(txn->origin_id != NO_ORIGIN || change->origin_id != NO_ORIGIN);
+}
+
 static void
 change_row(LogicalDecodingContext *ctx, ReorderBufferTXN * txn, Relation relation, ReorderBufferChange * change)
 {
@@ -112,12 +124,14 @@ change_row(LogicalDecodingContext *ctx, ReorderBufferTXN * txn, Relation relatio
 		.id = assign_id(inserts ? 'c' : updates ? 'u' : 'd', change->lsn),
 		.relation = relation,
 		.operation = inserts ? TK_INSERT : updates ? TK_UPDATE : TK_DELETE,
+		.left_out = has_unwanted_origin(txn, change),
 		.lsn = change->lsn,
 		.old = tk_unwrap_tuple(change->data.tp.oldtuple),
 		.new = tk_unwrap_tuple(change->data.tp.newtuple)
 	};
 
-	tk_decode_row(&tuples);
+	if (updates || !tuples.left_out)
+		tk_decode_row(&tuples);
 }
 
 /* One statement is one change, however many tables it empties. */
@@ -127,6 +141,8 @@ truncate_tables(LogicalDecodingContext *ctx, ReorderBufferTXN * txn, int nrelati
 {
 	TkChangeId	id = assign_id('t', change->lsn);
 
+	if (has_unwanted_origin(txn, change))
+		return;
 	for (int i = 0; i < nrelations; i++)
 	{
 		TkTuples	tuples = {.id = id,.relation = relations[i],.operation = TK_TRUNCATE,.lsn = change->lsn};

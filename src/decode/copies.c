@@ -23,6 +23,7 @@ typedef struct Pending
 } Pending;
 
 static List *tables = NIL;
+static int64 lists = 0;			/* "tables" was replaced so often */
 static int	first_open = 0;		/* the tables before this one are done */
 static HTAB *pending = NULL;	/* NULL: there is none */
 static List *repeated = NIL;	/* OIDs of tables whose copy has to begin again, which the catalog doesn't know
@@ -86,6 +87,7 @@ tk_copies_set(List *list)
 		table->repeat = before->repeat;
 	}
 	tables = list;
+	lists++;
 	first_open = 0;
 	hash_destroy(pending);
 	pending = NULL;
@@ -100,6 +102,12 @@ tk_copies_set(List *list)
 		pfree(table);
 	}
 	list_free(old);
+}
+
+int64
+tk_copies_count_lists(void)
+{
+	return lists;
 }
 
 /* Are all rows of the table in this checkpoint, or in earlier ones? */

@@ -30,6 +30,9 @@ typedef struct TkCopiedTable
 /* Replaces the list of tables (TkCopiedTable, in their order).  The old one is freed. */
 extern void tk_copies_set(List *tables);
 
+/* Returns how often it was replaced. */
+extern int64 tk_copies_count_lists(void);
+
 /* Returns the table whose turn it is; NULL if there is none. */
 extern TkCopiedTable *tk_copies_current(void);
 

@@ -86,6 +86,8 @@ tk_emit_init(void)
 	tk_dead_letter_init();
 	if (tk_encode_options->transaction_metadata)
 		init_metadata();
+	if (tk_pipeline->options->snapshot_metadata)
+		(void) tk_reserved_route(psprintf("%s.snapshot", tk_pipeline->name));
 }
 
 /* Appends Debezium's BEGIN or END.  If it can't be sent, the changes of the transaction still are. */

@@ -49,6 +49,7 @@ typedef enum OptionKind
 	OPTION_FOLLOW,				/* bool */
 	OPTION_PATTERNS,			/* List of char * */
 	OPTION_TOAST,
+	OPTION_ORIGIN,				/* bool */
 	OPTION_ROUTE,
 	OPTION_OPERATIONS,			/* int, bits */
 	OPTION_CONFIGS,				/* object of strings */
@@ -84,6 +85,7 @@ static const OptionSpec pipeline_specs[] = {
 	{"envelope", OPTION_ENVELOPE, PIPELINE(envelope), 0, 0},
 	{"tombstones", OPTION_BOOL, PIPELINE(tombstones), 0, 0},
 	{"operations", OPTION_OPERATIONS, PIPELINE(operations), 0, 0},
+	{"origin", OPTION_ORIGIN, PIPELINE(any_origin), 0, 0},
 	{"json", OPTION_JSON_MODE, PIPELINE(json), 0, 0},
 	{"scalars", OPTION_SCALARS, PIPELINE(scalars), 0, 0},
 	{"schemas", OPTION_BOOL, PIPELINE(schemas), 0, 0},
@@ -98,6 +100,7 @@ static const OptionSpec pipeline_specs[] = {
 	{"oversize", OPTION_UNDELIVERABLE, PIPELINE(oversize), 0, 0},
 	{"standby_confirms", OPTION_INT, PIPELINE(standby_confirms), 0, 100},
 	{"snapshot", OPTION_SNAPSHOT, PIPELINE(snapshot), 0, 0},
+	{"snapshot_metadata", OPTION_BOOL, PIPELINE(snapshot_metadata), 0, 0},
 	{"resync_after_rewrite", OPTION_BOOL, PIPELINE(resync_after_rewrite), 0, 0},
 	{"follow", OPTION_FOLLOW, PIPELINE(follow_name), 0, 0},
 	{"include", OPTION_PATTERNS, PIPELINE(include), 0, 0},
@@ -542,6 +545,9 @@ parse_value(const OptionSpec *spec, const JsonbValue *value, char *target, const
 		case OPTION_TOAST:
 			*(TkToastMode *) field = is_first(what, spec, text, "fetch", "placeholder") ? TK_TOAST_FETCH : TK_TOAST_PLACEHOLDER;
 			return;
+		case OPTION_ORIGIN:
+			*(bool *) field = is_first(what, spec, text, "any", "none");
+			return;
 		case OPTION_ROUTE:
 			if (text == NULL || strcmp(text, "outbox") != 0)
 				bad_value(what, spec, text, "\"outbox\"");
@@ -650,6 +656,7 @@ tk_parse_pipeline_options(Jsonb *options, const char *what)
 	result->transaction_timeout = 15 * 60 * 1000;
 	result->envelope = &tk_encoder_debezium;
 	result->tombstones = true;
+	result->any_origin = true;
 	result->operations = TK_OP_INSERT | TK_OP_UPDATE | TK_OP_DELETE;
 	result->json = TK_JSON_DEFAULT;
 	result->scalars = TK_SCALARS_READABLE;

@@ -763,17 +763,6 @@ tk_are_committing(VirtualTransactionId * transactions, int n)
 #endif
 }
 
-/* All transactions before this one have ended, and every new snapshot sees that. */
-static inline TransactionId
-tk_oldest_running(void)
-{
-#if PG_VERSION_NUM >= 190000
-	return GetOldestActiveTransactionId(false, true);
-#else
-	return GetOldestActiveTransactionId();
-#endif
-}
-
 /*
  * Before version 16 pgoutput doesn't notice that a schema was renamed.  In
  * version 14 it doesn't notice either that a table it knows was attached to a

@@ -60,6 +60,7 @@
 #include "server/pg_compat.h"
 #include "server/registry.h"
 #include "snapshot/block.h"
+#include "snapshot/ends.h"
 #include "snapshot/positions.h"
 #include "snapshot/scan.h"
 #include "snapshot/scheduler.h"
@@ -488,6 +489,7 @@ tk_scan_tables(long *timeout)
 	if (!tk_wal_has_reached_start())
 		return false;
 	tk_snapshot_serve(timeout);
+	tk_tell_snapshot_ends();
 	table = tk_copies_current();
 	if (table == NULL || table->repeat)
 		return false;
@@ -501,7 +503,7 @@ tk_scan_tables(long *timeout)
 	}
 	if (!standbys_keep_up())
 	{
-		report_pause(table, TK_COPY_WAITS_COMMIT);
+		report_pause(table, TK_COPY_WAITS_STANDBY);
 		*timeout = Min(*timeout, STANDBY_MS);
 		return false;
 	}

@@ -327,6 +327,8 @@ check_not_reserved(const TkDefinition *d, const TkPipelineOptions *options, cons
 	tk_check_not_progress_topic(topic, psprintf("table %s", table));
 	if (options->transaction_metadata && tk_compare_topics(topic, psprintf("%s.transaction", d->name)) == 0)
 		what = "transaction_metadata";
+	else if (options->snapshot_metadata && tk_compare_topics(topic, psprintf("%s.snapshot", d->name)) == 0)
+		what = "snapshot_metadata";
 	else if (options->undeliverable == TK_UNDELIVERABLE_DEAD_LETTER &&
 			 tk_compare_topics(topic, psprintf("%s.dead_letter", d->name)) == 0)
 		what = "undeliverable => dead_letter";

@@ -58,6 +58,7 @@
 #include "server/pg_compat.h"
 #include "server/process.h"
 #include "server/registry.h"
+#include "server/running.h"
 #include "sql/allowed.h"
 #include "sql/checks.h"
 #include "sql/produce.h"
@@ -273,7 +274,7 @@ older_keys_are_settled(TkPipelineEntry *entry)
 		signed_before_xid = U64FromFullTransactionId(ReadNextFullTransactionId());
 	}
 	if (XLogRecPtrIsInvalid(signed_before_lsn) &&
-		TransactionIdFollowsOrEquals(tk_oldest_running(), (TransactionId) signed_before_xid))
+		TransactionIdFollowsOrEquals(tk_oldest_unended(), (TransactionId) signed_before_xid))
 		signed_before_lsn = GetXLogInsertRecPtr();
 	return !XLogRecPtrIsInvalid(signed_before_lsn) && pg_atomic_read_u64(&entry->confirmed_lsn) >= signed_before_lsn;
 }
@@ -583,6 +584,54 @@ add_headers(TkBuffer *out, text * json)
 	return n;
 }
 
+/* Signs the message and writes it to the WAL. */
+static void
+write_message(TkPipelineEntry *entry, Oid catalog, TkProduced *message, const TkBuffer *headers)
+{
+	static TkBuffer out;
+	uint8		mac[TK_MAC_SIZE];
+
+	/*
+	 * The message is signed with the id of the transaction that writes it.  Get the id first and then the key. So
+	 * a session that uses an older key than the worker's newest has got its id before the worker reported that
+	 * key.
+	 */
+	message->xid = U64FromFullTransactionId(GetTopFullTransactionId());
+	pg_memory_barrier();
+	load_session_key(catalog, pg_atomic_read_u32(&entry->signing_key));
+	message->key_id = session_key.id;
+	if (message->xid != last_xid)
+		last_number = 0;
+	last_xid = message->xid;
+	message->number = ++last_number;
+
+	tk_buffer_reset(&out, 64 * BLCKSZ);
+	tk_message_format(&out, message);
+	tk_buffer_append(&out, headers->data ? headers->data : "", headers->len);
+	if (out.failed || headers->failed || out.len > TK_PRODUCED_MAX)
+		ereport(ERROR,
+				(errcode(ERRCODE_PROGRAM_LIMIT_EXCEEDED),
+				 errmsg("the record is too large")));
+	sign(&session_key, out.data, out.len, mac);
+	memcpy(out.data + TK_MAC_AT, mac, TK_MAC_SIZE);
+	tk_log_message(TK_MESSAGE_PREFIX, out.data, out.len);
+}
+
+void
+tk_produce_own_record(TkPipelineEntry *entry, const char *topic, const char *key, const char *value)
+{
+	TkBuffer	no_headers = {0};
+	TkProduced	message = {.pipeline_id = entry->pipeline_id,.partition = -1};
+
+	message.topic.data = topic;
+	message.topic.len = (uint32) strlen(topic);
+	message.key.data = key;
+	message.key.len = (uint32) strlen(key);
+	message.value.data = value;
+	message.value.len = (uint32) strlen(value);
+	write_message(entry, entry->catalog, &message, &no_headers);
+}
+
 /*
  * SQL: kafka.produce(topic text, value, key, headers kafka.headers, partition
  * int, pipeline name) → void
@@ -594,12 +643,10 @@ Datum
 tk_produce(PG_FUNCTION_ARGS)
 {
 	static TkBuffer headers;
-	static TkBuffer out;
 	TkProduced	message = {0};
 	TkChosen	chosen;
 	const char *problem;
 	char	   *topic;
-	uint8		mac[TK_MAC_SIZE];
 
 	PreventCommandDuringRecovery("produce()");
 	PreventCommandIfReadOnly("produce()");
@@ -635,29 +682,6 @@ tk_produce(PG_FUNCTION_ARGS)
 	if (!PG_ARGISNULL(3))
 		message.nheaders = add_headers(&headers, PG_GETARG_TEXT_PP(3));
 
-	/*
-	 * The message is signed with the id of the transaction that writes it.  Get the id first and then the key. So
-	 * a session that uses an older key than the worker's newest has got its id before the worker reported that
-	 * key.
-	 */
-	message.xid = U64FromFullTransactionId(GetTopFullTransactionId());
-	pg_memory_barrier();
-	load_session_key(chosen.catalog, pg_atomic_read_u32(&chosen.entry->signing_key));
-	message.key_id = session_key.id;
-	if (message.xid != last_xid)
-		last_number = 0;
-	last_xid = message.xid;
-	message.number = ++last_number;
-
-	tk_buffer_reset(&out, 64 * BLCKSZ);
-	tk_message_format(&out, &message);
-	tk_buffer_append(&out, headers.data ? headers.data : "", headers.len);
-	if (out.failed || headers.failed || out.len > TK_PRODUCED_MAX)
-		ereport(ERROR,
-				(errcode(ERRCODE_PROGRAM_LIMIT_EXCEEDED),
-				 errmsg("the record is too large")));
-	sign(&session_key, out.data, out.len, mac);
-	memcpy(out.data + TK_MAC_AT, mac, TK_MAC_SIZE);
-	tk_log_message(TK_MESSAGE_PREFIX, out.data, out.len);
+	write_message(chosen.entry, chosen.catalog, &message, &headers);
 	PG_RETURN_VOID();
 }

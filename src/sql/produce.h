@@ -35,6 +35,9 @@ extern XLogRecPtr tk_produce_settle_keys(TkPipelineEntry *entry);
 extern bool tk_produce_verify(const char *bytes, size_t len, int32 pipeline_id, TransactionId xid, int64 last,
 							  TkProduced *message);
 
+/* Called by the worker, in a transaction: produces a record of the pipeline itself.  All texts are in UTF-8. */
+extern void tk_produce_own_record(TkPipelineEntry *entry, const char *topic, const char *key, const char *value);
+
 /* The pipeline that a call uses, as the registry had it at that moment */
 typedef struct TkChosen
 {

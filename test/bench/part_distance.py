@@ -138,7 +138,8 @@ def measure(settings, results):
         results.at_most(f"median latency with a round trip of {label} / 4.5 round trips", run["round_trips"] / 4.5, 2)
     results.table("distant_snapshot", f"Rows a second of a snapshot, with a round trip of {SNAPSHOT_ROUND_TRIP_MS} ms",
                   medians_by_label(snapshots),
-                  [("alone", "idle_rate", "{:,.0f}"), (f"beside {BUSY_RATE:,} commits a second", "busy_rate", "{:,.0f}")])
+                  [("alone", "idle_rate", "{:,.0f}"),
+                   (f"beside {BUSY_RATE:,} commits a second", "busy_rate", "{:,.0f}")])
     for label in SNAPSHOT_PARTITIONS:
         results.at_least(f"distant snapshot, {label}: beside commits / alone",
                          median_ratio(snapshots, (label, "busy_rate"), (label, "idle_rate")), 0.5)

@@ -2,7 +2,7 @@
 use strict;
 use warnings;
 
-use IO::Socket::UNIX;
+use PlayedStandby;
 use Test::More;
 use TransactionalKafka;
 
@@ -15,20 +15,13 @@ query($node, 'CREATE TABLE unpublished (id int)');
 query($node, q(ALTER TABLE laggard ADD large text; ALTER TABLE laggard ALTER large SET STORAGE EXTERNAL; UPDATE laggard SET large = repeat('x', 9000)));
 all_sent($node, 'laggard');
 
-# This test plays the standby, because a real standby can't be told which position to confirm.
-my $standby = IO::Socket::UNIX->new(Peer => $node->host . '/.s.PGSQL.' . $node->port) or die "no connection: $!";
-
-sub send_message
-{
-	my ($type, $body) = @_;
-	return syswrite($standby, $type . pack('N', 4 + length $body) . $body) || die "could not send: $!";
-}
+my $standby = PlayedStandby->new($node);
 
 sub confirm
 {
 	my ($position) = @_;
 
-	send_message('d', pack('a Q>4 C', 'r', ($position) x 3, 0, 0));
+	$standby->confirm($position);
 	return wait_until { query($node, qq(SELECT read_lsn - '0/0' >= $position FROM kafka.stat_pipelines)) eq 't' }
 	'the pipeline to read what is confirmed';
 }
@@ -45,9 +38,6 @@ sub write_wal
 
 sub slot_position { return query($node, q(SELECT confirmed_flush_lsn - '0/0' FROM pg_replication_slots)); }
 
-send_message('', pack('n n (Z*)*', 3, 0, user => query($node, 'SELECT current_user'), replication => 'true', ''));
-send_message('Q', pack('Z*', 'START_REPLICATION ' . query($node, 'SELECT pg_current_wal_flush_lsn()')));
-wait_until { query($node, 'SELECT state FROM pg_stat_replication') eq 'streaming' } 'the walsender';
 query($node, q(CALL kafka.pause('laggard'); SELECT kafka.alter_pipeline('laggard', '{"standby_confirms": 1}'); CALL kafka.resume('laggard')));
 wait_for_state($node, 'laggard', 'running');
 
@@ -75,5 +65,5 @@ while (@ends <= 100 && slot_position() < $ends[0])
 cmp_ok(slot_position(), '>=', $ends[0], 'checkpoints are committed while a large value is locked');
 query($node, q(ROLLBACK PREPARED 'locker'));
 
-close $standby;
+$standby->disconnect;
 done_testing();

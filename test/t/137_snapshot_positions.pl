@@ -24,7 +24,8 @@ sub positions
 		headers => sprintf('%020d %020d', @{ $record->{headers} }{qw(pg.lsn pg.seq)}));
 }
 
-# Returns the operations of each key, and a list of the positions that don't grow. Two copies of a row may have the same.
+# Returns the operations of each key, and a list of the positions that don't grow. Two copies of a row may have the
+# same.
 sub read_topic
 {
 	my ($topic) = @_;
