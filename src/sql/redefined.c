@@ -7,14 +7,17 @@
  */
 #include "postgres.h"
 
+#include "access/relation.h"
 #include "access/xact.h"
 #include "catalog/pg_type.h"
 #include "executor/spi.h"
 #include "miscadmin.h"
 #include "nodes/parsenodes.h"
+#include "storage/bufmgr.h"
 #include "utils/builtins.h"
 #include "utils/lsyscache.h"
 #include "utils/memutils.h"
+#include "utils/rel.h"
 
 #include "records/route.h"
 #include "server/members.h"
@@ -85,15 +88,53 @@ warn(const TkSentTable *table, TkWarningKind kind, const char *what)
 	tk_warn(table->d, &warning);
 }
 
+static void
+warn_of_old_keys(const TkSentTable *table)
+{
+	if ((table->operations & TK_OP_DELETE) != 0)
+		warn(table, TK_WARNING_REPLACED,
+			 "gets a topic that has records already, perhaps with keys that the table lacks");
+}
+
 void
 tk_warn_of_used_topic(const TkDefinition *d, Oid relid)
 {
 	const TkSentTable *table = find_sent_table(d, relid);
 
-	if (table != NULL && (table->operations & TK_OP_DELETE) != 0 &&
-		is_written(d, relid, find_topic(d, relid, table->entry), false))
-		warn(table, TK_WARNING_REPLACED,
-			 "gets a topic that has records already, perhaps with keys that the table lacks");
+	if (table != NULL && is_written(d, relid, find_topic(d, relid, table->entry), false))
+		warn_of_old_keys(table);
+}
+
+/* Deleted rows count too, until VACUUM has removed their blocks. */
+static bool
+has_had_rows(const TkSentTable *table)
+{
+	bool		result = false;
+	ListCell   *lc;
+
+	foreach(lc, tk_sent_leaves(table))
+	{
+		Relation	rel = result ? NULL : try_relation_open(lfirst_oid(lc), AccessShareLock);
+
+		if (rel == NULL)
+			continue;
+		result = RelationGetNumberOfBlocks(rel) > 0;
+		relation_close(rel, AccessShareLock);
+	}
+	return result;
+}
+
+/* The pipeline may not have written the table's first records yet.  Until it has, the table keeps its old options. */
+void
+tk_warn_of_return(const TkDefinition *d, const TkTableEntry *old)
+{
+	const TkSentTable *table = find_sent_table(d, old->relid);
+
+	if (table != NULL && strcmp(find_topic(d, old->relid, old), find_topic(d, old->relid, table->entry)) == 0 &&
+		has_had_rows(table))
+		warn_of_old_keys(table);
+	else
+		tk_warn_of_used_topic(d, old->relid);
 }
 
 /* Has the table rows, and is it too late for its first snapshot to send them by the new definition? */

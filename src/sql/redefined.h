@@ -18,6 +18,9 @@
  */
 extern void tk_warn_of_used_topic(const TkDefinition *d, Oid relid);
 
+/* The same for a table that was removed, and is added again.  old: its options until then. */
+extern void tk_warn_of_return(const TkDefinition *d, const TkTableEntry *old);
+
 /* set_table() has replaced these options of the table.  To be called before it lets the table's copy begin again. */
 extern void tk_warn_of_new_options(const TkDefinition *d, Oid relid, Jsonb *before);
 

@@ -1085,7 +1085,10 @@ tk_add_table(PG_FUNCTION_ARGS)
 	tk_check_topics(d, relid);
 	tk_check_default_keys(d, relid);
 	tk_occupy_name(d, relid);
-	tk_warn_of_used_topic(d, relid);
+	if (entry != NULL && !detached)
+		tk_warn_of_return(d, entry);
+	else
+		tk_warn_of_used_topic(d, relid);
 	tk_copy_joined(d, relid);	/* now, while nobody else can write to it: who begins later is sent by the stream */
 	end_call(d, relid, &saved);
 	PG_RETURN_VOID();

@@ -64,6 +64,15 @@ SKIP:
 leaves('redefined', 'returned',
 	q(SELECT kafka.remove_table('redefined', 'returned'); SELECT kafka.add_table('redefined', 'returned')),
 	'replaced', 'a table that was removed may have lost rows');
+query($node, <<'SQL');
+CREATE TABLE unsent (id int PRIMARY KEY);
+SELECT kafka.add_table('redefined', 'unsent');
+INSERT INTO unsent VALUES (1);
+SELECT kafka.remove_table('redefined', 'unsent');
+DELETE FROM unsent;
+SQL
+leaves('redefined', 'unsent', q(SELECT kafka.add_table('redefined', 'unsent')), 'replaced',
+	'... also if its first records are not in Kafka yet');
 leaves('republished', 'returned', 'ALTER PUBLICATION mine DROP TABLE returned; ALTER PUBLICATION mine ADD TABLE returned',
 	'replaced', '... also if it has left a publication');
 leaves('redefined', 'newcomer', q(SELECT kafka.add_table('redefined', 'newcomer', '{"topic": "redefined.shared"}')),
