@@ -298,8 +298,8 @@ declare_field(TkSchemaPool *pool, TkSchema *fields, int i, const TkSchema *forme
 }
 
 /*
- * Protobuf's fields are matched by their names too.  The numbers of columns can't tell a renamed column from another one,
- * because a restore or a new table of the same name gives out the numbers anew.
+ * Protobuf's fields are matched by their names too.  The numbers of columns can't tell a renamed column from another
+ * one, because a restore or a new table of the same name gives out the numbers anew.
  */
 static void
 match_declarations(const Evolution *e, TkSchema *fields, const TkSchema *columns, const TkSchema *former, bool *in_use)

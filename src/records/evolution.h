@@ -2,15 +2,15 @@
  * evolution.h
  *	  Makes a table's schema follow an older one, so that a registry accepts it in the mode BACKWARD.
  *
- * A table's own schema says exactly what its columns are now.  A registry refuses it if older records don't fit: a field
- * is new and required, say.  The schema that follows the older one describes the same values, and has room for the older
- * records too.  Fields are matched by their names:
+ * A table's own schema says exactly what its columns are now.  A registry refuses it if older records don't fit: a
+ * field is new and required, say.  The schema that follows the older one describes the same values, and has room for
+ * the older records too.  Fields are matched by their names:
  *
  *	- A field that is new, or was optional, is optional.
  *	- A field without a column stays, as deprecated, and is never written.  Avro alone can drop it.
- *	- A field keeps its former types beside the new one, if a mask has changed the type, or a new column has the name of a
- *	  dropped one.  A field of Protobuf has only one type.  There the column gets a new field with a new number, also if
- *	  its type has become wider.
+ *	- A field keeps its former types beside the new one, if a mask has changed the type, or a new column has the name
+ *	  of a dropped one.  A field of Protobuf has only one type.  There the column gets a new field with a new number,
+ *	  also if its type has become wider.
  *
  * Apicurio's registry doesn't let a type of JSON Schema become one of several, not even beside null.  For it there is a
  * "loose" way to follow: such a field takes any value.  It is the last resort, because readers lose the type.

@@ -2,8 +2,8 @@
  * field_names.c
  *	  The table kafka.field_name: see field_names.h.
  *
- * The table is read and written without SPI, because the worker reads it amid decoding, and a session must see the rows of
- * others at any isolation level.  It has no index, which decoding couldn't follow into a new file.
+ * The table is read and written without SPI, because the worker reads it amid decoding, and a session must see the
+ * rows of others at any isolation level.  It has no index, which decoding couldn't follow into a new file.
  */
 #include "postgres.h"
 
@@ -143,8 +143,8 @@ is_named(const TkFieldName *name, const char *column)
 }
 
 /*
- * Returns the column to which a field belongs after a renaming.  It stays with its column if the identifier stays the same.
- * Then a dropped column of the new name loses its claim.
+ * Returns the column to which a field belongs after a renaming.  It stays with its column if the identifier stays the
+ * same.  Then a dropped column of the new name loses its claim.
  */
 static const char *
 follow_rename(const TkFieldName *name, const TkColumnRename *rename)
@@ -282,7 +282,10 @@ tk_set_field_names(int32 pipeline_id, TkRelation *relation)
 	name_columns(&naming, relation);
 }
 
-/* The change that follows invalidates the worker's description of the table, so these rows need no message of their own. */
+/*
+ * The change that follows invalidates the worker's description of the table, so these rows need no message of their
+ * own.
+ */
 void
 tk_keep_field_names(int32 pipeline_id, TkRelation *relation, const TkColumnRename *rename)
 {

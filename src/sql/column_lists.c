@@ -50,8 +50,10 @@ delete_dependency(const Released *released)
 	SysScanDesc scan;
 	HeapTuple	row;
 
-	ScanKeyInit(&keys[0], Anum_pg_depend_classid, BTEqualStrategyNumber, F_OIDEQ, ObjectIdGetDatum(PublicationRelRelationId));
-	ScanKeyInit(&keys[1], Anum_pg_depend_objid, BTEqualStrategyNumber, F_OIDEQ, ObjectIdGetDatum(released->member.objectId));
+	ScanKeyInit(&keys[0], Anum_pg_depend_classid, BTEqualStrategyNumber, F_OIDEQ,
+				ObjectIdGetDatum(PublicationRelRelationId));
+	ScanKeyInit(&keys[1], Anum_pg_depend_objid, BTEqualStrategyNumber, F_OIDEQ,
+				ObjectIdGetDatum(released->member.objectId));
 	scan = systable_beginscan(catalog, DependDependerIndexId, true, NULL, lengthof(keys), keys);
 	while (!found && HeapTupleIsValid(row = systable_getnext(scan)))
 	{
@@ -68,7 +70,10 @@ delete_dependency(const Released *released)
 	return found;
 }
 
-/* Returns the listed columns that the command may change.  An empty list would mean all columns, so the last one stays. */
+/*
+ * Returns the listed columns that the command may change.  An empty list would mean all columns, so the last one
+ * stays.
+ */
 static List *
 find_changed_columns(const TkSentTable *table, const int2vector * list, const AlterTableStmt * stmt)
 {

@@ -2,9 +2,9 @@
  * column_lists.h
  *	  Lets ALTER TABLE change the columns in a column list of a pipeline's own publications.
  *
- * PostgreSQL refuses to change the type of a listed column, and to drop it.  But the option "columns" with "except" only
- * names other columns, and a list holds numbers, which don't depend on types.  So the list's dependency on the column is
- * taken away for the time of the command.  A row filter has a dependency of its own, which stays.
+ * PostgreSQL refuses to change the type of a listed column, and to drop it.  But the option "columns" with "except"
+ * only names other columns, and a list holds numbers, which don't depend on types.  So the list's dependency on the
+ * column is taken away for the time of the command.  A row filter has a dependency of its own, which stays.
  */
 #ifndef TK_COLUMN_LISTS_H
 #define TK_COLUMN_LISTS_H

@@ -2,9 +2,9 @@
  * migrations.c
  *	  DDL that changes the columns or the key of a table that is sent.
  *
- * The tables that a command can change are described before and after it.  Comparing the two shapes finds all changes of
- * keys and types, however the command has spelt them.  Before a column goes or is renamed, the names of the fields are
- * stored (server/field_names.h).  This is the work of hooks, because event triggers can be disabled.
+ * The tables that a command can change are described before and after it.  Comparing the two shapes finds all changes
+ * of keys and types, however the command has spelt them.  Before a column goes or is renamed, the names of the fields
+ * are stored (server/field_names.h).  This is the work of hooks, because event triggers can be disabled.
  */
 #include "postgres.h"
 
@@ -204,7 +204,8 @@ find_altered(Node *stmt)
 		return tk_make_oid_set(found);
 	}
 	if (IsA(stmt, AlterTableStmt))
-		relid = AlterTableLookupRelation((AlterTableStmt *) stmt, AlterTableGetLockLevel(((AlterTableStmt *) stmt)->cmds));
+		relid = AlterTableLookupRelation((AlterTableStmt *) stmt,
+										 AlterTableGetLockLevel(((AlterTableStmt *) stmt)->cmds));
 	else
 		relid = RangeVarGetRelidExtended(((RenameStmt *) stmt)->relation, AccessExclusiveLock, RVR_MISSING_OK,
 										 RangeVarCallbackOwnsRelation, NULL);
@@ -264,7 +265,8 @@ begin_migration(Node *stmt)
 	if (altered == NIL)
 		return NULL;
 	migration = palloc0(sizeof(Migration));
-	migration->context = AllocSetContextCreate(CurrentMemoryContext, "transactional_kafka migration", ALLOCSET_SMALL_SIZES);
+	migration->context =
+		AllocSetContextCreate(CurrentMemoryContext, "transactional_kafka migration", ALLOCSET_SMALL_SIZES);
 	migration->altered = altered;
 	migration->relabelled = IsA(stmt, AlterEnumStmt) && ((AlterEnumStmt *) stmt)->oldVal != NULL;
 	SPI_connect();
@@ -431,7 +433,8 @@ check_key(const Migration *migration, const TkSentTable *table, const TkRelation
 {
 	TkWarning	warning = {.kind = TK_WARNING_KEY_CHANGED,.table = table->relid};
 
-	if (tk_keeps_key_bytes(table, before, after, migration->relabelled) || (before->nkeys == 0 && !tk_sends_any_rows(table->d, table->relid)))
+	if (tk_keeps_key_bytes(table, before, after, migration->relabelled) ||
+		(before->nkeys == 0 && !tk_sends_any_rows(table->d, table->relid)))
 		return;
 	warning.reason = psprintf("the keys of table %s have other bytes from now on, so a row's next record may go to another partition, and doesn't replace its earlier ones",
 							  tk_qualified_name(table->relid));

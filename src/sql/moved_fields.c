@@ -2,8 +2,9 @@
  * moved_fields.c
  *	  Warns when the records that a topic has already name their values differently from the next ones.
  *
- * After a RENAME they lack the new field.  And if a column gets the name of a dropped one, they have that column's values
- * in its field.  That may be long after the DROP, so kafka.former_field remembers the fields that have lost their columns.
+ * After a RENAME they lack the new field.  And if a column gets the name of a dropped one, they have that column's
+ * values in its field.  That may be long after the DROP, so kafka.former_field remembers the fields that have lost
+ * their columns.
  */
 #include "postgres.h"
 
@@ -55,7 +56,8 @@ list_fields(const TkSentTable *table, const TkRelation *shape)
 		const TkColumn *column = &shape->columns[i];
 
 		if (tk_has_field(table, column))
-			paths = add_field(paths, NULL, column->field != NULL ? column->field : column->name, column->number, &column->type);
+			paths = add_field(paths, NULL, column->field != NULL ? column->field : column->name, column->number,
+							  &column->type);
 	}
 	return paths;
 }
@@ -81,7 +83,8 @@ find_field(const List *paths, const FieldPath *wanted, bool by_name, int *place)
 static uint64
 execute_for_field(TkStatement *statement, const TkSentTable *table, const char *topic, const FieldPath *path)
 {
-	Datum		values[3] = {Int32GetDatum(table->d->pipeline_id), CStringGetTextDatum(topic), CStringGetTextDatum(path->names)};
+	Datum		values[3] =
+	{Int32GetDatum(table->d->pipeline_id), CStringGetTextDatum(topic), CStringGetTextDatum(path->names)};
 
 	return OidIsValid(tk_own_table("former_field")) ? tk_execute(statement, values, NULL, false) : 0;
 }
@@ -116,7 +119,8 @@ tk_check_moved_fields(const TkSentTable *table, const TkRelation *before, const 
 		const FieldPath *path = (const FieldPath *) lfirst(lc);
 		const FieldPath *namesake = find_field(old, path, true, &place);
 		const FieldPath *same = find_field(old, path, false, &place);
-		bool		had_other = namesake != NULL ? namesake != same : execute_for_field(&take_back, table, after->topic, path) > 0;
+		bool		had_other = namesake != NULL ?
+		namesake != same : execute_for_field(&take_back, table, after->topic, path) > 0;
 
 		if (moved == NULL && same != NULL && same != namesake)
 			moved = psprintf("the earlier records of table %s have the values of field \"%s\" in field \"%s\"",

@@ -153,7 +153,10 @@ tk_describe_shape_key(const TkSentTable *table, TkRelation *shape, const List *a
  * Comparisons
  */
 
-/* Plans the records of a table whose key consists of these columns.  The plan is freed with the current memory context. */
+/*
+ * Plans the records of a table whose key consists of these columns.  The plan is freed with the current memory
+ * context.
+ */
 static const TkRowPlan *
 plan_columns(const TkSentTable *table, TkColumn *columns, int n)
 {
@@ -163,7 +166,8 @@ plan_columns(const TkSentTable *table, TkColumn *columns, int n)
 		.confluent_decimal = given->confluent_decimal,.json = TK_JSON_STRING
 	};
 	int		   *keys = palloc(n * sizeof(int));
-	TkRelation	relation = {.schema = "",.table = "",.topic = "t",.ncolumns = n,.columns = columns,.nkeys = n,.keys = keys};
+	TkRelation	relation =
+	{.schema = "",.table = "",.topic = "t",.ncolumns = n,.columns = columns,.nkeys = n,.keys = keys};
 	MemoryContextCallback *cleanup = palloc(sizeof(MemoryContextCallback));
 
 	for (int i = 0; i < n; i++)
@@ -188,7 +192,8 @@ is_integer(const TkType *type)
 static bool
 is_plain_text(const TkType *type)
 {
-	return type->oid == TEXTOID || type->oid == VARCHAROID || type->kind == TK_KIND_NAME || type->kind == TK_KIND_UUID ||
+	return type->oid == TEXTOID || type->oid == VARCHAROID || type->kind == TK_KIND_NAME ||
+		type->kind == TK_KIND_UUID ||
 		type->kind == TK_KIND_ENUM || (type->kind == TK_KIND_TEXT && type->oid >= FirstNormalObjectId);
 }
 

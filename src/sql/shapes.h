@@ -11,8 +11,8 @@
 #include "sql/sent.h"
 
 /*
- * Describes the published columns and the topic, in the current memory context.  Takes no lock.  Returns NULL if the table
- * is gone, or its rows aren't sent as changes.
+ * Describes the published columns and the topic, in the current memory context.  Takes no lock.  Returns NULL if the
+ * table is gone, or its rows aren't sent as changes.
  */
 extern TkRelation *tk_describe_shape(const TkSentTable *table);
 

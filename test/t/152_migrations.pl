@@ -13,7 +13,8 @@ use SchemaRegistry;
 use Test::More;
 use TransactionalKafka;
 
-my ($section) = slurp_file(dirname(__FILE__) . '/../../doc/migrations.md') =~ /^## What each migration does\n(.*?)^## /ms;
+my ($section) = slurp_file(dirname(__FILE__) . '/../../doc/migrations.md') =~
+	/^## What each migration does\n(.*?)^## /ms;
 my ($setup) = $section =~ /^```sql\n(.*?)^```/ms;
 my ($header, undef, @rows) = map { [ split / \| /, s/^\| | \|$//gr ] } $section =~ /^(\|.*)$/mg;
 my (undef, @formats) = @$header;
@@ -35,7 +36,8 @@ foreach my $name (@pipelines)
 	my ($variant, $format) = $name =~ /^mig_([a-z]+)_(.*)/;
 
 	create_pipeline($node, $name, tables => [ map { "m$_.t" } 0 .. $#rows ],
-		options => { %{ $variants{$variant} }, format => $format, undeliverable => 'dead_letter', topic_partitions => 1 });
+		options => { %{ $variants{$variant} }, format => $format, undeliverable => 'dead_letter',
+			topic_partitions => 1 });
 }
 await_snapshots($node, $_) foreach @pipelines;
 
@@ -102,7 +104,8 @@ sub describe_outcome
 
 	my @records = read_bytes($topic);
 	my $new_keys = $records[0]{key} ne $records[1]{key};
-	my @told = (scalar($messages[$i] =~ /WARNING: .*"$name".*the keys of table m$i\.t have other bytes/), $warned{"$name|m$i.t|key_changed"});
+	my @told = (scalar($messages[$i] =~ /WARNING: .*"$name".*the keys of table m$i\.t have other bytes/),
+		$warned{"$name|m$i.t|key_changed"});
 	push @words, 'new keys' if $new_keys;
 	push @words, 'a wrong warning about keys' if grep { $_ xor $new_keys } @told;
 	push @words, 'another schema after the restart'
@@ -115,7 +118,8 @@ sub describe_outcome
 		push @words, "new field `$field`";
 	}
 	push @words, 'a wrong warning about fields' if $warned{"$name|m$i.t|field_moved"} xor @moved;
-	push @words, 'other values: ' . $json->encode(\@got) if @expected != 3 || $json->encode(\@got) ne $json->encode(\@expected);
+	push @words, 'other values: ' . $json->encode(\@got) if @expected != 3 ||
+		$json->encode(\@got) ne $json->encode(\@expected);
 	return join(', ', @words) || 'runs';
 }
 
@@ -125,7 +129,8 @@ foreach my $i (0 .. $#rows)
 
 	foreach my $variant (sort keys %variants)
 	{
-		is(join(' | ', map { describe_outcome("mig_${variant}_$_", $i) } @formats), join(' | ', @cells), "$variant: $sql")
+		is(join(' | ', map { describe_outcome("mig_${variant}_$_", $i) } @formats), join(' | ', @cells),
+			"$variant: $sql")
 		  or diag $messages[$i], map { "$_->{reason}\n" } grep { $_->{schema} eq "m$i" }
 		  map { value($_) } map { consume("mig_${variant}_$_.dead_letter") } @formats;
 	}

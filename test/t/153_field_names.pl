@@ -63,7 +63,8 @@ sub make_pipelines
 my $scaled = $node->pg_version >= 15;
 query($node, <<'SQL' . ($scaled ? 'ALTER TABLE scales ADD a numeric(5,-2), ADD b numeric(2,5), ADD c numeric(5,-2)[]' : ''));
 CREATE TYPE pair AS (x int);
-CREATE TABLE odd (id int PRIMARY KEY, tags hstore, "TagsEntry" int, "MoreEntry" pair, more hstore, "String" int, string pair,
+CREATE TABLE odd (id int PRIMARY KEY, tags hstore, "TagsEntry" int, "MoreEntry" pair, more hstore, "String" int,
+	string pair,
 	note text, "姓名" int, "电话" hstore, "$ref" int, "$id" int);
 CREATE TABLE scales (id int PRIMARY KEY);
 SQL
@@ -73,11 +74,13 @@ query($node, q(INSERT INTO odd VALUES (1, 'a=>b', 2, ROW(3), 'c=>d', 4, ROW(5), 
 query($node, $scaled ? q(INSERT INTO scales VALUES (1, 9999900, 0.00012, '{-100}')) : 'INSERT INTO scales VALUES (1)');
 my $values = read_values($node, 'scales_avro.public.scales', map { "odd_$_.public.odd" } @formats, 'json_schema');
 is_deeply($values->{'odd_protobuf.public.odd'}, [ {
-			id => 1, tags => { a => 'b' }, TagsEntry_3 => 2, MoreEntry => { x => 3 }, more_5 => { c => 'd' }, String => 4,
+			id => 1, tags => { a => 'b' }, TagsEntry_3 => 2, MoreEntry => { x => 3 }, more_5 => { c => 'd' },
+				String => 4,
 			string_7 => { x => 5 }, note => 'e', __ => 6, ___2 => { f => 'g' }, _ref => 7, _id_12 => 8 } ],
 	'protobuf: no name clashes with the entry of a map, or with a type');
 is(scalar keys %{ $values->{"odd_$_.public.odd"}[0] }, 12, "$_: the same columns") foreach 'avro', 'json_schema';
-is_deeply($values->{'scales_avro.public.scales'}, [ { id => 1, $scaled ? (a => '9999900', b => '0.00012', c => ['-100']) : () } ],
+is_deeply($values->{'scales_avro.public.scales'},
+	[ { id => 1, $scaled ? (a => '9999900', b => '0.00012', c => ['-100']) : () } ],
 	'avro: scales below 0 and above the precision');
 query($node, "CALL kafka.drop_pipeline('$_')") foreach 'scales_avro', map { "odd_$_" } @formats, 'json_schema';
 
@@ -88,7 +91,8 @@ $registry->ask(PUT => 'config', { compatibility => 'BACKWARD' });
 query($node, <<'SQL');
 CREATE DOMAIN doomed AS text;
 CREATE TYPE contact AS ("姓名" text, "电话" text, "地址" text);
-CREATE TABLE people (id int PRIMARY KEY, "姓名" text DEFAULT 'name', "电话" doomed DEFAULT 'phone', "地址" text DEFAULT 'address',
+CREATE TABLE people (id int PRIMARY KEY, "姓名" text DEFAULT 'name', "电话" doomed DEFAULT 'phone',
+	"地址" text DEFAULT 'address',
 	"城市" text DEFAULT 'city', "国家" text DEFAULT 'country');
 CREATE TABLE nested (id int PRIMARY KEY, c contact[]);
 CREATE TABLE keyed ("my-col" int, my_col int, "my col" int PRIMARY KEY);
@@ -175,7 +179,8 @@ is_deeply($values->{"names_$_.public.people"}, [ @people, $people[-1] ], "$_: th
   foreach @formats;
 
 query($restored, q(CALL kafka.drop_pipeline('names_avro')));
-is(query($restored, q(SELECT string_agg(DISTINCT split_part(topic, '.', 1), ',') FROM kafka.field_name)), 'names_protobuf',
+is(query($restored, q(SELECT string_agg(DISTINCT split_part(topic, '.', 1), ',') FROM kafka.field_name)),
+	'names_protobuf',
 	'the names go with their pipeline');
 query($node, q(DROP TABLE keyed; DROP EXTENSION transactional_kafka CASCADE));
 is(query($node, 'SELECT count(*) FROM pg_publication'), 0, 'tables and the extension can be dropped');

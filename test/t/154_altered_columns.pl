@@ -72,11 +72,14 @@ unlike(messages_of(sprintf $swap, 'bigint', 'b'), qr/incompatible/, '… or with
 
 query($node, q(INSERT INTO swapped VALUES (1, 'a', 2); ALTER TABLE swapped DROP a));
 unlike(messages_of('ALTER TABLE swapped ADD c text'), qr/WARNING/, 'a new name is no warning');
-is_deeply([ sort(messages_of('ALTER TABLE swapped ADD a text') =~ /"altered_(\w+)".*values of another column in field "a"/g) ],
+is_deeply([ sort(messages_of('ALTER TABLE swapped ADD a text') =~
+	/"altered_(\w+)".*values of another column in field "a"/g) ],
 	[ split / /, $all ], 'a column gets the name of one that was dropped before');
-like(messages_of('ALTER TABLE swapped DROP c, ADD c text'), qr/another column in field "c"/, '… or by the same command');
+like(messages_of('ALTER TABLE swapped DROP c, ADD c text'), qr/another column in field "c"/,
+	'… or by the same command');
 query($node, q(INSERT INTO k15.t VALUES (ROW(1))));
-like(messages_of('ALTER TYPE k15.place RENAME ATTRIBUTE y TO z'), qr/the values of field "id.z" in field "id.y"/, 'an attribute is renamed');
+like(messages_of('ALTER TYPE k15.place RENAME ATTRIBUTE y TO z'), qr/the values of field "id.z" in field "id.y"/,
+	'an attribute is renamed');
 
 #
 # Column lists, which PostgreSQL has from version 15 on
@@ -90,7 +93,8 @@ CREATE TABLE chosen (id int PRIMARY KEY, a int, secret text);
 SQL
 	create_pipeline($node, 'listed', tables => [qw(listed chosen)], options => {
 			envelope => 'plain',
-			tables => { listed => { columns => { except => ['secret'] }, where => 'id > 0' }, chosen => { columns => [qw(id a)] } } });
+			tables => { listed => { columns => { except => ['secret'] }, where => 'id > 0' },
+				chosen => { columns => [qw(id a)] } } });
 	await_snapshots($node, 'listed');
 	query($node, <<'SQL');
 INSERT INTO listed VALUES (1, 1, 'b', 'c', 'hidden');
@@ -124,7 +128,8 @@ SQL
 	fails_with($node, 'ALTER TABLE chosen ALTER id TYPE bigint', qr/used by a publication WHERE clause/,
 		'a column of the row filter keeps its type');
 	query($node, 'CREATE ROLE stranger');
-	fails_with($node, 'SET ROLE stranger; ALTER TABLE chosen DROP a', qr/must be owner of table chosen/, 'only the owner drops columns');
+	fails_with($node, 'SET ROLE stranger; ALTER TABLE chosen DROP a', qr/must be owner of table chosen/,
+		'only the owner drops columns');
 }
 
 $node->stop;

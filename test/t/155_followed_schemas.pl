@@ -40,7 +40,8 @@ is_deeply(ids_after('ALTER TABLE t ALTER n TYPE int, DROP b; UPDATE t SET n = 4'
 	'an earlier shape finds its version, although it can not follow the latest one');
 
 $registry->ask(PUT => 'config/followed.public.t-key', { compatibility => 'NONE' });
-is(ids_after('UPDATE t SET n = 5')->{key}, $narrow->{key}, 'a key keeps its version when the registry would accept another one');
+is(ids_after('UPDATE t SET n = 5')->{key}, $narrow->{key},
+	'a key keeps its version when the registry would accept another one');
 
 query($node, q(SELECT kafka.alter_pipeline('followed', '{"register_schemas": false}')));
 is_deeply(ids_after('UPDATE t SET n = 6'), $narrow, 'a pipeline that registers nothing finds both');
@@ -48,7 +49,8 @@ is_deeply(ids_after('UPDATE t SET n = 6'), $narrow, 'a pipeline that registers n
 my $size = -s $node->logfile;
 query($node, 'ALTER TABLE t ALTER n TYPE bigint, ADD c boolean NOT NULL DEFAULT true; UPDATE t SET n = 7');
 is_stopped($node, 'followed', 'failed', 'does not have the schema, and register_schemas is false');
-my ($schema) = slurp_file($node->logfile, $size) =~ /needs a schema under subject "followed.public.t-value"\n.*DETAIL:  (.*)/;
+my ($schema) = slurp_file($node->logfile, $size) =~
+	/needs a schema under subject "followed.public.t-value"\n.*DETAIL:  (.*)/;
 my ($status, $answer) = $registry->ask(POST => 'subjects/followed.public.t-value/versions', { schema => $schema });
 is($status, 200, 'the log has a schema that the registry accepts');
 query($node, q(CALL kafka.resume('followed')));

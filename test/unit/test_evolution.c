@@ -32,7 +32,8 @@ make_schema(TkFormat format, TkColumn *columns, int n, const char *former)
 {
 	TkFormerSchemas schemas = {.format = format,.value = {former, loose}};
 	TkRelation	relation = {
-		.schema = "s",.table = "t",.topic = "p.t",.replica_identity = 'f',.ncolumns = n,.columns = columns,.former = &schemas
+		.schema = "s",.table = "t",.topic = "p.t",.replica_identity = 'f',.ncolumns = n,.columns = columns,.former =
+		&schemas
 	};
 	void	   *plan;
 	const char *text;
@@ -59,7 +60,8 @@ name_slowly(TkFieldName *names, int n)
 		{
 			if (strcmp(names[j++].field, names[i].field) != 0)
 				continue;
-			names[i].field = tk_schema_join(&texts, tk_schema_join(&texts, identifier, "_"), tk_schema_number(&texts, number++));
+			names[i].field =
+				tk_schema_join(&texts, tk_schema_join(&texts, identifier, "_"), tk_schema_number(&texts, number++));
 			j = 0;
 		}
 	}
@@ -148,7 +150,8 @@ fields_follow_their_former_ones(void)
 			  "  optional bool c = 3 [deprecated = true];\n"
 			  "  optional float d = 4 [deprecated = true];\n"
 			  "}\n");
-	CHECK_HAS(make_schema(TK_FORMAT_PROTOBUF, old, 4, text), "message Value {\n  optional int32 a = 1;\n  optional int32 b = 2;\n");
+	CHECK_HAS(make_schema(TK_FORMAT_PROTOBUF, old, 4, text),
+			  "message Value {\n  optional int32 a = 1;\n  optional int32 b = 2;\n");
 
 	text = make_schema(TK_FORMAT_JSON_SCHEMA, new, 4, make_schema(TK_FORMAT_JSON_SCHEMA, old, 4, NULL));
 	CHECK_HAS(text, "\"b\":{\"oneOf\":[{\"type\":\"null\"},{\"type\":\"string\"},{\"type\":\"integer\",");
@@ -159,7 +162,8 @@ static void
 a_loose_schema_makes_no_union_of_a_single_type(void)
 {
 	TkColumn	old[] = {
-		{COLUMN(1, "a", INTEGER),.not_null = true,.identity = true}, {COLUMN(2, "b", BOOL),.not_null = true,.identity = true}
+		{COLUMN(1, "a", INTEGER),.not_null = true,.identity = true},
+		{COLUMN(2, "b", BOOL),.not_null = true,.identity = true}
 	};
 	TkColumn	new[] = {{COLUMN(1, "a", INTEGER)}};
 
@@ -257,7 +261,8 @@ a_schema_that_follows_itself_stays_the_same(void)
 			loose = false;
 			unit_check((format == TK_FORMAT_AVRO ? tk_read_avro_schema : format == TK_FORMAT_PROTOBUF ?
 						tk_read_protobuf_schema : tk_read_json_schema) (&texts, text, &tree), __FILE__, __LINE__, text);
-			unit_check_str(make_schema(format, columns, n, text), text, __FILE__, __LINE__, former ? former : "the first");
+			unit_check_str(make_schema(format, columns, n, text), text, __FILE__, __LINE__, former ?
+						   former : "the first");
 
 			/* The sanitizers watch what becomes of a text that isn't ours. */
 			damaged = strdup(text);
