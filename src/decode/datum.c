@@ -206,6 +206,9 @@ static void
 read_text(TkDatumReader *reader, Datum datum, TkValue *value)
 {
 	read_varlena(datum, TK_VALUE_TEXT, value);
+
+	/* Functions in C can store a NUL, where the output function ends. */
+	value->len = strnlen(value->data, value->len);
 }
 
 static void
