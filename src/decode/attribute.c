@@ -20,9 +20,10 @@ find_by_name(const TkRelation *sent, int column, Relation relation)
 	const char *name = get_attname(sent->relid, sent_number, false);
 	AttrNumber	number = get_attnum(RelationGetRelid(relation), name);
 
-	if (number <= 0 || TupleDescAttr(RelationGetDescr(relation), number - 1)->atttypid != get_atttype(sent->relid, sent_number))
-		elog(ERROR, "relation %u is sent as relation %u, but lacks its column \"%s\"", RelationGetRelid(relation), sent->relid,
-			 name);
+	if (number <= 0 ||
+		TupleDescAttr(RelationGetDescr(relation), number - 1)->atttypid != get_atttype(sent->relid, sent_number))
+		elog(ERROR, "relation %u is sent as relation %u, but lacks its column \"%s\"", RelationGetRelid(relation),
+			 sent->relid, name);
 	return number;
 }
 

@@ -10,8 +10,8 @@
 #include "decode/tuple_reader.h"
 
 /*
- * Returns what a tuple of "relation" has for a column of "table".  Another plugin may send a row as that of any table, so
- * that needn't be the description of "relation".
+ * Returns what a tuple of "relation" has for a column of "table".  Another plugin may send a row as that of any table,
+ * so that needn't be the description of "relation".
  */
 extern Datum tk_get_attribute(const TkTable *table, int column, Relation relation, HeapTuple tuple, bool *isnull);
 

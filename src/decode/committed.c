@@ -3,8 +3,8 @@
  *	  Which transactions had ended at the position up to which the WAL was read.
  *
  * The commit log tells only what has committed by now.  The historic snapshot of decoding knows those that have changed
- * the catalog, and a horizon that lags by 15 seconds or by the oldest open transaction.  So two more things are noted here:
- * the latest list of running transactions, and the commit records since.  Reading begins at such a list or at the
+ * the catalog, and a horizon that lags by 15 seconds or by the oldest open transaction.  So two more things are noted
+ * here: the latest list of running transactions, and the commit records since.  Reading begins at such a list or at the
  * checkpoint of a shutdown, so a restart loses nothing.
  */
 #include "postgres.h"

@@ -2,8 +2,8 @@
  * invalid_bytes.c
  *	  Warns of values that reach the topic with other bytes than the table has.
  *
- * A database with the encoding SQL_ASCII stores any bytes.  Records are in UTF-8, so the encoders write U+FFFD for each byte
- * that is not valid there.  All values of such a database come as text.
+ * A database with the encoding SQL_ASCII stores any bytes.  Records are in UTF-8, so the encoders write U+FFFD for each
+ * byte that is not valid there.  All values of such a database come as text.
  */
 #include "postgres.h"
 
@@ -17,7 +17,8 @@
 static bool
 is_invalid(const TkValue *value)
 {
-	return value->kind == TK_VALUE_TEXT && pg_encoding_verifymbstr(PG_UTF8, value->data, (int) value->len) != (int) value->len;
+	return value->kind == TK_VALUE_TEXT &&
+		pg_encoding_verifymbstr(PG_UTF8, value->data, (int) value->len) != (int) value->len;
 }
 
 /* Old rows don't count: the UPDATE or DELETE that removes such a value makes the topic right. */
@@ -37,7 +38,8 @@ tk_warn_of_invalid_bytes(const TkChange *change, Relation relation)
 		if (!tk_records_have(sent, i) || !is_invalid(from_old ? &change->old[i] : &change->new[i]))
 			continue;
 		tk_warn_later(TK_WARNING_INVALID_BYTES, RelationGetRelid(relation),
-					  psprintf("column \"%s\" of table \"%s.%s\" has bytes that are not valid in UTF-8, which were sent as U+FFFD",
+					  psprintf("column \"%s\" of table \"%s.%s\" has bytes that are not valid in UTF-8, "
+							   "which were sent as U+FFFD",
 							   sent->columns[i].name, sent->schema, sent->table),
 					  "Convert the values to UTF-8, or store them as bytea. Then call kafka.resync().");
 		return;

@@ -2,12 +2,12 @@
  * missing.c
  *	  Completes a change with the TOASTed values that its UPDATE has left alone.
  *
- * Such a value is needed if no earlier record has it: the row has a new key, or its snapshot is still to come and will leave
- * the new version to the stream.  It is then a part of the record like any other.
+ * Such a value is needed if no earlier record has it: the row has a new key, or its snapshot is still to come and will
+ * leave the new version to the stream.  It is then a part of the record like any other.
  *
- * Otherwise it is an extra, for the option "toast" or for a compacted topic, where the record replaces the earlier one.  An
- * extra never keeps a record from being sent.  It is left out if the record would be too large with it, if the format has no
- * form for it, or if it can't be decoded.
+ * Otherwise it is an extra, for the option "toast" or for a compacted topic, where the record replaces the earlier one.
+ * An extra never keeps a record from being sent.  It is left out if the record would be too large with it, if the
+ * format has no form for it, or if it can't be decoded.
  *
  * All this happens after either reader, so it costs nothing for a row that a filter leaves out, and before the masks.
  */
@@ -224,7 +224,8 @@ repeat_snapshot(Relation relation, TkMiss miss)
 
 	if (tk_copies_repeat(RelationGetRelid(relation)) && tk_minute_has_passed(&logged_us))
 		ereport(LOG,
-				(errmsg("pipeline \"%s\" will copy the existing rows of table \"%s.%s\", because large values could not be read",
+				(errmsg("pipeline \"%s\" will copy the existing rows of table \"%s.%s\", "
+						"because large values could not be read",
 						NameStr(tk_pipeline->entry->name), get_namespace_name(RelationGetNamespace(relation)),
 						RelationGetRelationName(relation)),
 				 errdetail("A value is missing because %s.", causes[miss])));
@@ -236,11 +237,13 @@ warn_of_miss(const TkRelation *sent, Relation relation, const Gap *gap)
 	if (tk_is_warning_noted(TK_WARNING_VALUE_MISSING, RelationGetRelid(relation)))
 		return;
 	tk_warn_later(TK_WARNING_VALUE_MISSING, RelationGetRelid(relation),
-				  psprintf("an UPDATE of table \"%s.%s\" was sent without the TOASTed value of column \"%s\", because %s",
+				  psprintf("an UPDATE of table \"%s.%s\" was sent without the TOASTed value of column \"%s\", "
+						   "because %s",
 						   tk_shown(sent->schema), tk_shown(sent->table), tk_shown(sent->columns[gap->column].name),
 						   causes[gap->miss]),
 				  gap->miss != TK_MISS_UNDELIVERABLE ? NULL :
-				  "Raise the server's option message.max.bytes and the topic's max.message.bytes, or leave the column out. Then call kafka.resync().");
+				  "Raise the server's option message.max.bytes and the topic's max.message.bytes, "
+				  "or leave the column out. Then call kafka.resync().");
 }
 
 /* A later record brings the value, or a snapshot does, or there is a warning. */
@@ -302,7 +305,7 @@ tk_add_missing_values(const TkTable *table, const TkTuples *tuples, TkChange *ch
 	List	   *gaps;
 
 	/* A row filter can turn an UPDATE into a DELETE. */
-	if (change->operation == TK_DELETE || change->relation->plan == NULL || (!needed && !wants_extras(&row)))
+	if (change->operation == TK_DELETE || (!needed && !wants_extras(&row)))
 		return;
 	gaps = find_gaps(table, tuples, change);
 	if (gaps == NIL)

@@ -15,7 +15,8 @@
 static inline bool
 tk_may_lack_values(const TkTuples *tuples)
 {
-	return tuples->new != NULL && HeapTupleHasExternal(tuples->new) && (tuples->operation == TK_UPDATE || tuples->as_snapshot);
+	return tuples->new != NULL && HeapTupleHasExternal(tuples->new) &&
+		(tuples->operation == TK_UPDATE || tuples->as_snapshot);
 }
 
 /*
@@ -25,8 +26,8 @@ tk_may_lack_values(const TkTuples *tuples)
 extern void tk_add_missing_values(const TkTable *table, const TkTuples *tuples, TkChange *change);
 
 /*
- * Decoding this change has failed.  Returns true if a value may be the reason that only the option has asked for.  The next
- * attempt then goes without these values.
+ * Decoding this change has failed.  Returns true if a value may be the reason that only the option has asked for.  The
+ * next attempt then goes without these values.
  */
 extern bool tk_forgo_values(const TkChangeId *id);
 

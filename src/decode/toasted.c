@@ -2,29 +2,31 @@
  * toasted.c
  *	  Reads TOASTed values of which a row has only a pointer: see toasted.h.
  *
- * A pointer has the OID of a TOAST table and that of a value in it.  A slot keeps no rows of tables, so the value may be
- * gone when the UPDATE is decoded, and both OIDs may have been given out again.  Chunks of another value could show what a
- * mask or a row filter hides.  So only chunks are taken that were written before the UPDATE's commit record.  These are the
- * value's own:
+ * A pointer has the OID of a TOAST table and that of a value in it.  A slot keeps no rows of tables, so the value may
+ * be gone when the UPDATE is decoded, and both OIDs may have been given out again.  Chunks of another value could show
+ * what a mask or a row filter hides.  So only chunks are taken that were written before the UPDATE's commit record.
+ * These are the value's own:
  *
  *	- The value exists from before the UPDATE at least until that commit.  Its chunks are removed only after the
  *	  transaction that deletes them has committed, and that is the UPDATE's own or one that has waited for its row lock.
  *
- *	- PostgreSQL gives an OID to a value only if the TOAST table has no chunk with it, not even a dead one.  So the chunks of
- *	  an earlier value with this OID were gone before this one was written, and those of a later value are written after
- *	  the commit.  A later TOAST table with the same OID is created after the commit, too.
+ *	- PostgreSQL gives an OID to a value only if the TOAST table has no chunk with it, not even a dead one.  So the
+ *	  chunks of an earlier value with this OID were gone before this one was written, and those of a later value are
+ *	  written after the commit.  A later TOAST table with the same OID is created after the commit, too.
  *
- * Either of two facts proves the age of a chunk: its page has not changed since the commit record, or its transaction had
- * ended by then (committed.c).  Busy pages lack the first.  The second can fail for an xmin that is frozen and older than a
- * wraparound, but such pages seldom change.  VACUUM FULL and CLUSTER write all chunks anew, so neither holds after them.
+ * Either of two facts proves the age of a chunk: its page has not changed since the commit record, or its transaction
+ * had ended by then (committed.c).  Busy pages lack the first.  The second can fail for an xmin that is frozen and
+ * older than a wraparound, but such pages seldom change.  VACUUM FULL and CLUSTER write all chunks anew, so neither
+ * holds after them.
  *
- * If the chunks are missing from the file that had them, VACUUM has removed them, so a later change has replaced the value or
- * deleted the row.  If the file is another one, that is not certain: a rewrite may have moved the value into its row.
+ * If the chunks are missing from the file that had them, VACUUM has removed them, so a later change has replaced the
+ * value or deleted the row.  If the file is another one, that is not certain: a rewrite may have moved the value into
+ * its row.
  *
- * Decoding sees the catalog of the past.  The TOAST table may have another file by now, and REINDEX CONCURRENTLY gives it
- * another index.  So both are looked up in the catalog of today, and locks keep them in place meanwhile.  The relation cache
- * knows only the index of the past, but all indexes of TOAST tables are made alike, so that one is told to read the file of
- * today's.
+ * Decoding sees the catalog of the past.  The TOAST table may have another file by now, and REINDEX CONCURRENTLY gives
+ * it another index.  So both are looked up in the catalog of today, and locks keep them in place meanwhile.  The
+ * relation cache knows only the index of the past, but all indexes of TOAST tables are made alike, so that one is told
+ * to read the file of today's.
  */
 #include "postgres.h"
 
@@ -87,7 +89,9 @@ lock_briefly(Oid relid)
  * ----------------------------------------------------------------
  */
 
-/* Returns copies of a catalog's rows with this OID in the column, of today or of the past.  The index begins with it. */
+/*
+ * Returns copies of a catalog's rows with this OID in the column, of today or of the past.  The index begins with it.
+ */
 static List *
 read_catalog(Oid catalog, Oid index, AttrNumber column, Oid value, bool today)
 {
@@ -173,8 +177,8 @@ find_index(Oid toast)
 }
 
 /*
- * The TOAST table must be locked.  Taking a lock receives the invalidations of all who have held a conflicting one, so an
- * earlier answer holds if there was none.
+ * The TOAST table must be locked.  Taking a lock receives the invalidations of all who have held a conflicting one, so
+ * an earlier answer holds if there was none.
  */
 static ToastStorage
 find_storage(Oid toast)
@@ -323,8 +327,8 @@ use_file(Relation rel, const StoredFile *file)
 }
 
 /*
- * Reads from files that the catalog of the past doesn't know.  From use_file() on no other relation is opened, because that
- * would bring invalidations, and with them the files of the past.
+ * Reads from files that the catalog of the past doesn't know.  From use_file() on no other relation is opened, because
+ * that would bring invalidations, and with them the files of the past.
  */
 static TkMiss
 read_moved(const ToastStorage *storage, Oid value, const TkChangeId *id, struct varlena *result)
@@ -437,14 +441,17 @@ find_needed(const TkTable *table, TupleDesc descriptor, const Datum *values, con
 	return result;
 }
 
-/* Each value has up to 1 GB, and a row may have any number of them.  So their size is looked at before they are read. */
+/*
+ * Each value has up to 1 GB, and a row may have any number of them.  So their size is looked at before they are read.
+ */
 void
 tk_check_toasted_size(Relation relation, uint64 size)
 {
 	if (size > MaxAllocSize)
 		ereport(ERROR,
 				(errcode(ERRCODE_PROGRAM_LIMIT_EXCEEDED),
-				 errmsg("a row of table \"%s.%s\" has large values of " UINT64_FORMAT " bytes, which is more than a record can have",
+				 errmsg("a row of table \"%s.%s\" has large values of " UINT64_FORMAT " bytes, "
+						"which is more than a record can have",
 						get_namespace_name(RelationGetNamespace(relation)), RelationGetRelationName(relation), size)));
 }
 

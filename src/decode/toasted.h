@@ -25,14 +25,14 @@ typedef enum TkMiss
 } TkMiss;
 
 /*
- * Returns the value that an on-disk pointer in the new tuple of a decoded change stands for.  It may be compressed.  NULL:
- * it can't be had, and *miss says why.
+ * Returns the value that an on-disk pointer in the new tuple of a decoded change stands for.  It may be compressed.
+ * NULL: it can't be had, and *miss says why.
  */
 extern struct varlena *tk_fetch_toasted(const TkTuples *tuples, Datum pointer, TkMiss *miss);
 
 /*
- * Returns the new tuple with the TOASTed values that are sent or that a row filter may need.  An existing row must have them.
- * A decoded change gets those that can be had.
+ * Returns the new tuple with the TOASTed values that are sent or that a row filter may need.  An existing row must have
+ * them.  A decoded change gets those that can be had.
  */
 extern HeapTuple tk_add_toasted(const TkTable *table, const TkTuples *tuples);
 

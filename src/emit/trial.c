@@ -2,8 +2,8 @@
  * trial.c
  *	  Finds out, before a change is emitted, what its records would lack and whether they could be sent.
  *
- * The records are made and thrown away.  That costs less than reading the TOASTed values for which it is done, and keeps the
- * way of all other rows free of it.
+ * The records are made and thrown away.  That costs less than reading the TOASTed values for which it is done, and
+ * keeps the way of all other rows free of it.
  */
 #include "postgres.h"
 
@@ -22,6 +22,11 @@
 bool
 tk_records_have(const TkRelation *relation, int column)
 {
+	const TkOutbox *outbox = &relation->outbox;
+
+	if (outbox->routed)
+		return column == outbox->id || column == outbox->aggregatetype || column == outbox->aggregateid ||
+			column == outbox->payload || column == outbox->type;
 	return ((const TkRowPlan *) relation->plan)->columns[column].sent;
 }
 
@@ -37,7 +42,8 @@ tk_route_of_row(const TkRowChange *row)
 	TkRelation *relation = row->change.relation;
 	TkTableTrouble trouble;
 
-	if (relation->missing_outbox != NULL || relation->missing_key != NULL || relation->masked_key != NULL)
+	if (relation->plan == NULL || relation->missing_outbox != NULL || relation->missing_key != NULL ||
+		relation->masked_key != NULL)
 		return NULL;
 	if (relation->route == NULL)
 		relation->route = tk_table_route(&row->id, relation->relid, relation->schema, relation->table, &trouble);
@@ -58,6 +64,7 @@ is_too_large(TkTopicRoute *route, const TkRecord *record)
 bool
 tk_try_row(const TkRowChange *row)
 {
+	const TkEncoder *encoder = tk_pipeline->options->envelope;
 	TkRelation	relation = *row->change.relation;	/* the encoder counts events in it and in the transaction */
 	TkTransaction transaction = *tk_emitted;
 	TkChange	change = row->change;
@@ -66,10 +73,11 @@ tk_try_row(const TkRowChange *row)
 	TkRecord	records[TK_MAX_RECORDS];
 	const TkRecord *last;
 	bool		passes;
+	int			n;
 
 	change.relation = &relation;
-	last = &records[tk_pipeline->options->envelope->encode(tk_encode_options, relation.plan, &transaction, &change, buffer,
-														   records) - 1];
+	n = encoder->encode(tk_encode_options, relation.plan, &transaction, &change, buffer, records);
+	last = &records[n - 1];
 	passes = !buffer->failed && !is_too_large(relation.route, last);
 	tk_buffer_take_back(buffer, begin);
 	tk_note_extras(&row->id, passes ? last->key.len + last->value.len : 0);

@@ -2,10 +2,10 @@
  * placeholder.c
  *	  What takes the place of a TOASTed value that the WAL doesn't have, in records that have a schema.
  *
- * A converter reads a value by its schema, so it misreads or refuses a string where the schema has an array or a struct.
- * Debezium has placeholders for a few types, and writes null for the others.  A required field can't be null, and its
- * schema must not change for that, because consumers and registries have it.  So it is filled with the text of Debezium's
- * placeholder, in the forms that the schema allows.
+ * A converter reads a value by its schema, so it misreads or refuses a string where the schema has an array or a
+ * struct.  Debezium has placeholders for a few types, and writes null for the others.  A required field can't be null,
+ * and its schema must not change for that, because consumers and registries have it.  So it is filled with the text of
+ * Debezium's placeholder, in the forms that the schema allows.
  */
 #include "records/placeholder.h"
 

@@ -8,8 +8,8 @@
 #include "records/encode_row.h"
 
 /*
- * Appends JSON that fits the column's schema: Debezium's placeholder for the type, or else, if the field needs a value, one
- * of our own, and sets column->filled.  Returns false, and appends nothing, if the field is to have no value.
+ * Appends JSON that fits the column's schema: Debezium's placeholder for the type, or else, if the field needs a value,
+ * one of our own, and sets column->filled.  Returns false, and appends nothing, if the field is to have no value.
  */
 extern bool tk_append_placeholder(TkBuffer *out, const TkType *type, TkColumnPlan *column);
 

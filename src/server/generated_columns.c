@@ -23,8 +23,8 @@ is_named(const List *names, const char *name)
 }
 
 /*
- * Before version 18 a column list can't name a generated column, so the option "columns" decides.  A list that somebody has
- * written into a publication gets none, because a generated column may show what the list leaves out.
+ * Before version 18 a column list can't name a generated column, so the option "columns" decides.  A list that somebody
+ * has written into a publication gets none, because a generated column may show what the list leaves out.
  */
 Bitmapset *
 tk_added_columns(Relation relation, const Bitmapset *published, const TkTableEntry *entry)
@@ -59,8 +59,10 @@ tk_sent_columns(const TkDefinition *d, Relation relation, const Publication *pub
 {
 	Bitmapset  *published = tk_published_columns(relation, publication, list);
 	const		TupleConstr *constraints = RelationGetDescr(relation)->constr;
+	const TkTableEntry *entry;
 
 	if (constraints == NULL || !constraints->has_generated_stored || !tk_sends_generated(d))
 		return published;
-	return bms_union(published, tk_added_columns(relation, published, tk_load_table_entry(d, RelationGetRelid(relation))));
+	entry = tk_load_table_entry(d, RelationGetRelid(relation));
+	return bms_union(published, tk_added_columns(relation, published, entry));
 }

@@ -24,7 +24,9 @@ extern Bitmapset *tk_added_columns(Relation relation, const Bitmapset *published
 /* Does the pipeline have the option? */
 extern bool tk_sends_generated(const TkDefinition *d);
 
-/* For sessions, with SPI and privileges: the published columns and those that are added.  See tk_published_columns(). */
+/*
+ * For sessions, with SPI and privileges: the published columns and those that are added.  See tk_published_columns().
+ */
 extern Bitmapset *tk_sent_columns(const TkDefinition *d, Relation relation, const Publication *publication,
 								  const int2vector * list);
 
