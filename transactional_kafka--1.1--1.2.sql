@@ -91,7 +91,7 @@ COMMENT ON COLUMN kafka.stat_pipelines.toast_fetches IS
 'TOASTed values that UPDATEs have left alone, and that were read from their tables';
 COMMENT ON COLUMN kafka.stat_pipelines.toast_misses IS 'such values that were wanted and could not be sent';
 COMMENT ON COLUMN kafka.stat_pipelines.repetitions IS
-'snapshots of tables that may have sent rows again; the server''s log has the reasons';
+'snapshots and transactions that may have sent rows again; the server''s log has the reasons of the snapshots';
 COMMENT ON COLUMN kafka.stat_pipelines.redrive_off IS
 'why it can neither commit a prepared checkpoint after a crash nor repair missing transaction markers; null: it can';
 
@@ -347,7 +347,7 @@ FROM kafka.server_pipelines p
 COMMENT ON COLUMN kafka.metrics.warnings IS 'Rows in the view kafka.warnings, each a reason why a topic may differ from its table';
 COMMENT ON COLUMN kafka.metrics.toast_fetches_total IS 'TOASTed values that UPDATEs have left alone, and that were read from their tables';
 COMMENT ON COLUMN kafka.metrics.toast_misses_total IS 'Such values that were wanted and could not be sent';
-COMMENT ON COLUMN kafka.metrics.repetitions_total IS 'Snapshots of tables that may have sent rows again';
+COMMENT ON COLUMN kafka.metrics.repetitions_total IS 'Snapshots and transactions that may have sent rows again';
 COMMENT ON COLUMN kafka.metrics.filtered_changes_total IS 'Changes of large transactions that were not kept, because they are not sent';
 COMMENT ON COLUMN kafka.metrics.spilled_bytes_total IS 'Changes that were written to files until their transaction ended';
 COMMENT ON COLUMN kafka.metrics.large_transaction_changes IS 'Changes of the large transaction that is being decoded; none without one';

@@ -2,8 +2,8 @@
  * key.c
  *	  Describes the key of a table's records, and warns of changes whose key doesn't identify their row.
  *
- * The usual key is unique at each moment, is logged with each old row, and is written without loss.  Such a table has no
- * TkKeyRisks, and its rows never come here.  sql/review_key.c tells of the other keys in advance.
+ * The usual key is unique at each moment, is logged with each old row, and is written without loss.  Such a table has
+ * no TkKeyRisks, and its rows never come here.  sql/review_key.c tells of the other keys in advance.
  */
 #include "postgres.h"
 
@@ -105,7 +105,9 @@ tk_same_variant(const TkRelation *a, const TkRelation *b)
 	return true;
 }
 
-/* A leaf that logs more than its root keeps the root's schema, because a registry refuses fields that become required. */
+/*
+ * A leaf that logs more than its root keeps the root's schema, because a registry refuses fields that become required.
+ */
 TkRelation *
 tk_describe_variant(const TkRelation *shared, Relation root, Relation leaf, int operations)
 {
@@ -144,7 +146,9 @@ hash_shapes(const TkRelation *relation, TkKeyRisks *risks)
 {
 	for (int i = 0; i < relation->ncolumns; i++)
 	{
-		risks->root_shape = hash_type(hash_combine64(risks->root_shape, relation->columns[i].number), &relation->columns[i].type);
+		const TkColumn *column = &relation->columns[i];
+
+		risks->root_shape = hash_type(hash_combine64(risks->root_shape, column->number), &column->type);
 		risks->leaf_shape = hash_combine64(risks->leaf_shape, risks->logged[i]);
 	}
 	for (int i = 0; i < relation->nkeys; i++)
@@ -191,8 +195,8 @@ warn_of_unlogged_key(const char *column, Oid leaf, const TkChange *change)
 		return;
 	tk_warn_later(TK_WARNING_KEY_MISSING, leaf,
 				  psprintf(change->operation == TK_DELETE ?
-						   "a DELETE of table %s was sent without a key, because column \"%s\" is not in its replica identity" :
-						   "an UPDATE of table %s may have changed the key unnoticed, because column \"%s\" is not in its replica identity",
+						   "a DELETE of table %s was sent without a key: its replica identity lacks \"%s\"" :
+						   "an UPDATE of table %s may have changed the key: its replica identity lacks \"%s\"",
 						   tk_qualified_name(leaf), tk_shown(column)), NULL);
 }
 
@@ -210,7 +214,7 @@ warn_of_inexact_key(Oid leaf, const TkChange *change)
 			tk_warn_later(TK_WARNING_KEY_SHARED, leaf,
 						  psprintf("key column \"%s\" of table %s has a value that records can't tell from others",
 								   tk_shown(column->name), tk_qualified_name(leaf)),
-						  "Choose another key, or other scalars or another format for the pipeline. Then resync the table into a new topic.");
+						  "Choose another key, format or scalars. Then resync the table into a new topic.");
 	}
 }
 

@@ -23,14 +23,14 @@ typedef struct TkKeyRisks
 } TkKeyRisks;
 
 /*
- * Gives a description, which has its masks, the key of this leaf.  operations: the TK_OP_* bits that are sent.  The functions
- * that describe allocate in the current memory context.
+ * Gives a description, which has its masks, the key of this leaf.  operations: the TK_OP_* bits that are sent.  The
+ * functions that describe allocate in the current memory context.
  */
 extern void tk_choose_key(TkRelation *relation, Relation root, Relation leaf, int operations);
 
 /*
- * Returns a copy of the root's description, without a plan, for a leaf that has another key or logs less of old rows.  NULL:
- * the root's description fits.
+ * Returns a copy of the root's description, without a plan, for a leaf that has another key or logs less of old rows.
+ * NULL: the root's description fits.
  */
 extern TkRelation *tk_describe_variant(const TkRelation *shared, Relation root, Relation leaf, int operations);
 
@@ -40,7 +40,9 @@ extern bool tk_same_variant(const TkRelation *a, const TkRelation *b);
 /* Returns what can go wrong with the keys of a leaf whose description is otherwise complete; NULL: nothing. */
 extern const TkKeyRisks *tk_find_key_risks(const TkRelation *relation, Relation root, Relation leaf, int operations);
 
-/* Warns if a change of a table with such risks has no key, or one that other rows can have.  Needs the unmasked values. */
+/*
+ * Warns if a change of a table with such risks has no key, or one that other rows can have.  Needs the unmasked values.
+ */
 extern void tk_check_row_key(const TkKeyRisks *risks, Oid leaf, const TkChange *change);
 
 #endif							/* TK_KEY_H */

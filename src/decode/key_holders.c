@@ -2,17 +2,18 @@
  * key_holders.c
  *	  Remembers which rows of a transaction hold a key that isn't unique at each moment.
  *
- * With a DEFERRABLE primary key, "UPDATE t SET id = 3 - id" moves the first row to key 2 while the second is still there.
- * When the second row leaves, its delete is the last record of a key that the first row holds.  So the versions that a
- * transaction writes are kept by their keys.  If a row leaves a key that one of them holds, that one is sent again.  No
- * record is left out or moved, because some consumers identify rows by other columns than the key.
+ * With a DEFERRABLE primary key, "UPDATE t SET id = 3 - id" moves the first row to key 2 while the second is still
+ * there.  When the second row leaves, its delete is the last record of a key that the first row holds.  So the versions
+ * that a transaction writes are kept by their keys.  If a row leaves a key that one of them holds, that one is sent
+ * again.  No record is left out or moved, because some consumers identify rows by other columns than the key.
  *
  * In two cases the holder is unknown, and there is a warning:
  *
- *	- A row comes to a key and leaves it again.  An older row may have held the key all the time, and the WAL doesn't have it.
+ *	- A row comes to a key and leaves it again.  The WAL doesn't tell whether an older row holds the key too.
  *	- The holder was forgotten, because the versions needed too much memory, or DDL changed their table.
  *
- * All of this follows from the transaction's WAL, and lasts until its end.  After a crash the transaction is read again.
+ * All of this follows from the transaction's WAL, and lasts until its end.  After a crash the transaction is read
+ * again.
  */
 #include "postgres.h"
 
@@ -140,7 +141,8 @@ enter_slot(uint64 hash)
 	Slot	   *slot;
 
 	if (context == NULL)
-		context = AllocSetContextCreate(tk_pipeline->context, "transactional_kafka key holders", ALLOCSET_DEFAULT_SIZES);
+		context = AllocSetContextCreate(tk_pipeline->context, "transactional_kafka key holders",
+										ALLOCSET_DEFAULT_SIZES);
 	if (slots == NULL)
 		slots = slots_create(context, 8, NULL);
 	slot = slots_insert(slots, hash, &found);
@@ -301,9 +303,9 @@ add_version(const TkTable *table, const TkValue *values, bool frozen)
 /*
  * Tells whether the old row of a change can be this version, which has the same values.
  *
- * With REPLICA IDENTITY FULL two rows can be equal in all columns, but the WAL has the flags of the old row's header.  A
- * transaction that updates or deletes its own row gives it a combo command id.  The flags are those from before the DELETE if
- * the row had TOASTed values; then only a hint bit can tell.  COPY FREEZE sets that bit in new rows too.
+ * With REPLICA IDENTITY FULL two rows can be equal in all columns, but the WAL has the flags of the old row's header.
+ * A transaction that updates or deletes its own row gives it a combo command id.  The flags are those from before the
+ * DELETE if the row had TOASTed values; then only a hint bit can tell.  COPY FREEZE sets that bit in new rows too.
  */
 static bool
 can_be_version(const TkTuples *tuples, const TkChange *change, const Version *version)
@@ -359,8 +361,8 @@ complete_new_row(const TkTable *table, const TkChange *change, const Version *pr
 }
 
 /*
- * A key was deleted, and no holder is known.  Where no constraint makes keys unique, older rows can share any key, and a
- * standing warning says so.
+ * A key was deleted, and no holder is known.  Where no constraint makes keys unique, older rows can share any key, and
+ * a standing warning says so.
  */
 static void
 warn_of_unknown_holder(const TkTable *table, Key *key)
@@ -378,16 +380,19 @@ warn_of_unknown_holder(const TkTable *table, Key *key)
 	/* The holder may be in any partition. */
 	if (!tk_is_warning_noted(TK_WARNING_ROWS_MISSING, root))
 		tk_warn_later(TK_WARNING_ROWS_MISSING, root,
-					  psprintf("the last record of a row of table %s may be a delete: %s", tk_qualified_name(root), cause), NULL);
+					  psprintf("the last record of a row of table %s may be a delete: %s",
+							   tk_qualified_name(root), cause), NULL);
 }
 
 /*
- * The row comes as an UPDATE that changes nothing, which is harmless to consumers that have it already.  Its position is
- * within the WAL record of the change, so that it is newer than the delete and older than the next change.
+ * The row comes as an UPDATE that changes nothing, which is harmless to consumers that have it already.  Its position
+ * is within the WAL record of the change, so that it is newer than the delete and older than the next change.
  */
 static void
 repeat_holder(const TkChange *change, const Version *version, TkChange *holder)
 {
+	int			n = change->relation->ncolumns;
+
 	/* A transaction counts once, as a snapshot does. */
 	if (!has_repeated)
 		tk_stats_repetition();
@@ -399,15 +404,15 @@ repeat_holder(const TkChange *change, const Version *version, TkChange *holder)
 	holder->lsn = change->lsn + 1;
 
 	/* The version itself may be forgotten before it is sent. */
-	holder->old = holder->new = palloc_extended(measure_values(version->values, change->relation->ncolumns), MCXT_ALLOC_HUGE);
-	(void) copy_values(unconstify(TkValue *, holder->new), version->values, change->relation->ncolumns);
+	holder->old = holder->new = palloc_extended(measure_values(version->values, n), MCXT_ALLOC_HUGE);
+	(void) copy_values(unconstify(TkValue *, holder->new), version->values, n);
 
 	/* The delete has taken from consumers what they knew of the row. */
-	for (int i = 0; i < change->relation->ncolumns; i++)
+	for (int i = 0; i < n; i++)
 	{
 		if (holder->new[i].kind == TK_VALUE_UNCHANGED && !tk_is_warning_noted(TK_WARNING_VALUE_MISSING, version->leaf))
 			tk_warn_later(TK_WARNING_VALUE_MISSING, version->leaf,
-						  psprintf("a row of table %s was sent again without its TOASTed values, after the delete of another row with its key",
+						  psprintf("a row of table %s was sent again without its TOASTed values",
 								   tk_qualified_name(version->leaf)), NULL);
 	}
 }

@@ -10,8 +10,8 @@
 #include "decode/tuple_reader.h"
 
 /*
- * Notes a change that was sent, of a table whose TkKeyRisks say "shared".  Returns true if it has deleted a key that another
- * row holds.  Then "holder" is a change that sends this row again.  Both changes are unmasked.
+ * Notes a change that was sent, of a table whose TkKeyRisks say "shared".  Returns true if it has deleted a key that
+ * another row holds.  Then "holder" is a change that sends this row again.  Both changes are unmasked.
  */
 extern bool tk_track_key(const TkTable *table, const TkTuples *tuples, const TkChange *change, TkChange *holder);
 

@@ -32,7 +32,8 @@ tk_key_type_may_lose(const TkEncodeOptions *options, const TkType *type)
 		case TK_KIND_COMPOSITE:
 			return true;
 		case TK_KIND_NUMERIC:
-			return (style & TK_STYLE_DEBEZIUM) != 0 && !tk_find_writer(options)->binary && !tk_key_has_special_text(options, type);
+			return (style & TK_STYLE_DEBEZIUM) != 0 && !tk_find_writer(options)->binary &&
+				!tk_key_has_special_text(options, type);
 		case TK_KIND_REAL:
 		case TK_KIND_FLOAT:
 			return options->format == TK_FORMAT_JSON_SCHEMA;

@@ -2,8 +2,9 @@
  * key_loss.h
  *	  Finds the values of key columns that a format writes like other values.
  *
- * Two rows with such values can have the same key in Kafka although their keys differ in PostgreSQL.  These functions are for
- * types whose usual values are written without loss.  sql/review_key.c knows the types of which that isn't true.
+ * Two rows with such values can have the same key in Kafka although their keys differ in PostgreSQL.  These functions
+ * are for types whose usual values are written without loss.  sql/review_key.c knows the types of which that isn't
+ * true.
  */
 #ifndef TK_KEY_LOSS_H
 #define TK_KEY_LOSS_H

@@ -2,8 +2,8 @@
  * table_key.c
  *	  The key of a table's records: its columns, whether the WAL has them, and whether they are unique.
  *
- * Indexes are read from the catalog and never opened.  The bitmaps of the relation cache have no order, and need either a lock
- * or a historic snapshot.
+ * Indexes are read from the catalog and never opened.  The bitmaps of the relation cache have no order, and need either
+ * a lock or a historic snapshot.
  */
 #include "postgres.h"
 

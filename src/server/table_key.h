@@ -2,12 +2,12 @@
  * table_key.h
  *	  The key of a table's records: its columns, whether the WAL has them, and whether they are unique.
  *
- * Records are named after a "root", but PostgreSQL logs a change by the replica identity of the "leaf" that holds the row.
- * For a table without partitions both are the same.  Columns are given by name, in the database's encoding, because a
- * partition may number them differently.
+ * Records are named after a "root", but PostgreSQL logs a change by the replica identity of the "leaf" that holds the
+ * row.  For a table without partitions both are the same.  Columns are given by name, in the database's encoding,
+ * because a partition may number them differently.
  *
- * Workers describe tables by these functions, and sessions check definitions by them, so both have the same answer.  They go
- * by the catalog that is current in the process, and take no lock.
+ * Workers describe tables by these functions, and sessions check definitions by them, so both have the same answer.
+ * They go by the catalog that is current in the process, and take no lock.
  */
 #ifndef TK_TABLE_KEY_H
 #define TK_TABLE_KEY_H
@@ -33,8 +33,8 @@ extern List *tk_identity_columns(Relation relation);
 extern List *tk_own_key(Relation relation);
 
 /*
- * Returns the key that the records of a leaf have by default.  That is the root's.  If the root has none, updates and deletes
- * need the leaf's own.  operations: the TK_OP_* bits that are sent.
+ * Returns the key that the records of a leaf have by default.  That is the root's.  If the root has none, updates and
+ * deletes need the leaf's own.  operations: the TK_OP_* bits that are sent.
  */
 extern List *tk_leaf_key(Relation root, Relation leaf, int operations);
 

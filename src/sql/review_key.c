@@ -60,12 +60,12 @@ review_uniqueness(TkReview *review, const List *key)
 	{
 		cause = psprintf("it is unique only within %s", tk_qualified_name(RelationGetRelid(review->member)));
 		hint = review->member->rd_rel->relispartition ?
-			"Give the partitioned table a primary key, or dismiss the warning if the application keeps the key unique." :
+			"Give the partitioned table a primary key, or dismiss this if the application keeps the key unique." :
 			"Dismiss the warning if the application keeps the key unique across the child tables.";
 	}
 	tk_add_finding(review, TK_WARNING_KEY_NOT_UNIQUE,
-				   psprintf("different rows of table %s can have the same key (%s): %s", tk_qualified_name(review->table->relid),
-							format_key(key), cause), hint);
+				   psprintf("different rows of table %s can have the same key (%s): %s",
+							tk_qualified_name(review->table->relid), format_key(key), cause), hint);
 }
 
 static bool loses_in_debezium(Oid type, bool element);
@@ -85,8 +85,8 @@ has_losing_attribute(Oid relid)
 }
 
 /*
- * Tells whether Debezium's scalars make usual values of a type equal.  They have no months in an interval, no offset in a
- * timetz, no leading zeros in a varbit, and only milliseconds in an array of times.
+ * Tells whether Debezium's scalars make usual values of a type equal.  They have no months in an interval, no offset in
+ * a timetz, no leading zeros in a varbit, and only milliseconds in an array of times.
  */
 static bool
 loses_in_debezium(Oid type, bool element)
@@ -98,7 +98,8 @@ loses_in_debezium(Oid type, bool element)
 		return loses_in_debezium(get_element_type(type), true);
 	if (get_typtype(type) == TYPTYPE_COMPOSITE)
 		return has_losing_attribute(get_typ_typrelid(type));
-	return type == INTERVALOID || type == TIMETZOID || type == VARBITOID || (element && (type == TIMEOID || type == BITOID));
+	return type == INTERVALOID || type == TIMETZOID || type == VARBITOID ||
+		(element && (type == TIMEOID || type == BITOID));
 }
 
 /* A hash is made of PostgreSQL's text. */
@@ -127,9 +128,10 @@ review_types(TkReview *review, const List *key)
 
 		if (loses_in_debezium(type, false) && !is_masked(review->table->entry, lfirst(lc)))
 			tk_add_finding(review, TK_WARNING_KEY_INEXACT,
-						   psprintf("different rows of table %s can have the same key: Debezium's scalars don't tell all values of column \"%s\" apart",
+						   psprintf("different rows of table %s can have the same key: "
+									"Debezium's scalars don't tell all values of column \"%s\" apart",
 									tk_qualified_name(review->table->relid), (const char *) lfirst(lc)),
-						   "Choose another key with kafka.set_table(), or set the pipeline's option scalars to readable.");
+						   "Choose another key with kafka.set_table(), or set the option scalars to readable.");
 	}
 }
 
@@ -149,16 +151,18 @@ tk_review_key(TkReview *review)
 	{
 		if (old_rows)
 			tk_add_finding(review, TK_WARNING_NO_KEY,
-						   psprintf("updates and deletes of table %s are sent without a key", tk_qualified_name(member)),
+						   psprintf("updates and deletes of table %s are sent without a key",
+									tk_qualified_name(member)),
 						   "Add a primary key, or choose a key with kafka.set_table().");
 		return;
 	}
 	unlogged = old_rows ? tk_find_unlogged(review->member, key) : NULL;
 	if (unlogged != NULL)
 		tk_add_finding(review, TK_WARNING_KEY_NOT_LOGGED,
-					   psprintf("deletes of table %s are sent without a key, because key column \"%s\" is not in its replica identity",
+					   psprintf("deletes of table %s are sent without a key: its replica identity lacks \"%s\"",
 								tk_qualified_name(member), unlogged),
-					   "Use ALTER TABLE ... REPLICA IDENTITY FULL, or an index that has all columns of the key. Each partition has its own replica identity.");
+					   "Use ALTER TABLE ... REPLICA IDENTITY FULL, or an index that has all columns of the key. "
+					   "Each partition has its own replica identity.");
 	review_uniqueness(review, key);
 	if (review->table->options->scalars == TK_SCALARS_DEBEZIUM)
 		review_types(review, key);

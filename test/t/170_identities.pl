@@ -1,5 +1,5 @@
-# PostgreSQL logs a change by the replica identity of the partition, and records are named after the root. For every pair of
-# the two, "before" has exactly the logged columns, and a record has its whole key, or none and a warning.
+# PostgreSQL logs a change by the replica identity of the partition, and records are named after the root. For every
+# pair of the two, "before" has exactly the logged columns, and a record has its whole key, or none and a warning.
 use strict;
 use warnings;
 
@@ -145,7 +145,8 @@ create_root("r_$_", $_, @logging) foreach @kinds;
 my @pipelines;
 foreach my $format (qw(json avro))
 {
-	my %o = (tables => [ map { "r_$_" } @kinds ], options => { format => $format, snapshot => 'none', topic_partitions => 1 });
+	my %o = (tables => [ map { "r_$_" } @kinds ],
+		options => { format => $format, snapshot => 'none', topic_partitions => 1 });
 
 	create_pipeline($node, "identities_$format", %o);
 	create_twin($node, "identities_$format", %o);
@@ -157,7 +158,8 @@ sub warned
 {
 	my ($kind) = @_;
 	return [ sort split /\n/, query($node,
-			qq(SELECT substr("table"::text, 3) FROM kafka.warnings WHERE pipeline = 'identities_json' AND kind = '$kind')) ];
+			qq(SELECT substr("table"::text, 3) FROM kafka.warnings
+				WHERE pipeline = 'identities_json' AND kind = '$kind')) ];
 }
 my @lacking = sort grep { my $root = $_; grep { lacks_key($root, $_) } @logging } @kinds;
 my @keyless = sort grep { !root_key($_) } @kinds;
@@ -183,14 +185,16 @@ foreach my $pipeline (@pipelines)
 	foreach my $root (@kinds)
 	{
 		is_deeply([ map { decode_record($_) } read_bytes("$pipeline.public.r_$root") ],
-			[ map { expected_records($root, $_) } 0 .. $#logging ], "$pipeline: a root with $root, and each kind of partition");
+			[ map { expected_records($root, $_) } 0 .. $#logging ],
+				"$pipeline: a root with $root, and each kind of partition");
 	}
 }
 wait_until { @{ warned('key_missing') } >= @lacking } 'the warnings';
 is_deeply(warned('key_missing'), \@lacking, 'a key that the WAL lacks is a warning when it happens');
 
 query($node, 'ALTER TABLE r_pk_1 REPLICA IDENTITY DEFAULT');
-is_deeply(warned('key_not_logged'), [ grep { $_ ne 'pk' } @lacking ], 'the warning ends when the partition logs the key');
+is_deeply(warned('key_not_logged'), [ grep { $_ ne 'pk' } @lacking ],
+	'the warning ends when the partition logs the key');
 query($node, "CALL kafka.drop_pipeline('$_')") foreach @pipelines;
 
 #
@@ -199,7 +203,8 @@ query($node, "CALL kafka.drop_pipeline('$_')") foreach @pipelines;
 create_root("i_$_", $_, qw(pk none nothing nothing_pk)) foreach @kinds;
 fails_with($node, q(CALL kafka.create_pipeline('refused', 'kafka', tables => '{i_full}')),
 	qr/table public\.i_full_\d has no replica identity/, 'their updates and deletes are refused');
-my %o = (tables => [ map { "i_$_" } @kinds ], options => { operations => 'insert', snapshot => 'none', topic_partitions => 1 });
+my %o = (tables => [ map { "i_$_" } @kinds ],
+	options => { operations => 'insert', snapshot => 'none', topic_partitions => 1 });
 create_pipeline($node, 'identities_insert', %o);
 create_twin($node, 'identities_insert', %o);
 query($node, join '', map { "INSERT INTO i_$_ SELECT 1, d, 1, 1 FROM generate_series(0, 3) d;" } @kinds);
@@ -222,18 +227,22 @@ CREATE TABLE events_1 PARTITION OF events (PRIMARY KEY (id)) DEFAULT;
 CREATE TABLE days (id int, d int) PARTITION BY RANGE (d);
 CREATE TABLE days_1 PARTITION OF days (PRIMARY KEY (id, d)) DEFAULT;
 SQL
-like(query($node, q(SELECT string_agg(c::text, ' ') FROM kafka.check('kafka', pipeline => 'identities_shown', tables => '{events}') c)),
+like(query($node, q(SELECT string_agg(c::text, ' ')
+	FROM kafka.check('kafka', pipeline => 'identities_shown', tables => '{events}') c)),
 	qr/same key \(id\): it is unique only within public\.events_1/, 'kafka.check() tells of a key of partitions');
 create_pipeline($node, 'identities_shown', tables => [qw(events days)]);
 is(query($node, q(SELECT "table", key FROM kafka.pipeline_tables WHERE pipeline = 'identities_shown' ORDER BY 1)),
 	"events|{id}\ndays|{id,d}", 'the view shows the key of the partitions');
 is(query($node, q(SELECT "table", kind FROM kafka.warnings)),
 	'events|key_not_unique', 'a key with the partition column is unique across partitions');
-is(query($node, q(SELECT key IS NULL OR key = '{}' FROM kafka.pipeline_tables WHERE pipeline = 'identities_insert' AND "table" = 'i_none'::regclass)),
+is(query($node, q(SELECT key IS NULL OR key = '{}' FROM kafka.pipeline_tables
+	WHERE pipeline = 'identities_insert' AND "table" = 'i_none'::regclass)),
 	't', 'the view shows no key for inserts alone');
 fails_with($node, q(SELECT kafka.set_table('identities_shown', 'events', '{"key": ["kind"]}')),
-	qr/key column "kind" of table public\.events is not in its replica identity/, 'a key that no table logs is refused');
-query($node, q(ALTER TABLE events_1 REPLICA IDENTITY FULL; SELECT kafka.set_table('identities_shown', 'events', '{"key": ["kind"]}')));
+	qr/key column "kind" of table public\.events is not in its replica identity/,
+		'a key that no table logs is refused');
+query($node, q(ALTER TABLE events_1 REPLICA IDENTITY FULL;
+	SELECT kafka.set_table('identities_shown', 'events', '{"key": ["kind"]}')));
 like(query($node, 'SELECT reason FROM kafka.warnings'), qr/same key \(kind\): no unique index covers it/,
 	'... and accepted if all partitions log it');
 

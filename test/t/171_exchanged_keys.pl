@@ -1,5 +1,5 @@
-# Within a transaction two rows can hold the same key: with a DEFERRABLE constraint, with a key that no index covers, and in
-# different partitions. Afterwards the last record of each key is the row that holds it, or there is a warning.
+# Within a transaction two rows can hold the same key: with a DEFERRABLE constraint, with a key that no index covers,
+# and in different partitions. Afterwards the last record of each key is the row that holds it, or there is a warning.
 use strict;
 use warnings;
 
@@ -36,7 +36,8 @@ foreach my $envelope (qw(debezium plain))
 {
 	my %o = (tables => [ @tables, 'doubtful' ], options => {
 			envelope => $envelope, snapshot => 'none', topic_partitions => 1,
-			tables   => { chosen => { key => ['id'], mask => { secret => 'omit' } }, doubtful => { mask => { secret => 'omit' } } } });
+			tables   => { chosen => { key => ['id'], mask => { secret => 'omit' } },
+				doubtful => { mask => { secret => 'omit' } } } });
 
 	create_pipeline($node, "exchanged_$envelope", %o);
 	create_twin($node, "exchanged_$envelope", %o);
@@ -63,17 +64,20 @@ sub apply_topic
 sub topic_equals_table
 {
 	my ($table, $name, @compared) = @_;
-	my $rows = JSON::PP::decode_json(query($node, "SELECT coalesce(jsonb_object_agg(id, to_jsonb(t) - 'secret'), '{}') FROM $table t"));
+	my $rows = JSON::PP::decode_json(query($node,
+		"SELECT coalesce(jsonb_object_agg(id, to_jsonb(t) - 'secret'), '{}') FROM $table t"));
 
 	local $Test::Builder::Level = $Test::Builder::Level + 1;
 	@compared = @pipelines unless @compared;
 	is(query($node, q(SELECT kafka.wait_for(timeout => '180s'))), 't', 'all is in Kafka');
-	return is_deeply({ map { $_ => apply_topic($_, $table) } @compared }, { map { $_ => $rows } @compared }, "$table: $name");
+	return is_deeply({ map { $_ => apply_topic($_, $table) } @compared }, { map { $_ => $rows } @compared },
+		"$table: $name");
 }
 
 sub missing_rows
 {
-	return query($node, q(SELECT "table", reason FROM kafka.warnings WHERE pipeline = 'exchanged_plain' AND kind = 'rows_missing'));
+	return query($node,
+		q(SELECT "table", reason FROM kafka.warnings WHERE pipeline = 'exchanged_plain' AND kind = 'rows_missing'));
 }
 
 query($node, <<"SQL");
@@ -141,7 +145,8 @@ foreach my $transaction (1 .. 40)
 }
 query($node, $sql);
 topic_equals_table($_, 'random exchanges') foreach qw(deferred chosen);
-unlike(join('', map { $_->{payload} // '' } consume('exchanged_plain.public.chosen')), qr/hidden/, 'a row that comes again is masked');
+unlike(join('', map { $_->{payload} // '' } consume('exchanged_plain.public.chosen')), qr/hidden/,
+	'a row that comes again is masked');
 
 #
 # Where the row that holds a key isn't known
@@ -175,7 +180,8 @@ unlike(missing_rows(), qr/doubtful/, '... gives no warning for a key that it has
 
 warns_until_resync(q(INSERT INTO doubtful VALUES (1, 'passing'); UPDATE doubtful SET id = 2 WHERE name = 'passing'),
 	qr/took it away again/, 'a row passes the key of a row that the WAL does not have');
-warns_until_resync(q(INSERT INTO doubtful VALUES (1, 'new');) . $many->(200) . q(; DELETE FROM doubtful WHERE name = 'b'),
+warns_until_resync(q(INSERT INTO doubtful VALUES (1, 'new');) . $many->(200)
+	. q(; DELETE FROM doubtful WHERE name = 'b'),
 	qr/was very large/, 'the row that holds a key was forgotten');
 warns_until_resync(
 	q(INSERT INTO doubtful VALUES (1, 'newer'); DELETE FROM doubtful WHERE name = 'new'; SET CONSTRAINTS ALL IMMEDIATE;
@@ -194,6 +200,7 @@ DELETE FROM doubtful;
 COMMIT;
 SQL
 all_sent($node, 'exchanged_plain');
-ok(!exists apply_topic('exchanged_plain', 'doubtful')->{-1}, 'a frozen row that its own transaction deletes does not come again');
+ok(!exists apply_topic('exchanged_plain', 'doubtful')->{-1},
+	'a frozen row that its own transaction deletes does not come again');
 
 done_testing();

@@ -1,5 +1,5 @@
-# Rows whose keys differ in PostgreSQL have different keys in Kafka, or there is a warning: in advance if the definition says
-# so, and otherwise when such a value is sent.
+# Rows whose keys differ in PostgreSQL have different keys in Kafka, or there is a warning: in advance if the definition
+# says so, and otherwise when such a value is sent.
 use strict;
 use warnings;
 
@@ -11,7 +11,8 @@ my $node = new_node('main', 'client_min_messages = error');
 create_server($node);
 my $version = query($node, 'SHOW server_version_num');
 
-# table => [ type of the key, values, the warning with readable scalars, with Debezium's, and with Debezium's and schemas ]
+# table => [ type of the key, values, the warning with readable scalars, with Debezium's, and with Debezium's and
+# schemas ]
 my %cases = (
 	special  => [ 'numeric',      [qw(NaN Infinity -Infinity 0)], '', '', 'key_shared' ],
 	scaled   => [ 'numeric(5,2)', [qw(NaN 1.5)],                  '', '', 'key_shared' ],
@@ -40,12 +41,14 @@ foreach my $i (0 .. $#pipelines)
 {
 	my $name = $pipelines[$i];
 	my %o = (tables => \@tables, options => {
-			%{ $styles[ $i / 2 ] }, snapshot => 'none', topic_partitions => 1, tables => { map { $_ => { topic => $name } } @tables } });
+			%{ $styles[ $i / 2 ] }, snapshot => 'none', topic_partitions => 1,
+				tables => { map { $_ => { topic => $name } } @tables } });
 
 	if   ($i % 2) { create_twin($node, $pipelines[ $i - 1 ], %o); }
 	else          { create_pipeline($node, $name, %o); }
 }
-query($node, join '', map { my $table = $_; map { "INSERT INTO $table VALUES ('$_');" } @{ $cases{$table}[1] } } @tables);
+query($node, join '',
+	map { my $table = $_; map { "INSERT INTO $table VALUES ('$_');" } @{ $cases{$table}[1] } } @tables);
 
 sub warnings_of
 {
@@ -81,14 +84,16 @@ query($node, 'CREATE TABLE scales (k numeric PRIMARY KEY)');
 create_pipeline($node, "inexact_$_", tables => ['scales'],
 	options => { scalars => $_, envelope => 'plain', snapshot => 'none', topic_partitions => 1 })
   foreach qw(readable debezium);
-query($node, q(INSERT INTO scales VALUES (1.0), ('NaN'); UPDATE scales SET k = 1.00 WHERE k = 1; DELETE FROM scales WHERE k = 'NaN'));
+query($node, q(INSERT INTO scales VALUES (1.0), ('NaN'); UPDATE scales SET k = 1.00 WHERE k = 1;
+	DELETE FROM scales WHERE k = 'NaN'));
 my %live = (readable => '{"k":"1.00"}', debezium => '{"k":{"scale":0,"value":"AQ=="}}');
 foreach my $scalars (sort keys %live)
 {
 	all_sent($node, "inexact_$scalars");
 	my %rows = map { $_->{key} => $_->{payload} } consume("inexact_$scalars.public.scales");
 
-	is_deeply([ grep { defined $rows{$_} } keys %rows ], [ $live{$scalars} ], "$scalars: 1.0 becomes 1.00, and one key is left");
+	is_deeply([ grep { defined $rows{$_} } keys %rows ], [ $live{$scalars} ],
+		"$scalars: 1.0 becomes 1.00, and one key is left");
 	ok(exists $rows{'{"k":"NaN"}'}, '... and the tombstone of NaN has its key');
 }
 
@@ -102,11 +107,13 @@ CREATE TABLE bag (a int);
 ALTER TABLE bag REPLICA IDENTITY FULL;
 CREATE TABLE log (a int);
 SQL
-create_pipeline($node, 'inexact_people', tables => [qw(people bag log)], options => { tables => { log => { operations => 'insert' } } });
+create_pipeline($node, 'inexact_people', tables => [qw(people bag log)],
+	options => { tables => { log => { operations => 'insert' } } });
 is_deeply(warnings_of('inexact_people'), { bag => 'no_key' }, 'a table needs a key only for updates and deletes');
 
 my @steps = (
-	[ q(SELECT kafka.set_table('inexact_people', 'people', '{"key": ["mail"]}')), qr/same key \(mail\): no unique index/ ],
+	[ q(SELECT kafka.set_table('inexact_people', 'people', '{"key": ["mail"]}')),
+		qr/same key \(mail\): no unique index/ ],
 	[ 'CREATE UNIQUE INDEX ON people (mail) WHERE team > 0',                      qr/no unique index/ ],
 	[ 'CREATE UNIQUE INDEX ON people (mail, team)',                               qr/no unique index/ ],
 	[ 'CREATE UNIQUE INDEX by_mail ON people (mail)',                             qr/any number of rows with a null/ ],
@@ -118,7 +125,8 @@ my @steps = (
 foreach my $step (@steps)
 {
 	query($node, $step->[0]);
-	like(query($node, q(SELECT reason FROM kafka.warnings WHERE kind = 'key_not_unique')), $step->[1], "after $step->[0]");
+	like(query($node, q(SELECT reason FROM kafka.warnings WHERE kind = 'key_not_unique')), $step->[1],
+		"after $step->[0]");
 }
 
 done_testing();
