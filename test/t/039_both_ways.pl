@@ -146,6 +146,13 @@ SKIP: {
 	is(count_records('bw_schema', 'shop.middle', qr/"after":\{"n":1,"id":30,/), 1, 'a root can be the middle of a tree');
 }
 
+# A function in C can put a NUL into a text, and so can this cast.
+query($node, <<'SQL');
+CREATE CAST (bytea AS text) WITHOUT FUNCTION;
+INSERT INTO plain (id, body) VALUES (-1, 'shown\000hidden'::bytea::text);
+DROP CAST (bytea AS text);
+SQL
+
 # Snapshots, with TOASTed values, an added column and a partition
 my %snapshot = (tables => [qw(plain whole root)], options => { topic_partitions => 1 });
 create_pipeline($node, 'bw_copy', %snapshot);
@@ -155,6 +162,7 @@ all_sent($node, $_) foreach 'bw_copy', twin_of('bw_copy');
 my $copied = same_records('bw_copy');
 is(scalar @{ $copied->{"public.$_"} }, query($node, "SELECT count(*) FROM $_"), "the snapshot has the rows of $_")
   foreach qw(plain whole root);
+is(scalar(grep { /"body":"shown"/ } @{ $copied->{'public.plain'} }), 1, 'a text ends at a NUL');
 
 # Publications that were changed by hand disagree about the columns. With a row filter pgoutput must cope with that, too.
 SKIP: {

@@ -54,7 +54,7 @@ sub show_record
 	my ($name, $rec) = @_;
 	my $text = join ' | ', map { $_ // 'null' } @{$rec}{qw(partition key value headers)};
 
-	$text =~ s/"\Q$name\E(?=[."])/"PIPELINE/g;
+	$text =~ s/(?<!"schema":)"\Q$name\E(?=[."])/"PIPELINE/g;
 	$text =~ s/("op":"\w"),"ts_ms":\d+,"ts_us":\d+,"ts_ns":\d+/$1/;
 	$text =~ s/("sequence":"\[)[^,]*/$1/;
 	$text =~ s/("(?:ts_ms|ts_us|ts_ns|lsn)":|"sequence":"\[,\\"|pg\.(?:lsn|seq|ts)=)\d+/$1/g if is_of_snapshot($text);
