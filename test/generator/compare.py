@@ -1,0 +1,249 @@
+"""Applies the records of a topic as a consumer does, and compares the result with the table.
+
+The consumer keeps the last row for the bytes of each key, as compaction does. It follows migrations as the operator
+of a sink would: it knows a column under its old names and types, and forgets one that was dropped.
+"""
+import base64
+import hashlib
+import hmac
+import json
+import re
+from dataclasses import dataclass
+
+from features import ENABLED
+from values import Type
+
+MASK_KEY = "0123456789abcdef0123456789abcdef"
+MASKED = Type("text", [])
+PLACEHOLDER = "__debezium_unavailable_value"
+PLACEHOLDERS = [PLACEHOLDER, PLACEHOLDER.encode(), base64.b64encode(PLACEHOLDER.encode()).decode(), [PLACEHOLDER],
+                list(PLACEHOLDER.encode()), {PLACEHOLDER: PLACEHOLDER}, f'{{"{PLACEHOLDER}":"{PLACEHOLDER}"}}']
+UNAVAILABLE = "(unavailable)"
+
+# The differences between the consumer's rows and the table. The others are about the way there.
+FINAL = {"missing", "stale", "outdated", "value", "unavailable"}
+
+
+@dataclass
+class Event:
+    """A record in terms that are the same for all formats and envelopes."""
+    place: tuple  # its partition and the bytes of its key
+    op: str
+    key: dict | None
+    before: dict | None
+    after: dict | None
+    unavailable: list
+    position: tuple  # lsn, and both parts of sequence
+
+
+def decode(records, reader, plain):
+    """Returns events. A tombstone is a delete, and only it if the round sends tombstones, since compaction needs it."""
+    events = []
+    for record in records:
+        value, headers = reader.read(record.value), record.headers
+        if plain:
+            op, before, after, position = headers["pg.op"].decode(), None, value, (int(headers["pg.lsn"]),)
+        elif value is None:
+            op, before, after, position = "tombstone", None, None, ()
+        else:
+            op, before, after, source = value["op"], value["before"], value["after"], value["source"]
+            position = (source["lsn"], tuple(int(part or 0) for part in json.loads(source["sequence"])))
+        events.append(Event((record.partition, record.key), op, reader.read(record.key), before, after,
+                            json.loads(headers.get("pg.unavailable") or "[]"), position))
+    return events
+
+
+def list_sent(columns, options, generated):
+    omitted = [name for name, mask in options.get("mask", {}).items() if mask == "omit"]
+    omitted += options.get("columns", {}).get("except", [])
+    return [column for column in columns if column.name not in omitted and (generated or not column.generated)]
+
+
+def apply_mask(mask, text):
+    if mask == "hash":
+        return hmac.new(MASK_KEY.encode(), text.encode(), hashlib.sha256).hexdigest()
+    return mask["replace"] if "replace" in mask else text[:mask["truncate"]]
+
+
+def read_table(scenario):
+    """Returns what the topic shall have: for the number of each row, its values by the numbers of the columns."""
+    options = scenario["options"]
+    masks = options.get("mask", {})
+    columns = list_sent(scenario.columns, options, scenario.round.sends_generated)
+    selected = ", ".join(column.sql if column.name in masks else column.type.select.format(column.sql)
+                         for column in columns)
+    rows = scenario.round.main.query(
+        f"SELECT v / 1000, {selected} FROM {scenario.schema}.{scenario.table} WHERE {options.get('where', 'true')}")
+    return {int(number): {column.number: None if text is None else apply_mask(masks[column.name], text)
+                          if column.name in masks else column.type.parse(text)
+                          for column, text in zip(columns, texts, strict=True)} for number, *texts in rows}
+
+
+def may_spell(field, name):
+    """Avro and Protocol Buffers allow only some characters, and number the names that are equal then."""
+    return re.fullmatch(f"_?{re.sub('[^A-Za-z0-9_]', '_', name)}(_?[0-9]+)*", field) is not None
+
+
+def abridge(value):
+    text = repr(value)
+    return text if len(text) <= 120 else text[:120] + "..."
+
+
+class Consumer:
+    def __init__(self, scenario):
+        self.scenario = scenario
+        self.round = scenario.round
+        self.masks = scenario["options"].get("mask", {})
+        self.shapes = [list_sent(columns, options, self.round.sends_generated) for columns, options in scenario.shapes]
+        self.known = list(dict.fromkeys(column for shape in self.shapes for column in shape))
+        self.v = next(column.number for column in self.known if column.name == "v")
+        self.meanings = {}  # the names of a record's fields -> the columns that each may be
+        self.field_columns = {}  # a field's name -> the numbers of the columns that it may have been so far
+        self.rows = {}  # place -> a column's number -> the readings of its value, one for each type that it has had
+        self.versions = set()
+        self.positions = {}
+        self.newest = {}  # (place, number of a row) -> v
+        self.differences = []
+
+    def differ(self, kind, text):
+        self.differences.append((kind, text))
+
+    def find_columns(self, fields):
+        if self.round.format not in ("avro", "protobuf"):
+            return {field: [column for column in self.known if column.name == field] for field in fields}
+        fitting = [shape for shape in self.shapes if len(shape) == len(fields) and all(
+            any(may_spell(field, each.name) for each in self.known if each.number == column.number)
+            for field, column in zip(fields, shape, strict=True))]
+        meanings = {field: list({shape[place] for shape in fitting}) for place, field in enumerate(fields)}
+        for field, columns in meanings.items():
+            numbers = {column.number for column in columns}
+            earlier = self.field_columns.setdefault(field, numbers)
+            if numbers and earlier and not numbers & earlier and "field_names" in ENABLED:
+                self.differ("field", f"the field {field} has become the column {columns[0].name}")
+            self.field_columns[field] = numbers & earlier or numbers
+        return meanings
+
+    def read_row(self, image, unavailable=()):
+        """A column of a row that has no field has no readings, and counts as null."""
+        fields = tuple(image)
+        if fields not in self.meanings:
+            self.meanings[fields] = self.find_columns(fields)
+            for field in (field for field, columns in self.meanings[fields].items() if not columns):
+                self.differ("field", f"{field} in {list(fields)} is no column that is sent")
+        row = {}
+        for field, columns in self.meanings[fields].items():
+            for column in columns:
+                row.setdefault(column.number, []).append(self.read_value(column, image[field]))
+        return row | {column.number: [UNAVAILABLE] for column in self.known if column.name in unavailable}
+
+    def read_value(self, column, value):
+        if value is None:
+            return None
+        if value in PLACEHOLDERS:
+            return UNAVAILABLE
+        try:
+            return (MASKED if column.name in self.masks else column.type).read(value, self.round.debezium_scalars)
+        except (ArithmeticError, KeyError, TypeError, ValueError):
+            return f"(no {column.type_name}: {abridge(value)})"
+
+    def apply(self, event):
+        if event.op == "t":
+            self.rows.clear()
+            return
+        place = event.place
+        if event.key is None:
+            place = self.find_keyless_place(event)
+        elif "order" in ENABLED:
+            self.check_position(event)
+        if event.before and "before" in ENABLED and place in self.rows:
+            self.check_before(event, self.rows[place])
+        if event.after is not None:
+            self.check_version(event, place)
+            self.check_key(event)
+            self.store(place, self.read_row(event.after, event.unavailable))
+        elif event.op == "tombstone" or event.key is None or not self.round.tombstones:
+            self.rows.pop(place, None)
+
+    def find_keyless_place(self, event):
+        if not self.scenario["keyless"]:
+            self.differ("no key", f"a record with op {event.op} has no key")
+        return ((event.after or event.before or {}).get("v") or 0) // 1000
+
+    def store(self, place, row):
+        """Unless the pipeline fetches TOASTed values, a consumer takes them from the key's previous record."""
+        if not self.round.fetches:
+            previous = self.rows.get(place, {})
+            row |= {number: previous[number] for number in previous if UNAVAILABLE in row.get(number, ())}
+        if self.v in row:
+            self.rows[place] = row
+
+    def check_position(self, event):
+        previous = self.positions.get(event.place, ())
+        if any(new < old for old, new in zip(previous, event.position, strict=False)):
+            self.differ("order", f"lsn and sequence of the key {event.key} go back from {previous} to {event.position}"
+                        f" at op {event.op}")
+        self.positions[event.place] = event.position or previous
+
+    def check_version(self, event, place):
+        version = event.after["v"]
+        previous = self.newest.get((place, version // 1000))
+        # A row is sent again as an update if another row has left the key that it has by now.
+        may_repeat = (event.op == "r" and self.scenario["repeats"] or "once" not in ENABLED
+                      or event.op == "u" and self.scenario["identity"] == "deferrable_key" and place not in self.rows)
+        if version in self.versions and not may_repeat:
+            self.differ("twice", f"version {version} comes again, with op {event.op}")
+        elif previous is not None and version < previous:
+            self.differ("order", f"version {version} comes after {previous}, with op {event.op}")
+        elif (previous is not None and version > previous + 1 and place in self.rows
+              and self.rows[place][self.v][0] == previous and not self.scenario["gaps"]):
+            self.differ("gap", f"version {version} follows {previous}")
+        self.versions.add(version)
+        self.newest[place, version // 1000] = version
+
+    def check_key(self, event):
+        """The fields of a key and of a row can have different names only in the formats that number them."""
+        row = event.after.values()
+        if event.key is not None and not (event.key and all(value in row for value in event.key.values())):
+            self.differ("wrong key", f"version {event.after['v']} has the key {event.key}")
+
+    def check_before(self, event, row):
+        """Formats with schemas have a value for each column, so only a logged v shows that the image is whole."""
+        whole = [event.before.get("v")] == row[self.v][:1]
+        if self.scenario["warns"] or self.scenario["gaps"] or not whole and self.round.format in ("avro", "protobuf"):
+            return
+        for number, readings in self.read_row(event.before).items():
+            known = row.get(number, [None])
+            if not any(reading in known for reading in readings) and UNAVAILABLE not in known + readings:
+                self.differ("before", f"\"before\" of version {row[self.v][0]} has {abridge(readings[0])} "
+                            f"instead of {abridge(known[0])}")
+
+    def compare(self, table):
+        found = {}
+        for row in sorted(self.rows.values(), key=lambda row: -row[self.v][0]):
+            version = row[self.v][0]
+            if version // 1000 not in table or found.setdefault(version // 1000, row) is not row:
+                self.differ("stale", f"only the topic has version {version}")
+        for number, values in table.items():
+            if number not in found:
+                self.differ("missing", f"only the table has version {values[self.v]}")
+            elif found[number][self.v][0] != values[self.v]:
+                self.differ("outdated", f"the topic has version {found[number][self.v][0]} of {values[self.v]}")
+            else:
+                self.compare_values(found[number], values)
+
+    def compare_values(self, row, values):
+        for column in self.scenario.columns:
+            readings = row.get(column.number, [None])
+            if column.number in values and values[column.number] not in readings:
+                self.differ("unavailable" if UNAVAILABLE in readings else "value",
+                            f"{column.sql} of version {values[self.v]} is {abridge(readings[-1])} in the topic and "
+                            f"{abridge(values[column.number])} in the table")
+
+
+def find_differences(scenario, events, table):
+    """Returns pairs of a kind and a text."""
+    consumer = Consumer(scenario)
+    for event in events:
+        consumer.apply(event)
+    consumer.compare(table)
+    return consumer.differences

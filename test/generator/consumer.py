@@ -1,0 +1,70 @@
+"""The consumer: Kafka's client for Python, with read_committed.
+
+Creating a topic costs more than a scenario, so the rounds use the same topics one after the other. For a round, a
+topic begins where it ended before.
+"""
+import time
+from dataclasses import dataclass
+
+from confluent_kafka import Consumer, KafkaError, KafkaException, TopicPartition
+
+PATIENCE = 300
+
+
+@dataclass
+class Record:
+    partition: int
+    key: bytes | None
+    value: bytes | None
+    headers: dict
+
+
+class Topics:
+    def __init__(self, broker):
+        self.consumer = Consumer({
+            "bootstrap.servers": broker, "group.id": "generator", "enable.auto.commit": False,
+            "isolation.level": "read_committed", "enable.partition.eof": True, "auto.offset.reset": "error",
+            "fetch.wait.max.ms": 20, "fetch.error.backoff.ms": 20, "log_level": 3})
+        self.prefixes = None
+        self.positions = {}  # (topic, partition) -> the next offset
+        self.records = {}  # topic -> those of this round, in the order of each partition
+
+    def begin_round(self, prefixes):
+        """From now on the topics with these prefixes are read."""
+        self.prefixes = prefixes
+        self.positions = self.find_ends()
+        self.records = {}
+
+    def find_ends(self):
+        """Returns the last stable offsets. Kafka's protocol asks for them by the timestamp -1."""
+        deadline = time.monotonic() + PATIENCE
+        while True:
+            asked = [TopicPartition(name, partition, -1)
+                     for name, topic in self.consumer.list_topics(timeout=PATIENCE).topics.items()
+                     if name.startswith(self.prefixes) for partition in topic.partitions]
+            ends = self.consumer.offsets_for_times(asked, PATIENCE) if asked else []
+            # A partition that was just created may have no leader yet.
+            errors = [end.error for end in ends if end.error]
+            if not errors:
+                return {(end.topic, end.partition): end.offset for end in ends}
+            if time.monotonic() > deadline:
+                raise KafkaException(errors[0])
+
+    def read_to_end(self):
+        unread = {place for place, end in self.find_ends().items() if end > self.positions.setdefault(place, 0)}
+        self.consumer.assign([TopicPartition(*place, self.positions[place]) for place in unread])
+        while unread:
+            message = self.consumer.poll(PATIENCE)
+            if message is None:
+                raise TimeoutError(f"no end of {sorted(unread)}")
+            place = message.topic(), message.partition()
+            if not message.error():
+                record = Record(message.partition(), message.key(), message.value(), dict(message.headers() or ()))
+                self.records.setdefault(message.topic(), []).append(record)
+                self.positions[place] = message.offset() + 1
+            elif message.error().code() == KafkaError._PARTITION_EOF:
+                self.positions[place] = message.offset()
+                unread.discard(place)
+            else:
+                raise KafkaException(message.error())
+        self.consumer.unassign()

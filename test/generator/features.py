@@ -1,0 +1,72 @@
+"""What the generator can do, by name.
+
+TK_WITHOUT=a,b leaves features out, and TK_WITH=a,b adds those that are off. Either changes what a seed means.
+"""
+import os
+
+# These find faults that the extension still has.
+OFF = {
+    "columns_once": "with the option columns, ADD COLUMN and DROP COLUMN make a snapshot that sends all rows again",
+    "key_while_publishing": "the option key, set in the transaction that publishes the table, warns of old keys",
+    "key_of_new_partition": "ADD PRIMARY KEY on an empty partition of a root without a key warns that keys change",
+    "rejoin_after_warning": "remove_table and add_table in one transaction forget a warning, and the stale keys stay",
+}
+
+CHECKS = {"once", "columns_once", "order", "before", "field_names"}
+FEATURES = CHECKS | {
+    # rounds
+    "plain_envelope", "debezium_scalars", "connect_schemas", "avro", "backward", "protobuf", "json_schema",
+    "no_tombstones", "transaction_metadata", "concurrent_checkpoints", "send_truncate", "resync_after_rewrite",
+    "toast_fetch", "compacted", "send_generated", "follow_name", "publication", "all_tables", "patterns", "pgoutput",
+    "spill", "held_start", "pause", "terminate", "failpoint", "crash",
+    # tables
+    "odd_names", "colliding_names", "toasted", "generated_columns", "special_numbers", "negative_scale", "many_rows",
+    "partitions", "subpartitions", "reordered_partitions", "inheritance", "inheritance_option",
+    "identity_full", "identity_index", "mixed_identities", "key_in_partitions", "deferrable_key", "keyless",
+    "insert_only", "key_option", "where", "columns", "mask", "late_join", "late_table", "write_while_publishing",
+    "outbox", "outbox_toasted", "key_while_publishing", "key_of_new_partition",
+    # statements
+    "key_change", "key_reuse", "key_exchange", "upsert", "move", "copy", "savepoints", "rollback", "second_session",
+    "two_phase", "transactional_ddl",
+    # migrations
+    "add_column", "add_domain_column", "add_column_default", "drop_column", "rename_column", "reuse_column_name",
+    "not_null", "widen", "retype", "rename_label", "widen_key", "rename_key", "change_key", "change_identity", "vacuum",
+    "vacuum_full", "truncate", "add_partition", "attach_partition", "truncate_partition", "detach_partition",
+    "drop_partition", "unlogged_partition", "add_child", "rename_table", "swap", "unlogged", "resync",
+    "cancel_snapshot", "new_topic", "rejoin", "rejoin_after_warning",
+}
+
+
+def read_list(variable):
+    names = set(os.environ.get(variable, "").replace(",", " ").split())
+    if names - FEATURES:
+        raise SystemExit(f"{variable} has unknown features: {', '.join(sorted(names - FEATURES))}")
+    return names
+
+
+ENABLED = (FEATURES - set(OFF) | read_list("TK_WITH")) - read_list("TK_WITHOUT")
+
+
+class Dice:
+    """Decides on features, and notes those that it has chosen."""
+
+    def __init__(self, random, used, enabled=ENABLED):
+        self.random = random
+        self.enabled = enabled
+        self.used = used
+
+    def maybe(self, feature, probability):
+        assert feature in FEATURES, feature
+        chosen = self.random.random() < probability and feature in self.enabled
+        if chosen:
+            self.used.add(feature)
+        return chosen
+
+    def pick(self, weights):
+        """Chooses a key by its weight. Keys that are no features are always possible."""
+        possible = {name: weight for name, weight in weights.items()
+                    if weight and (name in self.enabled or name not in FEATURES)}
+        name = self.random.choices(list(possible), list(possible.values()))[0]
+        if name in FEATURES:
+            self.used.add(name)
+        return name

@@ -1,0 +1,317 @@
+"""Random migrations. Each declares which warnings it gives cause for, and whether rows may come again after it."""
+import statements
+import tables
+from database import identifier, literal
+from features import ENABLED
+from scenario import json_literal
+
+WIDER = {"character varying(20)": ["character varying(40)", "text"], "character varying(40)": ["text"],
+         "numeric(10,2)": ["numeric(14,2)"]}
+PROMOTED = {"smallint": "integer", "integer": "bigint", "real": "double precision"}  # Avro's readers can follow these
+REWRITTEN = PROMOTED | {"numeric(10,2)": "numeric(14,4)", "date": "timestamp without time zone"}
+AWAY = {"repeats": True, "gaps": True}  # the facts of a table that is copied again
+REWRITE_WARNINGS = ["rewritten", "value_missing", "field_moved"]
+
+
+def alter(author, action, **facts):
+    if "columns" in author.scenario["options"] and "columns_once" not in ENABLED:
+        facts["repeats"] = True
+    return author.run(f"ALTER TABLE {author.scenario.table} {action}", **facts)
+
+
+def choose_column(author, condition=lambda column: True):
+    """Columns that an option names are left alone, because the verdict goes by their names."""
+    options = author.scenario["options"]
+    named = [*options.get("mask", ()), *options.get("columns", {}).get("except", ())]
+    columns = [column for column in statements.list_ordinary(author) if column.name not in named and condition(column)]
+    return author.random.choice(columns) if columns else None
+
+
+def add_column(author):
+    """For a domain with a constraint PostgreSQL rewrites the table."""
+    name = author.new_type().name
+    if name != "amount" or author.maybe("add_domain_column", 1):
+        alter(author, f"ADD {identifier(author.new_name())} {name}", repeats=name == "amount")
+
+
+def add_column_default(author):
+    type_ = author.new_type()
+    column = f"{identifier(author.new_name())} {type_.name}{author.random.choice(['', ' NOT NULL'])}"
+    alter(author, f"ADD {column} DEFAULT {type_.sample(author.random)}", warns=["column_added", "rewritten"],
+          repeats="resync_after_rewrite" in author.round.options or type_.name == "amount")
+
+
+def drop_column(author):
+    if column := choose_column(author):
+        alter(author, f"DROP {column.sql}")
+
+
+def rename_column(author):
+    if column := choose_column(author):
+        alter(author, f"RENAME {column.sql} TO {identifier(author.new_name())}", warns=["field_moved"])
+
+
+def reuse_column_name(author):
+    if (column := choose_column(author)) and alter(author, f"DROP {column.sql}"):
+        alter(author, f"ADD {column.sql} {column.type_name}", warns=["field_reused"],
+              repeats=column.type_name == "amount")
+
+
+def not_null(author):
+    column = choose_column(author)
+    if column and column.not_null:
+        alter(author, f"ALTER {column.sql} DROP NOT NULL")
+    elif column:
+        if author.scenario["identity"] != "insert_only":
+            author.run(f"UPDATE {author.scenario.table} SET v = v + 1, {column.sql} = "
+                       f"{column.type.sample(author.random)} WHERE {column.sql} IS NULL")
+        alter(author, f"ALTER {column.sql} SET NOT NULL")
+
+
+def widen(author):
+    if column := choose_column(author, lambda column: column.type_name in WIDER):
+        alter(author, f"ALTER {column.sql} TYPE {author.random.choice(WIDER[column.type_name])}")
+
+
+def retype(author):
+    def is_possible(column):
+        return column.type_name in (PROMOTED if author.round.backward else REWRITTEN) or not (
+            author.round.backward or column.type_name in WIDER)
+
+    if column := choose_column(author, is_possible):
+        change = REWRITTEN.get(column.type_name) or f"text USING {column.sql}::text || '!'"
+        alter(author, f"ALTER {column.sql} TYPE {change}", warns=REWRITE_WARNINGS, repeats=True)
+
+
+def rename_label(author):
+    """Two labels of the scenario's own type mood exchange their names."""
+    author.run("; ".join(f"ALTER TYPE mood RENAME VALUE '{old}' TO '{new}'"
+                         for old, new in (("sad", "other"), ("so so", "sad"), ("other", "so so"))),
+               warns=["label_renamed"])
+
+
+def widen_key(author):
+    column = statements.list_key(author)[0]
+    if column.type_name in ("smallint", "integer"):
+        alter(author, f"ALTER {column.sql} TYPE {REWRITTEN[column.type_name]}",
+              warns=[*REWRITE_WARNINGS, "key_changed"], repeats=True)
+
+
+def rename_key(author):
+    scenario, new = author.scenario, author.new_name()
+    old = scenario["key"][0]
+    alter(author, f"RENAME {identifier(old)} TO {identifier(new)}", warns=["key_changed", "field_moved"],
+          **{fact: [new if name == old else name for name in scenario[fact]] for fact in ("key", "index")})
+
+
+def change_key(author):
+    """Adds v to the primary key, so that each update changes the key."""
+    scenario = author.scenario
+    old = author.round.main.value(f"SELECT min(conname::text) FROM pg_constraint WHERE contype = 'p' "
+                                  f"AND conrelid = to_regclass({literal(scenario.table)})")
+    if old and "v" not in scenario["index"]:
+        index = [*scenario["index"], "v"]
+        alter(author, f"DROP CONSTRAINT {identifier(old)}, ADD PRIMARY KEY ({tables.list_names(index)})", index=index,
+              warns=["key_changed"])
+
+
+def change_identity(author):
+    full = author.scenario["identity"] == "default"
+    alter(author, f"REPLICA IDENTITY {'FULL' if full else 'DEFAULT'}", identity="identity_full" if full else "default")
+
+
+def vacuum(author):
+    author.run(f"VACUUM {author.random.choice(['', 'FREEZE '])}{author.scenario.table}")
+
+
+def vacuum_full(author):
+    author.run(f"VACUUM FULL {author.scenario.table}", repeats=True)
+
+
+def truncate(author):
+    author.run(f"TRUNCATE {author.scenario.table}", warns=[] if sends_truncate(author) else ["truncated"], repeats=True)
+
+
+def sends_truncate(author):
+    return "truncate" in author.scenario["options"].get("operations", author.round.options.get("operations", ()))
+
+
+def find_free_ranges(author):
+    return [low for low in (0, 10, 20) if f"p{low}" not in author.scenario["parts"]]
+
+
+def add_partition(author):
+    tables.add_partition(author, find_free_ranges(author)[0])
+
+
+def attach_partition(author):
+    low = find_free_ranges(author)[0]
+    # If the transaction that attaches it has written to it, its later rows can come twice.
+    tables.add_partition(author, low, lambda table: author.run(statements.insert(author, 3, table, low),
+                                                               repeats=author.round.main.in_transaction()))
+
+
+def choose_part(author):
+    """Returns a partition or child, and the others."""
+    parts = dict(author.scenario["parts"])
+    part = author.random.choice(list(parts))
+    del parts[part]
+    return part, parts
+
+
+def truncate_partition(author):
+    author.run(f"TRUNCATE {choose_part(author)[0]}", warns=["truncated"], repeats=True)
+
+
+def drop_partition(author):
+    part, others = choose_part(author)
+    author.run(f"DROP TABLE {part}", parts=others, warns=["partition_removed"])
+
+
+def detach_partition(author):
+    """The partition is changed while it is away, and then it comes back or is dropped."""
+    (part, others), parts = choose_part(author), author.scenario["parts"]
+    if not alter(author, f"DETACH PARTITION {part}", parts=others, warns=["partition_removed"], **AWAY):
+        return
+    if author.round.membership != "all_tables":
+        author.run(author.random.choice([f"UPDATE {part} SET v = v + 1", f"DELETE FROM {part} WHERE v / 1000 % 2 = 0"]))
+    if author.random.random() < 0.5:
+        alter(author, f"ATTACH PARTITION {part} FOR VALUES FROM ({parts[part]}) TO ({parts[part] + 10})", parts=parts)
+    else:
+        author.run(f"DROP TABLE {part}", warns=["table_gone"] * (author.round.membership == "all_tables"))
+
+
+def rename_table(author):
+    name = "renamed" if author.scenario["name"] == "t" else "t"
+    alter(author, f"RENAME TO {name}", name=name, warns=["renamed"], **AWAY)
+
+
+def swap(author):
+    scenario = author.scenario
+    columns = ", ".join(column.sql for column in statements.list_writable(author))
+    author.run("BEGIN")
+    author.run(f"CREATE TABLE t_new (LIKE {scenario.table} INCLUDING ALL)")
+    tables.set_identity(author, "t_new")
+    author.run(f"INSERT INTO t_new ({columns}) SELECT {columns} FROM {scenario.table}"
+               + author.random.choice(["", " WHERE v / 1000 % 3 > 0"]))
+    author.run(f"DROP TABLE {scenario.table}", warns=["table_gone", "replaced", "not_sent"], **AWAY)
+    author.run(f"ALTER TABLE t_new RENAME TO {scenario.table}",
+               warns=["renamed"] * (author.round.membership == "all_tables"))
+    if author.random.random() < 0.8:
+        tables.publish(author, scenario["options"])
+    author.run("COMMIT")
+
+
+def unlogged(author):
+    if alter(author, "SET UNLOGGED", warns=["unlogged"], **AWAY):
+        author.run(statements.choose_statement(author))
+        author.run(statements.choose_statement(author))
+        alter(author, "SET LOGGED")
+
+
+def resync(author):
+    author.run(f"SELECT kafka.resync('$pipeline', {literal(author.scenario.table)})", **AWAY)
+
+
+def cancel_snapshot(author):
+    author.run(f"SELECT kafka.cancel_snapshot('$pipeline', {literal(author.scenario.table)})", warns=["rows_missing"],
+               gaps=True)
+
+
+def unlogged_partition(author):
+    part = choose_part(author)[0]
+    if author.run(f"ALTER TABLE {part} SET UNLOGGED", warns=["unlogged", "partition_not_sent"], **AWAY):
+        author.run(statements.choose_statement(author))
+        if author.random.random() < 0.7:
+            author.run(f"ALTER TABLE {part} SET LOGGED")
+
+
+def move_to_topic(scenario, name):
+    """Does what doc/pipelines.md recommends against keys that the table lacks."""
+    topic = {"topic": "$pipeline.$schema." + name}
+    scenario.run("BEGIN")
+    scenario.run(f"SELECT kafka.set_table('$pipeline', {literal(scenario.table)}, {json_literal(topic)})",
+                 options=scenario["options"] | topic)
+    scenario.run(f"SELECT kafka.resync('$pipeline', {literal(scenario.table)})", **AWAY)
+    scenario.run("COMMIT")
+
+
+def new_topic(author):
+    move_to_topic(author.scenario, "second")
+
+
+def rejoin(author):
+    """The table leaves the pipeline and comes back."""
+    scenario = author.scenario
+    if scenario["warns"] and not author.maybe("rejoin_after_warning", 1):
+        return
+    leave = (f"ALTER PUBLICATION generated DROP TABLE ONLY {scenario.table}" if author.round.has_publication else
+             f"SELECT kafka.remove_table('$pipeline', {literal(scenario.table)})")
+    updates_delete = "where" in scenario["options"] or "v" in scenario["index"]
+    if author.run(leave, warns=["replaced"], **AWAY):
+        author.run(statements.insert(author))
+        if scenario["identity"] != "insert_only" and not updates_delete:
+            author.run(statements.update(author))
+        tables.join(author, scenario["options"])
+
+
+def weigh_migrations(author):
+    """Returns the weight of each migration that is possible now."""
+    scenario, round_ = author.scenario, author.round
+    options, identity = scenario["options"], scenario["identity"]
+    single, partitioned = scenario["layout"] == "one table", scenario["layout"] == "partitions"
+    alone, harmful = not round_.main.in_transaction(), 2 * (not author.harmless)
+    has_room, has_parts = partitioned and bool(find_free_ranges(author)), partitioned and len(scenario["parts"]) > 1
+    has_room &= identity != "key_in_partitions" or author.maybe("key_of_new_partition", 1)
+    free_key = not scenario["keyless"] and "key" not in options and "where" not in options
+    free_identity = identity in ("default", "identity_full") and "where" not in options and "columns" not in options
+    sends_all = round_.membership == "all_tables"
+    return {
+        "nothing": 0.1,
+        "add_column": 3,
+        "drop_column": 3,
+        "rename_column": 1.5 * harmful,
+        "not_null": 2,
+        "widen": 2,
+        "change_identity": 3 * (single and free_identity),
+        "vacuum": alone,
+        "vacuum_full": alone,
+        "add_partition": 6 * has_room,
+        # Until it is attached, it would be a table without a key in a compacted topic.
+        "attach_partition": 4 * (has_room and not (round_.compacted and sends_all)),
+        "add_child": 4 * (not single and not partitioned),
+        "resync": 0.7,
+        "new_topic": 0.5 * alone,
+        "rejoin": harmful * (not round_.takes_new_tables),
+        "truncate": 2 * sends_truncate(author) or harmful,
+        "add_column_default": 2 * harmful,
+        "reuse_column_name": harmful / 2,
+        "retype": 2 * harmful,
+        "rename_label": 8 * scenario["own_enum"],
+        # PostgreSQL forgets which index is a partition's replica identity when it rebuilds the index.
+        "widen_key": harmful * (not scenario["keyless"] and identity != "mixed_identities"
+                                and (identity != "identity_index" or not partitioned)),
+        "rename_key": harmful / 2 * free_key,
+        "change_key": harmful / 2 * (free_key and single and identity == "default"),
+        "truncate_partition": 2 * harmful * bool(scenario["parts"]),
+        "drop_partition": 2 * harmful * has_parts,
+        "detach_partition": 3 * harmful * has_parts,
+        "unlogged_partition": harmful * has_parts,
+        "unlogged": 2 * harmful * (single and sends_all),
+        "rename_table": harmful / 2,
+        # Without the option "follow" the new table has none of the old one's options.
+        "swap": 2 * harmful * (single and alone and ("follow" in round_.options or not options)),
+        "cancel_snapshot": harmful / 2}
+
+
+def migrate(author):
+    name = author.pick(weigh_migrations(author))
+    if name != "nothing":
+        MIGRATIONS[name](author)
+
+
+MIGRATIONS = {function.__name__: function for function in (
+    add_column, add_column_default, drop_column, rename_column, reuse_column_name, not_null, widen, retype, widen_key,
+    rename_key, change_key, change_identity, vacuum, vacuum_full, truncate, add_partition, attach_partition,
+    truncate_partition, drop_partition, detach_partition, tables.add_child, rename_table, swap, unlogged, resync,
+    new_topic, rejoin, rename_label, cancel_snapshot, unlogged_partition)}

@@ -1,0 +1,163 @@
+"""Runs random scenarios and compares their topics with their tables: see README.
+
+The arguments are the ports of the servers, each of which plays one round at a time. The output is TAP without
+numbers.
+"""
+import collections
+import functools
+import multiprocessing
+import os
+import re
+import sys
+from dataclasses import dataclass, field
+
+import features
+import planted
+import story
+from reduce import reduce_scenario
+from rounds import SEEDS_IN_ROUND, Lane, PipelineStopped, Round
+from scenario import Scenario
+
+# "make check" plays only a part of each round, because its time is better spent on many different pipelines.
+CHECKED_ROUNDS, CHECKED_SEEDS = range(12), 20
+SHOWN_FAILURES = 10
+
+lane = None
+
+
+@dataclass
+class Result:
+    name: str
+    failures: list = field(default_factory=list)  # texts
+    counts: collections.Counter = field(default_factory=collections.Counter)
+    features: set = field(default_factory=set)
+    damages: dict = field(default_factory=dict)
+
+
+def open_lane(ports):
+    global lane
+    os.environ["PGPORT"] = ports.get()
+    lane = Lane("generated" + os.environ["PGPORT"], os.environ["BROKER"])
+
+
+def play(number, stories):
+    """A scenario that stops the pipeline has failed, and the round is played again without it."""
+    stopped = {}
+    while True:
+        round_ = Round(number, lane)
+        try:
+            round_.play([(seed, None if slot in stopped else tell) for slot, (seed, tell) in enumerate(stories)])
+            return [stopped.get(slot, scenario) for slot, scenario in enumerate(round_.scenarios)]
+        except PipelineStopped as error:
+            named = re.search(r"\bs(\d+)\b", str(error))
+            if named is None or int(named[1]) in stopped:
+                raise
+            stopped[int(named[1])] = round_.scenarios[int(named[1])]
+            stopped[int(named[1])].failures.append(("stop", str(error)))
+
+
+def replay(number, seed, lists):
+    return play(number, [(seed, functools.partial(Scenario.replay, steps=steps)) for steps in lists])
+
+
+def describe_failure(scenario):
+    settings = "".join(f"{name}={os.environ[name]} " for name in ("TK_WITH", "TK_WITHOUT") if name in os.environ)
+    first = {kind: text for kind, text in reversed(scenario.failures)}
+    return "\n".join([
+        f"seed {scenario.seed}: " + "; ".join(f"{kind}: {text}" for kind, text in first.items()),
+        f"repeat it alone: {settings}TK_SEED={scenario.seed} make scenarios",
+        "features: " + " ".join(sorted(scenario.features | scenario.round.features)),
+        f"warnings: {scenario.warnings}", scenario.script(), *describe_records(scenario)])
+
+
+def describe_records(scenario):
+    if "TK_SEED" in os.environ:
+        for event in scenario.events:
+            yield f"-- {event.op} {event.key} {event.position} {event.before!s:.150} {event.after!s:.200}"
+
+
+def run_round(seeds):
+    number = seeds[0] // SEEDS_IN_ROUND
+    result = Result(f"round {number}, seeds {seeds[0]} to {seeds[-1]}")
+    try:
+        scenarios = play(number, [(seed, story.tell) for seed in seeds])
+    except (PipelineStopped, TimeoutError) as error:
+        result.failures.append(f"{error}\nrepeat it: TK_ROUND={number} make scenarios")
+        return result
+    result.damages = planted.damage_records(scenarios)
+    for scenario in scenarios:
+        result.features |= scenario.features | scenario.round.features
+        result.counts.update(
+            scenarios=1, statements=len(scenario.steps), records=len(scenario.events), rows=len(scenario.rows),
+            errors=sum(step.outcome.startswith("ERROR") for step in scenario.steps), warned=bool(scenario.warnings),
+            settled=bool(scenario.warnings and not scenario.remaining_warnings))
+        if scenario.failures and "TK_REDUCE" in os.environ:
+            scenario = reduce_scenario(scenario, functools.partial(replay, number, scenario.seed))
+        if scenario.failures:
+            result.failures.append(describe_failure(scenario))
+    return result
+
+
+def run_planted():
+    """Returns the kinds of failures of each story."""
+    round_ = Round(None, lane)
+    round_.play([(0, functools.partial(Scenario.replay, steps=steps)) for _, _, steps in planted.STORIES])
+    return [set(dict(scenario.failures)) for scenario in round_.scenarios]
+
+
+def choose_seeds():
+    """Returns the seeds of each round."""
+    if "TK_SEED" in os.environ:
+        return [[int(os.environ["TK_SEED"])]]
+    if "TK_ROUND" in os.environ:
+        first, count = int(os.environ["TK_ROUND"]) * SEEDS_IN_ROUND, SEEDS_IN_ROUND
+    elif "TK_SEEDS" in os.environ:
+        first, count = int(os.environ.get("TK_FIRST_SEED", 0)), int(os.environ["TK_SEEDS"])
+    else:
+        return [range(number * SEEDS_IN_ROUND, number * SEEDS_IN_ROUND + CHECKED_SEEDS) for number in CHECKED_ROUNDS]
+    rounds = collections.defaultdict(list)
+    for seed in range(first, first + count):
+        rounds[seed // SEEDS_IN_ROUND].append(seed)
+    return list(rounds.values())
+
+
+def report(passed, name, details=""):
+    print(f"{'ok' if passed else 'not ok'} - {name}", *("# " + line for line in details.splitlines()), sep="\n",
+          flush=True)
+
+
+def check_generator(results, planted_failures):
+    """A generator that does nothing, or whose warnings excuse everything, would pass too."""
+    counts = sum((result.counts for result in results), collections.Counter())
+    unused = features.ENABLED - features.CHECKS - set().union(*(result.features for result in results))
+    report(counts["warned"] < counts["scenarios"] * 0.4, "most scenarios end without a warning",
+           ", ".join(f"{name}: {count}" for name, count in counts.items()))
+    report(counts["settled"] > counts["warned"] / 8, "resync settles warnings")
+    report(counts["errors"] < counts["statements"] / 20, "most statements succeed")
+    report(counts["records"] > counts["rows"] > counts["scenarios"] * 5, "tables have rows, and topics records")
+    report(len(unused) < len(features.ENABLED) / 8, "nearly all features were used", " ".join(sorted(unused)))
+    for damage, kind in planted.DAMAGES.items():
+        found = [result.damages[damage.__name__] for result in results if damage.__name__ in result.damages]
+        report(found and all(found), f"planted in {len(found)} rounds, {damage.__name__} is found as \"{kind}\"")
+    for (name, expected, _), kinds in zip(planted.STORIES, planted_failures, strict=True):
+        report(kinds == expected, f"{name}: {', '.join(expected) or 'no failure'}", " ".join(kinds - expected))
+
+
+def main():
+    ports, rounds, results, shown = multiprocessing.Queue(), choose_seeds(), [], 0
+    for port in sys.argv[1:]:
+        ports.put(port)
+    with multiprocessing.Pool(len(sys.argv) - 1, open_lane, [ports]) as pool:
+        planted_failures = pool.apply_async(run_planted) if len(rounds) >= len(CHECKED_ROUNDS) else None
+        for result in pool.imap_unordered(run_round, rounds):
+            texts = [text if shown + place < SHOWN_FAILURES else text.splitlines()[0]
+                     for place, text in enumerate(result.failures)]
+            report(not texts, result.name, "\n".join(texts))
+            shown += len(texts)
+            results.append(result)
+        if planted_failures:
+            check_generator(results, planted_failures.get())
+
+
+if __name__ == "__main__":
+    main()
