@@ -30,6 +30,7 @@
 #include "emit/row.h"
 #include "emit/skips.h"
 #include "emit/transaction.h"
+#include "emit/trial.h"
 #include "emit/warn.h"
 #include "protocol/pipeline.h"
 #include "server/catalog.h"
@@ -141,6 +142,26 @@ guard_key(const TkTuples *tuples, const TkTable *table, const TkChange *change)
 		mask_and_emit(tuples, &holder);
 }
 
+/* Is the row an event that the snapshot of its outbox could send too?  The change must be one that is sent. */
+static inline bool
+is_contested_event(const TkTable *table, const TkTuples *tuples)
+{
+	return table->relation->outbox.routed && tuples->new != NULL && tk_copies_has(table->relid);
+}
+
+/* An event without one of its values is wrong for good.  A snapshot sends it later, or there is a warning. */
+static pg_noinline void
+emit_contested_event(const TkTuples *tuples, const TkTable *table, const TkChange *change)
+{
+	for (int i = 0; i < change->relation->ncolumns; i++)
+	{
+		if (tk_records_lack(change, i))
+			return;
+	}
+	mask_and_emit(tuples, change);
+	tk_note_sent_event(table, tuples);
+}
+
 /* Both readers end here. */
 static inline void
 emit_change(const TkTuples *tuples, const TkTable *table, const TkChange *change)
@@ -156,7 +177,10 @@ emit_change(const TkTuples *tuples, const TkTable *table, const TkChange *change
 			tk_add_missing_values(table, tuples, &completed);
 			change = &completed;
 		}
-		mask_and_emit(tuples, change);
+		if (unlikely(is_contested_event(table, tuples)))
+			emit_contested_event(tuples, table, change);
+		else
+			mask_and_emit(tuples, change);
 		if (unlikely(table->key_risks != NULL))
 			guard_key(tuples, table, change);
 	}
@@ -172,13 +196,6 @@ replaces_snapshot(const TkTable *table, const TkTuples *tuples)
 {
 	return ((table->sent & TK_OP_UPDATE) == 0 || tuples->left_out) && table->relation != NULL &&
 		tk_copies_has(table->relid);
-}
-
-/* Is the row an event that the snapshot of its outbox could send too?  The change must be one that is sent. */
-static inline bool
-is_contested_event(const TkTable *table, const TkTuples *tuples)
-{
-	return table->relation->outbox.routed && tuples->new != NULL && tk_copies_has(table->relid);
 }
 
 static void
@@ -208,7 +225,6 @@ decode_row(TkTuples *tuples)
 {
 	const TkTable *table = tk_get_table(tuples->relation, tk_operation_bit(tuples->operation));
 	bool		sent;
-	bool		contested;
 	TkChange	change;
 
 	if (tuples->operation == TK_UPDATE && unlikely(replaces_snapshot(table, tuples)))
@@ -224,23 +240,14 @@ decode_row(TkTuples *tuples)
 	if (unlikely(tuples->operation == TK_TRUNCATE))
 		tk_truncate_key_holders(table->relid);
 	sent = is_sent(table, tuples);
-	contested = sent && is_contested_event(table, tuples);
-	if (unlikely(contested) && tk_was_event_sent(table, tuples))
+	if (sent && unlikely(is_contested_event(table, tuples)) && tk_was_event_sent(table, tuples))
 		return;
 
-	/* An existing row needs its TOASTed values now.  So do an event, and a row filter for inserts. */
+	/* An existing row needs its TOASTed values now.  So does a row filter for inserts, which may name any column. */
 	if (tuples->new != NULL && HeapTupleHasExternal(tuples->new) &&
-		(tuples->id.op == 'r' ||
-		 (tuples->as_snapshot && (contested || table->filtered || tk_has_other_plugin()))) &&
+		(tuples->id.op == 'r' || (tuples->as_snapshot && (table->filtered || tk_has_other_plugin()))) &&
 		(sent || (tk_has_other_plugin() && table->published == 0)))
 		tuples->new = tk_add_toasted(table, tuples);
-
-	/* An event can't be completed later.  The snapshot begins again, and sends it if its row still exists. */
-	if (unlikely(contested) && tk_is_event_incomplete(table, tuples))
-	{
-		(void) tk_copies_repeat(table->relid);
-		return;
-	}
 
 	if (unlikely(always_pgoutput || table->filtered))
 		read_by_pgoutput(table, tuples);
@@ -260,8 +267,6 @@ decode_row(TkTuples *tuples)
 		emit_change(tuples, table, &change);
 	else
 		read_by_pgoutput(table, tuples);
-	if (unlikely(contested))
-		tk_note_sent_event(table, tuples);
 }
 
 static void

@@ -152,27 +152,6 @@ tk_was_event_sent(const TkTable *table, const TkTuples *tuples)
 		events_lookup(outbox->events, hash) != NULL;
 }
 
-bool
-tk_is_event_incomplete(const TkTable *table, const TkTuples *tuples)
-{
-	const TkOutbox *outbox = &table->relation->outbox;
-	const int	columns[] = {outbox->id, outbox->aggregatetype, outbox->aggregateid, outbox->payload, outbox->type};
-	TupleDesc	desc = RelationGetDescr(tuples->relation);
-
-	for (int i = 0; i < (int) lengthof(columns) && tuples->as_snapshot; i++)
-	{
-		bool		isnull;
-		Datum		value;
-
-		if (columns[i] < 0 || TupleDescAttr(desc, table->attributes[columns[i]])->attlen != -1)
-			continue;
-		value = heap_getattr(tuples->new, table->attributes[columns[i]] + 1, desc, &isnull);
-		if (!isnull && VARATT_IS_EXTERNAL_ONDISK(DatumGetPointer(value)))
-			return true;
-	}
-	return false;
-}
-
 static void
 add_event(SentOutbox *outbox, EventHash hash)
 {

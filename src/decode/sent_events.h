@@ -26,9 +26,6 @@ typedef struct TkEventBatch
 extern bool tk_was_event_sent(const TkTable *table, const TkTuples *tuples);
 extern void tk_note_sent_event(const TkTable *table, const TkTuples *tuples);
 
-/* Has the row only a pointer to a TOASTed value of its event? */
-extern bool tk_is_event_incomplete(const TkTable *table, const TkTuples *tuples);
-
 /* Returns the oldest batch of this checkpoint or an earlier one, or NULL.  The second function frees that batch. */
 extern const TkEventBatch *tk_find_event_batch(int64 checkpoint);
 extern void tk_drop_event_batch(void);

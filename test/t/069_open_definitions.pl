@@ -88,7 +88,7 @@ foreach my $change ('ALTER TABLE parent SET (fillfactor = 90)', 'ALTER TABLE roo
 $session->query_safe('ROLLBACK');
 
 query($node, q(CREATE TABLE keyed (id int PRIMARY KEY, k int NOT NULL); SELECT kafka.add_table('opened', 'keyed', '{"operations": "insert"}')));
-$session->query_safe(q(BEGIN; SELECT kafka.set_table('opened', 'keyed', '{"key": ["k"]}')));
+$session->query_safe(q(BEGIN; SET LOCAL client_min_messages = error; SELECT kafka.set_table('opened', 'keyed', '{"key": ["k"]}')));
 fails_with($node, q(SET lock_timeout = '100ms'; ALTER TABLE keyed DROP k), qr/due to lock timeout/, 'a column waits until an open transaction has made it a key, or not');
 $session->query_safe('ROLLBACK');
 
