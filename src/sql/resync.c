@@ -303,15 +303,16 @@ tk_follow_options(const TkDefinition *d, Oid relid, bool selection)
 					 snapshot->repetition : TK_REPEAT_OPTIONS);
 		else if (!joins_here(snapshot))
 		{
-			move.bounds.set = psprintf(UINT64_FORMAT ":" UINT64_FORMAT ":", snapshot->bounds.joined, snapshot->bounds.joined);
+			move.bounds.set = psprintf(UINT64_FORMAT ":" UINT64_FORMAT ":", snapshot->bounds.joined,
+									   snapshot->bounds.joined);
 			(void) tk_change_snapshot(d, snapshot, &move);
 		}
 	}
 }
 
 /*
- * The table joins when others know its new name: what is written until then goes to the old topic.  Whoever renames a schema
- * doesn't lock its tables.  The events of an outbox go to the same topics as before.
+ * The table joins when others know its new name: what is written until then goes to the old topic.  Whoever renames a
+ * schema doesn't lock its tables.  The events of an outbox go to the same topics as before.
  */
 void
 tk_follow_rename(const TkDefinition *d, const List *relids)

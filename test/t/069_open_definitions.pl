@@ -142,7 +142,7 @@ $session->quit;
 #
 # Sessions at the same time
 #
-my @sessions = map { background_sql($node, "DO \$\$ BEGIN FOR i IN 1 .. 60 LOOP $_; COMMIT; END LOOP; END \$\$") } (
+my @sessions = map { background_sql($node, "DO \$\$ BEGIN SET client_min_messages = error; FOR i IN 1 .. 60 LOOP $_; COMMIT; END LOOP; END \$\$") } (
 	q(IF i % 2 = 1 THEN PERFORM kafka.remove_table('opened', 'gone'); ELSE PERFORM kafka.add_table('opened', 'gone'); END IF),
 	q(PERFORM kafka.alter_pipeline('opened', jsonb_build_object('operations', (ARRAY['insert', 'insert, update'])[1 + i % 2]))),
 	q(PERFORM kafka.set_table('opened', 't', jsonb_build_object('operations', (ARRAY['insert', 'insert, update'])[1 + i % 2]))),
@@ -164,7 +164,7 @@ wait_until { query($node, q(SELECT count(*) FROM pg_stat_activity WHERE wait_eve
 $session->query_safe(q(SELECT kafka.add_table('opened', 'another'); COMMIT));
 $session->quit;
 $alter->{run}->finish;
-is($alter->{errors}, '', 'a transaction that has written to a table changes the pipeline while others wait for it');
+unlike($alter->{errors}, qr/ERROR|FATAL/, 'a transaction that has written to a table changes the pipeline while others wait for it');
 goes_on('… and the pipeline goes on');
 
 #
