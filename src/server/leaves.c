@@ -16,6 +16,7 @@
 #include "catalog/pg_depend.h"
 #include "catalog/pg_inherits.h"
 #include "catalog/pg_namespace.h"
+#include "catalog/pg_publication_rel.h"
 #include "catalog/pg_type.h"
 #include "executor/spi.h"
 #include "utils/array.h"
@@ -357,9 +358,9 @@ had_ancestors(Oid relid, const List *ancestors, const TkSurvey *survey)
 	return true;
 }
 
-/* The transaction that has put the table into its schema */
+/* The transaction that has made an object depend on one of this other class */
 static TransactionId
-find_arrival(Oid relid)
+find_dependency_writer(Oid class, Oid object, Oid other_class)
 {
 	Relation	catalog = table_open(DependRelationId, AccessShareLock);
 	TransactionId result = InvalidTransactionId;
@@ -367,15 +368,22 @@ find_arrival(Oid relid)
 	SysScanDesc scan;
 	HeapTuple	row;
 
-	ScanKeyInit(&keys[0], Anum_pg_depend_classid, BTEqualStrategyNumber, F_OIDEQ, ObjectIdGetDatum(RelationRelationId));
-	ScanKeyInit(&keys[1], Anum_pg_depend_objid, BTEqualStrategyNumber, F_OIDEQ, ObjectIdGetDatum(relid));
+	ScanKeyInit(&keys[0], Anum_pg_depend_classid, BTEqualStrategyNumber, F_OIDEQ, ObjectIdGetDatum(class));
+	ScanKeyInit(&keys[1], Anum_pg_depend_objid, BTEqualStrategyNumber, F_OIDEQ, ObjectIdGetDatum(object));
 	scan = systable_beginscan(catalog, DependDependerIndexId, true, NULL, 2, keys);
 	while (!TransactionIdIsValid(result) && HeapTupleIsValid(row = systable_getnext(scan)))
-		if (((Form_pg_depend) GETSTRUCT(row))->refclassid == NamespaceRelationId)
+		if (((Form_pg_depend) GETSTRUCT(row))->refclassid == other_class)
 			result = HeapTupleHeaderGetRawXmin(row->t_data);
 	systable_endscan(scan);
 	table_close(catalog, AccessShareLock);
 	return result;
+}
+
+/* The transaction that has put the table into its schema */
+static TransactionId
+find_arrival(Oid relid)
+{
+	return find_dependency_writer(RelationRelationId, relid, NamespaceRelationId);
 }
 
 /* Had a partitioned table its place at the survey, or has it never had another one? */
@@ -541,7 +549,14 @@ tk_find_publishers(const TkDefinition *d, Oid relid, TkPublishers *publishers)
 		Oid			publication = tk_find_owned_publication(d->pipeline_id, i);
 
 		foreach(lc, OidIsValid(publication) ? tables : NIL)
-			(void) add_row(&writers, find_membership(lfirst_oid(lc), publication));
+		{
+			Oid			member = GetSysCacheOid2(PUBLICATIONRELMAP, Anum_pg_publication_rel_oid,
+												 ObjectIdGetDatum(lfirst_oid(lc)), ObjectIdGetDatum(publication));
+
+			/* The membership's own row is also written when its column list follows ALTER TABLE. */
+			if (OidIsValid(member))
+				add_writer(&writers, find_dependency_writer(PublicationRelRelationId, member, PublicationRelationId));
+		}
 	}
 	publishers->sent = make_array(&writers);
 }

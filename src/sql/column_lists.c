@@ -16,6 +16,7 @@
 #include "utils/builtins.h"
 #include "utils/catcache.h"
 #include "utils/fmgroids.h"
+#include "utils/inval.h"
 #include "utils/lsyscache.h"
 #include "utils/rel.h"
 #include "utils/syscache.h"
@@ -126,7 +127,7 @@ tk_release_listed_columns(List *released, const TkSentTable *table, const AlterT
 	return released;
 }
 
-/* If the command has added a column too, the table has a new list by now, with all its dependencies. */
+/* An event trigger may have given the table another list meanwhile, with all its dependencies. */
 void
 tk_hold_listed_columns(const List *released)
 {
@@ -142,12 +143,13 @@ tk_hold_listed_columns(const List *released)
 	}
 }
 
+/* Writes the list without a column, or with it at the end. */
 static void
-shorten_list(HeapTuple member, const int2vector * list, AttrNumber column)
+store_list(HeapTuple member, const int2vector * list, AttrNumber column, bool listed)
 {
 	Relation	catalog = table_open(PublicationRelRelationId, RowExclusiveLock);
 	int			position = get_attnum(PublicationRelRelationId, "prattrs");
-	int16	   *numbers = palloc(list->dim1 * sizeof(int16));
+	int16	   *numbers = palloc((list->dim1 + 1) * sizeof(int16));
 	int			n = 0;
 	bool		isnull = false;
 	Datum		value;
@@ -157,11 +159,36 @@ shorten_list(HeapTuple member, const int2vector * list, AttrNumber column)
 		if (list->values[i] != column)
 			numbers[n++] = list->values[i];
 	}
+	if (listed)
+		numbers[n++] = column;
 	Assert(n > 0);
 	value = PointerGetDatum(buildint2vector(numbers, n));
 	member = heap_modify_tuple_by_cols(member, RelationGetDescr(catalog), 1, &position, &value, &isnull);
 	CatalogTupleUpdate(catalog, &member->t_self, member);
 	table_close(catalog, RowExclusiveLock);
+}
+
+void
+tk_list_new_column(const TkDefinition *d, Oid relid, AttrNumber column)
+{
+	for (int i = 0; i < TK_OPERATIONS; i++)
+	{
+		Oid			publication = tk_find_owned_publication(d->pipeline_id, i);
+		const		int2vector *list = tk_column_list(relid, publication);
+		HeapTuple	row;
+		ObjectAddress member;
+		ObjectAddress listed;
+
+		if (list == NULL)
+			continue;
+		row = SearchSysCacheCopy2(PUBLICATIONRELMAP, ObjectIdGetDatum(relid), ObjectIdGetDatum(publication));
+		store_list(row, list, column, true);
+		ObjectAddressSet(member, PublicationRelRelationId, ((Form_pg_publication_rel) GETSTRUCT(row))->oid);
+		ObjectAddressSubSet(listed, RelationRelationId, relid, column);
+		recordDependencyOn(&member, &listed, DEPENDENCY_NORMAL);
+	}
+	CacheInvalidateRelcacheByRelid(relid);
+	CommandCounterIncrement();
 }
 
 /* Any other list that had the column was dropped before it. */
@@ -176,7 +203,7 @@ tk_unlist_column(Oid relid, AttrNumber column)
 		const		int2vector *list = tk_column_list(relid, ((Form_pg_publication_rel) GETSTRUCT(member))->prpubid);
 
 		if (is_listed(list, column))
-			shorten_list(member, list, column);
+			store_list(member, list, column, false);
 	}
 	ReleaseSysCacheList(members);
 }

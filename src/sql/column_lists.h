@@ -21,6 +21,9 @@ extern List *tk_release_listed_columns(List *released, const TkSentTable *table,
 /* After the command. */
 extern void tk_hold_listed_columns(const List *released);
 
+/* A column was added.  Puts it into the table's lists, which stay in their publications, so that a snapshot goes on. */
+extern void tk_list_new_column(const TkDefinition *d, Oid relid, AttrNumber column);
+
 /* A column is being dropped.  Takes it out of the lists that have released it. */
 extern void tk_unlist_column(Oid relid, AttrNumber column);
 

@@ -427,14 +427,27 @@ check_types(const TkSentTable *table, const TkRelation *before, const TkRelation
 	}
 }
 
-/* A new table often gets its primary key by a second command. */
+static bool
+has_altered_rows(const Migration *migration, const TkSentTable *table)
+{
+	ListCell   *lc;
+
+	foreach(lc, tk_oids_in_set(tk_sent_leaves(table), migration->altered))
+	{
+		if (tk_has_rows(lfirst_oid(lc)))
+			return true;
+	}
+	return false;
+}
+
+/* A new table or partition often gets its primary key by a second command. */
 static void
 check_key(const Migration *migration, const TkSentTable *table, const TkRelation *before, const TkRelation *after)
 {
 	TkWarning	warning = {.kind = TK_WARNING_KEY_CHANGED,.table = table->relid};
 
 	if (tk_keeps_key_bytes(table, before, after, migration->relabelled) ||
-		(before->nkeys == 0 && !tk_sends_any_rows(table->d, table->relid)))
+		(before->nkeys == 0 && !has_altered_rows(migration, table)))
 		return;
 	warning.reason = psprintf("the keys of table %s have other bytes from now on, so a row's next record may go to another partition, and doesn't replace its earlier ones",
 							  tk_qualified_name(table->relid));

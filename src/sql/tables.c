@@ -56,6 +56,7 @@
 #include "server/process.h"
 #include "server/relatives.h"
 #include "sql/checks.h"
+#include "sql/column_lists.h"
 #include "sql/filter.h"
 #include "sql/functions.h"
 #include "sql/literal.h"
@@ -689,14 +690,12 @@ tk_follow_columns(const TkDefinition *d, const TkTableEntry *entry, List *added)
 	Oid			relid = entry->relid;
 	int			operations = d->publication == NULL && entry->except ? tk_published_operations(d, relid) : 0;
 	Relation	rel;
-	List	   *published;
 	List	   *columns;
 
 	if (operations == 0)
 		return;
 	rel = table_open(relid, AccessShareLock);
-	published = wanted_columns(d, rel, entry, 0);
-	columns = list_copy(published);
+	columns = wanted_columns(d, rel, entry, 0);
 	for (int i = 0; i < RelationGetNumberOfAttributes(rel); i++)
 	{
 		Form_pg_attribute attribute = TupleDescAttr(RelationGetDescr(rel), i);
@@ -705,15 +704,13 @@ tk_follow_columns(const TkDefinition *d, const TkTableEntry *entry, List *added)
 		if (attribute->attisdropped || attribute->attgenerated != '\0' || has_name(columns, name) || has_name(entry->columns, name))
 			continue;
 		if (has_name(added, name))
-			columns = lappend(columns, pstrdup(name));
+			tk_list_new_column(d, relid, attribute->attnum);
 		else
 			ereport(WARNING,
 					(errmsg("pipeline \"%s\" does not get column \"%s\" of table %s", d->name, name, tk_qualified_name(relid)),
 					 errdetail("It was added or renamed while event triggers were disabled, so it may be a column that is to be left out."),
 					 errhint("Set the option columns anew with kafka.set_table().")));
 	}
-	if (list_length(columns) != list_length(published))
-		publish_columns(d, rel, operations, columns, stored_filter(d, relid));
 	table_close(rel, AccessShareLock);
 }
 

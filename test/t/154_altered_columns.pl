@@ -37,7 +37,9 @@ my @cases = (
 	[ '(id int PRIMARY KEY, m mood)',  q(ALTER TYPE mood RENAME VALUE 'sad' TO 'blue'), '' ],
 	[ '(id place PRIMARY KEY)',        'ALTER TYPE place RENAME ATTRIBUTE x TO y',  $all ],
 	[ '(id int, d int) PARTITION BY RANGE (d); CREATE TABLE t1 PARTITION OF t (PRIMARY KEY (id)) DEFAULT',
-		'ALTER TABLE t1 DROP CONSTRAINT t1_pkey, ADD PRIMARY KEY (id, d)', $all ]);
+		'ALTER TABLE t1 DROP CONSTRAINT t1_pkey, ADD PRIMARY KEY (id, d)', $all ],
+	[ '(id int) PARTITION BY LIST (id); CREATE TABLE t1 PARTITION OF t (PRIMARY KEY (id)) FOR VALUES IN (1)',
+		'INSERT INTO t VALUES (1); CREATE TABLE t2 PARTITION OF t DEFAULT; ALTER TABLE t2 ADD PRIMARY KEY (id)', '' ]);
 
 query($node, join '', map {
 			"CREATE SCHEMA k$_; SET search_path = k$_; CREATE TYPE mood AS ENUM ('sad'); CREATE TYPE place AS (x int);"
@@ -127,6 +129,21 @@ SQL
 	query($node, q(SELECT kafka.set_table('listed', 'chosen', '{"columns": {"except": ["secret"]}, "where": "id > 0"}')));
 	fails_with($node, 'ALTER TABLE chosen ALTER id TYPE bigint', qr/used by a publication WHERE clause/,
 		'a column of the row filter keeps its type');
+
+	# The worker waits after the first chunk of the snapshot.
+	query($node, 'CREATE TABLE copied (id int PRIMARY KEY, a text, secret text)');
+	query($node, q(INSERT INTO copied SELECT n, repeat('x', 200) FROM generate_series(1, 20000) n));
+	set_failpoint($node, 'snapshot-chunk:wait@2');
+	query($node, q(SELECT kafka.add_table('listed', 'copied', '{"columns": {"except": ["secret"]}}')));
+	wait_until { logged($node, qr/fail-point "snapshot-chunk" waits/) } 'the snapshot to wait';
+	query($node, 'ALTER TABLE copied ADD b int; ALTER TABLE copied DROP a');
+	set_failpoint($node, '');
+	await_snapshots($node, 'listed');
+	all_sent($node, 'listed');
+	my @copied = map { $_->{payload} } consume('listed.public.copied');
+	is(scalar @copied, 20000, 'a snapshot goes on when its column list changes');
+	is($copied[-1], '{"id":20000,"b":null}', '… with the new columns');
+
 	query($node, 'CREATE ROLE stranger');
 	fails_with($node, 'SET ROLE stranger; ALTER TABLE chosen DROP a', qr/must be owner of table chosen/,
 		'only the owner drops columns');
