@@ -326,6 +326,23 @@ sub query
 	return $rows;
 }
 
+# query_safe() of a background session dies of any message. A warning that a topic may differ from its table is no
+# failure of the statement, and tests that are about these warnings count them themselves.
+{
+	no warnings 'redefine';
+	require PostgreSQL::Test::BackgroundPsql;
+
+	*PostgreSQL::Test::BackgroundPsql::query_safe = sub {
+		my ($session, @arguments) = @_;
+		my $output = $session->query(@arguments);
+
+		$session->{stderr} =~ s/^psql:\S+ WARNING:  pipeline "[^"]*": .*\nHINT:  .*\n?//mg;
+		die "query failed: $session->{stderr}" if $session->{stderr} =~ /\S/;
+		$session->{stderr} = '';
+		return $output;
+	};
+}
+
 sub end_kept_session
 {
 	my $session = $polls && delete $polls->{session};
