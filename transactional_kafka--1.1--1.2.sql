@@ -177,7 +177,7 @@ ALTER TABLE kafka.vacated_name REPLICA IDENTITY FULL;	-- with a key an open tran
 ALTER TABLE kafka.vacated_name ENABLE ROW LEVEL SECURITY;
 
 -- The names that columns have in a topic of Avro or Protobuf. Decoding reads this table as a catalog, so no value may be
--- TOASTed. Everybody may read it, because each role that could run pg_dump must still be able to.
+-- TOASTed.
 CREATE TABLE kafka.field_name (
 	pipeline_id integer NOT NULL,			-- a reference would lock the pipeline's row
 	topic text COLLATE "C" NOT NULL,
@@ -187,7 +187,6 @@ CREATE TABLE kafka.field_name (
 ) WITH (user_catalog_table = true);
 ALTER TABLE kafka.field_name REPLICA IDENTITY FULL, ALTER topic SET STORAGE PLAIN, ALTER path SET STORAGE PLAIN,
 	ALTER "column" SET STORAGE PLAIN, ALTER field SET STORAGE PLAIN;
-GRANT SELECT ON kafka.field_name TO PUBLIC;
 SELECT pg_catalog.pg_extension_config_dump('kafka.field_name', '');
 
 -- The fields that earlier records of a topic have, and no column. A column that gets such a field gets a warning.
@@ -354,3 +353,6 @@ COMMENT ON COLUMN kafka.metrics.large_transaction_changes IS 'Changes of the lar
 COMMENT ON COLUMN kafka.metrics.large_transaction_spilled_bytes IS 'How much of that transaction is in files; none without one';
 
 SELECT kafka.secure_schema();
+
+-- Each role that could run pg_dump must still be able to. The call above revokes all grants on new tables.
+GRANT SELECT ON kafka.field_name TO PUBLIC;
