@@ -137,7 +137,10 @@ tk_warn_of_return(const TkDefinition *d, const TkTableEntry *old)
 		tk_warn_of_used_topic(d, old->relid);
 }
 
-/* Has the table rows, and is it too late for its first snapshot to send them by the new definition? */
+/*
+ * Has the table rows, and is it too late for its first snapshot to send them by the new definition?  topic: it is also
+ * too late if this one has any records; NULL: a snapshot that begins again makes up for them.
+ */
 static bool
 has_settled_rows(const TkSentTable *table, const char *topic)
 {
@@ -147,11 +150,11 @@ has_settled_rows(const TkSentTable *table, const char *topic)
 		return false;
 	foreach(lc, tk_sent_leaves(table))
 	{
-		TkSnapshotState state = tk_load_snapshot(table->d, lfirst_oid(lc))->state;
-
-		if (state == TK_SNAPSHOT_DONE || state == TK_SNAPSHOT_NONE)
+		if (tk_load_snapshot(table->d, lfirst_oid(lc))->state == TK_SNAPSHOT_DONE)
 			return true;
 	}
+	if (topic == NULL && !table->options->snapshot)
+		topic = find_topic(table->d, table->relid, table->entry);
 	return topic != NULL && is_written(table->d, table->relid, topic, true);
 }
 

@@ -75,6 +75,14 @@ leaves('redefined', 'unsent', q(SELECT kafka.add_table('redefined', 'unsent')), 
 	'... also if its first records are not in Kafka yet');
 leaves('republished', 'returned', 'ALTER PUBLICATION mine DROP TABLE returned; ALTER PUBLICATION mine ADD TABLE returned',
 	'replaced', '... also if it has left a publication');
+leaves('republished', 'unsent', <<'SQL', '', 'a table of which nothing was sent can get any key');
+BEGIN;
+ALTER TABLE unsent ADD n int, REPLICA IDENTITY FULL;
+INSERT INTO unsent VALUES (1, 1);
+ALTER PUBLICATION mine ADD TABLE unsent;
+SELECT kafka.set_table('republished', 'unsent', '{"key": ["id", "n"]}');
+COMMIT;
+SQL
 leaves('redefined', 'newcomer', q(SELECT kafka.add_table('redefined', 'newcomer', '{"topic": "redefined.shared"}')),
 	'', 'a topic that tables share on purpose is no warning');
 query($node, q(SELECT kafka.alter_pipeline('redefined', '{"operations": "insert,update"}')));
