@@ -19,6 +19,8 @@ CALL kafka.create_pipeline('regress_tables', 'kafka', tables => '{orders}');
 -- Columns
 SELECT kafka.set_table('regress_tables', 'orders', '{"columns": ["id", "note"]}');
 SELECT columns FROM tables;
+ALTER TABLE orders DROP note;
+ALTER TABLE orders DROP note CASCADE;
 ALTER TABLE orders REPLICA IDENTITY FULL;
 UPDATE orders SET note = '';
 ALTER TABLE orders REPLICA IDENTITY DEFAULT;
@@ -36,14 +38,16 @@ ALTER TABLE orders REPLICA IDENTITY FULL;
 SELECT kafka.set_table('regress_tables', 'orders', '{"columns": ["id", "note"]}');
 ALTER TABLE orders REPLICA IDENTITY DEFAULT;
 
--- All except some: new columns are sent, and a column that is left out may be renamed or dropped.
+-- All except some: new columns are sent, and any column may be renamed, changed or dropped.
 ALTER TABLE orders ADD at timestamptz;
 SELECT columns FROM tables;
 ALTER TABLE orders RENAME note TO remark;
 ALTER TABLE orders ADD price int;
 SELECT columns FROM tables;
+ALTER TABLE orders ALTER price TYPE bigint;
 ALTER TABLE orders DROP price;
-ALTER TABLE orders DROP price CASCADE;
+SELECT columns FROM tables;
+ALTER TABLE orders ADD price int;
 SELECT kafka.set_table('regress_tables', 'orders', '{"columns": {"except": ["remark", "price"]}}');
 ALTER TABLE orders DROP price;
 SELECT options FROM kafka.pipeline_table WHERE "table" = 'orders'::regclass;

@@ -440,14 +440,17 @@ has_altered_rows(const Migration *migration, const TkSentTable *table)
 	return false;
 }
 
-/* A new table or partition often gets its primary key by a second command. */
+/*
+ * Only a row can have two keys.  A new partition often gets its first key by a second command,
+ * beside others with rows.
+ */
 static void
 check_key(const Migration *migration, const TkSentTable *table, const TkRelation *before, const TkRelation *after)
 {
 	TkWarning	warning = {.kind = TK_WARNING_KEY_CHANGED,.table = table->relid};
 
 	if (tk_keeps_key_bytes(table, before, after, migration->relabelled) ||
-		(before->nkeys == 0 && !has_altered_rows(migration, table)))
+		!(before->nkeys == 0 ? has_altered_rows(migration, table) : tk_sends_any_rows(table->d, table->relid)))
 		return;
 	warning.reason = psprintf("the keys of table %s have other bytes from now on, so a row's next record may go to another partition, and doesn't replace its earlier ones",
 							  tk_qualified_name(table->relid));

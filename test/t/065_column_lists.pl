@@ -13,6 +13,7 @@ plan skip_all => 'column lists came with PostgreSQL 15' if query($node, 'SHOW se
 create_server($node);
 query($node, 'CREATE TABLE lists (id bigserial PRIMARY KEY, version int NOT NULL DEFAULT 0, secret text)');
 create_pipeline($node, 'lists', tables => ['lists'], options => { checkpoint_interval => '20ms', topic_partitions => 1, tombstones => \0 });
+await_snapshots($node, 'lists');    # an unfinished one would begin again at each ALTER PUBLICATION
 my $publications = query($node, q(SELECT string_agg(pubname, ' ' ORDER BY pubname) FROM pg_publication));
 like($publications, qr/^tk_(\d+)_delete tk_\1_insert tk_\1_truncate tk_\1_update$/, 'a publication for each operation');
 

@@ -39,11 +39,22 @@ my @cases = (
 	[ '(id int, d int) PARTITION BY RANGE (d); CREATE TABLE t1 PARTITION OF t (PRIMARY KEY (id)) DEFAULT',
 		'ALTER TABLE t1 DROP CONSTRAINT t1_pkey, ADD PRIMARY KEY (id, d)', $all ],
 	[ '(id int) PARTITION BY LIST (id); CREATE TABLE t1 PARTITION OF t (PRIMARY KEY (id)) FOR VALUES IN (1)',
-		'INSERT INTO t VALUES (1); CREATE TABLE t2 PARTITION OF t DEFAULT; ALTER TABLE t2 ADD PRIMARY KEY (id)', '' ]);
+		'CREATE TABLE t2 PARTITION OF t DEFAULT; ALTER TABLE t2 ADD PRIMARY KEY (id)', '' ]);
+
+# A table that has a key gets a row.
+sub insert_row
+{
+	my ($table) = @_;
+	my %values = (mood => 'sad', 'mood[]' => '{sad}', place => '(1)');
+	my ($type) = $table =~ /^\(id ([^ ,]+)/;
+
+	return '' if $table eq $keyless;
+	return "INSERT INTO t VALUES ('" . ($values{$type} // 1) . q(') . ($table =~ /, [ad] int/ ? ', 1' : '') . ');';
+}
 
 query($node, join '', map {
 			"CREATE SCHEMA k$_; SET search_path = k$_; CREATE TYPE mood AS ENUM ('sad'); CREATE TYPE place AS (x int);"
-		  . "CREATE TABLE t $cases[$_][0];" } 0 .. $#cases);
+		  . "CREATE TABLE t $cases[$_][0];" . insert_row($cases[$_][0]) } 0 .. $#cases);
 query($node, 'CREATE TABLE swapped (id int PRIMARY KEY, a int, b int)');
 create_pipeline($node, "altered_$_", tables => [ 'swapped', map { "k$_.t" } 0 .. $#cases ], options => $formats{$_})
   foreach sort keys %formats;
@@ -67,6 +78,8 @@ foreach my $i (0 .. $#cases)
 	is("$told|$stored", "$expected|$expected", "$table: $sql");
 }
 
+unlike(messages_of('ALTER TABLE swapped RENAME id TO nr'), qr/WARNING/, 'a table without rows has no keys to lose');
+
 my $swap = 'BEGIN; ALTER TABLE swapped ADD new %s; ALTER TABLE swapped DROP %s; ALTER TABLE swapped RENAME new TO %2$s; COMMIT';
 is_deeply([ messages_of(sprintf $swap, 'text', 'a') =~ /"altered_(\w+)" gets an incompatible type for column "a"/g ],
 	['avro'], 'a column takes the name of one with another type');
@@ -79,7 +92,6 @@ is_deeply([ sort(messages_of('ALTER TABLE swapped ADD a text') =~
 	[ split / /, $all ], 'a column gets the name of one that was dropped before');
 like(messages_of('ALTER TABLE swapped DROP c, ADD c text'), qr/another column in field "c"/,
 	'… or by the same command');
-query($node, q(INSERT INTO k15.t VALUES (ROW(1))));
 like(messages_of('ALTER TYPE k15.place RENAME ATTRIBUTE y TO z'), qr/the values of field "id.z" in field "id.y"/,
 	'an attribute is renamed');
 
