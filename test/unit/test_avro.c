@@ -845,8 +845,9 @@ toasted_values_have_placeholders_or_a_header(void)
 	CHECK_STR(read_unavailable(bits, TK_SCALARS_DEBEZIUM), "null");
 	CHECK_STR(read_unavailable(hstore, TK_SCALARS_READABLE), "null");
 
-	/* Such a numeric can't be in TOAST, unless somebody changes how the column is stored. */
-	UNAVAILABLE(TK_KIND_NUMERIC, "c");
+	/* The schema requires a numeric, so it is filled. */
+	UNAVAILABLE(TK_KIND_NUMERIC, "{scale=0 value=0x5f5f646562657a69756d5f756e617661696c61626c655f76616c7565}");
+	HEADER(0, "pg.unavailable", "[\"c\"]");
 
 	/* A record can be made whatever the type of its elements is. */
 	for (TkKind kind = TK_KIND_TEXT; kind < TK_KIND_ARRAY; kind++)
