@@ -116,7 +116,9 @@ class Consumer:
             for field, column in zip(fields, shape, strict=True))]
         meanings = {field: list({shape[place] for shape in fitting}) for place, field in enumerate(fields)}
         for field, columns in meanings.items():
-            numbers = {column.number for column in columns}
+            # A new column with the name of a dropped one gets its field. If that matters, values differ.
+            names = {column.name for column in columns}
+            numbers = {column.number for column in self.known if column.name in names}
             earlier = self.field_columns.setdefault(field, numbers)
             if numbers and earlier and not numbers & earlier and "field_names" in ENABLED:
                 self.differ("field", f"the field {field} has become the column {columns[0].name}")

@@ -6,13 +6,11 @@ import os
 
 # These find faults that the extension still has.
 OFF = {
-    "columns_once": "with the option columns, ADD COLUMN and DROP COLUMN make a snapshot that sends all rows again",
     "key_while_publishing": "the option key, set in the transaction that publishes the table, warns of old keys",
-    "key_of_new_partition": "ADD PRIMARY KEY on an empty partition of a root without a key warns that keys change",
     "rejoin_after_warning": "remove_table and add_table in one transaction forget a warning, and the stale keys stay",
 }
 
-CHECKS = {"once", "columns_once", "order", "before", "field_names"}
+CHECKS = {"once", "order", "before", "field_names"}
 FEATURES = CHECKS | {
     # rounds
     "plain_envelope", "debezium_scalars", "connect_schemas", "avro", "backward", "protobuf", "json_schema",
@@ -24,7 +22,7 @@ FEATURES = CHECKS | {
     "partitions", "subpartitions", "reordered_partitions", "inheritance", "inheritance_option",
     "identity_full", "identity_index", "mixed_identities", "key_in_partitions", "deferrable_key", "keyless",
     "insert_only", "key_option", "where", "columns", "mask", "late_join", "late_table", "write_while_publishing",
-    "outbox", "outbox_toasted", "key_while_publishing", "key_of_new_partition",
+    "outbox", "outbox_toasted", "key_while_publishing",
     # statements
     "key_change", "key_reuse", "key_exchange", "upsert", "move", "copy", "savepoints", "rollback", "second_session",
     "two_phase", "transactional_ddl",

@@ -2,7 +2,6 @@
 import statements
 import tables
 from database import identifier, literal
-from features import ENABLED
 from scenario import json_literal
 
 WIDER = {"character varying(20)": ["character varying(40)", "text"], "character varying(40)": ["text"],
@@ -14,8 +13,6 @@ REWRITE_WARNINGS = ["rewritten", "value_missing", "field_moved"]
 
 
 def alter(author, action, **facts):
-    if "columns" in author.scenario["options"] and "columns_once" not in ENABLED:
-        facts["repeats"] = True
     return author.run(f"ALTER TABLE {author.scenario.table} {action}", **facts)
 
 
@@ -124,12 +121,17 @@ def vacuum(author):
     author.run(f"VACUUM {author.random.choice(['', 'FREEZE '])}{author.scenario.table}")
 
 
+def replace_files(author, sql, warns):
+    """An earlier UPDATE that isn't sent yet may then lack its TOASTed values."""
+    author.run(sql, warns=warns + ["value_missing"] * author.toasted, repeats=True)
+
+
 def vacuum_full(author):
-    author.run(f"VACUUM FULL {author.scenario.table}", repeats=True)
+    replace_files(author, f"VACUUM FULL {author.scenario.table}", [])
 
 
 def truncate(author):
-    author.run(f"TRUNCATE {author.scenario.table}", warns=[] if sends_truncate(author) else ["truncated"], repeats=True)
+    replace_files(author, f"TRUNCATE {author.scenario.table}", [] if sends_truncate(author) else ["truncated"])
 
 
 def sends_truncate(author):
@@ -160,7 +162,7 @@ def choose_part(author):
 
 
 def truncate_partition(author):
-    author.run(f"TRUNCATE {choose_part(author)[0]}", warns=["truncated"], repeats=True)
+    replace_files(author, f"TRUNCATE {choose_part(author)[0]}", ["truncated"])
 
 
 def drop_partition(author):
@@ -183,7 +185,7 @@ def detach_partition(author):
 
 def rename_table(author):
     name = "renamed" if author.scenario["name"] == "t" else "t"
-    alter(author, f"RENAME TO {name}", name=name, warns=["renamed"], **AWAY)
+    alter(author, f"RENAME TO {name}", name=name, warns=["renamed"] + ["replaced"] * (name == "t"), **AWAY)
 
 
 def swap(author):
@@ -262,7 +264,6 @@ def weigh_migrations(author):
     single, partitioned = scenario["layout"] == "one table", scenario["layout"] == "partitions"
     alone, harmful = not round_.main.in_transaction(), 2 * (not author.harmless)
     has_room, has_parts = partitioned and bool(find_free_ranges(author)), partitioned and len(scenario["parts"]) > 1
-    has_room &= identity != "key_in_partitions" or author.maybe("key_of_new_partition", 1)
     free_key = not scenario["keyless"] and "key" not in options and "where" not in options
     free_identity = identity in ("default", "identity_full") and "where" not in options and "columns" not in options
     sends_all = round_.membership == "all_tables"

@@ -126,7 +126,8 @@ TYPES = {each.name: each for each in [
     numeric("numeric(10,2)", 2, ["0", "19.9", "-1.28", "99999999.99"], lambda n: f"{n}.25"),
     numeric("numeric(14,2)", 2, ["0.01", "-999999999999.99"]),
     numeric("numeric(14,4)", 4, ["0.0001", "-3"]),
-    numeric("numeric(5,-2)", -2, ["0", "1200", "-9999900"]),
+    # Debezium's scalars have the scale that PostgreSQL's JDBC driver reads from the type modifier.
+    numeric("numeric(5,-2)", 2046, ["0", "1200", "-9999900"]),
     Type("text", TEXTS, key=lambda n: f'k"é {n}', large="noise({}, 4000)"),
     Type("character varying(20)", TEXTS, key=lambda n: f"k{n}"),
     Type("character varying(40)", TEXTS, key=lambda n: f"k{n}"),
