@@ -177,6 +177,7 @@ class Consumer:
             previous = self.rows.get(place, {})
             row |= {number: previous[number] for number in previous if UNAVAILABLE in row.get(number, ())}
         if self.v in row:
+            self.rows.pop(place, None)
             self.rows[place] = row
 
     def check_position(self, event):
@@ -220,8 +221,9 @@ class Consumer:
                             f"instead of {abridge(known[0])}")
 
     def compare(self, table):
+        """If a row is there under several keys, all but its newest record are stale."""
         found = {}
-        for row in sorted(self.rows.values(), key=lambda row: -row[self.v][0]):
+        for row in sorted(reversed(self.rows.values()), key=lambda row: -row[self.v][0]):
             version = row[self.v][0]
             if version // 1000 not in table or found.setdefault(version // 1000, row) is not row:
                 self.differ("stale", f"only the topic has version {version}")

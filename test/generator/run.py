@@ -108,7 +108,7 @@ def run_planted():
 def choose_seeds():
     """Returns the seeds of each round."""
     if "TK_SEED" in os.environ:
-        return [[int(os.environ["TK_SEED"])]]
+        return [[int(seed)] for seed in os.environ["TK_SEED"].split(",")]
     if "TK_ROUND" in os.environ:
         first, count = int(os.environ["TK_ROUND"]) * SEEDS_IN_ROUND, SEEDS_IN_ROUND
     elif "TK_SEEDS" in os.environ:

@@ -11,9 +11,10 @@ from features import Dice
 from scenario import json_literal
 from values import TYPES
 
+SHARED_KEYS = ["key_not_unique", "rows_missing"]
 # The warnings for which an identity or a layout is the cause
-WARNINGS = {"keyless": ["no_key"], "deferrable_key": ["rows_missing"], "key_in_partitions": ["key_not_unique"],
-            "inheritance": ["children_not_sent"], "inheritance_option": ["key_not_unique"]}
+WARNINGS = {"keyless": ["no_key", *SHARED_KEYS], "deferrable_key": ["rows_missing"], "key_in_partitions": SHARED_KEYS,
+            "inheritance": ["children_not_sent"], "inheritance_option": SHARED_KEYS}
 ODD_TABLE = 'Odd "表"'
 ODD_NAMES = ["Mixed Case", "order", "9lives", 'q"uote', "naïve", "a.b", "$dollar", "before", "x" * 63, "back\\slash"]
 COLLIDING_NAMES = ["my col", "my-col", "my_col", "my_col_2", "姓名", "电话", "地址", "MyCol", "tags", "TagsEntry"]
@@ -81,7 +82,7 @@ def create_table(author):
     # A publication for all tables sends each child to a topic of its own, which is no difference.
     unsent_children = not author.harmless and author.round.membership != "all_tables"
     layout = author.pick({"one table": 6, "partitions": 4, "inheritance": 2 * unsent_children,
-                          "inheritance_option": 1})
+                          "inheritance_option": 2 * (not author.harmless)})
     identity = choose_identity(author, layout)
     # A topic that gets only inserts isn't meant to equal its table after a migration, so there is no warning.
     author.harmless |= identity == "insert_only"
