@@ -7,6 +7,7 @@ import os
 # These find faults that the extension still has.
 OFF = {
     "key_while_publishing": "the option key, set in the transaction that publishes the table, warns of old keys",
+    "new_topic_after_warning": "a new topic settles the warning of a TRUNCATE, but gets the unsent inserts before it",
     "rejoin_after_warning": "remove_table and add_table in one transaction forget a warning, and the stale keys stay",
 }
 
@@ -31,7 +32,7 @@ FEATURES = CHECKS | {
     "not_null", "widen", "retype", "rename_label", "widen_key", "rename_key", "change_key", "change_identity", "vacuum",
     "vacuum_full", "truncate", "add_partition", "attach_partition", "truncate_partition", "detach_partition",
     "drop_partition", "unlogged_partition", "add_child", "rename_table", "swap", "unlogged", "resync",
-    "cancel_snapshot", "new_topic", "rejoin", "rejoin_after_warning",
+    "cancel_snapshot", "new_topic", "new_topic_after_warning", "rejoin", "rejoin_after_warning",
 }
 
 

@@ -239,7 +239,8 @@ def move_to_topic(scenario, name):
 
 
 def new_topic(author):
-    move_to_topic(author.scenario, "second")
+    if not author.scenario["warns"] or author.maybe("new_topic_after_warning", 1):
+        move_to_topic(author.scenario, "second")
 
 
 def rejoin(author):
@@ -278,8 +279,8 @@ def weigh_migrations(author):
         "vacuum": alone,
         "vacuum_full": alone,
         "add_partition": 6 * has_room,
-        # Until it is attached, it would be a table without a key in a compacted topic.
-        "attach_partition": 4 * (has_room and not (round_.compacted and sends_all)),
+        # The table gets its key by being attached. Before that, its rows must not be sent.
+        "attach_partition": 4 * (has_room and identity != "key_in_partitions" and not (round_.compacted and sends_all)),
         "add_child": 4 * (not single and not partitioned),
         "resync": 0.7,
         "new_topic": 0.5 * alone,
