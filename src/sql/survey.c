@@ -314,7 +314,8 @@ check_table(Survey *s)
 	TkDefinition d = planned_definition(s);
 	Jsonb	   *options = tk_chosen_options(s->choices, s->table);
 
-	if (s->publication == NULL) /* of the caller's publication every table may be looked at */
+	/* Of the caller's publication every table may be looked at. */
+	if (s->tables != NULL || s->publication == NULL)
 		tk_check_table(s->pipeline, s->table);
 	tk_check_choice(&d, s->table, options);
 	if (s->publication != NULL && !tk_has_option(options, "key") && !tk_has_option(options, "route"))

@@ -104,6 +104,9 @@ my %kinds;
 $kinds{ $1 =~ s/"[^"]*"/…/gr }++ while $errors =~ /^ERROR:  (.*)/mg;
 note("$kinds{$_} × $_") foreach sort { $kinds{$b} <=> $kinds{$a} } keys %kinds;
 unlike($errors, qr/server closed the connection|terminat/, 'no session has ended');
+
+# These say that a topic may differ from its table, and the command succeeds.
+$errors =~ s/WARNING:  pipeline "noted": .*\nHINT:  .*//g;
 unlike($errors, qr/kafka|pipeline|cache lookup failed for publication|could not open relation/, 'no command fails because of the pipeline');
 is(pipeline_field($node, 'noted', 'state', database => 'busy'), 'running', 'the pipeline runs');
 is(logged($node, qr/pipeline "noted".*(?:stops as|failed)/), 0, '… and has never stopped');

@@ -273,7 +273,9 @@ SQL
 	like(as('victim', 'ALTER TABLE given RENAME k TO k2'), qr/\A[^\n]*WARNING:  column "k" of table public.given does not exist/, 'its columns are its owner\'s');
 	as('victim', 'INSERT INTO given VALUES (1, 1)');
 	is_stopped($node, 'his', 'failed', 'key column "k" of table "public.given" is not among');
-	is(as('mallory', q(SELECT kafka.set_table('his', 'given', '{"key": null}'))), '', 'the pipeline\'s owner can choose another key');
+	like(as('mallory', q(SELECT kafka.set_table('his', 'given', '{"key": null}'))),
+		qr/\A[^\n]*WARNING:  pipeline "his": table public.given has a new key[^\n]*\nHINT:  [^\n]*\z/,
+		'the pipeline\'s owner can choose another key');
 	query($node, q(CALL kafka.resume('his')));
 	query($node, q(SELECT kafka.checkpoint('his')));
 	is_deeply([ values_of('after.id', consume('his.public.given')) ], [1], '… and it continues');
