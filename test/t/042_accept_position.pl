@@ -76,11 +76,14 @@ sub write_progress
 	return;
 }
 
+# Nobody knows what the topic of a diverged pipeline has.
+my $only_warning = qr/\A.*WARNING: .* may differ from its topic.*\nHINT: .*\z/;
+
 # Kafka is ahead of this server's catalog: continue behind the records that were sent.
 my $sent = make('acc_ahead');
 write_progress('acc_ahead', sub { ${ $_[0] } =~ s/"checkpoint":\d+/"checkpoint":77/ or die });
 stops_as('acc_ahead', 'diverged');
-is(accept_position('acc_ahead', "'$sent'"), '', 'nothing is skipped or repeated by the position sent last');
+like(accept_position('acc_ahead', "'$sent'"), $only_warning, 'nothing is skipped or repeated by the position sent last');
 holds('acc_ahead', [ 1, 2, 3 ], 'nothing is lost, nothing twice');
 cmp_ok(query($node, q(SELECT max(checkpoint_id) FROM kafka.checkpoints WHERE pipeline = 'acc_ahead')), '>', 78,
 	'its checkpoints are above all that were');
@@ -138,7 +141,7 @@ foreach my $name (qw(acc_open acc_committed))
 	is_stopped($node, $name, 'diverged', '');
 	$sent = query($node, "SELECT max(end_lsn) FROM kafka.checkpoints WHERE pipeline = '$name' AND state = 'committed'");
 	my $notice = accept_position($name, "'$sent'");
-	like($notice, $name eq 'acc_open' ? qr/are sent, and so a second time if Kafka has committed them already/ : qr/^$/, '… with a message about possible repetitions');
+	like($notice, $name eq 'acc_open' ? qr/are sent, and so a second time if Kafka has committed them already/ : $only_warning, '… with a message about possible repetitions');
 	holds($name, [ 1, 2, 3 ], 'each row is there once');
 }
 
