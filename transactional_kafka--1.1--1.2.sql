@@ -291,6 +291,7 @@ CREATE TABLE kafka.warning (
 	hint text NOT NULL,
 	since timestamptz NOT NULL,
 	latest timestamptz NOT NULL,			-- when it happened last; only a later snapshot settles it
+	lsn pg_lsn NOT NULL,				-- the end of the WAL then; only a pipeline beyond it fills a new topic cleanly
 	dismissed boolean NOT NULL			-- a lasting condition that a user has accepted
 );
 CREATE INDEX ON kafka.warning (pipeline_id, "table", kind);

@@ -15,6 +15,7 @@
 #include "utils/array.h"
 #include "utils/builtins.h"
 #include "utils/lsyscache.h"
+#include "utils/pg_lsn.h"
 #include "utils/timestamp.h"
 
 #include "records/route.h"
@@ -142,9 +143,10 @@ tk_store_warning(const TkDefinition *d, const TkWarning *warning)
 		"WITH known AS (SELECT dismissed FROM kafka.warning WHERE pipeline_id = $1 AND \"table\" = $2 AND kind = $3 LIMIT 1), "
 		"old AS (DELETE FROM kafka.warning WHERE " UNLOCKED("member = ANY ($4) AND \"table\" = $2 AND kind = $3")
 		" RETURNING since) "
-		"INSERT INTO kafka.warning (pipeline_id, \"table\", kind, member, topic, reason, hint, since, latest, dismissed) "
+		"INSERT INTO kafka.warning (pipeline_id, \"table\", kind, member, topic, reason, hint, since, latest, lsn, "
+		"dismissed) "
 		"SELECT $1, $2, $3, pg_catalog.unnest($4), $5, $6, $7, coalesce((SELECT pg_catalog.min(since) FROM old), $8), $8, "
-		"coalesce((TABLE known), false) RETURNING NOT EXISTS (TABLE known)",
+		"pg_catalog.pg_current_wal_insert_lsn(), coalesce((TABLE known), false) RETURNING NOT EXISTS (TABLE known)",
 		8, {INT4OID, OIDOID, TEXTOID, OIDARRAYOID, TEXTOID, TEXTOID, TEXTOID, TIMESTAMPTZOID}, NULL
 	};
 	Datum		values[8] = {Int32GetDatum(d->pipeline_id), ObjectIdGetDatum(warning->table)};
@@ -208,20 +210,40 @@ tk_withdraw_warnings(const TkDefinition *d, Oid table, uint64 kinds, const List 
 	remove_rows(members == NIL ? &of_table : &of_members, values);
 }
 
+/* Returns a position before which Kafka has all of the pipeline's transactions. */
+static XLogRecPtr
+find_sent_position(const TkDefinition *d)
+{
+	Oid			catalog = tk_catalog_oid();
+	XLogRecPtr	position = InvalidXLogRecPtr;
+	TkPipelineEntry *entry;
+
+	if (tk_shared == NULL)
+		return position;
+	LWLockAcquire(tk_shared->lock, LW_SHARED);
+	entry = tk_registry_find(MyDatabaseId, catalog, d->pipeline_id);
+	if (entry != NULL)
+		position = pg_atomic_read_u64(&entry->covered_lsn);
+	LWLockRelease(tk_shared->lock);
+	return position;
+}
+
+/* Changes that aren't sent yet go to the new topic.  If they are older than a warning, it holds there too. */
 void
 tk_settle_old_topics(const TkDefinition *d, Oid table)
 {
 	static TkStatement settle = {
-		"DELETE FROM kafka.warning WHERE " UNLOCKED("\"table\" = $2 AND kind = ANY ($3) AND topic <> $4"),
-		4, {INT4OID, OIDOID, TEXTARRAYOID, TEXTOID}, NULL
+		"WITH moved AS (UPDATE kafka.warning SET topic = $4 WHERE "
+		UNLOCKED("\"table\" = $2 AND kind = ANY ($3) AND topic <> $4 AND lsn > $5") ") DELETE FROM kafka.warning WHERE "
+		UNLOCKED("\"table\" = $2 AND kind = ANY ($3) AND topic <> $4 AND lsn <= $5"),
+		5, {INT4OID, OIDOID, TEXTARRAYOID, TEXTOID, LSNOID}, NULL
 	};
-	Datum		values[4] = {Int32GetDatum(d->pipeline_id), ObjectIdGetDatum(table),
-	make_remedy_array(TK_REMEDY_NEW_TOPIC), find_topic(d, table)};
+	Datum		values[5] = {Int32GetDatum(d->pipeline_id), ObjectIdGetDatum(table),
+	make_remedy_array(TK_REMEDY_NEW_TOPIC), find_topic(d, table), LSNGetDatum(find_sent_position(d))};
 
 	remove_rows(&settle, values);
 }
 
-/* That a table is not sent although it should be remains true while it exists. */
 void
 tk_forget_warnings(const TkDefinition *d, const List *relids)
 {

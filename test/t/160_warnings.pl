@@ -104,6 +104,13 @@ warns('INSERT INTO plain VALUES (2); BEGIN ISOLATION LEVEL SERIALIZABLE; TRUNCAT
 is(query($node, 'SELECT count(*), min(since) FROM kafka.warning'), "1|$since", 'a repetition stores no further row');
 resync('plain');
 is(shown(), 'plain truncated', 'a resync leaves the old keys, and so the warning');
+query($node, q(CALL kafka.pause('warned')));
+warns('INSERT INTO plain VALUES (4); TRUNCATE plain', 1, 'plain truncated');
+warns(q(SELECT kafka.set_table('warned', 'plain', '{"topic": "warned.plain.1"}')), 0, 'plain truncated');
+query($node, q(CALL kafka.resume('warned')));
+all_sent($node, 'warned');
+is_deeply([ values_of('after.id', consume('warned.plain.1')) ], [4], 'a new topic gets what was not sent before');
+warns('ALTER TABLE plain ADD later int', 0, 'plain truncated');
 warns(q(SELECT kafka.set_table('warned', 'plain', '{"topic": "warned.plain.2", "operations": "insert,update,delete,truncate"}')),
 	0, '');
 warns('INSERT INTO plain VALUES (3); TRUNCATE plain', 0, '');

@@ -52,8 +52,11 @@ set_leaves('hashed', '{"mask": {"id": "hash"}}', 'redefined', '... so does a has
 set_leaves('inserts', '{"operations": null}', 'redefined rows_missing', 'more operations lack the earlier changes');
 SKIP:
 {
-	skip 'columns and where need PostgreSQL 15', 5 if $node->pg_version < 15;
+	skip 'columns and where need PostgreSQL 15', 6 if $node->pg_version < 15;
 	set_leaves('filtered', '{"where": "id > 1"}', 'redefined', 'a filter leaves the rows that do not pass it');
+	query($node, q(CALL kafka.resume('redefined')));
+	all_sent($node, 'redefined');
+	query($node, q(CALL kafka.pause('redefined')));
 	set_leaves('filtered', '{"topic": "redefined.filtered"}', 'rows_missing', '... which a new topic settles');
 	set_leaves('narrowed', '{"columns": ["id"]}', 'rows_missing', 'other columns hold only for later records');
 	my $again = 'BEGIN; ALTER PUBLICATION mine DROP TABLE %s; ALTER PUBLICATION mine ADD TABLE %s; COMMIT';
