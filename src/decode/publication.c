@@ -192,7 +192,7 @@ tk_find_published(Relation relation, const List *ancestors, int choice)
 	bool		inherits = ancestors != NIL && !relation->rd_rel->relispartition;
 	Oid			parent = inherits ? tk_sending_parent(d->pipeline_id, RelationGetRelid(relation)) : InvalidOid;
 	TkPublished published = OidIsValid(parent) ? ask_parent(parent, choice) :
-		ask_publications(relation, inherits ? NIL : ancestors, choice);
+	ask_publications(relation, inherits ? NIL : ancestors, choice);
 
 	if (published.operations != 0 && d->publication != NULL && !tk_selects_table(&d->patterns, published.root))
 		published.operations = 0;

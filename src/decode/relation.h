@@ -27,7 +27,7 @@ typedef struct TkTable
 	const Bitmapset *added;		/* numbers of the generated columns that are sent though they aren't published */
 	bool		filtered;		/* there is a row filter, which only pgoutput evaluates */
 	int		   *attributes;		/* for each column of "relation", its index in this table's tuples */
-	const		TkKeyRisks *key_risks;	/* NULL: none */
+	const TkKeyRisks *key_risks;	/* NULL: none */
 	uint64		serial;			/* changes whenever "relation" is replaced */
 } TkTable;
 

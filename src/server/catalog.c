@@ -718,7 +718,7 @@ List *
 tk_published_oids(const TkDefinition *d)
 {
 	List	   *tables = d->publication != NULL ? tables_of_publication(d->publication_oid) :
-		tables_of_own_publications(d->pipeline_id);
+	tables_of_own_publications(d->pipeline_id);
 	List	   *result = NIL;
 	ListCell   *lc;
 

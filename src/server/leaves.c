@@ -429,7 +429,10 @@ tk_was_born_published(const TkDefinition *d, Oid relid, const TkSurvey *survey)
 		!is_new(relid, survey) || !has_first_place(relid))
 		return false;
 
-	/* Only the parent's place in the publication counts for a child.  set_table() copies those that precede its option. */
+	/*
+	 * Only the parent's place in the publication counts for a child.  set_table() copies those that precede its
+	 * option.
+	 */
 	ancestors = tk_sending_ancestors(d->pipeline_id, relid);
 	if (ancestors != NIL)
 	{

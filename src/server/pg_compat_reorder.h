@@ -89,7 +89,7 @@ tk_is_tuplecid_of(const ReorderBufferChange * change, Relation catalog)
 
 /* Tells whether a block that the WAL record names is one of this relation, and which. */
 static inline bool
-tk_is_block_of(XLogReaderState *record, uint8 id, Relation rel, BlockNumber *block)
+tk_is_block_of(XLogReaderState *record, uint8 id, Relation rel, BlockNumber * block)
 {
 #if PG_VERSION_NUM >= 160000
 	RelFileLocator file;

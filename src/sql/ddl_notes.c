@@ -305,7 +305,7 @@ find_changed_tables(const List *relids)
 	{
 		char		kind = get_rel_relkind(lfirst_oid(lc));
 		Oid			table = kind == RELKIND_INDEX || kind == RELKIND_PARTITIONED_INDEX ?
-			IndexGetRelation(lfirst_oid(lc), true) : lfirst_oid(lc);
+		IndexGetRelation(lfirst_oid(lc), true) : lfirst_oid(lc);
 
 		if (is_lasting_table(table))
 			tables = lappend_oid(tables, table);
@@ -335,7 +335,7 @@ static void
 report_notes(const Notes *taken, const Node *stmt)
 {
 	const char *publication = stmt != NULL && IsA(stmt, AlterPublicationStmt) ?
-		((const AlterPublicationStmt *) stmt)->pubname : NULL;
+	((const AlterPublicationStmt *) stmt)->pubname : NULL;
 	Privileged	saved;
 	ListCell   *lc;
 

@@ -34,10 +34,11 @@ review_partition(TkReview *review)
 					   foreign ? "Send them from the server that stores them." : "Use ALTER TABLE ... SET LOGGED.");
 }
 
-static void (*const reviewers[]) (TkReview *review) = {
+static void (*const reviewers[]) (TkReview *review) =
+{
 	review_partition,
-	tk_review_key,
-	tk_review_children,
+		tk_review_key,
+		tk_review_children,
 };
 
 /* The first member's reason stands for all. */

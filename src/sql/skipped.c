@@ -134,7 +134,7 @@ refuse(const TkDefinition *d, const TkState *state)
 
 /* Only the worker knows the table of a single change or of a snapshot's block.  It warns when it passes them. */
 static void
-warn_of_skipped(const TkDefinition *d, const SPITupleTable *marked)
+warn_of_skipped(const TkDefinition *d, const SPITupleTable * marked)
 {
 	bool		isnull;
 	int64		number = DatumGetInt64(SPI_getbinval(marked->vals[0], marked->tupdesc, 3, &isnull));
