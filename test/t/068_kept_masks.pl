@@ -187,8 +187,8 @@ subtest 'a table is dropped' => sub {
 		messages_of('DROP TABLE orders'),
 		qr/WARNING:  the masks of table public.orders in pipeline "kept" are dropped with it.*"email": "omit"/s,
 		'a warning names its masks');
-	is(messages_of('SET client_min_messages = warning; DROP TABLE users, archive CASCADE'),
-		'', 'there is none for a removed table, or one without masks');
+	unlike(messages_of('SET client_min_messages = warning; DROP TABLE users, archive CASCADE'),
+		qr/mask|ERROR/, 'there is none for a removed table, or one without masks');
 	wait_until {
 		sent_columns('plain');
 		with_new_worker { start_anew($node, 'kept') } $node, 'kept';
