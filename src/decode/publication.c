@@ -164,7 +164,7 @@ ask_publications(Relation relation, const List *ancestors, int choice)
 		published.operations |= list_operations(publication);
 		top = Max(top, level);
 	}
-	if (top > 0)
+	if (top > 0 && ancestors != NIL)
 		published.root = list_nth_oid(ancestors, top - 1);
 	else
 		find_selection(publications, relation, &published);

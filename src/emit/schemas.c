@@ -534,7 +534,7 @@ register_following(const Wanted *wanted, const char **text, TkKafkaError *error)
 		if (strcmp(*text, refused) == 0 ||
 			!(ask_for_id(wanted, *text, former, false, error) || ask_for_id(wanted, *text, former, true, error)))
 			continue;
-		if (moved != NULL)
+		if (moved != NULL && wanted->relation != NULL)
 			tk_warn_later(TK_WARNING_FIELD_MOVED, wanted->relation->relid, moved,
 						  "Let consumers read the new field. kafka.resync() sends all rows with it.");
 		return true;
