@@ -2,8 +2,8 @@
 #
 # Kafka Connect's converter makes JSON of our Avro records, and this is compared in the same way.
 #
-# Debezium's connector reads its own slot with the same publication. Intended differences are listed in %differences and
-# %incomparable, each with its reason, and nowhere else.
+# Debezium's connector reads its own slot with the same publication. Intended differences are listed in %differences,
+# %avro_differences and %incomparable, each with its reason, and nowhere else.
 use strict;
 use warnings;
 
@@ -398,6 +398,15 @@ my %differences = (
 		set($record, 'after', '"text[]"', sub { s/"\[Ljava\.lang\.String;@[0-9a-f]+"/null/g });
 	},
 );
+my %avro_differences = (
+	'Debezium takes the scale -2 for 2046, and Avro allows no scale above the precision' => sub {
+		my ($record) = @_;
+		my $precision = '"connect.decimal.precision"';
+
+		$record->{schema} =~ s/"scale":"2046",\Q$precision\E:"3"/"scale":"0",$precision:"5"/g if defined $record->{schema};
+		set($record, 'after', '"numeric_3__2_"', sub { s/^".+"$/"MAw="/ });    # 12300
+	},
+);
 
 # Values that can't be converted into each other are replaced in both records.
 my %incomparable = (
@@ -677,6 +686,7 @@ sub compare_topics
 		{
 			$_->($record) foreach values %differences;
 			use_avro_names($record) if $o{avro};
+			$_->($record) foreach $o{avro} ? values %avro_differences : ();
 		}
 		foreach my $record (@theirs, @ours)
 		{
