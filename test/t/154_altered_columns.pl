@@ -105,11 +105,11 @@ CREATE TABLE listed (id int PRIMARY KEY, a int, b text, c text, secret text) PAR
 CREATE TABLE listed_1 PARTITION OF listed DEFAULT;
 CREATE TABLE chosen (id int PRIMARY KEY, a int, secret text);
 SQL
-	create_pipeline($node, 'listed', tables => [qw(listed chosen)], options => {
+	create_pipeline($node, 'relisted', tables => [qw(listed chosen)], options => {
 			envelope => 'plain',
 			tables => { listed => { columns => { except => ['secret'] }, where => 'id > 0' },
 				chosen => { columns => [qw(id a)] } } });
-	await_snapshots($node, 'listed');
+	await_snapshots($node, 'relisted');
 	query($node, <<'SQL');
 INSERT INTO listed VALUES (1, 1, 'b', 'c', 'hidden');
 ALTER TABLE listed ALTER a TYPE bigint;
@@ -125,12 +125,12 @@ UPDATE listed SET d = 5 WHERE id = 4;
 ALTER TABLE chosen ALTER a TYPE bigint;
 INSERT INTO chosen VALUES (1, 5000000000, 'hidden');
 SQL
-	all_sent($node, 'listed');
-	is_deeply([ map { $_->{payload} } consume('listed.public.listed') ],
+	all_sent($node, 'relisted');
+	is_deeply([ map { $_->{payload} } consume('relisted.public.listed') ],
 		[ '{"id":1,"a":1,"b":"b","c":"c"}', '{"id":2,"a":5000000000,"b":"b","c":"c"}', '{"id":3,"a":3,"c":"c"}',
 			'{"id":4,"a":"a","d":4}', '{"id":4,"a":"a","d":5}' ],
 		'columns beside one that is left out change their types and are dropped');
-	is((consume('listed.public.chosen'))[0]{payload}, '{"id":1,"a":5000000000}', 'a chosen column changes its type');
+	is((consume('relisted.public.chosen'))[0]{payload}, '{"id":1,"a":5000000000}', 'a chosen column changes its type');
 	fails_with($node, 'ALTER TABLE chosen DROP a', qr/other objects depend on it/, '… and is still needed');
 	fails_with($node, 'ALTER TABLE chosen DROP id', qr/other objects depend on it/, '… like the others');
 	is(query($node, q(SELECT string_agg(refobjsubid::text, ' ' ORDER BY refobjsubid) FROM pg_depend d )
@@ -138,7 +138,7 @@ SQL
 			  . q(WHERE refobjid = 'listed'::regclass AND refobjsubid > 0 AND pubinsert)),
 		'1 1 2 6', 'the list and the filter have their dependencies');
 
-	query($node, q(SELECT kafka.set_table('listed', 'chosen', '{"columns": {"except": ["secret"]}, "where": "id > 0"}')));
+	query($node, q(SELECT kafka.set_table('relisted', 'chosen', '{"columns": {"except": ["secret"]}, "where": "id > 0"}')));
 	fails_with($node, 'ALTER TABLE chosen ALTER id TYPE bigint', qr/used by a publication WHERE clause/,
 		'a column of the row filter keeps its type');
 
@@ -146,13 +146,13 @@ SQL
 	query($node, 'CREATE TABLE copied (id int PRIMARY KEY, a text, secret text)');
 	query($node, q(INSERT INTO copied SELECT n, repeat('x', 200) FROM generate_series(1, 20000) n));
 	set_failpoint($node, 'snapshot-chunk:wait@2');
-	query($node, q(SELECT kafka.add_table('listed', 'copied', '{"columns": {"except": ["secret"]}}')));
+	query($node, q(SELECT kafka.add_table('relisted', 'copied', '{"columns": {"except": ["secret"]}}')));
 	wait_until { logged($node, qr/fail-point "snapshot-chunk" waits/) } 'the snapshot to wait';
 	query($node, 'ALTER TABLE copied ADD b int; ALTER TABLE copied DROP a');
 	set_failpoint($node, '');
-	await_snapshots($node, 'listed');
-	all_sent($node, 'listed');
-	my @copied = map { $_->{payload} } consume('listed.public.copied');
+	await_snapshots($node, 'relisted');
+	all_sent($node, 'relisted');
+	my @copied = map { $_->{payload} } consume('relisted.public.copied');
 	is(scalar @copied, 20000, 'a snapshot goes on when its column list changes');
 	is($copied[-1], '{"id":20000,"b":null}', '… with the new columns');
 
