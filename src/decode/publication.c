@@ -99,15 +99,6 @@ find_level(const Publication *publication, Relation relation, const List *ancest
 	return publication->pubviaroot ? level : Min(level, 0);
 }
 
-static int
-list_operations(const Publication *publication)
-{
-	const		PublicationActions *actions = &publication->pubactions;
-
-	return (actions->pubinsert ? TK_OP_INSERT : 0) | (actions->pubupdate ? TK_OP_UPDATE : 0) |
-		(actions->pubdelete ? TK_OP_DELETE : 0) | (actions->pubtruncate ? TK_OP_TRUNCATE : 0);
-}
-
 /* Finds the columns and rows that these publications have of a root. */
 static void
 find_selection(const List *publications, Relation relation, TkPublished *published)
@@ -161,7 +152,7 @@ ask_publications(Relation relation, const List *ancestors, int choice)
 		if (level < 0)
 			continue;
 		publications = lappend(publications, publication);
-		published.operations |= list_operations(publication);
+		published.operations |= tk_publication_operations(publication);
 		top = Max(top, level);
 	}
 	if (top > 0 && ancestors != NIL)

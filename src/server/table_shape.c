@@ -6,8 +6,18 @@
 
 #include "utils/rel.h"
 
+#include "server/options.h"
 #include "server/pg_compat.h"
 #include "server/table_shape.h"
+
+int
+tk_publication_operations(const Publication *publication)
+{
+	const		PublicationActions *actions = &publication->pubactions;
+
+	return (actions->pubinsert ? TK_OP_INSERT : 0) | (actions->pubupdate ? TK_OP_UPDATE : 0) |
+		(actions->pubdelete ? TK_OP_DELETE : 0) | (actions->pubtruncate ? TK_OP_TRUNCATE : 0);
+}
 
 Bitmapset *
 tk_published_columns(Relation relation, const Publication *publication, const int2vector * list)

@@ -15,6 +15,9 @@
 #include "nodes/pg_list.h"
 #include "utils/relcache.h"
 
+/* Returns the TK_OP_* bits that a publication has. */
+extern int	tk_publication_operations(const Publication *publication);
+
 /* Returns the numbers of the published columns.  list: the table's column list.  Both it and "publication" may be NULL. */
 extern Bitmapset *tk_published_columns(Relation relation, const Publication *publication, const int2vector * list);
 

@@ -116,7 +116,7 @@ tk_check_pipeline_name(const char *name)
 
 /* Returns the pipeline's definition.  Raises an error if there is none or the caller may not change it. */
 TkDefinition *
-tk_owned_definition(const char *name)
+tk_require_definition(const char *name)
 {
 	Privileged	saved;
 	TkDefinition *d;
@@ -128,6 +128,14 @@ tk_owned_definition(const char *name)
 		ereport(ERROR,
 				(errcode(ERRCODE_UNDEFINED_OBJECT),
 				 errmsg("pipeline \"%s\" does not exist", name)));
+	return d;
+}
+
+TkDefinition *
+tk_owned_definition(const char *name)
+{
+	TkDefinition *d = tk_require_definition(name);
+
 	if (!has_privs_of_role(GetUserId(), d->owner))
 		ereport(ERROR,
 				(errcode(ERRCODE_INSUFFICIENT_PRIVILEGE),

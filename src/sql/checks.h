@@ -32,6 +32,9 @@ extern char *tk_required_name(FunctionCallInfo fcinfo, int argument, const char 
 
 extern void tk_check_pipeline_name(const char *name);
 
+/* Returns the definition of a pipeline that must exist, whatever the caller's rights are.  Needs SPI. */
+extern TkDefinition *tk_require_definition(const char *name);
+
 /* Returns the definition of a pipeline that the caller may change.  Needs SPI. */
 extern TkDefinition *tk_owned_definition(const char *name);
 

@@ -17,6 +17,7 @@
 #include "server/children.h"
 #include "server/leaves.h"
 #include "server/oids.h"
+#include "server/table_shape.h"
 #include "sql/sent.h"
 
 /* A larger table is taken to have rows, because DDL must not read all that VACUUM hasn't truncated. */
@@ -29,8 +30,7 @@ tk_operations_of_publication(const TkDefinition *d)
 
 	if (publication == NULL)
 		return TK_OP_INSERT | TK_OP_UPDATE | TK_OP_DELETE | TK_OP_TRUNCATE;
-	return (publication->pubactions.pubinsert ? TK_OP_INSERT : 0) | (publication->pubactions.pubupdate ? TK_OP_UPDATE : 0) |
-		(publication->pubactions.pubdelete ? TK_OP_DELETE : 0) | (publication->pubactions.pubtruncate ? TK_OP_TRUNCATE : 0);
+	return tk_publication_operations(publication);
 }
 
 TkSentTable *

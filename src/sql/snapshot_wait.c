@@ -31,23 +31,14 @@ PG_FUNCTION_INFO_V1(tk_wait_for_snapshots);
 static const TkDefinition *
 find_visible_definition(const char *name)
 {
-	Oid			caller = GetUserId();
-	Privileged	saved;
-	const TkDefinition *d;
+	const TkDefinition *d = tk_require_definition(name);
 
-	tk_begin_privileged(&saved);
-	d = tk_definition_by_name(name);
-	tk_end_privileged(&saved);
-	if (d == NULL)
-		ereport(ERROR,
-				(errcode(ERRCODE_UNDEFINED_OBJECT),
-				 errmsg("pipeline \"%s\" does not exist", name)));
 	if (!tk_may_see(d->owner))
 		ereport(ERROR,
 				(errcode(ERRCODE_INSUFFICIENT_PRIVILEGE),
 				 errmsg("permission denied to wait for the snapshots of pipeline \"%s\"", name),
 				 errdetail("Role \"%s\" has the privileges of neither its owner nor pg_monitor.",
-						   GetUserNameFromId(caller, false))));
+						   GetUserNameFromId(GetUserId(), false))));
 	return d;
 }
 
