@@ -229,7 +229,8 @@ XLogRecPtr
 tk_mend_keys(TkPipelineEntry *entry, Oid table, const char *topic, const TkMendKey *keys, int n)
 {
 	TkMendRequest request = {TK_MEND_KEYS, begin_request(entry), sender.hold};
-	Size		size = n * sizeof(TkMendKey);
+	Size		array_size = mul_size(n, sizeof(TkMendKey));
+	Size		size = array_size;
 	dsm_segment *segment;
 	MendHeader *header;
 	char	   *at;
@@ -241,7 +242,7 @@ tk_mend_keys(TkPipelineEntry *entry, Oid table, const char *topic, const TkMendK
 	header = dsm_segment_address(segment);
 	header->table = table;
 	strlcpy(header->topic, topic, sizeof(header->topic));
-	at = copy_bytes(ITEMS_OF(header), (const char *) keys, n * sizeof(TkMendKey));
+	at = copy_bytes(ITEMS_OF(header), (const char *) keys, array_size);
 	for (int i = 0; i < n; i++)
 		at = copy_bytes(copy_bytes(at, keys[i].bytes, keys[i].len), keys[i].json, keys[i].json_len);
 	return ask_worker(entry, &request, segment);
