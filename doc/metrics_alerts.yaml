@@ -27,6 +27,18 @@ groups:
             {{ $labels.datname }} of {{ $labels.instance }}, SELECT reason, hint FROM kafka.pipelines WHERE
             pipeline = '{{ $labels.pipeline }}' says what to do. doc/operating.md lists the way out of each state.
 
+      # The lag doesn't show this, because it is measured on this server.
+      - alert: KafkaSubscriptionStopped
+        expr: transactional_kafka_pipeline_info{state="subscription_stopped"} == 1
+        for: 5m
+        labels:
+          severity: critical
+        annotations:
+          summary: Pipeline {{ $labels.pipeline }} gets no changes from its subscription
+          description: >-
+            The publisher keeps all WAL meanwhile. In database {{ $labels.datname }} of {{ $labels.instance }}, SELECT
+            reason, hint FROM kafka.pipelines WHERE pipeline = '{{ $labels.pipeline }}' says what to do.
+
       # Change the limit to what the disk of pg_wal can spare.
       - alert: KafkaPipelineRetainsWal
         expr: transactional_kafka_retained_wal_bytes > 10e9

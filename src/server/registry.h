@@ -99,6 +99,7 @@ typedef struct TkSubscriptionWatch
 	int			nworkers;		/* 0 = the database has no subscription, and needs no regular scout */
 	TkApplyWorker workers[TK_WATCHED_SUBSCRIPTIONS];
 	int64		looked_us;
+	bool		stopped;		/* a table has the warning subscription_stopped */
 	char		reason[TK_REASON_MAX];	/* "" = no subscription to the pipeline's tables has a problem */
 	char		hint[TK_HINT_MAX];
 } TkSubscriptionWatch;

@@ -253,8 +253,8 @@ warn_of_problem(const TkDefinition *d, const TkSubscriptionProblem *problem, con
 	return warned;
 }
 
-/* A table has one warning of each kind, that of its first problem. */
-static void
+/* A table has one warning of each kind, that of its first problem.  Returns whether a table has one of this kind. */
+static bool
 show_problems(WatchCall *call, const List *problems, TkWarningKind kind)
 {
 	List	   *warned = NIL;
@@ -264,18 +264,18 @@ show_problems(WatchCall *call, const List *problems, TkWarningKind kind)
 	{
 		const TkSubscriptionProblem *problem = lfirst(lc);
 		List	   *tables = problem->kind == kind ? find_concerned_tables(call->d, problem) : NIL;
+		List	   *added = tables != NIL ? warn_of_problem(call->d, problem, tk_oids_not_in_set(tables, warned)) : NIL;
 
-		if (tables == NIL)
-			continue;
-		if (call->watch.reason[0] == '\0')
+		if (added != NIL && call->watch.reason[0] == '\0')
 		{
 			tk_copy_text(call->watch.reason, sizeof(call->watch.reason), problem->reason);
 			tk_copy_text(call->watch.hint, sizeof(call->watch.hint), problem->hint);
 		}
-		warned = tk_make_oid_set(list_concat(warned, warn_of_problem(call->d, problem, tk_oids_not_in_set(tables, warned))));
+		warned = tk_make_oid_set(list_concat(warned, added));
 	}
 	foreach(lc, tk_oids_not_in_set(find_warned_tables(call->d, kind, NULL), warned))
 		tk_withdraw_warnings(call->d, lfirst_oid(lc), TK_WARNING_BIT(kind), NIL);
+	return warned != NIL;
 }
 
 static bool
@@ -291,8 +291,8 @@ watch_pipeline(void *arg)
 	problems = list_problems(subscriptions);
 	updated = *call;
 	updated.watch.reason[0] = updated.watch.hint[0] = '\0';
-	show_problems(&updated, problems, TK_WARNING_SUBSCRIPTION_STOPPED);
-	show_problems(&updated, problems, TK_WARNING_SUBSCRIPTION_COPYING);
+	updated.watch.stopped = show_problems(&updated, problems, TK_WARNING_SUBSCRIPTION_STOPPED);
+	(void) show_problems(&updated, problems, TK_WARNING_SUBSCRIPTION_COPYING);
 	*call = updated;
 	return true;
 }

@@ -22,6 +22,7 @@
 #include "server/pg_compat.h"
 #include "server/registry.h"
 #include "server/stats.h"
+#include "server/warnings.h"
 #include "sql/checks.h"
 #include "sql/development.h"
 #include "sql/functions.h"
@@ -153,6 +154,7 @@ put_live(Row *row, const TkPipelineEntry *entry, const TkStats *stats)
 	TkStats    *s = unconstify(TkStats *, stats);
 	bool		paused = e->state == TK_STATE_STOPPED && e->reason[0] == '\0';
 	bool		flawless = e->state == TK_STATE_RUNNING && e->reason[0] == '\0';
+	bool		unfed = flawless && e->subscriptions.stopped;	/* the worker runs, and knows nothing of it */
 	const char *reason = flawless ? e->subscriptions.reason : e->reason;
 	const char *hint = flawless ? e->subscriptions.hint : e->hint;
 	double		transactions;
@@ -161,7 +163,7 @@ put_live(Row *row, const TkPipelineEntry *entry, const TkStats *stats)
 
 	put_int(row, e->pipeline_id);
 	put_value(row, Int32GetDatum((int32) e->pid), e->pid == 0);
-	put_text(row, tk_state_name(e->state));
+	put_text(row, unfed ? tk_warning_name(TK_WARNING_SUBSCRIPTION_STOPPED) : tk_state_name(e->state));
 	put_text(row, paused ? "it is paused" : reason);
 	put_text(row, paused ? "CALL kafka.resume() continues from there. kafka.drop_pipeline() releases the WAL." : hint);
 	put_time(row, e->since);

@@ -34,7 +34,7 @@ sub remove_topic
 # The page describes every state.
 my $page = slurp_file(dirname(__FILE__) . '/../../doc/operating.md');
 my ($table) = $page =~ /^## States, and the way out of each\n(.*?)^## /ms;
-foreach my $state (qw(stopped starting retrying failed slot_lost upgraded diverged fenced off development))
+foreach my $state (qw(stopped starting retrying failed slot_lost upgraded diverged fenced off development subscription_stopped))
 {
 	like($table, qr/^\| `$state` \|.*\| .*\w.* \|$/m, "the page has a way out of $state");
 }
