@@ -32,6 +32,7 @@ typedef struct SubscriptionLook
 {
 	const char *name;
 	bool		enabled;
+	bool		has_tables;
 	bool		copying;
 	bool		applying;		/* its worker is within a transaction that has written */
 	TkApplyWorker worker;
@@ -55,20 +56,24 @@ get_column(uint64 row, int column)
 }
 
 /*
- * Returns the subscriptions of this database that have tables.  Only an apply worker that has heard from the publisher has
- * a received_lsn and no relid; the parallel workers of version 16 have neither.
+ * Returns the subscriptions of this database.  Only an apply worker that has heard from the publisher has a received_lsn
+ * and no relid; the parallel workers of version 16 have neither.
  */
 static List *
 list_subscriptions(void)
 {
 	static TkStatement find = {
-		"SELECT s.oid, s.subname, s.subenabled, r.copying, coalesce(w.pid, 0), "
-		"EXISTS (SELECT FROM pg_catalog.pg_stat_get_activity(w.pid) a WHERE a.pid = w.pid AND a.backend_xid IS NOT NULL), "
-		"coalesce((SELECT remote_lsn FROM pg_catalog.pg_replication_origin_status WHERE external_id = 'pg_' || s.oid), '0/0') "
-		"FROM (SELECT srsubid, pg_catalog.bool_or(srsubstate <> 'r') AS copying "
-		"FROM pg_catalog.pg_subscription_rel GROUP BY 1) r JOIN pg_catalog.pg_subscription s ON s.oid = r.srsubid "
-		"LEFT JOIN pg_catalog.pg_stat_subscription w ON w.subid = s.oid AND w.relid IS NULL AND w.received_lsn IS NOT NULL "
-		"ORDER BY s.oid", 0, {0}, NULL
+		"SELECT s.oid, s.subname, s.subenabled, coalesce(r.copying, false), coalesce(w.pid, 0), "
+		"EXISTS (SELECT FROM pg_catalog.pg_stat_get_activity(w.pid) a "
+		"WHERE a.pid = w.pid AND a.backend_xid IS NOT NULL), "
+		"coalesce((SELECT remote_lsn FROM pg_catalog.pg_replication_origin_status "
+		"WHERE external_id = 'pg_' || s.oid), '0/0'), r.srsubid IS NOT NULL "
+		"FROM pg_catalog.pg_subscription s JOIN pg_catalog.pg_database d ON d.oid = s.subdbid "
+		"LEFT JOIN (SELECT srsubid, pg_catalog.bool_or(srsubstate <> 'r') AS copying "
+		"FROM pg_catalog.pg_subscription_rel GROUP BY 1) r ON r.srsubid = s.oid "
+		"LEFT JOIN pg_catalog.pg_stat_subscription w "
+		"ON w.subid = s.oid AND w.relid IS NULL AND w.received_lsn IS NOT NULL "
+		"WHERE d.datname = pg_catalog.current_database() ORDER BY s.oid", 0, {0}, NULL
 	};
 	uint64		n = tk_execute(&find, NULL, NULL, false);
 	List	   *subscriptions = NIL;
@@ -84,6 +89,7 @@ list_subscriptions(void)
 		s->worker.pid = DatumGetInt32(get_column(row, 5));
 		s->applying = DatumGetBool(get_column(row, 6));
 		s->worker.applied_lsn = DatumGetLSN(get_column(row, 7));
+		s->has_tables = DatumGetBool(get_column(row, 8));
 		s->worker.misses = s->worker.pid == 0 ? MISSES_WHEN_STOPPED : 0;
 		subscriptions = lappend(subscriptions, s);
 	}
@@ -146,6 +152,7 @@ make_problem(const SubscriptionLook *s, TkWarningKind kind, const char *what, co
 	problem->kind = kind;
 	problem->reason = psprintf("subscription \"%s\" %s", s->name, what);
 	problem->hint = hint;
+	problem->concerns_all = !s->has_tables;
 	(void) tk_execute(&find, values, NULL, false);
 	foreach(lc, tk_result_oids())
 		problem->leaves = list_concat(problem->leaves, tk_leaves_of(lfirst_oid(lc)));
@@ -165,7 +172,13 @@ list_problems(const List *subscriptions)
 	{
 		const SubscriptionLook *s = lfirst(lc);
 
-		if (!s->enabled)
+		/* pg_dump leaves out which tables a subscription has.  If it is only enabled, it discards their changes. */
+		if (!s->has_tables)
+			copying = lappend(copying,
+							  make_problem(s, TK_WARNING_SUBSCRIPTION_COPYING, "has no tables, so it applies no changes",
+										   "If it was restored from a dump, see relay.md: its tables must be copied "
+										   "again by ALTER SUBSCRIPTION ... REFRESH PUBLICATION."));
+		else if (!s->enabled)
 			stopped = lappend(stopped,
 							  make_problem(s, TK_WARNING_SUBSCRIPTION_STOPPED, "is disabled, so no changes arrive",
 										   psprintf("If an error has disabled it, the server's log has the cause. "
@@ -173,8 +186,8 @@ list_problems(const List *subscriptions)
 		else if (s->worker.misses >= MISSES_WHEN_STOPPED)
 			stopped = lappend(stopped,
 							  make_problem(s, TK_WARNING_SUBSCRIPTION_STOPPED, "fails or can't connect, so no changes arrive",
-										   "The server's log has the error. If the publisher has a new column, add it here. "
-										   "The subscription then continues by itself."));
+										   "The server's log has the error. If a table was altered at the publisher, "
+										   "alter it here too. The subscription then continues by itself."));
 		if (s->copying)
 			copying = lappend(copying,
 							  make_problem(s, TK_WARNING_SUBSCRIPTION_COPYING,
@@ -194,7 +207,7 @@ tk_find_subscription_problems(void)
 bool
 tk_problem_concerns(const TkSubscriptionProblem *problem, const List *leaves)
 {
-	return tk_oids_in_set(leaves, problem->leaves) != NIL;
+	return problem->concerns_all || tk_oids_in_set(leaves, problem->leaves) != NIL;
 }
 
 /* Returns the set of tables that have a warning of this kind, with this reason or (NULL) with any. */
@@ -314,6 +327,18 @@ exchange_watch(WatchCall *call, bool store)
 		call->watch = entry->subscriptions;
 	LWLockRelease(tk_shared->lock);
 	return exists;
+}
+
+void
+tk_request_first_subscription_look(const TkPipelineEntry *entry)
+{
+	bool		looked;
+
+	LWLockAcquire(tk_shared->lock, LW_SHARED);
+	looked = entry->subscriptions.looked_us != 0;
+	LWLockRelease(tk_shared->lock);
+	if (!looked)
+		tk_request_scout(entry->database);
 }
 
 void

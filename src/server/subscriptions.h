@@ -22,6 +22,7 @@ typedef struct TkSubscriptionProblem
 	const char *reason;
 	const char *hint;
 	List	   *leaves;			/* the set of the tables that are concerned and hold rows */
+	bool		concerns_all;	/* it is unknown which tables the subscription is meant for */
 } TkSubscriptionProblem;
 
 /* For kafka.check(): returns the TkSubscriptionProblems of this database at this moment.  Needs SPI and privileges. */
@@ -29,6 +30,9 @@ extern List *tk_find_subscription_problems(void);
 
 /* Tells whether a problem concerns one of these tables that hold rows. */
 extern bool tk_problem_concerns(const TkSubscriptionProblem *problem, const List *leaves);
+
+/* For a worker: the launcher sends regular scouts only after one of them has seen the pipeline and a subscription. */
+extern void tk_request_first_subscription_look(const TkPipelineEntry *entry);
 
 /* For a scout: brings kafka.warnings and the registry up to date, in a transaction of its own. */
 extern void tk_watch_subscriptions(void);

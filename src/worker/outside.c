@@ -38,6 +38,7 @@
 #include "server/pg_compat.h"
 #include "server/registry.h"
 #include "server/slot.h"
+#include "server/subscriptions.h"
 #include "snapshot/event_log.h"
 #include "snapshot/scan.h"
 #include "snapshot/scheduler.h"
@@ -713,6 +714,7 @@ tk_begin_running(void)
 {
 	tk_set_state(tk_pipeline->entry, TK_STATE_RUNNING, NULL, NULL);
 	running_since_us = tk_now_us();
+	tk_request_first_subscription_look(tk_pipeline->entry);
 	tk_last_call_begin();
 	tk_churn_run();
 }

@@ -27,20 +27,26 @@ WHERE found ~ 'subscription' AND state = 'warning'
 SQL
 }
 
-# Waits for these warnings, and checks that all views have the reason.
+# Waits for these warnings, and checks that all views have the state and the reason.
 sub shows
 {
 	my ($warnings, $reason, $name) = @_;
 	my $count = () = $warnings =~ /^./mg;
+	my $state = $warnings =~ /subscription_stopped/ ? 'subscription_stopped' : 'running';
 	local $Test::Builder::Level = $Test::Builder::Level + 1;
 
 	wait_until {
 		list_warnings() eq $warnings
-		  && query($relay, q(SELECT warnings, reason FROM kafka.metrics WHERE pipeline = 'relayed')) =~ /^$count\|$reason/
+		  && query($relay, q(SELECT warnings, state, reason FROM kafka.metrics WHERE pipeline = 'relayed'))
+		  =~ /^$count\|$state\|$reason/
 	} sub { "$name, but the warnings are: " . list_warnings() };
-	like(query($relay, "SELECT state, reason FROM kafka.$_ WHERE pipeline = 'relayed'"), qr/^running\|$reason/, "$name: $_")
-	  foreach qw(pipelines stat_pipelines server_pipelines);
-	is(query($relay, q(SELECT warnings, reason FROM kafka.metrics WHERE pipeline = 'relay_unfed')), '0|', '... not of another pipeline');
+	foreach my $view (qw(pipelines stat_pipelines server_pipelines))
+	{
+		like(query($relay, "SELECT state, reason FROM kafka.$view WHERE pipeline = 'relayed'"),
+			qr/^$state\|$reason/, "$name: $view");
+	}
+	is(query($relay, q(SELECT state, warnings, reason FROM kafka.metrics WHERE pipeline = 'relay_unfed')),
+		'running|0|', '... not of another pipeline');
 	unlike(query($relay, 'SELECT p::text FROM kafka.pipelines p UNION ALL SELECT w::text FROM kafka.warnings w'),
 		qr/not_to_be_shown/, '... and no connection string');
 	return;
@@ -138,8 +144,39 @@ subtest 'a copy that is not finished, and a disabled subscription' => sub {
 	shows("relayed|orders|subscription_stopped\nrelayed|payments|subscription_stopped", 'subscription "relay" is disabled', 'disabled');
 	is(query($relay, q(SELECT kafka.dismiss_warnings('relayed', 'orders'))), 1, 'a warning can be dismissed');
 	shows('relayed|payments|subscription_stopped', 'subscription "relay" is disabled', 'dismissed');
+	query($relay, q(SELECT kafka.produce('relayed.own', 'x', pipeline => 'relayed')));
+	all_sent($relay, 'relayed');
+	is(scalar(my @own = consume('relayed.own')), 1, 'the pipeline still sends what the relay commits');
+	query($relay, <<'SQL');
+SELECT kafka.set_table('relayed', t, '{"ignore_warnings": ["subscription_stopped"]}')
+FROM unnest('{orders, payments}'::regclass[]) t
+SQL
+	shows('', '$', 'ignored');
+	query($relay, q(SELECT kafka.set_table('relayed', 'payments', '{"ignore_warnings": null}')));
+	shows('relayed|payments|subscription_stopped', 'subscription "relay" is disabled', 'no longer ignored');
 	query($relay, 'DROP SUBSCRIPTION relay');
 	shows('', '$', 'dropped');
+};
+
+subtest 'a relay in which nothing happens after its set-up' => sub {
+	query($source, 'CREATE TABLE plain (id int PRIMARY KEY); CREATE PUBLICATION plain FOR TABLE plain');
+	query($relay, 'CREATE DATABASE plain');
+	my $run = sub { query($relay, $_[0], database => 'plain') };
+	my $shown = sub { $run->('SELECT p.state, w.kind, w.reason FROM kafka.pipelines p LEFT JOIN kafka.warnings w ON true') };
+
+	$run->("CREATE TABLE plain (id int PRIMARY KEY); CREATE SUBSCRIPTION plain CONNECTION '$address' PUBLICATION plain");
+	wait_until { $run->($is_copied) eq 't' } 'the copy';
+	create_server($relay, database => 'plain');
+	$run->(q(CALL kafka.create_pipeline('relay_plain', 'kafka', tables => '{plain}')));
+	query($source, 'ALTER TABLE plain ADD note text; INSERT INTO plain VALUES (1)');
+	wait_until { $shown->() =~ /^subscription_stopped/ } $shown;
+	like($shown->(), qr/^subscription_stopped\|subscription_stopped\|subscription "plain" fails/, 'the failure shows');
+
+	# as pg_dump writes it
+	$run->("DROP SUBSCRIPTION plain; CREATE SUBSCRIPTION plain CONNECTION '$address' PUBLICATION plain WITH (connect = false)");
+	wait_until { $shown->() =~ /^running\|subscription_copying[^\n]*\z/ } $shown;
+	like($shown->(), qr/subscription "plain" has no tables/, 'so does a subscription without tables');
+	is(list_warnings(), '', '... in its own database only');
 };
 is(logged($relay, qr/could not check the subscriptions/), 0, 'no scout has failed');
 
