@@ -65,6 +65,16 @@ sub warned_of
 is(warned_of('CREATE PUBLICATION early FOR ALL TABLES; CREATE PUBLICATION empty'), '', 'no warning without the extension');
 is(warned_of('CREATE EXTENSION transactional_kafka'), 'early', 'CREATE EXTENSION warns of a publication FOR ALL TABLES');
 is(warned_of('CREATE PUBLICATION late FOR ALL TABLES; CREATE PUBLICATION other'), 'late', 'and so does CREATE PUBLICATION');
+is(warned_of('CREATE PUBLICATION named FOR TABLE kafka.produce_key; DROP PUBLICATION named'), 'named',
+	'also of one that names a table of ours');
+is(warned_of('ALTER PUBLICATION other ADD TABLE kafka.pipeline'), 'other', 'and so does ALTER PUBLICATION');
+is(warned_of(q(ALTER PUBLICATION other SET (publish = 'insert'); ALTER PUBLICATION other DROP TABLE kafka.pipeline)), '',
+	'but not if it adds none');
+if (query($node, 'SHOW server_version_num') >= 150000)
+{
+	is(warned_of('ALTER PUBLICATION other ADD TABLES IN SCHEMA public'), '', 'nor for another schema');
+	is(warned_of('ALTER PUBLICATION other ADD TABLES IN SCHEMA kafka'), 'other', 'but for ours');
+}
 query($node, 'DROP PUBLICATION early, empty, late, other; DROP EXTENSION transactional_kafka');
 
 # PostgreSQL 19 can't hide tables from logical decoding. There the publication excludes ours, as doc/security.md says.
