@@ -499,6 +499,7 @@ AS 'MODULE_PATHNAME', 'tk_keep_key_secret' LANGUAGE C VOLATILE PARALLEL UNSAFE;
 REVOKE ALL ON FUNCTION kafka.keep_key_secret() FROM PUBLIC;
 CREATE MATERIALIZED VIEW kafka.key_secret AS SELECT kafka.keep_key_secret() AS secret WITH NO DATA;
 REFRESH MATERIALIZED VIEW kafka.key_secret;
+CREATE UNIQUE INDEX ON kafka.key_secret (secret);	-- for scripts that refresh every view CONCURRENTLY
 
 -- A key from this transaction has signed nothing, and becomes a seed. An older one may have been replicated. It is
 -- replaced as by kafka.rotate_key(), and stays until its messages are sent.

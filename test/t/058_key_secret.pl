@@ -32,6 +32,7 @@ UPDATE pg_class SET relrewrite = 0 WHERE relnamespace = 'kafka'::regnamespace;
 SELECT kafka.rotate_key();
 COMMIT;
 REFRESH MATERIALIZED VIEW kafka.key_secret;
+REFRESH MATERIALIZED VIEW CONCURRENTLY kafka.key_secret;
 VACUUM FULL kafka.key_secret;
 CREATE PUBLICATION seeds FOR TABLE kafka.produce_key;
 SELECT pg_create_logical_replication_slot('seeds', 'pgoutput');
@@ -74,7 +75,7 @@ subtest 'an update, and a failover' => sub {
 
 	query($node, q(CALL kafka.pause('key_secret')));
 	$produce->($node, 'new');
-	query($node, 'REFRESH MATERIALIZED VIEW kafka.key_secret');
+	query($node, "REFRESH MATERIALIZED VIEW $_ kafka.key_secret") foreach '', 'CONCURRENTLY';
 	fails_with($node, 'REFRESH MATERIALIZED VIEW kafka.key_secret WITH NO DATA', qr/cannot be emptied/, 'the secret stays');
 	$node->wait_for_catchup($standby);
 	$node->stop;
