@@ -59,7 +59,10 @@ note_publishers(const TkDefinition *d)
 	tk_store_survey(d, tk_survey_now());
 }
 
-/* A pipeline that had lost its slot keeps its old position, so that its next start finds the gap again. */
+/*
+ * A pipeline that had lost its slot keeps its old position, so that its next start finds the gap again.  One in the
+ * state "development" keeps this state, or it would count as real: see sql/development.h.
+ */
 static void
 take_over(int32 pipeline_id, Datum system_identifier)
 {
@@ -67,6 +70,11 @@ take_over(int32 pipeline_id, Datum system_identifier)
 		"UPDATE kafka.pipeline p SET server_oid = coalesce((SELECT s.oid FROM pg_catalog.pg_foreign_server s "
 		"WHERE s.srvname = p.server), 0), publication_oid = (SELECT u.oid FROM pg_catalog.pg_publication u "
 		"WHERE u.pubname = p.publication), owner = owner WHERE pipeline_id = $1 RETURNING resumes", 1, {INT4OID}, NULL
+	};
+	static TkStatement development = {
+		"UPDATE kafka.pipeline_state SET system_identifier = $2::numeric "
+		"WHERE pipeline_id = $1 AND sticky_state = 'development' AND sticky_resumes >= $6",
+		6, {INT4OID, TEXTOID, LSNOID, TEXTOID, TEXTOID, INT8OID}, NULL
 	};
 	static TkStatement state = {
 		"UPDATE kafka.pipeline_state SET upgraded_from = coalesce(upgraded_from, system_identifier), "
@@ -88,7 +96,8 @@ take_over(int32 pipeline_id, Datum system_identifier)
 									"pg_upgrade has made this server from the one that ran the pipeline" :
 									"pg_upgrade has made this server from the one that ran the pipeline, but without its replication slot: nothing is captured before kafka.resume() returns");
 	values[4] = CStringGetTextDatum("If the old server doesn't run the pipeline any more, CALL kafka.resume() continues it here.");
-	tk_execute(&state, values, has_slot ? NULL : "  n   ", false);
+	if (tk_execute(&development, values, NULL, false) == 0)
+		tk_execute(&state, values, has_slot ? NULL : "  n   ", false);
 	if (OidIsValid(tk_own_table("snapshot")))
 		note_publishers(tk_definition_by_id(pipeline_id));
 }
@@ -172,5 +181,7 @@ tk_report_unsent_rows(const TkDefinition *d)
 			 written != NULL ?
 			 errdetail("Changes that the old server has not sent, and all changes in this server so far, are missing in Kafka.  These tables were written to: %s.", written) :
 			 errdetail("Changes that the old server has not sent, and all changes in this server so far, are missing in Kafka.  The statistics know of no such table."),
-			 errhint("SELECT kafka.resync('%s', ...) copies the rows that a table has now.", d->name)));
+			 errhint("CALL kafka.repair(%s, delete_stale => true) makes the topics equal to the tables. "
+					 "Where a topic can't be verified, kafka.resync() sends all rows, but no deletes.",
+					 quote_literal_cstr(d->name))));
 }
