@@ -61,6 +61,7 @@
 #include "server/process.h"
 #include "server/registry.h"
 #include "server/removal.h"
+#include "server/shared_topics.h"
 #include "server/slot.h"
 #include "server/subscriptions.h"
 #include "server/upgraded.h"
@@ -825,7 +826,10 @@ tk_scout_main(Datum arg)
 	}
 	tk_catalog_scout();
 	if (!RecoveryInProgress())
+	{
 		tk_sweep_dropped_pipelines();
+		tk_store_shared_topics();
+	}
 	tk_watch_subscriptions();
 	tk_shared->scouted = MyDatabaseId;
 	proc_exit(0);

@@ -78,10 +78,17 @@ typedef struct TkMendBox
 	pid_t		taker;			/* the worker that has taken it; 0 = none yet */
 	bool		answered;
 	XLogRecPtr	position;
-}			TkMendBox;
+} TkMendBox;
 
 #define TK_IDS_MAX (TK_PREFIX_MAX + NAMEDATALEN)
 #define TK_NOTED_TOPICS 256
+
+/* A topic to which a pipeline writes (shared_topics.c) */
+typedef struct TkNotedTopic
+{
+	uint64		hash;
+	Oid			sharer;			/* another database that writes to it, until a scout has stored that */
+} TkNotedTopic;
 
 /* A subscription's apply worker, as a scout has seen it (subscriptions.c) */
 typedef struct TkApplyWorker
@@ -163,7 +170,7 @@ typedef struct TkPipelineEntry
 
 	/* The first topics of its latest worker; see shared_topics.h */
 	int			ntopics;
-	uint64		topics[TK_NOTED_TOPICS];
+	TkNotedTopic topics[TK_NOTED_TOPICS];
 
 	TkMendBox	mending;
 	TkSubscriptionWatch subscriptions;
