@@ -4,6 +4,7 @@
  */
 #include "postgres.h"
 
+#include "catalog/pg_type.h"
 #include "executor/spi.h"
 #include "miscadmin.h"
 
@@ -32,16 +33,38 @@ tk_delete_definition_rows(int32 pipeline_id)
 	delete_rows(tables, lengthof(tables), pipeline_id);
 }
 
+/*
+ * The records of a dropped pipeline stay in Kafka, so its rows in kafka.written_topic stay too (sql/redefined.h).  One
+ * row for each topic is enough, and a progress topic needs none.
+ */
+static void
+prune_written_topics(int32 pipeline_id)
+{
+	static TkStatement prune = {
+		"DELETE FROM kafka.written_topic WHERE ctid = ANY (ARRAY(SELECT ctid FROM kafka.written_topic "
+		"WHERE CASE WHEN pipeline_id = $1 "
+		"THEN topic IN (SELECT progress_topic FROM kafka.pipeline_state WHERE pipeline_id = $1) "
+		"ELSE pipeline_id NOT IN (SELECT pipeline_id FROM kafka.pipeline_state) "
+		"AND topic IN (SELECT topic FROM kafka.written_topic WHERE pipeline_id = $1) END FOR UPDATE SKIP LOCKED))",
+		1, {INT4OID}, NULL
+	};
+	Datum		id = Int32GetDatum(pipeline_id);
+
+	if (OidIsValid(tk_own_table("written_topic")))
+		(void) tk_execute_latest(&prune, &id);
+}
+
 void
 tk_delete_state_rows(int32 pipeline_id)
 {
 	static const char *const tables[] = {
-		"takeover", "copy_request", "snapshot_end", "written_topic", "masked_topic", "former_field", "vacated_name",
-		"warning", "verification", "checkpoint", "pipeline_state"
+		"takeover", "copy_request", "snapshot_end", "masked_topic", "former_field", "vacated_name", "warning",
+		"verification", "checkpoint", "pipeline_state"
 	};
 
 	(void) tk_require_own_table("checkpoint");
 	(void) tk_require_own_table("pipeline_state");
+	prune_written_topics(pipeline_id);
 	delete_rows(tables, lengthof(tables), pipeline_id);
 }
 

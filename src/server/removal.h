@@ -14,7 +14,7 @@
 /* Deletes the rows that a dump would contain.  This function and the next need SPI, in a privileged section. */
 extern void tk_delete_definition_rows(int32 pipeline_id);
 
-/* Deletes all other rows.  The pipeline must have no worker. */
+/* Deletes all other rows, except the names of the topics that it has written.  The pipeline must have no worker. */
 extern void tk_delete_state_rows(int32 pipeline_id);
 
 /* For scouts, outside a transaction: deletes the rows of pipelines that have neither a definition nor a worker. */

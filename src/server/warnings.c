@@ -111,11 +111,17 @@ const char *
 tk_warning_hint(const TkDefinition *d, const TkWarning *warning)
 {
 	const char *arguments;
+	const TkTableEntry *entry;
 
 	if (warning->hint != NULL)
 		return warning->hint;
 	Assert(tk_warning_remedy(warning->kind) != TK_REMEDY_DEFINITION);
 	arguments = psprintf("%s, %s", quote_literal_cstr(d->name), quote_literal_cstr(tk_qualified_name(warning->table)));
+	entry = warning->kind == TK_WARNING_SKIPPED ? tk_load_table_entry(d, warning->table) : NULL;
+	if (entry != NULL && entry->outbox)
+		return psprintf("Insert the missing events again. Or SELECT kafka.resync(%s) sends all that the table still "
+						"has, also those that Kafka has already. Then SELECT kafka.dismiss_warnings(%s).",
+						arguments, arguments);
 	if (tk_warning_remedy(warning->kind) == TK_REMEDY_RESYNC)
 		return psprintf("CALL kafka.repair(%s) sends the rows that differ, and SELECT kafka.resync(%s) sends all rows.",
 						arguments, arguments);

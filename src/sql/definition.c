@@ -579,6 +579,8 @@ create_pipeline(FunctionCallInfo fcinfo)
 	if (publication != NULL)
 		warn_of_publication(d);
 	tell_of_other_pipeline(d);
+	if (start == NULL)			/* otherwise a connector has kept the topics up to date */
+		tk_warn_of_abandoned_topics(d);
 	if (!tk_is_developing())
 		tk_warn_of_shared_topics(d, NIL);
 	tk_end_privileged(&saved);
@@ -661,6 +663,7 @@ tk_adopt_definition(const TkDefinition *d)
 	tk_check_restored_options(adopted);
 	tk_compare_masked_topics(adopted);
 	tk_review_pipeline(adopted);
+	tk_warn_of_restored(adopted);
 	tk_warn_of_shared_topics(adopted, NIL);
 	tk_end_privileged(&saved);
 	return adopted;

@@ -110,29 +110,59 @@ tk_warn_of_eventless(const TkDefinition *d, const List *events, const List *trun
 	}
 }
 
-/* The caller gets one WARNING, however many tables there are. */
+/*
+ * The caller gets one WARNING, however many tables there are, and one more for outboxes, whose remedy is another.
+ * reported: the two flags for that.
+ */
+static void
+warn_of_gap(const TkSentTable *table, TkWarningKind kind, const char *what, bool *reported)
+{
+	bool		outbox = table->entry->outbox;
+	TkWarning	warning = {.kind = outbox ? TK_WARNING_SKIPPED : kind,.table = table->relid};
+
+	if ((table->entry->ignored_warnings & TK_WARNING_BIT(warning.kind)) != 0)
+		return;
+	warning.reason = psprintf(outbox ? "Kafka may lack events of outbox %s, because %s" :
+							  "table %s may differ from its topic, because %s", tk_qualified_name(table->relid), what);
+	(void) tk_store_warning(table->d, &warning);
+	if (!reported[outbox])
+		tk_report_warning(table->d, &warning);
+	reported[outbox] = true;
+}
+
 void
 tk_warn_of_skipped(const TkDefinition *d, Oid relid, bool deletes, const char *what)
 {
 	List	   *relids = OidIsValid(relid) ? tk_tables_above(list_make1_oid(relid)) : tk_published_oids(d);
-	bool		reported = false;
+	bool		reported[2] = {false, false};
 	ListCell   *lc;
 
 	foreach(lc, tk_find_sent_tables(d, relids))
 	{
 		const TkSentTable *table = (const TkSentTable *) lfirst(lc);
-		TkWarning	warning = {.table = table->relid};
+		bool		stale = deletes && (table->operations & (TK_OP_DELETE | TK_OP_TRUNCATE)) != 0;
 
-		warning.kind = deletes && (table->operations & (TK_OP_DELETE | TK_OP_TRUNCATE)) != 0 ? TK_WARNING_SKIPPED :
-			TK_WARNING_ROWS_MISSING;
-		warning.reason = psprintf("table %s may differ from its topic, because %s", tk_qualified_name(table->relid), what);
-		if ((table->entry->ignored_warnings & TK_WARNING_BIT(warning.kind)) != 0 || table->entry->outbox ||
-			(OidIsValid(relid) && !tk_sends_rows_of(table, relid)))
-			continue;
-		(void) tk_store_warning(d, &warning);
-		if (!reported)
-			tk_report_warning(d, &warning);
-		reported = true;
+		if (!OidIsValid(relid) || tk_sends_rows_of(table, relid))
+			warn_of_gap(table, stale ? TK_WARNING_SKIPPED : TK_WARNING_ROWS_MISSING, what, reported);
+	}
+}
+
+/* A snapshot removes no keys, and lacks the events that were deleted from an outbox before it. */
+void
+tk_warn_of_restored(const TkDefinition *d)
+{
+	const char *what = "the pipeline was restored or cloned (dismiss this if its topics are new)";
+	bool		reported[2] = {false, false};
+	ListCell   *lc;
+
+	foreach(lc, tk_find_sent_tables(d, tk_published_oids(d)))
+	{
+		const TkSentTable *table = (const TkSentTable *) lfirst(lc);
+
+		if (table->entry->outbox || (table->operations & (TK_OP_DELETE | TK_OP_TRUNCATE)) != 0)
+			warn_of_gap(table, TK_WARNING_REPLACED, what, reported);
+		else if (!table->options->snapshot)
+			warn_of_gap(table, TK_WARNING_ROWS_MISSING, what, reported);
 	}
 }
 

@@ -27,6 +27,9 @@ extern void tk_warn_of_eventless(const TkDefinition *d, const List *events, cons
 /* The pipeline leaves out changes of a table, or of any table if relid is invalid.  They may include deletes, or not. */
 extern void tk_warn_of_skipped(const TkDefinition *d, Oid relid, bool deletes, const char *what);
 
+/* resume() starts a restored or cloned definition.  Its topics may have what the original has sent after the copy. */
+extern void tk_warn_of_restored(const TkDefinition *d);
+
 /* The option generated_columns is switched on, so earlier records lack these columns.  Call it before tk_publish_generated(). */
 extern void tk_warn_of_generated(const TkDefinition *d);
 

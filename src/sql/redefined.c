@@ -68,6 +68,23 @@ is_written(const TkDefinition *d, Oid relid, const char *topic, bool sharing)
 	return OidIsValid(tk_own_table("written_topic")) && tk_execute_latest(&find, values) > 0;
 }
 
+/* The condition for the rows of kafka.written_topic that a dropped pipeline has left */
+#define OF_DROPPED_PIPELINE "pipeline_id NOT IN (SELECT pipeline_id FROM kafka.pipeline WHERE NOT dropping)"
+
+/* Has a dropped pipeline written to the topic, and this one not yet? */
+static bool
+is_abandoned(const TkDefinition *d, const char *topic)
+{
+	static TkStatement find = {
+		"SELECT FROM kafka.written_topic WHERE topic = $2 AND " OF_DROPPED_PIPELINE
+		" AND NOT EXISTS (SELECT FROM kafka.written_topic WHERE pipeline_id = $1 AND topic = $2)",
+		2, {INT4OID, TEXTOID}, NULL
+	};
+	Datum		values[2] = {Int32GetDatum(d->pipeline_id), CStringGetTextDatum(topic)};
+
+	return OidIsValid(tk_own_table("written_topic")) && tk_execute_latest(&find, values) > 0;
+}
+
 /* Returns NULL if the pipeline doesn't send the table's rows under its name. */
 static const TkSentTable *
 find_sent_table(const TkDefinition *d, Oid relid)
@@ -137,10 +154,30 @@ tk_warn_of_used_topic(const TkDefinition *d, Oid relid)
 	const TkSentTable *table = find_sent_table(d, relid);
 	const TkTopicName *name = table != NULL ? tk_names_of_table(d, relid, table->entry) : NULL;
 
+	if (name == NULL)
+		return;
+
 	/* A shared rule says that the topic has the records of other tables. */
-	if (name != NULL && (!name->chosen || table->entry->settings.topic != NULL) &&
-		is_written(d, relid, name->topic, false))
+	if (((!name->chosen || table->entry->settings.topic != NULL) && is_written(d, relid, name->topic, false)) ||
+		is_abandoned(d, name->topic))
 		warn_of_absence(table);
+}
+
+void
+tk_warn_of_abandoned_topics(const TkDefinition *d)
+{
+	static TkStatement find = {"SELECT FROM kafka.written_topic WHERE " OF_DROPPED_PIPELINE " LIMIT 1", 0, {0}, NULL};
+	ListCell   *lc;
+
+	if (!OidIsValid(tk_own_table("written_topic")) || tk_execute_latest(&find, NULL) == 0)
+		return;
+	foreach(lc, tk_find_sent_tables(d, tk_published_oids(d)))
+	{
+		const TkSentTable *table = (const TkSentTable *) lfirst(lc);
+
+		if (!table->entry->outbox && is_abandoned(d, tk_topic_of_table(d, table->relid, table->entry)))
+			warn_of_absence(table);
+	}
 }
 
 /* The fields of a topic that has records belong to those. */

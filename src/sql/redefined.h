@@ -14,9 +14,13 @@
 #include "server/catalog.h"
 
 /*
- * The table has just got its topic.  If the pipeline has written there before, nobody has seen the deletes in between.
+ * The table has just got its topic.  If the pipeline or a dropped one has written there before, nobody has seen the
+ * deletes in between.
  */
 extern void tk_warn_of_used_topic(const TkDefinition *d, Oid relid);
+
+/* The same for all tables of a new pipeline. */
+extern void tk_warn_of_abandoned_topics(const TkDefinition *d);
 
 /* The same for a table that was removed, and is added again.  old: its options until then. */
 extern void tk_warn_of_return(const TkDefinition *d, const TkTableEntry *old);
