@@ -4,6 +4,7 @@ use warnings;
 
 use IPC::Run ();
 use PostgreSQL::Test::Utils;
+use Swaps qw(applied);
 use Test::More;
 use TransactionalKafka;
 
@@ -82,6 +83,8 @@ waits_for_resume('clone');
 query($node, q(CALL kafka.resume('dumps_own'); INSERT INTO users VALUES (1, 'hidden')), database => 'trial');
 is_deeply([ values_of('after', consume_until('dumps_own.public.users', 1)) ], [ { id => 1 } ],
 	'the restored pipeline works, with its masks');
+is(query($node, 'SELECT pipeline, "table", kind FROM kafka.warnings', database => 'trial'),
+	'dumps_own|users|replaced', 'it warns that the topic may have rows from after the dump');
 fails_with($node, 'DROP PUBLICATION tk_1_insert', qr/because pipeline "dumps_own" uses it/,
 	'from then on its publications can not be dropped', 'trial');
 
@@ -145,5 +148,25 @@ run_client('pg_dump --exclude-table', 'pg_dump', '-d', $node->connstr('shop'),
 run_client('... can be restored', 'pg_restore', '--exit-on-error', '-d', $node->connstr('smaller'), $dump);
 is(query($node, q(SELECT mask FROM kafka.pipeline_tables WHERE "table" = 'visits'::regclass), database => 'smaller'),
 	'{"email": "omit"}', '... with the masks of the other tables');
+
+#
+# A dump replaces the original
+#
+query($node, 'CREATE DATABASE replaced');
+create_server($node, database => 'replaced');
+query($node, 'CREATE TABLE t (id int PRIMARY KEY); CREATE TABLE log (id int); INSERT INTO t VALUES (1)',
+	database => 'replaced');
+create_pipeline($node, 'dumps_replaced', tables => [qw(t log)], database => 'replaced',
+	options => { snapshot => 'none', tables => { log => { operations => 'insert' } } });
+run_client('the last dump', 'pg_dump', '-Fc', '-f', $dump, '-d', $node->connstr('replaced'));
+query($node, 'INSERT INTO t VALUES (2); SELECT kafka.wait_for()', database => 'replaced');
+query($node, 'DROP DATABASE replaced WITH (FORCE); CREATE DATABASE replaced');
+run_client('... is restored', 'pg_restore', '--exit-on-error', '-d', $node->connstr('replaced'), $dump);
+query($node, q(INSERT INTO t VALUES (3); CALL kafka.resume('dumps_replaced')), database => 'replaced');
+my $kinds = q(SELECT string_agg("table" || ' ' || kind, ', ' ORDER BY kind) FROM kafka.warnings);
+is(query($node, $kinds, database => 'replaced'), 't replaced, log rows_missing', 'resume() warns of each table');
+query($node, q(CALL kafka.repair('dumps_replaced', 't', delete_stale => true)), database => 'replaced');
+is(applied(consume('dumps_replaced.public.t')), 'id=1 id=3', 'a repair makes the topic equal to its table');
+is(query($node, $kinds, database => 'replaced'), 'log rows_missing', '... and settles its warning');
 
 done_testing();

@@ -3,7 +3,7 @@ use strict;
 use warnings;
 
 use Test::More;
-use Swaps qw(kinds_of);
+use Swaps qw(applied kinds_of);
 use TransactionalKafka;
 
 my $node = new_node('main');
@@ -124,5 +124,29 @@ CREATE TABLE dropped PARTITION OF root DEFAULT PARTITION BY RANGE (id);
 SQL
 is(kinds_of($node, 'stale', 'dropped'), '', 'a partition does not replace a dropped table');
 is(kinds_of($node, 'stale'), 'table_gone', '... whose warning stays');
+
+#
+# Stale keys outlast a pipeline too.
+#
+my $create = q(CALL kafka.create_pipeline('stale_anew', 'kafka', tables => '{anew, unwritten}'));
+my $drop = q(CALL kafka.drop_pipeline('stale_anew'));
+my $kinds = q(SELECT string_agg("table" || ' ' || kind, ', ') FROM kafka.warnings WHERE pipeline = 'stale_anew');
+
+query($node, 'CREATE TABLE anew (id int PRIMARY KEY); CREATE TABLE unwritten (LIKE anew INCLUDING ALL)');
+query($node, "INSERT INTO anew VALUES (1), (2); $create");
+await_snapshots($node, 'stale_anew');
+is(query($node, $kinds), '', 'the first pipeline has no warning');
+query($node, "$drop; DELETE FROM anew WHERE id = 1; $create");
+is(query($node, $kinds), 'anew replaced', 'the next one warns of the topic that the first has written');
+query($node, q(CALL kafka.repair('stale_anew', 'anew', delete_stale => true)));
+is(applied(consume('stale_anew.public.anew')), 'id=2', 'a repair deletes the key');
+is(query($node, $kinds), '', '... and settles the warning');
+
+query($node, "BEGIN; $drop; DROP TABLE anew; CREATE TABLE anew (id int PRIMARY KEY); $create; COMMIT");
+is(query($node, $kinds), 'anew replaced', 'one transaction replaces pipeline and table');
+query($node, qq($drop; CALL kafka.create_pipeline('stale_anew', 'kafka'); SELECT kafka.add_table('stale_anew', 'anew')));
+is(query($node, $kinds), 'anew replaced', 'the table joins later, after a pipeline that has written nothing');
+my $written = q(SELECT count(*) FROM kafka.written_topic WHERE topic = 'stale_anew.public.anew');
+ok(wait_until(sub { query($node, $written) eq '1' }, 'the clean-up'), 'dropped pipelines leave one row for a topic');
 
 done_testing();

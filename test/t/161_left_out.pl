@@ -14,6 +14,7 @@ CREATE TABLE docs_1 PARTITION OF docs DEFAULT;
 ALTER TABLE docs REPLICA IDENTITY FULL;
 ALTER TABLE docs_1 REPLICA IDENTITY FULL;
 CREATE TABLE log (id serial PRIMARY KEY);
+CREATE TABLE outbox (id int PRIMARY KEY, aggregatetype text DEFAULT 'left_out', aggregateid text, type text, payload text);
 SQL
 create_pipeline($node, 'left_out', tables => [qw(docs log)], options => { tables => { log => { operations => 'insert' } } });
 await_snapshots($node, 'left_out');
@@ -54,5 +55,19 @@ wait_for_state($node, 'left_out', 'slot_lost');
 my (undef, undef, $errors) = $node->psql('postgres', q(CALL kafka.accept_position('left_out', pg_current_wal_flush_lsn())));
 is(scalar(() = $errors =~ /WARNING: .* may differ from its topic/g), 1, 'accept_position() gives one WARNING');
 shows('docs skipped, log rows_missing', '... and a row for each table');
+
+query($node, q(SELECT kafka.add_table('left_out', 'outbox', '{"route": "outbox"}')));
+await_snapshots($node, 'left_out');
+query($node, q(CALL kafka.pause('left_out'); INSERT INTO outbox (id, payload) VALUES (1, 'lost')));
+query($node, 'SELECT pg_drop_replication_slot(slot_name) FROM kafka.pipelines');
+$node->psql('postgres', q(CALL kafka.resume('left_out')));
+wait_for_state($node, 'left_out', 'slot_lost');
+fails_with($node, q(SELECT kafka.produce('left_out_produced', 'lost')), qr/does not capture yet/,
+	'produce() fails without a slot');
+$node->psql('postgres', q(CALL kafka.accept_position('left_out', pg_current_wal_flush_lsn())), stderr => \$errors);
+like($errors, qr/WARNING: .* may lack events of outbox public.outbox.*\nHINT:  Insert the missing events again/,
+	'an outbox has a WARNING of its own');
+query($node, q(CALL kafka.repair('left_out', delete_stale => true)));
+shows('outbox skipped', '... which a repair does not settle, unlike those of the other tables');
 
 done_testing();

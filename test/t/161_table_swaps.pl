@@ -113,6 +113,10 @@ like(warnings_of($node, 'ALTER TABLE moved RENAME TO moved2'), qr/its new topic 
 is(kinds_of($node, 'swap_own', 'moved2'), 'renamed', '... which kafka.warnings shows');
 query($node, q(SELECT kafka.resync('swap_own', 'moved2')));
 ok(wait_until(sub { kinds_of($node, 'swap_own', 'moved2') eq '' }, 'the resync', 60), '... until a resync');
+query($node, 'BEGIN; CREATE TABLE moved_new (LIKE moved2 INCLUDING ALL); INSERT INTO moved_new TABLE moved2; '
+	  . 'ALTER TABLE moved2 RENAME TO moved_old; ALTER TABLE moved_new RENAME TO moved2; COMMIT');
+is(kinds_of($node, 'swap_own', 'moved_old') . '|' . kinds_of($node, 'swap_own', 'moved2'),
+	'|replaced', 'a table that has left by a swap keeps no warning');
 
 my $before = tables_of($node, 'swap_own');
 query($node, "BEGIN; SAVEPOINT s; DROP TABLE undone; CREATE TABLE undone $columns; ROLLBACK TO s; COMMIT");
