@@ -39,6 +39,8 @@ SELECT p.name AS pipeline, p.owner, p.server,
 			WHEN l.state IS NULL THEN 'the server has not read this definition yet' END) AS reason,
 	coalesce(nullif(l.hint, ''), CASE WHEN s.sticky_resumes >= p.resumes THEN s.sticky_hint END,
 		CASE WHEN s.pipeline_id IS NULL THEN 'CALL kafka.resume() starts it here, as a new pipeline.'
+			WHEN l.state IS NULL AND pg_catalog.pg_is_in_recovery()
+				THEN 'This server is in recovery. Pipelines run only after it has been promoted.'
 			WHEN l.state IS NULL THEN 'If this remains so, look at shared_preload_libraries and at the server''s log.'
 		END) AS hint,
 	s.uuid, s.progress_topic,
@@ -150,7 +152,7 @@ CREATE POLICY readers_of_all ON kafka.checkpoint AS RESTRICTIVE FOR SELECT TO pg
 	USING ((SELECT kafka.is_granted('kafka.checkpoint')));
 
 -- The topics in which a pipeline may have committed records. A start looks there for missing transaction markers,
--- and compares their ids.
+-- and compares their ids. The rows outlast a dropped pipeline, for a warning when another one gets such a topic.
 CREATE TABLE kafka.written_topic (
 	pipeline_id integer NOT NULL,			-- a reference would lock the pipeline's row
 	topic text COLLATE "C" NOT NULL,
@@ -158,6 +160,7 @@ CREATE TABLE kafka.written_topic (
 	id uuid,					-- Kafka's; zeros = it was deleted, NULL = not known
 	PRIMARY KEY (pipeline_id, topic)
 );
+CREATE INDEX ON kafka.written_topic (topic);
 ALTER TABLE kafka.written_topic ENABLE ROW LEVEL SECURITY;
 
 -- A worker has passed the change and stored its warning. A start that passes it again gives none.
