@@ -186,6 +186,7 @@ foreach my $hot_standby ('on', 'off')
 		{
 			wait_until { query($restored, 'SELECT pg_get_wal_replay_pause_state()') eq 'paused' } 'the end of the backup';
 			is(state($restored, 'kept'), 'stopped', 'nothing runs during recovery');
+			like(pipeline_field($restored, 'kept', 'hint'), qr/is in recovery/, '... and the hint says why');
 			query($restored, 'SELECT pg_wal_replay_resume()');
 		}
 		$restored->poll_query_until('postgres', 'SELECT NOT pg_is_in_recovery()') or die 'recovery does not end';

@@ -62,7 +62,7 @@ query($node, q(CALL kafka.pause('left_out'); INSERT INTO outbox (id, payload) VA
 query($node, 'SELECT pg_drop_replication_slot(slot_name) FROM kafka.pipelines');
 $node->psql('postgres', q(CALL kafka.resume('left_out')));
 wait_for_state($node, 'left_out', 'slot_lost');
-fails_with($node, q(SELECT kafka.produce('left_out_produced', 'lost')), qr/does not capture yet/,
+fails_with($node, q(SELECT kafka.produce('left_out_produced', 'lost')), qr/does not capture/,
 	'produce() fails without a slot');
 $node->psql('postgres', q(CALL kafka.accept_position('left_out', pg_current_wal_flush_lsn())), stderr => \$errors);
 like($errors, qr/WARNING: .* may lack events of outbox public.outbox.*\nHINT:  Insert the missing events again/,
