@@ -210,15 +210,22 @@ drain_pipelines(Oid database)
 	return result;
 }
 
+/* Between two attempts to start, a pipeline has no process. */
+static bool
+is_active(const TkPipelineEntry *entry)
+{
+	return entry->pid != 0 || entry->launched_us != 0 || (entry->wanted && !tk_state_is_sticky(entry->state));
+}
+
 /* PostgreSQL's own error names neither the slot nor the pipeline. */
 static void
-check_no_worker(Oid database, const char *name)
+check_no_active_pipeline(Oid database, const char *name)
 {
 	TkPipelineEntry entry;
 
 	for (int i = 0; i < tk_shared->nentries; i++)
 	{
-		if (read_entry(i, database, &entry) && !entry.gone && (entry.pid != 0 || entry.launched_us != 0))
+		if (read_entry(i, database, &entry) && !entry.gone && is_active(&entry))
 			ereport(ERROR,
 					(errcode(ERRCODE_OBJECT_IN_USE),
 					 errmsg("database \"%s\" is in use by pipeline \"%s\" of transactional_kafka",
@@ -241,7 +248,7 @@ vacate_for_drop(const DropdbStmt * stmt)
 		(!force && !has_pipelines(database)))
 		return NIL;
 	if (!force)
-		check_no_worker(database, stmt->dbname);
+		check_no_active_pipeline(database, stmt->dbname);
 	LockSharedObject(DatabaseRelationId, database, 0, AccessExclusiveLock);
 	unsent = drain_pipelines(database);
 	dismiss_processes(database);

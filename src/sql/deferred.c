@@ -6,12 +6,14 @@
 
 #include "access/xact.h"
 #include "executor/spi.h"
+#include "miscadmin.h"
 #include "utils/memutils.h"
 #include "utils/snapmgr.h"
 
 #include "server/members.h"
 #include "server/permit.h"
 #include "sql/deferred.h"
+#include "sql/sent.h"
 
 #define WAIT_HINT "Create the pipeline outside a transaction block. Or commit, " \
 	"SELECT kafka.wait_for(pipeline => '%s'), and then make this change."
@@ -201,6 +203,22 @@ tk_find_dropped_here(const char *name)
 	return 0;
 }
 
+bool
+tk_captures(int32 pipeline_id)
+{
+	TkPipelineEntry *entry;
+	bool		result;
+	Oid			catalog = tk_catalog_oid();
+
+	if (tk_shared == NULL)
+		return false;
+	LWLockAcquire(tk_shared->lock, LW_SHARED);
+	entry = tk_registry_find(MyDatabaseId, catalog, pipeline_id);
+	result = entry != NULL && entry->slot_ready;
+	LWLockRelease(tk_shared->lock);
+	return result;
+}
+
 /* A restored pipeline, or one for development, gets its slot by resume(), which waits for it. */
 static bool
 awaits_first_slot(const TkDefinition *d)
@@ -209,6 +227,8 @@ awaits_first_slot(const TkDefinition *d)
 
 	if (tk_is_created_here(d->pipeline_id))
 		return true;
+	if (tk_captures(d->pipeline_id))
+		return false;			/* the caller's snapshot may be older than the slot */
 	tk_state_load(d, &state);
 	return state.exists && !state.slot_created && state.sticky_state == NULL;
 }
@@ -226,16 +246,39 @@ tk_check_may_omit_snapshots(const TkDefinition *d)
 				 errhint("ALTER EXTENSION transactional_kafka UPDATE.")));
 }
 
-void
-tk_check_may_have_outbox(const TkDefinition *d, Oid relid)
+/*
+ * A snapshot stands for inserts, and lacks the rows that were deleted again.  That is the state which the missed
+ * changes would have left only if both operations are sent.  what: the table, or the pipeline's tables in general.
+ */
+static void
+check_operations(const TkDefinition *d, int operations, const char *what)
 {
+	if ((operations & TK_OP_INSERT) == 0 || (operations & TK_OP_DELETE) == 0)
+		ereport(ERROR,
+				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
+				 errmsg("pipeline \"%s\" must send inserts and deletes of %s until it has its replication slot",
+						d->name, what),
+				 errdetail("The slot is created after the pipeline's transaction has committed. "
+						   "With other operations its snapshot can't replace the changes that are made until then."),
+				 errhint(WAIT_HINT, d->name)));
+}
+
+void
+tk_check_snapshot_suffices(const TkDefinition *d, Oid relid)
+{
+	const TkPipelineOptions *options;
 	ListCell   *lc;
 
+	if (!awaits_first_slot(d))
+		return;
+	options = tk_parse_pipeline_options(d->raw_options, psprintf("pipeline \"%s\"", d->name));
 	foreach(lc, OidIsValid(relid) ? tk_load_table_entries(d, list_make1_oid(relid)) : tk_table_entries(d))
 	{
 		const TkTableEntry *entry = (const TkTableEntry *) lfirst(lc);
 
-		if (entry->outbox && !entry->removed && awaits_first_slot(d))
+		if (entry->removed)
+			continue;
+		if (entry->outbox)
 			ereport(ERROR,
 					(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
 					 errmsg("table %s can't be an outbox until pipeline \"%s\" has its replication slot",
@@ -243,5 +286,11 @@ tk_check_may_have_outbox(const TkDefinition *d, Oid relid)
 					 errdetail("The slot is created after the pipeline's transaction has committed. "
 							   "Events that are inserted and deleted until then would be lost."),
 					 errhint(WAIT_HINT, d->name)));
+		check_operations(d, tk_make_sent_table(d, options, entry->relid, entry)->operations,
+						 psprintf("table %s", tk_qualified_name(entry->relid)));
 	}
+
+	/* These tables have no entry, or get one without a call. */
+	if (!OidIsValid(relid) && (d->publication != NULL || options->include != NIL))
+		check_operations(d, options->operations & tk_operations_of_publication(d), "its tables");
 }

@@ -28,11 +28,15 @@ extern bool tk_is_created_here(int32 pipeline_id);
 /* Returns the id of the first pipeline with this name that this transaction has dropped, or 0. */
 extern int32 tk_find_dropped_here(const char *name);
 
+/* Tells whether the pipeline's slot is durable. */
+extern bool tk_captures(int32 pipeline_id);
+
 /*
  * Raise an error if the pipeline still waits for its first slot: the first function because it is to do without
- * snapshots, the second if this table (InvalidOid: any) is an outbox.  Both need SPI, in a privileged section.
+ * snapshots, the second if this table (InvalidOid: any) is an outbox, or has operations for which a snapshot is no
+ * substitute.  Both need SPI, in a privileged section.
  */
 extern void tk_check_may_omit_snapshots(const TkDefinition *d);
-extern void tk_check_may_have_outbox(const TkDefinition *d, Oid relid);
+extern void tk_check_snapshot_suffices(const TkDefinition *d, Oid relid);
 
 #endif							/* TK_DEFERRED_H */

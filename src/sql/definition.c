@@ -375,7 +375,8 @@ insert_definition(const char *name, Oid owner, const char *server_name, Oid serv
 		ereport(ERROR,
 				(errcode(ERRCODE_DUPLICATE_OBJECT),
 				 errmsg("pipeline \"%s\" already exists", name),
-				 is_being_dropped(name) ? errhint("It is being dropped. CALL kafka.drop_pipeline('%s') ends that.", name) : 0));
+				 is_being_dropped(name) ? errhint("It is being dropped. CALL kafka.drop_pipeline('%s') ends that.", name) :
+				 errhint("A pipeline outlasts its tables. Change it, or remove it by kafka.drop_pipeline().")));
 	d = tk_definition_by_name(name);
 	if (publication == NULL)
 		d->pipeline_id = take_free_number(d->pipeline_id);
@@ -478,7 +479,7 @@ start_at_commit(const TkDefinition *d, const TkPipelineOptions *options, bool at
 	if (atomic && !options->snapshot)
 		tk_check_may_omit_snapshots(d);
 	if (atomic)
-		tk_check_may_have_outbox(d, InvalidOid);
+		tk_check_snapshot_suffices(d, InvalidOid);
 	tk_end_privileged(&saved);
 	if (tk_is_developing())
 		ereport(NOTICE,
@@ -913,6 +914,8 @@ tk_alter_pipeline(PG_FUNCTION_ARGS)
 		tk_follow_waiting_tables(d);
 	if (changes_patterns(PG_GETARG_JSONB_P(1)))
 		tk_apply_patterns(old, d);
+	if (after->operations != before->operations || changes_patterns(PG_GETARG_JSONB_P(1)))
+		tk_check_snapshot_suffices(d, InvalidOid);
 	if (tk_has_routing_option(PG_GETARG_JSONB_P(1)))
 		follow_routing(old, d);
 	if ((after->operations & ~before->operations) != 0)

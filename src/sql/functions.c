@@ -34,6 +34,7 @@
 #include "utils/wait_event.h"
 
 #include "server/members.h"
+#include "server/permit.h"
 #include "server/pg_compat.h"
 #include "server/process.h"
 #include "server/removal.h"
@@ -44,6 +45,7 @@
 #include "sql/development.h"
 #include "sql/eventless.h"
 #include "sql/functions.h"
+#include "sql/producers.h"
 #include "sql/publications.h"
 #include "sql/restored.h"
 
@@ -340,21 +342,6 @@ give_up_definition(const TkDefinition *d)
 	return generation;
 }
 
-/* Tells whether the pipeline's slot is durable. */
-static bool
-captures(int32 pipeline_id)
-{
-	TkPipelineEntry *entry;
-	bool		result;
-	Oid			catalog = tk_catalog_oid();
-
-	LWLockAcquire(tk_shared->lock, LW_SHARED);
-	entry = tk_registry_find(MyDatabaseId, catalog, pipeline_id);
-	result = entry != NULL && entry->slot_ready;
-	LWLockRelease(tk_shared->lock);
-	return result;
-}
-
 void
 tk_creation_failed(const TkDefinition *d, MemoryContext context)
 {
@@ -364,7 +351,7 @@ tk_creation_failed(const TkDefinition *d, MemoryContext context)
 	error = CopyErrorData();
 	FlushErrorState();
 	tk_spi_rollback();
-	if (captures(d->pipeline_id))
+	if (tk_captures(d->pipeline_id))
 	{
 		error->detail = "The pipeline exists, and captures what commits from now on.";
 		if (error->sqlerrcode != ERRCODE_QUERY_CANCELED)
@@ -398,14 +385,47 @@ bootstrap_servers(const TkDefinition *d)
 	return "...";
 }
 
+static bool
+is_in_state(int32 pipeline_id, TkPipelineStateKind state)
+{
+	Oid			catalog = tk_catalog_oid();
+	TkPipelineEntry *entry;
+	bool		is;
+
+	LWLockAcquire(tk_shared->lock, LW_SHARED);
+	entry = tk_registry_find(MyDatabaseId, catalog, pipeline_id);
+	is = entry != NULL && entry->wanted && entry->state == state;
+	LWLockRelease(tk_shared->lock);
+	return is;
+}
+
+/* Tells whether there is a sign that this server is a copy of another one, which has the same progress topic. */
+static bool
+may_run_elsewhere(const TkDefinition *d, const TkState *state)
+{
+	if (tk_shared == NULL || tk_mode != TK_MODE_SEND)
+		return true;
+	if (state->sticky_state != NULL && tk_state_find(state->sticky_state) != TK_STATE_FAILED)
+		return true;
+	return is_in_state(d->pipeline_id, TK_STATE_OFF) ||
+		(tk_has_option(d->raw_options, "hosts") && !is_in_state(d->pipeline_id, TK_STATE_RUNNING));
+}
+
 /*
  * Kafka keeps the topics.  The progress topic isn't deleted here: a copy of this
  * server may run the same pipeline, and would lose its position.
  */
 static void
-tell_of_progress_topic(const TkDefinition *d, const TkState *state)
+tell_of_progress_topic(const TkDefinition *d, const TkState *state, bool elsewhere)
 {
-	if (state->started && state->progress_topic != NULL)
+	if (!state->started || state->progress_topic == NULL)
+		return;
+	if (elsewhere)
+		ereport(NOTICE,
+				(errmsg("the topics of pipeline \"%s\" stay in Kafka", d->name),
+				 errdetail("Another server may run the pipeline, and then needs its progress topic \"%s\".",
+						   state->progress_topic)));
+	else
 		ereport(NOTICE,
 				(errmsg("the topics of pipeline \"%s\" stay in Kafka", d->name),
 				 errdetail("Nobody needs its progress topic \"%s\" any more, unless a copy of this server runs the pipeline too.",
@@ -443,16 +463,25 @@ drop_pipeline(FunctionCallInfo fcinfo)
 	Privileged	saved;
 	TkState		state;
 	int64		generation;
+	bool		at_commit = tk_is_atomic(fcinfo) || tk_shared == NULL;
+	bool		elsewhere;
 
+	if (at_commit)
+		tk_check_no_production(d);
+	tk_lock_production(d->pipeline_id, !at_commit);
 	tk_begin_privileged(&saved);
 	tk_state_load(d, &state);
+	elsewhere = may_run_elsewhere(d, &state);
 	generation = tk_update_definition(d->pipeline_id, "dropping = true, enabled = false", true);
 	tk_end_privileged(&saved);
-	if (tk_is_atomic(fcinfo) || tk_shared == NULL)
+	if (at_commit)
 		remove_at_commit(d, &state, generation);
 	else
+	{
 		remove_pipeline(d, generation);
-	tell_of_progress_topic(d, &state);
+		tk_unlock_production(d->pipeline_id);
+	}
+	tell_of_progress_topic(d, &state, elsewhere);
 }
 
 /* SQL: CALL kafka.drop_pipeline(pipeline) */
@@ -538,20 +567,6 @@ tk_pause(PG_FUNCTION_ARGS)
 				 errhint("Name the pipeline in these calls, or set transactional_kafka.default_pipeline.")));
 	SPI_finish();
 	PG_RETURN_VOID();
-}
-
-static bool
-is_in_state(int32 pipeline_id, TkPipelineStateKind state)
-{
-	Oid			catalog = tk_catalog_oid();
-	TkPipelineEntry *entry;
-	bool		is;
-
-	LWLockAcquire(tk_shared->lock, LW_SHARED);
-	entry = tk_registry_find(MyDatabaseId, catalog, pipeline_id);
-	is = entry != NULL && entry->wanted && entry->state == state;
-	LWLockRelease(tk_shared->lock);
-	return is;
 }
 
 /* Tells whether the pipeline fails again and again.  While it makes another attempt, its state is "starting". */
@@ -682,7 +697,7 @@ explain_position(const TkDefinition *d, const TkState *state, XLogRecPtr lsn)
 	}
 	start = Max(lsn, confirmed);
 	if (XLogRecPtrIsInvalid(settled))
-		return;
+		settled = confirmed;	/* nothing was sent yet */
 	if (start > settled)
 		ereport(NOTICE,
 				(errmsg("transactions that committed between " TK_LSN " and " TK_LSN " are skipped, unless Kafka has them",
@@ -891,6 +906,34 @@ entry_by_name(const char *name, int32 *pipeline_id)
 	return result;
 }
 
+/*
+ * Test frameworks wrap a test in one transaction, where the application commits before it waits.  So an ordinary write
+ * is no reason to fail.  A dump of the schema alone has no pipeline, and then any name will do.
+ */
+bool
+tk_skip_waiting(FunctionCallInfo fcinfo, const char *function, int pipeline)
+{
+	Privileged	saved;
+	bool		unknown;
+
+	if (!tk_is_development_only())
+		return false;
+	if (tk_has_deferred_changes())
+		check_no_xid(function);
+	if (PG_ARGISNULL(pipeline))
+		return true;
+	SPI_connect();
+	tk_begin_privileged(&saved);
+	unknown = tk_definition_by_name(NameStr(*PG_GETARG_NAME(pipeline))) == NULL && tk_all_definitions() != NIL;
+	tk_end_privileged(&saved);
+	SPI_finish();
+	if (unknown)
+		ereport(ERROR,
+				(errcode(ERRCODE_UNDEFINED_OBJECT),
+				 errmsg("pipeline \"%s\" does not exist", NameStr(*PG_GETARG_NAME(pipeline)))));
+	return true;
+}
+
 int64
 tk_begin_waiting(FunctionCallInfo fcinfo, const char *function, int timeout)
 {
@@ -927,7 +970,7 @@ tk_checkpoint(PG_FUNCTION_ARGS)
 	int32		pipeline_id;
 	XLogRecPtr	target;
 
-	if (tk_is_development_only())
+	if (tk_skip_waiting(fcinfo, "checkpoint()", 0))
 		PG_RETURN_INT64(0);
 	give_up = tk_begin_waiting(fcinfo, "checkpoint()", 1);
 	name = tk_required_name(fcinfo, 0, "pipeline");
@@ -981,7 +1024,7 @@ tk_wait_for(PG_FUNCTION_ARGS)
 	int64		give_up;
 	XLogRecPtr	target;
 
-	if (tk_is_development_only())
+	if (tk_skip_waiting(fcinfo, "wait_for()", 1))
 		PG_RETURN_BOOL(true);
 	give_up = tk_begin_waiting(fcinfo, "wait_for()", 2);
 	target = PG_ARGISNULL(0) ? flushed_now() : PG_GETARG_LSN(0);

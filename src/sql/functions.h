@@ -38,6 +38,12 @@ extern void tk_await_start(TkPipelineEntry *entry, const TkDefinition *d);
 pg_noreturn extern void tk_creation_failed(const TkDefinition *d, MemoryContext context);
 
 /*
+ * Returns true if there is nothing to wait for, because of the mode development.  Raises the errors that a migration
+ * would get in production.  "pipeline" is the number of the argument with the name.
+ */
+extern bool tk_skip_waiting(FunctionCallInfo fcinfo, const char *function, int pipeline);
+
+/*
  * Raises an error if the caller can't wait for Kafka now.  Returns the deadline of the argument with the number
  * "timeout"; 0: there is none.  This function and the next one need no SPI.
  */

@@ -66,6 +66,7 @@
 #include "sql/development.h"
 #include "sql/key_secret.h"
 #include "sql/produce.h"
+#include "sql/producers.h"
 
 PG_FUNCTION_INFO_V1(tk_rotate_key);
 PG_FUNCTION_INFO_V1(tk_produce);
@@ -507,6 +508,47 @@ tk_choose_pipeline(const char *name)
 	return chosen;
 }
 
+/* Raises the error for a pipeline without a slot.  Waiting helps only if a worker is about to create one. */
+static void
+report_missing_slot(const TkChosen *chosen)
+{
+	const char *name = NameStr(chosen->name);
+	TkPipelineStateKind state = TK_STATE_STARTING;
+	bool		restored = false;
+	const char *hint;
+
+	if (chosen->entry != NULL)
+	{
+		LWLockAcquire(tk_shared->lock, LW_SHARED);
+		state = chosen->entry->state;
+		restored = chosen->entry->restored && !chosen->entry->wanted;
+		LWLockRelease(tk_shared->lock);
+	}
+	if (state != TK_STATE_STOPPED && !tk_state_is_sticky(state))
+		ereport(ERROR,
+				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
+				 errmsg("pipeline \"%s\" does not capture yet", name),
+				 errdetail("Its replication slot is not there; the record would be lost."),
+				 errhint("After its creation has committed, SELECT kafka.wait_for(pipeline => '%s') waits for the slot. "
+						 "See the view kafka.pipelines.", name)));
+
+	if (restored || state == TK_STATE_DEVELOPMENT)
+		hint = psprintf("CALL kafka.resume('%s') starts it here, and it then writes to its topics. "
+						"In a database for tests, set transactional_kafka.mode to development instead.", name);
+	else if (state == TK_STATE_SLOT_LOST)
+		hint = "kafka.accept_position() gives it a new slot. The view kafka.pipelines tells what was lost.";
+	else if (state == TK_STATE_STOPPED || state == TK_STATE_UPGRADED)
+		hint = psprintf("CALL kafka.resume('%s') creates the slot.", name);
+	else
+		hint = "The view kafka.pipelines has the reason and the remedy.";
+	ereport(ERROR,
+			(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
+			 restored ? errmsg("pipeline \"%s\" does not capture, because it was restored or cloned into this database", name) :
+			 errmsg("pipeline \"%s\" does not capture in the state \"%s\"", name, tk_state_name(state)),
+			 errdetail("It has no usable replication slot; the record would be lost."),
+			 errhint("%s", hint)));
+}
+
 /* Returns the pipeline that sends the record. */
 static TkChosen
 choose_sender(const char *name)
@@ -514,12 +556,7 @@ choose_sender(const char *name)
 	TkChosen	chosen = tk_choose_pipeline(name);
 
 	if (!chosen.slot_ready)
-		ereport(ERROR,
-				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
-				 errmsg("pipeline \"%s\" does not capture yet", NameStr(chosen.name)),
-				 errdetail("Its replication slot is not there; the record would be lost."),
-				 errhint("After its creation has committed, SELECT kafka.wait_for(pipeline => '%s') waits for the slot. "
-						 "See the view kafka.pipelines.", NameStr(chosen.name))));
+		report_missing_slot(&chosen);
 	if (name == NULL)
 		check_same_default(&chosen);
 	return chosen;
@@ -753,5 +790,6 @@ tk_produce(PG_FUNCTION_ARGS)
 					   argument_type(fcinfo, 1) == BYTEAOID);
 	else
 		write_message(chosen.entry, chosen.catalog, &message, &headers);
+	tk_note_production(&chosen);
 	PG_RETURN_VOID();
 }

@@ -21,7 +21,6 @@
 #include "server/subtransaction.h"
 #include "server/unfinished.h"
 #include "sql/checks.h"
-#include "sql/development.h"
 #include "sql/functions.h"
 #include "sql/snapshot_wait.h"
 
@@ -126,7 +125,7 @@ tk_wait_for_snapshots(PG_FUNCTION_ARGS)
 	int64		give_up;
 	const char *name;
 
-	if (tk_is_development_only())
+	if (tk_skip_waiting(fcinfo, "wait_for_snapshots()", 0))
 		PG_RETURN_BOOL(true);
 	give_up = tk_begin_waiting(fcinfo, "wait_for_snapshots()", 2);
 	name = tk_required_name(fcinfo, 0, "pipeline");

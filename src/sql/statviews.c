@@ -11,6 +11,8 @@
 #include "fmgr.h"
 #include "funcapi.h"
 #include "miscadmin.h"
+#include "storage/lock.h"
+#include "storage/procarray.h"
 #include "utils/acl.h"
 #include "utils/array.h"
 #include "utils/builtins.h"
@@ -146,6 +148,27 @@ return_rows(FunctionCallInfo fcinfo, AddRows add_rows)
 	return return_rows_of(fcinfo, MyDatabaseId, add_rows);
 }
 
+/* Returns the reason if the worker waits for a transaction, or NULL.  It can't report that itself. */
+static const char *
+describe_blocker(pid_t worker)
+{
+	const		LockData *data = GetLockStatusData();
+
+	for (int i = 0; i < data->nelements; i++)
+	{
+		const		LockInstanceData *lock = &data->locks[i];
+		TransactionId xid = lock->locktag.locktag_field1;
+		int			holder;
+
+		if (lock->pid != worker || lock->waitLockMode == NoLock || lock->locktag.locktag_type != LOCKTAG_TRANSACTION)
+			continue;
+		holder = BackendXidGetPid(xid);
+		return psprintf("the creation of its replication slot waits for transaction %u, %s", xid,
+						holder != 0 ? psprintf("which is running in process %d", holder) : "which is prepared");
+	}
+	return NULL;
+}
+
 static void
 put_live(Row *row, const TkPipelineEntry *entry, const TkStats *stats)
 {
@@ -160,7 +183,14 @@ put_live(Row *row, const TkPipelineEntry *entry, const TkStats *stats)
 	double		transactions;
 	double		records;
 	double		bytes;
+	const char *blocker = e->state == TK_STATE_STARTING && !e->slot_ready && e->pid != 0 ? describe_blocker(e->pid) : NULL;
 
+	if (blocker != NULL)
+	{
+		reason = blocker;
+		hint = "A replication slot can be created only after the end of all transactions that have written, "
+			"in any database.";
+	}
 	put_int(row, e->pipeline_id);
 	put_value(row, Int32GetDatum((int32) e->pid), e->pid == 0);
 	put_text(row, unfed ? tk_warning_name(TK_WARNING_SUBSCRIPTION_STOPPED) : tk_state_name(e->state));

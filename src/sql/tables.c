@@ -989,7 +989,7 @@ begin_call(FunctionCallInfo fcinfo, const char *function)
 static void
 end_call(const TkDefinition *d, Oid relid, const Privileged *saved)
 {
-	tk_check_may_have_outbox(d, relid);
+	tk_check_snapshot_suffices(d, relid);
 	if (!tk_is_developing())
 		tk_warn_of_shared_topics(d, list_make1_oid(relid));
 	tk_compare_masked_topics(d);

@@ -32,7 +32,7 @@ sub leaves_nothing
 	my $sql = <<'SQL';
 SELECT concat_ws(' ', (SELECT count(*) FROM kafka.pipeline), (SELECT count(*) FROM kafka.pipeline_table),
 	(SELECT count(*) FROM kafka.pipeline_state), (SELECT count(*) FROM kafka.checkpoint),
-	(SELECT count(*) FROM kafka.written_topic), (SELECT count(*) FROM kafka.live()),
+	(SELECT count(*) FROM kafka.written_topic WHERE topic NOT LIKE 'tx\_%'), (SELECT count(*) FROM kafka.live()),
 	(SELECT count(*) FROM pg_publication), (SELECT count(*) FROM pg_replication_slots))
 SQL
 	my $counts;
@@ -64,6 +64,12 @@ subtest 'what relies on the stream is refused' => sub {
 		"$create; SELECT kafka.add_table('tx_never', 'outbox', '$outbox')"        => qr/can't be an outbox until/,
 		qq(CALL kafka.create_pipeline('tx_never', 'kafka', '{outbox}', NULL, '{"tables": {"outbox": $outbox}}')) =>
 		  qr/can't be an outbox until/,
+		creation('tx_never', '{"operations": "insert"}')        => qr/must send inserts and deletes of table public.t/,
+		creation('tx_never', '{"operations": "update,delete"}') => qr/must send inserts and deletes/,
+		qq($create; SELECT kafka.alter_pipeline('tx_never', '{"operations": "insert"}')) => qr/must send inserts and/,
+		qq($create; SELECT kafka.set_table('tx_never', 't', '{"operations": "insert"}')) => qr/must send inserts and/,
+		q(CREATE PUBLICATION p WITH (publish = 'insert'); CALL kafka.create_pipeline('tx_never', 'kafka', NULL, 'p')) =>
+		  qr/must send inserts and deletes of its tables/,
 		qq(CREATE PUBLICATION p; CALL kafka.create_pipeline('tx_never', 'kafka', NULL, 'p', '{"start_slot": "s"}')) =>
 		  qr/"start_slot" can't be used inside a transaction block/,
 		"$create; SELECT kafka.produce('tx_never', 'x')"                         => qr/"tx_never" does not capture yet/,
@@ -80,6 +86,9 @@ subtest 'the slot follows the commit, and the snapshot has the rows from before 
 	query($node, 'BEGIN; INSERT INTO t VALUES (2); ' . creation('tx_first') . '; INSERT INTO t VALUES (3); COMMIT');
 	query($node, 'INSERT INTO t VALUES (4)');
 	is(state($node, 'tx_first'), 'starting', 'the commit has not waited for the open transaction');
+	my $blocker = $writer->query_safe('SELECT pg_backend_pid()');
+	like((wait_until { pipeline_field($node, 'tx_first', 'reason') } 'a reason'),
+		qr/slot waits for transaction \d+, which is running in process $blocker$/, 'the reason names it');
 	fails_with($node, q(SELECT kafka.produce('tx_produced', 'early')), qr/does not capture yet/, 'produce() fails');
 	fails_with($node, q(SELECT kafka.add_table('tx_first', 'outbox', '{"route": "outbox"}')),
 		qr/can't be an outbox until/, 'so does a later migration that adds an outbox');
@@ -90,11 +99,16 @@ subtest 'the slot follows the commit, and the snapshot has the rows from before 
 	query($node, q(BEGIN; CALL kafka.drop_pipeline('tx_waiting'); COMMIT));
 	ok((wait_until { query($node, $slots) eq '1' } 'the end of a slot'), 'a drop ends the wait for a slot');
 
+	my $migration = $node->background_psql('postgres');
+	$migration->query_safe('BEGIN ISOLATION LEVEL SERIALIZABLE; SELECT 1');
 	$writer->query_safe('COMMIT');
 	$writer->quit;
+	$migration->query_safe(q(SELECT kafka.wait_for(pipeline => 'tx_first', timeout => '60s')));
+	$migration->query_safe(q(SELECT kafka.add_table('tx_first', 'outbox', '{"route": "outbox"}'); COMMIT));
+	$migration->quit;
+	is(pipeline_field($node, 'tx_first', 'cardinality(tables)'), 2, 'a transaction that is older than the slot adds an outbox');
 	all_sent($node, 'tx_first');
 	query($node, q(INSERT INTO t VALUES (5); SELECT kafka.produce('tx_produced', 'in time')));
-	query($node, q(SELECT kafka.add_table('tx_first', 'outbox', '{"route": "outbox"}')));
 	has_ids('tx_first', [ 1 .. 5 ], 'each row is sent once');
 };
 
@@ -135,7 +149,26 @@ subtest 'one transaction replaces a pipeline' => sub {
 	has_ids('tx_replaced', [1], 'a function has created it');
 	fails_with($node, "$replace; SELECT kafka.produce('tx_produced', 'lost', pipeline => 'tx_replaced')",
 		qr/does not capture yet/, 'produce() does not use the old one');
+	my $produce = q(SELECT kafka.produce('tx_produced', 'lost'));
+	fails_with($node, "BEGIN; $produce; CALL kafka.drop_pipeline('tx_replaced')",
+		qr/cannot drop pipeline "tx_replaced" in a transaction that has called produce/, 'nor before the drop');
+
+	query($node, "BEGIN; $produce; PREPARE TRANSACTION 'produced'");
+	fails_with($node, "SET lock_timeout = '50ms'; $_", qr/lock timeout/, "a prepared record holds up: $_")
+	  for $replace, q(CALL kafka.drop_pipeline('tx_replaced'));
+	query($node, q(ROLLBACK PREPARED 'produced'));
+
+	my @ends     = ('COMMIT', q(PREPARE TRANSACTION 'late'), 'ROLLBACK TO s; COMMIT');
+	my %sessions = map { $_ => $node->background_psql('postgres', on_error_stop => 0) } @ends;
+	$_->query_safe("BEGIN; SAVEPOINT s; $produce") for values %sessions;
 	query($node, "$replace; INSERT INTO t VALUES (2); COMMIT");
+	foreach my $end (@ends)
+	{
+		my ($state) = $sessions{$end}->query("$end;\n\\echo :SQLSTATE");
+
+		is($state, $end =~ /ROLLBACK/ ? '00000' : '55000', "after the drop: $end");
+		$sessions{$end}->quit;
+	}
 	has_ids('tx_replaced', [ 1, 1, 2 ], 'the new one begins with its own snapshot');
 };
 

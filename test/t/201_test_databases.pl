@@ -62,6 +62,15 @@ SQL
 	fails_with($plain, q(BEGIN; CALL kafka.create_pipeline('tdb2', 'kafka', options => '{"snapshot": "none"}')),
 		qr/needs a snapshot/, 'a migration fails as it would in production');
 
+	foreach my $wait ('wait_for', 'wait_for_snapshots', 'checkpoint')
+	{
+		fails_with($plain, "BEGIN; CALL kafka.create_pipeline('tdb2', 'kafka'); SELECT kafka.$wait(pipeline => 'tdb2')",
+			qr/$wait\(\) cannot run in a transaction that has written/, "so does $wait() after a creation");
+		fails_with($plain, "SELECT kafka.$wait(pipeline => 'typo')", qr/"typo" does not exist/, 'or with a wrong name');
+	}
+	is(query($plain, q(BEGIN; INSERT INTO t VALUES (9); SELECT kafka.wait_for(pipeline => 'tdb'); ROLLBACK)),
+		't', 'a test that is wrapped in a transaction can wait');
+
 	query($plain, 'CREATE ROLE stranger');
 	is(query($plain, 'SET ROLE stranger; DELETE FROM kafka.produced; TABLE kafka.produced'), '', 'others see no record');
 	is(query($plain, 'SELECT count(*) FROM kafka.produced'), 3, 'and delete none');
@@ -73,6 +82,7 @@ SQL
 		'restored');
 	is(query($plain, "INSERT INTO t VALUES (3); $kept", database => 'schema_only'), 'tdb_announced 3',
 		'the trigger works there');
+	is(query($plain, q(SELECT kafka.wait_for(pipeline => 'tdb')), database => 'schema_only'), 't', 'so does wait_for()');
 
 	query($plain, q(CALL kafka.drop_pipeline('tdb')));
 	is(query($plain, 'SELECT count(*) FROM kafka.pipeline_state'), 0, 'drop_pipeline leaves no state');
@@ -113,7 +123,7 @@ subtest 'development for one database beside a real one' => sub {
 	is(get_messages('DROP DATABASE test_1'), '', 'it is dropped without FORCE');
 
 	query($node, 'ALTER DATABASE test RESET ALL');
-	fails_with($node, 'INSERT INTO t VALUES (102)', qr/does not capture/,
+	fails_with($node, 'INSERT INTO t VALUES (102)', qr/does not capture in the state "development".*HINT: .*resume/s,
 		'without the setting no record is kept', 'test');
 	is(get_messages('DROP DATABASE test'), '', 'the test database is dropped without FORCE too');
 };
@@ -130,6 +140,9 @@ subtest 'the setting diverts no pipeline that has a slot' => sub {
 	like(pipeline_field($node, 'tdb', 'reason', database => 'live'), qr/mode is development/,
 		'the view says why it is off');
 	fails_with($node, q(CALL kafka.resume('tdb')), qr/cannot start a pipeline while/, 'resume() refuses', 'live');
+	like(get_messages(q(SET client_min_messages = notice; BEGIN; CALL kafka.drop_pipeline('tdb'); ROLLBACK), 'live'),
+		qr/DETAIL:  Another server may run the pipeline, and then needs its progress topic "[^"]+"\.$/,
+		'a drop has no command that deletes the progress topic');
 	query($node, 'ALTER DATABASE live RESET ALL');
 	query($node, q(CALL kafka.resume('tdb'); INSERT INTO t VALUES (2)), database => 'live');
 	await_sent('live');
@@ -143,6 +156,8 @@ subtest 'a database with a running pipeline as a template' => sub {
 		'a stranger');
 	is(get_worker('live'), $worker, 'does not disturb the worker');
 	is(get_messages('SET ROLE keeper; CREATE DATABASE copy TEMPLATE live'), '', 'its owner can clone it');
+	fails_with($node, 'INSERT INTO t VALUES (105)', qr/was restored or cloned.*HINT: .*resume.*mode to development/s,
+		'produce() names the remedies for the copy', 'copy');
 	query($node, 'INSERT INTO t VALUES (3)', database => 'live');
 	await_sent('live');
 	is_deeply(list_ids(), [ 1 .. 3 ], 'the pipeline goes on');
@@ -193,6 +208,28 @@ subtest 'DROP DATABASE WITH (FORCE)' => sub {
 	is(get_messages("SET ROLE keeper; $drop"), '', 'its owner drops it, without a warning');
 	is_deeply(list_ids(), [ 1 .. 6 ], 'because everything was sent');
 	is(query($node, $slots), 0, 'the slot is gone');
+};
+
+subtest 'pipelines without a worker' => sub {
+	query($node, 'CREATE DATABASE broken');
+	create_server($node, database => 'broken');
+	query($node, $trigger, database => 'broken');
+	create_pipeline($node, 'tdb_broken', tables => ['t'], database => 'broken');
+	query($node, q(CALL kafka.pause('tdb_broken')), database => 'broken');
+	query($node, 'SELECT pg_drop_replication_slot(slot_name) FROM pg_replication_slots', database => 'broken');
+	fails_with($node, q(CALL kafka.resume('tdb_broken')), qr/slot_lost/, 'a slot is lost', 'broken');
+	fails_with($node, 'INSERT INTO t VALUES (1)', qr/in the state "slot_lost".*HINT:  kafka.accept_position/s,
+		'produce() names the remedy', 'broken');
+
+	my $launcher = query($node, q(SELECT pid FROM pg_stat_activity WHERE backend_type = 'transactional_kafka launcher'));
+	freeze($launcher);
+	query($node, q(BEGIN; CALL kafka.create_pipeline('tdb_starting', 'kafka'); COMMIT), database => 'broken');
+	fails_with($node, 'DROP DATABASE broken', qr/in use by pipeline "tdb_starting"/,
+		'one that waits for its next attempt prevents DROP DATABASE');
+	kill 'CONT', $launcher;
+	query($node, q(CALL kafka.drop_pipeline('tdb_starting')), database => 'broken');
+	like(get_messages('DROP DATABASE broken'), qr/^[^\n]*WARNING:  pipeline "tdb_broken" was dropped with its database/,
+		'one that has stopped does not');
 };
 
 $node->stop;
