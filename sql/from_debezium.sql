@@ -220,6 +220,15 @@ SELECT pg_temp.options(E'table.include.list=shop.p.*\ncolumn.blacklist=.*\\\\.pi
 SELECT pg_temp.options(E'table.include.list=shop.(orders|people)\n'
 	'column.include.list=shop.orders.*,shop.people.(id|name)');
 
+-- Later columns are sent only if it is certain that the connector would send them. All of these take today's.
+SELECT pattern, pg_temp.script(E'table.include.list=audit.log\ncolumn.include.list=' || replace(pattern, '\', '\\'))
+	~ '"columns": \["line"\]' AS listed
+FROM unnest(ARRAY['.*', 'audit\.log\..+', '(shop|audit)\.[^.]+\.(.*)$', 'x,\Qaudit.log.\E.*',
+	'audit\.log\.(?!secret).*', '(?!.*secret).*', 'audit\.log\.[^s].*', 'audit\.log\.[^s]*', '.*(?<!secret)',
+	'audit\.log\..?.?.?.?', 'audit\.log\.[^s]*|x.*', 'audit\.log\.[^s]*\.*', 'audit\.log\.(line|$).*']) pattern;
+SELECT pg_temp.script(E'table.include.list=shop.people\ncolumn.exclude.list=' || pattern) ~ '"columns"' AS listed
+FROM unnest(ARRAY['shop.people.pin', 'shop.people.pi.']) pattern;
+
 -- The connector's publication has all tables, and the pipeline sends only those of the list.
 SELECT slot_name FROM pg_create_logical_replication_slot('regress_dbz', 'pgoutput');
 SELECT line FROM kafka.from_debezium(pg_temp.config('table.include.list=shop.orders'), 'kafka') line OFFSET 2;

@@ -20,9 +20,6 @@
 #define INCLUDE_LIST "column.include.list"
 #define EXCLUDE_LIST "column.exclude.list"
 
-/* A name that only a wildcard matches */
-#define ANY_COLUMN "\001"
-
 /* More characters than a mask of ours may have */
 #define MASK_LENGTH_MAX 1000
 
@@ -36,6 +33,17 @@ static bool
 matches(const TkRegex *regex, const TkCapturedTable *table, const char *column)
 {
 	return tk_match_name(regex->pattern, psprintf("%s.%s.%s", table->schema, table->table, column));
+}
+
+/* A dot matches any character.  But if there are only two, they must match those between schema, table and column. */
+static bool
+is_one_name(const TkRegex *regex)
+{
+	int			dots = 0;
+
+	for (const char *c = regex->pattern; *c != '\0'; c++)
+		dots += *c == '.';
+	return regex->literal && dots == 2;
 }
 
 /* Returns a List of ColumnMatch.  Sets *open if the pattern could match a column that doesn't exist yet. */
@@ -59,7 +67,7 @@ find_matches(const TkConnector *c, const TkRegex *regex, bool *open)
 				found = lappend(found, memcpy(palloc(sizeof(match)), &match, sizeof(match)));
 		}
 	}
-	*open = !regex->literal || found == NIL;
+	*open = !is_one_name(regex) || found == NIL;
 	return found;
 }
 
@@ -173,6 +181,22 @@ any_matches(const List *regexes, const TkCapturedTable *table, const char *colum
 	return false;
 }
 
+/* Is it certain that one of the patterns matches any column that the table may get? */
+static bool
+takes_all_columns(const List *regexes, const TkCapturedTable *table)
+{
+	const ListCell *lc;
+
+	foreach(lc, regexes)
+	{
+		const char *stem = ((const TkRegex *) lfirst(lc))->stem;
+
+		if (stem != NULL && tk_match_name(psprintf("%s.*", stem), psprintf("%s.%s.", table->schema, table->table)))
+			return true;
+	}
+	return false;
+}
+
 static void
 apply_include_list(TkConnector *c)
 {
@@ -187,7 +211,7 @@ apply_include_list(TkConnector *c)
 	{
 		TkCapturedTable *table = (TkCapturedTable *) lfirst(t);
 
-		if (!any_matches(regexes, table, ANY_COLUMN))
+		if (!takes_all_columns(regexes, table))
 			table->listed_by = INCLUDE_LIST;
 		foreach(lc, table->columns)
 		{

@@ -31,6 +31,7 @@ typedef struct Scanner
 	int			depth;			/* of parentheses */
 	int			lookaround;		/* the depth of the outermost lookahead or lookbehind; 0: there is none */
 	bool		lazy;			/* there was a lazy quantifier */
+	bool		conditional;	/* there was a construct that may look ahead, or a bar outside of groups */
 } Scanner;
 
 static bool
@@ -249,9 +250,25 @@ is_clear_alternative(const Scanner *s)
 	return true;
 }
 
+/* Notes the stem if the rest of the expression takes any text, and nothing before it can depend on that text. */
+static void
+note_stem(Scanner *s)
+{
+	static const char *const rests[] = {".*", ".+", "(.*)", "(.+)", ".*$", ".+$", "(.*)$", "(.+)$"};
+
+	s->conditional |= s->lookaround > 0 || *s->at == '$' || (*s->at == '|' && s->depth == 0) ||
+		(*s->at == '\\' && is_one_of(s->at[1], "bBzZ"));
+	for (size_t i = 0; !s->conditional && s->depth == 0 && i < lengthof(rests); i++)
+	{
+		if (strcmp(s->at, rests[i]) == 0)
+			s->regex->stem = pstrdup(s->out.data);
+	}
+}
+
 static const char *
 scan_construct(Scanner *s)
 {
+	note_stem(s);
 	if (is_one_of(*s->at, "[(*+?{|"))
 		s->regex->literal = false;
 	switch (*s->at)

@@ -26,6 +26,7 @@ typedef struct TkRegex
 	char	   *pattern;		/* PostgreSQL's */
 	List	   *groups;			/* of char *: the name of each capturing group, or "" */
 	bool		literal;		/* it has only ordinary characters and dots, and so is meant as one name */
+	char	   *stem;			/* what is before a final .* that takes any end of a name; NULL: there is none */
 	bool		ambiguous;		/* Java may find another match in a text than PostgreSQL, or other groups */
 } TkRegex;
 
