@@ -11,6 +11,7 @@
 #include "emit/encoding.h"
 #include "emit/outbox.h"
 #include "emit/transaction.h"
+#include "emit/warn.h"
 #include "records/encode_outbox.h"
 #include "records/encode_row.h"
 #include "server/process.h"
@@ -38,7 +39,8 @@ tk_plan_outbox(TkRelation *relation, const TkOutboxLayout *layout, MemoryContext
 
 	if (unfit != NULL)
 	{
-		char	   *reason = misfit == NULL ? psprintf("has no column \"%s\", or it is not published", unfit->column) :
+		char	   *reason = misfit == NULL ?
+		psprintf("has no column \"%s\", or it is not published, or a mask omits it", unfit->column) :
 		psprintf("has the column \"%s\" with a type that doesn't fit. %s", unfit->column, misfit);
 
 		relation->missing_outbox = MemoryContextStrdup(context, reason);
@@ -121,11 +123,15 @@ tk_emit_outbox(TkDelivery *delivery, const TkChange *change)
 	{
 		TkBuffer   *buffer = tk_append_buffer();
 		size_t		begin = buffer->len;
+		int			nulled;
 
 		delivery->topic = name.topic;
 		delivery->obstacle = address_record(delivery, change, &timestamp_ms);
 		tk_outbox_encode(tk_encode_options, tk_emitted, change, buffer, &record);
 		tk_check_buffer(buffer, relation, begin);
+		nulled = tk_outbox_find_nulled(change);
+		if (unlikely(nulled >= 0))
+			tk_warn_of_nulled(relation, nulled);
 	}
 	if (tk_deliver(delivery, &record, 1) && timestamp_ms != 0)
 		tk_append_timestamp(timestamp_ms);

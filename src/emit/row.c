@@ -37,7 +37,10 @@ tk_plan_relation(TkRelation *relation, MemoryContext context)
 	relation->topic = MemoryContextStrdup(context, name.topic);
 	relation->schema_prefix = MemoryContextStrdup(context, name.schemas);
 
-	/* An outbox has the topic only in the names of schemas.  With all of its columns it needs no plan for changes. */
+	/*
+	 * An outbox has the topic only in the names of schemas.  With all of its columns it needs no plan for
+	 * changes.
+	 */
 	if (entry != NULL && entry->outbox)
 		tk_plan_outbox(relation, entry->layout, context);
 	if (relation->outbox.routed)
@@ -115,6 +118,16 @@ find_trouble(const TkRowChange *row)
 	else if (relation->schemas != NULL)
 		tk_register_table(relation, &trouble);
 	return trouble;
+}
+
+static inline void
+warn_of_nulled_value(const TkChange *change)
+{
+	int			column = change->operation == TK_INSERT || change->operation == TK_UPDATE ?
+	tk_find_nulled_column(tk_encode_options, change->relation, change->new) : -1;
+
+	if (unlikely(column >= 0))
+		tk_warn_of_nulled(change->relation, column);
 }
 
 /* Returns the number of records. */
@@ -203,8 +216,10 @@ emit_mended(const TkRowChange *row)
 	TkRecord	records[TK_MAX_RECORDS];
 	TkDelivery	delivery;
 
-	if (begin_mended(&delivery, row))
-		deliver_mended(&delivery, records, encode_row(row, records), begin);
+	if (!begin_mended(&delivery, row))
+		return;
+	deliver_mended(&delivery, records, encode_row(row, records), begin);
+	warn_of_nulled_value(&row->change);
 }
 
 /* Returns the number of records.  A key that doesn't fit the table's present one gets a tombstone alone. */
@@ -332,21 +347,6 @@ leave_out_change(const TkChange *change)
 		tk_warn_later(TK_WARNING_TRUNCATED, change->relation->relid,
 					  psprintf("TRUNCATE of %s is not sent, because the envelope has no record for it, "
 							   "so its rows stay in its topic", tk_qualified_name(change->relation->relid)), NULL);
-}
-
-static inline void
-warn_of_nulled_value(const TkChange *change)
-{
-	const TkRelation *relation = change->relation;
-	int			column = change->operation == TK_INSERT || change->operation == TK_UPDATE ?
-	tk_find_nulled_column(tk_encode_options, relation, change->new) : -1;
-
-	if (unlikely(column >= 0) && !tk_is_warning_noted(TK_WARNING_VALUE_NULLED, relation->relid))
-		tk_warn_later(TK_WARNING_VALUE_NULLED, relation->relid,
-					  psprintf("column \"%s\" of table %s has a value for which the format has only null, "
-							   "such as NaN or a further dimension",
-							   tk_shown(relation->columns[column].name), tk_qualified_name(relation->relid)),
-					  "Correct the values, or choose another format or scalars. Then call kafka.resync().");
 }
 
 void

@@ -19,6 +19,7 @@
 #include "server/clock.h"
 #include "server/leaves.h"
 #include "server/oids.h"
+#include "server/process.h"
 #include "server/relatives.h"
 #include "sql/eventless.h"
 #include "sql/sent.h"
@@ -99,6 +100,22 @@ tk_warn_of_left_out(Oid member, bool removes_key, const char *why)
 		tk_warn_later(kind, member, psprintf("a change of table %s is not in its topic: %s", tk_qualified_name(member), why), NULL);
 }
 
+/* A snapshot of an outbox would send its other events again. */
+void
+tk_warn_of_nulled(const TkRelation *relation, int column)
+{
+	if (tk_is_warning_noted(TK_WARNING_VALUE_NULLED, relation->relid))
+		return;
+	tk_warn_later(TK_WARNING_VALUE_NULLED, relation->relid,
+				  psprintf("column \"%s\" of table %s has a value for which the format has only null, "
+						   "such as NaN or a further dimension",
+						   tk_shown(relation->columns[column].name), tk_qualified_name(relation->relid)),
+				  relation->outbox.routed ?
+				  "Insert the events again with other values, or after choosing another format or scalars. "
+				  "Then call kafka.dismiss_warnings()." :
+				  "Correct the values, or choose another format or scalars. Then call kafka.resync().");
+}
+
 void
 tk_warn_of_truncation(const List *relids)
 {
@@ -149,7 +166,7 @@ store_truncation(const List *relids)
 	tk_warn_of_eventless(tk_pipeline->definition, events, relids);
 }
 
-/* The table may have left the pipeline since the change. */
+/* The table may have left the pipeline since the change.  An outbox's topics don't mirror it, but have its values. */
 static void
 store_warning(TkWarning *warning, Oid member)
 {
@@ -163,7 +180,8 @@ store_warning(TkWarning *warning, Oid member)
 		const TkSentTable *table = (const TkSentTable *) lfirst(lc);
 
 		warning->table = table->relid;
-		if ((table->entry->ignored_warnings & TK_WARNING_BIT(warning->kind)) == 0 && !table->entry->outbox &&
+		if ((table->entry->ignored_warnings & TK_WARNING_BIT(warning->kind)) == 0 &&
+			(!table->entry->outbox || warning->kind == TK_WARNING_VALUE_NULLED) &&
 			tk_sends_rows_of(table, member) && tk_store_warning(d, warning))
 			tk_report_warning(d, warning);
 	}

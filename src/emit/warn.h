@@ -7,6 +7,7 @@
 
 #include "postgres.h"
 
+#include "records/change.h"
 #include "server/warnings.h"
 
 /*
@@ -17,6 +18,9 @@ extern void tk_warn_later(TkWarningKind kind, Oid member, const char *reason, co
 
 /* A change of the table is skipped, or becomes a dead letter.  removes_key: it may be the end of a key. */
 extern void tk_warn_of_left_out(Oid member, bool removes_key, const char *why);
+
+/* A value of this column, an index into the relation's, is sent as null. */
+extern void tk_warn_of_nulled(const TkRelation *relation, int column);
 
 /* One command has truncated these tables (OIDs), and no session may have warned of it.  See sql/eventless.h. */
 extern void tk_warn_of_truncation(const List *relids);

@@ -13,6 +13,8 @@
 #include "records/connect_text.h"
 #include "records/encode_outbox.h"
 #include "records/encode_row.h"
+#include "records/key_loss.h"
+#include "records/mask.h"
 #include "records/text.h"
 #include "records/value.h"
 
@@ -32,13 +34,15 @@ struct TkOutboxPlan
 /*
  * Plans
  */
+
+/* An omitted column counts as missing.  Masks can come from the time of a change, or from a parent. */
 static int
 find_column(const TkRelation *relation, const char *name)
 {
 	for (int i = 0; name != NULL && i < relation->ncolumns; i++)
 	{
 		if (strcmp(relation->columns[i].name, name) == 0)
-			return i;
+			return tk_is_omitted(&relation->columns[i]) ? -1 : i;
 	}
 	return -1;
 }
@@ -179,6 +183,22 @@ const TkValue *
 tk_outbox_value(const TkChange *change, TkOutboxRole role)
 {
 	return get_value(change, (int) role);
+}
+
+int
+tk_outbox_find_nulled(const TkChange *change)
+{
+	const TkOutboxPlan *plan = change->relation->outbox.plan;
+
+	for (int i = 0; plan->row != NULL && i < plan->layout->nparts; i++)
+	{
+		int			column = plan->columns[i];
+
+		if (column >= 0 && tk_outbox_format(plan->layout, &plan->layout->parts[i]) != TK_OUTBOX_RAW &&
+			tk_value_is_nulled(get_type(change, i), &change->new[column], plan->row->style))
+			return column;
+	}
+	return -1;
 }
 
 /*

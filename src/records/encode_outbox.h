@@ -11,8 +11,8 @@
 typedef struct TkOutboxPlan TkOutboxPlan;
 
 /*
- * Returns the first part whose column is missing or has a type that doesn't fit; NULL: there is none.  *misfit is the
- * result of tk_outbox_misfit(), or NULL for a missing column.
+ * Returns the first part whose column is missing, is omitted or has a type that doesn't fit; NULL: there is none.
+ * *misfit is the result of tk_outbox_misfit(), or NULL for a column that is missing or omitted.
  */
 extern const TkOutboxPart *tk_outbox_find_unfit(const TkOutboxLayout *layout, const TkRelation *relation,
 												const char **misfit);
@@ -31,6 +31,9 @@ extern bool tk_outbox_uses(const TkRelation *relation, int column, bool as_json)
 
 /* Returns the value of a role before TK_OUTBOX_HEADER.  It is null if the layout has no column for the role. */
 extern const TkValue *tk_outbox_value(const TkChange *change, TkOutboxRole role);
+
+/* Returns the first column of which the record has more nulls than the row; -1: none. */
+extern int	tk_outbox_find_nulled(const TkChange *change);
 
 /*
  * Writes the topic of an INSERT to "topic".  Returns NULL, or the reason why

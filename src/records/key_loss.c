@@ -44,6 +44,8 @@ tk_key_type_may_lose(const TkEncodeOptions *given, const TkType *type)
 		case TK_KIND_NUMERIC:
 			return (style & TK_STYLE_DEBEZIUM) != 0 && !tk_find_writer(options)->binary &&
 				!tk_key_has_special_text(options, type);
+		case TK_KIND_INTERVAL:
+			return (style & TK_STYLE_DEBEZIUM) != 0 && !tk_find_writer(options)->binary;
 		case TK_KIND_REAL:
 		case TK_KIND_FLOAT:
 			return options->format == TK_FORMAT_JSON_SCHEMA;
@@ -118,7 +120,7 @@ tk_key_value_loses(const TkEncodeOptions *options, const TkType *type, const TkV
 	return style != 0 && count_nulls(type, value, style) > count_nulls(type, value, 0);
 }
 
-/* Has the text NaN, Infinity, or an array within an array? */
+/* Has the text NaN, a number's Infinity, an interval's infinity, or an array within an array? */
 static bool
 has_special_text(const TkValue *value)
 {
@@ -126,7 +128,8 @@ has_special_text(const TkValue *value)
 	{
 		const char *at = value->data + i;
 
-		if (memcmp(at, "NaN", 3) == 0 || memcmp(at, "Inf", 3) == 0 || memcmp(at, "{{", 2) == 0)
+		if (memcmp(at, "NaN", 3) == 0 || memcmp(at, "Inf", 3) == 0 || memcmp(at, "{{", 2) == 0 ||
+			(i + 8 <= value->len && memcmp(at, "infinity", 8) == 0))
 			return true;
 	}
 	return false;
@@ -155,8 +158,14 @@ may_become_null(const TkType *type, const TkValue *value, int style)
 	if (tk_scalar_type(type)->form != TK_FORM_USUAL && may_overflow(type, value, style))
 		return true;
 	if (value->kind == TK_VALUE_TEXT)
+	{
+		/* Debezium has null for any array of bits. */
+		if (type->kind == TK_KIND_ARRAY && type->element->kind == TK_KIND_BIT)
+			return true;
 		return (type->kind == TK_KIND_NUMERIC || type->kind == TK_KIND_REAL || type->kind == TK_KIND_FLOAT ||
-				type->kind == TK_KIND_ARRAY || type->kind == TK_KIND_COMPOSITE) && has_special_text(value);
+				type->kind == TK_KIND_INTERVAL || type->kind == TK_KIND_ARRAY || type->kind == TK_KIND_COMPOSITE) &&
+			has_special_text(value);
+	}
 	if (value->kind == TK_VALUE_NUMERIC)
 	{
 		memcpy(&header, value->data, sizeof(header));
@@ -170,17 +179,24 @@ may_become_null(const TkType *type, const TkValue *value, int style)
 	return false;
 }
 
+bool
+tk_value_is_nulled(const TkType *type, const TkValue *value, int style)
+{
+	return style != 0 && may_become_null(type, value, style) &&
+		count_nulls(type, value, style) > count_nulls(type, value, 0);
+}
+
 int
 tk_find_nulled_column(const TkEncodeOptions *options, const TkRelation *relation, const TkValue *row)
 {
+	const TkRowPlan *plan = relation->plan;
 	int			style = find_style(options);
 
 	for (int i = 0; style != 0 && i < relation->ncolumns; i++)
 	{
-		const TkType *type = &relation->columns[i].type;
+		const TkColumn *column = &relation->columns[i];
 
-		if (relation->columns[i].mask == NULL && may_become_null(type, &row[i], style) &&
-			count_nulls(type, &row[i], style) > count_nulls(type, &row[i], 0))
+		if (column->mask == NULL && tk_value_is_nulled(&column->type, &row[i], style) && plan->columns[i].sent)
 			return i;
 	}
 	return -1;

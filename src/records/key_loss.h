@@ -17,7 +17,10 @@ extern bool tk_key_type_may_lose(const TkEncodeOptions *options, const TkType *t
 /* True if another value of the type has the same bytes in a key.  The value may be NULL or unchanged. */
 extern bool tk_key_value_loses(const TkEncodeOptions *options, const TkType *type, const TkValue *value);
 
-/* Returns the first column whose value in the row is written as null, or with more nulls than it has; -1: none. */
+/* True if the value is written as null in this style, or with more nulls than it has. */
+extern bool tk_value_is_nulled(const TkType *type, const TkValue *value, int style);
+
+/* Returns the first column that the relation's plan sends and whose value in the row is such a one; -1: none. */
 extern int	tk_find_nulled_column(const TkEncodeOptions *options, const TkRelation *relation, const TkValue *row);
 
 #endif							/* TK_KEY_LOSS_H */

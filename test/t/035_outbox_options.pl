@@ -95,6 +95,36 @@ like($letters[-1]->{reason}, qr/is a progress topic/, '… and so does the progr
 is(scalar(() = consume('bank-box')), 1, 'new options send no event again');
 
 #
+# Values that don't reach the record
+#
+query($node, <<'SQL');
+CREATE TABLE sums (id int PRIMARY KEY, aggregatetype text, aggregateid text, payload numeric);
+SELECT kafka.add_table('bank', 'sums', '{"route": "outbox", "outbox": {"topic": "bank-sums", "value_format": "json"}}');
+SQL
+await_snapshots($node, 'bank');
+query($node, q(INSERT INTO sums VALUES (1, 't', 'k', 'NaN')));
+all_sent($node, 'bank');
+is(event(new_records('bank-sums', 1)), 'k null id 1', 'Debezium has null for NaN');
+my $warning = q(SELECT kind, reason, hint FROM kafka.warnings WHERE "table" = 'sums'::regclass);
+wait_until { query($node, $warning) ne '' } 'the warning';
+like(query($node, $warning), qr/^value_nulled\|column "payload" .*\|Insert the events again/, '… which is a warning');
+
+query($node, <<'SQL');
+SELECT kafka.set_table('bank', 'sums', '{"route": null, "outbox": null, "mask": {"payload": "omit"}}');
+SQL
+await_snapshots($node, 'bank');
+query($node, <<'SQL');
+CALL kafka.pause('bank');
+INSERT INTO sums VALUES (2, 't', 'k', 7);
+SELECT kafka.set_table('bank', 'sums',
+	'{"mask": null, "route": "outbox", "outbox": {"topic": "bank-sums", "value_format": "json_with_schema"}}');
+CALL kafka.resume('bank');
+SQL
+all_sent($node, 'bank');
+like(value(new_records('bank.dead_letter', 1))->{reason}, qr/has no column "payload", .* a mask omits it/,
+	'a row is no event if a mask of its time omits the payload');
+
+#
 # What a definition refuses
 #
 fails_with($node, set_outbox('box', @$_[ 1 .. $#$_ ]), $_->[0], "refused: @$_[ 1 .. $#$_ ]" =~ s/ARRAY\S+/[...]/gr)

@@ -5,6 +5,7 @@
 #include <stdio.h>
 
 #include "records/encode_outbox.h"
+#include "records/mask.h"
 #include "unit.h"
 
 #define COLUMNS 6
@@ -383,6 +384,70 @@ null_is_read_as_the_default(void)
 	CHECK_INT(ms, 1001);
 }
 
+static void
+an_omitted_column_is_missing(void)
+{
+	static const TkMask omit = {.kind = TK_MASK_OMIT};
+	static const TkMask hash = {.kind = TK_MASK_HASH};
+
+	for (int format = TK_OUTBOX_RAW; format <= TK_OUTBOX_JSON_WITH_SCHEMA; format++)
+	{
+		for (int i = 0; i < COLUMNS; i++)
+		{
+			outbox();
+			add_part(TK_OUTBOX_HEADER, "type", "eventType");
+			layout.key_format = layout.value_format = (TkOutboxFormat) format;
+			tk_mask_column(&columns[i], &hash);
+			CHECK(strstr(encoded(TK_OUTBOX_KEY), "aggregateid") != NULL);
+			tk_mask_column(&columns[i], &omit);
+			if (i == 1)
+				CHECK(strstr(encoded(TK_OUTBOX_KEY), "aggregateid") != NULL);
+			else
+				CHECK_STR(describe(), columns[i].name);
+		}
+	}
+}
+
+static void
+nulled_values_are_found(void)
+{
+	static const TkOutboxRole roles[] = {TK_OUTBOX_KEY, TK_OUTBOX_PAYLOAD, TK_OUTBOX_HEADER, TK_OUTBOX_FIELD};
+
+	for (size_t i = 0; i < sizeof(roles) / sizeof(roles[0]); i++)
+	{
+		TkOutboxRole role = roles[i];
+		TkOutboxFormat *format = role == TK_OUTBOX_KEY ? &layout.key_format :
+		role == TK_OUTBOX_HEADER ? &layout.header_format : &layout.value_format;
+
+		outbox();
+		options.scalars = TK_SCALARS_DEBEZIUM;
+		columns[1].type.kind = TK_KIND_NUMERIC;
+		columns[1].type.typmod = -1;
+		set(1, TK_VALUE_TEXT, "NaN");
+		*format = role == TK_OUTBOX_HEADER ? TK_OUTBOX_STRING : TK_OUTBOX_JSON;
+		CHECK(describe() == NULL);
+		CHECK_INT(tk_outbox_find_nulled(&change), -1);
+
+		if (role < TK_OUTBOX_HEADER)
+			parts[role].column = "note";
+		else
+			add_part(role, "note", "note");
+		CHECK(describe() == NULL);
+		CHECK_INT(tk_outbox_find_nulled(&change), 1);
+		set(1, TK_VALUE_NULL, NULL);
+		CHECK_INT(tk_outbox_find_nulled(&change), -1);
+	}
+
+	/* The raw key has NaN, whatever the value's format is. */
+	outbox();
+	options.scalars = TK_SCALARS_DEBEZIUM;
+	layout.value_format = TK_OUTBOX_JSON;
+	columns[2].type.kind = TK_KIND_NUMERIC;
+	set(2, TK_VALUE_TEXT, "NaN");
+	CHECK_STR(encoded(TK_OUTBOX_KEY), "NaN");
+	CHECK_INT(tk_outbox_find_nulled(&change), -1);
+}
+
 int
 main(void)
 {
@@ -395,6 +460,8 @@ main(void)
 	headers_are_those_of_connect();
 	fields_surround_the_payload();
 	null_is_read_as_the_default();
+	an_omitted_column_is_missing();
+	nulled_values_are_found();
 	tk_outbox_free_plan(relation.outbox.plan);
 	return unit_done();
 }

@@ -115,6 +115,53 @@ rounded_keys_are_noticed(void)
 	CHECK(!key_loses(&connect, TK_KIND_TIMESTAMP, "infinity"));
 	CHECK(!key_loses(&nanos, TK_KIND_TIMESTAMP, "2000-01-01 00:00:00"));
 	CHECK(key_loses(&nanos, TK_KIND_TIMESTAMP, "2300-01-01 00:00:00"));
+	CHECK(key_loses(&usual, TK_KIND_INTERVAL, "-infinity"));
+	CHECK(!key_loses(&usual, TK_KIND_INTERVAL, "P1D"));
+	CHECK(!key_loses(&strings, TK_KIND_INTERVAL, "infinity"));
+}
+
+/* A value counts as nulled exactly if its JSON has a null. */
+static void
+check_nulled(const TkType *type, const char *text, int style)
+{
+	TkBuffer	json = {0};
+
+	tk_json_value(&json, type, text_of(text), style);
+	tk_buffer_char(&json, '\0');
+	CHECK_STR(tk_value_is_nulled(type, text_of(text), style) ? text : "-", strstr(json.data, "null") ? text : "-");
+	tk_buffer_free(&json);
+}
+
+static void
+nulled_values_are_noticed(void)
+{
+	static const TkValueModes *const modes[] = {&usual, &doubles, &strings, &connect, &micros, &nanos};
+	static const struct
+	{
+		TkKind		kind;
+		const char *text;
+	}			cases[] = {
+		{TK_KIND_INTERVAL, "infinity"}, {TK_KIND_INTERVAL, "-infinity"}, {TK_KIND_INTERVAL, "P1D"},
+		{TK_KIND_DATE, "infinity"}, {TK_KIND_TIMESTAMP, "-infinity"}, {TK_KIND_TIMESTAMPTZ, "infinity"},
+		{TK_KIND_TIMESTAMP, "294276-01-01 00:00:00"}, {TK_KIND_TIME, "24:00:00"}, {TK_KIND_NUMERIC, "NaN"},
+		{TK_KIND_FLOAT, "-Infinity"}, {TK_KIND_BIT, "1"}, {TK_KIND_TEXT, "infinity"}
+	};
+	TkType		interval = make_type(&usual, TK_KIND_INTERVAL, -1);
+
+	CHECK(tk_value_is_nulled(&interval, text_of("infinity"), TK_STYLE_DEBEZIUM));
+	for (size_t m = 0; m < sizeof(modes) / sizeof(modes[0]); m++)
+	{
+		for (size_t i = 0; i < sizeof(cases) / sizeof(cases[0]); i++)
+		{
+			TkType		type = make_type(modes[m], cases[i].kind, -1);
+			TkType		array = {.kind = TK_KIND_ARRAY,.typmod = -1,.element = &type,.delimiter = ','};
+			char		text[64];
+
+			snprintf(text, sizeof(text), "{\"%s\"}", cases[i].text);
+			check_nulled(&type, cases[i].text, TK_STYLE_DEBEZIUM);
+			check_nulled(&array, text, TK_STYLE_DEBEZIUM);
+		}
+	}
 }
 
 /* "json" is the text of the default here; NULL: there is none. */
@@ -252,6 +299,7 @@ main(int argc, char **argv)
 	values_have_their_forms();
 	shortest_digits_read_back();
 	rounded_keys_are_noticed();
+	nulled_values_are_noticed();
 	defaults_are_values_of_their_types();
 	any_default_fits_its_schema();
 	all_formats_have_the_forms();
