@@ -121,7 +121,8 @@ SELECT kafka.set_table('bank', 'sums',
 CALL kafka.resume('bank');
 SQL
 all_sent($node, 'bank');
-like(value(new_records('bank.dead_letter', 1))->{reason}, qr/has no column "payload", .* a mask omits it/,
+@letters = map { value($_) } consume_until('bank.dead_letter', 6);
+is(scalar(@letters) . ' ' . grep({ $_->{reason} =~ /has no column "payload", .* a mask omits it/ } @letters), '6 1',
 	'a row is no event if a mask of its time omits the payload');
 
 #
