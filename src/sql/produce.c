@@ -790,6 +790,6 @@ tk_produce(PG_FUNCTION_ARGS)
 					   argument_type(fcinfo, 1) == BYTEAOID);
 	else
 		write_message(chosen.entry, chosen.catalog, &message, &headers);
-	tk_note_production(&chosen);
+	tk_note_production(chosen.catalog, chosen.pipeline_id, NameStr(chosen.name));
 	PG_RETURN_VOID();
 }

@@ -7,13 +7,20 @@
 #include "access/xact.h"
 #include "miscadmin.h"
 #include "storage/lock.h"
+#include "utils/builtins.h"
+#include "utils/memutils.h"
 
+#include "server/permit.h"
+#include "server/registry.h"
 #include "sql/producers.h"
 
 /* The first record of this transaction for a pipeline.  No later one can outlast it. */
 typedef struct Production
 {
-	TkChosen	pipeline;
+	Oid			catalog;
+	int32		pipeline_id;
+	NameData	name;
+	bool		kept;			/* in development the record is a row, which needs no pipeline */
 	SubTransactionId subtransaction;
 } Production;
 
@@ -35,7 +42,7 @@ has_production(Oid catalog, int32 pipeline_id)
 	{
 		const Production *p = (const Production *) lfirst(lc);
 
-		if (p->pipeline.catalog == catalog && p->pipeline.pipeline_id == pipeline_id)
+		if (p->catalog == catalog && p->pipeline_id == pipeline_id)
 			return true;
 	}
 	return false;
@@ -43,28 +50,28 @@ has_production(Oid catalog, int32 pipeline_id)
 
 /* A drop marks the registry's entry before it releases its lock. */
 static void
-check_not_dropped(const TkChosen *pipeline, bool preparing)
+check_not_dropped(const Production *p, bool preparing)
 {
 	const TkPipelineEntry *entry;
 	bool		dropped;
 	LOCKTAG		tag;
 
-	if (pipeline->entry == NULL)
-		return;					/* in development the record is a row */
+	if (p->kept)
+		return;
 	if (preparing)
 	{
-		set_lock_tag(&tag, pipeline->catalog, pipeline->pipeline_id);
+		set_lock_tag(&tag, p->catalog, p->pipeline_id);
 		(void) LockAcquire(&tag, ShareLock, false, false);
 	}
 	LWLockAcquire(tk_shared->lock, LW_SHARED);
-	entry = tk_registry_find(MyDatabaseId, pipeline->catalog, pipeline->pipeline_id);
+	entry = tk_registry_find(MyDatabaseId, p->catalog, p->pipeline_id);
 	dropped = entry == NULL || entry->gone;
 	LWLockRelease(tk_shared->lock);
 	if (dropped)
 		ereport(ERROR,
 				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
 				 errmsg("pipeline \"%s\" was dropped after this transaction had called produce()",
-						NameStr(pipeline->name)),
+						NameStr(p->name)),
 				 errdetail("Its records would be lost."),
 				 errhint("Repeat the transaction.")));
 }
@@ -77,7 +84,7 @@ end_transaction(XactEvent event, void *arg)
 	if (event == XACT_EVENT_PRE_COMMIT || event == XACT_EVENT_PRE_PREPARE)
 	{
 		foreach(lc, productions)
-			check_not_dropped(&((const Production *) lfirst(lc))->pipeline, event == XACT_EVENT_PRE_PREPARE);
+			check_not_dropped((const Production *) lfirst(lc), event == XACT_EVENT_PRE_PREPARE);
 	}
 	else
 		productions = NIL;
@@ -96,13 +103,13 @@ end_subtransaction(SubXactEvent event, SubTransactionId ended, SubTransactionId 
 }
 
 void
-tk_note_production(const TkChosen *chosen)
+tk_note_production(Oid catalog, int32 pipeline_id, const char *name)
 {
 	static bool registered = false;
 	MemoryContext caller;
 	Production *p;
 
-	if (has_production(chosen->catalog, chosen->pipeline_id))
+	if (has_production(catalog, pipeline_id))
 		return;
 	if (!registered)
 	{
@@ -112,7 +119,10 @@ tk_note_production(const TkChosen *chosen)
 	}
 	caller = MemoryContextSwitchTo(TopTransactionContext);
 	p = palloc(sizeof(Production));
-	p->pipeline = *chosen;
+	p->catalog = catalog;
+	p->pipeline_id = pipeline_id;
+	namestrcpy(&p->name, name);
+	p->kept = tk_is_developing();
 	p->subtransaction = GetCurrentSubTransactionId();
 	productions = lappend(productions, p);
 	MemoryContextSwitchTo(caller);

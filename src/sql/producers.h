@@ -12,10 +12,9 @@
 #include "postgres.h"
 
 #include "server/catalog.h"
-#include "sql/produce.h"
 
 /* Notes that the current subtransaction has produced a record. */
-extern void tk_note_production(const TkChosen *chosen);
+extern void tk_note_production(Oid catalog, int32 pipeline_id, const char *name);
 
 /* Raises an error if this transaction has a record for the pipeline, which it is about to drop. */
 extern void tk_check_no_production(const TkDefinition *d);
