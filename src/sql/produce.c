@@ -739,12 +739,13 @@ tk_produce(PG_FUNCTION_ARGS)
 	TkProduced	message = {0};
 	TkChosen	chosen = {0};
 	const char *pipeline = PG_ARGISNULL(5) ? tk_chosen_default() : NameStr(*PG_GETARG_NAME(5));
+	bool		developing = tk_is_developing();
 	const char *problem;
 	char	   *topic;
 
 	PreventCommandDuringRecovery("produce()");
 	PreventCommandIfReadOnly("produce()");
-	if (tk_is_developing())
+	if (developing)
 		tk_check_may_keep();
 	else
 		tk_require_preloaded();
@@ -761,7 +762,7 @@ tk_produce(PG_FUNCTION_ARGS)
 	tk_check_not_progress_topic(topic, "produce()");
 
 	/* A dump of the schema alone has the triggers that call this function, but no pipeline. */
-	if (!tk_is_developing() || has_definitions())
+	if (!developing || has_definitions())
 	{
 		chosen = choose_sender(pipeline);
 		pipeline = NameStr(chosen.name);
@@ -785,7 +786,7 @@ tk_produce(PG_FUNCTION_ARGS)
 	if (!PG_ARGISNULL(3))
 		message.nheaders = add_headers(&headers, PG_GETARG_TEXT_PP(3));
 
-	if (tk_is_developing())
+	if (developing)
 		tk_keep_record(pipeline, &message, PG_ARGISNULL(3) ? NULL : PG_GETARG_TEXT_PP(3),
 					   argument_type(fcinfo, 1) == BYTEAOID);
 	else
