@@ -6,6 +6,7 @@
 
 #include "catalog/pg_type.h"
 #include "executor/spi.h"
+#include "storage/lmgr.h"
 #include "miscadmin.h"
 
 #include "server/catalog.h"
@@ -92,6 +93,10 @@ tk_sweep_dropped_pipelines(void)
 
 	tk_transaction_begin();
 	catalog = tk_catalog_oid();
+
+	/* DROP EXTENSION locks kafka.pipeline first.  With the order of the query it could deadlock. */
+	if (OidIsValid(catalog))
+		LockRelationOid(catalog, AccessShareLock);
 	n = OidIsValid(catalog) ? tk_execute(&find, NULL, NULL, false) : 0;
 	rows = SPI_tuptable;
 	for (uint64 row = 0; row < n; row++)
