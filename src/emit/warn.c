@@ -178,12 +178,19 @@ store_warning(TkWarning *warning, Oid member)
 	foreach(lc, tk_find_sent_tables(d, tk_tables_above(list_make1_oid(member))))
 	{
 		const TkSentTable *table = (const TkSentTable *) lfirst(lc);
+		TkWarning	its = *warning;
 
-		warning->table = table->relid;
-		if ((table->entry->ignored_warnings & TK_WARNING_BIT(warning->kind)) == 0 &&
-			(!table->entry->outbox || warning->kind == TK_WARNING_VALUE_NULLED) &&
-			tk_sends_rows_of(table, member) && tk_store_warning(d, warning))
-			tk_report_warning(d, warning);
+		/* No snapshot is sure to bring an event that was left out, because its row may be gone. */
+		if (table->entry->outbox && its.kind == TK_WARNING_ROWS_MISSING)
+		{
+			its.kind = TK_WARNING_SKIPPED;
+			its.members = NIL;
+		}
+		its.table = table->relid;
+		if ((table->entry->ignored_warnings & TK_WARNING_BIT(its.kind)) == 0 &&
+			(!table->entry->outbox || its.kind == TK_WARNING_VALUE_NULLED || its.kind == TK_WARNING_SKIPPED) &&
+			tk_sends_rows_of(table, member) && tk_store_warning(d, &its))
+			tk_report_warning(d, &its);
 	}
 }
 

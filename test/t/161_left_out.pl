@@ -70,4 +70,7 @@ like($errors, qr/WARNING: .* may lack events of outbox public.outbox.*\nHINT:  I
 query($node, q(CALL kafka.repair('left_out', delete_stale => true)));
 shows('outbox skipped', '... which a repair does not settle, unlike those of the other tables');
 
+query($node, q(INSERT INTO outbox (id, payload) VALUES (2, repeat('x', 200000))));
+shows('outbox skipped', 'a single event that is left out has the same warning');
+
 done_testing();
