@@ -44,8 +44,9 @@ foreach my $state (qw(stopped starting retrying failed slot_lost upgraded diverg
 #
 # PostgreSQL 19 decodes the pipeline's own transactions too, so none of them may commit between the two inserts.
 query($node, 'CREATE TABLE st_whole (id int PRIMARY KEY)');
-set_failpoint($node, 'before-prepare-commit:wait');
 create_pipeline($node, 'st_whole', tables => ['st_whole'], options => { max_concurrent_checkpoints => 1 });
+await_snapshots($node, 'st_whole');    # their checkpoint must not be the one that waits
+set_failpoint($node, 'before-prepare-commit:wait');
 query($node, 'INSERT INTO st_whole VALUES (1)');
 wait_until { logged($node, qr/fail-point "before-prepare-commit" waits/) } 'the first checkpoint';
 query($node, 'INSERT INTO st_whole VALUES (2), (3)');
