@@ -6,8 +6,8 @@
 
 #include "catalog/pg_type.h"
 #include "executor/spi.h"
-#include "storage/lmgr.h"
 #include "miscadmin.h"
+#include "storage/lmgr.h"
 
 #include "server/catalog.h"
 #include "server/members.h"

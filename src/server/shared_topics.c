@@ -105,19 +105,16 @@ void
 tk_note_own_topic(TkPipelineEntry *entry, const TkKafkaConf *conf, const char *topic)
 {
 	static bool warned = false;
-	uint64		hash = hash_topic(conf, topic);
+	TkNotedTopic noted = {hash_topic(conf, topic), InvalidOid};
 	TopicWriter other;
 
 	LWLockAcquire(tk_shared->lock, LW_EXCLUSIVE);
 	if (entry->ntopics < TK_NOTED_TOPICS)
-		entry->topics[entry->ntopics++] = (TkNotedTopic)
-	{
-		hash, InvalidOid
-	};
+		entry->topics[entry->ntopics++] = noted;
 	LWLockRelease(tk_shared->lock);
-	if (!find_other_writer(&hash, &other))
+	if (!find_other_writer(&noted.hash, &other))
 		return;
-	mark_writers(hash, other.database);
+	mark_writers(noted.hash, other.database);
 	if (warned)
 		return;
 	warned = true;

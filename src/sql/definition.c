@@ -375,7 +375,8 @@ insert_definition(const char *name, Oid owner, const char *server_name, Oid serv
 		ereport(ERROR,
 				(errcode(ERRCODE_DUPLICATE_OBJECT),
 				 errmsg("pipeline \"%s\" already exists", name),
-				 is_being_dropped(name) ? errhint("It is being dropped. CALL kafka.drop_pipeline('%s') ends that.", name) :
+				 is_being_dropped(name) ?
+				 errhint("It is being dropped. CALL kafka.drop_pipeline('%s') ends that.", name) :
 				 errhint("A pipeline outlasts its tables. Change it, or remove it by kafka.drop_pipeline().")));
 	d = tk_definition_by_name(name);
 	if (publication == NULL)

@@ -543,7 +543,8 @@ report_missing_slot(const TkChosen *chosen)
 		hint = "The view kafka.pipelines has the reason and the remedy.";
 	ereport(ERROR,
 			(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
-			 restored ? errmsg("pipeline \"%s\" does not capture, because it was restored or cloned into this database", name) :
+			 restored ?
+			 errmsg("pipeline \"%s\" does not capture, because it was restored or cloned into this database", name) :
 			 errmsg("pipeline \"%s\" does not capture in the state \"%s\"", name, tk_state_name(state)),
 			 errdetail("It has no usable replication slot; the record would be lost."),
 			 errhint("%s", hint)));

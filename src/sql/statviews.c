@@ -183,7 +183,8 @@ put_live(Row *row, const TkPipelineEntry *entry, const TkStats *stats)
 	double		transactions;
 	double		records;
 	double		bytes;
-	const char *blocker = e->state == TK_STATE_STARTING && !e->slot_ready && e->pid != 0 ? describe_blocker(e->pid) : NULL;
+	bool		creating = e->state == TK_STATE_STARTING && !e->slot_ready && e->pid != 0;
+	const char *blocker = creating ? describe_blocker(e->pid) : NULL;
 
 	if (blocker != NULL)
 	{

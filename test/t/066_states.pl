@@ -45,7 +45,9 @@ foreach my $state (qw(stopped starting retrying failed slot_lost upgraded diverg
 # PostgreSQL 19 decodes the pipeline's own transactions too, so none of them may commit between the two inserts.
 query($node, 'CREATE TABLE st_whole (id int PRIMARY KEY)');
 create_pipeline($node, 'st_whole', tables => ['st_whole'], options => { max_concurrent_checkpoints => 1 });
-await_snapshots($node, 'st_whole');    # their checkpoint must not be the one that waits
+await_snapshots($node, 'st_whole');
+query($node, 'INSERT INTO st_whole VALUES (0)');    # the worker stores the name of a topic before its first checkpoint
+all_sent($node, 'st_whole');
 set_failpoint($node, 'before-prepare-commit:wait');
 query($node, 'INSERT INTO st_whole VALUES (1)');
 wait_until { logged($node, qr/fail-point "before-prepare-commit" waits/) } 'the first checkpoint';
@@ -56,11 +58,11 @@ set_failpoint($node, '');
 query($node, 'INSERT INTO st_whole VALUES (4)');
 my (undef, undef, $notice) = $node->psql('postgres', q(CALL kafka.skip('st_whole')));
 like($notice, qr/NOTICE:  pipeline "st_whole" leaves out transaction \d+, which committed at [0-9A-F\/]+, as a whole/, 'skip() says that it leaves out a transaction');
-is_past('st_whole', [ 1, 4 ]);
+is_past('st_whole', [ 0, 1, 4 ]);
 terminate_worker($node, 'st_whole');
 wait_for_state($node, 'st_whole', 'running');
 query($node, 'INSERT INTO st_whole VALUES (5)');
-is_past('st_whole', [ 1, 4, 5 ]);
+is_past('st_whole', [ 0, 1, 4, 5 ]);
 
 # An error that occurs only once isn't caused by the data. Only the next start examines each change.
 my $log = -s $node->logfile;
@@ -69,7 +71,7 @@ query($node, 'INSERT INTO st_whole VALUES (6)');
 wait_until { logged($node, qr/fail-point "transaction-decoded" does not like the data/, $log) } 'the error';
 set_failpoint($node, '');
 wait_for_state($node, 'st_whole', 'running');
-is_past('st_whole', [ 1, 4, 5, 6 ]);
+is_past('st_whole', [ 0, 1, 4, 5, 6 ]);
 
 #
 # accept_position() is the last resort for a pipeline that is failed or retrying.
