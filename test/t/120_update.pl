@@ -158,6 +158,9 @@ foreach my $database (@databases)
 	create_server($node, database => $database);
 	create_pipeline($node, $database, tables => ['t'], database => $database);
 }
+
+# From PostgreSQL 16 on, a standby loses its slots if catalog rows are pruned while it is down. This slot prevents that.
+query($node, q(SELECT pg_create_logical_replication_slot('catalogs', 'pgoutput')));
 my $standby = new_standby($node, 'standby', 'update');
 foreach my $database (@databases)
 {

@@ -9,7 +9,7 @@ use File::Basename qw(dirname);
 use Test::More;
 use TransactionalKafka;
 
-my $node = new_node('main', 'autovacuum = off');
+my $node = new_node('main', "autovacuum = off\ndefault_toast_compression = pglz");    # lz4 leaves more in the row
 my $filters = $node->pg_version >= 15;
 my %base = (snapshot => 'none', topic_partitions => 1);
 my %fetch = (%base, toast => 'fetch');

@@ -74,7 +74,8 @@ wait_until { !query($node, q{SELECT count(*) FROM pg_stat_activity WHERE applica
 all_sent($node, 'moved');
 
 my %expected = map { ($_ => ['r']) } 1 .. 50;
-my $seen = query($node, q{SELECT data FROM pg_logical_slot_get_changes('witness', NULL, NULL) WHERE data ~ 'orders'});
+my $seen = query($node,
+	q{SELECT data FROM pg_logical_slot_get_changes('witness', NULL, NULL) WHERE data ~ '^table public.orders:'});
 foreach (split /\n/, $seen)
 {
 	my ($id, $new_id) = /id\[integer\]:(-?\d+)/g;
