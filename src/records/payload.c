@@ -251,7 +251,7 @@ split_connect_json(TkJson text, bool bare, TkJson *schema, TkJson *payload)
 	TkJsonScanner s = {.at = text.at,.end = text.end};
 	TkJson		member;
 
-	schema->at = payload->at = NULL;
+	schema->at = schema->end = payload->at = payload->end = NULL;
 	if (!tk_scan_char(&s, '{'))
 		return false;
 	for (int i = 0; i < 2; i++)

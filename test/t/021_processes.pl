@@ -45,7 +45,7 @@ foreach my $database ('postgres', 'other')
 create_pipeline($node, 'proc_shop', tables => ['t'], options => { envelope => 'plain' });
 create_pipeline($node, 'proc_other', tables => ['t'], options => { envelope => 'plain' }, database => 'other');
 is(query($node, q(SELECT string_agg(backend_type || ' in ' || coalesce(datname, 'no database'), ', ' ORDER BY backend_type)
-	FROM pg_stat_activity WHERE backend_type LIKE 'transactional_kafka%')),
+	FROM pg_stat_activity WHERE backend_type LIKE 'transactional_kafka%' AND backend_type NOT LIKE '% scout')),
 	'transactional_kafka launcher in no database, transactional_kafka pipeline proc_other in other, '
 	  . 'transactional_kafka pipeline proc_shop in postgres',
 	'processes have names');
