@@ -41,14 +41,15 @@ static bool
 is_plain_cast(const char *column, const ColumnDef * definition)
 {
 	const Node *value = definition->raw_default;
+	Node	   *last;
 
 	if (value != NULL && IsA(value, TypeCast) && definition->typeName->typmods == NIL &&
 		equal(((const TypeCast *) value)->typeName, definition->typeName))
 		value = ((const TypeCast *) value)->arg;
 	if (value == NULL || !IsA(value, ColumnRef))
 		return value == NULL;
-	value = llast(((const ColumnRef *) value)->fields);
-	return IsA(value, String) && strcmp(strVal(value), column) == 0;
+	last = llast(((const ColumnRef *) value)->fields);
+	return IsA(last, String) && strcmp(strVal(last), column) == 0;
 }
 
 List *

@@ -73,7 +73,7 @@ my @types = (
 	[ 'place',          '(1,"a b",{c})', '(,,)' ],
 
 	# PostgreSQL 19 prints these with leading zeros, and records have the server's text.
-	[ $node->pg_version < 19 ? 'pg_lsn' : 'text', '1/2', '0/0' ]);
+	[ $node->pg_version->major < 19 ? 'pg_lsn' : 'text', '1/2', '0/0' ]);
 my $columns = join ', ', map { "c$_ $types[$_][0]" } 0 .. $#types;
 my ($usual, $extreme) = map { my $i = $_; join ', ', map { "E'$_->[$i]'" } @types } 1, 2;
 

@@ -400,6 +400,7 @@ open_segment(pid_t broker_pid, const char *topic)
 	char		path[300];
 	DIR		   *dir;
 	struct dirent *entry;
+	int			folder;
 	int			fd = -1;
 
 	snprintf(suffix, sizeof(suffix), "/%s-0/%020d.log", topic, 0);
@@ -407,11 +408,11 @@ open_segment(pid_t broker_pid, const char *topic)
 	dir = opendir(path);
 	if (dir == NULL)
 		return -1;
-	while (fd < 0 && (entry = readdir(dir)) != NULL)
+	while (fd < 0 && (entry = readdir(dir)) != NULL && (folder = dirfd(dir)) >= 0)
 	{
 		char		target[1024] = "";
 
-		if (readlinkat(dirfd(dir), entry->d_name, target, sizeof(target) - 1) > 0 && strstr(target, suffix) != NULL)
+		if (readlinkat(folder, entry->d_name, target, sizeof(target) - 1) > 0 && strstr(target, suffix) != NULL)
 			fd = open(target, O_RDWR);
 	}
 	closedir(dir);
