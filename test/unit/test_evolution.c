@@ -278,7 +278,9 @@ a_schema_that_follows_itself_stays_the_same(void)
 int
 main(void)
 {
-	random_state = getenv("TK_SEED") != NULL ? strtoull(getenv("TK_SEED"), NULL, 10) : (uint64_t) time(NULL);
+	const char *seed = getenv("TK_SEED");
+
+	random_state = seed != NULL ? strtoull(seed, NULL, 10) : (uint64_t) time(NULL);
 	printf("seed %llu\n", (unsigned long long) random_state);
 	new_fields_have_the_names_of_version_1_1();
 	a_field_that_was_given_out_goes_to_no_other_column();
