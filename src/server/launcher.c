@@ -548,11 +548,14 @@ tend_pipeline(int index, int64 now, BackgroundWorkerHandle **handle)
 	if (start_process(name, name, "tk_pipeline_main", Int32GetDatum(index), extra, handle))
 		return BACKOFF_FIRST_MS;
 
+	/* A scout frees its slot in a moment, so that is no failure yet. */
 	LWLockAcquire(tk_shared->lock, LW_EXCLUSIVE);
 	entry->launched_us = 0;
-	entry->no_worker = true;
-	entry->failures++;
+	entry->no_worker = scout == NULL;
+	entry->failures += entry->no_worker;
 	LWLockRelease(tk_shared->lock);
+	if (scout != NULL)
+		return BACKOFF_FIRST_MS;
 	tk_set_state(entry, TK_STATE_RETRYING, "no free background worker slot",
 				 "Raise max_worker_processes and restart the server.");
 	return BACKOFF_FIRST_MS;
