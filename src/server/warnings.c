@@ -197,7 +197,8 @@ tk_warn(const TkDefinition *d, const TkWarning *warning)
 {
 	const TkTableEntry *entry = tk_load_table_entry(d, warning->table);
 
-	Assert(tk_warning_remedy(warning->kind) != TK_REMEDY_DEFINITION);
+	/* A review stores the lasting conditions, but sees no table that has left the pipeline. */
+	Assert(tk_warning_remedy(warning->kind) != TK_REMEDY_DEFINITION || warning->kind == TK_WARNING_NOT_SENT);
 	if (entry != NULL && (entry->ignored_warnings & TK_WARNING_BIT(warning->kind)) != 0)
 		return;
 	tk_report_warning(d, warning);

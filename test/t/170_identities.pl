@@ -141,11 +141,13 @@ sub decode_record
 	return [ $key, @{$value}{qw(op before after)} ];
 }
 
-create_root("r_$_", $_, @logging) foreach @kinds;
+# pgoutput trips an assertion of PostgreSQL when it sends an UPDATE as that of a root with REPLICA IDENTITY NOTHING.
+my @roots = query($node, 'SHOW debug_assertions') eq 'on' ? grep { !/^nothing/ } @kinds : @kinds;
+create_root("r_$_", $_, @logging) foreach @roots;
 my @pipelines;
 foreach my $format (qw(json avro))
 {
-	my %o = (tables => [ map { "r_$_" } @kinds ],
+	my %o = (tables => [ map { "r_$_" } @roots ],
 		options => { format => $format, snapshot => 'none', topic_partitions => 1 });
 
 	create_pipeline($node, "identities_$format", %o);
@@ -161,15 +163,15 @@ sub warned
 			qq(SELECT substr("table"::text, 3) FROM kafka.warnings
 				WHERE pipeline = 'identities_json' AND kind = '$kind')) ];
 }
-my @lacking = sort grep { my $root = $_; grep { lacks_key($root, $_) } @logging } @kinds;
-my @keyless = sort grep { !root_key($_) } @kinds;
+my @lacking = sort grep { my $root = $_; grep { lacks_key($root, $_) } @logging } @roots;
+my @keyless = sort grep { !root_key($_) } @roots;
 
 is_deeply(warned('key_not_logged'), \@lacking, 'partitions that lack the key in the WAL are known in advance');
 is_deeply(warned('no_key'),         \@keyless, '... and those without a key');
 is_deeply(warned('key_not_unique'), \@keyless, '... and those whose key is unique only among their own rows');
 is_deeply(warned('key_missing'),    [],        'no key is missing yet');
 
-foreach my $root (@kinds)
+foreach my $root (@roots)
 {
 	query($node, join '', map { <<"SQL" } 0 .. $#logging);
 INSERT INTO r_$root VALUES (1, $_, 1, 1, 'a');
@@ -182,7 +184,7 @@ SQL
 foreach my $pipeline (@pipelines)
 {
 	all_sent($node, $pipeline);
-	foreach my $root (@kinds)
+	foreach my $root (@roots)
 	{
 		is_deeply([ map { decode_record($_) } read_bytes("$pipeline.public.r_$root") ],
 			[ map { expected_records($root, $_) } 0 .. $#logging ],
