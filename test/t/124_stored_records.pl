@@ -72,8 +72,8 @@ my @types = (
 	[ 'numeric(6,2)[]', '{1.27}', '{NULL}' ],
 	[ 'place',          '(1,"a b",{c})', '(,,)' ],
 
-	# PostgreSQL 19 prints these with leading zeros, and records have the server's text.
-	[ $node->pg_version->major < 19 ? 'pg_lsn' : 'text', '1/2', '0/0' ]);
+	# PostgreSQL 19 prints shorter ones with leading zeros, and records have the server's text.
+	[ 'pg_lsn',         '1/20000003', 'FFFFFFFF/FFFFFFFF' ]);
 my $columns = join ', ', map { "c$_ $types[$_][0]" } 0 .. $#types;
 my ($usual, $extreme) = map { my $i = $_; join ', ', map { "E'$_->[$i]'" } @types } 1, 2;
 
