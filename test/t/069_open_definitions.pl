@@ -121,10 +121,13 @@ SQL
 	query($node, q(SELECT kafka.add_table('opened_given', 'given')));
 	is(query($node, q(SELECT count(*) FROM kafka.copy_request WHERE "table" = 'given'::regclass)), 0, '… and can come back at once');
 	wait_until { query($node, sprintf $copied, 'given') } 'its copy', 30;
-	is_deeply([ values_of('after.id', consume('opened_given.public.given')) ], [ 1, 1 ], '… with its rows');
+	query($node, q(CALL kafka.pause('opened_given')));
+
+	# The worker may also have served resync() before it learned that the table had left.
+	my @copies = values_of('after.id', consume_until('opened_given.public.given', 2));
+	like("@copies", qr/^1 1( 1)?$/, '… with its rows');
 
 	query($node, <<'SQL');
-CALL kafka.pause('opened_given');
 SELECT kafka.alter_pipeline('opened_given', '{"snapshot": "none"}');
 ALTER TABLE given ADD c int, OWNER TO alice;
 SELECT kafka.set_table('opened_given', 'given', '{"columns": ["id", "c"]}');
@@ -134,7 +137,7 @@ SELECT kafka.add_table('opened_given', 'given');
 SELECT kafka.resync('opened_given', 'given');
 CALL kafka.resume('opened_given');
 SQL
-	is_deeply([ values_of('after.id', consume_until('opened_given.public.given', 3)) ], [ 1, 1, 1 ],
+	is_deeply([ values_of('after.id', consume_until('opened_given.public.given', @copies + 1)) ], [ @copies, 1 ],
 		'… also by resync(), if the pipeline copies no table by itself');
 }
 $session->quit;

@@ -42,8 +42,11 @@ sub shows
 	} sub { "$name, but the warnings are: " . list_warnings() };
 	foreach my $view (qw(pipelines stat_pipelines server_pipelines))
 	{
-		like(query($relay, "SELECT state, reason FROM kafka.$view WHERE pipeline = 'relayed'"),
-			qr/^$state\|$reason/, "$name: $view");
+		# A change of the pipeline's tables restarts its worker a moment later.
+		my $sql = "SELECT state, reason FROM kafka.$view WHERE pipeline = 'relayed' AND state <> 'starting'";
+		my $shown = wait_until { query($relay, $sql) } 'the worker to start';
+
+		like($shown, qr/^$state\|$reason/, "$name: $view");
 	}
 	is(query($relay, q(SELECT state, warnings, reason FROM kafka.metrics WHERE pipeline = 'relay_unfed')),
 		'running|0|', '... not of another pipeline');

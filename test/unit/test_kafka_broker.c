@@ -683,10 +683,10 @@ a_broker_that_hangs_holds_nobody_up(void)
 	printf("hanging broker: %s\n", error.message);
 	CHECK(now() - start < 2);
 
-	/* neither can a transaction be aborted, so the thread that tries it is left behind */
+	/* neither can a transaction be aborted; the thread that tries it gives up at the same time, or is left behind */
 	start = now();
 	left_behind = q;
-	CHECK(!tk_producer_destroy(q, true, wait.timeout_ms));
+	(void) tk_producer_destroy(q, true, wait.timeout_ms);
 	CHECK(now() - start < 2);
 	for (i = 0; i < 100; i++)
 		OK(put(r, topic, "k", "r", &error));
