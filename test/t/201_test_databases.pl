@@ -220,6 +220,8 @@ subtest 'pipelines without a worker' => sub {
 	fails_with($node, q(CALL kafka.resume('tdb_broken')), qr/slot_lost/, 'a slot is lost', 'broken');
 	fails_with($node, 'INSERT INTO t VALUES (1)', qr/in the state "slot_lost".*HINT:  kafka.accept_position/s,
 		'produce() names the remedy', 'broken');
+	wait_until { query($node, 'SELECT pid IS NULL FROM kafka.stat_pipelines', database => 'broken') eq 't' }
+	'the end of its worker';
 
 	my $launcher = query($node, q(SELECT pid FROM pg_stat_activity WHERE backend_type = 'transactional_kafka launcher'));
 	freeze($launcher);
