@@ -207,7 +207,7 @@ ok($done, 'pg_upgrade of a server that was stopped while clients wrote');
 #
 $new->start;
 if ($keeps_slots) { query($new, $change) }
-else              { fails_with($new, $change, qr/pipeline "sold" does not capture/, 'before version 17 produce() fails until resume()') }
+else              { fails_with($new, $change, qr/pipeline "sold" does not capture in the state "upgraded"/, 'before version 17 produce() fails until resume()') }
 query($new, 'INSERT INTO rested VALUES (3)');
 is_deeply(\@sold, [ split /\n/, query($new, 'SELECT id FROM sold ORDER BY id') ], 'Kafka had all ' . @sold . ' rows before the upgrade');
 wait_for_state($new, 'chosen', 'upgraded');
