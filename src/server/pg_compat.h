@@ -494,6 +494,9 @@ tk_is_publication_of_schema(Oid classId)
 /* True if tables can be hidden from logical decoding without harm.  See tk_hide_own_tables(). */
 #define TK_CAN_HIDE_TABLES (PG_VERSION_NUM < 190000)
 
+/* True if the text of a pg_lsn has leading zeros. */
+#define TK_PADS_LSNS (PG_VERSION_NUM >= 190000)
+
 /* Returns the publications that name a table, as a List of OIDs. */
 static inline List *
 tk_table_publications(Oid relid)

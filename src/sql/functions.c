@@ -45,6 +45,7 @@
 #include "sql/development.h"
 #include "sql/eventless.h"
 #include "sql/functions.h"
+#include "sql/lsn_keys.h"
 #include "sql/producers.h"
 #include "sql/publications.h"
 #include "sql/restored.h"
@@ -611,6 +612,8 @@ tk_resume(PG_FUNCTION_ARGS)
 	generation = tk_update_definition(d->pipeline_id, "enabled = true, resumes = resumes + 1", false);
 	d = tk_definition_by_id(d->pipeline_id);
 	tk_state_load(d, &state);
+	if (TK_PADS_LSNS && state.upgraded_from != 0)
+		tk_warn_of_lsn_keys(d);
 	tk_end_privileged(&saved);
 	if (!state.exists)
 		d = tk_adopt_definition(d);

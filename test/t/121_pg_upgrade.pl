@@ -6,6 +6,7 @@ use warnings;
 use File::Basename qw(dirname);
 use Test::More;
 use TransactionalKafka;
+use Verify qw(repair verify);
 
 use PostgreSQL::Test::RecursiveCopy;
 use PostgreSQL::Test::Utils;
@@ -93,6 +94,20 @@ query($old, $change);
 my @seen = $old->pg_version >= 15 ? (1) : (0, 1);
 my $options = q("mask": {"name": {"replace": "***"}}) . (@seen == 1 ? q(, "where": "id > 0") : '');
 query($old, "CREATE TABLE customers (id int PRIMARY KEY, name text); SELECT kafka.add_table('sold', 'customers', '{$options}')");
+
+# keys that PostgreSQL 19 prints with leading zeros, and tables whose keys stay
+my @respelled = $new->pg_version->major >= 19 ? qw(spans spots) : ();
+query($old, <<'SQL');
+CREATE TYPE span AS (ends pg_lsn[]);
+CREATE TABLE spans (id span PRIMARY KEY);
+CREATE TABLE spots (id pg_lsn PRIMARY KEY);
+CREATE TABLE no_spots (id pg_lsn PRIMARY KEY);
+CREATE TABLE spot_values (id int PRIMARY KEY, spot pg_lsn);
+INSERT INTO spans VALUES (ROW('{1/2}'));
+INSERT INTO spots VALUES ('1/2');
+INSERT INTO spot_values VALUES (1, '1/2');
+SELECT kafka.add_table('sold', t) FROM unnest('{spans,spots,no_spots,spot_values}'::regclass[]) t;
+SQL
 await_snapshots($old, $_) foreach qw(sold rested);
 
 # a publication of the user's, a partition, and existing rows, whose copy is finished
@@ -217,7 +232,10 @@ foreach my $pipeline (@pipelines, 'half_copied')
 {
 	is_stopped($new, $pipeline, 'upgraded', 'pg_upgrade has made this server');
 	my $told = resume($new, $pipeline);
+	my @warned;
 
+	push @warned, $1 while $told =~ s/^.*WARNING:  .*the keys of table public\.(\w+) .*leading zeros\n(?:(?:DETAIL|HINT): .*\n?)+//m;
+	is_deeply([ sort @warned ], $pipeline eq 'sold' ? \@respelled : [], "$pipeline: resume() warns of the keys that may change");
 	if ($keeps_slots) { is($told, '', "$pipeline: resume() has nothing to tell") }
 	elsif ($pipeline eq 'rested')
 	{
@@ -249,6 +267,12 @@ my @copied = values_of('id', consume('half_copied.public.half_copied'));
 my %copied = map { $_ => 1 } @copied;
 is(scalar keys %copied, 1500, 'all rows are copied');
 is(scalar @copied, 1500, '… each once') if $keeps_slots;
+
+my $changed_keys = q(SELECT "table"::text FROM kafka.warnings WHERE kind = 'key_changed' ORDER BY 1);
+is(query($new, $changed_keys), join("\n", @respelled), 'the view has the keys that may change');
+repair($new, 'sold', $_, delete_stale => 1) foreach @respelled;
+is(query($new, $changed_keys), '', '… until they are repaired');
+is(verify($new, 'sold', 'spots'), 'equal: 1 matching', 'a table whose key is a pg_lsn equals its topic');
 
 # The gap still needs the operator's consent.
 resume_stops($new, 'slotless', 'slot_lost', 'was dropped');
