@@ -198,6 +198,7 @@ typedef struct TkPipelineEntry
 	pg_atomic_uint32 settled_key;	/* all messages that were signed by an older key are processed */
 	pg_atomic_uint32 table_changes; /* counts the commits that may have changed its tables; see table_changes.h */
 	pg_atomic_uint32 warnings;	/* its rows in kafka.warnings, as the latest scout has counted them */
+	pg_atomic_uint32 owes_rows; /* a snapshot is asked for or under way */
 
 	/* The table whose rows are being copied */
 	pg_atomic_uint32 copied_table;	/* 0: none */

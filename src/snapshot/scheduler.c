@@ -151,6 +151,7 @@ load_tables(void)
 		else if (snapshot->bounds.last_row != 0)
 			awaited = lappend_oid(awaited, snapshot->table);
 	}
+	pg_atomic_write_u32(&tk_pipeline->entry->owes_rows, snapshots != NIL || awaited != NIL);
 	tk_copies_set(tables);
 	foreach(lc, awaited)
 		tk_copies_await(lfirst_oid(lc));

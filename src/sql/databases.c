@@ -29,7 +29,7 @@
 #include "sql/databases.h"
 #include "sql/functions.h"
 
-/* How long running pipelines may send before a drop, and how long a process has to end by itself */
+/* How long pipelines may start and send before a drop, and how long a process has to end by itself */
 #define DRAIN_MS 5000
 #define LEAVE_MS 2000
 #define POLL_MS 10
@@ -158,7 +158,21 @@ dismiss_processes(Oid database)
 	}
 }
 
-/* Lets a running pipeline send up to the position.  Returns what Kafka may lack then, or NULL. */
+/* A worker can't connect once the database is locked, so this comes before. */
+static void
+await_starts(Oid database, int64 give_up)
+{
+	TkPipelineEntry entry;
+
+	for (int i = 0; i < tk_shared->nentries; i++)
+	{
+		while (read_entry(i, database, &entry) && entry.wanted && !entry.gone && tk_ms_until(give_up) > 0 &&
+			   (entry.state == TK_STATE_STARTING || (entry.state == TK_STATE_RUNNING && entry.altered)))
+			nap();
+	}
+}
+
+/* Lets a running pipeline send its snapshots, and up to the position.  Returns what Kafka may lack then, or NULL. */
 static const char *
 drain_pipeline(int index, Oid database, XLogRecPtr end, int64 give_up)
 {
@@ -169,10 +183,13 @@ drain_pipeline(int index, Oid database, XLogRecPtr end, int64 give_up)
 	while (read_entry(index, database, &entry))
 	{
 		XLogRecPtr	sent = Max(pg_atomic_read_u64(&shared->covered_lsn), pg_atomic_read_u64(&shared->visible_lsn));
+		bool		over = entry.state != TK_STATE_RUNNING || tk_ms_until(give_up) == 0;
 
-		if (sent >= end)
-			return pg_atomic_read_u32(&shared->copied_table) != 0 ? "A snapshot was not finished." : NULL;
-		if (entry.state != TK_STATE_RUNNING || tk_ms_until(give_up) == 0)
+		if (sent >= end && pg_atomic_read_u32(&shared->owes_rows) == 0)
+			return NULL;
+		if (over && sent >= end)
+			return "A snapshot was not finished.";
+		if (over)
 			return XLogRecPtrIsInvalid(sent) ? psprintf("Its state was \"%s\".", tk_state_name(entry.state)) :
 				psprintf("Its state was \"%s\", and it had sent what committed before " TK_LSN ".",
 						 tk_state_name(entry.state), LSN_FORMAT_ARGS(sent));
@@ -183,11 +200,10 @@ drain_pipeline(int index, Oid database, XLogRecPtr end, int64 give_up)
 
 /* The database is locked, so no session can connect.  Those that are connected can commit until they are ended. */
 static List *
-drain_pipelines(Oid database)
+drain_pipelines(Oid database, int64 give_up)
 {
 	bool		has_sessions = CountDBConnections(database) > 0;
 	XLogRecPtr	end = tk_wal_end();
-	int64		give_up = tk_deadline_in(DRAIN_MS);
 	List	   *result = NIL;
 
 	XLogFlush(end);				/* for asynchronous commits */
@@ -240,6 +256,7 @@ vacate_for_drop(const DropdbStmt * stmt)
 {
 	Oid			database = get_database_oid(stmt->dbname, true);
 	bool		force = find_option(stmt->options, "force") != NULL;
+	int64		give_up = tk_deadline_in(DRAIN_MS);
 	bool		owned;
 	bool		is_template;
 	List	   *unsent;
@@ -249,8 +266,9 @@ vacate_for_drop(const DropdbStmt * stmt)
 		return NIL;
 	if (!force)
 		check_no_active_pipeline(database, stmt->dbname);
+	await_starts(database, give_up);
 	LockSharedObject(DatabaseRelationId, database, 0, AccessExclusiveLock);
-	unsent = drain_pipelines(database);
+	unsent = drain_pipelines(database, give_up);
 	dismiss_processes(database);
 	return unsent;
 }

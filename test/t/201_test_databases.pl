@@ -210,6 +210,35 @@ subtest 'DROP DATABASE WITH (FORCE)' => sub {
 	is(query($node, $slots), 0, 'the slot is gone');
 };
 
+subtest 'a drop right after a migration has created a pipeline' => sub {
+	my $launcher = query($node, q(SELECT pid FROM pg_stat_activity WHERE backend_type = 'transactional_kafka launcher'));
+	my $sessions = q(SELECT count(*) FROM pg_stat_activity WHERE datname = 'brief' AND backend_type = 'client backend');
+
+	query($node, 'CREATE DATABASE brief');
+	create_server($node, database => 'brief');
+	freeze($launcher);
+	query($node, <<'SQL', database => 'brief');
+BEGIN;
+CREATE TABLE t AS SELECT generate_series(1, 3) AS id;
+ALTER TABLE t ADD PRIMARY KEY (id);
+CALL kafka.create_pipeline('tdb_brief', 'kafka', '{t}');
+COMMIT;
+SQL
+	wait_until { query($node, $sessions) eq '0' } 'the end of all sessions';
+	my $began = time;
+	kill 'CONT', $launcher;
+
+	# A busy machine may need more than the five seconds.
+	if (get_messages('DROP DATABASE brief WITH (FORCE)') =~ /WARNING:  pipeline "tdb_brief" was dropped/)
+	{
+		cmp_ok(time - $began, '>=', 5, 'the pipeline has had five seconds');
+	}
+	else
+	{
+		is_deeply([ values_of('after.id', consume_until('tdb_brief.public.t', 3)) ], [ 1 .. 3 ], 'its snapshot was sent');
+	}
+};
+
 subtest 'pipelines without a worker' => sub {
 	query($node, 'CREATE DATABASE broken');
 	create_server($node, database => 'broken');
