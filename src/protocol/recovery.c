@@ -108,6 +108,12 @@ tk_instance_of_branch(uint64_t other, uint64_t random)
 	return (other & BRANCH) | (random & ~BRANCH);
 }
 
+bool
+tk_is_same_branch(uint64_t instance, uint64_t other)
+{
+	return ((instance ^ other) & BRANCH) == 0;
+}
+
 /*
  * Does the record's instance belong to the same branch as one that this server remembers?  A standby may not have
  * received the newest instance of the old primary, but an earlier one.
@@ -115,7 +121,7 @@ tk_instance_of_branch(uint64_t other, uint64_t random)
 static bool
 knows_branch(const TkProgress *p, const TkRemembered *mine)
 {
-	return ((p->instance ^ mine->instances[0]) & BRANCH) == 0 || ((p->instance ^ mine->instances[1]) & BRANCH) == 0;
+	return tk_is_same_branch(p->instance, mine->instances[0]) || tk_is_same_branch(p->instance, mine->instances[1]);
 }
 
 /*

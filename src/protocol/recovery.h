@@ -129,4 +129,7 @@ extern uint64_t tk_timeline_end(const TkRemembered *mine, uint32_t timeline);
 /* Makes the number of a new instance from a random one: it belongs to the same branch of the timeline as "other". */
 extern uint64_t tk_instance_of_branch(uint64_t other, uint64_t random);
 
+/* False if a promotion or kafka.accept_position() lies between the two instances. */
+extern bool tk_is_same_branch(uint64_t instance, uint64_t other);
+
 #endif							/* TK_RECOVERY_H */

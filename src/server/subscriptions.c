@@ -28,6 +28,9 @@
 /* A subscription has stopped if so many looks have missed its worker. */
 #define MISSES_WHEN_STOPPED 2
 
+#define GAP_HINT "Copy the tables again, as relay.md describes, and SELECT kafka.dismiss_warnings(). " \
+	"Only dismiss it if this server has lost none of its transactions."
+
 typedef struct SubscriptionLook
 {
 	const char *name;
@@ -145,7 +148,7 @@ make_problem(const SubscriptionLook *s, TkWarningKind kind, const char *what, co
 		"SELECT srrelid FROM pg_catalog.pg_subscription_rel WHERE srsubid = $1 AND ($2 OR srsubstate <> 'r')",
 		2, {OIDOID, BOOLOID}, NULL
 	};
-	Datum		values[2] = {ObjectIdGetDatum(s->worker.subscription), BoolGetDatum(kind == TK_WARNING_SUBSCRIPTION_STOPPED)};
+	Datum		values[2] = {ObjectIdGetDatum(s->worker.subscription), BoolGetDatum(kind != TK_WARNING_SUBSCRIPTION_COPYING)};
 	TkSubscriptionProblem *problem = palloc0(sizeof(TkSubscriptionProblem));
 	ListCell   *lc;
 
@@ -264,6 +267,43 @@ warn_of_problem(const TkDefinition *d, const TkSubscriptionProblem *problem, con
 		logged = true;
 	}
 	return warned;
+}
+
+/*
+ * A publisher never sends again what a subscription has confirmed, and doesn't tell the subscriber that it asks for too
+ * early a position.  So nothing here can prove that changes are missing.
+ */
+void
+tk_warn_of_subscription_gaps(const TkDefinition *d)
+{
+	ListCell   *lc;
+
+	foreach(lc, OidIsValid(tk_own_table("warning")) ? list_subscriptions() : NIL)
+	{
+		const TkSubscriptionProblem *problem =
+		make_problem(lfirst(lc), TK_WARNING_SUBSCRIPTION_GAP,
+					 "has skipped changes if this server has lost transactions by a failover or restore", GAP_HINT);
+
+		(void) warn_of_problem(d, problem, find_concerned_tables(d, problem));
+	}
+}
+
+void
+tk_check_no_subscription_gap(const TkDefinition *d, Oid table)
+{
+	ListCell   *lc;
+
+	foreach(lc, OidIsValid(tk_own_table("warning")) ? find_warned_tables(d, TK_WARNING_SUBSCRIPTION_GAP, NULL) : NIL)
+	{
+		if (!OidIsValid(table) || lfirst_oid(lc) == table)
+			ereport(ERROR,
+					(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
+					 errmsg("cannot repair the topic of table %s, which has the warning subscription_gap",
+							tk_qualified_name(lfirst_oid(lc))),
+					 errdetail("The topic may have changes of the publisher that the table lacks, and a repair would "
+							   "take them back."),
+					 errhint(GAP_HINT)));
+	}
 }
 
 /* A table has one warning of each kind, that of its first problem.  Returns whether a table has one of this kind. */

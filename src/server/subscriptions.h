@@ -31,6 +31,15 @@ extern List *tk_find_subscription_problems(void);
 /* Tells whether a problem concerns one of these tables that hold rows. */
 extern bool tk_problem_concerns(const TkSubscriptionProblem *problem, const List *leaves);
 
+/*
+ * Gives the warning subscription_gap to the tables that subscriptions write to.  The caller has reason to think that this
+ * server has lost the end of its WAL.  Needs SPI and privileges.
+ */
+extern void tk_warn_of_subscription_gaps(const TkDefinition *d);
+
+/* Raises an error if the table has that warning.  table: InvalidOid for all.  Needs SPI and privileges. */
+extern void tk_check_no_subscription_gap(const TkDefinition *d, Oid table);
+
 /* For a worker: the launcher sends regular scouts only after one of them has seen the pipeline and a subscription. */
 extern void tk_request_first_subscription_look(const TkPipelineEntry *entry);
 

@@ -10,7 +10,7 @@ typedef enum TkRemedy
 	TK_REMEDY_RESYNC,			/* The topic lacks rows or values.  A later snapshot or repair brings them. */
 	TK_REMEDY_DELETE_STALE,		/* The topic may have keys that the table lacks.  No snapshot removes those, but
 								 * kafka.repair() does. */
-	TK_REMEDY_DISMISS,			/* The topic may have values that it shouldn't.  Nothing takes them back. */
+	TK_REMEDY_DISMISS,			/* No command of ours mends it, or can tell that it is over. */
 	TK_REMEDY_SUBSCRIPTION,		/* It holds while a subscription has a problem: see subscriptions.h. */
 	TK_REMEDY_DEFINITION		/* It holds while the table or its options are as they are: see sql/review.h. */
 } TkRemedy;
@@ -49,6 +49,7 @@ typedef enum TkRemedy
 	X(KEY_NOT_UNIQUE, "key_not_unique", TK_REMEDY_DEFINITION) \
 	X(KEY_INEXACT, "key_inexact", TK_REMEDY_DEFINITION) \
 	X(PARTITION_NOT_SENT, "partition_not_sent", TK_REMEDY_DEFINITION) \
+	X(SUBSCRIPTION_GAP, "subscription_gap", TK_REMEDY_DISMISS) \
 	X(SUBSCRIPTION_STOPPED, "subscription_stopped", TK_REMEDY_SUBSCRIPTION) \
 	X(SUBSCRIPTION_COPYING, "subscription_copying", TK_REMEDY_SUBSCRIPTION)
 

@@ -39,6 +39,7 @@
 #include "server/process.h"
 #include "server/removal.h"
 #include "server/slot.h"
+#include "server/subscriptions.h"
 #include "server/upgraded.h"
 #include "sql/checks.h"
 #include "sql/deferred.h"
@@ -753,6 +754,7 @@ tk_accept_position(PG_FUNCTION_ARGS)
 				 errdetail("accept_position() answers the states diverged, fenced and slot_lost, and failed or retrying where nothing else helps."),
 				 errhint("See the view kafka.pipelines.")));
 	explain_position(d, &state, lsn);
+	tk_warn_of_subscription_gaps(d);
 	has_timeline = get_attnum(tk_require_own_table("pipeline"), "accept_timeline") != InvalidAttrNumber;	/* not in 1.0 */
 	generation = tk_update_definition(d->pipeline_id,
 									  psprintf("enabled = true, resumes = resumes + 1, accept_resumes = resumes + 1, "

@@ -22,6 +22,7 @@
 #include "server/leaves.h"
 #include "server/pg_compat.h"
 #include "server/process.h"
+#include "server/subscriptions.h"
 #include "server/table_topic.h"
 #include "server/verification.h"
 #include "sql/checks.h"
@@ -194,6 +195,14 @@ serve_call(FunctionCallInfo fcinfo, bool repair)
 
 	if (!PG_ARGISNULL(1))
 		check_table(d, request.table);
+	if (repair)
+	{
+		Privileged	saved;
+
+		tk_begin_privileged(&saved);
+		tk_check_no_subscription_gap(d, request.table);
+		tk_end_privileged(&saved);
+	}
 	tk_spi_commit();
 
 	/* This says why a pipeline doesn't run. */

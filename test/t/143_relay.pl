@@ -181,6 +181,51 @@ subtest 'a relay in which nothing happens after its set-up' => sub {
 	like($shown->(), qr/subscription "plain" has no tables/, 'so does a subscription without tables');
 	is(list_warnings(), '', '... in its own database only');
 };
+
+subtest 'a relay that may have lost transactions' => sub {
+	my $gap     = 'relayed|orders|subscription_gap';
+	my $gaps    = q(SELECT pipeline, "table", kind FROM kafka.warnings WHERE kind = 'subscription_gap');
+	my $unsafe  = q(SELECT pipeline, problem FROM kafka.check_failover() WHERE problem ~ 'subscription');
+	my $repair  = q(CALL kafka.repair('relayed', delete_stale => true));
+	my $dismiss = q(SELECT kafka.dismiss_warnings('relayed', kind => 'subscription_gap'));
+
+	query($source, 'CREATE PUBLICATION anew FOR TABLE orders');
+	query($relay, "CREATE SUBSCRIPTION anew CONNECTION '$address' PUBLICATION anew WITH (copy_data = false)");
+	$relay->restart;
+	all_sent($relay, 'relayed');
+	is(query($relay, $gaps), '', 'a restart loses nothing');
+
+	my $standby = new_standby($relay, 'relay_standby', 'relayed');
+	like(query($relay, "SET ROLE pg_monitor; $unsafe"), qr/^relayed\|subscription "anew" confirms changes[^\n]*\z/,
+		'check_failover() tells of an asynchronous standby');
+	query($relay, q(ALTER SYSTEM SET synchronous_standby_names = '*'));
+	$relay->reload;
+	wait_until { query($relay, q(SELECT count(*) FROM pg_stat_replication WHERE sync_state = 'sync')) } 'a synchronous standby';
+	like(query($relay, $unsafe), qr/subscription "anew"/, "... and of a subscription that doesn't wait for it");
+	query($relay, 'ALTER SUBSCRIPTION anew SET (synchronous_commit = on)');
+	is(query($relay, $unsafe), '', '... but not of one that does');
+
+	$relay->stop;
+	$standby->promote;
+	wait_for_state($standby, 'relayed', 'running');
+	is(query($standby, $gaps), $gap, 'a promotion warns of the tables that a subscription writes to');
+	fails_with($standby, $repair, qr/table public.orders, which has the warning subscription_gap.*HINT:  Copy the tables/s,
+		'repair() takes nothing back');
+	is(query($standby, $dismiss), 1, 'the warning is dismissed');
+	query($standby, q(CALL kafka.pause('relayed'); CALL kafka.resume('relayed')));
+	is(query($standby, $gaps), '', "... and doesn't return with the next start");
+
+	# A base backup has no slots either.
+	query($standby, q(CALL kafka.pause('relayed')));
+	query($standby, q(SELECT pg_drop_replication_slot(slot_name) FROM kafka.pipelines WHERE pipeline = 'relayed'));
+	resume_stops($standby, 'relayed', 'slot_lost', 'was dropped');
+	$standby->psql('postgres', q(CALL kafka.accept_position('relayed', pg_current_wal_flush_lsn())), stderr => \my $told);
+	like($told, qr/WARNING:  pipeline "relayed": subscription "anew" has skipped changes if/, 'accept_position() warns');
+	is(query($standby, $gaps), $gap, '... also in the view');
+	query($standby, "$dismiss; $repair");
+	is(query($standby, q(SELECT result FROM kafka.verifications WHERE "table" = 'orders'::regclass)), 'equal',
+		'repair() works after the dismissal');
+};
 is(logged($relay, qr/could not check the subscriptions/), 0, 'no scout has failed');
 
 done_testing();
