@@ -971,6 +971,17 @@ tk_catalog_oid(void)
 	return tk_own_table("pipeline");
 }
 
+Oid
+tk_lock_catalog(void)
+{
+	Oid			catalog = tk_catalog_oid();
+
+	if (!OidIsValid(catalog))
+		return InvalidOid;
+	LockRelationOid(catalog, AccessShareLock);
+	return tk_catalog_oid() == catalog ? catalog : InvalidOid;	/* it may have been dropped meanwhile */
+}
+
 void
 tk_lock_scouting(bool exclusive)
 {

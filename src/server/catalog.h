@@ -251,6 +251,9 @@ extern Publication *tk_publication(Oid publication);
  */
 extern Oid	tk_catalog_oid(void);
 
+/* The same, and locks that table.  DROP EXTENSION locks it first, so reading another one before could deadlock. */
+extern Oid	tk_lock_catalog(void);
+
 /*
  * Waits until the registry has all pipelines of this database.  Right after
  * the server's start the scouts may not have been here yet.  So a session

@@ -7,7 +7,6 @@
 #include "catalog/pg_type.h"
 #include "executor/spi.h"
 #include "miscadmin.h"
-#include "storage/lmgr.h"
 
 #include "server/catalog.h"
 #include "server/members.h"
@@ -92,11 +91,7 @@ tk_sweep_dropped_pipelines(void)
 	SPITupleTable *rows;
 
 	tk_transaction_begin();
-	catalog = tk_catalog_oid();
-
-	/* DROP EXTENSION locks kafka.pipeline first.  With the order of the query it could deadlock. */
-	if (OidIsValid(catalog))
-		LockRelationOid(catalog, AccessShareLock);
+	catalog = tk_lock_catalog();
 	n = OidIsValid(catalog) ? tk_execute(&find, NULL, NULL, false) : 0;
 	rows = SPI_tuptable;
 	for (uint64 row = 0; row < n; row++)

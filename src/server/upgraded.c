@@ -114,7 +114,7 @@ tk_take_over_upgraded(int elevel)
 	ListCell   *lc;
 	uint64		n;
 
-	if (!OidIsValid(tk_catalog_oid()))
+	if (!OidIsValid(tk_lock_catalog()))
 		return;
 	n = tk_execute(&find, values, NULL, false);
 	if (n > 0 && !has_column())
