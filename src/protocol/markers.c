@@ -184,6 +184,7 @@ tk_markers_settle(char *const *ids, int n, int unused)
 	exists = tk_allocate((size_t) stored.list.n * sizeof(bool));
 	tk_repair_topics(&stored.list, exists);
 	tk_compare_topic_ids(markers.rpc);
+	tk_look_for_used_topics(markers.rpc);
 	adopt_stored(&stored.list, exists);
 	find_topic(tk_pipeline->progress_topic)->stored = ours;
 	if (doubted != NULL && find_topic(doubted) == NULL)

@@ -224,6 +224,9 @@ extern void tk_catalog_forget_topics(const char *const *topics, int n);
  */
 extern void tk_compare_topic_ids(TkRpc *connections);
 
+/* At the pipeline's first start, warns of topics that have records already (worker/used_topics.c). */
+extern void tk_look_for_used_topics(TkRpc *rpc);
+
 /* Leaves a topic for the next start to look at, which gets it from tk_doubted_topic(); NULL: there is none. */
 extern void tk_doubt_topic(const char *topic);
 extern const char *tk_doubted_topic(void);

@@ -138,14 +138,20 @@ tk_warn_of_uncopied(const TkDefinition *d, Oid relid)
 	}
 }
 
+void
+tk_warn_of_earlier_records(const TkSentTable *table)
+{
+	if ((table->operations & TK_OP_DELETE) != 0)
+		warn(table, TK_WARNING_REPLACED,
+			 "gets a topic that has records already, perhaps with keys that the table lacks");
+}
+
 /* The topic has missed what has happened to the table meanwhile. */
 static void
 warn_of_absence(const TkSentTable *table)
 {
 	warn_of_uncopied(table, tk_sent_leaves(table));
-	if ((table->operations & TK_OP_DELETE) != 0)
-		warn(table, TK_WARNING_REPLACED,
-			 "gets a topic that has records already, perhaps with keys that the table lacks");
+	tk_warn_of_earlier_records(table);
 }
 
 void

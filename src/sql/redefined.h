@@ -12,6 +12,7 @@
 #include "nodes/nodes.h"
 
 #include "server/catalog.h"
+#include "sql/sent.h"
 
 /*
  * The table has just got its topic.  If the pipeline or a dropped one has written there before, nobody has seen the
@@ -22,7 +23,10 @@ extern void tk_warn_of_used_topic(const TkDefinition *d, Oid relid);
 /* The same for all tables of a new pipeline. */
 extern void tk_warn_of_abandoned_topics(const TkDefinition *d);
 
-/* The same for a table that was removed, and is added again.  old: its options until then. */
+/* The caller knows that the table's topic has records from elsewhere. */
+extern void tk_warn_of_earlier_records(const TkSentTable *table);
+
+/* Like tk_warn_of_used_topic(), for a table that was removed, and is added again.  old: its options until then. */
 extern void tk_warn_of_return(const TkDefinition *d, const TkTableEntry *old);
 
 /* The table is sent again after an absence.  Warns of its rows if the option snapshot says that they aren't copied. */

@@ -149,4 +149,26 @@ is(query($node, $kinds), 'anew replaced', 'the table joins later, after a pipeli
 my $written = q(SELECT count(*) FROM kafka.written_topic WHERE topic = 'stale_anew.public.anew');
 ok(wait_until(sub { query($node, $written) eq '1' }, 'the clean-up'), 'dropped pipelines leave one row for a topic');
 
+#
+# ... and a database. Only Kafka knows of them then.
+#
+my $reborn = sub { query($node, $_[0], database => 'reborn') };
+my $all_kinds = q(SELECT string_agg("table" || ' ' || kind, ', ' ORDER BY "table"::text) FROM kafka.warnings);
+
+foreach my $life (1, 2)
+{
+	query($node, 'DROP DATABASE IF EXISTS reborn WITH (FORCE); CREATE DATABASE reborn');
+	create_server($node, database => 'reborn');
+	$reborn->("CREATE TABLE $_ (id int PRIMARY KEY)") foreach qw(filled emptied unused log);
+	$reborn->("INSERT INTO $_ VALUES ($life)") foreach $life == 1 ? qw(filled emptied log) : qw(filled log);
+	create_pipeline($node, 'stale_reborn', tables => [qw(filled emptied unused log)], database => 'reborn',
+		options => { tables => { log => { operations => 'insert' } } });
+	$reborn->('SELECT kafka.wait_for_snapshots()');
+	is($reborn->($all_kinds), $life == 1 ? '' : 'emptied replaced, filled replaced', "the warnings of database number $life");
+}
+$reborn->(q(CALL kafka.repair('stale_reborn', delete_stale => true); CALL kafka.pause('stale_reborn')));
+$reborn->(q(CALL kafka.resume('stale_reborn')));
+is(applied(consume('stale_reborn.public.filled')), 'id=2', 'a repair deletes the keys of the earlier database');
+is($reborn->($all_kinds), '', '... and later starts give no warning');
+
 done_testing();

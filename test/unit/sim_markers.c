@@ -278,6 +278,13 @@ tk_compare_topic_ids(TkRpc *connections)
 	(void) connections;
 }
 
+/* Warnings are no part of the protocol. */
+void
+tk_look_for_used_topics(TkRpc *rpc)
+{
+	(void) rpc;
+}
+
 void
 tk_doubt_topic(const char *topic)
 {
