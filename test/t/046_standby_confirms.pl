@@ -49,8 +49,7 @@ with_new_worker {
 } $primary, 'recopied';
 wait_until { pipeline_field($primary, 'recopied', 'reason') =~ /waits until 1 standbys/ } 'the new process to wait';
 $standby->start;
-wait_until { query($primary, 'SELECT count(finished_at) FROM kafka.snapshot') } 'the copy';
-all_sent($primary, 'recopied');
+query($primary, q(SELECT kafka.wait_for_snapshots('recopied', timeout => '180s')));
 is_deeply([ values_of('after.id', consume('recopied')) ], [1], 'resync() without a standby leaves out no row');
 query($primary, q(CALL kafka.drop_pipeline('recopied')));
 

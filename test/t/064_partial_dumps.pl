@@ -22,6 +22,9 @@ sub copy_shop
 	system_or_bail('pg_dump', '-Fc', '-f', $dump, @arguments, '-d', $node->connstr('shop'));
 	IPC::Run::run([ 'pg_restore', '-d', $node->connstr($database), $dump ], '<', \undef, '>&', \$messages);
 
+	# Version 14 prints the server's warnings also without --verbose.
+	$messages =~ s/^pg_restore: WARNING:  publication "chosen" includes the tables of extension .*\nDETAIL: .*\nHINT: .*\n//m;
+
 	# From version 18 on, pg_dump keeps an excluded table in every publication, whoever has made it.
 	my $ignored = $messages =~ s/^pg_restore: .* does not exist\nCommand was: ALTER PUBLICATION \w+ ADD TABLE .*\n+//mg;
 	$messages =~ s/^pg_restore: warning: errors ignored on restore: $ignored\n//m;

@@ -68,6 +68,8 @@ is(query($node, $slots), 1, 'event triggers are off: a slot stays');
 is(query($node, $publications), '', '… but no publication');
 restart_with('transactional_kafka');
 wait_until { query($node, $slots) eq '0' } 'a scout to drop the slot';
-is(logged($node, qr/dropped replication slot "tk_\d+_1": it belongs to no pipeline/), 2, 'when the library is back the slot is dropped, and the log says so');
+my $dropped = qr/dropped replication slot "tk_\d+_1": it belongs to no pipeline/;
+wait_until { logged($node, $dropped) >= 2 } 'the scout to log that';
+is(logged($node, $dropped), 2, 'when the library is back the slot is dropped, and the log says so');
 
 done_testing();
