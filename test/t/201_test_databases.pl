@@ -136,9 +136,9 @@ subtest 'the setting diverts no pipeline that has a slot' => sub {
 
 	query($node, "ALTER DATABASE live $development");
 	query($node, q(SELECT kafka.alter_pipeline('tdb', '{}')), database => 'live');
-	wait_until { state($node, 'tdb', database => 'live') eq 'off' } 'the state off';
-	like(pipeline_field($node, 'tdb', 'reason', database => 'live'), qr/mode is development/,
-		'the view says why it is off');
+	my $off = q(SELECT reason FROM kafka.pipelines WHERE state = 'off');
+	my $reason = wait_until { query($node, $off, database => 'live') } 'the state off';
+	like($reason, qr/mode is development/, 'the view says why it is off');
 	fails_with($node, q(CALL kafka.resume('tdb')), qr/cannot start a pipeline while/, 'resume() refuses', 'live');
 	like(get_messages(q(SET client_min_messages = notice; BEGIN; CALL kafka.drop_pipeline('tdb'); ROLLBACK), 'live'),
 		qr/DETAIL:  Another server may run the pipeline, and then needs its progress topic "[^"]+"\.$/,
