@@ -148,7 +148,9 @@ make_problem(const SubscriptionLook *s, TkWarningKind kind, const char *what, co
 		"SELECT srrelid FROM pg_catalog.pg_subscription_rel WHERE srsubid = $1 AND ($2 OR srsubstate <> 'r')",
 		2, {OIDOID, BOOLOID}, NULL
 	};
-	Datum		values[2] = {ObjectIdGetDatum(s->worker.subscription), BoolGetDatum(kind != TK_WARNING_SUBSCRIPTION_COPYING)};
+	Datum		values[2] = {
+		ObjectIdGetDatum(s->worker.subscription), BoolGetDatum(kind != TK_WARNING_SUBSCRIPTION_COPYING)
+	};
 	TkSubscriptionProblem *problem = palloc0(sizeof(TkSubscriptionProblem));
 	ListCell   *lc;
 

@@ -32,8 +32,8 @@ extern List *tk_find_subscription_problems(void);
 extern bool tk_problem_concerns(const TkSubscriptionProblem *problem, const List *leaves);
 
 /*
- * Gives the warning subscription_gap to the tables that subscriptions write to.  The caller has reason to think that this
- * server has lost the end of its WAL.  Needs SPI and privileges.
+ * Gives the warning subscription_gap to the tables that subscriptions write to.  The caller has reason to think that
+ * this server has lost the end of its WAL.  Needs SPI and privileges.
  */
 extern void tk_warn_of_subscription_gaps(const TkDefinition *d);
 

@@ -40,7 +40,8 @@ has_lsn_in_key(const TkSentTable *table)
 		TkType		type = {0};
 
 		/* In the shape a hashed column is a text, but its hash changes too. */
-		tk_describe_type(&types, &type, get_atttype(table->relid, (AttrNumber) shape->columns[shape->keys[i]].number), -1);
+		tk_describe_type(&types, &type,
+						 get_atttype(table->relid, (AttrNumber) shape->columns[shape->keys[i]].number), -1);
 		if (contains_lsn(&type))
 			return true;
 	}

@@ -23,7 +23,7 @@ sub copy_shop
 	IPC::Run::run([ 'pg_restore', '-d', $node->connstr($database), $dump ], '<', \undef, '>&', \$messages);
 
 	# Version 14 prints the server's warnings also without --verbose.
-	$messages =~ s/^pg_restore: WARNING:  publication "chosen" includes the tables of extension .*\nDETAIL: .*\nHINT: .*\n//m;
+	$messages =~ s/^pg_restore: WARNING:  publication "chosen" includes .*\nDETAIL: .*\nHINT: .*\n//m;
 
 	# From version 18 on, pg_dump keeps an excluded table in every publication, whoever has made it.
 	my $ignored = $messages =~ s/^pg_restore: .* does not exist\nCommand was: ALTER PUBLICATION \w+ ADD TABLE .*\n+//mg;

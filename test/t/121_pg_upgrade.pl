@@ -234,8 +234,9 @@ foreach my $pipeline (@pipelines, 'half_copied')
 	my $told = resume($new, $pipeline);
 	my @warned;
 
-	push @warned, $1 while $told =~ s/^.*WARNING:  .*the keys of table public\.(\w+) .*leading zeros\n(?:(?:DETAIL|HINT): .*\n?)+//m;
-	is_deeply([ sort @warned ], $pipeline eq 'sold' ? \@respelled : [], "$pipeline: resume() warns of the keys that may change");
+	push @warned, $1 while $told =~ s/^.*WARNING: .* keys of table public\.(\w+) .*leading zeros\nHINT: .*\n?//m;
+	is_deeply([ sort @warned ], $pipeline eq 'sold' ? \@respelled : [],
+		"$pipeline: resume() warns of the keys that may change");
 	if ($keeps_slots) { is($told, '', "$pipeline: resume() has nothing to tell") }
 	elsif ($pipeline eq 'rested')
 	{

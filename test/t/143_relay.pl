@@ -200,7 +200,8 @@ subtest 'a relay that may have lost transactions' => sub {
 		'check_failover() tells of an asynchronous standby');
 	query($relay, q(ALTER SYSTEM SET synchronous_standby_names = '*'));
 	$relay->reload;
-	wait_until { query($relay, q(SELECT count(*) FROM pg_stat_replication WHERE sync_state = 'sync')) } 'a synchronous standby';
+	wait_until { query($relay, q(SELECT count(*) FROM pg_stat_replication WHERE sync_state = 'sync')) }
+	'a synchronous standby';
 	like(query($relay, $unsafe), qr/subscription "anew"/, "... and of a subscription that doesn't wait for it");
 	query($relay, 'ALTER SUBSCRIPTION anew SET (synchronous_commit = on)');
 	is(query($relay, $unsafe), '', '... but not of one that does');

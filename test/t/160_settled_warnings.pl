@@ -164,7 +164,8 @@ foreach my $life (1, 2)
 	create_pipeline($node, 'stale_reborn', tables => [qw(filled emptied unused log)], database => 'reborn',
 		options => { tables => { log => { operations => 'insert' } } });
 	$reborn->(q(SELECT kafka.wait_for_snapshots('stale_reborn')));
-	is($reborn->($all_kinds), $life == 1 ? '' : 'emptied replaced, filled replaced', "the warnings of database number $life");
+	is($reborn->($all_kinds), $life == 1 ? '' : 'emptied replaced, filled replaced',
+		"the warnings of database number $life");
 }
 $reborn->(q(CALL kafka.repair('stale_reborn', delete_stale => true); CALL kafka.pause('stale_reborn')));
 $reborn->(q(CALL kafka.resume('stale_reborn')));
