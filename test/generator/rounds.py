@@ -310,13 +310,21 @@ class Round:
         self.lane.topics.begin_round((f"{self.pipeline}.", f"outbox.event.{self.pipeline}."))
         self.reader = Reader(self.options, self.lane.registry)
 
+    def create_pipeline(self):
+        """Its first start warns of the records of earlier rounds, which this round's consumer doesn't read."""
+        self.main.query(self.write_creation(self.scenarios))
+        wait_until("the first start", lambda: self.look_after_pipeline()
+                   or self.main.value("SELECT started FROM kafka.pipeline_state") == "t")
+        if not self.is_verified:
+            self.main.query(f"SELECT kafka.dismiss_warnings('{self.pipeline}', kind => 'replaced')")
+
     def take_turns(self, stories):
         while self.turn <= self.turns:
             fault = self.faults.get(self.turn, "nothing")
             self.main.set("lock_timeout", "0")
             self.begin_fault(fault)
             if self.turn == 1:
-                self.main.query(self.write_creation(self.scenarios))
+                self.create_pipeline()
             for scenario, story in stories.items():
                 next(story)
                 scenario.end_turn(self.turn == self.turns)
