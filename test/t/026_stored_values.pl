@@ -3,6 +3,7 @@
 use strict;
 use warnings;
 
+use Installation qw(install);
 use PostgreSQL::Test::Utils qw(command_ok);
 use Test::More;
 use TransactionalKafka;
@@ -82,15 +83,16 @@ is(query($node, q(SELECT options -> 'checkpoint_max_bytes' FROM kafka.pipeline),
 	'64.0', 'and so has the pipeline');
 query($node, 'DROP DATABASE restored WITH (FORCE)');
 
-my $new = new_node('new', '', start => 0);
+my $install = install('pg_config', $ENV{TK_STAGE});
+my $new = new_node('new', '', install_path => $install, start => 0);
 my $bin = query($node, q(SELECT setting FROM pg_config WHERE name = 'BINDIR'));
 
 $node->stop;
 chdir $new->basedir or die "chdir: $!";
 command_ok(
 	[
-		'pg_upgrade', '-b', $bin, '-B', $bin, '-d', $node->data_dir, '-D', $new->data_dir, '-s', $new->host,
-		'-p', $node->port, '-P', $new->port
+		"$install/bin/pg_upgrade", '-b', $bin, '-B', "$install/bin", '-d', $node->data_dir, '-D', $new->data_dir,
+		'-s', $new->host, '-p', $node->port, '-P', $new->port
 	],
 	'pg_upgrade');
 $new->start;

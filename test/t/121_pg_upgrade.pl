@@ -3,32 +3,13 @@
 use strict;
 use warnings;
 
-use File::Basename qw(dirname);
+use Installation qw(install);
 use Test::More;
 use TransactionalKafka;
 use Verify qw(repair verify);
 
 use PostgreSQL::Test::RecursiveCopy;
 use PostgreSQL::Test::Utils;
-
-# pg_upgrade looks for libraries only where PostgreSQL itself is installed. So this copies a PostgreSQL and adds the
-# extension. Returns the folder that contains "bin".
-sub install
-{
-	my ($pg_config, $stage) = @_;
-	my $install = "$PostgreSQL::Test::Utils::tmp_check/install";
-	my ($bindir, $lib, $share) = map { `$pg_config --$_` =~ s/\n//r } qw(bindir pkglibdir sharedir);
-
-	# A PostgreSQL that belongs to the tests has the extension already (see test/stage_conf).
-	return dirname($bindir) if $ENV{TK_OWN_POSTGRESQL};
-	foreach my $directory ($bindir, $lib, $share)
-	{
-		system_or_bail('mkdir', '-p', "$install$directory");
-		system_or_bail('cp', '-r', (grep { !/bitcode|pgxs|\/man$/ } glob "$directory/*"), "$install$directory");
-	}
-	system_or_bail('cp', '-r', "$stage/.", $install);
-	return dirname("$install$bindir");
-}
 
 my $old_install = install('pg_config', delete $ENV{TK_STAGE});
 my $new_install = $ENV{TK_NEW_PG_CONFIG} ? install($ENV{TK_NEW_PG_CONFIG}, $ENV{TK_NEW_STAGE}) : $old_install;
