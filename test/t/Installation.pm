@@ -24,7 +24,7 @@ sub ask
 sub install
 {
 	my ($pg_config, $stage) = @_;
-	my $install = "$PostgreSQL::Test::Utils::tmp_check/install";
+	my $install = PostgreSQL::Test::Utils::tempdir('install');
 	my ($bindir, $lib, $share) = map { ask($pg_config, $_) } qw(bindir pkglibdir sharedir);
 
 	# A PostgreSQL that belongs to the tests has the extension already (see test/stage_conf).
