@@ -83,7 +83,7 @@ is(query($node, q(SELECT options -> 'checkpoint_max_bytes' FROM kafka.pipeline),
 	'64.0', 'and so has the pipeline');
 query($node, 'DROP DATABASE restored WITH (FORCE)');
 
-my $install = install('pg_config', $ENV{TK_STAGE});
+my $install = install('pg_config', delete $ENV{TK_STAGE});
 my $new = new_node('new', '', install_path => $install, start => 0);
 my $bin = query($node, q(SELECT setting FROM pg_config WHERE name = 'BINDIR'));
 
