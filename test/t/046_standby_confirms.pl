@@ -49,7 +49,7 @@ with_new_worker {
 } $primary, 'recopied';
 wait_until { pipeline_field($primary, 'recopied', 'reason') =~ /waits until 1 standbys/ } 'the new process to wait';
 $standby->start;
-query($primary, q(SELECT kafka.wait_for_snapshots('recopied', timeout => '180s')));
+is(query($primary, q(SELECT kafka.wait_for_snapshots('recopied', timeout => '180s'))), 't', 'the copy is sent');
 is_deeply([ values_of('after.id', consume('recopied')) ], [1], 'resync() without a standby leaves out no row');
 query($primary, q(CALL kafka.drop_pipeline('recopied')));
 
