@@ -184,12 +184,14 @@ tk_await_start(TkPipelineEntry *entry, const TkDefinition *d)
 	{
 		ConditionVariablePrepareToSleep(&entry->changed);
 		look(entry, d->pipeline_id, &s);
+
+		/* A scout clears "wanted" when it finds a sticky state, so that state must be looked at first. */
+		if (s.exists && tk_state_is_sticky(s.state))
+			report_sticky(d->name, &s, "");
 		if (!s.exists || !s.wanted)
 			ereport(ERROR,
 					(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
 					 errmsg("pipeline \"%s\" was paused or dropped meanwhile", d->name)));
-		if (tk_state_is_sticky(s.state))
-			report_sticky(d->name, &s, "");
 		if (s.state == TK_STATE_RUNNING)
 			break;
 		if (s.no_worker && !s.running_process)
