@@ -271,7 +271,10 @@ fails($node, q(CALL kafka.create_pipeline('bad_worker', 'kafka')),
 	qr/no free background worker slot for pipeline "bad_worker".*The pipeline was not created.*HINT:  Raise max_worker_processes/s,
 	'all worker slots are in use');
 is(leavings($node, 'bad_worker'), '0|0|0|0', '… nothing is left');
+my $paused = worker_pid($node, 'bad_fill1');
 query($node, "CALL kafka.pause('bad_fill1')");
+# pause() returns while the worker exits. Its slot is free once the postmaster has reaped it.
+wait_until { !kill 0, $paused } 'the end of the paused worker';
 create_pipeline($node, 'bad_worker');
 is(state($node, 'bad_worker'), 'running', '… and the same call succeeds when a process is free');
 
