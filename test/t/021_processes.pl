@@ -119,7 +119,8 @@ query($node, "CALL kafka.drop_pipeline('proc_change')");
 # An idle pipeline lets the server remove WAL that others write. It writes nothing itself, except its position from time
 # to time.
 #
-query($node, 'CREATE TABLE foreign_wal (id int, filler text)');
+# Autovacuum would write the whole table to the WAL again, at a time of its own.
+query($node, 'CREATE TABLE foreign_wal (id int, filler text) WITH (autovacuum_enabled = off)');
 my $positions = sub {
 	return query($node, q(SELECT restart_lsn - '0/0', confirmed_flush_lsn - '0/0'
 		FROM pg_replication_slots JOIN kafka.pipelines USING (slot_name) WHERE pipeline = 'proc_shop'));
