@@ -81,13 +81,15 @@ $log = -s $node->logfile;
 my $broker_log = $locked->log_size;
 $locked->restart;
 query($node, 'INSERT INTO scram VALUES (4)');
-await_refusals(1, $log);
-my $first = $locked->log_has(qr/Failed authentication/, $broker_log);
-await_refusals(3, $log);
-my $attempts = $locked->log_has(qr/Failed authentication/, $broker_log);
-note "$first attempts to the first failure, $attempts to the third";
-cmp_ok($first, '>=', 1, 'a password that the broker has changed: refused');
-cmp_ok($attempts, '<=', 20, '... by a few attempts only');
+my @attempts = map { await_refusals($_, $log); $locked->log_has(qr/Failed authentication/, $broker_log) } 1 .. 3;
+note "attempts to the first three failures: @attempts";
+cmp_ok($attempts[0], '>=', 1, 'a password that the broker has changed: refused');
+
+# Two producers and their describers log in by themselves. A running producer has up to three connections, and opens
+# them again until the worker exits. After a new start each client has one.
+my $clients = 4;
+cmp_ok($attempts[1], '<=', $clients * 8, '... by a few attempts only');
+cmp_ok($attempts[2] - $attempts[1], '<=', $clients * 2, '... and a new start gives up at once');
 is(state($node, 'scram'), 'retrying', '... and the pipeline tries again');
 mapping(q(SET "sasl.password" 'Open-Sesame-2'));
 is_sent('scram', [ 1 .. 4 ], broker => $address);
