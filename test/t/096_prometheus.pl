@@ -204,7 +204,10 @@ subtest 'the alerts' => sub {
 		my @alerts = grep { $_->{labels}{job} eq 'postgres_exporter' } map { @{ $_->{alerts} } } rules();
 		return join ' ', sort map { "$_->{labels}{alertname}:" . ($_->{labels}{pipeline} // '') } @alerts;
 	};
-	wait_until { $firing->() eq 'KafkaPipelineDeadLetters:busy KafkaPipelineStopped:broken' } 'exactly these alerts';
+
+	# The dead letter is missing in the table's topic, so it causes a warning too.
+	my $expected = 'KafkaPipelineDeadLetters:busy KafkaPipelineStopped:broken KafkaTopicMayDiffer:busy';
+	wait_until { $firing->() eq $expected } sub { "the alerts $expected, instead of " . $firing->() };
 	is(join(' ', map { $_->{health} } rules()), join(' ', map { 'ok' } alerts()), 'all of them can be evaluated');
 
 	# With another limit they find those that the views name.
