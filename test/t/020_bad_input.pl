@@ -273,7 +273,7 @@ fails($node, q(CALL kafka.create_pipeline('bad_worker', 'kafka')),
 is(leavings($node, 'bad_worker'), '0|0|0|0', '… nothing is left');
 my $paused = worker_pid($node, 'bad_fill1');
 query($node, "CALL kafka.pause('bad_fill1')");
-# pause() returns while the worker exits. Its slot is free once the postmaster has reaped it.
+# pause() returns while the worker exits. The worker slot is free once the postmaster has reaped the process.
 wait_until { !kill 0, $paused } 'the end of the paused worker';
 create_pipeline($node, 'bad_worker');
 is(state($node, 'bad_worker'), 'running', '… and the same call succeeds when a process is free');
