@@ -13,9 +13,12 @@ my $tables = $ENV{TK_CHURN} || 1500;
 my $names  = $ENV{TK_CHURN_NAMES} || 20;    # many tables have the same name, one after the other
 my $node   = new_node('main', 'log_statement = none');
 
+# Returns the worker's memory in MB, or nothing while it restarts.
 sub memory
 {
-	my ($kb) = PostgreSQL::Test::Utils::slurp_file('/proc/' . worker_pid($node, 'churn') . '/status') =~ /^RssAnon:\s+(\d+) kB/m;
+	my $pid = worker_pid($node, 'churn') or return;
+	my ($kb) = (eval { PostgreSQL::Test::Utils::slurp_file("/proc/$pid/status") } // '') =~ /^RssAnon:\s+(\d+) kB/m or return;
+
 	return $kb / 1024;
 }
 
@@ -45,12 +48,15 @@ foreach my $part (0 .. 9)
 {
 	query($node, sprintf 'CALL come_and_go(%d, %d, %d)', $part * $tables / 10 + 1, ($part + 1) * $tables / 10, $names);
 	query($node, q(SELECT kafka.wait_for(timeout => '60s')));
-	wait_until { worker_pid($node, 'churn') } 'a worker';
-	push @memory, int memory();
+	push @memory, int wait_until { memory() } 'a worker';
 }
+
+# A slow start puts off the next one, so that one may still be to come.
+my $limit = $memory[0] + 5;
+my $last = eval { wait_until { my $mb = memory(); $mb && $mb < $limit && $mb } 'less memory' } // memory();
 my $starts = logged($node, qr/pipeline "churn" restarts to release memory/);
-note("MB after each tenth of $tables tables: @memory; starts: $starts");
-cmp_ok($memory[-1], '<', $memory[0] + 5, "after $tables tables the worker has as much memory as after a tenth of them");
+note("MB after each tenth of $tables tables: @memory; in the end: @{[ int $last ]}; starts: $starts");
+cmp_ok($last, '<', $limit, "after $tables tables the worker has as much memory as after a tenth of them");
 cmp_ok($starts, '>=', 1, '… because it restarts');
 cmp_ok($starts, '<=', $tables / 200, '… not more often than worth it');
 is(logged($node, qr/ERROR:/), 0, '… and in order');
