@@ -51,9 +51,10 @@ foreach my $part (0 .. 9)
 	push @memory, int wait_until { memory() } 'a worker';
 }
 
-# A slow start puts off the next one, so that one may still be to come.
+# A slow start of the worker delays its next restart, so the memory may not have been released yet.
 my $limit = $memory[0] + 5;
-my $last = eval { wait_until { my $mb = memory(); $mb && $mb < $limit && $mb } 'less memory' } // memory();
+my $last = eval { wait_until { my $mb = memory(); $mb && $mb < $limit && $mb } 'less memory' }
+  // wait_until { memory() } 'a worker';
 my $starts = logged($node, qr/pipeline "churn" restarts to release memory/);
 note("MB after each tenth of $tables tables: @memory; in the end: @{[ int $last ]}; starts: $starts");
 cmp_ok($last, '<', $limit, "after $tables tables the worker has as much memory as after a tenth of them");

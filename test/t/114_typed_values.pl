@@ -140,7 +140,7 @@ foreach my $scalar (@scalars)
 	my ($type, $expression, @values) = @$scalar;
 	my $any = "($expression)::$type";
 	my @edges = map { literal($type, $_) } @values;
-	# fewer copies of a large random document, so that the record stays below message.max.bytes
+	# The array has fewer copies of a large value, so that the record stays below message.max.bytes.
 	my $many = "(SELECT array_fill(v, ARRAY[least(300, 1 + 50000 / (1 + length(v::text)))]) FROM (SELECT $any OFFSET 0) one(v))";
 	my @shapes = ("'{}'", "'{NULL}'", "ARRAY[$any, NULL]", "array_fill($any, '{2}', '{0}')", "array_fill($any, '{2,2}')",
 		"array_fill($any, '{1}', '{1}')", $many, "array_fill(NULL::$type, '{9}')");
