@@ -2,9 +2,11 @@
 #
 #   make, make install    the extension, for the PostgreSQL of $(PG_CONFIG)
 #   make deb              Debian packages, in build/deb
-#   make check            the tests, apart from those that need a target below; installs what is missing (Debian)
+#   make check            at least one test of each behaviour, with fixed seeds; installs what is missing (Debian)
+#   make check-all        also the long permutations, soak and fuzz runs, fresh seeds and the linters
+#   make times            keeps the times of the last "make check" in test/times, by which the TAP files are ordered
 #   make quick            the fastest and most telling of them, in two minutes
-#   make lint             clang-tidy, shellcheck, perlcritic and ruff; "make check" has it too
+#   make lint             clang-tidy, shellcheck, perlcritic and ruff
 #   make cassert          all tests on a PostgreSQL with assertions, which it builds from Debian's source package
 #   make updates          updates from the binaries of the released versions, which it builds from git's history
 #   make stored-records   writes test/upgrade/records anew, with the binary of version 1.1
@@ -70,7 +72,7 @@ override with_llvm = no
 # These stand on their own, without PGXS: check and demo work before PostgreSQL is installed, and PGXS has a "check"
 # of its own.
 ONE_TEST = $(patsubst test/unit/%.c,%,$(wildcard test/unit/test_*.c))
-OWN_GOALS = check quick lint cassert updates stored-records demo deb bench bounds matrix packages suite failovers cluster \
+OWN_GOALS = check check-all times quick lint cassert updates stored-records demo deb bench bounds matrix packages suite failovers cluster \
 	kerberos patroni monitoring recipes chaos scenarios unit unit-programs simulate indent indent-check bench-short peers \
 	figures connectors frameworks $(ONE_TEST)
 ifneq ($(filter $(OWN_GOALS),$(MAKECMDGOALS)),)
@@ -79,6 +81,13 @@ ifneq ($(filter $(OWN_GOALS),$(MAKECMDGOALS)),)
 
 check:
 	@test/check
+
+check-all:
+	@test/check all
+
+times:
+	@{ echo '# Wall and CPU seconds of the TAP files in a "make check". "make times" writes this, and test/tap orders by it.'; \
+		cat build/times; } >test/times
 
 quick:
 	@test/check quick
@@ -102,7 +111,7 @@ deb:
 	@test/deb
 
 bounds:
-	@TK_SCALE=1 TK_TEST_LIMIT=900 test/check tap 080_bounds.pl
+	@TK_SCALE=1 TK_TEST_LIMIT=900 test/check tap limits/bounds.pl
 
 matrix:
 	@test/install check && test/matrix
@@ -111,37 +120,37 @@ packages:
 	@test/packages/run
 
 suite:
-	@TK_SUITE=1 TK_TEST_LIMIT=3600 test/check tap 067_regression_suite.pl
+	@TK_SUITE=1 TK_TEST_LIMIT=3600 test/check tap ddl/regression_suite.pl
 
 failovers:
-	@TK_FAILOVERS=$(or $(TK_FAILOVERS),70) TK_TEST_LIMIT=3600 test/check tap 045_failover_steps.pl
+	@TK_FAILOVERS=$(or $(TK_FAILOVERS),70) TK_TEST_LIMIT=3600 test/check tap failover/failover_steps.pl
 
 cluster:
-	@TK_CLUSTER=1 TK_TEST_LIMIT=1800 test/check tap 079_replicated_cluster.pl
+	@TK_CLUSTER=1 TK_TEST_LIMIT=1800 test/check tap brokers/replicated_cluster.pl
 
 kerberos:
-	@test/install kerberos && TK_KERBEROS=1 test/check tap 056_locked_kerberos.pl
+	@test/install kerberos && TK_KERBEROS=1 test/check tap login/locked_kerberos.pl
 
 patroni:
-	@test/install patroni && TK_PATRONI=1 TK_TEST_LIMIT=3000 test/check tap 048_patroni.pl
+	@test/install patroni && TK_PATRONI=1 TK_TEST_LIMIT=3000 test/check tap failover/patroni.pl
 
 monitoring:
-	@test/install monitoring && TK_MONITORING=1 test/check tap 096_prometheus.pl
+	@test/install monitoring && TK_MONITORING=1 test/check tap monitoring/prometheus.pl
 
 recipes:
-	@test/install recipes && TK_SINK=1 test/check tap 142_recipes.pl
+	@test/install recipes && TK_SINK=1 test/check tap manual/recipes.pl
 
 connectors:
 	@test/connectors '$(or $(CONNECTORS),test/oracle/connectors)'
 
 frameworks:
-	@test/install frameworks && TK_FRAMEWORKS=1 test/check tap 202_frameworks.pl
+	@test/install frameworks && TK_FRAMEWORKS=1 test/check tap neighbours/frameworks.pl
 
 chaos:
-	@TK_FAULTS=$(or $(TK_FAULTS),800) TK_TEST_LIMIT=7200 test/check tap 012_chaos.pl
+	@TK_FAULTS=$(or $(TK_FAULTS),800) TK_TEST_LIMIT=7200 test/check tap protocol/chaos.pl
 
 scenarios:
-	@TK_SEEDS=$(or $(TK_SEEDS),10000) TK_SERVERS=$(or $(TK_SERVERS),3) TK_TEST_LIMIT=7200 test/check tap 160_scenarios.pl
+	@TK_SEEDS=$(or $(TK_SEEDS),10000) TK_SERVERS=$(or $(TK_SERVERS),3) TK_TEST_LIMIT=7200 test/check tap ddl/scenarios.pl
 
 bench:
 	@test/install bench && test/bench/run

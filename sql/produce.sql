@@ -1,5 +1,5 @@
 --
--- Calls of produce() that are refused. test/t/050_produce.pl tests the records that it sends.
+-- Calls of produce() that are refused. test/t/produce/produce.pl tests the records that it sends.
 --
 \set broker `echo "$BROKER"`
 SET client_min_messages = warning;

@@ -27,6 +27,7 @@ PG_FUNCTION_INFO_V1(tk_failpoints);
 #ifdef TK_FAILPOINTS
 
 int			tk_reorder_test = TK_REORDER_DEFAULT;
+int			tk_test_speedup = 1;
 
 static const struct config_enum_entry reorder_tests[] = {
 	{"default", TK_REORDER_DEFAULT, false},
@@ -176,6 +177,10 @@ tk_failpoint_init(void)
 							 "Which transactions are filtered and packed while they are decoded (test builds only).",
 							 NULL, &tk_reorder_test, TK_REORDER_DEFAULT, reorder_tests, PGC_SUSET, GUC_NOT_IN_SAMPLE,
 							 NULL, NULL, NULL);
+	DefineCustomIntVariable("transactional_kafka.test_speedup",
+							"Divides back-offs and the intervals of scans (test builds only).",
+							NULL, &tk_test_speedup, 1, 1, 100, PGC_SIGHUP, GUC_NOT_IN_SAMPLE,
+							NULL, NULL, NULL);
 #endif
 }
 

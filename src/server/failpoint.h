@@ -78,13 +78,21 @@ typedef enum TkReorderTest
 extern void tk_failpoint(TkFailpoint point);
 extern bool tk_failpoint_waits;
 extern int	tk_reorder_test;
+extern int	tk_test_speedup;
 
 #define TK_FAILPOINT(symbol) tk_failpoint(TK_FP_##symbol)
 #else
 #define TK_FAILPOINT(symbol) ((void) 0)
 #define tk_failpoint_waits false
 #define tk_reorder_test TK_REORDER_DEFAULT
+#define tk_test_speedup 1
 #endif
+
+/*
+ * Marks a back-off or the interval of a scan, which a test build divides by the setting
+ * transactional_kafka.test_speedup.  Never use it for a timeout on which correctness rests.
+ */
+#define TK_PAUSE(length) ((length) / tk_test_speedup)
 
 extern void tk_failpoint_init(void);
 

@@ -55,6 +55,7 @@
 #include "utils/wait_event.h"
 
 #include "server/catalog.h"
+#include "server/failpoint.h"
 #include "server/launcher.h"
 #include "server/permit.h"
 #include "server/pg_compat.h"
@@ -91,11 +92,11 @@
  * Interval between two rounds of scouts on a standby.  With many databases it is
  * longer, so that no more than one scout starts in a second.
  */
-#define STANDBY_LOOK_MS 5000
-#define STANDBY_DATABASE_MS 1000
+#define STANDBY_LOOK_MS TK_PAUSE(5000)
+#define STANDBY_DATABASE_MS TK_PAUSE(1000)
 
 /* Interval between two checks of the retained WAL */
-#define WAL_LOOK_MS 10000
+#define WAL_LOOK_MS TK_PAUSE(10000)
 
 PGDLLEXPORT void tk_launcher_main(Datum arg);
 PGDLLEXPORT void tk_scout_main(Datum arg);
@@ -302,7 +303,7 @@ backoff_ms(int failures)
 
 	while (failures-- > 1 && ms < BACKOFF_LAST_MS)
 		ms *= 2;
-	return Min(ms, BACKOFF_LAST_MS);
+	return TK_PAUSE(Min(ms, BACKOFF_LAST_MS));
 }
 
 /* Returns the first errand that is due and whose database accepts connections, or NULL. */

@@ -34,6 +34,7 @@
 #include "protocol/committable.h"
 #include "protocol/outside.h"
 #include "server/catalog.h"
+#include "server/failpoint.h"
 #include "server/members.h"
 #include "server/options.h"
 #include "server/permit.h"
@@ -43,7 +44,7 @@
 #include "worker/keeper.h"
 
 /* How often the process looks for a new safe position, and for the promotion */
-#define LOOK_MS 1000
+#define LOOK_MS TK_PAUSE(1000)
 
 /* Replay may wait for a lock of ours while we wait for one of its locks.  Then we give way after this time. */
 #define KEEPER_LOCK_TIMEOUT "1s"

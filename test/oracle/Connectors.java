@@ -28,7 +28,7 @@ import org.apache.kafka.connect.data.SchemaAndValue;
 import org.apache.kafka.connect.json.JsonConverter;
 
 /**
- * Connectors: runs one connector after the other for test/t/ConnectWorker.pm, which describes the commands.
+ * Connectors: runs one connector after the other for test/t/lib/ConnectWorker.pm, which describes the commands.
  *
  * Each line of the input is a command in JSON, and gets one line as its answer: {"result": ...} or {"error": ...}.
  * Bytes are strings with one character for each byte.

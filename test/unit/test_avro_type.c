@@ -1,7 +1,7 @@
 /*
  * test_avro_type.c
  *	  Tests how JSON is written in Avro, by schemas of other programs.  The
- *	  expected bytes follow from Avro's specification; 116_serialize.pl lets
+ *	  expected bytes follow from Avro's specification; produce/serialize.pl lets
  *	  another program read them.
  */
 #include <setjmp.h>

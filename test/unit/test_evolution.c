@@ -1,6 +1,6 @@
 /*
  * test_evolution.c
- *	  Tests the names of fields, and schemas that follow older ones.  152_migrations.pl asks a real registry.
+ *	  Tests the names of fields, and schemas that follow older ones.  formats/migrations.pl asks a real registry.
  */
 #include "records/encode_row.h"
 #include "records/evolution.h"

@@ -1,7 +1,7 @@
 /*
  * test_json_schema.c
  *	  Tests schemas in the language JSON Schema, and records that fit them.
- *	  115_protobuf.pl has them checked by a validator.
+ *	  formats/protobuf.pl has them checked by a validator.
  */
 #include "records/encode.h"
 #include "records/schema.h"

@@ -1,6 +1,6 @@
 /*
  * test_protobuf.c
- *	  Tests schemas and records in Protocol Buffers.  115_protobuf.pl reads
+ *	  Tests schemas and records in Protocol Buffers.  formats/protobuf.pl reads
  *	  records with programs that others have written.
  */
 #include "records/encode.h"

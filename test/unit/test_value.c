@@ -2,7 +2,7 @@
  * test_value.c
  *	  Tests that a typed value gives the same bytes as its text, and that damaged bytes do no harm.
  *
- * The texts come from the C library or are built beside the stored bytes.  114_typed_values.pl does the same with
+ * The texts come from the C library or are built beside the stored bytes.  records/typed_values.pl does the same with
  * PostgreSQL's own values.  Usage: test_value [seed].
  */
 #include <stdlib.h>

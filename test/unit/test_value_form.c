@@ -1,6 +1,6 @@
 /*
  * test_value_form.c
- *	  Tests the forms of values and the defaults of columns.  118_value_modes.pl compares them with Debezium's.
+ *	  Tests the forms of values and the defaults of columns.  debezium/value_modes.pl compares them with Debezium's.
  */
 #include <stdlib.h>
 

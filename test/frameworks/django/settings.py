@@ -1,4 +1,4 @@
-"""A Django project for 202_frameworks.pl. libpq's environment variables name the server."""
+"""A Django project for neighbours/frameworks.pl. libpq's environment variables name the server."""
 
 from django.db.backends.signals import connection_created
 

@@ -1,0 +1,122 @@
+# The one barrier of the tests. A pipeline has settled when its worker has loaded the newest definition, has finished all
+# snapshots, and consumers see everything that has committed. From then on no step of the pipeline is under way that a
+# test's next statement could race with.
+#
+# kafka.wait_for_snapshots() gives all three, because a worker looks for a new definition before it reads more WAL.
+package Barrier;
+
+use strict;
+use warnings;
+
+use Exporter qw(import);
+use Session ();
+
+our @EXPORT_OK = qw(settle);
+
+# Each try has a short timeout, so that a pipeline that begins to retry is noticed. The library also works on the
+# catalogs of 1.1 and 1.0, which lack the function, and in 1.0 the view too.
+my @tries = (
+	q(SELECT kafka.wait_for_snapshots(%1$s, timeout => '1s')),
+	q(SELECT kafka.wait_for(pipeline => %1$s, timeout => '1s') AND )
+	  . q(NOT EXISTS (SELECT FROM kafka.stat_progress_snapshots WHERE pipeline = %1$s)),
+	q(SELECT kafka.wait_for(pipeline => %1$s, timeout => '1s')));
+
+# A pipeline that a fail-point may hold or end is under the test's control, and is not waited for by default.
+my $running = <<'SQL';
+SELECT database, pipeline FROM kafka.server_pipelines
+WHERE state IN ('starting', 'running', 'subscription_stopped') AND NOT pg_is_in_recovery()
+	AND coalesce(current_setting('transactional_kafka.failpoints', true), '') = ''
+SQL
+
+sub has_settled
+{
+	my ($node, $pipeline, %parameters) = @_;
+
+	foreach my $try (@tries)
+	{
+		my $sql = sprintf $try, TransactionalKafka::quote($pipeline);
+		my $answer = eval { TransactionalKafka::query($node, $sql, %parameters) };
+
+		return $answer eq 't' if defined $answer;
+		last if $@ !~ /(function|relation) "?kafka\.\S+.* does not exist/;
+	}
+	die $@;
+}
+
+sub describe_wait
+{
+	my ($node, $pipeline, %parameters) = @_;
+	my $state = eval { TransactionalKafka::pipeline_field($node, $pipeline, 'state, reason', %parameters) } // $@;
+
+	return "pipeline $pipeline to settle ($state)";
+}
+
+# settle($node, $pipeline, database => ...): returns when the pipeline has settled, and dies if it stops.
+sub settle
+{
+	my @pipeline = @_;
+
+	&TransactionalKafka::wait_until(sub { has_settled(@pipeline) }, sub { describe_wait(@pipeline) });
+	return;
+}
+
+# Returns [database, pipeline] for each pipeline of the server that can settle. A server that is down has none, and
+# neither has a database without the extension.
+sub list_running
+{
+	my ($node, $database) = @_;
+	my $session = Session->new($node, $database) or return;
+	my ($rows) = $session->run($running);
+
+	$session->finish;
+	return map { [ split /\|/, $_, 2 ] } split /\n/, $rows;
+}
+
+# The same as settle(), but it also returns if the pipeline is stopped, retries, or has gone.
+sub settle_if_running
+{
+	my ($node, $pipeline, %parameters) = @_;
+	my $database = $parameters{database} || 'postgres';
+	my $error = '';
+
+	&TransactionalKafka::wait_until(
+		sub {
+			return 1 unless grep { $_->[0] eq $database && $_->[1] eq $pipeline } list_running($node, $database);
+			return eval { has_settled($node, $pipeline, %parameters) } // do { $error = ": $@"; 0 };
+		},
+		sub { describe_wait($node, $pipeline, %parameters) . $error });
+	return;
+}
+
+# Returns [node, database, pipeline] for each pipeline of this test that can settle. Any database with the extension
+# shows those of the whole server.
+sub list_all_running
+{
+	my @found;
+
+	no warnings 'once';    ## no critic (ProhibitNoWarnings)
+	foreach my $node (grep { defined $_->{_pid} } @PostgreSQL::Test::Cluster::all_nodes)
+	{
+		my @pipelines;
+
+		foreach my $database ('postgres', sort keys %{ $node->{databases_with_extension} })
+		{
+			last if @pipelines = list_running($node, $database);
+		}
+		push @found, map { [ $node, @$_ ] } @pipelines;
+	}
+	return @found;
+}
+
+# Lets the pipelines settle that may write to the topic: those whose name is its prefix, and otherwise all.
+sub settle_writers
+{
+	my ($topic) = @_;
+	my @all = list_all_running();
+	my @named = grep { index($topic, "$_->[2].") == 0 } @all;
+
+	settle_if_running($_->[0], $_->[2], database => $_->[1]) foreach @named ? @named : @all;
+	return;
+}
+
+1;

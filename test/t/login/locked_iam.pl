@@ -1,0 +1,162 @@
+# Amazon MSK with IAM: a real broker accepts tokens that are signed with AWS's keys, after a class of its own has checked
+# the signature (test/kafka/IamValidator.java). AWS itself has no part in this test.
+use strict;
+use warnings;
+
+use File::Basename qw(dirname);
+use IPC::Run ();
+use JSON::PP qw(encode_json);
+use POSIX qw(strftime);
+use PostgreSQL::Test::Utils qw(append_to_file slurp_file);
+use Test::More;
+use HttpServer;
+use LockedBroker;
+use TransactionalKafka;
+
+my $here = dirname(__FILE__);
+my $directory = PostgreSQL::Test::Utils::tempdir();
+my $keys = "$directory/keys";
+my $jars = $ENV{KAFKA_JARS} || "$here/../../../build/kafka";
+my ($compiler) = glob(($ENV{ORACLE_JARS} || "$here/../../../build/oracle") . '/ecj-*.jar');
+my $newer = $ENV{TK_NEWER_LIBRDKAFKA};
+my $output = '';
+
+# makes the broker accept a key
+sub accept_key
+{
+	my ($id, $secret, $session, $expires) = @_;
+
+	append_to_file($keys, "$id $secret $session ${expires}000\n");
+	return;
+}
+
+$ENV{KAFKA_CLASSES} = $directory;
+IPC::Run::run([ 'java', '-jar', $compiler, '-17', '-nowarn', '-cp', join(':', glob "$jars/kafka-clients-*.jar"), '-d', $ENV{KAFKA_CLASSES},
+		"$here/../../kafka/IamValidator.java" ], '<', \undef, '>&', \$output, IPC::Run::timeout(120)) or die $output;
+accept_key('AKIASHOP', 'hidden+sesame/42', '-', time + 86400);
+my $locked = LockedBroker->new('listener.name.sasl_ssl.sasl.enabled.mechanisms=OAUTHBEARER',
+	'listener.name.sasl_ssl.oauthbearer.sasl.server.callback.handler.class=IamValidator',
+	"listener.name.sasl_ssl.oauthbearer.sasl.jaas.config=org.apache.kafka.common.security.oauthbearer.OAuthBearerLoginModule required unsecuredLoginStringClaim_sub=\"broker\" keys=\"$keys\";");
+my $address = $locked->address;
+my $node    = new_node('main', "log_min_messages = debug1\n");
+
+$locked->grant('User:shop', transactional_id => 'pg.', 'Write');
+$locked->grant('User:shop', topic => 'pg.', $_) foreach qw(Write Read Create DescribeConfigs);
+$locked->grant('User:shop', topic => 'iam', $_) foreach qw(Write Create);
+
+sub mapping
+{
+	my ($command, $options) = @_;
+
+	return "SET log_statement = none; SET log_min_error_statement = panic; $command USER MAPPING FOR CURRENT_USER SERVER kafka OPTIONS ($options)";
+}
+
+create_server($node, broker => $locked->listener('SASL_SSL'),
+	options => { 'sasl.mechanism' => 'AWS_MSK_IAM', 'aws.region' => 'eu-central-1', 'ssl.ca.pem' => $locked->text('ca.pem'), debug => 'all' });
+query($node, 'CREATE TABLE iam (id int PRIMARY KEY)');
+query($node, mapping('CREATE', q("aws.access.key.id" 'AKIASHOP', "aws.secret.access.key" 'hidden+sesame/42')));
+
+create_pipeline($node, 'iam', tables => ['iam']);
+query($node, 'INSERT INTO iam VALUES (1)');
+is_sent('iam', [1], broker => $address);
+is(state($node, 'iam'), 'running', 'a pipeline with an access key runs');
+is(query($node, q(SELECT kafka.wait_for(timeout => '60s'))), 't', 'wait_for()');
+is(query($node, 'SELECT DISTINCT pipeline FROM kafka.kafka_transactions'), 'iam', 'connections of our own are let in too');
+is(query($node, q(SELECT state, found FROM kafka.check('kafka') WHERE item = 'Kafka')), 'ok|1 of 1 brokers answer', 'kafka.check()');
+
+# a wrong key
+my $log = -s $node->logfile;
+query($node, mapping('ALTER', q(SET "aws.secret.access.key" 'hidden+sesame/43')));
+wait_until { logged($node, qr/ERROR:  pipeline "iam": Kafka failed .*wrong signature/, $log) } 'a wrong key is refused', 60;
+is(state($node, 'iam'), 'retrying', 'with a wrong key the pipeline retries');
+query($node, mapping('ALTER', q(SET "aws.secret.access.key" 'hidden+sesame/42')));
+query($node, 'INSERT INTO iam VALUES (2)');
+is_sent('iam', [ 1, 2 ], broker => $address);
+
+$locked->is_redriven($node, 'iam', 'INSERT INTO iam VALUES (3)');
+
+# The keys of the server's environment. They expire after some seconds, and with them connections. This stands in for the
+# endpoints of machines (EC2, IMDSv2) and containers (EKS), and for the Security Token Service.
+my $seconds   = 15;
+my $rows      = 3;
+
+sub new_key
+{
+	my ($place, $session_name) = @_;
+	my ($id, $secret, $session) = map { $_ . join '', map { ('a' .. 'z')[ rand 26 ] } 1 .. 20 } qw(ASIA hidden/+ hidden//==);
+	my $expires = time + $seconds;
+
+	accept_key($id, $secret, $session, $expires);
+	append_to_file("$directory/$place", "$id\n");
+	return { AccessKeyId => $id, SecretAccessKey => $secret, $session_name => $session,
+		Expiration => $place eq 'service' ? $expires : strftime('%Y-%m-%dT%H:%M:%SZ', gmtime $expires) };
+}
+
+my $aws = HttpServer->new(
+	sub {
+		my ($request, $header) = @_;
+		my $roles = '/latest/meta-data/iam/security-credentials/';
+		my $known = ($header->{'x-aws-ec2-metadata-token'} // '') eq 'machine-token';
+
+		return 'machine-token' if $request eq 'PUT /latest/api/token' && $header->{'x-aws-ec2-metadata-token-ttl-seconds'};
+		return 'shop-role' if $request eq "GET $roles" && $known;
+		return encode_json(new_key('machine', 'Token')) if $request eq "GET ${roles}shop-role" && $known;
+		return encode_json(new_key('container', 'Token'))
+		  if $request eq 'GET /v1/credentials' && ($header->{authorization} // '') eq 'container-token';
+		return encode_json({ AssumeRoleWithWebIdentityResponse => { AssumeRoleWithWebIdentityResult => { Credentials => new_key('service', 'SessionToken') } } })
+		  if $request =~ m{^GET /\?Action=AssumeRoleWithWebIdentity&Version=2011-06-15&}
+		  && $request =~ m{&RoleArn=arn%3Aaws%3Aiam%3A%3A123456789012%3Arole%2Fshop&}
+		  && $request =~ m{&WebIdentityToken=web\.identity%2Btoken$};
+		return;
+	});
+
+# how many keys a place has given
+sub issued { my ($place) = @_; return scalar(() = slurp_file("$directory/$place") =~ /^ASIA/mg); }
+
+sub runs_beyond_expiry
+{
+	my ($place, %environment) = @_;
+
+	local @ENV{ keys %environment } = values %environment;
+	$node->restart;
+	wait_for_state($node, 'iam', 'running');
+	my $failures = query($node, q(SELECT failures FROM kafka.stat_pipelines WHERE pipeline = 'iam'));
+	my $started = issued($place);
+	my $end     = time + 2 * $seconds;
+	while (time < $end)
+	{
+		query($node, 'INSERT INTO iam VALUES (' . ++$rows . ')');
+		query($node, q(SELECT kafka.wait_for(timeout => '60s'))) eq 't' or last;
+	}
+	is_sent('iam', [ 1 .. $rows ], broker => $address);
+	cmp_ok(issued($place), '>', $started, "keys from the $place are renewed");
+	is(query($node, q(SELECT failures FROM kafka.stat_pipelines WHERE pipeline = 'iam')), $failures, '... without a failure');
+	return;
+}
+
+append_to_file("$directory/container-token", "container-token\n");
+append_to_file("$directory/web-identity",    "web.identity+token\n");
+$log = -s $node->logfile;
+query($node, q(ALTER SERVER kafka OPTIONS (ADD "aws.credentials" 'environment'); DROP USER MAPPING FOR CURRENT_USER SERVER kafka));
+wait_until { logged($node, qr/ERROR:  pipeline "iam": .*AWS_EC2_METADATA_DISABLED is true/, $log) } 'no source of keys', 120;
+is(state($node, 'iam'), 'retrying', "the pipeline retries while the machine's endpoint is disabled");
+runs_beyond_expiry('machine', AWS_EC2_METADATA_DISABLED => 'false', AWS_EC2_METADATA_SERVICE_ENDPOINT => $aws->url);
+
+$log = -s $node->logfile;
+$aws->suspend;
+start_anew($node, 'iam');
+query($node, 'INSERT INTO iam VALUES (' . ++$rows . ')');
+wait_until { logged($node, qr/ERROR:  pipeline "iam": .*has no access key of AWS: .*no answer in time/, $log) } 'no key in time', 120;
+is(state($node, 'iam'), 'retrying', 'while nobody answers the pipeline retries');
+$aws->resume;
+is_sent('iam', [ 1 .. $rows ], broker => $address);
+
+# A newer librdkafka authenticates again before a connection expires.
+runs_beyond_expiry('container', $newer ? (LD_LIBRARY_PATH => $newer) : (),
+	AWS_CONTAINER_CREDENTIALS_FULL_URI => $aws->url . '/v1/credentials',
+	AWS_CONTAINER_AUTHORIZATION_TOKEN_FILE => "$directory/container-token");
+runs_beyond_expiry('service', AWS_ENDPOINT_URL_STS => $aws->url, AWS_ROLE_ARN => 'arn:aws:iam::123456789012:role/shop',
+	AWS_WEB_IDENTITY_TOKEN_FILE => "$directory/web-identity");
+
+is(logged($node, qr/hidden/), 0, 'the log has no secret');
+done_testing;

@@ -1,0 +1,59 @@
+# The documents' links and anchors resolve, and the README and the map of src leave nothing out. Needs no server.
+use strict;
+use warnings;
+
+use File::Basename qw(basename dirname);
+use Test::More;
+
+chdir(dirname(__FILE__) . '/../../..') or die "chdir: $!";
+
+sub read_file
+{
+	my ($path) = @_;
+	open my $file, '<', $path or die "$path: $!";
+	local $/ = undef;
+	return scalar <$file>;
+}
+
+sub read_prose { return read_file($_[0]) =~ s/^ *```.*?^ *```//msgr; }
+
+# Anchors are made of headings as on GitHub.
+sub has_anchor
+{
+	my ($path, $anchor) = @_;
+	return scalar grep { lc($_) =~ s/[^\w -]//gr =~ tr/ /-/r eq $anchor } read_prose($path) =~ /^#+ (.*)$/mg;
+}
+
+sub resolves
+{
+	my ($page, $link) = @_;
+	my ($file, $anchor) = split /#/, $link;
+	my $path = $file eq '' ? $page : dirname($page) . "/$file";
+
+	return -e $path && (!defined $anchor || has_anchor($path, $anchor));
+}
+
+foreach my $page (glob '*.md doc/*.md')
+{
+	my @links = grep { !/^https?:/ } read_prose($page) =~ s/`[^`\n]*`//gr =~ /\]\(([^)\s]+)\)/g;
+	is(join(' ', grep { !resolves($page, $_) } @links), '', "the links of $page");
+}
+
+my @named = map { read_file($_) =~ m{\b(doc/\w+\.md|src/(?:\w+/)?README)\b}g } glob 'Makefile doc/*.yaml src/README src/*/README src/*/*.[ch]';
+is(join(' ', grep { !-e } @named), '', 'the pages that the sources name exist');
+
+my $readme = read_file('README.md');
+is(join(' ', grep { index($readme, "($_)") < 0 } glob 'doc/*.md'), '', 'the README links to each page');
+
+my $map = read_file('src/README');
+foreach my $layer (map { basename($_) } grep { -d } glob 'src/*')
+{
+	my ($files) = $map =~ /^$layer\n((?: .*\n)+)/m;
+	my %listed = map { $_ => 1 } $files =~ /\w+/g;
+	my @names = map { m{(\w+)\.c$} } glob "src/$layer/*.c";
+
+	# "avro" stands for avro_schema.c and its like.
+	is(join(' ', grep { !$listed{$_} && !(/^(avro|protobuf)_/ && $listed{$1}) } @names), '', "the map has the files of $layer");
+}
+
+done_testing();

@@ -1,0 +1,103 @@
+# Each event of an outbox comes exactly once, whatever happens to its row and to the pipeline during the snapshot.
+use strict;
+use warnings;
+
+use Test::More;
+use TransactionalKafka;
+
+my $node = new_node('main');
+create_server($node);
+
+# A block has about four rows.
+sub create_outbox
+{
+	my ($name, $rows) = @_;
+
+	query($node, <<"SQL");
+CREATE TABLE $name (id int PRIMARY KEY, aggregatetype text DEFAULT '$name', aggregateid text, type text, payload text,
+	done int DEFAULT 0, pad text DEFAULT repeat('x', 1900));
+ALTER TABLE $name ALTER pad SET STORAGE PLAIN, ALTER payload SET STORAGE EXTERNAL;
+INSERT INTO $name (id, payload) SELECT i, i || repeat(' ', 3000) FROM generate_series(1, $rows) i;
+SQL
+	return;
+}
+
+sub has_events
+{
+	my ($pipeline, $expected, $name) = @_;
+
+	settle($node, $pipeline);
+	all_sent($node, $pipeline);
+	local $Test::Builder::Level = $Test::Builder::Level + 1;
+	is_deeply([ sort { $a <=> $b } map { $_->{payload} =~ /^(\d+)/ } consume("outbox.event.$pipeline") ], $expected, $name);
+	return;
+}
+
+# Runs the function, and returns when the worker waits at the fail-point.
+sub hold
+{
+	my ($failpoint, $action) = @_;
+	my $log = -s $node->logfile;
+
+	set_failpoint($node, $failpoint);
+	$action->();
+	wait_until { logged($node, qr/fail-point "[a-z-]+" waits/, $log) } "fail-point $failpoint";
+	return;
+}
+
+# This is the example of doc/records.md. The snapshot of the empty table is still to come when it gets its route.
+create_outbox('once_example', 0);
+hold('snapshot-chunk:wait', sub { create_pipeline($node, 'once_example', tables => ['once_example']) });
+query($node, q(SELECT kafka.set_table('once_example', 'once_example', '{"route": "outbox", "event_type_header": true}')));
+query($node, q(INSERT INTO once_example (id, payload) VALUES (1, '1')));
+set_failpoint($node, '');
+has_events('once_example', [1], 'an event that is inserted right after set_table()');
+
+# Lets a pipeline send the first blocks of an outbox with 200 events.
+sub begin_snapshot
+{
+	my ($name) = @_;
+
+	create_outbox($name, 200);
+	hold('snapshot-chunk:wait@1',
+		sub { create_pipeline($node, $name, tables => [$name], options => { tables => { $name => { route => 'outbox' } } }) });
+	return;
+}
+
+begin_snapshot('once_updated');
+query($node, <<'SQL');
+INSERT INTO once_updated (id, payload) VALUES (201, '201');
+UPDATE once_updated SET done = 1 WHERE id % 2 = 1;
+UPDATE once_updated SET done = 2 WHERE id % 3 = 0;
+DELETE FROM once_updated WHERE id = 199;
+SQL
+set_failpoint($node, '');
+has_events('once_updated', [ 1 .. 201 ], 'rows that are updated before and after their turn');
+is(query($node, 'SELECT count(*) FROM kafka.sent_event'), 0, '... and their ids are forgotten at the end');
+query($node, 'UPDATE once_updated SET done = 3');
+has_events('once_updated', [ 1 .. 201 ], 'later updates send nothing');
+
+# The new process must know which events Kafka has, and which were only about to be committed.
+foreach my $step ('after-prepare-commit', 'after-kafka-commit')
+{
+	my $name = 'once_' . $step =~ tr/-/_/r;
+
+	begin_snapshot($name);
+	query($node, "INSERT INTO $name (id, payload) VALUES (201, '201'); UPDATE $name SET done = 1 WHERE id > 190");
+	hold("$step:wait", sub { });
+	query($node, "UPDATE $name SET done = 2 WHERE id % 2 = 1");
+	$node->stop('immediate');
+	clear_failpoint($node);
+	$node->start;
+	has_events($name, [ 1 .. 201 ], "a crash at $step");
+}
+
+begin_snapshot('once_rewritten');
+query($node, 'ALTER TABLE once_rewritten ALTER done TYPE bigint');
+set_failpoint($node, '');
+has_events('once_rewritten', [ 1 .. 200 ], 'an outbox that is rewritten during its snapshot');
+
+query($node, q(SELECT kafka.resync('once_example')));
+has_events('once_example', [ 1, 1 ], 'resync() sends the events again');
+
+done_testing();

@@ -1,0 +1,211 @@
+# For "promtool test rules", which monitoring/prometheus.pl calls: when each alert of doc/metrics_alerts.yaml fires, and what it says.
+rule_files:
+  - ../../doc/metrics_alerts.yaml
+
+evaluation_interval: 1m
+
+tests:
+  # Nothing is wrong.
+  - interval: 1m
+    input_series:
+      - series: transactional_kafka_lag_seconds{datname="app", pipeline="shop", instance="db1"}
+        values: 0.1x60
+      - series: transactional_kafka_pipeline_info{datname="app", pipeline="shop", instance="db1", state="running"}
+        values: 1x60
+      - series: transactional_kafka_retained_wal_bytes{datname="app", pipeline="shop", instance="db1"}
+        values: 3e7x60
+      - series: transactional_kafka_wal_until_slot_lost_bytes{datname="app", pipeline="shop", instance="db1"}
+        values: 1e11x60
+      - series: transactional_kafka_dead_letters_total{datname="app", pipeline="shop", instance="db1"}
+        values: 7x60
+      - series: transactional_kafka_warnings{datname="app", pipeline="shop", instance="db1"}
+        values: 0x26 1x2 0x30
+    alert_rule_test: &silent
+      - { eval_time: 30m, alertname: KafkaPipelineBehind }
+      - { eval_time: 30m, alertname: KafkaPipelineStopped }
+      - { eval_time: 30m, alertname: KafkaPipelineRetainsWal }
+      - { eval_time: 30m, alertname: KafkaPipelineMayLoseSlot }
+      - { eval_time: 30m, alertname: KafkaPipelineDeadLetters }
+      - { eval_time: 30m, alertname: KafkaTopicMayDiffer }
+      - { eval_time: 30m, alertname: KafkaPipelinesNotMonitored }
+      - { eval_time: 30m, alertname: KafkaFailoverUnsafe }
+
+  # A standby has no lag, and an exporter says NaN or nothing.
+  - interval: 5m
+    input_series:
+      - series: transactional_kafka_lag_seconds{datname="app", pipeline="shop", instance="db2"}
+        values: NaN NaN NaN NaN NaN NaN NaN
+      - series: transactional_kafka_pipeline_info{datname="app", pipeline="shop", instance="db2", state="standby"}
+        values: 1x6
+      - series: transactional_kafka_retained_wal_bytes{datname="app", pipeline="shop", instance="db2"}
+        values: 3e7x6
+      - series: transactional_kafka_wal_until_slot_lost_bytes{datname="app", pipeline="shop", instance="db2"}
+        values: NaN NaN NaN NaN NaN NaN NaN
+    alert_rule_test: *silent
+
+  # Kafka has been down since the start, and WAL gathers until the slot is lost.
+  - interval: 1m
+    input_series:
+      - series: transactional_kafka_lag_seconds{datname="app", pipeline="shop", instance="db1"}
+        values: 0+60x60
+      - series: transactional_kafka_pipeline_info{datname="app", pipeline="shop", instance="db1", state="retrying"}
+        values: 1x60
+      - series: transactional_kafka_retained_wal_bytes{datname="app", pipeline="shop", instance="db1"}
+        values: 0+1e9x60
+      - series: transactional_kafka_wal_until_slot_lost_bytes{datname="app", pipeline="shop", instance="db1"}
+        values: 50e9-1e9x50
+    alert_rule_test:
+      - { eval_time: 6m, alertname: KafkaPipelineBehind }
+      - eval_time: 7m
+        alertname: KafkaPipelineBehind
+        exp_alerts:
+          - exp_labels: { severity: critical, datname: app, pipeline: shop, instance: db1 }
+            exp_annotations:
+              summary: Pipeline shop is 7m 0s behind
+              description: >-
+                Kafka lacks transactions that have committed in database app of db1.
+                SELECT state, reason, hint FROM kafka.metrics WHERE pipeline = 'shop' says why, and what to do.
+                If the state is running, Kafka or the pipeline is too slow, and doc/troubleshooting.md shows how to find out which.
+      - { eval_time: 15m, alertname: KafkaPipelineRetainsWal }
+      - eval_time: 16m
+        alertname: KafkaPipelineRetainsWal
+        exp_alerts:
+          - exp_labels: { severity: warning, datname: app, pipeline: shop, instance: db1 }
+            exp_annotations:
+              summary: The slot of pipeline shop keeps 14.9GiB of WAL
+              description: >-
+                When the disk of db1 is full, PostgreSQL stops. SELECT state, reason, hint FROM kafka.metrics
+                WHERE pipeline = 'shop' says why the pipeline doesn't continue. If it is running, look for
+                transactions that have been open for long, in pg_stat_activity and pg_prepared_xacts. If nobody needs the pipeline,
+                kafka.drop_pipeline() in database app releases the WAL.
+      - { eval_time: 40m, alertname: KafkaPipelineMayLoseSlot }
+      - eval_time: 41m
+        alertname: KafkaPipelineMayLoseSlot
+        exp_alerts:
+          - exp_labels: { severity: critical, datname: app, pipeline: shop, instance: db1 }
+            exp_annotations:
+              summary: Pipeline shop loses its slot after another 8.382GiB of WAL
+              description: >-
+                Kafka will then lack the transactions in this WAL. Raise max_slot_wal_keep_size on db1 and call
+                pg_reload_conf(), if the disk has room. Then correct what SELECT state, reason, hint FROM kafka.metrics
+                WHERE pipeline = 'shop' shows.
+      - { eval_time: 41m, alertname: KafkaPipelineStopped }
+
+  # A pipeline stops, after a record that it could not send.
+  - interval: 1m
+    input_series:
+      - series: transactional_kafka_pipeline_info{datname="app", pipeline="shop", instance="db1", state="running"}
+        values: 1x9 stale
+      - series: transactional_kafka_pipeline_info{datname="app", pipeline="shop", instance="db1", state="failed"}
+        values: _x10 1x50
+      - series: transactional_kafka_dead_letters_total{datname="app", pipeline="shop", instance="db1"}
+        values: 0x5 1x50
+    alert_rule_test:
+      - { eval_time: 9m, alertname: KafkaPipelineStopped }
+      - eval_time: 11m
+        alertname: KafkaPipelineStopped
+        exp_alerts:
+          - exp_labels: { severity: critical, datname: app, pipeline: shop, instance: db1, state: failed }
+            exp_annotations:
+              summary: Pipeline shop has stopped as failed
+              description: >-
+                It doesn't start again by itself, and the server keeps all WAL from its position on. In database
+                app of db1, SELECT reason, hint FROM kafka.pipelines WHERE
+                pipeline = 'shop' says what to do. doc/operating.md lists the way out of each state.
+      - { eval_time: 5m, alertname: KafkaPipelineDeadLetters }
+      - eval_time: 10m
+        alertname: KafkaPipelineDeadLetters
+        exp_alerts:
+          - exp_labels: { severity: warning, datname: app, pipeline: shop, instance: db1 }
+            exp_annotations:
+              summary: Pipeline shop could not send some records
+              description: >-
+                The topic shop.dead_letter describes them. In database app of
+                db1, SELECT * FROM kafka.skipped WHERE pipeline = 'shop' lists those that Kafka
+                has refused. Correct the cause, then kafka.resync() copies the rows of their tables again.
+      - { eval_time: 40m, alertname: KafkaPipelineDeadLetters }
+
+  # A warning that no resync settles
+  - interval: 1m
+    input_series:
+      - series: transactional_kafka_warnings{datname="app", pipeline="shop", instance="db1"}
+        values: 1x10
+    alert_rule_test:
+      - eval_time: 6m
+        alertname: KafkaTopicMayDiffer
+        exp_alerts:
+          - exp_labels: { severity: warning, datname: app, pipeline: shop, instance: db1 }
+            exp_annotations:
+              summary: A topic of pipeline shop may differ from its table
+              description: >-
+                In database app of db1, SELECT * FROM kafka.warnings WHERE
+                pipeline = 'shop' says why, and what to do.
+
+  # A verification finds differences, and a repair mends them
+  - interval: 1m
+    input_series:
+      - series: transactional_kafka_verified_differences{datname="app", pipeline="shop", instance="db1"}
+        values: 3x4 0x4
+    alert_rule_test:
+      - eval_time: 2m
+        alertname: KafkaTopicDiffers
+        exp_alerts:
+          - exp_labels: { severity: warning, datname: app, pipeline: shop, instance: db1 }
+            exp_annotations:
+              summary: kafka.verify() has found 3 differences in the topics of pipeline shop
+              description: >-
+                In database app of db1, SELECT * FROM kafka.verifications WHERE
+                pipeline = 'shop' shows them. CALL kafka.repair() mends them.
+      - { eval_time: 8m, alertname: KafkaTopicDiffers }
+
+  # No exporter, and a standby without a setting
+  - interval: 1m
+    input_series:
+      - series: transactional_kafka_failover_unsafe{datname="app", instance="db2", problem="hot_standby_feedback is off", hint="Set it."}
+        values: 1x60
+      - series: transactional_kafka_failover_unsafe{datname="app", instance="db1", pipeline="shop", standby="db2", problem="It is asynchronous", hint="Set standby_confirms."}
+        values: 1x5
+    alert_rule_test:
+      - { eval_time: 4m, alertname: KafkaPipelinesNotMonitored }
+      - eval_time: 5m
+        alertname: KafkaPipelinesNotMonitored
+        exp_alerts:
+          - exp_labels: { severity: warning }
+            exp_annotations:
+              summary: Prometheus has no metrics of transactional_kafka
+              description: >-
+                Look at the exporter's log. Its role needs pg_monitor, its database needs the extension, and
+                shared_preload_libraries must contain transactional_kafka. A server without any pipeline has no metrics either.
+      - { eval_time: 9m, alertname: KafkaFailoverUnsafe }
+      - eval_time: 30m
+        alertname: KafkaFailoverUnsafe
+        exp_alerts:
+          - exp_labels: { severity: warning, datname: app, instance: db2, problem: hot_standby_feedback is off, hint: Set it. }
+            exp_annotations:
+              summary: After a failover of db2 pipelines may stop
+              description: >-
+                hot_standby_feedback is off. Set it. SELECT * FROM kafka.check_failover() shows this too, and doc/failover.md explains
+                the settings.
+
+  # One server never had a standby, and the other one loses its standby after 5 minutes.
+  - interval: 1m
+    input_series:
+      - series: transactional_kafka_failover_unsafe{datname="app", instance="single", problem="no standby is connected"}
+        values: 1x60
+      - series: transactional_kafka_standby_known{datname="app", instance="single"}
+        values: 0x60
+      - series: transactional_kafka_failover_unsafe{datname="app", instance="db1", problem="no standby is connected"}
+        values: _x5 1x55
+      - series: transactional_kafka_standby_known{datname="app", instance="db1"}
+        values: 1x4 0x55
+    alert_rule_test:
+      - { eval_time: 14m, alertname: KafkaFailoverUnsafe }
+      - eval_time: 60m
+        alertname: KafkaFailoverUnsafe
+        exp_alerts:
+          - exp_labels: { severity: warning, datname: app, instance: db1, problem: no standby is connected }
+            exp_annotations:
+              summary: After a failover of db1 pipelines may stop
+              description: >-
+                no standby is connected.  SELECT * FROM kafka.check_failover() shows this too, and doc/failover.md
+                explains the settings.

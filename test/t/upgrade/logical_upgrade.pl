@@ -1,0 +1,62 @@
+# An upgrade by logical replication, with the commands of doc/upgrading.md: the pipeline changes over to the new server,
+# and its topics have each row once.
+use strict;
+use warnings;
+
+use File::Basename qw(dirname);
+use Test::More;
+use TransactionalKafka;
+
+use PostgreSQL::Test::Utils;
+
+my $page = slurp_file(dirname(__FILE__) . '/../../../doc/upgrading.md');
+my ($section) = $page =~ /^## Logical replication\n(.*)/ms;
+my ($shell) = $section =~ /```sh\n(.*?)```/s;
+my ($publish, $subscribe, $finish, $take_over) = $section =~ /```sql\n(.*?)```/gs;
+
+# This test needs its own broker, because other tests have a pipeline named "shop" too.
+my $broker = start_broker('logical')->address;
+my $old = new_node('old');
+my $new = new_node('new');
+query($_, 'CREATE DATABASE shop') foreach $old, $new;
+
+sub on { my ($node, $sql) = @_; return query($node, $sql, database => 'shop'); }
+
+on($old, 'CREATE TABLE orders (id int PRIMARY KEY); INSERT INTO orders VALUES (1)');
+create_server($old, broker => $broker, database => 'shop');
+create_pipeline($old, 'shop', tables => ['orders'], options => { snapshot => 'initial' }, database => 'shop');
+on($old, 'INSERT INTO orders VALUES (2)');
+
+#
+# The commands of the page
+#
+{
+	local $ENV{OLD} = $old->connstr('shop');
+	local $ENV{NEW} = $new->connstr('shop');
+	my $output = '';
+
+	IPC::Run::run([ 'sh', '-e', '-c', "export PSQLRC=/dev/null PGOPTIONS='-c client_min_messages=warning'\n" . $shell =~ s/psql/psql -v ON_ERROR_STOP=1/gr ],
+		'<', \undef, '>&', \$output) or die $output;
+	note $output;
+}
+is(on($new, 'SELECT pipeline, state FROM kafka.pipelines'), 'shop|stopped', 'the new server has the definition');
+
+my $address = $old->connstr('shop');
+$address =~ s/'/''/g;
+$subscribe =~ s/host=old dbname=shop/$address/ or die 'no address of the old server';
+on($old, $publish);
+on($new, $subscribe);
+$new->wait_for_subscription_sync($old, 'upgrade', 'shop');
+on($old, 'INSERT INTO orders VALUES (3)');
+on($old, $_) foreach split /(?<=;)\n/, $finish;
+$old->wait_for_catchup('upgrade');
+on($new, $_) foreach split /(?<=;)\n/, $take_over;
+
+on($new, 'INSERT INTO orders VALUES (4)');
+is(on($new, q(SELECT kafka.wait_for(timeout => '60s'))), 't', 'the new server sends');
+is_deeply([ values_of('after.id', consume('shop.public.orders', broker => $broker)) ], [ 1 .. 4 ], 'the topic has each row once');
+on($old, q(CALL kafka.drop_pipeline('shop')));
+on($new, 'INSERT INTO orders VALUES (5)');
+is(on($new, q(SELECT kafka.wait_for(timeout => '60s'))), 't', 'the end of the old pipeline does not disturb the new one');
+
+done_testing();

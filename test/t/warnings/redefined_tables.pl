@@ -1,0 +1,172 @@
+# New options, and tables that leave and return, can let a topic differ from its table. Each such call gets a warning.
+use strict;
+use warnings;
+
+use Swaps qw(warnings_of kinds_of);
+use Test::More;
+use TransactionalKafka;
+
+my $node = new_node('main');
+my @tables = qw(moved rekeyed same hashed filtered narrowed inserts returned shared plain);
+
+create_server($node);
+query($node, "CREATE USER MAPPING FOR PUBLIC SERVER kafka OPTIONS (mask_key '" . 'k' x 32 . "')");
+query($node, join '', map { "CREATE TABLE $_ (id int PRIMARY KEY, n int); INSERT INTO $_ VALUES (1, 1);" } @tables);
+query($node, <<'SQL');
+CREATE TABLE vacant (id int PRIMARY KEY, n int);
+CREATE TABLE newcomer (id int PRIMARY KEY, n int);
+ALTER TABLE rekeyed REPLICA IDENTITY FULL;
+CREATE PUBLICATION mine FOR TABLE returned, filtered, same;
+SQL
+create_pipeline(
+	$node, 'redefined',
+	tables  => [ @tables, 'vacant' ],
+	options => { tables => { inserts => { operations => 'insert' }, shared => { topic => 'redefined.shared' } } });
+create_pipeline($node, 'republished', publication => 'mine');
+settle($node, $_) foreach qw(redefined republished);
+
+# Checks the kinds that the call leaves in kafka.warnings, and that it gives a WARNING for each.
+sub leaves
+{
+	my ($pipeline, $table, $sql, $kinds, $name) = @_;
+	my @said = split /\n/, warnings_of($node, $sql);
+
+	is(kinds_of($node, $pipeline, $table) . ', ' . @said, "$kinds, " . (() = $kinds =~ /\w+/g), $name);
+	return;
+}
+
+sub set_leaves
+{
+	my ($table, $options, $kinds, $name) = @_;
+
+	return leaves('redefined', $table, "SELECT kafka.set_table('redefined', '$table', '$options')", $kinds, $name);
+}
+
+# No snapshot settles a warning before the test has seen it.
+query($node, q(CALL kafka.pause('redefined')));
+set_leaves('moved', '{"topic": "redefined.other"}', 'rows_missing', 'a new topic lacks the rows');
+set_leaves('vacant', '{"topic": "redefined.vacant"}', '', '... unless there are none');
+set_leaves('same', '{"topic": "redefined.public.same", "key": ["id"]}', '', 'options that say the same change nothing');
+set_leaves('rekeyed', '{"key": ["id", "n"]}', 'redefined', 'a new key leaves the old ones');
+set_leaves('hashed', '{"mask": {"id": "hash"}}', 'redefined', '... so does a hash of the key');
+set_leaves('inserts', '{"operations": null}', 'redefined rows_missing', 'more operations lack the earlier changes');
+SKIP:
+{
+	skip 'columns and where need PostgreSQL 15', 6 if $node->pg_version < 15;
+	set_leaves('filtered', '{"where": "id > 1"}', 'redefined', 'a filter leaves the rows that do not pass it');
+	query($node, q(CALL kafka.resume('redefined')));
+	all_sent($node, 'redefined');
+	query($node, q(CALL kafka.pause('redefined')));
+	set_leaves('filtered', '{"topic": "redefined.filtered"}', 'rows_missing', '... which a new topic settles');
+	set_leaves('narrowed', '{"columns": ["id"]}', 'rows_missing', 'other columns hold only for later records');
+	my $again = 'BEGIN; ALTER PUBLICATION mine DROP TABLE %s; ALTER PUBLICATION mine ADD TABLE %s; COMMIT';
+	leaves('republished', 'same', sprintf($again, 'same', 'same'), '', 'a table that leaves and returns at once was not away');
+	leaves('republished', 'filtered', sprintf($again, 'filtered', 'filtered WHERE (id > 1)'), 'redefined',
+		'... but a new filter leaves rows');
+}
+leaves('redefined', 'returned',
+	q(SELECT kafka.remove_table('redefined', 'returned'); SELECT kafka.add_table('redefined', 'returned')),
+	'replaced', 'a table that was removed may have lost rows');
+query($node, <<'SQL');
+CREATE TABLE unsent (id int PRIMARY KEY);
+SELECT kafka.add_table('redefined', 'unsent');
+INSERT INTO unsent VALUES (1);
+SELECT kafka.remove_table('redefined', 'unsent');
+DELETE FROM unsent;
+SQL
+leaves('redefined', 'unsent', q(SELECT kafka.add_table('redefined', 'unsent')), 'replaced',
+	'... also if its first records are not in Kafka yet');
+leaves('republished', 'returned', 'ALTER PUBLICATION mine DROP TABLE returned; ALTER PUBLICATION mine ADD TABLE returned',
+	'replaced', '... also if it has left a publication');
+leaves('republished', 'unsent', <<'SQL', '', 'a table of which nothing was sent can get any key');
+BEGIN;
+ALTER TABLE unsent ADD n int, REPLICA IDENTITY FULL;
+INSERT INTO unsent VALUES (1, 1);
+ALTER PUBLICATION mine ADD TABLE unsent;
+SELECT kafka.set_table('republished', 'unsent', '{"key": ["id", "n"]}');
+COMMIT;
+SQL
+leaves('redefined', 'newcomer', q(SELECT kafka.add_table('redefined', 'newcomer', '{"topic": "redefined.shared"}')),
+	'', 'a topic that tables share on purpose is no warning');
+query($node, q(SELECT kafka.alter_pipeline('redefined', '{"operations": "insert,update"}')));
+like(warnings_of($node, q(SELECT kafka.alter_pipeline('redefined', '{"operations": null}'))),
+	qr/table public.plain has its deletes sent from now on/, 'the operations of the pipeline count too');
+
+query($node, q(SELECT kafka.resync('redefined', 'moved'); CALL kafka.resume('redefined')));
+ok(wait_until(sub { kinds_of($node, 'redefined', 'moved') !~ /rows_missing/ }, 'the resync'), 'a resync brings the missing rows');
+
+#
+# The form of keys and values
+#
+query($node, <<'SQL');
+CREATE TABLE simple (id int PRIMARY KEY, note text);
+CREATE TABLE dated (id int PRIMARY KEY, day date);
+CREATE TABLE daily (day date PRIMARY KEY);
+INSERT INTO simple VALUES (1, 'x');
+INSERT INTO dated VALUES (1, '2020-01-01');
+INSERT INTO daily VALUES ('2020-01-01');
+SQL
+create_pipeline(
+	$node, 'reformed',
+	tables  => [qw(simple dated daily)],
+	options => { tables => { simple => { mask => { id => 'hash', note => 'omit' } } } });
+settle($node, 'reformed');
+query($node, q(CALL kafka.pause('reformed'); SELECT kafka.dismiss_warnings('reformed')));
+
+foreach my $case (
+	[ q(SELECT kafka.alter_pipeline('reformed', '{"scalars": "debezium"}')), 'daily redefined, dated rows_missing' ],
+	[ q(SELECT kafka.alter_pipeline('reformed', '{"schemas": true}')),
+		'daily redefined, dated redefined, simple redefined' ],
+	[ "ALTER USER MAPPING FOR PUBLIC SERVER kafka OPTIONS (SET mask_key '" . 'k' x 32 . "')", '' ],
+	[ "ALTER USER MAPPING FOR PUBLIC SERVER kafka OPTIONS (SET mask_key '" . 'n' x 32 . "')", 'simple redefined' ],
+	[ q(SELECT kafka.set_table('reformed', 'simple', '{"mask": {"id": "hash"}}')), 'simple rows_missing' ])
+{
+	query($node, "SET client_min_messages = error; $case->[0]");
+	is( query($node, q(SELECT string_agg("table" || ' ' || kind, ', ' ORDER BY "table"::text) FROM kafka.warnings
+			WHERE pipeline = 'reformed')),
+		$case->[1], $case->[0]);
+	query($node, q(SELECT kafka.dismiss_warnings('reformed')));
+}
+
+#
+# Without snapshots nothing brings the changes that a table has had while it was away.
+#
+query($node, <<'SQL');
+CREATE DATABASE streaming;
+\c streaming
+CREATE SCHEMA aside;
+SELECT format('CREATE TABLE %s (id int PRIMARY KEY); INSERT INTO %1$s VALUES (0)', t)
+FROM unnest('{removed, unlisted, unlogged, hidden, stranger}'::text[]) t \gexec
+CREATE PUBLICATION mine FOR TABLE unlisted, unlogged, hidden;
+CREATE PUBLICATION everything FOR ALL TABLES;
+SQL
+create_server($node, database => 'streaming');
+my %streaming = (snapshot => 'none', operations => 'insert,update');
+create_pipeline($node, 'by_call', database => 'streaming', tables => ['removed'], options => {%streaming});
+create_pipeline($node, 'by_list', database => 'streaming', publication => 'mine', options => {%streaming});
+create_pipeline($node, 'by_name', database => 'streaming', publication => 'everything',
+	options => { %streaming, include => 'public\.(hidden|unlogged)' });
+query($node, join('', map { "INSERT INTO $_ VALUES (1);" } qw(removed unlisted unlogged hidden)) . <<'SQL',
+SELECT kafka.wait_for(timeout => '180s');
+SELECT kafka.remove_table('by_call', 'removed');
+ALTER PUBLICATION mine DROP TABLE unlisted, unlogged, hidden;
+ALTER TABLE unlogged SET UNLOGGED;
+ALTER TABLE hidden SET SCHEMA aside;
+SQL
+	database => 'streaming');
+foreach my $case (
+	[ 'by_call', 'removed', q(SELECT kafka.add_table('by_call', 'removed')) ],
+	[ 'by_list', 'unlisted', 'ALTER PUBLICATION mine ADD TABLE unlisted' ],
+	[ 'by_name', 'unlogged', 'ALTER TABLE unlogged SET LOGGED' ],
+	[ 'by_name', 'hidden', 'ALTER TABLE aside.hidden SET SCHEMA public' ])
+{
+	my ($pipeline, $table, $sql) = @$case;
+
+	is(warnings_of($node, $sql, 'streaming') . '; ' . kinds_of($node, $pipeline, $table, 'streaming'),
+		qq(pipeline "$pipeline": the rows of table public.$table are not copied, because the option snapshot is "none"; )
+		  . 'rows_missing', $sql);
+}
+is(warnings_of($node, q(SELECT kafka.add_table('by_call', 'stranger')), 'streaming'),
+	'', 'a table that is sent for the first time has missed nothing');
+
+done_testing();
