@@ -59,7 +59,6 @@ alarm $limit;
 eval { require 'sys/syscall.ph'; syscall(SYS_prctl(), 36, 1, 0, 0, 0); };
 
 my $script = abs_path(dirname(__FILE__)) . '/../../kafka/broker';
-$ENV{KAFKA_FORMATTED} = "$ENV{TMPDIR}/formatted" if $ENV{TK_STAGE};    # under test/check, whose jars stay the same
 my $default_timeout = $PostgreSQL::Test::Utils::timeout_default || 180;
 my @brokers;
 
@@ -144,11 +143,8 @@ sub kafka_tool
 	my ($class, $broker, @arguments) = @_;
 	my $input = ref $arguments[-1] ? pop @arguments : \undef;
 	my $output = '';
-	my $jars = $ENV{KAFKA_JARS} || abs_path(dirname($script) . '/../../build/kafka');
 
-	IPC::Run::run([ 'java', '-XX:TieredStopAtLevel=1', '-XX:+UseSerialGC', '-XX:-UsePerfData',
-			(-e "$jars.jsa" ? "-XX:SharedArchiveFile=$jars.jsa" : ()), '-cp', "$jars/*",
-			"org.apache.kafka.tools.$class",
+	IPC::Run::run([ $script, 'java', PostgreSQL::Test::Utils::tempdir(), "org.apache.kafka.tools.$class",
 			'--bootstrap-server', $broker || broker(), @arguments ],
 		'<', $input, '>&', \$output, IPC::Run::timeout($default_timeout))
 	  or croak "$class @arguments: $output";
