@@ -114,6 +114,13 @@ sub make_topic
 	return unpack 'x4 x4 n/x s>', call($broker, 19, 2, pack('l> n/a* l>s>l> a* l>c', 1, $topic, $partitions, 1, 0, $settings, 60000, 0));
 }
 
+# DeleteRecords, up to the end of partition 0. Returns the error, which is 44 for a topic that is only compacted.
+sub empty_partition
+{
+	my ($broker, $topic) = @_;
+	return unpack 'x4 x4 n/x x4 x4 x8 s>', call($broker, 21, 1, pack('l> n/a* l> l>q> l>', 1, $topic, 1, 0, -1, 60000));
+}
+
 # CreatePartitions: the topic shall have so many.
 sub add_partitions
 {
