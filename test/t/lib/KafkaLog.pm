@@ -29,7 +29,7 @@ sub read_on
 {
 	my ($self) = @_;
 
-	$self->{socket} = IO::Socket::INET->new(PeerAddr => $self->{broker}, Timeout => 10)
+	$self->{socket} = IO::Socket::INET->new(PeerAddr => $self->{broker})
 	  or die "connection to $self->{broker}: $!";
 	1 while $self->read_batches($self->fetch);
 	close delete $self->{socket};

@@ -93,6 +93,7 @@ sub configure
 				unix_socket_directories => $node->host,
 				log_line_prefix         => '%m [%p] %q%a ',
 				fsync                   => 'off',
+				autovacuum              => 'off',
 				shared_buffers          => '16MB',
 				%staged
 			}

@@ -7,14 +7,93 @@
 #   $scenario->heals('what happened');                          all is in Kafka once, in commit order, whole
 #   $scenario->same_offsets($held, 'what happened');            the broker's own records of it were committed
 #   $scenario->became($held, 'committed|1|redriven', 'what happened');
+#
+# The functions that it exports on request need no workload.
 package Scenario;
 
 use strict;
 use warnings;
 
+use Exporter qw(import);
+use Session ();
 use Test::More;
 use KafkaRequest;
 use TransactionalKafka;
+
+our @EXPORT_OK = qw(hold_at let_worker_fail terminate_and_set_failpoint is_caught_up);
+
+sub await_failpoint
+{
+	my ($node, $point, $log) = @_;
+
+	wait_until { logged($node, qr/fail-point "\Q$point\E" waits/, $log) } "the worker at $point";
+	return;
+}
+
+# Calls $write, which must cause a checkpoint, and returns when the worker waits at the fail-point.
+#
+# A checkpoint can be re-driven only if it has the description of its Kafka transaction, for which the worker waits half
+# a second. That is too short on a busy machine, so the worker is held until the broker has answered a later question.
+sub hold_at
+{
+	my ($node, $point, $write, %o) = @_;
+	my $log = -s $node->logfile;
+	my $first = $point =~ /^(after-prepare-commit|before-kafka-commit)$/ ? 'before-prepare-commit' : $point;
+
+	set_failpoint($node, "$first:wait");
+	$write->();
+	await_failpoint($node, $first, $log);
+	return if $first eq $point;
+	describe_transaction($o{broker} || broker(), 'later');
+	set_failpoint($node, "$point:wait");
+	return await_failpoint($node, $point, $log);
+}
+
+# Lets the worker, which waits at a fail-point, continue with a setting under which it fails. The next worker has the
+# other setting. The postmaster is suspended meanwhile, so that the next worker can't start too early.
+sub let_worker_fail
+{
+	my ($node, $pipeline, $setting, $next) = @_;
+	my $pid = worker_pid($node, $pipeline);
+	my $session = Session->new($node, 'postgres');
+	my $set = sub {
+		my (undef, $error) = $session->run('ALTER SYSTEM SET transactional_kafka.failpoints = ' . quote($_[0]));
+		die $error if defined $error;
+	};
+
+	$set->($setting);
+	freeze($node->{_pid});
+	kill 'HUP', $pid;
+	wait_until { !TransactionalKafka::running($pid) } "the end of worker $pid";
+	$set->($next);
+	kill $_, $node->{_pid} foreach qw(HUP CONT);
+	$session->finish;
+	return;
+}
+
+# Ends the worker where it is, and sets a fail-point that only the next worker knows, because a worker reads the
+# configuration when it starts. Returns the old process id.
+sub terminate_and_set_failpoint
+{
+	my ($node, $pipeline, $setting) = @_;
+
+	query($node, 'ALTER SYSTEM SET transactional_kafka.failpoints = ' . quote($setting));
+	my $pid = terminate_worker($node, $pipeline);
+
+	# The next worker may have crashed the server already.
+	kill 'HUP', $node->{_pid};
+	return $pid;
+}
+
+# The same as all_sent(), with a name for the assertion.
+sub is_caught_up
+{
+	my ($node, $pipeline, $name) = @_;
+	my $timeout = $PostgreSQL::Test::Utils::timeout_default;
+
+	local $Test::Builder::Level = $Test::Builder::Level + 1;
+	return is(query($node, "SELECT kafka.wait_for(pipeline => '$pipeline', timeout => '${timeout}s')"), 't', $name);
+}
 
 sub new
 {
@@ -41,11 +120,8 @@ sub newest
 sub stand_at
 {
 	my ($self, $point) = @_;
-	my $log = -s $self->{node}->logfile;
 
-	set_failpoint($self->{node}, "$point:wait");
-	$self->{workload}->run(transactions => 5);
-	$self->await($point, $log);
+	hold_at($self->{node}, $point, sub { $self->{workload}->run(transactions => 5) }, broker => $self->{broker});
 	my $held = $self->newest;
 	$held->{offsets} = [ map { $_->{offset} } $self->{workload}->consume_new('ledger', isolation => 'read_uncommitted') ];
 	return $held;
@@ -55,8 +131,7 @@ sub await
 {
 	my ($self, $point, $log) = @_;
 
-	wait_until { logged($self->{node}, qr/fail-point "\Q$point\E" waits/, $log) } "the worker at $point", 60;
-	return;
+	return await_failpoint($self->{node}, $point, $log);
 }
 
 # Ends the worker where it is. The launcher starts the next one, which reaches this fail-point.
@@ -66,10 +141,7 @@ sub replace_worker
 	my $setting = defined $failpoint ? $failpoint : '';
 	my $log = -s $self->{node}->logfile;
 
-	# the next process shall reach it, not this one
-	query($self->{node}, 'ALTER SYSTEM SET transactional_kafka.failpoints = ' . quote($setting));
-	terminate_worker($self->{node}, $self->{pipeline});
-	set_failpoint($self->{node}, $setting);
+	terminate_and_set_failpoint($self->{node}, $self->{pipeline}, $setting);
 	$self->await($1, $log) if $setting =~ /^(.*):wait/;
 	return;
 }
@@ -148,7 +220,7 @@ sub await_transaction
 	my ($self, $held, $state) = @_;
 	my $found;
 
-	wait_until { $found = $self->describe($held); $found->{state} eq $state } "$state of $held->{transactional_id}", 60;
+	wait_until { $found = $self->describe($held); $found->{state} eq $state } "$state of $held->{transactional_id}";
 	return $found;
 }
 

@@ -23,6 +23,7 @@ use TransactionalKafka;
 my $json = JSON::XS->new->canonical->allow_nonref;
 my %columns = (account => ['id'], item => [ 'account', 'line' ], ledger => ['tx']);    # columns of the keys
 my @topics = ('stream', 'ledger');
+my $timeout = $PostgreSQL::Test::Utils::timeout_default;
 
 # The transaction. :run and :n are variables of each pgbench client.
 my $tx   = q{(:run || '.' || :client_id || '.' || :n)};
@@ -87,14 +88,11 @@ SQL
 		tables  => [ 'account', 'item', 'ledger' ],
 		options => { metadata_headers => 'true', topic_partitions => 1, %{ $o{options} || {} } });
 	my $name = quote($pipeline);
-	with_new_worker {
-		query($node, <<"SQL");
+	query($node, <<"SQL");
 SELECT kafka.set_table($name, 'account', '{"topic": "$pipeline.stream"}'),
 	kafka.set_table($name, 'item', '{"topic": "$pipeline.stream"}'),
 	kafka.set_table($name, 'ledger', '{"topic": "$pipeline.ledger"}')
 SQL
-	}
-	$node, $pipeline;
 	settle($node, $pipeline);
 	return $self;
 }
@@ -116,7 +114,7 @@ sub run
 	my ($self, %o) = @_;
 	my $output = '';
 
-	return IPC::Run::run($self->pgbench(%o), '<', \undef, '>&', \$output, IPC::Run::timeout(60));
+	return IPC::Run::run($self->pgbench(%o), '<', \undef, '>&', \$output, IPC::Run::timeout($timeout));
 }
 
 # Starts a load that runs until stop().
@@ -150,7 +148,7 @@ sub await_commits
 	my ($self, $more) = @_;
 	my $goal = $self->committed + $more;
 
-	wait_until { $self->committed >= $goal } "$more more commits", 60;
+	wait_until { $self->committed >= $goal } "$more more commits";
 	return;
 }
 
@@ -164,7 +162,7 @@ sub await_progress
 	};
 	my $goal = $sent->() + $more;
 
-	wait_until { $sent->() >= $goal } "$more more transactions in Kafka", 60;
+	wait_until { $sent->() >= $goal } "$more more transactions in Kafka";
 	return;
 }
 
@@ -270,16 +268,24 @@ sub understand
 	return;
 }
 
-# After a fault: runs more transactions, and waits until everything is in Kafka, at most this long ('90s').
+# After a fault: runs more transactions, and checks that everything is in Kafka.
 sub heals
 {
-	my ($self, $what, $time) = @_;
+	my ($self, $what) = @_;
 
 	local $Test::Builder::Level = $Test::Builder::Level + 1;
 	$self->run(transactions => 3);
-	is(query($self->{node}, "SELECT kafka.wait_for(timeout => '" . ($time || '90s') . "')"), 't', "$what: Kafka gets it all");
-	$self->check("$what: once, in commit order, each transaction whole");
-	return;
+	return $self->arrives($what);
+}
+
+# Waits until the pipeline is up to date, and checks what is in Kafka. The load must have stopped.
+sub arrives
+{
+	my ($self, $what) = @_;
+
+	local $Test::Builder::Level = $Test::Builder::Level + 1;
+	return is(query($self->{node}, "SELECT kafka.wait_for(timeout => '${timeout}s')"), 't', "$what: Kafka gets it all")
+	  && $self->check("$what: once, in commit order, each transaction whole");
 }
 
 # Checks that everything that has committed since the last check is in Kafka exactly once, in commit order, each
@@ -291,13 +297,13 @@ sub check
 	my @expected = map { @{ $_->{records} } } @transactions;
 	my %new;
 
-	# a commit is acknowledged a moment before it is visible
+	# A commit is acknowledged a moment before it is visible. After a timeout, the comparison names what is missing.
 	eval {
 		wait_until {
 			%new = map { $_ => [ $self->consume_new($_) ] } @topics;
 			@{ $new{stream} } + @{ $new{ledger} } >= @expected;
 		}
-		'the records', 20;
+		'the records';
 	};
 	understand($_) foreach map { @{ $new{$_} } } @topics;
 	my @problems = $self->problems(\@expected, \%new);
@@ -353,8 +359,8 @@ sub committed_offsets
 	my $output;
 
 	IPC::Run::run([ qw(kcat -C -q -e -u -o beginning -f), '%o ', '-t', "$self->{pipeline}.$topic", '-b', $self->{broker},
-			'-X', 'isolation.level=read_committed' ],
-		'>', \$output, IPC::Run::timeout(60)) or die 'kcat failed';
+			'-X', 'isolation.level=read_committed', '-X', 'fetch.wait.max.ms=5' ],
+		'>', \$output, IPC::Run::timeout($timeout)) or die 'kcat failed';
 	return split ' ', $output;
 }
 
