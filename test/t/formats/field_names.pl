@@ -12,7 +12,7 @@ use Test::More;
 use TransactionalKafka;
 
 local $ENV{PGCLIENTENCODING} = 'UTF8';
-my $registry = SchemaRegistry->new;
+my $registry = SchemaRegistry->new(compatibility => 'BACKWARD');
 my $node = new_node('main', 'client_min_messages = error');
 my $file = PostgreSQL::Test::Utils::tempdir . '/records';
 my $json = JSON::PP->new->utf8;
@@ -87,7 +87,6 @@ query($node, "CALL kafka.drop_pipeline('$_')") foreach 'scales_avro', map { "odd
 #
 # Each value is the English name of its column. All is decoded later, when the table has its last shape.
 #
-$registry->ask(PUT => 'config', { compatibility => 'BACKWARD' });
 query($node, <<'SQL');
 CREATE DOMAIN doomed AS text;
 CREATE TYPE contact AS ("姓名" text, "电话" text, "地址" text);

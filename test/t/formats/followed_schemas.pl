@@ -8,11 +8,10 @@ use SchemaRegistry;
 use Test::More;
 use TransactionalKafka;
 
-my $registry = SchemaRegistry->new;
+my $registry = SchemaRegistry->new(compatibility => 'BACKWARD');
 my $node = new_node('main', 'client_min_messages = error');
 my %options = (format => 'avro', scalars => 'debezium', topic_partitions => 1);
 
-$registry->ask(PUT => 'config', { compatibility => 'BACKWARD' });
 create_server($node, options => { 'schema.registry.url' => $registry->url });
 query($node, 'CREATE TABLE t (id int PRIMARY KEY, n int)');
 create_pipeline($node, 'followed', tables => ['t'], options => \%options);

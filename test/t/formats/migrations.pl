@@ -20,11 +20,10 @@ my ($header, undef, @rows) = map { [ split / \| /, s/^\| | \|$//gr ] } $section 
 my (undef, @formats) = @$header;
 cmp_ok(scalar @rows, '>', 10, 'the manual has the table');
 
-my $registry = SchemaRegistry->new;
+my $registry = SchemaRegistry->new(compatibility => 'BACKWARD');
 my $node = new_node('main', 'client_min_messages = warning');
 my $json = JSON::PP->new->utf8->canonical;
 
-$registry->ask(PUT => 'config', { compatibility => 'BACKWARD' });
 create_server($node, options => { 'schema.registry.url' => $registry->url });
 query($node, join '', map { "CREATE SCHEMA m$_; SET search_path = m$_; $setup" } 0 .. $#rows);
 

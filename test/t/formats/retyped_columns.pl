@@ -9,11 +9,10 @@ use SchemaRegistry;
 use Test::More;
 use TransactionalKafka;
 
-my $registry = SchemaRegistry->new;
+my $registry = SchemaRegistry->new(compatibility => 'BACKWARD');
 my $node = new_node('main', 'client_min_messages = warning');
 my $json = JSON::PP->new->utf8->canonical;
 
-$registry->ask(PUT => 'config', { compatibility => 'BACKWARD' });
 create_server($node, options => { 'schema.registry.url' => $registry->url });
 
 sub messages_of

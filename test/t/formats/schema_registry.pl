@@ -10,7 +10,7 @@ use RegistryGate;
 use SchemaRegistry;
 use TransactionalKafka;
 
-my $registry = SchemaRegistry->new;
+my $registry = SchemaRegistry->new(private => 1);
 my $gate     = RegistryGate->new($registry->url);
 my $node     = new_node('main');
 my $secret   = 'geheim4711';

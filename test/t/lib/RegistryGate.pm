@@ -101,7 +101,8 @@ sub serve
 sub ask
 {
 	my ($self, $method, $path, $body) = @_;
-	my $answer = HTTP::Tiny->new(timeout => 30)->request($method, "$self->{host}$path",
+	my $answer = HTTP::Tiny->new(timeout => $PostgreSQL::Test::Utils::timeout_default)->request($method,
+		"$self->{host}$path",
 		$method eq 'GET' ? {} : { headers => { 'Content-Type' => 'application/json' }, content => $body });
 
 	return "HTTP/1.1 $answer->{status} x\r\nConnection: close\r\n\r\n$answer->{content}";
