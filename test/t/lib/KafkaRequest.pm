@@ -206,6 +206,17 @@ sub alter_topic
 	return unpack 'x4 x4 s>', call($broker, 44, 0, pack('l> c n/a* a* c', 1, 2, $topic, $settings, 0));
 }
 
+# DescribeConfigs. Returns the value that this broker knows.
+sub topic_setting
+{
+	my ($broker, $topic, $name) = @_;
+	my $answer = call($broker, 32, 1, pack('l> c n/a* l> n/a* c', 1, 2, $topic, 1, $name, 0));
+	my ($error, $message_length) = unpack 'x4 x4 s> s>', $answer;
+
+	die "settings of $topic: error $error\n" if $error;
+	return unpack 'x' . (12 + List::Util::max($message_length, 0)) . ' x n/x x4 n/x n/a', $answer;
+}
+
 # Sends a single record in a transaction, with the first sequence number of its epoch unless another one is given.
 sub send_record
 {
