@@ -12,7 +12,7 @@ my $address  = $broker->address;
 my $node     = new_node('main');
 my $workload = Workload->new($node, 'restarts',
 	broker  => $address,
-	options => { transaction_timeout => '60s', checkpoint_interval => '20ms', retained_checkpoints => 10000 });
+	options => { transaction_timeout => '5min', checkpoint_interval => '20ms', retained_checkpoints => 10000 });
 my $offset;
 
 # Waits until the pipeline has recovered by itself, and checks that everything is in Kafka.
@@ -28,9 +28,10 @@ sub heals
 #
 # Restarts in the middle of a commit, one after the other
 #
+my %one_way = ('after-flush' => 'restart', 'before-kafka-commit' => 'suspend', 'after-kafka-commit' => 'kill9');
 foreach my $point (qw(after-flush before-kafka-commit after-kafka-commit))
 {
-	foreach my $how (qw(restart kill9 suspend))
+	foreach my $how (is_check_all() ? qw(restart kill9 suspend) : $one_way{$point})
 	{
 		$offset = -s $node->logfile;
 		set_failpoint($node, "$point:wait");
@@ -52,16 +53,19 @@ foreach my $point (qw(after-flush before-kafka-commit after-kafka-commit))
 }
 
 # so often that no start of the pipeline is completed
-$workload->start(rate => 40);
-foreach (1 .. 4)
+if (is_check_all())
 {
-	$workload->await_commits(10);
-	$broker->kill9;
-	$broker->start;
+	$workload->start(rate => 40);
+	foreach (1 .. 4)
+	{
+		$workload->await_commits(10);
+		$broker->kill9;
+		$broker->start;
+	}
+	$workload->await_progress(10);
+	$workload->stop;
+	heals('a broker that dies again and again');
 }
-$workload->await_progress(10);
-$workload->stop;
-heals('a broker that dies again and again');
 
 is(logged($node, qr/stops as|has stopped/), 0, 'no outage has stopped the pipeline');
 is(logged($node, qr/PANIC|was terminated by signal/), 0, 'no process of the server has crashed');

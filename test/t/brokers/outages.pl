@@ -5,15 +5,17 @@ use strict;
 use warnings;
 
 use Test::More;
+use KafkaRequest ();
 use TransactionalKafka;
 use Workload;
 
 # If a broker aborts old transactions after its start, before it has found the leaders of its partitions, it writes no
 # markers for them, and they stay open forever. This is a bug in Kafka. So let it look for old transactions only some
-# seconds after its start; the default is 10 s.
-my $broker = start_broker('own', 'transaction.abort.timed.out.transaction.cleanup.interval.ms=5000');
+# seconds after its start; the default is 10 s. A broker that hangs for a moment must not be fenced.
+my $broker = start_broker('own', 'transaction.abort.timed.out.transaction.cleanup.interval.ms=5000',
+	'broker.session.timeout.ms=15000');
 my $address  = $broker->address;
-my $node     = new_node('main', "log_line_prefix = '%n '\n");
+my $node     = new_node('main', "log_line_prefix = '%n '\nlog_min_messages = debug1\n");
 my $workload = Workload->new($node, 'outage',
 	broker  => $address,
 	options => { transaction_timeout => '4s', checkpoint_interval => '20ms', retained_checkpoints => 10000 });
@@ -33,7 +35,7 @@ sub retries_because
 	my ($pattern, $what) = @_;
 	my $status = '';
 
-	eval { wait_until { ($status = status('outage')) =~ /^retrying\|.*$pattern/ } $what, 60 };
+	eval { wait_until { ($status = status('outage')) =~ /^retrying\|.*$pattern/ } $what };
 	return like($status, qr/^retrying\|.*$pattern/, "$what: the views say why");
 }
 
@@ -42,8 +44,17 @@ sub heals
 {
 	my ($what) = @_;
 
-	$workload->heals($what, '60s');
+	$workload->heals($what);
 	is(status('outage'), 'running|', "$what: and the reason is gone");
+	return;
+}
+
+sub set_timeout
+{
+	my ($timeout) = @_;
+
+	query($node, qq(SELECT kafka.alter_pipeline('outage', '{"transaction_timeout": "$timeout"}')));
+	settle($node, 'outage');
 	return;
 }
 
@@ -64,13 +75,20 @@ retries_because('Kafka failed while looking for the progress topic: .*refused', 
 is(query($node, q{SELECT kafka.wait_for(timeout => '0')}), 'f', '... no change of it is reported as sent');
 
 # The pauses between starts grow: 1 s, 2 s, … Each start fails once and logs this once.
-wait_until { query($node, q{SELECT failures FROM kafka.stat_pipelines}) >= 3 } 'three failures', 90;
+wait_until { query($node, q{SELECT failures FROM kafka.stat_pipelines}) >= 3 } 'three failures';
 my @failed = PostgreSQL::Test::Utils::slurp_file($node->logfile, $offset) =~
   /^(\d+\.\d+) ERROR:  pipeline "outage": Kafka failed while looking for the progress topic/mg;
 cmp_ok(scalar @failed, '<=', query($node, q{SELECT failures FROM kafka.stat_pipelines}), '... each failure is reported once');
+my @starts = PostgreSQL::Test::Utils::slurp_file($node->logfile, $offset) =~
+  /^(\d+\.\d+) DEBUG:  starting background worker process ".*pipeline.*outage/mg;
+my $speedup = query($node, 'SHOW transactional_kafka.test_speedup');
 foreach my $i (1 .. 2)
 {
-	cmp_ok($failed[$i] - $failed[ $i - 1 ], '>=', 2**($i - 1), "... failure $i is followed by a pause that doubles");
+	my ($next) = grep { $_ > $failed[ $i - 1 ] } @starts;
+
+	# The log's times are whole milliseconds.
+	cmp_ok($next - $failed[ $i - 1 ] + 0.002, '>=', 2**($i - 1) / $speedup,
+		"... failure $i is followed by a pause that doubles");
 }
 $broker->start;
 heals('Kafka comes after the server');
@@ -78,9 +96,9 @@ heals('Kafka comes after the server');
 #
 # For longer than Kafka's transactions live, under load
 #
-foreach my $how (qw(stop suspend kill9))
+foreach my $how ('stop', is_check_all() ? qw(suspend kill9) : ())
 {
-	$workload->start(rate => 40);
+	$workload->start(rate => by_tier(15, 40));
 	$workload->await_progress(20);
 	my $log = -s $node->logfile;
 
@@ -89,14 +107,14 @@ foreach my $how (qw(stop suspend kill9))
 	if ($how eq 'stop')
 	{
 		$workload->stop;
-		is(query($node, q{SELECT kafka.wait_for(timeout => '60s')}), 't', 'a pipeline that has nothing to do');
+		is(query($node, q{SELECT kafka.wait_for(timeout => '5min')}), 't', 'a pipeline that has nothing to do');
 		set_failpoint($node, 'before-kafka-commit:wait');
 		query($node, q{BEGIN; INSERT INTO item VALUES (1000, 1, '1000.0.1', 1, 'kept'); INSERT INTO ledger VALUES ('1000.0.1', 8); COMMIT});
 		wait_until { logged($node, qr/fail-point "before-kafka-commit" waits/, $log) } 'a checkpoint that is prepared';
 	}
 	$broker->$how;
 	set_failpoint($node, '');
-	$workload->start(rate => 40) if $how eq 'stop';
+	$workload->start(rate => by_tier(15, 40)) if $how eq 'stop';
 	retries_because('(no answer from Kafka|Kafka failed) while ', "$how of the broker under load");
 	my $at = position();
 	$workload->await_commits(60);
@@ -113,7 +131,7 @@ foreach my $how (qw(stop suspend kill9))
 		logged($node, qr/ERROR:  pipeline "outage": Kafka failed while/, $offset) > @failed
 		  || pipeline_field($node, 'outage', 'reason') =~ /while committing a transaction/
 	}
-	'a start that failed', 60;
+	'a start that failed';
 	is(logged($node, qr/has an answer from Kafka again/, $log), 0, '... nothing is taken for an answer of Kafka');
 	$offset = -s $node->logfile;
 	@failed = ();
@@ -126,6 +144,7 @@ foreach my $how (qw(stop suspend kill9))
 #
 # For a shorter time: nothing restarts
 #
+set_timeout('5min');
 my $pid = worker_pid($node, 'outage');
 set_failpoint($node, 'after-flush:wait');
 $offset = -s $node->logfile;
@@ -141,9 +160,11 @@ is(worker_pid($node, 'outage'), $pid, '... was waited for by the same process');
 #
 # Kafka aborts the transaction of a worker that is too slow (FLINK-8086)
 #
-foreach my $point (qw(after-append after-flush after-prepare-commit))
+set_timeout('4s');
+my @ids = query($node, q{SELECT DISTINCT transactional_id FROM kafka.checkpoints}) =~ /(\S+)/g;
+foreach my $point ((is_check_all() ? 'after-append' : ()), qw(after-flush after-prepare-commit))
 {
-	my $state;
+	my %epoch = map { $_ => KafkaRequest::describe_transaction($address, $_)->{epoch} } @ids;
 
 	$offset = -s $node->logfile;
 	set_failpoint($node, "$point:wait");
@@ -151,15 +172,16 @@ foreach my $point (qw(after-append after-flush after-prepare-commit))
 	wait_until { logged($node, qr/fail-point "$point" waits/, $offset) } "the worker at $point";
 	my $id = query($node, q{SELECT max(checkpoint_id) FROM kafka.checkpoints WHERE state = 'prepared'});
 	is($id ne '' ? 1 : 0, $point eq 'after-prepare-commit' ? 1 : 0, "$point: whether a checkpoint is prepared");
-	my @ids = query($node, q{SELECT DISTINCT transactional_id FROM kafka.checkpoints}) =~ /(\S+)/g;
-	my $list = sub {
-		return kafka_tool('TransactionsCommand', $address, 'list');
-	};
 
-	# the open transaction is Ongoing until the broker aborts it because of its age
-	wait_until { $state = $list->(); $state !~ /Ongoing|Prepare/ } 'the end of its transaction by the broker', 60;
-	# and that of the next checkpoint, if it had begun
-	cmp_ok(scalar(grep { $state =~ /\Q$_\E\s.*CompleteAbort/ } @ids), '>=', 1, "$point: the broker has aborted it");
+	# The broker raises the epoch when it aborts a transaction because of its age. The next checkpoint may have
+	# begun too.
+	my $aborted = sub {
+		my %now = map { $_ => KafkaRequest::describe_transaction($address, $_) } @ids;
+
+		return 0 if grep { $_->{state} =~ /Ongoing|Prepare/ } values %now;
+		return scalar grep { $now{$_}{state} eq 'CompleteAbort' && $now{$_}{epoch} > $epoch{$_} } @ids;
+	};
+	ok((wait_until { $aborted->() } 'the end of its transaction by the broker'), "$point: the broker has aborted it");
 	set_failpoint($node, '');
 	heals("$point: a transaction that the broker has ended");
 	next unless $id ne '';
@@ -167,7 +189,7 @@ foreach my $point (qw(after-append after-flush after-prepare-commit))
 		'... the checkpoint was repeated');
 }
 
-is(logged($node, qr/stops as|has stopped/), 0, 'no outage has stopped the pipeline');
+is(logged($node, qr/(?:ERROR|WARNING): .*(?:stops as|has stopped)/), 0, 'no outage has stopped the pipeline');
 is(logged($node, qr/PANIC|was terminated by signal/), 0, 'no process of the server has crashed');
 $workload->check_all;
 done_testing();

@@ -13,7 +13,9 @@ use PostgreSQL::Test::Utils qw(slurp_file);
 use KafkaRequest ();
 use TransactionalKafka;
 
-our @EXPORT_OK = qw(join_broker leaders await_leaders transaction_states hold_at begin_foreign abort_foreign);
+our @EXPORT_OK =
+  qw(join_broker create_topic_on await_metadata leaders await_leaders transaction_states hold_at begin_foreign
+  abort_foreign);
 
 # Starts another broker in the cluster of the first one, which has the controller.
 sub join_broker
@@ -23,6 +25,29 @@ sub join_broker
 
 	return start_broker("node$id", 'process.roles=broker', "node.id=$id", $voters, 'listeners=PLAINTEXT://@ADDRESS@',
 		@settings);
+}
+
+# Creates a topic whose only replica is on the broker with this id. The controller refuses until it knows that broker.
+sub create_topic_on
+{
+	my ($address, $topic, $id) = @_;
+	my $request = pack 'l> n/a* l>s> l>l>l>l> l> l>c', 1, $topic, -1, -1, 1, 0, 1, $id, 0, 60_000, 0;
+
+	wait_until { unpack('x4 x4 n/x s>', KafkaRequest::call($address, 19, 2, $request)) == 0 } "topic $topic";
+	await_leaders($address, $topic, 1);
+	return;
+}
+
+# Returns when a single broker has applied all that its controller has answered so far. It applies batches of changes in
+# their order, but the topics of a batch first, so it takes two topics to know.
+my $markers = 0;
+
+sub await_metadata
+{
+	my ($address) = @_;
+
+	create_topic("applied.$$." . ++$markers, undef, $address) foreach 1, 2;
+	return;
 }
 
 # Returns the leaders of a topic's partitions, as the broker at this address knows them; -1 is none.
@@ -73,7 +98,8 @@ sub begin_foreign
 {
 	my ($address, $topic) = @_;
 	my ($input, $errors) = ("foreign\n" x 2000, '');
-	my $producer = IPC::Run::start([ qw(kcat -P -X transactional.id=foreign -b), $address, '-t', $topic ],
+	my $producer = IPC::Run::start(
+		[ qw(kcat -P -X transactional.id=foreign -X transaction.timeout.ms=600000 -b), $address, '-t', $topic ],
 		'<', \$input, '>&', \$errors);
 
 	wait_until {

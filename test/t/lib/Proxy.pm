@@ -2,7 +2,7 @@
 # direction, or in the middle of a message. Of Kafka's protocol it only knows that a request begins with its length and
 # its kind.
 #
-#   my $proxy = Proxy->new;                     listens at $proxy->address
+#   my $proxy = Proxy->new;                     listens at $proxy->address, whose port may be given
 #   $proxy->forward_to('127.0.0.1:9092');
 #   $proxy->rule('lose-answer', 26);            from now on; returns when the rule is in force
 #   $proxy->hits                                number of requests to which the rule was applied
@@ -10,6 +10,8 @@
 #   $proxy->delay(0.08);                        from now on a round trip takes this many seconds more
 #   $proxy->opaque;                             for TLS: new connections are forwarded as bytes, without rules, and take a
 #                                               round trip to open
+#   $proxy->connections                         number of connections that it has accepted
+#   $proxy->suspend;                            nothing passes until resume(), while the broker itself keeps running
 #   $proxy->watch(1, 'text');                   $proxy->watched is the number of requests of this kind with the text
 #
 # Rules, for requests of the given kind (KINDS in Kafka's protocol guide):
@@ -39,10 +41,14 @@ use Pool ();
 use Socket qw(AF_UNIX SOCK_STREAM PF_UNSPEC);
 use Time::HiRes qw(time);
 
+my %has_addresses = (3 => 'Metadata', 10 => 'FindCoordinator', 60 => 'DescribeCluster');
+
 sub new
 {
-	my ($class) = @_;
-	my $listener = IO::Socket::INET->new(LocalAddr => '127.0.0.1', Listen => 64) or die "no port: $!";
+	my ($class, $port) = @_;
+	my $listener =
+	  IO::Socket::INET->new(LocalAddr => '127.0.0.1', LocalPort => $port, ReuseAddr => !!$port, Listen => 64)
+	  or die "no port: $!";
 	my ($ours, $theirs);
 	my $self = bless { address => '127.0.0.1:' . $listener->sockport, rule => 'pass', kind => -1, hits => 0 }, $class;
 
@@ -62,26 +68,27 @@ sub new
 	}
 	close $theirs;
 	close $listener;
-	$self->{control} = $ours;
+	@$self{qw(control pid)} = ($ours, $pid);
 	return $self;
 }
 
 sub address { return $_[0]->{address}; }
 
-# Starts a broker (like TransactionalKafka::start_broker) with an additional listener, whose advertised address is this
-# proxy. $broker->address goes around the proxy.
+# Returns a broker of TransactionalKafka::start_broker(), and stands before it. Answers get the proxy's address in place
+# of the broker's, so the broker needs no listener for it, and may be a lent one. $broker->address goes around
+# the proxy.
 sub broker
 {
 	my ($self, $name, @settings) = @_;
-	my $behind = free_port();
-	my $broker = TransactionalKafka::start_broker($name, @settings,
-		"listeners=PLAINTEXT://\@ADDRESS\@,CONTROLLER://\@CONTROLLER\@,PROXIED://$behind",
-		"advertised.listeners=PROXIED://$self->{address},PLAINTEXT://\@ADDRESS\@",
-		'listener.security.protocol.map=PLAINTEXT:PLAINTEXT,CONTROLLER:PLAINTEXT,PROXIED:PLAINTEXT');
+	my $broker = TransactionalKafka::start_broker($name, @settings);
 
-	$self->forward_to($behind);
+	$self->forward_to($broker->address);
+	$self->ask('advertise');
 	return $broker;
 }
+
+sub suspend { my ($self) = @_; TransactionalKafka::freeze($self->{pid}); return; }
+sub resume  { my ($self) = @_; kill CONT => $self->{pid}; return; }
 
 sub free_port { return '127.0.0.1:' . Pool::reserve_port(); }
 
@@ -109,6 +116,7 @@ sub rule
 }
 
 sub hits { my ($self) = @_; return $self->ask('hits'); }
+sub connections { my ($self) = @_; return $self->ask('connections'); }
 sub slow_down { my ($self, $rate) = @_; $self->ask("rate $rate"); return; }
 sub delay { my ($self, $seconds) = @_; $self->ask("delay $seconds"); return; }
 sub opaque { my ($self) = @_; $self->ask('opaque'); return; }
@@ -158,6 +166,8 @@ sub obey
 	elsif ($command eq 'rate')   { ($self->{rate})   = @arguments; }
 	elsif ($command eq 'delay')  { ($self->{delay})  = @arguments; }
 	elsif ($command eq 'opaque') { $self->{opaque} = 1; }
+	elsif ($command eq 'advertise')   { $self->{advertises} = 1; }
+	elsif ($command eq 'connections') { return $self->{accepted} || 0; }
 	elsif ($command eq 'watch')  { @$self{qw(watched watched_kind watched_text)} = (0, @arguments); }
 	elsif ($command eq 'watched') { return $self->{watched}; }
 	elsif ($command eq 'rule')
@@ -199,6 +209,7 @@ sub accept_from
 	my $broker = $self->{target} && IO::Socket::INET->new(PeerAddr => $self->{target}) or return;
 	my $connection = { client => $client, broker => $broker, requests => '', answers => '' };
 
+	$self->{accepted}++;
 	$connection->{opens} = time + ($self->{delay} || 0) if $self->{opaque};
 	$self->{connection}->{$_} = $connection foreach $client, $broker;
 	$self->{select}->add($client, $broker);
@@ -241,8 +252,18 @@ sub answers
 		my $answer = substr $connection->{answers}, 0, 4 + $length, '';
 		my $of = delete $connection->{to_fail}->{$correlation};
 		fail_partition(\$answer, @$of) if $of;
+		$self->advertise(\$answer) if delete $connection->{with_addresses}->{$correlation};
 		$self->put($connection, 'client', $answer);
 	}
+	return;
+}
+
+sub advertise
+{
+	my ($self, $answer) = @_;
+	my ($theirs, $ours) = map { pack 'a* N', split /:/ } @$self{qw(target address)};
+
+	$$answer =~ s/\Q$theirs\E/$ours/g;
 	return;
 }
 
@@ -296,6 +317,7 @@ sub requests
 			return;
 		}
 		$connection->{to_fail}->{ unpack 'x8 N', $request } = [ $partition, $self->{of}->[2] ] if $rule eq 'fail-answer';
+		$connection->{with_addresses}->{ unpack 'x8 N', $request } = 1 if $self->{advertises} && $has_addresses{$kind};
 		$connection->{deaf} = 1 if $rule eq 'lose-answer';
 		$connection->{cut_answer} = 1 if $rule eq 'cut-answer';
 		$self->put($connection, 'broker', $request);

@@ -11,15 +11,19 @@ use warnings;
 use IPC::Run ();
 use MIME::Base64 qw(decode_base64);
 use Digest::MD5 qw(md5_hex);
+use List::Util qw(max);
 use POSIX ();
 use Test::More;
 use TransactionalKafka;
 use KafkaLog;
+use KafkaRequest ();
+use Outages qw(await_metadata);
 use Proxy;
 
 use constant MB => 1024 * 1024;
 
-my $scale = $ENV{TK_SCALE} || 0.02;
+my $scale = $ENV{TK_SCALE} || by_tier(0.002, 0.02);
+my $tiny  = $scale < 0.02;
 my $rows  = 5_000_000 * $scale;
 my $bound = 150;                                   # MB of private memory
 my $ticks = POSIX::sysconf(&POSIX::_SC_CLK_TCK);
@@ -30,7 +34,8 @@ my $broker = $proxy->broker('behind');
 my $direct = $broker->address;
 my $node   = new_node('main', "max_wal_size = 4GB\nmax_locks_per_transaction = 256\n");
 create_server($node, broker => $direct);
-create_server($node, name => 'slow', broker => $proxy->address);
+create_server($node, name => 'slow', broker => $proxy->address,
+	options => $tiny ? { 'queue.buffering.max.messages' => 4000, 'queue.buffering.max.kbytes' => 2048 } : {});
 
 #
 # Functions for the tests below
@@ -142,7 +147,7 @@ my %worker;
 sub begun
 {
 	my ($pipeline) = @_;
-	wait_for_state($node, $pipeline, 'running');
+	settle($node, $pipeline);
 	$worker{$pipeline} = worker_pid($node, $pipeline);
 	return;
 }
@@ -215,7 +220,7 @@ foreach my $kind ([ 'large', "$rows rows" ], [ 'nested', '50 subtransactions of 
 	# Changes that PostgreSQL decodes from disk, and changes that it has in memory. There are more of both than either
 	# limit of librdkafka's queue allows, and they have headers. So everything that can be full is full at the same
 	# time.
-	my @sizes = (90_000, 50_000, 50_000) x ($scale < 1 ? 1 : 3);
+	my @sizes = $tiny ? (9000, 5000, 5000) : (90_000, 50_000, 50_000) x ($scale < 1 ? 1 : 3);
 	my $what  = 'a slow broker';
 	my $pad   = 'p' x 440;
 	my ($last, @first, @insert, @offset) = (0);
@@ -233,9 +238,15 @@ foreach my $kind ([ 'large', "$rows rows" ], [ 'nested', '50 subtransactions of 
 		options => { envelope => 'plain', topic_partitions => 1, checkpoint_interval => '1s' });
 	begun('slow');
 	$proxy->slow_down(10 * MB);
-	my $peak = peak_during('slow', @insert,
-		q{DO $$ BEGIN ASSERT NOT kafka.wait_for(pipeline => 'slow', timeout => '0'); END $$},
-		awaiting_all('slow'));
+	my $peak = peak_during('slow', @insert[ 0 .. $#insert - 1 ]);
+
+	# However long the last transaction takes, the broker is slower.
+	$proxy->suspend;
+	$peak = max($peak,
+		peak_during('slow', $insert[-1],
+			q{DO $$ BEGIN ASSERT NOT kafka.wait_for(pipeline => 'slow', timeout => '0'); END $$}));
+	$proxy->resume;
+	$peak = max($peak, peak_during('slow', awaiting_all('slow')));
 	cmp_ok($peak, '<=', $bound, sprintf '%s: commits don\'t wait for it, and it takes %.0f MB of private memory', $what, $peak);
 	diag(sprintf '%s: %.0f MB of private memory', $what, $peak);
 	holds('slow.public.slow', $last, sub { return qq({"id":$_[0],"pad":"$pad"}); },
@@ -291,8 +302,9 @@ foreach my $kind ([ 'large', "$rows rows" ], [ 'nested', '50 subtransactions of 
 	each_record('value.public.value', ['%k'], sub { push @keys, @_ });
 	is("@keys", '{"id":1}', "$what: later changes wait for it");
 
-	kafka_tool('ConfigCommand', $direct, '--alter', '--entity-type', 'topics', '--entity-name', 'value.public.value',
-		'--add-config', 'max.message.bytes=100000000');
+	KafkaRequest::alter_topic($direct, 'value.public.value', 'max.message.bytes' => 100_000_000) == 0
+	  or die 'the topic keeps its limit';
+	await_metadata($direct);
 	query($node, q{CALL kafka.resume('value')});
 	begun('value');
 	my $peak = peak_during('value', awaiting_all('value'), "INSERT INTO value SELECT 4, v FROM value WHERE id = 2", awaiting_all('value'));
@@ -322,7 +334,7 @@ foreach my $kind ([ 'large', "$rows rows" ], [ 'nested', '50 subtransactions of 
 #
 {
 	my $n = 1000 * $scale > 20 ? 1000 * $scale : 20;
-	my $rounds = $scale < 1 ? 100 : 300;
+	my $rounds = $tiny ? 20 : $scale < 1 ? 100 : 300;
 	my $measure = sub {
 		my ($what, $script) = @_;
 		my $pid = $worker{many};
@@ -337,7 +349,7 @@ foreach my $kind ([ 'large', "$rows rows" ], [ 'nested', '50 subtransactions of 
 		return;
 	};
 	my $insert = sub { my ($table) = @_; return "INSERT INTO many_$table VALUES (nextval('many_id'));\n"; };
-	my $sent   = "SELECT kafka.wait_for(pipeline => 'many');\n";
+	my $sent   = awaiting_all('many') . ";\n";
 
 	query($node, 'CREATE SEQUENCE many_id');
 	query($node, join '', map { "CREATE TABLE many_$_ (id int PRIMARY KEY, note text);\n" } 1 .. $n);
@@ -371,8 +383,8 @@ foreach my $kind ([ 'large', "$rows rows" ], [ 'nested', '50 subtransactions of 
 #
 {
 	my $sessions = 8;
-	my $rounds   = $scale < 1 ? 2 : 5;
-	my $each     = $scale < 1 ? 20 : 10_000 / ($sessions * 2 * $rounds);    # of each kind, per round
+	my $rounds   = $tiny ? 1 : $scale < 1 ? 2 : 5;
+	my $each     = $tiny ? 5 : $scale < 1 ? 20 : 10_000 / ($sessions * 2 * $rounds);    # of each kind, per round
 	my $offset   = -s $node->logfile;
 	my %script   = (
 		'ON COMMIT DROP' => 'BEGIN; CREATE TEMP TABLE x (id int PRIMARY KEY, note text) ON COMMIT DROP; '
@@ -396,7 +408,7 @@ foreach my $kind ([ 'large', "$rows rows" ], [ 'nested', '50 subtransactions of 
 		{
 			foreach my $triggers ($round % 2 ? ('ENABLE', 'DISABLE') : ('DISABLE', 'ENABLE'))
 			{
-				my $file = "$PostgreSQL::Test::Utils::tmp_check/temporary.pgbench";
+				my $file = $node->basedir . '/temporary.pgbench';
 				my $output;
 
 				query($node, "ALTER EVENT TRIGGER transactional_kafka_$_ $triggers") foreach 'drop', 'alter';
@@ -417,7 +429,8 @@ foreach my $kind ([ 'large', "$rows rows" ], [ 'nested', '50 subtransactions of 
 	$peak = peak_during('beside', awaiting_all('beside'));
 	cmp_ok($peak, '<=', $bound, sprintf 'temporary tables: %.0f MB of private memory', $peak);
 	diag(sprintf 'temporary table, %s: %.0f us of CPU with event triggers, %.0f without (%+.1f %%)',
-		$_, @{ $cost{$_} }{qw(ENABLE DISABLE)}, 100 * ($cost{$_}->{ENABLE} / $cost{$_}->{DISABLE} - 1)) foreach sort keys %script;
+		$_, @{ $cost{$_} }{qw(ENABLE DISABLE)}, 100 * ($cost{$_}->{ENABLE} / ($cost{$_}->{DISABLE} || 1) - 1))
+	  foreach sort keys %script;
 	diag(sprintf 'temporary tables: %.0f us of CPU each in the worker, %.0f in its main thread',
 		map { 1e6 * $_ / $transactions } cpu($worker{beside}) - $before_all,
 		cpu($worker{beside}, $worker{beside}) - $before_main);
