@@ -10,7 +10,6 @@ import java.util.HashMap;
 import java.util.List;
 import java.util.Map;
 import java.util.Properties;
-import java.util.TreeSet;
 
 import com.fasterxml.jackson.core.type.TypeReference;
 import com.fasterxml.jackson.databind.DeserializationFeature;
@@ -79,10 +78,6 @@ public class Connectors {
 				return connector.takeRecords();
 			case "stop":
 				return connector.stop();
-			case "topics":
-				try (KafkaConsumer<byte[], byte[]> consumer = Topics.consumer(command.get("broker").asText())) {
-					return new TreeSet<>(consumer.listTopics().keySet());
-				}
 			case "read":
 				return readTopics(command.get("broker").asText(), command.get("topics"));
 			case "avro":

@@ -23,7 +23,13 @@ sub script_of
 	return query($node, "SELECT kafka.from_debezium($config, 'kafka')");
 }
 
-sub translate { my (@arguments) = @_; return query($node, script_of(@arguments)); }
+sub translate
+{
+	my ($name, @lines) = @_;
+
+	query($node, script_of($name, @lines));
+	return settle($node, $name);
+}
 
 # Each way to swap, in a schema of its own. The new table gets the row 2 in the same transaction.
 my %ways = (
@@ -110,6 +116,7 @@ SELECT kafka.resync('moved_all', 'pay_2');
 SELECT kafka.alter_pipeline('moved_named', '{"exclude": "public.pay_2"}');
 SELECT kafka.alter_pipeline('moved_own', '{"expect": null}');
 SQL
+settle($node, "moved_$_") foreach qw(all named own);
 becomes('moved_all.public.pay_2', 'id=11,n=a', 'the steps of the hint send the partition');
 is(kinds('pay_2'), '||', 'the options include, exclude and expect each settle the warning');
 

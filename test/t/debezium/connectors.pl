@@ -24,18 +24,25 @@ use SchemaRegistry;
 use Test::More;
 use TransactionalKafka;
 
-my $partitions = 3;
+# Several partitions need a new broker. In the short tier takeover_debezium.pl compares partitions with Debezium's, and
+# sql/from_debezium.sql has the options of the configurations that are left out.
+my $thorough = is_check_all() || $ENV{TK_CONNECTORS};
+my $partitions = $thorough ? 3 : 1;
+my %left_out = map { $_ => 1 } $thorough ? () : qw(archive old_names);
 my $database = 'shop';
+my $timeout = $PostgreSQL::Test::Utils::timeout_default;
 my $folder = $ENV{TK_CONNECTORS} || dirname(__FILE__) . '/../../oracle/connectors';
 my $results = $ENV{TK_CONNECTORS} ? "$folder/results" : $PostgreSQL::Test::Utils::log_path;
 
 local $ENV{PGCLIENTENCODING} = 'UTF8';
 my $worker = ConnectWorker->new;
-my $broker = start_broker('connectors', "num.partitions=$partitions")->address;
+my $broker = start_broker('connectors', $thorough ? "num.partitions=$partitions" : ())->address;
 my $node = new_node('main', "listen_addresses = '127.0.0.1'\n");
 my $registry;
 
 sub run_sql { my ($sql) = @_; return query($node, $sql, database => $database); }
+
+sub list_topics { return grep { !/^__(?:consumer_offsets|transaction_state)$/ } KafkaRequest::list_topics($broker); }
 
 sub keep_result
 {
@@ -105,14 +112,14 @@ sub read_pipeline
 {
 	my ($case) = @_;
 
-	return $worker->read_topics($broker, grep { $_ ne $case->{progress_topic} } $worker->list_topics($broker));
+	return $worker->read_topics($broker, grep { $_ ne $case->{progress_topic} } list_topics());
 }
 
 sub await_pipeline
 {
 	my ($function) = @_;
 
-	run_sql("SELECT kafka.$function(pipeline => pipeline, timeout => '60s') FROM kafka.pipelines") eq 't'
+	run_sql("SELECT kafka.$function(pipeline => pipeline, timeout => '${timeout}s') FROM kafka.pipelines") eq 't'
 	  or die 'the pipeline is ' . run_sql(q(SELECT concat_ws(': ', state, reason) FROM kafka.pipelines)) . "\n";
 	return;
 }
@@ -156,7 +163,7 @@ sub clean_up
 		  foreach split /\n/, run_sql('SELECT pipeline FROM kafka.pipelines');
 	}
 	query($node, "DROP DATABASE $database WITH (FORCE)");
-	foreach my $topic ($worker->list_topics($broker))
+	foreach my $topic (list_topics())
 	{
 		KafkaRequest::delete_topic($broker, $topic);
 		wait_until { KafkaRequest::partition_error($broker, $topic, 0) } "topic $topic to be deleted";
@@ -205,6 +212,7 @@ foreach my $file (bsd_glob("$folder/*.{json,properties}"))
 {
 	my $case = { name => basename($file) =~ s/\.\w+$//r, text => slurp_file($file), errors => {} };
 
+	next if $left_out{ $case->{name} };
 	query($node, "CREATE DATABASE $database TEMPLATE template0 ENCODING 'UTF8'");
 	attempt($case, test => \&run_case);
 	clean_up();

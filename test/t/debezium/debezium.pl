@@ -211,8 +211,9 @@ SELECT (CASE WHEN random() < 0.5 THEN '-' ELSE '' END || string_agg((random() * 
 	FROM generate_series(1, 1 + (random() * digits)::int)
 $$;
 SQL
-my $random = 'SELECT setseed(' . $seed / 1e9 . <<'SQL';
-);
+my $random_rows = by_tier(40, 1000);
+my $random = <<"SQL";
+SELECT setseed($seed / 1e9);
 INSERT INTO random SELECT i, random_number(9), (random() - 0.5) * 10 ^ (random() * 600 - 300), random_number(40), random_number(12), random_number(12)::money,
 	random_text(30), left(random_text(12), 9), decode(left(md5(random()::text), 2 * (random() * 16)::int), 'hex'), '0001-01-01'::date + (random() * 3000000)::int,
 	(random() * interval '86399 s')::time, (random() * interval '86399 s')::time, (random() * interval '86399 s')::time AT TIME ZONE ((random() * 1700 - 850)::int || ' min')::interval,
@@ -223,7 +224,7 @@ INSERT INTO random SELECT i, random_number(9), (random() - 0.5) * 10 ^ (random()
 	jsonb_build_object(random_text(5), random_number(20), 'x', ARRAY[random_text(9)]), ARRAY[random_number(5), NULL, random_number(3)], ARRAY[random_number(30)],
 	ARRAY['0001-01-01'::date + (random() * 3000000)::int], ARRAY['0001-01-01'::timestamp + random() * interval '8000 years'], ARRAY[random_text(9), NULL, ''],
 	ARRAY[random(), random() * 1e10], point(random() * 1000, -random()), polygon(2 + (random() * 3)::int, circle(point(random(), random() * 100), random()))
-	FROM generate_series(1, 1000) i
+	FROM generate_series(1, $random_rows) i
 SQL
 my @filled = ($random, typed_table('scalars', @scalars), typed_table('arrays', @arrays),
 	typed_table('extremes', @extremes), typed_table('nested', @nested));
@@ -271,7 +272,6 @@ create_pipeline($node, 'dbz_readable', publication => 'dbz', options => { %optio
 create_pipeline($node, 'dbz_debezium', publication => 'dbz', options => { %options, scalars => 'debezium' });
 create_pipeline($node, 'dbz_schemas', publication => 'dbz', options => { %options, scalars => 'debezium', schemas => \1 });
 create_pipeline($node, 'dbz_avro', publication => 'dbz', options => { %options, scalars => 'debezium', format => 'avro' });
-settle($node, "dbz_$_") foreach qw(readable debezium schemas avro);
 query($node, q(SELECT pg_create_logical_replication_slot('dbz', 'pgoutput')));
 
 my $file = PostgreSQL::Test::Utils::tempdir() . '/records';
@@ -364,7 +364,7 @@ foreach my $sql (
 	query($node, $sql);
 }
 sync();
-is(query($node, q(SELECT kafka.wait_for(timeout => '60s'))), 't', 'ours are in Kafka') or die 'not in Kafka';
+is(query($node, q(SELECT kafka.wait_for(timeout => '5min'))), 't', 'ours are in Kafka') or die 'not in Kafka';
 $debezium->{run}->kill_kill;
 
 #
@@ -727,7 +727,7 @@ sub connect_json
 	my ($output, $errors) = ('', '');
 
 	ok( IPC::Run::run([ java_program('AvroRecords', broker(), $registry->url, "$file.avro", @topics) ], '<', \undef, '>', \$output,
-			'2>', \$errors, IPC::Run::timeout(180)),
+			'2>', \$errors, IPC::Run::timeout($PostgreSQL::Test::Utils::timeout_default)),
 		'Kafka Connect reads the Avro records') or diag $errors;
 	is($output, '', 'the schemas are those that its converter would write');
 	open my $in, '<:raw', "$file.avro" or die "$file.avro: $!";

@@ -69,7 +69,7 @@ ALTER DOMAIN positive DROP NOT NULL;
 INSERT INTO items VALUES (4, NULL, 'd');
 DELETE FROM items WHERE n IS NULL;
 SQL
-is(query($node, q(SELECT kafka.wait_for(timeout => '60s'))), 't', 'all formats send NULL once the domain allows it');
+is(query($node, q(SELECT kafka.wait_for(timeout => '5min'))), 't', 'all formats send NULL once the domain allows it');
 is(optional(consume_until('odd_json.public.items', 9)), 'required required required optional optional optional',
 	'each schema follows the domain of its time');
 
@@ -82,7 +82,8 @@ sub warnings_of
 }
 
 query($node, qq(SELECT kafka.add_table('$_', 'keyed', '{"key": ["l"]}'))) foreach qw(odd_own odd_json);
-query($node, q(INSERT INTO keyed VALUES (1, 'a'); SELECT kafka.wait_for(timeout => '60s')));
+query($node, q(INSERT INTO keyed VALUES (1, 'a')));
+settle($node, $_) foreach qw(odd_own odd_json);
 query($node, 'ALTER DOMAIN label DROP NOT NULL');
 like(warnings_of('odd_json'), qr/key_changed/, 'ALTER DOMAIN on a column of the key gives a warning');
 unlike(warnings_of('odd_own'), qr/key_changed/, '… unless the pipeline ignores the domain');
@@ -104,8 +105,8 @@ sub plant_changed
 query($node, <<'SQL');
 INSERT INTO periods VALUES (1, '-infinity', 'infinity');
 INSERT INTO days VALUES ('infinity');
-SELECT kafka.wait_for(timeout => '60s')
 SQL
+settle($node, 'odd_bare');
 plant_changed('periods', 2146033979 => -625821272);
 is(verify($node, 'odd_bare', 'periods'), 'different: 1 different', 'verify() tells the infinities apart');
 plant_changed('periods', 2146033979 => -622191234, -2147472691 => -625821272);

@@ -3,7 +3,7 @@
 use strict;
 use warnings;
 
-use IPC::Run ();
+use KafkaRequest ();
 use Test::More;
 use TransactionalKafka;
 
@@ -38,7 +38,7 @@ $lock->query_safe('COMMIT');
 $lock->quit;
 $writer->{run}->finish;
 query($node, q{UPDATE orders SET state = 'paid'});
-is(query($node, q{SELECT kafka.wait_for(pipeline => 'shop', timeout => '60s')}), 't', 'the pipeline continues');
+all_sent($node, 'shop');
 
 my @new = grep { $_->{payload} =~ /"connector":"postgresql"/ } consume($topic, broker => $kafka);
 is_deeply([ sort { $a <=> $b } map { $_->{key} =~ /(\d+)/ } @new ], [ 1 .. 61, 61 ],
@@ -47,7 +47,7 @@ is_deeply([ grep { defined $partition{ $_->{key} } && $partition{ $_->{key} } !=
 	'each key is in the partition where it was before');
 is_deeply([ grep { !defined $partition{ $_->{key} } } @new ],
 	[ grep { $_->{key} eq '{"id":61}' } @new ], '... by the same bytes');
-is(scalar(() = kafka_tool('TopicCommand', $kafka, '--list') =~ /^shop\./mg), 1, 'no other topic was created');
+is(scalar(grep { /^shop\./ } KafkaRequest::list_topics($kafka)), 1, 'no other topic was created');
 
 $node->stop;
 done_testing();

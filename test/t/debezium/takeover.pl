@@ -206,6 +206,7 @@ SQL
 	query($node, "ALTER ROLE mover REPLICATION; REVOKE EXECUTE ON $peek FROM PUBLIC");
 	fails_with($node, $as_mover, qr/permission denied to read from replication slot/, '... unless that was revoked');
 	query($node, "GRANT EXECUTE ON $peek TO PUBLIC; $as_mover");
+	settle($node, 'to_rights');
 	is(state($node, 'to_rights'), 'running', '... and the slot may have any plugin');
 	query($node, q{CALL kafka.drop_pipeline('to_rights'); SELECT pg_drop_replication_slot('recent')});
 };
@@ -241,8 +242,9 @@ subtest 'crashes before the first checkpoint, and a restore' => sub {
 	$node->command_ok([ 'pg_dump', '-f', $dump, 'postgres' ], 'a dump');
 	query($node, q{CALL kafka.drop_pipeline('to_crash')});
 	$node->command_ok([ qw(psql -Xq -v ON_ERROR_STOP=1 -d other -f), $dump ], '... is restored');
-	query($node, q{CALL kafka.resume('to_crash'); INSERT INTO orders VALUES (30);
-		SELECT kafka.wait_for(timeout => '60s'); CALL kafka.drop_pipeline('to_crash')}, database => 'other');
+	query($node, q{CALL kafka.resume('to_crash'); INSERT INTO orders VALUES (30)}, database => 'other');
+	settle($node, 'to_crash', database => 'other');
+	query($node, q{CALL kafka.drop_pipeline('to_crash')}, database => 'other');
 	is(changes_in('to_crash.public.orders'), after('c5') . ' c30', '... and its pipeline begins as a new one does');
 };
 
@@ -350,7 +352,7 @@ subtest 'a failover before the first checkpoint' => sub {
 
 	set_failpoint($node, 'after-flush:exit');
 	query($node, takeover_call('to_failover', %orders, start_offset => $row5));
-	consume_until('to_failover.public.orders', 1, isolation => 'read_uncommitted');
+	consume_until('to_failover.public.orders', 1, isolation => 'read_uncommitted', settle => 0);
 	$node->wait_for_catchup($standby, 'replay', $node->lsn('flush'));
 	crash($node);
 	$standby->promote;

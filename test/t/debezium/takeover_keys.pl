@@ -14,16 +14,18 @@ my $registry = SchemaRegistry->new;
 my $node     = new_node('main');
 
 create_server($node, options => { 'schema.registry.url' => $registry->url });
+
+# check() reads tables for a limited time, but at least 256 rows of each partition. So none has more.
 query($node, <<'SQL');
 CREATE TABLE days (day date PRIMARY KEY, secret text);
 CREATE TABLE parts (id int PRIMARY KEY) PARTITION BY HASH (id);
-CREATE TABLE parts_0 PARTITION OF parts FOR VALUES WITH (MODULUS 2, REMAINDER 0);
-CREATE TABLE parts_1 PARTITION OF parts FOR VALUES WITH (MODULUS 2, REMAINDER 1);
+SELECT format('CREATE TABLE parts_%s PARTITION OF parts FOR VALUES WITH (MODULUS 8, REMAINDER %1$s)', i)
+FROM generate_series(0, 7) i \gexec
 CREATE TABLE log (line text);
 CREATE TABLE queue (id int PRIMARY KEY, job int NOT NULL DEFAULT 0);
 INSERT INTO queue VALUES (1), (2);
 INSERT INTO days SELECT date '2024-01-01' + i, 'hidden' || i FROM generate_series(1, 10) i;
-INSERT INTO parts SELECT generate_series(1, 3000);
+INSERT INTO parts SELECT generate_series(1, 1500);
 INSERT INTO log VALUES ('one');
 CREATE PUBLICATION dbz FOR ALL TABLES WITH (publish_via_partition_root);
 SELECT pg_create_logical_replication_slot('debezium', 'pgoutput');
@@ -36,7 +38,8 @@ foreach ([ kc_json => 'json' ], [ kc_avro => 'avro' ])
 
 	create_pipeline($node, $name, publication => 'dbz', options => { format => $format, scalars => 'debezium',
 		topic_partitions => 4 });
-	query($node, "SELECT kafka.wait_for_snapshots('$name'); CALL kafka.drop_pipeline('$name')");
+	settle($node, $name);
+	query($node, "CALL kafka.drop_pipeline('$name')");
 }
 
 sub keys_of

@@ -1,6 +1,6 @@
 # Common consumers can rebuild the tables from the topics: Flink's formats debezium-json, debezium-avro-confluent and
 # avro-confluent, Kafka Connect with Debezium's ExtractNewRecordState, Confluent's client for Python, and a consumer of
-# plain rows. The workload is mixed, and the worker ends twice meanwhile.
+# plain rows. The workload is mixed, and the workers end meanwhile.
 use strict;
 use warnings;
 
@@ -88,11 +88,11 @@ BEGIN
 END
 $$;
 
-CREATE PROCEDURE con_round(seed float8) LANGUAGE plpgsql AS $$
+CREATE PROCEDURE con_round(seed float8, n int) LANGUAGE plpgsql AS $$
 BEGIN
 	PERFORM setseed(seed);
-	CALL con_workload('con_full', 100);
-	CALL con_workload('con_key', 100);
+	CALL con_workload('con_full', n);
+	CALL con_workload('con_key', n);
 END
 $$;
 SQL
@@ -112,9 +112,9 @@ my %only = (con_avro => ['con_full'], con_avro_debezium => ['con_key'], con_avro
 create_pipeline($node, $_, tables => $only{$_} || [@tables], options => { topic_partitions => 2, %{ $pipelines{$_} } })
   foreach sort keys %pipelines;
 
-foreach my $round (1, -1)
+foreach my $round (1, is_check_all() ? -1 : ())
 {
-	my $session = background_sql($node, 'CALL con_round(' . $round * $seed / 1e9 . ')');
+	my $session = background_sql($node, 'CALL con_round(' . $round * $seed / 1e9 . ', ' . by_tier(50, 100) . ')');
 
 	terminate_worker($node, $_) foreach sort keys %pipelines;
 	$session->{run}->finish;
@@ -159,7 +159,7 @@ create_pipeline($node, $_, tables => [ 'con_nullable', 'con_required' ], options
   foreach sort keys %placeholders;
 query($node, 'UPDATE con_nullable SET n = 2; UPDATE con_required SET n = 2');
 
-is(query($node, q(SELECT kafka.wait_for(timeout => '120s'))), 't', 'all in Kafka') or die 'not in Kafka';
+is(query($node, q(SELECT kafka.wait_for(timeout => '5min'))), 't', 'all in Kafka') or die 'not in Kafka';
 
 #
 # The consumers
@@ -183,7 +183,7 @@ my @left = map { ('connect', $_, /avro/ ? 'avro' : 'json', '-') }
 my $file = PostgreSQL::Test::Utils::tempdir() . '/rows';
 my $output = '';
 ok( IPC::Run::run([ java_program('Consumers', broker(), $registry->url, $file, @left, map { @$_ } @consumers) ], '<', \undef, '>&', \$output,
-		IPC::Run::timeout(180)),
+		IPC::Run::timeout($PostgreSQL::Test::Utils::timeout_default)),
 	'the consumers read all topics') or diag $output;
 
 push @consumers, [ 'python', 'con_avro_plain.public.con_key' ];

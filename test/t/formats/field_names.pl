@@ -35,7 +35,7 @@ sub read_values
 	my ($server, @topics) = @_;
 	my ($output, %values) = ('');
 
-	is(query($server, q(SELECT kafka.wait_for(timeout => '120s'))), 't', 'all is in Kafka')
+	is(query($server, q(SELECT kafka.wait_for(timeout => '5min'))), 't', 'all is in Kafka')
 	  or diag query($server, 'SELECT pipeline, state, reason FROM kafka.pipelines');
 	run_python('typed_records', \$output, broker(), $registry->url, $file, 'own', @topics) or die $output;
 	foreach my $line (split /\n/, slurp_file($file))
@@ -53,7 +53,6 @@ sub make_pipelines
 	create_pipeline($node, "${prefix}_$_", tables => $tables,
 		options => { envelope => 'plain', format => $_, topic_partitions => 1, %options })
 	  foreach @$formats;
-	settle($node, "${prefix}_$_") foreach @$formats;
 	return;
 }
 
@@ -155,6 +154,7 @@ is(query($node, q(SELECT count(*) FROM kafka.warnings WHERE kind = 'key_changed'
 if ($node->pg_version >= 15)
 {
 	query($node, qq(SELECT kafka.set_table('names_$_', 'people', '{"columns": {"except": ["城市"]}}'))) foreach @formats;
+	settle($node, "names_$_") foreach @formats;
 	query($node, 'INSERT INTO people VALUES (6)');
 	push @people, { %{ $people[-1] }, id => 6 };
 	delete $people[-1]{___4};

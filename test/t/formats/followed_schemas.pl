@@ -52,6 +52,7 @@ my ($schema) = slurp_file($node->logfile, $size) =~
 my ($status, $answer) = $registry->ask(POST => 'subjects/followed.public.t-value/versions', { schema => $schema });
 is($status, 200, 'the log has a schema that the registry accepts');
 query($node, q(CALL kafka.resume('followed')));
+settle($node, 'followed');
 is(ids_after('UPDATE t SET n = 8')->{value}, $answer->{id}, '… and the pipeline uses it');
 
 $node->stop;

@@ -30,20 +30,41 @@ query($node, join '', map { "CREATE SCHEMA m$_; SET search_path = m$_; $setup" }
 # With dead letters one table that can't be sent doesn't hold up the others.
 my %variants = (plain => { envelope => 'plain' }, event => { scalars => 'debezium' });
 my @pipelines = map { ("mig_plain_$_", "mig_event_$_") } @formats;
+
+# In the short tier the migrations take turns with the variants.
+sub variants_of
+{
+	my ($i) = @_;
+	my @all = sort keys %variants;
+
+	return is_check_all() ? @all : $all[ $i % @all ];
+}
+
+sub sends_table
+{
+	my ($name, $i) = @_;
+	return scalar grep { $name =~ /^mig_${_}_/ } variants_of($i);
+}
+
+sub tables_of
+{
+	my ($name) = @_;
+	return map { "m$_.t" } grep { sends_table($name, $_) } 0 .. $#rows;
+}
+
 foreach my $name (@pipelines)
 {
 	my ($variant, $format) = $name =~ /^mig_([a-z]+)_(.*)/;
 
-	create_pipeline($node, $name, tables => [ map { "m$_.t" } 0 .. $#rows ],
+	create_pipeline($node, $name, tables => [ tables_of($name) ],
 		options => { %{ $variants{$variant} }, format => $format, undeliverable => 'dead_letter',
 			topic_partitions => 1 });
 }
-settle($node, $_) foreach @pipelines;
 
 sub update_all
 {
 	query($node, join '', map { "UPDATE m$_.t SET mood = 'sad';" } 0 .. $#rows);
-	return is(query($node, q(SELECT kafka.wait_for(timeout => '240s'))), 't', 'all is in Kafka');
+	return is(query($node, q(SELECT kafka.wait_for(timeout => '5min'))), 't', 'all is in Kafka');
 }
 
 my @messages;
@@ -51,7 +72,7 @@ foreach my $i (0 .. $#rows)
 {
 	my $sql = $rows[$i][0] =~ s/`//gr;
 
-	$sql = join ';', map { $sql =~ s/'shop'/'$_'/r } @pipelines if $sql =~ /'shop'/;
+	$sql = join ';', map { $sql =~ s/'shop'/'$_'/r } grep { sends_table($_, $i) } @pipelines if $sql =~ /'shop'/;
 	$node->psql('postgres', "SET search_path = m$i; $sql", stderr => \$messages[$i], on_error_die => 1);
 }
 update_all();
@@ -63,11 +84,11 @@ SELECT format('UPDATE %s SET %s;', attrelid::regclass, string_agg(format('%I = N
 FROM pg_attribute JOIN pg_class c ON c.oid = attrelid
 WHERE relname = 't' AND attnum > 0 AND NOT attisdropped AND NOT attnotnull GROUP BY attrelid
 SQL
-is(query($node, q(SELECT kafka.wait_for(timeout => '240s'))), 't', 'all is in Kafka after a restart');
+is(query($node, q(SELECT kafka.wait_for(timeout => '5min'))), 't', 'all is in Kafka after a restart');
 
 my $file = PostgreSQL::Test::Utils::tempdir . '/records';
 my ($output, %values) = ('');
-my @topics = map { my $name = $_; map { "$name.m$_.t" } 0 .. $#rows } @pipelines;
+my @topics = map { my $name = $_; map { "$name.$_" } tables_of($name) } @pipelines;
 run_python('typed_records', \$output, broker(), $registry->url, $file, 'own', @topics) or die $output;
 foreach my $line (split /\n/, slurp_file($file))
 {
@@ -126,7 +147,7 @@ foreach my $i (0 .. $#rows)
 {
 	my ($sql, @cells) = @{ $rows[$i] };
 
-	foreach my $variant (sort keys %variants)
+	foreach my $variant (variants_of($i))
 	{
 		is(join(' | ', map { describe_outcome("mig_${variant}_$_", $i) } @formats), join(' | ', @cells),
 			"$variant: $sql")

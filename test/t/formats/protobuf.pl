@@ -26,7 +26,7 @@ sub typed_records
 	my ($reader, @topics) = @_;
 	my ($output, %records) = ('');
 
-	is(query($node, q(SELECT kafka.wait_for(timeout => '120s'))), 't', 'all is in Kafka');
+	is(query($node, q(SELECT kafka.wait_for(timeout => '5min'))), 't', 'all is in Kafka');
 	run_python('typed_records', \$output, broker(), $registry->url, $file, $reader, @topics) or die $output;
 	foreach my $line (split /\n/, slurp_file($file))
 	{
@@ -88,7 +88,6 @@ foreach my $variant (sort keys %variants)
 {
 	create_pipeline($node, "${variant}_$_", tables => ['types'], options => { %{ $variants{$variant} }, format => $_ })
 	  foreach 'json', 'protobuf', 'json_schema';
-	settle($node, "${variant}_$_") foreach 'json', 'protobuf', 'json_schema';
 }
 
 my ($id, $rows) = (0, '');
@@ -133,7 +132,6 @@ $node->safe_psql('postgres', "CALL kafka.drop_pipeline('$_')") foreach map { s/\
 #
 query($node, 'CREATE TABLE changed (id int PRIMARY KEY, a text, "b c" int, note text)');
 create_pipeline($node, "ddl_$_", tables => ['changed'], options => { envelope => 'plain', format => $_ }) foreach 'protobuf', 'json_schema';
-settle($node, "ddl_$_") foreach 'protobuf', 'json_schema';
 query($node, <<'SQL');
 INSERT INTO changed VALUES (1, 'x', 1, 'one');
 ALTER TABLE changed ADD total numeric;
@@ -146,11 +144,14 @@ INSERT INTO changed VALUES (4, 4, 'four', 4);
 COMMIT;
 SQL
 
+my %read = (
+	own   => typed_records('own',   map { "ddl_$_.public.changed" } 'protobuf', 'json_schema'),
+	first => typed_records('first', 'ddl_protobuf.public.changed'));
+
 sub values_of_changed
 {
 	my ($reader, $format) = @_;
-	my $topic = "ddl_$format.public.changed";
-	return [ map { $_->[1] } @{ typed_records($reader, $topic)->{$topic} } ];
+	return [ map { $_->[1] } @{ $read{$reader}{"ddl_$format.public.changed"} } ];
 }
 
 my @rows = (

@@ -47,10 +47,10 @@ create_server($node, options => { 'schema.registry.url' => $gate->url });
 # Creates a table with row 1, which its new pipeline must copy.
 sub make_table
 {
-	my ($name, $server) = @_;
+	my ($name) = @_;
 
 	query($node, "CREATE TABLE $name (id int PRIMARY KEY, note text); INSERT INTO $name VALUES (1, 'row 1')");
-	create_pipeline($node, $name, tables => [$name], server => $server // 'kafka',
+	create_pipeline($node, $name, tables => [$name], settle => 0,
 		options => { format => 'avro', envelope => 'plain', undeliverable => 'dead_letter' });
 	return;
 }
@@ -90,7 +90,6 @@ foreach my $case (
 	$gate->answer('pass');
 	start_anew($node, 'ra_rows');
 	has_rows('ra_rows.public.ra_rows', $row, "$status: no row is lost");
-	settle($node, 'ra_rows');
 }
 is_deeply([ consume('ra_rows.dead_letter') ], [], 'there are no dead letters');
 

@@ -60,7 +60,6 @@ query($node, join '', map {
 		  . "CREATE TABLE t ($cases[$_][0], PRIMARY KEY (id)); INSERT INTO t VALUES ($cases[$_][1]);" } 0 .. $#cases);
 create_pipeline($node, "retyped_$_", tables => [ map { "c$_.t" } 0 .. $#cases ],
 	options => { scalars => $_, topic_partitions => 1 }) foreach qw(readable debezium);
-settle($node, "retyped_$_") foreach qw(readable debezium);
 
 messages_of(join '', map { "SET search_path = c$_; $cases[$_][2];" } 0 .. $#cases);
 my %kinds = map { /^(.*)\|(.*)/ } split /\n/,
@@ -91,7 +90,6 @@ create_pipeline($node, 'resynced', tables => ['timed'],
 	options => { scalars => 'debezium', resync_after_rewrite => JSON::PP::true, topic_partitions => 1 });
 is(messages_of('ALTER TABLE timed ALTER at TYPE timestamp(6)'), '', 'resync_after_rewrite takes the place of the warning');
 settle($node, 'resynced');
-all_sent($node, 'resynced');
 is_deeply([ map { value($_)->{after}{at} } consume('resynced.public.timed') ], [ 1577836800000, 1577836800000000 ],
 	'… and brings the values in their new unit');
 
@@ -113,7 +111,6 @@ query($node, join '', map { "CREATE TABLE $_ (id int PRIMARY KEY, a int NOT NULL
 query($node, 'CREATE TABLE arrays (id int PRIMARY KEY, a text[]); CREATE TABLE replaced (id int PRIMARY KEY, a int)');
 create_pipeline($node, "taken_$_", tables => [ sort(keys %taken), qw(arrays replaced) ],
 	options => { format => $_, follow => 'name', topic_partitions => 1 }) foreach @formats;
-settle($node, "taken_$_") foreach @formats;
 
 sub refusals_of
 {

@@ -3,14 +3,14 @@
 use strict;
 use warnings;
 
-use IPC::Run ();
 use PostgreSQL::Test::Utils qw(slurp_file);
 use Test::More;
+use RecordBytes qw(read_bytes);
 use RegistryGate;
 use SchemaRegistry;
 use TransactionalKafka;
 
-my $registry = SchemaRegistry->new(private => 1);
+my $registry = SchemaRegistry->new(private => is_check_all());
 my $gate     = RegistryGate->new($registry->url);
 my $node     = new_node('main');
 my $secret   = 'geheim4711';
@@ -21,27 +21,9 @@ create_server($node, options => { 'schema.registry.url' => $gate->url });
 sub records
 {
 	my ($topic) = @_;
-	my ($output, $errors) = ('', '');
-	my @records;
+	my @records = read_bytes($topic);
 
-	IPC::Run::run([
-			qw(kcat -C -q -e -u -o beginning -X isolation.level=read_committed -X allow.auto.create.topics=false),
-			'-f', '%K,%S,%k%s', '-t', $topic, '-b', broker() ],
-		'<', \undef, '>', \$output, '2>', \$errors, IPC::Run::timeout(60));
-	while ($output =~ /\G(-?\d+),(-?\d+),/gc)
-	{
-		my %record;
-
-		foreach ([ key => $1 ], [ value => $2 ])
-		{
-			my ($part, $length) = @$_;
-			next if $length < 0;
-			$record{$part} = substr $output, pos $output, $length;
-			pos($output) += $length;
-		}
-		$record{schema} = unpack 'x N', $record{value} if defined $record{value};
-		push @records, \%record;
-	}
+	$_->{schema} = unpack 'x N', $_->{value} foreach grep { defined $_->{value} } @records;
 	return @records;
 }
 
@@ -49,10 +31,9 @@ sub records
 sub holds
 {
 	my ($topic, $expected, $name) = @_;
-	my $last = $expected->[-1];
-	my @records;
 
-	wait_until { @records = records($topic); grep { ($_->{value} // '') =~ /row $last\b/ } @records } "row $last in $topic";
+	settle($node, $topic =~ s/\..*//r);
+	my @records = records($topic);
 	local $Test::Builder::Level = $Test::Builder::Level + 1;
 	is_deeply([ map { ($_->{value} // '') =~ /row (\d+)/ } @records ], $expected, $name);
 	return @records;
@@ -81,6 +62,16 @@ sub make_table
 	query($node, "CREATE TABLE $name (id int PRIMARY KEY, note text)");
 	create_pipeline($node, $name, tables => [$name], options => { format => 'avro', envelope => 'plain', %options });
 	return "$name.public.$name";
+}
+
+# Resumes a pipeline that may stop again at once, which the call reports or not.
+sub resume_briefly
+{
+	my ($name) = @_;
+	my (undef, undef, $errors) = $node->psql('postgres', "CALL kafka.resume('$name')");
+
+	die $errors if $errors =~ /ERROR:  (?!pipeline "$name" has stopped)/;
+	return;
 }
 
 # Returns what kafka.check() says about the registry, for a pipeline in Avro.
@@ -163,8 +154,8 @@ foreach my $format (sort keys %types)
 	my $schema = latest("$topic-value");
 	is($record->{schema}, $schema->{id}, "$format: with its schema");
 	is($schema->{schemaType}, $types{$format}, '… of the right type');
-	my @markers = wait_until { my @all = records("$name.transaction"); @all == 2 && \@all } "$format: begin and end";
-	is_deeply([ map { $_->{schema} } @{ $markers[0] } ], [ (latest("$name.transaction-value")->{id}) x 2 ], "$format: begin and end with theirs");
+	is_deeply([ map { $_->{schema} } records("$name.transaction") ], [ (latest("$name.transaction-value")->{id}) x 2 ],
+		"$format: begin and end with theirs");
 }
 
 #
@@ -186,7 +177,7 @@ $topic = refuse('sr_mode');
 is_stopped($node, 'sr_mode', 'failed', qq(the schema registry refuses the next version of subject "$topic-value", changed size: .*/fields/));
 like(pipeline_field($node, 'sr_mode', 'hint'), qr/compatibility mode.*another topic.*undeliverable.*kafka\.resume\(\).*kafka\.skip\(\)/,
 	'… and all ways out');
-query($node, q(CALL kafka.resume('sr_mode')));
+resume_briefly('sr_mode');
 is_stopped($node, 'sr_mode', 'failed', 'refuses the next version');
 $registry->ask(PUT => "config/$topic-value", { compatibility => 'NONE' });
 query($node, q(CALL kafka.resume('sr_mode')));
@@ -241,7 +232,7 @@ foreach my $part (qw(key value))
 	is_stopped($node, 'sr_reader', 'failed', qq(subject "$topic-$part" does not have the schema, and register_schemas is false));
 	my ($schema) = slurp_file($node->logfile, $size) =~ /needs a schema under subject "$topic-$part"\n.*DETAIL:  (.*)/ or die "no schema in the log\n";
 	is(($registry->ask(POST => "subjects/$topic-$part/versions", { schema => $schema }))[0], 200, 'the log has the schema to register');
-	query($node, q(CALL kafka.resume('sr_reader')));
+	resume_briefly('sr_reader');
 }
 holds($topic, [1], 'then the row is sent');
 is_deeply([ grep { /versions$/ } $gate->requests ], [], '… and the pipeline has registered nothing');
@@ -260,7 +251,7 @@ my %outages = (
 	garbage => [ "\x15\x03\x01\x02\r\n\r\n", '127\.0\.0\.1' ],
 	'a page' => [ "HTTP/1.1 200 x\r\nConnection: close\r\n\r\n<html>Welcome!</html>", 'does not answer as a schema registry does' ],
 	flood => [ 'flood', 'the answer is larger than' ]);
-foreach my $outage (sort keys %outages)
+foreach my $outage (is_check_all() ? sort keys %outages : ('503', 'a page', 'silence'))
 {
 	my ($answer, $reason) = @{ $outages{$outage} };
 
@@ -273,7 +264,9 @@ foreach my $outage (sort keys %outages)
 	my $pid = worker_pid($node, 'sr_away');
 	is(query($node, "SELECT backend_xmin IS NULL AND xact_start IS NULL FROM pg_stat_activity WHERE pid = $pid"), 't',
 		"$outage: the wait holds no snapshot");
-	my @requests = $gate->requests;
+
+	# Schemas are asked for during a fixed time, so a slow machine asks less often.
+	my @requests = grep { /^POST/ } $gate->requests;
 	cmp_ok(scalar @requests, '<', 20, "$outage: there is no request for each row") or diag explain \@requests;
 	$gate->answer('pass');
 	$row += 1000;
@@ -282,13 +275,13 @@ foreach my $outage (sort keys %outages)
 	is(worker_pid($node, 'sr_away'), $pid, '… in the process that has waited');
 }
 
-# A pipeline that waits can be paused, and goes on later. Meanwhile the registry itself is restarted.
-$registry->stop;
+# A pipeline that waits can be paused, and goes on later. In the long tier the registry itself is restarted meanwhile.
+is_check_all() ? $registry->stop : $gate->answer($outages{503}[0]);
 query($node, qq(ALTER TABLE sr_away ADD last int; INSERT INTO sr_away VALUES ($row + 1, 'row ' || $row + 1)));
 wait_until { pipeline_field($node, 'sr_away', 'reason') =~ /^no answer from the schema registry/ } 'the end of the registry to be noticed';
 query($node, q(CALL kafka.pause('sr_away')));
 is(state($node, 'sr_away'), 'stopped', 'a pipeline that waits for the registry can be paused');
-$registry->start;
+is_check_all() ? $registry->start : $gate->answer('pass');
 query($node, q(CALL kafka.resume('sr_away')));
 holds($topic, [ 1 .. ++$row ], '… and goes on when the registry is there again');
 
@@ -310,8 +303,12 @@ $gate->account('Basic c2hvcDpnZWhlaW00NzEx');    # shop:geheim4711
 $topic = make_table('sr_account');
 query($node, qq(CREATE USER MAPPING FOR CURRENT_USER SERVER kafka OPTIONS ("schema.registry.basic.auth.user.info" 'shop:wrong$secret')));
 query($node, q(INSERT INTO sr_account VALUES (1, 'row 1')));
-wait_until { pipeline_field($node, 'sr_account', 'reason') =~ /does not accept the account/ } 'the wrong password to be noticed';
-is(state($node, 'sr_account'), 'retrying', 'a wrong password is no reason to stop');
+my $shown = wait_until
+{
+	(pipeline_field($node, 'sr_account', 'state, reason') =~ /^(?!starting|running)(\w+)\|.*does not accept the account/)[0];
+}
+'the wrong password to be noticed';
+is($shown, 'retrying', 'a wrong password is no reason to stop');
 like(checked('kafka'), qr/^missing\|.*does not accept the account/, '… and kafka.check() finds it');
 query($node, <<"SQL");
 SET log_statement = 'none';

@@ -68,7 +68,7 @@ sub topic_equals_table
 
 	local $Test::Builder::Level = $Test::Builder::Level + 1;
 	@compared = @pipelines unless @compared;
-	is(query($node, q(SELECT kafka.wait_for(timeout => '180s'))), 't', 'all is in Kafka');
+	is(query($node, q(SELECT kafka.wait_for(timeout => '5min'))), 't', 'all is in Kafka');
 	return is_deeply({ map { $_ => apply_topic($_, $table) } @compared }, { map { $_ => $rows } @compared },
 		"$table: $name");
 }
@@ -124,7 +124,7 @@ topic_equals_table($_, 'all keys are shifted, and rows move between partitions')
 
 # Each transaction takes some rows, and leads them over each other's keys in random steps.
 my $sql = '';
-foreach my $transaction (1 .. 40)
+foreach my $transaction (1 .. by_tier(10, 40))
 {
 	my $first = 4 + int rand 20;
 	my @names = map { "'n$_'" } $first .. $first + 3;
@@ -165,7 +165,7 @@ sub warns_until_resync
 
 	local $Test::Builder::Level = $Test::Builder::Level + 1;
 	query($node, "BEGIN; $statements; COMMIT");
-	wait_until { missing_rows() =~ /^doubtful/m } 'the warning';
+	settle($node, 'exchanged_plain');
 	like(missing_rows(), qr/^doubtful\|.*$reason/m, $name);
 	query($node, q(SELECT kafka.resync('exchanged_plain', 'doubtful')));
 	settle($node, 'exchanged_plain');

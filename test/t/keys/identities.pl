@@ -191,7 +191,6 @@ foreach my $pipeline (@pipelines)
 				"$pipeline: a root with $root, and each kind of partition");
 	}
 }
-wait_until { @{ warned('key_missing') } >= @lacking } 'the warnings';
 is_deeply(warned('key_missing'), \@lacking, 'a key that the WAL lacks is a warning when it happens');
 
 query($node, 'ALTER TABLE r_pk_1 REPLICA IDENTITY DEFAULT');

@@ -71,7 +71,6 @@ foreach my $i (0 .. $#pipelines)
 	my %keys;
 
 	all_sent($node, $name);
-	wait_until { keys %{ warnings_of($name) } >= keys %expected } "the warnings of $name";
 	is_deeply(warnings_of($name), \%expected, "$name: the warnings");
 	$keys{ event_of($_)->{source}{table} }{ $_->{key} } = 1 foreach consume($name);
 	is_deeply([ grep { !$expected{$_} && keys %{ $keys{$_} } != @{ $cases{$_}[1] } } @tables ],

@@ -23,8 +23,7 @@ sub sent
 {
 	my ($pipeline, $topic, @where) = @_;
 
-	query($node, "SELECT kafka.wait_for_snapshots('$pipeline')", @where);
-	query($node, "SELECT kafka.checkpoint('$pipeline')", @where);
+	settle($node, $pipeline, @where);
 	return consume($topic);
 }
 
@@ -94,6 +93,7 @@ is(warnings_of($node, 'ALTER TABLE shard_1 RENAME TO shard_4'), '', 'a new name 
 
 like(warnings_of($node, q(SELECT kafka.alter_pipeline('routed', '{"schema_names": "avro"}'))),
 	qr/table public.events_1 has a new key/, 'new names of schemas are new keys');
+settle($node, 'routed');
 query($node, 'INSERT INTO events VALUES (3)');
 is(schema_names((sent('routed', 'routed.events_1'))[-1]),
 	'Routed_1.eu.public.events_1.Key Routed_1.eu.public.events_1.Envelope', '... which have the characters of Avro');

@@ -5,10 +5,8 @@ package BothWays;
 use strict;
 use warnings;
 
-use Carp qw(croak);
 use Exporter qw(import);
-use IPC::Run ();
-use JSON::PP ();
+use KafkaRequest ();
 use RecordBytes qw(read_bytes escape);
 use Test::More ();
 use TransactionalKafka;
@@ -42,10 +40,8 @@ sub create_twin
 sub list_topics
 {
 	my ($name) = @_;
-	my $output = '';
 
-	IPC::Run::run([ qw(kcat -L -J -b), broker() ], '<', \undef, '>', \$output) or croak 'kcat has failed';
-	return map { $_->{topic} =~ /^\Q$name\E\.(.*)/ } @{ JSON::PP::decode_json($output)->{topics} };
+	return map { /^\Q$name\E\.(.*)/ } KafkaRequest::list_topics(broker());
 }
 
 # The first position of "sequence" is null after each start. Rows of snapshots are read at other times and positions.

@@ -133,14 +133,6 @@ sub stop
 	return $offset;
 }
 
-# Returns the topics of a broker, without Kafka's own.
-sub list_topics
-{
-	my ($self, $broker) = @_;
-
-	return grep { !/^__(?:consumer_offsets|transaction_state)$/ } @{ $self->call('topics', broker => $broker) };
-}
-
 # Returns the committed records of topics, each with its "offset".
 sub read_topics
 {

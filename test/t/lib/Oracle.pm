@@ -17,7 +17,12 @@ our @EXPORT = qw(java_program start_java run_python raw_records json_fields json
 
 my $top = abs_path(dirname(__FILE__)) . '/../../..';
 my $jars = ($ENV{ORACLE_JARS} || "$top/build/oracle") . '/*:' . ($ENV{KAFKA_JARS} || "$top/build/kafka") . '/*';
+my $timeout = $PostgreSQL::Test::Utils::timeout_default;
 my $classes;
+
+# These programs run for seconds, much of which would go into optimizing and verifying their classes.
+my @java = qw(java -XX:TieredStopAtLevel=1 -XX:+UseSerialGC -XX:-UsePerfData -XX:-PrintWarnings
+  -Xverify:none -Xms128m -Xmx512m);
 
 # The first test of a run that needs the classes compiles them. Without test/check each test does.
 sub classes
@@ -40,8 +45,8 @@ sub compile
 
 	# the compiler accepts no * in a class path
 	my $path = join ':', map { glob } split /:/, $jars =~ s/\*/*.jar/gr;
-	IPC::Run::run([ 'java', '-XX:TieredStopAtLevel=1', '-jar', $compiler, '-17', '-nowarn', '-cp', $path, '-d', "$target.$$",
-			glob "$top/test/oracle/*.java" ], '<', \undef, '>&', \$output, IPC::Run::timeout(120))
+	IPC::Run::run([ @java, '-jar', $compiler, '-17', '-nowarn', '-proc:none', '-cp', $path, '-d', "$target.$$",
+			glob "$top/test/oracle/*.java" ], '<', \undef, '>&', \$output, IPC::Run::timeout($timeout))
 	  or croak "compiling test/oracle: $output";
 	rename "$target.$$", $target or croak "$target: $!";
 	return;
@@ -52,8 +57,8 @@ sub java_program
 {
 	my ($name, @arguments) = @_;
 
-	return ('java', '-XX:TieredStopAtLevel=1', '-XX:+UseSerialGC', '-XX:-UsePerfData', '-Xmx512m', '-Dfile.encoding=UTF-8',
-		'-Dorg.slf4j.simpleLogger.defaultLogLevel=warn', '-cp', classes() . ":$jars", $name, @arguments);
+	return (@java, '-Dfile.encoding=UTF-8', '-Dorg.slf4j.simpleLogger.defaultLogLevel=warn',
+		'-cp', classes() . ":$jars", $name, @arguments);
 }
 
 # Starts a program: { run => IPC::Run's handle, output =>, errors => }.
@@ -71,7 +76,8 @@ sub run_python
 	my ($name, $output, @arguments) = @_;
 
 	local $ENV{PYTHONPATH} = $ENV{TK_PYTHON} || "$top/build/python";
-	return IPC::Run::run([ 'python3', "$top/test/oracle/$name.py", @arguments ], '<', \undef, '>&', $output, IPC::Run::timeout(120));
+	return IPC::Run::run([ 'python3', "$top/test/oracle/$name.py", @arguments ],
+		'<', \undef, '>&', $output, IPC::Run::timeout($timeout));
 }
 
 # Returns a topic's committed records as bytes, in the order of partitions and offsets: { key, value, headers,

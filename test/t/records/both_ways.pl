@@ -157,7 +157,6 @@ SQL
 my %snapshot = (tables => [qw(plain whole root)], options => { topic_partitions => 1 });
 create_pipeline($node, 'bw_copy', %snapshot);
 create_twin($node, 'bw_copy', %snapshot);
-settle($node, $_) foreach 'bw_copy', twin_of('bw_copy');
 all_sent($node, $_) foreach 'bw_copy', twin_of('bw_copy');
 my $copied = same_records('bw_copy');
 is(scalar @{ $copied->{"public.$_"} }, query($node, "SELECT count(*) FROM $_"), "the snapshot has the rows of $_")

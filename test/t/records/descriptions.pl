@@ -30,7 +30,6 @@ query($node, $_) foreach q(CALL kafka.pause('de_readded')), 'INSERT INTO readded
   q(SELECT kafka.remove_table('de_readded', 'readded')),
   q(SELECT kafka.add_table('de_readded', 'readded', '{"operations": ["insert"]}')), q(CALL kafka.resume('de_readded'));
 settle($node, 'de_readded');
-all_sent($node, 'de_readded');
 is_deeply([ list_events('de_readded.public.readded') ], [ 'c 1', 'u 1', 'r 1' ],
 	'an UPDATE stays one if its table later joins again without updates');
 

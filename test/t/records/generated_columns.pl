@@ -70,7 +70,6 @@ my %twins = (
 			: () } });
 create_pipeline($node, 'ge_on1', %twins);
 create_twin($node, 'ge_on1', %twins);
-settle($node, $_) foreach 'ge_off', 'ge_on1', 'ge_on0';
 query(
 	$node,
 	join ';',
@@ -145,6 +144,7 @@ query($node, 'INSERT INTO plain (id, n) VALUES (3, 3)');
 query($node, q(SELECT kafka.alter_pipeline('ge_off', '{"generated_columns": true}')));
 is(query($node, q(SELECT "table", kind FROM kafka.warnings WHERE pipeline = 'ge_off')),
 	'plain|column_added', 'rows that were sent without them are a warning');
+settle($node, 'ge_off');
 query($node, 'ALTER TABLE plain REPLICA IDENTITY FULL; INSERT INTO plain (id, n) VALUES (2, 2); DELETE FROM plain');
 all_sent($node, 'ge_off');
 is((events('ge_off.public.plain'))[-1], 'd {"id":2} {"id":2,"twice":4,"n":2} null', 'it can be switched on later');

@@ -11,7 +11,7 @@ use TransactionalKafka;
 use Verify qw(plant repair);
 
 my $registry = SchemaRegistry->new;
-my $node = new_node('main', "max_worker_processes = 24\nmax_replication_slots = 16\n");
+my $node = new_node('main');
 create_server($node, options => { 'schema.registry.url' => $registry->url });
 
 my %like_debezium = (scalars => 'debezium', conventions => 'debezium');
@@ -42,14 +42,13 @@ ALTER TABLE items ALTER note SET STORAGE EXTERNAL;
 INSERT INTO items VALUES (1, 1, 'a'), (2, 2, 'b')
 SQL
 create_pipeline($node, $_, tables => ['items'], options => { %{ $variants{$_} }, topic_partitions => 1 }) foreach @names;
-settle($node, $_) foreach @names;
 query($node, <<'SQL');
 INSERT INTO items VALUES (3, 3, repeat('x', 5000));
 UPDATE items SET n = 4 WHERE id = 3;
 UPDATE items SET id = 5 WHERE id = 2;
 DELETE FROM items WHERE id = 1;
-SELECT kafka.wait_for(timeout => '60s')
 SQL
+settle($node, $_) foreach @names;
 
 my $long = 'x' x 5000;
 records_are(topic('lay_rewrite'), \&with_headers, [
@@ -102,7 +101,8 @@ query($node, "CALL kafka.drop_pipeline('$_')") foreach qw(lay_avro lay_event);
 query($node, q(SELECT kafka.alter_pipeline('lay_null', '{"bare_key": null}')));
 is(query($node, q(SELECT kind FROM kafka.warnings WHERE pipeline = 'lay_null')), 'redefined', 'new keys have a warning');
 query($node, 'TRUNCATE items');
-like(wait_until(sub { query($node, q(SELECT reason FROM kafka.warnings WHERE pipeline = 'lay_drop')) }, 'a warning'),
+settle($node, 'lay_drop');
+like(query($node, q(SELECT reason FROM kafka.warnings WHERE pipeline = 'lay_drop')),
 	qr/TRUNCATE .* the envelope has no record/, 'so has a TRUNCATE, which has no record');
 
 foreach my $refused (
@@ -125,7 +125,7 @@ wait_for_state($node, 'lay_rewrite', 'failed');
 like(pipeline_field($node, 'lay_rewrite', 'reason'), qr/two fields named t/, 'fields never share a name');
 query($node, q(SELECT kafka.set_table('lay_rewrite', 'items', '{"rename": {"n": "count"}}')));
 query($node, q(CALL kafka.resume('lay_rewrite')));
-query($node, q(SELECT kafka.wait_for(timeout => '60s')));
+settle($node, 'lay_rewrite');
 is(shown((consume(topic('lay_rewrite')))[-1]),
 	'Struct{id=6} {"id":6,"count":6,"note":"f","__deleted":"false","__op":"c","t":"items"}',
 	'the names of a table replace those of the pipeline, and nothing is lost');

@@ -43,7 +43,6 @@ SQL
 my %all = (operations => 'insert, update, delete, truncate');
 create_pipeline($node, 'origin_any', tables => ['t'], options => {%all});
 create_pipeline($node, 'origin_none', tables => ['t'], options => { %all, origin => 'none' });
-settle($node, $_) foreach qw(origin_any origin_none);
 
 subtest 'changes with an origin' => sub {
 	query($node, 'INSERT INTO t VALUES (1)');
@@ -76,6 +75,7 @@ INSERT INTO whole VALUES (1);
 INSERT INTO partly VALUES (1);
 INSERT INTO plain VALUES (1);
 SQL
+	settle($node, $_) foreach qw(origin_any origin_none);
 	query($node, <<'SQL', database => 'publisher');
 CREATE TABLE t (id int PRIMARY KEY, v text);
 CREATE TABLE whole (id int PRIMARY KEY);
@@ -120,7 +120,6 @@ subtest 'a snapshot with "none"' => sub {
 	$replicator->run($_) foreach q(UPDATE t SET v = 'new' WHERE id = 3), 'COMMIT';
 	$replicator->finish;
 	settle($node, 'origin_none');
-	all_sent($node, 'origin_none');
 	is_deeply([ sort @{ events('origin_none.public.t') } ], [ 'c 1 -', 'c 3 -', 'r 3 east "1"', 'r 4 -' ],
 		'it has all rows, also one that a replicated UPDATE has replaced before its turn');
 };

@@ -202,7 +202,7 @@ is_deeply(
 my ($first, $second) = map { value($_) } @orders[ 0, 1 ];
 my $commits = query($node, 'SELECT extract(epoch FROM now()) * 1000000');
 cmp_ok($first->{source}->{ts_us}, '<=', $commits, 'source.ts_us is the time of the commit');
-cmp_ok($first->{source}->{ts_us}, '>', $commits - 600e6, '… of just now');
+cmp_ok($first->{source}->{ts_us}, '>', $^T * 1e6, '… of just now');
 is($first->{source}->{ts_ms}, int($first->{source}->{ts_us} / 1000), '… in ms');
 is($first->{source}->{ts_ns}, $first->{source}->{ts_us} . '000', '… and ns');
 cmp_ok($first->{ts_us}, '>=', $first->{source}->{ts_us}, 'the outer ts_us is that of the processing');
@@ -268,8 +268,8 @@ is_deeply([ map { join ' ', map { $_->[0] } pairs($_) } @transaction ],
 is(scalar keys %{ { map { $_->{headers}->{'pg.xid'} => 1 } @transaction[ 0 .. 4 ] } }, 1, 'one pg.xid for each transaction');
 is(scalar keys %{ { map { $_->{headers}->{'pg.lsn'} => 1 } @transaction[ 0 .. 4 ] } }, 1, 'one pg.lsn for each transaction');
 is($transaction[5]->{headers}->{'pg.xid'}, query($node, 'SELECT xmin FROM orders WHERE id = 13'), 'pg.xid is the xid');
-cmp_ok(abs($transaction[5]->{headers}->{'pg.ts'} - query($node, 'SELECT extract(epoch FROM now()) * 1000000')), '<', 600e6,
-	'pg.ts is a time in microseconds');
+my $stamp = $transaction[5]->{headers}->{'pg.ts'};
+is(query($node, "SELECT $stamp BETWEEN $commits AND extract(epoch FROM now()) * 1000000"), 't', 'pg.ts is a time in microseconds');
 
 sub pairs
 {
@@ -286,6 +286,7 @@ query($node, <<'SQL');
 SELECT kafka.set_table('rec_rows', 'lines', '{"topic": "rec-all-lines", "key": ["order_id"], "operations": "insert,delete"}');
 SELECT kafka.set_table('rec_shop', 'lines', '{"key": "no,order_id", "operations": "update"}');
 SQL
+settle($node, $_) foreach qw(rec_rows rec_shop);
 new_records('rec_shop.public.lines', 2);
 query($node, <<'SQL');
 INSERT INTO lines VALUES (3, 'z', 11);
@@ -299,6 +300,7 @@ records_are('rec_shop.public.lines', \&brief,
 	['{"no":3,"order_id":11} {"before":null,"after":{"no":3,"Item":"zz","order_id":11},"op":"u"}'], '… of one pipeline');
 is(scalar(() = consume('rec_rows.public.lines')), 2, 'the old topic gets no more');
 query($node, q(SELECT kafka.set_table('rec_rows', 'lines', '{"topic": null, "key": null, "operations": null}')));
+settle($node, 'rec_rows');
 query($node, q(INSERT INTO lines VALUES (4, 'w', 12)));
 records_are('rec_rows.public.lines', \&shown, ['{"order_id":12,"no":4} {"no":4,"Item":"w","order_id":12}'], 'null resets them');
 $node->safe_psql('postgres', "CALL kafka.drop_pipeline('rec_$_')") foreach 'shop', 'bare', 'rows';

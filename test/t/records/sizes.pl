@@ -7,7 +7,9 @@ use warnings;
 use Test::More;
 use TransactionalKafka;
 use KafkaLog;
+use KafkaRequest ();
 use LockedBroker;
+use RecordBytes qw(read_bytes);
 use Records;
 
 use PostgreSQL::Test::Utils qw(slurp_file);
@@ -121,32 +123,41 @@ is($moved->{headers}->{'pg.last'}, 'true', '… as the last of its transaction')
 
 # Several such records cause a single warning.
 $log = -s $node->logfile;
+my $begin = time;
 query($node, q(INSERT INTO docs SELECT i, repeat('y', 1500000) FROM generate_series(400, 404) i));
 all_sent($node, 'docs');
 is(stat_of('docs', 'dead_letters'), 7, 'five more');
 is_deeply([ map { $_->{record_key} } dead_letters('docs', 5) ], [ map { "{\"id\":$_}" } 400 .. 404 ], '… all described');
-cmp_ok(logged($node, qr/WARNING:  pipeline "docs" left out/, $log), '<=', 1, '… with at most one warning a minute');
+cmp_ok(logged($node, qr/WARNING:  pipeline "docs" left out/, $log), '<=', 1 + int((time + 1 - $begin) / 60),
+	'… with at most one warning a minute');
 
 # Each start asks for the limit again.
-kafka_tool('ConfigCommand', undef, '--alter', '--entity-type', 'topics', '--entity-name', 'docs.public.docs', '--add-config', 'max.message.bytes=5000000');
+is(KafkaRequest::alter_topic(broker(), 'docs.public.docs', 'max.message.bytes' => 5_000_000), 0, 'the limit is raised');
+wait_until { KafkaRequest::topic_setting(broker(), 'docs.public.docs', 'max.message.bytes') == 5_000_000 }
+'the new limit';
 start_anew($node, 'docs');
+settle($node, 'docs');
 query($node, q(INSERT INTO docs VALUES (500, repeat('z', 3000000))));
 all_sent($node, 'docs');
 is_deeply([ map { $_->{key} } new_records('docs.public.docs', 1) ], ['{"id":500}'], 'a limit that was raised is known at the next start');
 query($node, q(CALL kafka.drop_pipeline('docs')));
 
 #
-# 64 MB
+# A huge row
 #
+my $megabytes = by_tier(8, 64);
 query($node, 'CREATE TABLE blobs (id int PRIMARY KEY, b bytea); ALTER TABLE blobs ALTER b SET STORAGE EXTERNAL');
 create_pipeline($node, 'blobs', tables => ['blobs'], options => { oversize => 'dead_letter', topic_partitions => 1 });
-wait_for_state($node, 'blobs', 'running');
 my $worker = worker_pid($node, 'blobs');
-query($node, q(INSERT INTO blobs VALUES (1, '\x00'); INSERT INTO blobs SELECT 2, decode(repeat('00112233445566778899aabbccddeeff', 4194304), 'hex'); INSERT INTO blobs VALUES (3, '\xff')));
+query($node, <<"SQL");
+INSERT INTO blobs VALUES (1, '\\x00');
+INSERT INTO blobs SELECT 2, decode(repeat('00112233445566778899aabbccddeeff', 65536 * $megabytes), 'hex');
+INSERT INTO blobs VALUES (3, '\\xff');
+SQL
 all_sent($node, 'blobs');
-is_deeply([ values_of('after.id', new_records('blobs.public.blobs', 2)) ], [ 1, 3 ], 'bottledwater#36: a row of 64 MB does not hold the others up');
+is_deeply([ values_of('after.id', new_records('blobs.public.blobs', 2)) ], [ 1, 3 ], 'bottledwater#36: a huge row does not hold the others up');
 my ($blob) = dead_letters('blobs', 1);
-cmp_ok($blob->{size}, '>', 64 * 1024 * 1024, '… and is described');
+cmp_ok($blob->{size}, '>', $megabytes * 1024 * 1024, '… and is described');
 is_deeply([ @$blob{qw(record_key limit_name limit)} ], [ '{"id":2}', 'message.max.bytes', 1_000_000 ], '… with the client\'s limit');
 is(worker_pid($node, 'blobs'), $worker, '… by the same worker');
 query($node, q(CALL kafka.drop_pipeline('blobs')));
@@ -198,18 +209,13 @@ new_records('exact.dead_letter', 1);
 # a key that isn't text, which the consumer's JSON can't show
 query($node, q(SELECT kafka.produce('exact', decode(repeat('00', 70000), 'hex'), key => '\xff00'::bytea)));
 all_sent($node, 'exact');
-my $broker = broker();
-my $values;
-wait_until { $values = `kcat -C -b $broker -t exact.dead_letter -X isolation.level=read_committed -o beginning -e -q -f '%s\n'`; $values =~ /"size":70002,/ }
-'a description of a record whose key is no text';
-my $binary = (split /\n/, $values)[-1];
-like($binary, qr/"key":null,"key_size":2,"size":70002,/, 'a key that is not text is not shown as text');
+like((read_bytes('exact.dead_letter'))[-1]{value}, qr/"key":null,"key_size":2,"size":70002,/, 'a key that is not text is not shown as text');
 
 # A role that may produce to the topic of the descriptions can't stop the pipeline by that.
 query($node, q(SELECT kafka.produce('exact.dead_letter', repeat('x', 70001))));
 all_sent($node, 'exact');
-$values = `kcat -C -b $broker -t exact.dead_letter -X isolation.level=read_committed -o beginning -e -q -f '%s\n'`;
-like((split /\n/, $values)[-1], qr/"size":70001,.*"topic":"exact\.dead_letter"|"topic":"exact\.dead_letter".*"size":70001,/,
+like((read_bytes('exact.dead_letter'))[-1]{value},
+	qr/"size":70001,.*"topic":"exact\.dead_letter"|"topic":"exact\.dead_letter".*"size":70001,/,
 	'a record for the topic of dead letters itself is described as well');
 query($node, q(CALL kafka.drop_pipeline('exact')));
 
@@ -238,14 +244,16 @@ query($node, q(INSERT INTO docs VALUES (600, repeat('c', 3000000))));
 all_sent($node, 'compressed');
 is_deeply([ map { $_->{key} } new_records('compressed.public.docs', 1) ], ['{"id":600}'], 'a record that fits after compression is sent');
 query($node, q(SELECT kafka.alter_pipeline('compressed', '{"oversize": "dead_letter"}')));
+settle($node, 'compressed');
 query($node, q(INSERT INTO docs VALUES (601, repeat('c', 3000000))));
 all_sent($node, 'compressed');
 is_deeply([ map { $_->{record_key} } dead_letters('compressed', 1) ], ['{"id":601}'], '… with dead_letter the size before compression counts');
 query($node, q(CALL kafka.drop_pipeline('compressed')));
 
 #
-# Batches: 5000 rows of 300 bytes, and a topic that accepts 128 kB
+# Batches: many rows of 300 bytes, and a topic that accepts 128 kB
 #
+my $many = by_tier(1500, 5000);
 query($node, 'CREATE TABLE many (id int PRIMARY KEY, pad text)');
 create_topic('many.public.many', { 'max.message.bytes' => 128 * 1024 });
 foreach my $case ([ 'many', {}, 'a topic that was there' ], [ 'made', { topic_config => { 'max.message.bytes' => 128 * 1024 } }, 'one that the pipeline made' ])
@@ -253,9 +261,9 @@ foreach my $case ([ 'many', {}, 'a topic that was there' ], [ 'made', { topic_co
 	my ($name, $options, $what) = @$case;
 
 	create_pipeline($node, $name, server => 'large', tables => ['many'], options => { envelope => 'plain', topic_partitions => 1, %$options });
-	query($node, q(INSERT INTO many SELECT i, repeat('p', 300) FROM generate_series(1, 5000) i));
+	query($node, "INSERT INTO many SELECT i, repeat('p', 300) FROM generate_series(1, $many) i");
 	all_sent($node, $name);
-	is_deeply([ values_of('id', consume("$name.public.many")) ], [ 1 .. 5000 ], "cockroach#80199: batches that $what takes");
+	is_deeply([ values_of('id', consume("$name.public.many")) ], [ 1 .. $many ], "cockroach#80199: batches that $what takes");
 	is(stat_of($name, "state || ' ' || failures || ' ' || coalesce(last_error, 'no error')"), 'running 0 no error', '… at once');
 	query($node, "CALL kafka.drop_pipeline('$name')");
 	query($node, 'TRUNCATE many');
@@ -266,17 +274,17 @@ create_topic('many_produced', { 'max.message.bytes' => 128 * 1024 });
 create_pipeline($node, 'later', server => 'large', tables => ['many'],
 	options => { envelope => 'plain', topic_partitions => 1, tolerable_failed_checkpoints => 0 });
 $log = -s $node->logfile;
-query($node, q(SELECT count(kafka.produce('many_produced', repeat('p', 300) || i)) FROM generate_series(1, 5000) i));
+query($node, "SELECT count(kafka.produce('many_produced', repeat('p', 300) || i)) FROM generate_series(1, $many) i");
 all_sent($node, 'later');
 my @later = consume('many_produced');
-is_deeply([ map { substr $_->{payload}, 300 } @later ], [ 1 .. 5000 ], '… of a topic that it meets while it runs');
+is_deeply([ map { substr $_->{payload}, 300 } @later ], [ 1 .. $many ], '… of a topic that it meets while it runs');
 is(logged($node, qr/LOG:  pipeline "later" restarts with smaller batches: topic "many_produced" allows at most 131072 bytes/, $log), 1,
 	'… after a new start');
 is(stat_of('later', "state || ' ' || failures || ' ' || coalesce(last_error, 'no error')"), 'running 0 no error', '… which is no failure');
-query($node, q(SELECT count(kafka.produce('many_produced', repeat('p', 300) || i)) FROM generate_series(1, 5000) i));
+query($node, "SELECT count(kafka.produce('many_produced', repeat('p', 300) || i)) FROM generate_series(1, $many) i");
 terminate_worker($node, 'later');
 all_sent($node, 'later');
-is(scalar(() = consume('many_produced')), 10_000, '… once more');
+is(scalar(() = consume('many_produced')), 2 * $many, '… once more');
 is(logged($node, qr/restarts with smaller batches/, $log), 1, '… and the next start knows the limit');
 query($node, q(CALL kafka.drop_pipeline('later')));
 
@@ -315,7 +323,9 @@ my $refused = value((consume('silent.dead_letter', broker => $address))[1]);
 is_deeply([ @$refused{qw(error key table)} ], [ 'record refused by Kafka', '{"id":3}', 'docs' ], '… the topic\'s is found out by the broker\'s refusal');
 like($refused->{reason}, qr/record too large.*topic "silent\.public\.docs" partition 0 \(key \{"id":3\}/, '… with the reason');
 $locked->grant('User:shop', topic => 'silent', 'DescribeConfigs');
-query($node, q(SELECT kafka.alter_pipeline('silent', '{}'); INSERT INTO docs VALUES (4, repeat('x', 60000))));
+start_anew($node, 'silent');
+settle($node, 'silent');
+query($node, q(INSERT INTO docs VALUES (4, repeat('x', 60000))));
 all_sent($node, 'silent');
 is_deeply([ values_of('limit', consume('silent.dead_letter', broker => $address)) ], [ 1_000_000, undef, 50_000 ], '… or is known, once it may be asked for');
 query($node, q(CALL kafka.drop_pipeline('silent')));

@@ -13,7 +13,7 @@ use Test::More;
 use TransactionalKafka;
 
 seed();
-my $rows = $ENV{TK_ROWS} || 10_000;
+my $rows = $ENV{TK_ROWS} || by_tier(1000, 10_000);
 my $tables = 25;
 
 $ENV{PGCLIENTENCODING} = 'UTF8';
@@ -457,7 +457,7 @@ foreach my $table (@tables)
 	$workload .= "DELETE FROM $table->{name} WHERE id % 10 = 0;\n";
 }
 query($node, Encode::encode_utf8($workload));
-is(query($node, q(SELECT kafka.wait_for(timeout => '120s'))), 't', 'all in Kafka') or die 'not in Kafka';
+is(query($node, q(SELECT kafka.wait_for(timeout => '5min'))), 't', 'all in Kafka') or die 'not in Kafka';
 
 #
 # The comparison

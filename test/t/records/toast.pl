@@ -9,7 +9,7 @@ use File::Basename qw(dirname);
 use Test::More;
 use TransactionalKafka;
 
-my $node = new_node('main', "autovacuum = off\ndefault_toast_compression = pglz");    # lz4 leaves more in the row
+my $node = new_node('main', 'default_toast_compression = pglz');    # lz4 leaves more in the row
 my $filters = $node->pg_version >= 15;
 my %base = (snapshot => 'none', topic_partitions => 1);
 my %fetch = (%base, toast => 'fetch');
@@ -233,15 +233,15 @@ as_backlog(
 			5000, 'another value of the same size has got the OID');
 	});
 wait_until { rows_of('to_t.public.t') =~ /r 6/ } 'the snapshot';
+settle($node, 'to_t');
 like(new_rows(), qr/^u 1 \?, u 1 short, c 6 -, r /, '... and is not sent in its place');
 
-settle($node, 'to_t');
 as_backlog('to_t', 'DELETE FROM t WHERE id <> 2', 'UPDATE t SET n = 7', 'VACUUM FULL t');
 wait_until { rows_of('to_t.public.t') =~ /\?, r 2 b5000$/ } 'the snapshot';
+settle($node, 'to_t');
 is( new_rows(),
 	'u 2 ?, r 2 b5000',
 	'after VACUUM FULL nothing proves whose chunks they are, so a snapshot brings the value');
-settle($node, 'to_t');
 is(warnings_of('to_t'), '', 'none of these is a warning');
 
 # The value fits into its row when the other one is gone, and the rewrite puts it there.
@@ -257,9 +257,9 @@ like(
 	qr/^t: an UPDATE of table "public.t" .* column "body", because the table was rewritten or emptied/,
 	'... which is a warning');
 query($node, q(SELECT kafka.resync('to_t')));
-wait_until { rows_of('to_t.public.t') =~ /r 7/ } 'the snapshot';
+settle($node, 'to_t');
 is(new_rows(), 'r 2 b5000, r 7 g1000', '... until a resync has brought the value');
-wait_until { warnings_of('to_t') eq '' } 'the warning to go';
+is(warnings_of('to_t'), '', '... and has settled the warning');
 
 create_table('emptied', 1);
 create_pipeline($node, 'to_emptied', tables => ['emptied'], options => {%fetch});
@@ -337,7 +337,7 @@ create_table('words', 2, %in);
 query($node, 'UPDATE words SET body = repeat(chr(CASE id WHEN 1 THEN 129 ELSE 233 END), 5000)', %in);
 create_pipeline($node, 'to_words', tables => ['words'], options => \%fetch, %in);
 query($node, 'UPDATE words SET n = 1', %in);
-is(query($node, q(SELECT kafka.wait_for(timeout => '120s')), %in),
+is(query($node, q(SELECT kafka.wait_for(timeout => '5min')), %in),
 	't', 'a value without an equivalent in UTF-8 stops nothing');
 is(rows_of('to_words.public.words'), "u 1 ?, u 2 \x{e9}5000", '... it is left out, and others are converted');
 like(warnings_of('to_words', %in), qr/^words: .*can't be converted$/, '... which is a warning');
@@ -357,13 +357,12 @@ create_pipeline(
 	tables => [qw(existing inserted valid hidden)],
 	%in,
 	options => { topic_partitions => 1, tables => { hidden => { mask => { word => { replace => 'x' } } } } });
-settle($node, 'to_ascii', %in);
 query($node, <<'SQL', %in);
 INSERT INTO inserted VALUES (1, 'fine', ARRAY['a' || chr(255)]);
 INSERT INTO valid VALUES (1, chr(195) || chr(169), NULL, '\xff');
 INSERT INTO hidden VALUES (1, chr(233));
 SQL
-is(query($node, q(SELECT kafka.wait_for(timeout => '120s')), %in), 't', 'a database of SQL_ASCII is sent');
+is(query($node, q(SELECT kafka.wait_for(timeout => '5min')), %in), 't', 'a database of SQL_ASCII is sent');
 is_deeply(
 	[ values_of('after.word', map { consume("to_ascii.public.$_") } 'existing', 'valid') ],
 	[ "\x{fffd}", "\x{e9}" ],

@@ -3,8 +3,10 @@
 use strict;
 use warnings;
 
+use KafkaRequest ();
 use Test::More;
 use TransactionalKafka;
+use Verify qw(plant);
 
 my $node = new_node('main');
 my $tables = 40;
@@ -31,6 +33,7 @@ is_deeply([ values_of('status', consume('em.transaction')) ], ['BEGIN'], '… an
 is(query($node, 'SELECT number FROM kafka.skipped'), -2, 'kafka.skipped shows it');
 
 query($node, q(SELECT kafka.alter_pipeline('em', '{"undeliverable": "dead_letter"}')));
+settle($node, 'em');
 write_all(2);
 all_sent($node, 'em');
 is_deeply([ values_of('after.id', consume("em.public.em_$tables")) ], [ 1, 2 ], 'with dead letters all rows are there');
@@ -42,7 +45,8 @@ query($node, 'CREATE TABLE sb (id int PRIMARY KEY)');
 create_pipeline($node, 'sb', tables => ['sb'], options => { transaction_metadata => 'true', metadata_headers => 'true' });
 query($node, 'INSERT INTO sb VALUES (0)');
 all_sent($node, 'sb');
-kafka_tool('ConfigCommand', undef, '--alter', '--entity-type', 'topics', '--entity-name', 'sb.transaction', '--add-config', 'max.message.bytes=100');
+is(KafkaRequest::alter_topic(broker(), 'sb.transaction', 'max.message.bytes' => 100), 0, 'the limit is lowered');
+wait_until { !eval { plant('sb.transaction', { value => 'x' x 100 }); 1 } && $@ =~ /error 10\b/ } 'the broker to refuse';
 query($node, 'BEGIN; INSERT INTO sb VALUES (1), (2), (3); COMMIT');
 foreach my $marker (qw(BEGIN END))
 {

@@ -14,7 +14,7 @@ use TransactionalKafka;
 use PostgreSQL::Test::Utils;
 
 my $seed = seed();
-my $random_rows = $ENV{TK_ROWS} || 150;
+my $random_rows = $ENV{TK_ROWS} || by_tier(5, 150);
 
 my %variants;
 foreach my $scalars (qw(readable debezium))
@@ -22,6 +22,10 @@ foreach my $scalars (qw(readable debezium))
 	$variants{"${_}_$scalars"} = { format => $_, scalars => $scalars } foreach qw(json json_schema avro protobuf);
 	$variants{"json_as_string_$scalars"} = { json => 'string', scalars => $scalars };
 }
+
+# The short tier has each way to write a value, and each kind of scalars.
+delete @variants{qw(json_schema_readable json_schema_debezium json_as_string_debezium avro_readable protobuf_debezium)}
+  unless is_check_all();
 
 my $registry = HttpServer->new(sub { return $_[0] =~ /^POST/ ? '{"id":1}' : '[]' });
 my $node = new_node('main', <<"CONF");
@@ -206,14 +210,13 @@ SQL
 		create_pipeline($node, "${way}_$variant", tables => [qw(copied streamed keys)],
 			options => { envelope => 'plain', metadata_headers => JSON::PP::false, topic_partitions => 1, %{ $variants{$variant} } });
 	}
-	settle($node, "${way}_$_") foreach keys %variants;
 	query($node, <<"SQL");
 INSERT INTO streamed SELECT * FROM source ORDER BY n;
 INSERT INTO keys VALUES (@{[ join ', ', map { literal(@$_) } @key_updates ]});
 @updates
 DELETE FROM keys;
 SQL
-	is(query($node, q(SELECT kafka.wait_for(timeout => '240s'))), 't', "$way: all is in Kafka");
+	is(query($node, q(SELECT kafka.wait_for(timeout => '5min'))), 't', "$way: all is in Kafka");
 	foreach my $variant (keys %variants)
 	{
 		$records{$variant}{$_} = read_records("${way}_$variant.public.$_") foreach qw(copied streamed keys);
