@@ -19,8 +19,7 @@ sub all_arrives
 	my ($after) = @_;
 
 	$workload->stop;
-	is(query($node, q{SELECT kafka.wait_for(timeout => '60s')}), 't', "$after: Kafka gets it all");
-	$workload->check("$after: once, in commit order, each transaction whole");
+	$workload->arrives($after);
 	return;
 }
 
@@ -35,16 +34,16 @@ is(pipeline_field($node, $pipeline, 'state, enabled'), 'stopped|f', 'a paused pi
 is(worker_pid($node, $pipeline), undef, '... and has no process');
 is(query($node, 'SELECT state FROM kafka.checkpoint ORDER BY checkpoint_id DESC LIMIT 1'), 'committed',
 	'pause ends at a committed checkpoint');
-my @paused;
-wait_until { @paused = map { scalar(my @records = $workload->consume_new($_)) } qw(stream ledger); $paused[1] >= 30 }
-'what was sent before the pause';
+wait_until { query($node, q{SELECT count(*) FROM kafka.kafka_transactions WHERE state LIKE 'Prepare%'}) eq '0' }
+'the markers of the last checkpoint';
 my @sent = map { $_->{headers}->{'pg.xid'} } $workload->consume_new('ledger');
+cmp_ok(scalar @sent, '>=', 30, 'consumers see what was sent before the pause');
 foreach my $topic (qw(stream ledger))
 {
 	is(offset_of_last($workload->consume_new($topic, isolation => 'read_uncommitted')),
 		offset_of_last($workload->consume_new($topic)), "$topic holds nothing that is not committed");
 }
-$workload->await_commits(50);
+$workload->await_commits(by_tier(20, 50));
 is_deeply([ map { $_->{headers}->{'pg.xid'} } $workload->consume_new('ledger') ], \@sent, 'nothing is sent during a pause');
 query($node, "CALL kafka.resume('$pipeline')");
 is(state($node, $pipeline), 'running', 'a resumed pipeline runs');
@@ -59,12 +58,12 @@ is_deeply([ grep { !$sent{ $_->{xid} } } @read ], [], '... and when it ended, th
 
 # the worker, again and again
 $workload->start;
-foreach my $i (1 .. 5)
+foreach my $i (1 .. by_tier(2, 5))
 {
 	$workload->await_progress(20);
 	terminate_worker($node, $pipeline);
 }
-all_arrives('5 × pg_terminate_backend of the worker');
+all_arrives('repeated pg_terminate_backend of the worker');
 
 # an orderly restart of the server
 $workload->start;
@@ -77,7 +76,7 @@ $workload->await_progress(30);
 all_arrives('fast restart of PostgreSQL');
 
 # a crash of all server processes at once
-foreach my $i (1 .. 2)
+foreach my $i (1 .. by_tier(1, 2))
 {
 	$workload->start;
 	$workload->await_progress(20 + int(rand(50)));
@@ -89,37 +88,42 @@ foreach my $i (1 .. 2)
 	all_arrives("kill -9 of PostgreSQL, no. $i");
 }
 
-# a crash of the broker
+# a crash of the broker; the load rests during its start, which may take long
 $workload->start;
 $workload->await_progress(30);
 $broker->kill9;
-$workload->await_commits(50);
+$workload->await_commits(by_tier(20, 50));
+$workload->stop;
 $broker->start;
-$workload->await_progress(100);
+$workload->start;
+$workload->await_progress(by_tier(30, 100));
 all_arrives('kill -9 of the broker');
 
 # a suspended broker, which neither answers nor closes connections
 $workload->start;
 $workload->await_progress(30);
 $broker->suspend;
-$workload->await_commits(150);
+$workload->await_commits(by_tier(50, 150));
 $broker->resume;
-$workload->await_progress(150);
+$workload->await_progress(by_tier(50, 150));
 all_arrives('a suspended broker');
 
 # a crash of both, after which the server is back first
-$workload->start;
-$workload->await_progress(30);
-crash($node);
-$broker->kill9;
-$node->start;
-$workload->stop;
-$workload->start;
-$workload->await_commits(20);
-$broker->start;
-start_anew($node, $pipeline);
-$workload->await_progress(30);
-all_arrives('kill -9 of PostgreSQL and of the broker');
+if (is_check_all())
+{
+	$workload->start;
+	$workload->await_progress(30);
+	crash($node);
+	$broker->kill9;
+	$node->start;
+	$workload->stop;
+	$workload->start;
+	$workload->await_commits(20);
+	$broker->start;
+	start_anew($node, $pipeline);
+	$workload->await_progress(30);
+	all_arrives('kill -9 of PostgreSQL and of the broker');
+}
 
 $workload->check_all;
 

@@ -1,9 +1,11 @@
 # Exactly once, at whatever step the worker fails. Runs every fail-point that the library lists with an error, with the
-# end of the process, and with SIGKILL, which crashes the whole server.
+# end of the process, and with SIGKILL, which crashes the whole server. "make check" takes one of the three for each.
 use strict;
 use warnings;
 
 use IPC::Run ();
+use List::Util qw(uniq);
+use Scenario qw(hold_at terminate_and_set_failpoint);
 use Test::More;
 use TransactionalKafka;
 use Workload;
@@ -31,7 +33,7 @@ sub until_hit_or
 {
 	my ($passed, $what) = @_;
 
-	wait_until { hit() || eval { $passed->() } } "$point:$action or $what", 60;
+	wait_until { hit() || eval { $passed->() } } "$point:$action or $what";
 	return;
 }
 
@@ -59,18 +61,10 @@ sub by_workload
 sub by_recovery
 {
 	my $where = $action eq 'kill' && $point !~ /redrive/ ? 'after-kafka-commit' : 'after-prepare-commit';
-	my $offset = -s $node->logfile;
-	my $pid;
 
 	return if $point eq $where;
-	set_failpoint($node, "$where:wait");
-	$workload->run;
-	wait_until { logged($node, qr/fail-point "$where" waits/, $offset) } "$where";
-
-	# the next process shall reach the fail-point, not this one
-	query($node, "ALTER SYSTEM SET transactional_kafka.failpoints = '$point:$action'");
-	$pid = terminate_worker($node, $pipeline);
-	set_failpoint($node, "$point:$action");
+	hold_at($node, $where, sub { $workload->run });
+	my $pid = terminate_and_set_failpoint($node, $pipeline, "$point:$action");
 	eval { start_anew($node, $pipeline) };
 	until_hit_or(sub { runs_anew($pid) }, 'recovery');
 	return;
@@ -105,7 +99,7 @@ sub by_creation
 	my $call   = IPC::Run::start(
 		[ 'psql', '-XAtq', '-v', 'ON_ERROR_STOP=1', '-d', $node->connstr('postgres'), '-c',
 			"CALL kafka.create_pipeline('$other', 'kafka', tables => '{ledger}', options => '{\"snapshot\": \"initial\"}')" ],
-		'<', \undef, '>&', \$output, IPC::Run::timeout(60));
+		'<', \undef, '>&', \$output);
 
 	until_hit_or(
 		sub {
@@ -119,12 +113,12 @@ sub by_creation
 		$call->finish;
 		create_pipeline($node, $other, tables => ['ledger'])
 		  if query($node, "SELECT count(*) FROM kafka.pipelines WHERE pipeline = '$other'") eq '0';
-		wait_for_state($node, $other, 'running', 60);
+		wait_for_state($node, $other, 'running');
 		$workload->run;
 		my $run  = $workload->{run};
 		my @want = split /\n/, query($node, "SELECT tx FROM ledger WHERE tx LIKE '$run.%' ORDER BY tx");
 		my @got  = consume_until("$other.public.ledger",
-			sub { @want <= grep { /^$run\./ } values_of('after.tx', @_) }, timeout => 60);
+			sub { @want <= grep { /^$run\./ } values_of('after.tx', @_) });
 
 		is_deeply([ sort grep { /^$run\./ } values_of('after.tx', @got) ], \@want,
 			"$point:$action: what committed after the pipeline was made is in it once");
@@ -139,15 +133,21 @@ my %ways = (
 	idling   => \&by_idling,
 	creation => \&by_creation
 );
-my %way_of;    # fail-point => the way that reached it before
+
+# The way that is tried first. Each way that is tried in vain costs time.
+sub likely_way
+{
+	return 'creation' if $point =~ /^(after-slot-create|snapshot-)/;
+	return 'recovery' if $point =~ /recovery|progress-read|redrive|init-transactions|decide|start/;
+	return 'idling'   if $point =~ /-mark$/;
+	return 'stop'     if $point =~ /^(orderly-stop|position-recorded)$/;
+	return 'workload';
+}
 
 sub fail_once
 {
-	my @ways = qw(workload idling recovery stop creation);
+	my @ways = uniq(likely_way(), qw(workload idling recovery stop creation));
 	my @finish;
-
-	# this way may have worked by chance, so try the others first the next time
-	@ways = ($way_of{$point}, grep { $_ ne $way_of{$point} } @ways) if $way_of{$point};
 
 	$armed_at = -s $node->logfile;
 	# this fails if the worker was faster and the server has crashed already
@@ -156,7 +156,6 @@ sub fail_once
 	{
 		last if hit();
 		push @finish, grep { ref } $ways{$way}->();
-		$way_of{$point} = $way if hit();
 	}
 	ok(hit(), "$point:$action is met") or diag('tried: ' . join ', ', @ways);
 
@@ -175,8 +174,7 @@ sub fail_once
 		start_anew($node, $pipeline) if $action eq 'error';
 	}
 	$workload->run(transactions => 5);
-	is(query($node, q{SELECT kafka.wait_for(timeout => '60s')}), 't', "$point:$action: Kafka gets it all");
-	$workload->check("$point:$action: once, in commit order, each transaction whole");
+	$workload->arrives("$point:$action");
 	$_->() for @finish;
 	return;
 }
@@ -185,9 +183,11 @@ sub fail_once
 # topic, so verify/repair_faults.pl loops over its fail-points.
 my @points = grep { $_ ne 'amid-repair' && !/^mend-/ } split /\n/, query($node, 'SELECT kafka.failpoints()');
 cmp_ok(scalar @points, '>=', 12, 'the library is built with fail-points');
+my @actions = qw(error exit kill);
+my $turn    = $seed;
 foreach my $name (@points)
 {
-	foreach my $how (qw(error exit kill))
+	foreach my $how (is_check_all() ? @actions : $actions[ $turn++ % @actions ])
 	{
 		($point, $action) = ($name, $how);
 		fail_once();
@@ -195,7 +195,7 @@ foreach my $name (@points)
 }
 
 # Fails in the middle of a transaction, at any record of it.
-foreach my $i (1 .. 4)
+foreach my $i (1 .. by_tier(1, 4))
 {
 	my $visit = 1 + int(rand(80));
 
@@ -204,11 +204,9 @@ foreach my $i (1 .. 4)
 	set_failpoint($node, "$point:$action");
 	# records are counted from the start of the process
 	by_orderly_stop();
-	$workload->run;
-	wait_until { hit() } "record $visit", 60;
+	wait_until { $workload->run; hit() } "record $visit";
 	set_failpoint($node, '');
-	is(query($node, q{SELECT kafka.wait_for(timeout => '60s')}), 't', "$point:$action: Kafka gets it all");
-	$workload->check("$point:$action: once, in commit order, each transaction whole");
+	$workload->arrives("$point:$action");
 }
 
 #
@@ -217,11 +215,8 @@ foreach my $i (1 .. 4)
 
 sub stand_at
 {
-	($point, $action) = ($_[0], 'wait');
-	$armed_at = -s $node->logfile;
-	set_failpoint($node, "$point:$action");
-	$workload->run;
-	wait_until { logged($node, qr/fail-point "\Q$point\E" waits/, $armed_at) } "the worker at $point";
+	($point) = @_;
+	hold_at($node, $point, sub { $workload->run });
 	return;
 }
 
@@ -230,8 +225,7 @@ sub crash_and_go_on
 	crash($node);
 	clear_failpoint($node);
 	$node->start;
-	is(query($node, q{SELECT kafka.wait_for(timeout => '60s')}), 't', "crash at $point: Kafka gets it all");
-	$workload->check("crash at $point: once, in commit order, each transaction whole");
+	$workload->arrives("crash at $point");
 	return;
 }
 

@@ -1,7 +1,7 @@
 # Requests and answers of the two commits are lost, late, or never completed. A proxy between pipeline and broker holds
 # them back, and another one between the broker and itself keeps it from ending a transaction.
 #
-# 071_half_open tests that the protocol survives the loss of any single request. This file tests the checkpoint's
+# brokers/half_open.pl tests that the protocol survives the loss of any single request. This file tests the checkpoint's
 # outcome, and what a late request does.
 use strict;
 use warnings;
@@ -19,9 +19,17 @@ my ($produce, $end_txn, $write_markers, $describe) = (0, 26, 27, 65);
 my $proxy   = Proxy->new;
 my $between = Proxy->new;
 
-# The broker must not be fenced while it is suspended, or it may omit markers (KAFKA-20734).
-my $broker = start_broker('own', 'broker.session.timeout.ms=60000');
-put_behind_proxies();
+# The broker has two more listeners, whose advertised addresses are those of the proxies: one for the pipeline, and one
+# for the connections between brokers, which this broker also uses for itself. It must not be fenced while it is
+# suspended, or it may omit markers (KAFKA-20734).
+my ($clients, $brokers) = (Proxy::free_port(), Proxy::free_port());
+$proxy->forward_to($clients);
+$between->forward_to($brokers);
+my $broker = start_broker('own', 'broker.session.timeout.ms=600000',
+	"listeners=PLAINTEXT://\@ADDRESS\@,CONTROLLER://\@CONTROLLER\@,CLIENTS://$clients,BROKERS://$brokers",
+	"advertised.listeners=CLIENTS://${\ $proxy->address},BROKERS://${\ $between->address},PLAINTEXT://\@ADDRESS\@",
+	'listener.security.protocol.map=PLAINTEXT:PLAINTEXT,CONTROLLER:PLAINTEXT,CLIENTS:PLAINTEXT,BROKERS:PLAINTEXT',
+	'inter.broker.listener.name=BROKERS');
 
 # The workload reads from the broker directly. The pipeline's server connects through the proxy.
 # librdkafka repeats a request after half of transaction_timeout, and the other half must last for a busy machine.
@@ -29,29 +37,8 @@ my $node = new_node('main');
 create_server($node, broker => $proxy->address);
 my $workload = Workload->new($node, 'lost',
 	broker  => $broker->address,
-	options => { transaction_timeout => '12s', checkpoint_interval => '20ms', retained_checkpoints => 10000 });
+	options => { transaction_timeout => '20s', checkpoint_interval => '20ms', retained_checkpoints => 10000 });
 my $scenario = Scenario->new($workload);
-
-# Gives the broker two more listeners, whose advertised addresses are those of the proxies: one for the pipeline, and
-# one for the connections between brokers, which this broker also uses for itself.
-sub put_behind_proxies
-{
-	my $file = $broker->directory . '/server.properties';
-	my ($listeners) = PostgreSQL::Test::Utils::slurp_file($file) =~ /^listeners=(.*)/m;
-	my ($clients, $brokers) = (Proxy::free_port(), Proxy::free_port());
-
-	$broker->stop;
-	PostgreSQL::Test::Utils::append_to_file($file, <<"PROPERTIES");
-listeners=$listeners,CLIENTS://$clients,BROKERS://$brokers
- advertised.listeners=PLAINTEXT://${\ $broker->address},CLIENTS://${\ $proxy->address},BROKERS://${\ $between->address}
-listener.security.protocol.map=PLAINTEXT:PLAINTEXT,CONTROLLER:PLAINTEXT,CLIENTS:PLAINTEXT,BROKERS:PLAINTEXT
-inter.broker.listener.name=BROKERS
-PROPERTIES
-	$proxy->forward_to($clients);
-	$between->forward_to($brokers);
-	$broker->start;
-	return;
-}
 
 # Makes exactly one checkpoint, so that the other transactional id comes next.
 sub take_turn
@@ -117,7 +104,7 @@ subtest 'EndTxn answer lost' => sub {
 
 	$proxy->rule('lose-answer', $end_txn);
 	$scenario->go_on;
-	wait_until { $proxy->hits } 'a commit', 30;
+	wait_until { $proxy->hits } 'a commit';
 	$proxy->rule('pass');
 	$scenario->heals('EndTxn answer lost');
 	$scenario->became($held, 'committed|1|', 'EndTxn answer lost');
@@ -133,7 +120,7 @@ subtest 'EndTxn answer lost, and with it the worker' => sub {
 
 	$proxy->rule('lose-answer', $end_txn);
 	$scenario->go_on;
-	wait_until { $proxy->hits } 'a commit', 30;
+	wait_until { $proxy->hits } 'a commit';
 	$scenario->await_transaction($held, 'CompleteCommit');
 	is($scenario->newest->{state}, 'prepared', 'Kafka has committed, and this server does not know it');
 	$proxy->rule('pass');
@@ -143,7 +130,7 @@ subtest 'EndTxn answer lost, and with it the worker' => sub {
 	$scenario->same_offsets($held, 'EndTxn answer lost, and with it the worker');
 };
 
-foreach my $how (qw(hold-request hold-and-cut))
+foreach my $how (is_check_all() ? 'hold-request' : (), 'hold-and-cut')
 {
 	my $what = "EndTxn delayed past the next transaction ($how)";
 
@@ -152,7 +139,7 @@ foreach my $how (qw(hold-request hold-and-cut))
 
 		$proxy->rule($how, $end_txn);
 		$scenario->go_on;
-		wait_until { $proxy->hits } 'a commit that is kept back', 30;
+		wait_until { $proxy->hits } 'a commit that is kept back';
 		$scenario->heals($what);
 		$scenario->became($held, 'committed|1|', $what);
 		late_is_harmless($held, $what);
@@ -164,7 +151,7 @@ subtest 'EndTxn delayed past the end of its worker, the re-drive, and the next t
 
 	$proxy->rule('hold-request', $end_txn);
 	$scenario->go_on;
-	wait_until { $proxy->hits } 'a commit that is kept back', 30;
+	wait_until { $proxy->hits } 'a commit that is kept back';
 	$scenario->replace_worker;
 	$scenario->heals('EndTxn delayed past its worker');
 	$scenario->became($held, 'committed|1|redriven', 'EndTxn delayed past its worker');
@@ -178,14 +165,14 @@ subtest 'EndTxn of the re-drive delayed past the next transaction' => sub {
 	$scenario->replace_worker('before-redrive:wait');
 	$proxy->rule('hold-request', $end_txn);
 	$scenario->go_on;
-	wait_until { $proxy->hits } 'the commit of the re-drive', 30;
+	wait_until { $proxy->hits } 'the commit of the re-drive';
 	$scenario->heals('EndTxn of the re-drive delayed');
 	$scenario->became($held, 'committed|1|redriven', 'EndTxn of the re-drive delayed');
 	late_is_harmless($held, 'EndTxn of the re-drive delayed');
 };
 
 # This isn't done by a restart of the broker, which may omit the markers (KAFKA-20734), so the result would be
-# random. 073_broker_restarts tests restarts at all steps.
+# random. brokers/broker_restarts.pl tests restarts at all steps.
 subtest 'coordinator stuck in mid-EndTxn: PrepareCommit resolves' => sub {
 	my $held = $scenario->stand_at('after-prepare-commit');
 
@@ -193,7 +180,7 @@ subtest 'coordinator stuck in mid-EndTxn: PrepareCommit resolves' => sub {
 	$between->rule('lose-request', $write_markers);
 	$proxy->rule('lose-answer', $end_txn);
 	$scenario->go_on;
-	wait_until { $between->hits } 'markers on their way', 30;
+	wait_until { $between->hits } 'markers on their way';
 	$scenario->await_transaction($held, 'PrepareCommit');
 	is(scalar $workload->consume_new('ledger'), 0, 'the commit is decided, and no consumer sees anything of it');
 	$proxy->rule('pass');
@@ -223,7 +210,7 @@ subtest 'Materialize: broker suspended in EndTxn for longer than anybody waits' 
 	$scenario->go_on;
 	is(query($node, q{SELECT kafka.wait_for(timeout => '2500ms')}), 'f', 'the commit has no answer');
 	$scenario->replace_worker;
-	wait_until { logged($node, qr/ERROR:  pipeline "lost": Kafka failed while/, $log) } 'a start that failed', 60;
+	wait_until { logged($node, qr/ERROR:  pipeline "lost": Kafka failed while/, $log) } 'a start that failed';
 	is($scenario->newest->{state}, 'prepared', 'as long as Kafka does not answer the checkpoint is in doubt');
 	$broker->resume;
 	$scenario->heals('broker suspended in EndTxn');

@@ -5,6 +5,7 @@ use strict;
 use warnings;
 
 use IPC::Run ();
+use KafkaRequest ();
 use Test::More;
 use TransactionalKafka;
 
@@ -45,6 +46,26 @@ sub write_progress
 
 	IPC::Run::run([ 'kcat', '-P', '-b', broker(), '-t', pipeline_field($node, $name, 'progress_topic'), '-K', '|', '-Z' ],
 		'<', \$record) or die 'kcat -P failed';
+	return;
+}
+
+# Sets a topic's cleanup.policy, and empties the topic as soon as the broker allows it. With "compact" it refuses (44).
+sub set_policy_and_empty
+{
+	my ($topic, $policy) = @_;
+	my $error = KafkaRequest::alter_topic(broker(), $topic, 'cleanup.policy' => $policy);
+
+	die "altering topic $topic: error $error\n" if $error;
+	wait_until { KafkaRequest::empty_partition(broker(), $topic) == ($policy eq 'compact' ? 44 : 0) } "policy $policy";
+	return;
+}
+
+sub remove_topic
+{
+	my ($topic) = @_;
+
+	KafkaRequest::delete_topic(broker(), $topic);
+	wait_until { !grep { $_ eq $topic } KafkaRequest::list_topics(broker()) } "the end of topic $topic";
 	return;
 }
 
@@ -102,19 +123,13 @@ my @cases = (
 	[ emptied => 'diverged', 'the progress topic holds no record',
 		sub {
 			my $topic = pipeline_field($node, $_[0], 'progress_topic');
-			my $offsets = "$PostgreSQL::Test::Utils::tmp_check/offsets.json";
 
-			# without this, records of a compacted topic can't be deleted
-			kafka_tool('ConfigCommand', undef, '--alter', '--topic', $topic, '--add-config', 'cleanup.policy=delete');
-			PostgreSQL::Test::Utils::append_to_file($offsets,
-				qq({"version":1,"partitions":[{"topic":"$topic","partition":0,"offset":-1}]}));
-			kafka_tool('DeleteRecordsCommand', undef, '--offset-json-file', $offsets);
-			kafka_tool('ConfigCommand', undef, '--alter', '--topic', $topic, '--add-config', 'cleanup.policy=compact');
+			set_policy_and_empty($topic, $_) foreach qw(delete compact);
 			is_deeply([ consume($topic) ], [], 'the progress topic is empty');
 		},
 		$write_back ],
 	[ topic_deleted => 'diverged', 'the progress topic holds no record',
-		sub { kafka_tool('TopicCommand', undef, '--delete', '--topic', pipeline_field($node, $_[0], 'progress_topic')) },
+		sub { remove_topic(pipeline_field($node, $_[0], 'progress_topic')) },
 		sub {
 			create_topic(pipeline_field($node, $_[0], 'progress_topic'), { 'cleanup.policy' => 'compact' });
 			$write_back->(@_);
@@ -146,6 +161,8 @@ my @cases = (
 );
 
 subtest 'if Kafka or the slot contradicts the catalog, this pipeline stops permanently, with a reason' => sub {
+	my %repeated;
+
 	foreach my $case (@cases)
 	{
 		my ($name, $state, $reason, $tamper) = @$case;
@@ -158,7 +175,7 @@ subtest 'if Kafka or the slot contradicts the catalog, this pipeline stops perma
 		resume_stops($node, $name, $state, $reason);
 
 		# resume() checks again
-		resume_stops($node, $name, $state, $reason);
+		resume_stops($node, $name, $state, $reason) if is_check_all() || !$repeated{$state}++;
 	}
 	bystander_goes_on();
 	return;
@@ -208,6 +225,7 @@ subtest 'after the cause is gone, resume continues exactly where Kafka is' => su
 		is(pipeline_field($node, $name, 'coalesce(reason, hint)'), '', "$name: nothing is wrong any more");
 		query($node, "INSERT INTO $name VALUES (3)");
 		is_sent($name, [ 1, 2, 3 ]);
+		query($node, "CALL kafka.drop_pipeline('$name')") if $name ne 'topic_deleted';
 	}
 	return;
 };
@@ -226,6 +244,7 @@ subtest 'a pipeline that can not continue can be dropped and created again' => s
 
 		# The old pipeline sent row 1. The new one sends the existing rows, and then the change.
 		is_sent($name, [ 1, @existing, 3 ]);
+		query($node, "CALL kafka.drop_pipeline('$name')");
 	}
 	return;
 };
@@ -233,7 +252,7 @@ subtest 'a pipeline that can not continue can be dropped and created again' => s
 subtest 'a running pipeline notices that its progress topic was deleted, and sends nothing more' => sub {
 	my $topic = pipeline_field($node, 'topic_deleted', 'progress_topic');
 
-	kafka_tool('TopicCommand', undef, '--delete', '--topic', $topic);
+	remove_topic($topic);
 	query($node, 'INSERT INTO topic_deleted VALUES (4)');
 
 	# librdkafka gives up at once or continues to ask, depending on whether the partitions were in the same request.
@@ -260,7 +279,7 @@ subtest 'a progress topic that Kafka would empty, or with more than one partitio
 		like($errors, qr/"$name.progress" has? .*$reason|$reason/, "$name: with the reason");
 		is_stopped($node, $name, 'failed', $reason);
 	}
-	kafka_tool('ConfigCommand', undef, '--alter', '--topic', 'deleting.progress', '--add-config', 'cleanup.policy=compact');
+	set_policy_and_empty('deleting.progress', 'compact');
 	query($node, q(CALL kafka.resume('deleting'); INSERT INTO deleting VALUES (1)));
 	is_sent('deleting', [ 1 ]);
 	query($node, "CALL kafka.drop_pipeline('$_')") foreach qw(deleting wide);
