@@ -19,8 +19,11 @@ from reduce import reduce_scenario
 from rounds import SEEDS_IN_ROUND, Lane, PipelineStopped, Round
 from scenario import Scenario
 
-# "make check" plays only a part of each round, because its time is better spent on many different pipelines.
-CHECKED_ROUNDS, CHECKED_SEEDS = range(12), 20
+# The tiers play only a part of each round, because their time is better spent on different pipelines. The rounds of
+# "make check" have JSON, Avro and Protocol Buffers, each kind of fault, and kafka.verify().
+SHORT_ROUNDS, SHORT_SEEDS = (0, 4, 9), 10
+# "make check-all" adds fresh rounds to fixed ones, on which the figures of check_sample() can rely.
+LONG_ROUNDS, LONG_SEEDS, FRESH_ROUNDS = range(12), 20, 10
 SHOWN_RECORDS = 200
 
 lane = None
@@ -118,6 +121,13 @@ def list_seeds(number, count):
     return range(number * SEEDS_IN_ROUND, number * SEEDS_IN_ROUND + count)
 
 
+def choose_tier_seeds() -> list[range]:
+    if not os.environ.get("TK_ALL"):
+        return [list_seeds(number, SHORT_SEEDS) for number in SHORT_ROUNDS]
+    first = len(LONG_ROUNDS) + int(os.environ.get("TK_RUN_SEED", 1)) % 1_000_000 * FRESH_ROUNDS
+    return [list_seeds(number, LONG_SEEDS) for number in (*LONG_ROUNDS, *range(first, first + FRESH_ROUNDS))]
+
+
 def choose_seeds():
     """Returns the seeds of each round."""
     if "TK_SEED" in os.environ:
@@ -125,7 +135,7 @@ def choose_seeds():
     if "TK_ROUND" in os.environ:
         return [list_seeds(int(number), SEEDS_IN_ROUND) for number in os.environ["TK_ROUND"].split(",")]
     if "TK_SEEDS" not in os.environ:
-        return [list_seeds(number, CHECKED_SEEDS) for number in CHECKED_ROUNDS]
+        return choose_tier_seeds()
     first, count = int(os.environ.get("TK_FIRST_SEED", 0)), int(os.environ["TK_SEEDS"])
     rounds = collections.defaultdict(list)
     for seed in range(first, first + count):
@@ -138,16 +148,21 @@ def report(passed, name, details=""):
           flush=True)
 
 
-def check_generator(results, planted_failures):
-    """A generator that does nothing, or whose warnings excuse everything, would pass too."""
-    counts = sum((result.counts for result in results), collections.Counter())
+def check_activity(results: list[Result], counts: collections.Counter[str]) -> None:
+    """A generator that does nothing, or a comparison that finds nothing, would pass too."""
+    report(counts["errors"] < counts["statements"] / 20, "most statements succeed")
+    report(counts["records"] > counts["rows"] > counts["scenarios"] * 5, "tables have rows, and topics records")
+    found = [is_found for result in results for is_found in result.damages.values()]
+    report(found and all(found), f"{len(found)} planted damages are found")
+
+
+def check_sample(results, counts, planted_failures):
+    """So would warnings that excuse everything. These figures need many scenarios."""
     unused = features.ENABLED - features.CHECKS - set().union(*(result.features for result in results))
     report(counts["warned"] < counts["scenarios"] * 0.4, "most scenarios end without a warning",
            ", ".join(f"{name}: {count}" for name, count in counts.items()))
     report(counts["settled"] > counts["warned"] / 8, "resync settles warnings")
     report(counts["verified as equal"] > counts["verified as different"] > 0, "verify() has found both results")
-    report(counts["errors"] < counts["statements"] / 20, "most statements succeed")
-    report(counts["records"] > counts["rows"] > counts["scenarios"] * 5, "tables have rows, and topics records")
     report(len(unused) < len(features.ENABLED) / 8, "nearly all features were used", " ".join(sorted(unused)))
     for damage, kind in planted.DAMAGES.items():
         found = [result.damages[damage.__name__] for result in results if damage.__name__ in result.damages]
@@ -161,15 +176,18 @@ def main():
     for port in sys.argv[1:]:
         ports.put(port)
     with multiprocessing.Pool(len(sys.argv) - 1, open_lane, [ports]) as pool:
-        is_sample = sum(map(len, rounds)) >= len(CHECKED_ROUNDS) * CHECKED_SEEDS and "TK_ROUND" not in os.environ
+        is_sample = sum(map(len, rounds)) >= len(LONG_ROUNDS) * LONG_SEEDS and "TK_ROUND" not in os.environ
         planted_failures = pool.apply_async(run_planted) if is_sample else None
         for result in pool.imap_unordered(run_round, rounds):
             report(not result.failures, result.name, "\n".join(result.failures))
             results.append(result)
         if failed := sorted(seed for result in results for seed in result.failed_seeds):
             print(f"# {len(failed)} of {sum(map(len, rounds))} seeds have failed: {','.join(map(str, failed))}")
+        counts = sum((result.counts for result in results), collections.Counter())
+        if is_sample or rounds == choose_tier_seeds():
+            check_activity(results, counts)
         if planted_failures:
-            check_generator(results, planted_failures.get())
+            check_sample(results, counts, planted_failures.get())
 
 
 if __name__ == "__main__":

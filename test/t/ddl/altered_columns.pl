@@ -137,22 +137,23 @@ SQL
 		'1 1 2 6', 'the list and the filter have their dependencies');
 
 	query($node, q(SELECT kafka.set_table('relisted', 'chosen', '{"columns": {"except": ["secret"]}, "where": "id > 0"}')));
+	settle($node, 'relisted');
 	fails_with($node, 'ALTER TABLE chosen ALTER id TYPE bigint', qr/used by a publication WHERE clause/,
 		'a column of the row filter keeps its type');
 
 	# The worker waits after the first chunk of the snapshot.
 	query($node, 'CREATE TABLE copied (id int PRIMARY KEY, a text, secret text)');
-	query($node, q(INSERT INTO copied SELECT n, repeat('x', 200) FROM generate_series(1, 20000) n));
+	my $rows = by_tier(3000, 20_000);
+	query($node, qq(INSERT INTO copied SELECT n, repeat('x', 200) FROM generate_series(1, $rows) n));
 	set_failpoint($node, 'snapshot-chunk:wait@2');
 	query($node, q(SELECT kafka.add_table('relisted', 'copied', '{"columns": {"except": ["secret"]}}')));
 	wait_until { logged($node, qr/fail-point "snapshot-chunk" waits/) } 'the snapshot to wait';
 	query($node, 'ALTER TABLE copied ADD b int; ALTER TABLE copied DROP a');
 	set_failpoint($node, '');
 	settle($node, 'relisted');
-	all_sent($node, 'relisted');
 	my @copied = map { $_->{payload} } consume('relisted.public.copied');
-	is(scalar @copied, 20000, 'a snapshot goes on when its column list changes');
-	is($copied[-1], '{"id":20000,"b":null}', '… with the new columns');
+	is(scalar @copied, $rows, 'a snapshot goes on when its column list changes');
+	is($copied[-1], qq({"id":$rows,"b":null}), '… with the new columns');
 
 	query($node, 'CREATE ROLE stranger');
 	fails_with($node, 'SET ROLE stranger; ALTER TABLE chosen DROP a', qr/must be owner of table chosen/,

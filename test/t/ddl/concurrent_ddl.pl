@@ -12,7 +12,8 @@ use TransactionalKafka;
 use constant SESSIONS => 6;
 
 seed();
-my $statements = $ENV{TK_STATEMENTS} || 3000;
+my $statements = $ENV{TK_STATEMENTS} || by_tier(600, 3000);
+my $many = by_tier(40, 400);
 
 my $node = new_node('main', "deadlock_timeout = 50ms\nlog_statement = none");
 query($node, 'CREATE DATABASE busy');
@@ -36,7 +37,7 @@ is($moved, '', 'a table is dropped while another one gets another schema');
 sub one_of { return $_[ int rand @_ ]; }
 sub schema { return 's' . int rand 3; }
 sub table  { return schema() . '.t' . int rand 6; }
-sub many   { return 'many.t' . int rand 400; }
+sub many   { return 'many.t' . int rand $many; }
 sub column { return one_of(qw(a b c d)); }
 sub type   { return one_of('int', 'text', 'numeric', 'timestamptz', 'int[]', 'public.pair', 'public.mood'); }
 
@@ -90,7 +91,7 @@ sub script
 
 query($node, "CREATE TYPE pair AS (x int, y text); CREATE TYPE mood AS ENUM ('ok'); "
 	  . join('', map { "CREATE SCHEMA s$_;" } 0 .. 2)
-	  . 'CREATE SCHEMA many;' . join('', map { "CREATE TABLE many.t$_ (a int);" } 0 .. 399), database => 'busy');
+	  . 'CREATE SCHEMA many;' . join('', map { "CREATE TABLE many.t$_ (a int);" } 0 .. $many - 1), database => 'busy');
 
 my @sessions = map { { script => script(), errors => '' } } 1 .. SESSIONS;
 $_->{run} = IPC::Run::start([ 'psql', '-XAtq', '-d', $node->connstr('busy') ], '<', \$_->{script}, '>', \my $ignored, '2>', \$_->{errors})
@@ -106,6 +107,7 @@ unlike($errors, qr/server closed the connection|terminat/, 'no session has ended
 # These say that a topic may differ from its table, and the command succeeds.
 $errors =~ s/WARNING:  pipeline "noted": .*\nHINT:  .*//g;
 unlike($errors, qr/kafka|pipeline|cache lookup failed for publication|could not open relation/, 'no command fails because of the pipeline');
+settle($node, 'noted', database => 'busy');
 is(pipeline_field($node, 'noted', 'state', database => 'busy'), 'running', 'the pipeline runs');
 is(logged($node, qr/pipeline "noted".*(?:stops as|failed)/), 0, '… and has never stopped');
 tables_are_in_kafka($node, 'busy');

@@ -32,7 +32,7 @@ sub in_own
 
 sub repetitions
 {
-	in_own(q(SELECT kafka.wait_for_snapshots('copies_own', timeout => '170s')));
+	settle($node, 'copies_own', database => 'own');
 	return in_own(q(SELECT repetitions FROM kafka.stat_pipelines WHERE pipeline = 'copies_own'));
 }
 

@@ -19,12 +19,13 @@ query($node, 'CREATE EXTENSION citext; CREATE SCHEMA before');
 my %changes_only = (snapshot => 'none');
 
 # Runs statements with a pipeline that keeps up, and again with one that lags until all statements are done. In the
-# statements and the expected topics, {s} is the schema and {p} the pipeline.
+# statements and the expected topics, {s} is the schema and {p} the pipeline. Both decode the same WAL, so the short
+# tier has the first one only for a story with always_both => 1.
 sub both_ways
 {
 	my ($what, %o) = @_;
 
-	foreach my $way ('running', 'lagging')
+	foreach my $way (is_check_all() || $o{always_both} ? ('running', 'lagging') : 'lagging')
 	{
 		my $p      = "$o{name}_$way";
 		my $filled = sub { return $_[0] =~ s/\{s\}/$p/gr =~ s/\{p\}/$p/gr; };
@@ -34,6 +35,7 @@ sub both_ways
 		create_pipeline($node, $p,
 			$o{publication} ? (publication => $filled->($o{publication})) : (tables => [ map { $filled->($_) } @{ $o{tables} } ]),
 			options => { envelope => 'plain', topic_partitions => 1, %{ $o{options} || {} } });
+			settle($node, $p);
 		query($node, "CALL kafka.pause('$p')") if $way eq 'lagging';
 		foreach my $sql (@{ $o{story} })
 		{
@@ -49,6 +51,9 @@ sub both_ways
 		all_sent($node, $p);
 		is(state($node, $p), 'running', "$p runs");
 		query($node, "CALL kafka.drop_pipeline('$p')");
+
+		# A later pipeline for all tables would copy these too.
+		query($node, "SET client_min_messages = warning; DROP PUBLICATION IF EXISTS $p; DROP SCHEMA $p CASCADE");
 	}
 	return;
 }
@@ -58,6 +63,7 @@ sub both_ways
 #
 both_ways('DBZ-1698, DBZ-379: each row in its own shape, and a rewrite sends nothing',
 	name   => 'columns',
+	always_both => 1,
 	setup  => 'CREATE TABLE {s}.t (id int PRIMARY KEY, n int, note text)',
 	tables => ['{s}.t'],
 	story  => [
@@ -176,6 +182,7 @@ SQL
 #
 both_ways('DBZ-1118, DBZ-5240, spiceai#11290: partitions with other columns, moved rows, ATTACH, DETACH: the topic of the root, columns by name',
 	name  => 'partitions',
+	always_both => 1,
 	options => \%changes_only,
 	setup => <<'SQL',
 CREATE TABLE {s}.root (id int, region text, note text, PRIMARY KEY (id, region)) PARTITION BY LIST (region);
@@ -260,7 +267,6 @@ SQL
 		'{p}.{s}.low'  => [ map { "{\"id\":$_} {\"id\":$_}" } 2, 3, 4 ],
 		'{p}.{s}.root' => [ map { "{\"id\":$_} {\"id\":$_}" } 1, 101, 102, 104 ]
 	});
-query($node, 'DROP PUBLICATION detached_running; DROP PUBLICATION detached_lagging');
 
 both_ways('a table that others inherit from: its own rows',
 	name   => 'heirs',
@@ -284,7 +290,6 @@ both_ways('DBZ-1021, DBZ-9500: dropped tables are sent in the shape they had, a 
 		'{p}.{s}.t' => [ '{"id":1} {"id":1,"a":"x"}', '{"B":"y"} {"a":1,"B":"y"}', '{"B":"y"} -' ],
 		'{p}.{s}.none' => ['- {}']
 	});
-query($node, 'DROP PUBLICATION dropped_running; DROP PUBLICATION dropped_lagging');
 
 both_ways('DBZ-3921: a table that joins the publication is captured from its first row, one that leaves it to its last',
 	name        => 'joins',

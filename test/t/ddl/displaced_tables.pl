@@ -74,6 +74,7 @@ is(warnings_after('displaced_own', "$replica; ALTER TABLE loaded ALTER v TYPE bi
 if ($selects)
 {
 	query($node, q(SELECT kafka.set_table('displaced_own', 'loaded', '{"columns": {"except": ["secret"]}}')));
+	settle($node, 'displaced_own');
 	query($node, "$replica; ALTER TABLE loaded ADD n int; UPDATE loaded SET n = 7");
 	all_sent($node, 'displaced_own');
 	like((consume('displaced_own.public.loaded'))[-1]{payload}, qr/"after":\{"id":1,"v":2,"n":7\}/, 'so is a new column');

@@ -29,12 +29,13 @@ create_pipeline(
 	$node, 'nested',
 	tables  => [qw(emptied dropped people visitors)],
 	options => { include => 'public\.new.*', tables => { visitors => { mask => { email => 'omit' } } } });
-settle($node, 'nested');
+	settle($node, 'nested');
 query($node, <<'SQL');
 SELECT kafka.remove_table('nested', 'visitors');
 ALTER TABLE people DETACH PARTITION people_1;
 ALTER TABLE people ATTACH PARTITION visitors DEFAULT;
 SQL
+settle($node, 'nested');
 
 #
 # A trigger runs commands of its own in a block that is rolled back.
@@ -97,9 +98,11 @@ $holder->quit;
 #
 # Partitions are dropped while another session lists them.
 #
+my $days = by_tier(60, 150);
 query($node, 'CREATE TABLE new_days (id int PRIMARY KEY) PARTITION BY LIST (id);' . join '',
-	map { "CREATE TABLE day_$_ PARTITION OF new_days FOR VALUES IN ($_);" } 1 .. 150);
-my $drops = background_sql($node, q(DO $$ BEGIN FOR i IN REVERSE 150 .. 1 LOOP EXECUTE 'DROP TABLE day_' || i; COMMIT; END LOOP; END $$));
+	map { "CREATE TABLE day_$_ PARTITION OF new_days FOR VALUES IN ($_);" } 1 .. $days);
+my $drops = background_sql($node,
+	"DO \$\$ BEGIN FOR i IN REVERSE $days .. 1 LOOP EXECUTE 'DROP TABLE day_' || i; COMMIT; END LOOP; END \$\$");
 my $errors = '';
 
 while (query($node, q(SELECT to_regclass('day_1') IS NOT NULL)) eq 't' && $drops->{run}->pumpable)

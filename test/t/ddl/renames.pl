@@ -18,7 +18,7 @@ sub hold
 	# a committed record is visible after the transaction's markers are written
 	foreach my $topic (sort keys %topics)
 	{
-		my @records = consume_until($topic, scalar @{ $topics{$topic} }, timeout => 20);
+		my @records = consume_until($topic, scalar @{ $topics{$topic} });
 		is_deeply([ map { value($_)->{after} } @records ], $topics{$topic}, "$what: $topic");
 	}
 	return;
@@ -26,7 +26,8 @@ sub hold
 
 sub ids { return [ map { { id => $_ } } @_ ]; }
 
-foreach my $lags (0, 1)
+# Both ways end with a renaming under a running pipeline, so one is enough for the short tier.
+foreach my $lags (is_check_all() ? (0, 1) : 1)
 {
 	my $p = $lags ? 'lagging' : 'running';
 	my $do = sub {
@@ -103,6 +104,7 @@ query($node, 'CREATE SCHEMA ay; CREATE TABLE ay.ab (id int PRIMARY KEY); ALTER P
 fails_with($node, 'ALTER SCHEMA ay RENAME TO "a$x"',
 	qr/of pipeline "published" would share the topic "published.a_x.ab"/, 'a schema is not renamed so either');
 query($node, 'ALTER TABLE ax.a_b SET SCHEMA ay');
+settle($node, 'names');
 query($node, 'INSERT INTO ay.a_b VALUES (1); INSERT INTO a_b VALUES (1)');
 all_sent($node, 'names');
 hold('what may be renamed was', 'names.ay.a_b' => ids(1), 'names.public.a_b' => ids(1));
@@ -110,6 +112,7 @@ hold('what may be renamed was', 'names.ay.a_b' => ids(1), 'names.public.a_b' => 
 # columns of a key that set_table() has chosen
 query($node, 'ALTER TABLE a_b ADD n int, REPLICA IDENTITY FULL');
 query($node, q(SELECT kafka.set_table('names', 'a_b', '{"key": ["n"]}')));
+settle($node, 'names');
 my $key = qr/column "n" of table public.a_b does not exist.*part of the key that pipeline "names" uses/s;
 fails_with($node, 'ALTER TABLE a_b RENAME COLUMN n TO m', $key, 'a column of a chosen key is not renamed');
 fails_with($node, 'ALTER TABLE a_b DROP n', $key, '… nor dropped');
@@ -144,8 +147,7 @@ foreach my $table (sort keys %renamings)
 	query($node, $command);
 	set_failpoint($node, '');
 	$call->{run}->finish;
-	wait_until { query($node, "SELECT count(*) FROM kafka.stat_progress_snapshots WHERE pipeline = '$table'") eq '0' } 'the copy';
-	all_sent($node, $table);
+	settle($node, $table);
 	my %rows = map { $_->{id} => $_->{v} } map { value($_)->{after} } consume("$table.$name");
 	is(join(' ', map { "$_:$rows{$_}" } sort { $a <=> $b } keys %rows), query($node, "SELECT string_agg(id || ':' || v, ' ' ORDER BY id) FROM $name"),
 		"after $command the new topic gets the whole table");
@@ -165,7 +167,7 @@ create_server($node, database => 'before');
 query($node, 'CREATE TABLE t (id int PRIMARY KEY)', database => 'before');
 create_pipeline($node, 'moved', tables => ['t'], options => { envelope => 'debezium' }, database => 'before');
 query($node, 'INSERT INTO t VALUES (1)', database => 'before');
-is(query($node, q(SELECT kafka.wait_for(timeout => '60s')), database => 'before'), 't', 'a row of the database with its old name');
+is(query($node, q(SELECT kafka.wait_for(timeout => '300s')), database => 'before'), 't', 'a row of the database with its old name');
 fails_with($node, 'ALTER DATABASE before RENAME TO after', qr/database "before" is being accessed by other users/,
 	'a database with a running pipeline is not renamed');
 query($node, q(CALL kafka.pause('moved')), database => 'before');
@@ -174,7 +176,7 @@ my $uuid = query($node, 'SELECT uuid FROM kafka.pipelines', database => 'before'
 query($node, 'ALTER DATABASE before RENAME TO after');
 query($node, q(CALL kafka.resume('moved')), database => 'after');
 query($node, 'INSERT INTO t VALUES (3)', database => 'after');
-is(query($node, q(SELECT kafka.wait_for(timeout => '60s')), database => 'after'), 't', '… but with a paused pipeline it can');
+is(query($node, q(SELECT kafka.wait_for(timeout => '300s')), database => 'after'), 't', '… but with a paused pipeline it can');
 is_deeply([ values_of('after.id', consume_until('moved.public.t', 3)) ], [ 1, 2, 3 ], '… and all rows arrive, each once');
 is(query($node, 'SELECT uuid FROM kafka.pipelines', database => 'after'), $uuid, '… from the same pipeline');
 query($node, q(CALL kafka.drop_pipeline('moved')), database => 'after');

@@ -13,14 +13,13 @@ max_connections = 70
 max_prepared_transactions = 50
 max_locks_per_transaction = 256
 shared_buffers = 32MB
-autovacuum = off
 jit = off
 log_statement = none
 log_min_error_statement = panic
 END
 
 # A round waits for its pipeline most of the time, so several run side by side.
-my $servers = ($ENV{TK_SEED} // $ENV{TK_ROUND} // '') =~ /^\d+$/ ? 1 : $ENV{TK_SERVERS} || 2;
+my $servers = ($ENV{TK_SEED} // $ENV{TK_ROUND} // '') =~ /^\d+$/ ? 1 : $ENV{TK_SERVERS} || by_tier(1, 2);
 my @nodes = map { new_node("lane$_", $configuration, restart_after_crash => 1) } 1 .. $servers;
 
 broker();

@@ -53,6 +53,8 @@ foreach my $way (sort keys %bypass)
 		my ($what, $sql, $reason) = @$case;
 		my $name = 'bypass_' . ++$n;
 
+		# The short tier drops each object in one of the two ways.
+		next unless is_check_all() || $n % 2 == ($way eq 'disable' ? 1 : 0);
 		create_server($node, name => 's');
 		query($node, "CREATE TABLE $name (id int PRIMARY KEY); CREATE ROLE owner; CREATE PUBLICATION theirs FOR TABLE $name");
 		create_pipeline($node, $name, server => 's', $what eq 'publication' ? (publication => 'theirs') : (tables => [$name]));
@@ -106,7 +108,7 @@ create_pipeline($node, 'tables', tables => [ 'shop.t', 'u' ]);
 my ($id, $slot) = identify('tables');
 settle($node, 'tables');
 query($node, q(SELECT kafka.set_table('tables', 'shop.t', '{"topic": "bypass_given"}')));
-wait_for_state($node, 'tables', 'running');
+settle($node, 'tables');
 query($node, q(CALL kafka.pause('tables')));
 query($node, 'INSERT INTO shop.t VALUES (1)');
 query($node, $bypass{replica}->('DROP SCHEMA shop CASCADE'));
@@ -120,10 +122,10 @@ is($node->safe_psql('restored', 'SELECT "table" FROM kafka.pipeline_table'), 'u'
 query($node, q(CALL kafka.resume('tables')));
 is_deeply([ values_of('after.id', consume_until('bypass_given', 1)) ], [1], 'its last row goes where its settings say');
 query($node, 'INSERT INTO u VALUES (1)');
-is(query($node, q(SELECT kafka.wait_for(timeout => '60s'))), 't', '… and the pipeline continues');
+is(query($node, q(SELECT kafka.wait_for(timeout => '300s'))), 't', '… and the pipeline continues');
 query($node, q(SELECT kafka.checkpoint('tables')));
 terminate_worker($node, 'tables');
-wait_for_state($node, 'tables', 'running');
+settle($node, 'tables');
 is(query($node, "SELECT \"table\" FROM kafka.pipeline_table WHERE pipeline_id = $id"), 'u', '… its row goes at the start after that');
 query($node, 'DROP DATABASE restored');
 
@@ -159,7 +161,7 @@ foreach my $case (@all)
 		query($node, q(SELECT (SELECT count(*) FROM pg_replication_slots) + )
 			  . q((SELECT count(*) FROM pg_stat_activity WHERE backend_type LIKE 'transactional_kafka pipeline%'))) eq '0'
 	}
-	'slots and workers to go', 60;
+	'slots and workers to go';
 	pass('… and slots and workers');
 	is(query($node, q(SELECT count(*) FROM pg_publication WHERE pubname ~ '^tk_')), 0, '… and publications');
 	is(query($node, q(SELECT count(*) FROM pg_shdepend WHERE classid = 'pg_class'::regclass AND dbid <> 0 AND NOT EXISTS )

@@ -29,7 +29,7 @@ Kafka's version|4.0 or later
 transaction.max.timeout.ms|900000
 topic check.public.orders|it will be created
 ROWS
-is(kafka_tool('TopicCommand', undef, '--list') =~ /^check\./m, '', 'it creates no topic');
+is_deeply([ grep { /^check\./ } KafkaRequest::list_topics(broker()) ], [], 'it creates no topic');
 is(query($node, 'SELECT count(*) FROM kafka.pipeline'), 0, '… and no pipeline');
 
 my $found = lacks(q('kafka', 'check', '{orders, log}', options => '{"topic_replication_factor": 3, "transaction_timeout": "1h", "tables": {"log": {"topic": "check.public.orders"}}}'));

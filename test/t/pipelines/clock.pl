@@ -24,7 +24,9 @@ sub set_clock
 }
 
 set_clock(0);
-my $node = new_node('main', undef, start => 0);
+
+# The real back-off is long enough for the clock to jump within it.
+my $node = new_node('main', 'transactional_kafka.test_speedup = 1', start => 0);
 {
 	local $ENV{LD_PRELOAD} = $library;
 	local $ENV{WALL_CLOCK} = $offset;
@@ -44,12 +46,12 @@ foreach my $seconds (-36000, 3000)
 	# The pipeline is waiting for its next start when the clock jumps.
 	set_failpoint($node, 'recovery-start:error');
 	start_anew($node, 'clock');
-	wait_until { logged($node, qr/ERROR:  fail-point "recovery-start"/, $log) >= 3 } 'three starts that fail', 60;
+	wait_until { logged($node, qr/ERROR:  fail-point "recovery-start"/, $log) >= 3 } 'three starts that fail';
 	my $before = $now->();
 	set_clock($seconds);
 	cmp_ok(abs($now->() - $before), '>', 2000, "$what: the server sees the other time");
 	set_failpoint($node, '');
-	wait_until { state($node, 'clock') eq 'running' } "$what: the next start of a pipeline that had failed", 40;
+	wait_until { state($node, 'clock') eq 'running' } "$what: the next start of a pipeline that had failed";
 	query($node, 'INSERT INTO clock VALUES (' . ++$id . ')');
 	is_sent('clock', [ 1 .. $id ]);
 
@@ -58,12 +60,10 @@ foreach my $seconds (-36000, 3000)
 	query($node, 'INSERT INTO clock VALUES (' . ++$id . ')');
 	my $call = background_sql($node, q(SELECT kafka.wait_for(timeout => '3s')));
 	wait_until { query($node, q(SELECT count(*) FROM pg_stat_activity WHERE query LIKE '%kafka.wait_for%' AND wait_event = 'Extension')) > 0
-		  || !$call->{run}->pumpable } 'a session that waits', 30;
+		  || !$call->{run}->pumpable } 'a session that waits';
 	set_clock(0);
-	my $ends = time + 30;
-	wait_until { $call->{run}->pump_nb if $call->{run}->pumpable; !$call->{run}->pumpable || time > $ends } "$what: the end of a wait", 60;
-	ok(!$call->{run}->pumpable, "$what, and right again: wait_for() ends at its timeout");
-	$call->{run}->kill_kill if $call->{run}->pumpable;
+	wait_until { $call->{run}->pump_nb if $call->{run}->pumpable; !$call->{run}->pumpable } "$what: the end of a wait";
+	ok($call->{run}->finish, "$what, and right again: wait_for() ends at its timeout");
 	is($call->{output}, "f\n", '… and says that it has waited in vain');
 	set_failpoint($node, '');
 	is_sent('clock', [ 1 .. $id ]);

@@ -52,33 +52,33 @@ sub numbers
 	my ($topic) = @_;
 	my $output;
 
-	IPC::Run::run([ qw(kcat -C -q -e -u -o beginning -f), '%k ', '-t', $topic, '-b', broker(), '-X', 'isolation.level=read_committed' ],
-		'>', \$output, IPC::Run::timeout(60)) or die 'kcat failed';
+	IPC::Run::run([ qw(kcat -C -q -e -u -o beginning -f), '%k ', '-t', $topic, '-b', broker(),
+			qw(-X isolation.level=read_committed -X fetch.wait.max.ms=5) ],
+		'>', \$output, IPC::Run::timeout($PostgreSQL::Test::Utils::timeout_default))
+	  or die 'kcat failed';
 	return split ' ', $output;
 }
 
 # Checks that each record was sent exactly once and in order.
 sub is_all
 {
-	my ($topic, $n, $what) = @_;
-	my @seen;
+	my ($node, $topic, $n, $what) = @_;
 
-	wait_until { @seen = numbers($topic); grep { $_ == $n } @seen } "number $n of $topic", 60;
-	return is(join(' ', @seen), join(' ', 1 .. $n), $what);
+	settle($node, 'full');
+	return is(join(' ', numbers($topic)), join(' ', 1 .. $n), $what);
 }
 
 #
 # Tables and slots are on the full disk. No table can grow, and a large transaction can't be spilled to disk.
 #
-# Autovacuum would make PostgreSQL write a file that each new session needs, so it is off.
-my $node = new_node('tables', "autovacuum = off\n", start => 0);
+my $node = new_node('tables', undef, start => 0);
 move_to_disk($node, 'base', 'pg_replslot');
 $node->start;
 create_server($node);
 query($node, 'CREATE TABLE t (id int PRIMARY KEY, filler text)');
 create_pipeline($node, 'full', tables => ['t'], options => { topic_partitions => 1 });
 query($node, q{SELECT kafka.produce('full.numbers', '', key => '1')});
-is(query($node, q{SELECT kafka.wait_for(timeout => '60s')}), 't', 'there is room: Kafka gets it');
+is(query($node, q{SELECT kafka.wait_for(timeout => '300s')}), 't', 'there is room: Kafka gets it');
 
 # From PostgreSQL 19 on reading this table can write its visibility map, so that must exist.
 query($node, 'VACUUM kafka.checkpoint');
@@ -91,24 +91,25 @@ foreach my $i (2 .. 20)
 {
 	query($node, "SELECT kafka.produce('full.numbers', '', key => '$i')");
 }
-is(query($node, q{SELECT kafka.wait_for(timeout => '60s')}), 't', '... transactions that need no space continue');
-is_all('full.numbers', 20, '... and arrives once');
+is(query($node, q{SELECT kafka.wait_for(timeout => '300s')}), 't', '... transactions that need no space continue');
+is_all($node, 'full.numbers', 20, '... and arrives once');
 
 # a transaction larger than logical_decoding_work_mem
 my $offset = -s $node->logfile;
-query($node, q{SELECT kafka.produce('full.numbers', repeat('x', 500000), key => i::text) FROM generate_series(21, 180) i});
+my $size = by_tier(250_000, 500_000);
+query($node, qq{SELECT kafka.produce('full.numbers', repeat('x', $size), key => i::text) FROM generate_series(21, 180) i});
 query($node, q{SELECT kafka.produce('full.numbers', '', key => '181')});
-my $reason = wait_until { pipeline_field($node, 'full', q(CASE state WHEN 'retrying' THEN reason END)) } 'a retry', 60;
+my $reason = wait_until { pipeline_field($node, 'full', q(CASE state WHEN 'retrying' THEN reason END)) } 'a retry';
 like($reason, qr/No space left on device/, 'a large transaction: the pipeline retries, and the view says that the disk is full');
-wait_until { failures($node) >= 3 } 'three failures', 60;
+wait_until { failures($node) >= 3 } 'three failures';
 my @failed = PostgreSQL::Test::Utils::slurp_file($node->logfile, $offset) =~ /ERROR: .*No space left on device/g;
 cmp_ok(scalar @failed, '<=', failures($node) + 1, '... with pauses: an error each time it failed, and no more');
 is(query($node, 'SELECT 1'), '1', '... sessions work');
 query($node, q{SELECT kafka.produce('full.numbers', '', key => '182')});
 is(scalar(grep { $_ > 20 } numbers('full.numbers')), 0, '... nothing of it is in Kafka');
 make_room();
-is_all('full.numbers', 182, 'there is space again: everything arrives by itself, once, in commit order');
-wait_for_state($node, 'full', 'running', 60);
+is_all($node, 'full.numbers', 182, 'there is space again: everything arrives by itself, once, in commit order');
+wait_for_state($node, 'full', 'running');
 is(pipeline_field($node, 'full', 'reason'), '', '... and the reason is gone');
 query($node, q{INSERT INTO t VALUES (1, 'after')});
 is_deeply([ values_of('after.id', consume_until('full.public.t', 1)) ], [1], '... tables too');
@@ -120,7 +121,7 @@ $node->psql('postgres', 'CHECKPOINT');
 terminate_worker($node, 'full');
 query($node, q{SELECT kafka.produce('full.numbers', '', key => '184')});
 make_room();
-is_all('full.numbers', 184, 'a start of the worker on a full disk');
+is_all($node, 'full.numbers', 184, 'a start of the worker on a full disk');
 is(logged($node, qr/PANIC|was terminated by signal/), 0, 'no process of the server has crashed');
 is(logged($node, qr/stops as|has stopped/), 0, 'nothing of it has stopped the pipeline');
 $node->stop;
@@ -136,7 +137,7 @@ create_server($other);
 query($other, 'CREATE TABLE wal (id int PRIMARY KEY, filler text)');
 create_pipeline($other, 'wal', tables => ['wal'], options => { topic_partitions => 1 });
 query($other, 'INSERT INTO wal VALUES (1)');
-is(query($other, q{SELECT kafka.wait_for(timeout => '60s')}), 't', 'there is room: Kafka gets it');
+is(query($other, q{SELECT kafka.wait_for(timeout => '300s')}), 't', 'there is room: Kafka gets it');
 query($other, 'ALTER TABLE wal ALTER filler SET STORAGE EXTERNAL');
 fill();
 my $n = 1;

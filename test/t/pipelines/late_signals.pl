@@ -10,7 +10,8 @@ my $node = new_node('main');
 create_server($node);
 table_pipeline($node, 'signalled');
 
-foreach my $id (2 .. 6)
+my $last = by_tier(3, 6);
+foreach my $id (2 .. $last)
 {
 	my $pid = wait_until { worker_pid($node, 'signalled') } 'a worker';
 	my $deadline = time + $PostgreSQL::Test::Utils::timeout_default;
@@ -24,7 +25,7 @@ foreach my $id (2 .. 6)
 	query($node, "INSERT INTO signalled VALUES ($id)");
 	all_sent($node, 'signalled');
 }
-is_sent('signalled', [ 1 .. 6 ]);
+is_sent('signalled', [ 1 .. $last ]);
 
 # PostgreSQL's own code doesn't know of the last call. This row filter would keep it busy for hours.
 if ($node->pg_version >= 15)
@@ -32,14 +33,14 @@ if ($node->pg_version >= 15)
 	query($node, 'CREATE TABLE costly (id int PRIMARY KEY); CREATE PUBLICATION costly FOR TABLE costly WHERE ('
 		  . join(' OR ', map { "factorial(id - $_) < 0" } 1 .. 20) . ')');
 	create_pipeline($node, 'costly', publication => 'costly');
-	all_sent($node, 'costly');
+	settle($node, 'costly');
 	my $pid   = worker_pid($node, 'costly');
 	my $ticks = sub { (split ' ', PostgreSQL::Test::Utils::slurp_file("/proc/$pid/stat"))[13] };
 	my $idle  = $ticks->();
 
 	query($node, 'INSERT INTO costly SELECT generate_series(29000, 32000)');
 	wait_until { $ticks->() > $idle + 30 } 'the worker to compute';
-	is(query($node, "SELECT pg_terminate_backend($pid, 60000)"), 't', 'a worker ends in the middle of a row filter');
+	is(query($node, "SELECT pg_terminate_backend($pid, 300000)"), 't', 'a worker ends in the middle of a row filter');
 }
 is(logged($node, qr/was terminated by signal/), 0, 'no process of the server has crashed');
 

@@ -31,9 +31,9 @@ fails_with($node, 'ALTER PUBLICATION theirs RENAME TO others', qr/cannot rename 
 query($node, 'ALTER SERVER events RENAME TO cluster');
 is(pipeline_field($node, 'ddl_own', 'server'), 'cluster', 'a renamed server is followed');
 query($node, 'INSERT INTO t VALUES (1); INSERT INTO u VALUES (1)');
-is(query($node, q(SELECT kafka.wait_for(timeout => '30s'))), 't', '… and the pipelines continue');
+is(query($node, q(SELECT kafka.wait_for(timeout => '300s'))), 't', '… and the pipelines continue');
 terminate_worker($node, 'ddl_own');
-wait_for_state($node, 'ddl_own', 'running');
+settle($node, 'ddl_own');
 query($node, 'ALTER TABLE t RENAME TO t2; INSERT INTO t2 VALUES (2)');
 is_deeply([ values_of('after.id', consume_until('ddl_own.public.t2', 1)) ], [2], 'a renamed table goes to its new topic');
 
@@ -41,7 +41,7 @@ is_deeply([ values_of('after.id', consume_until('ddl_own.public.t2', 1)) ], [2],
 # A dropped table
 #
 query($node, q(SELECT kafka.set_table('ddl_own', 't2', '{"topic": "ddl_given"}')));
-wait_for_state($node, 'ddl_own', 'running');
+settle($node, 'ddl_own');
 query($node, q(CALL kafka.pause('ddl_own')));
 query($node, 'INSERT INTO t2 VALUES (3); DROP TABLE t2');
 query($node, q(CALL kafka.resume('ddl_own')));
@@ -57,7 +57,7 @@ is(query($node, "SELECT count(*) FROM kafka.pipeline_table WHERE pipeline_id = $
 #
 query($node, 'CREATE INDEX plain ON kafka.checkpoint (end_lsn); REINDEX TABLE CONCURRENTLY kafka.checkpoint; VACUUM FULL kafka.checkpoint');
 query($node, 'INSERT INTO u VALUES (2)');
-is(query($node, q(SELECT kafka.wait_for(pipeline => 'ddl_pub', timeout => '30s'))), 't', 'an index more, REINDEX and VACUUM FULL are no harm');
+is(query($node, q(SELECT kafka.wait_for(pipeline => 'ddl_pub', timeout => '300s'))), 't', 'an index more, REINDEX and VACUUM FULL are no harm');
 is(query($node, q(SET enable_seqscan = off; SELECT count(*) FROM kafka.checkpoint WHERE end_lsn > '0/0')),
 	query($node, 'SET enable_indexscan = off; SET enable_bitmapscan = off; SELECT count(*) FROM kafka.checkpoint'),
 	'… and the index is kept up');
@@ -73,7 +73,7 @@ foreach my $case (['CREATE INDEX odd ON kafka.checkpoint ((attempt + 1))', qr/in
 	next unless $mend;
 	query($node, $mend);
 	query($node, q(CALL kafka.resume('ddl_pub')));
-	is(query($node, q(SELECT kafka.wait_for(pipeline => 'ddl_pub', timeout => '30s'))), 't', "… and continues after $mend");
+	is(query($node, q(SELECT kafka.wait_for(pipeline => 'ddl_pub', timeout => '300s'))), 't', "… and continues after $mend");
 }
 
 #
@@ -82,18 +82,18 @@ foreach my $case (['CREATE INDEX odd ON kafka.checkpoint ((attempt + 1))', qr/in
 my $before = slots();
 like($before, qr/^tk_\d+_\d+ tk_\d+_\d+$/, 'each pipeline has a slot');
 query($node, 'DROP EXTENSION transactional_kafka CASCADE');
-wait_until { slots() eq '' } 'the slots to go with the extension', 30;
+wait_until { slots() eq '' } 'the slots to go with the extension';
 pass('DROP EXTENSION takes slots along');
 is(query($node, 'SELECT count(*) FROM pg_publication WHERE pubname ~ $$^tk_$$'), 0, '… and publications of pipelines');
 wait_until { query($node, q(SELECT count(*) FROM pg_stat_activity WHERE backend_type LIKE 'transactional_kafka pipeline%')) eq '0' }
-'the workers to end', 20;
+'the workers to end';
 pass('… and workers');
 query($node, 'CREATE EXTENSION transactional_kafka');
 create_server($node, name => 'events');
 query($node, 'CREATE TABLE t (id int PRIMARY KEY)');
 create_pipeline($node, 'ddl_anew', server => 'events', tables => ['t']);
 query($node, 'INSERT INTO t VALUES (1)');
-is(query($node, q(SELECT kafka.wait_for(timeout => '30s'))), 't', 'a pipeline runs after the extension was created again');
+is(query($node, q(SELECT kafka.wait_for(timeout => '300s'))), 't', 'a pipeline runs after the extension was created again');
 
 #
 # Slots without a pipeline
@@ -106,7 +106,7 @@ query($node, "SELECT pg_create_logical_replication_slot('tk_${database}_09996', 
 query($node, "SELECT pg_create_logical_replication_slot('tk_1_9995', 'pgoutput')");
 my $own = query($node, q(SELECT slot_name FROM kafka.pipelines));
 $node->restart;
-wait_until { slots() !~ /_9999/ && slots() !~ /_9998/ } 'orphaned slots to be dropped', 30;
+wait_until { slots() !~ /_9999/ && slots() !~ /_9998/ } 'orphaned slots to be dropped';
 is(slots(), join(' ', sort("tk_${database}_9997", "tk_${database}_09996", 'tk_1_9995', $own)),
 	'slots without a definition are dropped; others, and that of a paused pipeline, stay');
 
@@ -114,7 +114,7 @@ is(slots(), join(' ', sort("tk_${database}_9997", "tk_${database}_09996", 'tk_1_
 # Other databases
 #
 query($node, q(CALL kafka.resume('ddl_anew')));
-query($node, q(SELECT kafka.wait_for(timeout => '30s')));
+settle($node, 'ddl_anew');
 my $uuid = pipeline_field($node, 'ddl_anew', 'uuid');
 query($node, q(CALL kafka.pause('ddl_anew')));
 query($node, 'CREATE DATABASE clone TEMPLATE postgres');
@@ -123,7 +123,7 @@ $node->safe_psql('clone', q(CALL kafka.resume('ddl_anew')));
 is($node->safe_psql('clone', q(SELECT state FROM kafka.pipelines)), 'running', '… until somebody resumes it');
 isnt($node->safe_psql('clone', q(SELECT uuid FROM kafka.pipelines)), $uuid, '… as another pipeline');
 $node->safe_psql('clone', 'INSERT INTO t VALUES (77)');
-is($node->safe_psql('clone', q(SELECT kafka.wait_for(timeout => '30s'))), 't', '… that works');
+is($node->safe_psql('clone', q(SELECT kafka.wait_for(timeout => '300s'))), 't', '… that works');
 
 my $dump = "$PostgreSQL::Test::Utils::tmp_check/ddl.dump";
 $node->command_ok([ 'pg_dump', '-Fc', '-f', $dump, '-d', $node->connstr('postgres') ], 'pg_dump');
@@ -133,7 +133,7 @@ is($node->safe_psql('restored', q(SELECT pipeline || ' ' || state || ' ' || tabl
 	'a restored definition is there and does not start');
 $node->safe_psql('restored', q(CALL kafka.resume('ddl_anew')));
 $node->safe_psql('restored', 'INSERT INTO t VALUES (78)');
-is($node->safe_psql('restored', q(SELECT kafka.wait_for(timeout => '30s'))), 't', '… until somebody resumes it');
+is($node->safe_psql('restored', q(SELECT kafka.wait_for(timeout => '300s'))), 't', '… until somebody resumes it');
 $node->safe_psql('restored', q(CALL kafka.pause('ddl_anew')));
 query($node, 'DROP DATABASE restored');
 is(query($node, q(SELECT count(*) FROM pg_replication_slots WHERE database = 'restored')), 0,

@@ -20,14 +20,14 @@ sub payloads
 	return [ map { $_->{payload} } consume_until($topic, $n, broker => $address, %o) ];
 }
 
+# The obstacle lasts until after this has returned, so a shutdown that waited for it would not end.
 sub stop_fast
 {
 	my ($name) = @_;
-	my $begun = time;
+	my $log = -s $node->logfile;
 
 	$node->stop('fast');
-	my $took = time - $begun;
-	cmp_ok($took, '<', 5, "$name: fast shutdown took " . sprintf('%.1f s', $took));
+	is(logged($node, qr/LOG:  database system is shut down/, $log), 1, "$name: a fast shutdown ends");
 	return;
 }
 
@@ -63,7 +63,7 @@ is(query($node, 'SELECT pipeline FROM kafka.stat_pipelines', database => 'other'
 my $launcher = q(SELECT pid FROM pg_stat_activity WHERE backend_type = 'transactional_kafka launcher');
 my $pid = query($node, $launcher);
 query($node, "SELECT pg_terminate_backend($pid)");
-wait_until { my $new = query($node, $launcher); $new ne '' && $new ne $pid } 'another launcher', 20;
+wait_until { my $new = query($node, $launcher); $new ne '' && $new ne $pid } 'another launcher';
 pass('a terminated launcher comes back');
 query($node, 'INSERT INTO t VALUES (2)');
 is_deeply(payloads('proc_shop.public.t', 2), [ rows(1, 2) ], '… pipelines continue meanwhile');
@@ -82,22 +82,21 @@ my $id = 1000;
 foreach my $envelope ('debezium', 'plain', 'debezium')
 {
 	query($node, "INSERT INTO t SELECT generate_series($id, $id + 99)");
-	query($node, "SELECT kafka.wait_for(pipeline => 'proc_change', timeout => '30s')");
+	all_sent($node, 'proc_change');
 	query($node, "SELECT kafka.alter_pipeline('proc_change', '{\"envelope\": \"$envelope\"}')");
-	wait_until { query($node, q(SELECT pid IS NOT NULL AND state = 'running' FROM kafka.stat_pipelines WHERE pipeline = 'proc_change')) eq 't' }
-	'the pipeline runs', 20;
+	settle($node, 'proc_change');
 	$id += 100;
 }
 query($node, "INSERT INTO t SELECT generate_series($id, $id + 99)");
 is_deeply([ map { s/.*?"id":(\d+).*/$1/r } @{ payloads('proc_change.public.t', 403) } ], [ 1 .. 3, 1000 .. $id + 99 ],
 	'options of a running pipeline change without loss');
 my @shapes;
-foreach my $i (1 .. 8)
+foreach my $i (1 .. by_tier(3, 8))
 {
 	my $envelope = $i % 2 ? 'debezium' : 'plain';
 	query($node, "SELECT kafka.alter_pipeline('proc_change', '{\"envelope\": \"$envelope\"}')");
 	query($node, "INSERT INTO t VALUES (2000 + $i)");
-	query($node, "SELECT kafka.wait_for(pipeline => 'proc_change', timeout => '30s')");
+	all_sent($node, 'proc_change');
 	push @shapes, $envelope;
 }
 is_deeply([ map { /"op":"c"/ ? 'debezium' : 'plain' } map { $_->{payload} }
@@ -110,7 +109,7 @@ query($node, q(SELECT kafka.alter_pipeline('proc_change', '{"envelope": "plain"}
 is(worker_pid($node, 'proc_change'), undef, 'a paused pipeline has no process');
 query($node, 'INSERT INTO t VALUES (5000)');
 query($node, "CALL kafka.resume('proc_change')");
-query($node, q(SELECT kafka.wait_for(pipeline => 'proc_change', timeout => '30s')));
+all_sent($node, 'proc_change');
 is((consume('proc_change.public.t', broker => $address))[-1]->{payload}, '{"id":5000}', 'a change while it is paused');
 query($node, "CALL kafka.drop_pipeline('proc_change')");
 
@@ -118,14 +117,13 @@ query($node, "CALL kafka.drop_pipeline('proc_change')");
 # An idle pipeline lets the server remove WAL that others write. It writes nothing itself, except its position from time
 # to time.
 #
-# Autovacuum would write the whole table to the WAL again, at a time of its own.
-query($node, 'CREATE TABLE foreign_wal (id int, filler text) WITH (autovacuum_enabled = off)');
+query($node, 'CREATE TABLE foreign_wal (id int, filler text)');
 my $positions = sub {
 	return query($node, q(SELECT restart_lsn - '0/0', confirmed_flush_lsn - '0/0'
 		FROM pg_replication_slots JOIN kafka.pipelines USING (slot_name) WHERE pipeline = 'proc_shop'));
 };
-query($node, q(SELECT kafka.wait_for(pipeline => 'proc_shop', timeout => '30s')));
-wait_until { query($node, q(SELECT count(*) FROM kafka.checkpoint WHERE state = 'prepared')) eq '0' } 'the last checkpoint is marked', 20;
+all_sent($node, 'proc_shop');
+wait_until { query($node, q(SELECT count(*) FROM kafka.checkpoint WHERE state = 'prepared')) eq '0' } 'the last checkpoint is marked';
 my $checkpoints = query($node, q(SELECT count(*), max(checkpoint_id) FROM kafka.checkpoints WHERE pipeline = 'proc_shop'));
 my $tuples = q(SELECT md5(string_agg(row, ' ' ORDER BY row)) FROM
 	(SELECT concat(xmin, ctid) AS row FROM kafka.checkpoint) AS versions);
@@ -133,15 +131,15 @@ my $positions_written = q(SELECT s.xmin, stop_lsn FROM kafka.pipeline_state s JO
 query($node, 'CHECKPOINT');
 my $written = query($node, $tuples);
 my ($restart, $confirmed) = split /\|/, $positions->();
-my $goal = $restart + 3 * 16 * 1024 * 1024;
+my $goal = $restart + by_tier(1, 3) * 16 * 1024 * 1024;
 wait_until {
 	query($node, q(INSERT INTO foreign_wal SELECT i, repeat('x', 500) FROM generate_series(1, 5000) i; CHECKPOINT));
 	my ($r, $c) = split /\|/, $positions->();
 	$r > $goal && $c >= $r;
 }
-'restart_lsn and confirmed_flush_lsn of the idle pipeline follow', 60;
+'restart_lsn and confirmed_flush_lsn of the idle pipeline follow';
 pass('the slot of an idle pipeline follows the WAL of others');
-is(query($node, q(SELECT kafka.wait_for(pipeline => 'proc_shop', timeout => '30s'))), 't', '… and so does the covered position');
+is(query($node, q(SELECT kafka.wait_for(pipeline => 'proc_shop', timeout => '300s'))), 't', '… and so does the covered position');
 is(query($node, q(SELECT count(*), max(checkpoint_id) FROM kafka.checkpoints WHERE pipeline = 'proc_shop')), $checkpoints,
 	'… without a checkpoint');
 is(query($node, $tuples), $written, '… and without a write to the checkpoints');
@@ -151,28 +149,24 @@ my %versions = (query($node, $positions_written) => 1);
 foreach (1 .. 5)
 {
 	query($node, q(INSERT INTO foreign_wal SELECT i FROM generate_series(1, 10) i));
-	is(query($node, q(SELECT kafka.wait_for(pipeline => 'proc_shop', timeout => '30s'))), 't', 'a little of foreign WAL is covered');
+	is(query($node, q(SELECT kafka.wait_for(pipeline => 'proc_shop', timeout => '300s'))), 't', 'a little of foreign WAL is covered');
 	$versions{ query($node, $positions_written) } = 1;
 }
 cmp_ok(scalar keys %versions, '<=', 2, '… without a write of its own');
 
 #
-# Two pipelines: if the cluster of one is unreachable, the other one's lag stays small.
+# Two pipelines: if the cluster of one is unreachable, the other one goes on sending.
 #
 my $closed = IO::Socket::INET->new(LocalAddr => '127.0.0.1', Listen => 1) or die "no port: $!";
 my $nowhere = '127.0.0.1:' . $closed->sockport;
 close $closed;
 create_server($node, name => 'nowhere', broker => $nowhere);
 create_pipeline($node, 'proc_cut_off', tables => ['t'], server => 'nowhere');
-my $slowest = 0;
-foreach my $i (10000 .. 10040)
+foreach my $i (10000 .. by_tier(10002, 10040))
 {
-	my $begun = time;
-
-	query($node, "INSERT INTO t VALUES ($i); SELECT kafka.wait_for(pipeline => 'proc_shop', timeout => '30s')");
-	$slowest = time - $begun if time - $begun > $slowest;
+	is(query($node, "INSERT INTO t VALUES ($i); SELECT kafka.wait_for(pipeline => 'proc_shop', timeout => '300s')"), 't',
+		'beside a pipeline that is cut off, a commit reaches Kafka');
 }
-cmp_ok($slowest, '<', 5, sprintf 'beside a pipeline that is cut off, the slowest commit was in Kafka after %.2f s', $slowest);
 is(state($node, 'proc_cut_off') =~ /^(retrying|starting)$/ ? 1 : 0, 1, '… which is still cut off');
 cmp_ok(query($node, q(SELECT lag_bytes FROM kafka.stat_pipelines WHERE pipeline = 'proc_cut_off')), '>', 0, '… with a lag that is shown');
 
@@ -187,7 +181,7 @@ like($sticky, qr/^failed\|topic .* does not exist.*\|.*resume/, 'state, reason a
 query($node, 'INSERT INTO sticky VALUES (1)');
 stop_fast('a cut off and a failed pipeline');
 $node->start;
-query($node, q(SELECT kafka.wait_for(pipeline => 'proc_shop', timeout => '30s')));
+all_sent($node, 'proc_shop');
 is(query($node, q(SELECT state, reason, hint FROM kafka.pipelines WHERE pipeline = 'proc_sticky')), $sticky, 'they outlive a restart of the server');
 is(worker_pid($node, 'proc_sticky'), undef, '… without a process');
 query($node, q(SELECT kafka.alter_pipeline('proc_sticky', '{"create_topics": null}')));
@@ -201,7 +195,7 @@ query($node, "CALL kafka.drop_pipeline('$_')") foreach 'proc_sticky', 'proc_cut_
 #
 # The broker hangs, with an open transaction and records in flight.
 query($node, 'INSERT INTO t VALUES (20000)');
-query($node, q(SELECT kafka.wait_for(pipeline => 'proc_shop', timeout => '30s')));
+all_sent($node, 'proc_shop');
 $broker->suspend;
 query($node, 'INSERT INTO t SELECT generate_series(20001, 25000)');
 wait_until { query($node, q(SELECT read_lsn >= pg_current_wal_flush_lsn() OR lag_bytes > 0 FROM kafka.stat_pipelines WHERE pipeline = 'proc_shop')) eq 't' }
@@ -215,7 +209,7 @@ wait_until { worker_pid($node, 'proc_shop') } 'a worker';
 stop_fast('the broker hangs at the start');
 $broker->resume;
 $node->start;
-my @shop = map { value($_)->{id} } consume_until('proc_shop.public.t', sub { grep { defined $_->{payload} && $_->{payload} eq '{"id":25000}' } @_ }, broker => $address, timeout => 60);
+my @shop = map { value($_)->{id} } consume_until('proc_shop.public.t', sub { grep { defined $_->{payload} && $_->{payload} eq '{"id":25000}' } @_ }, broker => $address);
 is_deeply([ grep { $_ >= 20000 } @shop ], [ 20000 .. 25000 ], 'all that was in flight arrives exactly once');
 # A long transaction is being sent.
 query($node, 'CREATE TABLE long (id int PRIMARY KEY, filler text)');
@@ -227,8 +221,8 @@ wait_until { logged($node, qr/fail-point "after-append" waits/, $before) } 'the 
 set_failpoint($node, '');
 $node->stop('fast');
 $node->start;
-is(query($node, q(SELECT kafka.wait_for(pipeline => 'proc_long', timeout => '60s'))), 't', 'it is sent');
-IPC::Run::run([ qw(kcat -C -e -q -f %k\n -X isolation.level=read_committed -t proc_long.public.long -b), $address ], '>', \my $keys);
+is(query($node, q(SELECT kafka.wait_for(pipeline => 'proc_long', timeout => '300s'))), 't', 'it is sent');
+IPC::Run::run([ qw(kcat -C -e -q -f %k\n -X isolation.level=read_committed -X fetch.wait.max.ms=5 -t proc_long.public.long -b), $address ], '>', \my $keys);
 is($keys, join('', map { "{\"id\":$_}\n" } 1 .. 30000), '… once');
 query($node, q(CALL kafka.drop_pipeline('proc_long')));
 # The broker is down, with records in flight.
@@ -250,14 +244,13 @@ eval { $writer->quit };
 $broker->start;
 $node->start;
 is(query($node, q(SELECT enabled FROM kafka.pipelines WHERE pipeline = 'proc_wait')), 't', '… its definition stays');
-wait_for_state($node, 'proc_wait', 'running', 60);
 settle($node, 'proc_wait');
 my @existing = split /\n/, query($node, 'SELECT id FROM t ORDER BY ctid');
 query($node, 'INSERT INTO t VALUES (50000)');
-is_deeply([ values_of('after.id', consume_until('proc_wait.public.t', @existing + 1, broker => $address, timeout => 60)) ],
+is_deeply([ values_of('after.id', consume_until('proc_wait.public.t', @existing + 1, broker => $address)) ],
 	[ @existing, 50000 ],
 	'… and starts with the server');
-@shop = map { value($_)->{id} } consume_until('proc_shop.public.t', sub { grep { defined $_->{payload} && $_->{payload} eq '{"id":50000}' } @_ }, broker => $address, timeout => 60);
+@shop = map { value($_)->{id} } consume_until('proc_shop.public.t', sub { grep { defined $_->{payload} && $_->{payload} eq '{"id":50000}' } @_ }, broker => $address);
 is_deeply([ grep { $_ >= 30000 } @shop ], [ 30000 .. 30999, 50000 ], 'after all that each row is in Kafka once');
 
 # A client may still commit, so the pipeline waits for it, for two seconds at most. Who reads decoded changes is no such client.

@@ -36,7 +36,7 @@ sub warning
 		my @all = PostgreSQL::Test::Utils::slurp_file($node->logfile, $log) =~ /$pattern/g;
 		@all && $all[-2] > ($more_than || 0) ? [ @all[ -3 .. -1 ] ] : undef;
 	}
-	"a warning of $name\'s WAL", 60;
+	"a warning of $name\'s WAL";
 }
 
 sub warnings_of { return logged($node, qr/WARNING:  pipeline "$_[0]" of database/, $log); }
@@ -68,9 +68,10 @@ wait_until
 'a warning that a paused pipeline retains WAL';
 pass('a pause says that WAL is kept, and what to do');
 forget();
-kafka_tool('TopicCommand', undef, '--delete', '--topic', 'failed.public.failed');
+KafkaRequest::delete_topic(broker(), 'failed.public.failed') == 0 or die 'the topic was not deleted';
+wait_until { !KafkaRequest::count_partitions(broker(), 'failed.public.failed') } 'the end of the topic';
 query($node, q{SELECT kafka.alter_pipeline('failed', '{"create_topics": false}')});
-wait_for_state($node, 'failed', 'failed', 60);
+wait_for_state($node, 'failed', 'failed');
 wait_until
 {
 	logged($node, qr/WARNING:  pipeline "failed" has stopped \(failed\): the server keeps all WAL from its position on\n.*DETAIL:  .*failed\.public\.failed.*\n.*HINT:  .*kafka\.pipelines.*kafka\.drop_pipeline\(\)/, $log)
@@ -84,7 +85,7 @@ is(logged($node, qr/WARNING.*"dropped"/, $log), 0, 'a dropped pipeline retains n
 forget();
 $broker->stop;
 query($node, 'INSERT INTO cut_off VALUES (2)');
-wait_for_state($node, 'cut_off', 'retrying', 60);
+wait_for_state($node, 'cut_off', 'retrying');
 wait_until
 {
 	logged($node, qr/WARNING:  pipeline "cut_off" has no answer from Kafka while .*\n.*DETAIL:  .*\n.*HINT:  .*retains all WAL/, $log)
@@ -133,7 +134,7 @@ set('transactional_kafka.retained_wal_warning', '-1');
 forget();
 write_wal(40);
 query($node, q{SELECT kafka.alter_pipeline('cut_off', '{}')});
-wait_until { logged($node, qr/ERROR:  pipeline "cut_off": Kafka failed/, $log) } 'another start of cut_off', 60;
+wait_until { logged($node, qr/ERROR:  pipeline "cut_off": Kafka failed/, $log) } 'another start of cut_off';
 is(warnings_of('\w+'), 0, 'with -1: never');
 
 # After a recovery the sequence starts again, with the next problem.
@@ -168,7 +169,7 @@ is(query($node, q{SELECT wal_status FROM pg_replication_slots JOIN kafka.pipelin
 $insert->();
 pass('... sessions write on');
 my $reason;
-wait_until { ($reason = pipeline_field($node, 'cut_off', 'reason')) =~ /invalidated/ } 'the reason', 60;
+wait_until { ($reason = pipeline_field($node, 'cut_off', 'reason')) =~ /invalidated/ } 'the reason';
 is(state($node, 'cut_off'), 'retrying', '... the pipeline cannot know yet what Kafka has');
 like($reason, qr/Kafka failed while .*besides, its replication slot was invalidated \(see max_slot_wal_keep_size\): it will stop as slot_lost/,
 	'... but names what is lost');
@@ -190,8 +191,7 @@ is_sent('cut_off', [ 1, $id ], broker => $address);
 #
 $broker->suspend;
 $insert->();
-wait_for_state($node, 'cut_off', 'retrying', 60);
-my $pid = worker_pid($node, 'cut_off');
+wait_for_state($node, 'cut_off', 'retrying');
 write_wal(40);
 query($node, 'CHECKPOINT');
 is(query($node, q{SELECT wal_status FROM pg_replication_slots JOIN kafka.pipelines USING (slot_name) WHERE pipeline = 'cut_off'}),

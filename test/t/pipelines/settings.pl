@@ -60,7 +60,7 @@ sub sends
 	my ($database, $id, $what) = @_;
 
 	query($node, "INSERT INTO settings VALUES ($id, '2024-02-03 04:05:06+00', '\\x0102')", database => $database);
-	my @records = consume_until("in_$database.public.settings", sub { grep { $_ == $id } values_of('after.id', @_) }, timeout => 60);
+	my @records = consume_until("in_$database.public.settings", sub { grep { $_ == $id } values_of('after.id', @_) });
 
 	local $Test::Builder::Level = $Test::Builder::Level + 1;
 	return is(join('|', map { (values_of("after.$_", $records[-1]))[0] } qw(id at bytes)), "$id|2024-02-03T04:05:06Z|AQI=", $what);
@@ -68,10 +68,10 @@ sub sends
 
 sub await_running
 {
-	my ($database, $timeout) = @_;
+	my ($database) = @_;
 
 	return wait_until { query($node, 'SELECT state FROM kafka.pipelines', database => $database) eq 'running' }
-	"the pipeline in $database to run", $timeout;
+	"the pipeline in $database to run";
 }
 
 subtest 'settings of the server, the database and the role change nothing' => sub {
@@ -88,7 +88,7 @@ subtest 'settings of the server, the database and the role change nothing' => su
 		query($node, join(";\n", map { $setter{$where}->($_, $hostile{$_}) } @names));
 		my $log = -s $node->logfile;
 		$node->restart;
-		await_running($_, 60) foreach qw(postgres hostage);
+		await_running($_) foreach qw(postgres hostage);
 
 		# Creating a slot waits for open transactions, within a transaction that lasts longer than any of those
 		# timeouts.
@@ -106,7 +106,7 @@ subtest 'settings of the server, the database and the role change nothing' => su
 		query($node, join(";\n", map { my $set = $setter{$where}->($_, ''); $set =~ s/ SET (\w+) = ''/ RESET $1/r } @names));
 	}
 	$node->restart;
-	await_running('postgres', 60);
+	await_running('postgres');
 	return;
 };
 
@@ -118,47 +118,62 @@ ALTER DATABASE hostage SET default_transaction_deferrable = on;
 SQL
 	query($node, q(BEGIN ISOLATION LEVEL SERIALIZABLE; INSERT INTO settings VALUES (100); PREPARE TRANSACTION 'left open'), database => 'hostage');
 	$node->restart;
-	await_running('postgres', 30);
-	await_running('hostage', 30);
+	await_running('postgres');
+	await_running('hostage');
 	sends($_, 5, "the pipeline of $_ sends") foreach qw(postgres hostage);
 	query($node, q(ROLLBACK PREPARED 'left open'), database => 'hostage');
 	return;
 };
 
-subtest 'a scout that does not return is abandoned' => sub {
-	my $lock = $node->background_psql('hostage');
-	my $oid = query($node, q(SELECT oid FROM pg_database WHERE datname = 'postgres'));
+# Returns when a scout has read this database. Only a scout can find out that a slot belongs to nobody.
+sub await_scout
+{
+	my ($database) = @_;
+	my $slot = query($node, "SELECT 'tk_' || oid || '_9001' FROM pg_database WHERE datname = '$database'");
+
+	query($node, "SELECT pg_create_logical_replication_slot('$slot', 'pgoutput')", database => $database);
+	query($node, "ALTER DATABASE $database CONNECTION LIMIT -1");
+	wait_until { query($node, "SELECT count(*) FROM pg_replication_slots WHERE slot_name = '$slot'") eq '0' }
+	"a scout in database $database";
+	return;
+}
+
+# Suspends a scout that waits for the session's lock, and returns its process id. A scout waits only for a short time,
+# and the launcher warns only of the first in a row that fails. So if that one has given up, this undoes everything.
+sub try_to_hang_scout
+{
+	my ($session) = @_;
 	my $log = -s $node->logfile;
+	my $has_given_up = sub { logged($node, qr/canceling statement due to lock timeout/, $log) };
+	my $waiting = q(SELECT pid FROM pg_stat_activity WHERE backend_type = 'transactional_kafka scout' )
+	  . q(AND datname = 'hostage' AND wait_event_type = 'Lock');
 	my $scout;
 
-	# Only a scout can find out that this slot belongs to nobody.
-	query($node, "SELECT pg_create_logical_replication_slot('tk_${oid}_9001', 'pgoutput')");
-
-	# A scout waits for this lock, but only for a short time.
-	$lock->query_safe('BEGIN; LOCK TABLE kafka.pipeline');
+	$session->query_safe('BEGIN; LOCK TABLE kafka.pipeline');
 	query($node, 'ALTER DATABASE hostage CONNECTION LIMIT -1');
-	wait_until
-	{
-		$scout = query($node, q(SELECT pid FROM pg_stat_activity WHERE backend_type = 'transactional_kafka scout' AND datname = 'hostage' AND wait_event_type = 'Lock'));
-		$scout ne '' && freeze($scout);
-	}
-	'a scout that hangs', 60;
+	wait_until { $scout = query($node, $waiting) } 'a scout that waits';
+	return $scout if freeze($scout) && query($node, $waiting) eq $scout && !$has_given_up->();
 
-	query($node, 'ALTER DATABASE postgres CONNECTION LIMIT -1');
-	wait_until { query($node, "SELECT count(*) FROM pg_replication_slots WHERE slot_name = 'tk_${oid}_9001'") eq '0' }
-	'another database to be looked at', 20;
-	like(PostgreSQL::Test::Utils::slurp_file($node->logfile, $log), qr/WARNING:  the pipelines of database "hostage" could not be read within \d+ s/,
+	kill 'CONT', $scout;
+	$session->query_safe('COMMIT');
+	await_scout('hostage');
+	return;
+}
+
+subtest 'a scout that does not return is abandoned' => sub {
+	my $lock = $node->background_psql('hostage');
+	my $log = -s $node->logfile;
+	my $scout = wait_until { try_to_hang_scout($lock) } 'a scout that hangs';
+
+	await_scout('postgres');
+	ok(logged($node, qr/WARNING:  the pipelines of database "hostage" could not be read within \d+ s/, $log),
 		'the log names the database that delays the others');
 	kill 'CONT', $scout;
 	$lock->query_safe('COMMIT');
 	$lock->quit;
 
-	# The scout is repeated, and now it succeeds.
-	my $hostage = query($node, q(SELECT oid FROM pg_database WHERE datname = 'hostage'));
-	query($node, "SELECT pg_create_logical_replication_slot('tk_${hostage}_9001', 'pgoutput')", database => 'hostage');
-	query($node, 'ALTER DATABASE hostage CONNECTION LIMIT -1');
-	wait_until { query($node, "SELECT count(*) FROM pg_replication_slots WHERE slot_name = 'tk_${hostage}_9001'") eq '0' }
-	'the abandoned database to get another scout', 30;
+	# The scout is repeated, and this time it succeeds.
+	await_scout('hostage');
 	sends('hostage', 6, 'its pipeline continues');
 	return;
 };

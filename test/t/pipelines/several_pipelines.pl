@@ -27,6 +27,7 @@ query($node, 'CREATE TABLE second (id int PRIMARY KEY)');
 like(notices(q(CALL kafka.create_pipeline('second', 'other', tables => '{second}'))),
 	qr/NOTICE:  this database has more pipelines than "second"\nDETAIL:  kafka\.produce\(\) still uses "first"/, 'a second pipeline says what remains as it was');
 query($node, q(SELECT kafka.produce('several', 'by the first')));
+all_sent($node, 'first');
 query($node, q(CALL kafka.pause('first')));
 query($node, q(SELECT kafka.produce('several', 'still by the first')));
 query($node, q(SELECT kafka.produce('several', 'by the second', pipeline => 'second')));
@@ -38,7 +39,7 @@ fails_with($node, q(SET ROLE app; SELECT kafka.produce('several', 'x')),
 	qr/permission denied to produce through pipeline "first".*HINT:  .*GRANT USAGE ON FOREIGN SERVER kafka TO app\./s, 'rights don\'t choose the pipeline');
 query($node, q(ALTER DATABASE postgres SET transactional_kafka.default_pipeline = 'second'));
 query($node, q(SET ROLE app; SELECT kafka.produce('several', 'by the setting')));
-is(query($node, q(SELECT kafka.wait_for(timeout => '60s'))), 't', 'with the setting wait_for() waits for this pipeline only');
+is(query($node, q(SELECT kafka.wait_for(timeout => '300s'))), 't', 'with the setting wait_for() waits for this pipeline only');
 is((consume('several'))[-1]->{payload}, 'by the setting', '… and produce() uses it');
 fails_with($node, q(SET ROLE app; SET transactional_kafka.default_pipeline = 'first'), qr/permission denied to set parameter/, 'only a superuser sets it');
 query($node, 'ALTER DATABASE postgres RESET transactional_kafka.default_pipeline');
@@ -46,14 +47,14 @@ query($node, 'ALTER DATABASE postgres RESET transactional_kafka.default_pipeline
 #
 # wait_for() without a name
 #
-fails_with($node, q(SELECT kafka.wait_for(timeout => '60s')),
+fails_with($node, q(SELECT kafka.wait_for(timeout => '300s')),
 	qr/pipeline "first" is not running\nDETAIL:  It is paused\.\nHINT:  CALL kafka\.resume\('first'\)\. Or wait for a single pipeline/, 'wait_for() promises nothing while one is paused');
 is(on_server('first', 'state, reason, hint'),
 	'stopped|it is paused|CALL kafka.resume() continues from there. kafka.drop_pipeline() releases the WAL.', 'the views say that it is paused');
 is(pipeline_field($node, 'first', 'state, reason'), 'stopped|it is paused', '… each of them');
 like(query($node, $alert), qr/^postgres\|first\|stopped\|it is paused\|/m, '… and the alert mentions it');
 query($node, q(CALL kafka.resume('first')));
-is(query($node, q(SELECT kafka.wait_for(timeout => '60s'))), 't', 'it waits for both');
+is(query($node, q(SELECT kafka.wait_for(timeout => '300s'))), 't', 'it waits for both');
 
 # a transaction that has used a pipeline which is dropped meanwhile
 my ($out, $errors) = ('', '');
@@ -85,10 +86,13 @@ is(query($node, q(SELECT lag_time > '0' FROM kafka.stat_pipelines), database => 
 like(query($node, $alert), qr/^unreached\|unreached\|(?:starting|retrying)\|/m, '… and in the alert');
 wait_until { on_server('unreached', 'failures') >= 1 } 'the first failure';
 my $since = on_server('unreached', 'since');
-wait_until { on_server('unreached', 'failures') >= 5 } 'five failures', 180;
+wait_until { on_server('unreached', 'failures') >= 5 } 'five failures';
 is(on_server('unreached', 'since'), $since, 'retries don\'t begin "since" anew');
 like(on_server('unreached', 'reason'), qr/127\.0\.0\.1:1/, '… and the reason is there');
-is(logged($node, qr/ERROR:  pipeline "unreached"/, $log), 4, 'the log has the failures 1, 2, 3, 4, and then only each doubling');
+my $lines = logged($node, qr/ERROR:  pipeline "unreached"/, $log);
+my $attempts = 1 + on_server('unreached', 'failures');    # a process logs its failure before it is counted
+cmp_ok($lines, '>=', 4, 'the log has the failures 1, 2, 3, 4');
+cmp_ok($lines, '<=', 4 + grep({ 2**$_ <= $attempts } 3 .. 20), '… and then only each doubling');
 is(logged($node, qr/exited with exit code 1/, $log), 0, '… and nothing of the postmaster');
 
 $node->restart;

@@ -64,7 +64,7 @@ query($node, "SELECT pg_create_physical_replication_slot('tk_${here}_9006')");
 my $last = make_slot("tk_${here}_9007");
 
 $node->restart;
-wait_until { my $slots = slots('postgres'); !grep { $slots =~ /\b$_\b/ } $first, $last, $nobodys } 'the slots that are nobody\'s to go', 60;
+wait_until { my $slots = slots('postgres'); !grep { $slots =~ /\b$_\b/ } $first, $last, $nobodys } 'the slots that are nobody\'s to go';
 is(slots('postgres'), join(' ', sort @claimed, @other), 'slots of all definitions, and of others, stay');
 is(query($node, "SELECT count(*) FROM pg_replication_slots WHERE slot_name = 'tk_${here}_9006'"), 1, '… a physical one too');
 wait_for_state($node, 'running', 'running');
@@ -87,15 +87,15 @@ query($node, 'ALTER DATABASE closed ALLOW_CONNECTIONS false');
 query($node, 'ALTER DATABASE crowded CONNECTION LIMIT 0');
 make_slot("tk_${here}_9001");
 $node->restart;
-wait_until { slots('postgres') eq '' } 'a slot that is nobody\'s in a database that can be looked into', 60;
+wait_until { slots('postgres') eq '' } 'a slot that is nobody\'s in a database that can be looked into';
 is(slots('closed'), join(' ', sort $closed, $orphan), 'in a database that allows no connection no slot is dropped');
 query($node, 'INSERT INTO t VALUES (1)', database => 'crowded');
-is(query($node, q(SELECT kafka.wait_for(timeout => '60s')), database => 'crowded'), 't', 'a connection limit of 0 is no obstacle to a pipeline');
+is(query($node, q(SELECT kafka.wait_for(timeout => '300s')), database => 'crowded'), 't', 'a connection limit of 0 is no obstacle to a pipeline');
 is(slots('crowded'), $crowded, '… and its slot is the same');
 query($node, 'ALTER DATABASE closed ALLOW_CONNECTIONS true');
-wait_until { slots('closed') eq $closed } 'the orphan of a database that is open again to go', 60;
+wait_until { slots('closed') eq $closed } 'the orphan of a database that is open again to go';
 query($node, 'INSERT INTO t VALUES (1)', database => 'closed');
-is(query($node, q(SELECT kafka.wait_for(timeout => '60s')), database => 'closed'), 't', 'a pipeline of a database that was closed continues');
+is(query($node, q(SELECT kafka.wait_for(timeout => '300s')), database => 'closed'), 't', 'a pipeline of a database that was closed continues');
 is_deeply([ values_of('after.id', consume_until('closed_runs.public.t', 1)) ], [1], '… and its records arrive once');
 
 # a database that was closed while a pipeline runs, and one whose DROP DATABASE was interrupted
@@ -105,14 +105,14 @@ query($node, 'ALTER DATABASE closed ALLOW_CONNECTIONS false');
 my $log = -s $node->logfile;
 make_slot("tk_${here}_9001");
 $node->restart;
-wait_until { slots('postgres') eq '' } 'a slot that is nobody\'s to go', 60;
+wait_until { slots('postgres') eq '' } 'a slot that is nobody\'s to go';
 make_slot("tk_${here}_9001");
 query($node, 'ALTER DATABASE postgres CONNECTION LIMIT -1');
-wait_until { slots('postgres') eq '' } 'one that is looked at after all databases to go', 60;
+wait_until { slots('postgres') eq '' } 'one that is looked at after all databases to go';
 is(logged($node, qr/FATAL:  (database "closed" is not currently|cannot connect to invalid)/, $log), 0,
 	'no scout knocks at a database that can\'t be connected to');
 query($node, 'ALTER DATABASE closed ALLOW_CONNECTIONS true');
-wait_until { query($node, 'SELECT state FROM kafka.pipelines', database => 'closed') eq 'running' } 'a pipeline to start when its database opens', 60;
+wait_until { query($node, 'SELECT state FROM kafka.pipelines', database => 'closed') eq 'running' } 'a pipeline to start when its database opens';
 query($node, 'DROP DATABASE invalid');
 
 #
@@ -156,9 +156,9 @@ is(query($node, "SELECT count(*) FROM pg_replication_slots WHERE slot_name IN ('
 query($node, q(CALL kafka.drop_pipeline('crowded_runs')), database => 'crowded');
 query($node, 'DROP DATABASE crowded');
 
-# Pipelines that were stopped in different ways. There are twice as many as the server can have at a time, so the
+# Pipelines that were stopped in different ways. Afterwards the server gets as many as it can have at a time, so the
 # dropped ones must leave nothing behind.
-foreach my $round (1 .. 3)
+foreach my $round (1 .. by_tier(1, 3))
 {
 	query($node, 'CREATE DATABASE doomed');
 	create_server($node, database => 'doomed');

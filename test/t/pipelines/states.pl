@@ -1,10 +1,11 @@
 # For each state that stops a pipeline there is a way out, which doc/operating.md describes. This file tests those that
-# no other test has: 042_accept_position tests diverged, fenced and slot_lost, 064_ways_out records and changes, and
-# 056_locked_acls ACLs.
+# no other test has: protocol/accept_position.pl tests diverged, fenced and slot_lost, pipelines/ways_out.pl records
+# and changes, and login/locked_acls.pl ACLs.
 use strict;
 use warnings;
 
 use File::Basename qw(dirname);
+use Launcher qw(freeze_launcher accept_position_while_failing);
 use PostgreSQL::Test::Utils;
 use Test::More;
 use TransactionalKafka;
@@ -26,8 +27,8 @@ sub remove_topic
 {
 	my ($topic) = @_;
 
-	kafka_tool('TopicCommand', undef, '--delete', '--topic', $topic);
-	wait_until { !consume($topic) && kafka_tool('TopicCommand', undef, '--list') !~ /^\Q$topic\E$/m } 'the end of the topic';
+	KafkaRequest::delete_topic(broker(), $topic) == 0 or die "topic $topic was not deleted";
+	wait_until { !KafkaRequest::count_partitions(broker(), $topic) } 'the end of the topic';
 	return;
 }
 
@@ -59,18 +60,22 @@ my (undef, undef, $notice) = $node->psql('postgres', q(CALL kafka.skip('st_whole
 like($notice, qr/NOTICE:  pipeline "st_whole" leaves out transaction \d+, which committed at [0-9A-F\/]+, as a whole/, 'skip() says that it leaves out a transaction');
 is_past('st_whole', [ 0, 1, 4 ]);
 terminate_worker($node, 'st_whole');
-wait_for_state($node, 'st_whole', 'running');
+settle($node, 'st_whole');
 query($node, 'INSERT INTO st_whole VALUES (5)');
 is_past('st_whole', [ 0, 1, 4, 5 ]);
 
 # An error that occurs only once isn't caused by the data. Only the next start examines each change.
 my $log = -s $node->logfile;
+my $launcher = freeze_launcher($node);
 set_failpoint($node, 'transaction-decoded:data');
 query($node, 'INSERT INTO st_whole VALUES (6)');
 wait_until { logged($node, qr/fail-point "transaction-decoded" does not like the data/, $log) } 'the error';
 set_failpoint($node, '');
-wait_for_state($node, 'st_whole', 'running');
+wait_until { !worker_pid($node, 'st_whole') } 'the end of the worker';
+kill 'CONT', $launcher;
+settle($node, 'st_whole');
 is_past('st_whole', [ 0, 1, 4, 5, 6 ]);
+query($node, q(CALL kafka.drop_pipeline('st_whole')));
 
 #
 # accept_position() is the last resort for a pipeline that is failed or retrying.
@@ -84,15 +89,14 @@ is($status, 0, 'accept_position() ends failed');
 like($notice, qr/transactions that committed between .* are skipped/, '… and names what it skips');
 query($node, 'INSERT INTO st_failed VALUES (4)');
 is_past('st_failed', [ 1, 4 ]);
+query($node, q(CALL kafka.drop_pipeline('st_failed')));
 
 table_pipeline($node, 'st_retrying');
-set_failpoint($node, 'transaction-decoded:error');
-query($node, 'INSERT INTO st_retrying VALUES (2)');
-wait_for_state($node, 'st_retrying', 'retrying');
-my $call = background_sql($node, q(CALL kafka.accept_position('st_retrying', pg_current_wal_flush_lsn())));
+my $call =
+  accept_position_while_failing($node, 'st_retrying', 'transaction-decoded', 'INSERT INTO st_retrying VALUES (2)');
 ok($call->{run}->finish, 'accept_position() ends retrying') or diag $call->{errors};
 set_failpoint($node, '');
-wait_for_state($node, 'st_retrying', 'running');
+settle($node, 'st_retrying');
 query($node, 'INSERT INTO st_retrying VALUES (3)');
 is_past('st_retrying', [ 1, 3 ]);
 

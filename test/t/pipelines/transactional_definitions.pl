@@ -2,6 +2,7 @@
 use strict;
 use warnings;
 
+use Launcher qw(freeze_launcher);
 use Test::More;
 use TransactionalKafka;
 
@@ -21,7 +22,7 @@ sub has_ids
 {
 	my ($pipeline, $ids, $name) = @_;
 
-	query($node, "SELECT kafka.wait_for_snapshots('$pipeline', timeout => '60s')");
+	settle($node, $pipeline);
 	local $Test::Builder::Level = $Test::Builder::Level + 1;
 	return is_deeply([ sort { $a <=> $b } values_of('after.id', consume("$pipeline.public.t")) ], $ids, $name);
 }
@@ -103,7 +104,7 @@ subtest 'the slot follows the commit, and the snapshot has the rows from before 
 	$migration->query_safe('BEGIN ISOLATION LEVEL SERIALIZABLE; SELECT 1');
 	$writer->query_safe('COMMIT');
 	$writer->quit;
-	$migration->query_safe(q(SELECT kafka.wait_for(pipeline => 'tx_first', timeout => '60s')));
+	is($migration->query_safe(q(SELECT kafka.wait_for(pipeline => 'tx_first', timeout => '300s'))), 't', 'it starts');
 	$migration->query_safe(q(SELECT kafka.add_table('tx_first', 'outbox', '{"route": "outbox"}'); COMMIT));
 	$migration->quit;
 	is(pipeline_field($node, 'tx_first', 'cardinality(tables)'), 2, 'a transaction that is older than the slot adds an outbox');
@@ -173,9 +174,7 @@ subtest 'one transaction replaces a pipeline' => sub {
 };
 
 subtest 'a crash right after the commit' => sub {
-	my $launcher = query($node, q(SELECT pid FROM pg_stat_activity WHERE backend_type = 'transactional_kafka launcher'));
-
-	freeze($launcher);
+	freeze_launcher($node);
 	query($node, q(BEGIN; CALL kafka.drop_pipeline('tx_replaced'); ) . creation('tx_crashed') . '; COMMIT');
 	query($node, 'INSERT INTO t VALUES (3)');
 	is(query($node, q(SELECT count(*) FROM pg_replication_slots LEFT JOIN kafka.pipelines p USING (slot_name) )

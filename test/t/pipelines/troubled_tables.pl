@@ -58,7 +58,7 @@ holds([ 1, 2, 3 ], 'one call leaves out all rows of the table, and no row of ano
 is(query($node, q(SELECT number = -'public_order.items'::regclass::oid::bigint, skipped_by = current_user, description LIKE 'the changes of table "public_order.items"%' FROM kafka.skipped)),
 	't|t|t', 'kafka.skipped shows it');
 terminate_worker($node, 'every');
-wait_for_state($node, 'every', 'running');
+settle($node, 'every');
 holds([ 1 .. 4 ], 'a start doesn\'t ask for its topic');
 query($node, 'INSERT INTO public_order.items VALUES (5001)');
 is_stopped($node, 'every', 'failed', 'would share the topic');
@@ -80,12 +80,13 @@ holds([ 1 .. 6 ], 'its rows are left out');
 # A table whose topic can't be created because of a topic that exists in Kafka; and dead letters
 #
 query($node, q(SELECT kafka.alter_pipeline('every', '{"undeliverable": "dead_letter"}')));
+settle($node, 'every');
 query($node, q(SELECT kafka.produce('every.public_next', 'x')));
 all_sent($node, 'every');
 query($node, 'CREATE TABLE next (id int PRIMARY KEY); INSERT INTO next VALUES (1), (2); INSERT INTO keyed VALUES (3)');
 holds([ 1 .. 7 ], 'with dead letters it doesn\'t stop');
 terminate_worker($node, 'every');
-wait_for_state($node, 'every', 'running');
+settle($node, 'every');
 query($node, 'INSERT INTO next VALUES (3)');
 holds([ 1 .. 8 ], '… and starts');
 is_deeply([ map { [ $_->{key}, @{ value($_) }{qw(error table)} ] } consume('every.dead_letter') ],

@@ -73,7 +73,8 @@ holds('wo_out.t', [ 'first', 'last', 'after the crash' ], '… and the crash of 
 # the partition is created later
 query($node, q(SELECT kafka.produce('wo_out.t', 'later', partition => 1)));
 is_stopped($node, 'wo_out', 'failed', 'topic "wo_out\.t" has no partition 1');
-kafka_tool('TopicCommand', undef, '--alter', '--topic', 'wo_out.t', '--partitions', 2);
+KafkaRequest::add_partitions(broker(), 'wo_out.t', 2) == 0 or die 'no partition was added';
+wait_until { !KafkaRequest::partition_error(broker(), 'wo_out.t', 1) } 'the new partition';
 query($node, q(CALL kafka.resume('wo_out')));
 holds('wo_out.t', [ 'first', 'last', 'after the crash', 'later' ], 'a partition that appears gets its record');
 fails_with($node, q(CALL kafka.skip('wo_out')), qr/has not stopped at a change/, 'what was sent after all can\'t be skipped');
@@ -91,6 +92,7 @@ query($node, q(CALL kafka.resume('wo_out')));
 #
 create_topic('wo_out.dead_letter');
 query($node, q(SELECT kafka.alter_pipeline('wo_out', '{"undeliverable": "dead_letter", "create_topics": false}')));
+settle($node, 'wo_out');
 query($node, <<'SQL');
 BEGIN;
 SELECT kafka.produce('wo_out.t', 'before', key => 'a');
@@ -112,12 +114,14 @@ is(query($node, q(SELECT dead_letters FROM kafka.stat_pipelines WHERE pipeline =
 #
 create_topic('wo_compact', { 'cleanup.policy' => 'compact' });
 query($node, q(SELECT kafka.alter_pipeline('wo_out', '{"undeliverable": "fail"}')));
+settle($node, 'wo_out');
 my $produce = q(SELECT kafka.produce('wo_compact', n::text, key => nullif(n, %d)::text) FROM generate_series(%d, %d) n);
 query($node, sprintf($produce, 50, 1, 100));
 is_stopped($node, 'wo_out', 'failed', 'topic "wo_compact" is compacted and takes no record without a key');
 skips('wo_out', 'a record of kafka\.produce\(\) for topic "wo_compact", no key: change 50 of transaction');
 holds('wo_compact', [ 1 .. 49, 51 .. 100 ], '… only one record of the batch, and nothing else');
 query($node, q(SELECT kafka.alter_pipeline('wo_out', '{"undeliverable": "dead_letter"}')));
+settle($node, 'wo_out');
 query($node, sprintf("$produce; $produce", 150, 101, 200, 201, 201, 300));
 all_sent($node, 'wo_out');
 holds('wo_compact', [ 1 .. 49, 51 .. 100, 101 .. 149, 151 .. 200, 202 .. 300 ], '… or dead letters take the places of several');
@@ -139,31 +143,35 @@ query($node, q(CALL kafka.drop_pipeline('wo_loop')));
 #
 # Rows that can't be decoded
 #
-query($node, 'CREATE TABLE wo_blobs (id int PRIMARY KEY, body bytea COMPRESSION ' . fast_compression($node) . ')');
-create_pipeline($node, 'wo_blobs', tables => ['wo_blobs']);
-query($node, <<'SQL');
+# This value takes gigabytes of memory. The short tier has the rows in another encoding, further down.
+if (is_check_all())
+{
+	query($node, 'CREATE TABLE wo_blobs (id int PRIMARY KEY, body bytea COMPRESSION ' . fast_compression($node) . ')');
+	create_pipeline($node, 'wo_blobs', tables => ['wo_blobs']);
+	query($node, <<'SQL');
 BEGIN;
 INSERT INTO wo_blobs VALUES (1, 'a');
 INSERT INTO wo_blobs SELECT 2, convert_to(repeat($$x$$, 540000000), 'UTF8');
 INSERT INTO wo_blobs VALUES (3, 'c');
 COMMIT;
 SQL
-is_stopped($node, 'wo_blobs', 'failed', 'a change of table "public\.wo_blobs" can\'t be decoded: invalid memory alloc request size');
-skips('wo_blobs', 'an INSERT into table "public\.wo_blobs", key \{"id":2\}: change 2 of transaction');
-is_sent('wo_blobs', [ 1, 3 ]);
-query($node, q(SELECT kafka.alter_pipeline('wo_blobs', '{"oversize": "dead_letter"}')));
-query($node, <<'SQL');
+	is_stopped($node, 'wo_blobs', 'failed', 'a change of table "public\.wo_blobs" can\'t be decoded: invalid memory alloc request size');
+	skips('wo_blobs', 'an INSERT into table "public\.wo_blobs", key \{"id":2\}: change 2 of transaction');
+	is_sent('wo_blobs', [ 1, 3 ]);
+	query($node, q(SELECT kafka.alter_pipeline('wo_blobs', '{"oversize": "dead_letter"}')));
+	query($node, <<'SQL');
 BEGIN;
 INSERT INTO wo_blobs VALUES (4, 'd');
 UPDATE wo_blobs SET body = b.body FROM wo_blobs b WHERE b.id = 2 AND wo_blobs.id IN (1, 3);
 INSERT INTO wo_blobs VALUES (5, 'e');
 COMMIT;
 SQL
-is_sent('wo_blobs', [ 1, 3, 4, 5 ]);
-@letters = consume('wo_blobs.dead_letter');
-is_deeply([ sort map { join '|', $_->{key}, @{ value($_) }{qw(error table op key)} } @letters ],
-	[ map { qq({"id":$_}|change can't be decoded|wo_blobs|u|{"id":$_}) } 1, 3 ],
-	'… or dead letters tell of them, by their keys: with the option\'s old name too') or diag explain [ map { $_->{payload} } @letters ];
+	is_sent('wo_blobs', [ 1, 3, 4, 5 ]);
+	@letters = consume('wo_blobs.dead_letter');
+	is_deeply([ sort map { join '|', $_->{key}, @{ value($_) }{qw(error table op key)} } @letters ],
+		[ map { qq({"id":$_}|change can't be decoded|wo_blobs|u|{"id":$_}) } 1, 3 ],
+		'… or dead letters tell of them, by their keys: with the option\'s old name too') or diag explain [ map { $_->{payload} } @letters ];
+}
 
 # an error whose message repeats a value that is larger than message.max.bytes
 SKIP: {

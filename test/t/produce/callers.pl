@@ -1,4 +1,4 @@
-# kafka.produce() in 100 concurrent sessions, in parallel plans, and in transactions that may not write.
+# kafka.produce() in many concurrent sessions, in parallel plans, and in transactions that may not write.
 use strict;
 use warnings;
 
@@ -27,13 +27,14 @@ sub refusal
 }
 
 #
-# 100 SERIALIZABLE transactions, all open at the same time. With an outbox table they would fail because of its index
+# SERIALIZABLE transactions, all open at the same time. With an outbox table they would fail because of its index
 # pages (RHCLOUD-45638).
 #
 my @sessions;
+my $count = by_tier(20, 100);
 my $begin = "BEGIN ISOLATION LEVEL SERIALIZABLE;\nSELECT count(*) FROM pg_am;\n";
 
-foreach my $n (1 .. 100)
+foreach my $n (1 .. $count)
 {
 	my $s = { in => $begin, out => '' };
 
@@ -64,8 +65,8 @@ sub all_say
 }
 
 all_say(sub { "SELECT kafka.produce('callers_serial', '$_[0]', key => 'k$_[0]', headers => '{\"n\": $_[0]}');\nSELECT 'produced';\n" }, qr/produced/);
-is(query($node, q(SELECT count(*) FROM pg_stat_activity WHERE state = 'idle in transaction' AND backend_xid IS NOT NULL)), 100,
-	'100 SERIALIZABLE transactions have produced and are open');
+is(query($node, q(SELECT count(*) FROM pg_stat_activity WHERE state = 'idle in transaction' AND backend_xid IS NOT NULL)), $count,
+	"$count SERIALIZABLE transactions have produced and are open");
 is(query($node, q(SELECT count(*) FROM pg_locks WHERE mode = 'SIReadLock' AND relation IN
 	(SELECT oid FROM pg_class WHERE relnamespace = 'kafka'::regnamespace AND relname = 'produce_key'))), 0,
 	'… without a predicate lock on what produce() reads for it');
@@ -77,8 +78,8 @@ is(scalar(grep { $_->{out} =~ /ERROR|FATAL/ } @sessions), 0, '… all of them co
   or diag(join "\n", map { $_->{out} } @sessions);
 is(logged($node, qr/could not serialize/), 0, '… none fails to serialize');
 is_deeply(
-	[ sort @{ payloads('callers_serial', 200) } ],
-	[ sort map { ($_, "$_ again") } 1 .. 100 ],
+	[ sort @{ payloads('callers_serial', 2 * $count) } ],
+	[ sort map { ($_, "$_ again") } 1 .. $count ],
 	'… and each record arrives once');
 
 #
@@ -121,7 +122,7 @@ like(
 like(refusal($standby, q(SELECT kafka.wait_for())), qr/wait_for\(\).*recovery|standby/, 'nor is there anything to wait for');
 like(refusal($standby, q(SELECT kafka.rotate_key())), qr/rotate_key\(\).*recovery|standby/, '… or to rotate');
 $standby->stop;
-is(query($node, q(SELECT kafka.wait_for(timeout => '60s'))), 't', 'all in Kafka');
+is(query($node, q(SELECT kafka.wait_for(timeout => '300s'))), 't', 'all in Kafka');
 is_deeply(payloads('callers_never'), [], 'nothing of that was sent');
 
 done_testing();

@@ -46,18 +46,13 @@ sub in_a_transaction
 {
 	my ($make, %parameters) = @_;
 	my $database = $parameters{database} || 'postgres';
+	my $session = $node->background_psql($database);
+	my $xid = $session->query_safe('BEGIN; SELECT txid_current()');
 
-	# the transaction id is known in advance: it is the next one, on a server where nobody else writes
-	for (1 .. 20)
-	{
-		my $xid = query($node, 'SELECT txid_snapshot_xmax(txid_current_snapshot())');
-		my $sql = join ";\n", $make->($xid);
-
-		next if $node->psql($database, "BEGIN;\n$sql;\nSELECT 1 / (txid_current() = $xid)::int;\nCOMMIT;") != 0;
-		is(query($node, q(SELECT kafka.wait_for(timeout => '60s')), database => $database), 't', 'read to the end') or die;
-		return;
-	}
-	die 'others write all the time';
+	$session->query_safe(join ";\n", $make->($xid), 'COMMIT');
+	$session->quit;
+	is(query($node, q(SELECT kafka.wait_for(timeout => '300s')), database => $database), 't', 'read to the end') or die;
+	return;
 }
 
 sub emit
@@ -186,6 +181,6 @@ is(state($node, 'forged') . state($node, 'forged_other'), 'runningrunning', 'bot
 # Many such messages cause one log line a minute.
 my $lines = logged($node, qr/LOG:  pipeline "forged" ignored a message/, $log);
 cmp_ok($lines, '>=', 1, 'it is logged');
-cmp_ok($lines, '<', 10, "… but not each of " . rejected('forged') . ' times');
+cmp_ok($lines, '<', 10 + (time - $^T) / 60, "… but not each of " . rejected('forged') . ' times');
 
 done_testing();

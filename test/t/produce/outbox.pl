@@ -36,6 +36,7 @@ sub outbox
 	create_pipeline($node, $pipeline, tables => [ $table, @{ $o{tables} || [] } ],
 		options => { envelope => 'plain', topic_partitions => 1, %{ $o{options} || {} } });
 	query($node, "SELECT kafka.set_table('$pipeline', '$table', '$set')");
+	settle($node, $pipeline);
 	return;
 }
 
@@ -83,6 +84,7 @@ is(scalar(() = consume('shop.public.outbox')), 0, 'the table has no records of i
 
 # the type as a header
 query($node, q(SELECT kafka.set_table('shop', 'outbox', '{"event_type_header": true}')));
+settle($node, 'shop');
 query($node, q(INSERT INTO outbox VALUES ('a0eebc99-9c0b-4ef8-bb6d-6bb9bd380a05', 'order', '3', 'OrderCreated', '{}')));
 all_sent($node, 'shop');
 is_deeply([ map { event($_) } new_records('outbox.event.order', 1) ], ['3 {} id=a0eebc99-9c0b-4ef8-bb6d-6bb9bd380a05 eventType=OrderCreated'],
@@ -119,6 +121,7 @@ query($node, q(CALL kafka.resume('shop')));
 all_sent($node, 'shop');
 is_deeply([ map { value($_)->{aggregateid} } new_records('shop.public.outbox', 2) ], [ 6, 7 ], 'without the route its rows are changes of a table');
 query($node, q(SELECT kafka.set_table('shop', 'outbox', '{"route": "outbox"}')));
+settle($node, 'shop');
 query($node, q(INSERT INTO outbox VALUES ('a0eebc99-9c0b-4ef8-bb6d-6bb9bd380a10', 'order', '8', 'x', '8')));
 all_sent($node, 'shop');
 is_deeply([ map { shown($_) } new_records('outbox.event.order', 1) ], ['8 8'], '… and with it events again');
@@ -157,6 +160,7 @@ create_pipeline($node, 'types', tables => [ 'typed', 'as_json', 'as_text' ],
 	options => { operations => 'insert', envelope => 'debezium', topic_partitions => 1, transaction_metadata => \1 });
 query($node, qq(SELECT kafka.set_table('types', '$_', '{"route": "outbox"}'))) foreach 'typed', 'as_json';
 query($node, q(SELECT kafka.set_table('types', 'as_text', '{"route": "outbox", "event_type_header": true}')));
+settle($node, 'types');
 query($node, <<'SQL');
 BEGIN;
 INSERT INTO typed (payload, aggregateid, aggregatetype) VALUES ('{"a":1}', 'key', 'types-bytes'), ('', NULL, 'types-bytes'), (decode('c3a90a', 'hex'), '', 'types-bytes');
@@ -187,6 +191,7 @@ if ($node->pg_version >= 15)
 	# Without snapshots, because a table is copied again when its column list changes.
 	create_pipeline($node, 'listed', publication => 'listed', options => { snapshot => 'none', topic_partitions => 1 });
 	query($node, q(SELECT kafka.set_table('listed', 'listed', '{"route": "outbox"}')));
+	settle($node, 'listed');
 	query($node, q(INSERT INTO listed VALUES (1, 'listed', 'k', 'v')));
 	is_stopped($node, 'listed', 'failed', 'table "public\.listed" with the route "outbox" has no column "payload", or it is not published');
 	query($node, q(ALTER PUBLICATION listed SET TABLE listed; INSERT INTO listed VALUES (2, 'listed', 'k', 'w')));
@@ -211,6 +216,7 @@ query($node, 'CREATE TABLE other_outbox (LIKE as_text); TRUNCATE as_text');
 outbox('outbox', 'as_text', tables => [ 'event.taken', 'other_outbox' ], set => '{"route": "outbox"}',
 	options => { operations => 'insert', progress_topic => 'outbox.event.position', oversize => 'dead_letter' });
 query($node, q(SELECT kafka.set_table('outbox', 'other_outbox', '{"route": "outbox"}')));
+settle($node, 'outbox');
 query($node, q(INSERT INTO as_text VALUES ('1', 'both', 'k', 'v'); INSERT INTO other_outbox VALUES ('2', 'both', 'k', 'w')));
 all_sent($node, 'outbox');
 is_deeply([ map { event($_) } new_records('outbox.event.both', 2) ], [ 'k v id=1', 'k w id=2' ], 'two outboxes may have events of the same aggregate');
@@ -237,6 +243,7 @@ query($node, q(CALL kafka.drop_pipeline('outbox')));
 
 # a topic that must exist already
 query($node, q(SELECT kafka.alter_pipeline('shop', '{"create_topics": false}')));
+settle($node, 'shop');
 query($node, q(INSERT INTO outbox VALUES ('a0eebc99-9c0b-4ef8-bb6d-6bb9bd380a11', 'unknown', '9', 'x', '9')));
 is_stopped($node, 'shop', 'failed', 'topic "outbox\.event\.unknown" does not exist and create_topics is false');
 create_topic('outbox.event.unknown');

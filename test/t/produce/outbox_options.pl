@@ -69,6 +69,7 @@ is(event(new_records('bank-box', 1)),
 query($node,
 	set_outbox('box', topic => '{value}', topic_rules => [ { pattern => '(.*)\.v[0-9]', topic => 'bank-\1' } ],
 		partition => 'part', timestamp => 'at'));
+settle($node, 'bank');
 create_topic('bank-dated', { partitions => 2, 'message.timestamp.after.max.ms' => 3_600_000 });
 query($node, <<'SQL');
 INSERT INTO box (id, aggregatetype, aggregateid, payload, at, part) VALUES
@@ -166,6 +167,7 @@ SET ROLE banker;
 CALL kafka.create_pipeline('bank', 'events', tables => '{own_box}',
 	options => '{"tables": {"own_box": {"route": "outbox", "outbox": {"topic": "bank-{value}"}}}}');
 SQL
+settle($node, 'bank');
 fails_with($node, set_outbox('own_box', topic => 'bank-other'), qr/permission denied to produce to topic "bank-other"/,
 	'a constant topic must be allowed');
 query($node, q(INSERT INTO own_box VALUES (1, 'allowed', 'k', 'v')));

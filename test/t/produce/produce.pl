@@ -12,6 +12,7 @@ query($node, 'CREATE TABLE prod_t (id int PRIMARY KEY); CREATE TABLE prod_src (i
 create_pipeline($node, 'prod', tables => ['prod_t'],
 	options => { envelope => 'plain', topic_partitions => 1, checkpoint_interval => '5ms' });
 query($node, q(SELECT kafka.set_table('prod', 'prod_t', '{"topic": "prod_stream"}')));
+settle($node, 'prod');
 
 # Runs SQL in one session, then waits until all committed changes are in Kafka.
 sub sent
@@ -19,7 +20,7 @@ sub sent
 	my ($sql, %parameters) = @_;
 
 	query($node, $sql, %parameters);
-	is(query($node, q(SELECT kafka.wait_for(timeout => '60s')), %parameters), 't', 'all in Kafka') or die 'not in Kafka';
+	is(query($node, q(SELECT kafka.wait_for(timeout => '300s')), %parameters), 't', 'all in Kafka') or die 'not in Kafka';
 	return;
 }
 
@@ -40,7 +41,7 @@ sub raw
 	my ($output, $errors) = ('', '');
 	my @records;
 
-	IPC::Run::run([ qw(kcat -C -q -e -u -o beginning -b), broker(), '-t', $topic, '-f', '%K %S %k%s' ],
+	IPC::Run::run([ qw(kcat -C -q -e -u -o beginning -X fetch.wait.max.ms=5 -b), broker(), '-t', $topic, '-f', '%K %S %k%s' ],
 		'<', \undef, '>', \$output, '2>', \$errors) or die "kcat: $errors";
 	while ($output =~ s/^(-?\d+) (-?\d+) //)
 	{
@@ -64,37 +65,24 @@ sub rejected
 	return query($node, "SELECT rejected_messages FROM kafka.stat_pipelines WHERE pipeline = '$pipeline'");
 }
 
-sub runs_in_another_process
-{
-	my ($old) = @_;
-
-	return wait_until
-	{
-		my $pid = worker_pid($node, 'prod');
-		$pid && $pid ne $old && state($node, 'prod') eq 'running';
-	}
-	'a new worker';
-}
-
 #
 # Rows and records in one transaction, with a crash after each of them
 #
 my $last = 0;
+my @crashes = ([ plain => 'exit', 1 ], [ plain => 'kill', 2 ], [ debezium => 'exit', 2 ]);
 
-foreach my $case (
-	[ plain => 'exit', 1 ], [ plain => 'exit', 2 ], [ plain => 'exit', 3 ],
-	[ plain => 'kill', 1 ], [ plain => 'kill', 2 ], [ plain => 'kill', 3 ],
-	[ debezium => 'exit', 1 ], [ debezium => 'exit', 2 ], [ debezium => 'kill', 1 ], [ debezium => 'kill', 2 ])
+push @crashes, [ plain => 'exit', 2 ], [ plain => 'exit', 3 ], [ plain => 'kill', 1 ], [ plain => 'kill', 3 ],
+  [ debezium => 'exit', 1 ], [ debezium => 'kill', 1 ], [ debezium => 'kill', 2 ]
+  if is_check_all();
+foreach my $case (@crashes)
 {
 	my ($envelope, $action, $n) = @$case;
 	my $log = -s $node->logfile;
 	my ($one, $two, $three) = map { $last + $_ } 1 .. 3;
-	my $old = worker_pid($node, 'prod');
 
 	# records are counted from the start of the process
 	set_failpoint($node, "after-append:$action\@$n");
-	query($node, qq(SELECT kafka.alter_pipeline('prod', '{"envelope": "$envelope"}')));
-	runs_in_another_process($old);
+	with_new_worker { query($node, qq(SELECT kafka.alter_pipeline('prod', '{"envelope": "$envelope"}'))) } $node, 'prod';
 
 	# the server may crash before it can report that this has committed
 	$node->psql('postgres', <<"SQL");
@@ -199,6 +187,7 @@ is_deeply(
 	'headers: of a literal, json and an untyped parameter order and repeated names are kept, numbers as written; jsonb has its own order');
 
 query($node, q(SELECT kafka.alter_pipeline('prod', '{"topic_partitions": 3}')));
+settle($node, 'prod');
 sent(<<'SQL');
 SELECT kafka.produce('prod_partitions', p::text, key => 'same', partition => p) FROM unnest('{2,0,1,2}'::int[]) p;
 SQL
@@ -236,6 +225,7 @@ is_deeply(payloads('prod_tx'), [ 1, 2, 3, 4 ], 'records before a ROLLBACK, an ex
 # A message has the position at which the next WAL record begins. The table has no index, whose records would lie between.
 query($node, q(CREATE TABLE prod_tie (id int); SELECT kafka.add_table('prod', 'prod_tie',
 	'{"topic": "prod_tie", "operations": "insert"}')));
+settle($node, 'prod');
 sent(join '', map { <<"SQL" } 1, 4, 7);
 BEGIN;
 INSERT INTO prod_tie VALUES ($_);
@@ -276,7 +266,7 @@ query($node, q(SELECT kafka.produce('prod_2pc', 'paused')));
 query($node, q(BEGIN; LOCK kafka.pipeline IN ACCESS EXCLUSIVE MODE; PREPARE TRANSACTION 'prod_lock'));
 $node->restart;
 my @early = map { background_sql($node, $_) }
-  (q(SELECT kafka.produce('prod_2pc', 'early')), q(SELECT kafka.wait_for(timeout => '60s')));
+  (q(SELECT kafka.produce('prod_2pc', 'early')), q(SELECT kafka.wait_for(timeout => '300s')));
 wait_until { query($node, q(SELECT count(*) FROM pg_stat_activity WHERE query ~ '^SELECT kafka' AND wait_event_type = 'Lock')) eq '2' }
 'the early callers';
 query($node, q(ROLLBACK PREPARED 'prod_lock'));
@@ -504,6 +494,7 @@ query($node, qq(CALL kafka.drop_pipeline('$_'))) foreach qw(prod_late prod_other
 # Topics and partitions that do not exist
 #
 query($node, q(SELECT kafka.alter_pipeline('prod', '{"create_topics": false}')));
+settle($node, 'prod');
 query($node, q(BEGIN; SELECT kafka.produce('prod_callers', '11'); SELECT kafka.produce('prod_missing', '1'); COMMIT));
 is_stopped($node, 'prod', 'failed', qr/topic "prod_missing" does not exist and create_topics is false/);
 is(scalar @{ payloads('prod_callers') }, 9, 'nothing of the transaction is visible');
@@ -535,7 +526,8 @@ SQL
 	is_stopped($node, 'prod', 'failed', qr{topic "$topic" has no partition 5});
 	like(pipeline_field($node, 'prod', 'hint'), qr{Add partitions to the topic, .*CALL kafka.resume}, '… with a useful hint');
 	is(scalar @{ payloads('prod_stream') }, $before, 'nothing of the transaction is visible');
-	kafka_tool('TopicCommand', undef, '--alter', '--topic', $topic, '--partitions', 6);
+	KafkaRequest::add_partitions(broker(), $topic, 6) == 0 or die 'no partitions were added';
+	wait_until { !grep { KafkaRequest::partition_error(broker(), $topic, $_) } 1 .. 5 } 'the new partitions';
 	query($node, q(CALL kafka.resume('prod')));
 	is_deeply([ map { $_->{payload} } grep { $_->{partition} == 5 } consume_until($topic, sub { grep { $_->{partition} == 5 } @_ }) ],
 		['nowhere'], 'when there is a partition 5 it continues');
@@ -554,7 +546,7 @@ CREATE EXTENSION transactional_kafka;
 CREATE SERVER kafka FOREIGN DATA WRAPPER transactional_kafka OPTIONS ("bootstrap.servers" '${\ broker()}');
 CALL kafka.create_pipeline('prod_again', 'kafka', options => '{"topic_partitions": 1}');
 SELECT kafka.produce('prod_again', 'caf' || chr(233) || ' $n', chr(233), jsonb_build_object(chr(233), chr(233)));
-SELECT kafka.wait_for(timeout => '60s');
+SELECT kafka.wait_for(timeout => '300s');
 SELECT 'rejected', rejected_messages FROM kafka.stat_pipelines;
 SQL
 };

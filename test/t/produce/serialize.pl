@@ -38,7 +38,7 @@ sub received
 	my $file = "$PostgreSQL::Test::Utils::tmp_check/serialize.$topic";
 	my $output = '';
 
-	is(query($node, q(SELECT kafka.wait_for(timeout => '60s'))), 't', "$topic is sent");
+	is(query($node, q(SELECT kafka.wait_for(timeout => '300s'))), 't', "$topic is sent");
 	ok(run_python('typed_records', \$output, broker(), $registry->url, $file, 'own', $topic),
 		"$topic is read by Confluent's client") or diag $output;
 	return [ map { $json->decode((split /\t/, $_, 2)[1])->[1] } split /\n/, slurp_file($file) ];
@@ -99,8 +99,8 @@ foreach my $case (
 		  . "SELECT kafka.produce('ser_refused', kafka.serialize(jsonb_set('$value', $change), 'ser-payment')); COMMIT",
 		qr/the value doesn't fit schema "ser-payment": $error/, "refused: $change");
 }
-is(query($node, q(SELECT kafka.wait_for(timeout => '60s'))), 't', 'nothing is left to send');
-unlike(kafka_tool('TopicCommand', undef, '--list'), qr/^ser_refused$/m, '… and nothing was sent');
+is(query($node, q(SELECT kafka.wait_for(timeout => '300s'))), 't', 'nothing is left to send');
+is_deeply([ grep { $_ eq 'ser_refused' } KafkaRequest::list_topics(broker()) ], [], '… and nothing was sent');
 fails_with($node, q(SELECT kafka.serialize('{}', 'ser-none')), qr/does not return schema "ser-none": .*404/,
 	'a subject that does not exist');
 fails_with($node, q(SELECT kafka.serialize('{}', '999999')), qr/does not return schema "999999": .*404/, '… or an id');
@@ -180,7 +180,6 @@ $gate->account('');
 $gate->answer('silence');
 fails_with($node, "SET statement_timeout = '200ms'; SELECT kafka.serialize('{}', 'ser-payment')",
 	qr/canceling statement due to statement timeout/, 'a call that waits can be cancelled');
-$registry->stop;
 $gate->answer("HTTP/1.1 503 x\r\nConnection: close\r\n\r\n");
 fails_with($node, q(SELECT kafka.produce('ser_refused', kafka.serialize('{}', 'ser-payment'))),
 	qr/no answer from the schema registry: .*HTTP status 503.*HINT:  Repeat the transaction/s,

@@ -73,33 +73,41 @@ SELECT kafka.produce('keys_load_b', :client_id || '.' || :n, pipeline => 'keys_b
 SELECT kafka.produce('keys_load_a', :client_id || '.' || :n || ' again', pipeline => 'keys_a');
 COMMIT;
 SQL
-my ($transactions, $rotations, $committed) = (0, 0, 0);
+my ($transactions, $committed) = (0, 0);
+my ($bench, $output, $errors);
 
-# A busy machine needs more than one run of pgbench for two rotations.
-while ($rotations < 2 && $transactions < 4000)
+sub finish_load
 {
-	my ($output, $errors) = ('', '');
-	my @command = (qw(pgbench -n -c 8 -j 2 -t 400 -R 300 -D), "n=$transactions", '-f', $load, $node->connstr('postgres'));
-	my $bench = IPC::Run::start(\@command, '<', \undef, '>', \$output, '2>', \$errors);
-
-	# pump_nb dies if the process has ended
-	my $goes_on = sub { return eval { $bench->pump_nb; 1 } && $bench->pumpable; };
-
-	wait_until { query($node, q(SELECT max(records) FROM kafka.stat_pipelines)) > 0 } 'the load to begin';
-	while ($goes_on->())
-	{
-		my $key = query($node, 'SELECT kafka.rotate_key()');
-
-		wait_until { keys_of() eq $key } "the end of the keys before $key";
-		$rotations++ if $goes_on->();
-	}
 	$bench->finish or diag($output, $errors);
 	$committed += $1 if $output =~ m{actually processed: (\d+)/};
-	$transactions += 400;
+	return;
 }
+
+# Starts pgbench again whenever it has ended, so that the load lasts as long as the rotations do.
+sub keep_load
+{
+	my $turns = by_tier(40, 400);
+	my @command = (qw(pgbench -n -c 8 -j 2 -R 300 -t), $turns, '-D', "n=$transactions", '-f', $load);
+
+	# pump_nb dies if the process has ended
+	return if $bench && eval { $bench->pump_nb; 1 } && $bench->pumpable;
+	finish_load() if $bench;
+	($output, $errors) = ('', '');
+	$bench = IPC::Run::start([ @command, $node->connstr('postgres') ], '<', \undef, '>', \$output, '2>', \$errors);
+	$transactions += $turns;
+	return;
+}
+
+wait_until { keep_load(); query($node, q(SELECT max(records) FROM kafka.stat_pipelines)) > 0 } 'the load to begin';
+foreach (1 .. by_tier(2, 8))
+{
+	my $key = query($node, 'SELECT kafka.rotate_key()');
+
+	wait_until { keep_load(); keys_of() eq $key } "the end of the keys before $key";
+}
+finish_load();
 is($committed, 8 * $transactions, 'every transaction commits while keys are rotated');
-cmp_ok($rotations, '>', 1, "… with $rotations rotations");
-is(query($node, q(SELECT kafka.wait_for(timeout => '60s'))), 't', 'all in Kafka');
+is(query($node, q(SELECT kafka.wait_for(timeout => '300s'))), 't', 'all in Kafka');
 is(rejected(), 0, '… no message was rejected');
 my @wanted = sort map { my $client = $_; map { "$client.$_" } 1 .. $transactions } 0 .. 7;
 is_deeply([ sort @{ payloads('keys_load_b', 8 * $transactions) } ], \@wanted, '… each record once');
@@ -150,7 +158,7 @@ is($keep, $last, 'the old key is kept');
 cmp_ok($new, '>', $last, '… beside the new one');
 
 # $old knows the key of its transaction; the others now read one that is newer than their snapshot
-wait_until { state($node, 'keys_a') eq 'running' } 'keys_a to know the new key';
+settle($node, 'keys_a');
 say_to($old, q(SELECT kafka.produce('keys_old', 'after', pipeline => 'keys_a'); COMMIT));
 say_to($repeatable, q(SELECT kafka.produce('keys_old', 'old snapshot', pipeline => 'keys_a'); COMMIT));
 is_deeply(payloads('keys_old', 3), [ 'before', 'after', 'old snapshot' ],

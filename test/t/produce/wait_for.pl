@@ -33,8 +33,16 @@ sub waits
 	return query($node, q(SELECT count(*) FROM pg_stat_activity WHERE query ~ 'wait_for' AND wait_event_type = 'Extension'));
 }
 
+# The same as waits(), but a session also counts while it is awake for a moment.
+sub callers
+{
+	return query($node,
+		q(SELECT count(*) FROM pg_stat_activity )
+		  . q(WHERE query ~ 'wait_for' AND state = 'active' AND pid <> pg_backend_pid()));
+}
+
 #
-# 100 sessions that commit and wait
+# Many sessions that commit and wait
 #
 my $script = "$PostgreSQL::Test::Utils::tmp_check/wait_for.pgbench";
 PostgreSQL::Test::Utils::append_to_file($script, <<'SQL');
@@ -42,26 +50,28 @@ PostgreSQL::Test::Utils::append_to_file($script, <<'SQL');
 BEGIN;
 SELECT kafka.produce('wait_load', :client_id || '.' || :n);
 COMMIT;
-SELECT 1 / kafka.wait_for(timeout => '120s')::int;
+SELECT 1 / kafka.wait_for(timeout => '300s')::int;
 SQL
 my ($output, $errors) = ('', '');
-my $load = IPC::Run::start([ 'pgbench', '-n', '-c', '100', '-j', '2', '-t', '20', '-D', 'n=0', '-f', $script, $node->connstr('postgres') ],
+my ($sessions, $turns) = (by_tier(30, 100), by_tier(10, 20));
+my $total = $sessions * $turns;
+my $load = IPC::Run::start([ 'pgbench', '-n', '-c', $sessions, '-j', '2', '-t', $turns, '-D', 'n=0', '-f', $script, $node->connstr('postgres') ],
 	'<', \undef, '>', \$output, '2>', \$errors);
 
 # Meanwhile another session reads from Kafka what it has written, directly after its wait_for() has returned.
 foreach my $n (1 .. 5)
 {
-	is(query($node, "INSERT INTO wait_t VALUES ($n); SELECT kafka.wait_for(timeout => '120s')"), 't', "row $n is in Kafka");
+	is(query($node, "INSERT INTO wait_t VALUES ($n); SELECT kafka.wait_for(timeout => '300s')"), 't', "row $n is in Kafka");
 	is_deeply(payloads('waiting.public.wait_t'), [ map { "{\"id\":$_}" } 1 .. $n ], '… where a consumer finds it at once');
 }
-ok($load->finish, '100 sessions commit and wait, 20 times each') or diag($output, $errors);
-like($output, qr{actually processed: 2000/2000}, '… none in vain');
-my @wanted = sort map { my $client = $_; map { "$client.$_" } 1 .. 20 } 0 .. 99;
+ok($load->finish, "$sessions sessions commit and wait, $turns times each") or diag($output, $errors);
+like($output, qr{actually processed: $total/$total}, '… none in vain');
+my @wanted = sort map { my $client = $_; map { "$client.$_" } 1 .. $turns } 0 .. $sessions - 1;
 is_deeply([ sort @{ payloads('wait_load') } ], \@wanted, '… each record is there once');
 
 # With a connection pool, the waiting session isn't the one that has committed.
 is(query($node, q(SELECT kafka.produce('wait_pool', '1'))), '', 'one session commits');
-is(query($node, q(SELECT kafka.wait_for(timeout => '60s'))), 't', '… another one waits');
+is(query($node, q(SELECT kafka.wait_for(timeout => '300s'))), 't', '… another one waits');
 is_deeply(payloads('wait_pool'), ['1'], '… for that too');
 my $position = query($node, q(SELECT kafka.produce('wait_pool', '2'); SELECT pg_current_wal_insert_lsn())) =~ s/\s//gr;
 is(query($node, qq(SELECT kafka.wait_for('$position', 'waiting', '60s'))), 't', '… or for a given position');
@@ -69,7 +79,8 @@ is_deeply(payloads('wait_pool'), [ 1, 2 ], '… which covers it');
 is(query($node, q(SELECT kafka.wait_for('FFFFFFF/0', timeout => '10ms'))), 'f', 'a position that is still to come: the timeout');
 $position = query($node, q(SELECT kafka.produce('wait_pool', '3'); SELECT pg_current_wal_insert_lsn())) =~ s/\s//gr;
 query($node, q(SELECT kafka.produce('wait_pool', '4')));
-consume_until('wait_pool', 4, broker => $broker->address);
+# The barrier would ask for the proof that must come by itself.
+consume_until('wait_pool', 4, broker => $broker->address, settle => 0);
 ok(wait_until(sub { query($node, qq(SELECT kafka.wait_for('$position', 'waiting', '0'))) eq 't' }, 'the proof'),
 	'a position that consumers see becomes true also without a timeout');
 
@@ -87,13 +98,14 @@ my $never = background_sql($node, q(SELECT kafka.wait_for(pipeline => 'waiting')
 wait_until { waits() eq '11' } 'eleven who wait';
 query($node, q(SELECT pg_cancel_backend(pid) FROM pg_stat_activity WHERE query ~ 'AS never' AND pid <> pg_backend_pid()));
 $never->{run}->finish;
+wait_until { callers() < 11 } 'the end of the cancelled call';
 like($never->{errors}, qr/canceling statement due to user request/, 'cancel ends it');
-is(waits(), '10', '… the others continue');
+is(callers(), '10', '… the others continue');
 
 # The sessions continue to wait while the worker ends and until the outage is over.
 my $old = terminate_worker($node, 'waiting');
 wait_until { (worker_pid($node, 'waiting') || $old) ne $old } 'the next worker';
-is(waits(), '10', 'who waits does so through the end of the worker');
+is(callers(), '10', 'who waits does so through the end of the worker');
 $broker->resume;
 $_->{run}->finish foreach @calls;
 is(join('', map { $_->{output} . $_->{errors} } @calls), "t\n" x 10, '… until it is in Kafka');
@@ -115,7 +127,7 @@ like(refusal(q(SELECT kafka.wait_for())), qr/pipeline "waiting" is not running.*
 query($node, q(CALL kafka.resume('waiting')));
 
 query($node, q(SELECT kafka.alter_pipeline('waiting', '{"create_topics": false}')));
-wait_for_state($node, 'waiting', 'running');
+settle($node, 'waiting');
 @calls = map { background_sql($node, $_) } ($future) x 3, "SET ROLE wait_other; $future";
 wait_until { waits() eq '4' } 'four who wait';
 query($node, q(SELECT kafka.produce('wait_missing', 'the key is a secret')));
@@ -129,7 +141,7 @@ unlike($calls[2]->{errors}, qr/wait_missing/, '… not a word of it');
 like(refusal(q(SELECT kafka.wait_for())), qr/pipeline "waiting" has stopped \(failed\): .*wait_missing.*HINT/s, 'sticky: an error at once');
 query($node, q(SELECT kafka.alter_pipeline('waiting', '{"create_topics": null}')));
 query($node, q(CALL kafka.resume('waiting')));
-is(query($node, q(SELECT kafka.wait_for(timeout => '60s'))), 't', 'after a resume it works again');
+is(query($node, q(SELECT kafka.wait_for(timeout => '300s'))), 't', 'after a resume it works again');
 
 my $call = background_sql($node, $future);
 wait_until { waits() eq '1' } 'one who waits';

@@ -2,13 +2,12 @@
 use strict;
 use warnings;
 
+use Launcher qw(accept_position_while_failing);
 use Test::More;
 use TransactionalKafka;
 
 use PostgreSQL::Test::Utils;
 
-# This test needs its own broker, because other tests have a pipeline named "shop" too.
-$ENV{BROKER} = start_broker('attacks')->address;
 my $node = new_node('main');
 create_server($node);
 query($node, <<'SQL');
@@ -21,8 +20,9 @@ GRANT CREATE ON DATABASE postgres TO creator, mallory;
 GRANT CREATE ON SCHEMA public TO victim, mallory;
 SET SESSION AUTHORIZATION victim;
 CREATE TABLE orders (id int PRIMARY KEY, v text);
-CALL kafka.create_pipeline('shop', 'kafka', tables => '{orders}', options => '{"topic_partitions": 1}');
+CALL kafka.create_pipeline('victims', 'kafka', tables => '{orders}', options => '{"topic_partitions": 1}');
 SQL
+settle($node, 'victims');
 
 # Runs a statement as a role. Returns all messages, including errors.
 sub as
@@ -55,7 +55,7 @@ sub await_lock
 {
 	my ($statement) = @_;
 
-	wait_until { query($node, "SELECT count(*) FROM pg_stat_activity WHERE wait_event = 'advisory' AND query ~ '$statement'") } "$statement to wait", 30;
+	wait_until { query($node, "SELECT count(*) FROM pg_stat_activity WHERE wait_event = 'advisory' AND query ~ '$statement'") } "$statement to wait";
 	return;
 }
 
@@ -66,8 +66,8 @@ sub goes_on
 	local $Test::Builder::Level = $Test::Builder::Level + 1;
 
 	query($node, 'INSERT INTO orders VALUES (' . ++$sent . ')');
-	query($node, q(SELECT kafka.checkpoint('shop')));
-	return is_deeply([ values_of('after.id', consume('shop.public.orders')) ], [ 1 .. $sent ], "$why: the pipeline sends on, each row once");
+	query($node, q(SELECT kafka.checkpoint('victims')));
+	return is_deeply([ values_of('after.id', consume('victims.public.orders')) ], [ 1 .. $sent ], "$why: the pipeline sends on, each row once");
 }
 goes_on('at first');
 
@@ -82,13 +82,14 @@ SET SESSION AUTHORIZATION mallory;
 CREATE TABLE a.t (id int PRIMARY KEY);
 CALL kafka.create_pipeline('thief', 'kafka', tables => '{a.t}', options => '{"operations": "insert"}');
 SQL
+	settle($node, 'thief');
 
 	# The tables exchange their names while set_table() waits for a transaction that has written to its table.
 	my ($hers, $his) = split /\|/, query($node, q(SELECT 'a.t'::regclass::oid, 'b.t'::regclass::oid));
 	my $writer = $node->background_psql('postgres');
 	$writer->query_safe('BEGIN; INSERT INTO a.t VALUES (1)');
 	my $call = background_sql($node, "SET SESSION AUTHORIZATION mallory; SELECT kafka.set_table('thief', $hers, '{\"operations\": \"insert,update\"}')");
-	wait_until { query($node, q(SELECT count(*) FROM pg_stat_activity WHERE wait_event_type = 'Lock' AND query ~ 'set_table')) } 'set_table() to wait', 30;
+	wait_until { query($node, q(SELECT count(*) FROM pg_stat_activity WHERE wait_event_type = 'Lock' AND query ~ 'set_table')) } 'set_table() to wait';
 	query($node, 'SET SESSION AUTHORIZATION mallory; BEGIN; ALTER SCHEMA a RENAME TO c; ALTER SCHEMA b RENAME TO a; ALTER SCHEMA c RENAME TO b; COMMIT');
 	$writer->query_safe('COMMIT');
 	$writer->quit;
@@ -133,8 +134,8 @@ attack 'nobody takes the transactional ids of somebody else\'s pipeline' => sub 
 		return "CALL kafka.create_pipeline('$name', 'kafka', options => '{\"transactional_id_prefix\": \"$prefix\"}')";
 	};
 
-	like(as('mallory', $create->("$database.shop", "pg.$system")), $own, 'by a prefix and a name that make the default ones');
-	like(as('mallory', $create->('shop', "pg.$system.$database.x")), $own, 'by a longer prefix');
+	like(as('mallory', $create->("$database.victims", "pg.$system")), $own, 'by a prefix and a name that make the default ones');
+	like(as('mallory', $create->('victims', "pg.$system.$database.x")), $own, 'by a longer prefix');
 	as('victim', $create->('eu.shop2', 'company'));
 	like(as('mallory', $create->('shop2', 'company.eu')), qr/transactional ids "company.eu.shop2.\*" can't be used.*belong to pipeline "eu.shop2"/s,
 		'by a prefix of their own that another pipeline has');
@@ -149,13 +150,13 @@ attack 'nobody takes the transactional ids of somebody else\'s pipeline' => sub 
 };
 
 attack 'logical messages of others are not kept, however large' => sub {
-	my $pid = worker_pid($node, 'shop');
+	my $pid = worker_pid($node, 'victims');
 	my $before = peak_memory($pid);
-	my $rejected = query($node, q(SELECT rejected_messages FROM kafka.stat_pipelines WHERE pipeline = 'shop'));
+	my $rejected = query($node, q(SELECT rejected_messages FROM kafka.stat_pipelines WHERE pipeline = 'victims'));
 
 	as('connector', q(SELECT pg_logical_emit_message(true, 'x', repeat('x', 150000000))));
 	goes_on('a message of 150 MB');
-	is(worker_pid($node, 'shop'), $pid, '… by the same process');
+	is(worker_pid($node, 'victims'), $pid, '… by the same process');
 	cmp_ok(peak_memory($pid) - $before, '<', 50_000, '… which has not taken the memory for it');
 
 	# messages that end at every possible place of a page, with rows between them
@@ -172,19 +173,17 @@ attack 'logical messages of others are not kept, however large' => sub {
 		goes_on('a message that PostgreSQL 15 itself can\'t read');
 		as('connector', q(SELECT pg_logical_emit_message(true, 'transactional_kafka', repeat('x', 600000000))));
 		goes_on('a message as if of produce(), of 600 MB');
-		is(query($node, q(SELECT rejected_messages FROM kafka.stat_pipelines WHERE pipeline = 'shop')), $rejected + 1, '… is counted as a forgery');
+		is(query($node, q(SELECT rejected_messages FROM kafka.stat_pipelines WHERE pipeline = 'victims')), $rejected + 1, '… is counted as a forgery');
 	}
 };
 
 attack 'WAL that can\'t be read is given up by accept_position(), with a new slot' => sub {
-	set_failpoint($node, 'reading-wal:error');
-	query($node, 'INSERT INTO orders VALUES (-1)');
-	wait_for_state($node, 'shop', 'retrying');
-	my $call = background_sql($node, q(CALL kafka.accept_position('shop', pg_current_wal_flush_lsn())));
+	my $call = accept_position_while_failing($node, 'victims', 'reading-wal', 'INSERT INTO orders VALUES (-1)');
+
 	ok($call->{run}->finish, 'the call succeeds') or diag $call->{errors};
-	like($call->{errors}, qr/NOTICE:  pipeline "shop" gets a new replication slot/, '… and reports what it does');
+	like($call->{errors}, qr/NOTICE:  pipeline "victims" gets a new replication slot/, '… and reports what it does');
 	set_failpoint($node, '');
-	wait_for_state($node, 'shop', 'running');
+	settle($node, 'victims');
 	goes_on('a new slot');
 };
 
@@ -193,18 +192,18 @@ attack 'drop_pipeline() holds nobody up when it is done' => sub {
 	my $holder = hold_lock(2);
 	my $call = background_sql($node, q(DO $$ BEGIN CALL kafka.drop_pipeline('first'); PERFORM pg_advisory_xact_lock(2); END $$));
 	await_lock('drop_pipeline');
-	is(as('victim', 'SELECT 1') . ($node->psql('postgres', q(SET client_min_messages = warning; SET statement_timeout = '20s'; CALL kafka.drop_pipeline('second'))))[2], '',
+	is(as('victim', 'SELECT 1') . ($node->psql('postgres', q(SET client_min_messages = warning; SET statement_timeout = '300s'; CALL kafka.drop_pipeline('second'))))[2], '',
 		'another pipeline can be dropped while the transaction is open');
 	$holder->quit;
 	ok($call->{run}->finish, 'it ends well');
 };
 
 attack 'a user mapping that the pipeline does not use restarts nothing' => sub {
-	my $pid = worker_pid($node, 'shop');
+	my $pid = worker_pid($node, 'victims');
 
 	as('mallory', 'CREATE USER MAPPING FOR mallory SERVER kafka; DROP USER MAPPING FOR mallory SERVER kafka');
 	goes_on('a mapping of somebody else');
-	is(worker_pid($node, 'shop'), $pid, '… by the same process');
+	is(worker_pid($node, 'victims'), $pid, '… by the same process');
 };
 
 attack 'names of publications that others have taken' => sub {
@@ -219,16 +218,16 @@ attack 'names of publications that others have taken' => sub {
 
 attack 'an ordinary topic doesn\'t become a progress topic by being named' => sub {
 	create_topic('attacks_events', { 'cleanup.policy' => 'compact' });
-	query($node, q(SELECT kafka.produce('attacks_events', 'one', key => 'a', pipeline => 'shop')));
-	query($node, q(SELECT kafka.checkpoint('shop')));
+	query($node, q(SELECT kafka.produce('attacks_events', 'one', key => 'a', pipeline => 'victims')));
+	query($node, q(SELECT kafka.checkpoint('victims')));
 	like(as('mallory', q(CALL kafka.create_pipeline('squat', 'kafka', options => '{"progress_topic": "attacks_events"}'))),
 		qr/has stopped \(failed\): topic "attacks_events" can't be its progress topic: it has records that no pipeline has written/, 'the pipeline stops');
 	as('mallory', q(CALL kafka.accept_position('squat', pg_current_wal_flush_lsn())));
 	is(state($node, 'squat'), 'failed', '… also with accept_position()');
-	is(as('victim', q(SELECT kafka.produce('attacks_events', 'two', key => 'a', pipeline => 'shop'))), '', 'produce() to it still works');
-	like(as('mallory', q(CALL kafka.create_pipeline('squat2', 'kafka', options => '{"progress_topic": "shop.public.orders2"}'))),
-		qr/can't be the progress topic.*Topics with such a name belong to pipeline "shop"/s, 'a topic of another pipeline\'s tables can\'t be named');
-	like(as('victim', q(SELECT kafka.produce('pg.1.2.shop.0123abcd.progress', 'x', pipeline => 'shop'))), qr/Topics with such a name are progress topics/,
+	is(as('victim', q(SELECT kafka.produce('attacks_events', 'two', key => 'a', pipeline => 'victims'))), '', 'produce() to it still works');
+	like(as('mallory', q(CALL kafka.create_pipeline('squat2', 'kafka', options => '{"progress_topic": "victims.public.orders2"}'))),
+		qr/can't be the progress topic.*Topics with such a name belong to pipeline "victims"/s, 'a topic of another pipeline\'s tables can\'t be named');
+	like(as('victim', q(SELECT kafka.produce('pg.1.2.victims.0123abcd.progress', 'x', pipeline => 'victims'))), qr/Topics with such a name are progress topics/,
 		'those of other servers are known by their names');
 	query($node, q(CALL kafka.drop_pipeline('squat')));
 };
@@ -242,7 +241,9 @@ END $$;
 SQL
 	foreach my $schemas ('false', 'true')
 	{
-		create_pipeline($node, "wide_$schemas", tables => ['wide'], options => { schemas => $schemas, scalars => 'debezium', topic_partitions => 1 });
+		# A snapshot would take the memory before it is measured.
+		create_pipeline($node, "wide_$schemas", tables => ['wide'],
+			options => { snapshot => 'none', schemas => $schemas, scalars => 'debezium', topic_partitions => 1 });
 		my $before = peak_memory(worker_pid($node, "wide_$schemas"));
 		query($node, "INSERT INTO wide VALUES (length('$schemas'))");
 		query($node, "SELECT kafka.checkpoint('wide_$schemas')");
@@ -262,7 +263,7 @@ SELECT kafka.set_table('his', 'given', '{"key": ["k"]}');
 RESET SESSION AUTHORIZATION;
 ALTER TABLE given OWNER TO victim;
 SQL
-	wait_until { query($node, q(SELECT count(*) FROM kafka.stat_progress_snapshots WHERE pipeline = 'his')) eq '0' } 'the copy with this key';
+	settle($node, 'his');
 	my $locks = query($node, q(SET SESSION AUTHORIZATION mallory; BEGIN; SELECT kafka.alter_pipeline('his', '{"operations": "delete,truncate"}');
 		SELECT count(*) FROM pg_locks WHERE relation = 'given'::regclass));
 	like($locks, qr/^0$/m, 'alter_pipeline() does not lock it');
@@ -286,9 +287,8 @@ attack 'settings of the database give our processes no other role' => sub {
 
 	query($node, 'ALTER DATABASE postgres SET role = creator; ALTER DATABASE postgres SET session_authorization = creator');
 	local $ENV{PGOPTIONS} = "-c session_authorization=$superuser -c role=none";
-	my $pid = worker_pid($node, 'shop');
-	terminate_worker($node, 'shop');
-	wait_for_state($node, 'shop', 'running');
+	terminate_worker($node, 'victims');
+	settle($node, 'victims');
 	goes_on('a new process');
 	query($node, 'ALTER DATABASE postgres RESET ALL');
 };

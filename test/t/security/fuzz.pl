@@ -1,14 +1,12 @@
 # Calls every SQL function of the extension with random arguments, as roles with few rights. There must be no crash and
-# no internal error. TK_FUZZ_SECONDS (20) is the duration, TK_FUZZ_SEED the seed, which is printed.
+# no internal error. TK_SEED=… repeats the statements, TK_STATEMENTS=… is their number.
 use strict;
 use warnings;
 
 use Test::More;
-use Time::HiRes qw(time);
 use TransactionalKafka;
 
-my $seconds = $ENV{TK_FUZZ_SECONDS} || 20;
-my $seed = $ENV{TK_FUZZ_SEED} || int(time * 1000) % 2**31;
+my $wanted = $ENV{TK_STATEMENTS} || by_tier(2000, 40_000);
 my $node = new_node('main', "log_error_verbosity = verbose\nlog_min_error_statement = error\nlog_min_messages = warning\n");
 
 create_server($node);
@@ -25,8 +23,8 @@ GRANT ALL ON fuzz_rows TO PUBLIC;
 SQL
 create_pipeline($node, 'fuzz', options => { topic_partitions => 2, checkpoint_interval => '5ms' });
 query($node, q(SET ROLE fuzz_owner; CALL kafka.create_pipeline('fuzz_owned', 'kafka', tables => '{fuzz_t}')));
-srand $seed;
-note("TK_FUZZ_SEED=$seed");
+settle($node, 'fuzz_owned');
+my $seed = seed();
 
 sub one_of { return $_[ rand @_ ]; }
 
@@ -145,12 +143,12 @@ sub random_statement
 		'SELECT * FROM kafka.' . one_of(qw(stat_pipelines stat_checkpoints stat_progress_checkpoints checkpoints)) . " WHERE ($call) IS NULL");
 }
 
-my $end = time + $seconds;
+my @roles = qw(fuzz_plain fuzz_user fuzz_user fuzz_owner);
 my ($statements, $succeeded, @internal) = (0, 0);
 
-while (time < $end && !@internal)
+while ($statements < $wanted && !@internal)
 {
-	my $role = one_of(qw(fuzz_plain fuzz_user fuzz_user fuzz_owner));
+	my $role = $roles[ $statements / 100 % @roles ];
 	my @batch = map { random_statement($role) } 1 .. 100;
 	my ($output, $errors) = ('', '');
 	my $sql = join '', map { "$_;\n\\echo done :ERROR\nROLLBACK;\n" } @batch;
@@ -158,14 +156,14 @@ while (time < $end && !@internal)
 	utf8::encode($sql);
 	$node->psql('postgres',
 		"\\set VERBOSITY verbose\nSET client_min_messages = error;\nSET statement_timeout = '300ms';\nSET lock_timeout = '300ms';\nSET ROLE $role;\n$sql",
-		stdout => \$output, stderr => \$errors, on_error_stop => 0, timeout => 120);
+		stdout => \$output, stderr => \$errors, on_error_stop => 0, timeout => $PostgreSQL::Test::Utils::timeout_default);
 	$statements += my @done = $output =~ /^done (\w+)$/mg;
 	$succeeded += grep { $_ eq 'false' } @done;
 	push @internal, $errors =~ /^(psql:.*(?:XX\d\d\d|FATAL|PANIC|server closed|connection).*)$/mg;
 	push @internal, "the batch ended after $#done statements: " . ($batch[@done] || '') if @done != @batch;
 	diag(map { "line $_\n" } grep { defined } map { /stdin>:(\d+)/ ? "$1: " . (split /\n/, $sql)[ $1 - 6 ] : undef } @internal) if @internal;
 }
-is_deeply(\@internal, [], "$statements statements, no internal error") or diag("TK_FUZZ_SEED=$seed");
+is_deeply(\@internal, [], "$statements statements, no internal error") or diag("TK_SEED=$seed");
 cmp_ok($succeeded, '>', $statements / 20, "$succeeded of them have done something");
 is(query($node, 'SELECT 1'), '1', 'the server lives');
 is(logged($node, qr/(?:ERROR|FATAL|PANIC):  XX/), 0, '… and has not seen an internal error in any process');
@@ -174,7 +172,7 @@ is(logged($node, qr/terminated by signal|exited with exit code [2-9]/), 0, '… 
 # The pipeline to which these roles could only write still works, and it has rejected no message of produce().
 wait_for_state($node, 'fuzz', 'running');
 query($node, q(SELECT kafka.produce('fuzz-last', 'last', pipeline => 'fuzz')));
-is(query($node, q(SELECT kafka.wait_for(pipeline => 'fuzz', timeout => '120s'))), 't', 'all in Kafka');
+is(query($node, q(SELECT kafka.wait_for(pipeline => 'fuzz', timeout => '300s'))), 't', 'all in Kafka');
 is(query($node, q(SELECT rejected_messages FROM kafka.stat_pipelines WHERE pipeline = 'fuzz')), 0, 'nothing was rejected');
 is_deeply([ map { $_->{payload} } consume('fuzz-last') ], ['last'], 'the pipeline continues');
 

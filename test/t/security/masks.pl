@@ -33,7 +33,7 @@ sub all_topics
 	my @topics = $list =~ /topic "([^"]*masks_[^"]*)"/g;
 
 	return join "\n", map {
-		my ($content, $errors) = run_command([ qw(kcat -C -e -q -u -o beginning -X isolation.level=read_uncommitted -f),
+		my ($content, $errors) = run_command([ qw(kcat -C -e -q -u -o beginning -X isolation.level=read_uncommitted -X fetch.wait.max.ms=5 -f),
 				'%t %k %h %s\n', '-t', $_, '-b', broker() ]);
 		$errors =~ /ERROR/ and die $errors;
 		$content;
@@ -119,6 +119,7 @@ create_pipeline($node, 'masks_own', tables => [ 'people', 'accounts', 'customers
 		snapshot => 'initial', undeliverable => 'dead_letter', scalars => 'debezium', schemas => 'true',
 		tables => { people => { mask => \%people }, accounts => { mask => \%accounts, @filter } } });
 query($node, $masks);
+settle($node, 'masks_own');
 create_pipeline($node, 'masks_all', publication => 'everything', options => {
 		snapshot => 'initial', envelope => 'plain', undeliverable => 'dead_letter',
 		tables => { people => { mask => \%people }, accounts => { mask => \%accounts }, visits => { mask => \%visits },

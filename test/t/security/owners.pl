@@ -26,6 +26,7 @@ SET SESSION AUTHORIZATION maker;
 CALL kafka.create_pipeline('own_a', 'kafka', tables => '{a,b}');
 CALL kafka.create_pipeline('own_c', 'kafka', publication => 'theirs');
 SQL
+settle($node, $_) foreach qw(own_a own_c);
 
 my %next = (a => 1, c => 1);
 
@@ -38,16 +39,10 @@ sub goes_on
 	foreach my $table (@tables)
 	{
 		my $last = $next{$table}++;
-		my @records;
 
 		query($node, "INSERT INTO $table VALUES ($last)");
-		wait_until
-		{
-			@records = values_of('after.id', consume("own_$table.public.$table"));
-			@records && $records[-1] == $last
-		}
-		"row $last of $table";
-		is_deeply(\@records, [ 1 .. $last ], "$why: rows of $table arrive, each once");
+		my @records = consume_until("own_$table.public.$table", $last);
+		is_deeply([ values_of('after.id', @records) ], [ 1 .. $last ], "$why: rows of $table arrive, each once");
 	}
 	return;
 }

@@ -217,7 +217,9 @@ sub everybody_looks
 {
 	my ($schema) = @_;
 
-	terminate_worker($node, 'safe') if worker_pid($node, 'safe');
+	# The worker may have ended by itself, or do so at any moment.
+	query($node, q(SELECT pg_terminate_backend(pid, 300000) FROM pg_stat_activity )
+		  . q(WHERE backend_type = 'transactional_kafka pipeline safe'));
 	$node->psql('postgres', $_)
 	  foreach 'DROP OWNED BY victim', 'REASSIGN OWNED BY victim TO mallory', 'CREATE PUBLICATION p; DROP PUBLICATION p',
 	  'CREATE TABLE x (id int); ALTER TABLE x RENAME TO y; DROP TABLE y', 'ALTER SERVER kafka OPTIONS (ADD "client.id" $$x$$); ALTER SERVER kafka OPTIONS (DROP "client.id")',

@@ -22,7 +22,7 @@ query($node, "CREATE TABLE $_ (id int PRIMARY KEY, v int)") foreach qw(fewer gon
 
 # Without snapshots: a table that comes back is copied, and meanwhile its updates are sent as existing rows.
 create_pipeline($node, 'attacked_operations', tables => [qw(fewer gone back standard)], options => { %options, snapshot => 'none' });
-wait_for_state($node, 'attacked_operations', 'running');
+settle($node, 'attacked_operations');
 query($node, q(CALL kafka.pause('attacked_operations')));
 query($node, "INSERT INTO $_ VALUES (1); UPDATE $_ SET v = 1; DELETE FROM $_") foreach qw(fewer gone back standard);
 query($node, <<'SQL');
@@ -46,6 +46,7 @@ query($node, <<'SQL');
 CREATE TABLE keyed (id int PRIMARY KEY, k int NOT NULL);
 SELECT kafka.add_table('attacked_operations', 'keyed', '{"operations": "insert", "key": ["k"]}');
 SQL
+settle($node, 'attacked_operations');
 fails_with($node, 'ALTER TABLE keyed DROP k', qr/column "k" of table public.keyed does not exist/, 'a column of a key is not dropped');
 query($node, "SELECT kafka.remove_table('attacked_operations', 'keyed'); ALTER TABLE keyed RENAME k TO l; ALTER TABLE keyed DROP l");
 is(query($node, q(SELECT count(*) FROM pg_attribute WHERE attrelid = 'keyed'::regclass AND attnum > 0 AND NOT attisdropped)), 1,
@@ -77,6 +78,7 @@ if ($selects)
 		query($node, "ALTER TABLE $table ADD more text");
 		is(columns_of($table), '{id,more}', "$way: the pipeline gets no password");
 		query($node, qq(SELECT kafka.set_table('attacked_columns', '$table', '{"operations": "insert, update"}')));
+		settle($node, 'attacked_columns');
 		is(columns_of($table), '{id,more}', '… nor after the next set_table()');
 		query($node, "INSERT INTO $table (id, password, more) VALUES (1, 'secret', 'm')");
 		my ($record) = consume_until("attacked_columns.public.$table", 1);
@@ -129,7 +131,9 @@ CREATE TABLE given (id int PRIMARY KEY, secret text);
 CREATE TABLE kept (id int PRIMARY KEY);
 CALL kafka.create_pipeline('attacked_owner', 'kafka', tables => '{given,kept}', options => '{"envelope": "plain"}');
 SELECT kafka.set_table('attacked_owner', 'given', '{"columns": {"except": ["secret"]}, "where": "id > 0"}');
-RESET SESSION AUTHORIZATION;
+SQL
+	settle($node, 'attacked_owner');
+	query($node, <<'SQL');
 ALTER TABLE given OWNER TO bob;
 SET SESSION AUTHORIZATION bob;
 ALTER TABLE given REPLICA IDENTITY FULL;
@@ -175,7 +179,7 @@ SQL
 #
 query($node, 'CREATE TABLE bystander (id int PRIMARY KEY)');
 create_pipeline($node, 'attacked_bystander', tables => ['bystander'], options => \%options);
-wait_for_state($node, 'attacked_bystander', 'running');
+settle($node, 'attacked_bystander');
 my $bystander = worker_pid($node, 'attacked_bystander');
 with_new_worker
 {
