@@ -21,6 +21,7 @@ sub new
 	my $self = bless { node => $node, k => "${prefix}_k", n => "${prefix}_n", rows => $o{rows} || 20000 }, $class;
 	my $storage = $o{fillfactor} || 80;
 
+	$self->{seed} = seed();
 	my $k = "$self->{k} (id bigint PRIMARY KEY, v int, big text, pad text)";
 	my $partitions = '';
 
@@ -113,10 +114,11 @@ sub start_load
 
 	$self->{output} = \$output;
 	$self->{load} = IPC::Run::start([
-			'pgbench', '-n', '-c', $o{clients} || 8, '-j', 1, '-T', 600, '-R', $o{rate} || 1500, '-f', $self->{script},
+			'pgbench', '-n', '-c', $o{clients} || 8, '-j', 1, '-T', 600, '-R', $o{rate} || by_tier(600, 1500), '-f', $self->{script},
+			'--random-seed', $self->{seed}++,
 			$self->{node}->connstr('postgres')
 		],
-		'<', \undef, '>&', \$output, init => sub { $ENV{PGOPTIONS} = $o{settings} || '' });
+		'<', \undef, '>&', \$output, init => sub { @ENV{qw(PGOPTIONS PGAPPNAME)} = ($o{settings} || '', 'pgbench') });
 	return;
 }
 
@@ -126,6 +128,10 @@ sub stop_load
 	my $load = delete $self->{load} or return;
 
 	$load->kill_kill(grace => 5);
+
+	# A backend may still run the last statement of its killed client.
+	wait_until { query($self->{node}, q(SELECT count(*) FROM pg_stat_activity WHERE application_name = 'pgbench')) eq '0' }
+	'the end of the load';
 	$self->roll_back;
 	return;
 }
@@ -165,7 +171,7 @@ sub check
 	my $node = $self->{node};
 
 	local $Test::Builder::Level = $Test::Builder::Level + 1;
-	all_sent($node, $pipeline);
+	settle($node, $pipeline);
 	foreach my $table (@$self{qw(k n)})
 	{
 		my (%state, %seen, %top, %wrong, %ops);

@@ -57,18 +57,27 @@ sub applied
 	return join ' ', sort values %rows;
 }
 
-# Checks that a consumer of the topic comes to have these rows. Returns the records.
+# Returns the rows that more than one record has with the same values, once for each repetition, in the same form.
+sub repeated
+{
+	my (@records) = @_;
+	my %seen;
+
+	return join ' ', sort grep { $_ ne '' && $seen{$_}++ } map { applied($_) } @records;
+}
+
+# Checks that a consumer of the topic has these rows when its pipeline has settled, and that only the rows of $again have
+# come more than once. Returns the records.
 sub becomes
 {
-	my ($topic, $rows, $name) = @_;
+	my ($topic, $rows, $name, $again) = @_;
 	my @records;
-	my $arrived = eval {
-		wait_until { @records = consume($topic); applied(@records) eq $rows } "the rows of $topic", 60;
-		1;
-	};
+
+	# This leaves the last reading in @records for the comparison.
+	my $arrived = eval { @records = consume_until($topic, sub { applied(@records = @_) eq $rows }); 1 };
 
 	local $Test::Builder::Level = $Test::Builder::Level + 1;
-	Test::More::is(applied(@records), $rows, $name);
+	Test::More::is(applied(@records) . '; again: ' . repeated(@records), "$rows; again: " . ($again // ''), $name);
 	die "$topic: $@" unless $arrived;
 	return @records;
 }

@@ -334,7 +334,18 @@ sub process_stat
 #
 # Each call has a new session, which has ended when it returns. Only the SELECTs of one wait_until share a session, so
 # no connection is left that a test could count, or that DROP DATABASE or a shutdown would wait for.
+#
+# If the caller discards the rows, a wait_for() that has timed out is an error.
 sub query
+{
+	my ($node, $sql, %parameters) = @_;
+	my $rows = fetch_rows($node, $sql, %parameters);
+
+	croak "timed out in: $sql" if !defined wantarray && $sql =~ /\bkafka\.wait_for/ && $rows =~ /^f$/m;
+	return $rows;
+}
+
+sub fetch_rows
 {
 	my ($node, $sql, %parameters) = @_;
 	my $database = delete $parameters{database} || 'postgres';

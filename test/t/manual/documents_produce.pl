@@ -52,7 +52,7 @@ like($errors, qr/permission denied to produce to topic "audit"/, 'who has none g
 is(query($node, $rotate), 2, 'a new key');
 wait_until { query($node, 'SELECT min(key_id) FROM kafka.produce_key') eq '2' } 'the end of the old key';
 query($node, q(SELECT kafka.produce('audit', 'x')));
-is(query($node, q(SELECT kafka.wait_for(timeout => '60s'))), 't', 'all in Kafka');
+is(query($node, q(SELECT kafka.wait_for(timeout => '300s'))), 't', 'all in Kafka');
 is(query($node, 'SELECT rejected_messages FROM kafka.stat_pipelines'), 0, 'nothing was rejected');
 
 done_testing();

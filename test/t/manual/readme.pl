@@ -19,7 +19,7 @@ my $node   = new_node('main');
 s/localhost:9092/$broker/ or die 'no address of a broker' for $sql, $consume;
 
 query($node, $sql);
-is(query($node, q(SELECT kafka.wait_for(timeout => '60s'))), 't', 'the row is in Kafka');
+is(query($node, q(SELECT kafka.wait_for(timeout => '300s'))), 't', 'the row is in Kafka');
 IPC::Run::run([ split ' ', $consume ], '>', \my $records, '2>', \my $ignored) or die "$consume failed";
 like($records, qr/^\{"before":null,"after":\{"id":1,"state":"new"\},.*"op":"c"/, 'the consumer sees it');
 

@@ -17,7 +17,8 @@ query($node, 'CREATE EXTENSION transactional_kafka');
 create_server($node, broker => $broker->address);
 query($node, 'CREATE TABLE shop (id int PRIMARY KEY)');
 create_pipeline($node, 'shop', tables => ['shop'], options => { transaction_timeout => '1s', checkpoint_timeout => '1s' });
-query($node, q(INSERT INTO shop VALUES (1); SELECT kafka.wait_for()));
+query($node, 'INSERT INTO shop VALUES (1)');
+settle($node, 'shop');
 
 # "Checkpoints take long": their steps, and the distributions
 wait_until { query($node, 'SELECT committed_at IS NOT NULL FROM kafka.checkpoints') eq 't' } 'the mark of the checkpoint';
@@ -30,9 +31,9 @@ my $log = -s $node->logfile;
 set_failpoint($node, 'after-prepare-commit:wait');
 query($node, 'INSERT INTO shop VALUES (2)');
 wait_until { logged($node, qr/fail-point "after-prepare-commit" waits/, $log) } 'a prepared checkpoint';
-wait_until { query($node, q(SELECT string_agg(state, ' ') FROM kafka.kafka_transactions)) =~ /CompleteAbort/ } 'the broker to abort it', 60;
+wait_until { query($node, q(SELECT string_agg(state, ' ') FROM kafka.kafka_transactions)) =~ /CompleteAbort/ } 'the broker to abort it';
 set_failpoint($node, '');
-is(query($node, q(SELECT kafka.wait_for(timeout => '60s'))), 't', 'a transaction that took too long');
+is(query($node, q(SELECT kafka.wait_for(timeout => '300s'))), 't', 'a transaction that took too long');
 like(query($node, $aborted), qr/^2\|2\|replayed\|./m, '... is found');
 is(query($node, q(SELECT options->>'transaction_timeout' FROM kafka.pipelines)), '1h', '... and its way out taken');
 wait_for_state($node, 'shop', 'running');

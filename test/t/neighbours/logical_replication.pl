@@ -89,7 +89,7 @@ if (query($node, 'SHOW server_version_num') >= 190000)
 	create_pipeline($node, 'all_tables', publication => 'everything', options => { checkpoint_interval => '1ms', topic_partitions => 1 });
 	subscriber_goes_on('a publication without our tables');
 	all_sent($node, $_) foreach qw(neighbour all_tables);
-	is_deeply([ grep { /^all_tables\.kafka\./ } split /\n/, kafka_tool('TopicCommand', undef, '--list') ], [],
+	is_deeply([ grep { /^all_tables\.kafka\./ } KafkaRequest::list_topics(broker()) ], [],
 		'a pipeline with all other tables does not send ours either');
 	query($subscriber, 'DROP SUBSCRIPTION mirror');
 	done_testing();
@@ -142,7 +142,7 @@ SQL
 subscriber_goes_on('a busy pipeline');
 stream_is_clean('a busy pipeline');
 all_sent($node, $_) foreach qw(neighbour all_tables);
-is_deeply([ grep { /^all_tables\.kafka\./ } split /\n/, kafka_tool('TopicCommand', undef, '--list') ], [],
+is_deeply([ grep { /^all_tables\.kafka\./ } KafkaRequest::list_topics(broker()) ], [],
 	'a pipeline with all tables does not send ours either');
 
 #

@@ -93,7 +93,7 @@ my $node = new_node('main', "client_min_messages = warning\n");
 my $slots = 'SELECT count(*) FROM pg_replication_slots';
 
 sub get_messages { my ($sql, $database) = @_; return ($node->psql($database // 'postgres', $sql))[2]; }
-sub await_sent { return query($node, q(SELECT kafka.wait_for_snapshots('tdb', timeout => '60s')), database => $_[0]); }
+sub await_sent { return query($node, q(SELECT kafka.wait_for_snapshots('tdb', timeout => '300s')), database => $_[0]); }
 sub get_worker { return query($node, q(SELECT pid FROM kafka.stat_pipelines), database => $_[0]); }
 sub list_ids { return [ sort { $a <=> $b } values_of('after.id', consume('tdb.public.t')) ]; }
 

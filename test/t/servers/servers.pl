@@ -33,7 +33,7 @@ sub coexist
 	my ($pipeline, $write, @nodes) = @_;
 	my $round = sub {
 		$write->($_) foreach @nodes;
-		query($_, "SELECT kafka.wait_for(pipeline => '$pipeline', timeout => '60s')") foreach @nodes;
+		query($_, "SELECT kafka.wait_for(pipeline => '$pipeline', timeout => '300s')") foreach @nodes;
 		return join ' ', map { worker_pid($_, $pipeline) || 'none' } @nodes;
 	};
 

@@ -48,8 +48,7 @@ is(query($node, q(SELECT count(*) FILTER (WHERE x < pg_snapshot_xmax(existing)::
 	't', 'the rows seem to be older than the copy, written since, or of the future');
 set_failpoint($node, '');
 $call->{run}->finish or die $call->{errors};
-wait_until { query($node, 'SELECT bool_and(finished_at IS NOT NULL) FROM kafka.snapshot') eq 't' } 'the copy';
-all_sent($node, 'old');
+settle($node, 'old');
 
 my (%topic, %ops);
 foreach my $event (map { value($_) } consume('old.public.ancient'))

@@ -10,19 +10,6 @@ use TransactionalKafka;
 my $node = new_node('main');
 create_server($node);
 
-# Waits until nothing is left to copy.
-sub await_copy
-{
-	my ($pipeline) = @_;
-
-	wait_until {
-		query($node, "SELECT count(*) > 0 AND bool_and(finished_at IS NOT NULL) FROM kafka.snapshot "
-			  . "JOIN kafka.pipeline USING (pipeline_id) WHERE name = '$pipeline'") eq 't'
-	}
-	"the copy of pipeline $pipeline", 60;
-	return;
-}
-
 # Returns the events of a topic as "op id", in their order; $enough of them.
 sub events
 {
@@ -36,7 +23,7 @@ sub events
 #
 query($node, 'CREATE TABLE a (id int PRIMARY KEY, t text); INSERT INTO a VALUES (1), (2)');
 query($node, q(CALL kafka.create_pipeline('re_default', 'kafka', tables => '{a}', options => '{"topic_partitions": 1}')));
-await_copy('re_default');
+settle($node, 're_default');
 query($node, 'INSERT INTO a VALUES (3)');
 is_deeply([ events('re_default.public.a', 3) ], [ 'r 1', 'r 2', 'c 3' ], 'a new pipeline copies the rows that are there');
 my ($row) = consume('re_default.public.a');
@@ -50,7 +37,6 @@ if ($node->pg_version >= 15)
 {
 	query($node, 'CREATE PUBLICATION a_part FOR TABLE a (id) WHERE (id <> 2)');
 	create_pipeline($node, 're_plain', publication => 'a_part', options => { snapshot => 'initial', envelope => 'plain', topic_partitions => 1 });
-	await_copy('re_plain');
 	my @plain = consume_until('re_plain.public.a', 2);
 	is_deeply([ map { "$_->{key} $_->{payload} $_->{headers}->{'pg.op'} $_->{headers}->{'pg.last'}" } @plain ],
 		[ '{"id":1} {"id":1} r true', '{"id":3} {"id":3} r true' ], 'the copy goes by the column list and the row filter of the publication');
@@ -69,7 +55,6 @@ ALTER TABLE root ATTACH PARTITION high FOR VALUES FROM (10) TO (20);
 INSERT INTO root VALUES (1, 'low'), (11, 'high');
 SQL
 create_pipeline($node, 're_root', tables => ['root'], options => { snapshot => 'initial', topic_partitions => 1 });
-await_copy('re_root');
 is_deeply([ sort { $a cmp $b } map { value($_)->{after}->{t} } consume_until('re_root.public.root', 2) ], [ 'high', 'low' ],
 	'partitions are copied to the topic of their root, whatever the order of their columns is');
 
@@ -78,7 +63,6 @@ is_deeply([ sort { $a cmp $b } map { value($_)->{after}->{t} } consume_until('re
 #
 query($node, 'CREATE TABLE b (id int PRIMARY KEY); INSERT INTO b VALUES (1); CREATE PUBLICATION joined FOR TABLE a');
 create_pipeline($node, 're_joined', publication => 'joined', options => { snapshot => 'initial', topic_partitions => 1 });
-await_copy('re_joined');
 my $writer = $node->background_psql('postgres');
 $writer->query_safe('BEGIN; INSERT INTO b VALUES (2)');
 query($node, 'ALTER PUBLICATION joined ADD TABLE b');
@@ -86,7 +70,7 @@ wait_until { query($node, q(SELECT waits_for FROM kafka.stat_progress_snapshots 
 'the copy to wait for the open transaction';
 $writer->query_safe('INSERT INTO b VALUES (3); COMMIT');
 $writer->quit;
-await_copy('re_joined');
+settle($node, 're_joined');
 query($node, 'INSERT INTO b VALUES (4)');
 all_sent($node, 're_joined');
 my %seen = map { $_ => 1 } values_of('after.id', consume('re_joined.public.b'));
@@ -97,7 +81,6 @@ is_deeply([ sort keys %seen ], [ 1 .. 4 ], 'a table that joins the publication i
 #
 query($node, 'CREATE PUBLICATION everything FOR ALL TABLES');
 create_pipeline($node, 're_all', publication => 'everything', options => { snapshot => 'initial', topic_partitions => 1 });
-await_copy('re_all');
 query($node, 'CREATE TABLE born (id int PRIMARY KEY); INSERT INTO born VALUES (1)');
 wait_until { query($node, q(SELECT count(*) FROM kafka.snapshot s JOIN kafka.pipeline USING (pipeline_id) WHERE name = 're_all' AND "table" = 'born'::regclass AND finished_at IS NOT NULL)) eq '1' }
 'the new table to be noticed';
@@ -126,13 +109,13 @@ query($node, q(CALL kafka.drop_pipeline('re_all'); DROP PUBLICATION everything))
 # resync
 #
 query($node, q(SELECT kafka.resync('re_default', 'a')));
-await_copy('re_default');
+settle($node, 're_default');
 is_deeply([ events('re_default.public.a', 6) ], [ 'r 1', 'r 2', 'c 3', 'r 1', 'r 2', 'r 3' ], 'resync() copies the rows again');
 create_pipeline($node, 're_none', tables => ['a'], options => { snapshot => 'none', topic_partitions => 1 });
 query($node, 'INSERT INTO a VALUES (4)');
 is_deeply([ events('re_none.public.a', 1) ], ['c 4'], 'with the option "none" existing rows are not copied');
 query($node, q(SELECT kafka.resync('re_none')));
-await_copy('re_none');
+settle($node, 're_none');
 is_deeply([ events('re_none.public.a', 5) ], [ 'c 4', 'r 1', 'r 2', 'r 3', 'r 4' ], '… until resync() asks for it');
 fails_with($node, q(SELECT kafka.resync('re_none', 'b')), qr/table public.b is not part of pipeline "re_none"/, 'resync() of another table is refused');
 
@@ -150,7 +133,7 @@ query($node, 'INSERT INTO rewritten VALUES (3, 3)');
 is_deeply([ events('re_rewritten.public.rewritten', 1) ], ['c 3'], 'another table and VACUUM FULL are no reason for a copy');
 query($node, 'CREATE ROLE rewriter; ALTER TABLE rewritten OWNER TO rewriter; GRANT CREATE ON SCHEMA public TO rewriter');
 query($node, 'SET ROLE rewriter; ALTER TABLE rewritten ALTER t TYPE int USING t::int + 10');
-await_copy('re_rewritten');
+settle($node, 're_rewritten');
 is_deeply([ map { value($_)->{after}->{t} } consume_until('re_rewritten.public.rewritten', 4) ], [ 3, 11, 12, 13 ],
 	'with the option resync_after_rewrite a table is copied after ALTER TABLE has rewritten it, whoever did that');
 
@@ -159,7 +142,7 @@ is_deeply([ map { value($_)->{after}->{u} // '-' } consume_until('re_rewritten.p
 	'… and after it has added a column with a default');
 query($node, 'ALTER TABLE rewritten ADD IF NOT EXISTS u int DEFAULT 5');
 
-await_copy('re_rewritten');
+settle($node, 're_rewritten');
 query($node, $_) foreach q(CALL kafka.pause('re_rewritten')), 'ALTER TABLE rewritten ADD w int DEFAULT 6';
 my (undef, undef, $withdrawn) = $node->psql('postgres', q(SELECT kafka.cancel_snapshot('re_rewritten')));
 like($withdrawn, qr/leaves out the existing rows of table public\.rewritten/, '… unless cancel_snapshot() says that it leaves them out');
@@ -168,7 +151,6 @@ query($node, q(CALL kafka.resume('re_rewritten')));
 query($node, q(CREATE TABLE events (id int PRIMARY KEY, aggregatetype text, aggregateid text, type text, payload text); INSERT INTO events VALUES (1, 're', 1, 'x', 'p')));
 create_pipeline($node, 're_events', tables => [ 'events', 'other' ],
 	options => { snapshot => 'initial', topic_partitions => 1, resync_after_rewrite => JSON::PP::true, tables => { events => { route => 'outbox' } } });
-await_copy('re_events');
 is(query($node, q(BEGIN; ALTER TABLE events ALTER id TYPE bigint; ALTER TABLE other ALTER id TYPE bigint; SELECT "table"::regclass FROM kafka.copy_request; COMMIT)),
 	'other', 'an outbox is not copied again, because its events would come twice');
 
@@ -185,8 +167,7 @@ query($node, q(ALTER TABLE big ALTER t TYPE int USING t::int + 1));
 set_failpoint($node, '');
 query($node, q(CALL kafka.pause('re_big')));
 query($node, q(CALL kafka.resume('re_big')));
-await_copy('re_big');
-all_sent($node, 're_big');
+settle($node, 're_big');
 my %last;
 foreach my $value (map { value($_) } consume('re_big.public.big'))
 {

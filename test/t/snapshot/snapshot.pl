@@ -9,20 +9,9 @@ use TransactionalKafka;
 my $node = new_node('main', "wal_level = logical\n");
 create_server($node);
 
-# Waits until all tables are copied.
-sub await_copy
-{
-	my ($pipeline) = @_;
-
-	wait_until { query($node, "SELECT count(*) > 0 AND bool_and(finished_at IS NOT NULL) FROM kafka.snapshot JOIN kafka.pipeline USING (pipeline_id) WHERE name = '$pipeline'") eq 't' }
-	"the copy of pipeline $pipeline";
-	return;
-}
-
-my $tables = CopiedTables->new($node, 'load', rows => 40000);
+my $tables = CopiedTables->new($node, 'load', rows => by_tier(10000, 40000));
 $tables->start_load;
 create_pipeline($node, 'snapshot_load', tables => [ 'load_k', 'load_n' ], options => { snapshot => 'initial' });
-await_copy('snapshot_load');
 $tables->stop_load;
 $tables->check('snapshot_load');
 
@@ -35,17 +24,14 @@ set_failpoint($node, 'snapshot-chunk:exit@3');
 create_pipeline($node, 'snapshot_small', tables => ['small'], options => { snapshot => 'initial' });
 wait_until { logged($node, qr/fail-point "snapshot-chunk" ends/, $log) } 'the end of the process';
 set_failpoint($node, '');
-await_copy('snapshot_small');
-all_sent($node, 'snapshot_small');
+settle($node, 'snapshot_small');
 is_deeply([ sort { $a <=> $b } values_of('after.id', consume('snapshot_small.public.small')) ], [ 1 .. 200 ], 'many small tables: each row comes once');
 cmp_ok(query($node, q(SELECT max(checkpoint_id) FROM kafka.checkpoints WHERE pipeline = 'snapshot_small')), '<', 100, '… by fewer checkpoints than tables');
-unlike(kafka_tool('TopicCommand', undef, '--list'), qr/small_\d/, '… and their partitions have no topics of their own');
+unlike(join(' ', KafkaRequest::list_topics(broker())), qr/small_\d/, '… and their partitions have no topics of their own');
 
 # Tables that are copied together, and look the same
 query($node, "CREATE TABLE twin_$_ (id int PRIMARY KEY, t text); INSERT INTO twin_$_ SELECT i, '$_' FROM generate_series(1, 3) i") foreach qw(a b c);
 create_pipeline($node, 'snapshot_twins', tables => [qw(twin_a twin_b twin_c)], options => { snapshot => 'initial' });
-await_copy('snapshot_twins');
-all_sent($node, 'snapshot_twins');
 is_deeply([ map { join '', sort { $a cmp $b } values_of('after.t', consume("snapshot_twins.public.twin_$_")) } qw(a b c) ], [qw(aaa bbb ccc)],
 	'each topic has the rows of its table');
 

@@ -8,13 +8,6 @@ use TransactionalKafka;
 
 my $node = new_node('main');
 
-sub send_everything
-{
-	my ($pipeline) = @_;
-
-	return is(query($node, "SELECT kafka.wait_for_snapshots('$pipeline', timeout => '180s')"), 't', "$pipeline is sent");
-}
-
 create_server($node);
 query($node, 'CREATE PUBLICATION everything FOR ALL TABLES');
 create_pipeline($node, 'births', publication => 'everything', options => { topic_partitions => 1 });
@@ -27,7 +20,7 @@ query($node, 'CREATE TABLE quick (id int PRIMARY KEY)');
 wait_until { query($node, q(SELECT count(*) FROM kafka.snapshot WHERE "table" = 'quick'::regclass)) } 'a look';
 $session->query_safe('COMMIT');
 $session->quit;
-send_everything('births');
+settle($node, 'births');
 is(operations_of(consume('births.public.slow')), 'c1', 'a table whose creation spans the start of a worker is not copied');
 query($node, q(CALL kafka.drop_pipeline('births')));
 
@@ -41,7 +34,7 @@ query($node, 'CREATE TABLE part PARTITION OF parted DEFAULT; INSERT INTO parted 
 $session->query_safe('COMMIT');
 $session->quit;
 $creation->{run}->finish;
-send_everything('unborn');
+settle($node, 'unborn');
 is(operations_of(consume('unborn.public.parted')), 'r1', 'a partition that is created before the slot is copied');
 
 done_testing();

@@ -25,7 +25,7 @@ sub is_copied
 #
 # Crashes of the server and ends of the worker, at each step of the copy and at random moments
 #
-my $tables = CopiedTables->new($node, 'crash', rows => 20000);
+my $tables = CopiedTables->new($node, 'crash', rows => by_tier(8000, 20000));
 my $stand = 'snapshot-chunk:wait';
 
 # Waits until the copy stands behind a chunk: without that it would be over too soon.
@@ -33,7 +33,7 @@ sub await_stand
 {
 	my ($log) = @_;
 
-	wait_until { logged($node, qr/fail-point "snapshot-chunk" waits/, $log) } 'the copy to stand still', 60;
+	wait_until { logged($node, qr/fail-point "snapshot-chunk" waits/, $log) } 'the copy to stand still';
 	return;
 }
 
@@ -46,6 +46,7 @@ await_stand($log);
 
 my @failures = ('snapshot-chunk:kill@2', 'snapshot-chunk:exit@2', 'after-prepare-commit:kill', 'before-kafka-commit:kill',
 	'after-kafka-commit:kill', 'after-flush:exit', 'checkpoint-triggered:kill', 'random', 'random');
+@failures = @failures[ 0, 1, 2, 4, 7 ] unless is_check_all();
 foreach my $failure (@failures)
 {
 	ok(!is_copied('sn_crash'), "the copy is interrupted by $failure");
@@ -82,7 +83,7 @@ foreach my $failure (@failures)
 	await_stand($log);
 }
 set_failpoint($node, '');
-wait_until { is_copied('sn_crash') } 'the copy of sn_crash';
+settle($node, 'sn_crash');
 $tables->stop_load;
 $tables->check('sn_crash');
 query($node, q(CALL kafka.drop_pipeline('sn_crash')));
@@ -90,7 +91,7 @@ query($node, q(CALL kafka.drop_pipeline('sn_crash')));
 #
 # A synchronous standby that answers every 50 ms: commits are in the WAL long before others see them
 #
-$tables = CopiedTables->new($node, 'sync', rows => 15000);
+$tables = CopiedTables->new($node, 'sync', rows => by_tier(3000, 15000));
 my $directory = $node->basedir . '/received';
 mkdir $directory or die "$directory: $!";
 my ($out, $errors) = ('', '');
@@ -108,7 +109,6 @@ if (!$brake)
 }
 $tables->start_load(rate => 600, settings => '-c synchronous_commit=on');
 create_pipeline($node, 'sn_sync', tables => [ 'sync_k', 'sync_n' ], options => { snapshot => 'initial' });
-wait_until { is_copied('sn_sync') } 'the copy of sn_sync';
 kill 'KILL', $brake;
 waitpid $brake, 0;
 kill 'CONT', $receiver;

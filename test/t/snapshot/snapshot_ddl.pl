@@ -9,7 +9,8 @@ use TransactionalKafka;
 
 my $node = new_node('main');
 create_server($node);
-my $tables = CopiedTables->new($node, 'ddl', rows => 30000, partitions => 5);
+my $step = by_tier(2000, 6000);
+my $tables = CopiedTables->new($node, 'ddl', rows => 5 * $step, partitions => 5);
 query($node, <<'SQL');
 CREATE TABLE ddl_late (LIKE ddl_k INCLUDING ALL);
 INSERT INTO ddl_late SELECT i, 1 FROM generate_series(5000000, 5002000) i;
@@ -49,10 +50,10 @@ $tables->start_load(rate => 600);
 foreach my $change (sort keys %changes)
 {
 	my $table = stand_in_next();
-	my ($n) = $table =~ /^ddl_k(\d)$/ or BAIL_OUT("$change meets table $table");
+	my ($n) = $table =~ /^ddl_k(\d)$/ or die "$change meets table $table";
 
 	note "$change: $table";
-	query($node, sprintf $changes{$change}, $table, 1 + ($n - 1) * 6000, 1 + $n * 6000);
+	query($node, sprintf $changes{$change}, $table, 1 + ($n - 1) * $step, 1 + $n * $step);
 }
 my $table = stand_in_next();
 $table = stand_in_next() while $table ne 'ddl_n';
@@ -72,6 +73,7 @@ sub await_copy_with
 		query($node, qq(SELECT bool_and(finished_at IS NOT NULL) AND array_agg("table") @> '{$with}'::regclass[]::oid[] FROM kafka.snapshot)) eq 't'
 	}
 	"the copy, with $with";
+	settle($node, 'ddl');
 	return;
 }
 await_copy_with('ddl_late');

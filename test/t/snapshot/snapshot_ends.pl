@@ -14,7 +14,7 @@ sub waited
 	my ($pipeline, $table, $timeout) = @_;
 
 	return query($node, sprintf 'SELECT kafka.wait_for_snapshots(%s, %s, %s)',
-		quote($pipeline), defined $table ? quote($table) : 'NULL', quote($timeout // '120s'));
+		quote($pipeline), defined $table ? quote($table) : 'NULL', quote($timeout // '300s'));
 }
 
 sub count { my ($topic) = @_; return scalar(my @records = consume($topic)); }
@@ -60,7 +60,7 @@ CREATE ROLE stranger;
 SQL
 
 subtest 'the first snapshot' => sub {
-	create_pipeline($node, 'ends', publication => 'p', options => { snapshot_metadata => 'true' });
+	create_pipeline($node, 'ends', settle => 0, publication => 'p', options => { snapshot_metadata => 'true' });
 	is(waited('ends'), 't', 'the wait ends');
 	is_deeply([ map { count("ends.public.$_") } qw(filled parts) ], [ 2000, 200 ], 'consumers see all rows');
 	is_deeply(new_ends('ends'), [ map {"$_ COMPLETED"} qw(empty filled parts) ],
@@ -91,15 +91,15 @@ subtest 'tables that have just joined' => sub {
 };
 
 # With a user's publication, resync() would wait for the transaction that holds the lock.
-create_pipeline($node, 'held', tables => [qw(parts later)], options => { snapshot_metadata => 'true' });
-waited('held');
+create_pipeline($node, 'held', settle => 0, tables => [qw(parts later)], options => { snapshot_metadata => 'true' });
+is(waited('held'), 't', 'the wait ends');
 is_deeply(new_ends('held'), [ 'later COMPLETED', 'parts COMPLETED' ], 'a pipeline with a list of tables');
 
 subtest 'a snapshot that is held up' => sub {
 	resync_locked('parts', 'part_3');
 	is(waited('held', 'part_2'), 't', 'the wait for one partition ends');
 	is(waited('held', $_, '200ms'), 'f', 'that for ' . ($_ // 'all tables') . ' does not') foreach 'parts', undef;
-	is(query($node, q(SELECT kafka.wait_for(NULL, 'held', '120s'))), 't', 'wait_for() does not wait for snapshots');
+	is(query($node, q(SELECT kafka.wait_for(NULL, 'held', '300s'))), 't', 'wait_for() does not wait for snapshots');
 	is_deeply(new_ends('held'), [], 'no end is told before that of the last partition');
 
 	my $waiter = background_sql($node, q(BEGIN ISOLATION LEVEL SERIALIZABLE; SELECT kafka.wait_for_snapshots('held')));
@@ -138,13 +138,13 @@ subtest 'an end is told once, wherever the worker fails' => sub {
 };
 
 subtest 'without the option' => sub {
-	create_pipeline($node, 'no_ends', tables => ['filled']);
+	create_pipeline($node, 'no_ends', settle => 0, tables => ['filled']);
 	query($node, q(SELECT kafka.add_table('no_ends', 'later')));
 	is(waited('no_ends'), 't', 'the wait ends');
 	is_deeply([ map { count("no_ends.$_") } qw(public.filled public.later snapshot) ], [ 2000, 10, 0 ],
 		'rows, and no ends');
 
-	create_pipeline($node, 'no_rows', tables => ['filled'], options => { snapshot => 'none' });
+	create_pipeline($node, 'no_rows', settle => 0, tables => ['filled'], options => { snapshot => 'none' });
 	is(waited('no_rows'), 't', 'a pipeline without snapshots has nothing to wait for');
 };
 

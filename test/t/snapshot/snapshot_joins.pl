@@ -29,7 +29,7 @@ sub await_copies
 		query($node, "SELECT count(*) FROM kafka.snapshot s JOIN kafka.pipeline USING (pipeline_id) WHERE name = '$pipeline' AND \"table\" = '$table'::regclass AND finished_at IS NOT NULL")
 	}
 	"the copy of $table";
-	query($node, "SELECT kafka.wait_for(pipeline => '$pipeline', timeout => '60s')");
+	settle($node, $pipeline);
 	return;
 }
 
@@ -265,7 +265,7 @@ subtest 'tables that are excepted for a while' => sub {
 	  "ALTER PUBLICATION pe SET ALL TABLES EXCEPT ($ours)", q(CALL kafka.resume('away'));
 	$await->('away', 2, 'while the pipeline is paused');
 	query($node, $_) foreach 'CREATE TABLE excepted (id int PRIMARY KEY, v int)', "ALTER PUBLICATION pe SET ALL TABLES EXCEPT ($ours, TABLE excepted)", 'INSERT INTO excepted VALUES (1, 1)';
-	query($node, q(SELECT kafka.wait_for(pipeline => 'away', timeout => '60s')));
+	settle($node, 'away');
 	query($node, "ALTER PUBLICATION pe SET ALL TABLES EXCEPT ($ours)");
 	$await->('excepted', 1, 'a table that was created meanwhile');
 	query($node, q(CALL kafka.drop_pipeline('away'); DROP PUBLICATION pe));
@@ -357,8 +357,8 @@ SQL
 	query($node, q(BEGIN; SELECT kafka.set_table('topics', 'waits', '{"topic": "waits_new"}'); SELECT kafka.resync('topics', 'waits'); COMMIT));
 	$session->query_safe('COMMIT');
 	$session->quit;
-	wait_until { $ids->('waits_new') eq '1 2' } 'both rows';
-	pass('a table whose copy waits for older transactions is copied with what was sent to the old topic');
+	settle($node, 'topics');
+	is($ids->('waits_new'), '1 2', 'a table whose copy waits for older transactions is copied with what was sent to the old topic');
 };
 
 subtest 'the option snapshot changes' => sub {
@@ -379,7 +379,7 @@ subtest 'the option snapshot changes' => sub {
 	set_failpoint($node, '');
 	$call->{run}->finish;
 	query($node, 'INSERT INTO never VALUES (2, 2)');
-	query($node, q(SELECT kafka.wait_for(pipeline => 'never', timeout => '60s')));
+	settle($node, 'never');
 	is(query($node, q(SELECT count(*) FROM kafka.snapshot JOIN kafka.pipeline USING (pipeline_id) WHERE name = 'never')), 0, 'from "initial" to "none": no copy waits any more');
 	is(join(' ', values_of('op', consume('never.public.never'))), 'c', '… and only changes are sent');
 };

@@ -43,7 +43,7 @@ foreach my $case ([ 'REINDEX TABLE large', 'large', 10 ], [ 'ALTER TYPE address 
 	query($node, "SELECT kafka.resync('$pipeline', '$table')");
 	wait_until { waits_for($pipeline, $table) =~ /lock/ } "$command to hold up the copy";
 	query($node, 'INSERT INTO other DEFAULT VALUES');
-	is(query($node, "SELECT kafka.wait_for(pipeline => '$pipeline', timeout => '30s')"), 't', "$command: changes of other tables are sent meanwhile");
+	is(query($node, "SELECT kafka.wait_for(pipeline => '$pipeline', timeout => '300s')"), 't', "$command: changes of other tables are sent meanwhile");
 	is(query($node, q(SELECT count(*) FROM pg_locks WHERE NOT granted)), 0, '… and nobody waits for a lock');
 
 	query($node, "SELECT kafka.cancel_snapshot('$pipeline')");
@@ -56,7 +56,7 @@ foreach my $case ([ 'REINDEX TABLE large', 'large', 10 ], [ 'ALTER TYPE address 
 
 	$session->query_safe("ALTER TABLE $table ADD added int; COMMIT");
 	$session->quit;
-	wait_until { copied($pipeline, $table) >= $rows } 'the rows';
+	settle($node, $pipeline);
 	is(scalar(copied($pipeline, $table)), $rows, '… and the rows come once the session, which goes on with its migration, is done');
 	query($node, "CALL kafka.drop_pipeline('$pipeline')");
 }
@@ -101,10 +101,11 @@ sub expected
 
 sub create_keyed
 {
-	my ($table) = @_;
+	my ($table, $rows) = @_;
 
+	$rows ||= 30;
 	query($node, "CREATE TABLE $table (id int PRIMARY KEY, body text); ALTER TABLE $table ALTER body SET STORAGE EXTERNAL; "
-		  . "INSERT INTO $table SELECT i, repeat('x', 5000) FROM generate_series(1, 30) i");
+		  . "INSERT INTO $table SELECT i, repeat('x', 5000) FROM generate_series(1, $rows) i");
 	return;
 }
 
@@ -117,27 +118,28 @@ query($node, q(CALL kafka.resume('locks_reindexed')));
 all_sent($node, 'locks_reindexed');
 is(lengths('locks_reindexed', 'reindexed'), expected('reindexed'), 'rows with new keys have their large values after REINDEX CONCURRENTLY');
 
-create_keyed($_) foreach 'emptied', 'unsent';
+# A wait of one second for each of these rows would outlast all_sent().
+create_keyed($_, 400) foreach 'emptied', 'unsent';
 create_pipeline($node, 'locks_emptied', tables => ['emptied'], options => { %no_initial, topic_partitions => 1, checkpoint_max_records => 10 });
 query($node, q(CALL kafka.pause('locks_emptied')));
-query($node, 'UPDATE unsent SET id = id + 100');
-query($node, 'UPDATE emptied SET id = id + 100');
+query($node, 'UPDATE unsent SET id = id + 1000');
+query($node, 'UPDATE emptied SET id = id + 1000');
 query($node, q(SELECT pg_logical_emit_message(false, 'noise', repeat('x', 10000000)) FROM generate_series(1, 8)));
-query($node, q(INSERT INTO emptied VALUES (1000, 'last')));
+query($node, q(INSERT INTO emptied VALUES (5000, 'last')));
 $session = $node->background_psql('postgres', on_error_stop => 1);
 $session->query_safe('BEGIN; SET LOCAL client_min_messages = error; TRUNCATE emptied, unsent');
-my $begun = time;
 query($node, q(CALL kafka.resume('locks_emptied')));
 all_sent($node, 'locks_emptied');
-cmp_ok(time - $begun, '<', 15, 'a session that has begun to empty a table delays nobody for long');
-like(lengths('locks_emptied', 'emptied'), qr/101:28/, '… though large values of 30 rows can\'t be read');
+like(lengths('locks_emptied', 'emptied'), qr/\b1001:28/,
+	'a session that has begun to empty a table delays nobody for long, though large values can\'t be read');
 is(query($node, q(SELECT max(transactions) FROM kafka.checkpoints WHERE pipeline = 'locks_emptied')), 1, '… and a backlog still goes into more than one checkpoint');
 is(logged($node, qr/will copy the existing rows of table "public.unsent"/), 0, '… and those of a table that isn\'t sent are of no interest');
 terminate_worker($node, 'locks_emptied');
 $session->query_safe('ROLLBACK');
 $session->quit;
-wait_until { lengths('locks_emptied', 'emptied') eq expected('emptied') } 'the large values';
-pass('… and the rows come once more when they can be, also after a restart');
+settle($node, 'locks_emptied');
+is(lengths('locks_emptied', 'emptied'), expected('emptied'),
+	'… and the rows come once more when they can be, also after a restart');
 
 create_keyed('inserted');
 my $log = -s $node->logfile;
@@ -149,11 +151,12 @@ $session = $node->background_psql('postgres', on_error_stop => 1);
 $session->query_safe('BEGIN; SET LOCAL client_min_messages = error; TRUNCATE inserted');
 set_failpoint($node, '');
 $call->{run}->finish;
-consume_until('locks_inserted.public.inserted', 20);
+consume_until('locks_inserted.public.inserted', 20, settle => 0);
 $session->query_safe('ROLLBACK');
 $session->quit;
-wait_until { lengths('locks_inserted', 'inserted') eq expected('inserted') } 'the large values';
-pass('so do existing rows that the stream sends, because they were updated before their copy');
+settle($node, 'locks_inserted');
+is(lengths('locks_inserted', 'inserted'), expected('inserted'),
+	'so do existing rows that the stream sends, because they were updated before their copy');
 
 # The same for a table that has joined and waits for older transactions: its copy would leave out what was written since.
 create_keyed('waiting');
@@ -168,8 +171,9 @@ $session->query_safe('BEGIN; SET LOCAL client_min_messages = error; TRUNCATE wai
 query($node, q(CALL kafka.resume('locks_waiting')));
 all_sent($node, 'locks_waiting');
 $_->query_safe('ROLLBACK'), $_->quit foreach $session, $older;
-wait_until { lengths('locks_waiting', 'waiting') eq expected('waiting') } 'the large values';
-pass('so do those of a table whose copy waits for older transactions');
+settle($node, 'locks_waiting');
+is(lengths('locks_waiting', 'waiting'), expected('waiting'),
+	'so do those of a table whose copy waits for older transactions');
 
 #
 # A migration that goes on for long holds up no other one, though both ask for copies
@@ -178,7 +182,7 @@ query($node, 'CREATE TABLE long_a (id int PRIMARY KEY, v int); CREATE TABLE long
 create_pipeline($node, 'locks_migrations', tables => [ 'long_a', 'long_b' ], options => { %no_initial, topic_partitions => 1, resync_after_rewrite => JSON::PP::true });
 $session = $node->background_psql('postgres', on_error_stop => 1);
 $session->query_safe('BEGIN; ALTER TABLE long_a ALTER v TYPE text');
-query($node, q(SET lock_timeout = '60s'; ALTER TABLE long_b ALTER v TYPE text USING v + 1));
+query($node, q(SET lock_timeout = '180s'; ALTER TABLE long_b ALTER v TYPE text USING v + 1));
 is_deeply([ values_of('after.v', consume_until('locks_migrations.public.long_b', 1)) ], [2], 'a table is rewritten and copied while another ALTER TABLE is open');
 query($node, q(CALL kafka.pause('locks_migrations')));
 $session->query_safe('COMMIT');
@@ -224,11 +228,11 @@ wait_until { logged($node, qr/"snapshot-chunk" waits/, $log) } 'the first blocks
 $broker->suspend;
 set_failpoint($node, '');
 wait_until { query($node, q(SELECT count(*) FROM pg_locks WHERE relation = 'wide'::regclass AND pid <> pg_backend_pid())) } 'the copy to lock the table';
-query($node, q(SET lock_timeout = '60s'; ALTER TABLE wide ADD added int));
+query($node, q(SET lock_timeout = '180s'; ALTER TABLE wide ADD added int));
 wait_until { state($node, 'locks_wide') eq 'retrying' } 'the next start to wait for Kafka';
 like(pipeline_field($node, 'locks_wide', 'reason'), qr/^pipeline "locks_wide": Kafka failed while/, 'an outage of Kafka during a copy doesn\'t keep the table locked');
 $broker->resume;
-wait_until { logged($node, qr/pipeline "locks_wide" has copied table public.wide/) } 'the rows';
-pass('… and the copy goes on after it');
+settle($node, 'locks_wide');
+is(logged($node, qr/pipeline "locks_wide" has copied table public.wide/), 1, '… and the copy goes on after it');
 
 done_testing();

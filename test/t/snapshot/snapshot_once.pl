@@ -9,21 +9,6 @@ use TransactionalKafka;
 my $node = new_node('main');
 create_server($node);
 
-sub await_copies
-{
-	my ($pipeline, @tables) = @_;
-	my $names = join ',', @tables;
-
-	wait_until
-	{
-		query($node, "SELECT count(finished_at) FROM kafka.snapshot JOIN kafka.pipeline USING (pipeline_id)
-			WHERE name = '$pipeline' AND \"table\" = ANY ('{$names}'::regclass[]) AND NOT EXISTS (TABLE kafka.copy_request)") == @tables
-	}
-	"the snapshots of $names";
-	all_sent($node, $pipeline);
-	return;
-}
-
 # The events of a topic, such as "c2 r1", sorted.
 sub events
 {
@@ -76,7 +61,7 @@ INSERT INTO holes VALUES (1);
 COMMIT;
 SQL
 $open->query_safe('INSERT INTO holes VALUES (2)');
-await_copies('own', qw(fresh seeded holes));
+settle($node, 'own');
 is(events('own.public.fresh'), 'c1', 'CREATE TABLE, add_table() and INSERT in one transaction');
 is(events('own_seeded'), 'c3 r1 r2', 'rows before and after add_table()');
 is(events('own.public.holes'), 'c1 r500', 'a row that fills a gap of an older table');
@@ -94,7 +79,7 @@ INSERT INTO parts VALUES (21);
 COMMIT;
 INSERT INTO parts VALUES (11), (22);
 SQL
-await_copies('own', qw(parts1 parts2));
+settle($node, 'own');
 is(events('own.public.parts'), 'c10 c11 c21 c22 r20', 'the first rows of attached partitions');
 
 query($node, <<'SQL');
@@ -107,7 +92,7 @@ INSERT INTO late VALUES (3);
 COMMIT;
 INSERT INTO late VALUES (2);
 SQL
-await_copies('pub', qw(migrated late));
+settle($node, 'pub');
 is(events('pub.public.migrated'), 'c1', 'CREATE TABLE, ALTER PUBLICATION and INSERT in one transaction');
 is(events('pub.public.late'), 'c2 c3 r1', 'rows that are written right after ALTER PUBLICATION');
 $open->query_safe('COMMIT');
@@ -127,7 +112,7 @@ UPDATE parts SET v = 2 WHERE id = 30;
 UPDATE logs SET v = 2 WHERE id = 1;
 COMMIT;
 SQL
-await_copies('own', qw(parts3 logs1));
+settle($node, 'own');
 is_deeply([ map { "$_->{op} " . length $_->{after}{large} } grep { $_->{after}{id} == 30 } map { value($_) } consume('own.public.parts') ],
 	['u 5000'], 'a row that is updated right after ATTACH PARTITION has its TOASTed value');
 is(events('own.public.logs'), 'r1 r2', '... and is sent even if updates are not');
@@ -155,7 +140,7 @@ ALTER TABLE parts ATTACH PARTITION parts4 FOR VALUES FROM (40) TO (50);
 UPDATE parts SET v = 2 WHERE id = 40;
 SQL
 set_failpoint($node, '');
-await_copies('own', 'parts4');
+settle($node, 'own');
 is(join(' ', map { length $_->{large} } grep { $_->{id} == 40 } values_of('after', consume('own.public.parts'))),
 	5000, 'the stream also learns of a snapshot after VACUUM FULL of the requests');
 is(repetitions('own') . repetitions('pub'), '00', 'no repetition is counted so far');
@@ -164,13 +149,13 @@ $open->query_safe('BEGIN; INSERT INTO busy VALUES (1)');
 query($node, 'ALTER PUBLICATION theirs ADD TABLE busy');
 $open->query_safe('INSERT INTO busy VALUES (2); COMMIT');
 $open->quit;
-await_copies('pub', 'busy');
+settle($node, 'pub');
 like(events('pub.public.busy'), qr/\br1 r2$/, 'ALTER PUBLICATION neither waits for a writer nor loses its rows');
 is(repetitions('pub'), 1, '... and counts a repetition');
 is(logged($node, qr/pipeline "pub" may send rows of table public.busy again: open transactions/), 1, '... with its reason');
 
 query($node, q(SELECT kafka.resync('own', 'fresh')));
-await_copies('own', 'fresh');
+settle($node, 'own');
 is(events('own.public.fresh'), 'c1 r1', 'resync() sends a row again');
 is(query($node, q(SELECT repetitions_total FROM kafka.metrics WHERE pipeline = 'own')), 1, '... which the metric counts');
 
@@ -185,7 +170,7 @@ SELECT kafka.set_table('own', 'moved', '{"topic": "own_moved"}');
 INSERT INTO moved VALUES (3);
 CALL kafka.resume('own');
 SQL
-await_copies('own', 'moved');
+settle($node, 'own');
 is(events('own_moved'), 'c2 c3 r1', 'a table that gets another topic before its snapshot');
 
 # The worker has not run since set_table(), so only the session knows that the partition was published from its start.
@@ -196,7 +181,7 @@ CREATE TABLE logs2 PARTITION OF logs FOR VALUES FROM (100) TO (200);
 INSERT INTO logs VALUES (100, 1);
 CALL kafka.resume('own');
 SQL
-await_copies('own', 'logs2');
+settle($node, 'own');
 is(events('own.public.logs'), 'c100 r1 r2', 'a partition that is created while the pipeline is paused');
 
 done_testing();

@@ -27,7 +27,6 @@ sub has_events
 	my ($pipeline, $expected, $name) = @_;
 
 	settle($node, $pipeline);
-	all_sent($node, $pipeline);
 	local $Test::Builder::Level = $Test::Builder::Level + 1;
 	is_deeply([ sort { $a <=> $b } map { $_->{payload} =~ /^(\d+)/ } consume("outbox.event.$pipeline") ], $expected, $name);
 	return;

@@ -26,7 +26,7 @@ sub positions
 
 # Returns the operations of each key, and a list of the positions that don't grow. Two copies of a row may have the
 # same.
-sub read_topic
+sub read_positions
 {
 	my ($topic) = @_;
 	my (%operations, %before, @wrong);
@@ -95,7 +95,7 @@ subtest 'changes that are open while their rows are copied' => sub {
 	query($node, q(UPDATE few SET v = 'after a restart' WHERE id IN (1, 8)));
 	all_sent($node, 'positions');
 
-	my ($operations, $wrong) = read_topic('positions.public.few');
+	my ($operations, $wrong) = read_positions('positions.public.few');
 	is_deeply($operations,
 		{ 1 => 'rrruu', 2 => 'rurru', 3 => 'rrrd', 4 => 'rrru', 5 => 'rrr', 6 => 'rrru', 7 => 'rrru', 8 => 'rrru' },
 		'the rows were copied while the changes were open');
@@ -112,7 +112,7 @@ subtest 'an open UPDATE of many blocks, against their order' => sub {
 	in_open_transaction('COMMIT');
 	all_sent($node, 'backwards');
 
-	my ($operations, $wrong) = read_topic('backwards.public.many');
+	my ($operations, $wrong) = read_positions('backwards.public.many');
 	is(scalar(grep { $_ eq 'ruru' } values %$operations), 2999, 'the rows were copied while the changes were open');
 	is_deeply($wrong, [], 'no position goes back');
 };
@@ -122,11 +122,12 @@ subtest 'snapshots under load' => sub {
 
 	create_pipeline($node, 'loaded', tables => ['hot_k'], options => { metadata_headers => 'true' });
 	$tables->start_load(clients => 4, rate => 300);
+	consume_until('loaded.public.hot_k', sub { grep { $_->{headers}{'pg.op'} eq 'u' } @_ });
 	resync('loaded') foreach 1 .. 3;
 	$tables->stop_load;
 	all_sent($node, 'loaded');
 
-	my ($operations, $wrong) = read_topic('loaded.public.hot_k');
+	my ($operations, $wrong) = read_positions('loaded.public.hot_k');
 	cmp_ok(scalar(grep {/ur/} values %$operations), '>', 0, 'rows were copied after their changes');
 	is_deeply($wrong, [], 'no position goes back');
 };

@@ -51,7 +51,6 @@ subtest 'open transactions of another database' => sub {
 	wait_until { is_copying('neighbour') } 'the table to join';
 	query($node, q(COMMIT PREPARED 'here'));
 	settle($node, 'neighbour');
-	all_sent($node, 'neighbour');
 	is_deeply(events('neighbour.public.joining'), [ map {"r $_=1"} 1 .. 4 ], 'the table is copied');
 
 	$idle->finish;

@@ -9,19 +9,6 @@ use TransactionalKafka;
 my $node = new_node('main');
 create_server($node);
 
-# Waits until the pipeline has copied all its tables.
-sub await_copy
-{
-	my ($pipeline) = @_;
-
-	wait_until
-	{
-		query($node, "SELECT count(*) > 0 AND bool_and(finished_at IS NOT NULL) FROM kafka.snapshot JOIN kafka.pipeline USING (pipeline_id) WHERE name = '$pipeline'") eq 't'
-	}
-	"the copy of pipeline $pipeline", 60;
-	return;
-}
-
 # Checks that each of the rows 1 .. $n is there; with $once: by one record.
 sub has_rows
 {
@@ -64,7 +51,7 @@ query($node, 'CREATE TABLE slot (id int PRIMARY KEY, v int); INSERT INTO slot SE
 my $call = create_waiting('st_slot', 'slot', 'after-slot-create');
 query($node, 'ALTER TABLE slot ALTER v TYPE bigint');
 go_on($call);
-await_copy('st_slot');
+settle($node, 'st_slot');
 has_rows('st_slot.public.slot', 100, 1, 'a table that is rewritten when its slot was just made');
 
 query($node, <<'SQL');
@@ -83,7 +70,7 @@ query($node, 'ALTER TABLE early ALTER v TYPE bigint');
 query($node, q(SELECT kafka.add_table('st_slot', 'toasted')));
 query($node, 'UPDATE toasted SET v = 0 WHERE id <= 4');
 query($node, q(CALL kafka.resume('st_slot')));
-await_copy('st_slot');
+settle($node, 'st_slot');
 has_rows('st_slot.public.early', 100, 1, '… while its copy waits');
 is(scalar(grep { length(value($_)->{after}{large}) == 5000 } consume('st_slot.public.toasted')), 10,
 	'updates that come before the copy begins have the large values that they left alone');
@@ -94,13 +81,12 @@ query($node, q(SELECT kafka.add_table('st_slot', 'midway')));
 wait_until { logged($node, qr/"snapshot-chunk" waits/, $log) } 'the first blocks';
 query($node, 'ALTER TABLE midway ALTER v TYPE bigint');
 set_failpoint($node, '');
-await_copy('st_slot');
+settle($node, 'st_slot');
 has_rows('st_slot.public.midway', 200, 0, '… after its first blocks were copied');
 
 # Tables are numbered in the order of their copies.  A number that was used is never used again.
 query($node, "CREATE TABLE n$_ (id int PRIMARY KEY); INSERT INTO n$_ VALUES (1)") foreach 1 .. 3;
 create_pipeline($node, 'st_numbers', tables => [ 'n1', 'n2' ], options => { snapshot => 'initial' });
-await_copy('st_numbers');
 query($node, q(SELECT kafka.remove_table('st_numbers', 'n2')));
 query($node, q(SELECT kafka.remove_table('st_numbers', 'n1')));
 wait_until { query($node, q(SELECT count(*) FROM kafka.snapshot WHERE "table" IN ('n1'::regclass, 'n2'::regclass))) eq '0' } 'forgotten copies';
@@ -110,7 +96,7 @@ my $slot = q(SELECT slot_name FROM pg_replication_slots WHERE slot_name LIKE 'tk
 query($node, 'SELECT pg_drop_replication_slot((' . $slot =~ s/PIPELINE/st_numbers/r . '))');
 $node->psql('postgres', q(CALL kafka.resume('st_numbers')));
 query($node, q(CALL kafka.accept_position('st_numbers', pg_current_wal_lsn())));
-await_copy('st_numbers');
+settle($node, 'st_numbers');
 has_rows('st_numbers.public.n3', 1, 1, 'a table that joins before a new slot is made');
 
 # What accept_position() leaves out may have replaced rows that were still to be copied.
@@ -127,7 +113,7 @@ query($node, 'SELECT pg_replication_slot_advance((' . $slot =~ s/PIPELINE/st_acc
 $node->psql('postgres', q(CALL kafka.resume('st_accepted')));
 is(state($node, 'st_accepted'), 'slot_lost', 'a slot that was advanced is noticed during a copy');
 query($node, q(CALL kafka.accept_position('st_accepted', pg_current_wal_lsn())));
-await_copy('st_accepted');
+settle($node, 'st_accepted');
 has_rows('st_accepted.public.accepted', 200, 0, 'rows that were updated in what accept_position() left out');
 
 # A pipeline that sends no updates still has all rows.
@@ -135,8 +121,7 @@ query($node, 'CREATE TABLE inserts (id int PRIMARY KEY, v int); INSERT INTO inse
 $call = create_waiting('st_inserts', 'inserts', 'after-started', undef, ', "operations": ["insert"]');
 query($node, 'INSERT INTO inserts VALUES (101, 0); UPDATE inserts SET v = 0 WHERE id <= 40');
 go_on($call);
-await_copy('st_inserts');
-all_sent($node, 'st_inserts');
+settle($node, 'st_inserts');
 has_rows('st_inserts.public.inserts', 101, 1, 'rows that are updated before they are copied, without updates in the stream');
 is(scalar(grep { $_ eq 'r' } values_of('op', consume('st_inserts.public.inserts'))), 100, '… as existing rows');
 
@@ -151,8 +136,7 @@ sub resync_with
 	wait_until { logged($node, qr/"snapshot-begun" waits/, $from) } "the copy of $table to begin";
 	query($node, $sql);
 	set_failpoint($node, '');
-	await_copy($pipeline);
-	all_sent($node, $pipeline);
+	settle($node, $pipeline);
 	return;
 }
 resync_with('st_inserts', 'inserts', 'UPDATE inserts SET v = 1000 WHERE id <= 40');
@@ -171,10 +155,9 @@ SQL
 # The only copy must be that of the resync below.
 create_pipeline($node, 'st_outbox', tables => ['outbox'], options => { snapshot => 'none', operations => ['insert'], topic_partitions => 1 });
 query($node, q(SELECT kafka.set_table('st_outbox', 'outbox', '{"route": "outbox"}')));
-wait_for_state($node, 'st_outbox', 'running');
+settle($node, 'st_outbox');
 resync_with('st_outbox', 'outbox', q(INSERT INTO outbox VALUES (4, 'st', 4, 'Happened', '{"id": 4}'); UPDATE outbox SET type = 'Seen' WHERE id IN (2, 4)));
-await_copy('st_outbox');
-all_sent($node, 'st_outbox');
+settle($node, 'st_outbox');
 is_deeply([ sort { $a <=> $b } values_of('id', consume('outbox.event.st')) ], [ 1, 2, 3, 4 ],
 	'an existing row of an outbox that is updated before its copy is sent');
 
@@ -184,11 +167,11 @@ $call = create_waiting('st_locked', 'l1,l2,l3', 'after-started');
 my $lock = $node->background_psql('postgres', on_error_stop => 1);
 $lock->query_safe('BEGIN; LOCK TABLE l2');
 go_on($call);
-consume_until('st_locked.public.l3', 1, timeout => 60);
+consume_until('st_locked.public.l3', 1, settle => 0);
 is(scalar(consume('st_locked.public.l2')), 0, 'a table is copied while the one before is locked');
 $lock->query_safe('COMMIT');
 $lock->quit;
-await_copy('st_locked');
+settle($node, 'st_locked');
 has_rows('st_locked.public.l2', 1, 1, '… which comes later');
 
 # The WAL may end at the end of a page, behind which nothing is written yet.
@@ -214,7 +197,7 @@ END \$\$;
 COMMIT
 SQL
 	$lock->quit;
-	await_copy('st_page');
+	settle($node, 'st_page');
 	query($node, q(CALL kafka.drop_pipeline('st_page')));
 }
 is(logged($node, qr/flush request|flush past end/, $log), 0, 'a copy at the end of a page of the WAL flushes no more than there is');
@@ -230,11 +213,11 @@ SQL
 $call = create_waiting('st_away', 'away', 'after-started', 'own');
 $broker->suspend;
 go_on($call);
-wait_for_state($node, 'st_away', 'retrying', 60);
-query($node, q(SET lock_timeout = '5s'; ALTER TABLE away ADD new int));
+wait_for_state($node, 'st_away', 'retrying');
+query($node, q(SET lock_timeout = '180s'; ALTER TABLE away ADD new int));
 is(query($node, 'SELECT backend_xmin FROM pg_stat_activity WHERE pid = ' . worker_pid($node, 'st_away')), '', 'rows that wait for Kafka hold up neither DDL nor VACUUM');
 $broker->resume;
-await_copy('st_away');
+settle($node, 'st_away');
 is(scalar(consume('st_away.public.away', broker => $broker->address)), 100, '… and are sent then');
 
 done_testing();

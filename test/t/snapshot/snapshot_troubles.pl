@@ -131,7 +131,7 @@ create_pipeline($node, 'tr_locked', tables => [ 'tr_a', 'tr_b' ], options => { s
 my $holder = $node->background_psql('postgres');
 $holder->query_safe('BEGIN; LOCK TABLE tr_a');
 query($node, q(SELECT kafka.resync('tr_locked')));
-is_deeply([ values_of('after.id', consume_until('tr_locked.public.tr_b', sub { grep { value($_)->{op} eq 'r' } @_ })) ], [2],
+is_deeply([ values_of('after.id', consume_until('tr_locked.public.tr_b', 1, settle => 0)) ], [2],
 	'a table is copied while the one before it is locked');
 is(scalar(consume('tr_locked.public.tr_a')), 0, '… which is not');
 $holder->query_safe('COMMIT');

@@ -107,14 +107,14 @@ BEGIN;
 ALTER TABLE touched NO INHERIT events;
 ROLLBACK;
 CALL kafka.resume('heirs');
-SELECT kafka.wait_for_snapshots('heirs', timeout => '180s');
+SELECT kafka.wait_for_snapshots('heirs', timeout => '300s');
 SQL
 @records = consume('heirs.public.events');
 is(join(' ', grep { /20$/ } split / /, operations_of(@records)), 'c20',
 	'a new child is not copied after such a command');
 query($node, q(SELECT kafka.set_table('heirs', 'events', '{"children": null}')));
 query($node, q(INSERT INTO late VALUES (10); INSERT INTO events VALUES (11)));
-unlike(operations_of(consume_until('heirs.public.events', sub { operations_of(@_) =~ /c11/ }, timeout => 60)), qr/10/, 'the option can be taken off');
+unlike(operations_of(consume_until('heirs.public.events', sub { operations_of(@_) =~ /c11/ })), qr/10/, 'the option can be taken off');
 ok(has_kind('heirs', 'events', 'children_not_sent'), '... and the warning returns');
 query($node, q(CALL kafka.drop_pipeline('heirs')));
 
@@ -193,14 +193,14 @@ create_pipeline(
 is(tables_of($node, 'hyper'), 'metrics', 'chunks are not sent under their own names');
 settle($node, 'hyper');
 query($node, 'INSERT INTO metrics VALUES (2), (3)');
-wait_until { query($node, 'SELECT count(*) FROM kafka.snapshot WHERE finished_at IS NOT NULL') == 4 } 'the new chunks', 60;
+wait_until { query($node, 'SELECT count(*) FROM kafka.snapshot WHERE finished_at IS NOT NULL') == 4 } 'the new chunks';
 query($node, 'INSERT INTO metrics VALUES (4)');
 is(operations_of(becomes('hyper.public.metrics', 'id=1 id=2 id=3 id=4', 'new chunks are sent from their first row on')),
 	'r1 c2 c3 c4', '... once');
 like(warnings_of($node, q(SELECT drop_chunk('metrics_4'))), qr/was detached or dropped/, 'a chunk that a function drops is a warning');
 
 query($node, q(SELECT kafka.set_table('hyper', 'metrics', '{"children": false}')));
-is(operations_of(consume_until('hyper.public.metrics_2', 1, timeout => 60)), 'r2', 'without the option a published chunk is copied to its own topic');
+is(operations_of(consume_until('hyper.public.metrics_2', 1)), 'r2', 'without the option a published chunk is copied to its own topic');
 query($node, 'UPDATE _timescaledb_catalog.hypertable SET compression_state = 1');
 like(warnings_of($node, q(SELECT kafka.set_table('hyper', 'metrics', '{"children": true}'))),
 	qr/may have compressed chunks/, 'compression is a warning');

@@ -5,7 +5,7 @@ use warnings;
 use Test::More;
 use TransactionalKafka;
 
-my $node = new_node('main', 'autovacuum = off');
+my $node = new_node('main');
 
 create_server($node);
 query($node, <<'SQL');
@@ -68,7 +68,6 @@ sub is_copied
 	my ($table, $name) = @_;
 
 	is_deeply([ values_of('op', consume_until("changes.public.$table", 1)) ], ['r'], $name);
-	settle($node, 'changes');
 	return;
 }
 

@@ -175,7 +175,7 @@ my $creator = $node->background_psql('own');
 $creator->query_safe('SET ROLE keeper; BEGIN; CREATE TABLE app.late (id int PRIMARY KEY); INSERT INTO app.late VALUES (1)');
 my $alter = $node->background_psql('own');
 $alter->query_until(qr/begun/, qq(\\echo begun\nSELECT kafka.alter_pipeline('matched', '{"include": "app.late"}');\n));
-wait_until { query($node, 'SELECT count(*) FROM pg_locks WHERE NOT granted') > 0 } 'alter_pipeline() to wait', 60;
+wait_until { query($node, 'SELECT count(*) FROM pg_locks WHERE NOT granted') > 0 } 'alter_pipeline() to wait';
 $creator->query_safe('COMMIT');
 $_->quit foreach $creator, $alter;
 becomes('matched.app.late', 'id=1', 'a table that is created while the patterns change is not missed');

@@ -59,7 +59,7 @@ sub repair_until
 
 	set_failpoint($node, "$point:$action");
 	my $call = background_sql($node, repair_call());
-	wait_until { logged($node, qr/fail-point "$point"/, $log) } "$point:$action", 120;
+	wait_until { logged($node, qr/fail-point "$point"/, $log) } "$point:$action";
 	return $call;
 }
 
@@ -132,7 +132,8 @@ VACUUM $name;
 INSERT INTO $name VALUES (300, 3);
 SQL
 set_failpoint($node, '');
-consume_until(topic(), sub { grep { !$_->{headers}{planted} && key_of($_) == 297 && $_->{offset} > 300 } @_ });
+consume_until(topic(), sub { grep { !$_->{headers}{planted} && key_of($_) == 297 && $_->{offset} > 300 } @_ },
+	settle => 0);
 $open->query_safe('COMMIT');
 finish_repair($call);
 is_deeply(check_topic('changes between two chunks'), [ sort { $a cmp $b } records('r', 1 .. 297) ], 'replaced versions are left out');
@@ -168,7 +169,8 @@ SQL
 query($node, "INSERT INTO $name SELECT generate_series(1, 1500) ON CONFLICT DO NOTHING");
 all_sent($node, $name);
 plant(missing => [ 1 .. 700 ], wrong => [ 701 .. 3000 ]);
-my $load = IPC::Run::start([ qw(pgbench -n -c 3 -T 600 -R 150 -f), $script, $node->connstr('postgres') ],
+my $load = IPC::Run::start([ qw(pgbench -n -c 3 -T 600 -R 150 --random-seed), seed(), '-f', $script,
+		$node->connstr('postgres') ],
 	'<', \undef, '>&', \my $ignored);
 wait_until { query($node, "SELECT count(*) > 0 FROM $name WHERE id > 1500") eq 't' } 'the writers';
 query($node, repair_call());
@@ -210,7 +212,7 @@ my @points = grep { /^mend-/ } split /\n/, query($node, 'SELECT kafka.failpoints
 cmp_ok(scalar @points, '>=', 4, 'the library has the fail-points of a repair');
 foreach my $point (@points)
 {
-	foreach my $action (qw(exit kill))
+	foreach my $action (is_check_all() ? qw(exit kill) : $point =~ /sent/ ? 'kill' : 'exit')
 	{
 		my @rows = $point =~ /rows/ ? (1 .. 200) : ();
 

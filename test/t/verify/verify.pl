@@ -23,6 +23,8 @@ my @variants = (
 	[ protobuf => { format => 'protobuf' } ],
 	[ json_schema => { format => 'json_schema', envelope => 'plain' } ]);
 
+# Each format and each envelope comes once in the short tier.
+@variants = @variants[ 0, 2, 3, 5, 6 ] unless is_check_all();
 foreach my $variant (@variants)
 {
 	my ($table, $options) = ("v_$variant->[0]", $variant->[1]);
@@ -36,7 +38,7 @@ INSERT INTO $table SELECT i, 0, i * 1.25, '2020-03-02'::timestamptz + i * interv
 	ARRAY['a"', NULL], '\\x00ff', i / 7.0, (i, 'x')::pair, CASE WHEN i % 2 = 0 THEN repeat(md5(i::text), 100) END
 FROM generate_series(1, 20) i
 SQL
-	create_pipeline($node, $table, tables => [$table], options => { %$options, topic_partitions => 1 });
+	create_pipeline($node, $table, settle => 0, tables => [$table], options => { %$options, topic_partitions => 1 });
 	is(verify($node, $table, $table), 'equal: 20 matching', "$table: the call waits for the snapshot, and all rows match");
 
 	# Half of the last records now lack a TOASTed value.

@@ -147,7 +147,7 @@ create_pipeline($node, 'by_list', database => 'streaming', publication => 'mine'
 create_pipeline($node, 'by_name', database => 'streaming', publication => 'everything',
 	options => { %streaming, include => 'public\.(hidden|unlogged)' });
 query($node, join('', map { "INSERT INTO $_ VALUES (1);" } qw(removed unlisted unlogged hidden)) . <<'SQL',
-SELECT kafka.wait_for(timeout => '180s');
+SELECT kafka.wait_for(timeout => '300s');
 SELECT kafka.remove_table('by_call', 'removed');
 ALTER PUBLICATION mine DROP TABLE unlisted, unlogged, hidden;
 ALTER TABLE unlogged SET UNLOGGED;

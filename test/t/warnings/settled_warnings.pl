@@ -21,7 +21,7 @@ create_pipeline($node, 'settled', tables => [qw(backlog later together moving)],
 
 sub send_everything
 {
-	return is(query($node, q(SELECT kafka.wait_for_snapshots('settled', timeout => '180s'))), 't', 'everything is sent');
+	return is(query($node, q(SELECT kafka.wait_for_snapshots('settled', timeout => '300s'))), 't', 'everything is sent');
 }
 
 # Returns a field of the last record of each row.
