@@ -23,6 +23,8 @@ sub finishes
 
 	local $Test::Builder::Level = $Test::Builder::Level + 1;
 	$session->{run}->finish;
+	# create_pipeline() warns if the start takes more than ten seconds.
+	$session->{errors} =~ s/^WARNING: .* does not send them yet\n//m;
 	is($session->{errors} =~ s/^(?:NOTICE|DETAIL|HINT).*\n//gmr, '', 'the session has succeeded');
 	return;
 }
@@ -33,7 +35,7 @@ sub coexist
 	my ($pipeline, $write, @nodes) = @_;
 	my $round = sub {
 		$write->($_) foreach @nodes;
-		query($_, "SELECT kafka.wait_for(pipeline => '$pipeline', timeout => '300s')") foreach @nodes;
+		settle($_, $pipeline) foreach @nodes;
 		return join ' ', map { worker_pid($_, $pipeline) || 'none' } @nodes;
 	};
 
@@ -49,7 +51,7 @@ subtest 'two servers write to one topic' => sub {
 
 	# Both create the topic at the same moment.
 	finishes($_) foreach map { background_sql($_->[0], $_->[1]) } [ $eu, $create[0] ], [ $us, $create[1] ];
-	wait_for_state($_, 'shards', 'running') foreach $eu, $us;
+	settle($_, 'shards') foreach $eu, $us;
 	my $worker = worker_pid($us, 'shards');
 	my @load = $each->(sub { my ($node, $table, $first) = @_;
 			background_sql($node, "DO \$\$BEGIN FOR i IN $first + 100 .. $first + 299 LOOP INSERT INTO $table VALUES (i, 0); UPDATE $table SET n = 1 WHERE id = i; COMMIT; END LOOP; END\$\$") });

@@ -78,7 +78,8 @@ fails_with($node, q(SELECT kafka.add_table('heirs', 'late')), qr/is sent as tabl
 
 like(warnings_of($node, 'ALTER TABLE adopted NO INHERIT events'), qr/public.adopted was detached or dropped/, 'NO INHERIT is a warning');
 query($node, q(INSERT INTO adopted VALUES (8, 'secret'); ALTER TABLE adopted INHERIT events));
-becomes('heirs.public.events', join(' ', map { "email=x,id=$_" } 1, 4 .. 8), 'a child that was away is copied again');
+becomes('heirs.public.events', join(' ', map { "email=x,id=$_" } 1, 4 .. 8), 'a child that was away is copied again',
+	'email=x,id=7');
 like(warnings_of($node, 'TRUNCATE late'), qr/TRUNCATE of public.late is not sent/, 'so is TRUNCATE of a child');
 is(warnings_of($node, 'DROP TABLE adopted'),
 	'pipeline "heirs": public.adopted was detached or dropped, but its rows stay in the topic of table public.events',

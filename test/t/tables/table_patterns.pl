@@ -62,10 +62,11 @@ becomes('filtered.public.orders_pre', 'id=1 id=2', 'a table that comes to match 
 becomes('filtered.live.orders', 'id=1 id=2', '... also by that of its schema');
 like(warnings_of($node, 'BEGIN; ALTER TABLE users RENAME TO away; INSERT INTO away VALUES (2); ALTER TABLE away RENAME TO users; COMMIT'),
 	qr/has become public.away, which is not sent/, 'one that stops matching is a warning');
-becomes('filtered.public.users', 'id=1 id=2', '... and is copied when it returns');
+becomes('filtered.public.users', 'id=1 id=2', '... and is copied when it returns', 'id=1');
 is(kinds_of($node, 'filtered', 'users'), 'replaced', '... but its deletes from that time are in doubt');
 
 query($node, q(SELECT kafka.alter_pipeline('filtered', '{"exclude": "public.orders"}')));
+settle($node, 'filtered');
 query($node, 'INSERT INTO orders VALUES (3); INSERT INTO orders_tmp VALUES (3)');
 becomes('filtered.public.orders_tmp', 'id=1 id=2 id=3', 'a table that new patterns let pass is copied');
 is(operations_of(consume('filtered.public.orders')), 'r1 c2', '... and one that they exclude is no longer sent');

@@ -28,7 +28,9 @@ my %ways = (
 my %swaps = map {
 	($_ => $ways{$_} =~ s/\bS(?=\b|_)/$_/gr, "${_}_tx" => "BEGIN; $ways{$_}; COMMIT" =~ s/\bS(?=\b|_)/${_}_tx/gr)
 } keys %ways;
-my @schemas = sort keys %swaps;
+
+# The short tier has each way once, half of them in a transaction.
+my @schemas = is_check_all() ? sort keys %swaps : qw(create_as_tx drop_create_tx drop_rename renames schemas_tx set_schema);
 my @tables = map { "$_.t" } @schemas;
 
 sub create_tables
@@ -61,7 +63,6 @@ create_pipeline(
 	$node, 'swap_own',
 	tables  => \@tables,
 	options => { follow => 'name', tables => { map { $_ => { mask => $hidden, topic => "swap_own.$_" } } @tables } });
-settle($node, $_) foreach qw(swap_plain swap_own);
 
 foreach my $schema (@schemas)
 {
@@ -77,14 +78,18 @@ foreach my $schema (@schemas)
 }
 is(tables_of($node, 'swap_own'), join(' ', sort @tables), 'the new tables are in the pipeline, and the old ones have left');
 query($node, join '', map { "INSERT INTO $_ VALUES (3, 'secret');" } @tables);
-has_no_secret($_, becomes("swap_own.$_", 'email=x,id=1 email=x,id=2 email=x,id=3', "$_: the topic has the new table"))
+
+# Row 1 comes from the old table and from the new one.
+has_no_secret($_,
+	becomes("swap_own.$_", 'email=x,id=1 email=x,id=2 email=x,id=3', "$_: the topic has the new table", 'email=x,id=1'))
   foreach @tables;
 
 query($node, q(SELECT kafka.add_table('swap_plain', 'drop_rename.t')));
 is(kinds_of($node, 'swap_plain', 'drop_rename.t'), 'replaced', 'after add_table() only the keys are in doubt');
 query($node, q(SELECT kafka.alter_pipeline('swap_plain', '{"follow": "name"}')));
 is(tables_of($node, 'swap_plain'), join(' ', sort @tables), 'the option also takes in the tables that wait');
-becomes('swap_plain.renames.t', 'email=secret,id=1 email=secret,id=2 email=secret,id=3', '... and they are copied');
+becomes('swap_plain.renames.t', 'email=secret,id=1 email=secret,id=2 email=secret,id=3', '... and they are copied',
+	'email=secret,id=1');
 query($node, q(CALL kafka.drop_pipeline('swap_plain')));
 is(query($node, 'SELECT count(*) FROM kafka.vacated_name WHERE pipeline_id NOT IN (SELECT pipeline_id FROM kafka.pipeline)'),
 	'0', 'drop_pipeline() leaves no names');
@@ -101,7 +106,6 @@ SELECT kafka.add_table('swap_own', 'second', '{"topic": "swap_own.second"}');
 SELECT kafka.add_table('swap_own', 'routine', '{"ignore_warnings": ["table_gone"]}');
 SELECT kafka.add_table('swap_own', 'lost', '{"mask": {"email": "omit"}}');
 SQL
-settle($node, 'swap_own');
 
 like(warnings_of($node, 'DROP TABLE gone'), qr/table public.gone was dropped, but its rows stay in its topic/,
 	'DROP alone is a warning');
@@ -137,7 +141,7 @@ INSERT INTO lost_new VALUES (1, 'secret'), (2, 'secret');
 DROP TABLE lost;
 ALTER TABLE lost_new RENAME TO lost;
 SQL
-has_no_secret('lost', becomes('swap_own.public.lost', 'id=1 id=2', '... so unknown columns are omitted'));
+has_no_secret('lost', becomes('swap_own.public.lost', 'id=1 id=2', '... so unknown columns are omitted', 'id=1'));
 
 SKIP:
 {
@@ -188,7 +192,6 @@ create_pipeline(
 		follow => 'name',
 		tables => { copied => { mask => $hidden }, map { ("$_.t" => { mask => $hidden, topic => "swap_all.given.$_" }) } @all }
 	});
-settle($node, $_, database => 'everything') foreach qw(swap_all swap_bare);
 query($node, q(CALL kafka.pause('swap_all')), database => 'everything');
 query($node, q(INSERT INTO renames.t VALUES (8, 'secret')), database => 'everything');
 query($node, q(DELETE FROM renames.t WHERE id = 8), database => 'everything');
@@ -200,8 +203,14 @@ ALTER TABLE copied RENAME TO copied_old;
 CREATE TABLE copied AS TABLE copied_old;
 CALL kafka.resume('swap_all');
 SQL
-has_no_secret($_, becomes("swap_all.given.$_", 'email=x,id=1 email=x,id=2', "all tables, $_: the topic has the new table"))
-  foreach @all;
+foreach my $schema (@all)
+{
+	# A table that was filled under another name is copied when it gets this one, although the stream has sent its rows.
+	my $again = $schema =~ /^drop_create/ ? 'email=x,id=1' : 'email=x,id=1 email=x,id=1 email=x,id=2';
+
+	has_no_secret($schema, becomes("swap_all.given.$schema", 'email=x,id=1 email=x,id=2',
+		"all tables, $schema: the topic has the new table", $again));
+}
 is(scalar(grep { $_->{key} eq '{"id":8}' } consume('swap_all.given.renames')), 3, 'changes from before the swap keep their topic');
 becomes('swap_all.renames.o', 'email=x,id=9', 'later ones of the old table go by its new name, with its masks');
 has_no_secret('CREATE TABLE AS', consume_until('swap_all.public.copied', 2));
@@ -217,12 +226,12 @@ create_pipeline(
 	database    => 'named',
 	publication => 'named',
 	options     => { follow => 'name', tables => { t => { mask => $hidden, topic => 'swap_named.given' } } });
-settle($node, 'swap_named', database => 'named');
 like(warnings_of($node, $ways{drop_rename} =~ s/\bS\b/public/gr, 'named'), qr/but is not sent/, 'the new table is not published');
 is(query($node, q(SELECT hint FROM kafka.warnings WHERE kind = 'not_sent'), database => 'named'),
 	'Use ALTER PUBLICATION named ADD TABLE public.t.', '... and the hint says how');
 query($node, 'ALTER PUBLICATION named ADD TABLE t', database => 'named');
-has_no_secret('named', becomes('swap_named.given', 'email=x,id=1 email=x,id=2', '... then it has the options of the old one'));
+has_no_secret('named',
+	becomes('swap_named.given', 'email=x,id=1 email=x,id=2', '... then it has the options of the old one', 'email=x,id=1'));
 is(kinds_of($node, 'swap_named', 't', 'named'), 'replaced', '... and only the keys are in doubt');
 
 done_testing();

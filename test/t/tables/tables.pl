@@ -17,7 +17,7 @@ use TransactionalKafka;
 use PostgreSQL::Test::Utils;
 
 seed();
-my $changes = $ENV{TK_CHANGES} || 16;
+my $changes = $ENV{TK_CHANGES} || by_tier(6, 16);
 
 my $node = new_node('main', "max_prepared_transactions = 10\nmax_wal_senders = 5");
 my $selects = query($node, 'SHOW server_version_num') >= 150000;    # columns and rows
@@ -98,6 +98,8 @@ sub more_rows
 #
 my $json = JSON::PP->new->canonical;
 my $current;    # the options as committed
+my @ways = ('COMMIT', 'ROLLBACK', 'COMMIT', 'ROLLBACK TO before', 'COMMIT');
+my $made = 0;
 
 sub one_of { return $_[ int rand @_ ]; }
 
@@ -106,7 +108,7 @@ sub make_change
 	# Without columns and rows, set_table() would change nothing and wait for nobody.
 	my $next = $current && (!$selects || rand() < 0.4) ? undef : { topic => 'tables_t' };
 	my $prepared = 'prepared_' . query($node, q(SELECT nextval('t_id_seq')));
-	my $way = one_of('COMMIT', 'COMMIT', 'COMMIT', 'ROLLBACK', 'ROLLBACK TO before');
+	my $way = $ways[ $made++ % @ways ];
 
 	if ($next && $selects)
 	{

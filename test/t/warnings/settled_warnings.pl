@@ -19,11 +19,6 @@ CREATE TABLE moving_empty PARTITION OF moving FOR VALUES FROM (10) TO (20);
 SQL
 create_pipeline($node, 'settled', tables => [qw(backlog later together moving)], options => { topic_partitions => 1 });
 
-sub send_everything
-{
-	return is(query($node, q(SELECT kafka.wait_for_snapshots('settled', timeout => '300s'))), 't', 'everything is sent');
-}
-
 # Returns a field of the last record of each row.
 sub read_field
 {
@@ -52,7 +47,7 @@ SQL
 # A snapshot leaves some rows to the stream, which sends them in the form of their time. It settles the warning of a
 # migration only if none of those rows is older than the migration.
 #
-send_everything();
+settle($node, 'settled');
 query($node, q(CALL kafka.pause('settled')));
 query($node, <<'SQL');
 INSERT INTO backlog VALUES (2, 2);
@@ -63,7 +58,7 @@ query($node, attach('later') . 'ALTER TABLE later RENAME old TO new');
 query($node, 'BEGIN;' . attach('together') . 'ALTER TABLE together RENAME old TO new; COMMIT');
 query($node, attach('moving') . 'ALTER TABLE moving RENAME TO moved');
 query($node, q(CALL kafka.resume('settled')));
-send_everything();
+settle($node, 'settled');
 
 is(read_field('backlog', 'new'), '1 2', 'a resync also brings the rows that were not sent at the migration');
 is(kinds_of($node, 'settled', 'backlog'), '', '... and settles its warning');
@@ -73,7 +68,7 @@ is(kinds_of($node, 'settled', 'later'), 'field_moved', 'the snapshot of an earli
 is(kinds_of($node, 'settled', 'together'), 'field_moved', '... also in the same transaction');
 
 query($node, q(SELECT kafka.resync('settled')));
-send_everything();
+settle($node, 'settled');
 is(read_field($_, 'new'), '1 2', "a resync brings the new field of $_") foreach qw(later together);
 is(query($node, 'SELECT count(*) FROM kafka.warnings'), 0, '... and leaves no warning');
 query($node, q(CALL kafka.drop_pipeline('settled')));
