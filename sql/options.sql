@@ -236,10 +236,11 @@ SELECT kafka.wait_for(pg_current_wal_flush_lsn(), 'regress_opt', '1min');
 SELECT kafka.wait_for(pg_current_wal_flush_lsn() + 1000000000, 'regress_opt', '10ms');
 SELECT kafka.wait_for(pg_current_wal_flush_lsn() + 1000000000, timeout => '0');
 SELECT kafka.wait_for(pg_current_wal_flush_lsn() + 1000000000, timeout => '-1s');
-SET statement_timeout = '100ms';
+BEGIN;
+SET LOCAL statement_timeout = '100ms';
 SELECT kafka.wait_for(pg_current_wal_flush_lsn() + 1000000000);
 \echo :SQLSTATE
-RESET statement_timeout;
+ROLLBACK;
 -- The result is the same checkpoint while there is nothing to send.
 SELECT kafka.checkpoint('regress_opt') AS id \gset
 SELECT kafka.checkpoint('regress_opt') - :id AS more;

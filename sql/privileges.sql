@@ -42,6 +42,7 @@ SELECT kafka.set_table('regress_own', 'theirs', '{"key": "id"}');
 INSERT INTO ours VALUES (1);
 SELECT kafka.checkpoint('regress_own') > 0 AS committed;
 SELECT kafka.wait_for(timeout => '1min');
+SELECT kafka.wait_for_snapshots('regress_own');
 CALL kafka.pause('regress_own');
 CALL kafka.resume('regress_own');
 RESET search_path;
