@@ -47,7 +47,8 @@ $worker->start(
 		'table.include.list' => 'public.orders' },
 	broker => broker(), limit => $limit);
 $worker->await_streaming;
-my $load = IPC::Run::start([ qw(pgbench -n -c 3 -T 600 -R), by_tier(15, 60), '-f', $script, $node->connstr('postgres') ],
+my $load = IPC::Run::start(
+	[ qw(pgbench -n -c 3 -T 600 -R), by_tier(15, 60), '-f', $script, $node->connstr('postgres') ],
 	'<', \undef, '>&', \my $output);
 $worker->await_records($limit);
 

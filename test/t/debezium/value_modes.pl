@@ -125,7 +125,8 @@ my %cases = (
 	c => { times => 'nanoseconds', unknown_types => 'bytes', column_defaults => 'schema' },
 	d => { times => 'adaptive_time_microseconds', binaries => 'base64-url-safe', column_defaults => 'replace_null' });
 my %formats = (json => { schemas => \1 }, bare => {}, map { $_ => { format => $_ } } qw(avro protobuf json_schema));
-my @pipelines = (qw(a_json a_avro a_protobuf b_json b_json_schema c_json d_bare), is_check_all() ? qw(b_avro c_avro) : ());
+my @pipelines = (qw(a_json a_avro a_protobuf b_json b_json_schema c_json d_bare),
+	is_check_all() ? qw(b_avro c_avro) : ());
 
 foreach my $pipeline (@pipelines)
 {
@@ -147,7 +148,8 @@ INSERT INTO by_uuid DEFAULT VALUES;
 INSERT INTO by_identity DEFAULT VALUES;
 INSERT INTO by_time VALUES ('2020-02-29 13:51:30.5', 1.5, '\\xfbff', NULL), ('2020-02-29 13:51:30.123456', 2, '', 'y');
 SQL
-is(query($node, q(SELECT kafka.wait_for(timeout => '5min'))), 't', 'all pipelines have sent the rows') or die 'not in Kafka';
+is(query($node, q(SELECT kafka.wait_for(timeout => '5min'))), 't', 'all pipelines have sent the rows')
+  or die 'not in Kafka';
 
 #
 # The comparison

@@ -305,7 +305,8 @@ query($node, qq(CREATE USER MAPPING FOR CURRENT_USER SERVER kafka OPTIONS ("sche
 query($node, q(INSERT INTO sr_account VALUES (1, 'row 1')));
 my $shown = wait_until
 {
-	(pipeline_field($node, 'sr_account', 'state, reason') =~ /^(?!starting|running)(\w+)\|.*does not accept the account/)[0];
+	my $text = pipeline_field($node, 'sr_account', 'state, reason');
+	$text =~ /^(?!starting|running)(\w+)\|.*does not accept the account/ && $1;
 }
 'the wrong password to be noticed';
 is($shown, 'retrying', 'a wrong password is no reason to stop');

@@ -269,7 +269,8 @@ is(scalar keys %{ { map { $_->{headers}->{'pg.xid'} => 1 } @transaction[ 0 .. 4 
 is(scalar keys %{ { map { $_->{headers}->{'pg.lsn'} => 1 } @transaction[ 0 .. 4 ] } }, 1, 'one pg.lsn for each transaction');
 is($transaction[5]->{headers}->{'pg.xid'}, query($node, 'SELECT xmin FROM orders WHERE id = 13'), 'pg.xid is the xid');
 my $stamp = $transaction[5]->{headers}->{'pg.ts'};
-is(query($node, "SELECT $stamp BETWEEN $commits AND extract(epoch FROM now()) * 1000000"), 't', 'pg.ts is a time in microseconds');
+is(query($node, "SELECT $stamp BETWEEN $commits AND extract(epoch FROM now()) * 1000000"), 't',
+	'pg.ts is a time in microseconds');
 
 sub pairs
 {

@@ -263,7 +263,8 @@ query($node, "CALL kafka.drop_pipeline('$_')") foreach 'asked', 'not_asked';
 query($node, 'CREATE TABLE keyless (a int, b text)');
 fails_with($node, q(CALL kafka.create_pipeline('keyless', 'kafka', tables => '{keyless}')),
 	qr/keyless.*HINT:.*REPLICA IDENTITY/s, 'supabase/etl#22: a table whose UPDATEs would fail is refused, with the remedy');
-is(query($node, q(INSERT INTO keyless VALUES (1, 'x'); UPDATE keyless SET a = 2 RETURNING a)), 2, '… and its UPDATE works still');
+is(query($node, q(INSERT INTO keyless VALUES (1, 'x'); UPDATE keyless SET a = 2 RETURNING a)), 2,
+	'… and its UPDATE works still');
 create_pipeline($node, 'keyless', tables => ['keyless'], options => { operations => 'insert', envelope => 'plain' });
 query($node, q(INSERT INTO keyless VALUES (3, 'y'); UPDATE keyless SET a = a + 1; DELETE FROM keyless WHERE a = 3; INSERT INTO keyless VALUES (5, NULL)));
 records_are('keyless.public.keyless', \&shown, [ '- {"a":2,"b":"x"}', '- {"a":3,"b":"y"}', '- {"a":5,"b":null}' ],

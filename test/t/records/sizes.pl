@@ -155,7 +155,8 @@ INSERT INTO blobs SELECT 2, decode(repeat('00112233445566778899aabbccddeeff', 65
 INSERT INTO blobs VALUES (3, '\\xff');
 SQL
 all_sent($node, 'blobs');
-is_deeply([ values_of('after.id', new_records('blobs.public.blobs', 2)) ], [ 1, 3 ], 'bottledwater#36: a huge row does not hold the others up');
+is_deeply([ values_of('after.id', new_records('blobs.public.blobs', 2)) ], [ 1, 3 ],
+	'bottledwater#36: a huge row does not hold the others up');
 my ($blob) = dead_letters('blobs', 1);
 cmp_ok($blob->{size}, '>', $megabytes * 1024 * 1024, '… and is described');
 is_deeply([ @$blob{qw(record_key limit_name limit)} ], [ '{"id":2}', 'message.max.bytes', 1_000_000 ], '… with the client\'s limit');
@@ -209,7 +210,8 @@ new_records('exact.dead_letter', 1);
 # a key that isn't text, which the consumer's JSON can't show
 query($node, q(SELECT kafka.produce('exact', decode(repeat('00', 70000), 'hex'), key => '\xff00'::bytea)));
 all_sent($node, 'exact');
-like((read_bytes('exact.dead_letter'))[-1]{value}, qr/"key":null,"key_size":2,"size":70002,/, 'a key that is not text is not shown as text');
+like((read_bytes('exact.dead_letter'))[-1]{value},
+	qr/"key":null,"key_size":2,"size":70002,/, 'a key that is not text is not shown as text');
 
 # A role that may produce to the topic of the descriptions can't stop the pipeline by that.
 query($node, q(SELECT kafka.produce('exact.dead_letter', repeat('x', 70001))));
@@ -263,7 +265,8 @@ foreach my $case ([ 'many', {}, 'a topic that was there' ], [ 'made', { topic_co
 	create_pipeline($node, $name, server => 'large', tables => ['many'], options => { envelope => 'plain', topic_partitions => 1, %$options });
 	query($node, "INSERT INTO many SELECT i, repeat('p', 300) FROM generate_series(1, $many) i");
 	all_sent($node, $name);
-	is_deeply([ values_of('id', consume("$name.public.many")) ], [ 1 .. $many ], "cockroach#80199: batches that $what takes");
+	is_deeply([ values_of('id', consume("$name.public.many")) ], [ 1 .. $many ],
+		"cockroach#80199: batches that $what takes");
 	is(stat_of($name, "state || ' ' || failures || ' ' || coalesce(last_error, 'no error')"), 'running 0 no error', '… at once');
 	query($node, "CALL kafka.drop_pipeline('$name')");
 	query($node, 'TRUNCATE many');

@@ -46,7 +46,8 @@ create_pipeline($node, 'sb', tables => ['sb'], options => { transaction_metadata
 query($node, 'INSERT INTO sb VALUES (0)');
 all_sent($node, 'sb');
 is(KafkaRequest::alter_topic(broker(), 'sb.transaction', 'max.message.bytes' => 100), 0, 'the limit is lowered');
-wait_until { !eval { plant('sb.transaction', { value => 'x' x 100 }); 1 } && $@ =~ /error 10\b/ } 'the broker to refuse';
+wait_until { !eval { plant('sb.transaction', { value => 'x' x 100 }); 1 } && $@ =~ /error 10\b/ }
+'the broker to refuse';
 query($node, 'BEGIN; INSERT INTO sb VALUES (1), (2), (3); COMMIT');
 foreach my $marker (qw(BEGIN END))
 {
