@@ -27,6 +27,7 @@
 #   make recipes          the examples of doc/recipes.md, also the one that needs Debezium's JDBC sink
 #   make connectors       each configuration in the folder CONNECTORS in Debezium, compared with its generated pipeline
 #   make frameworks       migrations and test databases of Django and Alembic (doc/applications.md)
+#   make neighbours       the real TimescaleDB, PostGIS, pgvector, pg_repack and pg_partman (see test/install)
 #   make chaos            faults in random order for half an hour; "make check" has a few
 #   make scenarios        10,000 random schemas and migrations, each topic compared with its table (test/generator/README)
 #   make unit             the unit tests of the pure parts only
@@ -74,7 +75,7 @@ override with_llvm = no
 ONE_TEST = $(patsubst test/unit/%.c,%,$(wildcard test/unit/test_*.c))
 OWN_GOALS = check check-all times quick lint cassert updates stored-records demo deb bench bounds matrix packages suite failovers cluster \
 	kerberos patroni monitoring recipes chaos scenarios unit unit-programs simulate indent indent-check bench-short peers \
-	figures connectors frameworks $(ONE_TEST)
+	figures connectors frameworks neighbours $(ONE_TEST)
 ifneq ($(filter $(OWN_GOALS),$(MAKECMDGOALS)),)
 
 .PHONY: $(MAKECMDGOALS)
@@ -145,6 +146,10 @@ connectors:
 
 frameworks:
 	@test/install frameworks && TK_FRAMEWORKS=1 test/check tap neighbours/frameworks.pl
+
+neighbours: export TK_NEIGHBOURS = $(or $(NEIGHBOURS),build/neighbours)
+neighbours:
+	@test/install neighbours && test/check tap $(patsubst %,neighbours/%.pl,timescaledb postgis pgvector pg_repack pg_partman)
 
 chaos:
 	@TK_FAULTS=$(or $(TK_FAULTS),800) TK_TEST_LIMIT=7200 test/check tap protocol/chaos.pl
