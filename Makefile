@@ -182,13 +182,17 @@ PROTOCOL = $(shell grep -l '^#include "protocol/outside.h"' src/protocol/*.c)
 PURE = $(filter-out $(PROTOCOL) $(shell grep -l '^#include "postgres.h"' src/*.c src/*/*.c),$(wildcard src/*.c src/*/*.c))
 PURE_OBJS = $(PURE:src/%.c=$(UNIT)/%.o)
 UNIT_TESTS = $(patsubst test/unit/%.c,$(UNIT)/%,$(sort $(wildcard test/unit/test_*.c)))
-UNIT_CFLAGS = -std=gnu99 -g -O1 -fsanitize=address,undefined -fno-sanitize-recover=undefined \
+# Compiling takes longer than running, and twice as long with -g -O1. The sanitizers' reports need only -g1.
+UNIT_CFLAGS = -std=gnu99 -pipe -g1 -Og -fsanitize=address,undefined -fno-sanitize-recover=undefined \
 	-fno-omit-frame-pointer $(WARNINGS) -Werror -Wdeclaration-after-statement -Isrc $(LIBRARIES_CFLAGS)
+# gold links in a third of the time.
+UNIT_LDFLAGS := -fsanitize=address,undefined $(if $(shell command -v ld.gold),-fuse-ld=gold)
+LINKED_TESTS = $(filter-out $(UNIT)/test_protocol,$(UNIT_TESTS))
 
 unit: $(UNIT_TESTS)
 	@for t in $(UNIT_TESTS); do echo "# $$t"; $$t || failed=1; done; [ -z "$$failed" ]
 
-unit-programs: $(UNIT_TESTS)
+unit-programs: $(addprefix $(UNIT)/,$(or $(UNIT_PROGRAMS),$(ONE_TEST)))
 
 $(ONE_TEST): %: $(UNIT)/%
 	@$<
@@ -212,10 +216,19 @@ build/simulate: $(SIM)/planted $(SIMULATED_AS_IS) $(wildcard test/unit/*.[ch]) $
 	$(CC) -std=gnu99 -g -O2 $(WARNINGS) -Werror -Isrc $(SIMULATION_CFLAGS) -o $@ $(SIMULATED)
 
 $(UNIT)/test_protocol: $(SIM)/planted $(SIMULATED_AS_IS) $(wildcard test/unit/*.[ch]) $(wildcard src/*/*.h)
-	$(CC) $(UNIT_CFLAGS) $(SIMULATION_CFLAGS) -o $@ $(SIMULATED)
+	$(CC) $(UNIT_CFLAGS) $(SIMULATION_CFLAGS) $(UNIT_LDFLAGS) -o $@ $(SIMULATED)
 
-$(filter-out $(UNIT)/test_protocol,$(UNIT_TESTS)): $(UNIT)/test_%: test/unit/test_%.c $(PURE_OBJS) $(wildcard test/unit/*.h)
-	$(CC) $(UNIT_CFLAGS) -Itest/unit -MMD -MP -MF $@.d -MT $@ -o $@ $< $(PURE_OBJS) $(LIBRARIES) -lpthread -lm
+$(LINKED_TESTS): %: %.o $(UNIT)/pure.a
+	$(CC) $(UNIT_LDFLAGS) -o $@ $< $(UNIT)/pure.a $(LIBRARIES) -lpthread -lm
+
+$(LINKED_TESTS:=.o): $(UNIT)/%.o: test/unit/%.c
+	@mkdir -p $(@D)
+	$(CC) $(UNIT_CFLAGS) -O0 -Itest/unit -MMD -MP -c -o $@ $<
+
+# From an archive, a program gets only the objects that it needs.
+$(UNIT)/pure.a: $(PURE_OBJS)
+	@rm -f $@
+	$(AR) qcs $@ $^
 
 $(PURE_OBJS): $(UNIT)/%.o: src/%.c
 	@mkdir -p $(@D)

@@ -6,35 +6,53 @@
 #ifndef TK_BROKER_H
 #define TK_BROKER_H
 
+#include <arpa/inet.h>
 #include <dirent.h>
 #include <signal.h>
 #include <stdbool.h>
 #include <stdio.h>
+#include <sys/socket.h>
 #include <time.h>
 #include <unistd.h>
 
 #include <librdkafka/rdkafka.h>
 
 #include "kafka/kafka_conf.h"
+#include "kafka/kafka_thread.h"
 #include "unit.h"
+#include "waits.h"
+
+/* The broker must not abort a transaction only because the machine is slow. */
+#define TRANSACTION_MS 600000
 
 static const char *broker;
 static char run[32];			/* makes names unique if the broker is used for several runs */
-static const TkKafkaWait patient = {30000, NULL};
 
-static double
-now(void)
+/* Returns an address that refuses connections.  Its socket stays open, so that no server can get the port. */
+static const char *
+closed_address(void)
 {
-	struct timespec t;
+	static char text[40];
+	struct sockaddr_in address = {.sin_family = AF_INET,.sin_addr.s_addr = htonl(INADDR_LOOPBACK)};
+	socklen_t	size = sizeof(address);
+	int			fd;
 
-	clock_gettime(CLOCK_MONOTONIC, &t);
-	return (double) t.tv_sec + (double) t.tv_nsec / 1e9;
+	if (text[0] != '\0')
+		return text;
+	fd = socket(AF_INET, SOCK_STREAM, 0);
+	if (!CHECK(bind(fd, (struct sockaddr *) &address, size) == 0 &&
+			   getsockname(fd, (struct sockaddr *) &address, &size) == 0))
+		exit(1);
+	snprintf(text, sizeof(text), "127.0.0.1:%d", ntohs(address.sin_port));
+	return text;
 }
 
+/* Waits for the threads that were left behind, and tells whether they have ended. */
 static bool
-always(void)
+await_threads(void)
 {
-	return true;
+	AWAIT(!tk_kafka_threads_left());
+	return !tk_kafka_threads_left();
 }
 
 static const char *
@@ -68,13 +86,14 @@ committed(const char *topic)
 	rd_kafka_conf_t *c = rd_kafka_conf_new();
 	rd_kafka_t *k;
 	rd_kafka_topic_partition_list_t *list = rd_kafka_topic_partition_list_new(1);
-	double		end = now() + 20;
+	double		end = now() + PATIENT_MS / 1e3;
 	bool		done = false;
 
 	rd_kafka_conf_set(c, "bootstrap.servers", broker, why, sizeof(why));
 	rd_kafka_conf_set(c, "group.id", "test", why, sizeof(why));
 	rd_kafka_conf_set(c, "isolation.level", "read_committed", why, sizeof(why));
 	rd_kafka_conf_set(c, "enable.partition.eof", "true", why, sizeof(why));
+	rd_kafka_conf_set(c, "fetch.wait.max.ms", "10", why, sizeof(why));
 	k = rd_kafka_new(RD_KAFKA_CONSUMER, c, why, sizeof(why));
 	rd_kafka_topic_partition_list_add(list, topic, 0)->offset = RD_KAFKA_OFFSET_BEGINNING;
 	rd_kafka_assign(k, list);

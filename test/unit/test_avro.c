@@ -12,7 +12,6 @@
  */
 #include <cjson/cJSON.h>
 #include <stdlib.h>
-#include <time.h>
 
 #include "records/avro.h"
 #include "records/binary.h"
@@ -1076,7 +1075,7 @@ doubles_are_read_exactly(void)
 	TkBuffer	b = {0};
 	int			different = 0;
 
-	for (int round = 0; round < 200000; round++)
+	for (int round = 0; round < unit_rounds(200000); round++)
 	{
 		char		text[40];
 		double		expected;
@@ -1114,16 +1113,16 @@ both_ways_to_a_value_end_in_the_same_bytes(void)
 		column[i].name = "c";
 		column[i].type = random_types[i];
 	}
-	for (int round = 0; round < 200000; round++)
+	for (int round = 0; round < unit_rounds(200000); round++)
 	{
 		int			i = (int) (random_u32() % RANDOM_TYPES);
 		TkValue		value = random_value(&column[i].type);
 		const TkRowPlan *row;
 		bool		written;
 
-		if (round % 50000 == 0)
+		if (round % unit_rounds(50000) == 0)
 		{
-			options.scalars = round % 100000 == 0 ? TK_SCALARS_READABLE : TK_SCALARS_DEBEZIUM;
+			options.scalars = round % unit_rounds(100000) == 0 ? TK_SCALARS_READABLE : TK_SCALARS_DEBEZIUM;
 			describe(&tk_encoder_plain);
 		}
 		row = plan;
@@ -1160,7 +1159,7 @@ damaged_values_make_readable_records(void)
 	};
 	int			unreadable = 0;
 
-	for (int round = 0; round < 100000; round++)
+	for (int round = 0; round < unit_rounds(100000); round++)
 	{
 		TkColumn	column[] = {{.name = "c",.type = {.kind = (TkKind) (random_u32() % (TK_KIND_COMPOSITE + 1)),.typmod = -1}}};
 		const char *sample = samples[random_u32() % (sizeof(samples) / sizeof(samples[0]))];
@@ -1194,10 +1193,9 @@ damaged_values_make_readable_records(void)
 }
 
 int
-main(int argc, char **argv)
+main(void)
 {
-	random_state = argc > 1 ? strtoull(argv[1], NULL, 10) : (uint64_t) time(NULL) * UINT64_C(2654435761) + 1;
-	printf("seed %llu\n", (unsigned long long) random_state);
+	(void) unit_seed();
 	numbers_and_strings_are_as_avro_says();
 	each_change_has_its_records();
 	an_event_names_its_origin();

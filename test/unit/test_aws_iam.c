@@ -7,6 +7,7 @@
 
 #include "kafka/aws_iam.h"
 #include "unit.h"
+#include "waits.h"
 
 #define SERVERS "b-1.shop.a1b2c3.c2.kafka.eu-central-1.amazonaws.com:9098"
 #define KEY "aws.access.key.id", "AKIASHOP", "aws.secret.access.key", "secret"
@@ -18,7 +19,7 @@ url_of(const char *const *properties)
 	static char text[2000];
 	TkKafkaProperty list[8];
 	TkKafkaConf conf = {0, list};
-	TkKafkaWait wait = {1000, NULL};
+	time_t		before = time(NULL);
 	TkKafkaError error;
 	TkBuffer	token = {0};
 	TkIam	   *iam;
@@ -31,9 +32,9 @@ url_of(const char *const *properties)
 		properties[0], properties[1]
 	};
 	iam = tk_iam_create(&conf, &error);
-	if (iam && tk_iam_token(iam, &wait, &token, &expires_ms, &error) == TK_KAFKA_OK)
+	if (iam && tk_iam_token(iam, &patient, &token, &expires_ms, &error) == TK_KAFKA_OK)
 	{
-		CHECK(expires_ms / 1000 > time(NULL) + 890 && expires_ms / 1000 <= time(NULL) + 900);
+		CHECK(expires_ms / 1000 > before + 890 && expires_ms / 1000 <= time(NULL) + 900);
 		for (i = 0; i < token.len; i++)
 			token.data[i] = token.data[i] == '-' ? '+' : token.data[i] == '_' ? '/' : token.data[i];
 		while (token.len % 4 != 0)

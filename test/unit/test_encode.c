@@ -11,7 +11,7 @@
 
 #include <stdlib.h>
 
-#define FUZZ_ROUNDS		100000
+#define FUZZ_ROUNDS		unit_rounds(100000)
 #define FUZZ_LENGTH		48
 
 /*
@@ -941,7 +941,7 @@ debezium_other_scalars(void)
 }
 
 static void
-any_bytes_become_json(unsigned seed)
+any_bytes_become_json(void)
 {
 	static const char syntax[] = "{}()\",\\[]=>:NUL0123456789.-+eEPTS xtf";
 	static const TkKind kinds[] = {
@@ -954,7 +954,6 @@ any_bytes_become_json(unsigned seed)
 	TkBuffer	out = {0};
 	int			bad = 0;
 
-	random_state = seed * UINT64_C(0x9E3779B97F4A7C15) + 1;
 	for (int round = 0; round < FUZZ_ROUNDS; round++)
 	{
 		size_t		len = random_u32() % FUZZ_LENGTH;
@@ -994,7 +993,7 @@ any_bytes_become_json(unsigned seed)
 
 /* Writes random strings as an array by array_out's rules of quoting.  They must come back unchanged. */
 static void
-any_array_of_strings_comes_back(unsigned seed)
+any_array_of_strings_comes_back(void)
 {
 	TkType		element = {.kind = TK_KIND_TEXT};
 	TkType		array = {.kind = TK_KIND_ARRAY,.typmod = -1,.delimiter = ',',.element = &element};
@@ -1003,7 +1002,6 @@ any_array_of_strings_comes_back(unsigned seed)
 	TkBuffer	expected = {0};
 	int			bad = 0;
 
-	random_state = seed * UINT64_C(0x9E3779B97F4A7C15) + 3;
 	for (int round = 0; round < FUZZ_ROUNDS; round++)
 	{
 		int			n = 1 + (int) (random_u32() % 4);
@@ -1990,11 +1988,9 @@ a_failed_buffer_is_borne_to_the_end(void)
 }
 
 int
-main(int argc, char **argv)
+main(void)
 {
-	unsigned	seed = argc > 1 ? (unsigned) strtoul(argv[1], NULL, 10) : 1;
-
-	printf("seed %u\n", seed);
+	(void) unit_seed();
 	the_checker_itself_is_strict();
 	control_characters_quotes_and_backslashes_are_escaped();
 	each_character_is_escaped_at_each_place_of_a_word();
@@ -2014,8 +2010,8 @@ main(int argc, char **argv)
 	debezium_dates_and_times();
 	debezium_other_scalars();
 	text_that_is_no_array_stays_text();
-	any_bytes_become_json(seed);
-	any_array_of_strings_comes_back(seed);
+	any_bytes_become_json();
+	any_array_of_strings_comes_back();
 
 	envelopes_are_found_by_name();
 	debezium_insert_update_delete();

@@ -12,7 +12,7 @@
 #include <time.h>
 
 #define MOST_COLUMNS 1600
-#define HISTORIES 300
+#define HISTORIES unit_rounds(300)
 #define STEPS 8
 
 #define lengthof(array) ((int) (sizeof(array) / sizeof((array)[0])))
@@ -278,10 +278,7 @@ a_schema_that_follows_itself_stays_the_same(void)
 int
 main(void)
 {
-	const char *seed = getenv("TK_SEED");
-
-	random_state = seed != NULL ? strtoull(seed, NULL, 10) : (uint64_t) time(NULL);
-	printf("seed %llu\n", (unsigned long long) random_state);
+	(void) unit_seed();
 	new_fields_have_the_names_of_version_1_1();
 	a_field_that_was_given_out_goes_to_no_other_column();
 	the_widest_table_is_named_within_a_second();

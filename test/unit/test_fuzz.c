@@ -1,6 +1,6 @@
 /*
  * test_fuzz.c
- *	  Passes a million random and almost valid inputs to each function that
+ *	  Passes up to a million random and almost valid inputs to each function that
  *	  reads users' input: messages of kafka.produce() in the WAL, headers,
  *	  schemas of Avro and values for them, names of topics and properties.
  *
@@ -8,7 +8,7 @@
  * of exactly its size.  It also checks properties that must hold for any
  * input.
  *
- * Usage: test_fuzz [seed [rounds]]. The seed is printed.
+ * TK_FUZZ_ROUNDS sets another number of inputs.
  */
 #include "kafka/kafka_conf.h"
 #include "records/avro.h"
@@ -19,12 +19,11 @@
 #include <stdint.h>
 #include <stdio.h>
 #include <stdlib.h>
-#include <time.h>
 
 #include "mutate.h"
 #include "unit.h"
 
-static long rounds = 1000000;
+static long rounds;
 
 static void
 random_bytes(TkBuffer *b, size_t len)
@@ -549,14 +548,10 @@ a_suggested_property_is_one_that_may_be_set(void)
 }
 
 int
-main(int argc, char **argv)
+main(void)
 {
-	random_state = argc > 1 ? strtoull(argv[1], NULL, 10) : (uint64_t) time(NULL) * UINT64_C(2654435761) + 1;
-	if (random_state == 0)
-		random_state = 1;
-	if (argc > 2)
-		rounds = strtol(argv[2], NULL, 10);
-	printf("seed %llu\n", (unsigned long long) random_state);
+	(void) unit_seed();
+	rounds = unit_setting("TK_FUZZ_ROUNDS", unit_rounds(1000000));
 	what_is_read_as_a_message_is_written_so();
 	headers_are_read_as_they_were_meant();
 	a_value_gets_the_bytes_that_its_schema_asks_for();

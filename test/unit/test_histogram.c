@@ -128,12 +128,9 @@ every_value_up_to_2_to_the_44_is_told_within_the_bound(void)
 static void
 percentiles_are_those_of_the_sorted_values(void)
 {
-	const char *seed = getenv("TK_SEED");
 	int64_t    *values = malloc(5000 * sizeof(int64_t));
 
-	random_state = seed != NULL ? strtoull(seed, NULL, 10) : UINT64_C(88172645463325252);
-	if (seed != NULL)
-		printf("seed: TK_SEED=%s\n", seed);
+	(void) unit_seed();
 	for (int round = 0; round < 60; round++)
 	{
 		int			n = 1 + (int) (random_u64() % 5000);

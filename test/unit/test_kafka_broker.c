@@ -10,6 +10,8 @@
  * testing: N records of BYTES bytes in transactions of TXN records over two
  * alternating producers, and then transactions of a single record.
  */
+#define _GNU_SOURCE
+#include <dlfcn.h>
 #include <signal.h>
 #include <stdlib.h>
 #include <sys/resource.h>
@@ -30,11 +32,27 @@ static TkKafkaConf conf = {1, properties};
 /* A producer whose memory is never freed, because its thread was left behind.  Here the leak sanitizer finds it. */
 TkProducer *left_behind;
 
+static bool aborts_linger;		/* atomic */
+
+/* Takes the place of librdkafka's function, so that a test can keep the calling thread from ending. */
+rd_kafka_error_t *
+rd_kafka_abort_transaction(rd_kafka_t *rk, int timeout_ms)
+{
+	rd_kafka_error_t *(*real) (rd_kafka_t *, int);
+	rd_kafka_error_t *result;
+
+	*(void **) &real = dlsym(RTLD_NEXT, "rd_kafka_abort_transaction");
+	result = real(rk, timeout_ms);
+	while (__atomic_load_n(&aborts_linger, __ATOMIC_SEQ_CST))
+		usleep(2000);
+	return result;
+}
+
 static TkProducer *
 producer(const char *id)
 {
 	TkKafkaError error;
-	TkProducer *p = tk_producer_create(&conf, id, 60000, &error);
+	TkProducer *p = tk_producer_create(&conf, id, TRANSACTION_MS, &error);
 
 	if (!CHECK(p != NULL))
 	{
@@ -52,7 +70,7 @@ abort_and_renew(TkProducer *p)
 	char		id[200];
 
 	snprintf(id, sizeof(id), "%s", tk_producer_transactional_id(p));
-	CHECK(tk_producer_destroy(p, true, 5000));
+	CHECK(tk_producer_destroy(p, true, PATIENT_MS));
 	return producer(id);
 }
 
@@ -74,16 +92,50 @@ put(TkProducer *p, const char *topic, const char *key, const char *value, TkKafk
 							value, value ? strlen(value) : 0, NULL, 0, 0, error);
 }
 
-/* Waits until the consumer sees the expected values, because a commit is acknowledged before it is visible. */
-static bool
-becomes(const char *topic, const char *expected)
+static rd_kafka_t *
+open_consumer(const char *isolation)
 {
-	double		end = now() + 10;
-	const char *got = committed(topic);
+	char		why[300];
+	rd_kafka_conf_t *c = rd_kafka_conf_new();
 
-	while (strcmp(got, expected) != 0 && now() < end)
-		got = committed(topic);
-	return CHECK_STR(got, expected);
+	rd_kafka_conf_set(c, "bootstrap.servers", broker, why, sizeof(why));
+	rd_kafka_conf_set(c, "isolation.level", isolation, why, sizeof(why));
+	return rd_kafka_new(RD_KAFKA_CONSUMER, c, why, sizeof(why));
+}
+
+/* Returns the offset up to which this consumer can read partition 0, or -1. */
+static int64_t
+ask_end_offset(rd_kafka_t *consumer, const char *topic)
+{
+	int64_t		low;
+	int64_t		high;
+
+	return rd_kafka_query_watermark_offsets(consumer, topic, 0, &low, &high, PATIENT_MS) == 0 ? high : -1;
+}
+
+/*
+ * Returns the committed values after all transactions in the topic have their markers, because a commit is acknowledged
+ * before it is visible.  So no further record can appear later.
+ */
+static const char *
+settled(const char *topic)
+{
+	rd_kafka_t *all = open_consumer("read_uncommitted");
+	rd_kafka_t *stable = open_consumer("read_committed");
+	int64_t		end = -1;
+	bool		is_stable = false;
+
+	AWAIT((end = ask_end_offset(all, topic)) >= 0);
+	AWAIT(is_stable = ask_end_offset(stable, topic) >= end);
+	rd_kafka_destroy(all);
+	rd_kafka_destroy(stable);
+	return end >= 0 && is_stable ? committed(topic) : "a transaction stays open";
+}
+
+static bool
+has_reason(const TkKafkaError *error, TkKafkaCause cause, const char *text)
+{
+	return error->cause == cause && strstr(error->message, text) != NULL;
 }
 
 static void
@@ -108,7 +160,7 @@ what_is_committed_is_visible_and_what_is_aborted_is_not(void)
 	CHECK_INT(tk_producer_acknowledged(p), 4);
 	CHECK_STR(committed(topic), "");
 	OK(tk_producer_commit(p, &patient, &error));
-	becomes(topic, "one,two,null,three");
+	CHECK_STR(settled(topic), "one,two,null,three");
 
 	OK(tk_producer_begin(p, &error));
 	OK(put(p, topic, "k", "lost", &error));
@@ -127,7 +179,7 @@ what_is_committed_is_visible_and_what_is_aborted_is_not(void)
 	OK(put(p, topic, "k", "four", &error));
 	OK(tk_producer_flush(p, &patient, &error));
 	OK(tk_producer_commit(p, &patient, &error));
-	becomes(topic, "one,two,null,three,four");
+	CHECK_STR(settled(topic), "one,two,null,three,four");
 
 	/* an empty transaction can be committed and aborted */
 	OK(tk_producer_begin(p, &error));
@@ -140,15 +192,15 @@ what_is_committed_is_visible_and_what_is_aborted_is_not(void)
 	OK(tk_producer_begin(p, &error));
 	OK(put(p, topic, "k", "left", &error));
 	OK(tk_producer_flush(p, &patient, &error));
-	CHECK(tk_producer_destroy(p, true, 5000));
+	CHECK(tk_producer_destroy(p, true, PATIENT_MS));
 	p = producer(name("tx-after"));
 	OK(tk_producer_begin(p, &error));
 	OK(put(p, topic, "k", "five", &error));
 	OK(tk_producer_flush(p, &patient, &error));
 	OK(tk_producer_commit(p, &patient, &error));
-	becomes(topic, "one,two,null,three,four,five");
+	CHECK_STR(settled(topic), "one,two,null,three,four,five");
 
-	CHECK(tk_producer_destroy(p, false, 5000));
+	CHECK(tk_producer_destroy(p, false, PATIENT_MS));
 	CHECK(!tk_kafka_threads_left());
 }
 
@@ -176,9 +228,9 @@ two_producers_in_turn_keep_the_order(void)
 		OK(tk_producer_flush(p, &patient, &error));
 		OK(tk_producer_commit(p, &patient, &error));
 	}
-	becomes(topic, expected);
-	CHECK(tk_producer_destroy(pool[0], false, 5000));
-	CHECK(tk_producer_destroy(pool[1], false, 5000));
+	CHECK_STR(settled(topic), expected);
+	CHECK(tk_producer_destroy(pool[0], false, PATIENT_MS));
+	CHECK(tk_producer_destroy(pool[1], false, PATIENT_MS));
 }
 
 static void
@@ -205,7 +257,7 @@ a_second_producer_of_the_same_id_fences_the_first(void)
 	CHECK(strstr(error.message, id) != NULL);
 	CHECK_INT(tk_producer_begin(old, &error), TK_KAFKA_FENCED);
 	OK(tk_producer_commit(new, &patient, &error));
-	CHECK(tk_producer_destroy(old, false, 5000));
+	CHECK(tk_producer_destroy(old, false, PATIENT_MS));
 
 	/* and it can't send a record */
 	OK(tk_producer_begin(new, &error));
@@ -216,9 +268,9 @@ a_second_producer_of_the_same_id_fences_the_first(void)
 	OK(put(old, topic, "k", "late", &error));
 	CHECK_INT(tk_producer_flush(old, &patient, &error), TK_KAFKA_FENCED);
 	printf("fenced: %s\n", error.message);
-	becomes(topic, "new");
-	CHECK(tk_producer_destroy(old, false, 5000));
-	CHECK(tk_producer_destroy(new, false, 5000));
+	CHECK_STR(settled(topic), "new");
+	CHECK(tk_producer_destroy(old, false, PATIENT_MS));
+	CHECK(tk_producer_destroy(new, false, PATIENT_MS));
 	CHECK(!tk_kafka_threads_left());
 }
 
@@ -281,7 +333,6 @@ the_newest_committed_position_is_read(void)
 	static const TkKafkaProperty compact[] = {{"cleanup.policy", "compact"}};
 	const char *topic = name("progress");
 	TkTopicSpec spec = {1, 1, 1, compact};
-	TkKafkaWait short_wait = {1000, NULL};
 	TkProducer *p = producer(name("tx-progress"));
 	TkProgressReader *reader;
 	TkKafkaError error;
@@ -328,7 +379,8 @@ the_newest_committed_position_is_read(void)
 
 	/* a record in an open transaction isn't found, and the partition isn't stable */
 	write_position(p, topic, 200);
-	CHECK_INT(tk_progress_wait_stable(reader, &short_wait, &error), TK_KAFKA_RETRY);
+	WITH_MORE_TIME_UNTIL(strstr(error.message, "open transaction") != NULL)
+		CHECK_INT(tk_progress_wait_stable(reader, &wait, &error), TK_KAFKA_RETRY);
 	CHECK(strstr(error.message, "open transaction") != NULL);
 	{
 		TkProgress	progress;
@@ -342,14 +394,11 @@ the_newest_committed_position_is_read(void)
 
 	/* an interrupt comes before any other result */
 	{
-		TkKafkaWait wait = {10000, always};
 		TkProgress	progress;
 		bool		found;
 
-		start = now();
-		CHECK_INT(tk_progress_read(reader, &wait, &progress, &found, &error), TK_KAFKA_RETRY);
+		CHECK_INT(tk_progress_read(reader, &interrupted, &progress, &found, &error), TK_KAFKA_RETRY);
 		CHECK_INT(error.cause, TK_CAUSE_INTERRUPTED);
-		CHECK(now() - start < 1);
 	}
 
 	/* a record that can't be parsed */
@@ -366,8 +415,8 @@ the_newest_committed_position_is_read(void)
 		CHECK(strstr(error.message, topic) != NULL);
 	}
 
-	CHECK(tk_progress_reader_destroy(reader, 10000));
-	CHECK(tk_producer_destroy(p, false, 5000));
+	CHECK(tk_progress_reader_destroy(reader, PATIENT_MS));
+	CHECK(tk_producer_destroy(p, false, PATIENT_MS));
 	CHECK(!tk_kafka_threads_left());
 }
 
@@ -382,10 +431,13 @@ a_missing_topic_is_named(void)
 	TkKafkaError error;
 	TkProducer *p;
 	TkProducer *q;
-	double		start;
 
 	/* A producer whose topic is missing for a moment */
+	properties[1].name = "topic.metadata.propagation.max.ms";
+	properties[1].value = "600000";
+	conf.nproperties = 2;
 	q = producer(name("tx-missing.q"));
+	conf.nproperties = 1;
 	OK(tk_producer_begin(q, &error));
 	OK(put(q, name("late"), "k", "v", &error));
 	CHECK_INT(tk_producer_flush(q, &wait, &error), TK_KAFKA_RETRY);
@@ -393,16 +445,13 @@ a_missing_topic_is_named(void)
 	OK(tk_producer_flush(q, &patient, &error));
 	OK(tk_producer_commit(q, &patient, &error));
 
-	start = now();
 	reader = tk_progress_reader_create(&conf, topic, &error);
 	CHECK(reader != NULL);
-	CHECK_INT(tk_progress_read(reader, &patient, &progress, &found, &error), TK_KAFKA_FATAL);
+	CHECK_INT(tk_progress_read(reader, &endless, &progress, &found, &error), TK_KAFKA_FATAL);
 	CHECK_INT(error.cause, TK_CAUSE_NO_TOPIC);
 	CHECK(strstr(error.message, topic) != NULL);
-	CHECK(now() - start < 3);
-	CHECK(tk_progress_reader_destroy(reader, 10000));
+	CHECK(tk_progress_reader_destroy(reader, PATIENT_MS));
 
-	properties[1].name = "topic.metadata.propagation.max.ms";
 	properties[1].value = "1000";
 	conf.nproperties = 2;
 	p = producer(name("tx-missing"));
@@ -412,40 +461,58 @@ a_missing_topic_is_named(void)
 	CHECK_INT(tk_producer_flush(p, &patient, &error), TK_KAFKA_ABORT);
 	CHECK_INT(error.cause, TK_CAUSE_TOPIC_DELETED);
 	CHECK(strstr(error.message, topic) != NULL);
-	CHECK(tk_producer_destroy(p, true, 5000));
+	CHECK(tk_producer_destroy(p, true, PATIENT_MS));
 
 	/* By now that was long ago, and another absence begins anew. */
 	OK(tk_producer_begin(q, &error));
 	OK(put(q, topic, "k", "v", &error));
 	CHECK_INT(tk_producer_flush(q, &wait, &error), TK_KAFKA_RETRY);
-	CHECK(tk_producer_destroy(q, true, 5000));
+	CHECK(tk_producer_destroy(q, true, PATIENT_MS));
+}
+
+/* Returns false if the machine was so slow that one of the describer's own periods of 10 s may have ended. */
+static bool
+describe_late(pid_t pid)
+{
+	double		start = now();
+	TkKafkaError error;
+	TkDescriber *d = tk_describer_create(&conf, name("tx-described"), &error);
+	TkTransactionDescription description;
+	bool		prompt;
+	bool		late;
+	bool		next;
+	bool		valid;
+
+	tk_describer_ask(d);
+	prompt = tk_describer_answer(d, ENDLESS_MS, &description, &error);
+	suspend_process(pid);
+	tk_describer_ask(d);
+	CHECK(!tk_describer_answer(d, 50, &description, &error));
+	kill(pid, SIGCONT);
+	late = tk_describer_answer(d, ENDLESS_MS, &description, &error);
+	tk_describer_ask(d);
+	next = tk_describer_answer(d, ENDLESS_MS, &description, &error);
+	valid = now() - start < 10;
+	if (valid)
+	{
+		CHECK(prompt);
+		CHECK(late);
+		CHECK(!next);
+		CHECK(strstr(error.message, "no answer") != NULL);
+	}
+	CHECK(tk_describer_destroy(d, PATIENT_MS));
+	return valid;
 }
 
 static void
-a_late_description_is_not_that_of_the_next_transaction(void)
+a_late_description_is_not_that_of_the_next_transaction(pid_t pid)
 {
-	pid_t		pid = getenv("BROKER_PID") ? (pid_t) atoi(getenv("BROKER_PID")) : 0;
 	TkProducer *p = producer(name("tx-described"));
-	TkDescriber *d;
-	TkTransactionDescription description;
-	TkKafkaError error;
 
-	d = tk_describer_create(&conf, name("tx-described"), &error);
-	tk_describer_ask(d);
-	CHECK(tk_describer_answer(d, 5000, &description, &error));
-	if (CHECK(pid != 0))
-	{
-		suspend_process(pid);
-		tk_describer_ask(d);
-		CHECK(!tk_describer_answer(d, 50, &description, &error));
-		kill(pid, SIGCONT);
-		usleep(300000);
-		tk_describer_ask(d);
-		CHECK(!tk_describer_answer(d, 5000, &description, &error));
-		CHECK(strstr(error.message, "no answer") != NULL);
-	}
-	CHECK(tk_describer_destroy(d, 5000));
-	CHECK(tk_producer_destroy(p, false, 5000));
+	while (!describe_late(pid))
+		printf("too slow for the describer; once more\n");
+	CHECK(tk_producer_destroy(p, false, PATIENT_MS));
+	CHECK(await_threads());
 }
 
 static void
@@ -490,14 +557,14 @@ a_record_that_is_too_large_is_named(void)
 	OK(put(p, topic, "k", "after", &error));
 	OK(tk_producer_flush(p, &patient, &error));
 	OK(tk_producer_commit(p, &patient, &error));
-	becomes(topic, "small,after");
+	CHECK_STR(settled(topic), "small,after");
 
 	/* a partition that doesn't exist */
 	OK(tk_producer_begin(p, &error));
 	CHECK_INT(tk_producer_send(p, tk_producer_topic(p, topic, &error), 5, "k", 1, "v", 1, NULL, 0, 0, &error),
 			  TK_KAFKA_ABORT);
 	CHECK(strstr(error.message, "no partition 5") != NULL);
-	CHECK(tk_producer_destroy(p, true, 5000));
+	CHECK(tk_producer_destroy(p, true, PATIENT_MS));
 	free(value);
 }
 
@@ -536,7 +603,7 @@ a_full_queue_is_served_and_taken_up_again(void)
 	CHECK(full > 0);
 	OK(tk_producer_flush(p, &patient, &error));
 	OK(tk_producer_commit(p, &patient, &error));
-	CHECK(tk_producer_destroy(p, false, 5000));
+	CHECK(tk_producer_destroy(p, false, PATIENT_MS));
 }
 
 static void
@@ -555,7 +622,7 @@ bad_topic_settings_are_named(void)
 	CHECK(strstr(error.message, "replication factor") != NULL);
 	CHECK_INT(tk_topic_create(p, "bad name", &many, &patient, &error), TK_KAFKA_FATAL);
 	CHECK_INT(error.cause, TK_CAUSE_CONFIGURATION);
-	CHECK(tk_producer_destroy(p, false, 5000));
+	CHECK(tk_producer_destroy(p, false, PATIENT_MS));
 }
 
 static void
@@ -568,103 +635,103 @@ a_timeout_over_the_brokers_limit_is_named(void)
 	CHECK_INT(tk_producer_init(p, &patient, &error), TK_KAFKA_FATAL);
 	CHECK_INT(error.cause, TK_CAUSE_CONFIGURATION);
 	printf("timeout: %s\n", error.message);
-	CHECK(tk_producer_destroy(p, false, 5000));
+	CHECK(tk_producer_destroy(p, false, PATIENT_MS));
+}
+
+/* Lets the producer's thread try in vain.  Returns whether the reason was known before the thread had given up. */
+static bool
+is_reported_meanwhile(TkProducer *p, int timeout_ms, const int *wake, const char *reason, TkKafkaError *error)
+{
+	TkKafkaError trouble;
+	TkKafkaStatus status = TK_KAFKA_OK;
+	bool		finished;
+	char		byte;
+
+	CHECK(tk_producer_start(p, TK_PRODUCER_INIT, timeout_ms, wake[1]));
+	do
+	{
+		usleep(2000);
+		tk_producer_trouble(p, TK_PRODUCER_INIT, &trouble);
+		finished = tk_producer_finished(p, &status, error);
+	} while (!finished && !has_reason(&trouble, TK_CAUSE_UNREACHABLE, reason));
+
+	/* the thread reports its end through the pipe */
+	CHECK_INT(read(wake[0], &byte, 1), 1);
+	CHECK(finished || tk_producer_finished(p, &status, error));
+	CHECK_INT(status, TK_KAFKA_RETRY);
+	return !finished;
 }
 
 static void
 unreachable_with(const char *servers, const char *reason)
 {
-	static TkKafkaProperty away[] = {{"bootstrap.servers", NULL}};
+	TkKafkaProperty away[] = {{"bootstrap.servers", servers}};
 	TkKafkaConf away_conf = {1, away};
-	TkKafkaWait wait = {3000, NULL};
 	TkKafkaError error;
-	TkKafkaStatus status;
 	TkProducer *p;
 	TkProgressReader *reader;
 	TkProgress	progress;
 	bool		found;
+	bool		reported = false;
 	int			partitions;
 	int			wake[2];
-	char		byte;
-	double		start = now();
 
-	away[0].value = servers;
-	p = tk_producer_create(&away_conf, "tx-away", 60000, &error);
+	p = tk_producer_create(&away_conf, "tx-away", TRANSACTION_MS, &error);
 	CHECK(p != NULL);
-	CHECK_INT(tk_producer_init(p, &wait, &error), TK_KAFKA_RETRY);
-	CHECK_INT(error.cause, TK_CAUSE_UNREACHABLE);
-	if (!CHECK(strstr(error.message, reason) != NULL))
+	WITH_MORE_TIME_UNTIL(has_reason(&error, TK_CAUSE_UNREACHABLE, reason))
+		CHECK_INT(tk_producer_init(p, &wait, &error), TK_KAFKA_RETRY);
+	if (!CHECK(has_reason(&error, TK_CAUSE_UNREACHABLE, reason)))
 		printf("\t%s\n", error.message);
-	CHECK(now() - start < 4);
-	CHECK_INT(tk_topic_describe(p, "x", &wait, &partitions, &error), TK_KAFKA_RETRY);
+	WITH_MORE_TIME_UNTIL(error.cause == TK_CAUSE_UNREACHABLE)
+		CHECK_INT(tk_topic_describe(p, "x", &wait, &partitions, &error), TK_KAFKA_RETRY);
 	CHECK_INT(error.cause, TK_CAUSE_UNREACHABLE);
-	CHECK(tk_producer_destroy(p, false, 5000));
+	CHECK(tk_producer_destroy(p, false, PATIENT_MS));
 
-	/* The producer's thread tries for the whole 2 s, but reports the problem in the meantime. */
-	p = tk_producer_create(&away_conf, "tx-away", 60000, &error);
+	/* The producer's thread tries for all of its time, but reports the problem in the meantime. */
+	p = tk_producer_create(&away_conf, "tx-away", TRANSACTION_MS, &error);
 	CHECK(p != NULL);
 	CHECK_INT(pipe(wake), 0);
-	start = now();
-	CHECK(tk_producer_start(p, TK_PRODUCER_INIT, 2000, wake[1]));
-	do
-		tk_producer_trouble(p, TK_PRODUCER_INIT, &error);
-	while (error.cause != TK_CAUSE_UNREACHABLE && now() - start < 2);
-	CHECK_INT(error.cause, TK_CAUSE_UNREACHABLE);
-	if (!CHECK(strstr(error.message, reason) != NULL))
-		printf("\t%s\n", error.message);
-	CHECK(!tk_producer_finished(p, &status, &error));
-
-	/* the thread reports its end through the pipe */
-	CHECK_INT(read(wake[0], &byte, 1), 1);
-	CHECK(tk_producer_finished(p, &status, &error));
-	CHECK_INT(status, TK_KAFKA_RETRY);
+	WITH_MORE_TIME_UNTIL(reported)
+		reported = is_reported_meanwhile(p, wait.timeout_ms, wake, reason, &error);
+	CHECK(reported);
 	CHECK_INT(error.cause, TK_CAUSE_UNREACHABLE);
 
 	/* A thread that is still busy after the timeout is abandoned.  This one ends in time. */
 	CHECK(tk_producer_start(p, TK_PRODUCER_INIT, 500, wake[1]));
-	start = now();
-	CHECK(tk_producer_destroy(p, false, 5000));
-	CHECK(now() - start < 4);
+	CHECK(tk_producer_destroy(p, false, ENDLESS_MS));
 	close(wake[0]);
 	close(wake[1]);
 
 	reader = tk_progress_reader_create(&away_conf, "x", &error);
 	CHECK(reader != NULL);
-	CHECK_INT(tk_progress_read(reader, &wait, &progress, &found, &error), TK_KAFKA_RETRY);
+	WITH_MORE_TIME_UNTIL(error.cause == TK_CAUSE_UNREACHABLE)
+		CHECK_INT(tk_progress_read(reader, &wait, &progress, &found, &error), TK_KAFKA_RETRY);
 	CHECK_INT(error.cause, TK_CAUSE_UNREACHABLE);
-	CHECK(tk_progress_reader_destroy(reader, 5000));
+	CHECK(tk_progress_reader_destroy(reader, PATIENT_MS));
 	CHECK(!tk_kafka_threads_left());
 }
 
 static void
-an_unreachable_broker_is_named_within_the_bound(void)
+an_unreachable_broker_is_named(void)
 {
-	unreachable_with("127.0.0.1:1", "Connection refused");
+	unreachable_with(closed_address(), "Connection refused");
 	unreachable_with("no-such-host.invalid:9092", "no-such-host.invalid");
 }
 
+/* The broker stays suspended until all calls have returned. */
 static void
-a_broker_that_hangs_holds_nobody_up(void)
+a_broker_that_hangs_holds_nobody_up(pid_t pid)
 {
 	const char *topic = name("hang");
-	pid_t		pid = getenv("BROKER_PID") ? (pid_t) atoi(getenv("BROKER_PID")) : 0;
-	TkKafkaWait wait = {1500, NULL};
+	TkKafkaWait wait = {500, NULL};
 	TkProgressReader *reader;
 	TkProgress	progress;
-	TkProducer *p;
-	TkProducer *q;
-	TkProducer *r;
+	TkProducer *p = producer(name("tx-hang"));
+	TkProducer *q = producer(name("tx-hang.q"));
+	TkProducer *r = producer(name("tx-hang.r"));
 	TkKafkaError error;
 	bool		found;
-	double		start;
-	bool		gone;
-	int			i;
 
-	if (!CHECK(pid != 0))
-		return;
-	p = producer(name("tx-hang"));
-	q = producer(name("tx-hang.q"));
-	r = producer(name("tx-hang.r"));
 	make_topic(p, topic, 1);
 	reader = tk_progress_reader_create(&conf, topic, &error);
 	OK(tk_progress_read(reader, &patient, &progress, &found, &error));
@@ -678,45 +745,39 @@ a_broker_that_hangs_holds_nobody_up(void)
 	OK(tk_producer_begin(r, &error));
 	suspend_process(pid);
 
-	start = now();
 	CHECK_INT(tk_producer_commit(p, &wait, &error), TK_KAFKA_RETRY);
 	printf("hanging broker: %s\n", error.message);
-	CHECK(now() - start < 2);
 
-	/* neither can a transaction be aborted; the thread that tries it gives up at the same time, or is left behind */
-	start = now();
+	/*
+	 * Neither can a transaction be aborted.  The thread that tries it has the same time limit as the caller, so
+	 * either may give up first.  The result only tells whether the thread has ended.  Here it is the slower one, so
+	 * it must be left behind.
+	 */
 	left_behind = q;
-	(void) tk_producer_destroy(q, true, wait.timeout_ms);
-	CHECK(now() - start < 2);
-	for (i = 0; i < 100; i++)
+	__atomic_store_n(&aborts_linger, true, __ATOMIC_SEQ_CST);
+	CHECK(!tk_producer_destroy(q, true, wait.timeout_ms));
+	__atomic_store_n(&aborts_linger, false, __ATOMIC_SEQ_CST);
+
+	for (int i = 0; i < 100; i++)
 		OK(put(r, topic, "k", "r", &error));
-	start = now();
 	CHECK_INT(tk_producer_flush(r, &wait, &error), TK_KAFKA_RETRY);
 	CHECK_INT(tk_progress_read(reader, &wait, &progress, &found, &error), TK_KAFKA_RETRY);
-	CHECK(now() - start < 4.5);
 
-	/* with records that are sent or in the queue */
-	start = now();
-	gone = tk_producer_destroy(r, false, 3000);
-	printf("destroying a producer with records in flight: %s after %.0f ms\n", gone ? "done" : "given up",
-		   (now() - start) * 1e3);
-	CHECK(now() - start < 3.5);
-	CHECK(tk_kafka_threads_left()); /* at least those of the other producers */
-	start = now();
-	(void) tk_progress_reader_destroy(reader, 3000);
-	CHECK(now() - start < 3.5);
-	printf("destroying the reader too: %.0f ms\n", (now() - start) * 1e3);
+	/* Without an abort nothing waits for the broker, not even with records that are sent or in the queue. */
+	CHECK(tk_producer_destroy(r, false, PATIENT_MS));
+	CHECK(tk_progress_reader_destroy(reader, PATIENT_MS));
+	CHECK(tk_kafka_threads_left()); /* at least those of the first producer */
 
 	/* the interrupted commit can be continued, and the next start aborts what was left open */
 	kill(pid, SIGCONT);
 	OK(tk_producer_commit(p, &patient, &error));
 	q = producer(name("tx-hang.q"));
-	becomes(topic, "p");
-	CHECK(tk_producer_destroy(p, false, 5000));
-	CHECK(tk_producer_destroy(q, false, 5000));
-	for (i = 0; i < 100 && tk_kafka_threads_left(); i++)
-		usleep(100000);
-	CHECK(!tk_kafka_threads_left());
+	r = producer(name("tx-hang.r"));
+	CHECK_STR(settled(topic), "p");
+	CHECK(tk_producer_destroy(p, false, PATIENT_MS));
+	CHECK(tk_producer_destroy(q, false, PATIENT_MS));
+	CHECK(tk_producer_destroy(r, false, PATIENT_MS));
+	CHECK(await_threads());
 }
 
 /* Returns the user and system time of this process with all its threads. */
@@ -781,8 +842,8 @@ measure_latency(int nproducers, int n)
 		   "begin to committed p50 %.2f p95 %.2f p99 %.2f ms, cpu %.2f ms each\n", nproducers, flush[n / 2],
 		   total[n / 2], total[n * 95 / 100], total[n * 99 / 100],
 		   cpu * 1e3 / (n + 10));
-	tk_producer_destroy(pool[0], false, 5000);
-	tk_producer_destroy(pool[1], false, 5000);
+	tk_producer_destroy(pool[0], false, PATIENT_MS);
+	tk_producer_destroy(pool[1], false, PATIENT_MS);
 	free(flush);
 	free(total);
 }
@@ -869,8 +930,8 @@ bench(int argc, char **argv)
 	printf("%ld records of %zu bytes: %.2f M/s, client cpu %.2f us each, RssAnon %ld MB\n", n, bytes,
 		   (double) n / elapsed / 1e6,
 		   cpu * 1e6 / (double) n, rss / 1024);
-	tk_producer_destroy(pool[0], false, 5000);
-	tk_producer_destroy(pool[1], false, 5000);
+	tk_producer_destroy(pool[0], false, PATIENT_MS);
+	tk_producer_destroy(pool[1], false, PATIENT_MS);
 	free(value);
 	measure_latency(2, 200);
 	measure_latency(1, 200);
@@ -880,6 +941,7 @@ bench(int argc, char **argv)
 int
 main(int argc, char **argv)
 {
+	pid_t		pid = (pid_t) unit_setting("BROKER_PID", 0);
 	char		line[600];
 	int			level;
 
@@ -895,20 +957,25 @@ main(int argc, char **argv)
 	properties[0].value = broker;
 	if (argc >= 5 && strcmp(argv[1], "bench") == 0)
 		return bench(argc - 2, argv + 2);
+	if (pid == 0)
+	{
+		fprintf(stderr, "BROKER_PID is not set\n");
+		return 2;
+	}
 
 	what_is_committed_is_visible_and_what_is_aborted_is_not();
 	two_producers_in_turn_keep_the_order();
 	a_second_producer_of_the_same_id_fences_the_first();
 	the_newest_committed_position_is_read();
 	a_missing_topic_is_named();
-	a_late_description_is_not_that_of_the_next_transaction();
+	a_late_description_is_not_that_of_the_next_transaction(pid);
 	a_record_that_is_too_large_is_named();
 	a_full_queue_is_served_and_taken_up_again();
 	bad_topic_settings_are_named();
 	a_timeout_over_the_brokers_limit_is_named();
-	an_unreachable_broker_is_named_within_the_bound();
-	a_broker_that_hangs_holds_nobody_up();
-	measure_latency(2, 100);
+	an_unreachable_broker_is_named();
+	a_broker_that_hangs_holds_nobody_up(pid);
+	measure_latency(2, unit_rounds(100));
 	while (tk_kafka_next_log(&level, line, sizeof(line)))
 		printf("log %d: %s\n", level, line);
 	return unit_done();

@@ -41,17 +41,20 @@ open_producer(const char *transactional_id)
 	rd_kafka_conf_set(conf, "message.max.bytes", "10000000", why, sizeof(why));
 	rd_kafka_conf_set(conf, "queue.buffering.max.messages", "1000000", why, sizeof(why));
 	if (transactional_id != NULL)
+	{
 		rd_kafka_conf_set(conf, "transactional.id", transactional_id, why, sizeof(why));
+		rd_kafka_conf_set(conf, "transaction.timeout.ms", "600000", why, sizeof(why));
+	}
 	producer = rd_kafka_new(RD_KAFKA_PRODUCER, conf, why, sizeof(why));
 	if (transactional_id != NULL)
-		CHECK(rd_kafka_init_transactions(producer, 60000) == NULL);
+		CHECK(rd_kafka_init_transactions(producer, PATIENT_MS) == NULL);
 	return producer;
 }
 
 static void
 await_answer(void)
 {
-	rd_kafka_event_t *event = rd_kafka_queue_poll(answers, 60000);
+	rd_kafka_event_t *event = rd_kafka_queue_poll(answers, PATIENT_MS);
 
 	CHECK(event != NULL && rd_kafka_event_error(event) == 0);
 	rd_kafka_event_destroy(event);
@@ -78,10 +81,7 @@ offsets(const char *topic)
 static void
 await_offsets(const char *topic, const char *expected)
 {
-	double		end = now() + 60;
-
-	while (strcmp(offsets(topic), expected) != 0 && now() < end)
-		usleep(10000);
+	AWAIT(strcmp(offsets(topic), expected) == 0);
 	CHECK_STR(offsets(topic), expected);
 }
 
@@ -126,7 +126,7 @@ send_letters(rd_kafka_t *producer, const char *topic, int partition, const char 
 {
 	for (; *letters != '\0'; letters++)
 		CHECK_INT(produce(producer, topic, partition, letters, 1), 0);
-	CHECK_INT(rd_kafka_flush(producer, 60000), 0);
+	CHECK_INT(rd_kafka_flush(producer, PATIENT_MS), 0);
 }
 
 static void
@@ -139,7 +139,7 @@ open_transaction(const char *topic, const char *letters)
 static void
 end_transaction(bool commit)
 {
-	CHECK((commit ? rd_kafka_commit_transaction : rd_kafka_abort_transaction) (transactional, 60000) == NULL);
+	CHECK((commit ? rd_kafka_commit_transaction : rd_kafka_abort_transaction) (transactional, PATIENT_MS) == NULL);
 }
 
 
@@ -262,8 +262,7 @@ each_range_has_its_committed_records(const char *topic)
 static void
 an_open_transaction_is_waited_for(const char *topic)
 {
-	const TkKafkaWait interrupted = {60000, always};
-	double		end = now() + 60;
+	double		end = now() + PATIENT_MS / 1e3;
 
 	create_topic(topic, 1);
 	send_letters(plain, topic, 0, "a");
@@ -328,7 +327,7 @@ many_records_arrive_once_and_in_order(const char *topic)
 	create_topic(topic, PARTITIONS_MAX);
 	for (int i = 0; i < count; i++)
 		(void) produce(plain, topic, i % PARTITIONS_MAX, &i, sizeof(i));
-	CHECK_INT(rd_kafka_flush(plain, 120000), 0);
+	CHECK_INT(rd_kafka_flush(plain, PATIENT_MS), 0);
 	OK(tk_consumer_offsets(consumer, topic, &patient, &ranges, &partitions, &error));
 
 	/* The records that were fetched for the first ranges must not appear in the second ones. */
@@ -447,7 +446,6 @@ a_damaged_batch_is_not_skipped(const char *topic, pid_t broker_pid)
 static void
 calls_continue_after_a_broker_hung(const char *topic, pid_t broker_pid)
 {
-	const TkKafkaWait interrupted = {60000, always};
 	const TkOffsetRange *ranges;
 	int			partitions;
 
@@ -496,7 +494,7 @@ run_tests(pid_t broker_pid)
 	removed_records_are_reported(name("removed"));
 	a_damaged_batch_is_not_skipped(name("damaged"), broker_pid);
 	calls_continue_after_a_broker_hung(name("hung"), broker_pid);
-	CHECK(tk_consumer_destroy(consumer, 30000));
+	CHECK(tk_consumer_destroy(consumer, PATIENT_MS));
 }
 
 int

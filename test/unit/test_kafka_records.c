@@ -16,6 +16,7 @@
 
 #define HEADERS 3
 #define PARTITIONS_MAX 5
+#define ALL_LISTS 75000			/* more than the slabs of kafka_headers.c have */
 
 typedef enum Kind
 {
@@ -110,7 +111,7 @@ count_intact(const char *topic, int partitions, Kind kind, int expected)
 	rd_kafka_t *consumer;
 	int			next[PARTITIONS_MAX] = {0};
 	int			intact = 0;
-	double		end = now() + 120;
+	double		end = now() + PATIENT_MS / 1e3;
 
 	rd_kafka_conf_set(conf, "bootstrap.servers", broker, why, sizeof(why));
 	rd_kafka_conf_set(conf, "group.id", "test", why, sizeof(why));
@@ -153,7 +154,7 @@ open_producer(const char *topic, int partitions, const char *queue)
 	TkKafkaConf conf = {queue == NULL ? 1 : 2, properties};
 	TkTopicSpec spec = {partitions, 1, 0, NULL};
 	TkKafkaError error;
-	TkProducer *p = tk_producer_create(&conf, topic, 300000, &error);
+	TkProducer *p = tk_producer_create(&conf, topic, TRANSACTION_MS, &error);
 
 	if (!CHECK(p != NULL))
 		exit(1);
@@ -210,12 +211,12 @@ records_arrive_as_they_were_given(const char *label, Kind kind, int partitions, 
 		n = n < records - sent ? n : records - sent;
 		full += send_batch(p, topic, kind, sent, n);
 
-		/* In the first half no list comes back, so that all slabs are in use.  In the second half they do. */
-		if (sent > records / 2)
+		/* At first no list comes back, so that all slabs are in use if there are enough records.  Later they do. */
+		if (sent > (records > ALL_LISTS ? ALL_LISTS : records / 2))
 			tk_producer_poll(p, 0);
 	}
 	commit(p);
-	CHECK(tk_producer_destroy(p, false, 30000));
+	CHECK(tk_producer_destroy(p, false, PATIENT_MS));
 	CHECK_INT(full > 0, queue != NULL && strtol(queue, NULL, 10) < records);
 	CHECK_INT(count_intact(topic, partitions, kind, records), records);
 }
@@ -240,7 +241,7 @@ a_caller_that_is_three_batches_ahead_waits_once(pid_t broker_pid)
 	CHECK(!tk_producer_is_ahead(p));
 	kill(broker_pid, SIGCONT);
 	commit(p);
-	CHECK(tk_producer_destroy(p, false, 30000));
+	CHECK(tk_producer_destroy(p, false, PATIENT_MS));
 }
 
 /* Returns the CPU time of the only thread with this name, in microseconds; -1 if the system doesn't tell it. */
@@ -279,21 +280,18 @@ thread_cpu_us(const char *wanted)
 static bool
 await_markers(TkRpc *rpc, const char *transactional_id)
 {
-	TkTransactionDescription description;
+	TkTransactionDescription description = {0};
 	TkKafkaError error;
 
-	for (double end = now() + 60; now() < end;)
-	{
-		if (tk_rpc_describe(rpc, transactional_id, &patient, &description, &error) == TK_KAFKA_OK &&
-			description.state == TK_TRANSACTION_COMPLETE_COMMIT)
-			return true;
-	}
-	return false;
+	AWAIT(tk_rpc_describe(rpc, transactional_id, &patient, &description, &error) == TK_KAFKA_OK &&
+		  description.state == TK_TRANSACTION_COMPLETE_COMMIT);
+	return description.state == TK_TRANSACTION_COMPLETE_COMMIT;
 }
 
 /*
  * A thread that spins uses 2 ms of CPU time for a transaction, on a machine of any speed, and one that sleeps a fraction of
- * that.  Not all transactions need to be cheap, because a retry starts more timers.
+ * that.  Not all transactions need to be cheap, because a retry starts more timers.  A busy machine makes more of
+ * them expensive, so the test goes on until enough were cheap.
  */
 static void
 the_main_thread_of_librdkafka_sleeps_through_its_timers(void)
@@ -306,7 +304,7 @@ the_main_thread_of_librdkafka_sleeps_through_its_timers(void)
 	TkRpc	   *rpc = tk_rpc_create(&conf, &error);
 	int			cheap = 0;
 
-	for (int i = 0; i < 50; i++)
+	for (int i = 0; i < 500 && cheap < 10; i++)
 	{
 		long		before = thread_cpu_us("rdk:main\n");
 
@@ -316,9 +314,9 @@ the_main_thread_of_librdkafka_sleeps_through_its_timers(void)
 		cheap += thread_cpu_us("rdk:main\n") - before < 1000;
 		CHECK(await_markers(rpc, topic));
 	}
-	CHECK(cheap >= 10);
+	CHECK_INT(cheap, 10);
 	tk_rpc_destroy(rpc);
-	CHECK(tk_producer_destroy(p, false, 30000));
+	CHECK(tk_producer_destroy(p, false, PATIENT_MS));
 }
 
 static void
@@ -337,9 +335,18 @@ a_refused_record_is_known_when_a_later_one_fails(void)
 	size_t		len = sizeof(value);
 
 	OK(tk_topic_create(p, topic, &spec, &patient, &error));
+
+	/*
+	 * A partition takes any sequence number from a producer that it doesn't know yet.  So the second batch could be
+	 * accepted while the first one waits for a retry, and then the broker would never see the large record again.
+	 */
+	OK(tk_producer_begin(p, &error));
+	(void) send_batch(p, topic, NO_HEADERS, 0, 1);
+	commit(p);
+
 	OK(tk_producer_begin(p, &error));
 	handle = tk_producer_topic(p, topic, &error);
-	for (double end = now() + 60; status == TK_KAFKA_OK && now() < end; len = 1)
+	for (double end = now() + PATIENT_MS / 1e3; status == TK_KAFKA_OK && now() < end; len = 1)
 	{
 		status = tk_producer_send(p, handle, 0, "k", 1, value, len, NULL, 0, 0, &error);
 		usleep(2000);
@@ -347,7 +354,7 @@ a_refused_record_is_known_when_a_later_one_fails(void)
 	CHECK_INT(error.cause, TK_CAUSE_OVERSIZE);
 	CHECK(tk_producer_refused(p, &first, &last));
 	CHECK_INT(first, 1);
-	CHECK(tk_producer_destroy(p, true, 30000));
+	CHECK(tk_producer_destroy(p, true, PATIENT_MS));
 }
 
 int
@@ -368,8 +375,8 @@ main(void)
 	records_arrive_as_they_were_given("one", NO_HEADERS, 1, NULL, 5000);
 	records_arrive_as_they_were_given("sorted", NO_HEADERS, 5, NULL, 5000);
 	records_arrive_as_they_were_given("sorted-full", NO_HEADERS, 5, "300", 5000);
-	records_arrive_as_they_were_given("same", SAME_HEADERS, 1, "1000000", 150000);
-	records_arrive_as_they_were_given("mixed", MIXED, 5, NULL, 36000);
+	records_arrive_as_they_were_given("same", SAME_HEADERS, 1, "1000000", unit_runs_all() ? 150000 : 85000);
+	records_arrive_as_they_were_given("mixed", MIXED, 5, NULL, unit_runs_all() ? 36000 : 12000);
 	records_arrive_as_they_were_given("mixed-full", MIXED, 3, "300", 12000);
 	a_refused_record_is_known_when_a_later_one_fails();
 	a_caller_that_is_three_batches_ahead_waits_once((pid_t) strtol(broker_pid, NULL, 10));

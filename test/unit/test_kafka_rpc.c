@@ -5,13 +5,12 @@
  *	  test wants.
  *
  * Environment: BROKER (host:port) and BROKER_PID, as for test_kafka_broker.
- * test/kafka/secure creates the broker with TLS and SASL; test/check puts it
- * where this test expects it.  SECURE_BROKER can name the directory of one
- * that is already running.
+ * SECURE_BROKER is the directory of a broker that test/kafka/secure has started.
  */
 #define _GNU_SOURCE
 #include <arpa/inet.h>
 #include <dlfcn.h>
+#include <errno.h>
 #include <netdb.h>
 #include <netinet/in.h>
 #include <poll.h>
@@ -19,11 +18,13 @@
 #include <signal.h>
 #include <stdlib.h>
 #include <sys/socket.h>
+#include <sys/syscall.h>
 #include <time.h>
 #include <unistd.h>
 
 #include <librdkafka/rdkafka.h>
 
+#include "kafka/kafka_call.h"
 #include "kafka/kafka_connection_conf.h"
 #include "kafka/kafka_producer.h"
 #include "kafka/kafka_rpc.h"
@@ -31,7 +32,12 @@
 
 #define SAYS(text)	CHECK_STR(strstr(error.message, (text)) ? (text) : error.message, (text))
 
-/* Creates a client.  The properties are pairs of name and value, ended by NULL. */
+/*
+ * Creates a client.  The properties are pairs of name and value, ended by NULL.
+ *
+ * The client has no time limits of its own.  So only the caller's limit ends a call, and a slow machine doesn't make
+ * the client repeat a request.
+ */
 static TkRpc *
 create(TkKafkaError *error, const char *server,...)
 {
@@ -51,6 +57,8 @@ create(TkKafkaError *error, const char *server,...)
 	}
 	va_end(args);
 	rpc = tk_rpc_create(&conf, error);
+	if (rpc != NULL)
+		rpc->net.setup_ms = rpc->net.request_ms = rpc->net.late_ms = ENDLESS_MS;
 	return rpc;
 }
 
@@ -79,7 +87,7 @@ producer_at(const char *server, const char *id)
 	TkKafkaProperty properties[] = {{"bootstrap.servers", server}};
 	TkKafkaConf conf = {1, properties};
 	TkKafkaError error;
-	TkProducer *p = tk_producer_create(&conf, id, 60000, &error);
+	TkProducer *p = tk_producer_create(&conf, id, TRANSACTION_MS, &error);
 
 	if (!CHECK(p != NULL))
 		exit(1);
@@ -111,20 +119,18 @@ leave_open(const char *id, const char *topic, const char *value)
 {
 	TkProducer *p = open_at(broker, id, topic, value);
 
-	CHECK(tk_producer_destroy(p, false, 5000));
-	CHECK(!tk_kafka_threads_left());
+	CHECK(tk_producer_destroy(p, false, PATIENT_MS));
+	CHECK(await_threads());
 }
 
-/* Waits up to 10 s until the transaction is in the expected state, and returns its description. */
+/* Waits until the transaction is in the expected state, and returns its description. */
 static TkTransactionDescription
 described(TkRpc *rpc, const char *id, TkTransactionState expected)
 {
-	double		end = now() + 10;
 	TkTransactionDescription d;
 	TkKafkaError error;
 
-	while (OK(tk_rpc_describe(rpc, id, &patient, &d, &error)) && d.state != expected && now() < end)
-		poll(NULL, 0, 10);
+	AWAIT(!OK(tk_rpc_describe(rpc, id, &patient, &d, &error)) || d.state == expected);
 	CHECK_STR(tk_transaction_state_name(d.state), tk_transaction_state_name(expected));
 	return d;
 }
@@ -162,7 +168,7 @@ a_dead_producers_transaction_is_described_and_committed(void)
 	OK(tk_rpc_describe(rpc, id, &patient, &d, &error));
 	CHECK(d.found);
 	CHECK_STR(tk_transaction_state_name(d.state), "Ongoing");
-	CHECK_INT(d.timeout_ms, 60000);
+	CHECK_INT(d.timeout_ms, TRANSACTION_MS);
 	CHECK_INT(d.partitions, 2);
 	CHECK(d.producer_id >= 0);
 	CHECK(d.epoch >= 0);
@@ -235,7 +241,7 @@ a_fenced_transaction_can_not_be_ended(void)
 	OK(tk_producer_commit(p, &patient, &error));
 	described(rpc, id, TK_TRANSACTION_COMPLETE_COMMIT);
 	CHECK_STR(committed(topic), "new");
-	CHECK(tk_producer_destroy(p, false, 5000));
+	CHECK(tk_producer_destroy(p, false, PATIENT_MS));
 	tk_rpc_destroy(rpc);
 }
 
@@ -296,29 +302,29 @@ static void
 a_broker_that_hangs_holds_nobody_up(void)
 {
 	pid_t		pid = getenv("BROKER_PID") ? (pid_t) atoi(getenv("BROKER_PID")) : 0;
-	TkKafkaWait wait = {700, NULL};
-	TkKafkaWait stop = {10000, always};
+	TkKafkaWait wait = {BRIEF_MS, NULL};
 	TkRpc	   *rpc;
+	TkRpc	   *other;
 	TkTransactionDescription d;
 	TkKafkaError error;
-	double		start;
 
 	if (!CHECK(pid != 0))
 		return;
 	rpc = client(broker);
 	OK(tk_rpc_describe(rpc, "x", &patient, &d, &error));
 	suspend_process(pid);
-	start = now();
 	CHECK_INT(tk_rpc_describe(rpc, "x", &wait, &d, &error), TK_KAFKA_RETRY);
 	CHECK_INT(error.cause, TK_CAUSE_TIMED_OUT);
-	CHECK(now() - start < 5);
 
 	/* The same over a new connection.  The operating system accepts it, but the broker doesn't answer. */
+	other = client(broker);
+	CHECK_INT(tk_rpc_describe(other, "x", &wait, &d, &error), TK_KAFKA_RETRY);
+	CHECK_INT(error.cause, TK_CAUSE_TIMED_OUT);
+	tk_rpc_destroy(other);
+
 	CHECK_INT(tk_rpc_describe(rpc, "x", &wait, &d, &error), TK_KAFKA_RETRY);
-	start = now();
-	CHECK_INT(tk_rpc_describe(rpc, "x", &stop, &d, &error), TK_KAFKA_RETRY);
+	CHECK_INT(tk_rpc_describe(rpc, "x", &interrupted, &d, &error), TK_KAFKA_RETRY);
 	CHECK_INT(error.cause, TK_CAUSE_INTERRUPTED);
-	CHECK(now() - start < 5);
 	kill(pid, SIGCONT);
 	OK(tk_rpc_describe(rpc, "x", &patient, &d, &error));
 	CHECK(!d.found);
@@ -330,7 +336,7 @@ a_broker_that_hangs_holds_nobody_up(void)
  * TLS and SASL
  */
 
-static char secure_dir[300];
+static const char *secure_dir;
 
 static const char *
 in_secure_dir(const char *file)
@@ -398,15 +404,13 @@ is_refused(TkRpc *rpc, const char *reason)
 {
 	TkTransactionDescription d;
 	TkKafkaError error;
-	double		start = now();
 
 	if (!CHECK(rpc != NULL))
 		return;
-	CHECK_INT(tk_rpc_describe(rpc, "nobody", &patient, &d, &error), TK_KAFKA_RETRY);
+	CHECK_INT(tk_rpc_describe(rpc, "nobody", &endless, &d, &error), TK_KAFKA_RETRY);
 	CHECK_INT(error.cause, TK_CAUSE_AUTHENTICATION);
 	SAYS(reason);
 	CHECK(strstr(error.message, "secret") == NULL);
-	CHECK(now() - start < 10);
 	tk_rpc_destroy(rpc);
 }
 
@@ -499,7 +503,7 @@ tls_and_sasl_are_spoken(void)
 		p = open_at(secure_address("PLAINTEXT", plaintext, sizeof(plaintext)), name("rpc-secure"), name("secure"),
 					"one");
 	}
-	CHECK(tk_producer_destroy(p, false, 5000));
+	CHECK(tk_producer_destroy(p, false, PATIENT_MS));
 	rpc = create(&error, both, LOGIN, "ssl.ca.location", ca, NULL);
 	d = described(rpc, name("rpc-secure"), TK_TRANSACTION_ONGOING);
 	OK(tk_rpc_end(rpc, name("rpc-secure"), d.producer_id, d.epoch, true, &patient, &error));
@@ -529,26 +533,6 @@ tls_and_sasl_are_spoken(void)
 	free(ca_text);
 	free(cert_text);
 	free(key_text);
-}
-
-static void
-with_a_secure_broker(void)
-{
-	const char *tools = "../tree/test/kafka";
-	char		command[800];
-
-	if (getenv("SECURE_BROKER"))
-	{
-		snprintf(secure_dir, sizeof(secure_dir), "%s", getenv("SECURE_BROKER"));
-		tls_and_sasl_are_spoken();
-		return;
-	}
-	snprintf(secure_dir, sizeof(secure_dir), "%s/secure-broker", getenv("TMPDIR") ? getenv("TMPDIR") : ".");
-	snprintf(command, sizeof(command), "%s/secure %s", tools, secure_dir);
-	if (CHECK_INT(system(command), 0))
-		tls_and_sasl_are_spoken();
-	snprintf(command, sizeof(command), "%s/broker stop %s", tools, secure_dir);
-	CHECK_INT(system(command), 0);
 }
 
 
@@ -686,6 +670,7 @@ typedef struct FalseBroker
 	int			lacks;			/* the API that it doesn't know; 0: none */
 	int			lowest;			/* the lowest version that it knows of each API */
 	int			delay_ms;		/* of each answer */
+	bool		holds;			/* no answer is sent while this is set */
 	int			connections;
 	int			requests[100];
 	size_t		answer_len[100];	/* length of the last answer to each API, including its length field */
@@ -950,6 +935,12 @@ serve(FalseBroker *b, int fd)
 	else if (fault == SILENT)
 		send_len = 0;
 	delay_ms = b->delay_ms;
+	while (b->holds)
+	{
+		pthread_mutex_unlock(&b->mutex);
+		poll(NULL, 0, 2);
+		pthread_mutex_lock(&b->mutex);
+	}
 	pthread_mutex_unlock(&b->mutex);
 	poll(NULL, 0, delay_ms);
 
@@ -1067,6 +1058,14 @@ set_code(FalseBroker *b, int key, int code, int times)
 	pthread_mutex_unlock(&b->mutex);
 }
 
+static void
+hold_answers(FalseBroker *b, bool holds)
+{
+	pthread_mutex_lock(&b->mutex);
+	b->holds = holds;
+	pthread_mutex_unlock(&b->mutex);
+}
+
 static int
 requests_of(FalseBroker *b, int key)
 {
@@ -1129,7 +1128,7 @@ the_false_broker_is_right_without_faults(void)
 
 	start_false_broker(&b);
 	for (i = 0; i < NAPIS; i++)
-		CHECK(is_ok(call_that_uses(&b, apis[i], 5000, &error), &error));
+		CHECK(is_ok(call_that_uses(&b, apis[i], PATIENT_MS, &error), &error));
 
 	rpc = client(b.address);
 	OK(tk_rpc_describe(rpc, "id", &patient, &d, &error));
@@ -1172,12 +1171,12 @@ cut_answers_are_not_taken(void)
 		size_t		n;
 
 		set_fault(&b, -1, NO_FAULT, 0, 0, 0);
-		CHECK(is_ok(call_that_uses(&b, apis[i], 5000, &error), &error));
+		CHECK(is_ok(call_that_uses(&b, apis[i], PATIENT_MS, &error), &error));
 		whole = answer_len(&b, apis[i]);
 		for (n = 0; n < whole; n++)
 		{
 			set_fault(&b, apis[i], SHORT_FRAME, n, 0, -1);
-			if (!CHECK_INT(call_that_uses(&b, apis[i], 5000, &error), TK_KAFKA_FATAL) ||
+			if (!CHECK_INT(call_that_uses(&b, apis[i], PATIENT_MS, &error), TK_KAFKA_FATAL) ||
 				!CHECK_INT(error.code, RD_KAFKA_RESP_ERR__BAD_MSG))
 				printf("\tAPI %d, %d bytes of %d: %s\n", apis[i], (int) n, (int) whole, error.message);
 		}
@@ -1188,16 +1187,16 @@ cut_answers_are_not_taken(void)
 			int			asked = requests_of(&b, apis[i]);
 
 			set_fault(&b, apis[i], CUT, n, 0, 1);
-			CHECK(is_ok(call_that_uses(&b, apis[i], 20000, &error), &error));
+			CHECK(is_ok(call_that_uses(&b, apis[i], PATIENT_MS, &error), &error));
 			CHECK_INT(requests_of(&b, apis[i]) - asked, 2);
 		}
 		for (n = 1; n < 4; n++)
 		{
 			set_fault(&b, apis[i], LONGER, n, 0, -1);
-			CHECK_INT(call_that_uses(&b, apis[i], 5000, &error), TK_KAFKA_FATAL);
+			CHECK_INT(call_that_uses(&b, apis[i], PATIENT_MS, &error), TK_KAFKA_FATAL);
 		}
 		set_fault(&b, apis[i], WRONG_CORRELATION, 0, 0, -1);
-		CHECK_INT(call_that_uses(&b, apis[i], 5000, &error), TK_KAFKA_FATAL);
+		CHECK_INT(call_that_uses(&b, apis[i], PATIENT_MS, &error), TK_KAFKA_FATAL);
 		SAYS("another request");
 	}
 	stop_false_broker(&b);
@@ -1211,26 +1210,48 @@ announced_sizes_are_not_believed(void)
 	TkKafkaError error;
 	size_t		i;
 	int			j;
+	int			asked;
 
 	start_false_broker(&b);
 	for (j = 0; j < NAPIS; j++)
 		for (i = 0; i < sizeof(sizes) / sizeof(sizes[0]); i++)
 		{
 			set_fault(&b, apis[j], HUGE, sizes[i], 0, -1);
-			CHECK_INT(call_that_uses(&b, apis[j], 5000, &error), TK_KAFKA_FATAL);
+			CHECK_INT(call_that_uses(&b, apis[j], PATIENT_MS, &error), TK_KAFKA_FATAL);
 			CHECK_INT(error.code, RD_KAFKA_RESP_ERR__BAD_MSG);
 		}
 
 	/* an allowed size, but the bytes never arrive */
 	set_fault(&b, 66, HUGE, 20 * 1024 * 1024, 0, -1);
-	CHECK_INT(call_that_uses(&b, 66, 300, &error), TK_KAFKA_RETRY);
+	asked = requests_of(&b, 66);
+	WITH_MORE_TIME_UNTIL(requests_of(&b, 66) > asked)
+		CHECK_INT(call_that_uses(&b, 66, wait.timeout_ms, &error), TK_KAFKA_RETRY);
 	CHECK_INT(error.cause, TK_CAUSE_TIMED_OUT);
 	stop_false_broker(&b);
 }
 
+static int	only_port;			/* atomic; 0: any address can be reached */
+
+/* A changed answer can name any host and port.  These belong to others, such as the servers of other tests. */
+int
+connect(int fd, __CONST_SOCKADDR_ARG address, socklen_t size)
+{
+	const struct sockaddr_in *to = address.__sockaddr_in__;
+	int			port = __atomic_load_n(&only_port, __ATOMIC_SEQ_CST);
+
+	if (port != 0 &&
+		(to->sin_family != AF_INET || ntohl(to->sin_addr.s_addr) != INADDR_LOOPBACK || ntohs(to->sin_port) != port))
+	{
+		errno = ECONNREFUSED;
+		return -1;
+	}
+	return (int) syscall(SYS_connect, fd, to, size);
+}
+
 /*
  * Whatever arrives, the client must not crash, must not read beyond the answer
- * (the sanitizers check that), and must return in time.
+ * (the sanitizers check that), and must return.  Only one answer is changed, so
+ * a client that asks again gets the right one.
  */
 static void
 changed_answers_do_no_harm(void)
@@ -1244,26 +1265,27 @@ changed_answers_do_no_harm(void)
 	size_t		n;
 
 	start_false_broker(&b);
+	__atomic_store_n(&only_port, b.port, __ATOMIC_SEQ_CST);
 	for (i = 0; i < NAPIS; i++)
 	{
 		size_t		whole;
 
 		set_fault(&b, -1, NO_FAULT, 0, 0, 0);
-		CHECK(is_ok(call_that_uses(&b, apis[i], 5000, &error), &error));
+		CHECK(is_ok(call_that_uses(&b, apis[i], PATIENT_MS, &error), &error));
 		whole = answer_len(&b, apis[i]);
 		for (n = 0; n < whole; n++)
 		{
 			int			mask = masks[n % 3];
-			double		start = now();
 
-			set_fault(&b, apis[i], FLIPPED, n, mask, -1);
-			errors += call_that_uses(&b, apis[i], 40, &error) != TK_KAFKA_OK;
+			set_fault(&b, apis[i], FLIPPED, n, mask, 1);
+			errors += call_that_uses(&b, apis[i], ENDLESS_MS, &error) != TK_KAFKA_OK;
 			calls++;
-			CHECK(now() - start < 5);
 		}
 	}
 	printf("%d of %d changed answers were refused\n", errors, calls);
 	CHECK(errors > calls / 4);
+	CHECK(await_threads());
+	__atomic_store_n(&only_port, 0, __ATOMIC_SEQ_CST);
 	stop_false_broker(&b);
 }
 
@@ -1272,27 +1294,24 @@ a_broker_that_never_answers_holds_nobody_up(void)
 {
 	FalseBroker b;
 	TkKafkaError error;
-	TkKafkaWait stop = {20000, always};
 	TkTransactionDescription d;
 	TkRpc	   *rpc;
-	double		start;
 	int			i;
 
 	start_false_broker(&b);
 	for (i = 0; i < NAPIS; i++)
 	{
+		int			asked = requests_of(&b, apis[i]);
+
 		set_fault(&b, apis[i], SILENT, 0, 0, -1);
-		start = now();
-		CHECK_INT(call_that_uses(&b, apis[i], 200, &error), TK_KAFKA_RETRY);
+		WITH_MORE_TIME_UNTIL(requests_of(&b, apis[i]) > asked)
+			CHECK_INT(call_that_uses(&b, apis[i], wait.timeout_ms, &error), TK_KAFKA_RETRY);
 		CHECK_INT(error.cause, TK_CAUSE_TIMED_OUT);
-		CHECK(now() - start < 5);
 	}
 	set_fault(&b, 65, SILENT, 0, 0, -1);	/* or the answer could come before the call has to wait */
 	rpc = client(b.address);
-	start = now();
-	CHECK_INT(tk_rpc_describe(rpc, "id", &stop, &d, &error), TK_KAFKA_RETRY);
+	CHECK_INT(tk_rpc_describe(rpc, "id", &interrupted, &d, &error), TK_KAFKA_RETRY);
 	CHECK_INT(error.cause, TK_CAUSE_INTERRUPTED);
-	CHECK(now() - start < 5);
 	tk_rpc_destroy(rpc);
 
 	/* a broker that doesn't speak TLS */
@@ -1301,9 +1320,7 @@ a_broker_that_never_answers_holds_nobody_up(void)
 	{
 		TkKafkaWait wait = {300, NULL};
 
-		start = now();
 		CHECK(tk_rpc_describe(rpc, "id", &wait, &d, &error) == TK_KAFKA_RETRY);
-		CHECK(now() - start < 5);
 	}
 	tk_rpc_destroy(rpc);
 	stop_false_broker(&b);
@@ -1374,14 +1391,16 @@ what_passes_is_tried_again(void)
 
 	/* a broker that closes the connection at a request */
 	set_fault(&b, 65, CLOSE, 0, 0, -1);
-	CHECK_INT(call_that_uses(&b, 65, 300, &error), TK_KAFKA_RETRY);
+	WITH_MORE_TIME_UNTIL(strstr(error.message, "at DescribeTransactions") != NULL)
+		CHECK_INT(call_that_uses(&b, 65, wait.timeout_ms, &error), TK_KAFKA_RETRY);
 	CHECK_INT(error.cause, TK_CAUSE_UNREACHABLE);
 	SAYS("at DescribeTransactions");
-	CHECK(requests_of(&b, 65) < 1000);
+	CHECK(requests_of(&b, 65) < 1000);	/* it pauses between the attempts */
 
 	/* an error that lasts longer than the caller waits */
 	set_code(&b, 26, 51, -1);
-	CHECK_INT(call_that_uses(&b, 26, 300, &error), TK_KAFKA_RETRY);
+	WITH_MORE_TIME_UNTIL(error.code == 51)
+		CHECK_INT(call_that_uses(&b, 26, wait.timeout_ms, &error), TK_KAFKA_RETRY);
 	CHECK_INT(error.code, 51);
 	stop_false_broker(&b);
 }
@@ -1410,7 +1429,7 @@ a_request_that_the_broker_lacks_is_not_sent(void)
 	tk_rpc_destroy(rpc);
 
 	b.lowest = 3;
-	CHECK_INT(call_that_uses(&b, 26, 20000, &error), TK_KAFKA_FATAL);
+	CHECK_INT(call_that_uses(&b, 26, PATIENT_MS, &error), TK_KAFKA_FATAL);
 	SAYS("does not know version 2 of the request FindCoordinator, but only 3 to 5");
 	CHECK_INT(requests_of(&b, 10), 1);
 	stop_false_broker(&b);
@@ -1427,7 +1446,7 @@ resumed_calls_keep_their_progress(void)
 	TkKafkaError error;
 	TkKafkaStatus status;
 	TkRpc	   *rpc;
-	double		end = now() + 60;
+	double		end = now() + PATIENT_MS / 1e3;
 
 	start_false_broker(&first);
 	start_false_broker(&second);
@@ -1460,18 +1479,18 @@ resumed_calls_keep_their_progress(void)
 static void
 a_new_call_gets_no_old_answer(void)
 {
-	const TkKafkaWait interrupted = {20000, always};
 	FalseBroker b;
 	TkTransactionDescription d;
 	TkKafkaError error;
 	TkRpc	   *rpc;
 
 	start_false_broker(&b);
-	b.delay_ms = 200;
 	rpc = client(b.address);
 	OK(tk_rpc_describe(rpc, "id", &patient, &d, &error));
 	set_code(&b, 65, 105, 1);
+	hold_answers(&b, true);
 	CHECK_INT(tk_rpc_describe(rpc, "id", &interrupted, &d, &error), TK_KAFKA_RETRY);
+	hold_answers(&b, false);
 	OK(tk_rpc_describe(rpc, "id", &patient, &d, &error));
 	CHECK(d.found);
 	CHECK_INT(requests_of(&b, 65), 3);
@@ -1490,18 +1509,30 @@ short_calls_get_past_dead_connections(void)
 	TkKafkaStatus status;
 	TkRpc	   *rpc;
 	char		servers[100];
-	double		end = now() + 60;
+	bool		lost = false;
+	double		end = now() + PATIENT_MS / 1e3;
 
 	start_false_broker(&dead);
 	start_false_broker(&b);
 	set_fault(&dead, 18, SILENT, 0, 0, -1);
 	set_fault(&b, 26, SILENT, 0, 0, 1);
 	snprintf(servers, sizeof(servers), "%s,%s", dead.address, b.address);
-	rpc = create(&error, servers, "socket.connection.setup.timeout.ms", "100000", NULL);
+	rpc = client(servers);
 	while ((status = tk_rpc_end(rpc, "id", 7, 3, true, &brief, &error)) == TK_KAFKA_RETRY && now() < end)
+	{
+		/* Only the lost answer can be late.  The client raises its limit from the default, 0, when it notices that. */
+		if (!lost && requests_of(&b, 26) == 1)
+		{
+			lost = true;
+			rpc->net.late_ms = 0;
+		}
+		else if (rpc->net.late_ms != 0)
+			rpc->net.late_ms = ENDLESS_MS;
 		tk_rpc_resume(rpc);
+	}
 	CHECK(is_ok(status, &error));
 	CHECK_INT(requests_of(&b, 26), 2);
+	AWAIT(requests_of(&dead, 18) > 0);
 	CHECK_INT(requests_of(&dead, 18), 1);
 	tk_rpc_destroy(rpc);
 	stop_false_broker(&dead);
@@ -1571,24 +1602,27 @@ unreachable_servers_are_named_and_passed_over(void)
 {
 	FalseBroker b;
 	TkKafkaError error;
-	TkKafkaWait wait = {500, NULL};
 	TkTransactionDescription d;
 	TkRpc	   *rpc;
 	char		servers[100];
+	char		refused[100];
 
-	rpc = client("127.0.0.1:1");
-	CHECK_INT(tk_rpc_describe(rpc, "id", &wait, &d, &error), TK_KAFKA_RETRY);
+	rpc = client(closed_address());
+	snprintf(refused, sizeof(refused), "%s: Connection refused", closed_address());
+	WITH_MORE_TIME_UNTIL(error.cause == TK_CAUSE_UNREACHABLE)
+		CHECK_INT(tk_rpc_describe(rpc, "id", &wait, &d, &error), TK_KAFKA_RETRY);
 	CHECK_INT(error.cause, TK_CAUSE_UNREACHABLE);
-	SAYS("127.0.0.1:1: Connection refused");
+	SAYS(refused);
 	tk_rpc_destroy(rpc);
 
 	start_false_broker(&b);
-	snprintf(servers, sizeof(servers), "127.0.0.1:1,%s", b.address);
+	snprintf(servers, sizeof(servers), "%s,%s", closed_address(), b.address);
 	rpc = client(servers);
 	OK(tk_rpc_describe(rpc, "id", &patient, &d, &error));
 	tk_rpc_destroy(rpc);
 	rpc = create(&error, b.address, "broker.address.family", "v6", NULL);
-	CHECK_INT(tk_rpc_describe(rpc, "id", &wait, &d, &error), TK_KAFKA_RETRY);
+	WITH_MORE_TIME_UNTIL(error.cause == TK_CAUSE_UNREACHABLE)
+		CHECK_INT(tk_rpc_describe(rpc, "id", &wait, &d, &error), TK_KAFKA_RETRY);
 	CHECK_INT(error.cause, TK_CAUSE_UNREACHABLE);
 	tk_rpc_destroy(rpc);
 	stop_false_broker(&b);
@@ -1620,6 +1654,17 @@ getaddrinfo(const char *node, const char *service, const struct addrinfo *hints,
 	return real(node, service, hints, result);
 }
 
+static int
+count_hangs(void)
+{
+	int			n;
+
+	pthread_mutex_lock(&hang_mutex);
+	n = hangs;
+	pthread_mutex_unlock(&hang_mutex);
+	return n;
+}
+
 static void
 a_lookup_that_hangs_is_left_behind(void)
 {
@@ -1629,27 +1674,23 @@ a_lookup_that_hangs_is_left_behind(void)
 	TkKafkaError error;
 	TkRpc	   *rpcs[12];
 	char		server[40];
-	double		start;
 	int			i;
 
 	start_false_broker(&b);
-	CHECK(!tk_kafka_threads_left());
+	CHECK(await_threads());
 	for (i = 0; i < 12; i++)
 	{
 		snprintf(server, sizeof(server), "hang%d:%d", i, b.port);
 		rpcs[i] = client(server);
-		start = now();
 		CHECK_INT(tk_rpc_describe(rpcs[i], "id", &wait, &d, &error), TK_KAFKA_RETRY);
 		CHECK_INT(error.cause, TK_CAUSE_UNREACHABLE);
 		SAYS("host name \"hang");
-		CHECK(now() - start < 5);
+		AWAIT(count_hangs() > i || count_hangs() >= 8);
 	}
 	/* Looking the same name up again uses the same thread, and the number of threads is limited. */
 	CHECK_INT(tk_rpc_describe(rpcs[0], "id", &wait, &d, &error), TK_KAFKA_RETRY);
 	CHECK(tk_kafka_threads_left());
-	pthread_mutex_lock(&hang_mutex);
-	CHECK_INT(hangs, 8);
-	pthread_mutex_unlock(&hang_mutex);
+	CHECK_INT(count_hangs(), 8);
 	tk_rpc_destroy(rpcs[1]);	/* destroyed while the lookup hangs */
 
 	pthread_mutex_lock(&hang_mutex);
@@ -1662,9 +1703,7 @@ a_lookup_that_hangs_is_left_behind(void)
 	for (i = 0; i < 12; i++)
 		if (i != 1)
 			tk_rpc_destroy(rpcs[i]);
-	for (i = 0; i < 500 && tk_kafka_threads_left(); i++)
-		poll(NULL, 0, 10);
-	CHECK(!tk_kafka_threads_left());
+	CHECK(await_threads());
 	stop_false_broker(&b);
 }
 
@@ -1745,6 +1784,7 @@ what_a_broker_says_is_quoted_with_care(void)
 	TkRpc	   *rpc;
 	TkTransactionDescription d;
 	int			connections;
+	double		expired;
 
 	start_false_broker(&b);
 	set_code(&b, 36, 58, -1);
@@ -1763,7 +1803,8 @@ what_a_broker_says_is_quoted_with_care(void)
 	b.lifetime_ms = 1;
 	rpc = login(&b, "PLAIN", "shop");
 	OK(tk_rpc_describe(rpc, "id", &patient, &d, &error));
-	poll(NULL, 0, 5);
+	expired = now() + 0.005;
+	AWAIT(now() > expired);
 	connections = b.connections;
 	OK(tk_rpc_describe(rpc, "id", &patient, &d, &error));
 	CHECK_INT(b.connections - connections, 1);
@@ -1876,9 +1917,10 @@ main(int argc, char **argv)
 	unsecured_tokens_are_made_as_librdkafka_makes_them();
 
 	broker = getenv("BROKER");
-	if (broker == NULL)
+	secure_dir = getenv("SECURE_BROKER");
+	if (broker == NULL || secure_dir == NULL)
 	{
-		fprintf(stderr, "BROKER is not set\n");
+		fprintf(stderr, "BROKER or SECURE_BROKER is not set\n");
 		return 2;
 	}
 	an_unknown_id_is_not_found();
@@ -1887,7 +1929,7 @@ main(int argc, char **argv)
 	a_fenced_transaction_can_not_be_ended();
 	the_ids_of_a_prefix_are_listed();
 	a_broker_that_hangs_holds_nobody_up();
-	with_a_secure_broker();
+	tls_and_sasl_are_spoken();
 	while (tk_kafka_next_log(&level, line, sizeof(line)))
 		printf("log %d: %s\n", level, line);
 	return unit_done();

@@ -5,18 +5,16 @@
  *	  WAL.
  *
  * Each input lies at the end of an allocation of exactly its size, so that the
- * address sanitizer detects a single byte that is read beyond it.  The random
- * part prints its seed, which can be given as the program's argument.
+ * address sanitizer detects a single byte that is read beyond it.
  */
 #include "records/message.h"
 
 #include <stdint.h>
 #include <stdlib.h>
-#include <time.h>
 
 #include "unit.h"
 
-#define FUZZ_ROUNDS 200000
+#define FUZZ_ROUNDS unit_rounds(200000)
 
 typedef struct Header
 {
@@ -379,7 +377,7 @@ random_messages_are_read_back(void)
 	char		data[300];
 	int			wrong = 0;
 
-	for (int round = 0; round < 2000; round++)
+	for (int round = 0; round < unit_rounds(2000); round++)
 	{
 		TkProduced	m = {0};
 		TkProduced	read;
@@ -435,11 +433,9 @@ random_messages_are_read_back(void)
 }
 
 int
-main(int argc, char **argv)
+main(void)
 {
-	random_state = argc > 1 ? strtoull(argv[1], NULL, 10) : (uint64_t) time(NULL) * UINT64_C(2654435761);
-	random_state |= random_state == 0;
-	printf("seed %llu\n", (unsigned long long) random_state);
+	(void) unit_seed();
 
 	what_is_written_is_read_back();
 	null_and_empty_stay_apart();

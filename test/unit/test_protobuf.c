@@ -7,9 +7,8 @@
 #include "unit.h"
 
 #include <stdlib.h>
-#include <time.h>
 
-#define FUZZ_ROUNDS 100000
+#define FUZZ_ROUNDS unit_rounds(100000)
 
 #define COLUMN(n, text, k) .name = (text),.number = (n),.type = {.kind = TK_KIND_##k,.typmod = -1}
 #define ARRAY(n, text, k) \
@@ -400,10 +399,9 @@ decimals_can_have_confluents_type(void)
 }
 
 int
-main(int argc, char **argv)
+main(void)
 {
-	random_state = argc > 1 ? strtoull(argv[1], NULL, 10) : (uint64_t) time(NULL);
-	printf("seed %llu\n", (unsigned long long) random_state);
+	(void) unit_seed();
 	schemas_have_valid_names_and_the_numbers_of_the_columns();
 	decimals_can_have_confluents_type();
 	scalars_have_the_bytes_of_the_specification();

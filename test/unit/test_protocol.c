@@ -8,8 +8,8 @@
  * to rest.  Then a consumer must have read every committed transaction exactly once,
  * whole and in order.  The sim_*.c check the same, the slot and the rows all the time.
  *
- *	TK_SEEDS=n	this many seeds, instead of as many as fit in five seconds, and at least 5,000
- *	TK_FIRST=n	begins with this seed
+ *	TK_SEEDS=n	this many seeds, instead of 250, or 5,000 with TK_ALL=1
+ *	TK_FIRST=n	begins with this seed, instead of TK_RUN_SEED or 1
  *	TK_COUNTS=1	prints how often each thing happened
  *	TK_SEED=n	runs only this seed and tells it step by step
  *	TK_STEP=n, TK_DEATH=n	the same with a single crash: this kind, at this step
@@ -17,8 +17,6 @@
  *
  * The last test plants one mistake of the protocol at a time, and must find each.
  */
-#include <time.h>
-
 #include "unit.h"
 
 #include "sim_kafka.c"
@@ -33,9 +31,10 @@ Mutation	mutation = NO_MUTATION;
 /* A planted mistake must show in one of so many seeds. */
 #define MUTATION_SEEDS 20000
 
-/* How long the seeds run if nobody says how many, and how many they are at least. */
-#define DEFAULT_MS 5000
-#define DEFAULT_SEEDS 5000
+/* So many seeds run in "make check-all".  Everything must happen in as many from 1 on. */
+#define ALL_SEEDS 5000
+
+#define lengthof(array) ((int) (sizeof(array) / sizeof((array)[0])))
 
 /* ----------------------------------------------------------------
  * A run
@@ -505,45 +504,30 @@ run(uint64_t seed, unsigned crash_at, Death crash_by)
  * ----------------------------------------------------------------
  */
 
-static int64_t
-clock_ms(void)
+static void
+check_seed(int64_t seed)
 {
-	struct timespec now;
+	static int	found;
 
-	clock_gettime(CLOCK_MONOTONIC, &now);
-	return (int64_t) now.tv_sec * 1000 + now.tv_nsec / 1000000;
-}
-
-static int64_t
-number_of(const char *variable, int64_t otherwise)
-{
-	const char *value = getenv(variable);
-
-	return value != NULL && *value != '\0' ? strtoll(value, NULL, 10) : otherwise;
+	if (found < 10 && !CHECK(run((uint64_t) seed, 0, DEATH_NONE)))
+	{
+		printf("\tTK_SEED=%" PRId64 ": %s\n", seed, violation);
+		found++;
+	}
 }
 
 static void
 every_seed_ends_with_each_transaction_once_and_in_order(void)
 {
-	int64_t		first = number_of("TK_FIRST", 1);
-	int64_t		seeds = number_of("TK_SEEDS", 0);
-	int64_t		begun = clock_ms();
-	int64_t		seed = first;
-	int			found = 0;
+	int64_t		first = unit_setting("TK_FIRST", unit_seed());
+	int64_t		seeds = unit_setting("TK_SEEDS", unit_rounds(ALL_SEEDS));
 
-	for (; seeds > 0 ? seed < first + seeds :
-		 seed < first + DEFAULT_SEEDS || (seed & 63) != 0 || clock_ms() - begun < DEFAULT_MS; seed++)
-	{
-		bool		ok = run((uint64_t) seed, 0, DEATH_NONE);
-
-		if (!ok && found++ < 10)
-			printf("TK_SEED=%" PRId64 ": %s\n", seed, violation);
-	}
-	CHECK_INT(found, 0);
-	printf("# %" PRId64 " seeds in %" PRId64 " ms, from %" PRId64 " on\n", seed - first, clock_ms() - begun, first);
+	for (int64_t seed = first; seed < first + seeds; seed++)
+		check_seed(seed);
+	printf("# %" PRId64 " seeds, from %" PRId64 " on\n", seeds, first);
 }
 
-/* A crash of every kind after every single step of a run. */
+/* A crash of every kind after every single step of a run.  In "make check" the kinds take turns. */
 static long
 crash_everywhere(uint64_t seed, unsigned steps)
 {
@@ -552,6 +536,8 @@ crash_everywhere(uint64_t seed, unsigned steps)
 	for (Death how = DEATH_KILL; how <= DEATH_ERROR; how++)
 		for (unsigned at = 1; at <= steps; at++)
 		{
+			if (!unit_runs_all() && how != DEATH_KILL + at % (DEATH_ERROR - DEATH_KILL + 1))
+				continue;
 			runs++;
 			if (!CHECK(run(seed, at, how)))
 				printf("\tTK_SEED=%d TK_STEP=%u TK_DEATH=%d: %s\n", (int) seed, at, (int) how, violation);
@@ -564,16 +550,15 @@ static void
 a_crash_at_every_step_leaves_what_the_next_start_can_go_on_from(void)
 {
 	long		runs = 0;
-	int			seeds = 0;
 
-	for (uint64_t seed = 1; seeds < 4; seed++)
+	for (uint64_t seed = 1, left = unit_runs_all() ? 4 : 1; left > 0; seed++)
 	{
 		if (!CHECK(run(seed, 0, DEATH_KILL)) || sim.steps <= 100)
 			continue;
 		runs += crash_everywhere(seed, sim.steps);
-		seeds++;
+		left--;
 	}
-	for (uint64_t seed = 1; seeds < 6; seed++)
+	for (uint64_t seed = 1, left = unit_runs_all() ? 2 : 1; left > 0; seed++)
 	{
 		long		mended = happenings[HAPPENED_MENDED];
 		long		deleted = happenings[HAPPENED_STALE_DELETED];
@@ -582,9 +567,36 @@ a_crash_at_every_step_leaves_what_the_next_start_can_go_on_from(void)
 			happenings[HAPPENED_STALE_DELETED] == deleted)
 			continue;
 		runs += crash_everywhere(seed, sim.steps);
-		seeds++;
+		left--;
 	}
 	printf("# %ld runs with a crash each\n", runs);
+}
+
+static int
+count_missing_happenings(void)
+{
+	int			missing = 0;
+
+	for (int i = 0; i < HAPPENINGS; i++)
+		missing += happenings[i] == 0;
+	return missing;
+}
+
+/* Runs fixed seeds until nothing is missing, because fresh ones could miss something rare by chance. */
+static void
+run_rare_seeds(void)
+{
+	/* These only save time.  After a change of the world or the protocol, the search below prints their successors. */
+	static const int known[] = {400, 1919, 2176, 2824};
+
+	for (int i = 0; i < lengthof(known); i++)
+		check_seed(known[i]);
+	for (int seed = 1, missing; seed <= ALL_SEEDS && (missing = count_missing_happenings()) > 0; seed++)
+	{
+		check_seed(seed);
+		if (count_missing_happenings() < missing)
+			printf("# something rare happens with seed %d\n", seed);
+	}
 }
 
 static void
@@ -653,8 +665,7 @@ everything_that_can_happen_has_happened(void)
 		[HAPPENED_PROVEN_BY_LEADERS] = "librdkafka proved that a commit was visible"
 	};
 
-	if (number_of("TK_SEEDS", DEFAULT_SEEDS) < DEFAULT_SEEDS)
-		return;
+	run_rare_seeds();
 	for (int i = 0; i < HAPPENINGS; i++)
 		if (!CHECK(happenings[i] > 0) || getenv("TK_COUNTS") != NULL)
 			printf("#\t%s: %ld\n", names[i], happenings[i]);
@@ -731,18 +742,47 @@ static const char *const mistakes[MUTATIONS] = {
 	[TOPICS_UNREPLICATED] = "a checkpoint commits before the standby knows its topics"
 };
 
+/*
+ * The search for a rare mistake begins with the seed that is known to show it.  That only saves time: if a change of
+ * the world or the protocol outdates an entry, the search goes on through all seeds, and prints the one that it finds.
+ */
+static const int known_seeds[MUTATIONS] = {
+	[REDRIVE_ANY_START] = 179,
+	[REDRIVE_ANY_PRODUCER] = 179,
+	[REDRIVE_IS_VERDICT] = 14334,
+	[NO_RENEWAL] = 1119,
+	[FENCE_OWN_IDS_ONLY] = 225,
+	[RENEW_TOO_LATE] = 1119,
+	[NO_RENEWAL_AT_START] = 1119,
+	[IDLE_CONFIRM_FIRST] = 787,
+	[KEEP_BY_PREPARED] = 904,
+	[ACCEPT_TWICE] = 5173,
+	[UNKNOWN_BRANCH] = 133,
+	[FORGET_ENDING] = 160,
+	[SET_WITHOUT_ENDING] = 110,
+	[NO_HORIZON] = 293,
+	[NUMBER_BY_CATALOG] = 139,
+	[MEND_BEFORE_VISIBLE] = 600,
+	[COPY_UNDER_HOLD] = 582,
+	[HOLD_BESIDE_COPY] = 6480,
+	[HOLD_AT_HORIZON] = 1977,
+	[FENCE_FORGETS_OUTCOME] = 339,
+	[TOPICS_UNREPLICATED] = 634
+};
+
 static void
 every_planted_mistake_is_found(void)
 {
 	for (int i = NO_MUTATION + 1; i < MUTATIONS; i++)
 	{
-		uint64_t	seed = 1;
+		int			seed = known_seeds[i] != 0 ? known_seeds[i] : 1;
+		int			left = MUTATION_SEEDS;
 
 		mutation = (Mutation) i;
-		while (seed <= MUTATION_SEEDS && run(seed, 0, DEATH_NONE))
-			seed++;
-		if (CHECK(seed <= MUTATION_SEEDS))
-			printf("# %s: seed %d: %s\n", mistakes[i], (int) seed, violation);
+		for (; left > 0 && run((uint64_t) seed, 0, DEATH_NONE); left--)
+			seed = seed % MUTATION_SEEDS + 1;
+		if (CHECK(left > 0))
+			printf("# %s: seed %d: %s\n", mistakes[i], seed, violation);
 		else
 			printf("\tnot found: %s\n", mistakes[i]);
 	}
@@ -752,13 +792,14 @@ every_planted_mistake_is_found(void)
 int
 main(void)
 {
-	int64_t		seed = number_of("TK_SEED", 0);
+	int64_t		seed = unit_setting("TK_SEED", 0);
 
 	if (seed != 0)
 	{
 		trace_on = true;
-		mutation = (Mutation) number_of("TK_MUTATION", NO_MUTATION);
-		CHECK(run((uint64_t) seed, (unsigned) number_of("TK_STEP", 0), (Death) number_of("TK_DEATH", DEATH_NONE)));
+		mutation = (Mutation) unit_setting("TK_MUTATION", NO_MUTATION);
+		CHECK(run((uint64_t) seed, (unsigned) unit_setting("TK_STEP", 0),
+				  (Death) unit_setting("TK_DEATH", DEATH_NONE)));
 		return unit_done();
 	}
 	every_seed_ends_with_each_transaction_once_and_in_order();

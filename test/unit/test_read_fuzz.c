@@ -4,10 +4,9 @@
  *
  * It runs with the sanitizers, and each input lies in an allocation of exactly its size.
  *
- * Usage: [TK_FUZZ_ROUNDS=n] test_read_fuzz [seed].  The seed is printed.
+ * TK_FUZZ_ROUNDS sets another number of rounds.
  */
 #include <ctype.h>
-#include <time.h>
 
 #include "mutate.h"
 #include "read_fixture.h"
@@ -174,14 +173,11 @@ fuzz_random_table(void)
 }
 
 int
-main(int argc, char **argv)
+main(void)
 {
-	const char *setting = getenv("TK_FUZZ_ROUNDS");
-	long		rounds = setting != NULL ? strtol(setting, NULL, 10) : DEFAULT_ROUNDS;
+	long		rounds = unit_setting("TK_FUZZ_ROUNDS", unit_rounds(DEFAULT_ROUNDS));
 
-	random_state = argc > 1 ? strtoull(argv[1], NULL, 10) : (uint64_t) time(NULL);
-	printf("# seed %llu\n", (unsigned long long) random_state);
-	(void) fflush(stdout);
+	(void) unit_seed();
 	for (long done = 0; done < rounds; done += ROUNDS_PER_TABLE)
 		fuzz_random_table();
 	printf("# %ld rows, %ld foreign, %ld damaged; %ld keys read, %ld deleted\n",

@@ -22,17 +22,10 @@
 #include "kafka/kafka_thread.h"
 #include "kafka/schema_registry.h"
 #include "unit.h"
+#include "waits.h"
 
 #define OK(call)	CHECK_STR((call) == TK_KAFKA_OK ? "" : error.message, "")
 #define SAYS(text)	CHECK_STR(strstr(error.message, (text)) ? (text) : error.message, (text))
-
-static const TkKafkaWait patient = {20000, NULL};
-
-static bool
-always(void)
-{
-	return true;
-}
 
 
 /*
@@ -619,7 +612,6 @@ static void
 nobody_waits_longer_than_he_wants(void)
 {
 	TkKafkaWait brief = {300, NULL};
-	TkKafkaWait interrupted = {20000, always};
 	Registry	r;
 	TkSchemaRegistry *c;
 	TkKafkaError error;
@@ -665,6 +657,17 @@ names_are_looked_up_here(void)
 	stop_registry(&r);
 }
 
+static int
+count_hangs(void)
+{
+	int			n;
+
+	pthread_mutex_lock(&hang_mutex);
+	n = hangs;
+	pthread_mutex_unlock(&hang_mutex);
+	return n;
+}
+
 static void
 a_lookup_that_hangs_is_left_behind(void)
 {
@@ -678,13 +681,14 @@ a_lookup_that_hangs_is_left_behind(void)
 	tk_schema_registry_destroy(c);
 	CHECK(tk_kafka_threads_left());
 
+	AWAIT(count_hangs() > 0);
+	CHECK_INT(count_hangs(), 1);
 	pthread_mutex_lock(&hang_mutex);
-	CHECK_INT(hangs, 1);
 	let_go = true;
 	pthread_cond_broadcast(&hang_over);
 	pthread_mutex_unlock(&hang_mutex);
-	while (tk_kafka_threads_left())
-		poll(NULL, 0, 1);
+	AWAIT(!tk_kafka_threads_left());
+	CHECK(!tk_kafka_threads_left());
 }
 
 static void
@@ -694,6 +698,7 @@ several_urls_are_tried_in_turn(void)
 	Registry	alive;
 	TkSchemaRegistry *c;
 	TkKafkaError error;
+	TkKafkaStatus status = TK_KAFKA_RETRY;
 	char		urls[200];
 
 	start_registry(&dead, NULL);
@@ -711,17 +716,18 @@ several_urls_are_tried_in_turn(void)
 	OK(tk_schema_registry_ping(c, &patient, &error));
 	CHECK_INT(dead.requests, 1);
 	CHECK_INT(alive.requests, 2);
-
-	/* A registry that hangs leaves time for the others. */
-	alive.reply = SILENCE;
-	dead.reply = REPLY("200", "[]");
-	{
-		TkKafkaWait wait = {2000, NULL};
-
-		OK(tk_schema_registry_ping(c, &wait, &error));
-	}
-	CHECK_INT(dead.requests, 2);
 	tk_schema_registry_destroy(c);
+
+	/* A registry that hangs leaves time for the others.  A new client begins with the first one. */
+	dead.reply = SILENCE;
+	WITH_MORE_TIME_UNTIL(status == TK_KAFKA_OK && dead.requests > 1)
+	{
+		c = create(&error, urls, NULL);
+		status = tk_schema_registry_ping(c, &wait, &error);
+		tk_schema_registry_destroy(c);
+	}
+	OK(status);
+	CHECK(dead.requests > 1);
 	stop_registry(&dead);
 	stop_registry(&alive);
 }

@@ -181,7 +181,7 @@ a_union_has_the_transactions_of_both(void)
 int
 main(void)
 {
-	random_state = UINT64_C(88172645463325252);
+	(void) unit_seed();
 	the_text_is_that_of_pg_snapshot();
 	other_texts_are_refused();
 	rows_of_older_transactions_are_copied();

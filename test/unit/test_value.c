@@ -3,7 +3,7 @@
  *	  Tests that a typed value gives the same bytes as its text, and that damaged bytes do no harm.
  *
  * The texts come from the C library or are built beside the stored bytes.  records/typed_values.pl does the same with
- * PostgreSQL's own values.  Usage: test_value [seed].
+ * PostgreSQL's own values.
  */
 #include <stdlib.h>
 #include <time.h>
@@ -13,7 +13,7 @@
 #include "records/value_form.h"
 #include "unit.h"
 
-#define ROUNDS			5000
+#define ROUNDS			unit_rounds(5000)
 #define TEXT_ROOM		400
 #define NUMERIC_TYPMOD(precision, scale) (((precision) << 16 | (scale)) + 4)
 #define US_PER_DAY		INT64_C(86400000000)
@@ -540,10 +540,9 @@ an_escape_is_found_at_each_place_of_each_length(void)
 }
 
 int
-main(int argc, char **argv)
+main(void)
 {
-	random_state = argc > 1 ? strtoull(argv[1], NULL, 10) : (uint64_t) time(NULL) * UINT64_C(2654435761) + 1;
-	printf("seed %llu\n", (unsigned long long) random_state);
+	(void) unit_seed();
 	for (size_t i = 0; i < sizeof(makers) / sizeof(makers[0]); i++)
 	{
 		for (int variant = 0; variant < 10; variant++)

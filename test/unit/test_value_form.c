@@ -79,7 +79,7 @@ shortest_digits_read_back(void)
 {
 	int			different = 0;
 
-	for (int round = 0; round < 20000; round++)
+	for (int round = 0; round < unit_rounds(20000); round++)
 	{
 		uint64_t	bits = random_u64() & ~(UINT64_C(1) << (52 + round % 11));	/* finite */
 		TkBuffer	out = {0};
@@ -211,7 +211,7 @@ any_default_fits_its_schema(void)
 	int			found = 0;
 	int			misfits = 0;
 
-	for (int round = 0; round < 50000; round++)
+	for (int round = 0; round < unit_rounds(50000); round++)
 	{
 		TkType		type = make_type(modes[round % 4], (TkKind) (random_u32() % TK_KIND_ARRAY), round % 3 ? -1 : 6);
 		TkBuffer	text = {0};
@@ -240,7 +240,7 @@ any_default_fits_its_schema(void)
 		tk_buffer_free(&text);
 		tk_buffer_free(&value);
 	}
-	CHECK(found > 1000);
+	CHECK(found > unit_rounds(1000));
 	CHECK_INT(misfits, 0);
 }
 
@@ -292,10 +292,9 @@ all_formats_have_the_forms(void)
 }
 
 int
-main(int argc, char **argv)
+main(void)
 {
-	random_state = argc > 1 ? strtoull(argv[1], NULL, 10) : 20261226;
-	printf("seed %llu\n", (unsigned long long) random_state);
+	(void) unit_seed();
 	values_have_their_forms();
 	shortest_digits_read_back();
 	rounded_keys_are_noticed();

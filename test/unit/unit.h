@@ -4,6 +4,9 @@
  *
  * A failed check prints its place and the difference, and the test continues.
  * main() returns unit_done(), which prints the line "N passed, N failed".
+ *
+ * These are numbers of cases.  A case is a place in the source that asserts something.  It counts once, however often a
+ * loop comes by, and it has failed if any turn has.
  */
 #ifndef TK_UNIT_H
 #define TK_UNIT_H
@@ -11,10 +14,52 @@
 #include <stdbool.h>
 #include <stdint.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 
-/* Random numbers (xorshift64).  A test sets the seed, which must not be 0, and prints it. */
+/* Random numbers (xorshift64).  A test that uses them calls unit_seed() first. */
 static uint64_t random_state;
+
+static inline int64_t
+unit_setting(const char *variable, int64_t otherwise)
+{
+	const char *value = getenv(variable);
+
+	return value != NULL && *value != '\0' ? strtoll(value, NULL, 10) : otherwise;
+}
+
+/* Seeds the random numbers by TK_SEED, or else by the seed of the whole test run.  Prints the seed and returns it. */
+static inline int64_t
+unit_seed(void)
+{
+	int64_t		seed = unit_setting("TK_SEED", unit_setting("TK_RUN_SEED", 1));
+
+	/* A sanitizer ends the program without a flush. */
+	printf("# seed %lld\n", (long long) seed);
+	(void) fflush(stdout);
+
+	/* The state must not be 0, and a small one would begin with small numbers. */
+	random_state = ((uint64_t) seed * 2 + 1) * UINT64_C(0x9E3779B97F4A7C15);
+	return seed;
+}
+
+/* Tells whether this is "make check-all". */
+static inline bool
+unit_runs_all(void)
+{
+	static int	all = -1;
+
+	if (all < 0)
+		all = unit_setting("TK_ALL", 0) != 0;
+	return all;
+}
+
+/* Returns the size of a random test: all rounds in "make check-all", and otherwise a twentieth. */
+static inline int
+unit_rounds(int all)
+{
+	return unit_runs_all() ? all : all / 20;
+}
 
 static inline uint64_t
 random_u64(void)
@@ -31,17 +76,50 @@ random_u32(void)
 	return (uint32_t) (random_u64() >> 32);
 }
 
-static int	unit_passed;
+#define UNIT_CASES_MAX 4096
+
+typedef struct UnitCase
+{
+	const char *file;			/* NULL: the entry is free */
+	int			line;
+	bool		failed;
+} UnitCase;
+
+static int	unit_cases;
 static int	unit_failed;
+
+/* Returns the case at this place, which is counted at the first call. */
+static inline UnitCase *
+unit_find_case(const char *file, int line)
+{
+	static UnitCase cases[UNIT_CASES_MAX];
+
+	for (int i = 0; i < UNIT_CASES_MAX; i++)
+	{
+		UnitCase   *entry = &cases[(line + i) % UNIT_CASES_MAX];
+
+		if (entry->file == NULL)
+		{
+			entry->file = file;
+			entry->line = line;
+			unit_cases++;
+		}
+		if (entry->line == line && (entry->file == file || strcmp(entry->file, file) == 0))
+			return entry;
+	}
+	printf("%s:%d: more cases than UNIT_CASES_MAX\n", file, line);
+	exit(1);
+}
 
 static inline bool
 unit_check(bool ok, const char *file, int line, const char *what)
 {
-	if (ok)
-		unit_passed++;
-	else
+	UnitCase   *entry = unit_find_case(file, line);
+
+	if (!ok)
 	{
-		unit_failed++;
+		unit_failed += !entry->failed;
+		entry->failed = true;
 		printf("%s:%d: %s\n", file, line, what);
 	}
 	return ok;
@@ -84,7 +162,7 @@ unit_check_str(const char *actual, const char *expected, const char *file, int l
 static inline int
 unit_done(void)
 {
-	printf("%d passed, %d failed\n", unit_passed, unit_failed);
+	printf("%d passed, %d failed\n", unit_cases - unit_failed, unit_failed);
 	return unit_failed > 0;
 }
 
