@@ -70,6 +70,9 @@ tk_check_churn(void)
 	MemoryContextSwitchTo(tk_pipeline->context);
 	if (dropped < DROPPED_TABLES || dropped < described / 2)
 	{
+		ereport(DEBUG1,
+				(errmsg_internal("pipeline \"%s\" continues: %d of the %d tables that it has read are dropped",
+								 NameStr(entry->name), dropped, described)));
 		look_at = described + DROPPED_TABLES / 4;
 		return;
 	}

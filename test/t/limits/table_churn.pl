@@ -1,71 +1,121 @@
-# Many published tables are created and dropped. The worker's memory is limited, because the worker restarts when most
-# of the tables that it knows are dropped. This causes no lost or repeated rows, and doesn't happen too often.
+# Published tables are created and dropped. The worker restarts to release their memory when, and only when, the rule of
+# src/worker/churn.c says so, and no row is lost or repeated.
 #
-# A test build restarts after 200 dropped tables, a normal build after 4000. TK_CHURN=… is the number of tables, and
-# TK_CHURN_NAMES=… the number of different names, and so of topics.
+# In a test build the rule is: at least 200 of the tables that the worker has read are dropped, they are at least half
+# of these tables, and the worker has run five times as long as its start took. The worker counts them when it has read
+# 200 tables, and again after each 50. Each step here is one transaction, so the counts don't depend on its lag.
 use strict;
 use warnings;
 
+use List::Util qw(sum0);
 use Test::More;
+use Time::HiRes qw(time);
 use TransactionalKafka;
 
-my $tables = $ENV{TK_CHURN} || 1500;
-my $names  = $ENV{TK_CHURN_NAMES} || 20;    # many tables have the same name, one after the other
-my $node   = new_node('main', 'log_statement = none');
-
-# Returns the worker's memory in MB, or nothing while it restarts.
-sub memory
-{
-	my $pid = worker_pid($node, 'churn') or return;
-	my ($kb) = (eval { PostgreSQL::Test::Utils::slurp_file("/proc/$pid/status") } // '') =~ /^RssAnon:\s+(\d+) kB/m or return;
-
-	return $kb / 1024;
-}
+my $node = new_node('main', "log_statement = none\nlog_min_messages = debug1");
+my $passed = 0;    # the number of tables that have come and gone
 
 create_server($node);
 query($node, <<'SQL');
-CREATE TABLE stays (id int PRIMARY KEY, at int);
-CREATE PUBLICATION all_tables FOR ALL TABLES;
+CREATE TABLE stays (id int PRIMARY KEY);
 
--- Each number comes with a table of its own, which is gone afterwards
-CREATE PROCEDURE come_and_go(low int, high int, names int) LANGUAGE plpgsql AS $$
+-- Partitions are tables that stay without needing a topic each.
+CREATE TABLE parted (id int) PARTITION BY LIST (id);
+SELECT format('CREATE TABLE part_%1$s PARTITION OF parted FOR VALUES IN (%1$s)', i)
+FROM generate_series(1, 250) i \gexec
+CREATE PUBLICATION all_tables FOR ALL TABLES WITH (publish = 'insert', publish_via_partition_root = true);
+
+CREATE PROCEDURE come_and_go(low int, high int, commits bool) LANGUAGE plpgsql AS $$
 BEGIN
+	SET client_min_messages = error;
 	FOR i IN low .. high LOOP
-		EXECUTE format('CREATE TABLE passes_%s (id int PRIMARY KEY, a text, b text, c int[], d numeric)', i % names);
-		EXECUTE format('INSERT INTO passes_%s VALUES (%s)', i % names, i);
+		CREATE TABLE passes (id int);
+		INSERT INTO passes VALUES (i);
 		INSERT INTO stays VALUES (i);
-		COMMIT;
-		EXECUTE format('DROP TABLE passes_%s', i % names);
-		COMMIT;
+		IF commits THEN
+			COMMIT;
+		END IF;
+		DROP TABLE passes;
 	END LOOP;
 END
 $$;
 SQL
-create_pipeline($node, 'churn', publication => 'all_tables', options => { topic_partitions => 1, envelope => 'plain' });
+create_pipeline($node, 'churn',
+	publication => 'all_tables',
+	options     => { topic_partitions => 1, envelope => 'plain', operations => 'insert', snapshot => 'none' });
 
-my @memory;
-foreach my $part (0 .. 9)
+sub pass_tables
 {
-	query($node, sprintf 'CALL come_and_go(%d, %d, %d)', $part * $tables / 10 + 1, ($part + 1) * $tables / 10, $names);
-	query($node, q(SELECT kafka.wait_for(timeout => '60s')));
-	push @memory, int wait_until { memory() } 'a worker';
+	my ($number, %o) = @_;
+
+	query($node, sprintf 'CALL come_and_go(%d, %d, %s)', $passed + 1, $passed + $number, $o{commits} ? 'true' : 'false');
+	$passed += $number;
+	return;
 }
 
-# A slow start of the worker delays its next restart, so the memory may not have been released yet.
-my $limit = $memory[0] + 5;
-my $last = eval { wait_until { my $mb = memory(); $mb && $mb < $limit && $mb } 'less memory' }
-  // wait_until { memory() } 'a worker';
-my $starts = logged($node, qr/pipeline "churn" restarts to release memory/);
-note("MB after each tenth of $tables tables: @memory; in the end: @{[ int $last ]}; starts: $starts");
-cmp_ok($last, '<', $limit, "after $tables tables the worker has as much memory as after a tenth of them");
-cmp_ok($starts, '>=', 1, '… because it restarts');
-cmp_ok($starts, '<=', $tables / 200, '… not more often than worth it');
-is(logged($node, qr/ERROR:/), 0, '… and in order');
+# Returns { verb, dropped, read } for each time that a worker has counted its tables.
+sub list_decisions
+{
+	my $log = PostgreSQL::Test::Utils::slurp_file($node->logfile);
+	my @decisions;
 
-# as if nothing had happened
-my @ids = values_of('id', consume_until('churn.public.stays', $tables));
-is_deeply(\@ids, [ 1 .. $tables ], 'a table that stays has each row once, in order');
-my @passed = map { values_of('id', consume("churn.public.passes_$_")) } 0 .. ($names > 20 ? 19 : $names - 1);
-is_deeply([ sort { $a <=> $b } @passed ], [ grep { $names <= 20 || $_ % $names < 20 } 1 .. $tables ], '… and so have those that are gone');
+	while ($log =~ /pipeline "churn" (continues|restarts)[a-z ]*: (\d+) of the (\d+) tables/g)
+	{
+		push @decisions, { verb => $1, dropped => $2, read => $3 };
+	}
+	return @decisions;
+}
+
+# The worker may put a decision off by five times its start, which can't have taken longer than this test.
+sub await_decision
+{
+	my ($number) = @_;
+	my $timeout = $PostgreSQL::Test::Utils::timeout_default + 5 * (time - $^T);
+	my $decision = wait_until { (list_decisions())[ $number - 1 ] } "decision $number of the worker", $timeout;
+
+	return "$decision->{verb} with $decision->{dropped}";
+}
+
+my $first = worker_pid($node, 'churn');
+pass_tables(199);
+is(await_decision(1), 'continues with 199', '199 dropped tables are too few, although they are nearly all');
+query($node, 'INSERT INTO parted SELECT generate_series(1, 250)');
+is(await_decision(2), 'continues with 199', 'tables that stay do not count as dropped');
+pass_tables(50);
+is(await_decision(3), 'continues with 249', 'more than 200 are too few while they are less than half');
+settle($node, 'churn');
+is(worker_pid($node, 'churn'), $first, '... so the first worker still runs');
+
+set_failpoint($node, 'recovery-start:wait');
+pass_tables(50);
+is(await_decision(4), 'restarts with 299', 'more than half are enough');
+wait_until { logged($node, qr/fail-point "recovery-start" waits/) } 'the next worker';
+my $second = worker_pid($node, 'churn');
+isnt($second, $first, '... and another worker starts');
+
+# This start takes at least as long as the next tables take. Load can only make it longer, and the restart later.
+my $held = time;
+pass_tables(200);
+my $released = time;
+set_failpoint($node, '');
+is(await_decision(5), 'restarts with 200', 'the new worker counts from zero, and 200 are enough');
+cmp_ok(time - $released, '>=', 5 * ($released - $held), '... after it has run five times as long as its start took');
+wait_until { (worker_pid($node, 'churn') // $second) != $second } 'the third worker';
+
+# With a transaction for each table, the moments of the restarts depend on the worker's lag, but the rule doesn't.
+pass_tables(by_tier(20, 1500), commits => 1);
+foreach my $table (qw(stays passes))
+{
+	is_deeply([ values_of('id', consume_until("churn.public.$table", $passed)) ],
+		[ 1 .. $passed ], "$table has each row once, in order");
+}
+my @decisions = list_decisions();
+is_deeply(
+	[ map { $_->{verb} } @decisions ],
+	[ map { $_->{dropped} >= 200 && $_->{dropped} >= int($_->{read} / 2) ? 'restarts' : 'continues' } @decisions ],
+	'each decision has followed the rule');
+cmp_ok(sum0(map { $_->{dropped} } grep { $_->{verb} eq 'restarts' } @decisions),
+	'<=', $passed, 'no table has counted for two restarts');
+is(logged($node, qr/ERROR:/), 0, 'no worker has failed');
 
 done_testing();
