@@ -17,8 +17,18 @@ SQL
 create_pipeline($node, 'opened', tables => [ 't', 'other', 'gone' ],
 	options => { envelope => 'plain', topic_partitions => 1, checkpoint_interval => '20ms', snapshot => 'initial' });
 
+my $timeout = "${PostgreSQL::Test::Utils::timeout_default}s";
 my $unfinished = q(SELECT count(*) FROM kafka.snapshot WHERE finished_at IS NULL);
 sub await_copies { return wait_until { query($node, $unfinished) == 0 } 'the copies to be finished'; }
+
+# The session's timeout is for each statement, and not for its whole life.
+sub open_session
+{
+	my $session = $node->background_psql('postgres', on_error_stop => 1);
+
+	$session->set_query_timer_restart;
+	return $session;
+}
 
 # Inserts a row, and checks that Kafka gets it.
 sub goes_on
@@ -26,11 +36,10 @@ sub goes_on
 	my ($name) = @_;
 	query($node, 'INSERT INTO other SELECT count(*) FROM other');
 	local $Test::Builder::Level = $Test::Builder::Level + 1;
-	return is(query($node, q(SELECT kafka.wait_for(pipeline => 'opened', timeout => '20s'))), 't', $name);
+	return is(query($node, "SELECT kafka.wait_for(pipeline => 'opened', timeout => '$timeout')"), 't', $name);
 }
 
-await_copies();
-my $session = $node->background_psql('postgres', on_error_stop => 1);
+my $session = open_session();
 
 #
 # A table that comes back
@@ -47,17 +56,18 @@ await_copies();
 #
 foreach my $call (qw(cancel_snapshot resync))
 {
-	my $lock = $node->background_psql('postgres', on_error_stop => 1);
+	my $lock = open_session();
 	my $log = -s $node->logfile;
 
 	# The copy has begun, but can't read the table before the call is made.
 	$lock->query_safe('BEGIN; LOCK TABLE t');
 	query($node, q(SELECT kafka.resync('opened', 't')));
-	wait_until { query($node, qq($unfinished AND existing IS NOT NULL AND number IS NOT NULL AND "table" = 't'::regclass)) } 'the copy to begin', 30;
+	wait_until { query($node, qq($unfinished AND existing IS NOT NULL AND number IS NOT NULL AND "table" = 't'::regclass)) }
+	'the copy to begin';
 	$session->query_safe("BEGIN; SET LOCAL client_min_messages = error; SELECT kafka.$call('opened', 't')");
 	$lock->query_safe('ROLLBACK');
 	$lock->quit;
-	wait_until { logged($node, qr/has copied table public\.t: 3000 rows/, $log) } 'the copy', 30;
+	wait_until { logged($node, qr/has copied table public\.t: 3000 rows/, $log) } 'the copy';
 	goes_on("a pipeline goes on behind a copy while a transaction with $call() is open");
 	$session->query_safe('ROLLBACK');
 	await_copies();
@@ -82,7 +92,7 @@ $session->query_safe('BEGIN; LOCK locked; DROP TABLE child');
 foreach my $change ('ALTER TABLE parent SET (fillfactor = 90)', 'ALTER TABLE root DETACH PARTITION leaves',
 	q(SELECT kafka.set_table('opened', 'root', '{"key": ["id"]}')))
 {
-	my (undef, undef, $errors) = $node->psql('postgres', "SET lock_timeout = '5s'; $change");
+	my (undef, undef, $errors) = $node->psql('postgres', "SET lock_timeout = '$timeout'; $change");
 	is($errors, '', "$change doesn't wait for tables below");
 }
 $session->query_safe('ROLLBACK');
@@ -110,42 +120,64 @@ CALL kafka.create_pipeline('opened_given', 'kafka', '{given,kept}', options => '
 RESET SESSION AUTHORIZATION;
 ALTER TABLE given OWNER TO bob;
 SQL
-	my $copied = q(SELECT count(*) FROM kafka.snapshot WHERE finished_at IS NOT NULL AND "table" = ANY ('{%s}'::regclass[]));
-	wait_until { query($node, sprintf $copied, 'given,kept') == 2 } 'the first copies', 30;
-	$session->query_safe('BEGIN; SET LOCAL client_min_messages = error; SET LOCAL SESSION AUTHORIZATION bob; LOCK given');
-	query($node, q(SELECT kafka.resync('opened_given')));
-	$session->query_safe('ALTER TABLE given DROP c CASCADE');
-	wait_until { query($node, sprintf $copied, 'kept') } 'the other copy', 30;
-	pass('a table leaves a pipeline in an open transaction, and the pipeline goes on');
-	$session->query_safe('COMMIT');
-	query($node, q(SELECT kafka.add_table('opened_given', 'given')));
-	is(query($node, q(SELECT count(*) FROM kafka.copy_request WHERE "table" = 'given'::regclass)), 0, '… and can come back at once');
-	wait_until { query($node, sprintf $copied, 'given') } 'its copy', 30;
-	query($node, q(CALL kafka.pause('opened_given')));
-
-	# The worker may also have served resync() before it learned that the table had left.
-	my @copies = values_of('after.id', consume_until('opened_given.public.given', 2));
-	like("@copies", qr/^1 1( 1)?$/, '… with its rows');
-
-	query($node, <<'SQL');
-SELECT kafka.alter_pipeline('opened_given', '{"snapshot": "none"}');
+	my $requests = q(SELECT count(*) FROM kafka.copy_request WHERE "table" = 'given'::regclass);
+	my $sent = sub {
+		settle($node, 'opened_given');
+		return [ values_of('after.id', consume('opened_given.public.given')) ];
+	};
+	my $select_column = <<'SQL';
 ALTER TABLE given ADD c int, OWNER TO alice;
 SELECT kafka.set_table('opened_given', 'given', '{"columns": ["id", "c"]}');
 ALTER TABLE given OWNER TO bob;
+SQL
+	my $begin_to_leave = sub {
+		settle($node, 'opened_given');
+		$session->query_safe('BEGIN; SET LOCAL client_min_messages = error; SET LOCAL SESSION AUTHORIZATION bob');
+		$session->query_safe('LOCK given');
+		query($node, q(SELECT kafka.resync('opened_given')));
+		$session->query_safe('ALTER TABLE given DROP c CASCADE');
+		is(query($node, "SELECT kafka.wait_for_snapshots('opened_given', 'kept', '$timeout')"),
+			't', 'a table leaves a pipeline in an open transaction, and the pipeline goes on');
+	};
+
+	# Leaving doesn't lock the pipeline, so the worker learns of it later.  If the table is back by the time that the
+	# worker reads it, resync() is served, and add_table() copies the row once more.  That is right, because each call
+	# has asked for a copy, but it depends on timing.  So the worker is paused here, and the next case waits for it.
+	$begin_to_leave->();
+	query($node, q(CALL kafka.pause('opened_given')));
+	$session->query_safe('COMMIT');
+	is(query($node, $requests), 1, '… it leaves a request to forget its copy');
+	query($node, q(SELECT kafka.add_table('opened_given', 'given')));
+	is(query($node, $requests), 0, '… and can come back at once');
+	query($node, q(CALL kafka.resume('opened_given')));
+	is_deeply($sent->(), [ 1, 1 ], '… with its rows');
+
+	query($node, $select_column);
+	$begin_to_leave->();
+	$session->query_safe('COMMIT');
+	wait_until { query($node, qq(SELECT ($requests) + ($unfinished AND "table" = 'given'::regclass))) == 0 }
+	'the worker to forget the copy';
+	is_deeply($sent->(), [ 1, 1 ], '… and resync() sends nothing of it while it stays away');
+
+	query($node, <<"SQL");
+CALL kafka.pause('opened_given');
+SELECT kafka.alter_pipeline('opened_given', '{"snapshot": "none"}');
+SELECT kafka.add_table('opened_given', 'given');
+$select_column
 ALTER TABLE given DROP c CASCADE;
 SELECT kafka.add_table('opened_given', 'given');
 SELECT kafka.resync('opened_given', 'given');
 CALL kafka.resume('opened_given');
 SQL
-	is_deeply([ values_of('after.id', consume_until('opened_given.public.given', @copies + 1)) ], [ @copies, 1 ],
-		'… also by resync(), if the pipeline copies no table by itself');
+	is_deeply($sent->(), [ 1, 1, 1 ], 'resync() brings its rows back, if the pipeline copies no table by itself');
 }
 $session->quit;
 
 #
 # Sessions at the same time
 #
-my @sessions = map { background_sql($node, "DO \$\$ BEGIN SET client_min_messages = error; FOR i IN 1 .. 60 LOOP $_; COMMIT; END LOOP; END \$\$") } (
+my $loop = 'DO $$ BEGIN SET client_min_messages = error; FOR i IN 1 .. %d LOOP %s; COMMIT; END LOOP; END $$';
+my @sessions = map { background_sql($node, sprintf $loop, by_tier(20, 60), $_) } (
 	q(IF i % 2 = 1 THEN PERFORM kafka.remove_table('opened', 'gone'); ELSE PERFORM kafka.add_table('opened', 'gone'); END IF),
 	q(PERFORM kafka.alter_pipeline('opened', jsonb_build_object('operations', (ARRAY['insert', 'insert, update'])[1 + i % 2]))),
 	q(PERFORM kafka.set_table('opened', 't', jsonb_build_object('operations', (ARRAY['insert', 'insert, update'])[1 + i % 2]))),
@@ -160,7 +192,7 @@ goes_on('… and the pipeline goes on');
 # One session waits for another that has written to a table, and that then changes the pipeline itself.
 query($node, q(CREATE TABLE another (id int PRIMARY KEY); SELECT kafka.alter_pipeline('opened', '{"operations": "insert"}')));
 query($node, q(SELECT kafka.set_table('opened', 't', '{"operations": null}')));
-$session = $node->background_psql('postgres', on_error_stop => 1);
+$session = open_session();
 $session->query_safe('BEGIN; UPDATE t SET id = id WHERE id = 1');
 my $alter = background_sql($node, q(SELECT kafka.alter_pipeline('opened', '{"operations": "insert, update"}')));
 wait_until { query($node, q(SELECT count(*) FROM pg_stat_activity WHERE wait_event_type = 'Lock' AND query ~ '^SELECT kafka.alter_pipeline')) } 'a session that waits for the writer';
@@ -176,13 +208,15 @@ goes_on('… and the pipeline goes on');
 my $broker = start_broker('late');
 create_server($node, name => 'late', broker => $broker->address);
 $broker->stop;
-create_pipeline($node, 'begins', server => 'late', tables => ['t'], options => { envelope => 'plain', snapshot => 'initial' });
-$session = $node->background_psql('postgres', on_error_stop => 1);
+create_pipeline($node, 'begins', server => 'late', tables => ['t'], settle => 0,
+	options => { envelope => 'plain', snapshot => 'initial' });
+$session = open_session();
 $session->query_safe(q(BEGIN; SET LOCAL client_min_messages = warning; SELECT kafka.cancel_snapshot('begins', 't')));
 $broker->start;
-wait_for_state($node, 'begins', 'running', 60);
+wait_for_state($node, 'begins', 'running');
 query($node, 'INSERT INTO t VALUES (4000)');
-is(query($node, q(SELECT kafka.wait_for(pipeline => 'begins', timeout => '20s'))), 't', 'a new pipeline begins while its copy is being cancelled');
+is(query($node, "SELECT kafka.wait_for(pipeline => 'begins', timeout => '$timeout')"), 't',
+	'a new pipeline begins while its copy is being cancelled');
 $session->query_safe('ROLLBACK');
 $session->quit;
 my @copied = consume_until('begins.public.t', 3001, broker => $broker->address);
