@@ -14,6 +14,11 @@
  * has no process.  After a failure it waits 1 s, 2 s, … 30 s. A pipeline in a
  * sticky state is not started before somebody changes or resumes it.
  *
+ * A worker leaves its entry before it exits, but has its background worker slot
+ * until the postmaster has reaped it.  The postmaster tells only the launcher of
+ * that, so the launcher declares a process ended.  Before that neither pause()
+ * nor drop_pipeline() returns, and the pipeline's next worker doesn't start.
+ *
  * On a standby all of this happens too, so that each pipeline has a process that
  * keeps its slot (worker/keeper.c).  There the definitions change by replay, and
  * nobody tells the launcher, so it sends its scouts again and again.
@@ -78,6 +83,9 @@
 
 /* If the postmaster hasn't started a worker within this time, it never will. */
 #define LAUNCH_LIMIT_MS 60000
+
+/* Interval between two looks at an exiting worker.  No signal comes for one that an earlier launcher has started. */
+#define EXIT_LOOK_MS 100
 
 /*
  * If other databases wait, a scout is terminated after this time.  If it then
@@ -461,6 +469,30 @@ awaits_predecessor(const TkPipelineEntry *entry)
 	return false;
 }
 
+/* Tells whether the postmaster has reaped a worker.  There is no handle if an earlier launcher has started it. */
+static bool
+is_reaped(BackgroundWorkerHandle *handle, pid_t pid, const char *name)
+{
+	const char *type;
+
+	if (handle != NULL)
+		return GetBackgroundWorkerPid(handle, &pid) == BGWH_STOPPED;
+	type = GetBackgroundWorkerTypeByPid(pid);
+	return type == NULL || strcmp(type, name) != 0;
+}
+
+/* Tells whether a scout or an exiting worker frees a background worker slot in a moment.  The caller holds the lock. */
+static bool
+expects_free_slot(void)
+{
+	for (int i = 0; i < tk_shared->nentries; i++)
+	{
+		if (tk_shared->entries[i].exiting_pid != 0)
+			return true;
+	}
+	return scout != NULL;
+}
+
 /*
  * Starts a pipeline's worker if it is time.  Returns the time until then in
  * ms, or -1 if the pipeline needs nothing.
@@ -473,9 +505,19 @@ tend_pipeline(int index, int64 now, BackgroundWorkerHandle **handle)
 	char		name[BGW_MAXLEN];
 	pid_t		pid;
 	bool		start = false;
+	bool		no_worker;
 	int64		delay = -1;
 
 	LWLockAcquire(tk_shared->lock, LW_EXCLUSIVE);
+	snprintf(name, BGW_MAXLEN, "transactional_kafka pipeline %s", NameStr(entry->name));
+	if (entry->exiting_pid != 0 && is_reaped(*handle, entry->exiting_pid, name))
+	{
+		entry->exiting_pid = 0;
+		ConditionVariableBroadcast(&entry->changed);
+		delay = 0;				/* an earlier entry may be waiting for the slot */
+	}
+	else if (entry->exiting_pid != 0)
+		delay = EXIT_LOOK_MS;
 	if (entry->in_use && entry->launched_us != 0 && entry->pid == 0)
 	{
 		bool		lost;
@@ -501,7 +543,7 @@ tend_pipeline(int index, int64 now, BackgroundWorkerHandle **handle)
 	if (entry->in_use && (on_standby || (entry->gone && !entry->slot_ready)) && !entry->wanted && entry->pid != 0 &&
 		entry->state == TK_STATE_STARTING && *handle != NULL)
 		TerminateBackgroundWorker(*handle);
-	if (entry->in_use && entry->pid == 0 && entry->launched_us == 0)
+	if (entry->in_use && !tk_has_process(entry))
 	{
 		if (entry->gone)
 		{
@@ -522,13 +564,12 @@ tend_pipeline(int index, int64 now, BackgroundWorkerHandle **handle)
 				entry->launched_us = now;
 				entry->retry_us = 0;
 			}
-			else
+			else if (delay != 0)
 				delay = tk_ms_until(entry->retry_us);
 		}
 	}
 	extra[0] = (int32) entry->database;
 	extra[1] = entry->pipeline_id;
-	snprintf(name, BGW_MAXLEN, "transactional_kafka pipeline %s", NameStr(entry->name));
 	LWLockRelease(tk_shared->lock);
 
 	if (!start)
@@ -549,13 +590,13 @@ tend_pipeline(int index, int64 now, BackgroundWorkerHandle **handle)
 	if (start_process(name, name, "tk_pipeline_main", Int32GetDatum(index), extra, handle))
 		return BACKOFF_FIRST_MS;
 
-	/* A scout frees its slot in a moment, so that is no failure yet. */
 	LWLockAcquire(tk_shared->lock, LW_EXCLUSIVE);
 	entry->launched_us = 0;
-	entry->no_worker = scout == NULL;
-	entry->failures += entry->no_worker;
+	no_worker = !expects_free_slot();
+	entry->no_worker = no_worker;
+	entry->failures += no_worker;
 	LWLockRelease(tk_shared->lock);
-	if (scout != NULL)
+	if (!no_worker)
 		return BACKOFF_FIRST_MS;
 	tk_set_state(entry, TK_STATE_RETRYING, "no free background worker slot",
 				 "Raise max_worker_processes and restart the server.");

@@ -376,6 +376,12 @@ tk_registry_find(Oid database, Oid catalog, int32 pipeline_id)
 	return NULL;
 }
 
+bool
+tk_has_process(const TkPipelineEntry *entry)
+{
+	return entry->launched_us != 0 || entry->pid != 0 || entry->exiting_pid != 0;
+}
+
 /* Remove pipelines of this database whose extension was dropped. */
 static void
 dismiss_strangers(Oid database, Oid catalog)
@@ -473,6 +479,7 @@ apply_publication(TkPipelineEntry *entry, const TkPublication *p, bool news)
 		/* Somebody has changed the pipeline, so don't wait because of an earlier failure. */
 		entry->failures = 0;
 		entry->retry_us = 0;
+		entry->no_worker = false;
 		entry->batch_limit = 0; /* the topics' limits may be higher now, so the worker must ask again */
 		entry->refusal.oversize = 0;
 		entry->refusal.ntopics = 0; /* and we may have the permission to write to them */
@@ -484,7 +491,7 @@ apply_publication(TkPipelineEntry *entry, const TkPublication *p, bool news)
 		/* A standby learns from the catalog alone that the primary's pipeline has stopped. */
 		note_state(entry, p->state, p->reason, p->hint);
 	}
-	if (entry->gone && entry->pid == 0 && entry->launched_us == 0)
+	if (entry->gone && !tk_has_process(entry))
 		entry->in_use = false;
 }
 

@@ -143,6 +143,8 @@ typedef struct TkPipelineEntry
 	Latch	   *latch;
 	int64		launched_us;	/* time of the registration with the postmaster, by tk_now_us(); 0 = none.  The
 								 * worker may not have started yet */
+	pid_t		exiting_pid;	/* a worker that has left the entry, but still has its background worker slot; 0 =
+								 * none.  The launcher clears it */
 	int			failures;		/* number of consecutive failures */
 	int64		retry_us;
 	int			logged_error;	/* SQLSTATE of the latest failure, as errcode() has it; 0 = none */
@@ -282,6 +284,9 @@ extern TkPipelineEntry *tk_registry_publish(const TkPublication *publication);
 
 /* Finds a pipeline's entry, or returns NULL.  The caller holds the lock. */
 extern TkPipelineEntry *tk_registry_find(Oid database, Oid catalog, int32 pipeline_id);
+
+/* Tells whether a worker of the pipeline has a background worker slot.  The caller holds the lock. */
+extern bool tk_has_process(const TkPipelineEntry *entry);
 
 /* Raises the error that the registry is full. */
 extern void tk_report_registry_full(int elevel, const char *name);

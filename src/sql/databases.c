@@ -123,6 +123,19 @@ is_worker_or_scout(pid_t pid, Oid database)
 	return type != NULL && (strncmp(type, worker, strlen(worker)) == 0 || strcmp(type, "transactional_kafka scout") == 0);
 }
 
+/* Waits until the workers that have left the database have also freed their background worker slots. */
+static void
+await_exits(Oid database)
+{
+	TkPipelineEntry entry;
+
+	for (int i = 0; i < tk_shared->nentries; i++)
+	{
+		while (read_entry(i, database, &entry) && entry.exiting_pid != 0)
+			nap();
+	}
+}
+
 /*
  * Waits until no worker or scout is connected.  FORCE would end them too, but only for a superuser.  A worker that
  * waits for other transactions to create its slot doesn't see the request, and is terminated.
@@ -156,6 +169,7 @@ dismiss_processes(Oid database)
 			nap();
 		}
 	}
+	await_exits(database);
 }
 
 /* A worker can't connect once the database is locked, so this comes before. */

@@ -98,7 +98,7 @@ look(TkPipelineEntry *entry, int32 pipeline_id, EntryView *s)
 {
 	LWLockAcquire(tk_shared->lock, LW_SHARED);
 	s->exists = entry->in_use && entry->database == MyDatabaseId && entry->pipeline_id == pipeline_id;
-	s->running_process = s->exists && (entry->pid != 0 || entry->launched_us != 0);
+	s->running_process = s->exists && tk_has_process(entry);
 	s->wanted = entry->wanted;
 	s->slot_ready = entry->slot_ready;
 	s->no_worker = entry->no_worker;
@@ -241,6 +241,8 @@ waits_for_lock(pid_t pid)
  * waits for other transactions and doesn't react to requests.  So its query is
  * cancelled, and PostgreSQL drops the unfinished slot.  The same is done if it waits
  * for a lock: decoding a composite value needs one, which ALTER TYPE may hold.
+ *
+ * On return the worker's background worker slot is free, unless another session has resumed the pipeline meanwhile.
  */
 static void
 await_stop(TkPipelineEntry *entry, int32 pipeline_id)
@@ -254,7 +256,7 @@ await_stop(TkPipelineEntry *entry, int32 pipeline_id)
 	for (;;)
 	{
 		look(entry, pipeline_id, &s);
-		if (!s.exists || !s.running_process)
+		if (!s.exists || !s.running_process || s.wanted)
 			break;
 		if (s.pid != 0 && s.pid != cancelled && (!s.slot_ready || waits_for_lock(s.pid)))
 		{

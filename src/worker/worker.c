@@ -75,6 +75,7 @@ pipeline_exit(int code, Datum arg)
 	entry->pid = 0;
 	entry->latch = NULL;
 	entry->launched_us = 0;
+	entry->exiting_pid = MyProcPid;
 	if (!orderly_exit)
 		entry->failures++;
 

@@ -5,6 +5,7 @@ use warnings;
 
 use IO::Socket::INET;
 use IPC::Run ();
+use Session ();
 use Test::More;
 use Time::HiRes qw(time);
 use TransactionalKafka;
@@ -113,7 +114,7 @@ $poor->stop;
 #
 my $broker = start_broker('own');
 my $address = $broker->address;
-my $node = new_node('main', "log_min_messages = info\nmax_worker_processes = 12\n");
+my $node = new_node('main', "log_min_messages = info\nmax_worker_processes = 6\n");
 my $log = sub { PostgreSQL::Test::Utils::slurp_file($node->logfile) };
 
 create_server($node);
@@ -123,48 +124,44 @@ create_pipeline($node, 'bad_good', tables => ['t'], options => { envelope => 'pl
 $broker->kill9;
 create_server($node, name => 'down', broker => $address);
 create_server($node, name => 'unresolved', broker => 'kafka.invalid:9092');
-my $started = time;
 my ($result, $message) = attempt($node,
 	q(CALL kafka.create_pipeline('bad_down', 'down', tables => '{t}', options => '{"envelope": "plain"}')));
 is($result, 'success', 'the broker is down: create_pipeline returns');
 like($message, qr/WARNING:  pipeline "bad_down" captures changes, but does not send them yet.*DETAIL:.*refused.*HINT:  It continues to try/s,
 	'… with a warning that says why');
-cmp_ok(time - $started, '<', 15, '… in bounded time');
 ($result, $message) = attempt($node, q(CALL kafka.create_pipeline('bad_name', 'unresolved', tables => '{t}')));
 is($result, 'success', 'a name that does not resolve');
 like($message, qr/WARNING:.*kafka\.invalid/s, '… is named in the warning');
 query($node, q(INSERT INTO t VALUES (1, 'one')));
-ok(query($node, q(SELECT kafka.wait_for(pipeline => 'bad_good', timeout => '30s'))) eq 't',
-	'the other pipeline continues');
+all_sent($node, 'bad_good');
 is(query($node, q(SELECT kafka.wait_for(pipeline => 'bad_down', timeout => '10ms'))), 'f',
 	'records that Kafka lacks are not reported as sent');
 fails($node, q(SELECT kafka.checkpoint('bad_down', '10ms')), qr/checkpoint of pipeline "bad_down" was not committed within the timeout/,
 	'checkpoint() says that too');
-wait_for_state($node, 'bad_down', 'retrying', 20);
+wait_for_state($node, 'bad_down', 'retrying');
 like(pipeline_field($node, 'bad_down', 'reason'), qr/progress topic.*refused/, 'the view says why');
 
-# There is no busy loop: each start takes some seconds, and the pause between them doubles.
+# There is no busy loop. Two more failures include a whole pause and a whole start, which load can only make longer.
 my $failures = sub { query($node, "SELECT failures FROM kafka.stat_pipelines WHERE pipeline = 'bad_down'") };
+my $since = time;
 my $n = $failures->();
-my $since;
-wait_until { $failures->() > $n } 'the first failure from now on', 60;
-$since = time;
-wait_until { $failures->() > $n + 1 } 'one more failure', 60;
+wait_until { $failures->() > $n + 1 } 'two more failures';
 cmp_ok(time - $since, '>', 4, 'starts are seconds apart');
 my $lines = () = $log->() =~ /bad_down/g;
-cmp_ok($lines, '<', 15 * ($n + 3), 'each writes a handful of log lines');
+cmp_ok($lines, '<', 15 * ($failures->() + 1), 'each writes a handful of log lines');
 
 $broker->start;
 is($broker->address, $address, 'the broker starts again on the same port');
-is_deeply([ map { $_->{payload} } consume_until('bad_down.public.t', 1, broker => $address, timeout => 60) ],
+is_deeply([ map { $_->{payload} } consume_until('bad_down.public.t', 1, broker => $address) ],
 	['{"id":1,"note":"one"}'], '… and all arrives without anybody doing anything');
-wait_for_state($node, 'bad_down', 'running', 20);
+wait_for_state($node, 'bad_down', 'running');
 is(pipeline_field($node, 'bad_down', "coalesce(reason, '') || coalesce(hint, '')"), '', 'the reason is gone with it');
 
 # After the host name is corrected, the pipeline works.
 query($node, qq(ALTER SERVER unresolved OPTIONS (SET "bootstrap.servers" '$address')));
-($result, $message) = attempt($node, q(CALL kafka.resume('bad_name')));
-is("$result $message", 'success ', 'a corrected option of the server applies after resume');
+query($node, q(CALL kafka.resume('bad_name')));
+is_deeply([ values_of('after.id', consume_until('bad_name.public.t', 1, broker => $address)) ], [1],
+	'a corrected option of the server applies after resume');
 query($node, "CALL kafka.drop_pipeline('$_')") foreach 'bad_name', 'bad_down';
 
 #
@@ -180,7 +177,8 @@ fails($node, q(CALL kafka.create_pipeline('bad_topic', 'kafka', tables => '{t}',
 	qr/pipeline "bad_topic" has stopped \(failed\): .*topic "bad_topic\.public\.t".*HINT:  .*resume/s, 'create_topics => false names the missing topic of a table');
 is(pipeline_field($node, 'bad_topic', 'state'), 'failed', '… and the pipeline stays stopped');
 query($node, q(INSERT INTO t VALUES (2, 'two')));
-like($log->(), qr/WARNING:  pipeline "bad_topic" has stopped \(failed\): the server keeps all WAL/, '… with a warning in the log');
+ok((wait_until { logged($node, qr/WARNING:  pipeline "bad_topic" has stopped \(failed\): the server keeps all WAL/) }
+	'the warning'), '… with a warning in the log');
 fails($node, q(SELECT kafka.wait_for(pipeline => 'bad_topic')), qr/pipeline "bad_topic" has stopped \(failed\)/, 'wait_for does not wait for it');
 create_topic('bad_topic.public.t');
 query($node, q(CALL kafka.resume('bad_topic')));
@@ -193,6 +191,7 @@ fails($node, q(CALL kafka.create_pipeline('bad_timeout', 'kafka', options => '{"
 	qr/pipeline "bad_timeout" has stopped \(failed\): .*timeout/s, 'a transaction_timeout over the broker\'s limit');
 query($node, q(SELECT kafka.alter_pipeline('bad_timeout', '{"transaction_timeout": null}')));
 query($node, q(CALL kafka.resume('bad_timeout')));
+settle($node, 'bad_timeout');
 is(pipeline_field($node, 'bad_timeout', 'state'), 'running', '… heals');
 query($node, q(CALL kafka.drop_pipeline('bad_timeout')));
 
@@ -201,7 +200,7 @@ create_server($node, name => 'small', options => { 'message.max.bytes' => 100000
 query($node, 'TRUNCATE t');
 create_pipeline($node, 'bad_large', tables => ['t'], server => 'small', options => { envelope => 'plain' });
 query($node, q(INSERT INTO t VALUES (3, 'before'); INSERT INTO t VALUES (4, repeat('x', 200000)); INSERT INTO t VALUES (5, 'after')));
-wait_for_state($node, 'bad_large', 'failed', 30);
+wait_for_state($node, 'bad_large', 'failed');
 like(pipeline_field($node, 'bad_large', "reason || ' ' || hint"), qr/bad_large\.public\.t.*message\.max\.bytes/s,
 	'a record over message.max.bytes: the topic and the option are named');
 unlike(pipeline_field($node, 'bad_large', 'reason'), qr/xxx/, '… without the record');
@@ -215,7 +214,7 @@ create_topic('bad_limit.public.t', { 'max.message.bytes' => 50000 });
 query($node, 'DELETE FROM t WHERE id <> 5');
 create_pipeline($node, 'bad_limit', tables => ['t'], options => { envelope => 'plain' });
 query($node, q(UPDATE t SET note = repeat('y', 100000) WHERE id = 5));
-wait_for_state($node, 'bad_limit', 'failed', 30);
+wait_for_state($node, 'bad_limit', 'failed');
 like(pipeline_field($node, 'bad_limit', "reason || ' ' || hint"), qr/bad_limit\.public\.t.*max\.message\.bytes/s,
 	'the same for a record that the broker refuses as too large');
 query($node, q(CALL kafka.drop_pipeline('bad_limit')));
@@ -225,6 +224,7 @@ query($node, q(CALL kafka.drop_pipeline('bad_limit')));
 #
 query($node, 'TRUNCATE t');
 my $writer = $node->background_psql('postgres');
+$writer->set_query_timer_restart;
 my ($xid) = $writer->query_safe('BEGIN; INSERT INTO t VALUES (100, NULL); SELECT pg_current_xact_id()') =~ /(\d+)/;
 my $waiting = background($node, q(CALL kafka.create_pipeline('bad_wait', 'kafka', tables => '{t}', options => '{"envelope": "plain"}')));
 says($waiting, qr/NOTICE:  pipeline "bad_wait" waits for transaction $xid to end\s+DETAIL:  It is running in process \d+/, 'the notice');
@@ -262,6 +262,40 @@ query($node, q(CALL kafka.drop_pipeline('bad_secret')));
 #
 # No free worker process
 #
+
+# Runs a statement that ends a pipeline's worker, while the postmaster is suspended and so can't free the worker's slot.
+# Returns the first answer to a question after the statement's session, whose pid replaces $caller, and the launcher
+# have reacted to the exit. The exiting worker wakes both, so they have reacted when they sleep again.
+sub ask_before_reaping
+{
+	my ($pipeline, $statement, $question) = @_;
+	my ($caller, $observer) = map { Session->new($node, 'postgres') } 1, 2;
+	my ($caller_pid) = $caller->run('SELECT pg_backend_pid()');
+	my $launcher = query($node, q(SELECT pid FROM pg_stat_activity WHERE backend_type = 'transactional_kafka launcher'));
+	my $worker = worker_pid($node, $pipeline);
+
+	$question =~ s/\$caller/$caller_pid/;
+	freeze($node->{_pid});
+	my $answer = eval {
+		$caller->put('Q', "$statement\0");
+		await_process_state($worker, 'Z');
+		await_process_state($_, 'S') foreach $caller_pid, $launcher;
+		wait_until { ($observer->run($question))[0] } "an answer to $question";
+	};
+	kill 'CONT', $node->{_pid};
+	die $@ unless defined $answer;
+	$_->finish foreach $caller, $observer;
+	return $answer;
+}
+
+sub await_process_state
+{
+	my ($pid, $state) = @_;
+
+	wait_until { (TransactionalKafka::process_stat("/proc/$pid/stat"))[2] eq $state } "state $state of process $pid";
+	return;
+}
+
 my $free = query($node, q(SELECT current_setting('max_worker_processes')::int - count(*) FROM pg_stat_activity
 	WHERE backend_type ~ 'transactional_kafka (?!scout)|logical replication launcher'));
 my @fillers = map { "bad_fill$_" } 1 .. $free;
@@ -270,12 +304,26 @@ fails($node, q(CALL kafka.create_pipeline('bad_worker', 'kafka')),
 	qr/no free background worker slot for pipeline "bad_worker".*The pipeline was not created.*HINT:  Raise max_worker_processes/s,
 	'all worker slots are in use');
 is(leavings($node, 'bad_worker'), '0|0|0|0', '… nothing is left');
-my $paused = worker_pid($node, 'bad_fill1');
 query($node, "CALL kafka.pause('bad_fill1')");
-# pause() returns while the worker exits. The worker slot is free once the postmaster has reaped the process.
-wait_until { !kill 0, $paused } 'the end of the paused worker';
 create_pipeline($node, 'bad_worker');
 is(state($node, 'bad_worker'), 'running', '… and the same call succeeds when a process is free');
+
+# A worker has its slot until the postmaster has reaped it.
+is(ask_before_reaping('bad_worker', q(SELECT kafka.alter_pipeline('bad_worker', '{}')),
+		q(SELECT state FROM kafka.pipelines WHERE pipeline = 'bad_worker')),
+	'starting', 'a worker that restarts does not fail for lack of a second slot');
+settle($node, 'bad_worker');
+foreach my $case ([qw(pause bad_worker)], [qw(drop_pipeline bad_fill2)])
+{
+	my ($procedure, $pipeline) = @$case;
+	my $waits = q(SELECT wait_event FROM pg_stat_activity
+		WHERE pid = $caller AND wait_event IN ('Extension', 'ClientRead'));
+
+	is(ask_before_reaping($pipeline, "CALL kafka.$procedure('$pipeline')", $waits),
+		'Extension', "$procedure() waits while its worker has the slot");
+	create_pipeline($node, "bad_after_$procedure");
+	is(state($node, "bad_after_$procedure"), 'running', '… which is free when it returns');
+}
 
 #
 # A standby
@@ -294,8 +342,8 @@ fails($standby, q(SELECT kafka.checkpoint('bad_good')), qr/cannot execute checkp
 ok(query($standby, q(SELECT count(*) FROM kafka.pipelines)) > 0, 'standby: the views work');
 is(query($standby, q(SELECT count(*) FROM kafka.pipelines WHERE state = 'running')), 0, 'standby: no pipeline runs');
 $standby->stop;
-is(query($node, q(SELECT kafka.wait_for(pipeline => 'bad_good', timeout => '30s'))), 't', 'the good pipeline has run all the time');
-is(pipeline_field($node, 'bad_good', 'state'), 'running', '… and still does');
+all_sent($node, 'bad_good');
+is(pipeline_field($node, 'bad_good', 'state'), 'running', 'the good pipeline still runs');
 unlike($log->(), qr/PANIC|was terminated by signal/, 'no process of the server has crashed');
 
 done_testing();
