@@ -9,7 +9,7 @@
 #   make lint             clang-tidy, shellcheck, perlcritic and ruff
 #   make cassert          all tests on a PostgreSQL with assertions, which it builds from Debian's source package
 #   make updates          updates from the binaries of the released versions, which it builds from git's history
-#   make stored-records   writes test/upgrade/records anew, with the binary of version 1.1
+#   make stored-records   writes test/upgrade/records anew, with the binaries of versions 1.1 and 1.2
 #   make demo             shows what it does, on servers of its own
 #   make bench            measures it beside what PostgreSQL and librdkafka alone can do here (doc/performance.md)
 #   make bench-short      the same in five minutes, with one round and smaller sizes
