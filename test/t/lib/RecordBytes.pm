@@ -63,13 +63,15 @@ sub hide
 	return $value =~ s/\[(?:null|\\?"\d+\\?"),/[#,/r =~ s/\d+/#/gr;
 }
 
-# For a row of a snapshot, pg.seq is its position among the rows that were read together.
+# For a row of a snapshot, pg.seq is its position among the rows that were read together. Each start of a worker
+# has another runId.
 sub show_headers
 {
 	my ($headers) = @_;
 	my $names = $headers =~ /\bpg\.op=r\b/ ? 'ts|xid|lsn|seq' : 'ts|xid|lsn';
 
-	return escape($headers) =~ s/\b(pg\.(?:$names))=(\d+)/"$1=" . hide("$1", "$2")/ger;
+	return escape($headers) =~ s/\b(pg\.(?:$names))=(\d+)/"$1=" . hide("$1", "$2")/ger
+	  =~ s/(\.runId=)([-\da-f]+)/$1 . "$2" =~ tr{-}{#}cr/ger;
 }
 
 # A number with the name "version" belongs to a schema of Kafka Connect, and stays.

@@ -1,6 +1,7 @@
-# The records of version 1.1 keep their bytes: keys, values, headers, partitions and schemas, in each format and envelope.
-# test/upgrade/records has what the binary of 1.1 made of the statements below. After a change of these statements,
-# "make stored-records" runs this file with that binary, and stores the records anew.
+# Records keep their bytes: keys, values, headers, partitions and schemas, in each format and envelope. Each folder of
+# test/upgrade/records has what the binary of a release made of the statements below, with the options that were new in
+# it. After a change of these statements, "make stored-records" runs this file with each of the binaries
+# (TK_STORED_VERSION), and stores the records anew (in TK_STORE).
 use strict;
 use warnings;
 
@@ -15,7 +16,9 @@ use TransactionalKafka;
 
 use PostgreSQL::Test::Utils;
 
-local $ENV{TK_STAGE} = $ENV{TK_STORE} ? "$ENV{TK_RELEASES}/1.1" : $ENV{TK_STAGE};
+my $storing = $ENV{TK_STORED_VERSION};
+my $stored = $storing ? $ENV{TK_STORE} : dirname(__FILE__) . '/../../upgrade/records';
+local $ENV{TK_STAGE} = $storing ? "$ENV{TK_RELEASES}/$storing" : $ENV{TK_STAGE};
 
 # A registry that knows every schema. The id depends on subject and schema alone, so it is the same in each run.
 my $schemas = PostgreSQL::Test::Utils::tempdir;
@@ -91,11 +94,34 @@ ALTER TABLE orders ALTER note SET STORAGE EXTERNAL;
 INSERT INTO orders VALUES ('north', '2020-02-29', 1, 19.90, NULL);
 
 CREATE TABLE outbox (id uuid PRIMARY KEY, aggregatetype text, aggregateid text, type text, payload jsonb);
+
+CREATE TABLE accounts (n int PRIMARY KEY, email text NOT NULL, balance numeric(8,2) NOT NULL DEFAULT 1.5,
+	state text DEFAULT 'new', number serial, since timestamptz DEFAULT now(),
+	twice int GENERATED ALWAYS AS (2 * n) STORED);
+CREATE UNIQUE INDEX by_email ON accounts (email, n);
+ALTER TABLE accounts REPLICA IDENTITY USING INDEX by_email;
+CREATE TABLE visits (n int PRIMARY KEY) PARTITION BY RANGE (n);
+CREATE TABLE visits_1 PARTITION OF visits DEFAULT;
+CREATE TABLE notes (title text PRIMARY KEY, body text);
+CREATE TABLE old_notes (PRIMARY KEY (title), shelf int) INHERITS (notes);
+INSERT INTO notes VALUES ('first', 'copied');
+CREATE TABLE prices (amount numeric PRIMARY KEY);
+CREATE TABLE events (n uuid PRIMARY KEY, kind text, account bigint, action text, day date, lane int, body jsonb);
+CREATE TABLE expanded_events (LIKE events INCLUDING ALL);
+CREATE TABLE described_events (LIKE events INCLUDING ALL);
 SQL
 
+my $true = JSON::PP::true;
+
+# The pipelines of each version, by the names of their files. Unless "topics" says otherwise, each table has its own.
+my %pipelines;
+
+#
+# Version 1.1: each format in each envelope
+#
 my %formats = (
 	json        => {},
-	connect     => { schemas => JSON::PP::true },
+	connect     => { schemas => $true },
 	avro        => { format  => 'avro' },
 	protobuf    => { format  => 'protobuf' },
 	json_schema => { format  => 'json_schema' });
@@ -104,31 +130,115 @@ my %envelopes = (
 	plain    => { envelope => 'plain' },
 	full     => {
 		scalars              => 'debezium',
-		metadata_headers     => JSON::PP::true,
-		transaction_metadata => JSON::PP::true,
+		metadata_headers     => $true,
+		transaction_metadata => $true,
 		source_name          => 'origin',
 		topic_partitions     => 1,    # the key of a transaction's BEGIN and END is a position
 		operations           => [qw(insert update delete truncate)] });
-my %topics;
 
-foreach my $format (sort keys %formats)
+foreach my $format (keys %formats)
 {
-	foreach my $envelope (sort keys %envelopes)
+	foreach my $envelope (keys %envelopes)
 	{
-		my $name = "stored_${format}_$envelope";
+		my @topics = ('public.types', 'public.orders', $envelope eq 'full' ? 'transaction' : ());
 
-		create_pipeline($node, $name, tables => [qw(types orders)],
-			options => { topic_partitions => 3, %{ $formats{$format} }, %{ $envelopes{$envelope} } });
-		$topics{"${format}_$envelope"} =
-		  [ "$name.public.types", "$name.public.orders", $envelope eq 'full' ? "$name.transaction" : () ];
+		$pipelines{'1.1'}{"${format}_$envelope"} = {
+			tables  => [qw(types orders)],
+			topics  => [ map { "stored_${format}_$envelope.$_" } @topics ],
+			options => { %{ $formats{$format} }, %{ $envelopes{$envelope} } } };
 	}
 }
+$pipelines{'1.1'}{outbox_and_produce} = {
+	tables  => ['outbox'],
+	topics  => [ 'outbox.event.stored', 'stored_produced' ],
+	options => { envelope => 'plain', tables => { outbox => { route => 'outbox', event_type_header => $true } } } };
 
-create_pipeline($node, 'stored_outbox', tables => ['outbox'], options => {
-		envelope => 'plain', topic_partitions => 3,
-		tables   => { outbox => { route => 'outbox', event_type_header => JSON::PP::true } } });
-$topics{outbox_and_produce} = [ 'outbox.event.stored', 'stored_produced' ];
-settle($node, $_) foreach split /\n/, query($node, 'SELECT pipeline FROM kafka.pipelines');
+#
+# Version 1.2: each value of each new option that changes bytes, at least once
+#
+my %outbox = (id => 'n', route_by => 'kind', key => 'account', payload => 'body');
+
+$pipelines{'1.2'} = {
+	json_unwrapped => {
+		tables  => [qw(types orders accounts)],
+		options => {
+			envelope => 'unwrapped', deletes => 'rewrite', conventions => 'debezium', key_format => 'string',
+			add_fields => [qw(op table source.schema source.ts_ms:ts_ms)], add_headers => [qw(op source.table db:base)],
+			rename => { note => 'remark', __deleted => 'gone' }, context_headers => $true, generated_columns => $true,
+			scalars => 'debezium', decimals => 'string', times => 'isostring', binaries => 'hex', intervals => 'string',
+			hstores => 'map', unknown_types => 'bytes', column_defaults => 'replace_null' } },
+	connect_conventions => {
+		tables  => [qw(types orders accounts)],
+		topics  => [ map { "stored-connect__$_" } qw(public__types public__orders public__accounts transaction) ],
+		options => {
+			schemas => $true, conventions => 'debezium', default_key => 'primary_key',
+			topic_prefix => 'stored-connect', topic_delimiter => '__', schema_names => 'avro',
+			transaction_metadata => $true, topic_partitions => 1,
+			scalars => 'debezium', decimals => 'double', times => 'connect', binaries => 'base64', hstores => 'map',
+			column_defaults => 'schema' } },
+	avro_unwrapped => {
+		tables  => [qw(types orders accounts visits_1)],
+		topics  => [ map { "stored_renamed.$_" } qw(types orders accounts visits_1) ],
+		options => {
+			format => 'avro', envelope => 'unwrapped', add_fields => [qw(op lsn:lsn)], toast => 'fetch',
+			key_format => 'json', key_schemas => $true, partitions => 'leaf',
+			topic_rules => [ { pattern => '.*\.(.*)', topic => 'stored_renamed.\1', rename_schemas => $true } ],
+			scalars => 'debezium', times => 'microseconds', binaries => 'base64-url-safe', hstores => 'map',
+			unknown_types => 'bytes', column_defaults => 'schema' } },
+	protobuf_conventions => {
+		tables  => [qw(types orders accounts)],
+		options => {
+			format => 'protobuf', confluent_decimal => $true, conventions => 'debezium', deletes => 'drop',
+			rename => { note => 'remark' }, scalars => 'debezium', times => 'nanoseconds', intervals => 'string' } },
+	json_schema_unwrapped => {
+		tables  => [qw(types orders accounts)],
+		options => {
+			format => 'json_schema', envelope => 'unwrapped', deletes => 'drop', key_format => 'json',
+			scalars => 'debezium', times => 'adaptive_time_microseconds', column_defaults => 'schema' } },
+	bare_json_keys => {
+		tables  => [qw(notes prices)],
+		options => {
+			envelope => 'unwrapped', deletes => 'null', key_format => 'json', bare_key => $true, scalars => 'debezium',
+			tables => { notes => { children => $true, rename => { body => 'text' } } } } },
+	bare_string_keys => {
+		tables  => ['notes'],
+		topics  => [ map { "stored_bare_string_keys.$_" } qw(public.notes snapshot) ],
+		options => { key_format => 'string', bare_key => $true, snapshot_metadata => $true } },
+	outboxes => {
+		tables  => [qw(events expanded_events described_events)],
+		topics  => [qw(stored_routed.paid stored_expanded stored_described)],
+		options => {
+			scalars => 'debezium',
+			tables  => {
+				events => { route => 'outbox', outbox => {
+						%outbox, topic => 'stored.{value}', partition => 'lane', tombstones => $true,
+						topic_rules => [ { pattern => 'stored\.(.*)', topic => 'stored_routed.\1' } ],
+						headers => [ 'day', { event_type => 'action' } ],
+						key_format => 'json', value_format => 'string' } },
+				expanded_events => { route => 'outbox', outbox => {
+						%outbox, topic => 'stored_expanded', headers => ['day'],
+						fields => [ 'day', { type => 'action' } ],
+						key_format => 'string', value_format => 'json', header_format => 'string', expand => $true } },
+				described_events => { route => 'outbox', outbox => {
+						%outbox, topic => 'stored_described', key_format => 'json_with_schema',
+						value_format => 'json_with_schema', expand => $true, keep_nulls => $true,
+						keep_empty_arrays => $true } } } } } };
+
+# A binary that stores its records is compared with those of the releases before it.
+my @versions = grep { !$storing || $_ le $storing } sort keys %pipelines;
+my @names = map { sort keys %{ $pipelines{$_} } } @versions;
+
+foreach my $version (@versions)
+{
+	foreach my $name (sort keys %{ $pipelines{$version} })
+	{
+		my $pipeline = $pipelines{$version}{$name};
+
+		create_pipeline($node, "stored_$name", tables => $pipeline->{tables}, settle => 0,
+			options => { topic_partitions => 3, %{ $pipeline->{options} } });
+	}
+}
+settle($node, "stored_$_") foreach @names;
 
 query($node, <<"SQL");
 INSERT INTO types VALUES (3, $usual), (4, $extreme);
@@ -146,29 +256,57 @@ DELETE FROM orders WHERE n = 1;
 BEGIN;
 INSERT INTO outbox VALUES ('a0eebc99-9c0b-4ef8-bb6d-6bb9bd380a01', 'stored', '42', 'Paid', '{"total": 19.90}'),
 	('a0eebc99-9c0b-4ef8-bb6d-6bb9bd380a02', 'stored', '43', 'Forgotten', NULL);
-SELECT kafka.produce('stored_produced', 'text', key => 'a', headers => '{"h": "1", "i": null}', pipeline => 'stored_outbox');
-SELECT kafka.produce('stored_produced', '\\x00ff'::bytea, key => '\\x01'::bytea, pipeline => 'stored_outbox');
-SELECT kafka.produce('stored_produced', '{"b": 1, "a": [1.50]}'::jsonb, partition => 2, pipeline => 'stored_outbox');
+SET LOCAL transactional_kafka.default_pipeline = stored_outbox_and_produce;
+SELECT kafka.produce('stored_produced', 'text', key => 'a', headers => '{"h": "1", "i": null}');
+SELECT kafka.produce('stored_produced', '\\x00ff'::bytea, key => '\\x01'::bytea);
+SELECT kafka.produce('stored_produced', '{"b": 1, "a": [1.50]}'::jsonb, partition => 2);
 COMMIT;
 
-TRUNCATE orders;
-SQL
-is(query($node, q(SELECT kafka.wait_for(timeout => '240s'))), 't', 'all is in Kafka');
+INSERT INTO accounts (n, email, state, since) VALUES (1, 'a\@example.com', NULL, NULL);
+INSERT INTO accounts VALUES (2, 'b\@example.com', 20, 'open', 7, '2016-11-04 13:51:30+02');
+UPDATE accounts SET email = 'c\@example.com' WHERE n = 2;
+DELETE FROM accounts WHERE n = 1;
+INSERT INTO visits VALUES (1);
+INSERT INTO prices VALUES (19.90), ('NaN');
+INSERT INTO old_notes VALUES ('old', 'inherited', 1);
+INSERT INTO notes VALUES (E'\\u00e9"', 'quoted');
+UPDATE notes SET title = 'second' WHERE title = 'first';
+DELETE FROM notes WHERE title = 'second';
 
-# Returns a key or value as lines. A schema stands before its first use, and only there.
+INSERT INTO events VALUES
+	('a0eebc99-9c0b-4ef8-bb6d-6bb9bd380a03', 'paid', 42, 'a"b', '2016-11-04', 2,
+		'{"a": 19.90, "b": null, "c": [], "d": [{"x": 1}, {"y": 2}]}'),
+	('a0eebc99-9c0b-4ef8-bb6d-6bb9bd380a04', 'paid', 43, NULL, NULL, NULL, NULL);
+INSERT INTO expanded_events TABLE events;
+INSERT INTO described_events TABLE events;
+
+SELECT pg_replication_origin_create('elsewhere'), pg_replication_origin_session_setup('elsewhere');
+BEGIN;
+SELECT pg_replication_origin_xact_setup('1/20', now());
+INSERT INTO notes VALUES ('replicated', NULL);
+COMMIT;
+SQL
+
+# A TOASTed value can be fetched only before the TRUNCATE.
+settle($node, "stored_$_") foreach @names;
+query($node, 'TRUNCATE orders');
+settle($node, "stored_$_") foreach @names;
+
+# Returns a key or value as lines. A schema stands before its first use, and only there. $format is the pipeline's
+# option, which keys need not follow.
 sub show_bytes
 {
 	my ($label, $bytes, $format, $seen) = @_;
 
 	return "$label is null" unless defined $bytes;
-	if ($format eq 'connect')
+	if ($bytes =~ /\A\{"schema":/)
 	{
 		my ($schema, $rest) = $bytes =~ /\A\{"schema":(.*?)(,"payload":.*)\z/s or die "no schema in $bytes";
 		my $id = unpack 'N', md5($schema);
 
 		return (($seen->{$id}++ ? () : "schema $id " . escape($schema)), qq($label {"schema":<$id>) . show_json($rest));
 	}
-	return "$label " . show_json($bytes) unless $formats{$format}{format};
+	return "$label " . show_json($bytes) unless $format && $bytes =~ /\A\0/;
 
 	my $id = unpack 'xN', $bytes;
 	my ($subject, $schema) = split / /, slurp_file("$schemas/$id"), 2;
@@ -192,19 +330,23 @@ sub show_topic
 	return @lines;
 }
 
-foreach my $name (sort keys %topics)
+foreach my $version (@versions)
 {
-	my $format = $name eq 'outbox_and_produce' ? 'json' : $name =~ s/_[a-z]+$//r;
-	my @lines = map { show_topic($_, $format) } @{ $topics{$name} };
-
-	if ($ENV{TK_STORE})
+	foreach my $name (sort keys %{ $pipelines{$version} })
 	{
-		append_to_file("$ENV{TK_STORE}/$name.txt", join '', map { "$_\n" } @lines);
-		next;
+		my $pipeline = $pipelines{$version}{$name};
+		my $topics = $pipeline->{topics} // [ map { "stored_$name.public.$_" } @{ $pipeline->{tables} } ];
+		my @lines = map { show_topic($_, $pipeline->{options}{format}) } @$topics;
+
+		if ($storing && $version eq $storing)
+		{
+			append_to_file("$stored/$version/$name.txt", join '', map { "$_\n" } @lines);
+			next;
+		}
+		is_deeply(\@lines, [ split /\n/, slurp_file("$stored/$version/$name.txt") ],
+			"$name: the bytes are those of version $version");
 	}
-	is_deeply(\@lines, [ split /\n/, slurp_file(dirname(__FILE__) . "/../../upgrade/records/$name.txt") ],
-		"$name: the bytes are those of version 1.1");
 }
-is(extension_version($node), '1.1', 'the records that are stored come from version 1.1') if $ENV{TK_STORE};
+is(extension_version($node), $storing, "the records that are stored come from version $storing") if $storing;
 
 done_testing();
