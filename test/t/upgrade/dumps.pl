@@ -75,7 +75,7 @@ run_client('the owner writes an archive', @by_owner, '-Fc', '-f', $dump);
 restore('it can be restored');
 waits_for_resume('trial');
 restore('... and again, over pipelines that were never resumed', '--clean');
-restore('... also in one transaction', '--clean', '--if-exists', '--single-transaction');
+restore('... also in one transaction', '--clean', '--if-exists', '--single-transaction') if is_check_all();
 waits_for_resume('trial');
 query($node, 'CREATE DATABASE clone TEMPLATE trial');
 waits_for_resume('clone');
@@ -102,22 +102,25 @@ SELECT format('CREATE TABLE t%1$s (id int PRIMARY KEY, email text); SELECT kafka
 FROM generate_series(1, 6) n \gexec
 SQL
 run_client('a larger archive', 'pg_dump', '-Fc', '-f', $dump, '-d', $node->connstr('shop'));
-query($node, 'CREATE DATABASE jobs; CREATE DATABASE reordered; CREATE DATABASE partial');
-run_client('pg_restore --jobs', 'pg_restore', '--exit-on-error', '--jobs=2', '-d', $node->connstr('jobs'), $dump);
-my $options = 'SELECT pipeline_id, "table"::text, options FROM kafka.pipeline_table ORDER BY 1, 2';
-is(query($node, $options, database => 'jobs'), query($node, $options, database => 'shop'), '... restores all options');
-query($node, q(CALL kafka.drop_pipeline('dumps_own')), database => 'jobs');
-is(query($node, 'SELECT DISTINCT pipeline_id FROM kafka.pipeline_table', database => 'jobs'),
-	'2', 'drop_pipeline() deletes the options of its pipeline');
-
 my @contents = split /^/, run_client('the contents of the archive', 'pg_restore', '--list', $dump);
+my $options = 'SELECT pipeline_id, "table"::text, options FROM kafka.pipeline_table ORDER BY 1, 2';
 
 # The jobs race with each other. This list makes sure of the order that a foreign key would refuse.
 my $is_pipelines = qr/TABLE DATA kafka pipeline /;
 append_to_file("$dump.order", join '', (grep { !/$is_pipelines/ } @contents), grep { /$is_pipelines/ } @contents);
-run_client('the options can be restored before their pipelines',
-	'pg_restore', '--exit-on-error', '-L', "$dump.order", '-d', $node->connstr('reordered'), $dump);
+my %orders = (reordered => "--use-list=$dump.order", jobs => '--jobs=2');
+foreach my $database ('reordered', is_check_all() ? 'jobs' : ())
+{
+	query($node, "CREATE DATABASE $database");
+	run_client("$database: the options can be restored before their pipelines",
+		'pg_restore', '--exit-on-error', $orders{$database}, '-d', $node->connstr($database), $dump);
+	is(query($node, $options, database => $database), query($node, $options, database => 'shop'), '... all of them');
+	query($node, q(CALL kafka.drop_pipeline('dumps_own')), database => $database);
+	is(query($node, 'SELECT DISTINCT pipeline_id FROM kafka.pipeline_table', database => $database),
+		'2', 'drop_pipeline() deletes the options of its pipeline');
+}
 
+query($node, 'CREATE DATABASE partial');
 append_to_file("$dump.list", join '', grep { !/TABLE DATA kafka pipeline_table / } @contents);
 run_client('a restore without the options', 'pg_restore', '-L', "$dump.list", '-d', $node->connstr('partial'), $dump);
 fails_with(
@@ -159,7 +162,8 @@ query($node, 'CREATE TABLE t (id int PRIMARY KEY); CREATE TABLE log (id int); IN
 create_pipeline($node, 'dumps_replaced', tables => [qw(t log)], database => 'replaced',
 	options => { snapshot => 'none', tables => { log => { operations => 'insert' } } });
 run_client('the last dump', 'pg_dump', '-Fc', '-f', $dump, '-d', $node->connstr('replaced'));
-query($node, 'INSERT INTO t VALUES (2); SELECT kafka.wait_for()', database => 'replaced');
+query($node, 'INSERT INTO t VALUES (2)', database => 'replaced');
+settle($node, 'dumps_replaced', database => 'replaced');
 query($node, 'DROP DATABASE replaced WITH (FORCE); CREATE DATABASE replaced');
 run_client('... is restored', 'pg_restore', '--exit-on-error', '-d', $node->connstr('replaced'), $dump);
 query($node, q(INSERT INTO t VALUES (3); CALL kafka.resume('dumps_replaced')), database => 'replaced');

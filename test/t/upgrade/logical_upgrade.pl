@@ -14,8 +14,9 @@ my ($section) = $page =~ /^## Logical replication\n(.*)/ms;
 my ($shell) = $section =~ /```sh\n(.*?)```/s;
 my ($publish, $subscribe, $finish, $take_over) = $section =~ /```sql\n(.*?)```/gs;
 
-# This test needs its own broker, because other tests have a pipeline named "shop" too.
-my $broker = start_broker('logical')->address;
+# Other tests on this broker have a pipeline named "shop" too.
+s/'shop'/'logical_upgrade'/g foreach $finish, $take_over;
+
 my $old = new_node('old');
 my $new = new_node('new');
 query($_, 'CREATE DATABASE shop') foreach $old, $new;
@@ -23,8 +24,8 @@ query($_, 'CREATE DATABASE shop') foreach $old, $new;
 sub on { my ($node, $sql) = @_; return query($node, $sql, database => 'shop'); }
 
 on($old, 'CREATE TABLE orders (id int PRIMARY KEY); INSERT INTO orders VALUES (1)');
-create_server($old, broker => $broker, database => 'shop');
-create_pipeline($old, 'shop', tables => ['orders'], options => { snapshot => 'initial' }, database => 'shop');
+create_server($old, database => 'shop');
+create_pipeline($old, 'logical_upgrade', tables => ['orders'], options => { snapshot => 'initial' }, database => 'shop');
 on($old, 'INSERT INTO orders VALUES (2)');
 
 #
@@ -39,7 +40,7 @@ on($old, 'INSERT INTO orders VALUES (2)');
 		'<', \undef, '>&', \$output) or die $output;
 	note $output;
 }
-is(on($new, 'SELECT pipeline, state FROM kafka.pipelines'), 'shop|stopped', 'the new server has the definition');
+is(on($new, 'SELECT pipeline, state FROM kafka.pipelines'), 'logical_upgrade|stopped', 'the new server has the definition');
 
 my $address = $old->connstr('shop');
 $address =~ s/'/''/g;
@@ -48,15 +49,17 @@ on($old, $publish);
 on($new, $subscribe);
 $new->wait_for_subscription_sync($old, 'upgrade', 'shop');
 on($old, 'INSERT INTO orders VALUES (3)');
-on($old, $_) foreach split /(?<=;)\n/, $finish;
+is(join('', map { on($old, $_) } split /(?<=;)\n/, $finish), 't', 'the old server has sent everything');
 $old->wait_for_catchup('upgrade');
 on($new, $_) foreach split /(?<=;)\n/, $take_over;
 
 on($new, 'INSERT INTO orders VALUES (4)');
-is(on($new, q(SELECT kafka.wait_for(timeout => '60s'))), 't', 'the new server sends');
-is_deeply([ values_of('after.id', consume('shop.public.orders', broker => $broker)) ], [ 1 .. 4 ], 'the topic has each row once');
-on($old, q(CALL kafka.drop_pipeline('shop')));
+settle($new, 'logical_upgrade', database => 'shop');
+is_deeply([ values_of('after.id', consume('logical_upgrade.public.orders')) ], [ 1 .. 4 ], 'the topic has each row once');
+on($old, q(CALL kafka.drop_pipeline('logical_upgrade')));
 on($new, 'INSERT INTO orders VALUES (5)');
-is(on($new, q(SELECT kafka.wait_for(timeout => '60s'))), 't', 'the end of the old pipeline does not disturb the new one');
+settle($new, 'logical_upgrade', database => 'shop');
+is_deeply([ values_of('after.id', consume('logical_upgrade.public.orders')) ], [ 1 .. 5 ],
+	'the end of the old pipeline does not disturb the new one');
 
 done_testing();

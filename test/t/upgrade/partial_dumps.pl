@@ -32,6 +32,16 @@ sub copy_shop
 	return $messages;
 }
 
+# resume() waits for the start only for some time.
+sub is_running
+{
+	my ($database, $name) = @_;
+	local $Test::Builder::Level = $Test::Builder::Level + 1;
+
+	settle($node, 'partial_chosen', database => $database);
+	return is(state($node, 'partial_chosen', database => $database), 'running', $name);
+}
+
 sub refuses_without_options
 {
 	my ($database, $name) = @_;
@@ -86,7 +96,7 @@ fails_with($node, $resume, qr/column "referrer" of table public.visits_new may h
 	'a column that may have been masked by the missing table is not sent in clear', 'no_partition');
 query($node, qq(SELECT kafka.set_table('partial_chosen', 'visits', '{"mask": {"referrer": "omit"}}'); $resume),
 	database => 'no_partition');
-is(state($node, 'partial_chosen', database => 'no_partition'), 'running', '... and the hint helps');
+is_running('no_partition', '... and the hint helps');
 query($node, q(CALL kafka.pause('partial_chosen')), database => 'no_partition');
 
 copy_shop('single_rows', '--inserts', '-T', '"Audit log"');
@@ -104,7 +114,7 @@ is(query($node, 'SELECT count(*) FROM kafka.unrestored', database => 'batches'),
 copy_shop('no_options', '--exclude-table-data=kafka.pipeline_table');
 refuses_without_options('no_options', '... and after a dump without the options');
 query($node, "DELETE FROM kafka.unrestored WHERE pipeline_id = 1; $resume", database => 'no_options');
-is(state($node, 'partial_chosen', database => 'no_options'), 'running', '... until a superuser accepts that');
+is_running('no_options', '... until a superuser accepts that');
 query($node, q(CALL kafka.pause('partial_chosen')), database => 'no_options');
 
 $node->append_conf('postgresql.conf', "shared_preload_libraries = ''");
@@ -116,6 +126,6 @@ $node->append_conf('postgresql.conf', "shared_preload_libraries = 'transactional
 $node->restart;
 refuses_without_options('unloaded', 'resume() refuses after that, too');
 query($node, $resume, database => 'whole');
-is(state($node, 'partial_chosen', database => 'whole'), 'running', 'the whole dump runs');
+is_running('whole', 'the whole dump runs');
 
 done_testing();

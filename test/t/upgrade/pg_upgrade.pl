@@ -47,12 +47,19 @@ sub resume
 	my $told = '';
 
 	$node->psql('postgres', "CALL kafka.resume('$pipeline')", stderr => \$told, on_error_die => 1);
-	return $told;
+
+	# On a busy machine the call returns before the start is over.
+	wait_for_state($node, $pipeline, 'running');
+	return $told =~ s/^.*WARNING: .* captures changes, but does not send them yet\nHINT: .*\n?//mr;
 }
 
 create_server($old);
 table_pipeline($old, 'sold');
 table_pipeline($old, 'rested');
+
+# Version 1.1 has stored values that CREATE SERVER refuses.
+create_server($old, name => 'misread');
+query($old, q(UPDATE pg_foreign_server SET srvoptions = srvoptions || '{linger.ms=30s}' WHERE srvname = 'misread'));
 
 # An application's trigger calls kafka.produce(). Its role has only what it needs.
 query($old, <<'SQL');
@@ -131,8 +138,8 @@ query($old, q(SET synchronous_commit = local; CALL kafka.pause('rested'); ALTER 
 $old->restart;
 query($old, 'BEGIN; INSERT INTO unpublished VALUES (1); CHECKPOINT; COMMIT');
 $old->stop;
-my ($accepted) = pg_upgrade($old, $new, '--check');
-ok($accepted, 'pg_upgrade accepts pipelines that have sent everything, also if one is paused');
+ok((pg_upgrade($old, $new, '--check'))[0], 'pg_upgrade accepts pipelines that have sent everything, also if one is paused')
+  if $keeps_slots || is_check_all();    # without slots the rehearsal checks the same
 
 #
 # A rehearsal on a copy, while the old server goes on
@@ -142,7 +149,7 @@ my $rehearsal = new_node('rehearsal', undef, install_path => $new_install, @init
 PostgreSQL::Test::RecursiveCopy::copypath($old->data_dir, $copy->data_dir);
 chmod 0700, $copy->data_dir;
 $old->start;
-($accepted) = pg_upgrade($copy, $rehearsal);
+my ($accepted) = pg_upgrade($copy, $rehearsal);
 ok($accepted, 'pg_upgrade of a copy');
 $rehearsal->start;
 is_stopped($rehearsal, 'sold', 'upgraded', 'pg_upgrade has made this server');
@@ -159,7 +166,6 @@ is(state($old, 'sold'), 'running', 'the old server is not disturbed');
 
 # A pipeline has a gap before the upgrade.
 table_pipeline($old, 'slotless');
-settle($old, 'slotless');
 query($old, q(CALL kafka.pause('slotless'); INSERT INTO slotless VALUES (2)));
 query($old, q(SELECT pg_drop_replication_slot(slot_name) FROM kafka.pipelines WHERE pipeline = 'slotless'));
 resume_stops($old, 'slotless', 'slot_lost', 'was dropped');
@@ -183,9 +189,9 @@ wait_until { query($old, 'SELECT count(*) > 100 FROM sold') eq 't' } 'rows that 
 query($old, q(CREATE TABLE half_copied (id int PRIMARY KEY, pad text) WITH (fillfactor = 10); )
 	  . q(INSERT INTO half_copied SELECT n, repeat('x', 300) FROM generate_series(1, 1500) n));
 set_failpoint($old, 'snapshot-chunk:wait@3');
-create_pipeline($old, 'half_copied', tables => ['half_copied'], options => { envelope => 'plain' });
+create_pipeline($old, 'half_copied', tables => ['half_copied'], options => { envelope => 'plain' }, settle => 0);
 wait_until { logged($old, qr/fail-point "snapshot-chunk" waits/) } 'the third part of the copy';
-my $locker = background_sql($old, 'BEGIN; LOCK TABLE half_copied; SELECT pg_sleep(600)');
+my $locker = background_sql($old, 'BEGIN; LOCK TABLE half_copied; SELECT pg_sleep(3600)');
 my $lock = q(FROM pg_locks WHERE relation = 'half_copied'::regclass AND mode = 'AccessExclusiveLock');
 wait_until { query($old, "SELECT count(*) $lock") } 'the lock to be asked for';
 set_failpoint($old, '');
@@ -204,6 +210,8 @@ ok($done, 'pg_upgrade of a server that was stopped while clients wrote');
 $new->start;
 if ($keeps_slots) { query($new, $change) }
 else              { fails_with($new, $change, qr/pipeline "sold" does not capture in the state "upgraded"/, 'before version 17 produce() fails until resume()') }
+like(query($new, q(SELECT srvoptions FROM pg_foreign_server WHERE srvname = 'misread')), qr/,linger\.ms=30s\}/,
+	'a server keeps a value that is misread');
 query($new, 'INSERT INTO rested VALUES (3)');
 is_deeply(\@sold, [ split /\n/, query($new, 'SELECT id FROM sold ORDER BY id') ], 'Kafka had all ' . @sold . ' rows before the upgrade');
 wait_for_state($new, 'chosen', 'upgraded');
@@ -230,9 +238,7 @@ is(query($new, $identity) =~ s/half_copied [^,]*, //r, $was =~ s/half_copied [^,
 my $next = $sold[-1] + 1;
 query($new, "$change; RESET ROLE; INSERT INTO rested VALUES (4); INSERT INTO chosen VALUES (2); INSERT INTO sold VALUES ($next)");
 is_sent('rested', $keeps_slots ? [ 1 .. 4 ] : [ 1, 2, 4 ]);
-wait_until { query($new, q(SELECT count(finished_at) FROM kafka.snapshot WHERE "table" = 'chosen_2'::regclass)) } 'the new partition'
-  if $keeps_slots;
-all_sent($new, 'chosen');
+settle($new, 'chosen');
 is_sent('chosen', [ 1, $keeps_slots ? 100 : (), 2 ]);
 is_sent('sold', [ @sold, $next ]);
 
@@ -243,8 +249,7 @@ is(query($new, $ids), $ids_were, 'the transactional ids are the same, so that AC
 my @prices = map { $_->{payload} } consume_until('upgrade_prices', $keeps_slots ? 3 : 2);
 is_deeply(\@prices, $keeps_slots ? [ 101 .. 103 ] : [ 101, 102 ], 'the records of produce() are there');
 
-wait_until { query($new, q(SELECT count(*) FROM kafka.stat_progress_snapshots)) eq '0' } 'the end of the copy';
-all_sent($new, 'half_copied');
+settle($new, 'half_copied');
 my @copied = values_of('id', consume('half_copied.public.half_copied'));
 my %copied = map { $_ => 1 } @copied;
 is(scalar keys %copied, 1500, 'all rows are copied');
@@ -272,8 +277,9 @@ all_sent($new, 'sold');
 if (!$keeps_slots)
 {
 	query($new, q(SELECT kafka.resync('rested', 'rested')));
-	consume_until('rested.public.rested', sub { grep { $_ == 3 } values_of('after.id', @_) });
-	pass('resync() sends the row that was written too early');
+	settle($new, 'rested');
+	is_deeply([ values_of('after.id', consume('rested.public.rested')) ], [ 1, 2, 4, 1 .. 4 ],
+		'resync() sends the row that was written too early');
 }
 
 done_testing();

@@ -4,15 +4,20 @@ use strict;
 use warnings;
 
 use ExtensionObjects;
+use JSON::PP ();
 use KafkaRequest;
+use RecordBytes qw(decode_avro read_bytes);
+use SchemaRegistry;
 use Test::More;
 use TransactionalKafka;
+use Verify qw(repair verification verify);
 
 use PostgreSQL::Test::Utils;
 
 plan skip_all => 'run by "make updates"' unless $ENV{TK_RELEASES};
 
-# Since version 1.2 an odd timeout of a Kafka transaction has a meaning. In earlier versions it was only a number.
+# Since version 1.2 an odd timeout of a Kafka transaction has a meaning, and an odd transaction_timeout is rounded down.
+# In earlier versions it was only a number.
 my $odd = 600001;
 
 # Where the old worker is when its server crashes: the fail-point, the state of its Kafka transaction then, the state
@@ -31,6 +36,8 @@ my %interruptions = (
 my $backlog_rows = 600;
 my $snapshot_rows = 1500;
 my $more_rows = "SELECT generate_series(2, $backlog_rows)";
+my $list_warnings = 'SELECT pipeline, "table", kind, since, reason, hint FROM kafka.warnings ORDER BY 1, 2, 3';
+my $registry;
 
 # Creates a table and a pipeline of this name, with the defaults of the version that runs, and sends row 1.
 sub begin_pipeline
@@ -68,7 +75,7 @@ sub interrupt_checkpoint
 	my $resume = background_sql($node, "CALL kafka.resume('$name')");
 	my $pid = wait_until { worker_pid($node, $name) } "a worker of $name";
 	wait_until { logged($node, qr/\[$pid\].*fail-point "$point" waits/) } "$name to reach $point";
-	consume_until("$name.public.$name", 2, isolation => 'read_uncommitted');
+	consume_until("$name.public.$name", 2, isolation => 'read_uncommitted', settle => 0);
 	freeze($pid);
 	set_failpoint($node, '');
 
@@ -82,18 +89,22 @@ sub interrupt_checkpoint
 	return $resume;
 }
 
-# A lock stops the snapshot in the middle, when some of its rows are committed in Kafka. Returns who has the lock.
+# Creates a pipeline for the table of this name and the further ones. A lock stops the snapshot in the middle of the
+# first table, when some of its rows are committed in Kafka. Returns who has the lock.
 sub interrupt_snapshot
 {
-	my ($node, $name) = @_;
+	my ($node, $name, $options, @further) = @_;
 	my $lock = "FROM pg_locks WHERE relation = '$name'::regclass AND mode = 'AccessExclusiveLock'";
 
+	set_failpoint($node, 'snapshot-chunk:wait@3');
+	create_pipeline($node, $name, tables => [ $name, @further ], options => $options, settle => 0);
 	wait_until { logged($node, qr/fail-point "snapshot-chunk" waits/) } 'the third part of the snapshot';
 	my $locker = background_sql($node, "BEGIN; LOCK TABLE $name; SELECT pg_sleep(3600)");
 	wait_until { query($node, "SELECT count(*) $lock") } 'the lock to be asked for';
 	set_failpoint($node, '');
 	wait_until { query($node, "SELECT count(*) $lock AND granted") } 'the lock';
-	cmp_ok(scalar(() = consume_until("$name.public.$name", 1)), '<', $snapshot_rows, "$name: the snapshot is under way");
+	my @sent = consume_until("$name.public.$name", 1, settle => 0);
+	cmp_ok(scalar @sent, '<', $snapshot_rows, "$name: the snapshot is under way");
 	return $locker;
 }
 
@@ -102,7 +113,6 @@ sub has_all_rows_once
 	my ($node, $name) = @_;
 
 	settle($node, $name);
-	all_sent($node, $name);
 	return is_deeply([ values_of('after.id', consume("$name.public.$name")) ], [ 1 .. $snapshot_rows ],
 		"$name: the snapshot has each row once");
 }
@@ -118,6 +128,107 @@ sub send_more
 		all_sent($node, $name);
 		is_sent($name, [ 1 .. $id ]);
 	}
+	return;
+}
+
+# Fills the tables that are new in version 1.2, with pipelines that have its new options. Three of them are paused and
+# have a backlog. The fourth is in the middle of a snapshot. Returns who has the lock that stops it.
+sub leave_state_of_1_2
+{
+	my ($node, $tag) = @_;
+	my $true = JSON::PP::true;
+
+	$registry //= SchemaRegistry->new;
+	create_server($node, name => 'registered', options => { 'schema.registry.url' => $registry->url });
+	query($node, <<'SQL');
+CREATE SCHEMA shop;
+CREATE TABLE shop.people (id int PRIMARY KEY, email text);
+CREATE TABLE shop.visits (id int PRIMARY KEY);
+CREATE TABLE alike (id int PRIMARY KEY, "a b" text, "a-b" text);
+CREATE TABLE taken (id int PRIMARY KEY);
+CREATE PUBLICATION connector FOR TABLE taken;
+INSERT INTO taken VALUES (1);
+SELECT pg_create_logical_replication_slot('connector', 'pgoutput');
+INSERT INTO taken VALUES (2);
+CREATE TABLE outbox (id int PRIMARY KEY, aggregatetype text, aggregateid text, type text, payload text);
+INSERT INTO outbox (id, payload) VALUES (1, 'copied');
+SQL
+	create_pipeline($node, "${tag}_taken", publication => 'connector', options => { start_slot => 'connector' });
+	create_pipeline($node, "${tag}_alike", tables => ['alike'], server => 'registered',
+		options => { format => 'avro', envelope => 'unwrapped' });
+	create_pipeline($node, "${tag}_shop", options => {
+			include => 'shop\..*', follow => 'name', topic_prefix => "$tag-east", envelope => 'unwrapped',
+			add_fields => ['op'], key_format => 'string', bare_key => $true });
+	query($node, <<"SQL");
+SELECT kafka.set_table('${tag}_shop', 'shop.people', '{"mask": {"email": {"replace": "***"}}}');
+INSERT INTO shop.people VALUES (1, 'secret');
+INSERT INTO shop.visits VALUES (1);
+INSERT INTO alike VALUES (1, 'first', 'second');
+ALTER TABLE alike DROP "a b";
+CREATE DATABASE development;
+SQL
+	query($node, <<'SQL', database => 'development');
+CREATE EXTENSION transactional_kafka;
+SET transactional_kafka.mode = development;
+SELECT kafka.produce('kept', 'value');
+SQL
+	settle($node, "${tag}_$_") foreach qw(shop alike);
+	query($node, 'SET client_min_messages = error; TRUNCATE shop.visits; DROP TABLE shop.people');
+	is(verify($node, "${tag}_shop", 'shop.visits'), 'different: 1 stale', 'a topic differs from its table');
+	query($node, "CALL kafka.pause('${tag}_$_')") foreach qw(shop alike taken);
+	query($node, "INSERT INTO $_") foreach 'shop.visits VALUES (2)', q(alike VALUES (2, 'third')), 'taken VALUES (3)';
+
+	# This event is sent before the snapshot of its outbox, which must leave it out although it has been updated.
+	my %outbox = (route => 'outbox', outbox => { topic => "${tag}_events" });
+	my $locker = interrupt_snapshot($node, "${tag}_copied",
+		{ snapshot_metadata => $true, tables => { outbox => \%outbox } }, 'outbox');
+	query($node, q(INSERT INTO outbox (id, payload) VALUES (2, 'inserted'); UPDATE outbox SET type = 'done'));
+	all_sent($node, "${tag}_copied");
+
+	isnt(query($node, "SELECT count(*) FROM kafka.$_"), 0, "kafka.$_ has rows")
+	  foreach qw(field_name masked_topic sent_event takeover vacated_name verification warning written_topic);
+	return $locker;
+}
+
+sub decode_value
+{
+	my ($bytes) = @_;
+	my (undef, $answer) = $registry->ask(GET => 'schemas/ids/' . unpack 'xN', $bytes);
+
+	return decode_avro($bytes, $answer->{schema});
+}
+
+# Checks that all this has its effect after the update.
+sub continue_state_of_1_2
+{
+	my ($node, $tag) = @_;
+	my $visits = q(SELECT kind FROM kafka.warnings WHERE "table"::text = 'shop.visits');
+
+	is(verification($node, "${tag}_shop", 'shop.visits'), 'different: 1 stale', 'the result of verify() stays');
+	query($node, 'ALTER EXTENSION transactional_kafka UPDATE', database => 'development');
+	is(query($node, 'SELECT topic, value FROM kafka.produced', database => 'development'),
+		'kept|value', 'so does a record of the mode "development"');
+	is_deeply([ sort map { $_->{payload} } consume("${tag}_events") ], [qw(copied inserted)], 'each event comes once');
+	is_deeply([ sort +values_of('table', consume("${tag}_copied.snapshot")) ], [ "${tag}_copied", 'outbox' ],
+		'so does the end of each snapshot');
+
+	query($node, "CALL kafka.resume('${tag}_$_')") foreach qw(shop alike taken);
+	query($node, <<'SQL');
+SET client_min_messages = error;
+CREATE TABLE shop.people (id int PRIMARY KEY, email text);
+INSERT INTO shop.people VALUES (2, 'secret');
+SQL
+	settle($node, "${tag}_$_") foreach qw(shop alike taken);
+	is_deeply([ values_of('after.id', consume("${tag}_taken.public.taken")) ], [ 2, 3 ], 'a takeover goes on');
+	is_deeply([ map { decode_value($_->{value}) } read_bytes("${tag}_alike.public.alike") ],
+		[ { id => 1, a_b => 'first', a_b_3 => 'second' }, { id => 2, a_b_3 => 'third' } ], 'a column keeps its field');
+	is_deeply([ map {"$_->{key} $_->{payload}"} consume("$tag-east.shop.people") ],
+		[ map {qq($_ {"id":$_,"email":"***","__op":"c"})} 1, 2 ],
+		'a table that gets the name of a dropped one has its topic, layout and mask');
+	is(query($node, $visits), 'truncated', 'the TRUNCATE has its warning');
+	is(repair($node, "${tag}_shop", 'shop.visits', delete_stale => 1), 'equal: 1 matching, 1 deleted',
+		'a repair deletes the stale key');
+	is(query($node, $visits), '', '… and settles the warning');
 	return;
 }
 
@@ -150,11 +261,16 @@ sub update_from
 	{
 		query($node, "CREATE TABLE $copied (id int PRIMARY KEY, pad text) WITH (fillfactor = 10); "
 			  . "INSERT INTO $copied SELECT n, repeat('x', 300) FROM generate_series(1, $snapshot_rows) n");
-		set_failpoint($node, 'snapshot-chunk:wait@3');
-		query($node, "CALL kafka.create_pipeline('$copied', 'kafka', tables => '{$copied}')");
-		push @sessions, interrupt_snapshot($node, $copied);
+		push @sessions, $version eq '1.1' ? interrupt_snapshot($node, $copied, {}) : leave_state_of_1_2($node, $tag);
 	}
-	push @sessions, interrupt_checkpoint($node, "${tag}_$_", @{ $interruptions{$_} }) foreach @interrupted;
+	foreach my $name (@interrupted)
+	{
+		my @interruption = @{ $interruptions{$name} };
+
+		$interruption[-1] -= $interruption[-1] % 2 if $version ge '1.2';
+		push @sessions, interrupt_checkpoint($node, "${tag}_$name", @interruption);
+	}
+	my $warnings = $version ge '1.2' && query($node, $list_warnings);
 	if   ($way eq 'stop') { $node->stop }
 	else                  { crash($node) }
 	$_->{run}->finish foreach @sessions;
@@ -180,6 +296,11 @@ sub update_from
 	is(query($node, 'SET ROLE reader; SELECT count(*) > 0 FROM kafka.checkpoint'), 't', 'a grant still shows rows');
 	query($node, 'REVOKE SELECT ON kafka.checkpoint FROM reader');
 	has_objects_of_new_installation($node, 'postgres', "a database that was updated from $version");
+	if ($version ge '1.2')
+	{
+		is(query($node, $list_warnings), $warnings, "the warnings of $version stay as they are");
+		continue_state_of_1_2($node, $tag);
+	}
 	query($node, "SELECT kafka.produce('$tag', '3', pipeline => '$backlog')");
 	send_more($node, $backlog_rows + 2, @pipelines);
 	$node->restart;
@@ -191,7 +312,7 @@ sub update_from
 	return;
 }
 
-foreach my $version ('1.0', '1.1')
+foreach my $version ('1.0', '1.1', '1.2')
 {
 	update_from($version, $_) foreach qw(stop crash late);
 }

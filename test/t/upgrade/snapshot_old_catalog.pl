@@ -14,7 +14,6 @@ sub events
 	my ($table) = @_;
 
 	settle($node, 'old');
-	all_sent($node, 'old');
 	return join ' ', sort map { $_->{op} . $_->{after}{id} } map { value($_) } consume("old.public.$table");
 }
 

@@ -83,19 +83,23 @@ is(query($node, q(SELECT options -> 'checkpoint_max_bytes' FROM kafka.pipeline),
 	'64.0', 'and so has the pipeline');
 query($node, 'DROP DATABASE restored WITH (FORCE)');
 
-my $install = install('pg_config', delete $ENV{TK_STAGE});
-my $new = new_node('new', '', install_path => $install, start => 0);
-my $bin = query($node, q(SELECT setting FROM pg_config WHERE name = 'BINDIR'));
+# upgrade/pg_upgrade.pl has such a server too.
+if (is_check_all())
+{
+	my $install = install('pg_config', delete $ENV{TK_STAGE});
+	my $new = new_node('new', '', install_path => $install, start => 0);
+	my $bin = query($node, q(SELECT setting FROM pg_config WHERE name = 'BINDIR'));
 
-$node->stop;
-chdir $new->basedir or die "chdir: $!";
-command_ok(
-	[
-		"$install/bin/pg_upgrade", '-b', $bin, '-B', "$install/bin", '-d', $node->data_dir, '-D', $new->data_dir,
-		'-s', $new->host, '-p', $node->port, '-P', $new->port
-	],
-	'pg_upgrade');
-$new->start;
-is(query($new, $stored_options), $options, 'the upgraded server has the same options');
+	$node->stop;
+	chdir $new->basedir or die "chdir: $!";
+	command_ok(
+		[
+			"$install/bin/pg_upgrade", '-b', $bin, '-B', "$install/bin", '--no-sync', '-d', $node->data_dir,
+			'-D', $new->data_dir, '-s', $new->host, '-p', $node->port, '-P', $new->port
+		],
+		'pg_upgrade');
+	$new->start;
+	is(query($new, $stored_options), $options, 'the upgraded server has the same options');
+}
 
 done_testing();

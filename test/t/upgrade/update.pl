@@ -46,8 +46,8 @@ sub running_at
 	my ($why) = @_;
 	local $Test::Builder::Level = $Test::Builder::Level + 1;
 
-	is(query($node, q(SELECT kafka.wait_for(pipeline => 'update', timeout => '60s'))), 't', "$why: the pipeline sends");
-	wait_for_state($node, 'update', 'running');
+	settle($node, 'update');
+	is(state($node, 'update'), 'running', "$why: the pipeline sends");
 	return;
 }
 running_at('with the catalog of 1.0');
@@ -109,9 +109,15 @@ is_deeply([ map { $_->{payload} } consume('update_produced') ], [ split /\n/, qu
 # An updated database and a new one have the same objects
 #
 has_objects_of_new_installation($node, 'postgres', 'a database that was updated from 1.0');
-query($node, 'CREATE DATABASE from_1_1');
-query($node, q(CREATE EXTENSION transactional_kafka VERSION '1.1'; ALTER EXTENSION transactional_kafka UPDATE), database => 'from_1_1');
-has_objects_of_new_installation($node, 'from_1_1', 'a database that was updated from 1.1');
+foreach my $version ('1.1', '1.2')
+{
+	my $database = 'from_' . $version =~ tr/./_/r;
+
+	query($node, "CREATE DATABASE $database");
+	query($node, "CREATE EXTENSION transactional_kafka VERSION '$version'; ALTER EXTENSION transactional_kafka UPDATE",
+		database => $database);
+	has_objects_of_new_installation($node, $database, "a database that was updated from $version");
+}
 
 #
 # A dump from version 1.0 creates the schema before the extension
