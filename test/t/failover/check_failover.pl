@@ -16,7 +16,7 @@ sub finds
 	my ($node, $expected, $name) = @_;
 	my $last = '';
 
-	eval { wait_until { ($last = problems($node)) =~ /^$expected$/ } 'the problems', 60 };
+	eval { wait_until { ($last = problems($node)) =~ /^$expected$/ } 'the problems' };
 	local $Test::Builder::Level = $Test::Builder::Level + 1;
 	return like($last, qr/^$expected$/, $name);
 }

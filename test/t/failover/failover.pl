@@ -9,6 +9,7 @@ use TransactionalKafka;
 
 my $primary = new_node('node0', "wal_keep_size = 1GB\n");    # for the standbys
 my $nodes = 0;
+my $rate = by_tier(100, 600);
 
 # Adds a standby of the current primary, and returns it when a failover to it is safe.
 sub add_standby
@@ -29,18 +30,18 @@ sub cut_off
 sub slot_position { return query($_[0], 'SELECT confirmed_flush_lsn FROM pg_replication_slots') }
 
 create_server($primary);
-my $tables = CopiedTables->new($primary, 'fo', rows => 5000);
+my $tables = CopiedTables->new($primary, 'fo', rows => by_tier(500, 5000));
 create_pipeline($primary, 'failover', tables => [ 'fo_k', 'fo_n' ], options => { snapshot => 'initial' });
-wait_until { query($primary, 'SELECT count(*) = 2 AND bool_and(finished_at IS NOT NULL) FROM kafka.snapshot') eq 't' } 'the copy';
 
 # The load goes on until the primary is killed. The new one has no standby, which standby_confirms would wait for.
 sub fail_over
 {
 	my ($standby) = @_;
 	my $from = slot_position($standby);
+	my $bytes = by_tier(100_000, 1_000_000);
 
 	# the slot follows the pipeline
-	wait_until { query($standby, "SELECT confirmed_flush_lsn > '$from'::pg_lsn + 1000000 FROM pg_replication_slots") eq 't' }
+	wait_until { query($standby, "SELECT confirmed_flush_lsn > '$from'::pg_lsn + $bytes FROM pg_replication_slots") eq 't' }
 	'the slot to follow';
 	crash($primary);
 	$tables->{load}->kill_kill;
@@ -53,14 +54,15 @@ sub fail_over
 }
 
 # Without hot_standby_feedback, versions from 16 on may invalidate the standby's slot at any moment: see doc/failover.md.
-foreach my $feedback ('on', $primary->pg_version < 16 ? 'off' : ())
+foreach my $feedback ('on', is_check_all() && $primary->pg_version < 16 ? 'off' : ())
 {
 	subtest "an asynchronous standby, hot_standby_feedback $feedback" => sub {
-		$tables->start_load(rate => 600);
+		$tables->start_load(rate => $rate);
 		my $standby = add_standby($feedback);
 
 		# Kafka must not get what the standby lacks.
 		query($primary, q(SELECT kafka.alter_pipeline('failover', '{"standby_confirms": 1}')));
+		settle($primary, 'failover');
 		is(fail_over($standby), 'running', 'the pipeline goes on');
 		$tables->check('failover');
 	};
@@ -72,7 +74,7 @@ subtest 'a synchronous standby has all that Kafka has' => sub {
 	query($primary, "ALTER SYSTEM SET synchronous_standby_names = '*'");
 	$primary->reload;
 	wait_until { query($primary, 'SELECT sync_state FROM pg_stat_replication') eq 'sync' } 'a synchronous standby';
-	$tables->start_load(rate => 600);
+	$tables->start_load(rate => $rate);
 	is(fail_over($standby), 'running', 'the pipeline goes on');
 	$tables->check('failover');
 };

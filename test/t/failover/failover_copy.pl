@@ -23,21 +23,22 @@ query($primary, 'CREATE TABLE first (id int PRIMARY KEY)');
 create_pipeline($primary, 'copying', tables => ['first'], options => { snapshot => 'initial', checkpoint_interval => '5ms' });
 
 # Once behind a chunk, and once at a random moment
-foreach my $round (1, 2)
+foreach my $round (1 .. by_tier(1, 2))
 {
 	my $standby = PostgreSQL::Test::Cluster->new("node$round");
 	my $log = -s $primary->logfile;
 
-	$tables = CopiedTables->new($primary, "fc$round", rows => 20000);
+	$tables = CopiedTables->new($primary, "fc$round", rows => by_tier(5000, 20000));
 	$primary->backup("node$round");
 	$standby->init_from_backup($primary, "node$round", has_streaming => 1);
 	$standby->append_conf('postgresql.conf', 'hot_standby_feedback = on');
 	$standby->start;
-	$tables->start_load(rate => 500);
+	$tables->start_load(rate => by_tier(100, 500));
 	wait_for_state($standby, 'copying', 'standby');
 
 	# Kafka must not get what the standby lacks.
 	query($primary, q(SELECT kafka.alter_pipeline('copying', '{"standby_confirms": 1}')));
+	settle($primary, 'copying');
 	set_failpoint($primary, 'snapshot-chunk:wait@3');
 	query($primary, "SELECT kafka.add_table('copying', '$_')") foreach @$tables{qw(k n)};
 	wait_until { logged($primary, qr/fail-point "snapshot-chunk" waits/, $log) } 'the copy to stand still';
@@ -53,10 +54,11 @@ foreach my $round (1, 2)
 	$standby->promote;
 	$primary = $tables->{node} = $standby;
 	$tables->roll_back;
-	$tables->start_load(rate => 500);
+	$tables->start_load(rate => by_tier(100, 500));
 	query($primary, q(SELECT kafka.alter_pipeline('copying', '{"standby_confirms": 0}')));    # there is none any more
 	wait_for_state($standby, 'copying', 'running');
-	wait_until { is_copied() } 'the copy';
+	settle($primary, 'copying');
+	ok(is_copied(), 'the copy is finished');
 	$tables->stop_load;
 	$tables->check('copying', joined => 1);
 }
@@ -77,7 +79,7 @@ $standby->start;
 
 # The only copies must be the two that the failover interrupts, so there is no initial one.
 create_pipeline($primary, 'late', tables => [ 'other', 'dropped', 'keyed' ],
-	options => { snapshot => 'none', topic_partitions => 1, checkpoint_interval => '30s', standby_confirms => 1 });
+	options => { snapshot => 'none', topic_partitions => 1, checkpoint_interval => '10min', standby_confirms => 1 });
 wait_for_state($standby, 'late', 'standby');
 
 # This checkpoint is made at once, and the next one waits for the interval.
@@ -98,9 +100,9 @@ my $end = query($primary, 'SELECT pg_current_wal_insert_lsn()');
 wait_until { query($primary, "SELECT flush_lsn >= '$end' FROM pg_stat_replication") eq 't' } 'the standby';
 freeze(query($primary, 'SELECT pid FROM pg_stat_replication'));
 set_failpoint($primary, '');
-wait_until { logged($primary, qr/will copy the existing rows of table "public.keyed"/) } 'the request', 30;
+wait_until { logged($primary, qr/will copy the existing rows of table "public.keyed"/) } 'the request';
 $dropper->query_safe('DROP TABLE dropped; COMMIT');
-wait_until { logged($primary, qr/has no table \S+ to copy any more/, $log) } 'the worker to notice', 30;
+wait_until { logged($primary, qr/has no table \S+ to copy any more/, $log) } 'the worker to notice';
 query($primary, q(CALL kafka.pause('late')));
 crash($primary);
 $_->{run}->kill_kill foreach $dropper, $locker;
@@ -108,7 +110,7 @@ $_->{run}->kill_kill foreach $dropper, $locker;
 $standby->promote;
 query($standby, q(SELECT kafka.alter_pipeline('late', '{"standby_confirms": 0, "checkpoint_interval": 0}')));
 wait_for_state($standby, 'late', 'running');
-wait_until { !query($standby, 'SELECT (SELECT count(*) FROM kafka.copy_request) + (SELECT count(*) FROM kafka.snapshot WHERE finished_at IS NULL)') } 'all copies', 60;
+wait_until { !query($standby, 'SELECT (SELECT count(*) FROM kafka.copy_request) + (SELECT count(*) FROM kafka.snapshot WHERE finished_at IS NULL)') } 'all copies';
 query($standby, 'INSERT INTO other VALUES (3)');
 all_sent($standby, 'late');
 is(join(' ', values_of('after.id', consume('late.public.dropped'))), '1 2', 'a table that was dropped only on the old primary is copied');

@@ -18,9 +18,8 @@ my $primary = new_node('node0', "wal_keep_size = 1GB\n");    # for the standbys
 my $standby;
 
 create_server($primary);
-my $tables = CopiedTables->new($primary, 'steps', rows => 2000);
+my $tables = CopiedTables->new($primary, 'steps', rows => by_tier(500, 2000));
 create_pipeline($primary, 'steps', tables => [ 'steps_k', 'steps_n' ], options => { snapshot => 'initial' });
-wait_until { query($primary, 'SELECT count(finished_at) FROM kafka.snapshot') eq '2' } 'the copy';
 
 # Returns when a failover to the new standby is safe. From version 16 on that needs hot_standby_feedback.
 sub add_standby
@@ -54,7 +53,7 @@ sub await_load
 
 sub start_load
 {
-	$tables->start_load(clients => 4, rate => 300);
+	$tables->start_load(clients => 4, rate => by_tier(100, 300));
 	return await_load();
 }
 
@@ -98,13 +97,14 @@ cmp_ok(scalar @steps, '>=', 14, 'the library lists the steps of a checkpoint');
 my @cases = shuffle((map { ([ 'kill -9', $_ ], [ 'fast stop', $_ ]) } @steps), (['kill -9']) x 36, (['fast stop']) x 6);
 
 add_standby('node1');
-with_new_worker { query($primary, q(SELECT kafka.alter_pipeline('steps', '{"standby_confirms": 1}'))) } $primary, 'steps';
-foreach my $round (1 .. $ENV{TK_FAILOVERS} || 2)
+query($primary, q(SELECT kafka.alter_pipeline('steps', '{"standby_confirms": 1}')));
+settle($primary, 'steps');
+foreach my $round (1 .. $ENV{TK_FAILOVERS} || by_tier(1, 2))
 {
 	my ($end, $step) = @{ $cases[ $round % @cases ] };
 
 	subtest "failover $round: $end at " . ($step // 'a random moment') => sub {
-		my $session = rand() < 0.5 && open_transactions();
+		my $session = ($round == 1 || rand() < 0.5) && open_transactions();
 
 		$step ? stand_at($step) : start_load();
 		change_catalogs();

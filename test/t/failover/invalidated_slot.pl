@@ -6,8 +6,9 @@ use warnings;
 use Test::More;
 use TransactionalKafka;
 
-my $primary = new_node('primary', 'autovacuum = off');
+my $primary = new_node('primary', '', start => 0);
 plan skip_all => 'slots are invalidated by replay from PostgreSQL 16 on' if $primary->pg_version < 16;
+$primary->start;
 create_server($primary);
 table_pipeline($primary, 'conflict');
 my $standby = new_standby($primary, 'standby', 'conflict', 'hot_standby_feedback = off');

@@ -116,10 +116,11 @@ subtest 'pause, resume and drop on the primary, beside a database that no scout 
 };
 
 subtest 'switchovers there and back' => sub {
-	switch_over($primary, $standby);
-	switch_over($standby, $primary);
-	switch_over($primary, $standby);
-	switch_over($standby, $primary);
+	foreach (1 .. by_tier(1, 2))
+	{
+		switch_over($primary, $standby);
+		switch_over($standby, $primary);
+	}
 	my $from = query($standby, 'SELECT restart_lsn FROM pg_replication_slots');
 	wait_until
 	{

@@ -56,12 +56,16 @@ cmp_ok(slot_position(), '<', $ends[-2], '… and does not overtake it');
 my $index = query($node, q(SELECT indexrelid::regclass FROM pg_index JOIN pg_class ON indrelid = reltoastrelid WHERE relname = 'laggard'));
 query($node, "BEGIN; REINDEX INDEX $index; PREPARE TRANSACTION 'locker'; UPDATE laggard SET id = id + 1");
 @ends = (mark());
-while (@ends <= 100 && slot_position() < $ends[0])
+
+# The standby stays behind however long Kafka takes.
+wait_until
 {
 	query($node, 'UPDATE laggard SET id = id + 1');
 	push @ends, mark();
 	confirm($ends[-2]);
+	slot_position() >= $ends[0];
 }
+'a checkpoint';
 cmp_ok(slot_position(), '>=', $ends[0], 'checkpoints are committed while a large value is locked');
 query($node, q(ROLLBACK PREPARED 'locker'));
 

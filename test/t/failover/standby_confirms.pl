@@ -6,7 +6,7 @@ use IPC::Run ();
 use Test::More;
 use TransactionalKafka;
 
-my $primary = new_node('primary');
+my $primary = new_node('primary', 'wal_keep_size = 1GB');    # for the standbys
 $primary->backup('online');
 my $standby = PostgreSQL::Test::Cluster->new('standby');
 $standby->init_from_backup($primary, 'online', has_streaming => 1);
@@ -49,7 +49,7 @@ with_new_worker {
 } $primary, 'recopied';
 wait_until { pipeline_field($primary, 'recopied', 'reason') =~ /waits until 1 standbys/ } 'the new process to wait';
 $standby->start;
-is(query($primary, q(SELECT kafka.wait_for_snapshots('recopied', timeout => '180s'))), 't', 'the copy is sent');
+settle($primary, 'recopied');
 is_deeply([ values_of('after.id', consume('recopied')) ], [1], 'resync() without a standby leaves out no row');
 query($primary, q(CALL kafka.drop_pipeline('recopied')));
 

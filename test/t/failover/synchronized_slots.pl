@@ -3,6 +3,7 @@
 use strict;
 use warnings;
 
+use Scenario qw(is_caught_up);
 use Test::More;
 use TransactionalKafka;
 
@@ -108,7 +109,7 @@ wait_until { query($_, 'SELECT count(*) FROM kafka.check_failover()') eq '0' } '
 my $load = background_sql($primary,
 	'DO $$BEGIN FOR i IN 1000 .. 1000000 LOOP INSERT INTO synced VALUES (i); COMMIT; PERFORM pg_sleep(0.001); END LOOP; END$$');
 wait_until { query($primary, 'SELECT max(id) FROM synced') >= 1100 } 'the load';
-is(query($primary, q(SELECT kafka.wait_for(timeout => '60s'))), 't', 'Kafka has a part of the load');
+is_caught_up($primary, 'synced', 'Kafka has a part of the load');
 crash($primary);
 $load->{run}->finish;
 $standby->append_conf('postgresql.conf', "synchronized_standby_slots = 'standby'");    # as on the old primary
@@ -121,7 +122,7 @@ query($standby, q(ALTER SYSTEM SET synchronized_standby_slots = ''));
 $standby->reload;
 wait_for_state($standby, 'synced', 'running');
 query($standby, 'INSERT INTO synced VALUES (2000000)');
-is(query($standby, q(SELECT kafka.wait_for(timeout => '60s'))), 't', 'the pipeline goes on after the promotion');
+is_caught_up($standby, 'synced', 'the pipeline goes on after the promotion');
 is_deeply([ values_of('after.id', consume('synced.public.synced')) ],
 	[ split /\n/, query($standby, 'SELECT id FROM synced ORDER BY id') ],
 	'… and the topic has what the table has, once and in order');

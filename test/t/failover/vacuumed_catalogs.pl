@@ -11,7 +11,7 @@ my $primary = new_node('one', 'wal_keep_size = 1GB');    # for the standby
 plan skip_all => 'from PostgreSQL 16 on the server invalidates such slots' if $primary->pg_version >= 16;
 my $standby = PostgreSQL::Test::Cluster->new('two');
 
-# VACUUM can't remove what any open snapshot still sees, and autovacuum may have one.
+# VACUUM can't remove what any open snapshot still sees, and the pipeline's processes may have one.
 sub vacuum_catalogs
 {
 	my ($held) = @_;
@@ -23,7 +23,7 @@ sub vacuum_catalogs
 		$kept = $report =~ /\b[1-9]\d* (?:are dead but not yet removable|dead row versions cannot be removed yet)/;
 		$held || !$kept
 	}
-	'VACUUM to remove the old rows', 60;
+	'VACUUM to remove the old rows';
 	return $kept;
 }
 
@@ -64,7 +64,7 @@ wait_until
 {
 	query($primary, 'CHECKPOINT');
 	query($primary, q(SELECT kafka.produce('altered.noise', 'x', pipeline => 'altered')));
-	query($primary, q(SELECT kafka.wait_for(pipeline => 'altered')));
+	settle($primary, 'altered');
 	query($primary, "SELECT catalog_xmin FROM pg_replication_slots WHERE slot_type = 'logical'") eq $xid
 }
 "the primary's slot to need nothing older";

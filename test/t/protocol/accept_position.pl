@@ -4,6 +4,7 @@ use strict;
 use warnings;
 
 use IPC::Run ();
+use Scenario qw(hold_at);
 use Test::More;
 use TransactionalKafka;
 
@@ -119,6 +120,8 @@ like(accept_position('acc_further', "'$sent'"), qr/NOTICE:  transactions that co
 	'the message names a slot that is further ahead');
 holds('acc_further', [ 1, 3 ], '… and the topic matches it');
 
+query($node, "CALL kafka.drop_pipeline('$_')") foreach qw(acc_ahead acc_fenced acc_garbage acc_further);
+
 # The server crashed with a prepared checkpoint that is still open in Kafka. Either the start that accepts the position
 # sends its records again and doesn't commit it as well. Or an earlier start has committed it already, and
 # kafka.checkpoints says so.
@@ -129,11 +132,8 @@ foreach my $name (qw(acc_open acc_committed))
 	query($node, "INSERT INTO $name VALUES (1)");
 	all_sent($node, $name);
 	my $topic = pipeline_field($node, $name, 'progress_topic');
-	my $log   = -s $node->logfile;
 	write_progress($name, sub { ${ $_[0] } = 'garbage' }) if $name eq 'acc_open';
-	set_failpoint($node, 'before-kafka-commit:wait');
-	query($node, "INSERT INTO $name VALUES (2)");
-	wait_until { logged($node, qr/fail-point "before-kafka-commit" waits/, $log) } 'the prepared checkpoint';
+	hold_at($node, 'before-kafka-commit', sub { query($node, "INSERT INTO $name VALUES (2)") });
 	crash($node);
 	clear_failpoint($node);
 	write_progress($name, sub { ${ $_[0] } = 'garbage' }, $topic) if $name eq 'acc_committed';

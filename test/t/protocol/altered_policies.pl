@@ -3,6 +3,7 @@
 use strict;
 use warnings;
 
+use Scenario qw(is_caught_up);
 use Test::More;
 use TransactionalKafka;
 
@@ -18,18 +19,11 @@ create_pipeline($node, 'altered', tables => ['altered']);
 sub alter { query($node, 'SELECT kafka.alter_pipeline(' . "'altered', '$_[0]')"); return; }
 sub insert { query($node, 'INSERT INTO altered VALUES (' . ++$sent . ')'); return; }
 
-sub is_all_sent
-{
-	my ($timeout) = @_;
-
-	return query($node, "SELECT kafka.wait_for(pipeline => 'altered', timeout => '$timeout')") eq 't';
-}
-
 # Each of them is in a checkpoint of its own.
 sub insert_and_wait
 {
 	insert();
-	ok(is_all_sent('60s'), $_[0]);
+	is_caught_up($node, 'altered', $_[0]);
 	return;
 }
 
@@ -59,23 +53,23 @@ is(query($node, q{SELECT count(*), max(checkpoint_id) - min(checkpoint_id) FROM 
 alter('{"checkpoint_interval": "10min", "transaction_timeout": null}');
 insert_and_wait('checkpoint_interval altered');
 insert();
-ok(!is_all_sent('0'), '... the next commit waits for the interval');
+is(query($node, q{SELECT kafka.wait_for(pipeline => 'altered', timeout => '0')}), 'f', '... the next commit waits for the interval');
 alter('{"checkpoint_interval": null}');
-ok(is_all_sent('60s'), '... until that is altered');
+is_caught_up($node, 'altered', '... until that is altered');
 
 # Failures are tolerated at first, and not any more after the change.
 my $log = -s $node->logfile;
 set_failpoint($node, 'after-flush:error');
 insert();
-wait_until { logged($node, qr/ERROR:  fail-point "after-flush"/, $log) >= 2 } 'failures that are tolerated', 60;
+wait_until { logged($node, qr/ERROR:  fail-point "after-flush"/, $log) >= 2 } 'failures that are tolerated';
 isnt(state($node, 'altered'), 'failed', 'any number of failures is tolerated');
 alter('{"tolerable_failed_checkpoints": 0}');
-wait_for_state($node, 'altered', 'failed', 60);
+wait_for_state($node, 'altered', 'failed');
 like(pipeline_field($node, 'altered', 'reason'), qr/^\d+ checkpoints in a row have failed \(tolerable_failed_checkpoints is 0\)/,
 	'... until that is altered');
 set_failpoint($node, '');
 query($node, q{SELECT kafka.alter_pipeline('altered', '{"tolerable_failed_checkpoints": null}'); CALL kafka.resume('altered')});
-ok(is_all_sent('60s'), '... and resumed');
+is_caught_up($node, 'altered', '... and resumed');
 
 # A checkpoint that the broker doesn't acknowledge is aborted after checkpoint_timeout and repeated.
 alter('{"checkpoint_timeout": "2s"}');
@@ -84,10 +78,10 @@ $log = -s $node->logfile;
 $broker->suspend;
 insert();
 wait_until { logged($node, qr/ERROR:  pipeline "altered": Kafka failed while waiting for acknowledgements/, $log) }
-'the checkpoint to be aborted', 60;
+'the checkpoint to be aborted';
 alter('{"checkpoint_timeout": null}');
 $broker->resume;
-ok(is_all_sent('60s'), '... and it is done again once Kafka answers');
+is_caught_up($node, 'altered', '... and it is done again once Kafka answers');
 like(query($node, q{SELECT last_failed_state, last_failed_reason FROM kafka.stat_checkpoints WHERE pipeline = 'altered'}),
 	qr/^triggered\|.*waiting for acknowledgements/, '... and counted as failed');
 

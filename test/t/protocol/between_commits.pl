@@ -2,30 +2,30 @@
 # interferes with its Kafka transaction meanwhile.
 #
 # Related cases are tested in other files:
-#   each step, with an error, exit and SIGKILL: 010_failpoints
-#   a crash between Kafka's commit and the row's update: 010_failpoints (after-kafka-commit: already_committed)
-#   the broker dies during EndTxn: 073_broker_restarts; it hangs there: 101_lost_requests
-#   a missing partition, records that are too large: 020_bad_input, 040_recovery
-#   two instances with one transactional id: 040_recovery_copies; with an undecided checkpoint: 103_zombies
-#   somebody empties the progress topic: 040_recovery (emptied)
-#   a single record and a checkpoint directly after it: 041_positions
-#   consecutive failures, two transactions over transaction_timeout: 092_policies
-#   a record of one partition fails during the flush: 101_lost_requests
-#   the transaction or its id has expired before recovery: 102_timeouts
-#   a promoted standby while the old primary still runs: 103_zombies
+#   each step, with an error, exit and SIGKILL: failpoints.pl
+#   a crash between Kafka's commit and the row's update: failpoints.pl (after-kafka-commit: already_committed)
+#   the broker dies during EndTxn: brokers/broker_restarts.pl; it hangs there: lost_requests.pl
+#   a missing partition, records that are too large: pipelines/bad_input.pl, recovery.pl
+#   two instances with one transactional id: recovery_copies.pl; with an undecided checkpoint: zombies.pl
+#   somebody empties the progress topic: recovery.pl (emptied)
+#   a single record and a checkpoint directly after it: positions.pl
+#   consecutive failures, two transactions over transaction_timeout: policies.pl
+#   a record of one partition fails during the flush: lost_requests.pl
+#   the transaction or its id has expired before recovery: timeouts.pl
+#   a promoted standby while the old primary still runs: zombies.pl
 use strict;
 use warnings;
 
 use IPC::Run ();
 use Test::More;
 use KafkaRequest;
-use Scenario;
+use Scenario qw(is_caught_up);
 use TransactionalKafka;
 use Workload;
 
 my $node     = new_node('main');
 my $workload = Workload->new($node, 'between',
-	options => { transaction_timeout => '60s', checkpoint_interval => '20ms', retained_checkpoints => 10000 });
+	options => { checkpoint_interval => '20ms', retained_checkpoints => 10000 });
 my $scenario = Scenario->new($workload);
 
 # Writes records of another producer. The pipeline must not commit any of them.
@@ -134,7 +134,7 @@ subtest 'foreign InitProducerId on a pending id, with a transaction of its own: 
 			'-X', "transactional.id=$held->{transactional_id}" ], '<', \$input, '>&', \$output);
 	# kcat sends after it has read a few kB, and keeps its transaction open while more input may come
 	$input = "of another program\n" x 20000;
-	wait_until { $foreign->pump_nb; consume('between.foreign', isolation => 'read_uncommitted') > 0 } 'a foreign record', 30;
+	wait_until { $foreign->pump_nb; consume('between.foreign', isolation => 'read_uncommitted') > 0 } 'a foreign record';
 	is($scenario->describe($held)->{state}, 'Ongoing', 'another program has a transaction open by our id');
 	$scenario->go_on;
 	$scenario->heals('foreign transaction on a pending id');
@@ -219,8 +219,8 @@ subtest 'FLINK-31363: nothing to send is no checkpoint and no Kafka transaction,
 	query($node, 'CREATE TABLE elsewhere AS SELECT generate_series(1, 10000)');
 	my $end = query($node, 'SELECT pg_current_wal_flush_lsn()');
 	query($node, q{SELECT count(pg_logical_emit_message(false, 'filler', repeat('x', 1024 * 1024))) FROM generate_series(1, 20)});
-	is(query($node, q{SELECT kafka.wait_for(timeout => '60s')}), 't', 'all that was written is covered');
-	wait_until { query($node, "$slot WHERE confirmed_flush_lsn >= '$end'") ne '' } 'the slot behind it', 30;
+	is_caught_up($node, 'between', 'all that was written is covered');
+	wait_until { query($node, "$slot WHERE confirmed_flush_lsn >= '$end'") ne '' } 'the slot behind it';
 	isnt(query($node, $slot), $from, 'the slot has moved');
 	is_deeply($seen->(), $before, '... and neither the coordinator nor kafka.checkpoints nor the progress topic knows of it');
 };

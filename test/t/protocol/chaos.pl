@@ -12,6 +12,8 @@ use Test::More;
 use TransactionalKafka;
 use Workload;
 
+plan skip_all => 'a soak run: make check-all' unless is_check_all() || $ENV{TK_FAULTS};
+
 my $faults   = $ENV{TK_FAULTS} || 16;
 my $together = 4;
 my $pipeline = 'chaos';
@@ -211,15 +213,12 @@ for (my $n = 0; $n < $faults;)
 
 	# the pipeline recovers by itself, or after resume()
 	start_anew($node, $pipeline) if one_of(0, 1);
-	is(query($node, q{SELECT kafka.wait_for(timeout => '120s')}), 't', join('; ', @happened) . ': Kafka gets it all')
-	  or last;
-	$workload->check('... once, in commit order, each transaction whole') or last;
+	$workload->arrives(join '; ', @happened) or last;
 	check_snapshot() or last;
 	load_anew();
 }
 $workload->stop;
-is(query($node, q{SELECT kafka.wait_for(timeout => '120s')}), 't', 'Kafka gets the rest');
-$workload->check('... once');
+$workload->arrives('the rest');
 $workload->check_all;
 is(logged($node, qr/was terminated by signal (?!9:)|PANIC/), 0, 'no process of the server died of anything else');
 

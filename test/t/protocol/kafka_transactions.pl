@@ -3,8 +3,9 @@
 use strict;
 use warnings;
 
-use File::Basename qw(dirname);
 use IPC::Run ();
+use Pool ();
+use Scenario qw(hold_at is_caught_up);
 use Test::More;
 use TransactionalKafka;
 
@@ -49,11 +50,8 @@ sub refuses
 sub hold
 {
 	my ($name, $row, $point) = @_;
-	my $log = -s $node->logfile;
 
-	set_failpoint($node, "$point:wait");
-	query($node, "INSERT INTO $name VALUES ($row)");
-	wait_until { logged($node, qr/fail-point "$point" waits/, $log) } "the worker at $point";
+	hold_at($node, $point, sub { query($node, "INSERT INTO $name VALUES ($row)") });
 	return transactions('transactional_id', "pipeline = '$name' AND state = 'Ongoing'");
 }
 
@@ -116,7 +114,7 @@ refuses($id, 'false', '55006', qr/transactional id "\Q$id\E" is in use by pipeli
 	'a running pipeline\'s transaction is not aborted');
 refuses($id, 'true', '55006', qr/transactional id "\Q$id\E" is in use by pipeline "shop"/, '… nor committed');
 set_failpoint($node, '');
-is(query($node, q(SELECT kafka.wait_for(timeout => '60s'))), 't', '… the pipeline ends it itself');
+is_caught_up($node, 'shop', '… the pipeline ends it itself');
 wait_until { transactions('count(*)', q(state = 'Ongoing')) eq '0' } 'no open transaction';
 
 #
@@ -125,6 +123,7 @@ wait_until { transactions('count(*)', q(state = 'Ongoing')) eq '0' } 'no open tr
 query($node, q(CREATE ROLE stranger; CREATE ROLE owner REPLICATION; CREATE ROLE monitor IN ROLE pg_monitor;
 	GRANT USAGE ON FOREIGN SERVER kafka TO owner; CREATE TABLE theirs (id int PRIMARY KEY); ALTER TABLE theirs OWNER TO owner));
 query($node, q(SET SESSION AUTHORIZATION owner; CALL kafka.create_pipeline('theirs', 'kafka', tables => '{theirs}')));
+settle($node, 'theirs');
 is(query($node, 'SET ROLE stranger; SELECT count(*) FROM kafka.kafka_transactions'), 0, 'a stranger sees nothing');
 is(query($node, 'SET ROLE owner; SELECT DISTINCT pipeline FROM kafka.kafka_transactions'), 'theirs', 'a pipeline\'s owner sees its transactions');
 is(query($node, 'SET ROLE monitor; SELECT DISTINCT pipeline FROM kafka.kafka_transactions ORDER BY 1'), "shop\ntheirs", 'pg_monitor sees all');
@@ -161,14 +160,14 @@ ok((grep { $_ eq $record } payloads('shop.public.shop')), '… consumers continu
 is(rows_of('shop'), '1 2', '… without it');
 refuses($id, 'false', '55000', qr/has no open transaction\nDETAIL:  Its coordinator says: CompleteAbort\./, 'once more');
 query($node, q(CALL kafka.resume('shop')));
-is(query($node, q(SELECT kafka.wait_for(pipeline => 'shop', timeout => '60s'))), 't', 'the pipeline continues');
+is_caught_up($node, 'shop', 'the pipeline continues');
 is(rows_of('shop'), '1 2 3', '… and sends it');
 
 # prepared: it is aborted and sent again
 $id = leave_open('shop', 4, 'after-prepare-commit');
 is(end_transaction($id, 'false'), 'CompleteAbort', 'a prepared transaction is aborted');
 query($node, q(CALL kafka.resume('shop')));
-is(query($node, q(SELECT kafka.wait_for(pipeline => 'shop', timeout => '60s'))), 't', 'the pipeline continues');
+is_caught_up($node, 'shop', 'the pipeline continues');
 is(rows_of('shop'), '1 2 3 4', '… and sends it once');
 
 # prepared: it is committed and not sent again
@@ -183,7 +182,7 @@ is(rows_of('shop'), '1 2 3 4 5', '… consumers have it');
 my $checkpoint = query($node, q(SELECT checkpoint_id FROM kafka.checkpoint WHERE state = 'prepared'));
 query($node, q(CALL kafka.resume('shop')));
 query($node, 'INSERT INTO shop VALUES (6)');
-is(query($node, q(SELECT kafka.wait_for(pipeline => 'shop', timeout => '60s'))), 't', 'the pipeline continues');
+is_caught_up($node, 'shop', 'the pipeline continues');
 is(rows_of('shop'), '1 2 3 4 5 6', '… and does not send it again');
 is(query($node, "SELECT state, attempt FROM kafka.checkpoints WHERE pipeline = 'shop' AND checkpoint_id = $checkpoint"), 'committed|1', '… the checkpoint is committed');
 
@@ -267,30 +266,32 @@ sub view_in
 }
 
 create_pipeline($node, 'shop');
-query($node, q(CREATE SERVER away FOREIGN DATA WRAPPER transactional_kafka OPTIONS ("bootstrap.servers" '127.0.0.1:1');
+my $down = '127.0.0.1:' . Pool::reserve_port();
+query($node, qq(CREATE SERVER away FOREIGN DATA WRAPPER transactional_kafka OPTIONS ("bootstrap.servers" '$down');
 	CREATE SERVER oauth FOREIGN DATA WRAPPER transactional_kafka
-		OPTIONS ("bootstrap.servers" '127.0.0.1:1', "security.protocol" 'SASL_PLAINTEXT', "sasl.mechanisms" 'OAUTHBEARER')));
+		OPTIONS ("bootstrap.servers" '$down', "security.protocol" 'SASL_PLAINTEXT', "sasl.mechanisms" 'OAUTHBEARER')));
 my ($output, $errors) = view_in('postgres', q(SELECT DISTINCT pipeline, server FROM kafka.kafka_transactions WHERE NOT orphan));
 is($output, 'shop|kafka', 'one of two clusters is down: the other one is listed');
-like($errors, qr/WARNING:  08006: could not ask server "away" about its transactions: .*127\.0\.0\.1:1.*\nHINT: .*bootstrap\.servers/s, '… with a warning that names the missing one');
+like($errors, qr/WARNING:  08006: could not ask server "away" about its transactions: .*\Q$down\E.*\nHINT: .*bootstrap\.servers/s, '… with a warning that names the missing one');
 like($errors, qr/WARNING:  0A000: could not ask server "oauth" about its transactions: .*OAUTHBEARER.*\nHINT: .*kafka-transactions\.sh/s,
 	'… and one that can\'t be asked');
 query($node, q(DROP SERVER away; DROP SERVER oauth));
 
 # A broker that requires a password: that of the pipeline's owner is used, whoever asks.
-my $directory = "$PostgreSQL::Test::Utils::tmp_check/091_secure_broker";
-my $made = '';
-IPC::Run::run([ dirname(__FILE__) . '/../../kafka/secure', $directory ], '<', \undef, '>&', \$made) or die "secure: $made";
-my $broker = bless { directory => $directory, settings => [] }, 'TransactionalKafka::Broker';
-END { $broker->kill9 if $broker; }
-my ($listener) = PostgreSQL::Test::Utils::slurp_file("$directory/addresses") =~ /^SASL_PLAINTEXT (.*)/m;
+my $listener = '127.0.0.1:' . Pool::reserve_port();
+my $broker = start_broker('password',
+	"listeners=SASL_PLAINTEXT://$listener,PLAINTEXT://\@ADDRESS\@,CONTROLLER://\@CONTROLLER\@",
+	"advertised.listeners=SASL_PLAINTEXT://$listener,PLAINTEXT://\@ADDRESS\@",
+	'sasl.enabled.mechanisms=PLAIN',
+	'listener.name.sasl_plaintext.plain.sasl.jaas.config='
+	  . 'org.apache.kafka.common.security.plain.PlainLoginModule required user_shop="plain-secret";');
 query($node, q(DROP SERVER kafka), database => 'other');
 create_server($node, database => 'other', broker => $listener,
 	options => { 'security.protocol' => 'SASL_PLAINTEXT', 'sasl.mechanisms' => 'PLAIN' });
 query($node, q(GRANT USAGE ON FOREIGN SERVER kafka TO owner;
 	CREATE USER MAPPING FOR owner SERVER kafka OPTIONS ("sasl.username" 'shop', "sasl.password" 'plain-secret');
 	SET SESSION AUTHORIZATION owner; CALL kafka.create_pipeline('hanging', 'kafka')), database => 'other');
-wait_until { state($node, 'hanging', database => 'other') eq 'running' } 'its pipeline';
+settle($node, 'hanging', database => 'other');
 is(query($node, q(SELECT count(*) FROM kafka.kafka_transactions WHERE state IS NOT NULL), database => 'other'), 2,
 	'a cluster that wants a password is asked with that of the pipeline\'s owner');
 my $sockets = q(COPY sockets FROM PROGRAM 'readlink /proc/$PPID/fd/* | grep -c ^socket: ; ls /proc/$PPID/task | wc -l');

@@ -5,6 +5,7 @@ use warnings;
 
 use IPC::Run ();
 use List::Util qw(max shuffle);
+use Scenario qw(is_caught_up);
 use Test::More;
 use TransactionalKafka;
 
@@ -169,7 +170,7 @@ subtest 'DBZ-1684: a publication that is younger than the WAL of its tables, whi
 subtest 'airbyte#15214, DBZ-1766: the slot never passes a transaction that Kafka does not have' => sub {
 	my @points = qw(after-begin after-append checkpoint-triggered after-progress-append after-flush before-prepare-commit
 	  after-prepare-commit after-kafka-commit after-slot-confirm);
-	my $rounds = $ENV{TK_ROUNDS} || 25;
+	my $rounds = $ENV{TK_ROUNDS} || by_tier(4, 25);
 	my ($n, $passed) = (0, 0);
 	my %end;
 
@@ -232,7 +233,6 @@ subtest 'airbyte#15214: while Kafka does not answer nothing is confirmed, not by
 	start_anew($node, 'silent');
 	holds('silent.public.silent', [ 1 .. 100 ], 'once it answers, everything arrives once', broker => $broker->address);
 	drop('silent');
-	$broker->kill9;
 	return;
 };
 
@@ -248,9 +248,9 @@ subtest 'dbz#1863: a slot that is ahead of the last checkpoint, because only unp
 		query($node, 'INSERT INTO elsewhere SELECT generate_series(' . (1000 * $n) . ', ' . (1000 * $n + 999) . ');'
 			. q(SELECT count(pg_logical_emit_message(false, 'filler', repeat('x', 1024 * 1024))) FROM generate_series(1, 20)));
 		my $checkpoints = query($node, q(SELECT max(checkpoint_id), max(end_lsn) FROM kafka.checkpoints WHERE pipeline = 'rare'));
-		is(query($node, q(SELECT kafka.wait_for(pipeline => 'rare', timeout => '60s'))), 't', 'all of that is covered');
+		is_caught_up($node, 'rare', 'all of that is covered');
 		wait_until { slot_field('rare', q(confirmed_flush_lsn > (SELECT max(end_lsn) FROM kafka.checkpoints WHERE pipeline = 'rare'))) eq 't' }
-		'the slot to be ahead of the checkpoint', 30;
+		'the slot to be ahead of the checkpoint';
 		is(query($node, q(SELECT max(checkpoint_id), max(end_lsn) FROM kafka.checkpoints WHERE pipeline = 'rare')),
 			$checkpoints, 'for which no checkpoint was made');
 		$restart->();
@@ -269,9 +269,10 @@ subtest 'SeaTunnel #11541: a checkpoint asked for right after a record includes 
 
 	# Only checkpoint() can make the pipeline send the second one.
 	create_pipeline($node, 'asked', tables => ['asked'], options => { checkpoint_interval => '10min' });
-	foreach my $i (1 .. 10)
+	my $last = by_tier(3, 11);
+	foreach my $i (1 .. $last - 1)
 	{
-		my $id = query($node, "INSERT INTO asked VALUES ($i)", timeout => 60) . query($node, q(SELECT kafka.checkpoint('asked')));
+		my $id = query($node, "INSERT INTO asked VALUES ($i)") . query($node, q(SELECT kafka.checkpoint('asked')));
 
 		is($id, $i, "checkpoint $i");
 		is(query($node, "SELECT state, records, transactions FROM kafka.checkpoints WHERE pipeline = 'asked' AND checkpoint_id = $id"),
@@ -280,23 +281,23 @@ subtest 'SeaTunnel #11541: a checkpoint asked for right after a record includes 
 	}
 
 	# the session that has just committed
-	is(query($node, q(INSERT INTO asked VALUES (11); SELECT kafka.checkpoint('asked'))), 11, 'in one session');
-	holds('asked.public.asked', [ 1 .. 11 ], 'with its own commit');
+	is(query($node, "INSERT INTO asked VALUES ($last); SELECT kafka.checkpoint('asked')"), $last, 'in one session');
+	holds('asked.public.asked', [ 1 .. $last ], 'with its own commit');
 
-	is(query($node, q(SELECT kafka.checkpoint('asked'))), 11, 'with nothing to send it is the last one');
-	is(query($node, q(SELECT count(*) FROM kafka.checkpoints WHERE pipeline = 'asked')), 11, 'and none is made');
+	is(query($node, q(SELECT kafka.checkpoint('asked'))), $last, 'with nothing to send it is the last one');
+	is(query($node, q(SELECT count(*) FROM kafka.checkpoints WHERE pipeline = 'asked')), $last, 'and none is made');
 	drop('asked');
 	return;
 };
 
-subtest 'wal2json#46: a transaction of 200000 rows is one Kafka transaction' => sub {
-	my $rows = 200_000;
+subtest 'wal2json#46: a large transaction is one Kafka transaction' => sub {
+	my $rows = by_tier(20_000, 200_000);
 	my $count = sub {
 		my ($isolation) = @_;
 		my $output = '';
 
 		IPC::Run::run([ qw(kcat -C -q -e -u -o beginning -t big.public.big -b), broker(),
-				'-X', "isolation.level=$isolation", '-X', 'allow.auto.create.topics=false', '-f', '%k\n' ],
+				'-X', "isolation.level=$isolation", '-X', 'allow.auto.create.topics=false', '-X', 'fetch.wait.max.ms=5', '-f', '%k\n' ],
 			'<', \undef, '>', \$output) or die 'kcat failed';
 		return $output;
 	};
@@ -312,6 +313,7 @@ subtest 'wal2json#46: a transaction of 200000 rows is one Kafka transaction' => 
 	set_failpoint($node, '');
 	my $keys = wait_until { $count->('read_committed') } 'the commit';
 	ok($keys eq join('', map { qq({"id":$_}\n) } 1 .. $rows), 'then all at once, in order');
+	settle($node, 'big');
 	is(query($node, q(SELECT checkpoint_id, transactions, records FROM kafka.checkpoints WHERE pipeline = 'big')),
 		"1|1|$rows", 'by one checkpoint');
 	drop('big');
@@ -380,8 +382,10 @@ subtest 'transactions arrive in the order of their commits, each whole, across t
 	tables(@tables);
 	create_pipeline($node, 'order', tables => \@tables, options => { topic_partitions => 1 });
 	query($node, qq(SELECT kafka.set_table('order', '$_', '{"topic": "order.all"}'))) foreach @tables;
-	foreach my $step (1 .. 200)
+	settle($node, 'order');
+	foreach my $step (1 .. by_tier(80, 200))
 	{
+		terminate_worker($node, 'order') if $step == 40;
 		my $session = $sessions[ rand @sessions ];
 		my $sql = @{ $session->{open} } ? '' : 'BEGIN; ';
 

@@ -3,10 +3,11 @@
 use strict;
 use warnings;
 
+use Scenario qw(is_caught_up);
 use Test::More;
 use TransactionalKafka;
 
-my $primary = new_node('primary');
+my $primary = new_node('primary', 'wal_keep_size = 1GB');    # for the standbys
 create_server($primary);
 table_pipeline($primary, 'p');
 my $rows = 1;
@@ -15,7 +16,7 @@ my $behind = PostgreSQL::Test::Cluster->new('behind');
 $primary->backup('online');
 $standby->init_from_backup($primary, 'online', has_streaming => 1);
 
-# Where no process can run during recovery, nobody keeps the pipeline's slot. 045_failover tests the other standbys.
+# Where no process can run during recovery, nobody keeps the pipeline's slot. failover/failover.pl tests the other standbys.
 $standby->append_conf('postgresql.conf', 'hot_standby = off');
 $standby->start;
 # By its name: from PostgreSQL 19 on this would otherwise ask the standby, which takes no connections.
@@ -65,7 +66,7 @@ subtest 'changes that a synchronous standby has not flushed do not reach Kafka' 
 
 	$standby->start;
 	sent();
-	is(query($primary, q(SELECT kafka.wait_for(timeout => '60s'))), 't', 'once the standby has it, Kafka gets it');
+	is_caught_up($primary, 'p', 'once the standby has it, Kafka gets it');
 
 	$standby->stop;
 	query($primary, 'SET synchronous_commit = local; INSERT INTO p VALUES (' . ++$rows . ')');

@@ -4,6 +4,7 @@ use strict;
 use warnings;
 
 use List::Util qw(shuffle);
+use Scenario qw(hold_at terminate_and_set_failpoint);
 use Test::More;
 use TransactionalKafka;
 
@@ -34,20 +35,21 @@ subtest 'a start that is crashed between any two of its steps, with Kafka down t
 	wait_for_state($start, 's', 'running');
 	is(query($start, 'SELECT count(*) FROM pg_replication_slots'), 1, 'one slot after a first start that crashed');
 
-	foreach my $round (shuffle map { my $point = $_; map { [ $point, $_ ] } qw(error exit kill hang) } @points)
+	# failpoints.pl reaches each of the fail-points, so "make check" takes one for each action.
+	my @rounds = shuffle map { my $point = $_; map { [ $point, $_ ] } qw(error exit kill hang) } @points;
+	my %taken;
+	foreach my $round (grep { is_check_all() || !$taken{ $_->[1] }++ } @rounds)
 	{
 		my ($point, $action) = @$round;
 		my $doubt = $point =~ /redrive/ ? 'after-prepare-commit' : $doubts[ rand @doubts ];
 
 		# A checkpoint is interrupted at some step,
-		$log = -s $start->logfile;
-		set_failpoint($start, "$doubt:exit");
-		query($start, 'INSERT INTO s VALUES (' . ++$n . ')');
-		wait_until { logged($start, qr/fail-point "$doubt" ends/, $log) } "fail-point $doubt";
+		hold_at($start, $doubt, sub { query($start, 'INSERT INTO s VALUES (' . ++$n . ')') }, broker => $broker->address);
 
 		# and the following start as well.
-		set_failpoint($start, "$point:" . ($action eq 'hang' ? 'wait' : $action));
-		start_anew($start, 's');
+		$log = -s $start->logfile;
+		terminate_and_set_failpoint($start, 's', "$point:" . ($action eq 'hang' ? 'wait' : $action));
+		eval { start_anew($start, 's') };    # this fails if the server has crashed already
 		wait_until { logged($start, qr/fail-point "$point"/, $log) } "$doubt, then $point:$action";
 		$broker->suspend if $action eq 'hang';
 		if ($action eq 'kill')
@@ -68,7 +70,7 @@ subtest 'a start that is crashed between any two of its steps, with Kafka down t
 		}
 		start_anew($start, 's');
 		next if rand() < 0.5;    # or it crashes again before it ran
-		wait_for_state($start, 's', 'running');
+		settle($start, 's');
 	}
 
 	# the broker is down, and doesn't only hang
@@ -84,7 +86,6 @@ subtest 'a start that is crashed between any two of its steps, with Kafka down t
 	is_sent('s', [ 1 .. $n ], broker => $broker->address);
 	is(logged($start, qr/stops as/), 0, 'there was no verdict against the pipeline');
 	$start->stop;
-	$broker->kill9;
 	return;
 };
 

@@ -5,6 +5,7 @@ use strict;
 use warnings;
 
 use File::Copy qw(copy);
+use Scenario qw(hold_at let_worker_fail terminate_and_set_failpoint is_caught_up);
 use Test::More;
 use TransactionalKafka;
 
@@ -19,17 +20,26 @@ sub slot_field
 	return query($server, "SELECT $field FROM pg_replication_slots WHERE slot_name = " . quote(slot($server, $name)));
 }
 
-# From now on each start of the pipeline's worker fails, and there is no slot meanwhile.
+my $no_start = 'recovery-start:error';
+
+# The function ends the worker and sets $no_start. Each start after it fails, so nobody has the slot.
 sub keep_down
 {
-	my ($name) = @_;
+	my ($name, $end) = @_;
 	my $log = -s $node->logfile;
 
-	set_failpoint($node, 'recovery-start:error');
-	eval { start_anew($node, $name) };
-	wait_until { logged($node, qr/ERROR:  fail-point "recovery-start"/, $log) && !worker_pid($node, $name) } "$name to be down";
+	$end->($name);
+	wait_until { logged($node, qr/ERROR:  fail-point "recovery-start"/, $log) } "$name to be down";
 	return;
 }
+
+sub insert_and_hold
+{
+	my ($name, $point) = @_;
+	return hold_at($node, $point, sub { query($node, "INSERT INTO $name VALUES (0)") });
+}
+
+sub terminate { return terminate_and_set_failpoint($node, $_[0], $no_start); }
 
 sub make_slot_anew
 {
@@ -44,34 +54,18 @@ sub make_slot_anew
 
 # name => how the worker ends before the slot is created again
 my @ends = (
-	[ terminated => sub { terminate_worker($node, $_[0]); keep_down($_[0]) } ],
-	[ by_an_error => sub {
-			my $log = -s $node->logfile;
-
-			set_failpoint($node, 'after-append:error');
-			query($node, "INSERT INTO $_[0] VALUES (0)");
-			wait_until { logged($node, qr/ERROR:  fail-point "after-append"/, $log) } 'an error';
-			keep_down($_[0]);
-		} ],
-	[ by_a_crash => sub {
-			crash($node);
-			$node->start;
-			keep_down($_[0]);
-		} ],
-	[ prepared => sub {
-			my $log = -s $node->logfile;
-
-			set_failpoint($node, 'after-prepare-commit:exit');
-			query($node, "INSERT INTO $_[0] VALUES (0)");
-			wait_until { logged($node, qr/fail-point "after-prepare-commit" ends/, $log) } 'an end with a prepared checkpoint';
-			keep_down($_[0]);
-		} ],
-	[ idle => sub {
+	[ by_a_crash => sub { set_failpoint($node, $no_start); crash($node); $node->start } ],
+	[ prepared   => sub { insert_and_hold($_[0], 'after-prepare-commit'); terminate($_[0]) } ],
+	[ idle       => sub {
 			query($node, 'SELECT count(pg_logical_emit_message(false, \'filler\', repeat(\'x\', 1024 * 1024))) FROM generate_series(1, 20)');
-			query($node, q(SELECT kafka.wait_for(timeout => '60s')));
-			terminate_worker($node, $_[0]);
-			keep_down($_[0]);
+			all_sent($node, $_[0]);
+			terminate($_[0]);
+		} ],
+	[ by_an_error => sub {
+			insert_and_hold($_[0], 'after-begin');
+			let_worker_fail($node, $_[0], 'after-append:error', $no_start);
 		} ]);
+push @ends, [ terminated => \&terminate ] if is_check_all();
 
 subtest 'a slot that was dropped and created again is noticed, however the worker ended' => sub {
 	foreach my $case (@ends)
@@ -79,10 +73,10 @@ subtest 'a slot that was dropped and created again is noticed, however the worke
 		my ($name, $end) = @$case;
 
 		table_pipeline($node, $name);
-		$end->($name);
+		keep_down($name, $end);
 		make_slot_anew($name);
 		set_failpoint($node, '');
-		eval { start_anew($node, $name) };
+		start_anew($node, $name);
 		is_stopped($node, $name, 'slot_lost', 'its replication slot stands at .*, beyond .*: somebody has advanced it or created it again');
 		is(scalar(grep { $_ == 3 } values_of('after.id', consume("$name.public.$name"))), 0, "$name: nothing was sent from the new slot");
 
@@ -92,7 +86,8 @@ subtest 'a slot that was dropped and created again is noticed, however the worke
 		wait_until { grep { $_ == 3 } values_of('after.id', consume("$name.public.$name")) } "$name: what the new slot has";
 		terminate_worker($node, $name);
 		query($node, "INSERT INTO $name VALUES (4)");
-		is(query($node, "SELECT kafka.wait_for(pipeline => '$name', timeout => '60s')"), 't', "$name: continues afterwards, also after a restart");
+		is_caught_up($node, $name, "$name: continues afterwards, also after a restart");
+		is_deeply([ grep { $_ > 1 } values_of('after.id', consume("$name.public.$name")) ], [ 3, 4 ], "$name: with each row once");
 		query($node, "CALL kafka.drop_pipeline('$name')");
 	}
 	return;
@@ -106,12 +101,11 @@ subtest 'a pipeline\'s own slot never stands beyond what the catalog says, and f
 		my $confirmed = slot_field($node, $name, 'confirmed_flush_lsn');
 		return query($node, "SELECT '$confirmed' <= greatest(stop_lsn, (SELECT max(end_lsn) FROM kafka.checkpoint)) FROM kafka.pipeline_state") eq 't';
 	};
-	my $broken = 0;
+	my ($broken, $id) = (0, 1);
 
 	table_pipeline($node, $name);
-	foreach my $round (1 .. 12)
+	foreach my $round (is_check_all() ? (1 .. 12) : (1, 2, 5))
 	{
-		my $id = $round + 1;
 		my $from = slot_field($node, $name, 'confirmed_flush_lsn');
 		my $log = -s $node->logfile;
 
@@ -124,7 +118,7 @@ subtest 'a pipeline\'s own slot never stands beyond what the catalog says, and f
 		};
 		if ($round % 2)
 		{
-			wait_until { logged($node, qr/fail-point "position-recorded"/, $log) } "round $round: the fail-point", 60;
+			wait_until { logged($node, qr/fail-point "position-recorded"/, $log) } "round $round: the fail-point";
 			await_crash($node) if $round % 3 == 2;
 			$round % 3 == 2 ? clear_failpoint($node) : set_failpoint($node, '');
 			$node->start if $round % 3 == 2;
@@ -132,12 +126,12 @@ subtest 'a pipeline\'s own slot never stands beyond what the catalog says, and f
 		else
 		{
 			wait_until { $broken++ unless $invariant->(); slot_field($node, $name, "confirmed_flush_lsn > '$from'") eq 't' }
-			"round $round: the slot to follow", 60;
+			"round $round: the slot to follow";
 		}
 		eval { $open->{run}->kill_kill; 1 } or eval { $open->quit };
 		start_anew($node, $name);
 		$broken++ unless $invariant->();
-		query($node, "INSERT INTO $name VALUES ($id)");
+		query($node, "INSERT INTO $name VALUES (" . ++$id . ')');
 		is_sent($name, [ 1 .. $id ]);
 		$broken++ unless $invariant->();
 	}
@@ -147,7 +141,7 @@ subtest 'a pipeline\'s own slot never stands beyond what the catalog says, and f
 	return;
 };
 
-# On a running standby the pipeline's process replaces such a slot (045_failover). Here nobody has had the time for it.
+# On a running standby the pipeline's process replaces such a slot (failover/kept_slots.pl). Here nobody has had the time for it.
 subtest 'a slot file that was copied from another server without its snapshot loses nothing silently' => sub {
 	my $standby = PostgreSQL::Test::Cluster->new('standby');
 
@@ -165,10 +159,10 @@ subtest 'a slot file that was copied from another server without its snapshot lo
 	{
 		$id++;
 		query($node, "INSERT INTO copied VALUES ($id); CHECKPOINT");
-		is(query($node, q(SELECT kafka.wait_for(timeout => '60s'))), 't', 'sent') if $id == 2;
+		is_caught_up($node, 'copied', 'sent') if $id == 2;
 		slot_field($node, 'copied', "restart_lsn > '$since'") eq 't';
 	}
-	'the slot to pass the open transaction\'s beginning', 60;
+	'the slot to pass the open transaction\'s beginning';
 	is_sent('copied', [ 1 .. $id ]);
 
 	my $slot = slot($node, 'copied');

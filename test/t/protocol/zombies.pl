@@ -1,10 +1,11 @@
 # Two servers with the same pipeline and an undecided checkpoint: a standby is promoted while the old primary still
 # runs, and a copy takes over while the original is starting. The slower server never writes anything again.
 #
-# 040_recovery_copies tests the same without an undecided checkpoint.
+# recovery_copies.pl tests the same without an undecided checkpoint.
 use strict;
 use warnings;
 
+use Scenario qw(hold_at);
 use Test::More;
 use KafkaRequest;
 use TransactionalKafka;
@@ -28,11 +29,8 @@ sub is_open
 sub stand_at
 {
 	my ($node, $table, $from, $point) = @_;
-	my $log = -s $node->logfile;
 
-	set_failpoint($node, "$point:wait");
-	query($node, "INSERT INTO $table SELECT generate_series($from, $from + 2)");
-	wait_until { logged($node, qr/fail-point "$point" waits/, $log) } "the worker at $point";
+	hold_at($node, $point, sub { query($node, "INSERT INTO $table SELECT generate_series($from, $from + 2)") });
 	return newest($node, 'transactional_id');
 }
 
@@ -120,7 +118,7 @@ subtest 'an old worker during its recovery; two instances with one id and one un
 	{
 		last if stand_at($copy, 'twin', query($copy, 'SELECT max(id) + 1 FROM twin'), 'after-prepare-commit') eq $id;
 		set_failpoint($copy, '');
-		query($copy, q{SELECT kafka.wait_for(timeout => '60s')});
+		settle($copy, 'twin');
 	}
 	is(newest($copy, 'transactional_id'), $id, 'the copy has the next transaction of that id open');
 	my $rows = query($copy, 'SELECT max(id) FROM twin');
