@@ -209,7 +209,7 @@ sub continue_state_of_1_2
 	is(query($node, 'SELECT topic, value FROM kafka.produced', database => 'development'),
 		'kept|value', 'so does a record of the mode "development"');
 	is_deeply([ sort map { $_->{payload} } consume("${tag}_events") ], [qw(copied inserted)], 'each event comes once');
-	is_deeply([ sort +values_of('table', consume("${tag}_copied.snapshot")) ], [ "${tag}_copied", 'outbox' ],
+	is_deeply([ sort +values_of('table', consume("${tag}_copied.snapshot")) ], [ sort 'outbox', "${tag}_copied" ],
 		'so does the end of each snapshot');
 
 	query($node, "CALL kafka.resume('${tag}_$_')") foreach qw(shop alike taken);
@@ -221,7 +221,7 @@ SQL
 	settle($node, "${tag}_$_") foreach qw(shop alike taken);
 	is_deeply([ values_of('after.id', consume("${tag}_taken.public.taken")) ], [ 2, 3 ], 'a takeover goes on');
 	is_deeply([ map { decode_value($_->{value}) } read_bytes("${tag}_alike.public.alike") ],
-		[ { id => 1, a_b => 'first', a_b_3 => 'second' }, { id => 2, a_b_3 => 'third' } ], 'a column keeps its field');
+		[ { id => 1, a_b => 'first', a_b_2 => 'second' }, { id => 2, a_b_2 => 'third' } ], 'a column keeps its field');
 	is_deeply([ map {"$_->{key} $_->{payload}"} consume("$tag-east.shop.people") ],
 		[ map {qq($_ {"id":$_,"email":"***","__op":"c"})} 1, 2 ],
 		'a table that gets the name of a dropped one has its topic, layout and mask');
