@@ -38,6 +38,7 @@ foreach my $lags (is_check_all() ? (0, 1) : 1)
 
 	query($node, "CREATE SCHEMA $s; CREATE TABLE $s.t (id int PRIMARY KEY); CREATE SCHEMA ${s}_other; CREATE TABLE $s.other (id int PRIMARY KEY)");
 	create_pipeline($node, $p, tables => [ "$s.t", "$s.other" ]);
+	settle($node, $p);
 	query($node, "CALL kafka.pause('$p')") if $lags;
 
 	$do->("INSERT INTO $s.t VALUES (1); INSERT INTO $s.other VALUES (1)");
