@@ -149,7 +149,8 @@ frameworks:
 
 neighbours: export TK_NEIGHBOURS = $(or $(NEIGHBOURS),build/neighbours)
 neighbours:
-	@test/install neighbours && test/check tap $(patsubst %,neighbours/%.pl,timescaledb postgis pgvector pg_repack pg_partman)
+	@test/install neighbours
+	@test/check tap $(patsubst %,neighbours/%.pl,timescaledb postgis pgvector pg_repack pg_partman)
 
 chaos:
 	@TK_FAULTS=$(or $(TK_FAULTS),800) TK_TEST_LIMIT=7200 test/check tap protocol/chaos.pl
