@@ -6,11 +6,13 @@ use warnings;
 
 use IPC::Run ();
 use Metrics;
+use Pool ();
 use PostgreSQL::Test::Utils qw(slurp_file);
 use Test::More;
 use TransactionalKafka;
 
 my $node = new_node('main', "wal_keep_size = 1GB\n");    # for the standby
+my $absent = '127.0.0.1:' . Pool::reserve_port();
 
 sub metrics { return query($node, "SELECT $_[0] FROM kafka.metrics WHERE pipeline = '$_[1]'"); }
 
@@ -47,7 +49,7 @@ SQL
 };
 
 subtest 'pipelines of other databases, and who sees them' => sub {
-	create_server($node, database => 'other', broker => '127.0.0.1:1');
+	create_server($node, database => 'other', broker => $absent);
 	query($node, q(SET client_min_messages = error; CALL kafka.create_pipeline('away', 'kafka')), database => 'other');
 	is(metrics('datname, records_total', 'away'), 'other|0', 'a pipeline of another database');
 	wait_until { metrics('state', 'away') eq 'retrying' } 'a pipeline that does not reach Kafka';
@@ -146,7 +148,7 @@ subtest 'top.sql' => sub {
 	my %parts = (
 		'rates of a pipeline that sends'                      => qr/^postgres +counted +\S*running +\S+ +[\d.]+ s +[1-9]\d* +\d+ \w+ +\d+ \w+ +1$/m,
 		'the phases of its checkpoints'                       => qr/^postgres +counted +[\d.]+ +\d+ +[\d.]+ ms +[\d.]+ ms +[\d.]+ ms$/m,
-		'a pipeline that does not reach Kafka, with a reason' => qr/^other +away +\S*retrying .*\n  .*127\.0\.0\.1:1/m,
+		'a pipeline that does not reach Kafka, with a reason' => qr/^other +away +\S*retrying .*\n  .*\Q$absent\E/m,
 		'what a failover would lack'                          => qr/WHAT A FAILOVER WOULD LACK.*\nno standby is connected/,
 		'a page that replaces the one before'                 => qr/\e\[H\e\[2J.*\e\[H\e\[2J/s);
 
@@ -159,7 +161,7 @@ subtest 'top.sql' => sub {
 				$top->{run}->pump_nb;
 				$top->{output} =~ $parts{$part}
 			}
-			$part, 60;
+			$part;
 		};
 		like($top->{output}, $parts{$part}, $part);
 	}

@@ -140,8 +140,7 @@ query($node, 'CREATE TABLE enough ()');
 ok($load->{run}->finish, 'the load ends') or diag $load->{errors};
 all_sent($node, 'busy');
 set_failpoint($node, '');
-wait_until { query($node, 'SELECT count(*) FROM kafka.stat_progress_snapshots') eq '0' } 'the end of the copy';
-all_sent($node, 'copied');
+settle($node, 'copied');
 
 # The rows of an exporter's query: { "labels" => { column => value } }
 sub rows

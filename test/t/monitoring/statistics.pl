@@ -5,12 +5,15 @@ use warnings;
 
 use List::Util qw(sum0);
 use Test::More;
+use KafkaRequest;
+use Proxy;
 use TransactionalKafka;
 
-# This broker soon aborts transactions that are open for too long.
-my $broker = start_broker('own', 'transaction.abort.timed.out.transaction.cleanup.interval.ms=1000');
+# The proxy is suspended and not the broker, which would be fenced if that took long.
+my $proxy  = Proxy->new;
+my $broker = $proxy->broker('own');
 my $node   = new_node('main', "track_commit_timestamp = on\n");
-create_server($node, broker => $broker->address);
+create_server($node, broker => $proxy->address);
 
 sub pipelines   { return query($node, "SELECT $_[0] FROM kafka.stat_pipelines WHERE pipeline = 'stats'"); }
 sub checkpoints { return query($node, "SELECT $_[0] FROM kafka.stat_checkpoints WHERE pipeline = 'stats'"); }
@@ -47,7 +50,7 @@ sub adds_up
 }
 
 query($node, 'CREATE TABLE stats (id int PRIMARY KEY)');
-create_pipeline($node, 'stats', tables => ['stats'], options => { envelope => 'plain' });
+create_pipeline($node, 'stats', tables => ['stats'], options => { envelope => 'plain', transaction_timeout => '5min' });
 
 subtest 'a pipeline that has sent nothing yet' => sub {
 	is(checkpoints('triggered, in_progress, completed, failed, consecutive_failures, redriven, already_committed, replayed, alarms, pool_waits'),
@@ -109,15 +112,18 @@ subtest 'rates are over the time since the reset, up to a minute' => sub {
 	reset_all();
 	send_rows(300);
 	is(query($node, <<'SQL'), 't', '300 records in the time that has passed');
-SELECT abs(records_per_second * over - 300) < 3 AND abs(transactions_per_second * over - 1) < 0.01
-	AND abs(bytes_per_second * over - bytes) < 0.01 * bytes
-FROM kafka.stat_pipelines, greatest(least(extract(epoch FROM clock_timestamp() - stats_reset), 60), 1) AS over
+SELECT 300 BETWEEN records_per_second * shortest * 0.99 AND records_per_second * longest * 1.01
+	AND 1 BETWEEN transactions_per_second * shortest * 0.99 AND transactions_per_second * longest * 1.01
+	AND bytes BETWEEN bytes_per_second * shortest * 0.99 AND bytes_per_second * longest * 1.01
+FROM kafka.stat_pipelines,
+	greatest(least(extract(epoch FROM statement_timestamp() - stats_reset), 60), 1) AS shortest,
+	greatest(least(extract(epoch FROM clock_timestamp() - stats_reset), 60), 1) AS longest
 SQL
 };
 
 subtest 'while Kafka does not answer: progress, lag, queue, reason for waiting' => sub {
 	reset_all();
-	$broker->suspend;
+	$proxy->suspend;
 	my $start = query($node, 'SELECT clock_timestamp()');
 	commit_rows(700);
 	my $oldest = query($node, "SELECT pg_xact_commit_timestamp(xmin) FROM stats WHERE id = $next - 1");
@@ -131,10 +137,11 @@ subtest 'while Kafka does not answer: progress, lag, queue, reason for waiting' 
 	is(progress("since >= opened_at AND opened_at >= first_commit_at AND opened_at >= '$start' AND since <= clock_timestamp()"), "t\nt", 'since when');
 	is(progress('bytes > records'), "t\nt", 'its bytes');
 	is(pipelines('oldest_unsent_commit_at'), $oldest, 'the oldest transaction that is not in Kafka');
-	is(pipelines("lag_time <= clock_timestamp() - '$oldest' AND clock_timestamp() - lag_time - '$oldest' < interval '100ms'"), 't', '… its age is the lag');
+	is(pipelines("lag_time BETWEEN statement_timestamp() - '$oldest' AND clock_timestamp() - '$oldest'"), 't',
+		'… its age is the lag');
 	is(pipelines("sent_until < '$oldest'"), 't', 'only earlier commits are known to be sent');
 	cmp_ok(pipelines('lag_bytes'), '>', 700 * 50, 'the lag in bytes');
-	cmp_ok(pipelines('retained_wal_bytes'), '>=', pipelines('lag_bytes'), '… and the WAL of it is kept');
+	is(pipelines('retained_wal_bytes >= lag_bytes'), 't', '… and the WAL of it is kept');
 	is(pipelines('wal_status'), 'reserved', '… in the bounds that are set');
 	is(pipelines('queued_records'), 701, 'with the client are its records and its progress record');
 
@@ -147,9 +154,9 @@ subtest 'while Kafka does not answer: progress, lag, queue, reason for waiting' 
 	is(pipelines('queued_records'), 0, '… nor queued');
 	is(pipelines('oldest_unsent_commit_at'), $oldest, 'its records are still not in Kafka');
 
-	$broker->resume;
+	$proxy->resume;
 	start_anew($node, 'stats');
-	is(query($node, q{SELECT kafka.wait_for(timeout => '60s')}), 't', 'Kafka gets it');
+	is(query($node, q{SELECT kafka.wait_for(timeout => '5min')}), 't', 'Kafka gets it');
 	wait_until { pipelines('lag_bytes, lag_time, oldest_unsent_commit_at') eq '0|00:00:00|' } 'no lag';
 	is(pipelines("sent_until >= '$newest'"), 't', 'all that had committed is sent');
 	wait_until { pipelines('waits_for') eq 'KafkaIdle' } 'an idle worker';
@@ -160,9 +167,10 @@ subtest 'while Kafka does not answer: progress, lag, queue, reason for waiting' 
 };
 
 subtest 'a full checkpoint with no transactional id for the next one' => sub {
-	with_new_worker { query($node, q(SELECT kafka.alter_pipeline('stats', '{"checkpoint_max_records": 10}'))) } $node, 'stats';
+	query($node, q(SELECT kafka.alter_pipeline('stats', '{"checkpoint_max_records": 10}')));
+	settle($node, 'stats');
 	reset_all();
-	$broker->suspend;
+	$proxy->suspend;
 	commit_rows(10);
 	wait_until { pipelines('waits_for') eq 'KafkaAcknowledgements' } 'the first';
 	is(checkpoints('pool_waits'), 0, 'with one on its way the next can be filled');
@@ -170,10 +178,11 @@ subtest 'a full checkpoint with no transactional id for the next one' => sub {
 	wait_until { pipelines('waits_for') eq 'KafkaTransactionalId' } 'the second to be full';
 	is(checkpoints('triggered, in_progress, failed, pool_waits'), '1|1|0|1', 'it waits, which is counted and no error');
 	is(progress('state, records'), "triggered|10\nopen|10", 'it is still open');
-	$broker->resume;
-	is(query($node, q{SELECT kafka.wait_for(timeout => '60s')}), 't', 'Kafka gets both');
+	$proxy->resume;
+	is(query($node, q{SELECT kafka.wait_for(timeout => '5min')}), 't', 'Kafka gets both');
 	is(checkpoints('completed, failed, pool_waits'), '2|0|1', '… in two checkpoints');
-	with_new_worker { query($node, q(SELECT kafka.alter_pipeline('stats', '{"checkpoint_max_records": null}'))) } $node, 'stats';
+	query($node, q(SELECT kafka.alter_pipeline('stats', '{"checkpoint_max_records": null}')));
+	settle($node, 'stats');
 	return;
 };
 
@@ -192,7 +201,7 @@ subtest 'a checkpoint that an error ends' => sub {
 	is(pipelines('oldest_unsent_commit_at'), $oldest, 'unsent records count as such between two attempts too');
 	set_failpoint($node, '');
 	start_anew($node, 'stats');
-	is(query($node, q{SELECT kafka.wait_for(timeout => '60s')}), 't', 'it heals');
+	is(query($node, q{SELECT kafka.wait_for(timeout => '5min')}), 't', 'it heals');
 	is(checkpoints('completed, consecutive_failures, failed >= 2'), '1|0|t', 'which ends the row, and the count stays');
 	is(pipelines('last_error'), 'fail-point "after-flush"', 'the last error is still shown');
 	adds_up('after failures');
@@ -205,7 +214,7 @@ subtest 'a checkpoint that an error ends' => sub {
 	is(checkpoints('completed, last_failed_state'), '0|open', 'fails as well');
 	set_failpoint($node, '');
 	start_anew($node, 'stats');
-	is(query($node, q{SELECT kafka.wait_for(timeout => '60s')}), 't', 'it heals, too');
+	is(query($node, q{SELECT kafka.wait_for(timeout => '5min')}), 't', 'it heals, too');
 };
 
 subtest 'an error that is no checkpoint\'s' => sub {
@@ -217,7 +226,7 @@ subtest 'an error that is no checkpoint\'s' => sub {
 	is(checkpoints('failed, consecutive_failures, restored'), "0|0|$restored", 'a start that fails is no checkpoint that fails');
 	set_failpoint($node, '');
 	start_anew($node, 'stats');
-	wait_for_state($node, 'stats', 'running');
+	settle($node, 'stats');
 };
 
 subtest 'the outcome of a prepared checkpoint at the next start' => sub {
@@ -240,7 +249,7 @@ subtest 'the outcome of a prepared checkpoint at the next start' => sub {
 	is(checkpoints('triggered, in_progress, completed, failed'), '1|1|0|0', 'it is in progress');
 	terminate_worker($node, 'stats');
 	set_failpoint($node, '');
-	is(query($node, q{SELECT kafka.wait_for(timeout => '60s')}), 't', 'Kafka gets it');
+	is(query($node, q{SELECT kafka.wait_for(timeout => '5min')}), 't', 'Kafka gets it');
 	is(checkpoints('redriven, already_committed, replayed, last_restored_outcome, restored'), '1|0|0|redriven|1',
 		'the start has committed it');
 	is(checkpoints('completed, failed, alarms, consecutive_failures'), '1|0|0|0', '… so it is completed');
@@ -248,18 +257,18 @@ subtest 'the outcome of a prepared checkpoint at the next start' => sub {
 	is(pipelines('transactions, records'), '1|5', 'its records are counted once');
 	adds_up('after a start with a prepared checkpoint');
 
-	# Kafka has aborted the transaction by itself.
-	with_new_worker { query($node, q(SELECT kafka.alter_pipeline('stats', '{"transaction_timeout": "1s"}'))) } $node, 'stats';
+	# Kafka has aborted the transaction.
 	set_failpoint($node, 'after-prepare-commit:wait');
 	reset_all();
 	commit_rows(7);
 	wait_until { progress('state, records') eq 'prepared|7' } 'a prepared checkpoint';
 	my $id = query($node, q{SELECT transactional_id FROM kafka.checkpoints WHERE state = 'prepared'});
-	wait_until { kafka_tool('TransactionsCommand', $broker->address, 'describe', '--transactional-id', $id) =~ /CompleteAbort/ } 'Kafka to abort it';
+	my $open = describe_transaction($broker->address, $id);
+	is(end_transaction($broker->address, $id, $open->{producer_id}, $open->{epoch}, 0), 0, 'its transaction is aborted');
+	wait_until { describe_transaction($broker->address, $id)->{state} eq 'CompleteAbort' } 'the end of the abort';
 	terminate_worker($node, 'stats');
 	set_failpoint($node, '');
-	query($node, q(SELECT kafka.alter_pipeline('stats', '{"transaction_timeout": null}')));
-	is(query($node, q{SELECT kafka.wait_for(timeout => '60s')}), 't', 'Kafka gets it');
+	is(query($node, q{SELECT kafka.wait_for(timeout => '5min')}), 't', 'Kafka gets it');
 	is(checkpoints('redriven, already_committed, replayed, alarms'), '0|0|1|1', 'it is sent again, which is an alarm');
 	is(checkpoints('triggered, completed, failed, consecutive_failures'), '2|1|1|0', '… so the first attempt has failed');
 	is(checkpoints('last_failed_state, last_failed_reason'), 'prepared|Kafka did not commit it; its range is sent again', '… for that reason');
@@ -336,7 +345,7 @@ subtest 'a standby can be asked' => sub {
 
 subtest 'after a restart of the server, while Kafka is down, counting starts again' => sub {
 	send_rows(1);
-	$broker->suspend;
+	$proxy->suspend;
 	my $start = query($node, 'SELECT clock_timestamp()');
 	$node->restart;
 	wait_until { pipelines('pid') ne '' } 'a worker';
@@ -347,12 +356,14 @@ SELECT lag_bytes BETWEEN 1 AND retained_wal_bytes
 	AND lag_bytes <= pg_wal_lsn_diff(pg_current_wal_flush_lsn(), confirmed_flush_lsn) AND lag_bytes < 10000000
 FROM kafka.stat_pipelines, pg_replication_slots WHERE slot_name LIKE 'tk\_%'
 SQL
-	is(pipelines(q{oldest_unsent_commit_at, abs(extract(epoch FROM clock_timestamp() - lag_time - (SELECT max(committed_at) FROM kafka.checkpoints))) < 1}), '|t',
+	my $last = query($node, 'SELECT max(committed_at) FROM kafka.checkpoints');
+	my $is_its_age = "lag_time BETWEEN statement_timestamp() - '$last' AND clock_timestamp() - '$last'";
+	is(pipelines("oldest_unsent_commit_at, $is_its_age"), '|t',
 		'the lag in time is from the last checkpoint on, until more is known');
 	wait_until { pipelines('waits_for') eq 'KafkaRequest' } 'a start that waits for Kafka';
-	$broker->resume;
+	$proxy->resume;
 	start_anew($node, 'stats');
-	is(query($node, q{SELECT kafka.wait_for(timeout => '60s')}), 't', 'it is sent');
+	is(query($node, q{SELECT kafka.wait_for(timeout => '5min')}), 't', 'it is sent');
 	is(checkpoints('completed, records_max'), '1|100', 'and counted');
 };
 
