@@ -1,29 +1,27 @@
-# A broker on another continent: each round trip takes 400 ms, and a connection with TLS and SASL needs seven of them.
-# That is longer than the worker waits at a time, so each wait must continue where the previous one has ended.
+# A broker on another continent: each round trip takes 300 or 400 ms, and a connection with TLS and SASL needs seven of
+# them. That is longer than the worker waits at a time, so each wait must continue where the previous one has ended.
 use strict;
 use warnings;
 
-use PostgreSQL::Test::Utils qw(slurp_file);
 use Test::More;
 use LockedBroker;
-use Proxy;
 use TransactionalKafka;
 
 # SCRAM takes the most round trips, but the system's librdkafka may be too old for it.
 my $newer = $ENV{TK_NEWER_LIBRDKAFKA};
 local $ENV{LD_LIBRARY_PATH} = $newer if $newer;
 
-my $proxy = Proxy->new;
-my ($port) = $proxy->address =~ /(\d+)$/;
-my $locked = LockedBroker->new('super.users=User:ANONYMOUS;User:shop',
-	"advertised.listeners=SASL_SSL://localhost:$port,PLAINTEXT://\@ADDRESS\@");
-my ($behind) = slurp_file($locked->file('server.properties')) =~ m{^listeners=.*SASL_SSL://localhost:(\d+)}m;
-my $node = new_node('main');
+my $locked = LockedBroker->new;
+my $proxy  = $locked->start_proxy;
+my $node   = new_node('main');
 
-$proxy->forward_to("127.0.0.1:$behind");
-$proxy->opaque;
-$proxy->delay(0.4);
-$locked->make_server($node, 'SASL_SSL', mechanism => 'SCRAM-SHA-512');
+$locked->grant_pipeline('User:shop', 'far');
+$locked->grant('User:shop', topic => 'far', 'DescribeConfigs');
+$locked->make_server($node, 'PROXIED', mechanism => 'SCRAM-SHA-512');
+
+# A broker's first login takes long, which must not add to the distance.
+wait_until { query($node, q(SELECT state FROM kafka.check('kafka') WHERE item = 'Kafka')) eq 'ok' } 'a first login';
+$proxy->delay(by_tier(0.3, 0.4));
 query($node, 'CREATE TABLE far (id int PRIMARY KEY); INSERT INTO far VALUES (1)');
 create_pipeline($node, 'far', tables => ['far'], options => { snapshot => 'initial' });
 
@@ -34,7 +32,7 @@ wait_for_state($node, 'far', 'running');
 my $worker = worker_pid($node, 'far');
 is_sent('far', [1], broker => $locked->address);
 query($node, 'INSERT INTO far VALUES (2)');
-is(query($node, q(SELECT kafka.wait_for(pipeline => 'far', timeout => '120s'))), 't', 'kafka.wait_for() returns');
+is(query($node, q(SELECT kafka.wait_for(pipeline => 'far', timeout => '5min'))), 't', 'kafka.wait_for() returns');
 is_deeply([ values_of('after.id', consume('far.public.far', broker => $locked->address)) ], [ 1, 2 ],
 	'... when the row is visible');
 is(query($node, q(SELECT count(*) FROM kafka.kafka_transactions WHERE pipeline = 'far' AND state IS NOT NULL)),

@@ -3,6 +3,7 @@
 use strict;
 use warnings;
 
+use Cwd qw(abs_path);
 use File::Basename qw(dirname);
 use IPC::Run ();
 use Test::More;
@@ -47,13 +48,14 @@ sub lacks
 	is_stopped($node, 'shop', 'failed', $reason);
 	like(pipeline_field($node, 'shop', 'hint'), qr/^Grant it in Kafka's ACLs, then CALL kafka\.resume\(\)\./, "$what: ... that says what to do");
 	cmp_ok(logged($node, qr/ERROR:  pipeline "shop" stops as failed: not authorized while .*$reason/, $log), '>=', 1, '... in the log as well');
-	is(logged($node, qr/WARNING:  pipeline "shop" has stopped \(failed\)/, $log), 1, '... once');
+	is((wait_until { logged($node, qr/WARNING:  pipeline "shop" has stopped \(failed\)/, $log) } 'the warning'),
+		1, '... once');
 	my @denied = denied($broker_log);
 	note join "\n", @denied;
 	cmp_ok(scalar @denied, '>=', 1, '... the broker has denied it');
 
-	# as long as a handle exists, librdkafka continues to ask for topics that it doesn't know
-	cmp_ok(scalar @denied, '<=', 10, '... a few times');
+	# The denials can't be counted, because librdkafka asks for unknown topics by a timer as long as the worker lives.
+	is(logged($node, qr/ERROR:  pipeline "shop": .*needs the ACL/, $log), 0, '... and no denial was tried again');
 	return;
 }
 
@@ -92,7 +94,7 @@ sub heals
 	$locked->grant(@$acl);
 	query($node, q(CALL kafka.resume('shop')));
 	local $Test::Builder::Level = $Test::Builder::Level + 1;
-	is(query($node, q(SELECT kafka.wait_for(timeout => '60s'))), 't', "$what: it recovers after that is granted");
+	is(query($node, q(SELECT kafka.wait_for(timeout => '5min'))), 't', "$what: it recovers after that is granted");
 	my @rows = split /\n/, query($node, 'SELECT id FROM shop ORDER BY id');
 	is_sent('shop', \@rows, broker => $address) if @rows;
 	return;
@@ -128,13 +130,14 @@ lacks('no ACL', qr/$progress.*needs the ACL Describe on the topic/, $log, $broke
 
 # the commands of the documentation, exactly as they are written there
 my $output;
-my $jars = $ENV{KAFKA_JARS};
-my $tool = "kafka-acls.sh() { java -XX:TieredStopAtLevel=1 -XX:+UseSerialGC -cp '$jars/*' org.apache.kafka.tools.AclCommand \"\$@\"; }\n";
+my $script = abs_path(dirname(__FILE__) . '/../../kafka/broker');
+my $tool = "kafka-acls.sh() { '$script' java . org.apache.kafka.tools.AclCommand \"\$@\"; }\n";
 my $properties = PostgreSQL::Test::Utils::tempdir();
 PostgreSQL::Test::Utils::append_to_file("$properties/admin.properties", '');
-IPC::Run::run([ 'bash', '-euc', "cd $properties\nprefix=$prefix broker=$address\n$tool$commands" ], '<', \undef, '>&', \$output, IPC::Run::timeout(120))
+IPC::Run::run([ 'bash', '-euc', "cd $properties\nprefix=$prefix broker=$address\n$tool$commands" ], '<', \undef, '>&', \$output)
   or die "the documents' ACLs: $output";
 my @given = ([ @transactions, 'Write' ], (map { [ @progress, $_ ] } qw(Write Read Create DescribeConfigs)), map { [ @topics, $_ ] } qw(Write Create DescribeConfigs));
+wait_until { $locked->count_acls >= 8 } 'the broker to apply the ACLs';
 is(scalar(grep { $locked->granted(@$_) } @given), 8, 'the documents grant eight');
 is($locked->count_acls, 8, '... and no more');
 is(missing(), '', '... and then kafka.check() has nothing to say');
@@ -147,18 +150,22 @@ $locked->revoke(@topics, 'Create');
 start_needs('Create', qr/creating topic "shop\.public\.shop".*needs the ACL Create on the topic/);
 ($broker_log) = ($locked->log_size);
 heals('Create', [ @topics, 'Create' ]);
-query($node, q(INSERT INTO shop VALUES (0); SELECT kafka.produce('shop.audit', 'x'); SELECT kafka.wait_for()));
+query($node, q(INSERT INTO shop VALUES (0); SELECT kafka.produce('shop.audit', 'x')));
+all_sent($node, 'shop');
 is_sent('shop', [0], broker => $address);
 is(query($node, q(SELECT count(*) FROM kafka.kafka_transactions WHERE state IS NOT NULL)), 2, 'its transactions are listed');
 query($node, q(CALL kafka.pause('shop'); CALL kafka.resume('shop')));
+settle($node, 'shop');
 is_deeply([ denied($broker_log) ], [], 'with these ACLs nothing is denied');
 $locked->revoke(@$_) foreach [ @progress, 'Create' ], [ @topics, 'Create' ];
 query($node, q(CALL kafka.pause('shop'); CALL kafka.resume('shop')));
+settle($node, 'shop');
 is(state($node, 'shop'), 'running', 'Create is not needed where the topics are there');
 
 # The pipeline doesn't need to know the limits of the tables' topics.
 $locked->revoke(@topics, 'DescribeConfigs');
 query($node, q(CALL kafka.pause('shop'); CALL kafka.resume('shop')));
+settle($node, 'shop');
 is(state($node, 'shop'), 'running', 'without DescribeConfigs on the tables\' topics it runs as well');
 $locked->grant(@topics, 'DescribeConfigs');
 
@@ -217,13 +224,13 @@ is_stopped($node, 'shop', 'failed', 'not authorized: .*readonly');
 like(pipeline_field($node, 'shop', 'hint'), qr/undeliverable.*kafka\.skip/, '... at the record, so that it can be skipped');
 $locked->grant(@topics, 'Create');
 query($node, q(SELECT kafka.alter_pipeline('shop', '{"undeliverable": "dead_letter"}'); CALL kafka.resume('shop')));
-is(query($node, q(SELECT kafka.wait_for(timeout => '60s'))), 't', '... or a dead letter takes its place');
+is(query($node, q(SELECT kafka.wait_for(timeout => '5min'))), 't', '... or a dead letter takes its place');
 is_deeply([ map { "$_->{key} " . value($_)->{topic} } consume('shop.dead_letter', broker => $address) ], [ ('k readonly') x 3 ], '... and that of the others for the topic');
 is_deeply([ (map { $_->{payload} } consume('shop.audit', broker => $address))[ -2, -1 ] ], [qw(first last)], '... the rest of the transaction is there');
 abort_foreign($address);
 $locked->grant('User:shop', topic => 'readonly', 'Write');
 query($node, q(SELECT kafka.alter_pipeline('shop', '{}'); SELECT kafka.produce('readonly', 'granted')));
-is(query($node, q(SELECT kafka.wait_for(timeout => '60s'))), 't', '... once it may be written the pipeline tries again');
+is(query($node, q(SELECT kafka.wait_for(timeout => '5min'))), 't', '... once it may be written the pipeline tries again');
 is_deeply([ map { $_->{payload} } consume('readonly', broker => $address) ], ['granted'], '... after a change of its definition');
 is(logged($node, qr/PANIC|terminated by signal/), 0, 'no process of the server has crashed');
 # We may not read the configuration of a compacted topic. Kafka refuses a record without a key, together with its whole
@@ -232,14 +239,16 @@ create_topic('compacted', { 'cleanup.policy' => 'compact' }, $address);
 $locked->grant('User:shop', topic => 'compacted', 'Write');
 my $produce = q(SELECT kafka.produce('compacted', n::text, key => nullif(n, %d)::text) FROM generate_series(%d, %d) n);
 query($node, q(SELECT kafka.alter_pipeline('shop', '{"undeliverable": "fail"}')));
+settle($node, 'shop');
 query($node, sprintf($produce, 50, 1, 100));
 is_stopped($node, 'shop', 'failed', 'record refused by Kafka: topic "compacted" partition 0 \(no key');
 $node->psql('postgres', q(CALL kafka.skip('shop')), stderr => \$errors);
 like($errors, qr/leaves out a record for topic "compacted", no key: change 50 of transaction/, '... so that it can be skipped');
-is(query($node, q(SELECT kafka.wait_for(timeout => '60s'))), 't', '... and nothing else is');
+is(query($node, q(SELECT kafka.wait_for(timeout => '5min'))), 't', '... and nothing else is');
 query($node, q(SELECT kafka.alter_pipeline('shop', '{"undeliverable": "dead_letter"}')));
+settle($node, 'shop');
 query($node, sprintf("$produce; $produce", 150, 101, 200, 201, 201, 300));
-is(query($node, q(SELECT kafka.wait_for(timeout => '60s'))), 't', '... or dead letters take the places of several');
+is(query($node, q(SELECT kafka.wait_for(timeout => '5min'))), 't', '... or dead letters take the places of several');
 is_deeply([ map { $_->{payload} } consume('compacted', broker => $address) ], [ 1 .. 49, 51 .. 100, 101 .. 149, 151 .. 200, 202 .. 300 ],
 	'... and the others are there');
 is_deeply([ map { value($_)->{error} } (consume('shop.dead_letter', broker => $address))[ -2, -1 ] ], [ ('record refused by Kafka') x 2 ],

@@ -12,12 +12,7 @@ my $locked  = LockedBroker->new;
 my $address = $locked->address;
 my $node    = new_node('main');
 
-foreach my $principal ('User:shop', 'User:CN=client')
-{
-	$locked->grant($principal, transactional_id => 'pg.', 'Write');
-	$locked->grant($principal, topic => 'pg.', $_) foreach qw(Write Read Create DescribeConfigs);
-	$locked->grant($principal, topic => 'locked_', $_) foreach qw(Write Create);
-}
+$locked->grant_pipeline($_, 'locked_') foreach 'User:shop', 'User:CN=client';
 
 sub sql_of
 {
@@ -41,30 +36,21 @@ sub alter
 }
 
 # Checks that the latest change stops the pipeline, that the reason is in the view and in the log, and that each of its
-# starts asks the broker only a few times. $refused is what the broker logs for each attempt, undef if it doesn't notice
-# them.
+# starts gives up when it is refused. $refused is what the broker logs for each attempt.
 sub is_refused
 {
 	my ($name, $reason, $refused, $what) = @_;
 	my $log        = -s $node->logfile;
 	my $broker_log = $locked->log_size;
-	my $starts     = 0;
 
 	query($node, "INSERT INTO $name SELECT max(id) + 1 FROM $name");
-	wait_until { ($starts = logged($node, qr/ERROR:  pipeline "$name": .*$reason/, $log)) >= 2 } "two failures of $name", 60;
+	wait_until { logged($node, qr/ERROR:  pipeline "$name": .*$reason/, $log) >= 2 } "two failures of $name";
 	my ($state, $why) = split /\|/, pipeline_field($node, $name, 'state, reason'), 2;
 	note $why;
 	is($state, 'retrying', "$what: the log says why, and the pipeline tries again");
 	like($why, $reason, '... the view says why too');
-	if (defined $refused)
-	{
-		my $attempts = $locked->log_has($refused, $broker_log);
-
-		# the previous start's last attempt, and librdkafka's additional connections
-		note "$attempts attempts in $starts starts";
-		cmp_ok($attempts, '>=', 1, '... the broker has noticed');
-		cmp_ok($attempts, '<=', 10 * $starts, '... of a few attempts a start');
-	}
+	ok((wait_until { $locked->log_has($refused, $broker_log) } "$refused"), '... the broker has noticed');
+	LockedBroker::has_few_logins($node, $name, $name =~ s/^locked_//r);
 	return;
 }
 

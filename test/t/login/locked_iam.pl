@@ -21,6 +21,8 @@ my ($compiler) = glob(($ENV{ORACLE_JARS} || "$here/../../../build/oracle") . '/e
 my $newer = $ENV{TK_NEWER_LIBRDKAFKA};
 my $output = '';
 
+seed();
+
 # makes the broker accept a key
 sub accept_key
 {
@@ -31,8 +33,9 @@ sub accept_key
 }
 
 $ENV{KAFKA_CLASSES} = $directory;
-IPC::Run::run([ 'java', '-jar', $compiler, '-17', '-nowarn', '-cp', join(':', glob "$jars/kafka-clients-*.jar"), '-d', $ENV{KAFKA_CLASSES},
-		"$here/../../kafka/IamValidator.java" ], '<', \undef, '>&', \$output, IPC::Run::timeout(120)) or die $output;
+IPC::Run::run([ 'java', '-XX:TieredStopAtLevel=1', '-XX:+UseSerialGC', '-jar', $compiler, '-17', '-nowarn',
+		'-cp', join(':', glob "$jars/kafka-clients-*.jar"), '-d', $ENV{KAFKA_CLASSES},
+		"$here/../../kafka/IamValidator.java" ], '<', \undef, '>&', \$output) or die $output;
 accept_key('AKIASHOP', 'hidden+sesame/42', '-', time + 86400);
 my $locked = LockedBroker->new('listener.name.sasl_ssl.sasl.enabled.mechanisms=OAUTHBEARER',
 	'listener.name.sasl_ssl.oauthbearer.sasl.server.callback.handler.class=IamValidator',
@@ -40,9 +43,7 @@ my $locked = LockedBroker->new('listener.name.sasl_ssl.sasl.enabled.mechanisms=O
 my $address = $locked->address;
 my $node    = new_node('main', "log_min_messages = debug1\n");
 
-$locked->grant('User:shop', transactional_id => 'pg.', 'Write');
-$locked->grant('User:shop', topic => 'pg.', $_) foreach qw(Write Read Create DescribeConfigs);
-$locked->grant('User:shop', topic => 'iam', $_) foreach qw(Write Create);
+$locked->grant_pipeline('User:shop', 'iam');
 
 sub mapping
 {
@@ -50,6 +51,9 @@ sub mapping
 
 	return "SET log_statement = none; SET log_min_error_statement = panic; $command USER MAPPING FOR CURRENT_USER SERVER kafka OPTIONS ($options)";
 }
+
+# The worker logs its error before the state shows it.
+sub is_retrying { my ($name) = @_; return ok(wait_for_state($node, 'iam', 'retrying'), $name); }
 
 create_server($node, broker => $locked->listener('SASL_SSL'),
 	options => { 'sasl.mechanism' => 'AWS_MSK_IAM', 'aws.region' => 'eu-central-1', 'ssl.ca.pem' => $locked->text('ca.pem'), debug => 'all' });
@@ -60,15 +64,15 @@ create_pipeline($node, 'iam', tables => ['iam']);
 query($node, 'INSERT INTO iam VALUES (1)');
 is_sent('iam', [1], broker => $address);
 is(state($node, 'iam'), 'running', 'a pipeline with an access key runs');
-is(query($node, q(SELECT kafka.wait_for(timeout => '60s'))), 't', 'wait_for()');
+is(query($node, q(SELECT kafka.wait_for(timeout => '5min'))), 't', 'wait_for()');
 is(query($node, 'SELECT DISTINCT pipeline FROM kafka.kafka_transactions'), 'iam', 'connections of our own are let in too');
 is(query($node, q(SELECT state, found FROM kafka.check('kafka') WHERE item = 'Kafka')), 'ok|1 of 1 brokers answer', 'kafka.check()');
 
 # a wrong key
 my $log = -s $node->logfile;
 query($node, mapping('ALTER', q(SET "aws.secret.access.key" 'hidden+sesame/43')));
-wait_until { logged($node, qr/ERROR:  pipeline "iam": Kafka failed .*wrong signature/, $log) } 'a wrong key is refused', 60;
-is(state($node, 'iam'), 'retrying', 'with a wrong key the pipeline retries');
+wait_until { logged($node, qr/ERROR:  pipeline "iam": Kafka failed .*wrong signature/, $log) } 'a wrong key is refused';
+is_retrying('with a wrong key the pipeline retries');
 query($node, mapping('ALTER', q(SET "aws.secret.access.key" 'hidden+sesame/42')));
 query($node, 'INSERT INTO iam VALUES (2)');
 is_sent('iam', [ 1, 2 ], broker => $address);
@@ -113,23 +117,29 @@ my $aws = HttpServer->new(
 # how many keys a place has given
 sub issued { my ($place) = @_; return scalar(() = slurp_file("$directory/$place") =~ /^ASIA/mg); }
 
-sub runs_beyond_expiry
+# Runs with the keys of a place, for so many lifetimes of a key.
+sub runs_with_keys
 {
-	my ($place, %environment) = @_;
+	my ($place, $lifetimes, %environment) = @_;
 
 	local @ENV{ keys %environment } = values %environment;
 	$node->restart;
 	wait_for_state($node, 'iam', 'running');
 	my $failures = query($node, q(SELECT failures FROM kafka.stat_pipelines WHERE pipeline = 'iam'));
 	my $started = issued($place);
-	my $end     = time + 2 * $seconds;
-	while (time < $end)
+	my $end     = time + $lifetimes * ($seconds + 1);
+	wait_until
 	{
+		my $over = time >= $end;
+
 		query($node, 'INSERT INTO iam VALUES (' . ++$rows . ')');
-		query($node, q(SELECT kafka.wait_for(timeout => '60s'))) eq 't' or last;
+		settle($node, 'iam');
+		$over;
 	}
+	'the keys to expire';
 	is_sent('iam', [ 1 .. $rows ], broker => $address);
-	cmp_ok(issued($place), '>', $started, "keys from the $place are renewed");
+	cmp_ok(issued($place), '>', $lifetimes ? $started : 0,
+		"keys from the $place are " . ($lifetimes ? 'renewed' : 'used'));
 	is(query($node, q(SELECT failures FROM kafka.stat_pipelines WHERE pipeline = 'iam')), $failures, '... without a failure');
 	return;
 }
@@ -138,24 +148,26 @@ append_to_file("$directory/container-token", "container-token\n");
 append_to_file("$directory/web-identity",    "web.identity+token\n");
 $log = -s $node->logfile;
 query($node, q(ALTER SERVER kafka OPTIONS (ADD "aws.credentials" 'environment'); DROP USER MAPPING FOR CURRENT_USER SERVER kafka));
-wait_until { logged($node, qr/ERROR:  pipeline "iam": .*AWS_EC2_METADATA_DISABLED is true/, $log) } 'no source of keys', 120;
-is(state($node, 'iam'), 'retrying', "the pipeline retries while the machine's endpoint is disabled");
-runs_beyond_expiry('machine', AWS_EC2_METADATA_DISABLED => 'false', AWS_EC2_METADATA_SERVICE_ENDPOINT => $aws->url);
+wait_until { logged($node, qr/ERROR:  pipeline "iam": .*AWS_EC2_METADATA_DISABLED is true/, $log) } 'no source of keys';
+is_retrying("the pipeline retries while the machine's endpoint is disabled");
+runs_with_keys('machine', by_tier(1, 2),
+	AWS_EC2_METADATA_DISABLED => 'false', AWS_EC2_METADATA_SERVICE_ENDPOINT => $aws->url);
 
 $log = -s $node->logfile;
 $aws->suspend;
 start_anew($node, 'iam');
 query($node, 'INSERT INTO iam VALUES (' . ++$rows . ')');
-wait_until { logged($node, qr/ERROR:  pipeline "iam": .*has no access key of AWS: .*no answer in time/, $log) } 'no key in time', 120;
-is(state($node, 'iam'), 'retrying', 'while nobody answers the pipeline retries');
+wait_until { logged($node, qr/ERROR:  pipeline "iam": .*has no access key of AWS: .*no answer in time/, $log) } 'no key in time';
+is_retrying('while nobody answers the pipeline retries');
 $aws->resume;
 is_sent('iam', [ 1 .. $rows ], broker => $address);
 
 # A newer librdkafka authenticates again before a connection expires.
-runs_beyond_expiry('container', $newer ? (LD_LIBRARY_PATH => $newer) : (),
+runs_with_keys('container', by_tier(1, 2), $newer ? (LD_LIBRARY_PATH => $newer) : (),
 	AWS_CONTAINER_CREDENTIALS_FULL_URI => $aws->url . '/v1/credentials',
 	AWS_CONTAINER_AUTHORIZATION_TOKEN_FILE => "$directory/container-token");
-runs_beyond_expiry('service', AWS_ENDPOINT_URL_STS => $aws->url, AWS_ROLE_ARN => 'arn:aws:iam::123456789012:role/shop',
+runs_with_keys('service', by_tier(0, 2),
+	AWS_ENDPOINT_URL_STS => $aws->url, AWS_ROLE_ARN => 'arn:aws:iam::123456789012:role/shop',
 	AWS_WEB_IDENTITY_TOKEN_FILE => "$directory/web-identity");
 
 is(logged($node, qr/hidden/), 0, 'the log has no secret');

@@ -9,8 +9,10 @@ use TransactionalKafka;
 my $newer = $ENV{TK_NEWER_LIBRDKAFKA};
 local $ENV{LD_LIBRARY_PATH} = $newer if $newer;
 
-my $locked = LockedBroker->new('super.users=User:ANONYMOUS;User:CN=client');
+my $locked = LockedBroker->new;
 my $node   = new_node('main');
+
+$locked->grant_pipeline('User:CN=client', 'keystore');
 
 # The newline comes from a file or a here-document.
 create_server($node, broker => $locked->listener('SSL') . "\n",

@@ -26,10 +26,10 @@ append_to_file("$files/assertion", 'made.by.another');
 sub token
 {
 	my ($field) = @_;
-	my %claims = (sub => 'shop', iat => time, exp => time + 300);
+	my %claims = (sub => 'shop', iat => time, exp => time + 3600);
 	my $token = join '.', map { encode_base64url($_) } '{"alg":"none"}', encode_json(\%claims), '';
 
-	return encode_json({ $field => $token, token_type => 'Bearer', expires_in => 300 });
+	return encode_json({ $field => $token, token_type => 'Bearer', expires_in => 3600 });
 }
 
 # OpenSSL wants the two numbers of an elliptic signature in DER.
@@ -74,14 +74,11 @@ my $provider = HttpServer->new(
 	});
 local $ENV{http_proxy} = $provider->url;
 local $ENV{no_proxy}   = '127.0.0.1';
-my $locked = LockedBroker->new('listener.name.sasl_plaintext.sasl.enabled.mechanisms=OAUTHBEARER',
-	'listener.name.sasl_plaintext.oauthbearer.sasl.jaas.config=org.apache.kafka.common.security.oauthbearer.OAuthBearerLoginModule required;');
+my $locked  = LockedBroker->new;
 my $address = $locked->address;
 my $node    = new_node('main');
 
-$locked->grant('User:shop', transactional_id => 'pg.', 'Write');
-$locked->grant('User:shop', topic => 'pg.', $_) foreach qw(Write Read Create DescribeConfigs);
-$locked->grant('User:shop', topic => 'oidc', $_) foreach qw(Write Create);
+$locked->grant_pipeline('User:shop', 'oidc');
 
 create_server($node, broker => $locked->listener('SASL_PLAINTEXT'),
 	options => { 'security.protocol' => 'sasl_plaintext', 'sasl.mechanism' => 'OAUTHBEARER', 'sasl.oauthbearer.method' => 'oidc',

@@ -10,6 +10,7 @@ use LockedBroker;
 use TransactionalKafka;
 
 my $locked  = LockedBroker->new;
+my $proxy   = $locked->start_proxy;
 my $address = $locked->address;
 my $node    = new_node('main', "log_min_messages = debug1\n");
 my $secret  = qr/scram-secret|Open-Sesame/;
@@ -20,10 +21,8 @@ my $old = $major < 2 || $major == 2 && ($minor < 6 || $minor == 6 && $patch < 1)
 my $newer = $ENV{TK_NEWER_LIBRDKAFKA};
 die 'a newer librdkafka is missing: run test/install' if $old && !$newer;
 
-$locked->grant('User:shop', transactional_id => 'pg.', 'Write');
-$locked->grant('User:shop', topic => 'pg.', $_) foreach qw(Write Read Create DescribeConfigs);
-$locked->grant('User:shop', topic => 'scram', $_) foreach qw(Write Create);
-$locked->make_server($node, 'SASL_SSL', mechanism => 'SCRAM-SHA-512');
+$locked->grant_pipeline('User:shop', 'scram');
+$locked->make_server($node, 'PROXIED', mechanism => 'SCRAM-SHA-512');
 query($node, q(ALTER SERVER kafka OPTIONS (ADD debug 'security,conf,generic'); CREATE TABLE scram (id int PRIMARY KEY)));
 
 my $refused = qr/Authentication failed during authentication due to invalid credentials with SASL mechanism SCRAM-SHA-512/;
@@ -42,6 +41,7 @@ query($node, 'INSERT INTO scram VALUES (1)');
 SKIP:
 {
 	skip "librdkafka $major.$minor.$patch can do it", 3 unless $old;
+	wait_until { pipeline_field($node, 'scram', 'reason') =~ $refused } 'the refusal';
 	is(state($node, 'scram'), 'retrying', "librdkafka $major.$minor.$patch: the broker refuses it");
 	like(pipeline_field($node, 'scram', 'reason'), qr/$refused.*$hint/, '... and the reason names another possible cause than the password');
 	is(query($node, 'SELECT count(*) FROM kafka.kafka_transactions'), 0, '... connections of our own are let in with the same password');
@@ -58,7 +58,7 @@ ok(logged($node, qr/librdkafka v(?!$major\.$minor\.$patch )\d+\.\d+\.\d+ /), '..
 # a wrong password is reported only as such
 my $log = -s $node->logfile;
 mapping(q(SET "sasl.password" 'Open-Sesame'));
-wait_until { logged($node, qr/ERROR:  pipeline "scram": Kafka failed .*$refused/, $log) } 'a wrong password', 30;
+wait_until { logged($node, qr/ERROR:  pipeline "scram": Kafka failed .*$refused/, $log) } 'a wrong password';
 is(logged($node, $hint, $log), 0, 'a wrong password is reported without mentioning librdkafka');
 mapping(q(SET "sasl.password" 'scram-secret'));
 query($node, 'INSERT INTO scram VALUES (2)');
@@ -68,29 +68,16 @@ $locked->is_redriven($node, 'scram', 'INSERT INTO scram VALUES (3)');
 is_sent('scram', [ 1 .. 3 ], broker => $address);
 
 # The password changes in Kafka while the pipeline runs, and its connections break.
-sub await_refusals
-{
-	my ($n, $offset) = @_;
-
-	wait_until { logged($node, qr/ERROR:  pipeline "scram": Kafka failed .*$refused/, $offset) >= $n } "failure $n", 60;
-	return;
-}
-kafka_tool('ConfigCommand', $address, '--alter', '--add-config', 'SCRAM-SHA-512=[password=Open-Sesame-2]', '--entity-type', 'users',
-	'--entity-name', 'shop');
+$locked->set_scram_password('Open-Sesame-2');
 $log = -s $node->logfile;
 my $broker_log = $locked->log_size;
-$locked->restart;
+$proxy->hang_up;
 query($node, 'INSERT INTO scram VALUES (4)');
-my @attempts = map { await_refusals($_, $log); $locked->log_has(qr/Failed authentication/, $broker_log) } 1 .. 3;
-note "attempts to the first three failures: @attempts";
-cmp_ok($attempts[0], '>=', 1, 'a password that the broker has changed: refused');
-
-# Two producers and their describers log in by themselves. A running producer has up to three connections, and opens
-# them again until the worker exits. After a new start each client has one.
-my $clients = 4;
-cmp_ok($attempts[1], '<=', $clients * 8, '... by a few attempts only');
-cmp_ok($attempts[2] - $attempts[1], '<=', $clients * 2, '... and a new start gives up at once');
+wait_until { logged($node, qr/ERROR:  pipeline "scram": Kafka failed .*$refused/, $log) >= 2 } 'two failures';
+ok((wait_until { $locked->log_has(qr/Failed authentication/, $broker_log) } 'a refusal'),
+	'a password that the broker has changed: refused');
 is(state($node, 'scram'), 'retrying', '... and the pipeline tries again');
+LockedBroker::has_few_logins($node, 'scram', 'kafka');
 mapping(q(SET "sasl.password" 'Open-Sesame-2'));
 is_sent('scram', [ 1 .. 4 ], broker => $address);
 

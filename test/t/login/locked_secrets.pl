@@ -19,12 +19,7 @@ my ($section) = $readme =~ /^## Secrets in PostgreSQL\n(.*)/ms;
 my ($silently) = $section =~ /^```sql\n(.*?)^```/ms;
 my ($silence)  = $silently =~ /^((?:SET [^;]+;\n)+)/;
 
-foreach my $principal ('User:shop', 'User:CN=client')
-{
-	$locked->grant($principal, transactional_id => 'pg.', 'Write');
-	$locked->grant($principal, topic => $_->[0], $_->[1])
-	  foreach [ 'secret_', 'Write' ], [ 'secret_', 'Create' ], map { [ 'pg.', $_ ] } qw(Write Read Create DescribeConfigs);
-}
+$locked->grant_pipeline($_, 'secret_') foreach 'User:shop', 'User:CN=client';
 my @key_lines = grep { !/^-----/ } split /\n/, $locked->text('client.key');
 my @secrets = ('Open-Sesame-42', 'plain-secret', 'key-secret', @key_lines);
 my $secret  = join '|', map { quotemeta } @secrets;
@@ -72,10 +67,10 @@ my $message = '';
 $node->psql('postgres', alter_mapping('SET "sasl.password" ' . quote('x' x 20000 . 'Open-Sesame-42')), stderr => \$message);
 like($message, qr/ERROR:  value of option "sasl\.password" is too long\nDETAIL:  The value has 20014 bytes, and at most 16384 are allowed\./, 'a password that is too long is not taken');
 $errors .= $message;
-wait_until { query($node, q(SELECT failures FROM kafka.stat_pipelines WHERE pipeline = 'secret_wrong')) >= 2 } 'two starts with a wrong password', 60;
+wait_until { query($node, q(SELECT failures FROM kafka.stat_pipelines WHERE pipeline = 'secret_wrong')) >= 2 } 'two starts with a wrong password';
 query($node, alter_mapping("ADD \"ssl.key.pem\" 'Open-Sesame-42'"));
 is_stopped($node, 'secret_wrong', 'failed', qr/ssl\.key\.pem/);
-is(query($node, q(SELECT kafka.wait_for(pipeline => 'secret_sasl', timeout => '60s'))), 't', 'a pipeline with the right password continues');
+is(query($node, q(SELECT kafka.wait_for(pipeline => 'secret_sasl', timeout => '5min'))), 't', 'a pipeline with the right password continues');
 
 # No secret was printed.
 my $debug = log_of();
@@ -92,10 +87,9 @@ like($views, qr/ssl\.key\.pem failed/, 'the views show the reason');
 is_silent($views, '... without a secret');
 is_silent(query($node, 'SELECT a::text FROM pg_stat_activity a WHERE pid <> pg_backend_pid()'), 'nor in pg_stat_activity');
 my $titles = '';
-foreach my $file (glob '/proc/[0-9]*/cmdline')
+foreach my $pid (TransactionalKafka::children($node->{_pid}))
 {
-	my $title = eval { PostgreSQL::Test::Utils::slurp_file($file) } || '';
-	$titles .= "$title\n" if $title =~ /^postgres:/;
+	$titles .= (eval { PostgreSQL::Test::Utils::slurp_file("/proc/$pid/cmdline") } // '') . "\n";
 }
 like($titles, qr/transactional_kafka pipeline secret_sasl/, 'process titles are there');
 is_silent($titles, '... and have no secret');

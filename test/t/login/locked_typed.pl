@@ -6,9 +6,10 @@ use Test::More;
 use LockedBroker;
 use TransactionalKafka;
 
-my $locked = LockedBroker->new('super.users=User:ANONYMOUS;User:shop');
+my $locked = LockedBroker->new;
 my $node   = new_node('main');
 
+$locked->grant_pipeline('User:shop', 'locked_typed');
 $locked->make_server($node, 'SASL_SSL');
 query($node, <<"SQL");
 ALTER SERVER kafka OPTIONS (SET "bootstrap.servers" 'SASL_SSL://@{[ $locked->listener('SASL_SSL') ]}',
