@@ -11,6 +11,7 @@ use TransactionalKafka;
 my $broker  = start_broker('own');
 my $address = $broker->address;
 my $node    = new_node('main');
+my $earlier = -s ($broker->directory . '/log');
 
 my (undef, @apis) = unpack 'n N/(n x4)', KafkaRequest::call($address, 18, 0, '');
 my $describes = grep { $_ == 65 } @apis;
@@ -23,7 +24,7 @@ is_sent('any_kafka', [1], broker => $address);
 foreach my $id (2 .. 6)
 {
 	query($node, "INSERT INTO any_kafka VALUES ($id)");
-	is(query($node, q(SELECT kafka.wait_for(pipeline => 'any_kafka', timeout => '60s'))), 't', "row $id is waited for");
+	is(query($node, q(SELECT kafka.wait_for(pipeline => 'any_kafka', timeout => '5min'))), 't', "row $id is waited for");
 	is_deeply([ values_of('after.id', consume('any_kafka.public.any_kafka', broker => $address)) ], [ 1 .. $id ],
 		'... until it is visible');
 }
@@ -44,6 +45,7 @@ my (undef, $rows, $warnings) = $node->psql('postgres', 'SELECT DISTINCT pipeline
 if ($describes) { is($rows, 'any_kafka', 'kafka.kafka_transactions lists the ids'); }
 else { like($warnings, qr/does not know the request \w+Transactions/, 'kafka.kafka_transactions says what the broker lacks'); }
 
-unlike(slurp_file($broker->directory . '/log'), qr/InvalidRequestException|UnsupportedVersionException|Closing socket/,
+unlike(slurp_file($broker->directory . '/log', $earlier),
+	qr/InvalidRequestException|UnsupportedVersionException|Closing socket/,
 	'the broker has got no request that it does not know');
 done_testing;

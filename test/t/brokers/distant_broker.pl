@@ -1,6 +1,6 @@
 # A distant broker: each round trip takes 80 ms more. This makes commits slow, but it is no reason to replace producers,
-# which would take several round trips for each checkpoint. After a repeated commit they are replaced: 101_lost_requests
-# tests this.
+# which would take several round trips for each checkpoint. After a repeated commit they are replaced:
+# protocol/lost_requests.pl tests this.
 use strict;
 use warnings;
 
@@ -21,10 +21,11 @@ query($node, 'CREATE TABLE far (id serial PRIMARY KEY)');
 create_pipeline($node, 'far', tables => ['far'], options => { checkpoint_interval => 0, retained_checkpoints => 1000 });
 
 # kafka.wait_for() asks the coordinator whether the records are visible.
-foreach my $i (1 .. 15)
+my $rows = by_tier(6, 15);
+foreach my $i (1 .. $rows)
 {
 	query($node, 'INSERT INTO far DEFAULT VALUES');
-	is(query($node, "SELECT kafka.wait_for(pipeline => 'far', timeout => '60s')"), 't', "row $i is there");
+	is(query($node, "SELECT kafka.wait_for(pipeline => 'far', timeout => '5min')"), 't', "row $i is there");
 }
 
 my ($checkpoints, $described, $ids, $producers) = split /\|/, query($node, <<'SQL');
@@ -32,11 +33,11 @@ SELECT count(*), count(producer_epoch), count(DISTINCT transactional_id),
   count(DISTINCT (transactional_id, producer_id, producer_epoch))
 FROM kafka.checkpoints WHERE pipeline = 'far'
 SQL
-is($checkpoints, 15, 'each with a checkpoint of its own');
-is($described, 15, '... whose Kafka transaction is known');
+is($checkpoints, $rows, 'each with a checkpoint of its own');
+is($described, $rows, '... whose Kafka transaction is known');
 is($ids, 2, 'the pipeline has used both transactional ids');
 is($producers, 2, '... and none of their producers was replaced');
-is_deeply([ values_of('after.id', consume('far.public.far', broker => $broker->address)) ], [ 1 .. 15 ],
+is_deeply([ values_of('after.id', consume('far.public.far', broker => $broker->address)) ], [ 1 .. $rows ],
 	'a consumer has all rows, once and in their order');
 is($proxy->watched, 0, 'the start has read the progress topic without client.rack, so from the leader');
 

@@ -5,6 +5,7 @@ use strict;
 use warnings;
 
 use Test::More;
+use KafkaRequest ();
 use TransactionalKafka;
 
 # A cordoned log directory causes the same answer, for as long as the test needs.
@@ -18,13 +19,10 @@ query($node, 'INSERT INTO t VALUES (1)');
 wait_until { pipeline_field($node, 'waits', 'reason') =~ /All brokers are currently fenced/ } 'the answer of the broker';
 is(state($node, 'waits'), 'retrying', 'a broker that takes no topics now is asked again');
 
-my $file = $broker->directory . '/server.properties';
-my $settings = PostgreSQL::Test::Utils::slurp_file($file);
-$settings =~ s/^cordoned.*\n//m or die "no such setting: $settings";
-open my $out, '>', $file or die "$file: $!";
-print $out $settings;
-close $out;
-$broker->restart;
+# IncrementalAlterConfigs, for broker 1
+my $request = pack 'l> c n/a* l> n/a* c n/a* c', 1, 4, '1', 1, 'cordoned.log.dirs', 0, '', 0;
+my $answer = KafkaRequest::call($broker->address, 44, 0, $request);
+unpack('x8 s>', $answer) == 0 or die "the directory stays cordoned: $answer";
 is_deeply([ values_of('after.id', consume_until('waits.public.t', 1, broker => $broker->address)) ], [1], '… until it does');
 
 done_testing();

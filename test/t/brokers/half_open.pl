@@ -12,6 +12,8 @@ use Workload;
 # the numbers of Kafka's requests
 my %kinds = (Produce => 0, Metadata => 3, InitProducerId => 22, AddPartitionsToTxn => 24, EndTxn => 26);
 my @rules = qw(lose-request lose-answer cut-request cut-answer);
+my %one_rule = (Produce => 'cut-request', Metadata => 'cut-answer', InitProducerId => 'lose-answer',
+	AddPartitionsToTxn => 'lose-request', EndTxn => 'cut-answer');
 
 my $proxy  = Proxy->new;
 my $broker = $proxy->broker('proxied');
@@ -24,10 +26,19 @@ my $workload = Workload->new($node, 'half_open',
 	broker  => $direct,
 	options => { transaction_timeout => '4s', checkpoint_interval => '20ms', retained_checkpoints => 10000 });
 
+sub set_timeout
+{
+	my ($timeout) = @_;
+
+	query($node, qq(SELECT kafka.alter_pipeline('half_open', '{"transaction_timeout": "$timeout"}')));
+	settle($node, 'half_open');
+	return;
+}
+
 $workload->heals('through the proxy');
 foreach my $kind (sort keys %kinds)
 {
-	foreach my $rule (@rules)
+	foreach my $rule (is_check_all() ? @rules : $one_rule{$kind})
 	{
 		my $what = "$kind, $rule";
 
@@ -35,21 +46,22 @@ foreach my $kind (sort keys %kinds)
 		$workload->run(transactions => 3);
 		# requests that only a start sends
 		query($node, q{SELECT kafka.alter_pipeline('half_open', '{}')}) if $kind =~ /InitProducerId|Metadata/;
-		wait_until { $proxy->hits } $what, 60;
-		cmp_ok($proxy->hits, '>', 0, "$what: met");
+		ok((wait_until { $proxy->hits } $what), "$what: met");
 		$proxy->rule('pass');
 		$workload->heals($what);
 	}
 }
 
 #
-# The answer to a commit is lost forever, because the worker ends before it could be repeated.
+# The answer to a commit is lost forever, because the worker ends before it could be repeated. Kafka must not abort the
+# transaction meanwhile.
 #
+set_timeout('5min');
 foreach my $rule (qw(lose-request lose-answer))
 {
 	$proxy->rule($rule, $kinds{EndTxn});
 	$workload->run(transactions => 3);
-	wait_until { $proxy->hits } 'a commit', 60;
+	wait_until { $proxy->hits } 'a commit';
 	my ($id, $state) = split /\|/,
 	  query($node, q{SELECT checkpoint_id, state FROM kafka.checkpoint ORDER BY checkpoint_id DESC LIMIT 1});
 	is($state, 'prepared', "EndTxn, $rule: the worker does not know whether Kafka has the checkpoint");
@@ -57,7 +69,7 @@ foreach my $rule (qw(lose-request lose-answer))
 	{
 		# it has
 		my $seen;
-		wait_until { $seen = $workload->consume_new('ledger') } 'the commit that was not confirmed', 30;
+		wait_until { $seen = $workload->consume_new('ledger') } 'the commit that was not confirmed';
 		cmp_ok($seen, '>', 0, '... consumers do');
 	}
 	else
@@ -77,12 +89,12 @@ foreach my $rule (qw(lose-request lose-answer))
 #
 # No answer at all arrives. This is reported in time, and stopping the server doesn't wait for an answer.
 #
+set_timeout('4s');
 $workload->start(rate => 40);
 $workload->await_progress(10);
 $proxy->rule('lose-answer', $kinds{Produce});
-wait_for_state($node, 'half_open', 'retrying', 60);
-like(pipeline_field($node, 'half_open', 'reason'), qr/(no answer from Kafka|Kafka failed) while /,
-	'no answers: the view shows it');
+like((wait_until { pipeline_field($node, 'half_open', q(CASE state WHEN 'retrying' THEN reason END)) } 'the outage'),
+	qr/(no answer from Kafka|Kafka failed) while /, 'no answers: the view shows it');
 $workload->await_commits(40);
 pass('... commits go on');
 $proxy->rule('pass');

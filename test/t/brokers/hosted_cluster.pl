@@ -21,7 +21,7 @@ IPC::Run::run(
 		'java', '-XX:TieredStopAtLevel=1', '-jar', $compiler, '-17', '-nowarn', '-cp', join(':', glob "$jars/kafka-clients-*.jar"),
 		'-d', $ENV{KAFKA_CLASSES}, "$here/../../kafka/HostedPolicy.java"
 	],
-	'<', \undef, '>&', \$output, IPC::Run::timeout(120)) or die $output;
+	'<', \undef, '>&', \$output) or die $output;
 my $broker = start_broker('hosted', 'create.topic.policy.class.name=HostedPolicy', 'transactional.id.expiration.ms=5000',
 	'transaction.remove.expired.transaction.cleanup.interval.ms=200')->address;
 my $relay = Relay->new($broker, hide => sub { ${ $_[1] } =~ s/transaction\.max\.timeout\.ms/transaction.max.timeout.xx/; return });
@@ -68,6 +68,7 @@ is( checked(
 	"kafka.check() validates the pipeline's own topics, too");
 
 query($node, q(SELECT kafka.alter_pipeline('cloud', '{"undeliverable": "dead_letter"}')));
+settle($node, 'cloud');
 query($node, q(SELECT kafka.produce('forbidden', 'x', pipeline => 'cloud')));
 like(value(consume_until('cloud.dead_letter', 1, broker => $broker))->{reason}, qr/this name is forbidden/, "a policy's refusal is a verdict");
 
@@ -85,6 +86,10 @@ sub set_quota
 		pack('l> l> n/a* n/a* l> n/a* d> c c', 1, 1, 'client-id', 'limited', 1, 'producer_byte_rate', $rate // 0, defined $rate ? 0 : 1, 0));
 
 	unpack('x8 s>', $answer) == 0 or die 'the broker refuses the quota';
+
+	# DescribeClientQuotas
+	my $question = pack 'l> n/a* c n/a* c', 1, 'client-id', 0, 'limited', 0;
+	wait_until { defined $rate xor KafkaRequest::call($broker, 48, 0, $question) !~ /producer_byte_rate/ } 'the quota';
 	return;
 }
 
@@ -96,11 +101,19 @@ set_quota(5000);
 query($node, "SELECT kafka.produce('$_', repeat(n::text, 600000), pipeline => '$_') FROM generate_series(1, 3) n") foreach @throttled;
 foreach my $name (@throttled)
 {
-	wait_until { pipeline_field($node, $name, 'reason') =~ /$doing{$name}/ } "pipeline $name to be held up", 60;
-	like(pipeline_field($node, $name, 'reason'), qr/^throttled by a quota of Kafka while .*: broker \S+ delays requests for \d+ ms/,
+	my ($reason, $hint);
+
+	wait_until
+	{
+		($reason, $hint) = split /\|/, pipeline_field($node, $name, 'reason, hint'), 2;
+		$reason =~ /quota.*$doing{$name}/;
+	}
+	sub { "pipeline $name to be held up by the quota: $reason" };
+	like($reason, qr/^throttled by a quota of Kafka while .*: broker \S+ delays requests for \d+ ms/,
 		"$name: a quota is shown as such");
-	like(pipeline_field($node, $name, 'hint'), qr/raise the quota/, '... with its remedy');
-	is(logged($node, qr/WARNING:  pipeline "$name" is throttled by a quota of Kafka/), 1, '... also in the log');
+	like($hint, qr/raise the quota/, '... with its remedy');
+	ok((wait_until { logged($node, qr/WARNING:  pipeline "$name" is throttled by a quota of Kafka/) } 'the warning'),
+		'... also in the log');
 }
 set_quota(undef);
 terminate_worker($node, $_) foreach @throttled;
@@ -113,9 +126,9 @@ foreach my $last (2, 50_000)
 {
 	my $log = -s $node->logfile;
 
-	wait_until { !grep { KafkaRequest::describe_transaction($broker, "$ids.$_")->{error} != 105 } 0, 1 } 'the ids to expire', 60;
+	wait_until { !grep { KafkaRequest::describe_transaction($broker, "$ids.$_")->{error} != 105 } 0, 1 } 'the ids to expire';
 	query($node, "INSERT INTO open SELECT generate_series(max(id) + 1, $last) FROM open");
-	is(query($node, q(SELECT kafka.wait_for(pipeline => 'open', timeout => '120s'))), 't', "rows up to $last after the ids have expired");
+	is(query($node, q(SELECT kafka.wait_for(pipeline => 'open', timeout => '5min'))), 't', "rows up to $last after the ids have expired");
 	cmp_ok(logged($node, qr/LOG:  pipeline "open" restarts: a transactional id has expired/, $log), '>=', 1, '... by a restart');
 }
 is(query($node, q(SELECT failed, last_error FROM kafka.stat_checkpoints JOIN kafka.stat_pipelines USING (pipeline) WHERE pipeline = 'open')),

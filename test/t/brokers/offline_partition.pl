@@ -5,7 +5,7 @@ use warnings;
 
 use Test::More;
 use KafkaRequest;
-use Outages qw(join_broker await_leaders transaction_states hold_at begin_foreign abort_foreign);
+use Outages qw(join_broker create_topic_on await_leaders transaction_states hold_at begin_foreign abort_foreign);
 use TransactionalKafka;
 
 my $has_bug = grep { m{/kafka-metadata-4\.[34]\.} } glob "$ENV{KAFKA_JARS}/*.jar";
@@ -16,11 +16,14 @@ my $first   = start_broker('first', 'broker.session.timeout.ms=4000');
 my $address = $first->address;
 my $node    = new_node('main');
 create_server($node, broker => $address);
-table_pipeline($node, 'near', broker => $address, options => { transactional_id_prefix => 'offline' });
+table_pipeline($node, 'near', broker => $address,
+	options => { transactional_id_prefix => 'offline', transaction_timeout => '5min' });
 
 my $second = join_broker($first, 2);
-kafka_tool('TopicCommand', $address, '--create', '--topic', $_, '--replica-assignment', 2) foreach qw(near.public.far new);
-query($node, q(CREATE TABLE far (id int PRIMARY KEY); SELECT kafka.add_table('near', 'far'); INSERT INTO far VALUES (1)));
+create_topic_on($address, $_, 2) foreach qw(near.public.far new);
+query($node, q(CREATE TABLE far (id int PRIMARY KEY); SELECT kafka.add_table('near', 'far')));
+settle($node, 'near');
+query($node, 'INSERT INTO far VALUES (1)');
 all_sent($node, 'near');
 my $rows = 1;
 
@@ -129,6 +132,7 @@ is_exact('failover');
 #
 begin_foreign($address, 'near.public.near');
 with_new_worker { start_anew($node, 'near') } $node, 'near';
+settle($node, 'near');
 my $pid = worker_pid($node, 'near');
 foreach my $id (2 .. 6)
 {

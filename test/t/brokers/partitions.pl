@@ -5,6 +5,7 @@ use strict;
 use warnings;
 
 use KafkaRequest;
+use Outages qw(await_metadata);
 use Proxy;
 use Swaps qw(kinds_of);
 use Test::More;
@@ -54,14 +55,15 @@ sub await_checkpoints
 	my $newest = sub { return query($node, "SELECT coalesce(max(checkpoint_id), 0) FROM kafka.checkpoints WHERE pipeline = '$pipeline'"); };
 	my $until = $newest->() + $n;
 
-	return wait_until { $newest->() >= $until } "$n checkpoints of $pipeline", 60;
+	return wait_until { $newest->() >= $until } "$n checkpoints of $pipeline";
 }
 
 sub set_partitions
 {
 	my ($topic, $n) = @_;
 
-	kafka_tool('TopicCommand', $broker->address, '--alter', '--topic', $topic, '--partitions', $n);
+	KafkaRequest::add_partitions($broker->address, $topic, $n) == 0 or die "$topic gets no $n partitions";
+	wait_until { KafkaRequest::partition_error($broker->address, $topic, $n - 1) == 0 } "$n partitions of $topic";
 	return;
 }
 
@@ -80,7 +82,7 @@ sub keys_of
 	return \%key;
 }
 
-foreach my $concurrent (1, 3)
+foreach my $concurrent (is_check_all() ? (1, 3) : 3)
 {
 	my $name = "more_$concurrent";
 
@@ -96,7 +98,7 @@ foreach my $concurrent (1, 3)
 		# One producer is replaced and learns of the new partitions at once. The others would learn of them minutes
 		# later.
 		$proxy->rule('lose-answer', $end_txn);
-		wait_until { $proxy->hits } 'a commit', 30;
+		wait_until { $proxy->hits } 'a commit';
 		$proxy->rule('pass');
 		await_checkpoints($name, 40);
 		end_load($name, $load);
@@ -139,7 +141,8 @@ subtest 'a record for a partition that the producer has not heard of' => sub {
 		[ '1 first', '3 second' ], 'it is there');
 };
 
-foreach my $partitions (2, 4)
+# torn_topic.pl has a topic that keeps its number of partitions.
+foreach my $partitions (is_check_all() ? (2, 4) : 2)
 {
 	my $name = "anew_$partitions";
 	my $topic = "$name.public.$name";
@@ -153,7 +156,9 @@ foreach my $partitions (2, 4)
 		await_checkpoints($name, 20);
 		is(delete_topic($broker->address, $topic), 0, 'deleted');
 		wait_until { make_topic($broker->address, $topic, $partitions) == 0 } 'the topic to be made anew';
+		await_metadata($broker->address);
 		my $version = query($node, "SELECT max(version) FROM $name");
+		wait_until { query($node, "SELECT max(version) FROM $name") > $version + 60 } 'versions to compare';
 		await_checkpoints($name, 20);
 		end_load($name, $load);
 
@@ -161,13 +166,10 @@ foreach my $partitions (2, 4)
 		my $last = query($node, "SELECT max(version) FROM $name");
 
 		is(scalar(keys %$key), 12, 'all keys are in the new topic');
-		foreach my $records (values %$key)
-		{
-			my @late = sort { $a <=> $b } grep { $_ > $version + 50 } map { $_->{version} } @$records;
-			next if join(' ', @late) eq join(' ', $version + 51 .. $last);
-			fail('... each with all of its versions from then on, once');
-			last;
-		}
+		is_deeply(
+			[ map { join ' ', sort { $a <=> $b } grep { $_ > $version + 50 } map { $_->{version} } @$_ } values %$key ],
+			[ (join ' ', $version + 51 .. $last) x 12 ],
+			'... each with all of its versions from then on, once');
 		wait_until { logged($node, qr/WARNING:  pipeline "$name".*topic "$topic" (?:was deleted and created again|have started again)/, $log) }
 		'a warning';
 		ok((wait_until { kinds_of($node, $name, $name) eq 'rows_missing' } 'the view'), 'kafka.warnings has it');
@@ -195,6 +197,7 @@ sub recreate_topic
 
 	is(delete_topic($broker->address, $topic), 0, "$topic is deleted");
 	wait_until { make_topic($broker->address, $topic, 1) == 0 } 'the topic to be made anew';
+	await_metadata($broker->address);
 	return;
 }
 
@@ -226,7 +229,7 @@ CALL kafka.pause('idle');
 ALTER SERVER idle OPTIONS (ADD "topic.metadata.refresh.interval.ms" '1000');
 CALL kafka.resume('idle');
 SQL
-	all_sent($node, 'idle');
+	settle($node, 'idle');
 	recreate_topic('idle.public.remade');
 	like((wait_until { $shown->() } 'the warning'), qr/^topic "idle.public.remade" was deleted.*remade$/,
 		'a pipeline that runs notices it too');

@@ -4,6 +4,7 @@ use strict;
 use warnings;
 
 use Test::More;
+use KafkaRequest;
 use TransactionalKafka;
 
 my $node = new_node('main');
@@ -18,8 +19,8 @@ set_failpoint($node, 'after-append:wait@600');
 query($node, 'INSERT INTO torn SELECT generate_series(1, 3000)');
 wait_until { logged($node, qr/fail-point "after-append" waits/) } 'the middle of the transaction';
 wait_until { consume($topic, isolation => 'read_uncommitted') > 100 } 'its first records at the broker';
-kafka_tool('TopicCommand', undef, '--delete', '--topic', $topic);
-wait_until { kafka_tool('TopicCommand', undef, '--list') !~ /\Q$topic\E/ } 'the deletion';
+delete_topic(broker(), $topic) == 0 or die "$topic is not deleted";
+wait_until { KafkaRequest::partition_error(broker(), $topic, 0) != 0 } 'the deletion';
 create_topic($topic);
 set_failpoint($node, '');
 all_sent($node, 'torn');

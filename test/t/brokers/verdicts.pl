@@ -74,7 +74,6 @@ create_server($node, broker => $relay->address);
 create_pipeline($node, 'vd', options => { undeliverable => 'dead_letter' });
 
 sub alter { my ($options) = @_; return query($node, "SELECT kafka.alter_pipeline('vd', '$options')"); }
-sub sent { return query($node, q(SELECT kafka.wait_for(timeout => '120s'))) eq 't' || die 'the pipeline does not send'; }
 sub payloads { my ($topic) = @_; return [ map { $_->{payload} } consume($topic) ]; }
 
 sub send_to
@@ -89,7 +88,8 @@ sub shows
 	my ($pattern, $name) = @_;
 	my $seen;
 
-	wait_until { ($seen = pipeline_field($node, 'vd', q(state || ': ' || reason))) =~ $pattern } sub { "$pattern in: $seen" }, 60;
+	wait_until { ($seen = pipeline_field($node, 'vd', q(state || ': ' || reason))) =~ $pattern }
+	sub { "$pattern in: $seen" };
 	return like($seen, $pattern, $name);
 }
 
@@ -97,7 +97,7 @@ sub arrives
 {
 	my ($topic, @values) = @_;
 
-	sent();
+	settle($node, 'vd');
 	local $Test::Builder::Level = $Test::Builder::Level + 1;
 	return is_deeply(payloads($topic), \@values, "... and $topic gets its records");
 }
@@ -123,7 +123,7 @@ $relay->apply('clock');
 my $log = -s $node->logfile;
 send_to('vd_clock', 'a');
 wait_until { logged($node, qr/ERROR:  pipeline "vd": Kafka failed .*Invalid timestamp; compare the clocks/, $log) >= 2 }
-'two attempts with a wrong clock', 60;
+'two attempts with a wrong clock';
 $relay->apply;
 start_anew($node, 'vd');
 arrives('vd_clock', 'a');
@@ -144,7 +144,7 @@ arrives('vd_lagging', 'a');
 
 create_topic('vd_parts', { partitions => 2 });
 send_to('vd_parts', 'a');
-sent();
+settle($node, 'vd');
 $relay->apply('partition');
 send_to('vd_parts', 'a', 1);
 arrives('vd_parts', 'a', 'a');
@@ -156,7 +156,7 @@ is(query($node, 'SELECT count(*) FROM kafka.skipped'), 0, '... or is remembered 
 # A verdict is about the transactions that had committed when Kafka gave it.
 send_to('vd_late', 'before');
 send_to('vd_parts', 'before', 2);
-sent();
+settle($node, 'vd');
 create_topic('vd_late');
 send_to('vd_late', 'after');
 arrives('vd_late', 'after');
@@ -166,7 +166,7 @@ $relay->apply('acl');
 foreach my $value (qw(first second))
 {
 	send_to('vd_acl', $value);
-	sent();
+	settle($node, 'vd');
 }
 $relay->apply;
 send_to('vd_acl', 'granted');

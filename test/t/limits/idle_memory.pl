@@ -43,11 +43,10 @@ create_server($node, database => 'idle');
 query($node, q(DO $$BEGIN FOR i IN 1 .. 100 LOOP EXECUTE format('CREATE TABLE t%s (id int)', i); END LOOP; END$$), database => 'idle');
 query($node, q(CREATE PUBLICATION everything FOR ALL TABLES WITH (publish = 'insert')), database => 'idle');
 create_pipeline($node, 'idle_memory', publication => 'everything', database => 'idle', options => { snapshot => 'initial', topic_partitions => 1 });
-wait_until { query($node, 'SELECT state FROM kafka.pipelines', database => 'idle') eq 'running' } 'the pipeline to run';
 wait_until { query($node, 'SELECT count(finished_at) FROM kafka.snapshot', database => 'idle') == 100 } 'the copies';
 await_looks(2);
 my $before = memory_of('transactional_kafka pipeline');
-await_looks(4);
+await_looks(by_tier(2, 4));
 is(memory_of('transactional_kafka pipeline'), $before, 'a look for tables leaves nothing in the memory that lasts');
 
 # From here on a pipeline has its own publications, because the copy of a user's publication waits for all open transactions,
@@ -61,6 +60,7 @@ query($node, <<'SQL', database => 'idle');
 CREATE PROCEDURE write_each(n int) LANGUAGE plpgsql AS $$ BEGIN FOR i IN 1 .. n LOOP INSERT INTO t2 VALUES (i); COMMIT; END LOOP; END $$;
 INSERT INTO t1 VALUES (0);
 SQL
+settle($node, 'copy_memory', database => 'idle');
 my $lock = $node->background_psql('idle', on_error_stop => 1);
 $lock->query_safe('BEGIN; INSERT INTO t3 VALUES (0); LOCK t1');
 query($node, q(SELECT kafka.resync('copy_memory', 't1')), database => 'idle');
@@ -71,12 +71,14 @@ sub write_and_send
 	my ($n) = @_;
 
 	query($node, "SET synchronous_commit = off; CALL write_each($n)", database => 'idle');
-	query($node, q(SELECT kafka.wait_for(pg_current_wal_insert_lsn(), 'copy_memory')), database => 'idle');
+	query($node, q(SELECT kafka.wait_for(pg_current_wal_insert_lsn(), 'copy_memory', timeout => '5min')),
+		database => 'idle') eq 't'
+	  or die 'the transactions are not sent';
 	return;
 }
 write_and_send(100);
 $before = memory_of('TopMemoryContext');
-write_and_send(4000) foreach 1 .. 10;
+write_and_send(4000) foreach 1 .. by_tier(5, 10);
 cmp_ok(memory_of('TopMemoryContext') - $before, '<', 65536, 'nor do transactions that are sent while a table is locked');
 $lock->query_safe('COMMIT');
 $lock->quit;
@@ -85,11 +87,12 @@ is(scalar(grep { value($_)->{op} eq 'r' } consume_until('copy_memory.public.t1',
 # Whenever tables are finished, the process reads which ones are still to come.
 $before = memory_of('transactional_kafka snapshot');
 query($node, q(SELECT kafka.resync('copy_memory', ('t' || i)::regclass) FROM generate_series(1, 100) i), database => 'idle');
-wait_until { query($node, 'SELECT bool_and(finished_at IS NOT NULL) FROM kafka.snapshot', database => 'idle') eq 't' } 'all tables to be copied';
+settle($node, 'copy_memory', database => 'idle');
 cmp_ok(memory_of('transactional_kafka snapshot') - $before, '<', 16384, 'neither does the copy of many tables');
 
 # Each row of an UPDATE is looked at while the copy of its table is still to come.
 query($node, 'INSERT INTO t4 SELECT generate_series(1, 5000)', database => 'idle');
+settle($node, 'copy_memory', database => 'idle');
 $lock = $node->background_psql('idle', on_error_stop => 1);
 $lock->query_safe('BEGIN; LOCK t4');
 query($node, q(SELECT kafka.resync('copy_memory', 't4')), database => 'idle');
@@ -100,6 +103,7 @@ $lock->quit;
 wait_until { logged($node, qr/"transaction-decoded" waits/) } 'the UPDATE to be decoded';
 cmp_ok(memory_of('TopTransactionContext'), '<', 65536, 'nor does an UPDATE of many rows');
 set_failpoint($node, '');
+settle($node, 'copy_memory', database => 'idle');
 
 # Rows that can't be decoded, because UTF-8 doesn't have the character
 my $log = -s $node->logfile;

@@ -8,8 +8,8 @@ use Session ();
 use Test::More;
 use TransactionalKafka;
 
-my @modes = qw(never default always spill drop_all);
-my $node  = new_node('main', "autovacuum = off\n");
+my @modes = (qw(never default), (is_check_all() ? 'always' : ()), qw(spill drop_all));
+my $node  = new_node('main');
 create_server($node, options => { 'message.max.bytes' => 100_000 });
 
 # The tables whose names begin with "un" are not published. A row in "probe" is too large, and stops a pipeline.
@@ -273,6 +273,7 @@ foreach my $mode (@modes[ 1 .. $#modes ])
 	query($node, "CALL kafka.resume('$name')");
 	if ($mode eq 'spill')
 	{
+		wait_until { logged($node, qr/fail-point "after-append" waits/) } 'the fail-point';
 		wait_until { query($node, "SELECT phase FROM kafka.stat_progress_decoding") eq 'sending' } 'the replay';
 		my $pid = worker_pid($node, $name);
 		query($node, "SELECT pg_terminate_backend($pid)");

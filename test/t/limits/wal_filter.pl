@@ -7,7 +7,7 @@ use Session ();
 use Test::More;
 use TransactionalKafka;
 
-my $node = new_node('main', "autovacuum = off\n");
+my $node = new_node('main');
 create_server($node);
 query($node, <<'SQL');
 CREATE TABLE t (id int PRIMARY KEY, v text);
@@ -22,7 +22,6 @@ CREATE PUBLICATION of_others FOR ALL TABLES WITH (publish = insert);
 CREATE PUBLICATION pub FOR TABLE t, parts WITH (publish_via_partition_root);
 SQL
 create_pipeline($node, 'wf', publication => 'pub', options => { snapshot => 'none', topic_partitions => 1 });
-wait_for_state($node, 'wf', 'running');
 
 my $open = Session->new($node, 'postgres');
 
@@ -106,6 +105,7 @@ is(query($node, 'CREATE ROLE stranger; SET ROLE stranger; SELECT count(*) FROM k
 	'... but not to other roles');
 set_failpoint($node, 'transaction-decoded:wait');
 $open->run('COMMIT');
+wait_until { logged($node, qr/fail-point "transaction-decoded" waits/) } 'the end of the decoding';
 wait_until { progress('phase') eq 'sending' } 'the replay';
 is(progress('xid, commit_lsn > first_lsn'), "$xid|t", 'then it is being sent');
 set_failpoint($node, '');
@@ -119,6 +119,7 @@ is(spill_files(), '0|0', 'the files are removed');
 with_new_worker { set_failpoint($node, 'after-append:wait@40'); start_anew($node, 'wf') } $node, 'wf';
 query($node,
 	q(SELECT count(kafka.produce('wf.long', repeat('x', 80000), key => i::text)) FROM generate_series(1, 700) i));
+wait_until { logged($node, qr/fail-point "after-append" waits/) } 'the middle of the transaction';
 wait_until { progress('phase, current_lsn > first_lsn + 1000000') eq 'sending|t' } 'the replay';
 is(progress('memory_bytes < 36e6, spilled_bytes > 55e6'), 't|t', 'only some of the long changes are in memory');
 set_failpoint($node, '');
