@@ -282,6 +282,7 @@ my $listener = '127.0.0.1:' . Pool::reserve_port();
 my $broker = start_broker('password',
 	"listeners=SASL_PLAINTEXT://$listener,PLAINTEXT://\@ADDRESS\@,CONTROLLER://\@CONTROLLER\@",
 	"advertised.listeners=SASL_PLAINTEXT://$listener,PLAINTEXT://\@ADDRESS\@",
+	'listener.security.protocol.map=SASL_PLAINTEXT:SASL_PLAINTEXT,PLAINTEXT:PLAINTEXT,CONTROLLER:PLAINTEXT',
 	'sasl.enabled.mechanisms=PLAIN',
 	'listener.name.sasl_plaintext.plain.sasl.jaas.config='
 	  . 'org.apache.kafka.common.security.plain.PlainLoginModule required user_shop="plain-secret";');
