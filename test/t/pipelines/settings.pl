@@ -125,16 +125,27 @@ SQL
 	return;
 };
 
-# Returns when a scout has read this database. Only a scout can find out that a slot belongs to nobody.
+# Leaves a slot that belongs to nobody, which only a scout can find out. This waits for open transactions.
+sub leave_orphan
+{
+	my ($database) = @_;
+
+	query($node, <<'SQL', database => $database);
+SELECT pg_create_logical_replication_slot(('tk_' || oid || '_9001')::name, 'pgoutput') FROM pg_database
+WHERE datname = current_database()
+	AND NOT EXISTS (SELECT FROM pg_replication_slots WHERE database = datname AND slot_name ~ '_9001')
+SQL
+	return;
+}
+
+# Asks for a scout, and returns when it has dropped that slot.
 sub await_scout
 {
 	my ($database) = @_;
-	my $slot = query($node, "SELECT 'tk_' || oid || '_9001' FROM pg_database WHERE datname = '$database'");
+	my $orphans = "SELECT count(*) FROM pg_replication_slots WHERE database = '$database' AND slot_name ~ '_9001'";
 
-	query($node, "SELECT pg_create_logical_replication_slot('$slot', 'pgoutput')", database => $database);
 	query($node, "ALTER DATABASE $database CONNECTION LIMIT -1");
-	wait_until { query($node, "SELECT count(*) FROM pg_replication_slots WHERE slot_name = '$slot'") eq '0' }
-	"a scout in database $database";
+	wait_until { query($node, $orphans) eq '0' } "a scout in database $database";
 	return;
 }
 
@@ -149,6 +160,7 @@ sub try_to_hang_scout
 	  . q(AND datname = 'hostage' AND wait_event_type = 'Lock');
 	my $scout;
 
+	leave_orphan('postgres');
 	$session->query_safe('BEGIN; LOCK TABLE kafka.pipeline');
 	query($node, 'ALTER DATABASE hostage CONNECTION LIMIT -1');
 	wait_until { $scout = query($node, $waiting) } 'a scout that waits';
@@ -156,6 +168,7 @@ sub try_to_hang_scout
 
 	kill 'CONT', $scout;
 	$session->query_safe('COMMIT');
+	leave_orphan('hostage');
 	await_scout('hostage');
 	return;
 }
@@ -173,6 +186,7 @@ subtest 'a scout that does not return is abandoned' => sub {
 	$lock->quit;
 
 	# The scout is repeated, and this time it succeeds.
+	leave_orphan('hostage');
 	await_scout('hostage');
 	sends('hostage', 6, 'its pipeline continues');
 	return;
