@@ -409,6 +409,24 @@ has_refused_date(const rd_kafka_message_t *message)
 	return message->err == RD_KAFKA_RESP_ERR_INVALID_TIMESTAMP && topic != NULL && topic->dated;
 }
 
+/*
+ * librdkafka reports a batch that waits for a retry as delivered, without an offset, as soon as a later batch of the
+ * partition succeeds.  It trusts the broker to refuse a gap in the sequence numbers.  But a partition takes any number
+ * from a producer that it doesn't know yet, so the batch may be missing, and the transaction must not be committed.
+ */
+static void
+note_unacknowledged(TkProducer *p, const rd_kafka_message_t *message)
+{
+	if (p->failure_code != 0 && !is_purged(p->failure_code))
+		return;
+	p->failure_code = RD_KAFKA_RESP_ERR__INCONSISTENT;
+	p->failed_topic = rd_kafka_topic_opaque(message->rkt);
+	p->failed_partition = message->partition;
+	snprintf(p->failure, sizeof(p->failure),
+			 "topic \"%s\" partition %d has accepted a batch of records, but has not acknowledged an earlier one",
+			 rd_kafka_topic_name(message->rkt), (int) message->partition);
+}
+
 /* Called for every record, about a million times a second. */
 static void
 on_delivery(rd_kafka_t *rk, const rd_kafka_message_t *message, void *opaque)
@@ -420,6 +438,11 @@ on_delivery(rd_kafka_t *rk, const rd_kafka_message_t *message, void *opaque)
 	if (slab_of(message) != 0 && rd_kafka_message_detach_headers((rd_kafka_message_t *) message, &headers) == 0)
 		tk_headers_return(slab_of(message));
 	p->unacknowledged--;
+	if (message->err == 0 && message->offset == RD_KAFKA_OFFSET_INVALID)
+	{
+		note_unacknowledged(p, message);
+		return;
+	}
 	if (message->err == 0)
 	{
 		p->acknowledged++;
