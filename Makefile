@@ -73,9 +73,9 @@ override with_llvm = no
 # These stand on their own, without PGXS: check and demo work before PostgreSQL is installed, and PGXS has a "check"
 # of its own.
 ONE_TEST = $(patsubst test/unit/%.c,%,$(wildcard test/unit/test_*.c))
-OWN_GOALS = check check-all times quick lint cassert updates stored-records demo deb bench bounds matrix packages suite failovers cluster \
-	kerberos patroni monitoring recipes chaos scenarios unit unit-programs simulate indent indent-check bench-short peers \
-	figures connectors frameworks neighbours $(ONE_TEST)
+OWN_GOALS = check check-all times quick lint cassert updates stored-records demo deb bench bounds matrix \
+	packages suite failovers cluster kerberos patroni monitoring recipes chaos scenarios unit unit-programs simulate \
+	indent indent-check bench-short peers figures connectors frameworks neighbours $(ONE_TEST)
 ifneq ($(filter $(OWN_GOALS),$(MAKECMDGOALS)),)
 
 .PHONY: $(MAKECMDGOALS)
@@ -87,7 +87,7 @@ check-all:
 	@test/check all
 
 times:
-	@{ echo '# Wall and CPU seconds of the TAP files in a "make check". "make times" writes this, and test/tap orders by it.'; \
+	@{ echo '# Wall and CPU seconds of the TAP files in "make check", written by "make times" for test/tap'; \
 		cat build/times; } >test/times
 
 quick:

@@ -3,9 +3,9 @@
  *	  What the pipeline's publications say about a table.
  *
  * The answers must be those of get_rel_sync_entry() in pgoutput.c, because a table's rows may take either way.  Like
- * pgoutput, this file looks publications up by name, in the catalog of the time of the change.  records/both_ways.pl compares
- * the two.  The pipeline's own options come on top: its patterns take tables away from a user's publication, and a child is
- * published as its parent is if that has the option "children".
+ * pgoutput, this file looks publications up by name, in the catalog of the time of the change.  records/both_ways.pl
+ * compares the two.  The pipeline's own options come on top: its patterns take tables away from a user's publication,
+ * and a child is published as its parent is if that has the option "children".
  */
 #include "postgres.h"
 

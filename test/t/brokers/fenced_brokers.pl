@@ -14,10 +14,10 @@ my $node   = new_node('main');
 
 create_server($node, broker => $broker->address);
 query($node, 'CREATE TABLE t (id int PRIMARY KEY)');
-create_pipeline($node, 'waits', tables => ['t']);
+create_pipeline($node, 'waits', tables => ['t'], settle => 0);
 query($node, 'INSERT INTO t VALUES (1)');
 wait_until { pipeline_field($node, 'waits', 'reason') =~ /All brokers are currently fenced/ } 'the answer of the broker';
-is(state($node, 'waits'), 'retrying', 'a broker that takes no topics now is asked again');
+is(state_between_starts($node, 'waits'), 'retrying', 'a broker that takes no topics now is asked again');
 
 # IncrementalAlterConfigs, for broker 1
 my $request = pack 'l> c n/a* l> n/a* c n/a* c', 1, 4, '1', 1, 'cordoned.log.dirs', 0, '', 0;

@@ -82,7 +82,7 @@ terminate_worker($node, 'near');
 set_failpoint($node, '');
 await_no_transaction();
 wait_until { pipeline_field($node, 'near', 'reason') =~ /topic "near.public.far" partition 0 has no leader/ } 'the reason';
-is(state($node, 'near'), 'retrying', 'a start waits for the leader, and names the partition');
+is(state_between_starts($node, 'near'), 'retrying', 'a start waits for the leader, and names the partition');
 $second->resume;
 is_exact('abort');
 

@@ -108,7 +108,9 @@ my $errors = '';
 while (query($node, q(SELECT to_regclass('day_1') IS NOT NULL)) eq 't' && $drops->{run}->pumpable)
 {
 	$drops->{run}->pump_nb;
-	$errors .= $@ unless eval { query($node, q(SELECT kafka.wait_for_snapshots('nested', timeout => '1ms'))); 1 };
+
+	# The call may time out, but must not fail.
+	$errors .= $@ unless defined eval { query($node, q(SELECT kafka.wait_for_snapshots('nested', timeout => '1ms'))) };
 }
 $drops->{run}->finish;
 is($errors . $drops->{errors}, '', 'a partition that is dropped meanwhile makes no other call fail');

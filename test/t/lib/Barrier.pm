@@ -2,14 +2,14 @@
 # snapshots, and consumers see everything that has committed. From then on no step of the pipeline is under way that a
 # test's next statement could race with.
 #
-# kafka.wait_for_snapshots() gives all three, because a worker looks for a new definition before it reads more WAL.
+# kafka.wait_for_snapshots() gives all three if there is WAL after the last change of the definition, because a worker
+# looks for a new definition before it reads more.
 package Barrier;
 
 use strict;
 use warnings;
 
 use Exporter qw(import);
-use Session ();
 
 our @EXPORT_OK = qw(settle);
 
@@ -21,10 +21,12 @@ my @tries = (
 	  . q(NOT EXISTS (SELECT FROM kafka.stat_progress_snapshots WHERE pipeline = %1$s)),
 	q(SELECT kafka.wait_for(pipeline => %1$s, timeout => '1s')));
 
+my $write_wal = q(SELECT set_config('synchronous_commit', 'local', true), pg_logical_emit_message(true, 'settle', ''));
+
 # A pipeline that a fail-point may hold or end is under the test's control, and is not waited for by default.
 my $running = <<'SQL';
 SELECT database, pipeline FROM kafka.server_pipelines
-WHERE state IN ('starting', 'running', 'subscription_stopped') AND NOT pg_is_in_recovery()
+WHERE state IN ('starting', 'running', 'subscription_stopped', %s) AND NOT pg_is_in_recovery()
 	AND coalesce(current_setting('transactional_kafka.failpoints', true), '') = ''
 SQL
 
@@ -55,8 +57,15 @@ sub describe_wait
 sub settle
 {
 	my @pipeline = @_;
+	my ($node, undef, %parameters) = @pipeline;
+	my $polls = 0;
 
-	&TransactionalKafka::wait_until(sub { has_settled(@pipeline) }, sub { describe_wait(@pipeline) });
+	&TransactionalKafka::wait_until(
+		sub {
+			TransactionalKafka::query($node, $write_wal, %parameters) unless $polls++;
+			return has_settled(@pipeline);
+		},
+		sub { describe_wait(@pipeline) });
 	return;
 }
 
@@ -64,24 +73,26 @@ sub settle
 # neither has a database without the extension.
 sub list_running
 {
-	my ($node, $database) = @_;
-	my $session = Session->new($node, $database) or return;
-	my ($rows) = $session->run($running);
+	my ($node, $database, $or_retrying) = @_;
+	my $sql = sprintf $running, $or_retrying ? q('retrying') : 'NULL';
+	my $rows = eval { TransactionalKafka::query($node, $sql, database => $database) } // return;
 
-	$session->finish;
 	return map { [ split /\|/, $_, 2 ] } split /\n/, $rows;
 }
 
-# The same as settle(), but it also returns if the pipeline is stopped, retries, or has gone.
+# The same as settle(), but it also returns if the pipeline is stopped or has gone. A slow broker can make any pipeline
+# retry, so that ends the wait only with unless_retrying => 1.
 sub settle_if_running
 {
 	my ($node, $pipeline, %parameters) = @_;
 	my $database = $parameters{database} || 'postgres';
+	my $or_retrying = !delete $parameters{unless_retrying};
 	my $error = '';
 
 	&TransactionalKafka::wait_until(
 		sub {
-			return 1 unless grep { $_->[0] eq $database && $_->[1] eq $pipeline } list_running($node, $database);
+			return 1
+			  unless grep { $_->[0] eq $database && $_->[1] eq $pipeline } list_running($node, $database, $or_retrying);
 			return eval { has_settled($node, $pipeline, %parameters) } // do { $error = ": $@"; 0 };
 		},
 		sub { describe_wait($node, $pipeline, %parameters) . $error });
@@ -115,7 +126,8 @@ sub settle_writers
 	my @all = list_all_running();
 	my @named = grep { index($topic, "$_->[2].") == 0 } @all;
 
-	settle_if_running($_->[0], $_->[2], database => $_->[1]) foreach @named ? @named : @all;
+	settle_if_running($_->[0], $_->[2], database => $_->[1], unless_retrying => 1)
+	  foreach @named ? @named : @all;
 	return;
 }
 

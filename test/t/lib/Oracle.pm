@@ -28,7 +28,7 @@ my @java = qw(java -XX:TieredStopAtLevel=1 -XX:+UseSerialGC -XX:-UsePerfData -XX
 sub classes
 {
 	return $classes if $classes;
-	my $folder = $ENV{TK_STAGE} ? $ENV{TMPDIR} : PostgreSQL::Test::Utils::tempdir();
+	my $folder = $ENV{TK_POOL} || PostgreSQL::Test::Utils::tempdir();
 
 	open my $lock, '>', "$folder/oracle.lock" or croak "$folder/oracle.lock: $!";
 	flock $lock, LOCK_EX or croak "$folder/oracle.lock: $!";

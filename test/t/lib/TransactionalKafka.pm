@@ -22,7 +22,7 @@ use List::Util qw(min);
 use POSIX qw(WNOHANG);
 use Pool ();
 use Session ();
-use Tier qw(is_check_all by_tier seed);
+use Tier qw(is_check_all by_tier seed state_between_starts);
 use Time::HiRes qw(time);
 
 use PostgreSQL::Test::Cluster;
@@ -445,6 +445,14 @@ sub state
 {
 	my ($node, $pipeline, %parameters) = @_;
 	return pipeline_field($node, $pipeline, 'state', %parameters);
+}
+
+# A pipeline that retries is "starting" during each attempt. This returns the state between the attempts.
+sub state_between_starts
+{
+	my ($node, $pipeline) = @_;
+
+	return wait_until { state($node, $pipeline) =~ s/^starting$//r } "pipeline $pipeline to end its start";
 }
 
 sub wait_for_state

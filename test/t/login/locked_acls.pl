@@ -36,7 +36,9 @@ sub denied
 	my ($offset) = @_;
 	my $log = PostgreSQL::Test::Utils::slurp_file($locked->file('log'), $offset);
 
-	return grep { !/Group:/ } $log =~ /Principal = (User:\S+ is Denied operation = \S+ .* on resource = \S+)/g;
+	# A list of transactions also leaves out those of the tests that have used this broker before.
+	return grep { !/Group:|TransactionalId:LITERAL:(?!\Q$prefix\E\.)pg\./ }
+	  $log =~ /Principal = (User:\S+ is Denied operation = \S+ .* on resource = \S+)/g;
 }
 
 # Checks that the pipeline has stopped, names the missing ACL, and sends the broker nothing more.

@@ -45,7 +45,8 @@ sub is_refused
 
 	query($node, "INSERT INTO $name SELECT max(id) + 1 FROM $name");
 	wait_until { logged($node, qr/ERROR:  pipeline "$name": .*$reason/, $log) >= 2 } "two failures of $name";
-	my ($state, $why) = split /\|/, pipeline_field($node, $name, 'state, reason'), 2;
+	my ($state, $why) = split /\|/,
+	  (wait_until { pipeline_field($node, $name, 'state, reason') =~ s/^starting.*//sr } 'the end of a start'), 2;
 	note $why;
 	is($state, 'retrying', "$what: the log says why, and the pipeline tries again");
 	like($why, $reason, '... the view says why too');

@@ -36,14 +36,16 @@ sub mapping
 	return;
 }
 
-create_pipeline($node, 'scram', tables => ['scram']);
+create_pipeline($node, 'scram', tables => ['scram'], settle => !$old);
 query($node, 'INSERT INTO scram VALUES (1)');
 SKIP:
 {
 	skip "librdkafka $major.$minor.$patch can do it", 3 unless $old;
-	wait_until { pipeline_field($node, 'scram', 'reason') =~ $refused } 'the refusal';
-	is(state($node, 'scram'), 'retrying', "librdkafka $major.$minor.$patch: the broker refuses it");
-	like(pipeline_field($node, 'scram', 'reason'), qr/$refused.*$hint/, '... and the reason names another possible cause than the password');
+	my $seen;
+
+	wait_until { ($seen = pipeline_field($node, 'scram', 'reason')) =~ $refused } 'the refusal';
+	is(state_between_starts($node, 'scram'), 'retrying', "librdkafka $major.$minor.$patch: the broker refuses it");
+	like($seen, qr/$refused.*$hint/, '... and the reason names another possible cause than the password');
 	is(query($node, 'SELECT count(*) FROM kafka.kafka_transactions'), 0, '... connections of our own are let in with the same password');
 
 	# this is what an upgrade of the library does
@@ -76,7 +78,7 @@ query($node, 'INSERT INTO scram VALUES (4)');
 wait_until { logged($node, qr/ERROR:  pipeline "scram": Kafka failed .*$refused/, $log) >= 2 } 'two failures';
 ok((wait_until { $locked->log_has(qr/Failed authentication/, $broker_log) } 'a refusal'),
 	'a password that the broker has changed: refused');
-is(state($node, 'scram'), 'retrying', '... and the pipeline tries again');
+is(state_between_starts($node, 'scram'), 'retrying', '... and the pipeline tries again');
 LockedBroker::has_few_logins($node, 'scram', 'kafka');
 mapping(q(SET "sasl.password" 'Open-Sesame-2'));
 is_sent('scram', [ 1 .. 4 ], broker => $address);

@@ -84,8 +84,8 @@ foreach my $way (sort keys %bypass)
 # Without Kafka, paused
 #
 create_server($node, name => 's', broker => 'localhost:1');
-create_pipeline($node, 'away', server => 's');
-create_pipeline($node, 'paused', server => 's');
+create_pipeline($node, 'away', server => 's', settle => 0);
+create_pipeline($node, 'paused', server => 's', settle => 0);
 query($node, q(CALL kafka.pause('paused')));
 wait_for_state($node, 'away', 'retrying');
 my %ids = map { $_ => [ identify($_) ] } qw(away paused);

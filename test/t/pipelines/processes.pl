@@ -161,7 +161,7 @@ my $closed = IO::Socket::INET->new(LocalAddr => '127.0.0.1', Listen => 1) or die
 my $nowhere = '127.0.0.1:' . $closed->sockport;
 close $closed;
 create_server($node, name => 'nowhere', broker => $nowhere);
-create_pipeline($node, 'proc_cut_off', tables => ['t'], server => 'nowhere');
+create_pipeline($node, 'proc_cut_off', tables => ['t'], server => 'nowhere', settle => 0);
 foreach my $i (10000 .. by_tier(10002, 10040))
 {
 	is(query($node, "INSERT INTO t VALUES ($i); SELECT kafka.wait_for(pipeline => 'proc_shop', timeout => '300s')"), 't',

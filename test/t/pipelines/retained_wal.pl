@@ -170,7 +170,7 @@ $insert->();
 pass('... sessions write on');
 my $reason;
 wait_until { ($reason = pipeline_field($node, 'cut_off', 'reason')) =~ /invalidated/ } 'the reason';
-is(state($node, 'cut_off'), 'retrying', '... the pipeline cannot know yet what Kafka has');
+is(state_between_starts($node, 'cut_off'), 'retrying', '... the pipeline cannot know yet what Kafka has');
 like($reason, qr/Kafka failed while .*besides, its replication slot was invalidated \(see max_slot_wal_keep_size\): it will stop as slot_lost/,
 	'... but names what is lost');
 $broker->start;

@@ -76,7 +76,7 @@ query($node, 'CREATE DATABASE unreached');
 create_server($node, database => 'unreached', broker => '127.0.0.1:1');
 query($node, 'CREATE TABLE t (id int PRIMARY KEY)', database => 'unreached');
 my $log = -s $node->logfile;
-create_pipeline($node, 'unreached', tables => ['t'], database => 'unreached');
+create_pipeline($node, 'unreached', tables => ['t'], database => 'unreached', settle => 0);
 query($node, 'INSERT INTO t VALUES (1)', database => 'unreached');
 is(query($node, 'SELECT database, pipeline FROM kafka.server_pipelines ORDER BY 1'), "postgres|second\nunreached|unreached", 'a view shows the pipelines of all databases');
 

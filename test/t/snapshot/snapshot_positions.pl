@@ -103,17 +103,21 @@ subtest 'changes that are open while their rows are copied' => sub {
 };
 
 subtest 'an open UPDATE of many blocks, against their order' => sub {
-	query($node, 'CREATE TABLE many (id int PRIMARY KEY, v text); INSERT INTO many SELECT generate_series(1, 3000)');
+	my $rows = by_tier(1000, 3000);
+
+	query($node, "CREATE TABLE many (id int PRIMARY KEY, v text); INSERT INTO many SELECT generate_series(1, $rows)");
 	create_pipeline($node, 'backwards', tables => ['many'], options => { metadata_headers => 'true' });
 	in_open_transaction('BEGIN', q(UPDATE many SET v = 'open' WHERE id = 1));
 	query($node, q(UPDATE many SET v = 'sent' WHERE id > 1));
-	in_open_transaction(q(DO $$ BEGIN FOR i IN REVERSE 3000..2 LOOP UPDATE many SET v = 'open' WHERE id = i; END LOOP; END $$));
+	in_open_transaction(
+		'DO ' . quote("BEGIN FOR i IN REVERSE $rows..2 LOOP UPDATE many SET v = 'open' WHERE id = i; END LOOP; END"));
 	resync('backwards');
 	in_open_transaction('COMMIT');
 	all_sent($node, 'backwards');
 
 	my ($operations, $wrong) = read_positions('backwards.public.many');
-	is(scalar(grep { $_ eq 'ruru' } values %$operations), 2999, 'the rows were copied while the changes were open');
+	is(scalar(grep { $_ eq 'ruru' } values %$operations), $rows - 1,
+		'the rows were copied while the changes were open');
 	is_deeply($wrong, [], 'no position goes back');
 };
 

@@ -106,6 +106,7 @@ SELECT kafka.add_table('swap_own', 'second', '{"topic": "swap_own.second"}');
 SELECT kafka.add_table('swap_own', 'routine', '{"ignore_warnings": ["table_gone"]}');
 SELECT kafka.add_table('swap_own', 'lost', '{"mask": {"email": "omit"}}');
 SQL
+settle($node, 'swap_own');
 
 like(warnings_of($node, 'DROP TABLE gone'), qr/table public.gone was dropped, but its rows stay in its topic/,
 	'DROP alone is a warning');
