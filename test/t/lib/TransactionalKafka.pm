@@ -22,7 +22,7 @@ use List::Util qw(min);
 use POSIX qw(WNOHANG);
 use Pool ();
 use Session ();
-use Tier qw(is_check_all by_tier seed state_between_starts);
+use Tier qw(is_check_all by_tier seed);
 use Time::HiRes qw(time);
 
 use PostgreSQL::Test::Cluster;
@@ -32,7 +32,7 @@ use Test::More ();
 our @EXPORT = qw(broker start_broker create_topic kafka_tool new_node freeze crash await_crash create_server create_pipeline pipeline_field state
   wait_for_state worker_pid peak_memory with_new_worker terminate_worker query quote consume consume_until value values_of
   wait_until set_failpoint clear_failpoint logged start_anew table_pipeline is_sent all_sent fails_with is_stopped resume_stops background_sql
-  new_standby fast_compression settle is_check_all by_tier seed);
+  new_standby fast_compression settle is_check_all by_tier seed state_between_starts);
 
 # No server may use the caller's AWS credentials or proxy, or ask an endpoint or name server on another machine.
 # test/run_as does the same, but a test can also be started by prove.

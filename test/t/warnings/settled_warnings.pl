@@ -158,7 +158,6 @@ foreach my $life (1, 2)
 	$reborn->("INSERT INTO $_ VALUES ($life)") foreach $life == 1 ? qw(filled emptied log) : qw(filled log);
 	create_pipeline($node, 'stale_reborn', tables => [qw(filled emptied unused log)], database => 'reborn',
 		options => { tables => { log => { operations => 'insert' } } });
-	$reborn->(q(SELECT kafka.wait_for_snapshots('stale_reborn')));
 	is($reborn->($all_kinds), $life == 1 ? '' : 'emptied replaced, filled replaced',
 		"the warnings of database number $life");
 }
