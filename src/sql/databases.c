@@ -123,15 +123,18 @@ is_worker_or_scout(pid_t pid, Oid database)
 	return type != NULL && (strncmp(type, worker, strlen(worker)) == 0 || strcmp(type, "transactional_kafka scout") == 0);
 }
 
-/* Waits until the workers that have left the database have also freed their background worker slots. */
+/*
+ * Waits until the workers that have left the database have also freed their background worker slots.  Only the launcher
+ * learns of that, and the command must not depend on it.
+ */
 static void
-await_exits(Oid database)
+await_exits(Oid database, int64 give_up)
 {
 	TkPipelineEntry entry;
 
 	for (int i = 0; i < tk_shared->nentries; i++)
 	{
-		while (read_entry(i, database, &entry) && entry.exiting_pid != 0)
+		while (read_entry(i, database, &entry) && entry.exiting_pid != 0 && tk_ms_until(give_up) > 0)
 			nap();
 	}
 }
@@ -169,7 +172,7 @@ dismiss_processes(Oid database)
 			nap();
 		}
 	}
-	await_exits(database);
+	await_exits(database, tk_deadline_in(LEAVE_MS));
 }
 
 /* A worker can't connect once the database is locked, so this comes before. */

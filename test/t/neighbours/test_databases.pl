@@ -3,6 +3,7 @@
 use strict;
 use warnings;
 
+use Launcher qw(freeze_launcher);
 use Test::More;
 use TransactionalKafka;
 
@@ -261,6 +262,17 @@ subtest 'pipelines without a worker' => sub {
 	query($node, q(CALL kafka.drop_pipeline('tdb_starting')), database => 'broken');
 	like(get_messages('DROP DATABASE broken'), qr/^[^\n]*WARNING:  pipeline "tdb_broken" was dropped with its database/,
 		'one that has stopped does not');
+};
+
+subtest 'commands on databases do not depend on the launcher' => sub {
+	query($node, 'CREATE DATABASE unattended');
+	create_server($node, database => 'unattended');
+	create_pipeline($node, 'tdb_unattended', database => 'unattended');
+	my $launcher = freeze_launcher($node);
+
+	is(get_messages('CREATE DATABASE attended TEMPLATE unattended'), '', 'a database is cloned while it stands still');
+	kill 'CONT', $launcher;
+	settle($node, 'tdb_unattended', database => 'unattended');
 };
 
 $node->stop;
