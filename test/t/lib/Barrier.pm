@@ -69,15 +69,19 @@ sub settle
 	return;
 }
 
-# Returns [database, pipeline] for each pipeline of the server that can settle. A server that is down has none, and
-# neither has a database without the extension.
+# These errors say that no pipeline can run: the server is down, or the database, the extension or the library is absent.
+my $nothing_runs = join '|', 'Is the server running', 'the database system is', 'server closed the connection',
+  '(database|relation) "[^"]*" (does not exist|is not currently accepting)', 'must be loaded via shared_preload';
+
+# Returns [database, pipeline] for each pipeline of the server that can settle.
 sub list_running
 {
 	my ($node, $database, $or_retrying) = @_;
 	my $sql = sprintf $running, $or_retrying ? q('retrying') : 'NULL';
-	my $rows = eval { TransactionalKafka::query($node, $sql, database => $database) } // return;
+	my $rows = eval { TransactionalKafka::query($node, $sql, database => $database) };
 
-	return map { [ split /\|/, $_, 2 ] } split /\n/, $rows;
+	die $@ if !defined $rows && $@ !~ /$nothing_runs/;
+	return map { [ split /\|/, $_, 2 ] } split /\n/, $rows // '';
 }
 
 # The same as settle(), but it also returns if the pipeline is stopped or has gone. A slow broker can make any pipeline
