@@ -28,7 +28,7 @@
 #   make connectors       each configuration in the folder CONNECTORS in Debezium, compared with its generated pipeline
 #   make frameworks       migrations and test databases of Django and Alembic (doc/applications.md)
 #   make neighbours       the real TimescaleDB, PostGIS, pgvector, pg_repack and pg_partman (see test/install)
-#   make chaos            faults in random order for half an hour; "make check" has a few
+#   make chaos            faults in random order for half an hour; "make check-all" has a few
 #   make scenarios        10,000 random schemas and migrations, each topic compared with its table (test/generator/README)
 #   make unit             the unit tests of the pure parts only
 #   make test_oversize    one unit test; those that need a Kafka broker run by "test/check unit NAME"
@@ -97,7 +97,7 @@ lint:
 	@test/install lint && test/lint
 
 cassert:
-	@test/cassert
+	@test/cassert all
 
 updates:
 	@test/releases check
