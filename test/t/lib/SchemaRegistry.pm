@@ -92,7 +92,8 @@ sub launch
 	  and open(STDOUT, '>>', $self->{log})
 	  and open(STDERR, '>&', \*STDOUT)
 	  and exec qw(java -XX:TieredStopAtLevel=1 -XX:+UseSerialGC -XX:-UsePerfData -XX:-PrintWarnings -Xverify:none),
-	  qw(-Xms128m -Xmx384m -DLOG_LEVEL=WARN -DREGISTRY_LOG_LEVEL=WARN -Dquarkus.http.host=127.0.0.1),
+	  qw(-Xms192m -Xmx384m -XX:MetaspaceSize=128m -XX:+UseTransparentHugePages),
+	  qw(-DLOG_LEVEL=WARN -DREGISTRY_LOG_LEVEL=WARN -Dquarkus.http.host=127.0.0.1),
 	  "-Dquarkus.http.port=$self->{port}", @settings, '-jar', $program;
 	return POSIX::_exit(1);    # without the tests' END blocks
 }
