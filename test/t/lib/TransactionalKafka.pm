@@ -18,6 +18,7 @@ use IPC::Run ();
 use JSON::PP ();
 use JSON::XS ();
 use KafkaRequest ();
+use KeptSession ();
 use List::Util qw(min);
 use POSIX qw(WNOHANG);
 use Pool ();
@@ -62,8 +63,7 @@ my $script = abs_path(dirname(__FILE__)) . '/../../kafka/broker';
 my $default_timeout = $PostgreSQL::Test::Utils::timeout_default || 180;
 my @brokers;
 
-# During a wait_until, {session} is the connection that query() keeps between the polls, and {topics} has what consume()
-# has read.
+# During a wait_until, {topics} has what consume() has read.
 our $polls;
 
 # wait_until { condition } $what [, $timeout in s]: returns the condition's value when it is true. After the timeout,
@@ -75,13 +75,11 @@ sub wait_until(&$;$)
 	my $begin = time;
 	my $end = $begin + ($timeout || $default_timeout);
 
-	end_kept_session();
 	local $polls = {};
 	for (;;)
 	{
 		my $value = $condition->();
 
-		end_kept_session() if $value;
 		return $value if $value;
 		croak 'timed out waiting for ' . (ref $what ? $what->() : $what) if time > $end;
 		select undef, undef, undef, min(0.02 + (time - $begin) / 10, 0.25);
@@ -332,8 +330,7 @@ sub process_stat
 
 # Runs a query and returns its rows as psql prints them unaligned. If it fails, dies with the server's message.
 #
-# Each call has a new session, which has ended when it returns. Only the SELECTs of one wait_until share a session, so
-# no connection is left that a test could count, or that DROP DATABASE or a shutdown would wait for.
+# Each call has a session that is as good as new: see KeptSession.pm.
 #
 # If the caller discards the rows, a wait_for() that has timed out is an error.
 sub query
@@ -350,15 +347,9 @@ sub fetch_rows
 	my ($node, $sql, %parameters) = @_;
 	my $database = delete $parameters{database} || 'postgres';
 	my $simple = !%parameters && Session::is_one_statement($sql);
-	my $keep = $polls && $simple && $database eq 'postgres' && $sql =~ /^\s*SELECT\b/;
+	my ($rows, $error) = $simple ? KeptSession::run($node, $database, $sql) : ();
 
-	end_kept_session() unless $keep && $polls->{session} && $polls->{session}->renew($node, $database);
-	my $session = $simple && (($keep && $polls->{session}) || Session->new($node, $database));
-	return $node->safe_psql($database, $sql, %parameters) unless $session;
-
-	my ($rows, $error) = $session->run($sql);
-	if   ($keep) { $polls->{session} = $session; }
-	else         { $session->finish; }
+	return $node->safe_psql($database, $sql, %parameters) unless defined $rows;
 	die "error running SQL: '$error'\nwith sql '$sql'" if defined $error;
 	return $rows;
 }
@@ -378,14 +369,6 @@ sub fetch_rows
 		$session->{stderr} = '';
 		return $output;
 	};
-}
-
-sub end_kept_session
-{
-	my $session = $polls && delete $polls->{session};
-
-	$session->finish if $session;
-	return;
 }
 
 sub quote

@@ -1,0 +1,63 @@
+# Keeps the session of query() for the next call. A new backend, with its empty caches, costs several times as much as
+# a test's usual statement.
+#
+# No test may notice that. The session is reset before each use. It ends before any SQL that could see it, wait for it,
+# or give later sessions other settings, and before its server is stopped or reloaded. "make check-all" keeps none.
+package KeptSession;
+
+use strict;
+use warnings;
+
+use PostgreSQL::Test::Cluster ();
+use Session ();
+use Tier qw(is_check_all);
+
+my %kept;    # by process and server, so that a forked process leaves its parent's alone
+
+# These leave nothing behind in their session, unless they match the next pattern too.
+my $ordinary = qr/^\s*(?:SELECT|WITH|INSERT|UPDATE|DELETE|TRUNCATE|CALL|(?:CREATE|ALTER|DROP) TABLE)\b/;
+
+my $concerns_sessions = join '|', 'pg_stat_(?!activity)', '_replication_slot\(', 'kafka\.serialize',
+  qw(DATABASE ROLE USER SYSTEM pg_reload_conf pg_backend_ pg_advisory pg_temp pg_replication_origin);
+
+sub end
+{
+	my ($node) = @_;
+	my $session = delete $kept{"$$ $node"};
+
+	$session->finish if $session;
+	return;
+}
+
+# Runs a single statement. Returns what Session::run() does, or nothing if the server doesn't let us in.
+sub run
+{
+	my ($node, $database, $sql) = @_;
+
+	end($node) if $sql =~ /$concerns_sessions/;
+	my $keep = !is_check_all() && $sql =~ $ordinary && $sql !~ /$concerns_sessions/;
+	my $old = $keep && $kept{"$$ $node"};
+
+	end($node) if $old && !$old->renew($node, $database);
+	my $session = ($keep && delete $kept{"$$ $node"}) || Session->new($node, $database) or return;
+	my @result = $session->run($sql);
+
+	# Other programs drop and copy the other databases.
+	if ($keep && $database eq 'postgres') { $kept{"$$ $node"} = $session; }
+	else                                  { $session->finish; }
+	return @result;
+}
+
+foreach my $name (qw(psql reload restart stop promote))
+{
+	my $method = PostgreSQL::Test::Cluster->can($name);
+
+	no strict 'refs';          ## no critic (ProhibitNoStrict)
+	no warnings 'redefine';    ## no critic (ProhibitNoWarnings)
+	*{"PostgreSQL::Test::Cluster::$name"} = sub {
+		end($_[0]) if $name ne 'psql' || ($_[2] // '') =~ /$concerns_sessions|pg_stat_activity/;
+		goto &$method;
+	};
+}
+
+1;
