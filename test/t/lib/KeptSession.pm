@@ -42,6 +42,9 @@ sub run
 	my $session = ($keep && delete $kept{"$$ $node"}) || Session->new($node, $database) or return;
 	my @result = $session->run($sql);
 
+	# A backend that ends reports its statistics; one that stays would keep them for up to ten seconds.
+	$session->run('SELECT pg_catalog.pg_stat_force_next_flush()') if $keep;
+
 	# Other programs drop and copy the other databases.
 	if ($keep && $database eq 'postgres') { $kept{"$$ $node"} = $session; }
 	else                                  { $session->finish; }
