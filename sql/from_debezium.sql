@@ -84,6 +84,23 @@ SELECT pg_temp.script(E'z3cret\ns3cret');
 SELECT pg_temp.script('database.sslkey=C:\users\s3cret');
 SELECT kafka.from_debezium('', 'none');
 
+-- The block "config" of a Strimzi resource is refused unless a properties file would mean the same.
+SELECT pg_temp.outcome(replace(pg_temp.config('column.exclude.list=' || value), '=', ': ')) FROM unnest(ARRAY[
+	'"shop.people.pin"', '''shop.people.pin''', 'shop.people.pin # secret', E'>-\n  shop.people.pin',
+	'[shop.people.pin]', 'shop.people.p\w+']) value;
+SELECT pg_temp.outcome(replace(config, '=', ': ')) = pg_temp.outcome(config)
+FROM pg_temp.config('column.exclude.list=shop.people.pin') config;
+
+-- Patterns that should hide something, and match nothing
+SELECT pg_temp.script(line) FROM unnest(ARRAY['column.exclude.list="shop.people.pin"',
+	'column.exclude.list=shop.people.name,shop.people.pin # secret', 'column.mask.with.3.chars=''shop.people.pin''',
+	'table.exclude.list="shop.people"', 'schema.blacklist=audit // internal']) line;
+SET client_min_messages = warning;
+SELECT pg_temp.script(line) ~ 'CALL kafka.create_pipeline' FROM unnest(ARRAY[
+	'column.exclude.list=shop.people.name,people.pin', 'column.truncate.to.3.chars=shop.people.nam',
+	'table.exclude.list=audit.log,people', 'schema.exclude.list=audit']) line;
+SET client_min_messages = error;
+
 -- All refusals come at once.
 SELECT pg_temp.script($$producer.override.sasl.jaas.config=Plain required
 s3cret;

@@ -145,9 +145,14 @@ find_hidden(TkConnector *c, const char *setting)
 
 	foreach(r, tk_take_regexes(c, setting, TK_REGEX_NAME))
 	{
+		const TkRegex *regex = (const TkRegex *) lfirst(r);
 		bool		open;
+		List	   *hidden = find_matches(c, regex, &open);
 
-		found = list_concat(found, find_matches(c, lfirst(r), &open));
+		if (hidden == NIL)
+			tk_report_idle_pattern(c, setting, regex->pattern, foreach_current_index(r) + 1,
+								   "column of a captured table");
+		found = list_concat(found, hidden);
 		if (!open)
 			continue;
 		c->listed_by = setting;

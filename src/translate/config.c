@@ -274,9 +274,67 @@ check_is_property(const TkSetting *setting, bool is_first)
 				 errhint("Give the whole JSON object that Kafka Connect returns for GET /connectors/NAME/config.")));
 }
 
-static List *
-read_properties(const char *at)
+/* Returns the value if YAML takes the line for "name: value", or else NULL. */
+static const char *
+find_yaml_value(const char *line)
 {
+	const char *end = line + strcspn(line, "=:" BLANKS);
+
+	end += strspn(end, BLANKS);
+	if (*end != ':' || strchr(BLANKS, end[1]) == NULL)
+		return NULL;
+	return end + 1 + strspn(end + 1, BLANKS);
+}
+
+/* Has the value quotes, a comment, an escape or other syntax that only one of YAML and Java knows? */
+static bool
+differs_in_yaml(const char *value)
+{
+	return strspn(value, "\"'|>[{&*!#~") > 0 || strchr(value, '\\') != NULL || strstr(value, " #") != NULL ||
+		strstr(value, "\t#") != NULL;
+}
+
+/*
+ * The block "config" of a Strimzi resource is also a valid properties file, but may have other values as such.  A line
+ * that is no YAML proves that the text is a properties file, unless it is indented and may continue a value.
+ */
+static void
+check_is_no_yaml(const char *at)
+{
+	size_t		margin = SIZE_MAX;
+	int			line = 0;
+	int			differing = 0;
+
+	while (*at != '\0')
+	{
+		size_t		indent = strspn(at, BLANKS);
+		const char *text = read_line(&at, &line);
+		const char *value = find_yaml_value(text);
+
+		CHECK_FOR_INTERRUPTS();
+		if (*text == '#' || *text == '\0')
+			continue;
+		if (value == NULL && indent <= margin)
+			return;
+		if (value == NULL)
+			continue;
+		margin = indent;
+		if (differing == 0 && differs_in_yaml(value))
+			differing = line;
+	}
+	if (differing != 0)
+		ereport(ERROR,
+				(errcode(ERRCODE_INVALID_TEXT_REPRESENTATION),
+				 errmsg("the connector's configuration looks like YAML"),
+				 errdetail("Line %d has another value in YAML than in a properties file.", differing),
+				 errhint("Give the JSON object that Kafka Connect returns for GET /connectors/NAME/config. "
+						 "In a properties file, write \"=\" after the names.")));
+}
+
+static List *
+read_properties(const char *source)
+{
+	const char *at = source;
 	List	   *settings = NIL;
 	int			line = 0;
 	StringInfoData joined;
@@ -299,6 +357,7 @@ read_properties(const char *at)
 		settings = lappend(settings, read_property(joined.data, first_line));
 		check_is_property(llast(settings), list_length(settings) == 1);
 	}
+	check_is_no_yaml(source);
 	return settings;
 }
 

@@ -133,6 +133,19 @@ tk_refuse_setting(TkConnector *c, const char *name, const char *format,...)
 	give_verdict(setting, TK_FATE_REFUSED, reason.data);
 }
 
+void
+tk_report_idle_pattern(TkConnector *c, const char *name, const char *pattern, int number, const char *what)
+{
+	if (strpbrk(pattern, "\"'`#") != NULL || strstr(pattern, "//") != NULL)
+		tk_refuse_setting(c, name, "its pattern %d matches no %s, and has quotes or a comment; remove these", number,
+						  what);
+	else
+		ereport(WARNING,
+				(errmsg("pattern %d of %s matches no %s, so it hides nothing", number,
+						tk_show_setting(tk_find_setting(c, name)), what),
+				 errhint("Check its spelling before you run the script. A pattern must match the whole name.")));
+}
+
 /* The worker replaces ${provider:path:key}.  Without a colon, as in ${routedByValue}, it leaves the text alone. */
 static bool
 names_provider(const char *value)

@@ -123,6 +123,12 @@ extern char *tk_take_replacement(TkConnector *c, const char *name, const char *j
 /* The setting need not exist: its default may be what is refused.  The reason must not quote a secret. */
 extern void tk_refuse_setting(TkConnector *c, const char *name, const char *format,...) pg_attribute_printf(3, 4);
 
+/*
+ * This pattern of a setting should hide something, but matches nothing.  Warns, or refuses the setting if the pattern
+ * has quotes or a comment.  number: its place in the list, from 1 on.  what: such as "column".
+ */
+extern void tk_report_idle_pattern(TkConnector *c, const char *name, const char *pattern, int number, const char *what);
+
 /* Gives verdicts on the settings that begin with the prefix and have none yet. */
 extern void tk_judge_settings(TkConnector *c, const char *prefix, const TkSettingRule *rules);
 extern void tk_pass_over_settings(TkConnector *c, const char *prefix, const char *reason);

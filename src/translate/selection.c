@@ -183,6 +183,46 @@ note_partitioned_tables(TkConnector *c, const NameFilter *schemas, const NameFil
 }
 
 static void
+report_idle_exclusions(TkConnector *c, const NameFilter *filter, const List *names, const char *what)
+{
+	ListCell   *lc;
+
+	if (filter->includes)
+		return;
+	foreach(lc, filter->patterns)
+	{
+		bool		matches = false;
+
+		for (int i = 0; i < list_length(names) && !matches; i++)
+			matches = tk_match_name(lfirst(lc), list_nth(names, i));
+		if (!matches)
+			tk_report_idle_pattern(c, filter->setting, lfirst(lc), foreach_current_index(lc) + 1, what);
+	}
+}
+
+/* A table that the publication lacks counts too, because a connector may have made it by these lists. */
+static void
+check_exclusions(TkConnector *c, const NameFilter *schemas, const NameFilter *tables)
+{
+	Publication all = {.alltables = true,.pubviaroot = true};
+	List	   *schema_names = NIL;
+	List	   *table_names = NIL;
+	ListCell   *lc;
+
+	foreach(lc, list_concat(tk_all_tables(&all), list_published_tables(c)))
+	{
+		const TkCapturedTable *table = name_table(lfirst_oid(lc));
+
+		if (table == NULL)
+			continue;
+		schema_names = lappend(schema_names, table->schema);
+		table_names = lappend(table_names, psprintf("%s.%s", table->schema, table->table));
+	}
+	report_idle_exclusions(c, schemas, schema_names, "schema with tables");
+	report_idle_exclusions(c, tables, table_names, "table");
+}
+
+static void
 find_tables(TkConnector *c, const NameFilter *tables)
 {
 	NameFilter	schemas = read_filter(c, "schema", TK_REGEX_NAME);
@@ -192,6 +232,7 @@ find_tables(TkConnector *c, const NameFilter *tables)
 	};
 	ListCell   *lc;
 
+	check_exclusions(c, &schemas, tables);
 	foreach(lc, list_published_tables(c))
 	{
 		TkCapturedTable *table = name_table(lfirst_oid(lc));
