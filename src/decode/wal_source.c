@@ -89,6 +89,7 @@ tk_wal_open(MemoryContext context, XLogRecPtr start, const char *publications)
 	tk_pgoutput_init(decoding);
 	CommitTransactionCommand();
 	tk_reorder_init(decoding, tk_has_other_plugin());
+	tk_ignore_stream_aborts(decoding->reorder);
 	tk_install_callbacks(decoding);
 	Assert((MyProc->statusFlags & PROC_IN_LOGICAL_DECODING) == 0);
 

@@ -340,6 +340,17 @@ look_at_message(LogicalDecodingContext *ctx, XLogRecPtr lsn, TransactionId xid, 
 	search->found = search->found || search->concerns(ctx->out->data, ctx->out->len, search->arg);
 }
 
+static void
+ignore_stream_abort(ReorderBuffer * reorder, ReorderBufferTXN * txn, XLogRecPtr lsn)
+{
+}
+
+void
+tk_ignore_stream_aborts(ReorderBuffer * reorder)
+{
+	reorder->stream_abort = ignore_stream_abort;
+}
+
 XLogRecPtr
 tk_slot_find_end(const char *name, XLogRecPtr start, const char *publications, TkSlotMessage concerns, void *arg)
 {
@@ -360,6 +371,7 @@ tk_slot_find_end(const char *name, XLogRecPtr start, const char *publications, T
 											   .segment_close = wal_segment_close),
 									begin_message, look_at_message, NULL);
 		ctx->output_writer_private = &search;
+		tk_ignore_stream_aborts(ctx->reorder);
 		XLogBeginRead(ctx->reader, MyReplicationSlot->data.restart_lsn);
 		tk_forget_catalog_caches();
 		while (!search.found && ctx->reader->EndRecPtr < end)

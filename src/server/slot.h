@@ -102,6 +102,13 @@ extern XLogRecPtr tk_slot_find_end(const char *name, XLogRecPtr start, const cha
  */
 extern XLogRecPtr tk_slot_pretend(const char *name, XLogRecPtr position);
 
+/*
+ * Version 18 discards the changes of a large transaction that was rolled back, and marks its subtransactions as
+ * streamed.  It then reports their abort even to a plugin that doesn't stream, which fails an assertion.
+ */
+struct ReorderBuffer;
+extern void tk_ignore_stream_aborts(struct ReorderBuffer *reorder);
+
 /* tk_slot_acquire() and tk_slot_share() are in pg_compat.h. */
 extern void tk_slot_release(void);
 
