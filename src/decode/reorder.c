@@ -22,6 +22,7 @@
 #include "decode/wal_guess.h"
 #include "server/failpoint.h"
 #include "server/pg_compat.h"
+#include "server/spill_files.h"
 #include "server/stats.h"
 #include "server/wal_reader.h"
 
@@ -334,6 +335,7 @@ spill(LogicalDecodingContext *ctx, Size limit)
 	Size		before = reorder->size;
 	dlist_iter	iter;
 
+	tk_check_spill_space(reorder->size);
 	dlist_foreach(iter, &large_transactions)
 	{
 		Large	   *large = dlist_container(Large, node, iter.cur);
@@ -372,13 +374,14 @@ spill(LogicalDecodingContext *ctx, Size limit)
 static void
 begin_replay(ReorderBuffer * reorder, ReorderBufferTXN * txn)
 {
+	/* PostgreSQL spills the rest of a spilled transaction before it reads the files. */
+	if (rbtxn_is_serialized(txn))
+		tk_check_spill_space(txn->total_size);
 	tk_forget_guesses(txn);
 	replayed = find_large(txn);
 	if (replayed != NULL)
 	{
 		unmark_empty_subtransactions(txn);
-
-		/* PostgreSQL spills the rest of a spilled transaction before it reads the files. */
 		if (rbtxn_is_serialized(txn))
 		{
 			replayed->progress.spilled_bytes += (int64) txn->total_size;

@@ -43,6 +43,7 @@
 #include "server/pg_compat.h"
 #include "server/process.h"
 #include "server/slot.h"
+#include "server/spill_files.h"
 #include "sql/skipped.h"
 #include "worker/churn.h"
 #include "worker/connector_slot.h"
@@ -63,6 +64,7 @@ pipeline_exit(int code, Datum arg)
 {
 	TkPipelineEntry *entry = tk_pipeline->entry;
 
+	tk_remove_spill_files();
 	tk_set_waiting(entry, false);
 	tk_stats_detach();
 	tk_end_recovery();

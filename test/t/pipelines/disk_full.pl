@@ -6,6 +6,7 @@ use strict;
 use warnings;
 
 use IPC::Run ();
+use Launcher qw(freeze_launcher);
 use Test::More;
 use TransactionalKafka;
 
@@ -100,9 +101,9 @@ my $size = by_tier(250_000, 500_000);
 query($node, qq{SELECT kafka.produce('full.numbers', repeat('x', $size), key => i::text) FROM generate_series(21, 180) i});
 query($node, q{SELECT kafka.produce('full.numbers', '', key => '181')});
 my $reason = wait_until { pipeline_field($node, 'full', q(CASE state WHEN 'retrying' THEN reason END)) } 'a retry';
-like($reason, qr/No space left on device/, 'a large transaction: the pipeline retries, and the view says that the disk is full');
+like($reason, qr/would fill the disk/, 'a large transaction: the pipeline retries, and the view says that the disk is full');
 wait_until { failures($node) >= 3 } 'three failures';
-my @failed = PostgreSQL::Test::Utils::slurp_file($node->logfile, $offset) =~ /ERROR: .*No space left on device/g;
+my @failed = PostgreSQL::Test::Utils::slurp_file($node->logfile, $offset) =~ /ERROR: .*would fill the disk/g;
 cmp_ok(scalar @failed, '<=', failures($node) + 1, '... with pauses: an error each time it failed, and no more');
 is(query($node, 'SELECT 1'), '1', '... sessions work');
 query($node, q{SELECT kafka.produce('full.numbers', '', key => '182')});
@@ -122,6 +123,22 @@ terminate_worker($node, 'full');
 query($node, q{SELECT kafka.produce('full.numbers', '', key => '184')});
 make_room();
 is_all($node, 'full.numbers', 184, 'a start of the worker on a full disk');
+
+# There is room for a transaction's first spill, but not for its second one.
+fill();
+truncate "$disk/filler", (-s "$disk/filler") - 50 * 1024 * 1024 or die "filler: $!";
+my $launcher = freeze_launcher($node);
+query($node, q{SELECT kafka.produce('full.numbers', repeat('x', 500000), key => i::text) FROM generate_series(185, 324) i});
+wait_until { !worker_pid($node, 'full') && query($node, 'SELECT pid FROM kafka.stat_pipelines') eq '' } 'its end';
+like(pipeline_field($node, 'full', 'state, reason, hint'), qr/^retrying\|spilling .* fill the disk\|Free disk space/,
+	'the pipeline stops before the disk is full');
+ok(logged($node, qr/The disk has 1\d MB left/, $offset), '... after a first spill');
+is(join(' ', glob "$disk/*_pg_replslot/*/xid*"), '', '... whose files are gone while it waits');
+is(scalar $node->psql('postgres', 'CREATE TABLE app AS SELECT generate_series(1, 1000); CHECKPOINT'), 0,
+	'... so that the application can write');
+make_room();
+kill 'CONT', $launcher;
+is_all($node, 'full.numbers', 324, '... and nothing is lost');
 is(logged($node, qr/PANIC|was terminated by signal/), 0, 'no process of the server has crashed');
 is(logged($node, qr/stops as|has stopped/), 0, 'nothing of it has stopped the pipeline');
 $node->stop;
