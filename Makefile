@@ -185,7 +185,7 @@ PURE_OBJS = $(PURE:src/%.c=$(UNIT)/%.o)
 UNIT_TESTS = $(patsubst test/unit/%.c,$(UNIT)/%,$(sort $(wildcard test/unit/test_*.c)))
 # Compiling takes longer than running, and twice as long with -g -O1. The sanitizers' reports need only -g1.
 UNIT_CFLAGS = -std=gnu99 -pipe -g1 -Og -fsanitize=address,undefined -fno-sanitize-recover=undefined \
-	-fno-omit-frame-pointer $(WARNINGS) -Werror -Wdeclaration-after-statement -Isrc $(LIBRARIES_CFLAGS)
+	-fno-omit-frame-pointer $(WARNINGS) -Werror -Wdeclaration-after-statement -DTK_UNIT_TEST -Isrc $(LIBRARIES_CFLAGS)
 # gold links in a third of the time.
 UNIT_LDFLAGS := -fsanitize=address,undefined $(if $(shell command -v ld.gold),-fuse-ld=gold)
 LINKED_TESTS = $(filter-out $(UNIT)/test_protocol,$(UNIT_TESTS))

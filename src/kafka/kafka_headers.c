@@ -12,13 +12,13 @@
  * in that order.  A slab is used again only when all of its lists are back.  If a producer is destroyed with records,
  * librdkafka frees their lists, so their slabs never become complete and are not touched again.
  */
-#include <assert.h>
 #include <librdkafka/rdkafka.h>
 #include <stdbool.h>
 #include <stdlib.h>
 #include <string.h>
 
 #include "kafka/kafka_headers.h"
+#include "records/assertion.h"
 
 /* The slabs have lists for a full queue (QUEUE_HEADED), which take 30 MB with the metadata headers.  Slab 0 is none. */
 #define SLABS (1u << TK_SLAB_BITS)

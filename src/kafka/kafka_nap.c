@@ -14,13 +14,13 @@
  * that spin, which won't change any more: the interceptor holds no lock, and the callback only that of our own queue.
  * Delete this file when 2.4 is the oldest supported version.
  */
-#include <assert.h>
 #include <pthread.h>
 #include <stdbool.h>
 #include <stdlib.h>
 #include <time.h>
 
 #include "kafka/kafka_nap.h"
+#include "records/assertion.h"
 
 #define SPINNING_FIXED 0x02040000
 

@@ -25,7 +25,6 @@
  * own thread.  The mutex of that thread hands the producer over, so the other
  * fields need no protection.
  */
-#include <assert.h>
 #include <limits.h>
 #include <poll.h>
 #include <stdio.h>
@@ -38,6 +37,7 @@
 #include "kafka/kafka_nap.h"
 #include "kafka/kafka_producer.h"
 #include "kafka/kafka_thread.h"
+#include "records/assertion.h"
 
 #define TOPIC_BUCKETS 64
 

@@ -6,9 +6,9 @@
  * the headers of a changed key, and the way events are counted.  Fields of that envelope can follow the columns, or be
  * headers.  A TRUNCATE has no record.
  */
-#include <assert.h>
 #include <stdlib.h>
 
+#include "records/assertion.h"
 #include "records/event_field.h"
 
 /* In Protocol Buffers the further fields have numbers that no column can have, below TK_PG_JSON. */
