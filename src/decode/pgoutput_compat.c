@@ -26,12 +26,13 @@
 #include "utils/syscache.h"
 
 #include "decode/pgoutput_compat.h"
+#include "server/invalidation.h"
 #include "server/pg_compat.h"
 
 static uint64 catalog_changes = 1;
 
 static void
-schema_changes(Datum arg, int cache, uint32 hash)
+schema_changes(int cache, uint32 hash)
 {
 	if (TK_PGOUTPUT_KNOWS_PARTITIONS)
 		CallSyscacheCallbacks(PUBLICATIONRELMAP, 0);
@@ -40,7 +41,7 @@ schema_changes(Datum arg, int cache, uint32 hash)
 }
 
 static void
-table_changes(Datum arg, Oid relid)
+table_changes(Oid relid)
 {
 	catalog_changes++;
 }
@@ -126,6 +127,6 @@ void
 tk_watch_catalog_for_pgoutput(void)
 {
 	if (!TK_PGOUTPUT_KNOWS_SCHEMAS)
-		CacheRegisterSyscacheCallback(NAMESPACEOID, schema_changes, (Datum) 0);
-	CacheRegisterRelcacheCallback(table_changes, (Datum) 0);
+		tk_listen_to_syscache(NAMESPACEOID, schema_changes);
+	tk_listen_to_relcache(table_changes);
 }

@@ -30,6 +30,7 @@
 #include "emit/topics.h"
 #include "protocol/pipeline.h"
 #include "server/generated_columns.h"
+#include "server/invalidation.h"
 #include "server/members.h"
 #include "server/pg_compat.h"
 #include "server/value_modes.h"
@@ -67,7 +68,7 @@ static uint64 all_invalidated = 0;
 static Description *latest = NULL;	/* rows mostly come in runs of one table */
 
 static void
-invalidate_table(Datum arg, Oid relid)
+invalidate_table(Oid relid)
 {
 	Entry	   *entry = OidIsValid(relid) ? hash_search(entries, &relid, HASH_FIND, NULL) : NULL;
 
@@ -78,7 +79,7 @@ invalidate_table(Datum arg, Oid relid)
 }
 
 static void
-invalidate_all(Datum arg, int cache, uint32 hash)
+invalidate_all(int cache, uint32 hash)
 {
 	if (cache != ENUMOID || has_labels)
 		all_invalidated = ++invalidations;
@@ -86,7 +87,7 @@ invalidate_all(Datum arg, int cache, uint32 hash)
 
 /* ALTER DOMAIN invalidates no table. */
 static void
-invalidate_type(Datum arg, int cache, uint32 hash)
+invalidate_type(int cache, uint32 hash)
 {
 	if (hash == 0 ? domain_hashes != NIL : list_member_int(domain_hashes, (int) hash))
 		all_invalidated = ++invalidations;
@@ -114,10 +115,10 @@ tk_relations_init(void)
 	entries = hash_create("transactional_kafka relations", 128, &control, HASH_ELEM | HASH_BLOBS | HASH_CONTEXT);
 	own_tables = tk_list_own_tables();
 	tk_masks_init();
-	CacheRegisterRelcacheCallback(invalidate_table, (Datum) 0);
+	tk_listen_to_relcache(invalidate_table);
 	for (int i = 0; i < (int) lengthof(caches); i++)
-		CacheRegisterSyscacheCallback(caches[i], invalidate_all, (Datum) 0);
-	CacheRegisterSyscacheCallback(TYPEOID, invalidate_type, (Datum) 0);
+		tk_listen_to_syscache(caches[i], invalidate_all);
+	tk_listen_to_syscache(TYPEOID, invalidate_type);
 	MemoryContextSwitchTo(caller);
 }
 

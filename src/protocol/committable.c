@@ -42,6 +42,7 @@
 
 #include "protocol/committable.h"
 #include "server/catalog.h"
+#include "server/invalidation.h"
 #include "server/members.h"
 
 /* The columns of kafka.checkpoint, in the order of the extension's script */
@@ -82,7 +83,7 @@ static bool is_cached = false;	/* the relation cache has the entries that open_t
 
 /* Called when entries are removed from the relation cache.  Decoding may then make new ones. */
 static void
-on_removed_entry(Datum arg, Oid relid)
+on_removed_entry(Oid relid)
 {
 	if (relid == InvalidOid || relid == table_oid || list_member_oid(index_oids, relid))
 		is_cached = false;
@@ -91,8 +92,7 @@ on_removed_entry(Datum arg, Oid relid)
 void
 tk_committable_init(void)
 {
-	if (!OidIsValid(table_oid))
-		CacheRegisterRelcacheCallback(on_removed_entry, (Datum) 0);
+	tk_listen_to_relcache(on_removed_entry);
 	table_oid = tk_require_own_table("checkpoint");
 	is_cached = false;
 }

@@ -18,6 +18,7 @@
 #include "utils/snapmgr.h"
 
 #include "server/dated_options.h"
+#include "server/invalidation.h"
 #include "server/members.h"
 #include "server/options.h"
 #include "server/takeover.h"
@@ -43,7 +44,7 @@ static Oid	catalog = InvalidOid;	/* kafka.pipeline_table, when it was last read 
 static uint64 invalidations = 0;	/* 0: they aren't counted yet */
 
 static void
-count_invalidation(Datum arg, Oid relid)
+count_invalidation(Oid relid)
 {
 	if (!OidIsValid(relid) || !OidIsValid(catalog) || relid == catalog)
 		invalidations++;
@@ -137,7 +138,7 @@ list_holders(Holders *holders)
 
 	if (invalidations == 0)
 	{
-		CacheRegisterRelcacheCallback(count_invalidation, (Datum) 0);
+		tk_listen_to_relcache(count_invalidation);
 		invalidations = 1;
 	}
 	seen = invalidations;		/* before the rows are read, so that no change is missed */

@@ -39,6 +39,7 @@
 #include "utils/syscache.h"
 
 #include "records/route.h"
+#include "server/invalidation.h"
 #include "server/members.h"
 #include "server/options.h"
 #include "server/pg_compat.h"
@@ -140,7 +141,7 @@ static struct
 static uint64 changes = 0;		/* counts the changes of user mappings that this session knows of */
 
 static void
-forget_mappings(Datum arg, int cacheid, uint32 hashvalue)
+forget_mappings(int cacheid, uint32 hashvalue)
 {
 	last.valid = false;
 	changes++;
@@ -188,7 +189,7 @@ look_up(Oid role, Oid server)
 
 	if (!registered)
 	{
-		CacheRegisterSyscacheCallback(USERMAPPINGUSERSERVER, forget_mappings, (Datum) 0);
+		tk_listen_to_syscache(USERMAPPINGUSERSERVER, forget_mappings);
 		registered = true;
 	}
 	if (last.valid && last.role == role && last.server == server)
