@@ -5,3 +5,34 @@
 
 -- Refuses a schema in which another role has created objects. A script that creates objects calls it again after them.
 SELECT kafka.secure_schema();
+
+-- True if "tables" or add_table() has named the table, so that it has not joined by itself. Older rows don't tell.
+ALTER TABLE kafka.pipeline_table ADD COLUMN named boolean;
+ALTER TABLE kafka.unrestored ADD COLUMN named boolean;
+
+-- Version 1.2 has given keys to tables whose records had none, so their pipelines need one more schema. This concerns
+-- only an update that has begun before 1.2, and so has just created kafka.note_restore().
+DO $$
+DECLARE
+	keyed record;
+BEGIN
+	FOR keyed IN
+		SELECT p.name, t."table", t.topic
+		FROM kafka.pipeline p
+			JOIN kafka.pipeline_tables t ON t.pipeline = p.name
+		WHERE (SELECT pg_catalog.age(xmin) <= 0 FROM pg_catalog.pg_proc WHERE oid = 'kafka.note_restore'::regproc)
+			AND pg_catalog.lower(p.options ->> 'format') <> 'json' AND NOT (p.options ->> 'register_schemas')::boolean
+			AND t.key IS NOT NULL
+			AND NOT EXISTS (SELECT FROM kafka.pipeline_table o
+				WHERE o.pipeline_id = p.pipeline_id AND o."table" = t."table" AND o.options ? 'key')
+			AND NOT EXISTS (SELECT FROM pg_catalog.pg_index i
+				WHERE i.indrelid = t."table" AND (i.indisreplident OR i.indisprimary)
+					AND (i.indimmediate OR pg_catalog.current_setting('server_version_num')::integer >= 170000))
+		ORDER BY 1, 3
+	LOOP
+		RAISE WARNING 'pipeline "%" stops at table % unless the schema of its keys is registered', keyed.name, keyed."table"
+			USING DETAIL = pg_catalog.format('The records of topic "%s" had null keys before version 1.2, and the option '
+					'register_schemas is false.', keyed.topic),
+				HINT = 'Register the schema, or set register_schemas to true. Then resync the table.';
+	END LOOP;
+END $$;

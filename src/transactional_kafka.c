@@ -20,7 +20,8 @@
 #include "server/pg_compat.h"
 #include "server/process.h"
 #include "server/registry.h"
-#include "sql/ddl.h"
+#include "sql/commit.h"
+#include "sql/hooks.h"
 #include "sql/servers.h"
 #include "sql/upgrade.h"
 
@@ -31,6 +32,7 @@ PGDLLEXPORT void _PG_init(void);
 void
 _PG_init(void)
 {
+	tk_commit_init();
 	tk_servers_init();
 	tk_define_mode_setting();
 	tk_define_default_setting();
@@ -48,6 +50,6 @@ _PG_init(void)
 	tk_failpoint_init();
 	tk_define_pgoutput_setting();
 	tk_launcher_init();
-	tk_ddl_init();
+	tk_hooks_init();
 	EmitWarningsOnPlaceholders("transactional_kafka");
 }

@@ -26,6 +26,7 @@
 #include "utils/rel.h"
 
 #include "decode/announced.h"
+#include "decode/committed.h"
 #include "decode/copies.h"
 #include "protocol/pipeline.h"
 #include "server/catalog.h"
@@ -149,13 +150,7 @@ read_commit(XLogReaderState *record)
 	xl_xact_parsed_commit parsed;
 
 	ParseCommitRecord(XLogRecGetInfo(record), (xl_xact_commit *) XLogRecGetData(record), &parsed);
-	for (int i = 0; i < parsed.nmsgs && OidIsValid(request_table); i++)
-	{
-		const		SharedInvalRelcacheMsg *message = &parsed.msgs[i].rc;
-
-		moved |= message->id == SHAREDINVALRELCACHE_ID && message->dbId == MyDatabaseId &&
-			message->relId == request_table;
-	}
+	moved |= OidIsValid(request_table) && tk_invalidates_table(&parsed, request_table);
 }
 
 void

@@ -12,6 +12,7 @@
 #include "access/transam.h"
 #include "access/xact.h"
 #include "catalog/pg_control.h"
+#include "miscadmin.h"
 #include "storage/standbydefs.h"
 #include "utils/memutils.h"
 
@@ -122,4 +123,17 @@ tk_had_ended(TransactionId xid)
 	if (!TransactionIdIsValid(oldest_xid))
 		return false;
 	return TransactionIdPrecedes(xid, oldest_xid) || (TransactionIdPrecedes(xid, next_xid) && !was_running(xid));
+}
+
+bool
+tk_invalidates_table(const xl_xact_parsed_commit * commit, Oid relid)
+{
+	for (int i = 0; i < commit->nmsgs; i++)
+	{
+		const		SharedInvalRelcacheMsg *message = &commit->msgs[i].rc;
+
+		if (message->id == SHAREDINVALRELCACHE_ID && message->dbId == MyDatabaseId && message->relId == relid)
+			return true;
+	}
+	return false;
 }

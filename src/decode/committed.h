@@ -7,6 +7,7 @@
 
 #include "postgres.h"
 
+#include "access/xact.h"
 #include "access/xlogreader.h"
 
 /* To be called for each record before it is decoded, so a transaction that is replayed counts as committed. */
@@ -17,5 +18,8 @@ extern void tk_note_commits(XLogReaderState *record);
  * transaction is replayed.  False may be wrong, but seldom is.
  */
 extern bool tk_had_ended(TransactionId xid);
+
+/* Has the commit invalidated the cached descriptions of this table? */
+extern bool tk_invalidates_table(const xl_xact_parsed_commit * commit, Oid relid);
 
 #endif							/* TK_COMMITTED_H */

@@ -182,7 +182,8 @@ tk_find_key_risks(const TkRelation *relation, Relation root, Relation leaf, int 
 
 	/* If an operation isn't sent, the topic differs from the table anyway. */
 	risks.shared = risks.uniqueness != TK_UNIQUE_ALWAYS && risks.unlogged == NULL &&
-		(operations & ROW_OPERATIONS) == ROW_OPERATIONS;
+		(operations & ROW_OPERATIONS) == ROW_OPERATIONS &&
+		(risks.uniqueness == TK_UNIQUE_AT_COMMIT || tk_pipeline->options->resend_shared_keys);
 	if (risks.unlogged == NULL && !risks.inexact && !risks.shared)
 		return NULL;
 	hash_shapes(relation, &risks);

@@ -32,6 +32,7 @@
 #include "decode/committed.h"
 #include "decode/pgoutput_reader.h"
 #include "decode/plugin.h"
+#include "decode/prepared_ddl.h"
 #include "decode/reorder.h"
 #include "decode/wal_source.h"
 #include "protocol/control.h"
@@ -168,6 +169,7 @@ tk_wal_next(XLogRecPtr limit)
 		return TK_WAL_DRY;
 	if (!is_decoded_whole())
 		return TK_WAL_NO_SNAPSHOT;
+	tk_check_prepared_ddl(decoding->reader);
 	tk_note_commits(decoding->reader);
 	tk_note_requests(decoding->reader);
 	tk_reorder_record(decoding);

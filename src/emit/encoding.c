@@ -22,19 +22,10 @@ tk_encoding_init(void)
 {
 	const TkPipelineOptions *options = tk_pipeline->options;
 
+	encode_options = tk_make_encode_options(options);
 	encode_options.pipeline = tk_pipeline->definition->routing.naming.prefix;
 	encode_options.database = tk_to_utf8(get_database_name(MyDatabaseId));
 	encode_options.version = TK_VERSION;
-	encode_options.tombstones = options->tombstones;
-	encode_options.source_name = options->source_name;
-	encode_options.metadata_headers = options->metadata_headers;
-	encode_options.transaction_metadata = options->transaction_metadata;
-	encode_options.json = options->json;
-	encode_options.scalars = options->scalars;
-	encode_options.schemas = options->schemas;
-	encode_options.format = options->format;
-	encode_options.confluent_decimal = options->confluent_decimal;
-	encode_options.layout = options->layout;
 	if (options->layout.context_headers)
 		encode_options.run_id = DatumGetCString(DirectFunctionCall1(uuid_out, DirectFunctionCall1(gen_random_uuid, 0)));
 }

@@ -67,14 +67,6 @@ find_form(TkKind kind, const TkValueModes *modes)
 	}
 }
 
-bool
-tk_same_modes(const TkValueModes *a, const TkValueModes *b)
-{
-	return a->decimals == b->decimals && a->times == b->times && a->binaries == b->binaries &&
-		a->string_intervals == b->string_intervals && a->map_hstores == b->map_hstores &&
-		a->unknown_as_bytes == b->unknown_as_bytes && a->defaults == b->defaults;
-}
-
 void
 tk_choose_form(TkType *type, const TkValueModes *modes)
 {

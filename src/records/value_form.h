@@ -55,8 +55,6 @@ typedef struct TkValueModes
 	TkDefaultsMode defaults;
 } TkValueModes;
 
-extern bool tk_same_modes(const TkValueModes *a, const TkValueModes *b);
-
 /* Gives a type its form, and an unknown type its kind.  A second call changes nothing. */
 extern void tk_choose_form(TkType *type, const TkValueModes *modes);
 

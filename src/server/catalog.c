@@ -118,6 +118,18 @@ definition_of_row(MemoryContext context, uint64 row)
 	return d;
 }
 
+TkDefinition *
+tk_with_options(const TkDefinition *d, Jsonb *options)
+{
+	TkDefinition *changed = palloc(sizeof(TkDefinition));
+
+	*changed = *d;
+	changed->raw_options = options;
+	changed->patterns = tk_parse_patterns(options);
+	changed->routing = tk_parse_routing(options, d->name);
+	return changed;
+}
+
 static TkDefinition *
 load_definition(TkStatement *statement, Datum key)
 {
@@ -166,13 +178,13 @@ tk_all_definitions(void)
 }
 
 List *
-tk_definitions_at_home(void)
+tk_load_definitions_at_home(void)
 {
 	static TkStatement statement = {
 		"SELECT " DEFINITION_COLUMNS " FROM kafka.pipeline WHERE pipeline_id IN "
 		"(SELECT pipeline_id FROM kafka.pipeline p WHERE NOT dropping AND " AT_HOME ") ORDER BY pipeline_id", 0, {0}, NULL
 	};
-	uint64		n = tk_execute_latest(&statement, NULL);
+	uint64		n = tk_execute(&statement, NULL, NULL, false);
 	List	   *definitions = NIL;
 
 	for (uint64 row = 0; row < n; row++)
@@ -699,20 +711,43 @@ tables_of_publication(Oid oid)
 	return result;
 }
 
+/* Is it a partition that is published only for the updates and deletes of its root (sql/withheld.c)? */
+static bool
+is_stand_in(const TkDefinition *d, Oid relid)
+{
+	ListCell   *lc;
+
+	if (!get_rel_relispartition(relid) || (tk_published_operations(d, relid) & ~TK_OPS_WITH_OLD_ROW) != 0)
+		return false;
+	foreach(lc, get_partition_ancestors(relid))
+	{
+		if ((tk_published_operations(d, lfirst_oid(lc)) & ~TK_OP_TRUNCATE) == TK_OP_INSERT)
+			return true;
+	}
+	return false;
+}
+
 /* The tables that the pipeline's own publications have, likewise. */
 static List *
-tables_of_own_publications(int32 pipeline_id)
+tables_of_own_publications(const TkDefinition *d)
 {
 	List	   *tables = NIL;
+	ListCell   *lc;
 
 	for (int i = 0; i < TK_OPERATIONS; i++)
 	{
-		Oid			publication = tk_find_owned_publication(pipeline_id, i);
+		Oid			publication = tk_find_owned_publication(d->pipeline_id, i);
 
 		if (OidIsValid(publication))
 			tables = list_concat(tables, tk_named_tables(publication, PUBLICATION_PART_ROOT));
 	}
-	return tk_make_oid_set(tables);
+	tables = tk_make_oid_set(tables);
+	foreach(lc, tables)
+	{
+		if (is_stand_in(d, lfirst_oid(lc)))
+			tables = foreach_delete_current(tables, lc);
+	}
+	return tables;
 }
 
 /* The pipeline's own publications have only tables that its patterns allow. */
@@ -727,7 +762,7 @@ List *
 tk_published_oids(const TkDefinition *d)
 {
 	List	   *tables = d->publication != NULL ? tables_of_publication(d->publication_oid) :
-	tables_of_own_publications(d->pipeline_id);
+	tables_of_own_publications(d);
 	List	   *result = NIL;
 	ListCell   *lc;
 
@@ -784,7 +819,7 @@ tk_publication_of_table(const TkDefinition *d, Oid relid)
 		Oid			publication = tk_find_owned_publication(d->pipeline_id, i);
 
 		if (OidIsValid(publication) && tk_is_published_by(relid, publication))
-			return publication;
+			return is_stand_in(d, relid) ? InvalidOid : publication;
 	}
 	return InvalidOid;
 }

@@ -69,6 +69,9 @@ typedef struct TkState
 extern TkDefinition *tk_definition_by_name(const char *name);
 extern TkDefinition *tk_definition_by_id(int32 pipeline_id);
 
+/* Returns a copy of the definition with these options. */
+extern TkDefinition *tk_with_options(const TkDefinition *d, Jsonb *options);
+
 /* Returns the definitions of all pipelines, as a List of TkDefinition. */
 extern List *tk_all_definitions(void);
 
@@ -82,7 +85,7 @@ extern List *tk_all_definitions(void);
 	"AND s.system_identifier = c.system_identifier)"
 
 /* Returns the pipelines for which that is true, and that are not being dropped. */
-extern List *tk_definitions_at_home(void);
+extern List *tk_load_definitions_at_home(void);
 
 extern void tk_state_load(const TkDefinition *definition, TkState *state);
 

@@ -169,23 +169,21 @@ tk_options_of_keys(const TkPipelineOptions *options)
 	return keys;
 }
 
-bool
-tk_same_key_layout(const TkPipelineOptions *a, const TkPipelineOptions *b)
+TkEncodeOptions
+tk_make_encode_options(const TkPipelineOptions *options)
 {
-	TkPipelineOptions x = tk_options_of_keys(a);
-	TkPipelineOptions y = tk_options_of_keys(b);
+	TkEncodeOptions result = {
+		.source_name = options->source_name,
+		.tombstones = options->tombstones,
+		.metadata_headers = options->metadata_headers,
+		.transaction_metadata = options->transaction_metadata,
+		.json = options->json,
+		.scalars = options->scalars,
+		.format = options->format,
+		.confluent_decimal = options->confluent_decimal,
+		.schemas = options->schemas,
+		.layout = options->layout
+	};
 
-	return x.format == y.format && x.schemas == y.schemas && a->layout.bare_key == b->layout.bare_key &&
-		(a->layout.key_format == TK_KEY_STRING) == (b->layout.key_format == TK_KEY_STRING);
-}
-
-bool
-tk_same_renames(const TkRenames *a, const TkRenames *b)
-{
-	for (int i = 0; a->n == b->n && i < a->n; i++)
-	{
-		if (strcmp(tk_rename_field(b, a->items[i].from), a->items[i].to) != 0)
-			return false;
-	}
-	return a->n == b->n;
+	return result;
 }

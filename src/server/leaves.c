@@ -504,6 +504,8 @@ tk_find_publishers(const TkDefinition *d, Oid relid, TkPublishers *publishers)
 {
 	Writers		writers = {0};
 	List	   *tables = add_publishers(&writers, d, relid);
+	int			first = writers.n;
+	bool		by_inserts = false;
 	ListCell   *lc;
 
 	publishers->published = make_array(&writers);
@@ -520,8 +522,16 @@ tk_find_publishers(const TkDefinition *d, Oid relid, TkPublishers *publishers)
 
 			/* The membership's own row is also written when its column list follows ALTER TABLE. */
 			if (OidIsValid(member))
-				add_writer(&writers, find_dependency_writer(PublicationRelRelationId, member, PublicationRelationId));
+				add_writer(&writers, by_inserts ? DatumGetTransactionId(writers.xids[first]) :
+						   find_dependency_writer(PublicationRelRelationId, member, PublicationRelationId));
 		}
+
+		/*
+		 * New options write all memberships anew.  Those for updates and deletes also pass between a root and its
+		 * partitions (sql/withheld.c), which changes nothing for these.
+		 */
+		if ((1 << i) == TK_OP_INSERT)
+			by_inserts = d->patterns.include != NULL && writers.n == first + 1;
 	}
 	publishers->sent = make_array(&writers);
 }

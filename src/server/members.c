@@ -3,8 +3,8 @@
  *	  Tells which objects of a database belong to this extension.
  *
  * The proof is the membership that CREATE EXTENSION records in pg_depend, by
- * OID.  It is looked up each time, because nothing announces ALTER EXTENSION …
- * DROP TABLE and ALTER SCHEMA … RENAME.  A table's owner can add triggers,
+ * OID.  It is looked up for each statement of the client, because nothing announces
+ * ALTER EXTENSION … DROP TABLE.  Name and owner are checked each time.  A table's owner can add triggers,
  * which run with the rights of the role that writes to the table.  So the
  * owner must be a superuser as well.
  */
@@ -13,6 +13,7 @@
 #include "access/genam.h"
 #include "access/htup_details.h"
 #include "access/table.h"
+#include "access/xact.h"
 #include "catalog/dependency.h"
 #include "catalog/indexing.h"
 #include "catalog/namespace.h"
@@ -24,6 +25,7 @@
 #include "utils/fmgroids.h"
 #include "utils/lsyscache.h"
 #include "utils/rel.h"
+#include "utils/snapmgr.h"
 #include "utils/syscache.h"
 
 #include "server/members.h"
@@ -55,6 +57,30 @@ find_table(const char *name)
 	return OidIsValid(schema) ? get_relname_relid(name, schema) : InvalidOid;
 }
 
+static bool
+is_member_table(Oid relid)
+{
+	static TimestampTz proved_at = 0;
+	static Oid	proved[32];
+	static int	nproved = 0;
+
+	if (proved_at != GetCurrentStatementStartTimestamp())
+		nproved = 0;
+	proved_at = GetCurrentStatementStartTimestamp();
+	for (int i = 0; i < nproved; i++)
+	{
+		if (proved[i] == relid)
+			return true;
+	}
+	if (!tk_is_member(RelationRelationId, relid))
+		return false;
+
+	/* Decoding sees the catalog of the past, which proves nothing about today. */
+	if (nproved < (int) lengthof(proved) && !HistoricSnapshotActive())
+		proved[nproved++] = relid;
+	return true;
+}
+
 /* Returns the reason why a relation can't be trusted, or NULL if it is the extension's. */
 static const char *
 problem_of_table(Oid relid)
@@ -68,7 +94,7 @@ problem_of_table(Oid relid)
 	kind = ((Form_pg_class) GETSTRUCT(tuple))->relkind;
 	owner = ((Form_pg_class) GETSTRUCT(tuple))->relowner;
 	ReleaseSysCache(tuple);
-	if ((kind != RELKIND_RELATION && kind != RELKIND_MATVIEW) || !tk_is_member(RelationRelationId, relid))
+	if ((kind != RELKIND_RELATION && kind != RELKIND_MATVIEW) || !is_member_table(relid))
 		return "It is not the table that CREATE EXTENSION transactional_kafka has made.";
 	if (!superuser_arg(owner))
 		return "Its owner is not a superuser.";

@@ -152,6 +152,7 @@ static const OptionSpec pipeline_specs[] = {
 	{"snapshot", OPTION_SNAPSHOT, PIPELINE(snapshot), 0, 0},
 	{"snapshot_metadata", OPTION_BOOL, PIPELINE(snapshot_metadata), 0, 0},
 	{"resync_after_rewrite", OPTION_BOOL, PIPELINE(resync_after_rewrite), 0, 0},
+	{"resend_shared_keys", OPTION_BOOL, PIPELINE(resend_shared_keys), 0, 0},
 	{"follow", OPTION_FOLLOW, PIPELINE(follow_name), 0, 0},
 	{"include", OPTION_PATTERNS, PIPELINE(include), 0, 0},
 	{"exclude", OPTION_PATTERNS, PIPELINE(exclude), 0, 0},
@@ -856,6 +857,7 @@ tk_parse_pipeline_options(Jsonb *options, const char *what)
 	result->json = TK_JSON_DEFAULT;
 	result->scalars = TK_SCALARS_READABLE;
 	result->register_schemas = true;
+	result->resend_shared_keys = true;
 	result->create_topics = true;
 	result->topic_partitions = -1;
 	result->topic_replication_factor = -1;

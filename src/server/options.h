@@ -29,6 +29,7 @@
 #define TK_OP_UPDATE	2
 #define TK_OP_DELETE	4
 #define TK_OP_TRUNCATE	8
+#define TK_OPS_WITH_OLD_ROW (TK_OP_UPDATE | TK_OP_DELETE)
 #define TK_OPERATIONS	4		/* number of operations */
 
 /* Names of the operations, for the bits 1 << i. pgoutput's option publish has the same names. */
@@ -101,6 +102,7 @@ typedef struct TkPipelineOptions
 	bool		snapshot;		/* existing rows are copied */
 	bool		snapshot_metadata;	/* a record tells of each snapshot's end */
 	bool		resync_after_rewrite;	/* … and again when ALTER TABLE has rewritten their table */
+	bool		resend_shared_keys; /* after a delete, another row with the same key that isn't unique is sent */
 	bool		follow_name;	/* a table that gets the name of a sent one takes its place */
 	List	   *include;		/* of char *: patterns for tables; NIL: not set */
 	List	   *exclude;
@@ -208,9 +210,7 @@ extern void tk_warn_of_unknown_renames(Oid relid, const TkRenames *renames, cons
 /* Returns a copy of the options whose format and schemas are those of keys. */
 extern TkPipelineOptions tk_options_of_keys(const TkPipelineOptions *options);
 
-/* Do both give keys the same format, schemas and layout? */
-extern bool tk_same_key_layout(const TkPipelineOptions *a, const TkPipelineOptions *b);
-
-extern bool tk_same_renames(const TkRenames *a, const TkRenames *b);
+/* Returns what the encoders need of them.  The caller adds the names of pipeline, database and version. */
+extern TkEncodeOptions tk_make_encode_options(const TkPipelineOptions *options);
 
 #endif							/* TK_OPTIONS_H */

@@ -11,13 +11,16 @@
 #include "fmgr.h"
 #include "miscadmin.h"
 #include "storage/ipc.h"
+#include "storage/lmgr.h"
 #include "storage/lwlock.h"
 #include "storage/shmem.h"
 #include "utils/builtins.h"
 #include "utils/guc.h"
+#include "utils/inval.h"
 #include "utils/timestamp.h"
 
 #include "records/route.h"
+#include "server/members.h"
 #include "server/permit.h"
 #include "server/pg_compat.h"
 #include "server/process.h"
@@ -33,13 +36,14 @@ int			tk_retained_wal_warning = 1024;
 static char *default_pipeline = NULL;
 
 /*
- * What this transaction changes: the definitions of these pipelines (ids), whose rows
- * it has locked; objects that these pipelines use; something that concerns all of the
+ * What this transaction changes: the definitions of these pipelines (ids);
+ * objects that these pipelines use; something that concerns all of the
  * database.  The lists live in the transaction's memory.
  */
 static List *redefined_pipelines = NIL;
 static List *affected_pipelines = NIL;
 static bool all_affected = false;
+static bool redefined_by_call = false;
 static TransactionId announced_xid = InvalidTransactionId;
 
 static XLogRecPtr last_commit_seen = InvalidXLogRecPtr;
@@ -157,7 +161,7 @@ static void
 forget_changes(void)
 {
 	redefined_pipelines = affected_pipelines = NIL;
-	all_affected = false;
+	all_affected = redefined_by_call = false;
 	announced_xid = InvalidTransactionId;
 }
 
@@ -172,13 +176,18 @@ is_listed(const TkPipelineEntry *entry, const List *pipelines)
  * Tells the workers which transaction is changing their definitions, before its
  * commit record is written: see await_definition() in emit/transaction.c.
  *
- * Another transaction can only be announced there if it has ended for everybody: it
- * had locked the same row of kafka.pipeline.  But its session has not come to
- * announce_changes() yet, so this is done for it.
+ * An entry has room for one transaction.  So that holds a lock, which PostgreSQL releases after announce_changes().
  */
-static void
-announce_transaction(void)
+void
+tk_announce_commit(void)
 {
+	ListCell   *lc;
+
+	if (redefined_pipelines == NIL)
+		return;
+	list_sort(redefined_pipelines, list_int_cmp);
+	foreach(lc, redefined_pipelines)
+		LockDatabaseObject(tk_own_table("pipeline"), (Oid) lfirst_int(lc), 1, ExclusiveLock);
 	announced_xid = GetTopTransactionIdIfAny();
 	LWLockAcquire(tk_shared->lock, LW_EXCLUSIVE);
 	for (int i = 0; i < tk_shared->nentries; i++)
@@ -187,16 +196,13 @@ announce_transaction(void)
 
 		if (!is_listed(entry, redefined_pipelines))
 			continue;
-		if (TransactionIdIsValid(entry->altered_by))
-			entry->altered = true;
-		pg_write_barrier();
 		entry->altered_by = announced_xid;
 		tk_wake_worker(entry);
 	}
 	LWLockRelease(tk_shared->lock);
 }
 
-/* The lock is held.  Another transaction may have been announced since. */
+/* The lock is held. */
 static void
 withdraw_transaction(TkPipelineEntry *entry)
 {
@@ -247,51 +253,38 @@ announce_changes(void)
  * changed a definition, also wakes the launcher.  An asynchronous commit is
  * flushed only after this, and then the worker finds it after a timeout.
  */
-static void
-after_transaction(XactEvent event, void *arg)
+void
+tk_announce_end(bool committed)
 {
-	switch (event)
+	if (committed && has_changes())
+		announce_changes();
+	else if (TransactionIdIsValid(announced_xid))
+		withdraw_changes();
+	forget_changes();
+	if (!committed || quiet || XactLastCommitEnd == last_commit_seen)
+		return;
+	last_commit_seen = XactLastCommitEnd;
+	if (pg_atomic_read_u32(&tk_shared->nwaiting) == 0)
+		return;
+	for (int i = 0; i < tk_shared->nentries; i++)
 	{
-		case XACT_EVENT_COMMIT:
-		case XACT_EVENT_PARALLEL_COMMIT:
-			if (has_changes())
-				announce_changes();
-			forget_changes();
-			if (quiet || XactLastCommitEnd == last_commit_seen)
-				return;
-			last_commit_seen = XactLastCommitEnd;
-			if (pg_atomic_read_u32(&tk_shared->nwaiting) == 0)
-				return;
-			for (int i = 0; i < tk_shared->nentries; i++)
-			{
-				TkPipelineEntry *entry = &tk_shared->entries[i];
+		TkPipelineEntry *entry = &tk_shared->entries[i];
 
-				if (entry->database == MyDatabaseId && pg_atomic_read_u32(&entry->waiting) != 0)
-					tk_wake_worker(entry);
-			}
-			break;
-		case XACT_EVENT_PRE_COMMIT:
-			if (redefined_pipelines != NIL)
-				announce_transaction();
-			break;
-		case XACT_EVENT_ABORT:
-			if (TransactionIdIsValid(announced_xid))
-				withdraw_changes();
-			forget_changes();
-			break;
-		case XACT_EVENT_PARALLEL_ABORT:
-		case XACT_EVENT_PREPARE:
-			forget_changes();
-			break;
-		case XACT_EVENT_PRE_PREPARE:
-			if (has_changes())
-				ereport(ERROR,
-						(errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
-						 errmsg("cannot PREPARE a transaction that has changed a pipeline of transactional_kafka")));
-			break;
-		default:
-			break;
+		if (entry->database == MyDatabaseId && pg_atomic_read_u32(&entry->waiting) != 0)
+			tk_wake_worker(entry);
 	}
+}
+
+/* No session of ours sees COMMIT PREPARED, but its WAL record has the invalidations: see decode/prepared_ddl.c. */
+void
+tk_announce_prepare(void)
+{
+	if (redefined_by_call || all_affected)
+		ereport(ERROR,
+				(errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
+				 errmsg("cannot PREPARE a transaction that has changed a pipeline of transactional_kafka")));
+	if (has_changes())
+		CacheInvalidateRelcacheByRelid(tk_require_own_table("pipeline"));
 }
 
 void
@@ -313,7 +306,6 @@ tk_registry_init(void)
 #endif
 	previous_startup_hook = shmem_startup_hook;
 	shmem_startup_hook = init_shared_memory;
-	RegisterXactCallback(after_transaction, NULL);
 }
 
 void
@@ -773,6 +765,13 @@ note_pipeline(List **pipelines, int32 pipeline_id)
 
 void
 tk_definition_changes(int32 pipeline_id)
+{
+	redefined_by_call = true;
+	tk_definition_follows(pipeline_id);
+}
+
+void
+tk_definition_follows(int32 pipeline_id)
 {
 	note_pipeline(&redefined_pipelines, pipeline_id);
 }

@@ -333,8 +333,8 @@ extern void tk_request_scout(Oid database);
 /*
  * When this transaction commits, makes the pipeline's worker read its
  * definition again before it sends later transactions, and asks for a scout.
- * The rows that this transaction writes go by the new definition too, so it must
- * have locked the pipeline's row.
+ * The rows that this transaction writes go by the new definition too.  It
+ * can't be prepared.
  */
 extern void tk_definition_changes(int32 pipeline_id);
 
@@ -354,5 +354,13 @@ extern void tk_move_state(TkPipelineEntry *entry, TkPipelineStateKind state);
 
 /* Changes an entry's state and wakes everybody who waits for that.  "reason" and "hint" may be NULL. */
 extern void tk_set_state(TkPipelineEntry *entry, TkPipelineStateKind state, const char *reason, const char *hint);
+
+/* tk_definition_changes() for the application's DDL.  It allows PREPARE. */
+extern void tk_definition_follows(int32 pipeline_id);
+
+/* To be called last before the commit or PREPARE, and when the transaction has ended. */
+extern void tk_announce_commit(void);
+extern void tk_announce_prepare(void);
+extern void tk_announce_end(bool committed);
 
 #endif							/* TK_REGISTRY_H */

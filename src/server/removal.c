@@ -34,7 +34,7 @@ tk_delete_definition_rows(int32 pipeline_id)
 }
 
 /*
- * The records of a dropped pipeline stay in Kafka, so its rows in kafka.written_topic stay too (sql/redefined.h).  One
+ * The records of a dropped pipeline stay in Kafka, so its rows in kafka.written_topic stay too (topic_history.h).  One
  * row for each topic is enough, and a progress topic needs none.
  */
 static void
@@ -51,7 +51,7 @@ prune_written_topics(int32 pipeline_id)
 	Datum		id = Int32GetDatum(pipeline_id);
 
 	if (OidIsValid(tk_own_table("written_topic")))
-		(void) tk_execute_latest(&prune, &id);
+		(void) tk_execute(&prune, &id, NULL, false);
 }
 
 void

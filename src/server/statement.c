@@ -83,6 +83,22 @@ tk_end_privileged(const Privileged *saved)
 	SetUserIdAndSecContext(saved->user, saved->security_context);
 }
 
+void
+tk_begin_section(Privileged *saved)
+{
+	PushActiveSnapshot(GetTransactionSnapshot());
+	SPI_connect();
+	tk_begin_privileged(saved);
+}
+
+void
+tk_end_section(const Privileged *saved)
+{
+	tk_end_privileged(saved);
+	SPI_finish();
+	PopActiveSnapshot();
+}
+
 /*
  * A plan that was made for a small table reads all of it, and only ANALYZE would replace it.  That doesn't come while
  * one transaction adds thousands of rows.  A new plan goes by the table's present size.
@@ -118,32 +134,25 @@ get_plan(TkStatement *s)
 	return s->plan;
 }
 
-static uint64
-end_execution(const TkStatement *s, int result, MemoryContext caller)
-{
-	if (result < 0)
-		elog(ERROR, "could not execute \"%s\": %s", s->sql, SPI_result_code_string(result));
-	MemoryContextSwitchTo(caller);	/* SPI has changed it */
-	return SPI_processed;
-}
-
+/*
+ * Like PostgreSQL's catalogs, ours are read as they are now at any isolation level.  DDL that has waited for add_table()
+ * would otherwise miss the table's masks.
+ */
 uint64
 tk_execute(TkStatement *s, Datum *values, const char *nulls, bool read_only)
 {
 	MemoryContext caller = CurrentMemoryContext;
+	SPIPlanPtr	plan = get_plan(s);
+	int			result;
 
-	return end_execution(s, SPI_execute_plan(get_plan(s), values, nulls, read_only, 0), caller);
-}
-
-uint64
-tk_execute_latest(TkStatement *statement, Datum *values)
-{
-	MemoryContext caller = CurrentMemoryContext;
-	SPIPlanPtr	plan = get_plan(statement);
-
-	return end_execution(statement,
-						 SPI_execute_snapshot(plan, values, NULL, GetLatestSnapshot(), InvalidSnapshot, false, true, 0),
-						 caller);
+	if (IsolationUsesXactSnapshot() && !read_only && !IsInParallelMode())
+		result = SPI_execute_snapshot(plan, values, nulls, GetLatestSnapshot(), InvalidSnapshot, false, true, 0);
+	else
+		result = SPI_execute_plan(plan, values, nulls, read_only, 0);
+	if (result < 0)
+		elog(ERROR, "could not execute \"%s\": %s", s->sql, SPI_result_code_string(result));
+	MemoryContextSwitchTo(caller);	/* SPI has changed it */
+	return SPI_processed;
 }
 
 uint64

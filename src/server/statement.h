@@ -34,6 +34,10 @@ typedef struct Privileged
 extern void tk_begin_privileged(Privileged *saved);
 extern void tk_end_privileged(const Privileged *saved);
 
+/* The same with a snapshot and SPI, for hooks.  The end frees what was allocated in between. */
+extern void tk_begin_section(Privileged *saved);
+extern void tk_end_section(const Privileged *saved);
+
 /* A statement for SPI, whose plan is kept */
 typedef struct TkStatement
 {
@@ -43,11 +47,8 @@ typedef struct TkStatement
 	struct _SPI_plan *plan;		/* made at the first use */
 } TkStatement;
 
-/* Executes it.  "nulls" is as SPI expects it.  Returns SPI_processed. */
+/* Executes it, with a new snapshot unless it is read_only.  "nulls" is as SPI expects it.  Returns SPI_processed. */
 extern uint64 tk_execute(TkStatement *statement, Datum *values, const char *nulls, bool read_only);
-
-/* The same with a new snapshot, also in a transaction of the level REPEATABLE READ. */
-extern uint64 tk_execute_latest(TkStatement *statement, Datum *values);
 
 /*
  * The same for a statement that joins sets with a row for each table.  The planner often takes these for a few rows,

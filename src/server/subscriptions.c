@@ -244,6 +244,19 @@ find_concerned_tables(const TkDefinition *d, const TkSubscriptionProblem *proble
 	return tables;
 }
 
+static bool
+is_any_shown(const TkDefinition *d, TkWarningKind kind, const List *tables)
+{
+	static TkStatement find = {
+		"SELECT FROM kafka.warning WHERE pipeline_id = $1 AND kind = $2 AND \"table\" = ANY ($3) AND NOT dismissed "
+		"LIMIT 1", 3, {INT4OID, TEXTOID, OIDARRAYOID}, NULL
+	};
+	Datum		values[3] = {Int32GetDatum(d->pipeline_id), CStringGetTextDatum(tk_warning_name(kind)),
+	tk_make_oid_array(tables)};
+
+	return tables != NIL && tk_execute(&find, values, NULL, false) > 0;
+}
+
 /* Stores only what is new, so that a lasting problem writes no WAL.  Returns the tables that don't ignore it. */
 static List *
 warn_of_problem(const TkDefinition *d, const TkSubscriptionProblem *problem, const List *tables)
@@ -263,6 +276,10 @@ warn_of_problem(const TkDefinition *d, const TkSubscriptionProblem *problem, con
 		warned = lappend_oid(warned, warning.table);
 		if (tk_oid_set_has(stored, warning.table))
 			continue;
+
+		/* Whoever has dismissed one problem has not accepted the next. */
+		if (!is_any_shown(d, problem->kind, list_make1_oid(warning.table)))
+			tk_withdraw_warnings(d, warning.table, TK_WARNING_BIT(problem->kind), NIL);
 		(void) tk_store_warning(d, &warning);
 		if (!logged)
 			tk_report_warning(d, &warning);
@@ -308,7 +325,10 @@ tk_check_no_subscription_gap(const TkDefinition *d, Oid table)
 	}
 }
 
-/* A table has one warning of each kind, that of its first problem.  Returns whether a table has one of this kind. */
+/*
+ * A table has one warning of each kind, that of its first problem.  Returns whether a table has one of this kind that
+ * nobody has dismissed.
+ */
 static bool
 show_problems(WatchCall *call, const List *problems, TkWarningKind kind)
 {
@@ -321,7 +341,7 @@ show_problems(WatchCall *call, const List *problems, TkWarningKind kind)
 		List	   *tables = problem->kind == kind ? find_concerned_tables(call->d, problem) : NIL;
 		List	   *added = tables != NIL ? warn_of_problem(call->d, problem, tk_oids_not_in_set(tables, warned)) : NIL;
 
-		if (added != NIL && call->watch.reason[0] == '\0')
+		if (call->watch.reason[0] == '\0' && is_any_shown(call->d, kind, added))
 		{
 			tk_copy_text(call->watch.reason, sizeof(call->watch.reason), problem->reason);
 			tk_copy_text(call->watch.hint, sizeof(call->watch.hint), problem->hint);
@@ -330,7 +350,7 @@ show_problems(WatchCall *call, const List *problems, TkWarningKind kind)
 	}
 	foreach(lc, tk_oids_not_in_set(find_warned_tables(call->d, kind, NULL), warned))
 		tk_withdraw_warnings(call->d, lfirst_oid(lc), TK_WARNING_BIT(kind), NIL);
-	return warned != NIL;
+	return is_any_shown(call->d, kind, warned);
 }
 
 static bool

@@ -5,9 +5,13 @@
 #include "postgres.h"
 
 #include "access/xact.h"
+#include "utils/inval.h"
 #include "utils/resowner.h"
 
 #include "server/subtransaction.h"
+
+/* An error that has another cause must come out. */
+#define MAX_ATTEMPTS 20
 
 static ErrorData *
 call_in_subtransaction(bool (*function) (void *arg), void *arg, bool *kept)
@@ -62,4 +66,23 @@ tk_try_subtransaction(bool (*function) (void *arg), void *arg)
 	if (error != NULL && error->sqlerrcode == ERRCODE_QUERY_CANCELED)
 		ReThrowError(error);
 	return error;
+}
+
+void
+tk_retry_beside_ddl(bool (*function) (void *arg), void *arg)
+{
+	for (int attempt = 1;; attempt++)
+	{
+		ErrorData  *error = tk_try_subtransaction(function, arg);
+
+		if (error == NULL)
+			return;
+		if (attempt == MAX_ATTEMPTS ||
+			(error->sqlerrcode != ERRCODE_INTERNAL_ERROR && error->sqlerrcode != ERRCODE_UNDEFINED_TABLE))
+			ReThrowError(error);
+
+		/* A commit is visible a moment before its invalidations are sent. */
+		pg_usleep(attempt * 1000L);
+		AcceptInvalidationMessages();
+	}
 }

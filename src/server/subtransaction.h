@@ -17,4 +17,10 @@ extern bool tk_run_subtransaction(bool (*function) (void *arg), void *arg);
 /* Returns the function's error, or NULL.  Only a cancellation is raised. */
 extern ErrorData *tk_try_subtransaction(bool (*function) (void *arg), void *arg);
 
+/*
+ * For a function that reads the definitions of tables that it may not lock.  PostgreSQL's caches raise an error if such
+ * a table is dropped amid a lookup.  Then the function is called again.
+ */
+extern void tk_retry_beside_ddl(bool (*function) (void *arg), void *arg);
+
 #endif							/* TK_SUBTRANSACTION_H */

@@ -115,11 +115,10 @@ tk_note_utility(const Node *stmt)
  * Others see a transaction before this is called.  An abort counts too, because COMMIT PREPARED may have done its work
  * before it.
  */
-static void
-count_transaction(XactEvent event, void *arg)
+void
+tk_announce_table_changes(void)
 {
-	if ((event != XACT_EVENT_COMMIT && event != XACT_EVENT_ABORT && event != XACT_EVENT_PREPARE) ||
-		(!in_this_database && !in_all_databases))
+	if (!in_this_database && !in_all_databases)
 		return;
 	LWLockAcquire(tk_shared->lock, LW_SHARED);
 	for (int i = 0; i < tk_shared->nentries; i++)
@@ -131,12 +130,6 @@ count_transaction(XactEvent event, void *arg)
 	}
 	LWLockRelease(tk_shared->lock);
 	in_this_database = in_all_databases = false;
-}
-
-void
-tk_table_changes_init(void)
-{
-	RegisterXactCallback(count_transaction, NULL);
 }
 
 uint32

@@ -12,8 +12,8 @@
 
 #include "server/registry.h"
 
-/* Called by _PG_init(). */
-extern void tk_table_changes_init(void);
+/* To be called when the transaction has ended. */
+extern void tk_announce_table_changes(void);
 
 /* To be called by the object-access hook, and before each utility command. */
 extern void tk_note_object_access(ObjectAccessType access, Oid class, Oid object, int column);

@@ -21,6 +21,7 @@
 #include "server/members.h"
 #include "server/oids.h"
 #include "server/table_topic.h"
+#include "server/warning_messages.h"
 #include "server/warnings.h"
 
 /* The condition for the rows of pipeline $1 that fulfil another one, and that nobody else has locked */
@@ -34,19 +35,12 @@
 static bool count_changes = false;
 
 /* A scout counts them for kafka.metrics, which shows all databases, and paused pipelines too. */
-static void
-recount_after_commit(XactEvent event, void *arg)
-{
-	if (event == XACT_EVENT_COMMIT && count_changes)
-		tk_request_scout(MyDatabaseId);
-	if (event == XACT_EVENT_COMMIT || event == XACT_EVENT_ABORT || event == XACT_EVENT_PREPARE)
-		count_changes = false;
-}
-
 void
-tk_warnings_init(void)
+tk_announce_warnings(bool committed)
 {
-	RegisterXactCallback(recount_after_commit, NULL);
+	if (committed && count_changes)
+		tk_request_scout(MyDatabaseId);
+	count_changes = false;
 }
 
 void
@@ -97,7 +91,7 @@ make_remedy_array(TkRemedy remedy)
 static void
 remove_rows(TkStatement *statement, Datum *values)
 {
-	if (has_catalog() && tk_execute_latest(statement, values) > 0)
+	if (has_catalog() && tk_execute(statement, values, NULL, false) > 0)
 		count_changes = true;
 }
 
@@ -107,18 +101,24 @@ make_topic_text(const TkDefinition *d, Oid table)
 	return CStringGetTextDatum(tk_topic_of_table(d, table, tk_load_table_entry(d, table)));
 }
 
+static bool
+lacks_events(const TkDefinition *d, const TkWarning *warning)
+{
+	const TkTableEntry *entry = warning->kind == TK_WARNING_SKIPPED ? tk_load_table_entry(d, warning->table) : NULL;
+
+	return entry != NULL && entry->outbox;
+}
+
 const char *
 tk_warning_hint(const TkDefinition *d, const TkWarning *warning)
 {
 	const char *arguments;
-	const TkTableEntry *entry;
 
 	if (warning->hint != NULL)
 		return warning->hint;
 	Assert(tk_warning_remedy(warning->kind) != TK_REMEDY_DEFINITION);
 	arguments = psprintf("%s, %s", quote_literal_cstr(d->name), quote_literal_cstr(tk_qualified_name(warning->table)));
-	entry = warning->kind == TK_WARNING_SKIPPED ? tk_load_table_entry(d, warning->table) : NULL;
-	if (entry != NULL && entry->outbox)
+	if (lacks_events(d, warning))
 		return psprintf("Insert the missing events again. Or SELECT kafka.resync(%s) sends all that the table still "
 						"has, also those that Kafka has already. Then SELECT kafka.dismiss_warnings(%s).",
 						arguments, arguments);
@@ -132,9 +132,8 @@ tk_warning_hint(const TkDefinition *d, const TkWarning *warning)
 void
 tk_report_warning(const TkDefinition *d, const TkWarning *warning)
 {
-	ereport(WARNING,
-			(errmsg("pipeline \"%s\": %s", d->name, warning->reason),
-			 errhint("%s", tk_warning_hint(d, warning))));
+	tk_queue_warning_message(d, warning->kind, warning->table, warning->reason, tk_warning_hint(d, warning),
+							 lacks_events(d, warning));
 }
 
 static List *
@@ -186,7 +185,7 @@ tk_store_warning(const TkDefinition *d, const TkWarning *warning)
 	values[6] = CStringGetTextDatum(tk_warning_hint(d, warning));
 	values[7] = TimestampTzGetDatum(GetCurrentTimestamp());
 	values[8] = BoolGetDatum(outdates_unsent_rows(warning->kind));
-	is_new = tk_execute_latest(&store, values) > 0 &&
+	is_new = tk_execute(&store, values, NULL, false) > 0 &&
 		DatumGetBool(SPI_getbinval(SPI_tuptable->vals[0], SPI_tuptable->tupdesc, 1, &isnull));
 	count_changes |= is_new;
 	return is_new;
@@ -232,7 +231,7 @@ tk_has_later_warning(const TkDefinition *d, Oid leaf, const char *set)
 	};
 	Datum		values[3] = {Int32GetDatum(d->pipeline_id), ObjectIdGetDatum(leaf), CStringGetTextDatum(set)};
 
-	return has_catalog() && tk_execute_latest(&find, values) > 0;
+	return has_catalog() && tk_execute(&find, values, NULL, false) > 0;
 }
 
 /* A verification replaces values as the pipeline does, so it can't tell whether the table still has such ones. */
@@ -279,7 +278,7 @@ tk_tables_with_stale_keys(const TkDefinition *d)
 	};
 	Datum		values[2] = {Int32GetDatum(d->pipeline_id), make_remedy_array(TK_REMEDY_DELETE_STALE)};
 
-	return has_catalog() && tk_execute_latest(&find, values) > 0 ? tk_result_oids() : NIL;
+	return has_catalog() && tk_execute(&find, values, NULL, false) > 0 ? tk_result_oids() : NIL;
 }
 
 /* Returns a position before which Kafka has all of the pipeline's transactions. */
@@ -348,5 +347,5 @@ tk_dismiss_warnings(const TkDefinition *d, Oid table, uint64 kinds)
 	make_kind_array(find_kinds(TK_REMEDY_DEFINITION) | find_kinds(TK_REMEDY_SUBSCRIPTION))};
 
 	count_changes = true;
-	return (int64) tk_execute_latest(&dismiss, values);
+	return (int64) tk_execute(&dismiss, values, NULL, false);
 }

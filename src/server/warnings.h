@@ -25,8 +25,8 @@ typedef struct TkWarning
 	const char *hint;			/* like an errhint(); NULL: the usual one for the kind's remedy */
 } TkWarning;
 
-/* Called by _PG_init(). */
-extern void tk_warnings_init(void);
+/* To be called when the transaction has ended. */
+extern void tk_announce_warnings(bool committed);
 
 /* Sends a scout when this transaction has committed. */
 extern void tk_recount_warnings_at_commit(void);
@@ -40,7 +40,7 @@ extern void tk_warn(const TkDefinition *d, const TkWarning *warning);
  */
 extern bool tk_store_warning(const TkDefinition *d, const TkWarning *warning);
 
-/* Only the WARNING. */
+/* Only the WARNING.  A client gets it at the commit, if the warning is stored then. */
 extern void tk_report_warning(const TkDefinition *d, const TkWarning *warning);
 
 extern const char *tk_warning_hint(const TkDefinition *d, const TkWarning *warning);

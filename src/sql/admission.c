@@ -5,6 +5,9 @@
  * A table joins by the steps of add_table(), in the transaction that has given it its name.  So the stream has all that
  * is written under this name, and the masks commit together with it.  The steps run in a subtransaction, because a
  * table that doesn't fit must not make the application's DDL fail.
+ *
+ * Unlike add_table(), the first join of a table doesn't lock the pipeline.  Otherwise two transactions that create
+ * tables would wait for each other, and could deadlock.
  */
 #include "postgres.h"
 
@@ -14,12 +17,16 @@
 #include "utils/lsyscache.h"
 #include "utils/syscache.h"
 
+#include "server/journal.h"
+#include "server/relatives.h"
+#include "server/snapshot_state.h"
 #include "server/subtransaction.h"
 #include "server/warnings.h"
 #include "sql/admission.h"
 #include "sql/checks.h"
 #include "sql/functions.h"
 #include "sql/masked_topics.h"
+#include "sql/publications.h"
 #include "sql/resync.h"
 #include "sql/review.h"
 #include "sql/tables.h"
@@ -29,7 +36,7 @@ static void
 change_definition(const TkDefinition *d)
 {
 	(void) tk_update_definition(d->pipeline_id, "enabled = enabled", false);
-	tk_definition_changes(d->pipeline_id);
+	tk_definition_follows(d->pipeline_id);
 }
 
 static void
@@ -53,6 +60,10 @@ hold_up_writers(const TkDefinition *d, Oid relid)
 void
 tk_leave(const TkDefinition *d, Oid relid)
 {
+	const TkNote *matched = tk_find_note(TK_NOTE_MATCHED, relid, (Oid) d->pipeline_id);
+
+	if (matched != NULL)
+		tk_take_note(matched);
 	hold_up_writers(d, relid);
 	change_definition(d);
 	tk_remember_left_out(d, relid);
@@ -92,20 +103,57 @@ typedef struct Joining
 	const TkJoin *join;
 } Joining;
 
+/* Does the join only add rows to the extension's tables?  Only changing rows needs the pipeline's lock. */
+static bool
+is_first_join(const TkDefinition *d, const TkJoin *join)
+{
+	ListCell   *lc;
+
+	if (join->one_of_many || d->publication != NULL || tk_load_table_entry(d, join->relid) != NULL ||
+		SearchSysCacheExists1(RELOID, ObjectIdGetDatum(join->predecessor)))
+		return false;
+	foreach(lc, tk_tables_below(list_make1_oid(join->relid)))
+	{
+		if (tk_load_snapshot(d, lfirst_oid(lc))->state != TK_SNAPSHOT_NONE)
+			return false;
+	}
+	return true;
+}
+
+/* Raises the error that the join would raise, without waiting for writers.  Its subtransaction is rolled back. */
+static bool
+rehearse_join(void *arg)
+{
+	const TkDefinition *d = ((const Joining *) arg)->d;
+	const TkJoin *join = ((const Joining *) arg)->join;
+
+	tk_admit_table(d, join->relid, join->options);
+	if (!join->one_of_many && !OidIsValid(join->predecessor))
+		tk_check_topics(d, join->relid);
+	tk_check_default_keys(d, join->relid);
+	return false;
+}
+
 /* Tables are locked before the pipeline: see tk_lock_with_tables(). */
 static bool
 join_table(void *arg)
 {
 	const TkDefinition *d = ((const Joining *) arg)->d;
 	const TkJoin *join = ((const Joining *) arg)->join;
+	bool		first;
 
 	tk_check_kind_of_table(d->name, join->relid);
 	check_owner(d, join->relid);
+	if (d->publication == NULL)
+		tk_keep_publications(d->pipeline_id);
+	if (d->publication == NULL && !tk_try_hold_up_writers(join->relid))
+		(void) tk_run_subtransaction(rehearse_join, arg);
 	hold_up_writers(d, join->relid);
 	if (OidIsValid(join->predecessor) && !join->predecessor_stays)
 		hold_up_writers(d, join->predecessor);
 	check_owner(d, join->relid);	/* again, because it may have been given away meanwhile */
-	if (!join->one_of_many)
+	first = is_first_join(d, join);
+	if (!first && !join->one_of_many)
 		change_definition(d);
 	if (OidIsValid(join->predecessor))
 		retire_predecessor(d, join);
@@ -113,8 +161,11 @@ join_table(void *arg)
 	if (!join->one_of_many)
 		tk_check_topics(d, join->relid);
 	tk_check_default_keys(d, join->relid);
-	if (join->copy)
+	if (join->copy && first)
+		tk_copy_attached(d, join->relid);
+	else if (join->copy)
 		tk_copy_joined(d, join->relid);
+	tk_definition_follows(d->pipeline_id);
 	return true;
 }
 

@@ -16,6 +16,7 @@
 #include "utils/rel.h"
 #include "utils/snapmgr.h"
 
+#include "server/journal.h"
 #include "server/members.h"
 #include "server/oids.h"
 #include "server/table_key.h"
@@ -30,11 +31,7 @@ typedef struct LostKey
 	int32		pipeline_id;
 	const TkRelation *shape;	/* with the key */
 	List	   *altered;		/* partitions may have keys of their own */
-	SubTransactionId lost_in;
-	SubTransactionId judged_in; /* Invalid: not yet */
 } LostKey;
-
-static List *lost_keys = NIL;	/* in TopTransactionContext */
 
 /* Migration tools write "USING id::bigint" for what PostgreSQL would do anyway.  A cast to a length cuts values. */
 static bool
@@ -84,103 +81,52 @@ warn_of_lost_key(const LostKey *lost)
 	Privileged	saved;
 	const TkDefinition *d;
 
-	PushActiveSnapshot(GetTransactionSnapshot());
-	SPI_connect();
-	tk_begin_privileged(&saved);
+	tk_begin_section(&saved);
 	d = tk_definition_by_id(lost->pipeline_id);
 	if (d != NULL && tk_find_sent_tables(d, list_make1_oid(lost->shape->relid)) != NIL)
 		tk_warn_of_changed_keys(d, lost->shape->relid);
-	tk_end_privileged(&saved);
-	SPI_finish();
-	PopActiveSnapshot();
+	tk_end_section(&saved);
 }
 
-static void
-end_transaction(XactEvent event, void *arg)
+void
+tk_judge_lost_keys(void)
 {
-	List	   *taken = lost_keys;
 	ListCell   *lc;
 
-	lost_keys = NIL;
-	foreach(lc, event == XACT_EVENT_PRE_COMMIT || event == XACT_EVENT_PRE_PREPARE ? taken : NIL)
+	foreach(lc, tk_take_payloads(TK_NOTE_LOST_KEY))
 	{
-		if (((const LostKey *) lfirst(lc))->judged_in == InvalidSubTransactionId && OidIsValid(tk_catalog_oid()))
+		if (OidIsValid(tk_catalog_oid()))
 			warn_of_lost_key((const LostKey *) lfirst(lc));
-	}
-}
-
-static void
-end_subtransaction(SubXactEvent event, SubTransactionId id, SubTransactionId parent, void *arg)
-{
-	ListCell   *lc;
-
-	if (event != SUBXACT_EVENT_ABORT_SUB)
-		return;
-	foreach(lc, lost_keys)
-	{
-		LostKey    *lost = (LostKey *) lfirst(lc);
-
-		if (lost->lost_in >= id)
-			lost_keys = foreach_delete_current(lost_keys, lc);
-		else if (lost->judged_in >= id)
-			lost->judged_in = InvalidSubTransactionId;
 	}
 }
 
 static void
 note_lost_key(const TkSentTable *table, const TkKeyChange *change)
 {
-	static bool registered = false;
 	MemoryContext caller = MemoryContextSwitchTo(TopTransactionContext);
 	LostKey    *lost = palloc0(sizeof(LostKey));
 
-	if (!registered)
-	{
-		RegisterXactCallback(end_transaction, NULL);
-		RegisterSubXactCallback(end_subtransaction, NULL);
-		registered = true;
-	}
 	lost->pipeline_id = table->d->pipeline_id;
 	lost->shape = change->before;
 	lost->altered = list_copy(change->altered);
-	lost->lost_in = GetCurrentSubTransactionId();
-	lost_keys = lappend(lost_keys, lost);
 	MemoryContextSwitchTo(caller);
+	tk_note(TK_NOTE_LOST_KEY, table->relid, (Oid) lost->pipeline_id, lost);
 }
 
-static LostKey *
+static const TkNote *
 find_lost_key(const TkSentTable *table, const List *altered)
 {
 	ListCell   *lc;
 
-	foreach(lc, lost_keys)
+	foreach(lc, tk_list_notes(TK_NOTE_LOST_KEY))
 	{
-		LostKey    *lost = (LostKey *) lfirst(lc);
+		const TkNote *note = (const TkNote *) lfirst(lc);
 
-		if (lost->pipeline_id == table->d->pipeline_id && lost->shape->relid == table->relid &&
-			lost->judged_in == InvalidSubTransactionId && equal(lost->altered, altered))
-			return lost;
+		if (note->relid == table->relid && note->other == (Oid) table->d->pipeline_id &&
+			equal(((const LostKey *) note->payload)->altered, altered))
+			return note;
 	}
 	return NULL;
-}
-
-/* Has this transaction written rows of the table, at whatever time?  Each command that does so takes this lock. */
-static bool
-was_written(const TkSentTable *table)
-{
-	bool		written = false;
-	ListCell   *lc;
-
-	foreach(lc, tk_sent_leaves(table))
-	{
-		Relation	leaf = RelationIdGetRelation(lfirst_oid(lc));
-
-		if (!RelationIsValid(leaf))
-			continue;
-		written = written || CheckRelationLockedByMe(leaf, RowExclusiveLock, false);
-		RelationClose(leaf);
-	}
-	return written;
 }
 
 static bool
@@ -215,14 +161,15 @@ keeps_keys(const TkSentTable *table, const TkRelation *before, const TkKeyChange
 bool
 tk_check_key_change(const TkSentTable *table, const TkKeyChange *change)
 {
-	LostKey    *lost = find_lost_key(table, change->altered);
+	const TkNote *note = find_lost_key(table, change->altered);
+	const LostKey *lost = note != NULL ? (const LostKey *) note->payload : NULL;
 	bool		changed;
 
 	/* The key that comes back may have other values. */
 	if (lost != NULL && (change->after->nkeys > 0 || change->computed != NIL))
 	{
-		lost->judged_in = GetCurrentSubTransactionId();
-		changed = !keeps_keys(table, lost->shape, change) || was_written(table);
+		tk_take_note(note);
+		changed = !keeps_keys(table, lost->shape, change) || tk_any_sent_leaf(table, tk_is_written_here);
 	}
 	else if (keeps_keys(table, change->before, change))
 		changed = false;

@@ -31,4 +31,7 @@ extern bool tk_check_key_change(const TkSentTable *table, const TkKeyChange *cha
 /* Gives the warning key_changed.  Needs SPI and privileges. */
 extern void tk_warn_of_changed_keys(const TkDefinition *d, Oid relid);
 
+/* Before the commit: warns of the tables that have lost their key, and have got no other. */
+extern void tk_judge_lost_keys(void);
+
 #endif							/* TK_CHANGED_KEYS_H */

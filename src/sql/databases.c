@@ -22,6 +22,7 @@
 #include "utils/syscache.h"
 #include "utils/wait_event.h"
 
+#include "server/journal.h"
 #include "server/pg_compat.h"
 #include "server/process.h"
 #include "server/registry.h"
@@ -331,4 +332,44 @@ tk_warn_of_unsent(const List *unsent)
 						NameStr(pipeline->pipeline)),
 				 errdetail_internal("%s", pipeline->detail)));
 	}
+}
+
+/* A database was dropped with its slots, so remove its pipelines from the registry. */
+static void
+forget_database(Oid database)
+{
+	for (int i = 0; i < tk_shared->nentries; i++)
+	{
+		TkPipelineEntry *entry = &tk_shared->entries[i];
+		TkPublication p = {0};
+		NameData	name;
+		bool		meant;
+
+		LWLockAcquire(tk_shared->lock, LW_SHARED);
+		meant = entry->in_use && entry->database == database;
+		p.database = database;
+		p.catalog = entry->catalog;
+		p.pipeline_id = entry->pipeline_id;
+		p.owner = entry->owner;
+		p.server = entry->server;
+		p.generation = entry->generation;
+		name = entry->name;
+		LWLockRelease(tk_shared->lock);
+		p.name = NameStr(name);
+		p.gone = true;
+		if (meant)
+			(void) tk_registry_publish(&p);
+	}
+}
+
+/* An altered database may accept connections from now on. */
+void
+tk_announce_databases(void)
+{
+	ListCell   *lc;
+
+	foreach(lc, tk_list_notes(TK_NOTE_DATABASE_DROPPED))
+		forget_database(((const TkNote *) lfirst(lc))->other);
+	foreach(lc, tk_list_notes(TK_NOTE_DATABASE_ALTERED))
+		tk_request_scout(((const TkNote *) lfirst(lc))->other);
 }

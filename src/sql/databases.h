@@ -20,4 +20,7 @@
 extern List *tk_vacate_database(const Node *stmt, bool top_level);
 extern void tk_warn_of_unsent(const List *unsent);
 
+/* After the commit: tells the launcher of the databases that the transaction has dropped or altered. */
+extern void tk_announce_databases(void);
+
 #endif							/* TK_DATABASES_H */

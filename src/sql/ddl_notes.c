@@ -4,9 +4,6 @@
  *
  * Hooks take the notes, because they can't be disabled as event triggers can, and because they come while the rows can still
  * be seen: a table without rows loses nothing.  What concerns which pipeline is found out once for the whole command.
- *
- * A trigger may run other commands meanwhile, in a subtransaction that is rolled back.  So each subtransaction has notes
- * of its own, and reports no others.
  */
 #include "postgres.h"
 
@@ -30,6 +27,8 @@
 #include "utils/snapmgr.h"
 #include "utils/syscache.h"
 
+#include "server/gate.h"
+#include "server/journal.h"
 #include "server/leaves.h"
 #include "server/members.h"
 #include "server/oids.h"
@@ -37,86 +36,24 @@
 #include "sql/ddl_notes.h"
 #include "sql/eventless.h"
 #include "sql/review.h"
+#include "sql/sent.h"
+#include "sql/withheld.h"
 
 /* What the current command has done */
 typedef struct Notes
 {
-	struct Notes *outer;		/* those of an earlier subtransaction */
-	SubTransactionId noted_in;
-	MemoryContext context;		/* it has this struct too */
 	List	   *events;			/* of TkEventless */
-	List	   *truncated;		/* OIDs, also of tables without rows */
-	List	   *changed;		/* OIDs of relations that were created or altered */
+	List	   *truncated;		/* sets of tables */
+	List	   *changed;
 	List	   *dropped;
-	List	   *moved;			/* OIDs of tables that have got or lost a parent ... */
-	List	   *parents;		/* ... and of that parent */
+	List	   *parents;		/* those that have lost or got a table below them */
+	List	   *moved;			/* of TkNote */
 } Notes;
 
-static Notes *notes = NULL;		/* the latest */
-
-static bool
-has_notes_since(SubTransactionId id)
-{
-	return notes != NULL && notes->noted_in >= id;
-}
-
 static void
-forget_notes_since(SubTransactionId id)
+note_table(TkNoteKind kind, Oid relid)
 {
-	while (has_notes_since(id))
-	{
-		MemoryContext context = notes->context;
-
-		notes = notes->outer;
-		MemoryContextDelete(context);
-	}
-}
-
-static void
-end_transaction(XactEvent event, void *arg)
-{
-	if (event == XACT_EVENT_COMMIT || event == XACT_EVENT_ABORT || event == XACT_EVENT_PREPARE)
-		forget_notes_since(InvalidSubTransactionId);
-}
-
-static void
-end_subtransaction(SubXactEvent event, SubTransactionId id, SubTransactionId parent, void *arg)
-{
-	if (event == SUBXACT_EVENT_ABORT_SUB)
-		forget_notes_since(id);
-}
-
-void
-tk_ddl_notes_init(void)
-{
-	RegisterXactCallback(end_transaction, NULL);
-	RegisterSubXactCallback(end_subtransaction, NULL);
-}
-
-static Notes *
-open_notes(void)
-{
-	if (!has_notes_since(GetCurrentSubTransactionId()))
-	{
-		MemoryContext context = AllocSetContextCreate(TopMemoryContext, "transactional_kafka DDL", ALLOCSET_SMALL_SIZES);
-		Notes	   *opened = MemoryContextAllocZero(context, sizeof(Notes));
-
-		opened->outer = notes;
-		opened->noted_in = GetCurrentSubTransactionId();
-		opened->context = context;
-		notes = opened;
-	}
-	return notes;
-}
-
-/* list: one of open_notes() */
-static void
-note_oid(List **list, Oid oid)
-{
-	MemoryContext caller = MemoryContextSwitchTo(notes->context);
-
-	*list = lappend_oid(*list, oid);
-	MemoryContextSwitchTo(caller);
+	tk_note(kind, relid, InvalidOid, NULL);
 }
 
 static bool
@@ -138,14 +75,14 @@ is_lasting_table(Oid relid)
 static void
 note_event(TkWarningKind kind, Oid relid, Oid above)
 {
-	MemoryContext caller = MemoryContextSwitchTo(open_notes()->context);
+	MemoryContext caller = MemoryContextSwitchTo(TopTransactionContext);
 	TkEventless *event = palloc(sizeof(TkEventless));
 
 	event->kind = kind;
 	event->relid = relid;
 	event->name = tk_qualified_name(relid);
 	event->above = tk_tables_above(list_make1_oid(above));
-	notes->events = lappend(notes->events, event);
+	tk_note(TK_NOTE_EVENTLESS, relid, InvalidOid, event);
 	MemoryContextSwitchTo(caller);
 }
 
@@ -178,22 +115,23 @@ void
 tk_note_eventless(TkWarningKind kind, Oid relid)
 {
 	if (is_watching() && is_logged_leaf(relid) && (kind != TK_WARNING_COLUMN_ADDED || has_new_column_with_values(relid)) &&
-		tk_has_rows(relid))
+		tk_has_sent_rows(relid))
 		note_event(kind, relid, relid);
 }
 
 /*
- * The hook comes before TRUNCATE locks a table that the statement names, and others could still add rows.  So that lock is
- * taken here.  Waiting for it is left to the command, which looks up the name again afterwards.
+ * The hook comes before TRUNCATE locks a table that the statement names, and others could still add rows, or add the
+ * table to a pipeline.  So that lock is taken here.  Waiting for it is left to the command, which looks up the name again
+ * afterwards.
  */
 static void
 note_truncation(Oid relid)
 {
-	note_oid(&open_notes()->truncated, relid);
+	note_table(TK_NOTE_TRUNCATED, relid);
 	if (!is_logged_leaf(relid))
 		return;
 	if ((pg_class_aclcheck(relid, GetUserId(), ACL_TRUNCATE) == ACLCHECK_OK &&
-		 !ConditionalLockRelationOid(relid, AccessExclusiveLock)) || tk_has_rows(relid))
+		 !ConditionalLockRelationOid(relid, AccessExclusiveLock)) || tk_has_sent_rows(relid))
 		note_event(TK_WARNING_TRUNCATED, relid, relid);
 }
 
@@ -201,12 +139,16 @@ static void
 note_drop(Oid relid, int column)
 {
 	if (column != 0)
-		note_oid(&open_notes()->changed, relid);
+		note_table(TK_NOTE_CHANGED, relid);
 	else
 	{
-		note_oid(&open_notes()->dropped, relid);
-		if (has_superclass(relid))
-			tk_note_eventless(TK_WARNING_PARTITION_REMOVED, relid);
+		List	   *parents = tk_parents_of(relid);
+
+		note_table(TK_NOTE_DROPPED, relid);
+		if (parents == NIL)
+			return;
+		note_table(TK_NOTE_PARENT, linitial_oid(parents));
+		tk_note_eventless(TK_WARNING_PARTITION_REMOVED, relid);
 	}
 }
 
@@ -216,19 +158,16 @@ tk_watch_object_access(ObjectAccessType access, Oid class, Oid object, int colum
 	char		kind;
 
 	if (class == InheritsRelationId && access == OAT_POST_ALTER)
-	{
-		note_oid(&open_notes()->moved, object);
-		note_oid(&open_notes()->parents, ((const ObjectAccessPostAlter *) arg)->auxiliary_id);
-	}
+		tk_note(TK_NOTE_MOVED, object, ((const ObjectAccessPostAlter *) arg)->auxiliary_id, NULL);
 	if (class != RelationRelationId)
 		return;
 	if (access == OAT_POST_CREATE || access == OAT_POST_ALTER)
-		note_oid(&open_notes()->changed, object);
+		note_table(TK_NOTE_CHANGED, object);
 	if (access != OAT_DROP && access != OAT_TRUNCATE)
 		return;
 	kind = get_rel_relkind(object);
 	if (kind == RELKIND_INDEX || kind == RELKIND_PARTITIONED_INDEX)
-		note_oid(&open_notes()->changed, IndexGetRelation(object, true));
+		note_table(TK_NOTE_CHANGED, IndexGetRelation(object, true));
 	else if (!is_lasting_table(object) || !is_watching())
 		return;
 	else if (access == OAT_TRUNCATE)
@@ -237,7 +176,10 @@ tk_watch_object_access(ObjectAccessType access, Oid class, Oid object, int colum
 		note_drop(object, column);
 }
 
-/* No hook tells of REPLICA IDENTITY.  A command about one partition must not have all others reviewed. */
+/*
+ * No hook tells of REPLICA IDENTITY, or of the options that TimescaleDB takes for itself.  A command about one partition
+ * must not have all others reviewed.
+ */
 static void
 note_altered_table(const AlterTableStmt * stmt)
 {
@@ -245,8 +187,10 @@ note_altered_table(const AlterTableStmt * stmt)
 
 	foreach(lc, stmt->cmds)
 	{
-		if (lfirst_node(AlterTableCmd, lc)->subtype == AT_ReplicaIdentity)
-			note_oid(&open_notes()->changed, RangeVarGetRelid(stmt->relation, NoLock, true));
+		AlterTableType type = lfirst_node(AlterTableCmd, lc)->subtype;
+
+		if (type == AT_ReplicaIdentity || type == AT_SetRelOptions)
+			note_table(TK_NOTE_CHANGED, RangeVarGetRelid(stmt->relation, NoLock, true));
 	}
 }
 
@@ -282,22 +226,25 @@ is_below(Oid relid, Oid parent)
 }
 
 static void
-note_moves(void)
+note_moves(const List *moves)
 {
-	ListCell   *child;
-	ListCell   *parent;
+	const ListCell *each;
 	ListCell   *lc;
 
-	forboth(child, notes->moved, parent, notes->parents)
+	foreach(each, moves)
 	{
-		bool		attached = is_below(lfirst_oid(child), lfirst_oid(parent));
+		const TkNote *move = (const TkNote *) lfirst(each);
+		bool		attached = is_below(move->relid, move->other);
 
-		note_oid(&open_notes()->changed, lfirst_oid(child));
-		foreach(lc, tk_tables_below(list_make1_oid(lfirst_oid(child))))
+		note_table(TK_NOTE_CHANGED, move->relid);
+		note_table(TK_NOTE_PARENT, move->other);
+		if (!tk_is_sent_by_any(move->other))
+			continue;
+		foreach(lc, tk_tables_below(list_make1_oid(move->relid)))
 		{
 			if (is_logged_leaf(lfirst_oid(lc)) && tk_has_rows(lfirst_oid(lc)))
 				note_event(attached ? TK_WARNING_ROWS_MISSING : TK_WARNING_PARTITION_REMOVED, lfirst_oid(lc),
-						   lfirst_oid(parent));
+						   move->other);
 		}
 	}
 }
@@ -308,8 +255,8 @@ note_statement(const Node *stmt)
 	if (IsA(stmt, AlterTableStmt))
 		note_altered_table((const AlterTableStmt *) stmt);
 	else if (IsA(stmt, IndexStmt))	/* With CONCURRENTLY the hook was called in an earlier transaction. */
-		note_oid(&open_notes()->changed, RangeVarGetRelid(((const IndexStmt *) stmt)->relation, NoLock, true));
-	else if (IsA(stmt, AlterEnumStmt) && ((const AlterEnumStmt *) stmt)->oldVal != NULL && is_watching())
+		note_table(TK_NOTE_CHANGED, RangeVarGetRelid(((const IndexStmt *) stmt)->relation, NoLock, true));
+	else if (IsA(stmt, AlterEnumStmt) && ((const AlterEnumStmt *) stmt)->oldVal != NULL && tk_has_pipelines())
 		note_renamed_label((const AlterEnumStmt *) stmt);
 }
 
@@ -336,16 +283,17 @@ find_changed_tables(const List *relids)
 static void
 forget_detached(const TkDefinition *d, const Notes *taken)
 {
-	const ListCell *child;
-	const ListCell *parent;
+	const ListCell *each;
 	ListCell   *lc;
 
-	forboth(child, taken->moved, parent, taken->parents)
+	foreach(each, taken->moved)
 	{
-		foreach(lc, tk_tables_above(list_make1_oid(lfirst_oid(parent))))
+		const TkNote *move = (const TkNote *) lfirst(each);
+
+		foreach(lc, tk_tables_above(list_make1_oid(move->other)))
 		{
-			if (!is_below(lfirst_oid(child), lfirst_oid(lc)))
-				tk_withdraw_warnings(d, lfirst_oid(lc), PG_UINT64_MAX, tk_tables_below(list_make1_oid(lfirst_oid(child))));
+			if (!is_below(move->relid, lfirst_oid(lc)))
+				tk_withdraw_warnings(d, lfirst_oid(lc), PG_UINT64_MAX, tk_tables_below(list_make1_oid(move->relid)));
 		}
 	}
 }
@@ -358,9 +306,7 @@ report_notes(const Notes *taken, const Node *stmt)
 	Privileged	saved;
 	ListCell   *lc;
 
-	PushActiveSnapshot(GetTransactionSnapshot());
-	SPI_connect();
-	tk_begin_privileged(&saved);
+	tk_begin_section(&saved);
 	foreach(lc, tk_definitions_at_home())
 	{
 		const TkDefinition *d = (const TkDefinition *) lfirst(lc);
@@ -368,6 +314,8 @@ report_notes(const Notes *taken, const Node *stmt)
 		if (taken->dropped != NIL)
 			tk_forget_warnings(d, taken->dropped);
 		forget_detached(d, taken);
+		tk_fit_publications(d, taken->changed);
+		tk_restore_publications(d, taken->parents);
 		if ((stmt != NULL && IsA(stmt, AlterExtensionStmt)) ||
 			(publication != NULL && d->publication != NULL && strcmp(publication, d->publication) == 0))
 			tk_review_pipeline(d);
@@ -375,9 +323,7 @@ report_notes(const Notes *taken, const Node *stmt)
 			tk_review_tables(d, taken->changed);
 		tk_warn_of_eventless(d, taken->events, taken->truncated);
 	}
-	tk_end_privileged(&saved);
-	SPI_finish();
-	PopActiveSnapshot();
+	tk_end_section(&saved);
 }
 
 static bool
@@ -386,42 +332,26 @@ concerns_any_table(const Node *stmt)
 	return stmt != NULL && (IsA(stmt, AlterExtensionStmt) || IsA(stmt, AlterPublicationStmt));
 }
 
-static void
-report_latest_notes(const Node *stmt)
-{
-	Notes	   *taken = notes;
-	MemoryContext caller = MemoryContextSwitchTo(taken->context);
-
-	if (is_watching())
-		note_moves();
-	taken->changed = find_changed_tables(taken->changed);
-	taken->truncated = tk_make_oid_set(taken->truncated);
-	MemoryContextSwitchTo(caller);
-
-	MemoryContextSetParent(taken->context, caller);
-	notes = taken->outer;
-	if ((taken->changed != NIL || taken->dropped != NIL || taken->events != NIL || concerns_any_table(stmt)) &&
-		is_watching() && OidIsValid(tk_catalog_oid()))
-		report_notes(taken, stmt);
-	MemoryContextDelete(taken->context);
-}
-
 void
 tk_report_ddl(const Node *stmt)
 {
-	if (stmt != NULL && IsA(stmt, TransactionStmt))
-		return;
+	Notes		taken;
+
 	if (stmt != NULL)
 		note_statement(stmt);
 
 	/* The script of an extension is reported as a whole, because our own tables may be incomplete until its end. */
 	if (creating_extension)
 		return;
-	if (concerns_any_table(stmt))
-		(void) open_notes();
-	while (has_notes_since(GetCurrentSubTransactionId()))
-	{
-		CommandCounterIncrement();
-		report_latest_notes(stmt);
-	}
+	CommandCounterIncrement();
+	taken.moved = tk_take_notes(TK_NOTE_MOVED);
+	note_moves(taken.moved);
+	taken.events = tk_take_payloads(TK_NOTE_EVENTLESS);
+	taken.changed = find_changed_tables(tk_take_noted_tables(TK_NOTE_CHANGED));
+	taken.truncated = tk_take_noted_tables(TK_NOTE_TRUNCATED);
+	taken.parents = tk_take_noted_tables(TK_NOTE_PARENT);
+	taken.dropped = tk_take_noted_tables(TK_NOTE_DROPPED);
+	if ((taken.changed != NIL || taken.dropped != NIL || taken.events != NIL || concerns_any_table(stmt)) &&
+		tk_has_pipelines() && is_watching())
+		report_notes(&taken, stmt);
 }

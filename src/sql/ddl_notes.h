@@ -12,9 +12,6 @@
 
 #include "server/warning_kinds.h"
 
-/* Called by _PG_init(). */
-extern void tk_ddl_notes_init(void);
-
 /* To be called by the object-access hook. */
 extern void tk_watch_object_access(ObjectAccessType access, Oid class, Oid object, int column, const void *arg);
 

@@ -10,6 +10,7 @@
 #include "utils/memutils.h"
 #include "utils/snapmgr.h"
 
+#include "server/journal.h"
 #include "server/members.h"
 #include "server/permit.h"
 #include "sql/deferred.h"
@@ -17,9 +18,6 @@
 
 #define WAIT_HINT "Create the pipeline outside a transaction block. Or commit, " \
 	"SELECT kafka.wait_for(pipeline => '%s'), and then make this change."
-
-/* Of TkPublication, in TopTransactionContext.  Some may belong to subtransactions that were rolled back. */
-static List *changes = NIL;
 
 /* Without an entry the pipeline would not start, and produce() would wait for it in all sessions. */
 static void
@@ -32,9 +30,9 @@ check_room(void)
 	LWLockAcquire(tk_shared->lock, LW_SHARED);
 	for (int i = 0; i < tk_shared->nentries; i++)
 		used += tk_shared->entries[i].in_use && !tk_shared->entries[i].gone;
-	foreach(lc, changes)
+	foreach(lc, tk_list_notes(TK_NOTE_PIPELINE))
 	{
-		const TkPublication *p = (const TkPublication *) lfirst(lc);
+		const TkPublication *p = ((const TkNote *) lfirst(lc))->payload;
 
 		if (p->gone)
 			used -= tk_registry_find(p->database, p->catalog, p->pipeline_id) != NULL;
@@ -70,28 +68,26 @@ confirm_change(TkPublication *p)
 }
 
 /* After the commit the catalog can't be read any more, and no error may be raised. */
-static void
-prepare_changes(void)
+void
+tk_prepare_deferred_changes(void)
 {
 	bool		drops = false;
 	Privileged	saved;
 	ListCell   *lc;
 
-	PushActiveSnapshot(GetTransactionSnapshot());
-	SPI_connect();
-	tk_begin_privileged(&saved);
-	foreach(lc, changes)
+	if (!tk_has_deferred_changes())
+		return;
+	tk_begin_section(&saved);
+	foreach(lc, list_copy(tk_list_notes(TK_NOTE_PIPELINE)))
 	{
-		TkPublication *p = (TkPublication *) lfirst(lc);
+		const TkNote *note = (const TkNote *) lfirst(lc);
 
-		if (confirm_change(p))
-			drops |= p->gone;
+		if (confirm_change(note->payload))
+			drops |= ((const TkPublication *) note->payload)->gone;
 		else
-			changes = foreach_delete_current(changes, lc);
+			tk_take_note(note);
 	}
-	tk_end_privileged(&saved);
-	SPI_finish();
-	PopActiveSnapshot();
+	tk_end_section(&saved);
 	check_room();
 	if (!drops)
 		return;
@@ -104,40 +100,25 @@ prepare_changes(void)
 }
 
 /* If an entry isn't free yet, the scout that follows its worker's end enters the new pipeline. */
-static void
-publish_changes(void)
+void
+tk_publish_deferred_changes(void)
 {
 	ListCell   *lc;
 
-	foreach(lc, changes)
-		(void) tk_registry_publish((const TkPublication *) lfirst(lc));
-}
-
-static void
-end_transaction(XactEvent event, void *arg)
-{
-	if (changes != NIL && tk_shared != NULL && event == XACT_EVENT_PRE_COMMIT)
-		prepare_changes();
-	if (tk_shared != NULL && event == XACT_EVENT_COMMIT)
-		publish_changes();
-	if (event == XACT_EVENT_COMMIT || event == XACT_EVENT_ABORT || event == XACT_EVENT_PREPARE)
-		changes = NIL;
+	foreach(lc, tk_list_notes(TK_NOTE_PIPELINE))
+		(void) tk_registry_publish(((const TkNote *) lfirst(lc))->payload);
 }
 
 static TkPublication *
 note_change(const TkDefinition *d)
 {
-	static bool registered = false;
 	MemoryContext caller = MemoryContextSwitchTo(TopTransactionContext);
 	TkPublication *p = palloc(sizeof(TkPublication));
 
-	if (!registered)
-		RegisterXactCallback(end_transaction, NULL);
-	registered = true;
 	tk_describe_for_registry(d, p);
 	p->name = pstrdup(d->name);
 	p->slot_ready = false;
-	changes = lappend(changes, p);
+	tk_note(TK_NOTE_PIPELINE, InvalidOid, (Oid) d->pipeline_id, p);
 	MemoryContextSwitchTo(caller);
 
 	/* This also refuses PREPARE TRANSACTION, after which no session would tell the launcher. */
@@ -170,7 +151,7 @@ tk_defer_drop(const TkDefinition *d, int64 generation)
 bool
 tk_has_deferred_changes(void)
 {
-	return changes != NIL;
+	return tk_list_notes(TK_NOTE_PIPELINE) != NIL;
 }
 
 bool
@@ -178,9 +159,9 @@ tk_is_created_here(int32 pipeline_id)
 {
 	ListCell   *lc;
 
-	foreach(lc, changes)
+	foreach(lc, tk_list_notes(TK_NOTE_PIPELINE))
 	{
-		const TkPublication *p = (const TkPublication *) lfirst(lc);
+		const TkPublication *p = ((const TkNote *) lfirst(lc))->payload;
 
 		if (!p->gone && p->pipeline_id == pipeline_id)
 			return true;
@@ -193,9 +174,9 @@ tk_find_dropped_here(const char *name)
 {
 	ListCell   *lc;
 
-	foreach(lc, changes)
+	foreach(lc, tk_list_notes(TK_NOTE_PIPELINE))
 	{
-		const TkPublication *p = (const TkPublication *) lfirst(lc);
+		const TkPublication *p = ((const TkNote *) lfirst(lc))->payload;
 
 		if (p->gone && strcmp(p->name, name) == 0)
 			return p->pipeline_id;

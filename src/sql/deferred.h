@@ -39,4 +39,8 @@ extern bool tk_captures(int32 pipeline_id);
 extern void tk_check_may_omit_snapshots(const TkDefinition *d);
 extern void tk_check_snapshot_suffices(const TkDefinition *d, Oid relid);
 
+/* To be called before and after the commit, if there is shared memory. */
+extern void tk_prepare_deferred_changes(void);
+extern void tk_publish_deferred_changes(void);
+
 #endif							/* TK_DEFERRED_H */

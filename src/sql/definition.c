@@ -33,6 +33,7 @@
 #include "server/shared_topics.h"
 #include "server/subtransaction.h"
 #include "sql/checks.h"
+#include "sql/concurrent.h"
 #include "sql/deferred.h"
 #include "sql/development.h"
 #include "sql/eventless.h"
@@ -42,15 +43,17 @@
 #include "sql/masked_topics.h"
 #include "sql/matching.h"
 #include "sql/publications.h"
-#include "sql/redefined.h"
 #include "sql/restored.h"
 #include "sql/resync.h"
 #include "sql/review.h"
+#include "sql/rules.h"
 #include "sql/start_point.h"
 #include "sql/swaps.h"
 #include "sql/tables.h"
+#include "sql/topic_history.h"
 #include "sql/vacated.h"
 #include "sql/wanted.h"
+#include "sql/withheld.h"
 
 PG_FUNCTION_INFO_V1(tk_create_pipeline);
 PG_FUNCTION_INFO_V1(tk_create_pipeline_if_not_exists);
@@ -570,14 +573,14 @@ create_pipeline(FunctionCallInfo fcinfo)
 	}
 	tk_check_version_of_options(raw_options);
 	tk_check_patterns_have_tables(options, publication != NULL || !PG_ARGISNULL(2), name);
-	if (options->include != NIL && publication == NULL)
-		tk_lock_table_names(true);
 	if (!PG_ARGISNULL(2))
 		tables = check_tables(name, PG_GETARG_ARRAYTYPE_P(2));
 
 	tk_begin_privileged(&saved);
 	d = insert_definition(name, owner, server_name, server, publication, publication_oid, raw_options,
 						  tables, choices);
+	if (options->include != NIL || options->expect != NIL)
+		tk_note_redefinition(NULL, d);
 	if (publication != NULL)
 		warn_of_publication(d);
 	tell_of_other_pipeline(d);
@@ -720,19 +723,6 @@ tk_await_definition(const char *name)
 	(void) tk_run_subtransaction(lock_and_give_up, unconstify(char *, name));
 }
 
-/* Returns a copy of the definition with these options. */
-static TkDefinition *
-redefine(const TkDefinition *d, Jsonb *options)
-{
-	TkDefinition *changed = palloc(sizeof(TkDefinition));
-
-	*changed = *d;
-	changed->raw_options = options;
-	changed->patterns = tk_parse_patterns(options);
-	changed->routing = tk_parse_routing(options, d->name);
-	return changed;
-}
-
 static bool
 changes_patterns(Jsonb *change)
 {
@@ -755,7 +745,7 @@ find_affected_tables(const char *name, Jsonb *change)
 	if (tk_has_option(change, "operations"))
 		result = tk_tables_to_arrange(d, after->operations, saved.user);
 	if (changes_patterns(change))
-		result = tk_make_oid_set(list_concat(result, tk_tables_to_match(d, redefine(d, merged))));
+		result = tk_make_oid_set(list_concat(result, tk_tables_to_match(d, tk_with_options(d, merged))));
 	tk_end_privileged(&saved);
 	return result;
 }
@@ -819,7 +809,7 @@ check_partitions_unchanged(const TkPipelineOptions *before, const TkPipelineOpti
 				 errhint("Create another pipeline.")));
 }
 
-/* Does for each table what set_table() does for a new topic or key. */
+/* Checks for each table what set_table() checks for a new topic or key. */
 static void
 follow_routing(const TkDefinition *old, const TkDefinition *d)
 {
@@ -834,8 +824,6 @@ follow_routing(const TkDefinition *old, const TkDefinition *d)
 
 		if (entry != NULL && old->routing.primary_key != d->routing.primary_key)
 			tk_check_sent_key(d, entry->relid, tk_parse_table_options(entry->options, d->name), ERROR);
-		if (tk_warn_of_new_routing(old, d, lfirst_oid(lc)))
-			tk_follow_options(d, lfirst_oid(lc), false);
 	}
 	tk_compare_masked_topics(d);
 }
@@ -854,6 +842,7 @@ tk_alter_pipeline(PG_FUNCTION_ARGS)
 	TkPipelineOptions *before;
 	TkPipelineOptions *after;
 	Jsonb	   *merged;
+	List	   *described;
 	Privileged	saved;
 	Datum		values[2];
 	ListCell   *lc;
@@ -872,11 +861,6 @@ tk_alter_pipeline(PG_FUNCTION_ARGS)
 	/* Check the names in the change itself, because null for an unknown option is a mistake too. */
 	tk_check_pipeline_options(PG_GETARG_JSONB_P(1), what);
 	tk_check_version_of_options(PG_GETARG_JSONB_P(1));
-	if (changes_patterns(PG_GETARG_JSONB_P(1)) || tk_has_option(PG_GETARG_JSONB_P(1), "follow"))
-	{
-		(void) tk_owned_definition(name);	/* Only its owner may hold up DDL. */
-		tk_lock_table_names(true);
-	}
 	d = lock_with_affected_tables(name, PG_GETARG_JSONB_P(1));
 	merged = tk_merge_options(d->raw_options, PG_GETARG_JSONB_P(1));
 	before = tk_parse_pipeline_options(d->raw_options, what);
@@ -889,6 +873,7 @@ tk_alter_pipeline(PG_FUNCTION_ARGS)
 		tk_check_prefix(after, name, d->pipeline_id);
 
 	tk_begin_privileged(&saved);
+	described = tk_describe_pipeline(d);
 	values[0] = Int32GetDatum(d->pipeline_id);
 	values[1] = JsonbPGetDatum(merged);
 	tk_execute(&statement, values, NULL, false);
@@ -897,9 +882,10 @@ tk_alter_pipeline(PG_FUNCTION_ARGS)
 		foreach(lc, tk_table_entries(d))
 		{
 			TkTableEntry *entry = (TkTableEntry *) lfirst(lc);
+			int			operations = entry->operations ? entry->operations : after->operations;
 
 			if (!entry->removed && tk_is_table_of(entry->relid, saved.user))
-				tk_check_replica_identity(name, entry->relid, entry->operations ? entry->operations : after->operations);
+				tk_check_replica_identity(name, entry->relid, tk_publishable_operations(d, entry->relid, operations));
 		}
 		tk_arrange_publications(d, after->operations, saved.user);
 	}
@@ -909,9 +895,12 @@ tk_alter_pipeline(PG_FUNCTION_ARGS)
 		tk_forget_unfinished_copies(d);
 	}
 	old = d;
-	d = redefine(old, merged);
+	d = tk_with_options(old, merged);
 	tk_check_routing(d, after);
-	if (after->follow_name && tk_has_option(PG_GETARG_JSONB_P(1), "follow"))
+	if (changes_patterns(PG_GETARG_JSONB_P(1)) || after->follow_name != before->follow_name ||
+		(after->operations != before->operations && (after->include != NIL || after->follow_name)))
+		tk_note_redefinition(old, d);
+	if (tk_has_option(PG_GETARG_JSONB_P(1), "follow"))
 		tk_follow_waiting_tables(d);
 	if (changes_patterns(PG_GETARG_JSONB_P(1)))
 		tk_apply_patterns(old, d);
@@ -919,16 +908,14 @@ tk_alter_pipeline(PG_FUNCTION_ARGS)
 		tk_check_snapshot_suffices(d, InvalidOid);
 	if (tk_has_routing_option(PG_GETARG_JSONB_P(1)))
 		follow_routing(old, d);
-	if ((after->operations & ~before->operations) != 0)
-		tk_warn_of_new_operations(d, before->operations);
-	tk_warn_of_new_form(d, before, after);
-	if (!before->generated_columns && after->generated_columns)
-		tk_warn_of_generated(d);
 	if (d->publication == NULL && tk_has_option(PG_GETARG_JSONB_P(1), "generated_columns"))
 		tk_publish_generated(d->pipeline_id, after->generated_columns);
 	if (before->generated_columns && !after->generated_columns)
 		tk_check_default_keys(d, InvalidOid);
 	tk_check_reserved_topics(d);
+	tk_fit_publications(d, tk_published_oids(d));
+	foreach(lc, tk_compare_pipeline(d, described))
+		tk_follow_options(d, lfirst_oid(lc), false);
 	tk_review_pipeline(d);
 	tk_end_privileged(&saved);
 	tk_definition_changes(d->pipeline_id);

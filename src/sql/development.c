@@ -30,7 +30,7 @@ find_real_pipeline(NameData *name)
 
 	SPI_connect();
 	tk_begin_privileged(&saved);
-	found = tk_execute_latest(&find, NULL) > 0;
+	found = tk_execute(&find, NULL, NULL, false) > 0;
 	if (found)
 		namestrcpy(name, SPI_getvalue(SPI_tuptable->vals[0], SPI_tuptable->tupdesc, 1));
 	tk_end_privileged(&saved);

@@ -4,33 +4,41 @@
  *
  * A table that gets a parent may be sent as that one from then on, a partition may be published only through its parent, and
  * PostgreSQL takes a table out of a publication when a column of its list or filter is dropped.  The table's topic then stands
- * still.  So the tables that have topics are listed before and after such a command.
+ * still.  So the tables that have topics are listed before and after such a command.  Any DROP ... CASCADE may take a
+ * column along, so these tables are listed only when PostgreSQL is about to take one out.
  */
 #include "postgres.h"
 
+#include "access/htup_details.h"
 #include "access/xact.h"
 #include "catalog/namespace.h"
+#include "catalog/pg_publication_rel.h"
 #include "executor/spi.h"
 #include "miscadmin.h"
 #include "utils/builtins.h"
 #include "utils/lsyscache.h"
+#include "utils/memutils.h"
 #include "utils/snapmgr.h"
+#include "utils/syscache.h"
 
+#include "server/gate.h"
+#include "server/journal.h"
 #include "server/members.h"
 #include "server/oids.h"
+#include "server/pg_compat.h"
 #include "server/relatives.h"
 #include "server/table_topic.h"
 #include "server/warnings.h"
 #include "sql/displaced.h"
-#include "sql/redefined.h"
 #include "sql/resync.h"
 #include "sql/sent.h"
+#include "sql/topic_history.h"
 
 typedef enum Cause
 {
 	CAUSE_NONE,
 	CAUSE_PARENT,				/* a table gets or loses one */
-	CAUSE_COLUMN,				/* one may be dropped by CASCADE */
+	CAUSE_COLUMN,				/* one is dropped by CASCADE */
 	CAUSE_PUBLICATION			/* its option publish_via_partition_root may change */
 } Cause;
 
@@ -56,8 +64,6 @@ find_cause_in_table(const AlterTableStmt * stmt, const RangeVar * *table)
 			*table = castNode(PartitionCmd, command->def)->name;
 		if (*table != stmt->relation || command->subtype == AT_AddInherit || command->subtype == AT_DropInherit)
 			return CAUSE_PARENT;
-		if (command->subtype == AT_DropColumn && command->behavior == DROP_CASCADE)
-			return CAUSE_COLUMN;
 	}
 	return CAUSE_NONE;
 }
@@ -66,16 +72,10 @@ find_cause_in_table(const AlterTableStmt * stmt, const RangeVar * *table)
 static Cause
 find_cause(const Node *stmt, const RangeVar * *table)
 {
-	const		DropStmt *drop = (const DropStmt *) stmt;
-
 	if (IsA(stmt, AlterTableStmt))
 		return find_cause_in_table((const AlterTableStmt *) stmt, table);
 	if (IsA(stmt, AlterPublicationStmt) && ((const AlterPublicationStmt *) stmt)->options != NIL)
 		return CAUSE_PUBLICATION;
-	if (IsA(stmt, DropStmt) && drop->behavior == DROP_CASCADE &&
-		(drop->removeType == OBJECT_TYPE || drop->removeType == OBJECT_DOMAIN || drop->removeType == OBJECT_COLLATION ||
-		 drop->removeType == OBJECT_EXTENSION || drop->removeType == OBJECT_SCHEMA))
-		return CAUSE_COLUMN;
 	return CAUSE_NONE;
 }
 
@@ -85,18 +85,8 @@ begin_looking(Privileged *saved)
 	if (IsBinaryUpgrade || !OidIsValid(tk_own_table("warning")) || !OidIsValid(tk_catalog_oid()))
 		return false;
 	CommandCounterIncrement();
-	PushActiveSnapshot(GetTransactionSnapshot());
-	SPI_connect();
-	tk_begin_privileged(saved);
+	tk_begin_section(saved);
 	return true;
-}
-
-static void
-end_looking(const Privileged *saved)
-{
-	tk_end_privileged(saved);
-	SPI_finish();
-	PopActiveSnapshot();
 }
 
 List *
@@ -120,7 +110,7 @@ tk_note_sent_tables(const Node *stmt)
 		MemoryContext spi;
 		Noted	   *noted;
 
-		/* The pipeline's own publications are protected (ddl.c). */
+		/* The pipeline's own publications are protected (event_triggers.c). */
 		if (cause != CAUSE_PARENT && d->publication == NULL)
 			continue;
 		sent = tk_tables_with_topics(d, concerned);
@@ -133,8 +123,37 @@ tk_note_sent_tables(const Node *stmt)
 		all = lappend(all, noted);
 		MemoryContextSwitchTo(spi);
 	}
-	end_looking(&saved);
+	tk_end_section(&saved);
 	return all;
+}
+
+void
+tk_note_cascade(Oid membership)
+{
+	HeapTuple	row = SearchSysCacheCopy1(PUBLICATIONREL, ObjectIdGetDatum(membership));
+	Form_pg_publication_rel form = HeapTupleIsValid(row) ? (Form_pg_publication_rel) GETSTRUCT(row) : NULL;
+	ListCell   *lc;
+
+	if (form == NULL ||
+		(tk_column_list(form->prrelid, form->prpubid) == NULL && tk_row_filter(form->prrelid, form->prpubid) == NULL))
+		return;
+	foreach(lc, tk_definitions_at_home())
+	{
+		const TkDefinition *d = (const TkDefinition *) lfirst(lc);
+		MemoryContext caller;
+		Noted	   *noted;
+
+		if (d->publication == NULL || d->publication_oid != form->prpubid)
+			continue;
+		caller = MemoryContextSwitchTo(CurTransactionContext);
+		noted = palloc(sizeof(Noted));
+		noted->pipeline_id = d->pipeline_id;
+		noted->cause = CAUSE_COLUMN;
+		noted->concerned = tk_tables_below(list_make1_oid(form->prrelid));
+		noted->sent = tk_tables_with_topics(d, noted->concerned);
+		MemoryContextSwitchTo(caller);
+		tk_note(TK_NOTE_CASCADE, form->prrelid, (Oid) d->pipeline_id, noted);
+	}
 }
 
 static void
@@ -162,7 +181,7 @@ warn_of_standstill(const TkDefinition *d, Cause cause, Oid relid)
 
 /*
  * The worker notices by itself that a table has another parent, but not that the same rows have another topic.  After ALTER
- * PUBLICATION, redefined.c warns of that topic's older records.
+ * PUBLICATION, republished.c warns of that topic's older records.
  */
 static void
 follow_new_topic(const TkDefinition *d, Cause cause, Oid relid)
@@ -177,12 +196,13 @@ follow_new_topic(const TkDefinition *d, Cause cause, Oid relid)
 }
 
 void
-tk_compare_sent_tables(const List *all)
+tk_compare_sent_tables(List *all)
 {
 	Privileged	saved;
 	const ListCell *each;
 	ListCell   *lc;
 
+	all = list_concat_copy(all, tk_take_payloads(TK_NOTE_CASCADE));
 	if (all == NIL || !begin_looking(&saved))
 		return;
 	foreach(each, all)
@@ -202,5 +222,5 @@ tk_compare_sent_tables(const List *all)
 		foreach(lc, noted->cause != CAUSE_COLUMN ? tk_oids_not_in_set(sent, noted->sent) : NIL)
 			follow_new_topic(d, noted->cause, lfirst_oid(lc));
 	}
-	end_looking(&saved);
+	tk_end_section(&saved);
 }

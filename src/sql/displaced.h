@@ -11,6 +11,9 @@
 
 /* To be called before a utility command, and with the result after it.  They need no SPI. */
 extern List *tk_note_sent_tables(const Node *stmt);
-extern void tk_compare_sent_tables(const List *noted);
+extern void tk_compare_sent_tables(List *noted);
+
+/* To be called before a row of pg_publication_rel is dropped by another command than ALTER PUBLICATION. */
+extern void tk_note_cascade(Oid membership);
 
 #endif							/* TK_DISPLACED_H */

@@ -9,12 +9,10 @@
 #include "utils/rel.h"
 
 #include "server/children.h"
-#include "server/generated_columns.h"
 #include "server/leaves.h"
 #include "server/oids.h"
 #include "server/pg_compat.h"
 #include "server/relatives.h"
-#include "server/table_shape.h"
 #include "server/warnings.h"
 #include "sql/eventless.h"
 #include "sql/sent.h"
@@ -163,45 +161,5 @@ tk_warn_of_restored(const TkDefinition *d)
 			warn_of_gap(table, TK_WARNING_REPLACED, what, reported);
 		else if (!table->options->snapshot)
 			warn_of_gap(table, TK_WARNING_ROWS_MISSING, what, reported);
-	}
-}
-
-/* The pipeline's own publications must still be as they were without the option. */
-static bool
-gains_columns(const TkSentTable *table)
-{
-	Oid			publication = tk_publication_of_table(table->d, table->relid);
-	Relation	rel = RelationIdGetRelation(table->relid);
-	Bitmapset  *added;
-
-	if (!RelationIsValid(rel))
-		return false;
-	added = tk_added_columns(rel, tk_published_columns(rel, tk_publication(publication), tk_column_list(table->relid, publication)),
-							 table->entry);
-	RelationClose(rel);
-	return added != NULL && !table->entry->outbox;
-}
-
-void
-tk_warn_of_generated(const TkDefinition *d)
-{
-	ListCell   *lc;
-
-	foreach(lc, tk_find_sent_tables(d, tk_published_oids(d)))
-	{
-		const TkSentTable *table = (const TkSentTable *) lfirst(lc);
-		TkWarning	warning = {.kind = TK_WARNING_COLUMN_ADDED,.table = table->relid};
-		ListCell   *leaf;
-
-		foreach(leaf, gains_columns(table) ? tk_sent_leaves(table) : NIL)
-		{
-			if (tk_has_rows(lfirst_oid(leaf)))
-				warning.members = lappend_oid(warning.members, lfirst_oid(leaf));
-		}
-		if (warning.members == NIL)
-			continue;
-		warning.reason = psprintf("the generated columns of table %s are sent from now on, but the rows in its topic lack them",
-								  tk_qualified_name(table->relid));
-		tk_warn(d, &warning);
 	}
 }

@@ -30,7 +30,4 @@ extern void tk_warn_of_skipped(const TkDefinition *d, Oid relid, bool deletes, c
 /* resume() starts a restored or cloned definition.  Its topics may have what the original has sent after the copy. */
 extern void tk_warn_of_restored(const TkDefinition *d);
 
-/* The option generated_columns is switched on, so earlier records lack these columns.  Call it before tk_publish_generated(). */
-extern void tk_warn_of_generated(const TkDefinition *d);
-
 #endif							/* TK_EVENTLESS_H */

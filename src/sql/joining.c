@@ -31,6 +31,7 @@
 #include "utils/snapmgr.h"
 
 #include "protocol/snapshot_set.h"
+#include "server/journal.h"
 #include "server/leaves.h"
 #include "server/oids.h"
 #include "server/options.h"
@@ -38,6 +39,7 @@
 #include "server/relatives.h"
 #include "server/snapshot_request.h"
 #include "server/statement.h"
+#include "server/subtransaction.h"
 #include "sql/joining.h"
 
 /* A commit waits for the writers of its tables so many times, for a millisecond each. */
@@ -50,8 +52,6 @@ typedef struct Unlocked
 	Oid			relid;
 	bool		had_written;	/* this transaction had written to it before */
 } Unlocked;
-
-static List *unlocked = NIL;	/* in TopTransactionContext */
 
 /*
  * Returns the transactions that have ended, and with "own" the current one.  Subtransactions that PostgreSQL doesn't
@@ -91,23 +91,37 @@ make_set(bool own)
 	return text;
 }
 
+typedef struct LastRow
+{
+	Relation	rel;
+	int64		place;
+} LastRow;
+
+static bool
+read_last_block(void *arg)
+{
+	LastRow    *last = (LastRow *) arg;
+	BlockNumber blocks = RelationGetNumberOfBlocks(last->rel);
+	Buffer		buffer;
+
+	if (blocks == 0)
+		return true;
+	buffer = ReadBuffer(last->rel, blocks - 1);
+	LockBuffer(buffer, BUFFER_LOCK_SHARE);
+	last->place = TK_ROW_PLACE(blocks - 1, PageGetMaxOffsetNumber(BufferGetPage(buffer)));
+	UnlockReleaseBuffer(buffer);
+	return true;
+}
+
+/* If the table is damaged, its snapshot says so, and not the application's command. */
 static int64
 find_last_row(Relation rel)
 {
-	BlockNumber blocks;
-	Buffer		buffer;
-	int64		place;
+	LastRow		last = {rel, 0};
 
-	if (rel->rd_tableam != GetHeapamTableAmRoutine())
+	if (rel->rd_tableam != GetHeapamTableAmRoutine() || tk_try_subtransaction(read_last_block, &last) != NULL)
 		return TK_ALL_ROWS;
-	blocks = RelationGetNumberOfBlocks(rel);
-	if (blocks == 0)
-		return 0;
-	buffer = ReadBuffer(rel, blocks - 1);
-	LockBuffer(buffer, BUFFER_LOCK_SHARE);
-	place = TK_ROW_PLACE(blocks - 1, PageGetMaxOffsetNumber(BufferGetPage(buffer)));
-	UnlockReleaseBuffer(buffer);
-	return place;
+	return last.place;
 }
 
 static bool
@@ -212,18 +226,19 @@ lock_out_writers(Oid relid, int *attempts)
 	return true;
 }
 
-/* A subtransaction that has published a table may have been rolled back, so each is looked at again. */
-static void
-join_unlocked(const List *tables)
+/* A table may have left again meanwhile. */
+void
+tk_join_unlocked_tables(void)
 {
+	List	   *tables = tk_take_payloads(TK_NOTE_UNLOCKED_JOIN);
 	int			attempts = LOCK_ATTEMPTS;
 	Privileged	saved;
 	const ListCell *lc;
 
-	PushActiveSnapshot(GetTransactionSnapshot());
-	SPI_connect();
-	tk_begin_privileged(&saved);
-	foreach(lc, tk_has_snapshots() ? tables : NIL)
+	if (tables == NIL || !tk_has_snapshots())
+		return;
+	tk_begin_section(&saved);
+	foreach(lc, tables)
 	{
 		const Unlocked *table = (const Unlocked *) lfirst(lc);
 		const TkDefinition *d = tk_definition_by_id(table->pipeline_id);
@@ -237,43 +252,25 @@ join_unlocked(const List *tables)
 		table_close(rel, NoLock);
 		tk_request_locked(d, table->relid, &event);
 	}
-	tk_end_privileged(&saved);
-	SPI_finish();
-	PopActiveSnapshot();
-}
-
-static void
-end_transaction(XactEvent event, void *arg)
-{
-	List	   *tables = unlocked;
-
-	unlocked = NIL;
-	if (tables != NIL && event == XACT_EVENT_PRE_COMMIT)
-		join_unlocked(tables);
+	tk_end_section(&saved);
 }
 
 /* Locks take room that all sessions share, so the tables beyond this session's part of it are left to the worker. */
 static void
 join_at_commit(const TkDefinition *d, Oid relid)
 {
-	static bool registered = false;
-	MemoryContext caller;
 	Unlocked   *table;
 	Relation	rel;
 
-	if (list_length(unlocked) >= max_locks_per_xact || (rel = RelationIdGetRelation(relid)) == NULL)
+	if (list_length(tk_list_notes(TK_NOTE_UNLOCKED_JOIN)) >= max_locks_per_xact ||
+		(rel = RelationIdGetRelation(relid)) == NULL)
 		return;
-	if (!registered)
-		RegisterXactCallback(end_transaction, NULL);
-	registered = true;
-	caller = MemoryContextSwitchTo(TopTransactionContext);
-	table = palloc(sizeof(Unlocked));
+	table = MemoryContextAlloc(TopTransactionContext, sizeof(Unlocked));
 	table->pipeline_id = d->pipeline_id;
 	table->relid = relid;
 	table->had_written = is_writer(rel);
 	RelationClose(rel);
-	unlocked = lappend(unlocked, table);
-	MemoryContextSwitchTo(caller);
+	tk_note(TK_NOTE_UNLOCKED_JOIN, relid, (Oid) d->pipeline_id, table);
 }
 
 /* Returns the partition or child that the command attaches or detaches in a single transaction. */
@@ -343,12 +340,12 @@ tk_follow_joining_tables(const TkDefinition *d, const List *relids)
 
 	/* What was noted of a table before it left and came back says nothing of the rows in between. */
 	joined = tk_make_oid_set(joined);
-	foreach(lc, unlocked)
+	foreach(lc, joined)
 	{
-		const Unlocked *table = (const Unlocked *) lfirst(lc);
+		const TkNote *note = tk_find_note(TK_NOTE_UNLOCKED_JOIN, lfirst_oid(lc), (Oid) d->pipeline_id);
 
-		if (table->pipeline_id == d->pipeline_id && tk_oid_set_has(joined, table->relid))
-			unlocked = foreach_delete_current(unlocked, lc);
+		if (note != NULL)
+			tk_take_note(note);
 	}
 	foreach(lc, tk_request_locked_joins(d, joined, TK_REPEAT_NONE))
 		join_at_commit(d, lfirst_oid(lc));

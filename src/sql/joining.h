@@ -32,4 +32,7 @@ extern List *tk_request_locked_joins(const TkDefinition *d, const List *relids, 
 extern List *tk_find_joining_tables(const Node *stmt);
 extern void tk_follow_joining_tables(const TkDefinition *d, const List *relids);
 
+/* Before the commit: tries again for the tables that others could write to.  Needs no SPI. */
+extern void tk_join_unlocked_tables(void);
+
 #endif							/* TK_JOINING_H */

@@ -22,6 +22,7 @@
 #include "common/hmac.h"
 #include "common/sha2.h"
 #include "fmgr.h"
+#include "miscadmin.h"
 #include "nodes/parsenodes.h"
 #include "utils/rel.h"
 #include "utils/snapmgr.h"
@@ -92,6 +93,15 @@ tk_keep_key_secret(PG_FUNCTION_ARGS)
 	bytea	   *secret = read_secret();
 
 	PG_RETURN_BYTEA_P(secret != NULL ? secret : make_random_bytes(TK_KEY_SIZE));
+}
+
+bool
+tk_skips_refresh(const Node *stmt)
+{
+	const		RefreshMatViewStmt *refresh = (const RefreshMatViewStmt *) stmt;
+
+	return IsA(stmt, RefreshMatViewStmt) && !refresh->skipData && strcmp(refresh->relation->relname, "key_secret") == 0 &&
+		!superuser() && tk_is_own_table(RangeVarGetRelid(refresh->relation, NoLock, true), "key_secret");
 }
 
 void

@@ -32,6 +32,7 @@
 #include "utils/snapmgr.h"
 #include "utils/syscache.h"
 
+#include "server/journal.h"
 #include "server/leaves.h"
 #include "server/members.h"
 #include "server/oids.h"
@@ -55,16 +56,6 @@
 #define BELOW(table) \
 	"below(oid) AS (SELECT " table " UNION SELECT i.inhrelid FROM below b " \
 	"JOIN pg_catalog.pg_inherits i ON i.inhparent = b.oid) "
-
-/* A table that the current command has dropped, and a table that was above it */
-typedef struct DroppedBelow
-{
-	Oid			table;
-	Oid			above;
-	SubTransactionId noted_in;
-} DroppedBelow;
-
-static List *dropped_below = NIL;
 
 static void
 check_secret(const TkDefinition *d, const char *column, Oid relid)
@@ -189,22 +180,6 @@ tk_masks_change(Oid relid)
 	}
 }
 
-/*
- * The snapshot of a REPEATABLE READ transaction may be older than a mask, so this query takes a new one.  A mask that
- * follows from a newer one can't be stored, which is an error that tells the caller to try again.
- */
-static uint64
-find_latest(TkStatement *find, Datum *values)
-{
-	uint64		n;
-
-	CommandCounterIncrement();
-	PushActiveSnapshot(GetLatestSnapshot());
-	n = tk_execute_join(find, values, true);
-	PopActiveSnapshot();
-	return n;
-}
-
 /* Returns a table above or below this one that masks the column, or Invalid. */
 static Oid
 find_masking_relative(int32 pipeline_id, Oid relid, const char *column)
@@ -217,7 +192,7 @@ find_masking_relative(int32 pipeline_id, Oid relid, const char *column)
 	Datum		values[3] = {Int32GetDatum(pipeline_id), ObjectIdGetDatum(relid), CStringGetTextDatum(column)};
 	bool		isnull;
 
-	if (find_latest(&find, values) == 0)
+	if (tk_execute_join(&find, values, false) == 0)
 		return InvalidOid;
 	return DatumGetObjectId(SPI_getbinval(SPI_tuptable->vals[0], SPI_tuptable->tupdesc, 1, &isnull));
 }
@@ -307,7 +282,7 @@ add_masks(int32 pipeline_id, Datum table, Datum others, Datum new)
 	}
 	tk_check_stored_masks(pipeline_id, DatumGetObjectId(table));
 	CacheInvalidateRelcacheByRelid(tk_require_own_table("pipeline_table"));
-	tk_definition_changes(pipeline_id);
+	tk_definition_follows(pipeline_id);
 }
 
 void
@@ -330,7 +305,7 @@ add_found_masks(TkStatement *find, Datum *values)
 
 	SPI_connect();
 	tk_begin_privileged(&saved);
-	n = find_latest(find, values);
+	n = tk_execute_join(find, values, false);
 	rows = SPI_tuptable;
 	for (uint64 row = 0; row < n; row++)
 	{
@@ -412,7 +387,7 @@ leave_masks_behind(Oid table, Oid parent)
 
 	SPI_connect();
 	tk_begin_privileged(&saved);
-	n = find_latest(&find, values);
+	n = tk_execute_join(&find, values, false);
 	rows = SPI_tuptable;
 	for (uint64 row = 0; row < n; row++)
 	{
@@ -456,15 +431,8 @@ note_ancestors(Oid table, Oid relid)
 
 	foreach(lc, tk_parents_of(relid))
 	{
-		MemoryContext caller = MemoryContextSwitchTo(TopTransactionContext);
-		DroppedBelow *pair = palloc(sizeof(DroppedBelow));
-
-		pair->table = table;
-		pair->above = lfirst_oid(lc);
-		pair->noted_in = GetCurrentSubTransactionId();
-		dropped_below = lappend(dropped_below, pair);
-		MemoryContextSwitchTo(caller);
-		note_ancestors(table, pair->above);
+		tk_note(TK_NOTE_DROPPED_BELOW, table, lfirst_oid(lc), NULL);
+		note_ancestors(table, lfirst_oid(lc));
 	}
 }
 
@@ -472,12 +440,6 @@ void
 tk_note_dropped_table(Oid relid)
 {
 	note_ancestors(relid, relid);
-}
-
-void
-tk_reset_dropped_tables(void)
-{
-	dropped_below = NIL;
 }
 
 /* Returns the set of tables that have masks in any pipeline. */
@@ -491,7 +453,7 @@ find_masked_tables(void)
 
 	SPI_connect();
 	tk_begin_privileged(&saved);
-	(void) find_latest(&find, NULL);
+	(void) tk_execute_join(&find, NULL, false);
 	MemoryContextSwitchTo(caller);
 	result = tk_result_oids();
 	tk_end_privileged(&saved);
@@ -499,31 +461,22 @@ find_masked_tables(void)
 	return result;
 }
 
-/* An event trigger's subtransaction leaves the pairs of the command around it, because it may be rolled back. */
 static void
 follow_drops(void)
 {
-	int			outer = list_length(dropped_below);
-	List	   *pairs;
+	List	   *notes = tk_take_notes(TK_NOTE_DROPPED_BELOW);
 	List	   *masked;
 	ListCell   *lc;
 
-	while (outer > 0 && ((DroppedBelow *) list_nth(dropped_below, outer - 1))->noted_in >= GetCurrentSubTransactionId())
-		outer--;
-	pairs = list_copy_tail(dropped_below, outer);
-	dropped_below = list_truncate(dropped_below, outer);
-	if (pairs == NIL || !OidIsValid(tk_catalog_oid()))
+	if (notes == NIL || !OidIsValid(tk_catalog_oid()))
 		return;
 	masked = find_masked_tables();
-	foreach(lc, pairs)
+	foreach(lc, notes)
 	{
-		Oid			table = ((const DroppedBelow *) lfirst(lc))->table;
-		Oid			above = ((const DroppedBelow *) lfirst(lc))->above;
+		const TkNote *note = (const TkNote *) lfirst(lc);
 
-		/* The table still exists if its DROP has failed in a subtransaction. */
-		if (tk_oid_set_has(masked, table) && !SearchSysCacheExists1(RELOID, ObjectIdGetDatum(table)) &&
-			SearchSysCacheExists1(RELOID, ObjectIdGetDatum(above)))
-			leave_masks_behind(table, above);
+		if (tk_oid_set_has(masked, note->relid) && SearchSysCacheExists1(RELOID, ObjectIdGetDatum(note->other)))
+			leave_masks_behind(note->relid, note->other);
 	}
 }
 

@@ -45,9 +45,8 @@ extern bool tk_has_masks_of_parent(const TkDefinition *d, Oid relid);
 /* Gives the table the masks of these options, for the columns that have none. */
 extern void tk_restore_masks(const TkDefinition *d, Oid relid, Jsonb *options);
 
-/* Notes for tk_follow_masks() what is above a table that is being dropped.  The transaction's end resets that. */
+/* Notes for tk_follow_masks() what is above a table that is being dropped. */
 extern void tk_note_dropped_table(Oid relid);
-extern void tk_reset_dropped_tables(void);
 
 /* After a utility command: keeps the masks if it has renamed a column, or detached or dropped a partition. */
 extern void tk_follow_masks(Node *stmt);

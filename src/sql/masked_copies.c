@@ -21,6 +21,7 @@
 #include "utils/snapmgr.h"
 
 #include "records/mask.h"
+#include "server/journal.h"
 #include "server/leaves.h"
 #include "server/members.h"
 #include "server/oids.h"
@@ -40,8 +41,6 @@ typedef struct ClearCopy
 	AttrNumber	column;
 	char	   *reason;
 } ClearCopy;
-
-static List *copies = NIL;		/* of this transaction, in TopTransactionContext */
 
 List *
 tk_find_source_tables(const Node *stmt)
@@ -83,7 +82,7 @@ is_hidden(const TkDefinition *d, Oid relid, const char *column)
 	return tk_is_left_out(d, relid, column);
 }
 
-/* A column that doesn't exist any more was rolled back, or dropped with its table. */
+/* A column that doesn't exist any more was dropped with its table. */
 static void
 store_copy(const ClearCopy *copy)
 {
@@ -98,32 +97,25 @@ store_copy(const ClearCopy *copy)
 	(void) tk_store_warning(d, &warning);
 }
 
-static void
-end_transaction(XactEvent event, void *arg)
+void
+tk_store_clear_copies(void)
 {
-	List	   *noted = copies;
+	List	   *noted = tk_take_payloads(TK_NOTE_CLEAR_COPY);
 	Privileged	saved;
 	ListCell   *lc;
 
-	copies = NIL;
-	if (noted == NIL || (event != XACT_EVENT_PRE_COMMIT && event != XACT_EVENT_PRE_PREPARE) ||
-		!OidIsValid(tk_own_table("warning")))
+	if (noted == NIL || !OidIsValid(tk_own_table("warning")))
 		return;
-	PushActiveSnapshot(GetTransactionSnapshot());
-	SPI_connect();
-	tk_begin_privileged(&saved);
+	tk_begin_section(&saved);
 	foreach(lc, noted)
 		store_copy((const ClearCopy *) lfirst(lc));
-	tk_end_privileged(&saved);
-	SPI_finish();
-	PopActiveSnapshot();
+	tk_end_section(&saved);
 }
 
 /* A new table has no options, so those of the source say whether such copies are routine. */
 static void
 warn_of_copy(const TkDefinition *d, Oid relid, const char *column, Oid source, const char *original)
 {
-	static bool registered = false;
 	const TkTableEntry *entry = tk_load_table_entry(d, source);
 	MemoryContext caller;
 	ClearCopy  *copy;
@@ -137,9 +129,6 @@ warn_of_copy(const TkDefinition *d, Oid relid, const char *column, Oid source, c
 			 errdetail("It seems to be a copy of column \"%s\" of table %s, which is masked or left out.",
 					   original, tk_qualified_name(source)),
 			 errhint(HINT)));
-	if (!registered)
-		RegisterXactCallback(end_transaction, NULL);
-	registered = true;
 	caller = MemoryContextSwitchTo(TopTransactionContext);
 	copy = palloc(sizeof(ClearCopy));
 	copy->pipeline_id = d->pipeline_id;
@@ -148,7 +137,7 @@ warn_of_copy(const TkDefinition *d, Oid relid, const char *column, Oid source, c
 	copy->reason = psprintf("column \"%s\" of table %s seems to copy the hidden column \"%s\" of table %s, "
 							"and is sent in clear",
 							column, tk_qualified_name(relid), original, tk_qualified_name(source));
-	copies = lappend(copies, copy);
+	tk_note(TK_NOTE_CLEAR_COPY, relid, (Oid) d->pipeline_id, copy);
 	MemoryContextSwitchTo(caller);
 }
 

@@ -129,11 +129,11 @@ remember_masked_columns(Datum *values)
 	tk_execute_join(&remember, values, false);
 }
 
-/* tables: their OIDs */
+/* tables: the set of their OIDs */
 static void
 compare_tables(const TkDefinition *d, List *tables)
 {
-	List	   *entries = tk_table_entries(d);
+	List	   *entries = tk_load_table_entries(d, tables);
 	Datum	   *relids = palloc(sizeof(Datum) * Max(list_length(tables), 1));
 	Datum	   *topics = palloc(sizeof(Datum) * Max(list_length(tables), 1));
 	Datum		values[3];
@@ -361,6 +361,26 @@ compare_created_table(const TkDefinition *d, Oid relid)
 		compare_tables(d, tables);
 }
 
+/* Other tables matter only if they may share a topic with one in this set, now or before the command. */
+static void
+compare_changed_tables(const TkDefinition *d, List *changed)
+{
+	List	   *published = NIL;
+	bool		shared = false;
+	ListCell   *lc;
+
+	foreach(lc, d->routing.naming.rules)
+		shared |= ((const TkTopicRule *) lfirst(lc))->shared;
+	foreach(lc, tk_load_table_entries(d, changed))
+		shared |= ((const TkTableEntry *) lfirst(lc))->settings.topic != NULL;
+	foreach(lc, changed)
+	{
+		if (tk_publishes_table(d, lfirst_oid(lc)))
+			published = lappend_oid(published, lfirst_oid(lc));
+	}
+	compare_tables(d, shared ? tk_published_oids(d) : published);
+}
+
 void
 tk_follow_masked_topics(Node *stmt, const List *sources)
 {
@@ -388,11 +408,13 @@ tk_follow_masked_topics(Node *stmt, const List *sources)
 				tk_warn_of_copied_table(d, created, sources);
 			compare_created_table(d, created);
 		}
-		else if (any || concerns_pipeline(d, changed))
-		{
-			if (OidIsValid(altered) && is_masking(d))
-				tk_warn_of_copied_columns(d, alter, altered);
+		else if (any)
 			tk_compare_masked_topics(d);
+		else if (concerns_pipeline(d, changed) && is_masking(d))
+		{
+			if (OidIsValid(altered))
+				tk_warn_of_copied_columns(d, alter, altered);
+			compare_changed_tables(d, changed);
 		}
 	}
 	tk_end_privileged(&saved);

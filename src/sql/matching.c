@@ -2,17 +2,16 @@
  * matching.c
  *	  Makes a pipeline's tables agree with its patterns: see matching.h.
  *
- * Nothing marks a table as one that has joined by a pattern.  A table leaves if the patterns wanted it before a change
- * and don't afterwards, or if it is excluded.  So one that add_table() has added stays, whatever "include" says of
- * others.
+ * A table leaves if the patterns wanted it before a change and don't afterwards, or if it is excluded.  So one that
+ * add_table() has added stays, whatever "include" says of others.
  */
 #include "postgres.h"
 
 #include "catalog/pg_class.h"
-#include "storage/lmgr.h"
 #include "utils/builtins.h"
 #include "utils/lsyscache.h"
 
+#include "server/journal.h"
 #include "server/leaves.h"
 #include "server/oids.h"
 #include "server/pg_compat.h"
@@ -23,19 +22,13 @@
 #include "sql/joining.h"
 #include "sql/masked_topics.h"
 #include "sql/matching.h"
-#include "sql/redefined.h"
 #include "sql/resync.h"
+#include "sql/tables.h"
+#include "sql/topic_history.h"
 #include "sql/vacated.h"
 #include "sql/wanted.h"
 
 #define BY_PATTERN "matches the option include"
-
-/* The sub-object distinguishes this lock from locks on the table, and from tk_lock_scouting(). */
-void
-tk_lock_table_names(bool exclusive)
-{
-	LockDatabaseObject(RelationRelationId, tk_catalog_oid(), 2, exclusive ? ExclusiveLock : ShareLock);
-}
 
 /* A table that was removed or detached has kept its masks, and no other option. */
 static Jsonb *
@@ -69,13 +62,15 @@ join_by_pattern(const TkDefinition *d, TkJoin *join)
 	refusal = tk_try_join(d, join);
 	if (refusal != NULL)
 		tk_warn_of_refusal(d, join->relid, BY_PATTERN, refusal);
+	else
+		tk_note(TK_NOTE_MATCHED, join->relid, (Oid) d->pipeline_id, NULL);
 	return refusal == NULL;
 }
 
 static bool
 is_member(const TkDefinition *d, Oid relid)
 {
-	return OidIsValid(tk_publication_of_table(d, relid));
+	return OidIsValid(tk_publication_of_table(d, relid)) || tk_find_note(TK_NOTE_SET_ASIDE, relid, InvalidOid) != NULL;
 }
 
 bool
@@ -135,16 +130,23 @@ find_joining(const TkDefinition *d)
 	return tk_oids_not_in_set(tk_tables_wanted_by_patterns(d), tk_published_oids(d));
 }
 
+/* Tables without a replica identity are often many, and their writers must not wait for a refusal. */
 List *
 tk_tables_to_match(const TkDefinition *before, const TkDefinition *d)
 {
+	bool		old_rows = (tk_parse_pipeline_options(d->raw_options, d->name)->operations & TK_OPS_WITH_OLD_ROW) != 0;
 	List	   *owned = NIL;
 	ListCell   *lc;
 
-	foreach(lc, d->publication == NULL ? list_concat(find_leaving(before, d), find_joining(d)) : NIL)
+	if (d->publication != NULL)
+		return NIL;
+	foreach(lc, list_concat(find_leaving(before, d), find_joining(d)))
 	{
-		if (tk_is_table_of(lfirst_oid(lc), d->owner))
-			owned = lappend_oid(owned, lfirst_oid(lc));
+		Oid			relid = lfirst_oid(lc);
+
+		if (tk_is_table_of(relid, d->owner) &&
+			(!old_rows || is_member(d, relid) || !OidIsValid(tk_without_replica_identity(relid))))
+			owned = lappend_oid(owned, relid);
 	}
 	return tk_make_oid_set(owned);
 }
@@ -258,7 +260,7 @@ apply_expectation(const TkDefinition *before, const TkDefinition *d)
 
 	if (old == NULL && new == NULL)
 		return;
-	(void) tk_execute_latest(&find, NULL);
+	(void) tk_execute(&find, NULL, NULL, false);
 	foreach(lc, tk_result_oids())
 	{
 		Oid			relid = lfirst_oid(lc);
@@ -283,4 +285,48 @@ tk_apply_patterns(const TkDefinition *before, const TkDefinition *d)
 		return;
 	tk_check_topics(d, InvalidOid);
 	tk_compare_masked_topics(d);
+}
+
+/* A table that this transaction has named after its change of the patterns stays. */
+void
+tk_apply_patterns_again(const TkDefinition *before, const TkDefinition *d)
+{
+	ListCell   *lc;
+
+	apply_expectation(before, d);
+	if (d->publication != NULL)
+		return;
+
+	/* A join would take a lock timeout for a refusal. */
+	foreach(lc, tk_tables_to_match(before, d))
+		(void) tk_hold_up_writers(lfirst_oid(lc), d->owner);
+	foreach(lc, find_leaving(before, d))
+	{
+		TkPublishers publishers;
+
+		tk_find_publishers(d, lfirst_oid(lc), &publishers);
+		if (!tk_is_own_publisher(publishers.sent))
+			tk_leave(d, lfirst_oid(lc));
+	}
+	foreach(lc, find_joining(d))
+	{
+		if (!tk_join_if_wanted(d, lfirst_oid(lc)))
+			continue;
+		tk_occupy_name(d, lfirst_oid(lc));
+		tk_warn_of_used_topic(d, lfirst_oid(lc));
+	}
+	tk_arrange_own_tables(d, tk_table_entries(d));
+}
+
+void
+tk_reconsider_join(const TkDefinition *d, Oid relid)
+{
+	if (d->publication != NULL || !is_member(d, relid))
+		return;
+	if (tk_table_matches(d->patterns.exclude, relid) ||
+		(tk_find_note(TK_NOTE_MATCHED, relid, (Oid) d->pipeline_id) != NULL &&
+		 (d->patterns.include == NULL || !tk_selects_table(&d->patterns, relid))))
+		tk_leave(d, relid);
+	else
+		tk_arrange_own_tables(d, tk_load_table_entries(d, list_make1_oid(relid)));
 }

@@ -14,13 +14,6 @@
 #include "server/catalog.h"
 #include "sql/touched.h"
 
-/*
- * Whoever sets patterns doesn't see the tables of open transactions, and these don't see the patterns.  So DDL takes
- * this lock shared before it reads the definitions, and the other side exclusively before it lists the tables.  Needs
- * no SPI.
- */
-extern void tk_lock_table_names(bool exclusive);
-
 /* Lets a table join the pipeline's own publications if the patterns want it.  Returns whether it has joined. */
 extern bool tk_join_if_wanted(const TkDefinition *d, Oid relid);
 
@@ -35,5 +28,12 @@ extern void tk_apply_patterns(const TkDefinition *before, const TkDefinition *d)
 
 /* Returns the set of tables whose writers that would hold up. */
 extern List *tk_tables_to_match(const TkDefinition *before, const TkDefinition *d);
+
+/*
+ * For concurrent.h.  The first function takes the tables that others have committed since the patterns were set.  The
+ * second one takes a table of this transaction to the options that others have committed since.
+ */
+extern void tk_apply_patterns_again(const TkDefinition *before, const TkDefinition *d);
+extern void tk_reconsider_join(const TkDefinition *d, Oid relid);
 
 #endif							/* TK_MATCHING_H */

@@ -32,6 +32,7 @@
 
 #include "records/schema.h"
 #include "server/field_names.h"
+#include "server/gate.h"
 #include "server/members.h"
 #include "server/oids.h"
 #include "server/relatives.h"
@@ -75,8 +76,7 @@ static TkMigration *cascading = NULL;
 static bool
 has_catalog(void)
 {
-	return !IsBinaryUpgrade && !XactReadOnly && OidIsValid(tk_catalog_oid()) &&
-		OidIsValid(tk_own_table("pipeline_table")) && OidIsValid(tk_own_table("pipeline_state"));
+	return !IsBinaryUpgrade && !XactReadOnly && tk_has_pipelines();
 }
 
 /* Adds the relations with a column of a type, also within arrays, domains and other composite types. */
@@ -362,7 +362,7 @@ changes_type(const Node *stmt)
 TkMigration *
 tk_begin_migration(Node *stmt)
 {
-	List	   *altered = is_migration(stmt) && has_catalog() ? find_altered(stmt) : NIL;
+	List	   *altered = is_migration(stmt) && !XactReadOnly ? find_altered(stmt) : NIL;
 	TkMigration *migration;
 	Privileged	saved;
 	ListCell   *lc;
@@ -370,7 +370,7 @@ tk_begin_migration(Node *stmt)
 	/* What an event trigger drops meanwhile belongs to the outer command. */
 	if (is_cascade(stmt) && cascading == NULL)
 		return begin_cascade();
-	if (altered == NIL)
+	if (altered == NIL || !has_catalog())
 		return NULL;
 	migration = create_migration(CurrentMemoryContext);
 	migration->retypes = changes_type(stmt);

@@ -92,7 +92,7 @@ execute_for_field(TkStatement *statement, const TkSentTable *table, const char *
 	Datum		values[5] = {Int32GetDatum(table->d->pipeline_id), CStringGetTextDatum(topic),
 	CStringGetTextDatum(path->names), ObjectIdGetDatum(path->type->oid), Int32GetDatum(path->type->typmod)};
 
-	return OidIsValid(tk_own_table("former_field")) ? tk_execute_latest(statement, values) : 0;
+	return OidIsValid(tk_own_table("former_field")) ? tk_execute(statement, values, NULL, false) : 0;
 }
 
 static void

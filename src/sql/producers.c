@@ -10,6 +10,7 @@
 #include "utils/builtins.h"
 #include "utils/memutils.h"
 
+#include "server/journal.h"
 #include "server/permit.h"
 #include "server/registry.h"
 #include "sql/producers.h"
@@ -21,11 +22,7 @@ typedef struct Production
 	int32		pipeline_id;
 	NameData	name;
 	bool		kept;			/* in development the record is a row, which needs no pipeline */
-	SubTransactionId subtransaction;
 } Production;
-
-/* Of Production, in TopTransactionContext */
-static List *productions = NIL;
 
 static void
 set_lock_tag(LOCKTAG * tag, Oid catalog, int32 pipeline_id)
@@ -36,16 +33,7 @@ set_lock_tag(LOCKTAG * tag, Oid catalog, int32 pipeline_id)
 static bool
 has_production(Oid catalog, int32 pipeline_id)
 {
-	ListCell   *lc;
-
-	foreach(lc, productions)
-	{
-		const Production *p = (const Production *) lfirst(lc);
-
-		if (p->catalog == catalog && p->pipeline_id == pipeline_id)
-			return true;
-	}
-	return false;
+	return tk_find_note(TK_NOTE_PRODUCTION, catalog, (Oid) pipeline_id) != NULL;
 }
 
 /* A drop marks the registry's entry before it releases its lock. */
@@ -76,56 +64,30 @@ check_not_dropped(const Production *p, bool preparing)
 				 errhint("Repeat the transaction.")));
 }
 
-static void
-end_transaction(XactEvent event, void *arg)
+void
+tk_check_productions(bool preparing)
 {
 	ListCell   *lc;
 
-	if (event == XACT_EVENT_PRE_COMMIT || event == XACT_EVENT_PRE_PREPARE)
-	{
-		foreach(lc, productions)
-			check_not_dropped((const Production *) lfirst(lc), event == XACT_EVENT_PRE_PREPARE);
-	}
-	else
-		productions = NIL;
-}
-
-/* The subtransactions with higher numbers are the children of the one that is rolled back. */
-static void
-end_subtransaction(SubXactEvent event, SubTransactionId ended, SubTransactionId parent, void *arg)
-{
-	while (event == SUBXACT_EVENT_ABORT_SUB && productions != NIL &&
-		   ((const Production *) llast(productions))->subtransaction >= ended)
-	{
-		pfree(llast(productions));
-		productions = list_delete_last(productions);
-	}
+	foreach(lc, tk_list_notes(TK_NOTE_PRODUCTION))
+		check_not_dropped(((const TkNote *) lfirst(lc))->payload, preparing);
 }
 
 void
 tk_note_production(Oid catalog, int32 pipeline_id, const char *name)
 {
-	static bool registered = false;
-	MemoryContext caller;
 	Production *p;
 
 	if (has_production(catalog, pipeline_id))
 		return;
-	if (!registered)
-	{
-		RegisterXactCallback(end_transaction, NULL);
-		RegisterSubXactCallback(end_subtransaction, NULL);
-		registered = true;
-	}
-	caller = MemoryContextSwitchTo(TopTransactionContext);
-	p = palloc(sizeof(Production));
+
+	/* A loop that rolls back each call must not fill the transaction's memory. */
+	p = MemoryContextAlloc(CurTransactionContext, sizeof(Production));
 	p->catalog = catalog;
 	p->pipeline_id = pipeline_id;
 	namestrcpy(&p->name, name);
 	p->kept = tk_is_developing();
-	p->subtransaction = GetCurrentSubTransactionId();
-	productions = lappend(productions, p);
-	MemoryContextSwitchTo(caller);
+	tk_note(TK_NOTE_PRODUCTION, catalog, (Oid) pipeline_id, p);
 }
 
 void

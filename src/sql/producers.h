@@ -26,4 +26,7 @@ extern void tk_check_no_production(const TkDefinition *d);
 extern void tk_lock_production(int32 pipeline_id, bool session);
 extern void tk_unlock_production(int32 pipeline_id);
 
+/* Before the commit or PREPARE: raises an error if a pipeline for which it has produced was dropped. */
+extern void tk_check_productions(bool preparing);
+
 #endif							/* TK_PRODUCERS_H */

@@ -11,7 +11,9 @@
 #include "catalog/indexing.h"
 #include "catalog/pg_extension.h"
 #include "catalog/pg_publication.h"
+#include "catalog/pg_publication_rel.h"
 #include "commands/extension.h"
+#include "storage/lmgr.h"
 #include "utils/builtins.h"
 #include "utils/inval.h"
 #include "utils/lsyscache.h"
@@ -79,4 +81,51 @@ tk_drop_publications(int32 pipeline_id)
 	for (int i = 0; i < TK_OPERATIONS; i++)
 		if (OidIsValid(tk_find_owned_publication(pipeline_id, i)))
 			tk_utility(psprintf("DROP PUBLICATION %s", quote_identifier(tk_owned_publication(pipeline_id, i))));
+}
+
+void
+tk_keep_publications(int32 pipeline_id)
+{
+	for (int i = 0; i < TK_OPERATIONS; i++)
+		LockDatabaseObject(PublicationRelationId, tk_find_owned_publication(pipeline_id, i), 0, AccessShareLock);
+}
+
+bool
+tk_unpublish(Oid publication, Oid relid)
+{
+	ObjectAddress member;
+
+	ObjectAddressSet(member, PublicationRelRelationId,
+					 GetSysCacheOid2(PUBLICATIONRELMAP, Anum_pg_publication_rel_oid, ObjectIdGetDatum(relid),
+									 ObjectIdGetDatum(publication)));
+	if (OidIsValid(member.objectId))
+		performDeletion(&member, DROP_CASCADE, PERFORM_DELETION_INTERNAL);
+	return OidIsValid(member.objectId);
+}
+
+TkMembership *
+tk_read_membership(Oid publication, Oid relid)
+{
+	TkMembership *membership = palloc0(sizeof(TkMembership));
+	const		int2vector *list = tk_column_list(relid, publication);
+
+	membership->publication = publication;
+	membership->relid = relid;
+	for (int i = 0; list != NULL && i < list->dim1; i++)
+		membership->columns = lappend(membership->columns, makeString(get_attname(relid, list->values[i], false)));
+	membership->filter = tk_row_filter(relid, publication);
+	return membership;
+}
+
+void
+tk_publish_membership(const TkMembership *membership)
+{
+	Relation	rel = RelationIdGetRelation(membership->relid);
+
+	if (!RelationIsValid(rel))
+		return;
+	tk_publish_relation(membership->publication, rel, membership->columns,
+						membership->filter != NULL ? stringToNode(membership->filter) : NULL);
+	RelationClose(rel);
+	CommandCounterIncrement();
 }

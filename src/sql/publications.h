@@ -8,6 +8,8 @@
 
 #include "postgres.h"
 
+#include "nodes/pg_list.h"
+
 /* Makes the publication go with the extension. */
 extern void tk_publication_belongs_to_extension(const char *publication);
 
@@ -17,5 +19,26 @@ extern void tk_drop_publications(int32 pipeline_id);
 
 /* Lets them publish stored generated columns, or not, if PostgreSQL can. */
 extern void tk_publish_generated(int32 pipeline_id, bool publishes);
+
+/* Whoever changes them without the pipeline's lock keeps them from being dropped.  They may be gone already. */
+extern void tk_keep_publications(int32 pipeline_id);
+
+/* Takes the table out of a publication.  Returns whether that had it. */
+extern bool tk_unpublish(Oid publication, Oid relid);
+
+/* What a publication has of a table */
+typedef struct TkMembership
+{
+	Oid			publication;
+	Oid			relid;
+	List	   *columns;		/* of String; NIL: all */
+	char	   *filter;			/* as PostgreSQL stores it; NULL: none */
+} TkMembership;
+
+/* If the publication lacks the table, the result has all columns and rows. */
+extern TkMembership *tk_read_membership(Oid publication, Oid relid);
+
+/* The caller must keep the table from being dropped. */
+extern void tk_publish_membership(const TkMembership *membership);
 
 #endif							/* TK_PUBLICATIONS_H */

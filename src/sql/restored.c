@@ -68,19 +68,23 @@ tk_divert_restored_options(const PlannedStmt * command)
 	return diverted;
 }
 
+#define MOVE(columns) \
+	"WITH found AS (DELETE FROM kafka.unrestored WHERE pg_catalog.to_regclass(\"table\") IS NOT NULL RETURNING *) " \
+	"INSERT INTO kafka.pipeline_table (pipeline_id, \"table\", " columns ") " \
+	"SELECT pipeline_id, \"table\"::pg_catalog.regclass, " columns " FROM found"
+
 void
 tk_store_restored_options(void)
 {
-	static TkStatement move = {
-		"WITH found AS (DELETE FROM kafka.unrestored WHERE pg_catalog.to_regclass(\"table\") IS NOT NULL RETURNING *) "
-		"INSERT INTO kafka.pipeline_table (pipeline_id, \"table\", options, dropped_at) "
-		"SELECT pipeline_id, \"table\"::pg_catalog.regclass, options, dropped_at FROM found", 0, {0}, NULL
+	/* For the catalog of version 1.2, and for today's */
+	static TkStatement move[2] = {
+		{MOVE("options, dropped_at"), 0, {0}, NULL}, {MOVE("options, dropped_at, named"), 0, {0}, NULL}
 	};
 	Privileged	saved;
 
 	SPI_connect();
 	tk_begin_privileged(&saved);
-	(void) tk_execute(&move, NULL, NULL, false);
+	(void) tk_execute(&move[get_attnum(tk_own_table("unrestored"), "named") != InvalidAttrNumber], NULL, NULL, false);
 	tk_end_privileged(&saved);
 	SPI_finish();
 }

@@ -150,7 +150,7 @@ find_warned_tables(const TkDefinition *d, const List *relids)
 	};
 	Datum		values[2] = {Int32GetDatum(d->pipeline_id), tk_make_oid_array(relids)};
 
-	(void) tk_execute_latest(&find, values);
+	(void) tk_execute(&find, values, NULL, false);
 	return tk_result_oids();
 }
 
@@ -210,7 +210,7 @@ tk_review_pipeline(const TkDefinition *d)
 	if (!OidIsValid(tk_own_table("warning")))
 		return;
 	CommandCounterIncrement();
-	(void) tk_execute_latest(&find, &value);
+	(void) tk_execute(&find, &value, NULL, false);
 	warned = tk_result_oids();
 	tk_review_tables(d, list_concat(warned, tk_published_oids(d)));
 }

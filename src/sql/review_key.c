@@ -16,6 +16,7 @@
 
 #include "records/mask.h"
 #include "server/table_key.h"
+#include "sql/checks.h"
 #include "sql/review.h"
 
 static List *
@@ -139,6 +140,27 @@ review_types(TkReview *review, const List *key)
 	}
 }
 
+/*
+ * Returns true if the member has no updates and deletes to send.  No publication has a child, so PostgreSQL doesn't
+ * refuse those of a child.
+ */
+static bool
+review_identity(TkReview *review, TkWarningKind kind)
+{
+	Oid			member = RelationGetRelid(review->member);
+	const char *fate = tk_is_withheld(review->table, member) ? "are not sent" : "will fail";
+
+	if (!OidIsValid(tk_without_replica_identity(member)) || !RelationIsPermanent(review->member) ||
+		(member != review->table->relid && !review->member->rd_rel->relispartition))
+		return false;
+	tk_add_finding(review, kind,
+				   psprintf("updates and deletes of table %s %s, because it has no replica identity",
+							tk_qualified_name(member), fate),
+				   psprintf("Add a primary key, or use ALTER TABLE %s REPLICA IDENTITY FULL.",
+							tk_qualified_name(member)));
+	return true;
+}
+
 void
 tk_review_key(TkReview *review)
 {
@@ -151,6 +173,8 @@ tk_review_key(TkReview *review)
 		!tk_sends_rows_of(review->table, member))
 		return;
 	key = find_key(review);
+	if (old_rows && review_identity(review, key == NIL ? TK_WARNING_NO_KEY : TK_WARNING_KEY_NOT_LOGGED))
+		return;
 	if (key == NIL)
 	{
 		if (old_rows)

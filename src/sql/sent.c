@@ -6,6 +6,7 @@
 
 #include "access/genam.h"
 #include "access/relation.h"
+#include "access/xact.h"
 #include "catalog/pg_class.h"
 #include "storage/bufmgr.h"
 #include "storage/lmgr.h"
@@ -15,10 +16,14 @@
 #include "utils/snapmgr.h"
 
 #include "server/children.h"
+#include "server/gate.h"
 #include "server/generated_columns.h"
+#include "server/journal.h"
 #include "server/leaves.h"
 #include "server/oids.h"
 #include "server/pg_compat.h"
+#include "server/relatives.h"
+#include "server/subtransaction.h"
 #include "server/table_shape.h"
 #include "sql/sent.h"
 
@@ -110,31 +115,126 @@ tk_sends_any_rows(const TkDefinition *d, Oid relid)
 	return false;
 }
 
-bool
-tk_has_rows(Oid relid)
+typedef struct Probe
 {
-	Relation	rel;
+	Oid			relid;
+	bool		(*test) (Relation rel);
 	bool		result;
+} Probe;
+
+static bool
+open_and_test(void *arg)
+{
+	Probe	   *probe = (Probe *) arg;
+	Relation	rel = try_relation_open(probe->relid, NoLock);
+
+	probe->result = rel != NULL && probe->test(rel);
+	if (rel != NULL)
+		relation_close(rel, NoLock);
+	return true;
+}
+
+/*
+ * Returns true in doubt, and neither waits nor fails.  PostgreSQL drops or truncates a damaged table without reading
+ * it.
+ */
+static bool
+probe_table(Oid relid, bool (*test) (Relation rel))
+{
+	Probe		probe = {relid, test, false};
 
 	if (get_rel_relkind(relid) != RELKIND_RELATION)
 		return false;
 	if (!ConditionalLockRelationOid(relid, AccessShareLock))
 		return true;
-	rel = try_relation_open(relid, NoLock);
-	result = rel != NULL && RelationGetNumberOfBlocks(rel) > 0;
-	if (result && RelationGetNumberOfBlocks(rel) <= SEARCHED_BLOCKS)
-	{
-		Snapshot	snapshot = RegisterSnapshot(GetLatestSnapshot());
-		SysScanDesc scan = systable_beginscan(rel, InvalidOid, false, snapshot, 0, NULL);
-
-		result = HeapTupleIsValid(systable_getnext(scan));
-		systable_endscan(scan);
-		UnregisterSnapshot(snapshot);
-	}
-	if (rel != NULL)
-		relation_close(rel, NoLock);
+	if (tk_try_subtransaction(open_and_test, &probe) != NULL)
+		probe.result = true;
 	UnlockRelationOid(relid, AccessShareLock);
-	return result;
+	return probe.result;
+}
+
+/* A scan with an MVCC snapshot would count as a read of a serializable transaction, and could make it fail. */
+static bool
+has_visible_row(Relation rel)
+{
+	BlockNumber blocks = RelationGetNumberOfBlocks(rel);
+	SysScanDesc scan;
+	bool		found;
+
+	if (blocks == 0 || blocks > SEARCHED_BLOCKS)
+		return blocks > 0;
+	scan = systable_beginscan(rel, InvalidOid, false, IsolationIsSerializable() ? SnapshotSelf : NULL, 0, NULL);
+	found = HeapTupleIsValid(systable_getnext(scan));
+	systable_endscan(scan);
+	return found;
+}
+
+bool
+tk_has_rows(Oid relid)
+{
+	return probe_table(relid, has_visible_row);
+}
+
+static bool
+has_used_file(Relation rel)
+{
+	return RelationGetNumberOfBlocks(rel) > 0 || rel->rd_rel->relfilenode != RelationGetRelid(rel);
+}
+
+bool
+tk_has_had_rows(Oid relid)
+{
+	return probe_table(relid, has_used_file);
+}
+
+bool
+tk_any_sent_leaf(const TkSentTable *table, bool (*test) (Oid relid))
+{
+	ListCell   *lc;
+
+	foreach(lc, tk_sent_leaves(table))
+	{
+		if (test(lfirst_oid(lc)))
+			return true;
+	}
+	return false;
+}
+
+/* DROP TABLE removes a table from its publications before it drops the table or its partitions. */
+static bool
+has_just_left(const TkDefinition *d, Oid relid)
+{
+	bool		left = false;
+
+	if (d->publication != NULL)
+		return tk_find_note(TK_NOTE_UNPUBLISHED, relid, d->publication_oid) != NULL;
+	for (int i = 0; i < TK_OPERATIONS && !left; i++)
+		left = tk_find_note(TK_NOTE_UNPUBLISHED, relid, tk_find_owned_publication(d->pipeline_id, i)) != NULL;
+	return left;
+}
+
+bool
+tk_is_sent_by_any(Oid relid)
+{
+	List	   *above = tk_tables_above(list_make1_oid(relid));
+	ListCell   *each;
+	ListCell   *lc;
+
+	foreach(each, tk_definitions_at_home())
+	{
+		foreach(lc, above)
+		{
+			if (tk_publishes_table(lfirst(each), lfirst_oid(lc)) || has_just_left(lfirst(each), lfirst_oid(lc)))
+				return true;
+		}
+	}
+	return false;
+}
+
+bool
+tk_has_sent_rows(Oid relid)
+{
+	return tk_is_sent_by_any(relid) && tk_has_rows(relid);
 }
 
 bool
@@ -151,4 +251,25 @@ tk_is_left_out(const TkDefinition *d, Oid relid, const char *column)
 			return false;
 	}
 	return columns != NULL;
+}
+
+bool
+tk_is_withheld(const TkSentTable *table, Oid leaf)
+{
+	int			published = table->d->publication == NULL ? tk_published_operations(table->d, table->relid) : 0;
+
+	return published != 0 && (table->operations & TK_OPS_WITH_OLD_ROW) != 0 &&
+		((published | tk_published_operations(table->d, leaf)) & TK_OPS_WITH_OLD_ROW) == 0;
+}
+
+/* Each command that writes rows takes this lock. */
+bool
+tk_is_written_here(Oid relid)
+{
+	Relation	rel = RelationIdGetRelation(relid);
+	bool		written = RelationIsValid(rel) && CheckRelationLockedByMe(rel, RowExclusiveLock, false);
+
+	if (RelationIsValid(rel))
+		RelationClose(rel);
+	return written;
 }

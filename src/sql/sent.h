@@ -41,7 +41,25 @@ extern bool tk_sends_any_rows(const TkDefinition *d, Oid relid);
 /* Has the table itself any rows, by what has committed and what this transaction has written?  True in doubt. */
 extern bool tk_has_rows(Oid relid);
 
+/* Does any pipeline send the table or one above it, or has it until this command?  Needs no SPI. */
+extern bool tk_is_sent_by_any(Oid relid);
+
+/* tk_has_rows() for hooks, which must not read the tables that no pipeline sends */
+extern bool tk_has_sent_rows(Oid relid);
+
 /* Has the table a column list without this column? */
 extern bool tk_is_left_out(const TkDefinition *d, Oid relid, const char *column);
+
+/* Deleted rows count too, until VACUUM has removed their blocks.  So does a file that TRUNCATE may have replaced. */
+extern bool tk_has_had_rows(Oid relid);
+
+/* Has this transaction written rows of the table, at whatever time? */
+extern bool tk_is_written_here(Oid relid);
+
+/* Is such a test true for any of tk_sent_leaves()? */
+extern bool tk_any_sent_leaf(const TkSentTable *table, bool (*test) (Oid relid));
+
+/* Do the pipeline's own publications lack the updates and deletes that it wants of this leaf (withheld.h)? */
+extern bool tk_is_withheld(const TkSentTable *table, Oid leaf);
 
 #endif							/* TK_SENT_H */

@@ -145,10 +145,22 @@ tk_describe_shape_key(const TkSentTable *table, TkRelation *shape, const List *a
  * Comparisons
  */
 
-/*
- * Plans the records of a table whose key consists of these columns.  The plan is freed with the current memory
- * context.
- */
+const TkRowPlan *
+tk_plan_shape(const TkEncoder *envelope, const TkEncodeOptions *options, const TkRelation *shape)
+{
+	MemoryContextCallback *cleanup = palloc(sizeof(MemoryContextCallback));
+
+	cleanup->func = envelope->free_plan;
+	cleanup->arg = envelope->plan(options, shape);
+	if (cleanup->arg == NULL)
+		ereport(ERROR,
+				(errcode(ERRCODE_OUT_OF_MEMORY),
+				 errmsg("out of memory")));
+	MemoryContextRegisterResetCallback(CurrentMemoryContext, cleanup);
+	return cleanup->arg;
+}
+
+/* Plans the records of a table whose key consists of these columns. */
 static const TkRowPlan *
 plan_columns(const TkSentTable *table, TkColumn *columns, int n)
 {
@@ -160,18 +172,10 @@ plan_columns(const TkSentTable *table, TkColumn *columns, int n)
 	int		   *keys = palloc(n * sizeof(int));
 	TkRelation	relation =
 	{.schema = "",.table = "",.topic = "t",.ncolumns = n,.columns = columns,.nkeys = n,.keys = keys};
-	MemoryContextCallback *cleanup = palloc(sizeof(MemoryContextCallback));
 
 	for (int i = 0; i < n; i++)
 		keys[i] = i;
-	cleanup->func = tk_encoder_plain.free_plan;
-	cleanup->arg = tk_encoder_plain.plan(&options, &relation);
-	if (cleanup->arg == NULL)
-		ereport(ERROR,
-				(errcode(ERRCODE_OUT_OF_MEMORY),
-				 errmsg("out of memory")));
-	MemoryContextRegisterResetCallback(CurrentMemoryContext, cleanup);
-	return cleanup->arg;
+	return tk_plan_shape(&tk_encoder_plain, &options, &relation);
 }
 
 static bool

@@ -19,6 +19,10 @@ extern TkRelation *tk_describe_shape(const TkSentTable *table);
 /* Adds the key.  altered: a set of tables; if the key comes from partitions, one of these is preferred. */
 extern void tk_describe_shape_key(const TkSentTable *table, TkRelation *shape, const List *altered);
 
+/* Plans its records.  The plan is freed with the current memory context. */
+extern const struct TkRowPlan *tk_plan_shape(const TkEncoder *envelope, const TkEncodeOptions *options,
+											 const TkRelation *shape);
+
 /* Do the records have a column of the shape? */
 extern bool tk_has_field(const TkSentTable *table, const TkColumn *column);
 

@@ -10,7 +10,6 @@
 #include "postgres.h"
 
 #include "access/xact.h"
-#include "access/xlog.h"
 #include "catalog/pg_class.h"
 #include "catalog/pg_inherits.h"
 #include "commands/extension.h"
@@ -20,6 +19,8 @@
 #include "utils/snapmgr.h"
 
 #include "server/children.h"
+#include "server/gate.h"
+#include "server/journal.h"
 #include "server/leaves.h"
 #include "server/members.h"
 #include "server/oids.h"
@@ -34,14 +35,15 @@
 #include "sql/joining.h"
 #include "sql/masked_topics.h"
 #include "sql/matching.h"
-#include "sql/redefined.h"
 #include "sql/resync.h"
 #include "sql/retyped.h"
 #include "sql/sent.h"
 #include "sql/swaps.h"
+#include "sql/topic_history.h"
 #include "sql/touched.h"
 #include "sql/vacated.h"
 #include "sql/wanted.h"
+#include "sql/withheld.h"
 
 #define BY_NAME "has the name of a table that was sent"
 
@@ -105,7 +107,7 @@ was_sent(const TkDefinition *d, const TkTouched *table)
 	for (int i = 0; d->publication == NULL && i < TK_OPERATIONS; i++)
 	{
 		if (was_named_by(table, tk_find_owned_publication(d->pipeline_id, i)))
-			return true;
+			return !table->partition || tk_load_table_entry(d, table->relid) != NULL;	/* see withheld.c */
 	}
 	publication = d->publication != NULL ? tk_publication(d->publication_oid) : NULL;
 	if (publication == NULL || !tk_selects_name(&d->patterns, table->schema, table->name) ||
@@ -374,13 +376,12 @@ is_sent_with_root(const TkDefinition *d, Oid relid)
 	return result;
 }
 
-/* A table that had to wait, say for its primary key, is tried again after each ALTER TABLE. */
+/* arrived: it has a new name.  A table that had to wait, say for its key, is tried again after each ALTER TABLE. */
 static void
-follow_arrival(const Pipeline *p, const TkTouched *table)
+follow_arrival(const Pipeline *p, const TkTouched *table, bool arrived)
 {
 	const TkDefinition *d = p->d;
 	Oid			relid = table->relid;
-	bool		arrived = !tk_has_kept_name(table);
 	const TkVacated *vacated;
 	bool		joined;
 
@@ -421,6 +422,8 @@ tk_follow_waiting_tables(const TkDefinition *d)
 	Pipeline	p = describe_pipeline(d);
 	ListCell   *lc;
 
+	if (!p.options->follow_name)
+		return;
 	foreach(lc, tk_tables_with_vacated_names(d))
 	{
 		Oid			relid = lfirst_oid(lc);
@@ -441,7 +444,7 @@ static bool
 is_born_below(const TkTouched *table)
 {
 	return table->created && !table->dropped && has_superclass(table->relid) &&
-		(get_rel_relispartition(table->relid) || !tk_has_rows(table->relid));
+		(get_rel_relispartition(table->relid) || !tk_has_sent_rows(table->relid));
 }
 
 static void
@@ -465,14 +468,18 @@ follow_pipeline(const TkDefinition *d, const List *touched)
 
 		if (!table->dropped)
 		{
-			follow_arrival(&p, table);
+			follow_arrival(&p, table, !tk_has_kept_name(table));
 			tk_check_expected(d, list_make1_oid(table->relid));
 		}
 		if (!table->created && !table->dropped && !table->logged &&
 			get_rel_persistence(table->relid) == RELPERSISTENCE_PERMANENT)
 			tk_warn_of_uncopied(d, table->relid);
 		if (is_born_below(table))
+		{
+			/* The bounds of its snapshot hold only for the publications as they are then. */
+			tk_fit_publications(d, list_make1_oid(table->relid));
 			tk_follow_joining_tables(d, list_make1_oid(table->relid));
+		}
 	}
 	if (dropped && d->publication != NULL)
 		tk_forget_old_names(d);
@@ -483,41 +490,56 @@ void
 tk_follow_tables(void)
 {
 	List	   *touched;
-	bool		remains = false;
+	uint64		version;
 	Privileged	saved;
 	ListCell   *lc;
 
-	if (!tk_has_touched() || creating_extension)
+	if (creating_extension)
 		return;
 	CommandCounterIncrement();
 	touched = tk_take_touched();
-	if (touched == NIL || !tk_remembers_names() || !OidIsValid(tk_catalog_oid()))
+	if (touched == NIL)
 		return;
-
-	/* A table that is gone can't be missed by new patterns. */
+	version = tk_definitions_version();
 	foreach(lc, touched)
-		remains |= !((const TkTouched *) lfirst(lc))->dropped;
-	if (remains)
-		tk_lock_table_names(false);
-	PushActiveSnapshot(GetLatestSnapshot());
-	SPI_connect();
-	tk_begin_privileged(&saved);
+	{
+		TkTouched  *table = (TkTouched *) lfirst(lc);
+
+		table->followed_by = version;
+		if (!table->dropped)
+			tk_note(TK_NOTE_FOLLOWED, table->relid, InvalidOid, table);
+	}
+	if (version == 0 || !tk_remembers_names())
+		return;
+	tk_begin_section(&saved);
 	foreach(lc, tk_definitions_at_home())
 		follow_pipeline((const TkDefinition *) lfirst(lc), touched);
-	tk_end_privileged(&saved);
-	SPI_finish();
-	PopActiveSnapshot();
+	tk_end_section(&saved);
 }
 
-/*
- * What functions have done since the last command must not be taken for this one's work.  A command that waited for the
- * lock on names with its table locked could deadlock with a call that sets patterns.
- */
 void
-tk_prepare_to_follow(const Node *stmt)
+tk_follow_tables_again(List *relids)
 {
-	tk_follow_tables();
-	if ((IsA(stmt, AlterTableStmt) || IsA(stmt, RenameStmt) || IsA(stmt, AlterObjectSchemaStmt)) &&
-		!RecoveryInProgress() && OidIsValid(tk_catalog_oid()))
-		tk_lock_table_names(false);
+	Privileged	saved;
+	ListCell   *each;
+	ListCell   *lc;
+
+	if (!tk_remembers_names())
+		return;
+	relids = tk_make_oid_set(relids);
+	tk_begin_section(&saved);
+	foreach(each, tk_definitions_at_home())
+	{
+		Pipeline	p = describe_pipeline((const TkDefinition *) lfirst(each));
+
+		foreach(lc, relids)
+		{
+			TkTouched	table = {.relid = lfirst_oid(lc)};
+
+			tk_reconsider_join(p.d, table.relid);
+			follow_arrival(&p, &table, false);
+		}
+		tk_check_expected(p.d, relids);
+	}
+	tk_end_section(&saved);
 }

@@ -17,11 +17,11 @@
  */
 extern void tk_follow_tables(void);
 
-/* To be called before a utility command. */
-extern void tk_prepare_to_follow(const Node *stmt);
+/* The definitions have changed since they followed these tables. */
+extern void tk_follow_tables_again(List *relids);
 
 /*
- * The option follow was set: tables that wait under a vacated name take it over.  Needs SPI, in a privileged section.
+ * With the option follow, tables that wait under a vacated name take it over.  Needs SPI, in a privileged section.
  */
 extern void tk_follow_waiting_tables(const TkDefinition *d);
 

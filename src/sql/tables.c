@@ -65,13 +65,16 @@
 #include "sql/literal.h"
 #include "sql/masked.h"
 #include "sql/masked_topics.h"
-#include "sql/redefined.h"
+#include "sql/publications.h"
 #include "sql/restored.h"
 #include "sql/resync.h"
 #include "sql/review.h"
+#include "sql/rules.h"
 #include "sql/tables.h"
+#include "sql/topic_history.h"
 #include "sql/vacated.h"
 #include "sql/wanted.h"
+#include "sql/withheld.h"
 
 PG_FUNCTION_INFO_V1(tk_add_table);
 PG_FUNCTION_INFO_V1(tk_remove_table);
@@ -106,18 +109,8 @@ unpublish_table(const TkDefinition *d, Oid relid)
 	bool		any = false;
 
 	for (int i = 0; i < TK_OPERATIONS; i++)
-	{
-		Oid			publication = require_publication(d, i);
-		ObjectAddress member;
-
-		if (!tk_is_published_by(relid, publication))
-			continue;
-		ObjectAddressSet(member, PublicationRelRelationId,
-						 GetSysCacheOid2(PUBLICATIONRELMAP, Anum_pg_publication_rel_oid, ObjectIdGetDatum(relid),
-										 ObjectIdGetDatum(publication)));
-		performDeletion(&member, DROP_CASCADE, PERFORM_DELETION_INTERNAL);
-		any = true;
-	}
+		any |= tk_unpublish(require_publication(d, i), relid);
+	tk_remove_stand_ins(d, relid);
 	CommandCounterIncrement();
 	return any;
 }
@@ -494,6 +487,24 @@ tk_hold_up_writers(Oid relid, Oid role)
 	return hold_up_writers(list_make1_oid(relid), role) != NIL;
 }
 
+bool
+tk_try_hold_up_writers(Oid relid)
+{
+	List	   *locked = NIL;
+	ListCell   *lc;
+
+	foreach(lc, tk_tables_below(list_make1_oid(relid)))
+	{
+		if (!ConditionalLockRelationOid(lfirst_oid(lc), ShareRowExclusiveLock))
+		{
+			unlock_tables(locked);
+			return false;
+		}
+		locked = lappend_oid(locked, lfirst_oid(lc));
+	}
+	return true;
+}
+
 pg_noreturn static void
 refuse_given_away(const char *pipeline)
 {
@@ -575,13 +586,15 @@ static Misarranged *
 find_misarranged(const TkDefinition *d, const TkTableEntry *entry, int default_operations, int set)
 {
 	Misarranged *result = palloc(sizeof(Misarranged));
+	int			operations = entry->operations ? entry->operations : default_operations;
 
 	if (entry->removed || !SearchSysCacheExists1(RELOID, ObjectIdGetDatum(entry->relid)))
 		return NULL;
 	check_columns(d, entry, set);
 	result->entry = entry;
-	result->wanted = entry->operations ? entry->operations : default_operations;
+	result->wanted = tk_publishable_operations(d, entry->relid, operations);
 	result->changes = misarranged_operations(d, entry, result->wanted, set);
+	result->changes |= tk_misfit_of_stand_ins(d, entry->relid, operations);
 	return result->changes != 0 || (set & NEW_FILTER) != 0 ? result : NULL;
 }
 
@@ -638,6 +651,22 @@ void
 tk_arrange_publications(const TkDefinition *d, int default_operations, Oid caller)
 {
 	arrange_tables(d, tk_table_entries(d), default_operations, 0, caller);
+}
+
+void
+tk_arrange_own_tables(const TkDefinition *d, const List *entries)
+{
+	int			operations = tk_parse_pipeline_options(d->raw_options, d->name)->operations;
+	const ListCell *lc;
+
+	foreach(lc, entries)
+	{
+		TkTableEntry *entry = (TkTableEntry *) lfirst(lc);
+
+		if (entry->operations == 0 && tk_is_table_of(entry->relid, d->owner) &&
+			tk_published_operations(d, entry->relid) != operations)
+			arrange_tables(d, list_make1(entry), operations, 0, d->owner);
+	}
 }
 
 List *
@@ -861,7 +890,7 @@ check_options(const TkDefinition *d, Oid relid, Jsonb *raw, bool owned)
 	}
 	tk_check_key(d, relid, table->keys, operations, ERROR);
 	tk_check_sent_key(d, relid, table, ERROR);
-	if (d->publication == NULL && owned)
+	if (d->publication == NULL && owned && !tk_may_withhold(d, relid, operations))
 		tk_check_replica_identity(d->name, relid, operations);
 }
 
@@ -923,6 +952,7 @@ include_table(const TkDefinition *d, Oid relid, Jsonb *options, Oid caller, bool
 	check_column_names(d, entry, is_new);
 	if (d->publication != NULL)
 		return;
+	tk_store_named(d, relid, is_new);
 	check_columns(d, entry, NEW_COLUMNS);
 	publish_table(d, entry, entry->operations ? entry->operations : defaults->operations, NEW_COLUMNS | NEW_FILTER, caller);
 }
@@ -1141,7 +1171,8 @@ tk_remove_table(PG_FUNCTION_ARGS)
 	tk_check_not_included(d, relid);
 	tk_remember_left_out(d, relid);
 	tk_forget_copy(d, relid);	/* while its children count as its own */
-	if (!tk_exclude_table(d, relid))
+	if ((!OidIsValid(tk_publication_of_table(d, relid)) && load_options(d, relid, false) == NULL) ||
+		!tk_exclude_table(d, relid))
 		ereport(ERROR,
 				(errcode(ERRCODE_UNDEFINED_OBJECT),
 				 errmsg("table %s is not part of pipeline \"%s\"", tk_qualified_name(relid), d->name)));
@@ -1154,22 +1185,6 @@ static bool
 changes_publication(Jsonb *options)
 {
 	return tk_has_option(options, "operations") || tk_has_option(options, "columns") || tk_has_option(options, "where");
-}
-
-/* Do the options send the table's records to another topic, or with another key, or in another form? */
-static bool
-changes_records(Jsonb *before, Jsonb *after, Jsonb *change)
-{
-	return (tk_has_option(change, "topic") || tk_has_option(change, "key") || tk_has_option(change, "route") ||
-			tk_has_option(change, "mask") || tk_has_option(change, "columns")) &&
-		compareJsonbContainers(&before->root, &after->root) != 0;
-}
-
-/* The events of an outbox must not come twice, whatever its new options are. */
-static bool
-stays_outbox(const TkDefinition *d, Oid relid, Jsonb *before, Jsonb *after)
-{
-	return tk_make_table_entry(relid, before, d->name)->outbox && tk_make_table_entry(relid, after, d->name)->outbox;
 }
 
 /* The table's owner also decides what is sent in clear. */
@@ -1248,6 +1263,8 @@ tk_set_table(PG_FUNCTION_ARGS)
 	Privileged	saved;
 	Jsonb	   *before;
 	Jsonb	   *stored;
+	const TkDescription *described;
+	bool		other_records;
 	char	   *what;
 
 	tk_check_repeated_names(fcinfo, 2);
@@ -1280,6 +1297,7 @@ tk_set_table(PG_FUNCTION_ARGS)
 		aclcheck_error(ACLCHECK_NOT_OWNER, OBJECT_TABLE, get_rel_name(relid));
 	if (before == NULL)
 		refuse_stranger(d, relid);
+	described = tk_describe(tk_make_sent_table(d, NULL, relid, tk_make_table_entry(relid, before, d->name)));
 	stored = tk_merge_options(before, change);
 	check_options(d, relid, stored, owned);
 	if (tk_has_option(change, "mask"))
@@ -1295,12 +1313,13 @@ tk_set_table(PG_FUNCTION_ARGS)
 					   saved.user);
 	}
 	tk_store_table_options(d, relid, stored);
+	tk_fit_publications(d, list_make1_oid(relid));
 	tk_check_topics(d, relid);
 	tk_check_default_keys(d, relid);
-	tk_warn_of_new_options(d, relid, before);
+	other_records = tk_compare_table(d, described);
 	if (d->publication == NULL && changes_publication(change) && compareJsonbContainers(&before->root, &stored->root) != 0)
 		tk_follow_options(d, relid, true);
-	else if (changes_records(before, stored, change) && !stays_outbox(d, relid, before, stored))
+	else if (other_records)
 		tk_follow_options(d, relid, false);
 	if (tk_parse_table_options(before, what)->children != tk_parse_table_options(stored, what)->children)
 		copy_children(d, relid);

@@ -38,8 +38,11 @@ extern void tk_store_table_options(const TkDefinition *d, Oid relid, Jsonb *raw)
 /* Locks the table and those below it against writers.  Returns false, without a lock, unless it belongs to the role. */
 extern bool tk_hold_up_writers(Oid relid, Oid role);
 
+/* The same if nobody writes to them now, whoever owns them. */
+extern bool tk_try_hold_up_writers(Oid relid);
+
 /*
- * For kafka.check(): raises the error that the function above would raise for a table of a pipeline that doesn't exist.
+ * For kafka.check(): raises the error that tk_include_table() would raise for a table of a pipeline that doesn't exist.
  * This one is called outside of privileged sections.
  */
 extern void tk_check_choice(const TkDefinition *d, Oid relid, Jsonb *options);
@@ -50,6 +53,9 @@ extern void tk_check_choice(const TkDefinition *d, Oid relid, Jsonb *options);
  * as they are.
  */
 extern void tk_arrange_publications(const TkDefinition *d, int default_operations, Oid caller);
+
+/* The same for those of the entries that belong to the pipeline's owner, and may have missed new operations. */
+extern void tk_arrange_own_tables(const TkDefinition *d, const List *entries);
 
 /* The caller's tables (OIDs) that this would change */
 extern List *tk_tables_to_arrange(const TkDefinition *d, int default_operations, Oid caller);

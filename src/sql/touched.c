@@ -3,18 +3,13 @@
  *	  Notes which tables the transaction has created, altered or dropped: see touched.h.
  *
  * PostgreSQL calls the hook before a change becomes visible to its own transaction, so the catalog caches still have
- * the old name.  Notes of a command that has failed do no harm, because they are compared with the catalog when they
- * are used.
- *
- * A trigger's command takes the notes of the command around it too.  If it does so in a subtransaction that is rolled
- * back, all that has followed from them is undone, so they are put back.
+ * the old name.  A command may touch a table several times, and the first note tells what it was before.
  */
 #include "postgres.h"
 
 #include "access/genam.h"
 #include "access/htup_details.h"
 #include "access/table.h"
-#include "access/xact.h"
 #include "catalog/indexing.h"
 #include "catalog/namespace.h"
 #include "catalog/pg_class.h"
@@ -23,72 +18,41 @@
 #include "catalog/pg_publication_rel.h"
 #include "nodes/parsenodes.h"
 #include "utils/fmgroids.h"
-#include "utils/hsearch.h"
 #include "utils/lsyscache.h"
 #include "utils/memutils.h"
 #include "utils/rel.h"
 #include "utils/syscache.h"
 
+#include "server/journal.h"
+#include "server/oids.h"
 #include "server/pg_compat.h"
 #include "server/relatives.h"
 #include "sql/sent.h"
 #include "sql/touched.h"
-
-typedef struct Note
-{
-	Oid			relid;			/* hash key */
-	TkTouched  *table;			/* NULL: it has only left publications */
-	List	   *left;			/* their OIDs; DROP TABLE removes these before the table */
-	bool		partition_had_rows; /* likewise for its partitions */
-} Note;
-
-static HTAB *notes = NULL;
-static List *lent = NIL;		/* of TkTouched: those that a later subtransaction has taken, in that order */
-
-static Note *
-find_note(Oid relid)
-{
-	HASHCTL		control = {.keysize = sizeof(Oid),.entrysize = sizeof(Note),.hcxt = TopTransactionContext};
-	Note	   *note;
-	bool		found;
-
-	if (notes == NULL)
-		notes = hash_create("transactional_kafka touched tables", 16, &control, HASH_ELEM | HASH_BLOBS | HASH_CONTEXT);
-	note = hash_search(notes, &relid, HASH_ENTER, &found);
-	if (!found)
-	{
-		memset(note, 0, sizeof(Note));
-		note->relid = relid;
-	}
-	return note;
-}
 
 /* Returns NULL unless it is a table that lasts.  The new file of a rewritten table is one of its own for a moment. */
 static TkTouched *
 note_class(const FormData_pg_class * form, bool created)
 {
 	MemoryContext caller;
-	Note	   *note;
+	TkTouched  *table;
 
 	if ((form->relkind != RELKIND_RELATION && form->relkind != RELKIND_PARTITIONED_TABLE) ||
 		form->relpersistence == RELPERSISTENCE_TEMP || OidIsValid(form->relrewrite))
 		return NULL;
-	note = find_note(form->oid);
-	if (note->table != NULL)
-		return note->table;
 	caller = MemoryContextSwitchTo(TopTransactionContext);
-	note->table = palloc0(sizeof(TkTouched));
-	note->table->relid = form->oid;
-	note->table->created = created;
-	note->table->noted_in = GetCurrentSubTransactionId();
-	note->table->schema_oid = form->relnamespace;
-	note->table->schema = get_namespace_name(form->relnamespace);
-	note->table->name = pstrdup(NameStr(form->relname));
-	note->table->partition = form->relispartition;
-	note->table->partitioned = form->relkind == RELKIND_PARTITIONED_TABLE;
-	note->table->logged = form->relpersistence == RELPERSISTENCE_PERMANENT;
+	table = palloc0(sizeof(TkTouched));
+	table->relid = form->oid;
+	table->created = created;
+	table->schema_oid = form->relnamespace;
+	table->schema = get_namespace_name(form->relnamespace);
+	table->name = pstrdup(NameStr(form->relname));
+	table->partition = form->relispartition;
+	table->partitioned = form->relkind == RELKIND_PARTITIONED_TABLE;
+	table->logged = form->relpersistence == RELPERSISTENCE_PERMANENT;
 	MemoryContextSwitchTo(caller);
-	return note->table;
+	tk_note(TK_NOTE_TOUCHED, table->relid, InvalidOid, table);
+	return table;
 }
 
 static TkTouched *
@@ -161,19 +125,16 @@ note_dropped(Oid relid)
 {
 	TkTouched  *table = note_table(relid);
 	MemoryContext caller;
-	ListCell   *lc;
 
 	if (table == NULL)
 		return;
 	table->dropped = true;
-	table->had_rows = find_note(relid)->partition_had_rows || tk_has_rows(relid);
-	foreach(lc, table->had_rows ? tk_parents_of(relid) : NIL)
-		find_note(lfirst_oid(lc))->partition_had_rows = true;
+	table->had_rows = tk_has_sent_rows(relid);
 	caller = MemoryContextSwitchTo(TopTransactionContext);
 	table->columns = tk_column_names(relid);
 	table->types = tk_column_types(relid, table->columns);
 	table->parents = tk_parents_of(relid);
-	table->named_by = list_concat(tk_table_publications(relid), find_note(relid)->left);
+	table->named_by = tk_table_publications(relid);
 	table->schema_in = tk_schema_publications(table->schema_oid);
 	MemoryContextSwitchTo(caller);
 }
@@ -182,17 +143,12 @@ static void
 note_membership(Oid membership)
 {
 	HeapTuple	row = SearchSysCache1(PUBLICATIONREL, ObjectIdGetDatum(membership));
-	MemoryContext caller;
 	Form_pg_publication_rel form;
-	Note	   *note;
 
 	if (!HeapTupleIsValid(row))
 		return;
 	form = (Form_pg_publication_rel) GETSTRUCT(row);
-	note = find_note(form->prrelid);
-	caller = MemoryContextSwitchTo(TopTransactionContext);
-	note->left = lappend_oid(note->left, form->prpubid);
-	MemoryContextSwitchTo(caller);
+	tk_note(TK_NOTE_UNPUBLISHED, form->prrelid, form->prpubid, NULL);
 	ReleaseSysCache(row);
 }
 
@@ -243,81 +199,83 @@ tk_note_touched_by(const Node *stmt)
 		(void) note_table(lfirst_oid(lc));
 }
 
-bool
-tk_has_touched(void)
+/* Returns the place of the table in the set, or -1. */
+static int
+find_place(const List *set, Oid relid)
 {
-	return notes != NULL;
+	ListCell	key = {.oid_value = relid};
+	const ListCell *found = bsearch(&key, set->elements, set->length, sizeof(ListCell),
+									(int (*) (const void *, const void *)) list_oid_cmp);
+
+	return found != NULL ? list_cell_number(set, found) : -1;
 }
 
-static int
-compare_tables(const ListCell *a, const ListCell *b)
+/* A table's partitions are dropped before it, and have said by then whether they had rows. */
+static void
+merge_drop(TkTouched *tables, const List *relids, const TkTouched *drop)
 {
-	Oid			first = ((const TkTouched *) lfirst(a))->relid;
-	Oid			second = ((const TkTouched *) lfirst(b))->relid;
+	TkTouched  *table = &tables[find_place(relids, drop->relid)];
+	ListCell   *lc;
 
-	return (first > second) - (first < second);
+	table->dropped = true;
+	table->had_rows |= drop->had_rows;
+	table->columns = drop->columns;
+	table->types = drop->types;
+	table->parents = drop->parents;
+	table->named_by = list_copy(drop->named_by);
+	table->schema_in = drop->schema_in;
+	foreach(lc, drop->parents)
+	{
+		int			parent = find_place(relids, lfirst_oid(lc));
+
+		if (parent >= 0)
+			tables[parent].had_rows |= table->had_rows;
+	}
 }
 
 List *
 tk_take_touched(void)
 {
-	List	   *tables = NIL;
-	HASH_SEQ_STATUS status;
-	Note	   *note;
+	List	   *notes = tk_take_payloads(TK_NOTE_TOUCHED);
+	List	   *unpublished = tk_take_notes(TK_NOTE_UNPUBLISHED);
+	List	   *relids = NIL;
+	List	   *result = NIL;
+	TkTouched  *tables;
+	ListCell   *lc;
 
-	if (notes == NULL)
+	foreach(lc, notes)
+		relids = lappend_oid(relids, ((const TkTouched *) lfirst(lc))->relid);
+	relids = tk_make_oid_set(relids);
+	if (relids == NIL)
 		return NIL;
-	hash_seq_init(&status, notes);
-	while ((note = hash_seq_search(&status)) != NULL)
+	tables = MemoryContextAllocZero(TopTransactionContext, list_length(relids) * sizeof(TkTouched));
+	for (int i = list_length(notes) - 1; i >= 0; i--)
 	{
-		bool		exists = SearchSysCacheExists1(RELOID, ObjectIdGetDatum(note->relid));
+		const TkTouched *note = (const TkTouched *) list_nth(notes, i);
 
-		if (note->table == NULL || (!exists && (note->table->created || !note->table->dropped)))
-			continue;
-		note->table->dropped = !exists;
-		note->table->taken_in = GetCurrentSubTransactionId();
-		tables = lappend(tables, note->table);
-		if (note->table->noted_in < note->table->taken_in)
-		{
-			MemoryContext caller = MemoryContextSwitchTo(TopTransactionContext);
-
-			lent = lappend(lent, note->table);
-			MemoryContextSwitchTo(caller);
-		}
+		tables[find_place(relids, note->relid)] = *note;
 	}
-	hash_destroy(notes);
-	notes = NULL;
-	list_sort(tables, compare_tables);
-	return tables;
-}
-
-static void
-end_transaction(XactEvent event, void *arg)
-{
-	if (event != XACT_EVENT_COMMIT && event != XACT_EVENT_ABORT && event != XACT_EVENT_PREPARE)
-		return;
-	notes = NULL;
-	lent = NIL;
-}
-
-static void
-end_subtransaction(SubXactEvent event, SubTransactionId id, SubTransactionId parent, void *arg)
-{
-	while (event == SUBXACT_EVENT_ABORT_SUB && lent != NIL && ((TkTouched *) llast(lent))->taken_in >= id)
+	foreach(lc, notes)
 	{
-		TkTouched  *table = (TkTouched *) llast(lent);
-
-		lent = list_delete_last(lent);
-		if (table->noted_in < id)
-			find_note(table->relid)->table = table;
+		if (((const TkTouched *) lfirst(lc))->dropped)
+			merge_drop(tables, relids, (const TkTouched *) lfirst(lc));
 	}
-}
 
-void
-tk_touched_init(void)
-{
-	RegisterXactCallback(end_transaction, NULL);
-	RegisterSubXactCallback(end_subtransaction, NULL);
+	/* DROP TABLE removes a table from its publications first. */
+	foreach(lc, unpublished)
+	{
+		const TkNote *note = (const TkNote *) lfirst(lc);
+		int			place = find_place(relids, note->relid);
+
+		if (place >= 0 && tables[place].dropped)
+			tables[place].named_by = lappend_oid(tables[place].named_by, note->other);
+	}
+	for (int i = 0; i < list_length(relids); i++)
+	{
+		if (tables[i].dropped ? !tables[i].created : SearchSysCacheExists1(RELOID, ObjectIdGetDatum(tables[i].relid)))
+			result = lappend(result, &tables[i]);
+	}
+	return result;
 }
 
 bool

@@ -14,8 +14,7 @@ typedef struct TkTouched
 {
 	Oid			relid;
 	bool		created;
-	SubTransactionId noted_in;
-	SubTransactionId taken_in;
+	uint64		followed_by;	/* tk_definitions_version() when the pipelines followed it */
 
 	/* What it was before, unless it was created */
 	Oid			schema_oid;
@@ -35,16 +34,11 @@ typedef struct TkTouched
 	List	   *schema_in;		/* ... and of those that had its schema */
 } TkTouched;
 
-/* Called by _PG_init(). */
-extern void tk_touched_init(void);
-
 /* To be called by the object-access hook, and after a utility command. */
 extern void tk_note_touched(ObjectAccessType access, Oid class, Oid object, int column);
 extern void tk_note_touched_by(const Node *stmt);
 
-extern bool tk_has_touched(void);
-
-/* Returns the notes since the last call, in the order of their OIDs.  They last until the transaction ends. */
+/* Returns the tables since the last call, by their OIDs.  Those that exist last until the transaction ends. */
 extern List *tk_take_touched(void);
 
 /* Has the table still the name that was noted? */

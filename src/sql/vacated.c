@@ -94,7 +94,7 @@ tk_vacate_name(const TkDefinition *d, const char *schema, const char *name, cons
 		ObjectIdGetDatum(vacated->relid), make_text_array(vacated->columns), BoolGetDatum(vacated->had_rows),
 	make_text_array(vacated->types)};
 
-	(void) tk_execute_latest(&vacate, values);
+	(void) tk_execute(&vacate, values, NULL, false);
 }
 
 /* Fills the first three parameters.  Returns false if the table is gone. */
@@ -124,7 +124,7 @@ tk_find_vacated(const TkDefinition *d, Oid relid)
 	HeapTuple	row;
 	bool		isnull;
 
-	if (!name_table(d, relid, values) || tk_execute_latest(&find, values) == 0)
+	if (!name_table(d, relid, values) || tk_execute(&find, values, NULL, false) == 0)
 		return NULL;
 	row = SPI_tuptable->vals[0];
 	vacated = palloc(sizeof(TkVacated));
@@ -146,7 +146,7 @@ tk_tables_with_vacated_names(const TkDefinition *d)
 	};
 	Datum		value = Int32GetDatum(d->pipeline_id);
 
-	(void) tk_execute_latest(&find, &value);
+	(void) tk_execute(&find, &value, NULL, false);
 	return tk_result_oids();
 }
 
@@ -162,10 +162,10 @@ tk_occupy_name(const TkDefinition *d, Oid relid)
 	};
 	Datum		values[3];
 
-	if (!tk_remembers_names() || !name_table(d, relid, values) || tk_execute_latest(&occupy, values) == 0)
+	if (!tk_remembers_names() || !name_table(d, relid, values) || tk_execute(&occupy, values, NULL, false) == 0)
 		return;
 	values[1] = ObjectIdGetDatum(relid);
-	(void) tk_execute_latest(&disown, values);
+	(void) tk_execute(&disown, values, NULL, false);
 }
 
 void
@@ -178,7 +178,7 @@ tk_forget_old_names(const TkDefinition *d)
 	};
 	Datum		value = Int32GetDatum(d->pipeline_id);
 
-	(void) tk_execute_latest(&forget, &value);
+	(void) tk_execute(&forget, &value, NULL, false);
 }
 
 /* ----------------------------------------------------------------

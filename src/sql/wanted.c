@@ -44,7 +44,7 @@ tk_tables_wanted_by_patterns(const TkDefinition *d)
 
 	if (d->publication != NULL || d->patterns.include == NULL)
 		return NIL;
-	(void) tk_execute_latest(&find, NULL);
+	(void) tk_execute(&find, NULL, NULL, false);
 	foreach(lc, tk_result_oids())
 	{
 		if (tk_is_wanted_by_patterns(d, lfirst_oid(lc)))

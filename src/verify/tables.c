@@ -16,6 +16,7 @@
 #include "kafka/kafka_conf.h"
 #include "protocol/pipeline.h"
 #include "server/catalog.h"
+#include "server/gate.h"
 #include "server/table_topic.h"
 #include "sql/snapshot_wait.h"
 #include "verify/mend.h"

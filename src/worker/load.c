@@ -13,6 +13,7 @@
 #include "utils/lsyscache.h"
 #include "utils/memutils.h"
 
+#include "decode/prepared_ddl.h"
 #include "protocol/committable.h"
 #include "protocol/control.h"
 #include "server/catalog.h"
@@ -300,6 +301,7 @@ tk_pipeline_load(void)
 
 	tk_transaction_begin();
 	MemoryContextSwitchTo(pipeline.context);
+	tk_watch_prepared_ddl();
 	wanted = load_definition();
 	tk_transaction_commit();
 	MemoryContextSwitchTo(pipeline.context);

@@ -2,7 +2,7 @@
  * used_topics.c
  *	  Warns of tables whose topics have records when their pipeline starts for the first time.
  *
- * Sessions know the topics of dropped pipelines (sql/redefined.h), but that knowledge ends with the extension or the
+ * Sessions know the topics of dropped pipelines (sql/topic_history.h), but that knowledge ends with the extension or the
  * database, and they know nothing of other producers.  Later starts can't ask, because the records may then be the
  * pipeline's own aborted ones.
  */
@@ -15,7 +15,7 @@
 #include "protocol/patience.h"
 #include "server/catalog.h"
 #include "server/table_topic.h"
-#include "sql/redefined.h"
+#include "sql/topic_history.h"
 
 /* The pipeline starts without the answer after this time. */
 static const TkKafkaWait patience = {15000, tk_is_interrupted};

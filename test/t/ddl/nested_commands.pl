@@ -8,12 +8,6 @@ use TransactionalKafka;
 
 my $node = new_node('main', 'deadlock_timeout = 100ms');
 
-sub await_lock_wait
-{
-	wait_until { query($node, 'SELECT count(*) FROM pg_locks WHERE NOT granted') } 'a session that waits for a lock';
-	return;
-}
-
 create_server($node);
 query($node, <<'SQL');
 CREATE TABLE emptied (id int PRIMARY KEY);
@@ -87,11 +81,9 @@ $holder->query_safe('ROLLBACK');
 # A migration meets a change of the patterns that wants its table.
 #
 $holder->query_safe(q(BEGIN; SELECT kafka.alter_pipeline('nested', '{"follow": "name"}')));
-my $migration = background_sql($node, 'ALTER TABLE late ADD note text');
-await_lock_wait();
+query($node, 'ALTER TABLE late ADD note text');
 $holder->query(q(SELECT kafka.alter_pipeline('nested', '{"include": "public.(new.*|late)"}'); COMMIT));
-$migration->{run}->finish;
-unlike($holder->{stderr} . $migration->{errors}, qr/ERROR/, 'ALTER TABLE and new patterns do not deadlock');
+unlike($holder->{stderr}, qr/ERROR/, 'ALTER TABLE and new patterns do not wait for each other');
 is(tables_of($node, 'nested'), 'emptied late new_table people', '... and the table has joined');
 $holder->quit;
 

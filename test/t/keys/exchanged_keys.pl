@@ -214,4 +214,18 @@ all_sent($node, 'exchanged_plain');
 ok(!exists apply_topic('exchanged_plain', 'doubtful')->{-1},
 	'a frozen row that its own transaction deletes does not come again');
 
+query($node, q(CREATE TABLE lines (id int, customer int, PRIMARY KEY (id, customer)); INSERT INTO lines VALUES (1, 7)));
+my %by_customer = (snapshot => 'none', tables => { lines => { key => ['customer'] } });
+create_pipeline($node, 'exchanged_default', tables => ['lines'], options => \%by_customer);
+create_pipeline($node, 'exchanged_off', tables => ['lines'], options => { %by_customer, resend_shared_keys => \0 });
+query($node, 'BEGIN; INSERT INTO lines VALUES (2, 7); DELETE FROM lines WHERE id = 1; COMMIT');
+foreach my $case ([ default => 'c d u' ], [ off => 'c d' ])
+{
+	my ($name, $operations) = @$case;
+
+	all_sent($node, "exchanged_$name");
+	is(join(' ', map { $_->{op} } grep { $_ } map { value($_) } consume("exchanged_$name.public.lines")),
+		$operations, "resend_shared_keys $name: $operations");
+}
+
 done_testing();

@@ -10,14 +10,14 @@ use TransactionalKafka;
 
 our @EXPORT_OK = qw(warnings_of kinds_of applied becomes operations_of tables_of);
 
-# Runs SQL that must succeed, and returns its WARNINGs, one a line.
+# Runs SQL that must succeed, and returns its WARNINGs, one line for each table that they name.
 sub warnings_of
 {
 	my ($node, $sql, $database) = @_;
 	my $messages = '';
 
 	$node->psql($database || 'postgres', $sql, stderr => \$messages, on_error_die => 1);
-	return join "\n", $messages =~ /WARNING:  (.*)/g;
+	return join "\n", $messages =~ /(?|WARNING:  (.*)|this kind for \d+ more tables?:\n((?s:.*?))\nHINT:)/g;
 }
 
 # Returns the kinds that kafka.warnings has for a table, or without one for tables that are gone.

@@ -31,7 +31,7 @@ is(kinds_of($node, 'timescale', 'metrics'), 'children_not_sent', 'without the op
 query($node, q(SELECT kafka.set_table('timescale', 'metrics', '{"children": true}')));
 is(history(), '1:r 2:r', 'with it, the rows of the chunks are copied');
 
-query($node, <<'SQL');
+runs_quietly($node, <<'SQL', 'new chunks');
 INSERT INTO metrics VALUES (3, '2020-01-02', 3.5), (4, '2020-01-03', 4.5);
 COPY metrics FROM STDIN;
 5	2020-01-04	5.5
@@ -115,5 +115,20 @@ is(history_of(records_of($node, 'timescale', 'packed')), '1:rcu 2:rc', 'unpacked
 
 query($node, 'ALTER TABLE packed SET (timescaledb.compress = false)');
 is_verified($node, 'timescale', 'packed', 2, 'without compression');
+is(kinds_of($node, 'timescale', 'packed'), '', '... the warning is gone');
+
+query($node, q(SELECT kafka.alter_pipeline('timescale', '{"include": "public.joined.*"}')));
+foreach my $case ([ joined_now => '' ], [ joined_before => 'COMMIT; BEGIN;' ])
+{
+	my ($table, $between) = @$case;
+
+	like(warnings_of($node, <<"SQL"), qr/$table is a hypertable/, "$table becomes a hypertable");
+BEGIN; CREATE TABLE $table (id int, at timestamptz, PRIMARY KEY (id, at)); $between
+SELECT create_hypertable('$table', by_range('at')); COMMIT;
+SQL
+	query($node, qq(SELECT kafka.set_table('timescale', '$table', '{"children": true}')));
+	query($node, "INSERT INTO $table VALUES (1, '2020-01-01'); DELETE FROM $table");
+	is(history_of(records_of($node, 'timescale', $table)), '1:cd', '... and is sent with the option children');
+}
 
 done_testing();

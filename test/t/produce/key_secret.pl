@@ -76,6 +76,13 @@ subtest 'an update, and a failover' => sub {
 	query($node, q(CALL kafka.pause('key_secret')));
 	$produce->($node, 'new');
 	query($node, "REFRESH MATERIALIZED VIEW $_ kafka.key_secret") foreach '', 'CONCURRENTLY';
+	is(scalar $node->psql('postgres', <<'SQL'), 0, 'an ordinary role can refresh all materialized views');
+CREATE ROLE refresher;
+SET ROLE refresher;
+SELECT format('REFRESH MATERIALIZED VIEW %s %I.%I', how, schemaname, matviewname)
+FROM pg_matviews, unnest('{"", CONCURRENTLY}'::text[]) how \gexec
+SQL
+	fails_with($node, 'SET ROLE refresher; TABLE kafka.key_secret', qr/permission denied/, '... but not read the secret');
 	fails_with($node, 'REFRESH MATERIALIZED VIEW kafka.key_secret WITH NO DATA', qr/cannot be emptied/, 'the secret stays');
 	$node->wait_for_catchup($standby);
 	$node->stop;

@@ -157,6 +157,10 @@ SQL
 	shows('', '$', 'ignored');
 	query($relay, q(SELECT kafka.set_table('relayed', 'payments', '{"ignore_warnings": null}')));
 	shows('relayed|payments|subscription_stopped', 'subscription "relay" is disabled', 'no longer ignored');
+	query($relay, q(SELECT kafka.dismiss_warnings('relayed')));
+	shows('', '$', 'all are dismissed');
+	query($relay, q(SELECT kafka.set_table('relayed', 'refunds', '{"ignore_warnings": null}')));
+	shows('relayed|refunds|subscription_stopped', 'subscription "relay" is disabled', 'one is not dismissed');
 	query($relay, 'DROP SUBSCRIPTION relay');
 	shows('', '$', 'dropped');
 };

@@ -190,4 +190,27 @@ is(query($node, q(SELECT count(*) FROM kafka.stat_progress_snapshots)), '0', 'â€
 my $copied = grep { value($_)->{op} eq 'r' } consume('re_big.public.big');
 cmp_ok($copied, '<', 6000, 'â€¦ before its end');
 
+#
+# An option that changes the records lets an unfinished copy begin again
+#
+query($node, 'CREATE TABLE priced (id int PRIMARY KEY, amount numeric(5,2)) WITH (fillfactor = 10);
+	INSERT INTO priced SELECT i, 1 FROM generate_series(1, 2000) i');
+foreach my $case (
+	[ re_table    => q(set_table('re_table', 'priced', '{"rename": {"amount": "other"}}')), qr/"other"/ ],
+	[ re_decimals => q(alter_pipeline('re_decimals', '{"decimals": "string"}')),            qr/"1\.00"/ ])
+{
+	my ($name, $call, $new_form) = @$case;
+
+	$log = -s $node->logfile;
+	set_failpoint($node, 'snapshot-chunk:wait@2');
+	create_pipeline($node, $name, tables => ['priced'],
+		options => { snapshot => 'initial', envelope => 'plain', scalars => 'debezium' });
+	wait_until { logged($node, qr/fail-point "snapshot-chunk" waits/, $log) } 'the second chunk';
+	query($node, "SELECT kafka.$call");
+	set_failpoint($node, '');
+	settle($node, $name);
+	my %latest = map { $_->{key} => $_->{payload} } consume("$name.public.priced");
+	is(scalar(grep { /$new_form/ } values %latest), 2000, "after $call each key has the new form");
+}
+
 done_testing();

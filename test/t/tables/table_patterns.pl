@@ -61,9 +61,15 @@ query($node, 'ALTER TABLE preorders RENAME TO orders_pre; ALTER SCHEMA staging R
 becomes('filtered.public.orders_pre', 'id=1 id=2', 'a table that comes to match by a new name is copied');
 becomes('filtered.live.orders', 'id=1 id=2', '... also by that of its schema');
 like(warnings_of($node, 'BEGIN; ALTER TABLE users RENAME TO away; INSERT INTO away VALUES (2); ALTER TABLE away RENAME TO users; COMMIT'),
-	qr/has become public.away, which is not sent/, 'one that stops matching is a warning');
+	qr/^.*public.users has its name back, and the topic may have keys that it lacks$/,
+	'one that stops matching for a moment is a warning');
 becomes('filtered.public.users', 'id=1 id=2', '... and is copied when it returns', 'id=1');
 is(kinds_of($node, 'filtered', 'users'), 'replaced', '... but its deletes from that time are in doubt');
+create_tables('postgres', 'orders_brief');
+becomes('filtered.public.orders_brief', 'id=1', 'another table is sent');
+like(warnings_of($node, 'ALTER TABLE orders_brief RENAME TO away'),
+	qr/has become public.away, which is not sent/, 'one that stops matching for good is a warning');
+query($node, q(SELECT kafka.dismiss_warnings('filtered', 'away'); DROP TABLE away));
 
 query($node, q(SELECT kafka.alter_pipeline('filtered', '{"exclude": "public.orders"}')));
 settle($node, 'filtered');
@@ -174,11 +180,9 @@ is(kinds_of($node, 'matched', 'app.a', 'own'), '', '... and withdraw their warni
 # Neither transaction sees what the other one does.
 my $creator = $node->background_psql('own');
 $creator->query_safe('SET ROLE keeper; BEGIN; CREATE TABLE app.late (id int PRIMARY KEY); INSERT INTO app.late VALUES (1)');
-my $alter = $node->background_psql('own');
-$alter->query_until(qr/begun/, qq(\\echo begun\nSELECT kafka.alter_pipeline('matched', '{"include": "app.late"}');\n));
-wait_until { query($node, 'SELECT count(*) FROM pg_locks WHERE NOT granted') > 0 } 'alter_pipeline() to wait';
+query($node, q(SELECT kafka.alter_pipeline('matched', '{"include": "app.late"}')), database => 'own');
 $creator->query_safe('COMMIT');
-$_->quit foreach $creator, $alter;
+$creator->quit;
 becomes('matched.app.late', 'id=1', 'a table that is created while the patterns change is not missed');
 
 done_testing();

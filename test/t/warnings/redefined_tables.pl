@@ -90,7 +90,8 @@ leaves('redefined', 'newcomer', q(SELECT kafka.add_table('redefined', 'newcomer'
 	'', 'a topic that tables share on purpose is no warning');
 query($node, q(SELECT kafka.alter_pipeline('redefined', '{"operations": "insert,update"}')));
 like(warnings_of($node, q(SELECT kafka.alter_pipeline('redefined', '{"operations": null}'))),
-	qr/table public.plain has its deletes sent from now on/, 'the operations of the pipeline count too');
+	qr/has its deletes sent from now on/, 'the operations of the pipeline count too');
+is(kinds_of($node, 'redefined', 'plain'), 'redefined', '... for each table');
 
 query($node, q(SELECT kafka.resync('redefined', 'moved'); CALL kafka.resume('redefined')));
 ok(wait_until(sub { kinds_of($node, 'redefined', 'moved') !~ /rows_missing/ }, 'the resync'), 'a resync brings the missing rows');
@@ -126,6 +127,29 @@ foreach my $case (
 			WHERE pipeline = 'reformed')),
 		$case->[1], $case->[0]);
 	query($node, q(SELECT kafka.dismiss_warnings('reformed')));
+}
+
+query($node, <<'SQL');
+CREATE TABLE documents (id int PRIMARY KEY, doc jsonb);
+CREATE TABLE by_document (doc jsonb PRIMARY KEY);
+INSERT INTO documents VALUES (1, '{}');
+INSERT INTO by_document VALUES ('{}');
+SQL
+create_pipeline($node, 'replanned', tables => [qw(simple documents by_document)]);
+query($node, q(CALL kafka.pause('replanned')));
+foreach my $case (
+	[ '"envelope": "plain"', 'by_document redefined, documents rows_missing, simple rows_missing' ],
+	[ '"json": "inline", "metadata_headers": false, "source_name": "x", "key_format": "json"', '' ],
+	[ '"json": "string"', 'by_document redefined, documents rows_missing' ],
+	[ '"rename": {"note": "text"}', 'simple rows_missing' ],
+	[ '"envelope": "unwrapped"', 'by_document rows_missing, documents rows_missing, simple rows_missing' ],
+	[ '"add_fields": ["op"]', 'by_document rows_missing, documents rows_missing, simple rows_missing' ],
+	[ '"bare_key": true', 'by_document redefined, documents redefined, simple redefined' ])
+{
+	query($node, "SELECT kafka.dismiss_warnings('replanned'), kafka.alter_pipeline('replanned', '{$case->[0]}')");
+	is( query($node, q(SELECT string_agg("table" || ' ' || kind, ', ' ORDER BY "table"::text) FROM kafka.warnings
+			WHERE pipeline = 'replanned')),
+		$case->[1], "the encoder's plan decides: $case->[0]");
 }
 
 #

@@ -70,7 +70,7 @@ warns('ALTER TABLE empty ADD a int DEFAULT 1, ALTER n TYPE bigint', 0, '');
 warns('ALTER TABLE log ALTER n TYPE bigint; TRUNCATE log', 0, '');
 warns('ALTER TABLE plain ADD a int; VACUUM FULL plain; DROP TABLE part9', 0, '');
 warns('CREATE DOMAIN amount AS int CHECK (VALUE > 0); ALTER TABLE plain ADD checked amount', 0, '');
-warns('BEGIN; TRUNCATE plain; ROLLBACK', 1, '');
+warns('BEGIN; TRUNCATE plain; ROLLBACK', 0, '');
 warns('DO $$BEGIN TRUNCATE plain, no_such_table; EXCEPTION WHEN undefined_table THEN CREATE TABLE other (); END$$', 0, '');
 
 # A snapshot brings new values.

@@ -1,61 +1,30 @@
 /*
- * ddl.c
- *	  DDL that concerns pipelines: checks before a DROP, clean-up after it, and
- *	  slots without a pipeline.
+ * event_triggers.c
+ *	  The extension's event triggers: checks of what a command has dropped or altered.
  *
- * Event triggers see drops and renamings of single objects, but can be disabled.
- * The object-access hook can't be.  If a server, publication or user mapping of a
- * pipeline is dropped, the hook makes the worker read its definition again after the
- * commit.  DROP EXTENSION drops the extension's event triggers before they could
- * run, so the hook also notices when kafka.pipeline is dropped.  The pipelines'
- * publications are dropped with the extension because they depend on it.
- *
- * Workers and slots aren't transactional.  A scout cleans up after the commit: it
- * ends workers without a definition and drops slots without one.  This also covers
- * what a crash in drop_pipeline() leaves behind.
- *
- * A pipeline belongs to a role, so the role can't be dropped: a row of
- * kafka.pipeline keeps its owner by a shared dependency, as a privilege does.
- * Commands about roles and databases don't fire event triggers, so DROP OWNED,
- * REASSIGN OWNED and DROP DATABASE are handled in a hook for utility commands.
+ * Unlike the hooks, they also run if the library isn't preloaded.
  */
 #include "postgres.h"
 
-#include "access/genam.h"
 #include "access/htup_details.h"
-#include "access/table.h"
-#include "access/transam.h"
 #include "access/xact.h"
-#include "catalog/dependency.h"
-#include "catalog/objectaccess.h"
-#include "catalog/pg_authid.h"
 #include "catalog/pg_class.h"
-#include "catalog/pg_database.h"
-#include "catalog/pg_extension.h"
-#include "catalog/pg_foreign_server.h"
-#include "catalog/pg_publication.h"
-#include "catalog/pg_publication_rel.h"
 #include "catalog/pg_type.h"
-#include "catalog/pg_user_mapping.h"
-#include "commands/dbcommands.h"
 #include "commands/event_trigger.h"
-#include "commands/extension.h"
 #include "commands/trigger.h"
 #include "commands/user.h"
 #include "executor/spi.h"
 #include "fmgr.h"
 #include "miscadmin.h"
-#include "replication/slot.h"
 #include "storage/lmgr.h"
-#include "tcop/utility.h"
-#include "utils/acl.h"
 #include "utils/builtins.h"
-#include "utils/jsonb.h"
 #include "utils/lsyscache.h"
 #include "utils/rel.h"
 #include "utils/syscache.h"
 
 #include "server/catalog.h"
+#include "server/gate.h"
+#include "server/journal.h"
 #include "server/leaves.h"
 #include "server/members.h"
 #include "server/oids.h"
@@ -63,482 +32,21 @@
 #include "server/registry.h"
 #include "server/relatives.h"
 #include "server/slot.h"
-#include "server/table_changes.h"
-#include "server/warnings.h"
-#include "sql/allowed.h"
 #include "sql/checks.h"
-#include "sql/databases.h"
-#include "sql/ddl.h"
 #include "sql/ddl_notes.h"
-#include "sql/displaced.h"
-#include "sql/functions.h"
 #include "sql/joining.h"
-#include "sql/key_secret.h"
 #include "sql/masked.h"
-#include "sql/masked_copies.h"
 #include "sql/masked_topics.h"
 #include "sql/matching.h"
-#include "sql/migrations.h"
-#include "sql/neighbours.h"
 #include "sql/publications.h"
-#include "sql/redefined.h"
-#include "sql/restored.h"
 #include "sql/resync.h"
-#include "sql/swaps.h"
 #include "sql/tables.h"
-#include "sql/touched.h"
+#include "sql/withheld.h"
 
 PG_FUNCTION_INFO_V1(tk_on_drop);
 PG_FUNCTION_INFO_V1(tk_on_alter);
 PG_FUNCTION_INFO_V1(tk_on_rewrite);
 PG_FUNCTION_INFO_V1(tk_on_uninstall);
-PG_FUNCTION_INFO_V1(tk_keep_owner);
-
-static object_access_hook_type previous_access_hook = NULL;
-static ProcessUtility_hook_type previous_utility_hook = NULL;
-
-/* This transaction has dropped an object that concerns the event trigger */
-static bool drop_matters = false;
-
-/* The databases that this transaction drops and alters */
-static Oid	dropped_database = InvalidOid;
-static Oid	altered_database = InvalidOid;
-
-/* ----------------------------------------------------------------
- * Objects that go
- * ----------------------------------------------------------------
- */
-
-/*
- * An object that pipelines may use is being dropped.  Their workers have to
- * read their definitions again.  This runs in the middle of a deletion, so it
- * uses a plain scan instead of SPI.
- */
-static void
-used_object_goes(Oid classId, Oid objectId)
-{
-	Oid			catalog = tk_catalog_oid();
-	char	   *publication = NULL;
-	Oid			server = InvalidOid;
-	Oid			user = InvalidOid;	/* of a user mapping; Invalid: PUBLIC */
-	Relation	rel;
-	TupleDesc	desc;
-	SysScanDesc scan;
-	HeapTuple	tuple;
-
-	if (!OidIsValid(catalog))
-		return;
-	if (classId == PublicationRelationId)
-		publication = get_publication_name(objectId, true);
-	else if (classId == ForeignServerRelationId)
-		server = objectId;
-	else
-	{
-		tuple = SearchSysCache1(USERMAPPINGOID, ObjectIdGetDatum(objectId));
-		if (HeapTupleIsValid(tuple))
-		{
-			server = ((Form_pg_user_mapping) GETSTRUCT(tuple))->umserver;
-			user = ((Form_pg_user_mapping) GETSTRUCT(tuple))->umuser;
-			ReleaseSysCache(tuple);
-		}
-	}
-
-	rel = table_open(catalog, AccessShareLock);
-	desc = RelationGetDescr(rel);
-	scan = systable_beginscan(rel, InvalidOid, false, NULL, 0, NULL);
-	while (HeapTupleIsValid(tuple = systable_getnext(scan)))
-	{
-		bool		isnull;
-		int32		id = DatumGetInt32(heap_getattr(tuple, get_attnum(catalog, "pipeline_id"), desc, &isnull));
-		bool		used;
-
-		if (classId == PublicationRelationId)
-		{
-			Datum		oid = heap_getattr(tuple, get_attnum(catalog, "publication_oid"), desc, &isnull);
-
-			used = !isnull && DatumGetObjectId(oid) == objectId;
-			for (int i = 0; i < TK_OPERATIONS && publication != NULL && !used; i++)
-				used = strcmp(publication, tk_owned_publication(id, i)) == 0;
-		}
-		else
-			used = DatumGetObjectId(heap_getattr(tuple, get_attnum(catalog, "server_oid"), desc, &isnull)) == server &&
-				(!OidIsValid(user) ||
-				 DatumGetObjectId(heap_getattr(tuple, get_attnum(catalog, "owner"), desc, &isnull)) == user);
-		if (used)
-			tk_used_object_changes(id);
-	}
-	systable_endscan(scan);
-	table_close(rel, AccessShareLock);
-}
-
-/* Tells whether a pipeline could have this table.  A temporary table can't be published. */
-static bool
-is_permanent_table(Oid relid)
-{
-	HeapTuple	tuple = SearchSysCache1(RELOID, ObjectIdGetDatum(relid));
-	Form_pg_class form;
-	bool		result;
-
-	if (!HeapTupleIsValid(tuple))
-		return true;
-	form = (Form_pg_class) GETSTRUCT(tuple);
-	result = form->relpersistence != RELPERSISTENCE_TEMP &&
-		(form->relkind == RELKIND_RELATION || form->relkind == RELKIND_PARTITIONED_TABLE);
-	ReleaseSysCache(tuple);
-	return result;
-}
-
-static void
-object_access(ObjectAccessType access, Oid classId, Oid objectId, int subId, void *arg)
-{
-	if (previous_access_hook)
-		previous_access_hook(access, classId, objectId, subId, arg);
-	tk_note_object_access(access, classId, objectId, subId);
-	tk_watch_object_access(access, classId, objectId, subId, arg);
-	tk_note_touched(access, classId, objectId, subId);
-
-	/* The database may accept connections from now on. */
-	if (access == OAT_POST_ALTER && classId == DatabaseRelationId)
-		altered_database = objectId;
-	if (access != OAT_DROP)
-		return;
-
-	tk_prepare_column_drop(classId, objectId, subId);
-	if (!drop_matters)
-		drop_matters = classId == ForeignServerRelationId || classId == PublicationRelationId ||
-			classId == PublicationRelRelationId || (classId == RelationRelationId && is_permanent_table(objectId));
-	if (subId != 0)
-		return;					/* a column */
-
-	/* kafka.pipeline can only be dropped together with the extension. */
-	if (classId == RelationRelationId && tk_is_own_table(objectId, "pipeline"))
-		tk_all_definitions_change();
-	else if (classId == RelationRelationId && is_permanent_table(objectId))
-		tk_note_dropped_table(objectId);
-	else if (classId == ForeignServerRelationId || classId == PublicationRelationId || classId == UserMappingRelationId)
-		used_object_goes(classId, objectId);
-	else if (classId == DatabaseRelationId)
-		dropped_database = objectId;
-}
-
-/* ----------------------------------------------------------------
- * Databases
- * ----------------------------------------------------------------
- */
-
-/* A database was dropped with its slots, so remove its pipelines from the registry. */
-static void
-forget_database(Oid database)
-{
-	for (int i = 0; i < tk_shared->nentries; i++)
-	{
-		TkPipelineEntry *entry = &tk_shared->entries[i];
-		TkPublication p = {0};
-		NameData	name;
-		bool		meant;
-
-		LWLockAcquire(tk_shared->lock, LW_SHARED);
-		meant = entry->in_use && entry->database == database;
-		p.database = database;
-		p.catalog = entry->catalog;
-		p.pipeline_id = entry->pipeline_id;
-		p.owner = entry->owner;
-		p.server = entry->server;
-		p.generation = entry->generation;
-		name = entry->name;
-		LWLockRelease(tk_shared->lock);
-		p.name = NameStr(name);
-		p.gone = true;
-		if (meant)
-			(void) tk_registry_publish(&p);
-	}
-}
-
-static void
-after_transaction(XactEvent event, void *arg)
-{
-	/* Extensions such as TimescaleDB create and drop tables without a command. */
-	if (event == XACT_EVENT_PRE_COMMIT || event == XACT_EVENT_PRE_PREPARE)
-	{
-		tk_follow_tables();
-		tk_report_ddl(NULL);
-	}
-	if (event == XACT_EVENT_COMMIT && OidIsValid(dropped_database))
-		forget_database(dropped_database);
-	if (event == XACT_EVENT_COMMIT && OidIsValid(altered_database))
-		tk_request_scout(altered_database);
-	if (event == XACT_EVENT_COMMIT || event == XACT_EVENT_ABORT || event == XACT_EVENT_PREPARE)
-	{
-		dropped_database = altered_database = InvalidOid;
-		drop_matters = false;
-		tk_reset_dropped_tables();
-		tk_reset_publications();
-	}
-}
-
-/* ----------------------------------------------------------------
- * Owners
- * ----------------------------------------------------------------
- */
-
-/* DROP OWNED would drop the role's pipelines too, with what they have not sent. */
-static void
-check_drop_owned(const DropOwnedStmt * stmt)
-{
-	static TkStatement find = {
-		"SELECT name FROM kafka.pipeline WHERE owner = $1::regrole ORDER BY name LIMIT 1", 1, {OIDOID}, NULL
-	};
-	List	   *roles = roleSpecsToIds(stmt->roles);
-	ListCell   *lc;
-
-	SPI_connect();
-	foreach(lc, roles)
-	{
-		Oid			role = lfirst_oid(lc);
-		Datum		value = ObjectIdGetDatum(role);
-		Privileged	saved;
-
-		if (!has_privs_of_role(GetUserId(), role))
-			break;				/* PostgreSQL says so */
-		tk_begin_privileged(&saved);
-		if (tk_execute(&find, &value, NULL, false) > 0)
-		{
-			char	   *name = SPI_getvalue(SPI_tuptable->vals[0], SPI_tuptable->tupdesc, 1);
-
-			ereport(ERROR,
-					(errcode(ERRCODE_DEPENDENT_OBJECTS_STILL_EXIST),
-					 errmsg("cannot drop objects owned by role \"%s\" because pipeline \"%s\" belongs to it",
-							GetUserNameFromId(role, false), name),
-					 errhint("CALL kafka.drop_pipeline('%s'), or give it away with REASSIGN OWNED, first.", name)));
-		}
-		tk_end_privileged(&saved);
-	}
-	SPI_finish();
-}
-
-/* REASSIGN OWNED also gives the role's pipelines to the new owner. */
-static void
-follow_owners(const ReassignOwnedStmt * stmt)
-{
-	static TkStatement follow = {
-		"UPDATE kafka.pipeline p SET owner = $2::regrole, generation = generation + 1 "
-		"WHERE owner = $1::regrole RETURNING pipeline_id, name, server, "
-		"EXISTS (SELECT FROM pg_catalog.pg_user_mapping m WHERE m.umserver = p.server_oid AND m.umuser = $1) AND "
-		"NOT EXISTS (SELECT FROM pg_catalog.pg_user_mapping m WHERE m.umserver = p.server_oid AND m.umuser = $2)",
-		2, {OIDOID, OIDOID}, NULL
-	};
-	List	   *roles = roleSpecsToIds(stmt->roles);
-	Oid			newrole = get_rolespec_oid(stmt->newrole, false);
-	ListCell   *lc;
-
-	SPI_connect();
-	foreach(lc, roles)
-	{
-		Datum		values[2] = {ObjectIdGetDatum(lfirst_oid(lc)), ObjectIdGetDatum(newrole)};
-		Privileged	saved;
-		uint64		n;
-
-		if (lfirst_oid(lc) == newrole)
-			continue;
-		tk_begin_privileged(&saved);
-		n = tk_execute(&follow, values, NULL, false);
-		for (uint64 row = 0; row < n; row++)
-		{
-			HeapTuple	tuple = SPI_tuptable->vals[row];
-			TupleDesc	desc = SPI_tuptable->tupdesc;
-			bool		isnull;
-
-			tk_definition_changes(DatumGetInt32(SPI_getbinval(tuple, desc, 1, &isnull)));
-			if (DatumGetBool(SPI_getbinval(tuple, desc, 4, &isnull)))
-				ereport(WARNING,
-						(errmsg("pipeline \"%s\" now belongs to role \"%s\", which has no user mapping for server \"%s\"",
-								SPI_getvalue(tuple, desc, 2), GetUserNameFromId(newrole, false),
-								SPI_getvalue(tuple, desc, 3)),
-						 errdetail("The pipeline uses its owner's user mapping, no longer that of role \"%s\".",
-								   GetUserNameFromId(lfirst_oid(lc), false)),
-						 errhint("CREATE USER MAPPING for the new owner.")));
-		}
-		tk_end_privileged(&saved);
-	}
-	SPI_finish();
-}
-
-/*
- * Each owner has one dependency of type ACL.  DROP ROLE respects it, and DROP
- * OWNED and REASSIGN OWNED don't mistake it for the ownership of the table.  It is
- * that of a column, because GRANT and REVOKE on the table write and delete the table's own.
- */
-static void
-depend_on_role(Oid catalog, Oid role, bool depends)
-{
-	static TkStatement find_dependency = {
-		"SELECT FROM pg_catalog.pg_shdepend s, pg_catalog.pg_database d WHERE s.dbid = d.oid "
-		"AND d.datname = pg_catalog.current_database() AND s.classid = 'pg_catalog.pg_class'::pg_catalog.regclass "
-		"AND s.objid = $1 AND s.objsubid = $3 AND s.refclassid = 'pg_catalog.pg_authid'::pg_catalog.regclass AND s.refobjid = $2 "
-		"AND s.deptype = 'a'", 3, {OIDOID, OIDOID, INT4OID}, NULL
-	};
-	static TkStatement find_pipeline = {
-		"SELECT FROM kafka.pipeline WHERE owner = $2::regrole AND $1 IS NOT NULL", 2, {OIDOID, OIDOID}, NULL
-	};
-	AttrNumber	column = get_attnum(catalog, "owner");
-	Datum		values[3] = {ObjectIdGetDatum(catalog), ObjectIdGetDatum(role), Int32GetDatum(column)};
-	Oid		   *members = palloc(sizeof(Oid));
-
-	/* The lock excludes DROP ROLE, and other transactions that count the pipelines of this role. */
-	LockSharedObject(AuthIdRelationId, role, 0, ShareUpdateExclusiveLock);
-	members[0] = role;
-	if (depends)
-	{
-		shdepLockAndCheckObject(AuthIdRelationId, role);
-		if (tk_execute(&find_dependency, values, NULL, false) == 0)
-			updateAclDependencies(RelationRelationId, catalog, column, InvalidOid, 0, NULL, 1, members);
-	}
-	else if (tk_execute(&find_pipeline, values, NULL, false) == 0)
-		updateAclDependencies(RelationRelationId, catalog, column, InvalidOid, 1, members, 0, NULL);
-}
-
-/*
- * SQL: kafka.keep_owner() → trigger, AFTER INSERT OR UPDATE OF owner OR DELETE ON kafka.pipeline FOR EACH ROW
- *
- * By a trigger, so that it also holds for rows that pg_restore copies.
- */
-Datum
-tk_keep_owner(PG_FUNCTION_ARGS)
-{
-	TriggerData *trigger = (TriggerData *) fcinfo->context;
-	Oid			catalog;
-	AttrNumber	owner;
-	Privileged	saved;
-	Datum		before;
-	Datum		after;
-	bool		isnull;
-
-	if (!CALLED_AS_TRIGGER(fcinfo) || !TRIGGER_FIRED_AFTER(trigger->tg_event) || !TRIGGER_FIRED_FOR_ROW(trigger->tg_event) ||
-		!tk_is_own_table(RelationGetRelid(trigger->tg_relation), "pipeline"))
-		ereport(ERROR,
-				(errcode(ERRCODE_E_R_I_E_TRIGGER_PROTOCOL_VIOLATED),
-				 errmsg("kafka.keep_owner() can only be called by the trigger of kafka.pipeline")));
-	catalog = RelationGetRelid(trigger->tg_relation);
-	owner = get_attnum(catalog, "owner");
-	before = after = heap_getattr(trigger->tg_trigtuple, owner, RelationGetDescr(trigger->tg_relation), &isnull);
-	if (TRIGGER_FIRED_BY_UPDATE(trigger->tg_event))
-		after = heap_getattr(trigger->tg_newtuple, owner, RelationGetDescr(trigger->tg_relation), &isnull);
-
-	SPI_connect();
-	tk_begin_privileged(&saved);
-	if (!TRIGGER_FIRED_BY_DELETE(trigger->tg_event))
-		depend_on_role(catalog, DatumGetObjectId(after), true);
-	if (!TRIGGER_FIRED_BY_INSERT(trigger->tg_event) &&
-		(TRIGGER_FIRED_BY_DELETE(trigger->tg_event) || before != after))
-		depend_on_role(catalog, DatumGetObjectId(before), false);
-	tk_end_privileged(&saved);
-	SPI_finish();
-	return PointerGetDatum(NULL);
-}
-
-/* ----------------------------------------------------------------
- * Hooks
- * ----------------------------------------------------------------
- */
-
-/*
- * May this be the COMMIT PREPARED of a transaction that has changed the number of warnings, which a scout counts?  That
- * may be older than the server's start, but it still has its locks.
- */
-static bool
-commits_warnings(const Node *stmt)
-{
-	LOCKTAG		tag;
-	int			writers = 0;
-
-	if (!IsA(stmt, TransactionStmt) || ((const TransactionStmt *) stmt)->kind != TRANS_STMT_COMMIT_PREPARED ||
-		!OidIsValid(tk_own_table("warning")))
-		return false;
-	SET_LOCKTAG_RELATION(tag, MyDatabaseId, tk_own_table("warning"));
-	(void) GetLockConflicts(&tag, ShareLock, &writers);
-	return writers > 0;
-}
-
-static void
-process_utility(PlannedStmt * pstmt, const char *queryString, bool readOnlyTree, ProcessUtilityContext context,
-				ParamListInfo params, QueryEnvironment * queryEnv, DestReceiver * dest, QueryCompletion * qc)
-{
-	Node	   *stmt = pstmt->utilityStmt;
-	bool		owners = IsA(stmt, DropOwnedStmt) || IsA(stmt, ReassignOwnedStmt);
-	bool		whole = context != PROCESS_UTILITY_SUBCOMMAND && !IsA(stmt, TransactionStmt);
-	PlannedStmt *diverted = tk_divert_restored_options(pstmt);
-	bool		recount = commits_warnings(stmt);
-	List	   *mask_keys = tk_follow_mask_keys(stmt, NIL);
-	List	   *sources = tk_find_source_tables(stmt);
-	TkMigration *migration;
-	List	   *sent;
-	List	   *unsent;
-
-	if (diverted != NULL)
-		pstmt = diverted;
-	unsent = tk_vacate_database(stmt, context == PROCESS_UTILITY_TOPLEVEL);
-	if (owners && !OidIsValid(tk_catalog_oid()))
-		owners = false;
-	if (owners && IsA(stmt, DropOwnedStmt))
-		check_drop_owned((DropOwnedStmt *) stmt);
-	tk_guard_allowed_topics(stmt);
-	tk_note_utility(stmt);
-	if (whole)
-		tk_prepare_to_follow(stmt);
-	migration = tk_begin_migration(stmt);	/* The names are locked before the table. */
-	tk_note_publication(stmt);
-	sent = tk_note_sent_tables(stmt);
-	if (previous_utility_hook)
-		previous_utility_hook(pstmt, queryString, readOnlyTree, context, params, queryEnv, dest, qc);
-	else
-		standard_ProcessUtility(pstmt, queryString, readOnlyTree, context, params, queryEnv, dest, qc);
-
-	tk_warn_of_unsent(unsent);
-	tk_guard_key_secret(stmt);
-	if (recount)
-		tk_request_scout(MyDatabaseId);
-	if ((IsA(stmt, CreateSubscriptionStmt) || IsA(stmt, AlterSubscriptionStmt) || IsA(stmt, DropSubscriptionStmt)) &&
-		tk_shared != NULL && OidIsValid(tk_catalog_oid()))
-		tk_recount_warnings_at_commit();
-	if (diverted != NULL)
-		tk_store_restored_options();
-	if (owners && IsA(stmt, ReassignOwnedStmt))
-		follow_owners((ReassignOwnedStmt *) stmt);
-	tk_follow_masks(stmt);
-	tk_note_touched_by(stmt);
-	if (whole)
-		tk_follow_tables();
-	tk_compare_sent_tables(sent);
-	tk_compare_publication(stmt);
-	tk_warn_of_new_publication(stmt);
-	if (mask_keys != NIL)
-		(void) tk_follow_mask_keys(stmt, mask_keys);
-	tk_follow_masked_topics(stmt, sources);
-
-	/* A new table gets its primary key by a later subcommand. */
-	if (whole)
-		tk_report_ddl(stmt);
-	tk_end_migration(migration);
-}
-
-void
-tk_ddl_init(void)
-{
-	previous_access_hook = object_access_hook;
-	object_access_hook = object_access;
-	previous_utility_hook = ProcessUtility_hook;
-	ProcessUtility_hook = process_utility;
-	RegisterXactCallback(after_transaction, NULL);
-	tk_table_changes_init();
-	tk_ddl_notes_init();
-	tk_touched_init();
-	tk_warnings_init();
-}
-
-/* ----------------------------------------------------------------
- * Event triggers
- * ----------------------------------------------------------------
- */
 
 static void
 check_event_trigger(FunctionCallInfo fcinfo, const char *function)
@@ -687,10 +195,10 @@ tk_on_drop(PG_FUNCTION_ARGS)
 
 	/*
 	 * Skip the queries unless the hook has seen a relevant DROP, because some applications drop thousands of
-	 * temporary tables.  Don't reset the flag before the end of the transaction: another event trigger may have
+	 * temporary tables.  Don't take the note before the end of the transaction: another event trigger may have
 	 * dropped an object before this one, and called this function first.
 	 */
-	if ((tk_shared != NULL && !drop_matters) || !OidIsValid(tk_catalog_oid()))
+	if ((tk_shared != NULL && tk_list_notes(TK_NOTE_ANY_DROP) == NIL) || !tk_has_pipelines())
 		PG_RETURN_NULL();
 	SPI_connect();
 	tk_begin_privileged(&saved);
@@ -1128,7 +636,7 @@ tk_on_alter(PG_FUNCTION_ARGS)
 	bool		checks = SessionReplicationRole != SESSION_REPLICATION_ROLE_REPLICA;
 
 	check_event_trigger(fcinfo, "kafka.on_alter()");
-	if (!OidIsValid(tk_catalog_oid()))
+	if (!tk_has_pipelines())
 		PG_RETURN_NULL();
 	stmt = ((EventTriggerData *) fcinfo->context)->parsetree;
 
@@ -1138,6 +646,7 @@ tk_on_alter(PG_FUNCTION_ARGS)
 		tk_follow_masks(stmt);
 		tk_follow_masked_topics(stmt, NIL);
 	}
+	tk_release_detached();
 	SPI_connect();
 	joining = tk_find_joining_tables(stmt);
 	tk_begin_privileged(&saved);
@@ -1186,6 +695,7 @@ tk_on_alter(PG_FUNCTION_ARGS)
 	}
 	foreach(lc, joining != NIL ? tk_definitions_at_home() : NIL)
 	{
+		tk_fit_publications((const TkDefinition *) lfirst(lc), joining);
 		tk_follow_joining_tables((const TkDefinition *) lfirst(lc), joining);
 		tk_check_expected((const TkDefinition *) lfirst(lc), joining);
 	}
@@ -1242,7 +752,7 @@ tk_on_rewrite(PG_FUNCTION_ARGS)
 	SPITupleTable *rows;
 
 	check_event_trigger(fcinfo, "kafka.on_rewrite()");
-	if (!OidIsValid(tk_catalog_oid()))
+	if (!tk_has_pipelines())
 		PG_RETURN_NULL();
 	SPI_connect();
 	tk_begin_privileged(&saved);

@@ -1,0 +1,27 @@
+/*
+ * gate.h
+ *	  The question with which each hook begins: has this database a pipeline?
+ *
+ * The answer may be another one when a command has waited for its lock, so a hook asks again each time.  None of these
+ * functions needs SPI or privileges.
+ */
+#ifndef TK_GATE_H
+#define TK_GATE_H
+
+#include "postgres.h"
+
+#include "nodes/pg_list.h"
+
+/* Has the database a table kafka.pipeline?  This asks only the catalog caches, and proves nothing (members.h). */
+extern bool tk_may_have_pipelines(void);
+
+/* Has the extension's table any rows?  A restored definition counts too, because its masks must follow DDL. */
+extern bool tk_has_pipelines(void);
+
+/* Returns a number that changes with these rows; 0: there are none. */
+extern uint64 tk_definitions_version(void);
+
+/* Returns what tk_load_definitions_at_home() would, from a cache.  The result lasts until the transaction ends. */
+extern const List *tk_definitions_at_home(void);
+
+#endif							/* TK_GATE_H */

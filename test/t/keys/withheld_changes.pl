@@ -1,0 +1,107 @@
+# A table that has joined by itself stays writable while it, or one of its partitions, has no replica identity.
+use strict;
+use warnings;
+
+use Swaps qw(warnings_of kinds_of operations_of tables_of);
+use Test::More;
+use TransactionalKafka;
+use Verify qw(repair);
+
+my $node = new_node('main', "transactional_kafka.pgoutput_pipelines = 'withheld_too'");
+my %seen;
+
+# Checks the operations that the topic has got since the last call, in both ways of decoding.
+sub gets
+{
+	my ($table, $operations, $name) = @_;
+
+	local $Test::Builder::Level = $Test::Builder::Level + 1;
+	foreach my $pipeline (qw(withheld withheld_too))
+	{
+		settle($node, $pipeline);
+		my @records = consume("$pipeline.public.$table");
+
+		is(operations_of(@records[ ($seen{$pipeline}{$table} // 0) .. $#records ]), $operations, "$pipeline: $name");
+		$seen{$pipeline}{$table} = @records;
+	}
+	return;
+}
+
+create_server($node);
+query($node, 'CREATE TABLE named (id int PRIMARY KEY)');
+create_pipeline($node, $_, tables => ['named'], options => { include => 'public\..*' }) foreach qw(withheld withheld_too);
+
+subtest 'a table without its key' => sub {
+	query($node, 'CREATE TABLE t (id int PRIMARY KEY, n int); INSERT INTO t VALUES (1), (2)');
+	gets('t', 'c1 c2', 'it has joined');
+	is(warnings_of($node, 'BEGIN; ALTER TABLE t DROP CONSTRAINT t_pkey; ALTER TABLE t ADD PRIMARY KEY (id); COMMIT'),
+		'', 'a key that returns at once costs nothing');
+	like(warnings_of($node, 'ALTER TABLE t DROP CONSTRAINT t_pkey'),
+		qr/updates and deletes of table public.t are not sent, because it has no replica identity/, 'the key is dropped');
+	query($node, <<'SQL');
+SELECT kafka.alter_pipeline('withheld', '{"tombstones": true}'), kafka.set_table('withheld', 't', '{"operations": null}');
+UPDATE t SET n = 1; DELETE FROM t WHERE id = 2;
+SQL
+	gets('t', '', 'UPDATE and DELETE succeed, also after new options');
+	like(warnings_of($node, 'ALTER TABLE t ADD PRIMARY KEY (id)'), qr/are sent again, but its topic lacks/, 'it returns');
+	query($node, 'INSERT INTO t VALUES (3); UPDATE t SET n = 2 WHERE id = 3');
+	gets('t', 'c3 u3', 'updates are sent again');
+	like(repair($node, 'withheld', 't', delete_stale => 1), qr/^equal: 2 matching/, 'repair() mends the topic');
+	is(kinds_of($node, 'withheld', 't'), '', '... and settles the warnings');
+};
+
+subtest 'other ways to lose the identity' => sub {
+	query($node, 'CREATE TABLE i (id int NOT NULL, k int NOT NULL)');
+	my $id = 0;
+
+	foreach my $loss ('DROP INDEX i_k', 'DROP INDEX CONCURRENTLY i_k', 'ALTER TABLE i REPLICA IDENTITY NOTHING',
+		'ALTER TABLE i DROP k')
+	{
+		query($node, 'CREATE UNIQUE INDEX IF NOT EXISTS i_k ON i (k); ALTER TABLE i REPLICA IDENTITY USING INDEX i_k');
+		settle($node, $_) foreach qw(withheld withheld_too);
+		$id++;
+		query($node, "INSERT INTO i VALUES ($id, $id); $loss; DELETE FROM i");
+		gets('i', "c$id", $loss);
+	}
+};
+
+subtest 'partitions' => sub {
+	query($node, <<'SQL');
+CREATE TABLE p (id int, n int) PARTITION BY LIST (id);
+CREATE TABLE p_1 PARTITION OF p (PRIMARY KEY (id)) FOR VALUES IN (1);
+CREATE TABLE p_2 PARTITION OF p FOR VALUES IN (2);
+CREATE TABLE p_3 PARTITION OF p (PRIMARY KEY (id)) FOR VALUES IN (3);
+CREATE TABLE p_4 PARTITION OF p (PRIMARY KEY (id)) FOR VALUES IN (4);
+INSERT INTO p VALUES (1), (2), (3);
+UPDATE p SET n = 1;
+SQL
+	gets('p', 'c1 c2 c3 u1 u3', 'one partition without a key does not cost the others their updates');
+	is(tables_of($node, 'withheld'), 'i named p t', 'they have no topics of their own');
+	is(warnings_of($node, 'DROP TABLE p_4'), '', 'an empty one is dropped without a warning');
+
+	query($node, 'CREATE SCHEMA aside; ALTER TABLE p_3 SET SCHEMA aside');
+	query($node, 'ALTER TABLE p DETACH PARTITION aside.p_3 CONCURRENTLY');
+	is(query($node, q(SELECT count(*) FROM pg_publication_rel WHERE prrelid = 'aside.p_3'::regclass)),
+		0, 'a detached one is not published');
+
+	like(warnings_of($node, 'ALTER TABLE p_2 ADD PRIMARY KEY (id)'), qr/are sent again/, 'the partition gets a key');
+	query($node, 'UPDATE p SET n = 2');
+	gets('p', 'u1 u2', 'all are sent');
+
+	query($node, 'CREATE TABLE aside.p_5 (LIKE p); ALTER TABLE p ATTACH PARTITION aside.p_5 FOR VALUES IN (5)');
+	query($node, 'INSERT INTO p VALUES (5); UPDATE p SET n = 3');
+	gets('p', 'c5 u1 u2', 'an attached one has no key');
+	query($node, 'DROP TABLE aside.p_5');
+	is(query($node, q(SELECT DISTINCT operations FROM kafka.pipeline_tables WHERE "table" = 'p'::regclass)),
+		query($node, q(SELECT DISTINCT operations FROM kafka.pipeline_tables WHERE "table" = 'named'::regclass)),
+		'without it the root has all operations again');
+};
+
+subtest 'whoever has named a table wants every change' => sub {
+	like(warnings_of($node, 'ALTER TABLE named DROP CONSTRAINT named_pkey'),
+		qr/updates and deletes of table public.named will fail/, 'the WARNING says what follows');
+	fails_with($node, 'DELETE FROM named', qr/does not have a replica identity/, 'PostgreSQL refuses');
+};
+
+$node->stop;
+done_testing();

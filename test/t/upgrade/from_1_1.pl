@@ -1,0 +1,39 @@
+# What version 1.2 has changed for the users of 1.1, and the help that doc/upgrading.md gives them.
+use strict;
+use warnings;
+
+use PostgreSQL::Test::Utils;
+use Test::More;
+use TransactionalKafka;
+
+my $node = new_node('main');
+my $dump = PostgreSQL::Test::Utils::tempdir() . '/old.dump';
+my $create = q(CREATE EXTENSION transactional_kafka VERSION '1.1');
+my $update = 'ALTER EXTENSION transactional_kafka UPDATE';
+
+# The keys of "parted" were null, because only its partition has a primary key. Nothing asks the registry.
+query($node, $create);
+create_server($node, options => { 'schema.registry.url' => 'http://' . broker() });
+query($node, <<'SQL');
+CREATE TABLE keyed (id int PRIMARY KEY);
+CREATE TABLE parted (id int NOT NULL) PARTITION BY RANGE (id);
+CREATE TABLE parted_all PARTITION OF parted (PRIMARY KEY (id)) DEFAULT;
+CALL kafka.create_pipeline('old_avro', 'kafka', tables => '{keyed, parted}',
+	options => '{"format": "avro", "register_schemas": false}');
+CALL kafka.pause('old_avro');
+CREATE TABLE history AS SELECT s AS statistics FROM kafka.stat_pipelines s;
+SQL
+system_or_bail('pg_dump', '-Fc', '-f', $dump, '-d', $node->connstr('postgres'));
+
+my (undef, undef, $messages) = $node->psql('postgres', $update, on_error_die => 1);
+is_deeply([ $messages =~ /WARNING:  pipeline "old_avro" stops at table (\S+)/g ],
+	['public.parted'], 'the update names the table that needs a schema for its keys');
+
+query($node, 'CREATE DATABASE restored');
+query($node, $create, database => 'restored');
+command_ok([ 'pg_restore', '--exit-on-error', '-d', $node->connstr('restored'), $dump ],
+	'a column with the row type of a view loads into version 1.1');
+is(query($node, "$update; SELECT (statistics).pipeline FROM history", database => 'restored'),
+	'old_avro', '... and survives the update');
+
+done_testing();

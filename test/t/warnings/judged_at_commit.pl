@@ -1,0 +1,51 @@
+# A client hears of the warnings that its transaction leaves, whichever command has caused them, and of no others.
+use strict;
+use warnings;
+
+use Swaps qw(warnings_of kinds_of);
+use Test::More;
+use TransactionalKafka;
+
+my $node = new_node('main');
+
+create_server($node);
+create_pipeline($node, 'judged', options => { include => 'public\..*' });
+
+is(warnings_of($node, 'BEGIN; CREATE TABLE a (id int); ALTER TABLE a ADD PRIMARY KEY (id); COMMIT'),
+	'', 'a table gets its key a statement later');
+is(warnings_of($node, 'BEGIN; CREATE TABLE b (id int); DROP TABLE b; COMMIT'), '', '... or is dropped again');
+is(warnings_of($node, 'BEGIN; SAVEPOINT s; CREATE TABLE b (id int); ROLLBACK TO s; COMMIT'), '', '... or rolled back');
+
+my $create = join '', map { "CREATE TABLE k$_ (id int);" } 1 .. 13;
+my (undef, undef, $said) = $node->psql('postgres', "BEGIN; $create ALTER TABLE k1 ADD PRIMARY KEY (id); COMMIT");
+is(scalar(() = $said =~ /WARNING/g), 1, 'the warnings of one kind come as one message');
+is(join(' ', $said =~ /table public.(\w+) matches/g), join(' ', map { "k$_" } 2 .. 12), '... that names the first ones');
+like($said, qr/DETAIL:  The view kafka.warnings has this kind for 11 more tables/, '... and counts the others');
+
+SKIP:
+{
+	skip 'column lists need PostgreSQL 15', 4 if $node->pg_version < 15;
+	query($node, <<'SQL');
+CREATE SCHEMA s;
+SET search_path = s;
+CREATE ROLE leaver;
+CREATE TYPE owned AS ENUM ('a');
+ALTER TYPE owned OWNER TO leaver;
+CREATE TABLE stored (i int);
+CREATE VIEW viewed AS SELECT 1 i;
+CREATE FUNCTION gap(int, int) RETURNS float8 IMMUTABLE LANGUAGE sql AS 'SELECT $1 - $2';
+CREATE TYPE ranged AS RANGE (subtype = int, subtype_diff = gap);
+CREATE PUBLICATION listed;
+SELECT format('CREATE TABLE has_%s (id int PRIMARY KEY, c %1$s); ALTER PUBLICATION listed ADD TABLE has_%1$s (id, c)', t)
+FROM unnest('{owned, stored, viewed, ranged}'::text[]) t \gexec
+SQL
+	create_pipeline($node, 'cascaded', publication => 'listed');
+	my %drop = (owned => 'OWNED BY leaver', stored => 'TABLE s.stored', viewed => 'VIEW s.viewed', ranged => 'FUNCTION s.gap');
+
+	like(warnings_of($node, "DROP $drop{$_} CASCADE") . ': ' . kinds_of($node, 'cascaded', "s.has_$_"),
+		qr/table s.has_$_ has left publication "listed".*: not_sent$/, "DROP $drop{$_} takes a table along")
+	  foreach sort keys %drop;
+}
+
+$node->stop;
+done_testing();
