@@ -28,6 +28,7 @@
 #   make connectors       each configuration in the folder CONNECTORS in Debezium, compared with its generated pipeline
 #   make frameworks       migrations and test databases of Django and Alembic (doc/applications.md)
 #   make neighbours       the real TimescaleDB, PostGIS, pgvector, pg_repack and pg_partman (see test/install)
+#   make citus            the real Citus on three servers; CITUS=DIR builds it from this source tree
 #   make chaos            faults in random order for half an hour; "make check-all" has a few
 #   make scenarios        10,000 random schemas and migrations, each topic compared with its table (test/generator/README)
 #   make unit             the unit tests of the pure parts only
@@ -75,7 +76,7 @@ override with_llvm = no
 ONE_TEST = $(patsubst test/unit/%.c,%,$(wildcard test/unit/test_*.c))
 OWN_GOALS = check check-all times quick lint cassert updates stored-records demo deb bench bounds matrix \
 	packages suite failovers cluster kerberos patroni monitoring recipes chaos scenarios unit unit-programs simulate \
-	indent indent-check bench-short peers figures connectors frameworks neighbours $(ONE_TEST)
+	indent indent-check bench-short peers figures connectors frameworks neighbours citus $(ONE_TEST)
 ifneq ($(filter $(OWN_GOALS),$(MAKECMDGOALS)),)
 
 .PHONY: $(MAKECMDGOALS)
@@ -121,7 +122,7 @@ packages:
 	@test/packages/run
 
 suite:
-	@TK_SUITE=1 TK_TEST_LIMIT=3600 test/check tap ddl/regression_suite.pl
+	@TK_SUITE=1 TK_TEST_LIMIT=3600 test/check tap ddl/regression_suite.pl ddl/unchanged_suites.pl
 
 failovers:
 	@TK_FAILOVERS=$(or $(TK_FAILOVERS),70) TK_TEST_LIMIT=3600 test/check tap failover/failover_steps.pl
@@ -151,6 +152,10 @@ neighbours: export TK_NEIGHBOURS = $(or $(NEIGHBOURS),build/neighbours)
 neighbours:
 	@test/install neighbours
 	@test/check tap $(patsubst %,neighbours/%.pl,timescaledb postgis pgvector pg_repack pg_partman)
+
+citus: export TK_NEIGHBOURS = $(or $(NEIGHBOURS),build/neighbours)
+citus:
+	@test/install citus '$(CITUS)' && TK_CITUS=1 test/check tap neighbours/citus.pl
 
 chaos:
 	@TK_FAULTS=$(or $(TK_FAULTS),800) TK_TEST_LIMIT=7200 test/check tap protocol/chaos.pl
