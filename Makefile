@@ -41,7 +41,9 @@
 MODULE_big = transactional_kafka
 EXTENSION = transactional_kafka
 DATA = $(wildcard transactional_kafka--*.sql)
-OBJS = $(patsubst %.c,%.o,$(sort $(wildcard src/*.c src/*/*.c)))
+C_FILES := $(sort $(wildcard src/*.c src/*/*.c src/*/*/*.c))
+H_FILES := $(wildcard src/*.h src/*/*.h src/*/*/*.h)
+OBJS = $(C_FILES:.c=.o)
 PGFILEDESC = "transactional_kafka - committed transactions in Kafka, exactly once"
 DOCS := $(wildcard doc/*) CHANGELOG.md
 EXTRA_CLEAN = $(OBJS:.o=.d)
@@ -176,16 +178,16 @@ figures:
 	@test/bench/publish
 
 indent:
-	@test/indent src/*.[ch] src/*/*.[ch] test/unit/*.[ch] test/bench/*.c
+	@test/indent $(C_FILES) $(H_FILES) test/unit/*.[ch] test/bench/*.c
 
 indent-check:
-	@test/indent --check src/*.[ch] src/*/*.[ch] test/unit/*.[ch] test/bench/*.c
+	@test/indent --check $(C_FILES) $(H_FILES) test/unit/*.[ch] test/bench/*.c
 
 # Unit tests: the files that know no server, with the sanitizers.  Each program prints "N passed, N failed" last.
 UNIT = build/unit
 SIM = build/unit/protocol_planted
 PROTOCOL = $(shell grep -l '^#include "protocol/outside.h"' src/protocol/*.c)
-PURE = $(filter-out $(PROTOCOL) $(shell grep -l '^#include "postgres.h"' src/*.c src/*/*.c),$(wildcard src/*.c src/*/*.c))
+PURE = $(filter-out $(PROTOCOL) $(shell grep -l '^#include "postgres.h"' $(C_FILES)),$(C_FILES))
 PURE_OBJS = $(PURE:src/%.c=$(UNIT)/%.o)
 UNIT_TESTS = $(patsubst test/unit/%.c,$(UNIT)/%,$(sort $(wildcard test/unit/test_*.c)))
 # Compiling takes longer than running, and twice as long with -g -O1. The sanitizers' reports need only -g1.
@@ -209,7 +211,7 @@ simulate: build/simulate
 
 # The simulation runs the protocol's own files, with a world of its own below them (protocol/outside.h) and with switches
 # for the mistakes that it must find (test/unit/plant).
-SIMULATED_AS_IS = src/protocol/checkpoint.c src/protocol/recovery.c src/records/buffer.c src/server/snapshot_rules.c
+SIMULATED_AS_IS = src/protocol/checkpoint.c src/protocol/recovery.c src/records/buffer.c src/server/catalog/snapshot_rules.c
 SIMULATED = test/unit/test_protocol.c $(patsubst src/protocol/%,$(SIM)/%,$(PROTOCOL)) $(SIMULATED_AS_IS)
 SIMULATION_CFLAGS = -DTK_FAILPOINTS -Itest/unit -Wno-missing-field-initializers
 
@@ -218,10 +220,10 @@ $(SIM)/planted: test/unit/plant test/unit/mistakes.patch $(PROTOCOL)
 	test/unit/plant $(SIM)
 	@touch $@
 
-build/simulate: $(SIM)/planted $(SIMULATED_AS_IS) $(wildcard test/unit/*.[ch]) $(wildcard src/*/*.h)
+build/simulate: $(SIM)/planted $(SIMULATED_AS_IS) $(wildcard test/unit/*.[ch]) $(H_FILES)
 	$(CC) -std=gnu99 -g -O2 $(WARNINGS) -Werror -Isrc $(SIMULATION_CFLAGS) -o $@ $(SIMULATED)
 
-$(UNIT)/test_protocol: $(SIM)/planted $(SIMULATED_AS_IS) $(wildcard test/unit/*.[ch]) $(wildcard src/*/*.h)
+$(UNIT)/test_protocol: $(SIM)/planted $(SIMULATED_AS_IS) $(wildcard test/unit/*.[ch]) $(H_FILES)
 	$(CC) $(UNIT_CFLAGS) $(SIMULATION_CFLAGS) $(UNIT_LDFLAGS) -o $@ $(SIMULATED)
 
 $(LINKED_TESTS): %: %.o $(UNIT)/pure.a
@@ -240,7 +242,7 @@ $(PURE_OBJS): $(UNIT)/%.o: src/%.c
 	@mkdir -p $(@D)
 	$(CC) $(UNIT_CFLAGS) -MMD -MP -c -o $@ $<
 
--include $(wildcard $(UNIT)/*.d $(UNIT)/*/*.d)
+-include $(wildcard $(UNIT)/*.d $(PURE_OBJS:.o=.d))
 
 # Other goals beside ours, as in "make clean check"
 ifneq ($(filter-out $(OWN_GOALS),$(MAKECMDGOALS)),)

@@ -15,15 +15,15 @@
 
 #include "decode/plugin.h"
 #include "server/failpoint.h"
-#include "server/launcher.h"
-#include "server/permit.h"
 #include "server/pg_compat.h"
-#include "server/process.h"
-#include "server/registry.h"
-#include "sql/commit.h"
-#include "sql/hooks.h"
-#include "sql/servers.h"
-#include "sql/upgrade.h"
+#include "server/runtime/launcher.h"
+#include "server/runtime/permit.h"
+#include "server/runtime/process.h"
+#include "server/runtime/registry.h"
+#include "sql/api/servers.h"
+#include "sql/api/upgrade.h"
+#include "sql/ddl/commit.h"
+#include "sql/ddl/hooks.h"
 
 TK_MODULE_MAGIC("transactional_kafka", TK_VERSION);
 

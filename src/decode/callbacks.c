@@ -25,11 +25,11 @@
 #include "protocol/control.h"
 #include "protocol/pipeline.h"
 #include "records/message.h"
-#include "server/catalog.h"
-#include "server/children.h"
-#include "server/oids.h"
+#include "server/catalog/catalog.h"
 #include "server/failpoint.h"
+#include "server/oids.h"
 #include "server/pg_compat.h"
+#include "server/table/children.h"
 
 /*
  * After so many changes the process looks whether it is told to end, because a transaction may take minutes.  It also
@@ -145,7 +145,7 @@ change_row(LogicalDecodingContext *ctx, ReorderBufferTXN * txn, Relation relatio
 		tk_decode_row(&tuples);
 }
 
-/* A subscription truncates tables without calling the hooks by which a session warns of that (sql/ddl_notes.c). */
+/* A subscription truncates tables without calling the hooks by which a session warns of that (sql/ddl/ddl_notes.c). */
 static void
 warn_of_replicated_truncation(Relation relations[], int n)
 {

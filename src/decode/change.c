@@ -33,8 +33,8 @@
 #include "emit/trial.h"
 #include "emit/warn.h"
 #include "protocol/pipeline.h"
-#include "server/catalog.h"
-#include "server/process.h"
+#include "server/catalog/catalog.h"
+#include "server/runtime/process.h"
 
 static MemoryContext change_context = NULL;
 static bool always_pgoutput;

@@ -9,7 +9,7 @@
 
 #include "decode/columns.h"
 #include "server/pg_compat.h"
-#include "server/table_key.h"
+#include "server/table/table_key.h"
 
 TkRelation *
 tk_describe_columns(Relation root, const Bitmapset *columns, TkTypeContext *types)

@@ -10,7 +10,7 @@
 #include "nodes/bitmapset.h"
 #include "utils/relcache.h"
 
-#include "server/types.h"
+#include "server/table/types.h"
 
 /* Returns a description without masks, key or plan, in the current memory context.  columns: numbers of attributes. */
 extern TkRelation *tk_describe_columns(Relation root, const Bitmapset *columns, TkTypeContext *types);

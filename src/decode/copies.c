@@ -12,7 +12,7 @@
 #include "decode/copies.h"
 #include "protocol/append.h"
 #include "protocol/control.h"
-#include "server/clock.h"
+#include "server/runtime/clock.h"
 
 /* What is known of a table that is still to be copied */
 typedef struct Pending

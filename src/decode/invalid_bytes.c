@@ -13,7 +13,7 @@
 #include "decode/invalid_bytes.h"
 #include "emit/trial.h"
 #include "emit/warn.h"
-#include "records/encode_outbox.h"
+#include "records/envelope/encode_outbox.h"
 
 static bool
 is_invalid(const TkValue *value)

@@ -3,7 +3,7 @@
  *	  Describes the key of a table's records, and warns of changes whose key doesn't identify their row.
  *
  * The usual key is unique at each moment, is logged with each old row, and is written without loss.  Such a table has
- * no TkKeyRisks, and its rows never come here.  sql/review_key.c tells of the other keys in advance.
+ * no TkKeyRisks, and its rows never come here.  sql/warnings/review_key.c tells of the other keys in advance.
  */
 #include "postgres.h"
 
@@ -15,10 +15,10 @@
 #include "emit/topics.h"
 #include "emit/warn.h"
 #include "protocol/pipeline.h"
-#include "records/key_loss.h"
-#include "records/mask.h"
-#include "server/process.h"
-#include "server/types.h"
+#include "records/format/key_loss.h"
+#include "records/value/mask.h"
+#include "server/runtime/process.h"
+#include "server/table/types.h"
 
 #define ROW_OPERATIONS (TK_OP_INSERT | TK_OP_UPDATE | TK_OP_DELETE)
 

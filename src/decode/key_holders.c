@@ -30,9 +30,9 @@
 #include "emit/encoding.h"
 #include "emit/warn.h"
 #include "protocol/pipeline.h"
-#include "records/encode_row.h"
-#include "server/catalog.h"
-#include "server/stats.h"
+#include "records/envelope/encode_row.h"
+#include "server/catalog/catalog.h"
+#include "server/runtime/stats.h"
 
 #define MEMORY_MAX ((Size) 64 * 1024 * 1024)
 

@@ -31,11 +31,11 @@
 
 #include "decode/masks.h"
 #include "protocol/pipeline.h"
-#include "records/mask.h"
-#include "server/catalog.h"
-#include "server/generated_columns.h"
-#include "server/members.h"
-#include "server/takeover.h"
+#include "records/value/mask.h"
+#include "server/catalog/catalog.h"
+#include "server/catalog/members.h"
+#include "server/catalog/takeover.h"
+#include "server/table/generated_columns.h"
 
 typedef struct MaskedTable
 {

@@ -10,7 +10,7 @@
 #include "utils/relcache.h"
 
 #include "records/change.h"
-#include "server/catalog.h"
+#include "server/catalog/catalog.h"
 
 /* To be called once, in a transaction. */
 extern void tk_masks_init(void);

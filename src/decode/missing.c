@@ -27,9 +27,9 @@
 #include "emit/trial.h"
 #include "emit/warn.h"
 #include "protocol/pipeline.h"
-#include "server/clock.h"
-#include "server/process.h"
-#include "server/stats.h"
+#include "server/runtime/clock.h"
+#include "server/runtime/process.h"
+#include "server/runtime/stats.h"
 
 /* No more than this is read of a row's extras.  It bounds the memory for values that masks make small. */
 #define EXTRAS_MAX ((Size) 128 * 1024 * 1024)

@@ -18,7 +18,7 @@
 #include "decode/prepared_ddl.h"
 #include "protocol/control.h"
 #include "protocol/pipeline.h"
-#include "server/registry.h"
+#include "server/runtime/registry.h"
 
 #define POLL_MS 2
 

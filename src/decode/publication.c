@@ -16,11 +16,11 @@
 
 #include "decode/publication.h"
 #include "protocol/pipeline.h"
-#include "server/catalog.h"
-#include "server/children.h"
+#include "server/catalog/catalog.h"
 #include "server/pg_compat.h"
-#include "server/relatives.h"
-#include "server/table_shape.h"
+#include "server/table/children.h"
+#include "server/table/relatives.h"
+#include "server/table/table_shape.h"
 
 static List *
 list_names(int choice)

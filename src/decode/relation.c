@@ -29,11 +29,11 @@
 #include "emit/row.h"
 #include "emit/topics.h"
 #include "protocol/pipeline.h"
-#include "server/generated_columns.h"
+#include "server/catalog/members.h"
 #include "server/invalidation.h"
-#include "server/members.h"
 #include "server/pg_compat.h"
-#include "server/value_modes.h"
+#include "server/table/generated_columns.h"
+#include "server/table/value_modes.h"
 
 typedef struct Entry Entry;
 

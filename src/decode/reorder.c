@@ -22,9 +22,9 @@
 #include "decode/wal_guess.h"
 #include "server/failpoint.h"
 #include "server/pg_compat.h"
-#include "server/spill_files.h"
-#include "server/stats.h"
-#include "server/wal_reader.h"
+#include "server/runtime/spill_files.h"
+#include "server/runtime/stats.h"
+#include "server/runtime/wal_reader.h"
 
 /* A transaction is large from so many bytes of changes on, or from so many subtransactions on. */
 #define LARGE_BYTES ((Size) 256 * 1024)

@@ -24,7 +24,7 @@
 #include "decode/masks.h"
 #include "decode/retry.h"
 #include "protocol/pipeline.h"
-#include "server/mending.h"
+#include "server/runtime/mending.h"
 
 /* Retry mode lasts for so much WAL after an error, or for so many snapshots of tables. */
 #define RETRY_WAL ((uint64) 16 * 1024 * 1024)

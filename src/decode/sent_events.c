@@ -23,7 +23,7 @@
 #include "protocol/append.h"
 #include "protocol/control.h"
 #include "server/oids.h"
-#include "server/table_key.h"
+#include "server/table/table_key.h"
 
 /* The hashes of a process take 64 MB with this many. */
 #define EVENTS_MAX 3700000

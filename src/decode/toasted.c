@@ -54,8 +54,8 @@
 #include "decode/committed.h"
 #include "decode/plugin.h"
 #include "decode/toasted.h"
-#include "server/clock.h"
 #include "server/pg_compat.h"
+#include "server/runtime/clock.h"
 
 /*
  * VACUUM locks a TOAST table for a moment when it cuts off its end; who rewrites or empties it does so for longer.  Who

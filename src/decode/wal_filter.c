@@ -25,9 +25,9 @@
 #include "protocol/control.h"
 #include "protocol/pipeline.h"
 #include "server/failpoint.h"
-#include "server/options.h"
-#include "server/registry.h"
-#include "server/wal_reader.h"
+#include "server/options/options.h"
+#include "server/runtime/registry.h"
+#include "server/runtime/wal_reader.h"
 
 /* A guess costs as much as some dozen changes, so it is made when a file has had so many.  A power of two. */
 #define CHANGES_BEFORE_GUESS 32

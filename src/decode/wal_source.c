@@ -38,7 +38,7 @@
 #include "protocol/control.h"
 #include "server/failpoint.h"
 #include "server/pg_compat.h"
-#include "server/slot.h"
+#include "server/runtime/slot.h"
 
 static LogicalDecodingContext *decoding = NULL;
 static XLogRecPtr read_limit = InvalidXLogRecPtr;

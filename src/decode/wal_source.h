@@ -10,7 +10,7 @@
 #include "access/xlogdefs.h"
 
 #include "server/pg_compat.h"
-#include "server/wal_reader.h"
+#include "server/runtime/wal_reader.h"
 
 /*
  * Starts decoding with the acquired slot.  Transactions whose commit record

@@ -12,9 +12,9 @@
 #include "emit/stop.h"
 #include "protocol/control.h"
 #include "protocol/pipeline.h"
-#include "server/mending.h"
-#include "server/process.h"
-#include "server/registry.h"
+#include "server/runtime/mending.h"
+#include "server/runtime/process.h"
+#include "server/runtime/registry.h"
 
 static TkTopicRoute *dead_letters = NULL;
 

@@ -11,8 +11,8 @@
 
 #include "emit/encoding.h"
 #include "protocol/pipeline.h"
-#include "server/catalog.h"
-#include "server/process.h"
+#include "server/catalog/catalog.h"
+#include "server/runtime/process.h"
 
 static TkEncodeOptions encode_options;
 const TkEncodeOptions *const tk_encode_options = &encode_options;

@@ -7,7 +7,7 @@
 
 #include "postgres.h"
 
-#include "records/encode.h"
+#include "records/envelope/encode.h"
 
 extern const TkEncodeOptions *const tk_encode_options;
 

@@ -12,10 +12,10 @@
 #include "emit/transaction.h"
 #include "protocol/pipeline.h"
 #include "records/oversize.h"
-#include "server/clock.h"
-#include "server/process.h"
-#include "server/registry.h"
-#include "sql/produce.h"
+#include "server/runtime/clock.h"
+#include "server/runtime/process.h"
+#include "server/runtime/registry.h"
+#include "sql/produce/produce.h"
 
 void
 tk_reject_message(TransactionId xid)

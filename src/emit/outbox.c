@@ -12,10 +12,10 @@
 #include "emit/outbox.h"
 #include "emit/transaction.h"
 #include "emit/warn.h"
-#include "records/encode_outbox.h"
-#include "records/encode_row.h"
-#include "server/process.h"
-#include "server/topic_naming.h"
+#include "records/envelope/encode_outbox.h"
+#include "records/envelope/encode_row.h"
+#include "server/options/topic_naming.h"
+#include "server/runtime/process.h"
 
 /* Messages show so many bytes of a value. */
 #define SHOWN_BYTES 60

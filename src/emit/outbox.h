@@ -8,7 +8,7 @@
 #include "postgres.h"
 
 #include "emit/record.h"
-#include "records/outbox_layout.h"
+#include "records/envelope/outbox_layout.h"
 
 /*
  * Makes an outbox of a relation that has its topic, with a plan that lasts as long as the memory context.  Or sets

@@ -12,10 +12,10 @@
 
 #include "emit/overlap.h"
 #include "emit/tail.h"
-#include "server/clock.h"
-#include "server/options.h"
-#include "server/process.h"
-#include "server/stats.h"
+#include "server/options/options.h"
+#include "server/runtime/clock.h"
+#include "server/runtime/process.h"
+#include "server/runtime/stats.h"
 
 /* Nothing can be vacuumed from the catalogs meanwhile. */
 #define TOPIC_PATIENCE_MS 10000

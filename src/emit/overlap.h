@@ -8,9 +8,9 @@
 #include "postgres.h"
 
 #include "protocol/pipeline.h"
-#include "records/encode.h"
+#include "records/envelope/encode.h"
+#include "server/catalog/takeover.h"
 #include "server/change_id.h"
-#include "server/takeover.h"
 
 /* The id of a transaction comes again after a wraparound, so its position counts too. */
 static inline bool

@@ -16,7 +16,7 @@
 #include "emit/warn.h"
 #include "protocol/pipeline.h"
 #include "records/oversize.h"
-#include "server/registry.h"
+#include "server/runtime/registry.h"
 
 #define OR_DEAD_LETTER ", or set the pipeline's option undeliverable to dead_letter; then CALL kafka.resume()."
 

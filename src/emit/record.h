@@ -8,7 +8,7 @@
 #include "postgres.h"
 
 #include "emit/topics.h"
-#include "records/encode.h"
+#include "records/envelope/encode.h"
 #include "server/change_id.h"
 
 /* Why a record can't be sent */

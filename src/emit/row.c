@@ -21,10 +21,10 @@
 #include "emit/transaction.h"
 #include "emit/warn.h"
 #include "protocol/pipeline.h"
-#include "records/encode_delete.h"
-#include "records/encode_row.h"
-#include "records/key_loss.h"
-#include "server/process.h"
+#include "records/envelope/encode_delete.h"
+#include "records/envelope/encode_row.h"
+#include "records/format/key_loss.h"
+#include "server/runtime/process.h"
 
 void
 tk_plan_relation(TkRelation *relation, MemoryContext context)

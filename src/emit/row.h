@@ -9,7 +9,7 @@
 
 #include "records/change.h"
 #include "server/change_id.h"
-#include "server/mending.h"
+#include "server/runtime/mending.h"
 
 /* A change of a table, whose masks are applied already */
 typedef struct TkRowChange

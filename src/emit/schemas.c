@@ -13,9 +13,9 @@
  * where it holds nothing up but the pipeline.
  *
  * A table's own schema is tried first.  If the registry finds it incompatible, the plan is
- * made anew with a schema that follows the subject's latest version (records/evolution.h).
+ * made anew with a schema that follows the subject's latest version (records/schema/evolution.h).
  *
- * Only a verdict (kafka/schema_answer.c) makes a table one that can't be sent.
+ * Only a verdict (kafka/schemas/schema_answer.c) makes a table one that can't be sent.
  */
 #include "postgres.h"
 
@@ -29,20 +29,20 @@
 #include "emit/encoding.h"
 #include "emit/schemas.h"
 #include "emit/warn.h"
-#include "kafka/schema_difference.h"
-#include "kafka/schema_registry.h"
+#include "kafka/schemas/schema_difference.h"
+#include "kafka/schemas/schema_registry.h"
 #include "protocol/control.h"
 #include "protocol/pipeline.h"
-#include "records/encode_row.h"
-#include "records/evolution.h"
-#include "server/catalog.h"
-#include "server/clock.h"
-#include "server/field_names.h"
-#include "server/former_fields.h"
-#include "server/options.h"
-#include "server/process.h"
-#include "server/registry.h"
-#include "server/types.h"
+#include "records/envelope/encode_row.h"
+#include "records/schema/evolution.h"
+#include "server/catalog/catalog.h"
+#include "server/options/options.h"
+#include "server/runtime/clock.h"
+#include "server/runtime/process.h"
+#include "server/runtime/registry.h"
+#include "server/table/field_names.h"
+#include "server/table/former_fields.h"
+#include "server/table/types.h"
 
 /* How long the registry has to answer while a transaction is decoded, and the first pause before it is asked again */
 #define ANSWER_PATIENCE_US INT64CONST(5000000)

@@ -8,7 +8,7 @@
 #include "postgres.h"
 
 #include "emit/stop.h"
-#include "records/encode.h"
+#include "records/envelope/encode.h"
 
 /*
  * To be called at a start, before anything is decoded.  Waits for the registry if it

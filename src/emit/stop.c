@@ -11,8 +11,8 @@
 #include "protocol/append.h"
 #include "protocol/control.h"
 #include "protocol/pipeline.h"
-#include "server/process.h"
-#include "server/registry.h"
+#include "server/runtime/process.h"
+#include "server/runtime/registry.h"
 
 static TkStop stop;
 

@@ -10,7 +10,7 @@
 #include "emit/topics.h"
 #include "protocol/pipeline.h"
 #include "server/change_id.h"
-#include "server/registry.h"
+#include "server/runtime/registry.h"
 
 /* What tk_judge_refused() is told about a record that was sent alone */
 typedef struct TkSuspect

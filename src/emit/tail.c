@@ -11,7 +11,7 @@
 
 #include "emit/tail.h"
 #include "protocol/pipeline.h"
-#include "server/process.h"
+#include "server/runtime/process.h"
 
 #define GROWTH 16
 #define CLOSE_MS 1000

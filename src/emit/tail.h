@@ -7,7 +7,7 @@
 
 #include "postgres.h"
 
-#include "kafka/kafka_consumer.h"
+#include "kafka/client/kafka_consumer.h"
 #include "nodes/pg_list.h"
 
 typedef struct TkTailRecord

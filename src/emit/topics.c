@@ -4,7 +4,7 @@
  *
  * Names of tables are longer and freer than those of topics, so two tables may get
  * the same topic.  Defining a pipeline, renaming a table and altering a publication
- * fail in this case (sql/checks.c).  But a table can join a publication without any
+ * fail in this case (sql/tables/checks.c).  But a table can join a publication without any
  * of these: FOR ALL TABLES and FOR TABLES IN SCHEMA include new tables, and event
  * triggers can be switched off.  So the worker checks again, each time that a table
  * is described, and stops rather than mix two tables in one topic.
@@ -27,21 +27,21 @@
 
 #include "emit/skips.h"
 #include "emit/topics.h"
-#include "kafka/kafka_survey.h"
-#include "kafka/progress_topic.h"
+#include "kafka/client/progress_topic.h"
+#include "kafka/wire/kafka_survey.h"
 #include "protocol/control.h"
 #include "protocol/patience.h"
 #include "protocol/pipeline.h"
 #include "protocol/task.h"
 #include "records/route.h"
-#include "server/clock.h"
-#include "server/dated_options.h"
-#include "server/leaves.h"
+#include "server/options/dated_options.h"
 #include "server/pg_compat.h"
-#include "server/process.h"
-#include "server/registry.h"
-#include "server/shared_topics.h"
-#include "sql/allowed.h"
+#include "server/runtime/clock.h"
+#include "server/runtime/process.h"
+#include "server/runtime/registry.h"
+#include "server/runtime/shared_topics.h"
+#include "server/table/leaves.h"
+#include "sql/produce/allowed.h"
 
 /* How long a topic may take to be described or created. */
 #define TOPIC_PATIENCE_US INT64CONST(30000000)

@@ -9,7 +9,7 @@
 
 #include "emit/stop.h"
 #include "protocol/append.h"
-#include "server/catalog.h"
+#include "server/catalog/catalog.h"
 
 /* When Kafka was asked something */
 typedef struct TkAsked

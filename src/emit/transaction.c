@@ -22,8 +22,8 @@
 #include "protocol/closing.h"
 #include "protocol/control.h"
 #include "protocol/pipeline.h"
-#include "server/clock.h"
-#include "server/registry.h"
+#include "server/runtime/clock.h"
+#include "server/runtime/registry.h"
 
 /* The pipeline shows after so long that it waits for a new definition, and looks for it so often. */
 #define DEFINITION_LATE_US INT64CONST(5000000)

@@ -13,8 +13,8 @@
 #include "emit/transaction.h"
 #include "emit/trial.h"
 #include "protocol/pipeline.h"
-#include "records/encode_outbox.h"
-#include "records/encode_row.h"
+#include "records/envelope/encode_outbox.h"
+#include "records/envelope/encode_row.h"
 
 /* The numbers of the event within its transaction are not known yet, and may take more room than those of the trial. */
 #define NUMBERS_ROOM 48

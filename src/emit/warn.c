@@ -16,13 +16,13 @@
 #include "emit/skips.h"
 #include "emit/warn.h"
 #include "protocol/pipeline.h"
-#include "server/clock.h"
-#include "server/leaves.h"
 #include "server/oids.h"
-#include "server/process.h"
-#include "server/relatives.h"
-#include "sql/eventless.h"
-#include "sql/sent.h"
+#include "server/runtime/clock.h"
+#include "server/runtime/process.h"
+#include "server/table/leaves.h"
+#include "server/table/relatives.h"
+#include "sql/ddl/eventless.h"
+#include "sql/tables/sent.h"
 
 #define REPEAT_US INT64CONST(1000000)
 

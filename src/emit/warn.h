@@ -8,7 +8,7 @@
 #include "postgres.h"
 
 #include "records/change.h"
-#include "server/warnings.h"
+#include "server/catalog/warnings.h"
 
 /*
  * Notes a warning about a table, or a partition of the one that is sent.  reason: like an errmsg(), in the database's
@@ -22,7 +22,7 @@ extern void tk_warn_of_left_out(Oid member, bool removes_key, const char *why);
 /* A value of this column, an index into the relation's, is sent as null. */
 extern void tk_warn_of_nulled(const TkRelation *relation, int column);
 
-/* One command has truncated these tables (OIDs), and no session may have warned of it.  See sql/eventless.h. */
+/* One command has truncated these tables (OIDs), and no session may have warned of it.  See sql/ddl/eventless.h. */
 extern void tk_warn_of_truncation(const List *relids);
 
 /* The table is truncated, so the rows are gone whose records have lacked values. */

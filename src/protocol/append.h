@@ -9,7 +9,7 @@
 #include "protocol/pool.h"
 #include "records/buffer.h"
 #include "records/change.h"
-#include "records/encode.h"
+#include "records/envelope/encode.h"
 #include "records/route.h"
 
 /* A topic, and each producer's handle of it */

@@ -41,9 +41,9 @@
 #include "utils/timestamp.h"
 
 #include "protocol/committable.h"
-#include "server/catalog.h"
+#include "server/catalog/catalog.h"
+#include "server/catalog/members.h"
 #include "server/invalidation.h"
-#include "server/members.h"
 
 /* The columns of kafka.checkpoint, in the order of the extension's script */
 enum

@@ -15,8 +15,8 @@
 #ifndef TK_MARKERS_H
 #define TK_MARKERS_H
 
-#include "kafka/kafka_markers.h"
-#include "kafka/kafka_producer.h"
+#include "kafka/client/kafka_producer.h"
+#include "kafka/wire/kafka_markers.h"
 
 /*
  * Rule 2, for all ids that may have a transaction; they may repeat.  The first "unused" of them are listed only because

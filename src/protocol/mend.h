@@ -8,7 +8,7 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-#include "server/mend_request.h"
+#include "server/runtime/mend_request.h"
 
 /* At a start: nothing is asked, and nothing is held. */
 extern void tk_mend_init(void);

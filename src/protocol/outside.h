@@ -19,15 +19,15 @@
 #ifndef TK_OUTSIDE_H
 #define TK_OUTSIDE_H
 
-#include "kafka/kafka_conf.h"
-#include "kafka/kafka_rpc.h"
+#include "kafka/client/kafka_conf.h"
+#include "kafka/wire/kafka_rpc.h"
 #include "protocol/checkpoint.h"
 #include "protocol/control.h"
 #include "protocol/pipeline.h"
 #include "protocol/recovery.h"
-#include "server/clock.h"
 #include "server/failpoint.h"
 #include "server/report.h"
+#include "server/runtime/clock.h"
 
 /* ----------------------------------------------------------------
  * The process

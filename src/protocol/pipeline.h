@@ -9,7 +9,7 @@
 #ifndef TK_PIPELINE_H
 #define TK_PIPELINE_H
 
-#include "kafka/kafka_conf.h"
+#include "kafka/client/kafka_conf.h"
 #include "protocol/checkpoint.h"
 #include "protocol/recovery.h"
 

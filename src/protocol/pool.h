@@ -5,7 +5,7 @@
 #ifndef TK_POOL_H
 #define TK_POOL_H
 
-#include "kafka/kafka_producer.h"
+#include "kafka/client/kafka_producer.h"
 #include "protocol/checkpoint.h"
 
 /* max_concurrent_checkpoints is at most TK_MAX_CONCURRENT_CHECKPOINTS; one producer more is filled meanwhile. */

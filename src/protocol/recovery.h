@@ -10,8 +10,8 @@
 #include <stddef.h>
 #include <stdint.h>
 
-#include "kafka/kafka_progress.h"
-#include "kafka/kafka_rpc.h"
+#include "kafka/client/kafka_progress.h"
+#include "kafka/wire/kafka_rpc.h"
 
 /* What this server remembers of a pipeline. */
 typedef struct TkRemembered

@@ -5,8 +5,8 @@
 #ifndef TK_REPAIR_H
 #define TK_REPAIR_H
 
-#include "kafka/kafka_markers.h"
-#include "kafka/kafka_producer.h"
+#include "kafka/client/kafka_producer.h"
+#include "kafka/wire/kafka_markers.h"
 
 /*
  * Fences the ids, and keeps the outcome of each one's last transaction.  They may repeat.  An odd timeout counts as an

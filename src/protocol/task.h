@@ -5,7 +5,7 @@
 #ifndef TK_TASK_H
 #define TK_TASK_H
 
-#include "kafka/kafka_producer.h"
+#include "kafka/client/kafka_producer.h"
 
 /* How long the worker sleeps at most while a thread is at work; how often it looks at deadlines and wishes to stop */
 #define TK_TASK_SLICE_MS 200

@@ -14,7 +14,7 @@
 
 #include <string.h>
 
-#include "kafka/kafka_watcher.h"
+#include "kafka/wire/kafka_watcher.h"
 #include "protocol/markers.h"
 #include "protocol/outside.h"
 #include "protocol/patience.h"

@@ -13,8 +13,8 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-#include "records/digits.h"
-#include "records/layout.h"
+#include "records/envelope/layout.h"
+#include "records/json/digits.h"
 
 /* Decides how the text of a column's value becomes JSON.  A domain has the kind of its base type. */
 typedef enum TkKind

@@ -8,7 +8,7 @@
  * scalars is refused.
  */
 #include "records/header_json.h"
-#include "records/string_json.h"
+#include "records/json/string_json.h"
 #include "records/text.h"
 
 typedef struct Reader

@@ -6,7 +6,7 @@
 #ifndef TK_OVERSIZE_H
 #define TK_OVERSIZE_H
 
-#include "records/encode.h"
+#include "records/envelope/encode.h"
 
 typedef struct TkRecordSize
 {

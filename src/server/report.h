@@ -24,7 +24,7 @@ typedef enum TkPipelineStateKind
 
 	/* sticky: ended only by the operator, and all but the first are durable */
 	TK_STATE_OFF,				/* it must not run on this server: see permit.h */
-	TK_STATE_DEVELOPMENT,		/* it was created without a slot: see sql/development.h */
+	TK_STATE_DEVELOPMENT,		/* it was created without a slot: see sql/api/development.h */
 	TK_STATE_DIVERGED,
 	TK_STATE_FENCED,
 	TK_STATE_SLOT_LOST,

@@ -34,10 +34,10 @@
 #include "protocol/closing.h"
 #include "protocol/control.h"
 #include "protocol/pipeline.h"
-#include "server/catalog.h"
-#include "server/children.h"
-#include "server/clock.h"
+#include "server/catalog/catalog.h"
 #include "server/pg_compat.h"
+#include "server/runtime/clock.h"
+#include "server/table/children.h"
 #include "snapshot/chunk.h"
 #include "snapshot/positions.h"
 

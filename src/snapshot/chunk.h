@@ -8,7 +8,7 @@
 #include "postgres.h"
 
 #include "server/change_id.h"
-#include "server/registry.h"
+#include "server/runtime/registry.h"
 #include "snapshot/block.h"
 
 /* What blocks of one table or several have in common */

@@ -16,14 +16,14 @@
 #include "decode/copies.h"
 #include "emit/topics.h"
 #include "protocol/pipeline.h"
-#include "server/clock.h"
-#include "server/leaves.h"
-#include "server/members.h"
+#include "server/catalog/members.h"
+#include "server/catalog/unfinished.h"
 #include "server/oids.h"
-#include "server/table_changes.h"
-#include "server/unfinished.h"
+#include "server/runtime/clock.h"
+#include "server/runtime/table_changes.h"
+#include "server/table/leaves.h"
 #include "snapshot/ends.h"
-#include "sql/produce.h"
+#include "sql/produce/produce.h"
 
 /* Tables that are created or dropped are looked for so often. */
 #define LOOK_US INT64CONST(1000000)

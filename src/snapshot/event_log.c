@@ -17,8 +17,8 @@
 #include "protocol/append.h"
 #include "protocol/control.h"
 #include "protocol/pipeline.h"
-#include "server/catalog.h"
-#include "server/members.h"
+#include "server/catalog/catalog.h"
+#include "server/catalog/members.h"
 #include "server/oids.h"
 #include "snapshot/event_log.h"
 

@@ -8,9 +8,9 @@
 #include "executor/spi.h"
 
 #include "protocol/pipeline.h"
-#include "server/leaves.h"
+#include "server/catalog/snapshot_request.h"
 #include "server/oids.h"
-#include "server/snapshot_request.h"
+#include "server/table/leaves.h"
 #include "snapshot/membership.h"
 #include "snapshot/xids.h"
 

@@ -33,7 +33,7 @@
 #include "protocol/pipeline.h"
 #include "protocol/snapshot_set.h"
 #include "server/failpoint.h"
-#include "server/registry.h"
+#include "server/runtime/registry.h"
 #include "snapshot/chunk.h"
 #include "snapshot/ends.h"
 #include "snapshot/positions.h"

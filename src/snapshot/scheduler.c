@@ -1,6 +1,6 @@
 /*
  * scheduler.c
- *	  Decides when the snapshots of tables begin, give way and finish.  server/snapshot_rules.h has their states.
+ *	  Decides when the snapshots of tables begin, give way and finish.  server/catalog/snapshot_rules.h has their states.
  */
 #include "postgres.h"
 
@@ -14,16 +14,16 @@
 #include "protocol/closing.h"
 #include "protocol/control.h"
 #include "protocol/pipeline.h"
-#include "server/catalog.h"
-#include "server/clock.h"
+#include "server/catalog/catalog.h"
+#include "server/catalog/snapshot_request.h"
+#include "server/catalog/warnings.h"
 #include "server/failpoint.h"
-#include "server/leaves.h"
 #include "server/oids.h"
 #include "server/pg_compat.h"
-#include "server/registry.h"
-#include "server/snapshot_request.h"
-#include "server/table_changes.h"
-#include "server/warnings.h"
+#include "server/runtime/clock.h"
+#include "server/runtime/registry.h"
+#include "server/runtime/table_changes.h"
+#include "server/table/leaves.h"
 #include "snapshot/begin.h"
 #include "snapshot/event_log.h"
 #include "snapshot/membership.h"

@@ -17,9 +17,9 @@
 #include "decode/wal_source.h"
 #include "emit/repetition.h"
 #include "protocol/snapshot_set.h"
+#include "server/catalog/snapshot_rules.h"
 #include "server/pg_compat.h"
-#include "server/running.h"
-#include "server/snapshot_rules.h"
+#include "server/runtime/running.h"
 #include "snapshot/xids.h"
 
 /* Transaction ids with their epoch */

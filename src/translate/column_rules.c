@@ -10,9 +10,9 @@
 #include "access/relation.h"
 #include "catalog/pg_type.h"
 
-#include "server/options.h"
+#include "server/options/options.h"
 #include "server/pg_compat.h"
-#include "server/table_key.h"
+#include "server/table/table_key.h"
 #include "translate/json_text.h"
 #include "translate/steps.h"
 

@@ -8,7 +8,7 @@
 #include "utils/builtins.h"
 #include "utils/jsonb.h"
 
-#include "server/options.h"
+#include "server/options/options.h"
 #include "server/pg_compat.h"
 #include "server/subtransaction.h"
 #include "translate/connector.h"

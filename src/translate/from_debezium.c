@@ -10,7 +10,7 @@
 #include "utils/builtins.h"
 
 #include "server/pg_compat.h"
-#include "sql/checks.h"
+#include "sql/tables/checks.h"
 #include "translate/steps.h"
 
 PG_FUNCTION_INFO_V1(tk_from_debezium);

@@ -11,11 +11,11 @@
 #include "catalog/pg_constraint.h"
 #include "catalog/pg_type.h"
 
-#include "server/members.h"
-#include "server/options.h"
+#include "server/catalog/members.h"
+#include "server/catalog/statement.h"
+#include "server/options/options.h"
 #include "server/pg_compat.h"
-#include "server/statement.h"
-#include "sql/checks.h"
+#include "sql/tables/checks.h"
 #include "translate/json_text.h"
 #include "translate/steps.h"
 

@@ -4,8 +4,8 @@
  */
 #include "postgres.h"
 
-#include "server/options.h"
-#include "server/table_key.h"
+#include "server/options/options.h"
+#include "server/table/table_key.h"
 #include "translate/json_text.h"
 #include "translate/steps.h"
 #include "translate/transform.h"

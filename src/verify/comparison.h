@@ -13,7 +13,7 @@
 #include "lib/stringinfo.h"
 #include "nodes/pg_list.h"
 
-#include "server/verification.h"
+#include "server/runtime/verification.h"
 #include "verify/items.h"
 
 /* An offset for each partition.  Partitions that were added later count as 0. */

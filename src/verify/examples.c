@@ -7,7 +7,7 @@
  */
 #include "postgres.h"
 
-#include "server/process.h"
+#include "server/runtime/process.h"
 #include "verify/examples.h"
 #include "verify/reading.h"
 

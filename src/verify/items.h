@@ -10,8 +10,8 @@
 #include "port/pg_bswap.h"
 #include "utils/tuplesort.h"
 
-#include "records/read_record.h"
-#include "server/mending.h"
+#include "records/readback/read_record.h"
+#include "server/runtime/mending.h"
 
 typedef enum TkItemKind
 {

@@ -15,7 +15,7 @@
 #include "miscadmin.h"
 #include "utils/memutils.h"
 
-#include "server/options.h"
+#include "server/options/options.h"
 #include "server/pg_compat.h"
 #include "verify/examples.h"
 #include "verify/judge.h"

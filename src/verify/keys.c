@@ -4,7 +4,7 @@
  *
  * A key can't be turned back into a row, because its bytes don't say how its values were converted.  So rows are read,
  * and their keys are looked for among those of the topic's last records.  Tables are read backwards, as their last rows
- * are most likely there.  A key that has the digest of ours (records/read_record.h) and other bytes proves a
+ * are most likely there.  A key that has the digest of ours (records/readback/read_record.h) and other bytes proves a
  * difference.  A key without a row proves nothing, as its delete may not be sent yet.  If no key has a row, only the
  * forms of the keys are compared: what is left of them without their values.
  */
@@ -24,11 +24,11 @@
 #include "emit/schemas.h"
 #include "emit/tail.h"
 #include "protocol/pipeline.h"
-#include "records/encode_row.h"
-#include "records/json_scanner.h"
-#include "server/leaves.h"
+#include "records/envelope/encode_row.h"
+#include "records/json/json_scanner.h"
 #include "server/pg_compat.h"
-#include "server/process.h"
+#include "server/runtime/process.h"
+#include "server/table/leaves.h"
 #include "verify/keys.h"
 #include "verify/reading.h"
 

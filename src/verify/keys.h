@@ -7,7 +7,7 @@
 
 #include "postgres.h"
 
-#include "server/key_check.h"
+#include "server/runtime/key_check.h"
 
 /* Adds a row for each topic.  Returns false if the time was over before the last one. */
 extern bool tk_compare_keys(TkKeyCheck *request);

@@ -2,7 +2,7 @@
  * mend.c
  *	  Has the pipeline's worker send what a comparison has found lacking, and delete stale keys.
  *
- * The worker does only what is still right when it does it (server/mending.h), and may lose a request by a restart.  So nothing
+ * The worker does only what is still right when it does it (server/runtime/mending.h), and may lose a request by a restart.  So nothing
  * counts as mended until another round has found it in the topic, and nothing needs to be stored for a crash.
  */
 #include "postgres.h"
@@ -10,9 +10,9 @@
 #include "utils/memutils.h"
 
 #include "protocol/pipeline.h"
-#include "records/json.h"
-#include "records/mask.h"
-#include "sql/functions.h"
+#include "records/json/json.h"
+#include "records/value/mask.h"
+#include "sql/api/functions.h"
 #include "verify/mend.h"
 #include "verify/progress.h"
 #include "verify/reading.h"

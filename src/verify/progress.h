@@ -7,7 +7,7 @@
 
 #include "postgres.h"
 
-#include "server/registry.h"
+#include "server/runtime/registry.h"
 
 /* The verifier's own copy.  Others see it after the next call of tk_publish_progress() or tk_enter_phase(). */
 extern TkVerifyProgress tk_progress;

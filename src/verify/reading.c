@@ -14,10 +14,10 @@
 #include "decode/relation.h"
 #include "emit/encoding.h"
 #include "emit/schemas.h"
-#include "kafka/schema_registry.h"
+#include "kafka/schemas/schema_registry.h"
 #include "protocol/pipeline.h"
-#include "server/catalog.h"
-#include "server/process.h"
+#include "server/catalog/catalog.h"
+#include "server/runtime/process.h"
 #include "verify/reading.h"
 
 #define ANSWER_MS 30000

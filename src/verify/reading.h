@@ -7,7 +7,7 @@
 
 #include "postgres.h"
 
-#include "records/read_record.h"
+#include "records/readback/read_record.h"
 
 extern TkRecordReader *tk_reader;
 

@@ -11,9 +11,9 @@
 #include "utils/timestamp.h"
 
 #include "protocol/pipeline.h"
+#include "server/catalog/warnings.h"
 #include "server/oids.h"
-#include "server/table_topic.h"
-#include "server/warnings.h"
+#include "server/table/table_topic.h"
 #include "verify/examples.h"
 #include "verify/results.h"
 

@@ -22,7 +22,7 @@
 #include "decode/toasted.h"
 #include "emit/encoding.h"
 #include "protocol/pipeline.h"
-#include "records/encode_row.h"
+#include "records/envelope/encode_row.h"
 #include "server/pg_compat.h"
 #include "verify/progress.h"
 #include "verify/reading.h"

@@ -9,10 +9,10 @@
 #include "utils/snapmgr.h"
 
 #include "emit/encoding.h"
-#include "kafka/kafka_consumer.h"
+#include "kafka/client/kafka_consumer.h"
 #include "protocol/pipeline.h"
-#include "server/catalog.h"
-#include "server/process.h"
+#include "server/catalog/catalog.h"
+#include "server/runtime/process.h"
 #include "verify/progress.h"
 #include "verify/reading.h"
 #include "verify/topic.h"

@@ -17,9 +17,9 @@
 
 #include "decode/relation.h"
 #include "protocol/pipeline.h"
-#include "server/catalog.h"
-#include "server/clock.h"
-#include "server/registry.h"
+#include "server/catalog/catalog.h"
+#include "server/runtime/clock.h"
+#include "server/runtime/registry.h"
 #include "worker/churn.h"
 
 /* How many dropped tables are worth a start, and how many times as long as its start the process must have run */

@@ -9,8 +9,8 @@
 
 #include "protocol/control.h"
 #include "protocol/pipeline.h"
-#include "server/slot.h"
-#include "server/takeover.h"
+#include "server/catalog/takeover.h"
+#include "server/runtime/slot.h"
 #include "worker/connector_slot.h"
 
 /* Returns what is wrong with the connector's slot; NULL: the pipeline's slot is made and acquired. */

@@ -33,14 +33,14 @@
 
 #include "protocol/committable.h"
 #include "protocol/outside.h"
-#include "server/catalog.h"
+#include "server/catalog/catalog.h"
+#include "server/catalog/members.h"
 #include "server/failpoint.h"
-#include "server/members.h"
-#include "server/options.h"
-#include "server/permit.h"
+#include "server/options/options.h"
 #include "server/pg_compat.h"
-#include "server/process.h"
-#include "server/slot.h"
+#include "server/runtime/permit.h"
+#include "server/runtime/process.h"
+#include "server/runtime/slot.h"
 #include "worker/keeper.h"
 
 /* How often the process looks for a new safe position, and for the promotion */

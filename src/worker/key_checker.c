@@ -2,7 +2,7 @@
  * key_checker.c
  *	  The process that compares keys for kafka.check(): how it begins, and how it ends.
  *
- * It is like the verifier, but its pipeline doesn't exist.  The definition comes from the session (sql/planned_keys.c),
+ * It is like the verifier, but its pipeline doesn't exist.  The definition comes from the session (sql/api/planned_keys.c),
  * and the entry belongs to no registry.  It writes nothing, neither here nor in Kafka or the schema registry.
  */
 #include "postgres.h"
@@ -19,9 +19,9 @@
 #include "emit/encoding.h"
 #include "emit/schemas.h"
 #include "protocol/pipeline.h"
-#include "server/catalog.h"
+#include "server/catalog/catalog.h"
 #include "server/pg_compat.h"
-#include "server/process.h"
+#include "server/runtime/process.h"
 #include "verify/keys.h"
 #include "verify/reading.h"
 #include "worker/load.h"

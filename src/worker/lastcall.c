@@ -36,7 +36,7 @@
 #include "decode/wal_source.h"
 #include "protocol/outside.h"
 #include "server/pg_compat.h"
-#include "server/registry.h"
+#include "server/runtime/registry.h"
 #include "worker/lastcall.h"
 
 /* The launcher ends within this time, or the server is not being shut down. */

@@ -29,7 +29,7 @@
 #include "protocol/closing.h"
 #include "protocol/outside.h"
 #include "protocol/patience.h"
-#include "server/registry.h"
+#include "server/runtime/registry.h"
 #include "worker/trouble.h"
 
 /* Is an ACL of a topic missing, and not one that all records need? */

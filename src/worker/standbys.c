@@ -21,10 +21,10 @@
 #include "replication/walsender_private.h"
 
 #include "protocol/pipeline.h"
-#include "server/clock.h"
-#include "server/options.h"
+#include "server/options/options.h"
 #include "server/pg_compat.h"
-#include "server/registry.h"
+#include "server/runtime/clock.h"
+#include "server/runtime/registry.h"
 #include "worker/standbys.h"
 
 /* The log names standbys of synchronized_standby_slots that are waited for after so long, and so often. */

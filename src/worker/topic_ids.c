@@ -15,12 +15,12 @@
 #include "utils/uuid.h"
 
 #include "emit/topics.h"
-#include "kafka/kafka_topic_ids.h"
+#include "kafka/wire/kafka_topic_ids.h"
 #include "protocol/outside.h"
 #include "protocol/patience.h"
-#include "server/table_topic.h"
-#include "server/warnings.h"
-#include "sql/sent.h"
+#include "server/catalog/warnings.h"
+#include "server/table/table_topic.h"
+#include "sql/tables/sent.h"
 #include "worker/topic_ids.h"
 
 /* librdkafka's default for topic.metadata.refresh.interval.ms, which says how often the ids are compared */

@@ -12,8 +12,8 @@
 
 #include "protocol/append.h"
 #include "protocol/outside.h"
-#include "server/process.h"
-#include "server/registry.h"
+#include "server/runtime/process.h"
+#include "server/runtime/registry.h"
 #include "worker/topic_ids.h"
 #include "worker/trouble.h"
 

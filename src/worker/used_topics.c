@@ -2,7 +2,7 @@
  * used_topics.c
  *	  Warns of tables whose topics have records when their pipeline starts for the first time.
  *
- * Sessions know the topics of dropped pipelines (sql/topic_history.h), but that knowledge ends with the extension or the
+ * Sessions know the topics of dropped pipelines (sql/warnings/topic_history.h), but that knowledge ends with the extension or the
  * database, and they know nothing of other producers.  Later starts can't ask, because the records may then be the
  * pipeline's own aborted ones.
  */
@@ -10,12 +10,12 @@
 
 #include "lib/qunique.h"
 
-#include "kafka/kafka_markers.h"
+#include "kafka/wire/kafka_markers.h"
 #include "protocol/outside.h"
 #include "protocol/patience.h"
-#include "server/catalog.h"
-#include "server/table_topic.h"
-#include "sql/topic_history.h"
+#include "server/catalog/catalog.h"
+#include "server/table/table_topic.h"
+#include "sql/warnings/topic_history.h"
 
 /* The pipeline starts without the answer after this time. */
 static const TkKafkaWait patience = {15000, tk_is_interrupted};

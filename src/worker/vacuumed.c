@@ -43,9 +43,9 @@
 #include "utils/memutils.h"
 
 #include "decode/wal_source.h"
-#include "server/members.h"
+#include "server/catalog/members.h"
+#include "server/catalog/statement.h"
 #include "server/pg_compat.h"
-#include "server/statement.h"
 #include "worker/vacuumed.h"
 
 /* A RUNNING_XACTS record */

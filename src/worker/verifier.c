@@ -3,7 +3,7 @@
  *	  The process of kafka.verify() and kafka.repair(): how it begins, and how it ends.
  *
  * Rows must be read with the worker's settings, rights and description of tables, and a session has none of these.  So the
- * session starts this process (sql/verify.c), which loads the pipeline as a worker does.  It gets a private copy of the
+ * session starts this process (sql/api/verify.c), which loads the pipeline as a worker does.  It gets a private copy of the
  * pipeline's entry in the registry, so that the code which it shares with the worker can't change the worker's state.
  */
 #include "postgres.h"
@@ -21,8 +21,8 @@
 #include "emit/encoding.h"
 #include "emit/schemas.h"
 #include "protocol/pipeline.h"
-#include "server/catalog.h"
-#include "server/process.h"
+#include "server/catalog/catalog.h"
+#include "server/runtime/process.h"
 #include "verify/progress.h"
 #include "verify/reading.h"
 #include "verify/tables.h"

@@ -10,10 +10,10 @@
 #include "utils/builtins.h"
 
 #include "protocol/outside.h"
-#include "server/catalog.h"
-#include "server/members.h"
-#include "server/registry.h"
-#include "server/statement.h"
+#include "server/catalog/catalog.h"
+#include "server/catalog/members.h"
+#include "server/catalog/statement.h"
+#include "server/runtime/registry.h"
 #include "worker/topic_ids.h"
 
 bool

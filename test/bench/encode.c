@@ -13,7 +13,7 @@
 #include <string.h>
 #include <time.h>
 
-#include "records/encode.h"
+#include "records/envelope/encode.h"
 
 #define ROUNDS 2000000
 #define FLUSH (64 * 1024)		/* the size at which append.c sends */

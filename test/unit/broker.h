@@ -17,7 +17,7 @@
 
 #include <librdkafka/rdkafka.h>
 
-#include "kafka/kafka_conf.h"
+#include "kafka/client/kafka_conf.h"
 #include "kafka/kafka_thread.h"
 #include "unit.h"
 #include "waits.h"

@@ -1,13 +1,13 @@
 /*
  * read_fixture.h
- *	  A table of all kinds of types, a registry, and the real encoders, for the tests of records/read_record.h.
+ *	  A table of all kinds of types, a registry, and the real encoders, for the tests of records/readback/read_record.h.
  */
 #ifndef TK_READ_FIXTURE_H
 #define TK_READ_FIXTURE_H
 
 #include <stdlib.h>
 
-#include "records/read_record.h"
+#include "records/readback/read_record.h"
 #include "unit.h"
 
 #define COUNT(array) ((int) (sizeof(array) / sizeof((array)[0])))

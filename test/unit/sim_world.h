@@ -33,14 +33,14 @@
 
 #include "planted.h"
 
-#include "kafka/kafka_watcher.h"
+#include "kafka/wire/kafka_watcher.h"
 #include "protocol/closing.h"
 #include "protocol/idle.h"
 #include "protocol/mend.h"
 #include "protocol/outside.h"
 #include "protocol/run.h"
 #include "protocol/start.h"
-#include "server/snapshot_rules.h"
+#include "server/catalog/snapshot_rules.h"
 
 #define MS INT64_C(1000)
 #define SECOND INT64_C(1000000)

@@ -13,10 +13,10 @@
 #include <cjson/cJSON.h>
 #include <stdlib.h>
 
-#include "records/avro.h"
-#include "records/binary.h"
-#include "records/encode_row.h"
-#include "records/encode_value.h"
+#include "records/envelope/encode_row.h"
+#include "records/format/avro.h"
+#include "records/format/binary.h"
+#include "records/value/encode_value.h"
 #include "unit.h"
 
 /*

@@ -7,7 +7,7 @@
 #include <setjmp.h>
 #include <stdlib.h>
 
-#include "records/avro_type.h"
+#include "records/format/avro_type.h"
 #include "unit.h"
 
 static TkAvroCaller caller;

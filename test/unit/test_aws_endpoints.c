@@ -4,7 +4,7 @@
  */
 #include <stdlib.h>
 
-#include "kafka/aws_endpoints.h"
+#include "kafka/auth/aws_endpoints.h"
 #include "unit.h"
 
 #define RELATIVE_URI	"AWS_CONTAINER_CREDENTIALS_RELATIVE_URI"

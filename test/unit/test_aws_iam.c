@@ -5,7 +5,7 @@
 #include <openssl/evp.h>
 #include <stdlib.h>
 
-#include "kafka/aws_iam.h"
+#include "kafka/auth/aws_iam.h"
 #include "unit.h"
 #include "waits.h"
 

@@ -6,7 +6,7 @@
  * Its function __construct_auth_token() got the keys below.  botocore.auth's
  * get_current_datetime() returned the given time, and __get_user_agent__() our name.
  */
-#include "kafka/aws_token.h"
+#include "kafka/auth/aws_token.h"
 #include "unit.h"
 
 #define SECRET "wJalrXUtnFEMI/K7MDENG+bPxRfiCYEXAMPLEKEY"

@@ -6,7 +6,7 @@
  * test's own strict JSON parser, so that an expectation can't have the same
  * mistake as the encoder.
  */
-#include "records/encode.h"
+#include "records/envelope/encode.h"
 #include "unit.h"
 
 #include <stdlib.h>

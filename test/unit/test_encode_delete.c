@@ -3,7 +3,7 @@
  *	  Tests that a DELETE made of a record's key has the records of a real one.
  */
 #include "read_fixture.h"
-#include "records/encode_delete.h"
+#include "records/envelope/encode_delete.h"
 
 /* Replaces the pipe's records.  Returns their number. */
 static int

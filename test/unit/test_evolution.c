@@ -2,10 +2,10 @@
  * test_evolution.c
  *	  Tests the names of fields, and schemas that follow older ones.  formats/migrations.pl asks a real registry.
  */
-#include "records/encode_row.h"
-#include "records/evolution.h"
-#include "records/mask.h"
-#include "records/schema_reader.h"
+#include "records/envelope/encode_row.h"
+#include "records/schema/evolution.h"
+#include "records/schema/schema_reader.h"
+#include "records/value/mask.h"
 #include "unit.h"
 
 #include <stdlib.h>

@@ -4,7 +4,7 @@
  */
 #include <stdio.h>
 
-#include "records/expand_json.h"
+#include "records/envelope/expand_json.h"
 #include "unit.h"
 
 static const TkExpansion usual = {false, false};

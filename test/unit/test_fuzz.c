@@ -10,9 +10,9 @@
  *
  * TK_FUZZ_ROUNDS sets another number of inputs.
  */
-#include "kafka/kafka_conf.h"
-#include "records/avro.h"
-#include "records/avro_type.h"
+#include "kafka/client/kafka_conf.h"
+#include "records/format/avro.h"
+#include "records/format/avro_type.h"
 #include "records/header_json.h"
 #include "records/route.h"
 

@@ -3,8 +3,8 @@
  *	  Tests schemas in the language JSON Schema, and records that fit them.
  *	  formats/protobuf.pl has them checked by a validator.
  */
-#include "records/encode.h"
-#include "records/schema.h"
+#include "records/envelope/encode.h"
+#include "records/schema/schema.h"
 #include "unit.h"
 
 static void

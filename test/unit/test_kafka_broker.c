@@ -20,10 +20,10 @@
 
 #include <librdkafka/rdkafka.h>
 
-#include "kafka/kafka_conf.h"
-#include "kafka/kafka_describer.h"
-#include "kafka/kafka_producer.h"
-#include "kafka/kafka_progress.h"
+#include "kafka/client/kafka_conf.h"
+#include "kafka/client/kafka_producer.h"
+#include "kafka/client/kafka_progress.h"
+#include "kafka/wire/kafka_describer.h"
 #include "broker.h"
 
 static TkKafkaProperty properties[32];

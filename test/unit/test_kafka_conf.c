@@ -6,8 +6,8 @@
 
 #include <librdkafka/rdkafka.h>
 
-#include "kafka/kafka_conf.h"
-#include "kafka/kafka_producer.h"
+#include "kafka/client/kafka_conf.h"
+#include "kafka/client/kafka_producer.h"
 #include "unit.h"
 
 /* tk_client_open() leaks the configuration of a producer that can't be created. */

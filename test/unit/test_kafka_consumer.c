@@ -8,7 +8,7 @@
 #include <fcntl.h>
 #include <stdlib.h>
 
-#include "kafka/kafka_consumer.h"
+#include "kafka/client/kafka_consumer.h"
 
 /* This test uses only some of the shared functions. */
 #pragma GCC diagnostic ignored "-Wunused-function"

@@ -4,8 +4,8 @@
  */
 #include <stdlib.h>
 
-#include "kafka/kafka_conf.h"
-#include "kafka/kafka_hints.h"
+#include "kafka/client/kafka_conf.h"
+#include "kafka/client/kafka_hints.h"
 #include "unit.h"
 
 #define JAAS(module) "org.example." module " required username=\"hush\" password=\"hush\";"

@@ -7,8 +7,8 @@
  */
 #include <stdlib.h>
 
-#include "kafka/kafka_producer.h"
-#include "kafka/kafka_rpc.h"
+#include "kafka/client/kafka_producer.h"
+#include "kafka/wire/kafka_rpc.h"
 
 /* This test uses only some of the shared functions. */
 #pragma GCC diagnostic ignored "-Wunused-function"

@@ -24,10 +24,10 @@
 
 #include <librdkafka/rdkafka.h>
 
-#include "kafka/kafka_call.h"
-#include "kafka/kafka_connection_conf.h"
-#include "kafka/kafka_producer.h"
-#include "kafka/kafka_rpc.h"
+#include "kafka/client/kafka_producer.h"
+#include "kafka/wire/kafka_call.h"
+#include "kafka/wire/kafka_connection_conf.h"
+#include "kafka/wire/kafka_rpc.h"
 #include "broker.h"
 
 #define SAYS(text)	CHECK_STR(strstr(error.message, (text)) ? (text) : error.message, (text))

@@ -1,10 +1,10 @@
 /*
  * test_layout.c
- *	  Tests the envelope "unwrapped" and the options of records/layout.h: their bytes, and that they can be read back.
+ *	  Tests the envelope "unwrapped" and the options of records/envelope/layout.h: their bytes, and that they can be read back.
  */
 #include "read_fixture.h"
-#include "records/encode_delete.h"
-#include "records/encode_row.h"
+#include "records/envelope/encode_delete.h"
+#include "records/envelope/encode_row.h"
 
 static const Sample order[] = {
 	{"id", TYPE(INTEGER, -1), {"1", "2"}, false},

@@ -3,8 +3,8 @@
  *	  Tests what takes the place of a masked value, and what records show of
  *	  such a column.
  */
-#include "records/encode.h"
-#include "records/mask.h"
+#include "records/envelope/encode.h"
+#include "records/value/mask.h"
 #include "unit.h"
 
 /* No hash, but it shows which bytes it got: their number in all digits but the first, which is the first byte. */

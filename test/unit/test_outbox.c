@@ -4,8 +4,8 @@
  */
 #include <stdio.h>
 
-#include "records/encode_outbox.h"
-#include "records/mask.h"
+#include "records/envelope/encode_outbox.h"
+#include "records/value/mask.h"
 #include "unit.h"
 
 #define COLUMNS 6

@@ -5,7 +5,7 @@
  */
 #include <stdlib.h>
 
-#include "kafka/kafka_progress.h"
+#include "kafka/client/kafka_progress.h"
 #include "unit.h"
 
 static TkProgress

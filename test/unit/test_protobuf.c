@@ -3,7 +3,7 @@
  *	  Tests schemas and records in Protocol Buffers.  formats/protobuf.pl reads
  *	  records with programs that others have written.
  */
-#include "records/encode.h"
+#include "records/envelope/encode.h"
 #include "unit.h"
 
 #include <stdlib.h>

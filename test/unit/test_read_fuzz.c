@@ -10,8 +10,8 @@
 
 #include "mutate.h"
 #include "read_fixture.h"
-#include "records/encode_delete.h"
-#include "records/json.h"
+#include "records/envelope/encode_delete.h"
+#include "records/json/json.h"
 
 #define DEFAULT_ROUNDS	40000
 #define ROUNDS_PER_TABLE 200

@@ -3,8 +3,8 @@
  *	  Tests that records of all formats are read back into digests that are equal just if the values are.
  */
 #include "read_fixture.h"
-#include "records/evolution.h"
-#include "records/mask.h"
+#include "records/schema/evolution.h"
+#include "records/value/mask.h"
 
 #define LITERAL(text) (text), sizeof(text) - 1
 

@@ -2,7 +2,7 @@
  * test_schema_difference.c
  *	  Tests how the difference of two schemas is told.
  */
-#include "kafka/schema_difference.h"
+#include "kafka/schemas/schema_difference.h"
 #include "unit.h"
 
 #define ROW(fields)	"{\"type\":\"record\",\"name\":\"Row\",\"fields\":[" fields "]}"

@@ -20,7 +20,7 @@
 
 #include "kafka/http.h"
 #include "kafka/kafka_thread.h"
-#include "kafka/schema_registry.h"
+#include "kafka/schemas/schema_registry.h"
 #include "unit.h"
 #include "waits.h"
 

@@ -8,9 +8,9 @@
 #include <stdlib.h>
 #include <time.h>
 
-#include "records/encode_row.h"
-#include "records/value.h"
-#include "records/value_form.h"
+#include "records/envelope/encode_row.h"
+#include "records/value/value.h"
+#include "records/value/value_form.h"
 #include "unit.h"
 
 #define ROUNDS			unit_rounds(5000)

@@ -4,11 +4,11 @@
  */
 #include <stdlib.h>
 
-#include "records/column_default.h"
-#include "records/encode_row.h"
-#include "records/key_loss.h"
-#include "records/value.h"
-#include "records/value_form.h"
+#include "records/envelope/encode_row.h"
+#include "records/format/key_loss.h"
+#include "records/schema/column_default.h"
+#include "records/value/value.h"
+#include "records/value/value_form.h"
 #include "unit.h"
 
 #define NUMERIC_TYPMOD(precision, scale) (((precision) << 16 | (scale)) + 4)

@@ -2,7 +2,7 @@
 use strict;
 use warnings;
 
-use File::Basename qw(basename dirname);
+use File::Basename qw(dirname);
 use Test::More;
 
 chdir(dirname(__FILE__) . '/../../..') or die "chdir: $!";
@@ -39,17 +39,18 @@ foreach my $page (glob '*.md doc/*.md')
 	is(join(' ', grep { !resolves($page, $_) } @links), '', "the links of $page");
 }
 
-my @named = map { read_file($_) =~ m{\b(doc/\w+\.md|src/(?:\w+/)?README)\b}g } glob 'Makefile doc/*.yaml src/README src/*/README src/*/*.[ch]';
+my @named = map { read_file($_) =~ m{\b(doc/\w+\.md|src/(?:\w+/)?README)\b}g }
+  glob 'Makefile doc/*.yaml src/README src/*/README src/*/*.[ch] src/*/*/*.[ch]';
 is(join(' ', grep { !-e } @named), '', 'the pages that the sources name exist');
 
 my $readme = read_file('README.md');
 is(join(' ', grep { index($readme, "($_)") < 0 } glob 'doc/*.md'), '', 'the README links to each page');
 
 my $map = read_file('src/README');
-foreach my $layer (map { basename($_) } grep { -d } glob 'src/*')
+foreach my $layer (map { s{^src/}{}r } grep { -d } glob 'src/* src/*/*')
 {
 	my ($files) = $map =~ /^$layer\n((?: .*\n)+)/m;
-	my %listed = map { $_ => 1 } $files =~ /\w+/g;
+	my %listed = map { $_ => 1 } ($files // '') =~ /\w+/g;
 	my @names = map { m{(\w+)\.c$} } glob "src/$layer/*.c";
 
 	# "avro" stands for avro_schema.c and its like.

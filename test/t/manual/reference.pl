@@ -166,7 +166,7 @@ SQL
 
 have_same_names(
 	[ keys %{ read_rows('## Wait events') } ],
-	[ slurp_file("$top/src/server/stats.c") =~ /\[TK_WAIT_\w+\] = "(\w+)"/g ],
+	[ slurp_file("$top/src/server/runtime/stats.c") =~ /\[TK_WAIT_\w+\] = "(\w+)"/g ],
 	'wait events');
 
 $node->stop;

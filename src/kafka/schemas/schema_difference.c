@@ -1,0 +1,132 @@
+/*
+ * schema_difference.c
+ *	  Tells people in which fields two schemas differ.
+ */
+#include <cjson/cJSON.h>
+#include <stdbool.h>
+#include <stdio.h>
+
+#include "kafka/schemas/schema_difference.h"
+#include "kafka/wire/kafka_connection.h"
+
+/* Records in records, of which a table's row has only a few */
+#define DEPTH_MAX 10
+
+#define NAME_MAX_LEN 200
+
+typedef struct Output
+{
+	char	   *text;
+	size_t		size;
+	size_t		len;
+} Output;
+
+/*
+ * Returns the fields of a record.  Its description can stand in a union, or be the
+ * type of an array's elements.  NULL: the type has no fields.
+ */
+static const cJSON *
+fields_of(const cJSON *type, int depth)
+{
+	const cJSON *fields = cJSON_GetObjectItemCaseSensitive(type, "fields"); /* Avro */
+	const cJSON *member;
+
+	if (fields == NULL)
+		fields = cJSON_GetObjectItemCaseSensitive(type, "properties");	/* JSON Schema */
+	if (fields != NULL || depth == DEPTH_MAX)
+		return fields;
+	cJSON_ArrayForEach(member, type)
+	{
+		if (cJSON_IsObject(member) || cJSON_IsArray(member))
+			fields = fields_of(member, depth + 1);
+		if (fields != NULL)
+			return fields;
+	}
+	return NULL;
+}
+
+/* Returns a field's name: in Avro it is a member, in JSON Schema the key.  "": there is none. */
+static const char *
+name_of(const cJSON *field)
+{
+	const char *name = field->string ? field->string : cJSON_GetStringValue(cJSON_GetObjectItemCaseSensitive(field, "name"));
+
+	return name ? name : "";
+}
+
+static const cJSON *
+find_field(const cJSON *fields, const char *name)
+{
+	const cJSON *field;
+
+	cJSON_ArrayForEach(field, fields)
+		if (strcmp(name_of(field), name) == 0)
+		return field;
+	return NULL;
+}
+
+/* Appends a name to the list that begins with "what". */
+static void
+add_name(Output *out, const char *what, bool *begun, const char *path)
+{
+	int			n = snprintf(out->text + out->len, out->size - out->len, "%s%s%s", *begun ? ", " : out->len > 0 ? "; " : "",
+							 *begun ? "" : what, path);
+
+	if (n < 0 || out->len + (size_t) n >= out->size)
+		out->text[out->len] = '\0'; /* there is no room for it */
+	else
+	{
+		out->len += (size_t) n;
+		*begun = true;
+	}
+}
+
+/*
+ * Lists the fields of "ours" that "theirs" lacks or, with "changed", those that both
+ * have with another type.  Goes into the fields that are records in both.
+ */
+static void
+list_fields(Output *out, const char *what, bool *begun, const cJSON *ours, const cJSON *theirs, bool changed,
+			const char *path, int depth)
+{
+	const cJSON *field;
+
+	cJSON_ArrayForEach(field, ours)
+	{
+		const cJSON *other = find_field(theirs, name_of(field));
+		const cJSON *inner = fields_of(field, 0);
+		const cJSON *other_inner = fields_of(other, 0);
+		char		name[NAME_MAX_LEN];
+		char		whole[2 * NAME_MAX_LEN];
+
+		tk_printable(name, sizeof(name), name_of(field), strlen(name_of(field)));
+		snprintf(whole, sizeof(whole), "%s%s", path, name);
+		if (other != NULL && inner != NULL && other_inner != NULL && depth < DEPTH_MAX && strlen(whole) < NAME_MAX_LEN)
+		{
+			strcat(whole, ".");
+			list_fields(out, what, begun, inner, other_inner, changed, whole, depth + 1);
+		}
+		else if (name[0] != '\0' && (changed ? other != NULL && !cJSON_Compare(field, other, true) : other == NULL))
+			add_name(out, what, begun, whole);
+	}
+}
+
+void
+tk_schema_difference(const char *old, const char *new, char *out, size_t size)
+{
+	cJSON	   *before = cJSON_Parse(old);
+	cJSON	   *after = cJSON_Parse(new);
+	const cJSON *old_fields = fields_of(before, 0);
+	const cJSON *new_fields = fields_of(after, 0);
+	Output		output = {out, size, 0};
+	bool		added = false;
+	bool		removed = false;
+	bool		changed = false;
+
+	out[0] = '\0';
+	list_fields(&output, "added ", &added, new_fields, old_fields, false, "", 0);
+	list_fields(&output, "removed ", &removed, old_fields, new_fields, false, "", 0);
+	list_fields(&output, "changed ", &changed, new_fields, old_fields, true, "", 0);
+	cJSON_Delete(before);
+	cJSON_Delete(after);
+}

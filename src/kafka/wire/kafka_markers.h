@@ -1,0 +1,74 @@
+/*
+ * kafka_markers.h
+ *	  The requests by which missing transaction markers are found and written (protocol/markers.h).
+ *
+ * They use Metadata v7, ListOffsets v2, InitProducerId v1 and AddPartitionsToTxn v1 over the connections of
+ * kafka_rpc.h, and have its results.  They need only the ACL Write on the topics and on the transactional id.  Lists of
+ * topics are sorted by strcmp() and have no duplicates.
+ */
+#ifndef TK_KAFKA_MARKERS_H
+#define TK_KAFKA_MARKERS_H
+
+#include "kafka/wire/kafka_rpc.h"
+
+/* A leader epoch or an offset that Kafka hasn't told */
+#define TK_UNTOLD INT64_C(-1)
+
+/* InitProducerId's answer if the broker's transaction.max.timeout.ms is lower */
+#define TK_INVALID_TRANSACTION_TIMEOUT 50
+
+typedef struct TkTopicList
+{
+	const char **names;
+	int			n;
+} TkTopicList;
+
+typedef struct TkPartitionEnd
+{
+	int			topic;			/* index in the list of topics */
+	int32_t		partition;
+	int32_t		leader;			/* broker id; -1: none */
+	int64_t		high;			/* high watermark, or TK_UNTOLD */
+	int64_t		stable;			/* last stable offset, read after "high"; TK_UNTOLD if either is */
+} TkPartitionEnd;
+
+typedef struct TkPartitionEnds
+{
+	TkPartitionEnd *ends;		/* those of one topic are adjacent */
+	int			n;
+} TkPartitionEnds;
+
+typedef struct TkProducerId
+{
+	int64_t		id;
+	int16_t		epoch;
+} TkProducerId;
+
+/*
+ * Asks the coordinator of a transactional id what it knows of the topics' leaders.  epochs[i] is a number that grows
+ * whenever a partition of topic i loses or gets a leader.  It is TK_UNTOLD while one has none, or without such a topic.
+ */
+extern TkKafkaStatus tk_rpc_leader_epochs(TkRpc *rpc, const char *transactional_id, const TkTopicList *topics,
+										  const TkKafkaWait *wait, int64_t *epochs, TkKafkaError *error);
+
+/*
+ * Asks the leaders where the partitions end.  Topics that don't exist, or that we may not see, are left out.  The
+ * result replaces *ends, which must be zeroed before its first use and freed after its last.
+ */
+extern TkKafkaStatus tk_rpc_partition_ends(TkRpc *rpc, const TkTopicList *topics, const TkKafkaWait *wait,
+										   TkPartitionEnds *ends, TkKafkaError *error);
+extern void tk_partition_ends_free(TkPartitionEnds *ends);
+
+/*
+ * Sends InitProducerId once.  It erases what the coordinator knows of the id's last transaction, so after RETRY the
+ * caller must describe the id again before it repeats the call.
+ */
+extern TkKafkaStatus tk_rpc_init(TkRpc *rpc, const char *transactional_id, int timeout_ms, const TkKafkaWait *wait,
+								 TkProducerId *producer, TkKafkaError *error);
+
+/* Opens a transaction with these partitions, of which there is at least one. */
+extern TkKafkaStatus tk_rpc_add(TkRpc *rpc, const char *transactional_id, TkProducerId producer,
+								const TkTopicList *topics, const TkPartitionEnds *partitions, const TkKafkaWait *wait,
+								TkKafkaError *error);
+
+#endif							/* TK_KAFKA_MARKERS_H */

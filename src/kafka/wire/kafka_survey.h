@@ -1,0 +1,74 @@
+/*
+ * kafka_survey.h
+ *	  Asks a cluster what it is and what it allows us, and changes nothing there.
+ *
+ * No request of Kafka lists one's own permissions, except for topics that exist.
+ * So each function sends a request that needs the permission and can't succeed, or
+ * that says "validate only".  A broker checks the permission first, and its answer
+ * tells the rest: whether the topic exists, or could be created.
+ *
+ * It uses AddPartitionsToTxn v0, ApiVersions v0, CreateTopics v5, DescribeConfigs
+ * v1, Fetch v4, Metadata v4 and Produce v3, which brokers from 2.4 to 4.4 support.
+ * Results are as in kafka_rpc.h.
+ */
+#ifndef TK_KAFKA_SURVEY_H
+#define TK_KAFKA_SURVEY_H
+
+#include "kafka/client/kafka_producer.h"
+#include "kafka/wire/kafka_rpc.h"
+
+typedef struct TkBrokerSurvey
+{
+	char		address[272];	/* as the cluster advertises it, host:port */
+	bool		reached;
+	char		problem[384];	/* why it can't be reached */
+	bool		since_3_0;		/* it can describe transactions */
+	bool		since_4_0;		/* it has dropped old versions of requests */
+} TkBrokerSurvey;
+
+/*
+ * Connects to each broker by the address that clients get from the cluster, and
+ * fills an array of "room" elements.  *n: how many brokers were asked.
+ */
+extern TkKafkaStatus tk_survey_brokers(TkRpc *rpc, const TkKafkaWait *wait, TkBrokerSurvey *found, int room, int *n,
+									   TkKafkaError *error);
+
+/* Does librdkafka's SCRAM fail with brokers from 4.0 on?  False also if another mechanism is used. */
+extern bool tk_survey_scram_fails(const TkRpc *rpc);
+
+/* Copies the value of a broker's configuration entry; "" if the broker has left it out. */
+extern TkKafkaStatus tk_survey_broker_config(TkRpc *rpc, const char *entry, const TkKafkaWait *wait, char *value,
+											 size_t size, TkKafkaError *error);
+
+/* Fails with TK_CAUSE_AUTHORIZATION if we may not write with this transactional id. */
+extern TkKafkaStatus tk_survey_transactional_id(TkRpc *rpc, const char *id, const TkKafkaWait *wait,
+												TkKafkaError *error);
+
+typedef struct TkTopicSurvey
+{
+	const char *topic;			/* these two are the caller's */
+	TkTopicSpec spec;
+
+	bool		exists;			/* false also if we may not write */
+	bool		may_write;
+	bool		may_create;
+	bool		may_read;
+	bool		may_read_config;
+	char		refusal[256];	/* why it can't be created, if that isn't a permission; "" = it can */
+	int			refusal_code;
+	int			replicas;		/* the fewest that a partition has, or would have; 0 = not known */
+} TkTopicSurvey;
+
+/* Each of these fills some fields of all topics: exists and may_write, may_create and refusal, ... */
+extern TkKafkaStatus tk_survey_writing(TkRpc *rpc, TkTopicSurvey *topics, int n, const TkKafkaWait *wait,
+									   TkKafkaError *error);
+extern TkKafkaStatus tk_survey_creating(TkRpc *rpc, TkTopicSurvey *topics, int n, const TkKafkaWait *wait,
+										TkKafkaError *error);
+extern TkKafkaStatus tk_survey_reading(TkRpc *rpc, TkTopicSurvey *topics, int n, const TkKafkaWait *wait,
+									   TkKafkaError *error);
+extern TkKafkaStatus tk_survey_reading_config(TkRpc *rpc, TkTopicSurvey *topics, int n, const TkKafkaWait *wait,
+											  TkKafkaError *error);
+extern TkKafkaStatus tk_survey_replicas(TkRpc *rpc, TkTopicSurvey *topics, int n, const TkKafkaWait *wait,
+										TkKafkaError *error);
+
+#endif							/* TK_KAFKA_SURVEY_H */

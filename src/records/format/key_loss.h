@@ -1,0 +1,26 @@
+/*
+ * key_loss.h
+ *	  Finds the values that a format writes like other values: in key columns, and as null.
+ *
+ * Two rows with such values can have the same key in Kafka although their keys differ in PostgreSQL.  These functions
+ * are for types whose usual values are written without loss.  sql/warnings/review_key.c knows the types of which that isn't
+ * true.
+ */
+#ifndef TK_KEY_LOSS_H
+#define TK_KEY_LOSS_H
+
+#include "records/envelope/encode.h"
+
+/* False if the next function is false for all values of the type. */
+extern bool tk_key_type_may_lose(const TkEncodeOptions *options, const TkType *type);
+
+/* True if another value of the type has the same bytes in a key.  The value may be NULL or unchanged. */
+extern bool tk_key_value_loses(const TkEncodeOptions *options, const TkType *type, const TkValue *value);
+
+/* True if the value is written as null in this style, or with more nulls than it has. */
+extern bool tk_value_is_nulled(const TkType *type, const TkValue *value, int style);
+
+/* Returns the first column that the relation's plan sends and whose value in the row is such a one; -1: none. */
+extern int	tk_find_nulled_column(const TkEncodeOptions *options, const TkRelation *relation, const TkValue *row);
+
+#endif							/* TK_KEY_LOSS_H */

@@ -1,0 +1,1154 @@
+/*
+ * catalog.c
+ *	  Reads and writes the extension's tables.
+ *
+ * This file only reads the definitions (pipeline, pipeline_table); src/sql
+ * writes them for users.  Workers write only pipeline_state, so an open
+ * transaction that alters a definition never blocks a start.
+ */
+#include "postgres.h"
+
+#include "access/genam.h"
+#include "access/reloptions.h"
+#include "access/table.h"
+#include "access/xlog.h"
+#include "catalog/partition.h"
+#include "catalog/pg_publication.h"
+#include "catalog/pg_type.h"
+#include "catalog/pg_user_mapping.h"
+#include "commands/dbcommands.h"
+#include "commands/defrem.h"
+#include "commands/extension.h"
+#include "executor/spi.h"
+#include "foreign/foreign.h"
+#include "mb/pg_wchar.h"
+#include "miscadmin.h"
+#include "storage/latch.h"
+#include "storage/lmgr.h"
+#include "utils/array.h"
+#include "utils/builtins.h"
+#include "utils/jsonb.h"
+#include "utils/lsyscache.h"
+#include "utils/memutils.h"
+#include "utils/pg_lsn.h"
+#include "utils/snapmgr.h"
+#include "utils/syscache.h"
+#include "utils/timestamp.h"
+#include "utils/uuid.h"
+#include "utils/wait_event.h"
+
+#include "server/catalog/catalog.h"
+#include "server/catalog/members.h"
+#include "server/catalog/schema.h"
+#include "server/catalog/takeover.h"
+#include "server/oids.h"
+#include "server/options/properties.h"
+#include "server/pg_compat.h"
+#include "server/runtime/process.h"
+#include "server/runtime/slot.h"
+#include "server/table/children.h"
+
+/* How long a session waits for a scout.  A scout that couldn't get a lock is repeated after 2 s and more. */
+#define SCOUT_PATIENCE_MS 10000
+
+/* Returns a column of SPI_tuptable.  The caller must copy a value that is passed by reference. */
+static Datum
+column(uint64 row, int number, bool *isnull)
+{
+	return SPI_getbinval(SPI_tuptable->vals[row], SPI_tuptable->tupdesc, number, isnull);
+}
+
+/* Returns a column as text, allocated in the given context; NULL for null. */
+static char *
+column_text(MemoryContext context, uint64 row, int number)
+{
+	char	   *text = SPI_getvalue(SPI_tuptable->vals[row], SPI_tuptable->tupdesc, number);
+
+	return text == NULL ? NULL : MemoryContextStrdup(context, text);
+}
+
+static Jsonb *
+column_jsonb(MemoryContext context, uint64 row, int number)
+{
+	bool		isnull;
+	Datum		value = column(row, number, &isnull);
+	MemoryContext caller = MemoryContextSwitchTo(context);
+	Jsonb	   *copy = DatumGetJsonbPCopy(value);
+
+	MemoryContextSwitchTo(caller);
+	return copy;
+}
+
+#define DEFINITION_COLUMNS \
+	"pipeline_id, name, owner::oid, server, server_oid, publication, publication_oid, options, " \
+	"enabled, dropping, generation, resumes, accept_lsn, accept_resumes, " \
+	"(pg_catalog.to_jsonb(pipeline) ->> 'accept_timeline')::integer"	/* version 1.0 of the extension doesn't
+																		 * have it */
+
+static TkDefinition *
+definition_of_row(MemoryContext context, uint64 row)
+{
+	TkDefinition *d = MemoryContextAllocZero(context, sizeof(TkDefinition));
+	MemoryContext caller;
+	Datum		value;
+	bool		isnull;
+
+	d->pipeline_id = DatumGetInt32(column(row, 1, &isnull));
+	d->name = column_text(context, row, 2);
+	d->owner = DatumGetObjectId(column(row, 3, &isnull));
+	d->server_name = column_text(context, row, 4);
+	d->server = DatumGetObjectId(column(row, 5, &isnull));
+	d->publication = column_text(context, row, 6);
+	d->publication_oid = DatumGetObjectId(column(row, 7, &isnull));
+	d->raw_options = column_jsonb(context, row, 8);
+	caller = MemoryContextSwitchTo(context);
+	d->patterns = tk_parse_patterns(d->raw_options);
+	d->routing = tk_parse_routing(d->raw_options, d->name);
+	MemoryContextSwitchTo(caller);
+	d->enabled = DatumGetBool(column(row, 9, &isnull));
+	d->dropping = DatumGetBool(column(row, 10, &isnull));
+	d->generation = DatumGetInt64(column(row, 11, &isnull));
+	d->resumes = DatumGetInt64(column(row, 12, &isnull));
+	value = column(row, 13, &isnull);
+	d->accept_lsn = isnull ? InvalidXLogRecPtr : DatumGetLSN(value);
+	value = column(row, 14, &isnull);
+	d->accept_resumes = isnull ? 0 : DatumGetInt64(value);
+	value = column(row, 15, &isnull);
+	d->accept_timeline = isnull ? 0 : (TimeLineID) DatumGetInt32(value);
+	return d;
+}
+
+TkDefinition *
+tk_with_options(const TkDefinition *d, Jsonb *options)
+{
+	TkDefinition *changed = palloc(sizeof(TkDefinition));
+
+	*changed = *d;
+	changed->raw_options = options;
+	changed->patterns = tk_parse_patterns(options);
+	changed->routing = tk_parse_routing(options, d->name);
+	return changed;
+}
+
+static TkDefinition *
+load_definition(TkStatement *statement, Datum key)
+{
+	MemoryContext caller = CurrentMemoryContext;
+
+	if (tk_execute(statement, &key, NULL, false) == 0)
+		return NULL;
+	return definition_of_row(caller, 0);
+}
+
+TkDefinition *
+tk_definition_by_name(const char *name)
+{
+	static TkStatement statement = {
+		"SELECT " DEFINITION_COLUMNS " FROM kafka.pipeline WHERE name = $1", 1, {NAMEOID}, NULL
+	};
+	NameData	key;
+
+	namestrcpy(&key, name);
+	return load_definition(&statement, NameGetDatum(&key));
+}
+
+TkDefinition *
+tk_definition_by_id(int32 pipeline_id)
+{
+	static TkStatement statement = {
+		"SELECT " DEFINITION_COLUMNS " FROM kafka.pipeline WHERE pipeline_id = $1", 1, {INT4OID}, NULL
+	};
+
+	return load_definition(&statement, Int32GetDatum(pipeline_id));
+}
+
+List *
+tk_all_definitions(void)
+{
+	static TkStatement statement = {
+		"SELECT " DEFINITION_COLUMNS " FROM kafka.pipeline ORDER BY pipeline_id", 0, {0}, NULL
+	};
+	MemoryContext caller = CurrentMemoryContext;
+	uint64		n = tk_execute(&statement, NULL, NULL, false);
+	List	   *definitions = NIL;
+
+	for (uint64 row = 0; row < n; row++)
+		definitions = lappend(definitions, definition_of_row(caller, row));
+	return definitions;
+}
+
+List *
+tk_load_definitions_at_home(void)
+{
+	static TkStatement statement = {
+		"SELECT " DEFINITION_COLUMNS " FROM kafka.pipeline WHERE pipeline_id IN "
+		"(SELECT pipeline_id FROM kafka.pipeline p WHERE NOT dropping AND " AT_HOME ") ORDER BY pipeline_id", 0, {0}, NULL
+	};
+	uint64		n = tk_execute(&statement, NULL, NULL, false);
+	List	   *definitions = NIL;
+
+	for (uint64 row = 0; row < n; row++)
+		definitions = lappend(definitions, definition_of_row(CurrentMemoryContext, row));
+	return definitions;
+}
+
+/* Returns this cluster's system identifier in the form that the catalog stores. */
+static char *
+system_identifier(void)
+{
+	return psprintf(UINT64_FORMAT, GetSystemIdentifier());
+}
+
+void
+tk_state_load(const TkDefinition *definition, TkState *state)
+{
+	static TkStatement statement = {
+		"SELECT uuid::text, progress_topic, slot_created, started, instances[1], instances[2], prefix, pool_size, "
+		"stop_lsn, sticky_state, sticky_reason, sticky_hint, sticky_resumes, accepted_resumes, "
+		"pg_catalog.to_jsonb(s) ->> 'upgraded_from', "	/* version 1.0 of the extension has neither this column
+														 * ... */
+		"coalesce((SELECT pg_catalog.max(committed_at) FROM kafka.checkpoint c WHERE c.pipeline_id = s.pipeline_id), "
+		"(pg_catalog.to_jsonb(s) ->> 'created_at')::timestamptz) "	/* ... nor this one */
+		"FROM kafka.pipeline_state s "
+		"WHERE pipeline_id = $1 AND database_oid = $2 AND system_identifier = $3::numeric", 3, {INT4OID, OIDOID, TEXTOID}, NULL
+	};
+	MemoryContext caller = CurrentMemoryContext;
+	Datum		values[3];
+	Datum		value;
+	bool		isnull;
+
+	memset(state, 0, sizeof(TkState));
+	values[0] = Int32GetDatum(definition->pipeline_id);
+	values[1] = ObjectIdGetDatum(MyDatabaseId);
+	values[2] = CStringGetTextDatum(system_identifier());
+	if (tk_execute(&statement, values, NULL, false) == 0)
+		return;
+
+	state->exists = true;
+	strlcpy(state->uuid, SPI_getvalue(SPI_tuptable->vals[0], SPI_tuptable->tupdesc, 1), sizeof(state->uuid));
+	state->progress_topic = column_text(caller, 0, 2);
+	state->slot_created = DatumGetBool(column(0, 3, &isnull));
+	state->started = DatumGetBool(column(0, 4, &isnull));
+	state->instances[0] = (uint64) DatumGetInt64(column(0, 5, &isnull));
+	state->instances[1] = (uint64) DatumGetInt64(column(0, 6, &isnull));
+	state->prefix = column_text(caller, 0, 7);
+	state->pool_size = DatumGetInt32(column(0, 8, &isnull));
+	value = column(0, 9, &isnull);
+	state->settled_lsn = isnull ? InvalidXLogRecPtr : DatumGetLSN(value);
+
+	state->accepted_resumes = DatumGetInt64(column(0, 14, &isnull));
+	if (SPI_getvalue(SPI_tuptable->vals[0], SPI_tuptable->tupdesc, 15) != NULL)
+		state->upgraded_from = strtoull(SPI_getvalue(SPI_tuptable->vals[0], SPI_tuptable->tupdesc, 15), NULL, 10);
+
+	value = column(0, 16, &isnull);
+	state->caught_up_at = isnull ? 0 : DatumGetTimestampTz(value);
+
+	/* A sticky state ends when somebody resumes the pipeline. */
+	value = column(0, 13, &isnull);
+	if (!isnull && DatumGetInt64(value) >= definition->resumes)
+	{
+		state->sticky_state = column_text(caller, 0, 10);
+		state->sticky_reason = column_text(caller, 0, 11);
+		state->sticky_hint = column_text(caller, 0, 12);
+	}
+}
+
+void
+tk_state_create(int32 pipeline_id)
+{
+	static TkStatement forget_state = {
+		"DELETE FROM kafka.pipeline_state WHERE pipeline_id = $1", 1, {INT4OID}, NULL
+	};
+	static TkStatement forget_checkpoints = {
+		"DELETE FROM kafka.checkpoint WHERE pipeline_id = $1", 1, {INT4OID}, NULL
+	};
+	static TkStatement forget_topics = {
+		"DELETE FROM kafka.written_topic WHERE pipeline_id = $1", 1, {INT4OID}, NULL
+	};
+	static TkStatement forget_verifications = {
+		"DELETE FROM kafka.verification WHERE pipeline_id = $1", 1, {INT4OID}, NULL
+	};
+	static TkStatement forget_warnings = {
+		"DELETE FROM kafka.warning WHERE pipeline_id = $1", 1, {INT4OID}, NULL
+	};
+
+	/* A call of accept_position() that a dump or a template has brought was meant for the other database. */
+	static TkStatement insert = {
+		"INSERT INTO kafka.pipeline_state (pipeline_id, system_identifier, database_oid, uuid, accepted_resumes) "
+		"VALUES ($1, $2::numeric, $3, pg_catalog.gen_random_uuid(), "
+		"coalesce((SELECT accept_resumes FROM kafka.pipeline WHERE pipeline_id = $1), 0))", 3, {INT4OID, TEXTOID, OIDOID}, NULL
+	};
+	Datum		values[3];
+
+	values[0] = Int32GetDatum(pipeline_id);
+	tk_execute(&forget_state, values, NULL, false);
+	tk_execute(&forget_checkpoints, values, NULL, false);
+	if (OidIsValid(tk_own_table("written_topic")))
+		tk_execute(&forget_topics, values, NULL, false);
+	if (OidIsValid(tk_own_table("verification")))
+		tk_execute(&forget_verifications, values, NULL, false);
+	if (OidIsValid(tk_own_table("warning")))
+		tk_execute(&forget_warnings, values, NULL, false);
+	tk_forget_takeover(pipeline_id);
+	values[1] = CStringGetTextDatum(system_identifier());
+	values[2] = ObjectIdGetDatum(MyDatabaseId);
+	tk_execute(&insert, values, NULL, false);
+}
+
+bool
+tk_state_slot_created(int32 pipeline_id, const char *progress_topic, XLogRecPtr position)
+{
+	static TkStatement statement = {
+		"UPDATE kafka.pipeline_state SET slot_created = true, progress_topic = $2, stop_lsn = $3 WHERE pipeline_id = $1",
+		3, {INT4OID, TEXTOID, LSNOID}, NULL
+	};
+	Datum		values[3] = {Int32GetDatum(pipeline_id), CStringGetTextDatum(progress_topic), LSNGetDatum(position)};
+
+	return tk_execute(&statement, values, NULL, false) > 0;
+}
+
+void
+tk_state_instances(int32 pipeline_id, const uint64 instances[2], const char *prefix, int pool_size)
+{
+	static TkStatement statement = {
+		"UPDATE kafka.pipeline_state SET instances = ARRAY[$2, $3], prefix = $4, pool_size = $5 WHERE pipeline_id = $1",
+		5, {INT4OID, INT8OID, INT8OID, TEXTOID, INT4OID}, NULL
+	};
+	Datum		values[5];
+
+	values[0] = Int32GetDatum(pipeline_id);
+	values[1] = Int64GetDatum((int64) instances[0]);
+	values[2] = Int64GetDatum((int64) instances[1]);
+	values[3] = CStringGetTextDatum(prefix);
+	values[4] = Int32GetDatum(pool_size);
+	tk_execute(&statement, values, NULL, false);
+}
+
+void
+tk_state_started(int32 pipeline_id, bool upgraded, int64 accepted_resumes, XLogRecPtr position)
+{
+	static TkStatement settle_in = {
+		"UPDATE kafka.pipeline_state SET upgraded_from = NULL WHERE pipeline_id = $1", 1, {INT4OID}, NULL
+	};
+	static TkStatement statement = {
+		"UPDATE kafka.pipeline_state SET started = true, stop_lsn = $3, sticky_state = NULL, sticky_reason = NULL, "
+		"sticky_hint = NULL, sticky_since = NULL, sticky_resumes = NULL, accepted_resumes = $2 WHERE pipeline_id = $1",
+		3, {INT4OID, INT8OID, LSNOID}, NULL
+	};
+	Datum		values[3] = {Int32GetDatum(pipeline_id), Int64GetDatum(accepted_resumes), LSNGetDatum(position)};
+
+	tk_execute(&statement, values, NULL, false);
+	if (upgraded)
+		tk_execute(&settle_in, values, NULL, false);
+}
+
+bool
+tk_try_lock_definition(int32 pipeline_id)
+{
+	static TkStatement statement = {
+		"SELECT FROM kafka.pipeline WHERE pipeline_id = $1 FOR NO KEY UPDATE SKIP LOCKED", 1, {INT4OID}, NULL
+	};
+	Datum		value = Int32GetDatum(pipeline_id);
+
+	return tk_execute(&statement, &value, NULL, false) > 0;
+}
+
+void
+tk_forget_dropped_tables(int32 pipeline_id, XLogRecPtr position)
+{
+	static TkStatement statement = {
+		"DELETE FROM kafka.pipeline_table WHERE pipeline_id = $1 AND \"table\" IN (SELECT \"table\" FROM kafka.pipeline_table "
+		"t WHERE pipeline_id = $1 AND dropped_at <= $2 AND NOT (options ? 'mask' AND EXISTS "
+		"(SELECT FROM pg_catalog.pg_class c WHERE c.oid = t.\"table\")) FOR UPDATE SKIP LOCKED)",
+		2, {INT4OID, LSNOID}, NULL
+	};
+	static TkStatement keep_masks = {
+		"UPDATE kafka.pipeline_table SET options = pg_catalog.jsonb_build_object('mask', options -> 'mask') "
+		"WHERE pipeline_id = $1 AND \"table\" IN (SELECT \"table\" FROM kafka.pipeline_table WHERE pipeline_id = $1 "
+		"AND dropped_at <= $2 AND options ? 'mask' AND options - 'mask' <> '{}' FOR UPDATE SKIP LOCKED)",
+		2, {INT4OID, LSNOID}, NULL
+	};
+
+	/*
+	 * Whoever drops or removes a table can't know where its transaction's commit record will stand.  But that
+	 * transaction is visible by now, so its record stands before the end of the WAL.  The same holds for a table
+	 * that was dropped while event triggers were switched off.
+	 */
+	static TkStatement note = {
+		"UPDATE kafka.pipeline_table SET dropped_at = pg_catalog.pg_current_wal_insert_lsn() WHERE pipeline_id = $1 "
+		"AND \"table\" IN (SELECT \"table\" FROM kafka.pipeline_table t WHERE pipeline_id = $1 "
+		"AND (dropped_at = '" TK_DROPPED_NOW "' OR dropped_at IS NULL AND NOT EXISTS "
+		"(SELECT FROM pg_catalog.pg_class c WHERE c.oid = t.\"table\")) FOR UPDATE SKIP LOCKED)", 1, {INT4OID}, NULL
+	};
+	Datum		values[2] = {Int32GetDatum(pipeline_id), LSNGetDatum(position)};
+
+	tk_execute_join(&statement, values, false);
+	tk_execute_join(&keep_masks, values, false);
+	tk_execute_join(&note, values, false);
+}
+
+void
+tk_state_settled(int32 pipeline_id, XLogRecPtr position)
+{
+	static TkStatement statement = {
+		"UPDATE kafka.pipeline_state SET stop_lsn = $2 WHERE pipeline_id = $1", 2, {INT4OID, LSNOID}, NULL
+	};
+	Datum		values[2] = {Int32GetDatum(pipeline_id), LSNGetDatum(position)};
+
+	tk_execute(&statement, values, NULL, false);
+}
+
+void
+tk_state_sticky(const TkDefinition *d, const char *state, const char *reason, const char *hint)
+{
+	static TkStatement statement = {
+		"UPDATE kafka.pipeline_state SET sticky_state = $2, sticky_reason = $3, sticky_hint = $4, "
+		"sticky_since = pg_catalog.now(), sticky_resumes = $5 WHERE pipeline_id = $1",
+		5, {INT4OID, TEXTOID, TEXTOID, TEXTOID, INT8OID}, NULL
+	};
+	Datum		values[5];
+
+	/* Store the number of resumes that this start has read.  A newer resume must still end the sticky state. */
+	values[4] = Int64GetDatum(d->resumes);
+	values[0] = Int32GetDatum(d->pipeline_id);
+	values[1] = CStringGetTextDatum(state);
+	values[2] = CStringGetTextDatum(reason);
+	values[3] = CStringGetTextDatum(hint);
+	tk_execute(&statement, values, NULL, false);
+}
+
+char *
+tk_default_prefix(void)
+{
+	return psprintf("pg." UINT64_FORMAT ".%u", GetSystemIdentifier(), MyDatabaseId);
+}
+
+char *
+tk_kept_prefix(const TkState *state)
+{
+	Oid			database;
+	int			len = 0;
+
+	if (state->prefix != NULL && sscanf(state->prefix, "pg.%*[0-9].%u%n", &database, &len) == 1 &&
+		state->prefix[len] == '\0' && database == MyDatabaseId)
+		return state->prefix;
+	return tk_default_prefix();
+}
+
+char *
+tk_transactional_ids(const char *prefix, const char *pipeline)
+{
+	return psprintf("%s.%s", prefix, pipeline);
+}
+
+char *
+tk_owned_publication(int32 pipeline_id, int operation)
+{
+	return psprintf("tk_%d_%s", pipeline_id, tk_operation_names[operation]);
+}
+
+Oid
+tk_find_owned_publication(int32 pipeline_id, int operation)
+{
+	HeapTuple	tuple = SearchSysCache1(PUBLICATIONNAME, CStringGetDatum(tk_owned_publication(pipeline_id, operation)));
+	Oid			oid = InvalidOid;
+
+	if (!HeapTupleIsValid(tuple))
+		return InvalidOid;
+	if (superuser_arg(((Form_pg_publication) GETSTRUCT(tuple))->pubowner))
+		oid = ((Form_pg_publication) GETSTRUCT(tuple))->oid;
+	ReleaseSysCache(tuple);
+	return oid;
+}
+
+char *
+tk_publication_list(const TkDefinition *d)
+{
+	StringInfoData list;
+
+	if (d->publication != NULL)
+		return pstrdup(quote_identifier(d->publication));
+	initStringInfo(&list);
+	for (int i = 0; i < TK_OPERATIONS; i++)
+		appendStringInfo(&list, "%s%s", i > 0 ? "," : "", quote_identifier(tk_owned_publication(d->pipeline_id, i)));
+	return list.data;
+}
+
+/* Returns the options of a user's own mapping, as a List of DefElem; of that for PUBLIC if "user" is Invalid. */
+static List *
+mapping_options(Oid user, Oid server)
+{
+	HeapTuple	tuple = SearchSysCache2(USERMAPPINGUSERSERVER, ObjectIdGetDatum(user), ObjectIdGetDatum(server));
+	bool		isnull;
+	Datum		options;
+	List	   *result = NIL;
+
+	if (!HeapTupleIsValid(tuple))
+		return NIL;
+	options = SysCacheGetAttr(USERMAPPINGUSERSERVER, tuple, Anum_pg_user_mapping_umoptions, &isnull);
+	if (!isnull)
+		result = untransformRelOptions(options);
+	ReleaseSysCache(tuple);
+	return result;
+}
+
+/* Like GetUserMapping(), but a missing user mapping is no error, because some clusters need no password. */
+static List *
+account_options(Oid user, Oid server)
+{
+	const Oid	users[] = {user, InvalidOid};	/* the user's own mapping, or that of PUBLIC */
+
+	for (int i = 0; i < (int) lengthof(users); i++)
+	{
+		List	   *options = mapping_options(users[i], server);
+		ListCell   *lc;
+
+		/* A user mapping that only has our own options is no account for Kafka. */
+		foreach(lc, options)
+			if (tk_is_property(((DefElem *) lfirst(lc))->defname))
+			return options;
+	}
+	return NIL;
+}
+
+char *
+tk_mask_key(const TkDefinition *d)
+{
+	const Oid	users[] = {d->owner, InvalidOid};
+
+	for (int i = 0; i < (int) lengthof(users); i++)
+	{
+		ListCell   *lc;
+
+		foreach(lc, mapping_options(users[i], d->server))
+			if (strcmp(((DefElem *) lfirst(lc))->defname, TK_MASK_KEY) == 0)
+			return tk_to_utf8(defGetString((DefElem *) lfirst(lc)));
+	}
+	return NULL;
+}
+
+TkKafkaConf *
+tk_server_conf(const TkDefinition *d)
+{
+	ForeignServer *server = GetForeignServerExtended(d->server, FSV_MISSING_OK);
+
+	if (server == NULL)
+		return NULL;
+	return tk_make_properties(list_concat_copy(server->options, account_options(d->owner, d->server)));
+}
+
+char *
+tk_to_utf8(const char *text)
+{
+	char	   *converted = pg_server_to_any(text, strlen(text), PG_UTF8);
+
+	return converted == text ? pstrdup(text) : converted;
+}
+
+TkTableEntry *
+tk_make_table_entry(Oid relid, Jsonb *options, const char *pipeline)
+{
+	TkTableOptions *parsed = tk_parse_table_options(options, psprintf("a table of pipeline \"%s\"", pipeline));
+	TkTableEntry *entry = palloc0(sizeof(TkTableEntry));
+	ListCell   *lc;
+
+	entry->relid = relid;
+	entry->options = options;
+	entry->operations = tk_table_operations(parsed, 0);
+	entry->outbox = parsed->route == TK_ROUTE_OUTBOX;
+	entry->layout = parsed->layout;
+	entry->columns = parsed->columns;
+	entry->except = parsed->except;
+	entry->where = parsed->where;
+	entry->children = parsed->children;
+	entry->settings.topic = parsed->topic;
+	entry->settings.keyless = entry->outbox;
+	entry->settings.keys = palloc(sizeof(char *) * Max(list_length(parsed->keys), 1));
+	foreach(lc, parsed->keys)
+		entry->settings.keys[entry->settings.nkeys++] = tk_to_utf8(lfirst(lc));
+	foreach(lc, parsed->masks)
+	{
+		TkMask	   *mask = (TkMask *) lfirst(lc);
+
+		mask->column = tk_to_utf8(mask->column);
+		if (mask->text != NULL)
+			mask->text = tk_to_utf8(mask->text);
+	}
+	entry->masks = parsed->masks;
+	entry->renames = parsed->renames;
+	entry->ignored_warnings = parsed->ignored_warnings;
+	entry->misreadings = parsed->misreadings;
+	return entry;
+}
+
+/* Reads the entries with OIDs from "first" to "last".  relids: a set that they must be in; NIL = any. */
+static List *
+load_table_entries(const TkDefinition *d, Oid first, Oid last, const List *relids)
+{
+	static TkStatement statement = {
+		"SELECT \"table\"::oid, options, dropped_at IS NOT NULL FROM kafka.pipeline_table WHERE pipeline_id = $1 "
+		"AND \"table\" BETWEEN $2 AND $3 ORDER BY 1", 3, {INT4OID, OIDOID, OIDOID}, NULL
+	};
+	MemoryContext caller = CurrentMemoryContext;
+	Datum		values[3] = {Int32GetDatum(d->pipeline_id), ObjectIdGetDatum(first), ObjectIdGetDatum(last)};
+	uint64		n = tk_execute(&statement, values, NULL, false);
+	List	   *result = NIL;
+
+	for (uint64 row = 0; row < n; row++)
+	{
+		bool		isnull;
+		Oid			relid = DatumGetObjectId(column(row, 1, &isnull));
+		TkTableEntry *entry;
+
+		if (relids != NIL && !tk_oid_set_has(relids, relid))
+			continue;
+		entry = tk_make_table_entry(relid, column_jsonb(caller, row, 2), d->name);
+		entry->removed = DatumGetBool(column(row, 3, &isnull));
+		result = lappend(result, entry);
+	}
+	SPI_freetuptable(SPI_tuptable);
+	return result;
+}
+
+List *
+tk_table_entries(const TkDefinition *d)
+{
+	return load_table_entries(d, InvalidOid, OID_MAX, NIL);
+}
+
+List *
+tk_load_table_entries(const TkDefinition *d, const List *relids)
+{
+	return relids == NIL ? NIL : load_table_entries(d, linitial_oid(relids), llast_oid(relids), relids);
+}
+
+TkTableEntry *
+tk_load_table_entry(const TkDefinition *d, Oid relid)
+{
+	return tk_find_table_entry(load_table_entries(d, relid, relid, NIL), relid);
+}
+
+static int
+compare_with_entry(const void *key, const void *cell)
+{
+	Oid			relid = *(const Oid *) key;
+	Oid			other = ((const TkTableEntry *) lfirst((const ListCell *) cell))->relid;
+
+	return (relid > other) - (relid < other);
+}
+
+TkTableEntry *
+tk_find_table_entry(const List *entries, Oid relid)
+{
+	const ListCell *found = NULL;
+
+	if (entries != NIL)
+		found = bsearch(&relid, entries->elements, list_length(entries), sizeof(ListCell), compare_with_entry);
+	return found != NULL ? (TkTableEntry *) lfirst(found) : NULL;
+}
+
+char *
+tk_qualified_name(Oid relid)
+{
+	char	   *table = get_rel_name(relid);
+	char	   *schema = table != NULL ? get_namespace_name_or_temp(get_rel_namespace(relid)) : NULL;
+
+	/* Somebody may have dropped the table meanwhile.  Then show its OID, as regclass does. */
+	return schema != NULL ? quote_qualified_identifier(schema, table) : psprintf("%u", relid);
+}
+
+Publication *
+tk_publication(Oid publication)
+{
+	return SearchSysCacheExists1(PUBLICATIONOID, ObjectIdGetDatum(publication)) ? GetPublication(publication) : NULL;
+}
+
+/* Tells whether the set contains a table of which this one is a partition. */
+static bool
+has_ancestor_in(List *tables, Oid relid)
+{
+	ListCell   *lc;
+
+	if (!get_rel_relispartition(relid))
+		return false;
+	foreach(lc, get_partition_ancestors(relid))
+	{
+		if (tk_oid_set_has(tables, lfirst_oid(lc)))
+			return true;
+	}
+	return false;
+}
+
+/*
+ * Returns the tables of a user's publication, without the extension's own, as
+ * a set of OIDs.  This does the same as pg_get_publication_tables(), which
+ * from version 16 on opens each table and fails if somebody drops one
+ * meanwhile.
+ */
+static List *
+tables_of_publication(Oid oid)
+{
+	Publication *publication = tk_publication(oid);
+	List	   *tables = NIL;
+	List	   *result = NIL;
+	ListCell   *lc;
+
+	if (publication != NULL && publication->alltables)
+		tables = tk_all_tables(publication);
+	else if (publication != NULL)
+	{
+		PublicationPartOpt part = publication->pubviaroot ? PUBLICATION_PART_ROOT : PUBLICATION_PART_LEAF;
+
+		tables = list_concat(tk_named_tables(oid, part), tk_schema_tables(oid, part));
+	}
+	tables = tk_oids_not_in_set(tk_make_oid_set(tables), tk_make_oid_set(tk_list_own_tables()));
+	foreach(lc, tables)
+	{
+		/* If the publication publishes changes by the partition root, a partition's rows belong to the root. */
+		if (publication->alltables || !publication->pubviaroot || !has_ancestor_in(tables, lfirst_oid(lc)))
+			result = lappend_oid(result, lfirst_oid(lc));
+	}
+	return result;
+}
+
+/* Is it a partition that is published only for the updates and deletes of its root (sql/auto_join/withheld.c)? */
+static bool
+is_stand_in(const TkDefinition *d, Oid relid)
+{
+	ListCell   *lc;
+
+	if (!get_rel_relispartition(relid) || (tk_published_operations(d, relid) & ~TK_OPS_WITH_OLD_ROW) != 0)
+		return false;
+	foreach(lc, get_partition_ancestors(relid))
+	{
+		if ((tk_published_operations(d, lfirst_oid(lc)) & ~TK_OP_TRUNCATE) == TK_OP_INSERT)
+			return true;
+	}
+	return false;
+}
+
+/* The tables that the pipeline's own publications have, likewise. */
+static List *
+tables_of_own_publications(const TkDefinition *d)
+{
+	List	   *tables = NIL;
+	ListCell   *lc;
+
+	for (int i = 0; i < TK_OPERATIONS; i++)
+	{
+		Oid			publication = tk_find_owned_publication(d->pipeline_id, i);
+
+		if (OidIsValid(publication))
+			tables = list_concat(tables, tk_named_tables(publication, PUBLICATION_PART_ROOT));
+	}
+	tables = tk_make_oid_set(tables);
+	foreach(lc, tables)
+	{
+		if (is_stand_in(d, lfirst_oid(lc)))
+			tables = foreach_delete_current(tables, lc);
+	}
+	return tables;
+}
+
+/* The pipeline's own publications have only tables that its patterns allow. */
+bool
+tk_is_passed_over(const TkDefinition *d, Oid relid)
+{
+	return (d->publication != NULL && !tk_selects_table(&d->patterns, relid)) ||
+		OidIsValid(tk_sending_parent(d->pipeline_id, relid));
+}
+
+List *
+tk_published_oids(const TkDefinition *d)
+{
+	List	   *tables = d->publication != NULL ? tables_of_publication(d->publication_oid) :
+	tables_of_own_publications(d);
+	List	   *result = NIL;
+	ListCell   *lc;
+
+	if (tk_selects_all(&d->patterns) && !tk_sends_children(d->pipeline_id, InvalidOid))
+		return tables;
+	foreach(lc, tables)
+	{
+		if (!tk_is_passed_over(d, lfirst_oid(lc)))
+			result = lappend_oid(result, lfirst_oid(lc));
+	}
+	return result;
+}
+
+List *
+tk_published_tables(const TkDefinition *d)
+{
+	static TkStatement statement = {
+		"SELECT c.oid, n.oid, n.nspname, c.relname FROM pg_catalog.unnest($1) t(oid) "
+		"JOIN pg_catalog.pg_class c ON c.oid OPERATOR(pg_catalog.=) t.oid "
+		"JOIN pg_catalog.pg_namespace n ON n.oid OPERATOR(pg_catalog.=) c.relnamespace ORDER BY 1",
+		1, {OIDARRAYOID}, NULL
+	};
+	MemoryContext caller = CurrentMemoryContext;
+	List	   *result = NIL;
+	Datum		oids = tk_make_oid_array(tk_published_oids(d));
+	uint64		n = tk_execute_join(&statement, &oids, false);
+
+	for (uint64 row = 0; row < n; row++)
+	{
+		bool		isnull;
+		TkTableName *table = MemoryContextAlloc(caller, sizeof(TkTableName));
+		char	   *schema = column_text(caller, row, 3);
+		char	   *name = column_text(caller, row, 4);
+		MemoryContext spi = MemoryContextSwitchTo(caller);
+
+		table->relid = DatumGetObjectId(column(row, 1, &isnull));
+		table->schema_oid = DatumGetObjectId(column(row, 2, &isnull));
+		table->schema = tk_to_utf8(schema);
+		table->table = tk_to_utf8(name);
+		table->qualified = quote_qualified_identifier(schema, name);
+		result = lappend(result, table);
+		MemoryContextSwitchTo(spi);
+	}
+	return result;
+}
+
+Oid
+tk_publication_of_table(const TkDefinition *d, Oid relid)
+{
+	if (d->publication != NULL)
+		return d->publication_oid;
+	for (int i = 0; i < TK_OPERATIONS; i++)
+	{
+		Oid			publication = tk_find_owned_publication(d->pipeline_id, i);
+
+		if (OidIsValid(publication) && tk_is_published_by(relid, publication))
+			return is_stand_in(d, relid) ? InvalidOid : publication;
+	}
+	return InvalidOid;
+}
+
+bool
+tk_is_published_by(Oid relid, Oid publication)
+{
+	return SearchSysCacheExists2(PUBLICATIONRELMAP, ObjectIdGetDatum(relid), ObjectIdGetDatum(publication));
+}
+
+int
+tk_published_operations(const TkDefinition *d, Oid relid)
+{
+	int			operations = 0;
+
+	for (int i = 0; i < TK_OPERATIONS; i++)
+	{
+		Oid			publication = tk_find_owned_publication(d->pipeline_id, i);
+
+		/* pg_restore has not created it yet, or somebody has dropped it: that must not stop an ALTER TABLE. */
+		if (!OidIsValid(publication))
+			return 0;
+		if (tk_is_published_by(relid, publication))
+			operations |= 1 << i;
+	}
+	return operations;
+}
+
+void
+tk_describe_for_registry(const TkDefinition *d, TkPublication *p)
+{
+	XLogRecPtr	confirmed;
+
+	memset(p, 0, sizeof(TkPublication));
+	p->database = MyDatabaseId;
+	p->catalog = tk_catalog_oid();
+	p->pipeline_id = d->pipeline_id;
+	p->name = d->name;
+	p->owner = d->owner;
+	p->server = d->server;
+	p->slot_ready = tk_slot_state(tk_slot_name(MyDatabaseId, d->pipeline_id), &confirmed) == TK_SLOT_GOOD;
+	p->generation = d->generation;
+	p->state = TK_STATE_STOPPED;
+}
+
+/* Returns the number of the pipeline's rows in the view kafka.warnings. */
+static uint32
+count_warnings(const TkDefinition *d)
+{
+	static TkStatement find = {
+		"SELECT DISTINCT \"table\", kind FROM kafka.warning WHERE pipeline_id = $1 AND NOT dismissed", 1, {INT4OID}, NULL
+	};
+	Datum		value = Int32GetDatum(d->pipeline_id);
+
+	return OidIsValid(tk_own_table("warning")) ? (uint32) tk_execute(&find, &value, NULL, false) : 0;
+}
+
+/* Sums up the pipeline's rows in the view kafka.verifications. */
+static void
+publish_verifications(const TkDefinition *d, TkPipelineEntry *entry)
+{
+	static TkStatement sum = {
+		"SELECT coalesce(sum(missing + stale + different), 0)::bigint, min(started_at) FROM kafka.verification "
+		"WHERE pipeline_id = $1 AND result <> 'no verdict' AND \"table\" IN (SELECT oid FROM pg_catalog.pg_class)",
+		1, {INT4OID}, NULL
+	};
+	Datum		value = Int32GetDatum(d->pipeline_id);
+	bool		isnull;
+	Datum		differences;
+	Datum		oldest;
+
+	if (!OidIsValid(tk_own_table("verification")))
+		return;
+	(void) tk_execute(&sum, &value, NULL, false);
+	differences = column(0, 1, &isnull);
+	oldest = column(0, 2, &isnull);
+	LWLockAcquire(tk_shared->lock, LW_EXCLUSIVE);
+	entry->differences = DatumGetInt64(differences);
+	entry->verified_at = isnull ? 0 : DatumGetTimestampTz(oldest);
+	LWLockRelease(tk_shared->lock);
+}
+
+/* Publishes the definition of one pipeline in the registry. */
+static void
+publish_definition(const TkDefinition *d)
+{
+	TkPublication p;
+	TkPipelineEntry *entry;
+	TkState		state;
+
+	tk_state_load(d, &state);
+	tk_describe_for_registry(d, &p);
+	p.progress_topic = state.started ? state.progress_topic : NULL;
+	if (state.prefix != NULL)
+		p.transactional_ids = tk_transactional_ids(state.prefix, d->name);
+	p.slot_ready = p.slot_ready && state.slot_created;
+	p.caught_up_at = state.caught_up_at;
+	if (!state.exists)
+	{
+		/*
+		 * The database was restored or cloned.  The state belongs to another database, with its own slot and
+		 * position in Kafka.
+		 */
+		p.restored = true;
+		p.reason = "this definition was restored or cloned into this database";
+		p.hint = "CALL kafka.resume() starts it here, as a new pipeline.";
+	}
+	else if (state.sticky_state != NULL)
+	{
+		p.state = tk_state_find(state.sticky_state);
+		p.reason = state.sticky_reason;
+		p.hint = state.sticky_hint;
+	}
+	else if (RecoveryInProgress() && tk_server_copies_slots())
+	{
+		p.state = TK_STATE_STANDBY;
+		p.reason = "PostgreSQL copies its replication slot to this standby (sync_replication_slots)";
+		p.hint = "A failover is safe when pg_replication_slots shows the slot as synced and not temporary.";
+	}
+	else
+		p.wanted = d->enabled && !d->dropping;
+	entry = tk_registry_publish(&p);
+	if (entry == NULL)
+		tk_report_registry_full(RecoveryInProgress() ? DEBUG1 : LOG, d->name);
+	else
+		pg_atomic_write_u32(&entry->warnings, state.exists ? count_warnings(d) : 0);
+	if (entry != NULL && state.exists)
+		publish_verifications(d, entry);
+}
+
+/* Returns copies of this database's entries in the registry. */
+static List *
+known_pipelines(void)
+{
+	List	   *known = NIL;
+
+	for (int i = 0; i < tk_shared->nentries; i++)
+	{
+		TkPipelineEntry *copy = palloc(sizeof(TkPipelineEntry));
+
+		LWLockAcquire(tk_shared->lock, LW_SHARED);
+		memcpy(copy, &tk_shared->entries[i], sizeof(TkPipelineEntry));
+		LWLockRelease(tk_shared->lock);
+		if (copy->in_use && copy->database == MyDatabaseId)
+			known = lappend(known, copy);
+		else
+			pfree(copy);
+	}
+	return known;
+}
+
+static void
+publish_gone(Oid catalog, int32 pipeline_id)
+{
+	TkPublication p = {0};
+	TkPipelineEntry *entry;
+	NameData	name;
+
+	LWLockAcquire(tk_shared->lock, LW_SHARED);
+	entry = tk_registry_find(MyDatabaseId, catalog, pipeline_id);
+	if (entry != NULL)
+	{
+		name = entry->name;
+		p.owner = entry->owner;
+		p.server = entry->server;
+		p.generation = entry->generation;
+	}
+	LWLockRelease(tk_shared->lock);
+	if (entry == NULL)
+		return;
+	p.database = MyDatabaseId;
+	p.catalog = catalog;
+	p.pipeline_id = pipeline_id;
+	p.name = NameStr(name);
+	p.gone = true;
+	(void) tk_registry_publish(&p);
+}
+
+Oid
+tk_catalog_oid(void)
+{
+	if (!OidIsValid(tk_own_table("pipeline_table")) || !OidIsValid(tk_own_table("pipeline_state")))
+		return InvalidOid;
+	return tk_own_table("pipeline");
+}
+
+Oid
+tk_lock_catalog(void)
+{
+	Oid			catalog = tk_catalog_oid();
+
+	if (!OidIsValid(catalog))
+		return InvalidOid;
+	LockRelationOid(catalog, AccessShareLock);
+	return tk_catalog_oid() == catalog ? catalog : InvalidOid;	/* it may have been dropped meanwhile */
+}
+
+void
+tk_lock_scouting(bool exclusive)
+{
+	if (RecoveryInProgress())
+		return;					/* no session changes a definition there, and such a lock is forbidden */
+
+	/* The sub-object distinguishes this lock from locks on the table. */
+	LockDatabaseObject(RelationRelationId, tk_catalog_oid(), 1, exclusive ? ExclusiveLock : ShareLock);
+}
+
+void
+tk_unlock_scouting(bool exclusive)
+{
+	UnlockDatabaseObject(RelationRelationId, tk_catalog_oid(), 1, exclusive ? ExclusiveLock : ShareLock);
+}
+
+void
+tk_catalog_scout(void)
+{
+	List	   *definitions = NIL;
+	List	   *defined = NIL;
+	List	   *known;			/* both are read before the snapshot: a pipeline that is too new for it */
+	List	   *slots;			/* must not be taken for dropped, nor its slot for an orphan */
+	Oid			catalog = InvalidOid;
+	MemoryContext transaction;
+	ListCell   *lc;
+
+	known = known_pipelines();
+	slots = tk_list_own_slots();
+	tk_transaction_begin();
+	transaction = CurrentMemoryContext;
+	if (OidIsValid(get_extension_oid("transactional_kafka", true)))
+	{
+		catalog = tk_catalog_oid();
+		if (!OidIsValid(catalog))
+		{
+			/*
+			 * If the definitions can't be read, leave workers and slots alone.  On a standby scouts come every
+			 * few seconds.
+			 */
+			ereport(RecoveryInProgress() ? DEBUG1 : WARNING,
+					(errmsg("the pipelines of database \"%s\" can't be started", get_database_name(MyDatabaseId)),
+					 errdetail("The tables of the extension transactional_kafka are not in schema kafka, or a role that is not a superuser owns them."),
+					 errhint("Correct this, then CALL kafka.resume() for each pipeline.")));
+			tk_transaction_commit();
+			return;
+		}
+		if (!RecoveryInProgress())
+			tk_hide_own_tables(false);
+		tk_lock_scouting(false);
+		definitions = tk_all_definitions();
+	}
+	foreach(lc, definitions)
+	{
+		MemoryContextSwitchTo(TopMemoryContext);	/* the list is used after the transaction */
+		defined = lappend_int(defined, ((TkDefinition *) lfirst(lc))->pipeline_id);
+		MemoryContextSwitchTo(transaction);
+	}
+
+	/* Remove entries first, to make room for new ones. */
+	foreach(lc, known)
+	{
+		TkPipelineEntry *entry = (TkPipelineEntry *) lfirst(lc);
+
+		if (entry->catalog != catalog || !list_member_int(defined, entry->pipeline_id))
+			publish_gone(entry->catalog, entry->pipeline_id);
+	}
+	foreach(lc, definitions)
+		publish_definition((TkDefinition *) lfirst(lc));
+	tk_transaction_commit();
+	tk_drop_orphaned_slots(slots, defined);
+}
+
+/* Tells whether the registry has every pipeline of this database whose definition is committed. */
+static bool
+registry_is_complete(void)
+{
+	Oid			catalog = tk_require_own_table("pipeline");
+	bool		complete = true;
+	AttrNumber	id;
+	AttrNumber	dropping;
+	Relation	rel;
+	Snapshot	snapshot;
+	SysScanDesc scan;
+	HeapTuple	tuple;
+
+	id = get_attnum(catalog, "pipeline_id");
+	dropping = get_attnum(catalog, "dropping");
+	rel = table_open(catalog, AccessShareLock);
+	snapshot = RegisterSnapshot(GetLatestSnapshot());
+	snapshot->curcid = FirstCommandId;	/* It is a copy, and shall see no change of this transaction. */
+	scan = systable_beginscan(rel, InvalidOid, false, snapshot, 0, NULL);
+	while (complete && HeapTupleIsValid(tuple = systable_getnext(scan)))
+	{
+		bool		isnull;
+
+		if (DatumGetBool(heap_getattr(tuple, dropping, RelationGetDescr(rel), &isnull)))
+			continue;
+		LWLockAcquire(tk_shared->lock, LW_SHARED);
+		complete = tk_registry_find(MyDatabaseId, catalog,
+									DatumGetInt32(heap_getattr(tuple, id, RelationGetDescr(rel), &isnull))) != NULL;
+		LWLockRelease(tk_shared->lock);
+	}
+	systable_endscan(scan);
+	UnregisterSnapshot(snapshot);
+	table_close(rel, AccessShareLock);
+	return complete;
+}
+
+void
+tk_await_scout(void)
+{
+	static bool complete = false;	/* This stays true, because a session that defines a pipeline also publishes
+									 * it. */
+	int64		give_up;
+
+	if (complete)
+		return;
+	give_up = tk_deadline_in(SCOUT_PATIENCE_MS);
+	while (!registry_is_complete())
+	{
+		if (tk_ms_until(give_up) == 0)
+			ereport(ERROR,
+					(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
+					 errmsg("the pipelines of this database are not known yet"),
+					 errdetail("After the server's start a background worker reads their definitions. It has not done so within %d s.",
+							   SCOUT_PATIENCE_MS / 1000),
+					 errhint("See the server's log; raise max_worker_processes or transactional_kafka.max_pipelines if it asks for that.")));
+		tk_request_scout(MyDatabaseId);
+		(void) WaitLatch(MyLatch, WL_LATCH_SET | WL_TIMEOUT | WL_EXIT_ON_PM_DEATH, 20, PG_WAIT_EXTENSION);
+		ResetLatch(MyLatch);
+		CHECK_FOR_INTERRUPTS();
+	}
+	complete = true;
+}

@@ -1,0 +1,104 @@
+/*
+ * gate.c
+ *	  The question with which each hook begins: has this database a pipeline?
+ *
+ * pg_restore writes definitions too, perhaps with triggers disabled, so no invalidation can be relied on.  But the table
+ * has a few rows, and reading their headers takes microseconds.  Each version of a row has its own place and writer.
+ */
+#include "postgres.h"
+
+#include "access/genam.h"
+#include "access/htup_details.h"
+#include "access/table.h"
+#include "catalog/namespace.h"
+#include "common/hashfn.h"
+#include "utils/lsyscache.h"
+#include "utils/memutils.h"
+
+#include "server/catalog/catalog.h"
+#include "server/catalog/gate.h"
+#include "server/catalog/members.h"
+
+bool
+tk_may_have_pipelines(void)
+{
+	Oid			schema = get_namespace_oid("kafka", true);
+
+	return OidIsValid(schema) && OidIsValid(get_relname_relid("pipeline", schema));
+}
+
+/* Returns 0 if the table has no rows, or is not the extension's. */
+static uint64
+hash_row_versions(const char *table)
+{
+	Oid			relid = tk_own_table(table);
+	Relation	rel = OidIsValid(relid) ? try_table_open(relid, AccessShareLock) : NULL;
+	uint64		hash = 0;
+	SysScanDesc scan;
+	HeapTuple	row;
+
+	if (rel == NULL)
+		return 0;
+	scan = systable_beginscan(rel, InvalidOid, false, NULL, 0, NULL);
+	while (HeapTupleIsValid(row = systable_getnext(scan)))
+	{
+		uint32		version[] = {
+			relid, HeapTupleHeaderGetRawXmin(row->t_data), ItemPointerGetBlockNumber(&row->t_self),
+			ItemPointerGetOffsetNumber(&row->t_self)
+		};
+
+		hash = hash_bytes_extended((const unsigned char *) version, sizeof(version), hash) | 1;
+	}
+	systable_endscan(scan);
+	table_close(rel, AccessShareLock);
+	return hash;
+}
+
+uint64
+tk_definitions_version(void)
+{
+	uint64		version = hash_row_versions("pipeline");
+
+	return version != 0 && OidIsValid(tk_catalog_oid()) ? version : 0;
+}
+
+bool
+tk_has_pipelines(void)
+{
+	return tk_definitions_version() != 0;
+}
+
+/* The version is read before the rows, so a change in between only causes another reading. */
+const List *
+tk_definitions_at_home(void)
+{
+	static MemoryContext cache = NULL;
+	static List *definitions = NIL;
+	static uint64 cached_version = 0;
+	uint64		version = tk_definitions_version();
+	MemoryContext context;
+	Privileged	saved;
+	List	   *loaded;
+
+	/* DROP EXTENSION locks kafka.pipeline first, and so must whoever goes on to the other tables. */
+	if (version == 0 || !OidIsValid(tk_lock_catalog()))
+		return NIL;
+	version = hash_combine64(version, hash_row_versions("pipeline_state"));
+	if (version == cached_version)
+		return definitions;
+
+	context = AllocSetContextCreate(CurrentMemoryContext, "transactional_kafka definitions", ALLOCSET_SMALL_SIZES);
+	tk_begin_section(&saved);
+	MemoryContextSwitchTo(context);
+	loaded = tk_load_definitions_at_home();
+	tk_end_section(&saved);
+
+	/* A caller further up may still use the former list. */
+	if (cache != NULL)
+		MemoryContextSetParent(cache, TopTransactionContext);
+	MemoryContextSetParent(context, TopMemoryContext);
+	cache = context;
+	cached_version = version;
+	definitions = loaded;
+	return definitions;
+}

@@ -1,0 +1,193 @@
+/*
+ * members.c
+ *	  Tells which objects of a database belong to this extension.
+ *
+ * The proof is the membership that CREATE EXTENSION records in pg_depend, by
+ * OID.  It is looked up for each statement of the client, because nothing announces
+ * ALTER EXTENSION … DROP TABLE.  Name and owner are checked each time.  A table's owner can add triggers,
+ * which run with the rights of the role that writes to the table.  So the
+ * owner must be a superuser as well.
+ */
+#include "postgres.h"
+
+#include "access/genam.h"
+#include "access/htup_details.h"
+#include "access/table.h"
+#include "access/xact.h"
+#include "catalog/dependency.h"
+#include "catalog/indexing.h"
+#include "catalog/namespace.h"
+#include "catalog/pg_class.h"
+#include "catalog/pg_depend.h"
+#include "catalog/pg_extension.h"
+#include "commands/extension.h"
+#include "miscadmin.h"
+#include "utils/fmgroids.h"
+#include "utils/lsyscache.h"
+#include "utils/rel.h"
+#include "utils/snapmgr.h"
+#include "utils/syscache.h"
+
+#include "server/catalog/members.h"
+
+/* ----------------------------------------------------------------
+ * The proof
+ * ----------------------------------------------------------------
+ */
+
+Oid
+tk_extension_oid(void)
+{
+	return get_extension_oid("transactional_kafka", true);
+}
+
+bool
+tk_is_member(Oid class, Oid object)
+{
+	Oid			extension = tk_extension_oid();
+
+	return OidIsValid(extension) && getExtensionOfObject(class, object) == extension;
+}
+
+static Oid
+find_table(const char *name)
+{
+	Oid			schema = get_namespace_oid("kafka", true);
+
+	return OidIsValid(schema) ? get_relname_relid(name, schema) : InvalidOid;
+}
+
+static bool
+is_member_table(Oid relid)
+{
+	static TimestampTz proved_at = 0;
+	static Oid	proved[32];
+	static int	nproved = 0;
+
+	if (proved_at != GetCurrentStatementStartTimestamp())
+		nproved = 0;
+	proved_at = GetCurrentStatementStartTimestamp();
+	for (int i = 0; i < nproved; i++)
+	{
+		if (proved[i] == relid)
+			return true;
+	}
+	if (!tk_is_member(RelationRelationId, relid))
+		return false;
+
+	/* Decoding sees the catalog of the past, which proves nothing about today. */
+	if (nproved < (int) lengthof(proved) && !HistoricSnapshotActive())
+		proved[nproved++] = relid;
+	return true;
+}
+
+/* Returns the reason why a relation can't be trusted, or NULL if it is the extension's. */
+static const char *
+problem_of_table(Oid relid)
+{
+	HeapTuple	tuple = SearchSysCache1(RELOID, ObjectIdGetDatum(relid));
+	char		kind;
+	Oid			owner;
+
+	if (!HeapTupleIsValid(tuple))
+		return "It does not exist.";
+	kind = ((Form_pg_class) GETSTRUCT(tuple))->relkind;
+	owner = ((Form_pg_class) GETSTRUCT(tuple))->relowner;
+	ReleaseSysCache(tuple);
+	if ((kind != RELKIND_RELATION && kind != RELKIND_MATVIEW) || !is_member_table(relid))
+		return "It is not the table that CREATE EXTENSION transactional_kafka has made.";
+	if (!superuser_arg(owner))
+		return "Its owner is not a superuser.";
+	return NULL;
+}
+
+Oid
+tk_own_table(const char *name)
+{
+	Oid			relid = find_table(name);
+
+	return OidIsValid(relid) && problem_of_table(relid) == NULL ? relid : InvalidOid;
+}
+
+Oid
+tk_require_own_table(const char *name)
+{
+	Oid			relid = find_table(name);
+	const char *problem = problem_of_table(relid);
+
+	if (problem != NULL)
+		ereport(ERROR,
+				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
+				 errmsg("table kafka.%s can't be used by transactional_kafka", name),
+				 errdetail("%s", problem),
+				 errhint("The extension's schema must be named kafka, and its tables must be members of the extension and belong to a superuser.")));
+	return relid;
+}
+
+bool
+tk_is_own_table(Oid relid, const char *name)
+{
+	return relid == find_table(name) && problem_of_table(relid) == NULL;
+}
+
+void
+tk_check_named_tables(const char *sql)
+{
+	const char *at = sql;
+
+	while ((at = strstr(at, "kafka.")) != NULL)
+	{
+		char		name[NAMEDATALEN];
+		size_t		len;
+
+		at += strlen("kafka.");
+		len = strspn(at, "abcdefghijklmnopqrstuvwxyz_");
+		strlcpy(name, at, Min(len + 1, sizeof(name)));
+		(void) tk_require_own_table(name);
+	}
+}
+
+bool
+tk_find_dependent(Oid class, Oid object, bool (*visit) (const ObjectAddress * dependent, char type, void *arg), void *arg)
+{
+	Relation	rel = table_open(DependRelationId, AccessShareLock);
+	ScanKeyData keys[2];
+	SysScanDesc scan;
+	HeapTuple	tuple;
+	bool		found = false;
+
+	ScanKeyInit(&keys[0], Anum_pg_depend_refclassid, BTEqualStrategyNumber, F_OIDEQ, ObjectIdGetDatum(class));
+	ScanKeyInit(&keys[1], Anum_pg_depend_refobjid, BTEqualStrategyNumber, F_OIDEQ, ObjectIdGetDatum(object));
+	scan = systable_beginscan(rel, DependReferenceIndexId, true, NULL, 2, keys);
+	while (!found && HeapTupleIsValid(tuple = systable_getnext(scan)))
+	{
+		Form_pg_depend depend = (Form_pg_depend) GETSTRUCT(tuple);
+		ObjectAddress dependent;
+
+		ObjectAddressSubSet(dependent, depend->classid, depend->objid, depend->objsubid);
+		found = visit(&dependent, depend->deptype, arg);
+	}
+	systable_endscan(scan);
+	table_close(rel, AccessShareLock);
+	return found;
+}
+
+static bool
+add_table(const ObjectAddress * member, char type, void *arg)
+{
+	if (type == DEPENDENCY_EXTENSION && member->classId == RelationRelationId &&
+		get_rel_relkind(member->objectId) == RELKIND_RELATION)
+		*(List **) arg = lappend_oid(*(List **) arg, member->objectId);
+	return false;
+}
+
+List *
+tk_list_own_tables(void)
+{
+	Oid			extension = tk_extension_oid();
+	List	   *tables = NIL;
+
+	if (OidIsValid(extension))
+		(void) tk_find_dependent(ExtensionRelationId, extension, add_table, &tables);
+	return tables;
+}

@@ -1,0 +1,106 @@
+/*
+ * removal.c
+ *	  Deletes the rows of a dropped pipeline: see removal.h.
+ */
+#include "postgres.h"
+
+#include "catalog/pg_type.h"
+#include "executor/spi.h"
+#include "miscadmin.h"
+
+#include "server/catalog/catalog.h"
+#include "server/catalog/members.h"
+#include "server/catalog/removal.h"
+
+/* The catalogs of older versions lack some of the tables. */
+static void
+delete_rows(const char *const *tables, int n, int32 pipeline_id)
+{
+	for (int i = 0; i < n; i++)
+	{
+		if (OidIsValid(tk_own_table(tables[i])))
+			tk_utility(psprintf("DELETE FROM kafka.%s WHERE pipeline_id = %d", tables[i], pipeline_id));
+	}
+}
+
+void
+tk_delete_definition_rows(int32 pipeline_id)
+{
+	static const char *const tables[] = {"field_name", "pipeline", "pipeline_table"};
+
+	(void) tk_require_own_table("pipeline");
+	(void) tk_require_own_table("pipeline_table");
+	delete_rows(tables, lengthof(tables), pipeline_id);
+}
+
+/*
+ * The records of a dropped pipeline stay in Kafka, so its rows in kafka.written_topic stay too (topic_history.h).  One
+ * row for each topic is enough, and a progress topic needs none.
+ */
+static void
+prune_written_topics(int32 pipeline_id)
+{
+	static TkStatement prune = {
+		"DELETE FROM kafka.written_topic WHERE ctid = ANY (ARRAY(SELECT ctid FROM kafka.written_topic "
+		"WHERE CASE WHEN pipeline_id = $1 "
+		"THEN topic IN (SELECT progress_topic FROM kafka.pipeline_state WHERE pipeline_id = $1) "
+		"ELSE pipeline_id NOT IN (SELECT pipeline_id FROM kafka.pipeline_state) "
+		"AND topic IN (SELECT topic FROM kafka.written_topic WHERE pipeline_id = $1) END FOR UPDATE SKIP LOCKED))",
+		1, {INT4OID}, NULL
+	};
+	Datum		id = Int32GetDatum(pipeline_id);
+
+	if (OidIsValid(tk_own_table("written_topic")))
+		(void) tk_execute(&prune, &id, NULL, false);
+}
+
+void
+tk_delete_state_rows(int32 pipeline_id)
+{
+	static const char *const tables[] = {
+		"takeover", "copy_request", "snapshot_end", "masked_topic", "former_field", "vacated_name", "warning",
+		"verification", "checkpoint", "pipeline_state"
+	};
+
+	(void) tk_require_own_table("checkpoint");
+	(void) tk_require_own_table("pipeline_state");
+	prune_written_topics(pipeline_id);
+	delete_rows(tables, lengthof(tables), pipeline_id);
+}
+
+/* The launcher frees the entry of a dropped pipeline when its worker has ended, and then sends another scout. */
+static bool
+has_entry(Oid catalog, int32 pipeline_id)
+{
+	bool		found;
+
+	LWLockAcquire(tk_shared->lock, LW_SHARED);
+	found = tk_registry_find(MyDatabaseId, catalog, pipeline_id) != NULL;
+	LWLockRelease(tk_shared->lock);
+	return found;
+}
+
+void
+tk_sweep_dropped_pipelines(void)
+{
+	static TkStatement find = {
+		"SELECT pipeline_id FROM kafka.pipeline_state EXCEPT SELECT pipeline_id FROM kafka.pipeline", 0, {0}, NULL
+	};
+	Oid			catalog;
+	uint64		n;
+	SPITupleTable *rows;
+
+	tk_transaction_begin();
+	catalog = tk_lock_catalog();
+	n = OidIsValid(catalog) ? tk_execute(&find, NULL, NULL, false) : 0;
+	rows = SPI_tuptable;
+	for (uint64 row = 0; row < n; row++)
+	{
+		bool		isnull;
+		int32		pipeline_id = DatumGetInt32(SPI_getbinval(rows->vals[row], rows->tupdesc, 1, &isnull));
+
+		if (!has_entry(catalog, pipeline_id))
+			tk_delete_state_rows(pipeline_id);
+	}
+	tk_transaction_commit();
+}

@@ -1,0 +1,58 @@
+/*
+ * snapshot_request.h
+ *	  Asks for the snapshots of tables: at once if the pipeline is locked, or else by kafka.copy_request.
+ */
+#ifndef TK_SNAPSHOT_REQUEST_H
+#define TK_SNAPSHOT_REQUEST_H
+
+#include "postgres.h"
+
+#include "server/catalog/snapshot_state.h"
+
+/*
+ * Asks for the snapshot of a table that has joined the pipeline at some earlier time.  Of transactions that are open
+ * now the stream may send only a part, so everything that they have written is copied, and for that they must have
+ * ended.
+ */
+extern void tk_request_joined(const TkDefinition *d, Oid relid, TkRepetition repetition);
+
+/* The same for a table that the worker has found changed.  If the session has left a request, that counts instead. */
+extern void tk_request_noticed(const TkDefinition *d, Oid relid, TkRepetition repetition);
+
+/* Asks for all rows of a published table. */
+extern void tk_request_copy(const TkDefinition *d, Oid relid, TkRepetition repetition);
+
+/*
+ * The functions above need the pipeline's lock.  The next two lock nothing: the worker does within a second what they
+ * say.
+ *
+ * COPY: as tk_request_copy()
+ * JOIN: a table whose snapshot is known joins once more
+ * FORGET: the table leaves the pipeline; if it is published, it joins again
+ */
+#define TK_REQUEST_COPY "copy"
+#define TK_REQUEST_JOIN "join"
+#define TK_REQUEST_FORGET "forget"
+extern void tk_request_later(const TkDefinition *d, const List *relids, const char *kind, TkRepetition repetition);
+
+/* Asks for an event TK_ON_JOIN_LOCKED.  Needs tk_stores_all_bounds(). */
+extern void tk_request_locked(const TkDefinition *d, Oid relid, const TkSnapshotEvent *event);
+
+/* Tell whether there is any request, and whether there is one for all rows of this table. */
+extern bool tk_has_requests(const TkDefinition *d);
+extern bool tk_has_copy_request(const TkDefinition *d, Oid relid);
+
+/* Returns the tables that had rows when tk_request_locked() was called for them, as a set. */
+extern List *tk_locked_request_tables(const TkDefinition *d);
+
+/* Returns the set of tables for which the current subtransaction has left a request with this reason. */
+extern List *tk_own_request_tables(const TkDefinition *d, TkRepetition repetition);
+
+/*
+ * Both take away the requests for this table, and return whether there were any.  The first one takes all if relid is
+ * invalid.  The pipeline must be locked.
+ */
+extern bool tk_carry_out_requests(const TkDefinition *d, Oid relid);
+extern bool tk_withdraw_requests(const TkDefinition *d, Oid relid);
+
+#endif							/* TK_SNAPSHOT_REQUEST_H */

@@ -1,0 +1,149 @@
+/*
+ * takeover.c
+ *	  The table kafka.takeover: see takeover.h.
+ *
+ * It is marked as a catalog, so decoding can tell by the pipeline's row whether the pipeline existed at the time of a
+ * change.
+ */
+#include "postgres.h"
+
+#include "access/genam.h"
+#include "access/table.h"
+#include "catalog/pg_type.h"
+#include "executor/spi.h"
+#include "utils/builtins.h"
+#include "utils/fmgroids.h"
+#include "utils/inval.h"
+#include "utils/pg_lsn.h"
+#include "utils/snapmgr.h"
+#include "utils/syscache.h"
+
+#include "server/catalog/members.h"
+#include "server/catalog/statement.h"
+#include "server/catalog/takeover.h"
+
+#define COLUMN_PIPELINE_ID 1
+
+static struct
+{
+	int32		pipeline_id;	/* 0: no takeover is loaded */
+	Oid			table;
+	List	   *first;			/* of TkFirstOptions */
+}			loaded;
+
+void
+tk_store_takeover(int32 pipeline_id, const TkTakeover *takeover)
+{
+	static TkStatement insert = {
+		"INSERT INTO kafka.takeover (pipeline_id, slot, start_lsn, xid, change_lsn, changes, created_lsn, tables) "
+		"SELECT $1, $2, $3, $4, $5, $6, $7, coalesce(pg_catalog.jsonb_object_agg(\"table\"::oid, options), '{}') "
+		"FROM kafka.pipeline_table WHERE pipeline_id = $1",
+		7, {INT4OID, TEXTOID, LSNOID, XIDOID, LSNOID, INT8OID, LSNOID}, NULL
+	};
+	const TkConnectorOffset *sent = &takeover->sent;
+	Datum		values[] = {
+		Int32GetDatum(pipeline_id), CStringGetTextDatum(takeover->slot), LSNGetDatum(sent->lsn),
+		TransactionIdGetDatum(sent->xid), LSNGetDatum(sent->change_lsn), Int64GetDatum(sent->changes),
+		LSNGetDatum(takeover->created_lsn)
+	};
+
+	Assert(!XLogRecPtrIsInvalid(sent->lsn) && sent->lsn <= takeover->created_lsn);
+	(void) tk_execute(&insert, values, NULL, false);
+
+	/* At this commit decoding goes over to the options that the catalog has. */
+	CacheInvalidateRelcacheByRelid(tk_require_own_table("pipeline_table"));
+}
+
+void
+tk_forget_takeover(int32 pipeline_id)
+{
+	static TkStatement forget = {"DELETE FROM kafka.takeover WHERE pipeline_id = $1", 1, {INT4OID}, NULL};
+	Datum		id = Int32GetDatum(pipeline_id);
+
+	if (OidIsValid(tk_own_table("takeover")))
+		(void) tk_execute(&forget, &id, NULL, false);
+}
+
+static Datum
+get_value(uint64 row, int column)
+{
+	bool		isnull;
+
+	return SPI_getbinval(SPI_tuptable->vals[row], SPI_tuptable->tupdesc, column, &isnull);
+}
+
+static List *
+load_first_options(int32 pipeline_id, MemoryContext context)
+{
+	static TkStatement find = {
+		"SELECT key::oid, value FROM kafka.takeover, pg_catalog.jsonb_each(tables) WHERE pipeline_id = $1 ORDER BY 1",
+		1, {INT4OID}, NULL
+	};
+	Datum		id = Int32GetDatum(pipeline_id);
+	uint64		n = tk_execute(&find, &id, NULL, false);
+	List	   *result = NIL;
+
+	MemoryContextSwitchTo(context);
+	for (uint64 row = 0; row < n; row++)
+	{
+		TkFirstOptions *table = palloc(sizeof(TkFirstOptions));
+
+		table->pipeline_id = pipeline_id;
+		table->relid = DatumGetObjectId(get_value(row, 1));
+		table->options = DatumGetJsonbPCopy(get_value(row, 2));
+		result = lappend(result, table);
+	}
+	return result;
+}
+
+const TkTakeover *
+tk_load_takeover(int32 pipeline_id)
+{
+	static TkStatement find = {
+		"SELECT slot, start_lsn, xid, change_lsn, changes, created_lsn FROM kafka.takeover WHERE pipeline_id = $1",
+		1, {INT4OID}, NULL
+	};
+	MemoryContext caller = CurrentMemoryContext;
+	Datum		id = Int32GetDatum(pipeline_id);
+	TkTakeover *takeover;
+
+	loaded.table = tk_own_table("takeover");
+	if (!OidIsValid(loaded.table) || tk_execute(&find, &id, NULL, false) == 0)
+		return NULL;
+	MemoryContextSwitchTo(caller);
+	takeover = palloc(sizeof(TkTakeover));
+	takeover->slot = pstrdup(NameStr(*DatumGetName(get_value(0, 1))));
+	takeover->sent.lsn = DatumGetLSN(get_value(0, 2));
+	takeover->sent.xid = DatumGetTransactionId(get_value(0, 3));
+	takeover->sent.change_lsn = DatumGetLSN(get_value(0, 4));
+	takeover->sent.changes = DatumGetInt64(get_value(0, 5));
+	takeover->created_lsn = DatumGetLSN(get_value(0, 6));
+	loaded.pipeline_id = pipeline_id;
+	loaded.first = load_first_options(pipeline_id, caller);
+	return takeover;
+}
+
+/* The index isn't used, because decoding can't follow it into a new file. */
+static bool
+is_row_visible(void)
+{
+	Relation	rel = table_open(loaded.table, AccessShareLock);
+	ScanKeyData key;
+	SysScanDesc scan;
+	bool		visible;
+
+	ScanKeyInit(&key, COLUMN_PIPELINE_ID, BTEqualStrategyNumber, F_INT4EQ, Int32GetDatum(loaded.pipeline_id));
+	scan = systable_beginscan(rel, InvalidOid, false, NULL, 1, &key);
+	visible = HeapTupleIsValid(systable_getnext(scan));
+	systable_endscan(scan);
+	table_close(rel, AccessShareLock);
+	return visible;
+}
+
+bool
+tk_precedes_pipeline(const List **first)
+{
+	*first = loaded.first;
+	return loaded.pipeline_id != 0 && HistoricSnapshotActive() &&
+		!(SearchSysCacheExists1(RELOID, ObjectIdGetDatum(loaded.table)) && is_row_visible());
+}

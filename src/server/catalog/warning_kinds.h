@@ -1,0 +1,73 @@
+/*
+ * warning_kinds.h
+ *	  The ways in which a topic can come to differ from its table, and what settles each.
+ */
+#ifndef TK_WARNING_KINDS_H
+#define TK_WARNING_KINDS_H
+
+typedef enum TkRemedy
+{
+	TK_REMEDY_RESYNC,			/* The topic lacks rows or values.  A later snapshot or repair brings them. */
+	TK_REMEDY_DELETE_STALE,		/* The topic may have keys that the table lacks.  No snapshot removes those, but
+								 * kafka.repair() does. */
+	TK_REMEDY_DISMISS,			/* No command of ours mends it, or can tell that it is over. */
+	TK_REMEDY_SUBSCRIPTION,		/* It holds while a subscription has a problem: see subscriptions.h. */
+	TK_REMEDY_DEFINITION		/* It holds while the table or its options are as they are: see sql/warnings/review.h. */
+} TkRemedy;
+
+/* The names are stored in kafka.warning, and users write them in options.  doc/warnings.md explains each. */
+#define TK_WARNING_KINDS \
+	X(TRUNCATED, "truncated", TK_REMEDY_DELETE_STALE) \
+	X(PARTITION_REMOVED, "partition_removed", TK_REMEDY_DELETE_STALE) \
+	X(UNLOGGED, "unlogged", TK_REMEDY_DELETE_STALE) \
+	X(SKIPPED, "skipped", TK_REMEDY_DELETE_STALE) \
+	X(TABLE_GONE, "table_gone", TK_REMEDY_DELETE_STALE) \
+	X(REPLACED, "replaced", TK_REMEDY_DELETE_STALE) \
+	X(REDEFINED, "redefined", TK_REMEDY_DELETE_STALE) \
+	X(RENAMED, "renamed", TK_REMEDY_RESYNC) \
+	X(KEY_CHANGED, "key_changed", TK_REMEDY_DELETE_STALE) \
+	X(FIELD_MOVED, "field_moved", TK_REMEDY_RESYNC) \
+	X(FIELD_REUSED, "field_reused", TK_REMEDY_RESYNC) \
+	X(KEY_MISSING, "key_missing", TK_REMEDY_DELETE_STALE) \
+	X(KEY_SHARED, "key_shared", TK_REMEDY_DELETE_STALE) \
+	X(ROWS_MISSING, "rows_missing", TK_REMEDY_RESYNC) \
+	X(REWRITTEN, "rewritten", TK_REMEDY_RESYNC) \
+	X(COLUMN_ADDED, "column_added", TK_REMEDY_RESYNC) \
+	X(LABEL_RENAMED, "label_renamed", TK_REMEDY_RESYNC) \
+	X(UNMASKED_COPY, "unmasked_copy", TK_REMEDY_DISMISS) \
+	X(TOPIC_SHARED, "topic_shared", TK_REMEDY_DISMISS) \
+	X(VALUE_NULLED, "value_nulled", TK_REMEDY_RESYNC) \
+	X(INVALID_BYTES, "invalid_bytes", TK_REMEDY_RESYNC) \
+	X(VALUE_MISSING, "value_missing", TK_REMEDY_RESYNC) \
+	X(NOT_SENT, "not_sent", TK_REMEDY_DEFINITION) \
+	X(CHILDREN_NOT_SENT, "children_not_sent", TK_REMEDY_DEFINITION) \
+	X(CHILD_IDENTITY, "child_identity", TK_REMEDY_DEFINITION) \
+	X(COMPRESSED_CHUNKS, "compressed_chunks", TK_REMEDY_DEFINITION) \
+	X(EVENTS_MOVE, "events_move", TK_REMEDY_DEFINITION) \
+	X(NO_KEY, "no_key", TK_REMEDY_DEFINITION) \
+	X(KEY_NOT_LOGGED, "key_not_logged", TK_REMEDY_DEFINITION) \
+	X(KEY_NOT_UNIQUE, "key_not_unique", TK_REMEDY_DEFINITION) \
+	X(KEY_INEXACT, "key_inexact", TK_REMEDY_DEFINITION) \
+	X(PARTITION_NOT_SENT, "partition_not_sent", TK_REMEDY_DEFINITION) \
+	X(SUBSCRIPTION_GAP, "subscription_gap", TK_REMEDY_DISMISS) \
+	X(SUBSCRIPTION_STOPPED, "subscription_stopped", TK_REMEDY_SUBSCRIPTION) \
+	X(SUBSCRIPTION_COPYING, "subscription_copying", TK_REMEDY_SUBSCRIPTION)
+
+typedef enum TkWarningKind
+{
+#define X(id, name, remedy) TK_WARNING_##id,
+	TK_WARNING_KINDS
+#undef X
+	TK_NUM_WARNING_KINDS
+} TkWarningKind;
+
+/* A set of kinds is a uint64 with these bits. */
+#define TK_WARNING_BIT(kind) (UINT64CONST(1) << (kind))
+
+extern const char *tk_warning_name(TkWarningKind kind);
+extern TkRemedy tk_warning_remedy(TkWarningKind kind);
+
+/* Raises an error for an unknown name. */
+extern TkWarningKind tk_find_warning_kind(const char *name);
+
+#endif							/* TK_WARNING_KINDS_H */

@@ -1,0 +1,141 @@
+/*
+ * warning_messages.c
+ *	  Tells the client at the commit of the warnings that its transaction leaves.
+ *
+ * A migration passes through states that nobody else sees, such as a table that gets its key a statement later.  The
+ * table kafka.warning follows each command, so at the commit it tells which messages still hold.
+ */
+#include "postgres.h"
+
+#include "catalog/pg_type.h"
+#include "executor/spi.h"
+#include "miscadmin.h"
+#include "utils/builtins.h"
+#include "utils/memutils.h"
+
+#include "server/catalog/journal.h"
+#include "server/catalog/members.h"
+#include "server/catalog/warning_messages.h"
+
+/* A message has the reasons of so many further tables. */
+#define LISTED_TABLES 10
+
+typedef struct Message
+{
+	int32		pipeline_id;
+	const char *pipeline;
+	TkWarningKind kind;
+	Oid			table;
+	const char *reason;
+	const char *hint;
+	bool		own_remedy;		/* not the usual one of its kind, so that hint can't stand for it */
+} Message;
+
+/* messages: of one pipeline and kind, and of different tables */
+static void
+send_together(const List *messages)
+{
+	const Message *first = (const Message *) linitial(messages);
+	int			more = list_length(messages) - 1;
+	StringInfoData others;
+
+	initStringInfo(&others);
+	for (int i = 1; i <= Min(more, LISTED_TABLES); i++)
+		appendStringInfo(&others, "\n%s", ((const Message *) list_nth(messages, i))->reason);
+	ereport(WARNING,
+			(errmsg("pipeline \"%s\": %s", first->pipeline, first->reason),
+			 more > 0 ? errdetail_plural("The view kafka.warnings has this kind for %d more table:%s%s",
+										 "The view kafka.warnings has this kind for %d more tables:%s%s",
+										 more, more, others.data, more > LISTED_TABLES ? "\n..." : "") : 0,
+			 errhint("%s", first->hint)));
+}
+
+void
+tk_queue_warning_message(const TkDefinition *d, TkWarningKind kind, Oid table, const char *reason, const char *hint,
+						 bool own_remedy)
+{
+	MemoryContext caller = MemoryContextSwitchTo(CurTransactionContext);
+	Message		message = {d->pipeline_id, pstrdup(d->name), kind, table, pstrdup(reason), pstrdup(hint), own_remedy};
+
+	if (MyBackendType == B_BG_WORKER)
+		send_together(list_make1(&message));
+	else
+		tk_note(TK_NOTE_WARNING, table, (Oid) d->pipeline_id, memcpy(palloc(sizeof(Message)), &message, sizeof(Message)));
+	MemoryContextSwitchTo(caller);
+}
+
+/* Takes over what the row says now.  The catalogs of versions 1.0 and 1.1 store no warnings. */
+static bool
+is_stored(Message *message)
+{
+	static TkStatement find = {
+		"SELECT reason, hint FROM kafka.warning JOIN kafka.pipeline USING (pipeline_id) "
+		"WHERE pipeline_id = $1 AND \"table\" = $2 AND kind = $3 AND NOT dismissed ORDER BY latest DESC LIMIT 1",
+		3, {INT4OID, OIDOID, TEXTOID}, NULL
+	};
+	Datum		values[3] = {Int32GetDatum(message->pipeline_id), ObjectIdGetDatum(message->table)};
+
+	if (!OidIsValid(tk_own_table("warning")))
+		return true;
+	values[2] = CStringGetTextDatum(tk_warning_name(message->kind));
+	if (tk_execute(&find, values, NULL, false) == 0)
+		return false;
+	message->reason = SPI_getvalue(SPI_tuptable->vals[0], SPI_tuptable->tupdesc, 1);
+	message->hint = SPI_getvalue(SPI_tuptable->vals[0], SPI_tuptable->tupdesc, 2);
+	SPI_freetuptable(SPI_tuptable);
+	return true;
+}
+
+static int
+compare_tables(const ListCell *a, const ListCell *b)
+{
+	Oid			first = ((const Message *) lfirst(a))->table;
+	Oid			second = ((const Message *) lfirst(b))->table;
+
+	return (first > second) - (first < second);
+}
+
+/* Sends the messages with the pipeline and kind of the first one, and returns the others. */
+static List *
+send_first_kind(const List *messages)
+{
+	const Message *first = (const Message *) linitial(messages);
+	List	   *alike = NIL;
+	List	   *others = NIL;
+	List	   *valid = NIL;
+	const ListCell *lc;
+
+	foreach(lc, messages)
+	{
+		Message    *message = (Message *) lfirst(lc);
+
+		if (message->pipeline_id == first->pipeline_id && message->kind == first->kind &&
+			message->own_remedy == first->own_remedy)
+			alike = lappend(alike, message);
+		else
+			others = lappend(others, message);
+	}
+	list_sort(alike, compare_tables);
+	foreach(lc, alike)
+	{
+		if ((lc == list_head(alike) || compare_tables(lc - 1, lc) != 0) && is_stored(lfirst(lc)))
+			valid = lappend(valid, lfirst(lc));
+	}
+	if (valid != NIL)
+		send_together(valid);
+	return others;
+}
+
+void
+tk_send_warning_messages(void)
+{
+	List	   *messages = tk_take_payloads(TK_NOTE_WARNING);
+	Privileged	saved;
+
+	if (messages == NIL || !OidIsValid(tk_catalog_oid()))
+		return;
+	tk_begin_section(&saved);
+	while (messages != NIL)
+		messages = send_first_kind(messages);
+	tk_end_section(&saved);
+}

@@ -1,0 +1,20 @@
+/*
+ * warning_messages.h
+ *	  Tells the client at the commit of the warnings that its transaction leaves.
+ */
+#ifndef TK_WARNING_MESSAGES_H
+#define TK_WARNING_MESSAGES_H
+
+#include "postgres.h"
+
+#include "server/catalog/catalog.h"
+#include "server/catalog/warning_kinds.h"
+
+/* A background worker has no client, and writes to the log at once. */
+extern void tk_queue_warning_message(const TkDefinition *d, TkWarningKind kind, Oid table, const char *reason,
+									 const char *hint, bool own_remedy);
+
+/* To be called before the commit or PREPARE.  Gives one WARNING for each pipeline and kind. */
+extern void tk_send_warning_messages(void);
+
+#endif							/* TK_WARNING_MESSAGES_H */

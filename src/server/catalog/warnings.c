@@ -1,0 +1,351 @@
+/*
+ * warnings.c
+ *	  The table kafka.warning: see warnings.h.
+ *
+ * It has a row for each member of a table, and the view shows one for each table and kind.  The application's DDL writes
+ * here, and must neither wait nor fail because of that.  So the table has no key, rows that another transaction has locked
+ * are left alone, and statements see what has committed whatever the isolation level is.  At worst a row is there twice.
+ */
+#include "postgres.h"
+
+#include "access/xact.h"
+#include "catalog/pg_type.h"
+#include "executor/spi.h"
+#include "miscadmin.h"
+#include "utils/array.h"
+#include "utils/builtins.h"
+#include "utils/pg_lsn.h"
+#include "utils/timestamp.h"
+
+#include "server/catalog/members.h"
+#include "server/catalog/warning_messages.h"
+#include "server/catalog/warnings.h"
+#include "server/oids.h"
+#include "server/table/leaves.h"
+#include "server/table/table_topic.h"
+
+/* The condition for the rows of pipeline $1 that fulfil another one, and that nobody else has locked */
+#define UNLOCKED(condition) \
+	"ctid = ANY (ARRAY(SELECT ctid FROM kafka.warning WHERE pipeline_id = $1 AND " condition " FOR UPDATE SKIP LOCKED))"
+
+/* The condition that the set of a snapshot has the DDL of a warning; null if the warning has none */
+#define IS_IN_SET(set) "pg_catalog.pg_visible_in_snapshot(changed_by, " set "::pg_catalog.pg_snapshot)"
+
+/* This transaction may have changed the number of warnings. */
+static bool count_changes = false;
+
+/* A scout counts them for kafka.metrics, which shows all databases, and paused pipelines too. */
+void
+tk_announce_warnings(bool committed)
+{
+	if (committed && count_changes)
+		tk_request_scout(MyDatabaseId);
+	count_changes = false;
+}
+
+void
+tk_recount_warnings_at_commit(void)
+{
+	count_changes = true;
+}
+
+static bool
+has_catalog(void)
+{
+	return !IsBinaryUpgrade && OidIsValid(tk_own_table("warning"));
+}
+
+static Datum
+make_kind_array(uint64 kinds)
+{
+	Datum		names[TK_NUM_WARNING_KINDS];
+	int			n = 0;
+
+	for (int kind = 0; kind < TK_NUM_WARNING_KINDS; kind++)
+	{
+		if ((kinds & TK_WARNING_BIT(kind)) != 0)
+			names[n++] = CStringGetTextDatum(tk_warning_name((TkWarningKind) kind));
+	}
+	return PointerGetDatum(construct_array(names, n, TEXTOID, -1, false, TYPALIGN_INT));
+}
+
+static uint64
+find_kinds(TkRemedy remedy)
+{
+	uint64		kinds = 0;
+
+	for (int kind = 0; kind < TK_NUM_WARNING_KINDS; kind++)
+	{
+		if (tk_warning_remedy((TkWarningKind) kind) == remedy)
+			kinds |= TK_WARNING_BIT(kind);
+	}
+	return kinds;
+}
+
+static Datum
+make_remedy_array(TkRemedy remedy)
+{
+	return make_kind_array(find_kinds(remedy));
+}
+
+static void
+remove_rows(TkStatement *statement, Datum *values)
+{
+	if (has_catalog() && tk_execute(statement, values, NULL, false) > 0)
+		count_changes = true;
+}
+
+static Datum
+make_topic_text(const TkDefinition *d, Oid table)
+{
+	return CStringGetTextDatum(tk_topic_of_table(d, table, tk_load_table_entry(d, table)));
+}
+
+static bool
+lacks_events(const TkDefinition *d, const TkWarning *warning)
+{
+	const TkTableEntry *entry = warning->kind == TK_WARNING_SKIPPED ? tk_load_table_entry(d, warning->table) : NULL;
+
+	return entry != NULL && entry->outbox;
+}
+
+const char *
+tk_warning_hint(const TkDefinition *d, const TkWarning *warning)
+{
+	const char *arguments;
+
+	if (warning->hint != NULL)
+		return warning->hint;
+	Assert(tk_warning_remedy(warning->kind) != TK_REMEDY_DEFINITION);
+	arguments = psprintf("%s, %s", quote_literal_cstr(d->name), quote_literal_cstr(tk_qualified_name(warning->table)));
+	if (lacks_events(d, warning))
+		return psprintf("Insert the missing events again. Or SELECT kafka.resync(%s) sends all that the table still "
+						"has, also those that Kafka has already. Then SELECT kafka.dismiss_warnings(%s).",
+						arguments, arguments);
+	if (tk_warning_remedy(warning->kind) == TK_REMEDY_RESYNC)
+		return psprintf("CALL kafka.repair(%s) sends the rows that differ, and SELECT kafka.resync(%s) sends all rows.",
+						arguments, arguments);
+	return psprintf("CALL kafka.repair(%s, delete_stale => true) makes the topic equal to the table. "
+					"Or accept the difference: SELECT kafka.dismiss_warnings(%s).", arguments, arguments);
+}
+
+void
+tk_report_warning(const TkDefinition *d, const TkWarning *warning)
+{
+	tk_queue_warning_message(d, warning->kind, warning->table, warning->reason, tk_warning_hint(d, warning),
+							 lacks_events(d, warning));
+}
+
+static List *
+list_members(const TkDefinition *d, const TkWarning *warning)
+{
+	if (warning->members != NIL)
+		return warning->members;
+	if (tk_warning_remedy(warning->kind) == TK_REMEDY_RESYNC)
+		return tk_sent_leaves_of(d, warning->table);
+	return list_make1_oid(warning->table);
+}
+
+/*
+ * The stream makes a record by the catalog of its time.  After such DDL the rows that it has still to send are as
+ * outdated as those in the topic.
+ */
+static bool
+outdates_unsent_rows(TkWarningKind kind)
+{
+	return tk_warning_remedy(kind) == TK_REMEDY_RESYNC && kind != TK_WARNING_ROWS_MISSING &&
+		kind != TK_WARNING_INVALID_BYTES && kind != TK_WARNING_VALUE_MISSING;
+}
+
+/* A row replaces the member's earlier one, so a table that is truncated every minute has only one. */
+bool
+tk_store_warning(const TkDefinition *d, const TkWarning *warning)
+{
+	static TkStatement store = {
+		"WITH known AS (SELECT dismissed FROM kafka.warning WHERE pipeline_id = $1 AND \"table\" = $2 AND kind = $3 LIMIT 1), "
+		"old AS (DELETE FROM kafka.warning WHERE " UNLOCKED("member = ANY ($4) AND \"table\" = $2 AND kind = $3")
+		" RETURNING since) "
+		"INSERT INTO kafka.warning (pipeline_id, \"table\", kind, member, topic, reason, hint, since, latest, lsn, "
+		"changed_by, dismissed) "
+		"SELECT $1, $2, $3, pg_catalog.unnest($4), $5, $6, $7, coalesce((SELECT pg_catalog.min(since) FROM old), $8), $8, "
+		"pg_catalog.pg_current_wal_insert_lsn(), CASE WHEN $9 THEN pg_catalog.pg_current_xact_id() END, "
+		"coalesce((TABLE known), false) RETURNING NOT EXISTS (TABLE known)",
+		9, {INT4OID, OIDOID, TEXTOID, OIDARRAYOID, TEXTOID, TEXTOID, TEXTOID, TIMESTAMPTZOID, BOOLOID}, NULL
+	};
+	Datum		values[9] = {Int32GetDatum(d->pipeline_id), ObjectIdGetDatum(warning->table)};
+	bool		isnull;
+	bool		is_new;
+
+	if (!has_catalog())
+		return false;
+	values[2] = CStringGetTextDatum(tk_warning_name(warning->kind));
+	values[3] = tk_make_oid_array(list_members(d, warning));
+	values[4] = make_topic_text(d, warning->table);
+	values[5] = CStringGetTextDatum(warning->reason);
+	values[6] = CStringGetTextDatum(tk_warning_hint(d, warning));
+	values[7] = TimestampTzGetDatum(GetCurrentTimestamp());
+	values[8] = BoolGetDatum(outdates_unsent_rows(warning->kind));
+	is_new = tk_execute(&store, values, NULL, false) > 0 &&
+		DatumGetBool(SPI_getbinval(SPI_tuptable->vals[0], SPI_tuptable->tupdesc, 1, &isnull));
+	count_changes |= is_new;
+	return is_new;
+}
+
+void
+tk_warn(const TkDefinition *d, const TkWarning *warning)
+{
+	const TkTableEntry *entry = tk_load_table_entry(d, warning->table);
+
+	/* A review stores the lasting conditions, but sees no table that has left the pipeline. */
+	Assert(tk_warning_remedy(warning->kind) != TK_REMEDY_DEFINITION || warning->kind == TK_WARNING_NOT_SENT);
+	if (entry != NULL && (entry->ignored_warnings & TK_WARNING_BIT(warning->kind)) != 0)
+		return;
+	tk_report_warning(d, warning);
+	(void) tk_store_warning(d, warning);
+}
+
+/*
+ * A snapshot leaves the rows of transactions outside its set to the stream.  So it must not only begin after a warning,
+ * but also have the transaction of its DDL, and with it those that have written to the table before.
+ */
+void
+tk_settle_warnings(const TkDefinition *d, Oid leaf, const char *set, TimestampTz began_at)
+{
+	static TkStatement settle = {
+		"DELETE FROM kafka.warning WHERE "
+		UNLOCKED("member = $2 AND kind = ANY ($3) AND latest <= $4 AND " IS_IN_SET("$5") " IS NOT FALSE"),
+		5, {INT4OID, OIDOID, TEXTARRAYOID, TIMESTAMPTZOID, TEXTOID}, NULL
+	};
+	Datum		values[5] = {Int32GetDatum(d->pipeline_id), ObjectIdGetDatum(leaf), make_remedy_array(TK_REMEDY_RESYNC),
+	TimestampTzGetDatum(began_at), CStringGetTextDatum(set)};
+
+	remove_rows(&settle, values);
+}
+
+bool
+tk_has_later_warning(const TkDefinition *d, Oid leaf, const char *set)
+{
+	static TkStatement find = {
+		"SELECT FROM kafka.warning WHERE pipeline_id = $1 AND member = $2 AND NOT " IS_IN_SET("$3"),
+		3, {INT4OID, OIDOID, TEXTOID}, NULL
+	};
+	Datum		values[3] = {Int32GetDatum(d->pipeline_id), ObjectIdGetDatum(leaf), CStringGetTextDatum(set)};
+
+	return has_catalog() && tk_execute(&find, values, NULL, false) > 0;
+}
+
+/* A verification replaces values as the pipeline does, so it can't tell whether the table still has such ones. */
+void
+tk_settle_repaired(const TkDefinition *d, Oid table, TimestampTz began_at, bool keys_too)
+{
+	static TkStatement settle = {
+		"DELETE FROM kafka.warning WHERE "
+		UNLOCKED("\"table\" = $2 AND latest <= $3 AND (kind = ANY ($4) OR (kind = ANY ($5) AND topic = $6))"),
+		6, {INT4OID, OIDOID, TIMESTAMPTZOID, TEXTARRAYOID, TEXTARRAYOID, TEXTOID}, NULL
+	};
+	Datum		values[6] = {Int32GetDatum(d->pipeline_id), ObjectIdGetDatum(table), TimestampTzGetDatum(began_at)};
+
+	values[3] = make_kind_array(find_kinds(TK_REMEDY_RESYNC) &
+								~(TK_WARNING_BIT(TK_WARNING_INVALID_BYTES) | TK_WARNING_BIT(TK_WARNING_VALUE_NULLED)));
+	values[4] = make_kind_array(keys_too ? find_kinds(TK_REMEDY_DELETE_STALE) : 0);
+	values[5] = make_topic_text(d, table);
+	remove_rows(&settle, values);
+}
+
+void
+tk_withdraw_warnings(const TkDefinition *d, Oid table, uint64 kinds, const List *members)
+{
+	static TkStatement of_table = {
+		"DELETE FROM kafka.warning WHERE " UNLOCKED("\"table\" = $2 AND kind = ANY ($3)"),
+		3, {INT4OID, OIDOID, TEXTARRAYOID}, NULL
+	};
+	static TkStatement of_members = {
+		"DELETE FROM kafka.warning WHERE " UNLOCKED("member = ANY ($4) AND \"table\" = $2 AND kind = ANY ($3)"),
+		4, {INT4OID, OIDOID, TEXTARRAYOID, OIDARRAYOID}, NULL
+	};
+	Datum		values[4] = {Int32GetDatum(d->pipeline_id), ObjectIdGetDatum(table), make_kind_array(kinds),
+	tk_make_oid_array(members)};
+
+	remove_rows(members == NIL ? &of_table : &of_members, values);
+}
+
+List *
+tk_tables_with_stale_keys(const TkDefinition *d)
+{
+	static TkStatement find = {
+		"SELECT \"table\" FROM kafka.warning WHERE pipeline_id = $1 AND kind = ANY ($2)",
+		2, {INT4OID, TEXTARRAYOID}, NULL
+	};
+	Datum		values[2] = {Int32GetDatum(d->pipeline_id), make_remedy_array(TK_REMEDY_DELETE_STALE)};
+
+	return has_catalog() && tk_execute(&find, values, NULL, false) > 0 ? tk_result_oids() : NIL;
+}
+
+/* Returns a position before which Kafka has all of the pipeline's transactions. */
+static XLogRecPtr
+find_sent_position(const TkDefinition *d)
+{
+	Oid			catalog = tk_catalog_oid();
+	XLogRecPtr	position = InvalidXLogRecPtr;
+	TkPipelineEntry *entry;
+
+	if (tk_shared == NULL)
+		return position;
+	LWLockAcquire(tk_shared->lock, LW_SHARED);
+	entry = tk_registry_find(MyDatabaseId, catalog, d->pipeline_id);
+	if (entry != NULL)
+		position = pg_atomic_read_u64(&entry->covered_lsn);
+	LWLockRelease(tk_shared->lock);
+	return position;
+}
+
+/* Changes that aren't sent yet go to the new topic.  If they are older than a warning, it holds there too. */
+void
+tk_settle_old_topics(const TkDefinition *d, Oid table)
+{
+	static TkStatement settle = {
+		"WITH moved AS (UPDATE kafka.warning SET topic = $4 WHERE "
+		UNLOCKED("\"table\" = $2 AND kind = ANY ($3) AND topic <> $4 AND lsn > $5") ") DELETE FROM kafka.warning WHERE "
+		UNLOCKED("\"table\" = $2 AND kind = ANY ($3) AND topic <> $4 AND lsn <= $5"),
+		5, {INT4OID, OIDOID, TEXTARRAYOID, TEXTOID, LSNOID}, NULL
+	};
+	Datum		values[5] = {Int32GetDatum(d->pipeline_id), ObjectIdGetDatum(table),
+	make_remedy_array(TK_REMEDY_DELETE_STALE), make_topic_text(d, table), LSNGetDatum(find_sent_position(d))};
+
+	remove_rows(&settle, values);
+}
+
+void
+tk_forget_warnings(const TkDefinition *d, const List *relids)
+{
+	static TkStatement forget = {
+		"DELETE FROM kafka.warning WHERE "
+		UNLOCKED("(\"table\" = ANY ($2) OR member = ANY ($2)) AND (kind <> ALL ($3) OR latest < pg_catalog.now()) "
+				 "AND kind <> 'unmasked_copy' "
+				 "AND (kind <> 'not_sent' OR NOT EXISTS (SELECT FROM pg_catalog.pg_class WHERE oid = member))"),
+		3, {INT4OID, OIDARRAYOID, TEXTARRAYOID}, NULL
+	};
+	Datum		values[3] = {Int32GetDatum(d->pipeline_id), tk_make_oid_array(relids),
+	make_remedy_array(TK_REMEDY_DELETE_STALE)};
+
+	remove_rows(&forget, values);
+}
+
+/* The rows of a condition stay, or the next review would find it anew. */
+int64
+tk_dismiss_warnings(const TkDefinition *d, Oid table, uint64 kinds)
+{
+	static TkStatement dismiss = {
+		"WITH events AS (DELETE FROM kafka.warning WHERE "
+		UNLOCKED("$2 IN (0, \"table\") AND kind = ANY ($3) AND kind <> ALL ($4)") " RETURNING \"table\", kind), "
+		"conditions AS (UPDATE kafka.warning SET dismissed = true WHERE "
+		UNLOCKED("$2 IN (0, \"table\") AND kind = ANY ($3) AND kind = ANY ($4) AND NOT dismissed")
+		" RETURNING \"table\", kind) TABLE events UNION TABLE conditions",
+		4, {INT4OID, OIDOID, TEXTARRAYOID, TEXTARRAYOID}, NULL
+	};
+	Datum		values[4] = {Int32GetDatum(d->pipeline_id), ObjectIdGetDatum(table), make_kind_array(kinds),
+	make_kind_array(find_kinds(TK_REMEDY_DEFINITION) | find_kinds(TK_REMEDY_SUBSCRIPTION))};
+
+	count_changes = true;
+	return (int64) tk_execute(&dismiss, values, NULL, false);
+}

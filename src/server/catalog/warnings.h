@@ -1,0 +1,80 @@
+/*
+ * warnings.h
+ *	  Says that a topic may differ from its table, and keeps that in kafka.warnings until it is settled.
+ *
+ * All functions need SPI, and a privileged section or a worker.  They work in the caller's transaction, and never wait for
+ * another one.  With the catalog of version 1.0 or 1.1 there is only the WARNING.
+ */
+#ifndef TK_WARNINGS_H
+#define TK_WARNINGS_H
+
+#include "postgres.h"
+
+#include "datatype/timestamp.h"
+
+#include "server/catalog/catalog.h"
+#include "server/catalog/warning_kinds.h"
+
+typedef struct TkWarning
+{
+	TkWarningKind kind;
+	Oid			table;			/* as the pipeline sends it, so a root rather than its partition */
+	List	   *members;		/* OIDs of the tables at or below it that are concerned; NIL: all.  For
+								 * TK_REMEDY_RESYNC each needs its own snapshot. */
+	const char *reason;			/* like an errmsg(), in the database's encoding; it names the table */
+	const char *hint;			/* like an errhint(); NULL: the usual one for the kind's remedy */
+} TkWarning;
+
+/* To be called when the transaction has ended. */
+extern void tk_announce_warnings(bool committed);
+
+/* Sends a scout when this transaction has committed. */
+extern void tk_recount_warnings_at_commit(void);
+
+/* Reports an event: gives the WARNING and stores it, unless the table's option ignore_warnings has its kind. */
+extern void tk_warn(const TkDefinition *d, const TkWarning *warning);
+
+/*
+ * The same without the WARNING and without asking the option.  Returns whether kafka.warnings shows a row now that it
+ * didn't show before.
+ */
+extern bool tk_store_warning(const TkDefinition *d, const TkWarning *warning);
+
+/* Only the WARNING.  A client gets it at the commit, if the warning is stored then. */
+extern void tk_report_warning(const TkDefinition *d, const TkWarning *warning);
+
+extern const char *tk_warning_hint(const TkDefinition *d, const TkWarning *warning);
+
+/*
+ * Kafka has a whole snapshot of this table with rows, whose set of transactions was fixed at that time.  Not for one
+ * that was cancelled.
+ */
+extern void tk_settle_warnings(const TkDefinition *d, Oid leaf, const char *set, TimestampTz began_at);
+
+/* Is there a warning of DDL that a snapshot with this set would not settle? */
+extern bool tk_has_later_warning(const TkDefinition *d, Oid leaf, const char *set);
+
+/*
+ * A verification that began at that time, before it locked the table, has found all of the table's rows in its topic.
+ * keys_too: and no other keys.
+ */
+extern void tk_settle_repaired(const TkDefinition *d, Oid table, TimestampTz began_at, bool keys_too);
+
+/*
+ * Removes a table's warnings.  kinds: TK_WARNING_BIT()s.  members: only for these OIDs; NIL: for all.
+ */
+extern void tk_withdraw_warnings(const TkDefinition *d, Oid table, uint64 kinds, const List *members);
+
+/* Returns the set of tables with a warning that their topic may have keys that they lack. */
+extern List *tk_tables_with_stale_keys(const TkDefinition *d);
+
+/* Removes the warnings about keys in other topics than the one that the table has now. */
+extern void tk_settle_old_topics(const TkDefinition *d, Oid table);
+
+/* Removes the warnings about tables that were dropped, or have left, apart from what this transaction says of a topic. */
+extern void tk_forget_warnings(const TkDefinition *d, const List *relids);
+
+/* A user has seen them.  table: InvalidOid for all.  Returns the number of rows that kafka.warnings loses. */
+extern int64 tk_dismiss_warnings(const TkDefinition *d, Oid table, uint64 kinds);
+
+#endif							/* TK_WARNINGS_H */

@@ -1,0 +1,216 @@
+/*
+ * options.h
+ *	  Options of pipelines and tables (jsonb), of servers and user mappings.
+ */
+#ifndef TK_OPTIONS_H
+#define TK_OPTIONS_H
+
+#include "postgres.h"
+
+#include "nodes/pg_list.h"
+#include "utils/jsonb.h"
+
+#include "kafka/client/kafka_progress.h"
+#include "records/envelope/encode.h"
+#include "records/value/mask.h"
+#include "records/value/value_form.h"
+#include "server/checkpoint_data.h"
+#include "server/options/misreading.h"
+#include "server/options/outbox_options.h"
+#include "server/options/patterns.h"
+#include "server/options/topic_naming.h"
+
+/* The options of user mappings that aren't properties of librdkafka: see allowed.h, and the secret for TK_MASK_HASH */
+#define TK_ALLOWED_TOPICS "allowed_topics"
+#define TK_MASK_KEY "mask_key"
+
+/* Bits of the option "operations" */
+#define TK_OP_INSERT	1
+#define TK_OP_UPDATE	2
+#define TK_OP_DELETE	4
+#define TK_OP_TRUNCATE	8
+#define TK_OPS_WITH_OLD_ROW (TK_OP_UPDATE | TK_OP_DELETE)
+#define TK_OPERATIONS	4		/* number of operations */
+
+/* Names of the operations, for the bits 1 << i. pgoutput's option publish has the same names. */
+extern const char *const tk_operation_names[TK_OPERATIONS];
+
+/* What happens to a record that can't be sent */
+typedef enum TkUndeliverable
+{
+	TK_UNDELIVERABLE_DEFAULT,	/* not set: the same as fail */
+	TK_UNDELIVERABLE_FAIL,		/* the pipeline stops */
+	TK_UNDELIVERABLE_DEAD_LETTER	/* a description of the record is sent to another topic */
+} TkUndeliverable;
+
+/* Whether records have the TOASTed values that an UPDATE has left alone, beside those that no earlier record has */
+typedef enum TkToastMode
+{
+	TK_TOAST_DEFAULT,			/* where the topic is known to be compacted */
+	TK_TOAST_FETCH,
+	TK_TOAST_PLACEHOLDER
+} TkToastMode;
+
+/* How the subject is named under which a schema is registered */
+typedef enum TkSubjectStrategy
+{
+	TK_SUBJECT_TOPIC,			/* <topic>-key and <topic>-value */
+	TK_SUBJECT_RECORD,			/* <full name of the record> */
+	TK_SUBJECT_TOPIC_RECORD		/* <topic>-<full name of the record> */
+} TkSubjectStrategy;
+
+/* Where the records of a table go by default, and which key they have */
+typedef struct TkRouting
+{
+	TkNaming	naming;
+	bool		primary_key;	/* the default key is the primary key, whatever the replica identity is */
+	bool		leaves;			/* the pipeline's own publications have partitions, and not their roots */
+} TkRouting;
+
+typedef struct TkPipelineOptions
+{
+	int			checkpoint_interval;	/* ms; -1: it follows the load */
+	int			checkpoint_timeout; /* ms */
+	int			checkpoint_max_records;
+	int64		checkpoint_max_bytes;
+	int			max_concurrent_checkpoints;
+	int			tolerable_failed_checkpoints;	/* consecutive failures; -1 = any number */
+	int			retained_checkpoints;
+	char	   *transactional_id_prefix;	/* NULL: the default */
+	int			transaction_timeout;	/* ms */
+	char	   *progress_topic; /* NULL: the default */
+	const TkEncoder *envelope;
+	bool		tombstones;
+	bool		any_origin;		/* false: replicated changes are left out */
+	int			operations;		/* TK_OP_* */
+	TkJsonMode	json;
+	TkScalars	scalars;
+	TkValueModes modes;
+	bool		schemas;
+	TkFormat	format;
+	TkSubjectStrategy subject_strategy;
+	bool		register_schemas;	/* false: only look for their ids */
+	bool		confluent_decimal;	/* format protobuf: decimals are confluent.type.Decimal */
+	char	   *source_name;	/* NULL: the pipeline's name */
+	bool		metadata_headers;
+	bool		transaction_metadata;
+	TkLayout	layout;			/* names in UTF-8 */
+	TkRenames	renames;		/* likewise */
+	TkUndeliverable undeliverable;
+	TkUndeliverable oversize;	/* the name of "undeliverable" in version 1.0; if both are set, it has no effect */
+	int			standby_confirms;	/* only WAL that so many standbys have flushed is sent */
+	bool		snapshot;		/* existing rows are copied */
+	bool		snapshot_metadata;	/* a record tells of each snapshot's end */
+	bool		resync_after_rewrite;	/* … and again when ALTER TABLE has rewritten their table */
+	bool		resend_shared_keys; /* after a delete, another row with the same key that isn't unique is sent */
+	bool		follow_name;	/* a table that gets the name of a sent one takes its place */
+	List	   *include;		/* of char *: patterns for tables; NIL: not set */
+	List	   *exclude;
+	List	   *expect;			/* … for those that give a warning if they are not sent */
+	List	   *hosts;			/* of char *: the servers on which it may run; NIL: all */
+	TkToastMode toast;
+	bool		generated_columns;	/* stored generated columns are sent */
+	TkRouting	routing;		/* as it was set; TkDefinition has it with the defaults */
+	bool		create_topics;
+	int			topic_partitions;	/* -1: the broker's default */
+	int			topic_replication_factor;	/* -1: likewise */
+	int			ntopic_configs;
+	TkKafkaProperty *topic_configs;
+	List	   *misreadings;	/* of TkMisreading: values that don't mean what they say */
+} TkPipelineOptions;
+
+typedef enum TkTableRoute
+{
+	TK_ROUTE_CHANGES,			/* the table's changes are sent as records */
+	TK_ROUTE_OUTBOX				/* the table is an outbox: its rows are complete records */
+} TkTableRoute;
+
+typedef struct TkTableOptions
+{
+	char	   *topic;			/* NULL: <pipeline>.<schema>.<table> */
+	List	   *keys;			/* of char *, database encoding; NIL: the default key */
+	int			operations;		/* 0 = those of the pipeline */
+	TkTableRoute route;
+	bool		event_type_header;	/* for an outbox: send the column "type" as a header */
+	TkOutboxOptions *outbox;	/* NULL: not set */
+	const TkOutboxLayout *layout;	/* follows from these two; NULL: the table is no outbox */
+	List	   *columns;		/* of char *, database encoding: the columns that are sent, or … */
+	bool		except;			/* … all but these; NIL: all */
+	char	   *where;			/* which rows are sent: a condition in SQL; NULL: all */
+	bool		children;		/* the rows of tables that inherit from it are sent as its own */
+	List	   *masks;			/* of TkMask, database encoding: which columns are not sent in clear */
+	TkRenames	renames;		/* UTF-8; none: those of the pipeline */
+	uint64		ignored_warnings;	/* TK_WARNING_BIT()s */
+	List	   *misreadings;	/* of TkMisreading: values that don't mean what they say */
+} TkTableOptions;
+
+/*
+ * Parse and check options.  Raise an error for an unknown name (with the most
+ * similar name as a hint), a wrong type and a value out of range.  "what"
+ * names the owner in messages, for example 'pipeline "shop"'.  The result is
+ * allocated by palloc.  Parsing only lists misread values, because they may be
+ * stored ones.  tk_check_pipeline_options() is for new values, and refuses them.
+ */
+extern TkPipelineOptions *tk_parse_pipeline_options(Jsonb *options, const char *what);
+extern void tk_check_pipeline_options(Jsonb *options, const char *what);
+extern TkTableOptions *tk_parse_table_options(Jsonb *options, const char *what);
+
+/* Returns only the options include and exclude of a pipeline, which were checked before. */
+extern TkPatterns tk_parse_patterns(Jsonb *options);
+
+/* The same for the option hosts. */
+extern List *tk_parse_hosts(Jsonb *options);
+
+/* Likewise returns only the options of TkRouting, with their defaults. */
+extern TkRouting tk_parse_routing(Jsonb *options, char *pipeline);
+
+/* Does a change name one of these? */
+extern bool tk_has_routing_option(Jsonb *options);
+
+/* Do the bytes of a key depend on the name of its schema? */
+static inline bool
+tk_keys_have_schemas(const TkPipelineOptions *options)
+{
+	if (options->layout.key_format != TK_KEY_LIKE_VALUE)
+		return options->layout.key_format == TK_KEY_JSON && options->layout.key_schemas && !options->layout.bare_key;
+	return options->schemas || options->format != TK_FORMAT_JSON;
+}
+
+/* Returns the table's operations, given those of the pipeline. */
+extern int	tk_table_operations(const TkTableOptions *table, int pipeline_operations);
+
+/* Raises an error if a table's options don't fit together. */
+extern void tk_check_table_options(const TkTableOptions *table, const char *what);
+
+/* Returns the value of an option, or NULL if it is missing or null. */
+extern JsonbValue *tk_find_option(Jsonb *options, const char *name);
+
+/* Is the option named there, even if only to reset it? */
+extern bool tk_has_option(Jsonb *options, const char *name);
+
+/* Merges a change into stored options.  Null removes an option. */
+extern Jsonb *tk_merge_options(Jsonb *stored, Jsonb *change);
+
+/*
+ * The options that become a TkLayout: layout_options.c
+ */
+
+/* Reads a List of texts such as "source.lsn" and "op:operation".  Returns false unless there are from 1 to "most". */
+extern bool tk_parse_additions(const List *texts, int most, TkAdditions *additions);
+
+/* Reads pairs of an old and a new name.  Returns false if there is none, or a name is empty. */
+extern bool tk_parse_renames(const TkKafkaProperty *pairs, int n, TkRenames *renames);
+
+/* Gives the layout the defaults that depend on other options.  Raises an error if they don't fit together. */
+extern void tk_complete_layout(TkPipelineOptions *options, Jsonb *given, const char *what);
+
+/* Warns of names in a table's option "rename" that none of its fields has.  A column may still get such a name. */
+extern void tk_warn_of_unknown_renames(Oid relid, const TkRenames *renames, const TkLayout *layout, const char *what);
+
+/* Returns a copy of the options whose format and schemas are those of keys. */
+extern TkPipelineOptions tk_options_of_keys(const TkPipelineOptions *options);
+
+/* Returns what the encoders need of them.  The caller adds the names of pipeline, database and version. */
+extern TkEncodeOptions tk_make_encode_options(const TkPipelineOptions *options);
+
+#endif							/* TK_OPTIONS_H */

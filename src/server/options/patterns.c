@@ -1,0 +1,145 @@
+/*
+ * patterns.c
+ *	  The options "include" and "exclude": see patterns.h.
+ *
+ * A list may name thousands of tables, and PostgreSQL keeps only 32 compiled expressions.  So the patterns of an option
+ * are joined into one.  The collation "C" gives the same answers on every server.
+ */
+#include "postgres.h"
+
+#include "access/transam.h"
+#include "catalog/namespace.h"
+#include "catalog/pg_collation.h"
+#include "lib/stringinfo.h"
+#include "regex/regex.h"
+#include "utils/builtins.h"
+#include "utils/lsyscache.h"
+
+#include "server/options/patterns.h"
+
+#define REPACK_SCHEMA "repack"
+
+text *
+tk_join_patterns(const List *patterns)
+{
+	StringInfoData joined;
+	const ListCell *lc;
+
+	initStringInfo(&joined);
+	foreach(lc, patterns)
+		appendStringInfo(&joined, "%s%s", joined.len == 0 ? "^(?:" : "|", (const char *) lfirst(lc));
+	appendStringInfoString(&joined, ")$");
+	return cstring_to_text_with_len(joined.data, joined.len);
+}
+
+static bool
+execute(text * expression, char *name)
+{
+	return RE_compile_and_execute(expression, name, (int) strlen(name), REG_ADVANCED | REG_ICASE, C_COLLATION_OID, 0,
+								  NULL);
+}
+
+bool
+tk_has_back_reference(const char *pattern)
+{
+	for (const char *c = pattern; *c != '\0'; c++)
+	{
+		if (*c != '\\' || c[1] == '\0')
+			continue;
+		c++;
+		if (*c >= '1' && *c <= '9')
+			return true;
+	}
+	return false;
+}
+
+static void
+describe_pattern(void *arg)
+{
+	errcontext("%s", *(const char **) arg);
+}
+
+void
+tk_check_patterns(const List *patterns, const char *option, const char *what)
+{
+	const char *place = NULL;
+	ErrorContextCallback callback = {error_context_stack, describe_pattern, (void *) &place};
+	char		nothing[] = "";
+	const ListCell *lc;
+
+	if (patterns == NIL)
+		return;
+	error_context_stack = &callback;
+	foreach(lc, patterns)
+	{
+		char	   *pattern = (char *) lfirst(lc);
+
+		place = psprintf("pattern \"%s\" in option \"%s\" of %s", pattern, option, what);
+
+		/* In the joined expression its number would mean a group of another pattern. */
+		if (tk_has_back_reference(pattern))
+			ereport(ERROR,
+					(errcode(ERRCODE_INVALID_REGULAR_EXPRESSION),
+					 errmsg("a pattern for tables can't have back references")));
+
+		/* Alone it shows whether its parentheses are balanced, and joined whether it can stand in a group. */
+		(void) execute(cstring_to_text(pattern), nothing);
+		(void) execute(tk_join_patterns(list_make1(pattern)), nothing);
+	}
+	place = psprintf("option \"%s\" of %s", option, what);
+	(void) execute(tk_join_patterns(patterns), nothing);
+	error_context_stack = callback.previous;
+}
+
+bool
+tk_name_matches(text * expression, const char *schema, const char *table)
+{
+	char		name[2 * NAMEDATALEN];
+
+	if (expression == NULL)
+		return false;
+	snprintf(name, sizeof(name), "%s.%s", schema, table);
+	return execute(expression, name);
+}
+
+bool
+tk_table_matches(text * expression, Oid relid)
+{
+	char	   *table = expression != NULL ? get_rel_name(relid) : NULL;
+	char	   *schema = table != NULL ? get_namespace_name(get_rel_namespace(relid)) : NULL;
+
+	return schema != NULL && tk_name_matches(expression, schema, table);
+}
+
+/* pg_repack copies the rows and changes of a table into two others, which it names after the OID of that one. */
+static bool
+is_work_table(const char *schema, const char *table)
+{
+	const char *number = strchr(table, '_');
+	char	   *end;
+
+	return strcmp(schema, REPACK_SCHEMA) == 0 && (strncmp(table, "table_", 6) == 0 || strncmp(table, "log_", 4) == 0) &&
+		strtoul(number + 1, &end, 10) >= FirstNormalObjectId && *end == '\0';
+}
+
+bool
+tk_selects_all(const TkPatterns *patterns)
+{
+	return !tk_has_patterns(patterns) && !OidIsValid(get_namespace_oid(REPACK_SCHEMA, true));
+}
+
+bool
+tk_selects_name(const TkPatterns *patterns, const char *schema, const char *table)
+{
+	return (patterns->include == NULL || tk_name_matches(patterns->include, schema, table)) &&
+		!tk_name_matches(patterns->exclude, schema, table) && !is_work_table(schema, table);
+}
+
+bool
+tk_selects_table(const TkPatterns *patterns, Oid relid)
+{
+	char	   *table = get_rel_name(relid);
+	char	   *schema = table != NULL ? get_namespace_name(get_rel_namespace(relid)) : NULL;
+
+	return schema != NULL ? tk_selects_name(patterns, schema, table) : patterns->include == NULL;
+}

@@ -1,0 +1,52 @@
+/*
+ * permit.h
+ *	  Whether pipelines may run on this server: the setting transactional_kafka.mode, and the option "hosts".
+ *
+ * A disk snapshot of a server that is started looks like that server after a crash, to itself and to Kafka.  Asking
+ * the other one proves nothing, because a living owner may be paused or cut off.  So the operator says where a pipeline
+ * belongs.  The option is in the catalog and therefore in every copy, and the host's name is not.
+ */
+#ifndef TK_PERMIT_H
+#define TK_PERMIT_H
+
+#include "postgres.h"
+
+#include "nodes/pg_list.h"
+
+typedef enum TkMode
+{
+	TK_MODE_SEND,
+	TK_MODE_OFF,				/* no pipeline contacts Kafka */
+	TK_MODE_DEVELOPMENT			/* likewise, and sessions do without Kafka: see sql/api/development.h */
+} TkMode;
+
+extern int	tk_mode;			/* TkMode */
+
+#define tk_is_developing() (tk_mode == TK_MODE_DEVELOPMENT)
+
+/* Why a pipeline is in the state "development" */
+#define TK_DEVELOPMENT_REASON "it was defined with transactional_kafka.mode = development, and has no replication slot"
+#define TK_DEVELOPMENT_HINT "The view kafka.produced has the records of produce(). " \
+	"With the mode send, CALL kafka.resume() starts the pipeline."
+
+/* Why a pipeline is in the state "off" */
+#define TK_MODE_OFF_REASON (tk_is_developing() ? \
+	"transactional_kafka.mode is development, but the pipeline was created to send" : \
+	"transactional_kafka.mode is off on this server")
+#define TK_MODE_OFF_HINT "On a copy of another server, CALL kafka.drop_pipeline() releases the WAL; " \
+	"name another cluster by ALTER SERVER before you create a pipeline there. " \
+	"Otherwise set transactional_kafka.mode to send, and reload."
+#define TK_OTHER_HOST_HINT "On a copy of another server, CALL kafka.drop_pipeline() releases the WAL; " \
+	"name another cluster by ALTER SERVER before you create a pipeline there. " \
+	"Otherwise add this server to the option by kafka.alter_pipeline()."
+
+/* Called by _PG_init(). */
+extern void tk_define_mode_setting(void);
+
+/* Returns the reason why this server is none of these hosts (char *), or NULL.  NIL stands for all servers. */
+extern char *tk_describe_other_host(const List *hosts);
+
+/* Raises an error if a new value of the option leaves out this server.  "what" names the pipeline. */
+extern void tk_check_hosts(const List *hosts, const char *what);
+
+#endif							/* TK_PERMIT_H */

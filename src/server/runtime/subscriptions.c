@@ -1,0 +1,430 @@
+/*
+ * subscriptions.c
+ *	  The health of the subscriptions that write to a pipeline's tables: see subscriptions.h.
+ *
+ * PostgreSQL has no state for a subscription that fails.  Its apply worker exits, and another one starts and fails at the
+ * same change, after a moment or at the end of a large transaction.  One look can't tell that from a single restart.  So
+ * scouts look repeatedly, and count how often the worker was missing or replaced since it last made progress.
+ *
+ * Scouts do this rather than the pipeline's worker, which would lose its caches at each look, and may be paused.
+ */
+#include "postgres.h"
+
+#include "access/xlog.h"
+#include "catalog/pg_type.h"
+#include "executor/spi.h"
+#include "miscadmin.h"
+#include "utils/builtins.h"
+#include "utils/pg_lsn.h"
+
+#include "server/catalog/members.h"
+#include "server/oids.h"
+#include "server/runtime/clock.h"
+#include "server/runtime/process.h"
+#include "server/runtime/subscriptions.h"
+#include "server/subtransaction.h"
+#include "server/table/leaves.h"
+
+/* A subscription has stopped if so many looks have missed its worker. */
+#define MISSES_WHEN_STOPPED 2
+
+#define GAP_HINT "Copy the tables again, as relay.md describes, and SELECT kafka.dismiss_warnings(). " \
+	"Only dismiss it if this server has lost none of its transactions."
+
+typedef struct SubscriptionLook
+{
+	const char *name;
+	bool		enabled;
+	bool		has_tables;
+	bool		copying;
+	bool		applying;		/* its worker is within a transaction that has written */
+	TkApplyWorker worker;
+} SubscriptionLook;
+
+/* The arguments of watch_pipeline() */
+typedef struct WatchCall
+{
+	const TkDefinition *d;
+	TkSubscriptionWatch watch;
+} WatchCall;
+
+static Datum
+get_column(uint64 row, int column)
+{
+	bool		isnull;
+	Datum		value = SPI_getbinval(SPI_tuptable->vals[row], SPI_tuptable->tupdesc, column, &isnull);
+
+	Assert(!isnull);
+	return value;
+}
+
+/*
+ * Returns the subscriptions of this database.  Only an apply worker that has heard from the publisher has a received_lsn
+ * and no relid; the parallel workers of version 16 have neither.
+ */
+static List *
+list_subscriptions(void)
+{
+	static TkStatement find = {
+		"SELECT s.oid, s.subname, s.subenabled, coalesce(r.copying, false), coalesce(w.pid, 0), "
+		"EXISTS (SELECT FROM pg_catalog.pg_stat_get_activity(w.pid) a "
+		"WHERE a.pid = w.pid AND a.backend_xid IS NOT NULL), "
+		"coalesce((SELECT remote_lsn FROM pg_catalog.pg_replication_origin_status "
+		"WHERE external_id = 'pg_' || s.oid), '0/0'), r.srsubid IS NOT NULL "
+		"FROM pg_catalog.pg_subscription s JOIN pg_catalog.pg_database d ON d.oid = s.subdbid "
+		"LEFT JOIN (SELECT srsubid, pg_catalog.bool_or(srsubstate <> 'r') AS copying "
+		"FROM pg_catalog.pg_subscription_rel GROUP BY 1) r ON r.srsubid = s.oid "
+		"LEFT JOIN pg_catalog.pg_stat_subscription w "
+		"ON w.subid = s.oid AND w.relid IS NULL AND w.received_lsn IS NOT NULL "
+		"WHERE d.datname = pg_catalog.current_database() ORDER BY s.oid", 0, {0}, NULL
+	};
+	uint64		n = tk_execute(&find, NULL, NULL, false);
+	List	   *subscriptions = NIL;
+
+	for (uint64 row = 0; row < n; row++)
+	{
+		SubscriptionLook *s = palloc0(sizeof(SubscriptionLook));
+
+		s->worker.subscription = DatumGetObjectId(get_column(row, 1));
+		s->name = pstrdup(NameStr(*DatumGetName(get_column(row, 2))));
+		s->enabled = DatumGetBool(get_column(row, 3));
+		s->copying = DatumGetBool(get_column(row, 4));
+		s->worker.pid = DatumGetInt32(get_column(row, 5));
+		s->applying = DatumGetBool(get_column(row, 6));
+		s->worker.applied_lsn = DatumGetLSN(get_column(row, 7));
+		s->has_tables = DatumGetBool(get_column(row, 8));
+		s->worker.misses = s->worker.pid == 0 ? MISSES_WHEN_STOPPED : 0;
+		subscriptions = lappend(subscriptions, s);
+	}
+	return subscriptions;
+}
+
+/* before: the previous look, or NULL.  spaced: it was long enough ago for a worker to start. */
+static int
+count_misses(const SubscriptionLook *s, const TkApplyWorker *before, bool spaced)
+{
+	if (before == NULL || !s->enabled)
+		return 0;
+	if (s->worker.pid != 0 && s->worker.applied_lsn != before->applied_lsn)
+		return 0;
+	if (!spaced)
+		return before->misses;
+	if (s->worker.pid == 0 || (before->pid != 0 && s->worker.pid != before->pid))
+		return Min(before->misses + 1, MISSES_WHEN_STOPPED);
+	return s->worker.pid == before->pid && !s->applying ? 0 : before->misses;
+}
+
+/* Subscriptions for which the watch has no room are judged by this look alone. */
+static void
+compare_with_last_look(List *subscriptions, TkSubscriptionWatch *watch)
+{
+	TkSubscriptionWatch last = *watch;
+	bool		spaced = tk_now_us() - last.looked_us >= TK_SUBSCRIPTION_LOOK_MS * INT64CONST(1000) / 2;
+
+	if (spaced)
+		watch->looked_us = tk_now_us();
+	watch->nworkers = Min(list_length(subscriptions), TK_WATCHED_SUBSCRIPTIONS);
+	for (int i = 0; i < watch->nworkers; i++)
+	{
+		SubscriptionLook *s = list_nth(subscriptions, i);
+		const TkApplyWorker *before = NULL;
+
+		for (int j = 0; j < last.nworkers; j++)
+		{
+			if (last.workers[j].subscription == s->worker.subscription)
+				before = &last.workers[j];
+		}
+		s->worker.misses = count_misses(s, before, spaced);
+		watch->workers[i] = s->worker;
+		if (!spaced && before != NULL)
+			watch->workers[i].pid = before->pid;
+	}
+}
+
+static TkSubscriptionProblem *
+make_problem(const SubscriptionLook *s, TkWarningKind kind, const char *what, const char *hint)
+{
+	static TkStatement find = {
+		"SELECT srrelid FROM pg_catalog.pg_subscription_rel WHERE srsubid = $1 AND ($2 OR srsubstate <> 'r')",
+		2, {OIDOID, BOOLOID}, NULL
+	};
+	Datum		values[2] = {
+		ObjectIdGetDatum(s->worker.subscription), BoolGetDatum(kind != TK_WARNING_SUBSCRIPTION_COPYING)
+	};
+	TkSubscriptionProblem *problem = palloc0(sizeof(TkSubscriptionProblem));
+	ListCell   *lc;
+
+	problem->kind = kind;
+	problem->reason = psprintf("subscription \"%s\" %s", s->name, what);
+	problem->hint = hint;
+	problem->concerns_all = !s->has_tables;
+	(void) tk_execute(&find, values, NULL, false);
+	foreach(lc, tk_result_oids())
+		problem->leaves = list_concat(problem->leaves, tk_leaves_of(lfirst_oid(lc)));
+	problem->leaves = tk_make_oid_set(problem->leaves);
+	return problem;
+}
+
+/* Stopped subscriptions come first. */
+static List *
+list_problems(const List *subscriptions)
+{
+	List	   *stopped = NIL;
+	List	   *copying = NIL;
+	const ListCell *lc;
+
+	foreach(lc, subscriptions)
+	{
+		const SubscriptionLook *s = lfirst(lc);
+
+		/* pg_dump leaves out which tables a subscription has.  If it is only enabled, it discards their changes. */
+		if (!s->has_tables)
+			copying = lappend(copying,
+							  make_problem(s, TK_WARNING_SUBSCRIPTION_COPYING, "has no tables, so it applies no changes",
+										   "If it was restored from a dump, see relay.md: its tables must be copied "
+										   "again by ALTER SUBSCRIPTION ... REFRESH PUBLICATION."));
+		else if (!s->enabled)
+			stopped = lappend(stopped,
+							  make_problem(s, TK_WARNING_SUBSCRIPTION_STOPPED, "is disabled, so no changes arrive",
+										   psprintf("If an error has disabled it, the server's log has the cause. "
+													"ALTER SUBSCRIPTION %s ENABLE continues.", quote_identifier(s->name))));
+		else if (s->worker.misses >= MISSES_WHEN_STOPPED)
+			stopped = lappend(stopped,
+							  make_problem(s, TK_WARNING_SUBSCRIPTION_STOPPED, "fails or can't connect, so no changes arrive",
+										   "The server's log has the error. If a table was altered at the publisher, "
+										   "alter it here too. The subscription then continues by itself."));
+		if (s->copying)
+			copying = lappend(copying,
+							  make_problem(s, TK_WARNING_SUBSCRIPTION_COPYING,
+										   "has not finished its initial copy, so rows are missing and transactions may be split",
+										   "Wait until pg_subscription_rel has srsubstate 'r' for all tables. "
+										   "If the copy fails, the server's log has the error."));
+	}
+	return list_concat(stopped, copying);
+}
+
+List *
+tk_find_subscription_problems(void)
+{
+	return RecoveryInProgress() ? NIL : list_problems(list_subscriptions());
+}
+
+bool
+tk_problem_concerns(const TkSubscriptionProblem *problem, const List *leaves)
+{
+	return problem->concerns_all || tk_oids_in_set(leaves, problem->leaves) != NIL;
+}
+
+/* Returns the set of tables that have a warning of this kind, with this reason or (NULL) with any. */
+static List *
+find_warned_tables(const TkDefinition *d, TkWarningKind kind, const char *reason)
+{
+	static TkStatement find = {
+		"SELECT \"table\" FROM kafka.warning WHERE pipeline_id = $1 AND kind = $2 AND $3 IN ('', reason)",
+		3, {INT4OID, TEXTOID, TEXTOID}, NULL
+	};
+	Datum		values[3] = {Int32GetDatum(d->pipeline_id), CStringGetTextDatum(tk_warning_name(kind)),
+	CStringGetTextDatum(reason != NULL ? reason : "")};
+
+	(void) tk_execute(&find, values, NULL, false);
+	return tk_result_oids();
+}
+
+static List *
+find_concerned_tables(const TkDefinition *d, const TkSubscriptionProblem *problem)
+{
+	List	   *tables = NIL;
+	ListCell   *lc;
+
+	foreach(lc, tk_published_oids(d))
+	{
+		if (tk_problem_concerns(problem, tk_sent_leaves_of(d, lfirst_oid(lc))))
+			tables = lappend_oid(tables, lfirst_oid(lc));
+	}
+	return tables;
+}
+
+static bool
+is_any_shown(const TkDefinition *d, TkWarningKind kind, const List *tables)
+{
+	static TkStatement find = {
+		"SELECT FROM kafka.warning WHERE pipeline_id = $1 AND kind = $2 AND \"table\" = ANY ($3) AND NOT dismissed "
+		"LIMIT 1", 3, {INT4OID, TEXTOID, OIDARRAYOID}, NULL
+	};
+	Datum		values[3] = {Int32GetDatum(d->pipeline_id), CStringGetTextDatum(tk_warning_name(kind)),
+	tk_make_oid_array(tables)};
+
+	return tables != NIL && tk_execute(&find, values, NULL, false) > 0;
+}
+
+/* Stores only what is new, so that a lasting problem writes no WAL.  Returns the tables that don't ignore it. */
+static List *
+warn_of_problem(const TkDefinition *d, const TkSubscriptionProblem *problem, const List *tables)
+{
+	List	   *stored = find_warned_tables(d, problem->kind, problem->reason);
+	List	   *warned = NIL;
+	bool		logged = stored != NIL;
+	const ListCell *lc;
+
+	foreach(lc, tables)
+	{
+		TkWarning	warning = {.kind = problem->kind,.table = lfirst_oid(lc),.reason = problem->reason,.hint = problem->hint};
+		const TkTableEntry *entry = tk_load_table_entry(d, warning.table);
+
+		if (entry != NULL && (entry->ignored_warnings & TK_WARNING_BIT(problem->kind)) != 0)
+			continue;
+		warned = lappend_oid(warned, warning.table);
+		if (tk_oid_set_has(stored, warning.table))
+			continue;
+
+		/* Whoever has dismissed one problem has not accepted the next. */
+		if (!is_any_shown(d, problem->kind, list_make1_oid(warning.table)))
+			tk_withdraw_warnings(d, warning.table, TK_WARNING_BIT(problem->kind), NIL);
+		(void) tk_store_warning(d, &warning);
+		if (!logged)
+			tk_report_warning(d, &warning);
+		logged = true;
+	}
+	return warned;
+}
+
+/*
+ * A publisher never sends again what a subscription has confirmed, and doesn't tell the subscriber that it asks for too
+ * early a position.  So nothing here can prove that changes are missing.
+ */
+void
+tk_warn_of_subscription_gaps(const TkDefinition *d)
+{
+	ListCell   *lc;
+
+	foreach(lc, OidIsValid(tk_own_table("warning")) ? list_subscriptions() : NIL)
+	{
+		const TkSubscriptionProblem *problem =
+		make_problem(lfirst(lc), TK_WARNING_SUBSCRIPTION_GAP,
+					 "has skipped changes if this server has lost transactions by a failover or restore", GAP_HINT);
+
+		(void) warn_of_problem(d, problem, find_concerned_tables(d, problem));
+	}
+}
+
+void
+tk_check_no_subscription_gap(const TkDefinition *d, Oid table)
+{
+	ListCell   *lc;
+
+	foreach(lc, OidIsValid(tk_own_table("warning")) ? find_warned_tables(d, TK_WARNING_SUBSCRIPTION_GAP, NULL) : NIL)
+	{
+		if (!OidIsValid(table) || lfirst_oid(lc) == table)
+			ereport(ERROR,
+					(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
+					 errmsg("cannot repair the topic of table %s, which has the warning subscription_gap",
+							tk_qualified_name(lfirst_oid(lc))),
+					 errdetail("The topic may have changes of the publisher that the table lacks, and a repair would "
+							   "take them back."),
+					 errhint(GAP_HINT)));
+	}
+}
+
+/*
+ * A table has one warning of each kind, that of its first problem.  Returns whether a table has one of this kind that
+ * nobody has dismissed.
+ */
+static bool
+show_problems(WatchCall *call, const List *problems, TkWarningKind kind)
+{
+	List	   *warned = NIL;
+	const ListCell *lc;
+
+	foreach(lc, problems)
+	{
+		const TkSubscriptionProblem *problem = lfirst(lc);
+		List	   *tables = problem->kind == kind ? find_concerned_tables(call->d, problem) : NIL;
+		List	   *added = tables != NIL ? warn_of_problem(call->d, problem, tk_oids_not_in_set(tables, warned)) : NIL;
+
+		if (call->watch.reason[0] == '\0' && is_any_shown(call->d, kind, added))
+		{
+			tk_copy_text(call->watch.reason, sizeof(call->watch.reason), problem->reason);
+			tk_copy_text(call->watch.hint, sizeof(call->watch.hint), problem->hint);
+		}
+		warned = tk_make_oid_set(list_concat(warned, added));
+	}
+	foreach(lc, tk_oids_not_in_set(find_warned_tables(call->d, kind, NULL), warned))
+		tk_withdraw_warnings(call->d, lfirst_oid(lc), TK_WARNING_BIT(kind), NIL);
+	return is_any_shown(call->d, kind, warned);
+}
+
+static bool
+watch_pipeline(void *arg)
+{
+	WatchCall  *call = arg;
+	WatchCall	updated;		/* an error must not clear the reason */
+	List	   *subscriptions;
+	List	   *problems;
+
+	subscriptions = list_subscriptions();
+	compare_with_last_look(subscriptions, &call->watch);
+	problems = list_problems(subscriptions);
+	updated = *call;
+	updated.watch.reason[0] = updated.watch.hint[0] = '\0';
+	updated.watch.stopped = show_problems(&updated, problems, TK_WARNING_SUBSCRIPTION_STOPPED);
+	(void) show_problems(&updated, problems, TK_WARNING_SUBSCRIPTION_COPYING);
+	*call = updated;
+	return true;
+}
+
+/* Copies the pipeline's watch from the registry, or to it.  Returns false if the pipeline doesn't exist on this server. */
+static bool
+exchange_watch(WatchCall *call, bool store)
+{
+	Oid			catalog = tk_catalog_oid();
+	TkPipelineEntry *entry;
+	bool		exists;
+
+	LWLockAcquire(tk_shared->lock, store ? LW_EXCLUSIVE : LW_SHARED);
+	entry = tk_registry_find(MyDatabaseId, catalog, call->d->pipeline_id);
+	exists = entry != NULL && !entry->gone && !entry->restored;
+	if (exists && store)
+		entry->subscriptions = call->watch;
+	else if (exists)
+		call->watch = entry->subscriptions;
+	LWLockRelease(tk_shared->lock);
+	return exists;
+}
+
+void
+tk_request_first_subscription_look(const TkPipelineEntry *entry)
+{
+	bool		looked;
+
+	LWLockAcquire(tk_shared->lock, LW_SHARED);
+	looked = entry->subscriptions.looked_us != 0;
+	LWLockRelease(tk_shared->lock);
+	if (!looked)
+		tk_request_scout(entry->database);
+}
+
+void
+tk_watch_subscriptions(void)
+{
+	ListCell   *lc;
+
+	if (RecoveryInProgress())
+		return;
+	tk_transaction_begin();
+	foreach(lc, OidIsValid(tk_catalog_oid()) && OidIsValid(tk_own_table("warning")) ? tk_all_definitions() : NIL)
+	{
+		WatchCall	call = {.d = lfirst(lc)};
+		const ErrorData *error;
+
+		if (call.d->dropping || !exchange_watch(&call, false))
+			continue;
+
+		/* After an error the warnings stay as they are, and the next scout tries again. */
+		error = tk_try_subtransaction(watch_pipeline, &call);
+		if (error != NULL && error->sqlerrcode != ERRCODE_LOCK_NOT_AVAILABLE)
+			ereport(LOG,
+					(errmsg("could not check the subscriptions of pipeline \"%s\": %s", call.d->name, error->message)));
+		(void) exchange_watch(&call, true);
+	}
+	tk_transaction_commit();
+}

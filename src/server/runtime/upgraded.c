@@ -1,0 +1,187 @@
+/*
+ * upgraded.c
+ *	  What becomes of pipelines in the new server after pg_upgrade.
+ *
+ * pg_upgrade copies the files of our tables.  So the new server has the pipelines'
+ * definitions and states, but some of what they contain was true in the old server
+ * only:
+ *
+ *	  the system identifier, by which a pipeline knows that it is at home
+ *	  the OIDs of foreign servers and publications
+ *	  the owners' dependencies, and the transactions that have attached partitions
+ *	  the slot's position.  From version 17 on pg_upgrade creates the slots anew.
+ *	  Before that the new server has none.
+ *
+ * The first scout in the database corrects all of this.  Until then nobody can use the
+ * pipelines.  It must not start them: the new server may be a rehearsal on a copy,
+ * while the old server still runs the pipelines.  So their state becomes "upgraded",
+ * and kafka.resume() ends it.  The start after that accepts the old server's
+ * progress record (upgraded_from), if it is the one that this server remembers.
+ */
+#include "postgres.h"
+
+#include "access/xlog.h"
+#include "catalog/pg_type.h"
+#include "executor/spi.h"
+#include "miscadmin.h"
+#include "utils/builtins.h"
+#include "utils/lsyscache.h"
+#include "utils/pg_lsn.h"
+
+#include "server/catalog/members.h"
+#include "server/catalog/snapshot_state.h"
+#include "server/runtime/slot.h"
+#include "server/runtime/upgraded.h"
+#include "server/table/leaves.h"
+
+/* Version 1.0 of the extension has no place for the old server's identifier. */
+static bool
+has_column(void)
+{
+	return get_attnum(tk_require_own_table("pipeline_state"), "upgraded_from") != InvalidAttrNumber;
+}
+
+/* pg_upgrade has written all rows of the catalogs anew, so other transactions publish the tables. */
+static void
+note_publishers(const TkDefinition *d)
+{
+	ListCell   *lc;
+
+	foreach(lc, tk_load_snapshots(d))
+	{
+		TkSnapshot *snapshot = (TkSnapshot *) lfirst(lc);
+		TkPublishers publishers;
+
+		tk_find_publishers(d, snapshot->table, &publishers);
+		(void) tk_end_snapshot(d, snapshot, TK_ON_UPGRADE,
+							   snapshot->state == TK_SNAPSHOT_DONE ? publishers.published : publishers.sent);
+	}
+	tk_store_survey(d, tk_survey_now());
+}
+
+/*
+ * A pipeline that had lost its slot keeps its old position, so that its next start finds the gap again.  One in the
+ * state "development" keeps this state, or it would count as real: see sql/api/development.h.
+ */
+static void
+take_over(int32 pipeline_id, Datum system_identifier)
+{
+	static TkStatement definition = {
+		"UPDATE kafka.pipeline p SET server_oid = coalesce((SELECT s.oid FROM pg_catalog.pg_foreign_server s "
+		"WHERE s.srvname = p.server), 0), publication_oid = (SELECT u.oid FROM pg_catalog.pg_publication u "
+		"WHERE u.pubname = p.publication), owner = owner WHERE pipeline_id = $1 RETURNING resumes", 1, {INT4OID}, NULL
+	};
+	static TkStatement development = {
+		"UPDATE kafka.pipeline_state SET system_identifier = $2::numeric "
+		"WHERE pipeline_id = $1 AND sticky_state = 'development' AND sticky_resumes >= $6",
+		6, {INT4OID, TEXTOID, LSNOID, TEXTOID, TEXTOID, INT8OID}, NULL
+	};
+	static TkStatement state = {
+		"UPDATE kafka.pipeline_state SET upgraded_from = coalesce(upgraded_from, system_identifier), "
+		"stop_lsn = CASE WHEN sticky_state = 'slot_lost' AND sticky_resumes >= $6 THEN coalesce(stop_lsn, '0/1') ELSE $3 END, "
+		"system_identifier = $2::numeric, sticky_state = 'upgraded', sticky_reason = $4, sticky_hint = $5, "
+		"sticky_since = pg_catalog.now(), sticky_resumes = $6 WHERE pipeline_id = $1",
+		6, {INT4OID, TEXTOID, LSNOID, TEXTOID, TEXTOID, INT8OID}, NULL
+	};
+	Datum		values[6] = {Int32GetDatum(pipeline_id), system_identifier};
+	XLogRecPtr	position;
+	bool		has_slot = tk_slot_state(tk_slot_name(MyDatabaseId, pipeline_id), &position) == TK_SLOT_GOOD;
+	bool		isnull;
+
+	if (tk_execute(&definition, values, NULL, false) == 0)
+		return;					/* it was dropped just now */
+	values[5] = SPI_getbinval(SPI_tuptable->vals[0], SPI_tuptable->tupdesc, 1, &isnull);
+	values[2] = LSNGetDatum(position);
+	values[3] = CStringGetTextDatum(has_slot ?
+									"pg_upgrade has made this server from the one that ran the pipeline" :
+									"pg_upgrade has made this server from the one that ran the pipeline, but without its replication slot: nothing is captured before kafka.resume() returns");
+	values[4] = CStringGetTextDatum("If the old server doesn't run the pipeline any more, CALL kafka.resume() continues it here.");
+	if (tk_execute(&development, values, NULL, false) == 0)
+		tk_execute(&state, values, has_slot ? NULL : "  n   ", false);
+	if (OidIsValid(tk_own_table("snapshot")))
+		note_publishers(tk_definition_by_id(pipeline_id));
+}
+
+void
+tk_take_over_upgraded(int elevel)
+{
+	static TkStatement find = {
+		"SELECT pipeline_id FROM kafka.pipeline_state WHERE database_oid = $1 AND system_identifier <> $2::numeric "
+		"ORDER BY pipeline_id", 2, {OIDOID, TEXTOID}, NULL
+	};
+	Datum		values[2] = {ObjectIdGetDatum(MyDatabaseId), CStringGetTextDatum(psprintf(UINT64_FORMAT, GetSystemIdentifier()))};
+	List	   *ids = NIL;
+	ListCell   *lc;
+	uint64		n;
+
+	if (!OidIsValid(tk_lock_catalog()))
+		return;
+	n = tk_execute(&find, values, NULL, false);
+	if (n > 0 && !has_column())
+	{
+		ereport(elevel,
+				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
+				 errmsg("version 1.0 of the extension transactional_kafka can't continue pipelines after pg_upgrade"),
+				 errhint("ALTER EXTENSION transactional_kafka UPDATE, then CALL kafka.resume() for each pipeline.")));
+		return;
+	}
+	for (uint64 row = 0; row < n; row++)
+	{
+		bool		isnull;
+
+		ids = lappend_int(ids, DatumGetInt32(SPI_getbinval(SPI_tuptable->vals[row], SPI_tuptable->tupdesc, 1, &isnull)));
+	}
+	foreach(lc, ids)
+		take_over(lfirst_int(lc), values[1]);
+}
+
+/* ----------------------------------------------------------------
+ * Rows that are missing in Kafka
+ * ----------------------------------------------------------------
+ */
+
+/*
+ * The new server's statistics begin with it.  They may lack what was written in the last seconds, or before a crash,
+ * so a table without changes proves nothing.
+ */
+static char *
+list_written_tables(const TkDefinition *d)
+{
+	static TkStatement find = {
+		"SELECT pg_catalog.string_agg($1[i]::pg_catalog.regclass::text, ', ' ORDER BY i) "
+		"FROM pg_catalog.generate_subscripts($1, 1) i WHERE pg_catalog.pg_stat_get_tuples_inserted($1[i]) + "
+		"pg_catalog.pg_stat_get_tuples_updated($1[i]) + pg_catalog.pg_stat_get_tuples_deleted($1[i]) > 0",
+		1, {OIDARRAYOID}, NULL
+	};
+	MemoryContext caller = CurrentMemoryContext;
+	List	   *leaves = tk_published_leaves(d);
+	Datum	   *elements = palloc(sizeof(Datum) * Max(list_length(leaves), 1));
+	Datum		tables;
+	char	   *names;
+
+	for (int i = 0; i < list_length(leaves); i++)
+		elements[i] = ObjectIdGetDatum(list_nth_oid(leaves, i));
+	tables = PointerGetDatum(construct_array(elements, list_length(leaves), OIDOID, sizeof(Oid), true, TYPALIGN_INT));
+	tk_execute(&find, &tables, NULL, true);
+	names = SPI_getvalue(SPI_tuptable->vals[0], SPI_tuptable->tupdesc, 1);
+	return names != NULL ? MemoryContextStrdup(caller, names) : NULL;
+}
+
+void
+tk_report_unsent_rows(const TkDefinition *d)
+{
+	Privileged	saved;
+	char	   *written;
+
+	tk_begin_privileged(&saved);
+	written = list_written_tables(d);
+	tk_end_privileged(&saved);
+	ereport(written != NULL ? WARNING : NOTICE,
+			(errmsg("pipeline \"%s\" sends what commits from now on, because pg_upgrade has brought no replication slot", d->name),
+			 written != NULL ?
+			 errdetail("Changes that the old server has not sent, and all changes in this server so far, are missing in Kafka.  These tables were written to: %s.", written) :
+			 errdetail("Changes that the old server has not sent, and all changes in this server so far, are missing in Kafka.  The statistics know of no such table."),
+			 errhint("CALL kafka.repair(%s, delete_stale => true) makes the topics equal to the tables. "
+					 "Where a topic can't be verified, kafka.resync() sends all rows, but no deletes.",
+					 quote_literal_cstr(d->name))));
+}

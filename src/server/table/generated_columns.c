@@ -1,0 +1,75 @@
+/*
+ * generated_columns.c
+ *	  The stored generated columns that the option generated_columns adds to those of the publication.
+ */
+#include "postgres.h"
+
+#include "utils/rel.h"
+
+#include "server/table/generated_columns.h"
+#include "server/table/table_shape.h"
+
+static bool
+is_named(const List *names, const char *name)
+{
+	ListCell   *lc;
+
+	foreach(lc, names)
+	{
+		if (strcmp((const char *) lfirst(lc), name) == 0)
+			return true;
+	}
+	return false;
+}
+
+/*
+ * Before version 18 a column list can't name a generated column, so the option "columns" decides.  A list that somebody
+ * has written into a publication gets none, because a generated column may show what the list leaves out.
+ */
+Bitmapset *
+tk_added_columns(Relation relation, const Bitmapset *published, const TkTableEntry *entry)
+{
+	TupleDesc	descriptor = RelationGetDescr(relation);
+	bool		chosen = entry != NULL && entry->columns != NIL;
+	Bitmapset  *added = NULL;
+
+	if (!chosen && !bms_is_subset(tk_published_columns(relation, NULL, NULL), published))
+		return NULL;
+	for (int i = 0; i < descriptor->natts; i++)
+	{
+		Form_pg_attribute attribute = TupleDescAttr(descriptor, i);
+
+		if (!attribute->attisdropped && attribute->attgenerated == ATTRIBUTE_GENERATED_STORED &&
+			!bms_is_member(attribute->attnum, published) &&
+			(!chosen || is_named(entry->columns, NameStr(attribute->attname)) != entry->except))
+			added = bms_add_member(added, attribute->attnum);
+	}
+	return added;
+}
+
+bool
+tk_is_unlisted(const TkDefinition *d, const TkTableEntry *entry, const char *column)
+{
+	return d->publication != NULL && entry != NULL && entry->columns != NIL &&
+		is_named(entry->columns, column) == entry->except;
+}
+
+bool
+tk_sends_generated(const TkDefinition *d)
+{
+	return tk_has_option(d->raw_options, "generated_columns") &&
+		tk_parse_pipeline_options(d->raw_options, psprintf("pipeline \"%s\"", d->name))->generated_columns;
+}
+
+Bitmapset *
+tk_sent_columns(const TkDefinition *d, Relation relation, const Publication *publication, const int2vector * list)
+{
+	Bitmapset  *published = tk_published_columns(relation, publication, list);
+	const		TupleConstr *constraints = RelationGetDescr(relation)->constr;
+	const TkTableEntry *entry;
+
+	if (constraints == NULL || !constraints->has_generated_stored || !tk_sends_generated(d))
+		return published;
+	entry = tk_load_table_entry(d, RelationGetRelid(relation));
+	return bms_union(published, tk_added_columns(relation, published, entry));
+}

@@ -1,0 +1,608 @@
+/*
+ * leaves.c
+ *	  The published tables that hold rows: see leaves.h.
+ */
+#include "postgres.h"
+
+#include "access/genam.h"
+#include "access/htup_details.h"
+#include "access/sysattr.h"
+#include "access/table.h"
+#include "access/transam.h"
+#include "access/xact.h"
+#include "catalog/indexing.h"
+#include "catalog/partition.h"
+#include "catalog/pg_class.h"
+#include "catalog/pg_depend.h"
+#include "catalog/pg_inherits.h"
+#include "catalog/pg_namespace.h"
+#include "catalog/pg_publication_rel.h"
+#include "catalog/pg_type.h"
+#include "executor/spi.h"
+#include "utils/array.h"
+#include "utils/builtins.h"
+#include "utils/fmgroids.h"
+#include "utils/lsyscache.h"
+#include "utils/syscache.h"
+
+#include "server/catalog/members.h"
+#include "server/catalog/statement.h"
+#include "server/oids.h"
+#include "server/pg_compat.h"
+#include "server/runtime/running.h"
+#include "server/table/children.h"
+#include "server/table/leaves.h"
+#include "server/table/relatives.h"
+
+/* find_all_inheritors() would fail if one of the partitions is dropped while it looks at the others. */
+List *
+tk_leaves_of(Oid relid)
+{
+	List	   *tables = list_make1_oid(relid);
+	List	   *result = NIL;
+
+	for (int i = 0; i < list_length(tables); i++)
+	{
+		Oid			table = list_nth_oid(tables, i);
+		char		kind = get_rel_relkind(table);
+
+		if (kind == RELKIND_RELATION)
+			result = lappend_oid(result, table);
+		else if (kind == RELKIND_PARTITIONED_TABLE)
+			tables = list_concat(tables, find_inheritance_children(table, NoLock));
+	}
+	list_free(tables);
+	return result;
+}
+
+List *
+tk_sent_leaves_of(const TkDefinition *d, Oid relid)
+{
+	return list_concat(tk_leaves_of(relid), tk_sent_children(d->pipeline_id, relid));
+}
+
+List *
+tk_published_leaves(const TkDefinition *definition)
+{
+	List	   *result = NIL;
+	ListCell   *lc;
+
+	foreach(lc, tk_published_oids(definition))
+		result = list_concat(result, tk_sent_leaves_of(definition, lfirst_oid(lc)));
+	return tk_make_oid_set(result);
+}
+
+/* Returns the tables that this one is a partition of.  A partition that is being detached has none any more. */
+static List *
+partition_ancestors(Oid relid)
+{
+	return get_rel_relispartition(relid) ? get_partition_ancestors(relid) : NIL;
+}
+
+/* Does the user's publication name the table, or have it by its schema or FOR ALL TABLES? */
+static bool
+has_directly(const Publication *publication, Oid relid)
+{
+	HeapTuple	row = SearchSysCache1(RELOID, ObjectIdGetDatum(relid));
+	FormData_pg_class form;
+
+	if (!HeapTupleIsValid(row))
+		return false;
+	memcpy(&form, GETSTRUCT(row), CLASS_TUPLE_SIZE);
+	ReleaseSysCache(row);
+	if ((form.relkind != RELKIND_RELATION && form.relkind != RELKIND_PARTITIONED_TABLE) ||
+		form.relpersistence != RELPERSISTENCE_PERMANENT || relid < FirstNormalObjectId)
+		return false;
+	if (publication->alltables)
+		return !(form.relispartition && publication->pubviaroot) && !tk_publication_excepts(publication->oid, relid);
+	return tk_is_published_by(relid, publication->oid) ||
+		list_member_oid(tk_schema_publications(form.relnamespace), publication->oid);
+}
+
+static bool
+is_in_publications(const TkDefinition *d, Oid relid)
+{
+	Publication *publication = d->publication != NULL ? tk_publication(d->publication_oid) : NULL;
+	bool		by_ancestor = false;
+	bool		has;
+	ListCell   *lc;
+
+	if (publication == NULL)
+		return d->publication == NULL && OidIsValid(tk_publication_of_table(d, relid));
+	foreach(lc, publication->alltables ? NIL : partition_ancestors(relid))
+		by_ancestor |= has_directly(publication, lfirst_oid(lc));
+	if (publication->pubviaroot)
+		has = !by_ancestor && has_directly(publication, relid);
+	else
+		has = get_rel_relkind(relid) != RELKIND_PARTITIONED_TABLE && (by_ancestor || has_directly(publication, relid));
+
+	/* This reads pg_depend, so it comes last. */
+	return has && !tk_is_member(RelationRelationId, relid);
+}
+
+bool
+tk_publishes_table(const TkDefinition *d, Oid relid)
+{
+	return is_in_publications(d, relid) && !tk_is_passed_over(d, relid);
+}
+
+bool
+tk_publishes_leaf(const TkDefinition *d, Oid relid)
+{
+	Oid			parent;
+	ListCell   *lc;
+
+	if (get_rel_relkind(relid) != RELKIND_RELATION)
+		return false;
+	parent = tk_sending_parent(d->pipeline_id, relid);
+	if (OidIsValid(parent))
+		return tk_is_logged_table(relid) && tk_publishes_table(d, parent);
+	foreach(lc, lappend_oid(partition_ancestors(relid), relid))
+	{
+		if (tk_publishes_table(d, lfirst_oid(lc)))
+			return true;
+	}
+	return false;
+}
+
+/* Does the user's publication name the table or its schema? */
+static bool
+is_member(Oid publication, Oid relid)
+{
+	return list_member_oid(tk_table_publications(relid), publication) ||
+		list_member_oid(tk_schema_publications(get_rel_namespace(relid)), publication);
+}
+
+bool
+tk_is_published(const TkDefinition *d, Oid relid)
+{
+	Publication *publication;
+	List	   *ancestors;
+	ListCell   *lc;
+
+	if (!SearchSysCacheExists1(RELOID, ObjectIdGetDatum(relid)) || tk_is_passed_over(d, relid))
+		return false;
+	if (d->publication == NULL)
+		return OidIsValid(tk_publication_of_table(d, relid));
+	publication = tk_publication(d->publication_oid);
+	if (publication == NULL)
+		return false;
+
+	/* A partition that is being detached has none any more. */
+	ancestors = get_rel_relispartition(relid) ? get_partition_ancestors(relid) : NIL;
+	if (publication->alltables)
+		return !(ancestors != NIL && publication->pubviaroot) && !tk_publication_excepts(publication->oid, relid);
+	if (is_member(publication->oid, relid))
+		return true;
+	foreach(lc, publication->pubviaroot ? NIL : ancestors)
+		if (is_member(publication->oid, lfirst_oid(lc)))
+		return true;
+	return false;
+}
+
+/* The id with its epoch.  A frozen one may be older than that, but never younger. */
+static uint64
+full_id(TransactionId xid)
+{
+	uint64		next = U64FromFullTransactionId(ReadNextFullTransactionId());
+
+	return next - (uint32) ((uint32) next - xid);
+}
+
+TkSurvey
+tk_survey_now(void)
+{
+	TkSurvey	survey;
+
+	survey.ended = full_id(tk_oldest_unended());	/* first: whoever begins at "next" or later sees their commits */
+	survey.next = U64FromFullTransactionId(ReadNextFullTransactionId());
+	return survey;
+}
+
+void
+tk_store_survey(const TkDefinition *d, TkSurvey survey)
+{
+	static TkStatement store = {
+		"UPDATE kafka.pipeline_state SET surveyed = $2::pg_catalog.pg_snapshot WHERE pipeline_id = $1",
+		2, {INT4OID, TEXTOID}, NULL
+	};
+	Datum		values[2] = {Int32GetDatum(d->pipeline_id)};
+
+	values[1] = CStringGetTextDatum(psprintf(UINT64_FORMAT ":" UINT64_FORMAT ":", survey.ended, survey.next));
+	tk_execute(&store, values, NULL, false);
+}
+
+/* The row that makes the table part of the publication.  The caller releases it. */
+static HeapTuple
+find_membership(Oid relid, Oid publication)
+{
+	return SearchSysCache2(PUBLICATIONRELMAP, ObjectIdGetDatum(relid), ObjectIdGetDatum(publication));
+}
+
+/* Was the row of a catalog there at the survey?  Releases the row; NULL: there is none. */
+static bool
+is_older(HeapTuple row, const TkSurvey *survey)
+{
+	bool		older;
+
+	if (!HeapTupleIsValid(row))
+		return false;
+	older = full_id(HeapTupleHeaderGetRawXmin(row->t_data)) < survey->ended;
+	ReleaseSysCache(row);
+	return older;
+}
+
+/*
+ * Has the same command written both rows?  Whoever has tried in vain to change a row since may
+ * have left another command id there.  So only rows count that nobody has touched.
+ */
+static bool
+is_same_command(HeapTuple row, HeapTuple other)
+{
+	return HeapTupleHeaderGetRawXmin(row->t_data) == HeapTupleHeaderGetRawXmin(other->t_data) &&
+		HeapTupleHeaderGetRawCommandId(row->t_data) == HeapTupleHeaderGetRawCommandId(other->t_data) &&
+		!TransactionIdIsValid(HeapTupleHeaderGetRawXmax(row->t_data)) &&
+		!TransactionIdIsValid(HeapTupleHeaderGetRawXmax(other->t_data));
+}
+
+/* The row of a system column, which is as old as the table.  The caller releases it. */
+static HeapTuple
+find_creation(Oid relid)
+{
+	return SearchSysCache2(ATTNUM, ObjectIdGetDatum(relid), Int16GetDatum(TableOidAttributeNumber));
+}
+
+/*
+ * Is the table still where CREATE TABLE has put it?  The row of its type is written anew when it gets
+ * another schema (or name, or owner), and those of all columns when it is attached or detached.
+ */
+static bool
+has_first_place(Oid relid)
+{
+	HeapTuple	creation = find_creation(relid);
+	HeapTuple	type = SearchSysCache1(TYPEOID, ObjectIdGetDatum(get_rel_type_id(relid)));
+	HeapTuple	column;
+	bool		result = false;
+
+	if (HeapTupleIsValid(creation) && HeapTupleIsValid(type) && is_same_command(type, creation))
+		for (AttrNumber i = 1; !result; i++)
+		{
+			column = SearchSysCache2(ATTNUM, ObjectIdGetDatum(relid), Int16GetDatum(i));
+			if (!HeapTupleIsValid(column))
+				break;
+			result = is_same_command(column, creation);
+			ReleaseSysCache(column);
+		}
+	if (HeapTupleIsValid(creation))
+		ReleaseSysCache(creation);
+	if (HeapTupleIsValid(type))
+		ReleaseSysCache(type);
+	return result;
+}
+
+/* Has the table had this parent since CREATE TABLE?  INHERIT and NO INHERIT write all columns of the parent anew. */
+static bool
+was_born_below(Oid relid, Oid parent)
+{
+	HeapTuple	creation = find_creation(relid);
+	bool		result = false;
+	char	   *name;
+
+	if (!HeapTupleIsValid(creation))
+		return false;
+	for (AttrNumber i = 1; !result && (name = get_attname(parent, i, true)) != NULL; i++)
+	{
+		HeapTuple	column = SearchSysCacheAttName(relid, name);
+
+		if (!HeapTupleIsValid(column))
+			continue;
+		result = is_same_command(column, creation);
+		ReleaseSysCache(column);
+	}
+	ReleaseSysCache(creation);
+	return result;
+}
+
+/* Has a child been below these tables since its creation?  ancestors: the nearest first. */
+static bool
+had_ancestors(Oid relid, const List *ancestors, const TkSurvey *survey)
+{
+	const ListCell *lc;
+
+	foreach(lc, ancestors)
+	{
+		TransactionId inherited = tk_find_inheritance(relid, lfirst_oid(lc), NULL);
+
+		if (!was_born_below(relid, lfirst_oid(lc)) &&
+			(!TransactionIdIsValid(inherited) || full_id(inherited) >= survey->ended))
+			return false;
+		relid = lfirst_oid(lc);
+	}
+	return true;
+}
+
+/* The transaction that has made an object depend on one of this other class */
+static TransactionId
+find_dependency_writer(Oid class, Oid object, Oid other_class)
+{
+	Relation	catalog = table_open(DependRelationId, AccessShareLock);
+	TransactionId result = InvalidTransactionId;
+	ScanKeyData keys[2];
+	SysScanDesc scan;
+	HeapTuple	row;
+
+	ScanKeyInit(&keys[0], Anum_pg_depend_classid, BTEqualStrategyNumber, F_OIDEQ, ObjectIdGetDatum(class));
+	ScanKeyInit(&keys[1], Anum_pg_depend_objid, BTEqualStrategyNumber, F_OIDEQ, ObjectIdGetDatum(object));
+	scan = systable_beginscan(catalog, DependDependerIndexId, true, NULL, 2, keys);
+	while (!TransactionIdIsValid(result) && HeapTupleIsValid(row = systable_getnext(scan)))
+		if (((Form_pg_depend) GETSTRUCT(row))->refclassid == other_class)
+			result = HeapTupleHeaderGetRawXmin(row->t_data);
+	systable_endscan(scan);
+	table_close(catalog, AccessShareLock);
+	return result;
+}
+
+/* The transaction that has put the table into its schema */
+static TransactionId
+find_arrival(Oid relid)
+{
+	return find_dependency_writer(RelationRelationId, relid, NamespaceRelationId);
+}
+
+/* Had a partitioned table its place at the survey, or has it never had another one? */
+static bool
+had_place(Oid relid, const TkSurvey *survey)
+{
+	TransactionId attached = tk_find_inheritance(relid, InvalidOid, NULL);
+
+	return has_first_place(relid) ||
+		((!TransactionIdIsValid(attached) || full_id(attached) < survey->ended) &&
+		 is_older(SearchSysCache1(TYPEOID, ObjectIdGetDatum(get_rel_type_id(relid))), survey));
+}
+
+/* Was the table created after the survey, and never rewritten?  ALTER TABLE … SET LOGGED has rows that the stream lacks. */
+static bool
+is_new(Oid relid, const TkSurvey *survey)
+{
+	HeapTuple	creation = find_creation(relid);
+	HeapTuple	class = SearchSysCache1(RELOID, ObjectIdGetDatum(relid));
+	bool		result;
+
+	result = HeapTupleIsValid(creation) && HeapTupleIsValid(class) && !HeapTupleHeaderXminFrozen(creation->t_data) &&
+		full_id(HeapTupleHeaderGetRawXmin(creation->t_data)) >= survey->next &&
+		((Form_pg_class) GETSTRUCT(class))->relfilenode == relid;
+	if (HeapTupleIsValid(creation))
+		ReleaseSysCache(creation);
+	if (HeapTupleIsValid(class))
+		ReleaseSysCache(class);
+	return result;
+}
+
+bool
+tk_was_born_published(const TkDefinition *d, Oid relid, const TkSurvey *survey)
+{
+	Oid			publication = d->publication != NULL ? d->publication_oid : tk_find_owned_publication(d->pipeline_id, 0);
+	Publication *published = tk_publication(publication);
+	List	   *ancestors;
+	bool		result;
+	ListCell   *lc;
+
+	if (published == NULL || !is_older(SearchSysCache1(PUBLICATIONOID, ObjectIdGetDatum(publication)), survey) ||
+		!is_new(relid, survey) || !has_first_place(relid))
+		return false;
+
+	/*
+	 * Only the parent's place in the publication counts for a child.  set_table() copies those that precede its
+	 * option.
+	 */
+	ancestors = tk_sending_ancestors(d->pipeline_id, relid);
+	if (ancestors != NIL)
+	{
+		if (!had_ancestors(relid, ancestors, survey) || !had_place(llast_oid(ancestors), survey))
+			return false;
+		relid = llast_oid(ancestors);
+	}
+	ancestors = partition_ancestors(relid);
+	foreach(lc, ancestors)
+		if (!had_place(lfirst_oid(lc), survey))
+		return false;
+	result = published->alltables;
+	foreach(lc, lcons_oid(relid, ancestors))
+		result = result || is_older(tk_schema_in_publication(get_rel_namespace(lfirst_oid(lc)), publication), survey) ||
+		is_older(find_membership(lfirst_oid(lc), publication), survey);
+	return result;
+}
+
+/* Ids of transactions, for an array */
+typedef struct Writers
+{
+	int			n;
+	int			capacity;
+	Datum	   *xids;
+} Writers;
+
+static void
+add_writer(Writers *writers, TransactionId xid)
+{
+	if (writers->n == writers->capacity)
+	{
+		writers->capacity = Max(8, 2 * writers->capacity);
+		writers->xids = writers->xids == NULL ? palloc(writers->capacity * sizeof(Datum)) :
+			repalloc(writers->xids, writers->capacity * sizeof(Datum));
+	}
+	writers->xids[writers->n++] = TransactionIdGetDatum(xid);
+}
+
+/* Adds the transaction that has written the row, and releases it.  Returns false if there is none. */
+static bool
+add_row(Writers *writers, HeapTuple row)
+{
+	if (!HeapTupleIsValid(row))
+		return false;
+	add_writer(writers, HeapTupleHeaderGetRawXmin(row->t_data));
+	ReleaseSysCache(row);
+	return true;
+}
+
+static Datum
+make_array(const Writers *writers)
+{
+	return PointerGetDatum(construct_array(writers->xids, writers->n, XIDOID, sizeof(TransactionId), true, TYPALIGN_INT));
+}
+
+/*
+ * Adds who has published the table.  Returns the table with those that it is a partition of, as far as they
+ * matter: under its own name it is published whatever it is a partition of.
+ */
+static List *
+add_publishers(Writers *writers, const TkDefinition *d, Oid relid)
+{
+	Publication *published = d->publication != NULL ? tk_publication(d->publication_oid) : NULL;
+	List	   *tables = NIL;
+	ListCell   *lc;
+
+	foreach(lc, tk_sending_ancestors(d->pipeline_id, relid))
+	{
+		add_writer(writers, tk_find_inheritance(relid, lfirst_oid(lc), NULL));
+		relid = lfirst_oid(lc);
+	}
+	for (;;)
+	{
+		bool		itself = published != NULL && published->alltables;
+		TransactionId attached;
+
+		tables = lappend_oid(tables, relid);
+		if (published != NULL)
+		{
+			itself |= add_row(writers, find_membership(relid, published->oid));
+			if (add_row(writers, tk_schema_in_publication(get_rel_namespace(relid), published->oid)))
+			{
+				add_writer(writers, find_arrival(relid));
+				itself = true;
+			}
+		}
+		if (!get_rel_relispartition(relid) || d->routing.leaves || (itself && !published->pubviaroot))
+			return tables;
+		attached = tk_find_inheritance(relid, InvalidOid, &relid);
+		if (!TransactionIdIsValid(attached))
+			return tables;
+		add_writer(writers, attached);
+	}
+}
+
+Datum
+tk_published_by(const TkDefinition *d, Oid relid)
+{
+	Writers		writers = {0};
+
+	(void) add_publishers(&writers, d, relid);
+	return make_array(&writers);
+}
+
+void
+tk_find_publishers(const TkDefinition *d, Oid relid, TkPublishers *publishers)
+{
+	Writers		writers = {0};
+	List	   *tables = add_publishers(&writers, d, relid);
+	int			first = writers.n;
+	bool		by_inserts = false;
+	ListCell   *lc;
+
+	publishers->published = make_array(&writers);
+	if (d->publication != NULL)
+		(void) add_row(&writers, SearchSysCache1(PUBLICATIONOID, ObjectIdGetDatum(d->publication_oid)));
+	for (int i = 0; i < TK_OPERATIONS && d->publication == NULL; i++)
+	{
+		Oid			publication = tk_find_owned_publication(d->pipeline_id, i);
+
+		foreach(lc, OidIsValid(publication) ? tables : NIL)
+		{
+			Oid			member = GetSysCacheOid2(PUBLICATIONRELMAP, Anum_pg_publication_rel_oid,
+												 ObjectIdGetDatum(lfirst_oid(lc)), ObjectIdGetDatum(publication));
+
+			/* The membership's own row is also written when its column list follows ALTER TABLE. */
+			if (OidIsValid(member))
+				add_writer(&writers, by_inserts ? DatumGetTransactionId(writers.xids[first]) :
+						   find_dependency_writer(PublicationRelRelationId, member, PublicationRelationId));
+		}
+
+		/*
+		 * New options write all memberships anew.  Those for updates and deletes also pass between a root and its
+		 * partitions (sql/auto_join/withheld.c), which changes nothing for these.
+		 */
+		if ((1 << i) == TK_OP_INSERT)
+			by_inserts = d->patterns.include != NULL && writers.n == first + 1;
+	}
+	publishers->sent = make_array(&writers);
+}
+
+bool
+tk_same_publishers(Datum a, Datum b)
+{
+	ArrayType  *first = DatumGetPointer(a) != NULL ? DatumGetArrayTypeP(a) : NULL;
+	ArrayType  *second = DatumGetPointer(b) != NULL ? DatumGetArrayTypeP(b) : NULL;
+
+	return first != NULL && second != NULL && VARSIZE(first) == VARSIZE(second) &&
+		memcmp(first, second, VARSIZE(first)) == 0;
+}
+
+bool
+tk_is_own_publisher(Datum publishers)
+{
+	ArrayType  *array = DatumGetArrayTypeP(publishers);
+	const TransactionId *xids = (const TransactionId *) ARR_DATA_PTR(array);
+
+	for (int i = 0; i < ArrayGetNItems(ARR_NDIM(array), ARR_DIMS(array)); i++)
+	{
+		if (TransactionIdIsCurrentTransactionId(xids[i]))
+			return true;
+	}
+	return false;
+}
+
+bool
+tk_is_outbox(const List *entries, Oid relid)
+{
+	List	   *relids = tk_tables_above(list_make1_oid(relid));
+	bool		result = false;
+	ListCell   *lc;
+
+	foreach(lc, relids)
+	{
+		const TkTableEntry *entry = tk_find_table_entry(entries, lfirst_oid(lc));
+
+		result |= entry != NULL && entry->outbox &&
+			(entry->relid == relid || entry->children || get_rel_relispartition(relid));
+	}
+	list_free(relids);
+	return result;
+}
+
+List *
+tk_without_outboxes(const TkDefinition *d, const List *relids)
+{
+	List	   *entries = tk_load_table_entries(d, tk_tables_above(relids));
+	List	   *result = NIL;
+	const ListCell *lc;
+
+	foreach(lc, relids)
+	{
+		if (!tk_is_outbox(entries, lfirst_oid(lc)))
+			result = lappend_oid(result, lfirst_oid(lc));
+	}
+	return result;
+}
+
+Oid
+tk_file_of_table(Oid relid)
+{
+	HeapTuple	class = SearchSysCache1(RELOID, ObjectIdGetDatum(relid));
+	Oid			result = InvalidOid;
+
+	if (HeapTupleIsValid(class))
+	{
+		result = ((Form_pg_class) GETSTRUCT(class))->relfilenode;
+		ReleaseSysCache(class);
+	}
+	return result;
+}

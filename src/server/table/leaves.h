@@ -1,0 +1,87 @@
+/*
+ * leaves.h
+ *	  The published tables that hold rows, for the copy of existing rows.
+ */
+#ifndef TK_LEAVES_H
+#define TK_LEAVES_H
+
+#include "postgres.h"
+
+#include "nodes/pg_list.h"
+
+#include "server/catalog/catalog.h"
+
+/* Returns the partitions of a partitioned table that hold rows, or the table itself: a List of OIDs. */
+extern List *tk_leaves_of(Oid relid);
+
+/* The same, and the children that the pipeline sends as this table (children.h). */
+extern List *tk_sent_leaves_of(const TkDefinition *d, Oid relid);
+
+/* Returns the same for all tables that the pipeline publishes, as a set (oids.h). */
+extern List *tk_published_leaves(const TkDefinition *definition);
+
+/* Tell whether tk_published_oids() and tk_published_leaves() have a table, without the cost of listing all others. */
+extern bool tk_publishes_table(const TkDefinition *d, Oid relid);
+extern bool tk_publishes_leaf(const TkDefinition *d, Oid relid);
+
+/* Does the table exist, and is it published under its own name? */
+extern bool tk_is_published(const TkDefinition *definition, Oid relid);
+
+/*
+ * A moment in the life of a pipeline.  The stream sends everything that is published and committed later,
+ * and later transactions know what the earlier ones have published.
+ */
+typedef struct TkSurvey
+{
+	uint64		ended;			/* all transactions before this one had ended … */
+	uint64		next;			/* … and this one had not begun; 0: there was no survey */
+} TkSurvey;
+
+extern TkSurvey tk_survey_now(void);
+extern void tk_store_survey(const TkDefinition *d, TkSurvey survey);
+
+/*
+ * Was a published table that holds rows created after the survey, in a place that was published then?
+ * So the stream has all of its rows.  False if that can't be proved.
+ */
+extern bool tk_was_born_published(const TkDefinition *definition, Oid relid, const TkSurvey *survey);
+
+/*
+ * What publishes a table, as transaction ids (xid[]) of the rows that say so in PostgreSQL's catalogs
+ *
+ * published: who has made the table a partition, and put it or its schema into the user's publication.  If these are
+ *		others than before, the table was away meanwhile, and the stream lacks what was written to it.  Only
+ *		remove_table() takes a table out of the pipeline's own publications, and set_table() writes their rows anew.
+ * sent: the same, and then who has said what is published of the table.  The stream goes by what was said when a row
+ *		was written.  So the copy begins again if that changes before its end.
+ */
+typedef struct TkPublishers
+{
+	Datum		published;
+	Datum		sent;
+} TkPublishers;
+
+/* Returns only "published". */
+extern Datum tk_published_by(const TkDefinition *definition, Oid relid);
+
+extern void tk_find_publishers(const TkDefinition *definition, Oid relid, TkPublishers *publishers);
+
+/* Compares two arrays of them.  NULL is like nothing. */
+extern bool tk_same_publishers(Datum a, Datum b);
+
+/* Is the current transaction among them? */
+extern bool tk_is_own_publisher(Datum publishers);
+
+/*
+ * Is the table, or one that it is sent as, an outbox?  Its rows are events, which must not come twice.
+ * entries: the pipeline's, of TkTableEntry.
+ */
+extern bool tk_is_outbox(const List *entries, Oid relid);
+
+/* Returns those of the tables (OIDs) that are none. */
+extern List *tk_without_outboxes(const TkDefinition *d, const List *relids);
+
+/* Returns the number of the file that the table has; Invalid: it was dropped. */
+extern Oid	tk_file_of_table(Oid relid);
+
+#endif							/* TK_LEAVES_H */

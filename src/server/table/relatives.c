@@ -1,0 +1,162 @@
+/*
+ * relatives.c
+ *	  Finds the tables above and below others: see relatives.h.
+ *
+ * A recursive query would do the same.  But if one table has most rows of pg_inherits, the planner reads the whole
+ * catalog for each of its partitions.
+ */
+#include "postgres.h"
+
+#include "access/genam.h"
+#include "access/htup_details.h"
+#include "access/table.h"
+#include "catalog/dependency.h"
+#include "catalog/pg_class.h"
+#include "catalog/pg_inherits.h"
+#include "catalog/pg_type.h"
+#include "utils/fmgroids.h"
+#include "utils/lsyscache.h"
+#include "utils/syscache.h"
+
+#include "server/catalog/members.h"
+#include "server/oids.h"
+#include "server/table/relatives.h"
+
+/* Begins a scan of the rows that name the table's parents, or its children. */
+static SysScanDesc
+scan_neighbours(Relation catalog, Oid relid, bool parents)
+{
+	ScanKeyData key;
+
+	ScanKeyInit(&key, parents ? Anum_pg_inherits_inhrelid : Anum_pg_inherits_inhparent, BTEqualStrategyNumber, F_OIDEQ,
+				ObjectIdGetDatum(relid));
+	return systable_beginscan(catalog, parents ? InheritsRelidSeqnoIndexId : InheritsParentIndexId, true, NULL, 1, &key);
+}
+
+static List *
+add_neighbours(List *found, Relation catalog, Oid relid, bool parents)
+{
+	SysScanDesc scan = scan_neighbours(catalog, relid, parents);
+	HeapTuple	row;
+
+	while (HeapTupleIsValid(row = systable_getnext(scan)))
+	{
+		Form_pg_inherits form = (Form_pg_inherits) GETSTRUCT(row);
+
+		found = lappend_oid(found, parents ? form->inhparent : form->inhrelid);
+	}
+	systable_endscan(scan);
+	return found;
+}
+
+static List *
+walk_inheritance(const List *relids, bool upwards)
+{
+	Relation	catalog = table_open(InheritsRelationId, AccessShareLock);
+	List	   *result = NIL;
+	List	   *level = tk_make_oid_set(list_copy(relids));
+
+	while (level != NIL)
+	{
+		List	   *next = NIL;
+		ListCell   *lc;
+
+		foreach(lc, level)
+			next = add_neighbours(next, catalog, lfirst_oid(lc), upwards);
+		result = tk_make_oid_set(list_concat(result, level));
+		level = tk_oids_not_in_set(tk_make_oid_set(next), result);
+	}
+	table_close(catalog, AccessShareLock);
+	return result;
+}
+
+List *
+tk_tables_above(const List *relids)
+{
+	return walk_inheritance(relids, true);
+}
+
+/* A table with a column of the type depends on it by that column, and not as a whole. */
+static bool
+add_typed_table(const ObjectAddress * dependent, char type, void *arg)
+{
+	if (dependent->classId == RelationRelationId && dependent->objectSubId == 0 && type == DEPENDENCY_NORMAL)
+		*(List **) arg = lappend_oid(*(List **) arg, dependent->objectId);
+	return false;
+}
+
+List *
+tk_tables_below(const List *relids)
+{
+	List	   *tops = list_copy(relids);
+	const ListCell *lc;
+
+	foreach(lc, relids)
+	{
+		if (get_rel_relkind(lfirst_oid(lc)) == RELKIND_COMPOSITE_TYPE)
+			(void) tk_find_dependent(TypeRelationId, get_rel_type_id(lfirst_oid(lc)), add_typed_table, &tops);
+	}
+	return walk_inheritance(tops, false);
+}
+
+List *
+tk_parents_of(Oid relid)
+{
+	Relation	catalog = table_open(InheritsRelationId, AccessShareLock);
+	List	   *result = add_neighbours(NIL, catalog, relid, true);
+
+	table_close(catalog, AccessShareLock);
+	return result;
+}
+
+TransactionId
+tk_find_inheritance(Oid relid, Oid parent, Oid *found)
+{
+	Relation	catalog = table_open(InheritsRelationId, AccessShareLock);
+	SysScanDesc scan = scan_neighbours(catalog, relid, true);
+	TransactionId writer = InvalidTransactionId;
+	HeapTuple	row;
+
+	while (!TransactionIdIsValid(writer) && HeapTupleIsValid(row = systable_getnext(scan)))
+	{
+		Oid			its = ((Form_pg_inherits) GETSTRUCT(row))->inhparent;
+
+		if (OidIsValid(parent) && its != parent)
+			continue;
+		writer = HeapTupleHeaderGetRawXmin(row->t_data);
+		if (found != NULL)
+			*found = its;
+	}
+	systable_endscan(scan);
+	table_close(catalog, AccessShareLock);
+	return writer;
+}
+
+/* Copies the row in pg_class of an ordinary table.  Returns false for other relations, and if the table is gone. */
+static bool
+read_class(Oid relid, FormData_pg_class * form)
+{
+	HeapTuple	row = SearchSysCache1(RELOID, ObjectIdGetDatum(relid));
+
+	if (!HeapTupleIsValid(row))
+		return false;
+	memcpy(form, GETSTRUCT(row), CLASS_TUPLE_SIZE);
+	ReleaseSysCache(row);
+	return form->relkind == RELKIND_RELATION;
+}
+
+bool
+tk_may_have_children(Oid relid)
+{
+	FormData_pg_class form;
+
+	return read_class(relid, &form) && form.relhassubclass;
+}
+
+bool
+tk_is_logged_table(Oid relid)
+{
+	FormData_pg_class form;
+
+	return read_class(relid, &form) && form.relpersistence == RELPERSISTENCE_PERMANENT;
+}

@@ -1,0 +1,144 @@
+/*
+ * value_modes.c
+ *	  Checks the options for values, and applies them to the description of a table.
+ *
+ * In decoding the relation cache has the defaults of the time of the change.  A default is only printed, and never
+ * evaluated: otherwise any owner of a table could have the worker run functions.
+ */
+#include "postgres.h"
+
+#include "access/htup_details.h"
+#include "catalog/pg_type.h"
+#include "utils/builtins.h"
+#include "utils/rel.h"
+#include "utils/syscache.h"
+
+#include "records/schema/column_default.h"
+#include "server/table/types.h"
+#include "server/table/value_modes.h"
+
+void
+tk_check_value_modes(const TkValueModes *modes, TkScalars scalars, const char *what)
+{
+	const struct
+	{
+		const char *name;
+		bool		set;
+	}			options[] = {
+		{"decimals", modes->decimals != TK_DECIMALS_PRECISE},
+		{"times", modes->times != TK_TIMES_ADAPTIVE},
+		{"binaries", modes->binaries != TK_BINARIES_BYTES},
+		{"intervals", modes->string_intervals},
+		{"hstores", modes->map_hstores},
+		{"unknown_types", modes->unknown_as_bytes},
+		{"column_defaults", modes->defaults != TK_DEFAULTS_NONE}
+	};
+
+	for (size_t i = 0; i < lengthof(options); i++)
+	{
+		if (options[i].set && scalars != TK_SCALARS_DEBEZIUM)
+			ereport(ERROR,
+					(errcode(ERRCODE_INVALID_PARAMETER_VALUE),
+					 errmsg("option \"%s\" of %s needs the scalars \"debezium\"", options[i].name, what),
+					 errdetail("Readable scalars have one form for each type, and no defaults."),
+					 errhint("Set the option \"scalars\" to \"debezium\" in the same call, or this one to null.")));
+	}
+}
+
+/* Debezium goes by the name of the column's own type.  So a domain has no default, nor have citext and inet. */
+static bool
+can_have_default(const TkColumn *column, Form_pg_attribute attribute)
+{
+	Oid			type = attribute->atttypid;
+
+	return column->mask == NULL && !attribute->attgenerated && type == column->type.oid &&
+		tk_kind_has_default(column->type.kind) &&
+		(column->type.kind != TK_KIND_TEXT || type == TEXTOID || type == VARCHAROID || type == BPCHAROID);
+}
+
+/* Returns the column's DEFAULT as SQL in UTF-8; NULL: its schema can have none. */
+static char *
+print_default(const TkColumn *column, Relation table)
+{
+	TupleDesc	descriptor = RelationGetDescr(table);
+
+	if (descriptor->constr == NULL || !can_have_default(column, TupleDescAttr(descriptor, column->number - 1)))
+		return NULL;
+	for (int i = 0; i < descriptor->constr->num_defval; i++)
+	{
+		const AttrDefault *stored = &descriptor->constr->defval[i];
+
+		/* It refers to no column, so no table is named, and none is locked. */
+		if (stored->adnum == column->number)
+			return tk_copy_name(TextDatumGetCString(DirectFunctionCall2(pg_get_expr, CStringGetTextDatum(stored->adbin),
+																		ObjectIdGetDatum(InvalidOid))));
+	}
+	return NULL;
+}
+
+static const TkValue *
+find_default(const TkColumn *column, Relation table)
+{
+	const char *expression = print_default(column, table);
+	TkBuffer	text = {0};
+	TkValue    *value = NULL;
+	bool		found = expression != NULL && tk_parse_default(&text, &column->type, expression);
+
+	if (found && !text.failed)
+		value = palloc_extended(sizeof(TkValue) + text.len, MCXT_ALLOC_NO_OOM);
+	if (value != NULL)
+	{
+		value->kind = TK_VALUE_TEXT;
+		value->len = (uint32) text.len;
+		value->data = memcpy(value + 1, text.len > 0 ? text.data : "", text.len);
+	}
+	found = found || text.failed;
+	tk_buffer_free(&text);
+	if (found && value == NULL)
+		ereport(ERROR,
+				(errcode(ERRCODE_OUT_OF_MEMORY),
+				 errmsg("out of memory")));
+	return value;
+}
+
+void
+tk_apply_value_modes(TkRelation *relation, Relation table, const TkValueModes *modes)
+{
+	for (int i = 0; i < relation->ncolumns; i++)
+	{
+		TkColumn   *column = &relation->columns[i];
+
+		tk_choose_form(&column->type, modes);
+		if (modes->defaults != TK_DEFAULTS_NONE)
+			column->default_value = find_default(column, table);
+		column->replaces_null = modes->defaults == TK_DEFAULTS_REPLACE_NULL && column->default_value != NULL;
+	}
+}
+
+/* Like the JDBC driver, this looks only at the column's own type, and not at a domain below that. */
+List *
+tk_apply_domains(TkRelation *relation, Relation table, bool required)
+{
+	List	   *domains = NIL;
+
+	for (int i = 0; i < relation->ncolumns; i++)
+	{
+		TkColumn   *column = &relation->columns[i];
+		Oid			type = TupleDescAttr(RelationGetDescr(table), column->number - 1)->atttypid;
+		HeapTuple	tuple;
+		Form_pg_type form;
+
+		if (column->not_null || type == column->type.oid)
+			continue;
+		tuple = SearchSysCache1(TYPEOID, ObjectIdGetDatum(type));
+		if (!HeapTupleIsValid(tuple))
+			elog(ERROR, "cache lookup failed for type %u", type);
+		form = (Form_pg_type) GETSTRUCT(tuple);
+		column->domain_not_null = form->typtype == TYPTYPE_DOMAIN && form->typnotnull;
+		column->not_null = required && column->domain_not_null;
+		if (required && form->typtype == TYPTYPE_DOMAIN)
+			domains = lappend_oid(domains, type);
+		ReleaseSysCache(tuple);
+	}
+	return domains;
+}

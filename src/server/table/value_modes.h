@@ -1,0 +1,31 @@
+/*
+ * value_modes.h
+ *	  Checks the options for values, and applies them to the description of a table.
+ */
+#ifndef TK_VALUE_MODES_H
+#define TK_VALUE_MODES_H
+
+#include "postgres.h"
+
+#include "nodes/pg_list.h"
+#include "utils/relcache.h"
+
+#include "records/envelope/encode.h"
+#include "records/value/value_form.h"
+
+/* Raises an error if a mode is set that these scalars don't have.  "what" names the pipeline. */
+extern void tk_check_value_modes(const TkValueModes *modes, TkScalars scalars, const char *what);
+
+/*
+ * Gives the columns their forms and defaults, in the current memory context.  They must have their masks already,
+ * because a masked column gets neither.
+ */
+extern void tk_apply_value_modes(TkRelation *relation, Relation table, const TkValueModes *modes);
+
+/*
+ * Marks the columns whose domains are NOT NULL.  If "required", they count as NOT NULL, as in Debezium.  Returns the
+ * OIDs of the domains that the description then depends on.
+ */
+extern List *tk_apply_domains(TkRelation *relation, Relation table, bool required);
+
+#endif							/* TK_VALUE_MODES_H */

@@ -1,0 +1,924 @@
+/*
+ * definition.c
+ *	  create_pipeline and alter_pipeline, which write a pipeline's definition.
+ *
+ * First they check the caller's rights, as the caller (checks.c).  Then they
+ * write the catalog as the bootstrap superuser, with a search_path of their own
+ * (a "privileged section").  So the caller needs no rights on the catalog, and the
+ * caller's objects can't replace PostgreSQL's.
+ */
+#include "postgres.h"
+
+#include "access/xact.h"
+#include "access/xlog.h"
+#include "catalog/pg_class.h"
+#include "catalog/pg_publication.h"
+#include "catalog/pg_type.h"
+#include "executor/spi.h"
+#include "fmgr.h"
+#include "miscadmin.h"
+#include "storage/lmgr.h"
+#include "utils/acl.h"
+#include "utils/array.h"
+#include "utils/builtins.h"
+#include "utils/guc.h"
+#include "utils/lsyscache.h"
+#include "utils/syscache.h"
+
+#include "server/catalog/members.h"
+#include "server/oids.h"
+#include "server/pg_compat.h"
+#include "server/runtime/permit.h"
+#include "server/runtime/shared_topics.h"
+#include "server/subtransaction.h"
+#include "server/table/generated_columns.h"
+#include "sql/api/deferred.h"
+#include "sql/api/development.h"
+#include "sql/api/functions.h"
+#include "sql/api/literal.h"
+#include "sql/api/restored.h"
+#include "sql/auto_join/concurrent.h"
+#include "sql/auto_join/matching.h"
+#include "sql/auto_join/swaps.h"
+#include "sql/auto_join/vacated.h"
+#include "sql/auto_join/wanted.h"
+#include "sql/auto_join/withheld.h"
+#include "sql/ddl/eventless.h"
+#include "sql/ddl/rules.h"
+#include "sql/tables/checks.h"
+#include "sql/tables/masked.h"
+#include "sql/tables/publications.h"
+#include "sql/tables/resync.h"
+#include "sql/tables/tables.h"
+#include "sql/takeover/start_point.h"
+#include "sql/warnings/masked_topics.h"
+#include "sql/warnings/review.h"
+#include "sql/warnings/topic_history.h"
+
+PG_FUNCTION_INFO_V1(tk_create_pipeline);
+PG_FUNCTION_INFO_V1(tk_create_pipeline_if_not_exists);
+PG_FUNCTION_INFO_V1(tk_alter_pipeline);
+
+/*
+ * Returns the number of a new pipeline, whose row was just inserted.  Other
+ * roles may have created publications with the names that belong to this
+ * number.  Then the pipeline gets the next free number.
+ */
+static int32
+take_free_number(int32 pipeline_id)
+{
+	static TkStatement renumber = {
+		"UPDATE kafka.pipeline SET pipeline_id = DEFAULT WHERE pipeline_id = $1 RETURNING pipeline_id", 1, {INT4OID}, NULL
+	};
+
+	for (int i = 0; i < TK_OPERATIONS; i++)
+	{
+		Datum		value = Int32GetDatum(pipeline_id);
+		bool		isnull;
+
+		if (!OidIsValid(get_publication_oid(tk_owned_publication(pipeline_id, i), true)))
+			continue;
+		CHECK_FOR_INTERRUPTS();
+		(void) tk_execute(&renumber, &value, NULL, false);
+		pipeline_id = DatumGetInt32(SPI_getbinval(SPI_tuptable->vals[0], SPI_tuptable->tupdesc, 1, &isnull));
+		SPI_freetuptable(SPI_tuptable);
+		i = -1;
+	}
+	return pipeline_id;
+}
+
+/* Warns if a user's publication makes PostgreSQL refuse UPDATEs and DELETEs of some tables. */
+static void
+warn_of_publication(const TkDefinition *d)
+{
+	Publication *publication = tk_publication(d->publication_oid);
+	StringInfoData names;
+	ListCell   *lc;
+
+	if (publication == NULL || (!publication->pubactions.pubupdate && !publication->pubactions.pubdelete))
+		return;
+	initStringInfo(&names);
+	foreach(lc, tk_published_tables(d))
+	{
+		TkTableName *table = (TkTableName *) lfirst(lc);
+
+		if (OidIsValid(tk_without_replica_identity(table->relid)))
+			appendStringInfo(&names, "%s%s", names.len ? ", " : "", table->qualified);
+	}
+	if (names.len > 0)
+		ereport(WARNING,
+				(errmsg("publication \"%s\" has tables without a replica identity: %s", d->publication, names.data),
+				 errdetail("PostgreSQL refuses their UPDATEs and DELETEs while it publishes them."),
+				 errhint("Give them a primary key or ALTER TABLE ... REPLICA IDENTITY.")));
+}
+
+/* Tells the user how much WAL the slot may retain, while nothing has happened yet. */
+static void
+tell_of_retained_wal(const char *name)
+{
+	if (max_slot_wal_keep_size_mb < 0 && !tk_is_developing())
+		ereport(NOTICE,
+				(errmsg("the WAL that pipeline \"%s\" retains is not limited", name),
+				 errdetail("max_slot_wal_keep_size is -1. While Kafka can't be reached or the pipeline is stopped, the server retains all WAL from its position on, until the disk is full."),
+				 errhint("Set max_slot_wal_keep_size; a pipeline that would need more than that stops as slot_lost.")));
+}
+
+/* Calls that name no pipeline were written when there was only one. */
+static void
+tell_of_other_pipeline(const TkDefinition *d)
+{
+	static TkStatement statement = {
+		"SELECT name FROM kafka.pipeline WHERE pipeline_id <> $1 AND NOT dropping ORDER BY pipeline_id LIMIT 1", 1, {INT4OID}, NULL
+	};
+	Datum		id = Int32GetDatum(d->pipeline_id);
+
+	if (tk_execute(&statement, &id, NULL, false) > 0)
+		ereport(NOTICE,
+				(errmsg("this database has more pipelines than \"%s\"", d->name),
+				 errdetail("kafka.produce() still uses \"%s\" if a call names no pipeline. kafka.wait_for() then waits for all of them, and fails while one is paused.",
+						   SPI_getvalue(SPI_tuptable->vals[0], SPI_tuptable->tupdesc, 1)),
+				 errhint("Name the pipeline in these calls, or set transactional_kafka.default_pipeline.")));
+}
+
+/* These timeouts are allowed, but probably a mistake. */
+static void
+tell_of_timeouts(const TkPipelineOptions *options, const char *name)
+{
+	if (options->transaction_timeout < options->checkpoint_timeout)
+		ereport(NOTICE,
+				(errmsg("transaction_timeout (%d ms) of pipeline \"%s\" is shorter than checkpoint_timeout (%d ms)",
+						options->transaction_timeout, name, options->checkpoint_timeout),
+				 errdetail("Kafka aborts a transaction that is open for longer. The pipeline then repeats the checkpoint.")));
+}
+
+/* Returns the tables' OIDs after checking them. */
+static List *
+check_tables(const char *pipeline, ArrayType *array)
+{
+	Datum	   *elements;
+	bool	   *nulls;
+	int			n;
+	List	   *result = NIL;
+	List	   *sorted;
+
+	deconstruct_array(array, REGCLASSOID, sizeof(Oid), true, TYPALIGN_INT, &elements, &nulls, &n);
+	for (int i = 0; i < n; i++)
+	{
+		Oid			relid;
+
+		if (nulls[i])
+			ereport(ERROR,
+					(errcode(ERRCODE_NULL_VALUE_NOT_ALLOWED),
+					 errmsg("tables of pipeline \"%s\" must not be null", pipeline)));
+		relid = DatumGetObjectId(elements[i]);
+
+		/*
+		 * The lock keeps others from altering or dropping the table until it is published.  Only an owner gets
+		 * the lock.
+		 */
+		tk_check_table(pipeline, relid);
+		LockRelationOid(relid, ShareUpdateExclusiveLock);
+		tk_check_table(pipeline, relid);
+		result = lappend_oid(result, relid);
+	}
+	sorted = list_copy(result);
+	list_sort(sorted, list_oid_cmp);
+	for (int i = 1; i < n; i++)
+	{
+		if (list_nth_oid(sorted, i) == list_nth_oid(sorted, i - 1))
+			ereport(ERROR,
+					(errcode(ERRCODE_DUPLICATE_OBJECT),
+					 errmsg("table %s is given twice for pipeline \"%s\"", tk_qualified_name(list_nth_oid(sorted, i)),
+							pipeline)));
+	}
+	return result;
+}
+
+static int
+compare_choices(const ListCell *a, const ListCell *b)
+{
+	const TkTableChoice *first = (const TkTableChoice *) lfirst(a);
+	const TkTableChoice *second = (const TkTableChoice *) lfirst(b);
+
+	if (first->relid != second->relid)
+		return first->relid < second->relid ? -1 : 1;
+	return first->position - second->position;
+}
+
+/* The options under one of the two names would be lost, and they may be masks. */
+static void
+check_repeated_choices(List *choices, const char *pipeline)
+{
+	for (int i = 1; i < list_length(choices); i++)
+	{
+		const TkTableChoice *other = (const TkTableChoice *) list_nth(choices, i - 1);
+		const TkTableChoice *choice = (const TkTableChoice *) list_nth(choices, i);
+
+		if (other->relid == choice->relid)
+			ereport(ERROR,
+					(errcode(ERRCODE_DUPLICATE_OBJECT),
+					 errmsg("table %s is given twice in option \"tables\" of pipeline \"%s\"",
+							tk_qualified_name(choice->relid), pipeline),
+					 errdetail("Both \"%s\" and \"%s\" name it.", other->name, choice->name),
+					 errhint("Give all options of the table under one name.")));
+	}
+}
+
+List *
+tk_take_table_choices(Jsonb **options, const char *pipeline)
+{
+	JsonbValue	key;
+	JsonbValue *choices;
+	JsonbIterator *it;
+	JsonbValue	v;
+	List	   *result = NIL;
+
+	if (!JB_ROOT_IS_OBJECT(*options) || !tk_has_option(*options, "tables"))
+		return NIL;
+	key.type = jbvString;
+	key.val.string.val = "tables";
+	key.val.string.len = strlen("tables");
+	choices = findJsonbValueFromContainer(&(*options)->root, JB_FOBJECT, &key);
+	if (choices->type != jbvNull && (choices->type != jbvBinary || !JsonContainerIsObject(choices->val.binary.data)))
+		ereport(ERROR,
+				(errcode(ERRCODE_INVALID_PARAMETER_VALUE),
+				 errmsg("invalid value for option \"tables\" of pipeline \"%s\"", pipeline),
+				 errdetail("The value must be an object such as {\"orders\": {\"topic\": \"orders\"}}.")));
+	it = choices->type == jbvNull ? NULL : JsonbIteratorInit(choices->val.binary.data);
+	if (it != NULL)
+		(void) JsonbIteratorNext(&it, &v, false);
+	while (it != NULL && JsonbIteratorNext(&it, &v, true) == WJB_KEY)
+	{
+		TkTableChoice *choice = palloc(sizeof(TkTableChoice));
+
+		choice->name = pnstrdup(v.val.string.val, v.val.string.len);
+		choice->relid = DatumGetObjectId(DirectFunctionCall1(regclassin, CStringGetDatum(choice->name)));
+		choice->position = list_length(result);
+		(void) JsonbIteratorNext(&it, &v, true);
+		choice->options = JsonbValueToJsonb(&v);
+		result = lappend(result, choice);
+	}
+	list_sort(result, compare_choices);
+	check_repeated_choices(result, pipeline);
+	*options = tk_merge_options(*options, DatumGetJsonbP(DirectFunctionCall1(jsonb_in, CStringGetDatum("{\"tables\": null}"))));
+	return result;
+}
+
+static Jsonb *
+empty_options(void)
+{
+	return DatumGetJsonbP(DirectFunctionCall1(jsonb_in, CStringGetDatum("{}")));
+}
+
+static int
+compare_with_choice(const void *key, const void *cell)
+{
+	Oid			relid = *(const Oid *) key;
+	Oid			other = ((const TkTableChoice *) lfirst((const ListCell *) cell))->relid;
+
+	return (relid > other) - (relid < other);
+}
+
+Jsonb *
+tk_chosen_options(const List *choices, Oid relid)
+{
+	const ListCell *found = NULL;
+
+	if (choices != NIL)
+		found = bsearch(&relid, choices->elements, list_length(choices), sizeof(ListCell), compare_with_choice);
+	return found != NULL ? ((const TkTableChoice *) lfirst(found))->options : empty_options();
+}
+
+/* Gives a new pipeline its tables, with their options. */
+static void
+include_tables(const TkDefinition *d, List *tables, List *choices, Oid owner)
+{
+	ListCell   *lc;
+
+	foreach(lc, tables)
+	{
+		Jsonb	   *options = tk_merge_options(empty_options(), tk_chosen_options(choices, lfirst_oid(lc)));
+
+		tk_include_table(d, lfirst_oid(lc), options, owner);
+	}
+}
+
+/* The tables that a user's publication has, and for which there are options. */
+static List *
+chosen_tables(const TkDefinition *d, List *tables, List *choices)
+{
+	List	   *published = d->publication != NULL ? tk_published_oids(d) : tk_make_oid_set(list_copy(tables));
+	List	   *result = NIL;
+	ListCell   *lc;
+
+	foreach(lc, choices)
+	{
+		const TkTableChoice *choice = (const TkTableChoice *) lfirst(lc);
+		Oid			relid = choice->relid;
+
+		if (!tk_oid_set_has(published, relid) && tk_is_wanted_by_patterns(d, relid) && tk_is_table_of(relid, d->owner))
+			tables = lappend_oid(tables, relid);
+		else if (!tk_oid_set_has(published, relid) && !tk_masks_partitions(d, relid, choice->options))
+			ereport(ERROR,
+					(errcode(ERRCODE_UNDEFINED_OBJECT),
+					 errmsg("table %s is not part of pipeline \"%s\"", tk_qualified_name(relid), d->name),
+					 errdetail("The option \"tables\" names it.")));
+		result = lappend_oid(result, relid);
+	}
+	return d->publication != NULL ? result : tables;
+}
+
+static bool
+is_being_dropped(const char *name)
+{
+	TkDefinition *d = tk_definition_by_name(name);
+
+	return d != NULL && d->dropping;
+}
+
+/* PostgreSQL warns of each publication if wal_level is too low, which it may be for development. */
+static void
+create_publications(int32 pipeline_id)
+{
+	int			level = NewGUCNestLevel();
+
+	if (tk_is_developing())
+		(void) set_config_option("client_min_messages", "error", PGC_USERSET, PGC_S_SESSION, GUC_ACTION_SAVE, true, 0,
+								 false);
+	tk_create_publications(pipeline_id);
+	AtEOXact_GUC(true, level);
+}
+
+/* Writes the rows of a new pipeline and makes its publications. */
+static TkDefinition *
+insert_definition(const char *name, Oid owner, const char *server_name, Oid server, const char *publication,
+				  Oid publication_oid, Jsonb *options, List *tables, List *choices)
+{
+	static TkStatement insert = {
+		"INSERT INTO kafka.pipeline (name, owner, server, server_oid, publication, publication_oid, options) "
+		"VALUES ($1, $2::regrole, $3, $4, $5, $6, $7) ON CONFLICT (name) DO NOTHING", 7,
+		{NAMEOID, OIDOID, NAMEOID, OIDOID, NAMEOID, OIDOID, JSONBOID}, NULL
+	};
+	Datum		values[7];
+	NameData	names[3];
+	TkDefinition *d;
+
+	namestrcpy(&names[0], name);
+	namestrcpy(&names[1], server_name);
+	values[0] = NameGetDatum(&names[0]);
+	values[1] = ObjectIdGetDatum(owner);
+	values[2] = NameGetDatum(&names[1]);
+	values[3] = ObjectIdGetDatum(server);
+	if (publication != NULL)
+		namestrcpy(&names[2], publication);
+	values[4] = NameGetDatum(&names[2]);
+	values[5] = ObjectIdGetDatum(publication_oid);
+	values[6] = JsonbPGetDatum(options);
+	if (tk_execute(&insert, values, publication ? NULL : "    nn ", false) == 0)
+		ereport(ERROR,
+				(errcode(ERRCODE_DUPLICATE_OBJECT),
+				 errmsg("pipeline \"%s\" already exists", name),
+				 is_being_dropped(name) ?
+				 errhint("It is being dropped. CALL kafka.drop_pipeline('%s') ends that.", name) :
+				 errhint("A pipeline outlasts its tables. Change it, or remove it by kafka.drop_pipeline().")));
+	d = tk_definition_by_name(name);
+	if (publication == NULL)
+		d->pipeline_id = take_free_number(d->pipeline_id);
+	tk_state_create(d->pipeline_id);
+	if (tk_is_developing())
+		tk_state_sticky(d, tk_state_name(TK_STATE_DEVELOPMENT), TK_DEVELOPMENT_REASON, TK_DEVELOPMENT_HINT);
+	if (publication == NULL)
+		create_publications(d->pipeline_id);
+	if (publication == NULL && tk_sends_generated(d))
+		tk_publish_generated(d->pipeline_id, true);
+	tk_check_routing(d, tk_parse_pipeline_options(options, psprintf("pipeline \"%s\"", name)));
+	include_tables(d, chosen_tables(d, tables, choices), choices, owner);
+	tk_apply_patterns(NULL, d);
+	tk_check_topics(d, InvalidOid);
+	tk_check_default_keys(d, InvalidOid);
+	tk_compare_masked_topics(d);
+	tk_review_pipeline(d);
+	return d;
+}
+
+static const char *
+prefix_of(const TkPipelineOptions *options)
+{
+	return options->transactional_id_prefix != NULL ? options->transactional_id_prefix : tk_default_prefix();
+}
+
+/*
+ * Default ids of all databases are recognized by their form, "pg.<system
+ * identifier>.<database>.…".  Other ids are compared with those of this
+ * server's pipelines.
+ */
+void
+tk_check_prefix(const TkPipelineOptions *options, const char *pipeline, int32 pipeline_id)
+{
+	char	   *ids = tk_transactional_ids(prefix_of(options), pipeline);
+	char		end;
+
+	if (strcmp(prefix_of(options), tk_default_prefix()) == 0)
+		return;					/* nobody else may have these */
+	if (sscanf(ids, "pg.%*[0-9].%*[0-9]%c", &end) == 1 && end == '.')
+		ereport(ERROR,
+				(errcode(ERRCODE_INSUFFICIENT_PRIVILEGE),
+				 errmsg("transactional ids \"%s.*\" can't be used for pipeline \"%s\"", ids, pipeline),
+				 errdetail("Ids of this form are the defaults of pipelines in a certain database."),
+				 errhint("Choose another transactional_id_prefix.")));
+	if (tk_is_developing())
+		return;					/* the pipeline fences nobody */
+	tk_await_scout();
+	tk_check_transactional_ids(ids, pipeline_id, pipeline);
+}
+
+/*
+ * A new pipeline copies existing rows unless it is told not to, and its options say so.  One of version 1.0 doesn't, and has
+ * nothing stored about it; so "none" isn't stored either.
+ */
+static Jsonb *
+note_snapshot(Jsonb *options, const char *pipeline)
+{
+	bool		given = DatumGetBool(DirectFunctionCall2(jsonb_exists, JsonbPGetDatum(options), CStringGetTextDatum("snapshot")));
+	bool		wanted = !given || tk_parse_pipeline_options(options, psprintf("pipeline \"%s\"", pipeline))->snapshot;
+	bool		possible = OidIsValid(tk_own_table("snapshot"));
+
+	if (given && wanted && !possible)
+		ereport(ERROR,
+				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
+				 errmsg("existing rows can't be copied by version 1.0 of the extension"),
+				 errhint("ALTER EXTENSION transactional_kafka UPDATE.")));
+	return tk_merge_options(options, DatumGetJsonbP(DirectFunctionCall1(jsonb_in, CStringGetDatum(wanted && possible ?
+																								  "{\"snapshot\": \"initial\"}" :
+																								  "{\"snapshot\": null}"))));
+}
+
+/* The caller of a pipeline that starts later would not learn that it can't. */
+static void
+check_may_start_later(const TkStartPoint *start, const char *name)
+{
+	if (start != NULL)
+		ereport(ERROR,
+				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
+				 tk_is_developing() ?
+				 errmsg("option \"start_slot\" can't be used while transactional_kafka.mode is development") :
+				 errmsg("option \"start_slot\" can't be used inside a transaction block"),
+				 errdetail("Pipeline \"%s\" must copy the slot before the connector can move or drop it.", name),
+				 errhint("CALL kafka.create_pipeline() outside of BEGIN ... COMMIT, with the mode send.")));
+	if (tk_mode == TK_MODE_OFF)
+		ereport(ERROR,
+				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
+				 errmsg("pipeline \"%s\" could not start: %s", name, TK_MODE_OFF_REASON),
+				 errhint("Set it to send, or to development for a pipeline without a slot.")));
+}
+
+/* Leaves the rest to the commit.  atomic: that is the caller's, so others may write before the slot exists. */
+static void
+start_at_commit(const TkDefinition *d, const TkPipelineOptions *options, bool atomic)
+{
+	Privileged	saved;
+
+	tk_defer_creation(d);
+	tk_begin_privileged(&saved);
+	if (atomic && !options->snapshot)
+		tk_check_may_omit_snapshots(d);
+	if (atomic)
+		tk_check_snapshot_suffices(d, InvalidOid);
+	tk_end_privileged(&saved);
+	if (tk_is_developing())
+		ereport(NOTICE,
+				(errmsg("pipeline \"%s\" sends nothing, because transactional_kafka.mode is development", d->name),
+				 errhint("The view kafka.produced has the records of produce().")));
+	else
+		ereport(NOTICE,
+				(errmsg("pipeline \"%s\" starts when this transaction has committed", d->name),
+				 errdetail("Its snapshot sends the rows from before its replication slot, "
+						   "and produce() fails until the slot exists."),
+				 errhint("After the commit, SELECT kafka.wait_for(pipeline => '%s') waits for that.", d->name)));
+	if (!atomic)
+		tk_spi_commit();
+}
+
+/* The worker must see the definition, so this commits.  After a crash from then on the pipeline starts by itself. */
+static void
+start_now(const TkDefinition *d, MemoryContext context)
+{
+	tk_spi_commit();
+	PG_TRY();
+	{
+		tk_await_start(tk_request(d, d->generation, true, false), d);
+	}
+	PG_CATCH();
+	{
+		tk_creation_failed(d, context);
+	}
+	PG_END_TRY();
+}
+
+static void
+begin_creation(FunctionCallInfo fcinfo)
+{
+	tk_check_may_define("create_pipeline()");
+	PreventCommandIfReadOnly("create_pipeline()");
+	if (!tk_is_developing())
+		tk_check_logical_decoding();
+	SPI_connect_ext(tk_is_atomic(fcinfo) ? 0 : SPI_OPT_NONATOMIC);
+}
+
+static void
+create_pipeline(FunctionCallInfo fcinfo)
+{
+	bool		atomic = tk_is_atomic(fcinfo);
+	bool		later = atomic || tk_is_developing();
+	char	   *name;
+	char	   *server_name;
+	char	   *publication = NULL;
+	Oid			publication_oid = InvalidOid;
+	Oid			server;
+	Jsonb	   *raw_options;
+	TkPipelineOptions *options;
+	List	   *tables = NIL;
+	List	   *choices;
+	TkStartPoint *start;
+	Privileged	saved;
+	TkDefinition *d;
+	MemoryContext context = CurrentMemoryContext;
+	Oid			owner = GetUserId();
+
+	name = tk_required_name(fcinfo, 0, "pipeline");
+	server_name = tk_required_name(fcinfo, 1, "server");
+	tk_check_pipeline_name(name);
+	tk_check_may_have_slot();
+	server = tk_check_kafka_server(server_name);
+	tk_check_repeated_names(fcinfo, 4);
+	raw_options = PG_ARGISNULL(4) ? empty_options() : PG_GETARG_JSONB_P(4);
+	choices = tk_take_table_choices(&raw_options, name);
+	start = tk_take_start_point(&raw_options, name, !PG_ARGISNULL(3));
+	if (later)
+		check_may_start_later(start, name);
+	tk_check_pipeline_options(raw_options, psprintf("pipeline \"%s\"", name));
+
+	/* Null stands for the default, which isn't stored. */
+	raw_options = tk_merge_options(empty_options(), raw_options);
+	raw_options = note_snapshot(raw_options, name);
+	options = tk_parse_pipeline_options(raw_options, psprintf("pipeline \"%s\"", name));
+	tk_check_registry(options, server, name);
+	if (options->progress_topic != NULL)
+		tk_check_new_progress_topic(options->progress_topic, name);
+	tk_check_prefix(options, name, tk_find_dropped_here(name));
+	if (!PG_ARGISNULL(3))
+	{
+		publication = pstrdup(NameStr(*PG_GETARG_NAME(3)));
+		publication_oid = tk_check_publication(name, publication, !PG_ARGISNULL(2));
+	}
+	tk_check_version_of_options(raw_options);
+	tk_check_patterns_have_tables(options, publication != NULL || !PG_ARGISNULL(2), name);
+	if (!PG_ARGISNULL(2))
+		tables = check_tables(name, PG_GETARG_ARRAYTYPE_P(2));
+
+	tk_begin_privileged(&saved);
+	d = insert_definition(name, owner, server_name, server, publication, publication_oid, raw_options,
+						  tables, choices);
+	if (options->include != NIL || options->expect != NIL)
+		tk_note_redefinition(NULL, d);
+	if (publication != NULL)
+		warn_of_publication(d);
+	tell_of_other_pipeline(d);
+	if (start == NULL)			/* otherwise a connector has kept the topics up to date */
+		tk_warn_of_abandoned_topics(d);
+	if (!tk_is_developing())
+		tk_warn_of_shared_topics(d, NIL);
+	tk_end_privileged(&saved);
+	if (start != NULL)
+		tk_set_start_point(start, d, choices);
+
+	tell_of_retained_wal(name);
+	tell_of_timeouts(options, name);
+
+	if (later)
+		start_at_commit(d, options, atomic);
+	else
+		start_now(d, context);
+	if (start != NULL)
+		tk_tell_of_start_point(start, name);
+}
+
+/* SQL: CALL kafka.create_pipeline(pipeline, server, tables, publication, options) */
+Datum
+tk_create_pipeline(PG_FUNCTION_ARGS)
+{
+	begin_creation(fcinfo);
+	create_pipeline(fcinfo);
+	SPI_finish();
+	PG_RETURN_VOID();
+}
+
+/*
+ * SQL: CALL kafka.create_pipeline_if_not_exists(pipeline, server, tables, publication, options)
+ *
+ * Another argument would change the signature of create_pipeline(), which the grants in older dumps name.
+ */
+Datum
+tk_create_pipeline_if_not_exists(PG_FUNCTION_ARGS)
+{
+	const TkDefinition *d;
+
+	begin_creation(fcinfo);
+	tk_check_may_have_slot();
+	d = tk_begin_conditional(fcinfo, "kafka.create_pipeline(name, name, regclass[], name, jsonb)");
+	if (d != NULL && !d->dropping)
+		ereport(NOTICE,
+				(errcode(ERRCODE_DUPLICATE_OBJECT),
+				 errmsg("pipeline \"%s\" already exists, skipping", d->name)));
+	else
+		create_pipeline(fcinfo);
+	SPI_finish();
+	PG_RETURN_VOID();
+}
+
+/*
+ * Makes a pipeline of this database from a definition that was restored or
+ * cloned.  The OIDs in it may belong to another database, so objects are
+ * looked up by their names.
+ */
+TkDefinition *
+tk_adopt_definition(const TkDefinition *d)
+{
+	/* Setting the owner fires the trigger that notes it, because pg_upgrade copies the rows without this note. */
+	static TkStatement statement = {
+		"UPDATE kafka.pipeline SET server_oid = $2, publication_oid = $3, owner = owner WHERE pipeline_id = $1",
+		3, {INT4OID, OIDOID, OIDOID}, NULL
+	};
+	Oid			server = tk_check_kafka_server(d->server_name);
+	Oid			publication = d->publication ? get_publication_oid(d->publication, false) : InvalidOid;
+	Privileged	saved;
+	Datum		values[3];
+	TkDefinition *adopted;
+
+	tk_check_may_have_slot();
+	if (OidIsValid(publication) && !tk_owns_publication(publication, GetUserId()))
+		aclcheck_error(ACLCHECK_NOT_OWNER, OBJECT_PUBLICATION, d->publication);
+	tk_begin_privileged(&saved);
+	values[0] = Int32GetDatum(d->pipeline_id);
+	values[1] = ObjectIdGetDatum(server);
+	values[2] = ObjectIdGetDatum(publication);
+	tk_execute(&statement, values, NULL, false);
+	tk_state_create(d->pipeline_id);
+	adopted = tk_definition_by_id(d->pipeline_id);
+	tk_check_restored_options(adopted);
+	tk_compare_masked_topics(adopted);
+	tk_review_pipeline(adopted);
+	tk_warn_of_restored(adopted);
+	tk_warn_of_shared_topics(adopted, NIL);
+	tk_end_privileged(&saved);
+	return adopted;
+}
+
+static TkDefinition *
+lock_definition(const char *name, bool wait)
+{
+	Privileged	saved;
+	TkDefinition *d = tk_owned_definition(name);
+	bool		locked = true;
+
+	tk_begin_privileged(&saved);
+	(void) tk_require_own_table("pipeline");
+	if (wait)
+		tk_utility(psprintf("SELECT FROM kafka.pipeline WHERE pipeline_id = %d FOR NO KEY UPDATE", d->pipeline_id));
+	else
+		locked = tk_try_lock_definition(d->pipeline_id);
+	d = locked ? tk_definition_by_name(name) : NULL;
+	tk_end_privileged(&saved);
+	if (locked && (d == NULL || d->dropping))
+		ereport(ERROR,
+				(errcode(ERRCODE_UNDEFINED_OBJECT),
+				 errmsg("pipeline \"%s\" does not exist", name),
+				 d != NULL ? errdetail("It is being dropped.") : 0));
+	return d;
+}
+
+TkDefinition *
+tk_locked_definition(const char *name)
+{
+	return lock_definition(name, true);
+}
+
+TkDefinition *
+tk_try_locked_definition(const char *name)
+{
+	return lock_definition(name, false);
+}
+
+static bool
+lock_and_give_up(void *name)
+{
+	(void) lock_definition((const char *) name, true);
+	return false;
+}
+
+/* The end of the subtransaction releases the lock. */
+void
+tk_await_definition(const char *name)
+{
+	(void) tk_run_subtransaction(lock_and_give_up, unconstify(char *, name));
+}
+
+static bool
+changes_patterns(Jsonb *change)
+{
+	return tk_has_option(change, "include") || tk_has_option(change, "exclude") || tk_has_option(change, "expect");
+}
+
+/* The set of tables whose publications have to change if the pipeline's options change like this */
+static List *
+find_affected_tables(const char *name, Jsonb *change)
+{
+	TkDefinition *d = tk_owned_definition(name);
+	Jsonb	   *merged = tk_merge_options(d->raw_options, change);
+	TkPipelineOptions *after = tk_parse_pipeline_options(merged, psprintf("pipeline \"%s\"", name));
+	Privileged	saved;
+	List	   *result = NIL;
+
+	if (d->publication != NULL)
+		return NIL;
+	tk_begin_privileged(&saved);
+	if (tk_has_option(change, "operations"))
+		result = tk_tables_to_arrange(d, after->operations, saved.user);
+	if (changes_patterns(change))
+		result = tk_make_oid_set(list_concat(result, tk_tables_to_match(d, tk_with_options(d, merged))));
+	tk_end_privileged(&saved);
+	return result;
+}
+
+typedef struct Locking
+{
+	const char *name;
+	Jsonb	   *change;
+	List	   *tables;
+	TkDefinition *d;
+} Locking;
+
+/* Returns false if more tables are affected by now. */
+static bool
+lock_known_tables(void *arg)
+{
+	Locking    *locking = (Locking *) arg;
+	List	   *locked = locking->tables;
+
+	locking->d = tk_lock_with_tables(locking->name, locked);
+	locking->tables = find_affected_tables(locking->name, locking->change);
+	return tk_oids_not_in_set(locking->tables, locked) == NIL;
+}
+
+/*
+ * Locks the pipeline, and the tables whose publications change with its options.  Others may
+ * change these until the lock is there.  Then the subtransaction is rolled back, which
+ * releases all locks, and others are tried.
+ */
+static TkDefinition *
+lock_with_affected_tables(const char *name, Jsonb *change)
+{
+	Locking		locking = {.name = name,.change = change,.tables = find_affected_tables(name, change)};
+
+	while (!tk_run_subtransaction(lock_known_tables, &locking))
+		CHECK_FOR_INTERRUPTS();
+	return locking.d;
+}
+
+static void
+check_progress_topic_unchanged(const TkPipelineOptions *before, const TkPipelineOptions *after, const char *name)
+{
+	const char *a = before->progress_topic ? before->progress_topic : "";
+	const char *b = after->progress_topic ? after->progress_topic : "";
+
+	if (strcmp(a, b) != 0)
+		ereport(ERROR,
+				(errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
+				 errmsg("the progress topic of pipeline \"%s\" can't be changed", name),
+				 errdetail("It is a progress topic, which stores a pipeline's position.")));
+}
+
+/* The topic of a partitioned table would keep rows that nothing deletes, and its partitions would lose its options. */
+static void
+check_partitions_unchanged(const TkPipelineOptions *before, const TkPipelineOptions *after, const char *name)
+{
+	if (before->routing.leaves != after->routing.leaves)
+		ereport(ERROR,
+				(errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
+				 errmsg("option \"partitions\" of pipeline \"%s\" can't be changed", name),
+				 errhint("Create another pipeline.")));
+}
+
+/* Checks for each table what set_table() checks for a new topic or key. */
+static void
+follow_routing(const TkDefinition *old, const TkDefinition *d)
+{
+	List	   *entries = tk_table_entries(d);
+	ListCell   *lc;
+
+	tk_check_topics(d, InvalidOid);
+	tk_check_default_keys(d, InvalidOid);
+	foreach(lc, tk_published_oids(d))
+	{
+		const TkTableEntry *entry = tk_find_table_entry(entries, lfirst_oid(lc));
+
+		if (entry != NULL && old->routing.primary_key != d->routing.primary_key)
+			tk_check_sent_key(d, entry->relid, tk_parse_table_options(entry->options, d->name), ERROR);
+	}
+	tk_compare_masked_topics(d);
+}
+
+/* SQL: kafka.alter_pipeline(pipeline name, options jsonb) → void */
+Datum
+tk_alter_pipeline(PG_FUNCTION_ARGS)
+{
+	static TkStatement statement = {
+		"UPDATE kafka.pipeline SET options = $2, generation = generation + 1 WHERE pipeline_id = $1", 2, {INT4OID, JSONBOID}, NULL
+	};
+	char	   *name;
+	char	   *what;
+	TkDefinition *d;
+	const TkDefinition *old;
+	TkPipelineOptions *before;
+	TkPipelineOptions *after;
+	Jsonb	   *merged;
+	List	   *described;
+	Privileged	saved;
+	Datum		values[2];
+	ListCell   *lc;
+
+	tk_check_may_define("alter_pipeline()");
+	PreventCommandIfReadOnly("alter_pipeline()");
+	SPI_connect();
+	name = tk_required_name(fcinfo, 0, "pipeline");
+	if (PG_ARGISNULL(1))
+		ereport(ERROR,
+				(errcode(ERRCODE_NULL_VALUE_NOT_ALLOWED),
+				 errmsg("options must not be null")));
+	what = psprintf("pipeline \"%s\"", name);
+	tk_refuse_start_point(PG_GETARG_JSONB_P(1), name);
+
+	/* Check the names in the change itself, because null for an unknown option is a mistake too. */
+	tk_check_pipeline_options(PG_GETARG_JSONB_P(1), what);
+	tk_check_version_of_options(PG_GETARG_JSONB_P(1));
+	d = lock_with_affected_tables(name, PG_GETARG_JSONB_P(1));
+	merged = tk_merge_options(d->raw_options, PG_GETARG_JSONB_P(1));
+	before = tk_parse_pipeline_options(d->raw_options, what);
+	after = tk_parse_pipeline_options(merged, what);
+	tell_of_timeouts(after, d->name);
+	tk_check_registry(after, d->server, name);
+	check_progress_topic_unchanged(before, after, name);
+	check_partitions_unchanged(before, after, name);
+	if (strcmp(prefix_of(before), prefix_of(after)) != 0)
+		tk_check_prefix(after, name, d->pipeline_id);
+
+	tk_begin_privileged(&saved);
+	described = tk_describe_pipeline(d);
+	values[0] = Int32GetDatum(d->pipeline_id);
+	values[1] = JsonbPGetDatum(merged);
+	tk_execute(&statement, values, NULL, false);
+	if (d->publication == NULL)
+	{
+		foreach(lc, tk_table_entries(d))
+		{
+			TkTableEntry *entry = (TkTableEntry *) lfirst(lc);
+			int			operations = entry->operations ? entry->operations : after->operations;
+
+			if (!entry->removed && tk_is_table_of(entry->relid, saved.user))
+				tk_check_replica_identity(name, entry->relid, tk_publishable_operations(d, entry->relid, operations));
+		}
+		tk_arrange_publications(d, after->operations, saved.user);
+	}
+	if (before->snapshot && !after->snapshot)
+	{
+		tk_check_may_omit_snapshots(d);
+		tk_forget_unfinished_copies(d);
+	}
+	old = d;
+	d = tk_with_options(old, merged);
+	tk_check_routing(d, after);
+	if (changes_patterns(PG_GETARG_JSONB_P(1)) || after->follow_name != before->follow_name ||
+		(after->operations != before->operations && (after->include != NIL || after->follow_name)))
+		tk_note_redefinition(old, d);
+	if (tk_has_option(PG_GETARG_JSONB_P(1), "follow"))
+		tk_follow_waiting_tables(d);
+	if (changes_patterns(PG_GETARG_JSONB_P(1)))
+		tk_apply_patterns(old, d);
+	if (after->operations != before->operations || changes_patterns(PG_GETARG_JSONB_P(1)))
+		tk_check_snapshot_suffices(d, InvalidOid);
+	if (tk_has_routing_option(PG_GETARG_JSONB_P(1)))
+		follow_routing(old, d);
+	if (d->publication == NULL && tk_has_option(PG_GETARG_JSONB_P(1), "generated_columns"))
+		tk_publish_generated(d->pipeline_id, after->generated_columns);
+	if (before->generated_columns && !after->generated_columns)
+		tk_check_default_keys(d, InvalidOid);
+	tk_check_reserved_topics(d);
+	tk_fit_publications(d, tk_published_oids(d));
+	foreach(lc, tk_compare_pipeline(d, described))
+		tk_follow_options(d, lfirst_oid(lc), false);
+	tk_review_pipeline(d);
+	tk_end_privileged(&saved);
+	tk_definition_changes(d->pipeline_id);
+	SPI_finish();
+	PG_RETURN_VOID();
+}

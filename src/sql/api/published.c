@@ -1,0 +1,186 @@
+/*
+ * published.c
+ *	  What pipelines send of which table: the function behind the view
+ *	  kafka.pipeline_tables.
+ *
+ * It shows what the publications say now, and not what somebody once asked for:
+ * a user's publication, and also the pipeline's own ones, may have been changed by
+ * hand.
+ */
+#include "postgres.h"
+
+#include "access/htup_details.h"
+#include "catalog/pg_type.h"
+#include "executor/spi.h"
+#include "fmgr.h"
+#include "funcapi.h"
+#include "mb/pg_wchar.h"
+#include "utils/array.h"
+#include "utils/builtins.h"
+#include "utils/lsyscache.h"
+#include "utils/rel.h"
+#include "utils/relcache.h"
+#include "utils/syscache.h"
+
+#include "server/pg_compat.h"
+#include "server/table/generated_columns.h"
+#include "server/table/table_topic.h"
+#include "sql/api/functions.h"
+#include "sql/tables/checks.h"
+#include "sql/tables/sent.h"
+
+PG_FUNCTION_INFO_V1(tk_published);
+
+#define COLUMNS 7
+
+/* A List of char * as text[]; null if it is empty. */
+static Datum
+text_array(List *texts, bool *isnull)
+{
+	Datum	   *elements = palloc(sizeof(Datum) * Max(list_length(texts), 1));
+
+	for (int i = 0; i < list_length(texts); i++)
+		elements[i] = CStringGetTextDatum((char *) list_nth(texts, i));
+	*isnull = texts == NIL;
+	return PointerGetDatum(construct_array(elements, list_length(texts), TEXTOID, -1, false, TYPALIGN_INT));
+}
+
+static List *
+sent_columns(const TkDefinition *d, const Publication *publication, Relation rel, int2vector * columns,
+			 const TkTableEntry *entry)
+{
+	Bitmapset  *published = tk_sent_columns(d, rel, publication, columns);
+	List	   *result = NIL;
+	int			number = -1;
+
+	while ((number = bms_next_member(published, number)) >= 0)
+	{
+		char	   *name = pstrdup(NameStr(TupleDescAttr(RelationGetDescr(rel), number - 1)->attname));
+
+		if (!tk_is_unlisted(d, entry, name))
+			result = lappend(result, name);
+	}
+	return result;
+}
+
+/* Which operations of the table the publications have and the pipeline sends */
+static List *
+sent_operations(const TkDefinition *d, const Publication *publication, Oid relid, int wanted)
+{
+	const		PublicationActions *actions = &publication->pubactions;
+	bool		published[TK_OPERATIONS] = {actions->pubinsert, actions->pubupdate, actions->pubdelete, actions->pubtruncate};
+	List	   *result = NIL;
+
+	for (int i = 0; i < TK_OPERATIONS; i++)
+	{
+		if (d->publication == NULL)
+		{
+			Oid			own = tk_find_owned_publication(d->pipeline_id, i);
+
+			published[i] = OidIsValid(own) && tk_is_published_by(relid, own);
+		}
+		if (published[i] && (wanted & (1 << i)) != 0)
+			result = lappend(result, pstrdup(tk_operation_names[i]));
+	}
+	return result;
+}
+
+static void
+add_table(const TkDefinition *d, const TkTableName *table, const TkTableEntry *entry, int default_operations,
+		  ReturnSetInfo *set)
+{
+	Oid			oid = tk_publication_of_table(d, table->relid);
+	Publication *publication = tk_publication(oid);
+	Relation	rel = RelationIdGetRelation(table->relid);
+	int			operations = entry != NULL && entry->operations != 0 ? entry->operations : default_operations;
+	const char *topic = tk_topic_of_table(d, table->relid, entry);
+	char	   *filter;
+	List	   *key = NIL;
+	Datum		values[COLUMNS] = {0};
+	bool		nulls[COLUMNS] = {0};
+
+	/* It may have been dropped just now. */
+	if (publication == NULL || !RelationIsValid(rel))
+	{
+		if (RelationIsValid(rel))
+			RelationClose(rel);
+		return;
+	}
+	values[0] = Int32GetDatum(d->pipeline_id);
+	values[1] = ObjectIdGetDatum(table->relid);
+	nulls[2] = topic[0] == '\0';
+	if (!nulls[2])
+		values[2] = CStringGetTextDatum(topic);
+	for (int i = 0; entry != NULL && i < entry->settings.nkeys; i++)
+		key = lappend(key, pg_any_to_server(entry->settings.keys[i], strlen(entry->settings.keys[i]), PG_UTF8));
+	if (key == NIL && (entry == NULL || !entry->outbox))
+		key = tk_default_key(d, table->relid, tk_make_sent_table(d, NULL, table->relid, entry)->operations);
+	values[3] = text_array(key, &nulls[3]);
+	values[4] = text_array(sent_columns(d, publication, rel, tk_column_list(table->relid, oid), entry), &nulls[4]);
+	filter = tk_row_filter(table->relid, oid);
+	nulls[5] = filter == NULL;
+	if (filter != NULL)
+		values[5] = CStringGetTextDatum(filter);
+	values[6] = text_array(sent_operations(d, publication, table->relid, operations), &nulls[6]);
+	tuplestore_putvalues(set->setResult, set->setDesc, values, nulls);
+	RelationClose(rel);
+}
+
+static void
+add_tables(TkDefinition *d, ReturnSetInfo *set)
+{
+	List	   *entries = tk_table_entries(d);
+	int			operations = tk_parse_pipeline_options(d->raw_options, psprintf("pipeline \"%s\"", d->name))->operations;
+	ListCell   *lc;
+
+	/* In a database that was restored or cloned the OID is still that of the other one. */
+	if (d->publication != NULL)
+		d->publication_oid = get_publication_oid(d->publication, true);
+	foreach(lc, tk_published_tables(d))
+	{
+		const TkTableName *table = (const TkTableName *) lfirst(lc);
+
+		add_table(d, table, tk_find_table_entry(entries, table->relid), operations, set);
+	}
+}
+
+/* SQL: kafka.published() → SETOF record; of the pipelines that the caller may see */
+Datum
+tk_published(PG_FUNCTION_ARGS)
+{
+	static TkStatement find = {
+		"SELECT pipeline_id FROM kafka.pipeline WHERE NOT dropping ORDER BY pipeline_id", 0, {0}, NULL
+	};
+	ReturnSetInfo *set = (ReturnSetInfo *) fcinfo->resultinfo;
+	Privileged	saved;
+	List	   *pipelines = NIL;
+	ListCell   *lc;
+	uint64		n;
+
+	tk_begin_set(fcinfo);
+	SPI_connect();
+	tk_begin_privileged(&saved);
+	n = tk_execute(&find, NULL, NULL, false);
+	for (uint64 row = 0; row < n; row++)
+	{
+		bool		isnull;
+
+		pipelines = lappend_int(pipelines, DatumGetInt32(SPI_getbinval(SPI_tuptable->vals[row], SPI_tuptable->tupdesc, 1, &isnull)));
+	}
+	foreach(lc, pipelines)
+	{
+		TkDefinition *d = tk_definition_by_id(lfirst_int(lc));
+		bool		visible;
+
+		if (d == NULL)
+			continue;			/* it was dropped just now */
+		tk_end_privileged(&saved);
+		visible = tk_may_see(d->owner);
+		tk_begin_privileged(&saved);
+		if (visible)
+			add_tables(d, set);
+	}
+	tk_end_privileged(&saved);
+	SPI_finish();
+	return (Datum) 0;
+}

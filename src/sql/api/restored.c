@@ -1,0 +1,273 @@
+/*
+ * restored.c
+ *	  Keeps a restore from losing the options of tables, and a pipeline from running without them.
+ *
+ * A dump names the tables in kafka.pipeline_table, and one COPY loads all rows.  If one table is missing, as after
+ * pg_dump --exclude-table, its name is no valid regclass, and the COPY would fail as a whole.  So the hook for utility
+ * commands diverts the rows into kafka.unrestored, which has the names as text, and moves on those whose tables exist.
+ * This works for the dumps of all versions.
+ *
+ * The rows can still be lost: the server may run without the hook, or the restore may leave them out.  With the
+ * pipeline's own publications that is plain to see, because each published table has a row.  A user's publication may
+ * have tables without one.  So triggers note that such a definition was loaded, and that the options were.  They fire
+ * without the hook too, and a COPY that fails takes its note with it.
+ *
+ * The rows of kafka.unrestored are:
+ *
+ *	pipeline_id	table
+ *	set			set		the options of a table that didn't exist
+ *	set			null	the definition was loaded, and needs the next kind of row
+ *	null		null	the options were loaded; pg_restore --jobs may do that first
+ */
+#include "postgres.h"
+
+#include "catalog/pg_type.h"
+#include "commands/trigger.h"
+#include "executor/spi.h"
+#include "fmgr.h"
+#include "miscadmin.h"
+#include "tcop/pquery.h"
+#include "utils/lsyscache.h"
+#include "utils/rel.h"
+
+#include "server/catalog/members.h"
+#include "server/oids.h"
+#include "sql/api/restored.h"
+#include "sql/tables/masked_columns.h"
+
+PG_FUNCTION_INFO_V1(tk_note_restore);
+
+/* The catalogs of versions 1.0 and 1.1 lack the table. */
+static bool
+has_catalog(void)
+{
+	return OidIsValid(tk_own_table("unrestored"));
+}
+
+/* ----------------------------------------------------------------
+ * The restore
+ * ----------------------------------------------------------------
+ */
+
+PlannedStmt *
+tk_divert_restored_options(const PlannedStmt * command)
+{
+	const		CopyStmt *copy = (const CopyStmt *) command->utilityStmt;
+	PlannedStmt *diverted;
+
+	if (!IsA(copy, CopyStmt) || !copy->is_from || copy->options != NIL || copy->whereClause != NULL ||
+		copy->relation->schemaname == NULL || strcmp(copy->relation->schemaname, "kafka") != 0 ||
+		strcmp(copy->relation->relname, "pipeline_table") != 0)
+		return NULL;
+
+	/* The table's trigger refuses all other roles. */
+	if (!superuser() || !OidIsValid(tk_catalog_oid()) || !has_catalog())
+		return NULL;
+	diverted = (PlannedStmt *) copyObjectImpl(command);
+	castNode(CopyStmt, diverted->utilityStmt)->relation->relname = pstrdup("unrestored");
+	return diverted;
+}
+
+#define MOVE(columns) \
+	"WITH found AS (DELETE FROM kafka.unrestored WHERE pg_catalog.to_regclass(\"table\") IS NOT NULL RETURNING *) " \
+	"INSERT INTO kafka.pipeline_table (pipeline_id, \"table\", " columns ") " \
+	"SELECT pipeline_id, \"table\"::pg_catalog.regclass, " columns " FROM found"
+
+void
+tk_store_restored_options(void)
+{
+	/* For the catalog of version 1.2, and for today's */
+	static TkStatement move[2] = {
+		{MOVE("options, dropped_at"), 0, {0}, NULL}, {MOVE("options, dropped_at, named"), 0, {0}, NULL}
+	};
+	Privileged	saved;
+
+	SPI_connect();
+	tk_begin_privileged(&saved);
+	(void) tk_execute(&move[get_attnum(tk_own_table("unrestored"), "named") != InvalidAttrNumber], NULL, NULL, false);
+	tk_end_privileged(&saved);
+	SPI_finish();
+}
+
+/*
+ * Tells whether the client's command belongs to a dump in which the row of a missing table takes others with it.  With
+ * pg_dump --inserts each row has its own statement.  With --rows-per-insert it has its own line.
+ */
+static bool
+loads_rows_together(void)
+{
+	if (ActivePortal == NULL)
+		return false;
+	return ActivePortal->commandTag == CMDTAG_COPY ||
+		(ActivePortal->commandTag == CMDTAG_INSERT && strstr(ActivePortal->sourceText, " VALUES\n\t(") != NULL);
+}
+
+/*
+ * SQL: kafka.note_restore() -> trigger, AFTER INSERT ON kafka.pipeline FOR EACH ROW, and ON kafka.pipeline_table FOR
+ * EACH STATEMENT
+ */
+Datum
+tk_note_restore(PG_FUNCTION_ARGS)
+{
+	static TkStatement note = {"INSERT INTO kafka.unrestored (pipeline_id) VALUES ($1)", 1, {INT4OID}, NULL};
+	TriggerData *trigger = (TriggerData *) fcinfo->context;
+	Datum		pipeline_id = (Datum) 0;
+	bool		isnull = true;
+	Privileged	saved;
+
+	if (!CALLED_AS_TRIGGER(fcinfo))
+		ereport(ERROR,
+				(errcode(ERRCODE_E_R_I_E_TRIGGER_PROTOCOL_VIOLATED),
+				 errmsg("kafka.note_restore() can only be called by a trigger")));
+	if (!loads_rows_together() || !has_catalog())
+		return PointerGetDatum(NULL);
+	if (TRIGGER_FIRED_FOR_ROW(trigger->tg_event) && tk_is_own_table(RelationGetRelid(trigger->tg_relation), "pipeline"))
+		pipeline_id = SPI_getbinval(trigger->tg_trigtuple, RelationGetDescr(trigger->tg_relation), 1, &isnull);
+	else if (ActivePortal->commandTag != CMDTAG_COPY ||
+			 !tk_is_own_table(RelationGetRelid(trigger->tg_relation), "pipeline_table"))
+		return PointerGetDatum(NULL);	/* One INSERT says nothing about the others. */
+
+	SPI_connect();
+	tk_begin_privileged(&saved);
+	(void) tk_execute(&note, &pipeline_id, isnull ? "n" : " ", false);
+	tk_end_privileged(&saved);
+	SPI_finish();
+	return PointerGetDatum(NULL);
+}
+
+/* ----------------------------------------------------------------
+ * kafka.resume()
+ * ----------------------------------------------------------------
+ */
+
+void
+tk_find_restored_publication(TkDefinition *d)
+{
+	TkState		state;
+
+	if (d->publication == NULL)
+		return;
+	tk_state_load(d, &state);
+	if (!state.exists)
+		d->publication_oid = get_publication_oid(d->publication, true);
+}
+
+static void
+check_own_publications(const TkDefinition *d, const List *tables)
+{
+	List	   *entries = tk_table_entries(d);
+	const ListCell *lc;
+
+	foreach(lc, tables)
+	{
+		if (tk_find_table_entry(entries, lfirst_oid(lc)) == NULL)
+			ereport(ERROR,
+					(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
+					 errmsg("the options of table %s in pipeline \"%s\" were not restored",
+							tk_qualified_name(lfirst_oid(lc)), d->name),
+					 errdetail("The pipeline would send it without the masks, topic and key that it may have had."),
+					 errhint("Restore the data of kafka.pipeline_table, or set the options by kafka.set_table().")));
+	}
+}
+
+#define ACCEPT_LOSS "a superuser can DELETE FROM kafka.unrestored WHERE pipeline_id = %d."
+
+static void
+check_options_loaded(const TkDefinition *d)
+{
+	static TkStatement find = {
+		"SELECT FROM kafka.unrestored WHERE pipeline_id = $1 AND \"table\" IS NULL "
+		"AND NOT EXISTS (SELECT FROM kafka.unrestored WHERE pipeline_id IS NULL)", 1, {INT4OID}, NULL
+	};
+	Datum		id = Int32GetDatum(d->pipeline_id);
+
+	if (tk_execute(&find, &id, NULL, false) > 0)
+		ereport(ERROR,
+				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
+				 errmsg("the options of the tables in pipeline \"%s\" may not have been restored", d->name),
+				 errdetail("No COPY into kafka.pipeline_table has succeeded. "
+						   "The pipeline would send its tables without the masks that they may have had."),
+				 errhint("Restore the data of kafka.pipeline_table. Or set the options by kafka.set_table(); then "
+						 ACCEPT_LOSS, d->pipeline_id)));
+}
+
+/*
+ * A mask also holds for the tables above and below its table.  Nothing tells any more which ones these were, so every
+ * column with the same name may have lost it.
+ */
+static void
+check_lost_masks(const TkDefinition *d, const List *tables)
+{
+	static TkStatement find = {
+		TK_WITH_MASKS "SELECT a.attrelid, a.attname, u.\"table\" FROM (SELECT \"table\", "
+		"pg_catalog.jsonb_object_keys(options -> 'mask')::name FROM kafka.unrestored WHERE pipeline_id = $1) "
+		"u(\"table\", name) JOIN pg_catalog.pg_attribute a ON a.attname = u.name "
+		"JOIN pg_catalog.unnest($2) sent(oid) ON sent.oid = a.attrelid "
+		"WHERE NOT EXISTS (SELECT FROM masked m WHERE m.oid = a.attrelid AND m.name = a.attname) "
+		"ORDER BY 1, 2, 3 LIMIT 1", 2, {INT4OID, OIDARRAYOID}, NULL
+	};
+	Datum		values[2] = {Int32GetDatum(d->pipeline_id), tk_make_oid_array(tables)};
+	HeapTuple	row;
+	TupleDesc	desc;
+	bool		isnull;
+
+	if (tk_execute_join(&find, values, false) == 0)
+		return;
+	row = SPI_tuptable->vals[0];
+	desc = SPI_tuptable->tupdesc;
+	ereport(ERROR,
+			(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
+			 errmsg("column \"%s\" of table %s may have lost its mask in pipeline \"%s\"", SPI_getvalue(row, desc, 2),
+					tk_qualified_name(DatumGetObjectId(SPI_getbinval(row, desc, 1, &isnull))), d->name),
+			 errdetail("Table %s was not restored. It had a mask for a column with this name, "
+					   "which also held for its parents and partitions.", SPI_getvalue(row, desc, 3)),
+			 errhint("Set the mask by kafka.set_table(). If the column may be sent in clear, " ACCEPT_LOSS,
+					 d->pipeline_id)));
+}
+
+static void
+warn_of_missing_tables(const TkDefinition *d)
+{
+	static TkStatement find = {
+		"SELECT \"table\", options FROM kafka.unrestored WHERE pipeline_id = $1 AND options <> '{}' ORDER BY 1",
+		1, {INT4OID}, NULL
+	};
+	Datum		id = Int32GetDatum(d->pipeline_id);
+	uint64		n = tk_execute(&find, &id, NULL, false);
+
+	for (uint64 row = 0; row < n; row++)
+		ereport(WARNING,
+				(errmsg("table %s was not restored, so pipeline \"%s\" forgets its options",
+						SPI_getvalue(SPI_tuptable->vals[row], SPI_tuptable->tupdesc, 1), d->name),
+				 errdetail("They were %s. A new table with this name has none.",
+						   SPI_getvalue(SPI_tuptable->vals[row], SPI_tuptable->tupdesc, 2))));
+}
+
+void
+tk_check_restored_options(const TkDefinition *d)
+{
+	List	   *tables = tk_published_oids(d);
+
+	if (d->publication == NULL)
+		check_own_publications(d, tables);
+	if (!has_catalog())
+		return;
+	check_options_loaded(d);
+	check_lost_masks(d, tables);
+	warn_of_missing_tables(d);
+	tk_forget_restore(d->pipeline_id);
+}
+
+void
+tk_forget_restore(int32 pipeline_id)
+{
+	/* When no definition needs it any more, the note of the options must not count for a later restore. */
+	static TkStatement forget = {
+		"DELETE FROM kafka.unrestored WHERE pipeline_id = $1 OR pipeline_id IS NULL AND NOT EXISTS "
+		"(SELECT FROM kafka.unrestored WHERE pipeline_id <> $1 AND \"table\" IS NULL)", 1, {INT4OID}, NULL
+	};
+	Datum		id = Int32GetDatum(pipeline_id);
+
+	if (has_catalog())
+		(void) tk_execute(&forget, &id, NULL, false);
+}

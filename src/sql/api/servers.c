@@ -1,0 +1,106 @@
+/*
+ * servers.c
+ *	  Refuses new options of servers that would be misread, and warns of stored ones.
+ *
+ * The validator can't do this.  It gets all options of a server, and doesn't
+ * know which of them the statement sets.  So a value that an older version has
+ * stored would make every ALTER SERVER fail.  The hook here sees the server's
+ * row both before and after the statement.
+ */
+#include "postgres.h"
+
+#include "access/genam.h"
+#include "access/htup_details.h"
+#include "access/reloptions.h"
+#include "access/table.h"
+#include "catalog/objectaccess.h"
+#include "catalog/pg_foreign_data_wrapper.h"
+#include "catalog/pg_foreign_server.h"
+#include "utils/fmgroids.h"
+#include "utils/guc.h"
+#include "utils/rel.h"
+#include "utils/snapmgr.h"
+
+#include "server/catalog/members.h"
+#include "server/options/properties.h"
+#include "server/pg_compat.h"
+#include "sql/api/servers.h"
+
+static object_access_hook_type previous_access_hook = NULL;
+
+/* Looks at a server as the current statement has written it.  The caches still have the row from before. */
+static List *
+find_written_misreadings(Oid server)
+{
+	Relation	rel = table_open(ForeignServerRelationId, AccessShareLock);
+	ScanKeyData key;
+	SysScanDesc scan;
+	HeapTuple	tuple;
+	List	   *result = NIL;
+
+	ScanKeyInit(&key, Anum_pg_foreign_server_oid, BTEqualStrategyNumber, F_OIDEQ, ObjectIdGetDatum(server));
+	scan = systable_beginscan(rel, ForeignServerOidIndexId, true, SnapshotSelf, 1, &key);
+	tuple = systable_getnext(scan);
+	if (HeapTupleIsValid(tuple))
+	{
+		Form_pg_foreign_server form = (Form_pg_foreign_server) GETSTRUCT(tuple);
+		bool		isnull;
+		Datum		options = heap_getattr(tuple, Anum_pg_foreign_server_srvoptions, RelationGetDescr(rel), &isnull);
+
+		if (!isnull && tk_is_member(ForeignDataWrapperRelationId, form->srvfdw))
+			result = tk_find_misread_properties(untransformRelOptions(options), NameStr(form->srvname));
+	}
+	systable_endscan(scan);
+	table_close(rel, AccessShareLock);
+	return result;
+}
+
+static bool
+is_among(const TkMisreading *misreading, const List *misreadings)
+{
+	ListCell   *lc;
+
+	foreach(lc, misreadings)
+	{
+		const TkMisreading *other = lfirst(lc);
+
+		if (strcmp(other->option, misreading->option) == 0 && strcmp(other->detail, misreading->detail) == 0)
+			return true;
+	}
+	return false;
+}
+
+static void
+check_server(Oid server)
+{
+	List	   *written = find_written_misreadings(server);
+	List	   *stored = written != NIL ? tk_find_server_misreadings(server) : NIL;
+	ListCell   *lc;
+
+	/*
+	 * The scripts of pg_dump, pg_restore and pg_upgrade turn check_function_bodies off.  Their values were stored
+	 * in the database that was dumped.
+	 */
+	foreach(lc, check_function_bodies ? written : NIL)
+	{
+		if (!is_among(lfirst(lc), stored))
+			tk_refuse_misreading(lfirst(lc), ERRCODE_FDW_INVALID_ATTRIBUTE_VALUE);
+	}
+	tk_warn_of_misreadings(written);
+}
+
+static void
+object_access(ObjectAccessType access, Oid classId, Oid objectId, int subId, void *arg)
+{
+	if (previous_access_hook)
+		previous_access_hook(access, classId, objectId, subId, arg);
+	if (classId == ForeignServerRelationId && (access == OAT_POST_CREATE || access == OAT_POST_ALTER))
+		check_server(objectId);
+}
+
+void
+tk_servers_init(void)
+{
+	previous_access_hook = object_access_hook;
+	object_access_hook = object_access;
+}

@@ -1,0 +1,133 @@
+/*
+ * snapshot_wait.c
+ *	  kafka.wait_for_snapshots()
+ *
+ * A snapshot counts as finished when Kafka has committed its last rows.  Consumers see them a little later, so the
+ * function then waits as kafka.wait_for() does.  That also covers the rows that the stream sends in the snapshot's
+ * place.
+ */
+#include "postgres.h"
+
+#include "executor/spi.h"
+#include "fmgr.h"
+#include "miscadmin.h"
+#include "storage/latch.h"
+#include "utils/snapmgr.h"
+#include "utils/wait_event.h"
+
+#include "server/catalog/unfinished.h"
+#include "server/oids.h"
+#include "server/runtime/clock.h"
+#include "server/subtransaction.h"
+#include "server/table/leaves.h"
+#include "sql/api/functions.h"
+#include "sql/api/snapshot_wait.h"
+#include "sql/tables/checks.h"
+
+PG_FUNCTION_INFO_V1(tk_wait_for_snapshots);
+
+/* The catalogs are read at most so often, and in at most a tenth of the time. */
+#define POLL_MS 50
+
+typedef struct Poll
+{
+	const char *pipeline;
+	Oid			relid;
+	bool		finished;
+} Poll;
+
+static const TkDefinition *
+find_visible_definition(const char *name)
+{
+	const TkDefinition *d = tk_require_definition(name);
+
+	if (!tk_may_see(d->owner))
+		ereport(ERROR,
+				(errcode(ERRCODE_INSUFFICIENT_PRIVILEGE),
+				 errmsg("permission denied to wait for the snapshots of pipeline \"%s\"", name),
+				 errdetail("Role \"%s\" has the privileges of neither its owner nor pg_monitor.",
+						   GetUserNameFromId(GetUserId(), false))));
+	return d;
+}
+
+/* relid: invalid for all tables of the pipeline. */
+static bool
+are_finished(const TkDefinition *d, Oid relid)
+{
+	TkUnfinished found = tk_find_unfinished(d, tk_parse_pipeline_options(d->raw_options,
+																		 psprintf("pipeline \"%s\"", d->name)));
+	List	   *wanted = OidIsValid(relid) ? tk_oids_in_set(tk_sent_leaves_of(d, relid), found.published) :
+	found.published;
+
+	if (OidIsValid(relid) && wanted == NIL && !tk_publishes_table(d, relid))
+		ereport(ERROR,
+				(errcode(ERRCODE_UNDEFINED_OBJECT),
+				 errmsg("table %s is not part of pipeline \"%s\"", tk_qualified_name(relid), d->name)));
+	return tk_oids_in_set(wanted, found.begun) == NIL && tk_oids_in_set(wanted, found.expected) == NIL &&
+		found.untold == NIL;
+}
+
+static bool
+look_at_snapshots(void *arg)
+{
+	Poll	   *poll = (Poll *) arg;
+	const TkDefinition *d;
+	Privileged	saved;
+
+	PushActiveSnapshot(GetTransactionSnapshot());
+	SPI_connect();
+	d = find_visible_definition(poll->pipeline);
+	tk_begin_privileged(&saved);
+	poll->finished = are_finished(d, poll->relid);
+	tk_end_privileged(&saved);
+	SPI_finish();
+	PopActiveSnapshot();
+	return false;
+}
+
+/* The subtransaction is rolled back, so that the session holds no lock while it waits. */
+static bool
+poll_snapshots(const char *name, Oid relid)
+{
+	Poll		poll = {.pipeline = name,.relid = relid};
+
+	(void) tk_run_subtransaction(look_at_snapshots, &poll);
+	InvalidateCatalogSnapshot();
+	return poll.finished;
+}
+
+bool
+tk_await_snapshots(const char *name, Oid relid, int64 give_up)
+{
+	for (;;)
+	{
+		int64		begun = tk_thread_cpu_us();
+		bool		finished = poll_snapshots(name, relid);
+		int64		ms = Max(POLL_MS, 10 * (tk_thread_cpu_us() - begun) / 1000);
+
+		/* This also fails if the pipeline has stopped.  What it sends meanwhile may ask for another snapshot. */
+		if (!tk_await_all_sent(name, give_up))
+			return false;
+		if (finished && poll_snapshots(name, relid))
+			return true;
+		if (give_up != 0 && (ms = Min(ms, tk_ms_until(give_up))) <= 0)
+			return false;
+		(void) WaitLatch(MyLatch, WL_LATCH_SET | WL_TIMEOUT | WL_EXIT_ON_PM_DEATH, (long) ms, PG_WAIT_EXTENSION);
+		ResetLatch(MyLatch);
+		CHECK_FOR_INTERRUPTS();
+	}
+}
+
+/* SQL: kafka.wait_for_snapshots(pipeline name, "table" regclass, timeout interval) returns boolean */
+Datum
+tk_wait_for_snapshots(PG_FUNCTION_ARGS)
+{
+	int64		give_up;
+	const char *name;
+
+	if (tk_skip_waiting(fcinfo, "wait_for_snapshots()", 0))
+		PG_RETURN_BOOL(true);
+	give_up = tk_begin_waiting(fcinfo, "wait_for_snapshots()", 2);
+	name = tk_required_name(fcinfo, 0, "pipeline");
+	PG_RETURN_BOOL(tk_await_snapshots(name, PG_ARGISNULL(1) ? InvalidOid : PG_GETARG_OID(1), give_up));
+}

@@ -1,0 +1,635 @@
+/*
+ * statviews.c
+ *	  The functions behind the views kafka.stat_* and kafka.pipelines, which
+ *	  show the contents of shared memory, and the function that resets the
+ *	  statistics.
+ */
+#include "postgres.h"
+
+#include "catalog/pg_type.h"
+#include "executor/spi.h"
+#include "fmgr.h"
+#include "funcapi.h"
+#include "miscadmin.h"
+#include "storage/lock.h"
+#include "storage/procarray.h"
+#include "utils/acl.h"
+#include "utils/array.h"
+#include "utils/builtins.h"
+#include "utils/pg_lsn.h"
+#include "utils/timestamp.h"
+
+#include "protocol/checkpoint.h"
+#include "server/catalog/warnings.h"
+#include "server/pg_compat.h"
+#include "server/runtime/permit.h"
+#include "server/runtime/registry.h"
+#include "server/runtime/stats.h"
+#include "sql/api/development.h"
+#include "sql/api/functions.h"
+#include "sql/tables/checks.h"
+
+PG_FUNCTION_INFO_V1(tk_live);
+PG_FUNCTION_INFO_V1(tk_live_on_server);
+PG_FUNCTION_INFO_V1(tk_live_redrive);
+PG_FUNCTION_INFO_V1(tk_live_checkpoints);
+PG_FUNCTION_INFO_V1(tk_live_progress);
+PG_FUNCTION_INFO_V1(tk_live_snapshots);
+PG_FUNCTION_INFO_V1(tk_live_decoding);
+PG_FUNCTION_INFO_V1(tk_live_verifying);
+PG_FUNCTION_INFO_V1(tk_stat_reset);
+PG_FUNCTION_INFO_V1(tk_live_metrics);
+
+/* A row of the result that is being filled */
+#define MAX_COLUMNS 40
+
+typedef struct Row
+{
+	int			n;
+	Datum		values[MAX_COLUMNS];
+	bool		nulls[MAX_COLUMNS];
+} Row;
+
+static void
+put_value(Row *row, Datum value, bool isnull)
+{
+	Assert(row->n < MAX_COLUMNS);
+	row->values[row->n] = value;
+	row->nulls[row->n++] = isnull;
+}
+
+static void
+put_bigint(Row *row, int64 value)
+{
+	put_value(row, Int64GetDatum(value), false);
+}
+
+static void
+put_int(Row *row, int32 value)
+{
+	put_value(row, Int32GetDatum(value), false);
+}
+
+static void
+put_lsn(Row *row, XLogRecPtr value)
+{
+	put_value(row, LSNGetDatum(value), false);
+}
+
+static void
+put_double(Row *row, double value)
+{
+	put_value(row, Float8GetDatum(value), false);
+}
+
+/* Adds a time.  0 means null. */
+static void
+put_time(Row *row, TimestampTz value)
+{
+	put_value(row, TimestampTzGetDatum(value), value == 0);
+}
+
+static void
+put_text(Row *row, const char *value)
+{
+	put_value(row, value != NULL ? CStringGetTextDatum(value) : (Datum) 0, value == NULL);
+}
+
+static void
+end_row(Row *row, ReturnSetInfo *set)
+{
+	Assert(row->n == set->setDesc->natts);
+	tuplestore_putvalues(set->setResult, set->setDesc, row->values, row->nulls);
+	row->n = 0;
+}
+
+/*
+ * Copies an entry of the registry and its statistics.  Returns false if it has
+ * no pipeline that the caller may see.  database: Invalid = any.
+ */
+static bool
+read_entry(int index, Oid database, TkPipelineEntry *entry, TkStats *stats)
+{
+	LWLockAcquire(tk_shared->lock, LW_SHARED);
+	memcpy(entry, &tk_shared->entries[index], sizeof(TkPipelineEntry));
+	if (entry->in_use && !entry->gone && (!OidIsValid(database) || entry->database == database))
+		tk_stats_read(index, stats);
+	else
+		entry->in_use = false;
+	LWLockRelease(tk_shared->lock);
+	return entry->in_use && tk_may_see(entry->owner);
+}
+
+typedef void (*AddRows) (const TkPipelineEntry *entry, const TkStats *stats, ReturnSetInfo *set);
+
+/* Returns the rows of all pipelines that the caller may see, in one database or (Invalid) in all. */
+static Datum
+return_rows_of(FunctionCallInfo fcinfo, Oid database, AddRows add_rows)
+{
+	TkPipelineEntry *entry;
+	TkStats    *stats;
+
+	tk_begin_set(fcinfo);
+	if (tk_shared == NULL)
+		return (Datum) 0;
+	entry = palloc(sizeof(TkPipelineEntry));
+	stats = palloc(sizeof(TkStats));
+	for (int i = 0; i < tk_shared->nentries; i++)
+		if (read_entry(i, database, entry, stats))
+			add_rows(entry, stats, (ReturnSetInfo *) fcinfo->resultinfo);
+	pfree(stats);
+	pfree(entry);
+	return (Datum) 0;
+}
+
+static Datum
+return_rows(FunctionCallInfo fcinfo, AddRows add_rows)
+{
+	return return_rows_of(fcinfo, MyDatabaseId, add_rows);
+}
+
+/* Returns the reason if the worker waits for a transaction, or NULL.  It can't report that itself. */
+static const char *
+describe_blocker(pid_t worker)
+{
+	const		LockData *data = GetLockStatusData();
+
+	for (int i = 0; i < data->nelements; i++)
+	{
+		const		LockInstanceData *lock = &data->locks[i];
+		TransactionId xid = lock->locktag.locktag_field1;
+		int			holder;
+
+		if (lock->pid != worker || lock->waitLockMode == NoLock || lock->locktag.locktag_type != LOCKTAG_TRANSACTION)
+			continue;
+		holder = BackendXidGetPid(xid);
+		return psprintf("the creation of its replication slot waits for transaction %u, %s", xid,
+						holder != 0 ? psprintf("which is running in process %d", holder) : "which is prepared");
+	}
+	return NULL;
+}
+
+static void
+put_live(Row *row, const TkPipelineEntry *entry, const TkStats *stats)
+{
+	TkPipelineEntry *e = unconstify(TkPipelineEntry *, entry);	/* the functions that read atomic variables don't
+																 * accept const */
+	TkStats    *s = unconstify(TkStats *, stats);
+	bool		paused = e->state == TK_STATE_STOPPED && e->reason[0] == '\0';
+	bool		flawless = e->state == TK_STATE_RUNNING && e->reason[0] == '\0';
+	bool		unfed = flawless && e->subscriptions.stopped;	/* the worker runs, and knows nothing of it */
+	const char *reason = flawless ? e->subscriptions.reason : e->reason;
+	const char *hint = flawless ? e->subscriptions.hint : e->hint;
+	double		transactions;
+	double		records;
+	double		bytes;
+	bool		creating = e->state == TK_STATE_STARTING && !e->slot_ready && e->pid != 0;
+	const char *blocker = creating ? describe_blocker(e->pid) : NULL;
+
+	if (blocker != NULL)
+	{
+		reason = blocker;
+		hint = "A replication slot can be created only after the end of all transactions that have written, "
+			"in any database.";
+	}
+	put_int(row, e->pipeline_id);
+	put_value(row, Int32GetDatum((int32) e->pid), e->pid == 0);
+	put_text(row, unfed ? tk_warning_name(TK_WARNING_SUBSCRIPTION_STOPPED) : tk_state_name(e->state));
+	put_text(row, paused ? "it is paused" : reason);
+	put_text(row, paused ? "CALL kafka.resume() continues from there. kafka.drop_pipeline() releases the WAL." : hint);
+	put_time(row, e->since);
+	put_int(row, e->failures);
+	put_lsn(row, pg_atomic_read_u64(&e->read_lsn));
+	put_lsn(row, pg_atomic_read_u64(&e->covered_lsn));
+	put_lsn(row, pg_atomic_read_u64(&e->confirmed_lsn));
+	put_bigint(row, (int64) pg_atomic_read_u64(&e->checkpoint_id));
+	put_bigint(row, s->counted.completed);
+	put_bigint(row, s->counted.transactions);
+	put_bigint(row, s->counted.records);
+	put_bigint(row, s->counted.bytes);
+	put_bigint(row, (int64) pg_atomic_read_u64(&e->rejected));
+	put_bigint(row, s->counted.dead_letters);
+	put_time(row, s->last_commit_at);
+	put_time(row, s->last_error_at);
+	put_text(row, s->last_error_at != 0 ? s->last_error : NULL);
+	put_text(row, tk_wait_name((TkWaitKind) pg_atomic_read_u32(&s->waits_for)));
+	put_time(row, tk_stats_oldest_unsent(s));
+	put_time(row, (TimestampTz) pg_atomic_read_u64(&s->sent_until));
+	tk_stats_rates(s, &transactions, &records, &bytes);
+	put_double(row, transactions);
+	put_double(row, records);
+	put_double(row, bytes);
+	put_bigint(row, (int64) pg_atomic_read_u64(&s->queued));
+	put_time(row, s->counted.reset_at);
+}
+
+static void
+add_live(const TkPipelineEntry *entry, const TkStats *stats, ReturnSetInfo *set)
+{
+	Row			row = {0};
+
+	put_live(&row, entry, stats);
+	end_row(&row, set);
+}
+
+/* There may be no registry, and it doesn't know that the pipelines of a cloned database are used for development. */
+static Datum
+return_developed_rows(FunctionCallInfo fcinfo)
+{
+	TkPipelineEntry *entry = palloc0(sizeof(TkPipelineEntry));
+	TkStats    *stats = palloc0(sizeof(TkStats));
+	Privileged	saved;
+	List	   *definitions;
+	ListCell   *lc;
+
+	entry->state = TK_STATE_DEVELOPMENT;
+	strlcpy(entry->reason, TK_DEVELOPMENT_REASON, sizeof(entry->reason));
+	strlcpy(entry->hint, TK_DEVELOPMENT_HINT, sizeof(entry->hint));
+	tk_begin_set(fcinfo);
+	SPI_connect();
+	tk_begin_privileged(&saved);
+	definitions = tk_all_definitions();
+	tk_end_privileged(&saved);
+	foreach(lc, definitions)
+	{
+		const TkDefinition *d = (const TkDefinition *) lfirst(lc);
+
+		entry->pipeline_id = d->pipeline_id;
+		if (tk_may_see(d->owner))
+			add_live(entry, stats, (ReturnSetInfo *) fcinfo->resultinfo);
+	}
+	SPI_finish();
+	return (Datum) 0;
+}
+
+/* SQL: kafka.live() → setof record: the state of the pipelines in this database that the caller may see */
+Datum
+tk_live(PG_FUNCTION_ARGS)
+{
+	return tk_is_development_only() ? return_developed_rows(fcinfo) : return_rows(fcinfo, add_live);
+}
+
+static void
+add_live_on_server(const TkPipelineEntry *entry, const TkStats *stats, ReturnSetInfo *set)
+{
+	Row			row = {0};
+
+	put_value(&row, ObjectIdGetDatum(entry->database), false);
+	put_value(&row, NameGetDatum(&entry->name), false);
+	put_time(&row, entry->restored ? 0 : entry->caught_up_at);
+	put_live(&row, entry, stats);
+	end_row(&row, set);
+}
+
+/* SQL: kafka.live_on_server() → setof record: the same for the pipelines of all databases */
+Datum
+tk_live_on_server(PG_FUNCTION_ARGS)
+{
+	return return_rows_of(fcinfo, InvalidOid, add_live_on_server);
+}
+
+static void
+add_redrive(const TkPipelineEntry *entry, const TkStats *stats, ReturnSetInfo *set)
+{
+	Row			row = {0};
+
+	if (entry->redrive_off[0] == '\0')
+		return;
+	put_int(&row, entry->pipeline_id);
+	put_text(&row, entry->redrive_off);
+	end_row(&row, set);
+}
+
+/* SQL: kafka.live_redrive() → setof record */
+Datum
+tk_live_redrive(PG_FUNCTION_ARGS)
+{
+	return return_rows(fcinfo, add_redrive);
+}
+
+/* Converts a measured value for display.  Times are stored in µs and shown in ms. */
+static double
+convert_unit(TkMeasure measure, double value)
+{
+	return measure <= TK_MEASURE_KAFKA_COMMIT ? value / 1000.0 : value;
+}
+
+/* Adds the array {min, avg, p50, p95, p99, max}, or null if nothing was measured. */
+static void
+put_distribution(Row *row, TkMeasure measure, const TkHistogram *h)
+{
+	Datum		values[6];
+
+	if (h->count == 0)
+	{
+		put_value(row, (Datum) 0, true);
+		return;
+	}
+	values[0] = Float8GetDatum(convert_unit(measure, h->min));
+	values[1] = Float8GetDatum(convert_unit(measure, (double) h->sum / h->count));
+	values[2] = Float8GetDatum(convert_unit(measure, tk_histogram_percentile(h, 50)));
+	values[3] = Float8GetDatum(convert_unit(measure, tk_histogram_percentile(h, 95)));
+	values[4] = Float8GetDatum(convert_unit(measure, tk_histogram_percentile(h, 99)));
+	values[5] = Float8GetDatum(convert_unit(measure, h->max));
+	put_value(row, PointerGetDatum(construct_array(values, lengthof(values), FLOAT8OID, sizeof(float8), FLOAT8PASSBYVAL,
+												   TYPALIGN_DOUBLE)), false);
+}
+
+static void
+put_completed(Row *row, const TkCompleted *completed)
+{
+	bool		none = completed->id == 0;
+
+	put_value(row, Int64GetDatum(completed->id), none);
+	put_time(row, completed->at);
+	for (int i = 0; i <= TK_MEASURE_KAFKA_COMMIT; i++)
+		put_value(row, Float8GetDatum(convert_unit(i, completed->values[i])), none || !completed->measured);
+	put_value(row, Int64GetDatum(completed->transactions), none);
+	put_value(row, Int64GetDatum(completed->values[TK_MEASURE_RECORDS]), none);
+	put_value(row, Int64GetDatum(completed->values[TK_MEASURE_BYTES]), none);
+}
+
+static void
+put_failed(Row *row, const TkFailed *failed)
+{
+	bool		none = failed->id == 0;
+
+	put_value(row, Int64GetDatum(failed->id), none);
+	put_time(row, failed->at);
+	put_text(row, none ? NULL : tk_checkpoint_state_name(failed->state));
+	put_text(row, none ? NULL : failed->reason);
+}
+
+static void
+put_restored(Row *row, const TkRestored *restored)
+{
+	put_value(row, Int64GetDatum(restored->id), restored->at == 0);
+	put_time(row, restored->at);
+	put_value(row, LSNGetDatum(restored->lsn), restored->at == 0);
+	put_text(row, tk_outcome_name(restored->outcome));
+}
+
+static void
+add_checkpoints(const TkPipelineEntry *entry, const TkStats *stats, ReturnSetInfo *set)
+{
+	const TkCounted *c = &stats->counted;
+	Row			row = {0};
+	int			in_progress = 0;
+
+	for (int i = 0; i < TK_RUNNING_CHECKPOINTS; i++)
+		in_progress += stats->running[i].state >= TK_CHECKPOINT_TRIGGERED;
+
+	put_int(&row, entry->pipeline_id);
+	put_bigint(&row, (int64) pg_atomic_read_u64(&unconstify(TkStats *, stats)->triggered));
+	put_int(&row, in_progress);
+	put_bigint(&row, c->completed);
+	put_bigint(&row, c->failed);
+	put_int(&row, stats->consecutive_failures);
+	put_bigint(&row, c->restored);
+	for (int i = TK_OUTCOME_REDRIVEN; i < TK_OUTCOMES; i++)
+		put_bigint(&row, c->outcomes[i]);
+	put_bigint(&row, c->alarms);
+	put_bigint(&row, c->pool_waits);
+	put_completed(&row, &c->last_completed);
+	put_failed(&row, &c->last_failed);
+	put_restored(&row, &c->last_restored);
+	for (int i = 0; i < TK_MEASURES; i++)
+		put_distribution(&row, i, &c->measures[i]);
+	put_time(&row, c->reset_at);
+	end_row(&row, set);
+}
+
+/* SQL: kafka.live_checkpoints() → setof record: statistics of the checkpoints of these pipelines */
+Datum
+tk_live_checkpoints(PG_FUNCTION_ARGS)
+{
+	return return_rows(fcinfo, add_checkpoints);
+}
+
+static void
+add_progress(const TkPipelineEntry *entry, const TkStats *stats, ReturnSetInfo *set)
+{
+	for (int i = 0; i < TK_RUNNING_CHECKPOINTS; i++)
+	{
+		const TkRunning *running = &stats->running[i];
+		Row			row = {0};
+
+		if (running->state == TK_CHECKPOINT_NONE)
+			continue;
+		put_int(&row, entry->pipeline_id);
+		put_bigint(&row, running->id);
+		put_text(&row, tk_checkpoint_state_name(running->state));
+		put_time(&row, running->since);
+		put_time(&row, running->opened_at);
+		put_time(&row, running->first_commit_at);
+		put_bigint(&row, running->transactions);
+		put_bigint(&row, running->records);
+		put_bigint(&row, running->bytes);
+		end_row(&row, set);
+	}
+}
+
+/* SQL: kafka.live_progress() → setof record: the running checkpoints of these pipelines */
+Datum
+tk_live_progress(PG_FUNCTION_ARGS)
+{
+	return return_rows(fcinfo, add_progress);
+}
+
+static void
+add_snapshot(const TkPipelineEntry *entry, const TkStats *stats, ReturnSetInfo *set)
+{
+	static const char *const waits[] = {
+		[TK_COPY_WAITS_NOT] = NULL,
+		[TK_COPY_WAITS_LOCK] = "a lock on the table",
+		[TK_COPY_WAITS_COMMIT] = "a commit to become visible",
+		[TK_COPY_WAITS_STANDBY] = "a standby to catch up",
+		[TK_COPY_WAITS_KAFKA] = "acknowledgements of Kafka"
+	};
+	TkPipelineEntry *e = unconstify(TkPipelineEntry *, entry);	/* as in add_live() */
+	Oid			table = pg_atomic_read_u32(&e->copied_table);
+	Row			row = {0};
+
+	if (!OidIsValid(table))
+		return;
+	put_int(&row, e->pipeline_id);
+	put_value(&row, ObjectIdGetDatum(table), false);
+	put_bigint(&row, (int64) pg_atomic_read_u64(&e->copied_block));
+	put_bigint(&row, (int64) pg_atomic_read_u64(&e->copied_blocks));
+	put_bigint(&row, (int64) pg_atomic_read_u64(&e->copied_rows));
+	put_time(&row, (TimestampTz) pg_atomic_read_u64(&e->copying_since));
+	put_bigint(&row, (int64) pg_atomic_read_u64(&e->copied_first));
+	put_text(&row, waits[pg_atomic_read_u32(&e->copy_waits)]);
+	end_row(&row, set);
+}
+
+/* SQL: kafka.live_snapshots() → setof record: the tables whose existing rows are being copied */
+Datum
+tk_live_snapshots(PG_FUNCTION_ARGS)
+{
+	return return_rows(fcinfo, add_snapshot);
+}
+
+static void
+add_decoding(const TkPipelineEntry *entry, const TkStats *stats, ReturnSetInfo *set)
+{
+	const TkDecoding *d = &stats->decoding;
+	bool		none = !TransactionIdIsValid(d->xid);
+	Row			row = {0};
+
+	put_value(&row, ObjectIdGetDatum(entry->database), false);
+	put_value(&row, NameGetDatum(&entry->name), false);
+	put_bigint(&row, stats->counted.filtered_changes);
+	put_bigint(&row, stats->counted.spilled_bytes);
+	put_value(&row, TransactionIdGetDatum(d->xid), none);
+	put_time(&row, none ? 0 : d->since);
+	put_value(&row, LSNGetDatum(d->first_lsn), none);
+	put_value(&row, LSNGetDatum(d->current_lsn), none);
+	put_value(&row, LSNGetDatum(d->commit_lsn), none || XLogRecPtrIsInvalid(d->commit_lsn));
+	put_value(&row, Int64GetDatum(d->subtransactions), none);
+	put_value(&row, Int64GetDatum(d->changes), none);
+	put_value(&row, Int64GetDatum(d->filtered_changes), none);
+	put_value(&row, Int64GetDatum(d->memory_bytes), none);
+	put_value(&row, Int64GetDatum(d->spilled_bytes), none);
+	put_bigint(&row, stats->counted.toast_fetches);
+	put_bigint(&row, stats->counted.toast_misses);
+	put_bigint(&row, stats->counted.repetitions);
+	put_bigint(&row, pg_atomic_read_u32(&unconstify(TkPipelineEntry *, entry)->warnings));
+	end_row(&row, set);
+}
+
+/* SQL: kafka.live_decoding() → setof record: the counters of decoding and the large transaction, in all databases */
+Datum
+tk_live_decoding(PG_FUNCTION_ARGS)
+{
+	return return_rows_of(fcinfo, InvalidOid, add_decoding);
+}
+
+/* Tells whether the entry still has this pipeline of this database.  The caller must hold the lock. */
+static bool
+is_pipeline(const TkPipelineEntry *entry, int32 pipeline_id)
+{
+	return entry->in_use && !entry->gone && entry->database == MyDatabaseId && entry->pipeline_id == pipeline_id;
+}
+
+/*
+ * SQL: kafka.stat_reset(pipeline name) → void
+ *
+ * Resets the statistics of a pipeline that the caller may change or, for null,
+ * of all such pipelines in this database.
+ */
+Datum
+tk_stat_reset(PG_FUNCTION_ARGS)
+{
+	int32		only = 0;
+
+	tk_require_preloaded();
+	if (!PG_ARGISNULL(0))
+	{
+		SPI_connect();
+		only = tk_owned_definition(NameStr(*PG_GETARG_NAME(0)))->pipeline_id;
+		SPI_finish();
+	}
+	for (int i = 0; i < tk_shared->nentries; i++)
+	{
+		TkPipelineEntry *entry = &tk_shared->entries[i];
+		int32		pipeline_id;
+		Oid			owner;
+		bool		meant;
+
+		LWLockAcquire(tk_shared->lock, LW_SHARED);
+		pipeline_id = entry->pipeline_id;
+		owner = entry->owner;
+		meant = is_pipeline(entry, only != 0 ? only : pipeline_id);
+		LWLockRelease(tk_shared->lock);
+
+		/* has_privs_of_role() reads the catalog, so it must not be called while the lock is held. */
+		if (!meant || (only == 0 && !has_privs_of_role(GetUserId(), owner)))
+			continue;
+		LWLockAcquire(tk_shared->lock, LW_SHARED);
+		if (is_pipeline(entry, pipeline_id))
+		{
+			tk_stats_reset(i);
+			pg_atomic_write_u64(&entry->rejected, 0);
+		}
+		LWLockRelease(tk_shared->lock);
+	}
+	PG_RETURN_VOID();
+}
+
+static void
+put_seconds(Row *row, const TkHistogram *measured_us)
+{
+	put_double(row, (double) measured_us->sum / USECS_PER_SEC);
+}
+
+static void
+add_metrics(const TkPipelineEntry *entry, const TkStats *stats, ReturnSetInfo *set)
+{
+	TkPipelineEntry *e = unconstify(TkPipelineEntry *, entry);	/* as in add_live() */
+	TkStats    *s = unconstify(TkStats *, stats);
+	const TkCounted *c = &stats->counted;
+	bool		copying = OidIsValid(pg_atomic_read_u32(&e->copied_table));
+	Row			row = {0};
+
+	put_value(&row, ObjectIdGetDatum(e->database), false);
+	put_value(&row, NameGetDatum(&e->name), false);
+	put_bigint(&row, (int64) pg_atomic_read_u64(&s->queued));
+	put_bigint(&row, c->failed);
+	put_bigint(&row, c->measures[TK_MEASURE_DURATION].count);
+	put_seconds(&row, &c->measures[TK_MEASURE_FLUSH]);
+	put_seconds(&row, &c->measures[TK_MEASURE_POSTGRES_COMMIT]);
+	put_seconds(&row, &c->measures[TK_MEASURE_KAFKA_COMMIT]);
+	put_value(&row, Int64GetDatum((int64) pg_atomic_read_u64(&e->copied_block) * BLCKSZ), !copying);
+	put_value(&row, Int64GetDatum((int64) pg_atomic_read_u64(&e->copied_blocks) * BLCKSZ), !copying);
+	end_row(&row, set);
+}
+
+/* SQL: kafka.live_metrics() → setof record: what the view kafka.metrics has beside kafka.server_pipelines */
+Datum
+tk_live_metrics(PG_FUNCTION_ARGS)
+{
+	return return_rows_of(fcinfo, InvalidOid, add_metrics);
+}
+
+static void
+add_verifying(const TkPipelineEntry *entry, const TkStats *stats, ReturnSetInfo *set)
+{
+	static const char *const phases[] = {
+#define X(id, name) name,
+		TK_VERIFY_PHASES
+#undef X
+	};
+	const TkVerifyProgress *progress = &entry->verifying;
+	Row			row = {0};
+
+	put_value(&row, ObjectIdGetDatum(entry->database), false);
+	put_value(&row, NameGetDatum(&entry->name), false);
+	put_value(&row, Int64GetDatum(entry->differences), entry->verified_at == 0);
+	put_time(&row, entry->verified_at);
+	if (progress->verifier != 0)
+	{
+		put_int(&row, progress->caller);
+		put_int(&row, progress->verifier);
+		put_text(&row, progress->repair ? "repair" : "verify");
+		put_time(&row, progress->started_at);
+		put_int(&row, progress->tables_total);
+		put_int(&row, progress->tables_done);
+		put_value(&row, ObjectIdGetDatum(progress->table), !OidIsValid(progress->table));
+		put_text(&row, phases[progress->phase]);
+		put_int(&row, progress->round);
+		put_bigint(&row, progress->rows_read);
+		put_bigint(&row, progress->offsets_total);
+		put_bigint(&row, progress->records_read);
+	}
+	while (row.n < set->setDesc->natts)
+		put_value(&row, (Datum) 0, true);
+	end_row(&row, set);
+}
+
+/* SQL: kafka.live_verifying() */
+Datum
+tk_live_verifying(PG_FUNCTION_ARGS)
+{
+	return return_rows_of(fcinfo, InvalidOid, add_verifying);
+}

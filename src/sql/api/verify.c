@@ -1,0 +1,230 @@
+/*
+ * verify.c
+ *	  kafka.verify() and kafka.repair()
+ *
+ * The session checks the caller's rights, commits, and waits for a process that does the work (worker/verifier.c).  So it
+ * holds neither a lock nor a snapshot meanwhile.  If the call is cancelled, the results of finished tables stay.
+ */
+#include "postgres.h"
+
+#include "catalog/pg_type.h"
+#include "executor/spi.h"
+#include "miscadmin.h"
+#include "postmaster/bgworker.h"
+#include "storage/dsm.h"
+#include "utils/builtins.h"
+#include "utils/guc.h"
+#include "utils/lsyscache.h"
+#include "utils/snapmgr.h"
+#include "utils/timestamp.h"
+
+#include "server/pg_compat.h"
+#include "server/runtime/clock.h"
+#include "server/runtime/process.h"
+#include "server/runtime/subscriptions.h"
+#include "server/runtime/verification.h"
+#include "server/table/leaves.h"
+#include "server/table/table_topic.h"
+#include "sql/api/functions.h"
+#include "sql/tables/checks.h"
+
+PG_FUNCTION_INFO_V1(tk_verify);
+PG_FUNCTION_INFO_V1(tk_repair);
+
+/* The call gives up if the definition changes so often while one table is compared. */
+#define RESTARTS_MAX 5
+
+/* The summary names so many tables. */
+#define NAMED_MAX "20"
+
+static void
+check_table(const TkDefinition *d, Oid relid)
+{
+	Privileged	saved;
+
+	tk_begin_privileged(&saved);
+	if (tk_tables_with_topics(d, list_make1_oid(relid)) == NIL)
+		ereport(ERROR,
+				(errcode(ERRCODE_UNDEFINED_OBJECT),
+				 errmsg("table %s is not part of pipeline \"%s\"", tk_qualified_name(relid), d->name),
+				 tk_publishes_leaf(d, relid) ? errdetail("Its rows are sent as those of a table above it.") : 0,
+				 errhint("The view kafka.pipeline_tables has the tables that have topics.")));
+	tk_end_privileged(&saved);
+}
+
+static void
+run_verifier(const char *pipeline, dsm_segment *segment)
+{
+	BackgroundWorker worker = tk_describe_process(psprintf("transactional_kafka verifier %s", pipeline),
+												  "transactional_kafka verifier", "tk_verifier_main",
+												  UInt32GetDatum(dsm_segment_handle(segment)));
+
+	InvalidateCatalogSnapshot();
+	if (!tk_run_process(&worker, 0))
+		ereport(ERROR,
+				(errcode(ERRCODE_CONFIGURATION_LIMIT_EXCEEDED),
+				 errmsg("no free background worker slot for the verification of pipeline \"%s\"", pipeline),
+				 errhint("Try again later, or raise max_worker_processes and restart the server.")));
+}
+
+static void
+check_outcome(const char *pipeline, const TkVerifyRequest *request)
+{
+	if (request->outcome == TK_VERIFIER_FAILED)
+		ereport(ERROR,
+				(errcode(request->sqlerrcode),
+				 errmsg_internal("%s", request->message),
+				 request->detail[0] != '\0' ? errdetail_internal("%s", request->detail) : 0,
+				 request->hint[0] != '\0' ? errhint("%s", request->hint) : 0,
+				 OidIsValid(request->failed_at) ?
+				 errcontext("comparing table %s with its topic", tk_qualified_name(request->failed_at)) : 0));
+	if (request->outcome == TK_VERIFIER_VANISHED)
+		ereport(ERROR,
+				(errcode(ERRCODE_ADMIN_SHUTDOWN),
+				 errmsg("the process that verifies pipeline \"%s\" has ended early", pipeline),
+				 errhint("The server's log has the reason.")));
+	if (request->outcome == TK_VERIFIER_AGAIN)
+		ereport(ERROR,
+				(errcode(ERRCODE_T_R_SERIALIZATION_FAILURE),
+				 errmsg("pipeline \"%s\" was changed again and again while it was verified", pipeline),
+				 errhint("Try again when the migration is over.")));
+}
+
+static void
+have_request_served(const char *pipeline, const TkVerifyRequest *original)
+{
+	dsm_segment *segment = dsm_create(sizeof(TkVerifyRequest), 0);
+	TkVerifyRequest *request = memcpy(dsm_segment_address(segment), original, sizeof(TkVerifyRequest));
+	int			restarts = 0;
+
+	do
+	{
+		Oid			done_until = request->done_until;
+
+		request->outcome = TK_VERIFIER_VANISHED;
+		run_verifier(pipeline, segment);
+		restarts = request->done_until == done_until ? restarts + 1 : 0;
+	} while (request->outcome == TK_VERIFIER_AGAIN && restarts < RESTARTS_MAX);
+	check_outcome(pipeline, request);
+	dsm_detach(segment);
+}
+
+/* Returns a column of SPI's first row as text; NULL for a null. */
+static char *
+get_text(int column)
+{
+	return SPI_getvalue(SPI_tuptable->vals[0], SPI_tuptable->tupdesc, column);
+}
+
+static int64
+get_number(int column)
+{
+	bool		isnull;
+
+	return DatumGetInt64(SPI_getbinval(SPI_tuptable->vals[0], SPI_tuptable->tupdesc, column, &isnull));
+}
+
+/* Returns the call that mends what was found, or NULL. */
+static char *
+propose_repair(const char *pipeline, const TkVerifyRequest *request, int64 lacking, int64 stale)
+{
+	char	   *arguments = quote_literal_cstr(pipeline);
+
+	if (OidIsValid(request->table))
+		arguments = psprintf("%s, %s", arguments, quote_literal_cstr(tk_qualified_name(request->table)));
+	if (lacking > 0 && !request->repair)
+		return psprintf("CALL kafka.repair(%s) sends the missing and different rows.%s", arguments,
+						stale > 0 ? " With delete_stale => true it also deletes the stale keys." : "");
+	if (stale > 0 && !request->delete_stale)
+		return psprintf("CALL kafka.repair(%s, delete_stale => true) deletes the stale keys.", arguments);
+	return NULL;
+}
+
+static void
+report_summary(const char *pipeline, const TkVerifyRequest *request, TimestampTz since)
+{
+	static TkStatement summary = {
+		"SELECT count(*), count(*) FILTER (WHERE result = 'equal'), coalesce(sum(matching), 0)::bigint, "
+		"coalesce(sum(missing + different), 0)::bigint, coalesce(sum(stale), 0)::bigint, coalesce(sum(repaired), 0)::bigint, "
+		"coalesce(sum(deleted), 0)::bigint, min(reason) FILTER (WHERE result = 'no verdict'), "
+		"array_to_string((array_agg(format('%s: %s', \"table\"::regclass, concat_ws('; ', "
+		"CASE WHEN result = 'no verdict' THEN result WHEN result <> 'equal' THEN "
+		"format('%s missing, %s stale, %s different, %s unsettled', missing, stale, different, unsettled) END, "
+		"nullif(foreign_records, 0) || ' foreign records', nullif(damaged_records, 0) || ' damaged records', reason)) "
+		"ORDER BY result, \"table\"::regclass::text) FILTER (WHERE result <> 'equal' OR foreign_records + damaged_records > 0))"
+		"[1:" NAMED_MAX "], E'\\n') FROM kafka.verification WHERE pipeline_id = $1 AND started_at >= $2 AND $3 IN (0, \"table\")",
+		3, {INT4OID, TIMESTAMPTZOID, OIDOID}, NULL
+	};
+	Datum		values[] = {Int32GetDatum(request->pipeline_id), TimestampTzGetDatum(since), ObjectIdGetDatum(request->table)};
+	Privileged	saved;
+	char	   *details;
+	char	   *proposal;
+
+	tk_begin_privileged(&saved);
+	(void) tk_execute(&summary, values, NULL, false);
+	tk_end_privileged(&saved);
+	if (request->repair && OidIsValid(request->table) && get_text(8) != NULL)
+		ereport(ERROR,
+				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
+				 errmsg("cannot repair the topic of table %s", tk_qualified_name(request->table)),
+				 errdetail("There is no verdict: %s.", get_text(8)),
+				 errhint("kafka.resync() sends all rows of a table again.")));
+	details = get_text(9);
+	proposal = propose_repair(pipeline, request, get_number(4), get_number(5));
+	ereport(get_number(1) == get_number(2) ? NOTICE : WARNING,
+			(errmsg("pipeline \"%s\": " INT64_FORMAT " of " INT64_FORMAT " tables equal their topics; matching rows: " INT64_FORMAT "%s",
+					pipeline, get_number(2), get_number(1), get_number(3),
+					request->repair ? psprintf(", rows sent: " INT64_FORMAT ", keys deleted: " INT64_FORMAT, get_number(6),
+											   get_number(7)) : ""),
+			 details != NULL ? errdetail_internal("%s", details) : 0,
+			 details != NULL ? errhint("The view kafka.verifications has all results, with examples.%s%s",
+									   proposal != NULL ? " " : "", proposal != NULL ? proposal : "") : 0));
+}
+
+static void
+serve_call(FunctionCallInfo fcinfo, bool repair)
+{
+	const TkDefinition *d = tk_begin_request(fcinfo, repair ? "repair()" : "verify()", false);
+	TimestampTz since = GetCurrentTimestamp();
+	TkVerifyRequest request = {
+		.database = MyDatabaseId,.catalog = tk_catalog_oid(),.pipeline_id = d->pipeline_id,.caller = MyProcPid,
+		.table = PG_ARGISNULL(1) ? InvalidOid : PG_GETARG_OID(1),
+		.repair = repair,.delete_stale = repair && !PG_ARGISNULL(2) && PG_GETARG_BOOL(2),
+		.memory_kb = maintenance_work_mem,.temp_file_limit = temp_file_limit
+	};
+
+	if (!PG_ARGISNULL(1))
+		check_table(d, request.table);
+	if (repair)
+	{
+		Privileged	saved;
+
+		tk_begin_privileged(&saved);
+		tk_check_no_subscription_gap(d, request.table);
+		tk_end_privileged(&saved);
+	}
+	tk_spi_commit();
+
+	/* This says why a pipeline doesn't run. */
+	(void) tk_await_all_sent(d->name, tk_deadline_in(0));
+	have_request_served(d->name, &request);
+	tk_spi_commit();
+	report_summary(d->name, &request, since);
+	SPI_finish();
+}
+
+/* SQL: CALL kafka.verify(pipeline name, "table" regclass) */
+Datum
+tk_verify(PG_FUNCTION_ARGS)
+{
+	serve_call(fcinfo, false);
+	PG_RETURN_VOID();
+}
+
+/* SQL: CALL kafka.repair(pipeline name, "table" regclass, delete_stale boolean) */
+Datum
+tk_repair(PG_FUNCTION_ARGS)
+{
+	serve_call(fcinfo, true);
+	PG_RETURN_VOID();
+}

@@ -1,0 +1,206 @@
+/*
+ * admission.c
+ *	  Lets a table join or leave a pipeline by itself: see admission.h.
+ *
+ * A table joins by the steps of add_table(), in the transaction that has given it its name.  So the stream has all that
+ * is written under this name, and the masks commit together with it.  The steps run in a subtransaction, because a
+ * table that doesn't fit must not make the application's DDL fail.
+ *
+ * Unlike add_table(), the first join of a table doesn't lock the pipeline.  Otherwise two transactions that create
+ * tables would wait for each other, and could deadlock.
+ */
+#include "postgres.h"
+
+#include "catalog/pg_class.h"
+#include "miscadmin.h"
+#include "utils/builtins.h"
+#include "utils/lsyscache.h"
+#include "utils/syscache.h"
+
+#include "server/catalog/journal.h"
+#include "server/catalog/snapshot_state.h"
+#include "server/catalog/warnings.h"
+#include "server/subtransaction.h"
+#include "server/table/relatives.h"
+#include "sql/api/functions.h"
+#include "sql/auto_join/admission.h"
+#include "sql/tables/checks.h"
+#include "sql/tables/publications.h"
+#include "sql/tables/resync.h"
+#include "sql/tables/tables.h"
+#include "sql/warnings/masked_topics.h"
+#include "sql/warnings/review.h"
+
+/* The worker goes by the new definition from this transaction on.  This locks the pipeline. */
+static void
+change_definition(const TkDefinition *d)
+{
+	(void) tk_update_definition(d->pipeline_id, "enabled = enabled", false);
+	tk_definition_follows(d->pipeline_id);
+}
+
+static void
+check_owner(const TkDefinition *d, Oid relid)
+{
+	if (!tk_is_table_of(relid, d->owner))
+		ereport(ERROR,
+				(errcode(ERRCODE_INSUFFICIENT_PRIVILEGE),
+				 errmsg("role \"%s\", the pipeline's owner, does not own it", GetUserNameFromId(d->owner, false)),
+				 errhint("Use ALTER TABLE ... OWNER TO, or leave it out by the option exclude.")));
+}
+
+/* The writers of a table that belongs to another role by now aren't held up, as in remove_table(). */
+static void
+hold_up_writers(const TkDefinition *d, Oid relid)
+{
+	if (d->publication == NULL && tk_is_table_of(relid, d->owner))
+		(void) tk_hold_up_writers(relid, d->owner);
+}
+
+void
+tk_leave(const TkDefinition *d, Oid relid)
+{
+	const TkNote *matched = tk_find_note(TK_NOTE_MATCHED, relid, (Oid) d->pipeline_id);
+
+	if (matched != NULL)
+		tk_take_note(matched);
+	hold_up_writers(d, relid);
+	change_definition(d);
+	tk_remember_left_out(d, relid);
+	tk_forget_copy(d, relid);
+	(void) tk_exclude_table(d, relid);
+}
+
+void
+tk_protect(const TkDefinition *d, Oid relid, Jsonb *options)
+{
+	change_definition(d);
+	tk_store_table_options(d, relid, options);
+}
+
+static void
+retire_predecessor(const TkDefinition *d, const TkJoin *join)
+{
+	const TkTableEntry *entry = tk_load_table_entry(d, join->predecessor);
+	Jsonb	   *no_topic = DatumGetJsonbP(DirectFunctionCall1(jsonb_in, CStringGetDatum("{\"topic\": null}")));
+
+	if (entry == NULL || entry->removed || !SearchSysCacheExists1(RELOID, ObjectIdGetDatum(entry->relid)))
+		return;
+	if (!join->predecessor_stays)
+	{
+		tk_leave(d, entry->relid);
+		tk_forget_warnings(d, list_make1_oid(entry->relid));
+		ereport(NOTICE,
+				(errmsg("table %s is no longer part of pipeline \"%s\"", tk_qualified_name(entry->relid), d->name)));
+	}
+	else if (entry->settings.topic != NULL)
+		tk_store_table_options(d, entry->relid, tk_merge_options(entry->options, no_topic));
+}
+
+typedef struct Joining
+{
+	const TkDefinition *d;
+	const TkJoin *join;
+} Joining;
+
+/* Does the join only add rows to the extension's tables?  Only changing rows needs the pipeline's lock. */
+static bool
+is_first_join(const TkDefinition *d, const TkJoin *join)
+{
+	ListCell   *lc;
+
+	if (join->one_of_many || d->publication != NULL || tk_load_table_entry(d, join->relid) != NULL ||
+		SearchSysCacheExists1(RELOID, ObjectIdGetDatum(join->predecessor)))
+		return false;
+	foreach(lc, tk_tables_below(list_make1_oid(join->relid)))
+	{
+		if (tk_load_snapshot(d, lfirst_oid(lc))->state != TK_SNAPSHOT_NONE)
+			return false;
+	}
+	return true;
+}
+
+/* Raises the error that the join would raise, without waiting for writers.  Its subtransaction is rolled back. */
+static bool
+rehearse_join(void *arg)
+{
+	const TkDefinition *d = ((const Joining *) arg)->d;
+	const TkJoin *join = ((const Joining *) arg)->join;
+
+	tk_admit_table(d, join->relid, join->options);
+	if (!join->one_of_many && !OidIsValid(join->predecessor))
+		tk_check_topics(d, join->relid);
+	tk_check_default_keys(d, join->relid);
+	return false;
+}
+
+/* Tables are locked before the pipeline: see tk_lock_with_tables(). */
+static bool
+join_table(void *arg)
+{
+	const TkDefinition *d = ((const Joining *) arg)->d;
+	const TkJoin *join = ((const Joining *) arg)->join;
+	bool		first;
+
+	tk_check_kind_of_table(d->name, join->relid);
+	check_owner(d, join->relid);
+	if (d->publication == NULL)
+		tk_keep_publications(d->pipeline_id);
+	if (d->publication == NULL && !tk_try_hold_up_writers(join->relid))
+		(void) tk_run_subtransaction(rehearse_join, arg);
+	hold_up_writers(d, join->relid);
+	if (OidIsValid(join->predecessor) && !join->predecessor_stays)
+		hold_up_writers(d, join->predecessor);
+	check_owner(d, join->relid);	/* again, because it may have been given away meanwhile */
+	first = is_first_join(d, join);
+	if (!first && !join->one_of_many)
+		change_definition(d);
+	if (OidIsValid(join->predecessor))
+		retire_predecessor(d, join);
+	tk_admit_table(d, join->relid, join->options);
+	if (!join->one_of_many)
+		tk_check_topics(d, join->relid);
+	tk_check_default_keys(d, join->relid);
+	if (join->copy && first)
+		tk_copy_attached(d, join->relid);
+	else if (join->copy)
+		tk_copy_joined(d, join->relid);
+	tk_definition_follows(d->pipeline_id);
+	return true;
+}
+
+ErrorData *
+tk_try_join(const TkDefinition *d, const TkJoin *join)
+{
+	Joining		joining = {d, join};
+	ErrorData  *error = tk_try_subtransaction(join_table, &joining);
+
+	if (error == NULL && !join->one_of_many)
+	{
+		tk_compare_masked_topics(d);
+		tk_review_tables(d, list_make1_oid(join->relid));
+	}
+	return error;
+}
+
+void
+tk_warn_not_sent(const TkDefinition *d, Oid relid, const char *reason, const char *hint)
+{
+	TkWarning	warning = {.kind = TK_WARNING_NOT_SENT,.table = relid,.reason = reason,.hint = hint};
+
+	if (tk_store_warning(d, &warning))
+		tk_report_warning(d, &warning);
+}
+
+void
+tk_warn_of_refusal(const TkDefinition *d, Oid relid, const char *because, const ErrorData *refusal)
+{
+	char	   *table = tk_qualified_name(relid);
+	char	   *reason = psprintf("table %s %s, but is not sent: %s", table, because, refusal->message);
+
+	if (refusal->sqlerrcode == ERRCODE_WRONG_OBJECT_TYPE && refusal->detail != NULL)
+		reason = psprintf("%s. %s", reason, refusal->detail);
+	tk_warn_not_sent(d, relid, reason, refusal->hint != NULL ? refusal->hint :
+					 psprintf("Correct that by ALTER TABLE, or SELECT kafka.add_table(%s, %s, options).",
+							  quote_literal_cstr(d->name), quote_literal_cstr(table)));
+}

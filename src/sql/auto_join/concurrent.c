@@ -1,0 +1,152 @@
+/*
+ * concurrent.c
+ *	  Lets new patterns meet the tables of transactions that were open at the same time.
+ *
+ * Whoever sets patterns doesn't see the tables of open transactions, and these don't see the patterns.  If either waited
+ * for the other, the application could deadlock.  So the one that commits second does the work of both.
+ *
+ * A lock says who is second.  DDL takes it shared and the other side exclusively, but only from its last look until its
+ * commit.  Nobody waits long for anything else while holding it.  DDL that is prepared keeps it, so that the other side
+ * commits second, and that side waits without queueing.
+ */
+#include "postgres.h"
+
+#include "access/xact.h"
+#include "catalog/pg_class.h"
+#include "miscadmin.h"
+#include "storage/lmgr.h"
+#include "utils/guc.h"
+#include "utils/memutils.h"
+#include "utils/syscache.h"
+
+#include "server/catalog/gate.h"
+#include "server/catalog/journal.h"
+#include "server/catalog/members.h"
+#include "server/subtransaction.h"
+#include "sql/auto_join/concurrent.h"
+#include "sql/auto_join/matching.h"
+#include "sql/auto_join/swaps.h"
+#include "sql/auto_join/touched.h"
+
+/* The sub-object distinguishes this lock from locks on the table, and from tk_lock_scouting(). */
+#define COMMIT_ORDER 2
+
+/* How long the exclusive side waits for any lock while the commits of DDL may be waiting for it */
+#define PATIENCE "50ms"
+
+void
+tk_note_redefinition(const TkDefinition *before, const TkDefinition *d)
+{
+	MemoryContext caller = MemoryContextSwitchTo(CurTransactionContext);
+
+	if (tk_find_note(TK_NOTE_REDEFINED, InvalidOid, (Oid) d->pipeline_id) == NULL)
+		tk_note(TK_NOTE_REDEFINED, InvalidOid, (Oid) d->pipeline_id,
+				before != NULL ? DatumGetJsonbPCopy(JsonbPGetDatum(before->raw_options)) : NULL);
+	MemoryContextSwitchTo(caller);
+}
+
+/* Applies this transaction's definitions to the tables that have committed. */
+static void
+match_committed_tables(void)
+{
+	Privileged	saved;
+	ListCell   *lc;
+
+	tk_begin_section(&saved);
+	foreach(lc, tk_definitions_at_home())
+	{
+		const TkDefinition *d = (const TkDefinition *) lfirst(lc);
+		const TkNote *note = tk_find_note(TK_NOTE_REDEFINED, InvalidOid, (Oid) d->pipeline_id);
+
+		if (note == NULL)
+			continue;
+		tk_follow_waiting_tables(d);
+		tk_apply_patterns_again(note->payload != NULL ? tk_with_options(d, note->payload) : d, d);
+	}
+	tk_end_section(&saved);
+}
+
+/* Applies the definitions that have committed to this transaction's tables.  Returns their version. */
+static uint64
+match_own_tables(void)
+{
+	uint64		version = tk_definitions_version();
+	List	   *tables = NIL;
+	ListCell   *lc;
+
+	foreach(lc, tk_list_notes(TK_NOTE_FOLLOWED))
+	{
+		const TkNote *note = (const TkNote *) lfirst(lc);
+
+		if (((const TkTouched *) note->payload)->followed_by != version &&
+			SearchSysCacheExists1(RELOID, ObjectIdGetDatum(note->relid)))
+			tables = lappend_oid(tables, note->relid);
+	}
+	if (tables != NIL)
+		tk_follow_tables_again(tables);
+	return version;
+}
+
+static bool
+look_last(void *catalog)
+{
+	int			level = NewGUCNestLevel();
+
+	(void) set_config_option("lock_timeout", PATIENCE, PGC_USERSET, PGC_S_SESSION, GUC_ACTION_SAVE, true, 0, false);
+	LockDatabaseObject(RelationRelationId, *(const Oid *) catalog, COMMIT_ORDER, ExclusiveLock);
+	(void) match_own_tables();
+	match_committed_tables();
+	AtEOXact_GUC(false, level);
+	return true;
+}
+
+/* The rollback of the subtransaction releases the lock.  Then the work is done without it, however long that takes. */
+static void
+commit_definitions(Oid catalog)
+{
+	LOCKTAG		tag;
+
+	SET_LOCKTAG_OBJECT(tag, MyDatabaseId, RelationRelationId, catalog, COMMIT_ORDER);
+	for (;;)
+	{
+		ErrorData  *error;
+
+		WaitForLockers(tag, ExclusiveLock, false);
+		error = tk_try_subtransaction(look_last, &catalog);
+		if (error == NULL)
+			return;
+		if (error->sqlerrcode != ERRCODE_LOCK_NOT_AVAILABLE)
+			ReThrowError(error);
+		(void) match_own_tables();
+		match_committed_tables();
+	}
+}
+
+static void
+commit_tables(Oid catalog)
+{
+	for (;;)
+	{
+		uint64		version = match_own_tables();
+
+		LockDatabaseObject(RelationRelationId, catalog, COMMIT_ORDER, ShareLock);
+		if (tk_definitions_version() == version)
+			return;
+		UnlockDatabaseObject(RelationRelationId, catalog, COMMIT_ORDER, ShareLock);
+		CHECK_FOR_INTERRUPTS();
+	}
+}
+
+void
+tk_catch_up_with_others(void)
+{
+	bool		redefines = tk_list_notes(TK_NOTE_REDEFINED) != NIL;
+	Oid			catalog = redefines || tk_list_notes(TK_NOTE_FOLLOWED) != NIL ? tk_own_table("pipeline") : InvalidOid;
+
+	if (!OidIsValid(catalog))
+		return;
+	if (redefines)
+		commit_definitions(catalog);
+	else
+		commit_tables(catalog);
+}

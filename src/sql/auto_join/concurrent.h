@@ -1,0 +1,18 @@
+/*
+ * concurrent.h
+ *	  Lets new patterns meet the tables of transactions that were open at the same time.
+ */
+#ifndef TK_CONCURRENT_H
+#define TK_CONCURRENT_H
+
+#include "postgres.h"
+
+#include "server/catalog/catalog.h"
+
+/* The transaction has changed which tables or operations a pipeline wants.  before: NULL if the pipeline is new. */
+extern void tk_note_redefinition(const TkDefinition *before, const TkDefinition *d);
+
+/* To be called before the commit or PREPARE, when the transaction's own DDL has been followed. */
+extern void tk_catch_up_with_others(void);
+
+#endif							/* TK_CONCURRENT_H */

@@ -1,0 +1,332 @@
+/*
+ * matching.c
+ *	  Makes a pipeline's tables agree with its patterns: see matching.h.
+ *
+ * A table leaves if the patterns wanted it before a change and don't afterwards, or if it is excluded.  So one that
+ * add_table() has added stays, whatever "include" says of others.
+ */
+#include "postgres.h"
+
+#include "catalog/pg_class.h"
+#include "utils/builtins.h"
+#include "utils/lsyscache.h"
+
+#include "server/catalog/journal.h"
+#include "server/catalog/warnings.h"
+#include "server/oids.h"
+#include "server/pg_compat.h"
+#include "server/table/leaves.h"
+#include "server/table/relatives.h"
+#include "sql/auto_join/admission.h"
+#include "sql/auto_join/matching.h"
+#include "sql/auto_join/vacated.h"
+#include "sql/auto_join/wanted.h"
+#include "sql/tables/checks.h"
+#include "sql/tables/joining.h"
+#include "sql/tables/resync.h"
+#include "sql/tables/tables.h"
+#include "sql/warnings/masked_topics.h"
+#include "sql/warnings/topic_history.h"
+
+#define BY_PATTERN "matches the option include"
+
+/* A table that was removed or detached has kept its masks, and no other option. */
+static Jsonb *
+find_kept_masks(const TkDefinition *d, Oid relid)
+{
+	TkVacated	nothing = {.options = DatumGetJsonbP(DirectFunctionCall1(jsonb_in, CStringGetDatum("{}")))};
+
+	return tk_inherit_masks(d, relid, &nothing);
+}
+
+/* Nobody looks at a table that joins by itself, so it must not show what its topic has been hiding. */
+static bool
+join_by_pattern(const TkDefinition *d, TkJoin *join)
+{
+	const TkVacated *vacated = tk_find_vacated(d, join->relid);
+	char	   *table = tk_qualified_name(join->relid);
+	const ErrorData *refusal;
+
+	if (vacated != NULL && tk_hides_anything(vacated))
+	{
+		tk_warn_not_sent(d, join->relid,
+						 psprintf("table %s " BY_PATTERN ", but is not sent: "
+								  "the table that had its name hid columns or rows",
+								  table),
+						 psprintf("SELECT kafka.add_table(%s, %s, options), "
+								  "or set the pipeline's option follow to \"name\".",
+								  quote_literal_cstr(d->name), quote_literal_cstr(table)));
+		return false;
+	}
+	join->options = find_kept_masks(d, join->relid);
+	refusal = tk_try_join(d, join);
+	if (refusal != NULL)
+		tk_warn_of_refusal(d, join->relid, BY_PATTERN, refusal);
+	else
+		tk_note(TK_NOTE_MATCHED, join->relid, (Oid) d->pipeline_id, NULL);
+	return refusal == NULL;
+}
+
+static bool
+is_member(const TkDefinition *d, Oid relid)
+{
+	return OidIsValid(tk_publication_of_table(d, relid)) || tk_find_note(TK_NOTE_SET_ASIDE, relid, InvalidOid) != NULL;
+}
+
+bool
+tk_join_if_wanted(const TkDefinition *d, Oid relid)
+{
+	TkJoin		join = {.relid = relid,.copy = true};
+
+	return tk_is_wanted_by_patterns(d, relid) && !is_member(d, relid) && join_by_pattern(d, &join);
+}
+
+/* A partition that was attached is sent by its root, if at all, unless the pipeline sends leaves. */
+void
+tk_match_again(const TkDefinition *d, const TkTouched *table)
+{
+	Oid			relid = table->relid;
+	bool		selected = tk_selects_name(&d->patterns, table->schema, table->name);
+
+	if (d->publication != NULL)
+	{
+		if (!selected && tk_publishes_table(d, relid))
+			tk_copy_attached(d, relid);
+	}
+	else if (tk_table_matches(d->patterns.exclude, relid) ||
+			 (d->patterns.include != NULL && selected && (d->routing.leaves || !table->partition) &&
+			  (!tk_selects_table(&d->patterns, relid) || (!d->routing.leaves && get_rel_relispartition(relid)))))
+	{
+		tk_withdraw_warnings(d, relid, TK_WARNING_BIT(TK_WARNING_NOT_SENT), NIL);
+		if (!is_member(d, relid))
+			return;
+		tk_leave(d, relid);
+
+		/* That has withdrawn the request for its snapshot, also the one that it needs as a partition. */
+		tk_follow_joining_tables(d, list_make1_oid(relid));
+	}
+}
+
+static List *
+find_leaving(const TkDefinition *before, const TkDefinition *d)
+{
+	List	   *leaving = NIL;
+	ListCell   *lc;
+
+	foreach(lc, tk_published_oids(d))
+	{
+		Oid			relid = lfirst_oid(lc);
+
+		if (tk_table_matches(d->patterns.exclude, relid) ||
+			(tk_is_wanted_by_patterns(before, relid) && !tk_is_wanted_by_patterns(d, relid)))
+			leaving = lappend_oid(leaving, relid);
+	}
+	return leaving;
+}
+
+static List *
+find_joining(const TkDefinition *d)
+{
+	return tk_oids_not_in_set(tk_tables_wanted_by_patterns(d), tk_published_oids(d));
+}
+
+/* Tables without a replica identity are often many, and their writers must not wait for a refusal. */
+List *
+tk_tables_to_match(const TkDefinition *before, const TkDefinition *d)
+{
+	bool		old_rows = (tk_parse_pipeline_options(d->raw_options, d->name)->operations & TK_OPS_WITH_OLD_ROW) != 0;
+	List	   *owned = NIL;
+	ListCell   *lc;
+
+	if (d->publication != NULL)
+		return NIL;
+	foreach(lc, list_concat(find_leaving(before, d), find_joining(d)))
+	{
+		Oid			relid = lfirst_oid(lc);
+
+		if (tk_is_table_of(relid, d->owner) &&
+			(!old_rows || is_member(d, relid) || !OidIsValid(tk_without_replica_identity(relid))))
+			owned = lappend_oid(owned, relid);
+	}
+	return tk_make_oid_set(owned);
+}
+
+/* The slot of a new pipeline comes later, and with it the copies of all its tables. */
+static void
+fill_own_publications(const TkDefinition *before, const TkDefinition *d)
+{
+	ListCell   *lc;
+
+	if (before != NULL)
+	{
+		foreach(lc, find_leaving(before, d))
+			tk_leave(d, lfirst_oid(lc));
+		foreach(lc, tk_oids_not_in_set(tk_tables_wanted_by_patterns(before), tk_tables_wanted_by_patterns(d)))
+			tk_withdraw_warnings(d, lfirst_oid(lc), TK_WARNING_BIT(TK_WARNING_NOT_SENT), NIL);
+	}
+	foreach(lc, find_joining(d))
+	{
+		TkJoin		join = {.relid = lfirst_oid(lc),.copy = before != NULL,.one_of_many = true};
+
+		if (!join_by_pattern(d, &join) || before == NULL)
+			continue;
+		tk_occupy_name(d, join.relid);
+		tk_warn_of_used_topic(d, join.relid);
+	}
+}
+
+static void
+filter_publication(const TkDefinition *before, const TkDefinition *d)
+{
+	List	   *old = tk_published_oids(before);
+	List	   *new = tk_published_oids(d);
+	ListCell   *lc;
+
+	foreach(lc, tk_oids_not_in_set(old, new))
+		tk_forget_copy(d, lfirst_oid(lc));
+	foreach(lc, tk_oids_not_in_set(new, old))
+	{
+		tk_check_default_keys(d, lfirst_oid(lc));
+		tk_warn_of_used_topic(d, lfirst_oid(lc));
+		tk_copy_returned(d, lfirst_oid(lc));
+	}
+}
+
+/* Returns the definition with the option expect in place of include, or NULL if that isn't set. */
+static TkDefinition *
+make_expectation(const TkDefinition *d)
+{
+	const TkPipelineOptions *options;
+	TkDefinition *expectation;
+
+	if (d == NULL || !tk_has_option(d->raw_options, "expect"))
+		return NULL;
+	options = tk_parse_pipeline_options(d->raw_options, psprintf("pipeline \"%s\"", d->name));
+	if (options->expect == NIL)
+		return NULL;
+	expectation = memcpy(palloc(sizeof(TkDefinition)), d, sizeof(TkDefinition));
+	expectation->patterns.include = tk_join_patterns(options->expect);
+	return expectation;
+}
+
+/* A table that matches "include" and can't join has a warning with a better reason. */
+static bool
+is_left_aside(const TkDefinition *d, const TkDefinition *expectation, Oid relid)
+{
+	return expectation != NULL && tk_selects_table(&expectation->patterns, relid) &&
+		(d->patterns.include == NULL || !tk_selects_table(&d->patterns, relid));
+}
+
+static bool
+is_missed(const TkDefinition *d, const TkDefinition *expectation, Oid relid)
+{
+	return is_left_aside(d, expectation, relid) && !tk_publishes_table(d, relid) &&
+		(d->publication != NULL ? tk_publishes_table(expectation, relid) : tk_is_wanted_by_patterns(expectation, relid));
+}
+
+static void
+warn_of_missed(const TkDefinition *d, Oid relid)
+{
+	tk_warn_not_sent(d, relid,
+					 psprintf("table %s matches the option expect, but is not sent", tk_qualified_name(relid)),
+					 "In one transaction, add it to the option include and call kafka.set_table() with its options. "
+					 "Without snapshots, kafka.resync() sends the rows that it has. Or add it to the option exclude.");
+}
+
+void
+tk_check_expected(const TkDefinition *d, const List *relids)
+{
+	const TkDefinition *expectation = make_expectation(d);
+	const ListCell *lc;
+
+	foreach(lc, expectation != NULL ? tk_tables_below(relids) : NIL)
+	{
+		if (is_missed(d, expectation, lfirst_oid(lc)))
+			warn_of_missed(d, lfirst_oid(lc));
+		else if (is_left_aside(d, expectation, lfirst_oid(lc)))
+			tk_withdraw_warnings(d, lfirst_oid(lc), TK_WARNING_BIT(TK_WARNING_NOT_SENT), NIL);
+	}
+}
+
+static void
+apply_expectation(const TkDefinition *before, const TkDefinition *d)
+{
+	static TkStatement find = {
+		"SELECT oid FROM pg_catalog.pg_class WHERE relkind IN ('r', 'p') ORDER BY 1", 0, {0}, NULL
+	};
+	const TkDefinition *old = make_expectation(before);
+	const TkDefinition *new = make_expectation(d);
+	ListCell   *lc;
+
+	if (old == NULL && new == NULL)
+		return;
+	(void) tk_execute(&find, NULL, NULL, false);
+	foreach(lc, tk_result_oids())
+	{
+		Oid			relid = lfirst_oid(lc);
+
+		if (is_missed(d, new, relid))
+			warn_of_missed(d, relid);
+		else if (is_missed(before, old, relid))
+			tk_withdraw_warnings(d, relid, TK_WARNING_BIT(TK_WARNING_NOT_SENT), NIL);
+	}
+}
+
+/* The option expect comes first, because a table that can't join gets a warning of the kind that this withdraws. */
+void
+tk_apply_patterns(const TkDefinition *before, const TkDefinition *d)
+{
+	apply_expectation(before, d);
+	if (d->publication == NULL)
+		fill_own_publications(before, d);
+	else if (before != NULL)
+		filter_publication(before, d);
+	if (before == NULL)
+		return;
+	tk_check_topics(d, InvalidOid);
+	tk_compare_masked_topics(d);
+}
+
+/* A table that this transaction has named after its change of the patterns stays. */
+void
+tk_apply_patterns_again(const TkDefinition *before, const TkDefinition *d)
+{
+	ListCell   *lc;
+
+	apply_expectation(before, d);
+	if (d->publication != NULL)
+		return;
+
+	/* A join would take a lock timeout for a refusal. */
+	foreach(lc, tk_tables_to_match(before, d))
+		(void) tk_hold_up_writers(lfirst_oid(lc), d->owner);
+	foreach(lc, find_leaving(before, d))
+	{
+		TkPublishers publishers;
+
+		tk_find_publishers(d, lfirst_oid(lc), &publishers);
+		if (!tk_is_own_publisher(publishers.sent))
+			tk_leave(d, lfirst_oid(lc));
+	}
+	foreach(lc, find_joining(d))
+	{
+		if (!tk_join_if_wanted(d, lfirst_oid(lc)))
+			continue;
+		tk_occupy_name(d, lfirst_oid(lc));
+		tk_warn_of_used_topic(d, lfirst_oid(lc));
+	}
+	tk_arrange_own_tables(d, tk_table_entries(d));
+}
+
+void
+tk_reconsider_join(const TkDefinition *d, Oid relid)
+{
+	if (d->publication != NULL || !is_member(d, relid))
+		return;
+	if (tk_table_matches(d->patterns.exclude, relid) ||
+		(tk_find_note(TK_NOTE_MATCHED, relid, (Oid) d->pipeline_id) != NULL &&
+		 (d->patterns.include == NULL || !tk_selects_table(&d->patterns, relid))))
+		tk_leave(d, relid);
+	else
+		tk_arrange_own_tables(d, tk_load_table_entries(d, list_make1_oid(relid)));
+}

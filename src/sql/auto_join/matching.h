@@ -1,0 +1,39 @@
+/*
+ * matching.h
+ *	  Makes a pipeline's tables agree with its options "include" and "exclude", and compares them with "expect".
+ *
+ * With a user's publication the patterns only filter it (server/options/patterns.h), and a table that comes to pass them needs
+ * its copy.  Otherwise they decide which tables the pipeline's own publications get.  Unless a function says otherwise,
+ * it needs SPI, in a privileged section.
+ */
+#ifndef TK_MATCHING_H
+#define TK_MATCHING_H
+
+#include "postgres.h"
+
+#include "server/catalog/catalog.h"
+#include "sql/auto_join/touched.h"
+
+/* Lets a table join the pipeline's own publications if the patterns want it.  Returns whether it has joined. */
+extern bool tk_join_if_wanted(const TkDefinition *d, Oid relid);
+
+/* A table has got another name or parent.  Lets it leave, or asks for its copy. */
+extern void tk_match_again(const TkDefinition *d, const TkTouched *table);
+
+/* Gives or withdraws the warning not_sent if the option expect names one of these tables or those below them. */
+extern void tk_check_expected(const TkDefinition *d, const List *relids);
+
+/* The patterns have changed from those of "before", or with NULL the pipeline is new. */
+extern void tk_apply_patterns(const TkDefinition *before, const TkDefinition *d);
+
+/* Returns the set of tables whose writers that would hold up. */
+extern List *tk_tables_to_match(const TkDefinition *before, const TkDefinition *d);
+
+/*
+ * For concurrent.h.  The first function takes the tables that others have committed since the patterns were set.  The
+ * second one takes a table of this transaction to the options that others have committed since.
+ */
+extern void tk_apply_patterns_again(const TkDefinition *before, const TkDefinition *d);
+extern void tk_reconsider_join(const TkDefinition *d, Oid relid);
+
+#endif							/* TK_MATCHING_H */

@@ -1,0 +1,545 @@
+/*
+ * swaps.c
+ *	  Follows the names of a pipeline's tables: see swaps.h.
+ *
+ * Publications know a table by its OID, and consumers by its name.  Every kind of swap consists of two steps, which may
+ * lie in different transactions: a sent table gives up its name (DROP, RENAME, SET SCHEMA, or RENAME of its schema),
+ * and later some table has it (CREATE, or the same commands).  The first step stores the name with the table's options
+ * (vacated.h).  The second one warns, or with the option follow hands these options over.
+ */
+#include "postgres.h"
+
+#include "access/xact.h"
+#include "catalog/pg_class.h"
+#include "catalog/pg_inherits.h"
+#include "commands/extension.h"
+#include "executor/spi.h"
+#include "utils/builtins.h"
+#include "utils/lsyscache.h"
+#include "utils/snapmgr.h"
+
+#include "server/catalog/gate.h"
+#include "server/catalog/journal.h"
+#include "server/catalog/members.h"
+#include "server/catalog/snapshot_request.h"
+#include "server/catalog/warnings.h"
+#include "server/oids.h"
+#include "server/pg_compat.h"
+#include "server/table/children.h"
+#include "server/table/leaves.h"
+#include "server/table/relatives.h"
+#include "server/table/table_topic.h"
+#include "server/table/types.h"
+#include "sql/auto_join/admission.h"
+#include "sql/auto_join/matching.h"
+#include "sql/auto_join/swaps.h"
+#include "sql/auto_join/touched.h"
+#include "sql/auto_join/vacated.h"
+#include "sql/auto_join/wanted.h"
+#include "sql/auto_join/withheld.h"
+#include "sql/ddl/changed_keys.h"
+#include "sql/ddl/retyped.h"
+#include "sql/tables/joining.h"
+#include "sql/tables/resync.h"
+#include "sql/tables/sent.h"
+#include "sql/warnings/masked_topics.h"
+#include "sql/warnings/topic_history.h"
+
+#define BY_NAME "has the name of a table that was sent"
+
+typedef struct Pipeline
+{
+	const TkDefinition *d;
+	const TkPipelineOptions *options;
+} Pipeline;
+
+static Pipeline
+describe_pipeline(const TkDefinition *d)
+{
+	Pipeline	p = {d, tk_parse_pipeline_options(d->raw_options, psprintf("pipeline \"%s\"", d->name))};
+
+	return p;
+}
+
+/* Do the deletes of a table with these options reach its topic?  Otherwise the topic has old keys anyway. */
+static bool
+sends_deletes(const Pipeline *p, Jsonb *options)
+{
+	const TkTableOptions *table = tk_parse_table_options(options, p->d->name);
+
+	return (tk_table_operations(table, p->options->operations) & TK_OP_DELETE) != 0;
+}
+
+/* ----------------------------------------------------------------
+ * A table gives up its name
+ * ----------------------------------------------------------------
+ */
+
+static bool
+was_named_by(const TkTouched *table, Oid publication)
+{
+	return table->dropped ? list_member_oid(table->named_by, publication) :
+		tk_is_published_by(table->relid, publication);
+}
+
+static bool
+was_child(const TkDefinition *d, const TkTouched *table)
+{
+	const ListCell *lc;
+
+	foreach(lc, table->parents)
+	{
+		if (tk_sends_children(d->pipeline_id, lfirst_oid(lc)) ||
+			OidIsValid(tk_sending_parent(d->pipeline_id, lfirst_oid(lc))))
+			return true;
+	}
+	return OidIsValid(tk_sending_parent(d->pipeline_id, table->relid));
+}
+
+/* Did the table have a topic?  The DROP of a partition is reported as a change of its root (eventless.h). */
+static bool
+was_sent(const TkDefinition *d, const TkTouched *table)
+{
+	const Publication *publication;
+
+	if (!table->logged || was_child(d, table))
+		return false;
+	for (int i = 0; d->publication == NULL && i < TK_OPERATIONS; i++)
+	{
+		if (was_named_by(table, tk_find_owned_publication(d->pipeline_id, i)))
+			return !table->partition || tk_load_table_entry(d, table->relid) != NULL;	/* see withheld.c */
+	}
+	publication = d->publication != NULL ? tk_publication(d->publication_oid) : NULL;
+	if (publication == NULL || !tk_selects_name(&d->patterns, table->schema, table->name) ||
+		(table->partitioned && !publication->pubviaroot) || tk_is_member(RelationRelationId, table->relid))
+		return false;
+
+	/* A publication FOR ALL TABLES names the tables that it leaves out. */
+	if (was_named_by(table, publication->oid))
+		return !publication->alltables;
+	if (table->partition)
+		return !table->dropped && tk_publishes_table(d, table->relid);
+	return publication->alltables ||
+		list_member_oid(table->dropped ? table->schema_in : tk_schema_publications(table->schema_oid),
+						publication->oid);
+}
+
+static bool
+hides_columns(Jsonb *options)
+{
+	return tk_has_option(options, "mask") || tk_has_option(options, "columns");
+}
+
+/*
+ * A table that isn't sent itself may have masks for its partitions, or be waiting for ALTER PUBLICATION.  A dropped
+ * partition that was sent under its own name may get a successor too.
+ */
+static bool
+has_options_to_leave(const Pipeline *p, const TkTouched *table)
+{
+	const Publication *publication = p->d->publication != NULL ? tk_publication(p->d->publication_oid) : NULL;
+	const TkTableEntry *entry;
+
+	if (p->d->publication == NULL ||
+		(table->partition && (!p->options->follow_name || publication == NULL || publication->pubviaroot)))
+		return false;
+	entry = tk_load_table_entry(p->d, table->relid);
+	return entry != NULL && (table->partition ? JB_ROOT_COUNT(entry->options) > 0 : hides_columns(entry->options));
+}
+
+static void
+warn_of_loss(const TkDefinition *d, const TkTouched *table)
+{
+	const char *name = quote_qualified_identifier(table->schema, table->name);
+	TkWarning	warning = {.kind = TK_WARNING_TABLE_GONE,.table = table->relid};
+
+	warning.reason = table->dropped ? psprintf("table %s was dropped, but its rows stay in its topic", name) :
+		psprintf("table %s has become %s, which is not sent, but its rows stay in its topic", name,
+				 tk_qualified_name(table->relid));
+	warning.hint = psprintf("Delete the topic, or accept that: SELECT kafka.dismiss_warnings(%s, kind => '%s').",
+							quote_literal_cstr(d->name), tk_warning_name(warning.kind));
+	tk_warn(d, &warning);
+}
+
+/* Rules may give both names of a table the same topic.  Then warns if the keys name another schema. */
+static bool
+keeps_topic(const Pipeline *p, const TkTouched *table)
+{
+	const TkTopicName *now = tk_names_of_table(p->d, table->relid, NULL);
+	TkTopicName before;
+
+	if (p->d->routing.naming.rules == NIL ||
+		tk_name_table_topic(&p->d->routing.naming, tk_copy_name(table->schema), tk_copy_name(table->name), NULL,
+							&before) != NULL || strcmp(before.topic, now->topic) != 0)
+		return false;
+	if (tk_keys_have_schemas(p->options) && strcmp(before.schemas, now->schemas) != 0)
+		tk_warn_of_changed_keys(p->d, table->relid);
+	return true;
+}
+
+/*
+ * The option topic doesn't change with the name.  A table that takes over a name is copied anyway, and so is one whose
+ * snapshot tk_follow_rename() has just begun again.
+ */
+static void
+warn_of_new_topic(const Pipeline *p, const TkTouched *table)
+{
+	const TkTableEntry *entry = tk_load_table_entry(p->d, table->relid);
+	TkWarning	warning = {.kind = TK_WARNING_RENAMED,.table = table->relid};
+	bool		has_rows = false;
+	ListCell   *lc;
+
+	if ((entry != NULL && (entry->settings.topic != NULL || entry->outbox)) ||
+		(p->options->follow_name && tk_find_vacated(p->d, table->relid) != NULL) || keeps_topic(p, table))
+		return;
+	warning.members = tk_oids_not_in_set(tk_sent_leaves_of(p->d, table->relid),
+										 tk_own_request_tables(p->d, TK_REPEAT_OPTIONS));
+	foreach(lc, warning.members)
+		has_rows = has_rows || tk_has_rows(lfirst_oid(lc));
+	if (!has_rows)
+		return;
+	warning.reason = psprintf("table %s has become %s, and its new topic lacks the rows that it has",
+							  quote_qualified_identifier(table->schema, table->name), tk_qualified_name(table->relid));
+	tk_warn(p->d, &warning);
+}
+
+/* Returns whether the table had rows in a topic.  One that is empty may have left some there, say by TRUNCATE. */
+static bool
+vacate(const Pipeline *p, const TkTouched *table)
+{
+	const TkDefinition *d = p->d;
+	TkVacated	vacated = {.relid = table->relid};
+	bool		sent = was_sent(d, table);
+
+	if (!sent && !has_options_to_leave(p, table))
+		return false;
+	vacated.columns = table->dropped ? table->columns : tk_column_names(table->relid);
+	vacated.types = table->dropped ? table->types : tk_column_types(table->relid, vacated.columns);
+	vacated.had_rows = sent && ((table->dropped ? table->had_rows : tk_sends_any_rows(d, table->relid)) ||
+								tk_oid_set_has(tk_tables_with_stale_keys(d), table->relid));
+	tk_vacate_name(d, table->schema, table->name, &vacated);
+	tk_remember_unlisted(d, table, vacated.columns);
+	return vacated.had_rows;
+}
+
+static void
+follow_departure(const Pipeline *p, const TkTouched *table)
+{
+	bool		renamed = !tk_has_kept_name(table);
+	bool		had_rows = renamed && vacate(p, table);
+
+	if (!table->dropped && renamed)
+		tk_withdraw_warnings(p->d, table->relid, TK_WARNING_BIT(TK_WARNING_NOT_SENT), NIL);
+	if (!table->dropped && (renamed || table->partition != get_rel_relispartition(table->relid)))
+		tk_match_again(p->d, table);
+	if (had_rows && !table->dropped && tk_publishes_table(p->d, table->relid))
+		warn_of_new_topic(p, table);
+	else if (had_rows)
+		warn_of_loss(p->d, table);
+}
+
+/* ----------------------------------------------------------------
+ * A table takes a name
+ * ----------------------------------------------------------------
+ */
+
+/*
+ * The old table may be gone, and comparing two large ones would prolong the migration's lock.  So nobody knows whether
+ * keys are missing.  lost: the new table has not got the options of the old one.
+ */
+static void
+warn_of_replacement(const Pipeline *p, Oid relid, const TkVacated *vacated, bool lost)
+{
+	bool		keys = vacated->had_rows && sends_deletes(p, vacated->options);
+	TkWarning	warning = {.kind = TK_WARNING_REPLACED,.table = relid};
+
+	tk_withdraw_warnings(p->d, vacated->relid, TK_WARNING_BIT(TK_WARNING_TABLE_GONE), NIL);
+	if (!lost || !tk_has_option(vacated->options, "topic"))
+		tk_check_successor(p->d, relid, vacated->columns, vacated->types);
+
+	/* The option topic doesn't change with the name, so a table that has kept it has missed nothing. */
+	if (vacated->relid == relid && tk_has_option(vacated->options, "topic") && !tk_has_patterns(&p->d->patterns) &&
+		p->d->publication == NULL)
+		return;
+	if (!keys && !lost)
+		return;
+	warning.reason = psprintf("table %s %s%s%s", tk_qualified_name(relid),
+							  vacated->relid == relid ? "has its name back" : "has replaced another one",
+							  lost ? " without getting its options" : "",
+							  keys ? ", and the topic may have keys that it lacks" : "");
+	if (lost)
+		warning.hint = "Set them with kafka.set_table(). "
+			"With the pipeline's option \"follow\": \"name\" that happens by itself.";
+	tk_warn(p->d, &warning);
+}
+
+static void
+warn_of_stranger(const TkDefinition *d, Oid relid)
+{
+	char	   *table = tk_qualified_name(relid);
+
+	tk_warn_not_sent(d, relid, psprintf("table %s " BY_NAME ", but is not sent", table),
+					 d->publication != NULL ?
+					 psprintf("Use ALTER PUBLICATION %s ADD TABLE %s.", quote_identifier(d->publication), table) :
+					 psprintf("SELECT kafka.add_table(%s, %s, options), "
+							  "or set the pipeline's option follow to \"name\".",
+							  quote_literal_cstr(d->name), quote_literal_cstr(table)));
+}
+
+/* Are any rows of the table sent?  A user's publication may have only its partitions. */
+static bool
+is_sent(const TkDefinition *d, Oid relid)
+{
+	const Publication *publication = d->publication != NULL ? tk_publication(d->publication_oid) : NULL;
+
+	if (publication != NULL && !publication->pubviaroot && get_rel_relkind(relid) == RELKIND_PARTITIONED_TABLE)
+		return publication->alltables || tk_is_published_by(relid, publication->oid) ||
+			list_member_oid(tk_schema_publications(get_rel_namespace(relid)), publication->oid);
+	return tk_publishes_table(d, relid) || tk_publishes_leaf(d, relid);
+}
+
+/* The snapshot of a successor sends rows or events that the topic may have from its predecessor, so it is counted. */
+static void
+count_as_repetition(const TkDefinition *d, Oid relid)
+{
+	List	   *filled = NIL;
+	ListCell   *lc;
+
+	foreach(lc, tk_sent_leaves_of(d, relid))
+	{
+		if (tk_has_rows(lfirst_oid(lc)))
+			filled = lappend_oid(filled, lfirst_oid(lc));
+	}
+	(void) tk_request_locked_joins(d, filled, TK_REPEAT_REWRITE);
+}
+
+/*
+ * We don't change a user's publication, and it may send the table whatever happens here.  So the options that hide
+ * columns come first, even if they name some that the table lacks.
+ */
+static void
+take_over(const Pipeline *p, Oid relid, const TkVacated *vacated, bool created)
+{
+	const TkDefinition *d = p->d;
+	Jsonb	   *own = tk_inherit_masks(d, relid, vacated);
+	Jsonb	   *hiding = d->publication != NULL ? tk_inherit_columns(own, vacated) : own;
+	TkJoin		join = {.relid = relid,.options = tk_inherit_options(own, vacated),.copy = d->publication == NULL};
+	bool		optionless = d->publication != NULL && JB_ROOT_COUNT(join.options) == 0 && JB_ROOT_COUNT(own) == 0;
+	const ErrorData *refusal = NULL;
+
+	if (d->publication != NULL ? hides_columns(hiding) : is_sent(d, relid) && tk_has_option(hiding, "mask"))
+		tk_protect(d, relid, hiding);
+	join.predecessor = vacated->relid != relid ? vacated->relid : InvalidOid;
+	join.predecessor_stays = d->publication != NULL || tk_is_wanted_by_patterns(d, join.predecessor);
+	if (!optionless)
+		refusal = tk_try_join(d, &join);
+	if (!is_sent(d, relid))
+	{
+		if (refusal != NULL)
+			tk_warn_of_refusal(d, relid, BY_NAME, refusal);
+		else
+			warn_of_stranger(d, relid);
+		if (d->publication != NULL)
+			tk_occupy_name(d, relid);
+		return;
+	}
+	tk_occupy_name(d, relid);
+	if (refusal == NULL)
+		ereport(NOTICE,
+				(errmsg("table %s takes the place of its predecessor in pipeline \"%s\"",
+						tk_qualified_name(relid), d->name)));
+	else
+		ereport(WARNING,
+				(errmsg("table %s gets only the %s of its predecessor in pipeline \"%s\": %s",
+						tk_qualified_name(relid), hiding != own ? "masks and the option columns" : "masks", d->name,
+						refusal->message)));
+	warn_of_replacement(p, relid, vacated, refusal != NULL);
+	if (!created && (!join.copy || refusal != NULL))
+		tk_copy_attached(d, relid);
+	if (p->options->snapshot && vacated->had_rows && (!created || (join.copy && refusal == NULL)))
+		count_as_repetition(d, relid);
+	if (!created || d->publication == NULL)
+		tk_warn_of_uncopied(d, relid);
+}
+
+/* Do the table's rows go to the topic of a table that it is a partition of?  Then its own name means nothing. */
+static bool
+is_sent_with_root(const TkDefinition *d, Oid relid)
+{
+	bool		result = false;
+	ListCell   *lc;
+
+	if (!get_rel_relispartition(relid) || tk_publishes_table(d, relid))
+		return false;
+	foreach(lc, tk_tables_above(list_make1_oid(relid)))
+		result = result || tk_publishes_table(d, lfirst_oid(lc));
+	return result;
+}
+
+/* arrived: it has a new name.  A table that had to wait, say for its key, is tried again after each ALTER TABLE. */
+static void
+follow_arrival(const Pipeline *p, const TkTouched *table, bool arrived)
+{
+	const TkDefinition *d = p->d;
+	Oid			relid = table->relid;
+	const TkVacated *vacated;
+	bool		joined;
+
+	if (!arrived && (d->publication != NULL || is_sent(d, relid)))
+		return;
+	vacated = tk_find_vacated(d, relid);
+	if (vacated != NULL && (d->publication != NULL ? !tk_selects_table(&d->patterns, relid) :
+							tk_table_matches(d->patterns.exclude, relid)))
+		return;
+	if (vacated != NULL && !tk_hides_anything(vacated) && is_sent_with_root(d, relid))
+		return;
+	if (vacated != NULL && p->options->follow_name)
+	{
+		take_over(p, relid, vacated, table->created);
+		return;
+	}
+	joined = tk_join_if_wanted(d, relid);
+	if (vacated != NULL && is_sent(d, relid))
+	{
+		const TkTableEntry *entry = tk_load_table_entry(d, relid);
+
+		tk_occupy_name(d, relid);
+		warn_of_replacement(p, relid, vacated,
+							JB_ROOT_COUNT(vacated->options) > 0 &&
+							(entry == NULL || JB_ROOT_COUNT(entry->options) == 0));
+		if (joined || (!table->created && !was_sent(d, table)))
+			tk_warn_of_uncopied(d, relid);
+	}
+	else if (joined)
+		tk_warn_of_used_topic(d, relid);
+	else if (vacated != NULL && arrived && !tk_is_wanted_by_patterns(d, relid))
+		warn_of_stranger(d, relid);
+}
+
+void
+tk_follow_waiting_tables(const TkDefinition *d)
+{
+	Pipeline	p = describe_pipeline(d);
+	ListCell   *lc;
+
+	if (!p.options->follow_name)
+		return;
+	foreach(lc, tk_tables_with_vacated_names(d))
+	{
+		Oid			relid = lfirst_oid(lc);
+		const TkVacated *vacated = tk_find_vacated(d, relid);
+
+		if (vacated != NULL && !is_sent(d, relid) && !tk_table_matches(d->patterns.exclude, relid))
+			take_over(&p, relid, vacated, false);
+	}
+}
+
+/* ----------------------------------------------------------------
+ * A command
+ * ----------------------------------------------------------------
+ */
+
+/* A child that a function has created and filled is left to the worker, because the stream has sent its rows. */
+static bool
+is_born_below(const TkTouched *table)
+{
+	return table->created && !table->dropped && has_superclass(table->relid) &&
+		(get_rel_relispartition(table->relid) || !tk_has_sent_rows(table->relid));
+}
+
+static void
+follow_pipeline(const TkDefinition *d, const List *touched)
+{
+	Pipeline	p = describe_pipeline(d);
+	bool		dropped = false;
+	const ListCell *lc;
+
+	foreach(lc, touched)
+	{
+		const TkTouched *table = (const TkTouched *) lfirst(lc);
+
+		if (!table->created)
+			follow_departure(&p, table);
+		dropped |= table->dropped;
+	}
+	foreach(lc, touched)
+	{
+		const TkTouched *table = (const TkTouched *) lfirst(lc);
+
+		if (!table->dropped)
+		{
+			follow_arrival(&p, table, !tk_has_kept_name(table));
+			tk_check_expected(d, list_make1_oid(table->relid));
+		}
+		if (!table->created && !table->dropped && !table->logged &&
+			get_rel_persistence(table->relid) == RELPERSISTENCE_PERMANENT)
+			tk_warn_of_uncopied(d, table->relid);
+		if (is_born_below(table))
+		{
+			/* The bounds of its snapshot hold only for the publications as they are then. */
+			tk_fit_publications(d, list_make1_oid(table->relid));
+			tk_follow_joining_tables(d, list_make1_oid(table->relid));
+		}
+	}
+	if (dropped && d->publication != NULL)
+		tk_forget_old_names(d);
+}
+
+/* The script of an extension is followed as a whole, because our own tables may be incomplete until its end. */
+void
+tk_follow_tables(void)
+{
+	List	   *touched;
+	uint64		version;
+	Privileged	saved;
+	ListCell   *lc;
+
+	if (creating_extension)
+		return;
+	CommandCounterIncrement();
+	touched = tk_take_touched();
+	if (touched == NIL)
+		return;
+	version = tk_definitions_version();
+	foreach(lc, touched)
+	{
+		TkTouched  *table = (TkTouched *) lfirst(lc);
+
+		table->followed_by = version;
+		if (!table->dropped)
+			tk_note(TK_NOTE_FOLLOWED, table->relid, InvalidOid, table);
+	}
+	if (version == 0 || !tk_remembers_names())
+		return;
+	tk_begin_section(&saved);
+	foreach(lc, tk_definitions_at_home())
+		follow_pipeline((const TkDefinition *) lfirst(lc), touched);
+	tk_end_section(&saved);
+}
+
+void
+tk_follow_tables_again(List *relids)
+{
+	Privileged	saved;
+	ListCell   *each;
+	ListCell   *lc;
+
+	if (!tk_remembers_names())
+		return;
+	relids = tk_make_oid_set(relids);
+	tk_begin_section(&saved);
+	foreach(each, tk_definitions_at_home())
+	{
+		Pipeline	p = describe_pipeline((const TkDefinition *) lfirst(each));
+
+		foreach(lc, relids)
+		{
+			TkTouched	table = {.relid = lfirst_oid(lc)};
+
+			tk_reconsider_join(p.d, table.relid);
+			follow_arrival(&p, &table, false);
+		}
+		tk_check_expected(p.d, relids);
+	}
+	tk_end_section(&saved);
+}

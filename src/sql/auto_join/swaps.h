@@ -1,0 +1,28 @@
+/*
+ * swaps.h
+ *	  What becomes of a topic when its table gives up its name, and when another table takes that name.
+ */
+#ifndef TK_SWAPS_H
+#define TK_SWAPS_H
+
+#include "postgres.h"
+
+#include "nodes/nodes.h"
+
+#include "server/catalog/catalog.h"
+
+/*
+ * Lets the pipelines react to the tables that the transaction has created, altered or dropped since the last call.  To
+ * be called after each utility command, and before the transaction ends.
+ */
+extern void tk_follow_tables(void);
+
+/* The definitions have changed since they followed these tables. */
+extern void tk_follow_tables_again(List *relids);
+
+/*
+ * With the option follow, tables that wait under a vacated name take it over.  Needs SPI, in a privileged section.
+ */
+extern void tk_follow_waiting_tables(const TkDefinition *d);
+
+#endif							/* TK_SWAPS_H */

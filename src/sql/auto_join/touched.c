@@ -1,0 +1,288 @@
+/*
+ * touched.c
+ *	  Notes which tables the transaction has created, altered or dropped: see touched.h.
+ *
+ * PostgreSQL calls the hook before a change becomes visible to its own transaction, so the catalog caches still have
+ * the old name.  A command may touch a table several times, and the first note tells what it was before.
+ */
+#include "postgres.h"
+
+#include "access/genam.h"
+#include "access/htup_details.h"
+#include "access/table.h"
+#include "catalog/indexing.h"
+#include "catalog/namespace.h"
+#include "catalog/pg_class.h"
+#include "catalog/pg_inherits.h"
+#include "catalog/pg_namespace.h"
+#include "catalog/pg_publication_rel.h"
+#include "nodes/parsenodes.h"
+#include "utils/fmgroids.h"
+#include "utils/lsyscache.h"
+#include "utils/memutils.h"
+#include "utils/rel.h"
+#include "utils/syscache.h"
+
+#include "server/catalog/journal.h"
+#include "server/oids.h"
+#include "server/pg_compat.h"
+#include "server/table/relatives.h"
+#include "sql/auto_join/touched.h"
+#include "sql/tables/sent.h"
+
+/* Returns NULL unless it is a table that lasts.  The new file of a rewritten table is one of its own for a moment. */
+static TkTouched *
+note_class(const FormData_pg_class * form, bool created)
+{
+	MemoryContext caller;
+	TkTouched  *table;
+
+	if ((form->relkind != RELKIND_RELATION && form->relkind != RELKIND_PARTITIONED_TABLE) ||
+		form->relpersistence == RELPERSISTENCE_TEMP || OidIsValid(form->relrewrite))
+		return NULL;
+	caller = MemoryContextSwitchTo(TopTransactionContext);
+	table = palloc0(sizeof(TkTouched));
+	table->relid = form->oid;
+	table->created = created;
+	table->schema_oid = form->relnamespace;
+	table->schema = get_namespace_name(form->relnamespace);
+	table->name = pstrdup(NameStr(form->relname));
+	table->partition = form->relispartition;
+	table->partitioned = form->relkind == RELKIND_PARTITIONED_TABLE;
+	table->logged = form->relpersistence == RELPERSISTENCE_PERMANENT;
+	MemoryContextSwitchTo(caller);
+	tk_note(TK_NOTE_TOUCHED, table->relid, InvalidOid, table);
+	return table;
+}
+
+static TkTouched *
+note_table(Oid relid)
+{
+	HeapTuple	row = SearchSysCache1(RELOID, ObjectIdGetDatum(relid));
+	TkTouched  *table;
+
+	if (!HeapTupleIsValid(row))
+		return NULL;
+	table = note_class((Form_pg_class) GETSTRUCT(row), false);
+	ReleaseSysCache(row);
+	return table;
+}
+
+/* Its row isn't visible yet, but the relation cache has it. */
+static void
+note_created(Oid relid)
+{
+	Relation	rel = RelationIdGetRelation(relid);
+	FormData_pg_class form;
+
+	if (!RelationIsValid(rel))
+		return;
+	memcpy(&form, rel->rd_rel, CLASS_TUPLE_SIZE);
+	RelationClose(rel);
+	form.oid = relid;
+	(void) note_class(&form, true);
+}
+
+List *
+tk_column_names(Oid relid)
+{
+	Relation	rel = RelationIdGetRelation(relid);
+	List	   *names = NIL;
+
+	if (!RelationIsValid(rel))
+		return NIL;
+	for (int i = 0; i < RelationGetNumberOfAttributes(rel); i++)
+	{
+		Form_pg_attribute attribute = TupleDescAttr(RelationGetDescr(rel), i);
+
+		if (!attribute->attisdropped)
+			names = lappend(names, pstrdup(NameStr(attribute->attname)));
+	}
+	RelationClose(rel);
+	return names;
+}
+
+List *
+tk_column_types(Oid relid, const List *names)
+{
+	List	   *types = NIL;
+	const ListCell *lc;
+
+	foreach(lc, names)
+	{
+		Oid			type;
+		int32		typmod;
+		Oid			collation;
+
+		get_atttypetypmodcoll(relid, get_attnum(relid, lfirst(lc)), &type, &typmod, &collation);
+		types = lappend(types, psprintf("%u %d", type, typmod));
+	}
+	return types;
+}
+
+static void
+note_dropped(Oid relid)
+{
+	TkTouched  *table = note_table(relid);
+	MemoryContext caller;
+
+	if (table == NULL)
+		return;
+	table->dropped = true;
+	table->had_rows = tk_has_sent_rows(relid);
+	caller = MemoryContextSwitchTo(TopTransactionContext);
+	table->columns = tk_column_names(relid);
+	table->types = tk_column_types(relid, table->columns);
+	table->parents = tk_parents_of(relid);
+	table->named_by = tk_table_publications(relid);
+	table->schema_in = tk_schema_publications(table->schema_oid);
+	MemoryContextSwitchTo(caller);
+}
+
+static void
+note_membership(Oid membership)
+{
+	HeapTuple	row = SearchSysCache1(PUBLICATIONREL, ObjectIdGetDatum(membership));
+	Form_pg_publication_rel form;
+
+	if (!HeapTupleIsValid(row))
+		return;
+	form = (Form_pg_publication_rel) GETSTRUCT(row);
+	tk_note(TK_NOTE_UNPUBLISHED, form->prrelid, form->prpubid, NULL);
+	ReleaseSysCache(row);
+}
+
+static void
+note_schema(Oid schema)
+{
+	Relation	catalog = table_open(RelationRelationId, AccessShareLock);
+	ScanKeyData key;
+	SysScanDesc scan;
+	HeapTuple	row;
+
+	ScanKeyInit(&key, Anum_pg_class_relnamespace, BTEqualStrategyNumber, F_OIDEQ, ObjectIdGetDatum(schema));
+	scan = systable_beginscan(catalog, InvalidOid, false, NULL, 1, &key);
+	while (HeapTupleIsValid(row = systable_getnext(scan)))
+		(void) note_class((Form_pg_class) GETSTRUCT(row), false);
+	systable_endscan(scan);
+	table_close(catalog, AccessShareLock);
+}
+
+void
+tk_note_touched(ObjectAccessType access, Oid class, Oid object, int column)
+{
+	if (column != 0)
+		return;
+	if (access == OAT_POST_CREATE && class == RelationRelationId)
+		note_created(object);
+	else if (access == OAT_POST_ALTER && (class == RelationRelationId || class == InheritsRelationId))
+		(void) note_table(object);
+	else if (access == OAT_POST_ALTER && class == NamespaceRelationId)
+		note_schema(object);
+	else if (access == OAT_DROP && class == RelationRelationId)
+		note_dropped(object);
+	else if (access == OAT_DROP && class == PublicationRelRelationId)
+		note_membership(object);
+}
+
+/* No hook names the table when it gets a primary key or a replica identity.  That of a partition concerns its root. */
+void
+tk_note_touched_by(const Node *stmt)
+{
+	Oid			relid;
+	ListCell   *lc;
+
+	if (!IsA(stmt, AlterTableStmt))
+		return;
+	relid = RangeVarGetRelid(((const AlterTableStmt *) stmt)->relation, NoLock, true);
+	foreach(lc, get_rel_relispartition(relid) ? tk_tables_above(list_make1_oid(relid)) : list_make1_oid(relid))
+		(void) note_table(lfirst_oid(lc));
+}
+
+/* Returns the place of the table in the set, or -1. */
+static int
+find_place(const List *set, Oid relid)
+{
+	ListCell	key = {.oid_value = relid};
+	const ListCell *found = bsearch(&key, set->elements, set->length, sizeof(ListCell),
+									(int (*) (const void *, const void *)) list_oid_cmp);
+
+	return found != NULL ? list_cell_number(set, found) : -1;
+}
+
+/* A table's partitions are dropped before it, and have said by then whether they had rows. */
+static void
+merge_drop(TkTouched *tables, const List *relids, const TkTouched *drop)
+{
+	TkTouched  *table = &tables[find_place(relids, drop->relid)];
+	ListCell   *lc;
+
+	table->dropped = true;
+	table->had_rows |= drop->had_rows;
+	table->columns = drop->columns;
+	table->types = drop->types;
+	table->parents = drop->parents;
+	table->named_by = list_copy(drop->named_by);
+	table->schema_in = drop->schema_in;
+	foreach(lc, drop->parents)
+	{
+		int			parent = find_place(relids, lfirst_oid(lc));
+
+		if (parent >= 0)
+			tables[parent].had_rows |= table->had_rows;
+	}
+}
+
+List *
+tk_take_touched(void)
+{
+	List	   *notes = tk_take_payloads(TK_NOTE_TOUCHED);
+	List	   *unpublished = tk_take_notes(TK_NOTE_UNPUBLISHED);
+	List	   *relids = NIL;
+	List	   *result = NIL;
+	TkTouched  *tables;
+	ListCell   *lc;
+
+	foreach(lc, notes)
+		relids = lappend_oid(relids, ((const TkTouched *) lfirst(lc))->relid);
+	relids = tk_make_oid_set(relids);
+	if (relids == NIL)
+		return NIL;
+	tables = MemoryContextAllocZero(TopTransactionContext, list_length(relids) * sizeof(TkTouched));
+	for (int i = list_length(notes) - 1; i >= 0; i--)
+	{
+		const TkTouched *note = (const TkTouched *) list_nth(notes, i);
+
+		tables[find_place(relids, note->relid)] = *note;
+	}
+	foreach(lc, notes)
+	{
+		if (((const TkTouched *) lfirst(lc))->dropped)
+			merge_drop(tables, relids, (const TkTouched *) lfirst(lc));
+	}
+
+	/* DROP TABLE removes a table from its publications first. */
+	foreach(lc, unpublished)
+	{
+		const TkNote *note = (const TkNote *) lfirst(lc);
+		int			place = find_place(relids, note->relid);
+
+		if (place >= 0 && tables[place].dropped)
+			tables[place].named_by = lappend_oid(tables[place].named_by, note->other);
+	}
+	for (int i = 0; i < list_length(relids); i++)
+	{
+		if (tables[i].dropped ? !tables[i].created : SearchSysCacheExists1(RELOID, ObjectIdGetDatum(tables[i].relid)))
+			result = lappend(result, &tables[i]);
+	}
+	return result;
+}
+
+bool
+tk_has_kept_name(const TkTouched *table)
+{
+	char	   *name = table->created ? NULL : get_rel_name(table->relid);
+	char	   *schema = name != NULL ? get_namespace_name(get_rel_namespace(table->relid)) : NULL;
+
+	return schema != NULL && strcmp(name, table->name) == 0 && strcmp(schema, table->schema) == 0;
+}

@@ -1,0 +1,366 @@
+/*
+ * withheld.c
+ *	  Keeps a table that has joined by itself writable while it has no replica identity.
+ *
+ * PostgreSQL refuses UPDATE and DELETE of a table without a replica identity if a publication has these operations.
+ * Whoever has named a table wants every change, but a pattern must not break the application.  So such a table leaves
+ * the pipeline's publications of updates and deletes, and returns with its identity.
+ *
+ * A partition is published with its root.  So if one partition has no identity, the root leaves, and the other
+ * partitions stand in for it.  Decoding adds up the operations of all publications, and takes name and columns from the
+ * highest table in any of them.  That is still the root, which stays in the publication of inserts.  Only its row filter
+ * would not apply, so a table with a filter gets no stand-ins.
+ *
+ * Nobody has to hold up writers.  The command has locked the table whose identity it changes, and for all others the
+ * sum of the publications is the same before and after the commit.
+ */
+#include "postgres.h"
+
+#include "access/xact.h"
+#include "catalog/namespace.h"
+#include "catalog/partition.h"
+#include "catalog/pg_class.h"
+#include "catalog/pg_type.h"
+#include "executor/spi.h"
+#include "storage/lmgr.h"
+#include "utils/lsyscache.h"
+#include "utils/rel.h"
+
+#include "server/catalog/gate.h"
+#include "server/catalog/journal.h"
+#include "server/catalog/members.h"
+#include "server/catalog/warnings.h"
+#include "server/oids.h"
+#include "server/pg_compat.h"
+#include "server/table/children.h"
+#include "server/table/leaves.h"
+#include "server/table/relatives.h"
+#include "sql/auto_join/wanted.h"
+#include "sql/auto_join/withheld.h"
+#include "sql/tables/checks.h"
+#include "sql/tables/publications.h"
+#include "sql/tables/sent.h"
+
+/* What has to change in the publications of updates and deletes: sets of tables */
+typedef struct Fit
+{
+	List	   *leaving;
+	List	   *joining;
+} Fit;
+
+/* The catalog of version 1.2 lacks the column. */
+static bool
+stores_named(void)
+{
+	return get_attnum(tk_require_own_table("pipeline_table"), "named") != InvalidAttrNumber;
+}
+
+void
+tk_store_named(const TkDefinition *d, Oid relid, bool named)
+{
+	static TkStatement store = {
+		"UPDATE kafka.pipeline_table SET named = $3 WHERE pipeline_id = $1 AND \"table\" = $2::regclass "
+		"AND (named IS TRUE) <> $3", 3, {INT4OID, OIDOID, BOOLOID}, NULL
+	};
+	Datum		values[3] = {Int32GetDatum(d->pipeline_id), ObjectIdGetDatum(relid), BoolGetDatum(named)};
+
+	if (stores_named())
+		(void) tk_execute(&store, values, NULL, false);
+}
+
+bool
+tk_has_joined_by_itself(const TkDefinition *d, Oid relid)
+{
+	static TkStatement find = {
+		"SELECT FROM kafka.pipeline_table WHERE pipeline_id = $1 AND \"table\" = $2::regclass AND named",
+		2, {INT4OID, OIDOID}, NULL
+	};
+	Datum		values[2] = {Int32GetDatum(d->pipeline_id), ObjectIdGetDatum(relid)};
+
+	return tk_is_wanted_by_patterns(d, relid) && OidIsValid(tk_publication_of_table(d, relid)) &&
+		(!stores_named() || tk_execute(&find, values, NULL, false) == 0);
+}
+
+/* Without its inserts the table would be in no publication at all. */
+bool
+tk_may_withhold(const TkDefinition *d, Oid relid, int operations)
+{
+	return (operations & TK_OP_INSERT) != 0 && tk_has_joined_by_itself(d, relid);
+}
+
+/* Returns the set of logged tables at or below this one that have a replica identity, or that have none. */
+static List *
+find_leaves(Oid relid, bool with_identity)
+{
+	List	   *leaves = NIL;
+	ListCell   *lc;
+
+	foreach(lc, tk_leaves_of(relid))
+	{
+		if (tk_is_logged_table(lfirst_oid(lc)) &&
+			OidIsValid(tk_without_replica_identity(lfirst_oid(lc))) != with_identity)
+			leaves = lappend_oid(leaves, lfirst_oid(lc));
+	}
+	return tk_make_oid_set(leaves);
+}
+
+int
+tk_publishable_operations(const TkDefinition *d, Oid relid, int operations)
+{
+	if (d->patterns.include != NULL && find_leaves(relid, false) != NIL && tk_may_withhold(d, relid, operations))
+		return operations & ~TK_OPS_WITH_OLD_ROW;
+	return operations;
+}
+
+/* A partition that somebody has added beside its root has a row, and is left alone. */
+static List *
+find_partitions_without_row(const TkDefinition *d, List *partitions)
+{
+	List	   *named = NIL;
+	ListCell   *lc;
+
+	foreach(lc, tk_load_table_entries(d, partitions))
+	{
+		if (!((const TkTableEntry *) lfirst(lc))->removed)
+			named = lappend_oid(named, ((const TkTableEntry *) lfirst(lc))->relid);
+	}
+	return tk_oids_not_in_set(partitions, named);
+}
+
+static List *
+find_stand_ins(const TkDefinition *d, Oid relid)
+{
+	List	   *published = NIL;
+	ListCell   *lc;
+
+	foreach(lc, tk_leaves_of(relid))
+	{
+		int			operations = tk_published_operations(d, lfirst_oid(lc));
+
+		if (operations != 0 && (operations & ~TK_OPS_WITH_OLD_ROW) == 0)
+			published = lappend_oid(published, lfirst_oid(lc));
+	}
+	return find_partitions_without_row(d, tk_make_oid_set(published));
+}
+
+int
+tk_misfit_of_stand_ins(const TkDefinition *d, Oid relid, int operations)
+{
+	List	   *stand_ins = d->patterns.include != NULL ? find_stand_ins(d, relid) : NIL;
+
+	return stand_ins != NIL ? tk_published_operations(d, linitial_oid(stand_ins)) ^ (operations & TK_OPS_WITH_OLD_ROW) : 0;
+}
+
+/* Returns false if nothing has to change.  Only the table's owner lets the pipeline have more of it. */
+static bool
+find_fit(const TkSentTable *table, Fit *fit)
+{
+	const TkDefinition *d = table->d;
+	List	   *members = find_stand_ins(d, table->relid);
+	List	   *wanted = NIL;
+
+	if ((tk_published_operations(d, table->relid) & TK_OPS_WITH_OLD_ROW) != 0)
+		members = tk_make_oid_set(lappend_oid(members, table->relid));
+	if (find_leaves(table->relid, false) == NIL)
+		wanted = list_make1_oid(table->relid);
+	else if (!tk_may_withhold(d, table->relid, table->operations))
+		return false;
+	else if (tk_row_filter(table->relid, tk_publication_of_table(d, table->relid)) == NULL)
+		wanted = find_partitions_without_row(d, find_leaves(table->relid, true));
+	fit->leaving = tk_oids_not_in_set(members, wanted);
+	fit->joining = members != NIL || tk_is_table_of(table->relid, d->owner) ? tk_oids_not_in_set(wanted, members) : NIL;
+	return fit->leaving != NIL || fit->joining != NIL;
+}
+
+static void
+unpublish_old_rows(const TkDefinition *d, const List *relids)
+{
+	const ListCell *lc;
+
+	foreach(lc, relids)
+	{
+		for (int i = 0; i < TK_OPERATIONS; i++)
+		{
+			if ((TK_OPS_WITH_OLD_ROW & (1 << i)) != 0)
+				(void) tk_unpublish(tk_find_owned_publication(d->pipeline_id, i), lfirst_oid(lc));
+		}
+	}
+	CommandCounterIncrement();
+}
+
+/* The root gets the columns and rows that its inserts have.  A partition isn't in that publication, and gets all. */
+static void
+publish_old_rows(const TkSentTable *table, Oid relid)
+{
+	TkMembership *membership = tk_read_membership(tk_publication_of_table(table->d, table->relid), relid);
+
+	for (int i = 0; i < TK_OPERATIONS; i++)
+	{
+		membership->publication = tk_find_owned_publication(table->d->pipeline_id, i);
+		if ((table->operations & TK_OPS_WITH_OLD_ROW & (1 << i)) != 0)
+			tk_publish_membership(membership);
+	}
+}
+
+/* Returns the set of the table's leaves whose updates and deletes are not published. */
+static List *
+find_withheld(const TkSentTable *table)
+{
+	List	   *withheld = NIL;
+	ListCell   *lc;
+
+	foreach(lc, tk_make_oid_set(tk_leaves_of(table->relid)))
+	{
+		if (tk_is_withheld(table, lfirst_oid(lc)))
+			withheld = lappend_oid(withheld, lfirst_oid(lc));
+	}
+	return withheld;
+}
+
+/* Nobody else has written to a leaf that this transaction has both withheld and published again, or has attached. */
+static bool
+may_have_lost_changes(const TkSentTable *table, Oid leaf)
+{
+	TkPublishers publishers;
+
+	tk_find_publishers(table->d, leaf, &publishers);
+	if (tk_find_note(TK_NOTE_WITHHELD, leaf, (Oid) table->d->pipeline_id) != NULL)
+		return tk_is_written_here(leaf);
+	return !tk_is_own_publisher(publishers.published) && tk_has_had_rows(leaf);
+}
+
+static void
+warn_of_returned(const TkSentTable *table, const List *leaves)
+{
+	TkWarning	warning = {.kind = TK_WARNING_REDEFINED,.table = table->relid};
+	const ListCell *lc;
+
+	warning.reason = psprintf("updates and deletes of table %s are sent again, but its topic lacks those from the time "
+							  "without a replica identity", tk_qualified_name(table->relid));
+	foreach(lc, leaves)
+	{
+		if (may_have_lost_changes(table, lfirst_oid(lc)))
+		{
+			tk_warn(table->d, &warning);
+			return;
+		}
+	}
+}
+
+/* The locks on the partitioned tables keep out those who change their partitions, but no reader or writer. */
+static void
+fit_table(const TkSentTable *table)
+{
+	List	   *before;
+	List	   *after;
+	Fit			fit;
+	ListCell   *lc;
+
+	if (!find_fit(table, &fit))
+		return;
+	foreach(lc, lcons_oid(table->relid, tk_tables_below(list_make1_oid(table->relid))))
+	{
+		if (get_rel_relkind(lfirst_oid(lc)) == RELKIND_PARTITIONED_TABLE)
+			LockRelationOid(lfirst_oid(lc), ShareUpdateExclusiveLock);
+	}
+	tk_keep_publications(table->d->pipeline_id);
+	if (tk_published_operations(table->d, table->relid) == 0 || !find_fit(table, &fit))
+		return;
+	before = find_withheld(table);
+	unpublish_old_rows(table->d, fit.leaving);
+	foreach(lc, fit.joining)
+		publish_old_rows(table, lfirst_oid(lc));
+	after = find_withheld(table);
+	foreach(lc, tk_oids_not_in_set(after, before))
+		tk_note(TK_NOTE_WITHHELD, lfirst_oid(lc), (Oid) table->d->pipeline_id, NULL);
+	warn_of_returned(table, tk_oids_not_in_set(before, after));
+}
+
+/* The usual command leaves an identity to each table that it changes, and must not look at all other partitions. */
+void
+tk_fit_publications(const TkDefinition *d, const List *changed)
+{
+	List	   *roots = NIL;
+	const ListCell *each;
+	ListCell   *lc;
+
+	if (d->publication != NULL || d->patterns.include == NULL)
+		return;
+	foreach(each, changed)
+	{
+		foreach(lc, tk_tables_above(list_make1_oid(lfirst_oid(each))))
+		{
+			int			operations = tk_published_operations(d, lfirst_oid(lc));
+
+			if ((operations & TK_OP_INSERT) != 0 &&
+				((operations & TK_OPS_WITH_OLD_ROW) == 0 || find_leaves(lfirst_oid(each), false) != NIL))
+				roots = lappend_oid(roots, lfirst_oid(lc));
+		}
+	}
+	foreach(lc, tk_find_sent_tables(d, tk_make_oid_set(roots)))
+	{
+		if ((((const TkSentTable *) lfirst(lc))->operations & TK_OPS_WITH_OLD_ROW) != 0)
+			fit_table((const TkSentTable *) lfirst(lc));
+	}
+}
+
+void
+tk_restore_publications(const TkDefinition *d, const List *parents)
+{
+	ListCell   *lc;
+
+	foreach(lc, tk_tables_above(parents))
+	{
+		if ((tk_published_operations(d, lfirst_oid(lc)) & ~TK_OP_TRUNCATE) == TK_OP_INSERT)
+			tk_fit_publications(d, list_make1_oid(lfirst_oid(lc)));
+	}
+}
+
+/* Stand-ins that return in the same transaction were not away for anybody else. */
+void
+tk_remove_stand_ins(const TkDefinition *d, Oid relid)
+{
+	List	   *stand_ins = find_stand_ins(d, relid);
+	ListCell   *lc;
+
+	unpublish_old_rows(d, stand_ins);
+	foreach(lc, stand_ins)
+		tk_note(TK_NOTE_WITHHELD, lfirst_oid(lc), (Oid) d->pipeline_id, NULL);
+}
+
+/* The first transaction of DETACH PARTITION ... CONCURRENTLY calls no hook. */
+void
+tk_note_detaching(const Node *stmt)
+{
+	const		AlterTableStmt *alter = (const AlterTableStmt *) stmt;
+	const		AlterTableCmd *command = IsA(stmt, AlterTableStmt) && alter->cmds != NIL ? linitial(alter->cmds) : NULL;
+
+	if (command != NULL && command->subtype == AT_DetachPartition)
+		tk_note(TK_NOTE_DETACHING, RangeVarGetRelid(castNode(PartitionCmd, command->def)->name, NoLock, true),
+				InvalidOid, NULL);
+}
+
+void
+tk_release_detached(void)
+{
+	ListCell   *each;
+	ListCell   *lc;
+
+	foreach(each, list_copy(tk_list_notes(TK_NOTE_DETACHING)))
+	{
+		Oid			relid = ((const TkNote *) lfirst(each))->relid;
+		Privileged	saved;
+
+		CommandCounterIncrement();
+		if (get_partition_ancestors(relid) != NIL)
+			continue;
+		tk_take_note(lfirst(each));
+		tk_begin_section(&saved);
+		foreach(lc, tk_definitions_at_home())
+		{
+			if (((const TkDefinition *) lfirst(lc))->publication == NULL)
+				tk_remove_stand_ins(lfirst(lc), relid);
+		}
+		tk_end_section(&saved);
+	}
+}

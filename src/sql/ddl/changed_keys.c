@@ -1,0 +1,189 @@
+/*
+ * changed_keys.c
+ *	  Warns when DDL gives the keys of a table's rows other bytes.
+ *
+ * To rebuild a primary key, a transaction drops it and adds it again.  No record lacks the key unless it writes rows in
+ * between, because it has locked the table.  So the loss of a key is judged when the table gets the next one, or at the
+ * commit.
+ */
+#include "postgres.h"
+
+#include "access/xact.h"
+#include "executor/spi.h"
+#include "nodes/parsenodes.h"
+#include "storage/lmgr.h"
+#include "utils/memutils.h"
+#include "utils/rel.h"
+#include "utils/snapmgr.h"
+
+#include "server/catalog/journal.h"
+#include "server/catalog/members.h"
+#include "server/catalog/warnings.h"
+#include "server/oids.h"
+#include "server/table/table_key.h"
+#include "server/table/types.h"
+#include "sql/ddl/changed_keys.h"
+#include "sql/ddl/shapes.h"
+
+/* A table with rows whose key this transaction has dropped */
+typedef struct LostKey
+{
+	int32		pipeline_id;
+	const TkRelation *shape;	/* with the key */
+	List	   *altered;		/* partitions may have keys of their own */
+} LostKey;
+
+/* Migration tools write "USING id::bigint" for what PostgreSQL would do anyway.  A cast to a length cuts values. */
+static bool
+is_plain_cast(const char *column, const ColumnDef * definition)
+{
+	const Node *value = definition->raw_default;
+	Node	   *last;
+
+	if (value != NULL && IsA(value, TypeCast) && definition->typeName->typmods == NIL &&
+		equal(((const TypeCast *) value)->typeName, definition->typeName))
+		value = ((const TypeCast *) value)->arg;
+	if (value == NULL || !IsA(value, ColumnRef))
+		return value == NULL;
+	last = llast(((const ColumnRef *) value)->fields);
+	return IsA(last, String) && strcmp(strVal(last), column) == 0;
+}
+
+List *
+tk_list_computed_columns(const Node *stmt)
+{
+	List	   *names = NIL;
+	const ListCell *lc;
+
+	foreach(lc, IsA(stmt, AlterTableStmt) ? ((const AlterTableStmt *) stmt)->cmds : NIL)
+	{
+		const		AlterTableCmd *command = lfirst_node(AlterTableCmd, lc);
+
+		if (command->subtype == AT_AlterColumnType && !is_plain_cast(command->name, castNode(ColumnDef, command->def)))
+			names = lappend(names, tk_copy_name(command->name));
+	}
+	return names;
+}
+
+void
+tk_warn_of_changed_keys(const TkDefinition *d, Oid relid)
+{
+	TkWarning	warning = {.kind = TK_WARNING_KEY_CHANGED,.table = relid};
+
+	warning.reason = psprintf("the keys of table %s have other bytes from now on, so a row's next record may go to "
+							  "another partition, and doesn't replace its earlier ones", tk_qualified_name(relid));
+	tk_warn(d, &warning);
+}
+
+static void
+warn_of_lost_key(const LostKey *lost)
+{
+	Privileged	saved;
+	const TkDefinition *d;
+
+	tk_begin_section(&saved);
+	d = tk_definition_by_id(lost->pipeline_id);
+	if (d != NULL && tk_find_sent_tables(d, list_make1_oid(lost->shape->relid)) != NIL)
+		tk_warn_of_changed_keys(d, lost->shape->relid);
+	tk_end_section(&saved);
+}
+
+void
+tk_judge_lost_keys(void)
+{
+	ListCell   *lc;
+
+	foreach(lc, tk_take_payloads(TK_NOTE_LOST_KEY))
+	{
+		if (OidIsValid(tk_catalog_oid()))
+			warn_of_lost_key((const LostKey *) lfirst(lc));
+	}
+}
+
+static void
+note_lost_key(const TkSentTable *table, const TkKeyChange *change)
+{
+	MemoryContext caller = MemoryContextSwitchTo(TopTransactionContext);
+	LostKey    *lost = palloc0(sizeof(LostKey));
+
+	lost->pipeline_id = table->d->pipeline_id;
+	lost->shape = change->before;
+	lost->altered = list_copy(change->altered);
+	MemoryContextSwitchTo(caller);
+	tk_note(TK_NOTE_LOST_KEY, table->relid, (Oid) lost->pipeline_id, lost);
+}
+
+static const TkNote *
+find_lost_key(const TkSentTable *table, const List *altered)
+{
+	ListCell   *lc;
+
+	foreach(lc, tk_list_notes(TK_NOTE_LOST_KEY))
+	{
+		const TkNote *note = (const TkNote *) lfirst(lc);
+
+		if (note->relid == table->relid && note->other == (Oid) table->d->pipeline_id &&
+			equal(((const LostKey *) note->payload)->altered, altered))
+			return note;
+	}
+	return NULL;
+}
+
+static bool
+has_altered_rows(const TkSentTable *table, const List *altered)
+{
+	ListCell   *lc;
+
+	foreach(lc, tk_oids_in_set(tk_sent_leaves(table), altered))
+	{
+		if (tk_has_rows(lfirst_oid(lc)))
+			return true;
+	}
+	return false;
+}
+
+static bool
+keeps_keys(const TkSentTable *table, const TkRelation *before, const TkKeyChange *change)
+{
+	const TkRelation *after = change->after;
+
+	for (int i = 0; i < after->nkeys; i++)
+	{
+		if (tk_has_column(change->computed, after->columns[after->keys[i]].name))
+			return false;
+	}
+	return tk_keeps_key_bytes(table, before, after, change->relabelled || before != change->before);
+}
+
+/*
+ * Only a row can have two keys.  A new partition often gets its first key by a second command, beside others with rows.
+ */
+bool
+tk_check_key_change(const TkSentTable *table, const TkKeyChange *change)
+{
+	const TkNote *note = find_lost_key(table, change->altered);
+	const LostKey *lost = note != NULL ? (const LostKey *) note->payload : NULL;
+	bool		changed;
+
+	/* The key that comes back may have other values. */
+	if (lost != NULL && (change->after->nkeys > 0 || change->computed != NIL))
+	{
+		tk_take_note(note);
+		changed = !keeps_keys(table, lost->shape, change) || tk_any_sent_leaf(table, tk_is_written_here);
+	}
+	else if (keeps_keys(table, change->before, change))
+		changed = false;
+	else if (change->before->nkeys == 0)
+		changed = has_altered_rows(table, change->altered);
+	else
+		changed = tk_sends_any_rows(table->d, table->relid);
+
+	if (changed && lost == NULL && change->after->nkeys == 0)
+	{
+		note_lost_key(table, change);
+		return true;
+	}
+	if (changed)
+		tk_warn_of_changed_keys(table->d, table->relid);
+	return false;
+}

@@ -1,0 +1,107 @@
+/*
+ * commit.c
+ *	  What the library does at the end of a transaction, in a fixed order.
+ *
+ * Each phase takes its notes from the journal, and may leave some for later phases.  A transaction without DDL has none,
+ * and only wakes the workers.
+ */
+#include "postgres.h"
+
+#include "access/xact.h"
+
+#include "server/catalog/journal.h"
+#include "server/catalog/warning_messages.h"
+#include "server/catalog/warnings.h"
+#include "server/runtime/registry.h"
+#include "server/runtime/table_changes.h"
+#include "sql/api/deferred.h"
+#include "sql/auto_join/concurrent.h"
+#include "sql/auto_join/swaps.h"
+#include "sql/auto_join/withheld.h"
+#include "sql/ddl/changed_keys.h"
+#include "sql/ddl/commit.h"
+#include "sql/ddl/databases.h"
+#include "sql/ddl/ddl_notes.h"
+#include "sql/produce/producers.h"
+#include "sql/tables/joining.h"
+#include "sql/warnings/masked_copies.h"
+
+/* A transaction may have become read-only after its DDL.  After an error the next transaction sets the flag anew. */
+static void
+work_off_journal(bool preparing)
+{
+	bool		read_only = XactReadOnly;
+
+	XactReadOnly = false;
+	tk_release_detached();
+
+	/* Extensions such as TimescaleDB create and drop tables without a command. */
+	tk_follow_tables();
+	tk_report_ddl(NULL);
+
+	if (!preparing)
+		tk_join_unlocked_tables();
+	tk_judge_lost_keys();
+	tk_store_clear_copies();
+	tk_catch_up_with_others();
+	tk_send_warning_messages();
+	tk_check_productions(preparing);
+	XactReadOnly = read_only;
+}
+
+static void
+before_commit(bool preparing)
+{
+	if (tk_has_journal())
+		work_off_journal(preparing);
+	if (tk_shared == NULL)
+		return;
+	if (preparing)
+		tk_announce_prepare();
+	else
+	{
+		tk_prepare_deferred_changes();
+		tk_announce_commit();
+	}
+}
+
+/* Others see the outcome by now.  Nothing here may read the catalog or raise an error. */
+static void
+after_transaction(bool committed)
+{
+	if (tk_shared != NULL)
+	{
+		if (committed)
+		{
+			tk_publish_deferred_changes();
+			tk_announce_databases();
+		}
+		tk_announce_warnings(committed);
+		tk_announce_table_changes();
+		tk_announce_end(committed);
+	}
+	tk_close_journal();
+}
+
+static void
+end_transaction(XactEvent event, void *arg)
+{
+	if (event == XACT_EVENT_PRE_COMMIT || event == XACT_EVENT_PRE_PREPARE)
+		before_commit(event == XACT_EVENT_PRE_PREPARE);
+	else if (event != XACT_EVENT_PARALLEL_PRE_COMMIT)
+		after_transaction(event == XACT_EVENT_COMMIT || event == XACT_EVENT_PARALLEL_COMMIT);
+}
+
+static void
+end_subtransaction(SubXactEvent event, SubTransactionId id, SubTransactionId parent, void *arg)
+{
+	if (event == SUBXACT_EVENT_ABORT_SUB && tk_has_journal())
+		tk_roll_back_journal(id);
+}
+
+void
+tk_commit_init(void)
+{
+	RegisterXactCallback(end_transaction, NULL);
+	RegisterSubXactCallback(end_subtransaction, NULL);
+}

@@ -1,0 +1,375 @@
+/*
+ * databases.c
+ *	  Makes workers leave a database that is dropped or copied: see databases.h.
+ */
+#include "postgres.h"
+
+#include <signal.h>
+
+#include "access/htup_details.h"
+#include "access/xact.h"
+#include "access/xlog.h"
+#include "catalog/pg_authid.h"
+#include "catalog/pg_database.h"
+#include "commands/dbcommands.h"
+#include "commands/defrem.h"
+#include "miscadmin.h"
+#include "postmaster/bgworker.h"
+#include "storage/lmgr.h"
+#include "storage/proc.h"
+#include "storage/procarray.h"
+#include "utils/acl.h"
+#include "utils/syscache.h"
+#include "utils/wait_event.h"
+
+#include "server/catalog/journal.h"
+#include "server/pg_compat.h"
+#include "server/runtime/process.h"
+#include "server/runtime/registry.h"
+#include "server/runtime/wal_reader.h"
+#include "sql/api/functions.h"
+#include "sql/ddl/databases.h"
+
+/* How long pipelines may start and send before a drop, and how long a process has to end by itself */
+#define DRAIN_MS 5000
+#define LEAVE_MS 2000
+#define POLL_MS 10
+
+/* A pipeline whose database is dropped before Kafka is known to have everything */
+typedef struct Unsent
+{
+	NameData	pipeline;
+	const char *detail;
+} Unsent;
+
+static void
+nap(void)
+{
+	(void) WaitLatch(MyLatch, WL_LATCH_SET | WL_TIMEOUT | WL_EXIT_ON_PM_DEATH, POLL_MS, PG_WAIT_EXTENSION);
+	ResetLatch(MyLatch);
+	CHECK_FOR_INTERRUPTS();
+}
+
+/* Returns false if the database is gone. */
+static bool
+read_database(Oid database, bool *owned, bool *is_template)
+{
+	HeapTuple	tuple = SearchSysCache1(DATABASEOID, ObjectIdGetDatum(database));
+
+	if (!HeapTupleIsValid(tuple))
+		return false;
+	*owned = has_privs_of_role(GetUserId(), ((Form_pg_database) GETSTRUCT(tuple))->datdba);
+	*is_template = ((Form_pg_database) GETSTRUCT(tuple))->datistemplate;
+	ReleaseSysCache(tuple);
+	return true;
+}
+
+static bool
+may_create_databases(void)
+{
+	HeapTuple	tuple = SearchSysCache1(AUTHOID, ObjectIdGetDatum(GetUserId()));
+	bool		may;
+
+	if (!HeapTupleIsValid(tuple))
+		return false;
+	may = ((Form_pg_authid) GETSTRUCT(tuple))->rolcreatedb;
+	ReleaseSysCache(tuple);
+	return may || superuser();
+}
+
+static DefElem *
+find_option(const List *options, const char *name)
+{
+	const ListCell *lc;
+
+	foreach(lc, options)
+	{
+		if (strcmp(lfirst_node(DefElem, lc)->defname, name) == 0)
+			return lfirst_node(DefElem, lc);
+	}
+	return NULL;
+}
+
+/* Copies an entry without its atomic fields.  Returns whether it is a pipeline of the database. */
+static bool
+read_entry(int index, Oid database, TkPipelineEntry *copy)
+{
+	LWLockAcquire(tk_shared->lock, LW_SHARED);
+	memcpy(copy, &tk_shared->entries[index], offsetof(TkPipelineEntry, waiting));
+	LWLockRelease(tk_shared->lock);
+	return copy->in_use && copy->database == database;
+}
+
+static bool
+has_pipelines(Oid database)
+{
+	TkPipelineEntry entry;
+
+	for (int i = 0; i < tk_shared->nentries; i++)
+	{
+		if (read_entry(i, database, &entry))
+			return true;
+	}
+	return false;
+}
+
+/* A verifier is no such process, because it belongs to a session. */
+static bool
+is_worker_or_scout(pid_t pid, Oid database)
+{
+	static const char worker[] = "transactional_kafka pipeline ";
+	const		PGPROC *process = BackendPidGetProc(pid);
+	const char *type = process != NULL && process->databaseId == database ? GetBackgroundWorkerTypeByPid(pid) : NULL;
+
+	return type != NULL && (strncmp(type, worker, strlen(worker)) == 0 || strcmp(type, "transactional_kafka scout") == 0);
+}
+
+/*
+ * Waits until the workers that have left the database have also freed their background worker slots.  Only the launcher
+ * learns of that, and the command must not depend on it.
+ */
+static void
+await_exits(Oid database, int64 give_up)
+{
+	TkPipelineEntry entry;
+
+	for (int i = 0; i < tk_shared->nentries; i++)
+	{
+		while (read_entry(i, database, &entry) && entry.exiting_pid != 0 && tk_ms_until(give_up) > 0)
+			nap();
+	}
+}
+
+/*
+ * Waits until no worker or scout is connected.  FORCE would end them too, but only for a superuser.  A worker that
+ * waits for other transactions to create its slot doesn't see the request, and is terminated.
+ */
+static void
+dismiss_processes(Oid database)
+{
+	int64		give_up = tk_deadline_in(LEAVE_MS);
+
+	LWLockAcquire(tk_shared->lock, LW_EXCLUSIVE);
+	for (int i = 0; i < tk_shared->nentries; i++)
+	{
+		TkPipelineEntry *entry = &tk_shared->entries[i];
+
+		if (!entry->in_use || entry->database != database)
+			continue;
+		entry->altered = true;
+		tk_wake_worker(entry);
+	}
+	LWLockRelease(tk_shared->lock);
+
+	for (uint32 i = 0; i < ProcGlobal->allProcCount; i++)
+	{
+		pid_t		pid = ProcGlobal->allProcs[i].pid;
+		bool		terminated = false;
+
+		while (is_worker_or_scout(pid, database))
+		{
+			if (!terminated && tk_ms_until(give_up) == 0)
+				terminated = kill(pid, SIGTERM) == 0;
+			nap();
+		}
+	}
+	await_exits(database, tk_deadline_in(LEAVE_MS));
+}
+
+/* A worker can't connect once the database is locked, so this comes before. */
+static void
+await_starts(Oid database, int64 give_up)
+{
+	TkPipelineEntry entry;
+
+	for (int i = 0; i < tk_shared->nentries; i++)
+	{
+		while (read_entry(i, database, &entry) && entry.wanted && !entry.gone && tk_ms_until(give_up) > 0 &&
+			   (entry.state == TK_STATE_STARTING || (entry.state == TK_STATE_RUNNING && entry.altered)))
+			nap();
+	}
+}
+
+/* Lets a running pipeline send its snapshots, and up to the position.  Returns what Kafka may lack then, or NULL. */
+static const char *
+drain_pipeline(int index, Oid database, XLogRecPtr end, int64 give_up)
+{
+	TkPipelineEntry *shared = &tk_shared->entries[index];
+	TkPipelineEntry entry;
+
+	tk_ask_to_send(shared, end);
+	while (read_entry(index, database, &entry))
+	{
+		XLogRecPtr	sent = Max(pg_atomic_read_u64(&shared->covered_lsn), pg_atomic_read_u64(&shared->visible_lsn));
+		bool		over = entry.state != TK_STATE_RUNNING || tk_ms_until(give_up) == 0;
+
+		if (sent >= end && pg_atomic_read_u32(&shared->owes_rows) == 0)
+			return NULL;
+		if (over && sent >= end)
+			return "A snapshot was not finished.";
+		if (over)
+			return XLogRecPtrIsInvalid(sent) ? psprintf("Its state was \"%s\".", tk_state_name(entry.state)) :
+				psprintf("Its state was \"%s\", and it had sent what committed before " TK_LSN ".",
+						 tk_state_name(entry.state), LSN_FORMAT_ARGS(sent));
+		nap();
+	}
+	return NULL;
+}
+
+/* The database is locked, so no session can connect.  Those that are connected can commit until they are ended. */
+static List *
+drain_pipelines(Oid database, int64 give_up)
+{
+	bool		has_sessions = CountDBConnections(database) > 0;
+	XLogRecPtr	end = tk_wal_end();
+	List	   *result = NIL;
+
+	XLogFlush(end);				/* for asynchronous commits */
+	for (int i = 0; i < tk_shared->nentries; i++)
+	{
+		TkPipelineEntry entry;
+		Unsent	   *unsent;
+
+		if (!read_entry(i, database, &entry) || entry.gone || entry.restored || entry.state == TK_STATE_DEVELOPMENT)
+			continue;
+		unsent = palloc(sizeof(Unsent));
+		unsent->pipeline = entry.name;
+		unsent->detail = drain_pipeline(i, database, end, give_up);
+		if (unsent->detail == NULL && has_sessions)
+			unsent->detail = psprintf("It had sent what committed before " TK_LSN ", but sessions were still connected.",
+									  LSN_FORMAT_ARGS(end));
+		if (unsent->detail != NULL)
+			result = lappend(result, unsent);
+	}
+	return result;
+}
+
+/* Between two attempts to start, a pipeline has no process. */
+static bool
+is_active(const TkPipelineEntry *entry)
+{
+	return entry->pid != 0 || entry->launched_us != 0 || (entry->wanted && !tk_state_is_sticky(entry->state));
+}
+
+/* PostgreSQL's own error names neither the slot nor the pipeline. */
+static void
+check_no_active_pipeline(Oid database, const char *name)
+{
+	TkPipelineEntry entry;
+
+	for (int i = 0; i < tk_shared->nentries; i++)
+	{
+		if (read_entry(i, database, &entry) && !entry.gone && is_active(&entry))
+			ereport(ERROR,
+					(errcode(ERRCODE_OBJECT_IN_USE),
+					 errmsg("database \"%s\" is in use by pipeline \"%s\" of transactional_kafka",
+							name, NameStr(entry.name)),
+					 errhint("Use DROP DATABASE ... WITH (FORCE), or drop the pipeline first. "
+							 "For a test database set transactional_kafka.mode to development.")));
+	}
+}
+
+static List *
+vacate_for_drop(const DropdbStmt * stmt)
+{
+	Oid			database = get_database_oid(stmt->dbname, true);
+	bool		force = find_option(stmt->options, "force") != NULL;
+	int64		give_up = tk_deadline_in(DRAIN_MS);
+	bool		owned;
+	bool		is_template;
+	List	   *unsent;
+
+	if (!read_database(database, &owned, &is_template) || !owned || is_template || database == MyDatabaseId ||
+		(!force && !has_pipelines(database)))
+		return NIL;
+	if (!force)
+		check_no_active_pipeline(database, stmt->dbname);
+	await_starts(database, give_up);
+	LockSharedObject(DatabaseRelationId, database, 0, AccessExclusiveLock);
+	unsent = drain_pipelines(database, give_up);
+	dismiss_processes(database);
+	return unsent;
+}
+
+static void
+vacate_template(const CreatedbStmt * stmt)
+{
+	DefElem    *option = find_option(stmt->options, "template");
+	const char *name = option != NULL && option->arg != NULL ? defGetString(option) : "template1";
+	Oid			database = get_database_oid(name, true);
+	bool		owned;
+	bool		is_template;
+
+	if (!has_pipelines(database) || !read_database(database, &owned, &is_template) || !(owned || is_template) ||
+		!may_create_databases())
+		return;
+	LockSharedObject(DatabaseRelationId, database, 0, ShareLock);
+	dismiss_processes(database);
+}
+
+List *
+tk_vacate_database(const Node *stmt, bool top_level)
+{
+	if ((!IsA(stmt, DropdbStmt) && !IsA(stmt, CreatedbStmt)) || !top_level || IsTransactionBlock() || XactReadOnly)
+		return NIL;
+	if (IsA(stmt, DropdbStmt))
+		return vacate_for_drop((const DropdbStmt *) stmt);
+	vacate_template((const CreatedbStmt *) stmt);
+	return NIL;
+}
+
+void
+tk_warn_of_unsent(const List *unsent)
+{
+	const ListCell *lc;
+
+	foreach(lc, unsent)
+	{
+		const Unsent *pipeline = (const Unsent *) lfirst(lc);
+
+		ereport(WARNING,
+				(errmsg("pipeline \"%s\" was dropped with its database, and may not have sent everything",
+						NameStr(pipeline->pipeline)),
+				 errdetail_internal("%s", pipeline->detail)));
+	}
+}
+
+/* A database was dropped with its slots, so remove its pipelines from the registry. */
+static void
+forget_database(Oid database)
+{
+	for (int i = 0; i < tk_shared->nentries; i++)
+	{
+		TkPipelineEntry *entry = &tk_shared->entries[i];
+		TkPublication p = {0};
+		NameData	name;
+		bool		meant;
+
+		LWLockAcquire(tk_shared->lock, LW_SHARED);
+		meant = entry->in_use && entry->database == database;
+		p.database = database;
+		p.catalog = entry->catalog;
+		p.pipeline_id = entry->pipeline_id;
+		p.owner = entry->owner;
+		p.server = entry->server;
+		p.generation = entry->generation;
+		name = entry->name;
+		LWLockRelease(tk_shared->lock);
+		p.name = NameStr(name);
+		p.gone = true;
+		if (meant)
+			(void) tk_registry_publish(&p);
+	}
+}
+
+/* An altered database may accept connections from now on. */
+void
+tk_announce_databases(void)
+{
+	ListCell   *lc;
+
+	foreach(lc, tk_list_notes(TK_NOTE_DATABASE_DROPPED))
+		forget_database(((const TkNote *) lfirst(lc))->other);
+	foreach(lc, tk_list_notes(TK_NOTE_DATABASE_ALTERED))
+		tk_request_scout(((const TkNote *) lfirst(lc))->other);
+}

@@ -1,0 +1,357 @@
+/*
+ * ddl_notes.c
+ *	  Notes what a command does to tables, and has that reported at its end.
+ *
+ * Hooks take the notes, because they can't be disabled as event triggers can, and because they come while the rows can still
+ * be seen: a table without rows loses nothing.  What concerns which pipeline is found out once for the whole command.
+ */
+#include "postgres.h"
+
+#include "access/htup_details.h"
+#include "access/xact.h"
+#include "catalog/index.h"
+#include "catalog/namespace.h"
+#include "catalog/pg_class.h"
+#include "catalog/pg_inherits.h"
+#include "catalog/pg_type.h"
+#include "commands/extension.h"
+#include "executor/spi.h"
+#include "miscadmin.h"
+#include "nodes/makefuncs.h"
+#include "parser/parse_type.h"
+#include "storage/lmgr.h"
+#include "utils/acl.h"
+#include "utils/catcache.h"
+#include "utils/lsyscache.h"
+#include "utils/memutils.h"
+#include "utils/snapmgr.h"
+#include "utils/syscache.h"
+
+#include "server/catalog/gate.h"
+#include "server/catalog/journal.h"
+#include "server/catalog/members.h"
+#include "server/oids.h"
+#include "server/table/leaves.h"
+#include "server/table/relatives.h"
+#include "sql/auto_join/withheld.h"
+#include "sql/ddl/ddl_notes.h"
+#include "sql/ddl/eventless.h"
+#include "sql/tables/sent.h"
+#include "sql/warnings/review.h"
+
+/* What the current command has done */
+typedef struct Notes
+{
+	List	   *events;			/* of TkEventless */
+	List	   *truncated;		/* sets of tables */
+	List	   *changed;
+	List	   *dropped;
+	List	   *parents;		/* those that have lost or got a table below them */
+	List	   *moved;			/* of TkNote */
+} Notes;
+
+static void
+note_table(TkNoteKind kind, Oid relid)
+{
+	tk_note(kind, relid, InvalidOid, NULL);
+}
+
+static bool
+is_watching(void)
+{
+	return tk_shared != NULL && !IsBinaryUpgrade && OidIsValid(tk_own_table("warning"));
+}
+
+static bool
+is_lasting_table(Oid relid)
+{
+	char		kind = get_rel_relkind(relid);
+
+	return (kind == RELKIND_RELATION || kind == RELKIND_PARTITIONED_TABLE || kind == RELKIND_FOREIGN_TABLE) &&
+		get_rel_persistence(relid) != RELPERSISTENCE_TEMP;
+}
+
+/* above: the lowest table among whose rows the table's count */
+static void
+note_event(TkWarningKind kind, Oid relid, Oid above)
+{
+	MemoryContext caller = MemoryContextSwitchTo(TopTransactionContext);
+	TkEventless *event = palloc(sizeof(TkEventless));
+
+	event->kind = kind;
+	event->relid = relid;
+	event->name = tk_qualified_name(relid);
+	event->above = tk_tables_above(list_make1_oid(above));
+	tk_note(TK_NOTE_EVENTLESS, relid, InvalidOid, event);
+	MemoryContextSwitchTo(caller);
+}
+
+static bool
+is_logged_leaf(Oid relid)
+{
+	return get_rel_relkind(relid) == RELKIND_RELATION && get_rel_persistence(relid) == RELPERSISTENCE_PERMANENT;
+}
+
+/* PostgreSQL also rewrites a table to check the nulls of a new column against the constraints of its domain. */
+static bool
+has_new_column_with_values(Oid relid)
+{
+	CatCList   *columns = SearchSysCacheList1(ATTNUM, ObjectIdGetDatum(relid));
+	bool		result = false;
+
+	for (int i = 0; i < columns->n_members && !result; i++)
+	{
+		HeapTuple	row = &columns->members[i]->tuple;
+		Form_pg_attribute column = (Form_pg_attribute) GETSTRUCT(row);
+
+		result = !column->attisdropped && TransactionIdIsCurrentTransactionId(HeapTupleHeaderGetRawXmin(row->t_data)) &&
+			(column->atthasdef || column->atthasmissing || column->attidentity || get_typdefault(column->atttypid) != NULL);
+	}
+	ReleaseSysCacheList(columns);
+	return result;
+}
+
+void
+tk_note_eventless(TkWarningKind kind, Oid relid)
+{
+	if (is_watching() && is_logged_leaf(relid) && (kind != TK_WARNING_COLUMN_ADDED || has_new_column_with_values(relid)) &&
+		tk_has_sent_rows(relid))
+		note_event(kind, relid, relid);
+}
+
+/*
+ * The hook comes before TRUNCATE locks a table that the statement names, and others could still add rows, or add the
+ * table to a pipeline.  So that lock is taken here.  Waiting for it is left to the command, which looks up the name again
+ * afterwards.
+ */
+static void
+note_truncation(Oid relid)
+{
+	note_table(TK_NOTE_TRUNCATED, relid);
+	if (!is_logged_leaf(relid))
+		return;
+	if ((pg_class_aclcheck(relid, GetUserId(), ACL_TRUNCATE) == ACLCHECK_OK &&
+		 !ConditionalLockRelationOid(relid, AccessExclusiveLock)) || tk_has_sent_rows(relid))
+		note_event(TK_WARNING_TRUNCATED, relid, relid);
+}
+
+static void
+note_drop(Oid relid, int column)
+{
+	if (column != 0)
+		note_table(TK_NOTE_CHANGED, relid);
+	else
+	{
+		List	   *parents = tk_parents_of(relid);
+
+		note_table(TK_NOTE_DROPPED, relid);
+		if (parents == NIL)
+			return;
+		note_table(TK_NOTE_PARENT, linitial_oid(parents));
+		tk_note_eventless(TK_WARNING_PARTITION_REMOVED, relid);
+	}
+}
+
+void
+tk_watch_object_access(ObjectAccessType access, Oid class, Oid object, int column, const void *arg)
+{
+	char		kind;
+
+	if (class == InheritsRelationId && access == OAT_POST_ALTER)
+		tk_note(TK_NOTE_MOVED, object, ((const ObjectAccessPostAlter *) arg)->auxiliary_id, NULL);
+	if (class != RelationRelationId)
+		return;
+	if (access == OAT_POST_CREATE || access == OAT_POST_ALTER)
+		note_table(TK_NOTE_CHANGED, object);
+	if (access != OAT_DROP && access != OAT_TRUNCATE)
+		return;
+	kind = get_rel_relkind(object);
+	if (kind == RELKIND_INDEX || kind == RELKIND_PARTITIONED_INDEX)
+		note_table(TK_NOTE_CHANGED, IndexGetRelation(object, true));
+	else if (!is_lasting_table(object) || !is_watching())
+		return;
+	else if (access == OAT_TRUNCATE)
+		note_truncation(object);
+	else
+		note_drop(object, column);
+}
+
+/*
+ * No hook tells of REPLICA IDENTITY, or of the options that TimescaleDB takes for itself.  A command about one partition
+ * must not have all others reviewed.
+ */
+static void
+note_altered_table(const AlterTableStmt * stmt)
+{
+	ListCell   *lc;
+
+	foreach(lc, stmt->cmds)
+	{
+		AlterTableType type = lfirst_node(AlterTableCmd, lc)->subtype;
+
+		if (type == AT_ReplicaIdentity || type == AT_SetRelOptions)
+			note_table(TK_NOTE_CHANGED, RangeVarGetRelid(stmt->relation, NoLock, true));
+	}
+}
+
+/* The type may lie within arrays, domains, ranges and composite types. */
+static void
+note_renamed_label(const AlterEnumStmt * stmt)
+{
+	static TkStatement find = {
+		"WITH RECURSIVE users(type, rel) AS (SELECT $1, 0::oid UNION "
+		"SELECT coalesce(c.reltype, d.objid), coalesce(c.oid, 0) FROM users u JOIN pg_catalog.pg_depend d "
+		"ON d.refclassid = 'pg_catalog.pg_type'::pg_catalog.regclass AND d.refobjid = u.type "
+		"LEFT JOIN pg_catalog.pg_class c ON d.classid = c.tableoid AND c.oid = d.objid "
+		"WHERE c.oid IS NOT NULL OR d.classid = d.refclassid) SELECT rel FROM users", 1, {OIDOID}, NULL
+	};
+	Datum		type = ObjectIdGetDatum(typenameTypeId(NULL, makeTypeNameFromNameList(stmt->typeName)));
+	Privileged	saved;
+	ListCell   *lc;
+
+	SPI_connect();
+	tk_begin_privileged(&saved);
+	(void) tk_execute(&find, &type, NULL, false);
+	foreach(lc, tk_result_oids())
+		tk_note_eventless(TK_WARNING_LABEL_RENAMED, lfirst_oid(lc));
+	tk_end_privileged(&saved);
+	SPI_finish();
+}
+
+/* The catalog tells by now whether a table has got its parent or lost it. */
+static bool
+is_below(Oid relid, Oid parent)
+{
+	return tk_oid_set_has(tk_tables_above(list_make1_oid(relid)), parent);
+}
+
+static void
+note_moves(const List *moves)
+{
+	const ListCell *each;
+	ListCell   *lc;
+
+	foreach(each, moves)
+	{
+		const TkNote *move = (const TkNote *) lfirst(each);
+		bool		attached = is_below(move->relid, move->other);
+
+		note_table(TK_NOTE_CHANGED, move->relid);
+		note_table(TK_NOTE_PARENT, move->other);
+		if (!tk_is_sent_by_any(move->other))
+			continue;
+		foreach(lc, tk_tables_below(list_make1_oid(move->relid)))
+		{
+			if (is_logged_leaf(lfirst_oid(lc)) && tk_has_rows(lfirst_oid(lc)))
+				note_event(attached ? TK_WARNING_ROWS_MISSING : TK_WARNING_PARTITION_REMOVED, lfirst_oid(lc),
+						   move->other);
+		}
+	}
+}
+
+static void
+note_statement(const Node *stmt)
+{
+	if (IsA(stmt, AlterTableStmt))
+		note_altered_table((const AlterTableStmt *) stmt);
+	else if (IsA(stmt, IndexStmt))	/* With CONCURRENTLY the hook was called in an earlier transaction. */
+		note_table(TK_NOTE_CHANGED, RangeVarGetRelid(((const IndexStmt *) stmt)->relation, NoLock, true));
+	else if (IsA(stmt, AlterEnumStmt) && ((const AlterEnumStmt *) stmt)->oldVal != NULL && tk_has_pipelines())
+		note_renamed_label((const AlterEnumStmt *) stmt);
+}
+
+/* Returns the set of tables among the relations, and of those whose indexes are among them. */
+static List *
+find_changed_tables(const List *relids)
+{
+	List	   *tables = NIL;
+	const ListCell *lc;
+
+	foreach(lc, relids)
+	{
+		char		kind = get_rel_relkind(lfirst_oid(lc));
+		Oid			table = kind == RELKIND_INDEX || kind == RELKIND_PARTITIONED_INDEX ?
+		IndexGetRelation(lfirst_oid(lc), true) : lfirst_oid(lc);
+
+		if (is_lasting_table(table))
+			tables = lappend_oid(tables, table);
+	}
+	return tk_make_oid_set(tables);
+}
+
+/* What was said of a partition doesn't hold for its former parent any more. */
+static void
+forget_detached(const TkDefinition *d, const Notes *taken)
+{
+	const ListCell *each;
+	ListCell   *lc;
+
+	foreach(each, taken->moved)
+	{
+		const TkNote *move = (const TkNote *) lfirst(each);
+
+		foreach(lc, tk_tables_above(list_make1_oid(move->other)))
+		{
+			if (!is_below(move->relid, lfirst_oid(lc)))
+				tk_withdraw_warnings(d, lfirst_oid(lc), PG_UINT64_MAX, tk_tables_below(list_make1_oid(move->relid)));
+		}
+	}
+}
+
+static void
+report_notes(const Notes *taken, const Node *stmt)
+{
+	const char *publication = stmt != NULL && IsA(stmt, AlterPublicationStmt) ?
+	((const AlterPublicationStmt *) stmt)->pubname : NULL;
+	Privileged	saved;
+	ListCell   *lc;
+
+	tk_begin_section(&saved);
+	foreach(lc, tk_definitions_at_home())
+	{
+		const TkDefinition *d = (const TkDefinition *) lfirst(lc);
+
+		if (taken->dropped != NIL)
+			tk_forget_warnings(d, taken->dropped);
+		forget_detached(d, taken);
+		tk_fit_publications(d, taken->changed);
+		tk_restore_publications(d, taken->parents);
+		if ((stmt != NULL && IsA(stmt, AlterExtensionStmt)) ||
+			(publication != NULL && d->publication != NULL && strcmp(publication, d->publication) == 0))
+			tk_review_pipeline(d);
+		else
+			tk_review_tables(d, taken->changed);
+		tk_warn_of_eventless(d, taken->events, taken->truncated);
+	}
+	tk_end_section(&saved);
+}
+
+static bool
+concerns_any_table(const Node *stmt)
+{
+	return stmt != NULL && (IsA(stmt, AlterExtensionStmt) || IsA(stmt, AlterPublicationStmt));
+}
+
+void
+tk_report_ddl(const Node *stmt)
+{
+	Notes		taken;
+
+	if (stmt != NULL)
+		note_statement(stmt);
+
+	/* The script of an extension is reported as a whole, because our own tables may be incomplete until its end. */
+	if (creating_extension)
+		return;
+	CommandCounterIncrement();
+	taken.moved = tk_take_notes(TK_NOTE_MOVED);
+	note_moves(taken.moved);
+	taken.events = tk_take_payloads(TK_NOTE_EVENTLESS);
+	taken.changed = find_changed_tables(tk_take_noted_tables(TK_NOTE_CHANGED));
+	taken.truncated = tk_take_noted_tables(TK_NOTE_TRUNCATED);
+	taken.parents = tk_take_noted_tables(TK_NOTE_PARENT);
+	taken.dropped = tk_take_noted_tables(TK_NOTE_DROPPED);
+	if ((taken.changed != NIL || taken.dropped != NIL || taken.events != NIL || concerns_any_table(stmt)) &&
+		tk_has_pipelines() && is_watching())
+		report_notes(&taken, stmt);
+}

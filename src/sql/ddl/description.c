@@ -1,0 +1,274 @@
+/*
+ * description.c
+ *	  What a pipeline makes of a table's rows, and how two such descriptions differ.
+ *
+ * No list says which options change records.  The digests are made of what the pipeline's own encoder plans for the
+ * table, so an option counts exactly if it changes that plan.  They leave out what tells of an event rather than of its
+ * row, such as headers and the name of the source.
+ */
+#include "postgres.h"
+
+#include "common/hashfn.h"
+#include "utils/memutils.h"
+
+#include "records/envelope/encode_row.h"
+#include "records/value/mask.h"
+#include "server/table/table_topic.h"
+#include "sql/ddl/description.h"
+#include "sql/ddl/shapes.h"
+
+static void
+add_bytes(uint64 *digest, const void *bytes, size_t length)
+{
+	*digest = hash_bytes_extended(bytes, (int) length, *digest);
+}
+
+static void
+add_number(uint64 *digest, int number)
+{
+	add_bytes(digest, &number, sizeof(number));
+}
+
+static void
+add_text(uint64 *digest, const char *string)
+{
+	add_bytes(digest, string != NULL ? string : "", string != NULL ? strlen(string) : 0);
+}
+
+static void
+add_piece(uint64 *digest, const TkRowPlan *plan, TkPiece piece)
+{
+	add_bytes(digest, plan->text.data + piece.at, piece.len);
+}
+
+/* Returns the TK_STYLE_* bits that may change how a value of this kind is written. */
+static int
+find_styles(TkKind kind)
+{
+	switch (kind)
+	{
+		case TK_KIND_TEXT:
+		case TK_KIND_UUID:
+		case TK_KIND_ENUM:
+		case TK_KIND_BOOL:
+		case TK_KIND_SMALLINT:
+		case TK_KIND_INTEGER:
+		case TK_KIND_BIGINT:
+			return 0;
+		case TK_KIND_JSON:
+			return TK_STYLE_INLINE_JSON;
+		case TK_KIND_HSTORE:
+		case TK_KIND_COMPOSITE:
+			return ~0;
+		default:
+			return ~TK_STYLE_INLINE_JSON;
+	}
+}
+
+static void
+add_column(uint64 *digest, const TkRowPlan *plan, const TkColumnPlan *planned, const TkColumn *column)
+{
+	if (!planned->sent)
+		return;
+	add_number(digest, column->number);
+	add_number(digest, column->mask != NULL);
+	add_piece(digest, plan, planned->before);
+	if (!column->not_null)
+		add_piece(digest, plan, planned->null);
+	for (const TkType *type = &column->type; type != NULL; type = type->kind == TK_KIND_ARRAY ? type->element : NULL)
+	{
+		add_number(digest, (int) type->kind);
+		add_number(digest, (int) type->form);
+		add_number(digest, plan->style & find_styles(type->kind));
+	}
+}
+
+static const TkRowPlan *
+plan_records(const TkSentTable *table, TkRelation *shape)
+{
+	TkEncodeOptions options = tk_make_encode_options(table->options);
+
+	options.pipeline = options.database = options.version = "";
+	shape->schema = shape->table = "";
+	shape->renames = table->entry->renames.n > 0 ? table->entry->renames : table->options->renames;
+	return tk_plan_shape(table->options->envelope, &options, shape);
+}
+
+/* The shape must not have its key yet. */
+static uint64
+digest_values(const TkSentTable *table, TkRelation *shape)
+{
+	const TkRowPlan *plan = plan_records(table, shape);
+	uint64		digest = 0;
+
+	add_text(&digest, table->options->envelope->name);
+	add_piece(&digest, plan, plan->value_head);
+	add_text(&digest, plan->registered.value.text);
+	for (int i = 0; i < shape->ncolumns; i++)
+		add_column(&digest, plan, &plan->columns[i], &shape->columns[i]);
+	if (plan->layout.deletes == TK_DELETES_REWRITE)
+		add_text(&digest, tk_rename_field(&shape->renames, TK_DELETED_FIELD));
+	for (int i = 0; i < plan->layout.fields.n; i++)
+	{
+		add_number(&digest, plan->layout.fields.items[i].field);
+		add_text(&digest, tk_rename_field(&shape->renames, plan->layout.fields.items[i].name));
+	}
+	return digest;
+}
+
+static uint64
+digest_key(const TkSentTable *table, TkRelation *shape)
+{
+	const TkRowPlan *plan = plan_records(table, shape);
+	uint64		digest = 0;
+
+	if (shape->nkeys == 0)
+		return digest;
+	add_number(&digest, plan->layout.key_format == TK_KEY_STRING);
+	if (plan->key_plan != NULL)
+		plan = plan->key_plan;
+	add_piece(&digest, plan, plan->key_head);
+	add_text(&digest, plan->registered.key.text);
+	for (int i = 0; i < shape->nkeys; i++)
+		add_column(&digest, plan, &plan->keys[i], &shape->columns[shape->keys[i]]);
+	return digest;
+}
+
+static const TkMask *
+find_mask(const List *masks, const char *column)
+{
+	const ListCell *lc;
+
+	foreach(lc, masks)
+	{
+		if (strcmp(((const TkMask *) lfirst(lc))->column, column) == 0)
+			return (const TkMask *) lfirst(lc);
+	}
+	return NULL;
+}
+
+static bool
+is_hashed(const TkSentTable *table, const TkColumn *column)
+{
+	const TkMask *mask = find_mask(table->entry->masks, column->name);
+
+	return mask != NULL && mask->kind == TK_MASK_HASH;
+}
+
+static uint64
+digest_unmasked(const TkSentTable *table)
+{
+	TkTableEntry entry = *table->entry;
+	TkSentTable unmasked = *table;
+	TkRelation *shape;
+
+	entry.masks = NIL;
+	unmasked.entry = &entry;
+	shape = tk_describe_shape(&unmasked);
+	return shape != NULL ? digest_values(&unmasked, shape) : 0;
+}
+
+/* Returns whether a column is hashed. */
+static bool
+describe_records(TkDescription *description, TkRelation *shape)
+{
+	const TkSentTable *table = description->table;
+	bool		hashed = false;
+
+	description->ncolumns = shape->ncolumns;
+	description->values = digest_values(table, shape);
+	description->unmasked_values = table->entry->masks != NIL ? digest_unmasked(table) : description->values;
+	tk_describe_shape_key(table, shape, NIL);
+	shape->schema_prefix = tk_names_of_table(table->d, table->relid, table->entry)->schemas;
+	description->key = digest_key(table, shape);
+	for (int i = 0; i < shape->nkeys; i++)
+		description->hashed_key |= is_hashed(table, &shape->columns[shape->keys[i]]);
+	for (int i = 0; i < shape->ncolumns; i++)
+		hashed |= is_hashed(table, &shape->columns[i]);
+	return hashed;
+}
+
+/* Shapes and plans are large, and a caller may describe all tables. */
+TkDescription *
+tk_describe(const TkSentTable *table)
+{
+	TkDescription *description = palloc0(sizeof(TkDescription));
+	MemoryContext work = AllocSetContextCreate(CurrentMemoryContext, "transactional_kafka description",
+											   ALLOCSET_DEFAULT_SIZES);
+	MemoryContext caller = MemoryContextSwitchTo(work);
+	TkRelation *shape = tk_describe_shape(table);
+	bool		hashed;
+
+	description->table = table;
+	hashed = shape != NULL && describe_records(description, shape);
+	MemoryContextSwitchTo(caller);
+	description->topic = shape != NULL ? pstrdup(shape->topic) : "";
+	description->secret = hashed ? tk_mask_key(table->d) : NULL;
+	description->operations = table->operations;
+	if (table->options->layout.deletes == TK_DELETES_DROP)
+		description->operations &= ~TK_OP_DELETE;
+	MemoryContextDelete(work);
+	return description;
+}
+
+static int
+diff_masks(const List *before, const List *after)
+{
+	int			bits = list_length(before) != list_length(after) ? TK_DIFF_MASKS : 0;
+	const ListCell *lc;
+
+	foreach(lc, before)
+	{
+		const TkMask *old = (const TkMask *) lfirst(lc);
+		const TkMask *new = find_mask(after, old->column);
+
+		if (new == NULL || (new->kind != old->kind && new->kind != TK_MASK_OMIT && new->kind != TK_MASK_REPLACE) ||
+			(new->kind == TK_MASK_TRUNCATE && new->length > old->length))
+			bits |= TK_DIFF_MASKS | TK_DIFF_MASK_LIFTED;
+		else if (new->kind != old->kind || new->length != old->length ||
+				 (new->kind == TK_MASK_REPLACE && strcmp(new->text, old->text) != 0))
+			bits |= TK_DIFF_MASKS;
+	}
+	return bits;
+}
+
+int
+tk_diff_operations(int before, int after)
+{
+	int			gained = after & ~before;
+
+	return ((gained & TK_OP_DELETE) != 0 ? TK_DIFF_MORE_DELETES : 0) |
+		((gained & (TK_OP_INSERT | TK_OP_UPDATE)) != 0 ? TK_DIFF_MORE_WRITES : 0);
+}
+
+int
+tk_diff_filters(const char *before, const char *after)
+{
+	if (before != NULL && after != NULL && strcmp(before, after) == 0)
+		return 0;
+	return (after != NULL ? TK_DIFF_FILTER_SET : 0) | (before != NULL ? TK_DIFF_FILTER_LIFTED : 0);
+}
+
+int
+tk_diff(const TkDescription *before, const TkDescription *after)
+{
+	const TkTableEntry *old = before->table->entry;
+	const TkTableEntry *new = after->table->entry;
+	bool		rehashed = before->secret != NULL && after->secret != NULL && strcmp(before->secret, after->secret) != 0;
+	int			bits = diff_masks(old->masks, new->masks);
+
+	if (strcmp(before->topic, after->topic) != 0)
+		return TK_DIFF_TOPIC;
+	if (after->topic[0] == '\0')
+		return 0;
+	if (rehashed || (bits != 0 ? before->unmasked_values != after->unmasked_values : before->values != after->values))
+		bits |= TK_DIFF_VALUE_FORM;
+	if (before->key != after->key || (rehashed && after->hashed_key))
+		bits |= TK_DIFF_KEY_BYTES;
+	if (!before->table->options->generated_columns && after->table->options->generated_columns &&
+		after->ncolumns > before->ncolumns)
+		bits |= TK_DIFF_GENERATED;
+	if (old->children && !new->children)
+		bits |= TK_DIFF_CHILDREN_LEFT;
+	return bits | tk_diff_filters(old->where, new->where) | tk_diff_operations(before->operations, after->operations);
+}

@@ -1,0 +1,387 @@
+/*
+ * hooks.c
+ *	  The hooks by which pipelines follow the application's DDL.
+ *
+ * Event triggers can be disabled, and hooks can't.  The object-access hook writes to the journal what PostgreSQL does to
+ * single objects.  The hook for utility commands describes the sent tables before a command, and afterwards compares
+ * them and takes these notes.  Both begin with the gate (server/catalog/gate.h).
+ *
+ * DROP EXTENSION drops the extension's event triggers before they could run, so a hook notices when kafka.pipeline is
+ * dropped.  The pipelines' publications are dropped with the extension because they depend on it.  Workers and slots
+ * aren't transactional, so a scout cleans up after the commit.
+ */
+#include "postgres.h"
+
+#include "access/genam.h"
+#include "access/htup_details.h"
+#include "access/table.h"
+#include "access/xact.h"
+#include "catalog/objectaccess.h"
+#include "catalog/pg_class.h"
+#include "catalog/pg_database.h"
+#include "catalog/pg_foreign_server.h"
+#include "catalog/pg_publication.h"
+#include "catalog/pg_publication_rel.h"
+#include "catalog/pg_user_mapping.h"
+#include "miscadmin.h"
+#include "storage/lmgr.h"
+#include "tcop/pquery.h"
+#include "tcop/utility.h"
+#include "utils/lsyscache.h"
+#include "utils/rel.h"
+#include "utils/syscache.h"
+
+#include "server/catalog/catalog.h"
+#include "server/catalog/gate.h"
+#include "server/catalog/journal.h"
+#include "server/catalog/members.h"
+#include "server/catalog/warnings.h"
+#include "server/runtime/table_changes.h"
+#include "server/subtransaction.h"
+#include "sql/api/restored.h"
+#include "sql/auto_join/swaps.h"
+#include "sql/auto_join/touched.h"
+#include "sql/auto_join/unpublishing.h"
+#include "sql/auto_join/withheld.h"
+#include "sql/ddl/databases.h"
+#include "sql/ddl/ddl_notes.h"
+#include "sql/ddl/displaced.h"
+#include "sql/ddl/hooks.h"
+#include "sql/ddl/migrations.h"
+#include "sql/ddl/owners.h"
+#include "sql/ddl/republished.h"
+#include "sql/ddl/rules.h"
+#include "sql/ddl/start_triggers.h"
+#include "sql/produce/allowed.h"
+#include "sql/produce/key_secret.h"
+#include "sql/tables/masked.h"
+#include "sql/warnings/masked_copies.h"
+#include "sql/warnings/masked_topics.h"
+#include "sql/warnings/neighbours.h"
+
+/* A utility command, and how things were before it */
+typedef struct Command
+{
+	Node	   *stmt;
+	bool		whole;			/* it is no subcommand */
+	bool		unlocked;		/* it concerns tables that it doesn't lock */
+	TkMigration *migration;
+	List	   *hashed;
+	List	   *sources;
+	List	   *sent;
+} Command;
+
+static object_access_hook_type previous_access_hook = NULL;
+static ProcessUtility_hook_type previous_utility_hook = NULL;
+
+/* The kind of the innermost command */
+static NodeTag running = T_Invalid;
+
+/*
+ * An object that pipelines may use is being dropped.  Their workers have to
+ * read their definitions again.  This runs in the middle of a deletion, so it
+ * uses a plain scan instead of SPI.
+ */
+static void
+used_object_goes(Oid classId, Oid objectId)
+{
+	Oid			catalog = tk_catalog_oid();
+	char	   *publication = NULL;
+	Oid			server = InvalidOid;
+	Oid			user = InvalidOid;	/* of a user mapping; Invalid: PUBLIC */
+	Relation	rel;
+	TupleDesc	desc;
+	SysScanDesc scan;
+	HeapTuple	tuple;
+
+	if (!OidIsValid(catalog))
+		return;
+	if (classId == PublicationRelationId)
+		publication = get_publication_name(objectId, true);
+	else if (classId == ForeignServerRelationId)
+		server = objectId;
+	else
+	{
+		tuple = SearchSysCache1(USERMAPPINGOID, ObjectIdGetDatum(objectId));
+		if (HeapTupleIsValid(tuple))
+		{
+			server = ((Form_pg_user_mapping) GETSTRUCT(tuple))->umserver;
+			user = ((Form_pg_user_mapping) GETSTRUCT(tuple))->umuser;
+			ReleaseSysCache(tuple);
+		}
+	}
+
+	rel = table_open(catalog, AccessShareLock);
+	desc = RelationGetDescr(rel);
+	scan = systable_beginscan(rel, InvalidOid, false, NULL, 0, NULL);
+	while (HeapTupleIsValid(tuple = systable_getnext(scan)))
+	{
+		bool		isnull;
+		int32		id = DatumGetInt32(heap_getattr(tuple, get_attnum(catalog, "pipeline_id"), desc, &isnull));
+		bool		used;
+
+		if (classId == PublicationRelationId)
+		{
+			Datum		oid = heap_getattr(tuple, get_attnum(catalog, "publication_oid"), desc, &isnull);
+
+			used = !isnull && DatumGetObjectId(oid) == objectId;
+			for (int i = 0; i < TK_OPERATIONS && publication != NULL && !used; i++)
+				used = strcmp(publication, tk_owned_publication(id, i)) == 0;
+		}
+		else
+			used = DatumGetObjectId(heap_getattr(tuple, get_attnum(catalog, "server_oid"), desc, &isnull)) == server &&
+				(!OidIsValid(user) ||
+				 DatumGetObjectId(heap_getattr(tuple, get_attnum(catalog, "owner"), desc, &isnull)) == user);
+		if (used)
+			tk_used_object_changes(id);
+	}
+	systable_endscan(scan);
+	table_close(rel, AccessShareLock);
+}
+
+/* Tells whether a pipeline could have this table.  A temporary table can't be published. */
+static bool
+is_permanent_table(Oid relid)
+{
+	HeapTuple	tuple = SearchSysCache1(RELOID, ObjectIdGetDatum(relid));
+	Form_pg_class form;
+	bool		result;
+
+	if (!HeapTupleIsValid(tuple))
+		return true;
+	form = (Form_pg_class) GETSTRUCT(tuple);
+	result = form->relpersistence != RELPERSISTENCE_TEMP &&
+		(form->relkind == RELKIND_RELATION || form->relkind == RELKIND_PARTITIONED_TABLE);
+	ReleaseSysCache(tuple);
+	return result;
+}
+
+static void
+note_drop(Oid class, Oid object, int column)
+{
+	bool		is_table = class == RelationRelationId && is_permanent_table(object);
+	bool		is_used = class == ForeignServerRelationId || class == PublicationRelationId ||
+		class == UserMappingRelationId;
+
+	/* kafka.pipeline can only be dropped together with the extension. */
+	if (is_table && column == 0 && tk_is_own_table(object, "pipeline"))
+		tk_all_definitions_change();
+	if ((is_table || is_used || class == PublicationRelRelationId) && tk_list_notes(TK_NOTE_ANY_DROP) == NIL)
+		tk_note(TK_NOTE_ANY_DROP, InvalidOid, InvalidOid, NULL);
+	tk_prepare_column_drop(class, object, column);
+	if (is_table && column == 0)
+		tk_note_dropped_table(object);
+	else if (is_used)
+		used_object_goes(class, object);
+	else if (class == PublicationRelRelationId && running != T_AlterPublicationStmt)
+		tk_note_cascade(object);
+}
+
+static void
+object_access(ObjectAccessType access, Oid class, Oid object, int column, void *arg)
+{
+	if (previous_access_hook)
+		previous_access_hook(access, class, object, column, arg);
+	if (access == OAT_NAMESPACE_SEARCH || access == OAT_FUNCTION_EXECUTE)
+		return;
+
+	/* Roles and databases concern the pipelines of other databases too. */
+	tk_note_object_access(access, class, object, column);
+	if (class == DatabaseRelationId && access != OAT_POST_CREATE)
+		tk_note(access == OAT_DROP ? TK_NOTE_DATABASE_DROPPED : TK_NOTE_DATABASE_ALTERED, InvalidOid, object, NULL);
+
+	/* The first pipeline may come before this transaction commits, so the notes are taken without one too. */
+	if (!OidIsValid(MyDatabaseId) || !tk_may_have_pipelines())
+		return;
+	tk_watch_object_access(access, class, object, column, arg);
+	tk_note_touched(access, class, object, column);
+	if (access == OAT_DROP)
+		note_drop(class, object, column);
+}
+
+/*
+ * May this be the COMMIT PREPARED of a transaction that has changed the number of warnings, which a scout counts?  That
+ * may be older than the server's start, but it still has its locks.
+ */
+static bool
+commits_warnings(const Node *stmt)
+{
+	LOCKTAG		tag;
+	int			writers = 0;
+
+	if (!IsA(stmt, TransactionStmt) || ((const TransactionStmt *) stmt)->kind != TRANS_STMT_COMMIT_PREPARED ||
+		!OidIsValid(tk_own_table("warning")))
+		return false;
+	SET_LOCKTAG_RELATION(tag, MyDatabaseId, tk_own_table("warning"));
+	(void) GetLockConflicts(&tag, ShareLock, &writers);
+	return writers > 0;
+}
+
+/* Commands such as SET, LOCK and COMMIT must not take a snapshot, and may come in a failed transaction. */
+static bool
+may_change_tables(PlannedStmt * pstmt)
+{
+	return PlannedStmtRequiresSnapshot(pstmt) && OidIsValid(MyDatabaseId);
+}
+
+/* These commands concern tables that they don't lock, and neither may we. */
+static bool
+concerns_unlocked_tables(const Node *stmt)
+{
+	switch (nodeTag(stmt))
+	{
+		case T_AlterTableStmt:
+			return ((const AlterTableStmt *) stmt)->objtype == OBJECT_TYPE;
+		case T_RenameStmt:
+			return ((const RenameStmt *) stmt)->renameType == OBJECT_SCHEMA ||
+				((const RenameStmt *) stmt)->renameType == OBJECT_ATTRIBUTE;
+		case T_AlterPublicationStmt:
+			/* Those of the pipelines are altered for each table that joins, and nothing is compared then. */
+			return strncmp(((const AlterPublicationStmt *) stmt)->pubname, "tk_", 3) != 0;
+		case T_AlterDomainStmt:
+		case T_AlterEnumStmt:
+		case T_AlterExtensionStmt:
+		case T_AlterUserMappingStmt:
+		case T_CreateUserMappingStmt:
+		case T_DropUserMappingStmt:
+			return true;
+		default:
+			return false;
+	}
+}
+
+static void
+run_step(bool (*step) (void *arg), Command *command)
+{
+	if (command->unlocked)
+		tk_retry_beside_ddl(step, command);
+	else
+		(void) step(command);
+}
+
+static bool
+describe_tables(void *arg)
+{
+	Command    *command = (Command *) arg;
+
+	/* This may wait for the table's lock, so the gate comes after it. */
+	command->migration = tk_begin_migration(command->stmt);
+	if (!tk_has_pipelines())
+		return true;
+	command->hashed = tk_describe_hashed_tables(command->stmt);
+	command->sources = tk_find_source_tables(command->stmt);
+	tk_unpublish_unlogged(command->stmt);
+	tk_note_detaching(command->stmt);
+	tk_note_publication(command->stmt);
+	command->sent = tk_note_sent_tables(command->stmt);
+	return true;
+}
+
+static void
+describe_before(void *command)
+{
+	run_step(describe_tables, (Command *) command);
+}
+
+static bool
+follow_command(void *arg)
+{
+	const Command *command = (const Command *) arg;
+	Node	   *stmt = command->stmt;
+	bool		open;
+
+	CommandCounterIncrement();
+	open = tk_has_pipelines();
+	tk_release_detached();
+	if (open)
+		tk_follow_masks(stmt);
+	tk_note_touched_by(stmt);
+
+	/* A new table gets its primary key by a later subcommand. */
+	if (command->whole)
+		tk_follow_tables();
+	if (open)
+	{
+		if (IsA(stmt, CreateSubscriptionStmt) || IsA(stmt, AlterSubscriptionStmt) || IsA(stmt, DropSubscriptionStmt))
+			tk_recount_warnings_at_commit();
+		if (IsA(stmt, ReassignOwnedStmt))
+			tk_follow_owners((ReassignOwnedStmt *) stmt);
+		tk_compare_sent_tables(command->sent);
+		tk_compare_publication(stmt);
+		tk_compare_hashed_tables(command->hashed);
+		tk_follow_masked_topics(stmt, command->sources);
+	}
+	if (command->whole)
+		tk_report_ddl(stmt);
+	tk_end_migration(command->migration);
+	return true;
+}
+
+static void
+process_utility(PlannedStmt * pstmt, const char *text, bool read_only_tree, ProcessUtilityContext context,
+				ParamListInfo params, QueryEnvironment * environment, DestReceiver * dest, QueryCompletion * completion)
+{
+	ProcessUtility_hook_type run = previous_utility_hook ? previous_utility_hook : standard_ProcessUtility;
+	Node	   *stmt = pstmt->utilityStmt;
+	Command		command = {.stmt = stmt,.whole = context != PROCESS_UTILITY_SUBCOMMAND};
+	PlannedStmt *diverted = tk_divert_restored_options(pstmt);
+	bool		recount = commits_warnings(stmt);
+	List	   *unsent = tk_vacate_database(stmt, context == PROCESS_UTILITY_TOPLEVEL);
+	TkStartTriggers triggers = {.then = describe_before,.arg = &command};
+	NodeTag		outer = running;
+
+	if (tk_skips_refresh(stmt))
+		return;
+	tk_guard_allowed_topics(stmt);
+	tk_note_utility(stmt);
+	if (may_change_tables(pstmt) && tk_may_have_pipelines())
+	{
+		command.unlocked = concerns_unlocked_tables(stmt) && tk_has_pipelines();
+		if (IsA(stmt, DropOwnedStmt) && tk_has_pipelines())
+			tk_check_drop_owned((DropOwnedStmt *) stmt);
+
+		/* What functions have done since the last command must not be taken for this one's work. */
+		if (command.whole)
+			tk_follow_tables();
+		if (!command.whole || !tk_find_start_triggers(stmt, &triggers))
+			describe_before(&command);
+	}
+
+	running = nodeTag(stmt);
+	tk_push_start_triggers(&triggers);
+	PG_TRY();
+	{
+		run(diverted != NULL ? diverted : pstmt, text, read_only_tree, context, params, environment, dest, completion);
+	}
+	PG_FINALLY();
+	{
+		running = outer;
+		tk_pop_start_triggers();
+	}
+	PG_END_TRY();
+
+	tk_warn_of_unsent(unsent);
+	if (recount)
+		tk_request_scout(MyDatabaseId);
+	if (diverted != NULL)
+		tk_store_restored_options();
+	if (may_change_tables(pstmt) && tk_may_have_pipelines())
+	{
+		tk_guard_key_secret(stmt);
+		tk_warn_of_new_publication(stmt);
+		run_step(follow_command, &command);
+	}
+	else
+		tk_end_migration(command.migration);
+}
+
+void
+tk_hooks_init(void)
+{
+	previous_access_hook = object_access_hook;
+	object_access_hook = object_access;
+	previous_utility_hook = ProcessUtility_hook;
+	ProcessUtility_hook = process_utility;
+	tk_start_triggers_init();
+	tk_unpublishing_init();
+}

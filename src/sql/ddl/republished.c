@@ -1,0 +1,183 @@
+/*
+ * republished.c
+ *	  Warns when ALTER PUBLICATION lets a topic differ from its table.
+ *
+ * To give a table another filter, a transaction drops it from the publication and adds it again.  So each command is
+ * compared with what the publication had before the transaction's first one.
+ */
+#include "postgres.h"
+
+#include "access/xact.h"
+#include "executor/spi.h"
+#include "nodes/parsenodes.h"
+#include "storage/lmgr.h"
+#include "utils/memutils.h"
+#include "utils/rel.h"
+
+#include "server/catalog/gate.h"
+#include "server/catalog/journal.h"
+#include "server/catalog/members.h"
+#include "server/catalog/snapshot_state.h"
+#include "server/catalog/warnings.h"
+#include "server/oids.h"
+#include "server/pg_compat.h"
+#include "sql/ddl/republished.h"
+#include "sql/ddl/rules.h"
+#include "sql/warnings/topic_history.h"
+
+/* What a user's publication had before the transaction first altered it */
+typedef struct Publishing
+{
+	List	   *tables;			/* a set of OIDs */
+	List	   *filters;		/* for each of them its row filter (char *), or NULL */
+	int			operations;		/* TK_OP_* bits that were published */
+	List	   *stale;			/* the set of tables that had a warning of stale keys */
+	List	   *away;			/* the set of tables that a command has removed */
+} Publishing;
+
+static Publishing *
+find_publishing(const TkDefinition *d)
+{
+	const TkNote *note = tk_find_note(TK_NOTE_PUBLISHING, InvalidOid, (Oid) d->pipeline_id);
+
+	return note != NULL ? (Publishing *) note->payload : NULL;
+}
+
+static void
+note_publishing(const TkDefinition *d)
+{
+	List	   *tables;
+	List	   *stale;
+	MemoryContext caller;
+	Publishing *publishing;
+	ListCell   *lc;
+
+	if (find_publishing(d) != NULL)
+		return;
+	tables = tk_published_oids(d);
+	stale = tk_tables_with_stale_keys(d);
+	caller = MemoryContextSwitchTo(TopTransactionContext);
+	publishing = palloc0(sizeof(Publishing));
+	publishing->stale = list_copy(stale);
+	publishing->tables = list_copy(tables);
+	publishing->operations = tk_operations_of_publication(d);
+	foreach(lc, tables)
+		publishing->filters = lappend(publishing->filters, tk_row_filter(lfirst_oid(lc), d->publication_oid));
+	tk_note(TK_NOTE_PUBLISHING, InvalidOid, (Oid) d->pipeline_id, publishing);
+	MemoryContextSwitchTo(caller);
+}
+
+static bool
+has_written_to(const TkSentTable *table)
+{
+	bool		result = false;
+	ListCell   *lc;
+
+	foreach(lc, tk_sent_leaves(table))
+	{
+		Relation	rel = result ? NULL : RelationIdGetRelation(lfirst_oid(lc));
+
+		if (!RelationIsValid(rel))
+			continue;
+		result = CheckRelationLockedByMe(rel, RowExclusiveLock, false) || tk_has_new_file(rel);
+		RelationClose(rel);
+	}
+	return result;
+}
+
+/*
+ * Others don't see that a table leaves and returns in one transaction.  But the changes of that transaction in between
+ * aren't sent, and the table's warnings went when it left.
+ */
+static void
+warn_of_short_absence(const TkDefinition *d, const Publishing *before, Oid relid)
+{
+	const TkSentTable *table = tk_find_table_with_topic(d, relid);
+
+	if (table != NULL && (tk_oid_set_has(before->stale, relid) || has_written_to(table)))
+		tk_warn_of_absence(table);
+}
+
+/* A table that the worker still knows has left a moment ago, and its first records may not be written yet. */
+static void
+warn_of_arrival(const TkDefinition *d, const Publishing *before, Oid relid)
+{
+	const TkSentTable *table = tk_find_table_with_topic(d, relid);
+	bool		known = false;
+	ListCell   *lc;
+
+	foreach(lc, table != NULL && tk_has_snapshots() ? tk_oids_not_in_set(tk_sent_leaves(table), before->tables) : NIL)
+		known = known || tk_load_snapshot(d, lfirst_oid(lc))->state != TK_SNAPSHOT_NONE;
+	if (known && tk_any_sent_leaf(table, tk_has_had_rows))
+		tk_warn_of_absence(table);
+	else
+		tk_warn_of_used_topic(d, relid);
+}
+
+/* If the pipeline makes snapshots, the worker copies these tables again by itself. */
+static void
+compare_publishing(const TkDefinition *d)
+{
+	Publishing *before = find_publishing(d);
+	List	   *tables = tk_published_oids(d);
+	bool		more_operations;
+	MemoryContext caller;
+	ListCell   *lc;
+	ListCell   *filter;
+
+	if (before == NULL)
+		return;
+	more_operations = (tk_operations_of_publication(d) & ~before->operations) != 0;
+	foreach(lc, tk_oids_not_in_set(tables, before->tables))
+		warn_of_arrival(d, before, lfirst_oid(lc));
+	foreach(lc, tk_oids_in_set(before->away, tables))
+		warn_of_short_absence(d, before, lfirst_oid(lc));
+	caller = MemoryContextSwitchTo(TopTransactionContext);
+	before->away = tk_make_oid_set(list_concat(before->away, tk_oids_not_in_set(before->tables, tables)));
+	MemoryContextSwitchTo(caller);
+	forboth(lc, before->tables, filter, before->filters)
+	{
+		int			bits = tk_diff_filters(lfirst(filter), tk_row_filter(lfirst_oid(lc), d->publication_oid));
+		const TkSentTable *table = bits != 0 || more_operations ? tk_find_table_with_topic(d, lfirst_oid(lc)) : NULL;
+
+		if (table == NULL)
+			continue;
+		if ((bits & TK_DIFF_FILTER_LIFTED) != 0)
+			tk_warn_of_uncopied(d, table->relid);
+		tk_apply_rules(table, (bits & ~TK_DIFF_FILTER_LIFTED) | tk_diff_operations(before->operations, table->operations));
+	}
+}
+
+static void
+visit_pipelines(const Node *stmt, void (*visit) (const TkDefinition *d))
+{
+	Privileged	saved;
+	ListCell   *lc;
+
+	if (!IsA(stmt, AlterPublicationStmt) || !OidIsValid(tk_own_table("warning")) || !OidIsValid(tk_catalog_oid()))
+		return;
+	CommandCounterIncrement();
+	SPI_connect();
+	tk_begin_privileged(&saved);
+	foreach(lc, tk_definitions_at_home())
+	{
+		const TkDefinition *d = (const TkDefinition *) lfirst(lc);
+
+		if (d->publication != NULL && strcmp(d->publication, ((const AlterPublicationStmt *) stmt)->pubname) == 0)
+			visit(d);
+	}
+	tk_end_privileged(&saved);
+	SPI_finish();
+}
+
+void
+tk_note_publication(const Node *stmt)
+{
+	visit_pipelines(stmt, note_publishing);
+}
+
+void
+tk_compare_publication(const Node *stmt)
+{
+	visit_pipelines(stmt, compare_publishing);
+}

@@ -1,0 +1,191 @@
+/*
+ * retyped.c
+ *	  Compares the columns of a table before and after DDL: see retyped.h.
+ *
+ * Records can change although no row is rewritten.  A timestamp(3) may be sent in milliseconds, and the same bytes as a
+ * timestamp(6) in microseconds.  And a column may have had values before it was sent: it was generated, or only a child
+ * had it.
+ */
+#include "postgres.h"
+
+#include "access/htup_details.h"
+#include "utils/lsyscache.h"
+#include "utils/rel.h"
+#include "utils/syscache.h"
+
+#include "server/catalog/warnings.h"
+#include "server/table/field_names.h"
+#include "server/table/former_fields.h"
+#include "server/table/leaves.h"
+#include "server/table/types.h"
+#include "sql/ddl/retyped.h"
+#include "sql/ddl/shapes.h"
+#include "sql/tables/resync.h"
+
+/* A column has the same type in all leaves, so one of them stands for all. */
+TkStorage
+tk_describe_storage(const TkSentTable *table, bool retypes)
+{
+	Relation	rel = RelationIdGetRelation(table->relid);
+	List	   *leaves = retypes ? tk_sent_leaves(table) : NIL;
+	TkStorage	storage = {0};
+
+	if (!RelationIsValid(rel))
+		return storage;
+	storage.natts = RelationGetNumberOfAttributes(rel);
+	RelationClose(rel);
+	if (leaves != NIL)
+	{
+		storage.leaf = linitial_oid(leaves);
+		storage.file = tk_file_of_table(storage.leaf);
+	}
+	return storage;
+}
+
+bool
+tk_was_rewritten(const TkStorage *storage)
+{
+	return OidIsValid(storage->leaf) && tk_file_of_table(storage->leaf) != storage->file;
+}
+
+TkType *
+tk_describe_former_type(const TkSentTable *table, Oid oid, int32 typmod)
+{
+	TkTypeContext context = {0};
+	TkType	   *type;
+
+	if (!SearchSysCacheExists1(TYPEOID, ObjectIdGetDatum(oid)))
+		return NULL;
+	type = palloc(sizeof(TkType));
+	tk_describe_type(&context, type, oid, typmod);
+	tk_choose_form(type, &table->options->modes);
+	return type;
+}
+
+bool
+tk_check_type(const TkSentTable *table, const char *name, const TkType *before, const TkType *after)
+{
+	if (tk_is_compatible_type(table, before, after))
+		return true;
+	ereport(WARNING,
+			(errmsg("pipeline \"%s\" gets an incompatible type for column \"%s\" of table %s", table->d->name, name,
+					tk_qualified_name(table->relid)),
+			 errdetail("A schema registry in the compatibility mode BACKWARD refuses the new schema, and then the table's rows can't be sent."),
+			 errhint("Roll back and add a column with another name, or give the table another topic with kafka.set_table(), or change the subject's compatibility mode.")));
+	return false;
+}
+
+/* The search begins at "guess", because most columns keep their places. */
+static const TkColumn *
+find_column(const TkRelation *shape, int number, int guess)
+{
+	for (int i = 0; i < shape->ncolumns; i++)
+	{
+		const TkColumn *column = &shape->columns[(guess + i) % shape->ncolumns];
+
+		if (column->number == number)
+			return column;
+	}
+	return NULL;
+}
+
+static bool
+has_own_column(Oid relid, const char *name)
+{
+	HeapTuple	row = SearchSysCacheAttName(relid, name);
+	bool		result;
+
+	if (!HeapTupleIsValid(row))
+		return false;
+	result = ((Form_pg_attribute) GETSTRUCT(row))->attislocal;
+	ReleaseSysCache(row);
+	return result;
+}
+
+/* Returns the children that have had a column before their parent got it. */
+static List *
+find_merged_children(const TkSentTable *table, const char *name)
+{
+	List	   *children = NIL;
+	ListCell   *lc;
+
+	foreach(lc, table->entry->children ? tk_sent_leaves(table) : NIL)
+	{
+		if (lfirst_oid(lc) != table->relid && has_own_column(lfirst_oid(lc), name))
+			children = lappend_oid(children, lfirst_oid(lc));
+	}
+	return children;
+}
+
+/* The same as after a rewrite of these leaves */
+static void
+warn_or_resync(const TkSentTable *table, TkWarningKind kind, const List *leaves, const char *name, const char *what)
+{
+	TkWarning	warning = {.kind = kind,.table = table->relid};
+	const ListCell *lc;
+
+	foreach(lc, leaves)
+	{
+		if (tk_has_rows(lfirst_oid(lc)))
+			warning.members = lappend_oid(warning.members, lfirst_oid(lc));
+	}
+	if (warning.members == NIL)
+		return;
+	warning.reason = psprintf("column \"%s\" of table %s %s", name, tk_qualified_name(table->relid), what);
+	if (table->options->resync_after_rewrite)
+		tk_follow_rewrite(table->d, warning.members, false);
+	else if ((table->operations & TK_OP_UPDATE) != 0)
+		tk_warn(table->d, &warning);
+}
+
+/* A rewrite has its own warning (eventless.h). */
+void
+tk_check_columns(const TkSentTable *table, const TkRelation *before, const TkRelation *after, const TkStorage *storage)
+{
+	bool		rewritten = tk_was_rewritten(storage);
+
+	for (int i = 0; i < after->ncolumns; i++)
+	{
+		const TkColumn *column = &after->columns[i];
+		const TkColumn *former = find_column(before, column->number, i);
+		const char *name = get_attname(table->relid, (AttrNumber) column->number, true);
+
+		if (name == NULL || !tk_has_field(table, column))
+			continue;
+		if (former == NULL || !tk_has_field(table, former))
+			warn_or_resync(table, TK_WARNING_COLUMN_ADDED,
+						   column->number > storage->natts ? find_merged_children(table, name) : tk_sent_leaves(table),
+						   name, "is sent from now on, but the rows in its topic lack it");
+		else if (column->mask == NULL)
+		{
+			(void) tk_check_type(table, name, &former->type, &column->type);
+			if (!rewritten && !tk_keeps_form(table, &former->type, &column->type))
+				warn_or_resync(table, TK_WARNING_REWRITTEN, tk_sent_leaves(table), name,
+							   "is sent in another form from now on, but the old one stays in its topic");
+		}
+	}
+}
+
+void
+tk_check_successor(const TkDefinition *d, Oid relid, const List *names, const List *types)
+{
+	List	   *found = tk_find_sent_tables(d, list_make1_oid(relid));
+	const TkSentTable *table = found != NIL ? linitial(found) : NULL;
+	TkRelation *shape = table != NULL && table->options->format != TK_FORMAT_JSON ? tk_describe_shape(table) : NULL;
+
+	if (shape == NULL)
+		return;
+	if (tk_has_field_names(table->options->format))
+		tk_set_field_names(d->pipeline_id, shape);
+	tk_mark_reused_fields(d->pipeline_id, shape);
+	for (int i = 0; i < Min(list_length(names), list_length(types)); i++)
+	{
+		const TkColumn *column = find_column(shape, get_attnum(relid, list_nth(names, i)), i);
+		char	   *typmod;
+		Oid			oid = (Oid) strtoul(list_nth(types, i), &typmod, 10);
+		const TkType *former = tk_describe_former_type(table, oid, (int32) strtol(typmod, NULL, 10));
+
+		if (column != NULL && column->mask == NULL && former != NULL)
+			(void) tk_check_type(table, list_nth(names, i), former, &column->type);
+	}
+}

@@ -1,0 +1,41 @@
+/*
+ * retyped.h
+ *	  Warns when a column is sent with a type that a registry refuses, or in another form than its earlier records have.
+ *
+ * The functions that may warn need SPI and privileges.
+ */
+#ifndef TK_RETYPED_H
+#define TK_RETYPED_H
+
+#include "postgres.h"
+
+#include "records/change.h"
+#include "sql/tables/sent.h"
+
+/* How a table's rows are stored before a command */
+typedef struct TkStorage
+{
+	int			natts;			/* columns with higher numbers are new */
+	Oid			leaf;			/* Invalid: the command changes no type */
+	Oid			file;			/* of that leaf */
+} TkStorage;
+
+extern TkStorage tk_describe_storage(const TkSentTable *table, bool retypes);
+
+/* Has the command changed a type and rewritten the rows for it? */
+extern bool tk_was_rewritten(const TkStorage *storage);
+
+/* Returns NULL if the type is gone. */
+extern TkType *tk_describe_former_type(const TkSentTable *table, Oid oid, int32 typmod);
+
+/* Gives a WARNING and returns false if a registry refuses the new type.  The name is in the database's encoding. */
+extern bool tk_check_type(const TkSentTable *table, const char *name, const TkType *before, const TkType *after);
+
+/* Compares the shapes before and after a command.  The later one has its reused fields marked. */
+extern void tk_check_columns(const TkSentTable *table, const TkRelation *before, const TkRelation *after,
+							 const TkStorage *storage);
+
+/* The table has got the topic of one with these columns.  types: as from tk_column_types(). */
+extern void tk_check_successor(const TkDefinition *d, Oid relid, const List *names, const List *types);
+
+#endif							/* TK_RETYPED_H */

@@ -1,0 +1,303 @@
+/*
+ * shapes.c
+ *	  The shape of a table's records as a session sees it: see shapes.h.
+ *
+ * Schemas are compared as the encoders make them, so this file knows nothing about a format's types.
+ */
+#include "postgres.h"
+
+#include "access/transam.h"
+#include "catalog/pg_type.h"
+#include "utils/rel.h"
+
+#include "records/envelope/encode_row.h"
+#include "records/schema/evolution.h"
+#include "records/value/mask.h"
+#include "server/oids.h"
+#include "server/pg_compat.h"
+#include "server/table/generated_columns.h"
+#include "server/table/table_key.h"
+#include "server/table/table_shape.h"
+#include "server/table/table_topic.h"
+#include "server/table/types.h"
+#include "server/table/value_modes.h"
+#include "sql/ddl/shapes.h"
+
+/*
+ * Descriptions
+ */
+
+/* Only the kind of a mask matters for the shape. */
+static void
+apply_mask(const TkSentTable *table, TkColumn *column, bool unlisted)
+{
+	static const TkMask omit = {.kind = TK_MASK_OMIT};
+	static const TkMask hide = {.kind = TK_MASK_HASH};
+	ListCell   *lc;
+
+	foreach(lc, table->entry->masks)
+	{
+		const TkMask *mask = (const TkMask *) lfirst(lc);
+
+		if (strcmp(mask->column, column->name) == 0)
+			tk_mask_column(column, mask->kind == TK_MASK_OMIT ? &omit : &hide);
+	}
+	if (unlisted)
+		tk_mask_column(column, &omit);
+}
+
+static void
+describe_columns(const TkSentTable *table, Relation rel, TkRelation *shape)
+{
+	Oid			publication = tk_publication_of_table(table->d, table->relid);
+	Bitmapset  *published = tk_published_columns(rel, tk_publication(publication),
+												 tk_column_list(table->relid, publication));
+	TupleDesc	descriptor = RelationGetDescr(rel);
+	TkTypeContext types = {.wants_labels = true};
+
+	if (table->options->generated_columns)
+		published = bms_union(published, tk_added_columns(rel, published, table->entry));
+
+	/* Without a lock, reading a catalog can replace the relation's descriptor. */
+	PinTupleDesc(descriptor);
+	shape->columns = palloc0((descriptor->natts + 1) * sizeof(TkColumn));
+	for (int i = 0; i < descriptor->natts; i++)
+	{
+		Form_pg_attribute attribute = TupleDescAttr(descriptor, i);
+		TkColumn   *column = &shape->columns[shape->ncolumns];
+
+		if (attribute->attisdropped || !bms_is_member(attribute->attnum, published))
+			continue;
+		column->name = tk_copy_name(NameStr(attribute->attname));
+		column->number = attribute->attnum;
+		column->not_null = tk_never_null(descriptor, i);
+		tk_describe_type(&types, &column->type, attribute->atttypid, attribute->atttypmod);
+		apply_mask(table, column, tk_is_unlisted(table->d, table->entry, NameStr(attribute->attname)));
+		shape->ncolumns++;
+	}
+	ReleaseTupleDesc(descriptor);
+	tk_apply_value_modes(shape, rel, &table->options->modes);
+	(void) tk_apply_domains(shape, rel, table->options->layout.like_debezium);
+	tk_fit_types(shape, table->options->format, table->options->scalars);
+}
+
+TkRelation *
+tk_describe_shape(const TkSentTable *table)
+{
+	Relation	rel = RelationIdGetRelation(table->relid);
+	TkRelation *shape = palloc0(sizeof(TkRelation));
+
+	if (!RelationIsValid(rel))
+		return NULL;
+	shape->relid = table->relid;
+	shape->topic = tk_topic_of_table(table->d, table->relid, table->entry);
+	if (shape->topic[0] != '\0')
+		describe_columns(table, rel, shape);
+	RelationClose(rel);
+	return shape->topic[0] != '\0' ? shape : NULL;
+}
+
+/* Returns the default key of one leaf, by names in the database's encoding. */
+static List *
+find_default_key(const TkSentTable *table, const List *altered)
+{
+	Relation	root = RelationIdGetRelation(table->relid);
+	List	   *key = RelationIsValid(root) ? tk_own_key(root, table->d->routing.primary_key) : NIL;
+	List	   *leaves = RelationIsValid(root) && key == NIL ? tk_sent_leaves(table) : NIL;
+
+	if (leaves != NIL)
+	{
+		Relation	leaf = RelationIdGetRelation(linitial_oid(list_concat(tk_oids_in_set(leaves, altered), leaves)));
+
+		if (RelationIsValid(leaf))
+		{
+			key = tk_leaf_key(root, leaf, table->operations, table->d->routing.primary_key);
+			RelationClose(leaf);
+		}
+	}
+	if (RelationIsValid(root))
+		RelationClose(root);
+	return key;
+}
+
+void
+tk_describe_shape_key(const TkSentTable *table, TkRelation *shape, const List *altered)
+{
+	const TkTableSettings *settings = &table->entry->settings;
+	List	   *own = settings->nkeys > 0 || settings->keyless ? NIL : find_default_key(table, altered);
+	int			n = settings->nkeys + list_length(own);
+	int		   *keys = palloc((n + 1) * sizeof(int));
+
+	shape->keys = keys;
+	for (int i = 0; i < n; i++)
+	{
+		const char *name = own != NIL ? tk_copy_name(list_nth(own, i)) : settings->keys[i];
+
+		for (int column = 0; column < shape->ncolumns; column++)
+		{
+			if (strcmp(shape->columns[column].name, name) == 0)
+				keys[shape->nkeys++] = column;
+		}
+	}
+}
+
+/*
+ * Comparisons
+ */
+
+const TkRowPlan *
+tk_plan_shape(const TkEncoder *envelope, const TkEncodeOptions *options, const TkRelation *shape)
+{
+	MemoryContextCallback *cleanup = palloc(sizeof(MemoryContextCallback));
+
+	cleanup->func = envelope->free_plan;
+	cleanup->arg = envelope->plan(options, shape);
+	if (cleanup->arg == NULL)
+		ereport(ERROR,
+				(errcode(ERRCODE_OUT_OF_MEMORY),
+				 errmsg("out of memory")));
+	MemoryContextRegisterResetCallback(CurrentMemoryContext, cleanup);
+	return cleanup->arg;
+}
+
+/* Plans the records of a table whose key consists of these columns. */
+static const TkRowPlan *
+plan_columns(const TkSentTable *table, TkColumn *columns, int n)
+{
+	const TkPipelineOptions *given = table->options;
+	TkEncodeOptions options = {
+		.format = given->format,.scalars = given->scalars,.schemas = given->schemas,
+		.confluent_decimal = given->confluent_decimal,.json = TK_JSON_STRING
+	};
+	int		   *keys = palloc(n * sizeof(int));
+	TkRelation	relation =
+	{.schema = "",.table = "",.topic = "t",.ncolumns = n,.columns = columns,.nkeys = n,.keys = keys};
+
+	for (int i = 0; i < n; i++)
+		keys[i] = i;
+	return tk_plan_shape(&tk_encoder_plain, &options, &relation);
+}
+
+static bool
+is_same_type(const TkType *a, const TkType *b)
+{
+	return a->oid == b->oid && a->typmod == b->typmod;
+}
+
+static bool
+is_integer(const TkType *type)
+{
+	return type->kind >= TK_KIND_SMALLINT && type->kind <= TK_KIND_OID;
+}
+
+/* Do the type's values keep their text when they are cast to another such type?  citext is an extension's. */
+static bool
+is_plain_text(const TkType *type)
+{
+	return type->oid == TEXTOID || type->oid == VARCHAROID || type->kind == TK_KIND_NAME ||
+		type->kind == TK_KIND_UUID ||
+		type->kind == TK_KIND_ENUM || (type->kind == TK_KIND_TEXT && type->oid >= FirstNormalObjectId);
+}
+
+/* Has a value of the first type the same JSON after a cast to the second? */
+static bool
+keeps_values(const TkType *a, const TkType *b, bool relabelled)
+{
+	if (relabelled && a->labels != NULL && b->labels != NULL && strcmp(a->labels, b->labels) != 0)
+		return false;
+	if (is_integer(a) && is_integer(b))
+		return true;
+
+	/* A uuid has only small letters, and a name is cut. */
+	if (is_plain_text(a) && is_plain_text(b))
+		return a->kind == b->kind || (b->kind != TK_KIND_UUID && b->kind != TK_KIND_NAME);
+	if (a->kind != b->kind || a->nattributes != b->nattributes)
+		return false;
+	if (a->kind == TK_KIND_ARRAY)
+		return keeps_values(a->element, b->element, relabelled);
+	if (a->kind == TK_KIND_NUMERIC && a->typmod >= 0 && b->typmod >= 0)
+		return (a->typmod & 0xFFFF) == (b->typmod & 0xFFFF);	/* the scale */
+	for (int i = 0; i < a->nattributes; i++)
+	{
+		if (strcmp(a->attributes[i].name, b->attributes[i].name) != 0 ||
+			!keeps_values(&a->attributes[i].type, &b->attributes[i].type, relabelled))
+			return false;
+	}
+	return a->kind == TK_KIND_COMPOSITE || is_same_type(a, b);
+}
+
+/* Returns the schema that is a part of each key, by its id or as a whole; "": there is none. */
+static const char *
+make_key_schema(const TkSentTable *table, TkColumn *columns, int n)
+{
+	const TkRowPlan *plan = plan_columns(table, columns, n);
+
+	if (plan->registered.key.text != NULL)
+		return plan->registered.key.text;
+	return pnstrdup(plan->text.data + plan->key_head.at, plan->key_head.len);
+}
+
+bool
+tk_keeps_key_bytes(const TkSentTable *table, const TkRelation *before, const TkRelation *after, bool relabelled)
+{
+	int			n = after->nkeys;
+	TkColumn   *old = palloc((n + 1) * sizeof(TkColumn));
+	TkColumn   *new = palloc((n + 1) * sizeof(TkColumn));
+	TkPipelineOptions options = tk_options_of_keys(table->options);
+	TkSentTable keyed = *table;
+
+	keyed.options = &options;
+	if (before->nkeys != n)
+		return false;
+	for (int i = 0; i < n; i++)
+	{
+		old[i] = before->columns[before->keys[i]];
+		new[i] = after->columns[after->keys[i]];
+		if (old[i].number != new[i].number || !keeps_values(&old[i].type, &new[i].type, relabelled))
+			return false;
+		if (options.format != TK_FORMAT_JSON)
+			new[i].not_null &= old[i].not_null; /* the key keeps its version with the optional field */
+		else if (options.layout.bare_key)
+			new[i].name = old[i].name;	/* the key has no name */
+		else if (strcmp(old[i].name, new[i].name) != 0)
+			return false;
+	}
+	return n == 0 || strcmp(make_key_schema(&keyed, old, n), make_key_schema(&keyed, new, n)) == 0;
+}
+
+/* Debezium's scalars have the units of their schema, also where records lack it. */
+bool
+tk_keeps_form(const TkSentTable *table, const TkType *before, const TkType *after)
+{
+	TkPipelineOptions options = *table->options;
+	TkSentTable described = *table;
+	TkColumn	old = {.name = "c",.number = 1,.type = *before};
+	TkColumn	new = {.name = "c",.number = 1,.type = *after};
+
+	if (is_same_type(before, after) || keeps_values(before, after, false))
+		return true;
+	options.schemas |= options.format == TK_FORMAT_JSON && options.scalars == TK_SCALARS_DEBEZIUM;
+	described.options = &options;
+	return before->oid == after->oid &&
+		strcmp(make_key_schema(&described, &old, 1), make_key_schema(&described, &new, 1)) == 0;
+}
+
+bool
+tk_has_field(const TkSentTable *table, const TkColumn *column)
+{
+	return !tk_is_omitted(column) &&
+		(table->options->scalars != TK_SCALARS_DEBEZIUM || tk_debezium_can_convert(&column->type));
+}
+
+bool
+tk_is_compatible_type(const TkSentTable *table, const TkType *before, const TkType *after)
+{
+	TkColumn	old = {.name = "c",.number = 1,.type = *before};
+	TkColumn	new = {.name = "c",.number = 1,.type = *after};
+
+	if (table->options->format == TK_FORMAT_JSON || !tk_has_field(table, &old) || !tk_has_field(table, &new) ||
+		is_same_type(before, after))
+		return true;
+	return tk_can_follow_type(table->options->format, plan_columns(table, &new, 1)->key_schema.children,
+							  plan_columns(table, &old, 1)->key_schema.children);
+}

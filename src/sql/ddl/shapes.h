@@ -1,0 +1,39 @@
+/*
+ * shapes.h
+ *	  The shape of a table's records as a session sees it, and what a new shape means for its topic.
+ */
+#ifndef TK_SHAPES_H
+#define TK_SHAPES_H
+
+#include "postgres.h"
+
+#include "records/change.h"
+#include "sql/tables/sent.h"
+
+/*
+ * Describes the published columns and the topic, in the current memory context.  Takes no lock.  Returns NULL if the
+ * table is gone, or its rows aren't sent as changes.
+ */
+extern TkRelation *tk_describe_shape(const TkSentTable *table);
+
+/* Adds the key.  altered: a set of tables; if the key comes from partitions, one of these is preferred. */
+extern void tk_describe_shape_key(const TkSentTable *table, TkRelation *shape, const List *altered);
+
+/* Plans its records.  The plan is freed with the current memory context. */
+extern const struct TkRowPlan *tk_plan_shape(const TkEncoder *envelope, const TkEncodeOptions *options,
+											 const TkRelation *shape);
+
+/* Do the records have a column of the shape? */
+extern bool tk_has_field(const TkSentTable *table, const TkColumn *column);
+
+/* Has each key the same bytes with both shapes?  relabelled: a label of an enum was renamed in between. */
+extern bool tk_keeps_key_bytes(const TkSentTable *table, const TkRelation *before, const TkRelation *after,
+							   bool relabelled);
+
+/* Is a stored value written alike with both types? */
+extern bool tk_keeps_form(const TkSentTable *table, const TkType *before, const TkType *after);
+
+/* Does a schema registry accept the new type of a field in the mode BACKWARD?  True if the format needs no registry. */
+extern bool tk_is_compatible_type(const TkSentTable *table, const TkType *before, const TkType *after);
+
+#endif							/* TK_SHAPES_H */

@@ -1,0 +1,754 @@
+/*
+ * checks.c
+ *	  What a caller may define: checked as the caller, before anything is written.
+ */
+#include "postgres.h"
+
+#include "access/htup_details.h"
+#include "access/relation.h"
+#include "access/xact.h"
+#include "access/xlog.h"
+#include "catalog/pg_class.h"
+#include "catalog/pg_foreign_data_wrapper.h"
+#include "executor/spi.h"
+#include "foreign/foreign.h"
+#include "mb/pg_wchar.h"
+#include "miscadmin.h"
+#include "nodes/parsenodes.h"
+#include "replication/slot.h"
+#include "storage/lmgr.h"
+#include "utils/acl.h"
+#include "utils/builtins.h"
+#include "utils/fmgroids.h"
+#include "utils/lsyscache.h"
+#include "utils/rel.h"
+#include "utils/relcache.h"
+#include "utils/syscache.h"
+
+#include "kafka/schemas/schema_registry.h"
+#include "records/route.h"
+#include "server/catalog/members.h"
+#include "server/pg_compat.h"
+#include "server/runtime/permit.h"
+#include "server/runtime/registry.h"
+#include "server/table/generated_columns.h"
+#include "server/table/leaves.h"
+#include "server/table/relatives.h"
+#include "server/table/table_key.h"
+#include "server/table/table_topic.h"
+#include "server/table/table_topic.h"
+#include "server/table/types.h"
+#include "sql/produce/allowed.h"
+#include "sql/tables/checks.h"
+
+/* Functions that concern a pipeline need a server that can write, and that has loaded the library at its start. */
+void
+tk_check_server_ready(const char *what)
+{
+	PreventCommandDuringRecovery(what);
+	tk_require_preloaded();
+}
+
+void
+tk_check_logical_decoding(void)
+{
+	if (wal_level < TK_LEAST_WAL_LEVEL)
+		ereport(ERROR,
+				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
+				 errmsg("transactional_kafka requires wal_level = " TK_LEAST_WAL_LEVEL_NAME),
+				 errhint("Set wal_level to " TK_LEAST_WAL_LEVEL_NAME " in postgresql.conf and restart the server.")));
+	if (max_replication_slots == 0)
+		ereport(ERROR,
+				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
+				 errmsg("transactional_kafka requires max_replication_slots > 0"),
+				 errhint("Set max_replication_slots in postgresql.conf and restart the server.")));
+}
+
+void
+tk_check_may_have_slot(void)
+{
+	if (!superuser() && !has_rolreplication(GetUserId()))
+		ereport(ERROR,
+				(errcode(ERRCODE_INSUFFICIENT_PRIVILEGE),
+				 errmsg("must be superuser or replication role to create a pipeline"),
+				 errdetail("A pipeline has a replication slot, which makes the server keep WAL.")));
+}
+
+bool
+tk_is_atomic(FunctionCallInfo fcinfo)
+{
+	return fcinfo->context == NULL || !IsA(fcinfo->context, CallContext) ||
+		castNode(CallContext, fcinfo->context)->atomic || IsSubTransaction();
+}
+
+/* A procedure that commits can't run inside the caller's transaction. */
+void
+tk_check_not_atomic(FunctionCallInfo fcinfo, const char *what)
+{
+	if (tk_is_atomic(fcinfo))
+		ereport(ERROR,
+				(errcode(ERRCODE_ACTIVE_SQL_TRANSACTION),
+				 errmsg("%s cannot run inside a transaction block", what),
+				 errdetail("It commits its request and then waits for a background worker, which has to see it."),
+				 errhint("CALL it outside of BEGIN ... COMMIT and of functions.")));
+}
+
+TkDefinition *
+tk_begin_conditional(FunctionCallInfo fcinfo, const char *procedure)
+{
+	Oid			catalog = tk_require_own_table("pipeline");
+	char	   *name = tk_required_name(fcinfo, 0, "pipeline");
+	Privileged	saved;
+	TkDefinition *d;
+
+	if (!DatumGetBool(OidFunctionCall2(F_HAS_FUNCTION_PRIVILEGE_TEXT_TEXT, CStringGetTextDatum(procedure),
+									   CStringGetTextDatum("EXECUTE"))))
+		aclcheck_error(ACLCHECK_NO_PRIV, OBJECT_PROCEDURE, pnstrdup(procedure, strcspn(procedure, "(")));
+
+	/* Only a role that could go on gets the lock.  The sub-objects 1 and 2 are for scouts and for table names. */
+	tk_begin_privileged(&saved);
+	d = tk_definition_by_name(name);
+	if (superuser_arg(saved.user) || has_rolreplication(saved.user) ||
+		(d != NULL && has_privs_of_role(saved.user, d->owner)))
+	{
+		LockDatabaseObject(RelationRelationId, catalog, 3, ExclusiveLock);
+		d = tk_definition_by_name(name);
+	}
+	tk_end_privileged(&saved);
+	return d;
+}
+
+char *
+tk_required_name(FunctionCallInfo fcinfo, int argument, const char *what)
+{
+	if (PG_ARGISNULL(argument))
+		ereport(ERROR,
+				(errcode(ERRCODE_NULL_VALUE_NOT_ALLOWED),
+				 errmsg("%s must not be null", what)));
+	return pstrdup(NameStr(*PG_GETARG_NAME(argument)));
+}
+
+/*
+ * The names of topics and transactional ids begin with the pipeline's name, so
+ * it must be legal in both.  PostgreSQL silently cuts a value of type name to
+ * 63 bytes.  So a name of this length may be incomplete, and is refused.
+ */
+void
+tk_check_pipeline_name(const char *name)
+{
+	if (strlen(name) >= NAMEDATALEN - 1)
+		ereport(ERROR,
+				(errcode(ERRCODE_NAME_TOO_LONG),
+				 errmsg("pipeline name \"%s\" is too long", name),
+				 errdetail("The name may have at most %d characters.", NAMEDATALEN - 2)));
+	if (tk_topic_problem(name) != NULL)
+		ereport(ERROR,
+				(errcode(ERRCODE_INVALID_NAME),
+				 errmsg("invalid pipeline name \"%s\"", name),
+				 errdetail("The names of its topics begin with it: %s.", tk_topic_problem(name)),
+				 errhint("Use letters, digits, '.', '_' and '-'.")));
+}
+
+/* Returns the pipeline's definition.  Raises an error if there is none or the caller may not change it. */
+TkDefinition *
+tk_require_definition(const char *name)
+{
+	Privileged	saved;
+	TkDefinition *d;
+
+	tk_begin_privileged(&saved);
+	d = tk_definition_by_name(name);
+	tk_end_privileged(&saved);
+	if (d == NULL)
+		ereport(ERROR,
+				(errcode(ERRCODE_UNDEFINED_OBJECT),
+				 errmsg("pipeline \"%s\" does not exist", name)));
+	return d;
+}
+
+TkDefinition *
+tk_owned_definition(const char *name)
+{
+	TkDefinition *d = tk_require_definition(name);
+
+	if (!has_privs_of_role(GetUserId(), d->owner))
+		ereport(ERROR,
+				(errcode(ERRCODE_INSUFFICIENT_PRIVILEGE),
+				 errmsg("must be owner of pipeline \"%s\"", name)));
+	return d;
+}
+
+TkDefinition *
+tk_begin_request(FunctionCallInfo fcinfo, const char *procedure, bool decodes)
+{
+	if (decodes && tk_is_developing())
+		ereport(ERROR,
+				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
+				 errmsg("%s cannot start a pipeline while transactional_kafka.mode is development", procedure),
+				 errhint("Reset the setting.")));
+	tk_check_server_ready(procedure);
+	if (decodes)
+		tk_check_logical_decoding();
+	tk_check_not_atomic(fcinfo, procedure);
+	SPI_connect_ext(SPI_OPT_NONATOMIC);
+	return tk_owned_definition(tk_required_name(fcinfo, 0, "pipeline"));
+}
+
+/* Tells whether PostgreSQL refuses UPDATE and DELETE for this table when they are published. */
+static bool
+lacks_replica_identity(Oid relid)
+{
+	Relation	rel = RelationIdGetRelation(relid);
+	bool		lacks;
+
+	if (!RelationIsValid(rel))
+		return false;
+	lacks = rel->rd_rel->relreplident != REPLICA_IDENTITY_FULL && !OidIsValid(RelationGetReplicaIndex(rel));
+	RelationClose(rel);
+	return lacks;
+}
+
+/* For an UPDATE or DELETE PostgreSQL checks the partition that holds the row, so check all partitions. */
+Oid
+tk_without_replica_identity(Oid relid)
+{
+	ListCell   *lc;
+
+	if (get_rel_relkind(relid) != RELKIND_PARTITIONED_TABLE)
+		return lacks_replica_identity(relid) ? relid : InvalidOid;
+
+	/* Without locks: DDL that has locked a partition may wait for what this transaction has locked. */
+	foreach(lc, tk_leaves_of(relid))
+	{
+		if (lacks_replica_identity(lfirst_oid(lc)))
+			return lfirst_oid(lc);
+	}
+	return InvalidOid;
+}
+
+void
+tk_check_replica_identity(const char *pipeline, Oid relid, int operations)
+{
+	Oid			lacking;
+
+	if ((operations & (TK_OP_UPDATE | TK_OP_DELETE)) == 0)
+		return;
+	lacking = tk_without_replica_identity(relid);
+	if (OidIsValid(lacking))
+		ereport(ERROR,
+				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
+				 errmsg("table %s has no replica identity, so pipeline \"%s\" can't publish its updates and deletes",
+						tk_qualified_name(lacking), pipeline),
+				 errdetail("PostgreSQL would refuse every UPDATE and DELETE of the table."),
+				 errhint("Give it a primary key or ALTER TABLE ... REPLICA IDENTITY, or set the option operations to insert.")));
+}
+
+bool
+tk_is_table_of(Oid relid, Oid role)
+{
+	HeapTuple	tuple = SearchSysCache1(RELOID, ObjectIdGetDatum(relid));
+	Oid			owner;
+
+	if (!HeapTupleIsValid(tuple))
+		return false;
+	owner = ((Form_pg_class) GETSTRUCT(tuple))->relowner;
+	ReleaseSysCache(tuple);
+	return has_privs_of_role(role, owner);
+}
+
+void
+tk_check_table(const char *pipeline, Oid relid)
+{
+	tk_check_kind_of_table(pipeline, relid);
+	if (!tk_is_table_of(relid, GetUserId()))
+		aclcheck_error(ACLCHECK_NOT_OWNER, OBJECT_TABLE, get_rel_name(relid));
+}
+
+void
+tk_check_kind_of_table(const char *pipeline, Oid relid)
+{
+	HeapTuple	tuple = SearchSysCache1(RELOID, ObjectIdGetDatum(relid));
+	Form_pg_class form;
+	const char *problem = NULL;
+
+	if (!HeapTupleIsValid(tuple))
+		ereport(ERROR,
+				(errcode(ERRCODE_UNDEFINED_TABLE),
+				 errmsg("relation with OID %u does not exist", relid)));
+	form = (Form_pg_class) GETSTRUCT(tuple);
+	if (form->relkind == RELKIND_FOREIGN_TABLE)
+		problem = "It is a foreign table: its changes are not in this server's WAL.";
+	else if (form->relkind == RELKIND_VIEW || form->relkind == RELKIND_MATVIEW)
+		problem = "It is a view: its changes are not in the WAL; publish the tables beneath.";
+	else if (form->relkind != RELKIND_RELATION && form->relkind != RELKIND_PARTITIONED_TABLE)
+		problem = "It is not a table.";
+	else if (form->relpersistence == RELPERSISTENCE_TEMP)
+		problem = "It is a temporary table: its changes are not in the WAL.";
+	else if (form->relpersistence == RELPERSISTENCE_UNLOGGED)
+		problem = "It is an unlogged table: its changes are not in the WAL.";
+	else if (relid < FirstNormalObjectId || tk_is_member(RelationRelationId, relid))
+		problem = "It is a system table.";
+	if (problem != NULL)
+		ereport(ERROR,
+				(errcode(ERRCODE_WRONG_OBJECT_TYPE),
+				 errmsg("pipeline \"%s\" can't publish %s", pipeline, tk_qualified_name(relid)),
+				 errdetail("%s", problem)));
+	ReleaseSysCache(tuple);
+}
+
+Oid
+tk_check_publication(const char *pipeline, const char *name, bool tables)
+{
+	Oid			publication = get_publication_oid(name, true);
+
+	if (tables)
+		ereport(ERROR,
+				(errcode(ERRCODE_INVALID_PARAMETER_VALUE),
+				 errmsg("pipeline \"%s\" can have tables or a publication, not both", pipeline)));
+	if (!OidIsValid(publication))
+		ereport(ERROR,
+				(errcode(ERRCODE_UNDEFINED_OBJECT),
+				 errmsg("publication \"%s\" of pipeline \"%s\" does not exist", name, pipeline),
+				 errhint("CREATE PUBLICATION first, or give the pipeline a list of tables.")));
+	if (!tk_owns_publication(publication, GetUserId()))
+		ereport(ERROR,
+				(errcode(ERRCODE_INSUFFICIENT_PRIVILEGE),
+				 errmsg("must be owner of publication %s", name),
+				 errhint("Call as a member of the role that owns it, or change its owner with ALTER PUBLICATION.")));
+	return publication;
+}
+
+Oid
+tk_check_kafka_server(const char *name)
+{
+	ForeignServer *server = GetForeignServerByName(name, false);
+	ForeignDataWrapper *wrapper = GetForeignDataWrapper(server->fdwid);
+
+	if (!tk_is_member(ForeignDataWrapperRelationId, wrapper->fdwid))
+		ereport(ERROR,
+				(errcode(ERRCODE_WRONG_OBJECT_TYPE),
+				 errmsg("server \"%s\" is not a Kafka cluster", name),
+				 errdetail("Its foreign-data wrapper is \"%s\".", wrapper->fdwname),
+				 errhint("CREATE SERVER ... FOREIGN DATA WRAPPER transactional_kafka.")));
+	if (tk_server_usage(server->serverid, GetUserId()) != ACLCHECK_OK)
+		aclcheck_error(ACLCHECK_NO_PRIV, OBJECT_FOREIGN_SERVER, name);
+	return server->serverid;
+}
+
+void
+tk_check_registry(const TkPipelineOptions *options, Oid server, const char *pipeline)
+{
+	TkDefinition d = {.server = server,.owner = GetUserId()};
+	const TkKafkaConf *conf = options->format != TK_FORMAT_JSON ? tk_server_conf(&d) : NULL;
+
+	if (conf != NULL && !tk_schema_registry_is_set(conf))
+		ereport(ERROR,
+				(errcode(ERRCODE_FDW_OPTION_NAME_NOT_FOUND),
+				 errmsg("the format of pipeline \"%s\" needs a schema registry", pipeline),
+				 errhint("ALTER SERVER %s OPTIONS (ADD \"schema.registry.url\" 'https://...').",
+						 quote_identifier(GetForeignServer(server)->servername))));
+}
+
+/* The table is part of the pipeline, or is just being added, or the pipeline is just being created. */
+#define BY_OPTION " by the option \"topic\", in add_table(), set_table() or create_pipeline()."
+
+/* A table of a pipeline, and where its rows go */
+typedef struct TableTopic
+{
+	const char *table;			/* qualified */
+	TkTopicName name;
+	bool		meant;			/* it is asked about */
+}			TableTopic;
+
+static int
+compare_topics(const ListCell *a, const ListCell *b)
+{
+	return tk_compare_topics(((const TableTopic *) lfirst(a))->name.topic,
+							 ((const TableTopic *) lfirst(b))->name.topic);
+}
+
+/* Returns the option by which the pipeline writes dead letters or the ends of snapshots to the topic, or NULL. */
+static const char *
+find_own_use(const TkDefinition *d, const TkPipelineOptions *options, const char *topic)
+{
+	if (options->snapshot_metadata && tk_compare_topics(topic, tk_own_topic(&d->routing.naming, "snapshot")) == 0)
+		return "snapshot_metadata";
+	if (options->undeliverable == TK_UNDELIVERABLE_DEAD_LETTER &&
+		tk_compare_topics(topic, tk_own_topic(&d->routing.naming, "dead_letter")) == 0)
+		return "undeliverable => dead_letter";
+	return NULL;
+}
+
+/* Raises an error if the pipeline itself writes to the topic, because a table must not share it. */
+static void
+check_not_reserved(const TkDefinition *d, const TkPipelineOptions *options, const char *table, const char *topic)
+{
+	const char *what = find_own_use(d, options, topic);
+	TkTopicName transactions;
+
+	tk_check_not_progress_topic(topic, psprintf("table %s", table));
+	if (options->transaction_metadata && tk_name_transaction_topic(&d->routing.naming, &transactions) == NULL &&
+		tk_compare_topics(topic, transactions.topic) == 0)
+		what = "transaction_metadata";
+	if (what != NULL)
+		ereport(ERROR,
+				(errcode(ERRCODE_DUPLICATE_OBJECT),
+				 errmsg("table %s of pipeline \"%s\" can't have the topic \"%s\"", table, d->name, topic),
+				 errdetail("With %s the pipeline writes to it.", what),
+				 errhint("Give the table another topic" BY_OPTION)));
+}
+
+void
+tk_check_routing(const TkDefinition *d, const TkPipelineOptions *options)
+{
+	TkTopicName name;
+	const char *problem;
+
+	if (d->publication != NULL && tk_has_option(d->raw_options, "partitions"))
+		ereport(ERROR,
+				(errcode(ERRCODE_INVALID_PARAMETER_VALUE),
+				 errmsg("option \"partitions\" of pipeline \"%s\" can't be set", d->name),
+				 errdetail("The option publish_via_partition_root of publication \"%s\" decides.", d->publication)));
+	if (!options->transaction_metadata || d->routing.naming.rules == NIL)
+		return;
+	problem = tk_name_transaction_topic(&d->routing.naming, &name);
+	if (problem == NULL && find_own_use(d, options, name.topic) != NULL)
+		problem = psprintf("with %s the pipeline writes to \"%s\"", find_own_use(d, options, name.topic), name.topic);
+	if (problem == NULL && options->progress_topic != NULL &&
+		tk_compare_topics(name.topic, options->progress_topic) == 0)
+		problem = psprintf("\"%s\" is the progress topic", name.topic);
+	if (problem != NULL)
+		ereport(ERROR,
+				(errcode(ERRCODE_INVALID_NAME),
+				 errmsg("the transaction metadata of pipeline \"%s\" has no topic: %s", d->name, problem),
+				 errhint("The option topic_rules also applies to the topic \"%s\".",
+						 tk_own_topic(&d->routing.naming, "transaction"))));
+	tk_check_not_progress_topic(name.topic, "the transaction metadata");
+}
+
+void
+tk_check_reserved_topics(const TkDefinition *d)
+{
+	TkPipelineOptions *options = tk_parse_pipeline_options(d->raw_options, psprintf("pipeline \"%s\"", d->name));
+	List	   *entries = tk_table_entries(d);
+	ListCell   *lc;
+
+	/* Without rules a default topic can't have such a name. */
+	foreach(lc, d->routing.naming.rules != NIL ? tk_published_tables(d) : NIL)
+	{
+		const TkTableName *table = (const TkTableName *) lfirst(lc);
+		const char *topic = tk_topic_of_table(d, table->relid, tk_find_table_entry(entries, table->relid));
+
+		if (topic[0] != '\0')
+			check_not_reserved(d, options, table->qualified, topic);
+	}
+	foreach(lc, entries)
+	{
+		TkTableEntry *entry = (TkTableEntry *) lfirst(lc);
+
+		if (tk_given_topic(entry) != NULL && !entry->removed && SearchSysCacheExists1(RELOID, ObjectIdGetDatum(entry->relid)))
+			check_not_reserved(d, options, tk_qualified_name(entry->relid), tk_given_topic(entry));
+	}
+}
+
+/* Two tables may share a topic only if set_table() or shared rules have given exactly this topic to both. */
+static bool
+exclude_each_other(const TableTopic * a, const TableTopic * b)
+{
+	return !(a->name.chosen && b->name.chosen && strcmp(a->name.topic, b->name.topic) == 0);
+}
+
+/*
+ * Checks the tables from index "first" to before "end", whose topics Kafka takes for the same one.  If one of them may
+ * share it with all others, so may they with each other.
+ */
+static void
+check_shared_topic(const TkDefinition *d, List *topics, int first, int end)
+{
+	int			meant = first;
+
+	while (meant < end && !((const TableTopic *) list_nth(topics, meant))->meant)
+		meant++;
+	for (int i = first; i < end && meant < end; i++)
+	{
+		const		TableTopic *topic = (const TableTopic *) list_nth(topics, Min(i, meant));
+		const		TableTopic *next = (const TableTopic *) list_nth(topics, Max(i, meant));
+
+		if (i == meant || !exclude_each_other(topic, next))
+			continue;
+		ereport(ERROR,
+				(errcode(ERRCODE_DUPLICATE_OBJECT),
+				 errmsg("tables %s and %s of pipeline \"%s\" would share the topic \"%s\"",
+						topic->table, next->table, d->name, topic->name.topic),
+				 strcmp(topic->name.topic, next->name.topic) != 0 ?
+				 errdetail("Kafka refuses topics whose names differ only in \".\" and \"_\", as \"%s\" and \"%s\" do.",
+						   topic->name.topic, next->name.topic) : 0,
+				 d->routing.naming.rules != NIL ?
+				 errhint("If that is meant, give the rule in the option topic_rules \"shared\": true.") :
+				 !topic->name.chosen && !next->name.chosen ?
+				 errhint("Leave one of them out, or give it to a pipeline of its own.") :
+				 errhint("Give one of them a topic of its own" BY_OPTION)));
+	}
+}
+
+/*
+ * Each table needs a legal topic, and two tables may share a topic only if it
+ * was chosen for both.  The tables and their names come from one snapshot,
+ * because another session may drop or rename a table meanwhile.
+ */
+void
+tk_check_topics(const TkDefinition *d, Oid object)
+{
+	TkPipelineOptions *options = tk_parse_pipeline_options(d->raw_options, psprintf("pipeline \"%s\"", d->name));
+	List	   *entries = tk_table_entries(d);
+	List	   *topics = NIL;	/* of TableTopic */
+	ListCell   *lc;
+
+	foreach(lc, tk_published_tables(d))
+	{
+		TkTableName *table = (TkTableName *) lfirst(lc);
+		const TkTableEntry *entry = tk_find_table_entry(entries, table->relid);
+		TableTopic *topic;
+		const char *problem;
+
+		if (entry != NULL && entry->outbox && tk_given_topic(entry) == NULL)
+			continue;			/* its rows name their topics */
+		topic = palloc(sizeof(TableTopic));
+		topic->table = table->qualified;
+		topic->meant = !OidIsValid(object) || table->relid == object || table->schema_oid == object;
+		problem = tk_name_table_topic(&d->routing.naming, table->schema, table->table, tk_given_topic(entry),
+									  &topic->name);
+		if (problem != NULL && !topic->meant)
+			continue;
+		if (problem != NULL)
+			ereport(ERROR,
+					(errcode(ERRCODE_INVALID_NAME),
+					 errmsg("table %s of pipeline \"%s\" has no legal topic: %s", topic->table, d->name, problem),
+					 errhint("Give it one" BY_OPTION)));
+		if (topic->meant)
+			check_not_reserved(d, options, topic->table, topic->name.topic);
+		topics = lappend(topics, topic);
+	}
+	list_sort(topics, compare_topics);
+	for (int first = 0, end = 1; first < list_length(topics); first = end++)
+	{
+		while (end < list_length(topics) &&
+			   compare_topics(list_nth_cell(topics, first), list_nth_cell(topics, end)) == 0)
+			end++;
+		check_shared_topic(d, topics, first, end);
+	}
+}
+
+static void
+check_outbox_part(const TkDefinition *d, Oid relid, const TkOutboxLayout *layout, const TkOutboxPart *part, int elevel)
+{
+	const char *column = pg_any_to_server(part->column, (int) strlen(part->column), PG_UTF8);
+	HeapTuple	tuple = strlen(column) < NAMEDATALEN ? SearchSysCacheCopyAttName(relid, column) : NULL;
+	Form_pg_attribute attribute = HeapTupleIsValid(tuple) ? (Form_pg_attribute) GETSTRUCT(tuple) : NULL;
+	TkTypeContext types = {0};
+	TkType		type = {0};
+	const char *misfit;
+
+	if (attribute == NULL || attribute->attnum <= 0)
+	{
+		ereport(elevel,
+				(errcode(ERRCODE_UNDEFINED_COLUMN),
+				 errmsg("column \"%s\" of table %s does not exist", column, tk_qualified_name(relid)),
+				 errdetail("The route \"outbox\" of pipeline \"%s\" needs the columns id, aggregatetype, aggregateid and payload, or those that the option \"outbox\" names, and type for event_type_header.",
+						   d->name)));
+		return;
+	}
+	tk_describe_type(&types, &type, attribute->atttypid, attribute->atttypmod);
+	misfit = tk_outbox_misfit(layout, part, &type);
+	if (misfit != NULL)
+		ereport(elevel,
+				(errcode(ERRCODE_DATATYPE_MISMATCH),
+				 errmsg("column \"%s\" of outbox %s of pipeline \"%s\" can't have the type %s", column,
+						tk_qualified_name(relid), d->name, format_type_be(attribute->atttypid)),
+				 errdetail("%s.", misfit),
+				 errhint("Change the option \"outbox\" with kafka.set_table().")));
+}
+
+void
+tk_check_outbox(const TkDefinition *d, Oid relid, const TkOutboxLayout *layout, int elevel)
+{
+	for (int i = 0; i < layout->nparts; i++)
+	{
+		if (layout->parts[i].column != NULL)
+			check_outbox_part(d, relid, layout, &layout->parts[i], elevel);
+	}
+}
+
+void
+tk_check_outbox_topic(const TkDefinition *d, Oid relid, const TkOutboxLayout *layout)
+{
+	const char *topic = tk_outbox_constant_topic(layout);
+
+	if (topic == NULL)
+		return;
+	tk_check_not_progress_topic(topic, psprintf("table %s", tk_qualified_name(relid)));
+	tk_check_topic_allowed(topic, d->server, d->owner);
+}
+
+/* Returns the tables that hold a table's rows.  No locks: see tk_without_replica_identity(). */
+static List *
+list_leaves(Relation root)
+{
+	List	   *leaves = NIL;
+	ListCell   *lc;
+
+	if (root->rd_rel->relkind != RELKIND_PARTITIONED_TABLE)
+		return list_make1_oid(RelationGetRelid(root));
+	foreach(lc, tk_tables_below(list_make1_oid(RelationGetRelid(root))))
+	{
+		if (get_rel_relkind(lfirst_oid(lc)) == RELKIND_RELATION)
+			leaves = lappend_oid(leaves, lfirst_oid(lc));
+	}
+	return leaves;
+}
+
+List *
+tk_default_key(const TkDefinition *d, Oid relid, int operations)
+{
+	Relation	root = RelationIdGetRelation(relid);
+	List	   *key;
+	List	   *leaves;
+
+	if (!RelationIsValid(root))
+		return NIL;				/* it was dropped just now */
+	key = tk_own_key(root, d->routing.primary_key);
+	leaves = key == NIL ? list_leaves(root) : NIL;
+	for (int i = 0; key == NIL && i < list_length(leaves); i++)
+	{
+		Relation	leaf = RelationIdGetRelation(list_nth_oid(leaves, i));
+
+		if (!RelationIsValid(leaf))
+			continue;
+		key = tk_leaf_key(root, leaf, operations, d->routing.primary_key);
+		RelationClose(leaf);
+	}
+	RelationClose(root);
+	return key;
+}
+
+/* Returns a column of the table's default key that isn't published, or NULL if there is none. */
+static char *
+unpublished_key_column(const TkDefinition *d, const Publication *publication, Oid relid)
+{
+	Relation	rel = RelationIdGetRelation(relid);
+	Bitmapset  *published;
+	char	   *result = NULL;
+	ListCell   *lc;
+
+	if (!RelationIsValid(rel))
+		return NULL;
+	published = tk_sent_columns(d, rel, publication, tk_column_list(relid, tk_publication_of_table(d, relid)));
+	foreach(lc, tk_own_key(rel, d->routing.primary_key))
+	{
+		if (result == NULL && !bms_is_member(get_attnum(relid, lfirst(lc)), published))
+			result = lfirst(lc);
+	}
+	RelationClose(rel);
+	return result;
+}
+
+void
+tk_check_default_key(const TkDefinition *d, const Publication *publication, Oid relid)
+{
+	char	   *column = unpublished_key_column(d, publication, relid);
+
+	if (column != NULL)
+		ereport(ERROR,
+				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
+				 errmsg("key column \"%s\" of table %s is not published, so records of pipeline \"%s\" would have no key",
+						column, tk_qualified_name(relid), d->name),
+				 errdetail("PostgreSQL doesn't publish generated columns, and columns that a column list leaves out."),
+				 errhint("Set the option generated_columns, use ALTER TABLE ... REPLICA IDENTITY USING INDEX with an index of published columns, or leave the table out.")));
+}
+
+void
+tk_check_default_keys(const TkDefinition *d, Oid relid)
+{
+	const Publication *publication = d->publication != NULL ? tk_publication(d->publication_oid) : NULL;
+	List	   *tables = NIL;
+	List	   *entries;
+	ListCell   *lc;
+
+	if (!OidIsValid(relid))
+		tables = tk_published_oids(d);
+	else if (tk_publishes_table(d, relid))
+		tables = list_make1_oid(relid);
+	entries = tk_load_table_entries(d, tables);
+	foreach(lc, tables)
+	{
+		const TkTableEntry *entry = tk_find_table_entry(entries, lfirst_oid(lc));
+
+		if (entry == NULL || (!entry->outbox && entry->settings.nkeys == 0))
+			tk_check_default_key(d, publication, lfirst_oid(lc));
+	}
+}
+
+/*
+ * Tells whether the replica identity of the table has a column, or those of all its partitions have it.  In the first case
+ * review_key.c warns of partitions that lack it.
+ */
+static bool
+is_logged(Relation root, char *column)
+{
+	List	   *columns = list_make1(column);
+	List	   *leaves;
+	bool		logged;
+
+	if (tk_find_unlogged(root, columns) == NULL)
+		return true;
+	leaves = list_leaves(root);
+	logged = leaves != NIL;
+	for (int i = 0; logged && i < list_length(leaves); i++)
+	{
+		Relation	leaf = RelationIdGetRelation(list_nth_oid(leaves, i));
+
+		if (!RelationIsValid(leaf))
+			continue;
+		logged = tk_find_unlogged(leaf, columns) == NULL;
+		RelationClose(leaf);
+	}
+	return logged;
+}
+
+/* Each chosen key column must exist, and the WAL must contain it for each old row. */
+void
+tk_check_key(const TkDefinition *d, Oid relid, List *keys, int operations, int elevel)
+{
+	Relation	rel = try_relation_open(relid, AccessShareLock);
+	bool		old_rows = (operations & (TK_OP_UPDATE | TK_OP_DELETE)) != 0;
+	ListCell   *lc;
+
+	if (rel == NULL)
+		ereport(ERROR,
+				(errcode(ERRCODE_UNDEFINED_TABLE),
+				 errmsg("relation with OID %u does not exist", relid)));
+	foreach(lc, keys)
+	{
+		char	   *name = (char *) lfirst(lc);
+		AttrNumber	attnum = get_attnum(relid, name);
+
+		for (ListCell *before = list_head(keys); before != lc; before = lnext(keys, before))
+			if (strcmp(name, (char *) lfirst(before)) == 0)
+				ereport(ERROR,
+						(errcode(ERRCODE_DUPLICATE_COLUMN),
+						 errmsg("column \"%s\" appears twice in the key of table %s", name, tk_qualified_name(relid))));
+
+		if (attnum <= 0)
+			ereport(elevel,
+					(errcode(ERRCODE_UNDEFINED_COLUMN),
+					 errmsg("column \"%s\" of table %s does not exist", name, tk_qualified_name(relid)),
+					 errdetail("It is part of the key that pipeline \"%s\" uses for this table.", d->name)));
+		else if (old_rows && !is_logged(rel, name))
+			ereport(elevel,
+					(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
+					 errmsg("key column \"%s\" of table %s is not in its replica identity", name, tk_qualified_name(relid)),
+					 errdetail("PostgreSQL doesn't log it for a DELETE, so the record would have no key."),
+					 errhint("Use ALTER TABLE ... REPLICA IDENTITY FULL, or USING INDEX with an index that has it.")));
+	}
+	relation_close(rel, AccessShareLock);
+}

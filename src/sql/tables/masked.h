@@ -1,0 +1,54 @@
+/*
+ * masked.h
+ *	  The table option "mask": what may be masked, and what becomes of masks
+ *	  when tables change.
+ */
+#ifndef TK_MASKED_H
+#define TK_MASKED_H
+
+#include "postgres.h"
+
+#include "nodes/nodes.h"
+
+#include "server/catalog/catalog.h"
+
+/*
+ * For an option that is set now: the columns exist, and there is a secret for hashes.
+ * Later, columns may have other names, and if the secret is gone the pipeline stops.
+ */
+extern void tk_check_masks(const TkDefinition *d, Oid relid, const TkTableOptions *table);
+
+/* Checks that rows with different keys still have them in their records.  elevel: ERROR or WARNING. */
+extern void tk_check_sent_key(const TkDefinition *d, Oid relid, const TkTableOptions *table, int elevel);
+
+/*
+ * A user's publication may have partitions under their own names.  Then the table above them is no
+ * part of the pipeline, but may have masks, which hold for all its partitions.  Does the caller want that?
+ */
+extern bool tk_masks_partitions(const TkDefinition *d, Oid relid, Jsonb *options);
+
+/* Checks that decoding will be able to read the masks that were just stored for a table. */
+extern void tk_check_stored_masks(int32 pipeline_id, Oid relid);
+
+/* The table's options change.  When decoding comes to this transaction, it looks for masks again. */
+extern void tk_masks_change(Oid relid);
+
+/*
+ * Says which columns lose their masks when the table's options change like this.  elevel: NOTICE if the caller knows
+ * the masks, WARNING if the table had left the pipeline.
+ */
+extern void tk_tell_of_unmasked(const TkDefinition *d, Oid relid, Jsonb *before, Jsonb *after, int elevel);
+
+/* Has the table got masks when it left the table above it, and not been part of the pipeline since? */
+extern bool tk_has_masks_of_parent(const TkDefinition *d, Oid relid);
+
+/* Gives the table the masks of these options, for the columns that have none. */
+extern void tk_restore_masks(const TkDefinition *d, Oid relid, Jsonb *options);
+
+/* Notes for tk_follow_masks() what is above a table that is being dropped. */
+extern void tk_note_dropped_table(Oid relid);
+
+/* After a utility command: keeps the masks if it has renamed a column, or detached or dropped a partition. */
+extern void tk_follow_masks(Node *stmt);
+
+#endif							/* TK_MASKED_H */

@@ -1,0 +1,131 @@
+/*
+ * publications.c
+ *	  The four publications that a pipeline has where the user gives it none.
+ */
+#include "postgres.h"
+
+#include "access/htup_details.h"
+#include "access/table.h"
+#include "access/xact.h"
+#include "catalog/dependency.h"
+#include "catalog/indexing.h"
+#include "catalog/pg_extension.h"
+#include "catalog/pg_publication.h"
+#include "catalog/pg_publication_rel.h"
+#include "commands/extension.h"
+#include "storage/lmgr.h"
+#include "utils/builtins.h"
+#include "utils/inval.h"
+#include "utils/lsyscache.h"
+#include "utils/syscache.h"
+
+#include "server/catalog/catalog.h"
+#include "server/catalog/statement.h"
+#include "server/pg_compat.h"
+#include "sql/tables/publications.h"
+
+void
+tk_publication_belongs_to_extension(const char *publication)
+{
+	ObjectAddress owned;
+	ObjectAddress extension;
+
+	ObjectAddressSet(owned, PublicationRelationId, get_publication_oid(publication, false));
+	ObjectAddressSet(extension, ExtensionRelationId, get_extension_oid("transactional_kafka", false));
+	recordDependencyOn(&owned, &extension, DEPENDENCY_AUTO);
+}
+
+void
+tk_create_publications(int32 pipeline_id)
+{
+	for (int i = 0; i < TK_OPERATIONS; i++)
+	{
+		char	   *name = tk_owned_publication(pipeline_id, i);
+
+		tk_utility(psprintf("CREATE PUBLICATION %s WITH (publish = '%s', publish_via_partition_root = true)",
+							quote_identifier(name), tk_operation_names[i]));
+		tk_publication_belongs_to_extension(name);
+	}
+}
+
+/*
+ * The worker doesn't need this.  But from version 18 on PostgreSQL refuses each UPDATE and DELETE of a table whose replica
+ * identity has a generated column that is not published.  Our event trigger refuses ALTER PUBLICATION.
+ */
+void
+tk_publish_generated(int32 pipeline_id, bool publishes)
+{
+	Relation	catalog;
+
+	if (!TK_PUBLISHES_GENERATED)
+		return;
+	catalog = table_open(PublicationRelationId, RowExclusiveLock);
+	for (int i = 0; i < TK_OPERATIONS; i++)
+	{
+		Oid			publication = tk_find_owned_publication(pipeline_id, i);
+		HeapTuple	row = SearchSysCacheCopy1(PUBLICATIONOID, ObjectIdGetDatum(publication));
+
+		if (!HeapTupleIsValid(row))
+			continue;
+		tk_set_publishes_generated((Form_pg_publication) GETSTRUCT(row), publishes);
+		CatalogTupleUpdate(catalog, &row->t_self, row);
+	}
+	table_close(catalog, RowExclusiveLock);
+	CacheInvalidateRelcacheAll();
+	CommandCounterIncrement();
+}
+
+void
+tk_drop_publications(int32 pipeline_id)
+{
+	for (int i = 0; i < TK_OPERATIONS; i++)
+		if (OidIsValid(tk_find_owned_publication(pipeline_id, i)))
+			tk_utility(psprintf("DROP PUBLICATION %s", quote_identifier(tk_owned_publication(pipeline_id, i))));
+}
+
+void
+tk_keep_publications(int32 pipeline_id)
+{
+	for (int i = 0; i < TK_OPERATIONS; i++)
+		LockDatabaseObject(PublicationRelationId, tk_find_owned_publication(pipeline_id, i), 0, AccessShareLock);
+}
+
+bool
+tk_unpublish(Oid publication, Oid relid)
+{
+	ObjectAddress member;
+
+	ObjectAddressSet(member, PublicationRelRelationId,
+					 GetSysCacheOid2(PUBLICATIONRELMAP, Anum_pg_publication_rel_oid, ObjectIdGetDatum(relid),
+									 ObjectIdGetDatum(publication)));
+	if (OidIsValid(member.objectId))
+		performDeletion(&member, DROP_CASCADE, PERFORM_DELETION_INTERNAL);
+	return OidIsValid(member.objectId);
+}
+
+TkMembership *
+tk_read_membership(Oid publication, Oid relid)
+{
+	TkMembership *membership = palloc0(sizeof(TkMembership));
+	const		int2vector *list = tk_column_list(relid, publication);
+
+	membership->publication = publication;
+	membership->relid = relid;
+	for (int i = 0; list != NULL && i < list->dim1; i++)
+		membership->columns = lappend(membership->columns, makeString(get_attname(relid, list->values[i], false)));
+	membership->filter = tk_row_filter(relid, publication);
+	return membership;
+}
+
+void
+tk_publish_membership(const TkMembership *membership)
+{
+	Relation	rel = RelationIdGetRelation(membership->relid);
+
+	if (!RelationIsValid(rel))
+		return;
+	tk_publish_relation(membership->publication, rel, membership->columns,
+						membership->filter != NULL ? stringToNode(membership->filter) : NULL);
+	RelationClose(rel);
+	CommandCounterIncrement();
+}

@@ -1,0 +1,48 @@
+/*
+ * resync.h
+ *	  Asks for the copy of existing rows.
+ */
+#ifndef TK_RESYNC_H
+#define TK_RESYNC_H
+
+#include "postgres.h"
+
+#include "server/catalog/catalog.h"
+
+/*
+ * ALTER TABLE rewrites these tables, and no event will contain their new values.  Asks
+ * for a copy of those that belong to the pipeline, if the pipeline has the option
+ * resync_after_rewrite.  persistence: a table becomes unlogged, and so leaves the
+ * pipeline; if it comes back, it is copied.  Needs SPI, in a privileged section.
+ */
+extern void tk_follow_rewrite(const TkDefinition *d, const List *relids, bool persistence);
+
+/*
+ * Forgets that the table's existing rows were copied, or are to be.  If the table is
+ * added again, they are copied again, because rows have changed in between.
+ */
+extern void tk_forget_copy(const TkDefinition *d, Oid relid);
+
+/* The same in an event trigger, which doesn't lock the pipeline */
+extern void tk_forget_copy_later(const TkDefinition *d, Oid relid);
+
+/* Asks for the copy of a table that joins the pipeline now.  The caller has locked the table against writers. */
+extern void tk_copy_joined(const TkDefinition *d, Oid relid);
+
+/* The same in an event trigger, which doesn't lock the pipeline: for a table that was published just now, or was away */
+extern void tk_copy_attached(const TkDefinition *d, Oid relid);
+extern void tk_copy_returned(const TkDefinition *d, Oid relid);
+
+/*
+ * From now on the table's records go to another topic, or have another form.  If its existing rows are being copied, that
+ * begins again, so that all of them do.  selection: other operations, columns or rows are published.
+ */
+extern void tk_follow_options(const TkDefinition *d, Oid relid, bool selection);
+
+/* The same in an event trigger, for a set of tables that have got new names.  It must not be empty. */
+extern void tk_follow_rename(const TkDefinition *d, const List *relids);
+
+/* The pipeline shall copy nothing any more.  If that changes, it copies the tables that it has not finished. */
+extern void tk_forget_unfinished_copies(const TkDefinition *d);
+
+#endif							/* TK_RESYNC_H */

@@ -1,0 +1,275 @@
+/*
+ * sent.c
+ *	  What a pipeline sends of a table, as a session sees it.
+ */
+#include "postgres.h"
+
+#include "access/genam.h"
+#include "access/relation.h"
+#include "access/xact.h"
+#include "catalog/pg_class.h"
+#include "storage/bufmgr.h"
+#include "storage/lmgr.h"
+#include "utils/builtins.h"
+#include "utils/lsyscache.h"
+#include "utils/rel.h"
+#include "utils/snapmgr.h"
+
+#include "server/catalog/gate.h"
+#include "server/catalog/journal.h"
+#include "server/oids.h"
+#include "server/pg_compat.h"
+#include "server/subtransaction.h"
+#include "server/table/children.h"
+#include "server/table/generated_columns.h"
+#include "server/table/leaves.h"
+#include "server/table/relatives.h"
+#include "server/table/table_shape.h"
+#include "sql/tables/sent.h"
+
+/* A larger table is taken to have rows, because DDL must not read all that VACUUM hasn't truncated. */
+#define SEARCHED_BLOCKS 1024
+
+int
+tk_operations_of_publication(const TkDefinition *d)
+{
+	const Publication *publication = d->publication != NULL ? tk_publication(d->publication_oid) : NULL;
+
+	if (publication == NULL)
+		return TK_OP_INSERT | TK_OP_UPDATE | TK_OP_DELETE | TK_OP_TRUNCATE;
+	return tk_publication_operations(publication);
+}
+
+TkSentTable *
+tk_make_sent_table(const TkDefinition *d, const TkPipelineOptions *options, Oid relid, const TkTableEntry *entry)
+{
+	TkSentTable *table = palloc0(sizeof(TkSentTable));
+
+	if (options == NULL)
+		options = tk_parse_pipeline_options(d->raw_options, psprintf("pipeline \"%s\"", d->name));
+	if (entry == NULL)
+		entry = tk_make_table_entry(relid, DatumGetJsonbP(DirectFunctionCall1(jsonb_in, CStringGetDatum("{}"))), d->name);
+	table->d = d;
+	table->options = options;
+	table->relid = relid;
+	table->entry = entry;
+	table->operations = (entry->operations != 0 ? entry->operations : options->operations) & tk_operations_of_publication(d);
+	return table;
+}
+
+List *
+tk_find_sent_tables(const TkDefinition *d, const List *relids)
+{
+	const TkPipelineOptions *options = NULL;
+	List	   *published = NIL;
+	List	   *entries;
+	List	   *result = NIL;
+	const ListCell *lc;
+
+	foreach(lc, relids)
+	{
+		if (tk_publishes_table(d, lfirst_oid(lc)))
+			published = lappend_oid(published, lfirst_oid(lc));
+	}
+	entries = published != NIL ? tk_load_table_entries(d, published) : NIL;
+	foreach(lc, published)
+	{
+		TkSentTable *table = tk_make_sent_table(d, options, lfirst_oid(lc), tk_find_table_entry(entries, lfirst_oid(lc)));
+
+		options = table->options;
+		result = lappend(result, table);
+	}
+	return result;
+}
+
+/* A child that has just left its parent has no sending parent any more, and neither has any in kafka.check(). */
+bool
+tk_sends_rows_of(const TkSentTable *table, Oid member)
+{
+	Oid			parent;
+
+	if (member == table->relid || get_rel_relkind(table->relid) == RELKIND_PARTITIONED_TABLE)
+		return true;
+	if (!table->entry->children)
+		return false;
+	parent = tk_sending_parent(table->d->pipeline_id, member);
+	return parent == table->relid || !OidIsValid(parent);
+}
+
+List *
+tk_sent_leaves(const TkSentTable *table)
+{
+	return tk_make_oid_set(tk_sent_leaves_of(table->d, table->relid));
+}
+
+bool
+tk_sends_any_rows(const TkDefinition *d, Oid relid)
+{
+	ListCell   *lc;
+
+	foreach(lc, tk_sent_leaves_of(d, relid))
+	{
+		if (tk_has_rows(lfirst_oid(lc)))
+			return true;
+	}
+	return false;
+}
+
+typedef struct Probe
+{
+	Oid			relid;
+	bool		(*test) (Relation rel);
+	bool		result;
+} Probe;
+
+static bool
+open_and_test(void *arg)
+{
+	Probe	   *probe = (Probe *) arg;
+	Relation	rel = try_relation_open(probe->relid, NoLock);
+
+	probe->result = rel != NULL && probe->test(rel);
+	if (rel != NULL)
+		relation_close(rel, NoLock);
+	return true;
+}
+
+/*
+ * Returns true in doubt, and neither waits nor fails.  PostgreSQL drops or truncates a damaged table without reading
+ * it.
+ */
+static bool
+probe_table(Oid relid, bool (*test) (Relation rel))
+{
+	Probe		probe = {relid, test, false};
+
+	if (get_rel_relkind(relid) != RELKIND_RELATION)
+		return false;
+	if (!ConditionalLockRelationOid(relid, AccessShareLock))
+		return true;
+	if (tk_try_subtransaction(open_and_test, &probe) != NULL)
+		probe.result = true;
+	UnlockRelationOid(relid, AccessShareLock);
+	return probe.result;
+}
+
+/* A scan with an MVCC snapshot would count as a read of a serializable transaction, and could make it fail. */
+static bool
+has_visible_row(Relation rel)
+{
+	BlockNumber blocks = RelationGetNumberOfBlocks(rel);
+	SysScanDesc scan;
+	bool		found;
+
+	if (blocks == 0 || blocks > SEARCHED_BLOCKS)
+		return blocks > 0;
+	scan = systable_beginscan(rel, InvalidOid, false, IsolationIsSerializable() ? SnapshotSelf : NULL, 0, NULL);
+	found = HeapTupleIsValid(systable_getnext(scan));
+	systable_endscan(scan);
+	return found;
+}
+
+bool
+tk_has_rows(Oid relid)
+{
+	return probe_table(relid, has_visible_row);
+}
+
+static bool
+has_used_file(Relation rel)
+{
+	return RelationGetNumberOfBlocks(rel) > 0 || rel->rd_rel->relfilenode != RelationGetRelid(rel);
+}
+
+bool
+tk_has_had_rows(Oid relid)
+{
+	return probe_table(relid, has_used_file);
+}
+
+bool
+tk_any_sent_leaf(const TkSentTable *table, bool (*test) (Oid relid))
+{
+	ListCell   *lc;
+
+	foreach(lc, tk_sent_leaves(table))
+	{
+		if (test(lfirst_oid(lc)))
+			return true;
+	}
+	return false;
+}
+
+/* DROP TABLE removes a table from its publications before it drops the table or its partitions. */
+static bool
+has_just_left(const TkDefinition *d, Oid relid)
+{
+	bool		left = false;
+
+	if (d->publication != NULL)
+		return tk_find_note(TK_NOTE_UNPUBLISHED, relid, d->publication_oid) != NULL;
+	for (int i = 0; i < TK_OPERATIONS && !left; i++)
+		left = tk_find_note(TK_NOTE_UNPUBLISHED, relid, tk_find_owned_publication(d->pipeline_id, i)) != NULL;
+	return left;
+}
+
+bool
+tk_is_sent_by_any(Oid relid)
+{
+	List	   *above = tk_tables_above(list_make1_oid(relid));
+	ListCell   *each;
+	ListCell   *lc;
+
+	foreach(each, tk_definitions_at_home())
+	{
+		foreach(lc, above)
+		{
+			if (tk_publishes_table(lfirst(each), lfirst_oid(lc)) || has_just_left(lfirst(each), lfirst_oid(lc)))
+				return true;
+		}
+	}
+	return false;
+}
+
+bool
+tk_has_sent_rows(Oid relid)
+{
+	return tk_is_sent_by_any(relid) && tk_has_rows(relid);
+}
+
+bool
+tk_is_left_out(const TkDefinition *d, Oid relid, const char *column)
+{
+	int2vector *columns = tk_column_list(relid, tk_publication_of_table(d, relid));
+	AttrNumber	attnum = get_attnum(relid, column);
+
+	if (d->publication != NULL && tk_is_unlisted(d, tk_load_table_entry(d, relid), column))
+		return true;
+	for (int i = 0; columns != NULL && i < columns->dim1; i++)
+	{
+		if (columns->values[i] == attnum)
+			return false;
+	}
+	return columns != NULL;
+}
+
+bool
+tk_is_withheld(const TkSentTable *table, Oid leaf)
+{
+	int			published = table->d->publication == NULL ? tk_published_operations(table->d, table->relid) : 0;
+
+	return published != 0 && (table->operations & TK_OPS_WITH_OLD_ROW) != 0 &&
+		((published | tk_published_operations(table->d, leaf)) & TK_OPS_WITH_OLD_ROW) == 0;
+}
+
+/* Each command that writes rows takes this lock. */
+bool
+tk_is_written_here(Oid relid)
+{
+	Relation	rel = RelationIdGetRelation(relid);
+	bool		written = RelationIsValid(rel) && CheckRelationLockedByMe(rel, RowExclusiveLock, false);
+
+	if (RelationIsValid(rel))
+		RelationClose(rel);
+	return written;
+}

@@ -1,0 +1,65 @@
+/*
+ * sent.h
+ *	  What a pipeline sends of a table, as a session sees it.
+ */
+#ifndef TK_SENT_H
+#define TK_SENT_H
+
+#include "postgres.h"
+
+#include "server/catalog/catalog.h"
+
+typedef struct TkSentTable
+{
+	const TkDefinition *d;		/* for kafka.check() it doesn't exist yet, and its pipeline_id is 0 */
+	const TkPipelineOptions *options;
+	Oid			relid;			/* it has the topic */
+	const TkTableEntry *entry;	/* its options; never NULL */
+	int			operations;		/* TK_OP_* bits that are published and sent */
+	List	   *planned;		/* for kafka.check(): the set of the other tables that the pipeline would get */
+} TkSentTable;
+
+/* Returns the TK_OP_* bits that a user's publication has; all without one. */
+extern int	tk_operations_of_publication(const TkDefinition *d);
+
+/* entry: NULL if the table has no options.  options: those of the pipeline, or NULL to have them parsed. */
+extern TkSentTable *tk_make_sent_table(const TkDefinition *d, const TkPipelineOptions *options, Oid relid,
+									   const TkTableEntry *entry);
+
+/* Returns those of a set of tables that the pipeline sends, as a List of TkSentTable.  Needs SPI and privileges. */
+extern List *tk_find_sent_tables(const TkDefinition *d, const List *relids);
+
+/* Do the rows of this table, which is the sent one or lies below it, go to the sent one's topic? */
+extern bool tk_sends_rows_of(const TkSentTable *table, Oid member);
+
+/* Returns the set of tables for which that is true. */
+extern List *tk_sent_leaves(const TkSentTable *table);
+
+/* Has any of them rows? */
+extern bool tk_sends_any_rows(const TkDefinition *d, Oid relid);
+
+/* Has the table itself any rows, by what has committed and what this transaction has written?  True in doubt. */
+extern bool tk_has_rows(Oid relid);
+
+/* Does any pipeline send the table or one above it, or has it until this command?  Needs no SPI. */
+extern bool tk_is_sent_by_any(Oid relid);
+
+/* tk_has_rows() for hooks, which must not read the tables that no pipeline sends */
+extern bool tk_has_sent_rows(Oid relid);
+
+/* Has the table a column list without this column? */
+extern bool tk_is_left_out(const TkDefinition *d, Oid relid, const char *column);
+
+/* Deleted rows count too, until VACUUM has removed their blocks.  So does a file that TRUNCATE may have replaced. */
+extern bool tk_has_had_rows(Oid relid);
+
+/* Has this transaction written rows of the table, at whatever time? */
+extern bool tk_is_written_here(Oid relid);
+
+/* Is such a test true for any of tk_sent_leaves()? */
+extern bool tk_any_sent_leaf(const TkSentTable *table, bool (*test) (Oid relid));
+
+/* Do the pipeline's own publications lack the updates and deletes that it wants of this leaf (withheld.h)? */
+extern bool tk_is_withheld(const TkSentTable *table, Oid leaf);
+
+#endif							/* TK_SENT_H */

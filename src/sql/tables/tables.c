@@ -1,0 +1,1328 @@
+/*
+ * tables.c
+ *	  Which tables a pipeline sends, and what of them: add_table, remove_table,
+ *	  set_table, and the publications that say it.
+ *
+ * A pipeline has a publication of the user's, or four of its own: one an
+ * operation, because PostgreSQL refuses the UPDATEs of a table without replica
+ * identity as soon as any of its publications has updates.
+ *
+ * PostgreSQL decodes each row by the publications as they were when the row was
+ * written.  So a transaction that writes to a table before its publications change
+ * and commits after that would be sent in part.  (PostgreSQL's minor releases
+ * before May 2025 would even go on by the old publications for all later
+ * transactions.)  That can't happen here: each change first waits for the
+ * transactions that have written to the table, and holds up new writers until it
+ * has committed.  So every transaction is sent wholly by the old options or wholly
+ * by the new ones, and the commits decide which.  Only the transaction that makes
+ * the change has rows before and after it.
+ *
+ * The publications are changed by the tables' OIDs, and not by ALTER PUBLICATION:
+ * whoever owns a schema can give a table's name to another table at any time.
+ */
+#include "postgres.h"
+
+#include "access/relation.h"
+#include "access/sysattr.h"
+#include "access/table.h"
+#include "access/xact.h"
+#include "catalog/dependency.h"
+#include "catalog/pg_class.h"
+#include "catalog/pg_inherits.h"
+#include "catalog/pg_publication_rel.h"
+#include "catalog/pg_type.h"
+#include "executor/spi.h"
+#include "fmgr.h"
+#include "miscadmin.h"
+#include "nodes/value.h"
+#include "optimizer/optimizer.h"
+#include "storage/lmgr.h"
+#include "utils/acl.h"
+#include "utils/builtins.h"
+#include "utils/json.h"
+#include "utils/jsonb.h"
+#include "utils/lsyscache.h"
+#include "utils/rel.h"
+#include "utils/relcache.h"
+#include "utils/syscache.h"
+
+#include "server/catalog/members.h"
+#include "server/oids.h"
+#include "server/pg_compat.h"
+#include "server/runtime/permit.h"
+#include "server/runtime/process.h"
+#include "server/runtime/shared_topics.h"
+#include "server/table/children.h"
+#include "server/table/generated_columns.h"
+#include "server/table/leaves.h"
+#include "server/table/relatives.h"
+#include "sql/api/deferred.h"
+#include "sql/api/development.h"
+#include "sql/api/functions.h"
+#include "sql/api/literal.h"
+#include "sql/api/restored.h"
+#include "sql/auto_join/vacated.h"
+#include "sql/auto_join/wanted.h"
+#include "sql/auto_join/withheld.h"
+#include "sql/ddl/rules.h"
+#include "sql/tables/checks.h"
+#include "sql/tables/column_lists.h"
+#include "sql/tables/filter.h"
+#include "sql/tables/masked.h"
+#include "sql/tables/publications.h"
+#include "sql/tables/resync.h"
+#include "sql/tables/tables.h"
+#include "sql/warnings/masked_topics.h"
+#include "sql/warnings/review.h"
+#include "sql/warnings/topic_history.h"
+
+PG_FUNCTION_INFO_V1(tk_add_table);
+PG_FUNCTION_INFO_V1(tk_remove_table);
+PG_FUNCTION_INFO_V1(tk_set_table);
+
+/* How often it is tried to lock several tables at the same time */
+#define LOCK_ATTEMPTS 2000
+
+/* ----------------------------------------------------------------
+ * The publications
+ * ----------------------------------------------------------------
+ */
+
+static Oid
+require_publication(const TkDefinition *d, int operation)
+{
+	Oid			publication = tk_find_owned_publication(d->pipeline_id, operation);
+
+	if (!OidIsValid(publication))
+		ereport(ERROR,
+				(errcode(ERRCODE_UNDEFINED_OBJECT),
+				 errmsg("publication \"%s\" of pipeline \"%s\" does not exist",
+						tk_owned_publication(d->pipeline_id, operation), d->name),
+				 errhint("Drop the pipeline and create it again.")));
+	return publication;
+}
+
+/* Takes the table out of all of the pipeline's own publications.  Returns whether any had it. */
+static bool
+unpublish_table(const TkDefinition *d, Oid relid)
+{
+	bool		any = false;
+
+	for (int i = 0; i < TK_OPERATIONS; i++)
+		any |= tk_unpublish(require_publication(d, i), relid);
+	tk_remove_stand_ins(d, relid);
+	CommandCounterIncrement();
+	return any;
+}
+
+static bool
+has_name(List *names, const char *name)
+{
+	ListCell   *lc;
+
+	foreach(lc, names)
+	{
+		if (strcmp((char *) lfirst(lc), name) == 0)
+			return true;
+	}
+	return false;
+}
+
+/*
+ * Is a generated column in the column list?  Before version 18 PostgreSQL refuses that, and the worker adds the column.  From
+ * then on it must be there if it is a part of the replica identity.
+ */
+static bool
+lists_generated(const TkDefinition *d, Relation rel, Form_pg_attribute attribute, const TkTableEntry *entry)
+{
+	if (attribute->attgenerated != ATTRIBUTE_GENERATED_STORED || !tk_sends_generated(d))
+		return !entry->except;
+	return TK_PUBLISHES_GENERATED && bms_is_member(attribute->attnum - FirstLowInvalidHeapAttributeNumber,
+												   RelationGetIndexAttrBitmap(rel, INDEX_ATTR_BITMAP_IDENTITY_KEY));
+}
+
+/* The names (char *) of the columns that the options choose for the column list; NIL: all. */
+static List *
+choose_columns(const TkDefinition *d, Relation rel, const TkTableEntry *entry)
+{
+	TupleDesc	descriptor = RelationGetDescr(rel);
+	List	   *result = NIL;
+
+	for (int i = 0; entry->columns != NIL && i < descriptor->natts; i++)
+	{
+		Form_pg_attribute attribute = TupleDescAttr(descriptor, i);
+		bool		named = !attribute->attisdropped && has_name(entry->columns, NameStr(attribute->attname));
+
+		if (!attribute->attisdropped && named != entry->except &&
+			(attribute->attgenerated == '\0' || lists_generated(d, rel, attribute, entry)))
+			result = lappend(result, pstrdup(NameStr(attribute->attname)));
+	}
+	return result;
+}
+
+/* The options that a call has set, with or without a value.  Otherwise what the publications say stays as it is. */
+#define NEW_COLUMNS 1
+#define NEW_FILTER 2
+
+/*
+ * The columns that the publications are to have.  The names in the option decide only
+ * when it is set: later a column may have another name.  The publications know it by
+ * its number.  Before version 1.1 people have chosen columns by ALTER PUBLICATION.
+ */
+static List *
+wanted_columns(const TkDefinition *d, Relation rel, const TkTableEntry *entry, int set)
+{
+	Oid			relid = RelationGetRelid(rel);
+	int2vector *current = NULL;
+	List	   *result = NIL;
+
+	if ((set & NEW_COLUMNS) == 0 && OidIsValid(tk_publication_of_table(d, relid)))
+		current = tk_column_list(relid, tk_publication_of_table(d, relid));
+	if (current == NULL)
+		return choose_columns(d, rel, entry);
+	for (int i = 0; i < current->dim1; i++)
+		result = lappend(result, get_attname(relid, current->values[i], false));
+	return result;
+}
+
+/* is_new: the option is set now.  Later, names that it leaves out may be missing. */
+static void
+check_column_names(const TkDefinition *d, const TkTableEntry *entry, bool is_new)
+{
+	Relation	rel = table_open(entry->relid, AccessShareLock);
+	ListCell   *lc;
+
+	foreach(lc, is_new || !entry->except ? entry->columns : NIL)
+	{
+		char	   *name = (char *) lfirst(lc);
+
+		if (get_attnum(entry->relid, name) <= 0)
+			ereport(ERROR,
+					(errcode(ERRCODE_UNDEFINED_COLUMN),
+					 errmsg("column \"%s\" of table %s does not exist", name, tk_qualified_name(entry->relid)),
+					 errdetail("The option columns of the table in pipeline \"%s\" names it.", d->name)));
+	}
+	if (entry->columns != NIL && choose_columns(d, rel, entry) == NIL)
+		ereport(ERROR,
+				(errcode(ERRCODE_INVALID_PARAMETER_VALUE),
+				 errmsg("no column of table %s is left for pipeline \"%s\"", tk_qualified_name(entry->relid), d->name)));
+	table_close(rel, AccessShareLock);
+}
+
+/* Are these the columns that the publication has of the table? */
+static bool
+has_columns(Oid relid, Oid publication, List *columns)
+{
+	int2vector *current = tk_column_list(relid, publication);
+
+	if (current == NULL || columns == NIL)
+		return current == NULL && columns == NIL;
+	if (current->dim1 != list_length(columns))
+		return false;
+	for (int i = 0; i < current->dim1; i++)
+		if (!has_name(columns, get_attname(relid, current->values[i], false)))
+			return false;
+	return true;
+}
+
+/* The operations (bits) whose publications have the table and should not, or the other way round, or with other columns. */
+static int
+misarranged_operations(const TkDefinition *d, const TkTableEntry *entry, int wanted, int set)
+{
+	Relation	rel = RelationIdGetRelation(entry->relid);
+	List	   *columns;
+	int			result = 0;
+
+	if (!RelationIsValid(rel))
+		return 0;				/* a table that was dropped keeps its row, for what the WAL still holds of it */
+	columns = wanted_columns(d, rel, entry, set);
+	for (int i = 0; i < TK_OPERATIONS; i++)
+	{
+		Oid			publication = require_publication(d, i);
+		bool		published = tk_is_published_by(entry->relid, publication);
+
+		if (published != ((wanted & (1 << i)) != 0) || (published && !has_columns(entry->relid, publication, columns)))
+			result |= 1 << i;
+	}
+	RelationClose(rel);
+	return result;
+}
+
+/* ----------------------------------------------------------------
+ * What PostgreSQL, or a consumer, would have to go without
+ * ----------------------------------------------------------------
+ */
+
+/* The names of the columns in a row filter */
+static List *
+columns_of_filter(Relation rel, Node *filter)
+{
+	Bitmapset  *attributes = NULL;
+	List	   *result = NIL;
+	int			i = -1;
+
+	pull_varattnos(filter, 1, &attributes);
+	while ((i = bms_next_member(attributes, i)) >= 0)
+		result = lappend(result, get_attname(RelationGetRelid(rel), i + FirstLowInvalidHeapAttributeNumber, false));
+	return result;
+}
+
+#define WOULD_REFUSE "PostgreSQL refuses every UPDATE and DELETE of a table that is published like this."
+
+/* One table that holds rows: the published one, or a partition of it.  False: see check_identity(). */
+static bool
+check_identity_of(const TkDefinition *d, Relation rel, List *columns, List *filtered, int elevel)
+{
+	Oid			relid = RelationGetRelid(rel);
+	bool		full = rel->rd_rel->relreplident == REPLICA_IDENTITY_FULL;
+	Bitmapset  *identity = RelationGetIndexAttrBitmap(rel, INDEX_ATTR_BITMAP_IDENTITY_KEY);
+	ListCell   *lc;
+	int			i = -1;
+
+	if (full && columns != NIL)
+	{
+		ereport(elevel,
+				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
+				 errmsg("pipeline \"%s\" can't leave out columns of table %s, because all columns are its replica identity",
+						d->name, tk_qualified_name(relid)),
+				 errdetail(WOULD_REFUSE),
+				 errhint("Use ALTER TABLE ... REPLICA IDENTITY DEFAULT, or set the option operations to insert.")));
+		return false;
+	}
+	while (columns != NIL && (i = bms_next_member(identity, i)) >= 0)
+	{
+		char	   *name = get_attname(relid, i + FirstLowInvalidHeapAttributeNumber, false);
+
+		if (has_name(columns, name))
+			continue;
+		ereport(elevel,
+				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
+				 errmsg("pipeline \"%s\" can't leave out column \"%s\" of table %s, which is in its replica identity",
+						d->name, name, tk_qualified_name(relid)),
+				 errdetail(WOULD_REFUSE),
+				 errhint("Send the column too, or set the option operations to insert.")));
+		return false;
+	}
+	foreach(lc, full ? NIL : filtered)
+	{
+		char	   *name = (char *) lfirst(lc);
+
+		if (bms_is_member(get_attnum(relid, name) - FirstLowInvalidHeapAttributeNumber, identity))
+			continue;
+		ereport(elevel,
+				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
+				 errmsg("pipeline \"%s\" can't select rows by column \"%s\" of table %s, which is not in its replica identity",
+						d->name, name, tk_qualified_name(relid)),
+				 errdetail(WOULD_REFUSE),
+				 errhint("Use ALTER TABLE ... REPLICA IDENTITY FULL, or USING INDEX with an index that has the column; or set the option operations to insert.")));
+		return false;
+	}
+	return true;
+}
+
+/*
+ * A publication of updates or deletes must have the replica identity, and select rows
+ * by nothing else.  If elevel is less than ERROR, returns false where that isn't so.
+ */
+static bool
+check_identity(const TkDefinition *d, Relation rel, int operations, List *columns, Node *filter, int elevel)
+{
+	List	   *filtered = columns_of_filter(rel, filter);
+	List	   *tables = list_make1_oid(RelationGetRelid(rel));
+	bool		fits = true;
+	ListCell   *lc;
+
+	if ((operations & (TK_OP_UPDATE | TK_OP_DELETE)) == 0 || (columns == NIL && filtered == NIL))
+		return true;
+
+	/*
+	 * Without locks: ALTER TABLE has locked the partitioned table, and others may have locked partitions for
+	 * long.
+	 */
+	if (rel->rd_rel->relkind == RELKIND_PARTITIONED_TABLE)
+		tables = tk_leaves_of(RelationGetRelid(rel));
+	foreach(lc, tables)
+	{
+		Relation	holder = get_rel_relkind(lfirst_oid(lc)) == RELKIND_RELATION ? RelationIdGetRelation(lfirst_oid(lc)) : NULL;
+
+		if (!RelationIsValid(holder))
+			continue;
+		fits = fits && check_identity_of(d, holder, columns, filtered, elevel);
+		RelationClose(holder);
+	}
+	return fits;
+}
+
+/* Records need their key, and an outbox its columns. */
+static void
+check_needed_columns(const TkDefinition *d, const TkTableEntry *entry, List *columns)
+{
+	List	   *needed = NIL;	/* in UTF-8, as the key is */
+	List	   *sent = NIL;
+	ListCell   *lc;
+
+	if (columns == NIL)
+		return;
+	for (int i = 0; i < entry->settings.nkeys; i++)
+		needed = lappend(needed, entry->settings.keys[i]);
+	for (int i = 0; entry->outbox && i < entry->layout->nparts; i++)
+	{
+		if (entry->layout->parts[i].column != NULL)
+			needed = lappend(needed, unconstify(char *, entry->layout->parts[i].column));
+	}
+	foreach(lc, columns)
+		sent = lappend(sent, tk_to_utf8((char *) lfirst(lc)));
+	foreach(lc, needed)
+	{
+		if (!has_name(sent, (char *) lfirst(lc)))
+			ereport(ERROR,
+					(errcode(ERRCODE_INVALID_PARAMETER_VALUE),
+					 errmsg("pipeline \"%s\" can't leave out column \"%s\" of table %s", d->name,
+							tk_shown((char *) lfirst(lc)), tk_qualified_name(entry->relid)),
+					 entry->outbox ? errdetail("The route \"outbox\" needs it.") : errdetail("It is part of the records' key.")));
+	}
+}
+
+/* ----------------------------------------------------------------
+ * Changing what is published of a table
+ * ----------------------------------------------------------------
+ */
+
+/* Waits without a lock, so that new writers don't have to wait for an old one, or for a VACUUM. */
+static void
+wait_for_writers(List *tables)
+{
+	List	   *tags = NIL;
+	ListCell   *lc;
+
+	foreach(lc, tables)
+	{
+		LOCKTAG    *tag = palloc(sizeof(LOCKTAG));
+
+		SET_LOCKTAG_RELATION(*tag, MyDatabaseId, lfirst_oid(lc));
+		tags = lappend(tags, tag);
+	}
+	WaitForLockersMultiple(tags, ShareRowExclusiveLock, false);
+}
+
+static void
+unlock_tables(List *tables)
+{
+	ListCell   *lc;
+
+	foreach(lc, tables)
+		UnlockRelationOid(lfirst_oid(lc), ShareRowExclusiveLock);
+}
+
+/*
+ * Locks the tables against writers.  It waits only for the first one, while it has
+ * no other: else a transaction that writes to several of them could deadlock with
+ * this one, and fail.  If another table is in use, returns false without any lock,
+ * and this table is the one to begin with.
+ */
+static bool
+lock_tables(List *tables, Oid *first)
+{
+	List	   *locked = list_make1_oid(*first);
+	ListCell   *lc;
+
+	LockRelationOid(*first, ShareRowExclusiveLock);
+	foreach(lc, tables)
+	{
+		if (lfirst_oid(lc) == *first)
+			continue;
+		if (!ConditionalLockRelationOid(lfirst_oid(lc), ShareRowExclusiveLock))
+		{
+			unlock_tables(locked);
+			*first = lfirst_oid(lc);
+			return false;
+		}
+		locked = lappend_oid(locked, lfirst_oid(lc));
+	}
+	return true;
+}
+
+/*
+ * Waits until the transactions that write to the tables have ended, and holds up
+ * new ones until this transaction ends.  Returns the tables that are locked; NIL, and
+ * there is no lock, if one belongs to somebody else by now.
+ */
+static List *
+hold_up_writers(List *relids, Oid caller)
+{
+	List	   *tables = tk_tables_below(relids);	/* DDL must not take those away from new masks. */
+	Oid			first = linitial_oid(relids);
+	ListCell   *lc;
+
+	for (int attempt = 0;; attempt++)
+	{
+		if (attempt == LOCK_ATTEMPTS)
+			ereport(ERROR,
+					(errcode(ERRCODE_LOCK_NOT_AVAILABLE),
+					 errmsg("could not lock %d tables at the same time", list_length(tables)),
+					 errdetail("There has always been a transaction that writes to one of them."),
+					 errhint("Try again when fewer transactions write, or change one table after the other with kafka.set_table().")));
+		CHECK_FOR_INTERRUPTS();
+		wait_for_writers(tables);
+		if (!lock_tables(tables, &first))
+			continue;
+		if (tk_oids_not_in_set(tk_tables_below(relids), tables) == NIL)
+			break;
+		unlock_tables(tables);	/* a table was added below just now */
+		tables = tk_tables_below(relids);
+	}
+	foreach(lc, relids)
+	{
+		if (tk_is_table_of(lfirst_oid(lc), caller))
+			continue;
+		unlock_tables(tables);
+		return NIL;
+	}
+	return tables;
+}
+
+bool
+tk_hold_up_writers(Oid relid, Oid role)
+{
+	return hold_up_writers(list_make1_oid(relid), role) != NIL;
+}
+
+bool
+tk_try_hold_up_writers(Oid relid)
+{
+	List	   *locked = NIL;
+	ListCell   *lc;
+
+	foreach(lc, tk_tables_below(list_make1_oid(relid)))
+	{
+		if (!ConditionalLockRelationOid(lfirst_oid(lc), ShareRowExclusiveLock))
+		{
+			unlock_tables(locked);
+			return false;
+		}
+		locked = lappend_oid(locked, lfirst_oid(lc));
+	}
+	return true;
+}
+
+pg_noreturn static void
+refuse_given_away(const char *pipeline)
+{
+	ereport(ERROR,
+			(errcode(ERRCODE_OBJECT_IN_USE),
+			 errmsg("a table of pipeline \"%s\" was given to another role at the same time", pipeline),
+			 errhint("Try again.")));
+}
+
+/* The filter that the publications have already: its text may name columns that were renamed since. */
+static Node *
+stored_filter(const TkDefinition *d, Oid relid)
+{
+	char	   *filter = tk_row_filter(relid, tk_publication_of_table(d, relid));
+
+	return filter != NULL ? (Node *) stringToNode(filter) : NULL;
+}
+
+/* Publishes these columns and rows of the table for these operations, and no others. */
+static void
+publish_columns(const TkDefinition *d, Relation rel, int operations, List *columns, Node *filter)
+{
+	List	   *names = NIL;
+	ListCell   *lc;
+
+	foreach(lc, columns)
+		names = lappend(names, makeString((char *) lfirst(lc)));
+	(void) unpublish_table(d, RelationGetRelid(rel));
+	for (int i = 0; i < TK_OPERATIONS; i++)
+		if ((operations & (1 << i)) != 0)
+			tk_publish_relation(require_publication(d, i), rel, names, filter);
+	CommandCounterIncrement();
+}
+
+/* Publishes the table for these operations, and no others.  The caller holds a lock on it. */
+static void
+publish_table(const TkDefinition *d, const TkTableEntry *entry, int operations, int set, Oid author)
+{
+	Relation	rel = table_open(entry->relid, NoLock);
+	List	   *columns = wanted_columns(d, rel, entry, set);
+	Node	   *filter = NULL;
+
+	if ((set & NEW_FILTER) == 0)
+		filter = stored_filter(d, entry->relid);
+	if (entry->where != NULL && filter == NULL)
+		filter = tk_parse_filter(rel, entry->where, author);
+	(void) check_identity(d, rel, operations, columns, filter, ERROR);
+	publish_columns(d, rel, operations, columns, filter);
+	table_close(rel, NoLock);
+}
+
+static void
+check_columns(const TkDefinition *d, const TkTableEntry *entry, int set)
+{
+	Relation	rel = entry->columns != NIL ? try_relation_open(entry->relid, AccessShareLock) : NULL;
+	List	   *columns;
+	Bitmapset  *added;
+
+	if (rel == NULL)
+		return;					/* all columns, or the table was dropped just now */
+	columns = wanted_columns(d, rel, entry, set);
+	added = columns != NIL && tk_sends_generated(d) ? tk_added_columns(rel, NULL, entry) : NULL;
+	for (int number = -1; (number = bms_next_member(added, number)) >= 0;)
+		columns = lappend(columns, get_attname(entry->relid, (AttrNumber) number, false));
+	check_needed_columns(d, entry, columns);
+	relation_close(rel, AccessShareLock);
+}
+
+/* A table whose publications don't agree with its options */
+typedef struct Misarranged
+{
+	const TkTableEntry *entry;
+	int			wanted;			/* operations (bits) */
+	int			changes;		/* those whose publications have to change */
+} Misarranged;
+
+/* Returns NULL if the publications are as they should be. */
+static Misarranged *
+find_misarranged(const TkDefinition *d, const TkTableEntry *entry, int default_operations, int set)
+{
+	Misarranged *result = palloc(sizeof(Misarranged));
+	int			operations = entry->operations ? entry->operations : default_operations;
+
+	if (entry->removed || !SearchSysCacheExists1(RELOID, ObjectIdGetDatum(entry->relid)))
+		return NULL;
+	check_columns(d, entry, set);
+	result->entry = entry;
+	result->wanted = tk_publishable_operations(d, entry->relid, operations);
+	result->changes = misarranged_operations(d, entry, result->wanted, set);
+	result->changes |= tk_misfit_of_stand_ins(d, entry->relid, operations);
+	return result->changes != 0 || (set & NEW_FILTER) != 0 ? result : NULL;
+}
+
+/* The process of the pipeline leaves out operations that aren't wanted any more, but can't get more. */
+static void
+warn_of_owner(const TkDefinition *d, const Misarranged *table)
+{
+	if ((table->changes & table->wanted) != 0)
+		ereport(WARNING,
+				(errmsg("pipeline \"%s\" can't get more operations of table %s than it gets",
+						d->name, tk_qualified_name(table->entry->relid)),
+				 errdetail("Meanwhile the table belongs to another role."),
+				 errhint("A superuser, or a role that has the rights of both owners, can repeat this call.")));
+}
+
+/*
+ * Makes the publications agree with the options of these tables.  Tables that the
+ * caller doesn't own are not even locked.
+ */
+static void
+arrange_tables(const TkDefinition *d, List *entries, int default_operations, int set, Oid caller)
+{
+	List	   *tables = NIL;	/* of Misarranged */
+	List	   *relids = NIL;
+	ListCell   *lc;
+
+	foreach(lc, entries)
+	{
+		Misarranged *table = find_misarranged(d, (TkTableEntry *) lfirst(lc), default_operations, set);
+
+		if (table == NULL)
+			continue;
+		if (!tk_is_table_of(table->entry->relid, caller))
+		{
+			warn_of_owner(d, table);
+			continue;
+		}
+		tables = lappend(tables, table);
+		relids = lappend_oid(relids, table->entry->relid);
+	}
+	if (tables == NIL)
+		return;
+	if (hold_up_writers(relids, caller) == NIL)
+		refuse_given_away(d->name);
+	foreach(lc, tables)
+	{
+		const Misarranged *table = (const Misarranged *) lfirst(lc);
+
+		publish_table(d, table->entry, table->wanted, set, caller);
+	}
+}
+
+void
+tk_arrange_publications(const TkDefinition *d, int default_operations, Oid caller)
+{
+	arrange_tables(d, tk_table_entries(d), default_operations, 0, caller);
+}
+
+void
+tk_arrange_own_tables(const TkDefinition *d, const List *entries)
+{
+	int			operations = tk_parse_pipeline_options(d->raw_options, d->name)->operations;
+	const ListCell *lc;
+
+	foreach(lc, entries)
+	{
+		TkTableEntry *entry = (TkTableEntry *) lfirst(lc);
+
+		if (entry->operations == 0 && tk_is_table_of(entry->relid, d->owner) &&
+			tk_published_operations(d, entry->relid) != operations)
+			arrange_tables(d, list_make1(entry), operations, 0, d->owner);
+	}
+}
+
+List *
+tk_tables_to_arrange(const TkDefinition *d, int default_operations, Oid caller)
+{
+	List	   *result = NIL;
+	ListCell   *lc;
+
+	foreach(lc, tk_table_entries(d))
+	{
+		const TkTableEntry *entry = (const TkTableEntry *) lfirst(lc);
+
+		if (tk_is_table_of(entry->relid, caller) && find_misarranged(d, entry, default_operations, 0) != NULL)
+			result = lappend_oid(result, entry->relid);
+	}
+	return result;
+}
+
+/* The table's options so far; NULL if the pipeline doesn't have it.  removed: also if it was removed a moment ago. */
+static Jsonb *
+load_options(const TkDefinition *d, Oid relid, bool removed)
+{
+	static TkStatement load = {
+		"SELECT options FROM kafka.pipeline_table WHERE pipeline_id = $1 AND \"table\" = $2::regclass AND (dropped_at IS NULL OR $3)",
+		3, {INT4OID, OIDOID, BOOLOID}, NULL
+	};
+	Datum		values[3] = {Int32GetDatum(d->pipeline_id), ObjectIdGetDatum(relid), BoolGetDatum(removed)};
+
+	if (tk_execute(&load, values, NULL, false) > 0)
+	{
+		bool		isnull;
+
+		return DatumGetJsonbPCopy(SPI_getbinval(SPI_tuptable->vals[0], SPI_tuptable->tupdesc, 1, &isnull));
+	}
+	if (tk_publishes_table(d, relid))
+		return DatumGetJsonbP(DirectFunctionCall1(jsonb_in, CStringGetDatum("{}")));
+	return NULL;
+}
+
+void
+tk_follow_columns(const TkDefinition *d, const TkTableEntry *entry, List *added)
+{
+	Oid			relid = entry->relid;
+	int			operations = d->publication == NULL && entry->except ? tk_published_operations(d, relid) : 0;
+	Relation	rel;
+	List	   *columns;
+
+	if (operations == 0)
+		return;
+	rel = table_open(relid, AccessShareLock);
+	columns = wanted_columns(d, rel, entry, 0);
+	for (int i = 0; i < RelationGetNumberOfAttributes(rel); i++)
+	{
+		Form_pg_attribute attribute = TupleDescAttr(RelationGetDescr(rel), i);
+		char	   *name = NameStr(attribute->attname);
+
+		if (attribute->attisdropped || attribute->attgenerated != '\0' || has_name(columns, name) || has_name(entry->columns, name))
+			continue;
+		if (has_name(added, name))
+			tk_list_new_column(d, relid, attribute->attnum);
+		else
+			ereport(WARNING,
+					(errmsg("pipeline \"%s\" does not get column \"%s\" of table %s", d->name, name, tk_qualified_name(relid)),
+					 errdetail("It was added or renamed while event triggers were disabled, so it may be a column that is to be left out."),
+					 errhint("Set the option columns anew with kafka.set_table().")));
+	}
+	table_close(rel, AccessShareLock);
+}
+
+void
+tk_warn_of_identity(const TkDefinition *d, Oid relid)
+{
+	Oid			publication = d->publication == NULL ? tk_publication_of_table(d, relid) : InvalidOid;
+	Relation	rel;
+	List	   *columns = NIL;
+	int2vector *published;
+
+	if (!OidIsValid(publication))
+		return;
+	rel = table_open(relid, AccessShareLock);
+	published = tk_column_list(relid, publication);
+	for (int i = 0; published != NULL && i < published->dim1; i++)
+		columns = lappend(columns, get_attname(relid, published->values[i], false));
+	(void) check_identity(d, rel, tk_published_operations(d, relid), columns, stored_filter(d, relid), WARNING);
+	table_close(rel, AccessShareLock);
+}
+
+/* The option "columns" with these names, in an object */
+static Jsonb *
+make_columns_option(List *names, bool except)
+{
+	StringInfoData json;
+	ListCell   *lc;
+
+	initStringInfo(&json);
+	appendStringInfoString(&json, except ? "{\"columns\": {\"except\": [" : "{\"columns\": [");
+	foreach(lc, names)
+	{
+		escape_json(&json, (char *) lfirst(lc));
+		appendStringInfoString(&json, lnext(names, lc) != NULL ? ", " : except ? "]}}" : "]}");
+	}
+	return DatumGetJsonbP(DirectFunctionCall1(jsonb_in, CStringGetDatum(json.data)));
+}
+
+/* A column has got a name that the option leaves out, say that of a column that was dropped. */
+static void
+leave_out_column(const TkDefinition *d, const TkTableEntry *entry, const char *name)
+{
+	int			operations = tk_published_operations(d, entry->relid);
+	int			elevel = tk_is_table_of(entry->relid, d->owner) ? ERROR : WARNING;
+	Relation	rel = table_open(entry->relid, AccessShareLock);
+	Node	   *filter = stored_filter(d, entry->relid);
+	List	   *columns = NIL;
+	bool		published = false;
+	ListCell   *lc;
+
+	foreach(lc, wanted_columns(d, rel, entry, 0))
+	{
+		if (strcmp((char *) lfirst(lc), name) == 0)
+			published = true;
+		else
+			columns = lappend(columns, lfirst(lc));
+	}
+	if (published && columns != NIL && check_identity(d, rel, operations, columns, filter, elevel))
+	{
+		publish_columns(d, rel, operations, columns, filter);
+		ereport(WARNING,
+				(errmsg("pipeline \"%s\" no longer gets column \"%s\" of table %s", d->name, name, tk_qualified_name(entry->relid)),
+				 errdetail("The option columns leaves out this name."),
+				 errhint("If the column is to be sent, set the option anew with kafka.set_table().")));
+	}
+	table_close(rel, AccessShareLock);
+}
+
+/* Changes the table's row, but not whether the table is part of the pipeline. */
+static void
+update_options(const TkDefinition *d, Oid relid, Jsonb *options)
+{
+	static TkStatement store = {
+		"UPDATE kafka.pipeline_table SET options = $3 WHERE pipeline_id = $1 AND \"table\" = $2::regclass",
+		3, {INT4OID, OIDOID, JSONBOID}, NULL
+	};
+	Datum		values[3] = {Int32GetDatum(d->pipeline_id), ObjectIdGetDatum(relid), JsonbPGetDatum(options)};
+
+	tk_execute(&store, values, NULL, false);
+}
+
+void
+tk_follow_column_name(const TkDefinition *d, const TkTableEntry *entry, const char *old_name, const char *new_name)
+{
+	Oid			relid = entry->relid;
+	List	   *names = NIL;
+	ListCell   *lc;
+
+	/* A table that inherits from the altered one may have another column with that name. */
+	if (get_attnum(relid, old_name) > 0 || get_attnum(relid, new_name) <= 0)
+		return;
+	if (has_name(entry->columns, new_name))
+	{
+		if (entry->except && !has_name(entry->columns, old_name))
+			leave_out_column(d, entry, new_name);
+		return;
+	}
+	if (!has_name(entry->columns, old_name))
+		return;
+
+	/* A name that is left out remains so: often another column gets it soon. */
+	foreach(lc, entry->columns)
+	{
+		if (entry->except || strcmp((char *) lfirst(lc), old_name) != 0)
+			names = lappend(names, lfirst(lc));
+	}
+	names = lappend(names, unconstify(char *, new_name));
+	update_options(d, relid,
+				   tk_merge_options(load_options(d, relid, false), make_columns_option(names, entry->except)));
+
+	/* The worker chooses generated columns by these names, as they were at the time of each change. */
+	tk_masks_change(relid);
+}
+
+/* ----------------------------------------------------------------
+ * Options
+ * ----------------------------------------------------------------
+ */
+
+/* Checks the options that a table is to have. */
+static void
+check_options(const TkDefinition *d, Oid relid, Jsonb *raw, bool owned)
+{
+	char	   *what = psprintf("table %s of pipeline \"%s\"", tk_qualified_name(relid), d->name);
+	TkTableOptions *table = tk_parse_table_options(raw, what);
+	TkPipelineOptions *options = tk_parse_pipeline_options(d->raw_options, psprintf("pipeline \"%s\"", d->name));
+	int			operations = tk_table_operations(table, options->operations);
+	TkTableOptions published = *table;
+
+	/* The worker itself leaves out columns of a user's publication, so that needs no column lists of PostgreSQL. */
+	if (d->publication != NULL)
+		published.columns = NIL;
+	tk_check_table_options(&published, what);
+	tk_check_partitioned(d, relid);
+	tk_check_version_of_options(raw);
+	tk_check_children(d, relid, table);
+	tk_warn_of_unknown_renames(relid, &table->renames, &options->layout, what);
+	if (d->publication != NULL && table->columns != NIL && table->route == TK_ROUTE_CHANGES && table->except)
+		ereport(ERROR,
+				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
+				 errmsg("option \"columns\" of %s can't have \"except\"", what),
+				 errdetail("The pipeline has your publication \"%s\".", d->publication),
+				 errhint("List the columns that are sent, or give the others the mask \"omit\".")));
+	if (d->publication != NULL && ((table->columns != NIL && table->route != TK_ROUTE_CHANGES) || table->where != NULL))
+		ereport(ERROR,
+				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
+				 errmsg("option \"%s\" of %s can't be set", table->where != NULL ? "where" : "columns", what),
+				 errdetail("The pipeline has your publication \"%s\", which says what is sent.", d->publication),
+				 errhint("In one transaction, ALTER PUBLICATION %s DROP TABLE %s, and ADD TABLE %s (columns) WHERE (...).",
+						 quote_identifier(d->publication), tk_qualified_name(relid), tk_qualified_name(relid))));
+	if (table->route == TK_ROUTE_OUTBOX)
+	{
+		tk_check_outbox(d, relid, table->layout, ERROR);
+		tk_check_outbox_topic(d, relid, table->layout);
+	}
+	tk_check_key(d, relid, table->keys, operations, ERROR);
+	tk_check_sent_key(d, relid, table, ERROR);
+	if (d->publication == NULL && owned && !tk_may_withhold(d, relid, operations))
+		tk_check_replica_identity(d->name, relid, operations);
+}
+
+/*
+ * DDL locks a table, and then its row here.  So nobody may wait for the table's lock
+ * after this.
+ */
+void
+tk_store_table_options(const TkDefinition *d, Oid relid, Jsonb *raw)
+{
+	static TkStatement change = {
+		"UPDATE kafka.pipeline_table SET options = $3, dropped_at = NULL WHERE pipeline_id = $1 AND \"table\" = $2::regclass",
+		3, {INT4OID, OIDOID, JSONBOID}, NULL
+	};
+	static TkStatement insert = {
+		"INSERT INTO kafka.pipeline_table (pipeline_id, \"table\", options) VALUES ($1, $2::regclass, $3)",
+		3, {INT4OID, OIDOID, JSONBOID}, NULL
+	};
+	Datum		values[3] = {Int32GetDatum(d->pipeline_id), ObjectIdGetDatum(relid), JsonbPGetDatum(raw)};
+
+	/* PostgreSQL has no ON CONFLICT for such a table, but the pipeline is locked. */
+	if (tk_execute(&change, values, NULL, false) == 0)
+		tk_execute(&insert, values, NULL, false);
+	tk_check_stored_masks(d->pipeline_id, relid);
+	tk_masks_change(relid);
+	CommandCounterIncrement();
+}
+
+/*
+ * DDL that renames a column, or takes a table away from the one above it, takes the masks along.  It doesn't see
+ * masks that have not committed yet, so it has to wait for them.  Returns the locked tables.
+ *
+ * Only masks hold for the tables below, too.  Without them those aren't locked, because somebody may hold one for long.
+ */
+static List *
+hold_up_ddl(Oid relid, bool masks)
+{
+	LockRelationOid(relid, AccessShareLock);
+	return masks ? find_all_inheritors(relid, AccessShareLock, NULL) : list_make1_oid(relid);
+}
+
+/* is_new: a caller sets the options now, so the columns that they hide must exist. */
+static void
+include_table(const TkDefinition *d, Oid relid, Jsonb *options, Oid caller, bool is_new)
+{
+	TkPipelineOptions *defaults = tk_parse_pipeline_options(d->raw_options, psprintf("pipeline \"%s\"", d->name));
+	char	   *what = psprintf("table %s of pipeline \"%s\"", tk_qualified_name(relid), d->name);
+	TkTableEntry *entry;
+
+	(void) hold_up_ddl(relid, true);
+	if (is_new)
+		tk_refuse_misreadings(tk_parse_table_options(options, what)->misreadings);
+	tk_check_not_excluded(d, relid);
+	check_options(d, relid, options, true);
+	if (is_new)
+		tk_check_masks(d, relid, tk_parse_table_options(options, d->name));
+	tk_store_table_options(d, relid, options);
+	entry = tk_make_table_entry(relid, options, d->name);
+	check_column_names(d, entry, is_new);
+	if (d->publication != NULL)
+		return;
+	tk_store_named(d, relid, is_new);
+	check_columns(d, entry, NEW_COLUMNS);
+	publish_table(d, entry, entry->operations ? entry->operations : defaults->operations, NEW_COLUMNS | NEW_FILTER, caller);
+}
+
+void
+tk_include_table(const TkDefinition *d, Oid relid, Jsonb *options, Oid caller)
+{
+	include_table(d, relid, options, caller, true);
+}
+
+void
+tk_admit_table(const TkDefinition *d, Oid relid, Jsonb *options)
+{
+	include_table(d, relid, options, d->owner, false);
+}
+
+void
+tk_check_choice(const TkDefinition *d, Oid relid, Jsonb *options)
+{
+	TkTableOptions *table = tk_parse_table_options(options, psprintf("table %s of pipeline \"%s\"", tk_qualified_name(relid), d->name));
+	TkPipelineOptions *defaults = tk_parse_pipeline_options(d->raw_options, psprintf("pipeline \"%s\"", d->name));
+	TkTableEntry *entry = tk_make_table_entry(relid, options, d->name);
+	Relation	rel = table_open(relid, AccessShareLock);
+	List	   *columns;
+	Node	   *filter;
+
+	tk_refuse_misreadings(table->misreadings);
+	tk_check_not_excluded(d, relid);
+	check_options(d, relid, options, true);
+	tk_check_masks(d, relid, table);
+	check_column_names(d, entry, true);
+	columns = choose_columns(d, rel, entry);
+	check_needed_columns(d, entry, columns);
+	filter = entry->where != NULL ? tk_parse_filter(rel, entry->where, GetUserId()) : NULL;
+	if (d->publication == NULL)
+		(void) check_identity(d, rel, tk_table_operations(table, defaults->operations), columns, filter, ERROR);
+	table_close(rel, AccessShareLock);
+}
+
+/* ----------------------------------------------------------------
+ * SQL
+ * ----------------------------------------------------------------
+ */
+
+/* Arguments and rights that the three functions have in common.  The caller ends SPI. */
+static TkDefinition *
+begin_call(FunctionCallInfo fcinfo, const char *function)
+{
+	char	   *name;
+
+	tk_check_may_define(function);
+	PreventCommandIfReadOnly(function);
+	SPI_connect();
+	name = tk_required_name(fcinfo, 0, "pipeline");
+	for (int i = 1; i < PG_NARGS(); i++)
+		if (PG_ARGISNULL(i))
+			ereport(ERROR,
+					(errcode(ERRCODE_NULL_VALUE_NOT_ALLOWED),
+					 PG_NARGS() > 2 ? errmsg("table and options must not be null") : errmsg("table must not be null")));
+	return tk_owned_definition(name);
+}
+
+/* The pipeline goes by its changed tables from the commit on. */
+static void
+end_call(const TkDefinition *d, Oid relid, const Privileged *saved)
+{
+	tk_check_snapshot_suffices(d, relid);
+	if (!tk_is_developing())
+		tk_warn_of_shared_topics(d, list_make1_oid(relid));
+	tk_compare_masked_topics(d);
+	tk_review_tables(d, list_make1_oid(relid));
+	(void) tk_update_definition(d->pipeline_id, "enabled = enabled", false);
+	tk_end_privileged(saved);
+	tk_definition_changes(d->pipeline_id);
+	SPI_finish();
+}
+
+static void
+refuse_publication(const TkDefinition *d, Oid relid, const char *action)
+{
+	if (d->publication == NULL)
+		return;
+	ereport(ERROR,
+			(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
+			 errmsg("the tables of pipeline \"%s\" are those of publication \"%s\"", d->name, d->publication),
+			 errhint("Use ALTER PUBLICATION %s %s TABLE %s.", quote_identifier(d->publication), action, tk_qualified_name(relid))));
+}
+
+TkDefinition *
+tk_lock_with_tables(const char *pipeline, List *relids)
+{
+	ListCell   *lc;
+
+	if (relids == NIL)
+		return tk_locked_definition(pipeline);
+	for (;;)
+	{
+		List	   *locked = hold_up_writers(relids, GetUserId());
+		TkDefinition *d = locked != NIL ? tk_try_locked_definition(pipeline) : NULL;
+
+		if (d != NULL)
+			return d;
+		if (locked == NIL)
+			break;
+		unlock_tables(locked);
+		tk_await_definition(pipeline);
+	}
+	foreach(lc, relids)
+		tk_check_table(pipeline, lfirst_oid(lc));
+	refuse_given_away(pipeline);
+}
+
+/* Locks the pipeline, and the table against DDL.  As above, nobody waits for one with the other locked. */
+static TkDefinition *
+lock_against_ddl(const char *pipeline, Oid relid, bool masks)
+{
+	for (;;)
+	{
+		List	   *locked = hold_up_ddl(relid, masks);
+		TkDefinition *d = tk_try_locked_definition(pipeline);
+		ListCell   *lc;
+
+		tk_check_table(pipeline, relid);	/* again, because it may have changed meanwhile */
+		if (d != NULL)
+			return d;
+		foreach(lc, locked)
+			UnlockRelationOid(lfirst_oid(lc), AccessShareLock);
+		tk_await_definition(pipeline);
+	}
+}
+
+/* SQL: kafka.add_table(pipeline name, table regclass, options jsonb) → void */
+Datum
+tk_add_table(PG_FUNCTION_ARGS)
+{
+	TkDefinition *d = begin_call(fcinfo, "add_table()");
+	Oid			relid = PG_GETARG_OID(1);
+	Jsonb	   *nothing = DatumGetJsonbP(DirectFunctionCall1(jsonb_in, CStringGetDatum("{}")));
+	Jsonb	   *options = tk_merge_options(nothing, PG_GETARG_JSONB_P(2));
+	bool		unmasked = tk_has_option(PG_GETARG_JSONB_P(2), "mask") && !tk_has_option(options, "mask");
+	bool		detached;
+	const TkTableEntry *entry;
+	Jsonb	   *before;
+	Privileged	saved;
+
+	tk_check_repeated_names(fcinfo, 2);
+	tk_check_table(d->name, relid);
+	refuse_publication(d, relid, "ADD");
+	d = tk_lock_with_tables(d->name, list_make1_oid(relid));
+
+	tk_begin_privileged(&saved);
+	tk_check_not_sent_as_parent(d, relid);
+	entry = tk_load_table_entry(d, relid);
+	if (entry != NULL && !entry->removed)
+		ereport(ERROR,
+				(errcode(ERRCODE_DUPLICATE_OBJECT),
+				 errmsg("table %s is part of pipeline \"%s\" already", tk_qualified_name(relid), d->name),
+				 errhint("kafka.set_table() changes its options.")));
+	before = load_options(d, relid, true);
+	detached = tk_has_masks_of_parent(d, relid);
+	tk_include_table(d, relid, options, saved.user);
+	if (detached && !unmasked)
+	{
+		tk_restore_masks(d, relid, before);
+		check_options(d, relid, load_options(d, relid, false), true);
+	}
+	else if (before != NULL)
+		tk_tell_of_unmasked(d, relid, before, options, WARNING);
+	tk_check_topics(d, relid);
+	tk_check_default_keys(d, relid);
+	tk_occupy_name(d, relid);
+	if (entry != NULL && !detached)
+		tk_warn_of_return(d, entry);
+	else
+		tk_warn_of_used_topic(d, relid);
+	tk_copy_joined(d, relid);	/* now, while nobody else can write to it: who begins later is sent by the stream */
+	end_call(d, relid, &saved);
+	PG_RETURN_VOID();
+}
+
+bool
+tk_exclude_table(const TkDefinition *d, Oid relid)
+{
+	/* Its options are needed until all that has committed is sent. */
+	static TkStatement remove = {
+		"UPDATE kafka.pipeline_table SET dropped_at = '" TK_DROPPED_NOW "' "
+		"WHERE pipeline_id = $1 AND \"table\" = $2::regclass AND dropped_at IS NULL", 2, {INT4OID, OIDOID}, NULL
+	};
+	Datum		values[2] = {Int32GetDatum(d->pipeline_id), ObjectIdGetDatum(relid)};
+	bool		known = tk_execute(&remove, values, NULL, false) > 0;
+	bool		published = unpublish_table(d, relid);
+
+	/* Its children aren't sent any more. */
+	if (known && tk_may_have_children(relid))
+		tk_masks_change(relid);
+	return known || published;
+}
+
+/* SQL: kafka.remove_table(pipeline name, table regclass) → void */
+Datum
+tk_remove_table(PG_FUNCTION_ARGS)
+{
+	TkDefinition *d = begin_call(fcinfo, "remove_table()");
+	Oid			relid = PG_GETARG_OID(1);
+	Privileged	saved;
+
+	refuse_publication(d, relid, "DROP");
+
+	/* The pipeline's owner may also remove a table that was given away since, but not hold up its writers. */
+	if (tk_is_table_of(relid, GetUserId()))
+		d = tk_lock_with_tables(d->name, list_make1_oid(relid));
+	else
+		d = tk_locked_definition(d->name);
+
+	tk_begin_privileged(&saved);
+	tk_check_not_included(d, relid);
+	tk_remember_left_out(d, relid);
+	tk_forget_copy(d, relid);	/* while its children count as its own */
+	if ((!OidIsValid(tk_publication_of_table(d, relid)) && load_options(d, relid, false) == NULL) ||
+		!tk_exclude_table(d, relid))
+		ereport(ERROR,
+				(errcode(ERRCODE_UNDEFINED_OBJECT),
+				 errmsg("table %s is not part of pipeline \"%s\"", tk_qualified_name(relid), d->name)));
+	end_call(d, relid, &saved);
+	PG_RETURN_VOID();
+}
+
+/* What PostgreSQL publishes of a table is its owner's business; topic and key of the records are the pipeline's owner's. */
+static bool
+changes_publication(Jsonb *options)
+{
+	return tk_has_option(options, "operations") || tk_has_option(options, "columns") || tk_has_option(options, "where");
+}
+
+/* The table's owner also decides what is sent in clear. */
+static bool
+needs_owner(Jsonb *options)
+{
+	return changes_publication(options) || tk_has_option(options, "mask") || tk_has_option(options, "children");
+}
+
+/* The table has new masks.  Those that it had are in "before". */
+static void
+change_masks(const TkDefinition *d, Oid relid, Jsonb *before, Jsonb *after)
+{
+	tk_check_masks(d, relid, tk_parse_table_options(after, d->name));
+	tk_tell_of_unmasked(d, relid, before, after, NOTICE);
+}
+
+/* A table that is no part of the pipeline may have kept masks.  Returns false if the change isn't about these. */
+static bool
+change_kept_masks(const TkDefinition *d, Oid relid, Jsonb *change)
+{
+	Jsonb	   *before = load_options(d, relid, true);
+	Jsonb	   *after;
+
+	if (before == NULL || !tk_has_option(before, "mask") ||
+		JB_ROOT_COUNT(change) != 1 || !tk_has_option(change, "mask"))
+		return false;
+	after = tk_merge_options(before, change);
+	change_masks(d, relid, before, after);
+	update_options(d, relid, after);
+	tk_check_stored_masks(d->pipeline_id, relid);
+	tk_masks_change(relid);
+	return true;
+}
+
+static void
+refuse_stranger(const TkDefinition *d, Oid relid)
+{
+	char	   *table = tk_qualified_name(relid);
+
+	tk_check_not_sent_as_parent(d, relid);
+	ereport(ERROR,
+			(errcode(ERRCODE_UNDEFINED_OBJECT),
+			 errmsg("table %s is not part of pipeline \"%s\"", table, d->name),
+			 d->publication != NULL && !tk_selects_table(&d->patterns, relid) ?
+			 errhint("Change the options include and exclude with kafka.alter_pipeline().") :
+			 d->publication != NULL ?
+			 errhint("Use ALTER PUBLICATION %s ADD TABLE %s.", quote_identifier(d->publication), table) :
+			 errhint("Add it: SELECT kafka.add_table('%s', '%s').", d->name, table)));
+}
+
+/* The table's children go to another topic than before, or to none.  Their writers are held up. */
+static void
+copy_children(const TkDefinition *d, Oid relid)
+{
+	ListCell   *lc;
+
+	CommandCounterIncrement();
+	foreach(lc, tk_tables_below(list_make1_oid(relid)))
+	{
+		if (lfirst_oid(lc) != relid && tk_publishes_leaf(d, lfirst_oid(lc)))
+			tk_copy_joined(d, lfirst_oid(lc));
+		else if (lfirst_oid(lc) != relid)
+			tk_forget_copy(d, lfirst_oid(lc));
+	}
+}
+
+/* SQL: kafka.set_table(pipeline name, table regclass, options jsonb) → void */
+Datum
+tk_set_table(PG_FUNCTION_ARGS)
+{
+	TkDefinition *d = begin_call(fcinfo, "set_table()");
+	Oid			relid = PG_GETARG_OID(1);
+	Jsonb	   *change = PG_GETARG_JSONB_P(2);
+	bool		owned = tk_is_table_of(relid, GetUserId());
+	Privileged	saved;
+	Jsonb	   *before;
+	Jsonb	   *stored;
+	const TkDescription *described;
+	bool		other_records;
+	char	   *what;
+
+	tk_check_repeated_names(fcinfo, 2);
+	if (owned || needs_owner(change))
+		tk_check_table(d->name, relid);
+	else
+		tk_check_kind_of_table(d->name, relid);
+	what = psprintf("table %s of pipeline \"%s\"", tk_qualified_name(relid), d->name);
+	tk_refuse_misreadings(tk_parse_table_options(change, what)->misreadings);
+	if (owned && ((d->publication == NULL && changes_publication(change)) || tk_has_option(change, "children")))
+		d = tk_lock_with_tables(d->name, list_make1_oid(relid));
+	else if (owned && (tk_has_option(change, "mask") || tk_has_option(change, "key") || tk_has_option(change, "route") ||
+					   tk_has_option(change, "outbox") ||
+					   tk_has_option(change, "columns")))
+		d = lock_against_ddl(d->name, relid, tk_has_option(change, "mask"));
+	else
+		d = tk_locked_definition(d->name);
+
+	tk_begin_privileged(&saved);
+	tk_find_restored_publication(d);
+	before = load_options(d, relid, false);
+	if (before == NULL && owned && change_kept_masks(d, relid, change))
+	{
+		end_call(d, relid, &saved);
+		PG_RETURN_VOID();
+	}
+	if (before == NULL && owned && tk_masks_partitions(d, relid, change))
+		before = DatumGetJsonbP(DirectFunctionCall1(jsonb_in, CStringGetDatum("{}")));
+	if (before == NULL && !owned)
+		aclcheck_error(ACLCHECK_NOT_OWNER, OBJECT_TABLE, get_rel_name(relid));
+	if (before == NULL)
+		refuse_stranger(d, relid);
+	described = tk_describe(tk_make_sent_table(d, NULL, relid, tk_make_table_entry(relid, before, d->name)));
+	stored = tk_merge_options(before, change);
+	check_options(d, relid, stored, owned);
+	if (tk_has_option(change, "mask"))
+		change_masks(d, relid, before, stored);
+	if (tk_has_option(change, "columns"))
+		check_column_names(d, tk_make_table_entry(relid, stored, d->name), true);
+	if (d->publication == NULL)
+	{
+		TkTableEntry *entry = tk_make_table_entry(relid, stored, d->name);
+
+		arrange_tables(d, list_make1(entry), tk_parse_pipeline_options(d->raw_options, psprintf("pipeline \"%s\"", d->name))->operations,
+					   (tk_has_option(change, "columns") ? NEW_COLUMNS : 0) | (tk_has_option(change, "where") ? NEW_FILTER : 0),
+					   saved.user);
+	}
+	tk_store_table_options(d, relid, stored);
+	tk_fit_publications(d, list_make1_oid(relid));
+	tk_check_topics(d, relid);
+	tk_check_default_keys(d, relid);
+	other_records = tk_compare_table(d, described);
+	if (d->publication == NULL && changes_publication(change) && compareJsonbContainers(&before->root, &stored->root) != 0)
+		tk_follow_options(d, relid, true);
+	else if (other_records)
+		tk_follow_options(d, relid, false);
+	if (tk_parse_table_options(before, what)->children != tk_parse_table_options(stored, what)->children)
+		copy_children(d, relid);
+	end_call(d, relid, &saved);
+	PG_RETURN_VOID();
+}

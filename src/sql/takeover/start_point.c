@@ -1,0 +1,226 @@
+/*
+ * start_point.c
+ *	  The options start_slot and start_offset: see start_point.h.
+ */
+#include "postgres.h"
+
+#include "miscadmin.h"
+#include "utils/builtins.h"
+#include "utils/fmgroids.h"
+
+#include "server/catalog/members.h"
+#include "server/runtime/wal_reader.h"
+#include "sql/tables/checks.h"
+#include "sql/takeover/connector_offset.h"
+#include "sql/takeover/history.h"
+#include "sql/takeover/missed_ddl.h"
+#include "sql/takeover/start_point.h"
+
+/* Returns "" if the value is no string. */
+static char *
+get_string(const JsonbValue *value)
+{
+	return value->type == jbvString ? pnstrdup(value->val.string.val, value->val.string.len) : pstrdup("");
+}
+
+static void
+change_options(Jsonb **options, const char *change)
+{
+	*options = tk_merge_options(*options, DatumGetJsonbP(DirectFunctionCall1(jsonb_in, CStringGetDatum(change))));
+}
+
+static void
+check_other_options(const JsonbValue *snapshot, const char *pipeline, bool has_publication)
+{
+	if (!OidIsValid(tk_own_table("takeover")))
+		ereport(ERROR,
+				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
+				 errmsg("option \"start_slot\" needs version 1.2 of the extension"),
+				 errhint("ALTER EXTENSION transactional_kafka UPDATE.")));
+	if (!has_publication)
+		ereport(ERROR,
+				(errcode(ERRCODE_INVALID_PARAMETER_VALUE),
+				 errmsg("option \"start_slot\" of pipeline \"%s\" needs a publication", pipeline),
+				 errdetail("The pipeline's own publications would be newer than the slot's position."),
+				 errhint("Use the connector's publication, and choose tables with the options include and exclude.")));
+	if (snapshot != NULL && strcmp(get_string(snapshot), "initial") == 0)
+		ereport(ERROR,
+				(errcode(ERRCODE_INVALID_PARAMETER_VALUE),
+				 errmsg("option \"snapshot\" of pipeline \"%s\" cannot be \"initial\" together with \"start_slot\"",
+						pipeline),
+				 errdetail("The connector has sent the existing rows."),
+				 errhint("Call kafka.resync() afterwards to send them again.")));
+}
+
+/*
+ * Another connector of the database may be further on, and the changes in between would be lost.  Only its topic.prefix
+ * tells whose offset it is.  kafka.check() may lack the pipeline's name.
+ */
+static void
+check_server(const char *server, Jsonb *options, const char *pipeline)
+{
+	JsonbValue *prefix = tk_find_option(options, "topic_prefix");
+	JsonbValue *source = tk_find_option(options, "source_name");
+	const char *ours = prefix != NULL ? get_string(prefix) : pipeline;
+
+	if (server[0] != '\0' && ours[0] != '\0' && strcmp(server, ours) != 0 &&
+		(source == NULL || strcmp(server, get_string(source)) != 0))
+		ereport(ERROR,
+				(errcode(ERRCODE_INVALID_PARAMETER_VALUE),
+				 errmsg("option \"start_offset\" of pipeline \"%s\" is the offset of another connector", pipeline),
+				 errdetail("That connector's topic.prefix is \"%s\", and the pipeline's topic_prefix is \"%s\".",
+						   server, ours),
+				 errhint("Read the offset of the connector that has used the slot. If the prefix shall change, give "
+						 "only the object in the field \"offset\".")));
+}
+
+TkStartPoint *
+tk_take_start_point(Jsonb **options, const char *pipeline, bool has_publication)
+{
+	JsonbValue *slot = tk_find_option(*options, "start_slot");
+	JsonbValue *offset = tk_find_option(*options, "start_offset");
+	JsonbValue *snapshot = tk_find_option(*options, "snapshot");
+	const char *server = "";
+	TkStartPoint *point;
+
+	if (JB_ROOT_IS_OBJECT(*options) && (tk_has_option(*options, "start_slot") || tk_has_option(*options,
+																							   "start_offset")))
+		change_options(options, "{\"start_slot\": null, \"start_offset\": null}");
+	if (slot == NULL && offset == NULL)
+		return NULL;
+	if (slot == NULL)
+		ereport(ERROR,
+				(errcode(ERRCODE_INVALID_PARAMETER_VALUE),
+				 errmsg("option \"start_offset\" of pipeline \"%s\" needs the option \"start_slot\"", pipeline),
+				 errdetail("Only the connector's replication slot retains the WAL from its offset on.")));
+	point = palloc0(sizeof(TkStartPoint));
+	point->takeover.slot = get_string(slot);
+	if (point->takeover.slot[0] == '\0')
+		ereport(ERROR,
+				(errcode(ERRCODE_INVALID_PARAMETER_VALUE),
+				 errmsg("invalid value for option \"start_slot\" of pipeline \"%s\"", pipeline),
+				 errdetail("The value must be the name of a replication slot.")));
+	check_other_options(snapshot, pipeline, has_publication);
+	if (snapshot == NULL)
+		change_options(options, "{\"snapshot\": \"none\"}");
+	point->has_offset = offset != NULL;
+	if (point->has_offset)
+		point->takeover.sent = tk_parse_connector_offset(offset, pipeline, &server);
+	check_server(server, *options, pipeline);
+	return point;
+}
+
+void
+tk_refuse_start_point(Jsonb *change, const char *pipeline)
+{
+	if (JB_ROOT_IS_OBJECT(change) && (tk_has_option(change, "start_slot") || tk_has_option(change, "start_offset")))
+		ereport(ERROR,
+				(errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
+				 errmsg("the starting point of pipeline \"%s\" can't be changed", pipeline),
+				 errdetail("Only kafka.create_pipeline() has the options start_slot and start_offset.")));
+}
+
+/*
+ * A slot has no owner.  A replication role can copy any slot and read its changes with any publication, unless an
+ * administrator has revoked the functions for that.  The worker shall do no more for the caller.
+ */
+void
+tk_check_start_rights(const TkStartPoint *point)
+{
+	static const Oid functions[] = {
+		F_PG_COPY_LOGICAL_REPLICATION_SLOT_NAME_NAME_BOOL_NAME, F_PG_LOGICAL_SLOT_PEEK_BINARY_CHANGES
+	};
+
+	tk_check_may_have_slot();
+	for (int i = 0; i < (int) lengthof(functions); i++)
+	{
+		if (!DatumGetBool(OidFunctionCall2(F_HAS_FUNCTION_PRIVILEGE_OID_TEXT, ObjectIdGetDatum(functions[i]),
+										   CStringGetTextDatum("EXECUTE"))))
+			ereport(ERROR,
+					(errcode(ERRCODE_INSUFFICIENT_PRIVILEGE),
+					 errmsg("permission denied to read from replication slot \"%s\"", point->takeover.slot),
+					 errdetail("It takes the right to execute %s.",
+							   DatumGetCString(OidFunctionCall1(F_REGPROCEDUREOUT, ObjectIdGetDatum(functions[i]))))));
+	}
+}
+
+static void
+check_position(const TkStartPoint *point)
+{
+	const TkTakeover *takeover = &point->takeover;
+
+	if (takeover->sent.lsn < point->slot.confirmed)
+		ereport(ERROR,
+				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
+				 errmsg("the offset, at " TK_LSN ", is before replication slot \"%s\", at " TK_LSN,
+						LSN_FORMAT_ARGS(takeover->sent.lsn), takeover->slot, LSN_FORMAT_ARGS(point->slot.confirmed)),
+				 errdetail("What has committed in between can't be decoded any more."),
+				 errhint("Read the offset after the connector has stopped. If it is the latest one, leave it "
+						 "out to begin at the slot, and call kafka.verify() afterwards.")));
+	if (takeover->sent.lsn > takeover->created_lsn)
+		ereport(ERROR,
+				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
+				 errmsg("the offset, at " TK_LSN ", is beyond the end of the WAL, at " TK_LSN,
+						LSN_FORMAT_ARGS(takeover->sent.lsn), LSN_FORMAT_ARGS(takeover->created_lsn)),
+				 errdetail("The connector has read from another server, or from one whose last transactions "
+						   "this one lacks.")));
+}
+
+void
+tk_check_start_point(TkStartPoint *point, const TkDefinition *d, const List *choices)
+{
+	TkTakeover *takeover = &point->takeover;
+	const char *problem;
+
+	problem = tk_find_source_slot(takeover->slot, &point->slot);
+	if (problem != NULL)
+		ereport(ERROR,
+				(errcode(point->slot.exists ? ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE : ERRCODE_UNDEFINED_OBJECT),
+				 errmsg("replication slot \"%s\" %s", takeover->slot, problem),
+				 errhint("Give the connector's slot.name as the option start_slot. Without that option the "
+						 "pipeline begins now, and sends all rows.")));
+
+	/* A transaction's changes may be older than the slot's position, even if the slot still has all of them. */
+	if (XLogRecPtrIsInvalid(takeover->sent.lsn) ||
+		(takeover->sent.lsn < point->slot.confirmed && tk_commits_after_slot(&point->slot, takeover->sent.xid)))
+		takeover->sent.lsn = point->slot.confirmed;
+	takeover->created_lsn = tk_wal_end();
+	check_position(point);
+	tk_check_history(d, choices, &point->slot, takeover->sent.lsn);
+	point->missed = tk_find_missed_ddl(d, choices, &point->slot, takeover->sent.lsn);
+}
+
+void
+tk_set_start_point(TkStartPoint *point, const TkDefinition *d, const List *choices)
+{
+	Privileged	saved;
+
+	tk_check_start_rights(point);
+	tk_check_start_point(point, d, choices);
+	if (point->slot.active)
+		ereport(ERROR,
+				(errcode(ERRCODE_OBJECT_IN_USE),
+				 errmsg("replication slot \"%s\" is active", point->takeover.slot),
+				 errdetail("The connector and pipeline \"%s\" would both send the changes.", d->name),
+				 errhint("Stop the connector, and read its offset afterwards. A paused connector still uses its "
+						 "slot.")));
+	tk_begin_privileged(&saved);
+	tk_store_takeover(d->pipeline_id, &point->takeover);
+	tk_warn_of_missed_ddl(d, point->missed);
+	tk_end_privileged(&saved);
+}
+
+void
+tk_tell_of_start_point(const TkStartPoint *point, const char *pipeline)
+{
+	const TkTakeover *takeover = &point->takeover;
+
+	ereport(NOTICE,
+			(errmsg("pipeline \"%s\" begins at " TK_LSN ", and replication slot \"%s\" retains WAL until you drop it",
+					pipeline, LSN_FORMAT_ARGS(takeover->sent.lsn), takeover->slot),
+			 point->has_offset ? 0 :
+			 errdetail("Without start_offset, what the connector has sent after this position is sent again, "
+					   "and an unfinished snapshot is not noticed."),
+			 errhint("Delete the connector. Then SELECT pg_drop_replication_slot(%s).",
+					 quote_literal_cstr(takeover->slot))));
+}

@@ -1,0 +1,13 @@
+/*
+ * lsn_keys.h
+ *	  Warns of keys that pg_upgrade to PostgreSQL 19 gives other bytes.
+ */
+#ifndef TK_LSN_KEYS_H
+#define TK_LSN_KEYS_H
+
+#include "server/catalog/catalog.h"
+
+/* Gives the warning key_changed for the tables with rows whose key contains a pg_lsn.  Needs SPI and privileges. */
+extern void tk_warn_of_lsn_keys(const TkDefinition *d);
+
+#endif							/* TK_LSN_KEYS_H */

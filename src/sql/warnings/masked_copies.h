@@ -1,0 +1,24 @@
+/*
+ * masked_copies.h
+ *	  Warns when a new table or column evidently copies a masked column, and is sent in clear.
+ */
+#ifndef TK_MASKED_COPIES_H
+#define TK_MASKED_COPIES_H
+
+#include "postgres.h"
+
+#include "nodes/parsenodes.h"
+
+#include "server/catalog/catalog.h"
+
+/* Returns the tables from which a command is about to create one, by LIKE or AS.  Running it destroys its LIKEs. */
+extern List *tk_find_source_tables(const Node *stmt);
+
+/* Both come after the command, and need SPI in a privileged section. */
+extern void tk_warn_of_copied_table(const TkDefinition *d, Oid relid, const List *sources);
+extern void tk_warn_of_copied_columns(const TkDefinition *d, const AlterTableStmt * stmt, Oid relid);
+
+/* Before the commit: stores a warning for each copy that is still sent in clear.  Needs no SPI. */
+extern void tk_store_clear_copies(void);
+
+#endif							/* TK_MASKED_COPIES_H */

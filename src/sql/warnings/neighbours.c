@@ -1,0 +1,97 @@
+/*
+ * neighbours.c
+ *	  Warns of publications to which nobody can subscribe because they have the extension's tables.
+ *
+ * A subscriber needs each table that pg_get_publication_tables() lists.  For a publication FOR ALL TABLES these are all
+ * logged tables that initdb has not made.  The function has no hook, and our tables must be logged to reach standbys.  So
+ * only the publication's owner can leave them out, by EXCEPT from version 19 on.
+ *
+ * A subscriber that has the extension has these tables too, but with rows of its own, so their initial copy fails.
+ */
+#include "postgres.h"
+
+#include "access/genam.h"
+#include "access/htup_details.h"
+#include "access/table.h"
+#include "access/xact.h"
+#include "catalog/pg_publication.h"
+#include "fmgr.h"
+#include "miscadmin.h"
+#include "nodes/parsenodes.h"
+#include "utils/lsyscache.h"
+
+#include "server/catalog/members.h"
+#include "server/pg_compat.h"
+#include "sql/warnings/neighbours.h"
+
+PG_FUNCTION_INFO_V1(tk_warn_of_publications);
+
+static bool
+has_own_table(Oid publication, bool all_tables)
+{
+	ListCell   *lc;
+
+	foreach(lc, tk_list_own_tables())
+	{
+		Oid			relid = lfirst_oid(lc);
+
+		if (all_tables ? !tk_publication_excepts(publication, relid) :
+			list_member_oid(tk_table_publications(relid), publication) ||
+			list_member_oid(tk_schema_publications(get_rel_namespace(relid)), publication))
+			return true;
+	}
+	return false;
+}
+
+static void
+warn_of_publication(Oid publication, const char *name, bool all_tables)
+{
+	if (!has_own_table(publication, all_tables))
+		return;
+	ereport(WARNING,
+			(errmsg("publication \"%s\" includes the tables of extension transactional_kafka", name),
+			 errdetail("At a subscriber without the extension, CREATE SUBSCRIPTION and REFRESH PUBLICATION fail. "
+					   "At one with the extension, the initial copy adds rows to its own tables, or fails again and "
+					   "again while a slot retains WAL. Pipelines can use the publication."),
+			 all_tables && TK_PUBLICATIONS_EXCEPT ?
+			 errhint("For subscribers, name the tables of schema kafka in the publication's EXCEPT clause.") :
+			 errhint("For subscribers, use a publication that names only your own tables or schemas.")));
+}
+
+/* An ALTER PUBLICATION that has options changes no tables. */
+void
+tk_warn_of_new_publication(const Node *stmt)
+{
+	const char *name = NULL;
+	const Publication *publication;
+
+	if (IsA(stmt, CreatePublicationStmt))
+		name = ((const CreatePublicationStmt *) stmt)->pubname;
+	else if (IsA(stmt, AlterPublicationStmt) && ((const AlterPublicationStmt *) stmt)->options == NIL)
+		name = ((const AlterPublicationStmt *) stmt)->pubname;
+	if (name == NULL || IsBinaryUpgrade || !OidIsValid(tk_extension_oid()))
+		return;
+	CommandCounterIncrement();
+	publication = GetPublicationByName(name, true);
+	if (publication != NULL)
+		warn_of_publication(publication->oid, name, publication->alltables);
+}
+
+/* SQL: kafka.warn_of_publications() → void, for the extension's script */
+Datum
+tk_warn_of_publications(PG_FUNCTION_ARGS)
+{
+	Relation	rel = table_open(PublicationRelationId, AccessShareLock);
+	SysScanDesc scan = systable_beginscan(rel, InvalidOid, false, NULL, 0, NULL);
+	HeapTuple	tuple;
+
+	while (HeapTupleIsValid(tuple = systable_getnext(scan)))
+	{
+		Form_pg_publication form = (Form_pg_publication) GETSTRUCT(tuple);
+
+		warn_of_publication(form->oid, NameStr(form->pubname), form->puballtables);
+	}
+	systable_endscan(scan);
+	table_close(rel, AccessShareLock);
+	PG_RETURN_VOID();
+}

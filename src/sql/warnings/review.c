@@ -1,0 +1,216 @@
+/*
+ * review.c
+ *	  Finds what in a table's definition or options lets its topic differ from it: see review.h.
+ *
+ * kafka.check() and kafka.warnings have their findings from the same reviewers, so the one says in advance what the other
+ * will show.
+ */
+#include "postgres.h"
+
+#include "access/xact.h"
+#include "catalog/pg_class.h"
+#include "catalog/pg_type.h"
+#include "executor/spi.h"
+#include "miscadmin.h"
+#include "utils/rel.h"
+
+#include "server/catalog/members.h"
+#include "server/oids.h"
+#include "server/table/relatives.h"
+#include "sql/warnings/review.h"
+
+/* Neither kind of partition is in the WAL. */
+static void
+review_partition(TkReview *review)
+{
+	Form_pg_class form = review->member->rd_rel;
+	bool		foreign = form->relkind == RELKIND_FOREIGN_TABLE;
+
+	if ((foreign || (form->relkind == RELKIND_RELATION && form->relpersistence == RELPERSISTENCE_UNLOGGED)) &&
+		tk_sends_rows_of(review->table, RelationGetRelid(review->member)))
+		tk_add_finding(review, TK_WARNING_PARTITION_NOT_SENT,
+					   psprintf("the rows of %s %s are not sent with table %s", foreign ? "foreign table" : "unlogged table",
+								tk_qualified_name(RelationGetRelid(review->member)), tk_qualified_name(review->table->relid)),
+					   foreign ? "Send them from the server that stores them." : "Use ALTER TABLE ... SET LOGGED.");
+}
+
+static void (*const reviewers[]) (TkReview *review) =
+{
+	review_partition,
+		tk_review_key,
+		tk_review_children,
+		tk_review_outbox,
+};
+
+/* The first member's reason stands for all. */
+void
+tk_add_finding(TkReview *review, TkWarningKind kind, const char *reason, const char *hint)
+{
+	TkWarning  *warning = NULL;
+	ListCell   *lc;
+
+	Assert(tk_warning_remedy(kind) == TK_REMEDY_DEFINITION && hint != NULL);
+	if ((review->table->entry->ignored_warnings & TK_WARNING_BIT(kind)) != 0)
+		return;
+	foreach(lc, review->findings)
+	{
+		if (((TkWarning *) lfirst(lc))->kind == kind)
+			warning = (TkWarning *) lfirst(lc);
+	}
+	if (warning == NULL)
+	{
+		warning = palloc0(sizeof(TkWarning));
+		warning->kind = kind;
+		warning->table = review->table->relid;
+		warning->reason = reason;
+		warning->hint = hint;
+		review->findings = lappend(review->findings, warning);
+	}
+	if (warning->members == NIL || llast_oid(warning->members) != RelationGetRelid(review->member))
+		warning->members = lappend_oid(warning->members, RelationGetRelid(review->member));
+}
+
+/* Any of the tables may have been dropped just now.  The members of each finding are a set. */
+static List *
+review_members(const TkSentTable *table, const List *members)
+{
+	TkReview	review = {.table = table,.root = RelationIdGetRelation(table->relid)};
+	const ListCell *lc;
+
+	if (!RelationIsValid(review.root))
+		return NIL;
+	foreach(lc, members)
+	{
+		review.member = RelationIdGetRelation(lfirst_oid(lc));
+		if (!RelationIsValid(review.member))
+			continue;
+		for (int i = 0; i < (int) lengthof(reviewers) && review.member->rd_rel->relpersistence != RELPERSISTENCE_TEMP; i++)
+			reviewers[i] (&review);
+		RelationClose(review.member);
+	}
+	RelationClose(review.root);
+	return review.findings;
+}
+
+List *
+tk_list_findings(const TkSentTable *table)
+{
+	return review_members(table, tk_tables_below(list_make1_oid(table->relid)));
+}
+
+/* Removes the stored conditions of these members that weren't found again. */
+static void
+withdraw_vanished(const TkSentTable *table, const List *members, const List *findings)
+{
+	uint64		vanished = table->entry->ignored_warnings;
+	const ListCell *lc;
+
+	for (int kind = 0; kind < TK_NUM_WARNING_KINDS; kind++)
+	{
+		if (tk_warning_remedy((TkWarningKind) kind) == TK_REMEDY_DEFINITION)
+			vanished |= TK_WARNING_BIT(kind);
+	}
+	foreach(lc, findings)
+	{
+		const TkWarning *warning = (const TkWarning *) lfirst(lc);
+		List	   *mended = tk_oids_not_in_set(members, warning->members);
+
+		vanished &= ~TK_WARNING_BIT(warning->kind);
+		if (mended != NIL)
+			tk_withdraw_warnings(table->d, table->relid, TK_WARNING_BIT(warning->kind), mended);
+	}
+	tk_withdraw_warnings(table->d, table->relid, vanished, members);
+	tk_settle_old_topics(table->d, table->relid);
+}
+
+/* warned: the set of tables that have rows in kafka.warning */
+static void
+review_table(const TkSentTable *table, const List *members, const List *warned)
+{
+	List	   *findings = review_members(table, members);
+	ListCell   *lc;
+
+	foreach(lc, findings)
+	{
+		if (tk_store_warning(table->d, (const TkWarning *) lfirst(lc)))
+			tk_report_warning(table->d, (const TkWarning *) lfirst(lc));
+	}
+	if (tk_oid_set_has(warned, table->relid))
+		withdraw_vanished(table, members, findings);
+}
+
+/* Returns those of a set of tables that have rows in kafka.warning. */
+static List *
+find_warned_tables(const TkDefinition *d, const List *relids)
+{
+	static TkStatement find = {
+		"SELECT t FROM pg_catalog.unnest($2) t "
+		"WHERE (SELECT true FROM kafka.warning WHERE pipeline_id = $1 AND \"table\" = t LIMIT 1)",
+		2, {INT4OID, OIDARRAYOID}, NULL
+	};
+	Datum		values[2] = {Int32GetDatum(d->pipeline_id), tk_make_oid_array(relids)};
+
+	(void) tk_execute(&find, values, NULL, false);
+	return tk_result_oids();
+}
+
+/* Returns those of the changed tables that are the sent one or lie below it. */
+static List *
+find_changed_members(Oid sent, const List *changed)
+{
+	List	   *members = NIL;
+	const ListCell *lc;
+
+	if (tk_oid_set_has(changed, sent))
+		return tk_tables_below(list_make1_oid(sent));
+	foreach(lc, changed)
+	{
+		if (tk_oid_set_has(tk_tables_above(list_make1_oid(lfirst_oid(lc))), sent))
+			members = lappend_oid(members, lfirst_oid(lc));
+	}
+	return members;
+}
+
+void
+tk_review_tables(const TkDefinition *d, const List *relids)
+{
+	List	   *changed;
+	List	   *related;
+	List	   *warned;
+	List	   *sent = NIL;
+	ListCell   *lc;
+
+	if (relids == NIL || IsBinaryUpgrade || !OidIsValid(tk_own_table("warning")))
+		return;
+	CommandCounterIncrement();
+	changed = tk_tables_below(relids);
+	related = tk_tables_above(changed);
+	warned = find_warned_tables(d, related);
+	foreach(lc, tk_find_sent_tables(d, related))
+	{
+		const TkSentTable *table = (const TkSentTable *) lfirst(lc);
+
+		review_table(table, find_changed_members(table->relid, changed), warned);
+		sent = lappend_oid(sent, table->relid);
+	}
+	foreach(lc, tk_oids_not_in_set(warned, sent))
+		tk_forget_warnings(d, list_make1_oid(lfirst_oid(lc)));
+}
+
+void
+tk_review_pipeline(const TkDefinition *d)
+{
+	static TkStatement find = {
+		"SELECT DISTINCT \"table\" FROM kafka.warning w WHERE pipeline_id = $1 "
+		"AND EXISTS (SELECT FROM pg_catalog.pg_class WHERE oid = w.\"table\")", 1, {INT4OID}, NULL
+	};
+	Datum		value = Int32GetDatum(d->pipeline_id);
+	List	   *warned;
+
+	if (!OidIsValid(tk_own_table("warning")))
+		return;
+	CommandCounterIncrement();
+	(void) tk_execute(&find, &value, NULL, false);
+	warned = tk_result_oids();
+	tk_review_tables(d, list_concat(warned, tk_published_oids(d)));
+}

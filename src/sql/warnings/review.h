@@ -1,0 +1,47 @@
+/*
+ * review.h
+ *	  Finds what in a table's definition or options lets its topic differ from it.
+ */
+#ifndef TK_REVIEW_H
+#define TK_REVIEW_H
+
+#include "postgres.h"
+
+#include "utils/relcache.h"
+
+#include "server/catalog/warnings.h"
+#include "sql/tables/sent.h"
+
+typedef struct TkReview
+{
+	const TkSentTable *table;
+	Relation	root;			/* the sent table */
+	Relation	member;			/* the same, or a partition or heir at any depth, whether its rows are sent or not */
+	List	   *findings;		/* of TkWarning */
+} TkReview;
+
+/*
+ * A reviewer is listed in review.c, and is called for each member of a sent table.  A new partition is reviewed alone, so a
+ * reviewer doesn't walk over other members.  The relations aren't locked.  It reads the catalog caches, uses no SPI, raises
+ * no error, and calls this function for each condition that it finds.  The kind has TK_REMEDY_DEFINITION.
+ */
+extern void tk_add_finding(TkReview *review, TkWarningKind kind, const char *reason, const char *hint);
+
+/* The reviewers in review_children.c, review_key.c and review_outbox.c */
+extern void tk_review_children(TkReview *review);
+extern bool tk_is_hypertable(Relation table);
+extern bool tk_has_compression(Relation table);
+extern void tk_review_key(TkReview *review);
+extern void tk_review_outbox(TkReview *review);
+
+/* For kafka.check(): returns a TkWarning for each kind of condition that the table has. */
+extern List *tk_list_findings(const TkSentTable *table);
+
+/*
+ * Brings kafka.warnings up to date for these tables, those below them, and the sent tables above them.  A new condition
+ * gives a WARNING.  Need SPI, in a privileged section.
+ */
+extern void tk_review_tables(const TkDefinition *d, const List *relids);
+extern void tk_review_pipeline(const TkDefinition *d);
+
+#endif							/* TK_REVIEW_H */

@@ -1,0 +1,197 @@
+/*
+ * review_key.c
+ *	  Finds keys that don't identify the rows of a table.
+ *
+ * A DEFERRABLE key is none of them: decode/key_holders.c repairs its exchanges, and warns where it can't.
+ */
+#include "postgres.h"
+
+#include "catalog/pg_class.h"
+#include "catalog/pg_type.h"
+#include "mb/pg_wchar.h"
+#include "miscadmin.h"
+#include "utils/builtins.h"
+#include "utils/lsyscache.h"
+#include "utils/rel.h"
+
+#include "records/value/mask.h"
+#include "server/table/table_key.h"
+#include "sql/tables/checks.h"
+#include "sql/warnings/review.h"
+
+static List *
+find_key(const TkReview *review)
+{
+	const TkTableSettings *settings = &review->table->entry->settings;
+	List	   *key = NIL;
+
+	for (int i = 0; i < settings->nkeys; i++)
+		key = lappend(key, pg_any_to_server(settings->keys[i], (int) strlen(settings->keys[i]), PG_UTF8));
+	return key != NIL ? key :
+		tk_leaf_key(review->root, review->member, review->table->operations, review->table->d->routing.primary_key);
+}
+
+static char *
+format_key(const List *key)
+{
+	StringInfoData text;
+	ListCell   *lc;
+
+	initStringInfo(&text);
+	foreach(lc, key)
+		appendStringInfo(&text, "%s%s", text.len > 0 ? ", " : "", quote_identifier(lfirst(lc)));
+	return text.data;
+}
+
+static void
+review_uniqueness(TkReview *review, const List *key)
+{
+	TkUniqueness uniqueness = tk_key_uniqueness(review->root, review->member, key);
+	const char *cause = "no unique index covers it";
+	const char *hint = "Add a unique index on these columns, or choose another key with kafka.set_table().";
+
+	/* TimescaleDB allows only unique indexes that have the columns by which it chooses the chunk. */
+	if (uniqueness >= TK_UNIQUE_AT_COMMIT || (uniqueness == TK_UNIQUE_IN_LEAF && tk_is_hypertable(review->root)))
+		return;
+	if (uniqueness == TK_UNIQUE_UNLESS_NULL)
+	{
+		cause = "its unique index takes any number of rows with a null";
+		hint = "Use ALTER TABLE ... SET NOT NULL for its columns.";
+	}
+	else if (uniqueness == TK_UNIQUE_IN_LEAF)
+	{
+		cause = psprintf("it is unique only within %s", tk_qualified_name(RelationGetRelid(review->member)));
+		hint = review->member->rd_rel->relispartition ?
+			"Give the partitioned table a primary key, or dismiss this if the application keeps the key unique." :
+			"Dismiss the warning if the application keeps the key unique across the child tables.";
+	}
+	tk_add_finding(review, TK_WARNING_KEY_NOT_UNIQUE,
+				   psprintf("different rows of table %s can have the same key (%s): %s",
+							tk_qualified_name(review->table->relid), format_key(key), cause), hint);
+}
+
+static bool loses_in_debezium(Oid type, bool element);
+
+static bool
+has_losing_attribute(Oid relid)
+{
+	Relation	relation = RelationIdGetRelation(relid);
+	bool		loses = false;
+
+	if (!RelationIsValid(relation))
+		return false;
+	for (int i = 0; i < RelationGetDescr(relation)->natts && !loses; i++)
+		loses = loses_in_debezium(TupleDescAttr(RelationGetDescr(relation), i)->atttypid, false);
+	RelationClose(relation);
+	return loses;
+}
+
+/*
+ * Tells whether Debezium's scalars make usual values of a type equal.  They have no months in an interval, no offset in
+ * a timetz, no leading zeros in a varbit, and only milliseconds in an array of times.
+ */
+static bool
+loses_in_debezium(Oid type, bool element)
+{
+	check_stack_depth();
+	if (get_typtype(type) == TYPTYPE_DOMAIN)
+		type = getBaseType(type);
+	if (OidIsValid(get_element_type(type)))
+		return loses_in_debezium(get_element_type(type), true);
+	if (get_typtype(type) == TYPTYPE_COMPOSITE)
+		return has_losing_attribute(get_typ_typrelid(type));
+	return type == INTERVALOID || type == TIMETZOID || type == VARBITOID ||
+		(element && (type == TIMEOID || type == BITOID));
+}
+
+/* A hash is made of PostgreSQL's text. */
+static bool
+is_masked(const TkTableEntry *entry, const char *column)
+{
+	const char *name = pg_server_to_any(column, (int) strlen(column), PG_UTF8);
+	ListCell   *lc;
+
+	foreach(lc, entry->masks)
+	{
+		if (strcmp(((const TkMask *) lfirst(lc))->column, name) == 0)
+			return true;
+	}
+	return false;
+}
+
+static void
+review_types(TkReview *review, const List *key)
+{
+	ListCell   *lc;
+
+	foreach(lc, key)
+	{
+		Oid			type = get_atttype(review->table->relid, get_attnum(review->table->relid, lfirst(lc)));
+
+		/* As a string an interval has all its parts. */
+		if (review->table->options->modes.string_intervals && getBaseType(type) == INTERVALOID)
+			continue;
+		if (loses_in_debezium(type, false) && !is_masked(review->table->entry, lfirst(lc)))
+			tk_add_finding(review, TK_WARNING_KEY_INEXACT,
+						   psprintf("different rows of table %s can have the same key: "
+									"Debezium's scalars don't tell all values of column \"%s\" apart",
+									tk_qualified_name(review->table->relid), (const char *) lfirst(lc)),
+						   "Choose another key with kafka.set_table(), or set the option scalars to readable.");
+	}
+}
+
+/*
+ * Returns true if the member has no updates and deletes to send.  No publication has a child, so PostgreSQL doesn't
+ * refuse those of a child.
+ */
+static bool
+review_identity(TkReview *review, TkWarningKind kind)
+{
+	Oid			member = RelationGetRelid(review->member);
+	const char *fate = tk_is_withheld(review->table, member) ? "are not sent" : "will fail";
+
+	if (!OidIsValid(tk_without_replica_identity(member)) || !RelationIsPermanent(review->member) ||
+		(member != review->table->relid && !review->member->rd_rel->relispartition))
+		return false;
+	tk_add_finding(review, kind,
+				   psprintf("updates and deletes of table %s %s, because it has no replica identity",
+							tk_qualified_name(member), fate),
+				   psprintf("Add a primary key, or use ALTER TABLE %s REPLICA IDENTITY FULL.",
+							tk_qualified_name(member)));
+	return true;
+}
+
+void
+tk_review_key(TkReview *review)
+{
+	Oid			member = RelationGetRelid(review->member);
+	bool		old_rows = (review->table->operations & (TK_OP_UPDATE | TK_OP_DELETE)) != 0;
+	const char *unlogged;
+	List	   *key;
+
+	if (review->member->rd_rel->relkind != RELKIND_RELATION || review->table->entry->outbox ||
+		!tk_sends_rows_of(review->table, member))
+		return;
+	key = find_key(review);
+	if (old_rows && review_identity(review, key == NIL ? TK_WARNING_NO_KEY : TK_WARNING_KEY_NOT_LOGGED))
+		return;
+	if (key == NIL)
+	{
+		if (old_rows)
+			tk_add_finding(review, TK_WARNING_NO_KEY,
+						   psprintf("updates and deletes of table %s are sent without a key",
+									tk_qualified_name(member)),
+						   "Add a primary key, or choose a key with kafka.set_table().");
+		return;
+	}
+	unlogged = old_rows ? tk_find_unlogged(review->member, key) : NULL;
+	if (unlogged != NULL)
+		tk_add_finding(review, TK_WARNING_KEY_NOT_LOGGED,
+					   psprintf("deletes of table %s are sent without a key: its replica identity lacks \"%s\"",
+								tk_qualified_name(member), unlogged),
+					   "Use ALTER TABLE ... REPLICA IDENTITY FULL, or an index that has all columns of the key. "
+					   "Each partition has its own replica identity.");
+	review_uniqueness(review, key);
+	if (review->table->options->scalars == TK_SCALARS_DEBEZIUM)
+		review_types(review, key);
+}

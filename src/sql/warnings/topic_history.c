@@ -1,0 +1,182 @@
+/*
+ * topic_history.c
+ *	  Warns when a table gets a topic that has records already.
+ *
+ * Such a topic has missed what has happened to the table meanwhile.  A snapshot brings the rows that it lacks, but
+ * doesn't delete the keys that it has too many.
+ */
+#include "postgres.h"
+
+#include "catalog/pg_type.h"
+#include "executor/spi.h"
+#include "utils/builtins.h"
+
+#include "server/catalog/members.h"
+#include "server/catalog/warnings.h"
+#include "server/oids.h"
+#include "server/table/field_names.h"
+#include "server/table/relatives.h"
+#include "server/table/table_topic.h"
+#include "sql/warnings/topic_history.h"
+
+/* sharing: it also counts if the option topic has given it to another table of the pipeline. */
+static bool
+is_written(const TkDefinition *d, Oid relid, const char *topic, bool sharing)
+{
+	static TkStatement find = {
+		"SELECT FROM kafka.written_topic WHERE pipeline_id = $1 AND topic = $3 AND ($4 OR NOT EXISTS "
+		"(SELECT FROM kafka.pipeline_table WHERE pipeline_id = $1 AND \"table\" <> $2::regclass AND dropped_at IS NULL "
+		"AND options ->> 'topic' = $3))", 4, {INT4OID, OIDOID, TEXTOID, BOOLOID}, NULL
+	};
+	Datum		values[4] = {Int32GetDatum(d->pipeline_id), ObjectIdGetDatum(relid), CStringGetTextDatum(topic),
+	BoolGetDatum(sharing)};
+
+	return OidIsValid(tk_own_table("written_topic")) && tk_execute(&find, values, NULL, false) > 0;
+}
+
+bool
+tk_is_topic_written(const TkDefinition *d, const char *topic)
+{
+	return is_written(d, InvalidOid, topic, true);
+}
+
+/* The condition for the rows of kafka.written_topic that a dropped pipeline has left */
+#define OF_DROPPED_PIPELINE "pipeline_id NOT IN (SELECT pipeline_id FROM kafka.pipeline WHERE NOT dropping)"
+
+/* Has a dropped pipeline written to the topic, and this one not yet? */
+static bool
+is_abandoned(const TkDefinition *d, const char *topic)
+{
+	static TkStatement find = {
+		"SELECT FROM kafka.written_topic WHERE topic = $2 AND " OF_DROPPED_PIPELINE
+		" AND NOT EXISTS (SELECT FROM kafka.written_topic WHERE pipeline_id = $1 AND topic = $2)",
+		2, {INT4OID, TEXTOID}, NULL
+	};
+	Datum		values[2] = {Int32GetDatum(d->pipeline_id), CStringGetTextDatum(topic)};
+
+	return OidIsValid(tk_own_table("written_topic")) && tk_execute(&find, values, NULL, false) > 0;
+}
+
+const TkSentTable *
+tk_find_table_with_topic(const TkDefinition *d, Oid relid)
+{
+	List	   *tables = tk_find_sent_tables(d, list_make1_oid(relid));
+
+	return tables != NIL && !((const TkSentTable *) linitial(tables))->entry->outbox ? linitial(tables) : NULL;
+}
+
+void
+tk_warn_of_table(const TkSentTable *table, TkWarningKind kind, const char *what)
+{
+	TkWarning	warning = {.kind = kind,.table = table->relid};
+
+	warning.reason = psprintf("table %s %s", tk_qualified_name(table->relid), what);
+	tk_warn(table->d, &warning);
+}
+
+static void
+warn_of_uncopied(const TkSentTable *table, const List *leaves)
+{
+	TkWarning	warning = {.kind = TK_WARNING_ROWS_MISSING,.table = table->relid};
+	const ListCell *lc;
+
+	if (table->options->snapshot || table->entry->outbox || (table->operations & TK_OP_INSERT) == 0)
+		return;
+	foreach(lc, leaves)
+	{
+		if (tk_sends_rows_of(table, lfirst_oid(lc)) && tk_has_rows(lfirst_oid(lc)))
+			warning.members = lappend_oid(warning.members, lfirst_oid(lc));
+	}
+	warning.reason = psprintf("the rows of table %s are not copied, because the option snapshot is \"none\"",
+							  tk_qualified_name(table->relid));
+	if (warning.members != NIL)
+		tk_warn(table->d, &warning);
+}
+
+/* A user's publication may send the partitions as tables of their own. */
+void
+tk_warn_of_uncopied(const TkDefinition *d, Oid relid)
+{
+	List	   *below = tk_tables_below(list_make1_oid(relid));
+	List	   *related = tk_make_oid_set(list_concat(tk_tables_above(list_make1_oid(relid)), below));
+	ListCell   *lc;
+
+	foreach(lc, tk_find_sent_tables(d, related))
+	{
+		const TkSentTable *table = (const TkSentTable *) lfirst(lc);
+
+		warn_of_uncopied(table, tk_oids_in_set(tk_sent_leaves(table), below));
+	}
+}
+
+void
+tk_warn_of_earlier_records(const TkSentTable *table)
+{
+	if ((table->operations & TK_OP_DELETE) != 0)
+		tk_warn_of_table(table, TK_WARNING_REPLACED,
+			 "gets a topic that has records already, perhaps with keys that the table lacks");
+}
+
+void
+tk_warn_of_absence(const TkSentTable *table)
+{
+	warn_of_uncopied(table, tk_sent_leaves(table));
+	tk_warn_of_earlier_records(table);
+}
+
+void
+tk_warn_of_used_topic(const TkDefinition *d, Oid relid)
+{
+	const TkSentTable *table = tk_find_table_with_topic(d, relid);
+	const TkTopicName *name = table != NULL ? tk_names_of_table(d, relid, table->entry) : NULL;
+
+	if (name == NULL)
+		return;
+
+	/* A shared rule says that the topic has the records of other tables. */
+	if (((!name->chosen || table->entry->settings.topic != NULL) && is_written(d, relid, name->topic, false)) ||
+		is_abandoned(d, name->topic))
+		tk_warn_of_absence(table);
+}
+
+void
+tk_warn_of_abandoned_topics(const TkDefinition *d)
+{
+	static TkStatement find = {"SELECT FROM kafka.written_topic WHERE " OF_DROPPED_PIPELINE " LIMIT 1", 0, {0}, NULL};
+	ListCell   *lc;
+
+	if (!OidIsValid(tk_own_table("written_topic")) || tk_execute(&find, NULL, NULL, false) == 0)
+		return;
+	foreach(lc, tk_find_sent_tables(d, tk_published_oids(d)))
+	{
+		const TkSentTable *table = (const TkSentTable *) lfirst(lc);
+
+		if (!table->entry->outbox && is_abandoned(d, tk_topic_of_table(d, table->relid, table->entry)))
+			tk_warn_of_absence(table);
+	}
+}
+
+void
+tk_pass_on_fields(const TkSentTable *table, const char *old_topic, const char *topic)
+{
+	if (topic[0] != '\0' && !tk_is_topic_written(table->d, topic))
+		tk_pass_on_field_names(table->d->pipeline_id, old_topic, topic);
+}
+
+/* The pipeline may not have written the table's first records yet.  Until it has, the table keeps its old options. */
+void
+tk_warn_of_return(const TkDefinition *d, const TkTableEntry *old)
+{
+	const TkSentTable *table = tk_find_table_with_topic(d, old->relid);
+	const char *old_topic = tk_topic_of_table(d, old->relid, old);
+	const char *topic;
+
+	if (table == NULL)
+		return;
+	topic = tk_topic_of_table(d, old->relid, table->entry);
+	tk_pass_on_fields(table, old_topic, topic);
+	if (strcmp(old_topic, topic) == 0 && tk_any_sent_leaf(table, tk_has_had_rows))
+		tk_warn_of_absence(table);
+	else
+		tk_warn_of_used_topic(d, old->relid);
+}

@@ -1,0 +1,49 @@
+/*
+ * topic_history.h
+ *	  Warns when a table gets a topic that has records already.
+ *
+ * All functions need SPI, in a privileged section.
+ */
+#ifndef TK_TOPIC_HISTORY_H
+#define TK_TOPIC_HISTORY_H
+
+#include "postgres.h"
+
+#include "server/catalog/catalog.h"
+#include "server/catalog/warning_kinds.h"
+#include "sql/tables/sent.h"
+
+/*
+ * The table has just got its topic.  If the pipeline or a dropped one has written there before, nobody has seen the
+ * deletes in between.
+ */
+extern void tk_warn_of_used_topic(const TkDefinition *d, Oid relid);
+
+/* The same for all tables of a new pipeline. */
+extern void tk_warn_of_abandoned_topics(const TkDefinition *d);
+
+/* The caller knows that the table's topic has records from elsewhere. */
+extern void tk_warn_of_earlier_records(const TkSentTable *table);
+
+/* Like tk_warn_of_used_topic(), for a table that was removed, and is added again.  old: its options until then. */
+extern void tk_warn_of_return(const TkDefinition *d, const TkTableEntry *old);
+
+/* The table is sent again after an absence.  Warns of its rows if the option snapshot says that they aren't copied. */
+extern void tk_warn_of_uncopied(const TkDefinition *d, Oid relid);
+
+/* The table's topic has missed what has happened to it for a while. */
+extern void tk_warn_of_absence(const TkSentTable *table);
+
+/* Has the pipeline written to the topic? */
+extern bool tk_is_topic_written(const TkDefinition *d, const char *topic);
+
+/* Gives a new topic the names of fields that the old one has, unless it has records with fields of their own. */
+extern void tk_pass_on_fields(const TkSentTable *table, const char *old_topic, const char *topic);
+
+/* Returns NULL if the pipeline doesn't send the table's rows under its name. */
+extern const TkSentTable *tk_find_table_with_topic(const TkDefinition *d, Oid relid);
+
+/* Gives a warning whose reason is the table's name with this text. */
+extern void tk_warn_of_table(const TkSentTable *table, TkWarningKind kind, const char *what);
+
+#endif							/* TK_TOPIC_HISTORY_H */
