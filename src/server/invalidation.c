@@ -69,13 +69,17 @@ add_listener(Listener listener)
 void
 tk_listen_to_relcache(void (*listener) (Oid relid))
 {
-	if (add_listener((Listener) {RELCACHE, listener, NULL}))
+	Listener	added = {RELCACHE, listener, NULL};
+
+	if (add_listener(added))
 		CacheRegisterRelcacheCallback(pass_on_relation, (Datum) 0);
 }
 
 void
 tk_listen_to_syscache(int cache, void (*listener) (int cache, uint32 hash))
 {
-	if (add_listener((Listener) {cache, NULL, listener}))
+	Listener	added = {cache, NULL, listener};
+
+	if (add_listener(added))
 		CacheRegisterSyscacheCallback(cache, pass_on_row, (Datum) 0);
 }

@@ -161,7 +161,7 @@ note_drop(Oid class, Oid object, int column)
 {
 	bool		is_table = class == RelationRelationId && is_permanent_table(object);
 	bool		is_used = class == ForeignServerRelationId || class == PublicationRelationId ||
-		class == UserMappingRelationId;
+	class == UserMappingRelationId;
 
 	/* kafka.pipeline can only be dropped together with the extension. */
 	if (is_table && column == 0 && tk_is_own_table(object, "pipeline"))

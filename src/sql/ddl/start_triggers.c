@@ -33,7 +33,7 @@ tk_find_start_triggers(Node *stmt, TkStartTriggers *triggers)
 {
 	const char *enabled = GetConfigOption("event_triggers", true, false);
 	char		silent = SessionReplicationRole == SESSION_REPLICATION_ROLE_REPLICA ?
-		TRIGGER_FIRES_ON_ORIGIN : TRIGGER_FIRES_ON_REPLICA;
+	TRIGGER_FIRES_ON_ORIGIN : TRIGGER_FIRES_ON_REPLICA;
 	CommandTag	tag = CreateCommandTag(stmt);
 	ListCell   *lc;
 
@@ -77,7 +77,7 @@ needs_hook(Oid function)
 }
 
 static void
-count_trigger(FmgrHookEventType event, FmgrInfo *function, Datum *arg)
+count_trigger(FmgrHookEventType event, FmgrInfo * function, Datum *arg)
 {
 	if (previous_hook != NULL)
 		previous_hook(event, function, arg);

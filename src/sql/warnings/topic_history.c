@@ -114,7 +114,7 @@ tk_warn_of_earlier_records(const TkSentTable *table)
 {
 	if ((table->operations & TK_OP_DELETE) != 0)
 		tk_warn_of_table(table, TK_WARNING_REPLACED,
-			 "gets a topic that has records already, perhaps with keys that the table lacks");
+						 "gets a topic that has records already, perhaps with keys that the table lacks");
 }
 
 void
