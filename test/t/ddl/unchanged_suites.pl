@@ -46,7 +46,8 @@ sub differences
 		IPC::Run::run([ 'diff', $expected, '-' ], '<', \$text, '>', \my $output);
 		push @candidates, [ grep { /^[<>]/ } split /\n/, $output ];
 	}
-	return @{ reduce { @$a <= @$b ? $a : $b } @candidates };
+	my $nearest = reduce { @$a <= @$b ? $a : $b } @candidates;
+	return @$nearest;
 }
 
 sub run_suite

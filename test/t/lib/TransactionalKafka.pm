@@ -501,6 +501,9 @@ sub set_failpoint
 {
 	my ($node, $setting) = @_;
 
+	# An earlier snapshot, perhaps of another pipeline, must not be the one that gets there.
+	Barrier::settle_if_running($node, $_->[1], database => $_->[0], unless_retrying => 1)
+	  foreach $setting =~ /^snapshot-/ ? Barrier::list_running($node, 'postgres') : ();
 	query($node, 'ALTER SYSTEM SET transactional_kafka.failpoints = ' . quote($setting));
 	$node->reload;
 

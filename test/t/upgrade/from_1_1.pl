@@ -31,7 +31,8 @@ is_deeply([ $messages =~ /WARNING:  pipeline "old_avro" stops at table (\S+)/g ]
 
 query($node, 'CREATE DATABASE restored');
 query($node, $create, database => 'restored');
-command_ok([ 'pg_restore', '--exit-on-error', '-d', $node->connstr('restored'), $dump ],
+(undef, $messages) = run_command([ 'pg_restore', '-d', $node->connstr('restored'), $dump ]);
+is_deeply([ $messages =~ /ERROR:  (.*)/g ], ['schema "kafka" already exists'],
 	'a column with the row type of a view loads into version 1.1');
 is(query($node, "$update; SELECT (statistics).pipeline FROM history", database => 'restored'),
 	'old_avro', '... and survives the update');
