@@ -9,6 +9,7 @@
 
 #include "access/xact.h"
 
+#include "server/catalog/gate.h"
 #include "server/catalog/journal.h"
 #include "server/catalog/warning_messages.h"
 #include "server/catalog/warnings.h"
@@ -25,6 +26,7 @@
 #include "sql/produce/producers.h"
 #include "sql/tables/joining.h"
 #include "sql/warnings/masked_copies.h"
+#include "sql/warnings/review.h"
 
 /* A transaction may have become read-only after its DDL.  After an error the next transaction sets the flag anew. */
 static void
@@ -37,6 +39,8 @@ work_off_journal(bool preparing)
 
 	/* Extensions such as TimescaleDB create and drop tables without a command. */
 	tk_follow_tables();
+	if ((tk_list_notes(TK_NOTE_FOLLOWED) != NIL || tk_list_notes(TK_NOTE_ANY_DROP) != NIL) && tk_has_pipelines())
+		tk_note_altered_hypertables();
 	tk_report_ddl(NULL);
 
 	if (!preparing)

@@ -176,10 +176,7 @@ tk_watch_object_access(ObjectAccessType access, Oid class, Oid object, int colum
 		note_drop(object, column);
 }
 
-/*
- * No hook tells of REPLICA IDENTITY, or of the options that TimescaleDB takes for itself.  A command about one partition
- * must not have all others reviewed.
- */
+/* No hook tells of REPLICA IDENTITY.  A command about one partition must not have all others reviewed. */
 static void
 note_altered_table(const AlterTableStmt * stmt)
 {
@@ -187,9 +184,7 @@ note_altered_table(const AlterTableStmt * stmt)
 
 	foreach(lc, stmt->cmds)
 	{
-		AlterTableType type = lfirst_node(AlterTableCmd, lc)->subtype;
-
-		if (type == AT_ReplicaIdentity || type == AT_SetRelOptions)
+		if (lfirst_node(AlterTableCmd, lc)->subtype == AT_ReplicaIdentity)
 			note_table(TK_NOTE_CHANGED, RangeVarGetRelid(stmt->relation, NoLock, true));
 	}
 }

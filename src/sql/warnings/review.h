@@ -44,4 +44,7 @@ extern List *tk_list_findings(const TkSentTable *table);
 extern void tk_review_tables(const TkDefinition *d, const List *relids);
 extern void tk_review_pipeline(const TkDefinition *d);
 
+/* TimescaleDB carries out some commands before any other hook sees them.  Its catalog tells what they have altered. */
+extern void tk_note_altered_hypertables(void);
+
 #endif							/* TK_REVIEW_H */

@@ -11,6 +11,7 @@
 #include "access/htup_details.h"
 #include "access/sysattr.h"
 #include "access/table.h"
+#include "access/xact.h"
 #include "catalog/dependency.h"
 #include "catalog/namespace.h"
 #include "catalog/pg_class.h"
@@ -22,6 +23,7 @@
 #include "utils/lsyscache.h"
 #include "utils/rel.h"
 
+#include "server/catalog/journal.h"
 #include "server/oids.h"
 #include "server/pg_compat.h"
 #include "server/table/leaves.h"
@@ -117,6 +119,31 @@ bool
 tk_is_hypertable(Relation table)
 {
 	return classify(table) != NO_HYPERTABLE;
+}
+
+void
+tk_note_altered_hypertables(void)
+{
+	Oid			relid = find_hypertable_catalog();
+	Relation	catalog = OidIsValid(relid) ? try_table_open(relid, AccessShareLock) : NULL;
+	SysScanDesc scan;
+	HeapTuple	row;
+
+	if (catalog == NULL)
+		return;
+	CommandCounterIncrement();
+	scan = systable_beginscan(catalog, InvalidOid, false, NULL, 0, NULL);
+	while (HeapTupleIsValid(row = systable_getnext(scan)))
+	{
+		bool		altered = TransactionIdIsCurrentTransactionId(HeapTupleHeaderGetXmin(row->t_data));
+		const char *schema = altered ? DatumGetCString(read_column(catalog, row, "schema_name", NAMEOID)) : NULL;
+		const char *name = altered ? DatumGetCString(read_column(catalog, row, "table_name", NAMEOID)) : NULL;
+
+		if (schema != NULL && name != NULL)
+			tk_note(TK_NOTE_CHANGED, get_relname_relid(name, get_namespace_oid(schema, true)), InvalidOid, NULL);
+	}
+	systable_endscan(scan);
+	table_close(catalog, AccessShareLock);
 }
 
 static void

@@ -331,7 +331,7 @@ subtest 'DDL since the position that makes a topic differ' => sub {
 	  foreach @cases;
 	is_deeply([ sort split /\n/, query($node, 'SELECT reason FROM kafka.warnings') ], \@foretold,
 		'check() has foretold the same');
-	is_deeply([ sort $notices =~ /WARNING:  pipeline "to_missed": (.*starting point.*)/g ], \@foretold,
+	is_deeply([ sort $notices =~ /(?:WARNING:  pipeline "to_missed": |^)(table .*starting point.*)/mg ], \@foretold,
 		'... and the call gives them as WARNINGs');
 	query($node, q{CALL kafka.repair('to_missed', 'm_added')});
 	is(query($node, q{SELECT count(*) FROM kafka.warnings WHERE "table" = 'm_added'::regclass}), 0,

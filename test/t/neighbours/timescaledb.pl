@@ -116,6 +116,8 @@ is(history_of(records_of($node, 'timescale', 'packed')), '1:rcu 2:rc', 'unpacked
 query($node, 'ALTER TABLE packed SET (timescaledb.compress = false)');
 is_verified($node, 'timescale', 'packed', 2, 'without compression');
 is(kinds_of($node, 'timescale', 'packed'), '', '... the warning is gone');
+like(warnings_of($node, 'ALTER TABLE packed SET (timescaledb.compress)'),
+	qr/may have compressed chunks/, '... and returns with the compression');
 
 query($node, q(SELECT kafka.alter_pipeline('timescale', '{"include": "public.joined.*"}')));
 foreach my $case ([ joined_now => '' ], [ joined_before => 'COMMIT; BEGIN;' ])
