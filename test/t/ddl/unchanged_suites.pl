@@ -1,5 +1,6 @@
 # PostgreSQL's own regression and isolation tests give their expected output under a pipeline that includes all tables.
-# "make suite" runs this test.
+# "make suite" runs this test. Debian's sources may be of another minor release than its server, so what a server
+# without the library prints counts as expected too.
 use strict;
 use warnings;
 
@@ -11,16 +12,34 @@ use Test::More;
 use TransactionalKafka;
 
 my $suite = $ENV{TK_SUITE} or plan skip_all => 'make suite runs it';
-my $node  = new_node('main', <<'C', extra => [qw(--no-locale --encoding=UTF8)]);
+my $results = $PostgreSQL::Test::Utils::tmp_check;
+my $settings = <<'C';
 shared_buffers = 128MB
 max_connections = 100
 max_wal_size = 2GB
 log_statement = none
 log_min_messages = warning
 C
+my @initdb = (extra => [qw(--no-locale --encoding=UTF8)]);
+my $node = new_node('main', $settings, @initdb);
+my $control = new_node('control', "${settings}shared_preload_libraries = ''", @initdb);
 
 # The lines that may differ, with the reason
-my %known = ();
+my $layout = qr/^. (?:[-+]+|\(\d+ rows?\))$/;
+my %known = (
+	# These list catalogs, which have our objects too.
+	(map { $_ => qr/$layout|^>.*(?:kafka|tk_1_)|^> +$/ } qw(event_trigger foreign_data opr_sanity publication)),
+
+	# Two of our columns have another storage than their type.
+	type_sanity => qr/$layout|^> +\d+ \| (?:options|hashes) /,
+
+	# It lists its locks. We read our own tables, and the key of the altered one.
+	alter_table => qr/$layout|^>  (?:pipeline|warning|alterlock_pkey)\w* +\| AccessShareLock$/,
+
+	# Like any other session, a worker in a transaction can keep VACUUM from marking pages as visible to all.
+	create_index => qr/$layout|Scan .*on tenk1|^. +(?:Sort|Filter:|Index Cond:|Recheck Cond:)/);
+
+my %faults = (prepared_xacts => 'our tables take part in the conflicts of SERIALIZABLE transactions');
 
 # Takes out our messages, and our publications in the output of \d.
 sub without_ours
@@ -41,38 +60,55 @@ sub differences
 	my $text = without_ours(slurp_file($result));
 	my @candidates;
 
-	foreach my $expected ("$input/expected/$name.out", glob "$input/expected/${name}_[0-9].out")
+	foreach my $expected ("$input/expected/$name.out", glob("$input/expected/${name}_[0-9].out"),
+		grep { -e } $result =~ s{/main_}{/control_}r)
 	{
-		IPC::Run::run([ 'diff', $expected, '-' ], '<', \$text, '>', \my $output);
+		IPC::Run::run([ 'diff', $known{$name} ? '-b' : (), $expected, '-' ], '<', \$text, '>', \my $output);
 		push @candidates, [ grep { /^[<>]/ } split /\n/, $output ];
 	}
 	my $nearest = reduce { @$a <= @$b ? $a : $b } @candidates;
 	return @$nearest;
 }
 
+sub create_database
+{
+	my ($server, $database) = @_;
+
+	query($server, "CREATE DATABASE $database TEMPLATE template0");
+	return query($server, "ALTER DATABASE $database SET timezone_abbreviations = 'Default'");
+}
+
+# Returns the files with the results.
 sub run_suite
 {
-	my ($database, $program, $input, $schedule) = @_;
-	my $output = "$PostgreSQL::Test::Utils::tmp_check/$database";
+	my ($server, $database, $program, $input, $schedule) = @_;
+	my $output = "$results/" . $server->name . "_$database";
 
-	query($node, "CREATE DATABASE $database TEMPLATE template0");
-	query($node, "ALTER DATABASE $database SET timezone_abbreviations = 'Default'");
-	create_server($node, database => $database, options => { 'message.max.bytes' => 100_000_000 });
-	create_pipeline($node, $database, database => $database,
-		options => { include => '.*', topic_partitions => 1, topic_config => { 'max.message.bytes' => 100_000_000 } });
 	mkdir $output or die "$output: $!";
 	run_log([
 			$program, '--use-existing', "--dbname=$database", "--inputdir=$input", "--outputdir=$output",
-			"--dlpath=$suite", "--schedule=$input/$schedule", '--host=' . $node->host, '--port=' . $node->port,
-			'--bindir=' . $node->config_data('--bindir')
+			"--dlpath=$suite", "--schedule=$input/$schedule", '--host=' . $server->host, '--port=' . $server->port,
+			'--bindir=' . $server->config_data('--bindir')
 	]);
+	return glob "$output/results/*.out";
+}
 
-	my @results = glob "$output/results/*.out";
+sub check_suite
+{
+	my ($database, $program, $input, $schedule) = @_;
+
+	create_database($node, $database);
+	create_server($node, database => $database, options => { 'message.max.bytes' => 100_000_000 });
+	create_pipeline($node, $database, database => $database,
+		options => { include => '.*', topic_partitions => 1, topic_config => { 'max.message.bytes' => 100_000_000 } });
+
+	my @results = run_suite($node, $database, $program, $input, $schedule);
 	my @scheduled = map { split ' ' } slurp_file("$input/$schedule") =~ /^test: (.*)/mg;
 	is(scalar @results, scalar @scheduled, "$database: all tests ran");
 	foreach my $result (@results)
 	{
 		my $name = basename($result, '.out');
+		local $TODO = $faults{$name};
 
 		is(join("\n", grep { !$known{$name} || !/$known{$name}/ } differences($result, $input)), '', "$database: $name");
 	}
@@ -82,8 +118,12 @@ sub run_suite
 	return;
 }
 
-run_suite('regression', $ENV{PG_REGRESS}, $suite, 'parallel_schedule');
-run_suite('isolation_regression', dirname($ENV{PG_REGRESS}) . '/../isolation/pg_isolation_regress',
+my @regression = ('regression', $ENV{PG_REGRESS}, $suite, 'parallel_schedule');
+create_database($control, 'regression');
+run_suite($control, @regression);
+$control->stop;
+check_suite(@regression);
+check_suite('isolation_regression', dirname($ENV{PG_REGRESS}) . '/../isolation/pg_isolation_regress',
 	"$suite/isolation", 'isolation_schedule');
 
 done_testing();

@@ -19,6 +19,7 @@ max_wal_senders = 20
 citus.enable_change_data_capture = on
 citus.enable_statistics_collection = off
 citus.node_conninfo = 'sslmode=disable'
+citus.enable_version_checks = off    # pg_available_extensions lacks what is staged
 citus.shard_count = 4
 CONF
 my ($coordinator, @workers) = @nodes;
