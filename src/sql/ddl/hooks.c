@@ -64,6 +64,7 @@ typedef struct Command
 {
 	Node	   *stmt;
 	bool		whole;			/* it is no subcommand */
+	bool		lasting;		/* it is DDL that may concern a pipeline */
 	bool		unlocked;		/* it concerns tables that it doesn't lock */
 	TkMigration *migration;
 	List	   *hashed;
@@ -224,6 +225,20 @@ may_change_tables(PlannedStmt * pstmt)
 	return PlannedStmtRequiresSnapshot(pstmt) && OidIsValid(MyDatabaseId);
 }
 
+/*
+ * The gate reads a table, which an update of the extension locks.  Everyday commands such as COPY, CALL and DISCARD, and
+ * new temporary tables, don't wait for that.
+ */
+static bool
+is_lasting_ddl(Node *stmt)
+{
+	if (IsA(stmt, CreateStmt))
+		return ((CreateStmt *) stmt)->relation->relpersistence != RELPERSISTENCE_TEMP;
+	if (IsA(stmt, CreateTableAsStmt))
+		return ((CreateTableAsStmt *) stmt)->into->rel->relpersistence != RELPERSISTENCE_TEMP;
+	return !IsA(stmt, RefreshMatViewStmt) && GetCommandLogLevel(stmt) == LOGSTMT_DDL;
+}
+
 /* These commands concern tables that they don't lock, and neither may we. */
 static bool
 concerns_unlocked_tables(const Node *stmt)
@@ -266,7 +281,7 @@ describe_tables(void *arg)
 
 	/* This may wait for the table's lock, so the gate comes after it. */
 	command->migration = tk_begin_migration(command->stmt);
-	if (!tk_has_pipelines())
+	if (!command->lasting || !tk_has_pipelines())
 		return true;
 	command->hashed = tk_describe_hashed_tables(command->stmt);
 	command->sources = tk_find_source_tables(command->stmt);
@@ -291,7 +306,7 @@ follow_command(void *arg)
 	bool		open;
 
 	CommandCounterIncrement();
-	open = tk_has_pipelines();
+	open = (command->lasting || tk_list_notes(TK_NOTE_ANY_DROP) != NIL) && tk_has_pipelines();
 	tk_release_detached();
 	if (open)
 		tk_follow_masks(stmt);
@@ -323,7 +338,7 @@ process_utility(PlannedStmt * pstmt, const char *text, bool read_only_tree, Proc
 {
 	ProcessUtility_hook_type run = previous_utility_hook ? previous_utility_hook : standard_ProcessUtility;
 	Node	   *stmt = pstmt->utilityStmt;
-	Command		command = {.stmt = stmt,.whole = context != PROCESS_UTILITY_SUBCOMMAND};
+	Command		command = {.stmt = stmt,.whole = context != PROCESS_UTILITY_SUBCOMMAND,.lasting = is_lasting_ddl(stmt)};
 	PlannedStmt *diverted = tk_divert_restored_options(pstmt);
 	bool		recount = commits_warnings(stmt);
 	List	   *unsent = tk_vacate_database(stmt, context == PROCESS_UTILITY_TOPLEVEL);

@@ -151,6 +151,15 @@ SQL
 	query($node, 'DROP EVENT TRIGGER a, z');
 };
 
+subtest 'everyday commands do not wait for an update of the extension' => sub {
+	my $update = begin_session('LOCK kafka.pipeline');
+
+	is(scalar $node->psql('postgres', "SET lock_timeout = '10s'; $_"), 0, $_)
+	  foreach 'DISCARD PLANS', 'COPY t_a TO STDOUT', 'EXPLAIN TABLE t_a', 'VACUUM ANALYZE t_a', q(DO 'BEGIN END'),
+	  'CREATE TEMP TABLE brief (n int); TRUNCATE brief', 'CREATE TEMP TABLE brief AS TABLE t_a';
+	commit($update);
+};
+
 subtest 'SET UNLOGGED' => sub {
 	like(warnings_of($node, 'ALTER TABLE t_b SET UNLOGGED'), qr/t_b is unlogged and no longer sent/, 'the table leaves');
 	query($node, 'INSERT INTO t_b VALUES (3); ALTER TABLE t_b SET LOGGED');
