@@ -338,7 +338,7 @@ process_utility(PlannedStmt * pstmt, const char *text, bool read_only_tree, Proc
 {
 	ProcessUtility_hook_type run = previous_utility_hook ? previous_utility_hook : standard_ProcessUtility;
 	Node	   *stmt = pstmt->utilityStmt;
-	Command		command = {.stmt = stmt,.whole = context != PROCESS_UTILITY_SUBCOMMAND,.lasting = is_lasting_ddl(stmt)};
+	Command		command = {.stmt = stmt,.whole = context != PROCESS_UTILITY_SUBCOMMAND};
 	PlannedStmt *diverted = tk_divert_restored_options(pstmt);
 	bool		recount = commits_warnings(stmt);
 	List	   *unsent = tk_vacate_database(stmt, context == PROCESS_UTILITY_TOPLEVEL);
@@ -351,6 +351,7 @@ process_utility(PlannedStmt * pstmt, const char *text, bool read_only_tree, Proc
 	tk_note_utility(stmt);
 	if (may_change_tables(pstmt) && tk_may_have_pipelines())
 	{
+		command.lasting = is_lasting_ddl(stmt);
 		command.unlocked = concerns_unlocked_tables(stmt) && tk_has_pipelines();
 		if (IsA(stmt, DropOwnedStmt) && tk_has_pipelines())
 			tk_check_drop_owned((DropOwnedStmt *) stmt);
