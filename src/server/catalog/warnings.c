@@ -125,8 +125,9 @@ tk_warning_hint(const TkDefinition *d, const TkWarning *warning)
 	if (tk_warning_remedy(warning->kind) == TK_REMEDY_RESYNC)
 		return psprintf("CALL kafka.repair(%s) sends the rows that differ, and SELECT kafka.resync(%s) sends all rows.",
 						arguments, arguments);
-	return psprintf("CALL kafka.repair(%s, delete_stale => true) makes the topic equal to the table. "
-					"Or accept the difference: SELECT kafka.dismiss_warnings(%s).", arguments, arguments);
+	return psprintf("%sCALL kafka.repair(%s, delete_stale => true) makes the topic equal to the table. "
+					"Or accept the difference: SELECT kafka.dismiss_warnings(%s).",
+					warning->kind == TK_WARNING_UNLOGGED ? "After SET LOGGED, " : "", arguments, arguments);
 }
 
 void

@@ -24,6 +24,7 @@
 #include "server/table/types.h"
 #include "sql/ddl/changed_keys.h"
 #include "sql/ddl/shapes.h"
+#include "sql/tables/checks.h"
 
 /* A table with rows whose key this transaction has dropped */
 typedef struct LostKey
@@ -72,6 +73,8 @@ tk_warn_of_changed_keys(const TkDefinition *d, Oid relid)
 
 	warning.reason = psprintf("the keys of table %s have other bytes from now on, so a row's next record may go to "
 							  "another partition, and doesn't replace its earlier ones", tk_qualified_name(relid));
+	if (OidIsValid(tk_without_replica_identity(relid)))
+		warning.hint = psprintf("When the table has a key again, %s", tk_warning_hint(d, &warning));
 	tk_warn(d, &warning);
 }
 

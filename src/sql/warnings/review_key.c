@@ -149,15 +149,19 @@ review_identity(TkReview *review, TkWarningKind kind)
 {
 	Oid			member = RelationGetRelid(review->member);
 	const char *fate = tk_is_withheld(review->table, member) ? "are not sent" : "will fail";
+	const char *key = "Add a primary key";
 
 	if (!OidIsValid(tk_without_replica_identity(member)) || !RelationIsPermanent(review->member) ||
 		(member != review->table->relid && !review->member->rd_rel->relispartition))
 		return false;
+	if (review->member->rd_rel->relreplident != REPLICA_IDENTITY_DEFAULT)
+		key = "Use REPLICA IDENTITY DEFAULT with a primary key";
+	else if (tk_primary_key(review->member) != NIL)
+		key = "Replace the primary key by one that is not DEFERRABLE";
 	tk_add_finding(review, kind,
 				   psprintf("updates and deletes of table %s %s, because it has no replica identity",
 							tk_qualified_name(member), fate),
-				   psprintf("Add a primary key, or use ALTER TABLE %s REPLICA IDENTITY FULL.",
-							tk_qualified_name(member)));
+				   psprintf("%s, or use ALTER TABLE %s REPLICA IDENTITY FULL.", key, tk_qualified_name(member)));
 	return true;
 }
 

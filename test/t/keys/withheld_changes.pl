@@ -97,6 +97,22 @@ SQL
 		'without it the root has all operations again');
 };
 
+subtest 'the hints work as they stand' => sub {
+	my $hint = q(SELECT hint FROM kafka.warnings WHERE pipeline = 'withheld' AND "table" = 'h'::regclass AND kind =);
+
+	query($node, 'CREATE TABLE h (id int PRIMARY KEY); INSERT INTO h VALUES (1), (2)');
+	gets('h', 'c1 c2', 'it has joined');
+	query($node, 'ALTER TABLE h SET UNLOGGED; DELETE FROM h WHERE id = 2');
+	like(query($node, "$hint 'unlogged'"), qr/^After SET LOGGED, CALL kafka.repair/, 'an unlogged table');
+	query($node, 'ALTER TABLE h SET LOGGED');
+	settle($node, 'withheld');
+	like(repair($node, 'withheld', 'h', delete_stale => 1), qr/^equal: 1 matching/, '... is repaired then');
+	query($node, 'ALTER TABLE h DROP CONSTRAINT h_pkey');
+	like(query($node, "$hint 'key_changed'"), qr/^When the table has a key again, CALL/, 'a table without a key');
+	query($node, 'ALTER TABLE h ADD PRIMARY KEY (id) DEFERRABLE');
+	like(query($node, "$hint 'key_not_logged'"), qr/one that is not DEFERRABLE/, 'a key that is no identity');
+};
+
 subtest 'whoever has named a table wants every change' => sub {
 	like(warnings_of($node, 'ALTER TABLE named DROP CONSTRAINT named_pkey'),
 		qr/updates and deletes of table public.named will fail/, 'the WARNING says what follows');

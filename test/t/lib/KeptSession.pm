@@ -18,6 +18,7 @@ my %kept;    # by process and server, so that a forked process leaves its parent
 my $ordinary = qr/^\s*(?:SELECT|WITH|INSERT|UPDATE|DELETE|TRUNCATE|CALL|(?:CREATE|ALTER|DROP) TABLE)\b/;
 
 my $concerns_sessions = join '|', 'pg_stat_(?!activity)', '_replication_slot\(', 'kafka\.serialize',
+  '(?i:(?:ALTER|CREATE|DROP) (?:DATABASE|ROLE|USER|SYSTEM))',
   qw(DATABASE ROLE USER SYSTEM pg_reload_conf pg_backend_ pg_advisory pg_temp pg_replication_origin);
 
 sub end
@@ -35,14 +36,15 @@ sub run
 	my ($node, $database, $sql) = @_;
 
 	end($node) if $sql =~ /$concerns_sessions/;
-	my $keep = !is_check_all() && $sql =~ $ordinary && $sql !~ /$concerns_sessions/;
+	my $keep = !is_check_all() && $node->pg_version >= 15 && $sql =~ $ordinary && $sql !~ /$concerns_sessions/;
 	my $old = $keep && $kept{"$$ $node"};
 
 	end($node) if $old && !$old->renew($node, $database);
 	my $session = ($keep && delete $kept{"$$ $node"}) || Session->new($node, $database) or return;
 	my @result = $session->run($sql);
 
-	# A backend that ends reports its statistics; one that stays would keep them for up to ten seconds.
+	# A backend that ends reports its statistics; one that stays would keep them for up to ten seconds. Version 14
+	# lacks this function, and keeps no session.
 	$session->run('SELECT pg_catalog.pg_stat_force_next_flush()') if $keep;
 
 	# Other programs drop and copy the other databases.
