@@ -23,6 +23,7 @@
 #include "sql/auto_join/wanted.h"
 #include "sql/tables/checks.h"
 #include "sql/tables/joining.h"
+#include "sql/tables/masked.h"
 #include "sql/tables/resync.h"
 #include "sql/tables/tables.h"
 #include "sql/warnings/masked_topics.h"
@@ -55,6 +56,14 @@ join_by_pattern(const TkDefinition *d, TkJoin *join)
 								  table),
 						 psprintf("SELECT kafka.add_table(%s, %s, options), "
 								  "or set the pipeline's option follow to \"name\".",
+								  quote_literal_cstr(d->name), quote_literal_cstr(table)));
+		return false;
+	}
+	if (tk_has_selection_of_parent(d, join->relid))
+	{
+		tk_warn_not_sent(d, join->relid,
+						 psprintf("table %s " BY_PATTERN ", but is not sent: its former parent hid columns or rows", table),
+						 psprintf("SELECT kafka.add_table(%s, %s, options), or leave it out by the option exclude.",
 								  quote_literal_cstr(d->name), quote_literal_cstr(table)));
 		return false;
 	}

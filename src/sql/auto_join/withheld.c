@@ -4,7 +4,8 @@
  *
  * PostgreSQL refuses UPDATE and DELETE of a table without a replica identity if a publication has these operations.
  * Whoever has named a table wants every change, but a pattern must not break the application.  So such a table leaves
- * the pipeline's publications of updates and deletes, and returns with its identity.
+ * the pipeline's publications of updates and deletes, and returns with its identity.  An identity that doesn't fit the
+ * table's column list or row filter is as good as none.
  *
  * A partition is published with its root.  So if one partition has no identity, the root leaves, and the other
  * partitions stand in for it.  Decoding adds up the operations of all publications, and takes name and columns from the
@@ -40,6 +41,7 @@
 #include "sql/tables/checks.h"
 #include "sql/tables/publications.h"
 #include "sql/tables/sent.h"
+#include "sql/warnings/review.h"
 
 /* What has to change in the publications of updates and deletes: sets of tables */
 typedef struct Fit
@@ -88,17 +90,17 @@ tk_may_withhold(const TkDefinition *d, Oid relid, int operations)
 	return (operations & TK_OP_INSERT) != 0 && tk_has_joined_by_itself(d, relid);
 }
 
-/* Returns the set of logged tables at or below this one that have a replica identity, or that have none. */
+/* Returns the set of logged tables at or below this one whose replica identity fits the root's inserts, or doesn't. */
 static List *
-find_leaves(Oid relid, bool with_identity)
+find_leaves(const TkDefinition *d, Oid root, Oid relid, bool fitting)
 {
+	const TkMembership *inserts = tk_read_membership(tk_publication_of_table(d, root), root);
 	List	   *leaves = NIL;
 	ListCell   *lc;
 
 	foreach(lc, tk_leaves_of(relid))
 	{
-		if (tk_is_logged_table(lfirst_oid(lc)) &&
-			OidIsValid(tk_without_replica_identity(lfirst_oid(lc))) != with_identity)
+		if (tk_is_logged_table(lfirst_oid(lc)) && tk_has_fitting_identity(inserts, lfirst_oid(lc)) == fitting)
 			leaves = lappend_oid(leaves, lfirst_oid(lc));
 	}
 	return tk_make_oid_set(leaves);
@@ -107,7 +109,7 @@ find_leaves(Oid relid, bool with_identity)
 int
 tk_publishable_operations(const TkDefinition *d, Oid relid, int operations)
 {
-	if (d->patterns.include != NULL && find_leaves(relid, false) != NIL && tk_may_withhold(d, relid, operations))
+	if (d->patterns.include != NULL && find_leaves(d, relid, relid, false) != NIL && tk_may_withhold(d, relid, operations))
 		return operations & ~TK_OPS_WITH_OLD_ROW;
 	return operations;
 }
@@ -161,12 +163,12 @@ find_fit(const TkSentTable *table, Fit *fit)
 
 	if ((tk_published_operations(d, table->relid) & TK_OPS_WITH_OLD_ROW) != 0)
 		members = tk_make_oid_set(lappend_oid(members, table->relid));
-	if (find_leaves(table->relid, false) == NIL)
+	if (find_leaves(d, table->relid, table->relid, false) == NIL)
 		wanted = list_make1_oid(table->relid);
 	else if (!tk_may_withhold(d, table->relid, table->operations))
 		return false;
 	else if (tk_row_filter(table->relid, tk_publication_of_table(d, table->relid)) == NULL)
-		wanted = find_partitions_without_row(d, find_leaves(table->relid, true));
+		wanted = find_partitions_without_row(d, find_leaves(d, table->relid, table->relid, true));
 	fit->leaving = tk_oids_not_in_set(members, wanted);
 	fit->joining = members != NIL || tk_is_table_of(table->relid, d->owner) ? tk_oids_not_in_set(wanted, members) : NIL;
 	return fit->leaving != NIL || fit->joining != NIL;
@@ -274,6 +276,7 @@ fit_table(const TkSentTable *table)
 	foreach(lc, tk_oids_not_in_set(after, before))
 		tk_note(TK_NOTE_WITHHELD, lfirst_oid(lc), (Oid) table->d->pipeline_id, NULL);
 	warn_of_returned(table, tk_oids_not_in_set(before, after));
+	tk_review_tables(table->d, tk_oids_not_in_set(before, after));
 }
 
 /* The usual command leaves an identity to each table that it changes, and must not look at all other partitions. */
@@ -293,7 +296,7 @@ tk_fit_publications(const TkDefinition *d, const List *changed)
 			int			operations = tk_published_operations(d, lfirst_oid(lc));
 
 			if ((operations & TK_OP_INSERT) != 0 &&
-				((operations & TK_OPS_WITH_OLD_ROW) == 0 || find_leaves(lfirst_oid(each), false) != NIL))
+				((operations & TK_OPS_WITH_OLD_ROW) == 0 || find_leaves(d, lfirst_oid(lc), lfirst_oid(each), false) != NIL))
 				roots = lappend_oid(roots, lfirst_oid(lc));
 		}
 	}

@@ -32,6 +32,7 @@
 #include "utils/snapmgr.h"
 #include "utils/syscache.h"
 
+#include "server/catalog/gate.h"
 #include "server/catalog/journal.h"
 #include "server/catalog/members.h"
 #include "server/oids.h"
@@ -46,7 +47,7 @@
 #include "sql/tables/sent.h"
 #include "sql/warnings/masked_topics.h"
 
-/* dropped_at of a table that has only got a row for the masks of its former parent; nothing of it is to be sent */
+/* dropped_at of a table that has a row only for what its former parent has hidden; nothing of it is to be sent */
 #define NEVER_SENT "0/0"
 
 /* Parts of WITH RECURSIVE: a table with all tables above it, and with all below it */
@@ -236,6 +237,18 @@ tk_has_masks_of_parent(const TkDefinition *d, Oid relid)
 	static TkStatement find = {
 		"SELECT FROM kafka.pipeline_table WHERE pipeline_id = $1 AND \"table\" = $2::regclass "
 		"AND dropped_at = '" NEVER_SENT "' AND options ? 'mask'", 2, {INT4OID, OIDOID}, NULL
+	};
+	Datum		values[2] = {Int32GetDatum(d->pipeline_id), ObjectIdGetDatum(relid)};
+
+	return tk_execute(&find, values, NULL, false) > 0;
+}
+
+bool
+tk_has_selection_of_parent(const TkDefinition *d, Oid relid)
+{
+	static TkStatement find = {
+		"SELECT FROM kafka.pipeline_table WHERE pipeline_id = $1 AND \"table\" = $2::regclass "
+		"AND dropped_at = '" NEVER_SENT "' AND options ?| '{columns, where}'", 2, {INT4OID, OIDOID}, NULL
 	};
 	Datum		values[2] = {Int32GetDatum(d->pipeline_id), ObjectIdGetDatum(relid)};
 
@@ -480,6 +493,36 @@ follow_drops(void)
 	}
 }
 
+/* A pattern must not take in a table whose columns or rows its former parent has left out.  Its row tells that. */
+static void
+keep_selection(Datum table, Datum parent)
+{
+	static TkStatement keep = {
+		"WITH RECURSIVE " ABOVE("$2") ", hidden AS (SELECT pg_catalog.jsonb_object_agg(o.key, o.value) AS options "
+		"FROM above a JOIN kafka.pipeline_table t ON t.\"table\"::oid = a.oid, pg_catalog.jsonb_each(t.options) o "
+		"WHERE t.pipeline_id = $3 AND o.key IN ('columns', 'where') HAVING pg_catalog.count(*) > 0), "
+		"changed AS (UPDATE kafka.pipeline_table t SET options = t.options || h.options, dropped_at = '" NEVER_SENT "' "
+		"FROM hidden h WHERE pipeline_id = $3 AND \"table\" = $1::regclass RETURNING 1) "
+		"INSERT INTO kafka.pipeline_table (pipeline_id, \"table\", options, dropped_at) "
+		"SELECT $3, $1::regclass, options, '" NEVER_SENT "' FROM hidden WHERE NOT EXISTS (TABLE changed)",
+		3, {OIDOID, OIDOID, INT4OID}, NULL
+	};
+	Privileged	saved;
+	ListCell   *lc;
+
+	tk_begin_section(&saved);
+	foreach(lc, tk_definitions_at_home())
+	{
+		const TkDefinition *d = (const TkDefinition *) lfirst(lc);
+		Datum		values[3] = {table, parent, Int32GetDatum(d->pipeline_id)};
+
+		if (d->publication == NULL && d->patterns.include != NULL &&
+			tk_published_operations(d, DatumGetObjectId(table)) == 0)
+			(void) tk_execute_join(&keep, values, false);
+	}
+	tk_end_section(&saved);
+}
+
 /*
  * A table is no partition any more, or doesn't inherit any more.  It gets the masks that have held for it, because the
  * pipeline may send it or a table below it, now or later.  Of two masks for a column the worker takes that of the
@@ -512,6 +555,7 @@ keep_masks(const RangeVar * table, const RangeVar * parent)
 		return;
 	leave_masks_behind(DatumGetObjectId(values[0]), DatumGetObjectId(values[1]));
 	add_found_masks(&find, values);
+	keep_selection(values[0], values[1]);
 }
 
 /* The masks of a table also hold for those below it, and pgoutput describes only the altered one again. */

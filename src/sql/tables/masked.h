@@ -51,4 +51,7 @@ extern void tk_note_dropped_table(Oid relid);
 /* After a utility command: keeps the masks if it has renamed a column, or detached or dropped a partition. */
 extern void tk_follow_masks(Node *stmt);
 
+/* Has the table left a parent with the option columns or where, and not been added since? */
+extern bool tk_has_selection_of_parent(const TkDefinition *d, Oid relid);
+
 #endif							/* TK_MASKED_H */

@@ -5,6 +5,7 @@
 #include "postgres.h"
 
 #include "access/htup_details.h"
+#include "access/sysattr.h"
 #include "access/table.h"
 #include "access/xact.h"
 #include "catalog/dependency.h"
@@ -13,6 +14,7 @@
 #include "catalog/pg_publication.h"
 #include "catalog/pg_publication_rel.h"
 #include "commands/extension.h"
+#include "optimizer/optimizer.h"
 #include "storage/lmgr.h"
 #include "utils/builtins.h"
 #include "utils/inval.h"
@@ -22,6 +24,7 @@
 #include "server/catalog/catalog.h"
 #include "server/catalog/statement.h"
 #include "server/pg_compat.h"
+#include "server/table/table_key.h"
 #include "sql/tables/publications.h"
 
 void
@@ -128,4 +131,36 @@ tk_publish_membership(const TkMembership *membership)
 						membership->filter != NULL ? stringToNode(membership->filter) : NULL);
 	RelationClose(rel);
 	CommandCounterIncrement();
+}
+
+static bool
+has_filtered_columns(const TkMembership *membership, Relation leaf)
+{
+	Bitmapset  *numbers = NULL;
+	List	   *names = NIL;
+
+	if (membership->filter != NULL)
+		pull_varattnos(stringToNode(membership->filter), 1, &numbers);
+	for (int i = -1; (i = bms_next_member(numbers, i)) >= 0;)
+		names = lappend(names, get_attname(membership->relid, (AttrNumber) (i + FirstLowInvalidHeapAttributeNumber), false));
+	return tk_find_unlogged(leaf, names) == NULL;
+}
+
+bool
+tk_has_fitting_identity(const TkMembership *membership, Oid leaf)
+{
+	Relation	rel = RelationIdGetRelation(leaf);
+	bool		fits;
+	ListCell   *lc;
+
+	if (!RelationIsValid(rel))
+		return true;
+	if (rel->rd_rel->relreplident == REPLICA_IDENTITY_FULL)
+		fits = membership->columns == NIL;
+	else
+		fits = OidIsValid(RelationGetReplicaIndex(rel)) && has_filtered_columns(membership, rel);
+	foreach(lc, membership->columns != NIL ? tk_identity_columns(rel) : NIL)
+		fits = fits && list_member(membership->columns, makeString(lfirst(lc)));
+	RelationClose(rel);
+	return fits;
 }

@@ -41,4 +41,7 @@ extern TkMembership *tk_read_membership(Oid publication, Oid relid);
 /* The caller must keep the table from being dropped. */
 extern void tk_publish_membership(const TkMembership *membership);
 
+/* Does PostgreSQL allow UPDATE and DELETE of a table at or below the member, if these are published like this? */
+extern bool tk_has_fitting_identity(const TkMembership *membership, Oid leaf);
+
 #endif							/* TK_PUBLICATIONS_H */

@@ -17,6 +17,7 @@
 #include "records/value/mask.h"
 #include "server/table/table_key.h"
 #include "sql/tables/checks.h"
+#include "sql/tables/publications.h"
 #include "sql/warnings/review.h"
 
 static List *
@@ -140,6 +141,23 @@ review_types(TkReview *review, const List *key)
 	}
 }
 
+/* REPLICA IDENTITY FULL doesn't go with a column list. */
+static char *
+suggest_identity(Relation member, const TkMembership *membership)
+{
+	const char *key = "Add a primary key";
+
+	if (member->rd_rel->relreplident != REPLICA_IDENTITY_DEFAULT)
+		key = "Use REPLICA IDENTITY DEFAULT with a primary key";
+	else if (OidIsValid(RelationGetReplicaIndex(member)))
+		key = "Change the primary key";
+	else if (tk_primary_key(member) != NIL)
+		key = "Replace the primary key by one that is not DEFERRABLE";
+	if (membership->columns != NIL)
+		return psprintf("%s. The key must have only columns that are sent, and all that select rows.", key);
+	return psprintf("%s, or use ALTER TABLE %s REPLICA IDENTITY FULL.", key, tk_qualified_name(RelationGetRelid(member)));
+}
+
 /*
  * Returns true if the member has no updates and deletes to send.  No publication has a child, so PostgreSQL doesn't
  * refuse those of a child.
@@ -147,21 +165,35 @@ review_types(TkReview *review, const List *key)
 static bool
 review_identity(TkReview *review, TkWarningKind kind)
 {
+	const TkSentTable *table = review->table;
 	Oid			member = RelationGetRelid(review->member);
-	const char *fate = tk_is_withheld(review->table, member) ? "are not sent" : "will fail";
-	const char *key = "Add a primary key";
+	bool		withheld = tk_is_withheld(table, member);
+	bool		lacking = OidIsValid(tk_without_replica_identity(member));
+	const TkMembership *membership;
+	const char *cause;
+	const char *hint;
 
-	if (!OidIsValid(tk_without_replica_identity(member)) || !RelationIsPermanent(review->member) ||
-		(member != review->table->relid && !review->member->rd_rel->relispartition))
+	if ((!lacking && !withheld) || !RelationIsPermanent(review->member) ||
+		(member != table->relid && !review->member->rd_rel->relispartition))
 		return false;
-	if (review->member->rd_rel->relreplident != REPLICA_IDENTITY_DEFAULT)
-		key = "Use REPLICA IDENTITY DEFAULT with a primary key";
-	else if (tk_primary_key(review->member) != NIL)
-		key = "Replace the primary key by one that is not DEFERRABLE";
+	membership = tk_read_membership(tk_publication_of_table(table->d, table->relid), table->relid);
+	if (!tk_has_fitting_identity(membership, member))
+	{
+		cause = lacking ? "it has no replica identity" : "its replica identity doesn't fit the option columns or where";
+		hint = suggest_identity(review->member, membership);
+	}
+	else if (!tk_is_table_of(table->relid, table->d->owner))
+	{
+		cause = "the pipeline's owner does not own it";
+		hint = "Give it back by ALTER TABLE ... OWNER TO.";
+	}
+	else
+		return false;
 	tk_add_finding(review, kind,
-				   psprintf("updates and deletes of table %s %s, because it has no replica identity",
-							tk_qualified_name(member), fate),
-				   psprintf("%s, or use ALTER TABLE %s REPLICA IDENTITY FULL.", key, tk_qualified_name(member)));
+				   psprintf("updates and deletes of table %s %s, because %s%s", tk_qualified_name(member),
+							withheld ? "are not sent" : "will fail", cause,
+							withheld && member != table->relid && membership->filter != NULL ?
+							"; with the option where that holds for all partitions" : ""), hint);
 	return true;
 }
 

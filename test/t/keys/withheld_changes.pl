@@ -113,6 +113,45 @@ subtest 'the hints work as they stand' => sub {
 	like(query($node, "$hint 'key_not_logged'"), qr/one that is not DEFERRABLE/, 'a key that is no identity');
 };
 
+subtest 'a table that is given away meanwhile' => sub {
+	query($node, <<'SQL');
+CREATE ROLE keeper REPLICATION; CREATE SCHEMA kept AUTHORIZATION keeper;
+GRANT USAGE ON FOREIGN SERVER kafka TO keeper; GRANT CREATE ON DATABASE postgres TO keeper;
+SET ROLE keeper; CREATE TABLE kept.t (id int PRIMARY KEY); INSERT INTO kept.t VALUES (1);
+CALL kafka.create_pipeline('withheld_kept', 'kafka', options => '{"include": "kept.t"}');
+RESET ROLE; ALTER TABLE kept.t OWNER TO CURRENT_USER, REPLICA IDENTITY NOTHING; ALTER TABLE kept.t REPLICA IDENTITY DEFAULT;
+SQL
+	my $reason = q(SELECT reason FROM kafka.warnings WHERE pipeline = 'withheld_kept' AND kind = 'key_not_logged');
+
+	like(query($node, $reason), qr/are not sent, because the pipeline's owner does not own it/, 'the warning stays');
+	like(warnings_of($node, 'ALTER TABLE kept.t OWNER TO keeper'), qr/are sent again/, 'it is given back');
+	is(query($node, $reason), '', '... and the warning goes');
+};
+
+subtest 'columns and where' => sub {
+	plan skip_all => 'they need PostgreSQL 15' if $node->pg_version < 15;
+	query($node, <<'SQL');
+CREATE TABLE s (id int PRIMARY KEY, pin text) PARTITION BY LIST (id);
+CREATE TABLE s_1 PARTITION OF s DEFAULT;
+SELECT kafka.set_table(p, 's', '{"columns": {"except": ["pin"]}, "where": "id > 1"}')
+FROM unnest('{withheld, withheld_too}'::name[]) p;
+SQL
+	gets('s', '', 'the table has joined');
+	like(warnings_of($node, 'ALTER TABLE s_1 REPLICA IDENTITY FULL'), qr/doesn't fit .* for all partitions/, 'FULL');
+	query($node, q(INSERT INTO s VALUES (1, 'secret'), (2, 'secret'), (3, 'secret'); DELETE FROM s WHERE id = 3));
+	gets('s', 'c2 c3', '... lets DELETE succeed');
+	query($node, q(ALTER TABLE s_1 REPLICA IDENTITY DEFAULT; UPDATE s SET pin = 'other'));
+	gets('s', 'u2', 'the identity fits again');
+
+	like(warnings_of($node, 'ALTER TABLE s DETACH PARTITION s_1'), qr/its former parent hid/, 'a detached partition');
+	query($node, q(CALL kafka.pause('withheld'); CALL kafka.resume('withheld'); INSERT INTO t VALUES (4)));
+	settle($node, 'withheld');
+	query($node, 'ALTER TABLE s_1 RENAME TO s_old');
+	is(kinds_of($node, 'withheld', 's_old'), 'not_sent', '... does not join, not even by another name');
+	query($node, q(SELECT kafka.add_table('withheld', 's_old', '{"where": "id = 2"}')));
+	is(operations_of(consume_until('withheld.public.s_old', 1)), 'r2', '... until it is added');
+};
+
 subtest 'whoever has named a table wants every change' => sub {
 	like(warnings_of($node, 'ALTER TABLE named DROP CONSTRAINT named_pkey'),
 		qr/updates and deletes of table public.named will fail/, 'the WARNING says what follows');
