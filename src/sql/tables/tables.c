@@ -744,7 +744,9 @@ tk_warn_of_identity(const TkDefinition *d, Oid relid)
 	List	   *columns = NIL;
 	int2vector *published;
 
-	if (!OidIsValid(publication))
+	if (!OidIsValid(publication) ||
+		(tk_column_list(relid, publication) == NULL && tk_row_filter(relid, publication) == NULL) ||
+		tk_may_withhold(d, relid, tk_published_operations(d, relid)))
 		return;
 	rel = table_open(relid, AccessShareLock);
 	published = tk_column_list(relid, publication);
