@@ -78,7 +78,7 @@ sub create_database
 	return query($server, "ALTER DATABASE $database SET timezone_abbreviations = 'Default'");
 }
 
-# Returns the files with the results.
+# Returns the folder with the results.
 sub run_suite
 {
 	my ($server, $database, $program, $input, $schedule) = @_;
@@ -90,7 +90,7 @@ sub run_suite
 			"--dlpath=$suite", "--schedule=$input/$schedule", '--host=' . $server->host, '--port=' . $server->port,
 			'--bindir=' . $server->config_data('--bindir')
 	]);
-	return glob "$output/results/*.out";
+	return "$output/results";
 }
 
 sub check_suite
@@ -102,7 +102,7 @@ sub check_suite
 	create_pipeline($node, $database, database => $database,
 		options => { include => '.*', topic_partitions => 1, topic_config => { 'max.message.bytes' => 100_000_000 } });
 
-	my @results = run_suite($node, $database, $program, $input, $schedule);
+	my @results = glob(run_suite($node, $database, $program, $input, $schedule) . '/*.out');
 	my @scheduled = map { split ' ' } slurp_file("$input/$schedule") =~ /^test: (.*)/mg;
 	is(scalar @results, scalar @scheduled, "$database: all tests ran");
 	foreach my $result (@results)
