@@ -1,8 +1,6 @@
 /*
  * layout_options.c
  *	  The options that become a TkLayout, and whether they fit the others.
- *
- * The encoders need the names in UTF-8, and nobody else needs them, so they are converted here.
  */
 #include "postgres.h"
 
@@ -10,65 +8,6 @@
 #include "utils/lsyscache.h"
 
 #include "server/options/options.h"
-
-static const char *
-convert_name(const char *name)
-{
-	return pg_server_to_any(name, (int) strlen(name), PG_UTF8);
-}
-
-/* A path without a name gets Debezium's: source.ts_ms becomes __source_ts_ms. */
-static bool
-parse_addition(const char *text, TkAddition *addition)
-{
-	char	   *path = pstrdup(text);
-	char	   *name = strchr(path, ':');
-
-	if (name != NULL)
-		*name++ = '\0';
-	addition->field = tk_find_event_field(path);
-	if (name == NULL)
-	{
-		char	   *dot = strchr(path, '.');
-
-		if (dot != NULL)
-			*dot = '_';
-		name = psprintf("__%s", path);
-	}
-	addition->name = convert_name(name);
-	return addition->field >= 0 && name[0] != '\0';
-}
-
-bool
-tk_parse_additions(const List *texts, int most, TkAdditions *additions)
-{
-	if (texts == NIL || list_length(texts) > most)
-		return false;
-	additions->items = palloc(list_length(texts) * sizeof(TkAddition));
-	for (additions->n = 0; additions->n < list_length(texts); additions->n++)
-	{
-		if (!parse_addition(list_nth(texts, additions->n), &additions->items[additions->n]))
-			return false;
-	}
-	return true;
-}
-
-bool
-tk_parse_renames(const TkKafkaProperty *pairs, int n, TkRenames *renames)
-{
-	if (pairs == NULL || n == 0)
-		return false;
-	renames->n = n;
-	renames->items = palloc(n * sizeof(TkRename));
-	for (int i = 0; i < n; i++)
-	{
-		if (pairs[i].name[0] == '\0' || pairs[i].value[0] == '\0')
-			return false;
-		renames->items[i].from = convert_name(pairs[i].name);
-		renames->items[i].to = convert_name(pairs[i].value);
-	}
-	return true;
-}
 
 static void
 require_option(bool fits, const char *option, const char *what, const char *needed)

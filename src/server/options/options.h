@@ -195,12 +195,6 @@ extern Jsonb *tk_merge_options(Jsonb *stored, Jsonb *change);
  * The options that become a TkLayout: layout_options.c
  */
 
-/* Reads a List of texts such as "source.lsn" and "op:operation".  Returns false unless there are from 1 to "most". */
-extern bool tk_parse_additions(const List *texts, int most, TkAdditions *additions);
-
-/* Reads pairs of an old and a new name.  Returns false if there is none, or a name is empty. */
-extern bool tk_parse_renames(const TkKafkaProperty *pairs, int n, TkRenames *renames);
-
 /* Gives the layout the defaults that depend on other options.  Raises an error if they don't fit together. */
 extern void tk_complete_layout(TkPipelineOptions *options, Jsonb *given, const char *what);
 

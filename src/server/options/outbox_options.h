@@ -11,7 +11,7 @@
 
 #include "records/envelope/outbox_layout.h"
 
-/* The members of the option, as options.c has parsed them.  Texts are in the database's encoding; NULL: not set. */
+/* The members of the option, as they were given.  Texts are in the database's encoding; NULL: not set. */
 typedef struct TkOutboxOptions
 {
 	char	   *topic;

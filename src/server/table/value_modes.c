@@ -1,6 +1,6 @@
 /*
  * value_modes.c
- *	  Checks the options for values, and applies them to the description of a table.
+ *	  Applies the options for values to the description of a table.
  *
  * In decoding the relation cache has the defaults of the time of the change.  A default is only printed, and never
  * evaluated: otherwise any owner of a table could have the worker run functions.
@@ -16,34 +16,6 @@
 #include "records/schema/column_default.h"
 #include "server/table/types.h"
 #include "server/table/value_modes.h"
-
-void
-tk_check_value_modes(const TkValueModes *modes, TkScalars scalars, const char *what)
-{
-	const struct
-	{
-		const char *name;
-		bool		set;
-	}			options[] = {
-		{"decimals", modes->decimals != TK_DECIMALS_PRECISE},
-		{"times", modes->times != TK_TIMES_ADAPTIVE},
-		{"binaries", modes->binaries != TK_BINARIES_BYTES},
-		{"intervals", modes->string_intervals},
-		{"hstores", modes->map_hstores},
-		{"unknown_types", modes->unknown_as_bytes},
-		{"column_defaults", modes->defaults != TK_DEFAULTS_NONE}
-	};
-
-	for (size_t i = 0; i < lengthof(options); i++)
-	{
-		if (options[i].set && scalars != TK_SCALARS_DEBEZIUM)
-			ereport(ERROR,
-					(errcode(ERRCODE_INVALID_PARAMETER_VALUE),
-					 errmsg("option \"%s\" of %s needs the scalars \"debezium\"", options[i].name, what),
-					 errdetail("Readable scalars have one form for each type, and no defaults."),
-					 errhint("Set the option \"scalars\" to \"debezium\" in the same call, or this one to null.")));
-	}
-}
 
 /* Debezium goes by the name of the column's own type.  So a domain has no default, nor have citext and inet. */
 static bool

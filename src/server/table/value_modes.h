@@ -1,6 +1,6 @@
 /*
  * value_modes.h
- *	  Checks the options for values, and applies them to the description of a table.
+ *	  Applies the options for values to the description of a table.
  */
 #ifndef TK_VALUE_MODES_H
 #define TK_VALUE_MODES_H
@@ -12,9 +12,6 @@
 
 #include "records/envelope/encode.h"
 #include "records/value/value_form.h"
-
-/* Raises an error if a mode is set that these scalars don't have.  "what" names the pipeline. */
-extern void tk_check_value_modes(const TkValueModes *modes, TkScalars scalars, const char *what);
 
 /*
  * Gives the columns their forms and defaults, in the current memory context.  They must have their masks already,
