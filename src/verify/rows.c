@@ -24,7 +24,7 @@
 #include "protocol/pipeline.h"
 #include "records/envelope/encode_row.h"
 #include "server/pg_compat.h"
-#include "verify/progress.h"
+#include "server/runtime/verify_progress.h"
 #include "verify/reading.h"
 #include "verify/rows.h"
 

@@ -19,7 +19,7 @@
 #include "protocol/pipeline.h"
 #include "server/catalog/catalog.h"
 #include "server/runtime/clock.h"
-#include "server/runtime/registry.h"
+#include "server/runtime/entries.h"
 #include "worker/churn.h"
 
 /* How many dropped tables are worth a start, and how many times as long as its start the process must have run */
@@ -79,7 +79,5 @@ tk_check_churn(void)
 	ereport(LOG,
 			(errmsg("pipeline \"%s\" restarts to release memory: %d of the %d tables that it has read are dropped",
 					NameStr(entry->name), dropped, described)));
-	LWLockAcquire(tk_shared->lock, LW_EXCLUSIVE);
-	entry->altered = true;
-	LWLockRelease(tk_shared->lock);
+	TK_SET_FIELD(entry->altered, true);
 }

@@ -38,6 +38,7 @@
 #include "server/failpoint.h"
 #include "server/options/options.h"
 #include "server/pg_compat.h"
+#include "server/runtime/entries.h"
 #include "server/runtime/permit.h"
 #include "server/runtime/process.h"
 #include "server/runtime/slot.h"
@@ -228,11 +229,7 @@ move_slot(void)
 	}
 	pg_atomic_write_u64(&entry->confirmed_lsn, tk_slot_confirmed());
 	if (entry->failures != 0)
-	{
-		LWLockAcquire(tk_shared->lock, LW_EXCLUSIVE);
-		entry->failures = 0;
-		LWLockRelease(tk_shared->lock);
-	}
+		TK_SET_FIELD(entry->failures, 0);
 	if (primary.other_host[0] != '\0')
 		show(TK_STATE_OFF, primary.other_host, "If this standby is for a failover, add it to the option on the primary.");
 	else if (tk_mode != TK_MODE_SEND)

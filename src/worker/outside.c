@@ -36,7 +36,7 @@
 #include "protocol/pool.h"
 #include "server/catalog/catalog.h"
 #include "server/pg_compat.h"
-#include "server/runtime/registry.h"
+#include "server/runtime/entries.h"
 #include "server/runtime/slot.h"
 #include "server/runtime/subscriptions.h"
 #include "snapshot/event_log.h"
@@ -572,12 +572,7 @@ tk_publish_checkpoint(const TkCheckpoint *checkpoint)
 		entry->refusal.topic)
 	{
 		tell_of_recovery();
-		LWLockAcquire(tk_shared->lock, LW_EXCLUSIVE);
-		entry->failures = 0;
-		entry->failed_checkpoints = 0;
-		entry->outlived_checkpoint = 0;
-		entry->refusal.topic = false;
-		LWLockRelease(tk_shared->lock);
+		tk_clear_failures(entry);
 	}
 	ConditionVariableBroadcast(&entry->changed);
 }
@@ -597,9 +592,7 @@ tk_publish_slot(bool ready)
 
 	(void) find_slot_problem(&confirmed);
 	pg_atomic_write_u64(&entry->confirmed_lsn, confirmed);
-	LWLockAcquire(tk_shared->lock, LW_EXCLUSIVE);
-	entry->slot_ready = ready;
-	LWLockRelease(tk_shared->lock);
+	TK_SET_FIELD(entry->slot_ready, ready);
 	ConditionVariableBroadcast(&entry->changed);
 }
 
@@ -770,9 +763,7 @@ tk_serve_server(bool dry)
 	if (entry->failures != 0 && tk_now_us() - running_since_us > SOUND_AFTER_US)
 	{
 		tell_of_recovery();
-		LWLockAcquire(tk_shared->lock, LW_EXCLUSIVE);
-		entry->failures = 0;
-		LWLockRelease(tk_shared->lock);
+		TK_SET_FIELD(entry->failures, 0);
 	}
 	if (dry)
 		(void) pgstat_report_stat(false);	/* autovacuum goes by it */

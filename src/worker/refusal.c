@@ -29,7 +29,7 @@
 #include "protocol/closing.h"
 #include "protocol/outside.h"
 #include "protocol/patience.h"
-#include "server/runtime/registry.h"
+#include "server/runtime/entries.h"
 #include "worker/trouble.h"
 
 /* Is an ACL of a topic missing, and not one that all records need? */
@@ -111,10 +111,8 @@ check_outlived(const TkKafkaError *error)
 
 	if (checkpoint == NULL)
 		return;
-	LWLockAcquire(tk_shared->lock, LW_EXCLUSIVE);
 	before = entry->outlived_checkpoint;
-	entry->outlived_checkpoint = before == checkpoint->id ? 0 : checkpoint->id;
-	LWLockRelease(tk_shared->lock);
+	TK_SET_FIELD(entry->outlived_checkpoint, before == checkpoint->id ? 0 : checkpoint->id);
 	if (before != checkpoint->id)
 		return;
 	reason = psprintf("checkpoint " INT64_FORMAT " (" INT64_FORMAT " transactions, " INT64_FORMAT " records, " INT64_FORMAT

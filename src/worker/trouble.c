@@ -12,8 +12,8 @@
 
 #include "protocol/append.h"
 #include "protocol/outside.h"
+#include "server/runtime/entries.h"
 #include "server/runtime/process.h"
-#include "server/runtime/registry.h"
 #include "worker/topic_ids.h"
 #include "worker/trouble.h"
 
@@ -178,10 +178,10 @@ tk_no_redrive(const TkKafkaError *error)
 {
 	TkPipelineEntry *entry = tk_pipeline->entry;
 	bool		logged = entry->redrive_off[0] != '\0';
+	char		text[sizeof(entry->redrive_off)] = "";
 
-	LWLockAcquire(tk_shared->lock, LW_EXCLUSIVE);
-	tk_printable(entry->redrive_off, sizeof(entry->redrive_off), error->message, strlen(error->message));
-	LWLockRelease(tk_shared->lock);
+	tk_printable(text, sizeof(text), error->message, strlen(error->message));
+	tk_write_field(entry->redrive_off, text, sizeof(text));
 	if (!logged)
 		ereport(LOG,
 				(errmsg("pipeline \"%s\" can't ask Kafka about its transactions: %s",

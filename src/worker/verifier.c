@@ -23,7 +23,7 @@
 #include "protocol/pipeline.h"
 #include "server/catalog/catalog.h"
 #include "server/runtime/process.h"
-#include "verify/progress.h"
+#include "server/runtime/verify_progress.h"
 #include "verify/reading.h"
 #include "verify/tables.h"
 #include "worker/load.h"

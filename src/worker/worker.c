@@ -23,7 +23,6 @@
 #include "storage/condition_variable.h"
 #include "storage/ipc.h"
 #include "storage/latch.h"
-#include "storage/lwlock.h"
 #include "storage/proc.h"
 #include "tcop/tcopprot.h"
 #include "utils/memutils.h"
@@ -39,6 +38,7 @@
 #include "protocol/start.h"
 #include "server/catalog/catalog.h"
 #include "server/pg_compat.h"
+#include "server/runtime/entries.h"
 #include "server/runtime/mending.h"
 #include "server/runtime/permit.h"
 #include "server/runtime/process.h"
@@ -56,7 +56,6 @@ PGDLLEXPORT void tk_pipeline_main(Datum arg);
 static bool orderly_exit = false;
 static bool state_told = false; /* the registry says why this process ends */
 static bool reported = false;	/* and so does the log: the postmaster need not mention the end */
-static int64 attached_generation;
 
 /* before_shmem_exit: tidies Kafka and the registry up, in about two seconds even if something hangs. */
 static void
@@ -72,32 +71,7 @@ pipeline_exit(int code, Datum arg)
 
 	/* The slot must be free before the launcher hears that this process has ended. */
 	tk_slot_release();
-
-	LWLockAcquire(tk_shared->lock, LW_EXCLUSIVE);
-	entry->pid = 0;
-	entry->latch = NULL;
-	entry->launched_us = 0;
-	entry->exiting_pid = MyProcPid;
-	if (!orderly_exit)
-		entry->failures++;
-
-	/* pause() may have come after this process has told of its failure. */
-	if (entry->wanted ? !state_told : !tk_state_is_sticky(entry->state))
-	{
-		entry->reason[0] = entry->hint[0] = '\0';
-		if (!entry->wanted)
-			tk_move_state(entry, TK_STATE_STOPPED);
-		else if (orderly_exit)
-			tk_move_state(entry, TK_STATE_STARTING);
-		else
-		{
-			tk_move_state(entry, TK_STATE_RETRYING);
-			strlcpy(entry->reason, "its process was ended; see the server's log", TK_REASON_MAX);
-		}
-	}
-	LWLockRelease(tk_shared->lock);
-	ConditionVariableBroadcast(&entry->changed);
-	tk_wake_launcher();
+	tk_detach_worker(entry, orderly_exit, state_told);
 }
 
 /*
@@ -109,38 +83,6 @@ leave_threads_behind(int code, Datum arg)
 {
 	if (tk_kafka_threads_left())
 		_exit(code);
-}
-
-/* Takes the registry's entry.  False: this process has no business with it any more. */
-static bool
-attach(int index)
-{
-	TkPipelineEntry *entry = &tk_shared->entries[index];
-	int32		ids[2];
-	bool		mine;
-
-	memcpy(ids, MyBgworkerEntry->bgw_extra, sizeof(ids));
-	LWLockAcquire(tk_shared->lock, LW_EXCLUSIVE);
-	mine = entry->in_use && entry->pid == 0 && entry->database == (Oid) ids[0] && entry->pipeline_id == ids[1];
-	if (mine)
-	{
-		attached_generation = entry->generation;
-		entry->altered = false; /* what it says is read after this */
-		entry->redrive_off[0] = '\0';
-		entry->ntopics = 0;
-		entry->pid = MyProcPid;
-		entry->latch = &MyProc->procLatch;
-		tk_move_state(entry, TK_STATE_STARTING);
-	}
-	LWLockRelease(tk_shared->lock);
-	tk_pipeline_attach(entry);
-	tk_commit_quietly();
-	if (mine)
-	{
-		tk_stats_attach(tk_entry_index(entry));
-		ConditionVariableBroadcast(&entry->changed);
-	}
-	return mine;
 }
 
 /*
@@ -176,9 +118,7 @@ store_refused(const char *change, const TkChangeId *id, const char *reason)
 	tk_transaction_commit();
 
 	/* There may be many such changes.  Finding one is no failure after which the launcher should wait longer. */
-	LWLockAcquire(tk_shared->lock, LW_EXCLUSIVE);
-	tk_pipeline->entry->failures = 0;
-	LWLockRelease(tk_shared->lock);
+	TK_SET_FIELD(tk_pipeline->entry->failures, 0);
 }
 
 /* Can the error pass by itself?  These two come again until somebody changes something. */
@@ -238,17 +178,14 @@ count_failed_checkpoint(const char *message)
 {
 	const TkPipeline *p = tk_pipeline;
 	int			failed;
+	bool		tolerable;
 
 	if (p->options == NULL || (tk_closing->n == 0 && tk_current_checkpoint->state == TK_CHECKPOINT_NONE))
 		return NULL;
-	LWLockAcquire(tk_shared->lock, LW_EXCLUSIVE);
-	failed = ++p->entry->failed_checkpoints;
-	if (p->options->tolerable_failed_checkpoints >= 0 && failed > p->options->tolerable_failed_checkpoints)
-		p->entry->failed_checkpoints = 0;	/* after resume() they are counted anew */
-	else
-		failed = 0;
-	LWLockRelease(tk_shared->lock);
-	return failed == 0 ? NULL :
+	failed = p->entry->failed_checkpoints + 1;
+	tolerable = p->options->tolerable_failed_checkpoints < 0 || failed <= p->options->tolerable_failed_checkpoints;
+	TK_SET_FIELD(p->entry->failed_checkpoints, tolerable ? failed : 0); /* after resume() they are counted anew */
+	return tolerable ? NULL :
 		psprintf("%d checkpoints in a row have failed (tolerable_failed_checkpoints is %d); the last one: %s",
 				 failed, p->options->tolerable_failed_checkpoints, message);
 }
@@ -400,10 +337,7 @@ handle_error(void)
 static void
 withdraw(void)
 {
-	LWLockAcquire(tk_shared->lock, LW_EXCLUSIVE);
-	if (tk_pipeline->entry->generation == attached_generation)
-		tk_pipeline->entry->wanted = false;
-	LWLockRelease(tk_shared->lock);
+	tk_withdraw_worker(tk_pipeline->entry);
 	tk_request_scout(MyDatabaseId);
 	orderly_exit = true;
 }
@@ -439,14 +373,19 @@ stay_off(void)
 void
 tk_pipeline_main(Datum arg)
 {
+	int32		ids[2];
+
 	/* What is registered first runs last. */
 	on_proc_exit(leave_threads_behind, 0);
 	pqsignal(SIGHUP, SignalHandlerForConfigReload);
 	pqsignal(SIGTERM, die);
 	BackgroundWorkerUnblockSignals();
 
-	if (!attach(DatumGetInt32(arg)))
+	memcpy(ids, MyBgworkerEntry->bgw_extra, sizeof(ids));
+	tk_pipeline_attach(tk_attach_worker(DatumGetInt32(arg), (Oid) ids[0], ids[1]));
+	if (tk_pipeline->entry == NULL)
 		proc_exit(0);
+	tk_commit_quietly();
 	before_shmem_exit(pipeline_exit, 0);
 	tk_pin_settings();
 	BackgroundWorkerInitializeConnectionByOid(tk_pipeline->entry->database, InvalidOid, 0);

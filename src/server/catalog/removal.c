@@ -11,6 +11,7 @@
 #include "server/catalog/catalog.h"
 #include "server/catalog/members.h"
 #include "server/catalog/removal.h"
+#include "server/runtime/entries.h"
 
 /* The catalogs of older versions lack some of the tables. */
 static void
@@ -68,18 +69,6 @@ tk_delete_state_rows(int32 pipeline_id)
 	delete_rows(tables, lengthof(tables), pipeline_id);
 }
 
-/* The launcher frees the entry of a dropped pipeline when its worker has ended, and then sends another scout. */
-static bool
-has_entry(Oid catalog, int32 pipeline_id)
-{
-	bool		found;
-
-	LWLockAcquire(tk_shared->lock, LW_SHARED);
-	found = tk_registry_find(MyDatabaseId, catalog, pipeline_id) != NULL;
-	LWLockRelease(tk_shared->lock);
-	return found;
-}
-
 void
 tk_sweep_dropped_pipelines(void)
 {
@@ -99,7 +88,8 @@ tk_sweep_dropped_pipelines(void)
 		bool		isnull;
 		int32		pipeline_id = DatumGetInt32(SPI_getbinval(rows->vals[row], rows->tupdesc, 1, &isnull));
 
-		if (!has_entry(catalog, pipeline_id))
+		/* The launcher frees the entry of a dropped pipeline when its worker has ended, and sends another scout. */
+		if (tk_copy_entry(catalog, pipeline_id).entry == NULL)
 			tk_delete_state_rows(pipeline_id);
 	}
 	tk_transaction_commit();

@@ -21,6 +21,7 @@
 #include "server/catalog/warning_messages.h"
 #include "server/catalog/warnings.h"
 #include "server/oids.h"
+#include "server/runtime/entries.h"
 #include "server/table/leaves.h"
 #include "server/table/table_topic.h"
 
@@ -286,18 +287,10 @@ tk_tables_with_stale_keys(const TkDefinition *d)
 static XLogRecPtr
 find_sent_position(const TkDefinition *d)
 {
-	Oid			catalog = tk_catalog_oid();
-	XLogRecPtr	position = InvalidXLogRecPtr;
-	TkPipelineEntry *entry;
+	TkEntryCopy copy = tk_copy_entry(tk_catalog_oid(), d->pipeline_id);
+	XLogRecPtr	position = copy.entry != NULL ? pg_atomic_read_u64(&copy.entry->covered_lsn) : InvalidXLogRecPtr;
 
-	if (tk_shared == NULL)
-		return position;
-	LWLockAcquire(tk_shared->lock, LW_SHARED);
-	entry = tk_registry_find(MyDatabaseId, catalog, d->pipeline_id);
-	if (entry != NULL)
-		position = pg_atomic_read_u64(&entry->covered_lsn);
-	LWLockRelease(tk_shared->lock);
-	return position;
+	return tk_refresh_copy(&copy, NULL) ? position : InvalidXLogRecPtr;
 }
 
 /* Changes that aren't sent yet go to the new topic.  If they are older than a warning, it holds there too. */

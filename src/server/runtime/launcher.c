@@ -61,6 +61,7 @@
 
 #include "server/catalog/catalog.h"
 #include "server/catalog/removal.h"
+#include "server/catalog/scout.h"
 #include "server/failpoint.h"
 #include "server/pg_compat.h"
 #include "server/runtime/launcher.h"

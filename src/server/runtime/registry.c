@@ -165,13 +165,6 @@ forget_changes(void)
 	announced_xid = InvalidTransactionId;
 }
 
-/* Is the pipeline of this entry in the list?  The lock is held. */
-static bool
-is_listed(const TkPipelineEntry *entry, const List *pipelines)
-{
-	return entry->in_use && entry->database == MyDatabaseId && list_member_int(pipelines, entry->pipeline_id);
-}
-
 /*
  * Tells the workers which transaction is changing their definitions, before its
  * commit record is written: see await_definition() in emit/transaction.c.
@@ -190,11 +183,9 @@ tk_announce_commit(void)
 		LockDatabaseObject(tk_own_table("pipeline"), (Oid) lfirst_int(lc), 1, ExclusiveLock);
 	announced_xid = GetTopTransactionIdIfAny();
 	LWLockAcquire(tk_shared->lock, LW_EXCLUSIVE);
-	for (int i = 0; i < tk_shared->nentries; i++)
+	tk_foreach_entry(entry, MyDatabaseId)
 	{
-		TkPipelineEntry *entry = &tk_shared->entries[i];
-
-		if (!is_listed(entry, redefined_pipelines))
+		if (!list_member_int(redefined_pipelines, entry->pipeline_id))
 			continue;
 		entry->altered_by = announced_xid;
 		tk_wake_worker(entry);
@@ -228,12 +219,10 @@ static void
 announce_changes(void)
 {
 	LWLockAcquire(tk_shared->lock, LW_EXCLUSIVE);
-	for (int i = 0; i < tk_shared->nentries; i++)
+	tk_foreach_entry(entry, MyDatabaseId)
 	{
-		TkPipelineEntry *entry = &tk_shared->entries[i];
-
-		if (!is_listed(entry, redefined_pipelines) && !is_listed(entry, affected_pipelines) &&
-			!(all_affected && entry->in_use && entry->database == MyDatabaseId))
+		if (!all_affected && !list_member_int(redefined_pipelines, entry->pipeline_id) &&
+			!list_member_int(affected_pipelines, entry->pipeline_id))
 			continue;
 		entry->altered = true;
 		entry->alterations++;
@@ -355,14 +344,24 @@ tk_require_preloaded(void)
 }
 
 TkPipelineEntry *
-tk_registry_find(Oid database, Oid catalog, int32 pipeline_id)
+tk_next_entry(Oid database, const TkPipelineEntry *previous)
 {
-	for (int i = 0; i < tk_shared->nentries; i++)
+	for (int i = previous != NULL ? tk_entry_index(previous) + 1 : 0; i < tk_shared->nentries; i++)
 	{
 		TkPipelineEntry *entry = &tk_shared->entries[i];
 
-		if (entry->in_use && entry->database == database && entry->catalog == catalog &&
-			entry->pipeline_id == pipeline_id)
+		if (entry->in_use && (!OidIsValid(database) || entry->database == database))
+			return entry;
+	}
+	return NULL;
+}
+
+TkPipelineEntry *
+tk_registry_find(Oid database, Oid catalog, int32 pipeline_id)
+{
+	tk_foreach_entry(entry, database)
+	{
+		if (entry->catalog == catalog && entry->pipeline_id == pipeline_id)
 			return entry;
 	}
 	return NULL;
@@ -378,11 +377,9 @@ tk_has_process(const TkPipelineEntry *entry)
 static void
 dismiss_strangers(Oid database, Oid catalog)
 {
-	for (int i = 0; i < tk_shared->nentries; i++)
+	tk_foreach_entry(entry, database)
 	{
-		TkPipelineEntry *entry = &tk_shared->entries[i];
-
-		if (!entry->in_use || entry->database != database || entry->catalog == catalog)
+		if (entry->catalog == catalog)
 			continue;
 		entry->wanted = false;
 		entry->gone = true;
@@ -548,11 +545,9 @@ is_default_progress_topic(const char *topic)
 static const TkPipelineEntry *
 find_progress_topic(const char *topic, const TkPipelineEntry *mine)
 {
-	for (int i = 0; i < tk_shared->nentries; i++)
+	tk_foreach_entry(entry, InvalidOid)
 	{
-		TkPipelineEntry *entry = &tk_shared->entries[i];
-
-		if (entry->in_use && entry != mine && tk_compare_topics(entry->progress_topic, topic) == 0)
+		if (entry != mine && tk_compare_topics(entry->progress_topic, topic) == 0)
 			return entry;
 	}
 	return NULL;
@@ -655,11 +650,9 @@ tk_claim_progress_topic(TkPipelineEntry *mine, const char *topic)
 static const TkPipelineEntry *
 find_transactional_ids(const char *ids, Oid database, int32 pipeline_id)
 {
-	for (int i = 0; i < tk_shared->nentries; i++)
+	tk_foreach_entry(entry, InvalidOid)
 	{
-		TkPipelineEntry *entry = &tk_shared->entries[i];
-
-		if (entry->in_use && !entry->gone && strcmp(entry->transactional_ids, ids) == 0 &&
+		if (!entry->gone && strcmp(entry->transactional_ids, ids) == 0 &&
 			(entry->database != database || entry->pipeline_id != pipeline_id))
 			return entry;
 	}

@@ -12,6 +12,8 @@
  * So a scout that has read the catalog before a change can't undo the change.
  * The other fields belong to the pipeline's worker, or to the launcher while
  * there is no worker.
+ *
+ * Only the files of this folder take the lock.  Others use entries.h.
  */
 #ifndef TK_REGISTRY_H
 #define TK_REGISTRY_H
@@ -281,6 +283,12 @@ typedef struct TkPublication
 } TkPublication;
 
 extern TkPipelineEntry *tk_registry_publish(const TkPublication *publication);
+
+/* Visits the entries in use of a database, or (Invalid) of all.  NULL stands before the first and after the last. */
+extern TkPipelineEntry *tk_next_entry(Oid database, const TkPipelineEntry *previous);
+
+#define tk_foreach_entry(entry, database) \
+	for (TkPipelineEntry *entry = NULL; (entry = tk_next_entry(database, entry)) != NULL;)
 
 /* Finds a pipeline's entry, or returns NULL.  The caller holds the lock. */
 extern TkPipelineEntry *tk_registry_find(Oid database, Oid catalog, int32 pipeline_id);

@@ -12,6 +12,8 @@
 
 #include "server/catalog/journal.h"
 #include "server/catalog/members.h"
+#include "server/catalog/scout.h"
+#include "server/runtime/entries.h"
 #include "server/runtime/permit.h"
 #include "sql/api/deferred.h"
 #include "sql/tables/sent.h"
@@ -23,26 +25,31 @@
 static void
 check_room(void)
 {
+	List	   *copies = tk_copy_entries(InvalidOid);
 	int			used = 0;
 	const char *created = NULL;
 	ListCell   *lc;
+	ListCell   *cell;
 
-	LWLockAcquire(tk_shared->lock, LW_SHARED);
-	for (int i = 0; i < tk_shared->nentries; i++)
-		used += tk_shared->entries[i].in_use && !tk_shared->entries[i].gone;
+	foreach(cell, copies)
+		used += !((const TkEntryCopy *) lfirst(cell))->gone;
 	foreach(lc, tk_list_notes(TK_NOTE_PIPELINE))
 	{
 		const TkPublication *p = ((const TkNote *) lfirst(lc))->payload;
 
-		if (p->gone)
-			used -= tk_registry_find(p->database, p->catalog, p->pipeline_id) != NULL;
-		else
+		if (!p->gone)
 		{
 			used++;
 			created = p->name;
+			continue;
+		}
+		foreach(cell, copies)
+		{
+			const TkEntryCopy *copy = lfirst(cell);
+
+			used -= copy->database == p->database && copy->catalog == p->catalog && copy->pipeline_id == p->pipeline_id;
 		}
 	}
-	LWLockRelease(tk_shared->lock);
 	if (created != NULL && used > tk_shared->nentries)
 		ereport(ERROR,
 				(errcode(ERRCODE_CONFIGURATION_LIMIT_EXCEEDED),
@@ -187,17 +194,7 @@ tk_find_dropped_here(const char *name)
 bool
 tk_captures(int32 pipeline_id)
 {
-	TkPipelineEntry *entry;
-	bool		result;
-	Oid			catalog = tk_catalog_oid();
-
-	if (tk_shared == NULL)
-		return false;
-	LWLockAcquire(tk_shared->lock, LW_SHARED);
-	entry = tk_registry_find(MyDatabaseId, catalog, pipeline_id);
-	result = entry != NULL && entry->slot_ready;
-	LWLockRelease(tk_shared->lock);
-	return result;
+	return tk_copy_entry(tk_catalog_oid(), pipeline_id).slot_ready;
 }
 
 /* A restored pipeline, or one for development, gets its slot by resume(), which waits for it. */

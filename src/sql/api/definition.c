@@ -26,6 +26,7 @@
 #include "utils/syscache.h"
 
 #include "server/catalog/members.h"
+#include "server/catalog/scout.h"
 #include "server/oids.h"
 #include "server/pg_compat.h"
 #include "server/runtime/permit.h"

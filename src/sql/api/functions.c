@@ -35,7 +35,9 @@
 
 #include "server/catalog/members.h"
 #include "server/catalog/removal.h"
+#include "server/catalog/scout.h"
 #include "server/pg_compat.h"
+#include "server/runtime/entries.h"
 #include "server/runtime/permit.h"
 #include "server/runtime/process.h"
 #include "server/runtime/slot.h"
@@ -78,38 +80,6 @@ tk_request(const TkDefinition *d, int64 generation, bool wanted, bool gone)
 	return entry;
 }
 
-/* A copy of what the registry says of a pipeline */
-typedef struct EntryView
-{
-	bool		exists;
-	bool		running_process;
-	bool		wanted;
-	bool		slot_ready;
-	bool		no_worker;
-	Oid			owner;
-	pid_t		pid;
-	TkPipelineStateKind state;
-	char		reason[TK_REASON_MAX];
-	char		hint[TK_HINT_MAX];
-} EntryView;
-
-static void
-look(TkPipelineEntry *entry, int32 pipeline_id, EntryView *s)
-{
-	LWLockAcquire(tk_shared->lock, LW_SHARED);
-	s->exists = entry->in_use && entry->database == MyDatabaseId && entry->pipeline_id == pipeline_id;
-	s->running_process = s->exists && tk_has_process(entry);
-	s->wanted = entry->wanted;
-	s->slot_ready = entry->slot_ready;
-	s->no_worker = entry->no_worker;
-	s->owner = entry->owner;
-	s->pid = entry->pid;
-	s->state = entry->state;
-	strlcpy(s->reason, entry->reason, TK_REASON_MAX);
-	strlcpy(s->hint, entry->hint, TK_HINT_MAX);
-	LWLockRelease(tk_shared->lock);
-}
-
 bool
 tk_may_see(Oid owner)
 {
@@ -121,8 +91,10 @@ tk_may_see(Oid owner)
 
 /* advice: "" or NAME_ONE */
 static void
-report_sticky(const char *name, const EntryView *s, const char *advice)
+report_sticky(const TkEntryCopy *s, const TkStateText *text, const char *advice)
 {
+	const char *name = NameStr(s->name);
+
 	/* The reason may contain a record's key, so only show it to those who may see it. */
 	if (!tk_may_see(s->owner))
 		ereport(ERROR,
@@ -131,8 +103,8 @@ report_sticky(const char *name, const EntryView *s, const char *advice)
 				 advice[0] ? errhint("Ask the pipeline's owner to resume it.%s", advice) : 0));
 	ereport(ERROR,
 			(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
-			 errmsg("pipeline \"%s\" has stopped (%s): %s", name, tk_state_name(s->state), s->reason),
-			 s->hint[0] ? errhint("%s%s", s->hint, advice) : 0));
+			 errmsg("pipeline \"%s\" has stopped (%s): %s", name, tk_state_name(s->state), text->reason),
+			 text->hint[0] ? errhint("%s%s", text->hint, advice) : 0));
 }
 
 /* Sends a NOTICE for each transaction for which the creation of the slot waits, once. */
@@ -178,23 +150,26 @@ tk_await_start(TkPipelineEntry *entry, const TkDefinition *d)
 {
 	TransactionId reported = InvalidTransactionId;
 	int64		give_up = 0;
-	EntryView	s;
+	TkEntryCopy s = {.entry = entry,.database = MyDatabaseId,.pipeline_id = d->pipeline_id};
+	TkStateText text;
 
 	for (;;)
 	{
+		bool		exists;
+
 		ConditionVariablePrepareToSleep(&entry->changed);
-		look(entry, d->pipeline_id, &s);
+		exists = tk_refresh_copy(&s, &text);
 
 		/* A scout clears "wanted" when it finds a sticky state, so that state must be looked at first. */
-		if (s.exists && tk_state_is_sticky(s.state))
-			report_sticky(d->name, &s, "");
-		if (!s.exists || !s.wanted)
+		if (exists && tk_state_is_sticky(s.state))
+			report_sticky(&s, &text, "");
+		if (!exists || !s.wanted)
 			ereport(ERROR,
 					(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
 					 errmsg("pipeline \"%s\" was paused or dropped meanwhile", d->name)));
 		if (s.state == TK_STATE_RUNNING)
 			break;
-		if (s.no_worker && !s.running_process)
+		if (s.no_worker && !s.has_process)
 			ereport(ERROR,
 					(errcode(ERRCODE_CONFIGURATION_LIMIT_EXCEEDED),
 					 errmsg("no free background worker slot for pipeline \"%s\"", d->name),
@@ -203,9 +178,9 @@ tk_await_start(TkPipelineEntry *entry, const TkDefinition *d)
 		if (s.state == TK_STATE_RETRYING && !s.slot_ready)
 			ereport(ERROR,
 					(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
-					 errmsg("pipeline \"%s\" could not start: %s", d->name, s.reason),
+					 errmsg("pipeline \"%s\" could not start: %s", d->name, text.reason),
 					 errdetail("The pipeline continues to try."),
-					 s.hint[0] ? errhint("%s", s.hint) : errhint("See the view kafka.stat_pipelines.")));
+					 text.hint[0] ? errhint("%s", text.hint) : errhint("See the view kafka.stat_pipelines.")));
 		if (s.slot_ready && give_up == 0)
 			give_up = tk_deadline_in(REACH_KAFKA_MS);
 		if (give_up != 0 && (s.state == TK_STATE_RETRYING || tk_ms_until(give_up) == 0))
@@ -213,15 +188,14 @@ tk_await_start(TkPipelineEntry *entry, const TkDefinition *d)
 			ereport(WARNING,
 					(errcode(ERRCODE_CONNECTION_FAILURE),
 					 errmsg("pipeline \"%s\" captures changes, but does not send them yet", d->name),
-					 s.reason[0] ? errdetail("%s", s.reason) : 0,
+					 text.reason[0] ? errdetail("%s", text.reason) : 0,
 					 errhint("It continues to try. kafka.check('%s') looks for the cause.", d->server_name)));
 			break;
 		}
 		if (ConditionVariableTimedSleep(&entry->changed, 500, PG_WAIT_EXTENSION))
 		{
 			ConditionVariableCancelSleep();
-			look(entry, d->pipeline_id, &s);
-			if (!s.slot_ready && s.pid != 0)
+			if (tk_refresh_copy(&s, NULL) && !s.slot_ready && s.pid != 0)
 				report_blocker(d->name, s.pid, &reported);
 		}
 	}
@@ -247,17 +221,14 @@ waits_for_lock(pid_t pid)
 static void
 await_stop(TkPipelineEntry *entry, int32 pipeline_id)
 {
-	EntryView	s;
+	TkEntryCopy s = {.entry = entry,.database = MyDatabaseId,.pipeline_id = pipeline_id};
 	pid_t		cancelled = 0;
 
 	if (entry == NULL)
 		return;					/* there was no room for it */
 	ConditionVariablePrepareToSleep(&entry->changed);
-	for (;;)
+	while (tk_refresh_copy(&s, NULL) && s.has_process && !s.wanted)
 	{
-		look(entry, pipeline_id, &s);
-		if (!s.exists || !s.running_process || s.wanted)
-			break;
 		if (s.pid != 0 && s.pid != cancelled && (!s.slot_ready || waits_for_lock(s.pid)))
 		{
 			cancelled = s.pid;
@@ -394,15 +365,9 @@ bootstrap_servers(const TkDefinition *d)
 static bool
 is_in_state(int32 pipeline_id, TkPipelineStateKind state)
 {
-	Oid			catalog = tk_catalog_oid();
-	TkPipelineEntry *entry;
-	bool		is;
+	TkEntryCopy copy = tk_copy_entry(tk_catalog_oid(), pipeline_id);
 
-	LWLockAcquire(tk_shared->lock, LW_SHARED);
-	entry = tk_registry_find(MyDatabaseId, catalog, pipeline_id);
-	is = entry != NULL && entry->wanted && entry->state == state;
-	LWLockRelease(tk_shared->lock);
-	return is;
+	return copy.wanted && copy.state == state;
 }
 
 /* Tells whether there is a sign that this server is a copy of another one, which has the same progress topic. */
@@ -529,20 +494,21 @@ is_idle_request(FunctionCallInfo fcinfo, const char *procedure)
 
 /* A definition that was restored or cloned into this database captures nothing before resume(). */
 static bool
-is_waited_for(const TkPipelineEntry *entry)
+is_waited_for(const TkEntryCopy *copy)
 {
-	return entry->in_use && !entry->gone && !entry->restored && entry->database == MyDatabaseId;
+	return !copy->gone && !copy->restored;
 }
 
 static int
 count_waited_for(void)
 {
+	List	   *copies = tk_copy_entries(MyDatabaseId);
 	int			n = 0;
+	ListCell   *lc;
 
-	LWLockAcquire(tk_shared->lock, LW_SHARED);
-	for (int i = 0; i < tk_shared->nentries; i++)
-		n += is_waited_for(&tk_shared->entries[i]);
-	LWLockRelease(tk_shared->lock);
+	foreach(lc, copies)
+		n += is_waited_for(lfirst(lc));
+	list_free_deep(copies);
 	return n;
 }
 
@@ -579,16 +545,9 @@ tk_pause(PG_FUNCTION_ARGS)
 static bool
 keeps_failing(int32 pipeline_id)
 {
-	Oid			catalog = tk_catalog_oid();
-	TkPipelineEntry *entry;
-	bool		fails;
+	TkEntryCopy copy = tk_copy_entry(tk_catalog_oid(), pipeline_id);
 
-	LWLockAcquire(tk_shared->lock, LW_SHARED);
-	entry = tk_registry_find(MyDatabaseId, catalog, pipeline_id);
-	fails = entry != NULL && entry->wanted &&
-		(entry->state == TK_STATE_RETRYING || (entry->state == TK_STATE_STARTING && entry->failures > 0));
-	LWLockRelease(tk_shared->lock);
-	return fails;
+	return copy.wanted && (copy.state == TK_STATE_RETRYING || (copy.state == TK_STATE_STARTING && copy.failures > 0));
 }
 
 /* SQL: CALL kafka.resume(pipeline) */
@@ -635,31 +594,10 @@ tk_resume(PG_FUNCTION_ARGS)
 static int64
 newest_checkpoint(int32 pipeline_id)
 {
-	Oid			catalog = tk_catalog_oid();
-	TkPipelineEntry *entry;
-	int64		id = 0;
+	TkEntryCopy copy = tk_copy_entry(tk_catalog_oid(), pipeline_id);
+	uint64		id = copy.entry != NULL ? pg_atomic_read_u64(&copy.entry->checkpoint_id) : 0;
 
-	LWLockAcquire(tk_shared->lock, LW_SHARED);
-	entry = tk_registry_find(MyDatabaseId, catalog, pipeline_id);
-	if (entry != NULL)
-		id = (int64) pg_atomic_read_u64(&entry->checkpoint_id);
-	LWLockRelease(tk_shared->lock);
-	return id;
-}
-
-/* Tells whether the worker's last failure was a WAL record that can't be read. */
-static bool
-needs_new_slot(int32 pipeline_id)
-{
-	Oid			catalog = tk_catalog_oid();
-	TkPipelineEntry *entry;
-	bool		needs;
-
-	LWLockAcquire(tk_shared->lock, LW_SHARED);
-	entry = tk_registry_find(MyDatabaseId, catalog, pipeline_id);
-	needs = entry != NULL && entry->caution.unreadable;
-	LWLockRelease(tk_shared->lock);
-	return needs;
+	return tk_refresh_copy(&copy, NULL) ? (int64) id : 0;
 }
 
 /*
@@ -694,7 +632,7 @@ explain_position(const TkDefinition *d, const TkState *state, XLogRecPtr lsn)
 	/* An idle pipeline has sent everything up to this position. */
 	settled = Max(known, state->settled_lsn);
 	if (tk_slot_state(tk_slot_name(MyDatabaseId, d->pipeline_id), &confirmed) != TK_SLOT_GOOD ||
-		needs_new_slot(d->pipeline_id))
+		tk_copy_entry(tk_catalog_oid(), d->pipeline_id).unreadable)
 	{
 		ereport(NOTICE,
 				(errmsg("pipeline \"%s\" gets a new replication slot", d->name),
@@ -825,20 +763,20 @@ tk_ask_to_send(TkPipelineEntry *entry, XLogRecPtr position)
  * the timeout.  give_up: 0 = no timeout.  advice: "" or NAME_ONE.
  */
 static bool
-await_visible(TkPipelineEntry *entry, int32 pipeline_id, const char *name, XLogRecPtr target, int64 give_up,
-			  const char *advice)
+await_visible(TkEntryCopy s, XLogRecPtr target, int64 give_up, const char *advice)
 {
+	TkPipelineEntry *entry = s.entry;
+	const char *name = NameStr(s.name);
 	bool		visible = false;
 	bool		asked = false;
 
 	ConditionVariablePrepareToSleep(&entry->changed);
 	for (;;)
 	{
-		EntryView	s;
+		TkStateText text;
 		long		ms = -1;
 
-		look(entry, pipeline_id, &s);
-		if (!s.exists)
+		if (!tk_refresh_copy(&s, &text))
 			ereport(ERROR,
 					(errcode(ERRCODE_UNDEFINED_OBJECT),
 					 errmsg("pipeline \"%s\" was dropped", name)));
@@ -858,12 +796,12 @@ await_visible(TkPipelineEntry *entry, int32 pipeline_id, const char *name, XLogR
 			asked = true;
 		}
 		if (tk_state_is_sticky(s.state))
-			report_sticky(name, &s, advice);
+			report_sticky(&s, &text, advice);
 		if (!s.wanted)
 			ereport(ERROR,
 					(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
 					 errmsg("pipeline \"%s\" is not running", name),
-					 s.reason[0] && tk_may_see(s.owner) ? errdetail("%s", s.reason) : errdetail("It is paused."),
+					 text.reason[0] && tk_may_see(s.owner) ? errdetail("%s", text.reason) : errdetail("It is paused."),
 					 errhint("CALL kafka.resume('%s').%s", name, advice)));
 		if (give_up != 0)
 		{
@@ -878,37 +816,17 @@ await_visible(TkPipelineEntry *entry, int32 pipeline_id, const char *name, XLogR
 	return visible;
 }
 
-static TkPipelineEntry *
-find_entry(const char *name, int32 *pipeline_id)
+static TkEntryCopy
+entry_by_name(const char *name)
 {
-	TkPipelineEntry *result = NULL;
+	TkEntryCopy result = tk_copy_named_entry(name);
 
-	LWLockAcquire(tk_shared->lock, LW_SHARED);
-	for (int i = 0; i < tk_shared->nentries; i++)
-	{
-		TkPipelineEntry *entry = &tk_shared->entries[i];
-
-		if (entry->in_use && !entry->gone && entry->database == MyDatabaseId && strcmp(NameStr(entry->name), name) == 0)
-		{
-			result = entry;
-			*pipeline_id = entry->pipeline_id;
-		}
-	}
-	LWLockRelease(tk_shared->lock);
-	return result;
-}
-
-static TkPipelineEntry *
-entry_by_name(const char *name, int32 *pipeline_id)
-{
-	TkPipelineEntry *result = find_entry(name, pipeline_id);
-
-	if (result == NULL)
+	if (result.entry == NULL)
 	{
 		tk_await_scout();
-		result = find_entry(name, pipeline_id);
+		result = tk_copy_named_entry(name);
 	}
-	if (result == NULL)
+	if (result.entry == NULL)
 		ereport(ERROR,
 				(errcode(ERRCODE_UNDEFINED_OBJECT),
 				 errmsg("pipeline \"%s\" does not exist", name)));
@@ -954,19 +872,15 @@ tk_begin_waiting(FunctionCallInfo fcinfo, const char *function, int timeout)
 bool
 tk_await_all_sent(const char *name, int64 give_up)
 {
-	int32		pipeline_id;
-	TkPipelineEntry *entry = entry_by_name(name, &pipeline_id);
+	TkEntryCopy copy = entry_by_name(name);
 
-	return await_visible(entry, pipeline_id, name, flushed_now(), give_up, "");
+	return await_visible(copy, flushed_now(), give_up, "");
 }
 
 void
 tk_await_position(const char *name, XLogRecPtr position)
 {
-	int32		pipeline_id;
-	TkPipelineEntry *entry = entry_by_name(name, &pipeline_id);
-
-	(void) await_visible(entry, pipeline_id, name, position, 0, "");
+	(void) await_visible(entry_by_name(name), position, 0, "");
 }
 
 /* SQL: kafka.checkpoint(pipeline name, timeout interval) → bigint */
@@ -975,53 +889,41 @@ tk_checkpoint(PG_FUNCTION_ARGS)
 {
 	int64		give_up;
 	char	   *name;
-	TkPipelineEntry *entry;
-	int32		pipeline_id;
+	TkEntryCopy copy;
 	XLogRecPtr	target;
 
 	if (tk_skip_waiting(fcinfo, "checkpoint()", 0))
 		PG_RETURN_INT64(0);
 	give_up = tk_begin_waiting(fcinfo, "checkpoint()", 1);
 	name = tk_required_name(fcinfo, 0, "pipeline");
-	entry = entry_by_name(name, &pipeline_id);
-	if (!has_privs_of_role(GetUserId(), entry->owner))
+	copy = entry_by_name(name);
+	if (!has_privs_of_role(GetUserId(), copy.owner))
 		ereport(ERROR,
 				(errcode(ERRCODE_INSUFFICIENT_PRIVILEGE),
 				 errmsg("must be owner of pipeline \"%s\"", name)));
 
 	target = flushed_now();
-	tk_ask_to_send(entry, target);
-	if (!await_visible(entry, pipeline_id, name, target, give_up, ""))
+	tk_ask_to_send(copy.entry, target);
+	if (!await_visible(copy, target, give_up, ""))
 		ereport(ERROR,
 				(errcode(ERRCODE_QUERY_CANCELED),
 				 errmsg("checkpoint of pipeline \"%s\" was not committed within the timeout", name),
 				 errhint("It continues. See the view kafka.stat_pipelines.")));
-	PG_RETURN_INT64((int64) pg_atomic_read_u64(&entry->checkpoint_id));
+	PG_RETURN_INT64((int64) pg_atomic_read_u64(&copy.entry->checkpoint_id));
 }
 
 /* Waits for all pipelines of this database, one after the other. */
 static bool
 await_all_pipelines(XLogRecPtr target, int64 give_up)
 {
+	TkEntryCopy copy = {0};
 	const char *advice;
 
 	tk_await_scout();
 	advice = count_waited_for() > 1 ? NAME_ONE : "";
-	for (int i = 0; i < tk_shared->nentries; i++)
-	{
-		TkPipelineEntry *entry = &tk_shared->entries[i];
-		NameData	name;
-		int32		pipeline_id;
-		bool		mine;
-
-		LWLockAcquire(tk_shared->lock, LW_SHARED);
-		mine = is_waited_for(entry);
-		name = entry->name;
-		pipeline_id = entry->pipeline_id;
-		LWLockRelease(tk_shared->lock);
-		if (mine && !await_visible(entry, pipeline_id, NameStr(name), target, give_up, advice))
+	while (tk_copy_next_entry(MyDatabaseId, &copy))
+		if (is_waited_for(&copy) && !await_visible(copy, target, give_up, advice))
 			return false;
-	}
 	return true;
 }
 
@@ -1038,12 +940,6 @@ tk_wait_for(PG_FUNCTION_ARGS)
 	give_up = tk_begin_waiting(fcinfo, "wait_for()", 2);
 	target = PG_ARGISNULL(0) ? flushed_now() : PG_GETARG_LSN(0);
 	if (name != NULL)
-	{
-		int32		pipeline_id;
-		TkPipelineEntry *entry = entry_by_name(name, &pipeline_id);
-
-		PG_RETURN_BOOL(await_visible(entry, pipeline_id, name, target, give_up, ""));
-	}
-
+		PG_RETURN_BOOL(await_visible(entry_by_name(name), target, give_up, ""));
 	PG_RETURN_BOOL(await_all_pipelines(target, give_up));
 }

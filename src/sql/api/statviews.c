@@ -22,8 +22,8 @@
 #include "protocol/checkpoint.h"
 #include "server/catalog/warnings.h"
 #include "server/pg_compat.h"
+#include "server/runtime/entries.h"
 #include "server/runtime/permit.h"
-#include "server/runtime/registry.h"
 #include "server/runtime/stats.h"
 #include "sql/api/development.h"
 #include "sql/api/functions.h"
@@ -103,29 +103,13 @@ end_row(Row *row, ReturnSetInfo *set)
 	row->n = 0;
 }
 
-/*
- * Copies an entry of the registry and its statistics.  Returns false if it has
- * no pipeline that the caller may see.  database: Invalid = any.
- */
-static bool
-read_entry(int index, Oid database, TkPipelineEntry *entry, TkStats *stats)
-{
-	LWLockAcquire(tk_shared->lock, LW_SHARED);
-	memcpy(entry, &tk_shared->entries[index], sizeof(TkPipelineEntry));
-	if (entry->in_use && !entry->gone && (!OidIsValid(database) || entry->database == database))
-		tk_stats_read(index, stats);
-	else
-		entry->in_use = false;
-	LWLockRelease(tk_shared->lock);
-	return entry->in_use && tk_may_see(entry->owner);
-}
-
 typedef void (*AddRows) (const TkPipelineEntry *entry, const TkStats *stats, ReturnSetInfo *set);
 
 /* Returns the rows of all pipelines that the caller may see, in one database or (Invalid) in all. */
 static Datum
 return_rows_of(FunctionCallInfo fcinfo, Oid database, AddRows add_rows)
 {
+	TkEntryCopy copy = {0};
 	TkPipelineEntry *entry;
 	TkStats    *stats;
 
@@ -134,8 +118,8 @@ return_rows_of(FunctionCallInfo fcinfo, Oid database, AddRows add_rows)
 		return (Datum) 0;
 	entry = palloc(sizeof(TkPipelineEntry));
 	stats = palloc(sizeof(TkStats));
-	for (int i = 0; i < tk_shared->nentries; i++)
-		if (read_entry(i, database, entry, stats))
+	while (tk_copy_next_entry(database, &copy))
+		if (tk_copy_entry_with_stats(&copy, entry, stats) && tk_may_see(entry->owner))
 			add_rows(entry, stats, (ReturnSetInfo *) fcinfo->resultinfo);
 	pfree(stats);
 	pfree(entry);
@@ -505,13 +489,6 @@ tk_live_decoding(PG_FUNCTION_ARGS)
 	return return_rows_of(fcinfo, InvalidOid, add_decoding);
 }
 
-/* Tells whether the entry still has this pipeline of this database.  The caller must hold the lock. */
-static bool
-is_pipeline(const TkPipelineEntry *entry, int32 pipeline_id)
-{
-	return entry->in_use && !entry->gone && entry->database == MyDatabaseId && entry->pipeline_id == pipeline_id;
-}
-
 /*
  * SQL: kafka.stat_reset(pipeline name) → void
  *
@@ -522,6 +499,7 @@ Datum
 tk_stat_reset(PG_FUNCTION_ARGS)
 {
 	int32		only = 0;
+	TkEntryCopy copy = {0};
 
 	tk_require_preloaded();
 	if (!PG_ARGISNULL(0))
@@ -530,30 +508,9 @@ tk_stat_reset(PG_FUNCTION_ARGS)
 		only = tk_owned_definition(NameStr(*PG_GETARG_NAME(0)))->pipeline_id;
 		SPI_finish();
 	}
-	for (int i = 0; i < tk_shared->nentries; i++)
-	{
-		TkPipelineEntry *entry = &tk_shared->entries[i];
-		int32		pipeline_id;
-		Oid			owner;
-		bool		meant;
-
-		LWLockAcquire(tk_shared->lock, LW_SHARED);
-		pipeline_id = entry->pipeline_id;
-		owner = entry->owner;
-		meant = is_pipeline(entry, only != 0 ? only : pipeline_id);
-		LWLockRelease(tk_shared->lock);
-
-		/* has_privs_of_role() reads the catalog, so it must not be called while the lock is held. */
-		if (!meant || (only == 0 && !has_privs_of_role(GetUserId(), owner)))
-			continue;
-		LWLockAcquire(tk_shared->lock, LW_SHARED);
-		if (is_pipeline(entry, pipeline_id))
-		{
-			tk_stats_reset(i);
-			pg_atomic_write_u64(&entry->rejected, 0);
-		}
-		LWLockRelease(tk_shared->lock);
-	}
+	while (tk_copy_next_entry(MyDatabaseId, &copy))
+		if (only != 0 ? copy.pipeline_id == only : has_privs_of_role(GetUserId(), copy.owner))
+			tk_reset_entry_stats(&copy);
 	PG_RETURN_VOID();
 }
 

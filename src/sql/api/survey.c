@@ -36,7 +36,7 @@
 #include "server/oids.h"
 #include "server/options/properties.h"
 #include "server/pg_compat.h"
-#include "server/runtime/registry.h"
+#include "server/runtime/entries.h"
 #include "server/runtime/subscriptions.h"
 #include "server/subtransaction.h"
 #include "server/table/leaves.h"
@@ -176,18 +176,6 @@ count_slots(void)
 	return n;
 }
 
-static int
-count_pipelines(void)
-{
-	int			n = 0;
-
-	LWLockAcquire(tk_shared->lock, LW_SHARED);
-	for (int i = 0; i < tk_shared->nentries; i++)
-		n += tk_shared->entries[i].in_use;
-	LWLockRelease(tk_shared->lock);
-	return n;
-}
-
 /* create_pipeline() waits for all transactions that have written.  These may never end by themselves. */
 static void
 look_at_transactions(const Survey *s)
@@ -242,7 +230,8 @@ look_at_server(Survey *s)
 	if (passes(s, "shared_preload_libraries", check_loaded))
 	{
 		add_row(s, "shared_preload_libraries", STATE_OK, "the library is loaded", NULL);
-		look_at_limit(s, "transactional_kafka.max_pipelines", count_pipelines(), tk_shared->nentries);
+		look_at_limit(s, "transactional_kafka.max_pipelines", list_length(tk_copy_entries(InvalidOid)),
+					  tk_shared->nentries);
 	}
 	if (passes(s, "wal_level", check_wal_level))
 		add_row(s, "wal_level", STATE_OK, GetConfigOption("wal_level", false, false), NULL);

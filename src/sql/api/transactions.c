@@ -48,7 +48,9 @@
 #include "protocol/committable.h"
 #include "records/route.h"
 #include "server/catalog/catalog.h"
+#include "server/catalog/scout.h"
 #include "server/pg_compat.h"
+#include "server/runtime/entries.h"
 #include "server/runtime/permit.h"
 #include "server/runtime/process.h"
 #include "server/runtime/slot.h"
@@ -228,18 +230,19 @@ static bool
 is_of_other_database(const char *name, const char *prefix)
 {
 	bool		found = false;
+	List	   *copies;
+	ListCell   *lc;
 
 	if (tk_shared == NULL || strcmp(prefix, tk_default_prefix()) == 0)
 		return false;
-	LWLockAcquire(tk_shared->lock, LW_SHARED);
-	for (int i = 0; i < tk_shared->nentries; i++)
+	copies = tk_copy_entries(InvalidOid);
+	foreach(lc, copies)
 	{
-		TkPipelineEntry *entry = &tk_shared->entries[i];
+		const TkEntryCopy *copy = lfirst(lc);
 
-		if (entry->in_use && !entry->gone && entry->database != MyDatabaseId && strcmp(NameStr(entry->name), name) == 0)
-			found = true;
+		found |= !copy->gone && copy->database != MyDatabaseId && strcmp(NameStr(copy->name), name) == 0;
 	}
-	LWLockRelease(tk_shared->lock);
+	list_free_deep(copies);
 	return found;
 }
 
@@ -614,20 +617,14 @@ typedef struct Target
 static const char *
 get_live_state(const Known *known)
 {
-	Oid			catalog = tk_catalog_oid();
-	const char *result = NULL;
-	TkPipelineEntry *entry;
+	const TkDefinition *d = known->definition;
+	TkEntryCopy copy = tk_copy_entry(tk_catalog_oid(), d->pipeline_id);
+
+	if (copy.active)
+		return tk_state_name(copy.state);
 
 	/* The registry may not know yet that the pipeline was just enabled. */
-	if (known->definition->enabled && !known->definition->dropping && known->state.sticky_state == NULL)
-		result = "starting";
-	LWLockAcquire(tk_shared->lock, LW_SHARED);
-	entry = tk_registry_find(MyDatabaseId, catalog, known->definition->pipeline_id);
-	if (entry != NULL && (entry->pid != 0 || entry->launched_us != 0 ||
-						  (entry->wanted && !tk_state_is_sticky(entry->state))))
-		result = tk_state_name(entry->state);
-	LWLockRelease(tk_shared->lock);
-	return result;
+	return d->enabled && !d->dropping && known->state.sticky_state == NULL ? "starting" : NULL;
 }
 
 static void

@@ -24,8 +24,8 @@
 
 #include "server/catalog/journal.h"
 #include "server/pg_compat.h"
+#include "server/runtime/entries.h"
 #include "server/runtime/process.h"
-#include "server/runtime/registry.h"
 #include "server/runtime/wal_reader.h"
 #include "sql/api/functions.h"
 #include "sql/ddl/databases.h"
@@ -90,27 +90,12 @@ find_option(const List *options, const char *name)
 	return NULL;
 }
 
-/* Copies an entry without its atomic fields.  Returns whether it is a pipeline of the database. */
-static bool
-read_entry(int index, Oid database, TkPipelineEntry *copy)
-{
-	LWLockAcquire(tk_shared->lock, LW_SHARED);
-	memcpy(copy, &tk_shared->entries[index], offsetof(TkPipelineEntry, waiting));
-	LWLockRelease(tk_shared->lock);
-	return copy->in_use && copy->database == database;
-}
-
 static bool
 has_pipelines(Oid database)
 {
-	TkPipelineEntry entry;
+	TkEntryCopy copy = {0};
 
-	for (int i = 0; i < tk_shared->nentries; i++)
-	{
-		if (read_entry(i, database, &entry))
-			return true;
-	}
-	return false;
+	return OidIsValid(database) && tk_copy_next_entry(database, &copy);
 }
 
 /* A verifier is no such process, because it belongs to a session. */
@@ -131,13 +116,11 @@ is_worker_or_scout(pid_t pid, Oid database)
 static void
 await_exits(Oid database, int64 give_up)
 {
-	TkPipelineEntry entry;
+	TkEntryCopy copy = {0};
 
-	for (int i = 0; i < tk_shared->nentries; i++)
-	{
-		while (read_entry(i, database, &entry) && entry.exiting_pid != 0 && tk_ms_until(give_up) > 0)
+	while (tk_copy_next_entry(database, &copy))
+		while (tk_refresh_copy(&copy, NULL) && copy.exiting && tk_ms_until(give_up) > 0)
 			nap();
-	}
 }
 
 /*
@@ -149,18 +132,7 @@ dismiss_processes(Oid database)
 {
 	int64		give_up = tk_deadline_in(LEAVE_MS);
 
-	LWLockAcquire(tk_shared->lock, LW_EXCLUSIVE);
-	for (int i = 0; i < tk_shared->nentries; i++)
-	{
-		TkPipelineEntry *entry = &tk_shared->entries[i];
-
-		if (!entry->in_use || entry->database != database)
-			continue;
-		entry->altered = true;
-		tk_wake_worker(entry);
-	}
-	LWLockRelease(tk_shared->lock);
-
+	tk_restart_workers(database);
 	for (uint32 i = 0; i < ProcGlobal->allProcCount; i++)
 	{
 		pid_t		pid = ProcGlobal->allProcs[i].pid;
@@ -180,37 +152,34 @@ dismiss_processes(Oid database)
 static void
 await_starts(Oid database, int64 give_up)
 {
-	TkPipelineEntry entry;
+	TkEntryCopy copy = {0};
 
-	for (int i = 0; i < tk_shared->nentries; i++)
-	{
-		while (read_entry(i, database, &entry) && entry.wanted && !entry.gone && tk_ms_until(give_up) > 0 &&
-			   (entry.state == TK_STATE_STARTING || (entry.state == TK_STATE_RUNNING && entry.altered)))
+	while (tk_copy_next_entry(database, &copy))
+		while (tk_refresh_copy(&copy, NULL) && copy.wanted && !copy.gone && tk_ms_until(give_up) > 0 &&
+			   (copy.state == TK_STATE_STARTING || (copy.state == TK_STATE_RUNNING && copy.altered)))
 			nap();
-	}
 }
 
 /* Lets a running pipeline send its snapshots, and up to the position.  Returns what Kafka may lack then, or NULL. */
 static const char *
-drain_pipeline(int index, Oid database, XLogRecPtr end, int64 give_up)
+drain_pipeline(TkEntryCopy *copy, XLogRecPtr end, int64 give_up)
 {
-	TkPipelineEntry *shared = &tk_shared->entries[index];
-	TkPipelineEntry entry;
+	TkPipelineEntry *shared = copy->entry;
 
 	tk_ask_to_send(shared, end);
-	while (read_entry(index, database, &entry))
+	while (tk_refresh_copy(copy, NULL))
 	{
 		XLogRecPtr	sent = Max(pg_atomic_read_u64(&shared->covered_lsn), pg_atomic_read_u64(&shared->visible_lsn));
-		bool		over = entry.state != TK_STATE_RUNNING || tk_ms_until(give_up) == 0;
+		bool		over = copy->state != TK_STATE_RUNNING || tk_ms_until(give_up) == 0;
 
 		if (sent >= end && pg_atomic_read_u32(&shared->owes_rows) == 0)
 			return NULL;
 		if (over && sent >= end)
 			return "A snapshot was not finished.";
 		if (over)
-			return XLogRecPtrIsInvalid(sent) ? psprintf("Its state was \"%s\".", tk_state_name(entry.state)) :
+			return XLogRecPtrIsInvalid(sent) ? psprintf("Its state was \"%s\".", tk_state_name(copy->state)) :
 				psprintf("Its state was \"%s\", and it had sent what committed before " TK_LSN ".",
-						 tk_state_name(entry.state), LSN_FORMAT_ARGS(sent));
+						 tk_state_name(copy->state), LSN_FORMAT_ARGS(sent));
 		nap();
 	}
 	return NULL;
@@ -223,18 +192,18 @@ drain_pipelines(Oid database, int64 give_up)
 	bool		has_sessions = CountDBConnections(database) > 0;
 	XLogRecPtr	end = tk_wal_end();
 	List	   *result = NIL;
+	TkEntryCopy copy = {0};
 
 	XLogFlush(end);				/* for asynchronous commits */
-	for (int i = 0; i < tk_shared->nentries; i++)
+	while (tk_copy_next_entry(database, &copy))
 	{
-		TkPipelineEntry entry;
 		Unsent	   *unsent;
 
-		if (!read_entry(i, database, &entry) || entry.gone || entry.restored || entry.state == TK_STATE_DEVELOPMENT)
+		if (copy.gone || copy.restored || copy.state == TK_STATE_DEVELOPMENT)
 			continue;
 		unsent = palloc(sizeof(Unsent));
-		unsent->pipeline = entry.name;
-		unsent->detail = drain_pipeline(i, database, end, give_up);
+		unsent->pipeline = copy.name;
+		unsent->detail = drain_pipeline(&copy, end, give_up);
 		if (unsent->detail == NULL && has_sessions)
 			unsent->detail = psprintf("It had sent what committed before " TK_LSN ", but sessions were still connected.",
 									  LSN_FORMAT_ARGS(end));
@@ -244,26 +213,19 @@ drain_pipelines(Oid database, int64 give_up)
 	return result;
 }
 
-/* Between two attempts to start, a pipeline has no process. */
-static bool
-is_active(const TkPipelineEntry *entry)
-{
-	return entry->pid != 0 || entry->launched_us != 0 || (entry->wanted && !tk_state_is_sticky(entry->state));
-}
-
 /* PostgreSQL's own error names neither the slot nor the pipeline. */
 static void
 check_no_active_pipeline(Oid database, const char *name)
 {
-	TkPipelineEntry entry;
+	TkEntryCopy copy = {0};
 
-	for (int i = 0; i < tk_shared->nentries; i++)
+	while (tk_copy_next_entry(database, &copy))
 	{
-		if (read_entry(i, database, &entry) && !entry.gone && is_active(&entry))
+		if (!copy.gone && copy.active)
 			ereport(ERROR,
 					(errcode(ERRCODE_OBJECT_IN_USE),
 					 errmsg("database \"%s\" is in use by pipeline \"%s\" of transactional_kafka",
-							name, NameStr(entry.name)),
+							name, NameStr(copy.name)),
 					 errhint("Use DROP DATABASE ... WITH (FORCE), or drop the pipeline first. "
 							 "For a test database set transactional_kafka.mode to development.")));
 	}
@@ -338,28 +300,10 @@ tk_warn_of_unsent(const List *unsent)
 static void
 forget_database(Oid database)
 {
-	for (int i = 0; i < tk_shared->nentries; i++)
-	{
-		TkPipelineEntry *entry = &tk_shared->entries[i];
-		TkPublication p = {0};
-		NameData	name;
-		bool		meant;
+	TkEntryCopy copy = {0};
 
-		LWLockAcquire(tk_shared->lock, LW_SHARED);
-		meant = entry->in_use && entry->database == database;
-		p.database = database;
-		p.catalog = entry->catalog;
-		p.pipeline_id = entry->pipeline_id;
-		p.owner = entry->owner;
-		p.server = entry->server;
-		p.generation = entry->generation;
-		name = entry->name;
-		LWLockRelease(tk_shared->lock);
-		p.name = NameStr(name);
-		p.gone = true;
-		if (meant)
-			(void) tk_registry_publish(&p);
-	}
+	while (tk_copy_next_entry(database, &copy))
+		tk_publish_gone(&copy);
 }
 
 /* An altered database may accept connections from now on. */

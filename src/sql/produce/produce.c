@@ -55,10 +55,11 @@
 #include "records/route.h"
 #include "server/catalog/catalog.h"
 #include "server/catalog/members.h"
+#include "server/catalog/scout.h"
 #include "server/pg_compat.h"
+#include "server/runtime/entries.h"
 #include "server/runtime/permit.h"
 #include "server/runtime/process.h"
-#include "server/runtime/registry.h"
 #include "server/runtime/running.h"
 #include "sql/api/deferred.h"
 #include "sql/api/development.h"
@@ -197,7 +198,8 @@ delete_old_keys(Oid catalog)
 		"SELECT FROM kafka.produce_key WHERE key_id < $1 LIMIT 1", 1, {INT4OID}, NULL
 	};
 	MemoryContext caller = CurrentMemoryContext;
-	Datum	   *ids = palloc(sizeof(Datum) * tk_shared->nentries);
+	List	   *copies = tk_copy_entries(MyDatabaseId);
+	Datum	   *ids = palloc(sizeof(Datum) * list_length(copies));
 	Datum		values[2];
 	int			n = 0;
 	uint32		newest = worker_keys[nworker_keys - 1].id;
@@ -205,24 +207,23 @@ delete_old_keys(Oid catalog)
 	uint64		situation = 0;
 	static uint64 tried = 0;
 	bool		done;
+	ListCell   *lc;
 
-	LWLockAcquire(tk_shared->lock, LW_SHARED);
-	for (int i = 0; i < tk_shared->nentries; i++)
+	foreach(lc, copies)
 	{
-		TkPipelineEntry *entry = &tk_shared->entries[i];
-		uint32		settled = pg_atomic_read_u32(&entry->settled_key);
+		const TkEntryCopy *copy = lfirst(lc);
 
-		if (!entry->in_use || entry->gone || entry->database != MyDatabaseId || entry->catalog != catalog)
+		if (copy->gone || copy->catalog != catalog)
 			continue;
-		situation = hash_combine64(situation, hash_bytes_uint32_extended(settled, entry->pipeline_id));
+		situation = hash_combine64(situation, hash_bytes_uint32_extended(copy->settled_key, copy->pipeline_id));
 
 		/* A pipeline that isn't as far isn't in the list.  If it has a slot, nothing is deleted. */
-		if (settled == 0)
+		if (copy->settled_key == 0)
 			continue;
-		oldest = Min(oldest, settled);
-		ids[n++] = Int32GetDatum(entry->pipeline_id);
+		oldest = Min(oldest, copy->settled_key);
+		ids[n++] = Int32GetDatum(copy->pipeline_id);
 	}
-	LWLockRelease(tk_shared->lock);
+	list_free_deep(copies);
 
 	/* A paused pipeline can need its key for ever, and each transaction empties this worker's caches. */
 	if (situation == tried)
@@ -349,36 +350,6 @@ tk_produce_verify(const char *bytes, size_t len, int32 pipeline_id, TransactionI
 	return false;
 }
 
-/* Finds the pipeline of this database with this name; NULL: the oldest one. */
-static bool
-find_pipeline(const char *name, TkChosen *chosen)
-{
-	bool		found = false;
-
-	LWLockAcquire(tk_shared->lock, LW_SHARED);
-	for (int i = 0; i < tk_shared->nentries; i++)
-	{
-		TkPipelineEntry *entry = &tk_shared->entries[i];
-
-		if (!entry->in_use || entry->gone || entry->database != MyDatabaseId)
-			continue;
-		if (name != NULL && strcmp(name, NameStr(entry->name)) != 0)
-			continue;
-		if (found && entry->pipeline_id > chosen->pipeline_id)
-			continue;
-		chosen->entry = entry;
-		chosen->catalog = entry->catalog;
-		chosen->name = entry->name;
-		chosen->pipeline_id = entry->pipeline_id;
-		chosen->server = entry->server;
-		chosen->owner = entry->owner;
-		chosen->slot_ready = entry->slot_ready;
-		found = true;
-	}
-	LWLockRelease(tk_shared->lock);
-	return found;
-}
-
 static List *
 load_definitions(void)
 {
@@ -407,8 +378,10 @@ has_definitions(void)
  * production.  The server's OID may then be that of another database.
  */
 static void
-complete_choice(const TkDefinition *d, TkChosen *chosen)
+complete_choice(const TkDefinition *d, TkEntryCopy *chosen)
 {
+	TkEntryCopy copy;
+
 	if (tk_is_developing())
 	{
 		chosen->server = get_foreign_server_oid(d->server_name, false);
@@ -416,15 +389,14 @@ complete_choice(const TkDefinition *d, TkChosen *chosen)
 		return;
 	}
 	tk_await_scout();
-	LWLockAcquire(tk_shared->lock, LW_SHARED);
-	chosen->entry = tk_registry_find(MyDatabaseId, chosen->catalog, d->pipeline_id);
-	chosen->slot_ready = chosen->entry != NULL && !chosen->entry->gone && chosen->entry->slot_ready;
-	LWLockRelease(tk_shared->lock);
+	copy = tk_copy_entry(chosen->catalog, d->pipeline_id);
+	chosen->entry = copy.entry;
+	chosen->slot_ready = copy.slot_ready && !copy.gone;
 }
 
-/* Like find_pipeline(), but by the catalog, which also has what this transaction has created and dropped. */
+/* Finds a pipeline by the catalog, which unlike the registry has what this transaction has created and dropped. */
 static bool
-find_definition(const char *name, TkChosen *chosen)
+find_definition(const char *name, TkEntryCopy *chosen)
 {
 	bool		found = false;
 	ListCell   *lc;
@@ -438,6 +410,7 @@ find_definition(const char *name, TkChosen *chosen)
 		if (!found)
 			continue;
 		namestrcpy(&chosen->name, d->name);
+		chosen->database = MyDatabaseId;
 		chosen->pipeline_id = d->pipeline_id;
 		chosen->catalog = tk_catalog_oid();
 		chosen->server = d->server;
@@ -454,7 +427,7 @@ find_definition(const char *name, TkChosen *chosen)
  * it before, its first records are lost, so the others must not be sent either.
  */
 static void
-check_same_default(const TkChosen *chosen)
+check_same_default(const TkEntryCopy *chosen)
 {
 	static uint64 used_by_xid = 0;
 	static int32 used_pipeline = 0;
@@ -473,18 +446,21 @@ check_same_default(const TkChosen *chosen)
  * A pipeline that somebody creates later doesn't change the choice, and neither do
  * the caller's rights, so the records of a program stay together.
  */
-TkChosen
+TkEntryCopy
 tk_choose_pipeline(const char *name)
 {
-	TkChosen	chosen = {0};
+	TkEntryCopy chosen = {0};
 	bool		by_catalog = tk_is_developing() || tk_has_deferred_changes();
-	bool		found = by_catalog ? find_definition(name, &chosen) : name != NULL && find_pipeline(name, &chosen);
+	bool		found = by_catalog && find_definition(name, &chosen);
 
-	if (!found && !by_catalog)
+	if (!by_catalog && name != NULL)
+		chosen = tk_copy_named_entry(name);
+	if (!by_catalog && chosen.entry == NULL)
 	{
 		tk_await_scout();
-		found = find_pipeline(name, &chosen);
+		chosen = tk_copy_named_entry(name);
 	}
+	found |= chosen.entry != NULL;
 	if (!found && name != NULL)
 		ereport(ERROR,
 				(errcode(ERRCODE_UNDEFINED_OBJECT),
@@ -510,20 +486,13 @@ tk_choose_pipeline(const char *name)
 
 /* Raises the error for a pipeline without a slot.  Waiting helps only if a worker is about to create one. */
 static void
-report_missing_slot(const TkChosen *chosen)
+report_missing_slot(const TkEntryCopy *chosen)
 {
 	const char *name = NameStr(chosen->name);
-	TkPipelineStateKind state = TK_STATE_STARTING;
-	bool		restored = false;
+	TkEntryCopy now = *chosen;
+	TkPipelineStateKind state = tk_refresh_copy(&now, NULL) ? now.state : TK_STATE_STARTING;
 	const char *hint;
 
-	if (chosen->entry != NULL)
-	{
-		LWLockAcquire(tk_shared->lock, LW_SHARED);
-		state = chosen->entry->state;
-		restored = chosen->entry->restored && !chosen->entry->wanted;
-		LWLockRelease(tk_shared->lock);
-	}
 	if (state != TK_STATE_STOPPED && !tk_state_is_sticky(state))
 		ereport(ERROR,
 				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
@@ -532,7 +501,7 @@ report_missing_slot(const TkChosen *chosen)
 				 errhint("After its creation has committed, SELECT kafka.wait_for(pipeline => '%s') waits for the slot. "
 						 "See the view kafka.pipelines.", name)));
 
-	if (restored || state == TK_STATE_DEVELOPMENT)
+	if ((now.restored && !now.wanted) || state == TK_STATE_DEVELOPMENT)
 		hint = psprintf("CALL kafka.resume('%s') starts it here, and it then writes to its topics. "
 						"In a database for tests, set transactional_kafka.mode to development instead.", name);
 	else if (state == TK_STATE_SLOT_LOST)
@@ -543,7 +512,7 @@ report_missing_slot(const TkChosen *chosen)
 		hint = "The view kafka.pipelines has the reason and the remedy.";
 	ereport(ERROR,
 			(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
-			 restored ?
+			 now.restored && !now.wanted ?
 			 errmsg("pipeline \"%s\" does not capture, because it was restored or cloned into this database", name) :
 			 errmsg("pipeline \"%s\" does not capture in the state \"%s\"", name, tk_state_name(state)),
 			 errdetail("It has no usable replication slot; the record would be lost."),
@@ -551,10 +520,10 @@ report_missing_slot(const TkChosen *chosen)
 }
 
 /* Returns the pipeline that sends the record. */
-static TkChosen
+static TkEntryCopy
 choose_sender(const char *name)
 {
-	TkChosen	chosen = tk_choose_pipeline(name);
+	TkEntryCopy chosen = tk_choose_pipeline(name);
 
 	if (!chosen.slot_ready)
 		report_missing_slot(&chosen);
@@ -738,7 +707,7 @@ tk_produce(PG_FUNCTION_ARGS)
 {
 	static TkBuffer headers;
 	TkProduced	message = {0};
-	TkChosen	chosen = {0};
+	TkEntryCopy chosen = {0};
 	const char *pipeline = PG_ARGISNULL(5) ? tk_chosen_default() : NameStr(*PG_GETARG_NAME(5));
 	bool		developing = tk_is_developing();
 	const char *problem;

@@ -11,7 +11,7 @@
 #include "utils/memutils.h"
 
 #include "records/message.h"
-#include "server/runtime/registry.h"
+#include "server/runtime/entries.h"
 
 /*
  * Called by the worker, in a transaction with SPI: reads the keys by which
@@ -38,22 +38,10 @@ extern bool tk_produce_verify(const char *bytes, size_t len, int32 pipeline_id, 
 /* Called by the worker, in a transaction: produces a record of the pipeline itself.  All texts are in UTF-8. */
 extern void tk_produce_own_record(TkPipelineEntry *entry, const char *topic, const char *key, const char *value);
 
-/* The pipeline that a call uses, as the registry had it at that moment */
-typedef struct TkChosen
-{
-	TkPipelineEntry *entry;
-	NameData	name;
-	int32		pipeline_id;
-	Oid			catalog;
-	Oid			server;
-	Oid			owner;
-	bool		slot_ready;
-} TkChosen;
-
 /*
  * Finds the pipeline with this name, or the database's oldest one if "name" is
  * NULL.  Raises an error if there is none, or if the caller may not use its server.
  */
-extern TkChosen tk_choose_pipeline(const char *name);
+extern TkEntryCopy tk_choose_pipeline(const char *name);
 
 #endif							/* TK_PRODUCE_H */

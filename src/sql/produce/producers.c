@@ -11,8 +11,8 @@
 #include "utils/memutils.h"
 
 #include "server/catalog/journal.h"
+#include "server/runtime/entries.h"
 #include "server/runtime/permit.h"
-#include "server/runtime/registry.h"
 #include "sql/produce/producers.h"
 
 /* The first record of this transaction for a pipeline.  No later one can outlast it. */
@@ -40,8 +40,7 @@ has_production(Oid catalog, int32 pipeline_id)
 static void
 check_not_dropped(const Production *p, bool preparing)
 {
-	const TkPipelineEntry *entry;
-	bool		dropped;
+	TkEntryCopy copy;
 	LOCKTAG		tag;
 
 	if (p->kept)
@@ -51,11 +50,8 @@ check_not_dropped(const Production *p, bool preparing)
 		set_lock_tag(&tag, p->catalog, p->pipeline_id);
 		(void) LockAcquire(&tag, ShareLock, false, false);
 	}
-	LWLockAcquire(tk_shared->lock, LW_SHARED);
-	entry = tk_registry_find(MyDatabaseId, p->catalog, p->pipeline_id);
-	dropped = entry == NULL || entry->gone;
-	LWLockRelease(tk_shared->lock);
-	if (dropped)
+	copy = tk_copy_entry(p->catalog, p->pipeline_id);
+	if (copy.entry == NULL || copy.gone)
 		ereport(ERROR,
 				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
 				 errmsg("pipeline \"%s\" was dropped after this transaction had called produce()",

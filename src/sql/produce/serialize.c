@@ -233,7 +233,7 @@ load_schema(TkCluster *c, const TkKafkaConf *conf, const char *url, const char *
 static Schema *
 find_schema(FunctionCallInfo fcinfo)
 {
-	TkChosen	chosen;
+	TkEntryCopy chosen;
 	TkCluster	cluster = {0};
 	const TkKafkaConf *conf;
 	const char *url;

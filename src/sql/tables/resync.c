@@ -20,7 +20,7 @@
 #include "server/catalog/warnings.h"
 #include "server/oids.h"
 #include "server/options/options.h"
-#include "server/runtime/registry.h"
+#include "server/runtime/entries.h"
 #include "server/table/children.h"
 #include "server/table/leaves.h"
 #include "server/table/relatives.h"
@@ -72,21 +72,19 @@ find_tables(FunctionCallInfo fcinfo, const TkDefinition *d)
 static void
 tell_of_missing_rows(const TkDefinition *d, Oid relid)
 {
-	Oid			catalog = tk_catalog_oid();
-	TkPipelineEntry *entry;
+	TkEntryCopy copy = tk_copy_entry(tk_catalog_oid(), d->pipeline_id);
 	uint64		done = 0;
 	uint64		blocks = 0;		/* 0: its turn has not come, or the table is locked */
 
 	if (tk_shared == NULL)
 		return;					/* in development no row is sent anyway */
-	LWLockAcquire(tk_shared->lock, LW_SHARED);
-	entry = tk_registry_find(MyDatabaseId, catalog, d->pipeline_id);
-	if (entry != NULL && pg_atomic_read_u32(&entry->copied_table) == relid)
+	if (copy.entry != NULL && pg_atomic_read_u32(&copy.entry->copied_table) == relid)
 	{
-		done = pg_atomic_read_u64(&entry->copied_block);
-		blocks = pg_atomic_read_u64(&entry->copied_blocks);
+		done = pg_atomic_read_u64(&copy.entry->copied_block);
+		blocks = pg_atomic_read_u64(&copy.entry->copied_blocks);
 	}
-	LWLockRelease(tk_shared->lock);
+	if (!tk_refresh_copy(&copy, NULL))
+		blocks = 0;
 	ereport(NOTICE,
 			(errmsg("pipeline \"%s\" leaves out the existing rows of table %s that it has not copied yet", d->name,
 					tk_qualified_name(relid)),

@@ -1,5 +1,5 @@
 /*
- * progress.c
+ * verify_progress.c
  *	  The verifier's place in the registry, and what it tells there.
  *
  * A pipeline may be dropped while it is verified, and its entry may go to another one.  That clears the verifier's pid
@@ -12,7 +12,7 @@
 #include "utils/memutils.h"
 #include "utils/timestamp.h"
 
-#include "verify/progress.h"
+#include "server/runtime/verify_progress.h"
 
 TkVerifyProgress tk_progress;
 TkPipelineEntry *tk_verified_entry;

@@ -1,5 +1,5 @@
 /*
- * progress.h
+ * verify_progress.h
  *	  The verifier's place in the registry, and what it tells there.
  */
 #ifndef TK_VERIFY_PROGRESS_H
