@@ -10,6 +10,9 @@ SELECT kafka.secure_schema();
 ALTER TABLE kafka.pipeline_table ADD COLUMN named boolean;
 ALTER TABLE kafka.unrestored ADD COLUMN named boolean;
 
+-- DDL on one table looks up what its topic has been hiding.
+CREATE INDEX ON kafka.masked_topic (pipeline_id, topic);
+
 -- Version 1.2 has given keys to tables whose records had none, so their pipelines need one more schema. This concerns
 -- only an update that has begun before 1.2, and so has just created kafka.note_restore().
 DO $$

@@ -157,7 +157,7 @@ store_truncation(const List *relids)
 		if (get_rel_relkind(lfirst_oid(lc)) != RELKIND_RELATION)
 			continue;
 		event = palloc0(sizeof(TkEventless));
-		event->kind = TK_WARNING_TRUNCATED;
+		event->kind = TK_DIFF_TRUNCATED;
 		event->relid = lfirst_oid(lc);
 		event->name = tk_qualified_name(event->relid);
 		event->above = tk_tables_above(list_make1_oid(event->relid));

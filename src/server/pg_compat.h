@@ -525,6 +525,28 @@ tk_publication_excepts(Oid publication, Oid relid)
 #endif
 }
 
+/* Returns the tables (RangeVar) of ALTER PUBLICATION ... ADD TABLE or DROP TABLE; NIL if it does anything else. */
+static inline List *
+tk_added_or_dropped_tables(const AlterPublicationStmt * stmt)
+{
+#if PG_VERSION_NUM >= 150000
+	List	   *tables = NIL;
+	const ListCell *lc;
+
+	foreach(lc, stmt->pubobjects)
+	{
+		const		PublicationObjSpec *object = (const PublicationObjSpec *) lfirst(lc);
+
+		if (stmt->action == AP_SetObjects || object->pubobjtype != PUBLICATIONOBJ_TABLE)
+			return NIL;
+		tables = lappend(tables, object->pubtable->relation);
+	}
+	return tables;
+#else
+	return stmt->tableAction != DEFELEM_SET ? stmt->tables : NIL;
+#endif
+}
+
 /* Returns all tables of a publication FOR ALL TABLES, as a List of OIDs. */
 static inline List *
 tk_all_tables(const Publication *publication)

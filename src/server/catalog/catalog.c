@@ -8,9 +8,15 @@
  */
 #include "postgres.h"
 
+#include "access/genam.h"
+#include "access/htup_details.h"
 #include "access/reloptions.h"
+#include "access/table.h"
 #include "access/xlog.h"
+#include "catalog/indexing.h"
+#include "catalog/objectaddress.h"
 #include "catalog/partition.h"
+#include "catalog/pg_namespace.h"
 #include "catalog/pg_publication.h"
 #include "catalog/pg_type.h"
 #include "catalog/pg_user_mapping.h"
@@ -22,15 +28,19 @@
 #include "storage/lmgr.h"
 #include "utils/array.h"
 #include "utils/builtins.h"
+#include "utils/fmgroids.h"
+#include "utils/inval.h"
 #include "utils/jsonb.h"
 #include "utils/lsyscache.h"
 #include "utils/pg_lsn.h"
+#include "utils/snapmgr.h"
 #include "utils/syscache.h"
 #include "utils/timestamp.h"
 #include "utils/uuid.h"
 
 #include "server/catalog/catalog.h"
 #include "server/catalog/members.h"
+#include "server/catalog/rows.h"
 #include "server/catalog/takeover.h"
 #include "server/oids.h"
 #include "server/options/properties.h"
@@ -53,54 +63,33 @@ column_text(MemoryContext context, uint64 row, int number)
 	return text == NULL ? NULL : MemoryContextStrdup(context, text);
 }
 
-static Jsonb *
-column_jsonb(MemoryContext context, uint64 row, int number)
-{
-	bool		isnull;
-	Datum		value = column(row, number, &isnull);
-	MemoryContext caller = MemoryContextSwitchTo(context);
-	Jsonb	   *copy = DatumGetJsonbPCopy(value);
-
-	MemoryContextSwitchTo(caller);
-	return copy;
-}
-
-#define DEFINITION_COLUMNS \
-	"pipeline_id, name, owner::oid, server, server_oid, publication, publication_oid, options, " \
-	"enabled, dropping, generation, resumes, accept_lsn, accept_resumes, " \
-	"(pg_catalog.to_jsonb(pipeline) ->> 'accept_timeline')::integer"	/* version 1.0 of the extension doesn't
-																		 * have it */
-
 static TkDefinition *
-definition_of_row(MemoryContext context, uint64 row)
+definition_of_row(const TkRow *row)
 {
-	TkDefinition *d = MemoryContextAllocZero(context, sizeof(TkDefinition));
-	MemoryContext caller;
-	Datum		value;
-	bool		isnull;
+	TkDefinition *d;
 
-	d->pipeline_id = DatumGetInt32(column(row, 1, &isnull));
-	d->name = column_text(context, row, 2);
-	d->owner = DatumGetObjectId(column(row, 3, &isnull));
-	d->server_name = column_text(context, row, 4);
-	d->server = DatumGetObjectId(column(row, 5, &isnull));
-	d->publication = column_text(context, row, 6);
-	d->publication_oid = DatumGetObjectId(column(row, 7, &isnull));
-	d->raw_options = column_jsonb(context, row, 8);
-	caller = MemoryContextSwitchTo(context);
+	if (row == NULL)
+		return NULL;
+	d = palloc0(sizeof(TkDefinition));
+	d->pipeline_id = DatumGetInt32(tk_get_value(row, "pipeline_id"));
+	d->name = tk_get_text(row, "name");
+	d->owner = DatumGetObjectId(tk_get_value(row, "owner"));
+	d->server_name = tk_get_text(row, "server");
+	d->server = DatumGetObjectId(tk_get_value(row, "server_oid"));
+	d->publication = tk_get_text(row, "publication");
+	d->publication_oid = DatumGetObjectId(tk_get_value(row, "publication_oid"));
+	d->raw_options = DatumGetJsonbPCopy(tk_get_value(row, "options"));
 	d->patterns = tk_parse_patterns(d->raw_options);
 	d->routing = tk_parse_routing(d->raw_options, d->name);
-	MemoryContextSwitchTo(caller);
-	d->enabled = DatumGetBool(column(row, 9, &isnull));
-	d->dropping = DatumGetBool(column(row, 10, &isnull));
-	d->generation = DatumGetInt64(column(row, 11, &isnull));
-	d->resumes = DatumGetInt64(column(row, 12, &isnull));
-	value = column(row, 13, &isnull);
-	d->accept_lsn = isnull ? InvalidXLogRecPtr : DatumGetLSN(value);
-	value = column(row, 14, &isnull);
-	d->accept_resumes = isnull ? 0 : DatumGetInt64(value);
-	value = column(row, 15, &isnull);
-	d->accept_timeline = isnull ? 0 : (TimeLineID) DatumGetInt32(value);
+	d->enabled = DatumGetBool(tk_get_value(row, "enabled"));
+	d->dropping = DatumGetBool(tk_get_value(row, "dropping"));
+	d->generation = DatumGetInt64(tk_get_value(row, "generation"));
+	d->resumes = DatumGetInt64(tk_get_value(row, "resumes"));
+	if (!tk_is_null(row, "accept_lsn"))
+		d->accept_lsn = DatumGetLSN(tk_get_value(row, "accept_lsn"));
+	if (!tk_is_null(row, "accept_resumes"))
+		d->accept_resumes = DatumGetInt64(tk_get_value(row, "accept_resumes"));
+	d->accept_timeline = (TimeLineID) DatumGetInt32(tk_get_value(row, "accept_timeline"));
 	return d;
 }
 
@@ -116,65 +105,33 @@ tk_with_options(const TkDefinition *d, Jsonb *options)
 	return changed;
 }
 
-static TkDefinition *
-load_definition(TkStatement *statement, Datum key)
-{
-	MemoryContext caller = CurrentMemoryContext;
-
-	if (tk_execute(statement, &key, NULL, false) == 0)
-		return NULL;
-	return definition_of_row(caller, 0);
-}
-
 TkDefinition *
 tk_definition_by_name(const char *name)
 {
-	static TkStatement statement = {
-		"SELECT " DEFINITION_COLUMNS " FROM kafka.pipeline WHERE name = $1", 1, {NAMEOID}, NULL
-	};
-	NameData	key;
-
-	namestrcpy(&key, name);
-	return load_definition(&statement, NameGetDatum(&key));
+	return definition_of_row(tk_find_row("pipeline", TK_CELLS(TK_CELL("name", tk_make_name(name)))));
 }
 
 TkDefinition *
 tk_definition_by_id(int32 pipeline_id)
 {
-	static TkStatement statement = {
-		"SELECT " DEFINITION_COLUMNS " FROM kafka.pipeline WHERE pipeline_id = $1", 1, {INT4OID}, NULL
-	};
+	return definition_of_row(tk_find_row("pipeline", TK_CELLS(TK_OF_PIPELINE(pipeline_id))));
+}
 
-	return load_definition(&statement, Int32GetDatum(pipeline_id));
+static int
+compare_definitions(const ListCell *a, const ListCell *b)
+{
+	return ((const TkDefinition *) lfirst(a))->pipeline_id - ((const TkDefinition *) lfirst(b))->pipeline_id;
 }
 
 List *
 tk_all_definitions(void)
 {
-	static TkStatement statement = {
-		"SELECT " DEFINITION_COLUMNS " FROM kafka.pipeline ORDER BY pipeline_id", 0, {0}, NULL
-	};
-	MemoryContext caller = CurrentMemoryContext;
-	uint64		n = tk_execute(&statement, NULL, NULL, false);
-	List	   *definitions = NIL;
+	List	   *definitions = tk_find_rows("pipeline", NULL);
+	ListCell   *lc;
 
-	for (uint64 row = 0; row < n; row++)
-		definitions = lappend(definitions, definition_of_row(caller, row));
-	return definitions;
-}
-
-List *
-tk_load_definitions_at_home(void)
-{
-	static TkStatement statement = {
-		"SELECT " DEFINITION_COLUMNS " FROM kafka.pipeline WHERE pipeline_id IN "
-		"(SELECT pipeline_id FROM kafka.pipeline p WHERE NOT dropping AND " AT_HOME ") ORDER BY pipeline_id", 0, {0}, NULL
-	};
-	uint64		n = tk_execute(&statement, NULL, NULL, false);
-	List	   *definitions = NIL;
-
-	for (uint64 row = 0; row < n; row++)
-		definitions = lappend(definitions, definition_of_row(CurrentMemoryContext, row));
+	foreach(lc, definitions)
+		lfirst(lc) = definition_of_row((const TkRow *) lfirst(lc));
+	list_sort(definitions, compare_definitions);
 	return definitions;
 }
 
@@ -183,6 +140,31 @@ static char *
 system_identifier(void)
 {
 	return psprintf(UINT64_FORMAT, GetSystemIdentifier());
+}
+
+bool
+tk_is_at_home(int32 pipeline_id)
+{
+	const TkRow *state = tk_find_row("pipeline_state", TK_CELLS(TK_OF_PIPELINE(pipeline_id)));
+
+	return state != NULL && DatumGetObjectId(tk_get_value(state, "database_oid")) == MyDatabaseId &&
+		strcmp(tk_get_text(state, "system_identifier"), system_identifier()) == 0;
+}
+
+List *
+tk_load_definitions_at_home(void)
+{
+	List	   *definitions = tk_all_definitions();
+	ListCell   *lc;
+
+	foreach(lc, definitions)
+	{
+		const TkDefinition *d = (const TkDefinition *) lfirst(lc);
+
+		if (d->dropping || !tk_is_at_home(d->pipeline_id))
+			definitions = foreach_delete_current(definitions, lc);
+	}
+	return definitions;
 }
 
 void
@@ -276,6 +258,9 @@ tk_state_create(int32 pipeline_id)
 	if (OidIsValid(tk_own_table("warning")))
 		tk_execute(&forget_warnings, values, NULL, false);
 	tk_forget_takeover(pipeline_id);
+
+	/* A restore has written the options of its tables without telling anybody (dated_options.c). */
+	CacheInvalidateRelcacheByRelid(tk_require_own_table("pipeline_table"));
 	values[1] = CStringGetTextDatum(system_identifier());
 	values[2] = ObjectIdGetDatum(MyDatabaseId);
 	tk_execute(&insert, values, NULL, false);
@@ -567,51 +552,66 @@ tk_make_table_entry(Oid relid, Jsonb *options, const char *pipeline)
 	return entry;
 }
 
-/* Reads the entries with OIDs from "first" to "last".  relids: a set that they must be in; NIL = any. */
-static List *
-load_table_entries(const TkDefinition *d, Oid first, Oid last, const List *relids)
+TkRow *
+tk_find_table_row(int32 pipeline_id, Oid relid)
 {
-	static TkStatement statement = {
-		"SELECT \"table\"::oid, options, dropped_at IS NOT NULL FROM kafka.pipeline_table WHERE pipeline_id = $1 "
-		"AND \"table\" BETWEEN $2 AND $3 ORDER BY 1", 3, {INT4OID, OIDOID, OIDOID}, NULL
-	};
-	MemoryContext caller = CurrentMemoryContext;
-	Datum		values[3] = {Int32GetDatum(d->pipeline_id), ObjectIdGetDatum(first), ObjectIdGetDatum(last)};
-	uint64		n = tk_execute(&statement, values, NULL, false);
-	List	   *result = NIL;
+	return tk_find_row("pipeline_table",
+					   TK_CELLS(TK_OF_PIPELINE(pipeline_id), TK_CELL("table", ObjectIdGetDatum(relid))));
+}
 
-	for (uint64 row = 0; row < n; row++)
-	{
-		bool		isnull;
-		Oid			relid = DatumGetObjectId(column(row, 1, &isnull));
-		TkTableEntry *entry;
+static TkTableEntry *
+entry_of_row(const TkDefinition *d, const TkRow *row)
+{
+	TkTableEntry *entry = tk_make_table_entry(DatumGetObjectId(tk_get_value(row, "table")),
+											  DatumGetJsonbPCopy(tk_get_value(row, "options")), d->name);
 
-		if (relids != NIL && !tk_oid_set_has(relids, relid))
-			continue;
-		entry = tk_make_table_entry(relid, column_jsonb(caller, row, 2), d->name);
-		entry->removed = DatumGetBool(column(row, 3, &isnull));
-		result = lappend(result, entry);
-	}
-	SPI_freetuptable(SPI_tuptable);
-	return result;
+	entry->removed = !tk_is_null(row, "dropped_at");
+	return entry;
+}
+
+static int
+compare_entries(const ListCell *a, const ListCell *b)
+{
+	Oid			first = ((const TkTableEntry *) lfirst(a))->relid;
+	Oid			second = ((const TkTableEntry *) lfirst(b))->relid;
+
+	return (first > second) - (first < second);
 }
 
 List *
 tk_table_entries(const TkDefinition *d)
 {
-	return load_table_entries(d, InvalidOid, OID_MAX, NIL);
-}
+	List	   *entries = tk_find_rows("pipeline_table", TK_CELLS(TK_OF_PIPELINE(d->pipeline_id)));
+	ListCell   *lc;
 
-List *
-tk_load_table_entries(const TkDefinition *d, const List *relids)
-{
-	return relids == NIL ? NIL : load_table_entries(d, linitial_oid(relids), llast_oid(relids), relids);
+	foreach(lc, entries)
+		lfirst(lc) = entry_of_row(d, (const TkRow *) lfirst(lc));
+	list_sort(entries, compare_entries);
+	return entries;
 }
 
 TkTableEntry *
 tk_load_table_entry(const TkDefinition *d, Oid relid)
 {
-	return tk_find_table_entry(load_table_entries(d, relid, relid, NIL), relid);
+	const TkRow *row = tk_find_table_row(d->pipeline_id, relid);
+
+	return row != NULL ? entry_of_row(d, row) : NULL;
+}
+
+List *
+tk_load_table_entries(const TkDefinition *d, const List *relids)
+{
+	List	   *entries = NIL;
+	const ListCell *lc;
+
+	foreach(lc, relids)
+	{
+		TkTableEntry *entry = tk_load_table_entry(d, lfirst_oid(lc));
+
+		if (entry != NULL)
+			entries = lappend(entries, entry);
+	}
+	return entries;
 }
 
 static int
@@ -762,37 +762,64 @@ tk_published_oids(const TkDefinition *d)
 	return result;
 }
 
+/* Returns a copy of the row with this OID in a catalog, or NULL. */
+static HeapTuple
+read_catalog(Oid catalog, Oid index, Oid object, Snapshot snapshot)
+{
+	Relation	rel = table_open(catalog, AccessShareLock);
+	ScanKeyData key;
+	SysScanDesc scan;
+	HeapTuple	row;
+
+	ScanKeyInit(&key, get_object_attnum_oid(catalog), BTEqualStrategyNumber, F_OIDEQ, ObjectIdGetDatum(object));
+	scan = systable_beginscan(rel, index, true, snapshot, 1, &key);
+	row = heap_copytuple(systable_getnext(scan));
+	systable_endscan(scan);
+	table_close(rel, AccessShareLock);
+	return row;
+}
+
+List *
+tk_name_tables(const List *relids)
+{
+	Snapshot	snapshot = RegisterSnapshot(GetCatalogSnapshot(RelationRelationId));
+	Form_pg_namespace schema = NULL;
+	List	   *result = NIL;
+	const ListCell *lc;
+
+	foreach(lc, relids)
+	{
+		HeapTuple	row = read_catalog(RelationRelationId, ClassOidIndexId, lfirst_oid(lc), snapshot);
+		Form_pg_class form = row != NULL ? (Form_pg_class) GETSTRUCT(row) : NULL;
+		TkTableName *table;
+
+		if (form == NULL)
+			continue;
+		if (schema == NULL || schema->oid != form->relnamespace)
+		{
+			HeapTuple	found = read_catalog(NamespaceRelationId, NamespaceOidIndexId, form->relnamespace, snapshot);
+
+			if (found == NULL)
+				continue;
+			schema = (Form_pg_namespace) GETSTRUCT(found);
+		}
+		table = palloc(sizeof(TkTableName));
+		table->relid = form->oid;
+		table->schema_oid = schema->oid;
+		table->schema = tk_to_utf8(NameStr(schema->nspname));
+		table->table = tk_to_utf8(NameStr(form->relname));
+		table->qualified = quote_qualified_identifier(NameStr(schema->nspname), NameStr(form->relname));
+		result = lappend(result, table);
+		heap_freetuple(row);
+	}
+	UnregisterSnapshot(snapshot);
+	return result;
+}
+
 List *
 tk_published_tables(const TkDefinition *d)
 {
-	static TkStatement statement = {
-		"SELECT c.oid, n.oid, n.nspname, c.relname FROM pg_catalog.unnest($1) t(oid) "
-		"JOIN pg_catalog.pg_class c ON c.oid OPERATOR(pg_catalog.=) t.oid "
-		"JOIN pg_catalog.pg_namespace n ON n.oid OPERATOR(pg_catalog.=) c.relnamespace ORDER BY 1",
-		1, {OIDARRAYOID}, NULL
-	};
-	MemoryContext caller = CurrentMemoryContext;
-	List	   *result = NIL;
-	Datum		oids = tk_make_oid_array(tk_published_oids(d));
-	uint64		n = tk_execute_join(&statement, &oids, false);
-
-	for (uint64 row = 0; row < n; row++)
-	{
-		bool		isnull;
-		TkTableName *table = MemoryContextAlloc(caller, sizeof(TkTableName));
-		char	   *schema = column_text(caller, row, 3);
-		char	   *name = column_text(caller, row, 4);
-		MemoryContext spi = MemoryContextSwitchTo(caller);
-
-		table->relid = DatumGetObjectId(column(row, 1, &isnull));
-		table->schema_oid = DatumGetObjectId(column(row, 2, &isnull));
-		table->schema = tk_to_utf8(schema);
-		table->table = tk_to_utf8(name);
-		table->qualified = quote_qualified_identifier(schema, name);
-		result = lappend(result, table);
-		MemoryContextSwitchTo(spi);
-	}
-	return result;
+	return tk_name_tables(tk_published_oids(d));
 }
 
 Oid

@@ -1,6 +1,6 @@
 /*
  * catalog.h
- *	  Reads and writes the extension's tables by SPI.
+ *	  Reads and writes the extension's tables.
  */
 #ifndef TK_CATALOG_H
 #define TK_CATALOG_H
@@ -13,6 +13,7 @@
 #include "utils/jsonb.h"
 
 #include "kafka/client/kafka_progress.h"
+#include "server/catalog/rows.h"
 #include "server/catalog/statement.h"
 #include "server/options/options.h"
 #include "server/runtime/registry.h"
@@ -83,6 +84,8 @@ extern List *tk_all_definitions(void);
 	"EXISTS (SELECT FROM kafka.pipeline_state s, pg_catalog.pg_database d, pg_catalog.pg_control_system() c " \
 	"WHERE s.pipeline_id = p.pipeline_id AND s.database_oid = d.oid AND d.datname = pg_catalog.current_database() " \
 	"AND s.system_identifier = c.system_identifier)"
+
+extern bool tk_is_at_home(int32 pipeline_id);
 
 /* Returns the pipelines for which that is true, and that are not being dropped. */
 extern List *tk_load_definitions_at_home(void);
@@ -222,6 +225,12 @@ typedef struct TkTableName
 } TkTableName;
 
 extern List *tk_published_tables(const TkDefinition *definition);
+
+/* The same for a set of tables.  All names are those of one moment. */
+extern List *tk_name_tables(const List *relids);
+
+/* Returns the table's row in kafka.pipeline_table, or NULL. */
+extern TkRow *tk_find_table_row(int32 pipeline_id, Oid relid);
 
 /* Returns only their OIDs, as a set (oids.h). */
 extern List *tk_published_oids(const TkDefinition *d);

@@ -7,7 +7,6 @@
  */
 #include "postgres.h"
 
-#include "access/genam.h"
 #include "access/htup_details.h"
 #include "access/table.h"
 #include "catalog/namespace.h"
@@ -18,6 +17,7 @@
 #include "server/catalog/catalog.h"
 #include "server/catalog/gate.h"
 #include "server/catalog/members.h"
+#include "server/catalog/rows.h"
 
 bool
 tk_may_have_pipelines(void)
@@ -34,13 +34,13 @@ hash_row_versions(const char *table)
 	Oid			relid = tk_own_table(table);
 	Relation	rel = OidIsValid(relid) ? try_table_open(relid, AccessShareLock) : NULL;
 	uint64		hash = 0;
-	SysScanDesc scan;
+	TkScan		scan;
 	HeapTuple	row;
 
 	if (rel == NULL)
 		return 0;
-	scan = systable_beginscan(rel, InvalidOid, false, NULL, 0, NULL);
-	while (HeapTupleIsValid(row = systable_getnext(scan)))
+	tk_begin_scan(&scan, rel, InvalidOid, 0, NULL);
+	while (HeapTupleIsValid(row = tk_scan_next(&scan)))
 	{
 		uint32		version[] = {
 			relid, HeapTupleHeaderGetRawXmin(row->t_data), ItemPointerGetBlockNumber(&row->t_self),
@@ -49,7 +49,7 @@ hash_row_versions(const char *table)
 
 		hash = hash_bytes_extended((const unsigned char *) version, sizeof(version), hash) | 1;
 	}
-	systable_endscan(scan);
+	tk_end_scan(&scan);
 	table_close(rel, AccessShareLock);
 	return hash;
 }
@@ -77,7 +77,7 @@ tk_definitions_at_home(void)
 	static uint64 cached_version = 0;
 	uint64		version = tk_definitions_version();
 	MemoryContext context;
-	Privileged	saved;
+	MemoryContext caller;
 	List	   *loaded;
 
 	/* DROP EXTENSION locks kafka.pipeline first, and so must whoever goes on to the other tables. */
@@ -88,10 +88,9 @@ tk_definitions_at_home(void)
 		return definitions;
 
 	context = AllocSetContextCreate(CurrentMemoryContext, "transactional_kafka definitions", ALLOCSET_SMALL_SIZES);
-	tk_begin_section(&saved);
-	MemoryContextSwitchTo(context);
+	caller = MemoryContextSwitchTo(context);
 	loaded = tk_load_definitions_at_home();
-	tk_end_section(&saved);
+	MemoryContextSwitchTo(caller);
 
 	/* A caller further up may still use the former list. */
 	if (cache != NULL)
@@ -101,4 +100,17 @@ tk_definitions_at_home(void)
 	cached_version = version;
 	definitions = loaded;
 	return definitions;
+}
+
+const TkDefinition *
+tk_definition_at_home(int32 pipeline_id)
+{
+	const ListCell *lc;
+
+	foreach(lc, tk_definitions_at_home())
+	{
+		if (((const TkDefinition *) lfirst(lc))->pipeline_id == pipeline_id)
+			return (const TkDefinition *) lfirst(lc);
+	}
+	return NULL;
 }

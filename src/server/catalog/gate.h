@@ -24,4 +24,7 @@ extern uint64 tk_definitions_version(void);
 /* Returns what tk_load_definitions_at_home() would, from a cache.  The result lasts until the transaction ends. */
 extern const List *tk_definitions_at_home(void);
 
+/* Returns one of these, or NULL. */
+extern const struct TkDefinition *tk_definition_at_home(int32 pipeline_id);
+
 #endif							/* TK_GATE_H */

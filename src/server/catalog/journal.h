@@ -26,7 +26,7 @@ typedef enum TkNoteKind
 	TK_NOTE_PARENT,				/* it has got or lost a partition or child */
 	TK_NOTE_DETACHING,			/* it is being detached */
 	TK_NOTE_SET_ASIDE,			/* it is out of its publications during a call */
-	TK_NOTE_CASCADE,			/* CASCADE takes it out of a publication; payload: the tables that had topics */
+	TK_NOTE_CASCADE,			/* CASCADE takes it out of a publication; payload: List of TkDescription */
 
 	/* These last until the end of the transaction. */
 	TK_NOTE_ANY_DROP,			/* something is dropped that concerns the event trigger */

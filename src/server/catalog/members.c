@@ -3,8 +3,8 @@
  *	  Tells which objects of a database belong to this extension.
  *
  * The proof is the membership that CREATE EXTENSION records in pg_depend, by
- * OID.  It is looked up for each statement of the client, because nothing announces
- * ALTER EXTENSION … DROP TABLE.  Name and owner are checked each time.  A table's owner can add triggers,
+ * OID.  PostgreSQL doesn't announce ALTER EXTENSION … DROP TABLE, but our hook does.  Without it the proof is looked up
+ * for each statement of the client.  Name and owner are checked each time.  A table's owner can add triggers,
  * which run with the rights of the role that writes to the table.  So the
  * owner must be a superuser as well.
  */
@@ -22,13 +22,16 @@
 #include "catalog/pg_extension.h"
 #include "commands/extension.h"
 #include "miscadmin.h"
+#include "nodes/parsenodes.h"
 #include "utils/fmgroids.h"
+#include "utils/inval.h"
 #include "utils/lsyscache.h"
 #include "utils/rel.h"
 #include "utils/snapmgr.h"
 #include "utils/syscache.h"
 
 #include "server/catalog/members.h"
+#include "server/invalidation.h"
 
 /* ----------------------------------------------------------------
  * The proof
@@ -57,14 +60,41 @@ find_table(const char *name)
 	return OidIsValid(schema) ? get_relname_relid(name, schema) : InvalidOid;
 }
 
+static Oid	proved[32];
+static int	nproved = 0;
+static bool keeps_proofs = false;
+
+static void
+forget_proofs(Oid relid)
+{
+	for (int i = 0; i < nproved; i++)
+	{
+		if (!OidIsValid(relid) || proved[i] == relid)
+			nproved = 0;
+	}
+}
+
+void
+tk_keep_proofs(void)
+{
+	tk_listen_to_relcache(forget_proofs);
+	keeps_proofs = true;
+}
+
+void
+tk_note_membership_change(const Node *stmt)
+{
+	if (IsA(stmt, AlterExtensionContentsStmt) &&
+		strcmp(((const AlterExtensionContentsStmt *) stmt)->extname, "transactional_kafka") == 0)
+		CacheInvalidateRelcacheAll();
+}
+
 static bool
 is_member_table(Oid relid)
 {
 	static TimestampTz proved_at = 0;
-	static Oid	proved[32];
-	static int	nproved = 0;
 
-	if (proved_at != GetCurrentStatementStartTimestamp())
+	if (!keeps_proofs && proved_at != GetCurrentStatementStartTimestamp())
 		nproved = 0;
 	proved_at = GetCurrentStatementStartTimestamp();
 	for (int i = 0; i < nproved; i++)

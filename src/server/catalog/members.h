@@ -49,4 +49,8 @@ extern List *tk_list_own_tables(void);
 extern bool tk_find_dependent(Oid class, Oid object,
 							  bool (*visit) (const ObjectAddress * dependent, char type, void *arg), void *arg);
 
+/* The hooks call the first function at the start, and the second one after each utility command. */
+extern void tk_keep_proofs(void);
+extern void tk_note_membership_change(const Node *stmt);
+
 #endif							/* TK_MEMBERS_H */

@@ -7,6 +7,7 @@
  */
 #include "postgres.h"
 
+#include "access/htup_details.h"
 #include "access/transam.h"
 #include "access/xact.h"
 #include "catalog/pg_type.h"
@@ -20,15 +21,17 @@
 #include "server/runtime/table_changes.h"
 #include "server/table/leaves.h"
 
-/* Requests with bounds come first, and of these the newest last.  All others ask for more rows, so they must win. */
-#define TAKE(bounds, condition, order) \
-	"WITH r AS (DELETE FROM kafka.copy_request WHERE pipeline_id = $1 " condition " RETURNING *) " \
-	"SELECT \"table\", kind, " bounds " FROM r" order
+static List *
+find_requests(const TkDefinition *d, Oid relid)
+{
+	return tk_find_rows("copy_request",
+						TK_CELLS(TK_OF_PIPELINE(d->pipeline_id), TK_CELL("table", ObjectIdGetDatum(relid))));
+}
 
-/* A statement for the table of version 1.1, and one for that of today */
-#define TAKES(condition) { \
-	{TAKE("NULL, NULL, NULL, NULL, NULL, NULL, NULL", condition, ""), 2, {INT4OID, OIDOID}, NULL}, \
-	{TAKE(TK_BOUNDS_COLUMNS ", fixed_at", condition, " ORDER BY locked_at NULLS LAST"), 2, {INT4OID, OIDOID}, NULL} \
+static bool
+is_of_kind(const TkRow *request, const char *kind)
+{
+	return strcmp(tk_get_text(request, "kind"), kind) == 0;
 }
 
 void
@@ -89,20 +92,17 @@ tk_request_copy(const TkDefinition *d, Oid relid, TkRepetition repetition)
 void
 tk_request_later(const TkDefinition *d, const List *relids, const char *kind, TkRepetition repetition)
 {
-	static TkStatement request[2] = {
-		{"INSERT INTO kafka.copy_request (pipeline_id, \"table\", kind) SELECT $1, pg_catalog.unnest($2), $3",
-		4, {INT4OID, OIDARRAYOID, TEXTOID, TEXTOID}, NULL},
-		{"INSERT INTO kafka.copy_request (pipeline_id, \"table\", kind, repetition) "
-		"SELECT $1, pg_catalog.unnest($2), $3, $4", 4, {INT4OID, OIDARRAYOID, TEXTOID, TEXTOID}, NULL}
-	};
-	Datum		values[4] = {Int32GetDatum(d->pipeline_id), tk_make_oid_array(relids), CStringGetTextDatum(kind)};
+	const ListCell *lc;
 
-	if (relids == NIL)
-		return;
-	Assert(repetition != TK_REPEAT_NONE);
-	values[3] = CStringGetTextDatum(tk_repetition_name(repetition));
-	(void) tk_execute(&request[tk_stores_all_bounds()], values, NULL, false);
-	tk_note_table_change();
+	foreach(lc, relids)
+	{
+		Assert(repetition != TK_REPEAT_NONE);
+		tk_insert_row("copy_request",
+					  TK_CELLS(TK_OF_PIPELINE(d->pipeline_id), TK_CELL("table", ObjectIdGetDatum(lfirst_oid(lc))),
+							   TK_CELL("kind", CStringGetTextDatum(kind)),
+							   TK_CELL("repetition", CStringGetTextDatum(tk_repetition_name(repetition)))));
+		tk_note_table_change();
+	}
 }
 
 void
@@ -126,25 +126,34 @@ tk_request_locked(const TkDefinition *d, Oid relid, const TkSnapshotEvent *event
 bool
 tk_has_requests(const TkDefinition *d)
 {
-	static TkStatement find = {"SELECT FROM kafka.copy_request WHERE pipeline_id = $1 LIMIT 1", 1, {INT4OID}, NULL};
-	Datum		value = Int32GetDatum(d->pipeline_id);
-
-	return tk_execute(&find, &value, NULL, false) > 0;
+	return tk_find_row("copy_request", TK_CELLS(TK_OF_PIPELINE(d->pipeline_id))) != NULL;
 }
-
-#define FIND_COPY \
-	"SELECT FROM kafka.copy_request WHERE pipeline_id = $1 AND \"table\" = $2 AND kind = '" TK_REQUEST_COPY "'"
 
 bool
 tk_has_copy_request(const TkDefinition *d, Oid relid)
 {
-	static TkStatement find[2] = {
-		{FIND_COPY, 2, {INT4OID, OIDOID}, NULL},
-		{FIND_COPY " AND locked_at IS NULL", 2, {INT4OID, OIDOID}, NULL}
-	};
-	Datum		values[2] = {Int32GetDatum(d->pipeline_id), ObjectIdGetDatum(relid)};
+	ListCell   *lc;
 
-	return tk_execute(&find[tk_stores_all_bounds()], values, NULL, false) > 0;
+	foreach(lc, find_requests(d, relid))
+	{
+		if (is_of_kind(lfirst(lc), TK_REQUEST_COPY) && tk_is_null(lfirst(lc), "locked_at"))
+			return true;
+	}
+	return false;
+}
+
+bool
+tk_is_unfinished(const TkDefinition *d, Oid relid)
+{
+	TkSnapshotState state = tk_load_snapshot(d, relid)->state;
+	ListCell   *lc;
+
+	foreach(lc, find_requests(d, relid))
+	{
+		if (!is_of_kind(lfirst(lc), TK_REQUEST_FORGET))
+			return true;
+	}
+	return state != TK_SNAPSHOT_NONE && state != TK_SNAPSHOT_DONE;
 }
 
 List *
@@ -162,20 +171,31 @@ tk_locked_request_tables(const TkDefinition *d)
 	return tk_result_oids();
 }
 
-List *
-tk_own_request_tables(const TkDefinition *d, TkRepetition repetition)
+bool
+tk_has_own_request(const TkDefinition *d, Oid relid, TkRepetition repetition)
 {
-	static TkStatement find = {
-		"SELECT \"table\" FROM kafka.copy_request WHERE pipeline_id = $1 AND repetition = $2 AND xmin = $3",
-		3, {INT4OID, TEXTOID, XIDOID}, NULL
-	};
-	Datum		values[3] = {Int32GetDatum(d->pipeline_id), CStringGetTextDatum(tk_repetition_name(repetition)),
-	TransactionIdGetDatum(GetCurrentTransactionIdIfAny())};
+	ListCell   *lc;
 
-	if (!tk_stores_all_bounds())
-		return NIL;
-	(void) tk_execute(&find, values, NULL, false);
-	return tk_result_oids();
+	foreach(lc, find_requests(d, relid))
+	{
+		const TkRow *request = (const TkRow *) lfirst(lc);
+
+		if (tk_find_repetition(tk_get_text(request, "repetition")) == repetition &&
+			HeapTupleHeaderGetRawXmin(request->tuple->t_data) == GetCurrentTransactionIdIfAny())
+			return true;
+	}
+	return false;
+}
+
+/* Requests with bounds come first, and of these the newest last.  All others ask for more rows, so they must win. */
+#define TAKE(bounds, condition, order) \
+	"WITH r AS (DELETE FROM kafka.copy_request WHERE pipeline_id = $1 " condition " RETURNING *) " \
+	"SELECT \"table\", kind" bounds " FROM r" order
+
+/* A statement for the table of version 1.1, and one for that of today */
+#define TAKES(condition) { \
+	{TAKE("", condition, ""), 2, {INT4OID, OIDOID}, NULL}, \
+	{TAKE(", " TK_BOUNDS_COLUMNS ", fixed_at", condition, " ORDER BY locked_at NULLS LAST"), 2, {INT4OID, OIDOID}, NULL} \
 }
 
 /* The bounds hold only if nothing else has published the table since. */
@@ -222,13 +242,11 @@ tk_carry_out_requests(const TkDefinition *d, Oid relid)
 	for (uint64 row = 0; row < n; row++)
 	{
 		TkSnapshotEvent event = {.kind = TK_ON_JOIN_LOCKED};
-		bool		isnull;
-		Datum		fixed_at = SPI_getbinval(taken->vals[row], taken->tupdesc, 9, &isnull);
+		const TkRow *request = tk_make_row(taken->vals[row], taken->tupdesc);
 
-		event.fixed_at = isnull ? 0 : DatumGetTimestampTz(fixed_at);
-		event.repetition = tk_read_bounds(taken->vals[row], taken->tupdesc, 3, &event.bounds);
-		carry_out(d, DatumGetObjectId(SPI_getbinval(taken->vals[row], taken->tupdesc, 1, &isnull)),
-				  SPI_getvalue(taken->vals[row], taken->tupdesc, 2), &event);
+		event.fixed_at = tk_is_null(request, "fixed_at") ? 0 : DatumGetTimestampTz(tk_get_value(request, "fixed_at"));
+		event.repetition = tk_read_bounds(request, &event.bounds);
+		carry_out(d, DatumGetObjectId(tk_get_value(request, "table")), tk_get_text(request, "kind"), &event);
 	}
 	SPI_freetuptable(taken);
 	return n > 0;

@@ -45,8 +45,11 @@ extern bool tk_has_copy_request(const TkDefinition *d, Oid relid);
 /* Returns the tables that had rows when tk_request_locked() was called for them, as a set. */
 extern List *tk_locked_request_tables(const TkDefinition *d);
 
-/* Returns the set of tables for which the current subtransaction has left a request with this reason. */
-extern List *tk_own_request_tables(const TkDefinition *d, TkRepetition repetition);
+/* Has the current subtransaction left a request with this reason? */
+extern bool tk_has_own_request(const TkDefinition *d, Oid relid, TkRepetition repetition);
+
+/* Is the table's snapshot under way, or asked for? */
+extern bool tk_is_unfinished(const TkDefinition *d, Oid relid);
 
 /*
  * Both take away the requests for this table, and return whether there were any.  The first one takes all if relid is

@@ -36,13 +36,6 @@
 
 #define OLD_BOUNDS_COLUMNS "existing, joined, filenode, attached"
 
-#define LOAD(bounds, condition) \
-	"SELECT \"table\", number, began_at, finished_at, " bounds " FROM kafka.snapshot WHERE pipeline_id = $1 " \
-	condition " ORDER BY number, \"table\""
-
-#define OLD_LOAD(condition) LOAD(OLD_BOUNDS_COLUMNS ", NULL, NULL, false", condition)
-#define NEW_LOAD(condition) LOAD(TK_BOUNDS_COLUMNS ", cancelled", condition)
-
 /* $4: its set is fixed; $5: that was so before; $6: it is finished; $14: since when it is fixed */
 #define STORE(columns, values, updates) \
 	"INSERT INTO kafka.snapshot AS s (pipeline_id, \"table\", number, began_at, finished_at, " columns ") " \
@@ -66,37 +59,18 @@ tk_stores_all_bounds(void)
 	return get_attnum(tk_own_table("snapshot"), "last_row") != InvalidAttrNumber;
 }
 
-/* Returns 0 for null. */
-static Datum
-read_column(HeapTuple row, TupleDesc desc, int column)
-{
-	bool		isnull;
-	Datum		value = SPI_getbinval(row, desc, column, &isnull);
-
-	return isnull ? (Datum) 0 : value;
-}
-
-static bool
-is_null(HeapTuple row, TupleDesc desc, int column)
-{
-	bool		isnull;
-
-	(void) SPI_getbinval(row, desc, column, &isnull);
-	return isnull;
-}
-
 TkRepetition
-tk_read_bounds(HeapTuple row, TupleDesc desc, int column, TkSnapshotBounds *bounds)
+tk_read_bounds(const TkRow *row, TkSnapshotBounds *bounds)
 {
-	Datum		publishers = read_column(row, desc, column + 3);
+	Datum		publishers = tk_get_value(row, "attached");
 
-	bounds->set = SPI_getvalue(row, desc, column);
-	bounds->joined = is_null(row, desc, column + 1) ? 0 :
-		U64FromFullTransactionId(DatumGetFullTransactionId(read_column(row, desc, column + 1)));
-	bounds->file = DatumGetObjectId(read_column(row, desc, column + 2));
+	bounds->set = tk_get_text(row, "existing");
+	bounds->joined = tk_is_null(row, "joined") ? 0 :
+		U64FromFullTransactionId(DatumGetFullTransactionId(tk_get_value(row, "joined")));
+	bounds->file = DatumGetObjectId(tk_get_value(row, "filenode"));
 	bounds->publishers = publishers != (Datum) 0 ? (uintptr_t) DatumGetArrayTypePCopy(publishers) : 0;
-	bounds->last_row = is_null(row, desc, column + 4) ? TK_ALL_ROWS : DatumGetInt64(read_column(row, desc, column + 4));
-	return tk_find_repetition(SPI_getvalue(row, desc, column + 5));
+	bounds->last_row = tk_is_null(row, "last_row") ? TK_ALL_ROWS : DatumGetInt64(tk_get_value(row, "last_row"));
+	return tk_find_repetition(tk_get_text(row, "repetition"));
 }
 
 void
@@ -117,78 +91,76 @@ tk_write_bounds(const TkSnapshotBounds *bounds, TkRepetition repetition, Datum *
 }
 
 static TkSnapshot *
-read_snapshot(HeapTuple row, TupleDesc desc)
+read_snapshot(const TkRow *row)
 {
 	TkSnapshot *snapshot = palloc0(sizeof(TkSnapshot));
 
-	snapshot->table = DatumGetObjectId(read_column(row, desc, 1));
-	snapshot->number = is_null(row, desc, 2) ? 0 : DatumGetInt64(read_column(row, desc, 2));
-	snapshot->repetition = tk_read_bounds(row, desc, 5, &snapshot->bounds);
-	snapshot->fixed_at = is_null(row, desc, 3) ? 0 : DatumGetTimestampTz(read_column(row, desc, 3));
-	snapshot->cancelled = DatumGetBool(read_column(row, desc, 11));
-	if (!is_null(row, desc, 4))
+	snapshot->table = DatumGetObjectId(tk_get_value(row, "table"));
+	snapshot->number = tk_is_null(row, "number") ? 0 : DatumGetInt64(tk_get_value(row, "number"));
+	snapshot->repetition = tk_read_bounds(row, &snapshot->bounds);
+	snapshot->fixed_at = tk_is_null(row, "began_at") ? 0 : DatumGetTimestampTz(tk_get_value(row, "began_at"));
+	snapshot->cancelled = DatumGetBool(tk_get_value(row, "cancelled"));
+	if (!tk_is_null(row, "finished_at"))
 		snapshot->state = TK_SNAPSHOT_DONE;
 	else if (snapshot->bounds.set == NULL)
 		snapshot->state = snapshot->bounds.joined != 0 ? TK_SNAPSHOT_JOINING : TK_SNAPSHOT_REQUESTED;
 	else if (snapshot->number == 0)
-		snapshot->state = is_null(row, desc, 3) ? TK_SNAPSHOT_MOVED : TK_SNAPSHOT_READY;
+		snapshot->state = tk_is_null(row, "began_at") ? TK_SNAPSHOT_MOVED : TK_SNAPSHOT_READY;
 	else
 		snapshot->state = TK_SNAPSHOT_COPYING;
 	return snapshot;
 }
 
-/* statements: one for the table of version 1.1, and one for that of today */
-static List *
-load_snapshots(TkStatement statements[2], const TkDefinition *d, Oid relid)
-{
-	Datum		values[2] = {Int32GetDatum(d->pipeline_id), ObjectIdGetDatum(relid)};
-	uint64		n = tk_execute(&statements[tk_stores_all_bounds()], values, NULL, false);
-	List	   *result = NIL;
-
-	for (uint64 row = 0; row < n; row++)
-		result = lappend(result, read_snapshot(SPI_tuptable->vals[row], SPI_tuptable->tupdesc));
-	SPI_freetuptable(SPI_tuptable);
-	return result;
-}
-
 TkSnapshot *
 tk_load_snapshot(const TkDefinition *d, Oid relid)
 {
-	static TkStatement load[2] = {
-		{OLD_LOAD("AND \"table\" = $2"), 2, {INT4OID, OIDOID}, NULL},
-		{NEW_LOAD("AND \"table\" = $2"), 2, {INT4OID, OIDOID}, NULL}
-	};
-	List	   *found = load_snapshots(load, d, relid);
+	const TkRow *row = tk_find_row("snapshot",
+								   TK_CELLS(TK_OF_PIPELINE(d->pipeline_id), TK_CELL("table", ObjectIdGetDatum(relid))));
 	TkSnapshot *snapshot;
 
-	if (found != NIL)
-		return linitial(found);
+	if (row != NULL)
+		return read_snapshot(row);
 	snapshot = palloc0(sizeof(TkSnapshot));
 	snapshot->table = relid;
 	snapshot->bounds.last_row = TK_ALL_ROWS;
 	return snapshot;
 }
 
+/* Those without a number come last. */
+static int
+compare_snapshots(const ListCell *a, const ListCell *b)
+{
+	const TkSnapshot *first = (const TkSnapshot *) lfirst(a);
+	const TkSnapshot *second = (const TkSnapshot *) lfirst(b);
+
+	if (first->number == second->number)
+		return (first->table > second->table) - (first->table < second->table);
+	return first->number == 0 || (second->number != 0 && first->number > second->number) ? 1 : -1;
+}
+
+static List *
+load_snapshots(const TkDefinition *d, bool finished_too)
+{
+	TkCell		unfinished = {.column = finished_too ? NULL : "finished_at",.isnull = true};
+	List	   *result = tk_find_rows("snapshot", TK_CELLS(TK_OF_PIPELINE(d->pipeline_id), unfinished));
+	ListCell   *lc;
+
+	foreach(lc, result)
+		lfirst(lc) = read_snapshot(lfirst(lc));
+	list_sort(result, compare_snapshots);
+	return result;
+}
+
 List *
 tk_load_snapshots(const TkDefinition *d)
 {
-	static TkStatement load[2] = {
-		{OLD_LOAD(""), 1, {INT4OID}, NULL},
-		{NEW_LOAD(""), 1, {INT4OID}, NULL}
-	};
-
-	return load_snapshots(load, d, InvalidOid);
+	return load_snapshots(d, true);
 }
 
 List *
 tk_load_unfinished_snapshots(const TkDefinition *d)
 {
-	static TkStatement load[2] = {
-		{OLD_LOAD("AND finished_at IS NULL"), 1, {INT4OID}, NULL},
-		{NEW_LOAD("AND finished_at IS NULL"), 1, {INT4OID}, NULL}
-	};
-
-	return load_snapshots(load, d, InvalidOid);
+	return load_snapshots(d, false);
 }
 
 int64
@@ -198,9 +170,10 @@ tk_last_snapshot_number(const TkDefinition *d)
 		"SELECT coalesce(pg_catalog.max(number), 0) FROM kafka.snapshot WHERE pipeline_id = $1", 1, {INT4OID}, NULL
 	};
 	Datum		value = Int32GetDatum(d->pipeline_id);
+	bool		isnull;
 
 	(void) tk_execute(&find, &value, NULL, false);
-	return DatumGetInt64(read_column(SPI_tuptable->vals[0], SPI_tuptable->tupdesc, 1));
+	return DatumGetInt64(SPI_getbinval(SPI_tuptable->vals[0], SPI_tuptable->tupdesc, 1, &isnull));
 }
 
 static void

@@ -46,7 +46,7 @@ extern void tk_forget_snapshot(const TkDefinition *d, TkSnapshot *snapshot);
  */
 #define TK_BOUNDS_COLUMNS "existing, joined, filenode, attached, last_row, repetition"
 #define TK_BOUNDS_TYPES TEXTOID, XID8OID, OIDOID, XIDARRAYOID, INT8OID, TEXTOID
-extern TkRepetition tk_read_bounds(HeapTuple row, TupleDesc desc, int column, TkSnapshotBounds *bounds);
+extern TkRepetition tk_read_bounds(const TkRow *row, TkSnapshotBounds *bounds);
 extern void tk_write_bounds(const TkSnapshotBounds *bounds, TkRepetition repetition, Datum *values, char *nulls);
 
 #endif							/* TK_SNAPSHOT_STATE_H */

@@ -7,14 +7,14 @@
  */
 #include "postgres.h"
 
-#include "catalog/pg_type.h"
-#include "executor/spi.h"
 #include "miscadmin.h"
 #include "utils/builtins.h"
 #include "utils/memutils.h"
+#include "utils/timestamp.h"
 
 #include "server/catalog/journal.h"
 #include "server/catalog/members.h"
+#include "server/catalog/rows.h"
 #include "server/catalog/warning_messages.h"
 
 /* A message has the reasons of so many further tables. */
@@ -64,25 +64,35 @@ tk_queue_warning_message(const TkDefinition *d, TkWarningKind kind, Oid table, c
 	MemoryContextSwitchTo(caller);
 }
 
-/* Takes over what the row says now.  The catalogs of versions 1.0 and 1.1 store no warnings. */
+List *
+tk_find_warnings(int32 pipeline_id, Oid table, TkWarningKind kind)
+{
+	return tk_find_rows("warning", TK_CELLS(TK_OF_PIPELINE(pipeline_id), TK_CELL("table", ObjectIdGetDatum(table)),
+											TK_CELL("kind", CStringGetTextDatum(tk_warning_name(kind)))));
+}
+
+/* Takes over what the newest row says now.  The catalogs of versions 1.0 and 1.1 store no warnings. */
 static bool
 is_stored(Message *message)
 {
-	static TkStatement find = {
-		"SELECT reason, hint FROM kafka.warning JOIN kafka.pipeline USING (pipeline_id) "
-		"WHERE pipeline_id = $1 AND \"table\" = $2 AND kind = $3 AND NOT dismissed ORDER BY latest DESC LIMIT 1",
-		3, {INT4OID, OIDOID, TEXTOID}, NULL
-	};
-	Datum		values[3] = {Int32GetDatum(message->pipeline_id), ObjectIdGetDatum(message->table)};
+	const TkRow *newest = NULL;
+	ListCell   *lc;
 
 	if (!OidIsValid(tk_own_table("warning")))
 		return true;
-	values[2] = CStringGetTextDatum(tk_warning_name(message->kind));
-	if (tk_execute(&find, values, NULL, false) == 0)
+	foreach(lc, tk_find_warnings(message->pipeline_id, message->table, message->kind))
+	{
+		const TkRow *row = (const TkRow *) lfirst(lc);
+
+		if (!DatumGetBool(tk_get_value(row, "dismissed")) &&
+			(newest == NULL ||
+			 DatumGetTimestampTz(tk_get_value(row, "latest")) > DatumGetTimestampTz(tk_get_value(newest, "latest"))))
+			newest = row;
+	}
+	if (newest == NULL || tk_find_row("pipeline", TK_CELLS(TK_OF_PIPELINE(message->pipeline_id))) == NULL)
 		return false;
-	message->reason = SPI_getvalue(SPI_tuptable->vals[0], SPI_tuptable->tupdesc, 1);
-	message->hint = SPI_getvalue(SPI_tuptable->vals[0], SPI_tuptable->tupdesc, 2);
-	SPI_freetuptable(SPI_tuptable);
+	message->reason = tk_get_text(newest, "reason");
+	message->hint = tk_get_text(newest, "hint");
 	return true;
 }
 
@@ -130,12 +140,9 @@ void
 tk_send_warning_messages(void)
 {
 	List	   *messages = tk_take_payloads(TK_NOTE_WARNING);
-	Privileged	saved;
 
 	if (messages == NIL || !OidIsValid(tk_catalog_oid()))
 		return;
-	tk_begin_section(&saved);
 	while (messages != NIL)
 		messages = send_first_kind(messages);
-	tk_end_section(&saved);
 }

@@ -17,4 +17,7 @@ extern void tk_queue_warning_message(const TkDefinition *d, TkWarningKind kind, 
 /* To be called before the commit or PREPARE.  Gives one WARNING for each pipeline and kind. */
 extern void tk_send_warning_messages(void);
 
+/* Returns the rows of kafka.warning, as TkRow, that make up one row of the view. */
+extern List *tk_find_warnings(int32 pipeline_id, Oid table, TkWarningKind kind);
+
 #endif							/* TK_WARNING_MESSAGES_H */

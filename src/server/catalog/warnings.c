@@ -9,20 +9,26 @@
 #include "postgres.h"
 
 #include "access/xact.h"
+#include "access/xlog.h"
 #include "catalog/pg_type.h"
 #include "executor/spi.h"
 #include "miscadmin.h"
 #include "utils/array.h"
 #include "utils/builtins.h"
+#include "utils/lsyscache.h"
 #include "utils/pg_lsn.h"
+#include "utils/syscache.h"
 #include "utils/timestamp.h"
+#include "utils/xid8.h"
 
 #include "server/catalog/members.h"
+#include "server/catalog/rows.h"
 #include "server/catalog/warning_messages.h"
 #include "server/catalog/warnings.h"
 #include "server/oids.h"
 #include "server/runtime/entries.h"
 #include "server/table/leaves.h"
+#include "server/table/relatives.h"
 #include "server/table/table_topic.h"
 
 /* The condition for the rows of pipeline $1 that fulfil another one, and that nobody else has locked */
@@ -96,6 +102,27 @@ remove_rows(TkStatement *statement, Datum *values)
 		count_changes = true;
 }
 
+/* Returns the rows whose column "table" or "member" has this OID. */
+static List *
+find_rows(const TkDefinition *d, const char *column, Oid relid)
+{
+	if (!has_catalog())
+		return NIL;
+	return tk_find_rows("warning", TK_CELLS(TK_OF_PIPELINE(d->pipeline_id), TK_CELL(column, ObjectIdGetDatum(relid))));
+}
+
+static bool
+has_kind(const TkRow *row, uint64 kinds)
+{
+	return (TK_WARNING_BIT(tk_find_warning_kind(tk_get_text(row, "kind"))) & kinds) != 0;
+}
+
+static void
+remove_row(const TkRow *row)
+{
+	count_changes |= tk_delete_row(row);
+}
+
 static Datum
 make_topic_text(const TkDefinition *d, Oid table)
 {
@@ -163,34 +190,50 @@ outdates_unsent_rows(TkWarningKind kind)
 bool
 tk_store_warning(const TkDefinition *d, const TkWarning *warning)
 {
-	static TkStatement store = {
-		"WITH known AS (SELECT dismissed FROM kafka.warning WHERE pipeline_id = $1 AND \"table\" = $2 AND kind = $3 LIMIT 1), "
-		"old AS (DELETE FROM kafka.warning WHERE " UNLOCKED("member = ANY ($4) AND \"table\" = $2 AND kind = $3")
-		" RETURNING since) "
-		"INSERT INTO kafka.warning (pipeline_id, \"table\", kind, member, topic, reason, hint, since, latest, lsn, "
-		"changed_by, dismissed) "
-		"SELECT $1, $2, $3, pg_catalog.unnest($4), $5, $6, $7, coalesce((SELECT pg_catalog.min(since) FROM old), $8), $8, "
-		"pg_catalog.pg_current_wal_insert_lsn(), CASE WHEN $9 THEN pg_catalog.pg_current_xact_id() END, "
-		"coalesce((TABLE known), false) RETURNING NOT EXISTS (TABLE known)",
-		9, {INT4OID, OIDOID, TEXTOID, OIDARRAYOID, TEXTOID, TEXTOID, TEXTOID, TIMESTAMPTZOID, BOOLOID}, NULL
-	};
-	Datum		values[9] = {Int32GetDatum(d->pipeline_id), ObjectIdGetDatum(warning->table)};
-	bool		isnull;
-	bool		is_new;
+	Datum		table = ObjectIdGetDatum(warning->table);
+	Datum		kind = CStringGetTextDatum(tk_warning_name(warning->kind));
+	List	   *members = has_catalog() ? list_members(d, warning) : NIL;
+	TimestampTz now = GetCurrentTimestamp();
+	TimestampTz since = now;
+	const TkRow *known;
+	Datum		topic;
+	Datum		reason;
+	Datum		hint;
+	ListCell   *member;
+	ListCell   *lc;
 
-	if (!has_catalog())
+	if (members == NIL)
 		return false;
-	values[2] = CStringGetTextDatum(tk_warning_name(warning->kind));
-	values[3] = tk_make_oid_array(list_members(d, warning));
-	values[4] = make_topic_text(d, warning->table);
-	values[5] = CStringGetTextDatum(warning->reason);
-	values[6] = CStringGetTextDatum(tk_warning_hint(d, warning));
-	values[7] = TimestampTzGetDatum(GetCurrentTimestamp());
-	values[8] = BoolGetDatum(outdates_unsent_rows(warning->kind));
-	is_new = tk_execute(&store, values, NULL, false) > 0 &&
-		DatumGetBool(SPI_getbinval(SPI_tuptable->vals[0], SPI_tuptable->tupdesc, 1, &isnull));
-	count_changes |= is_new;
-	return is_new;
+	known = tk_find_row("warning", TK_CELLS(TK_OF_PIPELINE(d->pipeline_id), TK_CELL("table", table),
+											TK_CELL("kind", kind)));
+	foreach(member, members)
+	{
+		foreach(lc, tk_find_rows("warning", TK_CELLS(TK_OF_PIPELINE(d->pipeline_id),
+													 TK_CELL("member", ObjectIdGetDatum(lfirst_oid(member))),
+													 TK_CELL("table", table), TK_CELL("kind", kind))))
+		{
+			if (tk_delete_row(lfirst(lc)))
+				since = Min(since, DatumGetTimestampTz(tk_get_value(lfirst(lc), "since")));
+		}
+	}
+	topic = make_topic_text(d, warning->table);
+	reason = CStringGetTextDatum(warning->reason);
+	hint = CStringGetTextDatum(tk_warning_hint(d, warning));
+	foreach(member, members)
+	{
+		TkCell		changed_by = TK_CELL("changed_by", FullTransactionIdGetDatum(GetTopFullTransactionId()));
+
+		changed_by.isnull = !outdates_unsent_rows(warning->kind);
+		tk_insert_row("warning",
+					  TK_CELLS(TK_OF_PIPELINE(d->pipeline_id), TK_CELL("table", table), TK_CELL("kind", kind),
+							   TK_CELL("member", ObjectIdGetDatum(lfirst_oid(member))), TK_CELL("topic", topic),
+							   TK_CELL("reason", reason), TK_CELL("hint", hint),
+							   TK_CELL("since", TimestampTzGetDatum(since)), TK_CELL("latest", TimestampTzGetDatum(now)),
+							   TK_CELL("lsn", LSNGetDatum(GetXLogInsertRecPtr())), changed_by,
+							   TK_CELL("dismissed", known != NULL ? tk_get_value(known, "dismissed") : BoolGetDatum(false))));
+	}
+	count_changes |= known == NULL;
+	return known == NULL;
 }
 
 void
@@ -257,30 +300,51 @@ tk_settle_repaired(const TkDefinition *d, Oid table, TimestampTz began_at, bool 
 void
 tk_withdraw_warnings(const TkDefinition *d, Oid table, uint64 kinds, const List *members)
 {
-	static TkStatement of_table = {
-		"DELETE FROM kafka.warning WHERE " UNLOCKED("\"table\" = $2 AND kind = ANY ($3)"),
-		3, {INT4OID, OIDOID, TEXTARRAYOID}, NULL
-	};
-	static TkStatement of_members = {
-		"DELETE FROM kafka.warning WHERE " UNLOCKED("member = ANY ($4) AND \"table\" = $2 AND kind = ANY ($3)"),
-		4, {INT4OID, OIDOID, TEXTARRAYOID, OIDARRAYOID}, NULL
-	};
-	Datum		values[4] = {Int32GetDatum(d->pipeline_id), ObjectIdGetDatum(table), make_kind_array(kinds),
-	tk_make_oid_array(members)};
+	List	   *rows = members == NIL ? find_rows(d, "table", table) : NIL;
+	const ListCell *lc;
 
-	remove_rows(members == NIL ? &of_table : &of_members, values);
+	foreach(lc, members)
+		rows = list_concat(rows, find_rows(d, "member", lfirst_oid(lc)));
+	foreach(lc, rows)
+	{
+		if (DatumGetObjectId(tk_get_value(lfirst(lc), "table")) == table && has_kind(lfirst(lc), kinds))
+			remove_row(lfirst(lc));
+	}
 }
 
-List *
-tk_tables_with_stale_keys(const TkDefinition *d)
+bool
+tk_has_warnings(const TkDefinition *d, Oid table)
 {
-	static TkStatement find = {
-		"SELECT \"table\" FROM kafka.warning WHERE pipeline_id = $1 AND kind = ANY ($2)",
-		2, {INT4OID, TEXTARRAYOID}, NULL
-	};
-	Datum		values[2] = {Int32GetDatum(d->pipeline_id), make_remedy_array(TK_REMEDY_DELETE_STALE)};
+	return has_catalog() &&
+		tk_find_row("warning", TK_CELLS(TK_OF_PIPELINE(d->pipeline_id), TK_CELL("table", ObjectIdGetDatum(table))));
+}
 
-	return has_catalog() && tk_execute(&find, values, NULL, false) > 0 ? tk_result_oids() : NIL;
+/* A parent may have a row of another kind for each of thousands of partitions, so there each kind is looked up. */
+static List *
+find_rows_of_stale_keys(const TkDefinition *d, Oid table)
+{
+	uint64		kinds = find_kinds(TK_REMEDY_DELETE_STALE);
+	bool		parent = get_rel_relkind(table) == RELKIND_PARTITIONED_TABLE || tk_may_have_children(table);
+	List	   *rows = parent ? NIL : find_rows(d, "table", table);
+	ListCell   *lc;
+
+	for (int kind = 0; parent && has_catalog() && kind < TK_NUM_WARNING_KINDS; kind++)
+	{
+		if ((kinds & TK_WARNING_BIT(kind)) != 0)
+			rows = list_concat(rows, tk_find_warnings(d->pipeline_id, table, (TkWarningKind) kind));
+	}
+	foreach(lc, rows)
+	{
+		if (!has_kind(lfirst(lc), kinds))
+			rows = foreach_delete_current(rows, lc);
+	}
+	return rows;
+}
+
+bool
+tk_has_stale_keys(const TkDefinition *d, Oid table)
+{
+	return find_rows_of_stale_keys(d, table) != NIL;
 }
 
 /* Returns a position before which Kafka has all of the pipeline's transactions. */
@@ -297,32 +361,54 @@ find_sent_position(const TkDefinition *d)
 void
 tk_settle_old_topics(const TkDefinition *d, Oid table)
 {
-	static TkStatement settle = {
-		"WITH moved AS (UPDATE kafka.warning SET topic = $4 WHERE "
-		UNLOCKED("\"table\" = $2 AND kind = ANY ($3) AND topic <> $4 AND lsn > $5") ") DELETE FROM kafka.warning WHERE "
-		UNLOCKED("\"table\" = $2 AND kind = ANY ($3) AND topic <> $4 AND lsn <= $5"),
-		5, {INT4OID, OIDOID, TEXTARRAYOID, TEXTOID, LSNOID}, NULL
-	};
-	Datum		values[5] = {Int32GetDatum(d->pipeline_id), ObjectIdGetDatum(table),
-	make_remedy_array(TK_REMEDY_DELETE_STALE), make_topic_text(d, table), LSNGetDatum(find_sent_position(d))};
+	ListCell   *lc;
 
-	remove_rows(&settle, values);
+	foreach(lc, find_rows_of_stale_keys(d, table))
+	{
+		const TkRow *row = (const TkRow *) lfirst(lc);
+		Datum		topic = make_topic_text(d, table);
+
+		if (strcmp(tk_get_text(row, "topic"), TextDatumGetCString(topic)) == 0)
+			continue;
+		if (DatumGetLSN(tk_get_value(row, "lsn")) > find_sent_position(d))
+			(void) tk_update_row(row, TK_CELLS(TK_CELL("topic", topic)));
+		else
+			remove_row(row);
+	}
+}
+
+static bool
+outlasts_table(const TkRow *row)
+{
+	if (has_kind(row, TK_WARNING_BIT(TK_WARNING_NOT_SENT)))
+		return SearchSysCacheExists1(RELOID, tk_get_value(row, "member"));
+	if (has_kind(row, find_kinds(TK_REMEDY_DELETE_STALE)))
+		return DatumGetTimestampTz(tk_get_value(row, "latest")) >= GetCurrentTransactionStartTimestamp();
+	return has_kind(row, TK_WARNING_BIT(TK_WARNING_UNMASKED_COPY));
+}
+
+static void
+forget_rows(const List *rows)
+{
+	const ListCell *lc;
+
+	foreach(lc, rows)
+	{
+		if (!outlasts_table(lfirst(lc)))
+			remove_row(lfirst(lc));
+	}
 }
 
 void
 tk_forget_warnings(const TkDefinition *d, const List *relids)
 {
-	static TkStatement forget = {
-		"DELETE FROM kafka.warning WHERE "
-		UNLOCKED("(\"table\" = ANY ($2) OR member = ANY ($2)) AND (kind <> ALL ($3) OR latest < pg_catalog.now()) "
-				 "AND kind <> 'unmasked_copy' "
-				 "AND (kind <> 'not_sent' OR NOT EXISTS (SELECT FROM pg_catalog.pg_class WHERE oid = member))"),
-		3, {INT4OID, OIDARRAYOID, TEXTARRAYOID}, NULL
-	};
-	Datum		values[3] = {Int32GetDatum(d->pipeline_id), tk_make_oid_array(relids),
-	make_remedy_array(TK_REMEDY_DELETE_STALE)};
+	const ListCell *lc;
 
-	remove_rows(&forget, values);
+	foreach(lc, relids)
+	{
+		forget_rows(find_rows(d, "table", lfirst_oid(lc)));
+		forget_rows(find_rows(d, "member", lfirst_oid(lc)));
+	}
 }
 
 /* The rows of a condition stay, or the next review would find it anew. */

@@ -65,8 +65,9 @@ extern void tk_settle_repaired(const TkDefinition *d, Oid table, TimestampTz beg
  */
 extern void tk_withdraw_warnings(const TkDefinition *d, Oid table, uint64 kinds, const List *members);
 
-/* Returns the set of tables with a warning that their topic may have keys that they lack. */
-extern List *tk_tables_with_stale_keys(const TkDefinition *d);
+/* Has the table any warning, also a dismissed one?  Has it one that its topic may have keys that it lacks? */
+extern bool tk_has_warnings(const TkDefinition *d, Oid table);
+extern bool tk_has_stale_keys(const TkDefinition *d, Oid table);
 
 /* Removes the warnings about keys in other topics than the one that the table has now. */
 extern void tk_settle_old_topics(const TkDefinition *d, Oid table);

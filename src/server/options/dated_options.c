@@ -7,7 +7,6 @@
  */
 #include "postgres.h"
 
-#include "access/genam.h"
 #include "access/htup_details.h"
 #include "access/table.h"
 #include "catalog/catalog.h"
@@ -18,8 +17,10 @@
 #include "utils/snapmgr.h"
 
 #include "server/catalog/members.h"
+#include "server/catalog/rows.h"
 #include "server/catalog/takeover.h"
 #include "server/invalidation.h"
+#include "server/oids.h"
 #include "server/options/dated_options.h"
 #include "server/options/options.h"
 
@@ -28,7 +29,7 @@ typedef struct Holder
 {
 	int32		pipeline_id;
 	Oid			relid;
-	const TkTableOptions *options;
+	const TkTableOptions *options;	/* NULL: they don't count for decoding */
 } Holder;
 
 /* All tables that have it */
@@ -42,6 +43,7 @@ typedef struct Holders
 
 static Oid	catalog = InvalidOid;	/* kafka.pipeline_table, when it was last read */
 static uint64 invalidations = 0;	/* 0: they aren't counted yet */
+static Holders topics = {.option = "topic"};
 
 static void
 count_invalidation(Oid relid)
@@ -62,19 +64,21 @@ parse_row(Relation rel, HeapTuple row, const char *option)
 {
 	bool		isnull;
 	Datum		stored = get_column(rel, row, "options", &isnull);
+	bool		apart;
 	Holder	   *holder;
 
 	if (isnull || DatumGetPointer(stored) == NULL)
 		return NULL;
 
 	/* Decoding can't read options that are stored apart.  tk_check_stored_masks() refuses those with "children". */
-	(void) get_column(rel, row, "dropped_at", &isnull);
-	if (!isnull || VARATT_IS_EXTERNAL(DatumGetPointer(stored)) || !tk_has_option(DatumGetJsonbP(stored), option))
+	apart = VARATT_IS_EXTERNAL(DatumGetPointer(stored));
+	if (!apart && !tk_has_option(DatumGetJsonbP(stored), option))
 		return NULL;
 	holder = palloc(sizeof(Holder));
 	holder->pipeline_id = DatumGetInt32(get_column(rel, row, "pipeline_id", &isnull));
 	holder->relid = DatumGetObjectId(get_column(rel, row, "table", &isnull));
-	holder->options = tk_parse_table_options(DatumGetJsonbP(stored), "a table");
+	(void) get_column(rel, row, "dropped_at", &isnull);
+	holder->options = isnull && !apart ? tk_parse_table_options(DatumGetJsonbP(stored), "a table") : NULL;
 	return holder;
 }
 
@@ -104,8 +108,6 @@ read_rows(const char *option)
 	List	   *result = NIL;
 	const List *first;
 	Relation	rel;
-	SysScanDesc scan = NULL;
-	HeapTuple	row;
 
 	catalog = tk_own_table("pipeline_table");
 	if (tk_precedes_pipeline(&first))
@@ -116,16 +118,20 @@ read_rows(const char *option)
 
 	/* Before the update to version 1.1 the table was no catalog. */
 	if (!HistoricSnapshotActive() || RelationIsAccessibleInLogicalDecoding(rel))
-		scan = systable_beginscan(rel, InvalidOid, false, NULL, 0, NULL);
-	while (scan != NULL && HeapTupleIsValid(row = systable_getnext(scan)))
 	{
-		Holder	   *holder = parse_row(rel, row, option);
+		TkScan		scan;
+		HeapTuple	row;
 
-		if (holder != NULL)
-			result = lappend(result, holder);
+		tk_begin_scan(&scan, rel, InvalidOid, 0, NULL);
+		while (HeapTupleIsValid(row = tk_scan_next(&scan)))
+		{
+			Holder	   *holder = parse_row(rel, row, option);
+
+			if (holder != NULL)
+				result = lappend(result, holder);
+		}
+		tk_end_scan(&scan);
 	}
-	if (scan != NULL)
-		systable_endscan(scan);
 	table_close(rel, AccessShareLock);
 	return result;
 }
@@ -167,7 +173,7 @@ tk_sends_children(int32 pipeline_id, Oid relid)
 		const Holder *holder = (const Holder *) lfirst(lc);
 
 		if (holder->pipeline_id == pipeline_id && (holder->relid == relid || !OidIsValid(relid)) &&
-			holder->options->children)
+			holder->options != NULL && holder->options->children)
 			return true;
 	}
 	return false;
@@ -176,7 +182,6 @@ tk_sends_children(int32 pipeline_id, Oid relid)
 char *
 tk_dated_topic(int32 pipeline_id, Oid relid)
 {
-	static Holders topics = {.option = "topic"};
 	const List *list = list_holders(&topics);
 	const ListCell *lc;
 
@@ -184,8 +189,38 @@ tk_dated_topic(int32 pipeline_id, Oid relid)
 	{
 		const Holder *holder = (const Holder *) lfirst(lc);
 
-		if (holder->pipeline_id == pipeline_id && holder->relid == relid && holder->options->topic != NULL)
+		if (holder->pipeline_id == pipeline_id && holder->relid == relid && holder->options != NULL &&
+			holder->options->topic != NULL)
 			return pstrdup(holder->options->topic);
 	}
 	return NULL;
+}
+
+static List *
+add_tables(List *relids, int32 pipeline_id, Holders *holders)
+{
+	const ListCell *lc;
+
+	foreach(lc, list_holders(holders))
+	{
+		if (((const Holder *) lfirst(lc))->pipeline_id == pipeline_id)
+			relids = lappend_oid(relids, ((const Holder *) lfirst(lc))->relid);
+	}
+	return relids;
+}
+
+List *
+tk_tables_with_masks(int32 pipeline_id)
+{
+	static Holders masks = {.option = "mask"};
+
+	return tk_make_oid_set(add_tables(NIL, pipeline_id, &masks));
+}
+
+List *
+tk_tables_with_given_topics(int32 pipeline_id)
+{
+	static Holders outboxes = {.option = "outbox"};
+
+	return tk_make_oid_set(add_tables(add_tables(NIL, pipeline_id, &topics), pipeline_id, &outboxes));
 }

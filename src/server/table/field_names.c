@@ -23,6 +23,7 @@
 
 #include "records/schema/schema.h"
 #include "server/catalog/members.h"
+#include "server/catalog/rows.h"
 #include "server/oids.h"
 #include "server/table/field_names.h"
 #include "server/table/types.h"
@@ -84,13 +85,16 @@ read_rows(const Naming *naming, const char *topic, Snapshot snapshot)
 {
 	List	   *rows = NIL;
 	ScanKeyData keys[2];
-	SysScanDesc scan;
+	TkScan		scan = {0};
 	HeapTuple	row;
 
 	ScanKeyInit(&keys[0], ROW_PIPELINE, BTEqualStrategyNumber, F_INT4EQ, Int32GetDatum(naming->pipeline_id));
 	ScanKeyInit(&keys[1], ROW_TOPIC, BTEqualStrategyNumber, F_TEXTEQ, CStringGetTextDatum(topic));
-	scan = systable_beginscan(naming->catalog, InvalidOid, false, snapshot, lengthof(keys), keys);
-	while (HeapTupleIsValid(row = systable_getnext(scan)))
+	if (snapshot != NULL)
+		scan.scan = systable_beginscan(naming->catalog, InvalidOid, false, snapshot, lengthof(keys), keys);
+	else
+		tk_begin_scan(&scan, naming->catalog, InvalidOid, lengthof(keys), keys);
+	while (HeapTupleIsValid(row = tk_scan_next(&scan)))
 	{
 		StoredField *stored = palloc(sizeof(StoredField));
 
@@ -100,7 +104,7 @@ read_rows(const Naming *naming, const char *topic, Snapshot snapshot)
 		stored->name.field = read_text(naming->catalog, row, ROW_FIELD);
 		rows = lappend(rows, stored);
 	}
-	systable_endscan(scan);
+	tk_end_scan(&scan);
 	return rows;
 }
 

@@ -16,6 +16,7 @@
 #include "utils/syscache.h"
 
 #include "server/catalog/members.h"
+#include "server/catalog/rows.h"
 #include "server/table/former_fields.h"
 #include "server/table/types.h"
 
@@ -53,7 +54,7 @@ tk_mark_reused_fields(int32 pipeline_id, TkRelation *relation)
 	static Oid	kept = InvalidOid;
 	Relation	catalog;
 	ScanKeyData keys[2];
-	SysScanDesc scan;
+	TkScan		scan;
 	HeapTuple	row;
 
 	if (MyBackendType != B_BG_WORKER || !SearchSysCacheExists1(RELOID, ObjectIdGetDatum(kept)))
@@ -63,8 +64,8 @@ tk_mark_reused_fields(int32 pipeline_id, TkRelation *relation)
 	catalog = table_open(kept, AccessShareLock);
 	ScanKeyInit(&keys[0], ROW_PIPELINE, BTEqualStrategyNumber, F_INT4EQ, Int32GetDatum(pipeline_id));
 	ScanKeyInit(&keys[1], ROW_TOPIC, BTEqualStrategyNumber, F_TEXTEQ, CStringGetTextDatum(relation->topic));
-	scan = systable_beginscan(catalog, InvalidOid, false, NULL, lengthof(keys), keys);
-	while (HeapTupleIsValid(row = systable_getnext(scan)))
+	tk_begin_scan(&scan, catalog, InvalidOid, lengthof(keys), keys);
+	while (HeapTupleIsValid(row = tk_scan_next(&scan)))
 	{
 		bool		isnull;
 		char	   *path = TextDatumGetCString(heap_getattr(row, ROW_FIELD, RelationGetDescr(catalog), &isnull));
@@ -77,6 +78,6 @@ tk_mark_reused_fields(int32 pipeline_id, TkRelation *relation)
 			mark_path(path, column->field != NULL ? column->field : column->name, &column->type);
 		}
 	}
-	systable_endscan(scan);
+	tk_end_scan(&scan);
 	table_close(catalog, AccessShareLock);
 }

@@ -33,7 +33,6 @@
 #include "server/catalog/members.h"
 #include "server/oids.h"
 #include "sql/api/restored.h"
-#include "sql/tables/masked_columns.h"
 
 PG_FUNCTION_INFO_V1(tk_note_restore);
 
@@ -170,6 +169,16 @@ check_own_publications(const TkDefinition *d, const List *tables)
 	}
 }
 
+/* The beginning of a query.  masked(oid, name) has the columns that pipeline $1 masks, with their tables. */
+#define WITH_MASKS \
+	"WITH RECURSIVE own(oid, name) AS (SELECT \"table\"::oid, pg_catalog.jsonb_object_keys(options -> 'mask')::name " \
+	"FROM kafka.pipeline_table WHERE pipeline_id = $1), " \
+	"above AS (TABLE own UNION SELECT i.inhparent, a.name FROM above a " \
+	"JOIN pg_catalog.pg_inherits i ON i.inhrelid = a.oid), " \
+	"below AS (TABLE own UNION SELECT i.inhrelid, b.name FROM below b " \
+	"JOIN pg_catalog.pg_inherits i ON i.inhparent = b.oid), " \
+	"masked AS (TABLE above UNION TABLE below) "
+
 #define ACCEPT_LOSS "a superuser can DELETE FROM kafka.unrestored WHERE pipeline_id = %d."
 
 static void
@@ -199,7 +208,7 @@ static void
 check_lost_masks(const TkDefinition *d, const List *tables)
 {
 	static TkStatement find = {
-		TK_WITH_MASKS "SELECT a.attrelid, a.attname, u.\"table\" FROM (SELECT \"table\", "
+		WITH_MASKS "SELECT a.attrelid, a.attname, u.\"table\" FROM (SELECT \"table\", "
 		"pg_catalog.jsonb_object_keys(options -> 'mask')::name FROM kafka.unrestored WHERE pipeline_id = $1) "
 		"u(\"table\", name) JOIN pg_catalog.pg_attribute a ON a.attname = u.name "
 		"JOIN pg_catalog.unnest($2) sent(oid) ON sent.oid = a.attrelid "

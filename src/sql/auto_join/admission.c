@@ -177,7 +177,7 @@ tk_try_join(const TkDefinition *d, const TkJoin *join)
 
 	if (error == NULL && !join->one_of_many)
 	{
-		tk_compare_masked_topics(d);
+		tk_compare_masked_tables(d, list_make2_oid(join->relid, join->predecessor));
 		tk_review_tables(d, list_make1_oid(join->relid));
 	}
 	return error;

@@ -37,8 +37,8 @@
 #include "sql/auto_join/vacated.h"
 #include "sql/auto_join/wanted.h"
 #include "sql/auto_join/withheld.h"
-#include "sql/ddl/changed_keys.h"
 #include "sql/ddl/retyped.h"
+#include "sql/ddl/rules.h"
 #include "sql/tables/joining.h"
 #include "sql/tables/resync.h"
 #include "sql/tables/sent.h"
@@ -173,7 +173,7 @@ keeps_topic(const Pipeline *p, const TkTouched *table)
 							&before) != NULL || strcmp(before.topic, now->topic) != 0)
 		return false;
 	if (tk_keys_have_schemas(p->options) && strcmp(before.schemas, now->schemas) != 0)
-		tk_warn_of_changed_keys(p->d, table->relid);
+		tk_apply_bits(tk_make_sent_table(p->d, p->options, table->relid, NULL), TK_DIFF_KEY_COLUMNS);
 	return true;
 }
 
@@ -192,10 +192,13 @@ warn_of_new_topic(const Pipeline *p, const TkTouched *table)
 	if ((entry != NULL && (entry->settings.topic != NULL || entry->outbox)) ||
 		(p->options->follow_name && tk_find_vacated(p->d, table->relid) != NULL) || keeps_topic(p, table))
 		return;
-	warning.members = tk_oids_not_in_set(tk_sent_leaves_of(p->d, table->relid),
-										 tk_own_request_tables(p->d, TK_REPEAT_OPTIONS));
-	foreach(lc, warning.members)
+	foreach(lc, tk_sent_leaves_of(p->d, table->relid))
+	{
+		if (tk_has_own_request(p->d, lfirst_oid(lc), TK_REPEAT_OPTIONS))
+			continue;
+		warning.members = lappend_oid(warning.members, lfirst_oid(lc));
 		has_rows = has_rows || tk_has_rows(lfirst_oid(lc));
+	}
 	if (!has_rows)
 		return;
 	warning.reason = psprintf("table %s has become %s, and its new topic lacks the rows that it has",
@@ -216,7 +219,7 @@ vacate(const Pipeline *p, const TkTouched *table)
 	vacated.columns = table->dropped ? table->columns : tk_column_names(table->relid);
 	vacated.types = table->dropped ? table->types : tk_column_types(table->relid, vacated.columns);
 	vacated.had_rows = sent && ((table->dropped ? table->had_rows : tk_sends_any_rows(d, table->relid)) ||
-								tk_oid_set_has(tk_tables_with_stale_keys(d), table->relid));
+								tk_has_stale_keys(d, table->relid));
 	tk_vacate_name(d, table->schema, table->name, &vacated);
 	tk_remember_unlisted(d, table, vacated.columns);
 	return vacated.had_rows;

@@ -3,12 +3,12 @@
  *	  The table kafka.vacated_name: see vacated.h.
  *
  * A migration may drop a table in one transaction and bring its successor in another, and kafka.pipeline_table forgets
- * a dropped table soon.  The application's DDL writes here, so the table has no key, and statements see what has
- * committed whatever the isolation level is.  PostgreSQL lets only one open transaction at a time give up or take a
- * name.
+ * a dropped table soon.  The application's DDL writes here, so the table has no key.  PostgreSQL lets only one
+ * open transaction at a time give up or take a name.
  */
 #include "postgres.h"
 
+#include "access/xact.h"
 #include "catalog/pg_type.h"
 #include "executor/spi.h"
 #include "lib/stringinfo.h"
@@ -17,6 +17,7 @@
 #include "utils/builtins.h"
 #include "utils/json.h"
 #include "utils/lsyscache.h"
+#include "utils/timestamp.h"
 
 #include "server/catalog/members.h"
 #include "server/oids.h"
@@ -24,12 +25,8 @@
 #include "sql/auto_join/touched.h"
 #include "sql/auto_join/vacated.h"
 
-/* The condition for the rows of pipeline $1 that fulfil another one, and that nobody else has locked */
-#define UNLOCKED(condition) \
-	"ctid = ANY (ARRAY(SELECT ctid FROM kafka.vacated_name WHERE pipeline_id = $1 AND " condition \
-	" FOR UPDATE SKIP LOCKED))"
-
-#define IS_NAMED "schema = $2::name AND name = $3::name"
+/* A name without options is forgotten after this time. */
+#define MEMORY_USECS (30 * USECS_PER_DAY)
 
 bool
 tk_remembers_names(void)
@@ -75,64 +72,125 @@ read_text_array(Datum array)
 	return texts;
 }
 
-/* kafka.masked_topic knows the columns that were masked by a table above or below, which may be gone too. */
-void
-tk_vacate_name(const TkDefinition *d, const char *schema, const char *name, const TkVacated *vacated)
+static Jsonb *
+parse_json(const char *json)
 {
-	static TkStatement vacate = {
-		"WITH old AS (DELETE FROM kafka.vacated_name WHERE " UNLOCKED(IS_NAMED) "), "
-		"own AS (SELECT coalesce((SELECT options FROM kafka.pipeline_table WHERE pipeline_id = $1 "
-		"AND \"table\" = $4::regclass), '{}') AS options), "
-		"others AS (SELECT pg_catalog.jsonb_object_agg(\"column\", 'omit'::text) AS masks FROM kafka.masked_topic "
-		"WHERE pipeline_id = $1 AND \"table\" = $4) "
-		"INSERT INTO kafka.vacated_name (pipeline_id, schema, name, \"table\", options, columns, had_rows, types) "
-		"SELECT $1, $2, $3, $4, CASE WHEN masks IS NULL THEN options ELSE "
-		"pg_catalog.jsonb_set(options, '{mask}', masks || coalesce(options -> 'mask', '{}')) END, $5, $6, $7 "
-		"FROM own, others", 7, {INT4OID, TEXTOID, TEXTOID, OIDOID, TEXTARRAYOID, BOOLOID, TEXTARRAYOID}, NULL
-	};
-	Datum		values[7] = {Int32GetDatum(d->pipeline_id), CStringGetTextDatum(schema), CStringGetTextDatum(name),
-		ObjectIdGetDatum(vacated->relid), make_text_array(vacated->columns), BoolGetDatum(vacated->had_rows),
-	make_text_array(vacated->types)};
-
-	(void) tk_execute(&vacate, values, NULL, false);
+	return DatumGetJsonbP(DirectFunctionCall1(jsonb_in, CStringGetDatum(json)));
 }
 
-/* Fills the first three parameters.  Returns false if the table is gone. */
-static bool
-name_table(const TkDefinition *d, Oid relid, Datum *values)
+static Jsonb *
+get_option(Jsonb *options, const char *name)
+{
+	if (!tk_has_option(options, name))
+		return parse_json("{}");
+	return DatumGetJsonbP(DirectFunctionCall2(jsonb_object_field, JsonbPGetDatum(options), CStringGetTextDatum(name)));
+}
+
+static Jsonb *
+set_option(Jsonb *options, const char *name, Jsonb *value)
+{
+	return tk_merge_options(options, parse_json(psprintf("{\"%s\": %s}", name,
+														 JsonbToCString(NULL, &value->root, (int) VARSIZE(value)))));
+}
+
+static Jsonb *
+add_omission(Jsonb *masks, const char *column)
+{
+	StringInfoData name;
+
+	initStringInfo(&name);
+	escape_json(&name, column);
+	return tk_merge_options(masks, parse_json(psprintf("{%s: \"omit\"}", name.data)));
+}
+
+static List *
+find_name(const TkDefinition *d, const char *schema, const char *name)
+{
+	return tk_find_rows("vacated_name", TK_CELLS(TK_OF_PIPELINE(d->pipeline_id), TK_CELL("schema", tk_make_name(schema)),
+												 TK_CELL("name", tk_make_name(name))));
+}
+
+/* Returns the rows with the name that the table has now. */
+static List *
+find_name_of(const TkDefinition *d, Oid relid)
 {
 	char	   *name = get_rel_name(relid);
 	char	   *schema = name != NULL ? get_namespace_name(get_rel_namespace(relid)) : NULL;
 
-	if (schema == NULL)
-		return false;
-	values[0] = Int32GetDatum(d->pipeline_id);
-	values[1] = CStringGetTextDatum(schema);
-	values[2] = CStringGetTextDatum(name);
-	return true;
+	return schema != NULL ? find_name(d, schema, name) : NIL;
+}
+
+/* Returns whether any was deleted. */
+static bool
+delete_rows(const List *rows)
+{
+	bool		any = false;
+	const ListCell *lc;
+
+	foreach(lc, rows)
+		any |= tk_delete_row(lfirst(lc));
+	return any;
+}
+
+/* kafka.masked_topic knows the columns that were masked by a table above or below, which may be gone too. */
+static Jsonb *
+find_last_options(const TkDefinition *d, Oid relid)
+{
+	const TkTableEntry *entry = tk_load_table_entry(d, relid);
+	Jsonb	   *options = entry != NULL ? entry->options : parse_json("{}");
+	ListCell   *lc;
+
+	foreach(lc, tk_find_rows("masked_topic",
+							 TK_CELLS(TK_OF_PIPELINE(d->pipeline_id), TK_CELL("table", ObjectIdGetDatum(relid)))))
+	{
+		const char *column = tk_get_text(lfirst(lc), "column");
+
+		if (!tk_has_option(get_option(options, "mask"), column))
+			options = set_option(options, "mask", add_omission(get_option(options, "mask"), column));
+	}
+	return options;
+}
+
+void
+tk_vacate_name(const TkDefinition *d, const char *schema, const char *name, const TkVacated *vacated)
+{
+	(void) delete_rows(find_name(d, schema, name));
+	tk_insert_row("vacated_name",
+				  TK_CELLS(TK_OF_PIPELINE(d->pipeline_id), TK_CELL("schema", tk_make_name(schema)),
+						   TK_CELL("name", tk_make_name(name)), TK_CELL("table", ObjectIdGetDatum(vacated->relid)),
+						   TK_CELL("options", JsonbPGetDatum(find_last_options(d, vacated->relid))),
+						   TK_CELL("columns", make_text_array(vacated->columns)),
+						   TK_CELL("types", make_text_array(vacated->types)),
+						   TK_CELL("had_rows", BoolGetDatum(vacated->had_rows)),
+						   TK_CELL("since", TimestampTzGetDatum(GetCurrentTimestamp()))));
+}
+
+static TimestampTz
+get_since(const TkRow *row)
+{
+	return DatumGetTimestampTz(tk_get_value(row, "since"));
 }
 
 TkVacated *
 tk_find_vacated(const TkDefinition *d, Oid relid)
 {
-	static TkStatement find = {
-		"SELECT \"table\", options, columns, had_rows, types FROM kafka.vacated_name WHERE pipeline_id = $1 AND " IS_NAMED
-		" ORDER BY since DESC LIMIT 1", 3, {INT4OID, TEXTOID, TEXTOID}, NULL
-	};
-	Datum		values[3];
+	const TkRow *row = NULL;
 	TkVacated  *vacated;
-	HeapTuple	row;
-	bool		isnull;
+	ListCell   *lc;
 
-	if (!name_table(d, relid, values) || tk_execute(&find, values, NULL, false) == 0)
+	foreach(lc, find_name_of(d, relid))
+	{
+		if (row == NULL || get_since(lfirst(lc)) > get_since(row))
+			row = (const TkRow *) lfirst(lc);
+	}
+	if (row == NULL)
 		return NULL;
-	row = SPI_tuptable->vals[0];
 	vacated = palloc(sizeof(TkVacated));
-	vacated->relid = DatumGetObjectId(SPI_getbinval(row, SPI_tuptable->tupdesc, 1, &isnull));
-	vacated->options = DatumGetJsonbPCopy(SPI_getbinval(row, SPI_tuptable->tupdesc, 2, &isnull));
-	vacated->columns = read_text_array(SPI_getbinval(row, SPI_tuptable->tupdesc, 3, &isnull));
-	vacated->had_rows = DatumGetBool(SPI_getbinval(row, SPI_tuptable->tupdesc, 4, &isnull));
-	vacated->types = read_text_array(SPI_getbinval(row, SPI_tuptable->tupdesc, 5, &isnull));
+	vacated->relid = DatumGetObjectId(tk_get_value(row, "table"));
+	vacated->options = DatumGetJsonbP(tk_get_value(row, "options"));
+	vacated->columns = read_text_array(tk_get_value(row, "columns"));
+	vacated->had_rows = DatumGetBool(tk_get_value(row, "had_rows"));
+	vacated->types = read_text_array(tk_get_value(row, "types"));
 	return vacated;
 }
 
@@ -154,31 +212,32 @@ tk_tables_with_vacated_names(const TkDefinition *d)
 void
 tk_occupy_name(const TkDefinition *d, Oid relid)
 {
-	static TkStatement occupy = {
-		"DELETE FROM kafka.vacated_name WHERE " UNLOCKED(IS_NAMED), 3, {INT4OID, TEXTOID, TEXTOID}, NULL
-	};
-	static TkStatement disown = {
-		"UPDATE kafka.vacated_name SET \"table\" = 0 WHERE " UNLOCKED("\"table\" = $2"), 2, {INT4OID, OIDOID}, NULL
-	};
-	Datum		values[3];
+	ListCell   *lc;
 
-	if (!tk_remembers_names() || !name_table(d, relid, values) || tk_execute(&occupy, values, NULL, false) == 0)
+	if (!tk_remembers_names() || !delete_rows(find_name_of(d, relid)))
 		return;
-	values[1] = ObjectIdGetDatum(relid);
-	(void) tk_execute(&disown, values, NULL, false);
+	foreach(lc, tk_find_rows("vacated_name",
+							 TK_CELLS(TK_OF_PIPELINE(d->pipeline_id), TK_CELL("table", ObjectIdGetDatum(relid)))))
+		(void) tk_update_row(lfirst(lc), TK_CELLS(TK_CELL("table", ObjectIdGetDatum(InvalidOid))));
 }
 
+/* This reads all names, so a session does it at most once a day. */
 void
 tk_forget_old_names(const TkDefinition *d)
 {
-	static TkStatement forget = {
-		"DELETE FROM kafka.vacated_name WHERE "
-		UNLOCKED("since < pg_catalog.now() - interval '30 days' AND options = '{}'"),
-		1, {INT4OID}, NULL
-	};
-	Datum		value = Int32GetDatum(d->pipeline_id);
+	static TimestampTz looked_at = 0;
+	TimestampTz now = GetCurrentStatementStartTimestamp();
+	ListCell   *lc;
 
-	(void) tk_execute(&forget, &value, NULL, false);
+	if (now - looked_at < USECS_PER_DAY)
+		return;
+	looked_at = now;
+	foreach(lc, tk_find_rows("vacated_name", TK_CELLS(TK_OF_PIPELINE(d->pipeline_id))))
+	{
+		if (get_since(lfirst(lc)) < now - MEMORY_USECS &&
+			JB_ROOT_COUNT(DatumGetJsonbP(tk_get_value(lfirst(lc), "options"))) == 0)
+			(void) tk_delete_row(lfirst(lc));
+	}
 }
 
 /* ----------------------------------------------------------------
@@ -191,27 +250,6 @@ tk_hides_anything(const TkVacated *vacated)
 {
 	return tk_has_option(vacated->options, "mask") || tk_has_option(vacated->options, "columns") ||
 		tk_has_option(vacated->options, "where");
-}
-
-static Jsonb *
-parse_json(const char *json)
-{
-	return DatumGetJsonbP(DirectFunctionCall1(jsonb_in, CStringGetDatum(json)));
-}
-
-static Jsonb *
-get_option(Jsonb *options, const char *name)
-{
-	if (!tk_has_option(options, name))
-		return parse_json("{}");
-	return DatumGetJsonbP(DirectFunctionCall2(jsonb_object_field, JsonbPGetDatum(options), CStringGetTextDatum(name)));
-}
-
-static Jsonb *
-set_option(Jsonb *options, const char *name, Jsonb *value)
-{
-	return tk_merge_options(options, parse_json(psprintf("{\"%s\": %s}", name,
-														 JsonbToCString(NULL, &value->root, (int) VARSIZE(value)))));
 }
 
 static bool
@@ -255,13 +293,10 @@ omit_unknown_columns(const TkDefinition *d, Oid relid, const TkVacated *vacated,
 	foreach(lc, lost != NULL ? tk_column_names(relid) : NIL)
 	{
 		const char *column = (const char *) lfirst(lc);
-		StringInfoData mask;
 
 		if (has_name(vacated->columns, column) || tk_has_option(masks, column))
 			continue;
-		initStringInfo(&mask);
-		escape_json(&mask, column);
-		masks = tk_merge_options(masks, parse_json(psprintf("{%s: \"omit\"}", mask.data)));
+		masks = add_omission(masks, column);
 		ereport(WARNING,
 				(errmsg("pipeline \"%s\" omits column \"%s\" of table %s", d->name, column, tk_qualified_name(relid)),
 				 errdetail("It may have the values of column \"%s\", which was hidden in the table that had this name.",

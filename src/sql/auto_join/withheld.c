@@ -21,15 +21,12 @@
 #include "catalog/namespace.h"
 #include "catalog/partition.h"
 #include "catalog/pg_class.h"
-#include "catalog/pg_type.h"
-#include "executor/spi.h"
 #include "storage/lmgr.h"
 #include "utils/lsyscache.h"
 #include "utils/rel.h"
 
 #include "server/catalog/gate.h"
 #include "server/catalog/journal.h"
-#include "server/catalog/members.h"
 #include "server/catalog/warnings.h"
 #include "server/oids.h"
 #include "server/pg_compat.h"
@@ -50,37 +47,27 @@ typedef struct Fit
 	List	   *joining;
 } Fit;
 
-/* The catalog of version 1.2 lacks the column. */
+/* The catalog of version 1.2 lacks the column, so nothing is stored there, and no table counts as named. */
 static bool
-stores_named(void)
+is_named(const TkRow *row)
 {
-	return get_attnum(tk_require_own_table("pipeline_table"), "named") != InvalidAttrNumber;
+	return row != NULL && DatumGetBool(tk_get_value(row, "named"));
 }
 
 void
 tk_store_named(const TkDefinition *d, Oid relid, bool named)
 {
-	static TkStatement store = {
-		"UPDATE kafka.pipeline_table SET named = $3 WHERE pipeline_id = $1 AND \"table\" = $2::regclass "
-		"AND (named IS TRUE) <> $3", 3, {INT4OID, OIDOID, BOOLOID}, NULL
-	};
-	Datum		values[3] = {Int32GetDatum(d->pipeline_id), ObjectIdGetDatum(relid), BoolGetDatum(named)};
+	const TkRow *row = tk_find_table_row(d->pipeline_id, relid);
 
-	if (stores_named())
-		(void) tk_execute(&store, values, NULL, false);
+	if (row != NULL && is_named(row) != named)
+		(void) tk_update_row(row, TK_CELLS(TK_CELL("named", BoolGetDatum(named))));
 }
 
 bool
 tk_has_joined_by_itself(const TkDefinition *d, Oid relid)
 {
-	static TkStatement find = {
-		"SELECT FROM kafka.pipeline_table WHERE pipeline_id = $1 AND \"table\" = $2::regclass AND named",
-		2, {INT4OID, OIDOID}, NULL
-	};
-	Datum		values[2] = {Int32GetDatum(d->pipeline_id), ObjectIdGetDatum(relid)};
-
 	return tk_is_wanted_by_patterns(d, relid) && OidIsValid(tk_publication_of_table(d, relid)) &&
-		(!stores_named() || tk_execute(&find, values, NULL, false) == 0);
+		!is_named(tk_find_table_row(d->pipeline_id, relid));
 }
 
 /* Without its inserts the table would be in no publication at all. */

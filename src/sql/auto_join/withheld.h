@@ -13,7 +13,7 @@
 
 #include "server/catalog/catalog.h"
 
-/* Stores whether the table is in the pipeline because somebody has named it.  It must have its row. */
+/* Stores whether the table is in the pipeline because somebody has named it.  The caller has just stored its row. */
 extern void tk_store_named(const TkDefinition *d, Oid relid, bool named);
 
 /* Is it in the pipeline only because the patterns want it? */

@@ -1,6 +1,6 @@
 /*
  * changed_keys.c
- *	  Warns when DDL gives the keys of a table's rows other bytes.
+ *	  Finds out whether DDL gives the keys of a table's rows other bytes.
  *
  * To rebuild a primary key, a transaction drops it and adds it again.  No record lacks the key unless it writes rows in
  * between, because it has locked the table.  So the loss of a key is judged when the table gets the next one, or at the
@@ -8,23 +8,14 @@
  */
 #include "postgres.h"
 
-#include "access/xact.h"
-#include "executor/spi.h"
-#include "nodes/parsenodes.h"
-#include "storage/lmgr.h"
 #include "utils/memutils.h"
-#include "utils/rel.h"
-#include "utils/snapmgr.h"
 
+#include "server/catalog/gate.h"
 #include "server/catalog/journal.h"
-#include "server/catalog/members.h"
-#include "server/catalog/warnings.h"
 #include "server/oids.h"
 #include "server/table/table_key.h"
-#include "server/table/types.h"
 #include "sql/ddl/changed_keys.h"
 #include "sql/ddl/shapes.h"
-#include "sql/tables/checks.h"
 
 /* A table with rows whose key this transaction has dropped */
 typedef struct LostKey
@@ -34,60 +25,18 @@ typedef struct LostKey
 	List	   *altered;		/* partitions may have keys of their own */
 } LostKey;
 
-/* Migration tools write "USING id::bigint" for what PostgreSQL would do anyway.  A cast to a length cuts values. */
-static bool
-is_plain_cast(const char *column, const ColumnDef * definition)
-{
-	const Node *value = definition->raw_default;
-	Node	   *last;
-
-	if (value != NULL && IsA(value, TypeCast) && definition->typeName->typmods == NIL &&
-		equal(((const TypeCast *) value)->typeName, definition->typeName))
-		value = ((const TypeCast *) value)->arg;
-	if (value == NULL || !IsA(value, ColumnRef))
-		return value == NULL;
-	last = llast(((const ColumnRef *) value)->fields);
-	return IsA(last, String) && strcmp(strVal(last), column) == 0;
-}
-
-List *
-tk_list_computed_columns(const Node *stmt)
-{
-	List	   *names = NIL;
-	const ListCell *lc;
-
-	foreach(lc, IsA(stmt, AlterTableStmt) ? ((const AlterTableStmt *) stmt)->cmds : NIL)
-	{
-		const		AlterTableCmd *command = lfirst_node(AlterTableCmd, lc);
-
-		if (command->subtype == AT_AlterColumnType && !is_plain_cast(command->name, castNode(ColumnDef, command->def)))
-			names = lappend(names, tk_copy_name(command->name));
-	}
-	return names;
-}
-
-void
-tk_warn_of_changed_keys(const TkDefinition *d, Oid relid)
-{
-	TkWarning	warning = {.kind = TK_WARNING_KEY_CHANGED,.table = relid};
-
-	warning.reason = psprintf("the keys of table %s have other bytes from now on, so a row's next record may go to "
-							  "another partition, and doesn't replace its earlier ones", tk_qualified_name(relid));
-	if (OidIsValid(tk_without_replica_identity(relid)))
-		warning.hint = psprintf("When the table has a key again, %s", tk_warning_hint(d, &warning));
-	tk_warn(d, &warning);
-}
-
 static void
 warn_of_lost_key(const LostKey *lost)
 {
+	const TkDefinition *d = tk_definition_at_home(lost->pipeline_id);
 	Privileged	saved;
-	const TkDefinition *d;
+	ListCell   *lc;
 
+	if (d == NULL)
+		return;
 	tk_begin_section(&saved);
-	d = tk_definition_by_id(lost->pipeline_id);
-	if (d != NULL && tk_find_sent_tables(d, list_make1_oid(lost->shape->relid)) != NIL)
-		tk_warn_of_changed_keys(d, lost->shape->relid);
+	foreach(lc, tk_find_sent_tables(d, list_make1_oid(lost->shape->relid)))
+		tk_apply_bits((const TkSentTable *) lfirst(lc), TK_DIFF_KEY_COLUMNS);
 	tk_end_section(&saved);
 }
 
@@ -97,10 +46,7 @@ tk_judge_lost_keys(void)
 	ListCell   *lc;
 
 	foreach(lc, tk_take_payloads(TK_NOTE_LOST_KEY))
-	{
-		if (OidIsValid(tk_catalog_oid()))
-			warn_of_lost_key((const LostKey *) lfirst(lc));
-	}
+		warn_of_lost_key((const LostKey *) lfirst(lc));
 }
 
 static void
@@ -161,8 +107,8 @@ keeps_keys(const TkSentTable *table, const TkRelation *before, const TkKeyChange
 /*
  * Only a row can have two keys.  A new partition often gets its first key by a second command, beside others with rows.
  */
-bool
-tk_check_key_change(const TkSentTable *table, const TkKeyChange *change)
+void
+tk_diff_keys(const TkSentTable *table, const TkKeyChange *change, TkDiff *diff)
 {
 	const TkNote *note = find_lost_key(table, change->altered);
 	const LostKey *lost = note != NULL ? (const LostKey *) note->payload : NULL;
@@ -182,11 +128,7 @@ tk_check_key_change(const TkSentTable *table, const TkKeyChange *change)
 		changed = tk_sends_any_rows(table->d, table->relid);
 
 	if (changed && lost == NULL && change->after->nkeys == 0)
-	{
 		note_lost_key(table, change);
-		return true;
-	}
-	if (changed)
-		tk_warn_of_changed_keys(table->d, table->relid);
-	return false;
+	else if (changed)
+		diff->bits |= TK_DIFF_KEY_COLUMNS;
 }

@@ -1,16 +1,14 @@
 /*
  * changed_keys.h
- *	  Warns when DDL gives the keys of a table's rows other bytes.
+ *	  Finds out whether DDL gives the keys of a table's rows other bytes.
  */
 #ifndef TK_CHANGED_KEYS_H
 #define TK_CHANGED_KEYS_H
 
 #include "postgres.h"
 
-#include "nodes/nodes.h"
-
 #include "records/change.h"
-#include "sql/tables/sent.h"
+#include "sql/ddl/rules.h"
 
 /* What a command has done to a table */
 typedef struct TkKeyChange
@@ -22,14 +20,8 @@ typedef struct TkKeyChange
 	const List *computed;		/* names of the columns that have got new values, in UTF-8 */
 } TkKeyChange;
 
-/* Returns the columns whose values a command computes by USING, if it rewrites the table. */
-extern List *tk_list_computed_columns(const Node *stmt);
-
-/* Needs SPI and privileges.  Returns true if it needs change->before until the end of the transaction. */
-extern bool tk_check_key_change(const TkSentTable *table, const TkKeyChange *change);
-
-/* Gives the warning key_changed.  Needs SPI and privileges. */
-extern void tk_warn_of_changed_keys(const TkDefinition *d, Oid relid);
+/* Adds TK_DIFF_KEY_COLUMNS, or leaves a note TK_NOTE_LOST_KEY, which needs change->before until the commit. */
+extern void tk_diff_keys(const TkSentTable *table, const TkKeyChange *change, TkDiff *diff);
 
 /* Before the commit: warns of the tables that have lost their key, and have got no other. */
 extern void tk_judge_lost_keys(void);

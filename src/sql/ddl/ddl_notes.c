@@ -34,6 +34,7 @@
 #include "server/table/leaves.h"
 #include "server/table/relatives.h"
 #include "sql/auto_join/withheld.h"
+#include "sql/ddl/command.h"
 #include "sql/ddl/ddl_notes.h"
 #include "sql/ddl/eventless.h"
 #include "sql/tables/sent.h"
@@ -73,7 +74,7 @@ is_lasting_table(Oid relid)
 
 /* above: the lowest table among whose rows the table's count */
 static void
-note_event(TkWarningKind kind, Oid relid, Oid above)
+note_event(TkDifference kind, Oid relid, Oid above)
 {
 	MemoryContext caller = MemoryContextSwitchTo(TopTransactionContext);
 	TkEventless *event = palloc(sizeof(TkEventless));
@@ -112,9 +113,9 @@ has_new_column_with_values(Oid relid)
 }
 
 void
-tk_note_eventless(TkWarningKind kind, Oid relid)
+tk_note_eventless(TkDifference kind, Oid relid)
 {
-	if (is_watching() && is_logged_leaf(relid) && (kind != TK_WARNING_COLUMN_ADDED || has_new_column_with_values(relid)) &&
+	if (is_watching() && is_logged_leaf(relid) && (kind != TK_DIFF_DEFAULT_ADDED || has_new_column_with_values(relid)) &&
 		tk_has_sent_rows(relid))
 		note_event(kind, relid, relid);
 }
@@ -132,7 +133,7 @@ note_truncation(Oid relid)
 		return;
 	if ((pg_class_aclcheck(relid, GetUserId(), ACL_TRUNCATE) == ACLCHECK_OK &&
 		 !ConditionalLockRelationOid(relid, AccessExclusiveLock)) || tk_has_sent_rows(relid))
-		note_event(TK_WARNING_TRUNCATED, relid, relid);
+		note_event(TK_DIFF_TRUNCATED, relid, relid);
 }
 
 static void
@@ -148,7 +149,7 @@ note_drop(Oid relid, int column)
 		if (parents == NIL)
 			return;
 		note_table(TK_NOTE_PARENT, linitial_oid(parents));
-		tk_note_eventless(TK_WARNING_PARTITION_REMOVED, relid);
+		tk_note_eventless(TK_DIFF_DETACHED, relid);
 	}
 }
 
@@ -208,7 +209,7 @@ note_renamed_label(const AlterEnumStmt * stmt)
 	tk_begin_privileged(&saved);
 	(void) tk_execute(&find, &type, NULL, false);
 	foreach(lc, tk_result_oids())
-		tk_note_eventless(TK_WARNING_LABEL_RENAMED, lfirst_oid(lc));
+		tk_note_eventless(TK_DIFF_RELABELLED, lfirst_oid(lc));
 	tk_end_privileged(&saved);
 	SPI_finish();
 }
@@ -238,7 +239,7 @@ note_moves(const List *moves)
 		foreach(lc, tk_tables_below(list_make1_oid(move->relid)))
 		{
 			if (is_logged_leaf(lfirst_oid(lc)) && tk_has_rows(lfirst_oid(lc)))
-				note_event(attached ? TK_WARNING_ROWS_MISSING : TK_WARNING_PARTITION_REMOVED, lfirst_oid(lc),
+				note_event(attached ? TK_DIFF_ATTACHED : TK_DIFF_DETACHED, lfirst_oid(lc),
 						   move->other);
 		}
 	}
@@ -298,6 +299,7 @@ report_notes(const Notes *taken, const Node *stmt)
 {
 	const char *publication = stmt != NULL && IsA(stmt, AlterPublicationStmt) ?
 	((const AlterPublicationStmt *) stmt)->pubname : NULL;
+	List	   *republished = stmt != NULL ? tk_find_republished(stmt) : NIL;
 	Privileged	saved;
 	ListCell   *lc;
 
@@ -305,17 +307,17 @@ report_notes(const Notes *taken, const Node *stmt)
 	foreach(lc, tk_definitions_at_home())
 	{
 		const TkDefinition *d = (const TkDefinition *) lfirst(lc);
+		bool		altered = publication != NULL && d->publication != NULL && strcmp(publication, d->publication) == 0;
 
 		if (taken->dropped != NIL)
 			tk_forget_warnings(d, taken->dropped);
 		forget_detached(d, taken);
 		tk_fit_publications(d, taken->changed);
 		tk_restore_publications(d, taken->parents);
-		if ((stmt != NULL && IsA(stmt, AlterExtensionStmt)) ||
-			(publication != NULL && d->publication != NULL && strcmp(publication, d->publication) == 0))
+		if ((stmt != NULL && IsA(stmt, AlterExtensionStmt)) || (altered && republished == NIL))
 			tk_review_pipeline(d);
 		else
-			tk_review_tables(d, taken->changed);
+			tk_review_tables(d, altered ? list_concat_copy(republished, taken->changed) : taken->changed);
 		tk_warn_of_eventless(d, taken->events, taken->truncated);
 	}
 	tk_end_section(&saved);

@@ -10,13 +10,14 @@
 #include "catalog/objectaccess.h"
 #include "nodes/nodes.h"
 
-#include "server/catalog/warning_kinds.h"
+#include "sql/ddl/rules.h"
+
 
 /* To be called by the object-access hook. */
 extern void tk_watch_object_access(ObjectAccessType access, Oid class, Oid object, int column, const void *arg);
 
 /* The current command changes the rows of this table without events.  It has locked the table. */
-extern void tk_note_eventless(TkWarningKind kind, Oid relid);
+extern void tk_note_eventless(TkDifference kind, Oid relid);
 
 /* Warns of what was noted, and has the altered tables reviewed.  stmt: the utility command that has ended, or NULL. */
 extern void tk_report_ddl(const Node *stmt);

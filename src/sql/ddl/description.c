@@ -13,8 +13,12 @@
 
 #include "records/envelope/encode_row.h"
 #include "records/value/mask.h"
+#include "server/table/field_names.h"
 #include "server/table/table_topic.h"
+#include "server/table/types.h"
+#include "sql/ddl/changed_keys.h"
 #include "sql/ddl/description.h"
+#include "sql/ddl/moved_fields.h"
 #include "sql/ddl/shapes.h"
 
 static void
@@ -189,17 +193,16 @@ describe_records(TkDescription *description, TkRelation *shape)
 }
 
 /* Shapes and plans are large, and a caller may describe all tables. */
-TkDescription *
-tk_describe(const TkSentTable *table)
+static void
+describe_options(TkDescription *description)
 {
-	TkDescription *description = palloc0(sizeof(TkDescription));
+	const TkSentTable *table = description->table;
 	MemoryContext work = AllocSetContextCreate(CurrentMemoryContext, "transactional_kafka description",
 											   ALLOCSET_DEFAULT_SIZES);
 	MemoryContext caller = MemoryContextSwitchTo(work);
 	TkRelation *shape = tk_describe_shape(table);
 	bool		hashed;
 
-	description->table = table;
 	hashed = shape != NULL && describe_records(description, shape);
 	MemoryContextSwitchTo(caller);
 	description->topic = shape != NULL ? pstrdup(shape->topic) : "";
@@ -208,6 +211,46 @@ tk_describe(const TkSentTable *table)
 	if (table->options->layout.deletes == TK_DELETES_DROP)
 		description->operations &= ~TK_OP_DELETE;
 	MemoryContextDelete(work);
+}
+
+static void
+describe_columns(TkDescription *description, const TkCommand *command)
+{
+	const TkSentTable *table = description->table;
+	TkColumnRename rename = {.relids = command->altered};
+
+	description->storage = tk_describe_storage(table, command->retypes);
+	description->shape = tk_describe_shape(table);
+	if (description->shape == NULL)
+		return;
+	tk_describe_shape_key(table, description->shape, command->altered);
+	if (!tk_has_field_names(table->options->format))
+		return;
+	if (command->rename == NULL)
+	{
+		tk_set_field_names(description->pipeline_id, description->shape);
+		return;
+	}
+	rename.from = tk_copy_name(command->rename->subname);
+	rename.to = tk_copy_name(command->rename->newname);
+	tk_keep_field_names(description->pipeline_id, description->shape, &rename);
+}
+
+TkDescription *
+tk_describe(const TkSentTable *table, TkAspect aspect, const TkCommand *command)
+{
+	TkDescription *description = palloc0(sizeof(TkDescription));
+
+	description->aspect = aspect;
+	description->pipeline_id = table->d->pipeline_id;
+	description->relid = table->relid;
+	description->table = table;
+	if (aspect == TK_ASPECT_PRESENCE)
+		description->present = tk_tables_with_topics(table->d, list_make1_oid(table->relid)) != NIL;
+	else if (aspect == TK_ASPECT_OPTIONS)
+		describe_options(description);
+	else
+		describe_columns(description, command);
 	return description;
 }
 
@@ -249,8 +292,8 @@ tk_diff_filters(const char *before, const char *after)
 	return (after != NULL ? TK_DIFF_FILTER_SET : 0) | (before != NULL ? TK_DIFF_FILTER_LIFTED : 0);
 }
 
-int
-tk_diff(const TkDescription *before, const TkDescription *after)
+static int
+diff_options(const TkDescription *before, const TkDescription *after)
 {
 	const TkTableEntry *old = before->table->entry;
 	const TkTableEntry *new = after->table->entry;
@@ -271,4 +314,32 @@ tk_diff(const TkDescription *before, const TkDescription *after)
 	if (old->children && !new->children)
 		bits |= TK_DIFF_CHILDREN_LEFT;
 	return bits | tk_diff_filters(old->where, new->where) | tk_diff_operations(before->operations, after->operations);
+}
+
+/* Other columns need not give other bytes, as when an integer key becomes a bigint.  So digests wouldn't do. */
+static void
+diff_columns(const TkDescription *before, const TkDescription *after, const TkCommand *command, TkDiff *diff)
+{
+	TkKeyChange change = {before->shape, after->shape, command->altered, command->relabels, NIL};
+
+	if (tk_was_rewritten(&before->storage))
+		change.computed = command->computed;
+	tk_diff_fields(after->table, before->shape, after->shape, diff);
+	tk_diff_columns(after->table, before->shape, after->shape, &before->storage, diff);
+	tk_diff_keys(after->table, &change, diff);
+}
+
+TkDiff
+tk_diff(const TkDescription *before, const TkDescription *after, const TkCommand *command)
+{
+	TkDiff		diff = {0};
+
+	Assert(before->aspect == after->aspect);
+	if (before->present != after->present)
+		diff.bits = after->present ? TK_DIFF_JOINED : TK_DIFF_LEFT;
+	if (before->aspect == TK_ASPECT_OPTIONS)
+		diff.bits = diff_options(before, after);
+	if (before->shape != NULL && after->shape != NULL)
+		diff_columns(before, after, command, &diff);
+	return diff;
 }

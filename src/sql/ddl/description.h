@@ -7,11 +7,29 @@
 
 #include "postgres.h"
 
-#include "sql/tables/sent.h"
+#include "sql/ddl/command.h"
+#include "sql/ddl/retyped.h"
+#include "sql/ddl/rules.h"
+
+/* Describing all of a table takes long and needs much memory, so a caller asks for what can change. */
+typedef enum TkAspect
+{
+	TK_ASPECT_PRESENCE,			/* whether it has a topic of its own */
+	TK_ASPECT_OPTIONS,			/* what the options make of the same columns */
+	TK_ASPECT_COLUMNS			/* what the same options make of its columns and key */
+} TkAspect;
 
 typedef struct TkDescription
 {
-	const TkSentTable *table;
+	TkAspect	aspect;
+	int32		pipeline_id;
+	Oid			relid;
+	const TkSentTable *table;	/* its definition lasts only until the end of the transaction */
+
+	/* TK_ASPECT_PRESENCE */
+	bool		present;
+
+	/* TK_ASPECT_OPTIONS */
 	const char *topic;			/* "": its rows aren't sent as changes, and the rest is not set */
 	int			operations;		/* those that make records */
 	int			ncolumns;
@@ -20,30 +38,22 @@ typedef struct TkDescription
 	uint64		unmasked_values;	/* the same without the table's masks */
 	const char *secret;			/* of its hashes; NULL: it has none, or they can't be made */
 	bool		hashed_key;
+
+	/* TK_ASPECT_COLUMNS */
+	TkRelation *shape;			/* NULL: its rows aren't sent as changes */
+	TkStorage	storage;
 } TkDescription;
 
-typedef enum TkDifference
-{
-	TK_DIFF_TOPIC = 1 << 0,		/* no other bit is set with this one */
-	TK_DIFF_KEY_BYTES = 1 << 1,
-	TK_DIFF_VALUE_FORM = 1 << 2,
-	TK_DIFF_GENERATED = 1 << 3, /* generated columns are added */
-	TK_DIFF_MASKS = 1 << 4,
-	TK_DIFF_MASK_LIFTED = 1 << 5,	/* records show what a mask has hidden */
-	TK_DIFF_FILTER_SET = 1 << 6,	/* another filter sets both this bit and the next */
-	TK_DIFF_FILTER_LIFTED = 1 << 7,
-	TK_DIFF_CHILDREN_LEFT = 1 << 8,
-	TK_DIFF_MORE_DELETES = 1 << 9,
-	TK_DIFF_MORE_WRITES = 1 << 10	/* inserts or updates */
-} TkDifference;
+/*
+ * Describes the table by today's catalog, without a lock.  The result refers to its argument.  command: needed only for
+ * TK_ASPECT_COLUMNS.  If it renames a column, the names of the fields are stored (server/table/field_names.h).
+ */
+extern TkDescription *tk_describe(const TkSentTable *table, TkAspect aspect, const TkCommand *command);
 
-/* Describes the table by today's catalog, without a lock.  The result refers to its argument. */
-extern TkDescription *tk_describe(const TkSentTable *table);
+/* Compares two descriptions of the same aspect.  Needs SPI and privileges, because lost keys and fields are noted. */
+extern TkDiff tk_diff(const TkDescription *before, const TkDescription *after, const TkCommand *command);
 
-/* Returns TkDifference bits. */
-extern int	tk_diff(const TkDescription *before, const TkDescription *after);
-
-/* Return the bits for a change of only these parts. */
+/* Return the TkDifference bits for a change of only these parts. */
 extern int	tk_diff_operations(int before, int after);
 extern int	tk_diff_filters(const char *before, const char *after);
 

@@ -8,6 +8,7 @@
 
 #include "access/htup_details.h"
 #include "access/xact.h"
+#include "catalog/namespace.h"
 #include "catalog/pg_class.h"
 #include "catalog/pg_type.h"
 #include "commands/event_trigger.h"
@@ -19,6 +20,7 @@
 #include "storage/lmgr.h"
 #include "utils/builtins.h"
 #include "utils/lsyscache.h"
+#include "utils/pg_lsn.h"
 #include "utils/rel.h"
 #include "utils/syscache.h"
 
@@ -34,6 +36,7 @@
 #include "server/table/relatives.h"
 #include "sql/auto_join/matching.h"
 #include "sql/auto_join/withheld.h"
+#include "sql/ddl/command.h"
 #include "sql/ddl/ddl_notes.h"
 #include "sql/tables/checks.h"
 #include "sql/tables/joining.h"
@@ -139,29 +142,37 @@ copy_returned_tables(void)
  * isn't preloaded, no hook sees to the masks of a table that is no part of the pipeline, so they count too.
  */
 static void
-warn_of_dropped_masks(void)
+warn_of_dropped_masks(const TkDefinition *d, const TkRow *row, const char *table)
 {
-	static TkStatement find = {
-		"SELECT o.object_identity, p.name, (SELECT t.options -> 'mask' FROM kafka.pipeline_table t "
-		"WHERE t.pipeline_id = p.pipeline_id AND t.\"table\" = o.objid AND (t.dropped_at IS NULL OR $1)) "
-		"FROM pg_catalog.pg_event_trigger_dropped_objects() o JOIN kafka.pipeline p ON NOT p.dropping "
-		"WHERE o.object_type = 'table' AND ($1 OR NOT p.options @> '{\"follow\": \"name\"}') AND " AT_HOME " ORDER BY 1, 2", 1, {BOOLOID}, NULL
-	};
-	Datum		unhooked = BoolGetDatum(tk_shared == NULL);
-	uint64		n = tk_execute(&find, &unhooked, NULL, false);
+	Jsonb	   *options = DatumGetJsonbP(tk_get_value(row, "options"));
 
-	for (uint64 row = 0; row < n; row++)
+	if (!tk_has_option(options, "mask") || d->dropping || !tk_is_at_home(d->pipeline_id) ||
+		(tk_shared != NULL &&
+		 (!tk_is_null(row, "dropped_at") || tk_parse_pipeline_options(d->raw_options, d->name)->follow_name)))
+		return;
+	options = DatumGetJsonbP(DirectFunctionCall2(jsonb_object_field, JsonbPGetDatum(options), CStringGetTextDatum("mask")));
+	ereport(WARNING,
+			(errmsg("the masks of table %s in pipeline \"%s\" are dropped with it", table, d->name),
+			 errdetail("They were %s. A new table with this name has none.",
+					   JsonbToCString(NULL, &options->root, (int) VARSIZE(options))),
+			 errhint("If you create the table again, set its masks in the same transaction.")));
+}
+
+/* If another transaction has locked a table's row, the worker's next start finds out that the table is gone. */
+static void
+note_dropped_table(const List *definitions, Oid relid, const char *table)
+{
+	const ListCell *lc;
+
+	foreach(lc, definitions)
 	{
-		HeapTuple	tuple = SPI_tuptable->vals[row];
-		TupleDesc	desc = SPI_tuptable->tupdesc;
+		const TkRow *row = tk_find_table_row(((const TkDefinition *) lfirst(lc))->pipeline_id, relid);
 
-		if (SPI_getvalue(tuple, desc, 3) == NULL)
+		if (row == NULL)
 			continue;
-		ereport(WARNING,
-				(errmsg("the masks of table %s in pipeline \"%s\" are dropped with it",
-						SPI_getvalue(tuple, desc, 1), SPI_getvalue(tuple, desc, 2)),
-				 errdetail("They were %s. A new table with this name has none.", SPI_getvalue(tuple, desc, 3)),
-				 errhint("If you create the table again, set its masks in the same transaction.")));
+		warn_of_dropped_masks((const TkDefinition *) lfirst(lc), row, table);
+		(void) tk_update_row(row, TK_CELLS(TK_CELL("dropped_at", DirectFunctionCall1(pg_lsn_in,
+																					 CStringGetDatum(TK_DROPPED_NOW)))));
 	}
 }
 
@@ -184,11 +195,14 @@ tk_on_drop(PG_FUNCTION_ARGS)
 		"o.address_names[1] IN (SELECT pg_catalog.format('tk_%s_%s', p.pipeline_id, operation) "
 		"FROM pg_catalog.unnest(ARRAY['insert', 'update', 'delete', 'truncate']) operation))) LIMIT 1", 0, {0}, NULL
 	};
-	static TkStatement note_tables = {
-		"UPDATE kafka.pipeline_table t SET dropped_at = '" TK_DROPPED_NOW "' "
-		"WHERE pipeline_id = ANY (ARRAY(SELECT pipeline_id FROM kafka.pipeline)) AND t.\"table\" = ANY (ARRAY("
-		"SELECT objid FROM pg_catalog.pg_event_trigger_dropped_objects() WHERE object_type = 'table'))", 0, {0}, NULL
+	static TkStatement find_dropped = {
+		"SELECT object_type, objid, object_identity FROM pg_catalog.pg_event_trigger_dropped_objects() "
+		"WHERE object_type IN ('table', 'server') OR object_type LIKE 'publication%' ORDER BY 3", 0, {0}, NULL
 	};
+	List	   *tables = NIL;
+	bool		others = false;
+	List	   *definitions;
+	ListCell   *lc;
 	Privileged	saved;
 
 	check_event_trigger(fcinfo, "kafka.on_drop()");
@@ -202,7 +216,16 @@ tk_on_drop(PG_FUNCTION_ARGS)
 		PG_RETURN_NULL();
 	SPI_connect();
 	tk_begin_privileged(&saved);
-	if (tk_execute(&find_used, NULL, NULL, false) > 0)
+	for (uint64 row = 0, n = tk_execute(&find_dropped, NULL, NULL, false); row < n; row++)
+	{
+		TkRow	   *object = tk_make_row(SPI_tuptable->vals[row], SPI_tuptable->tupdesc);
+
+		if (strcmp(tk_get_text(object, "object_type"), "table") == 0)
+			tables = lappend(tables, object);
+		else
+			others = true;
+	}
+	if (others && tk_execute(&find_used, NULL, NULL, false) > 0)
 	{
 		HeapTuple	row = SPI_tuptable->vals[0];
 		TupleDesc	desc = SPI_tuptable->tupdesc;
@@ -213,11 +236,14 @@ tk_on_drop(PG_FUNCTION_ARGS)
 						SPI_getvalue(row, desc, 1), SPI_getvalue(row, desc, 2), SPI_getvalue(row, desc, 3)),
 				 errhint("CALL kafka.drop_pipeline('%s') first.", SPI_getvalue(row, desc, 3))));
 	}
-	check_published_tables();
-	if (TK_PUBLICATIONS_EXCEPT)
+	if (others)
+		check_published_tables();
+	if (others && TK_PUBLICATIONS_EXCEPT)
 		copy_returned_tables();
-	warn_of_dropped_masks();
-	(void) tk_execute(&note_tables, NULL, NULL, false);
+	definitions = tables != NIL ? tk_all_definitions() : NIL;
+	foreach(lc, tables)
+		note_dropped_table(definitions, DatumGetObjectId(tk_get_value(lfirst(lc), "objid")),
+						   tk_get_text(lfirst(lc), "object_identity"));
 	tk_end_privileged(&saved);
 	SPI_finish();
 	PG_RETURN_NULL();
@@ -395,7 +421,7 @@ check_publication_names(const char *renamed)
  * their own checks.
  */
 static void
-check_all_topics(const char *publication)
+check_all_topics(const char *publication, const List *republished)
 {
 	static TkStatement find_users = {
 		"SELECT pipeline_id, 0::oid FROM kafka.pipeline p WHERE NOT dropping AND publication = $1::name AND " AT_HOME,
@@ -421,6 +447,15 @@ check_all_topics(const char *publication)
 		Oid			object = DatumGetObjectId(SPI_getbinval(rows->vals[row], rows->tupdesc, 2, &isnull));
 
 		TkDefinition *d = tk_definition_by_id(id);
+
+		/* ALTER PUBLICATION ... ADD TABLE and DROP TABLE leave the other tables alone. */
+		for (int i = 0; d != NULL && i < list_length(republished); i++)
+		{
+			if (tk_publishes_table(d, list_nth_oid(republished, i)))
+				tk_check_topics(d, list_nth_oid(republished, i));
+		}
+		if (republished != NIL)
+			continue;
 
 		/* The pipeline may have been dropped just now.  A relation that it doesn't send has no topic. */
 		if (d != NULL && (!SearchSysCacheExists1(RELOID, ObjectIdGetDatum(object)) || tk_publishes_table(d, object) ||
@@ -569,7 +604,7 @@ follow_new_defaults(const AlterTableStmt * stmt, List *altered)
 	}
 	filled = tk_make_oid_set(filled);
 	foreach(lc, filled)
-		tk_note_eventless(TK_WARNING_COLUMN_ADDED, lfirst_oid(lc));
+		tk_note_eventless(TK_DIFF_DEFAULT_ADDED, lfirst_oid(lc));
 	foreach(lc, filled != NIL ? tk_definitions_at_home() : NIL)
 		tk_follow_rewrite((const TkDefinition *) lfirst(lc), filled, false);
 }
@@ -628,7 +663,10 @@ tk_on_alter(PG_FUNCTION_ARGS)
 	};
 	Privileged	saved;
 	Node	   *stmt;
+	TkCommand	command;
+	const		RangeVar *named;
 	List	   *altered;
+	List	   *republished;
 	List	   *joining;
 	ListCell   *lc;
 
@@ -647,40 +685,50 @@ tk_on_alter(PG_FUNCTION_ARGS)
 		tk_follow_masked_topics(stmt, NIL);
 	}
 	tk_release_detached();
+
+	/* Names are looked up by the caller's search_path.  The command has locked its table. */
+	tk_classify(stmt, &command);
+	named = IsA(stmt, AlterTableStmt) ? ((AlterTableStmt *) stmt)->relation :
+		command.rename != NULL ? command.rename->relation : NULL;
+	altered = named != NULL ? tk_tables_below(list_make1_oid(RangeVarGetRelid(named, NoLock, true))) : NIL;
+	republished = tk_find_republished(stmt);
 	SPI_connect();
 	joining = tk_find_joining_tables(stmt);
 	tk_begin_privileged(&saved);
 	switch (nodeTag(stmt))
 	{
 		case T_RenameStmt:
+			if (named != NULL)
+			{
+				visit_tables(altered, follow_renamed_column, stmt);
+				visit_tables(checks ? altered : NIL, check_keys, stmt);
+				break;
+			}
 			if (checks && ((RenameStmt *) stmt)->renameType == OBJECT_PUBLICATION)
 				check_publication_names(strVal(((RenameStmt *) stmt)->object));
 
 			/* No pipeline could start while the schema had another name. */
 			if (((RenameStmt *) stmt)->renameType == OBJECT_SCHEMA && strcmp(((RenameStmt *) stmt)->newname, "kafka") == 0)
 				tk_all_definitions_change();
-			(void) tk_execute(&follow_servers, NULL, NULL, false);
-			altered = find_altered_tables();
-			if (((RenameStmt *) stmt)->renameType == OBJECT_COLUMN || ((RenameStmt *) stmt)->renameType == OBJECT_ATTRIBUTE)
-				visit_tables(altered, follow_renamed_column, stmt);
-			visit_tables(checks ? altered : NIL, check_keys, stmt);
+			if (((RenameStmt *) stmt)->renameType == OBJECT_FOREIGN_SERVER)
+				(void) tk_execute(&follow_servers, NULL, NULL, false);
+			visit_tables(checks ? find_altered_tables() : NIL, check_keys, stmt);
 			if (checks)
-				check_all_topics(NULL);
+				check_all_topics(NULL, NIL);
 			repeat_renamed();
 			break;
 		case T_AlterObjectSchemaStmt:
 			if (checks)
-				check_all_topics(NULL);
+				check_all_topics(NULL, NIL);
 			repeat_renamed();
 			break;
 		case T_AlterPublicationStmt:
 			if (!checks)
 				break;
 			check_own_publication(((AlterPublicationStmt *) stmt)->pubname);
-			check_all_topics(((AlterPublicationStmt *) stmt)->pubname);
+			check_all_topics(((AlterPublicationStmt *) stmt)->pubname, republished);
 			break;
 		case T_AlterTableStmt:
-			altered = find_altered_tables();
 			visit_tables(checks ? altered : NIL, check_keys, stmt);
 			visit_tables(altered, follow_new_columns, stmt);
 			follow_new_defaults(castNode(AlterTableStmt, stmt), altered);
@@ -720,12 +768,12 @@ note_rewrite(void)
 	relid = DatumGetObjectId(SPI_getbinval(SPI_tuptable->vals[0], SPI_tuptable->tupdesc, 1, &isnull));
 	reason = DatumGetInt32(SPI_getbinval(SPI_tuptable->vals[0], SPI_tuptable->tupdesc, 2, &isnull));
 	if ((reason & AT_REWRITE_COLUMN_REWRITE) != 0)
-		tk_note_eventless(TK_WARNING_REWRITTEN, relid);
+		tk_note_eventless(TK_DIFF_REWRITTEN, relid);
 	if ((reason & AT_REWRITE_DEFAULT_VAL) != 0)
-		tk_note_eventless(TK_WARNING_COLUMN_ADDED, relid);
+		tk_note_eventless(TK_DIFF_DEFAULT_ADDED, relid);
 	if ((reason & AT_REWRITE_ALTER_PERSISTENCE) != 0)
 	{
-		tk_note_eventless(TK_WARNING_UNLOGGED, relid);
+		tk_note_eventless(TK_DIFF_UNLOGGED, relid);
 		tk_report_ddl(NULL);
 	}
 }

@@ -1,8 +1,6 @@
 /*
  * eventless.c
  *	  Warns of changes to a table's rows for which its topic gets no events.
- *
- * Such a change stands for inserts, updates or deletes.  If the pipeline wouldn't have sent these either, nothing is lost.
  */
 #include "postgres.h"
 
@@ -17,43 +15,19 @@
 #include "sql/ddl/eventless.h"
 #include "sql/tables/sent.h"
 
-typedef struct Description
-{
-	TkWarningKind kind;
-	int			stands_for;		/* a TK_OP_* bit */
-	const char *reason;			/* a format for the table that was changed, and the one that is sent */
-} Description;
-
-static const Description descriptions[] = {
-	{TK_WARNING_TRUNCATED, TK_OP_DELETE, "TRUNCATE of %s is not sent, so its rows stay in the topic of table %s"},
-	{TK_WARNING_PARTITION_REMOVED, TK_OP_DELETE, "%s was detached or dropped, but its rows stay in the topic of table %s"},
-	{TK_WARNING_UNLOGGED, TK_OP_DELETE, "%s is unlogged, so rows that it loses stay in the topic of table %s"},
-	{TK_WARNING_ROWS_MISSING, TK_OP_INSERT, "%s was attached, but its rows are not in the topic of table %s"},
-	{TK_WARNING_REWRITTEN, TK_OP_UPDATE, "%s was rewritten, but the new values are not in the topic of table %s"},
-	{TK_WARNING_COLUMN_ADDED, TK_OP_UPDATE,
-	"%s has a new column with a default, but its values are not in the topic of table %s"},
-	{TK_WARNING_LABEL_RENAMED, TK_OP_UPDATE,
-	"%s has an enum whose label was renamed, but the old one stays in the topic of table %s"},
-};
-
-/* Does the topic get an event for it after all, or a snapshot by itself? */
+/* Does the topic get an event for the truncation after all? */
 static bool
-is_made_good(const TkSentTable *table, TkWarningKind kind, const List *truncated)
+sends_truncation(const TkSentTable *table, const List *truncated)
 {
-	if (kind == TK_WARNING_TRUNCATED)
-		return (table->operations & TK_OP_TRUNCATE) != 0 && tk_oid_set_has(truncated, table->relid) &&
-			!tk_has_children_beyond(table->d->pipeline_id, table->relid, truncated);
-	if (kind == TK_WARNING_ROWS_MISSING)
-		return table->options->snapshot;
-	return (kind == TK_WARNING_REWRITTEN || kind == TK_WARNING_COLUMN_ADDED) && table->options->resync_after_rewrite;
+	return (table->operations & TK_OP_TRUNCATE) != 0 && tk_oid_set_has(truncated, table->relid) &&
+		!tk_has_children_beyond(table->d->pipeline_id, table->relid, truncated);
 }
 
-/* events: those that concern the table */
+/* Adds those of the events that concern the table, and are of one kind. */
 static void
-warn_of_kind(const TkSentTable *table, const Description *description, const List *events)
+add_events(TkDiff *diff, const TkSentTable *table, TkDifference kind, const List *events)
 {
-	TkWarning	warning = {.kind = description->kind,.table = table->relid};
-	const TkEventless *first = NULL;
+	const char *name = NULL;
 	List	   *members = NIL;
 	const ListCell *lc;
 
@@ -61,50 +35,43 @@ warn_of_kind(const TkSentTable *table, const Description *description, const Lis
 	{
 		const TkEventless *event = (const TkEventless *) lfirst(lc);
 
-		if (event->kind != description->kind)
+		if (event->kind != kind || !tk_oid_set_has(event->above, table->relid) || !tk_sends_rows_of(table, event->relid))
 			continue;
-		first = first != NULL ? first : event;
+		name = name != NULL ? name : event->name;
 		members = lappend_oid(members, event->relid);
 	}
-	if (first == NULL)
-		return;
 	members = tk_make_oid_set(members);
-	if (tk_warning_remedy(warning.kind) == TK_REMEDY_RESYNC)
-		warning.members = members;
-	warning.reason = psprintf(description->reason,
-							  list_length(members) == 1 ? first->name :
-							  psprintf("%s (and %d more)", first->name, list_length(members) - 1),
-							  tk_qualified_name(table->relid));
-	tk_warn(table->d, &warning);
+	if (list_length(members) > 1)
+		name = psprintf("%s (and %d more)", name, list_length(members) - 1);
+	if (members != NIL)
+		tk_add_difference(diff, kind, name, NULL, members);
 }
 
 void
 tk_warn_of_eventless(const TkDefinition *d, const List *events, const List *truncated)
 {
 	List	   *concerned = NIL;
+	int			kinds = 0;
 	const ListCell *lc;
-	ListCell   *sent;
 
 	foreach(lc, events)
-		concerned = list_concat(concerned, ((const TkEventless *) lfirst(lc))->above);
-	foreach(sent, tk_find_sent_tables(d, tk_make_oid_set(concerned)))
 	{
-		const TkSentTable *table = (const TkSentTable *) lfirst(sent);
-		List	   *its = NIL;
+		concerned = list_concat(concerned, ((const TkEventless *) lfirst(lc))->above);
+		kinds |= ((const TkEventless *) lfirst(lc))->kind;
+	}
+	foreach(lc, tk_find_sent_tables(d, tk_make_oid_set(concerned)))
+	{
+		const TkSentTable *table = (const TkSentTable *) lfirst(lc);
+		TkDiff		diff = {0};
 
-		foreach(lc, table->entry->outbox ? NIL : events)
+		if (table->entry->outbox)
+			continue;
+		for (int kind = TK_DIFF_TRUNCATED; kind <= kinds; kind <<= 1)
 		{
-			const TkEventless *event = (const TkEventless *) lfirst(lc);
-
-			if (tk_oid_set_has(event->above, table->relid) && tk_sends_rows_of(table, event->relid))
-				its = lappend(its, lfirst(lc));
+			if ((kinds & kind) != 0 && (kind != TK_DIFF_TRUNCATED || !sends_truncation(table, truncated)))
+				add_events(&diff, table, (TkDifference) kind, events);
 		}
-		for (int i = 0; i < (int) lengthof(descriptions); i++)
-		{
-			if ((table->operations & descriptions[i].stands_for) != 0 && !is_made_good(table, descriptions[i].kind, truncated))
-				warn_of_kind(table, &descriptions[i], its);
-		}
-		list_free(its);
+		tk_apply_rules(table, &diff);
 	}
 }
 

@@ -8,11 +8,11 @@
 #include "postgres.h"
 
 #include "server/catalog/catalog.h"
-#include "server/catalog/warning_kinds.h"
+#include "sql/ddl/rules.h"
 
 typedef struct TkEventless
 {
-	TkWarningKind kind;
+	TkDifference kind;
 	Oid			relid;			/* a table that had rows; it may be gone */
 	char	   *name;
 	List	   *above;			/* the set of tables among whose rows these were, or are now */

@@ -43,14 +43,13 @@
 #include "sql/auto_join/touched.h"
 #include "sql/auto_join/unpublishing.h"
 #include "sql/auto_join/withheld.h"
+#include "sql/ddl/comparison.h"
 #include "sql/ddl/databases.h"
 #include "sql/ddl/ddl_notes.h"
-#include "sql/ddl/displaced.h"
+#include "sql/ddl/drops.h"
 #include "sql/ddl/hooks.h"
-#include "sql/ddl/migrations.h"
 #include "sql/ddl/owners.h"
 #include "sql/ddl/republished.h"
-#include "sql/ddl/rules.h"
 #include "sql/ddl/start_triggers.h"
 #include "sql/produce/allowed.h"
 #include "sql/produce/key_secret.h"
@@ -62,14 +61,10 @@
 /* A utility command, and how things were before it */
 typedef struct Command
 {
-	Node	   *stmt;
+	TkCommand	what;
 	bool		whole;			/* it is no subcommand */
-	bool		lasting;		/* it is DDL that may concern a pipeline */
-	bool		unlocked;		/* it concerns tables that it doesn't lock */
-	TkMigration *migration;
-	List	   *hashed;
+	TkComparison *comparison;
 	List	   *sources;
-	List	   *sent;
 } Command;
 
 static object_access_hook_type previous_access_hook = NULL;
@@ -92,7 +87,7 @@ used_object_goes(Oid classId, Oid objectId)
 	Oid			user = InvalidOid;	/* of a user mapping; Invalid: PUBLIC */
 	Relation	rel;
 	TupleDesc	desc;
-	SysScanDesc scan;
+	TkScan		scan;
 	HeapTuple	tuple;
 
 	if (!OidIsValid(catalog))
@@ -114,8 +109,8 @@ used_object_goes(Oid classId, Oid objectId)
 
 	rel = table_open(catalog, AccessShareLock);
 	desc = RelationGetDescr(rel);
-	scan = systable_beginscan(rel, InvalidOid, false, NULL, 0, NULL);
-	while (HeapTupleIsValid(tuple = systable_getnext(scan)))
+	tk_begin_scan(&scan, rel, InvalidOid, 0, NULL);
+	while (HeapTupleIsValid(tuple = tk_scan_next(&scan)))
 	{
 		bool		isnull;
 		int32		id = DatumGetInt32(heap_getattr(tuple, get_attnum(catalog, "pipeline_id"), desc, &isnull));
@@ -136,7 +131,7 @@ used_object_goes(Oid classId, Oid objectId)
 		if (used)
 			tk_used_object_changes(id);
 	}
-	systable_endscan(scan);
+	tk_end_scan(&scan);
 	table_close(rel, AccessShareLock);
 }
 
@@ -169,13 +164,11 @@ note_drop(Oid class, Oid object, int column)
 		tk_all_definitions_change();
 	if ((is_table || is_used || class == PublicationRelRelationId) && tk_list_notes(TK_NOTE_ANY_DROP) == NIL)
 		tk_note(TK_NOTE_ANY_DROP, InvalidOid, InvalidOid, NULL);
-	tk_prepare_column_drop(class, object, column);
+	tk_prepare_drop(class, object, column, running != T_AlterPublicationStmt);
 	if (is_table && column == 0)
 		tk_note_dropped_table(object);
 	else if (is_used)
 		used_object_goes(class, object);
-	else if (class == PublicationRelRelationId && running != T_AlterPublicationStmt)
-		tk_note_cascade(object);
 }
 
 static void
@@ -225,50 +218,11 @@ may_change_tables(PlannedStmt * pstmt)
 	return PlannedStmtRequiresSnapshot(pstmt) && OidIsValid(MyDatabaseId);
 }
 
-/*
- * The gate reads a table, which an update of the extension locks.  Everyday commands such as COPY, CALL and DISCARD, and
- * new temporary tables, don't wait for that.
- */
-static bool
-is_lasting_ddl(Node *stmt)
-{
-	if (IsA(stmt, CreateStmt))
-		return ((CreateStmt *) stmt)->relation->relpersistence != RELPERSISTENCE_TEMP;
-	if (IsA(stmt, CreateTableAsStmt))
-		return ((CreateTableAsStmt *) stmt)->into->rel->relpersistence != RELPERSISTENCE_TEMP;
-	return !IsA(stmt, RefreshMatViewStmt) && GetCommandLogLevel(stmt) == LOGSTMT_DDL;
-}
-
-/* These commands concern tables that they don't lock, and neither may we. */
-static bool
-concerns_unlocked_tables(const Node *stmt)
-{
-	switch (nodeTag(stmt))
-	{
-		case T_AlterTableStmt:
-			return ((const AlterTableStmt *) stmt)->objtype == OBJECT_TYPE;
-		case T_RenameStmt:
-			return ((const RenameStmt *) stmt)->renameType == OBJECT_SCHEMA ||
-				((const RenameStmt *) stmt)->renameType == OBJECT_ATTRIBUTE;
-		case T_AlterPublicationStmt:
-			/* Those of the pipelines are altered for each table that joins, and nothing is compared then. */
-			return strncmp(((const AlterPublicationStmt *) stmt)->pubname, "tk_", 3) != 0;
-		case T_AlterDomainStmt:
-		case T_AlterEnumStmt:
-		case T_AlterExtensionStmt:
-		case T_AlterUserMappingStmt:
-		case T_CreateUserMappingStmt:
-		case T_DropUserMappingStmt:
-			return true;
-		default:
-			return false;
-	}
-}
-
+/* Others may drop a table while we look at it without a lock. */
 static void
 run_step(bool (*step) (void *arg), Command *command)
 {
-	if (command->unlocked)
+	if (command->what.unlocked && tk_has_pipelines())
 		tk_retry_beside_ddl(step, command);
 	else
 		(void) step(command);
@@ -278,17 +232,16 @@ static bool
 describe_tables(void *arg)
 {
 	Command    *command = (Command *) arg;
+	Node	   *stmt = command->what.stmt;
 
 	/* This may wait for the table's lock, so the gate comes after it. */
-	command->migration = tk_begin_migration(command->stmt);
-	if (!command->lasting || !tk_has_pipelines())
+	command->comparison = tk_begin_comparison(&command->what);
+	if (!command->what.lasting || !tk_has_pipelines())
 		return true;
-	command->hashed = tk_describe_hashed_tables(command->stmt);
-	command->sources = tk_find_source_tables(command->stmt);
-	tk_unpublish_unlogged(command->stmt);
-	tk_note_detaching(command->stmt);
-	tk_note_publication(command->stmt);
-	command->sent = tk_note_sent_tables(command->stmt);
+	command->sources = tk_find_source_tables(stmt);
+	tk_unpublish_unlogged(stmt);
+	tk_note_detaching(stmt);
+	tk_note_publication(stmt);
 	return true;
 }
 
@@ -302,11 +255,11 @@ static bool
 follow_command(void *arg)
 {
 	const Command *command = (const Command *) arg;
-	Node	   *stmt = command->stmt;
+	Node	   *stmt = command->what.stmt;
 	bool		open;
 
 	CommandCounterIncrement();
-	open = (command->lasting || tk_list_notes(TK_NOTE_ANY_DROP) != NIL) && tk_has_pipelines();
+	open = (command->what.lasting || tk_list_notes(TK_NOTE_ANY_DROP) != NIL) && tk_has_pipelines();
 	tk_release_detached();
 	if (open)
 		tk_follow_masks(stmt);
@@ -321,14 +274,12 @@ follow_command(void *arg)
 			tk_recount_warnings_at_commit();
 		if (IsA(stmt, ReassignOwnedStmt))
 			tk_follow_owners((ReassignOwnedStmt *) stmt);
-		tk_compare_sent_tables(command->sent);
 		tk_compare_publication(stmt);
-		tk_compare_hashed_tables(command->hashed);
 		tk_follow_masked_topics(stmt, command->sources);
 	}
 	if (command->whole)
 		tk_report_ddl(stmt);
-	tk_end_migration(command->migration);
+	tk_end_comparison(command->comparison);
 	return true;
 }
 
@@ -338,7 +289,7 @@ process_utility(PlannedStmt * pstmt, const char *text, bool read_only_tree, Proc
 {
 	ProcessUtility_hook_type run = previous_utility_hook ? previous_utility_hook : standard_ProcessUtility;
 	Node	   *stmt = pstmt->utilityStmt;
-	Command		command = {.stmt = stmt,.whole = context != PROCESS_UTILITY_SUBCOMMAND};
+	Command		command = {.what.stmt = stmt,.whole = context != PROCESS_UTILITY_SUBCOMMAND};
 	PlannedStmt *diverted = tk_divert_restored_options(pstmt);
 	bool		recount = commits_warnings(stmt);
 	List	   *unsent = tk_vacate_database(stmt, context == PROCESS_UTILITY_TOPLEVEL);
@@ -351,8 +302,7 @@ process_utility(PlannedStmt * pstmt, const char *text, bool read_only_tree, Proc
 	tk_note_utility(stmt);
 	if (may_change_tables(pstmt) && tk_may_have_pipelines())
 	{
-		command.lasting = is_lasting_ddl(stmt);
-		command.unlocked = concerns_unlocked_tables(stmt) && tk_has_pipelines();
+		tk_classify(stmt, &command.what);
 		if (IsA(stmt, DropOwnedStmt) && tk_has_pipelines())
 			tk_check_drop_owned((DropOwnedStmt *) stmt);
 
@@ -376,6 +326,7 @@ process_utility(PlannedStmt * pstmt, const char *text, bool read_only_tree, Proc
 	}
 	PG_END_TRY();
 
+	tk_note_membership_change(stmt);
 	tk_warn_of_unsent(unsent);
 	if (recount)
 		tk_request_scout(MyDatabaseId);
@@ -387,8 +338,8 @@ process_utility(PlannedStmt * pstmt, const char *text, bool read_only_tree, Proc
 		tk_warn_of_new_publication(stmt);
 		run_step(follow_command, &command);
 	}
-	else
-		tk_end_migration(command.migration);
+	else if (command.comparison != NULL)
+		tk_end_comparison(command.comparison);
 }
 
 void
@@ -398,6 +349,7 @@ tk_hooks_init(void)
 	object_access_hook = object_access;
 	previous_utility_hook = ProcessUtility_hook;
 	ProcessUtility_hook = process_utility;
+	tk_keep_proofs();
 	tk_start_triggers_init();
 	tk_unpublishing_init();
 }

@@ -1,6 +1,6 @@
 /*
  * moved_fields.c
- *	  Warns when the records that a topic has already name their values differently from the next ones.
+ *	  Finds out whether the records that a topic has already name their values differently from the next ones.
  *
  * After a RENAME they lack the new field.  And if a column gets the name of a dropped one, they have that column's
  * values in its field.  That may be long after the DROP, so kafka.former_field remembers the fields that have lost
@@ -8,13 +8,10 @@
  */
 #include "postgres.h"
 
-#include "catalog/pg_type.h"
-#include "executor/spi.h"
 #include "mb/pg_wchar.h"
 #include "utils/builtins.h"
 
 #include "server/catalog/members.h"
-#include "server/catalog/warnings.h"
 #include "server/table/former_fields.h"
 #include "sql/ddl/moved_fields.h"
 #include "sql/ddl/retyped.h"
@@ -85,23 +82,16 @@ find_field(const List *paths, const FieldPath *wanted, bool by_name, int *place)
 	return NULL;
 }
 
-/* Returns the number of rows.  The catalogs of versions 1.0 and 1.1 lack the table. */
-static uint64
-execute_for_field(TkStatement *statement, const TkSentTable *table, const char *topic, const FieldPath *path)
+/* The catalogs of versions 1.0 and 1.1 lack the table. */
+static bool
+remembers_fields(void)
 {
-	Datum		values[5] = {Int32GetDatum(table->d->pipeline_id), CStringGetTextDatum(topic),
-	CStringGetTextDatum(path->names), ObjectIdGetDatum(path->type->oid), Int32GetDatum(path->type->typmod)};
-
-	return OidIsValid(tk_own_table("former_field")) ? tk_execute(statement, values, NULL, false) : 0;
+	return OidIsValid(tk_own_table("former_field"));
 }
 
 static void
 remember_lost_fields(const TkSentTable *table, const char *topic, const List *old, const List *new)
 {
-	static TkStatement remember = {
-		"INSERT INTO kafka.former_field (pipeline_id, topic, field, type, typmod) VALUES ($1, $2, $3, $4, $5)",
-		5, {INT4OID, TEXTOID, TEXTOID, OIDOID, INT4OID}, NULL
-	};
 	int			place = 0;
 	const ListCell *lc;
 
@@ -110,8 +100,12 @@ remember_lost_fields(const TkSentTable *table, const char *topic, const List *ol
 		const FieldPath *path = (const FieldPath *) lfirst(lc);
 		const FieldPath *namesake = find_field(new, path, true, &place);
 
-		if (namesake == NULL || strcmp(namesake->numbers, path->numbers) != 0)
-			(void) execute_for_field(&remember, table, topic, path);
+		if ((namesake == NULL || strcmp(namesake->numbers, path->numbers) != 0) && remembers_fields())
+			tk_insert_row("former_field",
+						  TK_CELLS(TK_OF_PIPELINE(table->d->pipeline_id), TK_CELL("topic", CStringGetTextDatum(topic)),
+								   TK_CELL("field", CStringGetTextDatum(path->names)),
+								   TK_CELL("type", ObjectIdGetDatum(path->type->oid)),
+								   TK_CELL("typmod", Int32GetDatum(path->type->typmod))));
 	}
 }
 
@@ -119,25 +113,26 @@ remember_lost_fields(const TkSentTable *table, const char *topic, const List *ol
 static bool
 take_field(const TkSentTable *table, const char *topic, FieldPath *path)
 {
-	static TkStatement take = {
-		"WITH same AS (DELETE FROM kafka.former_field "
-		"WHERE (pipeline_id, topic, field, type, typmod) = ($1, $2, $3, $4, $5)) "
-		"SELECT type, typmod FROM kafka.former_field WHERE (pipeline_id, topic, field) = ($1, $2, $3)",
-		5, {INT4OID, TEXTOID, TEXTOID, OIDOID, INT4OID}, NULL
-	};
-	uint64		n = execute_for_field(&take, table, topic, path);
+	List	   *rows;
+	ListCell   *lc;
 
-	for (uint64 i = 0; i < n; i++)
+	if (!remembers_fields())
+		return false;
+	rows = tk_find_rows("former_field",
+						TK_CELLS(TK_OF_PIPELINE(table->d->pipeline_id), TK_CELL("topic", CStringGetTextDatum(topic)),
+								 TK_CELL("field", CStringGetTextDatum(path->names))));
+	foreach(lc, rows)
 	{
-		bool		isnull;
-		Datum		oid = SPI_getbinval(SPI_tuptable->vals[i], SPI_tuptable->tupdesc, 1, &isnull);
-		Datum		typmod = SPI_getbinval(SPI_tuptable->vals[i], SPI_tuptable->tupdesc, 2, &isnull);
-		TkType	   *type = tk_describe_former_type(table, DatumGetObjectId(oid), DatumGetInt32(typmod));
+		Oid			oid = DatumGetObjectId(tk_get_value(lfirst(lc), "type"));
+		int32		typmod = DatumGetInt32(tk_get_value(lfirst(lc), "typmod"));
+		TkType	   *type = tk_describe_former_type(table, oid, typmod);
 
 		if (type != NULL)
 			path->former = lappend(path->former, type);
+		if (oid == path->type->oid && typmod == path->type->typmod)
+			(void) tk_delete_row(lfirst(lc));
 	}
-	return n > 0;
+	return rows != NIL;
 }
 
 /* Not all types can share a field: a union has only one array. */
@@ -159,22 +154,11 @@ check_former_types(const TkSentTable *table, const List *paths)
 	}
 }
 
-static void
-warn_of_rows(const TkSentTable *table, TkWarningKind kind, const char *reason)
-{
-	TkWarning	warning = {.kind = kind,.table = table->relid,.reason = reason};
-
-	if (reason != NULL && tk_sends_any_rows(table->d, table->relid))
-		tk_warn(table->d, &warning);
-}
-
 void
-tk_check_moved_fields(const TkSentTable *table, const TkRelation *before, TkRelation *after)
+tk_diff_fields(const TkSentTable *table, const TkRelation *before, TkRelation *after, TkDiff *diff)
 {
 	List	   *old = list_fields(table, before);
 	List	   *new = list_fields(table, after);
-	const char *moved = NULL;
-	const char *reused = NULL;
 	int			place = 0;
 	ListCell   *lc;
 
@@ -189,15 +173,12 @@ tk_check_moved_fields(const TkSentTable *table, const TkRelation *before, TkRela
 
 		if (!stays && namesake != NULL && path->former == NIL)
 			path->former = list_make1(unconstify(TkType *, namesake->type));
-		if (moved == NULL && same != NULL && same != namesake)
-			moved = psprintf("the earlier records of table %s have the values of field \"%s\" in field \"%s\"",
-							 tk_qualified_name(table->relid), path->names, same->names);
-		if (reused == NULL && had_other && same == NULL)
-			reused = psprintf("the earlier records of table %s have the values of another column in field \"%s\"",
-							  tk_qualified_name(table->relid), path->names);
+		if (same != NULL && same != namesake)
+			tk_add_difference(diff, TK_DIFF_FIELD_MOVED, path->names, same->names, NIL);
+		if (had_other && same == NULL)
+			tk_add_difference(diff, TK_DIFF_FIELD_REUSED, path->names, NULL, NIL);
 	}
-	tk_mark_reused_fields(table->d->pipeline_id, after);
+	if (table->options->format != TK_FORMAT_JSON)
+		tk_mark_reused_fields(table->d->pipeline_id, after);
 	check_former_types(table, new);
-	warn_of_rows(table, TK_WARNING_FIELD_MOVED, moved);
-	warn_of_rows(table, TK_WARNING_FIELD_REUSED, reused);
 }

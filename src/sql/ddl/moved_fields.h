@@ -1,6 +1,6 @@
 /*
  * moved_fields.h
- *	  Warns when the records that a topic has already name their values differently from the next ones.
+ *	  Finds out whether the records that a topic has already name their values differently from the next ones.
  */
 #ifndef TK_MOVED_FIELDS_H
 #define TK_MOVED_FIELDS_H
@@ -8,9 +8,9 @@
 #include "postgres.h"
 
 #include "records/change.h"
-#include "sql/tables/sent.h"
+#include "sql/ddl/rules.h"
 
-/* Compares the shapes before and after a command, and marks the reused fields.  Needs SPI and privileges. */
-extern void tk_check_moved_fields(const TkSentTable *table, const TkRelation *before, TkRelation *after);
+/* Compares the shapes before and after a command, and marks the reused fields of the later one.  Needs privileges. */
+extern void tk_diff_fields(const TkSentTable *table, const TkRelation *before, TkRelation *after, TkDiff *diff);
 
 #endif							/* TK_MOVED_FIELDS_H */

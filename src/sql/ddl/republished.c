@@ -21,17 +21,20 @@
 #include "server/catalog/warnings.h"
 #include "server/oids.h"
 #include "server/pg_compat.h"
+#include "server/table/leaves.h"
+#include "sql/ddl/description.h"
 #include "sql/ddl/republished.h"
-#include "sql/ddl/rules.h"
 #include "sql/warnings/topic_history.h"
 
-/* What a user's publication had before the transaction first altered it */
+/* What a user's publication had of its tables before the transaction first altered that */
 typedef struct Publishing
 {
-	List	   *tables;			/* a set of OIDs */
+	bool		complete;		/* it tells of all tables, ... */
+	List	   *known;			/* ... or of this set */
+	List	   *tables;			/* the OIDs of those that were published */
 	List	   *filters;		/* for each of them its row filter (char *), or NULL */
 	int			operations;		/* TK_OP_* bits that were published */
-	List	   *stale;			/* the set of tables that had a warning of stale keys */
+	List	   *stale;			/* those that had a warning of stale keys */
 	List	   *away;			/* the set of tables that a command has removed */
 } Publishing;
 
@@ -43,27 +46,50 @@ find_publishing(const TkDefinition *d)
 	return note != NULL ? (Publishing *) note->payload : NULL;
 }
 
-static void
-note_publishing(const TkDefinition *d)
+/* Returns the set of published tables among those that a command concerns. */
+static List *
+find_published(const TkDefinition *d, const List *concerned)
 {
-	List	   *tables;
-	List	   *stale;
+	List	   *tables = NIL;
+	const ListCell *lc;
+
+	if (concerned == NIL)
+		return tk_published_oids(d);
+	foreach(lc, concerned)
+	{
+		if (tk_publishes_table(d, lfirst_oid(lc)))
+			tables = lappend_oid(tables, lfirst_oid(lc));
+	}
+	return tables;
+}
+
+static void
+note_publishing(const TkDefinition *d, const List *concerned)
+{
+	Publishing *publishing = find_publishing(d);
 	MemoryContext caller;
-	Publishing *publishing;
 	ListCell   *lc;
 
-	if (find_publishing(d) != NULL)
+	if (publishing != NULL && publishing->complete)
 		return;
-	tables = tk_published_oids(d);
-	stale = tk_tables_with_stale_keys(d);
 	caller = MemoryContextSwitchTo(TopTransactionContext);
-	publishing = palloc0(sizeof(Publishing));
-	publishing->stale = list_copy(stale);
-	publishing->tables = list_copy(tables);
-	publishing->operations = tk_operations_of_publication(d);
-	foreach(lc, tables)
-		publishing->filters = lappend(publishing->filters, tk_row_filter(lfirst_oid(lc), d->publication_oid));
-	tk_note(TK_NOTE_PUBLISHING, InvalidOid, (Oid) d->pipeline_id, publishing);
+	if (publishing == NULL)
+	{
+		publishing = palloc0(sizeof(Publishing));
+		publishing->operations = tk_operations_of_publication(d);
+		tk_note(TK_NOTE_PUBLISHING, InvalidOid, (Oid) d->pipeline_id, publishing);
+	}
+	foreach(lc, tk_oids_not_in_set(find_published(d, concerned), publishing->known))
+	{
+		char	   *filter = tk_row_filter(lfirst_oid(lc), d->publication_oid);
+
+		if (tk_has_stale_keys(d, lfirst_oid(lc)))
+			publishing->stale = lappend_oid(publishing->stale, lfirst_oid(lc));
+		publishing->tables = lappend_oid(publishing->tables, lfirst_oid(lc));
+		publishing->filters = lappend(publishing->filters, filter);
+	}
+	publishing->known = tk_make_oid_set(list_concat(publishing->known, concerned));
+	publishing->complete = concerned == NIL;
 	MemoryContextSwitchTo(caller);
 }
 
@@ -94,19 +120,19 @@ warn_of_short_absence(const TkDefinition *d, const Publishing *before, Oid relid
 {
 	const TkSentTable *table = tk_find_table_with_topic(d, relid);
 
-	if (table != NULL && (tk_oid_set_has(before->stale, relid) || has_written_to(table)))
+	if (table != NULL && (list_member_oid(before->stale, relid) || has_written_to(table)))
 		tk_warn_of_absence(table);
 }
 
 /* A table that the worker still knows has left a moment ago, and its first records may not be written yet. */
 static void
-warn_of_arrival(const TkDefinition *d, const Publishing *before, Oid relid)
+warn_of_arrival(const TkDefinition *d, const List *before, Oid relid)
 {
 	const TkSentTable *table = tk_find_table_with_topic(d, relid);
 	bool		known = false;
 	ListCell   *lc;
 
-	foreach(lc, table != NULL && tk_has_snapshots() ? tk_oids_not_in_set(tk_sent_leaves(table), before->tables) : NIL)
+	foreach(lc, table != NULL && tk_has_snapshots() ? tk_oids_not_in_set(tk_sent_leaves(table), before) : NIL)
 		known = known || tk_load_snapshot(d, lfirst_oid(lc))->state != TK_SNAPSHOT_NONE;
 	if (known && tk_any_sent_leaf(table, tk_has_had_rows))
 		tk_warn_of_absence(table);
@@ -116,10 +142,11 @@ warn_of_arrival(const TkDefinition *d, const Publishing *before, Oid relid)
 
 /* If the pipeline makes snapshots, the worker copies these tables again by itself. */
 static void
-compare_publishing(const TkDefinition *d)
+compare_publishing(const TkDefinition *d, const List *concerned)
 {
 	Publishing *before = find_publishing(d);
-	List	   *tables = tk_published_oids(d);
+	List	   *tables = find_published(d, concerned);
+	List	   *earlier;
 	bool		more_operations;
 	MemoryContext caller;
 	ListCell   *lc;
@@ -128,29 +155,35 @@ compare_publishing(const TkDefinition *d)
 	if (before == NULL)
 		return;
 	more_operations = (tk_operations_of_publication(d) & ~before->operations) != 0;
-	foreach(lc, tk_oids_not_in_set(tables, before->tables))
-		warn_of_arrival(d, before, lfirst_oid(lc));
+	earlier = tk_make_oid_set(concerned != NIL ? tk_oids_in_set(before->tables, concerned) : list_copy(before->tables));
+	foreach(lc, tk_oids_not_in_set(tables, earlier))
+		warn_of_arrival(d, earlier, lfirst_oid(lc));
 	foreach(lc, tk_oids_in_set(before->away, tables))
 		warn_of_short_absence(d, before, lfirst_oid(lc));
 	caller = MemoryContextSwitchTo(TopTransactionContext);
-	before->away = tk_make_oid_set(list_concat(before->away, tk_oids_not_in_set(before->tables, tables)));
+	before->away = tk_make_oid_set(list_concat(before->away, tk_oids_not_in_set(earlier, tables)));
 	MemoryContextSwitchTo(caller);
 	forboth(lc, before->tables, filter, before->filters)
 	{
-		int			bits = tk_diff_filters(lfirst(filter), tk_row_filter(lfirst_oid(lc), d->publication_oid));
-		const TkSentTable *table = bits != 0 || more_operations ? tk_find_table_with_topic(d, lfirst_oid(lc)) : NULL;
+		int			bits;
+		const TkSentTable *table;
 
+		if (!tk_oid_set_has(earlier, lfirst_oid(lc)))
+			continue;
+		bits = tk_diff_filters(lfirst(filter), tk_row_filter(lfirst_oid(lc), d->publication_oid));
+		table = bits != 0 || more_operations ? tk_find_table_with_topic(d, lfirst_oid(lc)) : NULL;
 		if (table == NULL)
 			continue;
 		if ((bits & TK_DIFF_FILTER_LIFTED) != 0)
 			tk_warn_of_uncopied(d, table->relid);
-		tk_apply_rules(table, (bits & ~TK_DIFF_FILTER_LIFTED) | tk_diff_operations(before->operations, table->operations));
+		tk_apply_bits(table, (bits & ~TK_DIFF_FILTER_LIFTED) | tk_diff_operations(before->operations, table->operations));
 	}
 }
 
 static void
-visit_pipelines(const Node *stmt, void (*visit) (const TkDefinition *d))
+visit_pipelines(const Node *stmt, void (*visit) (const TkDefinition *d, const List *concerned))
 {
+	List	   *concerned = tk_find_republished(stmt);
 	Privileged	saved;
 	ListCell   *lc;
 
@@ -164,7 +197,7 @@ visit_pipelines(const Node *stmt, void (*visit) (const TkDefinition *d))
 		const TkDefinition *d = (const TkDefinition *) lfirst(lc);
 
 		if (d->publication != NULL && strcmp(d->publication, ((const AlterPublicationStmt *) stmt)->pubname) == 0)
-			visit(d);
+			visit(d, concerned);
 	}
 	tk_end_privileged(&saved);
 	SPI_finish();

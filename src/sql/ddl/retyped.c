@@ -13,14 +13,12 @@
 #include "utils/rel.h"
 #include "utils/syscache.h"
 
-#include "server/catalog/warnings.h"
 #include "server/table/field_names.h"
 #include "server/table/former_fields.h"
 #include "server/table/leaves.h"
 #include "server/table/types.h"
 #include "sql/ddl/retyped.h"
 #include "sql/ddl/shapes.h"
-#include "sql/tables/resync.h"
 
 /* A column has the same type in all leaves, so one of them stands for all. */
 TkStorage
@@ -117,30 +115,26 @@ find_merged_children(const TkSentTable *table, const char *name)
 	return children;
 }
 
-/* The same as after a rewrite of these leaves */
+/* The same as a rewrite of these leaves */
 static void
-warn_or_resync(const TkSentTable *table, TkWarningKind kind, const List *leaves, const char *name, const char *what)
+add_column(TkDiff *diff, TkDifference difference, const char *name, const List *leaves)
 {
-	TkWarning	warning = {.kind = kind,.table = table->relid};
+	List	   *filled = NIL;
 	const ListCell *lc;
 
 	foreach(lc, leaves)
 	{
 		if (tk_has_rows(lfirst_oid(lc)))
-			warning.members = lappend_oid(warning.members, lfirst_oid(lc));
+			filled = lappend_oid(filled, lfirst_oid(lc));
 	}
-	if (warning.members == NIL)
-		return;
-	warning.reason = psprintf("column \"%s\" of table %s %s", name, tk_qualified_name(table->relid), what);
-	if (table->options->resync_after_rewrite)
-		tk_follow_rewrite(table->d, warning.members, false);
-	else if ((table->operations & TK_OP_UPDATE) != 0)
-		tk_warn(table->d, &warning);
+	if (filled != NIL)
+		tk_add_difference(diff, difference, name, NULL, filled);
 }
 
 /* A rewrite has its own warning (eventless.h). */
 void
-tk_check_columns(const TkSentTable *table, const TkRelation *before, const TkRelation *after, const TkStorage *storage)
+tk_diff_columns(const TkSentTable *table, const TkRelation *before, const TkRelation *after, const TkStorage *storage,
+				TkDiff *diff)
 {
 	bool		rewritten = tk_was_rewritten(storage);
 
@@ -153,15 +147,13 @@ tk_check_columns(const TkSentTable *table, const TkRelation *before, const TkRel
 		if (name == NULL || !tk_has_field(table, column))
 			continue;
 		if (former == NULL || !tk_has_field(table, former))
-			warn_or_resync(table, TK_WARNING_COLUMN_ADDED,
-						   column->number > storage->natts ? find_merged_children(table, name) : tk_sent_leaves(table),
-						   name, "is sent from now on, but the rows in its topic lack it");
+			add_column(diff, TK_DIFF_COLUMN_ADDED, name,
+					   column->number > storage->natts ? find_merged_children(table, name) : tk_sent_leaves(table));
 		else if (column->mask == NULL)
 		{
 			(void) tk_check_type(table, name, &former->type, &column->type);
 			if (!rewritten && !tk_keeps_form(table, &former->type, &column->type))
-				warn_or_resync(table, TK_WARNING_REWRITTEN, tk_sent_leaves(table), name,
-							   "is sent in another form from now on, but the old one stays in its topic");
+				add_column(diff, TK_DIFF_COLUMN_FORM, name, tk_sent_leaves(table));
 		}
 	}
 }

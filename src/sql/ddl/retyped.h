@@ -1,6 +1,6 @@
 /*
  * retyped.h
- *	  Warns when a column is sent with a type that a registry refuses, or in another form than its earlier records have.
+ *	  Finds the columns that are sent with a type that a registry refuses, or in another form than before.
  *
  * The functions that may warn need SPI and privileges.
  */
@@ -10,7 +10,7 @@
 #include "postgres.h"
 
 #include "records/change.h"
-#include "sql/tables/sent.h"
+#include "sql/ddl/rules.h"
 
 /* How a table's rows are stored before a command */
 typedef struct TkStorage
@@ -32,8 +32,8 @@ extern TkType *tk_describe_former_type(const TkSentTable *table, Oid oid, int32 
 extern bool tk_check_type(const TkSentTable *table, const char *name, const TkType *before, const TkType *after);
 
 /* Compares the shapes before and after a command.  The later one has its reused fields marked. */
-extern void tk_check_columns(const TkSentTable *table, const TkRelation *before, const TkRelation *after,
-							 const TkStorage *storage);
+extern void tk_diff_columns(const TkSentTable *table, const TkRelation *before, const TkRelation *after,
+							const TkStorage *storage, TkDiff *diff);
 
 /* The table has got the topic of one with these columns.  types: as from tk_column_types(). */
 extern void tk_check_successor(const TkDefinition *d, Oid relid, const List *names, const List *types);

@@ -1,26 +1,29 @@
 /*
  * rules.c
- *	  What follows when a table's description changes: warnings, and snapshots that begin again.
+ *	  The warnings that follow when a table's records change, whichever command or option has changed them.
  *
- * A new definition holds for later records only.  A snapshot can bring the rows and values that the topic then lacks, but
- * doesn't delete the keys that it has too many.
+ * A change holds for later records only.  A snapshot can bring the rows and values that the topic then lacks, but
+ * doesn't delete the keys that it has too many.  If the pipeline doesn't send the operations for which a change stands,
+ * nothing is lost.
  */
 #include "postgres.h"
 
-#include "nodes/parsenodes.h"
+#include "utils/builtins.h"
 
-#include "server/catalog/gate.h"
 #include "server/catalog/snapshot_state.h"
+#include "server/catalog/warnings.h"
 #include "server/oids.h"
-#include "server/table/leaves.h"
 #include "server/table/table_topic.h"
 #include "sql/ddl/rules.h"
-#include "sql/tables/resync.h"
+#include "sql/tables/checks.h"
 #include "sql/warnings/topic_history.h"
 
 /* When a difference leaves something wrong in the topic */
 typedef enum Condition
 {
+	ALWAYS,						/* it is only reported for rows */
+	NOT_COPIED,					/* the same, unless the pipeline makes snapshots */
+	NOT_RESYNCED,				/* the same, unless it has the option resync_after_rewrite */
 	HAS_ROWS,
 	HAS_SENT_ROWS,				/* ... that no unfinished snapshot will send again */
 	HAS_COPIED_ROWS,			/* ... and the pipeline makes snapshots */
@@ -28,6 +31,7 @@ typedef enum Condition
 	HAS_RECORDS					/* the topic has; a table without rows may have lost them meanwhile */
 } Condition;
 
+/* In the texts %t is the table, %s and %o are a detail's subject and other, %p is the pipeline, and %u its publication. */
 typedef struct Rule
 {
 	int			differences;	/* any of these bits, ... */
@@ -35,38 +39,102 @@ typedef struct Rule
 	int			operations;		/* that must be sent */
 	Condition	condition;
 	TkWarningKind kind;
-	const char *text;
+	const char *reason;
+	const char *hint;			/* NULL: the usual one of the kind */
 } Rule;
 
 static const Rule rules[] = {
 	{TK_DIFF_TOPIC, 0, 0, HAS_COPIED_ROWS, TK_WARNING_ROWS_MISSING,
-	"has a new topic, which lacks the rows that it has"},
+	"table %t has a new topic, which lacks the rows that it has", NULL},
+	{TK_DIFF_LEFT, 0, 0, HAS_ROWS, TK_WARNING_TABLE_GONE,
+		"table %t is no longer sent under its own name, but its rows stay in its topic",
+	"Delete the topic, or accept that: SELECT kafka.dismiss_warnings(%p, kind => 'table_gone')."},
+	{TK_DIFF_UNPUBLISHED, 0, 0, ALWAYS, TK_WARNING_NOT_SENT,
+		"table %t has left publication \"%u\" with a column of its list or filter, and is not sent",
+	"Add it to the publication again."},
+
 	{TK_DIFF_KEY_BYTES, 0, 0, HAS_SENT_KEYS, TK_WARNING_REDEFINED,
-	"has a new key, but its rows stay in its topic under the old one"},
+	"table %t has a new key, but its rows stay in its topic under the old one", NULL},
 	{TK_DIFF_FILTER_SET, TK_DIFF_KEY_BYTES, TK_OP_DELETE, HAS_SENT_KEYS, TK_WARNING_REDEFINED,
-	"has a new row filter, but rows that don't pass it stay in its topic"},
+	"table %t has a new row filter, but rows that don't pass it stay in its topic", NULL},
 	{TK_DIFF_CHILDREN_LEFT, 0, 0, HAS_RECORDS, TK_WARNING_REDEFINED,
-	"is sent without its children from now on, but their rows stay in its topic"},
+	"table %t is sent without its children from now on, but their rows stay in its topic", NULL},
 	{TK_DIFF_GENERATED, 0, 0, HAS_ROWS, TK_WARNING_COLUMN_ADDED,
-	"has its generated columns sent from now on, but the rows in its topic lack them"},
+	"table %t has its generated columns sent from now on, but the rows in its topic lack them", NULL},
 	{TK_DIFF_VALUE_FORM, TK_DIFF_KEY_BYTES | TK_DIFF_GENERATED, 0, HAS_SENT_ROWS, TK_WARNING_ROWS_MISSING,
-	"has other fields or values sent from now on, but its topic keeps the old ones"},
+	"table %t has other fields or values sent from now on, but its topic keeps the old ones", NULL},
 	{TK_DIFF_FILTER_LIFTED | TK_DIFF_MASK_LIFTED, 0, 0, HAS_SENT_ROWS, TK_WARNING_ROWS_MISSING,
-	"has other columns or rows sent from now on, but its topic keeps what it has"},
+	"table %t has other columns or rows sent from now on, but its topic keeps what it has", NULL},
 	{TK_DIFF_MORE_DELETES, 0, 0, HAS_RECORDS, TK_WARNING_REDEFINED,
-	"has its deletes sent from now on, but its topic lacks the earlier ones"},
+	"table %t has its deletes sent from now on, but its topic lacks the earlier ones", NULL},
 	{TK_DIFF_MORE_WRITES, 0, 0, HAS_SENT_ROWS, TK_WARNING_ROWS_MISSING,
-	"has more operations sent from now on, but its topic lacks the earlier changes"},
+	"table %t has more operations sent from now on, but its topic lacks the earlier changes", NULL},
+
+	{TK_DIFF_FIELD_MOVED, 0, 0, HAS_ROWS, TK_WARNING_FIELD_MOVED,
+	"the earlier records of table %t have the values of field \"%s\" in field \"%o\"", NULL},
+	{TK_DIFF_FIELD_REUSED, 0, 0, HAS_ROWS, TK_WARNING_FIELD_REUSED,
+	"the earlier records of table %t have the values of another column in field \"%s\"", NULL},
+	{TK_DIFF_COLUMN_FORM, 0, TK_OP_UPDATE, NOT_RESYNCED, TK_WARNING_REWRITTEN,
+	"column \"%s\" of table %t is sent in another form from now on, but the old one stays in its topic", NULL},
+	{TK_DIFF_COLUMN_ADDED, 0, TK_OP_UPDATE, NOT_RESYNCED, TK_WARNING_COLUMN_ADDED,
+	"column \"%s\" of table %t is sent from now on, but the rows in its topic lack it", NULL},
+	{TK_DIFF_KEY_COLUMNS, 0, 0, ALWAYS, TK_WARNING_KEY_CHANGED,
+		"the keys of table %t have other bytes from now on, so a row's next record may go to another partition, "
+	"and doesn't replace its earlier ones", NULL},
+
+	{TK_DIFF_TRUNCATED, 0, TK_OP_DELETE, ALWAYS, TK_WARNING_TRUNCATED,
+	"TRUNCATE of %s is not sent, so its rows stay in the topic of table %t", NULL},
+	{TK_DIFF_DETACHED, 0, TK_OP_DELETE, ALWAYS, TK_WARNING_PARTITION_REMOVED,
+	"%s was detached or dropped, but its rows stay in the topic of table %t", NULL},
+	{TK_DIFF_UNLOGGED, 0, TK_OP_DELETE, ALWAYS, TK_WARNING_UNLOGGED,
+	"%s is unlogged, so rows that it loses stay in the topic of table %t", NULL},
+	{TK_DIFF_ATTACHED, 0, TK_OP_INSERT, NOT_COPIED, TK_WARNING_ROWS_MISSING,
+	"%s was attached, but its rows are not in the topic of table %t", NULL},
+	{TK_DIFF_REWRITTEN, 0, TK_OP_UPDATE, NOT_RESYNCED, TK_WARNING_REWRITTEN,
+	"%s was rewritten, but the new values are not in the topic of table %t", NULL},
+	{TK_DIFF_DEFAULT_ADDED, 0, TK_OP_UPDATE, NOT_RESYNCED, TK_WARNING_COLUMN_ADDED,
+	"%s has a new column with a default, but its values are not in the topic of table %t", NULL},
+	{TK_DIFF_RELABELLED, 0, TK_OP_UPDATE, ALWAYS, TK_WARNING_LABEL_RENAMED,
+	"%s has an enum whose label was renamed, but the old one stays in the topic of table %t", NULL},
 };
 
-/* After these, the rows that an unfinished snapshot has sent would differ from the rest. */
-#define OTHER_RECORDS (TK_DIFF_TOPIC | TK_DIFF_KEY_BYTES | TK_DIFF_VALUE_FORM | TK_DIFF_MASKS)
+static TkDetail *
+find_detail(const TkDiff *diff, int bits)
+{
+	const ListCell *lc;
+
+	foreach(lc, diff->details)
+	{
+		if ((((TkDetail *) lfirst(lc))->difference & bits) != 0)
+			return (TkDetail *) lfirst(lc);
+	}
+	return NULL;
+}
+
+void
+tk_add_difference(TkDiff *diff, TkDifference difference, const char *subject, const char *other, const List *members)
+{
+	TkDetail   *detail = find_detail(diff, difference);
+
+	if (detail == NULL)
+	{
+		detail = palloc0(sizeof(TkDetail));
+		detail->difference = difference;
+		detail->subject = subject;
+		detail->other = other;
+		diff->details = lappend(diff->details, detail);
+	}
+	detail->members = tk_make_oid_set(list_concat(detail->members, members));
+	diff->bits |= difference;
+}
 
 static bool
 has_finished_snapshot(const TkSentTable *table)
 {
 	ListCell   *lc;
 
+	if (!tk_has_snapshots())
+		return false;
 	foreach(lc, tk_sent_leaves(table))
 	{
 		if (tk_load_snapshot(table->d, lfirst_oid(lc))->state == TK_SNAPSHOT_DONE)
@@ -76,115 +144,96 @@ has_finished_snapshot(const TkSentTable *table)
 }
 
 static bool
+has_records(const TkSentTable *table)
+{
+	return tk_is_topic_written(table->d, tk_topic_of_table(table->d, table->relid, table->entry));
+}
+
+static bool
+has_rows(const TkSentTable *table)
+{
+	return tk_sends_any_rows(table->d, table->relid);
+}
+
+static bool
 holds(Condition condition, const TkSentTable *table)
 {
-	bool		has_records = tk_is_topic_written(table->d, tk_topic_of_table(table->d, table->relid, table->entry));
+	switch (condition)
+	{
+		case ALWAYS:
+			return true;
+		case NOT_COPIED:
+			return !table->options->snapshot;
+		case NOT_RESYNCED:
+			return !table->options->resync_after_rewrite;
+		case HAS_ROWS:
+			return !table->entry->outbox && has_rows(table);
+		case HAS_SENT_ROWS:
+			return has_rows(table) && (has_finished_snapshot(table) || (!table->options->snapshot && has_records(table)));
+		case HAS_COPIED_ROWS:
+			return has_rows(table) && table->options->snapshot && has_finished_snapshot(table);
+		case HAS_SENT_KEYS:
+			return has_rows(table) && (has_finished_snapshot(table) || has_records(table));
+		case HAS_RECORDS:
+			return has_records(table);
+	}
+	pg_unreachable();
+}
 
-	if (condition == HAS_RECORDS)
-		return has_records;
-	if (!tk_has_snapshots() || !tk_sends_any_rows(table->d, table->relid))
-		return false;
-	if (condition == HAS_COPIED_ROWS)
-		return table->options->snapshot && has_finished_snapshot(table);
-	return condition == HAS_ROWS || has_finished_snapshot(table) ||
-		(has_records && (condition == HAS_SENT_KEYS || !table->options->snapshot));
+static const char *
+fill_in(const char *text, const TkSentTable *table, const TkDetail *detail)
+{
+	const char *const letters = "tsopu";
+	const char *const values[] = {
+		tk_qualified_name(table->relid), detail->subject, detail->other, quote_literal_cstr(table->d->name),
+		table->d->publication
+	};
+	StringInfoData result;
+
+	initStringInfo(&result);
+	for (; *text != '\0'; text++)
+	{
+		if (*text == '%')
+			appendStringInfoString(&result, values[strchr(letters, *++text) - letters]);
+		else
+			appendStringInfoChar(&result, *text);
+	}
+	return result.data;
+}
+
+static void
+warn_by_rule(const TkSentTable *table, const Rule *rule, const TkDetail *detail)
+{
+	TkWarning	warning = {.kind = rule->kind,.table = table->relid,.reason = fill_in(rule->reason, table, detail)};
+
+	if (tk_warning_remedy(rule->kind) == TK_REMEDY_RESYNC)
+		warning.members = detail->members;
+	if (rule->hint != NULL)
+		warning.hint = fill_in(rule->hint, table, detail);
+	else if (rule->kind == TK_WARNING_KEY_CHANGED && OidIsValid(tk_without_replica_identity(table->relid)))
+		warning.hint = psprintf("When the table has a key again, %s", tk_warning_hint(table->d, &warning));
+	tk_warn(table->d, &warning);
 }
 
 void
-tk_apply_rules(const TkSentTable *table, int differences)
+tk_apply_rules(const TkSentTable *table, const TkDiff *diff)
 {
+	static const TkDetail nothing = {.subject = "",.other = ""};
+
 	for (const Rule *rule = rules; rule < rules + lengthof(rules); rule++)
 	{
-		if ((differences & rule->differences) != 0 && (differences & rule->unless) == 0 &&
+		const TkDetail *detail = find_detail(diff, rule->differences);
+
+		if ((diff->bits & rule->differences) != 0 && (diff->bits & rule->unless) == 0 &&
 			(rule->operations & ~table->operations) == 0 && holds(rule->condition, table))
-			tk_warn_of_table(table, rule->kind, rule->text);
+			warn_by_rule(table, rule, detail != NULL ? detail : &nothing);
 	}
-}
-
-/* A partitioned table that isn't sent itself may have masks for its partitions. */
-bool
-tk_compare_table(const TkDefinition *d, const TkDescription *before)
-{
-	Oid			relid = before->table->relid;
-	const TkDescription *after = tk_describe(tk_make_sent_table(d, NULL, relid, tk_load_table_entry(d, relid)));
-	int			differences = tk_diff(before, after);
-
-	if (after->topic[0] != '\0' && tk_publishes_table(d, relid))
-	{
-		tk_apply_rules(after->table, differences);
-		if (differences == TK_DIFF_TOPIC)
-		{
-			tk_pass_on_fields(after->table, before->topic, after->topic);
-			tk_warn_of_used_topic(d, relid);
-		}
-	}
-	return (differences & OTHER_RECORDS) != 0;
-}
-
-List *
-tk_describe_pipeline(const TkDefinition *d)
-{
-	List	   *descriptions = NIL;
-	ListCell   *lc;
-
-	foreach(lc, tk_find_sent_tables(d, tk_published_oids(d)))
-		descriptions = lappend(descriptions, tk_describe((const TkSentTable *) lfirst(lc)));
-	return descriptions;
-}
-
-List *
-tk_compare_pipeline(const TkDefinition *d, const List *before)
-{
-	List	   *changed = NIL;
-	const ListCell *lc;
-
-	foreach(lc, before)
-	{
-		const TkDescription *old = (const TkDescription *) lfirst(lc);
-
-		if (tk_publishes_table(d, old->table->relid) && tk_compare_table(d, old))
-			changed = lappend_oid(changed, old->table->relid);
-	}
-	return changed;
-}
-
-List *
-tk_describe_hashed_tables(const Node *stmt)
-{
-	MemoryContext caller = CurrentMemoryContext;
-	List	   *descriptions = NIL;
-	Privileged	saved;
-	ListCell   *lc;
-
-	if (!IsA(stmt, AlterUserMappingStmt) && !IsA(stmt, CreateUserMappingStmt) && !IsA(stmt, DropUserMappingStmt))
-		return NIL;
-	tk_begin_section(&saved);
-	MemoryContextSwitchTo(caller);
-	foreach(lc, tk_definitions_at_home())
-	{
-		if (tk_mask_key(lfirst(lc)) != NULL)
-			descriptions = list_concat(descriptions, tk_describe_pipeline(lfirst(lc)));
-	}
-	tk_end_section(&saved);
-	return descriptions;
 }
 
 void
-tk_compare_hashed_tables(const List *before)
+tk_apply_bits(const TkSentTable *table, int bits)
 {
-	Privileged	saved;
-	const ListCell *lc;
+	TkDiff		diff = {.bits = bits};
 
-	if (before == NIL)
-		return;
-	tk_begin_section(&saved);
-	foreach(lc, before)
-	{
-		const TkDescription *old = (const TkDescription *) lfirst(lc);
-		const TkSentTable *table = old->table;
-
-		if (old->secret != NULL && tk_compare_table(table->d, old) && tk_sent_leaves(table) != NIL)
-			tk_follow_rename(table->d, tk_sent_leaves(table));
-	}
-	tk_end_section(&saved);
+	tk_apply_rules(table, &diff);
 }

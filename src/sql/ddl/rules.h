@@ -1,30 +1,72 @@
 /*
  * rules.h
- *	  What follows when a table's description changes: warnings, and snapshots that begin again.
- *
- * Unless a function says otherwise, it needs SPI, in a privileged section.
+ *	  The ways in which a table's records can change, and the warnings that follow from each.
  */
 #ifndef TK_RULES_H
 #define TK_RULES_H
 
 #include "postgres.h"
 
-#include "nodes/nodes.h"
+#include "sql/tables/sent.h"
 
-#include "sql/ddl/description.h"
+typedef enum TkDifference
+{
+	/* Where its rows go */
+	TK_DIFF_TOPIC = 1 << 0,		/* another topic; no other bit is set with this one */
+	TK_DIFF_LEFT = 1 << 1,		/* it has no topic of its own any more */
+	TK_DIFF_UNPUBLISHED = 1 << 2,	/* the same, because CASCADE has taken it out of the publication */
+	TK_DIFF_JOINED = 1 << 3,	/* it has one now */
 
-/* Gives the warnings that these TkDifference bits call for. */
-extern void tk_apply_rules(const TkSentTable *table, int differences);
+	/* Its options */
+	TK_DIFF_KEY_BYTES = 1 << 4,
+	TK_DIFF_VALUE_FORM = 1 << 5,
+	TK_DIFF_GENERATED = 1 << 6, /* generated columns are added */
+	TK_DIFF_MASKS = 1 << 7,
+	TK_DIFF_MASK_LIFTED = 1 << 8,	/* records show what a mask has hidden */
+	TK_DIFF_FILTER_SET = 1 << 9,	/* another filter sets both this bit and the next */
+	TK_DIFF_FILTER_LIFTED = 1 << 10,
+	TK_DIFF_CHILDREN_LEFT = 1 << 11,
+	TK_DIFF_MORE_DELETES = 1 << 12,
+	TK_DIFF_MORE_WRITES = 1 << 13,	/* inserts or updates */
 
-/* Describes a table again, and applies the rules.  Returns whether a snapshot under way must begin again. */
-extern bool tk_compare_table(const TkDefinition *d, const TkDescription *before);
+	/* Its columns */
+	TK_DIFF_KEY_COLUMNS = 1 << 14,	/* rows that it has get other keys */
+	TK_DIFF_FIELD_MOVED = 1 << 15,
+	TK_DIFF_FIELD_REUSED = 1 << 16,
+	TK_DIFF_COLUMN_ADDED = 1 << 17, /* a column has had values before it was sent */
+	TK_DIFF_COLUMN_FORM = 1 << 18,	/* stored values are written differently */
 
-/* The same for all tables of a pipeline.  The second function returns the set of those whose snapshots must. */
-extern List *tk_describe_pipeline(const TkDefinition *d);
-extern List *tk_compare_pipeline(const TkDefinition *d, const List *before);
+	/* Its rows, without events.  No comparison shows these, so they come from the journal (eventless.h). */
+	TK_DIFF_TRUNCATED = 1 << 19,
+	TK_DIFF_DETACHED = 1 << 20,
+	TK_DIFF_UNLOGGED = 1 << 21,
+	TK_DIFF_ATTACHED = 1 << 22,
+	TK_DIFF_REWRITTEN = 1 << 23,
+	TK_DIFF_DEFAULT_ADDED = 1 << 24,
+	TK_DIFF_RELABELLED = 1 << 25
+} TkDifference;
 
-/* For commands on user mappings, which have the secret of hashes: before and after any command.  They need no SPI. */
-extern List *tk_describe_hashed_tables(const Node *stmt);
-extern void tk_compare_hashed_tables(const List *before);
+/* What a warning needs to know of a difference.  Each member may be missing. */
+typedef struct TkDetail
+{
+	TkDifference difference;
+	const char *subject;		/* a column, field or partition */
+	const char *other;
+	List	   *members;		/* the set of leaves whose rows are concerned */
+} TkDetail;
+
+typedef struct TkDiff
+{
+	int			bits;			/* of TkDifference */
+	List	   *details;		/* of TkDetail */
+} TkDiff;
+
+/* A second detail of the same difference only adds its members. */
+extern void tk_add_difference(TkDiff *diff, TkDifference difference, const char *subject, const char *other,
+							  const List *members);
+
+/* Give the warnings that a diff calls for, or these bits without details.  They need SPI, in a privileged section. */
+extern void tk_apply_rules(const TkSentTable *table, const TkDiff *diff);
+extern void tk_apply_bits(const TkSentTable *table, int bits);
 
 #endif							/* TK_RULES_H */

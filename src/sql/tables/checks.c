@@ -40,6 +40,7 @@
 #include "server/table/types.h"
 #include "sql/produce/allowed.h"
 #include "sql/tables/checks.h"
+#include "sql/tables/namesakes.h"
 
 /* Functions that concern a pipeline need a server that can write, and that has loaded the library at its start. */
 void
@@ -500,11 +501,12 @@ void
 tk_check_topics(const TkDefinition *d, Oid object)
 {
 	TkPipelineOptions *options = tk_parse_pipeline_options(d->raw_options, psprintf("pipeline \"%s\"", d->name));
-	List	   *entries = tk_table_entries(d);
+	List	   *tables = get_rel_relkind(object) != '\0' ? tk_find_namesakes(d, object) : tk_published_oids(d);
+	List	   *entries = tk_load_table_entries(d, tables);
 	List	   *topics = NIL;	/* of TableTopic */
 	ListCell   *lc;
 
-	foreach(lc, tk_published_tables(d))
+	foreach(lc, tk_name_tables(tables))
 	{
 		TkTableName *table = (TkTableName *) lfirst(lc);
 		const TkTableEntry *entry = tk_find_table_entry(entries, table->relid);

@@ -29,6 +29,7 @@
 #include "utils/inval.h"
 #include "utils/lsyscache.h"
 #include "utils/memutils.h"
+#include "utils/pg_lsn.h"
 #include "utils/snapmgr.h"
 #include "utils/syscache.h"
 
@@ -149,18 +150,18 @@ tk_masks_partitions(const TkDefinition *d, Oid relid, Jsonb *options)
 	return false;
 }
 
+static bool
+has_option(const TkRow *row, const char *option)
+{
+	return row != NULL && tk_has_option(DatumGetJsonbP(tk_get_value(row, "options")), option);
+}
+
 void
 tk_check_stored_masks(int32 pipeline_id, Oid relid)
 {
-	static TkStatement load = {
-		"SELECT options FROM kafka.pipeline_table WHERE pipeline_id = $1 AND \"table\" = $2::regclass "
-		"AND options ?| '{mask, children}'", 2, {INT4OID, OIDOID}, NULL
-	};
-	Datum		values[2] = {Int32GetDatum(pipeline_id), ObjectIdGetDatum(relid)};
-	bool		isnull;
+	const TkRow *row = tk_find_table_row(pipeline_id, relid);
 
-	if (tk_execute(&load, values, NULL, false) > 0 &&
-		VARATT_IS_EXTERNAL(DatumGetPointer(SPI_getbinval(SPI_tuptable->vals[0], SPI_tuptable->tupdesc, 1, &isnull))))
+	if ((has_option(row, "mask") || has_option(row, "children")) && row->toasted)
 		ereport(ERROR,
 				(errcode(ERRCODE_PROGRAM_LIMIT_EXCEEDED),
 				 errmsg("the options of table %s are too long", tk_qualified_name(relid)),
@@ -231,28 +232,51 @@ tk_tell_of_unmasked(const TkDefinition *d, Oid relid, Jsonb *before, Jsonb *afte
 	}
 }
 
+/* Returns the table's row if it is there only for what its former parent has hidden. */
+static const TkRow *
+find_legacy(const TkDefinition *d, Oid relid)
+{
+	const TkRow *row = tk_find_table_row(d->pipeline_id, relid);
+
+	return row != NULL && !tk_is_null(row, "dropped_at") && DatumGetLSN(tk_get_value(row, "dropped_at")) == 0 ? row : NULL;
+}
+
 bool
 tk_has_masks_of_parent(const TkDefinition *d, Oid relid)
 {
-	static TkStatement find = {
-		"SELECT FROM kafka.pipeline_table WHERE pipeline_id = $1 AND \"table\" = $2::regclass "
-		"AND dropped_at = '" NEVER_SENT "' AND options ? 'mask'", 2, {INT4OID, OIDOID}, NULL
-	};
-	Datum		values[2] = {Int32GetDatum(d->pipeline_id), ObjectIdGetDatum(relid)};
-
-	return tk_execute(&find, values, NULL, false) > 0;
+	return has_option(find_legacy(d, relid), "mask");
 }
 
 bool
 tk_has_selection_of_parent(const TkDefinition *d, Oid relid)
 {
-	static TkStatement find = {
-		"SELECT FROM kafka.pipeline_table WHERE pipeline_id = $1 AND \"table\" = $2::regclass "
-		"AND dropped_at = '" NEVER_SENT "' AND options ?| '{columns, where}'", 2, {INT4OID, OIDOID}, NULL
-	};
-	Datum		values[2] = {Int32GetDatum(d->pipeline_id), ObjectIdGetDatum(relid)};
+	const TkRow *row = find_legacy(d, relid);
 
-	return tk_execute(&find, values, NULL, false) > 0;
+	return has_option(row, "columns") || has_option(row, "where");
+}
+
+/*
+ * Has one of these tables the option, in any pipeline?  column: and a mask for this one, unless it is NULL.  Only then
+ * does a command run the queries below, which would be reads of its transaction at SERIALIZABLE.
+ */
+static bool
+has_any_option(const List *relids, const char *option, const char *column)
+{
+	ListCell   *each;
+	ListCell   *lc;
+
+	foreach(each, tk_all_definitions())
+	{
+		foreach(lc, tk_load_table_entries(lfirst(each), relids))
+		{
+			Jsonb	   *options = ((const TkTableEntry *) lfirst(lc))->options;
+
+			if (tk_has_option(options, option) &&
+				(column == NULL || find_mask(tk_parse_table_options(options, "a table"), column) != NULL))
+				return true;
+		}
+	}
+	return false;
 }
 
 /* ----------------------------------------------------------------
@@ -355,10 +379,14 @@ follow_column(const RenameStmt * stmt)
 		4, {OIDARRAYOID, TEXTOID, TEXTOID, OIDARRAYOID}, NULL
 	};
 	List	   *table = list_make1_oid(RangeVarGetRelid(stmt->relation, NoLock, true));
+	List	   *below = tk_tables_below(table);
+	List	   *above = tk_oids_not_in_set(tk_tables_above(table), table);
 	Datum		values[4];
 
-	values[0] = tk_make_oid_array(tk_tables_below(table));
-	values[3] = tk_make_oid_array(tk_oids_not_in_set(tk_tables_above(table), table));
+	if (!has_any_option(list_concat_copy(below, above), "mask", stmt->subname))
+		return;
+	values[0] = tk_make_oid_array(below);
+	values[3] = tk_make_oid_array(above);
 	values[1] = CStringGetTextDatum(stmt->subname);
 	values[2] = CStringGetTextDatum(stmt->newname);
 	add_found_masks(&find, values);
@@ -398,6 +426,8 @@ leave_masks_behind(Oid table, Oid parent)
 	SPITupleTable *rows;
 	uint64		n;
 
+	if (!has_any_option(tk_tables_below(list_make1_oid(table)), "mask", NULL))
+		return;
 	SPI_connect();
 	tk_begin_privileged(&saved);
 	n = tk_execute_join(&find, values, false);
@@ -455,40 +485,19 @@ tk_note_dropped_table(Oid relid)
 	note_ancestors(relid, relid);
 }
 
-/* Returns the set of tables that have masks in any pipeline. */
-static List *
-find_masked_tables(void)
-{
-	static TkStatement find = {"SELECT \"table\"::oid FROM kafka.pipeline_table WHERE options ? 'mask'", 0, {0}, NULL};
-	MemoryContext caller = CurrentMemoryContext;
-	List	   *result;
-	Privileged	saved;
-
-	SPI_connect();
-	tk_begin_privileged(&saved);
-	(void) tk_execute_join(&find, NULL, false);
-	MemoryContextSwitchTo(caller);
-	result = tk_result_oids();
-	tk_end_privileged(&saved);
-	SPI_finish();
-	return result;
-}
-
 static void
 follow_drops(void)
 {
 	List	   *notes = tk_take_notes(TK_NOTE_DROPPED_BELOW);
-	List	   *masked;
 	ListCell   *lc;
 
 	if (notes == NIL || !OidIsValid(tk_catalog_oid()))
 		return;
-	masked = find_masked_tables();
 	foreach(lc, notes)
 	{
 		const TkNote *note = (const TkNote *) lfirst(lc);
 
-		if (tk_oid_set_has(masked, note->relid) && SearchSysCacheExists1(RELOID, ObjectIdGetDatum(note->other)))
+		if (SearchSysCacheExists1(RELOID, ObjectIdGetDatum(note->other)))
 			leave_masks_behind(note->relid, note->other);
 	}
 }
@@ -548,14 +557,18 @@ keep_masks(const RangeVar * table, const RangeVar * parent)
 		2, {OIDOID, OIDOID}, NULL
 	};
 	Datum		values[2];
+	List	   *above;
 
 	values[0] = ObjectIdGetDatum(RangeVarGetRelid(table, NoLock, true));
 	values[1] = ObjectIdGetDatum(RangeVarGetRelid(parent, NoLock, true));
 	if (!OidIsValid(DatumGetObjectId(values[0])))
 		return;
 	leave_masks_behind(DatumGetObjectId(values[0]), DatumGetObjectId(values[1]));
-	add_found_masks(&find, values);
-	keep_selection(values[0], values[1]);
+	above = tk_tables_above(list_make1_oid(DatumGetObjectId(values[1])));
+	if (has_any_option(above, "mask", NULL))
+		add_found_masks(&find, values);
+	if (has_any_option(above, "columns", NULL) || has_any_option(above, "where", NULL))
+		keep_selection(values[0], values[1]);
 }
 
 /* The masks of a table also hold for those below it, and pgoutput describes only the altered one again. */

@@ -317,17 +317,15 @@ tk_follow_options(const TkDefinition *d, Oid relid, bool selection)
 void
 tk_follow_rename(const TkDefinition *d, const List *relids)
 {
-	static TkStatement find_unfinished = {
-		"SELECT \"table\" FROM kafka.snapshot WHERE pipeline_id = $1 AND \"table\" BETWEEN $2 AND $3 "
-		"AND finished_at IS NULL UNION ALL SELECT \"table\" FROM kafka.copy_request WHERE pipeline_id = $1 "
-		"AND \"table\" BETWEEN $2 AND $3 AND kind <> '" TK_REQUEST_FORGET "'", 3, {INT4OID, OIDOID, OIDOID}, NULL
-	};
-	Datum		values[3] = {Int32GetDatum(d->pipeline_id), ObjectIdGetDatum(linitial_oid(relids)),
-	ObjectIdGetDatum(llast_oid(relids))};
-	List	   *moved;
+	List	   *moved = NIL;
+	const ListCell *lc;
 
-	(void) tk_execute(&find_unfinished, values, NULL, false);
-	moved = tk_without_outboxes(d, tk_oids_in_set(tk_result_oids(), relids));
+	foreach(lc, relids)
+	{
+		if (tk_is_unfinished(d, lfirst_oid(lc)))
+			moved = lappend_oid(moved, lfirst_oid(lc));
+	}
+	moved = tk_without_outboxes(d, moved);
 	tk_request_later(d, tk_request_locked_joins(d, moved, TK_REPEAT_OPTIONS), TK_REQUEST_JOIN, TK_REPEAT_OPTIONS);
 }
 

@@ -8,6 +8,7 @@
 #include "access/relation.h"
 #include "access/xact.h"
 #include "catalog/pg_class.h"
+#include "parser/scansup.h"
 #include "storage/bufmgr.h"
 #include "storage/lmgr.h"
 #include "utils/builtins.h"
@@ -15,6 +16,7 @@
 #include "utils/rel.h"
 #include "utils/snapmgr.h"
 
+#include "records/value/mask.h"
 #include "server/catalog/gate.h"
 #include "server/catalog/journal.h"
 #include "server/oids.h"
@@ -80,6 +82,17 @@ tk_find_sent_tables(const TkDefinition *d, const List *relids)
 		result = lappend(result, table);
 	}
 	return result;
+}
+
+List *
+tk_find_sent_by_any(const List *relids)
+{
+	List	   *tables = NIL;
+	const ListCell *lc;
+
+	foreach(lc, tk_definitions_at_home())
+		tables = list_concat(tables, tk_find_sent_tables((const TkDefinition *) lfirst(lc), relids));
+	return tables;
 }
 
 /* A child that has just left its parent has no sending parent any more, and neither has any in kafka.check(). */
@@ -251,6 +264,31 @@ tk_is_left_out(const TkDefinition *d, Oid relid, const char *column)
 			return false;
 	}
 	return columns != NULL;
+}
+
+List *
+tk_masked_columns(const TkDefinition *d, Oid relid, const List *masking)
+{
+	List	   *table = list_make1_oid(relid);
+	List	   *names = NIL;
+	List	   *relatives;
+	ListCell   *each;
+	ListCell   *lc;
+
+	if (masking == NIL)
+		return NIL;
+	relatives = tk_make_oid_set(list_concat(tk_tables_above(table), tk_tables_below(table)));
+	foreach(each, tk_load_table_entries(d, tk_oids_in_set(relatives, masking)))
+	{
+		foreach(lc, tk_parse_table_options(((const TkTableEntry *) lfirst(each))->options, "a table")->masks)
+		{
+			char	   *name = pstrdup(((const TkMask *) lfirst(lc))->column);
+
+			truncate_identifier(name, (int) strlen(name), false);
+			names = list_append_unique(names, makeString(name));
+		}
+	}
+	return names;
 }
 
 bool

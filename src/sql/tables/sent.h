@@ -29,6 +29,9 @@ extern TkSentTable *tk_make_sent_table(const TkDefinition *d, const TkPipelineOp
 /* Returns those of a set of tables that the pipeline sends, as a List of TkSentTable.  Needs SPI and privileges. */
 extern List *tk_find_sent_tables(const TkDefinition *d, const List *relids);
 
+/* The same for all pipelines, one after the other */
+extern List *tk_find_sent_by_any(const List *relids);
+
 /* Do the rows of this table, which is the sent one or lies below it, go to the sent one's topic? */
 extern bool tk_sends_rows_of(const TkSentTable *table, Oid member);
 
@@ -49,6 +52,12 @@ extern bool tk_has_sent_rows(Oid relid);
 
 /* Has the table a column list without this column? */
 extern bool tk_is_left_out(const TkDefinition *d, Oid relid, const char *column);
+
+/*
+ * Returns the names (String) of the columns that the table masks, or one above or below it.  masking: the set of the
+ * pipeline's tables that have masks.
+ */
+extern List *tk_masked_columns(const TkDefinition *d, Oid relid, const List *masking);
 
 /* Deleted rows count too, until VACUUM has removed their blocks.  So does a file that TRUNCATE may have replaced. */
 extern bool tk_has_had_rows(Oid relid);

@@ -64,7 +64,7 @@
 #include "sql/auto_join/vacated.h"
 #include "sql/auto_join/wanted.h"
 #include "sql/auto_join/withheld.h"
-#include "sql/ddl/rules.h"
+#include "sql/ddl/comparison.h"
 #include "sql/tables/checks.h"
 #include "sql/tables/column_lists.h"
 #include "sql/tables/filter.h"
@@ -689,18 +689,10 @@ tk_tables_to_arrange(const TkDefinition *d, int default_operations, Oid caller)
 static Jsonb *
 load_options(const TkDefinition *d, Oid relid, bool removed)
 {
-	static TkStatement load = {
-		"SELECT options FROM kafka.pipeline_table WHERE pipeline_id = $1 AND \"table\" = $2::regclass AND (dropped_at IS NULL OR $3)",
-		3, {INT4OID, OIDOID, BOOLOID}, NULL
-	};
-	Datum		values[3] = {Int32GetDatum(d->pipeline_id), ObjectIdGetDatum(relid), BoolGetDatum(removed)};
+	const TkRow *row = tk_find_table_row(d->pipeline_id, relid);
 
-	if (tk_execute(&load, values, NULL, false) > 0)
-	{
-		bool		isnull;
-
-		return DatumGetJsonbPCopy(SPI_getbinval(SPI_tuptable->vals[0], SPI_tuptable->tupdesc, 1, &isnull));
-	}
+	if (row != NULL && (removed || tk_is_null(row, "dropped_at")))
+		return DatumGetJsonbP(tk_get_value(row, "options"));
 	if (tk_publishes_table(d, relid))
 		return DatumGetJsonbP(DirectFunctionCall1(jsonb_in, CStringGetDatum("{}")));
 	return NULL;
@@ -907,15 +899,17 @@ tk_store_table_options(const TkDefinition *d, Oid relid, Jsonb *raw)
 		"UPDATE kafka.pipeline_table SET options = $3, dropped_at = NULL WHERE pipeline_id = $1 AND \"table\" = $2::regclass",
 		3, {INT4OID, OIDOID, JSONBOID}, NULL
 	};
-	static TkStatement insert = {
-		"INSERT INTO kafka.pipeline_table (pipeline_id, \"table\", options) VALUES ($1, $2::regclass, $3)",
-		3, {INT4OID, OIDOID, JSONBOID}, NULL
-	};
 	Datum		values[3] = {Int32GetDatum(d->pipeline_id), ObjectIdGetDatum(relid), JsonbPGetDatum(raw)};
+	bool		known = tk_find_table_row(d->pipeline_id, relid) != NULL && tk_execute(&change, values, NULL, false) > 0;
 
-	/* PostgreSQL has no ON CONFLICT for such a table, but the pipeline is locked. */
-	if (tk_execute(&change, values, NULL, false) == 0)
-		tk_execute(&insert, values, NULL, false);
+	/* PostgreSQL has no ON CONFLICT for such a table, but the pipeline or the table is locked. */
+	if (!known)
+		tk_insert_row("pipeline_table",
+					  TK_CELLS(TK_OF_PIPELINE(d->pipeline_id), TK_CELL("table", values[1]), TK_CELL("options", values[2])));
+
+	/* Each process would read the options of all tables again, and a new row without any changes nothing for it. */
+	if (!known && JB_ROOT_COUNT(raw) == 0)
+		return;
 	tk_check_stored_masks(d->pipeline_id, relid);
 	tk_masks_change(relid);
 	CommandCounterIncrement();
@@ -1024,7 +1018,7 @@ end_call(const TkDefinition *d, Oid relid, const Privileged *saved)
 	tk_check_snapshot_suffices(d, relid);
 	if (!tk_is_developing())
 		tk_warn_of_shared_topics(d, list_make1_oid(relid));
-	tk_compare_masked_topics(d);
+	tk_compare_masked_tables(d, list_make1_oid(relid));
 	tk_review_tables(d, list_make1_oid(relid));
 	(void) tk_update_definition(d->pipeline_id, "enabled = enabled", false);
 	tk_end_privileged(saved);
@@ -1299,7 +1293,8 @@ tk_set_table(PG_FUNCTION_ARGS)
 		aclcheck_error(ACLCHECK_NOT_OWNER, OBJECT_TABLE, get_rel_name(relid));
 	if (before == NULL)
 		refuse_stranger(d, relid);
-	described = tk_describe(tk_make_sent_table(d, NULL, relid, tk_make_table_entry(relid, before, d->name)));
+	described = tk_describe(tk_make_sent_table(d, NULL, relid, tk_make_table_entry(relid, before, d->name)),
+							TK_ASPECT_OPTIONS, NULL);
 	stored = tk_merge_options(before, change);
 	check_options(d, relid, stored, owned);
 	if (tk_has_option(change, "mask"))

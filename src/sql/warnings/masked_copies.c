@@ -10,25 +10,26 @@
  */
 #include "postgres.h"
 
+#include "access/htup_details.h"
 #include "access/xact.h"
 #include "catalog/namespace.h"
-#include "catalog/pg_type.h"
-#include "executor/spi.h"
 #include "mb/pg_wchar.h"
+#include "parser/parse_coerce.h"
 #include "utils/builtins.h"
 #include "utils/lsyscache.h"
 #include "utils/memutils.h"
 #include "utils/snapmgr.h"
+#include "utils/syscache.h"
 
 #include "records/value/mask.h"
 #include "server/catalog/journal.h"
 #include "server/catalog/members.h"
 #include "server/catalog/warnings.h"
 #include "server/oids.h"
+#include "server/options/dated_options.h"
 #include "server/table/leaves.h"
 #include "server/table/table_topic.h"
 #include "sql/auto_join/wanted.h"
-#include "sql/tables/masked_columns.h"
 #include "sql/tables/sent.h"
 #include "sql/warnings/masked_copies.h"
 
@@ -141,67 +142,100 @@ warn_of_copy(const TkDefinition *d, Oid relid, const char *column, Oid source, c
 	MemoryContextSwitchTo(caller);
 }
 
+/* Returns copies of the table's rows in pg_attribute, without those of system columns. */
+static List *
+list_columns(Oid relid)
+{
+	List	   *columns = NIL;
+	HeapTuple	row;
+
+	for (AttrNumber number = 1;
+		 HeapTupleIsValid(row = SearchSysCacheCopy2(ATTNUM, ObjectIdGetDatum(relid), Int16GetDatum(number))); number++)
+	{
+		if (!((Form_pg_attribute) GETSTRUCT(row))->attisdropped)
+			columns = lappend(columns, GETSTRUCT(row));
+	}
+	return columns;
+}
+
 /* A column that the table's topic has been hiding gets the warning of masked_topics.c instead. */
 void
-tk_warn_of_copied_table(const TkDefinition *d, Oid relid, const List *sources)
+tk_warn_of_copied_table(const TkDefinition *d, Oid relid, const List *sources, const List *remembered)
 {
-	static TkStatement find = {
-		TK_WITH_MASKS "SELECT s.attrelid, a.attname::text, (s.attrelid, a.attname) IN (TABLE masked) "
-		"FROM pg_catalog.pg_attribute a JOIN pg_catalog.pg_attribute s USING (attname) "
-		"WHERE a.attrelid = $2 AND a.attnum > 0 AND s.attrelid = ANY ($3) AND ($2, a.attname) NOT IN (TABLE masked) "
-		"AND NOT EXISTS (SELECT FROM kafka.masked_topic WHERE (pipeline_id, topic, \"column\") = ($1, $4, a.attname)) "
-		"AND (s.attgenerated = '' OR (s.attrelid, a.attname) IN (TABLE masked)) ORDER BY a.attnum",
-		4, {INT4OID, OIDOID, OIDARRAYOID, TEXTOID}, NULL
-	};
-	Datum		values[4] = {Int32GetDatum(d->pipeline_id), ObjectIdGetDatum(relid), tk_make_oid_array(sources)};
-	SPITupleTable *rows;
-	uint64		n;
+	List	   *masking = tk_tables_with_masks(d->pipeline_id);
+	List	   *passed = list_concat(tk_masked_columns(d, relid, masking), remembered);
+	const ListCell *each;
+	ListCell   *lc;
 
-	if (sources == NIL || !may_be_sent(d, relid))
+	if (!may_be_sent(d, relid))
 		return;
-	values[3] = CStringGetTextDatum(tk_topic_of_table(d, relid, tk_load_table_entry(d, relid)));
-	n = tk_execute(&find, values, NULL, false);
-	rows = SPI_tuptable;
-	for (uint64 row = 0; row < n; row++)
+	foreach(each, sources)
 	{
-		bool		isnull;
-		Oid			source = DatumGetObjectId(SPI_getbinval(rows->vals[row], rows->tupdesc, 1, &isnull));
-		char	   *column = SPI_getvalue(rows->vals[row], rows->tupdesc, 2);
-		bool		masked = DatumGetBool(SPI_getbinval(rows->vals[row], rows->tupdesc, 3, &isnull));
+		Oid			source = lfirst_oid(each);
+		List	   *masked = tk_masked_columns(d, source, masking);
 
-		if (masked || tk_is_left_out(d, source, column))
-			warn_of_copy(d, relid, column, source, column);
+		foreach(lc, list_columns(source))
+		{
+			Form_pg_attribute column = (Form_pg_attribute) lfirst(lc);
+			char	   *name = NameStr(column->attname);
+
+			if (get_attnum(relid, name) > 0 && !list_member(passed, makeString(name)) &&
+				(list_member(masked, makeString(name)) ||
+				 (column->attgenerated == '\0' && tk_is_left_out(d, source, name))))
+				warn_of_copy(d, relid, name, source, name);
+		}
 	}
 }
 
-/*
- * The new name must have the masked one between underscores or before digits, as in _pgroll_new_email or email2.  The
- * types must be of one category, because email_verified is no copy.
- */
+/* The new name must have the masked one between underscores or before digits, as in _pgroll_new_email or email2. */
+static bool
+is_named_after(const char *name, const char *original)
+{
+	const char *part = psprintf("_%s_", original);
+	int			length = (int) strlen(name);
+
+	while (length > 0 && isdigit((unsigned char) name[length - 1]))
+		length--;
+	return strstr(psprintf("_%s_", name), part) != NULL || strstr(psprintf("_%s_", pnstrdup(name, length)), part) != NULL;
+}
+
+/* Returns 0 if the table has no such column with stored values. */
+static char
+find_category(Oid relid, const char *name)
+{
+	HeapTuple	row = SearchSysCacheCopyAttName(relid, name);
+	Form_pg_attribute column = HeapTupleIsValid(row) ? (Form_pg_attribute) GETSTRUCT(row) : NULL;
+
+	if (column == NULL || column->attgenerated == 'v')
+		return '\0';
+	return TypeCategory(column->atttypid);
+}
+
+/* The types must be of one category, because email_verified is no copy. */
 void
 tk_warn_of_copied_columns(const TkDefinition *d, const AlterTableStmt * stmt, Oid relid)
 {
-	static TkStatement find = {
-		TK_WITH_MASKS ", typed AS (SELECT attname, typcategory FROM pg_catalog.pg_attribute "
-		"JOIN pg_catalog.pg_type t ON t.oid = atttypid WHERE attrelid = $2 AND attgenerated <> 'v') "
-		"SELECT o.attname::text FROM typed n JOIN typed o USING (typcategory) WHERE n.attname = $3::name "
-		"AND ($2, o.attname) IN (TABLE masked) AND ($2, n.attname) NOT IN (TABLE masked) AND EXISTS (SELECT "
-		"FROM (VALUES ($3), (pg_catalog.rtrim($3, '0123456789'))) v(name) "
-		"WHERE pg_catalog.strpos('_' || v.name || '_', '_' || o.attname::text || '_') > 0) ORDER BY 1 LIMIT 1",
-		3, {INT4OID, OIDOID, TEXTOID}, NULL
-	};
-	const ListCell *lc;
+	List	   *masked = tk_masked_columns(d, relid, tk_tables_with_masks(d->pipeline_id));
+	const ListCell *each;
+	ListCell   *lc;
 
-	foreach(lc, stmt->cmds)
+	foreach(each, stmt->cmds)
 	{
-		const		AlterTableCmd *command = lfirst_node(AlterTableCmd, lc);
-		const char *column = command->subtype == AT_AddColumn ? castNode(ColumnDef, command->def)->colname : NULL;
-		Datum		values[3] = {Int32GetDatum(d->pipeline_id), ObjectIdGetDatum(relid)};
+		const		AlterTableCmd *command = lfirst_node(AlterTableCmd, each);
+		char	   *column = command->subtype == AT_AddColumn ? castNode(ColumnDef, command->def)->colname : NULL;
+		const char *original = NULL;
 
-		if (column == NULL)
+		if (column == NULL || list_member(masked, makeString(column)) || find_category(relid, column) == '\0')
 			continue;
-		values[2] = CStringGetTextDatum(column);
-		if (tk_execute(&find, values, NULL, false) > 0)
-			warn_of_copy(d, relid, column, relid, SPI_getvalue(SPI_tuptable->vals[0], SPI_tuptable->tupdesc, 1));
+		foreach(lc, masked)
+		{
+			const char *name = strVal(lfirst(lc));
+
+			if (is_named_after(column, name) && find_category(relid, name) == find_category(relid, column) &&
+				(original == NULL || strcmp(name, original) < 0))
+				original = name;
+		}
+		if (original != NULL)
+			warn_of_copy(d, relid, column, relid, original);
 	}
 }

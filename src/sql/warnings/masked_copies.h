@@ -14,8 +14,8 @@
 /* Returns the tables from which a command is about to create one, by LIKE or AS.  Running it destroys its LIKEs. */
 extern List *tk_find_source_tables(const Node *stmt);
 
-/* Both come after the command, and need SPI in a privileged section. */
-extern void tk_warn_of_copied_table(const TkDefinition *d, Oid relid, const List *sources);
+/* Both come after the command, in a privileged section.  remembered: the names (String) that its topic has hidden. */
+extern void tk_warn_of_copied_table(const TkDefinition *d, Oid relid, const List *sources, const List *remembered);
 extern void tk_warn_of_copied_columns(const TkDefinition *d, const AlterTableStmt * stmt, Oid relid);
 
 /* Before the commit: stores a warning for each copy that is still sent in clear.  Needs no SPI. */

@@ -14,10 +14,8 @@
 #include "catalog/namespace.h"
 #include "catalog/pg_class.h"
 #include "catalog/pg_type.h"
-#include "executor/spi.h"
 #include "miscadmin.h"
 #include "nodes/parsenodes.h"
-#include "utils/array.h"
 #include "utils/builtins.h"
 #include "utils/catcache.h"
 #include "utils/lsyscache.h"
@@ -25,28 +23,25 @@
 
 #include "server/catalog/members.h"
 #include "server/oids.h"
+#include "server/options/dated_options.h"
 #include "server/pg_compat.h"
 #include "server/table/generated_columns.h"
 #include "server/table/leaves.h"
 #include "server/table/relatives.h"
 #include "server/table/table_topic.h"
 #include "server/table/types.h"
-#include "sql/tables/masked_columns.h"
+#include "sql/ddl/command.h"
 #include "sql/tables/sent.h"
 #include "sql/warnings/masked_copies.h"
 #include "sql/warnings/masked_topics.h"
 
-/* "sent": the tables $2 with their topics $3 */
-#define WITH_MASKS TK_WITH_MASKS ", sent(oid, topic) AS (SELECT pg_catalog.unnest($2), pg_catalog.unnest($3)) "
-
-/*
- * "clear": the sent tables that have a topic and a column of "wanted", and no mask for it.  "wanted" has each pair
- * once, because thousands of tables may share a topic.
- */
-#define CLEAR \
-	"clear AS MATERIALIZED (SELECT s.oid, w.topic, w.name FROM wanted w JOIN sent s ON s.topic = w.topic " \
-	"WHERE NOT EXISTS (SELECT FROM masked m WHERE m.oid = s.oid AND m.name = w.name) " \
-	"AND (SELECT true FROM pg_catalog.pg_attribute a WHERE a.attrelid = s.oid AND a.attname = w.name)) "
+/* A table that has a topic */
+typedef struct Sender
+{
+	Oid			relid;
+	char	   *topic;
+	List	   *masked;			/* by tk_masked_columns() */
+} Sender;
 
 /* The catalogs of versions 1.0 and 1.1 lack the table, and pg_upgrade brings its rows along. */
 static bool
@@ -56,127 +51,202 @@ remembers_topics(void)
 		OidIsValid(tk_own_table("pipeline_table")) && OidIsValid(tk_own_table("pipeline_state"));
 }
 
-static Datum
-make_text_array(Datum *texts, int n)
+/* column: NULL for all */
+static List *
+find_remembered(const TkDefinition *d, const char *topic, const char *column)
 {
-	return PointerGetDatum(construct_array(texts, n, TEXTOID, -1, false, TYPALIGN_INT));
+	TkCell		name = TK_CELL(column != NULL ? "column" : NULL, column != NULL ? tk_make_name(column) : (Datum) 0);
+
+	return tk_find_rows("masked_topic",
+						TK_CELLS(TK_OF_PIPELINE(d->pipeline_id), TK_CELL("topic", CStringGetTextDatum(topic)), name));
 }
 
-/* values: the parameters of WITH_MASKS */
-static void
-warn_of_clear_columns(const TkDefinition *d, Datum *values)
+/* Returns the names (String) of the columns that the topic has been hiding. */
+static List *
+list_remembered(const TkDefinition *d, const char *topic)
 {
-	static TkStatement find = {
-		WITH_MASKS ", wanted(topic, name) AS (SELECT DISTINCT topic, \"column\" FROM kafka.masked_topic "
-		"WHERE pipeline_id = $1), " CLEAR "SELECT DISTINCT c.oid, c.topic, c.name::text, m.topic IS NOT NULL "
-		"FROM clear c LEFT JOIN kafka.masked_topic m ON m.pipeline_id = $1 "
-		"AND (m.topic, m.\"column\", m.\"table\") = (c.topic, c.name, c.oid) ORDER BY 1, 3",
-		3, {INT4OID, OIDARRAYOID, TEXTARRAYOID}, NULL
-	};
-	static TkStatement forget = {
-		"DELETE FROM kafka.masked_topic WHERE pipeline_id = $1 "
-		"AND (topic, \"column\") IN (SELECT pg_catalog.unnest($2), pg_catalog.unnest($3)::name)",
-		3, {INT4OID, TEXTARRAYOID, TEXTARRAYOID}, NULL
-	};
-	uint64		n = tk_execute_join(&find, values, false);
-	Datum	   *topics = palloc(sizeof(Datum) * Max(n, 1));
-	Datum	   *columns = palloc(sizeof(Datum) * Max(n, 1));
-	int			lost = 0;
-	SPITupleTable *rows = SPI_tuptable;
+	List	   *names = NIL;
+	ListCell   *lc;
 
-	for (uint64 row = 0; row < n; row++)
+	foreach(lc, find_remembered(d, topic, NULL))
+		names = list_append_unique(names, makeString(tk_get_text(lfirst(lc), "column")));
+	return names;
+}
+
+/* relid: the table whose mask it is, or InvalidOid */
+static void
+remember(const TkDefinition *d, const char *topic, const char *column, Oid relid)
+{
+	TkCell		cells[] = {
+		TK_OF_PIPELINE(d->pipeline_id), TK_CELL("table", ObjectIdGetDatum(relid)),
+		TK_CELL("topic", CStringGetTextDatum(topic)), TK_CELL("column", tk_make_name(column)), {.column = NULL}
+	};
+
+	if (tk_find_row("masked_topic", cells) == NULL)
+		tk_insert_row("masked_topic", cells);
+}
+
+static bool
+has_in_clear(const Sender *table, char *column)
+{
+	return get_attnum(table->relid, column) != InvalidAttrNumber && !list_member(table->masked, makeString(column));
+}
+
+/* Warns of the tables that send a column in clear, and then forgets its mask.  tables: those of one topic. */
+static void
+compare_column(const TkDefinition *d, const List *tables, char *column)
+{
+	List	   *rows = find_remembered(d, ((const Sender *) linitial(tables))->topic, column);
+	List	   *masking = NIL;
+	bool		lost = false;
+	const ListCell *lc;
+
+	foreach(lc, rows)
+		masking = lappend_oid(masking, DatumGetObjectId(tk_get_value(lfirst(lc), "table")));
+	foreach(lc, tables)
 	{
-		bool		isnull;
-		Oid			relid = DatumGetObjectId(SPI_getbinval(rows->vals[row], rows->tupdesc, 1, &isnull));
-		char	   *topic = SPI_getvalue(rows->vals[row], rows->tupdesc, 2);
-		char	   *column = SPI_getvalue(rows->vals[row], rows->tupdesc, 3);
+		const Sender *table = (const Sender *) lfirst(lc);
 
-		if (tk_is_left_out(d, relid, column))
+		if (!has_in_clear(table, column) || tk_is_left_out(d, table->relid, column))
 			continue;
+		lost = true;
 
 		/* If the table itself has lost the mask, masked.c has said so. */
-		if (!DatumGetBool(SPI_getbinval(rows->vals[row], rows->tupdesc, 4, &isnull)))
+		if (!list_member_oid(masking, table->relid))
 			ereport(WARNING,
 					(errmsg("pipeline \"%s\" sends column \"%s\" of table %s in clear from now on",
-							d->name, column, tk_qualified_name(relid)),
-					 errdetail("Until now this column was masked or left out in topic \"%s\".", topic),
+							d->name, column, tk_qualified_name(table->relid)),
+					 errdetail("Until now this column was masked or left out in topic \"%s\".", table->topic),
 					 errhint("If that is a mistake, roll back, or hide it at once by kafka.set_table().")));
-		topics[lost] = CStringGetTextDatum(topic);
-		columns[lost++] = CStringGetTextDatum(column);
 	}
-	if (lost > 0)
-	{
-		Datum		keys[3] = {values[0], make_text_array(topics, lost), make_text_array(columns, lost)};
-
-		tk_execute_join(&forget, keys, false);
-	}
+	if (!lost)
+		return;
+	foreach(lc, rows)
+		(void) tk_delete_row(lfirst(lc));
 }
 
 /* If tables share a topic, and one has the column in clear, there is nothing to lose. */
 static void
-remember_masked_columns(Datum *values)
+remember_column(const TkDefinition *d, const List *tables, char *column)
 {
-	static TkStatement remember = {
-		WITH_MASKS ", hidden AS (SELECT topic, name, oid FROM sent JOIN masked USING (oid)), "
-		"wanted AS (SELECT DISTINCT topic, name FROM hidden), " CLEAR
-		"INSERT INTO kafka.masked_topic (pipeline_id, topic, \"column\", \"table\") SELECT $1, h.* FROM hidden h "
-		"WHERE NOT EXISTS (SELECT FROM clear c WHERE c.topic = h.topic AND c.name = h.name) "
-		"AND NOT EXISTS (SELECT FROM kafka.masked_topic o "
-		"WHERE (o.pipeline_id, o.topic, o.\"column\", o.\"table\") = ($1, h.topic, h.name, h.oid))",
-		3, {INT4OID, OIDARRAYOID, TEXTARRAYOID}, NULL
-	};
-
-	tk_execute_join(&remember, values, false);
-}
-
-/* tables: the set of their OIDs */
-static void
-compare_tables(const TkDefinition *d, List *tables)
-{
-	List	   *entries = tk_load_table_entries(d, tables);
-	Datum	   *relids = palloc(sizeof(Datum) * Max(list_length(tables), 1));
-	Datum	   *topics = palloc(sizeof(Datum) * Max(list_length(tables), 1));
-	Datum		values[3];
-	int			n = 0;
-	ListCell   *lc;
+	const ListCell *lc;
 
 	foreach(lc, tables)
 	{
-		Oid			relid = lfirst_oid(lc);
-		const char *topic = tk_topic_of_table(d, relid, tk_find_table_entry(entries, relid));
-
-		if (topic[0] == '\0')
-			continue;
-		relids[n] = ObjectIdGetDatum(relid);
-		topics[n++] = CStringGetTextDatum(topic);
+		if (has_in_clear(lfirst(lc), column))
+			return;
 	}
-	values[0] = Int32GetDatum(d->pipeline_id);
-	values[1] = PointerGetDatum(construct_array(relids, n, OIDOID, sizeof(Oid), true, TYPALIGN_INT));
-	values[2] = make_text_array(topics, n);
-	warn_of_clear_columns(d, values);
-	remember_masked_columns(values);
+	foreach(lc, tables)
+	{
+		const Sender *table = (const Sender *) lfirst(lc);
+
+		if (list_member(table->masked, makeString(column)))
+			remember(d, table->topic, column, table->relid);
+	}
+}
+
+static int
+compare_names(const ListCell *a, const ListCell *b)
+{
+	return strcmp(strVal(lfirst(a)), strVal(lfirst(b)));
+}
+
+static void
+compare_topic(const TkDefinition *d, const List *tables)
+{
+	List	   *remembered = list_remembered(d, ((const Sender *) linitial(tables))->topic);
+	List	   *masked = NIL;
+	const ListCell *lc;
+
+	list_sort(remembered, compare_names);
+	foreach(lc, remembered)
+		compare_column(d, tables, strVal(lfirst(lc)));
+	foreach(lc, tables)
+		masked = list_concat_unique(masked, ((const Sender *) lfirst(lc))->masked);
+	foreach(lc, masked)
+		remember_column(d, tables, strVal(lfirst(lc)));
+}
+
+static int
+compare_senders(const ListCell *a, const ListCell *b)
+{
+	const Sender *first = (const Sender *) lfirst(a);
+	const Sender *second = (const Sender *) lfirst(b);
+	int			order = strcmp(first->topic, second->topic);
+
+	return order != 0 ? order : (first->relid > second->relid) - (first->relid < second->relid);
+}
+
+/* relids: a set of published tables */
+static void
+compare_tables(const TkDefinition *d, const List *relids)
+{
+	List	   *masking = tk_tables_with_masks(d->pipeline_id);
+	List	   *tables = NIL;
+	List	   *sharing = NIL;
+	const ListCell *lc;
+
+	foreach(lc, relids)
+	{
+		Sender	   *table = palloc(sizeof(Sender));
+
+		table->relid = lfirst_oid(lc);
+		table->topic = tk_topic_of_table(d, table->relid, tk_load_table_entry(d, table->relid));
+		table->masked = tk_masked_columns(d, table->relid, masking);
+		if (table->topic[0] != '\0')
+			tables = lappend(tables, table);
+	}
+	list_sort(tables, compare_senders);
+	foreach(lc, tables)
+	{
+		const ListCell *next = lnext(tables, lc);
+
+		sharing = lappend(sharing, lfirst(lc));
+		if (next != NULL && strcmp(((const Sender *) lfirst(next))->topic, ((const Sender *) lfirst(lc))->topic) == 0)
+			continue;
+		compare_topic(d, sharing);
+		sharing = NIL;
+	}
 }
 
 /* Tells whether the pipeline has or had masks.  A restored definition counts from resume() on. */
 static bool
 is_masking(const TkDefinition *d)
 {
-	static TkStatement find = {
-		"SELECT FROM kafka.pipeline_state WHERE pipeline_id = $1 AND database_oid = $2 "
-		"AND (EXISTS (SELECT FROM kafka.masked_topic WHERE pipeline_id = $1) "
-		"OR EXISTS (SELECT FROM kafka.pipeline_table WHERE pipeline_id = $1 AND options ? 'mask'))",
-		2, {INT4OID, OIDOID}, NULL
-	};
-	Datum		values[2] = {Int32GetDatum(d->pipeline_id), ObjectIdGetDatum(MyDatabaseId)};
-
-	return !d->dropping && tk_execute(&find, values, NULL, false) > 0;
+	return remembers_topics() && !d->dropping &&
+		(tk_find_row("masked_topic", TK_CELLS(TK_OF_PIPELINE(d->pipeline_id))) != NULL ||
+		 tk_tables_with_masks(d->pipeline_id) != NIL) && tk_is_at_home(d->pipeline_id);
 }
 
 void
 tk_compare_masked_topics(const TkDefinition *d)
 {
-	if (remembers_topics() && is_masking(d))
+	if (is_masking(d))
 		compare_tables(d, tk_published_oids(d));
+}
+
+/* Other tables matter only if they may share a topic with one of these, now or before the command. */
+void
+tk_compare_masked_tables(const TkDefinition *d, const List *relids)
+{
+	List	   *changed;
+	List	   *published = NIL;
+	bool		shared = false;
+	ListCell   *lc;
+
+	if (!is_masking(d))
+		return;
+	changed = tk_make_oid_set(list_concat(tk_tables_above(relids), tk_tables_below(relids)));
+	foreach(lc, d->routing.naming.rules)
+		shared |= ((const TkTopicRule *) lfirst(lc))->shared;
+	foreach(lc, tk_load_table_entries(d, changed))
+		shared |= ((const TkTableEntry *) lfirst(lc))->settings.topic != NULL;
+	foreach(lc, changed)
+	{
+		if (tk_publishes_table(d, lfirst_oid(lc)))
+			published = lappend_oid(published, lfirst_oid(lc));
+	}
+	compare_tables(d, shared ? tk_published_oids(d) : published);
 }
 
 void
@@ -257,6 +327,8 @@ find_changed_tables(Node *stmt)
 
 	if (IsA(stmt, AlterTableStmt))
 		return find_altered_tables((AlterTableStmt *) stmt);
+	if (IsA(stmt, AlterPublicationStmt))
+		return tk_find_republished(stmt);
 	if ((rename == NULL || rename->relation == NULL) && (move == NULL || move->relation == NULL))
 		return NIL;
 	CommandCounterIncrement();
@@ -271,23 +343,9 @@ find_changed_tables(Node *stmt)
 static bool
 may_change_any_table(Node *stmt)
 {
-	return IsA(stmt, AlterPublicationStmt) || IsA(stmt, AlterExtensionStmt) ||
+	return (IsA(stmt, AlterPublicationStmt) && tk_find_republished(stmt) == NIL) || IsA(stmt, AlterExtensionStmt) ||
 		(IsA(stmt, RenameStmt) && ((RenameStmt *) stmt)->renameType == OBJECT_SCHEMA) ||
 		(IsA(stmt, AlterObjectSchemaStmt) && ((AlterObjectSchemaStmt *) stmt)->objectType == OBJECT_EXTENSION);
-}
-
-/* Does the pipeline send one of the tables in this set, or have options for one? */
-static bool
-concerns_pipeline(const TkDefinition *d, List *relids)
-{
-	ListCell   *lc;
-
-	foreach(lc, relids)
-	{
-		if (tk_publishes_table(d, lfirst_oid(lc)))
-			return true;
-	}
-	return tk_load_table_entries(d, relids) != NIL;
 }
 
 void
@@ -314,12 +372,6 @@ tk_remember_left_out(const TkDefinition *d, Oid relid)
 void
 tk_remember_unlisted(const TkDefinition *d, const TkTouched *table, const List *columns)
 {
-	static TkStatement remember = {
-		"INSERT INTO kafka.masked_topic (pipeline_id, topic, \"column\", \"table\") SELECT $1, $2, $3::name, 0 "
-		"WHERE NOT EXISTS (SELECT FROM kafka.masked_topic "
-		"WHERE (pipeline_id, topic, \"column\", \"table\") = ($1, $2, $3::name, 0))",
-		3, {INT4OID, TEXTOID, TEXTOID}, NULL
-	};
 	const TkTableEntry *entry = d->publication != NULL ? tk_load_table_entry(d, table->relid) : NULL;
 	TkTopicName name;
 	const ListCell *lc;
@@ -330,55 +382,9 @@ tk_remember_unlisted(const TkDefinition *d, const TkTouched *table, const List *
 		return;
 	foreach(lc, columns)
 	{
-		Datum		values[3] = {Int32GetDatum(d->pipeline_id), CStringGetTextDatum(name.topic),
-		CStringGetTextDatum(lfirst(lc))};
-
 		if (tk_is_unlisted(d, entry, lfirst(lc)))
-			tk_execute(&remember, values, NULL, false);
+			remember(d, name.topic, lfirst(lc), InvalidOid);
 	}
-}
-
-/* Most new tables have neither a topic that is remembered nor masks from a table above them. */
-static void
-compare_created_table(const TkDefinition *d, Oid relid)
-{
-	static TkStatement find = {
-		"SELECT FROM kafka.masked_topic WHERE pipeline_id = $1 AND topic = $2 LIMIT 1", 2, {INT4OID, TEXTOID}, NULL
-	};
-	List	   *tables = list_make1_oid(relid);
-	List	   *entries;
-	const char *topic;
-	Datum		values[2] = {Int32GetDatum(d->pipeline_id)};
-
-	if (!tk_is_published(d, relid))
-		return;
-	entries = tk_load_table_entries(d, tk_tables_above(tables));
-	topic = tk_topic_of_table(d, relid, tk_find_table_entry(entries, relid));
-	if (topic[0] == '\0')
-		return;
-	values[1] = CStringGetTextDatum(topic);
-	if ((entries != NIL || tk_execute(&find, values, NULL, false) > 0) && is_masking(d))
-		compare_tables(d, tables);
-}
-
-/* Other tables matter only if they may share a topic with one in this set, now or before the command. */
-static void
-compare_changed_tables(const TkDefinition *d, List *changed)
-{
-	List	   *published = NIL;
-	bool		shared = false;
-	ListCell   *lc;
-
-	foreach(lc, d->routing.naming.rules)
-		shared |= ((const TkTopicRule *) lfirst(lc))->shared;
-	foreach(lc, tk_load_table_entries(d, changed))
-		shared |= ((const TkTableEntry *) lfirst(lc))->settings.topic != NULL;
-	foreach(lc, changed)
-	{
-		if (tk_publishes_table(d, lfirst_oid(lc)))
-			published = lappend_oid(published, lfirst_oid(lc));
-	}
-	compare_tables(d, shared ? tk_published_oids(d) : published);
 }
 
 void
@@ -394,29 +400,28 @@ tk_follow_masked_topics(Node *stmt, const List *sources)
 
 	if ((!OidIsValid(created) && changed == NIL && !any) || !remembers_topics())
 		return;
-	SPI_connect();
-	tk_begin_privileged(&saved);
 	CommandCounterIncrement();
-	changed = tk_make_oid_set(list_concat(tk_tables_above(changed), tk_tables_below(changed)));
+	tk_begin_section(&saved);
 	foreach(lc, tk_all_definitions())
 	{
 		const TkDefinition *d = (const TkDefinition *) lfirst(lc);
 
-		if (OidIsValid(created))
+		if (OidIsValid(created) && !d->dropping)
 		{
-			if (!d->dropping)
-				tk_warn_of_copied_table(d, created, sources);
-			compare_created_table(d, created);
+			if (sources != NIL)
+				tk_warn_of_copied_table(d, created, sources,
+										list_remembered(d, tk_topic_of_table(d, created, tk_load_table_entry(d, created))));
+			if (tk_publishes_table(d, created))
+				tk_compare_masked_tables(d, list_make1_oid(created));
 		}
 		else if (any)
 			tk_compare_masked_topics(d);
-		else if (concerns_pipeline(d, changed) && is_masking(d))
+		else if (is_masking(d))
 		{
 			if (OidIsValid(altered))
 				tk_warn_of_copied_columns(d, alter, altered);
-			compare_changed_tables(d, changed);
+			tk_compare_masked_tables(d, changed);
 		}
 	}
-	tk_end_privileged(&saved);
-	SPI_finish();
+	tk_end_section(&saved);
 }

@@ -15,6 +15,9 @@
 /* The pipeline's tables, their topics or their masks may have changed.  To be called in a privileged section. */
 extern void tk_compare_masked_topics(const TkDefinition *d);
 
+/* The same if only these tables have changed. */
+extern void tk_compare_masked_tables(const TkDefinition *d, const List *relids);
+
 /*
  * Does the same for all pipelines after a utility command, if it may have given a topic a table or a column, and looks
  * for copies.  sources: see masked_copies.h.

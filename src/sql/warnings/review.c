@@ -9,10 +9,9 @@
 
 #include "access/xact.h"
 #include "catalog/pg_class.h"
-#include "catalog/pg_type.h"
-#include "executor/spi.h"
 #include "miscadmin.h"
 #include "utils/rel.h"
+#include "utils/syscache.h"
 
 #include "server/catalog/members.h"
 #include "server/oids.h"
@@ -143,15 +142,15 @@ review_table(const TkSentTable *table, const List *members, const List *warned)
 static List *
 find_warned_tables(const TkDefinition *d, const List *relids)
 {
-	static TkStatement find = {
-		"SELECT t FROM pg_catalog.unnest($2) t "
-		"WHERE (SELECT true FROM kafka.warning WHERE pipeline_id = $1 AND \"table\" = t LIMIT 1)",
-		2, {INT4OID, OIDARRAYOID}, NULL
-	};
-	Datum		values[2] = {Int32GetDatum(d->pipeline_id), tk_make_oid_array(relids)};
+	List	   *warned = NIL;
+	const ListCell *lc;
 
-	(void) tk_execute(&find, values, NULL, false);
-	return tk_result_oids();
+	foreach(lc, relids)
+	{
+		if (tk_has_warnings(d, lfirst_oid(lc)))
+			warned = lappend_oid(warned, lfirst_oid(lc));
+	}
+	return warned;
 }
 
 /* Returns those of the changed tables that are the sent one or lie below it. */
@@ -200,17 +199,17 @@ tk_review_tables(const TkDefinition *d, const List *relids)
 void
 tk_review_pipeline(const TkDefinition *d)
 {
-	static TkStatement find = {
-		"SELECT DISTINCT \"table\" FROM kafka.warning w WHERE pipeline_id = $1 "
-		"AND EXISTS (SELECT FROM pg_catalog.pg_class WHERE oid = w.\"table\")", 1, {INT4OID}, NULL
-	};
-	Datum		value = Int32GetDatum(d->pipeline_id);
-	List	   *warned;
+	List	   *tables = NIL;
+	ListCell   *lc;
 
 	if (!OidIsValid(tk_own_table("warning")))
 		return;
-	CommandCounterIncrement();
-	(void) tk_execute(&find, &value, NULL, false);
-	warned = tk_result_oids();
-	tk_review_tables(d, list_concat(warned, tk_published_oids(d)));
+	foreach(lc, tk_find_rows("warning", TK_CELLS(TK_OF_PIPELINE(d->pipeline_id))))
+	{
+		Datum		table = tk_get_value(lfirst(lc), "table");
+
+		if (SearchSysCacheExists1(RELOID, table))
+			tables = lappend_oid(tables, DatumGetObjectId(table));
+	}
+	tk_review_tables(d, list_concat(tables, tk_published_oids(d)));
 }

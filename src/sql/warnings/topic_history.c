@@ -7,54 +7,69 @@
  */
 #include "postgres.h"
 
-#include "catalog/pg_type.h"
-#include "executor/spi.h"
 #include "utils/builtins.h"
 
 #include "server/catalog/members.h"
 #include "server/catalog/warnings.h"
 #include "server/oids.h"
+#include "server/options/dated_options.h"
 #include "server/table/field_names.h"
 #include "server/table/relatives.h"
 #include "server/table/table_topic.h"
 #include "sql/warnings/topic_history.h"
 
-/* sharing: it also counts if the option topic has given it to another table of the pipeline. */
+/* Has the option topic given it to another table of the pipeline? */
 static bool
-is_written(const TkDefinition *d, Oid relid, const char *topic, bool sharing)
+is_given_to_other(const TkDefinition *d, Oid relid, const char *topic)
 {
-	static TkStatement find = {
-		"SELECT FROM kafka.written_topic WHERE pipeline_id = $1 AND topic = $3 AND ($4 OR NOT EXISTS "
-		"(SELECT FROM kafka.pipeline_table WHERE pipeline_id = $1 AND \"table\" <> $2::regclass AND dropped_at IS NULL "
-		"AND options ->> 'topic' = $3))", 4, {INT4OID, OIDOID, TEXTOID, BOOLOID}, NULL
-	};
-	Datum		values[4] = {Int32GetDatum(d->pipeline_id), ObjectIdGetDatum(relid), CStringGetTextDatum(topic),
-	BoolGetDatum(sharing)};
+	ListCell   *lc;
 
-	return OidIsValid(tk_own_table("written_topic")) && tk_execute(&find, values, NULL, false) > 0;
+	foreach(lc, tk_tables_with_given_topics(d->pipeline_id))
+	{
+		const TkTableEntry *entry = lfirst_oid(lc) != relid ? tk_load_table_entry(d, lfirst_oid(lc)) : NULL;
+
+		if (entry != NULL && !entry->removed && entry->settings.topic != NULL && strcmp(entry->settings.topic, topic) == 0)
+			return true;
+	}
+	return false;
+}
+
+/* Returns a row for each pipeline that has written to the topic. */
+static List *
+find_writers(const char *topic)
+{
+	if (!OidIsValid(tk_own_table("written_topic")))
+		return NIL;
+	return tk_find_rows("written_topic", TK_CELLS(TK_CELL("topic", CStringGetTextDatum(topic))));
 }
 
 bool
 tk_is_topic_written(const TkDefinition *d, const char *topic)
 {
-	return is_written(d, InvalidOid, topic, true);
-}
+	ListCell   *lc;
 
-/* The condition for the rows of kafka.written_topic that a dropped pipeline has left */
-#define OF_DROPPED_PIPELINE "pipeline_id NOT IN (SELECT pipeline_id FROM kafka.pipeline WHERE NOT dropping)"
+	foreach(lc, find_writers(topic))
+	{
+		if (DatumGetInt32(tk_get_value(lfirst(lc), "pipeline_id")) == d->pipeline_id)
+			return true;
+	}
+	return false;
+}
 
 /* Has a dropped pipeline written to the topic, and this one not yet? */
 static bool
 is_abandoned(const TkDefinition *d, const char *topic)
 {
-	static TkStatement find = {
-		"SELECT FROM kafka.written_topic WHERE topic = $2 AND " OF_DROPPED_PIPELINE
-		" AND NOT EXISTS (SELECT FROM kafka.written_topic WHERE pipeline_id = $1 AND topic = $2)",
-		2, {INT4OID, TEXTOID}, NULL
-	};
-	Datum		values[2] = {Int32GetDatum(d->pipeline_id), CStringGetTextDatum(topic)};
+	ListCell   *lc;
 
-	return OidIsValid(tk_own_table("written_topic")) && tk_execute(&find, values, NULL, false) > 0;
+	foreach(lc, find_writers(topic))
+	{
+		const TkDefinition *writer = tk_definition_by_id(DatumGetInt32(tk_get_value(lfirst(lc), "pipeline_id")));
+
+		if (writer == NULL || writer->dropping)
+			return !tk_is_topic_written(d, topic);
+	}
+	return false;
 }
 
 const TkSentTable *
@@ -134,15 +149,18 @@ tk_warn_of_used_topic(const TkDefinition *d, Oid relid)
 		return;
 
 	/* A shared rule says that the topic has the records of other tables. */
-	if (((!name->chosen || table->entry->settings.topic != NULL) && is_written(d, relid, name->topic, false)) ||
-		is_abandoned(d, name->topic))
+	if (((!name->chosen || table->entry->settings.topic != NULL) && tk_is_topic_written(d, name->topic) &&
+		 !is_given_to_other(d, relid, name->topic)) || is_abandoned(d, name->topic))
 		tk_warn_of_absence(table);
 }
 
 void
 tk_warn_of_abandoned_topics(const TkDefinition *d)
 {
-	static TkStatement find = {"SELECT FROM kafka.written_topic WHERE " OF_DROPPED_PIPELINE " LIMIT 1", 0, {0}, NULL};
+	static TkStatement find = {
+		"SELECT FROM kafka.written_topic "
+		"WHERE pipeline_id NOT IN (SELECT pipeline_id FROM kafka.pipeline WHERE NOT dropping) LIMIT 1", 0, {0}, NULL
+	};
 	ListCell   *lc;
 
 	if (!OidIsValid(tk_own_table("written_topic")) || tk_execute(&find, NULL, NULL, false) == 0)

@@ -39,8 +39,6 @@ my %known = (
 	# Like any other session, a worker in a transaction can keep VACUUM from marking pages as visible to all.
 	create_index => qr/$layout|Scan .*on tenk1|^. +(?:Sort|Filter:|Index Cond:|Recheck Cond:)/);
 
-my %faults = (prepared_xacts => 'our tables take part in the conflicts of SERIALIZABLE transactions');
-
 # Takes out our messages, and our publications in the output of \d.
 sub without_ours
 {

@@ -1,0 +1,291 @@
+/*
+ * command.c
+ *	  Reads the parse tree of a utility command: which tables it concerns, and in which way.
+ *
+ * The flags only say where to look.  What has changed is found by comparing descriptions, however the command has spelt
+ * it.  So a flag too many costs time, and does no harm.
+ */
+#include "postgres.h"
+
+#include "catalog/index.h"
+#include "catalog/namespace.h"
+#include "catalog/objectaddress.h"
+#include "catalog/pg_type.h"
+#include "commands/tablecmds.h"
+#include "miscadmin.h"
+#include "nodes/makefuncs.h"
+#include "parser/parse_type.h"
+#include "tcop/utility.h"
+#include "utils/inval.h"
+#include "utils/lsyscache.h"
+
+#include "server/catalog/members.h"
+#include "server/oids.h"
+#include "server/pg_compat.h"
+#include "server/table/relatives.h"
+#include "server/table/table_key.h"
+#include "server/table/types.h"
+#include "sql/ddl/command.h"
+
+/*
+ * The gate reads a table, which an update of the extension locks.  Everyday commands such as COPY, CALL and DISCARD, and
+ * new temporary tables, don't wait for that.
+ */
+static bool
+is_lasting_ddl(Node *stmt)
+{
+	if (IsA(stmt, CreateStmt))
+		return ((CreateStmt *) stmt)->relation->relpersistence != RELPERSISTENCE_TEMP;
+	if (IsA(stmt, CreateTableAsStmt))
+		return ((CreateTableAsStmt *) stmt)->into->rel->relpersistence != RELPERSISTENCE_TEMP;
+	return !IsA(stmt, RefreshMatViewStmt) && GetCommandLogLevel(stmt) == LOGSTMT_DDL;
+}
+
+/* Migration tools write "USING id::bigint" for what PostgreSQL would do anyway.  A cast to a length cuts values. */
+static bool
+is_plain_cast(const char *column, const ColumnDef * definition)
+{
+	const Node *value = definition->raw_default;
+	Node	   *last;
+
+	if (value != NULL && IsA(value, TypeCast) && definition->typeName->typmods == NIL &&
+		equal(((const TypeCast *) value)->typeName, definition->typeName))
+		value = ((const TypeCast *) value)->arg;
+	if (value == NULL || !IsA(value, ColumnRef))
+		return value == NULL;
+	last = llast(((const ColumnRef *) value)->fields);
+	return IsA(last, String) && strcmp(strVal(last), column) == 0;
+}
+
+static void
+classify_subcommand(const AlterTableStmt * stmt, const AlterTableCmd * part, TkCommand *command)
+{
+	switch (part->subtype)
+	{
+		case AT_AlterColumnType:
+			command->reshapes = command->retypes = true;
+			if (!is_plain_cast(part->name, castNode(ColumnDef, part->def)))
+				command->computed = lappend(command->computed, tk_copy_name(part->name));
+			break;
+		case AT_AddColumn:
+		case AT_DropColumn:
+		case AT_ColumnDefault:
+		case AT_SetNotNull:
+		case AT_DropNotNull:
+		case AT_DropConstraint:
+		case AT_DropExpression:
+		case AT_ReplicaIdentity:
+			command->reshapes = true;
+			break;
+		case AT_AddConstraint:
+			command->reshapes |= IsA(part->def, Constraint) &&
+				(((const Constraint *) part->def)->contype == CONSTR_PRIMARY ||
+				 ((const Constraint *) part->def)->contype == CONSTR_UNIQUE);
+			break;
+		case AT_AttachPartition:
+		case AT_DetachPartition:
+			command->moved = castNode(PartitionCmd, part->def)->name;
+			break;
+		case AT_AddInherit:
+		case AT_DropInherit:
+			command->moved = stmt->relation;
+			break;
+		default:
+			break;
+	}
+}
+
+static void
+classify_rename(const RenameStmt * stmt, TkCommand *command)
+{
+	ObjectType	type = stmt->renameType;
+
+	if (type == OBJECT_COLUMN || type == OBJECT_ATTRIBUTE)
+		command->rename = stmt;
+	command->reshapes = command->rename != NULL || type == OBJECT_INDEX || type == OBJECT_TABLE ||
+		type == OBJECT_TABCONSTRAINT;
+	command->unlocked = type == OBJECT_SCHEMA || type == OBJECT_ATTRIBUTE;
+}
+
+void
+tk_classify(Node *stmt, TkCommand *command)
+{
+	ListCell   *lc;
+
+	memset(command, 0, sizeof(TkCommand));
+	command->stmt = stmt;
+	command->lasting = is_lasting_ddl(stmt);
+	switch (nodeTag(stmt))
+	{
+		case T_AlterTableStmt:
+			command->unlocked = ((AlterTableStmt *) stmt)->objtype == OBJECT_TYPE;
+			foreach(lc, ((AlterTableStmt *) stmt)->cmds)
+				classify_subcommand((AlterTableStmt *) stmt, lfirst_node(AlterTableCmd, lc), command);
+			break;
+		case T_RenameStmt:
+			classify_rename((RenameStmt *) stmt, command);
+			break;
+		case T_IndexStmt:
+			command->reshapes = ((IndexStmt *) stmt)->unique && !((IndexStmt *) stmt)->isconstraint;
+			break;
+		case T_DropStmt:
+			command->reshapes = ((DropStmt *) stmt)->removeType == OBJECT_INDEX;
+			command->cascades = ((DropStmt *) stmt)->behavior == DROP_CASCADE && !command->reshapes;
+			break;
+		case T_DropOwnedStmt:
+			command->cascades = ((DropOwnedStmt *) stmt)->behavior == DROP_CASCADE;
+			break;
+		case T_AlterDomainStmt:
+			/* SET NOT NULL and DROP NOT NULL; from version 17 on also adding and dropping a constraint */
+			command->reshapes = strchr("ONCX", ((AlterDomainStmt *) stmt)->subtype) != NULL;
+			command->unlocked = true;
+			break;
+		case T_AlterEnumStmt:
+			command->reshapes = command->unlocked = true;
+			command->relabels = ((AlterEnumStmt *) stmt)->oldVal != NULL;
+			break;
+		case T_AlterPublicationStmt:
+			/* Those of the pipelines are protected (event_triggers.c), and nothing is compared for them. */
+			command->unlocked = strncmp(((AlterPublicationStmt *) stmt)->pubname, "tk_", 3) != 0;
+			command->reroutes = ((AlterPublicationStmt *) stmt)->options != NIL;
+			break;
+		case T_AlterUserMappingStmt:
+		case T_CreateUserMappingStmt:
+		case T_DropUserMappingStmt:
+			command->rekeys = command->unlocked = true;
+			break;
+		case T_AlterExtensionStmt:
+			command->unlocked = true;
+			break;
+		default:
+			break;
+	}
+}
+
+/* Adds the relations with a column of a type, also within arrays, domains and other composite types. */
+static bool
+add_user_of_type(const ObjectAddress * dependent, char kind, void *users)
+{
+	Oid			type = dependent->classId == TypeRelationId ? dependent->objectId : InvalidOid;
+
+	check_stack_depth();
+	if (dependent->classId == RelationRelationId && dependent->objectSubId > 0 &&
+		!list_member_oid(*(List **) users, dependent->objectId))
+	{
+		*(List **) users = lappend_oid(*(List **) users, dependent->objectId);
+		type = get_rel_type_id(dependent->objectId);
+	}
+	if (OidIsValid(type))
+		(void) tk_find_dependent(TypeRelationId, type, add_user_of_type, users);
+	return false;
+}
+
+List *
+tk_find_concerned(const List *altered)
+{
+	List	   *users = NIL;
+	const ListCell *lc;
+
+	foreach(lc, altered)
+		(void) tk_find_dependent(TypeRelationId, get_rel_type_id(lfirst_oid(lc)), add_user_of_type, &users);
+	return tk_make_oid_set(list_concat(tk_tables_above(altered), users));
+}
+
+/* With the option default_key the unique indexes of such a table, and their names, decide about its key. */
+static bool
+lacks_primary_key(Oid relid)
+{
+	char		kind = get_rel_relkind(relid);
+	bool		is_table = kind == RELKIND_RELATION || kind == RELKIND_PARTITIONED_TABLE;
+	Relation	rel = is_table ? RelationIdGetRelation(relid) : NULL;
+	bool		lacks;
+
+	if (!RelationIsValid(rel))
+		return false;
+	lacks = tk_primary_key(rel) == NIL;
+	RelationClose(rel);
+	return lacks;
+}
+
+/* Returns the table that gets a unique index, or whose index may get another name, if that can change its key. */
+static List *
+find_reindexed(const Node *stmt)
+{
+	const		RenameStmt *rename = IsA(stmt, RenameStmt) ? (const RenameStmt *) stmt : NULL;
+	Oid			relid = RangeVarGetRelid(rename != NULL ? rename->relation : ((const IndexStmt *) stmt)->relation,
+										 NoLock, true);
+
+	if (rename != NULL && rename->renameType != OBJECT_TABCONSTRAINT)
+		relid = IndexGetRelation(relid, true);
+	if (!lacks_primary_key(relid))
+		return NIL;
+
+	/* PostgreSQL tells nobody that the table's index has a new name. */
+	if (rename != NULL)
+		CacheInvalidateRelcacheByRelid(relid);
+	return list_make1_oid(relid);
+}
+
+/* Without the index of its replica identity a table has another key. */
+static List *
+find_tables_of_indexes(const DropStmt * stmt)
+{
+	List	   *tables = NIL;
+	ListCell   *lc;
+
+	foreach(lc, stmt->objects)
+	{
+		Oid			index = RangeVarGetRelid(makeRangeVarFromNameList(lfirst_node(List, lc)), NoLock, true);
+
+		if (get_index_isreplident(index) || lacks_primary_key(IndexGetRelation(index, true)))
+			tables = lappend_oid(tables, IndexGetRelation(index, true));
+	}
+	return tables;
+}
+
+static List *
+find_users_of_type(const Node *stmt)
+{
+	bool		is_enum = IsA(stmt, AlterEnumStmt);
+	List	   *name = is_enum ? ((const AlterEnumStmt *) stmt)->typeName : ((const AlterDomainStmt *) stmt)->typeName;
+	Oid			type = LookupTypeNameOid(NULL, makeTypeNameFromNameList(name), true);
+	List	   *users = NIL;
+
+	if (get_typtype(type) == (is_enum ? TYPTYPE_ENUM : TYPTYPE_DOMAIN))
+		(void) tk_find_dependent(TypeRelationId, type, add_user_of_type, &users);
+	return users;
+}
+
+List *
+tk_find_altered(const TkCommand *command)
+{
+	Node	   *stmt = command->stmt;
+	Oid			relid;
+
+	if (IsA(stmt, DropStmt))
+		return find_tables_of_indexes((DropStmt *) stmt);
+	if (IsA(stmt, AlterEnumStmt) || IsA(stmt, AlterDomainStmt))
+		return find_users_of_type(stmt);
+	if (IsA(stmt, AlterTableStmt))
+		relid = AlterTableLookupRelation((AlterTableStmt *) stmt,
+										 AlterTableGetLockLevel(((AlterTableStmt *) stmt)->cmds));
+	else if (command->rename != NULL)
+		relid = RangeVarGetRelidExtended(command->rename->relation, AccessExclusiveLock, RVR_MISSING_OK,
+										 RangeVarCallbackOwnsRelation, NULL);
+	else
+		return find_reindexed(stmt);
+	return OidIsValid(relid) ? list_make1_oid(relid) : NIL;
+}
+
+List *
+tk_find_republished(const Node *stmt)
+{
+	List	   *relids = NIL;
+	ListCell   *lc;
+
+	if (!IsA(stmt, AlterPublicationStmt))
+		return NIL;
+	foreach(lc, tk_added_or_dropped_tables((const AlterPublicationStmt *) stmt))
+		relids = lappend_oid(relids, RangeVarGetRelid(lfirst_node(RangeVar, lc), NoLock, true));
+	return tk_tables_below(relids);
+}

@@ -1,0 +1,354 @@
+/*
+ * comparison.c
+ *	  Describes tables before a change, compares them afterwards, and acts on the difference.
+ *
+ * DDL, alter_pipeline() and set_table() all take this way.  The warnings are those of rules.c.  What is done here besides
+ * concerns snapshots, and the memory of a topic's fields.
+ */
+#include "postgres.h"
+
+#include "access/xact.h"
+#include "catalog/namespace.h"
+#include "miscadmin.h"
+#include "utils/lsyscache.h"
+#include "utils/memutils.h"
+
+#include "server/catalog/gate.h"
+#include "server/catalog/journal.h"
+#include "server/catalog/warnings.h"
+#include "server/oids.h"
+#include "server/table/leaves.h"
+#include "server/table/relatives.h"
+#include "sql/ddl/comparison.h"
+#include "sql/tables/column_lists.h"
+#include "sql/tables/resync.h"
+#include "sql/warnings/topic_history.h"
+
+/* After these, the rows that an unfinished snapshot has sent would differ from the rest. */
+#define OTHER_RECORDS (TK_DIFF_TOPIC | TK_DIFF_KEY_BYTES | TK_DIFF_VALUE_FORM | TK_DIFF_MASKS)
+
+struct TkComparison
+{
+	MemoryContext context;
+	TkCommand	command;
+	List	   *before;			/* of TkDescription */
+	List	   *released;		/* for tk_hold_listed_columns() */
+	MemoryContextCallback at_end;
+};
+
+/* The DROP ... CASCADE under way */
+static TkComparison *cascading = NULL;
+
+/* DROP EXTENSION drops our tables one by one, and pg_upgrade brings their rows along. */
+bool
+tk_compares_tables(void)
+{
+	return !IsBinaryUpgrade && !XactReadOnly && tk_has_pipelines();
+}
+
+/* The table need not be sent. */
+static const TkSentTable *
+make_table(const TkDefinition *d, Oid relid)
+{
+	return tk_make_sent_table(d, NULL, relid, tk_load_table_entry(d, relid));
+}
+
+/*
+ * Before the change
+ */
+
+/* Adds descriptions of tables, or with NIL of all that are or could be published, in the current memory context. */
+static List *
+add_presence(List *descriptions, const TkDefinition *d, const List *relids)
+{
+	const ListCell *lc;
+
+	if (relids == NIL)
+	{
+		List	   *published = tk_published_oids(d);
+
+		relids = tk_make_oid_set(list_concat(tk_tables_above(published), tk_tables_below(published)));
+	}
+	foreach(lc, relids)
+		descriptions = lappend(descriptions, tk_describe(make_table(d, lfirst_oid(lc)), TK_ASPECT_PRESENCE, NULL));
+	return descriptions;
+}
+
+List *
+tk_describe_pipeline(const TkDefinition *d)
+{
+	List	   *descriptions = NIL;
+	ListCell   *lc;
+
+	foreach(lc, tk_find_sent_tables(d, tk_published_oids(d)))
+		descriptions = lappend(descriptions, tk_describe((const TkSentTable *) lfirst(lc), TK_ASPECT_OPTIONS, NULL));
+	return descriptions;
+}
+
+/* A table that gets a parent may be sent as that one, and a partition may have been published only through its parent. */
+static void
+describe_tables(TkComparison *comparison, const List *moved)
+{
+	const TkCommand *command = &comparison->command;
+	const ListCell *lc;
+
+	foreach(lc, tk_definitions_at_home())
+	{
+		const TkDefinition *d = (const TkDefinition *) lfirst(lc);
+
+		if (moved != NIL || (command->reroutes && d->publication != NULL))
+			comparison->before = add_presence(comparison->before, d, moved);
+		if (command->rekeys && tk_mask_key(d) != NULL)
+			comparison->before = list_concat(comparison->before, tk_describe_pipeline(d));
+	}
+	foreach(lc, tk_find_sent_by_any(tk_find_concerned(command->altered)))
+	{
+		const TkSentTable *table = (const TkSentTable *) lfirst(lc);
+
+		comparison->before = lappend(comparison->before, tk_describe(table, TK_ASPECT_COLUMNS, command));
+		if (IsA(command->stmt, AlterTableStmt) && tk_oid_set_has(command->altered, table->relid))
+			comparison->released = tk_release_listed_columns(comparison->released, table,
+															 (AlterTableStmt *) command->stmt);
+	}
+}
+
+static void
+end_cascade(void *comparison)
+{
+	if (cascading == comparison)
+		cascading = NULL;
+}
+
+static TkComparison *
+create_comparison(MemoryContext parent, const TkCommand *command)
+{
+	MemoryContext context = AllocSetContextCreate(parent, "transactional_kafka comparison", ALLOCSET_DEFAULT_SIZES);
+	TkComparison *comparison = MemoryContextAllocZero(context, sizeof(TkComparison));
+
+	comparison->context = context;
+	comparison->command = *command;
+	comparison->at_end.func = end_cascade;
+	comparison->at_end.arg = comparison;
+	MemoryContextRegisterResetCallback(context, &comparison->at_end);
+	return comparison;
+}
+
+TkComparison *
+tk_begin_comparison(const TkCommand *command)
+{
+	List	   *altered = command->reshapes && !XactReadOnly ? tk_find_altered(command) : NIL;
+	Oid			moved = command->moved != NULL ? RangeVarGetRelid(command->moved, NoLock, true) : InvalidOid;
+	TkComparison *comparison;
+	Privileged	saved;
+
+	/*
+	 * What an event trigger drops meanwhile belongs to the outer command.  If that fails, the end of its
+	 * subtransaction deletes the context.
+	 */
+	if (command->cascades && cascading == NULL)
+		return cascading = create_comparison(CurTransactionContext, command);
+
+	/* The gate comes last, because the first pipeline may have come while the command has waited for its lock. */
+	if ((altered == NIL && !OidIsValid(moved) && !command->reroutes && !command->rekeys) || !tk_compares_tables())
+		return NULL;
+	comparison = create_comparison(CurrentMemoryContext, command);
+	tk_begin_section(&saved);
+	MemoryContextSwitchTo(comparison->context);
+	comparison->command.altered = tk_tables_below(altered);
+	describe_tables(comparison, OidIsValid(moved) ? tk_tables_below(list_make1_oid(moved)) : NIL);
+	tk_end_section(&saved);
+	return comparison;
+}
+
+bool
+tk_is_cascading(void)
+{
+	return cascading != NULL;
+}
+
+static bool
+is_described(const TkComparison *comparison, const TkSentTable *table)
+{
+	const ListCell *lc;
+
+	foreach(lc, comparison->before)
+	{
+		const TkDescription *before = (const TkDescription *) lfirst(lc);
+
+		if (before->relid == table->relid && before->pipeline_id == table->d->pipeline_id)
+			return true;
+	}
+	return false;
+}
+
+void
+tk_describe_in_cascade(Oid relid, bool only_default)
+{
+	Privileged	saved;
+	ListCell   *lc;
+
+	if (cascading == NULL || !tk_compares_tables())
+		return;
+	tk_begin_section(&saved);
+	MemoryContextSwitchTo(cascading->context);
+	foreach(lc, tk_find_sent_by_any(tk_find_concerned(list_make1_oid(relid))))
+	{
+		const TkSentTable *table = (const TkSentTable *) lfirst(lc);
+
+		if (!is_described(cascading, table) && (!only_default || table->options->modes.defaults != TK_DEFAULTS_NONE))
+			cascading->before = lappend(cascading->before, tk_describe(table, TK_ASPECT_COLUMNS, &cascading->command));
+	}
+	tk_end_section(&saved);
+}
+
+void
+tk_describe_unpublished(Oid relid, Oid publication)
+{
+	const ListCell *lc;
+
+	foreach(lc, tk_definitions_at_home())
+	{
+		const TkDefinition *d = (const TkDefinition *) lfirst(lc);
+		MemoryContext caller;
+
+		if (d->publication == NULL || d->publication_oid != publication)
+			continue;
+		caller = MemoryContextSwitchTo(CurTransactionContext);
+		tk_note(TK_NOTE_CASCADE, relid, (Oid) d->pipeline_id, add_presence(NIL, d, tk_tables_below(list_make1_oid(relid))));
+		MemoryContextSwitchTo(caller);
+	}
+}
+
+/*
+ * After the change
+ */
+
+/*
+ * The worker notices by itself that a table has another parent, but not that the same rows have another topic.  After
+ * ALTER PUBLICATION, republished.c warns of that topic's older records.
+ */
+static void
+follow_join(const TkSentTable *table, const TkCommand *command)
+{
+	tk_withdraw_warnings(table->d, table->relid, TK_WARNING_BIT(TK_WARNING_TABLE_GONE), NIL);
+	if (!command->reroutes)
+		tk_warn_of_used_topic(table->d, table->relid);
+	else if (!table->entry->outbox)
+		tk_copy_returned(table->d, table->relid);
+}
+
+static void
+act_on_diff(const TkDescription *before, const TkDescription *after, const TkDiff *diff, const TkCommand *command)
+{
+	const TkSentTable *table = after->table;
+	const ListCell *lc;
+
+	tk_apply_rules(table, diff);
+	if (diff->bits == TK_DIFF_JOINED)
+		follow_join(table, command);
+	if (diff->bits == TK_DIFF_TOPIC)
+	{
+		tk_pass_on_fields(table, before->topic, after->topic);
+		tk_warn_of_used_topic(table->d, table->relid);
+	}
+	foreach(lc, diff->details)
+	{
+		const TkDetail *detail = (const TkDetail *) lfirst(lc);
+
+		if (detail->difference == TK_DIFF_COLUMN_ADDED || detail->difference == TK_DIFF_COLUMN_FORM)
+			tk_follow_rewrite(table->d, detail->members, false);
+	}
+}
+
+/* A partitioned table that isn't sent itself may have masks for its partitions. */
+bool
+tk_compare_table(const TkDefinition *d, const TkDescription *before)
+{
+	const TkDescription *after = tk_describe(make_table(d, before->relid), TK_ASPECT_OPTIONS, NULL);
+	TkDiff		diff = tk_diff(before, after, NULL);
+
+	if (after->topic[0] != '\0' && tk_publishes_table(d, before->relid))
+		act_on_diff(before, after, &diff, NULL);
+	return (diff.bits & OTHER_RECORDS) != 0;
+}
+
+List *
+tk_compare_pipeline(const TkDefinition *d, const List *before)
+{
+	List	   *changed = NIL;
+	const ListCell *lc;
+
+	foreach(lc, before)
+	{
+		const TkDescription *old = (const TkDescription *) lfirst(lc);
+
+		if (tk_publishes_table(d, old->relid) && tk_compare_table(d, old))
+			changed = lappend_oid(changed, old->relid);
+	}
+	return changed;
+}
+
+/* command: NULL if the table was described because it was about to be unpublished */
+static void
+compare_after_command(const TkDescription *before, const TkCommand *command)
+{
+	const TkDefinition *d = tk_definition_at_home(before->pipeline_id);
+	const TkDescription *after;
+	TkDiff		diff;
+
+	if (d == NULL || get_rel_relkind(before->relid) == '\0' ||
+		(before->aspect != TK_ASPECT_PRESENCE && !tk_publishes_table(d, before->relid)))
+		return;
+	if (before->aspect == TK_ASPECT_OPTIONS)
+	{
+		List	   *leaves = tk_make_oid_set(tk_sent_leaves_of(d, before->relid));
+
+		if (before->secret != NULL && tk_compare_table(d, before))
+			tk_follow_rename(d, leaves);
+		return;
+	}
+	after = tk_describe(make_table(d, before->relid), before->aspect, command);
+	diff = tk_diff(before, after, command);
+	if (command == NULL)
+		diff.bits = diff.bits == TK_DIFF_LEFT ? TK_DIFF_UNPUBLISHED : 0;
+	act_on_diff(before, after, &diff, command);
+}
+
+static void
+compare_all(const List *before, const TkCommand *command)
+{
+	Privileged	saved;
+	const ListCell *lc;
+
+	if (before == NIL || !tk_compares_tables())
+		return;
+	CommandCounterIncrement();
+	tk_begin_section(&saved);
+	foreach(lc, before)
+		compare_after_command((const TkDescription *) lfirst(lc), command);
+	tk_end_section(&saved);
+}
+
+void
+tk_end_comparison(TkComparison *comparison)
+{
+	ListCell   *lc;
+
+	foreach(lc, tk_take_payloads(TK_NOTE_CASCADE))
+		compare_all((const List *) lfirst(lc), NULL);
+	if (comparison == NULL)
+		return;
+	end_cascade(comparison);
+	CommandCounterIncrement();
+	tk_hold_listed_columns(comparison->released);
+
+	/* The column has its new name by now. */
+	comparison->command.rename = NULL;
+	compare_all(comparison->before, &comparison->command);
+
+	/* The note of a lost key refers to its table's shape. */
+	if (tk_list_notes(TK_NOTE_LOST_KEY) != NIL)
+		MemoryContextSetParent(comparison->context, TopTransactionContext);
+	else
+		MemoryContextDelete(comparison->context);
+}

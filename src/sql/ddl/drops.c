@@ -1,0 +1,139 @@
+/*
+ * drops.c
+ *	  Looks at a table just before PostgreSQL drops a part of it.
+ *
+ * Which columns a DROP ... CASCADE takes along is known only when they go, so their tables are described then.  The
+ * names of the fields are stored too, so that no other column gets those of a dropped one (server/table/field_names.h).
+ */
+#include "postgres.h"
+
+#include "access/genam.h"
+#include "access/htup_details.h"
+#include "access/table.h"
+#include "access/transam.h"
+#include "catalog/index.h"
+#include "catalog/indexing.h"
+#include "catalog/pg_attrdef.h"
+#include "catalog/pg_publication_rel.h"
+#include "utils/fmgroids.h"
+#include "utils/lsyscache.h"
+#include "utils/syscache.h"
+
+#include "records/schema/schema.h"
+#include "server/pg_compat.h"
+#include "server/table/field_names.h"
+#include "sql/ddl/comparison.h"
+#include "sql/ddl/drops.h"
+#include "sql/ddl/shapes.h"
+#include "sql/tables/column_lists.h"
+
+/* Could a field of this table or composite type go to another column?  This is cheap, because each DROP TABLE asks. */
+static bool
+has_made_up_names(Oid relid)
+{
+	bool		found = false;
+
+	for (AttrNumber column = 1; !found; column++)
+	{
+		HeapTuple	row = SearchSysCache2(ATTNUM, ObjectIdGetDatum(relid), Int16GetDatum(column));
+
+		if (!HeapTupleIsValid(row))
+			break;
+		found = !((Form_pg_attribute) GETSTRUCT(row))->attisdropped &&
+			!tk_is_identifier(NameStr(((Form_pg_attribute) GETSTRUCT(row))->attname));
+		ReleaseSysCache(row);
+	}
+	return found;
+}
+
+static void
+keep_field_names(Oid relid)
+{
+	Privileged	saved;
+	ListCell   *lc;
+
+	if (!has_made_up_names(relid) || !tk_compares_tables())
+		return;
+	tk_begin_section(&saved);
+	foreach(lc, tk_find_sent_by_any(tk_find_concerned(list_make1_oid(relid))))
+	{
+		const TkSentTable *table = (const TkSentTable *) lfirst(lc);
+		TkRelation *shape = tk_has_field_names(table->options->format) ? tk_describe_shape(table) : NULL;
+
+		if (shape != NULL)
+			tk_keep_field_names(table->d->pipeline_id, shape, NULL);
+	}
+	tk_end_section(&saved);
+}
+
+/* The index of a key goes before its column does.  Only a type that isn't built in can take a column along. */
+static bool
+is_index_of_own_type(Oid relid)
+{
+	char		kind = get_rel_relkind(relid);
+
+	for (AttrNumber column = 1; kind == RELKIND_INDEX || kind == RELKIND_PARTITIONED_INDEX; column++)
+	{
+		Oid			type = get_atttype(relid, column);
+
+		if (!OidIsValid(type) || type >= FirstNormalObjectId)
+			return OidIsValid(type);
+	}
+	return false;
+}
+
+/* A default goes with its sequence or function, and may be a part of the key's schema. */
+static void
+prepare_default_drop(Oid object)
+{
+	Relation	catalog = table_open(AttrDefaultRelationId, AccessShareLock);
+	ScanKeyData key;
+	SysScanDesc scan;
+	HeapTuple	row;
+	Oid			relid;
+
+	/* get_catalog_object_by_oid() doesn't know this catalog in all versions. */
+	ScanKeyInit(&key, Anum_pg_attrdef_oid, BTEqualStrategyNumber, F_OIDEQ, ObjectIdGetDatum(object));
+	scan = systable_beginscan(catalog, AttrDefaultOidIndexId, true, NULL, 1, &key);
+	row = systable_getnext(scan);
+	relid = HeapTupleIsValid(row) ? ((Form_pg_attrdef) GETSTRUCT(row))->adrelid : InvalidOid;
+	systable_endscan(scan);
+	table_close(catalog, AccessShareLock);
+	if (OidIsValid(relid))
+		tk_describe_in_cascade(relid, true);
+}
+
+/*
+ * A table leaves a publication before it gets another column list.  PostgreSQL also takes it out when a column of its
+ * list or filter is dropped.
+ */
+static void
+prepare_membership_drop(Oid object, bool cascaded)
+{
+	HeapTuple	row = SearchSysCacheCopy1(PUBLICATIONREL, ObjectIdGetDatum(object));
+	Form_pg_publication_rel member = HeapTupleIsValid(row) ? (Form_pg_publication_rel) GETSTRUCT(row) : NULL;
+
+	if (member == NULL)
+		return;
+	keep_field_names(member->prrelid);
+	if (cascaded && (tk_column_list(member->prrelid, member->prpubid) != NULL ||
+					 tk_row_filter(member->prrelid, member->prpubid) != NULL))
+		tk_describe_unpublished(member->prrelid, member->prpubid);
+}
+
+void
+tk_prepare_drop(Oid class, Oid object, int column, bool cascaded)
+{
+	if (class == PublicationRelRelationId)
+		prepare_membership_drop(object, cascaded);
+	else if (class == RelationRelationId && column > 0)
+	{
+		keep_field_names(object);
+		tk_describe_in_cascade(object, false);
+		tk_unlist_column(object, (AttrNumber) column);
+	}
+	else if (class == RelationRelationId && tk_is_cascading() && is_index_of_own_type(object))
+		tk_describe_in_cascade(IndexGetRelation(object, false), false);
+	else if (class == AttrDefaultRelationId && tk_is_cascading())
+		prepare_default_drop(object);
+}

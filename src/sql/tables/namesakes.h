@@ -1,0 +1,15 @@
+/*
+ * namesakes.h
+ *	  Finds the tables whose topics Kafka may take for a given one.
+ */
+#ifndef TK_NAMESAKES_H
+#define TK_NAMESAKES_H
+
+#include "postgres.h"
+
+#include "server/catalog/catalog.h"
+
+/* Returns a set of published tables that has this one, if it is published, and all whose topics may equal its own. */
+extern List *tk_find_namesakes(const TkDefinition *d, Oid relid);
+
+#endif							/* TK_NAMESAKES_H */
