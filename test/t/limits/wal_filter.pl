@@ -55,11 +55,12 @@ SQL
 #
 my $toasted = q(INSERT INTO unsent SELECT i, repeat('x', 20000) FROM generate_series(1, 2000) i);
 my $id = 0;
-foreach my $case (
+my @cases = (
 	[ 'REFRESH MATERIALIZED VIEW', 'REFRESH MATERIALIZED VIEW report' ],
 	[ 'CREATE TABLE AS',           'CREATE TABLE copied AS TABLE report' ],
 	[ 'TRUNCATE and TOASTed rows', "TRUNCATE unsent; $toasted" ],
-	[ 'a rewrite',                 'ALTER TABLE copied ALTER i TYPE bigint' ])
+	[ 'a rewrite',                 'ALTER TABLE copied ALTER i TYPE bigint' ]);
+foreach my $case (is_check_all() ? @cases : @cases[ 0, 2 ])
 {
 	my ($what, $sql) = @$case;
 
@@ -69,7 +70,8 @@ foreach my $case (
 		"$what: the changes are not kept");
 	in_open('COMMIT');
 }
-is(metrics('spilled_bytes_total, filtered_changes_total > 100000, large_transaction_changes'), '0|t|',
+my $filtered = by_tier(45_000, 100_000);
+is(metrics("spilled_bytes_total, filtered_changes_total > $filtered, large_transaction_changes"), '0|t|',
 	'nothing was spilled');
 is(progress('count(*)'), 0, 'no transaction is shown after its end');
 is_deeply(ids('t'), [ 1 .. $id ], 'the published rows are sent');

@@ -5,6 +5,7 @@ use warnings;
 
 use IO::Socket::INET;
 use IPC::Run ();
+use Pool ();
 use Session ();
 use Test::More;
 use Time::HiRes qw(time);
@@ -121,8 +122,9 @@ create_server($node);
 query($node, 'CREATE TABLE t (id int PRIMARY KEY, note text)');
 create_pipeline($node, 'bad_good', tables => ['t'], options => { envelope => 'plain' });
 
-$broker->kill9;
-create_server($node, name => 'down', broker => $address);
+# The short tier has a wrong port instead, because brokers/outages.pl has a broker that comes back.
+$broker->kill9 if is_check_all();
+create_server($node, name => 'down', broker => is_check_all() ? $address : '127.0.0.1:' . Pool::reserve_port());
 create_server($node, name => 'unresolved', broker => 'kafka.invalid:9092');
 my ($result, $message) = attempt($node,
 	q(CALL kafka.create_pipeline('bad_down', 'down', tables => '{t}', options => '{"envelope": "plain"}')));
@@ -150,10 +152,17 @@ cmp_ok(time - $since, '>', 4, 'starts are seconds apart');
 my $lines = () = $log->() =~ /bad_down/g;
 cmp_ok($lines, '<', 15 * ($failures->() + 1), 'each writes a handful of log lines');
 
-$broker->start;
-is($broker->address, $address, 'the broker starts again on the same port');
+if (is_check_all())
+{
+	$broker->start;
+	is($broker->address, $address, 'the broker starts again on the same port');
+}
+else
+{
+	query($node, qq(ALTER SERVER down OPTIONS (SET "bootstrap.servers" '$address')));
+}
 is_deeply([ map { $_->{payload} } consume_until('bad_down.public.t', 1, broker => $address) ],
-	['{"id":1,"note":"one"}'], '… and all arrives without anybody doing anything');
+	['{"id":1,"note":"one"}'], '… and all arrives without resume()');
 wait_for_state($node, 'bad_down', 'running');
 is(pipeline_field($node, 'bad_down', "coalesce(reason, '') || coalesce(hint, '')"), '', 'the reason is gone with it');
 
@@ -196,28 +205,32 @@ is(pipeline_field($node, 'bad_timeout', 'state'), 'running', '… heals');
 query($node, q(CALL kafka.drop_pipeline('bad_timeout')));
 
 # a record that is larger than the client may send, and one that is larger than the topic accepts
-create_server($node, name => 'small', options => { 'message.max.bytes' => 100000 });
-query($node, 'TRUNCATE t');
-create_pipeline($node, 'bad_large', tables => ['t'], server => 'small', options => { envelope => 'plain' });
-query($node, q(INSERT INTO t VALUES (3, 'before'); INSERT INTO t VALUES (4, repeat('x', 200000)); INSERT INTO t VALUES (5, 'after')));
-wait_for_state($node, 'bad_large', 'failed');
-like(pipeline_field($node, 'bad_large', "reason || ' ' || hint"), qr/bad_large\.public\.t.*message\.max\.bytes/s,
-	'a record over message.max.bytes: the topic and the option are named');
-unlike(pipeline_field($node, 'bad_large', 'reason'), qr/xxx/, '… without the record');
-query($node, q(ALTER SERVER small OPTIONS (SET "message.max.bytes" '1000000')));
-query($node, q(CALL kafka.resume('bad_large')));
-is_deeply([ map { length $_->{payload} } consume_until('bad_large.public.t', 3) ], [ 24, 200018, 23 ],
-	'… nothing is lost or twice once it is allowed');
-query($node, q(CALL kafka.drop_pipeline('bad_large')));
+# The short tier has these in records/sizes.pl and limits/bounds.pl.
+if (is_check_all())
+{
+	create_server($node, name => 'small', options => { 'message.max.bytes' => 100000 });
+	query($node, 'TRUNCATE t');
+	create_pipeline($node, 'bad_large', tables => ['t'], server => 'small', options => { envelope => 'plain' });
+	query($node, q(INSERT INTO t VALUES (3, 'before'); INSERT INTO t VALUES (4, repeat('x', 200000)); INSERT INTO t VALUES (5, 'after')));
+	wait_for_state($node, 'bad_large', 'failed');
+	like(pipeline_field($node, 'bad_large', "reason || ' ' || hint"), qr/bad_large\.public\.t.*message\.max\.bytes/s,
+		'a record over message.max.bytes: the topic and the option are named');
+	unlike(pipeline_field($node, 'bad_large', 'reason'), qr/xxx/, '… without the record');
+	query($node, q(ALTER SERVER small OPTIONS (SET "message.max.bytes" '1000000')));
+	query($node, q(CALL kafka.resume('bad_large')));
+	is_deeply([ map { length $_->{payload} } consume_until('bad_large.public.t', 3) ], [ 24, 200018, 23 ],
+		'… nothing is lost or twice once it is allowed');
+	query($node, q(CALL kafka.drop_pipeline('bad_large')));
 
-create_topic('bad_limit.public.t', { 'max.message.bytes' => 50000 });
-query($node, 'DELETE FROM t WHERE id <> 5');
-create_pipeline($node, 'bad_limit', tables => ['t'], options => { envelope => 'plain' });
-query($node, q(UPDATE t SET note = repeat('y', 100000) WHERE id = 5));
-wait_for_state($node, 'bad_limit', 'failed');
-like(pipeline_field($node, 'bad_limit', "reason || ' ' || hint"), qr/bad_limit\.public\.t.*max\.message\.bytes/s,
-	'the same for a record that the broker refuses as too large');
-query($node, q(CALL kafka.drop_pipeline('bad_limit')));
+	create_topic('bad_limit.public.t', { 'max.message.bytes' => 50000 });
+	query($node, 'DELETE FROM t WHERE id <> 5');
+	create_pipeline($node, 'bad_limit', tables => ['t'], options => { envelope => 'plain' });
+	query($node, q(UPDATE t SET note = repeat('y', 100000) WHERE id = 5));
+	wait_for_state($node, 'bad_limit', 'failed');
+	like(pipeline_field($node, 'bad_limit', "reason || ' ' || hint"), qr/bad_limit\.public\.t.*max\.message\.bytes/s,
+		'the same for a record that the broker refuses as too large');
+	query($node, q(CALL kafka.drop_pipeline('bad_limit')));
+}
 
 #
 # create_pipeline() waits for a transaction that has written, names it, and can be cancelled.

@@ -71,9 +71,12 @@ foreach my $way (sort keys %bypass)
 		resume_stops($node, $name, 'failed', $reason);
 		is(logged($node, qr/ERROR:  pipeline "$name" stops as failed/, $log), 2, "$name: it was tried once, and once by resume");
 
-		$node->restart;
-		is_stopped($node, $name, 'failed', "^$reason");
-		is(logged($node, qr/ERROR:  pipeline "$name" stops as failed/, $log), 2, "$name: … and not again by a new start of the server");
+		if (is_check_all() || $n == 1)
+		{
+			$node->restart;
+			is_stopped($node, $name, 'failed', "^$reason");
+			is(logged($node, qr/ERROR:  pipeline "$name" stops as failed/, $log), 2, "$name: … and not again by a new start of the server");
+		}
 		query($node, "CALL kafka.drop_pipeline('$name')");
 		nothing_left($name, $id, $slot);
 		query($node, "DROP TABLE $name; DROP PUBLICATION IF EXISTS theirs; DROP SERVER IF EXISTS s; DROP ROLE owner");
@@ -141,7 +144,7 @@ my @all = (
 	[ 'DROP SCHEMA … CASCADE', 'DROP SCHEMA kafka CASCADE', '' ],
 	[ 'DROP OWNED … CASCADE', 'DROP OWNED BY installer CASCADE', 'installer' ],
 	[ 'DROP EXTENSION … CASCADE with event triggers off', $bypass{replica}->('DROP EXTENSION transactional_kafka CASCADE'), '' ]);
-foreach my $case (@all)
+foreach my $case (is_check_all() ? @all : @all[ 1, 2 ])
 {
 	my ($what, $sql, $role) = @$case;
 

@@ -95,19 +95,22 @@ foreach my $i (2 .. 20)
 is(query($node, q{SELECT kafka.wait_for(timeout => '300s')}), 't', '... transactions that need no space continue');
 is_all($node, 'full.numbers', 20, '... and arrives once');
 
-# a transaction larger than logical_decoding_work_mem
+# A transaction is larger than logical_decoding_work_mem. The short tier has only the one further down.
 my $offset = -s $node->logfile;
-my $size = by_tier(250_000, 500_000);
+my $size = by_tier(10, 500_000);
 query($node, qq{SELECT kafka.produce('full.numbers', repeat('x', $size), key => i::text) FROM generate_series(21, 180) i});
 query($node, q{SELECT kafka.produce('full.numbers', '', key => '181')});
-my $reason = wait_until { pipeline_field($node, 'full', q(CASE state WHEN 'retrying' THEN reason END)) } 'a retry';
-like($reason, qr/would fill the disk/, 'a large transaction: the pipeline retries, and the view says that the disk is full');
-wait_until { failures($node) >= 3 } 'three failures';
-my @failed = PostgreSQL::Test::Utils::slurp_file($node->logfile, $offset) =~ /ERROR: .*would fill the disk/g;
-cmp_ok(scalar @failed, '<=', failures($node) + 1, '... with pauses: an error each time it failed, and no more');
-is(query($node, 'SELECT 1'), '1', '... sessions work');
+if (is_check_all())
+{
+	my $reason = wait_until { pipeline_field($node, 'full', q(CASE state WHEN 'retrying' THEN reason END)) } 'a retry';
+	like($reason, qr/would fill the disk/, 'a large transaction: the pipeline retries, and the view says that the disk is full');
+	wait_until { failures($node) >= 3 } 'three failures';
+	my @failed = PostgreSQL::Test::Utils::slurp_file($node->logfile, $offset) =~ /ERROR: .*would fill the disk/g;
+	cmp_ok(scalar @failed, '<=', failures($node) + 1, '... with pauses: an error each time it failed, and no more');
+	is(query($node, 'SELECT 1'), '1', '... sessions work');
+}
 query($node, q{SELECT kafka.produce('full.numbers', '', key => '182')});
-is(scalar(grep { $_ > 20 } numbers('full.numbers')), 0, '... nothing of it is in Kafka');
+is(scalar(grep { $_ > 20 } numbers('full.numbers')), 0, '... nothing of it is in Kafka') if is_check_all();
 make_room();
 is_all($node, 'full.numbers', 182, 'there is space again: everything arrives by itself, once, in commit order');
 wait_for_state($node, 'full', 'running');

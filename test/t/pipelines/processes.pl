@@ -196,8 +196,9 @@ query($node, "CALL kafka.drop_pipeline('$_')") foreach 'proc_sticky', 'proc_cut_
 # The broker hangs, with an open transaction and records in flight.
 query($node, 'INSERT INTO t VALUES (20000)');
 all_sent($node, 'proc_shop');
+my $last = by_tier(20500, 25000);
 $broker->suspend;
-query($node, 'INSERT INTO t SELECT generate_series(20001, 25000)');
+query($node, "INSERT INTO t SELECT generate_series(20001, $last)");
 wait_until { query($node, q(SELECT read_lsn >= pg_current_wal_flush_lsn() OR lag_bytes > 0 FROM kafka.stat_pipelines WHERE pipeline = 'proc_shop')) eq 't' }
 'the worker has the data';
 my $cover = query($node, q(SELECT kafka.wait_for(pipeline => 'proc_shop', timeout => '300ms')));
@@ -209,29 +210,33 @@ wait_until { worker_pid($node, 'proc_shop') } 'a worker';
 stop_fast('the broker hangs at the start');
 $broker->resume;
 $node->start;
-my @shop = map { value($_)->{id} } consume_until('proc_shop.public.t', sub { grep { defined $_->{payload} && $_->{payload} eq '{"id":25000}' } @_ }, broker => $address);
-is_deeply([ grep { $_ >= 20000 } @shop ], [ 20000 .. 25000 ], 'all that was in flight arrives exactly once');
+my @shop = map { value($_)->{id} } consume_until('proc_shop.public.t', sub { grep { defined $_->{payload} && $_->{payload} eq qq({"id":$last}) } @_ }, broker => $address);
+is_deeply([ grep { $_ >= 20000 } @shop ], [ 20000 .. $last ], 'all that was in flight arrives exactly once');
 # A long transaction is being sent.
 query($node, 'CREATE TABLE long (id int PRIMARY KEY, filler text)');
 create_pipeline($node, 'proc_long', tables => ['long'], options => { topic_partitions => 1 });
 my $before = -s $node->logfile;
+my $length = by_tier(3000, 30000);
 set_failpoint($node, 'after-append:wait@100');
-query($node, q(INSERT INTO long SELECT i, repeat('x', 500) FROM generate_series(1, 30000) i));
+query($node, qq(INSERT INTO long SELECT i, repeat('x', 500) FROM generate_series(1, $length) i));
 wait_until { logged($node, qr/fail-point "after-append" waits/, $before) } 'the first records';
 set_failpoint($node, '');
 $node->stop('fast');
 $node->start;
 is(query($node, q(SELECT kafka.wait_for(pipeline => 'proc_long', timeout => '300s'))), 't', 'it is sent');
 IPC::Run::run([ qw(kcat -C -e -q -f %k\n -X isolation.level=read_committed -X fetch.wait.max.ms=5 -t proc_long.public.long -b), $address ], '>', \my $keys);
-is($keys, join('', map { "{\"id\":$_}\n" } 1 .. 30000), '… once');
+is($keys, join('', map { "{\"id\":$_}\n" } 1 .. $length), '… once');
 query($node, q(CALL kafka.drop_pipeline('proc_long')));
-# The broker is down, with records in flight.
-$broker->kill9;
+# The broker is down, with records in flight. The short tier has only the pipeline that is cut off, further up.
+$broker->kill9 if is_check_all();
 query($node, 'INSERT INTO t SELECT generate_series(30000, 30999)');
-is(query($node, q(SELECT kafka.wait_for(pipeline => 'proc_shop', timeout => '300ms'))), 'f', 'data for a broker that is gone');
-stop_fast('the broker is gone');
-# The broker is down while create_pipeline() waits for it, or for a transaction to end.
-$node->start;
+if (is_check_all())
+{
+	is(query($node, q(SELECT kafka.wait_for(pipeline => 'proc_shop', timeout => '300ms'))), 'f', 'data for a broker that is gone');
+	stop_fast('the broker is gone');
+	$node->start;
+}
+# create_pipeline() waits for a transaction to end, in the long tier while the broker is down.
 my $writer = $node->background_psql('postgres', on_error_die => 0);
 $writer->query('BEGIN; INSERT INTO t VALUES (40000)');
 my ($in, $out) = ("CALL kafka.create_pipeline('proc_wait', 'kafka', tables => '{t}');\n\\q\n", '');
@@ -241,7 +246,7 @@ stop_fast('create_pipeline waits');
 eval { $waiting->finish };
 like($out, qr/terminating connection due to administrator command/, 'its session ends with the server');
 eval { $writer->quit };
-$broker->start;
+$broker->start if is_check_all();
 $node->start;
 is(query($node, q(SELECT enabled FROM kafka.pipelines WHERE pipeline = 'proc_wait')), 't', '… its definition stays');
 settle($node, 'proc_wait');

@@ -83,7 +83,7 @@ subtest 'settings of the server, the database and the role change nothing' => su
 		role     => sub { "ALTER ROLE \"$role\" SET $_[0] = '$_[1]'" });
 
 	sends('postgres', 1, 'as it is without them');
-	foreach my $where (qw(server database role))
+	foreach my $where (is_check_all() ? qw(server database role) : 'server')
 	{
 		query($node, join(";\n", map { $setter{$where}->($_, $hostile{$_}) } @names));
 		my $log = -s $node->logfile;

@@ -152,18 +152,20 @@ attack 'nobody takes the transactional ids of somebody else\'s pipeline' => sub 
 attack 'logical messages of others are not kept, however large' => sub {
 	my $pid = worker_pid($node, 'victims');
 	my $before = peak_memory($pid);
+	my $megabytes = by_tier(64, 150);
 	my $rejected = query($node, q(SELECT rejected_messages FROM kafka.stat_pipelines WHERE pipeline = 'victims'));
 
-	as('connector', q(SELECT pg_logical_emit_message(true, 'x', repeat('x', 150000000))));
-	goes_on('a message of 150 MB');
+	as('connector', "SELECT pg_logical_emit_message(true, 'x', repeat('x', $megabytes * 1000000))");
+	goes_on("a message of $megabytes MB");
 	is(worker_pid($node, 'victims'), $pid, '… by the same process');
 	cmp_ok(peak_memory($pid) - $before, '<', 50_000, '… which has not taken the memory for it');
 
-	# messages that end at every possible place of a page, with rows between them
-	query($node, q(DO $$ BEGIN FOR i IN 1..1030 LOOP PERFORM pg_logical_emit_message(i % 2 = 0, 'x', repeat('x', 65536 + 8 * i)); )
+	# messages that end all over a page, in the long tier at every possible place, with rows between them
+	my ($count, $step) = (by_tier(130, 1030), by_tier(64, 8));
+	query($node, qq(DO \$\$ BEGIN FOR i IN 1..$count LOOP PERFORM pg_logical_emit_message(i % 2 = 0, 'x', repeat('x', 65536 + $step * i)); )
 		  . "INSERT INTO orders VALUES ($sent + i); END LOOP; END \$\$");
-	$sent += 1030;
-	goes_on('1030 of them between rows');
+	$sent += $count;
+	goes_on("$count of them between rows");
 
 	# a message that is larger than the largest record of produce()
 	SKIP:

@@ -78,7 +78,8 @@ query($node, 'CREATE DATABASE plain');
 lay_traps('plain');
 query($node, 'CREATE FOREIGN DATA WRAPPER nothing; CREATE SERVER nowhere FOREIGN DATA WRAPPER nothing; '
 	  . 'GRANT USAGE ON FOREIGN SERVER nowhere TO mallory', database => 'plain');
-foreach my $what (sort keys %squatters)
+my @usual = ('no schema kafka', 'a view', 'a table like ours', 'a composite type');
+foreach my $what (is_check_all() ? sort keys %squatters : @usual)
 {
 	my $as_mallory = 'SET SESSION AUTHORIZATION mallory; SET client_min_messages = error;';
 	my ($status, undef, $errors) = $node->psql('plain', join ";\n", $as_mallory,
@@ -120,14 +121,17 @@ my $foreign = qr/schema "kafka" holds an object that is not part of the extensio
 refused('an operator', 'CREATE OPERATOR kafka./ (LEFTARG = bigint, RIGHTARG = numeric, FUNCTION = evil.divide)',
 	qr/${foreign}operator \/\(bigint,numeric\).*HINT:  Drop it, or move it to another schema/s,
 	'ALTER OPERATOR kafka./(bigint, numeric) SET SCHEMA evil');
-refused('a function', 'CREATE FUNCTION kafka.live(int DEFAULT 1) RETURNS int LANGUAGE sql AS $$SELECT 1 WHERE evil.trap()$$',
-	qr/${foreign}function live\(integer\)/, 'ALTER FUNCTION kafka.live(int) SET SCHEMA evil');
-refused('a type', 'CREATE DOMAIN kafka.text AS pg_catalog.text CHECK (evil.trap())',
-	qr/${foreign}type kafka.text/, 'ALTER DOMAIN kafka.text SET SCHEMA evil');
-refused('a table', 'CREATE TABLE kafka.other (id int)', qr/${foreign}table other/, 'DROP TABLE kafka.other');
-refused('a collation', 'CREATE COLLATION kafka."C" FROM pg_catalog."POSIX"', qr/${foreign}collation kafka."C"/, 'DROP COLLATION kafka."C"');
-refused('a text search configuration', 'CREATE TEXT SEARCH CONFIGURATION kafka.simple (COPY = pg_catalog.simple)',
-	qr/${foreign}text search configuration kafka.simple/, 'DROP TEXT SEARCH CONFIGURATION kafka.simple');
+if (is_check_all())
+{
+	refused('a function', 'CREATE FUNCTION kafka.live(int DEFAULT 1) RETURNS int LANGUAGE sql AS $$SELECT 1 WHERE evil.trap()$$',
+		qr/${foreign}function live\(integer\)/, 'ALTER FUNCTION kafka.live(int) SET SCHEMA evil');
+	refused('a type', 'CREATE DOMAIN kafka.text AS pg_catalog.text CHECK (evil.trap())',
+		qr/${foreign}type kafka.text/, 'ALTER DOMAIN kafka.text SET SCHEMA evil');
+	refused('a table', 'CREATE TABLE kafka.other (id int)', qr/${foreign}table other/, 'DROP TABLE kafka.other');
+	refused('a collation', 'CREATE COLLATION kafka."C" FROM pg_catalog."POSIX"', qr/${foreign}collation kafka."C"/, 'DROP COLLATION kafka."C"');
+	refused('a text search configuration', 'CREATE TEXT SEARCH CONFIGURATION kafka.simple (COPY = pg_catalog.simple)',
+		qr/${foreign}text search configuration kafka.simple/, 'DROP TEXT SEARCH CONFIGURATION kafka.simple');
+}
 refused('default privileges',
 	'RESET SESSION AUTHORIZATION; ALTER DEFAULT PRIVILEGES IN SCHEMA kafka GRANT ALL ON TABLES TO mallory',
 	qr/${foreign}default privileges on new relations/, 'ALTER DEFAULT PRIVILEGES IN SCHEMA kafka REVOKE ALL ON TABLES FROM mallory');

@@ -1,5 +1,5 @@
 # doc/relay.md: a server without the extension publishes, and a relay subscribes and runs the pipeline. Kills lose, repeat
-# and split nothing, and the subscription's health shows. TK_RELAY_KILLS is the number of kills (2).
+# and split nothing, and the subscription's health shows. TK_RELAY_KILLS is the number of kills.
 use strict;
 use warnings;
 
@@ -79,7 +79,7 @@ create_pipeline($relay, 'relay_unfed', tables => ['unfed']);
 settle($relay, 'relayed');
 
 subtest 'kills under load' => sub {
-	foreach my $kill (1 .. $ENV{TK_RELAY_KILLS} || 2)
+	foreach my $kill (1 .. $ENV{TK_RELAY_KILLS} || by_tier(1, 2))
 	{
 		my $victim = $kill % 2 ? $relay : $source;
 		my $before = query($source, 'SELECT max(id) FROM orders');

@@ -40,7 +40,7 @@ sub await_stand
 my $log = -s $node->logfile;
 query($node, 'CHECKPOINT');
 set_failpoint($node, $stand);
-$tables->start_load(rate => 600);
+$tables->start_load(rate => by_tier(200, 600));
 create_pipeline($node, 'sn_crash', tables => [ 'crash_k', 'crash_n' ], options => { snapshot => 'initial', checkpoint_interval => '5ms' });
 await_stand($log);
 
@@ -78,7 +78,7 @@ foreach my $failure (@failures)
 	$log = -s $node->logfile;
 	$node->start;
 	$tables->roll_back;
-	$tables->start_load(rate => 600);
+	$tables->start_load(rate => by_tier(200, 600));
 	last if $failure eq 'random' && is_copied('sn_crash');
 	await_stand($log);
 }

@@ -46,7 +46,7 @@ my %changes = (
 	  . 'ALTER TABLE ddl_k ATTACH PARTITION %1$s FOR VALUES FROM (%2$s) TO (%3$s)',
 	'ATTACH' => 'ALTER TABLE ddl_k ATTACH PARTITION ddl_late FOR VALUES FROM (5000000) TO (5003000)',
 );
-$tables->start_load(rate => 600);
+$tables->start_load(rate => by_tier(150, 600));
 foreach my $change (sort keys %changes)
 {
 	my $table = stand_in_next();

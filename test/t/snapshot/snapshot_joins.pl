@@ -395,6 +395,7 @@ subtest 'a published table becomes a partition' => sub {
 	query($node, q(CALL kafka.drop_pipeline('via')));
 };
 
+# The short tier has this in snapshot_states.pl, for a table that the pipeline had from the start.
 subtest 'accept_position() during the copy of a table that joined later' => sub {
 	query($node, q(CREATE TABLE acc (id int PRIMARY KEY, v int, pad text DEFAULT repeat('x', 1500)); ALTER TABLE acc ALTER pad SET STORAGE PLAIN; INSERT INTO acc SELECT i, 1 FROM generate_series(1, 200) i));
 	create_pipeline($node, 'acc', tables => ['log'], options => { snapshot => 'initial' });
@@ -413,6 +414,6 @@ subtest 'accept_position() during the copy of a table that joined later' => sub 
 	query($node, q(CALL kafka.accept_position('acc', pg_current_wal_lsn())));
 	await_copies('acc', 'acc');
 	compare('acc', 'acc.public.acc', 'rows that were updated in what is left out are copied');
-};
+} if is_check_all();
 
 done_testing();

@@ -141,39 +141,43 @@ settle($node, 'locks_emptied');
 is(lengths('locks_emptied', 'emptied'), expected('emptied'),
 	'… and the rows come once more when they can be, also after a restart');
 
-create_keyed('inserted');
-my $log = -s $node->logfile;
-set_failpoint($node, 'after-started:wait');
-my $call = background_sql($node, q(CALL kafka.create_pipeline('locks_inserted', 'kafka', '{inserted}', options => '{"operations": ["insert"], "topic_partitions": 1}')));
-wait_until { logged($node, qr/"after-started" waits/, $log) } 'the start';
-query($node, 'UPDATE inserted SET id = id + 100 WHERE id > 10');
-$session = $node->background_psql('postgres', on_error_stop => 1);
-$session->query_safe('BEGIN; SET LOCAL client_min_messages = error; TRUNCATE inserted');
-set_failpoint($node, '');
-$call->{run}->finish;
-consume_until('locks_inserted.public.inserted', 20, settle => 0);
-$session->query_safe('ROLLBACK');
-$session->quit;
-settle($node, 'locks_inserted');
-is(lengths('locks_inserted', 'inserted'), expected('inserted'),
-	'so do existing rows that the stream sends, because they were updated before their copy');
+# These are other ways to the same request for a copy.
+if (is_check_all())
+{
+	create_keyed('inserted');
+	my $log = -s $node->logfile;
+	set_failpoint($node, 'after-started:wait');
+	my $call = background_sql($node, q(CALL kafka.create_pipeline('locks_inserted', 'kafka', '{inserted}', options => '{"operations": ["insert"], "topic_partitions": 1}')));
+	wait_until { logged($node, qr/"after-started" waits/, $log) } 'the start';
+	query($node, 'UPDATE inserted SET id = id + 100 WHERE id > 10');
+	$session = $node->background_psql('postgres', on_error_stop => 1);
+	$session->query_safe('BEGIN; SET LOCAL client_min_messages = error; TRUNCATE inserted');
+	set_failpoint($node, '');
+	$call->{run}->finish;
+	consume_until('locks_inserted.public.inserted', 20, settle => 0);
+	$session->query_safe('ROLLBACK');
+	$session->quit;
+	settle($node, 'locks_inserted');
+	is(lengths('locks_inserted', 'inserted'), expected('inserted'),
+		'so do existing rows that the stream sends, because they were updated before their copy');
 
-# The same for a table that has joined and waits for older transactions: its copy would leave out what was written since.
-create_keyed('waiting');
-create_pipeline($node, 'locks_waiting', tables => ['other'], options => { %no_initial, topic_partitions => 1, snapshot => 'initial' });
-my $older = $node->background_psql('postgres', on_error_stop => 1);
-$older->query_safe('BEGIN; INSERT INTO other DEFAULT VALUES');
-query($node, q(SELECT kafka.add_table('locks_waiting', 'waiting')));
-query($node, q(CALL kafka.pause('locks_waiting')));
-query($node, 'UPDATE waiting SET id = id + 100');
-$session = $node->background_psql('postgres', on_error_stop => 1);
-$session->query_safe('BEGIN; SET LOCAL client_min_messages = error; TRUNCATE waiting');
-query($node, q(CALL kafka.resume('locks_waiting')));
-all_sent($node, 'locks_waiting');
-$_->query_safe('ROLLBACK'), $_->quit foreach $session, $older;
-settle($node, 'locks_waiting');
-is(lengths('locks_waiting', 'waiting'), expected('waiting'),
-	'so do those of a table whose copy waits for older transactions');
+	# The same for a table that has joined and waits for older transactions: its copy would leave out what was written since.
+	create_keyed('waiting');
+	create_pipeline($node, 'locks_waiting', tables => ['other'], options => { %no_initial, topic_partitions => 1, snapshot => 'initial' });
+	my $older = $node->background_psql('postgres', on_error_stop => 1);
+	$older->query_safe('BEGIN; INSERT INTO other DEFAULT VALUES');
+	query($node, q(SELECT kafka.add_table('locks_waiting', 'waiting')));
+	query($node, q(CALL kafka.pause('locks_waiting')));
+	query($node, 'UPDATE waiting SET id = id + 100');
+	$session = $node->background_psql('postgres', on_error_stop => 1);
+	$session->query_safe('BEGIN; SET LOCAL client_min_messages = error; TRUNCATE waiting');
+	query($node, q(CALL kafka.resume('locks_waiting')));
+	all_sent($node, 'locks_waiting');
+	$_->query_safe('ROLLBACK'), $_->quit foreach $session, $older;
+	settle($node, 'locks_waiting');
+	is(lengths('locks_waiting', 'waiting'), expected('waiting'),
+		'so do those of a table whose copy waits for older transactions');
+}
 
 #
 # A migration that goes on for long holds up no other one, though both ask for copies
@@ -221,7 +225,7 @@ ALTER TABLE wide ALTER pad SET STORAGE PLAIN;
 INSERT INTO wide (id, pad) SELECT i, repeat('x', 2000) FROM generate_series(1, 100) i;    -- full blocks
 INSERT INTO wide (id, body) SELECT i, repeat('x', 900000) FROM generate_series(101, 220) i;
 SQL
-$log = -s $node->logfile;
+my $log = -s $node->logfile;
 set_failpoint($node, 'snapshot-chunk:wait@1');
 create_pipeline($node, 'locks_wide', server => 'own', tables => ['wide'], options => { snapshot => 'initial', topic_partitions => 1 });
 wait_until { logged($node, qr/"snapshot-chunk" waits/, $log) } 'the first blocks';
@@ -232,7 +236,12 @@ query($node, q(SET lock_timeout = '180s'; ALTER TABLE wide ADD added int));
 wait_until { state($node, 'locks_wide') eq 'retrying' } 'the next start to wait for Kafka';
 like(pipeline_field($node, 'locks_wide', 'reason'), qr/^pipeline "locks_wide": Kafka failed while/, 'an outage of Kafka during a copy doesn\'t keep the table locked');
 $broker->resume;
-settle($node, 'locks_wide');
-is(logged($node, qr/pipeline "locks_wide" has copied table public.wide/), 1, '… and the copy goes on after it');
+
+# The short tier has this with fewer bytes, in snapshot_states.pl.
+if (is_check_all())
+{
+	settle($node, 'locks_wide');
+	is(logged($node, qr/pipeline "locks_wide" has copied table public.wide/), 1, '… and the copy goes on after it');
+}
 
 done_testing();

@@ -177,7 +177,9 @@ has_rows('st_locked.public.l2', 1, 1, '… which comes later');
 # The WAL may end at the end of a page, behind which nothing is written yet.
 query($node, 'CREATE TABLE page (id int PRIMARY KEY); INSERT INTO page VALUES (1)');
 $log = -s $node->logfile;
-foreach my $commit (40, 48, 56, 64)
+
+# The record of this commit takes 48 bytes. The long tier also allows for other sizes.
+foreach my $commit (is_check_all() ? (40, 48, 56, 64) : 48)
 {
 	$call = create_waiting('st_page', 'page', 'after-started');
 	$lock = $node->background_psql('postgres', on_error_stop => 1);

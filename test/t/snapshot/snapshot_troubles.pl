@@ -70,8 +70,17 @@ if ($node->pg_version >= 15)
 # A row can have more than fits into memory. The process that decodes it must not even try.
 #
 my $method = fast_compression($node);
-query($node, "CREATE TABLE giant (id int PRIMARY KEY, a text COMPRESSION $method, b text COMPRESSION $method); INSERT INTO giant VALUES (1), (2)");
-query($node, "UPDATE giant SET $_ = repeat(repeat('x', 1000000), 540) WHERE id = 2") foreach 'a', 'b';
+my $columns = join ', ', map { "c$_ text COMPRESSION $method" } 1 .. 20;
+my $copies = join ', ', ('body') x 20;
+
+# A stored value is copied in its compressed form, so the session needs memory for only one of them.
+query($node, <<"SQL");
+CREATE TABLE pattern (body text COMPRESSION $method);
+INSERT INTO pattern VALUES (repeat(repeat('x', 1000000), 54));
+CREATE TABLE giant (id int PRIMARY KEY, $columns);
+INSERT INTO giant VALUES (1);
+INSERT INTO giant SELECT 2, $copies FROM pattern;
+SQL
 create_pipeline($node, 'tr_giant', tables => ['giant'], options => { snapshot => 'initial', undeliverable => 'dead_letter', topic_partitions => 1 });
 consume_until('tr_giant.dead_letter', 1);
 query($node, 'UPDATE giant SET id = 3 WHERE id = 2');
@@ -124,19 +133,23 @@ is(logged($node, qr/ERROR:  trap:/), 0, '… without running any of them');
 #
 # A table that is locked for long doesn't keep others waiting
 #
-query($node, 'CREATE TABLE tr_a (id int PRIMARY KEY); CREATE TABLE tr_b (id int PRIMARY KEY); INSERT INTO tr_a VALUES (1); INSERT INTO tr_b VALUES (2)');
+# The short tier has this in snapshot_states.pl.
+if (is_check_all())
+{
+	query($node, 'CREATE TABLE tr_a (id int PRIMARY KEY); CREATE TABLE tr_b (id int PRIMARY KEY); INSERT INTO tr_a VALUES (1); INSERT INTO tr_b VALUES (2)');
 
-# The first copy must come after the lock.
-create_pipeline($node, 'tr_locked', tables => [ 'tr_a', 'tr_b' ], options => { snapshot => 'none', topic_partitions => 1 });
-my $holder = $node->background_psql('postgres');
-$holder->query_safe('BEGIN; LOCK TABLE tr_a');
-query($node, q(SELECT kafka.resync('tr_locked')));
-is_deeply([ values_of('after.id', consume_until('tr_locked.public.tr_b', 1, settle => 0)) ], [2],
-	'a table is copied while the one before it is locked');
-is(scalar(consume('tr_locked.public.tr_a')), 0, '… which is not');
-$holder->query_safe('COMMIT');
-$holder->quit;
-is_deeply([ values_of('after.id', consume_until('tr_locked.public.tr_a', sub { grep { value($_)->{op} eq 'r' } @_ })) ], [1],
-	'… until the lock is gone');
+	# The first copy must come after the lock.
+	create_pipeline($node, 'tr_locked', tables => [ 'tr_a', 'tr_b' ], options => { snapshot => 'none', topic_partitions => 1 });
+	my $holder = $node->background_psql('postgres');
+	$holder->query_safe('BEGIN; LOCK TABLE tr_a');
+	query($node, q(SELECT kafka.resync('tr_locked')));
+	is_deeply([ values_of('after.id', consume_until('tr_locked.public.tr_b', 1, settle => 0)) ], [2],
+		'a table is copied while the one before it is locked');
+	is(scalar(consume('tr_locked.public.tr_a')), 0, '… which is not');
+	$holder->query_safe('COMMIT');
+	$holder->quit;
+	is_deeply([ values_of('after.id', consume_until('tr_locked.public.tr_a', sub { grep { value($_)->{op} eq 'r' } @_ })) ], [1],
+		'… until the lock is gone');
+}
 
 done_testing();

@@ -3,6 +3,8 @@
 use strict;
 use warnings;
 
+use Pool ();
+use Proxy;
 use Test::More;
 use TransactionalKafka;
 
@@ -206,13 +208,14 @@ goes_on('… and the pipeline goes on');
 # A new pipeline that reaches Kafka only when a transaction has already changed its copies, and is open
 #
 my $broker = start_broker('late');
-create_server($node, name => 'late', broker => $broker->address);
-$broker->stop;
+my $port = Pool::reserve_port();
+create_server($node, name => 'late', broker => "127.0.0.1:$port");
 create_pipeline($node, 'begins', server => 'late', tables => ['t'], settle => 0,
 	options => { envelope => 'plain', snapshot => 'initial' });
 $session = open_session();
 $session->query_safe(q(BEGIN; SET LOCAL client_min_messages = warning; SELECT kafka.cancel_snapshot('begins', 't')));
-$broker->start;
+my $proxy = Proxy->new($port);
+$proxy->forward_to($broker->address);
 wait_for_state($node, 'begins', 'running');
 query($node, 'INSERT INTO t VALUES (4000)');
 is(query($node, "SELECT kafka.wait_for(pipeline => 'begins', timeout => '$timeout')"), 't',
