@@ -26,7 +26,6 @@
 #define LOOK_MS				20	/* how long to wait for each of several bootstrap servers, in turn */
 #define SETUP_ROUND_TRIPS	12	/* for TCP, TLS, ApiVersions and SASL, with some to spare */
 
-static const TkApi metadata_api = {3, 4, false, "Metadata", TK_LARGE_ANSWER};
 static const TkApi find_coordinator_api = {10, 2, false, "FindCoordinator", TK_SMALL_ANSWER};
 
 
@@ -107,8 +106,8 @@ give_up(TkCall *call)
  * connection turns out to be broken: this is normal after an idle period, so
  * it is replaced at once.
  */
-bool
-tk_call_again(TkCall *call)
+static bool
+prepare_again(TkCall *call)
 {
 	struct TkRpc *rpc = call->rpc;
 	TkClient   *trouble = &rpc->net.trouble;
@@ -146,6 +145,18 @@ tk_call_again(TkCall *call)
 	return true;
 }
 
+TkKafkaStatus
+tk_call_run(struct TkRpc *rpc, const char *what, TkAttempt attempt, void *arg, const TkKafkaWait *wait,
+			TkKafkaError *error)
+{
+	TkCall		call;
+
+	tk_call_begin(&call, rpc, what, wait, error);
+	while (attempt(&call, arg) == TK_STEP_AGAIN && prepare_again(&call))
+		continue;
+	return call.error->status;
+}
+
 /* Tells whether an error of the coordinator is temporary. */
 static bool
 is_temporary(int code)
@@ -157,8 +168,8 @@ is_temporary(int code)
 }
 
 /* Handles a broker's error code, which is not 0. "acl" names the permission that the request needs. */
-TkStep
-tk_call_refused(TkCall *call, const TkConnection *c, const TkApi *api, int code, const char *acl)
+static TkStep
+judge_refusal(TkCall *call, const TkConnection *c, const TkApi *api, int code, const char *acl)
 {
 	TkNet	   *net = &call->rpc->net;
 
@@ -296,8 +307,8 @@ find_open_server(TkCall *call, bool awaited_only)
  * Returns a connection to any broker.  The bootstrap servers are tried in turn, beginning with the latest that worked.
  * A server that doesn't answer may be dead or only distant, so the next one is tried beside it.
  */
-TkConnection *
-tk_call_connect_any(TkCall *call)
+static TkConnection *
+connect_any(TkCall *call)
 {
 	struct TkRpc *rpc = call->rpc;
 	TkConnection *c = find_open_server(call, true);
@@ -327,32 +338,40 @@ tk_call_connect_any(TkCall *call)
 	return c;
 }
 
-/* Sends rpc->body unless it is in flight already, and waits for the answer. */
+
+/*
+ * Requests
+ */
+
+/* Sends the request unless it is in flight already, and waits for the answer. */
 static bool
-exchange_request(TkCall *call, TkConnection *c, const TkApi *api, const TkExchange *exchange, TkAnswer *answer)
+await_answer(TkCall *call, TkConnection *c, const TkRequest *request, const TkExchange *exchange, TkAnswer *answer)
 {
 	TkNet	   *net = &call->rpc->net;
 
 	if (c->awaited != exchange)
 	{
 		c->awaited = NULL;
-		if (!tk_connection_send(net, c, api, &call->rpc->body, &call->deadline, net->request_ms))
+		if (!tk_connection_send(net, c, request->api, &request->body, &call->deadline, net->request_ms))
 			return false;
 		c->awaited = exchange;
 	}
-	if (!tk_connection_receive(net, c, api, &call->deadline, net->request_ms, answer))
+	if (!tk_connection_receive(net, c, request->api, &call->deadline, net->request_ms, answer))
 		return false;
 	c->awaited = NULL;
 	return true;
 }
 
-bool
-tk_call_send(TkCall *call, TkConnection *c, const TkApi *api, TkAnswer *answer)
+/* Gets the answer from the journal or from the broker.  Returns false after a problem. */
+static bool
+get_answer(TkCall *call, TkConnection *c, const TkRequest *request, TkAnswer *answer)
 {
+	const TkApi *api = request->api;
 	struct TkRpc *rpc = call->rpc;
 	TkNet	   *net = &rpc->net;
 	bool		was_proven = c->proven;
-	TkExchange *exchange = rpc->body.failed ? NULL : tk_journal_take(&rpc->journal, &c->server, api, &rpc->body);
+	TkExchange *exchange = request->body.failed ? NULL :
+	tk_journal_take(&rpc->journal, &c->server, api, &request->body);
 
 	/* A problem with another server, which was tried first, is not the reason for what happens from here on. */
 	net->trouble.trouble_code = 0;
@@ -363,7 +382,7 @@ tk_call_send(TkCall *call, TkConnection *c, const TkApi *api, TkAnswer *answer)
 		tk_journal_replay(exchange, answer);
 		return true;
 	}
-	if (exchange_request(call, c, api, exchange, answer))
+	if (await_answer(call, c, request, exchange, answer))
 	{
 		c->proven = true;
 		tk_journal_store(exchange, answer);
@@ -380,29 +399,47 @@ tk_call_send(TkCall *call, TkConnection *c, const TkApi *api, TkAnswer *answer)
 	return false;
 }
 
-TkConnection *
-tk_call_ask_any(TkCall *call, const TkApi *api, TkAnswer *answer)
+static TkStep
+read_answer(TkCall *call, TkConnection *c, TkRequest *request, TkAnswer *answer)
 {
-	TkConnection *c = tk_call_connect_any(call);
+	int			code = request->read(answer, request->result);
 
-	if (c == NULL || tk_call_send(call, c, api, answer))
-		return c;
-	if (c->fd < 0)
-		skip_server(call->rpc);
-	return NULL;
+	if (call->error->status != TK_KAFKA_OK)
+		return TK_STEP_STOP;
+	if (!tk_answer_is_whole(answer))
+	{
+		tk_bad_answer(&call->rpc->net, c, request->api, "a malformed message");
+		return TK_STEP_AGAIN;
+	}
+
+	/* The connection works, so earlier problems don't matter any more. */
+	call->rpc->net.trouble.trouble_code = 0;
+	request->answered_by = c;
+	request->code = code;
+	return code == 0 ? TK_STEP_DONE : judge_refusal(call, c, request->api, code, request->acl);
 }
 
-/* Accepts an answer only if it was read completely and without an error. */
-bool
-tk_call_accept(TkCall *call, TkConnection *c, const TkApi *api, const TkAnswer *answer)
+TkStep
+tk_call_exchange(TkCall *call, TkConnection *c, TkRequest *request)
 {
-	if (tk_answer_is_whole(answer))
-	{
-		/* The connection works, so earlier problems don't matter any more. */
-		call->rpc->net.trouble.trouble_code = 0;
-		return true;
-	}
-	return tk_bad_answer(&call->rpc->net, c, api, "a malformed message");
+	TkAnswer	answer;
+
+	return c != NULL && get_answer(call, c, request, &answer) ? read_answer(call, c, request, &answer) : TK_STEP_AGAIN;
+}
+
+static TkStep
+ask_any(TkCall *call, TkRequest *request)
+{
+	TkConnection *c = connect_any(call);
+	TkAnswer	answer;
+
+	if (c == NULL)
+		return TK_STEP_AGAIN;
+	if (get_answer(call, c, request, &answer))
+		return read_answer(call, c, request, &answer);
+	if (c->fd < 0)
+		skip_server(call->rpc);
+	return TK_STEP_AGAIN;
 }
 
 /* Copies an address that a broker has sent.  Returns false if it is impossible. */
@@ -420,57 +457,6 @@ tk_call_read_server(TkServer *server, const char *host, size_t len, int32_t port
 	server->host[len] = '\0';
 	server->port = port;
 	return true;
-}
-
-TkStep
-tk_call_brokers(TkCall *call, TkBroker **brokers, int *nbrokers, int32_t *controller)
-{
-	struct TkRpc *rpc = call->rpc;
-	TkConnection *c;
-	TkAnswer	answer;
-	size_t		len;
-	int			n;
-	int			i;
-	bool		possible = true;
-
-	tk_buffer_reset(&rpc->body, TK_SMALL_ANSWER);
-	tk_put_i32(&rpc->body, 0);	/* no topics */
-	tk_put_i8(&rpc->body, 0);	/* don't create topics */
-	c = tk_call_ask_any(call, &metadata_api, &answer);
-	if (c == NULL)
-		return TK_STEP_AGAIN;
-	(void) tk_get_i32(&answer); /* throttle time */
-	n = tk_get_count(&answer, 12);
-
-	/*
-	 * An entry takes more memory here than in the answer, so limit the number.  No real cluster has this many
-	 * brokers.
-	 */
-	*brokers = n > 0 && n <= 10000 ? calloc((size_t) n, sizeof(TkBroker)) : NULL;
-	for (i = 0; i < n && *brokers && !answer.bad; i++)
-	{
-		const char *host;
-		int32_t		port;
-
-		(*brokers)[i].id = tk_get_i32(&answer);
-		host = tk_get_string(&answer, &len);
-		port = tk_get_i32(&answer);
-		possible = possible && tk_call_read_server(&(*brokers)[i].server, host, len, port);
-		(void) tk_get_string(&answer, &len);	/* rack */
-	}
-	(void) tk_get_string(&answer, &len);	/* cluster id */
-	*controller = tk_get_i32(&answer);
-	if (tk_get_count(&answer, 1) != 0 || *brokers == NULL)
-		answer.bad = true;
-	if (!tk_call_accept(call, c, &metadata_api, &answer))
-		return TK_STEP_AGAIN;
-	if (!possible)
-	{
-		tk_bad_answer(&rpc->net, c, &metadata_api, "an impossible address");
-		return TK_STEP_AGAIN;
-	}
-	*nbrokers = n;
-	return TK_STEP_DONE;
 }
 
 
@@ -512,100 +498,96 @@ remember_coordinator(struct TkRpc *rpc, const char *id, const TkServer *server)
 	place->server = *server;
 }
 
-static TkStep
-request_coordinator(TkCall *call, const char *id, TkServer *server)
+/* An impossible address leaves the server's port 0. */
+static int
+read_coordinator(TkAnswer *answer, void *server)
 {
-	struct TkRpc *rpc = call->rpc;
-	TkConnection *c;
-	TkAnswer	answer;
 	const char *host;
 	size_t		len;
 	int			code;
-	int32_t		port;
 
-	tk_buffer_reset(&rpc->body, TK_SMALL_ANSWER);
-	tk_put_string(&rpc->body, id);
-	tk_put_i8(&rpc->body, 1);	/* key type: transactional id */
-	c = tk_call_ask_any(call, &find_coordinator_api, &answer);
-	if (c == NULL)
-		return TK_STEP_AGAIN;
-	(void) tk_get_i32(&answer); /* throttle time */
-	code = tk_get_i16(&answer);
-	(void) tk_get_string(&answer, &len);	/* the error's message */
-	(void) tk_get_i32(&answer); /* broker id */
-	host = tk_get_string(&answer, &len);
-	port = tk_get_i32(&answer);
-	if (!tk_call_accept(call, c, &find_coordinator_api, &answer))
-		return TK_STEP_AGAIN;
-	if (code != 0)
+	(void) tk_get_i32(answer);	/* throttle time */
+	code = tk_get_i16(answer);
+	(void) tk_get_string(answer, &len); /* the error's message */
+	(void) tk_get_i32(answer);	/* broker id */
+	host = tk_get_string(answer, &len);
+	(void) tk_call_read_server(server, host, len, tk_get_i32(answer));
+	return code;
+}
+
+static TkStep
+request_coordinator(TkCall *call, const char *id, TkServer *server)
+{
+	TkRequest	request = {
+		.api = &find_coordinator_api,.read = read_coordinator,.result = server,.acl = "Describe on the transactional id"
+	};
+	TkStep		step;
+
+	server->port = 0;
+	tk_put_string(&request.body, id);
+	tk_put_i8(&request.body, 1);	/* key type: transactional id */
+	step = ask_any(call, &request);
+	tk_buffer_free(&request.body);
+
+	/* Ask another broker next time; it may know the coordinator. */
+	if (request.code != 0)
+		skip_server(call->rpc);
+	if (step != TK_STEP_DONE)
+		return step;
+	if (server->port == 0)
 	{
-		/* Ask another broker next time; it may know the coordinator. */
-		skip_server(rpc);
-		return tk_call_refused(call, c, &find_coordinator_api, code, "Describe on the transactional id");
-	}
-	if (!tk_call_read_server(server, host, len, port))
-	{
-		tk_bad_answer(&rpc->net, c, &find_coordinator_api, "an impossible address");
+		tk_bad_answer(&call->rpc->net, request.answered_by, request.api, "an impossible address");
 		return TK_STEP_AGAIN;
 	}
-	remember_coordinator(rpc, id, server);
+	remember_coordinator(call->rpc, id, server);
 	return TK_STEP_DONE;
 }
 
 static TkStep
-get_coordinator_connection(TkCall *call, const char *id, TkConnection **c)
+ask_coordinator(TkCall *call, TkRequest *request)
 {
-	TkCoordinator *known = find_coordinator(call->rpc, id);
+	const char *id = request->transactional_id;
+	const TkCoordinator *known = find_coordinator(call->rpc, id);
 	TkServer	server;
-
-	if (known)
-		server = known->server;
-	else
-	{
-		TkStep		step = request_coordinator(call, id, &server);
-
-		if (step != TK_STEP_DONE)
-			return step;
-	}
-	*c = tk_call_connect(call, &server, tk_call_left_ms(call));
-	if (*c == NULL)
-	{
-		forget_coordinator(call->rpc, id);
-		return TK_STEP_AGAIN;
-	}
-	return TK_STEP_DONE;
-}
-
-/*
- * Sends a request to the coordinator of a transactional id.  "body" is copied
- * to rpc->body only after the coordinator was found, because that search uses
- * rpc->body too.
- */
-TkStep
-tk_call_ask_coordinator(TkCall *call, const char *id, const TkApi *api, const TkBuffer *body, TkConnection **c,
-						TkAnswer *answer)
-{
-	TkStep		step = get_coordinator_connection(call, id, c);
+	TkStep		step = known != NULL ? TK_STEP_DONE : request_coordinator(call, id, &server);
+	TkConnection *c;
+	TkAnswer	answer;
 
 	if (step != TK_STEP_DONE)
 		return step;
-	tk_buffer_reset(&call->rpc->body, TK_SMALL_ANSWER);
-	tk_buffer_append(&call->rpc->body, body->data, body->len);
-	if (!tk_call_send(call, *c, api, answer))
+	c = tk_call_connect(call, known != NULL ? &known->server : &server, tk_call_left_ms(call));
+	if (c == NULL || !get_answer(call, c, request, &answer))
 	{
 		/* The broker may be gone, so look for the coordinator again. */
-		if ((*c)->fd < 0)
+		if (c == NULL || c->fd < 0)
 			forget_coordinator(call->rpc, id);
 		return TK_STEP_AGAIN;
 	}
-	return TK_STEP_DONE;
+	request->code = 0;
+	step = read_answer(call, c, request, &answer);
+	if (request->code == RD_KAFKA_RESP_ERR_COORDINATOR_NOT_AVAILABLE ||
+		request->code == RD_KAFKA_RESP_ERR_NOT_COORDINATOR)
+		forget_coordinator(call->rpc, id);
+	return step;
 }
 
 TkStep
-tk_call_coordinator_refused(TkCall *call, const char *id, const TkConnection *c, const TkApi *api, int code,
-							const char *acl)
+tk_call_ask(TkCall *call, TkRequest *request)
 {
-	if (code == RD_KAFKA_RESP_ERR_COORDINATOR_NOT_AVAILABLE || code == RD_KAFKA_RESP_ERR_NOT_COORDINATOR)
-		forget_coordinator(call->rpc, id);
-	return tk_call_refused(call, c, api, code, acl);
+	return request->transactional_id != NULL ? ask_coordinator(call, request) : ask_any(call, request);
+}
+
+static TkStep
+attempt_request(TkCall *call, void *request)
+{
+	return tk_call_ask(call, request);
+}
+
+TkKafkaStatus
+tk_call_request(struct TkRpc *rpc, const char *what, TkRequest *request, const TkKafkaWait *wait, TkKafkaError *error)
+{
+	TkKafkaStatus status = tk_call_run(rpc, what, attempt_request, request, wait, error);
+
+	tk_buffer_free(&request->body);
+	return status;
 }

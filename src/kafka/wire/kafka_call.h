@@ -3,13 +3,8 @@
  *	  A request to a cluster over our own connections, repeated until it is
  *	  answered.  Only files of this directory use this header.
  *
- * A call looks like this:
- *
- *	  tk_call_begin(&call, ...);
- *	  do
- *		  step = ...;		connects, fills rpc->body, sends it and reads the answer
- *	  while (step == TK_STEP_AGAIN && tk_call_again(&call));
- *	  return call.error->status;
+ * Most calls are one request: they fill a TkRequest and pass it to tk_call_request().  A call of several requests gives
+ * tk_call_run() a function that makes one attempt at all of them.
  */
 #ifndef TK_KAFKA_CALL_H
 #define TK_KAFKA_CALL_H
@@ -38,7 +33,6 @@ struct TkRpc
 	int			next_server;	/* index of the bootstrap server to ask next */
 	TkCoordinator coordinators[TK_COORDINATORS_MAX];
 	int			next_coordinator;
-	TkBuffer	body;
 	TkJournal	journal;		/* of the latest attempt of the latest call */
 	bool		resumes;		/* the next call continues the latest one */
 	int			backoff_ms;		/* the latest pause of the call, or of those that it resumes */
@@ -68,55 +62,51 @@ typedef enum TkStep
 	TK_STEP_STOP				/* call->error is set */
 } TkStep;
 
-typedef struct TkBroker
+typedef struct TkRequest
 {
-	int32_t		id;
-	TkServer	server;
-} TkBroker;
+	const TkApi *api;
+	const char *transactional_id;	/* its coordinator is asked; NULL: any broker */
+	TkBuffer	body;
 
+	/* Reads an answer into "result".  Returns the broker's error code, or 0 if that doesn't fail the request. */
+	int			(*read) (TkAnswer *answer, void *result);
+	void	   *result;
+	const char *acl;			/* the permission that the request needs, if read() can return a code */
+
+	/* Set by an answer that was read completely */
+	TkConnection *answered_by;
+	int			code;
+} TkRequest;
+
+typedef TkStep (*TkAttempt) (TkCall *call, void *arg);
+
+/* Repeats the attempt while it returns TK_STEP_AGAIN and there is time. */
+extern TkKafkaStatus tk_call_run(struct TkRpc *rpc, const char *what, TkAttempt attempt, void *arg,
+								 const TkKafkaWait *wait, TkKafkaError *error);
+
+/* Makes a call of one request, and frees its body. */
+extern TkKafkaStatus tk_call_request(struct TkRpc *rpc, const char *what, TkRequest *request, const TkKafkaWait *wait,
+									 TkKafkaError *error);
+
+/* For a call that doesn't use these two, because it must not be repeated */
 extern void tk_call_begin(TkCall *call, struct TkRpc *rpc, const char *what, const TkKafkaWait *wait, TkKafkaError *error);
 
-/*
- * Prepares another attempt after TK_STEP_AGAIN.  Returns true while there is time
- * left to try again.  Otherwise returns false, and call->error is set.
- */
-extern bool tk_call_again(TkCall *call);
 extern int	tk_call_left_ms(const TkCall *call);
 
-/* Return an open connection to the server, or to any broker, or NULL after a problem. */
+/* Returns an open connection to the server, or NULL after a problem. */
 extern TkConnection *tk_call_connect(TkCall *call, const TkServer *server, int limit_ms);
-extern TkConnection *tk_call_connect_any(TkCall *call);
 
 /*
- * Sends rpc->body and waits for the answer.  Returns false after a problem.  A request that the broker doesn't know is
- * not sent, and tk_call_again() then ends the call as FATAL with RD_KAFKA_RESP_ERR_UNSUPPORTED_VERSION.
+ * Sends the request once, reads the answer and judges its error code.  "c" is NULL if connecting has failed.  A reader
+ * may end the call by setting its error.  A request that the broker doesn't know is not sent, and ends the call as FATAL
+ * with RD_KAFKA_RESP_ERR_UNSUPPORTED_VERSION.
  */
-extern bool tk_call_send(TkCall *call, TkConnection *c, const TkApi *api, TkAnswer *answer);
+extern TkStep tk_call_exchange(TkCall *call, TkConnection *c, TkRequest *request);
 
-/* Sends rpc->body to any broker and waits for the answer.  Returns the connection, or NULL after a problem. */
-extern TkConnection *tk_call_ask_any(TkCall *call, const TkApi *api, TkAnswer *answer);
-
-/* Accepts an answer only if it was read completely and without an error. */
-extern bool tk_call_accept(TkCall *call, TkConnection *c, const TkApi *api, const TkAnswer *answer);
-
-/* Handles a broker's error code, which is not 0.  "acl" names the permission that the request needs. */
-extern TkStep tk_call_refused(TkCall *call, const TkConnection *c, const TkApi *api, int code, const char *acl);
-
-/*
- * Finds the coordinator of a transactional id, connects to it, sends "body" (which must not be rpc->body) and waits
- * for the answer.  *c is set to the connection.
- */
-extern TkStep tk_call_ask_coordinator(TkCall *call, const char *id, const TkApi *api, const TkBuffer *body,
-									  TkConnection **c, TkAnswer *answer);
-
-/* Like tk_call_refused(), but it also forgets a coordinator that has moved. */
-extern TkStep tk_call_coordinator_refused(TkCall *call, const char *id, const TkConnection *c, const TkApi *api,
-										  int code, const char *acl);
+/* The same with the coordinator of the request's transactional id, or with any broker. */
+extern TkStep tk_call_ask(TkCall *call, TkRequest *request);
 
 /* Copies an address that a broker has sent.  Returns false if it is impossible. */
 extern bool tk_call_read_server(TkServer *server, const char *host, size_t len, int32_t port);
-
-/* Asks for the cluster's brokers and for the id of its controller.  The caller frees the array, also after a problem. */
-extern TkStep tk_call_brokers(TkCall *call, TkBroker **brokers, int *nbrokers, int32_t *controller);
 
 #endif							/* TK_KAFKA_CALL_H */

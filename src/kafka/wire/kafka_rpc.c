@@ -12,8 +12,8 @@
 #include <stdio.h>
 #include <stdlib.h>
 
-#include "kafka/wire/kafka_call.h"
 #include "kafka/wire/kafka_connection_conf.h"
+#include "kafka/wire/kafka_metadata.h"
 #include "kafka/wire/kafka_opener.h"
 #include "kafka/wire/kafka_rpc.h"
 
@@ -84,20 +84,29 @@ check_id_length(const char *id, const char *what, TkKafkaError *error)
  * DescribeTransactions
  */
 
-static bool
-read_description(TkAnswer *a, const char *id, int *code, TkTransactionDescription *d)
+typedef struct Describing
 {
+	const char *id;
+	TkTransactionDescription description;
+} Describing;
+
+static int
+read_description(TkAnswer *a, void *describing)
+{
+	const char *id = ((Describing *) describing)->id;
+	TkTransactionDescription *d = &((Describing *) describing)->description;
 	const char *name;
 	size_t		len;
 	int			topics;
+	int			code;
 
 	(void) tk_get_i32(a);		/* throttle time */
 	if (tk_get_compact_count(a, 1) != 1)
-		return false;
-	*code = tk_get_i16(a);
+		a->bad = true;
+	code = tk_get_i16(a);
 	name = tk_get_compact_string(a, &len);
 	if (name == NULL || len != strlen(id) || memcmp(name, id, len) != 0)
-		return false;
+		a->bad = true;
 	name = tk_get_compact_string(a, &len);
 	d->state = find_state(name, len);
 	d->timeout_ms = tk_get_i32(a);
@@ -110,7 +119,7 @@ read_description(TkAnswer *a, const char *id, int *code, TkTransactionDescriptio
 		int			n;
 
 		if (tk_get_compact_string(a, &len) == NULL)
-			return false;
+			a->bad = true;
 		n = tk_get_compact_count(a, 4);
 		tk_get_bytes(a, (size_t) n * 4);
 		d->partitions += n;
@@ -118,54 +127,31 @@ read_description(TkAnswer *a, const char *id, int *code, TkTransactionDescriptio
 	}
 	tk_skip_tags(a);
 	tk_skip_tags(a);
-	return true;
-}
-
-static TkStep
-describe_once(TkCall *call, const char *id, const TkBuffer *body, TkTransactionDescription *d)
-{
-	TkConnection *c;
-	TkAnswer	answer;
-	int			code = 0;
-	TkStep		step = tk_call_ask_coordinator(call, id, &describe_api, body, &c, &answer);
-
-	if (step != TK_STEP_DONE)
-		return step;
-	if (!read_description(&answer, id, &code, d))
-		answer.bad = true;
-	if (!tk_call_accept(call, c, &describe_api, &answer))
-		return TK_STEP_AGAIN;
 	d->found = code == 0;
-	if (code == 0 || code == TRANSACTIONAL_ID_NOT_FOUND)
-		return TK_STEP_DONE;
-	return tk_call_coordinator_refused(call, id, c, &describe_api, code, "Describe on the transactional id");
+	return code == TRANSACTIONAL_ID_NOT_FOUND ? 0 : code;
 }
 
 TkKafkaStatus
 tk_rpc_describe(TkRpc *rpc, const char *id, const TkKafkaWait *wait, TkTransactionDescription *d, TkKafkaError *error)
 {
-	TkCall		call;
-	TkBuffer	body;
+	static const TkTransactionDescription none = {.start_ms = -1};
+	Describing	describing = {.id = id};
+	TkRequest	request = {
+		.api = &describe_api,.transactional_id = id,.read = read_description,.result = &describing,
+		.acl = "Describe on the transactional id"
+	};
 	char		what[300];
-	TkStep		step;
+	TkKafkaStatus status;
 
 	snprintf(what, sizeof(what), "describing transactional id \"%s\"", id);
 	if (!check_id_length(id, what, error))
 		return TK_KAFKA_FATAL;
-	memset(&body, 0, sizeof(body));
-	tk_put_uvarint(&body, 2);	/* an array with one element */
-	tk_put_compact_string(&body, id);
-	tk_put_uvarint(&body, 0);
-
-	tk_call_begin(&call, rpc, what, wait, error);
-	do
-	{
-		memset(d, 0, sizeof(*d));
-		d->start_ms = -1;
-		step = describe_once(&call, id, &body, d);
-	} while (step == TK_STEP_AGAIN && tk_call_again(&call));
-	tk_buffer_free(&body);
-	return call.error->status;
+	tk_put_uvarint(&request.body, 2);	/* an array with one element */
+	tk_put_compact_string(&request.body, id);
+	tk_put_uvarint(&request.body, 0);
+	status = tk_call_request(rpc, what, &request, wait, error);
+	*d = status == TK_KAFKA_OK ? describing.description : none;
+	return status;
 }
 
 
@@ -173,56 +159,46 @@ tk_rpc_describe(TkRpc *rpc, const char *id, const TkKafkaWait *wait, TkTransacti
  * EndTxn
  */
 
-static TkStep
-end_once(TkCall *call, const char *id, const TkBuffer *body)
+static int
+read_ended(TkAnswer *answer, void *unused)
 {
-	TkConnection *c;
-	TkAnswer	answer;
-	int			code;
-	TkStep		step = tk_call_ask_coordinator(call, id, &end_txn_api, body, &c, &answer);
-
-	if (step != TK_STEP_DONE)
-		return step;
-	(void) tk_get_i32(&answer); /* throttle time */
-	code = tk_get_i16(&answer);
-	if (!tk_call_accept(call, c, &end_txn_api, &answer))
-		return TK_STEP_AGAIN;
-	if (code == 0)
-		return TK_STEP_DONE;
-	return tk_call_coordinator_refused(call, id, c, &end_txn_api, code, "Write on the transactional id");
+	(void) tk_get_i32(answer);	/* throttle time */
+	return tk_get_i16(answer);
 }
 
 TkKafkaStatus
 tk_rpc_end(TkRpc *rpc, const char *id, int64_t producer_id, int16_t epoch, bool commit, const TkKafkaWait *wait,
 		   TkKafkaError *error)
 {
-	TkCall		call;
-	TkBuffer	body;
+	TkRequest	request = {
+		.api = &end_txn_api,.transactional_id = id,.read = read_ended,.acl = "Write on the transactional id"
+	};
 	char		what[300];
-	TkStep		step;
 
 	snprintf(what, sizeof(what), "%s the transaction of transactional id \"%s\"",
 			 commit ? "committing" : "aborting", id);
 	if (!check_id_length(id, what, error))
 		return TK_KAFKA_FATAL;
-	memset(&body, 0, sizeof(body));
-	tk_put_string(&body, id);
-	tk_put_i64(&body, producer_id);
-	tk_put_i16(&body, epoch);
-	tk_put_i8(&body, commit);
-
-	tk_call_begin(&call, rpc, what, wait, error);
-	do
-		step = end_once(&call, id, &body);
-	while (step == TK_STEP_AGAIN && tk_call_again(&call));
-	tk_buffer_free(&body);
-	return call.error->status;
+	tk_put_string(&request.body, id);
+	tk_put_i64(&request.body, producer_id);
+	tk_put_i16(&request.body, epoch);
+	tk_put_i8(&request.body, commit);
+	return tk_call_request(rpc, what, &request, wait, error);
 }
 
 
 /*
  * ListTransactions.  Each broker lists only the transactions that it coordinates.
  */
+
+typedef struct Listing
+{
+	const char *prefix;
+	TkTransactionList *list;
+	int			room;
+	int32_t		broker;			/* the one that is asked */
+	const TkCall *call;
+} Listing;
 
 static bool
 add_listed(TkTransactionList *list, int *room, const char *id, size_t len, TkTransactionState state,
@@ -253,57 +229,45 @@ add_listed(TkTransactionList *list, int *room, const char *id, size_t len, TkTra
 	return true;
 }
 
-static TkStep
-list_broker(TkCall *call, const TkBroker *broker, const char *prefix, TkTransactionList *list, int *room)
+static int
+read_listed(TkAnswer *answer, void *arg)
 {
-	TkRpc	   *rpc = call->rpc;
-	TkConnection *c = tk_call_connect(call, &broker->server, tk_call_left_ms(call));
+	Listing    *listing = arg;
+	const TkCall *call = listing->call;
+	const char *prefix = listing->prefix;
 	size_t		prefix_len = strlen(prefix);
-	TkAnswer	answer;
 	size_t		len;
 	int			code;
 	int			n;
 
-	if (c == NULL)
-		return TK_STEP_AGAIN;
-	tk_buffer_reset(&rpc->body, TK_SMALL_ANSWER);
-	tk_put_uvarint(&rpc->body, 1);	/* any state */
-	tk_put_uvarint(&rpc->body, 1);	/* any producer id */
-	tk_put_uvarint(&rpc->body, 0);
-	if (!tk_call_send(call, c, &list_api, &answer))
-		return TK_STEP_AGAIN;
-	(void) tk_get_i32(&answer); /* throttle time */
-	code = tk_get_i16(&answer);
-	for (n = tk_get_compact_count(&answer, 1); n > 0 && !answer.bad; n--)
-		(void) tk_get_compact_string(&answer, &len);
-	for (n = tk_get_compact_count(&answer, 11); n > 0 && !answer.bad; n--)
+	(void) tk_get_i32(answer);	/* throttle time */
+	code = tk_get_i16(answer);
+	for (n = tk_get_compact_count(answer, 1); n > 0 && !answer->bad; n--)
+		(void) tk_get_compact_string(answer, &len);
+	for (n = tk_get_compact_count(answer, 11); n > 0 && !answer->bad; n--)
 	{
 		size_t		id_len;
-		const char *id = tk_get_compact_string(&answer, &id_len);
-		int64_t		producer_id = tk_get_i64(&answer);
-		const char *state = tk_get_compact_string(&answer, &len);
+		const char *id = tk_get_compact_string(answer, &id_len);
+		int64_t		producer_id = tk_get_i64(answer);
+		const char *state = tk_get_compact_string(answer, &len);
 
-		tk_skip_tags(&answer);
+		tk_skip_tags(answer);
 		/* An id with a zero byte can't be a C string, and it isn't ours. */
-		if (answer.bad || id == NULL || id_len < prefix_len || memcmp(id, prefix, prefix_len) != 0 ||
+		if (answer->bad || id == NULL || id_len < prefix_len || memcmp(id, prefix, prefix_len) != 0 ||
 			memchr(id, '\0', id_len) != NULL)
 			continue;
-		if (list->n == LISTED_MAX)
-		{
+		if (listing->list->n == LISTED_MAX)
 			tk_fail(call->error, TK_KAFKA_FATAL, TK_CAUSE_OTHER, 0,
 					"%s: more than %d transactional ids begin with \"%s\"", call->what, LISTED_MAX, prefix);
-			return TK_STEP_STOP;
-		}
-		if (!add_listed(list, room, id, id_len, find_state(state, len), producer_id, broker->id))
-		{
-			tk_trouble(&rpc->net, c, RD_KAFKA_RESP_ERR__CRIT_SYS_RESOURCE, "out of memory");
-			return TK_STEP_AGAIN;
-		}
+		else if (!add_listed(listing->list, &listing->room, id, id_len, find_state(state, len), producer_id,
+							 listing->broker))
+			tk_fail(call->error, TK_KAFKA_FATAL, TK_CAUSE_OUT_OF_MEMORY, RD_KAFKA_RESP_ERR__CRIT_SYS_RESOURCE,
+					"%s: out of memory", call->what);
+		if (call->error->status != TK_KAFKA_OK)
+			break;
 	}
-	tk_skip_tags(&answer);
-	if (!tk_call_accept(call, c, &list_api, &answer))
-		return TK_STEP_AGAIN;
-	return code == 0 ? TK_STEP_DONE : tk_call_refused(call, c, &list_api, code, "Describe on the transactional ids");
+	tk_skip_tags(answer);
+	return code;
 }
 
 static int
@@ -348,19 +312,28 @@ tk_transaction_list_free(TkTransactionList *list)
 }
 
 static TkStep
-list_once(TkCall *call, const char *prefix, TkTransactionList *list)
+list_once(TkCall *call, void *arg)
 {
-	TkBroker   *brokers = NULL;
-	int			nbrokers = 0;
-	int32_t		controller;
-	int			room = 0;
-	TkStep		step;
-	int			i;
+	Listing    *listing = arg;
+	TkTransactionList *list = listing->list;
+	TkMetadata	cluster = {.version = TK_METADATA_BASIC};
+	TkRequest	request = {
+		.api = &list_api,.read = read_listed,.result = listing,.acl = "Describe on the transactional ids"
+	};
+	TkStep		step = tk_metadata_ask(call, &cluster);
 
-	step = tk_call_brokers(call, &brokers, &nbrokers, &controller);
-	for (i = 0; i < nbrokers && step == TK_STEP_DONE; i++)
-		step = list_broker(call, &brokers[i], prefix, list, &room);
-	free(brokers);
+	listing->call = call;
+	listing->room = 0;
+	tk_put_uvarint(&request.body, 1);	/* any state */
+	tk_put_uvarint(&request.body, 1);	/* any producer id */
+	tk_put_uvarint(&request.body, 0);
+	for (int i = 0; i < cluster.nbrokers && step == TK_STEP_DONE; i++)
+	{
+		listing->broker = cluster.brokers[i].id;
+		step = tk_call_exchange(call, tk_call_connect(call, &cluster.brokers[i].server, tk_call_left_ms(call)), &request);
+	}
+	tk_buffer_free(&request.body);
+	tk_metadata_free(&cluster);
 	if (step == TK_STEP_DONE)
 		sort_list(list);
 	else
@@ -375,15 +348,10 @@ list_once(TkCall *call, const char *prefix, TkTransactionList *list)
 TkKafkaStatus
 tk_rpc_list(TkRpc *rpc, const char *prefix, const TkKafkaWait *wait, TkTransactionList *list, TkKafkaError *error)
 {
-	TkCall		call;
-	TkStep		step;
+	Listing		listing = {.prefix = prefix,.list = list};
 
 	memset(list, 0, sizeof(*list));
-	tk_call_begin(&call, rpc, "listing transactions", wait, error);
-	do
-		step = list_once(&call, prefix, list);
-	while (step == TK_STEP_AGAIN && tk_call_again(&call));
-	return call.error->status;
+	return tk_call_run(rpc, "listing transactions", list_once, &listing, wait, error);
 }
 
 TkRpc *
@@ -440,7 +408,6 @@ tk_rpc_destroy(TkRpc *rpc)
 	tk_journal_clear(&rpc->journal);
 	for (i = 0; i < TK_COORDINATORS_MAX; i++)
 		free(rpc->coordinators[i].transactional_id);
-	tk_buffer_free(&rpc->body);
 	tk_net_free(&rpc->net);
 	free(rpc);
 }

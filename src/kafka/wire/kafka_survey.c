@@ -6,7 +6,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "kafka/wire/kafka_call.h"
+#include "kafka/wire/kafka_metadata.h"
 #include "kafka/wire/kafka_survey.h"
 
 #define BROKER_MS			2000	/* time for one of several brokers to answer */
@@ -21,7 +21,6 @@
 
 static const TkApi produce_api = {0, 3, false, "Produce", TK_LARGE_ANSWER};
 static const TkApi fetch_api = {1, 4, false, "Fetch", TK_LARGE_ANSWER};
-static const TkApi metadata_api = {3, 4, false, "Metadata", TK_LARGE_ANSWER};
 static const TkApi versions_api = {18, 0, false, "ApiVersions", TK_SMALL_ANSWER};
 static const TkApi create_api = {19, 5, true, "CreateTopics", TK_LARGE_ANSWER};
 static const TkApi add_partitions_api = {24, 0, false, "AddPartitionsToTxn", TK_SMALL_ANSWER};
@@ -32,69 +31,76 @@ static const TkApi configs_api = {32, 1, false, "DescribeConfigs", TK_LARGE_ANSW
  * Brokers
  */
 
-static bool
-ask_versions(TkCall *call, TkConnection *c, TkBrokerSurvey *found)
+static TkConnection *
+connect_briefly(TkCall *call, const TkBroker *broker)
 {
-	TkAnswer	answer;
-	int			code;
+	int			left = tk_call_left_ms(call);
+
+	return tk_call_connect(call, &broker->server, left < BROKER_MS ? left : BROKER_MS);
+}
+
+static int
+read_versions(TkAnswer *answer, void *result)
+{
+	TkBrokerSurvey *found = result;
 	int			n;
 
-	tk_buffer_reset(&call->rpc->body, TK_SMALL_ANSWER);
-	if (!tk_call_send(call, c, &versions_api, &answer))
-		return false;
-	code = tk_get_i16(&answer);
-	for (n = tk_get_count(&answer, 6); n > 0 && !answer.bad; n--)
+	found->reached = tk_get_i16(answer) == 0;
+	for (n = tk_get_count(answer, 6); n > 0 && !answer->bad; n--)
 	{
-		int			key = tk_get_i16(&answer);
-		int			lowest = tk_get_i16(&answer);
+		int			key = tk_get_i16(answer);
+		int			lowest = tk_get_i16(answer);
 
-		(void) tk_get_i16(&answer); /* highest */
+		(void) tk_get_i16(answer); /* highest */
 		found->since_3_0 |= key == TK_FIRST_OF_3_0;
 		found->since_4_0 |= key == fetch_api.key && lowest >= FETCH_SINCE_4_0;
 	}
-	return tk_call_accept(call, c, &versions_api, &answer) && code == 0;
+	return 0;
 }
 
 static void
 survey_broker(TkCall *call, const TkBroker *broker, TkBrokerSurvey *found)
 {
 	TkClient   *trouble = &call->rpc->net.trouble;
-	int			left = tk_call_left_ms(call);
-	TkConnection *c;
+	TkRequest	request = {.api = &versions_api,.read = read_versions,.result = found};
 
+	memset(found, 0, sizeof(*found));
 	snprintf(found->address, sizeof(found->address), "%s:%d", broker->server.host, broker->server.port);
 	trouble->trouble_code = 0;
-	c = tk_call_connect(call, &broker->server, left < BROKER_MS ? left : BROKER_MS);
-	found->reached = c != NULL && ask_versions(call, c, found);
+	if (tk_call_exchange(call, connect_briefly(call, broker), &request) != TK_STEP_DONE)
+		found->reached = false;
 	if (!found->reached)
 		snprintf(found->problem, sizeof(found->problem), "%s", trouble->trouble_code ? trouble->trouble : "no answer");
+}
+
+typedef struct Brokers
+{
+	TkBrokerSurvey *found;
+	int			room;
+	int		   *n;
+} Brokers;
+
+static TkStep
+survey_brokers(TkCall *call, void *arg)
+{
+	const Brokers *b = arg;
+	TkMetadata	cluster = {.version = TK_METADATA_BASIC};
+	TkStep		step = tk_metadata_ask(call, &cluster);
+	int			n = 0;
+
+	for (; step == TK_STEP_DONE && n < cluster.nbrokers && n < b->room && !tk_is_over(&call->deadline); n++)
+		survey_broker(call, &cluster.brokers[n], &b->found[n]);
+	*b->n = n;
+	tk_metadata_free(&cluster);
+	return step;
 }
 
 TkKafkaStatus
 tk_survey_brokers(TkRpc *rpc, const TkKafkaWait *wait, TkBrokerSurvey *found, int room, int *n, TkKafkaError *error)
 {
-	TkCall		call;
-	TkBroker   *brokers = NULL;
-	int			nbrokers = 0;
-	int32_t		controller;
-	TkStep		step;
+	Brokers		brokers = {found, room, n};
 
-	tk_call_begin(&call, rpc, "looking for the brokers", wait, error);
-	do
-	{
-		free(brokers);
-		brokers = NULL;
-		step = tk_call_brokers(&call, &brokers, &nbrokers, &controller);
-	} while (step == TK_STEP_AGAIN && tk_call_again(&call));
-	*n = 0;
-	while (step == TK_STEP_DONE && *n < nbrokers && *n < room && !tk_is_over(&call.deadline))
-	{
-		memset(&found[*n], 0, sizeof(TkBrokerSurvey));
-		survey_broker(&call, &brokers[*n], &found[*n]);
-		(*n)++;
-	}
-	free(brokers);
-	return call.error->status;
+	return tk_call_run(rpc, "looking for the brokers", survey_brokers, &brokers, wait, error);
 }
 
 bool
@@ -109,13 +115,19 @@ tk_survey_scram_fails(const TkRpc *rpc)
  * Permissions
  */
 
+typedef struct Topics
+{
+	TkTopicSurvey *topics;
+	int			n;
+} Topics;
+
 /* Finds the topic that an answer is about; NULL: we haven't asked for it. */
 static TkTopicSurvey *
-find_topic(TkTopicSurvey *topics, int n, const char *name, size_t len)
+find_topic(const Topics *asked, const char *name, size_t len)
 {
-	int			i;
+	TkTopicSurvey *topics = asked->topics;
 
-	for (i = 0; i < n; i++)
+	for (int i = 0; i < asked->n; i++)
 		if (name != NULL && strlen(topics[i].topic) == len && memcmp(topics[i].topic, name, len) == 0)
 			return &topics[i];
 	return NULL;
@@ -127,48 +139,8 @@ is_denied(int code)
 	return tk_cause(code) == TK_CAUSE_AUTHORIZATION;
 }
 
-/* Sends a request that rpc->body contains, and that any broker can answer. */
-static TkStep
-ask_any(TkCall *call, const TkApi *api, const TkBuffer *body, TkConnection **c, TkAnswer *answer)
-{
-	TkRpc	   *rpc = call->rpc;
-
-	*c = tk_call_connect_any(call);
-	if (*c == NULL)
-		return TK_STEP_AGAIN;
-	tk_buffer_reset(&rpc->body, TK_SMALL_ANSWER);
-	tk_buffer_append(&rpc->body, body->data, body->len);
-	if (tk_call_send(call, *c, api, answer))
-		return TK_STEP_DONE;
-	rpc->next_server = (rpc->next_server + 1) % rpc->net.nservers;
-	return TK_STEP_AGAIN;
-}
-
-typedef TkStep (*ReadAnswer) (TkCall *call, TkConnection *c, TkAnswer *answer, TkTopicSurvey *topics, int n);
-
-/* Makes a call whose request "body" any broker can answer, and frees the body. */
-static TkKafkaStatus
-call_any(TkRpc *rpc, const char *what, const TkApi *api, TkBuffer *body, ReadAnswer read, TkTopicSurvey *topics, int n,
-		 const TkKafkaWait *wait, TkKafkaError *error)
-{
-	TkCall		call;
-	TkConnection *c;
-	TkAnswer	answer;
-	TkStep		step;
-
-	tk_call_begin(&call, rpc, what, wait, error);
-	do
-	{
-		step = ask_any(&call, api, body, &c, &answer);
-		if (step == TK_STEP_DONE)
-			step = read(&call, c, &answer, topics, n);
-	} while (step == TK_STEP_AGAIN && tk_call_again(&call));
-	tk_buffer_free(body);
-	return call.error->status;
-}
-
-static TkStep
-read_added(TkCall *call, TkConnection *c, TkAnswer *answer, TkTopicSurvey *topics, int n)
+static int
+read_added(TkAnswer *answer, void *unused)
 {
 	size_t		len;
 	int			code;
@@ -181,34 +153,29 @@ read_added(TkCall *call, TkConnection *c, TkAnswer *answer, TkTopicSurvey *topic
 		answer->bad = true;
 	(void) tk_get_i32(answer);	/* partition */
 	code = tk_get_i16(answer);
-	if (!tk_call_accept(call, c, &add_partitions_api, answer))
-		return TK_STEP_AGAIN;
-	if (code == RD_KAFKA_RESP_ERR_TRANSACTIONAL_ID_AUTHORIZATION_FAILED)
-		return tk_call_refused(call, c, &add_partitions_api, code, "Write on the transactional id");
-	return TK_STEP_DONE;
+	return code == RD_KAFKA_RESP_ERR_TRANSACTIONAL_ID_AUTHORIZATION_FAILED ? code : 0;
 }
 
 /* No producer has the id -1, so the coordinator refuses the request after the broker has checked the permission. */
 TkKafkaStatus
 tk_survey_transactional_id(TkRpc *rpc, const char *id, const TkKafkaWait *wait, TkKafkaError *error)
 {
-	TkBuffer	body;
+	TkRequest	request = {.api = &add_partitions_api,.read = read_added,.acl = "Write on the transactional id"};
 	char		what[300];
 
 	snprintf(what, sizeof(what), "asking for transactional id \"%s\"", id);
-	memset(&body, 0, sizeof(body));
-	tk_put_string(&body, id);
-	tk_put_i64(&body, -1);		/* producer id */
-	tk_put_i16(&body, -1);		/* epoch */
-	tk_put_i32(&body, 1);
-	tk_put_string(&body, "transactional_kafka");	/* a topic, which need not exist */
-	tk_put_i32(&body, 1);
-	tk_put_i32(&body, 0);
-	return call_any(rpc, what, &add_partitions_api, &body, read_added, NULL, 0, wait, error);
+	tk_put_string(&request.body, id);
+	tk_put_i64(&request.body, -1);		/* producer id */
+	tk_put_i16(&request.body, -1);		/* epoch */
+	tk_put_i32(&request.body, 1);
+	tk_put_string(&request.body, "transactional_kafka");	/* a topic, which need not exist */
+	tk_put_i32(&request.body, 1);
+	tk_put_i32(&request.body, 0);
+	return tk_call_request(rpc, what, &request, wait, error);
 }
 
-static TkStep
-read_produced(TkCall *call, TkConnection *c, TkAnswer *answer, TkTopicSurvey *topics, int n)
+static int
+read_produced(TkAnswer *answer, void *asked)
 {
 	int			count;
 	size_t		len;
@@ -216,7 +183,7 @@ read_produced(TkCall *call, TkConnection *c, TkAnswer *answer, TkTopicSurvey *to
 	for (count = tk_get_count(answer, 6); count > 0 && !answer->bad; count--)
 	{
 		const char *name = tk_get_string(answer, &len);
-		TkTopicSurvey *topic = find_topic(topics, n, name, len);
+		TkTopicSurvey *topic = find_topic(asked, name, len);
 		int			code;
 
 		if (tk_get_count(answer, 22) != 1 || topic == NULL)
@@ -232,33 +199,33 @@ read_produced(TkCall *call, TkConnection *c, TkAnswer *answer, TkTopicSurvey *to
 		topic->exists = topic->may_write && tk_cause(code) != TK_CAUSE_NO_TOPIC;
 	}
 	(void) tk_get_i32(answer);	/* throttle time */
-	return tk_call_accept(call, c, &produce_api, answer) ? TK_STEP_DONE : TK_STEP_AGAIN;
+	return 0;
 }
 
 /* A request without a record is never valid, so an existing topic doesn't change. */
 TkKafkaStatus
 tk_survey_writing(TkRpc *rpc, TkTopicSurvey *topics, int n, const TkKafkaWait *wait, TkKafkaError *error)
 {
-	TkBuffer	body;
+	Topics		asked = {topics, n};
+	TkRequest	request = {.api = &produce_api,.read = read_produced,.result = &asked};
 	int			i;
 
-	memset(&body, 0, sizeof(body));
-	tk_put_i16(&body, -1);		/* no transactional id */
-	tk_put_i16(&body, -1);		/* acknowledged by all replicas */
-	tk_put_i32(&body, 1000);
-	tk_put_i32(&body, n);
+	tk_put_i16(&request.body, -1);		/* no transactional id */
+	tk_put_i16(&request.body, -1);		/* acknowledged by all replicas */
+	tk_put_i32(&request.body, 1000);
+	tk_put_i32(&request.body, n);
 	for (i = 0; i < n; i++)
 	{
-		tk_put_string(&body, topics[i].topic);
-		tk_put_i32(&body, 1);
-		tk_put_i32(&body, 0);	/* partition */
-		tk_put_i32(&body, 0);	/* length of the records */
+		tk_put_string(&request.body, topics[i].topic);
+		tk_put_i32(&request.body, 1);
+		tk_put_i32(&request.body, 0);	/* partition */
+		tk_put_i32(&request.body, 0);	/* length of the records */
 	}
-	return call_any(rpc, "asking for topics to write to", &produce_api, &body, read_produced, topics, n, wait, error);
+	return tk_call_request(rpc, "asking for topics to write to", &request, wait, error);
 }
 
-static TkStep
-read_fetched(TkCall *call, TkConnection *c, TkAnswer *answer, TkTopicSurvey *topics, int n)
+static int
+read_fetched(TkAnswer *answer, void *asked)
 {
 	int			count;
 	size_t		len;
@@ -267,7 +234,7 @@ read_fetched(TkCall *call, TkConnection *c, TkAnswer *answer, TkTopicSurvey *top
 	for (count = tk_get_count(answer, 6); count > 0 && !answer->bad; count--)
 	{
 		const char *name = tk_get_string(answer, &len);
-		TkTopicSurvey *topic = find_topic(topics, n, name, len);
+		TkTopicSurvey *topic = find_topic(asked, name, len);
 		int32_t		aborted;
 		int32_t		size;
 
@@ -286,32 +253,32 @@ read_fetched(TkCall *call, TkConnection *c, TkAnswer *answer, TkTopicSurvey *top
 		if (size > 0)
 			(void) tk_get_bytes(answer, (size_t) size);
 	}
-	return tk_call_accept(call, c, &fetch_api, answer) ? TK_STEP_DONE : TK_STEP_AGAIN;
+	return 0;
 }
 
 /* No topic has such an offset, so no record is read. */
 TkKafkaStatus
 tk_survey_reading(TkRpc *rpc, TkTopicSurvey *topics, int n, const TkKafkaWait *wait, TkKafkaError *error)
 {
-	TkBuffer	body;
+	Topics		asked = {topics, n};
+	TkRequest	request = {.api = &fetch_api,.read = read_fetched,.result = &asked};
 	int			i;
 
-	memset(&body, 0, sizeof(body));
-	tk_put_i32(&body, -1);		/* this is no replica */
-	tk_put_i32(&body, 0);		/* don't wait */
-	tk_put_i32(&body, 0);
-	tk_put_i32(&body, 1);		/* bytes at most */
-	tk_put_i8(&body, 0);
-	tk_put_i32(&body, n);
+	tk_put_i32(&request.body, -1);		/* this is no replica */
+	tk_put_i32(&request.body, 0);		/* don't wait */
+	tk_put_i32(&request.body, 0);
+	tk_put_i32(&request.body, 1);		/* bytes at most */
+	tk_put_i8(&request.body, 0);
+	tk_put_i32(&request.body, n);
 	for (i = 0; i < n; i++)
 	{
-		tk_put_string(&body, topics[i].topic);
-		tk_put_i32(&body, 1);
-		tk_put_i32(&body, 0);	/* partition */
-		tk_put_i64(&body, INT64_MAX);
-		tk_put_i32(&body, 1);
+		tk_put_string(&request.body, topics[i].topic);
+		tk_put_i32(&request.body, 1);
+		tk_put_i32(&request.body, 0);	/* partition */
+		tk_put_i64(&request.body, INT64_MAX);
+		tk_put_i32(&request.body, 1);
 	}
-	return call_any(rpc, "asking for topics to read", &fetch_api, &body, read_fetched, topics, n, wait, error);
+	return tk_call_request(rpc, "asking for topics to read", &request, wait, error);
 }
 
 
@@ -364,8 +331,8 @@ put_config_request(TkBuffer *body, int8_t kind, const char *name, const char *en
 	tk_put_string(body, entry);
 }
 
-static TkStep
-read_topic_configs(TkCall *call, TkConnection *c, TkAnswer *answer, TkTopicSurvey *topics, int n)
+static int
+read_topic_configs(TkAnswer *answer, void *asked)
 {
 	int			count;
 
@@ -377,91 +344,90 @@ read_topic_configs(TkCall *call, TkConnection *c, TkAnswer *answer, TkTopicSurve
 		size_t		name_len;
 		size_t		value_len;
 		int			code = read_configs(answer, &name, &name_len, &value, &value_len);
-		TkTopicSurvey *topic = find_topic(topics, n, name, name_len);
+		TkTopicSurvey *topic = find_topic(asked, name, name_len);
 
 		if (topic != NULL)
 			topic->may_read_config = !is_denied(code);
 	}
-	return tk_call_accept(call, c, &configs_api, answer) ? TK_STEP_DONE : TK_STEP_AGAIN;
+	return 0;
 }
 
 TkKafkaStatus
 tk_survey_reading_config(TkRpc *rpc, TkTopicSurvey *topics, int n, const TkKafkaWait *wait, TkKafkaError *error)
 {
-	TkBuffer	body;
+	Topics		asked = {topics, n};
+	TkRequest	request = {.api = &configs_api,.read = read_topic_configs,.result = &asked};
 	int			i;
 
-	memset(&body, 0, sizeof(body));
-	tk_put_i32(&body, n);
+	tk_put_i32(&request.body, n);
 	for (i = 0; i < n; i++)
-		put_config_request(&body, RESOURCE_TOPIC, topics[i].topic, "max.message.bytes");
-	tk_put_i8(&body, 0);		/* no synonyms */
-	return call_any(rpc, "asking for the configuration of topics", &configs_api, &body, read_topic_configs, topics, n, wait,
-					error);
+		put_config_request(&request.body, RESOURCE_TOPIC, topics[i].topic, "max.message.bytes");
+	tk_put_i8(&request.body, 0);		/* no synonyms */
+	return tk_call_request(rpc, "asking for the configuration of topics", &request, wait, error);
 }
 
-/* Only the broker itself answers for its configuration. */
-static TkStep
-ask_broker_config(TkCall *call, const TkBroker *broker, const char *entry, char *value, size_t size)
+typedef struct BrokerConfig
 {
-	int			left = tk_call_left_ms(call);
-	TkConnection *c = tk_call_connect(call, &broker->server, left < BROKER_MS ? left : BROKER_MS);
-	TkAnswer	answer;
+	const char *entry;
+	char	   *value;
+	size_t		size;
+} BrokerConfig;
+
+static int
+read_broker_config(TkAnswer *answer, void *arg)
+{
+	const BrokerConfig *config = arg;
 	const char *name;
 	const char *found;
 	size_t		name_len;
 	size_t		len;
-	char		id[16];
 	int			code;
 
-	if (c == NULL)
-		return TK_STEP_AGAIN;
-	snprintf(id, sizeof(id), "%d", broker->id);
-	tk_buffer_reset(&call->rpc->body, TK_SMALL_ANSWER);
-	tk_put_i32(&call->rpc->body, 1);
-	put_config_request(&call->rpc->body, RESOURCE_BROKER, id, entry);
-	tk_put_i8(&call->rpc->body, 0); /* no synonyms */
-	if (!tk_call_send(call, c, &configs_api, &answer))
-		return TK_STEP_AGAIN;
-	(void) tk_get_i32(&answer); /* throttle time */
-	if (tk_get_count(&answer, 11) != 1)
-		answer.bad = true;
-	code = read_configs(&answer, &name, &name_len, &found, &len);
+	(void) tk_get_i32(answer);	/* throttle time */
+	if (tk_get_count(answer, 11) != 1)
+		answer->bad = true;
+	code = read_configs(answer, &name, &name_len, &found, &len);
 	if (found != NULL)
-		tk_printable(value, size, found, len);
-	if (!tk_call_accept(call, c, &configs_api, &answer))
-		return TK_STEP_AGAIN;
-	return code == 0 ? TK_STEP_DONE : tk_call_refused(call, c, &configs_api, code, "DescribeConfigs on the cluster");
+		tk_printable(config->value, config->size, found, len);
+	return code;
+}
+
+/* Only a broker itself answers for its configuration.  The first one that is up stands for all. */
+static TkStep
+ask_broker_config(TkCall *call, void *config)
+{
+	TkMetadata	cluster = {.version = TK_METADATA_BASIC};
+	TkStep		step = tk_metadata_ask(call, &cluster);
+	int			n = step == TK_STEP_DONE ? cluster.nbrokers : 0;
+
+	for (int i = 0; i < n && (i == 0 || step == TK_STEP_AGAIN); i++)
+	{
+		TkRequest	request = {
+			.api = &configs_api,.read = read_broker_config,.result = config,.acl = "DescribeConfigs on the cluster"
+		};
+		char		id[16];
+
+		snprintf(id, sizeof(id), "%d", cluster.brokers[i].id);
+		tk_put_i32(&request.body, 1);
+		put_config_request(&request.body, RESOURCE_BROKER, id, ((const BrokerConfig *) config)->entry);
+		tk_put_i8(&request.body, 0);	/* no synonyms */
+		step = tk_call_exchange(call, connect_briefly(call, &cluster.brokers[i]), &request);
+		tk_buffer_free(&request.body);
+	}
+	tk_metadata_free(&cluster);
+	return step;
 }
 
 TkKafkaStatus
 tk_survey_broker_config(TkRpc *rpc, const char *entry, const TkKafkaWait *wait, char *value, size_t size,
 						TkKafkaError *error)
 {
-	TkCall		call;
-	TkStep		step;
+	BrokerConfig config = {entry, value, size};
 	char		what[100];
 
 	value[0] = '\0';
 	snprintf(what, sizeof(what), "asking for the broker's %s", entry);
-	tk_call_begin(&call, rpc, what, wait, error);
-	do
-	{
-		TkBroker   *brokers = NULL;
-		int			n = 0;
-		int32_t		controller;
-		int			i;
-
-		step = tk_call_brokers(&call, &brokers, &n, &controller);
-		for (i = 0; i < n; i++)
-		{
-			step = ask_broker_config(&call, &brokers[i], entry, value, size);
-			if (step != TK_STEP_AGAIN)
-				break;			/* else this broker is down */
-		}
-		free(brokers);
-	} while (step == TK_STEP_AGAIN && tk_call_again(&call));
-	return call.error->status;
+	return tk_call_run(rpc, what, ask_broker_config, &config, wait, error);
 }
 
 
@@ -469,69 +435,39 @@ tk_survey_broker_config(TkRpc *rpc, const char *entry, const TkKafkaWait *wait, 
  * Replicas
  */
 
-/* Reads an array of brokers' ids, and returns its length. */
 static int
-count_ids(TkAnswer *answer)
+compare_names(const void *a, const void *b)
 {
-	int			n = tk_get_count(answer, 4);
-
-	(void) tk_get_bytes(answer, (size_t) n * 4);
-	return n;
-}
-
-static TkStep
-read_replicas(TkCall *call, TkConnection *c, TkAnswer *answer, TkTopicSurvey *topics, int n)
-{
-	int			count;
-	size_t		len;
-
-	(void) tk_get_i32(answer);	/* throttle time */
-	for (count = tk_get_count(answer, 12); count > 0 && !answer->bad; count--)
-	{
-		(void) tk_get_i32(answer);	/* a broker's id */
-		(void) tk_get_string(answer, &len); /* host */
-		(void) tk_get_i32(answer);	/* port */
-		(void) tk_get_string(answer, &len); /* rack */
-	}
-	(void) tk_get_string(answer, &len); /* cluster id */
-	(void) tk_get_i32(answer);	/* controller */
-	for (count = tk_get_count(answer, 9); count > 0 && !answer->bad; count--)
-	{
-		const char *name;
-		TkTopicSurvey *topic;
-		int			partitions;
-
-		(void) tk_get_i16(answer);	/* a topic with an error has no partitions */
-		name = tk_get_string(answer, &len);
-		topic = find_topic(topics, n, name, len);
-		(void) tk_get_bytes(answer, 1); /* internal */
-		for (partitions = tk_get_count(answer, 18); partitions > 0 && !answer->bad; partitions--)
-		{
-			int			replicas;
-
-			(void) tk_get_bytes(answer, 10);	/* error, number, leader */
-			replicas = count_ids(answer);
-			(void) count_ids(answer);	/* those that are in sync */
-			if (topic != NULL && (topic->replicas == 0 || replicas < topic->replicas))
-				topic->replicas = replicas;
-		}
-	}
-	return tk_call_accept(call, c, &metadata_api, answer) ? TK_STEP_DONE : TK_STEP_AGAIN;
+	return strcmp(*(const char *const *) a, *(const char *const *) b);
 }
 
 /* This fills "replicas" for the topics that exist, and tk_survey_creating() for the others. */
 TkKafkaStatus
 tk_survey_replicas(TkRpc *rpc, TkTopicSurvey *topics, int n, const TkKafkaWait *wait, TkKafkaError *error)
 {
-	TkBuffer	body;
-	int			i;
+	TkTopicList names = {calloc((size_t) n + 1, sizeof(char *)), 0};
+	TkMetadata	m = {.version = TK_METADATA_BASIC,.names = &names};
+	TkKafkaStatus status;
 
-	memset(&body, 0, sizeof(body));
-	tk_put_i32(&body, n);
-	for (i = 0; i < n; i++)
-		tk_put_string(&body, topics[i].topic);
-	tk_put_i8(&body, 0);		/* don't create them */
-	return call_any(rpc, "asking for the replicas of topics", &metadata_api, &body, read_replicas, topics, n, wait, error);
+	if (names.names == NULL)
+		return tk_fail(error, TK_KAFKA_FATAL, TK_CAUSE_OUT_OF_MEMORY, 0, "out of memory");
+	for (int i = 0; i < n; i++)
+		names.names[i] = topics[i].topic;
+	qsort(names.names, (size_t) n, sizeof(char *), compare_names);
+	for (int i = 0; i < n; i++)
+		if (i == 0 || strcmp(names.names[i], names.names[names.n - 1]) != 0)
+			names.names[names.n++] = names.names[i];
+	status = tk_call_run(rpc, "asking for the replicas of topics", tk_metadata_ask, &m, wait, error);
+	for (int i = 0; i < n && status == TK_KAFKA_OK; i++)
+	{
+		int			replicas = m.topics[tk_find_listed_topic(&names, topics[i].topic, strlen(topics[i].topic))].replicas;
+
+		if (replicas > 0 && (topics[i].replicas == 0 || replicas < topics[i].replicas))
+			topics[i].replicas = replicas;
+	}
+	tk_metadata_free(&m);
+	free(names.names);
+	return status;
 }
 
 
@@ -555,8 +491,8 @@ skip_new_configs(TkAnswer *answer)
 	}
 }
 
-static void
-read_creations(TkAnswer *answer, TkTopicSurvey *topics, int n)
+static int
+read_creations(TkAnswer *answer, void *asked)
 {
 	int			count;
 
@@ -565,7 +501,7 @@ read_creations(TkAnswer *answer, TkTopicSurvey *topics, int n)
 	{
 		size_t		len;
 		const char *name = tk_get_compact_string(answer, &len);
-		TkTopicSurvey *topic = find_topic(topics, n, name, len);
+		TkTopicSurvey *topic = find_topic(asked, name, len);
 		int			code = tk_get_i16(answer);
 		const char *why = tk_get_compact_string(answer, &len);
 		int			replicas;
@@ -592,69 +528,55 @@ read_creations(TkAnswer *answer, TkTopicSurvey *topics, int n)
 			snprintf(topic->refusal, sizeof(topic->refusal), "%s", rd_kafka_err2str(code));
 	}
 	tk_skip_tags(answer);
+	return 0;
 }
 
 static TkStep
-ask_controller(TkCall *call, const TkBuffer *body, TkTopicSurvey *topics, int n)
+ask_controller(TkCall *call, void *request)
 {
-	TkBroker   *brokers = NULL;
-	int			nbrokers = 0;
-	int32_t		controller;
-	TkStep		step = tk_call_brokers(call, &brokers, &nbrokers, &controller);
+	TkMetadata	cluster = {.version = TK_METADATA_BASIC};
+	TkStep		step = tk_metadata_ask(call, &cluster);
 	TkConnection *c = NULL;
-	TkAnswer	answer;
-	int			i;
 
-	for (i = 0; i < nbrokers && step == TK_STEP_DONE; i++)
-		if (brokers[i].id == controller || (c == NULL && i + 1 == nbrokers))
-			c = tk_call_connect(call, &brokers[i].server, tk_call_left_ms(call));
-	free(brokers);
-	if (step != TK_STEP_DONE || c == NULL)
-		return step == TK_STEP_DONE ? TK_STEP_AGAIN : step;
-	tk_buffer_reset(&call->rpc->body, TK_SMALL_ANSWER);
-	tk_buffer_append(&call->rpc->body, body->data, body->len);
-	if (!tk_call_send(call, c, &create_api, &answer))
-		return TK_STEP_AGAIN;
-	read_creations(&answer, topics, n);
-	return tk_call_accept(call, c, &create_api, &answer) ? TK_STEP_DONE : TK_STEP_AGAIN;
+	for (int i = 0; i < cluster.nbrokers && step == TK_STEP_DONE; i++)
+		if (cluster.brokers[i].id == cluster.controller || (c == NULL && i + 1 == cluster.nbrokers))
+			c = tk_call_connect(call, &cluster.brokers[i].server, tk_call_left_ms(call));
+	tk_metadata_free(&cluster);
+	return step == TK_STEP_DONE ? tk_call_exchange(call, c, request) : step;
 }
 
 TkKafkaStatus
 tk_survey_creating(TkRpc *rpc, TkTopicSurvey *topics, int n, const TkKafkaWait *wait, TkKafkaError *error)
 {
-	TkCall		call;
-	TkBuffer	body;
-	TkStep		step;
+	Topics		asked = {topics, n};
+	TkRequest	request = {.api = &create_api,.read = read_creations,.result = &asked};
+	TkKafkaStatus status;
 	int			i;
 	int			j;
 
-	memset(&body, 0, sizeof(body));
-	tk_put_uvarint(&body, (uint32_t) n + 1);
+	tk_put_uvarint(&request.body, (uint32_t) n + 1);
 	for (i = 0; i < n; i++)
 	{
 		const TkTopicSpec *spec = &topics[i].spec;
 
-		tk_put_compact_string(&body, topics[i].topic);
-		tk_put_i32(&body, spec->partitions);
-		tk_put_i16(&body, (int16_t) spec->replication_factor);
-		tk_put_uvarint(&body, 1);	/* an empty array: the cluster assigns the replicas */
-		tk_put_uvarint(&body, (uint32_t) spec->nconfigs + 1);
+		tk_put_compact_string(&request.body, topics[i].topic);
+		tk_put_i32(&request.body, spec->partitions);
+		tk_put_i16(&request.body, (int16_t) spec->replication_factor);
+		tk_put_uvarint(&request.body, 1);	/* an empty array: the cluster assigns the replicas */
+		tk_put_uvarint(&request.body, (uint32_t) spec->nconfigs + 1);
 		for (j = 0; j < spec->nconfigs; j++)
 		{
-			tk_put_compact_string(&body, spec->configs[j].name);
-			tk_put_compact_string(&body, spec->configs[j].value);
-			tk_put_uvarint(&body, 0);	/* no tags */
+			tk_put_compact_string(&request.body, spec->configs[j].name);
+			tk_put_compact_string(&request.body, spec->configs[j].value);
+			tk_put_uvarint(&request.body, 0);	/* no tags */
 		}
-		tk_put_uvarint(&body, 0);
+		tk_put_uvarint(&request.body, 0);
 	}
-	tk_put_i32(&body, VALIDATION_MS);
-	tk_put_i8(&body, 1);		/* validate only */
-	tk_put_uvarint(&body, 0);
+	tk_put_i32(&request.body, VALIDATION_MS);
+	tk_put_i8(&request.body, 1);		/* validate only */
+	tk_put_uvarint(&request.body, 0);
 
-	tk_call_begin(&call, rpc, "asking for topics to create", wait, error);
-	do
-		step = ask_controller(&call, &body, topics, n);
-	while (step == TK_STEP_AGAIN && tk_call_again(&call));
-	tk_buffer_free(&body);
-	return call.error->status;
+	status = tk_call_run(rpc, "asking for topics to create", ask_controller, &request, wait, error);
+	tk_buffer_free(&request.body);
+	return status;
 }

@@ -18,7 +18,7 @@ typedef struct TkTopicId
 	unsigned char id[TK_TOPIC_ID_SIZE]; /* zeros: there is no such topic */
 } TkTopicId;
 
-/* Sorts the array by its topics, of which none may repeat, and fills in the rest. */
+/* Sorts the array by its topics, of which none may repeat, and fills in the rest if it returns OK. */
 extern TkKafkaStatus tk_rpc_topic_ids(TkRpc *rpc, TkTopicId *ids, int n, const TkKafkaWait *wait, TkKafkaError *error);
 
 /* Is this the id of a topic, and not zeros? */

@@ -1,0 +1,54 @@
+/*
+ * kafka_metadata.h
+ *	  The request Metadata, within an attempt of a call (kafka_call.h).  Only files of this directory use this header.
+ */
+#ifndef TK_KAFKA_METADATA_H
+#define TK_KAFKA_METADATA_H
+
+#include "kafka/wire/kafka_call.h"
+#include "kafka/wire/kafka_markers.h"
+#include "kafka/wire/kafka_topic_ids.h"
+
+/* Each caller uses the lowest version that tells what it needs, so that it works with the oldest brokers. */
+#define TK_METADATA_BASIC	4
+#define TK_METADATA_EPOCHS	7
+#define TK_METADATA_IDS		10
+
+typedef struct TkBroker
+{
+	int32_t		id;
+	TkServer	server;
+} TkBroker;
+
+typedef struct TkTopicMetadata
+{
+	int			code;
+	unsigned char id[TK_TOPIC_ID_SIZE]; /* zeros before TK_METADATA_IDS */
+	int			partitions;
+	int			replicas;		/* the fewest that a partition has */
+	int64_t		epochs;			/* as tk_rpc_leader_epochs() describes it */
+} TkTopicMetadata;
+
+typedef struct TkMetadata
+{
+	/* The question */
+	int16_t		version;
+	const TkTopicList *names;	/* NULL: only the brokers, of which there must be one */
+	const char *transactional_id;	/* its coordinator is asked; NULL: any broker */
+	TkPartitionEnds *ends;		/* receives the partitions and their leaders; may be NULL */
+
+	/* The answer */
+	TkBroker   *brokers;
+	int			nbrokers;
+	int32_t		controller;
+	TkTopicMetadata *topics;	/* one for each name */
+} TkMetadata;
+
+/* Asks once, and creates no topic.  The answer replaces an earlier one, and must be freed also after a problem. */
+extern TkStep tk_metadata_ask(TkCall *call, void *metadata);
+extern void tk_metadata_free(TkMetadata *metadata);
+
+/* Returns the index of a name in the list, or -1.  The name may be NULL, and needs no terminator. */
+extern int	tk_find_listed_topic(const TkTopicList *topics, const char *name, size_t len);
+
+#endif							/* TK_KAFKA_METADATA_H */
