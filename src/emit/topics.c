@@ -525,6 +525,14 @@ ensure_chosen_route(const TkChangeId *id, TkTopicRoute *route)
 	return route->problem;
 }
 
+TkTopicRoute *
+tk_existing_route(const char *topic)
+{
+	TkTopicRoute *route = routes != NULL ? hash_search(routes, topic, HASH_FIND, NULL) : NULL;
+
+	return route != NULL && route->exists && strcmp(route->to.topic, topic) == 0 ? route : NULL;
+}
+
 bool
 tk_topics_chosen_by_data(void)
 {

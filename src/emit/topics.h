@@ -69,6 +69,9 @@ extern const TkTableEntry *tk_table_entry(Oid relid);
  */
 extern TkTopicRoute *tk_find_route(const TkChangeId *id, const char *topic, const char **problem);
 
+/* Returns the route of a topic that is known to exist, or NULL. */
+extern TkTopicRoute *tk_existing_route(const char *topic);
+
 /* Are there topics that records have named, and no definition? */
 extern bool tk_topics_chosen_by_data(void);
 

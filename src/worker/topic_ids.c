@@ -1,30 +1,43 @@
 /*
  * topic_ids.c
- *	  Notices that a topic was deleted: see topic_ids.h.
+ *	  Notices that a topic was deleted, has got more partitions or has become compacted, and warns of its tables.
  *
- * A producer notices that only if it writes to the topic before and after.  So the topic's id is stored with its first
- * records, and is compared at each start and from time to time.  A new id is stored in the same transaction as its
- * warnings, so a crash loses none of them.
+ * A producer notices a deletion only if it writes to the topic before and after, and the other changes look harmless to
+ * it.  So the topic's id, partitions and policy are stored with its first records.  A thread asks for them from time to
+ * time.  A start also waits for ids and partitions, because it is about to create missing topics and to spread keys.  New
+ * values are stored in the same transaction as their warnings, so a crash loses none of them.
+ *
+ * A catalog before 1.3 has only the id.  The rest is then known for as long as the process runs.
  */
 #include "postgres.h"
 
+#include "access/htup_details.h"
+#include "access/relation.h"
 #include "catalog/pg_type.h"
 #include "executor/spi.h"
+#include "storage/bufmgr.h"
+#include "storage/lmgr.h"
 #include "utils/builtins.h"
 #include "utils/hsearch.h"
+#include "utils/lsyscache.h"
+#include "utils/rel.h"
+#include "utils/syscache.h"
 #include "utils/uuid.h"
 
 #include "emit/topics.h"
 #include "kafka/wire/kafka_topic_ids.h"
 #include "protocol/outside.h"
 #include "protocol/patience.h"
+#include "server/catalog/members.h"
 #include "server/catalog/warnings.h"
+#include "server/failpoint.h"
 #include "server/table/table_topic.h"
+#include "sql/ddl/shapes.h"
 #include "sql/tables/sent.h"
 #include "worker/topic_ids.h"
 
-/* librdkafka's default for topic.metadata.refresh.interval.ms, which says how often the ids are compared */
-#define REFRESH_MS 300000
+/* How often the topics are asked about, unless the server has the option topic.metadata.refresh.interval.ms */
+#define REFRESH_MS TK_PAUSE(45000)
 
 /* How long a start waits for the answer */
 #define START_PATIENCE_US INT64CONST(30000000)
@@ -34,13 +47,24 @@ typedef struct WrittenTopic
 	char		name[TK_TOPIC_MAX + 1]; /* hash key */
 	bool		told;			/* the id is known */
 	pg_uuid_t	id;				/* zeros: the topic was found deleted */
-	const char *loss;			/* what has happened to it, until that is stored; NULL: nothing */
+	int			partitions;		/* 0: not known */
+	TkCleanup	cleanup;
+	bool		config_denied;	/* brokers log each refusal, so this process doesn't ask again */
+
+	/* What has happened to it, until that is stored */
+	const char *loss;			/* NULL: none */
+	int			had_partitions; /* 0: it has got no more */
+	bool		newly_compacted;
 } WrittenTopic;
 
 static TkRpc *rpc = NULL;		/* NULL: Kafka can't be asked */
 static HTAB *written = NULL;
 static List *unstored = NIL;	/* of WrittenTopic, in the pipeline's context; it may have one twice */
 static int64 due_us = PG_INT64_MAX;
+static bool has_new_loss = false;	/* a producer has found one */
+
+static TkTopicPoll topic_poll;	/* "ids" is not NULL while its thread has not been joined */
+static bool poll_is_outdated;	/* newer answers were taken since it began */
 
 static WrittenTopic *
 enter_topic(const char *name)
@@ -53,10 +77,7 @@ enter_topic(const char *name)
 		written = hash_create("transactional_kafka topic ids", 16, &control, HASH_ELEM | HASH_STRINGS | HASH_CONTEXT);
 	topic = hash_search(written, name, HASH_ENTER, &found);
 	if (!found)
-	{
-		topic->told = false;
-		topic->loss = NULL;
-	}
+		memset((char *) topic + sizeof(topic->name), 0, sizeof(WrittenTopic) - sizeof(topic->name));
 	return topic;
 }
 
@@ -65,7 +86,8 @@ note_unstored(WrittenTopic *topic)
 {
 	MemoryContext caller = MemoryContextSwitchTo(tk_pipeline->context);
 
-	unstored = lappend(unstored, topic);
+	if (unstored == NIL || llast(unstored) != topic)
+		unstored = lappend(unstored, topic);
 	MemoryContextSwitchTo(caller);
 }
 
@@ -76,19 +98,69 @@ note_unstored(WrittenTopic *topic)
 
 /* A topic that was found deleted has its warning already when it is created again. */
 static void
-note_answer(const TkTopicId *answer)
+note_id(WrittenTopic *topic, const TkTopicId *answer)
 {
-	WrittenTopic *topic = enter_topic(answer->topic);
-
-	if (!answer->told || (topic->told && memcmp(topic->id.data, answer->id, UUID_LEN) == 0))
+	if (topic->told && memcmp(topic->id.data, answer->id, UUID_LEN) == 0)
 		return;
 	if (!tk_is_topic_id(answer->id))
 		topic->loss = "was deleted";
 	else if (topic->told && tk_is_topic_id(topic->id.data))
 		topic->loss = "was deleted and created again";
+	if (topic->told || topic->loss != NULL)
+	{
+		topic->partitions = 0;
+		topic->cleanup = TK_CLEANUP_UNKNOWN;
+	}
 	topic->told = true;
 	memcpy(topic->id.data, answer->id, UUID_LEN);
 	note_unstored(topic);
+}
+
+/*
+ * A topic never loses partitions, so a lower number comes from a broker that is late.  The producers take the new number
+ * with the next checkpoint.  If they waited for their own metadata, keys could move after a repair has settled the warning.
+ */
+static void
+note_partitions(WrittenTopic *topic, TkTopicRoute *route, int partitions)
+{
+	if (partitions <= topic->partitions)
+		return;
+	topic->had_partitions = topic->partitions;
+	topic->partitions = partitions;
+	if (route != NULL && topic->had_partitions > 0)
+		route->to.partitions = Max(route->to.partitions, partitions);
+	note_unstored(topic);
+}
+
+static void
+note_cleanup(WrittenTopic *topic, TkTopicRoute *route, TkCleanup cleanup)
+{
+	if (cleanup == TK_CLEANUP_UNKNOWN)
+		return;
+	if (route != NULL)
+		route->compacted = cleanup == TK_CLEANUP_COMPACT;
+	if (cleanup == topic->cleanup)
+		return;
+	topic->newly_compacted = topic->cleanup == TK_CLEANUP_DELETE;
+	topic->cleanup = cleanup;
+	note_unstored(topic);
+}
+
+static void
+note_answers(const TkTopicId *answers, int n)
+{
+	for (const TkTopicId *answer = answers; answer < answers + n; answer++)
+	{
+		WrittenTopic *topic = enter_topic(answer->topic);
+		TkTopicRoute *route = tk_existing_route(answer->topic);
+
+		if (!answer->told)
+			continue;
+		note_id(topic, answer);
+		note_partitions(topic, route, answer->partitions);
+		note_cleanup(topic, route, answer->cleanup);
+		topic->config_denied |= answer->config_denied;
+	}
 }
 
 /* Without an answer the ids stay as they are, until the next comparison. */
@@ -109,24 +181,25 @@ ask_for_ids(TkTopicId *ids, int n, bool patient)
 		(void) tk_kafka_again(TK_KAFKA_OK, &error, deadline, "asking for the ids of topics");
 }
 
-static void
-ask_for_all_ids(bool patient)
+/* Returns the questions about all topics, in memory that outlasts transactions. */
+static TkTopicId *
+list_questions(int *n)
 {
-	TkTopicId  *ids;
+	long		count = written != NULL ? hash_get_num_entries(written) : 0;
+	TkTopicId  *ids = MemoryContextAllocZero(tk_pipeline->context, (count + 1) * sizeof(TkTopicId));
 	HASH_SEQ_STATUS status;
 	const WrittenTopic *topic;
-	int			n = 0;
 
-	if (written == NULL)
-		return;
-	ids = palloc0((hash_get_num_entries(written) + 1) * sizeof(TkTopicId));
+	*n = 0;
+	if (count == 0)
+		return ids;
 	hash_seq_init(&status, written);
 	while ((topic = hash_seq_search(&status)) != NULL)
-		ids[n++].topic = topic->name;
-	ask_for_ids(ids, n, patient);
-	for (int i = 0; i < n; i++)
-		note_answer(&ids[i]);
-	pfree(ids);
+	{
+		ids[*n].topic = topic->name;
+		ids[(*n)++].config_denied = topic->config_denied;
+	}
+	return ids;
 }
 
 /* These topics have just acknowledged records, so a broker that doesn't know one is merely late. */
@@ -138,14 +211,25 @@ tk_learn_topic_ids(const char *const *topics, int n)
 
 	for (int i = 0; i < n; i++)
 	{
-		if (strcmp(topics[i], tk_pipeline->progress_topic) != 0 && !enter_topic(topics[i])->told)
-			ids[unknown++].topic = topics[i];
+		WrittenTopic *topic = strcmp(topics[i], tk_pipeline->progress_topic) != 0 ? enter_topic(topics[i]) : NULL;
+		const TkTopicRoute *route = tk_existing_route(topics[i]);
+
+		if (topic == NULL || topic->told)
+			continue;
+		ids[unknown++].topic = topics[i];
+
+		/* What counts is how these records were made, and the topic may have changed since its route was made. */
+		if (route != NULL && topic->cleanup == TK_CLEANUP_UNKNOWN)
+		{
+			topic->partitions = route->to.partitions;
+			topic->cleanup = route->compacted ? TK_CLEANUP_COMPACT : TK_CLEANUP_DELETE;
+		}
 	}
 	ask_for_ids(ids, unknown, false);
 	for (int i = 0; i < unknown; i++)
 	{
 		if (tk_is_topic_id(ids[i].id))
-			note_answer(&ids[i]);
+			note_answers(&ids[i], 1);
 	}
 	pfree(ids);
 }
@@ -157,15 +241,11 @@ tk_learn_topic_ids(const char *const *topics, int n)
 
 /* The rows that are deleted by now are missed by nobody. */
 static void
-warn_of_table(const TkSentTable *table)
+warn_of_loss(const TkSentTable *table, const WrittenTopic *topic)
 {
-	const WrittenTopic *topic = hash_search(written, tk_topic_of_table(table->d, table->relid, table->entry), HASH_FIND,
-											NULL);
 	TkWarning	warning = {.kind = TK_WARNING_ROWS_MISSING,.table = table->relid};
 	ListCell   *lc;
 
-	if (topic == NULL || topic->loss == NULL || (table->operations & (TK_OP_INSERT | TK_OP_UPDATE)) == 0)
-		return;
 	foreach(lc, tk_sent_leaves(table))
 	{
 		if (tk_has_rows(lfirst_oid(lc)))
@@ -177,38 +257,162 @@ warn_of_table(const TkSentTable *table)
 		tk_warn(table->d, &warning);
 }
 
-static void
-store_id(WrittenTopic *topic)
+/* True in doubt, because this waits for no lock. */
+static bool
+has_key(const TkSentTable *table)
 {
-	static TkStatement update = {
+	TkRelation *shape;
+
+	if (!ConditionalLockRelationOid(table->relid, AccessShareLock))
+		return true;
+	shape = tk_describe_shape(table);
+	if (shape != NULL)
+		tk_describe_shape_key(table, shape, NIL);
+	UnlockRelationOid(table->relid, AccessShareLock);
+	return shape != NULL && shape->nkeys > 0;
+}
+
+/* An empty table gets the warning too, because the deletes that have emptied it may have missed their rows. */
+static void
+warn_of_partitions(const TkSentTable *table, const WrittenTopic *topic)
+{
+	TkWarning	warning = {.kind = TK_WARNING_REDEFINED,.table = table->relid};
+	const char *name = tk_qualified_name(table->relid);
+
+	warning.reason = psprintf("topic \"%s\" has %d partitions instead of %d, so updates and deletes of table %s "
+							  "can go to another partition than the earlier records of their rows",
+							  topic->name, topic->partitions, topic->had_partitions, name);
+	warning.hint = psprintf("CALL kafka.repair(%s, %s, delete_stale => true) deletes the keys that deletes have missed so far; "
+							"the topic may have their only copy. Later deletes of older rows need another repair, "
+							"unless you give the table a new topic and resync it.",
+							quote_literal_cstr(table->d->name), quote_literal_cstr(name));
+	tk_warn(table->d, &warning);
+}
+
+/* Can an UPDATE of the leaf have been sent with a placeholder?  True in doubt, because this waits for no lock. */
+static bool
+may_have_placeholders(Oid leaf)
+{
+	HeapTuple	tuple = SearchSysCache1(RELOID, ObjectIdGetDatum(leaf));
+	Oid			toast = InvalidOid;
+	Relation	relation;
+	bool		used;
+
+	if (!HeapTupleIsValid(tuple))
+		return false;
+	if (((Form_pg_class) GETSTRUCT(tuple))->relreplident != REPLICA_IDENTITY_FULL)
+		toast = ((Form_pg_class) GETSTRUCT(tuple))->reltoastrelid;
+	ReleaseSysCache(tuple);
+	if (!OidIsValid(toast))
+		return false;
+	if (!ConditionalLockRelationOid(toast, AccessShareLock) || (relation = try_relation_open(toast, NoLock)) == NULL)
+		return true;
+	used = RelationGetNumberOfBlocks(relation) > 0;
+	relation_close(relation, AccessShareLock);
+	return used;
+}
+
+/* kafka.repair() would find nothing to send, as long as compaction has not removed the records that have the values. */
+static void
+warn_of_compaction(const TkSentTable *table, const WrittenTopic *topic)
+{
+	TkWarning	warning = {.kind = TK_WARNING_VALUE_MISSING,.table = table->relid};
+	const char *name = tk_qualified_name(table->relid);
+	ListCell   *lc;
+
+	foreach(lc, tk_sent_leaves(table))
+	{
+		if (may_have_placeholders(lfirst_oid(lc)) && tk_has_rows(lfirst_oid(lc)))
+			warning.members = lappend_oid(warning.members, lfirst_oid(lc));
+	}
+	warning.reason = psprintf("topic \"%s\" has become compacted, so it loses the TOASTed values of table %s "
+							  "that earlier updates were sent without", topic->name, name);
+	warning.hint = psprintf("SELECT kafka.resync(%s, %s) sends all rows with their values.",
+							quote_literal_cstr(table->d->name), quote_literal_cstr(name));
+	if (warning.members != NIL)
+		tk_warn(table->d, &warning);
+}
+
+static void
+warn_of_table(const TkSentTable *table)
+{
+	const WrittenTopic *topic = hash_search(written, tk_topic_of_table(table->d, table->relid, table->entry), HASH_FIND,
+											NULL);
+
+	if (topic == NULL)
+		return;
+	if (topic->loss != NULL && (table->operations & (TK_OP_INSERT | TK_OP_UPDATE)) != 0)
+		warn_of_loss(table, topic);
+	if (table->entry->outbox)
+		return;
+	if (topic->had_partitions > 0 && (table->operations & (TK_OP_UPDATE | TK_OP_DELETE)) != 0 && has_key(table))
+		warn_of_partitions(table, topic);
+	if (topic->newly_compacted && (table->operations & TK_OP_UPDATE) != 0 &&
+		tk_pipeline->options->toast == TK_TOAST_DEFAULT)
+		warn_of_compaction(table, topic);
+}
+
+static bool
+stores_only_ids(void)
+{
+	return get_attnum(tk_own_table("written_topic"), "partitions") == InvalidAttrNumber;
+}
+
+static void
+log_change(const WrittenTopic *topic, const char *change)
+{
+	ereport(LOG,
+			(errmsg("topic \"%s\" of pipeline \"%s\" %s", topic->name, NameStr(tk_pipeline->entry->name), change)));
+}
+
+static void
+store_topic(WrittenTopic *topic)
+{
+	static TkStatement update_id = {
 		"UPDATE kafka.written_topic SET id = $3 WHERE pipeline_id = $1 AND topic = $2",
 		3, {INT4OID, TEXTOID, UUIDOID}, NULL
 	};
-	Datum		values[3] = {Int32GetDatum(tk_pipeline->definition->pipeline_id), CStringGetTextDatum(topic->name),
-	UUIDPGetDatum(&topic->id)};
+	static TkStatement update_all = {
+		"UPDATE kafka.written_topic SET id = $3, partitions = $4, compacted = $5 WHERE pipeline_id = $1 AND topic = $2",
+		5, {INT4OID, TEXTOID, UUIDOID, INT4OID, BOOLOID}, NULL
+	};
+	Datum		values[5] = {Int32GetDatum(tk_pipeline->definition->pipeline_id), CStringGetTextDatum(topic->name),
+	UUIDPGetDatum(&topic->id), Int32GetDatum(topic->partitions), BoolGetDatum(topic->cleanup == TK_CLEANUP_COMPACT)};
 
 	if (topic->loss != NULL)
-		ereport(LOG,
-				(errmsg("topic \"%s\" of pipeline \"%s\" %s", topic->name, NameStr(tk_pipeline->entry->name),
-						topic->loss)));
+		log_change(topic, topic->loss);
+	if (topic->had_partitions > 0)
+		log_change(topic, psprintf("has %d partitions instead of %d", topic->partitions, topic->had_partitions));
+	if (topic->newly_compacted)
+		log_change(topic, "has become compacted");
 	topic->loss = NULL;
+	topic->had_partitions = 0;
+	topic->newly_compacted = false;
 	if (topic->told)
-		(void) tk_execute(&update, values, NULL, false);
+		(void) tk_execute(stores_only_ids() ? &update_id : &update_all, values,
+						  topic->cleanup == TK_CLEANUP_UNKNOWN ? "    n" : NULL, false);
 }
 
 void
 tk_store_topic_ids(void)
 {
 	const TkDefinition *d = tk_pipeline->definition;
-	bool		any_loss = false;
+	bool		any_change = false;
 	ListCell   *lc;
 
 	foreach(lc, unstored)
-		any_loss |= ((const WrittenTopic *) lfirst(lc))->loss != NULL;
-	foreach(lc, any_loss ? tk_find_sent_tables(d, tk_published_oids(d)) : NIL)
-		warn_of_table((const TkSentTable *) lfirst(lc));
+	{
+		const WrittenTopic *topic = lfirst(lc);
+
+		any_change |= topic->loss != NULL || topic->had_partitions > 0 || topic->newly_compacted;
+	}
+	if (any_change)
+	{
+		foreach(lc, tk_find_sent_tables(d, tk_published_oids(d)))
+			warn_of_table((const TkSentTable *) lfirst(lc));
+	}
 	foreach(lc, unstored)
-		store_id((WrittenTopic *) lfirst(lc));
+		store_topic((WrittenTopic *) lfirst(lc));
 	list_free(unstored);
 	unstored = NIL;
 }
@@ -216,7 +420,7 @@ tk_store_topic_ids(void)
 void
 tk_forget_topic_ids(const char *const *topics, int n)
 {
-	Assert(unstored == NIL);
+	Assert(unstored == NIL && topic_poll.ids == NULL);
 	for (int i = 0; i < n && written != NULL; i++)
 		(void) hash_search(written, topics[i], HASH_REMOVE, NULL);
 }
@@ -240,11 +444,12 @@ find_interval_us(void)
 	return (ms > 0 ? Max(ms, 1000) : REFRESH_MS) * 1000;
 }
 
+/* Acts on the answers, and frees them. */
 static void
-compare_ids(bool patient)
+take_answers(TkTopicId *ids, int n)
 {
-	ask_for_all_ids(patient);
-	due_us = tk_now_us() + find_interval_us();
+	note_answers(ids, n);
+	pfree(ids);
 	if (unstored == NIL)
 		return;
 	tk_transaction_begin();
@@ -252,12 +457,44 @@ compare_ids(bool patient)
 	(void) tk_catalog_commit();
 }
 
+static void
+compare_ids(bool patient)
+{
+	int			n;
+	TkTopicId  *ids = list_questions(&n);
+
+	ask_for_ids(ids, n, patient);
+	take_answers(ids, n);
+	poll_is_outdated = true;
+	due_us = tk_now_us() + find_interval_us();
+}
+
+/* Without memory or a thread the next poll tries again. */
+static void
+begin_poll(void)
+{
+	due_us = tk_now_us() + find_interval_us();
+	if (topic_poll.rpc == NULL && rpc != NULL)
+		topic_poll.rpc = tk_rpc_clone(rpc);
+	topic_poll.ids = list_questions(&topic_poll.n);
+	poll_is_outdated = false;
+	if (topic_poll.rpc != NULL && topic_poll.n > 0 && tk_begin_poll(&topic_poll))
+		return;
+	pfree(topic_poll.ids);
+	topic_poll.ids = NULL;
+}
+
 /* The progress topic has its own checks (protocol/recovery.c). */
 void
 tk_compare_topic_ids(TkRpc *connections)
 {
 	static TkStatement load = {
-		"SELECT topic, id FROM kafka.written_topic WHERE pipeline_id = $1 AND topic <> $2", 2, {INT4OID, TEXTOID}, NULL
+		"SELECT topic, id, partitions, compacted FROM kafka.written_topic WHERE pipeline_id = $1 AND topic <> $2",
+		2, {INT4OID, TEXTOID}, NULL
+	};
+	static TkStatement load_ids = {
+		"SELECT topic, id, 0, NULL::pg_catalog.bool FROM kafka.written_topic WHERE pipeline_id = $1 AND topic <> $2",
+		2, {INT4OID, TEXTOID}, NULL
 	};
 	Datum		values[2] = {Int32GetDatum(tk_pipeline->definition->pipeline_id)};
 	uint64		n;
@@ -265,16 +502,21 @@ tk_compare_topic_ids(TkRpc *connections)
 	rpc = connections;
 	tk_transaction_begin();
 	values[1] = CStringGetTextDatum(tk_pipeline->progress_topic);
-	n = tk_execute(&load, values, NULL, false);
+	n = tk_execute(stores_only_ids() ? &load_ids : &load, values, NULL, false);
 	for (uint64 row = 0; row < n; row++)
 	{
-		WrittenTopic *topic = enter_topic(SPI_getvalue(SPI_tuptable->vals[row], SPI_tuptable->tupdesc, 1));
-		bool		isnull;
-		Datum		id = SPI_getbinval(SPI_tuptable->vals[row], SPI_tuptable->tupdesc, 2, &isnull);
+		HeapTuple	tuple = SPI_tuptable->vals[row];
+		WrittenTopic *topic = enter_topic(SPI_getvalue(tuple, SPI_tuptable->tupdesc, 1));
+		Datum		columns[4];
+		bool		nulls[4];
 
-		topic->told = !isnull;
+		heap_deform_tuple(tuple, SPI_tuptable->tupdesc, columns, nulls);
+		topic->told = !nulls[1];
 		if (topic->told)
-			topic->id = *DatumGetUUIDP(id);
+			topic->id = *DatumGetUUIDP(columns[1]);
+		topic->partitions = DatumGetInt32(columns[2]);
+		if (!nulls[3])
+			topic->cleanup = DatumGetBool(columns[3]) ? TK_CLEANUP_COMPACT : TK_CLEANUP_DELETE;
 	}
 	(void) tk_catalog_commit();
 	compare_ids(true);
@@ -287,12 +529,25 @@ tk_note_lost_topic(const char *name)
 
 	topic->loss = "has lost records";
 	note_unstored(topic);
-	due_us = 0;
+	has_new_loss = true;
 }
 
+/* Only a loss that is known already waits for an answer, so that its warning is stored once, with the new id. */
 void
 tk_watch_topic_ids(void)
 {
-	if (unlikely(tk_now_us() >= due_us))
+	if (unlikely(has_new_loss))
+	{
+		has_new_loss = false;
 		compare_ids(false);
+	}
+	else if (topic_poll.ids == NULL && unlikely(tk_now_us() >= due_us))
+		begin_poll();
+	else if (topic_poll.ids != NULL && tk_end_poll(&topic_poll))
+	{
+		TkTopicId  *ids = topic_poll.ids;
+
+		topic_poll.ids = NULL;
+		take_answers(ids, poll_is_outdated ? 0 : topic_poll.n);
+	}
 }

@@ -1,6 +1,6 @@
 /*
  * topic_ids.h
- *	  Notices that a topic has lost its records, because it was deleted, and warns of the tables that it had.
+ *	  Notices that a topic was deleted, has got more partitions or has become compacted, and warns of its tables.
  *
  * The start's comparison is tk_compare_topic_ids() in protocol/outside.h.  All functions are called outside of
  * transactions, apart from tk_store_topic_ids().
@@ -20,7 +20,7 @@ extern void tk_forget_topic_ids(const char *const *topics, int n);
 /* A producer has found out that the topic has lost records. */
 extern void tk_note_lost_topic(const char *topic);
 
-/* Compares the ids again if that is due. */
+/* Asks about the topics again if that is due, and acts on an answer that has come.  It does not wait for one. */
 extern void tk_watch_topic_ids(void);
 
 #endif							/* TK_TOPIC_IDS_H */

@@ -354,19 +354,36 @@ tk_rpc_list(TkRpc *rpc, const char *prefix, const TkKafkaWait *wait, TkTransacti
 	return tk_call_run(rpc, "listing transactions", list_once, &listing, wait, error);
 }
 
+static TkRpc *
+allocate_rpc(void)
+{
+	TkRpc	   *rpc = calloc(1, sizeof(TkRpc));
+
+	for (int i = 0; i < TK_CONNECTIONS_MAX && rpc != NULL; i++)
+		rpc->connections[i].fd = -1;
+	return rpc;
+}
+
+TkRpc *
+tk_rpc_clone(const TkRpc *original)
+{
+	TkRpc	   *rpc = allocate_rpc();
+
+	if (rpc != NULL)
+		tk_net_share(&original->net, &rpc->net);
+	return rpc;
+}
+
 TkRpc *
 tk_rpc_create(const TkKafkaConf *conf, TkKafkaError *error)
 {
-	TkRpc	   *rpc = calloc(1, sizeof(TkRpc));
-	int			i;
+	TkRpc	   *rpc = allocate_rpc();
 
 	if (rpc == NULL)
 	{
 		tk_fail(error, TK_KAFKA_FATAL, TK_CAUSE_OUT_OF_MEMORY, RD_KAFKA_RESP_ERR__CRIT_SYS_RESOURCE, "out of memory");
 		return NULL;
 	}
-	for (i = 0; i < TK_CONNECTIONS_MAX; i++)
-		rpc->connections[i].fd = -1;
 	if (!tk_net_configure(&rpc->net, conf, error))
 	{
 		tk_rpc_destroy(rpc);

@@ -88,6 +88,9 @@ extern const char *tk_transaction_state_name(TkTransactionState state);
 /* Creates a client without connecting to a broker.  Returns NULL on error. */
 extern TkRpc *tk_rpc_create(const TkKafkaConf *conf, TkKafkaError *error);
 
+/* Creates a client with connections of its own, which shares the other's certificates and tokens.  NULL: no memory. */
+extern TkRpc *tk_rpc_clone(const TkRpc *rpc);
+
 extern TkKafkaStatus tk_rpc_describe(TkRpc *rpc, const char *transactional_id, const TkKafkaWait *wait,
 									 TkTransactionDescription *description, TkKafkaError *error);
 

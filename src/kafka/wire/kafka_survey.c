@@ -345,9 +345,14 @@ read_topic_configs(TkAnswer *answer, void *asked)
 		size_t		value_len;
 		int			code = read_configs(answer, &name, &name_len, &value, &value_len);
 		TkTopicSurvey *topic = find_topic(asked, name, name_len);
+		char		policy[64];
 
-		if (topic != NULL)
-			topic->may_read_config = !is_denied(code);
+		if (topic == NULL)
+			continue;
+		topic->may_read_config = !is_denied(code);
+		tk_printable(policy, sizeof(policy), value, value_len);
+		topic->cleanup = code != 0 || value == NULL ? TK_CLEANUP_UNKNOWN :
+			strstr(policy, "compact") != NULL ? TK_CLEANUP_COMPACT : TK_CLEANUP_DELETE;
 	}
 	return 0;
 }
@@ -361,7 +366,7 @@ tk_survey_reading_config(TkRpc *rpc, TkTopicSurvey *topics, int n, const TkKafka
 
 	tk_put_i32(&request.body, n);
 	for (i = 0; i < n; i++)
-		put_config_request(&request.body, RESOURCE_TOPIC, topics[i].topic, "max.message.bytes");
+		put_config_request(&request.body, RESOURCE_TOPIC, topics[i].topic, "cleanup.policy");
 	tk_put_i8(&request.body, 0);		/* no synonyms */
 	return tk_call_request(rpc, "asking for the configuration of topics", &request, wait, error);
 }

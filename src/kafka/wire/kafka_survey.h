@@ -44,6 +44,14 @@ extern TkKafkaStatus tk_survey_broker_config(TkRpc *rpc, const char *entry, cons
 extern TkKafkaStatus tk_survey_transactional_id(TkRpc *rpc, const char *id, const TkKafkaWait *wait,
 												TkKafkaError *error);
 
+/* A topic's cleanup.policy */
+typedef enum TkCleanup
+{
+	TK_CLEANUP_UNKNOWN,
+	TK_CLEANUP_DELETE,
+	TK_CLEANUP_COMPACT			/* with or without "delete" */
+} TkCleanup;
+
 typedef struct TkTopicSurvey
 {
 	const char *topic;			/* these two are the caller's */
@@ -54,6 +62,7 @@ typedef struct TkTopicSurvey
 	bool		may_create;
 	bool		may_read;
 	bool		may_read_config;
+	TkCleanup	cleanup;		/* is filled together with may_read_config */
 	char		refusal[256];	/* why it can't be created, if that isn't a permission; "" = it can */
 	int			refusal_code;
 	int			replicas;		/* the fewest that a partition has, or would have; 0 = not known */

@@ -1,12 +1,18 @@
 /*
  * kafka_topic_ids.c
- *	  Asks for the ids of topics: see kafka_topic_ids.h.
+ *	  Asks for the ids, partitions and cleanup policies of topics.
+ *
+ * One Metadata request tells the ids and partitions of all topics.  The policies take a request for some hundred topics.
  */
 #include <stdlib.h>
 #include <string.h>
 
 #include "kafka/wire/kafka_metadata.h"
 #include "kafka/wire/kafka_topic_ids.h"
+
+#define POLICIES_AT_A_TIME	200
+#define POLL_REQUEST_MS		10000
+#define THREAD_STACK		((size_t) 512 * 1024)
 
 static const unsigned char no_id[TK_TOPIC_ID_SIZE] = {0};
 
@@ -38,9 +44,59 @@ tk_rpc_topic_ids(TkRpc *rpc, TkTopicId *ids, int n, const TkKafkaWait *wait, TkK
 	for (int i = 0; i < n && status == TK_KAFKA_OK; i++)
 	{
 		memcpy(ids[i].id, m.topics[i].id, TK_TOPIC_ID_SIZE);
+		ids[i].partitions = m.topics[i].partitions;
 		ids[i].told = tk_is_topic_id(ids[i].id) || m.topics[i].code == RD_KAFKA_RESP_ERR_UNKNOWN_TOPIC_OR_PART;
 	}
 	tk_metadata_free(&m);
 	free(names.names);
 	return status;
+}
+
+/* Asks for the policies of the next topics from *next on.  Returns false if Kafka doesn't answer. */
+static bool
+ask_for_policies(const TkTopicPoll *poll, int *next, const TkKafkaWait *wait)
+{
+	TkTopicSurvey surveys[POLICIES_AT_A_TIME] = {0};
+	TkTopicId  *asked[POLICIES_AT_A_TIME];
+	int			n = 0;
+
+	for (; *next < poll->n && n < POLICIES_AT_A_TIME; (*next)++)
+	{
+		asked[n] = &poll->ids[*next];
+		if (!tk_is_topic_id(asked[n]->id) || asked[n]->config_denied)
+			continue;
+		surveys[n].topic = asked[n]->topic;
+		surveys[n++].may_read_config = true;
+	}
+	if (n > 0 && tk_survey_reading_config(poll->rpc, surveys, n, wait, NULL) != TK_KAFKA_OK)
+		return false;
+	for (int i = 0; i < n; i++)
+	{
+		asked[i]->config_denied = !surveys[i].may_read_config;
+		asked[i]->cleanup = surveys[i].cleanup;
+	}
+	return true;
+}
+
+static void
+run_poll(void *data)
+{
+	static const TkKafkaWait wait = {POLL_REQUEST_MS, NULL};
+	TkTopicPoll *poll = data;
+	bool		answers = tk_rpc_topic_ids(poll->rpc, poll->ids, poll->n, &wait, NULL) == TK_KAFKA_OK;
+
+	for (int next = 0; answers && next < poll->n;)
+		answers = ask_for_policies(poll, &next, &wait);
+}
+
+bool
+tk_begin_poll(TkTopicPoll *poll)
+{
+	return tk_thread_start(&poll->thread, THREAD_STACK, run_poll, NULL, poll) == 0;
+}
+
+bool
+tk_end_poll(TkTopicPoll *poll)
+{
+	return tk_thread_await(&poll->thread, 0) && tk_thread_end(&poll->thread, 0);
 }

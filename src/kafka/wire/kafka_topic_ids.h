@@ -1,13 +1,14 @@
 /*
  * kafka_topic_ids.h
- *	  Asks for the ids of topics.  A topic that is deleted and created again has another one.
+ *	  Asks for what can change in a topic without our doing: its id, its number of partitions and its cleanup.policy.  A
+ *	  topic that is deleted and created again has another id.
  *
  * It uses Metadata v10, which brokers know from 2.8 on, and has the results of kafka_rpc.h.
  */
 #ifndef TK_KAFKA_TOPIC_IDS_H
 #define TK_KAFKA_TOPIC_IDS_H
 
-#include "kafka/wire/kafka_rpc.h"
+#include "kafka/wire/kafka_survey.h"
 
 #define TK_TOPIC_ID_SIZE 16
 
@@ -16,10 +17,31 @@ typedef struct TkTopicId
 	const char *topic;			/* the caller's */
 	bool		told;			/* false: we may not see the topic, or the cluster has no ids */
 	unsigned char id[TK_TOPIC_ID_SIZE]; /* zeros: there is no such topic */
+	int			partitions;
+
+	/* Only a poll asks for the policy. */
+	bool		config_denied;	/* the ACL DescribeConfigs is missing; if the caller sets this, it isn't tried */
+	TkCleanup	cleanup;
 } TkTopicId;
+
+/* A thread that asks about topics, so that its owner never waits for Kafka */
+typedef struct TkTopicPoll
+{
+	TkRpc	   *rpc;			/* nobody else may use it meanwhile */
+	TkTopicId  *ids;
+	int			n;
+	TkThread	thread;
+} TkTopicPoll;
 
 /* Sorts the array by its topics, of which none may repeat, and fills in the rest if it returns OK. */
 extern TkKafkaStatus tk_rpc_topic_ids(TkRpc *rpc, TkTopicId *ids, int n, const TkKafkaWait *wait, TkKafkaError *error);
+
+/*
+ * Starts the thread, and returns false if that fails.  The poll, its array and the names must stay until tk_end_poll()
+ * has returned true, which it does without waiting.  What Kafka has not told by then is left as it was.
+ */
+extern bool tk_begin_poll(TkTopicPoll *poll);
+extern bool tk_end_poll(TkTopicPoll *poll);
 
 /* Is this the id of a topic, and not zeros? */
 extern bool tk_is_topic_id(const unsigned char id[TK_TOPIC_ID_SIZE]);
