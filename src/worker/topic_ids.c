@@ -4,8 +4,8 @@
  *
  * A producer notices a deletion only if it writes to the topic before and after, and the other changes look harmless to
  * it.  So the topic's id, partitions and policy are stored with its first records.  A thread asks for them from time to
- * time.  A start also waits for ids and partitions, because it is about to create missing topics and to spread keys.  New
- * values are stored in the same transaction as their warnings, so a crash loses none of them.
+ * time.  A start also waits for ids and partitions, because it is about to create missing topics and to spread keys.
+ * New values are stored in the same transaction as their warnings, so a crash loses none of them.
  *
  * A catalog before 1.3 has only the id.  The rest is then known for as long as the process runs.
  */
@@ -117,8 +117,9 @@ note_id(WrittenTopic *topic, const TkTopicId *answer)
 }
 
 /*
- * A topic never loses partitions, so a lower number comes from a broker that is late.  The producers take the new number
- * with the next checkpoint.  If they waited for their own metadata, keys could move after a repair has settled the warning.
+ * A topic never loses partitions, so a lower number comes from a broker that is late.  The producers take the new
+ * number with the next checkpoint.  If they waited for their own metadata, keys could move after a repair has settled
+ * the warning.
  */
 static void
 note_partitions(WrittenTopic *topic, TkTopicRoute *route, int partitions)
@@ -282,9 +283,9 @@ warn_of_partitions(const TkSentTable *table, const WrittenTopic *topic)
 	warning.reason = psprintf("topic \"%s\" has %d partitions instead of %d, so updates and deletes of table %s "
 							  "can go to another partition than the earlier records of their rows",
 							  topic->name, topic->partitions, topic->had_partitions, name);
-	warning.hint = psprintf("CALL kafka.repair(%s, %s, delete_stale => true) deletes the keys that deletes have missed so far; "
-							"the topic may have their only copy. Later deletes of older rows need another repair, "
-							"unless you give the table a new topic and resync it.",
+	warning.hint = psprintf("CALL kafka.repair(%s, %s, delete_stale => true) deletes the keys that deletes have "
+							"missed so far; the topic may have their only copy. Later deletes of older rows need "
+							"another repair, unless you give the table a new topic and resync it.",
 							quote_literal_cstr(table->d->name), quote_literal_cstr(name));
 	tk_warn(table->d, &warning);
 }

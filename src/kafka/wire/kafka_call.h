@@ -89,7 +89,8 @@ extern TkKafkaStatus tk_call_request(struct TkRpc *rpc, const char *what, TkRequ
 									 TkKafkaError *error);
 
 /* For a call that doesn't use these two, because it must not be repeated */
-extern void tk_call_begin(TkCall *call, struct TkRpc *rpc, const char *what, const TkKafkaWait *wait, TkKafkaError *error);
+extern void tk_call_begin(TkCall *call, struct TkRpc *rpc, const char *what, const TkKafkaWait *wait,
+						  TkKafkaError *error);
 
 extern int	tk_call_left_ms(const TkCall *call);
 
@@ -98,8 +99,8 @@ extern TkConnection *tk_call_connect(TkCall *call, const TkServer *server, int l
 
 /*
  * Sends the request once, reads the answer and judges its error code.  "c" is NULL if connecting has failed.  A reader
- * may end the call by setting its error.  A request that the broker doesn't know is not sent, and ends the call as FATAL
- * with RD_KAFKA_RESP_ERR_UNSUPPORTED_VERSION.
+ * may end the call by setting its error.  A request that the broker doesn't know is not sent, and ends the call as
+ * FATAL with RD_KAFKA_RESP_ERR_UNSUPPORTED_VERSION.
  */
 extern TkStep tk_call_exchange(TkCall *call, TkConnection *c, TkRequest *request);
 

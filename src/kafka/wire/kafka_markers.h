@@ -3,40 +3,16 @@
  *	  The requests by which missing transaction markers are found and written (protocol/markers.h).
  *
  * They use Metadata v7, ListOffsets v2, InitProducerId v1 and AddPartitionsToTxn v1 over the connections of
- * kafka_rpc.h, and have its results.  They need only the ACL Write on the topics and on the transactional id.  Lists of
- * topics are sorted by strcmp() and have no duplicates.
+ * kafka_rpc.h, and have its results.  They need only the ACL Write on the topics and on the transactional id.
  */
 #ifndef TK_KAFKA_MARKERS_H
 #define TK_KAFKA_MARKERS_H
 
 #include "kafka/wire/kafka_rpc.h"
-
-/* A leader epoch or an offset that Kafka hasn't told */
-#define TK_UNTOLD INT64_C(-1)
+#include "kafka/wire/kafka_topics.h"
 
 /* InitProducerId's answer if the broker's transaction.max.timeout.ms is lower */
 #define TK_INVALID_TRANSACTION_TIMEOUT 50
-
-typedef struct TkTopicList
-{
-	const char **names;
-	int			n;
-} TkTopicList;
-
-typedef struct TkPartitionEnd
-{
-	int			topic;			/* index in the list of topics */
-	int32_t		partition;
-	int32_t		leader;			/* broker id; -1: none */
-	int64_t		high;			/* high watermark, or TK_UNTOLD */
-	int64_t		stable;			/* last stable offset, read after "high"; TK_UNTOLD if either is */
-} TkPartitionEnd;
-
-typedef struct TkPartitionEnds
-{
-	TkPartitionEnd *ends;		/* those of one topic are adjacent */
-	int			n;
-} TkPartitionEnds;
 
 typedef struct TkProducerId
 {

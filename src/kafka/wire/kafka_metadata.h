@@ -6,8 +6,7 @@
 #define TK_KAFKA_METADATA_H
 
 #include "kafka/wire/kafka_call.h"
-#include "kafka/wire/kafka_markers.h"
-#include "kafka/wire/kafka_topic_ids.h"
+#include "kafka/wire/kafka_topics.h"
 
 /* Each caller uses the lowest version that tells what it needs, so that it works with the oldest brokers. */
 #define TK_METADATA_BASIC	4

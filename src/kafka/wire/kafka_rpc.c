@@ -329,8 +329,10 @@ list_once(TkCall *call, void *arg)
 	tk_put_uvarint(&request.body, 0);
 	for (int i = 0; i < cluster.nbrokers && step == TK_STEP_DONE; i++)
 	{
-		listing->broker = cluster.brokers[i].id;
-		step = tk_call_exchange(call, tk_call_connect(call, &cluster.brokers[i].server, tk_call_left_ms(call)), &request);
+		const TkBroker *broker = &cluster.brokers[i];
+
+		listing->broker = broker->id;
+		step = tk_call_exchange(call, tk_call_connect(call, &broker->server, tk_call_left_ms(call)), &request);
 	}
 	tk_buffer_free(&request.body);
 	tk_metadata_free(&cluster);

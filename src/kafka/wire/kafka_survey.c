@@ -465,7 +465,8 @@ tk_survey_replicas(TkRpc *rpc, TkTopicSurvey *topics, int n, const TkKafkaWait *
 	status = tk_call_run(rpc, "asking for the replicas of topics", tk_metadata_ask, &m, wait, error);
 	for (int i = 0; i < n && status == TK_KAFKA_OK; i++)
 	{
-		int			replicas = m.topics[tk_find_listed_topic(&names, topics[i].topic, strlen(topics[i].topic))].replicas;
+		int			index = tk_find_listed_topic(&names, topics[i].topic, strlen(topics[i].topic));
+		int			replicas = m.topics[index].replicas;
 
 		if (replicas > 0 && (topics[i].replicas == 0 || replicas < topics[i].replicas))
 			topics[i].replicas = replicas;

@@ -2,7 +2,7 @@
  * kafka_topic_ids.c
  *	  Asks for the ids, partitions and cleanup policies of topics.
  *
- * One Metadata request tells the ids and partitions of all topics.  The policies take a request for some hundred topics.
+ * One Metadata request tells the ids and partitions of all topics.  The policies are asked for in batches.
  */
 #include <stdlib.h>
 #include <string.h>

@@ -9,8 +9,7 @@
 #define TK_KAFKA_TOPIC_IDS_H
 
 #include "kafka/wire/kafka_survey.h"
-
-#define TK_TOPIC_ID_SIZE 16
+#include "kafka/wire/kafka_topics.h"
 
 typedef struct TkTopicId
 {

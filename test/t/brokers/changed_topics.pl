@@ -56,9 +56,9 @@ sub set_policy
 sub await_stored
 {
 	my ($condition, $n) = @_;
+	my $count = "SELECT count(*) FROM kafka.written_topic WHERE topic LIKE 'ct.public.%' AND $condition";
 
-	return wait_until { query($node, "SELECT count(*) FROM kafka.written_topic WHERE topic LIKE 'ct.public.%' AND $condition") == $n }
-	"$n topics with $condition";
+	return wait_until { query($node, $count) == $n } "$n topics with $condition";
 }
 
 sub shown
@@ -68,7 +68,9 @@ sub shown
 
 sub follow_hints
 {
-	query($node, $_) foreach query($node, 'SELECT hint FROM kafka.warnings') =~ /^((?:CALL|SELECT) kafka\.\w+\(.*?\))/mg;
+	my $hints = query($node, 'SELECT hint FROM kafka.warnings');
+
+	query($node, $_) foreach $hints =~ /^((?:CALL|SELECT) kafka\.\w+\(.*?\))/mg;
 	settle($node, 'ct');
 	return;
 }
@@ -121,7 +123,7 @@ set_policy('compact', 'toasted');
 $node->start;
 query($node, q(CALL kafka.resume('ct')));
 await_stored('compacted', 3);
-is(shown(), 'grown redefined, toasted value_missing', 'changes are noticed after a start, also for a table that is empty now');
+is(shown(), 'grown redefined, toasted value_missing', 'a start notices changes, also for an emptied table');
 
 query($node, q(SELECT kafka.dismiss_warnings('ct')));
 query($node, "CALL kafka.$_('ct')") foreach qw(pause resume);
