@@ -27,8 +27,9 @@ INSERT INTO toasted SELECT 1, 0, string_agg(md5(i::text), '') FROM generate_seri
 INSERT INTO whole TABLE toasted;
 INSERT INTO narrow VALUES (1, 0, 'short');
 SQL
-create_pipeline($node, 'ct', tables => \@tables,
-	options => { topic_partitions => 2, tables => { appended => { operations => ['insert'] } } });
+create_pipeline($node, 'ct', tables => \@tables, options => {
+	topic_partitions => 2,
+	tables => { appended => { operations => ['insert'] }, keyless => { ignore_warnings => ['no_key'] } } });
 
 sub add_partitions
 {
