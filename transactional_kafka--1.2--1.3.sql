@@ -13,6 +13,9 @@ ALTER TABLE kafka.unrestored ADD COLUMN named boolean;
 -- DDL on one table looks up what its topic has been hiding.
 CREATE INDEX ON kafka.masked_topic (pipeline_id, topic);
 
+-- What a topic was like when it was last asked about, for warnings when that changes. 0 and NULL: not known.
+ALTER TABLE kafka.written_topic ADD COLUMN partitions integer NOT NULL DEFAULT 0, ADD COLUMN compacted boolean;
+
 -- Version 1.2 has given keys to tables whose records had none, so their pipelines need one more schema. This concerns
 -- only an update that has begun before 1.2, and so has just created kafka.note_restore().
 DO $$

@@ -47,37 +47,44 @@ warn_of_letter(const char *description, const char *reason)
 	unwarned = 0;
 }
 
-/* Describes a change for people.  object: what it is; key: its record's. */
+/* Describes a change for people.  object: what it is, with its record's key. */
 static char *
-describe_change(const TkChangeId *id, const char *object, const char *topic, const char *key)
+describe_change(const TkChangeId *id, const char *object, const char *topic)
 {
 	if (id->number < 0)
 		return psprintf("the %s of transaction %u for topic \"%s\", at " TK_LSN, id->number == TK_CHANGE_BEGIN ? "BEGIN" : "END",
 						id->xid, topic, LSN_FORMAT_ARGS(id->commit_lsn));
 	if (id->op == 'r')
-		return psprintf("%s, %s: row " INT64_FORMAT " of block " INT64_FORMAT ", which transaction %u has written", object, key,
+		return psprintf("%s: row " INT64_FORMAT " of block " INT64_FORMAT ", which transaction %u has written", object,
 						TK_OFFSET_OF(id), TK_BLOCK_OF(id), id->xid);
-	return psprintf("%s, %s: change " INT64_FORMAT " of transaction %u, at " TK_LSN, object, key, id->number, id->xid,
+	return psprintf("%s: change " INT64_FORMAT " of transaction %u, at " TK_LSN, object, id->number, id->xid,
 					LSN_FORMAT_ARGS(id->lsn));
 }
 
 static char *
-describe_object(const TkDeadLetter *letter)
+describe_key(TkSpan key)
+{
+	char		shown[80];
+
+	tk_describe_key(shown, sizeof(shown), tk_span_is_null(key) ? NULL : tk_append_buffer()->data + key.at, key.len);
+	return pstrdup(shown);
+}
+
+char *
+tk_describe_changed_row(char op, const char *schema, const char *table, TkSpan key)
 {
 	static const char ops[] = "cudtr";
 	static const char *const names[] = {"an INSERT into", "an UPDATE of", "a DELETE from", "a TRUNCATE of", "an existing row of"};
-	const char *op = letter->op != 0 ? strchr(ops, letter->op) : NULL;
+	const char *known = op != 0 ? strchr(ops, op) : NULL;
 
-	if (letter->table == NULL)
-		return psprintf("a record of kafka.produce() for topic \"%s\"", letter->topic);
-	return psprintf("%s table \"%s.%s\"", op != NULL ? names[op - ops] : "a change of", letter->schema, letter->table);
+	return psprintf("%s table \"%s.%s\", %s", known != NULL ? names[known - ops] : "a change of", schema, table,
+					describe_key(key));
 }
 
 TkSpan
 tk_make_dead_letter(const TkChangeId *id, TkDeadLetter *letter, TkSpan key, const char *reason, const char *hint)
 {
 	TkBuffer   *buffer = tk_append_buffer();
-	char		shown[80];
 	char	   *description;
 	TkSpan		value;
 
@@ -88,8 +95,11 @@ tk_make_dead_letter(const TkChangeId *id, TkDeadLetter *letter, TkSpan key, cons
 		letter->key = memcpy(MemoryContextAllocHuge(CurrentMemoryContext, key.len), buffer->data + key.at, key.len);
 		letter->key_len = key.len;
 	}
-	tk_describe_key(shown, sizeof(shown), letter->key, letter->key_len);
-	description = describe_change(id, describe_object(letter), letter->topic, shown);
+	if (letter->table != NULL)
+		description = tk_describe_changed_row(letter->op, letter->schema, letter->table, key);
+	else
+		description = psprintf("a record of kafka.produce() for topic \"%s\", %s", letter->topic, describe_key(key));
+	description = describe_change(id, description, letter->topic);
 	if (dead_letters == NULL)
 		tk_stop_at_change(id, description, hint, reason);
 
@@ -101,11 +111,13 @@ tk_make_dead_letter(const TkChangeId *id, TkDeadLetter *letter, TkSpan key, cons
 }
 
 void
-tk_handle_refused(const TkChangeId *id, bool is_letter, const TkTopicRoute *route, const char *key, const TkKafkaError *error)
+tk_handle_refused(const TkSuspect *suspect, const TkTopicRoute *route, const char *key, const TkKafkaError *error)
 {
+	const TkChangeId *id = &suspect->id;
 	TkRefusal  *refusal = &tk_pipeline->entry->refusal;
 	const char *topic = route->to.topic;
-	char	   *description = describe_change(id, psprintf("a record for topic \"%s\"", topic), topic, key);
+	const char *object = suspect->row != NULL ? suspect->row : psprintf("a record for topic \"%s\", %s", topic, key);
+	char	   *description = describe_change(id, object, topic);
 	char	   *reason = psprintf("%s: %s", error->cause == TK_CAUSE_OVERSIZE ? "record too large" :
 								  error->cause == TK_CAUSE_AUTHORIZATION ? "not authorized" : "record refused by Kafka",
 								  error->message);
@@ -115,7 +127,7 @@ tk_handle_refused(const TkChangeId *id, bool is_letter, const TkTopicRoute *rout
 		tk_restart("topic \"%s\" has refused a record of kafka.repair(): %s", topic, tk_shown(reason));
 
 	/* Kafka would refuse the dead letter of a dead letter, too. */
-	if (is_letter)
+	if (suspect->is_letter)
 		tk_stop_at_change(id, description,
 						  "Have the topic of dead letters take records with and without a key, or set the pipeline's option undeliverable to fail; then CALL kafka.resume().",
 						  psprintf("dead letter refused: %s", reason));

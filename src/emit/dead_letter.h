@@ -7,6 +7,7 @@
 
 #include "postgres.h"
 
+#include "emit/suspect.h"
 #include "emit/topics.h"
 #include "records/oversize.h"
 #include "server/change_id.h"
@@ -25,11 +26,14 @@ extern TkTopicRoute *tk_dead_letter_route(void);
  */
 extern TkSpan tk_make_dead_letter(const TkChangeId *id, TkDeadLetter *letter, TkSpan key, const char *reason, const char *hint);
 
+/* Describes a change of a table by its operation and its key, which is readable and in the append buffer. */
+extern char *tk_describe_changed_row(char op, const char *schema, const char *table, TkSpan key);
+
 /*
  * Kafka has refused a record that was sent alone.  The next start sends the dead letter, because Kafka's transaction is
- * lost.  is_letter: the record was a dead letter itself.  key: for messages.
+ * lost.  key: for messages, if the record is of no table.
  */
-pg_noreturn extern void tk_handle_refused(const TkChangeId *id, bool is_letter, const TkTopicRoute *route, const char *key,
+pg_noreturn extern void tk_handle_refused(const TkSuspect *suspect, const TkTopicRoute *route, const char *key,
 										  const TkKafkaError *error);
 
 #endif							/* TK_DEAD_LETTER_H */

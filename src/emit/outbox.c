@@ -66,36 +66,48 @@ quote_beginning(const TkValue *value)
 					value->data);
 }
 
+/* Names a row by its id, and its value for this role. */
+static char *
+describe_value(const TkChange *change, TkOutboxRole role)
+{
+	const TkRelation *relation = change->relation;
+	const char *column = tk_outbox_layout(relation)->parts[role].column;
+
+	return psprintf("%s of outbox \"%s.%s\", id %s, at " TK_LSN,
+					column == NULL ? "a row" :
+					psprintf("%s %s", column, quote_beginning(tk_outbox_value(change, role))),
+					relation->schema, relation->table, quote_beginning(tk_outbox_value(change, TK_OUTBOX_ID)),
+					LSN_FORMAT_ARGS((XLogRecPtr) change->lsn));
+}
+
 /* Returns the obstacle for a row whose value for this role is of no use.  "error" begins with "no". */
 static TkObstacle
 blame_value(const TkChange *change, TkOutboxRole role, const char *error, const char *problem)
 {
-	const TkRelation *relation = change->relation;
-	const TkOutboxLayout *layout = tk_outbox_layout(relation);
-	const char *column = layout->parts[role].column;
+	const TkOutboxLayout *layout = tk_outbox_layout(change->relation);
 	TkObstacle	obstacle = {.error = error};
 
 	obstacle.hint = role != TK_OUTBOX_ROUTE_BY || layout->own_topic ? OPTION_HINT : TK_NO_OUTBOX_HINT;
-	obstacle.reason = psprintf("%s of outbox \"%s.%s\", id %s, at " TK_LSN ", makes %s: %s",
-							   column == NULL ? "a row" :
-							   psprintf("%s %s", column, quote_beginning(tk_outbox_value(change, role))),
-							   relation->schema, relation->table,
-							   quote_beginning(tk_outbox_value(change, TK_OUTBOX_ID)),
-							   LSN_FORMAT_ARGS((XLogRecPtr) change->lsn), error, problem);
+	obstacle.reason = psprintf("%s, makes %s: %s", describe_value(change, role), error, problem);
 	return obstacle;
 }
 
-/* Gives the delivery its route and partition.  Returns what keeps the record from being sent, as far as they tell. */
+/* Gives the delivery its route, timestamp and partition.  Returns the obstacle that they show, if any. */
 static TkObstacle
-address_record(TkDelivery *delivery, const TkChange *change, int64_t *timestamp_ms)
+address_record(TkDelivery *delivery, const TkChange *change)
 {
 	const char *problem;
+	const char *stop_hint = NULL;
 
-	delivery->route = tk_outbox_route(delivery->id, delivery->relid, delivery->topic, &problem);
+	delivery->route = tk_outbox_route(delivery->id, delivery->relid, delivery->topic, &problem, &stop_hint);
+	if (stop_hint != NULL)
+		tk_stop_at_change(delivery->id, describe_value(change, TK_OUTBOX_ROUTE_BY), stop_hint, problem);
 	if (delivery->route == NULL)
 		return blame_value(change, TK_OUTBOX_ROUTE_BY, "no topic", problem);
-	if (!tk_outbox_timestamp(change, timestamp_ms))
+	if (!tk_outbox_timestamp(change, &delivery->timestamp_ms))
 		return blame_value(change, TK_OUTBOX_TIMESTAMP, "no timestamp", "it is infinite, or not after 1970-01-01");
+	if (delivery->timestamp_ms != 0)
+		delivery->dated_by = tk_outbox_layout(change->relation)->parts[TK_OUTBOX_TIMESTAMP].column;
 	if (!tk_outbox_partition(change, &delivery->partition))
 		return blame_value(change, TK_OUTBOX_PARTITION, "no partition", "it is out of range");
 	return tk_topic_obstacle(problem);
@@ -107,7 +119,6 @@ tk_emit_outbox(TkDelivery *delivery, const TkChange *change)
 	TkRelation *relation = change->relation;
 	TkTopicName name = {0};
 	const char *problem = tk_outbox_topic(change, name.topic);
-	int64_t		timestamp_ms = 0;
 	TkRecord	record;
 
 	Assert(change->operation == TK_INSERT);
@@ -126,15 +137,15 @@ tk_emit_outbox(TkDelivery *delivery, const TkChange *change)
 		int			nulled;
 
 		delivery->topic = name.topic;
-		delivery->obstacle = address_record(delivery, change, &timestamp_ms);
+		delivery->obstacle = address_record(delivery, change);
 		tk_outbox_encode(tk_encode_options, tk_emitted, change, buffer, &record);
 		tk_check_buffer(buffer, relation, begin);
 		nulled = tk_outbox_find_nulled(change);
 		if (unlikely(nulled >= 0))
 			tk_warn_of_nulled(relation, nulled);
 	}
-	if (tk_deliver(delivery, &record, 1) && timestamp_ms != 0)
-		tk_append_timestamp(timestamp_ms);
+	if (tk_deliver(delivery, &record, 1) && delivery->timestamp_ms != 0)
+		tk_append_timestamp(delivery->timestamp_ms);
 	delivery->topic = NULL;
 	tk_end_event(relation);
 }

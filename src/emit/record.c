@@ -8,6 +8,8 @@
  */
 #include "postgres.h"
 
+#include "pgtime.h"
+
 #include "emit/dead_letter.h"
 #include "emit/encoding.h"
 #include "emit/record.h"
@@ -15,19 +17,12 @@
 #include "emit/suspect.h"
 #include "emit/warn.h"
 #include "protocol/pipeline.h"
+#include "records/envelope/encode_row.h"
 #include "records/oversize.h"
+#include "server/runtime/mending.h"
 #include "server/runtime/registry.h"
 
 #define OR_DEAD_LETTER ", or set the pipeline's option undeliverable to dead_letter; then CALL kafka.resume()."
-
-static inline void
-append_record(const TkDelivery *delivery, TkTopicRoute *route, int32 partition, TkSpan key, TkSpan value, bool is_letter)
-{
-	Assert(tk_current_checkpoint->state == TK_CHECKPOINT_OPEN);
-	tk_append(&route->to, partition, key, value);
-	if (tk_has_open_refusal())
-		tk_isolate_suspect(delivery->id, route, is_letter);
-}
 
 /* Does a dead letter get this header of its record?  These are short, and tell of the transaction. */
 static bool
@@ -52,6 +47,42 @@ make_readable_key(const TkDelivery *delivery, TkSpan key)
 	key = tk_encode_json_key(tk_encode_options, delivery->keyed, tk_append_buffer());
 	tk_check_buffer(tk_append_buffer(), NULL, 0);
 	return key;
+}
+
+/* Only the record's bytes will be at hand when Kafka refuses it.  The keys of kafka.repair() have no values to show. */
+static pg_noinline void
+isolate_suspect(const TkDelivery *delivery, const TkTopicRoute *route, TkSpan key, bool is_letter)
+{
+	TkSuspect  *suspect = tk_isolate_suspect(delivery->id, route, is_letter);
+	size_t		end = tk_append_buffer()->len;
+	char	   *row;
+
+	if (suspect == NULL || delivery->table == NULL || tk_is_mended(delivery->id))
+		return;
+	row = tk_describe_changed_row(delivery->op, delivery->schema, delivery->table,
+								  is_letter ? key : make_readable_key(delivery, key));
+	tk_buffer_take_back(tk_append_buffer(), end);
+	if (delivery->dated_by != NULL && !is_letter)
+	{
+		pg_time_t	seconds = delivery->timestamp_ms / 1000;
+		const struct pg_tm *tm = pg_gmtime(&seconds);
+		char		time[64] = "";
+
+		if (tm != NULL)
+			pg_strftime(time, sizeof(time), "%Y-%m-%d %H:%M:%S UTC", tm);
+		row = psprintf("%s, timestamp %s from column \"%s\"", row, time, delivery->dated_by);
+	}
+	suspect->row = MemoryContextStrdup(tk_pipeline->context, row);
+}
+
+static inline void
+append_record(const TkDelivery *delivery, TkTopicRoute *route, int32 partition, TkSpan key, TkSpan value,
+			  bool is_letter)
+{
+	Assert(tk_current_checkpoint->state == TK_CHECKPOINT_OPEN);
+	tk_append(&route->to, partition, key, value);
+	if (tk_has_open_refusal())
+		isolate_suspect(delivery, route, key, is_letter);
 }
 
 static bool
@@ -120,6 +151,32 @@ find_exceeded_limit(const TkDelivery *delivery, const TkRecord *record, TkDeadLe
 	return batch_limit > 0 && size.batch > batch_limit ? "max.message.bytes" : NULL;
 }
 
+/* Returns words that name the column with the largest value, or "" if none has a size. */
+static const char *
+name_largest_column(const TkChange *change)
+{
+	const TkValue *rows[] = {change->operation == TK_INSERT || change->operation == TK_UPDATE ? change->new : NULL,
+	change->old_kind != 0 ? change->old : NULL};
+	const char *largest = NULL;
+	uint32		size = 0;
+
+	for (int row = 0; row < (int) lengthof(rows); row++)
+	{
+		for (int i = 0; rows[row] != NULL && i < change->relation->ncolumns; i++)
+		{
+			const TkValue *value = &rows[row][i];
+			bool		has_size = value->kind == TK_VALUE_TEXT || value->kind == TK_VALUE_BYTES ||
+			value->kind == TK_VALUE_JSONB || value->kind == TK_VALUE_NUMERIC || value->kind == TK_VALUE_ARRAY;
+
+			if (!has_size || value->len <= size || !((const TkRowPlan *) change->relation->plan)->columns[i].sent)
+				continue;
+			largest = change->relation->columns[i].name;
+			size = value->len;
+		}
+	}
+	return largest != NULL ? psprintf("; its largest value is in column \"%s\"", largest) : "";
+}
+
 /*
  * Appends the dead letter of a record that is too large; returns false if it isn't.  of_old_key: the record tells that the
  * old key of an UPDATE is gone.
@@ -146,10 +203,13 @@ replace_oversized(const TkDelivery *original, const TkRecord *record, bool of_ol
 	key = make_readable_key(&delivery, record->key);
 	tk_describe_key(shown, sizeof(shown), tk_span_is_null(key) ? NULL : tk_append_buffer()->data + key.at, key.len);
 	append_dead_letter(&delivery, record, key, &letter,
-					   psprintf("record too large: topic \"%s\": a record%s (%s) of %zu bytes is larger than %s (%zu), at " TK_LSN,
+					   psprintf("record too large: topic \"%s\": a record%s (%s) of %zu bytes "
+								"is larger than %s (%zu), at " TK_LSN "%s",
 								delivery.topic,
 								delivery.table == NULL ? "" : psprintf(" of table \"%s.%s\"", delivery.schema, delivery.table),
-								shown, letter.size, letter.limit_name, letter.limit, LSN_FORMAT_ARGS((XLogRecPtr) delivery.lsn)),
+								shown, letter.size, letter.limit_name, letter.limit,
+								LSN_FORMAT_ARGS((XLogRecPtr) delivery.lsn),
+								delivery.keyed != NULL ? name_largest_column(delivery.keyed) : ""),
 					   strcmp(letter.limit_name, "max.message.bytes") == 0 ?
 					   "Raise the topic's max.message.bytes" OR_DEAD_LETTER :
 					   "Raise that option of the server with ALTER SERVER" OR_DEAD_LETTER);

@@ -34,6 +34,8 @@ typedef struct TkDelivery
 	const char *topic;
 	TkTopicRoute *route;		/* may be NULL if there is an obstacle */
 	int32		partition;		/* or TK_PARTITION_BY_KEY */
+	const char *dated_by;		/* the column that gives the record its timestamp; NULL: none does */
+	int64_t		timestamp_ms;
 	int			more_headers;	/* the caller appends so many headers itself … */
 	size_t		more_headers_size;	/* … which take so many bytes in the record */
 	TkObstacle	obstacle;		/* one that the caller knows already */

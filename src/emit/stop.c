@@ -7,6 +7,8 @@
  */
 #include "postgres.h"
 
+#include "mb/pg_wchar.h"
+
 #include "emit/stop.h"
 #include "protocol/append.h"
 #include "protocol/control.h"
@@ -26,11 +28,28 @@ note_stop(const TkChangeId *id, const char *description)
 	stop.description = shown;
 }
 
+/*
+ * Returns the reason followed by what the pipeline has stopped at, so that no reason has to name table and key itself.
+ * Where the state has no room for both, the reason loses its end.
+ */
+static char *
+add_description(const char *reason, const char *description)
+{
+	static char shown[TK_REASON_MAX];
+	char	   *end = psprintf("; stopped at %s", description);
+	int			room = Max(TK_REASON_MAX - 1 - (int) strlen(end), TK_REASON_MAX / 2);
+
+	tk_show_utf8(shown, sizeof(shown), reason);
+	stop.reason = shown;
+	return psprintf("%.*s%s", pg_encoding_mbcliplen(PG_UTF8, reason, (int) strlen(reason), room), reason, end);
+}
+
 void
 tk_stop_at_change(const TkChangeId *id, const char *description, const char *hint, const char *reason)
 {
 	note_stop(id, description);
-	tk_stop_sticky(TK_STATE_FAILED, psprintf("%s CALL kafka.skip() goes on without this change.", hint), "%s", reason);
+	tk_stop_sticky(TK_STATE_FAILED, psprintf("%s CALL kafka.skip() goes on without this change.", hint), "%s",
+				   add_description(reason, description));
 }
 
 void
@@ -46,15 +65,17 @@ void
 tk_stop_at_table(const TkChangeId *id, Oid relid, const char *schema, const char *table, const TkTableTrouble *trouble)
 {
 	TkChangeId	all = {.commit_lsn = tk_current_checkpoint->end_lsn,.lsn = tk_current_checkpoint->end_lsn};
+	const char *name = psprintf("\"%s.%s\"", schema, table);
 
 	if (id != NULL)
 		all = *id;
 	all.number = TK_CHANGES_OF_TABLE(relid);
-	note_stop(&all, psprintf("the changes of table \"%s.%s\" that can't be sent", schema, table));
+	note_stop(&all, psprintf("the changes of table %s that can't be sent", name));
 	tk_stop_sticky(TK_STATE_FAILED,
 				   psprintf("%s CALL kafka.skip() goes on without what this table has committed until then and can't be sent.",
 							trouble->hint),
-				   "%s", trouble->reason);
+				   "%s", strstr(trouble->reason, name) != NULL ? trouble->reason :
+				   add_description(trouble->reason, psprintf("table %s", name)));
 }
 
 void

@@ -17,7 +17,10 @@ typedef struct TkTableTrouble
 	const char *hint;
 } TkTableTrouble;
 
-/* Stops the pipeline as "failed".  description: of the change; hint: what the operator can do instead of skip(). */
+/*
+ * Stops the pipeline as "failed", with the reason followed by the description of the change.  hint: what the
+ * operator can do instead of skip().
+ */
 pg_noreturn extern void tk_stop_at_change(const TkChangeId *id, const char *description, const char *hint, const char *reason);
 
 /* The same at a whole transaction, which has this commit record. */
@@ -38,6 +41,7 @@ typedef struct TkStop
 {
 	TkChangeId	id;
 	const char *description;	/* NULL: none was called */
+	const char *reason;			/* without the description; NULL: that is the state's reason */
 	const char *refusal;		/* the reason of tk_restart_without_change() */
 } TkStop;
 

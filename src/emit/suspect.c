@@ -44,18 +44,22 @@ is_suspect(const TkChangeId *id, const TkTopicRoute *route)
 	return refusal->first != 0 && counted >= refusal->first && counted <= refusal->last;
 }
 
-void
+TkSuspect *
 tk_isolate_suspect(const TkChangeId *id, const TkTopicRoute *route, bool is_letter)
 {
 	static TkSuspect suspects[SUSPECTS_MAX];
 	static int	next = 0;
 
 	if (!is_suspect(id, route))
-		return;
+		return NULL;
 	Assert(tk_append_suspects() < SUSPECTS_MAX);
 	next = (next + 1) % SUSPECTS_MAX;
 	suspects[next].id = *id;
 	suspects[next].is_letter = is_letter;
 	suspects[next].size_with_extras = !is_letter && has_extras(id) ? with_extras.size_with_extras : 0;
+	if (suspects[next].row != NULL)
+		pfree(suspects[next].row);
+	suspects[next].row = NULL;
 	tk_append_alone(&suspects[next]);
+	return &suspects[next];
 }

@@ -18,6 +18,7 @@ typedef struct TkSuspect
 	TkChangeId	id;
 	bool		is_letter;		/* the record is the change's dead letter */
 	size_t		size_with_extras;	/* of a record that could do without some TOASTed values; else 0 */
+	char	   *row;			/* its table and key, for messages; NULL: the record is of no table */
 } TkSuspect;
 
 /* Has Kafka refused something that hasn't been found yet? */
@@ -29,8 +30,8 @@ tk_has_open_refusal(void)
 	return unlikely(refusal->first != 0 || refusal->topic);
 }
 
-/* In that case: has the record that was appended last sent alone, if it may be the one. */
-extern void tk_isolate_suspect(const TkChangeId *id, const TkTopicRoute *route, bool is_letter);
+/* In that case: has the record that was appended last sent alone.  Returns NULL instead if it can't be the one. */
+extern TkSuspect *tk_isolate_suspect(const TkChangeId *id, const TkTopicRoute *route, bool is_letter);
 
 /* The change that is emitted next has such values, and its record has this size; 0: it has none after all. */
 extern void tk_note_extras(const TkChangeId *id, size_t size);

@@ -745,7 +745,7 @@ find_prohibition(Oid relid, const char *topic)
 }
 
 TkTopicRoute *
-tk_outbox_route(const TkChangeId *id, Oid relid, const char *topic, const char **problem)
+tk_outbox_route(const TkChangeId *id, Oid relid, const char *topic, const char **problem, const char **stop_hint)
 {
 	TkTopicRoute *route = route_entry(topic);
 	Oid			rival;
@@ -754,9 +754,12 @@ tk_outbox_route(const TkChangeId *id, Oid relid, const char *topic, const char *
 	if (*problem != NULL || route->outbox == relid)
 		return route;
 	if (route->reserved || tk_compare_topics(topic, tk_pipeline->progress_topic) == 0)
-		tk_stop_at_change(id, psprintf("a row of outbox %s", tk_to_utf8(tk_qualified_name(relid))), TK_NO_OUTBOX_HINT,
-						  psprintf("outbox %s: the topic \"%s\" is for what the pipeline itself writes",
-								   tk_to_utf8(tk_qualified_name(relid)), topic));
+	{
+		*stop_hint = TK_NO_OUTBOX_HINT;
+		*problem = psprintf("outbox %s: the topic \"%s\" is for what the pipeline itself writes",
+							tk_to_utf8(tk_qualified_name(relid)), topic);
+		return NULL;
+	}
 	*problem = find_prohibition(relid, topic);
 	if (*problem != NULL)
 		return NULL;
@@ -764,10 +767,12 @@ tk_outbox_route(const TkChangeId *id, Oid relid, const char *topic, const char *
 	/* Several outboxes may share a topic, because their rows name it. */
 	rival = rival_of(relid, route, true);
 	if (OidIsValid(rival))
-		tk_stop_at_change(id, psprintf("a row of outbox %s", tk_to_utf8(tk_qualified_name(relid))),
-						  "Give the table another topic with kafka.set_table(), then CALL kafka.resume().",
-						  psprintf("table %s and outbox %s would share the topic \"%s\"", tk_to_utf8(tk_qualified_name(rival)),
-								   tk_to_utf8(tk_qualified_name(relid)), topic));
+	{
+		*stop_hint = "Give the table another topic with kafka.set_table(), then CALL kafka.resume().";
+		*problem = psprintf("table %s and outbox %s would share the topic \"%s\"", tk_to_utf8(tk_qualified_name(rival)),
+							tk_to_utf8(tk_qualified_name(relid)), topic);
+		return NULL;
+	}
 	*problem = ensure_chosen_route(id, route);
 	if (*problem == NULL)
 		route->outbox = relid;

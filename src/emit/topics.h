@@ -96,8 +96,12 @@ extern TkTopicRoute *tk_table_route(const TkChangeId *id, Oid relid, const char 
 #define TK_NO_OUTBOX_HINT \
 	"Let kafka.set_table() take the option route back, and CALL kafka.resume(): its rows are sent as changes."
 
-/* The same as tk_find_route() for a topic that a row of an outbox names.  NULL: no outbox may write to it. */
-extern TkTopicRoute *tk_outbox_route(const TkChangeId *id, Oid relid, const char *topic, const char **problem);
+/*
+ * The same as tk_find_route() for a topic that a row of an outbox names.  NULL: no outbox may write to it.
+ * *stop_hint is set if that is a mistake of the definition, which stops the pipeline instead of making dead letters.
+ */
+extern TkTopicRoute *tk_outbox_route(const TkChangeId *id, Oid relid, const char *topic, const char **problem,
+									 const char **stop_hint);
 
 /* Makes sure that a topic exists, and keeps it for the pipeline's own records. */
 extern TkTopicRoute *tk_reserved_route(const char *topic);

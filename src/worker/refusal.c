@@ -77,7 +77,7 @@ tk_judge_refused(const void *change, const TkDestination *to, const char *key, s
 				   suspect->size_with_extras);
 	}
 	tk_describe_key(shown, sizeof(shown), key, key_len);
-	tk_handle_refused(&suspect->id, suspect->is_letter, route, shown, error);
+	tk_handle_refused(suspect, route, shown, error);
 }
 
 /*

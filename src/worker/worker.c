@@ -100,7 +100,8 @@ store_sticky(TkPipelineStateKind state, const char *reason, const char *hint, co
 							  NULL);
 	tk_state_sticky(tk_pipeline->definition, tk_state_name(state), reason, hint);
 	if (change != NULL)
-		(void) tk_skipped_store(tk_pipeline->definition->pipeline_id, id, change, reason, true);
+		(void) tk_skipped_store(tk_pipeline->definition->pipeline_id, id, change,
+								tk_last_stop()->reason != NULL ? tk_last_stop()->reason : reason, true);
 	tk_transaction_commit();
 }
 

@@ -22,10 +22,10 @@ differences_are_named(void)
 		{ROW(FIELD("a", "\"int\"")), ROW(FIELD("a", "\"int\"")), ""},
 		{ROW(FIELD("a", "\"int\"")), ROW(FIELD("a", "\"int\"") "," FIELD("b", "\"int\"") "," FIELD("c", "\"int\"")), "added b, c"},
 		{ROW(FIELD("a", "\"int\"") "," FIELD("b", "\"int\"")), ROW(FIELD("b", "\"long\"") "," FIELD("c", "\"int\"")),
-		"added c; removed a; changed b"},
+		"changed b; added c; removed a"},
 		{ENVELOPE(ROW(FIELD("a", "\"int\""))), ENVELOPE(ROW(FIELD("a", "[\"null\",\"int\"]"))), "changed before.a"},
 		{"{\"type\":\"object\",\"properties\":{\"a\":{\"type\":\"integer\"}}}",
-		"{\"type\":\"object\",\"properties\":{\"a\":{\"type\":\"string\"},\"b\":{\"type\":\"string\"}}}", "added b; changed a"},
+		"{\"type\":\"object\",\"properties\":{\"a\":{\"type\":\"string\"},\"b\":{\"type\":\"string\"}}}", "changed a; added b"},
 		{"{\"type\":\"object\",\"properties\":{\"row\":{\"type\":\"object\",\"properties\":{\"a\":{}}}}}",
 		"{\"type\":\"object\",\"properties\":{\"row\":{\"type\":\"object\",\"properties\":{\"z\":{}}}}}", "added row.z; removed row.a"},
 		{ROW("{\"name\":\"a\\u00e9\\n\"}"), ROW(""), "removed a???"},
@@ -41,6 +41,12 @@ differences_are_named(void)
 		tk_schema_difference(cases[i].old, cases[i].new, out, sizeof(out));
 		CHECK_STR(out, cases[i].difference);
 	}
+
+	/* Fields with a default do no harm, so they come last. */
+	tk_schema_difference(ROW(FIELD("a", "1") "," FIELD("gone", "1")),
+						 ROW(FIELD("harmless", "1,\"default\":null") "," FIELD("a", "2") "," FIELD("required", "1")),
+						 out, sizeof(out));
+	CHECK_STR(out, "changed a; added required; removed gone; added harmless");
 
 	/* Names that don't fit are left out. */
 	tk_schema_difference(ROW(""), ROW(FIELD("first", "1") "," FIELD("second", "1") "," FIELD("x", "1")), out, 15);

@@ -220,12 +220,24 @@ is_purged(int code)
 void
 tk_describe_key(char *text, size_t size, const char *key, size_t len)
 {
+	static const char schema[] = "{\"schema\":{";
+	static const char payload[] = "},\"payload\":";
 	size_t		i;
 
 	if (key == NULL)
 	{
 		snprintf(text, size, "no key");
 		return;
+	}
+
+	/* A key with its schema would show only the beginning of that. */
+	for (i = 0; len > strlen(schema) && memcmp(key, schema, strlen(schema)) == 0 && i + strlen(payload) < len; i++)
+	{
+		if (memcmp(key + i, payload, strlen(payload)) != 0)
+			continue;
+		key += i + strlen(payload);
+		len -= i + strlen(payload) + 1;
+		break;
 	}
 	snprintf(text, size, "key ");
 	for (i = 0; i < len && i < 60; i++)
@@ -236,7 +248,7 @@ tk_describe_key(char *text, size_t size, const char *key, size_t len)
 
 static void
 describe_failure(TkProducer *p, int code, const char *topic, int32_t partition, const char *key, size_t key_len,
-				 size_t value_len)
+				 size_t value_len, bool dated)
 {
 	char		key_text[80];
 
@@ -245,6 +257,7 @@ describe_failure(TkProducer *p, int code, const char *topic, int32_t partition, 
 	snprintf(p->failure, sizeof(p->failure), "topic \"%s\" partition %d (%s, %zu bytes): %s%s%s",
 			 topic, (int) partition, key_text, key_len + value_len, rd_kafka_err2str(code),
 			 TK_NEEDS(code, "Write on the topic"),
+			 dated ? "; the record's own timestamp is beyond the topic's message.timestamp.* limits" :
 			 code == RD_KAFKA_RESP_ERR_INVALID_TIMESTAMP ?
 			 "; compare the clocks of this server and the broker, and see the topic's message.timestamp.* settings" :
 			 tk_cause(code) != TK_CAUSE_OVERSIZE ? "" :
@@ -369,7 +382,8 @@ begin_run(TkProducer *p, const rd_kafka_message_t *message)
 		return;
 	if (!has_offsets(topic, partition) || !note_written(p, topic, partition, message->offset))
 	{
-		describe_failure(p, RD_KAFKA_RESP_ERR__CRIT_SYS_RESOURCE, topic->name, partition, NULL, 0, message->len);
+		describe_failure(p, RD_KAFKA_RESP_ERR__CRIT_SYS_RESOURCE, topic->name, partition, NULL, 0, message->len,
+						 false);
 		return;
 	}
 
@@ -466,7 +480,7 @@ on_delivery(rd_kafka_t *rk, const rd_kafka_message_t *message, void *opaque)
 	p->failed_topic = message->rkt ? rd_kafka_topic_opaque(message->rkt) : NULL;
 	p->failed_partition = message->partition;
 	describe_failure(p, message->err, message->rkt ? rd_kafka_topic_name(message->rkt) : "?", message->partition,
-					 message->key, message->key_len, message->len);
+					 message->key, message->key_len, message->len, has_refused_date(message));
 	if (has_refused_date(message))
 		p->failure_code = RD_KAFKA_RESP_ERR_INVALID_RECORD;
 }

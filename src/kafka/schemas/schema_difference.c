@@ -14,11 +14,20 @@
 
 #define NAME_MAX_LEN 200
 
+/* Fields by how likely it is that a registry refuses a schema for them */
+typedef enum Suspicion
+{
+	CHANGED,					/* both schemas have it, with different types */
+	REQUIRED,					/* only one has it, and without a default */
+	DEFAULTED					/* only one has it, with a default */
+} Suspicion;
+
 typedef struct Output
 {
 	char	   *text;
 	size_t		size;
 	size_t		len;
+	const char *what;			/* the word before the latest name */
 } Output;
 
 /*
@@ -67,26 +76,32 @@ find_field(const cJSON *fields, const char *name)
 
 /* Appends a name to the list that begins with "what". */
 static void
-add_name(Output *out, const char *what, bool *begun, const char *path)
+add_name(Output *out, const char *what, const char *path)
 {
-	int			n = snprintf(out->text + out->len, out->size - out->len, "%s%s%s", *begun ? ", " : out->len > 0 ? "; " : "",
-							 *begun ? "" : what, path);
+	bool		begun = out->what != NULL && strcmp(out->what, what) == 0;
+	int			n = snprintf(out->text + out->len, out->size - out->len, "%s%s%s",
+							 begun ? ", " : out->len > 0 ? "; " : "", begun ? "" : what, path);
 
 	if (n < 0 || out->len + (size_t) n >= out->size)
 		out->text[out->len] = '\0'; /* there is no room for it */
 	else
 	{
 		out->len += (size_t) n;
-		*begun = true;
+		out->what = what;
 	}
 }
 
-/*
- * Lists the fields of "ours" that "theirs" lacks or, with "changed", those that both
- * have with another type.  Goes into the fields that are records in both.
- */
+static bool
+is_suspected(const cJSON *field, const cJSON *other, Suspicion suspicion)
+{
+	if (other != NULL)
+		return suspicion == CHANGED && !cJSON_Compare(field, other, true);
+	return suspicion == (cJSON_GetObjectItemCaseSensitive(field, "default") != NULL ? DEFAULTED : REQUIRED);
+}
+
+/* Lists the fields of "ours" that differ from "theirs" in this way.  Goes into the fields that are records in both. */
 static void
-list_fields(Output *out, const char *what, bool *begun, const cJSON *ours, const cJSON *theirs, bool changed,
+list_fields(Output *out, const char *what, const cJSON *ours, const cJSON *theirs, Suspicion suspicion,
 			const char *path, int depth)
 {
 	const cJSON *field;
@@ -104,10 +119,10 @@ list_fields(Output *out, const char *what, bool *begun, const cJSON *ours, const
 		if (other != NULL && inner != NULL && other_inner != NULL && depth < DEPTH_MAX && strlen(whole) < NAME_MAX_LEN)
 		{
 			strcat(whole, ".");
-			list_fields(out, what, begun, inner, other_inner, changed, whole, depth + 1);
+			list_fields(out, what, inner, other_inner, suspicion, whole, depth + 1);
 		}
-		else if (name[0] != '\0' && (changed ? other != NULL && !cJSON_Compare(field, other, true) : other == NULL))
-			add_name(out, what, begun, whole);
+		else if (name[0] != '\0' && is_suspected(field, other, suspicion))
+			add_name(out, what, whole);
 	}
 }
 
@@ -118,15 +133,15 @@ tk_schema_difference(const char *old, const char *new, char *out, size_t size)
 	cJSON	   *after = cJSON_Parse(new);
 	const cJSON *old_fields = fields_of(before, 0);
 	const cJSON *new_fields = fields_of(after, 0);
-	Output		output = {out, size, 0};
-	bool		added = false;
-	bool		removed = false;
-	bool		changed = false;
+	Output		output = {out, size, 0, NULL};
 
 	out[0] = '\0';
-	list_fields(&output, "added ", &added, new_fields, old_fields, false, "", 0);
-	list_fields(&output, "removed ", &removed, old_fields, new_fields, false, "", 0);
-	list_fields(&output, "changed ", &changed, new_fields, old_fields, true, "", 0);
+	list_fields(&output, "changed ", new_fields, old_fields, CHANGED, "", 0);
+	for (Suspicion suspicion = REQUIRED; suspicion <= DEFAULTED; suspicion++)
+	{
+		list_fields(&output, "added ", new_fields, old_fields, suspicion, "", 0);
+		list_fields(&output, "removed ", old_fields, new_fields, suspicion, "", 0);
+	}
 	cJSON_Delete(before);
 	cJSON_Delete(after);
 }

@@ -8,9 +8,9 @@
 #include <stddef.h>
 
 /*
- * Writes, for example, "added note; removed address.zip; changed id".  "": that
+ * Writes, for example, "changed id; added note; removed address.zip".  "": that
  * isn't known.  Both schemas are texts in Avro's language or in JSON Schema.  "out"
- * gets the names as far as there is room.
+ * gets the names as far as there is room, first those that can make schemas incompatible.
  */
 extern void tk_schema_difference(const char *old, const char *new, char *out, size_t size);
 

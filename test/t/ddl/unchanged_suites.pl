@@ -106,7 +106,6 @@ sub check_suite
 	foreach my $result (@results)
 	{
 		my $name = basename($result, '.out');
-		local $TODO = $faults{$name};
 
 		is(join("\n", grep { !$known{$name} || !/$known{$name}/ } differences($result, $input)), '', "$database: $name");
 	}

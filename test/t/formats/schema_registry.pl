@@ -174,7 +174,9 @@ sub refuse
 }
 
 $topic = refuse('sr_mode');
-is_stopped($node, 'sr_mode', 'failed', qq(the schema registry refuses the next version of subject "$topic-value", changed size: .*/fields/));
+is_stopped($node, 'sr_mode', 'failed',
+	qq(the schema registry refuses the next version of subject "$topic-value", changed size: .*/fields/)
+	  . q(.*; stopped at table "public.sr_mode"));
 like(pipeline_field($node, 'sr_mode', 'hint'), qr/compatibility mode.*another topic.*undeliverable.*kafka\.resume\(\).*kafka\.skip\(\)/,
 	'… and all ways out');
 resume_briefly('sr_mode');

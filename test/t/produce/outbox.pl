@@ -235,7 +235,9 @@ query($node, q(SELECT kafka.set_table('outbox', 'event.taken', '{"topic": null}'
 is_stopped($node, 'outbox', 'failed', 'would share the topic "outbox\.event\.taken"');
 query($node, q(SELECT kafka.set_table('outbox', 'event.taken', '{"topic": "not-taken"}'); CALL kafka.resume('outbox')));
 query($node, q(INSERT INTO as_text VALUES ('6', 'position', 'progress', '{}')));
-is_stopped($node, 'outbox', 'failed', 'outbox public\.as_text: the topic "outbox\.event\.position" is for what the pipeline itself writes');
+is_stopped($node, 'outbox', 'failed',
+	'outbox public\.as_text: the topic "outbox\.event\.position" is for what the pipeline itself writes'
+	  . '; stopped at aggregatetype "position" of outbox "public\.as_text", id "6"');
 is(scalar(() = grep { ($_->{payload} // '') eq '{}' } consume('outbox.event.position')), 0, '… the pipeline\'s position is not overwritten by a row');
 query($node, q(SELECT kafka.set_table('outbox', 'as_text', '{"route": null}'); CALL kafka.resume('outbox')));
 all_sent($node, 'outbox');
