@@ -67,6 +67,10 @@ typedef struct TkComparison
 	int			nnames;
 	int64		unkeyed_rows;	/* their key has no form in the format */
 
+	/* Its warnings before the first round, as tk_find_verifiable_warnings() gives them */
+	uint64		warned_kinds;
+	Datum		seen_warnings;
+
 	/* The topic */
 	TkOffsets	earlier;		/* "before" of the previous round */
 	TkOffsets	before;			/* its end before the table was read */

@@ -91,18 +91,26 @@ replace_row(const TkComparison *c)
 	(void) tk_execute(&insert, values, nulls, false);
 }
 
-void
-tk_store_result(const TkComparison *c)
+/* A repair that leaves only stale keys has done what the warnings about rows and values ask for. */
+static void
+settle_warnings(const TkComparison *c)
 {
 	const int64 *keys = c->found.keys;
 
+	if (c->no_verdict != NULL || keys[TK_FOUND_MISSING] + keys[TK_FOUND_DIFFERENT] + keys[TK_FOUND_UNSETTLED] > 0)
+		return;
+	if (c->request->repair || strcmp(name_result(c), "equal") == 0)
+		tk_settle_verified(tk_pipeline->definition, c->relid, c->seen_warnings, keys[TK_FOUND_STALE] == 0);
+}
+
+void
+tk_store_result(const TkComparison *c)
+{
 	PushActiveSnapshot(GetTransactionSnapshot());
 	SPI_connect();
 	if (tk_tables_with_topics(tk_pipeline->definition, list_make1_oid(c->relid)) != NIL)
 		replace_row(c);
-	if (c->request->repair && c->no_verdict == NULL &&
-		keys[TK_FOUND_MISSING] + keys[TK_FOUND_DIFFERENT] + keys[TK_FOUND_UNSETTLED] == 0)
-		tk_settle_repaired(tk_pipeline->definition, c->relid, c->started_at, keys[TK_FOUND_STALE] == 0);
+	settle_warnings(c);
 	SPI_finish();
 	PopActiveSnapshot();
 }

@@ -8,8 +8,8 @@
 #include "verify/comparison.h"
 
 /*
- * Replaces the table's row, unless the table has left the pipeline.  After a repair it also settles the warnings that the
- * result disproves.  To be called in a transaction.
+ * Replaces the table's row, unless the table has left the pipeline.  Settles the warnings that the result
+ * disproves.  To be called in a transaction.
  */
 extern void tk_store_result(const TkComparison *c);
 

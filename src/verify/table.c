@@ -9,8 +9,10 @@
 #include "access/xact.h"
 #include "catalog/pg_inherits.h"
 #include "common/hashfn.h"
+#include "executor/spi.h"
 #include "lib/qunique.h"
 #include "storage/lmgr.h"
+#include "utils/datum.h"
 #include "utils/lsyscache.h"
 #include "utils/rel.h"
 #include "utils/snapmgr.h"
@@ -228,12 +230,28 @@ describe_table(TkComparison *c)
 	return c->outdated ? NIL : members;
 }
 
+/* Only these warnings may be settled, because the rounds are sure to see what has caused them. */
+static void
+note_warnings(TkComparison *c)
+{
+	Datum		seen;
+
+	PushActiveSnapshot(GetTransactionSnapshot());
+	SPI_connect();
+	c->warned_kinds = tk_find_verifiable_warnings(tk_pipeline->definition, c->relid, &seen);
+	MemoryContextSwitchTo(TopTransactionContext);
+	c->seen_warnings = datumCopy(seen, false, -1);
+	SPI_finish();
+	PopActiveSnapshot();
+}
+
 void
 tk_describe_compared_table(TkComparison *c)
 {
 	begin_step();
 	if (tk_finds_other_plugin())
 		deny_verdict(c, "another library takes the place of pgoutput, and may send rows of other tables as this one's");
+	note_warnings(c);
 	(void) describe_table(c);
 	end_step();
 }

@@ -10,7 +10,7 @@ use KafkaRequest ();
 use Time::HiRes qw(time);
 use TransactionalKafka;
 
-our @EXPORT_OK = qw(plant verify repair verification await_phase);
+our @EXPORT_OK = qw(plant verify repair verification await_phase warning_kinds);
 
 sub nullable
 {
@@ -69,6 +69,14 @@ sub repair
 
 	query($node, "SET client_min_messages = error; CALL kafka.repair('$pipeline', '$table', $delete)", %o);
 	return verification($node, $pipeline, $table, %o);
+}
+
+# Returns the kinds of a table's warnings, in alphabetical order.
+sub warning_kinds
+{
+	my ($node, $table) = @_;
+	return query($node,
+		qq(SELECT string_agg(kind, ' ' ORDER BY kind) FROM kafka.warnings WHERE "table" = '$table'::regclass));
 }
 
 sub await_phase

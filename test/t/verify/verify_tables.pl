@@ -6,7 +6,7 @@ use KafkaRequest ();
 use RecordBytes qw(read_bytes);
 use Test::More;
 use TransactionalKafka;
-use Verify qw(plant verify repair verification);
+use Verify qw(plant verify repair verification warning_kinds);
 
 my $node = new_node('main', "client_min_messages = error\n");
 my $selects = query($node, 'SHOW server_version_num') >= 150000;
@@ -29,12 +29,6 @@ sub field
 {
 	my ($table, $column) = @_;
 	return query($node, "SELECT $column FROM kafka.verifications WHERE \"table\" = '$table'::regclass");
-}
-
-sub warnings_of
-{
-	my ($table) = @_;
-	return query($node, "SELECT string_agg(kind, ' ') FROM kafka.warnings WHERE \"table\" = '$table'::regclass");
 }
 
 sub simple
@@ -76,9 +70,9 @@ fails_with($node, q(CALL kafka.verify('vt', 'parts_1')), qr/not part of pipeline
 	'a partition has no topic of its own');
 query($node, 'DROP TABLE parts_1');
 is(verify($node, 'vt', 'parts'), 'different: 5 matching, 5 stale', 'a dropped partition leaves stale keys');
-is(repair($node, 'vt', 'parts') . '; ' . warnings_of('parts'), 'different: 5 matching, 5 stale; partition_removed',
+is(repair($node, 'vt', 'parts') . '; ' . warning_kinds($node, 'parts'), 'different: 5 matching, 5 stale; partition_removed',
 	'… which stay, with their warning');
-is(repair($node, 'vt', 'parts', delete_stale => 1) . '; ' . warnings_of('parts'), 'equal: 5 matching, 5 deleted; ',
+is(repair($node, 'vt', 'parts', delete_stale => 1) . '; ' . warning_kinds($node, 'parts'), 'equal: 5 matching, 5 deleted; ',
 	'… until they are deleted');
 like((grep { defined $_->{value} } read_bytes('vt.public.parts'))[-1]{value}, qr/^\{"before":\{"id":\d+,"day":1\},"after":null,.*"op":"d"/,
 	'… by events like those of a DELETE');
