@@ -42,3 +42,26 @@ BEGIN
 				HINT = 'Register the schema, or set register_schemas to true. Then resync the table.';
 	END LOOP;
 END $$;
+
+-- kafka.verify() and kafka.repair() on topics with retention
+ALTER TABLE kafka.verification ADD COLUMN expired bigint;
+
+CREATE OR REPLACE VIEW kafka.verifications WITH (security_barrier) AS
+SELECT p.name AS pipeline, v."table"::regclass AS "table", v.topic, v.result, v.reason,
+	v.matching, v.missing, v.stale, v.different, v.unsettled, v.foreign_records, v.damaged_records, v.repaired,
+	v.deleted, CASE WHEN pg_catalog.pg_has_role(p.owner, 'USAGE') THEN v.examples END AS examples, v.started_at,
+	v.finished_at, v.expired
+FROM kafka.pipeline p
+	JOIN kafka.verification v USING (pipeline_id)
+	JOIN pg_catalog.pg_class c ON c.oid = v."table"
+WHERE pg_catalog.pg_has_role(p.owner, 'USAGE') OR pg_catalog.pg_has_role('pg_monitor', 'USAGE');
+COMMENT ON COLUMN kafka.verifications.result IS 'equal, different, unsettled, expired, incomplete or no verdict';
+COMMENT ON COLUMN kafka.verifications.expired IS 'rows whose records have expired, or were never sent';
+
+-- With defaults, the calls of the procedure with three arguments would be ambiguous.
+CREATE PROCEDURE kafka.repair(pipeline name, "table" regclass, delete_stale boolean, send_expired boolean)
+AS 'MODULE_PATHNAME', 'tk_repair' LANGUAGE C;
+COMMENT ON PROCEDURE kafka.repair(name, regclass, boolean, boolean) IS
+'repairs a table (null: each table), and on request also sends the rows whose records may have expired';
+
+SELECT kafka.secure_schema();

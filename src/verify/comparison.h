@@ -34,6 +34,7 @@ typedef enum TkFinding
 	TK_FOUND_MISSING,
 	TK_FOUND_STALE,
 	TK_FOUND_DIFFERENT,
+	TK_FOUND_EXPIRED,			/* a row, or a TOASTed value, whose record may have been removed or never sent */
 	TK_FOUND_UNSETTLED,			/* one of these, but not confirmed */
 	TK_FINDINGS
 } TkFinding;
@@ -52,7 +53,7 @@ typedef struct TkComparison
 	Oid			relid;
 	TimestampTz started_at;
 	const char *no_verdict;		/* why there can be none, in the database's encoding; NULL: no reason is known */
-	bool		outdated;		/* the table or the pipeline has changed, and the comparison must begin again */
+	bool		outdated;		/* table, topic or pipeline have changed, and the comparison must begin again */
 
 	/* The table, as table.c describes it */
 	const char *topic;			/* NULL: it has none */
@@ -72,6 +73,7 @@ typedef struct TkComparison
 	Datum		seen_warnings;
 
 	/* The topic */
+	bool		lost_records;	/* retention, or somebody, has removed the first records of a partition */
 	TkOffsets	earlier;		/* "before" of the previous round */
 	TkOffsets	before;			/* its end before the table was read */
 	TkOffsets	read;			/* so far it was read */
@@ -92,6 +94,7 @@ typedef struct TkComparison
 	TkFindings	found;
 
 	/* For kafka.repair() */
+	bool		sends_expired;
 	TkItemSort *lacking_rows;	/* of the last round: one item for each, in the order of the table */
 	TkItemSort *stale_records;
 	int64		mendable;		/* number of items in both */
@@ -107,6 +110,15 @@ static inline bool
 tk_may_be_suspect(const TkComparison *c, const TkKeyDigest *key)
 {
 	return c->suspects == NULL || !bloom_lacks_element(c->suspects, (unsigned char *) key->hash, sizeof(key->hash));
+}
+
+/* Returns the number of rows that a repair would send. */
+static inline int64
+tk_count_lacking_rows(const TkComparison *c)
+{
+	const int64 *keys = c->found.keys;
+
+	return keys[TK_FOUND_MISSING] + keys[TK_FOUND_DIFFERENT] + (c->sends_expired ? keys[TK_FOUND_EXPIRED] : 0);
 }
 
 static inline void

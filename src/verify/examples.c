@@ -14,7 +14,7 @@
 #define EXAMPLES_OF_A_KIND 5
 #define KEY_SHOWN_MAX 500
 
-static const char *const finding_names[TK_FINDINGS] = {"missing", "stale", "different", "unsettled"};
+static const char *const finding_names[TK_FINDINGS] = {"missing", "stale", "different", "expired", "unsettled"};
 
 static void
 append_key(TkBuffer *out, const TkItem *item)

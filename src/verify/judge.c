@@ -9,6 +9,9 @@
  * To Kafka one key can be several: its bytes change with its schema, and its partition with the number of partitions.
  * Compaction keeps the last record of each of these forms.  So a row is compared with the newest record of all, but a key
  * without a row is stale as long as any of its forms isn't deleted.
+ *
+ * Retention removes the oldest records of a partition, so the records that are left of a key are still its last ones.
+ * But nothing is known of a row without any, or of a value for which they have only placeholders.
  */
 #include "postgres.h"
 
@@ -33,6 +36,13 @@ typedef struct Kept
 	bool		before_window;	/* of a form: no delete has come since a record before the window */
 } Kept;
 
+typedef enum Match
+{
+	MATCH_NONE,
+	MATCH_BUT_PLACEHOLDERS,
+	MATCH_ALL
+} Match;
+
 typedef struct Key
 {
 	uint32		hash[4];
@@ -43,11 +53,11 @@ typedef struct Key
 
 	/* The last record of the partition that is being applied, with the values that earlier ones have supplied */
 	Kept		last;
-	bool		last_has_matched;
+	Match		last_match;
 
 	/* The same of the partition that was written last */
 	Kept		newest;
-	bool		newest_has_matched;
+	Match		newest_match;
 
 	Kept		forms[FORMS_MAX];	/* the last record of each form that isn't deleted */
 	int			nforms;
@@ -85,11 +95,20 @@ swap_kept(Kept *a, Kept *b)
 	*b = other;
 }
 
-static bool
-has_values_of(const TkItem *record, const Kept *row)
+/* Returns how well a record matches the row, or "best" if that is better. */
+static Match
+improve_match(Match best, const TkItem *record, const Kept *row)
 {
-	return row->is_set && row->item->kind == TK_ITEM_ROW && record->kind == TK_ITEM_RECORD &&
-		memcmp(record->columns, row->item->columns, record->ncolumns * sizeof(uint64)) == 0;
+	Match		match = MATCH_ALL;
+
+	if (!row->is_set || row->item->kind != TK_ITEM_ROW || record->kind != TK_ITEM_RECORD)
+		return best;
+	for (int i = 0; i < record->ncolumns && match > best; i++)
+	{
+		if (record->columns[i] != row->item->columns[i])
+			match = (record->columns[i] & TK_DIGEST_UNKNOWN) != 0 ? MATCH_BUT_PLACEHOLDERS : MATCH_NONE;
+	}
+	return Max(match, best);
 }
 
 /* A consumer keeps its value where a record has a placeholder.  But the placeholder's text may be the row's value. */
@@ -138,14 +157,15 @@ end_partition(Key *key)
 	if (key->last.is_set && (!key->newest.is_set || tk_is_later(&key->last.item->stamp, &key->newest.item->stamp)))
 	{
 		swap_kept(&key->last, &key->newest);
-		key->newest_has_matched = key->last_has_matched;
+		key->newest_match = key->last_match;
 	}
 	if (key->last.is_set)
 	{
 		fill_in_unknown(key, key->newest.item, &key->last);
-		key->newest_has_matched |= has_values_of(key->newest.item, &key->row);
+		key->newest_match = improve_match(key->newest_match, key->newest.item, &key->row);
 	}
-	key->last.is_set = key->last_has_matched = false;
+	key->last.is_set = false;
+	key->last_match = MATCH_NONE;
 }
 
 /* Records without positions may have the TRUNCATE's timestamp.  In another partition only the table tells their order. */
@@ -168,7 +188,7 @@ apply_record(const TkComparison *c, Key *key, TkItem *record)
 	if (key->last.is_set && key->last.item->place != record->place)
 		end_partition(key);
 	fill_in_unknown(key, record, &key->last);
-	key->last_has_matched = has_values_of(record, &key->row) || (in_window && key->last_has_matched);
+	key->last_match = improve_match(in_window ? key->last_match : MATCH_NONE, record, &key->row);
 	keep_item(&key->last, record);
 	apply_to_form(key, record, in_window);
 }
@@ -258,6 +278,19 @@ find_stale_form(const Key *key)
 	return NULL;
 }
 
+/* Says what is wrong with a key that doesn't match.  "record" is the one that a consumer has of it, or NULL. */
+static TkFinding
+classify_key(const TkComparison *c, const Key *key, const TkItem *record)
+{
+	if (!key->is_suspect)
+		return TK_FOUND_UNSETTLED;
+	if (c->lost_records && key->row.is_set && (!key->newest.is_set || key->newest_match == MATCH_BUT_PLACEHOLDERS))
+		return TK_FOUND_EXPIRED;
+	if (key->was_written || c->truncated_in == c->round)
+		return TK_FOUND_UNSETTLED;
+	return !key->row.is_set ? TK_FOUND_STALE : record == NULL ? TK_FOUND_MISSING : TK_FOUND_DIFFERENT;
+}
+
 static void
 judge_key(Judging *judging)
 {
@@ -266,12 +299,13 @@ judge_key(Judging *judging)
 	const TkItem *row = key->row.is_set ? key->row.item : NULL;
 	const TkItem *record;
 	TkFinding	finding;
+	uint8		flags = 0;
 
 	end_partition(key);
 	check_for_sharing(c, key);
 	record = row == NULL ? find_stale_form(key) :
 		key->newest.is_set && key->newest.item->kind != TK_ITEM_DELETE ? key->newest.item : NULL;
-	if (row != NULL ? key->newest_has_matched : record == NULL)
+	if (row != NULL ? key->newest_match == MATCH_ALL : record == NULL)
 	{
 		c->matching += row != NULL;
 		c->repaired += row != NULL && (key->suspect_flags & TK_ITEM_WAS_LACKING) != 0;
@@ -279,18 +313,21 @@ judge_key(Judging *judging)
 		return;
 	}
 
-	if (!key->is_suspect || key->was_written || c->truncated_in == c->round)
-		finding = TK_FOUND_UNSETTLED;
-	else
-		finding = row == NULL ? TK_FOUND_STALE : record == NULL ? TK_FOUND_MISSING : TK_FOUND_DIFFERENT;
+	finding = classify_key(c, key, record);
 	tk_note_finding(c, finding, row, record);
 	if (finding == TK_FOUND_STALE)
+	{
 		add_stale_records(c, key);
-	else if (finding != TK_FOUND_UNSETTLED && c->lacking_rows != NULL && row->kind == TK_ITEM_ROW)
-		add_lacking_row(c, &row->row);
-	add_suspect(judging, finding == TK_FOUND_UNSETTLED ? 0 :
-				finding == TK_FOUND_STALE ? (c->stale_records != NULL ? TK_ITEM_WAS_STALE : 0) :
-				c->lacking_rows != NULL ? TK_ITEM_WAS_LACKING : 0);
+		flags = c->stale_records != NULL ? TK_ITEM_WAS_STALE : 0;
+	}
+	else if (finding != TK_FOUND_UNSETTLED && (finding != TK_FOUND_EXPIRED || c->sends_expired) &&
+			 c->lacking_rows != NULL)
+	{
+		if (row->kind == TK_ITEM_ROW)
+			add_lacking_row(c, &row->row);
+		flags = TK_ITEM_WAS_LACKING;
+	}
+	add_suspect(judging, flags);
 }
 
 static void
@@ -300,7 +337,8 @@ begin_key(Key *key, const TkItem *first)
 	key->is_suspect = first->kind == TK_ITEM_SUSPECT;
 	key->suspect_flags = key->is_suspect ? first->flags : 0;
 	key->row.is_set = key->last.is_set = key->newest.is_set = false;
-	key->was_written = key->last_has_matched = key->newest_has_matched = false;
+	key->was_written = false;
+	key->last_match = key->newest_match = MATCH_NONE;
 	key->nforms = 0;
 }
 

@@ -7,10 +7,12 @@
 #include "catalog/pg_type.h"
 #include "executor/spi.h"
 #include "utils/builtins.h"
+#include "utils/lsyscache.h"
 #include "utils/snapmgr.h"
 #include "utils/timestamp.h"
 
 #include "protocol/pipeline.h"
+#include "server/catalog/members.h"
 #include "server/catalog/warnings.h"
 #include "server/oids.h"
 #include "server/table/table_topic.h"
@@ -26,18 +28,18 @@ name_result(const TkComparison *c)
 		return "no verdict";
 	if (keys[TK_FOUND_MISSING] + keys[TK_FOUND_STALE] + keys[TK_FOUND_DIFFERENT] > 0)
 		return "different";
-	return keys[TK_FOUND_UNSETTLED] > 0 ? "unsettled" : "equal";
+	if (keys[TK_FOUND_UNSETTLED] > 0)
+		return "unsettled";
+	return keys[TK_FOUND_EXPIRED] > 0 ? "expired" : "equal";
 }
 
-/* Returns what the counts don't tell, or NULL. */
+/* Returns why differences are left, or NULL. */
 static const char *
-explain_result(const TkComparison *c)
+explain_differences(const TkComparison *c)
 {
 	const int64 *keys = c->found.keys;
 
-	if (c->no_verdict != NULL)
-		return c->no_verdict;
-	if (c->request->repair && keys[TK_FOUND_MISSING] + keys[TK_FOUND_DIFFERENT] > 0)
+	if (c->request->repair && tk_count_lacking_rows(c) > 0)
 		return "some rows could not be sent: they were locked or kept changing, or their records can't be made or delivered";
 	if (c->found.not_ours > 0)
 		return psprintf(INT64_FORMAT " of the stale keys are never deleted, because their records don't prove them to be this "
@@ -52,6 +54,47 @@ explain_result(const TkComparison *c)
 	if (keys[TK_FOUND_UNSETTLED] > 0)
 		return "some keys did not match in any round, but have got new records each time";
 	return NULL;
+}
+
+static void
+add_reason(StringInfo reasons, const char *reason)
+{
+	if (reason != NULL)
+		appendStringInfo(reasons, "%s%s", reasons->len > 0 ? "; " : "", reason);
+}
+
+/* Returns what the counts don't tell, or NULL. */
+static const char *
+explain_result(const TkComparison *c)
+{
+	StringInfoData reasons;
+
+	if (c->no_verdict != NULL)
+		return c->no_verdict;
+	initStringInfo(&reasons);
+	add_reason(&reasons, explain_differences(c));
+	if (c->found.keys[TK_FOUND_EXPIRED] > 0)
+		add_reason(&reasons, psprintf("the records of " INT64_FORMAT " rows have expired, or were never sent",
+									  c->found.keys[TK_FOUND_EXPIRED]));
+	if (c->lost_records)
+		add_reason(&reasons, "the topic has lost its oldest records, so keys that only consumers still have "
+				   "can't be found");
+	return reasons.len > 0 ? reasons.data : NULL;
+}
+
+/* The catalog of version 1.2 lacks the column, and has this count only in the reason. */
+static void
+store_expired(const TkComparison *c)
+{
+	static TkStatement update = {
+		"UPDATE kafka.verification SET expired = $3 WHERE pipeline_id = $1 AND \"table\" = $2",
+		3, {INT4OID, OIDOID, INT8OID}, NULL
+	};
+	Datum		values[] = {Int32GetDatum(c->request->pipeline_id), ObjectIdGetDatum(c->relid),
+	Int64GetDatum(c->found.keys[TK_FOUND_EXPIRED])};
+
+	if (c->no_verdict == NULL && get_attnum(tk_own_table("verification"), "expired") != InvalidAttrNumber)
+		(void) tk_execute(&update, values, NULL, false);
 }
 
 static void
@@ -89,6 +132,7 @@ replace_row(const TkComparison *c)
 	StaticAssertStmt(lengthof(values) == lengthof(nulls), "each value needs its flag");
 	(void) tk_execute(&forget, values, NULL, false);
 	(void) tk_execute(&insert, values, nulls, false);
+	store_expired(c);
 }
 
 /* A repair that leaves only stale keys has done what the warnings about rows and values ask for. */
@@ -97,7 +141,8 @@ settle_warnings(const TkComparison *c)
 {
 	const int64 *keys = c->found.keys;
 
-	if (c->no_verdict != NULL || keys[TK_FOUND_MISSING] + keys[TK_FOUND_DIFFERENT] + keys[TK_FOUND_UNSETTLED] > 0)
+	if (c->no_verdict != NULL ||
+		keys[TK_FOUND_MISSING] + keys[TK_FOUND_DIFFERENT] + keys[TK_FOUND_EXPIRED] + keys[TK_FOUND_UNSETTLED] > 0)
 		return;
 	if (c->request->repair || strcmp(name_result(c), "equal") == 0)
 		tk_settle_verified(tk_pipeline->definition, c->relid, c->seen_warnings, keys[TK_FOUND_STALE] == 0);

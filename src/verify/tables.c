@@ -17,6 +17,7 @@
 #include "protocol/pipeline.h"
 #include "server/catalog/catalog.h"
 #include "server/catalog/gate.h"
+#include "server/catalog/warning_kinds.h"
 #include "server/runtime/verify_progress.h"
 #include "server/table/table_topic.h"
 #include "sql/api/snapshot_wait.h"
@@ -26,7 +27,7 @@
 #include "verify/table.h"
 #include "verify/tables.h"
 
-/* A table is compared so often at most if it is altered each time. */
+/* A table is compared so often at most if it is altered each time, or its topic loses unread records. */
 #define BEGINNINGS_MAX 3
 
 typedef struct Topic
@@ -106,7 +107,7 @@ is_shared(const char *name)
 static const char *
 find_excuse(const TkComparison *c)
 {
-	if (c->found.examples == NIL)
+	if (tk_count_lacking_rows(c) + c->found.keys[TK_FOUND_STALE] + c->found.keys[TK_FOUND_UNSETTLED] == 0)
 		return NULL;
 	if (!tk_pipeline->options->any_origin)
 		return "the topic differs, but the option origin leaves out replicated changes, so that may be intended";
@@ -115,10 +116,20 @@ find_excuse(const TkComparison *c)
 	return NULL;
 }
 
+/* The causes of all other warnings may have kept rows or values from consumers. */
+static bool
+may_lack_rows(const TkComparison *c)
+{
+	uint64		only_keys = TK_WARNING_BIT(TK_WARNING_TRUNCATED) | TK_WARNING_BIT(TK_WARNING_PARTITION_REMOVED);
+
+	return (c->warned_kinds & ~only_keys) != 0;
+}
+
 static void
 compare_table(TkComparison *c)
 {
 	tk_describe_compared_table(c);
+	c->sends_expired = c->request->repair && (c->request->send_expired || may_lack_rows(c));
 	if (c->no_verdict == NULL && is_shared(c->topic))
 		c->no_verdict = "the topic is shared: another table or pipeline of this database has it, too";
 	if (tk_can_go_on(c))
@@ -152,7 +163,7 @@ verify_table(const TkVerifyRequest *request, Oid relid)
 		redefined = tk_is_redefined();
 		ended = !c.outdated || beginning == BEGINNINGS_MAX;
 		if (c.outdated)
-			c.no_verdict = "the table was altered during each of several attempts";
+			c.no_verdict = "in each of several attempts the table was altered, or its topic lost unread records";
 		if (ended && !redefined)
 			tk_store_result(&c);
 		CommitTransactionCommand();

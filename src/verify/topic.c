@@ -22,8 +22,6 @@
 /* Timestamps tell the order of records that are further apart than this.  Positions may begin anew on another server. */
 #define CLOCKS_AGREE_MS 60000
 
-#define RECORDS_REMOVED "records were removed from the topic, by its retention or by hand"
-
 static TkConsumer *consumer;
 
 static const TkKafkaWait patience = {ANSWER_MS, tk_is_interrupt_pending};
@@ -40,10 +38,10 @@ report_failure(const TkComparison *c, const TkKafkaError *error)
 			 errhint("kafka.check('%s') looks for the cause.", tk_pipeline->definition->server_name)));
 }
 
-TkOffsets
-tk_find_topic_end(TkComparison *c)
+/* Returns the topic's end.  *ranges gets the offsets that each partition has, until the next call. */
+static TkOffsets
+find_ranges(TkComparison *c, const TkOffsetRange **ranges)
 {
-	const TkOffsetRange *ranges;
 	TkOffsets	end;
 	TkKafkaError error;
 
@@ -51,7 +49,7 @@ tk_find_topic_end(TkComparison *c)
 	if (consumer == NULL && (consumer = tk_consumer_create(tk_pipeline->conf, &error)) == NULL)
 		report_failure(c, &error);
 	pgstat_report_wait_start(PG_WAIT_EXTENSION);
-	while (tk_consumer_offsets(consumer, c->topic, &patience, &ranges, &end.partitions, &error) != TK_KAFKA_OK)
+	while (tk_consumer_offsets(consumer, c->topic, &patience, ranges, &end.partitions, &error) != TK_KAFKA_OK)
 	{
 		CHECK_FOR_INTERRUPTS();
 		if (error.cause != TK_CAUSE_INTERRUPTED)
@@ -61,36 +59,45 @@ tk_find_topic_end(TkComparison *c)
 
 	end.offsets = palloc((end.partitions + 1) * sizeof(int64));
 	for (int i = 0; i < end.partitions; i++)
-	{
-		end.offsets[i] = ranges[i].end;
-		if (ranges[i].first > 0 || ranges[i].end < tk_offset_in(&c->read, i))
-			c->no_verdict = RECORDS_REMOVED;
-	}
-	if (end.partitions < c->read.partitions)
-		c->no_verdict = RECORDS_REMOVED;
+		end.offsets[i] = (*ranges)[i].end;
 	return end;
 }
 
-/* Begins to read from *read to the topic's end, and moves *read there.  Returns false if there is nothing to read. */
+TkOffsets
+tk_find_topic_end(TkComparison *c)
+{
+	const TkOffsetRange *ranges;
+
+	return find_ranges(c, &ranges);
+}
+
+/*
+ * Begins to read from *read to the topic's end, and moves *read there.  Returns false if there is nothing to read.
+ *
+ * Only the first reading may leave out removed records.  Later ones could miss the last record of a key, and would take
+ * an older one for it.
+ */
 static bool
 begin_reading(TkComparison *c, TkOffsets *read)
 {
-	TkOffsets	end = tk_find_topic_end(c);
+	const TkOffsetRange *existing;
+	TkOffsets	end = find_ranges(c, &existing);
 	TkOffsetRange *ranges = palloc((end.partitions + 1) * sizeof(TkOffsetRange));
 	TkKafkaError error;
 
 	tk_progress.offsets_total = tk_progress.records_read = 0;
+	c->outdated |= end.partitions < read->partitions;
 	for (int i = 0; i < end.partitions; i++)
 	{
-		ranges[i].first = tk_offset_in(read, i);
+		ranges[i].first = read->offsets == NULL ? existing[i].first : tk_offset_in(read, i);
 		ranges[i].end = end.offsets[i];
 		tk_progress.offsets_total += ranges[i].end - ranges[i].first;
-		if (ranges[i].end < ranges[i].first)
-			c->no_verdict = RECORDS_REMOVED;
+		c->outdated |= ranges[i].first < existing[i].first || ranges[i].first > ranges[i].end;
+		c->lost_records |= read->offsets == NULL && ranges[i].first > 0;
 	}
 	tk_publish_progress();
 	*read = end;
-	if (c->no_verdict != NULL || tk_progress.offsets_total == 0)
+	if (c->outdated || tk_progress.offsets_total == 0)
 		return false;
 	if (!tk_consumer_begin(consumer, c->topic, ranges, end.partitions, &error))
 		report_failure(c, &error);
@@ -113,7 +120,7 @@ read_record(TkComparison *c, TkRawRecord *raw)
 		CHECK_FOR_INTERRUPTS();
 		if (error.cause == TK_CAUSE_NO_TOPIC)
 		{
-			c->no_verdict = RECORDS_REMOVED;
+			c->outdated = true;
 			return NULL;
 		}
 		if (error.status != TK_KAFKA_RETRY || (error.cause != TK_CAUSE_INTERRUPTED && error.cause != TK_CAUSE_TIMED_OUT))

@@ -2,7 +2,8 @@
  * topic.h
  *	  The topic's side of a comparison.
  *
- * The functions wait for Kafka, so the caller holds no snapshot.  They set c->no_verdict if records were removed.
+ * The functions wait for Kafka, so the caller holds no snapshot.  They set c->outdated if records were removed
+ * that they had to read.
  */
 #ifndef TK_VERIFY_TOPIC_H
 #define TK_VERIFY_TOPIC_H

@@ -51,6 +51,12 @@ def count_keys(scenario, table):
     return {name: counts[name] for name in COUNTS}
 
 
+def has_rows_in_children(scenario):
+    name = f"{scenario.schema}.{scenario.table}"
+    comparison = f"SELECT (SELECT count(*) FROM {name}) > (SELECT count(*) FROM ONLY {name})"
+    return scenario.round.main.value(comparison) == "t"
+
+
 def find_fault(scenario, found):
     """Returns a text if the result is wrong."""
     if "not_sent" in dict(scenario.warnings):
@@ -63,6 +69,8 @@ def find_fault(scenario, found):
         return None if obstacle and found["result"] == "no verdict" else f"the obstacle is {obstacle}"
     counts, expected = {name: int(found[name]) for name in COUNTS}, count_keys(scenario, table)
     is_equal = expected["matching"] == sum(expected.values())
+    unsent_rows = scenario["layout"] == "inheritance" and has_rows_in_children(scenario)
+    equal = "incomplete" if unsent_rows else "equal"
     if found["unsettled"] != "0" or found["damaged_records"] != "0":
         return "nothing is unsettled or damaged"
     warnings, has_all_rows = set(dict(scenario.warnings)), sum(counts.values()) - counts["stale"] == len(table)
@@ -73,7 +81,7 @@ def find_fault(scenario, found):
         is_right = (has_all_rows and counts["matching"] <= expected["matching"]
                     and (is_equal or found["result"] == "different"))
     else:
-        is_right = counts == expected and found["result"] == ("equal" if is_equal else "different")
+        is_right = counts == expected and found["result"] == (equal if is_equal else "different")
     return None if is_right else f"the consumer has {expected}"
 
 

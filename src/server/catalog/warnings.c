@@ -279,21 +279,59 @@ tk_has_later_warning(const TkDefinition *d, Oid leaf, const char *set)
 	return has_catalog() && tk_execute(&find, values, NULL, false) > 0;
 }
 
+/* The condition for the warnings of table $2 that a verification settles; describe_verifiable() gives $3 to $5. */
+#define IS_VERIFIABLE "\"table\" = $2 AND (kind = ANY ($3) OR (kind = ANY ($4) AND topic = $5))"
+
 /* A verification replaces values as the pipeline does, so it can't tell whether the table still has such ones. */
+static void
+describe_verifiable(const TkDefinition *d, Oid table, bool keys_too, Datum *values)
+{
+	values[0] = Int32GetDatum(d->pipeline_id);
+	values[1] = ObjectIdGetDatum(table);
+	values[2] = make_kind_array(find_kinds(TK_REMEDY_RESYNC) &
+								~(TK_WARNING_BIT(TK_WARNING_INVALID_BYTES) | TK_WARNING_BIT(TK_WARNING_VALUE_NULLED)));
+	values[3] = make_kind_array(keys_too ? find_kinds(TK_REMEDY_DELETE_STALE) : 0);
+	values[4] = make_topic_text(d, table);
+}
+
+uint64
+tk_find_verifiable_warnings(const TkDefinition *d, Oid table, Datum *seen)
+{
+	static TkStatement find = {
+		"SELECT DISTINCT kind, latest FROM kafka.warning WHERE pipeline_id = $1 AND " IS_VERIFIABLE,
+		5, {INT4OID, OIDOID, TEXTARRAYOID, TEXTARRAYOID, TEXTOID}, NULL
+	};
+	Datum		values[5];
+	Datum	   *times;
+	uint64		kinds = 0;
+	int			n;
+	bool		isnull;
+
+	describe_verifiable(d, table, true, values);
+	n = (int) tk_execute(&find, values, NULL, false);
+	times = palloc(n * sizeof(Datum));
+	for (int i = 0; i < n; i++)
+	{
+		kinds |= TK_WARNING_BIT(tk_find_warning_kind(SPI_getvalue(SPI_tuptable->vals[i], SPI_tuptable->tupdesc, 1)));
+		times[i] = SPI_getbinval(SPI_tuptable->vals[i], SPI_tuptable->tupdesc, 2, &isnull);
+	}
+	*seen = PointerGetDatum(construct_array(times, n, TIMESTAMPTZOID, sizeof(TimestampTz), FLOAT8PASSBYVAL,
+											TYPALIGN_DOUBLE));
+	return kinds;
+}
+
+/* An earlier time doesn't prove that the verification has seen a warning's cause, which may have committed later. */
 void
-tk_settle_repaired(const TkDefinition *d, Oid table, TimestampTz began_at, bool keys_too)
+tk_settle_verified(const TkDefinition *d, Oid table, Datum seen, bool keys_too)
 {
 	static TkStatement settle = {
-		"DELETE FROM kafka.warning WHERE "
-		UNLOCKED("\"table\" = $2 AND latest <= $3 AND (kind = ANY ($4) OR (kind = ANY ($5) AND topic = $6))"),
-		6, {INT4OID, OIDOID, TIMESTAMPTZOID, TEXTARRAYOID, TEXTARRAYOID, TEXTOID}, NULL
+		"DELETE FROM kafka.warning WHERE " UNLOCKED(IS_VERIFIABLE " AND latest = ANY ($6)"),
+		6, {INT4OID, OIDOID, TEXTARRAYOID, TEXTARRAYOID, TEXTOID, TIMESTAMPTZARRAYOID}, NULL
 	};
-	Datum		values[6] = {Int32GetDatum(d->pipeline_id), ObjectIdGetDatum(table), TimestampTzGetDatum(began_at)};
+	Datum		values[6];
 
-	values[3] = make_kind_array(find_kinds(TK_REMEDY_RESYNC) &
-								~(TK_WARNING_BIT(TK_WARNING_INVALID_BYTES) | TK_WARNING_BIT(TK_WARNING_VALUE_NULLED)));
-	values[4] = make_kind_array(keys_too ? find_kinds(TK_REMEDY_DELETE_STALE) : 0);
-	values[5] = make_topic_text(d, table);
+	describe_verifiable(d, table, keys_too, values);
+	values[5] = seen;
 	remove_rows(&settle, values);
 }
 

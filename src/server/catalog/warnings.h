@@ -55,10 +55,16 @@ extern void tk_settle_warnings(const TkDefinition *d, Oid leaf, const char *set,
 extern bool tk_has_later_warning(const TkDefinition *d, Oid leaf, const char *set);
 
 /*
- * A verification that began at that time, before it locked the table, has found all of the table's rows in its topic.
- * keys_too: and no other keys.
+ * Returns the kinds of those of a table's warnings that a verification can settle.  *seen gets a timestamptz[] in SPI's
+ * memory that identifies them.
  */
-extern void tk_settle_repaired(const TkDefinition *d, Oid table, TimestampTz began_at, bool keys_too);
+extern uint64 tk_find_verifiable_warnings(const TkDefinition *d, Oid table, Datum *seen);
+
+/*
+ * A verification has seen these warnings, and then found all of the table's rows in its topic.  keys_too: and no other
+ * keys.
+ */
+extern void tk_settle_verified(const TkDefinition *d, Oid table, Datum seen, bool keys_too);
 
 /*
  * Removes a table's warnings.  kinds: TK_WARNING_BIT()s.  members: only for these OIDs; NIL: for all.

@@ -29,6 +29,7 @@ typedef struct TkVerifyRequest
 	Oid			table;			/* Invalid: all */
 	bool		repair;
 	bool		delete_stale;
+	bool		send_expired;
 	int			memory_kb;		/* the caller's maintenance_work_mem */
 	int			temp_file_limit;
 

@@ -783,6 +783,22 @@ look_at_replicas(const Survey *s, const TkTopicSurvey *topics, int n)
 				"Use three brokers, and create the pipeline with the option \"topic_replication_factor\": 3. Add replicas to existing topics with kafka-reassign-partitions.sh.");
 }
 
+/* Either policy can be right, so this is no warning.  The policy of an existing topic is somebody's choice. */
+static void
+look_at_retention(const Survey *s, const TkTopicSurvey *topics)
+{
+	bool		creates = false;
+
+	for (int i = 0; i < list_length(s->topics); i++)
+		creates |= !topics[i].exists && s->topics_by_name != NULL &&
+			hash_search(s->topics_by_name, topics[i].topic, HASH_FIND, NULL) != NULL;
+	if (creates && s->options->create_topics && !creates_compacted_topics(s->options))
+		add_row(s, "retention", STATE_OK,
+				"the option topic_config doesn't ask for compaction, so records of new topics may expire",
+				"If later consumers or kafka.verify() need every row, and all tables have keys, set the option "
+				"\"topic_config\": {\"cleanup.policy\": \"compact\"}. Keep retention if consumers need every change.");
+}
+
 /* Adds a topic that the pipeline itself writes to. */
 static void
 note_own_topic(Survey *s, const char *topic)
@@ -849,6 +865,7 @@ look_at_topics(Survey *s, const char *prefix)
 	for (i = 0; i < n; i++)
 		look_at_topic(s, &topics[i], tk_transactional_ids(prefix, s->pipeline), i == 0);
 	look_at_replicas(s, topics, n);
+	look_at_retention(s, topics + 1);
 }
 
 static void

@@ -18,6 +18,7 @@
 #include "utils/snapmgr.h"
 #include "utils/timestamp.h"
 
+#include "server/catalog/members.h"
 #include "server/pg_compat.h"
 #include "server/runtime/clock.h"
 #include "server/runtime/process.h"
@@ -126,7 +127,7 @@ get_number(int column)
 
 /* Returns the call that mends what was found, or NULL. */
 static char *
-propose_repair(const char *pipeline, const TkVerifyRequest *request, int64 lacking, int64 stale)
+propose_repair(const char *pipeline, const TkVerifyRequest *request, int64 lacking, int64 stale, int64 expired)
 {
 	char	   *arguments = quote_literal_cstr(pipeline);
 
@@ -137,6 +138,11 @@ propose_repair(const char *pipeline, const TkVerifyRequest *request, int64 lacki
 						stale > 0 ? " With delete_stale => true it also deletes the stale keys." : "");
 	if (stale > 0 && !request->delete_stale)
 		return psprintf("CALL kafka.repair(%s, delete_stale => true) deletes the stale keys.", arguments);
+
+	/* The catalog of version 1.2 has neither this column nor this procedure. */
+	if (expired > 0 && !request->send_expired && get_attnum(tk_own_table("verification"), "expired") != InvalidAttrNumber)
+		return psprintf("CALL kafka.repair(%s%s, delete_stale => false, send_expired => true) sends the rows whose "
+						"records may have expired.", arguments, OidIsValid(request->table) ? "" : ", NULL");
 	return NULL;
 }
 
@@ -148,11 +154,13 @@ report_summary(const char *pipeline, const TkVerifyRequest *request, TimestampTz
 		"coalesce(sum(missing + different), 0)::bigint, coalesce(sum(stale), 0)::bigint, coalesce(sum(repaired), 0)::bigint, "
 		"coalesce(sum(deleted), 0)::bigint, min(reason) FILTER (WHERE result = 'no verdict'), "
 		"array_to_string((array_agg(format('%s: %s', \"table\"::regclass, concat_ws('; ', "
-		"CASE WHEN result = 'no verdict' THEN result WHEN result <> 'equal' THEN "
+		"CASE WHEN result NOT IN ('equal', 'different', 'unsettled') THEN result WHEN result <> 'equal' THEN "
 		"format('%s missing, %s stale, %s different, %s unsettled', missing, stale, different, unsettled) END, "
 		"nullif(foreign_records, 0) || ' foreign records', nullif(damaged_records, 0) || ' damaged records', reason)) "
-		"ORDER BY result, \"table\"::regclass::text) FILTER (WHERE result <> 'equal' OR foreign_records + damaged_records > 0))"
-		"[1:" NAMED_MAX "], E'\\n') FROM kafka.verification WHERE pipeline_id = $1 AND started_at >= $2 AND $3 IN (0, \"table\")",
+		"ORDER BY result = 'equal', result, \"table\"::regclass::text) "
+		"FILTER (WHERE result <> 'equal' OR reason IS NOT NULL OR foreign_records + damaged_records > 0))"
+		"[1:" NAMED_MAX "], E'\\n'), count(*) FILTER (WHERE result = 'expired') "
+		"FROM kafka.verification WHERE pipeline_id = $1 AND started_at >= $2 AND $3 IN (0, \"table\")",
 		3, {INT4OID, TIMESTAMPTZOID, OIDOID}, NULL
 	};
 	Datum		values[] = {Int32GetDatum(request->pipeline_id), TimestampTzGetDatum(since), ObjectIdGetDatum(request->table)};
@@ -170,7 +178,7 @@ report_summary(const char *pipeline, const TkVerifyRequest *request, TimestampTz
 				 errdetail("There is no verdict: %s.", get_text(8)),
 				 errhint("kafka.resync() sends all rows of a table again.")));
 	details = get_text(9);
-	proposal = propose_repair(pipeline, request, get_number(4), get_number(5));
+	proposal = propose_repair(pipeline, request, get_number(4), get_number(5), get_number(10));
 	ereport(get_number(1) == get_number(2) ? NOTICE : WARNING,
 			(errmsg("pipeline \"%s\": " INT64_FORMAT " of " INT64_FORMAT " tables equal their topics; matching rows: " INT64_FORMAT "%s",
 					pipeline, get_number(2), get_number(1), get_number(3),
@@ -190,6 +198,7 @@ serve_call(FunctionCallInfo fcinfo, bool repair)
 		.database = MyDatabaseId,.catalog = tk_catalog_oid(),.pipeline_id = d->pipeline_id,.caller = MyProcPid,
 		.table = PG_ARGISNULL(1) ? InvalidOid : PG_GETARG_OID(1),
 		.repair = repair,.delete_stale = repair && !PG_ARGISNULL(2) && PG_GETARG_BOOL(2),
+		.send_expired = PG_NARGS() > 3 && !PG_ARGISNULL(3) && PG_GETARG_BOOL(3),
 		.memory_kb = maintenance_work_mem,.temp_file_limit = temp_file_limit
 	};
 
@@ -221,7 +230,12 @@ tk_verify(PG_FUNCTION_ARGS)
 	PG_RETURN_VOID();
 }
 
-/* SQL: CALL kafka.repair(pipeline name, "table" regclass, delete_stale boolean) */
+/*
+ * SQL: CALL kafka.repair(pipeline name, "table" regclass, delete_stale boolean [, send_expired boolean])
+ *
+ * These are two procedures, because one can't get an argument without being dropped, and with it its grants.  The longer
+ * one has no defaults, or a call with fewer arguments would be ambiguous.
+ */
 Datum
 tk_repair(PG_FUNCTION_ARGS)
 {

@@ -44,8 +44,11 @@ sub plant
 sub verification
 {
 	my ($node, $pipeline, $table, %o) = @_;
-	my $counts = join ', ', map { "nullif($_, 0) || ' $_'" }
-	  qw(matching missing stale different unsettled foreign_records damaged_records repaired deleted);
+	my $has_expired = query($node, <<'SQL', %o);    # The catalog of version 1.2 lacks this column.
+SELECT count(*) FROM pg_attribute WHERE attrelid = 'kafka.verifications'::regclass AND attname = 'expired'
+SQL
+	my $counts = join ', ', map { "nullif($_, 0) || ' $_'" } grep { $has_expired || $_ ne 'expired' }
+	  qw(matching missing stale different expired unsettled foreign_records damaged_records repaired deleted);
 
 	return query($node, <<"SQL", %o);
 SELECT result || ': ' || CASE WHEN matching IS NULL THEN reason ELSE concat_ws(', ', $counts) END
@@ -65,9 +68,9 @@ sub verify
 sub repair
 {
 	my ($node, $pipeline, $table, %o) = @_;
-	my $delete = delete $o{delete_stale} ? 'true' : 'false';
+	my $flags = (delete $o{delete_stale} ? 'true' : 'false') . (delete $o{send_expired} ? ', true' : '');
 
-	query($node, "SET client_min_messages = error; CALL kafka.repair('$pipeline', '$table', $delete)", %o);
+	query($node, "SET client_min_messages = error; CALL kafka.repair('$pipeline', '$table', $flags)", %o);
 	return verification($node, $pipeline, $table, %o);
 }
 

@@ -182,10 +182,9 @@ add('outbox', 'CREATE TABLE outbox (id uuid PRIMARY KEY, aggregatetype text, agg
 	'{"route": "outbox"}');
 simple($_, '{"topic": "vt.both"}') foreach qw(one two);
 simple('changes', '{"operations": ["update"]}');
-simple($_) foreach qw(expired deleted);
+simple('deleted');
 KafkaRequest::delete_topic(broker(), 'vt.public.deleted');
 wait_until { KafkaRequest::partition_error(broker(), 'vt.public.deleted', 0) } 'the topic to be gone';
-KafkaRequest::call(broker(), 21, 0, pack('l> n/a* l> l>q> l>', 1, 'vt.public.expired', 1, 0, 1, 10000));    # DeleteRecords
 
 my $summary = '';
 $node->psql('postgres', q(SET client_min_messages = notice; CALL kafka.verify('vt')), stderr => \$summary);
@@ -195,8 +194,7 @@ my %reasons = (
 	one => 'the topic is shared',
 	two => 'the topic is shared',
 	changes => 'the pipeline sends no inserts',
-	deleted => 'the topic does not exist',
-	expired => 'records were removed from the topic');
+	deleted => 'the topic does not exist');
 foreach my $table (sort keys %reasons)
 {
 	like(verification($node, 'vt', $table), qr/^no verdict: $reasons{$table}/, "$table gets no verdict");
@@ -208,7 +206,7 @@ foreach my $table (sort keys %reasons)
 query($node, 'DROP TABLE keyless, deleted');
 query($node, q(SELECT kafka.remove_table('vt', 'outbox')));
 verify($node, 'vt', 'moved');
-is(query($node, q(SELECT count(*) FROM kafka.verification WHERE result = 'no verdict')), 6, 'tables that have left lose their rows');
+is(query($node, q(SELECT count(*) FROM kafka.verification WHERE result = 'no verdict')), 5, 'tables that have left lose their rows');
 
 #
 # Another encoding
