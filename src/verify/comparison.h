@@ -44,6 +44,7 @@ typedef struct TkFindings
 {
 	int64		keys[TK_FINDINGS];
 	int64		not_ours;		/* stale keys that may be another table's or server's */
+	int64		former_keys;	/* stale keys of a former shape that the repair shall delete */
 	List	   *examples;		/* of JSON objects, as text in UTF-8 */
 } TkFindings;
 
@@ -82,6 +83,9 @@ typedef struct TkComparison
 	int64		truncated_offset;
 	int			truncated_in;	/* the round that has read this record */
 	int64		first_own_ms;	/* timestamp of its first row of this table; 0: there is none */
+	uint64		former_shapes[32];	/* of the keys that this table has had */
+	int			nformer_shapes;
+	int64		former_deleted_ms;	/* timestamp of the latest delete of such a key; 0: there is none */
 	int64		foreign_records;
 	int64		damaged_records;
 

@@ -30,6 +30,7 @@ typedef enum TkItemKind
 #define TK_ITEM_ANYBODYS		0x08	/* neither the record nor the topic's name tells whose it is */
 #define TK_ITEM_WAS_LACKING		0x10	/* of a suspect: it was confirmed to be missing or different */
 #define TK_ITEM_WAS_STALE		0x20
+#define TK_ITEM_FORMER_KEY		0x40	/* with OTHER_SHAPE: it is this table's, from the time of another key */
 
 /* Orders records of different partitions */
 typedef struct TkStamp

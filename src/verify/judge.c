@@ -12,6 +12,9 @@
  *
  * Retention removes the oldest records of a partition, so the records that are left of a key are still its last ones.
  * But nothing is known of a row without any, or of a value for which they have only placeholders.
+ *
+ * A consumer may take a key from before a new primary key for that of a live row.  So the delete of any such key voids
+ * the older records of all rows.  The topic thus remembers that they are still to be sent, also after a crash.
  */
 #include "postgres.h"
 
@@ -50,6 +53,7 @@ typedef struct Key
 	uint8		suspect_flags;
 	Kept		row;
 	bool		was_written;	/* it has a record from the previous round's window on */
+	bool		was_voided;		/* it has a row, and a record from before the delete of a former key */
 
 	/* The last record of the partition that is being applied, with the values that earlier ones have supplied */
 	Kept		last;
@@ -185,6 +189,12 @@ apply_record(const TkComparison *c, Key *key, TkItem *record)
 	key->was_written |= tk_item_offset(record) >= tk_offset_in(&c->earlier, tk_item_partition(record));
 	if (c->truncated_in != 0 && is_truncated(c, key, record))
 		return;
+	if (key->row.is_set && c->former_deleted_ms != 0 && record->stamp.timestamp < c->former_deleted_ms)
+	{
+		key->was_voided = true;
+		apply_to_form(key, record, in_window);
+		return;
+	}
 	if (key->last.is_set && key->last.item->place != record->place)
 		end_partition(key);
 	fill_in_unknown(key, record, &key->last);
@@ -239,10 +249,16 @@ add_stale_records(TkComparison *c, const Key *key)
 	bool		ours = true;
 
 	for (int i = 0; i < key->nforms; i++)
-		ours &= (key->forms[i].item->flags & (TK_ITEM_OTHER_SOURCE | TK_ITEM_OTHER_SHAPE | TK_ITEM_ANYBODYS)) == 0;
+	{
+		uint8		flags = key->forms[i].item->flags;
+
+		ours &= (flags & TK_ITEM_FORMER_KEY) != 0 ||
+			(flags & (TK_ITEM_OTHER_SOURCE | TK_ITEM_OTHER_SHAPE | TK_ITEM_ANYBODYS)) == 0;
+	}
 	c->found.not_ours += !ours;
 	for (int i = 0; i < key->nforms && ours && c->stale_records != NULL; i++)
 	{
+		c->found.former_keys += (key->forms[i].item->flags & TK_ITEM_FORMER_KEY) != 0;
 		tk_add_item(c->stale_records, key->forms[i].item);
 		c->mendable++;
 	}
@@ -284,7 +300,8 @@ classify_key(const TkComparison *c, const Key *key, const TkItem *record)
 {
 	if (!key->is_suspect)
 		return TK_FOUND_UNSETTLED;
-	if (c->lost_records && key->row.is_set && (!key->newest.is_set || key->newest_match == MATCH_BUT_PLACEHOLDERS))
+	if (c->lost_records && key->row.is_set && !key->was_voided &&
+		(!key->newest.is_set || key->newest_match == MATCH_BUT_PLACEHOLDERS))
 		return TK_FOUND_EXPIRED;
 	if (key->was_written || c->truncated_in == c->round)
 		return TK_FOUND_UNSETTLED;
@@ -337,7 +354,7 @@ begin_key(Key *key, const TkItem *first)
 	key->is_suspect = first->kind == TK_ITEM_SUSPECT;
 	key->suspect_flags = key->is_suspect ? first->flags : 0;
 	key->row.is_set = key->last.is_set = key->newest.is_set = false;
-	key->was_written = false;
+	key->was_written = key->was_voided = false;
 	key->last_match = key->newest_match = MATCH_NONE;
 	key->nforms = 0;
 }

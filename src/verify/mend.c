@@ -147,21 +147,44 @@ delete_keys(TkComparison *c)
 	bloom_free(written);
 }
 
-void
-tk_mend_topic(TkComparison *c)
+/* Mends what the rounds find, until nothing is left or it gives up.  Without rows_too only former keys must be gone. */
+static void
+make_attempts(TkComparison *c, bool rows_too)
 {
 	int			futile = 0;
 
-	for (int attempt = 0; attempt < ATTEMPTS_MAX && futile < FUTILE_MAX && c->mendable > 0 && tk_can_go_on(c); attempt++)
+	for (int attempt = 0; attempt < ATTEMPTS_MAX && futile < FUTILE_MAX && tk_can_go_on(c); attempt++)
 	{
 		int64		mended = c->repaired + c->deleted;
+
+		if ((rows_too ? c->mendable : c->found.former_keys) == 0)
+			return;
 
 		/* After a change of the key's type, a consumer may take a stale key and a missing one for the same. */
 		if (c->stale_records != NULL)
 			delete_keys(c);
-		send_rows(c);
+		if (rows_too)
+			send_rows(c);
 		if (tk_can_go_on(c))
 			tk_compare_in_rounds(c);
 		futile = c->repaired + c->deleted > mended ? 0 : futile + 1;
 	}
+}
+
+/*
+ * Each delete of a former key voids the records of all rows (judge.c), so no row is sent until the last one is done.
+ * Rounds don't look again at rows that have matched, so for these the comparison must begin anew.
+ */
+void
+tk_mend_topic(TkComparison *c)
+{
+	int64		deleted_ms = c->former_deleted_ms;
+
+	if (c->found.former_keys > 0)
+	{
+		c->sends_expired = true;
+		make_attempts(c, false);
+		c->outdated |= c->former_deleted_ms != deleted_ms && c->matching > 0;
+	}
+	make_attempts(c, true);
 }

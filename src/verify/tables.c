@@ -129,7 +129,7 @@ static void
 compare_table(TkComparison *c)
 {
 	tk_describe_compared_table(c);
-	c->sends_expired = c->request->repair && (c->request->send_expired || may_lack_rows(c));
+	c->sends_expired |= c->request->repair && (c->request->send_expired || may_lack_rows(c));
 	if (c->no_verdict == NULL && is_shared(c->topic))
 		c->no_verdict = "the topic is shared: another table or pipeline of this database has it, too";
 	if (tk_can_go_on(c))
@@ -147,12 +147,11 @@ compare_table(TkComparison *c)
 static bool
 verify_table(const TkVerifyRequest *request, Oid relid)
 {
-	int64		repaired = 0;
-	int64		deleted = 0;
+	TkComparison initial = {.request = request,.relid = relid};
 
 	for (int beginning = 1;; beginning++)
 	{
-		TkComparison c = {.request = request,.relid = relid,.repaired = repaired,.deleted = deleted};
+		TkComparison c = initial;
 		bool		redefined;
 		bool		ended;
 
@@ -169,8 +168,9 @@ verify_table(const TkVerifyRequest *request, Oid relid)
 		CommitTransactionCommand();
 		if (ended || redefined)
 			return !redefined;
-		repaired = c.repaired;
-		deleted = c.deleted;
+		initial.sends_expired = c.sends_expired;
+		initial.repaired = c.repaired;
+		initial.deleted = c.deleted;
 	}
 }
 

@@ -14,6 +14,7 @@
 #include "server/catalog/catalog.h"
 #include "server/runtime/process.h"
 #include "server/runtime/verify_progress.h"
+#include "verify/former_keys.h"
 #include "verify/reading.h"
 #include "verify/topic.h"
 
@@ -214,6 +215,39 @@ note_keyless(TkComparison *c, const TkConsumed *record, TkRecordKind kind, bool 
 	}
 }
 
+/* Returns the flags of the item of a record that has a key. */
+static uint8
+judge_owner(TkComparison *c, const TkRawRecord *raw, TkRecordKind kind, const TkRowDigest *row, uint64 shape)
+{
+	bool		readable = kind != TK_RECORD_FOREIGN && kind != TK_RECORD_DAMAGED;
+	bool		other_key = !has_hash(c->key_shapes, c->nshapes, shape);
+	uint8		source = judge_source(c, raw, row);
+	uint8		flags = readable ? source : 0;
+
+	if (other_key && source == 0 && tk_has_former_key(c, raw, kind, row, shape))
+		return TK_ITEM_OTHER_SHAPE | TK_ITEM_FORMER_KEY;
+	if (other_key || kind == TK_RECORD_FOREIGN)
+		flags |= TK_ITEM_OTHER_SHAPE;
+	if (c->chosen_topic && (!readable || (row->table.data == NULL && raw->source.data == NULL)))
+		flags |= TK_ITEM_ANYBODYS;
+	return flags;
+}
+
+static void
+note_keyed(TkComparison *c, const TkConsumed *record, TkRecordKind kind, uint8 flags)
+{
+	bool		former = (flags & TK_ITEM_FORMER_KEY) != 0;
+
+	if (kind == TK_RECORD_DAMAGED)
+		c->damaged_records++;
+	else if (!former && ((flags & (TK_ITEM_OTHER_SOURCE | TK_ITEM_OTHER_SHAPE)) != 0 || kind == TK_RECORD_TRUNCATE))
+		c->foreign_records++;
+	else if (kind == TK_RECORD_ROW && (c->first_own_ms == 0 || record->timestamp < c->first_own_ms))
+		c->first_own_ms = record->timestamp;
+	else if (kind == TK_RECORD_DELETE && former)
+		c->former_deleted_ms = Max(c->former_deleted_ms, record->timestamp);
+}
+
 static void
 add_record(TkComparison *c, const TkConsumed *record, const TkRawRecord *raw)
 {
@@ -222,35 +256,36 @@ add_record(TkComparison *c, const TkConsumed *record, const TkRawRecord *raw)
 	TkRowDigest row = {0};
 	TkRecordKind kind = tk_digest_row(tk_reader, raw, &row);
 	bool		readable = kind != TK_RECORD_FOREIGN && kind != TK_RECORD_DAMAGED;
-	uint8		source = readable ? judge_source(c, raw, &row) : 0;
 	TkStamp		stamp = {record->timestamp, {readable ? row.position[0] : 0, readable ? row.position[1] : 0}};
-	bool		other_key;
+	uint8		flags;
 	TkItem	   *item;
 
 	if (!keyed)
 	{
-		note_keyless(c, record, kind, source != 0, &stamp);
+		note_keyless(c, record, kind, readable && judge_source(c, raw, &row) != 0, &stamp);
 		return;
 	}
-	other_key = !has_hash(c->key_shapes, c->nshapes, key.shape);
-	if (kind == TK_RECORD_DAMAGED)
-		c->damaged_records++;
-	else if (other_key || source != 0 || kind == TK_RECORD_FOREIGN || kind == TK_RECORD_TRUNCATE)
-		c->foreign_records++;
-	else if (kind == TK_RECORD_ROW && (c->first_own_ms == 0 || record->timestamp < c->first_own_ms))
-		c->first_own_ms = record->timestamp;
-
-	/* A record with other fields in both key and value is another program's, and no version of a row. */
-	if ((other_key && !readable) || !tk_may_be_suspect(c, &key))
+	flags = judge_owner(c, raw, kind, &row, key.shape);
+	note_keyed(c, record, kind, flags);
+	if (!tk_may_be_suspect(c, &key))
 		return;
+
+	/*
+	 * A record with other fields in both key and value is another program's, and no version of a row.  If the table has
+	 * had its key, that key is no longer the table's, as after a delete.
+	 */
+	if (!readable && (flags & TK_ITEM_FORMER_KEY) == 0 && !has_hash(c->key_shapes, c->nshapes, key.shape))
+	{
+		if (!tk_is_former_shape(c, key.shape))
+			return;
+		kind = TK_RECORD_DELETE;
+	}
 	item = tk_make_item(kind == TK_RECORD_ROW ? TK_ITEM_RECORD : kind == TK_RECORD_DELETE ? TK_ITEM_DELETE : TK_ITEM_UNREADABLE,
 						(const uint32 *) key.hash, raw->key, row.columns, kind == TK_RECORD_ROW ? c->ncolumns : 0);
 	item->place = pg_hton32(TK_ITEM_RECORD + (uint32) record->partition);
 	item->offset = pg_hton64((uint64) record->offset);
 	item->stamp = stamp;
-	item->flags = source | (other_key || kind == TK_RECORD_FOREIGN ? TK_ITEM_OTHER_SHAPE : 0);
-	if (c->chosen_topic && (!readable || (row.table.data == NULL && raw->source.data == NULL)))
-		item->flags |= TK_ITEM_ANYBODYS;
+	item->flags = flags;
 	tk_compare_item(c, item);
 }
 

@@ -95,8 +95,13 @@ tk_read_struct_text(const TkKeyColumn *columns, const char *key, size_t len, TkB
 		const TkKeyColumn *column = find_named_column(columns, NULL, at, end);
 		const char *value;
 
+		/* Only the names of the columns can split the text, so the key of an earlier primary key stays whole. */
 		if (column == NULL)
-			return false;
+		{
+			tk_begin_member(out, "", 0);
+			tk_json_string(out, at, (size_t) (end - at));
+			break;
+		}
 		value = at + strlen(column->name) + 1;
 		for (at = value; at < end; at++)
 		{

@@ -1,0 +1,122 @@
+# kafka.repair() after a new primary key: it deletes the table's old keys and no others, and then sends all rows.
+use strict;
+use warnings;
+
+use RecordBytes qw(read_bytes);
+use SchemaRegistry;
+use Test::More;
+use TransactionalKafka;
+use Verify qw(plant verify repair warning_kinds);
+
+my $registry = SchemaRegistry->new;
+my $node = new_node('main', "client_min_messages = error\n");
+create_server($node, options => { 'schema.registry.url' => $registry->url });
+
+my $name;    # of the pipeline in work, and of its table
+
+sub topic { return "$name.public.$name"; }
+
+# One of the three rows gets a record with its new key before the repair.
+sub change_key
+{
+	($name, my %options) = @_;
+	query($node, <<"SQL");
+CREATE TABLE $name (a int, b int, v text, PRIMARY KEY (a, b));
+INSERT INTO $name VALUES (1, 1), (1, 2), (1, 3);
+SQL
+	create_pipeline($node, $name, tables => [$name], options => { topic_partitions => 1, %options });
+	query($node, "ALTER TABLE $name DROP CONSTRAINT ${name}_pkey, ADD id serial PRIMARY KEY");
+	query($node, "UPDATE $name SET v = 'early' WHERE b = 1");
+	all_sent($node, $name);
+	return;
+}
+
+# Returns the records from an offset on as "delete" and "row", and what a compacted topic would keep of all.
+sub replay
+{
+	my ($skipped) = @_;
+	my @records = read_bytes(topic());
+	my %kept = map { ($_->{key} => $_->{value}) } @records;
+
+	return join(' ', map { defined $_->{value} ? 'row' : 'delete' } @records[ $skipped .. $#records ]) . '; '
+	  . grep({ defined } values %kept) . ' keys';
+}
+
+sub drop { return query($node, "CALL kafka.drop_pipeline('$name')"); }
+
+my $mended = 'delete delete delete row row row; 3 keys';
+my @variants = (
+	[ json => () ],
+	[ plain => (envelope => 'plain') ],
+	[ string => (key_format => 'string') ],
+	[ avro => (format => 'avro') ],
+	[ protobuf => (format => 'protobuf', envelope => 'plain') ]);
+foreach my $variant (@variants[ 0 .. by_tier(3, 4) ])
+{
+	my ($label, @options) = @$variant;
+
+	change_key("rekey_$label", @options);
+	is(verify($node, $name, $name), 'different: 1 matching, 2 missing, 3 stale', "$label: the old keys are stale");
+	query($node, query($node, "SELECT substring(hint FROM 'CALL .*?\\)') FROM kafka.warnings WHERE kind = 'key_changed'"));
+	is(replay(4), $mended, '... and the hinted call deletes them before it sends all rows');
+	is(query($node, 'SELECT result, repaired, deleted FROM kafka.verifications'), 'equal|3|3', '... which makes it equal');
+	is(warning_kinds($node, $name), '', '... and settles the warnings');
+	drop();
+}
+
+#
+# A crash between the deletes and the rows, when the topic has had all rows under their new keys
+#
+change_key('rekey_crash');
+is(repair($node, $name, $name), 'different: 3 matching, 3 stale, 2 repaired', 'without delete_stale the old keys stay');
+set_failpoint($node, 'mend-rows-sent:kill');
+my $call = background_sql($node, "CALL kafka.repair('$name', delete_stale => true)");
+await_crash($node);
+$call->{run}->finish;
+clear_failpoint($node);
+$node->start;
+settle($node, $name);
+is(replay(6), 'delete delete delete; 3 keys', 'the server crashes after the deletes');
+is(verify($node, $name, $name), 'different: 3 missing', '... so the rows are still to be sent');
+is(warning_kinds($node, $name), 'key_changed', '... and the warning stays');
+is(repair($node, $name, $name), 'equal: 3 matching, 3 repaired', 'the next repair sends them');
+is(replay(6), $mended, '... once');
+
+query($node, "ALTER TABLE $name RENAME id TO nr; ALTER TABLE $name DROP a, DROP b, DROP v");
+is(repair($node, $name, $name, delete_stale => 1), 'equal: 3 matching, 3 repaired, 3 deleted',
+	'old keys are found although their records have none of the present columns');
+drop();
+
+#
+# Keys of others
+#
+sub event
+{
+	my ($key, %source) = @_;
+	my %named = (name => $name, db => 'postgres', schema => 'public', table => $name, %source);
+	my $source = join ',', map { qq("$_":"$named{$_}") } sort keys %named;
+
+	return { key => $key, value => qq({"after":{"a":9,"b":9},"source":{$source},"op":"c"}) };
+}
+
+sub deleted_keys { return join ' ', sort map { $_->{key} } grep { !defined $_->{value} } read_bytes(topic()); }
+
+$name = 'rekey_others';
+create_topic(topic());
+plant(topic(), event('{"a":9,"b":1}', table => 'another'), event('{"a":9,"b":2}', name => 'another'));
+change_key($name);
+plant(topic(), { key => '{"a":1,"b":3}', value => '{"total":3}' });
+is(repair($node, $name, $name, delete_stale => 1), 'different: 3 matching, 2 stale, 3 foreign_records, 3 repaired, 2 deleted',
+	'a topic has keys of the old form from another table, server and program');
+is(deleted_keys(), '{"a":1,"b":1} {"a":1,"b":2}', '... which are not deleted');
+drop();
+
+change_key('rekey_unproven', envelope => 'plain');
+plant(topic(), { key => '{"a":9,"b":9}', value => '{"a":9,"b":9}' }, { key => '{"v":"x"}', value => '{"v":"x"}' });
+query($node, "SELECT kafka.produce('@{[ topic() ]}', '{\"a\":8,\"b\":8}', key => '{\"a\":8,\"b\":8}', pipeline => '$name')");
+is(repair($node, $name, $name, delete_stale => 1), 'different: 3 matching, 3 stale, 3 foreign_records, 3 repaired, 3 deleted',
+	'other producers write records that look like plain rows');
+is(deleted_keys(), '{"a":1,"b":1} {"a":1,"b":2} {"a":1,"b":3}', '... and their keys stay too');
+
+$node->stop;
+done_testing();
