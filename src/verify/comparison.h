@@ -68,6 +68,7 @@ typedef struct TkComparison
 	uint64	   *names;			/* sorted hashes of the names that its records may have in "source" */
 	int			nnames;
 	int64		unkeyed_rows;	/* their key has no form in the format */
+	const char *unsent_child;	/* the name of one whose rows a SELECT returns, and no topic gets; NULL: none */
 
 	/* Its warnings before the first round, as tk_find_verifiable_warnings() gives them */
 	uint64		warned_kinds;

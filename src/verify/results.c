@@ -30,7 +30,9 @@ name_result(const TkComparison *c)
 		return "different";
 	if (keys[TK_FOUND_UNSETTLED] > 0)
 		return "unsettled";
-	return keys[TK_FOUND_EXPIRED] > 0 ? "expired" : "equal";
+	if (keys[TK_FOUND_EXPIRED] > 0)
+		return "expired";
+	return c->unsent_child != NULL ? "incomplete" : "equal";
 }
 
 /* Returns why differences are left, or NULL. */
@@ -73,6 +75,8 @@ explain_result(const TkComparison *c)
 		return c->no_verdict;
 	initStringInfo(&reasons);
 	add_reason(&reasons, explain_differences(c));
+	if (c->unsent_child != NULL)
+		add_reason(&reasons, psprintf("the rows of its child %s are not sent, and were not compared", c->unsent_child));
 	if (c->found.keys[TK_FOUND_EXPIRED] > 0)
 		add_reason(&reasons, psprintf("the records of " INT64_FORMAT " rows have expired, or were never sent",
 									  c->found.keys[TK_FOUND_EXPIRED]));
@@ -135,7 +139,7 @@ replace_row(const TkComparison *c)
 	store_expired(c);
 }
 
-/* A repair that leaves only stale keys has done what the warnings about rows and values ask for. */
+/* A repair has done what the warnings about rows and values ask for, also if stale keys or unsent children are left. */
 static void
 settle_warnings(const TkComparison *c)
 {

@@ -21,8 +21,10 @@
 #include "decode/relation.h"
 #include "emit/topics.h"
 #include "protocol/pipeline.h"
+#include "server/oids.h"
 #include "server/runtime/process.h"
 #include "server/table/leaves.h"
+#include "server/table/relatives.h"
 #include "server/table/table_key.h"
 #include "server/table/table_topic.h"
 #include "sql/warnings/review.h"
@@ -197,6 +199,33 @@ lock_members(Oid relid)
 	return locked;
 }
 
+/* A child with a topic of its own is compared with that, but nobody expects the rows of a hypertable there. */
+static bool
+has_unsent_rows(Oid child, bool is_chunk)
+{
+	if (get_rel_persistence(child) == RELPERSISTENCE_TEMP ||
+		(!is_chunk && tk_publishes_leaf(tk_pipeline->definition, child)))
+		return false;
+	return get_rel_relkind(child) == RELKIND_FOREIGN_TABLE || tk_has_rows(child);
+}
+
+static void
+find_unsent_child(TkComparison *c, const List *members)
+{
+	List	   *others = tk_oids_not_in_set(tk_tables_below(list_make1_oid(c->relid)), tk_make_oid_set(list_copy(members)));
+	Relation	parent = table_open(c->relid, NoLock);
+	bool		is_hypertable = others != NIL && tk_is_hypertable(parent);
+	ListCell   *lc;
+
+	table_close(parent, NoLock);
+	c->unsent_child = NULL;
+	foreach(lc, others)
+	{
+		if (c->unsent_child == NULL && has_unsent_rows(lfirst_oid(lc), is_hypertable))
+			c->unsent_child = MemoryContextStrdup(TopTransactionContext, tk_qualified_name(lfirst_oid(lc)));
+	}
+}
+
 /* Describes the table anew, and returns its members, which are locked. */
 static List *
 describe_table(TkComparison *c)
@@ -275,6 +304,8 @@ tk_read_compared_table(TkComparison *c)
 			tk_read_compared_rows(c, member);
 		table_close(member, NoLock);
 	}
+	if (members != NIL)
+		find_unsent_child(c, members);
 	PopActiveSnapshot();
 	end_step();
 }

@@ -10,7 +10,7 @@ use KafkaRequest ();
 use Time::HiRes qw(time);
 use TransactionalKafka;
 
-our @EXPORT_OK = qw(plant verify repair verification await_phase warning_kinds);
+our @EXPORT_OK = qw(plant verify repair summary verification await_phase warning_kinds);
 
 sub nullable
 {
@@ -72,6 +72,15 @@ sub repair
 
 	query($node, "SET client_min_messages = error; CALL kafka.repair('$pipeline', '$table', $flags)", %o);
 	return verification($node, $pipeline, $table, %o);
+}
+
+# Returns the messages of a call.
+sub summary
+{
+	my ($node, $call) = @_;
+
+	$node->psql('postgres', "SET client_min_messages = notice; $call", stderr => \my $summary, on_error_die => 1);
+	return $summary;
 }
 
 # Returns the kinds of a table's warnings, in alphabetical order.

@@ -6,7 +6,7 @@ use KafkaRequest ();
 use RecordBytes qw(read_bytes);
 use Test::More;
 use TransactionalKafka;
-use Verify qw(plant verify repair verification warning_kinds);
+use Verify qw(plant verify repair summary verification warning_kinds);
 
 my $node = new_node('main', "client_min_messages = error\n");
 create_server($node);
@@ -33,14 +33,6 @@ sub expire
 	return;
 }
 
-sub summary
-{
-	my ($call) = @_;
-
-	$node->psql('postgres', "SET client_min_messages = notice; $call", stderr => \my $summary, on_error_die => 1);
-	return $summary;
-}
-
 #
 # What is left is judged
 #
@@ -52,11 +44,11 @@ plant('expiring.public.t', $first[1], { key => $first[2]{key} });
 is(verify($node, 'expiring', 't'), 'different: 1 matching, 1 missing, 1 different, 3 expired', 'differences are found');
 is(repair($node, 'expiring', 't'), 'expired: 3 matching, 3 expired, 2 repaired', 'repair() sends only these');
 
-my $summary = summary(q(CALL kafka.verify('expiring')));
+my $summary = summary($node, q(CALL kafka.verify('expiring')));
 like($summary, qr/WARNING: .* 1 of 2 tables equal.*\nDETAIL:  public.t: expired; the records of 3 rows have expired/,
 	'the summary has the verdict');
 my ($hinted) = $summary =~ /(CALL kafka\.repair\(.*?\))/;
-like(summary($hinted), qr/NOTICE: .* 2 of 2 tables equal.*rows sent: 3,.*\n.*keys that only consumers still have/,
+like(summary($node, $hinted), qr/NOTICE: .* 2 of 2 tables equal.*rows sent: 3,.*\n.*keys that only consumers still have/,
 	"its hint sends the expired rows, and the result says what can't be known");
 
 #

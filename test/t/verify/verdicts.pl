@@ -4,7 +4,7 @@ use warnings;
 
 use Test::More;
 use TransactionalKafka;
-use Verify qw(verify repair verification warning_kinds);
+use Verify qw(verify repair summary verification warning_kinds);
 
 my $node = new_node('main', "client_min_messages = error\n");
 create_server($node);
@@ -41,6 +41,31 @@ is(verification($node, 'verdicts', 't'), 'equal: 2 matching', 'a table is equal 
 is(warning_kinds($node, 't'), 'label_renamed', '... whose warning stays');
 verify($node, 'verdicts', 't');
 is(warning_kinds($node, 't'), '', '... until the next verification');
+
+#
+# Rows that a SELECT returns, and that are not sent
+#
+query($node, <<'SQL');
+CREATE TABLE parent (id int PRIMARY KEY); CREATE TABLE child (PRIMARY KEY (id)) INHERITS (parent);
+SELECT kafka.add_table('verdicts', 'parent');
+INSERT INTO parent VALUES (1);
+SQL
+is(verify($node, 'verdicts', 'parent'), 'equal: 1 matching', 'an empty child hides nothing');
+query($node, 'INSERT INTO child VALUES (2)');
+is(verify($node, 'verdicts', 'parent'), 'incomplete: 1 matching', 'a parent without the rows of its child is not equal');
+like(summary($node, q(CALL kafka.verify('verdicts'))),
+	qr/WARNING: .* 1 of 2 tables.*\nDETAIL:  public.parent: incomplete; the rows of its child public.child are not sent/,
+	'... which the summary says');
+query($node, q(SELECT kafka.set_table('verdicts', 'parent', '{"children": true}')));
+is(verify($node, 'verdicts', 'parent'), 'equal: 2 matching', 'with the option children it is');
+query($node, 'CREATE UNLOGGED TABLE fleeting () INHERITS (child); INSERT INTO fleeting VALUES (3)');
+is(verify($node, 'verdicts', 'parent'), 'incomplete: 2 matching', '... unless the WAL lacks the rows of a child');
+query($node, q(DROP TABLE fleeting; SELECT kafka.set_table('verdicts', 'parent', '{"children": false}')));
+is(repair($node, 'verdicts', 'parent', delete_stale => 1), 'incomplete: 1 matching, 1 deleted',
+	'what is sent can be repaired all the same');
+is(warning_kinds($node, 'parent'), 'children_not_sent', '... and only the lasting warning stays');
+query($node, q(SELECT kafka.add_table('verdicts', 'child')));
+is(verify($node, 'verdicts', 'parent'), 'equal: 1 matching', 'a child may have a topic of its own');
 
 $node->stop;
 done_testing();
