@@ -19,6 +19,7 @@
 #include "utils/timestamp.h"
 
 #include "server/catalog/members.h"
+#include "server/oids.h"
 #include "server/pg_compat.h"
 #include "server/runtime/clock.h"
 #include "server/runtime/process.h"
@@ -27,6 +28,7 @@
 #include "server/table/leaves.h"
 #include "server/table/table_topic.h"
 #include "sql/api/functions.h"
+#include "sql/auto_join/wanted.h"
 #include "sql/tables/checks.h"
 
 PG_FUNCTION_INFO_V1(tk_verify);
@@ -36,7 +38,7 @@ PG_FUNCTION_INFO_V1(tk_repair);
 #define RESTARTS_MAX 5
 
 /* The summary names so many tables. */
-#define NAMED_MAX "20"
+#define NAMED_MAX 20
 
 static void
 check_table(const TkDefinition *d, Oid relid)
@@ -146,6 +148,33 @@ propose_repair(const char *pipeline, const TkVerifyRequest *request, int64 lacki
 	return NULL;
 }
 
+/* Returns the tables that match the option include, and have not joined. */
+static List *
+find_unsent_tables(const TkVerifyRequest *request)
+{
+	const TkDefinition *d = OidIsValid(request->table) ? NULL : tk_definition_by_id(request->pipeline_id);
+
+	return d != NULL ? tk_oids_not_in_set(tk_tables_wanted_by_patterns(d), tk_published_oids(d)) : NIL;
+}
+
+/* Adds a line about these tables to the details, which may be NULL. */
+static char *
+add_unsent_tables(char *details, const List *unsent)
+{
+	StringInfoData text;
+
+	if (unsent == NIL)
+		return details;
+	initStringInfo(&text);
+	if (details != NULL)
+		appendStringInfo(&text, "%s\n", details);
+	appendStringInfo(&text, "tables that match the option include but are not sent: %d (", list_length(unsent));
+	for (int i = 0; i < Min(list_length(unsent), NAMED_MAX); i++)
+		appendStringInfo(&text, "%s%s", i > 0 ? ", " : "", tk_qualified_name(list_nth_oid(unsent, i)));
+	appendStringInfo(&text, "%s); see the view kafka.warnings", list_length(unsent) > NAMED_MAX ? ", ..." : "");
+	return text.data;
+}
+
 static void
 report_summary(const char *pipeline, const TkVerifyRequest *request, TimestampTz since)
 {
@@ -159,16 +188,19 @@ report_summary(const char *pipeline, const TkVerifyRequest *request, TimestampTz
 		"nullif(foreign_records, 0) || ' foreign records', nullif(damaged_records, 0) || ' damaged records', reason)) "
 		"ORDER BY result = 'equal', result, \"table\"::regclass::text) "
 		"FILTER (WHERE result <> 'equal' OR reason IS NOT NULL OR foreign_records + damaged_records > 0))"
-		"[1:" NAMED_MAX "], E'\\n'), count(*) FILTER (WHERE result = 'expired') "
+		"[1:" CppAsString2(NAMED_MAX) "], E'\\n'), count(*) FILTER (WHERE result = 'expired') "
 		"FROM kafka.verification WHERE pipeline_id = $1 AND started_at >= $2 AND $3 IN (0, \"table\")",
 		3, {INT4OID, TIMESTAMPTZOID, OIDOID}, NULL
 	};
 	Datum		values[] = {Int32GetDatum(request->pipeline_id), TimestampTzGetDatum(since), ObjectIdGetDatum(request->table)};
 	Privileged	saved;
+	List	   *unsent;
+	int64		tables;
 	char	   *details;
 	char	   *proposal;
 
 	tk_begin_privileged(&saved);
+	unsent = find_unsent_tables(request);
 	(void) tk_execute(&summary, values, NULL, false);
 	tk_end_privileged(&saved);
 	if (request->repair && OidIsValid(request->table) && get_text(8) != NULL)
@@ -177,11 +209,12 @@ report_summary(const char *pipeline, const TkVerifyRequest *request, TimestampTz
 				 errmsg("cannot repair the topic of table %s", tk_qualified_name(request->table)),
 				 errdetail("There is no verdict: %s.", get_text(8)),
 				 errhint("kafka.resync() sends all rows of a table again.")));
-	details = get_text(9);
+	tables = get_number(1) + list_length(unsent);
+	details = add_unsent_tables(get_text(9), unsent);
 	proposal = propose_repair(pipeline, request, get_number(4), get_number(5), get_number(10));
-	ereport(get_number(1) == get_number(2) ? NOTICE : WARNING,
+	ereport(tables == get_number(2) ? NOTICE : WARNING,
 			(errmsg("pipeline \"%s\": " INT64_FORMAT " of " INT64_FORMAT " tables equal their topics; matching rows: " INT64_FORMAT "%s",
-					pipeline, get_number(2), get_number(1), get_number(3),
+					pipeline, get_number(2), tables, get_number(3),
 					request->repair ? psprintf(", rows sent: " INT64_FORMAT ", keys deleted: " INT64_FORMAT, get_number(6),
 											   get_number(7)) : ""),
 			 details != NULL ? errdetail_internal("%s", details) : 0,

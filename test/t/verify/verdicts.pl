@@ -67,5 +67,18 @@ is(warning_kinds($node, 'parent'), 'children_not_sent', '... and only the lastin
 query($node, q(SELECT kafka.add_table('verdicts', 'child')));
 is(verify($node, 'verdicts', 'parent'), 'equal: 1 matching', 'a child may have a topic of its own');
 
+#
+# Tables that match the option include, and are not sent
+#
+query($node, <<'SQL');
+CREATE SCHEMA app; CREATE TABLE app.keyed (id int PRIMARY KEY); CREATE TABLE app.keyless (v text);
+SELECT kafka.alter_pipeline('verdicts', '{"include": "app[.].*"}');
+SQL
+like(summary($node, q(CALL kafka.verify('verdicts'))),
+	qr/WARNING: .* 4 of 5 tables equal.*\nDETAIL:  tables that match the option include but are not sent: 1 \(app.keyless\)/,
+	'the summary counts a table that has not joined');
+like(summary($node, q(CALL kafka.verify('verdicts', 'app.keyed'))), qr/NOTICE: .* 1 of 1 tables/,
+	'... but not in a call for another table');
+
 $node->stop;
 done_testing();
