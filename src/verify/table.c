@@ -212,7 +212,8 @@ has_unsent_rows(Oid child, bool is_chunk)
 static void
 find_unsent_child(TkComparison *c, const List *members)
 {
-	List	   *others = tk_oids_not_in_set(tk_tables_below(list_make1_oid(c->relid)), tk_make_oid_set(list_copy(members)));
+	List	   *sent = tk_make_oid_set(list_copy(members));
+	List	   *others = tk_oids_not_in_set(tk_tables_below(list_make1_oid(c->relid)), sent);
 	Relation	parent = table_open(c->relid, NoLock);
 	bool		is_hypertable = others != NIL && tk_is_hypertable(parent);
 	ListCell   *lc;

@@ -142,7 +142,8 @@ propose_repair(const char *pipeline, const TkVerifyRequest *request, int64 lacki
 		return psprintf("CALL kafka.repair(%s, delete_stale => true) deletes the stale keys.", arguments);
 
 	/* The catalog of version 1.2 has neither this column nor this procedure. */
-	if (expired > 0 && !request->send_expired && get_attnum(tk_own_table("verification"), "expired") != InvalidAttrNumber)
+	if (expired > 0 && !request->send_expired &&
+		get_attnum(tk_own_table("verification"), "expired") != InvalidAttrNumber)
 		return psprintf("CALL kafka.repair(%s%s, delete_stale => false, send_expired => true) sends the rows whose "
 						"records may have expired.", arguments, OidIsValid(request->table) ? "" : ", NULL");
 	return NULL;
@@ -266,8 +267,8 @@ tk_verify(PG_FUNCTION_ARGS)
 /*
  * SQL: CALL kafka.repair(pipeline name, "table" regclass, delete_stale boolean [, send_expired boolean])
  *
- * These are two procedures, because one can't get an argument without being dropped, and with it its grants.  The longer
- * one has no defaults, or a call with fewer arguments would be ambiguous.
+ * These are two procedures, because one can't get an argument without being dropped, and with it its grants.  The
+ * longer one has no defaults, or a call with fewer arguments would be ambiguous.
  */
 Datum
 tk_repair(PG_FUNCTION_ARGS)

@@ -57,9 +57,11 @@ foreach my $variant (@variants[ 0 .. by_tier(3, 4) ])
 
 	change_key("rekey_$label", @options);
 	is(verify($node, $name, $name), 'different: 1 matching, 2 missing, 3 stale', "$label: the old keys are stale");
-	query($node, query($node, "SELECT substring(hint FROM 'CALL .*?\\)') FROM kafka.warnings WHERE kind = 'key_changed'"));
+	query($node,
+		query($node, "SELECT substring(hint FROM 'CALL .*?\\)') FROM kafka.warnings WHERE kind = 'key_changed'"));
 	is(replay(4), $mended, '... and the hinted call deletes them before it sends all rows');
-	is(query($node, 'SELECT result, repaired, deleted FROM kafka.verifications'), 'equal|3|3', '... which makes it equal');
+	is(query($node, 'SELECT result, repaired, deleted FROM kafka.verifications'), 'equal|3|3',
+		'... which makes it equal');
 	is(warning_kinds($node, $name), '', '... and settles the warnings');
 	drop();
 }
@@ -106,15 +108,18 @@ create_topic(topic());
 plant(topic(), event('{"a":9,"b":1}', table => 'another'), event('{"a":9,"b":2}', name => 'another'));
 change_key($name);
 plant(topic(), { key => '{"a":1,"b":3}', value => '{"total":3}' });
-is(repair($node, $name, $name, delete_stale => 1), 'different: 3 matching, 2 stale, 3 foreign_records, 3 repaired, 2 deleted',
+is(repair($node, $name, $name, delete_stale => 1),
+	'different: 3 matching, 2 stale, 3 foreign_records, 3 repaired, 2 deleted',
 	'a topic has keys of the old form from another table, server and program');
 is(deleted_keys(), '{"a":1,"b":1} {"a":1,"b":2}', '... which are not deleted');
 drop();
 
 change_key('rekey_unproven', envelope => 'plain');
 plant(topic(), { key => '{"a":9,"b":9}', value => '{"a":9,"b":9}' }, { key => '{"v":"x"}', value => '{"v":"x"}' });
-query($node, "SELECT kafka.produce('@{[ topic() ]}', '{\"a\":8,\"b\":8}', key => '{\"a\":8,\"b\":8}', pipeline => '$name')");
-is(repair($node, $name, $name, delete_stale => 1), 'different: 3 matching, 3 stale, 3 foreign_records, 3 repaired, 3 deleted',
+query($node,
+	"SELECT kafka.produce('@{[ topic() ]}', '{\"a\":8,\"b\":8}', key => '{\"a\":8,\"b\":8}', pipeline => '$name')");
+is(repair($node, $name, $name, delete_stale => 1),
+	'different: 3 matching, 3 stale, 3 foreign_records, 3 repaired, 3 deleted',
 	'other producers write records that look like plain rows');
 is(deleted_keys(), '{"a":1,"b":1} {"a":1,"b":2} {"a":1,"b":3}', '... and their keys stay too');
 

@@ -20,7 +20,8 @@ CREATE TABLE parts_2 PARTITION OF parts FOR VALUES IN (2);
 INSERT INTO parts VALUES (1, 1);
 SQL
 
-my $advice = q(SELECT state, hint FROM kafka.check('kafka', 'expiring', '{t}', options => '%s') WHERE item = 'retention');
+my $advice = q(SELECT state, hint FROM kafka.check('kafka', 'expiring', '{t}', options => '%s')
+	WHERE item = 'retention');
 like(query($node, sprintf $advice, '{}'), qr/^ok\|.*"cleanup.policy": "compact"/, 'check() tells of compaction');
 is(query($node, sprintf $advice, '{"topic_config": {"cleanup.policy": "compact"}}'), '', '... unless it is chosen');
 create_pipeline($node, 'expiring', tables => [qw(t parts)], options => { topic_partitions => 1 });
@@ -48,7 +49,8 @@ my $summary = summary($node, q(CALL kafka.verify('expiring')));
 like($summary, qr/WARNING: .* 1 of 2 tables equal.*\nDETAIL:  public.t: expired; the records of 3 rows have expired/,
 	'the summary has the verdict');
 my ($hinted) = $summary =~ /(CALL kafka\.repair\(.*?\))/;
-like(summary($node, $hinted), qr/NOTICE: .* 2 of 2 tables equal.*rows sent: 3,.*\n.*keys that only consumers still have/,
+like(summary($node, $hinted),
+	qr/NOTICE: .* 2 of 2 tables equal.*rows sent: 3,.*\n.*keys that only consumers still have/,
 	"its hint sends the expired rows, and the result says what can't be known");
 
 #
@@ -58,7 +60,8 @@ expire($_) foreach qw(t parts);
 query($node, 'ALTER TABLE t ADD filled int DEFAULT 7; INSERT INTO parts VALUES (2, 2); DROP TABLE parts_2');
 is(verify($node, 'expiring', 't'), 'expired: 6 expired', 'a topic without records is not equal');
 is(warning_kinds($node, 't'), 'column_added', '... and its warning stays');
-is(repair($node, 'expiring', 't'), 'equal: 6 matching, 6 repaired', 'a warning about values lets repair() send the rows');
+is(repair($node, 'expiring', 't'), 'equal: 6 matching, 6 repaired',
+	'a warning about values lets repair() send the rows');
 is(warning_kinds($node, 't'), '', '... which settles it');
 
 is(repair($node, 'expiring', 'parts', delete_stale => 1), 'expired: 1 expired, 1 deleted',

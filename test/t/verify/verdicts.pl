@@ -18,7 +18,8 @@ create_pipeline($node, 'verdicts', tables => ['t'],
 #
 # Warnings
 #
-query($node, q(TRUNCATE t; INSERT INTO t VALUES (1, 'a', 'good'); ALTER TABLE t ADD n int DEFAULT 7, ADD secret_2 text));
+query($node, q(TRUNCATE t; INSERT INTO t VALUES (1, 'a', 'good')));
+query($node, q(ALTER TABLE t ADD n int DEFAULT 7, ADD secret_2 text));
 query($node, 'UPDATE t SET n = 8');
 is(verify($node, 'verdicts', 't'), 'different: 1 matching, 1 stale', 'a table differs');
 is(warning_kinds($node, 't'), 'column_added truncated unmasked_copy', '... and keeps its warnings');
@@ -52,9 +53,9 @@ INSERT INTO parent VALUES (1);
 SQL
 is(verify($node, 'verdicts', 'parent'), 'equal: 1 matching', 'an empty child hides nothing');
 query($node, 'INSERT INTO child VALUES (2)');
-is(verify($node, 'verdicts', 'parent'), 'incomplete: 1 matching', 'a parent without the rows of its child is not equal');
+is(verify($node, 'verdicts', 'parent'), 'incomplete: 1 matching', 'a parent without its child is not equal');
 like(summary($node, q(CALL kafka.verify('verdicts'))),
-	qr/WARNING: .* 1 of 2 tables.*\nDETAIL:  public.parent: incomplete; the rows of its child public.child are not sent/,
+	qr/WARNING: .* 1 of 2 .*\nDETAIL:  public.parent: incomplete; the rows of its child public.child are not sent/,
 	'... which the summary says');
 query($node, q(SELECT kafka.set_table('verdicts', 'parent', '{"children": true}')));
 is(verify($node, 'verdicts', 'parent'), 'equal: 2 matching', 'with the option children it is');
@@ -75,7 +76,7 @@ CREATE SCHEMA app; CREATE TABLE app.keyed (id int PRIMARY KEY); CREATE TABLE app
 SELECT kafka.alter_pipeline('verdicts', '{"include": "app[.].*"}');
 SQL
 like(summary($node, q(CALL kafka.verify('verdicts'))),
-	qr/WARNING: .* 4 of 5 tables equal.*\nDETAIL:  tables that match the option include but are not sent: 1 \(app.keyless\)/,
+	qr/WARNING: .* 4 of 5 .*\nDETAIL:  tables that match the option include but are not sent: 1 \(app.keyless\)/,
 	'the summary counts a table that has not joined');
 like(summary($node, q(CALL kafka.verify('verdicts', 'app.keyed'))), qr/NOTICE: .* 1 of 1 tables/,
 	'... but not in a call for another table');

@@ -70,10 +70,10 @@ fails_with($node, q(CALL kafka.verify('vt', 'parts_1')), qr/not part of pipeline
 	'a partition has no topic of its own');
 query($node, 'DROP TABLE parts_1');
 is(verify($node, 'vt', 'parts'), 'different: 5 matching, 5 stale', 'a dropped partition leaves stale keys');
-is(repair($node, 'vt', 'parts') . '; ' . warning_kinds($node, 'parts'), 'different: 5 matching, 5 stale; partition_removed',
-	'… which stay, with their warning');
-is(repair($node, 'vt', 'parts', delete_stale => 1) . '; ' . warning_kinds($node, 'parts'), 'equal: 5 matching, 5 deleted; ',
-	'… until they are deleted');
+is(repair($node, 'vt', 'parts') . '; ' . warning_kinds($node, 'parts'),
+	'different: 5 matching, 5 stale; partition_removed', '… which stay, with their warning');
+is(repair($node, 'vt', 'parts', delete_stale => 1) . '; ' . warning_kinds($node, 'parts'),
+	'equal: 5 matching, 5 deleted; ', '… until they are deleted');
 like((grep { defined $_->{value} } read_bytes('vt.public.parts'))[-1]{value}, qr/^\{"before":\{"id":\d+,"day":1\},"after":null,.*"op":"d"/,
 	'… by events like those of a DELETE');
 
@@ -206,7 +206,8 @@ foreach my $table (sort keys %reasons)
 query($node, 'DROP TABLE keyless, deleted');
 query($node, q(SELECT kafka.remove_table('vt', 'outbox')));
 verify($node, 'vt', 'moved');
-is(query($node, q(SELECT count(*) FROM kafka.verification WHERE result = 'no verdict')), 5, 'tables that have left lose their rows');
+is(query($node, q(SELECT count(*) FROM kafka.verification WHERE result = 'no verdict')), 5,
+	'tables that have left lose their rows');
 
 #
 # Another encoding
