@@ -7,7 +7,8 @@
 #   make times            keeps the times of the last "make check" in test/times, by which the TAP files are ordered
 #   make quick            the fastest and most telling of them, in two minutes
 #   make lint             clang-tidy, shellcheck, perlcritic and ruff
-#   make cassert          all tests on a PostgreSQL with assertions, which it builds from Debian's source package
+#   make cassert          all tests on a PostgreSQL with assertions, which it builds from Debian's source package;
+#                         CASSERT=18 chooses that version
 #   make updates          updates from the binaries of the released versions, which it builds from git's history
 #   make stored-records   writes test/upgrade/records anew, with the binaries of versions 1.1 and 1.2
 #   make demo             shows what it does, on servers of its own
