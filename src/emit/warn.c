@@ -36,7 +36,7 @@ typedef struct Noted
 {
 	NotedKey	key;
 	TkWarning  *warning;		/* in noted_context; NULL: it is stored */
-} Noted;
+}			Noted;
 
 static HTAB *known = NULL;
 static MemoryContext noted_context = NULL;
@@ -57,7 +57,7 @@ bool
 tk_is_warning_noted(TkWarningKind kind, Oid member)
 {
 	NotedKey	key = {member, kind};
-	const Noted *noted = known != NULL ? hash_search(known, &key, HASH_FIND, NULL) : NULL;
+	const		Noted *noted = known != NULL ? hash_search(known, &key, HASH_FIND, NULL) : NULL;
 
 	return noted != NULL && noted->warning != NULL;
 }

@@ -44,7 +44,7 @@ typedef enum Match
 	MATCH_NONE,
 	MATCH_BUT_PLACEHOLDERS,
 	MATCH_ALL
-} Match;
+}			Match;
 
 typedef struct Key
 {

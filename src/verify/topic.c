@@ -271,8 +271,8 @@ add_record(TkComparison *c, const TkConsumed *record, const TkRawRecord *raw)
 		return;
 
 	/*
-	 * A record with other fields in both key and value is another program's, and no version of a row.  If the table has
-	 * had its key, that key is no longer the table's, as after a delete.
+	 * A record with other fields in both key and value is another program's, and no version of a row.  If the
+	 * table has had its key, that key is no longer the table's, as after a delete.
 	 */
 	if (!readable && (flags & TK_ITEM_FORMER_KEY) == 0 && !has_hash(c->key_shapes, c->nshapes, key.shape))
 	{

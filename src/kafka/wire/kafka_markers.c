@@ -151,7 +151,7 @@ read_offsets(TkAnswer *answer, void *arg)
 
 			key.partition = tk_get_i32(answer);
 			code = tk_get_i16(answer);
-			(void) tk_get_i64(answer); /* timestamp */
+			(void) tk_get_i64(answer);	/* timestamp */
 			offset = tk_get_i64(answer);
 			end = bsearch(&key, asked->its->ends, (size_t) asked->its->n, sizeof(key), compare_partitions);
 			if (end == NULL || code != 0 || offset < 0)

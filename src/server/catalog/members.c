@@ -3,8 +3,8 @@
  *	  Tells which objects of a database belong to this extension.
  *
  * The proof is the membership that CREATE EXTENSION records in pg_depend, by
- * OID.  PostgreSQL doesn't announce ALTER EXTENSION … DROP TABLE, but our hook does.  Without it the proof is looked up
- * for each statement of the client.  Name and owner are checked each time.  A table's owner can add triggers,
+ * OID.  PostgreSQL doesn't announce ALTER EXTENSION … DROP TABLE, but our hook does.  Without it the proof is
+ * looked up for each statement of the client.  Name and owner are checked each time.  A table's owner can add triggers,
  * which run with the rights of the role that writes to the table.  So the
  * owner must be a superuser as well.
  */

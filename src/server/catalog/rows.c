@@ -2,7 +2,7 @@
  * rows.c
  *	  Reads and writes single rows of the extension's tables, for the hooks around the application's DDL.
  *
- * A query would do harm there.  It costs more than many a command, and at SERIALIZABLE it takes predicate locks, so that
+ * A query would do harm there.  It costs more than many a command.  And at SERIALIZABLE it takes predicate locks, so
  * two migrations of different tables would conflict in our tables.  PostgreSQL exempts its own catalogs, and scans
  * without an MVCC snapshot.  So at that level a scan reads all versions of a row and tests their visibility itself, as
  * CLUSTER does.
@@ -102,7 +102,7 @@ make_scan_keys(Relation rel, const TkCell *cells, ScanKey keys)
 
 /* Returns the index that begins with the most of the first keys, and sets their number. */
 static Oid
-choose_index(Relation rel, const ScanKeyData *keys, int nkeys, int *indexed)
+choose_index(Relation rel, const ScanKeyData * keys, int nkeys, int *indexed)
 {
 	List	   *indexes = nkeys > 0 ? RelationGetIndexList(rel) : NIL;
 	Oid			best = InvalidOid;
@@ -278,34 +278,51 @@ form_row(Relation rel, const TkRow *old, const TkCell *cells)
 	return heap_form_tuple(columns, values, nulls);
 }
 
+/* Writing TOASTed values needs an active snapshot, and a procedure has none after its COMMIT. */
 void
 tk_insert_row(const char *table, const TkCell *cells)
 {
 	Relation	rel = table_open(tk_require_own_table(table), RowExclusiveLock);
 
+	PushActiveSnapshot(GetCatalogSnapshot(RelationGetRelid(rel)));
 	CatalogTupleInsert(rel, form_row(rel, NULL, cells));
+	PopActiveSnapshot();
 	table_close(rel, NoLock);
 	CommandCounterIncrement();
 }
 
-/* cells: NULL to delete the row.  The active snapshot keeps VACUUM from giving its place to another one. */
+/* Tells whether the row is still in its place, which VACUUM may have given to another one.  The slot then pins it. */
+static bool
+pin_row(Relation rel, const TkRow *row, ItemPointer place, TupleTableSlot *slot)
+{
+	return table_tuple_fetch_row_version(rel, place, SnapshotAny, slot) &&
+		HeapTupleHeaderGetRawXmin(ExecFetchSlotHeapTuple(slot, false, NULL)->t_data) ==
+		HeapTupleHeaderGetRawXmin(row->tuple->t_data);
+}
+
+/* cells: NULL to delete the row */
 static bool
 change_row(const TkRow *row, const TkCell *cells)
 {
 	Relation	rel = table_open(row->relid, RowExclusiveLock);
+	TupleTableSlot *pinned = table_slot_create(rel, NULL);
 	TupleTableSlot *slot = table_slot_create(rel, NULL);
 	ItemPointerData place = row->tuple->t_self;
 	TM_FailureData failure;
 	bool		locked;
 
-	locked = table_tuple_lock(rel, &place, GetActiveSnapshot(), slot, GetCurrentCommandId(true),
-							  cells != NULL ? LockTupleNoKeyExclusive : LockTupleExclusive, LockWaitSkip, 0,
-							  &failure) == TM_Ok;
+	PushActiveSnapshot(GetCatalogSnapshot(row->relid));
+	locked = pin_row(rel, row, &place, pinned) &&
+		table_tuple_lock(rel, &place, GetActiveSnapshot(), slot, GetCurrentCommandId(true),
+						 cells != NULL ? LockTupleNoKeyExclusive : LockTupleExclusive, LockWaitSkip, 0,
+						 &failure) == TM_Ok;
 	ExecDropSingleTupleTableSlot(slot);
+	ExecDropSingleTupleTableSlot(pinned);
 	if (locked && cells != NULL)
 		CatalogTupleUpdate(rel, &place, form_row(rel, row, cells));
 	else if (locked)
 		CatalogTupleDelete(rel, &place);
+	PopActiveSnapshot();
 	table_close(rel, NoLock);
 	CommandCounterIncrement();
 	return locked;

@@ -58,7 +58,7 @@ extern Datum tk_make_name(const char *name);
 /* Columns that aren't given are null.  No trigger fires. */
 extern void tk_insert_row(const char *table, const TkCell *cells);
 
-/* These return false if another transaction has locked or changed the row.  They need an active snapshot. */
+/* These return false if another transaction has locked or changed the row. */
 extern bool tk_update_row(const TkRow *row, const TkCell *cells);
 extern bool tk_delete_row(const TkRow *row);
 

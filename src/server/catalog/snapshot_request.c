@@ -195,7 +195,8 @@ tk_has_own_request(const TkDefinition *d, Oid relid, TkRepetition repetition)
 /* A statement for the table of version 1.1, and one for that of today */
 #define TAKES(condition) { \
 	{TAKE("", condition, ""), 2, {INT4OID, OIDOID}, NULL}, \
-	{TAKE(", " TK_BOUNDS_COLUMNS ", fixed_at", condition, " ORDER BY locked_at NULLS LAST"), 2, {INT4OID, OIDOID}, NULL} \
+	{TAKE(", " TK_BOUNDS_COLUMNS ", fixed_at", condition, " ORDER BY locked_at NULLS LAST"), \
+		2, {INT4OID, OIDOID}, NULL} \
 }
 
 /* The bounds hold only if nothing else has published the table since. */

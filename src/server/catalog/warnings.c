@@ -199,6 +199,7 @@ tk_store_warning(const TkDefinition *d, const TkWarning *warning)
 	Datum		topic;
 	Datum		reason;
 	Datum		hint;
+	Datum		dismissed;
 	ListCell   *member;
 	ListCell   *lc;
 
@@ -216,6 +217,7 @@ tk_store_warning(const TkDefinition *d, const TkWarning *warning)
 				since = Min(since, DatumGetTimestampTz(tk_get_value(lfirst(lc), "since")));
 		}
 	}
+	dismissed = known != NULL ? tk_get_value(known, "dismissed") : BoolGetDatum(false);
 	topic = make_topic_text(d, warning->table);
 	reason = CStringGetTextDatum(warning->reason);
 	hint = CStringGetTextDatum(tk_warning_hint(d, warning));
@@ -230,7 +232,7 @@ tk_store_warning(const TkDefinition *d, const TkWarning *warning)
 							   TK_CELL("reason", reason), TK_CELL("hint", hint),
 							   TK_CELL("since", TimestampTzGetDatum(since)), TK_CELL("latest", TimestampTzGetDatum(now)),
 							   TK_CELL("lsn", LSNGetDatum(GetXLogInsertRecPtr())), changed_by,
-							   TK_CELL("dismissed", known != NULL ? tk_get_value(known, "dismissed") : BoolGetDatum(false))));
+							   TK_CELL("dismissed", dismissed)));
 	}
 	count_changes |= known == NULL;
 	return known == NULL;

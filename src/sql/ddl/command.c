@@ -28,8 +28,8 @@
 #include "sql/ddl/command.h"
 
 /*
- * The gate reads a table, which an update of the extension locks.  Everyday commands such as COPY, CALL and DISCARD, and
- * new temporary tables, don't wait for that.
+ * The gate reads a table, which an update of the extension locks.  Everyday commands such as COPY, CALL and DISCARD,
+ * and new temporary tables, don't wait for that.
  */
 static bool
 is_lasting_ddl(Node *stmt)

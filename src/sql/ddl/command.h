@@ -23,7 +23,8 @@ typedef struct TkCommand
 	const		RangeVar *moved;	/* the table that gets or loses a parent; or NULL */
 	const		RenameStmt *rename; /* of a column; or NULL */
 	List	   *computed;		/* names in UTF-8 of the columns whose values USING computes, if it rewrites */
-	List	   *altered;		/* the set of tables and types whose own definitions may change, once they are found */
+	List	   *altered;		/* the set of tables and types whose own definitions may change, once they are
+								 * found */
 } TkCommand;
 
 /* Reads no catalog. */

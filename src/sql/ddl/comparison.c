@@ -2,8 +2,8 @@
  * comparison.c
  *	  Describes tables before a change, compares them afterwards, and acts on the difference.
  *
- * DDL, alter_pipeline() and set_table() all take this way.  The warnings are those of rules.c.  What is done here besides
- * concerns snapshots, and the memory of a topic's fields.
+ * DDL, alter_pipeline() and set_table() all take this way.  The warnings are those of rules.c.  The other actions
+ * concern snapshots, and the memory of a topic's fields.
  */
 #include "postgres.h"
 
@@ -85,7 +85,7 @@ tk_describe_pipeline(const TkDefinition *d)
 	return descriptions;
 }
 
-/* A table that gets a parent may be sent as that one, and a partition may have been published only through its parent. */
+/* A table that gets a parent may be sent as that one, and a partition may be published only through its parent. */
 static void
 describe_tables(TkComparison *comparison, const List *moved)
 {
@@ -214,7 +214,8 @@ tk_describe_unpublished(Oid relid, Oid publication)
 		if (d->publication == NULL || d->publication_oid != publication)
 			continue;
 		caller = MemoryContextSwitchTo(CurTransactionContext);
-		tk_note(TK_NOTE_CASCADE, relid, (Oid) d->pipeline_id, add_presence(NIL, d, tk_tables_below(list_make1_oid(relid))));
+		tk_note(TK_NOTE_CASCADE, relid, (Oid) d->pipeline_id,
+				add_presence(NIL, d, tk_tables_below(list_make1_oid(relid))));
 		MemoryContextSwitchTo(caller);
 	}
 }

@@ -150,7 +150,8 @@ warn_of_dropped_masks(const TkDefinition *d, const TkRow *row, const char *table
 		(tk_shared != NULL &&
 		 (!tk_is_null(row, "dropped_at") || tk_parse_pipeline_options(d->raw_options, d->name)->follow_name)))
 		return;
-	options = DatumGetJsonbP(DirectFunctionCall2(jsonb_object_field, JsonbPGetDatum(options), CStringGetTextDatum("mask")));
+	options = DatumGetJsonbP(DirectFunctionCall2(jsonb_object_field, JsonbPGetDatum(options),
+												 CStringGetTextDatum("mask")));
 	ereport(WARNING,
 			(errmsg("the masks of table %s in pipeline \"%s\" are dropped with it", table, d->name),
 			 errdetail("They were %s. A new table with this name has none.",

@@ -176,7 +176,8 @@ compare_publishing(const TkDefinition *d, const List *concerned)
 			continue;
 		if ((bits & TK_DIFF_FILTER_LIFTED) != 0)
 			tk_warn_of_uncopied(d, table->relid);
-		tk_apply_bits(table, (bits & ~TK_DIFF_FILTER_LIFTED) | tk_diff_operations(before->operations, table->operations));
+		tk_apply_bits(table,
+					  (bits & ~TK_DIFF_FILTER_LIFTED) | tk_diff_operations(before->operations, table->operations));
 	}
 }
 

@@ -31,7 +31,7 @@ typedef enum Condition
 	HAS_RECORDS					/* the topic has; a table without rows may have lost them meanwhile */
 } Condition;
 
-/* In the texts %t is the table, %s and %o are a detail's subject and other, %p is the pipeline, and %u its publication. */
+/* In the texts %t is the table, %s and %o are from the detail, %p is the pipeline, and %u its publication. */
 typedef struct Rule
 {
 	int			differences;	/* any of these bits, ... */
@@ -169,7 +169,8 @@ holds(Condition condition, const TkSentTable *table)
 		case HAS_ROWS:
 			return !table->entry->outbox && has_rows(table);
 		case HAS_SENT_ROWS:
-			return has_rows(table) && (has_finished_snapshot(table) || (!table->options->snapshot && has_records(table)));
+			return has_rows(table) &&
+				(has_finished_snapshot(table) || (!table->options->snapshot && has_records(table)));
 		case HAS_COPIED_ROWS:
 			return has_rows(table) && table->options->snapshot && has_finished_snapshot(table);
 		case HAS_SENT_KEYS:

@@ -238,7 +238,9 @@ find_legacy(const TkDefinition *d, Oid relid)
 {
 	const TkRow *row = tk_find_table_row(d->pipeline_id, relid);
 
-	return row != NULL && !tk_is_null(row, "dropped_at") && DatumGetLSN(tk_get_value(row, "dropped_at")) == 0 ? row : NULL;
+	if (row == NULL || tk_is_null(row, "dropped_at"))
+		return NULL;
+	return XLogRecPtrIsInvalid(DatumGetLSN(tk_get_value(row, "dropped_at"))) ? row : NULL;
 }
 
 bool

@@ -120,7 +120,8 @@ tk_find_namesakes(const TkDefinition *d, Oid relid)
 
 	if (d->routing.naming.rules != NIL)
 		return tk_published_oids(d);
-	candidates = list_concat(find_default_senders(&d->routing.naming, topic), tk_tables_with_given_topics(d->pipeline_id));
+	candidates = list_concat(find_default_senders(&d->routing.naming, topic),
+							 tk_tables_with_given_topics(d->pipeline_id));
 	foreach(lc, tk_make_oid_set(lappend_oid(candidates, relid)))
 	{
 		if (tk_publishes_table(d, lfirst_oid(lc)))

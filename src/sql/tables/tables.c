@@ -905,7 +905,8 @@ tk_store_table_options(const TkDefinition *d, Oid relid, Jsonb *raw)
 	/* PostgreSQL has no ON CONFLICT for such a table, but the pipeline or the table is locked. */
 	if (!known)
 		tk_insert_row("pipeline_table",
-					  TK_CELLS(TK_OF_PIPELINE(d->pipeline_id), TK_CELL("table", values[1]), TK_CELL("options", values[2])));
+					  TK_CELLS(TK_OF_PIPELINE(d->pipeline_id), TK_CELL("table", values[1]),
+							   TK_CELL("options", values[2])));
 
 	/* Each process would read the options of all tables again, and a new row without any changes nothing for it. */
 	if (!known && JB_ROOT_COUNT(raw) == 0)

@@ -196,7 +196,8 @@ is_named_after(const char *name, const char *original)
 
 	while (length > 0 && isdigit((unsigned char) name[length - 1]))
 		length--;
-	return strstr(psprintf("_%s_", name), part) != NULL || strstr(psprintf("_%s_", pnstrdup(name, length)), part) != NULL;
+	return strstr(psprintf("_%s_", name), part) != NULL ||
+		strstr(psprintf("_%s_", pnstrdup(name, length)), part) != NULL;
 }
 
 /* Returns 0 if the table has no such column with stored values. */

@@ -51,6 +51,12 @@ remembers_topics(void)
 		OidIsValid(tk_own_table("pipeline_table")) && OidIsValid(tk_own_table("pipeline_state"));
 }
 
+static char *
+find_topic(const TkDefinition *d, Oid relid)
+{
+	return tk_topic_of_table(d, relid, tk_load_table_entry(d, relid));
+}
+
 /* column: NULL for all */
 static List *
 find_remembered(const TkDefinition *d, const char *topic, const char *column)
@@ -191,7 +197,7 @@ compare_tables(const TkDefinition *d, const List *relids)
 		Sender	   *table = palloc(sizeof(Sender));
 
 		table->relid = lfirst_oid(lc);
-		table->topic = tk_topic_of_table(d, table->relid, tk_load_table_entry(d, table->relid));
+		table->topic = find_topic(d, table->relid);
 		table->masked = tk_masked_columns(d, table->relid, masking);
 		if (table->topic[0] != '\0')
 			tables = lappend(tables, table);
@@ -409,8 +415,7 @@ tk_follow_masked_topics(Node *stmt, const List *sources)
 		if (OidIsValid(created) && !d->dropping)
 		{
 			if (sources != NIL)
-				tk_warn_of_copied_table(d, created, sources,
-										list_remembered(d, tk_topic_of_table(d, created, tk_load_table_entry(d, created))));
+				tk_warn_of_copied_table(d, created, sources, list_remembered(d, find_topic(d, created)));
 			if (tk_publishes_table(d, created))
 				tk_compare_masked_tables(d, list_make1_oid(created));
 		}

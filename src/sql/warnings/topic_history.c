@@ -28,7 +28,8 @@ is_given_to_other(const TkDefinition *d, Oid relid, const char *topic)
 	{
 		const TkTableEntry *entry = lfirst_oid(lc) != relid ? tk_load_table_entry(d, lfirst_oid(lc)) : NULL;
 
-		if (entry != NULL && !entry->removed && entry->settings.topic != NULL && strcmp(entry->settings.topic, topic) == 0)
+		if (entry != NULL && !entry->removed && entry->settings.topic != NULL &&
+			strcmp(entry->settings.topic, topic) == 0)
 			return true;
 	}
 	return false;
