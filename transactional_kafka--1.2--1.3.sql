@@ -58,10 +58,9 @@ WHERE pg_catalog.pg_has_role(p.owner, 'USAGE') OR pg_catalog.pg_has_role('pg_mon
 COMMENT ON COLUMN kafka.verifications.result IS 'equal, different, unsettled, expired, incomplete or no verdict';
 COMMENT ON COLUMN kafka.verifications.expired IS 'rows whose records have expired, or were never sent';
 
--- With defaults, the calls of the procedure with three arguments would be ambiguous.
-CREATE PROCEDURE kafka.repair(pipeline name, "table" regclass, delete_stale boolean, send_expired boolean)
-AS 'MODULE_PATHNAME', 'tk_repair' LANGUAGE C;
-COMMENT ON PROCEDURE kafka.repair(name, regclass, boolean, boolean) IS
-'repairs a table (null: each table), and on request also sends the rows whose records may have expired';
+CREATE PROCEDURE kafka.repair_expired(pipeline name, "table" regclass DEFAULT NULL, delete_stale boolean DEFAULT false)
+AS 'MODULE_PATHNAME', 'tk_repair_expired' LANGUAGE C;
+COMMENT ON PROCEDURE kafka.repair_expired(name, regclass, boolean) IS
+'does what kafka.repair() does, and also sends the rows whose records may have expired';
 
 SELECT kafka.secure_schema();

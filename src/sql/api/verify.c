@@ -33,6 +33,7 @@
 
 PG_FUNCTION_INFO_V1(tk_verify);
 PG_FUNCTION_INFO_V1(tk_repair);
+PG_FUNCTION_INFO_V1(tk_repair_expired);
 
 /* The call gives up if the definition changes so often while one table is compared. */
 #define RESTARTS_MAX 5
@@ -144,8 +145,7 @@ propose_repair(const char *pipeline, const TkVerifyRequest *request, int64 lacki
 	/* The catalog of version 1.2 has neither this column nor this procedure. */
 	if (expired > 0 && !request->send_expired &&
 		get_attnum(tk_own_table("verification"), "expired") != InvalidAttrNumber)
-		return psprintf("CALL kafka.repair(%s%s, delete_stale => false, send_expired => true) sends the rows whose "
-						"records may have expired.", arguments, OidIsValid(request->table) ? "" : ", NULL");
+		return psprintf("CALL kafka.repair_expired(%s) sends the rows whose records may have expired.", arguments);
 	return NULL;
 }
 
@@ -224,7 +224,7 @@ report_summary(const char *pipeline, const TkVerifyRequest *request, TimestampTz
 }
 
 static void
-serve_call(FunctionCallInfo fcinfo, bool repair)
+serve_call(FunctionCallInfo fcinfo, bool repair, bool send_expired)
 {
 	const TkDefinition *d = tk_begin_request(fcinfo, repair ? "repair()" : "verify()", false);
 	TimestampTz since = GetCurrentTimestamp();
@@ -232,7 +232,7 @@ serve_call(FunctionCallInfo fcinfo, bool repair)
 		.database = MyDatabaseId,.catalog = tk_catalog_oid(),.pipeline_id = d->pipeline_id,.caller = MyProcPid,
 		.table = PG_ARGISNULL(1) ? InvalidOid : PG_GETARG_OID(1),
 		.repair = repair,.delete_stale = repair && !PG_ARGISNULL(2) && PG_GETARG_BOOL(2),
-		.send_expired = PG_NARGS() > 3 && !PG_ARGISNULL(3) && PG_GETARG_BOOL(3),
+		.send_expired = send_expired,
 		.memory_kb = maintenance_work_mem,.temp_file_limit = temp_file_limit
 	};
 
@@ -260,19 +260,27 @@ serve_call(FunctionCallInfo fcinfo, bool repair)
 Datum
 tk_verify(PG_FUNCTION_ARGS)
 {
-	serve_call(fcinfo, false);
+	serve_call(fcinfo, false, false);
+	PG_RETURN_VOID();
+}
+
+/* SQL: CALL kafka.repair(pipeline name, "table" regclass, delete_stale boolean) */
+Datum
+tk_repair(PG_FUNCTION_ARGS)
+{
+	serve_call(fcinfo, true, false);
 	PG_RETURN_VOID();
 }
 
 /*
- * SQL: CALL kafka.repair(pipeline name, "table" regclass, delete_stale boolean [, send_expired boolean])
+ * SQL: CALL kafka.repair_expired(pipeline name, "table" regclass, delete_stale boolean)
  *
- * These are two procedures, because one can't get an argument without being dropped, and with it its grants.  The
- * longer one has no defaults, or a call with fewer arguments would be ambiguous.
+ * A procedure can't get an argument without being dropped, and a second one of the same name would make a GRANT without
+ * the list of arguments fail.
  */
 Datum
-tk_repair(PG_FUNCTION_ARGS)
+tk_repair_expired(PG_FUNCTION_ARGS)
 {
-	serve_call(fcinfo, true);
+	serve_call(fcinfo, true, true);
 	PG_RETURN_VOID();
 }

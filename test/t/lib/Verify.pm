@@ -68,9 +68,10 @@ sub verify
 sub repair
 {
 	my ($node, $pipeline, $table, %o) = @_;
-	my $flags = (delete $o{delete_stale} ? 'true' : 'false') . (delete $o{send_expired} ? ', true' : '');
+	my $flags = delete $o{delete_stale} ? 'true' : 'false';
+	my $procedure = delete $o{send_expired} ? 'repair_expired' : 'repair';
 
-	query($node, "SET client_min_messages = error; CALL kafka.repair('$pipeline', '$table', $flags)", %o);
+	query($node, "SET client_min_messages = error; CALL kafka.$procedure('$pipeline', '$table', $flags)", %o);
 	return verification($node, $pipeline, $table, %o);
 }
 

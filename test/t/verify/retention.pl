@@ -48,7 +48,7 @@ is(repair($node, 'expiring', 't'), 'expired: 3 matching, 3 expired, 2 repaired',
 my $summary = summary($node, q(CALL kafka.verify('expiring')));
 like($summary, qr/WARNING: .* 1 of 2 tables equal.*\nDETAIL:  public.t: expired; the records of 3 rows have expired/,
 	'the summary has the verdict');
-my ($hinted) = $summary =~ /(CALL kafka\.repair\(.*?\))/;
+my ($hinted) = $summary =~ /(CALL kafka\.repair_expired\(.*?\))/;
 like(summary($node, $hinted),
 	qr/NOTICE: .* 2 of 2 tables equal.*rows sent: 3,.*\n.*keys that only consumers still have/,
 	"its hint sends the expired rows, and the result says what can't be known");
