@@ -499,7 +499,9 @@ tk_client_close(TkClient *client, bool abort, int timeout_ms)
 		return false;
 	closer->rk = client->rk;
 	closer->iam = client->iam;
-	closer->abort_ms = abort ? timeout_ms : 0;
+
+	/* An abort that gets no answer must leave time to destroy the handle. */
+	closer->abort_ms = abort ? timeout_ms - timeout_ms / 10 : 0;
 	client->rk = NULL;
 	if (tk_thread_start(&closer->thread, 0, close_handle, free, closer) != 0)
 	{
