@@ -339,3 +339,17 @@ tk_delete_row(const TkRow *row)
 {
 	return change_row(row, NULL);
 }
+
+void
+tk_lock_row(const TkRow *row)
+{
+	Relation	rel = table_open(row->relid, RowShareLock);
+	TupleTableSlot *slot = table_slot_create(rel, NULL);
+	ItemPointerData place = row->tuple->t_self;
+	TM_FailureData failure;
+
+	(void) table_tuple_lock(rel, &place, SnapshotAny, slot, GetCurrentCommandId(true), LockTupleNoKeyExclusive,
+							LockWaitBlock, TUPLE_LOCK_FLAG_FIND_LAST_VERSION, &failure);
+	ExecDropSingleTupleTableSlot(slot);
+	table_close(rel, NoLock);
+}

@@ -62,6 +62,12 @@ extern void tk_insert_row(const char *table, const TkCell *cells);
 extern bool tk_update_row(const TkRow *row, const TkCell *cells);
 extern bool tk_delete_row(const TkRow *row);
 
+/*
+ * Only this function waits.  It locks the newest version of the row, as an UPDATE does at READ COMMITTED.  The caller
+ * must have had a snapshot since it found the row.
+ */
+extern void tk_lock_row(const TkRow *row);
+
 /* A scan like that of systable_beginscan(), for callers that run amid decoding or amid a deletion */
 typedef struct TkScan
 {

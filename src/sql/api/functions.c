@@ -246,13 +246,22 @@ await_stop(TkPipelineEntry *entry, int32 pipeline_id)
 int64
 tk_update_definition(int32 pipeline_id, const char *set, bool dropping_too)
 {
+	TkStatement update = {
+		psprintf("UPDATE kafka.pipeline SET generation = generation + 1, %s "
+				 "WHERE pipeline_id = %d %s RETURNING generation", set, pipeline_id,
+				 dropping_too ? "" : "AND NOT dropping"), 0, {0}, NULL
+	};
+	const TkRow *row = IsolationUsesXactSnapshot() ?
+	tk_find_row("pipeline", TK_CELLS(TK_OF_PIPELINE(pipeline_id))) : NULL;
+	uint64		updated;
 	bool		isnull;
 
-	(void) tk_require_own_table("pipeline");
-	tk_utility(psprintf("UPDATE kafka.pipeline SET generation = generation + 1, %s "
-						"WHERE pipeline_id = %d %s RETURNING generation", set, pipeline_id,
-						dropping_too ? "" : "AND NOT dropping"));
-	if (SPI_processed != 1)
+	/* Above READ COMMITTED an UPDATE that has to wait for another one fails, and with it the application's DDL. */
+	if (row != NULL)
+		tk_lock_row(row);
+	updated = tk_execute(&update, NULL, NULL, false);
+	SPI_freeplan(update.plan);
+	if (updated != 1)
 		ereport(ERROR,
 				(errcode(ERRCODE_UNDEFINED_OBJECT),
 				 errmsg("the pipeline is being dropped"),

@@ -53,6 +53,25 @@ SQL
 	is(query($node, q(SELECT count(*) FROM kafka.warnings WHERE kind = 'table_gone')), 6, 'both leave their warnings');
 };
 
+subtest 'masks move at REPEATABLE READ' => sub {
+	my ($one, $two) = map { $node->background_psql('postgres') } 1 .. 2;
+	my $waiting = q(SELECT count(*) FROM pg_stat_activity WHERE wait_event_type = 'Lock');
+
+	query($node, <<"SQL") foreach qw(first second);
+CREATE TABLE $_ (id int PRIMARY KEY, a text);
+SELECT kafka.set_table('unrelated_own', '$_', '{"mask": {"a": "omit"}}')
+SQL
+	$two->query_safe('BEGIN ISOLATION LEVEL REPEATABLE READ; SELECT 1');
+	query($node, 'ALTER TABLE first RENAME a TO b');
+	$one->query_safe('BEGIN; ALTER TABLE first RENAME b TO c');
+	$two->query_until(qr/begun/, "\\echo begun\nALTER TABLE second RENAME a TO b;\n");
+	wait_until { query($node, $waiting) } 'the second command to wait for the pipeline';
+	$_->query_safe('COMMIT') foreach $one, $two;
+	$_->quit foreach $one, $two;
+	is(query($node, q(SELECT options -> 'mask' FROM kafka.pipeline_table WHERE "table" = 'second'::regclass)),
+		'{"a": "omit", "b": "omit"}', 'a change of the pipeline after the snapshot is no error');
+};
+
 subtest 'twenty times the tables' => sub {
 	my @commands = (
 		join(';', @history) =~ s/@/three/gr,
