@@ -37,6 +37,7 @@ typedef enum TkNoteKind
 	TK_NOTE_PUBLISHING,			/* its publication is altered; payload: what that had before */
 	TK_NOTE_UNLOCKED_JOIN,		/* a table joins it without a lock against writers */
 	TK_NOTE_LOST_KEY,			/* a table loses its key there */
+	TK_NOTE_RELABELLED,			/* a label is renamed; relid is the enum */
 	TK_NOTE_CLEAR_COPY,			/* a table gets a copy of a masked column */
 	TK_NOTE_WARNING,			/* a table has got a warning, of which the client has not heard */
 	TK_NOTE_PRODUCTION,			/* produce() was called for it; relid is that of kafka.pipeline */

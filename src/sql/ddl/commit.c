@@ -45,6 +45,7 @@ work_off_journal(bool preparing)
 
 	if (!preparing)
 		tk_join_unlocked_tables();
+	tk_judge_renamed_labels();
 	tk_judge_lost_keys();
 	tk_store_clear_copies();
 	tk_catch_up_with_others();

@@ -31,6 +31,7 @@
 #include "server/catalog/journal.h"
 #include "server/catalog/members.h"
 #include "server/oids.h"
+#include "server/subtransaction.h"
 #include "server/table/leaves.h"
 #include "server/table/relatives.h"
 #include "sql/auto_join/withheld.h"
@@ -192,7 +193,7 @@ note_altered_table(const AlterTableStmt * stmt)
 
 /* The type may lie within arrays, domains, ranges and composite types. */
 static void
-note_renamed_label(const AlterEnumStmt * stmt)
+note_renamed_label(Oid enumeration, bool again)
 {
 	static TkStatement find = {
 		"WITH RECURSIVE users(type, rel) AS (SELECT $1, 0::oid UNION "
@@ -201,17 +202,39 @@ note_renamed_label(const AlterEnumStmt * stmt)
 		"LEFT JOIN pg_catalog.pg_class c ON d.classid = c.tableoid AND c.oid = d.objid "
 		"WHERE c.oid IS NOT NULL OR d.classid = d.refclassid) SELECT rel FROM users", 1, {OIDOID}, NULL
 	};
-	Datum		type = ObjectIdGetDatum(typenameTypeId(NULL, makeTypeNameFromNameList(stmt->typeName)));
+	Datum		type = ObjectIdGetDatum(enumeration);
 	Privileged	saved;
 	ListCell   *lc;
 
-	SPI_connect();
-	tk_begin_privileged(&saved);
+	tk_begin_section(&saved);
 	(void) tk_execute(&find, &type, NULL, false);
 	foreach(lc, tk_result_oids())
-		tk_note_eventless(TK_DIFF_RELABELLED, lfirst_oid(lc));
-	tk_end_privileged(&saved);
-	SPI_finish();
+	{
+		if (!again || !tk_is_written_here(lfirst_oid(lc)))
+			tk_note_eventless(TK_DIFF_RELABELLED, lfirst_oid(lc));
+	}
+	tk_end_section(&saved);
+}
+
+/* The command locks no table, so others write rows with the old label until it commits. */
+static bool
+note_labels_again(void *types)
+{
+	const ListCell *lc;
+
+	foreach(lc, (const List *) types)
+		note_renamed_label(lfirst_oid(lc), true);
+	tk_report_ddl(NULL);
+	return true;
+}
+
+void
+tk_judge_renamed_labels(void)
+{
+	List	   *types = tk_take_noted_tables(TK_NOTE_RELABELLED);
+
+	if (types != NIL && tk_has_pipelines())
+		tk_retry_beside_ddl(note_labels_again, types);
 }
 
 /* The catalog tells by now whether a table has got its parent or lost it. */
@@ -253,7 +276,12 @@ note_statement(const Node *stmt)
 	else if (IsA(stmt, IndexStmt))	/* With CONCURRENTLY the hook was called in an earlier transaction. */
 		note_table(TK_NOTE_CHANGED, RangeVarGetRelid(((const IndexStmt *) stmt)->relation, NoLock, true));
 	else if (IsA(stmt, AlterEnumStmt) && ((const AlterEnumStmt *) stmt)->oldVal != NULL && tk_has_pipelines())
-		note_renamed_label((const AlterEnumStmt *) stmt);
+	{
+		Oid			type = typenameTypeId(NULL, makeTypeNameFromNameList(((const AlterEnumStmt *) stmt)->typeName));
+
+		note_renamed_label(type, false);
+		note_table(TK_NOTE_RELABELLED, type);
+	}
 }
 
 /* Returns the set of tables among the relations, and of those whose indexes are among them. */

@@ -22,4 +22,7 @@ extern void tk_note_eventless(TkDifference kind, Oid relid);
 /* Warns of what was noted, and has the altered tables reviewed.  stmt: the utility command that has ended, or NULL. */
 extern void tk_report_ddl(const Node *stmt);
 
+/* Before the commit: looks once more at the tables with an enum whose label was renamed. */
+extern void tk_judge_renamed_labels(void);
+
 #endif							/* TK_DDL_NOTES_H */

@@ -34,6 +34,7 @@ typedef struct Publishing
 	List	   *tables;			/* the OIDs of those that were published */
 	List	   *filters;		/* for each of them its row filter (char *), or NULL */
 	int			operations;		/* TK_OP_* bits that were published */
+	int			lacked;			/* those that a command has taken away */
 	List	   *stale;			/* those that had a warning of stale keys */
 	List	   *away;			/* the set of tables that a command has removed */
 } Publishing;
@@ -154,7 +155,8 @@ compare_publishing(const TkDefinition *d, const List *concerned)
 
 	if (before == NULL)
 		return;
-	more_operations = (tk_operations_of_publication(d) & ~before->operations) != 0;
+	before->lacked |= before->operations & ~tk_operations_of_publication(d);
+	more_operations = (tk_operations_of_publication(d) & ~(before->operations & ~before->lacked)) != 0;
 	earlier = tk_make_oid_set(concerned != NIL ? tk_oids_in_set(before->tables, concerned) : list_copy(before->tables));
 	foreach(lc, tk_oids_not_in_set(tables, earlier))
 		warn_of_arrival(d, earlier, lfirst_oid(lc));
@@ -166,6 +168,7 @@ compare_publishing(const TkDefinition *d, const List *concerned)
 	forboth(lc, before->tables, filter, before->filters)
 	{
 		int			bits;
+		int			operations;
 		const TkSentTable *table;
 
 		if (!tk_oid_set_has(earlier, lfirst_oid(lc)))
@@ -176,8 +179,10 @@ compare_publishing(const TkDefinition *d, const List *concerned)
 			continue;
 		if ((bits & TK_DIFF_FILTER_LIFTED) != 0)
 			tk_warn_of_uncopied(d, table->relid);
-		tk_apply_bits(table,
-					  (bits & ~TK_DIFF_FILTER_LIFTED) | tk_diff_operations(before->operations, table->operations));
+
+		/* Only this transaction's own changes have missed an operation that it has taken away and given back. */
+		operations = before->operations & ~(has_written_to(table) ? before->lacked : 0);
+		tk_apply_bits(table, (bits & ~TK_DIFF_FILTER_LIFTED) | tk_diff_operations(operations, table->operations));
 	}
 }
 

@@ -47,5 +47,30 @@ SQL
 	  foreach sort keys %drop;
 }
 
+{
+	query($node, <<'SQL');
+CREATE TABLE s.toggled (id int PRIMARY KEY); INSERT INTO s.toggled VALUES (1), (2);
+CREATE PUBLICATION toggling FOR TABLE s.toggled
+SQL
+	create_pipeline($node, 'toggled', publication => 'toggling');
+	my $toggle = q(BEGIN; ALTER PUBLICATION toggling SET (publish = 'insert, update'); %s; )
+	  . q(ALTER PUBLICATION toggling SET (publish = 'insert, update, delete, truncate'); COMMIT);
+
+	is(warnings_of($node, sprintf $toggle, 'SELECT'), '', 'a transaction takes an operation away and gives it back');
+	like(warnings_of($node, sprintf $toggle, 'DELETE FROM s.toggled WHERE id = 1'),
+		qr/s.toggled has its deletes sent from now on/, '... and writes in between');
+}
+
+{
+	query($node, q(CREATE TYPE hue AS ENUM ('red'); CREATE TABLE painted (id int PRIMARY KEY, hue hue)));
+	my $session = $node->background_psql('postgres');
+
+	$session->query_safe(q(BEGIN; ALTER TYPE hue RENAME VALUE 'red' TO 'rose'));
+	query($node, q(INSERT INTO painted VALUES (1, 'red')));
+	$session->query_safe('COMMIT');
+	$session->quit;
+	is(kinds_of($node, 'judged', 'painted'), 'label_renamed', 'a row gets a label while that is being renamed');
+}
+
 $node->stop;
 done_testing();
