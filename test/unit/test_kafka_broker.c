@@ -749,7 +749,7 @@ a_broker_that_hangs_holds_nobody_up(pid_t pid)
 	printf("hanging broker: %s\n", error.message);
 
 	/*
-	 * Neither can a transaction be aborted.  The thread that tries it has the same time limit as the caller, so
+	 * Neither can a transaction be aborted.  The thread that tries it has nearly the caller's time limit, so
 	 * either may give up first.  The result only tells whether the thread has ended.  Here it is the slower one, so
 	 * it must be left behind.
 	 */
