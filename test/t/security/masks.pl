@@ -201,7 +201,7 @@ $session->query('ALTER TABLE words RENAME term TO expression; COMMIT');
 $session->quit;
 query($node, q(INSERT INTO words VALUES (1, 'Geheim')));
 is_deeply(value((consume_until('masks_all.public.words', 1))[0]), { id => 1 },
-	'a renaming waits for new masks, and a transaction that can\'t see them is refused');
+	'a renaming waits for new masks, and takes them along also if its snapshot is older');
 
 query($node, <<'SQL');
 CREATE TABLE above (id int, word text);
@@ -247,7 +247,7 @@ is_deeply(value((consume_until('masks_own.public.juniors', 1))[0])->{payload}{af
 	'a table can\'t leave the one above it while that one gets masks and other operations');
 
 fails_with($node, <<'SQL', qr/options of table public.words are too long/, 'masks that decoding could not read are refused');
-SELECT kafka.set_table('masks_all', 'words', jsonb_build_object('mask', jsonb_build_object('term', jsonb_build_object('replace',
+SELECT kafka.set_table('masks_all', 'words', jsonb_build_object('mask', jsonb_build_object('expression', jsonb_build_object('replace',
 	(SELECT string_agg(md5(i::text), '') FROM generate_series(1, 1000) i)))));
 SQL
 query($node, <<'SQL');
