@@ -126,6 +126,20 @@ tk_publishes_table(const TkDefinition *d, Oid relid)
 	return is_in_publications(d, relid) && !tk_is_passed_over(d, relid);
 }
 
+List *
+tk_published_among(const TkDefinition *d, const List *relids)
+{
+	List	   *published = NIL;
+	const ListCell *lc;
+
+	foreach(lc, relids)
+	{
+		if (tk_publishes_table(d, lfirst_oid(lc)))
+			published = lappend_oid(published, lfirst_oid(lc));
+	}
+	return published;
+}
+
 bool
 tk_publishes_leaf(const TkDefinition *d, Oid relid)
 {

@@ -84,4 +84,7 @@ extern List *tk_without_outboxes(const TkDefinition *d, const List *relids);
 /* Returns the number of the file that the table has; Invalid: it was dropped. */
 extern Oid	tk_file_of_table(Oid relid);
 
+/* Returns those of these tables for which tk_publishes_table() is true, in their order. */
+extern List *tk_published_among(const TkDefinition *d, const List *relids);
+
 #endif							/* TK_LEAVES_H */

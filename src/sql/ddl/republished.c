@@ -51,17 +51,7 @@ find_publishing(const TkDefinition *d)
 static List *
 find_published(const TkDefinition *d, const List *concerned)
 {
-	List	   *tables = NIL;
-	const ListCell *lc;
-
-	if (concerned == NIL)
-		return tk_published_oids(d);
-	foreach(lc, concerned)
-	{
-		if (tk_publishes_table(d, lfirst_oid(lc)))
-			tables = lappend_oid(tables, lfirst_oid(lc));
-	}
-	return tables;
+	return concerned != NIL ? tk_published_among(d, concerned) : tk_published_oids(d);
 }
 
 static void

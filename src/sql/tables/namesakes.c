@@ -115,17 +115,10 @@ tk_find_namesakes(const TkDefinition *d, Oid relid)
 	const TkTableEntry *entry = tk_load_table_entry(d, relid);
 	const char *topic = tk_given_topic(entry) != NULL ? tk_given_topic(entry) : tk_topic_of_table(d, relid, entry);
 	List	   *candidates;
-	List	   *published = NIL;
-	ListCell   *lc;
 
 	if (d->routing.naming.rules != NIL)
 		return tk_published_oids(d);
 	candidates = list_concat(find_default_senders(&d->routing.naming, topic),
 							 tk_tables_with_given_topics(d->pipeline_id));
-	foreach(lc, tk_make_oid_set(lappend_oid(candidates, relid)))
-	{
-		if (tk_publishes_table(d, lfirst_oid(lc)))
-			published = lappend_oid(published, lfirst_oid(lc));
-	}
-	return published;
+	return tk_published_among(d, tk_make_oid_set(lappend_oid(candidates, relid)));
 }

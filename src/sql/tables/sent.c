@@ -63,16 +63,11 @@ List *
 tk_find_sent_tables(const TkDefinition *d, const List *relids)
 {
 	const TkPipelineOptions *options = NULL;
-	List	   *published = NIL;
+	List	   *published = tk_published_among(d, relids);
 	List	   *entries;
 	List	   *result = NIL;
 	const ListCell *lc;
 
-	foreach(lc, relids)
-	{
-		if (tk_publishes_table(d, lfirst_oid(lc)))
-			published = lappend_oid(published, lfirst_oid(lc));
-	}
 	entries = published != NIL ? tk_load_table_entries(d, published) : NIL;
 	foreach(lc, published)
 	{

@@ -236,7 +236,6 @@ void
 tk_compare_masked_tables(const TkDefinition *d, const List *relids)
 {
 	List	   *changed;
-	List	   *published = NIL;
 	bool		shared = false;
 	ListCell   *lc;
 
@@ -247,12 +246,7 @@ tk_compare_masked_tables(const TkDefinition *d, const List *relids)
 		shared |= ((const TkTopicRule *) lfirst(lc))->shared;
 	foreach(lc, tk_load_table_entries(d, changed))
 		shared |= ((const TkTableEntry *) lfirst(lc))->settings.topic != NULL;
-	foreach(lc, changed)
-	{
-		if (tk_publishes_table(d, lfirst_oid(lc)))
-			published = lappend_oid(published, lfirst_oid(lc));
-	}
-	compare_tables(d, shared ? tk_published_oids(d) : published);
+	compare_tables(d, shared ? tk_published_oids(d) : tk_published_among(d, changed));
 }
 
 void
