@@ -449,14 +449,12 @@ check_all_topics(const char *publication, const List *republished)
 
 		TkDefinition *d = tk_definition_by_id(id);
 
-		/* ALTER PUBLICATION ... ADD TABLE and DROP TABLE leave the other tables alone. */
-		for (int i = 0; d != NULL && i < list_length(republished); i++)
-		{
-			if (tk_publishes_table(d, list_nth_oid(republished, i)))
-				tk_check_topics(d, list_nth_oid(republished, i));
-		}
-		if (republished != NIL)
-			continue;
+		/*
+		 * ALTER PUBLICATION ... ADD TABLE and DROP TABLE leave the other tables alone.  But the check of one table
+		 * may read all of them (namesakes.c), so several are checked in one pass.
+		 */
+		if (d != NULL && list_length(republished) == 1)
+			object = linitial_oid(republished);
 
 		/* The pipeline may have been dropped just now.  A relation that it doesn't send has no topic. */
 		if (d != NULL && (!SearchSysCacheExists1(RELOID, ObjectIdGetDatum(object)) || tk_publishes_table(d, object) ||
