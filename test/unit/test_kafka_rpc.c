@@ -732,11 +732,14 @@ answer_by_the_book(FalseBroker *b, int key, TkAnswer *in, TkBuffer *out)
 	{
 		case 3:
 			tk_put_i32(out, 0);
-			tk_put_i32(out, b->second ? 2 : 1);
-			tk_put_i32(out, 1);
-			tk_put_string(out, "127.0.0.1");
-			tk_put_i32(out, b->port);
-			tk_put_i16(out, -1);
+			tk_put_i32(out, (code == 0) + (b->second != 0));	/* with a code it is fenced, and leaves itself out */
+			if (code == 0)
+			{
+				tk_put_i32(out, 1);
+				tk_put_string(out, "127.0.0.1");
+				tk_put_i32(out, b->port);
+				tk_put_i16(out, -1);
+			}
 			if (b->second)
 			{
 				tk_put_i32(out, 2);
@@ -1402,6 +1405,14 @@ what_passes_is_tried_again(void)
 	WITH_MORE_TIME_UNTIL(error.code == 51)
 		CHECK_INT(call_that_uses(&b, 26, wait.timeout_ms, &error), TK_KAFKA_RETRY);
 	CHECK_INT(error.code, 51);
+
+	/* a cluster whose brokers are all fenced, for a moment and for longer */
+	set_code(&b, 3, 8, 3);
+	OK(call_that_uses(&b, 3, PATIENT_MS, &error));
+	set_code(&b, 3, 8, -1);
+	WITH_MORE_TIME_UNTIL(error.code == 8)
+		CHECK_INT(call_that_uses(&b, 3, wait.timeout_ms, &error), TK_KAFKA_RETRY);
+	SAYS("no broker is in service");
 	stop_false_broker(&b);
 }
 

@@ -123,7 +123,7 @@ read_brokers(Reader *r)
 	TkMetadata *m = r->metadata;
 	int			n = get_count(r, 11);
 
-	r->answer->bad |= n > BROKERS_MAX || (n == 0 && m->names == NULL);
+	r->answer->bad |= n > BROKERS_MAX;
 	if (!r->answer->bad)
 		m->brokers = check_memory(r, calloc((size_t) n + 1, sizeof(TkBroker)));
 	while (m->nbrokers < n && !r->answer->bad)
@@ -245,9 +245,16 @@ tk_metadata_ask(TkCall *call, void *metadata)
 	put_request(&request.body, m, reader.flexible);
 	step = tk_call_ask(call, &request);
 	tk_buffer_free(&request.body);
-	if (step != TK_STEP_DONE || !reader.impossible)
+	if (step != TK_STEP_DONE || (m->nbrokers > 0 && !reader.impossible))
 		return step;
-	tk_bad_answer(&call->rpc->net, request.answered_by, &api, "an impossible address");
+
+	/* Brokers that are fenced, or have just started, aren't listed.  Such a broker may not know the topics either. */
+	if (m->nbrokers == 0)
+		(void) tk_trouble(&call->rpc->net, NULL, RD_KAFKA_RESP_ERR_BROKER_NOT_AVAILABLE,
+						  "%s:%d: Metadata: no broker is in service", request.answered_by->server.host,
+						  request.answered_by->server.port);
+	else
+		tk_bad_answer(&call->rpc->net, request.answered_by, &api, "an impossible address");
 	return TK_STEP_AGAIN;
 }
 

@@ -32,13 +32,13 @@ typedef struct TkMetadata
 {
 	/* The question */
 	int16_t		version;
-	const TkTopicList *names;	/* NULL: only the brokers, of which there must be one */
+	const TkTopicList *names;	/* NULL: only the brokers */
 	const char *transactional_id;	/* its coordinator is asked; NULL: any broker */
 	TkPartitionEnds *ends;		/* receives the partitions and their leaders; may be NULL */
 
 	/* The answer */
 	TkBroker   *brokers;
-	int			nbrokers;
+	int			nbrokers;		/* at least 1 */
 	int32_t		controller;
 	TkTopicMetadata *topics;	/* one for each name */
 } TkMetadata;
