@@ -35,6 +35,7 @@ typedef enum TkNoteKind
 	TK_NOTE_MATCHED,			/* a table joins it by its patterns */
 	TK_NOTE_WITHHELD,			/* a table's updates and deletes leave its publications */
 	TK_NOTE_PUBLISHING,			/* its publication is altered; payload: what that had before */
+	TK_NOTE_LACKING,			/* that loses operations; relid has their TK_OP_* bits */
 	TK_NOTE_UNLOCKED_JOIN,		/* a table joins it without a lock against writers */
 	TK_NOTE_LOST_KEY,			/* a table loses its key there */
 	TK_NOTE_RELABELLED,			/* a label is renamed; relid is the enum */

@@ -560,13 +560,21 @@ tk_same_publishers(Datum a, Datum b)
 		memcmp(first, second, VARSIZE(first)) == 0;
 }
 
+int
+tk_count_publishers(Datum publishers)
+{
+	ArrayType  *array = DatumGetArrayTypeP(publishers);
+
+	return ArrayGetNItems(ARR_NDIM(array), ARR_DIMS(array));
+}
+
 bool
 tk_is_own_publisher(Datum publishers)
 {
 	ArrayType  *array = DatumGetArrayTypeP(publishers);
 	const TransactionId *xids = (const TransactionId *) ARR_DATA_PTR(array);
 
-	for (int i = 0; i < ArrayGetNItems(ARR_NDIM(array), ARR_DIMS(array)); i++)
+	for (int i = 0; i < tk_count_publishers(PointerGetDatum(array)); i++)
 	{
 		if (TransactionIdIsCurrentTransactionId(xids[i]))
 			return true;

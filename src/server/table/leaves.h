@@ -68,6 +68,7 @@ extern void tk_find_publishers(const TkDefinition *definition, Oid relid, TkPubl
 
 /* Compares two arrays of them.  NULL is like nothing. */
 extern bool tk_same_publishers(Datum a, Datum b);
+extern int	tk_count_publishers(Datum publishers);
 
 /* Is the current transaction among them? */
 extern bool tk_is_own_publisher(Datum publishers);

@@ -34,7 +34,6 @@ typedef struct Publishing
 	List	   *tables;			/* the OIDs of those that were published */
 	List	   *filters;		/* for each of them its row filter (char *), or NULL */
 	int			operations;		/* TK_OP_* bits that were published */
-	int			lacked;			/* those that a command has taken away */
 	List	   *stale;			/* those that had a warning of stale keys */
 	List	   *away;			/* the set of tables that a command has removed */
 } Publishing;
@@ -115,6 +114,22 @@ warn_of_short_absence(const TkDefinition *d, const Publishing *before, Oid relid
 		tk_warn_of_absence(table);
 }
 
+/* Does the worker know the leaf, other than as a part of a former root?  That took more rows of the catalogs. */
+static bool
+is_known_to_worker(const TkDefinition *d, Oid leaf)
+{
+	const TkSnapshot *snapshot = tk_load_snapshot(d, leaf);
+	TkPublishers now;
+
+	if (snapshot->state == TK_SNAPSHOT_NONE)
+		return false;
+	if (snapshot->bounds.publishers == 0 || !tk_publication(d->publication_oid)->pubviaroot)
+		return true;
+	tk_find_publishers(d, leaf, &now);
+	return tk_count_publishers((Datum) snapshot->bounds.publishers) <=
+		tk_count_publishers(snapshot->state == TK_SNAPSHOT_DONE ? now.published : now.sent);
+}
+
 /* A table that the worker still knows has left a moment ago, and its first records may not be written yet. */
 static void
 warn_of_arrival(const TkDefinition *d, const List *before, Oid relid)
@@ -124,11 +139,27 @@ warn_of_arrival(const TkDefinition *d, const List *before, Oid relid)
 	ListCell   *lc;
 
 	foreach(lc, table != NULL && tk_has_snapshots() ? tk_oids_not_in_set(tk_sent_leaves(table), before) : NIL)
-		known = known || tk_load_snapshot(d, lfirst_oid(lc))->state != TK_SNAPSHOT_NONE;
+		known = known || is_known_to_worker(d, lfirst_oid(lc));
 	if (known && tk_any_sent_leaf(table, tk_has_had_rows))
 		tk_warn_of_absence(table);
 	else
 		tk_warn_of_used_topic(d, relid);
+}
+
+/* Adds to the operations that commands of this transaction have taken away, and returns them all. */
+static int
+note_lacking(const TkDefinition *d, int operations)
+{
+	const ListCell *lc;
+
+	if (operations != 0)
+		tk_note(TK_NOTE_LACKING, (Oid) operations, (Oid) d->pipeline_id, NULL);
+	foreach(lc, tk_list_notes(TK_NOTE_LACKING))
+	{
+		if (((const TkNote *) lfirst(lc))->other == (Oid) d->pipeline_id)
+			operations |= (int) ((const TkNote *) lfirst(lc))->relid;
+	}
+	return operations;
 }
 
 /* If the pipeline makes snapshots, the worker copies these tables again by itself. */
@@ -138,6 +169,7 @@ compare_publishing(const TkDefinition *d, const List *concerned)
 	Publishing *before = find_publishing(d);
 	List	   *tables = find_published(d, concerned);
 	List	   *earlier;
+	int			lacked;
 	bool		more_operations;
 	MemoryContext caller;
 	ListCell   *lc;
@@ -145,8 +177,8 @@ compare_publishing(const TkDefinition *d, const List *concerned)
 
 	if (before == NULL)
 		return;
-	before->lacked |= before->operations & ~tk_operations_of_publication(d);
-	more_operations = (tk_operations_of_publication(d) & ~(before->operations & ~before->lacked)) != 0;
+	lacked = note_lacking(d, before->operations & ~tk_operations_of_publication(d));
+	more_operations = (tk_operations_of_publication(d) & ~(before->operations & ~lacked)) != 0;
 	earlier = tk_make_oid_set(concerned != NIL ? tk_oids_in_set(before->tables, concerned) : list_copy(before->tables));
 	foreach(lc, tk_oids_not_in_set(tables, earlier))
 		warn_of_arrival(d, earlier, lfirst_oid(lc));
@@ -171,7 +203,7 @@ compare_publishing(const TkDefinition *d, const List *concerned)
 			tk_warn_of_uncopied(d, table->relid);
 
 		/* Only this transaction's own changes have missed an operation that it has taken away and given back. */
-		operations = before->operations & ~(has_written_to(table) ? before->lacked : 0);
+		operations = before->operations & ~(has_written_to(table) ? lacked : 0);
 		tk_apply_bits(table, (bits & ~TK_DIFF_FILTER_LIFTED) | tk_diff_operations(operations, table->operations));
 	}
 }

@@ -59,6 +59,20 @@ SQL
 	is(warnings_of($node, sprintf $toggle, 'SELECT'), '', 'a transaction takes an operation away and gives it back');
 	like(warnings_of($node, sprintf $toggle, 'DELETE FROM s.toggled WHERE id = 1'),
 		qr/s.toggled has its deletes sent from now on/, '... and writes in between');
+	is(warnings_of($node, <<'SQL'), '', '... but not if it was rolled back');
+SELECT kafka.dismiss_warnings('toggled');
+BEGIN; ALTER PUBLICATION toggling SET (publish_via_partition_root);
+SAVEPOINT s; ALTER PUBLICATION toggling SET (publish = 'insert'); ROLLBACK TO s;
+INSERT INTO s.toggled VALUES (3); ALTER PUBLICATION toggling SET (publish_via_partition_root); COMMIT
+SQL
+
+	query($node, <<'SQL');
+CREATE TABLE s.whole (id int PRIMARY KEY) PARTITION BY LIST (id); CREATE TABLE s.part PARTITION OF s.whole DEFAULT;
+INSERT INTO s.whole VALUES (1); ALTER PUBLICATION toggling ADD TABLE s.whole
+SQL
+	settle($node, 'toggled');
+	query($node, 'BEGIN; ALTER TABLE s.whole DETACH PARTITION s.part; ALTER PUBLICATION toggling ADD TABLE s.part; COMMIT');
+	is(kinds_of($node, 'toggled', 's.part'), '', 'a former partition gets a new topic, without a warning');
 }
 
 {
