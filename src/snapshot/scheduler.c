@@ -71,8 +71,11 @@ has_current_definition(void)
 	};
 	const TkDefinition *d = tk_pipeline->definition;
 	Datum		values[2] = {Int32GetDatum(d->pipeline_id), Int64GetDatum(d->generation)};
+	bool		announced = TransactionIdIsValid(tk_pipeline->entry->altered_by);
 
-	return tk_execute(&find, values, NULL, false) > 0;
+	/* DDL leaves the generation alone.  It withdraws its announcement only after it has set the flag. */
+	pg_read_barrier();
+	return !announced && !tk_pipeline->entry->altered && tk_execute(&find, values, NULL, false) > 0;
 }
 
 /*

@@ -324,6 +324,14 @@ tk_try_lock_definition(int32 pipeline_id)
 	return tk_execute(&statement, &value, NULL, false) > 0;
 }
 
+bool
+tk_share_definition(int32 pipeline_id)
+{
+	const TkRow *row = tk_lock_row("pipeline", TK_CELLS(TK_OF_PIPELINE(pipeline_id)), LockTupleShare);
+
+	return row != NULL && !DatumGetBool(tk_get_value(row, "dropping"));
+}
+
 void
 tk_forget_dropped_tables(int32 pipeline_id, XLogRecPtr position)
 {
@@ -559,6 +567,20 @@ tk_find_table_row(int32 pipeline_id, Oid relid)
 					   TK_CELLS(TK_OF_PIPELINE(pipeline_id), TK_CELL("table", ObjectIdGetDatum(relid))));
 }
 
+TkRow *
+tk_lock_table_row(int32 pipeline_id, Oid relid)
+{
+	return tk_lock_row("pipeline_table", TK_CELLS(TK_OF_PIPELINE(pipeline_id), TK_CELL("table", ObjectIdGetDatum(relid))),
+					   LockTupleNoKeyExclusive);
+}
+
+bool
+tk_mark_dropped(const TkRow *row)
+{
+	return tk_update_row(row, TK_CELLS(TK_CELL("dropped_at",
+											   DirectFunctionCall1(pg_lsn_in, CStringGetDatum(TK_DROPPED_NOW)))));
+}
+
 static TkTableEntry *
 entry_of_row(const TkDefinition *d, const TkRow *row)
 {
@@ -779,6 +801,19 @@ read_catalog(Oid catalog, Oid index, Oid object, Snapshot snapshot)
 	return row;
 }
 
+TkTableName *
+tk_make_table_name(Oid relid, Oid schema_oid, const char *schema, const char *table)
+{
+	TkTableName *name = palloc(sizeof(TkTableName));
+
+	name->relid = relid;
+	name->schema_oid = schema_oid;
+	name->schema = tk_to_utf8(schema);
+	name->table = tk_to_utf8(table);
+	name->qualified = quote_qualified_identifier(schema, table);
+	return name;
+}
+
 List *
 tk_name_tables(const List *relids)
 {
@@ -791,7 +826,6 @@ tk_name_tables(const List *relids)
 	{
 		HeapTuple	row = read_catalog(RelationRelationId, ClassOidIndexId, lfirst_oid(lc), snapshot);
 		Form_pg_class form = row != NULL ? (Form_pg_class) GETSTRUCT(row) : NULL;
-		TkTableName *table;
 
 		if (form == NULL)
 			continue;
@@ -803,13 +837,8 @@ tk_name_tables(const List *relids)
 				continue;
 			schema = (Form_pg_namespace) GETSTRUCT(found);
 		}
-		table = palloc(sizeof(TkTableName));
-		table->relid = form->oid;
-		table->schema_oid = schema->oid;
-		table->schema = tk_to_utf8(NameStr(schema->nspname));
-		table->table = tk_to_utf8(NameStr(form->relname));
-		table->qualified = quote_qualified_identifier(NameStr(schema->nspname), NameStr(form->relname));
-		result = lappend(result, table);
+		result = lappend(result,
+						 tk_make_table_name(form->oid, schema->oid, NameStr(schema->nspname), NameStr(form->relname)));
 		heap_freetuple(row);
 	}
 	UnregisterSnapshot(snapshot);

@@ -119,6 +119,12 @@ extern void tk_state_started(int32 pipeline_id, bool upgraded, int64 accepted_re
 extern bool tk_try_lock_definition(int32 pipeline_id);
 
 /*
+ * The application's DDL takes that lock in a shared mode, and leaves the generation alone.  So it keeps out the worker
+ * and our functions, but not DDL on other tables.  Returns false if the pipeline has been dropped.
+ */
+extern bool tk_share_definition(int32 pipeline_id);
+
+/*
  * Deletes the rows of tables that were dropped, or removed from the pipeline,
  * before a position that is in Kafka.  The next start looks again at rows that an open transaction has locked.  TK_DROPPED_NOW: what dropped_at is until the
  * next start of the pipeline's process.  A table that still exists keeps its masks, and no other option (sql/tables/masked.c).
@@ -224,13 +230,19 @@ typedef struct TkTableName
 	char	   *qualified;		/* "schema.table" for messages, quoted if necessary */
 } TkTableName;
 
+extern TkTableName *tk_make_table_name(Oid relid, Oid schema_oid, const char *schema, const char *table);
+
 extern List *tk_published_tables(const TkDefinition *definition);
 
 /* The same for a set of tables.  All names are those of one moment. */
 extern List *tk_name_tables(const List *relids);
 
-/* Returns the table's row in kafka.pipeline_table, or NULL. */
+/* Returns the table's row in kafka.pipeline_table, or NULL.  The second function waits for the row's lock. */
 extern TkRow *tk_find_table_row(int32 pipeline_id, Oid relid);
+extern TkRow *tk_lock_table_row(int32 pipeline_id, Oid relid);
+
+/* Says in such a row that the table leaves with this transaction.  Returns false if another one has locked the row. */
+extern bool tk_mark_dropped(const TkRow *row);
 
 /* Returns only their OIDs, as a set (oids.h). */
 extern List *tk_published_oids(const TkDefinition *d);

@@ -18,6 +18,7 @@
 #include "catalog/indexing.h"
 #include "catalog/pg_index.h"
 #include "catalog/pg_type.h"
+#include "miscadmin.h"
 #include "utils/builtins.h"
 #include "utils/lsyscache.h"
 #include "utils/rel.h"
@@ -300,24 +301,32 @@ pin_row(Relation rel, const TkRow *row, ItemPointer place, TupleTableSlot *slot)
 		HeapTupleHeaderGetRawXmin(row->tuple->t_data);
 }
 
+/* Returns false if the row is no longer the newest version, or if it is locked and the policy is to skip it. */
+static bool
+lock_row(Relation rel, const TkRow *row, LockTupleMode mode, LockWaitPolicy policy)
+{
+	TupleTableSlot *pinned = table_slot_create(rel, NULL);
+	TupleTableSlot *slot = table_slot_create(rel, NULL);
+	ItemPointerData place = row->tuple->t_self;
+	TM_FailureData failure;
+	bool		locked = pin_row(rel, row, &place, pinned) &&
+	table_tuple_lock(rel, &place, SnapshotAny, slot, GetCurrentCommandId(true), mode, policy, 0, &failure) == TM_Ok;
+
+	ExecDropSingleTupleTableSlot(slot);
+	ExecDropSingleTupleTableSlot(pinned);
+	return locked;
+}
+
 /* cells: NULL to delete the row */
 static bool
 change_row(const TkRow *row, const TkCell *cells)
 {
 	Relation	rel = table_open(row->relid, RowExclusiveLock);
-	TupleTableSlot *pinned = table_slot_create(rel, NULL);
-	TupleTableSlot *slot = table_slot_create(rel, NULL);
 	ItemPointerData place = row->tuple->t_self;
-	TM_FailureData failure;
 	bool		locked;
 
 	PushActiveSnapshot(GetCatalogSnapshot(row->relid));
-	locked = pin_row(rel, row, &place, pinned) &&
-		table_tuple_lock(rel, &place, GetActiveSnapshot(), slot, GetCurrentCommandId(true),
-						 cells != NULL ? LockTupleNoKeyExclusive : LockTupleExclusive, LockWaitSkip, 0,
-						 &failure) == TM_Ok;
-	ExecDropSingleTupleTableSlot(slot);
-	ExecDropSingleTupleTableSlot(pinned);
+	locked = lock_row(rel, row, cells != NULL ? LockTupleNoKeyExclusive : LockTupleExclusive, LockWaitSkip);
 	if (locked && cells != NULL)
 		CatalogTupleUpdate(rel, &place, form_row(rel, row, cells));
 	else if (locked)
@@ -340,16 +349,14 @@ tk_delete_row(const TkRow *row)
 	return change_row(row, NULL);
 }
 
-void
-tk_lock_row(const TkRow *row)
+TkRow *
+tk_lock_row(const char *table, const TkCell *keys, LockTupleMode mode)
 {
-	Relation	rel = table_open(row->relid, RowShareLock);
-	TupleTableSlot *slot = table_slot_create(rel, NULL);
-	ItemPointerData place = row->tuple->t_self;
-	TM_FailureData failure;
+	Relation	rel = table_open(tk_require_own_table(table), RowShareLock);
+	TkRow	   *row;
 
-	(void) table_tuple_lock(rel, &place, SnapshotAny, slot, GetCurrentCommandId(true), LockTupleNoKeyExclusive,
-							LockWaitBlock, TUPLE_LOCK_FLAG_FIND_LAST_VERSION, &failure);
-	ExecDropSingleTupleTableSlot(slot);
+	while ((row = tk_find_row(table, keys)) != NULL && !lock_row(rel, row, mode, LockWaitBlock))
+		CHECK_FOR_INTERRUPTS();
 	table_close(rel, NoLock);
+	return row;
 }

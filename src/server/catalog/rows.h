@@ -12,6 +12,7 @@
 
 #include "access/genam.h"
 #include "access/htup.h"
+#include "nodes/lockoptions.h"
 #include "nodes/pg_list.h"
 #include "utils/snapshot.h"
 
@@ -62,11 +63,8 @@ extern void tk_insert_row(const char *table, const TkCell *cells);
 extern bool tk_update_row(const TkRow *row, const TkCell *cells);
 extern bool tk_delete_row(const TkRow *row);
 
-/*
- * Only this function waits.  It locks the newest version of the row, as an UPDATE does at READ COMMITTED.  The caller
- * must have had a snapshot since it found the row.
- */
-extern void tk_lock_row(const TkRow *row);
+/* Only this function waits.  It is like tk_find_row(), and locks the row as a query does at READ COMMITTED. */
+extern TkRow *tk_lock_row(const char *table, const TkCell *keys, LockTupleMode mode);
 
 /* A scan like that of systable_beginscan(), for callers that run amid decoding or amid a deletion */
 typedef struct TkScan

@@ -253,13 +253,12 @@ tk_carry_out_requests(const TkDefinition *d, Oid relid)
 	return n > 0;
 }
 
-bool
+void
 tk_withdraw_requests(const TkDefinition *d, Oid relid)
 {
-	static TkStatement withdraw = {
-		"DELETE FROM kafka.copy_request WHERE pipeline_id = $1 AND \"table\" = $2", 2, {INT4OID, OIDOID}, NULL
-	};
-	Datum		values[2] = {Int32GetDatum(d->pipeline_id), ObjectIdGetDatum(relid)};
+	const TkCell *keys = TK_CELLS(TK_OF_PIPELINE(d->pipeline_id), TK_CELL("table", ObjectIdGetDatum(relid)));
+	const TkRow *request;
 
-	return tk_execute(&withdraw, values, NULL, false) > 0;
+	while ((request = tk_lock_row("copy_request", keys, LockTupleExclusive)) != NULL)
+		(void) tk_delete_row(request);
 }

@@ -56,6 +56,8 @@ extern bool tk_is_unfinished(const TkDefinition *d, Oid relid);
  * invalid.  The pipeline must be locked.
  */
 extern bool tk_carry_out_requests(const TkDefinition *d, Oid relid);
-extern bool tk_withdraw_requests(const TkDefinition *d, Oid relid);
+
+/* Deletes the requests for a table.  The pipeline must be locked. */
+extern void tk_withdraw_requests(const TkDefinition *d, Oid relid);
 
 #endif							/* TK_SNAPSHOT_REQUEST_H */

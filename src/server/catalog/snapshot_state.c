@@ -200,20 +200,26 @@ store_snapshot(const TkDefinition *d, const TkSnapshot *snapshot, bool keeps_beg
 	(void) tk_execute(&store[tk_stores_all_bounds()], values, nulls, false);
 }
 
+static void
+delete_snapshot(const TkDefinition *d, Oid relid)
+{
+	const TkCell *keys = TK_CELLS(TK_OF_PIPELINE(d->pipeline_id), TK_CELL("table", ObjectIdGetDatum(relid)));
+	const TkRow *row = tk_lock_row("snapshot", keys, LockTupleExclusive);
+
+	if (row != NULL)
+		(void) tk_delete_row(row);
+}
+
 bool
 tk_change_snapshot(const TkDefinition *d, TkSnapshot *snapshot, const TkSnapshotEvent *event)
 {
-	static TkStatement forget = {
-		"DELETE FROM kafka.snapshot WHERE pipeline_id = $1 AND \"table\" = $2", 2, {INT4OID, OIDOID}, NULL
-	};
-	Datum		values[2] = {Int32GetDatum(d->pipeline_id), ObjectIdGetDatum(snapshot->table)};
 	bool		fixes_set = event->kind == TK_ON_JOIN || event->kind == TK_ON_JOIN_LOCKED ||
 	(event->kind == TK_ON_PREPARE && snapshot->state != TK_SNAPSHOT_JOINING);
 
 	if (!tk_apply_snapshot_event(snapshot, event))
 		return false;
 	if (snapshot->state == TK_SNAPSHOT_NONE)
-		(void) tk_execute(&forget, values, NULL, false);
+		delete_snapshot(d, snapshot->table);
 	else
 		store_snapshot(d, snapshot,
 					   !fixes_set && snapshot->state != TK_SNAPSHOT_REQUESTED && snapshot->state != TK_SNAPSHOT_MOVED,

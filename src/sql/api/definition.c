@@ -28,6 +28,7 @@
 #include "server/catalog/members.h"
 #include "server/catalog/scout.h"
 #include "server/oids.h"
+#include "server/options/option_values.h"
 #include "server/pg_compat.h"
 #include "server/runtime/permit.h"
 #include "server/runtime/shared_topics.h"
@@ -265,12 +266,6 @@ tk_take_table_choices(Jsonb **options, const char *pipeline)
 	return result;
 }
 
-static Jsonb *
-empty_options(void)
-{
-	return DatumGetJsonbP(DirectFunctionCall1(jsonb_in, CStringGetDatum("{}")));
-}
-
 static int
 compare_with_choice(const void *key, const void *cell)
 {
@@ -287,7 +282,7 @@ tk_chosen_options(const List *choices, Oid relid)
 
 	if (choices != NIL)
 		found = bsearch(&relid, choices->elements, list_length(choices), sizeof(ListCell), compare_with_choice);
-	return found != NULL ? ((const TkTableChoice *) lfirst(found))->options : empty_options();
+	return found != NULL ? ((const TkTableChoice *) lfirst(found))->options : tk_no_options();
 }
 
 /* Gives a new pipeline its tables, with their options. */
@@ -298,7 +293,7 @@ include_tables(const TkDefinition *d, List *tables, List *choices, Oid owner)
 
 	foreach(lc, tables)
 	{
-		Jsonb	   *options = tk_merge_options(empty_options(), tk_chosen_options(choices, lfirst_oid(lc)));
+		Jsonb	   *options = tk_merge_options(tk_no_options(), tk_chosen_options(choices, lfirst_oid(lc)));
 
 		tk_include_table(d, lfirst_oid(lc), options, owner);
 	}
@@ -552,7 +547,7 @@ create_pipeline(FunctionCallInfo fcinfo)
 	tk_check_may_have_slot();
 	server = tk_check_kafka_server(server_name);
 	tk_check_repeated_names(fcinfo, 4);
-	raw_options = PG_ARGISNULL(4) ? empty_options() : PG_GETARG_JSONB_P(4);
+	raw_options = PG_ARGISNULL(4) ? tk_no_options() : PG_GETARG_JSONB_P(4);
 	choices = tk_take_table_choices(&raw_options, name);
 	start = tk_take_start_point(&raw_options, name, !PG_ARGISNULL(3));
 	if (later)
@@ -560,7 +555,7 @@ create_pipeline(FunctionCallInfo fcinfo)
 	tk_check_pipeline_options(raw_options, psprintf("pipeline \"%s\"", name));
 
 	/* Null stands for the default, which isn't stored. */
-	raw_options = tk_merge_options(empty_options(), raw_options);
+	raw_options = tk_merge_options(tk_no_options(), raw_options);
 	raw_options = note_snapshot(raw_options, name);
 	options = tk_parse_pipeline_options(raw_options, psprintf("pipeline \"%s\"", name));
 	tk_check_registry(options, server, name);

@@ -251,14 +251,12 @@ tk_update_definition(int32 pipeline_id, const char *set, bool dropping_too)
 				 "WHERE pipeline_id = %d %s RETURNING generation", set, pipeline_id,
 				 dropping_too ? "" : "AND NOT dropping"), 0, {0}, NULL
 	};
-	const TkRow *row = IsolationUsesXactSnapshot() ?
-	tk_find_row("pipeline", TK_CELLS(TK_OF_PIPELINE(pipeline_id))) : NULL;
 	uint64		updated;
 	bool		isnull;
 
-	/* Above READ COMMITTED an UPDATE that has to wait for another one fails, and with it the application's DDL. */
-	if (row != NULL)
-		tk_lock_row(row);
+	/* Above READ COMMITTED an UPDATE fails if it has to wait for another one. */
+	if (IsolationUsesXactSnapshot())
+		(void) tk_lock_row("pipeline", TK_CELLS(TK_OF_PIPELINE(pipeline_id)), LockTupleNoKeyExclusive);
 	updated = tk_execute(&update, NULL, NULL, false);
 	SPI_freeplan(update.plan);
 	if (updated != 1)

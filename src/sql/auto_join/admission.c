@@ -6,8 +6,8 @@
  * is written under this name, and the masks commit together with it.  The steps run in a subtransaction, because a
  * table that doesn't fit must not make the application's DDL fail.
  *
- * Unlike add_table(), the first join of a table doesn't lock the pipeline.  Otherwise two transactions that create
- * tables would wait for each other, and could deadlock.
+ * Unlike add_table(), the first join of a table doesn't lock the pipeline, and a later one shares the lock with other DDL.
+ * Otherwise two migrations would wait for each other, and could deadlock.
  */
 #include "postgres.h"
 
@@ -22,7 +22,6 @@
 #include "server/catalog/warnings.h"
 #include "server/subtransaction.h"
 #include "server/table/relatives.h"
-#include "sql/api/functions.h"
 #include "sql/auto_join/admission.h"
 #include "sql/tables/checks.h"
 #include "sql/tables/publications.h"
@@ -31,12 +30,12 @@
 #include "sql/warnings/masked_topics.h"
 #include "sql/warnings/review.h"
 
-/* The worker goes by the new definition from this transaction on.  This locks the pipeline. */
-static void
+/* The worker goes by the new definition from this transaction on.  Returns false if the pipeline was dropped. */
+static bool
 change_definition(const TkDefinition *d)
 {
-	(void) tk_update_definition(d->pipeline_id, "enabled = enabled", false);
 	tk_definition_follows(d->pipeline_id);
+	return tk_share_definition(d->pipeline_id);
 }
 
 static void
@@ -65,7 +64,8 @@ tk_leave(const TkDefinition *d, Oid relid)
 	if (matched != NULL)
 		tk_take_note(matched);
 	hold_up_writers(d, relid);
-	change_definition(d);
+	if (!change_definition(d))
+		return;
 	tk_remember_left_out(d, relid);
 	tk_forget_copy(d, relid);
 	(void) tk_exclude_table(d, relid);
@@ -74,8 +74,8 @@ tk_leave(const TkDefinition *d, Oid relid)
 void
 tk_protect(const TkDefinition *d, Oid relid, Jsonb *options)
 {
-	change_definition(d);
-	tk_store_table_options(d, relid, options);
+	if (change_definition(d))
+		tk_store_table_options(d, relid, options);
 }
 
 static void
@@ -153,8 +153,10 @@ join_table(void *arg)
 		hold_up_writers(d, join->predecessor);
 	check_owner(d, join->relid);	/* again, because it may have been given away meanwhile */
 	first = is_first_join(d, join);
-	if (!first && !join->one_of_many)
-		change_definition(d);
+	if (!first && !join->one_of_many && !change_definition(d))
+		ereport(ERROR,
+				(errcode(ERRCODE_UNDEFINED_OBJECT),
+				 errmsg("the pipeline is being dropped")));
 	if (OidIsValid(join->predecessor))
 		retire_predecessor(d, join);
 	tk_admit_table(d, join->relid, join->options);

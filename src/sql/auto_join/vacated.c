@@ -15,12 +15,12 @@
 #include "miscadmin.h"
 #include "utils/array.h"
 #include "utils/builtins.h"
-#include "utils/json.h"
 #include "utils/lsyscache.h"
 #include "utils/timestamp.h"
 
 #include "server/catalog/members.h"
 #include "server/oids.h"
+#include "server/options/option_values.h"
 #include "server/pg_compat.h"
 #include "sql/auto_join/touched.h"
 #include "sql/auto_join/vacated.h"
@@ -73,34 +73,9 @@ read_text_array(Datum array)
 }
 
 static Jsonb *
-parse_json(const char *json)
-{
-	return DatumGetJsonbP(DirectFunctionCall1(jsonb_in, CStringGetDatum(json)));
-}
-
-static Jsonb *
-get_option(Jsonb *options, const char *name)
-{
-	if (!tk_has_option(options, name))
-		return parse_json("{}");
-	return DatumGetJsonbP(DirectFunctionCall2(jsonb_object_field, JsonbPGetDatum(options), CStringGetTextDatum(name)));
-}
-
-static Jsonb *
-set_option(Jsonb *options, const char *name, Jsonb *value)
-{
-	return tk_merge_options(options, parse_json(psprintf("{\"%s\": %s}", name,
-														 JsonbToCString(NULL, &value->root, (int) VARSIZE(value)))));
-}
-
-static Jsonb *
 add_omission(Jsonb *masks, const char *column)
 {
-	StringInfoData name;
-
-	initStringInfo(&name);
-	escape_json(&name, column);
-	return tk_merge_options(masks, parse_json(psprintf("{%s: \"omit\"}", name.data)));
+	return tk_set_option(masks, column, DatumGetJsonbP(DirectFunctionCall1(jsonb_in, CStringGetDatum("\"omit\""))));
 }
 
 static List *
@@ -137,7 +112,7 @@ static Jsonb *
 find_last_options(const TkDefinition *d, Oid relid)
 {
 	const TkTableEntry *entry = tk_load_table_entry(d, relid);
-	Jsonb	   *options = entry != NULL ? entry->options : parse_json("{}");
+	Jsonb	   *options = entry != NULL ? entry->options : tk_no_options();
 	ListCell   *lc;
 
 	foreach(lc, tk_find_rows("masked_topic",
@@ -145,8 +120,8 @@ find_last_options(const TkDefinition *d, Oid relid)
 	{
 		const char *column = tk_get_text(lfirst(lc), "column");
 
-		if (!tk_has_option(get_option(options, "mask"), column))
-			options = set_option(options, "mask", add_omission(get_option(options, "mask"), column));
+		if (!tk_has_option(tk_get_option(options, "mask"), column))
+			options = tk_set_option(options, "mask", add_omission(tk_get_option(options, "mask"), column));
 	}
 	return options;
 }
@@ -312,14 +287,14 @@ tk_inherit_masks(const TkDefinition *d, Oid relid, const TkVacated *vacated)
 {
 	const TkTableEntry *own = tk_load_table_entry(d, relid);
 	const TkTableEntry *old = OidIsValid(vacated->relid) ? tk_load_table_entry(d, vacated->relid) : NULL;
-	Jsonb	   *options = own != NULL && !own->removed ? own->options : parse_json("{}");
-	Jsonb	   *masks = own != NULL ? get_option(own->options, "mask") : parse_json("{}");
+	Jsonb	   *options = own != NULL && !own->removed ? own->options : tk_no_options();
+	Jsonb	   *masks = own != NULL ? tk_get_option(own->options, "mask") : tk_no_options();
 
-	masks = tk_merge_options(masks, get_option(vacated->options, "mask"));
+	masks = tk_merge_options(masks, tk_get_option(vacated->options, "mask"));
 	if (old != NULL)
-		masks = tk_merge_options(masks, get_option(old->options, "mask"));
+		masks = tk_merge_options(masks, tk_get_option(old->options, "mask"));
 	masks = omit_unknown_columns(d, relid, vacated, masks);
-	return JB_ROOT_COUNT(masks) > 0 ? set_option(options, "mask", masks) : options;
+	return JB_ROOT_COUNT(masks) > 0 ? tk_set_option(options, "mask", masks) : options;
 }
 
 Jsonb *
@@ -327,7 +302,7 @@ tk_inherit_columns(Jsonb *own, const TkVacated *vacated)
 {
 	if (!tk_has_option(vacated->options, "columns"))
 		return own;
-	return set_option(own, "columns", get_option(vacated->options, "columns"));
+	return tk_set_option(own, "columns", tk_get_option(vacated->options, "columns"));
 }
 
 /* What the table has hidden by its own options stays hidden. */
@@ -337,10 +312,10 @@ tk_inherit_options(Jsonb *own, const TkVacated *vacated)
 	Jsonb	   *options = vacated->options;
 
 	if (tk_has_option(own, "mask"))
-		options = set_option(options, "mask", get_option(own, "mask"));
+		options = tk_set_option(options, "mask", tk_get_option(own, "mask"));
 	if (tk_has_option(own, "columns") && !tk_has_option(options, "columns"))
-		options = set_option(options, "columns", get_option(own, "columns"));
+		options = tk_set_option(options, "columns", tk_get_option(own, "columns"));
 	if (tk_has_option(own, "where") && !tk_has_option(options, "where"))
-		options = set_option(options, "where", get_option(own, "where"));
+		options = tk_set_option(options, "where", tk_get_option(own, "where"));
 	return options;
 }

@@ -38,6 +38,7 @@
 #include "sql/auto_join/withheld.h"
 #include "sql/ddl/command.h"
 #include "sql/ddl/ddl_notes.h"
+#include "sql/ddl/moved_masks.h"
 #include "sql/tables/checks.h"
 #include "sql/tables/joining.h"
 #include "sql/tables/masked.h"
@@ -172,8 +173,7 @@ note_dropped_table(const List *definitions, Oid relid, const char *table)
 		if (row == NULL)
 			continue;
 		warn_of_dropped_masks((const TkDefinition *) lfirst(lc), row, table);
-		(void) tk_update_row(row, TK_CELLS(TK_CELL("dropped_at", DirectFunctionCall1(pg_lsn_in,
-																					 CStringGetDatum(TK_DROPPED_NOW)))));
+		(void) tk_mark_dropped(row);
 	}
 }
 

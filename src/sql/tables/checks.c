@@ -36,7 +36,6 @@
 #include "server/table/relatives.h"
 #include "server/table/table_key.h"
 #include "server/table/table_topic.h"
-#include "server/table/table_topic.h"
 #include "server/table/types.h"
 #include "sql/produce/allowed.h"
 #include "sql/tables/checks.h"
@@ -501,12 +500,13 @@ void
 tk_check_topics(const TkDefinition *d, Oid object)
 {
 	TkPipelineOptions *options = tk_parse_pipeline_options(d->raw_options, psprintf("pipeline \"%s\"", d->name));
-	List	   *tables = get_rel_relkind(object) != '\0' ? tk_find_namesakes(d, object) : tk_published_oids(d);
+	List	   *arriving = NIL;
+	List	   *tables = get_rel_relkind(object) != '\0' ? tk_find_namesakes(d, object, &arriving) : tk_published_oids(d);
 	List	   *entries = tk_load_table_entries(d, tables);
 	List	   *topics = NIL;	/* of TableTopic */
 	ListCell   *lc;
 
-	foreach(lc, tk_name_tables(tables))
+	foreach(lc, list_concat(tk_name_tables(tables), arriving))
 	{
 		TkTableName *table = (TkTableName *) lfirst(lc);
 		const TkTableEntry *entry = tk_find_table_entry(entries, table->relid);

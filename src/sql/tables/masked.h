@@ -1,16 +1,15 @@
 /*
  * masked.h
- *	  The table option "mask": what may be masked, and what becomes of masks
- *	  when tables change.
+ *	  The table option "mask": what may be masked, and how masks are stored.
  */
 #ifndef TK_MASKED_H
 #define TK_MASKED_H
 
 #include "postgres.h"
 
-#include "nodes/nodes.h"
-
 #include "server/catalog/catalog.h"
+
+#define TK_IN_CLEAR "pipeline \"%s\" sends column \"%s\" of table %s in clear from now on"
 
 /*
  * For an option that is set now: the columns exist, and there is a secret for hashes.
@@ -42,16 +41,14 @@ extern void tk_tell_of_unmasked(const TkDefinition *d, Oid relid, Jsonb *before,
 /* Has the table got masks when it left the table above it, and not been part of the pipeline since? */
 extern bool tk_has_masks_of_parent(const TkDefinition *d, Oid relid);
 
-/* Gives the table the masks of these options, for the columns that have none. */
-extern void tk_restore_masks(const TkDefinition *d, Oid relid, Jsonb *options);
+/* Returns a table above or below this one that masks the column, or Invalid. */
+extern Oid	tk_find_masking_relative(const TkDefinition *d, Oid relid, const char *column);
 
-/* Notes for tk_follow_masks() what is above a table that is being dropped. */
-extern void tk_note_dropped_table(Oid relid);
-
-/* After a utility command: keeps the masks if it has renamed a column, or detached or dropped a partition. */
-extern void tk_follow_masks(Node *stmt);
+/* Adds masks to those that the table has: "others" only for columns that have none, "new" for any. */
+extern void tk_add_masks(const TkDefinition *d, Oid relid, Jsonb *others, Jsonb *new);
 
 /* Has the table left a parent with the option columns or where, and not been added since? */
 extern bool tk_has_selection_of_parent(const TkDefinition *d, Oid relid);
+extern void tk_store_selection_of_parent(const TkDefinition *d, Oid relid, Jsonb *selection);
 
 #endif							/* TK_MASKED_H */

@@ -5,6 +5,9 @@
  * A default topic consists of the names of schema and table, in which each character that Kafka refuses becomes "_".
  * Kafka also takes "." for "_".  So the topic is split in each possible way, and the parts are looked up in the indexes
  * of PostgreSQL's catalogs.  The option topic_rules can make any topic of any name, so with it all tables count.
+ *
+ * Joins don't wait for each other, so these scans also see the names that open transactions have given.  A transaction
+ * writes its name before it looks, and so at least one of two sees the other.
  */
 #include "postgres.h"
 
@@ -16,7 +19,9 @@
 #include "catalog/pg_class.h"
 #include "catalog/pg_namespace.h"
 #include "utils/fmgroids.h"
+#include "utils/lsyscache.h"
 #include "utils/rel.h"
+#include "utils/snapmgr.h"
 
 #include "server/oids.h"
 #include "server/options/dated_options.h"
@@ -27,25 +32,52 @@
 /* The ranges of bytes with which a character begins that may stand for "_", apart from "_" itself */
 static const unsigned char replaced[][2] = {{0x01, '/'}, {':', '@'}, {'[', '^'}, {'`', '`'}, {'{', 0xFF}};
 
+/* A schema or a table, perhaps of an open transaction */
+typedef struct Named
+{
+	Oid			oid;
+	const struct Named *schema; /* NULL for a schema */
+	NameData	name;
+	bool		arriving;		/* another transaction has written this row of a table, and may still commit */
+	bool		partition;
+} Named;
+
+static Named *
+read_named(HeapTuple row, const Named *schema, bool open)
+{
+	Named	   *named = palloc0(sizeof(Named));
+	Form_pg_class table = (Form_pg_class) GETSTRUCT(row);
+	Form_pg_namespace namespace = (Form_pg_namespace) GETSTRUCT(row);
+
+	named->oid = schema != NULL ? table->oid : namespace->oid;
+	named->schema = schema;
+	named->name = schema != NULL ? table->relname : namespace->nspname;
+	named->arriving = open && schema != NULL && table->relpersistence == RELPERSISTENCE_PERMANENT &&
+		(table->relkind == RELKIND_RELATION || table->relkind == RELKIND_PARTITIONED_TABLE);
+	named->partition = schema != NULL && table->relispartition;
+	return named;
+}
+
 /* Adds the schemas with names in this range, or the relations of one schema. */
 static List *
-add_range(List *found, Oid schema, const NameData *low, const NameData *high)
+add_range(List *found, const Named *schema, const NameData *low, const NameData *high)
 {
-	Oid			class = OidIsValid(schema) ? RelationRelationId : NamespaceRelationId;
+	Oid			class = schema != NULL ? RelationRelationId : NamespaceRelationId;
 	Relation	catalog = table_open(class, AccessShareLock);
 	ScanKeyData keys[3];
+	SnapshotData dirty;
 	SysScanDesc scan;
 	HeapTuple	row;
-	bool		isnull;
 
+	InitDirtySnapshot(dirty);
 	ScanKeyInit(&keys[0], get_object_attnum_name(class), BTGreaterEqualStrategyNumber, F_NAMEGE, NameGetDatum(low));
 	ScanKeyInit(&keys[1], get_object_attnum_name(class), BTLessEqualStrategyNumber, F_NAMELE, NameGetDatum(high));
-	ScanKeyInit(&keys[2], Anum_pg_class_relnamespace, BTEqualStrategyNumber, F_OIDEQ, ObjectIdGetDatum(schema));
-	scan = systable_beginscan(catalog, OidIsValid(schema) ? ClassNameNspIndexId : NamespaceNameIndexId, true, NULL,
-							  OidIsValid(schema) ? 3 : 2, keys);
+	if (schema != NULL)
+		ScanKeyInit(&keys[2], Anum_pg_class_relnamespace, BTEqualStrategyNumber, F_OIDEQ, ObjectIdGetDatum(schema->oid));
+	scan = systable_beginscan(catalog, schema != NULL ? ClassNameNspIndexId : NamespaceNameIndexId, true, &dirty,
+							  schema != NULL ? 3 : 2, keys);
 	while (HeapTupleIsValid(row = systable_getnext(scan)))
-		found = lappend_oid(found, DatumGetObjectId(heap_getattr(row, get_object_attnum_oid(class),
-																 RelationGetDescr(catalog), &isnull)));
+		found = lappend(found, read_named(row, schema, TransactionIdIsValid(dirty.xmin)));
 	systable_endscan(scan);
 	table_close(catalog, AccessShareLock);
 	return found;
@@ -53,7 +85,7 @@ add_range(List *found, Oid schema, const NameData *low, const NameData *high)
 
 /* Adds the objects that have this name, or begin like it and then have an unusual character in the place of a "_". */
 static List *
-add_alike(List *found, Oid schema, const char *name, size_t length)
+add_alike(List *found, const Named *schema, const char *name, size_t length)
 {
 	NameData	low = {{0}};
 	NameData	high;
@@ -103,22 +135,41 @@ find_default_senders(const TkNaming *naming, const char *topic)
 
 		if (strncmp(split, delimiter, strlen(delimiter)) != 0)
 			continue;
-		foreach(lc, add_alike(NIL, InvalidOid, names, split - names))
-			found = add_alike(found, lfirst_oid(lc), table, strlen(table));
+		foreach(lc, add_alike(NIL, NULL, names, split - names))
+			found = add_alike(found, lfirst(lc), table, strlen(table));
 	}
 	return found;
 }
 
+/* Will the table join by the patterns if its transaction commits?  One that keeps its name has joined, or won't. */
+static bool
+is_about_to_join(const TkDefinition *d, const Named *table)
+{
+	return table->arriving && d->publication == NULL && d->patterns.include != NULL &&
+		(!table->partition || d->routing.leaves) &&
+		get_relname_relid(NameStr(table->name), table->schema->oid) != table->oid &&
+		tk_selects_name(&d->patterns, NameStr(table->schema->name), NameStr(table->name));
+}
+
 List *
-tk_find_namesakes(const TkDefinition *d, Oid relid)
+tk_find_namesakes(const TkDefinition *d, Oid relid, List **arriving)
 {
 	const TkTableEntry *entry = tk_load_table_entry(d, relid);
 	const char *topic = tk_given_topic(entry) != NULL ? tk_given_topic(entry) : tk_topic_of_table(d, relid, entry);
-	List	   *candidates;
+	List	   *candidates = list_copy(tk_tables_with_given_topics(d->pipeline_id));
+	ListCell   *lc;
 
+	*arriving = NIL;
+	foreach(lc, find_default_senders(&d->routing.naming, topic))
+	{
+		const Named *table = (const Named *) lfirst(lc);
+
+		candidates = lappend_oid(candidates, table->oid);
+		if (is_about_to_join(d, table))
+			*arriving = lappend(*arriving, tk_make_table_name(table->oid, table->schema->oid,
+															  NameStr(table->schema->name), NameStr(table->name)));
+	}
 	if (d->routing.naming.rules != NIL)
 		return tk_published_oids(d);
-	candidates = list_concat(find_default_senders(&d->routing.naming, topic),
-							 tk_tables_with_given_topics(d->pipeline_id));
 	return tk_published_among(d, tk_make_oid_set(lappend_oid(candidates, relid)));
 }

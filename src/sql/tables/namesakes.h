@@ -9,7 +9,10 @@
 
 #include "server/catalog/catalog.h"
 
-/* Returns a set of published tables that has this one, if it is published, and all whose topics may equal its own. */
-extern List *tk_find_namesakes(const TkDefinition *d, Oid relid);
+/*
+ * Returns a set of published tables that has this one, if it is published, and all whose topics may equal its own.
+ * *arriving gets the names (TkTableName) with such a default topic that tables have in other open transactions.
+ */
+extern List *tk_find_namesakes(const TkDefinition *d, Oid relid, List **arriving);
 
 #endif							/* TK_NAMESAKES_H */

@@ -182,7 +182,7 @@ tk_forget_copy(const TkDefinition *d, Oid relid)
 		tables = tk_leaves_of(relid);
 	foreach(lc, tables)
 	{
-		(void) tk_withdraw_requests(d, lfirst_oid(lc));
+		tk_withdraw_requests(d, lfirst_oid(lc));
 		tk_forget_snapshot(d, tk_load_snapshot(d, lfirst_oid(lc)));
 	}
 }

@@ -20,6 +20,7 @@
 #include "server/catalog/gate.h"
 #include "server/catalog/journal.h"
 #include "server/oids.h"
+#include "server/options/option_values.h"
 #include "server/pg_compat.h"
 #include "server/subtransaction.h"
 #include "server/table/children.h"
@@ -50,7 +51,7 @@ tk_make_sent_table(const TkDefinition *d, const TkPipelineOptions *options, Oid 
 	if (options == NULL)
 		options = tk_parse_pipeline_options(d->raw_options, psprintf("pipeline \"%s\"", d->name));
 	if (entry == NULL)
-		entry = tk_make_table_entry(relid, DatumGetJsonbP(DirectFunctionCall1(jsonb_in, CStringGetDatum("{}"))), d->name);
+		entry = tk_make_table_entry(relid, tk_no_options(), d->name);
 	table->d = d;
 	table->options = options;
 	table->relid = relid;

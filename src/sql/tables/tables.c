@@ -48,6 +48,7 @@
 
 #include "server/catalog/members.h"
 #include "server/oids.h"
+#include "server/options/option_values.h"
 #include "server/pg_compat.h"
 #include "server/runtime/permit.h"
 #include "server/runtime/process.h"
@@ -694,7 +695,7 @@ load_options(const TkDefinition *d, Oid relid, bool removed)
 	if (row != NULL && (removed || tk_is_null(row, "dropped_at")))
 		return DatumGetJsonbP(tk_get_value(row, "options"));
 	if (tk_publishes_table(d, relid))
-		return DatumGetJsonbP(DirectFunctionCall1(jsonb_in, CStringGetDatum("{}")));
+		return tk_no_options();
 	return NULL;
 }
 
@@ -799,13 +800,10 @@ leave_out_column(const TkDefinition *d, const TkTableEntry *entry, const char *n
 static void
 update_options(const TkDefinition *d, Oid relid, Jsonb *options)
 {
-	static TkStatement store = {
-		"UPDATE kafka.pipeline_table SET options = $3 WHERE pipeline_id = $1 AND \"table\" = $2::regclass",
-		3, {INT4OID, OIDOID, JSONBOID}, NULL
-	};
-	Datum		values[3] = {Int32GetDatum(d->pipeline_id), ObjectIdGetDatum(relid), JsonbPGetDatum(options)};
+	const TkRow *row = tk_lock_table_row(d->pipeline_id, relid);
 
-	tk_execute(&store, values, NULL, false);
+	if (row != NULL)
+		(void) tk_update_row(row, TK_CELLS(TK_CELL("options", JsonbPGetDatum(options))));
 }
 
 void
@@ -895,21 +893,18 @@ check_options(const TkDefinition *d, Oid relid, Jsonb *raw, bool owned)
 void
 tk_store_table_options(const TkDefinition *d, Oid relid, Jsonb *raw)
 {
-	static TkStatement change = {
-		"UPDATE kafka.pipeline_table SET options = $3, dropped_at = NULL WHERE pipeline_id = $1 AND \"table\" = $2::regclass",
-		3, {INT4OID, OIDOID, JSONBOID}, NULL
-	};
-	Datum		values[3] = {Int32GetDatum(d->pipeline_id), ObjectIdGetDatum(relid), JsonbPGetDatum(raw)};
-	bool		known = tk_find_table_row(d->pipeline_id, relid) != NULL && tk_execute(&change, values, NULL, false) > 0;
+	const TkRow *row = tk_lock_table_row(d->pipeline_id, relid);
+	TkCell		options = TK_CELL("options", JsonbPGetDatum(raw));
 
-	/* PostgreSQL has no ON CONFLICT for such a table, but the pipeline or the table is locked. */
-	if (!known)
+	/* The pipeline or the table is locked, so nobody else inserts the row. */
+	if (row != NULL)
+		(void) tk_update_row(row, TK_CELLS(options, {.column = "dropped_at",.isnull = true}));
+	else
 		tk_insert_row("pipeline_table",
-					  TK_CELLS(TK_OF_PIPELINE(d->pipeline_id), TK_CELL("table", values[1]),
-							   TK_CELL("options", values[2])));
+					  TK_CELLS(TK_OF_PIPELINE(d->pipeline_id), TK_CELL("table", ObjectIdGetDatum(relid)), options));
 
 	/* Each process would read the options of all tables again, and a new row without any changes nothing for it. */
-	if (!known && JB_ROOT_COUNT(raw) == 0)
+	if (row == NULL && JB_ROOT_COUNT(raw) == 0)
 		return;
 	tk_check_stored_masks(d->pipeline_id, relid);
 	tk_masks_change(relid);
@@ -1087,7 +1082,7 @@ tk_add_table(PG_FUNCTION_ARGS)
 {
 	TkDefinition *d = begin_call(fcinfo, "add_table()");
 	Oid			relid = PG_GETARG_OID(1);
-	Jsonb	   *nothing = DatumGetJsonbP(DirectFunctionCall1(jsonb_in, CStringGetDatum("{}")));
+	Jsonb	   *nothing = tk_no_options();
 	Jsonb	   *options = tk_merge_options(nothing, PG_GETARG_JSONB_P(2));
 	bool		unmasked = tk_has_option(PG_GETARG_JSONB_P(2), "mask") && !tk_has_option(options, "mask");
 	bool		detached;
@@ -1113,7 +1108,7 @@ tk_add_table(PG_FUNCTION_ARGS)
 	tk_include_table(d, relid, options, saved.user);
 	if (detached && !unmasked)
 	{
-		tk_restore_masks(d, relid, before);
+		tk_add_masks(d, relid, tk_get_option(before, "mask"), tk_no_options());
 		check_options(d, relid, load_options(d, relid, false), true);
 	}
 	else if (before != NULL)
@@ -1134,12 +1129,8 @@ bool
 tk_exclude_table(const TkDefinition *d, Oid relid)
 {
 	/* Its options are needed until all that has committed is sent. */
-	static TkStatement remove = {
-		"UPDATE kafka.pipeline_table SET dropped_at = '" TK_DROPPED_NOW "' "
-		"WHERE pipeline_id = $1 AND \"table\" = $2::regclass AND dropped_at IS NULL", 2, {INT4OID, OIDOID}, NULL
-	};
-	Datum		values[2] = {Int32GetDatum(d->pipeline_id), ObjectIdGetDatum(relid)};
-	bool		known = tk_execute(&remove, values, NULL, false) > 0;
+	const TkRow *row = tk_lock_table_row(d->pipeline_id, relid);
+	bool		known = row != NULL && tk_is_null(row, "dropped_at") && tk_mark_dropped(row);
 	bool		published = unpublish_table(d, relid);
 
 	/* Its children aren't sent any more. */
@@ -1289,7 +1280,7 @@ tk_set_table(PG_FUNCTION_ARGS)
 		PG_RETURN_VOID();
 	}
 	if (before == NULL && owned && tk_masks_partitions(d, relid, change))
-		before = DatumGetJsonbP(DirectFunctionCall1(jsonb_in, CStringGetDatum("{}")));
+		before = tk_no_options();
 	if (before == NULL && !owned)
 		aclcheck_error(ACLCHECK_NOT_OWNER, OBJECT_TABLE, get_rel_name(relid));
 	if (before == NULL)

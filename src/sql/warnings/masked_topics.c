@@ -252,14 +252,12 @@ tk_compare_masked_tables(const TkDefinition *d, const List *relids)
 void
 tk_warn_at_return(const TkDefinition *d, Oid relid, const char *column)
 {
-	static TkStatement disown = {
-		"UPDATE kafka.masked_topic SET \"table\" = 0 WHERE pipeline_id = $1 AND \"table\" = $2 "
-		"AND \"column\" = $3::name", 3, {INT4OID, OIDOID, TEXTOID}, NULL
-	};
-	Datum		values[3] = {Int32GetDatum(d->pipeline_id), ObjectIdGetDatum(relid), CStringGetTextDatum(column)};
+	const TkCell *keys = TK_CELLS(TK_OF_PIPELINE(d->pipeline_id), TK_CELL("table", ObjectIdGetDatum(relid)),
+								  TK_CELL("column", tk_make_name(column)));
+	const TkRow *row;
 
-	if (remembers_topics())
-		tk_execute(&disown, values, NULL, false);
+	while (remembers_topics() && (row = tk_lock_row("masked_topic", keys, LockTupleNoKeyExclusive)) != NULL)
+		(void) tk_update_row(row, TK_CELLS(TK_CELL("table", ObjectIdGetDatum(InvalidOid))));
 }
 
 /* Returns the table that the command has created, if a publication could have it. */

@@ -3,6 +3,7 @@
 use strict;
 use warnings;
 
+use Swaps qw(warnings_of);
 use Test::More;
 use TransactionalKafka;
 
@@ -34,15 +35,18 @@ my @history = (
 	'INSERT INTO @_root VALUES (1); TRUNCATE @_1',
 	'DROP TABLE @, @_old, @_root');
 
-subtest 'serializable migrations of two tables' => sub {
-	my %sessions = map { $_ => $node->background_psql('postgres') } qw(one two);
+# Runs each step for two tables in two open transactions. If the second had to wait, its lock timeout would end it.
+sub migrate_side_by_side
+{
+	my ($names, @steps) = @_;
+	my %sessions = map { $_ => $node->background_psql('postgres') } @$names;
 
-	$_->query_safe('SET client_min_messages = error') foreach values %sessions;
-	foreach my $step (@history)
+	$_->query_safe(q(SET client_min_messages = error; SET lock_timeout = '1min')) foreach values %sessions;
+	foreach my $step (@steps)
 	{
-		$sessions{$_}->query_safe('BEGIN ISOLATION LEVEL SERIALIZABLE; ' . $step =~ s/@/$_/gr) foreach qw(one two);
+		$sessions{$_}->query_safe('BEGIN ISOLATION LEVEL SERIALIZABLE; ' . $step =~ s/@/$_/gr) foreach @$names;
 
-		# Only the extension's own functions and the exceptions of the manual write to the other two.
+		# Only the extension's own functions and the worker write to the other two.
 		is( query($node, <<'SQL'), '', "$step: no predicate lock on the tables that DDL writes");
 SELECT string_agg(DISTINCT relname, ' ') FROM pg_locks JOIN pg_class c ON c.oid = relation
 WHERE mode = 'SIReadLock' AND relnamespace = 'kafka'::regnamespace AND relname !~ '^pipeline(_state)?(_pkey)?$'
@@ -50,26 +54,56 @@ SQL
 		$_->query_safe('COMMIT') foreach values %sessions;
 	}
 	$_->quit foreach values %sessions;
+	return;
+}
+
+subtest 'serializable migrations of two tables' => sub {
+	migrate_side_by_side([qw(one two)], @history);
 	is(query($node, q(SELECT count(*) FROM kafka.warnings WHERE kind = 'table_gone')), 6, 'both leave their warnings');
 };
 
-subtest 'masks move at REPEATABLE READ' => sub {
+subtest 'serializable migrations that move options' => sub {
+	my $options = q(SELECT t.options FROM kafka.pipeline_table t JOIN kafka.pipeline USING (pipeline_id) )
+	  . q(WHERE name = 'unrelated_own' AND dropped_at IS NULL AND "table" = '%s'::regclass);
+
+	query($node, q(CREATE SCHEMA away; SELECT kafka.alter_pipeline('unrelated_own', '{"follow": "name"}')));
+	query($node, <<'SQL' =~ s/@/$_/gr) foreach qw(first second);
+CREATE TABLE @ (id int PRIMARY KEY, a text); INSERT INTO @ VALUES (1);
+CREATE TABLE @_root (id int PRIMARY KEY, a text) PARTITION BY LIST (id); CREATE TABLE @_1 PARTITION OF @_root DEFAULT;
+CREATE TABLE @_plain (id int PRIMARY KEY); INSERT INTO @_plain VALUES (1);
+SELECT kafka.set_table('unrelated_own', t, '{"mask": {"a": "omit"}}') FROM unnest('{@, @_root}'::regclass[]) t;
+ALTER PUBLICATION users ADD TABLE @;
+SELECT kafka.set_table('unrelated_users', '@', '{"mask": {"a": "omit"}}')
+SQL
+	migrate_side_by_side(
+		[qw(first second)],
+		'ALTER TABLE @ RENAME a TO b',
+		'ALTER TABLE @_plain SET SCHEMA away',
+		'ALTER TABLE away.@_plain SET SCHEMA public',
+		'ALTER TABLE @_plain SET UNLOGGED',
+		'ALTER TABLE @_plain SET LOGGED',
+		'ALTER TABLE @_root DETACH PARTITION @_1',
+		'ALTER TABLE @_root ATTACH PARTITION @_1 DEFAULT',
+		'CREATE TABLE away.@ (LIKE @ INCLUDING ALL); INSERT INTO away.@ TABLE @; '
+		  . 'ALTER TABLE @ RENAME TO @_old; ALTER INDEX @_pkey RENAME TO @_old_pkey; ALTER TABLE away.@ SET SCHEMA public',
+		'DROP TABLE @, @_old; CREATE TABLE @ (id int PRIMARY KEY, b text)');
+	is(query($node, sprintf $options, $_), '{"mask": {"a": "omit", "b": "omit"}}', "table $_ has its masks")
+	  foreach qw(first second);
+	query($node, q(SELECT kafka.alter_pipeline('unrelated_own', '{"follow": null}')));
+};
+
+subtest 'a mask moves at REPEATABLE READ while the pipeline changes' => sub {
 	my ($one, $two) = map { $node->background_psql('postgres') } 1 .. 2;
 	my $waiting = q(SELECT count(*) FROM pg_stat_activity WHERE wait_event_type = 'Lock');
 
-	query($node, <<"SQL") foreach qw(first second);
-CREATE TABLE $_ (id int PRIMARY KEY, a text);
-SELECT kafka.set_table('unrelated_own', '$_', '{"mask": {"a": "omit"}}')
-SQL
 	$two->query_safe('BEGIN ISOLATION LEVEL REPEATABLE READ; SELECT 1');
-	query($node, 'ALTER TABLE first RENAME a TO b');
-	$one->query_safe('BEGIN; ALTER TABLE first RENAME b TO c');
-	$two->query_until(qr/begun/, "\\echo begun\nALTER TABLE second RENAME a TO b;\n");
-	wait_until { query($node, $waiting) } 'the second command to wait for the pipeline';
+	$one->query_safe(q(SET client_min_messages = error; BEGIN; SELECT kafka.set_table('unrelated_own', 'first', '{}')));
+	$two->query_until(qr/begun/, "\\echo begun\nALTER TABLE second RENAME b TO c;\n");
+	wait_until { query($node, $waiting) } 'the command to wait for the function';
 	$_->query_safe('COMMIT') foreach $one, $two;
 	$_->quit foreach $one, $two;
-	is(query($node, q(SELECT options -> 'mask' FROM kafka.pipeline_table WHERE "table" = 'second'::regclass)),
-		'{"a": "omit", "b": "omit"}', 'a change of the pipeline after the snapshot is no error');
+	is(query($node, q(SELECT DISTINCT options #>> '{mask, c}' FROM kafka.pipeline_table WHERE options -> 'mask' ? 'c')),
+		'omit', 'a change of the pipeline after the snapshot is no error');
 };
 
 subtest 'twenty times the tables' => sub {
@@ -114,6 +148,15 @@ subtest 'tables whose topics Kafka takes for the same' => sub {
 	fails_with($node, 'ALTER PUBLICATION users ADD TABLE many.a_b', qr/would share the topic/, 'another schema');
 	fails_with($node, q(SELECT kafka.set_table('unrelated_own', 'hidden', '{"topic": "unrelated_own_many.t.8"}')),
 		qr/would share the topic/, 'a chosen topic');
+
+	my $other = $node->background_psql('postgres');
+	$other->query_safe('BEGIN; CREATE TABLE "c d" (id int PRIMARY KEY)');
+	like(warnings_of($node, 'CREATE TABLE c_d (id int PRIMARY KEY)'),
+		qr/public.c_d .* is not sent: tables public.c_d and public."c d" .* would share/, 'a table of an open transaction');
+	$other->query_safe('COMMIT');
+	$other->quit;
+	is(query($node, q(SELECT DISTINCT tablename FROM pg_publication_tables WHERE tablename LIKE 'c_d')),
+		'c d', '... which keeps its topic');
 };
 
 $node->stop;

@@ -1,0 +1,27 @@
+/*
+ * option_values.h
+ *	  Takes jsonb objects of options apart, and puts them together.  No function changes its arguments.
+ */
+#ifndef TK_OPTION_VALUES_H
+#define TK_OPTION_VALUES_H
+
+#include "postgres.h"
+
+#include "nodes/pg_list.h"
+#include "utils/jsonb.h"
+
+/* Returns an empty object. */
+extern Jsonb *tk_no_options(void);
+
+/* Returns the option's value, or an empty object if it isn't there. */
+extern Jsonb *tk_get_option(Jsonb *options, const char *name);
+
+extern Jsonb *tk_set_option(Jsonb *options, const char *name, Jsonb *value);
+
+/* Returns an object with only this option, under the new name; or an empty one. */
+extern Jsonb *tk_pick_option(Jsonb *options, const char *name, const char *new_name);
+
+/* Returns the names (char *) in alphabetical order. */
+extern List *tk_list_option_names(Jsonb *options);
+
+#endif							/* TK_OPTION_VALUES_H */

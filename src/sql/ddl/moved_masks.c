@@ -1,0 +1,283 @@
+/*
+ * moved_masks.c
+ *	  Lets masks follow DDL: see moved_masks.h.
+ *
+ * A mask is stored by the column's name.  After a renaming both names are masked: the WAL still has rows from before,
+ * and often another column gets the old name soon.
+ *
+ * Event triggers can be disabled, and a value that was sent in clear can't be taken back.  So this runs in the hook for
+ * utility commands.  It also serves pipelines that were restored and not resumed yet.
+ */
+#include "postgres.h"
+
+#include "catalog/namespace.h"
+#include "catalog/pg_class.h"
+#include "nodes/parsenodes.h"
+#include "utils/lsyscache.h"
+#include "utils/syscache.h"
+
+#include "server/catalog/gate.h"
+#include "server/catalog/journal.h"
+#include "server/catalog/members.h"
+#include "server/oids.h"
+#include "server/options/option_values.h"
+#include "server/pg_compat.h"
+#include "server/table/leaves.h"
+#include "server/table/relatives.h"
+#include "sql/ddl/moved_masks.h"
+#include "sql/tables/masked.h"
+#include "sql/warnings/masked_topics.h"
+
+static List *
+list_pipelines(void)
+{
+	List	   *definitions = tk_all_definitions();
+	ListCell   *lc;
+
+	foreach(lc, definitions)
+	{
+		if (((const TkDefinition *) lfirst(lc))->dropping)
+			definitions = foreach_delete_current(definitions, lc);
+	}
+	return definitions;
+}
+
+/*
+ * Returns the masks of a set of tables.  Of two for a column the worker takes that of the older table, and so does this.
+ * removed_too: also those of tables that are no part of the pipeline.
+ */
+static Jsonb *
+collect_masks(const TkDefinition *d, const List *relids, bool removed_too)
+{
+	Jsonb	   *masks = tk_no_options();
+	ListCell   *lc;
+
+	foreach(lc, tk_load_table_entries(d, relids))
+	{
+		const TkTableEntry *entry = (const TkTableEntry *) lfirst(lc);
+
+		if (removed_too || !entry->removed)
+			masks = tk_merge_options(tk_get_option(entry->options, "mask"), masks);
+	}
+	return masks;
+}
+
+/*
+ * The column also has a new name where a table inherits it, or has it from its type.  A table above may still mask the
+ * old name, if only that table has dropped the column.
+ */
+static void
+follow_column(const RenameStmt * stmt)
+{
+	List	   *table = list_make1_oid(RangeVarGetRelid(stmt->relation, NoLock, true));
+	List	   *below = tk_tables_below(table);
+	List	   *related = tk_make_oid_set(list_concat(tk_tables_above(table), below));
+	ListCell   *each;
+	ListCell   *lc;
+
+	foreach(each, list_pipelines())
+	{
+		foreach(lc, tk_load_table_entries(lfirst(each), related))
+		{
+			const TkTableEntry *entry = (const TkTableEntry *) lfirst(lc);
+			Jsonb	   *mask = tk_pick_option(tk_get_option(entry->options, "mask"), stmt->subname, stmt->newname);
+
+			if (JB_ROOT_COUNT(mask) > 0)
+				tk_add_masks(lfirst(each), entry->relid, mask,
+							 tk_oid_set_has(below, entry->relid) ? mask : tk_no_options());
+		}
+	}
+}
+
+/* Until a restored definition is resumed, its OIDs belong to another database. */
+static TkDefinition *
+bring_here(const TkDefinition *d)
+{
+	TkDefinition *here = memcpy(palloc(sizeof(TkDefinition)), d, sizeof(TkDefinition));
+
+	if (d->publication != NULL)
+		here->publication_oid = get_publication_oid(d->publication, true);
+	return here;
+}
+
+/*
+ * A partitioned table that is sent keeps the mask, because a job that drops old partitions reads no warning.  A table
+ * that others inherit from only gets a warning: its own masks would also change the records of its other children.
+ */
+static void
+leave_mask_behind(const TkDefinition *d, Oid relid, const char *column, Jsonb *masks)
+{
+	if (get_attnum(relid, column) <= 0 || tk_has_option(collect_masks(d, list_make1_oid(relid), true), column) ||
+		OidIsValid(tk_find_masking_relative(d, relid, column)))
+		return;
+	if (!tk_publishes_table(bring_here(d), relid))
+		tk_warn_at_return(d, relid, column);
+	else if (get_rel_relkind(relid) == RELKIND_PARTITIONED_TABLE)
+	{
+		tk_add_masks(d, relid, tk_pick_option(masks, column, column), tk_no_options());
+		tk_masks_change(relid);
+		ereport(NOTICE,
+				(errmsg("pipeline \"%s\" still masks column \"%s\" of table %s", d->name, column,
+						tk_qualified_name(relid)),
+				 errdetail("The table keeps the mask of its former partition.")));
+	}
+	else
+		ereport(WARNING,
+				(errmsg(TK_IN_CLEAR, d->name, column, tk_qualified_name(relid)),
+				 errdetail("The mask has left with a table that inherited from it."),
+				 errhint("kafka.set_table() gives the table masks of its own.")));
+}
+
+/* A table has left its parent or was dropped, and its masks have held for the tables above it. */
+static void
+leave_masks_behind(const TkDefinition *d, Oid relid, Oid parent)
+{
+	Jsonb	   *masks = collect_masks(d, tk_tables_below(list_make1_oid(relid)), true);
+	ListCell   *above;
+	ListCell   *lc;
+
+	foreach(above, JB_ROOT_COUNT(masks) > 0 ? tk_tables_above(list_make1_oid(parent)) : NIL)
+	{
+		foreach(lc, tk_list_option_names(masks))
+			leave_mask_behind(d, lfirst_oid(above), lfirst(lc), masks);
+	}
+}
+
+/* The nearest tables come first.  These may be dropped too. */
+static void
+note_ancestors(Oid table, Oid relid)
+{
+	ListCell   *lc;
+
+	foreach(lc, tk_parents_of(relid))
+	{
+		tk_note(TK_NOTE_DROPPED_BELOW, table, lfirst_oid(lc), NULL);
+		note_ancestors(table, lfirst_oid(lc));
+	}
+}
+
+void
+tk_note_dropped_table(Oid relid)
+{
+	note_ancestors(relid, relid);
+}
+
+static void
+follow_drops(void)
+{
+	List	   *notes = tk_take_notes(TK_NOTE_DROPPED_BELOW);
+	List	   *pipelines = notes != NIL && OidIsValid(tk_catalog_oid()) ? list_pipelines() : NIL;
+	ListCell   *each;
+	ListCell   *lc;
+
+	foreach(lc, notes)
+	{
+		const TkNote *note = (const TkNote *) lfirst(lc);
+
+		foreach(each, SearchSysCacheExists1(RELOID, ObjectIdGetDatum(note->other)) ? pipelines : NIL)
+			leave_masks_behind(lfirst(each), note->relid, note->other);
+	}
+}
+
+/* A pattern must not take in a table whose columns or rows its former parent has left out.  Its row tells that. */
+static void
+keep_selection(const TkDefinition *d, Oid relid, const List *above)
+{
+	Jsonb	   *hidden = tk_no_options();
+	ListCell   *lc;
+
+	foreach(lc, tk_load_table_entries(d, above))
+	{
+		Jsonb	   *options = ((const TkTableEntry *) lfirst(lc))->options;
+
+		hidden = tk_merge_options(hidden, tk_pick_option(options, "columns", "columns"));
+		hidden = tk_merge_options(hidden, tk_pick_option(options, "where", "where"));
+	}
+	if (JB_ROOT_COUNT(hidden) > 0 && d->publication == NULL && d->patterns.include != NULL &&
+		tk_is_at_home(d->pipeline_id) && tk_published_operations(d, relid) == 0)
+		tk_store_selection_of_parent(d, relid, hidden);
+}
+
+/* Were the rows of a former partition sent as those of a table above it? */
+static bool
+was_sent_with_root(const TkDefinition *d, Oid relid, Oid parent)
+{
+	const Publication *publication = d->publication != NULL ? tk_publication(bring_here(d)->publication_oid) : NULL;
+	const TkTableEntry *entry = tk_load_table_entry(d, relid);
+
+	return get_rel_relkind(parent) == RELKIND_PARTITIONED_TABLE &&
+		((publication != NULL && publication->pubviaroot) || (entry != NULL && entry->removed));
+}
+
+/*
+ * A table is no partition any more, or doesn't inherit any more.  It gets the masks that have held for it, because the
+ * pipeline may send it or a table below it, now or later.
+ *
+ * A partition may have masks from earlier times.  If its rows were sent as those of a table above it, the masks of
+ * that table have counted, and so they replace these.
+ */
+static void
+keep_masks(const RangeVar * table, const RangeVar * former_parent)
+{
+	Oid			relid = RangeVarGetRelid(table, NoLock, true);
+	Oid			parent = RangeVarGetRelid(former_parent, NoLock, true);
+	List	   *above = tk_tables_above(list_make1_oid(parent));
+	ListCell   *lc;
+
+	foreach(lc, OidIsValid(relid) ? list_pipelines() : NIL)
+	{
+		const TkDefinition *d = (const TkDefinition *) lfirst(lc);
+		Jsonb	   *masks;
+
+		leave_masks_behind(d, relid, parent);
+		masks = collect_masks(d, above, true);
+		if (JB_ROOT_COUNT(masks) > 0)
+			tk_add_masks(d, relid, masks,
+						 was_sent_with_root(d, relid, parent) ? collect_masks(d, above, false) : tk_no_options());
+		keep_selection(d, relid, above);
+	}
+}
+
+/* The masks of a table also hold for those below it, and pgoutput describes only the altered one again. */
+static void
+follow_arrival(const RangeVar * table)
+{
+	Oid			relid = RangeVarGetRelid(table, NoLock, true);
+
+	if (OidIsValid(relid))
+		tk_masks_change(relid);
+}
+
+static void
+follow_relatives(const AlterTableStmt * stmt)
+{
+	ListCell   *lc;
+
+	foreach(lc, stmt->cmds)
+	{
+		const		AlterTableCmd *command = lfirst_node(AlterTableCmd, lc);
+
+		if (command->subtype == AT_DetachPartition || command->subtype == AT_DetachPartitionFinalize)
+			keep_masks(castNode(PartitionCmd, command->def)->name, stmt->relation);
+		else if (command->subtype == AT_DropInherit)
+			keep_masks(stmt->relation, castNode(RangeVar, command->def));
+		else if (command->subtype == AT_AddInherit)
+			follow_arrival(stmt->relation);
+	}
+}
+
+void
+tk_follow_masks(Node *stmt)
+{
+	bool		renamed = IsA(stmt, RenameStmt) &&
+	(((RenameStmt *) stmt)->renameType == OBJECT_COLUMN || ((RenameStmt *) stmt)->renameType == OBJECT_ATTRIBUTE);
+
+	if (IsA(stmt, DropStmt) || IsA(stmt, DropOwnedStmt))
+		follow_drops();
+	if ((!renamed && !IsA(stmt, AlterTableStmt)) || !OidIsValid(tk_catalog_oid()))
+		return;
+	if (renamed)
+		follow_column((RenameStmt *) stmt);
+	else
+		follow_relatives((AlterTableStmt *) stmt);
+}
