@@ -10,6 +10,7 @@
 #include "utils/relcache.h"
 
 #include "server/catalog/warnings.h"
+#include "server/table/hypertables.h"
 #include "sql/tables/sent.h"
 
 typedef struct TkReview
@@ -29,8 +30,6 @@ extern void tk_add_finding(TkReview *review, TkWarningKind kind, const char *rea
 
 /* The reviewers in review_children.c, review_key.c and review_outbox.c */
 extern void tk_review_children(TkReview *review);
-extern bool tk_is_hypertable(Relation table);
-extern bool tk_has_compression(Relation table);
 extern void tk_review_key(TkReview *review);
 extern void tk_review_outbox(TkReview *review);
 
