@@ -16,6 +16,7 @@
 
 #include "decode/callbacks.h"
 #include "decode/change.h"
+#include "decode/compression.h"
 #include "decode/key_holders.h"
 #include "decode/pgoutput_reader.h"
 #include "emit/message.h"
@@ -99,6 +100,7 @@ begin_transaction(LogicalDecodingContext *ctx, ReorderBufferTXN * txn)
 	tk_begin_changes(transaction, tk_commit_time(txn));
 	tk_emit_origin(name_origin(txn->origin_id), txn->origin_lsn);
 	tk_pgoutput_begin(txn);
+	tk_begin_moves();
 }
 
 static void
@@ -106,6 +108,7 @@ commit_transaction(LogicalDecodingContext *ctx, ReorderBufferTXN * txn, XLogRecP
 {
 	if (changes > 0)
 		TK_FAILPOINT(TRANSACTION_DECODED);
+	tk_end_moves();
 	tk_pgoutput_commit(commit_lsn);
 	tk_end_changes(txn->end_lsn);
 }
@@ -136,6 +139,7 @@ change_row(LogicalDecodingContext *ctx, ReorderBufferTXN * txn, Relation relatio
 		.relation = relation,
 		.operation = inserts ? TK_INSERT : updates ? TK_UPDATE : TK_DELETE,
 		.left_out = has_unwanted_origin(txn, change),
+		.may_move = tk_may_be_move(change),
 		.lsn = change->lsn,
 		.old = tk_unwrap_tuple(change->data.tp.oldtuple),
 		.new = tk_unwrap_tuple(change->data.tp.newtuple)
@@ -198,6 +202,9 @@ receive_message(LogicalDecodingContext *ctx, ReorderBufferTXN * txn, XLogRecPtr 
 {
 	bool		has_our_prefix = strcmp(prefix, TK_MESSAGE_PREFIX) == 0;
 
+	/* A marker gets no number, because stored skips rely on the numbers of releases that didn't decode markers. */
+	if (!has_our_prefix && tk_pass_marker(prefix))
+		return;
 	if (transactional)
 	{
 		TkChangeId	id = assign_id('m', lsn);

@@ -15,6 +15,7 @@
 #include "utils/rel.h"
 
 #include "decode/change.h"
+#include "decode/compression.h"
 #include "decode/copies.h"
 #include "decode/invalid_bytes.h"
 #include "decode/key.h"
@@ -237,6 +238,8 @@ decode_row(TkTuples *tuples)
 		table = tk_get_table(tuples->relation, TK_OP_INSERT);
 	}
 	else if (unlikely(tuples->left_out))
+		return;
+	if (unlikely(tuples->may_move || table->holds_batches) && tk_follow_compression(table, tuples))
 		return;
 	if (unlikely(tuples->operation == TK_TRUNCATE))
 		tk_truncate_key_holders(table->relid);

@@ -33,6 +33,7 @@
 #include "server/invalidation.h"
 #include "server/pg_compat.h"
 #include "server/table/generated_columns.h"
+#include "server/table/hypertables.h"
 #include "server/table/value_modes.h"
 
 typedef struct Entry Entry;
@@ -306,6 +307,13 @@ describe_partition(Description *description, Relation partition, Relation root)
 	free_attrmap(map);
 }
 
+/* Batches lie in the schema of their chunk. */
+static bool
+holds_batches(Relation relation)
+{
+	return tk_seems_to_hold_batches(RelationGetRelid(relation)) && tk_publishes_schema(RelationGetNamespace(relation));
+}
+
 /* The description belongs to the caller's memory context until it is complete, so an error leaves nothing behind. */
 static Description *
 build_description(Relation relation, int choice)
@@ -327,6 +335,7 @@ build_description(Relation relation, int choice)
 		description->ancestors = lappend(description->ancestors, find_entry(lfirst_oid(lc)));
 	table->relid = relid;
 	table->choice = choice;
+	table->holds_batches = holds_batches(relation);
 
 	/* Another plugin may send the rows of a table that isn't published. */
 	if ((published.operations != 0 || (tk_has_other_plugin() && is_publishable_relation(relation))) &&
@@ -412,10 +421,10 @@ tk_may_be_sent(Relation relation)
 	if (tk_has_other_plugin())
 		return true;
 	if (description != NULL && is_valid(entry, description))
-		return description->table.published != 0;
+		return description->table.published != 0 || description->table.holds_batches;
 
 	/* Describing the columns could raise an error about a row that hasn't committed. */
-	return !tk_publications_exist() ||
+	return !tk_publications_exist() || holds_batches(relation) ||
 		tk_find_published(relation, tk_list_ancestors(relation), TK_ALL_PUBLICATIONS).operations != 0;
 }
 

@@ -20,6 +20,7 @@ typedef struct TkTable
 	int			choice;			/* the publications that were asked: see publication.h */
 	int			published;		/* TK_OP_* bits that the publications have */
 	int			sent;			/* those of them that the pipeline sends */
+	bool		holds_batches;	/* it may have the compressed rows of a chunk that is sent: see compression.h */
 
 	/* The rest is the root's, and is missing if no row can come from this table. */
 	TkRelation *relation;		/* columns, key, masks and plan */
@@ -54,7 +55,10 @@ extern void tk_relations_init(void);
  */
 extern const TkTable *tk_get_table(Relation relation, int operation);
 
-/* Could a row of this table be sent, by that catalog?  True in doubt.  Takes no lock on the table either. */
+/*
+ * Could a row of this table be sent, or stand for rows that are, by that catalog?  True in doubt.  Takes no lock on the
+ * table either.
+ */
 extern bool tk_may_be_sent(Relation relation);
 
 /* Return how many tables have been described, and how many of them are dropped by now; the latter in a transaction. */

@@ -16,6 +16,7 @@
 #include "utils/timestamp.h"
 
 #include "decode/callbacks.h"
+#include "decode/compression.h"
 #include "decode/packing.h"
 #include "decode/reorder.h"
 #include "decode/wal_filter.h"
@@ -470,12 +471,15 @@ tk_reorder_record(LogicalDecodingContext *ctx)
 	int			pinned = logical_decoding_work_mem;
 	Size		limit;
 
-	if (tk_pass_foreign_message(ctx->reader, reorder))
+	if (XLogRecGetRmid(ctx->reader) == RM_LOGICALMSG_ID && !tk_is_marker(ctx->reader) &&
+		tk_pass_foreign_message(ctx->reader, reorder))
 		return;
 	logical_decoding_work_mem = MAX_KILOBYTES;
 	LogicalDecodingProcessRecord(ctx, ctx->reader);
 	if (XLogRecGetRmid(ctx->reader) == RM_LOGICALMSG_ID && reorder->size > before)
 		move_new_message(reorder->by_txn_last_txn);
+	else if (unlikely(tk_is_moving_delete(ctx->reader)) && reorder->size > before)
+		tk_mark_moving_delete(dlist_tail_element(ReorderBufferChange, node, &reorder->by_txn_last_txn->changes));
 	if (may_end_transaction(ctx->reader))
 	{
 		forget_ended(reorder);

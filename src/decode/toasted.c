@@ -162,6 +162,14 @@ find_file(Oid relid, char kind, StoredFile *file)
 }
 
 bool
+tk_exists_today(Oid relid)
+{
+	StoredFile	file;
+
+	return find_file(relid, RELKIND_RELATION, &file);
+}
+
+bool
 tk_has_same_file_today(Relation relation)
 {
 	StoredFile	file;

@@ -36,6 +36,9 @@ extern struct varlena *tk_fetch_toasted(const TkTuples *tuples, Datum pointer, T
  */
 extern HeapTuple tk_add_toasted(const TkTable *table, const TkTuples *tuples);
 
+/* Is there still an ordinary table with this OID?  The caller has locked it. */
+extern bool tk_exists_today(Oid relid);
+
 /* May a relation of the past be read?  The caller has locked it. */
 extern bool tk_has_same_file_today(Relation relation);
 

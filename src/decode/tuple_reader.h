@@ -21,6 +21,7 @@ typedef struct TkTuples
 	TkOperation operation;
 	bool		as_snapshot;	/* see TkRowChange */
 	bool		left_out;		/* the option "origin" leaves it out, unless it replaces a row of a snapshot */
+	bool		may_move;		/* TimescaleDB may only be moving the row: see compression.h */
 	XLogRecPtr	lsn;			/* the position that its records name */
 	HeapTuple	old;			/* NULL: the WAL has none */
 	HeapTuple	new;			/* NULL: a DELETE */
