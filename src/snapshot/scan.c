@@ -27,6 +27,7 @@
 #include "utils/rel.h"
 #include "utils/timestamp.h"
 
+#include "decode/compression.h"
 #include "decode/copies.h"
 #include "decode/wal_source.h"
 #include "protocol/append.h"
@@ -181,6 +182,8 @@ copy_tables(TkChunk *chunk, Relation rel, void *first)
 		return result;
 	while (copy_blocks(table, rel, chunk))
 	{
+		if (table->last_row != 0)
+			tk_check_snapshot_of_chunk(table->relid);
 		leave_table(table, tk_current_checkpoint->horizon, false);
 		table = tk_copies_current();
 		if (table == NULL || ++tables >= CHUNK_TABLES || tk_is_chunk_over(chunk) ||

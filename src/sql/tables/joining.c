@@ -38,6 +38,7 @@
 #include "server/options/options.h"
 #include "server/pg_compat.h"
 #include "server/subtransaction.h"
+#include "server/table/hypertables.h"
 #include "server/table/leaves.h"
 #include "server/table/relatives.h"
 #include "sql/tables/joining.h"
@@ -119,7 +120,8 @@ find_last_row(Relation rel)
 {
 	LastRow		last = {rel, 0};
 
-	if (rel->rd_tableam != GetHeapamTableAmRoutine() || tk_try_subtransaction(read_last_block, &last) != NULL)
+	if (rel->rd_tableam != GetHeapamTableAmRoutine() || tk_is_compressed(RelationGetRelid(rel)) ||
+		tk_try_subtransaction(read_last_block, &last) != NULL)
 		return TK_ALL_ROWS;
 	return last.place;
 }

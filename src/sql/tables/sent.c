@@ -24,6 +24,7 @@
 #include "server/subtransaction.h"
 #include "server/table/children.h"
 #include "server/table/generated_columns.h"
+#include "server/table/hypertables.h"
 #include "server/table/leaves.h"
 #include "server/table/relatives.h"
 #include "server/table/table_shape.h"
@@ -180,7 +181,7 @@ has_visible_row(Relation rel)
 bool
 tk_has_rows(Oid relid)
 {
-	return probe_table(relid, has_visible_row);
+	return probe_table(relid, has_visible_row) || tk_is_compressed(relid);
 }
 
 static bool
@@ -242,7 +243,7 @@ tk_is_sent_by_any(Oid relid)
 bool
 tk_has_sent_rows(Oid relid)
 {
-	return tk_is_sent_by_any(relid) && tk_has_rows(relid);
+	return tk_is_sent_by_any(relid) && (tk_may_be_compressed(relid) || tk_has_rows(relid));
 }
 
 bool
