@@ -14,9 +14,11 @@
 #include "catalog/pg_inherits.h"
 #include "commands/extension.h"
 #include "executor/spi.h"
+#include "storage/lmgr.h"
 #include "utils/builtins.h"
 #include "utils/lsyscache.h"
 #include "utils/snapmgr.h"
+#include "utils/syscache.h"
 
 #include "server/catalog/gate.h"
 #include "server/catalog/journal.h"
@@ -398,7 +400,11 @@ follow_arrival(const Pipeline *p, const TkTouched *table, bool arrived)
 		return;
 	if (vacated != NULL && p->options->follow_name)
 	{
-		take_over(p, relid, vacated, table->created);
+		/* The masks depend on the table's columns, and whoever renames its schema hasn't locked it. */
+		if (tk_hides_anything(vacated))
+			LockRelationOid(relid, AccessShareLock);
+		if (SearchSysCacheExists1(RELOID, ObjectIdGetDatum(relid)))
+			take_over(p, relid, vacated, table->created);
 		return;
 	}
 	joined = tk_join_if_wanted(d, relid);
