@@ -16,7 +16,7 @@ sub note_event
 {
 	my (undef, $event) = @_;
 
-	return if !$event->increments_count || $event->isa('Test2::Event::Skip');
+	return if !$event->increments_count || grep { $event->isa("Test2::Event::$_") } qw(Skip Subtest);
 	my $line = join ' ', $event->causes_fail ? 0 : 1, $event->trace->file, $event->trace->line;
 	return if $noted{$line}++;
 
@@ -29,6 +29,6 @@ sub note_event
 # Tests may change their directory.
 require Cwd;
 $ENV{TK_CASES} = Cwd::abs_path($ENV{TK_CASES});    ## no critic (RequireLocalizedPunctuationVars)
-test2_stack()->top->listen(\&note_event);
+test2_stack()->top->listen(\&note_event, inherit => 1);
 
 1;

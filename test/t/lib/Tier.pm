@@ -1,7 +1,7 @@
 # What differs between "make check" and "make check-all", and the seed of random choices.
 #
 # "make check" has at least one case of each behaviour, and makes the same choices in each run. "make check-all" adds
-# the repetitions, the permutations and the large sizes, with a fresh seed. Both have the same assertions.
+# the repetitions, the permutations and the large sizes, with a fresh seed.
 package Tier;
 
 use strict;

@@ -195,7 +195,7 @@ sub command
 	my ($output, $errors) = ('', '');
 
 	IPC::Run::run([ $script, $command, $self->{directory}, @arguments ],
-		'<', \undef, '>', \$output, '2>', \$errors, IPC::Run::timeout(120))
+		'<', \undef, '>', \$output, '2>', \$errors, IPC::Run::timeout($default_timeout))
 	  or Carp::croak("broker $command: $errors");
 	chomp $output;
 	return $output;
@@ -282,7 +282,7 @@ sub crash
 	$node->kill9;
 	kill 'KILL', @processes;
 	wait_until { my $left = grep { running($_) } @processes; waitpid $_, WNOHANG foreach @processes; !$left }
-	'the end of a killed server', 30;
+	'the end of a killed server';
 	return;
 }
 
@@ -292,7 +292,7 @@ sub await_crash
 	my ($node) = @_;
 	my $postmaster = $node->{_pid};
 
-	wait_until { !running($postmaster) } 'the end of a crashed server', 60;
+	wait_until { !running($postmaster) } 'the end of a crashed server';
 	waitpid $postmaster, WNOHANG;
 	$node->_update_pid(0);
 	return;
@@ -338,7 +338,7 @@ sub query
 	my ($node, $sql, %parameters) = @_;
 	my $rows = fetch_rows($node, $sql, %parameters);
 
-	croak "timed out in: $sql" if !defined wantarray && $sql =~ /\bkafka\.wait_for/ && $rows =~ /^f$/m;
+	croak "timed out in: $sql" if !defined wantarray && $sql =~ /\bkafka\.wait_for/ && $rows =~ /(^|\|)f(\||$)/m;
 	return $rows;
 }
 
@@ -350,7 +350,7 @@ sub fetch_rows
 	my ($rows, $error) = $simple ? KeptSession::run($node, $database, $sql) : ();
 
 	return $node->safe_psql($database, $sql, %parameters) unless defined $rows;
-	die "error running SQL: '$error'\nwith sql '$sql'" if defined $error;
+	croak "error running SQL: '$error'\nwith sql '$sql'" if defined $error;
 	return $rows;
 }
 
@@ -641,10 +641,12 @@ sub consume_until
 		{
 			Barrier::settle_writers($topic);
 			@records = consume($topic, %o);
+			croak "$what were as expected only until the pipelines had settled" if ref $enough && !$enough->(@records);
 		}
 		$arrived;
 	}
-	$what, $timeout;
+	sub { "$what; it has " . @records . (@records ? ', the last one ' . ($records[-1]{payload} // 'null') : '') },
+	  $timeout;
 	return @records;
 }
 

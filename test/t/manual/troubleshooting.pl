@@ -16,22 +16,26 @@ my $node = new_node('main');
 query($node, 'CREATE EXTENSION transactional_kafka');
 create_server($node, broker => $broker->address);
 query($node, 'CREATE TABLE shop (id int PRIMARY KEY)');
-create_pipeline($node, 'shop', tables => ['shop'], options => { transaction_timeout => '1s', checkpoint_timeout => '1s' });
+create_pipeline($node, 'shop', tables => ['shop']);
 query($node, 'INSERT INTO shop VALUES (1)');
 settle($node, 'shop');
 
 # "Checkpoints take long": their steps, and the distributions
 wait_until { query($node, 'SELECT committed_at IS NOT NULL FROM kafka.checkpoints') eq 't' } 'the mark of the checkpoint';
 my $seen = query($node, $long);
-like($seen, qr/^1\|1\|00:00:0\d[.\d]*\|00:00:0\d[.\d]*$/m, 'which part of a checkpoint takes long');
+like($seen, qr/^1\|1\|00:[:.\d]+\|00:[:.\d]+$/m, 'which part of a checkpoint takes long');
 like($seen, qr/^flush_ms_p99\|[\d.]+$/m, '... and of most');
 
 # "Kafka aborts transactions": a checkpoint that was repeated, and the solution
+my $timeouts = q(SELECT kafka.alter_pipeline('shop', '{"transaction_timeout": %1$s, "checkpoint_timeout": %1$s}'));
+query($node, sprintf $timeouts, '"4s"');
+settle($node, 'shop');
 my $log = -s $node->logfile;
 set_failpoint($node, 'after-prepare-commit:wait');
 query($node, 'INSERT INTO shop VALUES (2)');
 wait_until { logged($node, qr/fail-point "after-prepare-commit" waits/, $log) } 'a prepared checkpoint';
 wait_until { query($node, q(SELECT string_agg(state, ' ') FROM kafka.kafka_transactions)) =~ /CompleteAbort/ } 'the broker to abort it';
+query($node, sprintf $timeouts, 'null');    # The repetition may take any time.
 set_failpoint($node, '');
 is(query($node, q(SELECT kafka.wait_for(timeout => '300s'))), 't', 'a transaction that took too long');
 like(query($node, $aborted), qr/^2\|2\|replayed\|./m, '... is found');

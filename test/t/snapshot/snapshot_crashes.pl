@@ -63,7 +63,7 @@ foreach my $failure (@failures)
 
 		# an error here: the server has crashed already
 		eval { set_failpoint($node, $failure) };
-		wait_until { logged($node, qr/fail-point "$point"/, $log) } $failure, 60;
+		wait_until { logged($node, qr/fail-point "$point"/, $log) } $failure;
 		if ($how eq 'exit')
 		{
 			set_failpoint($node, $stand);
