@@ -19,6 +19,7 @@ is_stopped($node, 'tr_skip', 'failed', 'larger than|too large|exceeds');
 my $notice = '';
 $node->psql('postgres', q(CALL kafka.skip('tr_skip')), stderr => \$notice);
 like($notice, qr/leaves out an existing row of table "public.docs", key \{"id":2\}/, 'skip() names the row');
+settle($node, 'tr_skip');    # The stream doesn't wait for a snapshot.
 query($node, q(INSERT INTO docs VALUES (4, 'later')));
 is_deeply([ map { value($_)->{op} . ' ' . value($_)->{after}->{id} } consume_until('tr_skip.public.docs', 3) ], [ 'r 1', 'r 3', 'c 4' ],
 	'the copy goes on behind it');
