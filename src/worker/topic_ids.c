@@ -1,6 +1,6 @@
 /*
  * topic_ids.c
- *	  Notices that a topic was deleted, has got more partitions or has become compacted, and warns of its tables.
+ *	  Notices that a topic was deleted, has got more partitions or has become compacted.
  *
  * A producer notices a deletion only if it writes to the topic before and after, and the other changes look harmless to
  * it.  So the topic's id, partitions and policy are stored with its first records.  A thread asks for them from time to
@@ -12,16 +12,11 @@
 #include "postgres.h"
 
 #include "access/htup_details.h"
-#include "access/relation.h"
 #include "catalog/pg_type.h"
 #include "executor/spi.h"
-#include "storage/bufmgr.h"
-#include "storage/lmgr.h"
 #include "utils/builtins.h"
 #include "utils/hsearch.h"
 #include "utils/lsyscache.h"
-#include "utils/rel.h"
-#include "utils/syscache.h"
 #include "utils/uuid.h"
 
 #include "emit/topics.h"
@@ -29,12 +24,11 @@
 #include "protocol/outside.h"
 #include "protocol/patience.h"
 #include "server/catalog/members.h"
-#include "server/catalog/warnings.h"
 #include "server/failpoint.h"
 #include "server/table/table_topic.h"
-#include "sql/ddl/shapes.h"
 #include "sql/tables/sent.h"
 #include "worker/topic_ids.h"
+#include "worker/topic_warnings.h"
 
 /* How often the topics are asked about, unless the server has the option topic.metadata.refresh.interval.ms */
 #define REFRESH_MS TK_PAUSE(45000)
@@ -50,11 +44,7 @@ typedef struct WrittenTopic
 	int			partitions;		/* 0: not known */
 	TkCleanup	cleanup;
 	bool		config_denied;	/* brokers log each refusal, so this process doesn't ask again */
-
-	/* What has happened to it, until that is stored */
-	const char *loss;			/* NULL: none */
-	int			had_partitions; /* 0: it has got no more */
-	bool		newly_compacted;
+	TkTopicChange change;		/* until that is stored */
 } WrittenTopic;
 
 static TkRpc *rpc = NULL;		/* NULL: Kafka can't be asked */
@@ -103,10 +93,10 @@ note_id(WrittenTopic *topic, const TkTopicId *answer)
 	if (topic->told && memcmp(topic->id.data, answer->id, UUID_LEN) == 0)
 		return;
 	if (!tk_is_topic_id(answer->id))
-		topic->loss = "was deleted";
+		topic->change.loss = "was deleted";
 	else if (topic->told && tk_is_topic_id(topic->id.data))
-		topic->loss = "was deleted and created again";
-	if (topic->told || topic->loss != NULL)
+		topic->change.loss = "was deleted and created again";
+	if (topic->told || topic->change.loss != NULL)
 	{
 		topic->partitions = 0;
 		topic->cleanup = TK_CLEANUP_UNKNOWN;
@@ -126,9 +116,9 @@ note_partitions(WrittenTopic *topic, TkTopicRoute *route, int partitions)
 {
 	if (partitions <= topic->partitions)
 		return;
-	topic->had_partitions = topic->partitions;
+	topic->change.had_partitions = topic->partitions;
 	topic->partitions = partitions;
-	if (route != NULL && topic->had_partitions > 0)
+	if (route != NULL && topic->change.had_partitions > 0)
 		route->to.partitions = Max(route->to.partitions, partitions);
 	note_unstored(topic);
 }
@@ -142,7 +132,7 @@ note_cleanup(WrittenTopic *topic, TkTopicRoute *route, TkCleanup cleanup)
 		route->compacted = cleanup == TK_CLEANUP_COMPACT;
 	if (cleanup == topic->cleanup)
 		return;
-	topic->newly_compacted = topic->cleanup == TK_CLEANUP_DELETE;
+	topic->change.newly_compacted = topic->cleanup == TK_CLEANUP_DELETE;
 	topic->cleanup = cleanup;
 	note_unstored(topic);
 }
@@ -240,119 +230,6 @@ tk_learn_topic_ids(const char *const *topics, int n)
  * ----------------------------------------------------------------
  */
 
-/* The rows that are deleted by now are missed by nobody. */
-static void
-warn_of_loss(const TkSentTable *table, const WrittenTopic *topic)
-{
-	TkWarning	warning = {.kind = TK_WARNING_ROWS_MISSING,.table = table->relid};
-	ListCell   *lc;
-
-	foreach(lc, tk_sent_leaves(table))
-	{
-		if (tk_has_rows(lfirst_oid(lc)))
-			warning.members = lappend_oid(warning.members, lfirst_oid(lc));
-	}
-	warning.reason = psprintf("topic \"%s\" %s, so it lacks rows of table %s", topic->name, topic->loss,
-							  tk_qualified_name(table->relid));
-	if (warning.members != NIL)
-		tk_warn(table->d, &warning);
-}
-
-/* True in doubt, because this waits for no lock. */
-static bool
-has_key(const TkSentTable *table)
-{
-	TkRelation *shape;
-
-	if (!ConditionalLockRelationOid(table->relid, AccessShareLock))
-		return true;
-	shape = tk_describe_shape(table);
-	if (shape != NULL)
-		tk_describe_shape_key(table, shape, NIL);
-	UnlockRelationOid(table->relid, AccessShareLock);
-	return shape != NULL && shape->nkeys > 0;
-}
-
-/* An empty table gets the warning too, because the deletes that have emptied it may have missed their rows. */
-static void
-warn_of_partitions(const TkSentTable *table, const WrittenTopic *topic)
-{
-	TkWarning	warning = {.kind = TK_WARNING_REDEFINED,.table = table->relid};
-	const char *name = tk_qualified_name(table->relid);
-
-	warning.reason = psprintf("topic \"%s\" has %d partitions instead of %d, so updates and deletes of table %s "
-							  "can go to another partition than the earlier records of their rows",
-							  topic->name, topic->partitions, topic->had_partitions, name);
-	warning.hint = psprintf("CALL kafka.repair(%s, %s, delete_stale => true) deletes the keys that deletes have "
-							"missed so far; the topic may have their only copy. Later deletes of older rows need "
-							"another repair, unless you give the table a new topic and resync it.",
-							quote_literal_cstr(table->d->name), quote_literal_cstr(name));
-	tk_warn(table->d, &warning);
-}
-
-/* Can an UPDATE of the leaf have been sent with a placeholder?  True in doubt, because this waits for no lock. */
-static bool
-may_have_placeholders(Oid leaf)
-{
-	HeapTuple	tuple = SearchSysCache1(RELOID, ObjectIdGetDatum(leaf));
-	Oid			toast = InvalidOid;
-	Relation	relation;
-	bool		used;
-
-	if (!HeapTupleIsValid(tuple))
-		return false;
-	if (((Form_pg_class) GETSTRUCT(tuple))->relreplident != REPLICA_IDENTITY_FULL)
-		toast = ((Form_pg_class) GETSTRUCT(tuple))->reltoastrelid;
-	ReleaseSysCache(tuple);
-	if (!OidIsValid(toast))
-		return false;
-	if (!ConditionalLockRelationOid(toast, AccessShareLock) || (relation = try_relation_open(toast, NoLock)) == NULL)
-		return true;
-	used = RelationGetNumberOfBlocks(relation) > 0;
-	relation_close(relation, AccessShareLock);
-	return used;
-}
-
-/* kafka.repair() would find nothing to send, as long as compaction has not removed the records that have the values. */
-static void
-warn_of_compaction(const TkSentTable *table, const WrittenTopic *topic)
-{
-	TkWarning	warning = {.kind = TK_WARNING_VALUE_MISSING,.table = table->relid};
-	const char *name = tk_qualified_name(table->relid);
-	ListCell   *lc;
-
-	foreach(lc, tk_sent_leaves(table))
-	{
-		if (may_have_placeholders(lfirst_oid(lc)) && tk_has_rows(lfirst_oid(lc)))
-			warning.members = lappend_oid(warning.members, lfirst_oid(lc));
-	}
-	warning.reason = psprintf("topic \"%s\" has become compacted, so it loses the TOASTed values of table %s "
-							  "that earlier updates were sent without", topic->name, name);
-	warning.hint = psprintf("SELECT kafka.resync(%s, %s) sends all rows with their values.",
-							quote_literal_cstr(table->d->name), quote_literal_cstr(name));
-	if (warning.members != NIL)
-		tk_warn(table->d, &warning);
-}
-
-static void
-warn_of_table(const TkSentTable *table)
-{
-	const WrittenTopic *topic = hash_search(written, tk_topic_of_table(table->d, table->relid, table->entry), HASH_FIND,
-											NULL);
-
-	if (topic == NULL)
-		return;
-	if (topic->loss != NULL && (table->operations & (TK_OP_INSERT | TK_OP_UPDATE)) != 0)
-		warn_of_loss(table, topic);
-	if (table->entry->outbox)
-		return;
-	if (topic->had_partitions > 0 && (table->operations & (TK_OP_UPDATE | TK_OP_DELETE)) != 0 && has_key(table))
-		warn_of_partitions(table, topic);
-	if (topic->newly_compacted && (table->operations & TK_OP_UPDATE) != 0 &&
-		tk_pipeline->options->toast == TK_TOAST_DEFAULT)
-		warn_of_compaction(table, topic);
-}
-
 static bool
 stores_only_ids(void)
 {
@@ -380,18 +257,27 @@ store_topic(WrittenTopic *topic)
 	Datum		values[5] = {Int32GetDatum(tk_pipeline->definition->pipeline_id), CStringGetTextDatum(topic->name),
 	UUIDPGetDatum(&topic->id), Int32GetDatum(topic->partitions), BoolGetDatum(topic->cleanup == TK_CLEANUP_COMPACT)};
 
-	if (topic->loss != NULL)
-		log_change(topic, topic->loss);
-	if (topic->had_partitions > 0)
-		log_change(topic, psprintf("has %d partitions instead of %d", topic->partitions, topic->had_partitions));
-	if (topic->newly_compacted)
+	if (topic->change.loss != NULL)
+		log_change(topic, topic->change.loss);
+	if (topic->change.had_partitions > 0)
+		log_change(topic,
+				   psprintf("has %d partitions instead of %d", topic->partitions, topic->change.had_partitions));
+	if (topic->change.newly_compacted)
 		log_change(topic, "has become compacted");
-	topic->loss = NULL;
-	topic->had_partitions = 0;
-	topic->newly_compacted = false;
+	memset(&topic->change, 0, sizeof(topic->change));
 	if (topic->told)
 		(void) tk_execute(stores_only_ids() ? &update_id : &update_all, values,
 						  topic->cleanup == TK_CLEANUP_UNKNOWN ? "    n" : NULL, false);
+}
+
+static void
+warn_of_table(const TkSentTable *table)
+{
+	const char *name = tk_topic_of_table(table->d, table->relid, table->entry);
+	const WrittenTopic *topic = hash_search(written, name, HASH_FIND, NULL);
+
+	if (topic != NULL)
+		tk_warn_of_changed_topic(table, name, topic->partitions, &topic->change);
 }
 
 void
@@ -405,7 +291,7 @@ tk_store_topic_ids(void)
 	{
 		const WrittenTopic *topic = lfirst(lc);
 
-		any_change |= topic->loss != NULL || topic->had_partitions > 0 || topic->newly_compacted;
+		any_change |= topic->change.loss != NULL || topic->change.had_partitions > 0 || topic->change.newly_compacted;
 	}
 	if (any_change)
 	{
@@ -528,7 +414,7 @@ tk_note_lost_topic(const char *name)
 {
 	WrittenTopic *topic = enter_topic(name);
 
-	topic->loss = "has lost records";
+	topic->change.loss = "has lost records";
 	note_unstored(topic);
 	has_new_loss = true;
 }

@@ -1,6 +1,6 @@
 /*
  * topic_ids.h
- *	  Notices that a topic was deleted, has got more partitions or has become compacted, and warns of its tables.
+ *	  Notices that a topic was deleted, has got more partitions or has become compacted.
  *
  * The start's comparison is tk_compare_topic_ids() in protocol/outside.h.  All functions are called outside of
  * transactions, apart from tk_store_topic_ids().

@@ -1,0 +1,132 @@
+/*
+ * topic_warnings.c
+ *	  Warns of a table whose topic has lost records, has got more partitions or has become compacted.
+ *
+ * The worker calls this while it runs, so nothing here waits for a lock on the table.
+ */
+#include "postgres.h"
+
+#include "access/htup_details.h"
+#include "access/relation.h"
+#include "storage/bufmgr.h"
+#include "storage/lmgr.h"
+#include "utils/builtins.h"
+#include "utils/rel.h"
+#include "utils/syscache.h"
+
+#include "server/catalog/warnings.h"
+#include "server/table/leaves.h"
+#include "sql/ddl/shapes.h"
+#include "worker/topic_warnings.h"
+
+/* The proposed name of a new topic ends with a dot and the number of partitions. */
+#define SUFFIX_MAX 11
+
+/* The rows that are deleted by now are missed by nobody. */
+static void
+warn_of_loss(const TkSentTable *table, const char *topic, const char *loss)
+{
+	TkWarning	warning = {.kind = TK_WARNING_ROWS_MISSING,.table = table->relid};
+	ListCell   *lc;
+
+	foreach(lc, tk_sent_leaves(table))
+	{
+		if (tk_has_rows(lfirst_oid(lc)))
+			warning.members = lappend_oid(warning.members, lfirst_oid(lc));
+	}
+	warning.reason = psprintf("topic \"%s\" %s, so it lacks rows of table %s", topic, loss,
+							  tk_qualified_name(table->relid));
+	if (warning.members != NIL)
+		tk_warn(table->d, &warning);
+}
+
+/* True in doubt, because this waits for no lock. */
+static bool
+has_key(const TkSentTable *table)
+{
+	TkRelation *shape;
+
+	if (!ConditionalLockRelationOid(table->relid, AccessShareLock))
+		return true;
+	shape = tk_describe_shape(table);
+	if (shape != NULL)
+		tk_describe_shape_key(table, shape, NIL);
+	UnlockRelationOid(table->relid, AccessShareLock);
+	return shape != NULL && shape->nkeys > 0;
+}
+
+/*
+ * An empty table gets the warning too, because the deletes that have emptied it may have missed their rows.  No repair
+ * moves a row, because consumers could get the delete in its old partition after the record in its new one.
+ */
+static void
+warn_of_partitions(const TkSentTable *table, const char *topic, int partitions, int had_partitions)
+{
+	TkWarning	warning = {.kind = TK_WARNING_REDEFINED,.table = table->relid};
+	const char *name = tk_qualified_name(table->relid);
+	const char *arguments = psprintf("%s, %s", quote_literal_cstr(table->d->name), quote_literal_cstr(name));
+
+	warning.reason = psprintf("topic \"%s\" has %d partitions instead of %d, so updates and deletes of table %s "
+							  "can go to another partition than the earlier records of their rows",
+							  topic, partitions, had_partitions, name);
+	warning.hint = psprintf("CALL kafka.repair(%s, delete_stale => true) deletes the keys that deletes have "
+							"missed so far; the topic may have their only copy. The warning stays while rows have "
+							"records in their old partitions. To end that, move the table and its consumers to a new "
+							"topic: SELECT kafka.set_table(%s, '{\"topic\": \"%.*s.%d\"}'), kafka.resync(%s).",
+							arguments, arguments, TK_TOPIC_MAX - SUFFIX_MAX, topic, partitions, arguments);
+	tk_warn(table->d, &warning);
+}
+
+/* Can an UPDATE of the leaf have been sent with a placeholder?  True in doubt, because this waits for no lock. */
+static bool
+may_have_placeholders(Oid leaf)
+{
+	HeapTuple	tuple = SearchSysCache1(RELOID, ObjectIdGetDatum(leaf));
+	Oid			toast = InvalidOid;
+	Relation	relation;
+	bool		used;
+
+	if (!HeapTupleIsValid(tuple))
+		return false;
+	if (((Form_pg_class) GETSTRUCT(tuple))->relreplident != REPLICA_IDENTITY_FULL)
+		toast = ((Form_pg_class) GETSTRUCT(tuple))->reltoastrelid;
+	ReleaseSysCache(tuple);
+	if (!OidIsValid(toast))
+		return false;
+	if (!ConditionalLockRelationOid(toast, AccessShareLock) || (relation = try_relation_open(toast, NoLock)) == NULL)
+		return true;
+	used = RelationGetNumberOfBlocks(relation) > 0;
+	relation_close(relation, AccessShareLock);
+	return used;
+}
+
+static void
+warn_of_compaction(const TkSentTable *table, const char *topic)
+{
+	TkWarning	warning = {.kind = TK_WARNING_VALUE_MISSING,.table = table->relid};
+	const char *name = tk_qualified_name(table->relid);
+	ListCell   *lc;
+
+	foreach(lc, tk_sent_leaves(table))
+	{
+		if (may_have_placeholders(lfirst_oid(lc)) && tk_has_rows(lfirst_oid(lc)))
+			warning.members = lappend_oid(warning.members, lfirst_oid(lc));
+	}
+	warning.reason = psprintf("topic \"%s\" has become compacted, so it loses the TOASTed values of table %s "
+							  "that earlier updates were sent without", topic, name);
+	if (warning.members != NIL)
+		tk_warn(table->d, &warning);
+}
+
+void
+tk_warn_of_changed_topic(const TkSentTable *table, const char *topic, int partitions, const TkTopicChange *change)
+{
+	if (change->loss != NULL && (table->operations & (TK_OP_INSERT | TK_OP_UPDATE)) != 0)
+		warn_of_loss(table, topic, change->loss);
+	if (table->entry->outbox)
+		return;
+	if (change->had_partitions > 0 && (table->operations & (TK_OP_UPDATE | TK_OP_DELETE)) != 0 && has_key(table))
+		warn_of_partitions(table, topic, partitions, change->had_partitions);
+	if (change->newly_compacted && (table->operations & TK_OP_UPDATE) != 0 && table->options->toast == TK_TOAST_DEFAULT)
+		warn_of_compaction(table, topic);
+}
