@@ -73,8 +73,11 @@ typedef struct TkComparison
 	/* Its warnings before the first round, as tk_find_verifiable_warnings() gives them */
 	uint64		warned_kinds;
 	Datum		seen_warnings;
+	List	   *seen_kept_keys; /* likewise by tk_find_kept_keys() */
+	bool		loses_values;	/* compaction may remove the records that have what a placeholder stands for */
 
 	/* The topic */
+	bool		lacks_topic;	/* that is why there is no verdict */
 	bool		lost_records;	/* retention, or somebody, has removed the first records of a partition */
 	TkOffsets	earlier;		/* "before" of the previous round */
 	TkOffsets	before;			/* its end before the table was read */
@@ -96,6 +99,7 @@ typedef struct TkComparison
 	int64		nitems;
 	bloom_filter *suspects;		/* has at least the keys that it looks at; NULL: all */
 	int64		matching;
+	int64		misplaced;		/* rows that match, but have a record that their delete would miss */
 	TkFindings	found;
 
 	/* For kafka.repair() */

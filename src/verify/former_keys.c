@@ -8,13 +8,13 @@
  */
 #include "postgres.h"
 
-#include "server/catalog/warning_kinds.h"
+#include "server/catalog/warnings.h"
 #include "verify/former_keys.h"
 
 static bool
 has_warning_of_key(const TkComparison *c)
 {
-	return (c->warned_kinds & (TK_WARNING_BIT(TK_WARNING_KEY_CHANGED) | TK_WARNING_BIT(TK_WARNING_REDEFINED))) != 0;
+	return (c->warned_kinds & TK_WARNINGS_OF_NEW_KEYS) != 0;
 }
 
 /* A source also proves a record that has none of the present columns, because all of them may have been renamed. */

@@ -21,10 +21,13 @@
 #include "miscadmin.h"
 #include "utils/memutils.h"
 
+#include "kafka/client/kafka_consumer.h"
+#include "server/catalog/warnings.h"
 #include "server/options/options.h"
 #include "server/pg_compat.h"
 #include "verify/examples.h"
 #include "verify/judge.h"
+#include "verify/reading.h"
 #include "verify/topic.h"
 
 /* Only a foreign producer can make more forms of one key.  The others are found when these are deleted. */
@@ -115,13 +118,16 @@ improve_match(Match best, const TkItem *record, const Kept *row)
 	return Max(match, best);
 }
 
-/* A consumer keeps its value where a record has a placeholder.  But the placeholder's text may be the row's value. */
+/*
+ * A consumer keeps its value where a record has a placeholder.  But the placeholder's text may be the row's value.  A
+ * repair doesn't rely on a record that compaction is about to remove.
+ */
 static void
-fill_in_unknown(const Key *key, TkItem *record, const Kept *earlier)
+fill_in_unknown(const TkComparison *c, const Key *key, TkItem *record, const Kept *earlier)
 {
 	const TkItem *row = key->row.is_set && key->row.item->kind == TK_ITEM_ROW ? key->row.item : NULL;
 
-	if (!earlier->is_set || earlier->item->kind != TK_ITEM_RECORD)
+	if ((c->loses_values && c->request->repair) || !earlier->is_set || earlier->item->kind != TK_ITEM_RECORD)
 		return;
 	for (int i = 0; i < record->ncolumns; i++)
 	{
@@ -156,7 +162,7 @@ apply_to_form(Key *key, const TkItem *record, bool in_window)
 }
 
 static void
-end_partition(Key *key)
+end_partition(const TkComparison *c, Key *key)
 {
 	if (key->last.is_set && (!key->newest.is_set || tk_is_later(&key->last.item->stamp, &key->newest.item->stamp)))
 	{
@@ -165,7 +171,7 @@ end_partition(Key *key)
 	}
 	if (key->last.is_set)
 	{
-		fill_in_unknown(key, key->newest.item, &key->last);
+		fill_in_unknown(c, key, key->newest.item, &key->last);
 		key->newest_match = improve_match(key->newest_match, key->newest.item, &key->row);
 	}
 	key->last.is_set = false;
@@ -196,8 +202,8 @@ apply_record(const TkComparison *c, Key *key, TkItem *record)
 		return;
 	}
 	if (key->last.is_set && key->last.item->place != record->place)
-		end_partition(key);
-	fill_in_unknown(key, record, &key->last);
+		end_partition(c, key);
+	fill_in_unknown(c, key, record, &key->last);
 	key->last_match = improve_match(in_window ? key->last_match : MATCH_NONE, record, &key->row);
 	keep_item(&key->last, record);
 	apply_to_form(key, record, in_window);
@@ -294,6 +300,21 @@ find_stale_form(const Key *key)
 	return NULL;
 }
 
+/* Would the row's delete miss a form, because the topic has more partitions or the key other bytes by now? */
+static bool
+is_misplaced(const TkComparison *c, const Key *key)
+{
+	for (int i = 0; i < key->nforms; i++)
+	{
+		TkBytes		bytes = tk_item_key(key->forms[i].item);
+
+		if (!tk_has_same_key_bytes(tk_item_key(key->row.item), bytes) ||
+			tk_item_partition(key->forms[i].item) != tk_partition_of_key(bytes.data, bytes.len, c->read.partitions))
+			return true;
+	}
+	return false;
+}
+
 /* Says what is wrong with a key that doesn't match.  "record" is the one that a consumer has of it, or NULL. */
 static TkFinding
 classify_key(const TkComparison *c, const Key *key, const TkItem *record)
@@ -318,13 +339,14 @@ judge_key(Judging *judging)
 	TkFinding	finding;
 	uint8		flags = 0;
 
-	end_partition(key);
+	end_partition(c, key);
 	check_for_sharing(c, key);
 	record = row == NULL ? find_stale_form(key) :
 		key->newest.is_set && key->newest.item->kind != TK_ITEM_DELETE ? key->newest.item : NULL;
 	if (row != NULL ? key->newest_match == MATCH_ALL : record == NULL)
 	{
 		c->matching += row != NULL;
+		c->misplaced += row != NULL && (c->warned_kinds & TK_WARNINGS_OF_NEW_KEYS) != 0 && is_misplaced(c, key);
 		c->repaired += row != NULL && (key->suspect_flags & TK_ITEM_WAS_LACKING) != 0;
 		c->deleted += row == NULL && (key->suspect_flags & TK_ITEM_WAS_STALE) != 0;
 		return;

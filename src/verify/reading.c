@@ -9,6 +9,7 @@
 
 #include "common/hashfn.h"
 #include "miscadmin.h"
+#include "port/pg_bswap.h"
 #include "utils/memutils.h"
 
 #include "decode/relation.h"
@@ -26,9 +27,13 @@ TkRecordReader *tk_reader;
 
 static TkSchemaRegistry *registry;	/* NULL: the server has none */
 static List *own_schemas;		/* of char *; the first has the id FIRST_OWN_ID, the next one more */
+static List *registered_ids;	/* for each of them the id that the pipeline's keys have; 0: none */
 
 /* No registry gives out such ids. */
 #define FIRST_OWN_ID PG_INT32_MIN
+
+/* A zero and the id of a schema */
+#define PREFIX_LEN 5
 
 static uint64_t
 hash_any_bytes(const char *data, size_t len, uint64_t seed)
@@ -105,22 +110,55 @@ static void
 give_own_id(TkRecordSchema *schema)
 {
 	MemoryContext caller = MemoryContextSwitchTo(TopMemoryContext);
+	int32		registered_id = schema->id;
 
 	schema->id = FIRST_OWN_ID + list_length(own_schemas);
 	if (schema->text != NULL)
+	{
 		own_schemas = lappend(own_schemas, pstrdup(schema->text));
+		registered_ids = lappend_int(registered_ids, registered_id);
+	}
 	MemoryContextSwitchTo(caller);
 }
 
 void
 tk_make_readable(TkRelation *relation)
 {
+	TkRecordSchemas *schemas;
+
 	if (relation->schemas == NULL)
 		return;
-	tk_follow_used_schemas(relation);
-	give_own_id(&relation->schemas->key);
-	give_own_id(&relation->schemas->value);
+	if (relation->schemas->key.text != NULL)
+		(void) tk_use_registered_key(relation);
+	else
+		tk_follow_used_schemas(relation);
+	schemas = tk_pipeline->options->envelope->schemas(relation->plan);
+	give_own_id(&schemas->key);
+	give_own_id(&schemas->value);
 	relation->schemas = NULL;
+}
+
+/* Returns 0 for a key without a schema. */
+static int32
+read_schema_id(TkBytes key)
+{
+	uint32		id = 0;
+
+	if (key.len >= PREFIX_LEN && key.data[0] == 0)
+		memcpy(&id, key.data + 1, sizeof(id));
+	return (int32) pg_ntoh32(id);
+}
+
+bool
+tk_has_same_key_bytes(TkBytes of_row, TkBytes of_record)
+{
+	int32		id = read_schema_id(of_row);
+	size_t		prefix = id < FIRST_OWN_ID + list_length(own_schemas) ? PREFIX_LEN : 0;
+
+	if (prefix > 0 && read_schema_id(of_record) != list_nth_int(registered_ids, id - FIRST_OWN_ID))
+		return false;
+	return of_row.len == of_record.len &&
+		memcmp(of_row.data + prefix, of_record.data + prefix, of_row.len - prefix) == 0;
 }
 
 void

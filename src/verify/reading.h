@@ -17,6 +17,9 @@ extern void tk_reading_init(void);
 /* Gives the plan of a relation schemas that the reader knows.  It may ask the registry, but registers nothing. */
 extern void tk_make_readable(TkRelation *relation);
 
+/* Would the pipeline give a row, whose key such a relation has encoded, the very bytes that this record's key has? */
+extern bool tk_has_same_key_bytes(TkBytes of_row, TkBytes of_record);
+
 /* Raises an error if the reader has run out of memory. */
 extern void tk_check_reader(void);
 

@@ -12,10 +12,12 @@
 #include "utils/timestamp.h"
 
 #include "protocol/pipeline.h"
+#include "server/catalog/kept_keys.h"
 #include "server/catalog/members.h"
 #include "server/catalog/warnings.h"
 #include "server/oids.h"
 #include "server/table/table_topic.h"
+#include "verify/attempts.h"
 #include "verify/examples.h"
 #include "verify/results.h"
 
@@ -75,6 +77,9 @@ explain_result(const TkComparison *c)
 		return c->no_verdict;
 	initStringInfo(&reasons);
 	add_reason(&reasons, explain_differences(c));
+	if (c->misplaced > 0)
+		add_reason(&reasons, psprintf(INT64_FORMAT " rows have records that their deletes will miss, in another "
+									  "partition or with other bytes of the key; a new topic has none", c->misplaced));
 	if (c->unsent_child != NULL)
 		add_reason(&reasons, psprintf("the rows of its child %s are not sent, and were not compared", c->unsent_child));
 	if (c->found.keys[TK_FOUND_EXPIRED] > 0)
@@ -86,19 +91,19 @@ explain_result(const TkComparison *c)
 	return reasons.len > 0 ? reasons.data : NULL;
 }
 
-/* The catalog of version 1.2 lacks the column, and has this count only in the reason. */
+/* The catalog of version 1.2 lacks these columns, and has the count only in the reason. */
 static void
-store_expired(const TkComparison *c)
+store_newer_columns(const TkComparison *c)
 {
 	static TkStatement update = {
-		"UPDATE kafka.verification SET expired = $3 WHERE pipeline_id = $1 AND \"table\" = $2",
-		3, {INT4OID, OIDOID, INT8OID}, NULL
+		"UPDATE kafka.verification SET expired = $3, automatic = $4 WHERE pipeline_id = $1 AND \"table\" = $2",
+		4, {INT4OID, OIDOID, INT8OID, BOOLOID}, NULL
 	};
 	Datum		values[] = {Int32GetDatum(c->request->pipeline_id), ObjectIdGetDatum(c->relid),
-	Int64GetDatum(c->found.keys[TK_FOUND_EXPIRED])};
+	Int64GetDatum(c->found.keys[TK_FOUND_EXPIRED]), BoolGetDatum(c->request->automatic)};
 
-	if (c->no_verdict == NULL && get_attnum(tk_own_table("verification"), "expired") != InvalidAttrNumber)
-		(void) tk_execute(&update, values, NULL, false);
+	if (get_attnum(tk_own_table("verification"), "expired") != InvalidAttrNumber)
+		(void) tk_execute(&update, values, c->no_verdict == NULL ? NULL : "  n ", false);
 }
 
 static void
@@ -136,7 +141,7 @@ replace_row(const TkComparison *c)
 	StaticAssertStmt(lengthof(values) == lengthof(nulls), "each value needs its flag");
 	(void) tk_execute(&forget, values, NULL, false);
 	(void) tk_execute(&insert, values, nulls, false);
-	store_expired(c);
+	store_newer_columns(c);
 }
 
 /* A repair has done what the warnings about rows and values ask for, also if stale keys or unsent children are left. */
@@ -144,12 +149,19 @@ static void
 settle_warnings(const TkComparison *c)
 {
 	const int64 *keys = c->found.keys;
+	uint64		kinds = tk_verifiable_kinds();
 
+	if (keys[TK_FOUND_STALE] > 0)
+		kinds &= ~tk_kinds_with_remedy(TK_REMEDY_DELETE_STALE);
+	if (c->misplaced > 0)
+		kinds &= ~TK_WARNINGS_OF_NEW_KEYS;
+	if (c->loses_values && !c->request->repair)
+		kinds &= ~TK_WARNING_BIT(TK_WARNING_VALUE_MISSING);
 	if (c->no_verdict != NULL ||
 		keys[TK_FOUND_MISSING] + keys[TK_FOUND_DIFFERENT] + keys[TK_FOUND_EXPIRED] + keys[TK_FOUND_UNSETTLED] > 0)
 		return;
 	if (c->request->repair || strcmp(name_result(c), "equal") == 0)
-		tk_settle_verified(tk_pipeline->definition, c->relid, c->seen_warnings, keys[TK_FOUND_STALE] == 0);
+		tk_settle_verified(tk_pipeline->definition, c->relid, c->seen_warnings, kinds);
 }
 
 void
@@ -160,6 +172,10 @@ tk_store_result(const TkComparison *c)
 	if (tk_tables_with_topics(tk_pipeline->definition, list_make1_oid(c->relid)) != NIL)
 		replace_row(c);
 	settle_warnings(c);
+	if (c->no_verdict == NULL && c->found.keys[TK_FOUND_STALE] + c->found.keys[TK_FOUND_UNSETTLED] == 0)
+		tk_forget_kept_keys(tk_pipeline->definition, c->topic, c->seen_kept_keys);
+	if (c->request->automatic)
+		tk_finish_attempt(c, explain_result(c));
 	SPI_finish();
 	PopActiveSnapshot();
 }

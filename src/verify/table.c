@@ -12,6 +12,7 @@
 #include "executor/spi.h"
 #include "lib/qunique.h"
 #include "storage/lmgr.h"
+#include "utils/builtins.h"
 #include "utils/datum.h"
 #include "utils/lsyscache.h"
 #include "utils/rel.h"
@@ -21,6 +22,8 @@
 #include "decode/relation.h"
 #include "emit/topics.h"
 #include "protocol/pipeline.h"
+#include "server/catalog/kept_keys.h"
+#include "server/failpoint.h"
 #include "server/oids.h"
 #include "server/runtime/process.h"
 #include "server/table/leaves.h"
@@ -28,14 +31,17 @@
 #include "server/table/table_key.h"
 #include "server/table/table_topic.h"
 #include "sql/warnings/review.h"
+#include "verify/attempts.h"
+#include "verify/give_way.h"
 #include "verify/reading.h"
 #include "verify/rows.h"
 #include "verify/table.h"
 
 /* Begins a subtransaction, whose end releases the locks.  The catalog is read as it is now. */
 static void
-begin_step(void)
+begin_step(const TkComparison *c)
 {
+	tk_give_way_at(c->relid);
 	BeginInternalSubTransaction(NULL);
 }
 
@@ -46,6 +52,7 @@ end_step(void)
 	MemoryContextSwitchTo(TopTransactionContext);
 	CurrentResourceOwner = TopTransactionResourceOwner;
 	InvalidateCatalogSnapshot();
+	tk_give_way_at(InvalidOid);
 }
 
 static void
@@ -275,15 +282,43 @@ note_warnings(TkComparison *c)
 	PopActiveSnapshot();
 }
 
+/* In doubt it is, because a warning must not be settled too early. */
+static bool
+may_be_compacted(const char *topic)
+{
+	const TkRow *row = tk_find_row("written_topic", TK_CELLS(TK_OF_PIPELINE(tk_pipeline->definition->pipeline_id),
+															 TK_CELL("topic", CStringGetTextDatum(topic))));
+
+	return row == NULL || tk_is_null(row, "compacted") || DatumGetBool(tk_get_value(row, "compacted"));
+}
+
+static void
+note_topic(TkComparison *c)
+{
+	MemoryContextSwitchTo(TopTransactionContext);
+	c->seen_kept_keys = tk_find_kept_keys(tk_pipeline->definition, c->topic);
+	c->loses_values = (c->warned_kinds & TK_WARNING_BIT(TK_WARNING_VALUE_MISSING)) != 0 && may_be_compacted(c->topic);
+}
+
 void
 tk_describe_compared_table(TkComparison *c)
 {
-	begin_step();
+	begin_step(c);
 	if (tk_finds_other_plugin())
 		deny_verdict(c, "another library takes the place of pgoutput, and may send rows of other tables as this one's");
 	note_warnings(c);
-	(void) describe_table(c);
+	if (describe_table(c) != NIL)
+		note_topic(c);
 	end_step();
+}
+
+/* This sees all DDL that the snapshot sees.  So no key is deleted whose partition was dropped since the plan. */
+static void
+check_automatic_repair(void)
+{
+	SPI_connect();
+	tk_check_attempt();
+	SPI_finish();
 }
 
 void
@@ -292,11 +327,14 @@ tk_read_compared_table(TkComparison *c)
 	List	   *members;
 	ListCell   *lc;
 
-	begin_step();
+	begin_step(c);
 	members = describe_table(c);
 
 	/* The locks come first, because an older snapshot would find a table empty that was rewritten since. */
 	PushActiveSnapshot(GetTransactionSnapshot());
+	if (c->request->automatic)
+		check_automatic_repair();
+	TK_FAILPOINT(VERIFY_TABLE_LOCKED);
 	foreach(lc, members)
 	{
 		Relation	member = table_open(lfirst_oid(lc), NoLock);

@@ -17,7 +17,7 @@
 #include "protocol/pipeline.h"
 #include "server/catalog/catalog.h"
 #include "server/catalog/gate.h"
-#include "server/catalog/warning_kinds.h"
+#include "server/catalog/warnings.h"
 #include "server/runtime/verify_progress.h"
 #include "server/table/table_topic.h"
 #include "sql/api/snapshot_wait.h"
@@ -73,6 +73,7 @@ plan_tables(const TkVerifyRequest *request)
 	ListCell   *lc;
 
 	tk_transaction_begin();
+	hash_destroy(topics);
 	topics = hash_create("transactional_kafka verified topics", 64, &control, HASH_ELEM | HASH_STRINGS);
 	foreach(lc, tk_definitions_at_home())
 	{
@@ -103,26 +104,32 @@ is_shared(const char *name)
 	return topic != NULL && topic->tables > 1;
 }
 
+/* The new topic of a renamed table is created with its first record, which may be one of the repair. */
+static bool
+awaits_first_record(const TkComparison *c)
+{
+	return c->request->repair && tk_pipeline->options->create_topics &&
+		(c->warned_kinds & TK_WARNING_BIT(TK_WARNING_RENAMED)) != 0;
+}
+
 /* Returns why the differences that were found prove nothing, or must not be mended; NULL: they count. */
 static const char *
-find_excuse(const TkComparison *c)
+find_excuse(TkComparison *c)
 {
 	if (tk_count_lacking_rows(c) + c->found.keys[TK_FOUND_STALE] + c->found.keys[TK_FOUND_UNSETTLED] == 0)
 		return NULL;
 	if (!tk_pipeline->options->any_origin)
 		return "the topic differs, but the option origin leaves out replicated changes, so that may be intended";
-	if (c->read.partitions == 0)
+	c->lacks_topic = c->read.partitions == 0 && !awaits_first_record(c);
+	if (c->lacks_topic)
 		return "the topic does not exist; the pipeline creates it when it starts again";
 	return NULL;
 }
 
-/* The causes of all other warnings may have kept rows or values from consumers. */
 static bool
 may_lack_rows(const TkComparison *c)
 {
-	uint64		only_keys = TK_WARNING_BIT(TK_WARNING_TRUNCATED) | TK_WARNING_BIT(TK_WARNING_PARTITION_REMOVED);
-
-	return (c->warned_kinds & ~only_keys) != 0;
+	return (c->warned_kinds & ~TK_WARNINGS_OF_KEYS_ONLY) != 0;
 }
 
 static void

@@ -37,6 +37,7 @@
 #include "server/catalog/catalog.h"
 #include "server/pg_compat.h"
 #include "server/runtime/entries.h"
+#include "server/runtime/repairer.h"
 #include "server/runtime/slot.h"
 #include "server/runtime/subscriptions.h"
 #include "snapshot/event_log.h"
@@ -760,6 +761,8 @@ tk_serve_server(bool dry)
 	tk_follow_reload();
 	tk_forward_logs();
 	tk_watch_topic_ids();
+	if (tk_pipeline->options->auto_repair != TK_AUTO_REPAIR_OFF && !tk_is_last_call())
+		tk_tend_repairer(entry);
 	if (entry->failures != 0 && tk_now_us() - running_since_us > SOUND_AFTER_US)
 	{
 		tell_of_recovery();

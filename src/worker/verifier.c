@@ -1,10 +1,12 @@
 /*
  * verifier.c
- *	  The process of kafka.verify() and kafka.repair(): how it begins, and how it ends.
+ *	  The process of kafka.verify(), kafka.repair() and the option auto_repair: how it begins, and how it ends.
  *
  * Rows must be read with the worker's settings, rights and description of tables, and a session has none of these.  So the
  * session starts this process (sql/api/verify.c), which loads the pipeline as a worker does.  It gets a private copy of the
  * pipeline's entry in the registry, so that the code which it shares with the worker can't change the worker's state.
+ *
+ * For the option auto_repair the worker starts it, as a "repairer", and it makes its own requests.
  */
 #include "postgres.h"
 
@@ -23,12 +25,19 @@
 #include "protocol/pipeline.h"
 #include "server/catalog/catalog.h"
 #include "server/runtime/process.h"
+#include "server/runtime/repairer.h"
 #include "server/runtime/verify_progress.h"
+#include "verify/auto_repair.h"
+#include "verify/give_way.h"
 #include "verify/reading.h"
 #include "verify/tables.h"
 #include "worker/load.h"
 
 PGDLLEXPORT void tk_verifier_main(Datum arg);
+PGDLLEXPORT void tk_repairer_main(Datum arg);
+
+/* A table that stays locked for so long is left for later, so that the others needn't wait. */
+#define REPAIRER_LOCK_TIMEOUT "1s"
 
 /* Unlike a worker it sorts, and so keeps to the limits for temporary files. */
 static void
@@ -55,11 +64,19 @@ report_not_running(const char *name)
 			 errhint("See the view kafka.pipelines. CALL kafka.resume('%s') starts it.", name)));
 }
 
+/* A scout counts the differences for kafka.metrics. */
+static void
+have_results_counted(int code, Datum arg)
+{
+	tk_request_scout(MyDatabaseId);
+}
+
 static void
 load_pipeline(const TkVerifyRequest *request)
 {
 	TkPipelineEntry *copy = tk_claim_verification(request);
 
+	before_shmem_exit(have_results_counted, 0);
 	copy->wanted = true;
 	copy->altered = copy->registry_failed = false;
 	copy->generation = 0;
@@ -73,7 +90,7 @@ load_pipeline(const TkVerifyRequest *request)
 	MemoryContextSwitchTo(tk_pipeline->context);
 }
 
-/* The session raises the error, and so logs it. */
+/* The error is put into the request, and whoever has made that logs it. */
 static void
 pass_on_error(TkVerifyRequest *request)
 {
@@ -96,11 +113,14 @@ pass_on_error(TkVerifyRequest *request)
 	request->outcome = OidIsValid(tk_progress.table) && tk_is_redefined() ? TK_VERIFIER_AGAIN : TK_VERIFIER_FAILED;
 }
 
-/* A scout counts the differences for kafka.metrics. */
 static void
-have_results_counted(int code, Datum arg)
+connect_to_database(const TkVerifyRequest *request)
 {
-	tk_request_scout(MyDatabaseId);
+	pin_settings(request);
+	BackgroundWorkerInitializeConnectionByOid(request->database, InvalidOid, 0);
+	tk_pin_role();
+	tk_pipeline_set_context(AllocSetContextCreate(TopMemoryContext, "transactional_kafka verifier",
+												  ALLOCSET_DEFAULT_SIZES));
 }
 
 void
@@ -110,11 +130,7 @@ tk_verifier_main(Datum arg)
 
 	pqsignal(SIGHUP, SignalHandlerForConfigReload);
 	request = tk_attach_request(arg);
-	pin_settings(request);
-	BackgroundWorkerInitializeConnectionByOid(request->database, InvalidOid, 0);
-	before_shmem_exit(have_results_counted, 0);
-	tk_pin_role();
-	tk_pipeline_set_context(AllocSetContextCreate(TopMemoryContext, "transactional_kafka verifier", ALLOCSET_DEFAULT_SIZES));
+	connect_to_database(request);
 
 	PG_TRY();
 	{
@@ -125,6 +141,48 @@ tk_verifier_main(Datum arg)
 	PG_CATCH();
 	{
 		pass_on_error(request);
+	}
+	PG_END_TRY();
+	proc_exit(0);
+}
+
+static void
+repair_due_tables(TkVerifyRequest *request)
+{
+	List	   *plans = tk_await_due_repairs(request->pipeline_id);
+
+	if (plans == NIL)
+		return;
+	load_pipeline(request);
+	tk_make_due_repairs(request, plans);
+}
+
+/* Any error ends the process, because it may have left the reader of records half way. */
+void
+tk_repairer_main(Datum arg)
+{
+	static TkVerifyRequest request = {.repair = true,.send_expired = true,.automatic = true};
+
+	pqsignal(SIGHUP, SignalHandlerForConfigReload);
+	tk_begin_reading_process();
+	if (!tk_register_repairer(&request))
+		proc_exit(0);
+	request.temp_file_limit = temp_file_limit;
+	connect_to_database(&request);
+	request.memory_kb = maintenance_work_mem;
+	tk_pin_setting("lock_timeout", REPAIRER_LOCK_TIMEOUT);
+
+	PG_TRY();
+	{
+		tk_pin_encoding();
+		repair_due_tables(&request);
+	}
+	PG_CATCH();
+	{
+		bool		has_given_way = tk_end_giving_way();
+
+		pass_on_error(&request);
+		tk_note_repair_error(&request, has_given_way);
 	}
 	PG_END_TRY();
 	proc_exit(0);

@@ -21,12 +21,14 @@
 #include "utils/timestamp.h"
 #include "utils/xid8.h"
 
+#include "server/catalog/kept_keys.h"
 #include "server/catalog/members.h"
 #include "server/catalog/rows.h"
 #include "server/catalog/warning_messages.h"
 #include "server/catalog/warnings.h"
 #include "server/oids.h"
 #include "server/runtime/entries.h"
+#include "server/runtime/table_changes.h"
 #include "server/table/leaves.h"
 #include "server/table/relatives.h"
 #include "server/table/table_topic.h"
@@ -76,8 +78,8 @@ make_kind_array(uint64 kinds)
 	return PointerGetDatum(construct_array(names, n, TEXTOID, -1, false, TYPALIGN_INT));
 }
 
-static uint64
-find_kinds(TkRemedy remedy)
+uint64
+tk_kinds_with_remedy(TkRemedy remedy)
 {
 	uint64		kinds = 0;
 
@@ -89,10 +91,26 @@ find_kinds(TkRemedy remedy)
 	return kinds;
 }
 
+/* A verification replaces values as the pipeline does, so it can't tell whether the table still has such ones. */
+uint64
+tk_verifiable_kinds(void)
+{
+	return (tk_kinds_with_remedy(TK_REMEDY_RESYNC) | tk_kinds_with_remedy(TK_REMEDY_DELETE_STALE)) &
+		~(TK_WARNING_BIT(TK_WARNING_INVALID_BYTES) | TK_WARNING_BIT(TK_WARNING_VALUE_NULLED));
+}
+
 static Datum
 make_remedy_array(TkRemedy remedy)
 {
-	return make_kind_array(find_kinds(remedy));
+	return make_kind_array(tk_kinds_with_remedy(remedy));
+}
+
+/* After the commit the worker starts a process that looks at the warnings (server/runtime/repairer.c). */
+static void
+wake_auto_repair(const TkDefinition *d)
+{
+	if (tk_find_option(d->raw_options, "auto_repair") != NULL)
+		tk_note_table_change();
 }
 
 static void
@@ -137,6 +155,22 @@ lacks_events(const TkDefinition *d, const TkWarning *warning)
 	return entry != NULL && entry->outbox;
 }
 
+/*
+ * No warning is settled while rows have expired, and after most kinds kafka.repair() sends these by itself.  The
+ * catalog of version 1.2 lacks the procedure that always does.
+ */
+static const char *
+propose_deletes(TkWarningKind kind, const char *arguments)
+{
+	bool		expired_too = (TK_WARNING_BIT(kind) & TK_WARNINGS_OF_KEYS_ONLY) != 0 && tk_remembers_kept_keys();
+
+	return psprintf("%sCALL kafka.%s(%s, delete_stale => true) makes the topic equal to the table%s. "
+					"The topic may have the only copy of the keys that this deletes. "
+					"Or accept the difference: SELECT kafka.dismiss_warnings(%s).",
+					kind == TK_WARNING_UNLOGGED ? "After SET LOGGED, " : "", expired_too ? "repair_expired" : "repair",
+					arguments, expired_too ? ", and sends rows again whose records have expired" : "", arguments);
+}
+
 const char *
 tk_warning_hint(const TkDefinition *d, const TkWarning *warning)
 {
@@ -153,9 +187,7 @@ tk_warning_hint(const TkDefinition *d, const TkWarning *warning)
 	if (tk_warning_remedy(warning->kind) == TK_REMEDY_RESYNC)
 		return psprintf("CALL kafka.repair(%s) sends the rows that differ, and SELECT kafka.resync(%s) sends all rows.",
 						arguments, arguments);
-	return psprintf("%sCALL kafka.repair(%s, delete_stale => true) makes the topic equal to the table. "
-					"Or accept the difference: SELECT kafka.dismiss_warnings(%s).",
-					warning->kind == TK_WARNING_UNLOGGED ? "After SET LOGGED, " : "", arguments, arguments);
+	return propose_deletes(warning->kind, arguments);
 }
 
 void
@@ -184,6 +216,20 @@ outdates_unsent_rows(TkWarningKind kind)
 {
 	return tk_warning_remedy(kind) == TK_REMEDY_RESYNC && kind != TK_WARNING_ROWS_MISSING &&
 		kind != TK_WARNING_INVALID_BYTES && kind != TK_WARNING_VALUE_MISSING;
+}
+
+/* What auto_repair has failed to mend is not tried again only because it has happened again (verify/attempts.c). */
+static TkCell
+inherit_attempt(const TkRow *known, const char *column)
+{
+	TkCell		cell = {.column = column,.isnull = true};
+
+	if (known != NULL && DatumGetInt32(tk_get_value(known, "failures")) > 0)
+	{
+		cell.value = tk_get_value(known, column);
+		cell.isnull = tk_is_null(known, column);
+	}
+	return cell;
 }
 
 /* A row replaces the member's earlier one, so a table that is truncated every minute has only one. */
@@ -232,8 +278,11 @@ tk_store_warning(const TkDefinition *d, const TkWarning *warning)
 							   TK_CELL("reason", reason), TK_CELL("hint", hint),
 							   TK_CELL("since", TimestampTzGetDatum(since)), TK_CELL("latest", TimestampTzGetDatum(now)),
 							   TK_CELL("lsn", LSNGetDatum(GetXLogInsertRecPtr())), changed_by,
-							   TK_CELL("dismissed", dismissed)));
+							   TK_CELL("dismissed", dismissed),
+							   inherit_attempt(known, "tried_with"), inherit_attempt(known, "failures"),
+							   inherit_attempt(known, "retry_at"), inherit_attempt(known, "auto_repair")));
 	}
+	wake_auto_repair(d);
 	count_changes |= known == NULL;
 	return known == NULL;
 }
@@ -245,6 +294,10 @@ tk_warn(const TkDefinition *d, const TkWarning *warning)
 
 	/* A review stores the lasting conditions, but sees no table that has left the pipeline. */
 	Assert(tk_warning_remedy(warning->kind) != TK_REMEDY_DEFINITION || warning->kind == TK_WARNING_NOT_SENT);
+	if (warning->kind == TK_WARNING_PARTITION_REMOVED)
+		tk_keep_keys(d, warning->table, TK_LOSS_PARTITION);
+	if (warning->kind == TK_WARNING_REPLACED && !warning->has_own_keys)
+		tk_keep_keys(d, warning->table, TK_LOSS_TABLE);
 	if (entry != NULL && (entry->ignored_warnings & TK_WARNING_BIT(warning->kind)) != 0)
 		return;
 	tk_report_warning(d, warning);
@@ -284,15 +337,13 @@ tk_has_later_warning(const TkDefinition *d, Oid leaf, const char *set)
 /* The condition for the warnings of table $2 that a verification settles; describe_verifiable() gives $3 to $5. */
 #define IS_VERIFIABLE "\"table\" = $2 AND (kind = ANY ($3) OR (kind = ANY ($4) AND topic = $5))"
 
-/* A verification replaces values as the pipeline does, so it can't tell whether the table still has such ones. */
 static void
-describe_verifiable(const TkDefinition *d, Oid table, bool keys_too, Datum *values)
+describe_verifiable(const TkDefinition *d, Oid table, uint64 kinds, Datum *values)
 {
 	values[0] = Int32GetDatum(d->pipeline_id);
 	values[1] = ObjectIdGetDatum(table);
-	values[2] = make_kind_array(find_kinds(TK_REMEDY_RESYNC) &
-								~(TK_WARNING_BIT(TK_WARNING_INVALID_BYTES) | TK_WARNING_BIT(TK_WARNING_VALUE_NULLED)));
-	values[3] = make_kind_array(keys_too ? find_kinds(TK_REMEDY_DELETE_STALE) : 0);
+	values[2] = make_kind_array(kinds & tk_kinds_with_remedy(TK_REMEDY_RESYNC));
+	values[3] = make_kind_array(kinds & tk_kinds_with_remedy(TK_REMEDY_DELETE_STALE));
 	values[4] = make_topic_text(d, table);
 }
 
@@ -309,7 +360,7 @@ tk_find_verifiable_warnings(const TkDefinition *d, Oid table, Datum *seen)
 	int			n;
 	bool		isnull;
 
-	describe_verifiable(d, table, true, values);
+	describe_verifiable(d, table, tk_verifiable_kinds(), values);
 	n = (int) tk_execute(&find, values, NULL, false);
 	times = palloc(n * sizeof(Datum));
 	for (int i = 0; i < n; i++)
@@ -324,7 +375,7 @@ tk_find_verifiable_warnings(const TkDefinition *d, Oid table, Datum *seen)
 
 /* An earlier time doesn't prove that the verification has seen a warning's cause, which may have committed later. */
 void
-tk_settle_verified(const TkDefinition *d, Oid table, Datum seen, bool keys_too)
+tk_settle_verified(const TkDefinition *d, Oid table, Datum seen, uint64 kinds)
 {
 	static TkStatement settle = {
 		"DELETE FROM kafka.warning WHERE " UNLOCKED(IS_VERIFIABLE " AND latest = ANY ($6)"),
@@ -332,9 +383,22 @@ tk_settle_verified(const TkDefinition *d, Oid table, Datum seen, bool keys_too)
 	};
 	Datum		values[6];
 
-	describe_verifiable(d, table, keys_too, values);
+	describe_verifiable(d, table, kinds, values);
 	values[5] = seen;
 	remove_rows(&settle, values);
+}
+
+List *
+tk_find_warned_tables(const TkDefinition *d, uint64 kinds)
+{
+	static TkStatement find = {
+		"SELECT DISTINCT \"table\" FROM kafka.warning WHERE pipeline_id = $1 AND kind = ANY ($2)",
+		2, {INT4OID, TEXTARRAYOID}, NULL
+	};
+	Datum		values[2] = {Int32GetDatum(d->pipeline_id), make_kind_array(kinds)};
+
+	(void) tk_execute(&find, values, NULL, false);
+	return tk_result_oids();
 }
 
 void
@@ -363,7 +427,7 @@ tk_has_warnings(const TkDefinition *d, Oid table)
 static List *
 find_rows_of_stale_keys(const TkDefinition *d, Oid table)
 {
-	uint64		kinds = find_kinds(TK_REMEDY_DELETE_STALE);
+	uint64		kinds = tk_kinds_with_remedy(TK_REMEDY_DELETE_STALE);
 	bool		parent = get_rel_relkind(table) == RELKIND_PARTITIONED_TABLE || tk_may_have_children(table);
 	List	   *rows = parent ? NIL : find_rows(d, "table", table);
 	ListCell   *lc;
@@ -411,7 +475,10 @@ tk_settle_old_topics(const TkDefinition *d, Oid table)
 		if (strcmp(tk_get_text(row, "topic"), TextDatumGetCString(topic)) == 0)
 			continue;
 		if (DatumGetLSN(tk_get_value(row, "lsn")) > find_sent_position(d))
+		{
+			tk_pass_on_kept_keys(d, tk_get_text(row, "topic"), TextDatumGetCString(topic));
 			(void) tk_update_row(row, TK_CELLS(TK_CELL("topic", topic)));
+		}
 		else
 			remove_row(row);
 	}
@@ -422,7 +489,7 @@ outlasts_table(const TkRow *row)
 {
 	if (has_kind(row, TK_WARNING_BIT(TK_WARNING_NOT_SENT)))
 		return SearchSysCacheExists1(RELOID, tk_get_value(row, "member"));
-	if (has_kind(row, find_kinds(TK_REMEDY_DELETE_STALE)))
+	if (has_kind(row, tk_kinds_with_remedy(TK_REMEDY_DELETE_STALE)))
 		return DatumGetTimestampTz(tk_get_value(row, "latest")) >= GetCurrentTransactionStartTimestamp();
 	return has_kind(row, TK_WARNING_BIT(TK_WARNING_UNMASKED_COPY));
 }
@@ -464,8 +531,9 @@ tk_dismiss_warnings(const TkDefinition *d, Oid table, uint64 kinds)
 		4, {INT4OID, OIDOID, TEXTARRAYOID, TEXTARRAYOID}, NULL
 	};
 	Datum		values[4] = {Int32GetDatum(d->pipeline_id), ObjectIdGetDatum(table), make_kind_array(kinds),
-	make_kind_array(find_kinds(TK_REMEDY_DEFINITION) | find_kinds(TK_REMEDY_SUBSCRIPTION))};
+	make_kind_array(tk_kinds_with_remedy(TK_REMEDY_DEFINITION) | tk_kinds_with_remedy(TK_REMEDY_SUBSCRIPTION))};
 
 	count_changes = true;
+	wake_auto_repair(d);
 	return (int64) tk_execute(&dismiss, values, NULL, false);
 }

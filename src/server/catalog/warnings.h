@@ -23,7 +23,22 @@ typedef struct TkWarning
 								 * TK_REMEDY_RESYNC each needs its own snapshot. */
 	const char *reason;			/* like an errmsg(), in the database's encoding; it names the table */
 	const char *hint;			/* like an errhint(); NULL: the usual one for the kind's remedy */
+	bool		has_own_keys;	/* of TK_WARNING_REPLACED: the topic has only keys that this very table has
+								 * deleted */
 } TkWarning;
+
+/* The causes of all other warnings may also have kept rows or values from consumers. */
+#define TK_WARNINGS_OF_KEYS_ONLY (TK_WARNING_BIT(TK_WARNING_TRUNCATED) | TK_WARNING_BIT(TK_WARNING_PARTITION_REMOVED))
+
+/* After these a row's next record may not replace its earlier ones. */
+#define TK_WARNINGS_OF_NEW_KEYS (TK_WARNING_BIT(TK_WARNING_KEY_CHANGED) | TK_WARNING_BIT(TK_WARNING_REDEFINED))
+
+/* Return TK_WARNING_BIT()s: the kinds that have a remedy, and those that a verification can settle. */
+extern uint64 tk_kinds_with_remedy(TkRemedy remedy);
+extern uint64 tk_verifiable_kinds(void);
+
+/* Returns the set of tables that have a warning of one of these kinds. */
+extern List *tk_find_warned_tables(const TkDefinition *d, uint64 kinds);
 
 /* To be called when the transaction has ended. */
 extern void tk_announce_warnings(bool committed);
@@ -60,11 +75,8 @@ extern bool tk_has_later_warning(const TkDefinition *d, Oid leaf, const char *se
  */
 extern uint64 tk_find_verifiable_warnings(const TkDefinition *d, Oid table, Datum *seen);
 
-/*
- * A verification has seen these warnings, and then found all of the table's rows in its topic.  keys_too: and no other
- * keys.
- */
-extern void tk_settle_verified(const TkDefinition *d, Oid table, Datum seen, bool keys_too);
+/* A verification has seen these warnings, and then has disproved those of these kinds. */
+extern void tk_settle_verified(const TkDefinition *d, Oid table, Datum seen, uint64 kinds);
 
 /*
  * Removes a table's warnings.  kinds: TK_WARNING_BIT()s.  members: only for these OIDs; NIL: for all.

@@ -138,9 +138,11 @@ propose_repair(const char *pipeline, const TkVerifyRequest *request, int64 lacki
 		arguments = psprintf("%s, %s", arguments, quote_literal_cstr(tk_qualified_name(request->table)));
 	if (lacking > 0 && !request->repair)
 		return psprintf("CALL kafka.repair(%s) sends the missing and different rows.%s", arguments,
-						stale > 0 ? " With delete_stale => true it also deletes the stale keys." : "");
+						stale > 0 ? " With delete_stale => true it also deletes the stale keys, "
+						"of which the topic may have the only copy." : "");
 	if (stale > 0 && !request->delete_stale)
-		return psprintf("CALL kafka.repair(%s, delete_stale => true) deletes the stale keys.", arguments);
+		return psprintf("CALL kafka.repair(%s, delete_stale => true) deletes the stale keys, "
+						"of which the topic may have the only copy.", arguments);
 
 	/* The catalog of version 1.2 has neither this column nor this procedure. */
 	if (expired > 0 && !request->send_expired &&

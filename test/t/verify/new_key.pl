@@ -67,6 +67,20 @@ foreach my $variant (@variants[ 0 .. by_tier(3, 4) ])
 }
 
 #
+# The same fields in other bytes: only the id of the schema changes.
+#
+$name = 'rekey_wider';
+query($node, "CREATE TABLE $name (id int PRIMARY KEY); INSERT INTO $name VALUES (1)");
+create_pipeline($node, $name, tables => [$name], options => { topic_partitions => 1, format => 'avro' });
+query($node, "ALTER TABLE $name ALTER id TYPE bigint; INSERT INTO $name VALUES (2)");
+is(repair($node, $name, $name, delete_stale => 1), 'equal: 2 matching', 'a row matches under the old bytes of its key');
+is(warning_kinds($node, $name), 'key_changed', '... but the warning stays, because its delete would miss it');
+query($node, "DELETE FROM $name WHERE id = 1");
+is(repair($node, $name, $name, delete_stale => 1), 'equal: 1 matching, 1 deleted', '... as it does');
+is(warning_kinds($node, $name), '', '... and is settled when no such row is left');
+drop();
+
+#
 # A crash between the deletes and the rows, when the topic has had all rows under their new keys
 #
 change_key('rekey_crash');

@@ -259,7 +259,8 @@ $node->psql('postgres', "CALL kafka.accept_position('$name', pg_current_wal_flus
 my ($advice) = query($node, "SELECT hint FROM kafka.warnings WHERE pipeline = '$name'") =~ /(CALL kafka\.repair\(.*?\))/;
 my %before = map { ("$_->{partition} $_->{offset}" => 1) } consume(topic());
 query($node, $advice);
-is(query($node, "SELECT count(*) FROM kafka.warnings WHERE pipeline = '$name'"), 0, 'the hinted call settles the warning');
+is(query($node, "SELECT kind FROM kafka.warnings WHERE pipeline = '$name'"), 'redefined',
+	'the hinted call settles the warning, but not that of the partitions');
 
 my @new = grep { !$before{"$_->{partition} $_->{offset}"} && value($_) } consume(topic());
 my @deletes = grep { value($_)->{op} eq 'd' } @new;

@@ -70,6 +70,16 @@ is(warning_kinds($node, 'parts'), 'partition_removed', '... but that verdict set
 is(repair($node, 'expiring', 'parts', send_expired => 1), 'equal: 1 matching, 1 repaired', 'rows are sent on request');
 is(warning_kinds($node, 'parts'), '', '... which settles it');
 
+foreach my $removal ('TRUNCATE', 'DROP TABLE')
+{
+	expire('parts');
+	query($node, 'CREATE TABLE IF NOT EXISTS parts_2 PARTITION OF parts FOR VALUES IN (2)');
+	query($node, "INSERT INTO parts VALUES (2, 2); $removal parts_2");
+	query($node, query($node, q{SELECT substring(hint FROM '^CALL .*?[)]') FROM kafka.warnings}));
+	is(verification($node, 'expiring', 'parts') . warning_kinds($node, 'parts'),
+		'equal: 1 matching, 1 repaired, 1 deleted', "the hint after $removal settles its warning");
+}
+
 #
 # Retention overtakes a repair, and removes the only record which shows that a stale key has a row again.
 #
@@ -101,6 +111,8 @@ expire('older');
 verify($node, 'expiring_older', 'older', database => 'older');
 like(query($node, 'SELECT result, reason FROM kafka.verifications', database => 'older'),
 	qr/^expired\|the records of 1 rows have expired/, 'before the update of the extension the reason has the count');
+fails_with($node, q(SELECT kafka.alter_pipeline('expiring_older', '{"auto_repair": "rows"}')),
+	qr/needs version 1.3 of the extension\nHINT:  ALTER EXTENSION/, '... and auto_repair is refused', 'older');
 
 $node->stop;
 done_testing();

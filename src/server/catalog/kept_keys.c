@@ -1,0 +1,96 @@
+/*
+ * kept_keys.c
+ *	  The table kafka.kept_keys, which says of a topic that it may have the only copy of some keys.
+ *
+ * A repair can't tell why a key is stale.  Without these rows, a TRUNCATE would let auto_repair delete the keys of a
+ * partition that was dropped a year ago.  Warnings can't prevent that, because users dismiss and ignore them, and
+ * because they end with their table.  So a row stays until a verification has found no stale key in the topic.
+ */
+#include "postgres.h"
+
+#include "miscadmin.h"
+#include "utils/builtins.h"
+#include "utils/timestamp.h"
+
+#include "server/catalog/kept_keys.h"
+#include "server/catalog/members.h"
+#include "server/table/table_topic.h"
+
+bool
+tk_remembers_kept_keys(void)
+{
+	return !IsBinaryUpgrade && OidIsValid(tk_own_table("kept_keys"));
+}
+
+List *
+tk_find_kept_keys(const TkDefinition *d, const char *topic)
+{
+	if (!tk_remembers_kept_keys())
+		return NIL;
+	return tk_find_rows("kept_keys",
+						TK_CELLS(TK_OF_PIPELINE(d->pipeline_id), TK_CELL("topic", CStringGetTextDatum(topic))));
+}
+
+int
+tk_causes_of_kept_keys(const List *rows)
+{
+	int			causes = 0;
+	const ListCell *lc;
+
+	foreach(lc, rows)
+		causes |= DatumGetInt32(tk_get_value(lfirst(lc), "causes"));
+	return causes;
+}
+
+/* The row is always a new one, because a verification that is under way may be about to delete the older ones. */
+static void
+add_causes(const TkDefinition *d, const char *topic, int causes)
+{
+	List	   *older = tk_find_kept_keys(d, topic);
+	ListCell   *lc;
+
+	foreach(lc, older)
+		(void) tk_delete_row(lfirst(lc));
+	tk_insert_row("kept_keys",
+				  TK_CELLS(TK_OF_PIPELINE(d->pipeline_id), TK_CELL("topic", CStringGetTextDatum(topic)),
+						   TK_CELL("causes", Int32GetDatum(causes | tk_causes_of_kept_keys(older))),
+						   TK_CELL("latest", TimestampTzGetDatum(GetCurrentTimestamp()))));
+}
+
+void
+tk_keep_keys(const TkDefinition *d, Oid table, TkKeyLoss cause)
+{
+	if (tk_remembers_kept_keys())
+		add_causes(d, tk_topic_of_table(d, table, tk_load_table_entry(d, table)), (int) cause);
+}
+
+void
+tk_pass_on_kept_keys(const TkDefinition *d, const char *old_topic, const char *topic)
+{
+	int			causes = tk_causes_of_kept_keys(tk_find_kept_keys(d, old_topic));
+
+	if (causes != 0)
+		add_causes(d, topic, causes);
+}
+
+static TimestampTz
+get_time(const TkRow *row)
+{
+	return DatumGetTimestampTz(tk_get_value(row, "latest"));
+}
+
+void
+tk_forget_kept_keys(const TkDefinition *d, const char *topic, const List *seen)
+{
+	const ListCell *row;
+	const ListCell *lc;
+
+	foreach(row, tk_find_kept_keys(d, topic))
+	{
+		foreach(lc, seen)
+		{
+			if (get_time(lfirst(lc)) == get_time(lfirst(row)))
+				(void) tk_delete_row(lfirst(row));
+		}
+	}
+}

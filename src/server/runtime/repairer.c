@@ -1,0 +1,139 @@
+/*
+ * repairer.c
+ *	  When the process of the option auto_repair starts, and its place in the registry.
+ *
+ * The worker only registers it with the postmaster, and reads no catalog for that.  It does so at its own start, after
+ * commits that have changed tables or warnings, and at the time that the last repairer has asked for.  A repairer that
+ * asks for none, say because it was terminated, is followed by another.  What is to be done is all in the catalog.
+ *
+ * Like a call of kafka.repair(), a repairer outlasts restarts of the worker.
+ */
+#include "postgres.h"
+
+#include "miscadmin.h"
+#include "storage/ipc.h"
+
+#include "server/failpoint.h"
+#include "server/runtime/process.h"
+#include "server/runtime/repairer.h"
+#include "server/runtime/table_changes.h"
+
+/* A worker starts at most one repairer in this time. */
+#define START_MS TK_PAUSE(5000)
+
+/* What a repairer gets in bgw_extra */
+typedef struct Assignment
+{
+	Oid			database;
+	Oid			catalog;
+	int32		pipeline_id;
+} Assignment;
+
+/* The repairer's pipeline.  If that is dropped, the entry no longer has this process's pid. */
+static TkPipelineEntry *own_entry;
+
+/* These are single words.  If one isn't up to date, it is read again soon. */
+bool
+tk_is_worker_slot_wanted(void)
+{
+	for (int i = 0; i < tk_shared->nentries; i++)
+	{
+		const TkPipelineEntry *entry = &tk_shared->entries[i];
+
+		if (entry->in_use && entry->wanted && entry->no_worker)
+			return true;
+	}
+	return false;
+}
+
+static void
+start_repairer(const TkPipelineEntry *entry)
+{
+	static bool lacked_slot = false;
+	Assignment	assignment = {entry->database, entry->catalog, entry->pipeline_id};
+	char		name[BGW_MAXLEN];
+	BackgroundWorker worker;
+	bool		started;
+
+	snprintf(name, sizeof(name), "transactional_kafka repairer %s", NameStr(entry->name));
+	worker = tk_describe_process(name, "transactional_kafka repairer", "tk_repairer_main", (Datum) 0);
+	worker.bgw_notify_pid = 0;
+	memcpy(worker.bgw_extra, &assignment, sizeof(assignment));
+	started = !tk_is_worker_slot_wanted() && RegisterDynamicBackgroundWorker(&worker, NULL);
+	if (!started && !lacked_slot)
+		ereport(LOG,
+				(errcode(ERRCODE_CONFIGURATION_LIMIT_EXCEEDED),
+				 errmsg("auto_repair of pipeline \"%s\" waits for a free background worker slot", NameStr(entry->name)),
+				 errhint("Raise max_worker_processes and restart the server.")));
+	lacked_slot = !started;
+}
+
+void
+tk_tend_repairer(TkPipelineEntry *entry)
+{
+	static int64 earliest_us = 0;
+	static uint32 known_changes;
+	int64		now = tk_now_us();
+	uint32		changes = tk_count_table_changes(entry);
+
+	if (now < earliest_us || entry->repairer != 0 ||
+		(earliest_us != 0 && changes == known_changes && now < entry->repairer_due_us))
+		return;
+	earliest_us = tk_deadline_in(START_MS);
+	known_changes = changes;
+	LWLockAcquire(tk_shared->lock, LW_EXCLUSIVE);
+	entry->repairer_due_us = 0;
+	LWLockRelease(tk_shared->lock);
+	start_repairer(entry);
+}
+
+static void
+unregister_repairer(int code, Datum arg)
+{
+	LWLockReleaseAll();
+	LWLockAcquire(tk_shared->lock, LW_EXCLUSIVE);
+	if (own_entry->repairer == MyProcPid)
+		own_entry->repairer = 0;
+	LWLockRelease(tk_shared->lock);
+}
+
+bool
+tk_register_repairer(TkVerifyRequest *request)
+{
+	Assignment	assignment;
+	bool		registered;
+
+	memcpy(&assignment, MyBgworkerEntry->bgw_extra, sizeof(assignment));
+	request->database = assignment.database;
+	request->catalog = assignment.catalog;
+	request->pipeline_id = assignment.pipeline_id;
+	request->caller = MyProcPid;
+
+	LWLockAcquire(tk_shared->lock, LW_EXCLUSIVE);
+	own_entry = tk_registry_find(assignment.database, assignment.catalog, assignment.pipeline_id);
+	registered = own_entry != NULL && own_entry->repairer == 0;
+	if (registered)
+	{
+		own_entry->repairer = MyProcPid;
+		own_entry->repairer_due_us = 0;
+	}
+	LWLockRelease(tk_shared->lock);
+	if (registered)
+		before_shmem_exit(unregister_repairer, 0);
+	return registered;
+}
+
+bool
+tk_may_repairer_stay(void)
+{
+	return own_entry->repairer == MyProcPid && own_entry->in_use && own_entry->wanted && !tk_is_worker_slot_wanted();
+}
+
+void
+tk_schedule_repairer(int64 due_us)
+{
+	LWLockAcquire(tk_shared->lock, LW_EXCLUSIVE);
+	if (own_entry->repairer == MyProcPid)
+		own_entry->repairer_due_us = due_us;
+	LWLockRelease(tk_shared->lock);
+}

@@ -1,0 +1,30 @@
+/*
+ * repairer.h
+ *	  When the process of the option auto_repair starts, and its place in the registry.
+ */
+#ifndef TK_REPAIRER_H
+#define TK_REPAIRER_H
+
+#include "postgres.h"
+
+#include "server/runtime/registry.h"
+
+/* For the pipeline's worker: starts a repairer if one may be needed.  It neither waits nor fails. */
+extern void tk_tend_repairer(TkPipelineEntry *entry);
+
+/*
+ * Makes this process the only repairer of the pipeline that it was started for, and fills in the request.  Returns
+ * false if there is another one, or if the pipeline is gone.
+ */
+extern bool tk_register_repairer(TkVerifyRequest *request);
+
+/* Is the pipeline still to run, and can the other ones spare this process's slot? */
+extern bool tk_may_repairer_stay(void);
+
+/* Does a pipeline wait for a background worker slot?  A signal handler may ask. */
+extern bool tk_is_worker_slot_wanted(void);
+
+/* Unless tables or warnings change, no repairer is needed before this time, by tk_now_us(). */
+extern void tk_schedule_repairer(int64 due_us);
+
+#endif							/* TK_REPAIRER_H */

@@ -1,0 +1,164 @@
+/*
+ * attempts.c
+ *	  Notes in a table's warnings what the option auto_repair has tried, and when it tries again.
+ *
+ * An attempt is stored as a failure before it begins.  So after a crash it is repeated, but a table that causes crashes
+ * or errors is taken less and less often.  If a table can't be mended, it is left alone until the signature of its plan
+ * changes, or another kind of warning comes.  A warning that replaces a failed one inherits this state (warnings.c),
+ * because the repair itself warns of each row that it can't send.
+ */
+#include "postgres.h"
+
+#include "utils/builtins.h"
+#include "utils/timestamp.h"
+
+#include "protocol/pipeline.h"
+#include "server/failpoint.h"
+#include "server/runtime/entries.h"
+#include "server/runtime/verify_progress.h"
+#include "verify/attempts.h"
+
+/* The pause after a failure.  Each further one makes it four times as long. */
+#define RETRY_FIRST_MS 10000
+#define RETRY_MOST_MS (INT64CONST(1000) * SECS_PER_DAY)
+
+/* A table is given up when so many attempts have left rows or keys. */
+#define FUTILE_MAX 2
+
+/* The attempt under way.  Its list of warnings isn't valid. */
+static TkRepairPlan attempt;
+
+/* The time of the newest warning that it has taken up */
+static TimestampTz newest_warning;
+
+static TimestampTz
+find_retry_time(int failures)
+{
+	int64		ms = RETRY_FIRST_MS;
+
+	for (int i = 1; i < failures && ms < RETRY_MOST_MS; i++)
+		ms *= 4;
+	return TimestampTzPlusMilliseconds(GetCurrentTimestamp(), TK_PAUSE(Min(ms, RETRY_MOST_MS)));
+}
+
+static TimestampTz
+get_latest(const TkRow *warning)
+{
+	return DatumGetTimestampTz(tk_get_value(warning, "latest"));
+}
+
+/* Returns false if another transaction has locked one of the warnings. */
+static bool
+mark_warnings(const List *warnings, int failures, TimestampTz retry_at, const char *outcome)
+{
+	TkCell		retry = {"retry_at", TimestampTzGetDatum(retry_at), retry_at == DT_NOEND};
+	bool		all = true;
+	const ListCell *lc;
+
+	foreach(lc, warnings)
+		all &= tk_update_row(lfirst(lc), TK_CELLS(TK_CELL("tried_with", Int64GetDatum(attempt.signature)),
+												  TK_CELL("failures", Int32GetDatum(failures)), retry,
+												  TK_CELL("auto_repair", CStringGetTextDatum(outcome))));
+	return all;
+}
+
+static TkRepairPlan
+plan_again(void)
+{
+	return tk_plan_repair(tk_pipeline->definition->pipeline_id, attempt.relid);
+}
+
+/* Warnings that have come meanwhile stay due, unless the attempt has failed: then they may be its own. */
+static void
+end_attempt(int failures, TimestampTz retry_at, const char *outcome)
+{
+	List	   *warnings = OidIsValid(attempt.relid) ? plan_again().warnings : NIL;
+	ListCell   *lc;
+
+	foreach(lc, warnings)
+	{
+		if (failures == 0 && (tk_is_null(lfirst(lc), "tried_with") || get_latest(lfirst(lc)) > newest_warning))
+			warnings = foreach_delete_current(warnings, lc);
+	}
+	(void) mark_warnings(warnings, failures, retry_at, outcome);
+	attempt.relid = InvalidOid;
+}
+
+/* A warning that is locked could be neither marked nor settled, so the table would be read again and again. */
+bool
+tk_begin_attempt(const TkRepairPlan *plan)
+{
+	int			failures = plan->failures + 1;
+	ListCell   *lc;
+
+	attempt = *plan;
+	newest_warning = DT_NOBEGIN;
+	foreach(lc, plan->warnings)
+		newest_warning = Max(newest_warning, get_latest(lfirst(lc)));
+	if (!plan->compares)
+		(void) mark_warnings(plan->warnings, 0, DT_NOEND, plan->limit);
+	else if (mark_warnings(plan->warnings, failures, find_retry_time(failures), "a repair has begun"))
+		return true;
+	else
+		tk_postpone_attempt();
+	attempt.relid = InvalidOid;
+	return false;
+}
+
+void
+tk_check_attempt(void)
+{
+	if (plan_again().signature != attempt.signature)
+		ereport(ERROR,
+				(errcode(ERRCODE_T_R_SERIALIZATION_FAILURE),
+				 errmsg("table %s was changed while it was repaired", tk_qualified_name(attempt.relid))));
+}
+
+/* A worker creates the missing topics of its tables when it starts. */
+static void
+have_topic_created(void)
+{
+	TK_SET_FIELD(tk_verified_entry->altered, true);
+	tk_wake_worker(tk_verified_entry);
+}
+
+void
+tk_finish_attempt(const TkComparison *c, const char *reason)
+{
+	const int64 *keys = c->found.keys;
+	int			failures = attempt.failures + 1;
+	int64		unmended = tk_count_lacking_rows(c) + (attempt.deletes ? keys[TK_FOUND_STALE] : 0);
+	bool		futile = c->no_verdict != NULL || unmended > 0;
+
+	ereport(LOG,
+			(errmsg("auto_repair of pipeline \"%s\" has compared table %s; rows sent: " INT64_FORMAT
+					", keys deleted: " INT64_FORMAT,
+					tk_pipeline->name, tk_qualified_name(c->relid), c->repaired, c->deleted)));
+	if (!futile && keys[TK_FOUND_STALE] > 0 && attempt.limit != NULL)
+		reason = attempt.limit;
+	if (reason == NULL)
+		reason = "the repair has not settled this warning";
+	if (c->lacks_topic && failures < FUTILE_MAX && tk_pipeline->options->create_topics)
+		have_topic_created();
+
+	if (futile)
+		end_attempt(failures, failures < FUTILE_MAX ? find_retry_time(failures) : DT_NOEND, reason);
+	else if (keys[TK_FOUND_UNSETTLED] > 0)
+		end_attempt(failures, find_retry_time(failures), reason);
+	else
+		end_attempt(0, DT_NOEND, reason);
+}
+
+void
+tk_postpone_attempt(void)
+{
+	end_attempt(attempt.failures, find_retry_time(1), "the repair has given way to other work");
+}
+
+void
+tk_fail_attempt(const char *error)
+{
+	int			failures = attempt.failures + 1;
+
+	end_attempt(failures, find_retry_time(failures), psprintf("the repair has failed: %s", error));
+}

@@ -1,0 +1,185 @@
+/*
+ * auto_repair.c
+ *	  The steps of the process that carries out the option auto_repair.
+ *
+ * It plans each table that has a warning, waits, and plans it again.  If the signature is the same, the table has had
+ * no DDL in between, and is repaired as by kafka.repair_expired().  All else is left to the next process.
+ */
+#include "postgres.h"
+
+#include "miscadmin.h"
+#include "utils/timestamp.h"
+
+#include "protocol/control.h"
+#include "protocol/pipeline.h"
+#include "server/catalog/unfinished.h"
+#include "server/failpoint.h"
+#include "server/oids.h"
+#include "server/runtime/clock.h"
+#include "server/runtime/repairer.h"
+#include "server/table/leaves.h"
+#include "verify/attempts.h"
+#include "verify/auto_repair.h"
+#include "verify/give_way.h"
+#include "verify/tables.h"
+
+/* A table must have had no DDL for so long. */
+#define QUIET_MS TK_PAUSE(5000)
+
+/* Nothing tells of a snapshot's end, of some DDL that makes a table mendable, or of the end of an error's cause. */
+#define SNAPSHOT_LOOK_MS TK_PAUSE(10000)
+#define FAILED_LOOK_MS TK_PAUSE(60000)
+
+#define NAP_MS 100
+
+/* A table that had to give way, or has failed, must not keep the others waiting. */
+static int
+compare_due_times(const ListCell *a, const ListCell *b)
+{
+	return timestamp_cmp_internal(((const TkRepairPlan *) lfirst(a))->due_at,
+								  ((const TkRepairPlan *) lfirst(b))->due_at);
+}
+
+/* Returns the plans that are due.  Lowers *next_us to the time at which the other tables need a look. */
+static List *
+list_due_plans(int32 pipeline_id, int64 *next_us)
+{
+	List	   *due = NIL;
+	ListCell   *lc;
+
+	foreach(lc, tk_list_tables_to_repair(pipeline_id))
+	{
+		TkRepairPlan plan = tk_plan_repair(pipeline_id, lfirst_oid(lc));
+		TimestampTz now = GetCurrentTimestamp();
+
+		if (plan.due_at <= now)
+			due = lappend(due, memcpy(palloc(sizeof(plan)), &plan, sizeof(plan)));
+		else if (plan.due_at != DT_NOEND)
+			*next_us = Min(*next_us, tk_now_us() + (plan.due_at - now));
+		if (plan.failures > 0)
+			*next_us = Min(*next_us, tk_deadline_in(FAILED_LOOK_MS));
+	}
+	list_sort(due, compare_due_times);
+	return due;
+}
+
+/* A snapshot may settle the warnings by itself, and a repair would have to wait for it. */
+static List *
+drop_unfinished_tables(int32 pipeline_id, List *plans, int64 *next_us)
+{
+	const TkDefinition *d = plans != NIL ? tk_definition_by_id(pipeline_id) : NULL;
+	TkUnfinished found;
+	List	   *unfinished;
+	ListCell   *lc;
+
+	if (d == NULL)
+		return NIL;
+	found = tk_find_unfinished(d, tk_parse_pipeline_options(d->raw_options, psprintf("pipeline \"%s\"", d->name)));
+	unfinished = tk_make_oid_set(list_concat(found.begun, found.expected));
+	foreach(lc, plans)
+	{
+		if (tk_oids_in_set(tk_sent_leaves_of(d, ((const TkRepairPlan *) lfirst(lc))->relid), unfinished) == NIL)
+			continue;
+		plans = foreach_delete_current(plans, lc);
+		*next_us = Min(*next_us, tk_deadline_in(SNAPSHOT_LOOK_MS));
+	}
+	return plans;
+}
+
+List *
+tk_await_due_repairs(int32 pipeline_id)
+{
+	int64		next_us = PG_INT64_MAX;
+	int64		quiet_until;
+	List	   *plans;
+
+	tk_transaction_begin();
+	MemoryContextSwitchTo(tk_pipeline->context);
+	plans = drop_unfinished_tables(pipeline_id, list_due_plans(pipeline_id, &next_us), &next_us);
+	tk_transaction_commit();
+	if (plans == NIL)
+		tk_schedule_repairer(next_us);
+
+	quiet_until = tk_deadline_in(QUIET_MS);
+	while (plans != NIL && tk_may_repairer_stay() && tk_ms_until(quiet_until) > 0)
+	{
+		tk_sleep_briefly(NAP_MS);
+		CHECK_FOR_INTERRUPTS();
+	}
+	return tk_may_repairer_stay() ? plans : NIL;
+}
+
+/* Returns whether the request now has a table to repair. */
+static bool
+begin_repair(TkVerifyRequest *request, const TkRepairPlan *earlier)
+{
+	TkRepairPlan plan;
+	bool		begun;
+
+	tk_transaction_begin();
+	plan = tk_plan_repair(request->pipeline_id, earlier->relid);
+	begun = plan.due_at != DT_NOEND && plan.signature == earlier->signature && tk_begin_attempt(&plan);
+	tk_transaction_commit();
+	request->table = plan.relid;
+	request->delete_stale = plan.deletes;
+	request->done_until = InvalidOid;
+	return begun;
+}
+
+static void
+postpone_repair(void)
+{
+	tk_transaction_begin();
+	tk_postpone_attempt();
+	tk_transaction_commit();
+}
+
+void
+tk_make_due_repairs(TkVerifyRequest *request, const List *plans)
+{
+	const ListCell *lc;
+
+	foreach(lc, plans)
+	{
+		bool		redefined;
+
+		if (!begin_repair(request, (const TkRepairPlan *) lfirst(lc)))
+			continue;
+		tk_begin_giving_way();
+		redefined = !tk_verify_tables(request);
+		(void) tk_end_giving_way();
+		if (redefined)
+		{
+			postpone_repair();
+			return;
+		}
+	}
+}
+
+/* The table was locked or altered, or the pipeline was changed or has stopped.  None of this is the repair's fault. */
+static bool
+is_disturbance(const TkVerifyRequest *request)
+{
+	return request->outcome == TK_VERIFIER_AGAIN || request->sqlerrcode == ERRCODE_LOCK_NOT_AVAILABLE ||
+		ERRCODE_TO_CATEGORY(request->sqlerrcode) == ERRCODE_TRANSACTION_ROLLBACK || !tk_may_repairer_stay();
+}
+
+void
+tk_note_repair_error(const TkVerifyRequest *request, bool has_given_way)
+{
+	if (has_given_way || is_disturbance(request))
+	{
+		postpone_repair();
+		return;
+	}
+	if (!OidIsValid(request->table))
+		tk_schedule_repairer(tk_deadline_in(FAILED_LOOK_MS));
+	ereport(LOG,
+			(errcode(request->sqlerrcode),
+			 errmsg("auto_repair has failed, and tries again later: %s", request->message),
+			 request->detail[0] != '\0' ? errdetail_internal("%s", request->detail) : 0,
+			 request->hint[0] != '\0' ? errhint("%s", request->hint) : 0));
+	tk_transaction_begin();
+	tk_fail_attempt(request->message);
+	tk_transaction_commit();
+}

@@ -1,0 +1,28 @@
+/*
+ * auto_repair.h
+ *	  The steps of the process that carries out the option auto_repair.
+ *
+ * All functions are called outside a transaction.
+ */
+#ifndef TK_AUTO_REPAIR_H
+#define TK_AUTO_REPAIR_H
+
+#include "postgres.h"
+
+#include "nodes/pg_list.h"
+
+#include "server/runtime/verification.h"
+
+/*
+ * Returns the plans of the tables that were due some seconds ago, and waits for that long.  If there are none, it says
+ * at once when the next process is needed.  The pipeline need not be loaded.
+ */
+extern List *tk_await_due_repairs(int32 pipeline_id);
+
+/* Repairs those tables whose plans are still the same, one after the other. */
+extern void tk_make_due_repairs(TkVerifyRequest *request, const List *plans);
+
+/* To be called after an error of these two, which the request describes. */
+extern void tk_note_repair_error(const TkVerifyRequest *request, bool has_given_way);
+
+#endif							/* TK_AUTO_REPAIR_H */

@@ -1,0 +1,230 @@
+/*
+ * repair_plan.c
+ *	  What the option auto_repair does about a table's warnings, and when.
+ *
+ * It takes up the warnings that a verification can settle.  A repair deletes all stale keys or none, so it deletes only
+ * if a warning asks for that, and if no cause of stale keys forbids it (server/catalog/kept_keys.c).
+ *
+ * A warning's row says with which signature it was taken up last (attempts.c).  That tells what is new.
+ */
+#include "postgres.h"
+
+#include "catalog/pg_type.h"
+#include "common/hashfn.h"
+#include "executor/spi.h"
+#include "utils/timestamp.h"
+
+#include "server/catalog/kept_keys.h"
+#include "server/catalog/warnings.h"
+#include "server/oids.h"
+#include "server/table/relatives.h"
+#include "server/table/table_topic.h"
+#include "verify/repair_plan.h"
+
+#define KIND(name) TK_WARNING_BIT(TK_WARNING_##name)
+
+/* What the plan depends on */
+typedef struct Facts
+{
+	const TkDefinition *d;
+	const TkTableEntry *entry;	/* NULL: the table has no options */
+	const char *topic;
+	uint64		all_kinds;		/* of the table's warnings, also dismissed ones */
+	uint64		kinds;			/* of those that the plan is about */
+	int64		catalog_version;
+	bool		is_detaching;
+} Facts;
+
+static TkAutoRepair
+find_mode(const TkDefinition *d)
+{
+	if (d == NULL || !d->enabled || d->dropping)
+		return TK_AUTO_REPAIR_OFF;
+	return tk_parse_pipeline_options(d->raw_options, psprintf("pipeline \"%s\"", d->name))->auto_repair;
+}
+
+/* The lock keeps DROP EXTENSION from beginning while we have locked other tables of the extension. */
+static const TkDefinition *
+find_definition(int32 pipeline_id)
+{
+	const TkDefinition *d = OidIsValid(tk_lock_catalog()) ? tk_definition_by_id(pipeline_id) : NULL;
+
+	return find_mode(d) != TK_AUTO_REPAIR_OFF && tk_remembers_kept_keys() ? d : NULL;
+}
+
+List *
+tk_list_tables_to_repair(int32 pipeline_id)
+{
+	const TkDefinition *d = find_definition(pipeline_id);
+
+	return d != NULL ? tk_find_warned_tables(d, tk_verifiable_kinds()) : NIL;
+}
+
+/* While its lasting condition holds, the next change would bring such a warning back. */
+static uint64
+find_futile_kinds(uint64 all_kinds)
+{
+	return ((all_kinds & KIND(KEY_NOT_LOGGED)) != 0 ? KIND(KEY_MISSING) : 0) |
+		((all_kinds & KIND(KEY_INEXACT)) != 0 ? KIND(KEY_SHARED) : 0);
+}
+
+static uint64
+get_kind(const TkRow *row)
+{
+	return TK_WARNING_BIT(tk_find_warning_kind(tk_get_text(row, "kind")));
+}
+
+/* Keys in a former topic are out of a repair's reach. */
+static List *
+choose_warnings(Facts *facts, Oid relid)
+{
+	List	   *rows = tk_find_rows("warning", TK_CELLS(TK_OF_PIPELINE(facts->d->pipeline_id),
+														TK_CELL("table", ObjectIdGetDatum(relid))));
+	List	   *chosen = NIL;
+	uint64		wanted;
+	ListCell   *lc;
+
+	foreach(lc, rows)
+		facts->all_kinds |= get_kind(lfirst(lc));
+	wanted = tk_verifiable_kinds() & ~find_futile_kinds(facts->all_kinds);
+	foreach(lc, rows)
+	{
+		uint64		kind = get_kind(lfirst(lc));
+
+		if ((kind & wanted) == 0 || ((kind & tk_kinds_with_remedy(TK_REMEDY_DELETE_STALE)) != 0 &&
+									 strcmp(tk_get_text(lfirst(lc), "topic"), facts->topic) != 0))
+			continue;
+		facts->kinds |= kind;
+		chosen = lappend(chosen, lfirst(lc));
+	}
+	return chosen;
+}
+
+/* DDL writes new versions of these rows, whereas VACUUM and ANALYZE change them in place. */
+static void
+read_catalog(Facts *facts, Oid relid)
+{
+	static TkStatement read = {
+		"SELECT coalesce(sum(writer::text::int8), 0)::int8, "
+		"EXISTS (SELECT FROM pg_inherits WHERE inhparent = ANY ($2) AND inhdetachpending) "
+		"FROM (SELECT xmin FROM pg_class WHERE oid = ANY ($2) "
+		"UNION ALL SELECT xmin FROM pg_index WHERE indrelid = ANY ($2) "
+		"UNION ALL SELECT xmin FROM pg_attribute WHERE attrelid = $1 "
+		"UNION ALL SELECT xmin FROM pg_constraint WHERE conrelid = $1) versions (writer)",
+		2, {OIDOID, OIDARRAYOID}, NULL
+	};
+	Datum		values[] = {ObjectIdGetDatum(relid), tk_make_oid_array(tk_tables_below(list_make1_oid(relid)))};
+	bool		isnull;
+
+	(void) tk_execute(&read, values, NULL, false);
+	facts->catalog_version = DatumGetInt64(SPI_getbinval(SPI_tuptable->vals[0], SPI_tuptable->tupdesc, 1, &isnull));
+	facts->is_detaching = DatumGetBool(SPI_getbinval(SPI_tuptable->vals[0], SPI_tuptable->tupdesc, 2, &isnull));
+}
+
+/* Returns why the table must not be repaired at all, or NULL. */
+static const char *
+find_ban(const Facts *facts)
+{
+	if ((facts->all_kinds & KIND(UNMASKED_COPY)) != 0)
+		return "the table is skipped while it has the warning unmasked_copy";
+	if ((facts->all_kinds & KIND(SUBSCRIPTION_GAP)) != 0)
+		return "the table is skipped while it has the warning subscription_gap";
+	return NULL;
+}
+
+/* Returns why stale keys must stay, or NULL.  A partition that is being detached has no warning yet. */
+static const char *
+find_ban_on_deletes(const Facts *facts)
+{
+	const TkTableEntry *entry = facts->entry;
+	int			causes = tk_causes_of_kept_keys(tk_find_kept_keys(facts->d, facts->topic));
+
+	if (find_mode(facts->d) != TK_AUTO_REPAIR_ALL)
+		return "stale keys stay, because the option auto_repair is \"rows\"";
+	if (((facts->all_kinds | (entry != NULL ? entry->ignored_warnings : 0)) & KIND(TOPIC_SHARED)) != 0)
+		return "stale keys stay, because another database may write to the topic";
+	causes |= facts->is_detaching ? TK_LOSS_PARTITION : 0;
+	causes &= ~(entry != NULL ? tk_parse_table_options(entry->options, facts->d->name)->auto_delete : 0);
+	if ((causes & TK_LOSS_HISTORY) != 0)
+		return "stale keys stay, because the topic may have their only copy: "
+			"it has another history than the table, as after a restore, a failover or skipped transactions";
+	if ((causes & TK_LOSS_TABLE) != 0)
+		return "stale keys stay, because the topic may have their only copy, "
+			"and the table's option auto_delete lacks \"replaced\"";
+	if ((causes & TK_LOSS_PARTITION) != 0)
+		return "stale keys stay, because the topic may have their only copy, "
+			"and the table's option auto_delete lacks \"partition_removed\"";
+	return NULL;
+}
+
+static void
+decide_actions(TkRepairPlan *plan, const Facts *facts)
+{
+	if ((plan->limit = find_ban(facts)) != NULL)
+		return;
+	if ((facts->kinds & tk_kinds_with_remedy(TK_REMEDY_DELETE_STALE)) != 0)
+	{
+		plan->limit = find_ban_on_deletes(facts);
+		plan->deletes = plan->limit == NULL;
+	}
+	plan->compares = plan->deletes || (facts->kinds & ~TK_WARNINGS_OF_KEYS_ONLY) != 0;
+}
+
+static uint64
+add_bytes(uint64 signature, const void *bytes, Size len)
+{
+	return hash_bytes_extended((const unsigned char *) bytes, (int) len, signature);
+}
+
+static int64
+make_signature(const TkRepairPlan *plan, const Facts *facts)
+{
+	uint64		signature = add_bytes(plan->deletes, &facts->catalog_version, sizeof(int64));
+
+	signature = add_bytes(signature, facts->d->raw_options, VARSIZE(facts->d->raw_options));
+	if (facts->entry != NULL)
+		signature = add_bytes(signature, facts->entry->options, VARSIZE(facts->entry->options));
+	if (plan->limit != NULL)
+		signature = add_bytes(signature, plan->limit, strlen(plan->limit));
+	return (int64) signature;
+}
+
+static void
+decide_time(TkRepairPlan *plan)
+{
+	ListCell   *lc;
+
+	foreach(lc, plan->warnings)
+	{
+		const TkRow *row = (const TkRow *) lfirst(lc);
+
+		if (tk_is_null(row, "tried_with") || DatumGetInt64(tk_get_value(row, "tried_with")) != plan->signature)
+		{
+			plan->due_at = DT_NOBEGIN;
+			continue;
+		}
+		plan->failures = Max(plan->failures, DatumGetInt32(tk_get_value(row, "failures")));
+		if (!tk_is_null(row, "retry_at"))
+			plan->due_at = Min(plan->due_at, DatumGetTimestampTz(tk_get_value(row, "retry_at")));
+	}
+}
+
+TkRepairPlan
+tk_plan_repair(int32 pipeline_id, Oid relid)
+{
+	TkRepairPlan plan = {.relid = relid,.due_at = DT_NOEND};
+	Facts		facts = {.d = find_definition(pipeline_id)};
+
+	if (facts.d == NULL || tk_tables_with_topics(facts.d, list_make1_oid(relid)) == NIL)
+		return plan;
+	facts.entry = tk_load_table_entry(facts.d, relid);
+	facts.topic = tk_topic_of_table(facts.d, relid, facts.entry);
+	plan.warnings = choose_warnings(&facts, relid);
+	if (plan.warnings == NIL)
+		return plan;
+	read_catalog(&facts, relid);
+	decide_actions(&plan, &facts);
+	plan.signature = make_signature(&plan, &facts);
+	decide_time(&plan);
+	return plan;
+}

@@ -1,0 +1,135 @@
+# What the option auto_repair does about each kind of warning, and which keys it leaves alone.
+use strict;
+use warnings;
+
+use AutoRepair;
+use KafkaRequest ();
+use Test::More;
+use TransactionalKafka;
+use Verify qw(verification);
+
+my $node = new_node('main', "client_min_messages = error\n");
+
+sub create_tables
+{
+	my @names = @_;
+
+	query($node, join '', map { <<"SQL" } @names);
+CREATE TABLE $_ (id int PRIMARY KEY, v text); INSERT INTO $_ VALUES (1, 'one'), (2, 'two');
+SQL
+	return;
+}
+
+sub count_deletes
+{
+	my ($table) = @_;
+	return scalar grep { !defined $_->{payload} } consume("auto.public.$table");
+}
+
+create_server($node);
+create_tables(qw(filled rekeyed moved masked emptied swapped));
+query($node, <<'SQL');
+CREATE TABLE parts (id int PRIMARY KEY) PARTITION BY LIST (id);
+CREATE TABLE parts_1 PARTITION OF parts FOR VALUES IN (1);
+CREATE TABLE parts_2 PARTITION OF parts FOR VALUES IN (2);
+INSERT INTO parts VALUES (1), (2);
+CREATE SCHEMA aside;
+SQL
+create_pipeline($node, 'auto', options => {
+	include => 'public[.].*', follow => 'name', auto_repair => 'rows', topic_partitions => 1,
+	tables => { masked => { mask => { v => 'omit' } } } });
+
+#
+# rows
+#
+KafkaRequest::empty_partition(broker(), 'auto.public.filled') == 0 or die 'the records stay';
+query($node, <<'SQL');
+BEGIN;
+ALTER TABLE filled ADD n int DEFAULT 7;
+ALTER TABLE rekeyed RENAME id TO nr;
+ALTER TABLE moved RENAME TO renamed;
+ALTER TABLE masked ADD v_2 text DEFAULT 'secret';
+TRUNCATE emptied;
+COMMIT;
+SQL
+my $only_rows = 'stale keys stay, because the option auto_repair is "rows"';
+warnings_become($node, <<"END", '"rows" settles the warnings about rows and values, and says why others stay');
+emptied truncated: $only_rows
+masked column_added: the table is skipped while it has the warning unmasked_copy
+masked unmasked_copy
+rekeyed key_changed: $only_rows
+END
+is_mirrored($node, 'auto.public.filled', 'TABLE filled', 'rows whose records had expired have their new column');
+is_mirrored($node, 'auto.public.renamed', 'TABLE renamed', 'a renamed table is in its new topic');
+is(verification($node, 'auto', 'rekeyed'), 'different: 2 matching, 2 stale, 2 repaired', 'rows have their new keys');
+is(query($node, q(SELECT string_agg("table"::text, ' ' ORDER BY topic) FROM kafka.verifications WHERE automatic)),
+	'filled rekeyed renamed', 'the view tells which tables were repaired');
+
+query($node, <<'SQL');
+BEGIN;
+SELECT kafka.set_table('auto', 'masked', '{"mask": {"v": "omit", "v_2": {"replace": "*"}}}');
+SELECT kafka.dismiss_warnings('auto', 'masked', 'unmasked_copy');
+COMMIT;
+SQL
+becomes($node, q(SELECT kind FROM kafka.warnings WHERE "table" = 'masked'::regclass), '', 'a copy has got its mask');
+is_mirrored($node, 'auto.public.masked', q(SELECT id, '*' AS v_2 FROM masked), '... so its table is repaired');
+is(scalar(grep { $_->{payload} =~ /secret/ } consume('auto.public.masked')), 0, '... and never in clear');
+
+#
+# all
+#
+query($node, <<'SQL');
+BEGIN;
+DROP TABLE parts_1;
+SELECT kafka.dismiss_warnings('auto', 'parts');
+COMMIT;
+TRUNCATE parts_2;
+
+BEGIN;
+CREATE TABLE aside.swapped (id int PRIMARY KEY, v text);
+INSERT INTO aside.swapped VALUES (2, 'new');
+DROP TABLE swapped;
+ALTER TABLE aside.swapped SET SCHEMA public;
+COMMIT;
+
+DELETE FROM renamed WHERE id = 1;
+ALTER TABLE renamed RENAME TO moved;
+SELECT kafka.alter_pipeline('auto', '{"auto_repair": "all"}');
+SQL
+my $only_copy = q(stale keys stay, because the topic may have their only copy, and the table's option auto_delete);
+warnings_become($node, <<"END", '"all" settles those about keys, but not after a swap or a dismissed drop');
+parts truncated: $only_copy lacks "partition_removed"
+swapped replaced: $only_copy lacks "replaced"
+END
+is_mirrored($node, "auto.public.$_", "TABLE $_", "table $_ equals its topic") foreach qw(emptied rekeyed moved);
+is(count_deletes('parts') + count_deletes('swapped'), 0, 'the other topics keep their keys');
+
+query($node, <<'SQL');
+BEGIN;
+SELECT kafka.set_table('auto', 'parts', '{"auto_delete": ["partition_removed"]}');
+SELECT kafka.set_table('auto', 'swapped', '{"auto_delete": ["replaced"]}');
+COMMIT;
+SQL
+warnings_become($node, '', 'the option auto_delete lets them go');
+is_mirrored($node, "auto.public.$_", "TABLE $_", "table $_ equals its topic") foreach qw(parts swapped);
+is(query($node, 'SELECT count(*) FROM kafka.kept_keys'), 0, '... and then no topic has an only copy');
+
+#
+# accept_position()
+#
+query($node, <<'SQL');
+SELECT kafka.alter_pipeline('auto', '{"include": "public[.]swapped"}');
+CALL kafka.pause('auto');
+DELETE FROM swapped;
+INSERT INTO swapped VALUES (3, 'skipped');
+SELECT pg_drop_replication_slot(slot_name) FROM kafka.pipelines;
+SQL
+$node->psql('postgres', q(CALL kafka.resume('auto')), stderr => \my $errors);
+wait_for_state($node, 'auto', 'slot_lost');
+query($node, q(CALL kafka.accept_position('auto', pg_current_wal_flush_lsn())));
+warnings_become($node, qr/\Aswapped skipped: stale keys stay, .* skipped transactions\z/,
+	'after accept_position() not even auto_delete lets keys go');
+is(verification($node, 'auto', 'swapped'), 'different: 1 matching, 1 stale, 1 repaired', '... but rows are sent');
+
+$node->stop;
+done_testing();
