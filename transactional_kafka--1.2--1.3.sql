@@ -44,23 +44,60 @@ BEGIN
 END $$;
 
 -- kafka.verify() and kafka.repair() on topics with retention
-ALTER TABLE kafka.verification ADD COLUMN expired bigint;
+ALTER TABLE kafka.verification ADD COLUMN expired bigint, ADD COLUMN automatic boolean NOT NULL DEFAULT false;
 
 CREATE OR REPLACE VIEW kafka.verifications WITH (security_barrier) AS
 SELECT p.name AS pipeline, v."table"::regclass AS "table", v.topic, v.result, v.reason,
 	v.matching, v.missing, v.stale, v.different, v.unsettled, v.foreign_records, v.damaged_records, v.repaired,
 	v.deleted, CASE WHEN pg_catalog.pg_has_role(p.owner, 'USAGE') THEN v.examples END AS examples, v.started_at,
-	v.finished_at, v.expired
+	v.finished_at, v.expired, v.automatic
 FROM kafka.pipeline p
 	JOIN kafka.verification v USING (pipeline_id)
 	JOIN pg_catalog.pg_class c ON c.oid = v."table"
 WHERE pg_catalog.pg_has_role(p.owner, 'USAGE') OR pg_catalog.pg_has_role('pg_monitor', 'USAGE');
 COMMENT ON COLUMN kafka.verifications.result IS 'equal, different, unsettled, expired, incomplete or no verdict';
 COMMENT ON COLUMN kafka.verifications.expired IS 'rows whose records have expired, or were never sent';
+COMMENT ON COLUMN kafka.verifications.automatic IS 'the option auto_repair has made this repair';
 
 CREATE PROCEDURE kafka.repair_expired(pipeline name, "table" regclass DEFAULT NULL, delete_stale boolean DEFAULT false)
 AS 'MODULE_PATHNAME', 'tk_repair_expired' LANGUAGE C;
 COMMENT ON PROCEDURE kafka.repair_expired(name, regclass, boolean) IS
 'does what kafka.repair() does, and also sends the rows whose records may have expired';
+
+-- What the option auto_repair has tried about a warning. All are NULL until then.
+ALTER TABLE kafka.warning
+	ADD COLUMN tried_with bigint,		-- the signature of its plan
+	ADD COLUMN failures integer,		-- attempts in a row that have not mended the topic
+	ADD COLUMN retry_at timestamptz,
+	ADD COLUMN auto_repair text;
+
+CREATE OR REPLACE VIEW kafka.warnings WITH (security_barrier) AS
+SELECT DISTINCT ON (p.name, w."table", w.kind) p.name AS pipeline, w."table"::regclass AS "table",
+	pg_catalog.min(w.since) OVER (PARTITION BY p.name, w."table", w.kind) AS since, w.reason, w.hint, w.kind,
+	w.auto_repair, w.retry_at
+FROM kafka.pipeline p
+	JOIN kafka.warning w USING (pipeline_id)
+WHERE NOT w.dismissed AND (pg_catalog.pg_has_role(p.owner, 'USAGE') OR pg_catalog.pg_has_role('pg_monitor', 'USAGE'))
+ORDER BY p.name, w."table", w.kind, w.latest DESC;
+COMMENT ON COLUMN kafka.warnings.auto_repair IS 'why the option auto_repair has not settled it';
+COMMENT ON COLUMN kafka.warnings.retry_at IS 'when that option tries again';
+
+-- Topics that may have the only copy of some keys, which auto_repair doesn't delete
+CREATE TABLE kafka.kept_keys (
+	pipeline_id integer NOT NULL,			-- a reference would lock the pipeline's row
+	topic text COLLATE "C" NOT NULL,
+	causes integer NOT NULL,			-- bits: 1 = a removed partition, 2 = a replaced table, 4 = another history
+	latest timestamptz NOT NULL
+);
+CREATE INDEX ON kafka.kept_keys (pipeline_id, topic);
+ALTER TABLE kafka.kept_keys REPLICA IDENTITY FULL;
+ALTER TABLE kafka.kept_keys ENABLE ROW LEVEL SECURITY;
+
+-- An older warning "replaced" may be that of a restore.
+INSERT INTO kafka.kept_keys
+SELECT pipeline_id, topic, pg_catalog.bit_or(CASE kind WHEN 'partition_removed' THEN 1 ELSE 4 END), pg_catalog.now()
+FROM kafka.warning
+WHERE kind IN ('partition_removed', 'replaced', 'skipped')
+GROUP BY pipeline_id, topic;
 
 SELECT kafka.secure_schema();

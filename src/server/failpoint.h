@@ -54,6 +54,7 @@
 	X(MEND_HOLD_BEGUN, "mend-hold-begun") \
 	X(MEND_KEYS_FOUND, "mend-keys-found") \
 	X(MEND_KEYS_SENT, "mend-keys-sent") \
+	X(VERIFY_TABLE_LOCKED, "verify-table-locked") \
 	X(AMID_REPAIR, "amid-repair")
 
 typedef enum TkFailpoint

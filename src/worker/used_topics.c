@@ -14,6 +14,7 @@
 #include "protocol/outside.h"
 #include "protocol/patience.h"
 #include "server/catalog/catalog.h"
+#include "server/catalog/kept_keys.h"
 #include "server/table/table_topic.h"
 #include "sql/warnings/topic_history.h"
 
@@ -69,7 +70,10 @@ warn_of_tables(const TkTopicList *topics, const bool *used)
 													 sizeof(char *), pg_qsort_strcmp);
 
 		if (!table->entry->outbox && found != NULL && used[found - topics->names])
+		{
+			tk_keep_keys(table->d, table->relid, TK_LOSS_HISTORY);
 			tk_warn_of_earlier_records(table);
+		}
 	}
 }
 

@@ -97,6 +97,8 @@ static const OptionSpec pipeline_specs[] = {
 	{"snapshot_metadata", OPTION_BOOL, PIPELINE(snapshot_metadata), false},
 	{"resync_after_rewrite", OPTION_BOOL, PIPELINE(resync_after_rewrite), false},
 	{"resend_shared_keys", OPTION_BOOL, PIPELINE(resend_shared_keys), true},
+	{"auto_repair", OPTION_WORD, PIPELINE(auto_repair), TK_AUTO_REPAIR_OFF,
+	 {{"off", TK_AUTO_REPAIR_OFF}, {"rows", TK_AUTO_REPAIR_ROWS}, {"all", TK_AUTO_REPAIR_ALL}}},
 	{"follow", OPTION_WORD, PIPELINE(follow_name), false, {{"table", false}, {"name", true}}},
 	{"include", OPTION_LIST, PIPELINE(include), PATTERNS},
 	{"exclude", OPTION_LIST, PIPELINE(exclude), PATTERNS},
@@ -153,6 +155,9 @@ static const OptionSpec table_specs[] = {
 	{"rename", OPTION_RENAMES, TABLE(renames)},
 	{"children", OPTION_BOOL, TABLE(children), false},
 	{"ignore_warnings", OPTION_WARNINGS, TABLE(ignored_warnings)},
+	{"auto_delete", OPTION_FLAGS, TABLE(auto_delete), 0,
+	 {{"partition_removed", TK_LOSS_PARTITION}, {"replaced", TK_LOSS_TABLE}},
+	 EXPECTED("a list of partition_removed and replaced")},
 	{0}
 };
 

@@ -51,6 +51,22 @@ typedef enum TkToastMode
 	TK_TOAST_PLACEHOLDER
 } TkToastMode;
 
+/* What is mended without a call of kafka.repair() */
+typedef enum TkAutoRepair
+{
+	TK_AUTO_REPAIR_OFF,
+	TK_AUTO_REPAIR_ROWS,
+	TK_AUTO_REPAIR_ALL			/* stale keys too */
+} TkAutoRepair;
+
+/* Why a topic may have the only copy of a key.  kafka.kept_keys stores these bits. */
+typedef enum TkKeyLoss
+{
+	TK_LOSS_PARTITION = 1,		/* a partition or child was dropped or detached */
+	TK_LOSS_TABLE = 2,			/* the table has replaced another one, or has returned to its topic */
+	TK_LOSS_HISTORY = 4			/* a restore, a failover, skipped transactions, or another writer before us */
+} TkKeyLoss;
+
 /* How the subject is named under which a schema is registered */
 typedef enum TkSubjectStrategy
 {
@@ -103,6 +119,7 @@ typedef struct TkPipelineOptions
 	bool		snapshot_metadata;	/* a record tells of each snapshot's end */
 	bool		resync_after_rewrite;	/* … and again when ALTER TABLE has rewritten their table */
 	bool		resend_shared_keys; /* after a delete, another row with the same key that isn't unique is sent */
+	TkAutoRepair auto_repair;
 	bool		follow_name;	/* a table that gets the name of a sent one takes its place */
 	List	   *include;		/* of char *: patterns for tables; NIL: not set */
 	List	   *exclude;
@@ -141,6 +158,7 @@ typedef struct TkTableOptions
 	List	   *masks;			/* of TkMask, database encoding: which columns are not sent in clear */
 	TkRenames	renames;		/* UTF-8; none: those of the pipeline */
 	uint64		ignored_warnings;	/* TK_WARNING_BIT()s */
+	int			auto_delete;	/* TkKeyLoss bits after which auto_repair may delete keys */
 	List	   *misreadings;	/* of TkMisreading: values that don't mean what they say */
 } TkTableOptions;
 

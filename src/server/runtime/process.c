@@ -279,14 +279,20 @@ leave_consumer_behind(int code, Datum arg)
 	_exit(code);
 }
 
+void
+tk_begin_reading_process(void)
+{
+	on_proc_exit(leave_consumer_behind, 0);
+	pqsignal(SIGTERM, die);
+	BackgroundWorkerUnblockSignals();
+}
+
 void *
 tk_attach_request(Datum arg)
 {
 	dsm_segment *segment;
 
-	on_proc_exit(leave_consumer_behind, 0);
-	pqsignal(SIGTERM, die);
-	BackgroundWorkerUnblockSignals();
+	tk_begin_reading_process();
 	segment = dsm_attach(DatumGetUInt32(arg));
 	if (segment == NULL)
 		proc_exit(0);

@@ -30,6 +30,9 @@ extern bool tk_run_process(BackgroundWorker *worker, int64 deadline_us);
  */
 extern void *tk_attach_request(Datum arg);
 
+/* Begins a worker that reads topics, and has no such segment. */
+extern void tk_begin_reading_process(void);
+
 /* Ends a wait for Kafka (TkKafkaWait) when PostgreSQL has an interrupt to serve. */
 extern bool tk_is_interrupt_pending(void);
 

@@ -185,6 +185,10 @@ typedef struct TkPipelineEntry
 	int64		differences;	/* in kafka.verifications, as the latest scout has counted them */
 	TimestampTz verified_at;	/* begin of the oldest verification there; 0 = there is none */
 
+	/* The option auto_repair; see repairer.c */
+	pid_t		repairer;		/* 0 = none */
+	int64		repairer_due_us;
+
 	/* All fields from here on are initialized only once, whichever pipeline has the entry. */
 
 	/* These are used without the lock. */

@@ -30,6 +30,7 @@ typedef struct TkVerifyRequest
 	bool		repair;
 	bool		delete_stale;
 	bool		send_expired;
+	bool		automatic;		/* by the option auto_repair; then the verifier has made the request itself */
 	int			memory_kb;		/* the caller's maintenance_work_mem */
 	int			temp_file_limit;
 
@@ -66,6 +67,7 @@ typedef struct TkVerifyProgress
 	pid_t		verifier;		/* 0: there is none, and the rest is undefined */
 	pid_t		caller;
 	bool		repair;
+	bool		automatic;
 	TimestampTz started_at;
 	int			tables_total;
 	int			tables_done;

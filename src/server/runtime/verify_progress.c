@@ -11,8 +11,11 @@
 #include "storage/ipc.h"
 #include "utils/memutils.h"
 #include "utils/timestamp.h"
+#include "utils/wait_event.h"
 
 #include "server/runtime/verify_progress.h"
+
+#define CLAIM_POLL_MS 10
 
 TkVerifyProgress tk_progress;
 TkPipelineEntry *tk_verified_entry;
@@ -27,17 +30,10 @@ release_claim(int code, Datum arg)
 	tk_publish_progress();
 }
 
-TkPipelineEntry *
-tk_claim_verification(const TkVerifyRequest *request)
+/* The copy shows the verifier that was there before, if any.  It stays as it is if the pipeline is gone. */
+static void
+try_claim(const TkVerifyRequest *request, TkPipelineEntry *copy)
 {
-	TkPipelineEntry *copy = MemoryContextAllocZero(TopMemoryContext, sizeof(TkPipelineEntry));
-
-	tk_progress.verifier = MyProcPid;
-	tk_progress.caller = request->caller;
-	tk_progress.repair = request->repair;
-	tk_progress.started_at = GetCurrentTimestamp();
-	before_shmem_exit(release_claim, 0);
-
 	LWLockAcquire(tk_shared->lock, LW_EXCLUSIVE);
 	tk_verified_entry = tk_registry_find(request->database, request->catalog, request->pipeline_id);
 	if (tk_verified_entry != NULL)
@@ -47,6 +43,29 @@ tk_claim_verification(const TkVerifyRequest *request)
 			tk_verified_entry->verifying = tk_progress;
 	}
 	LWLockRelease(tk_shared->lock);
+}
+
+TkPipelineEntry *
+tk_claim_verification(const TkVerifyRequest *request)
+{
+	TkPipelineEntry *copy = MemoryContextAllocZero(TopMemoryContext, sizeof(TkPipelineEntry));
+
+	tk_progress.verifier = MyProcPid;
+	tk_progress.caller = request->caller;
+	tk_progress.repair = request->repair;
+	tk_progress.automatic = request->automatic;
+	tk_progress.started_at = GetCurrentTimestamp();
+	before_shmem_exit(release_claim, 0);
+
+	try_claim(request, copy);
+	while (tk_verified_entry != NULL && copy->verifying.verifier != 0 &&
+		   (request->automatic || copy->verifying.automatic))
+	{
+		(void) WaitLatch(MyLatch, WL_LATCH_SET | WL_TIMEOUT | WL_EXIT_ON_PM_DEATH, CLAIM_POLL_MS, PG_WAIT_EXTENSION);
+		ResetLatch(MyLatch);
+		CHECK_FOR_INTERRUPTS();
+		try_claim(request, copy);
+	}
 
 	if (tk_verified_entry == NULL)
 		ereport(ERROR,

@@ -15,7 +15,10 @@ extern TkVerifyProgress tk_progress;
 /* The pipeline's entry in the registry.  tk_pipeline->entry is a private copy in this process. */
 extern TkPipelineEntry *tk_verified_entry;
 
-/* Makes this process the pipeline's only verifier until it ends, or raises an error.  Returns a copy of the entry. */
+/*
+ * Makes this process the pipeline's only verifier until it ends, or raises an error.  A call and the option auto_repair
+ * wait for each other.  Returns a copy of the entry.
+ */
 extern TkPipelineEntry *tk_claim_verification(const TkVerifyRequest *request);
 
 /* Has the pipeline's definition changed since then, or was it paused or dropped? */

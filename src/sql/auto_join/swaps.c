@@ -270,6 +270,8 @@ warn_of_replacement(const Pipeline *p, Oid relid, const TkVacated *vacated, bool
 							  vacated->relid == relid ? "has its name back" : "has replaced another one",
 							  lost ? " without getting its options" : "",
 							  keys ? ", and the topic may have keys that it lacks" : "");
+	warning.has_own_keys = vacated->relid == relid && get_rel_relkind(relid) == RELKIND_RELATION &&
+		!tk_may_have_children(relid);
 	if (lost)
 		warning.hint = "Set them with kafka.set_table(). "
 			"With the pipeline's option \"follow\": \"name\" that happens by itself.";

@@ -19,6 +19,7 @@
 #include "utils/lsyscache.h"
 #include "utils/timestamp.h"
 
+#include "server/catalog/kept_keys.h"
 #include "server/catalog/members.h"
 #include "server/oids.h"
 #include "server/pg_compat.h"
@@ -47,6 +48,11 @@ tk_check_version_of_options(Jsonb *options)
 					 errmsg("option \"%s\" needs version 1.2 of the extension", names[i]),
 					 errhint("ALTER EXTENSION transactional_kafka UPDATE.")));
 	}
+	if (tk_find_option(options, "auto_repair") != NULL && !tk_remembers_kept_keys())
+		ereport(ERROR,
+				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
+				 errmsg("option \"%s\" needs version 1.3 of the extension", "auto_repair"),
+				 errhint("ALTER EXTENSION transactional_kafka UPDATE.")));
 }
 
 static Datum

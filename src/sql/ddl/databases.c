@@ -98,7 +98,7 @@ has_pipelines(Oid database)
 	return OidIsValid(database) && tk_copy_next_entry(database, &copy);
 }
 
-/* A verifier is no such process, because it belongs to a session. */
+/* A repairer counts too.  A verifier is no such process, because it belongs to a session. */
 static bool
 is_worker_or_scout(pid_t pid, Oid database)
 {
@@ -106,7 +106,9 @@ is_worker_or_scout(pid_t pid, Oid database)
 	const		PGPROC *process = BackendPidGetProc(pid);
 	const char *type = process != NULL && process->databaseId == database ? GetBackgroundWorkerTypeByPid(pid) : NULL;
 
-	return type != NULL && (strncmp(type, worker, strlen(worker)) == 0 || strcmp(type, "transactional_kafka scout") == 0);
+	return type != NULL &&
+		(strncmp(type, worker, strlen(worker)) == 0 || strcmp(type, "transactional_kafka scout") == 0 ||
+		 strcmp(type, "transactional_kafka repairer") == 0);
 }
 
 /*

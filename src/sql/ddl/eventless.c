@@ -6,6 +6,7 @@
 
 #include "utils/rel.h"
 
+#include "server/catalog/kept_keys.h"
 #include "server/catalog/warnings.h"
 #include "server/oids.h"
 #include "server/pg_compat.h"
@@ -85,6 +86,8 @@ warn_of_gap(const TkSentTable *table, TkWarningKind kind, const char *what, bool
 	bool		outbox = table->entry->outbox;
 	TkWarning	warning = {.kind = outbox ? TK_WARNING_SKIPPED : kind,.table = table->relid};
 
+	if (!outbox)
+		tk_keep_keys(table->d, table->relid, TK_LOSS_HISTORY);
 	if ((table->entry->ignored_warnings & TK_WARNING_BIT(warning.kind)) != 0)
 		return;
 	warning.reason = psprintf(outbox ? "Kafka may lack events of outbox %s, because %s" :

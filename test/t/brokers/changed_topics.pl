@@ -6,6 +6,7 @@ use warnings;
 use KafkaRequest;
 use Test::More;
 use TransactionalKafka;
+use Verify qw(verify);
 
 my $node = new_node('main');
 my @tables = qw(grown keyless appended toasted narrow whole);
@@ -100,14 +101,22 @@ like(query($node, q(SELECT reason FROM kafka.warnings WHERE kind = 'redefined'))
 query($node, 'DELETE FROM grown WHERE id <= 20');
 all_sent($node, 'ct');
 ok((grep { $_->{partition} >= 2 } consume('ct.public.grown')), 'the next checkpoint uses the new partitions');
+is(verify($node, 'ct', 'toasted'), 'equal: 1 matching', 'the record with the TOASTed value is still there');
+is(shown(), 'grown redefined, toasted value_missing', '... but that settles nothing, since compaction will remove it');
 follow_hints();
-is(shown(), '', 'the hints settle the warnings');
+is(shown(), 'grown redefined', 'the hints settle the warnings, but not while rows are in their old partitions');
 is(query($node, q(SELECT result, matching, deleted > 0 FROM kafka.verifications WHERE "table" = 'grown'::regclass)),
 	'equal|10|t', '... the keys that the deletes have missed are gone');
 is(last_body(), $body, '... and the last record of the row has its TOASTed value');
 query($node, 'UPDATE toasted SET n = 2');
 all_sent($node, 'ct');
 is(last_body(), $body, 'so has the record of a later update');
+
+query($node, 'DELETE FROM grown');
+follow_hints();
+is(shown(), '', 'the warning is settled when those rows are gone');
+query($node, 'INSERT INTO grown SELECT generate_series(1, 30)');
+all_sent($node, 'ct');
 
 set_policy('delete', 'toasted');
 await_stored('compacted', 2);
@@ -130,5 +139,15 @@ query($node, q(SELECT kafka.dismiss_warnings('ct')));
 query($node, "CALL kafka.$_('ct')") foreach qw(pause resume);
 settle($node, 'ct');
 is(shown(), '', 'a further start does not repeat them');
+
+query($node, 'INSERT INTO grown SELECT generate_series(31, 60)');
+all_sent($node, 'ct');
+query($node, q(CALL kafka.pause('ct')));
+add_partitions(8, 'grown');
+query($node, q(CALL kafka.resume('ct')));
+settle($node, 'ct');
+query($node, query($node, q(SELECT substring(hint FROM 'SELECT kafka.set_table.*(?=[.]$)') FROM kafka.warnings)));
+settle($node, 'ct');
+is(verify($node, 'ct', 'grown') . shown(), 'equal: 30 matching', 'the new topic of the hint settles the warning');
 
 done_testing();
