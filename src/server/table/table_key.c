@@ -19,16 +19,6 @@
 #include "server/pg_compat.h"
 #include "server/table/table_key.h"
 
-/* A valid unique index on plain columns, without a predicate */
-typedef struct UniqueIndex
-{
-	Oid			oid;
-	List	   *columns;
-	bool		primary;
-	bool		deferrable;
-	bool		repeats_nulls;	/* it takes any number of rows with a null */
-} UniqueIndex;
-
 bool
 tk_has_column(const List *columns, const char *name)
 {
@@ -56,17 +46,17 @@ find_absent(const List *columns, const List *among)
 }
 
 /* Returns NULL if the index is of another kind. */
-static UniqueIndex *
+static TkUniqueIndex *
 describe_index(Relation relation, HeapTuple tuple)
 {
 	TupleDesc	descriptor = RelationGetDescr(relation);
 	Form_pg_index form = (Form_pg_index) GETSTRUCT(tuple);
-	UniqueIndex *index;
+	TkUniqueIndex *index;
 
 	if (!form->indisunique || !heap_attisnull(tuple, Anum_pg_index_indpred, NULL) ||
 		(!form->indisvalid && form->indexrelid != relation->rd_pkindex))
 		return NULL;
-	index = palloc0(sizeof(UniqueIndex));
+	index = palloc0(sizeof(TkUniqueIndex));
 	index->oid = form->indexrelid;
 	index->primary = form->indisprimary;
 	index->deferrable = !form->indimmediate;
@@ -78,13 +68,15 @@ describe_index(Relation relation, HeapTuple tuple)
 		if (number <= 0 || number > descriptor->natts)
 			return NULL;
 		index->columns = lappend(index->columns, pstrdup(NameStr(TupleDescAttr(descriptor, number - 1)->attname)));
-		index->repeats_nulls |= !tk_never_null(descriptor, number - 1) && tk_nulls_are_distinct(form);
+		index->nullable |= !tk_never_null(descriptor, number - 1);
+		index->generated |= TupleDescAttr(descriptor, number - 1)->attgenerated != '\0';
 	}
+	index->repeats_nulls = index->nullable && tk_nulls_are_distinct(form);
 	return index;
 }
 
-static List *
-list_unique_indexes(Relation relation)
+List *
+tk_list_unique_indexes(Relation relation)
 {
 	List	   *indexes = NIL;
 	ListCell   *lc;
@@ -92,7 +84,7 @@ list_unique_indexes(Relation relation)
 	foreach(lc, RelationGetIndexList(relation))
 	{
 		HeapTuple	tuple = SearchSysCache1(INDEXRELID, ObjectIdGetDatum(lfirst_oid(lc)));
-		UniqueIndex *index;
+		TkUniqueIndex *index;
 
 		if (!HeapTupleIsValid(tuple))
 			continue;
@@ -110,9 +102,9 @@ list_index_columns(Relation relation, Oid oid)
 {
 	ListCell   *lc;
 
-	foreach(lc, list_unique_indexes(relation))
+	foreach(lc, tk_list_unique_indexes(relation))
 	{
-		const UniqueIndex *index = (const UniqueIndex *) lfirst(lc);
+		const TkUniqueIndex *index = (const TkUniqueIndex *) lfirst(lc);
 
 		if (OidIsValid(oid) ? index->oid == oid : index->primary)
 			return index->columns;
@@ -250,9 +242,9 @@ tk_key_uniqueness(Relation root, Relation leaf, const List *key)
 	TkUniqueness best = TK_NOT_UNIQUE;
 	ListCell   *lc;
 
-	foreach(lc, list_unique_indexes(leaf))
+	foreach(lc, tk_list_unique_indexes(leaf))
 	{
-		const UniqueIndex *index = (const UniqueIndex *) lfirst(lc);
+		const TkUniqueIndex *index = (const TkUniqueIndex *) lfirst(lc);
 		TkUniqueness given = index->deferrable ? TK_UNIQUE_AT_COMMIT : TK_UNIQUE_ALWAYS;
 
 		if (find_absent(index->columns, key) == NULL)

@@ -26,6 +26,21 @@ typedef enum TkUniqueness
 	TK_UNIQUE_ALWAYS
 } TkUniqueness;
 
+/* A valid unique index on plain columns, without a predicate */
+typedef struct TkUniqueIndex
+{
+	Oid			oid;
+	List	   *columns;
+	bool		primary;
+	bool		deferrable;
+	bool		nullable;		/* a column may be null */
+	bool		repeats_nulls;	/* it takes any number of rows with a null */
+	bool		generated;		/* a column is */
+} TkUniqueIndex;
+
+/* Returns them in the order of their OIDs. */
+extern List *tk_list_unique_indexes(Relation relation);
+
 /* Returns the columns of the replica identity's index, in its order; NIL if there is no such index. */
 extern List *tk_identity_columns(Relation relation);
 

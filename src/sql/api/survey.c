@@ -44,12 +44,14 @@
 #include "server/table/table_topic.h"
 #include "sql/api/cluster.h"
 #include "sql/api/functions.h"
+#include "sql/api/planned_identities.h"
 #include "sql/api/planned_keys.h"
 #include "sql/auto_join/vacated.h"
 #include "sql/auto_join/wanted.h"
 #include "sql/tables/checks.h"
 #include "sql/tables/tables.h"
 #include "sql/takeover/start_point.h"
+#include "sql/warnings/compaction.h"
 #include "sql/warnings/review.h"
 
 PG_FUNCTION_INFO_V1(tk_check);
@@ -92,6 +94,7 @@ typedef struct Survey
 	Oid			table;			/* the one that is being looked at */
 	void		(*check) (struct Survey *s);	/* the one that is running */
 	bool		optional;		/* it only matches a pattern */
+	bool		gets_identity;	/* the pipeline will set its replica identity */
 	List	   *topics;			/* of PlannedTopic */
 	HTAB	   *topics_by_name; /* those of tables; NULL: none yet */
 	TkCluster	cluster;
@@ -328,6 +331,10 @@ check_table(Survey *s)
 	/* Of the caller's publication every table may be looked at. */
 	if (s->tables != NULL || s->publication == NULL)
 		tk_check_table(s->pipeline, s->table);
+
+	/* Only updates and deletes need the identity that it doesn't have yet. */
+	if (s->gets_identity)
+		options = tk_merge_options(options, DatumGetJsonbP(DirectFunctionCall1(jsonb_in, CStringGetDatum("{\"operations\": \"insert\"}"))));
 	tk_check_choice(&d, s->table, options);
 	if (!tk_has_option(options, "key") && !tk_has_option(options, "route"))
 		tk_check_default_key(&d, s->publication != NULL ? tk_publication(s->publication_oid) : NULL, s->table);
@@ -419,17 +426,6 @@ lacks_identity(const Survey *s, Oid relid)
 		OidIsValid(tk_without_replica_identity(relid));
 }
 
-static bool
-creates_compacted_topics(const TkPipelineOptions *options)
-{
-	for (int i = 0; i < options->ntopic_configs; i++)
-	{
-		if (strcmp(options->topic_configs[i].name, "cleanup.policy") == 0)
-			return strstr(options->topic_configs[i].value, "compact") != NULL;
-	}
-	return false;
-}
-
 /* Adds what kafka.warnings would show of the table.  Returns whether there is anything. */
 static bool
 add_findings(const Survey *s, const char *item, Oid relid)
@@ -444,7 +440,13 @@ add_findings(const Survey *s, const char *item, Oid relid)
 	findings = tk_list_findings(table);
 	foreach(lc, findings)
 		add_row(s, item, STATE_WARNING, ((TkWarning *) lfirst(lc))->reason, ((TkWarning *) lfirst(lc))->hint);
-	if ((table->operations & TK_OP_TRUNCATE) == 0 || entry->outbox || !creates_compacted_topics(s->options))
+	if (tk_creates_compacted_topics(s->options) && tk_lacks_key(table))
+	{
+		add_row(s, item, STATE_WARNING, "it has no key, and the option topic_config asks for compaction. " TK_KEYLESS_DETAIL,
+				TK_KEYLESS_HINT);
+		return true;
+	}
+	if ((table->operations & TK_OP_TRUNCATE) == 0 || entry->outbox || !tk_creates_compacted_topics(s->options))
 		return findings != NIL;
 	add_row(s, item, STATE_WARNING,
 			"its TRUNCATEs can't be sent, because a compacted topic takes no record without a key",
@@ -472,11 +474,21 @@ static void
 look_at_table(Survey *s, Oid relid)
 {
 	char	   *item = psprintf("table %s", tk_qualified_name(relid));
+	TkDefinition d = planned_definition(s);
+	ListCell   *lc;
 
+	foreach(lc, tk_plan_identities(&d, relid, tk_chosen_options(s->choices, relid), !s->optional, &s->gets_identity))
+	{
+		const TkPlannedIdentity *planned = (const TkPlannedIdentity *) lfirst(lc);
+
+		add_row(s, "replica identity", planned->fine ? STATE_OK : STATE_WARNING, planned->found, planned->statement);
+	}
 	s->table = relid;
 	if (!passes(s, item, check_table) | !passes(s, item, note_topic))
 		return;
-	if (lacks_identity(s, relid))
+	if (s->gets_identity)
+		add_row(s, item, STATE_OK, "it can be published", NULL);
+	else if (lacks_identity(s, relid))
 		add_row(s, item, STATE_WARNING, "it has no replica identity, so PostgreSQL refuses its UPDATEs and DELETEs while it publishes them",
 				"Give it a primary key or ALTER TABLE ... REPLICA IDENTITY.");
 	else if (!add_findings(s, item, relid))
@@ -792,7 +804,7 @@ look_at_retention(const Survey *s, const TkTopicSurvey *topics)
 	for (int i = 0; i < list_length(s->topics); i++)
 		creates |= !topics[i].exists && s->topics_by_name != NULL &&
 			hash_search(s->topics_by_name, topics[i].topic, HASH_FIND, NULL) != NULL;
-	if (creates && s->options->create_topics && !creates_compacted_topics(s->options))
+	if (creates && s->options->create_topics && !tk_creates_compacted_topics(s->options))
 		add_row(s, "retention", STATE_OK,
 				"the option topic_config doesn't ask for compaction, so records of new topics may expire",
 				"If later consumers or kafka.verify() need every row, and all tables have keys, set the option "

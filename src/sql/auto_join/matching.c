@@ -18,6 +18,7 @@
 #include "server/table/leaves.h"
 #include "server/table/relatives.h"
 #include "sql/auto_join/admission.h"
+#include "sql/auto_join/identities.h"
 #include "sql/auto_join/matching.h"
 #include "sql/auto_join/vacated.h"
 #include "sql/auto_join/wanted.h"
@@ -286,6 +287,8 @@ void
 tk_apply_patterns(const TkDefinition *before, const TkDefinition *d)
 {
 	apply_expectation(before, d);
+	if (before == NULL)
+		tk_provide_identities(d, true);
 	if (d->publication == NULL)
 		fill_own_publications(before, d);
 	else if (before != NULL)

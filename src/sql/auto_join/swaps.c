@@ -32,6 +32,7 @@
 #include "server/table/types.h"
 #include "sql/auto_join/admission.h"
 #include "sql/auto_join/matching.h"
+#include "sql/auto_join/own_identity.h"
 #include "sql/auto_join/swaps.h"
 #include "sql/auto_join/touched.h"
 #include "sql/auto_join/vacated.h"
@@ -500,6 +501,7 @@ tk_follow_tables(void)
 	if (creating_extension)
 		return;
 	CommandCounterIncrement();
+	tk_follow_identity_names();
 	touched = tk_take_touched();
 	if (touched == NIL)
 		return;

@@ -50,6 +50,7 @@ note_class(const FormData_pg_class * form, bool created)
 	table->partition = form->relispartition;
 	table->partitioned = form->relkind == RELKIND_PARTITIONED_TABLE;
 	table->logged = form->relpersistence == RELPERSISTENCE_PERMANENT;
+	table->identity = form->relreplident;
 	MemoryContextSwitchTo(caller);
 	tk_note(TK_NOTE_TOUCHED, table->relid, InvalidOid, table);
 	return table;
@@ -185,18 +186,22 @@ tk_note_touched(ObjectAccessType access, Oid class, Oid object, int column)
 		note_membership(object);
 }
 
-/* No hook names the table when it gets a primary key or a replica identity.  That of a partition concerns its root. */
+/* The identity of a partition concerns its root. */
+void
+tk_touch_table(Oid relid)
+{
+	ListCell   *lc;
+
+	foreach(lc, get_rel_relispartition(relid) ? tk_tables_above(list_make1_oid(relid)) : list_make1_oid(relid))
+		(void) note_table(lfirst_oid(lc));
+}
+
+/* No hook names the table when it gets a primary key or a replica identity. */
 void
 tk_note_touched_by(const Node *stmt)
 {
-	Oid			relid;
-	ListCell   *lc;
-
-	if (!IsA(stmt, AlterTableStmt))
-		return;
-	relid = RangeVarGetRelid(((const AlterTableStmt *) stmt)->relation, NoLock, true);
-	foreach(lc, get_rel_relispartition(relid) ? tk_tables_above(list_make1_oid(relid)) : list_make1_oid(relid))
-		(void) note_table(lfirst_oid(lc));
+	if (IsA(stmt, AlterTableStmt))
+		tk_touch_table(RangeVarGetRelid(((const AlterTableStmt *) stmt)->relation, NoLock, true));
 }
 
 /* Returns the place of the table in the set, or -1. */

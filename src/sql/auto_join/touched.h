@@ -23,6 +23,7 @@ typedef struct TkTouched
 	bool		partition;
 	bool		partitioned;
 	bool		logged;
+	char		identity;		/* REPLICA_IDENTITY_* */
 
 	/* These are set only if it was dropped. */
 	bool		dropped;
@@ -37,6 +38,9 @@ typedef struct TkTouched
 /* To be called by the object-access hook, and after a utility command. */
 extern void tk_note_touched(ObjectAccessType access, Oid class, Oid object, int column);
 extern void tk_note_touched_by(const Node *stmt);
+
+/* The table may have got a primary key or a replica identity. */
+extern void tk_touch_table(Oid relid);
 
 /* Returns the tables since the last call, by their OIDs.  Those that exist last until the transaction ends. */
 extern List *tk_take_touched(void);

@@ -22,6 +22,7 @@
 #include "server/catalog/members.h"
 #include "server/oids.h"
 #include "server/pg_compat.h"
+#include "sql/auto_join/own_identity.h"
 #include "sql/auto_join/touched.h"
 #include "sql/auto_join/vacated.h"
 
@@ -47,6 +48,11 @@ tk_check_version_of_options(Jsonb *options)
 					 errmsg("option \"%s\" needs version 1.2 of the extension", names[i]),
 					 errhint("ALTER EXTENSION transactional_kafka UPDATE.")));
 	}
+	if (tk_has_option(options, "set_replica_identity") && !tk_remembers_identities())
+		ereport(ERROR,
+				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
+				 errmsg("option \"set_replica_identity\" needs version 1.3 of the extension"),
+				 errhint("ALTER EXTENSION transactional_kafka UPDATE.")));
 }
 
 static Datum

@@ -24,7 +24,7 @@ typedef struct TkVacated
 /* Not before the update to version 1.2. */
 extern bool tk_remembers_names(void);
 
-/* Raises an error in that case if the options have one that needs it. */
+/* Raises an error if an option needs a later version of the catalog. */
 extern void tk_check_version_of_options(Jsonb *options);
 
 /* Stores that the table has given up this name.  vacated->options is ignored. */

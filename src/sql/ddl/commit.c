@@ -17,6 +17,7 @@
 #include "server/runtime/table_changes.h"
 #include "sql/api/deferred.h"
 #include "sql/auto_join/concurrent.h"
+#include "sql/auto_join/identities.h"
 #include "sql/auto_join/swaps.h"
 #include "sql/auto_join/withheld.h"
 #include "sql/ddl/changed_keys.h"
@@ -41,6 +42,8 @@ work_off_journal(bool preparing)
 	tk_follow_tables();
 	if ((tk_list_notes(TK_NOTE_FOLLOWED) != NIL || tk_list_notes(TK_NOTE_ANY_DROP) != NIL) && tk_has_pipelines())
 		tk_note_altered_hypertables();
+	if (tk_settle_identities())
+		tk_follow_tables();
 	tk_report_ddl(NULL);
 
 	if (!preparing)

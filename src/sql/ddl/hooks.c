@@ -39,6 +39,8 @@
 #include "server/runtime/table_changes.h"
 #include "server/subtransaction.h"
 #include "sql/api/restored.h"
+#include "sql/auto_join/identities.h"
+#include "sql/auto_join/own_identity.h"
 #include "sql/auto_join/swaps.h"
 #include "sql/auto_join/touched.h"
 #include "sql/auto_join/unpublishing.h"
@@ -240,6 +242,7 @@ describe_tables(void *arg)
 		return true;
 	command->sources = tk_find_source_tables(stmt);
 	tk_unpublish_unlogged(stmt);
+	tk_yield_identities(stmt);
 	tk_note_detaching(stmt);
 	tk_note_publication(stmt);
 	return true;
@@ -266,6 +269,8 @@ follow_command(void *arg)
 	tk_note_touched_by(stmt);
 
 	/* A new table gets its primary key by a later subcommand. */
+	if (command->whole && open)
+		tk_follow_identities(&command->what);
 	if (command->whole)
 		tk_follow_tables();
 	if (open)

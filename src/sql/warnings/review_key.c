@@ -16,6 +16,7 @@
 
 #include "records/value/mask.h"
 #include "server/table/table_key.h"
+#include "sql/auto_join/touched.h"
 #include "sql/tables/checks.h"
 #include "sql/tables/publications.h"
 #include "sql/warnings/review.h"
@@ -197,6 +198,26 @@ review_identity(TkReview *review, TkWarningKind kind)
 	return true;
 }
 
+/* The topic's schema says that old rows have what the root would log.  Avro has null for the rest, even if NOT NULL. */
+static void
+review_old_rows(TkReview *review)
+{
+	const TkSentTable *table = review->table;
+	bool		full = review->root->rd_rel->relreplident == REPLICA_IDENTITY_FULL;
+	const char *partition = tk_qualified_name(RelationGetRelid(review->member));
+	const char *unlogged = tk_find_unlogged(review->member,
+											full ? tk_column_names(table->relid) : tk_identity_columns(review->root));
+
+	if (unlogged != NULL)
+		tk_add_finding(review, TK_WARNING_CHILD_IDENTITY,
+					   psprintf("partition %s has a weaker replica identity than table %s, "
+								"so its deletes lack column \"%s\" or have null there",
+								partition, tk_qualified_name(table->relid), unlogged),
+					   tk_column_list(table->relid, tk_publication_of_table(table->d, table->relid)) != NULL ?
+					   "Give the table and its partitions the same replica identity, with columns that are sent." :
+					   psprintf("Use ALTER TABLE %s REPLICA IDENTITY FULL.", partition));
+}
+
 void
 tk_review_key(TkReview *review)
 {
@@ -211,6 +232,10 @@ tk_review_key(TkReview *review)
 	key = find_key(review);
 	if (old_rows && review_identity(review, key == NIL ? TK_WARNING_NO_KEY : TK_WARNING_KEY_NOT_LOGGED))
 		return;
+	unlogged = old_rows ? tk_find_unlogged(review->member, key) : NULL;
+	if (old_rows && unlogged == NULL && member != review->table->relid && review->member->rd_rel->relispartition &&
+		RelationIsPermanent(review->member))
+		review_old_rows(review);
 	if (key == NIL)
 	{
 		if (old_rows)
@@ -220,7 +245,6 @@ tk_review_key(TkReview *review)
 						   "Add a primary key, or choose a key with kafka.set_table().");
 		return;
 	}
-	unlogged = old_rows ? tk_find_unlogged(review->member, key) : NULL;
 	if (unlogged != NULL)
 		tk_add_finding(review, TK_WARNING_KEY_NOT_LOGGED,
 					   psprintf("deletes of table %s are sent without a key: its replica identity lacks \"%s\"",

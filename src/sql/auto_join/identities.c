@@ -1,0 +1,353 @@
+/*
+ * identities.c
+ *	  The option set_replica_identity: when tables get an identity, get another one, or lose it.
+ *
+ * A migration often creates or fills a table, and gives it its key some commands later.  Records without a key would
+ * stay in the topic for good.  So a table that has no identity gets one at the commit, unless its writes would fail
+ * until then.  All other changes follow their command at once.
+ *
+ * Nobody queues for a lock here, because the application's writers would have to queue behind.  A table that is busy is
+ * left to the worker (worker/identity_retry.c).  An error here doesn't make the application's DDL fail.
+ */
+#include "postgres.h"
+
+#include "access/table.h"
+#include "access/xact.h"
+#include "catalog/index.h"
+#include "catalog/namespace.h"
+#include "catalog/pg_class.h"
+#include "commands/extension.h"
+#include "miscadmin.h"
+#include "storage/lmgr.h"
+#include "storage/lock.h"
+#include "utils/lsyscache.h"
+#include "utils/memutils.h"
+
+#include "server/catalog/gate.h"
+#include "server/catalog/journal.h"
+#include "server/oids.h"
+#include "server/runtime/table_changes.h"
+#include "server/subtransaction.h"
+#include "server/table/relatives.h"
+#include "sql/auto_join/identities.h"
+#include "sql/auto_join/identity_choice.h"
+#include "sql/auto_join/touched.h"
+#include "sql/ddl/description.h"
+
+/* A pass over some tables */
+typedef struct IdentityPass
+{
+	TkIdentityCase given;
+	bool		described;		/* the command's own comparison sees what happens to the keys */
+	bool		is_new;			/* the given pipeline has sent nothing of the tables yet */
+	bool		before_commit;	/* the transaction may go on */
+	bool		locks_relatives;	/* the join that follows must not have to wait for these */
+	bool		in_worker;
+	Oid			relid;			/* the table at hand */
+	List	   *locked;			/* set of the tables above it that are locked with all below them */
+	int			changed;		/* number of tables so far */
+	bool		left;			/* a table is left for later */
+} IdentityPass;
+
+static bool
+lock_all(const List *relids)
+{
+	const ListCell *lc;
+
+	foreach(lc, relids)
+	{
+		if (!ConditionalLockRelationOid(lfirst_oid(lc), ShareRowExclusiveLock))
+			return false;
+	}
+	return true;
+}
+
+/* A session may hold a pipeline's lock for long, and may be about to mask a column of the index. */
+static bool
+lock_pipelines(void)
+{
+	const ListCell *lc;
+
+	foreach(lc, tk_definitions_at_home())
+	{
+		if (!tk_try_lock_definition(((const TkDefinition *) lfirst(lc))->pipeline_id))
+			return false;
+	}
+	return true;
+}
+
+/* The note of a lost key refers to the description, so that has to last. */
+static List *
+describe_senders(const IdentityPass *pass, const TkCommand *command)
+{
+	MemoryContext caller = MemoryContextSwitchTo(CurTransactionContext);
+	List	   *descriptions = NIL;
+	ListCell   *lc;
+
+	foreach(lc, tk_find_sent_by_any(tk_tables_above(list_make1_oid(pass->relid))))
+	{
+		const TkSentTable *table = (const TkSentTable *) lfirst(lc);
+
+		if (!pass->is_new || table->d->pipeline_id != pass->given.d->pipeline_id)
+			descriptions = lappend(descriptions, tk_describe(table, TK_ASPECT_COLUMNS, command));
+	}
+	MemoryContextSwitchTo(caller);
+	return descriptions;
+}
+
+static bool
+change_identity(const IdentityPass *pass, TkIdentity identity)
+{
+	TkCommand	command = {.altered = tk_tables_below(list_make1_oid(pass->relid))};
+	List	   *descriptions = pass->described ? NIL : describe_senders(pass, &command);
+	Relation	table = table_open(pass->relid, NoLock);
+	bool		written = tk_write_identity(table, identity);
+	ListCell   *lc;
+
+	table_close(table, NoLock);
+	if (!written)
+		return false;
+	foreach(lc, descriptions)
+	{
+		const TkDescription *before = (const TkDescription *) lfirst(lc);
+		TkDiff		diff = tk_diff(before, tk_describe(before->table, TK_ASPECT_COLUMNS, &command), &command);
+
+		tk_apply_rules(before->table, &diff);
+	}
+	tk_note(TK_NOTE_CHANGED, pass->relid, InvalidOid, NULL);
+	tk_touch_table(pass->relid);
+	ereport(LOG,
+			(errmsg("option set_replica_identity: %s", tk_format_identity(pass->relid, identity)),
+			 errhidestmt(true)));
+	return true;
+}
+
+/* It runs in a subtransaction, whose rollback releases the locks.  The choice is made again under the lock. */
+static bool
+adjust_table(void *arg)
+{
+	IdentityPass *pass = (IdentityPass *) arg;
+	List	   *roots = NIL;
+	TkIdentityChoice choice;
+
+	if (!tk_choose_identity(pass->relid, &pass->given, &choice) || (choice.may_wait && pass->before_commit))
+		return true;
+	if (pass->locks_relatives)
+		roots = tk_oids_not_in_set(tk_tables_above(list_make1_oid(pass->relid)), pass->locked);
+	if (!lock_all(lappend_oid(tk_tables_below(roots), pass->relid)) || (pass->in_worker && !lock_pipelines()))
+	{
+		pass->left = true;
+		return false;
+	}
+	if (!tk_choose_identity(pass->relid, &pass->given, &choice))
+		return false;
+	if (!change_identity(pass, choice.identity))
+	{
+		pass->left = true;
+		return false;
+	}
+	pass->locked = tk_make_oid_set(list_concat(pass->locked, roots));
+	pass->changed++;
+	return true;
+}
+
+/* Locks take room that all sessions share, so the worker keeps to its part of it. */
+static void
+adjust_tables(IdentityPass *pass, const List *relids)
+{
+	const ListCell *lc;
+
+	foreach(lc, relids)
+	{
+		const ErrorData *error;
+
+		CHECK_FOR_INTERRUPTS();
+		pass->relid = lfirst_oid(lc);
+		if (pass->in_worker && pass->changed >= max_locks_per_xact)
+		{
+			pass->left = true;
+			break;
+		}
+		error = tk_try_subtransaction(adjust_table, pass);
+		if (error != NULL)
+			ereport(LOG,
+					(errmsg("could not set the replica identity of table %s: %s", tk_qualified_name(pass->relid),
+							error->message)));
+	}
+	if (pass->left && !pass->in_worker)
+		tk_note_table_change();
+}
+
+static List *
+find_candidates(const List *relids)
+{
+	List	   *candidates = NIL;
+	const ListCell *lc;
+
+	foreach(lc, relids)
+	{
+		if (tk_may_need_identity(lfirst_oid(lc)))
+			candidates = lappend_oid(candidates, lfirst_oid(lc));
+	}
+	return tk_make_oid_set(candidates);
+}
+
+/* The script of an extension is followed as a whole, because our own tables may be incomplete until its end. */
+static bool
+is_in_use(void)
+{
+	const ListCell *lc;
+
+	if (creating_extension || XactReadOnly || !tk_has_pipelines() || !tk_remembers_identities())
+		return false;
+	foreach(lc, tk_definitions_at_home())
+	{
+		if (tk_sets_identities((const TkDefinition *) lfirst(lc)))
+			return true;
+	}
+	return tk_has_own_identities();
+}
+
+static List *
+add_noted_tables(List *relids, TkNoteKind kind)
+{
+	const ListCell *lc;
+
+	foreach(lc, tk_list_notes(kind))
+	{
+		Oid			relid = ((const TkNote *) lfirst(lc))->relid;
+
+		relids = lappend_oid(relids, get_rel_relkind(relid) == RELKIND_INDEX ? IndexGetRelation(relid, true) : relid);
+	}
+	return relids;
+}
+
+/* A command on one partition touches its root too, and must not have all other partitions looked at. */
+static List *
+list_noted_tables(void)
+{
+	List	   *changed = add_noted_tables(add_noted_tables(NIL, TK_NOTE_CHANGED), TK_NOTE_MOVED);
+
+	return add_noted_tables(tk_tables_below(changed), TK_NOTE_TOUCHED);
+}
+
+static void
+run_pass(IdentityPass *pass, const List *relids)
+{
+	Privileged	saved;
+
+	tk_begin_section(&saved);
+	tk_follow_identity_names();
+	adjust_tables(pass, relids);
+	tk_end_section(&saved);
+}
+
+void
+tk_follow_identities(const TkCommand *command)
+{
+	IdentityPass pass = {.described = command->reshapes,.before_commit = true};
+	List	   *relids;
+	ListCell   *lc;
+
+	if (!is_in_use())
+		return;
+	relids = list_noted_tables();
+
+	/* With CONCURRENTLY the note of the index was made in an earlier transaction. */
+	if (IsA(command->stmt, IndexStmt))
+		relids = lappend_oid(relids, RangeVarGetRelid(((const IndexStmt *) command->stmt)->relation, NoLock, true));
+	relids = find_candidates(relids);
+	foreach(lc, relids)
+		tk_note(TK_NOTE_IDENTITY, lfirst_oid(lc), InvalidOid, NULL);
+	if (relids != NIL)
+		run_pass(&pass, relids);
+}
+
+bool
+tk_settle_identities(void)
+{
+	IdentityPass pass = {0};
+	List	   *relids = tk_take_noted_tables(TK_NOTE_IDENTITY);
+
+	if ((relids == NIL && tk_list_notes(TK_NOTE_CHANGED) == NIL) || !is_in_use())
+		return false;
+	run_pass(&pass, tk_make_oid_set(list_concat(relids, list_noted_tables())));
+	return pass.changed > 0;
+}
+
+void
+tk_provide_identity(const TkDefinition *d, Oid relid, Jsonb *options, bool named)
+{
+	IdentityPass pass = {.given = {.d = d,.relid = relid,.options = options,.named = named},.is_new = named};
+	ListCell   *lc;
+
+	if (!tk_sets_identities(d))
+		return;
+	foreach(lc, find_candidates(tk_tables_below(list_make1_oid(relid))))
+	{
+		pass.relid = lfirst_oid(lc);
+		(void) tk_run_subtransaction(adjust_table, &pass);
+		if (pass.left && named)
+			ereport(ERROR,
+					(errcode(ERRCODE_LOCK_NOT_AVAILABLE),
+					 errmsg("could not set the replica identity of table %s", tk_qualified_name(pass.relid)),
+					 errdetail("Another transaction is changing the table or its rows."),
+					 errhint("Try again, or use ALTER TABLE ... REPLICA IDENTITY, which waits for it.")));
+	}
+}
+
+static void
+adjust_all_tables(IdentityPass *pass)
+{
+	static TkStatement find = {
+		"SELECT oid FROM pg_catalog.pg_class WHERE relkind = 'r' AND relreplident IN ('d', 'i') "
+		"AND relpersistence <> 't' AND oid >= " CppAsString2(FirstNormalObjectId) " "
+		"EXCEPT SELECT indrelid FROM pg_catalog.pg_index JOIN pg_catalog.pg_class c ON c.oid = indrelid "
+		"WHERE indimmediate AND CASE relreplident WHEN 'd' THEN indisprimary ELSE indisreplident END", 0, {0}, NULL
+	};
+	List	   *lacking;
+
+	(void) tk_execute_join(&find, NULL, false);
+	lacking = tk_result_oids();
+	pass->locks_relatives = pass->given.releases = true;
+	adjust_tables(pass, tk_make_oid_set(list_concat(lacking, tk_list_own_identities())));
+}
+
+void
+tk_provide_identities(const TkDefinition *d, bool is_new)
+{
+	IdentityPass pass = {.given.d = d,.is_new = is_new};
+
+	if (tk_sets_identities(d))
+		adjust_all_tables(&pass);
+}
+
+bool
+tk_retry_identities(void)
+{
+	IdentityPass pass = {.in_worker = true};
+
+	if (is_in_use())
+		adjust_all_tables(&pass);
+	return !pass.left;
+}
+
+/* Without a pipeline no hook looks at DDL, so the settings that must stay become those of the tables' owners. */
+void
+tk_release_identities(void)
+{
+	IdentityPass pass = {.given.releases = true};
+	ListCell   *lc;
+
+	if (!tk_has_own_identities())
+		return;
+	adjust_tables(&pass, tk_list_own_identities());
+	foreach(lc, tk_has_pipelines() ? NIL : tk_list_own_identities())
+	{
+		tk_forget_identity(lfirst_oid(lc));
+		ereport(NOTICE,
+				(errmsg("table %s keeps the replica identity that a pipeline has set",
+						tk_qualified_name(lfirst_oid(lc))),
+				 errdetail("A publication needs it, or another transaction is changing the table or its rows.")));
+	}
+}

@@ -1,0 +1,408 @@
+/*
+ * identity_choice.c
+ *	  Chooses the replica identity that the option set_replica_identity gives a table.
+ *
+ * A table has one identity for all pipelines and publications, so the choice must suit them all.  It is the first of
+ * these that does: the primary key; the index that we have chosen before, so that keys stay as they are; another unique
+ * index; FULL.  The choice depends only on the catalogs, so whoever finds a table busy leaves nothing for the next try.
+ */
+#include "postgres.h"
+
+#include "access/sysattr.h"
+#include "catalog/pg_class.h"
+#include "mb/pg_wchar.h"
+#include "optimizer/optimizer.h"
+#include "parser/scansup.h"
+#include "storage/lmgr.h"
+#include "utils/lsyscache.h"
+#include "utils/rel.h"
+
+#include "records/value/mask.h"
+#include "server/catalog/gate.h"
+#include "server/options/dated_options.h"
+#include "server/pg_compat.h"
+#include "server/table/leaves.h"
+#include "server/table/relatives.h"
+#include "server/table/table_key.h"
+#include "sql/auto_join/identity_choice.h"
+#include "sql/auto_join/touched.h"
+#include "sql/auto_join/vacated.h"
+#include "sql/auto_join/wanted.h"
+#include "sql/auto_join/withheld.h"
+#include "sql/tables/checks.h"
+#include "sql/tables/filter.h"
+#include "sql/tables/publications.h"
+#include "sql/warnings/compaction.h"
+#include "sql/warnings/review.h"
+
+/* What pipelines and publications need of the identity of a table that holds rows.  Columns go by their names. */
+typedef struct Needs
+{
+	Relation	leaf;
+	bool		wanted;			/* a pipeline asks for an identity */
+	bool		in_use;			/* without it writes would fail, or records would lose their key */
+	bool		urgent;			/* the opposite of may_wait */
+	bool		keyless;		/* with FULL its records have no key, ... */
+	bool		compacted;		/* ... and a topic wouldn't take them */
+	bool		no_full;
+	bool		no_index;
+	List	   *logged;			/* an index must have these columns ... */
+	List	   *hidden;			/* ... and none of these */
+} Needs;
+
+bool
+tk_sets_identities(const TkDefinition *d)
+{
+	return tk_has_option(d->raw_options, "set_replica_identity") &&
+		tk_parse_pipeline_options(d->raw_options, d->name)->set_replica_identity;
+}
+
+static bool
+has_identity(Relation table)
+{
+	return table->rd_rel->relreplident == REPLICA_IDENTITY_FULL || OidIsValid(RelationGetReplicaIndex(table));
+}
+
+/* NOTHING is how a user keeps a table out. */
+bool
+tk_may_need_identity(Oid relid)
+{
+	Relation	table = get_rel_relkind(relid) == RELKIND_RELATION ? RelationIdGetRelation(relid) : NULL;
+	bool		result;
+
+	if (!RelationIsValid(table))
+		return false;
+	result = table->rd_rel->relpersistence != RELPERSISTENCE_TEMP &&
+		table->rd_rel->relreplident != REPLICA_IDENTITY_NOTHING &&
+		(table->rd_rel->relreplident != REPLICA_IDENTITY_DEFAULT || !has_identity(table));
+	RelationClose(table);
+	return result;
+}
+
+static char *
+convert_name(const char *utf8)
+{
+	char	   *name = pstrdup(pg_any_to_server(utf8, (int) strlen(utf8), PG_UTF8));
+
+	truncate_identifier(name, (int) strlen(name), false);
+	return name;
+}
+
+static void
+add_filter(Needs *needs, Oid relid, Node *filter)
+{
+	Bitmapset  *numbers = NULL;
+
+	pull_varattnos(filter, 1, &numbers);
+	for (int i = -1; (i = bms_next_member(numbers, i)) >= 0;)
+		needs->logged = lappend(needs->logged,
+								get_attname(relid, (AttrNumber) (i + FirstLowInvalidHeapAttributeNumber), false));
+}
+
+/* except: the names are those of the columns that are left out */
+static void
+add_column_list(Needs *needs, const List *names, bool except)
+{
+	ListCell   *lc;
+
+	foreach(lc, tk_column_names(RelationGetRelid(needs->leaf)))
+	{
+		if (tk_has_column(names, lfirst(lc)) == except)
+			needs->hidden = lappend(needs->hidden, lfirst(lc));
+	}
+}
+
+/* A column list counts whatever the operations are, because a pipeline may be withholding the others (withheld.h). */
+static void
+add_publication(Needs *needs, Oid relid, const Publication *publication)
+{
+	const TkMembership *membership = tk_read_membership(publication->oid, relid);
+	bool		old_rows = publication->pubactions.pubupdate || publication->pubactions.pubdelete;
+	List	   *listed = NIL;
+	ListCell   *lc;
+
+	foreach(lc, membership->columns)
+		listed = lappend(listed, strVal(lfirst(lc)));
+	if (listed != NIL)
+		add_column_list(needs, listed, false);
+	needs->no_full |= listed != NIL;
+	needs->in_use |= old_rows;
+	if (old_rows && membership->filter != NULL)
+		add_filter(needs, relid, stringToNode(membership->filter));
+}
+
+static void
+add_publications(Needs *needs, Oid relid)
+{
+	List	   *publications = list_concat(tk_table_publications(relid), GetAllTablesPublications());
+	ListCell   *lc;
+
+	foreach(lc, list_concat(publications, tk_schema_publications(get_rel_namespace(relid))))
+	{
+		const Publication *publication = tk_publication(lfirst_oid(lc));
+
+		if (publication != NULL)
+			add_publication(needs, relid, publication);
+	}
+}
+
+/* The index becomes the key of records, and only a hash may mask that.  Masks also come from the table's relatives. */
+static void
+add_masks(Needs *needs, const TkSentTable *table)
+{
+	List	   *hashed = NIL;
+	ListCell   *lc;
+
+	foreach(lc, table->entry->masks)
+	{
+		const TkMask *mask = (const TkMask *) lfirst(lc);
+
+		if (mask->kind == TK_MASK_HASH)
+			hashed = lappend(hashed, convert_name(mask->column));
+		else
+			needs->hidden = lappend(needs->hidden, convert_name(mask->column));
+	}
+	foreach(lc, tk_masked_columns(table->d, table->relid, tk_tables_with_masks(table->d->pipeline_id)))
+	{
+		if (!tk_has_column(hashed, strVal(lfirst(lc))))
+			needs->hidden = lappend(needs->hidden, strVal(lfirst(lc)));
+	}
+}
+
+/* Returns the key that the records have whatever the leaf's identity is, or that they would have with FULL. */
+static List *
+find_given_key(const TkSentTable *table, Relation root, Relation leaf)
+{
+	bool		primary = table->d->routing.primary_key;
+	List	   *key = NIL;
+
+	for (int i = 0; i < table->entry->settings.nkeys; i++)
+		key = lappend(key, convert_name(table->entry->settings.keys[i]));
+	if (key == NIL && root != leaf)
+		key = tk_own_key(root, primary);
+	if (key == NIL)
+		key = primary ? tk_own_key(leaf, true) : tk_primary_key(leaf);
+	return key;
+}
+
+/*
+ * The text of a stored filter may name columns that were renamed since.  pending: the publications don't have the
+ * table's options yet.
+ */
+static void
+add_row_filter(Needs *needs, const TkSentTable *table, Relation root, bool pending)
+{
+	const TkTableEntry *stored = tk_load_table_entry(table->d, table->relid);
+	const char *filter = tk_row_filter(table->relid, tk_publication_of_table(table->d, table->relid));
+	const char *where = table->entry->where;
+
+	if (filter != NULL)
+		add_filter(needs, table->relid, stringToNode(filter));
+	if (!pending || where == NULL ||
+		(filter != NULL && stored != NULL && stored->where != NULL && strcmp(stored->where, where) == 0))
+		return;
+	if (ConditionalLockRelationOid(table->relid, AccessShareLock))
+		add_filter(needs, table->relid, tk_parse_filter(root, where, table->d->owner));
+	else
+		needs->no_index = true;
+}
+
+/* refuses: without an identity the application's writes fail, or the call that names the table */
+static void
+add_old_rows(Needs *needs, const TkSentTable *table, bool pending, bool refuses)
+{
+	Relation	root = RelationIdGetRelation(table->relid);
+	List	   *key;
+
+	if (!RelationIsValid(root))
+		return;
+	key = find_given_key(table, root, needs->leaf);
+	needs->logged = list_concat(needs->logged, key);
+	add_row_filter(needs, table, root, pending);
+	needs->keyless |= key == NIL;
+	needs->compacted |= key == NIL && !refuses && tk_is_known_as_compacted(table);
+
+	/* A partition's inserts are sent meanwhile, and without snapshots those of a waiting table would be lost. */
+	needs->urgent |= refuses || root != needs->leaf || !table->options->snapshot || table->entry->settings.nkeys > 0;
+
+	/* TimescaleDB would pass an index on to the chunks, as a setting that isn't ours. */
+	needs->no_index |= tk_is_hypertable(root) ||
+		(root != needs->leaf && root->rd_rel->relreplident == REPLICA_IDENTITY_FULL);
+	RelationClose(root);
+}
+
+/* Returns the options with which the pipeline will send a table that it doesn't send yet; NULL: it doesn't want it. */
+static const TkTableEntry *
+find_waiting_entry(const TkDefinition *d, const TkPipelineOptions *options, Oid relid)
+{
+	const TkVacated *vacated = NULL;
+
+	if (d->publication == NULL && options->follow_name && get_rel_persistence(relid) == RELPERSISTENCE_PERMANENT &&
+		!tk_table_matches(d->patterns.exclude, relid))
+		vacated = tk_find_vacated(d, relid);
+	if (vacated != NULL)
+		return tk_make_table_entry(relid, vacated->options, d->name);
+	return tk_is_wanted_by_patterns(d, relid) ? tk_make_sent_table(d, options, relid, NULL)->entry : NULL;
+}
+
+static void
+add_pipeline(Needs *needs, const TkDefinition *d, Oid relid, const TkIdentityCase *given)
+{
+	const TkPipelineOptions *options = tk_parse_pipeline_options(d->raw_options, d->name);
+	bool		is_given = d == given->d && relid == given->relid;
+	bool		sent = tk_publishes_table(d, relid);
+	const TkTableEntry *entry;
+	const TkSentTable *table;
+
+	if (is_given)
+		entry = tk_make_table_entry(relid, given->options, d->name);
+	else
+		entry = sent ? tk_load_table_entry(d, relid) : find_waiting_entry(d, options, relid);
+	if (entry == NULL && !sent)
+		return;
+	table = tk_make_sent_table(d, options, relid, entry);
+	if (!tk_sends_rows_of(table, RelationGetRelid(needs->leaf)))
+		return;
+	needs->in_use |= sent && OidIsValid(RelationGetReplicaIndex(needs->leaf));
+	add_masks(needs, table);
+	if (table->entry->columns != NIL)
+		add_column_list(needs, table->entry->columns, table->entry->except);
+	needs->no_full |= table->entry->columns != NIL && d->publication == NULL;
+	if ((table->operations & TK_OPS_WITH_OLD_ROW) == 0)
+		return;
+	add_old_rows(needs, table, is_given || !sent,
+				 (is_given && given->named) || (sent && !tk_may_withhold(d, relid, table->operations)));
+	needs->wanted |= (d == given->d && given->advice) ||
+		(options->set_replica_identity && tk_is_table_of(relid, d->owner) &&
+		 tk_is_table_of(RelationGetRelid(needs->leaf), d->owner));
+}
+
+static void
+find_needs(Needs *needs, const TkIdentityCase *given)
+{
+	List	   *definitions = given->d != NULL ? list_make1(unconstify(TkDefinition *, given->d)) : NIL;
+	const ListCell *each;
+	ListCell   *lc;
+
+	foreach(each, tk_definitions_at_home())
+	{
+		if (given->d == NULL || given->d->pipeline_id != ((const TkDefinition *) lfirst(each))->pipeline_id)
+			definitions = lappend(definitions, lfirst(each));
+	}
+	foreach(each, tk_tables_above(list_make1_oid(RelationGetRelid(needs->leaf))))
+	{
+		add_publications(needs, lfirst_oid(each));
+		foreach(lc, definitions)
+			add_pipeline(needs, (const TkDefinition *) lfirst(lc), lfirst_oid(each), given);
+	}
+
+	/* From version 18 on PostgreSQL refuses writes if the identity has a generated column that isn't published. */
+	for (int i = 0; TK_PUBLISHES_GENERATED && i < RelationGetNumberOfAttributes(needs->leaf); i++)
+		needs->no_full |= TupleDescAttr(RelationGetDescr(needs->leaf), i)->attgenerated != '\0';
+
+	/* Without the hooks nothing would take an index out of the way of DDL. */
+	needs->no_index |= tk_shared == NULL && !given->advice;
+}
+
+static bool
+fits(const Needs *needs, const TkUniqueIndex *index)
+{
+	const ListCell *lc;
+
+	if (index->deferrable || index->nullable || (!index->primary && (index->generated || needs->no_index)))
+		return false;
+	foreach(lc, needs->logged)
+	{
+		if (!tk_has_column(index->columns, lfirst(lc)))
+			return false;
+	}
+	foreach(lc, index->columns)
+	{
+		if (tk_has_column(needs->hidden, lfirst(lc)))
+			return false;
+	}
+	return true;
+}
+
+/* The lowest rank wins.  An index of the partitioned table gives all partitions the same key. */
+static int
+rank_index(const Needs *needs, const TkUniqueIndex *index)
+{
+	if (index->primary)
+		return -1;
+	if (index->oid == RelationGetReplicaIndex(needs->leaf))
+		return 0;
+	return list_length(index->columns) + (get_rel_relispartition(index->oid) ? 0 : INDEX_MAX_KEYS);
+}
+
+/* Of equal ones it returns the oldest. */
+static const TkUniqueIndex *
+find_best_index(const Needs *needs)
+{
+	const TkUniqueIndex *best = NULL;
+	ListCell   *lc;
+
+	foreach(lc, tk_list_unique_indexes(needs->leaf))
+	{
+		const TkUniqueIndex *index = (const TkUniqueIndex *) lfirst(lc);
+
+		if (fits(needs, index) && (best == NULL || rank_index(needs, index) < rank_index(needs, best)))
+			best = index;
+	}
+	return best;
+}
+
+/* A setting that no pipeline wants any more is kept up, or replaced, for as long as it is in use. */
+static TkIdentity
+choose_identity(const Needs *needs, TkIdentity current, bool releases)
+{
+	const TkIdentity none = {REPLICA_IDENTITY_DEFAULT, InvalidOid};
+	const TkIdentity full = {REPLICA_IDENTITY_FULL, InvalidOid};
+	const TkUniqueIndex *best = find_best_index(needs);
+	bool		keeps_full = current.kind == REPLICA_IDENTITY_FULL && !needs->no_full;
+
+	if (best != NULL && best->primary)
+		return none;
+	if (!needs->wanted && !needs->in_use)
+		return releases || !has_identity(needs->leaf) ? none : current;
+	if (best != NULL && (needs->wanted || !keeps_full))
+		return (TkIdentity)
+	{
+		REPLICA_IDENTITY_INDEX, best->oid
+	};
+	return keeps_full || (!needs->no_full && !needs->compacted) ? full : none;
+}
+
+static bool
+choose_for_leaf(Relation leaf, const TkIdentityCase *given, TkIdentityChoice *choice)
+{
+	Needs		needs = {.leaf = leaf};
+	TkIdentity	current = {leaf->rd_rel->relreplident, RelationGetReplicaIndex(leaf)};
+	bool		own = tk_is_own_identity(leaf);
+
+	if (!own && has_identity(leaf))
+		return false;
+	find_needs(&needs, given);
+	if (!own && !needs.wanted)
+		return false;
+	choice->identity = choose_identity(&needs, current, given->releases);
+	if (!own && choice->identity.kind == REPLICA_IDENTITY_DEFAULT && find_best_index(&needs) == NULL)
+		return false;
+	choice->keyless = needs.keyless && choice->identity.kind == REPLICA_IDENTITY_FULL;
+	choice->may_wait = needs.wanted && !needs.urgent && !has_identity(leaf) &&
+		choice->identity.kind != REPLICA_IDENTITY_DEFAULT;
+	return choice->identity.kind != current.kind || choice->identity.index != current.index;
+}
+
+bool
+tk_choose_identity(Oid relid, const TkIdentityCase *given, TkIdentityChoice *choice)
+{
+	Relation	leaf = tk_may_need_identity(relid) ? RelationIdGetRelation(relid) : NULL;
+	bool		changes;
+
+	if (!RelationIsValid(leaf))
+		return false;
+	changes = choose_for_leaf(leaf, given, choice);
+	RelationClose(leaf);
+	return changes;
+}

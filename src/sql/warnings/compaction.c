@@ -1,0 +1,143 @@
+/*
+ * compaction.c
+ *	  Finds tables without a key whose topic is compacted, and so takes none of their records.
+ *
+ * Somebody else may have created the topic, and then only Kafka knows its policy.  A session doesn't ask if the
+ * pipeline is failing, because Kafka may be unavailable, nor on a server where the pipeline must not contact Kafka.
+ */
+#include "postgres.h"
+
+#include "utils/rel.h"
+
+#include "kafka/wire/kafka_survey.h"
+#include "server/catalog/members.h"
+#include "server/runtime/entries.h"
+#include "server/runtime/permit.h"
+#include "server/table/leaves.h"
+#include "server/table/table_key.h"
+#include "server/table/table_topic.h"
+#include "sql/api/cluster.h"
+#include "sql/warnings/compaction.h"
+
+bool
+tk_creates_compacted_topics(const TkPipelineOptions *options)
+{
+	for (int i = 0; i < options->ntopic_configs; i++)
+	{
+		if (strcmp(options->topic_configs[i].name, "cleanup.policy") == 0)
+			return strstr(options->topic_configs[i].value, "compact") != NULL;
+	}
+	return false;
+}
+
+bool
+tk_is_known_as_compacted(const TkSentTable *table)
+{
+	Datum		topic = CStringGetTextDatum(tk_topic_of_table(table->d, table->relid, table->entry));
+	const TkRow *row = NULL;
+
+	if (OidIsValid(tk_own_table("written_topic")))
+		row = tk_find_row("written_topic", TK_CELLS(TK_CELL("topic", topic), TK_OF_PIPELINE(table->d->pipeline_id)));
+	if (row != NULL && !tk_is_null(row, "compacted"))
+		return DatumGetBool(tk_get_value(row, "compacted"));
+	return tk_creates_compacted_topics(table->options);
+}
+
+bool
+tk_lacks_key(const TkSentTable *table)
+{
+	bool		has_given_key = table->entry->outbox || table->entry->settings.nkeys > 0;
+	Relation	root = has_given_key ? NULL : RelationIdGetRelation(table->relid);
+	bool		primary = table->d->routing.primary_key;
+	bool		lacks;
+	List	   *leaves;
+
+	if (!RelationIsValid(root))
+		return false;
+	lacks = tk_own_key(root, primary) == NIL;
+	leaves = lacks ? tk_leaves_of(table->relid) : NIL;
+	for (int i = 0; i < list_length(leaves) && (i == 0 || !lacks); i++)
+	{
+		Relation	leaf = RelationIdGetRelation(list_nth_oid(leaves, i));
+
+		lacks = RelationIsValid(leaf) && tk_leaf_key(root, leaf, table->operations, primary) == NIL;
+		if (RelationIsValid(leaf))
+			RelationClose(leaf);
+	}
+	RelationClose(root);
+	return lacks;
+}
+
+static void
+ask_for_policy(TkCluster *cluster, TkTopicSurvey *topic)
+{
+	TkKafkaError error;
+	TkKafkaStatus status;
+
+	if (!tk_cluster_open(cluster, &error))
+		return;
+	do
+	{
+		TkKafkaWait wait = tk_cluster_wait(cluster);
+
+		status = tk_survey_reading_config(cluster->rpc, topic, 1, &wait, &error);
+	} while (tk_cluster_interrupted(cluster, status, &error));
+}
+
+static bool
+may_ask_kafka(const TkSentTable *table)
+{
+	TkEntryCopy copy = tk_copy_entry(tk_catalog_oid(), table->d->pipeline_id);
+
+	return copy.entry != NULL && !copy.restored && copy.failures == 0 && copy.state != TK_STATE_DEVELOPMENT &&
+		tk_mode == TK_MODE_SEND && tk_describe_other_host(table->options->hosts) == NULL;
+}
+
+static bool
+is_compacted(const TkSentTable *table)
+{
+	TkCluster  *cluster = palloc0(sizeof(TkCluster));
+	TkTopicSurvey topic = {.topic = tk_topic_of_table(table->d, table->relid, table->entry)};
+
+	cluster->server = table->d->server;
+	cluster->user = table->d->owner;
+	PG_TRY();
+	{
+		if (topic.topic[0] != '\0' && may_ask_kafka(table))
+			ask_for_policy(cluster, &topic);
+	}
+	PG_FINALLY();
+	{
+		tk_cluster_close(cluster);
+	}
+	PG_END_TRY();
+	return topic.cleanup == TK_CLEANUP_UNKNOWN ? tk_is_known_as_compacted(table) : topic.cleanup == TK_CLEANUP_COMPACT;
+}
+
+bool
+tk_is_keyless_and_compacted(const TkDefinition *d, Oid relid, Jsonb *options)
+{
+	const TkSentTable *table;
+
+	/* An error in the options names the table. */
+	(void) tk_parse_table_options(options, psprintf("table %s of pipeline \"%s\"", tk_qualified_name(relid), d->name));
+	table = tk_make_sent_table(d, NULL, relid, tk_make_table_entry(relid, options, d->name));
+	return tk_lacks_key(table) && is_compacted(table);
+}
+
+/* The option set_replica_identity may have given it a key meanwhile. */
+void
+tk_warn_of_compaction(const TkDefinition *d, Oid relid)
+{
+	const TkSentTable *table = tk_make_sent_table(d, NULL, relid, tk_load_table_entry(d, relid));
+
+	if (tk_lacks_key(table))
+		ereport(WARNING,
+				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
+				 errmsg("table %s has no key, and its topic \"%s\" is compacted", tk_qualified_name(relid),
+						tk_topic_of_table(d, relid, table->entry)),
+				 table->options->undeliverable == TK_UNDELIVERABLE_DEAD_LETTER ?
+				 errdetail(TK_KEYLESS_DETAIL " Each becomes a dead letter.") :
+				 errdetail(TK_KEYLESS_DETAIL " The first one stops pipeline \"%s\".", d->name),
+				 errhint(TK_KEYLESS_HINT)));
+}

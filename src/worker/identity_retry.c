@@ -1,0 +1,41 @@
+/*
+ * identity_retry.c
+ *	  Sets the replica identities that sessions have left, with the option set_replica_identity.
+ *
+ * Nothing is stored about these tables, so a crash loses nothing.  The worker looks at all tables when it starts, after
+ * DDL, and for as long as one was busy.  Its transaction then ends like a session's (sql/ddl/commit.c), and that lets
+ * the tables join.
+ */
+#include "postgres.h"
+
+#include "protocol/outside.h"
+#include "server/failpoint.h"
+#include "server/runtime/clock.h"
+#include "server/runtime/table_changes.h"
+#include "sql/auto_join/identities.h"
+#include "worker/identity_retry.h"
+
+#define PAUSE_US TK_PAUSE(INT64CONST(1000000))
+
+/* Looks take at most a hundredth of a processor. */
+void
+tk_watch_identities(void)
+{
+	static int64 due_us = 0;
+	static uint32 seen = 0;
+	static bool done = false;
+	uint32		changes;
+	int64		begun;
+
+	if (!tk_pipeline->options->set_replica_identity)
+		return;
+	changes = tk_count_table_changes(tk_pipeline->entry);
+	if ((done && changes == seen) || tk_now_us() < due_us)
+		return;
+	begun = tk_thread_cpu_us();
+	tk_transaction_begin();
+	done = tk_retry_identities();
+	due_us = tk_now_us() + Max(PAUSE_US, 100 * (tk_thread_cpu_us() - begun));
+	(void) tk_catalog_commit();
+	seen = changes;
+}
