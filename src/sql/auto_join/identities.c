@@ -28,11 +28,13 @@
 #include "server/oids.h"
 #include "server/runtime/table_changes.h"
 #include "server/subtransaction.h"
+#include "server/table/leaves.h"
 #include "server/table/relatives.h"
 #include "sql/auto_join/identities.h"
 #include "sql/auto_join/identity_choice.h"
 #include "sql/auto_join/touched.h"
 #include "sql/ddl/description.h"
+#include "sql/tables/checks.h"
 
 /* A pass over some tables */
 typedef struct IdentityPass
@@ -76,6 +78,14 @@ lock_pipelines(void)
 	return true;
 }
 
+/* A table that gets its first identity when it is attached or published has had no other key in the topic. */
+static bool
+is_new_to(const IdentityPass *pass, const TkDefinition *d)
+{
+	return (pass->is_new && d->pipeline_id == pass->given.d->pipeline_id) ||
+		(OidIsValid(tk_without_replica_identity(pass->relid)) && tk_is_own_publisher(tk_published_by(d, pass->relid)));
+}
+
 /* The note of a lost key refers to the description, so that has to last. */
 static List *
 describe_senders(const IdentityPass *pass, const TkCommand *command)
@@ -88,7 +98,7 @@ describe_senders(const IdentityPass *pass, const TkCommand *command)
 	{
 		const TkSentTable *table = (const TkSentTable *) lfirst(lc);
 
-		if (!pass->is_new || table->d->pipeline_id != pass->given.d->pipeline_id)
+		if (!is_new_to(pass, table->d))
 			descriptions = lappend(descriptions, tk_describe(table, TK_ASPECT_COLUMNS, command));
 	}
 	MemoryContextSwitchTo(caller);
@@ -242,6 +252,17 @@ run_pass(IdentityPass *pass, const List *relids)
 	tk_end_section(&saved);
 }
 
+/* A publication doesn't lock out writers, so its tables are left to the commit.  Any of ours may have got a list. */
+static void
+note_published_tables(const Node *stmt)
+{
+	List	   *relids = tk_find_republished(stmt);
+	ListCell   *lc;
+
+	foreach(lc, relids != NIL ? relids : tk_list_own_identities())
+		tk_note(TK_NOTE_IDENTITY, lfirst_oid(lc), InvalidOid, NULL);
+}
+
 void
 tk_follow_identities(const TkCommand *command)
 {
@@ -251,6 +272,8 @@ tk_follow_identities(const TkCommand *command)
 
 	if (!is_in_use())
 		return;
+	if (IsA(command->stmt, CreatePublicationStmt) || IsA(command->stmt, AlterPublicationStmt))
+		note_published_tables(command->stmt);
 	relids = list_noted_tables();
 
 	/* With CONCURRENTLY the note of the index was made in an earlier transaction. */

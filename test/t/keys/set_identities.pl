@@ -95,7 +95,7 @@ SQL
 	query($node, 'CREATE UNIQUE INDEX ON listed (b); UPDATE listed SET c = 1');
 	is(identity_of('listed'), 'listed_b_idx', 'an index within the list is set');
 	query($node, 'ALTER PUBLICATION theirs ADD TABLE aside.idle (id)');
-	comes_to('aside.idle', 'd', 'FULL gives way to a later list');
+	is(identity_of('aside.idle'), 'd', 'FULL gives way to a later list');
 	query($node, 'DELETE FROM aside.idle');
 };
 
@@ -221,8 +221,10 @@ SQL
 		options => { set_replica_identity => JSON::PP::true });
 	is(identity_of('aside.theirs'), 'aside.theirs_a_key', 'its tables get identities');
 	is(kinds_of($node, 'set_identities_theirs', 'aside.theirs'), '', '... without a warning');
-	query($node, 'CREATE TABLE aside.added (a int); ALTER PUBLICATION own ADD TABLE aside.added');
-	comes_to('aside.added', 'f', '... also later ones');
+	query($node, 'CREATE TABLE aside.added (a int NOT NULL UNIQUE); INSERT INTO aside.added VALUES (1)');
+	is(warnings_of($node, 'ALTER PUBLICATION own ADD TABLE aside.added; UPDATE aside.added SET a = 1'), '',
+		'so do later ones');
+	is(identity_of('aside.added'), 'aside.added_a_key', '... by the commit');
 };
 
 subtest 'row filters and generated columns' => sub {
