@@ -63,4 +63,20 @@ AS 'MODULE_PATHNAME', 'tk_repair_expired' LANGUAGE C;
 COMMENT ON PROCEDURE kafka.repair_expired(name, regclass, boolean) IS
 'does what kafka.repair() does, and also sends the rows whose records may have expired';
 
+-- The replica identities that the option set_replica_identity has set. With names, a dump may leave out tables.
+CREATE TABLE kafka.replica_identity (
+	schema name NOT NULL,
+	"table" name NOT NULL,
+	kind "char" NOT NULL				-- as in pg_class.relreplident
+);
+CREATE INDEX ON kafka.replica_identity (schema, "table");
+ALTER TABLE kafka.replica_identity REPLICA IDENTITY FULL;
+CREATE TRIGGER guard_definitions BEFORE INSERT OR UPDATE OR DELETE OR TRUNCATE ON kafka.replica_identity
+	FOR EACH STATEMENT EXECUTE FUNCTION kafka.guard_definitions();
+ALTER TABLE kafka.replica_identity ENABLE ALWAYS TRIGGER guard_definitions;
+SELECT pg_catalog.pg_extension_config_dump('kafka.replica_identity', '');
+
 SELECT kafka.secure_schema();
+
+-- Each role that could run pg_dump must still be able to. The call above revokes all grants on new tables.
+GRANT SELECT ON kafka.replica_identity TO PUBLIC;

@@ -46,6 +46,7 @@
 #include "sql/produce/produce.h"
 #include "worker/churn.h"
 #include "worker/connector_slot.h"
+#include "worker/identity_retry.h"
 #include "worker/lastcall.h"
 #include "worker/standbys.h"
 #include "worker/topic_ids.h"
@@ -760,6 +761,7 @@ tk_serve_server(bool dry)
 	tk_follow_reload();
 	tk_forward_logs();
 	tk_watch_topic_ids();
+	tk_watch_identities();
 	if (entry->failures != 0 && tk_now_us() - running_since_us > SOUND_AFTER_US)
 	{
 		tell_of_recovery();

@@ -98,6 +98,7 @@ static const OptionSpec pipeline_specs[] = {
 	{"resync_after_rewrite", OPTION_BOOL, PIPELINE(resync_after_rewrite), false},
 	{"resend_shared_keys", OPTION_BOOL, PIPELINE(resend_shared_keys), true},
 	{"follow", OPTION_WORD, PIPELINE(follow_name), false, {{"table", false}, {"name", true}}},
+	{"set_replica_identity", OPTION_BOOL, PIPELINE(set_replica_identity), false},
 	{"include", OPTION_LIST, PIPELINE(include), PATTERNS},
 	{"exclude", OPTION_LIST, PIPELINE(exclude), PATTERNS},
 	{"expect", OPTION_LIST, PIPELINE(expect), PATTERNS},

@@ -104,6 +104,7 @@ typedef struct TkPipelineOptions
 	bool		resync_after_rewrite;	/* … and again when ALTER TABLE has rewritten their table */
 	bool		resend_shared_keys; /* after a delete, another row with the same key that isn't unique is sent */
 	bool		follow_name;	/* a table that gets the name of a sent one takes its place */
+	bool		set_replica_identity;	/* tables that have none get one */
 	List	   *include;		/* of char *: patterns for tables; NIL: not set */
 	List	   *exclude;
 	List	   *expect;			/* … for those that give a warning if they are not sent */

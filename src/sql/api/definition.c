@@ -39,6 +39,7 @@
 #include "sql/api/literal.h"
 #include "sql/api/restored.h"
 #include "sql/auto_join/concurrent.h"
+#include "sql/auto_join/identities.h"
 #include "sql/auto_join/matching.h"
 #include "sql/auto_join/swaps.h"
 #include "sql/auto_join/vacated.h"
@@ -52,6 +53,7 @@
 #include "sql/tables/resync.h"
 #include "sql/tables/tables.h"
 #include "sql/takeover/start_point.h"
+#include "sql/warnings/compaction.h"
 #include "sql/warnings/masked_topics.h"
 #include "sql/warnings/review.h"
 #include "sql/warnings/topic_history.h"
@@ -301,6 +303,8 @@ include_tables(const TkDefinition *d, List *tables, List *choices, Oid owner)
 		Jsonb	   *options = tk_merge_options(empty_options(), tk_chosen_options(choices, lfirst_oid(lc)));
 
 		tk_include_table(d, lfirst_oid(lc), options, owner);
+		if (tk_is_keyless_and_compacted(d, lfirst_oid(lc), options))
+			tk_warn_of_compaction(d, lfirst_oid(lc));
 	}
 }
 
@@ -874,6 +878,7 @@ tk_alter_pipeline(PG_FUNCTION_ARGS)
 		tk_check_prefix(after, name, d->pipeline_id);
 
 	tk_begin_privileged(&saved);
+	tk_provide_identities(tk_with_options(d, merged), false);
 	described = tk_describe_pipeline(d);
 	values[0] = Int32GetDatum(d->pipeline_id);
 	values[1] = JsonbPGetDatum(merged);

@@ -47,6 +47,7 @@
 #include "sql/api/development.h"
 #include "sql/api/functions.h"
 #include "sql/api/restored.h"
+#include "sql/auto_join/identities.h"
 #include "sql/ddl/eventless.h"
 #include "sql/produce/producers.h"
 #include "sql/tables/checks.h"
@@ -276,6 +277,7 @@ delete_definition(const TkDefinition *d)
 		tk_drop_publications(d->pipeline_id);
 	tk_forget_restore(d->pipeline_id);
 	tk_delete_definition_rows(d->pipeline_id);
+	tk_release_identities();
 }
 
 /*

@@ -34,6 +34,7 @@
 #include "server/runtime/slot.h"
 #include "server/table/leaves.h"
 #include "server/table/relatives.h"
+#include "sql/auto_join/identities.h"
 #include "sql/auto_join/matching.h"
 #include "sql/auto_join/withheld.h"
 #include "sql/ddl/command.h"
@@ -687,6 +688,8 @@ tk_on_alter(PG_FUNCTION_ARGS)
 
 	/* Names are looked up by the caller's search_path.  The command has locked its table. */
 	tk_classify(stmt, &command);
+	if (command.reshapes && IsA(stmt, AlterTableStmt))
+		tk_follow_identities(&command); /* the checks below must see the identity that it will have */
 	named = IsA(stmt, AlterTableStmt) ? ((AlterTableStmt *) stmt)->relation :
 		command.rename != NULL ? command.rename->relation : NULL;
 	altered = named != NULL ? tk_tables_below(list_make1_oid(RangeVarGetRelid(named, NoLock, true))) : NIL;

@@ -61,6 +61,7 @@
 #include "sql/api/functions.h"
 #include "sql/api/literal.h"
 #include "sql/api/restored.h"
+#include "sql/auto_join/identities.h"
 #include "sql/auto_join/vacated.h"
 #include "sql/auto_join/wanted.h"
 #include "sql/auto_join/withheld.h"
@@ -72,6 +73,7 @@
 #include "sql/tables/publications.h"
 #include "sql/tables/resync.h"
 #include "sql/tables/tables.h"
+#include "sql/warnings/compaction.h"
 #include "sql/warnings/masked_topics.h"
 #include "sql/warnings/review.h"
 #include "sql/warnings/topic_history.h"
@@ -941,6 +943,8 @@ include_table(const TkDefinition *d, Oid relid, Jsonb *options, Oid caller, bool
 	if (is_new)
 		tk_refuse_misreadings(tk_parse_table_options(options, what)->misreadings);
 	tk_check_not_excluded(d, relid);
+	if (is_new)
+		tk_provide_identity(d, relid, options, true);
 	check_options(d, relid, options, true);
 	if (is_new)
 		tk_check_masks(d, relid, tk_parse_table_options(options, d->name));
@@ -1091,6 +1095,7 @@ tk_add_table(PG_FUNCTION_ARGS)
 	Jsonb	   *options = tk_merge_options(nothing, PG_GETARG_JSONB_P(2));
 	bool		unmasked = tk_has_option(PG_GETARG_JSONB_P(2), "mask") && !tk_has_option(options, "mask");
 	bool		detached;
+	bool		compacted;
 	const TkTableEntry *entry;
 	Jsonb	   *before;
 	Privileged	saved;
@@ -1098,6 +1103,7 @@ tk_add_table(PG_FUNCTION_ARGS)
 	tk_check_repeated_names(fcinfo, 2);
 	tk_check_table(d->name, relid);
 	refuse_publication(d, relid, "ADD");
+	compacted = tk_is_keyless_and_compacted(d, relid, options);
 	d = tk_lock_with_tables(d->name, list_make1_oid(relid));
 
 	tk_begin_privileged(&saved);
@@ -1121,6 +1127,8 @@ tk_add_table(PG_FUNCTION_ARGS)
 	tk_check_topics(d, relid);
 	tk_check_default_keys(d, relid);
 	tk_occupy_name(d, relid);
+	if (compacted)
+		tk_warn_of_compaction(d, relid);
 	if (entry != NULL && !detached)
 		tk_warn_of_return(d, entry);
 	else
@@ -1294,6 +1302,7 @@ tk_set_table(PG_FUNCTION_ARGS)
 		aclcheck_error(ACLCHECK_NOT_OWNER, OBJECT_TABLE, get_rel_name(relid));
 	if (before == NULL)
 		refuse_stranger(d, relid);
+	tk_provide_identity(d, relid, tk_merge_options(before, change), false);
 	described = tk_describe(tk_make_sent_table(d, NULL, relid, tk_make_table_entry(relid, before, d->name)),
 							TK_ASPECT_OPTIONS, NULL);
 	stored = tk_merge_options(before, change);
