@@ -100,6 +100,7 @@ static const OptionSpec pipeline_specs[] = {
 	{"auto_repair", OPTION_WORD, PIPELINE(auto_repair), TK_AUTO_REPAIR_OFF,
 	 {{"off", TK_AUTO_REPAIR_OFF}, {"rows", TK_AUTO_REPAIR_ROWS}, {"all", TK_AUTO_REPAIR_ALL}}},
 	{"follow", OPTION_WORD, PIPELINE(follow_name), false, {{"table", false}, {"name", true}}},
+	{"set_replica_identity", OPTION_BOOL, PIPELINE(set_replica_identity), false},
 	{"include", OPTION_LIST, PIPELINE(include), PATTERNS},
 	{"exclude", OPTION_LIST, PIPELINE(exclude), PATTERNS},
 	{"expect", OPTION_LIST, PIPELINE(expect), PATTERNS},

@@ -121,6 +121,7 @@ typedef struct TkPipelineOptions
 	bool		resend_shared_keys; /* after a delete, another row with the same key that isn't unique is sent */
 	TkAutoRepair auto_repair;
 	bool		follow_name;	/* a table that gets the name of a sent one takes its place */
+	bool		set_replica_identity;	/* tables that have none get one */
 	List	   *include;		/* of char *: patterns for tables; NIL: not set */
 	List	   *exclude;
 	List	   *expect;			/* … for those that give a warning if they are not sent */

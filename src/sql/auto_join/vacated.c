@@ -23,6 +23,7 @@
 #include "server/oids.h"
 #include "server/options/option_values.h"
 #include "server/pg_compat.h"
+#include "sql/auto_join/own_identity.h"
 #include "sql/auto_join/touched.h"
 #include "sql/auto_join/vacated.h"
 
@@ -38,21 +39,29 @@ tk_remembers_names(void)
 void
 tk_check_version_of_options(Jsonb *options)
 {
-	static const char *const names[] = {"follow", "include", "exclude", "expect", "children"};
-
-	for (int i = 0; i < (int) lengthof(names); i++)
+	static const struct
 	{
-		if (tk_has_option(options, names[i]) && !tk_remembers_names())
+		const char *name;
+		const char *version;
+		bool		(*is_installed) (void);
+	}			needs[] = {
+		{"follow", "1.2", tk_remembers_names},
+		{"include", "1.2", tk_remembers_names},
+		{"exclude", "1.2", tk_remembers_names},
+		{"expect", "1.2", tk_remembers_names},
+		{"children", "1.2", tk_remembers_names},
+		{"auto_repair", "1.3", tk_remembers_kept_keys},
+		{"set_replica_identity", "1.3", tk_remembers_identities}
+	};
+
+	for (int i = 0; i < (int) lengthof(needs); i++)
+	{
+		if (tk_has_option(options, needs[i].name) && !needs[i].is_installed())
 			ereport(ERROR,
 					(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
-					 errmsg("option \"%s\" needs version 1.2 of the extension", names[i]),
+					 errmsg("option \"%s\" needs version %s of the extension", needs[i].name, needs[i].version),
 					 errhint("ALTER EXTENSION transactional_kafka UPDATE.")));
 	}
-	if (tk_find_option(options, "auto_repair") != NULL && !tk_remembers_kept_keys())
-		ereport(ERROR,
-				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
-				 errmsg("option \"%s\" needs version 1.3 of the extension", "auto_repair"),
-				 errhint("ALTER EXTENSION transactional_kafka UPDATE.")));
 }
 
 static Datum
