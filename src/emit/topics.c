@@ -673,6 +673,24 @@ rival_of(Oid relid, const TkTopicRoute *route, bool given)
 	return InvalidOid;
 }
 
+/*
+ * The catalog of a change's time lacks the names that other transactions have given between the change and its commit.
+ * So it doesn't prove that the table which has had the topic has given it up, unless the new one has the same name.
+ * A start judges by today's catalog.
+ */
+static void
+hand_over(TkTopicRoute *route, Oid relid, const char *schema, const char *table)
+{
+	uint32		name = hash_combine(hash_bytes((const unsigned char *) schema, (int) strlen(schema)),
+									hash_bytes((const unsigned char *) table, (int) strlen(table)));
+
+	if (OidIsValid(route->table) && route->table != relid && route->table_name != name &&
+		claimed_until != InvalidXLogRecPtr && tk_wal_position() > claimed_until)
+		tk_restart("topic \"%s\" passes to a table of another name", route->to.topic);
+	route->table = relid;
+	route->table_name = name;
+}
+
 /* Gives the table its topic; or returns NULL, and *trouble says why. */
 static TkTopicRoute *
 claim(Oid relid, const char *schema, const char *table, TkTableTrouble *trouble)
@@ -707,7 +725,7 @@ claim(Oid relid, const char *schema, const char *table, TkTableTrouble *trouble)
 		return NULL;
 	}
 	if (!name.chosen)
-		route->table = relid;
+		hand_over(route, relid, schema, table);
 	else if (given_topic(relid) == NULL)
 		note_chosen_topic(name.topic, relid);
 	return route;

@@ -31,6 +31,7 @@ typedef struct TkTopicRoute
 	TkAsked		partitions_asked;	/* when a partition was found missing */
 	bool		reserved;		/* for the pipeline's own records: no table may have it */
 	Oid			table;			/* the table that has the topic by its name; Invalid: none yet */
+	uint32		table_name;		/* a hash of that name */
 	Oid			outbox;			/* an outbox whose records go there; Invalid: none yet */
 	bool		asked;			/* Kafka was asked for the topic's limits */
 	size_t		max_batch;		/* its max.message.bytes; 0: not known */

@@ -460,6 +460,20 @@ query($node, 'DROP TABLE shop."c d"');
 query($node, q(CALL kafka.resume('everything')));
 query($node, 'INSERT INTO shop.c_d VALUES (1)');
 all_sent($node, 'everything');
+{
+	my $other = $node->background_psql('postgres');
+
+	$other->query_safe('BEGIN; CREATE TABLE shop."e f" (id int PRIMARY KEY); INSERT INTO shop."e f" VALUES (1)');
+	query($node, 'CREATE TABLE shop.e_f (id int PRIMARY KEY); INSERT INTO shop.e_f VALUES (2)');
+	all_sent($node, 'everything');
+	$other->query_safe('COMMIT');
+	$other->quit;
+	is_stopped($node, 'everything', 'failed', 'would share the topic "everything\.shop\.e_f"');
+	query($node, q(SELECT kafka.set_table('everything', 'shop."e f"', '{"topic": "e-f"}'); CALL kafka.resume('everything')));
+	all_sent($node, 'everything');
+	records_are('everything.shop.e_f', \&shown, ['{"id":2} {"id":2}'], 'tables of concurrent transactions do not share a topic');
+	records_are('e-f', \&shown, ['{"id":1} {"id":1}'], '… and no row is lost');
+}
 records_are('everything.shop.a_b', \&shown, [], 'after resume the first table has its topic');
 records_are('a-b', \&shown, ['{"id":1} {"id":1}'], '… the second table has the topic that was set');
 records_are('everything.shop.other', \&shown, [ map { "{\"id\":$_} {\"id\":$_}" } 1, 2, 3 ], '… and nothing in between was lost');
