@@ -34,6 +34,7 @@
 #include "server/catalog/catalog.h"
 #include "server/catalog/warnings.h"
 #include "server/oids.h"
+#include "server/options/option_values.h"
 #include "server/options/properties.h"
 #include "server/pg_compat.h"
 #include "server/runtime/entries.h"
@@ -1042,8 +1043,7 @@ tk_check(PG_FUNCTION_ARGS)
 	tk_begin_set(fcinfo);
 	s->rsinfo = (ReturnSetInfo *) fcinfo->resultinfo;
 	SPI_connect();
-	s->raw_options = PG_ARGISNULL(4) ? DatumGetJsonbP(DirectFunctionCall1(jsonb_in, CStringGetDatum("{}"))) :
-		PG_GETARG_JSONB_P_COPY(4);
+	s->raw_options = PG_ARGISNULL(4) ? tk_no_options() : PG_GETARG_JSONB_P_COPY(4);
 
 	look_at_server(s);
 	look_at_properties(s);

@@ -12,7 +12,9 @@
 #include "postgres.h"
 
 #include "catalog/pg_class.h"
+#include "catalog/pg_inherits.h"
 #include "miscadmin.h"
+#include "storage/lmgr.h"
 #include "utils/builtins.h"
 #include "utils/lsyscache.h"
 #include "utils/syscache.h"
@@ -56,6 +58,27 @@ hold_up_writers(const TkDefinition *d, Oid relid)
 		(void) tk_hold_up_writers(relid, d->owner);
 }
 
+/*
+ * A table's options are forgotten soon after it has left, so its writers must have committed by then.  A table without
+ * options is locked as ALTER PUBLICATION does it, which lets writers go on.
+ */
+static void
+lock_leaving(const TkDefinition *d, Oid relid)
+{
+	const TkTableEntry *entry;
+
+	if (d->publication != NULL || !tk_is_table_of(relid, d->owner))
+		return;
+	entry = tk_load_table_entry(d, relid);
+	if (entry != NULL && JB_ROOT_COUNT(entry->options) > 0)
+		hold_up_writers(d, relid);
+	else
+	{
+		LockRelationOid(relid, ShareUpdateExclusiveLock);
+		(void) find_all_inheritors(relid, ShareUpdateExclusiveLock, NULL);
+	}
+}
+
 void
 tk_leave(const TkDefinition *d, Oid relid)
 {
@@ -63,7 +86,7 @@ tk_leave(const TkDefinition *d, Oid relid)
 
 	if (matched != NULL)
 		tk_take_note(matched);
-	hold_up_writers(d, relid);
+	lock_leaving(d, relid);
 	if (!change_definition(d))
 		return;
 	tk_remember_left_out(d, relid);

@@ -14,6 +14,7 @@
 #include "server/catalog/journal.h"
 #include "server/catalog/warnings.h"
 #include "server/oids.h"
+#include "server/options/option_values.h"
 #include "server/pg_compat.h"
 #include "server/table/leaves.h"
 #include "server/table/relatives.h"
@@ -36,7 +37,7 @@
 static Jsonb *
 find_kept_masks(const TkDefinition *d, Oid relid)
 {
-	TkVacated	nothing = {.options = DatumGetJsonbP(DirectFunctionCall1(jsonb_in, CStringGetDatum("{}")))};
+	TkVacated	nothing = {.options = tk_no_options()};
 
 	return tk_inherit_masks(d, relid, &nothing);
 }

@@ -29,6 +29,7 @@
 #include "server/catalog/journal.h"
 #include "server/catalog/members.h"
 #include "server/oids.h"
+#include "server/options/option_values.h"
 #include "server/pg_compat.h"
 #include "server/runtime/registry.h"
 #include "server/runtime/slot.h"
@@ -152,8 +153,7 @@ warn_of_dropped_masks(const TkDefinition *d, const TkRow *row, const char *table
 		(tk_shared != NULL &&
 		 (!tk_is_null(row, "dropped_at") || tk_parse_pipeline_options(d->raw_options, d->name)->follow_name)))
 		return;
-	options = DatumGetJsonbP(DirectFunctionCall2(jsonb_object_field, JsonbPGetDatum(options),
-												 CStringGetTextDatum("mask")));
+	options = tk_get_option(options, "mask");
 	ereport(WARNING,
 			(errmsg("the masks of table %s in pipeline \"%s\" are dropped with it", table, d->name),
 			 errdetail("They were %s. A new table with this name has none.",

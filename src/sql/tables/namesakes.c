@@ -15,6 +15,7 @@
 #include "access/htup_details.h"
 #include "access/table.h"
 #include "catalog/indexing.h"
+#include "catalog/namespace.h"
 #include "catalog/objectaddress.h"
 #include "catalog/pg_class.h"
 #include "catalog/pg_namespace.h"
@@ -38,7 +39,8 @@ typedef struct Named
 	Oid			oid;
 	const struct Named *schema; /* NULL for a schema */
 	NameData	name;
-	bool		arriving;		/* another transaction has written this row of a table, and may still commit */
+	bool		open;			/* another transaction has written this row, and may still commit */
+	bool		logged_table;
 	bool		partition;
 } Named;
 
@@ -52,7 +54,8 @@ read_named(HeapTuple row, const Named *schema, bool open)
 	named->oid = schema != NULL ? table->oid : namespace->oid;
 	named->schema = schema;
 	named->name = schema != NULL ? table->relname : namespace->nspname;
-	named->arriving = open && schema != NULL && table->relpersistence == RELPERSISTENCE_PERMANENT &&
+	named->open = open;
+	named->logged_table = schema != NULL && table->relpersistence == RELPERSISTENCE_PERMANENT &&
 		(table->relkind == RELKIND_RELATION || table->relkind == RELKIND_PARTITIONED_TABLE);
 	named->partition = schema != NULL && table->relispartition;
 	return named;
@@ -145,10 +148,13 @@ find_default_senders(const TkNaming *naming, const char *topic)
 static bool
 is_about_to_join(const TkDefinition *d, const Named *table)
 {
-	return table->arriving && d->publication == NULL && d->patterns.include != NULL &&
+	const Named *schema = table->schema;
+	bool		renamed = (schema->open && get_namespace_oid(NameStr(schema->name), true) != schema->oid) ||
+		(table->open && get_relname_relid(NameStr(table->name), schema->oid) != table->oid);
+
+	return renamed && table->logged_table && d->publication == NULL && d->patterns.include != NULL &&
 		(!table->partition || d->routing.leaves) &&
-		get_relname_relid(NameStr(table->name), table->schema->oid) != table->oid &&
-		tk_selects_name(&d->patterns, NameStr(table->schema->name), NameStr(table->name));
+		tk_selects_name(&d->patterns, NameStr(schema->name), NameStr(table->name));
 }
 
 List *

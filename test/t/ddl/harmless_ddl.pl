@@ -180,6 +180,27 @@ ALTER TYPE mood ADD VALUE IF NOT EXISTS 'c';
 SQL
 };
 
+subtest 'a schema is renamed beside other transactions' => sub {
+	query($node, 'CREATE SCHEMA s_live; CREATE TABLE s_live.t (id int PRIMARY KEY); CREATE SCHEMA "s new"');
+	create_pipeline($node, 'schemas', options => { include => 's.(live|new)\\..*' });
+
+	my $writer = begin_session('INSERT INTO s_live.t VALUES (1)');
+	query($node, q(SET lock_timeout = '1min'; ALTER SCHEMA s_live RENAME TO gone));
+	is(tables_of($node, 'schemas'), '', 'a table leaves without waiting for its writers');
+	settle($node, 'schemas');
+	commit($writer);
+	settle($node, 'schemas');
+	is(operations_of(consume('schemas.s_live.t')), 'c1', '... whose earlier changes are sent');
+
+	my $rename = begin_session('ALTER SCHEMA gone RENAME TO s_new');
+	like(warnings_of($node, 'CREATE TABLE "s new".t (id int PRIMARY KEY)'), qr/is not sent: .* would share the topic/,
+		'a table does not get the topic that another one is about to get by its schema');
+	commit($rename);
+	settle($node, 'schemas');
+	is(operations_of(consume('schemas.s_new.t')), 'r1', '... and that one is sent');
+	query($node, q(CALL kafka.drop_pipeline('schemas')));
+};
+
 subtest 'damaged tables' => sub {
 	my @tables = ((map { [ postgres => $_ ] } qw(t_bad t_lost bad lost)), map { [ template1 => $_ ] } qw(bad lost));
 
