@@ -27,6 +27,7 @@
 
 #include "emit/skips.h"
 #include "emit/topics.h"
+#include "emit/warn.h"
 #include "kafka/client/progress_topic.h"
 #include "kafka/wire/kafka_survey.h"
 #include "protocol/control.h"
@@ -673,10 +674,18 @@ rival_of(Oid relid, const TkTopicRoute *route, bool given)
 	return InvalidOid;
 }
 
+static void
+warn_of_rival(Oid relid, const TkTopicRoute *route)
+{
+	tk_warn_later(TK_WARNING_REPLACED, relid,
+				  psprintf("topic \"%s\" also has records of a table with another name, perhaps with the same keys",
+						   route->to.topic), NULL);
+}
+
 /*
  * The catalog of a change's time lacks the names that other transactions have given between the change and its commit.
  * So it doesn't prove that the table which has had the topic has given it up, unless the new one has the same name.
- * A start judges by today's catalog.
+ * A start judges by today's catalog, and stops if both tables have the topic.  Otherwise either may be left with it.
  */
 static void
 hand_over(TkTopicRoute *route, Oid relid, const char *schema, const char *table)
@@ -685,8 +694,13 @@ hand_over(TkTopicRoute *route, Oid relid, const char *schema, const char *table)
 									hash_bytes((const unsigned char *) table, (int) strlen(table)));
 
 	if (OidIsValid(route->table) && route->table != relid && route->table_name != name &&
-		claimed_until != InvalidXLogRecPtr && tk_wal_position() > claimed_until)
-		tk_restart("topic \"%s\" passes to a table of another name", route->to.topic);
+		claimed_until != InvalidXLogRecPtr)
+	{
+		if (tk_wal_position() > claimed_until && !tk_wants_dead_letters())
+			tk_restart("topic \"%s\" passes to a table of another name", route->to.topic);
+		warn_of_rival(route->table, route);
+		warn_of_rival(relid, route);
+	}
 	route->table = relid;
 	route->table_name = name;
 }

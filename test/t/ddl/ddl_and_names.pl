@@ -473,6 +473,18 @@ all_sent($node, 'everything');
 	all_sent($node, 'everything');
 	records_are('everything.shop.e_f', \&shown, ['{"id":2} {"id":2}'], 'tables of concurrent transactions do not share a topic');
 	records_are('e-f', \&shown, ['{"id":1} {"id":1}'], '… and no row is lost');
+
+	$other = $node->background_psql('postgres');
+	$other->query_safe('BEGIN; CREATE TABLE shop."g h" (id int PRIMARY KEY); INSERT INTO shop."g h" VALUES (1)');
+	query($node, 'CREATE TABLE shop.g_h (id int PRIMARY KEY); INSERT INTO shop.g_h VALUES (2)');
+	all_sent($node, 'everything');
+	$other->query_safe('COMMIT');
+	$other->quit;
+	is_stopped($node, 'everything', 'failed', 'would share the topic "everything\.shop\.g_h"');
+	query($node, q(DROP TABLE shop."g h"; CALL kafka.resume('everything')));
+	all_sent($node, 'everything');
+	is(query($node, q(SELECT kind FROM kafka.warnings WHERE pipeline = 'everything' AND "table" = 'shop.g_h'::regclass)),
+		'replaced', '… if one of them is dropped instead, the other is warned of its records');
 }
 records_are('everything.shop.a_b', \&shown, [], 'after resume the first table has its topic');
 records_are('a-b', \&shown, ['{"id":1} {"id":1}'], '… the second table has the topic that was set');
