@@ -168,12 +168,14 @@ static bool
 has_visible_row(Relation rel)
 {
 	BlockNumber blocks = RelationGetNumberOfBlocks(rel);
+	SnapshotData dirty;
 	SysScanDesc scan;
 	bool		found;
 
 	if (blocks == 0 || blocks > SEARCHED_BLOCKS)
 		return blocks > 0;
-	scan = systable_beginscan(rel, InvalidOid, false, IsolationIsSerializable() ? SnapshotSelf : NULL, 0, NULL);
+	InitDirtySnapshot(dirty);
+	scan = systable_beginscan(rel, InvalidOid, false, &dirty, 0, NULL);
 	found = HeapTupleIsValid(systable_getnext(scan));
 	systable_endscan(scan);
 	return found;

@@ -41,7 +41,7 @@ extern List *tk_sent_leaves(const TkSentTable *table);
 /* Has any of them rows? */
 extern bool tk_sends_any_rows(const TkDefinition *d, Oid relid);
 
-/* Has the table itself any rows, by what has committed and what this transaction has written?  True in doubt. */
+/* Has the table itself any rows, also ones that open transactions are inserting or deleting?  True in doubt. */
 extern bool tk_has_rows(Oid relid);
 
 /* Does any pipeline send the table or one above it, or has it until this command?  Needs no SPI. */
