@@ -55,24 +55,53 @@ static void
 hold_up_writers(const TkDefinition *d, Oid relid)
 {
 	if (d->publication == NULL && tk_is_table_of(relid, d->owner))
-		(void) tk_hold_up_writers(relid, d->owner);
+		(void) tk_hold_up_writers(list_make1_oid(relid), d->owner);
 }
 
-/*
- * A table's options are forgotten soon after it has left, so its writers must have committed by then.  A table without
- * options is locked as ALTER PUBLICATION does it, which lets writers go on.
- */
+typedef struct Holding
+{
+	Oid			owner;
+	List	   *relids;
+} Holding;
+
+static bool
+hold_up_all_writers(void *arg)
+{
+	return tk_hold_up_writers(((const Holding *) arg)->relids, ((const Holding *) arg)->owner);
+}
+
+/* After an error each table tries again for itself, and one that can't join gets its warning. */
+void
+tk_hold_up_together(const TkDefinition *d, const List *relids)
+{
+	Holding		holding = {d->owner, NIL};
+	const ListCell *lc;
+
+	foreach(lc, relids)
+	{
+		if (tk_is_table_of(lfirst_oid(lc), d->owner))
+			holding.relids = lappend_oid(holding.relids, lfirst_oid(lc));
+	}
+	if (holding.relids != NIL)
+		(void) tk_try_subtransaction(hold_up_all_writers, &holding);
+}
+
+/* A table's options are forgotten soon after it has left, so its writers must have committed by then. */
+bool
+tk_waits_to_leave(const TkDefinition *d, Oid relid)
+{
+	const TkTableEntry *entry = tk_load_table_entry(d, relid);
+
+	return entry != NULL && JB_ROOT_COUNT(entry->options) > 0;
+}
+
+/* Other tables are locked as ALTER PUBLICATION does it, which lets writers go on. */
 static void
 lock_leaving(const TkDefinition *d, Oid relid)
 {
-	const TkTableEntry *entry;
-
-	if (d->publication != NULL || !tk_is_table_of(relid, d->owner))
-		return;
-	entry = tk_load_table_entry(d, relid);
-	if (entry != NULL && JB_ROOT_COUNT(entry->options) > 0)
+	if (tk_waits_to_leave(d, relid))
 		hold_up_writers(d, relid);
-	else
+	else if (d->publication == NULL && tk_is_table_of(relid, d->owner))
 	{
 		LockRelationOid(relid, ShareUpdateExclusiveLock);
 		(void) find_all_inheritors(relid, ShareUpdateExclusiveLock, NULL);

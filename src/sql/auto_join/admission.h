@@ -28,6 +28,15 @@ typedef struct TkJoin
  */
 extern ErrorData *tk_try_join(const TkDefinition *d, const TkJoin *join);
 
+/*
+ * Locks tables that are about to join or leave against writers.  If each took its lock by itself, a transaction that
+ * writes to two of them could deadlock with this one.
+ */
+extern void tk_hold_up_together(const TkDefinition *d, const List *relids);
+
+/* Does tk_leave() lock the table against writers? */
+extern bool tk_waits_to_leave(const TkDefinition *d, Oid relid);
+
 /* Takes the table out of the pipeline's own publications. */
 extern void tk_leave(const TkDefinition *d, Oid relid);
 

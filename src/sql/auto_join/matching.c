@@ -93,20 +93,28 @@ tk_join_if_wanted(const TkDefinition *d, Oid relid)
 }
 
 /* A partition that was attached is sent by its root, if at all, unless the pipeline sends leaves. */
+bool
+tk_has_stopped_matching(const TkDefinition *d, const TkTouched *table)
+{
+	Oid			relid = table->relid;
+
+	return tk_table_matches(d->patterns.exclude, relid) ||
+		(d->patterns.include != NULL && tk_selects_name(&d->patterns, table->schema, table->name) &&
+		 (d->routing.leaves || !table->partition) &&
+		 (!tk_selects_table(&d->patterns, relid) || (!d->routing.leaves && get_rel_relispartition(relid))));
+}
+
 void
 tk_match_again(const TkDefinition *d, const TkTouched *table)
 {
 	Oid			relid = table->relid;
-	bool		selected = tk_selects_name(&d->patterns, table->schema, table->name);
 
 	if (d->publication != NULL)
 	{
-		if (!selected && tk_publishes_table(d, relid))
+		if (!tk_selects_name(&d->patterns, table->schema, table->name) && tk_publishes_table(d, relid))
 			tk_copy_attached(d, relid);
 	}
-	else if (tk_table_matches(d->patterns.exclude, relid) ||
-			 (d->patterns.include != NULL && selected && (d->routing.leaves || !table->partition) &&
-			  (!tk_selects_table(&d->patterns, relid) || (!d->routing.leaves && get_rel_relispartition(relid)))))
+	else if (tk_has_stopped_matching(d, table))
 	{
 		tk_withdraw_warnings(d, relid, TK_WARNING_BIT(TK_WARNING_NOT_SENT), NIL);
 		if (!is_member(d, relid))
@@ -142,10 +150,16 @@ find_joining(const TkDefinition *d)
 }
 
 /* Tables without a replica identity are often many, and their writers must not wait for a refusal. */
+bool
+tk_may_join(const TkDefinition *d, Oid relid)
+{
+	return is_member(d, relid) || !OidIsValid(tk_without_replica_identity(relid)) ||
+		(tk_parse_pipeline_options(d->raw_options, d->name)->operations & TK_OPS_WITH_OLD_ROW) == 0;
+}
+
 List *
 tk_tables_to_match(const TkDefinition *before, const TkDefinition *d)
 {
-	bool		old_rows = (tk_parse_pipeline_options(d->raw_options, d->name)->operations & TK_OPS_WITH_OLD_ROW) != 0;
 	List	   *owned = NIL;
 	ListCell   *lc;
 
@@ -155,8 +169,7 @@ tk_tables_to_match(const TkDefinition *before, const TkDefinition *d)
 	{
 		Oid			relid = lfirst_oid(lc);
 
-		if (tk_is_table_of(relid, d->owner) &&
-			(!old_rows || is_member(d, relid) || !OidIsValid(tk_without_replica_identity(relid))))
+		if (tk_is_table_of(relid, d->owner) && tk_may_join(d, relid))
 			owned = lappend_oid(owned, relid);
 	}
 	return tk_make_oid_set(owned);
@@ -304,6 +317,7 @@ tk_apply_patterns(const TkDefinition *before, const TkDefinition *d)
 void
 tk_apply_patterns_again(const TkDefinition *before, const TkDefinition *d)
 {
+	List	   *matched = tk_tables_to_match(before, d);
 	ListCell   *lc;
 
 	apply_expectation(before, d);
@@ -311,8 +325,8 @@ tk_apply_patterns_again(const TkDefinition *before, const TkDefinition *d)
 		return;
 
 	/* A join would take a lock timeout for a refusal. */
-	foreach(lc, tk_tables_to_match(before, d))
-		(void) tk_hold_up_writers(lfirst_oid(lc), d->owner);
+	if (matched != NIL)
+		(void) tk_hold_up_writers(matched, d->owner);
 	foreach(lc, find_leaving(before, d))
 	{
 		TkPublishers publishers;

@@ -17,7 +17,11 @@
 /* Lets a table join the pipeline's own publications if the patterns want it.  Returns whether it has joined. */
 extern bool tk_join_if_wanted(const TkDefinition *d, Oid relid);
 
-/* A table has got another name or parent.  Lets it leave, or asks for its copy. */
+/* Has the table the replica identity that a join needs? */
+extern bool tk_may_join(const TkDefinition *d, Oid relid);
+
+/* A table has got another name or parent.  The second function lets it leave then, or asks for its copy. */
+extern bool tk_has_stopped_matching(const TkDefinition *d, const TkTouched *table);
 extern void tk_match_again(const TkDefinition *d, const TkTouched *table);
 
 /* Gives or withdraws the warning not_sent if the option expect names one of these tables or those below them. */

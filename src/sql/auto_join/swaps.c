@@ -459,6 +459,55 @@ is_born_below(const TkTouched *table)
 		(get_rel_relispartition(table->relid) || !tk_has_sent_rows(table->relid));
 }
 
+/*
+ * Returns the tables that have to be without writers when this one joins under its new name.  A writer of its
+ * predecessor may still see the old name of the schema, and its records would overwrite those of the successor.
+ */
+static List *
+list_tables_of_join(const Pipeline *p, const TkTouched *table)
+{
+	const TkDefinition *d = p->d;
+	const TkVacated *vacated = tk_find_vacated(d, table->relid);
+	bool		joins;
+
+	if (vacated != NULL && p->options->follow_name)
+		joins = !tk_table_matches(d->patterns.exclude, table->relid) && !is_sent_with_root(d, table->relid);
+	else
+		joins = (vacated != NULL ? !tk_hides_anything(vacated) : !table->created) &&
+			tk_is_wanted_by_patterns(d, table->relid) && !is_sent(d, table->relid);
+	if (!joins || !tk_may_join(d, table->relid))
+		return NIL;
+	return vacated != NULL ? list_make2_oid(table->relid, vacated->relid) : list_make1_oid(table->relid);
+}
+
+/*
+ * ALTER SCHEMA renames tables without a lock.  If one of those that leave needs its lock, all get it, because a later
+ * command must not wait for the others while it holds that one.
+ */
+static void
+hold_up_renamed(const Pipeline *p, const List *touched)
+{
+	List	   *joining = NIL;
+	List	   *leaving = NIL;
+	bool		waits = false;
+	const ListCell *lc;
+
+	foreach(lc, touched)
+	{
+		const TkTouched *table = (const TkTouched *) lfirst(lc);
+
+		if (table->dropped || tk_has_kept_name(table))
+			continue;
+		if (!table->created && tk_has_stopped_matching(p->d, table) && is_sent(p->d, table->relid))
+		{
+			leaving = lappend_oid(leaving, table->relid);
+			waits = waits || tk_waits_to_leave(p->d, table->relid);
+		}
+		joining = list_concat(joining, list_tables_of_join(p, table));
+	}
+	tk_hold_up_together(p->d, waits ? list_concat(joining, leaving) : joining);
+}
+
 static void
 follow_pipeline(const TkDefinition *d, const List *touched)
 {
@@ -466,6 +515,8 @@ follow_pipeline(const TkDefinition *d, const List *touched)
 	bool		dropped = false;
 	const ListCell *lc;
 
+	if (d->publication == NULL)
+		hold_up_renamed(&p, touched);
 	foreach(lc, touched)
 	{
 		const TkTouched *table = (const TkTouched *) lfirst(lc);

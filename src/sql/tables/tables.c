@@ -485,9 +485,9 @@ hold_up_writers(List *relids, Oid caller)
 }
 
 bool
-tk_hold_up_writers(Oid relid, Oid role)
+tk_hold_up_writers(List *relids, Oid role)
 {
-	return hold_up_writers(list_make1_oid(relid), role) != NIL;
+	return hold_up_writers(relids, role) != NIL;
 }
 
 bool

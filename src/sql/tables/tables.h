@@ -35,10 +35,10 @@ extern void tk_admit_table(const TkDefinition *d, Oid relid, Jsonb *options);
 /* Only stores the options.  The pipeline must be locked. */
 extern void tk_store_table_options(const TkDefinition *d, Oid relid, Jsonb *raw);
 
-/* Locks the table and those below it against writers.  Returns false, without a lock, unless it belongs to the role. */
-extern bool tk_hold_up_writers(Oid relid, Oid role);
+/* Locks the tables and those below them against writers.  Returns false, without a lock, unless the role owns them. */
+extern bool tk_hold_up_writers(List *relids, Oid role);
 
-/* The same if nobody writes to them now, whoever owns them. */
+/* The same for one table if nobody writes to it now, whoever owns it. */
 extern bool tk_try_hold_up_writers(Oid relid);
 
 /*

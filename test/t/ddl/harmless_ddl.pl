@@ -2,6 +2,7 @@
 use strict;
 use warnings;
 
+use IPC::Run;
 use Swaps qw(warnings_of kinds_of operations_of tables_of applied);
 use Test::More;
 use TransactionalKafka;
@@ -200,6 +201,31 @@ subtest 'a schema is renamed beside other transactions' => sub {
 	is(operations_of(consume('schemas.s_new.t')), 'r1', '... and that one is sent');
 	query($node, q(CALL kafka.drop_pipeline('schemas')));
 };
+
+# The writer has t2 and then wants t1, which the swap would lock first.
+subtest "schemas are swapped beside a writer, follow $_" => sub {
+	my $name = "swap_$_";
+	my $live = "${name}_live";
+
+	query($node, "CREATE SCHEMA $_; CREATE TABLE $_.t1 (id int PRIMARY KEY); CREATE TABLE $_.t2 (id int PRIMARY KEY)")
+	  foreach $live, "${name}_new";
+	query($node, "INSERT INTO ${name}_new.t2 VALUES (2)");
+	create_pipeline($node, $name, options => { include => "$live.t.", follow => $_ });
+
+	my $writer = begin_session("INSERT INTO $live.t2 VALUES (1)");
+	my $swap = IPC::Run::start(
+		[ 'psql', '-Xq', '-d', $node->connstr('postgres'), '-c',
+			"ALTER SCHEMA $live RENAME TO ${name}_old; ALTER SCHEMA ${name}_new RENAME TO $live" ],
+		'2>', \my $said);
+	$node->poll_query_until('postgres', q(SELECT count(*) = 1 FROM pg_locks WHERE NOT granted)) or die 'no wait';
+	commit($writer, "INSERT INTO $live.t1 VALUES (1)");
+	ok($swap->finish, 'both commit');
+	settle($node, $name);
+	is(tables_of($node, $name), "$live.t1 $live.t2", 'both successors join');
+	is(join(' ', sort split ' ', operations_of(consume("$name.$live.t2"))), 'c1 r2', 'their topic has the rows of both');
+	like($said, qr/$live.t2 has replaced another one/, '... and is warned of a row that had not committed');
+	query($node, "CALL kafka.drop_pipeline('$name')");
+} foreach qw(table name);
 
 subtest 'damaged tables' => sub {
 	my @tables = ((map { [ postgres => $_ ] } qw(t_bad t_lost bad lost)), map { [ template1 => $_ ] } qw(bad lost));

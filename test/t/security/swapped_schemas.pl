@@ -22,7 +22,7 @@ create_pipeline($node, 'schemas_swap', tables => ['app.t'],
 my $other = $node->background_psql('postgres');
 $other->query_safe('BEGIN; ALTER TABLE later.t RENAME email TO address');
 my $swap = background_sql($node, 'BEGIN; ALTER SCHEMA app RENAME TO former; ALTER SCHEMA later RENAME TO app; COMMIT');
-wait_until { query($node, q(SELECT count(*) FROM pg_locks WHERE NOT granted AND locktype = 'relation')) }
+wait_until { query($node, q(SELECT count(*) FROM pg_locks WHERE NOT granted)) }
 'the swap to wait for the table';
 $other->query_safe('COMMIT');
 $other->quit;
