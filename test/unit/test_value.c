@@ -550,9 +550,12 @@ main(void)
 			TkEncodeOptions options = {.scalars = (TkScalars) (variant % 2),.format = (TkFormat) (variant / 2 % 4)};
 			TkValueModes usual = {0};
 			TkValueModes other = {.decimals = 1 + below(2),.times = 1 + below(5),.binaries = 1 + below(3)};
+			TkValueModes bigints = {.string_bigints = true};
 
 			options.json = variant < 8 ? TK_JSON_DEFAULT : TK_JSON_STRING;
 			both_forms_give_the_same_bytes(&makers[i], &options, &usual);
+			if (makers[i].kind == TK_KIND_BIGINT)
+				both_forms_give_the_same_bytes(&makers[i], &options, &bigints);
 			if (options.scalars == TK_SCALARS_DEBEZIUM && makers[i].kind != TK_KIND_JSON)
 				both_forms_give_the_same_bytes(&makers[i], &options, &other);
 		}

@@ -439,7 +439,7 @@ tk_append_unavailable(TkBuffer *out, const TkType *type, int style)
 		append_literal(out, "\"" PLACEHOLDER "\"");
 		return;
 	}
-	switch (scalar->kind)
+	switch (scalar->kind == TK_KIND_BIGINT && scalar->form == TK_FORM_STRING ? TK_KIND_TEXT : scalar->kind)
 	{
 		case TK_KIND_BYTEA:
 		case TK_KIND_OPAQUE:

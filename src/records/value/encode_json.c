@@ -355,6 +355,15 @@ write_integer(char *w, const TkType *type, const TkValue *value)
 }
 
 static char *
+write_quoted_integer(char *w, const TkType *type, const TkValue *value)
+{
+	*w = '"';
+	w = tk_write_signed(w + 1, value->integer);
+	*w = '"';
+	return w + 1;
+}
+
+static char *
 write_real(char *w, const TkType *type, const TkValue *value)
 {
 	return w + value->real.print(value->real.number, w);
@@ -399,11 +408,21 @@ static const struct
 	[TK_KIND_TIMESTAMPTZ] = {{TK_VALUE_INTEGER, tk_write_iso_time}, TK_STYLE_DEBEZIUM | TK_STYLE_LOGICAL}
 };
 
+/* This form is the same in all styles. */
+static inline bool
+is_quoted_integer(const TkType *type)
+{
+	return type->kind == TK_KIND_BIGINT && type->form == TK_FORM_STRING;
+}
+
 TkScalarWriter
 tk_find_json_scalar(const TkType *type, int style)
 {
 	static const TkScalarWriter none;
+	static const TkScalarWriter quoted = {TK_VALUE_INTEGER, write_quoted_integer};
 
+	if (is_quoted_integer(type))
+		return quoted;
 	return (scalars[type->kind].other_styles & style) == 0 ? scalars[type->kind].writer : none;
 }
 
@@ -413,7 +432,7 @@ append_scalar(TkBuffer *out, const TkType *type, const TkValue *value)
 	char	   *w = tk_buffer_room(out, TK_SCALAR_ROOM);
 
 	if (w != NULL)
-		tk_buffer_end_at(out, scalars[type->kind].writer.write(w, type, value));
+		tk_buffer_end_at(out, tk_find_json_scalar(type, 0).write(w, type, value));
 }
 
 static void
@@ -447,6 +466,14 @@ static __attribute__((noinline))
 void
 append_styled(TkBuffer *out, const TkType *type, const TkValue *value, int style)
 {
+	if (is_quoted_integer(type))
+	{
+		if (value->kind == TK_VALUE_TEXT)
+			tk_json_string(out, value->data, value->len);
+		else
+			append_scalar(out, type, value);
+		return;
+	}
 	if ((style & TK_STYLE_TYPED) != 0 && value->kind == TK_VALUE_TEXT &&
 		(type->kind == TK_KIND_REAL || type->kind == TK_KIND_FLOAT) && !tk_is_json_number(value->data, value->len))
 	{

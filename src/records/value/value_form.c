@@ -46,6 +46,8 @@ find_form(TkKind kind, const TkValueModes *modes)
 {
 	switch (kind)
 	{
+		case TK_KIND_BIGINT:
+			return modes->string_bigints ? TK_FORM_STRING : TK_FORM_USUAL;
 		case TK_KIND_NUMERIC:
 		case TK_KIND_MONEY:
 			return decimal_forms[modes->decimals];

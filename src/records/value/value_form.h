@@ -1,6 +1,7 @@
 /*
  * value_form.h
  *	  The options that choose how Debezium's scalars are written, like its *.handling.mode and time.precision.mode.
+ *	  That for bigint holds for readable scalars too.
  *
  * An option becomes the TkForm of each type that it concerns, when a table is described.  Schemas and values follow the
  * form, so no format knows the options.
@@ -49,6 +50,7 @@ typedef struct TkValueModes
 	TkDecimalMode decimals;
 	TkTimeMode	times;
 	TkBinaryMode binaries;
+	bool		string_bigints;
 	bool		string_intervals;
 	bool		map_hstores;
 	bool		unknown_as_bytes;	/* the types that Debezium can't convert are not left out */
