@@ -52,9 +52,8 @@ find_pipeline(FunctionCallInfo fcinfo, const char *function)
 	return d;
 }
 
-/* Returns the tables that the second argument means: all of the pipeline's, or one with its partitions. */
-static List *
-find_tables(FunctionCallInfo fcinfo, const TkDefinition *d)
+List *
+tk_find_named_leaves(FunctionCallInfo fcinfo, const TkDefinition *d)
 {
 	List	   *tables = tk_published_leaves(d);
 
@@ -156,7 +155,7 @@ change_copies(FunctionCallInfo fcinfo, const char *function, void (*change) (con
 
 	/* First, because that locks the pipeline: see tk_try_lock_definition(). */
 	(void) tk_update_definition(d->pipeline_id, "enabled = enabled", false);
-	change(d, find_tables(fcinfo, d));
+	change(d, tk_find_named_leaves(fcinfo, d));
 	tk_definition_changes(d->pipeline_id);
 	tk_end_privileged(&saved);
 	SPI_finish();

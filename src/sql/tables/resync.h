@@ -7,7 +7,12 @@
 
 #include "postgres.h"
 
+#include "fmgr.h"
+
 #include "server/catalog/catalog.h"
+
+/* Returns the tables that the second argument means: all of the pipeline's, or one with its partitions. */
+extern List *tk_find_named_leaves(FunctionCallInfo fcinfo, const TkDefinition *d);
 
 /*
  * ALTER TABLE rewrites these tables, and no event will contain their new values.  Asks
