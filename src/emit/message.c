@@ -1,12 +1,14 @@
 /*
  * message.c
- *	  The WAL messages of kafka.produce() become records, whose bytes stay as they are.
+ *	  The WAL messages of kafka.produce() become records, whose bytes stay as they are.  Those of
+ *	  kafka.set_headers() go to headers.c.
  *
  * Every role may write logical messages with any prefix.  So only those with a valid signature are sent, each at most once.
  */
 #include "postgres.h"
 
 #include "emit/encoding.h"
+#include "emit/headers.h"
 #include "emit/message.h"
 #include "emit/record.h"
 #include "emit/transaction.h"
@@ -52,7 +54,7 @@ verify_message(const TkChangeId *id, const char *content, Size size, TkProduced 
 	}
 
 	/* A message for another pipeline of this database is nothing to report. */
-	if (!tk_message_parse(content, size, produced) || produced->pipeline_id == pipeline_id)
+	if (!tk_message_parse(content, size, produced) || tk_message_is_for(produced, pipeline_id))
 		tk_reject_message(id->xid);
 	return false;
 }
@@ -68,13 +70,13 @@ copy_bytes(TkBuffer *buffer, TkMessageBytes bytes)
 	return span;
 }
 
-/* Returns how many bytes the message's headers take in a record. */
-static size_t
-measure_headers(const char *content, const TkProduced *produced)
+/* Tells the delivery of the message's headers, which take the place of the transaction's with the same names. */
+static void
+announce_headers(TkDelivery *delivery, const char *content, const TkProduced *produced)
 {
 	size_t		at = produced->headers_at;
-	size_t		size = 0;
 
+	delivery->more_headers = produced->nheaders;
 	for (int i = 0; i < produced->nheaders; i++)
 	{
 		TkMessageBytes name;
@@ -84,9 +86,9 @@ measure_headers(const char *content, const TkProduced *produced)
 		tk_message_header(content, &at, &name, &value);
 		span.at = value.data != NULL ? 0 : TK_NULL_AT;
 		span.len = value.data != NULL ? value.len : 0;
-		size += tk_header_size(name.len, span);
+		delivery->more_headers_size += tk_header_size(name.len, span);
+		delivery->omitted |= tk_find_headers(name.data, name.len);
 	}
-	return size;
 }
 
 static void
@@ -120,6 +122,12 @@ tk_emit_message(const TkChangeId *id, const char *content, Size size)
 
 	if (!verify_message(id, content, size, &produced))
 		return;
+	if (tk_message_sets_headers(&produced))
+	{
+		if (!tk_adopt_headers(content, &produced))
+			tk_reject_message(id->xid);
+		return;
+	}
 
 	/*
 	 * produce() refuses the progress topic.  But it may not have known that topic yet, and nobody may forge our
@@ -137,8 +145,7 @@ tk_emit_message(const TkChangeId *id, const char *content, Size size)
 	delivery.route = tk_find_route(id, topic, &problem);
 	delivery.obstacle = tk_topic_obstacle(problem);
 	delivery.partition = produced.partition >= 0 ? produced.partition : TK_PARTITION_BY_KEY;
-	delivery.more_headers = produced.nheaders;
-	delivery.more_headers_size = measure_headers(content, &produced);
+	announce_headers(&delivery, content, &produced);
 
 	/* Make room for the copy, with a NUL after each header's name. */
 	(void) tk_buffer_reserve(buffer, size + produced.nheaders);

@@ -9,7 +9,7 @@
 
 #include "server/change_id.h"
 
-/* Sends a message that has produce()'s prefix, if it is genuine. */
+/* Sends a message that has produce()'s prefix, or adopts its headers, if it is genuine. */
 extern void tk_emit_message(const TkChangeId *id, const char *content, Size size);
 
 /* Counts a message of that prefix which is forged or repeated, and logs once a minute.  xid may be Invalid. */

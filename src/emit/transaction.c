@@ -14,6 +14,7 @@
 
 #include "emit/dead_letter.h"
 #include "emit/encoding.h"
+#include "emit/headers.h"
 #include "emit/overlap.h"
 #include "emit/record.h"
 #include "emit/schemas.h"
@@ -101,7 +102,7 @@ emit_metadata(bool end)
 	XLogRecPtr	lsn = transaction.commit_lsn;
 	TkChangeId	id = {lsn, end ? TK_CHANGE_END : TK_CHANGE_BEGIN, lsn, transaction.xid, 'm'};
 	TkDelivery	delivery = {
-		.id = &id,.transaction = &transaction,.lsn = lsn,
+		.id = &id,.transaction = &transaction,.lsn = lsn,.omitted = TK_ALL_HEADERS,
 		.topic = metadata_route->to.topic,.route = metadata_route,.partition = TK_PARTITION_BY_KEY
 	};
 	TkRelation **relations;
@@ -270,6 +271,7 @@ tk_emit_commit(XLogRecPtr end_lsn)
 {
 	Assert(!transaction.copied && end_lsn > transaction.commit_lsn);
 	last_commit_end = end_lsn;
+	tk_forget_headers();
 	if (!has_records && touched == NIL)
 		return false;
 	if (!has_records)

@@ -139,3 +139,35 @@ tk_message_header(const char *bytes, size_t *at, TkMessageBytes *name, TkMessage
 	*value = read_bytes(&c);
 	*at = c.at;
 }
+
+bool
+tk_message_is_for(const TkProduced *m, int32_t pipeline_id)
+{
+	Cursor		c = {m->key.data, m->key.len, 0, false};
+
+	if (!tk_message_sets_headers(m))
+		return m->pipeline_id == pipeline_id;
+	while (c.len - c.at >= sizeof(int32_t))
+	{
+		if ((int32_t) get_number(&c, sizeof(int32_t)) == pipeline_id)
+			return true;
+	}
+	return false;
+}
+
+bool
+tk_headers_are_few(const char *headers, int n)
+{
+	size_t		at = 0;
+	size_t		bytes = 0;
+
+	for (int i = 0; i < n; i++)
+	{
+		TkMessageBytes name;
+		TkMessageBytes value;
+
+		tk_message_header(headers, &at, &name, &value);
+		bytes += (size_t) name.len + value.len;
+	}
+	return n <= TK_SET_HEADERS_MAX && bytes <= TK_SET_HEADERS_BYTES;
+}

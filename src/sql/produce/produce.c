@@ -51,7 +51,6 @@
 #include "utils/snapmgr.h"
 #include "utils/timestamp.h"
 
-#include "records/header_json.h"
 #include "records/route.h"
 #include "server/catalog/catalog.h"
 #include "server/catalog/members.h"
@@ -64,6 +63,7 @@
 #include "sql/api/deferred.h"
 #include "sql/api/development.h"
 #include "sql/produce/allowed.h"
+#include "sql/produce/headers.h"
 #include "sql/produce/key_secret.h"
 #include "sql/produce/produce.h"
 #include "sql/produce/producers.h"
@@ -284,16 +284,16 @@ tk_produce_settle_keys(TkPipelineEntry *entry)
 	return InvalidXLogRecPtr;
 }
 
-/* Reads the key with this id.  0 means the oldest key, which every worker will know. */
-static void
-load_session_key(Oid catalog, uint32 id)
+/* A worker that has reported no key (0) will know the oldest one.  So will one without a slot whose key was deleted. */
+uint32
+tk_load_signing_key(Oid catalog, uint32 id)
 {
 	Relation	rel;
 	SysScanDesc scan;
 	HeapTuple	tuple;
 
 	if (session_key.id != 0 && session_key.id == id && session_key_catalog == catalog)
-		return;
+		return id;
 	session_key.id = 0;
 	rel = table_open(tk_require_own_table("produce_key"), AccessShareLock);
 
@@ -308,7 +308,7 @@ load_session_key(Oid catalog, uint32 id)
 		uint32		found = (uint32) DatumGetInt32(heap_getattr(tuple, 1, RelationGetDescr(rel), &isnull));
 		bytea	   *bytes;
 
-		if (id != 0 ? found != id : session_key.id != 0 && found > session_key.id)
+		if (found < id || (session_key.id != 0 && found > session_key.id))
 			continue;
 		bytes = DatumGetByteaPP(heap_getattr(tuple, 2, RelationGetDescr(rel), &isnull));
 		tk_derive_key(found, bytes, session_key.key);
@@ -319,6 +319,7 @@ load_session_key(Oid catalog, uint32 id)
 	if (session_key.id == 0)
 		elog(ERROR, "kafka.produce_key has no key %u", id);
 	session_key_catalog = catalog;
+	return session_key.id;
 }
 
 /* Returns the 64-bit id of a current or recent transaction. */
@@ -338,7 +339,7 @@ tk_produce_verify(const char *bytes, size_t len, int32 pipeline_id, TransactionI
 
 	if (!tk_message_parse(bytes, len, m))
 		return false;
-	if (m->pipeline_id != pipeline_id || m->xid != full_xid(xid) || (int64) m->number <= last)
+	if (!tk_message_is_for(m, pipeline_id) || m->xid != full_xid(xid) || (int64) m->number <= last)
 		return false;
 	for (int i = 0; i < nworker_keys; i++)
 	{
@@ -589,79 +590,13 @@ argument_bytes(FunctionCallInfo fcinfo, int n)
 	}
 }
 
-/*
- * Reads headers such as {"a": "1", "b": ["2", "3"]} in their order.  An array
- * repeats its name.  Returns their number.
- */
-static int
-add_headers(TkBuffer *out, text * json)
-{
-	static TkBuffer scratch;
-	TkMessageBytes bytes = utf8_bytes(VARDATA_ANY(json), VARSIZE_ANY_EXHDR(json));
-	TkMessageBytes culprit;
-	TkHeadersResult result;
-	char	   *name = "";
-	int			n;
-
-	tk_buffer_reset(&scratch, 8 * BLCKSZ);
-	result = tk_headers_read(bytes.data, bytes.len, out, &n, &scratch, &culprit);
-	if (scratch.failed)
-		ereport(ERROR,
-				(errcode(ERRCODE_OUT_OF_MEMORY),
-				 errmsg("out of memory")));
-	if (culprit.data != NULL)
-		name = pg_any_to_server(pnstrdup(culprit.data, culprit.len), culprit.len, PG_UTF8);
-	switch (result)
-	{
-		case TK_HEADERS_OK:
-			break;
-		case TK_HEADERS_NO_OBJECT:
-			ereport(ERROR,
-					(errcode(ERRCODE_INVALID_PARAMETER_VALUE),
-					 errmsg("headers must be a JSON object")));
-			break;
-		case TK_HEADERS_NO_SCALAR:
-			ereport(ERROR,
-					(errcode(ERRCODE_INVALID_PARAMETER_VALUE),
-					 errmsg("header \"%s\" must be a scalar or an array of scalars", name)));
-			break;
-		case TK_HEADERS_TOO_MANY:
-			ereport(ERROR,
-					(errcode(ERRCODE_PROGRAM_LIMIT_EXCEEDED),
-					 errmsg("a record can have %d headers with names of %d bytes at most",
-							TK_MESSAGE_HEADERS_MAX, PG_UINT16_MAX)));
-			break;
-		case TK_HEADERS_BAD_CHARACTER:
-			ereport(ERROR,
-					(errcode(ERRCODE_UNTRANSLATABLE_CHARACTER),
-					 culprit.data != NULL ? errmsg("header \"%s\" has an escape that stands for no character", name) :
-					 errmsg("the name of a header has an escape that stands for no character"),
-					 errdetail("\\u0000, and half of a surrogate pair, can't be part of a text.")));
-			break;
-		case TK_HEADERS_BAD_JSON:
-			ereport(ERROR,
-					(errcode(ERRCODE_INVALID_TEXT_REPRESENTATION),
-					 errmsg("headers are not valid JSON")));
-			break;
-	}
-	return n;
-}
-
-/* Signs the message and writes it to the WAL. */
-static void
-write_message(TkPipelineEntry *entry, Oid catalog, TkProduced *message, const TkBuffer *headers)
+void
+tk_write_signed_message(TkProduced *message, const TkBuffer *headers)
 {
 	static TkBuffer out;
 	uint8		mac[TK_MAC_SIZE];
 
-	/*
-	 * The message is signed with the id of the transaction that writes it.  Get the id first and then the key. So
-	 * a session that uses an older key than the worker's newest has got its id before the worker reported that
-	 * key.
-	 */
 	message->xid = U64FromFullTransactionId(GetTopFullTransactionId());
-	pg_memory_barrier();
-	load_session_key(catalog, pg_atomic_read_u32(&entry->signing_key));
 	message->key_id = session_key.id;
 	if (message->xid != last_xid)
 		last_number = 0;
@@ -678,6 +613,20 @@ write_message(TkPipelineEntry *entry, Oid catalog, TkProduced *message, const Tk
 	sign(&session_key, out.data, out.len, mac);
 	memcpy(out.data + TK_MAC_AT, mac, TK_MAC_SIZE);
 	tk_log_message(TK_MESSAGE_PREFIX, out.data, out.len);
+}
+
+static void
+write_message(TkPipelineEntry *entry, Oid catalog, TkProduced *message, const TkBuffer *headers)
+{
+	/*
+	 * The message is signed with the id of the transaction that writes it.  Get the id first and then the key. So
+	 * a session that uses an older key than the worker's newest has got its id before the worker reported that
+	 * key.
+	 */
+	(void) GetTopFullTransactionId();
+	pg_memory_barrier();
+	(void) tk_load_signing_key(catalog, pg_atomic_read_u32(&entry->signing_key));
+	tk_write_signed_message(message, headers);
 }
 
 void
@@ -712,6 +661,7 @@ tk_produce(PG_FUNCTION_ARGS)
 	bool		developing = tk_is_developing();
 	const char *problem;
 	char	   *topic;
+	text	   *json = PG_ARGISNULL(3) ? NULL : PG_GETARG_TEXT_PP(3);
 
 	PreventCommandDuringRecovery("produce()");
 	PreventCommandIfReadOnly("produce()");
@@ -753,11 +703,11 @@ tk_produce(PG_FUNCTION_ARGS)
 				 errmsg("partition %d cannot exist", message.partition),
 				 errdetail("A topic has at most %d partitions.", TK_PARTITIONS_MAX)));
 	tk_buffer_reset(&headers, BLCKSZ);
-	if (!PG_ARGISNULL(3))
-		message.nheaders = add_headers(&headers, PG_GETARG_TEXT_PP(3));
+	if (json != NULL)
+		message.nheaders = tk_parse_headers(&headers, VARDATA_ANY(json), VARSIZE_ANY_EXHDR(json));
 
 	if (developing)
-		tk_keep_record(pipeline, &message, PG_ARGISNULL(3) ? NULL : PG_GETARG_TEXT_PP(3),
+		tk_keep_record(pipeline, &message, tk_add_kept_headers(json, &headers, message.nheaders),
 					   argument_type(fcinfo, 1) == BYTEAOID);
 	else
 		write_message(chosen.entry, chosen.catalog, &message, &headers);

@@ -28,12 +28,21 @@ extern void tk_produce_load_keys(MemoryContext context, TkPipelineEntry *entry);
 extern XLogRecPtr tk_produce_settle_keys(TkPipelineEntry *entry);
 
 /*
- * Tells whether kafka.produce() has written this message for this pipeline, in
+ * Tells whether produce() or set_headers() has written this message for this pipeline, in
  * the transaction "xid", and after the message with the number "last".  Fills
  * *message.  Doesn't access the catalog, so it may be called while decoding.
  */
 extern bool tk_produce_verify(const char *bytes, size_t len, int32 pipeline_id, TransactionId xid, int64 last,
 							  TkProduced *message);
+
+/*
+ * Makes the oldest key from this id on the one that signs, and returns its id.  id: a worker's signing_key, which was
+ * read after the transaction had got its id.
+ */
+extern uint32 tk_load_signing_key(Oid catalog, uint32 id);
+
+/* Gives the message its transaction and number, signs it with that key, and writes it to the WAL. */
+extern void tk_write_signed_message(TkProduced *message, const TkBuffer *headers);
 
 /* Called by the worker, in a transaction: produces a record of the pipeline itself.  All texts are in UTF-8. */
 extern void tk_produce_own_record(TkPipelineEntry *entry, const char *topic, const char *key, const char *value);

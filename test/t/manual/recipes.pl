@@ -185,27 +185,33 @@ PYTHON
 };
 
 subtest 'who did what' => sub {
-	my ($trigger, $application) = examples('Who did what', 'sql');
+	my ($function, $application) = examples('Who did what', 'sql');
 
-	query($node, "UPDATE books SET title = 'P. & P.' WHERE isbn = '$isbn'");
-	query($node, $trigger);
+	query($node, $function);
 	query($node, 'CREATE ROLE clerk LOGIN; GRANT SELECT, INSERT, UPDATE, DELETE ON books, tags TO clerk');
 	query($node, 'DROP TRIGGER index_book ON books; DROP TRIGGER index_book ON tags; DROP TRIGGER announce_price ON books');
+	all_sent($node, 'bookstore');
+	my $earlier = () = consume('bookstore.public.books');
 	my $clerk = $node->connstr('postgres') . ' user=clerk application_name=till';
 	foreach my $sql ($application, q(INSERT INTO books VALUES ('4', 'four')),
-		'BEGIN; DELETE FROM books; ROLLBACK', q(DELETE FROM books WHERE isbn = '4'))
+		q(BEGIN; SELECT act_for('eve'); DELETE FROM books; ROLLBACK),
+		q(BEGIN; SELECT act_for('bob'); DELETE FROM books WHERE isbn = '4'; COMMIT))
 	{
-		ok(IPC::Run::run([ 'psql', '-XAtq', '-v', 'ON_ERROR_STOP=1', '-d', $clerk ], '<', \$sql), 'a role without any right to produce');
+		my @psql = ('psql', '-XAtq', '-v', 'ON_ERROR_STOP=1', '-d', $clerk);
+		ok(IPC::Run::run(\@psql, '<', \$sql, '>', \my $ignored), 'a role without any right to produce');
 	}
-	fails_with($node, q(SET ROLE clerk; SELECT kafka.produce('book-audit', 'forged')), qr/permission denied/, 'it can\'t forge entries');
+	fails_with($node, q(SET ROLE clerk; SELECT kafka.set_headers('{"role": "boss"}')), qr/permission denied/,
+		'it can\'t forge the headers');
 	all_sent($node, 'bookstore');
 
-	my @entries = map { my $v = value($_); [ @{$v}{qw(op table)}, map { $_ && $_->{title} } @{$v}{qw(old new)} ] } consume('book-audit');
+	my @records = consume('bookstore.public.books');
+	my @entries = map {
+		join ' ', (value($_) // { op => 'tombstone' })->{op},
+		  map { $_ // '-' } @{ $_->{headers} }{qw(role application actor)}
+	} @records[ $earlier .. $#records ];
 	is_deeply(\@entries,
-		[ [ 'UPDATE', 'books', 'P. & P.', 'Pride and Prejudice' ], [ 'INSERT', 'books', undef, 'four' ], [ 'DELETE', 'books', 'four', undef ] ],
-		'an entry for each row that was changed');
-	my @who = map { my $h = $_->{headers}; join ' ', map { $_ || '-' } @{$h}{qw(role application actor)} } consume('book-audit');
-	is_deeply(\@who, [ 'clerk till ada@example.com', 'clerk till -', 'clerk till -' ], '… with its role, application and actor');
+		[ 'u clerk till ada@example.com', 'c - - -', 'd clerk till bob', 'tombstone clerk till bob' ],
+		'each change has the role, application and actor of its transaction');
 };
 
 subtest 'a copy in another database' => sub {
