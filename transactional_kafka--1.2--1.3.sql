@@ -64,6 +64,15 @@ AS 'MODULE_PATHNAME', 'tk_repair_expired' LANGUAGE C;
 COMMENT ON PROCEDURE kafka.repair_expired(name, regclass, boolean) IS
 'does what kafka.repair() does, and also sends the rows whose records may have expired';
 
+CREATE PROCEDURE kafka.resync_where(pipeline name, "table" regclass, condition text)
+AS 'MODULE_PATHNAME', 'tk_resync_where' LANGUAGE C;
+COMMENT ON PROCEDURE kafka.resync_where(name, regclass, text) IS
+'sends those rows of a table again that match a condition, which runs with the caller''s rights';
+
+CREATE FUNCTION kafka.set_headers(headers jsonb) RETURNS void
+AS 'MODULE_PATHNAME', 'tk_set_headers' LANGUAGE C VOLATILE PARALLEL UNSAFE;
+COMMENT ON FUNCTION kafka.set_headers(jsonb) IS 'puts headers on all later records of the calling transaction';
+
 -- What the option auto_repair has tried about a warning. All are NULL until then.
 ALTER TABLE kafka.warning
 	ADD COLUMN tried_with bigint,		-- the signature of its plan

@@ -117,6 +117,10 @@ append_dead_letter(const TkDelivery *delivery, const TkRecord *record, TkSpan ke
 		if (is_metadata(&record->headers[i]))
 			tk_append_header(record->headers[i].name, 0, record->headers[i].value);
 	}
+
+	/* The transaction's headers may be the very reason for the letter. */
+	if (tk_headers_size > 0 && key.len + value.len + tk_headers_size < route->easy)
+		tk_append_headers(record, delivery->omitted);
 }
 
 /* Returns the name of the limit that the record exceeds, or NULL.  Fills in the letter's sizes. */
@@ -130,6 +134,7 @@ find_exceeded_limit(const TkDelivery *delivery, const TkRecord *record, TkDeadLe
 
 	for (int i = 0; i < record->nheaders; i++)
 		headers += tk_header_size(strlen(record->headers[i].name), record->headers[i].value);
+	tk_count_headers(record, delivery->omitted, &headers, &nheaders);
 
 	/* The record may still get the header pg.last. */
 	if (tk_encode_options->metadata_headers)
@@ -219,7 +224,7 @@ replace_oversized(const TkDelivery *original, const TkRecord *record, bool of_ol
 static inline bool
 may_be_oversized(const TkDelivery *delivery, const TkRecord *record)
 {
-	size_t		bytes = record->key.len + record->value.len + delivery->more_headers_size;
+	size_t		bytes = record->key.len + record->value.len + delivery->more_headers_size + tk_headers_size;
 
 	for (int i = 0; i < record->nheaders; i++)
 		bytes += record->headers[i].value.len;
@@ -313,6 +318,8 @@ tk_deliver(const TkDelivery *delivery, const TkRecord *records, int n)
 		append_record(delivery, delivery->route, delivery->partition, record->key, record->value, false);
 		for (int i = 0; i < record->nheaders; i++)
 			tk_append_header(record->headers[i].name, 0, record->headers[i].value);
+		if (unlikely(tk_headers_size > 0))
+			tk_append_headers(record, delivery->omitted);
 	}
 	return !replaced;
 }

@@ -7,6 +7,7 @@
 
 #include "postgres.h"
 
+#include "emit/headers.h"
 #include "emit/topics.h"
 #include "records/envelope/encode.h"
 #include "server/change_id.h"
@@ -38,6 +39,7 @@ typedef struct TkDelivery
 	int64_t		timestamp_ms;
 	int			more_headers;	/* the caller appends so many headers itself … */
 	size_t		more_headers_size;	/* … which take so many bytes in the record */
+	TkHeaderSet omitted;		/* the headers of the transaction that the records don't get */
 	TkObstacle	obstacle;		/* one that the caller knows already */
 } TkDelivery;
 

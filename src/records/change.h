@@ -67,7 +67,7 @@ typedef enum TkKind
 typedef enum TkForm
 {
 	TK_FORM_USUAL,
-	TK_FORM_STRING,				/* numeric, money, date, time, timestamp, interval */
+	TK_FORM_STRING,				/* bigint, numeric, money, date, time, timestamp, interval */
 	TK_FORM_DOUBLE,				/* numeric, money */
 	TK_FORM_CONNECT,			/* date, time, timestamp: Kafka Connect's types, which have milliseconds */
 	TK_FORM_MICROSECONDS,		/* time, timestamp */

@@ -142,12 +142,12 @@ send_next_block(const TkChunk *chunk, Relation rel, BlockNumber blocks)
 static void
 count_repetition(Oid leaf)
 {
-	static pid_t counted_sender = 0;
+	static uint64 counted_call = 0;
 	static Oid	counted_leaf = InvalidOid;
 
-	if (tk_mend_load->sender != counted_sender || leaf != counted_leaf)
+	if (tk_mend_load->call != counted_call || leaf != counted_leaf)
 		tk_count_repetition(tk_qualified_name(leaf), "repair");
-	counted_sender = tk_mend_load->sender;
+	counted_call = tk_mend_load->call;
 	counted_leaf = leaf;
 }
 
@@ -219,6 +219,8 @@ tk_send_mended_rows(long *timeout)
 		*timeout = Min(*timeout, TK_UNSEEN_MS);
 		return TK_MEND_WAITS;
 	}
+	if (result != TK_CHUNK_OK)
+		tk_note_unmended_table();
 	while (result != TK_CHUNK_OK && has_row_beside(first))
 		next_row++;
 	tk_store_noted_warnings();

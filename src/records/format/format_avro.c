@@ -91,6 +91,8 @@ append_value(TkBuffer *out, const TkSchema *schema, const TkType *type, const Tk
 		case TK_KIND_INTEGER:
 		case TK_KIND_BIGINT:
 		case TK_KIND_OID:
+			if (type->form == TK_FORM_STRING)
+				break;
 			if (!tk_value_integer(value, &n))
 				return false;
 			tk_avro_long(out, n);

@@ -43,6 +43,7 @@ typedef enum TkNoteKind
 	TK_NOTE_CLEAR_COPY,			/* a table gets a copy of a masked column */
 	TK_NOTE_WARNING,			/* a table has got a warning, of which the client has not heard */
 	TK_NOTE_PRODUCTION,			/* produce() was called for it; relid is that of kafka.pipeline */
+	TK_NOTE_HEADERS,			/* set_headers() was called in the mode development; payload: Jsonb */
 	TK_NOTE_PIPELINE,			/* it is created or dropped; payload: TkPublication */
 	TK_NOTE_DATABASE_DROPPED,	/* "other" is the database */
 	TK_NOTE_DATABASE_ALTERED,

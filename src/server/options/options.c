@@ -65,6 +65,7 @@ static const OptionSpec pipeline_specs[] = {
 	{"json", OPTION_WORD, PIPELINE(json), TK_JSON_DEFAULT, {{"string", TK_JSON_STRING}, {"inline", TK_JSON_INLINE}}},
 	{"scalars", OPTION_WORD, PIPELINE(scalars), TK_SCALARS_READABLE,
 	 {{"readable", TK_SCALARS_READABLE}, {"debezium", TK_SCALARS_DEBEZIUM}}},
+	{"bigints", OPTION_WORD, PIPELINE(modes.string_bigints), false, {{"number", false}, {"string", true}}},
 	{"decimals", OPTION_WORD, PIPELINE(modes.decimals), TK_DECIMALS_PRECISE,
 	 {{"precise", TK_DECIMALS_PRECISE}, {"string", TK_DECIMALS_STRING}, {"double", TK_DECIMALS_DOUBLE}}},
 	{"times", OPTION_WORD, PIPELINE(modes.times), TK_TIMES_ADAPTIVE,
@@ -190,7 +191,7 @@ check_value_modes(const TkPipelineOptions *options, const char *what)
 		return;
 	for (const OptionSpec *spec = pipeline_specs; spec->name != NULL; spec++)
 	{
-		if (IS_PART_OF(spec, modes) &&
+		if (IS_PART_OF(spec, modes) && !IS_PART_OF(spec, modes.string_bigints) &&
 			memcmp((const char *) options + spec->offset, (const char *) defaults + spec->offset, spec->size) != 0)
 			ereport(ERROR,
 					(errcode(ERRCODE_INVALID_PARAMETER_VALUE),

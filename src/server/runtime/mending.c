@@ -24,7 +24,8 @@
 typedef struct MendHeader
 {
 	uint64		id;				/* of the request; the handle of a destroyed segment may be used again */
-	pid_t		sender;
+	uint64		call;
+	pid_t		served_by;		/* the worker sets it, and resets it if it leaves out a table */
 	int			n;
 	Oid			table;
 	char		topic[TK_TOPIC_MAX + 1];
@@ -43,6 +44,8 @@ static struct
 	TkPipelineEntry *entry;		/* NULL: it has asked for nothing yet */
 	int32		pipeline_id;
 	NameData	name;
+	uint64		call;			/* the time of the first request of this repair; 0: there was none */
+	pid_t		served_by;		/* of its latest request */
 	uint64		latest;			/* the id of its latest request */
 	uint64		hold;			/* the same if that was a hold; otherwise 0 */
 }			sender;
@@ -73,8 +76,9 @@ begin_request(TkPipelineEntry *entry)
 {
 	if (sender.entry == NULL)
 		on_shmem_exit(withdraw_request, 0);
-	if (sender.entry != entry)
+	if (sender.call == 0)
 	{
+		sender.call = (uint64) tk_now_us();
 		LWLockAcquire(tk_shared->lock, LW_SHARED);
 		sender.entry = entry;
 		sender.pipeline_id = entry->pipeline_id;
@@ -107,7 +111,7 @@ check_pipeline(const TkPipelineEntry *entry)
 				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
 				 errmsg("pipeline \"%s\" is not running", name),
 				 sticky ? errdetail("It has stopped (%s).", state) : errdetail("It is paused."),
-				 errhint("See the view kafka.pipelines. Call kafka.repair() again when the pipeline runs.")));
+				 errhint("See the view kafka.pipelines. Repeat the call when the pipeline runs.")));
 	}
 }
 
@@ -161,8 +165,10 @@ static void
 end_request(dsm_segment *segment)
 {
 	withdraw_request(0, 0);
-	if (segment != NULL)
-		dsm_detach(segment);
+	if (segment == NULL)
+		return;
+	sender.served_by = ((const MendHeader *) dsm_segment_address(segment))->served_by;
+	dsm_detach(segment);
 }
 
 /* Posts the request and returns its answer.  Only a hold stays posted. */
@@ -191,7 +197,7 @@ static dsm_segment *
 create_segment(uint64 id, int n, Size size)
 {
 	dsm_segment *segment = dsm_create(add_size(MAXALIGN(sizeof(MendHeader)), size), 0);
-	MendHeader	header = {.id = id,.sender = MyProcPid,.n = n};
+	MendHeader	header = {.id = id,.call = sender.call,.n = n};
 
 	Assert(n >= 0 && n <= TK_MEND_BATCH);
 	memcpy(dsm_segment_address(segment), &header, sizeof(header));
@@ -207,6 +213,19 @@ tk_mend_rows(TkPipelineEntry *entry, const TkMendRow *rows, int n)
 	if (n > 0)
 		memcpy(ITEMS_OF(dsm_segment_address(segment)), rows, n * sizeof(TkMendRow));
 	return ask_worker(entry, &request, segment);
+}
+
+void
+tk_begin_mending(void)
+{
+	sender.call = 0;
+}
+
+/* A worker ends if one of its checkpoints fails.  So if it still runs, Kafka has all that it has appended. */
+bool
+tk_has_mended_all(const TkPipelineEntry *entry)
+{
+	return sender.served_by != 0 && sender.served_by == entry->pid;
 }
 
 XLogRecPtr
@@ -293,7 +312,7 @@ load_keys(const MendHeader *header)
 static void
 attach_load(dsm_handle handle)
 {
-	const MendHeader *header;
+	MendHeader *header;
 
 	if (handle == DSM_HANDLE_INVALID || (attached = dsm_attach(handle)) == NULL)
 		return;
@@ -301,7 +320,8 @@ attach_load(dsm_handle handle)
 	header = dsm_segment_address(attached);
 	if (dsm_segment_map_length(attached) < sizeof(MendHeader) || header->id != taken.id)
 		return;
-	load.sender = header->sender;
+	header->served_by = MyProcPid;
+	load.call = header->call;
 	load.n = header->n;
 	if (taken.kind == TK_MEND_KEYS)
 		load_keys(header);
@@ -332,6 +352,12 @@ tk_follow_mend_request(TkPipelineEntry *entry)
 		attach_load(box.segment);
 	}
 	return taken;
+}
+
+void
+tk_note_unmended_table(void)
+{
+	((MendHeader *) dsm_segment_address(attached))->served_by = 0;
 }
 
 void

@@ -58,6 +58,15 @@ extern XLogRecPtr tk_hold_pipeline(TkPipelineEntry *entry);
  */
 extern XLogRecPtr tk_mend_keys(TkPipelineEntry *entry, Oid table, const char *topic, const TkMendKey *keys, int n);
 
+/* A process that serves several calls says that another one begins. */
+extern void tk_begin_mending(void);
+
+/*
+ * For a caller that doesn't compare.  To be asked when consumers see the position of tk_mend_rows(): was nothing left
+ * out because of a restart, or because a table was locked, rewritten or dropped?
+ */
+extern bool tk_has_mended_all(const TkPipelineEntry *entry);
+
 /*
  * The rest is for the worker.
  */
@@ -82,7 +91,7 @@ tk_is_mended(const TkChangeId *id)
 /* What comes with a request.  It is valid until tk_follow_mend_request() returns another one. */
 typedef struct TkMendLoad
 {
-	pid_t		sender;
+	uint64		call;			/* the same for all requests of one repair */
 	int			n;
 	const TkMendRow *rows;
 	const TkMendKey *keys;
@@ -94,6 +103,9 @@ extern const TkMendLoad *const tk_mend_load;
 
 /* Returns what is asked of this process now.  A request that an earlier worker has taken is not. */
 extern TkMendRequest tk_follow_mend_request(TkPipelineEntry *entry);
+
+/* Tells its sender that the rows of a table are left out. */
+extern void tk_note_unmended_table(void);
 
 /* Answers that request, if it is still posted. */
 extern void tk_post_mend_answer(TkPipelineEntry *entry, XLogRecPtr position);

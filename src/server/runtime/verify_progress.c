@@ -22,12 +22,18 @@ TkPipelineEntry *tk_verified_entry;
 
 static uint64 alterations_at_start;
 
-static void
-release_claim(int code, Datum arg)
+void
+tk_release_verification(void)
 {
 	LWLockReleaseAll();
 	tk_progress.verifier = 0;
 	tk_publish_progress();
+}
+
+static void
+release_claim(int code, Datum arg)
+{
+	tk_release_verification();
 }
 
 /* The copy shows the verifier that was there before, if any.  It stays as it is if the pipeline is gone. */
@@ -48,14 +54,18 @@ try_claim(const TkVerifyRequest *request, TkPipelineEntry *copy)
 TkPipelineEntry *
 tk_claim_verification(const TkVerifyRequest *request)
 {
-	TkPipelineEntry *copy = MemoryContextAllocZero(TopMemoryContext, sizeof(TkPipelineEntry));
+	static TkPipelineEntry *copy = NULL;
 
+	if (copy == NULL)
+	{
+		copy = MemoryContextAllocZero(TopMemoryContext, sizeof(TkPipelineEntry));
+		before_shmem_exit(release_claim, 0);
+	}
 	tk_progress.verifier = MyProcPid;
 	tk_progress.caller = request->caller;
 	tk_progress.repair = request->repair;
 	tk_progress.automatic = request->automatic;
 	tk_progress.started_at = GetCurrentTimestamp();
-	before_shmem_exit(release_claim, 0);
 
 	try_claim(request, copy);
 	while (tk_verified_entry != NULL && copy->verifying.verifier != 0 &&

@@ -21,6 +21,9 @@ extern TkPipelineEntry *tk_verified_entry;
  */
 extern TkPipelineEntry *tk_claim_verification(const TkVerifyRequest *request);
 
+/* Ends that before the process does.  It does no harm without a claim, or after an error. */
+extern void tk_release_verification(void);
+
 /* Has the pipeline's definition changed since then, or was it paused or dropped? */
 extern bool tk_is_redefined(void);
 

@@ -70,6 +70,18 @@ find_styles(TkKind kind)
 }
 
 static void
+add_type(uint64 *digest, const TkType *type, int style)
+{
+	add_number(digest, (int) type->kind);
+	add_number(digest, (int) type->form);
+	add_number(digest, style & find_styles(type->kind));
+	if (type->kind == TK_KIND_ARRAY)
+		add_type(digest, type->element, style);
+	for (int i = 0; i < type->nattributes; i++)
+		add_type(digest, &type->attributes[i].type, style);
+}
+
+static void
 add_column(uint64 *digest, const TkRowPlan *plan, const TkColumnPlan *planned, const TkColumn *column)
 {
 	if (!planned->sent)
@@ -79,12 +91,7 @@ add_column(uint64 *digest, const TkRowPlan *plan, const TkColumnPlan *planned, c
 	add_piece(digest, plan, planned->before);
 	if (!column->not_null)
 		add_piece(digest, plan, planned->null);
-	for (const TkType *type = &column->type; type != NULL; type = type->kind == TK_KIND_ARRAY ? type->element : NULL)
-	{
-		add_number(digest, (int) type->kind);
-		add_number(digest, (int) type->form);
-		add_number(digest, plan->style & find_styles(type->kind));
-	}
+	add_type(digest, &column->type, plan->style);
 }
 
 static const TkRowPlan *

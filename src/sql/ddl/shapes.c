@@ -206,7 +206,7 @@ keeps_values(const TkType *a, const TkType *b, bool relabelled)
 	if (relabelled && a->labels != NULL && b->labels != NULL && strcmp(a->labels, b->labels) != 0)
 		return false;
 	if (is_integer(a) && is_integer(b))
-		return true;
+		return a->form == b->form;
 
 	/* A uuid has only small letters, and a name is cut. */
 	if (is_plain_text(a) && is_plain_text(b))

@@ -68,8 +68,8 @@ is_star(Node *node)
 }
 
 /* The condition's parse tree, which must be that of one expression and nothing else. */
-static Node *
-parse_expression(const char *condition)
+Node *
+tk_parse_expression(const char *condition)
 {
 	List	   *trees = raw_parser(condition, RAW_PARSE_PLPGSQL_EXPR);
 	SelectStmt *stmt = castNode(SelectStmt, linitial_node(RawStmt, trees)->stmt);
@@ -201,7 +201,7 @@ analyse_filter(Source *source)
 	pstate->p_sourcetext = source->condition;
 	table = addRangeTableEntryForRelation(pstate, source->rel, AccessShareLock, NULL, false, false);
 	addNSItemToQuery(pstate, table, false, true, true);
-	filter = transformWhereClause(pstate, parse_expression(source->condition), EXPR_KIND_WHERE, "WHERE");
+	filter = transformWhereClause(pstate, tk_parse_expression(source->condition), EXPR_KIND_WHERE, "WHERE");
 	assign_expr_collations(pstate, filter);
 	(void) check_node(filter, source);
 	free_parsestate(pstate);

@@ -17,4 +17,7 @@
  */
 extern Node *tk_parse_filter(Relation rel, const char *condition, Oid author);
 
+/* Returns the raw parse tree of a condition.  ERROR if it is anything but one expression. */
+extern Node *tk_parse_expression(const char *condition);
+
 #endif							/* TK_FILTER_H */

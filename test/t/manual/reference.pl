@@ -104,6 +104,8 @@ subtest 'a role without privileges can call only what anybody may' => sub {
 		schema           => q('1'),
 		lsn              => q('0/1'),
 		config           => q('{}'),
+		headers          => q('{}'),
+		condition        => q('true'),
 		transactional_id => q('reference.reference.0'),
 		commit           => 'false');
 
