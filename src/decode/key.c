@@ -174,6 +174,11 @@ tk_find_key_risks(const TkRelation *relation, Relation root, Relation leaf, int 
 	}
 	if (key == NIL)
 		return NULL;
+	for (int i = 0; i < relation->partition_by.n && (operations & TK_OPS_WITH_OLD_ROW) != 0; i++)
+	{
+		if (!risks.logged[relation->partition_by.columns[i]])
+			risks.unplaced = relation->columns[relation->partition_by.columns[i]].name;
+	}
 	risks.uniqueness = tk_key_uniqueness(root, leaf, key);
 
 	/* The parent's index doesn't cover its children. */
@@ -184,7 +189,7 @@ tk_find_key_risks(const TkRelation *relation, Relation root, Relation leaf, int 
 	risks.shared = risks.uniqueness != TK_UNIQUE_ALWAYS && risks.unlogged == NULL &&
 		(operations & ROW_OPERATIONS) == ROW_OPERATIONS &&
 		(risks.uniqueness == TK_UNIQUE_AT_COMMIT || tk_pipeline->options->resend_shared_keys);
-	if (risks.unlogged == NULL && !risks.inexact && !risks.shared)
+	if (risks.unlogged == NULL && risks.unplaced == NULL && !risks.inexact && !risks.shared)
 		return NULL;
 	hash_shapes(relation, &risks);
 	return memcpy(palloc(sizeof(TkKeyRisks)), &risks, sizeof(TkKeyRisks));
@@ -200,6 +205,15 @@ warn_of_unlogged_key(const char *column, Oid leaf, const TkChange *change)
 						   "a DELETE of table %s was sent without a key: its replica identity lacks \"%s\"" :
 						   "an UPDATE of table %s may have changed the key: its replica identity lacks \"%s\"",
 						   tk_qualified_name(leaf), tk_shown(column)), NULL);
+}
+
+static void
+warn_of_unplaced_key(const char *column, Oid leaf)
+{
+	if (!tk_is_warning_noted(TK_WARNING_KEY_MISSING, leaf))
+		tk_warn_later(TK_WARNING_KEY_MISSING, leaf,
+					  psprintf("an UPDATE or DELETE of table %s may have left its row in a partition of the topic: "
+							   "its replica identity lacks \"%s\"", tk_qualified_name(leaf), tk_shown(column)), NULL);
 }
 
 static void
@@ -225,6 +239,8 @@ tk_check_row_key(const TkKeyRisks *risks, Oid leaf, const TkChange *change)
 {
 	if (risks->unlogged != NULL && (change->operation == TK_UPDATE || change->operation == TK_DELETE))
 		warn_of_unlogged_key(risks->unlogged, leaf, change);
+	if (risks->unplaced != NULL && (change->operation == TK_UPDATE || change->operation == TK_DELETE))
+		warn_of_unplaced_key(risks->unplaced, leaf);
 	if (risks->inexact && (change->operation == TK_INSERT || change->operation == TK_UPDATE))
 		warn_of_inexact_key(leaf, change);
 }

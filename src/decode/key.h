@@ -14,6 +14,7 @@
 typedef struct TkKeyRisks
 {
 	const char *unlogged;		/* a key column that old rows lack, in UTF-8; NULL: none */
+	const char *unplaced;		/* the same for a column of the option partition_by */
 	bool		inexact;		/* some values of the key are written like others */
 	TkUniqueness uniqueness;
 	bool		shared;			/* two rows can hold a key at once, so key_holders.c follows the changes */

@@ -12,6 +12,7 @@
 
 #include "emit/dead_letter.h"
 #include "emit/encoding.h"
+#include "emit/partitions.h"
 #include "emit/record.h"
 #include "emit/skips.h"
 #include "emit/suspect.h"
@@ -289,6 +290,16 @@ tk_find_undeliverable(const TkDelivery *delivery, const TkRecord *records, int n
 	return reason;
 }
 
+static inline int32
+choose_partition(const TkDelivery *delivery, bool is_last)
+{
+	const TkChange *change = delivery->keyed;
+
+	if (delivery->partition != TK_PARTITION_BY_KEY || change == NULL || change->relation->partition_by.n == 0)
+		return delivery->partition;
+	return tk_partition_of_record(delivery->id, delivery->route, change, is_last);
+}
+
 bool
 tk_deliver(const TkDelivery *delivery, const TkRecord *records, int n)
 {
@@ -310,7 +321,8 @@ tk_deliver(const TkDelivery *delivery, const TkRecord *records, int n)
 		replaced = unlikely(may_be_oversized(delivery, record)) && replace_oversized(delivery, record, record != last);
 		if (replaced)
 			continue;
-		append_record(delivery, delivery->route, delivery->partition, record->key, record->value, false);
+		append_record(delivery, delivery->route, choose_partition(delivery, record == last), record->key, record->value,
+					  false);
 		for (int i = 0; i < record->nheaders; i++)
 			tk_append_header(record->headers[i].name, 0, record->headers[i].value);
 	}

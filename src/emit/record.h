@@ -33,7 +33,7 @@ typedef struct TkDelivery
 								 * are readable as they are */
 	const char *topic;
 	TkTopicRoute *route;		/* may be NULL if there is an obstacle */
-	int32		partition;		/* or TK_PARTITION_BY_KEY */
+	int32		partition;		/* or TK_PARTITION_BY_KEY, which gives way to the option partition_by */
 	const char *dated_by;		/* the column that gives the record its timestamp; NULL: none does */
 	int64_t		timestamp_ms;
 	int			more_headers;	/* the caller appends so many headers itself … */

@@ -13,6 +13,7 @@
 #include "emit/encoding.h"
 #include "emit/outbox.h"
 #include "emit/overlap.h"
+#include "emit/partitions.h"
 #include "emit/record.h"
 #include "emit/row.h"
 #include "emit/schemas.h"
@@ -47,6 +48,8 @@ tk_plan_relation(TkRelation *relation, MemoryContext context)
 		return;
 	relation->renames = entry != NULL && entry->renames.n > 0 ? entry->renames : tk_pipeline->options->renames;
 	tk_plan_records(relation, context);
+	if (entry != NULL && entry->partition_by != NIL)
+		tk_plan_partitions(relation, entry->partition_by, context);
 }
 
 static inline char
@@ -100,7 +103,10 @@ find_trouble(const TkRowChange *row)
 	{
 		trouble.reason = psprintf("table \"%s.%s\" does not fit the options: %s", relation->schema, relation->table,
 								  relation->misfit);
-		trouble.hint = "Choose another key or other names with kafka.set_table(), or change the pipeline's options. "
+		trouble.hint = relation->partition_by.incomplete ?
+			"Let kafka.set_table() choose other columns for partition_by, or set it to null until this change is sent. "
+			"Then CALL kafka.resume()." :
+			"Choose another key or other names with kafka.set_table(), or change the pipeline's options. "
 			"Then CALL kafka.resume().";
 	}
 	else if (relation->route == NULL)

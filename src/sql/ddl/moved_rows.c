@@ -1,0 +1,83 @@
+/*
+ * moved_rows.c
+ *	  Finds out whether options or DDL give a table's rows other partitions by the option "partition_by".
+ *
+ * Only the columns' values after masking count (records/envelope/partition_text.c), and no format or layout.
+ */
+#include "postgres.h"
+
+#include "server/table/table_key.h"
+#include "server/table/types.h"
+#include "sql/ddl/moved_rows.h"
+#include "sql/ddl/shapes.h"
+
+/* column: in UTF-8 */
+static const TkMask *
+find_mask(const TkTableEntry *entry, const char *column)
+{
+	ListCell   *lc;
+
+	foreach(lc, entry->masks)
+	{
+		if (strcmp(((const TkMask *) lfirst(lc))->column, column) == 0)
+			return (const TkMask *) lfirst(lc);
+	}
+	return NULL;
+}
+
+static bool
+mask_alike(const TkMask *a, const TkMask *b, bool rehashed)
+{
+	if (a == NULL || b == NULL)
+		return a == b;
+	return a->kind == b->kind && a->length == b->length && (a->kind != TK_MASK_HASH || !rehashed) &&
+		(a->kind != TK_MASK_REPLACE || strcmp(a->text, b->text) == 0);
+}
+
+bool
+tk_options_move_rows(const TkTableEntry *before, const TkTableEntry *after, bool rehashed)
+{
+	if (list_length(before->partition_by) != list_length(after->partition_by))
+		return true;
+	for (int i = 0; i < list_length(after->partition_by); i++)
+	{
+		const char *column = tk_copy_name(list_nth(after->partition_by, i));
+
+		if (strcmp(list_nth(before->partition_by, i), list_nth(after->partition_by, i)) != 0 ||
+			!mask_alike(find_mask(before, column), find_mask(after, column), rehashed))
+			return true;
+	}
+	return false;
+}
+
+/* name: in UTF-8 */
+static const TkColumn *
+find_column(const TkRelation *shape, const char *name)
+{
+	for (int i = 0; i < shape->ncolumns; i++)
+	{
+		if (strcmp(shape->columns[i].name, name) == 0)
+			return &shape->columns[i];
+	}
+	return NULL;
+}
+
+/* While a column is missing, no row is sent. */
+bool
+tk_command_moves_rows(const TkSentTable *table, const TkKeyChange *change)
+{
+	ListCell   *lc;
+
+	foreach(lc, table->entry->partition_by)
+	{
+		const char *name = tk_copy_name(lfirst(lc));
+		const TkColumn *before = find_column(change->before, name);
+		const TkColumn *after = find_column(change->after, name);
+
+		if (after != NULL &&
+			(before == NULL || before->number != after->number || tk_has_column(change->computed, name) ||
+			 !tk_keeps_values(&before->type, &after->type, change->relabelled)))
+			return true;
+	}
+	return false;
+}

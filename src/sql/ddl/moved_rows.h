@@ -1,0 +1,17 @@
+/*
+ * moved_rows.h
+ *	  Finds out whether options or DDL give a table's rows other partitions by the option "partition_by".
+ */
+#ifndef TK_MOVED_ROWS_H
+#define TK_MOVED_ROWS_H
+
+#include "postgres.h"
+
+#include "sql/ddl/changed_keys.h"
+
+/* rehashed: the secret of the masks has changed. */
+extern bool tk_options_move_rows(const TkTableEntry *before, const TkTableEntry *after, bool rehashed);
+
+extern bool tk_command_moves_rows(const TkSentTable *table, const TkKeyChange *change);
+
+#endif							/* TK_MOVED_ROWS_H */

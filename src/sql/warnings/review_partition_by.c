@@ -1,0 +1,32 @@
+/*
+ * review_partition_by.c
+ *	  Finds tables whose old rows lack a column of the option "partition_by".
+ *
+ * The option is refused for a table that lacks it.  But a partition or child may have a weaker replica identity, an
+ * index may be dropped, and the pipeline may get more operations.
+ */
+#include "postgres.h"
+
+#include "utils/rel.h"
+
+#include "server/table/table_key.h"
+#include "sql/warnings/review.h"
+
+void
+tk_review_partition_by(TkReview *review)
+{
+	const TkSentTable *table = review->table;
+	Oid			member = RelationGetRelid(review->member);
+	const char *unlogged;
+
+	if (table->entry->partition_by == NIL || (table->operations & TK_OPS_WITH_OLD_ROW) == 0 ||
+		review->member->rd_rel->relkind != RELKIND_RELATION || !tk_sends_rows_of(table, member))
+		return;
+	unlogged = tk_find_unlogged(review->member, table->entry->partition_by);
+	if (unlogged != NULL)
+		tk_add_finding(review, TK_WARNING_KEY_NOT_LOGGED,
+					   psprintf("deletes of table %s miss the partitions of their rows: "
+								"its replica identity lacks \"%s\"", tk_qualified_name(member), unlogged),
+					   "Use ALTER TABLE ... REPLICA IDENTITY FULL, or an index that has all columns of the key and "
+					   "of the option partition_by. Each partition has its own replica identity.");
+}
