@@ -124,6 +124,14 @@ typedef struct TkOutbox
 	struct TkOutboxPlan *plan;
 } TkOutbox;
 
+/* The columns whose values choose the partition of a row */
+typedef struct TkPartitionBy
+{
+	int			n;				/* 0: its key does */
+	const int  *columns;		/* indexes into TkRelation.columns */
+	bool		incomplete;		/* one of them isn't sent, as TkRelation.misfit says */
+} TkPartitionBy;
+
 typedef struct TkRelation
 {
 	uint32_t	relid;			/* OID of the table, or of its partition root */
@@ -148,6 +156,7 @@ typedef struct TkRelation
 	struct TkRecordSchemas *schemas;	/* of the plan, until their ids are known; NULL: nothing is left to ask */
 	const struct TkFormerSchemas *former;	/* those that the plan's schemas follow; NULL: none */
 	TkOutbox	outbox;
+	TkPartitionBy partition_by;
 	const char *unfit;			/* set when a record can't be made: a NOT NULL column with a value that the format
 								 * has no form for */
 	uint64_t	order_in;		/* commit LSN of the transaction that "order" counts for */

@@ -59,6 +59,7 @@ typedef struct TkComparison
 	/* The table, as table.c describes it */
 	const char *topic;			/* NULL: it has none */
 	bool		chosen_topic;	/* the option topic has named it */
+	bool		by_partition;	/* it has the option partition_by: see placement.c */
 	int			ncolumns;
 	int			operations;		/* TK_OP_* bits that are sent */
 	List	   *masked_key;		/* names of the key's columns that have masks, in UTF-8 */

@@ -309,7 +309,8 @@ is_misplaced(const TkComparison *c, const Key *key)
 		TkBytes		bytes = tk_item_key(key->forms[i].item);
 
 		if (!tk_has_same_key_bytes(tk_item_key(key->row.item), bytes) ||
-			tk_item_partition(key->forms[i].item) != tk_partition_of_key(bytes.data, bytes.len, c->read.partitions))
+			(!c->by_partition &&
+			 tk_item_partition(key->forms[i].item) != tk_partition_of_key(bytes.data, bytes.len, c->read.partitions)))
 			return true;
 	}
 	return false;

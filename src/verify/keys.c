@@ -76,6 +76,7 @@ typedef struct KeySample
 
 	bool		has_keys;		/* some table has */
 	bool		lacks_keys;		/* some table has none */
+	bool		by_partition;	/* a table has the option partition_by */
 	bool		masked;			/* no key may be shown */
 	bool		unregistered;	/* the registry lacks the schema of our keys */
 	bool		same_columns;	/* some key has those of a table's key */
@@ -388,6 +389,7 @@ compare_leaf(KeySample *sample, Oid relid, int64 until_us)
 	sample->masked |= hides_values(table, leaf);
 	sample->has_keys |= table->relation->nkeys > 0;
 	sample->lacks_keys |= table->relation->nkeys == 0;
+	sample->by_partition |= table->relation->partition_by.n > 0;
 	if (table->relation->nkeys > 0 && !tk_use_registered_key(table->relation))
 		sample->unregistered = true;
 	else if (table->relation->nkeys > 0)
@@ -470,6 +472,9 @@ report_verdict(TkKeyCheck *request, KeySample *sample)
 	difference = find_difference(sample);
 	if (difference != NULL)
 		tk_add_check_row(request, topic, "missing", difference, FIT_OPTIONS);
+	else if (sample->by_partition)
+		tk_add_check_row(request, topic, "warning", "the option partition_by may choose other partitions than it has",
+						 "Unless the topic was written with this option, give the table a new topic.");
 	else if (sample->misplaced > 0)
 		tk_add_check_row(request, topic, "missing",
 						 psprintf("%d of its newest %d records are in another partition than the pipeline would choose",

@@ -25,6 +25,7 @@
 #include "records/envelope/encode_row.h"
 #include "server/pg_compat.h"
 #include "server/runtime/verify_progress.h"
+#include "verify/placement.h"
 #include "verify/reading.h"
 #include "verify/rows.h"
 
@@ -115,7 +116,7 @@ encode_key(RowScan *scan, const TkTuples *tuples, TkBytes *key, TkKeyDigest *dig
 	if (was_refused(change.relation))
 		return false;
 	*key = get_bytes(span);
-	return tk_digest_key(tk_reader, *key, digest);
+	return tk_digest_key(tk_reader, *key, digest) && tk_place_row(scan->comparison, &scan->table, tuples, digest);
 }
 
 /* Returns false if the pipeline could make no record of the row. */
@@ -160,7 +161,7 @@ add_row(RowScan *scan, HeapTuple tuple)
 		tuples.new = tk_add_toasted(&scan->table, &tuples);
 
 	if (encode_record(scan, &tuples, &raw) && tk_digest_key(tk_reader, raw.key, &key) &&
-		tk_digest_row(tk_reader, &raw, &row) == TK_RECORD_ROW)
+		tk_place_row(c, &scan->table, &tuples, &key) && tk_digest_row(tk_reader, &raw, &row) == TK_RECORD_ROW)
 		item = tk_make_item(TK_ITEM_ROW, (const uint32 *) key.hash, raw.key, row.columns, c->ncolumns);
 	else if (encode_key(scan, &tuples, &raw.key, &key))
 		item = tk_make_item(TK_ITEM_UNSENDABLE, (const uint32 *) key.hash, raw.key, NULL, 0);

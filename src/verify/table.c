@@ -178,6 +178,7 @@ describe_member(TkComparison *c, Relation member)
 		if (tk_has_compression(member))
 			deny_verdict(c, "the hypertable has compression, which hides rows from the pipeline");
 		c->chosen_topic = tk_names_of_table(tk_pipeline->definition, c->relid, entry)->chosen;
+		c->by_partition = table->relation->partition_by.n > 0;
 		c->ncolumns = tk_choose_read_columns(tk_reader, table->relation);
 		c->operations = tk_get_table(member, TK_OP_DELETE)->sent;
 		if (tk_pipeline->options->layout.deletes == TK_DELETES_DROP)

@@ -15,6 +15,7 @@
 #include "server/runtime/process.h"
 #include "server/runtime/verify_progress.h"
 #include "verify/former_keys.h"
+#include "verify/placement.h"
 #include "verify/reading.h"
 #include "verify/topic.h"
 
@@ -267,6 +268,7 @@ add_record(TkComparison *c, const TkConsumed *record, const TkRawRecord *raw)
 	}
 	flags = judge_owner(c, raw, kind, &row, key.shape);
 	note_keyed(c, record, kind, flags);
+	tk_place_key(c, record->partition, &key);
 	if (!tk_may_be_suspect(c, &key))
 		return;
 
@@ -305,16 +307,19 @@ tk_read_compared_topic(TkComparison *c)
 void
 tk_find_written_keys(TkComparison *c, TkOffsets *read, bloom_filter *written)
 {
+	const TkConsumed *record;
 	TkRawRecord raw;
 	TkKeyDigest key;
 	TkRowDigest row;
 
 	if (!begin_reading(c, read))
 		return;
-	while (read_record(c, &raw) != NULL)
+	while ((record = read_record(c, &raw)) != NULL)
 	{
-		if (tk_digest_key(tk_reader, raw.key, &key) && tk_digest_row(tk_reader, &raw, &row) != TK_RECORD_DELETE)
-			bloom_add_element(written, (unsigned char *) key.hash, sizeof(key.hash));
+		if (!tk_digest_key(tk_reader, raw.key, &key) || tk_digest_row(tk_reader, &raw, &row) == TK_RECORD_DELETE)
+			continue;
+		tk_place_key(c, record->partition, &key);
+		bloom_add_element(written, (unsigned char *) key.hash, sizeof(key.hash));
 	}
 	tk_check_reader();
 }

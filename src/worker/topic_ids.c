@@ -118,7 +118,7 @@ note_partitions(WrittenTopic *topic, TkTopicRoute *route, int partitions)
 		return;
 	topic->change.had_partitions = topic->partitions;
 	topic->partitions = partitions;
-	if (route != NULL && topic->change.had_partitions > 0)
+	if (route != NULL)
 		route->to.partitions = Max(route->to.partitions, partitions);
 	note_unstored(topic);
 }

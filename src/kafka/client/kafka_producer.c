@@ -1117,6 +1117,11 @@ refused(TkProducer *p, TkProducerTopic *topic, int code, int32_t partition, cons
 		if (tk_topic_describe(p, topic->name, &wait, &partitions, error) != TK_KAFKA_OK || partitions > partition)
 			return tk_fail(error, TK_KAFKA_RETRY, TK_CAUSE_OTHER, code, "topic \"%s\": partition %d is new",
 						   topic->name, (int) partition);
+
+		/* A topic that has had this partition was deleted. */
+		if (partition < __atomic_load_n(&topic->agreed, __ATOMIC_RELAXED) &&
+			(status = check_topics(p, true, error)) != TK_KAFKA_OK)
+			return status;
 		return tk_fail(error, TK_KAFKA_ABORT, TK_CAUSE_NO_TOPIC, code, "topic \"%s\" has no partition %d",
 					   topic->name, (int) partition);
 	}

@@ -12,6 +12,7 @@
 #include <stdlib.h>
 
 #include "records/envelope/encode_row.h"
+#include "records/envelope/partition_text.h"
 #include "records/value/encode_value.h"
 
 static void *
@@ -84,7 +85,7 @@ encode_key_change(const TkEncodeOptions *options, const TkEventPlan *plan, TkTra
 	{
 		value = append_event(options, plan, transaction, change, 'd', out, &unknown);
 		add_record(options, transaction, 'd', old_key, new_header, value, out, &records[n++]);
-		if (options->tombstones)
+		if (options->tombstones && change->relation->nkeys > 0)
 			add_record(options, transaction, 'd', old_key, new_header, TK_NULL_SPAN, out, &records[n++]);
 	}
 
@@ -106,7 +107,7 @@ debezium_encode(const TkEncodeOptions *options, const void *plan, TkTransaction 
 	int			unknown;
 	int			n = 0;
 
-	if (tk_row_key_changed(change))
+	if (tk_row_is_replaced(change))
 		return encode_key_change(options, p, transaction, change, out, records);
 
 	switch (change->operation)

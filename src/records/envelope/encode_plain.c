@@ -13,6 +13,7 @@
 #include <stdlib.h>
 
 #include "records/envelope/encode_row.h"
+#include "records/envelope/partition_text.h"
 
 static void *
 plain_plan(const TkEncodeOptions *options, const TkRelation *relation)
@@ -65,7 +66,7 @@ plain_encode(const TkEncodeOptions *options, const void *plan, TkTransaction *tr
 			add_row(options, row, transaction, transaction->copied ? 'r' : 'c', change, out, &records[n++]);
 			break;
 		case TK_UPDATE:
-			if (tk_row_key_changed(change))
+			if (tk_row_is_replaced(change))
 			{
 				TkSpan		old_key = tk_append_old_key(row, change, out);
 

@@ -288,6 +288,12 @@ find_new_value(const TkChange *change, int column)
 	return find_old_value(change, column);
 }
 
+const TkValue *
+tk_find_value(const TkChange *change, int column, bool old)
+{
+	return old ? find_old_value(change, column) : find_new_value(change, column);
+}
+
 bool
 tk_lacks_new_value(const TkChange *change, int column)
 {

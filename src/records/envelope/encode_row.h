@@ -216,6 +216,9 @@ extern TkSpan tk_append_old_key(const TkRowPlan *plan, const TkChange *change, T
  */
 extern TkSpan tk_key_for_header(const TkRowPlan *plan, const TkChange *change, bool old, TkSpan key, TkBuffer *out);
 
+/* Returns a column's value in the old or the new row, or NULL if the WAL doesn't have it. */
+extern const TkValue *tk_find_value(const TkChange *change, int column, bool old);
+
 /* True if neither tuple has the column's value in the new row. */
 extern bool tk_lacks_new_value(const TkChange *change, int column);
 

@@ -10,6 +10,7 @@
 
 #include "records/assertion.h"
 #include "records/envelope/event_field.h"
+#include "records/envelope/partition_text.h"
 
 /* In Protocol Buffers the further fields have numbers that no column can have, below TK_PG_JSON. */
 #define DELETED_NUMBER 1700
@@ -281,7 +282,7 @@ unwrapped_encode(const TkEncodeOptions *options, const void *plan, TkTransaction
 
 	if (!tk_has_records(&tk_encoder_unwrapped, options, change->operation))
 		return 0;
-	if (tk_row_key_changed(change))
+	if (tk_row_is_replaced(change))
 		return encode_key_change(options, plan, transaction, change, out, records);
 	if (change->operation == TK_DELETE)
 		return encode_event(options, plan, transaction, change, 'd', tk_append_old_key(plan, change, out), TK_NULL_SPAN,

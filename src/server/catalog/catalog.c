@@ -540,6 +540,7 @@ tk_make_table_entry(Oid relid, Jsonb *options, const char *pipeline)
 	entry->except = parsed->except;
 	entry->where = parsed->where;
 	entry->children = parsed->children;
+	entry->partition_by = parsed->partition_by;
 	entry->settings.topic = parsed->topic;
 	entry->settings.keyless = entry->outbox;
 	entry->settings.keys = palloc(sizeof(char *) * Max(list_length(parsed->keys), 1));

@@ -197,6 +197,7 @@ typedef struct TkTableEntry
 	bool		except;
 	char	   *where;
 	bool		children;
+	List	   *partition_by;
 	List	   *masks;			/* of TkMask, UTF-8 */
 	TkRenames	renames;		/* as in TkTableOptions */
 	List	   *misreadings;	/* as in TkTableOptions */

@@ -146,6 +146,7 @@ static const OptionSpec outbox_specs[] = {
 static const OptionSpec table_specs[] = {
 	{"topic", OPTION_TOPIC, TABLE(topic)},
 	{"key", OPTION_LIST, TABLE(keys), EXPECTED("a list of column names")},
+	{"partition_by", OPTION_LIST, TABLE(partition_by), EXPECTED("a list of column names")},
 	{"operations", OPTION_FLAGS, TABLE(operations), 0, OPERATIONS},
 	{"route", OPTION_WORD, TABLE(route), TK_ROUTE_CHANGES, {{"outbox", TK_ROUTE_OUTBOX}}},
 	{"event_type_header", OPTION_BOOL, TABLE(event_type_header), false},
@@ -376,6 +377,8 @@ tk_check_table_options(const TkTableOptions *table, const char *what)
 		other = "topic";
 	else if (table->keys != NIL)
 		other = "key";
+	else if (table->partition_by != NIL)
+		other = "partition_by";
 	else if (table->operations != 0 && table->operations != TK_OP_INSERT)
 		other = "operations";
 	else if (table->masks != NIL)

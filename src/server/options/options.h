@@ -147,6 +147,7 @@ typedef struct TkTableOptions
 {
 	char	   *topic;			/* NULL: <pipeline>.<schema>.<table> */
 	List	   *keys;			/* of char *, database encoding; NIL: the default key */
+	List	   *partition_by;	/* likewise; NIL: the key chooses the partition */
 	int			operations;		/* 0 = those of the pipeline */
 	TkTableRoute route;
 	bool		event_type_header;	/* for an outbox: send the column "type" as a header */

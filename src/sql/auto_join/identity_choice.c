@@ -217,13 +217,14 @@ add_old_rows(Needs *needs, const TkSentTable *table, bool pending, bool refuses)
 	if (!RelationIsValid(root))
 		return;
 	key = find_given_key(table, root, needs->leaf);
-	needs->logged = list_concat(needs->logged, key);
+	needs->logged = list_concat(list_concat(needs->logged, key), table->entry->partition_by);
 	add_row_filter(needs, table, root, pending);
 	needs->keyless |= key == NIL;
 	needs->compacted |= key == NIL && !refuses && tk_is_known_as_compacted(table);
 
 	/* A partition's inserts are sent meanwhile, and without snapshots those of a waiting table would be lost. */
-	needs->urgent |= refuses || root != needs->leaf || !table->options->snapshot || table->entry->settings.nkeys > 0;
+	needs->urgent |= refuses || root != needs->leaf || !table->options->snapshot || table->entry->settings.nkeys > 0 ||
+		table->entry->partition_by != NIL;
 
 	/* TimescaleDB would pass an index on to the chunks, as a setting that isn't ours. */
 	needs->no_index |= tk_is_hypertable(root) ||

@@ -25,7 +25,7 @@
 #include "sql/warnings/topic_history.h"
 
 /* After these, the rows that an unfinished snapshot has sent would differ from the rest. */
-#define OTHER_RECORDS (TK_DIFF_TOPIC | TK_DIFF_KEY_BYTES | TK_DIFF_VALUE_FORM | TK_DIFF_MASKS)
+#define OTHER_RECORDS (TK_DIFF_TOPIC | TK_DIFF_KEY_BYTES | TK_DIFF_VALUE_FORM | TK_DIFF_MASKS | TK_DIFF_PARTITIONS)
 
 struct TkComparison
 {

@@ -19,6 +19,7 @@
 #include "sql/ddl/changed_keys.h"
 #include "sql/ddl/description.h"
 #include "sql/ddl/moved_fields.h"
+#include "sql/ddl/moved_rows.h"
 #include "sql/ddl/shapes.h"
 
 static void
@@ -308,6 +309,8 @@ diff_options(const TkDescription *before, const TkDescription *after)
 		bits |= TK_DIFF_VALUE_FORM;
 	if (before->key != after->key || (rehashed && after->hashed_key))
 		bits |= TK_DIFF_KEY_BYTES;
+	if (tk_options_move_rows(old, new, rehashed))
+		bits |= TK_DIFF_PARTITIONS;
 	if (!before->table->options->generated_columns && after->table->options->generated_columns &&
 		after->ncolumns > before->ncolumns)
 		bits |= TK_DIFF_GENERATED;
@@ -327,6 +330,8 @@ diff_columns(const TkDescription *before, const TkDescription *after, const TkCo
 	tk_diff_fields(after->table, before->shape, after->shape, diff);
 	tk_diff_columns(after->table, before->shape, after->shape, &before->storage, diff);
 	tk_diff_keys(after->table, &change, diff);
+	if (tk_command_moves_rows(after->table, &change))
+		diff->bits |= TK_DIFF_PARTITIONS;
 }
 
 TkDiff

@@ -43,6 +43,7 @@
 #include "sql/tables/checks.h"
 #include "sql/tables/joining.h"
 #include "sql/tables/masked.h"
+#include "sql/tables/partition_by.h"
 #include "sql/tables/publications.h"
 #include "sql/tables/resync.h"
 #include "sql/tables/tables.h"
@@ -510,16 +511,19 @@ check_keys(const TkDefinition *d, const TkTableEntry *entry, Node *stmt)
 	int			elevel = tk_is_table_of(relid, d->owner) ? ERROR : WARNING;
 	char	   *what;
 	TkTableOptions *table;
+	int			operations;
 
 	if (!tk_has_option(entry->options, "key") && !tk_has_option(entry->options, "route") &&
-		!tk_has_option(entry->options, "mask") && (d->publication == NULL || entry->columns == NIL))
+		!tk_has_option(entry->options, "mask") && (d->publication == NULL || entry->columns == NIL) &&
+		entry->partition_by == NIL)
 		return;
 	what = psprintf("pipeline \"%s\"", d->name);
 	table = tk_parse_table_options(entry->options, what);
 	if (table->route == TK_ROUTE_OUTBOX)
 		tk_check_outbox(d, relid, table->layout, elevel);
-	tk_check_key(d, relid, table->keys,
-				 tk_table_operations(table, tk_parse_pipeline_options(d->raw_options, what)->operations), elevel);
+	operations = tk_table_operations(table, tk_parse_pipeline_options(d->raw_options, what)->operations);
+	tk_check_key(d, relid, table->keys, operations, elevel);
+	tk_check_partition_columns(d, relid, table, operations, elevel);
 	tk_check_sent_key(d, relid, table, elevel);
 }
 

@@ -55,6 +55,8 @@ static const Rule rules[] = {
 
 	{TK_DIFF_KEY_BYTES, 0, 0, HAS_SENT_KEYS, TK_WARNING_REDEFINED,
 	"table %t has a new key, but its rows stay in its topic under the old one", NULL},
+	{TK_DIFF_PARTITIONS, TK_DIFF_KEY_BYTES, 0, HAS_SENT_KEYS, TK_WARNING_REDEFINED,
+	"table %t has its rows sent to other partitions from now on, but its topic keeps them in the old ones", NULL},
 	{TK_DIFF_FILTER_SET, TK_DIFF_KEY_BYTES, TK_OP_DELETE, HAS_SENT_KEYS, TK_WARNING_REDEFINED,
 	"table %t has a new row filter, but rows that don't pass it stay in its topic", NULL},
 	{TK_DIFF_CHILDREN_LEFT, 0, 0, HAS_RECORDS, TK_WARNING_REDEFINED,

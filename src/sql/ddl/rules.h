@@ -43,7 +43,10 @@ typedef enum TkDifference
 	TK_DIFF_ATTACHED = 1 << 22,
 	TK_DIFF_REWRITTEN = 1 << 23,
 	TK_DIFF_DEFAULT_ADDED = 1 << 24,
-	TK_DIFF_RELABELLED = 1 << 25
+	TK_DIFF_RELABELLED = 1 << 25,
+
+	/* By its options or its columns, the option partition_by gives its rows other partitions. */
+	TK_DIFF_PARTITIONS = 1 << 26
 } TkDifference;
 
 /* What a warning needs to know of a difference.  Each member may be missing. */

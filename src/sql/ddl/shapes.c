@@ -199,9 +199,8 @@ is_plain_text(const TkType *type)
 		type->kind == TK_KIND_ENUM || (type->kind == TK_KIND_TEXT && type->oid >= FirstNormalObjectId);
 }
 
-/* Has a value of the first type the same JSON after a cast to the second? */
-static bool
-keeps_values(const TkType *a, const TkType *b, bool relabelled)
+bool
+tk_keeps_values(const TkType *a, const TkType *b, bool relabelled)
 {
 	if (relabelled && a->labels != NULL && b->labels != NULL && strcmp(a->labels, b->labels) != 0)
 		return false;
@@ -214,13 +213,13 @@ keeps_values(const TkType *a, const TkType *b, bool relabelled)
 	if (a->kind != b->kind || a->nattributes != b->nattributes)
 		return false;
 	if (a->kind == TK_KIND_ARRAY)
-		return keeps_values(a->element, b->element, relabelled);
+		return tk_keeps_values(a->element, b->element, relabelled);
 	if (a->kind == TK_KIND_NUMERIC && a->typmod >= 0 && b->typmod >= 0)
 		return (a->typmod & 0xFFFF) == (b->typmod & 0xFFFF);	/* the scale */
 	for (int i = 0; i < a->nattributes; i++)
 	{
 		if (strcmp(a->attributes[i].name, b->attributes[i].name) != 0 ||
-			!keeps_values(&a->attributes[i].type, &b->attributes[i].type, relabelled))
+			!tk_keeps_values(&a->attributes[i].type, &b->attributes[i].type, relabelled))
 			return false;
 	}
 	return a->kind == TK_KIND_COMPOSITE || is_same_type(a, b);
@@ -253,7 +252,7 @@ tk_keeps_key_bytes(const TkSentTable *table, const TkRelation *before, const TkR
 	{
 		old[i] = before->columns[before->keys[i]];
 		new[i] = after->columns[after->keys[i]];
-		if (old[i].number != new[i].number || !keeps_values(&old[i].type, &new[i].type, relabelled))
+		if (old[i].number != new[i].number || !tk_keeps_values(&old[i].type, &new[i].type, relabelled))
 			return false;
 		if (options.format != TK_FORMAT_JSON)
 			new[i].not_null &= old[i].not_null; /* the key keeps its version with the optional field */
@@ -274,7 +273,7 @@ tk_keeps_form(const TkSentTable *table, const TkType *before, const TkType *afte
 	TkColumn	old = {.name = "c",.number = 1,.type = *before};
 	TkColumn	new = {.name = "c",.number = 1,.type = *after};
 
-	if (is_same_type(before, after) || keeps_values(before, after, false))
+	if (is_same_type(before, after) || tk_keeps_values(before, after, false))
 		return true;
 	options.schemas |= options.format == TK_FORMAT_JSON && options.scalars == TK_SCALARS_DEBEZIUM;
 	described.options = &options;

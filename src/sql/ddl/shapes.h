@@ -36,4 +36,7 @@ extern bool tk_keeps_form(const TkSentTable *table, const TkType *before, const 
 /* Does a schema registry accept the new type of a field in the mode BACKWARD?  True if the format needs no registry. */
 extern bool tk_is_compatible_type(const TkSentTable *table, const TkType *before, const TkType *after);
 
+/* Has a value of the first type the same JSON after a cast to the second? */
+extern bool tk_keeps_values(const TkType *a, const TkType *b, bool relabelled);
+
 #endif							/* TK_SHAPES_H */

@@ -694,8 +694,8 @@ tk_check_default_keys(const TkDefinition *d, Oid relid)
  * Tells whether the replica identity of the table has a column, or those of all its partitions have it.  In the first case
  * review_key.c warns of partitions that lack it.
  */
-static bool
-is_logged(Relation root, char *column)
+bool
+tk_is_column_logged(Relation root, char *column)
 {
 	List	   *columns = list_make1(column);
 	List	   *leaves;
@@ -745,7 +745,7 @@ tk_check_key(const TkDefinition *d, Oid relid, List *keys, int operations, int e
 					(errcode(ERRCODE_UNDEFINED_COLUMN),
 					 errmsg("column \"%s\" of table %s does not exist", name, tk_qualified_name(relid)),
 					 errdetail("It is part of the key that pipeline \"%s\" uses for this table.", d->name)));
-		else if (old_rows && !is_logged(rel, name))
+		else if (old_rows && !tk_is_column_logged(rel, name))
 			ereport(elevel,
 					(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
 					 errmsg("key column \"%s\" of table %s is not in its replica identity", name, tk_qualified_name(relid)),

@@ -9,6 +9,7 @@
 #include "postgres.h"
 
 #include "fmgr.h"
+#include "utils/relcache.h"
 
 #include "server/catalog/catalog.h"
 
@@ -79,6 +80,9 @@ extern bool tk_is_table_of(Oid relid, Oid role);
  */
 extern Oid	tk_without_replica_identity(Oid relid);
 extern void tk_check_replica_identity(const char *pipeline, Oid relid, int operations);
+
+/* Do old rows of the table have the column in the WAL? */
+extern bool tk_is_column_logged(Relation root, char *column);
 
 /*
  * Checks that the chosen key columns (char *) exist, differ, and are logged

@@ -71,6 +71,7 @@
 #include "sql/tables/column_lists.h"
 #include "sql/tables/filter.h"
 #include "sql/tables/masked.h"
+#include "sql/tables/partition_by.h"
 #include "sql/tables/publications.h"
 #include "sql/tables/resync.h"
 #include "sql/tables/tables.h"
@@ -884,6 +885,7 @@ check_options(const TkDefinition *d, Oid relid, Jsonb *raw, bool owned)
 	}
 	tk_check_key(d, relid, table->keys, operations, ERROR);
 	tk_check_sent_key(d, relid, table, ERROR);
+	tk_check_partition_by(d, relid, table, operations);
 	if (d->publication == NULL && owned && !tk_may_withhold(d, relid, operations))
 		tk_check_replica_identity(d->name, relid, operations);
 }
@@ -1273,7 +1275,7 @@ tk_set_table(PG_FUNCTION_ARGS)
 	if (owned && ((d->publication == NULL && changes_publication(change)) || tk_has_option(change, "children")))
 		d = tk_lock_with_tables(d->name, list_make1_oid(relid));
 	else if (owned && (tk_has_option(change, "mask") || tk_has_option(change, "key") || tk_has_option(change, "route") ||
-					   tk_has_option(change, "outbox") ||
+					   tk_has_option(change, "outbox") || tk_has_option(change, "partition_by") ||
 					   tk_has_option(change, "columns")))
 		d = lock_against_ddl(d->name, relid, tk_has_option(change, "mask"));
 	else

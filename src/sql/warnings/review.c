@@ -37,6 +37,7 @@ static void (*const reviewers[]) (TkReview *review) =
 {
 	review_partition,
 		tk_review_key,
+		tk_review_partition_by,
 		tk_review_children,
 		tk_review_outbox,
 };

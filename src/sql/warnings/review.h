@@ -28,10 +28,11 @@ typedef struct TkReview
  */
 extern void tk_add_finding(TkReview *review, TkWarningKind kind, const char *reason, const char *hint);
 
-/* The reviewers in review_children.c, review_key.c and review_outbox.c */
+/* The reviewers in review_children.c, review_key.c, review_outbox.c and review_partition_by.c */
 extern void tk_review_children(TkReview *review);
 extern void tk_review_key(TkReview *review);
 extern void tk_review_outbox(TkReview *review);
+extern void tk_review_partition_by(TkReview *review);
 
 /* For kafka.check(): returns a TkWarning for each kind of condition that the table has. */
 extern List *tk_list_findings(const TkSentTable *table);
