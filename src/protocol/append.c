@@ -123,6 +123,7 @@ tk_append_commit(uint64_t commit_lsn, uint64_t end_lsn, int64_t commit_us)
 {
 	checkpoint.transactions++;
 	checkpoint.commit_lsn = commit_lsn;
+	checkpoint.commit_us = commit_us;
 	checkpoint.end_lsn = end_lsn;
 	tk_stats_transaction(&checkpoint, commit_us);
 	at_boundary = true;
@@ -537,6 +538,13 @@ tk_is_too_much(void)
 }
 
 void
+tk_send_own_record(TkProducer *producer, TkProducerTopic *topic, const char *key, size_t key_len, const char *value,
+				   size_t value_len)
+{
+	send_record(producer, topic, 0, key, key_len, value, value_len, NULL, 0, 0);
+}
+
+void
 tk_append_progress(int64_t checkpoint_id, bool start)
 {
 	const TkPipeline *p = tk_pipeline;
@@ -560,6 +568,6 @@ tk_append_progress(int64_t checkpoint_id, bool start)
 	if (len == 0)
 		tk_impossible("the progress record of pipeline \"%s\" can't be written", p->name);
 	tk_await_markers(tk_pool->current);
-	send_record(tk_current_producer(), tk_pool->progress_topics[tk_pool->current], 0,
-				TK_PROGRESS_KEY, strlen(TK_PROGRESS_KEY), value, len, NULL, 0, 0);
+	tk_send_own_record(tk_current_producer(), tk_pool->progress_topics[tk_pool->current], TK_PROGRESS_KEY,
+					   strlen(TK_PROGRESS_KEY), value, len);
 }

@@ -90,6 +90,10 @@ extern bool tk_is_too_much(void);
  */
 extern bool tk_send_gathered(bool keep_last);
 
+/* Gives the producer a record for partition 0 that is no part of a checkpoint's data. */
+extern void tk_send_own_record(TkProducer *producer, TkProducerTopic *topic, const char *key, size_t key_len,
+							   const char *value, size_t value_len);
+
 /* Appends a progress record to the current Kafka transaction. */
 extern void tk_append_progress(int64_t checkpoint_id, bool start);
 

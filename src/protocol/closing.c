@@ -29,6 +29,7 @@
 #include "protocol/patience.h"
 #include "protocol/task.h"
 #include "protocol/visible.h"
+#include "protocol/watermarks.h"
 
 /* How long the commit of a start record may take */
 #define START_PATIENCE_US INT64_C(60000000)
@@ -172,35 +173,67 @@ flush_here(const TkClosing *closing)
 }
 
 /*
- * The start record is a Kafka transaction of its own, but no checkpoint.  It has
- * the states of one, so that an end of the process treats it like one.
+ * The start record and a heartbeat are Kafka transactions of their own, but no checkpoints.  They have the states of
+ * one, so that an end of the process treats them like one.
  */
-void
-tk_commit_start_record(void)
+static void
+commit_without_row(int64_t deadline)
 {
-	TkClosing  *closing;
+	TkClosing  *closing = begin_closing(deadline);
 	int			producer;
 	bool		repeated;
 
-	tk_open_transaction();
-	tk_append_progress(tk_current_checkpoint->id - 1, true);
-	closing = begin_closing(tk_now_us() + START_PATIENCE_US);
 	closing->checkpoint = *tk_current_checkpoint;
 	closing->checkpoint.state = TK_CHECKPOINT_TRIGGERED;
-	do_task(closing, TK_PRODUCER_FLUSH);
+	do
+		do_task(closing, TK_PRODUCER_FLUSH);
+	while (tk_send_watermark(producer_of(closing)));
 	tk_markers_before_commit(closing->producer, 0);
 	TK_FAILPOINT(BEFORE_KAFKA_COMMIT);
 	closing->checkpoint.state = TK_CHECKPOINT_PREPARED;
-	tk_note_prepared(closing->checkpoint.id);
+	tk_note_prepared(queue.heartbeat ? 0 : closing->checkpoint.id);
 	do_task(closing, TK_PRODUCER_COMMIT);
 	tk_note_prepared(0);
 	producer = closing->producer;
 	repeated = tk_producer_repeated_end(producer_of(closing));
 	tk_note_committed(producer, 0);
 	end_closing();
-	TK_FAILPOINT(AFTER_START_RECORD);
+	if (!queue.heartbeat)
+		TK_FAILPOINT(AFTER_START_RECORD);
 	if (repeated)
 		tk_renew_producer(producer);
+}
+
+void
+tk_commit_start_record(void)
+{
+	tk_open_transaction();
+	tk_append_progress(tk_current_checkpoint->id - 1, true);
+	commit_without_row(tk_now_us() + START_PATIENCE_US);
+}
+
+bool
+tk_is_idle(void)
+{
+	return tk_current_checkpoint->state == TK_CHECKPOINT_NONE && queue.n == 0;
+}
+
+/*
+ * A checkpoint would write WAL in an idle database.  And its progress record would name a position that an asynchronous
+ * standby may lack, which would then stop as diverged although it has all that Kafka has.
+ */
+bool
+tk_commit_heartbeat(bool stopping)
+{
+	if (!tk_is_idle() || !tk_plan_watermark(stopping))
+		return false;
+	tk_await_markers(tk_pool->current);
+	tk_open_transaction();
+	(void) tk_send_watermark(tk_current_producer());
+	queue.heartbeat = true;
+	commit_without_row(tk_deadline_in(tk_pipeline->checkpoint_timeout));
+	queue.heartbeat = false;
+	return true;
 }
 
 /* ----------------------------------------------------------------
@@ -208,14 +241,22 @@ tk_commit_start_record(void)
  * ----------------------------------------------------------------
  */
 
-/* Step 2: all records are in Kafka's logs, so those of the next checkpoint come behind them. */
+/*
+ * Step 2: all records are in Kafka's logs, so those of the next checkpoint come behind them.  A watermark needs their
+ * offsets, so it is sent only now, and the step is repeated for it.
+ */
 static void
-acknowledged(TkClosing *closing)
+flushed(TkClosing *closing)
 {
 	const char *remade = tk_producer_remade_topic(producer_of(closing));
 
 	if (remade != NULL)
 		tk_warn_of_remade_topic(remade);
+	if (tk_send_watermark(producer_of(closing)))
+	{
+		begin_task(closing, TK_PRODUCER_FLUSH);
+		return;
+	}
 	tk_move_checkpoint(&closing->checkpoint, TK_CHECKPOINT_ACKNOWLEDGED);
 	TK_FAILPOINT(AFTER_FLUSH);
 }
@@ -314,7 +355,7 @@ newest_acknowledged(bool look)
 		return true;
 	newest = &queue.checkpoints[queue.n - 1];
 	if (newest->checkpoint.state == TK_CHECKPOINT_TRIGGERED && task_done(newest, TK_PRODUCER_FLUSH, look))
-		acknowledged(newest);
+		flushed(newest);
 	return newest->checkpoint.state != TK_CHECKPOINT_TRIGGERED;
 }
 
@@ -442,6 +483,7 @@ tk_trigger_checkpoint(uint64_t read_lsn, bool dry)
 	if (tk_current_checkpoint->horizon > queue.horizon)
 		queue.horizon = tk_current_checkpoint->horizon;
 	tk_close_checkpoint(read_lsn);
+	(void) tk_plan_watermark(false);
 	TK_FAILPOINT(CHECKPOINT_TRIGGERED);
 
 	/* 2: a crash here, or before, leaves an open Kafka transaction, which the next start aborts. */
@@ -454,7 +496,7 @@ tk_trigger_checkpoint(uint64_t read_lsn, bool dry)
 	closing->triggered_at = triggered_at;
 	tk_seek_next_proof();
 	if (dry && flush_here(closing))
-		acknowledged(closing);
+		flushed(closing);
 	else
 		begin_task(closing, TK_PRODUCER_FLUSH);
 	advance(false);

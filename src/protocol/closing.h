@@ -32,6 +32,7 @@ typedef struct TkClosingQueue
 	TkCopyPace	pace;
 	uint64_t	horizon;		/* the highest of the checkpoints that this process has triggered */
 	int64_t		committed_at;	/* when Kafka committed the last one, by PostgreSQL's clock; 0: its row says so */
+	bool		heartbeat;		/* what is closing is no checkpoint, but an idle pipeline's watermark */
 } TkClosingQueue;
 
 /* To read; only closing.c changes it. */
@@ -45,6 +46,12 @@ extern void tk_await(TkWaitKind awaited, long timeout);
 
 /* Writes the start record and has Kafka commit it. */
 extern void tk_commit_start_record(void);
+
+/* Are all transactions that were read in Kafka? */
+extern bool tk_is_idle(void);
+
+/* Commits a watermark by itself, if the pipeline is idle and one is due, or missing at a stop.  True: it has. */
+extern bool tk_commit_heartbeat(bool stopping);
 
 /* Closes the open checkpoint, at a transaction boundary.  dry: there is nothing to read meanwhile. */
 extern void tk_trigger_checkpoint(uint64_t read_lsn, bool dry);

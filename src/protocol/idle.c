@@ -54,20 +54,13 @@ known_position(void)
 	return recorded.position > confirmed ? recorded.position : confirmed;
 }
 
-/* Are all transactions that were read in Kafka? */
-static bool
-nothing_is_on_its_way(void)
-{
-	return tk_current_checkpoint->state == TK_CHECKPOINT_NONE && tk_closing->n == 0;
-}
-
 uint64_t
 tk_settled_position(void)
 {
 	uint64_t	known = known_position();
 	uint64_t	read = tk_wal_position();
 
-	return nothing_is_on_its_way() && read > known ? read : known;
+	return tk_is_idle() && read > known ? read : known;
 }
 
 /* Has the position moved by so much that it is worth a write? */
@@ -119,7 +112,7 @@ move_idle_slot(uint64_t wanted)
 void
 tk_settle_idle(uint64_t limit, uint64_t wanted, int64_t read_at)
 {
-	if (!nothing_is_on_its_way())
+	if (!tk_is_idle())
 		return;
 	move_idle_slot(wanted);
 	if (limit > tk_position(TK_POSITION_COVERED))

@@ -29,7 +29,7 @@
 typedef struct Topic
 {
 	bool		stored;
-	int64_t		listed_for;		/* the latest checkpoint whose list has this topic */
+	int64_t		listed_for;		/* the latest commit whose list has this topic */
 	int64_t		epochs[TK_PRODUCERS];	/* as each producer's coordinator has told them last */
 	char		name[];
 } Topic;
@@ -47,6 +47,7 @@ static struct
 	Names		committed[TK_PRODUCERS];	/* the topics of each producer's last commit */
 	Names		scratch;
 	TkPartitionEnds ends;
+	int64_t		commits;		/* counts their lists */
 	int64_t		stored_for;		/* the latest checkpoint for which topics were stored */
 	const char *denied;			/* a doubted topic that we may not write to, or NULL */
 }			markers;
@@ -234,6 +235,18 @@ tk_markers_are_guarded(void)
 	return markers.rpc != NULL;
 }
 
+const TkTopicList *
+tk_markers_known_topics(void)
+{
+	return &markers.known.list;
+}
+
+void
+tk_markers_await_ends(const TkTopicList *topics, TkPartitionEnds *ends)
+{
+	tk_await_partition_ends(markers.rpc, topics, NULL, 0, ends);
+}
+
 /* ----------------------------------------------------------------
  * Before a commit
  * ----------------------------------------------------------------
@@ -321,15 +334,16 @@ tk_markers_before_commit(int producer, int64_t checkpoint_id)
 		return;
 	written = tk_producer_written(tk_pool->producers[producer], &n);
 	topics->list.n = 0;
+	markers.commits++;
 	for (int i = 0; i < n; i++)
 	{
 		Topic	   *topic = find_topic(written[i].topic);
 
 		if (topic == NULL)
 			tk_impossible("topic \"%s\" was written before it was admitted", written[i].topic);
-		if (topic->listed_for != checkpoint_id)
+		if (topic->listed_for != markers.commits)
 			insert_name(topics, topic->name);
-		topic->listed_for = checkpoint_id;
+		topic->listed_for = markers.commits;
 	}
 	stored_lsn = store_topics(&topics->list, checkpoint_id > 0 && markers.stored_for >= checkpoint_id, checkpoint_id);
 	learn_epochs(producer);

@@ -30,10 +30,16 @@ extern void tk_markers_settled(int64_t checkpoint_id);
 /* The defence is off if we can't ask the coordinator, and until ALTER EXTENSION UPDATE. */
 extern bool tk_markers_are_guarded(void);
 
+/* Returns the topics that are stored or admitted. */
+extern const TkTopicList *tk_markers_known_topics(void);
+
+/* Waits until the leaders have told where all partitions of these topics end.  The defence must be on. */
+extern void tk_markers_await_ends(const TkTopicList *topics, TkPartitionEnds *ends);
+
 /* Called before the first record that this process sends to a topic.  It may be called while WAL is decoded. */
 extern void tk_markers_admit_topic(const char *topic);
 
-/* Called when the producer's records are acknowledged, before the checkpoint (0: a start record) is prepared. */
+/* Called when the producer's records are acknowledged, before the checkpoint (0: there is none) is prepared. */
 extern void tk_markers_before_commit(int producer, int64_t checkpoint_id);
 
 /* Returns the topics of the producer's last commit, whose leader epochs the proof needs. */

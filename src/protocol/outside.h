@@ -235,6 +235,20 @@ extern const char *tk_doubted_topic(void);
 extern void tk_report_repair(const char *topic, int32_t partition, int n);
 
 /* ----------------------------------------------------------------
+ * Watermarks (watermarks.h); worker/watermark_facts.c implements these
+ * ----------------------------------------------------------------
+ */
+
+/* Returns the time in µs since 1970, and up to where the WAL was flushed by then. */
+extern int64_t tk_sample_wal_flush(uint64_t *flushed);
+
+/* May a table have rows that are still to be copied?  To be called between two WAL records only. */
+extern bool tk_has_unfinished_snapshots(void);
+
+/* Returns how many bytes the key and value of a record may have in the topic of watermarks. */
+extern size_t tk_watermark_limit(void);
+
+/* ----------------------------------------------------------------
  * Sessions
  * ----------------------------------------------------------------
  */

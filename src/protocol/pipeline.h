@@ -40,6 +40,11 @@ typedef struct TkPipeline
 	const char *name;			/* of the pipeline */
 	int			pool_size;		/* transactional ids "<prefix>.<name>.0" and so on */
 
+	/* Watermarks */
+	int			watermark_interval; /* ms; 0: there are none */
+	const char *watermark_topic;	/* NULL: likewise */
+	const char *source;			/* names the pipeline in them */
+
 	/* After how many records they are sent, waited for, and delivery reports are served: see append.c */
 	int			send_records;
 	int			hold_records;

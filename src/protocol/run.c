@@ -13,6 +13,7 @@
 #include "protocol/run.h"
 #include "protocol/start.h"
 #include "protocol/visible.h"
+#include "protocol/watermarks.h"
 
 /*
  * Above this much data of transactions that haven't ended a large one may follow.
@@ -269,6 +270,7 @@ tk_run(void)
 		{
 			loop.dry_limit = limit;
 			loop.dry_at = limit_at;
+			tk_advance_watermark_time(limit);
 		}
 		tk_publish_position(TK_POSITION_READ, tk_wal_position());
 		tk_advance_closing(stop ? 0 : tk_closing->n, false);
@@ -288,6 +290,8 @@ tk_run(void)
 		asking = tk_publish_visible();
 		if (tk_is_dying())
 			finish_before_death();
+		else if (stop)
+			(void) tk_commit_heartbeat(true);
 		if (stop || tk_is_dying())
 		{
 			stop_orderly();
@@ -304,6 +308,12 @@ tk_run(void)
 			timeout = UNCOVERED_MS;
 		else if (!tk_is_last_call() && (tk_is_mending() ? tk_mend(limit, &timeout) : tk_copy_rows(&timeout)))
 			continue;
+
+		/* The waits of a heartbeat may have swallowed a wake-up call, so another round comes before the sleep. */
+		if (tk_commit_heartbeat(false))
+			continue;
+		if (tk_is_idle())
+			timeout = tk_ms_until_watermark(timeout);
 		if (asking)
 			tk_await(TK_WAIT_MARKERS, MARKERS_MS);
 		else if (tk_is_held())

@@ -19,6 +19,7 @@
 #include "protocol/start.h"
 #include "protocol/task.h"
 #include "protocol/visible.h"
+#include "protocol/watermarks.h"
 
 /* How long one step waits; fencing may have to wait for a transaction that is just being ended. */
 #define STEP_PATIENCE_US INT64_C(60000000)
@@ -616,6 +617,7 @@ tk_recover(void)
 	fence_transactional_ids(found); /* 3 */
 	decide();					/* 4 */
 	tk_markers_settled(tk_current_checkpoint->id);
+	tk_watermarks_init();
 	position = start_position();
 	tk_begin_stream(position);
 	write_start_record(position);	/* 5 */

@@ -163,6 +163,8 @@ read_on(int number)
 			continue;
 		if (entry->payload < 0)
 		{
+			if (number == WATERMARK_PARTITION)
+				see_watermark(-1 - entry->payload);
 			partition->progress = -1 - entry->payload;
 			continue;
 		}
@@ -847,7 +849,12 @@ note_written(Client *client, int partition, int offset)
 		client->nwritten++;
 		written->topic = topic_names[partition];
 		written->offset = -1;
+		written->end = 0;
 	}
+	if (offset < 0)
+		written->end = -1;
+	else if (written->end >= 0 && offset >= written->end)
+		written->end = offset + 1;
 	if (offset > written->offset)
 		written->offset = offset;
 }
@@ -1079,7 +1086,7 @@ fault(int number)
 			want_visible(sim.source[sim.nsource - 1].end_lsn);
 			break;
 		case FAULT_OFFLINE:
-			go_offline((int) between(0, PARTITIONS - 1));
+			go_offline((int) between(0, sim.watermark_interval > 0 ? WATERMARK_PARTITION : PROGRESS_PARTITION));
 			break;
 		case FAULT_FOREIGN_TRANSACTION:
 			begin_foreign((int) between(0, DATA_PARTITIONS - 1));

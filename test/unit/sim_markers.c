@@ -53,8 +53,9 @@ check_unstored_topics(void)
 		const Coordinator *c = &sim.coordinators[id];
 		bool		in_use = id / POOL_MAX == sim.prefix && id % POOL_MAX < sim.pipeline.pool_size;
 
-		for (int i = 0; c->exists && i < DATA_PARTITIONS; i++)
-			if (sim.partitions[i].producers[c->pid].omitted && !sim.catalog.topics[i] && (!in_use || sim.table_given_up))
+		for (int i = 0; c->exists && i < PARTITIONS; i++)
+			if (i != PROGRESS_PARTITION && sim.partitions[i].producers[c->pid].omitted && !sim.catalog.topics[i] &&
+				(!in_use || sim.table_given_up))
 				beyond_defence("the first transaction in a topic is aborted, and its id or its records are given up");
 	}
 }

@@ -888,7 +888,8 @@ tk_serve_server(bool dry)
 	if (sim.calm && sim.committed == sim.nsource && sim.position_lsn >= sim.wal_end &&
 		tk_current_checkpoint->state == TK_CHECKPOINT_NONE && tk_closing->n == 0 && tk_closing->committed_at == 0 &&
 		sim.catalog.settled_lsn <= sim.catalog.confirmed && are_snapshots_done() &&
-		sim.repair.phase == REPAIR_OVER && sim.on_their_way == 0 && !is_any_marker_missing())
+		sim.repair.phase == REPAIR_OVER && sim.on_their_way == 0 && !is_any_marker_missing() &&
+		!is_watermark_missing())
 		longjmp(run_end, AT_REST);
 }
 

@@ -16,8 +16,9 @@
  *	  sim_kafka.c	has the brokers, the network and the faults
  *	  sim_table.c	has tables whose existing rows are copied
  *	  sim_repair.c	damages the topics, and has them mended as kafka.repair() does
+ *	  sim_watermarks.c	checks what watermarks say
  *
- * test_protocol.c includes these six, so they are one translation unit.
+ * test_protocol.c includes all of these, so they are one translation unit.
  */
 #ifndef SIM_WORLD_H
 #define SIM_WORLD_H
@@ -54,7 +55,8 @@
 
 #define DATA_PARTITIONS 2
 #define PROGRESS_PARTITION DATA_PARTITIONS
-#define PARTITIONS (DATA_PARTITIONS + 1)
+#define WATERMARK_PARTITION (DATA_PARTITIONS + 1)
+#define PARTITIONS (DATA_PARTITIONS + 2)
 
 #define SOURCE_MAX 24
 #define RECORDS_MAX (SOURCE_MAX * 4)
@@ -273,7 +275,7 @@ typedef struct Partition
 	int			end;
 	int			seen;			/* what a read_committed consumer has read */
 	int			next;			/* the source record that it must see next */
-	int			progress;		/* number of the newest progress record that it has seen; -1: none */
+	int			progress;		/* number of the newest progress record or watermark that it has seen; -1: none */
 	int64_t		offline_until;	/* it has no leader until then */
 	int			leader_epoch;
 	int			foreign_from;	/* another producer's transaction is open from this offset on; -1: none is */
@@ -487,6 +489,7 @@ typedef struct Sim
 	bool		odd_timeout;	/* an earlier version has left one in Kafka */
 	bool		old_catalog;	/* ALTER EXTENSION UPDATE is still to come */
 	bool		kerberos;		/* there are no connections of our own */
+	int			watermark_interval; /* ms; 0: the option is off */
 
 	Event		events[EVENTS_MAX];
 	int			nevents;
@@ -545,6 +548,7 @@ typedef struct Sim
 	KafkaTransaction transactions[TRANSACTIONS];
 	int			ntransactions;
 	int			nprogress;
+	int			nwatermarks;
 	int64_t		next_pid;
 	int64_t		outage_until;
 	Client		clients[CLIENTS];
@@ -575,7 +579,7 @@ typedef struct Sim
 	}			watcher;
 } Sim;
 
-static const char *const topic_names[PARTITIONS] = {"0", "1", "2"};
+static const char *const topic_names[PARTITIONS] = {"0", "1", "2", "3"};
 
 static Sim	sim;
 static TkProgress progress_records[PROGRESS_MAX];	/* sim.nprogress of them */
@@ -668,6 +672,7 @@ static Row *find_prepared(void);
 static void see_streamed(int record);
 static void see_copied(int version);
 static void see_mended(int payload);
+static void see_watermark(int number);
 static void continue_repair(void);
 
 #endif							/* SIM_WORLD_H */

@@ -12,6 +12,7 @@
  *	TK_FIRST=n	begins with this seed, instead of TK_RUN_SEED or 1
  *	TK_COUNTS=1	prints how often each thing happened
  *	TK_SEED=n	runs only this seed and tells it step by step
+ *	TK_WATERMARKS=1	the same with the option watermark_interval
  *	TK_STEP=n, TK_DEATH=n	the same with a single crash: this kind, at this step
  *	TK_MUTATION=n	the same with the n-th mistake of the table planted
  *
@@ -24,9 +25,11 @@
 #include "sim_markers.c"
 #include "sim_table.c"
 #include "sim_repair.c"
+#include "sim_watermarks.c"
 #include "sim_outside.c"
 
 Mutation	mutation = NO_MUTATION;
+static bool with_watermarks = false;
 
 /* A planted mistake must show in one of so many seeds. */
 #define MUTATION_SEEDS 20000
@@ -166,8 +169,10 @@ make_rare_world(void)
 static void
 make_markers_world(void)
 {
-	sim.kerberos = chance(100);
-	sim.old_catalog = chance(250);
+	if (with_watermarks)
+		sim.watermark_interval = chance(500) ? 200 : 1000;
+	sim.kerberos = chance(100) && !with_watermarks;
+	sim.old_catalog = chance(250) && !with_watermarks;
 	sim.omits_markers = !sim.kerberos && !sim.old_catalog && chance(600);
 	sim.low_timeout_limit = chance(300);
 	if (sim.omits_markers && chance(700))
@@ -264,6 +269,8 @@ load_pipeline(void)
 	p->checkpoint_timeout = 600000;
 	p->transaction_timeout = sim.transaction_timeout == NEVER ? INT_MAX - 1 : (int) (sim.transaction_timeout / 1000);
 	p->progress_topic = "2";	/* PROGRESS_PARTITION */
+	p->watermark_interval = sim.watermark_interval;
+	p->watermark_topic = sim.watermark_interval > 0 ? topic_names[WATERMARK_PARTITION] : NULL;
 	p->prefix = prefixes[sim.prefix];
 	p->name = "sim";
 	p->pool_size = sim.max_concurrent + 1;
@@ -456,6 +463,7 @@ check_the_end(void)
 					 sim.record_source[partition->next]);
 	}
 	check_tables();
+	check_watermarks();
 	if (sim.undecided != sim.nsource)
 		violated("transaction %d is not in Kafka", sim.undecided);
 	if (tk_settled_position() < end)
@@ -511,7 +519,7 @@ check_seed(int64_t seed)
 
 	if (found < 10 && !CHECK(run((uint64_t) seed, 0, DEATH_NONE)))
 	{
-		printf("\tTK_SEED=%" PRId64 ": %s\n", seed, violation);
+		printf("\tTK_SEED=%" PRId64 " TK_WATERMARKS=%d: %s\n", seed, with_watermarks, violation);
 		found++;
 	}
 }
@@ -570,6 +578,14 @@ a_crash_at_every_step_leaves_what_the_next_start_can_go_on_from(void)
 		left--;
 	}
 	printf("# %ld runs with a crash each\n", runs);
+}
+
+static void
+watermarks_divide_all_partitions_at_the_same_transaction(void)
+{
+	with_watermarks = true;
+	every_seed_ends_with_each_transaction_once_and_in_order();
+	with_watermarks = false;
 }
 
 static int
@@ -739,7 +755,11 @@ static const char *const mistakes[MUTATIONS] = {
 	[REPAIR_ONCE] = "a repair isn't repeated although a leader has changed",
 	[ANY_ODD_TIMEOUT] = "an odd timeout of an earlier version passes for a repair",
 	[NO_ADMISSION] = "a topic isn't inspected before its first record",
-	[TOPICS_UNREPLICATED] = "a checkpoint commits before the standby knows its topics"
+	[TOPICS_UNREPLICATED] = "a checkpoint commits before the standby knows its topics",
+	[WATERMARK_WITHOUT_STORED] = "a watermark has only the topics that this process has written to",
+	[WATERMARK_OF_ONE_CHECKPOINT] = "only the offsets of checkpoints with a watermark are noted",
+	[WATERMARK_IGNORES_UNTOLD] = "a delivery report without an offset leaves the old one",
+	[WATERMARK_TIME_UNREAD] = "a watermark has the time of WAL that waits for a standby"
 };
 
 /*
@@ -779,6 +799,7 @@ every_planted_mistake_is_found(void)
 		int			left = MUTATION_SEEDS;
 
 		mutation = (Mutation) i;
+		with_watermarks = mutation >= WATERMARK_WITHOUT_STORED;
 		for (; left > 0 && run((uint64_t) seed, 0, DEATH_NONE); left--)
 			seed = seed % MUTATION_SEEDS + 1;
 		if (CHECK(left > 0))
@@ -787,6 +808,7 @@ every_planted_mistake_is_found(void)
 			printf("\tnot found: %s\n", mistakes[i]);
 	}
 	mutation = NO_MUTATION;
+	with_watermarks = false;
 }
 
 int
@@ -798,6 +820,7 @@ main(void)
 	{
 		trace_on = true;
 		mutation = (Mutation) unit_setting("TK_MUTATION", NO_MUTATION);
+		with_watermarks = unit_setting("TK_WATERMARKS", mutation >= WATERMARK_WITHOUT_STORED) != 0;
 		CHECK(run((uint64_t) seed, (unsigned) unit_setting("TK_STEP", 0),
 				  (Death) unit_setting("TK_DEATH", DEATH_NONE)));
 		return unit_done();
@@ -805,6 +828,7 @@ main(void)
 	every_seed_ends_with_each_transaction_once_and_in_order();
 	a_crash_at_every_step_leaves_what_the_next_start_can_go_on_from();
 	everything_that_can_happen_has_happened();
+	watermarks_divide_all_partitions_at_the_same_transaction();
 	every_planted_mistake_is_found();
 	return unit_done();
 }

@@ -296,7 +296,13 @@ static void
 end_run(TkProducer *p)
 {
 	if (p->run_topic != NULL)
+	{
+		TkWritten  *written = &p->written[p->run_topic->written[p->run_partition]];
+
 		p->run_topic->offsets[p->run_partition] = p->run_end;
+		if (written->end >= 0)
+			written->end = p->run_end;
+	}
 	p->run_topic = NULL;
 	p->run = NULL;
 }
@@ -346,7 +352,10 @@ note_written(TkProducer *p, TkProducerTopic *topic, int32_t partition, int64_t o
 		p->written[at].topic = topic->name;
 		p->written[at].partition = partition;
 		p->written[at].offset = -1;
+		p->written[at].end = 0;
 	}
+	if (offset < 0)
+		p->written[at].end = -1;
 	if (offset > p->written[at].offset)
 		p->written[at].offset = offset;
 	return true;
@@ -1459,6 +1468,7 @@ tk_producer_flush(TkProducer *p, const TkKafkaWait *wait, TkKafkaError *error)
 			return status;
 		if (p->unacknowledged == 0)
 		{
+			end_run(p);
 			tk_client_healthy(&p->client);
 			return tk_ok(error);
 		}

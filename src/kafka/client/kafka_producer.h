@@ -156,6 +156,7 @@ typedef struct TkWritten
 	const char *topic;			/* lives as long as the producer */
 	int32_t		partition;
 	int64_t		offset;			/* of one of these records; -1: the broker hasn't told any */
+	int64_t		end;			/* the offset after the last one, once they are flushed; -1: it isn't known */
 } TkWritten;
 
 /* Returns the partitions that have acknowledged records of the latest transaction.  Valid until the next one begins. */
