@@ -1,0 +1,144 @@
+# Money moves between two tables while the worker, the server and the consumer are killed, and a standby takes over.
+# examples/apply_by_watermarks.py never sees a transfer half done.
+use strict;
+use warnings;
+
+use File::Basename qw(dirname);
+use List::Util qw(shuffle uniq);
+use PostgreSQL::Test::Utils qw(append_to_file slurp_file);
+use Test::More;
+use TransactionalKafka;
+use Watermarks;
+
+seed();
+
+my $top      = dirname(__FILE__) . '/../../..';
+my $node     = new_node('main', "wal_keep_size = 1GB\n");
+my $folder   = PostgreSQL::Test::Utils::tempdir();
+my @topics   = map { "bank.public.$_" } qw(checking savings);
+my $accounts = 20;
+my $total    = 2 * $accounts * 1000;
+my ($load, $consumer);
+
+append_to_file("$folder/transfer.sql", <<"SQL");
+\\set from random(1, $accounts)
+\\set to random(1, $accounts)
+\\set amount random(1, 100)
+BEGIN;
+UPDATE checking SET balance = balance - :amount, moves = moves + 1 WHERE id = :from;
+UPDATE savings SET balance = balance + :amount WHERE id = :to;
+COMMIT;
+SQL
+
+sub start_load
+{
+	$load = IPC::Run::start([ qw(pgbench -n -c 2 -T 600 -R), by_tier(50, 300), '-f', "$folder/transfer.sql",
+			$node->connstr('postgres') ], '<', \undef, '>&', "$folder/pgbench.log");
+	return;
+}
+
+sub stop_load
+{
+	$load->kill_kill(grace => 5);
+	wait_until { query($node, q(SELECT count(*) FROM pg_stat_activity WHERE application_name = 'pgbench')) eq '0' }
+	'the end of the load';
+	return;
+}
+
+sub start_consumer
+{
+	local $ENV{PYTHONPATH} = $ENV{TK_PYTHON} || "$top/build/python";
+	$consumer = IPC::Run::start([
+			'python3', "$top/examples/apply_by_watermarks.py", broker(), 'bank', "$folder/bank.db", @topics, '--query',
+			q(SELECT sum(json_extract(row, '$.balance')), sum(json_extract(row, '$.moves')) FROM rows)
+		],
+		'<', \undef, '>>', "$folder/seen", '2>>', "$folder/errors");
+	return;
+}
+
+sub kill_consumer
+{
+	$consumer->signal('KILL');
+	$consumer->finish;
+	return;
+}
+
+# Returns what the consumer has had after each watermark: [all money, number of transfers].
+sub list_states { return map { [ (split ' ')[ 1, 2 ] ] } slurp_file("$folder/seen") =~ /(.*)\n/g; }
+
+# Waits until the consumer has all transfers that have committed by now, and so many more.
+sub await_consumer
+{
+	my ($more) = @_;
+	my $goal = query($node, 'SELECT sum(moves) FROM checking') + $more;
+
+	wait_until { die slurp_file("$folder/errors") unless $consumer->pumpable; grep { $_->[1] >= $goal } list_states() }
+	"the consumer to have $goal transfers";
+	return;
+}
+
+sub crash_at
+{
+	my ($step) = @_;
+	my $log = -s $node->logfile;
+
+	set_failpoint($node, "$step:wait");
+	wait_until { logged($node, qr/fail-point "$step" waits/, $log) } "the worker at $step";
+	crash($node);
+	clear_failpoint($node);
+	$node->start;
+	stop_load();
+	start_load();
+	return;
+}
+
+create_server($node);
+query($node, <<"SQL");
+CREATE TABLE checking (id int PRIMARY KEY, balance int, moves int);
+INSERT INTO checking SELECT generate_series(1, $accounts), 1000, 0;
+CREATE TABLE savings (LIKE checking INCLUDING ALL);
+INSERT INTO savings TABLE checking;
+SQL
+create_pipeline($node, 'bank', tables => [qw(checking savings)], settle => 0, options => {
+	watermark_interval => by_tier('200ms', '50ms'), topic_partitions => 3, metadata_headers => JSON::PP::true,
+	checkpoint_interval => '20ms', max_concurrent_checkpoints => 3 });
+start_consumer();
+start_load();
+await_consumer(30);
+
+my @steps = qw(after-append checkpoint-triggered after-flush after-prepare-commit after-kafka-commit);
+foreach my $step (is_check_all() ? shuffle((@steps) x 2) : 'after-prepare-commit')
+{
+	terminate_worker($node, 'bank');
+	await_consumer(20);
+	kill_consumer();
+	start_consumer();
+	crash_at($step);
+	await_consumer(20);
+}
+
+stop_load();
+my $standby = new_standby($node, 'standby', 'bank');
+with_new_worker { query($node, q(SELECT kafka.alter_pipeline('bank', '{"standby_confirms": 1}'))) } $node, 'bank';
+start_load();
+await_consumer(20);
+crash($node);
+$standby->promote;
+$node = $standby;
+stop_load();
+query($node, q(SELECT kafka.alter_pipeline('bank', '{"standby_confirms": 0}')));
+start_load();
+await_consumer(20);
+stop_load();
+await_consumer(0);
+kill_consumer();
+
+my @states = list_states();
+is_deeply([ uniq map { $_->[0] } @states ], [$total], 'the consumer has always had all the money');
+is($states[-1][1], query($node, 'SELECT sum(moves) FROM checking'), '... and in the end all transfers');
+is((read_watermarks('bank'))[-1]{timeline}, 2, 'the watermarks name the new timeline');
+divides_topics('bank', \@topics, 'all watermarks divide the topics at their positions');
+
+done_testing();
+
+END { local $? = $?; $_->kill_kill(grace => 1) foreach grep { defined } $load, $consumer; }
