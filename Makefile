@@ -6,7 +6,7 @@
 #   make check-all        also the long permutations, soak and fuzz runs, fresh seeds and the linters
 #   make times            keeps the times of the last "make check" in test/times, by which the TAP files are ordered
 #   make quick            the fastest and most telling of them, in two minutes
-#   make lint             clang-tidy, shellcheck, perlcritic and ruff
+#   make lint             clang-tidy, shellcheck, perlcritic, ruff and mypy
 #   make cassert          all tests on a PostgreSQL with assertions, which it builds from Debian's source package;
 #                         CASSERT=18 chooses that version
 #   make updates          updates from the binaries of the released versions, which it builds from git's history

@@ -33,6 +33,7 @@
 #include "protocol/patience.h"
 #include "protocol/pipeline.h"
 #include "protocol/task.h"
+#include "protocol/watermarks.h"
 #include "records/route.h"
 #include "server/options/dated_options.h"
 #include "server/pg_compat.h"
@@ -443,6 +444,8 @@ ensure_route(const TkChangeId *id, TkTopicRoute *route, bool forgiving)
 	expected = route->problem == NULL && !tk_pipeline->options->create_topics && tk_wants_dead_letters();
 	note_asking(&route->problem_asked);
 	spec.partitions = tk_pipeline->options->topic_partitions;
+	if (tk_pipeline->watermark_topic != NULL && strcmp(route->to.topic, tk_pipeline->watermark_topic) == 0)
+		spec.partitions = 1;
 	spec.replication_factor = tk_pipeline->options->topic_replication_factor;
 	spec.nconfigs = tk_pipeline->options->ntopic_configs;
 	spec.configs = tk_pipeline->options->topic_configs;
@@ -451,6 +454,7 @@ ensure_route(const TkChangeId *id, TkTopicRoute *route, bool forgiving)
 	if (route->problem != NULL)
 		return;
 	route->exists = true;
+	tk_forget_offsets(route->to.topic);
 	tk_note_own_topic(tk_pipeline->entry, tk_pipeline->conf, route->to.topic);
 	if (!started)
 		return;

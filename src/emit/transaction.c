@@ -92,6 +92,8 @@ tk_emit_init(void)
 		init_metadata();
 	if (tk_pipeline->options->snapshot_metadata)
 		(void) tk_reserved_route(tk_own_topic(&tk_pipeline->definition->routing.naming, "snapshot"));
+	if (tk_pipeline->watermark_topic != NULL)
+		(void) tk_reserved_route(tk_pipeline->watermark_topic);
 }
 
 /* Appends Debezium's BEGIN or END.  If it can't be sent, the changes of the transaction still are. */

@@ -38,6 +38,7 @@ typedef struct TkCheckpoint
 	uint64_t	start_lsn;		/* where the previous checkpoint ended */
 	uint64_t	end_lsn;		/* where the last transaction in it ended */
 	uint64_t	commit_lsn;		/* where the commit record of that transaction begins */
+	int64_t		commit_us;		/* the time of that commit, since 1970; 0: it has no transaction */
 	uint64_t	read_lsn;		/* how far the WAL had been read when it was triggered */
 	int64_t		transactions;
 	int64_t		records;		/* not counting the progress record */

@@ -142,6 +142,10 @@ load_options(const TkPipelineOptions *options, const TkState *state)
 	pipeline.prefix = options->transactional_id_prefix;
 	if (pipeline.prefix == NULL)
 		pipeline.prefix = tk_kept_prefix(state);
+	pipeline.watermark_interval = options->watermark_interval;
+	if (options->watermark_interval > 0)
+		pipeline.watermark_topic = tk_own_topic(&pipeline.definition->routing.naming, "watermark");
+	pipeline.source = options->source_name != NULL ? options->source_name : pipeline.definition->routing.naming.prefix;
 	pipeline.send_records = SEND_RECORDS;
 	pipeline.hold_records = HOLD_RECORDS;
 	pipeline.poll_records = POLL_RECORDS;

@@ -23,6 +23,7 @@
 #include "kafka/wire/kafka_topic_ids.h"
 #include "protocol/outside.h"
 #include "protocol/patience.h"
+#include "protocol/watermarks.h"
 #include "server/catalog/members.h"
 #include "server/failpoint.h"
 #include "server/table/table_topic.h"
@@ -100,6 +101,7 @@ note_id(WrittenTopic *topic, const TkTopicId *answer)
 	{
 		topic->partitions = 0;
 		topic->cleanup = TK_CLEANUP_UNKNOWN;
+		tk_forget_offsets(topic->name);
 	}
 	topic->told = true;
 	memcpy(topic->id.data, answer->id, UUID_LEN);

@@ -181,7 +181,7 @@ count_failed_checkpoint(const char *message)
 	int			failed;
 	bool		tolerable;
 
-	if (p->options == NULL || (tk_closing->n == 0 && tk_current_checkpoint->state == TK_CHECKPOINT_NONE))
+	if (p->options == NULL || tk_is_idle() || tk_closing->heartbeat)
 		return NULL;
 	failed = p->entry->failed_checkpoints + 1;
 	tolerable = p->options->tolerable_failed_checkpoints < 0 || failed <= p->options->tolerable_failed_checkpoints;

@@ -90,6 +90,7 @@ static const OptionSpec pipeline_specs[] = {
 	{"source_name", OPTION_PREFIX, PIPELINE(source_name), AT_MOST(TK_PREFIX_MAX)},
 	{"metadata_headers", OPTION_BOOL, PIPELINE(metadata_headers)},
 	{"transaction_metadata", OPTION_BOOL, PIPELINE(transaction_metadata), false},
+	{"watermark_interval", OPTION_DURATION, PIPELINE(watermark_interval), 0, RANGE(10, INT_MAX)},
 	{"undeliverable", OPTION_WORD, PIPELINE(undeliverable), TK_UNDELIVERABLE_DEFAULT, UNDELIVERABLE},
 	{"oversize", OPTION_WORD, PIPELINE(oversize), TK_UNDELIVERABLE_DEFAULT, UNDELIVERABLE},
 	{"standby_confirms", OPTION_INT, PIPELINE(standby_confirms), 0, RANGE(0, 100)},

@@ -117,6 +117,7 @@ typedef struct TkPipelineOptions
 	int			standby_confirms;	/* only WAL that so many standbys have flushed is sent */
 	bool		snapshot;		/* existing rows are copied */
 	bool		snapshot_metadata;	/* a record tells of each snapshot's end */
+	int			watermark_interval; /* ms; 0: no watermarks */
 	bool		resync_after_rewrite;	/* … and again when ALTER TABLE has rewritten their table */
 	bool		resend_shared_keys; /* after a delete, another row with the same key that isn't unique is sent */
 	TkAutoRepair auto_repair;

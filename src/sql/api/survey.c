@@ -843,6 +843,8 @@ look_at_topics(Survey *s, const char *prefix)
 		note_own_topic(s, transactions.topic);
 	if (s->options->undeliverable == TK_UNDELIVERABLE_DEAD_LETTER)
 		note_own_topic(s, tk_own_topic(&naming, "dead_letter"));
+	if (s->options->watermark_interval > 0)
+		note_own_topic(s, tk_own_topic(&naming, "watermark"));
 	n = list_length(s->topics) + 1;
 	topics = palloc0(sizeof(TkTopicSurvey) * n);
 	topics[0].topic = s->options->progress_topic != NULL ? s->options->progress_topic :

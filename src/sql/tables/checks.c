@@ -367,12 +367,14 @@ compare_topics(const ListCell *a, const ListCell *b)
 							 ((const TableTopic *) lfirst(b))->name.topic);
 }
 
-/* Returns the option by which the pipeline writes dead letters or the ends of snapshots to the topic, or NULL. */
+/* Returns the option by which the pipeline writes records of its own to the topic, or NULL. */
 static const char *
 find_own_use(const TkDefinition *d, const TkPipelineOptions *options, const char *topic)
 {
 	if (options->snapshot_metadata && tk_compare_topics(topic, tk_own_topic(&d->routing.naming, "snapshot")) == 0)
 		return "snapshot_metadata";
+	if (options->watermark_interval > 0 && tk_compare_topics(topic, tk_own_topic(&d->routing.naming, "watermark")) == 0)
+		return "watermark_interval";
 	if (options->undeliverable == TK_UNDELIVERABLE_DEAD_LETTER &&
 		tk_compare_topics(topic, tk_own_topic(&d->routing.naming, "dead_letter")) == 0)
 		return "undeliverable => dead_letter";
