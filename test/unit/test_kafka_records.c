@@ -196,6 +196,37 @@ commit(TkProducer *p)
 	OK(tk_producer_commit(p, &patient, &error));
 }
 
+/* Nothing is polled, so no record leaves the queue. */
+static void
+the_values_of_headers_fill_the_queue(void)
+{
+	static const char value[4096];
+	const char *topic = name("headed");
+	TkKafkaProperty properties[] = {{"bootstrap.servers", broker}, {"queue.buffering.max.kbytes", "64"}};
+	TkKafkaConf conf = {2, properties};
+	TkTopicSpec spec = {1, 1, 0, NULL};
+	TkRecordHeader header = {"large", value, sizeof(value)};
+	TkKafkaError error;
+	TkProducer *p = tk_producer_create(&conf, topic, TRANSACTION_MS, &error);
+	int			sent = 0;
+
+	if (!CHECK(p != NULL))
+		exit(1);
+	OK(tk_producer_init(p, &patient, &error));
+	OK(tk_topic_create(p, topic, &spec, &patient, &error));
+	OK(tk_producer_begin(p, &error));
+	for (int taken = 1; taken == 1 && sent < 100; sent += taken)
+	{
+		TkBatchRecord record = {.value = "v",.value_len = 1,.headers = &header,.nheaders = 1};
+
+		(void) tk_producer_send_batch(p, tk_producer_topic(p, topic, &error), &record, 1, &taken, &error);
+	}
+	CHECK_INT(sent, 64 / 4 + 1);
+	CHECK_INT(error.cause, TK_CAUSE_QUEUE_FULL);
+	commit(p);
+	CHECK(tk_producer_destroy(p, false, PATIENT_MS));
+}
+
 static void
 records_arrive_as_they_were_given(const char *label, Kind kind, int partitions, const char *queue, int records)
 {
@@ -378,6 +409,7 @@ main(void)
 	records_arrive_as_they_were_given("same", SAME_HEADERS, 1, "1000000", unit_runs_all() ? 150000 : 85000);
 	records_arrive_as_they_were_given("mixed", MIXED, 5, NULL, unit_runs_all() ? 36000 : 12000);
 	records_arrive_as_they_were_given("mixed-full", MIXED, 3, "300", 12000);
+	the_values_of_headers_fill_the_queue();
 	a_refused_record_is_known_when_a_later_one_fails();
 	a_caller_that_is_three_batches_ahead_waits_once((pid_t) strtol(broker_pid, NULL, 10));
 	return unit_done();

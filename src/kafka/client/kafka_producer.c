@@ -175,7 +175,7 @@ struct TkProducer
 
 /*
  * Headers need about 600 bytes a record more, in an allocation for each
- * header.  So fewer such records may wait.
+ * header.  So fewer such records may wait.  librdkafka's limit of bytes doesn't count the values of headers either.
  */
 #define QUEUE_HEADED 50000
 
@@ -1156,6 +1156,17 @@ join_transaction(TkProducer *p, TkProducerTopic *topic)
 	tk_nap_begin(p->nap);
 }
 
+/* Takes the waiting records for ones with the same headers, as those of a large transaction are. */
+static bool
+has_room_for_headers(const TkProducer *p, const TkBatchRecord *record)
+{
+	size_t		bytes = 0;
+
+	for (int i = 0; i < record->nheaders; i++)
+		bytes += record->headers[i].len;
+	return p->unacknowledged < p->queue_headed && (size_t) p->unacknowledged * bytes <= p->queue_bytes;
+}
+
 /* Returns librdkafka's error, or 0.  now_ms: 0 = librdkafka reads the clock. */
 static int
 produce_one(TkProducer *p, TkProducerTopic *topic, int32_t partition, const TkBatchRecord *record, int64_t now_ms)
@@ -1166,7 +1177,7 @@ produce_one(TkProducer *p, TkProducerTopic *topic, int32_t partition, const TkBa
 	rd_kafka_error_t *result;
 	int			code;
 
-	if (record->nheaders > 0 && p->unacknowledged >= p->queue_headed)
+	if (record->nheaders > 0 && !has_room_for_headers(p, record))
 		return RD_KAFKA_RESP_ERR__QUEUE_FULL;
 	if (record->nheaders > 0)
 		list = tk_headers_make(record->headers, record->nheaders, &slab);
