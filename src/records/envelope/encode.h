@@ -149,6 +149,13 @@ tk_has_records(const TkEncoder *envelope, const TkEncodeOptions *options, TkOper
 		operation != TK_DELETE || options->layout.deletes != TK_DELETES_DROP;
 }
 
+/* True for a TRUNCATE whose record would name no table, and so would empty all tables of the topic for consumers. */
+static inline bool
+tk_truncates_others(const TkEncoder *envelope, const TkChange *change)
+{
+	return change->operation == TK_TRUNCATE && change->relation->key_tag.field != NULL && envelope == &tk_encoder_plain;
+}
+
 /* Finds an envelope by its name; NULL if there is none. */
 extern const TkEncoder *tk_encoder_find(const char *name);
 

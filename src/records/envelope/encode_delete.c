@@ -182,11 +182,24 @@ make_value(TkSchemaPool *pool, TkBuffer *json)
 	return value;
 }
 
+/* An event for a key with another tag would name a row that the table may still have. */
+static bool
+has_tag(TkJson key, const TkKeyTag *tag)
+{
+	TkJson		value;
+
+	if (tag->field == NULL)
+		return true;
+	value = tk_json_member(key, tag->field);
+	return value.at != NULL && tk_json_equals(value, tag->value);
+}
+
 /* Gives the key's columns their values.  Returns false if the key doesn't fit. */
 static bool
 fill_key(TkSchemaPool *pool, const TkRelation *relation, TkJson key, TkValue *old)
 {
 	const TkRowPlan *plan = relation->plan;
+	const TkKeyTag *tag = &relation->key_tag;
 	int			nfields = 0;
 
 	for (int i = 0; i < relation->nkeys; i++)
@@ -211,7 +224,7 @@ fill_key(TkSchemaPool *pool, const TkRelation *relation, TkJson key, TkValue *ol
 		if (!fits)
 			return false;
 	}
-	return nfields > 0 && nfields == count_members(key);
+	return nfields > 0 && nfields + (tag->field != NULL) == count_members(key) && has_tag(key, tag);
 }
 
 static void

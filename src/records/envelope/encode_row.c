@@ -215,6 +215,8 @@ tk_row_plan_init(TkRowPlan *plan, const TkEncodeOptions *options, const TkRelati
 		if (plan->keys[i].sent)
 			tk_plan_column(plan, &relation->columns[relation->keys[i]], &plan->keys[i]);
 	}
+	if (relation->nkeys > 0 && relation->key_tag.field != NULL)
+		tk_plan_key_tag(plan, relation);
 	for (i = 0; i < relation->ncolumns; i++)
 	{
 		if (plan->columns[i].sent)
@@ -387,6 +389,7 @@ begin_key(const TkRowPlan *plan, TkBuffer *out)
 static TkSpan
 end_key(const TkRowPlan *plan, TkBuffer *out, size_t start, size_t columns)
 {
+	tk_append_piece(out, plan, plan->key_tag);
 	plan->writer->end_row(out, columns);
 	if (plan->key_head.len > 0)
 		tk_buffer_char(out, '}');
@@ -492,6 +495,10 @@ tk_key_for_header(const TkRowPlan *plan, const TkChange *change, bool old, TkSpa
 		else
 			tk_json_value(out, &column->type, value, plan->style & ~TK_STYLE_LOGICAL);
 	}
+
+	/* Debezium's router adds its field to the key, and leaves these headers alone. */
+	if (relation->key_tag.field != NULL && !plan->layout.like_debezium)
+		tk_append_json_tag(out, &relation->key_tag);
 	tk_json_writer.end_row(out, start);
 	return tk_span_since(out, start);
 }

@@ -49,6 +49,7 @@ typedef struct TkRowPlan
 	TkBuffer	text;			/* holds all pieces, also those of the envelope */
 	TkColumnPlan *columns;		/* one for each column of the relation */
 	TkColumnPlan *keys;			/* one for each column of the key */
+	TkPiece		key_tag;		/* follows these; empty: the relation has none */
 	int			style;			/* TK_STYLE_* for the values */
 	int			njson;			/* number of columns that are written as inline JSON */
 	int		   *json;			/* indexes of these columns */
@@ -317,6 +318,23 @@ extern void tk_record_add_context(TkRecord *record, const TkEncodeOptions *optio
 
 /* Calls TkWriter.plan_column, and adds the pieces that have the column's default or zero: see placeholder.c. */
 extern void tk_plan_column(TkRowPlan *plan, const TkColumn *column, TkColumnPlan *result);
+
+/* Returns the piece of a column with a constant value, or "otherwise" if the value has no form. */
+extern TkPiece tk_plan_constant(TkRowPlan *plan, const TkColumnPlan *column, const TkType *type, const TkValue *value,
+								TkPiece otherwise);
+
+/*
+ * The tag of keys: key_tag.c
+ */
+
+/* Adds its field to plan->key_schema. */
+extern void tk_add_tag_schema(TkRowPlan *plan, const TkKeyTag *tag);
+
+/* Sets plan->key_tag, and plan->misfit if a column of the key has the same name. */
+extern void tk_plan_key_tag(TkRowPlan *plan, const TkRelation *relation);
+
+/* Appends a comma and the tag as a member of a JSON object. */
+extern void tk_append_json_tag(TkBuffer *out, const TkKeyTag *tag);
 
 /*
  * Keys that are not written like values: format_key.c

@@ -9,6 +9,7 @@
 
 #include <stdbool.h>
 #include <stddef.h>
+#include <string.h>
 
 typedef enum TkKeyFormat
 {
@@ -56,6 +57,21 @@ typedef struct TkRenames
 	int			n;
 	TkRename   *items;
 } TkRenames;
+
+/* A field after the columns of a key, which tells apart the tables of a topic.  JSON escapes none of its characters. */
+typedef struct TkKeyTag
+{
+	const char *field;			/* an identifier; NULL: there is no tag */
+	const char *value;
+} TkKeyTag;
+
+static inline bool
+tk_is_same_tag(const TkKeyTag *a, const TkKeyTag *b)
+{
+	if (a->field == NULL || b->field == NULL)
+		return a->field == b->field;
+	return strcmp(a->field, b->field) == 0 && strcmp(a->value, b->value) == 0;
+}
 
 typedef struct TkLayout
 {

@@ -138,9 +138,9 @@ tk_zero_value(const TkType *type)
 	return zero;
 }
 
-/* Returns the piece of a column with a constant value, or "otherwise" if the value has no form. */
-static TkPiece
-plan_constant(TkRowPlan *plan, const TkColumnPlan *column, const TkType *type, const TkValue *value, TkPiece otherwise)
+TkPiece
+tk_plan_constant(TkRowPlan *plan, const TkColumnPlan *column, const TkType *type, const TkValue *value,
+				 TkPiece otherwise)
 {
 	size_t		start = plan->text.len;
 
@@ -162,7 +162,7 @@ plan_unlogged(TkRowPlan *plan, const TkColumn *column, const TkColumnPlan *plann
 	bool		filled = plan->layout.like_debezium || (plan->writer->binary && planned->required);
 
 	if (filled && column->not_null && column->default_value != NULL)
-		return plan_constant(plan, planned, &type, column->default_value, otherwise);
+		return tk_plan_constant(plan, planned, &type, column->default_value, otherwise);
 	if (!plan->layout.like_debezium)
 		return planned->unknown;
 	if (!column->not_null || (type.kind >= TK_KIND_BOX && type.kind <= TK_KIND_POLYGON) ||
@@ -172,7 +172,7 @@ plan_unlogged(TkRowPlan *plan, const TkColumn *column, const TkColumnPlan *plann
 	/* Debezium writes this zero without a fraction. */
 	if (type.kind == TK_KIND_TIMESTAMPTZ)
 		type.typmod = 0;
-	return plan_constant(plan, planned, &type, &zero, otherwise);
+	return tk_plan_constant(plan, planned, &type, &zero, otherwise);
 }
 
 void
@@ -182,6 +182,6 @@ tk_plan_column(TkRowPlan *plan, const TkColumn *column, TkColumnPlan *result)
 	result->refuses_null = column->domain_not_null && column->not_null && result->schema != NULL &&
 		!result->schema->optional;
 	if (column->replaces_null && column->default_value != NULL)
-		result->null = plan_constant(plan, result, &column->type, column->default_value, result->null);
+		result->null = tk_plan_constant(plan, result, &column->type, column->default_value, result->null);
 	result->unlogged = plan_unlogged(plan, column, result);
 }

@@ -205,24 +205,29 @@ plan_bare_string(TkRowPlan *plan)
 static void
 plan_struct_text(TkRowPlan *plan, const TkRelation *relation)
 {
-	int			n = relation->nkeys;
+	const TkKeyTag *tag = &relation->key_tag;
+	int			n = relation->nkeys + (tag->field != NULL);
 	const char **separators = tk_schema_alloc(&plan->pool, sizeof(char *) * (size_t) (n * n));
 
 	plan->writer = &struct_text_writer;
 	plan->key_head = plan_text(plan, TK_STRUCT_WORD);
 	for (int i = 0; separators != NULL && i < n; i++)
 	{
-		const char *name = relation->columns[relation->keys[i]].name;
+		const char *name = i < relation->nkeys ? relation->columns[relation->keys[i]].name : tag->field;
 		const char *before = tk_schema_join(&plan->pool, tk_schema_join(&plan->pool, ",", name), "=");
 
-		plan_key_column(plan, &plan->keys[i], before, "");
-
-		/* Each column has a list of the n - 1 others, and NULL. */
-		plan->keys[i].separators = separators + i * n;
+		/* Each field has a list of the n - 1 others, and NULL. */
 		for (int other = 0; other < n; other++)
 		{
 			if (other != i)
 				separators[other * n + i - (i > other)] = before;
+		}
+		if (i == relation->nkeys)
+			plan->key_tag = plan_text(plan, tk_schema_join(&plan->pool, before, tag->value));
+		else
+		{
+			plan_key_column(plan, &plan->keys[i], before, "");
+			plan->keys[i].separators = separators + i * n;
 		}
 	}
 }
@@ -243,7 +248,7 @@ tk_plan_keys(const TkEncodeOptions *options, const TkRelation *relation, int sty
 	own.former = NULL;
 	own.renames.n = 0;
 	tk_row_plan_init(plan, &json, &own, json.schemas ? 0 : style, false, tk_build_plain_schema);
-	if (plan->text.failed || (plan->misfit = find_misfit(plan, layout, relation)) != NULL)
+	if (plan->text.failed || plan->misfit != NULL || (plan->misfit = find_misfit(plan, layout, relation)) != NULL)
 		return tk_row_plan_done(plan);
 	if (layout->key_format == TK_KEY_STRING && layout->bare_key)
 		plan_bare_string(plan);

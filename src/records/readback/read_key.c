@@ -6,26 +6,38 @@
 #include "records/readback/read_key.h"
 #include "records/readback/to_json.h"
 
+/* Returns NULL if the list has the name already, or if there is no memory. */
+static TkKeyColumn *
+add_key_column(TkSchemaPool *pool, TkKeyColumn **place, const char *name)
+{
+	while (*place != NULL && strcmp((*place)->name, name) != 0)
+		place = &(*place)->next;
+	if (*place != NULL || (*place = tk_schema_alloc(pool, sizeof(TkKeyColumn))) == NULL)
+		return NULL;
+	(*place)->name = tk_schema_copy(pool, name, strlen(name));
+	return *place;
+}
+
 void
 tk_note_key_columns(TkSchemaPool *pool, const TkRelation *relation, TkKeyColumn **columns)
 {
 	const TkRowPlan *plan = ((const TkRowPlan *) relation->plan)->key_plan;
+	TkKeyColumn *added;
 
 	for (int i = 0; plan != NULL && i < relation->nkeys; i++)
 	{
 		const TkColumn *column = &relation->columns[relation->keys[i]];
 		const TkSchema *schema = plan->keys[i].schema;
 		TkKind		kind = column->type.kind;
-		TkKeyColumn **place = columns;
 
-		while (*place != NULL && strcmp((*place)->name, column->name) != 0)
-			place = &(*place)->next;
-		if (*place != NULL || (*place = tk_schema_alloc(pool, sizeof(TkKeyColumn))) == NULL)
+		if ((added = add_key_column(pool, columns, column->name)) == NULL)
 			continue;
-		(*place)->name = tk_schema_copy(pool, column->name, strlen(column->name));
-		(*place)->text = schema != NULL && schema->type == TK_SCHEMA_STRING;
-		(*place)->object = kind == TK_KIND_NUMERIC || kind == TK_KIND_JSON || kind >= TK_KIND_POINT;
+		added->text = schema != NULL && schema->type == TK_SCHEMA_STRING;
+		added->object = kind == TK_KIND_NUMERIC || kind == TK_KIND_JSON || kind >= TK_KIND_POINT;
 	}
+	if (plan != NULL && relation->key_tag.field != NULL &&
+		(added = add_key_column(pool, columns, relation->key_tag.field)) != NULL)
+		added->text = true;
 }
 
 bool

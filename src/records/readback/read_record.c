@@ -43,6 +43,7 @@ struct TkRecordReader
 	TkDigestType row;			/* as values have them */
 	TkDigestType columns;		/* as keys and headers have them, with their own names */
 	TkKeyColumn *key_columns;
+	const char *tag;			/* the field of TkKeyTag, or NULL */
 	const char *deleted[2];		/* the name of TK_DELETED_FIELD, in JSON and in the binary formats */
 	bool		is_deleted;		/* the latest row says so there */
 	Placeholders *placeholders;
@@ -85,11 +86,17 @@ has_field(const TkDigestType *type, const char *name, size_t len)
 }
 
 static bool
+is_tag(const TkRecordReader *reader, const char *name, size_t len)
+{
+	return reader->tag != NULL && tk_text_equals(name, len, reader->tag);
+}
+
+static bool
 is_chosen_field(const void *owner, const char *name, size_t len)
 {
 	const TkRecordReader *reader = owner;
 
-	return has_field(&reader->row, name, len) || has_field(&reader->columns, name, len);
+	return has_field(&reader->row, name, len) || has_field(&reader->columns, name, len) || is_tag(reader, name, len);
 }
 
 TkRecordReader *
@@ -263,6 +270,8 @@ describe_columns(TkRecordReader *reader, const TkRelation *relation, const bool 
 	reader->deleted[false] = tk_schema_copy(&reader->pool, deleted, strlen(deleted));
 	reader->deleted[true] = tk_field_identifier(&reader->pool, reader->deleted[false]);
 	tk_note_key_columns(&reader->pool, relation, &reader->key_columns);
+	if (relation->key_tag.field != NULL)
+		reader->tag = tk_schema_copy(&reader->pool, relation->key_tag.field, strlen(relation->key_tag.field));
 	if (reader->pool.failed)
 		reader->columns.nfields = reader->row.nfields = 0;
 }
@@ -281,6 +290,7 @@ tk_choose_read_columns(TkRecordReader *reader, const TkRelation *relation)
 	memset(&reader->row, 0, sizeof(reader->row));
 	reader->columns = reader->row;
 	reader->key_columns = NULL;
+	reader->tag = NULL;
 	reader->deleted[false] = reader->deleted[true] = TK_DELETED_FIELD;
 	reader->digests = tk_schema_alloc(&reader->pool, sizeof(uint64_t) * most);
 	reader->placeholders = tk_schema_alloc(&reader->pool, sizeof(Placeholders) * most);
@@ -315,6 +325,30 @@ tk_read_column_name(const TkRecordReader *reader, int column)
  * Keys
  */
 
+static const TkDigestType any_type;
+
+/* Returns the column that a field of a key stands for, or NULL.  Another column may have the name of the tag. */
+static const TkDigestField *
+find_key_field(const TkRecordReader *reader, TkJsonString name, int *next)
+{
+	return is_tag(reader, name.data, name.len) ? NULL :
+		tk_find_digest_field(&reader->columns, name, reader->digester.binary, next);
+}
+
+uint64_t
+tk_digest_tag(TkRecordReader *reader, const TkKeyTag *tag)
+{
+	TkBuffer	json = {0};
+	uint64_t	digest = 0;
+
+	tk_json_string(&json, tag->value, strlen(tag->value));
+	if (!json.failed && begin_json(reader, json.data, json.data + json.len, false) != '\0')
+		digest = tk_digest_value(&reader->digester, &any_type);
+	reader->failed = reader->failed || json.failed;
+	tk_buffer_free(&json);
+	return digest;
+}
+
 /* A field counts by the name of its column, so that a key is the same in all formats. */
 static uint64_t
 digest_key_name(const TkRecordReader *reader, const TkDigestField *field, TkJsonString name)
@@ -329,6 +363,7 @@ tk_key_shape(TkRecordReader *reader, const TkRelation *relation)
 	TkSchemaPool pool = {0};
 	TkDigestType row = tk_describe_row(&reader->digester, &pool, relation, NULL, plan->style);
 	bool		binary = plan->writer->binary && plan->key_plan == NULL;
+	const char *tag = relation->key_tag.field;
 	uint64_t	shape = 0;
 	int			next = 0;
 
@@ -341,32 +376,37 @@ tk_key_shape(TkRecordReader *reader, const TkRelation *relation)
 		if (plan->keys[i].sent)
 			shape += tk_mix_bits(digest_key_name(reader, chosen, name));
 	}
+	if (tag != NULL)
+		shape += tk_mix_bits(reader->digester.hash(tag, strlen(tag), reader->digester.seed));
 	tk_note_key_columns(&reader->pool, relation, &reader->key_columns);
 	reader->failed = reader->failed || pool.failed || reader->pool.failed;
 	tk_schema_free(&pool);
 	return shape;
 }
 
-/* Reads the payload as a key.  Returns false if it is no object. */
+/* Reads the payload as a key, and leaves the second hash 0.  Returns false if it is no object. */
 static bool
-digest_key_fields(TkRecordReader *reader, uint64_t *hash, uint64_t *shape)
+digest_key_fields(TkRecordReader *reader, TkKeyDigest *digest)
 {
-	static const TkDigestType any;
 	TkDigester *d = &reader->digester;
 	int			next = 0;
 
-	*hash = *shape = 0;
+	memset(digest, 0, sizeof(*digest));
 	if (begin_payload(reader) != '{')
 		return false;
 	d->in_key = true;
 	for (bool more = tk_scan_open(&d->json, '}'); more; more = tk_scan_more(&d->json, '}'))
 	{
 		TkJsonString name = tk_digest_name(d);
-		const TkDigestField *field = tk_find_digest_field(&reader->columns, name, d->binary, &next);
+		const TkDigestField *field = find_key_field(reader, name, &next);
+		bool		tag = is_tag(reader, name.data, name.len);
 		uint64_t	named = digest_key_name(reader, field, name);
+		uint64_t	value = field != NULL ? digest_field(reader, field) : tk_digest_value(d, &any_type);
 
-		*shape += tk_mix_bits(named);
-		*hash += tk_combine_digests(named, field != NULL ? digest_field(reader, field) : tk_digest_value(d, &any));
+		digest->shape += tk_mix_bits(named);
+		digest->hash[0] += tk_combine_digests(named, value);
+		if (tag)
+			digest->tag = value;
 	}
 	d->in_key = false;
 	return tk_scan_end(&d->json);
@@ -375,14 +415,15 @@ digest_key_fields(TkRecordReader *reader, uint64_t *hash, uint64_t *shape)
 bool
 tk_digest_key(TkRecordReader *reader, TkBytes key, TkKeyDigest *digest)
 {
-	uint64_t	unused;
+	TkKeyDigest second;
 
-	if (!find_key(reader, key) || !digest_key_fields(reader, &digest->hash[0], &digest->shape))
+	if (!find_key(reader, key) || !digest_key_fields(reader, digest))
 		return false;
 
 	/* Among a billion keys, 64 bits would be equal too often.  Another seed gives 64 more. */
 	reader->digester.seed = ~reader->digester.seed;
-	(void) digest_key_fields(reader, &digest->hash[1], &unused);
+	(void) digest_key_fields(reader, &second);
+	digest->hash[1] = second.hash[0];
 	reader->digester.seed = ~reader->digester.seed;
 	return true;
 }
@@ -420,7 +461,7 @@ tk_append_key_json(TkRecordReader *reader, TkBytes key, TkBuffer *out)
 	for (bool more = tk_scan_open(&d->json, '}'); more; more = tk_scan_more(&d->json, '}'))
 	{
 		TkJsonString name = tk_digest_name(d);
-		const TkDigestField *field = tk_find_digest_field(&reader->columns, name, d->binary, &next);
+		const TkDigestField *field = find_key_field(reader, name, &next);
 
 		if (field != NULL)
 			name = field->name;

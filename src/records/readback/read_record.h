@@ -65,7 +65,11 @@ typedef struct TkKeyDigest
 {
 	uint64_t	hash[2];		/* of the fields' names and values */
 	uint64_t	shape;			/* of the names alone */
+	uint64_t	tag;			/* of the value in the field of the chosen relation's tag; 0: there is none */
 } TkKeyDigest;
+
+/* Returns TkKeyDigest.tag for the keys that have this tag. */
+extern uint64_t tk_digest_tag(TkRecordReader *reader, const TkKeyTag *tag);
 
 /* Returns the shape of the keys of a relation with a plan. */
 extern uint64_t tk_key_shape(TkRecordReader *reader, const TkRelation *relation);

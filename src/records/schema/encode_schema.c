@@ -543,6 +543,8 @@ void
 tk_build_key_schema(TkRowPlan *plan, const TkRelation *relation)
 {
 	plan->key_schema = columns_schema(plan, relation, PART_KEY);
+	if (relation->key_tag.field != NULL)
+		tk_add_tag_schema(plan, &relation->key_tag);
 	if (relation->former != NULL)
 		tk_follow_schema(&plan->pool, relation->former->format, &plan->key_schema, relation->former->key);
 }

@@ -54,6 +54,8 @@ complete_keys(TkPipelineOptions *options, Jsonb *given, const char *what)
 				   "the key_format \"json\"");
 	require_option(!layout->bare_key || layout->key_format != TK_KEY_LIKE_VALUE, "bare_key", what,
 				   "the key_format \"json\" or \"string\"");
+	require_option(!layout->bare_key || !tk_has_key_fields(options->routing.naming.rules), "bare_key", what,
+				   "topic_rules without a key_field");
 	if (layout->key_format == TK_KEY_JSON && json && layout->key_schemas == options->schemas && !layout->bare_key)
 		layout->key_format = TK_KEY_LIKE_VALUE;
 }

@@ -1,0 +1,52 @@
+/*
+ * tag_holders.c
+ *	  Which table has which tag in the keys of a shared topic.
+ *
+ * Different names can give the same tag, as they can give the same topic.  Sessions refuse that, but a publication may
+ * get a table without them.  A holder may have left or have another name by now, so the catalog of the time decides.
+ */
+#include "postgres.h"
+
+#include "common/hashfn.h"
+#include "utils/hsearch.h"
+
+#include "emit/tag_holders.h"
+#include "protocol/pipeline.h"
+#include "server/table/leaves.h"
+#include "server/table/table_topic.h"
+
+typedef struct TagHolder
+{
+	uint64		hash;			/* of topic and tag */
+	Oid			relid;
+} TagHolder;
+
+static HTAB *holders;
+
+static uint64
+add_to_hash(uint64 hash, const char *text)
+{
+	return hash_bytes_extended((const unsigned char *) text, (int) strlen(text) + 1, hash);
+}
+
+Oid
+tk_claim_key_tag(Oid relid, const TkTopicName *name)
+{
+	const TkDefinition *d = tk_pipeline->definition;
+	HASHCTL		control = {.keysize = sizeof(uint64),.entrysize = sizeof(TagHolder),.hcxt = tk_pipeline->context};
+	uint64		hash;
+	TagHolder  *holder;
+	bool		found;
+
+	if (name->key_tag.field == NULL)
+		return InvalidOid;
+	if (holders == NULL)
+		holders = hash_create("transactional_kafka tag holders", 64, &control, HASH_ELEM | HASH_BLOBS | HASH_CONTEXT);
+	hash = add_to_hash(add_to_hash(add_to_hash(0, name->topic), name->key_tag.field), name->key_tag.value);
+	holder = hash_search(holders, &hash, HASH_ENTER, &found);
+	if (found && holder->relid != relid && tk_is_published(d, holder->relid) &&
+		tk_have_rival_tags(name, tk_names_of_table(d, holder->relid, NULL)))
+		return holder->relid;
+	holder->relid = relid;
+	return InvalidOid;
+}

@@ -1,0 +1,166 @@
+# Tables that share a topic, and whose keys have a key_field: each is verified and repaired by its own keys alone.
+use strict;
+use warnings;
+
+use AutoRepair;
+use JSON::PP ();
+use RecordBytes qw(read_bytes escape);
+use SchemaRegistry;
+use Test::More;
+use TransactionalKafka;
+use Verify qw(verify repair warning_kinds);
+
+my $registry = SchemaRegistry->new;
+my $node = new_node('main', "client_min_messages = error\n");
+my $true = \1;
+my $name;    # of the pipeline in work, and of its topic
+
+create_server($node, options => { 'schema.registry.url' => $registry->url });
+
+sub make_rule
+{
+	my (%members) = @_;
+
+	return [ { pattern => '\w+\.(\w+)\.orders', topic => $name, rename_schemas => $true, %members } ];
+}
+
+# Both tenants have the keys 1 and 2.
+sub begin_case
+{
+	($name, my %options) = @_;
+	query($node, "DROP SCHEMA IF EXISTS a, b, c CASCADE;" . join '', map { <<"SQL" } qw(a b));
+CREATE SCHEMA $_ CREATE TABLE orders (id int PRIMARY KEY, v text);
+INSERT INTO $_.orders VALUES (1, '$_'), (2, '$_');
+SQL
+	my $rule = delete $options{rule} // { key_field => 'tenant', key_value => '\1' };
+
+	create_pipeline($node, $name, tables => [qw(a.orders b.orders)],
+		options => { topic_partitions => 1, topic_rules => make_rule(%$rule), %options });
+	return;
+}
+
+sub end_case { return query($node, "CALL kafka.drop_pipeline('$name')"); }
+
+sub alter
+{
+	my (%options) = @_;
+
+	return query($node, "SELECT kafka.alter_pipeline('$name', " . quote(JSON::PP::encode_json(\%options)) . ')');
+}
+
+# Returns the keys that a compacted topic would keep, without the ids of schemas.
+sub list_keys
+{
+	my %last = map { ($_->{key} => $_->{value}) } grep { defined $_->{key} } read_bytes($name);
+
+	return join ' ', sort map { escape(s/\A\0.{4}//sr) } grep { defined $last{$_} } keys %last;
+}
+
+sub json_keys
+{
+	my @keys = @_;
+
+	return join ' ', sort map { /(\w)(\d)/ ? qq({"id":$2,"tenant":"$1"}) : () } @keys;
+}
+
+sub delete_stale { my ($table) = @_; return repair($node, $name, $table, delete_stale => 1); }
+
+#
+# Each envelope and format
+#
+my @variants = (
+	[ avro => '%02%02b %04%02a %04%02b', format => 'avro', envelope => 'unwrapped' ],
+	[   protobuf => '%00%08%01%fa|%01b %00%08%02%fa|%01a %00%08%02%fa|%01b',
+		format   => 'protobuf', envelope => 'plain' ],
+	[ string => 'Struct{id=1,tenant=b} Struct{id=2,tenant=a} Struct{id=2,tenant=b}', key_format => 'string' ],
+	[ json => json_keys(qw(a2 b1 b2)) ],
+	[ json_schema => json_keys(qw(a2 b1 b2)), format => 'json_schema' ]);
+foreach my $variant (@variants[ 0 .. by_tier(1, 4) ])
+{
+	my ($label, $keys, @options) = @$variant;
+
+	begin_case("tenants_$label", @options);
+	query($node, q(TRUNCATE a.orders; INSERT INTO a.orders VALUES (2, 'new')));
+	is(delete_stale('a.orders'), 'equal: 1 matching, 1 deleted', "$label: a repair deletes the table's stale key");
+	is(list_keys(), $keys, '... and not that of the other tenant');
+	is(verify($node, $name, 'b.orders'), 'equal: 2 matching', '... which is still equal');
+	end_case();
+}
+
+#
+# A new name
+#
+foreach my $envelope (is_check_all() ? 'debezium' : (), 'plain')
+{
+	begin_case("tenants_renamed_$envelope", envelope => $envelope);
+	query($node, 'ALTER SCHEMA a RENAME TO c');
+	is(warning_kinds($node, 'c.orders'), 'key_changed', "$envelope: a new name gives new keys");
+	is(delete_stale('c.orders'), 'equal: 2 matching, 2 repaired, 2 deleted', '... and a repair replaces the old ones');
+	is(list_keys(),                       json_keys(qw(b1 b2 c1 c2)), '... in the topic');
+	is(warning_kinds($node, 'c.orders'),  '',                         '... and settles the warning');
+	is(verify($node, $name, 'b.orders'), 'equal: 2 matching',        '... without a change for the other tenant');
+	end_case() if $envelope ne 'plain';
+}
+
+query($node, <<"SQL");
+ALTER SCHEMA c RENAME TO a;
+CREATE SCHEMA c CREATE TABLE orders (id int PRIMARY KEY, v text);
+SELECT kafka.add_table('$name', 'c.orders');
+INSERT INTO c.orders VALUES (1, 'heir');
+SQL
+is(delete_stale('a.orders'), 'equal: 2 matching, 2 repaired', 'a name that another table has taken is not ours');
+is(list_keys(), json_keys(qw(a1 a2 b1 b2 c1 c2)), '... so its keys stay');
+is(delete_stale('c.orders'), 'equal: 1 matching, 1 deleted', '... until that table is repaired');
+
+query($node, 'DROP TABLE c.orders');
+like(query($node, q(SELECT hint FROM kafka.warnings WHERE kind = 'table_gone')),
+	qr/^The topic is shared/, 'nobody is told to delete the topic of a dropped tenant');
+
+# Only a source could tell whose the old keys are.
+alter(topic_rules => make_rule(key_field => 'tenant'));
+is(warning_kinds($node, 'b.orders'), 'redefined', 'another value gives new keys');
+is(delete_stale('b.orders'), 'equal: 2 matching, 2 repaired', '... and a repair deletes no key without a proof');
+is(warning_kinds($node, 'b.orders'), 'redefined', '... so the warning stays');
+like(query($node, q(SELECT reason FROM kafka.verifications WHERE "table" = 'b.orders'::regclass)),
+	qr/keys that may be this table's/, '... and the reason says why');
+
+alter(topic_rules => make_rule(key_field => 'tenant', key_value => 'all', shared => $true));
+like(verify($node, $name, 'b.orders'), qr/^no verdict: the topic is shared/, 'equal values allow no verdict');
+end_case();
+
+#
+# A topic that was shared before its keys had the field.  Key 1 is last written by b, and key 2 by a.
+#
+begin_case('tenants_later', rule => { shared => $true });
+query($node, q(UPDATE b.orders SET v = 'last' WHERE id = 1; UPDATE a.orders SET v = 'last' WHERE id = 2));
+settle($node, $name);
+alter(topic_rules => make_rule(key_field => 'tenant', key_value => '\1'));
+is(warning_kinds($node, 'a.orders'), 'redefined', 'the new field gives new keys');
+is(delete_stale('a.orders'), 'equal: 2 matching, 2 repaired, 1 deleted', 'a table deletes the key that it wrote last');
+is(list_keys(), json_keys(qw(a1 a2)) =~ s/ / {"id":1} /r, '... and leaves the other');
+is(delete_stale('b.orders'),         'equal: 2 matching, 2 repaired, 1 deleted', '... to its tenant');
+is(verify($node, $name, 'a.orders'), 'equal: 2 matching',                        '... whose delete voids no row');
+is(scalar(grep { ($_->{value} // '') =~ /"op":"d"/ } read_bytes($name)), 0, '... and no event names a live row');
+
+#
+# auto_repair.  The keys of a dropped partition stay, whatever happens to the other tenants.
+#
+query($node, <<"SQL");
+CREATE SCHEMA c CREATE TABLE orders (id int PRIMARY KEY, v text) PARTITION BY LIST (id);
+CREATE TABLE c.old PARTITION OF c.orders FOR VALUES IN (1);
+CREATE TABLE c.new PARTITION OF c.orders FOR VALUES IN (2);
+SELECT kafka.add_table('$name', 'c.orders');
+INSERT INTO c.orders VALUES (1), (2);
+SQL
+settle($node, $name);
+query($node, "DROP TABLE c.old; SELECT kafka.dismiss_warnings('$name')");
+alter(auto_repair => 'all');
+query($node, 'TRUNCATE a.orders');
+warnings_become($node, '', 'auto_repair settles the warning of one tenant');
+is(list_keys(), json_keys(qw(b1 b2 c1 c2)), '... by deleting its keys alone');
+is(scalar(grep { ($_->{value} // '') =~ /"schema":"a".*"op":"d"/ } read_bytes($name)), 2, '... with events');
+query($node, 'TRUNCATE c.orders');
+warnings_become($node, qr/^c.orders truncated: stale keys stay.*partition_removed/,
+	"... and doesn't forget that the topic has the only copy of another's keys");
+
+done_testing();
