@@ -27,6 +27,7 @@
 #include "decode/retry.h"
 #include "decode/sent_events.h"
 #include "decode/toasted.h"
+#include "decode/unchanged.h"
 #include "emit/message.h"
 #include "emit/row.h"
 #include "emit/skips.h"
@@ -133,7 +134,7 @@ mask_and_emit(const TkTuples *tuples, const TkChange *change)
 	tk_emit_row(&row);
 }
 
-/* The change is sent.  If it has deleted a key that another row holds, that row must follow. */
+/* The change is sent, or changes nothing.  If it has deleted a key that another row holds, that row must follow. */
 static pg_noinline void
 guard_key(const TkTuples *tuples, const TkTable *table, const TkChange *change)
 {
@@ -171,9 +172,10 @@ emit_change(const TkTuples *tuples, const TkTable *table, const TkChange *change
 	begin_emitting();
 	if ((table->sent & tk_operation_bit(change->operation)) != 0)
 	{
+		bool		unchanged = unlikely(tk_pipeline->options->skip_unchanged) && tk_changes_nothing(tuples, change);
 		TkChange	completed;
 
-		if (unlikely(tk_may_lack_values(tuples)))
+		if (unlikely(tk_may_lack_values(tuples)) && !unchanged)
 		{
 			completed = *change;
 			tk_add_missing_values(table, tuples, &completed);
@@ -181,7 +183,7 @@ emit_change(const TkTuples *tuples, const TkTable *table, const TkChange *change
 		}
 		if (unlikely(is_contested_event(table, tuples)))
 			emit_contested_event(tuples, table, change);
-		else
+		else if (!unchanged)
 			mask_and_emit(tuples, change);
 		if (unlikely(table->key_risks != NULL))
 			guard_key(tuples, table, change);
