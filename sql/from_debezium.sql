@@ -69,6 +69,59 @@ SELECT name, pg_temp.outcome(config) = pg_temp.script('table.include.list=shop\\
 SELECT pg_temp.outcome(convert_from('\xefbbbf', getdatabaseencoding()) || config) = pg_temp.outcome(config)
 FROM unnest(ARRAY[:'config', pg_temp.config('')]) config;
 
+-- A KafkaConnector and the answer to ?expand=info. Of a list, the connector of this database counts.
+SELECT (:'config'::jsonb -> 'config') || jsonb_build_object('database.dbname', current_database()) AS flat \gset
+SELECT jsonb_build_object('info', jsonb_build_object('name', 'shop', 'config', :'flat'::jsonb, 'tasks', '[]'::jsonb),
+		'status', '{}'::jsonb) AS entry,
+	jsonb_build_object('apiVersion', 'kafka.strimzi.io/v1', 'kind', 'KafkaConnector', 'metadata', '{"name": "a"}'::jsonb,
+		'spec', jsonb_build_object('class', :'flat'::jsonb -> 'connector.class', 'tasksMax', 1, 'state', 'running',
+			'config', :'flat'::jsonb - 'connector.class')) AS resource,
+	'{"sink": {"info": {"config": {"connector.class": "JdbcSinkConnector", "connection.password": "s3cret"}}},
+		"far": {"info": {"config": {"connector.class": "Postgres", "database.dbname": "another"}}}}' AS others \gset
+SELECT pg_temp.outcome(config::text) = pg_temp.outcome(:'flat'), pg_temp.outcome(config::text) ~ 'CALL kafka'
+FROM unnest(ARRAY[:'resource'::jsonb,
+	jsonb_build_object('kind', 'List', 'items', jsonb_build_array(:'resource'::jsonb)),
+	:'entry', :'others' || jsonb_build_object('shop', :'entry'::jsonb)]) config;
+SELECT pg_temp.outcome(:'others');
+SELECT pg_temp.outcome(jsonb_build_object('a', :'entry'::jsonb, 'b', :'entry'::jsonb)::text);
+SELECT pg_temp.outcome(jsonb_set(:'resource', '{spec,table.exclude.list}', '"s3cret"')::text);
+
+-- Debezium Server
+SELECT regexp_replace(pg_temp.config(''), '^(?=.)', 'debezium.source.', 'gn') || $x$debezium.sink.type=kafka
+debezium.sink.kafka.producer.bootstrap.servers=${BROKERS}
+debezium.sink.kafka.producer.key.serializer=org.apache.kafka.common.serialization.StringSerializer
+debezium.source.database.password=s3cret
+debezium.source.offset.storage.file.filename=data/offsets.dat
+debezium.source.table.include.list=shop.orders
+debezium.format.value=json
+debezium.format.key.schemas.enable=true
+debezium.format.schemas.enable=false
+debezium.transforms=route
+debezium.transforms.route.type=org.apache.kafka.connect.transforms.RegexRouter
+debezium.transforms.route.regex=.*\\.(?<table>\\w+)
+debezium.transforms.route.replacement=regress_$${table}
+quarkus.log.console.json=false
+$x$ AS server \gset
+SELECT pg_temp.outcome(:'server');
+SELECT pg_temp.outcome(:'server' || $$debezium.sink.type=pubsub
+debezium.format.key=protobuf
+debezium.source.topic.prefix=${PREFIX}
+debezium.sink.kafka.producer.partitioner.class=mine
+column.exclude.list=shop.orders.note
+%prod.debezium.source.slot.name=s3cret$$);
+SET client_min_messages = warning;
+SELECT pg_temp.outcome(:'server' || $$debezium.transforms=u
+debezium.transforms.u.type=io.debezium.transforms.ExtractNewRecordState
+debezium.transforms.u.add.headers=op$$) ~ '"add_headers": \["op"\]';
+
+-- Properties that today's Debezium ignores
+SELECT pg_temp.script($$table.whitelist=shop.orders
+transforms=u
+transforms.u.type=io.debezium.transforms.ExtractNewRecordState
+transforms.u.delete.handling.mode=rewrite
+transforms.u.drop.tombstones=false$$) ~ '"deletes": "rewrite"';
+SET client_min_messages = error;
+
 -- Mistakes, whose errors quote nothing
 SELECT pg_temp.outcome(E'{"name": "shop",\n"database.password": "s3cret" "tasks.max": 1}');
 SELECT pg_temp.outcome('{"database.password": "s3cret\u0000"}');
@@ -113,7 +166,6 @@ producer.override.partitioner.class=org.apache.kafka.clients.producer.RoundRobin
 plugin.name=pgouput
 producer.override.lingering.ms=5
 schema.include.list=${file:/s3cret:schemas}
-skip.messages.without.change=true
 snapshot.mode=initial_only
 snapshot.select.statement.overrides=shop.orders
 table.inclde.list=shop.orders
@@ -146,6 +198,7 @@ SELECT skipped, pg_temp.options('skipped.operations=' || skipped) FROM unnest('{
 
 -- Settings that become options
 SELECT pg_temp.options($$skipped.operations=u
+skip.messages.without.change=true
 snapshot.mode=never
 time.precision.mode=connect
 errors.tolerance=all
@@ -171,6 +224,16 @@ FROM unnest(ARRAY['', 'transforms.u.drop.tombstones=true', 'transforms.u.drop.to
 	'transforms.u.delete.handling.mode=rewrite transforms.u.drop.tombstones=false',
 	'transforms.u.delete.tombstone.handling.mode=drop transforms.u.delete.handling.mode=rewrite',
 	'transforms.u.add.fields=op,source.ts_ms,lsn:at transforms.u.add.fields.prefix=cdc_']) lines;
+
+-- A router that adds a field to keys
+\set router 'transforms=r\ntransforms.r.type=io.debezium.transforms.ByLogicalTableRouter\n'
+\set router :router 'transforms.r.topic.regex=.*\ntransforms.r.topic.replacement=all\ntable.include.list=shop.orders\n'
+SELECT line FROM unnest(ARRAY['', 'transforms.r.key.enforce.uniqueness=false',
+	'transforms.r.key.field.name=t transforms.r.key.field.regex=.*[.](.*) transforms.r.key.field.replacement=$1',
+	'transforms=r,k transforms.k.type=org.apache.kafka.connect.transforms.ExtractField$Key transforms.k.field=id',
+	'transforms.r.key.field.regex=.*', 'transforms.r.key.field.name=a-b', 'provide.transaction.metadata=true',
+	'transforms=r,r']) lines, pg_temp.options(:'router' || replace(lines, ' ', E'\n')) line
+WHERE line !~ '"include"';
 
 -- A chain with an outbox. The second router sees the topic of the first.
 \set chain 'schema.include.list=shop\ntransforms=route,again,unwrap,rename,key,outbox\n'

@@ -3,7 +3,7 @@
  *	  Reads the configuration of a connector: see config.h.
  *
  * JSON is what Kafka Connect's REST API takes and returns, with or without the wrapper {"name": ..., "config": {...}}.
- * Properties files follow the rules of java.util.Properties.load().
+ * wrappers.c finds that in larger documents.  Properties files follow java.util.Properties.load().
  */
 #include "postgres.h"
 
@@ -16,6 +16,7 @@
 #include "records/text.h"
 #include "server/subtransaction.h"
 #include "translate/config.h"
+#include "translate/wrappers.h"
 
 #define BLANKS " \t\f"
 #define WHITE_SPACE " \t\f\r\n"
@@ -23,8 +24,11 @@
 #define NAME_CHARACTERS "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ" DIGITS "._-"
 #define BYTE_ORDER_MARK "\xEF\xBB\xBF"
 
-/* The members that the REST API has beside "config" */
-static const char *const wrapper_members[] = {"name", "config", "tasks", "type", "initial_state"};
+/* The members beside "config" that change no record: of the REST API, and in the "spec" of a KafkaConnector */
+static const char *const wrapper_members[] = {
+	"name", "config", "tasks", "type", "initial_state",
+	"tasksMax", "pause", "state", "autoRestart", "listOffsets", "alterOffsets", "version"
+};
 
 typedef struct JsonText
 {
@@ -137,7 +141,8 @@ static List *
 read_json(const char *source)
 {
 	Jsonb	   *json = parse_json(source);
-	JsonbValue	config;
+	JsonbContainer *connector;
+	JsonbContainer *config;
 	List	   *settings;
 	ListCell   *lc;
 
@@ -146,19 +151,25 @@ read_json(const char *source)
 				(errcode(ERRCODE_INVALID_TEXT_REPRESENTATION),
 				 errmsg("the connector's configuration is not a JSON object"),
 				 errhint("Give the configuration of one connector.")));
-	if (getKeyJsonValueFromContainer(&json->root, "config", strlen("config"), &config) == NULL ||
-		config.type != jbvBinary || !JsonContainerIsObject(config.val.binary.data))
-		return read_members(&json->root);
+	connector = tk_find_connector(&json->root);
+	config = tk_find_object(connector, "config");
+	if (config == NULL)
+		return read_members(connector);
 
-	settings = read_members(config.val.binary.data);
-	foreach(lc, read_members(&json->root))
+	settings = read_members(config);
+	foreach(lc, read_members(connector))
 	{
 		TkSetting  *stray = (TkSetting *) lfirst(lc);
 
 		if (is_wrapper_member(stray->name))
 			continue;
-		stray->fate = TK_FATE_REFUSED;
-		stray->reason = "it stands outside of \"config\"";
+		if (strcmp(stray->name, "class") == 0)
+			stray->name = pstrdup("connector.class");
+		else
+		{
+			stray->fate = TK_FATE_REFUSED;
+			stray->reason = "it stands outside of \"config\"";
+		}
 		settings = lappend(settings, stray);
 	}
 	return settings;
@@ -271,7 +282,8 @@ check_is_property(const TkSetting *setting, bool is_first)
 				(errcode(ERRCODE_INVALID_TEXT_REPRESENTATION),
 				 errmsg("the connector's configuration is neither JSON nor a properties file"),
 				 errdetail("Line %d has no property of a connector.", setting->line),
-				 errhint("Give the whole JSON object that Kafka Connect returns for GET /connectors/NAME/config.")));
+				 errhint("Give the whole JSON object of GET /connectors/NAME/config, "
+						 "or of kubectl get kafkaconnector NAME -o json.")));
 }
 
 /* Returns the value if YAML takes the line for "name: value", or else NULL. */
@@ -374,6 +386,20 @@ compare_settings(const ListCell *a, const ListCell *b)
 	return first->fate != second->fate ? (int) first->fate - (int) second->fate : first->line - second->line;
 }
 
+void
+tk_sort_settings(List *settings)
+{
+	list_sort(settings, compare_settings);
+}
+
+bool
+tk_has_suffix(const TkSetting *setting, const char *suffix)
+{
+	size_t		length = strlen(setting->name);
+
+	return length >= strlen(suffix) && strcmp(setting->name + length - strlen(suffix), suffix) == 0;
+}
+
 List *
 tk_read_config(const char *config)
 {
@@ -389,7 +415,7 @@ tk_read_config(const char *config)
 	first = config[strspn(config, WHITE_SPACE)];
 	settings = first == '{' || first == '[' || first == '/' ? read_json(config) : read_properties(config);
 
-	list_sort(settings, compare_settings);
+	tk_sort_settings(settings);
 	foreach(lc, settings)
 	{
 		TkSetting  *setting = (TkSetting *) lfirst(lc);
@@ -407,7 +433,7 @@ bool
 tk_is_shown_by_line(const TkSetting *setting)
 {
 	return setting->line > 0 && setting->fate == TK_FATE_UNKNOWN &&
-		(strchr(setting->name, '.') == NULL || *setting->value == '\0');
+		(strchr(setting->name, '.') == NULL || *setting->value == '\0' || strspn(setting->name, NAME_CHARACTERS) == 0);
 }
 
 /* The name of a mask has its salt, also if it is misspelled. */

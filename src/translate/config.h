@@ -25,12 +25,19 @@ typedef struct TkSetting
 	char	   *name;
 	char	   *value;			/* without blanks around it; NULL: JSON's null */
 	int			line;			/* in a properties file; 0 in JSON */
+	bool		has_expression; /* Debezium Server fills in a part of the value */
+	bool		is_stray;		/* Debezium Server doesn't give it to the connector, so it stays unknown */
 	TkFate		fate;
 	const char *reason;			/* why it has no effect, or is refused */
 } TkSetting;
 
 /* Returns a List of TkSetting, sorted by name.  If a name is repeated, its last value counts, as in Java. */
 extern List *tk_read_config(const char *config);
+
+extern void tk_sort_settings(List *settings);
+
+/* Does its name end like this? */
+extern bool tk_has_suffix(const TkSetting *setting, const char *suffix);
 
 /* Returns a setting's name as far as it is safe to show.  The result has only printable ASCII characters. */
 extern char *tk_show_setting(const TkSetting *setting);

@@ -80,7 +80,7 @@ tk_find_setting(const TkConnector *c, const char *name)
 	{
 		TkSetting  *setting = (TkSetting *) lfirst(lc);
 
-		if (setting->value != NULL && strcmp(setting->name, name) == 0)
+		if (setting->value != NULL && !setting->is_stray && strcmp(setting->name, name) == 0)
 			return setting;
 	}
 	for (size_t i = 0; i < lengthof(old_names); i++)
@@ -99,7 +99,7 @@ tk_find_settings(const TkConnector *c, const char *prefix)
 	{
 		TkSetting  *setting = (TkSetting *) lfirst(lc);
 
-		if (setting->value != NULL && strncmp(setting->name, prefix, strlen(prefix)) == 0)
+		if (setting->value != NULL && !setting->is_stray && strncmp(setting->name, prefix, strlen(prefix)) == 0)
 			found = lappend(found, setting);
 	}
 	return found;
@@ -163,10 +163,12 @@ tk_take_text(TkConnector *c, const char *name, const char *otherwise)
 
 	if (setting == NULL)
 		return otherwise;
+	if (setting->has_expression)
+		give_verdict(setting, TK_FATE_REFUSED, "only Debezium Server knows the value of ${...}; write the value");
 	if (names_provider(setting->value))
 		give_verdict(setting, TK_FATE_REFUSED, "only the worker knows the value of a config provider; write the value");
 	give_verdict(setting, TK_FATE_TRANSLATED, NULL);
-	return names_provider(setting->value) ? otherwise : setting->value;
+	return setting->has_expression || names_provider(setting->value) ? otherwise : setting->value;
 }
 
 const char *
@@ -349,6 +351,36 @@ tk_check_added_options(TkConnector *c)
 	foreach(lc, c->tables)
 		if (((TkCapturedTable *) lfirst(lc))->options != NIL)
 		(void) passes(c, "config", check_of_table, lfirst(lc));
+}
+
+static bool
+is_old_setting(const TkSetting *setting)
+{
+	for (size_t i = 0; i < lengthof(old_names); i++)
+		if (strcmp(setting->name, old_names[i][1]) == 0)
+			return true;
+	return strcmp(setting->name, "sanitize.field.names") == 0 || tk_has_suffix(setting, ".delete.handling.mode") ||
+		tk_has_suffix(setting, ".drop.tombstones");
+}
+
+void
+tk_warn_of_old_settings(const TkConnector *c)
+{
+	List	   *names = NIL;
+	ListCell   *lc;
+
+	foreach(lc, c->settings)
+	{
+		const TkSetting *setting = (const TkSetting *) lfirst(lc);
+
+		if (setting->fate == TK_FATE_TRANSLATED && is_old_setting(setting))
+			names = lappend(names, tk_show_setting(setting));
+	}
+	if (names != NIL)
+		ereport(WARNING,
+				(errmsg("the script follows properties that Debezium 3.7 ignores: %s", tk_join(names, ", ")),
+				 errdetail("They are read as older versions read them."),
+				 errhint("If the connector's version ignores them too, remove them and call the function again.")));
 }
 
 void

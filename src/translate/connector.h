@@ -139,6 +139,9 @@ extern void tk_add_option(TkConnector *c, const char *setting, const char *optio
 /* Refuses the configuration if the options don't fit together. */
 extern void tk_check_added_options(TkConnector *c);
 
+/* Warns of the settings that were translated although Debezium 3.7 ignores them. */
+extern void tk_warn_of_old_settings(const TkConnector *c);
+
 extern void tk_add_note(TkConnector *c, const char *note);
 
 /* Returns the parts between the separators, trimmed and without empty ones: a List of char *. */

@@ -28,6 +28,7 @@ translate_config(const char *config, const char *server)
 {
 	TkConnector c = {.settings = tk_read_config(config)};
 
+	tk_read_debezium_server(&c);
 	tk_translate_source(&c);
 	tk_translate_records(&c);
 	tk_read_converters(&c);
@@ -41,6 +42,7 @@ translate_config(const char *config, const char *server)
 	tk_judge_other_settings(&c);
 	tk_check_added_options(&c);
 	tk_report_refusals(&c);
+	tk_warn_of_old_settings(&c);
 	return tk_write_script(&c, server);
 }
 

@@ -96,7 +96,8 @@ static const TkSettingRule connector_rules[] = {
 	{"incremental.snapshot.*", NULL, SIGNALS},
 	{"signal.*", NULL, SIGNALS},
 	{"notification.*", NULL, "the pipeline sends no notifications; see its option snapshot_metadata"},
-	{"heartbeat.interval.ms", NULL, HEARTBEATS},
+	{"heartbeat.interval.ms", NULL, "the pipeline releases WAL without heartbeats, and sends none; "
+	"its option watermark_interval writes records of another form"},
 	{"heartbeat.action.query", NULL, HEARTBEATS},
 	{"heartbeat.topics.prefix", NULL, HEARTBEATS},
 	{"topic.heartbeat.prefix", NULL, HEARTBEATS},
@@ -112,7 +113,6 @@ static const TkSettingRule connector_rules[] = {
 	{"money.fraction.digits", "2", "money always has two digits after the point"},
 	{"unavailable.value.placeholder", "__debezium_unavailable_value", "the placeholder cannot be changed"},
 	{"toasted.value.placeholder", "__debezium_unavailable_value", "the placeholder cannot be changed"},
-	{"skip.messages.without.change", "false", "the pipeline also sends updates that change no column"},
 	{"xmin.fetch.interval.ms", "0", "source.xmin is always null"},
 	{"truncate.handling.mode", "skip", "use skipped.operations"},
 	{"source.struct.version", "v2", "source would have other fields"},

@@ -89,6 +89,8 @@ translate_operations(TkConnector *c)
 	else if ((c->operations & TK_OP_INSERT) == 0)
 		tk_add_note(c, "Without inserts the pipeline sends no snapshot, which the connector does.");
 
+	if (tk_take_bool(c, "skip.messages.without.change", false))
+		tk_add_option(c, NULL, "skip_unchanged", "true");
 	c->tombstones = tk_take_bool(c, "tombstones.on.delete", true);
 	c->transaction_metadata = tk_take_bool(c, "provide.transaction.metadata", false);
 	if (c->transaction_metadata)

@@ -9,6 +9,9 @@
 
 #include "translate/connector.h"
 
+/* debezium_server.c: if the settings are those of that program, they become a connector's */
+extern void tk_read_debezium_server(TkConnector *c);
+
 /* source.c: the slot, the publication and the snapshot */
 extern void tk_translate_source(TkConnector *c);
 

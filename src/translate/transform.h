@@ -30,6 +30,7 @@ typedef struct TkTransform
 	/* of a router; NULL: they are refused */
 	TkRegex    *regex;
 	char	   *replacement;
+	List	   *key_members;	/* of its rule, for the field that it adds to keys; NIL: it adds none */
 
 	/* of EventRouter: the rules (char *) of the routers after it */
 	List	   *later_rules;

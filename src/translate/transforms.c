@@ -15,6 +15,7 @@
 
 #define CONNECT "org.apache.kafka.connect.transforms."
 #define DEBEZIUM "io.debezium.transforms."
+#define UNIQUENESS "key.enforce.uniqueness"
 
 typedef struct TransformClass
 {
@@ -32,7 +33,10 @@ static const TransformClass classes[] = {
 };
 
 static const TkSettingRule logical_router_rules[] = {
-	{"key.field.*", NULL, "key.enforce.uniqueness is off"},
+	{"key.field.name", NULL, UNIQUENESS " is off"},
+	{"key.field.regex", NULL, UNIQUENESS " is off"},
+	{"key.field.replacement", NULL, "it belongs to key.field.regex"},
+	{"logical.destination.cache.size", NULL, "tuning of the transformation"},
 	{"schema.name.adjustment.mode", "none", "set it for the connector instead"},
 	{"logical.table.cache.size", NULL, "tuning of the transformation"},
 	{NULL, NULL, NULL}
@@ -63,6 +67,29 @@ read_predicate(TkConnector *c, TkTransform *transform)
 		transform->predicate = tk_take_regex(c, pattern, tk_take(c, pattern, NULL), TK_REGEX_TOPIC);
 }
 
+/* Returns the members of a rule for the field that tells the tables' keys apart. */
+static List *
+read_key_field(TkConnector *c, const TkTransform *router)
+{
+	const char *name = tk_take(c, tk_setting_of(router, "key.field.name"), "__dbz__physicalTableIdentifier");
+	List	   *members = list_make1(tk_write_member("key_field", tk_write_string(name)));
+	char	   *pattern = tk_setting_of(router, "key.field.regex");
+	char	   *replacement = tk_setting_of(router, "key.field.replacement");
+	const TkRegex *regex;
+	const char *value;
+
+	if (tk_take(c, pattern, NULL) == NULL)
+		return members;
+	if (tk_take(c, replacement, NULL) == NULL)
+		tk_refuse_setting(c, replacement, "it is missing");
+	regex = tk_take_regex(c, pattern, tk_take(c, pattern, NULL), TK_REGEX_TOPIC);
+	value = regex != NULL ? tk_take_replacement(c, replacement, tk_take(c, replacement, "$0"), pattern, regex) : NULL;
+	if (value == NULL)
+		return members;
+	members = lappend(members, tk_write_member("key_pattern", tk_write_string(regex->pattern)));
+	return lappend(members, tk_write_member("key_value", tk_write_string(value)));
+}
+
 static void
 read_router(TkConnector *c, TkTransform *router)
 {
@@ -71,9 +98,8 @@ read_router(TkConnector *c, TkTransform *router)
 	char	   *replacement = tk_setting_of(router, logical ? "topic.replacement" : "replacement");
 	const char *java = tk_take(c, replacement, NULL);
 
-	if (logical && tk_take_bool(c, tk_setting_of(router, "key.enforce.uniqueness"), true))
-		tk_refuse_setting(c, tk_setting_of(router, "key.enforce.uniqueness"),
-						  "keys would lack the field with the table");
+	if (logical && tk_take_bool(c, tk_setting_of(router, UNIQUENESS), true))
+		router->key_members = read_key_field(c, router);
 	if (logical)
 		tk_judge_settings(c, router->prefix, logical_router_rules);
 
@@ -137,6 +163,7 @@ static void
 follow_chain(TkConnector *c, const List *chain, const char *topic, TkCapturedTable *table)
 {
 	int			before = 0;
+	bool		has_key_field = false;
 	const ListCell *lc;
 
 	foreach(lc, chain)
@@ -160,8 +187,14 @@ follow_chain(TkConnector *c, const List *chain, const char *topic, TkCapturedTab
 			table->outbox |= transform->kind == TK_TRANSFORM_OUTBOX;
 		}
 		groups = transform->replacement != NULL ? tk_match_topic(transform->regex, topic) : NIL;
-		if (groups != NIL)
-			topic = tk_fill_replacement(transform->replacement, groups);
+		if (groups == NIL)
+			continue;
+		topic = tk_fill_replacement(transform->replacement, groups);
+		if (transform->key_members != NIL && (table == NULL || has_key_field))
+			tk_refuse_setting(c, tk_setting_of(transform, UNIQUENESS), "%s",
+							  table == NULL ? "the keys of the records BEGIN and END would lack the field" :
+							  "another router has added a field to the same keys");
+		has_key_field |= transform->key_members != NIL;
 	}
 }
 
@@ -189,6 +222,22 @@ write_router_rule(const TkTransform *router)
 	return tk_write_rule(pattern, router->replacement);
 }
 
+/* ExtractField takes one column out of the key, and drops the field of a router. */
+static bool
+has_bare_keys(const List *chain)
+{
+	const ListCell *lc;
+
+	foreach(lc, chain)
+	{
+		const TkTransform *transform = (const TkTransform *) lfirst(lc);
+
+		if (transform->kind == TK_TRANSFORM_EXTRACT_KEY && (transform->predicate == NULL || transform->tables != NIL))
+			return true;
+	}
+	return false;
+}
+
 /* Returns the pipeline's rules, and gives each EventRouter those that follow it. */
 static List *
 collect_rules(const List *chain)
@@ -214,6 +263,8 @@ collect_rules(const List *chain)
 		members = lappend(members, tk_write_member("shared", "true"));
 		if (router->kind == TK_TRANSFORM_LOGICAL_ROUTE)
 			members = lappend(members, tk_write_member("rename_schemas", "true"));
+		if (!has_bare_keys(chain))
+			members = list_concat(members, router->key_members);
 		rules = lappend(rules, tk_write_object(members));
 	}
 	return rules;

@@ -28,7 +28,7 @@ use TransactionalKafka;
 # sql/from_debezium.sql has the options of the configurations that are left out.
 my $thorough = is_check_all() || $ENV{TK_CONNECTORS};
 my $partitions = $thorough ? 3 : 1;
-my %left_out = map { $_ => 1 } $thorough ? () : qw(archive old_names);
+my %left_out = map { $_ => 1 } $thorough ? () : qw(archive old_names tenants tenants_avro tenants_unwrapped);
 my $database = 'shop';
 my $timeout = $PostgreSQL::Test::Utils::timeout_default;
 my $folder = $ENV{TK_CONNECTORS} || dirname(__FILE__) . '/../../oracle/connectors';
@@ -171,11 +171,33 @@ sub clean_up
 	return;
 }
 
+# Returns the text with the properties of a KafkaConnector, or of a list of ?expand=info with one connector.
+sub unwrap_configuration
+{
+	my ($text) = @_;
+	my $json = JSON::XS->new->utf8;
+	my $object = eval { $json->decode($text) } // return $text;
+	my ($spec, @entries) = ($object->{spec}, grep { ref eq 'HASH' && $_->{info} } values %$object);
+
+	return $json->encode({ %{ $spec->{config} }, 'connector.class' => $spec->{class} }) if $spec;
+	return @entries == 1 ? $json->encode($entries[0]->{info}) : $text;
+}
+
+# Debezium 3.7 would ignore or refuse these properties, so it has run with others in their place.
+sub describe_rewriting
+{
+	my ($case) = @_;
+	my ($original, $run) = map { $_ // {} } @$case{qw(original properties)};
+	my @names = grep { defined $original->{$_} && $original->{$_} ne ($run->{$_} // "\0") } sort keys %$original;
+
+	return @names ? ' (rewritten for Debezium 3.7: ' . join(', ', @names) . ')' : '';
+}
+
 sub run_case
 {
 	my ($case) = @_;
 
-	$case->{original} = $worker->parse_configuration($case->{text});
+	$case->{original} = $worker->parse_configuration(unwrap_configuration($case->{text}));
 	$case->{properties} = rename_old_options($case->{original});
 	$case->{registry} = ($registry //= SchemaRegistry->new)->url
 	  if grep { uses_avro($case->{properties}, $_) } qw(key value);
@@ -218,7 +240,7 @@ foreach my $file (bsd_glob("$folder/*.{json,properties}"))
 	clean_up();
 
 	my ($verdict, $reason) = judge_case($case);
-	my $line = "$case->{name} $verdict: $reason";
+	my $line = "$case->{name} $verdict: $reason" . describe_rewriting($case);
 
 	$verdicts{$verdict}++;
 	$matching //= $case if $verdict eq 'matches';
