@@ -45,6 +45,8 @@ tk_plan_relation(TkRelation *relation, MemoryContext context)
 		tk_plan_outbox(relation, entry->layout, context);
 	if (relation->outbox.routed)
 		return;
+	relation->key_tag.field = name.key_tag.field;
+	relation->key_tag.value = name.key_tag.field != NULL ? MemoryContextStrdup(context, name.key_tag.value) : NULL;
 	relation->renames = entry != NULL && entry->renames.n > 0 ? entry->renames : tk_pipeline->options->renames;
 	tk_plan_records(relation, context);
 }
@@ -373,7 +375,8 @@ tk_emit_row(const TkRowChange *row)
 		tk_emit_outbox(&delivery, &row->change);
 		return;
 	}
-	if (unlikely(!tk_has_records(tk_pipeline->options->envelope, tk_encode_options, row->change.operation)))
+	if (unlikely(!tk_has_records(tk_pipeline->options->envelope, tk_encode_options, row->change.operation) ||
+				 tk_truncates_others(tk_pipeline->options->envelope, &row->change)))
 	{
 		leave_out_change(&row->change);
 		return;

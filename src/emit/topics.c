@@ -26,6 +26,7 @@
 #include "utils/syscache.h"
 
 #include "emit/skips.h"
+#include "emit/tag_holders.h"
 #include "emit/topics.h"
 #include "kafka/client/progress_topic.h"
 #include "kafka/wire/kafka_survey.h"
@@ -693,10 +694,13 @@ claim(Oid relid, const char *schema, const char *table, TkTableTrouble *trouble)
 		return NULL;
 	}
 	rival = rival_of(relid, route, name.chosen);
+	if (!OidIsValid(rival))
+		rival = tk_claim_key_tag(relid, &name);
 	if (OidIsValid(rival))
 	{
-		trouble->reason = psprintf("tables %s and \"%s.%s\" would share the topic \"%s\"",
-								   tk_to_utf8(tk_qualified_name(rival)), schema, table, route->to.topic);
+		trouble->reason = psprintf("tables %s and \"%s.%s\" would share the topic \"%s\"%s",
+								   tk_to_utf8(tk_qualified_name(rival)), schema, table, route->to.topic,
+								   name.key_tag.field != NULL ? " without different values in a key_field" : "");
 		trouble->hint = "Give one of them a topic of its own with kafka.set_table(), then CALL kafka.resume().";
 		return NULL;
 	}

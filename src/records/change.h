@@ -134,6 +134,7 @@ typedef struct TkRelation
 	TkColumn   *columns;
 	int			nkeys;			/* 0: the records' key is null */
 	const int  *keys;			/* indexes into columns, in the order of the key */
+	TkKeyTag	key_tag;
 	const char *missing_key;	/* a column of the key that isn't published: no row can be sent; NULL: none */
 	const char *missing_outbox; /* why the columns are not those that its outbox needs, as "has ..."; NULL: they
 								 * are */

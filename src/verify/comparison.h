@@ -12,6 +12,7 @@
 #include "lib/bloomfilter.h"
 #include "lib/stringinfo.h"
 #include "nodes/pg_list.h"
+#include "utils/hsearch.h"
 
 #include "server/runtime/verification.h"
 #include "verify/items.h"
@@ -48,6 +49,17 @@ typedef struct TkFindings
 	List	   *examples;		/* of JSON objects, as text in UTF-8 */
 } TkFindings;
 
+/* What tenants.c knows of a topic whose keys have tags.  These are digests as in TkKeyDigest. */
+typedef struct TkTenants
+{
+	HTAB	   *known;			/* whose the other tags are; NULL: the table's keys have no tag */
+	uint64		own;
+	uint64		signature;		/* of the tags that count as the table's */
+	uint64		former[32];		/* other tags, or 0 for none, under which the table has records */
+	int			nformer;
+	bool		has_doubt;		/* there may be more */
+} TkTenants;
+
 typedef struct TkComparison
 {
 	const TkVerifyRequest *request;
@@ -58,7 +70,7 @@ typedef struct TkComparison
 
 	/* The table, as table.c describes it */
 	const char *topic;			/* NULL: it has none */
-	bool		chosen_topic;	/* the option topic has named it */
+	bool		chosen_topic;	/* other tables may have it too, and keys have no tag */
 	int			ncolumns;
 	int			operations;		/* TK_OP_* bits that are sent */
 	List	   *masked_key;		/* names of the key's columns that have masks, in UTF-8 */
@@ -90,6 +102,7 @@ typedef struct TkComparison
 	uint64		former_shapes[32];	/* of the keys that this table has had */
 	int			nformer_shapes;
 	int64		former_deleted_ms;	/* timestamp of the latest delete of such a key; 0: there is none */
+	TkTenants	tenants;
 	int64		foreign_records;
 	int64		damaged_records;
 

@@ -27,6 +27,7 @@
 typedef struct Facts
 {
 	const TkDefinition *d;
+	Oid			relid;
 	const TkTableEntry *entry;	/* NULL: the table has no options */
 	const char *topic;
 	uint64		all_kinds;		/* of the table's warnings, also dismissed ones */
@@ -137,7 +138,7 @@ static const char *
 find_ban_on_deletes(const Facts *facts)
 {
 	const TkTableEntry *entry = facts->entry;
-	int			causes = tk_causes_of_kept_keys(tk_find_kept_keys(facts->d, facts->topic));
+	int			causes = tk_causes_of_kept_keys(tk_find_kept_keys(facts->d, facts->relid, facts->topic));
 
 	if (find_mode(facts->d) != TK_AUTO_REPAIR_ALL)
 		return "stale keys stay, because the option auto_repair is \"rows\"";
@@ -213,7 +214,7 @@ TkRepairPlan
 tk_plan_repair(int32 pipeline_id, Oid relid)
 {
 	TkRepairPlan plan = {.relid = relid,.due_at = DT_NOEND};
-	Facts		facts = {.d = find_definition(pipeline_id)};
+	Facts		facts = {.d = find_definition(pipeline_id),.relid = relid};
 
 	if (facts.d == NULL || tk_tables_with_topics(facts.d, list_make1_oid(relid)) == NIL)
 		return plan;

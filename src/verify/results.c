@@ -80,6 +80,9 @@ explain_result(const TkComparison *c)
 	if (c->misplaced > 0)
 		add_reason(&reasons, psprintf(INT64_FORMAT " rows have records that their deletes will miss, in another "
 									  "partition or with other bytes of the key; a new topic has none", c->misplaced));
+	if (c->tenants.has_doubt)
+		add_reason(&reasons, "the topic has keys that may be this table's from before it got new ones, but their "
+				   "records don't prove that; a new topic has none");
 	if (c->unsent_child != NULL)
 		add_reason(&reasons, psprintf("the rows of its child %s are not sent, and were not compared", c->unsent_child));
 	if (c->found.keys[TK_FOUND_EXPIRED] > 0)
@@ -153,7 +156,7 @@ settle_warnings(const TkComparison *c)
 
 	if (keys[TK_FOUND_STALE] > 0)
 		kinds &= ~tk_kinds_with_remedy(TK_REMEDY_DELETE_STALE);
-	if (c->misplaced > 0)
+	if (c->misplaced > 0 || c->tenants.has_doubt)
 		kinds &= ~TK_WARNINGS_OF_NEW_KEYS;
 	if (c->loses_values && !c->request->repair)
 		kinds &= ~TK_WARNING_BIT(TK_WARNING_VALUE_MISSING);
@@ -173,7 +176,7 @@ tk_store_result(const TkComparison *c)
 		replace_row(c);
 	settle_warnings(c);
 	if (c->no_verdict == NULL && c->found.keys[TK_FOUND_STALE] + c->found.keys[TK_FOUND_UNSETTLED] == 0)
-		tk_forget_kept_keys(tk_pipeline->definition, c->topic, c->seen_kept_keys);
+		tk_forget_kept_keys(tk_pipeline->definition, c->relid, c->topic, c->seen_kept_keys);
 	if (c->request->automatic)
 		tk_finish_attempt(c, explain_result(c));
 	SPI_finish();

@@ -36,6 +36,7 @@
 #include "verify/reading.h"
 #include "verify/rows.h"
 #include "verify/table.h"
+#include "verify/tenants.h"
 
 /* Begins a subtransaction, whose end releases the locks.  The catalog is read as it is now. */
 static void
@@ -174,11 +175,14 @@ describe_member(TkComparison *c, Relation member)
 	if (RelationGetRelid(member) == c->relid)
 	{
 		const TkTableEntry *entry = tk_table_entry(c->relid);
+		TkKeyTag	tag = table->relation->key_tag;
 
 		if (tk_has_compression(member))
 			deny_verdict(c, "the hypertable has compression, which hides rows from the pipeline");
-		c->chosen_topic = tk_names_of_table(tk_pipeline->definition, c->relid, entry)->chosen;
+		c->chosen_topic = tk_names_of_table(tk_pipeline->definition, c->relid, entry)->chosen && tag.field == NULL;
 		c->ncolumns = tk_choose_read_columns(tk_reader, table->relation);
+		if (tag.field != NULL && (obstacle = tk_describe_tenants(c, &tag)) != NULL)
+			deny_verdict(c, obstacle);
 		c->operations = tk_get_table(member, TK_OP_DELETE)->sent;
 		if (tk_pipeline->options->layout.deletes == TK_DELETES_DROP)
 			c->operations &= ~TK_OP_DELETE;
@@ -260,7 +264,7 @@ describe_table(TkComparison *c)
 	c->nshapes = make_hash_set(c->key_shapes, c->nshapes);
 
 	c->signature = hash_bytes_extended((const unsigned char *) c->key_shapes, c->nshapes * sizeof(uint64), 1);
-	c->signature = add_to_signature(c->signature, c->topic);
+	c->signature = add_to_signature(c->signature + c->tenants.signature, c->topic);
 	for (int i = 0; i < c->ncolumns; i++)
 		c->signature = add_to_signature(c->signature, tk_read_column_name(tk_reader, i));
 	c->outdated = former != 0 && former != c->signature;
@@ -296,7 +300,7 @@ static void
 note_topic(TkComparison *c)
 {
 	MemoryContextSwitchTo(TopTransactionContext);
-	c->seen_kept_keys = tk_find_kept_keys(tk_pipeline->definition, c->topic);
+	c->seen_kept_keys = tk_find_kept_keys(tk_pipeline->definition, c->relid, c->topic);
 	c->loses_values = (c->warned_kinds & TK_WARNING_BIT(TK_WARNING_VALUE_MISSING)) != 0 && may_be_compacted(c->topic);
 }
 

@@ -13,7 +13,6 @@
 #include "utils/memutils.h"
 #include "utils/timestamp.h"
 
-#include "kafka/client/kafka_conf.h"
 #include "protocol/pipeline.h"
 #include "server/catalog/catalog.h"
 #include "server/catalog/gate.h"
@@ -26,6 +25,7 @@
 #include "verify/rounds.h"
 #include "verify/table.h"
 #include "verify/tables.h"
+#include "verify/tenants.h"
 
 /* A table is compared so often at most if it is altered each time, or its topic loses unread records. */
 #define BEGINNINGS_MAX 3
@@ -38,14 +38,6 @@ typedef struct Topic
 
 /* The topics that the pipelines of this database have in our cluster */
 static HTAB *topics;
-
-static const char *
-find_brokers(const TkKafkaConf *conf)
-{
-	const char *brokers = conf != NULL ? tk_conf_value(conf, "bootstrap.servers") : NULL;
-
-	return brokers != NULL ? brokers : "";
-}
 
 static void
 count_tables_of_topics(const TkDefinition *d)
@@ -77,7 +69,7 @@ plan_tables(const TkVerifyRequest *request)
 	topics = hash_create("transactional_kafka verified topics", 64, &control, HASH_ELEM | HASH_STRINGS);
 	foreach(lc, tk_definitions_at_home())
 	{
-		if (strcmp(find_brokers(tk_server_conf(lfirst(lc))), find_brokers(tk_pipeline->conf)) == 0)
+		if (tk_writes_to_our_cluster(lfirst(lc)))
 			count_tables_of_topics(lfirst(lc));
 	}
 	published = tk_tables_with_topics(tk_pipeline->definition, NIL);
@@ -137,7 +129,7 @@ compare_table(TkComparison *c)
 {
 	tk_describe_compared_table(c);
 	c->sends_expired |= c->request->repair && (c->request->send_expired || may_lack_rows(c));
-	if (c->no_verdict == NULL && is_shared(c->topic))
+	if (c->no_verdict == NULL && c->tenants.known == NULL && is_shared(c->topic))
 		c->no_verdict = "the topic is shared: another table or pipeline of this database has it, too";
 	if (tk_can_go_on(c))
 		tk_compare_in_rounds(c);

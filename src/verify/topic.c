@@ -16,6 +16,7 @@
 #include "server/runtime/verify_progress.h"
 #include "verify/former_keys.h"
 #include "verify/reading.h"
+#include "verify/tenants.h"
 #include "verify/topic.h"
 
 #define ANSWER_MS 30000
@@ -265,8 +266,15 @@ add_record(TkComparison *c, const TkConsumed *record, const TkRawRecord *raw)
 		note_keyless(c, record, kind, readable && judge_source(c, raw, &row) != 0, &stamp);
 		return;
 	}
-	flags = judge_owner(c, raw, kind, &row, key.shape);
-	note_keyed(c, record, kind, flags);
+	if (key.tag == c->tenants.own)
+	{
+		flags = judge_owner(c, raw, kind, &row, key.shape);
+		note_keyed(c, record, kind, flags);
+	}
+	else if (tk_has_former_tag(c, key.tag, &kind, &row, judge_source(c, raw, &row)))
+		flags = TK_ITEM_OTHER_SHAPE | TK_ITEM_FORMER_KEY;
+	else
+		return;
 	if (!tk_may_be_suspect(c, &key))
 		return;
 

@@ -5,6 +5,8 @@
  * A repair can't tell why a key is stale.  Without these rows, a TRUNCATE would let auto_repair delete the keys of a
  * partition that was dropped a year ago.  Warnings can't prevent that, because users dismiss and ignore them, and
  * because they end with their table.  So a row stays until a verification has found no stale key in the topic.
+ *
+ * If tags tell apart the tables of a topic, a verification sees the keys of only one.  So each has rows of its own.
  */
 #include "postgres.h"
 
@@ -22,13 +24,37 @@ tk_remembers_kept_keys(void)
 	return !IsBinaryUpgrade && OidIsValid(tk_own_table("kept_keys"));
 }
 
-List *
-tk_find_kept_keys(const TkDefinition *d, const char *topic)
+/* Returns the column "table" of the rows that the table writes. */
+static Oid
+find_share(const TkDefinition *d, Oid table)
 {
+	return tk_names_of_table(d, table, tk_load_table_entry(d, table))->key_tag.field != NULL ? table : InvalidOid;
+}
+
+/* InvalidOid stands for the whole topic.  whole_too: a share also gets the rows that concern any table. */
+static List *
+find_rows_of_share(const TkDefinition *d, const char *topic, Oid share, bool whole_too)
+{
+	List	   *rows = NIL;
+	ListCell   *lc;
+
 	if (!tk_remembers_kept_keys())
 		return NIL;
-	return tk_find_rows("kept_keys",
-						TK_CELLS(TK_OF_PIPELINE(d->pipeline_id), TK_CELL("topic", CStringGetTextDatum(topic))));
+	foreach(lc, tk_find_rows("kept_keys",
+							 TK_CELLS(TK_OF_PIPELINE(d->pipeline_id), TK_CELL("topic", CStringGetTextDatum(topic)))))
+	{
+		Oid			its = DatumGetObjectId(tk_get_value(lfirst(lc), "table"));
+
+		if (!OidIsValid(share) || its == share || (whole_too && !OidIsValid(its)))
+			rows = lappend(rows, lfirst(lc));
+	}
+	return rows;
+}
+
+List *
+tk_find_kept_keys(const TkDefinition *d, Oid table, const char *topic)
+{
+	return find_rows_of_share(d, topic, find_share(d, table), true);
 }
 
 int
@@ -44,15 +70,17 @@ tk_causes_of_kept_keys(const List *rows)
 
 /* The row is always a new one, because a verification that is under way may be about to delete the older ones. */
 static void
-add_causes(const TkDefinition *d, const char *topic, int causes)
+add_causes(const TkDefinition *d, Oid table, const char *topic, int causes)
 {
-	List	   *older = tk_find_kept_keys(d, topic);
+	Oid			share = find_share(d, table);
+	List	   *older = find_rows_of_share(d, topic, share, false);
 	ListCell   *lc;
 
 	foreach(lc, older)
 		(void) tk_delete_row(lfirst(lc));
 	tk_insert_row("kept_keys",
 				  TK_CELLS(TK_OF_PIPELINE(d->pipeline_id), TK_CELL("topic", CStringGetTextDatum(topic)),
+						   TK_CELL("table", ObjectIdGetDatum(share)),
 						   TK_CELL("causes", Int32GetDatum(causes | tk_causes_of_kept_keys(older))),
 						   TK_CELL("latest", TimestampTzGetDatum(GetCurrentTimestamp()))));
 }
@@ -61,16 +89,16 @@ void
 tk_keep_keys(const TkDefinition *d, Oid table, TkKeyLoss cause)
 {
 	if (tk_remembers_kept_keys())
-		add_causes(d, tk_topic_of_table(d, table, tk_load_table_entry(d, table)), (int) cause);
+		add_causes(d, table, tk_topic_of_table(d, table, tk_load_table_entry(d, table)), (int) cause);
 }
 
 void
-tk_pass_on_kept_keys(const TkDefinition *d, const char *old_topic, const char *topic)
+tk_pass_on_kept_keys(const TkDefinition *d, Oid table, const char *old_topic, const char *topic)
 {
-	int			causes = tk_causes_of_kept_keys(tk_find_kept_keys(d, old_topic));
+	int			causes = tk_causes_of_kept_keys(tk_find_kept_keys(d, table, old_topic));
 
 	if (causes != 0)
-		add_causes(d, topic, causes);
+		add_causes(d, table, topic, causes);
 }
 
 static TimestampTz
@@ -80,12 +108,12 @@ get_time(const TkRow *row)
 }
 
 void
-tk_forget_kept_keys(const TkDefinition *d, const char *topic, const List *seen)
+tk_forget_kept_keys(const TkDefinition *d, Oid table, const char *topic, const List *seen)
 {
 	const ListCell *row;
 	const ListCell *lc;
 
-	foreach(row, tk_find_kept_keys(d, topic))
+	foreach(row, find_rows_of_share(d, topic, find_share(d, table), false))
 	{
 		foreach(lc, seen)
 		{

@@ -18,13 +18,13 @@ extern bool tk_remembers_kept_keys(void);
 extern void tk_keep_keys(const TkDefinition *d, Oid table, TkKeyLoss cause);
 
 /* Changes that were meant for one topic go to another. */
-extern void tk_pass_on_kept_keys(const TkDefinition *d, const char *old_topic, const char *topic);
+extern void tk_pass_on_kept_keys(const TkDefinition *d, Oid table, const char *old_topic, const char *topic);
 
-/* Returns a topic's rows of kafka.kept_keys, and the TkKeyLoss bits of such rows. */
-extern List *tk_find_kept_keys(const TkDefinition *d, const char *topic);
+/* Returns the rows of kafka.kept_keys that concern a table's keys in a topic, and the TkKeyLoss bits of such rows. */
+extern List *tk_find_kept_keys(const TkDefinition *d, Oid table, const char *topic);
 extern int	tk_causes_of_kept_keys(const List *rows);
 
-/* A verification has seen these rows, and then found no stale key in the topic. */
-extern void tk_forget_kept_keys(const TkDefinition *d, const char *topic, const List *seen);
+/* A verification has seen these rows, and then found no stale key of the table. */
+extern void tk_forget_kept_keys(const TkDefinition *d, Oid table, const char *topic, const List *seen);
 
 #endif							/* TK_KEPT_KEYS_H */

@@ -476,7 +476,7 @@ tk_settle_old_topics(const TkDefinition *d, Oid table)
 			continue;
 		if (DatumGetLSN(tk_get_value(row, "lsn")) > find_sent_position(d))
 		{
-			tk_pass_on_kept_keys(d, tk_get_text(row, "topic"), TextDatumGetCString(topic));
+			tk_pass_on_kept_keys(d, table, tk_get_text(row, "topic"), TextDatumGetCString(topic));
 			(void) tk_update_row(row, TK_CELLS(TK_CELL("topic", topic)));
 		}
 		else

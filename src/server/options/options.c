@@ -61,6 +61,7 @@ static const OptionSpec pipeline_specs[] = {
 	{"conventions", OPTION_WORD, PIPELINE(layout.like_debezium), false, {{"own", false}, {"debezium", true}}},
 	{"context_headers", OPTION_BOOL, PIPELINE(layout.context_headers), false},
 	{"operations", OPTION_FLAGS, PIPELINE(operations), TK_OP_INSERT | TK_OP_UPDATE | TK_OP_DELETE, OPERATIONS},
+	{"skip_unchanged", OPTION_BOOL, PIPELINE(skip_unchanged), false},
 	{"origin", OPTION_WORD, PIPELINE(any_origin), true, {{"any", true}, {"none", false}}},
 	{"json", OPTION_WORD, PIPELINE(json), TK_JSON_DEFAULT, {{"string", TK_JSON_STRING}, {"inline", TK_JSON_INLINE}}},
 	{"scalars", OPTION_WORD, PIPELINE(scalars), TK_SCALARS_READABLE,
@@ -382,6 +383,8 @@ tk_check_table_options(const TkTableOptions *table, const char *what)
 		other = "mask";
 	else if (table->renames.n > 0)
 		other = "rename";
+	else if (table->outbox != NULL && tk_has_key_fields(table->outbox->rules))
+		other = "key_field";
 	if (other != NULL)
 		ereport(ERROR,
 				(errcode(ERRCODE_INVALID_PARAMETER_VALUE),

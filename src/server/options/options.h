@@ -119,6 +119,7 @@ typedef struct TkPipelineOptions
 	bool		snapshot_metadata;	/* a record tells of each snapshot's end */
 	bool		resync_after_rewrite;	/* … and again when ALTER TABLE has rewritten their table */
 	bool		resend_shared_keys; /* after a delete, another row with the same key that isn't unique is sent */
+	bool		skip_unchanged; /* an UPDATE that changes no sent column has no record */
 	TkAutoRepair auto_repair;
 	bool		follow_name;	/* a table that gets the name of a sent one takes its place */
 	bool		set_replica_identity;	/* tables that have none get one */

@@ -13,6 +13,7 @@
 #include "regex/regex.h"
 #include "utils/builtins.h"
 
+#include "records/schema/schema.h"
 #include "server/options/patterns.h"
 #include "server/options/topic_naming.h"
 
@@ -48,6 +49,50 @@ apply_rule(const TkTopicRule *rule, char *topic)
 													   CStringGetTextDatum(rule->topic)));
 }
 
+/* Returns the rule whose result is the value of this one's key_field. */
+static TkTopicRule
+make_tag_rule(const TkTopicRule *rule)
+{
+	TkTopicRule result = {
+		.pattern = rule->key_pattern != NULL ? rule->key_pattern : rule->pattern,
+		.topic = rule->key_value != NULL ? rule->key_value : "\\&"
+	};
+
+	return result;
+}
+
+static void
+set_key_tag(const TkTopicRule *rule, TkTopicName *name)
+{
+	TkTopicRule of_tag = make_tag_rule(rule);
+	const char *value = rule->key_value != NULL ? apply_rule(&of_tag, name->topic) : NULL;
+
+	name->key_tag.field = rule->key_field;
+	name->key_tag.value = value != NULL ? value : pstrdup(name->topic);
+	name->shared_tag = rule->shared;
+	name->chosen = true;
+}
+
+bool
+tk_have_rival_tags(const TkTopicName *a, const TkTopicName *b)
+{
+	return a->key_tag.field != NULL && tk_is_same_tag(&a->key_tag, &b->key_tag) && strcmp(a->topic, b->topic) == 0 &&
+		!(a->shared_tag && b->shared_tag);
+}
+
+bool
+tk_has_key_fields(const List *rules)
+{
+	const ListCell *lc;
+
+	foreach(lc, rules)
+	{
+		if (((const TkTopicRule *) lfirst(lc))->key_field != NULL)
+			return true;
+	}
+	return false;
+}
+
 const char *
 tk_apply_topic_rules(const List *rules, TkTopicName *name)
 {
@@ -57,15 +102,19 @@ tk_apply_topic_rules(const List *rules, TkTopicName *name)
 	{
 		const TkTopicRule *rule = (const TkTopicRule *) lfirst(lc);
 		const char *topic = apply_rule(rule, name->topic);
+		const char *problem;
 
 		if (topic == NULL)
 			continue;
-		if (tk_topic_problem(topic) != NULL)
+		problem = rule->key_field != NULL && name->key_tag.field != NULL ? "keys would have a second key_field" :
+			tk_topic_problem(topic);
+		if (problem != NULL)
 		{
 			name->topic[0] = '\0';
-			return psprintf("after rule %d of the option topic_rules, %s", foreach_current_index(lc) + 1,
-							tk_topic_problem(topic));
+			return psprintf("after rule %d of the option topic_rules, %s", foreach_current_index(lc) + 1, problem);
 		}
+		if (rule->key_field != NULL)
+			set_key_tag(rule, name);
 		strlcpy(name->topic, topic, sizeof(name->topic));
 		if (rule->rename_schemas)
 			strlcpy(name->schemas, topic, sizeof(name->schemas));
@@ -98,6 +147,7 @@ tk_name_table_topic(const TkNaming *naming, const char *schema, const char *tabl
 	const char *problem = tk_route_topic(naming->prefix, naming->delimiter, schema, table, given, name->topic);
 
 	name->chosen = given != NULL;
+	name->key_tag.field = name->key_tag.value = NULL;
 	strlcpy(name->schemas, name->topic, sizeof(name->schemas));
 	if (problem == NULL && given == NULL)
 		problem = tk_apply_topic_rules(naming->rules, name);
@@ -169,10 +219,17 @@ tk_parse_topic_rules(const JsonbValue *value, List **rules)
 		if (object == NULL || !JsonContainerIsObject(object))
 			return "an array of objects, such as " RULE_EXAMPLE;
 		known = read_text(object, "pattern", &rule->pattern) + read_text(object, "topic", &rule->topic) +
-			read_bool(object, "shared", &rule->shared) + read_bool(object, "rename_schemas", &rule->rename_schemas);
+			read_bool(object, "shared", &rule->shared) + read_bool(object, "rename_schemas", &rule->rename_schemas) +
+			read_text(object, "key_field", &rule->key_field) + read_text(object, "key_value", &rule->key_value) +
+			read_text(object, "key_pattern", &rule->key_pattern);
 		if (known != (int) JsonContainerSize(object) || rule->pattern == NULL || rule->topic == NULL)
 			return "rules with the strings \"pattern\" and \"topic\", and optionally the booleans \"shared\" and "
-				"\"rename_schemas\"";
+				"\"rename_schemas\" and the strings \"key_field\", \"key_value\" and \"key_pattern\"";
+		if ((rule->key_value != NULL && rule->key_field == NULL) ||
+			(rule->key_pattern != NULL && rule->key_value == NULL))
+			return "rules that have \"key_value\" only with \"key_field\", and \"key_pattern\" only with both";
+		if (rule->key_field != NULL && (strlen(rule->key_field) >= NAMEDATALEN || !tk_is_identifier(rule->key_field)))
+			return "rules whose \"key_field\" has up to 63 letters, digits and underscores, and begins with no digit";
 		*rules = lappend(*rules, rule);
 	}
 	return NULL;
@@ -256,11 +313,16 @@ tk_check_topic_rules(const List *rules, const char *what)
 
 	foreach(lc, rules)
 	{
+		const TkTopicRule *rule = (const TkTopicRule *) lfirst(lc);
+		TkTopicRule of_tag = make_tag_rule(rule);
 		char	   *place = psprintf("rule %d in option \"topic_rules\" of %s", foreach_current_index(lc) + 1, what);
 		ErrorContextCallback callback = {error_context_stack, describe_rule, place};
 
 		error_context_stack = &callback;
-		check_rule((const TkTopicRule *) lfirst(lc));
+		check_rule(rule);
+		callback.arg = psprintf("key_value of %s, which is made like a topic", place);
+		if (rule->key_value != NULL)
+			check_rule(&of_tag);
 		error_context_stack = callback.previous;
 	}
 }

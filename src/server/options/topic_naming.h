@@ -12,6 +12,7 @@
 #include "nodes/pg_list.h"
 #include "utils/jsonb.h"
 
+#include "records/envelope/layout.h"
 #include "records/route.h"
 
 #define TK_DELIMITER_MAX 8
@@ -22,6 +23,9 @@ typedef struct TkTopicRule
 	char	   *topic;			/* the new name, with \1 and \& as in regexp_replace() */
 	bool		shared;			/* tables may get the same topic by this rule */
 	bool		rename_schemas;
+	char	   *key_field;		/* keys get a tag in this field; NULL: they don't */
+	char	   *key_pattern;	/* these two make its value, as the first two make the topic; NULL: the default */
+	char	   *key_value;
 } TkTopicRule;
 
 typedef struct TkNaming
@@ -38,6 +42,8 @@ typedef struct TkTopicName
 	char		schemas[TK_TOPIC_MAX + 2];	/* what the names of the schemas begin with */
 	bool		chosen;			/* the option "topic" or a shared rule has given it, so other tables may have it
 								 * too */
+	TkKeyTag	key_tag;
+	bool		shared_tag;		/* other tables may have the same tag too */
 } TkTopicName;
 
 /*
@@ -52,6 +58,11 @@ extern const char *tk_name_transaction_topic(const TkNaming *naming, TkTopicName
 
 /* Applies rules to a name that has a legal topic.  Returns NULL, or why the result is none. */
 extern const char *tk_apply_topic_rules(const List *rules, TkTopicName *name);
+
+/* Have two tables the same tag in the same topic, although that is not meant? */
+extern bool tk_have_rival_tags(const TkTopicName *a, const TkTopicName *b);
+
+extern bool tk_has_key_fields(const List *rules);
 
 /* Returns the topic "snapshot" or "dead_letter" of the pipeline.  No rule applies to these, so they are legal. */
 extern char *tk_own_topic(const TkNaming *naming, const char *suffix);

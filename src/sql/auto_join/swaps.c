@@ -155,16 +155,20 @@ warn_of_loss(const TkDefinition *d, const TkTouched *table)
 {
 	const char *name = quote_qualified_identifier(table->schema, table->name);
 	TkWarning	warning = {.kind = TK_WARNING_TABLE_GONE,.table = table->relid};
+	TkTopicName its;
 
+	(void) tk_name_table_topic(&d->routing.naming, tk_copy_name(table->schema), tk_copy_name(table->name), NULL, &its);
 	warning.reason = table->dropped ? psprintf("table %s was dropped, but its rows stay in its topic", name) :
 		psprintf("table %s has become %s, which is not sent, but its rows stay in its topic", name,
 				 tk_qualified_name(table->relid));
-	warning.hint = psprintf("Delete the topic, or accept that: SELECT kafka.dismiss_warnings(%s, kind => '%s').",
+	warning.hint = psprintf("%s: SELECT kafka.dismiss_warnings(%s, kind => '%s').",
+							its.key_tag.field != NULL ? "The topic is shared. Accept that" :
+							"Delete the topic, or accept that",
 							quote_literal_cstr(d->name), tk_warning_name(warning.kind));
 	tk_warn(d, &warning);
 }
 
-/* Rules may give both names of a table the same topic.  Then warns if the keys name another schema. */
+/* Rules may give both names of a table the same topic.  Then warns if the keys have another schema or tag. */
 static bool
 keeps_topic(const Pipeline *p, const TkTouched *table)
 {
@@ -175,7 +179,8 @@ keeps_topic(const Pipeline *p, const TkTouched *table)
 		tk_name_table_topic(&p->d->routing.naming, tk_copy_name(table->schema), tk_copy_name(table->name), NULL,
 							&before) != NULL || strcmp(before.topic, now->topic) != 0)
 		return false;
-	if (tk_keys_have_schemas(p->options) && strcmp(before.schemas, now->schemas) != 0)
+	if ((tk_keys_have_schemas(p->options) && strcmp(before.schemas, now->schemas) != 0) ||
+		!tk_is_same_tag(&before.key_tag, &now->key_tag))
 		tk_apply_bits(tk_make_sent_table(p->d, p->options, table->relid, NULL), TK_DIFF_KEY_COLUMNS);
 	return true;
 }

@@ -132,6 +132,7 @@ digest_key(const TkSentTable *table, TkRelation *shape)
 	if (plan->key_plan != NULL)
 		plan = plan->key_plan;
 	add_piece(&digest, plan, plan->key_head);
+	add_piece(&digest, plan, plan->key_tag);
 	add_text(&digest, plan->registered.key.text);
 	for (int i = 0; i < shape->nkeys; i++)
 		add_column(&digest, plan, &plan->keys[i], &shape->columns[shape->keys[i]]);
@@ -177,13 +178,15 @@ static bool
 describe_records(TkDescription *description, TkRelation *shape)
 {
 	const TkSentTable *table = description->table;
+	const TkTopicName *name = tk_names_of_table(table->d, table->relid, table->entry);
 	bool		hashed = false;
 
 	description->ncolumns = shape->ncolumns;
 	description->values = digest_values(table, shape);
 	description->unmasked_values = table->entry->masks != NIL ? digest_unmasked(table) : description->values;
 	tk_describe_shape_key(table, shape, NIL);
-	shape->schema_prefix = tk_names_of_table(table->d, table->relid, table->entry)->schemas;
+	shape->schema_prefix = name->schemas;
+	shape->key_tag = name->key_tag;
 	description->key = digest_key(table, shape);
 	for (int i = 0; i < shape->nkeys; i++)
 		description->hashed_key |= is_hashed(table, &shape->columns[shape->keys[i]]);

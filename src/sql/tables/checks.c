@@ -491,6 +491,35 @@ check_shared_topic(const TkDefinition *d, List *topics, int first, int end)
 	}
 }
 
+static int
+compare_tags(const ListCell *a, const ListCell *b)
+{
+	const TkKeyTag *x = &((const TableTopic *) lfirst(a))->name.key_tag;
+	const TkKeyTag *y = &((const TableTopic *) lfirst(b))->name.key_tag;
+	int			order = compare_topics(a, b);
+
+	return order != 0 ? order : strcmp(x->field != NULL ? x->value : "", y->field != NULL ? y->value : "");
+}
+
+static void
+check_key_tags(const TkDefinition *d, List *topics)
+{
+	list_sort(topics, compare_tags);
+	for (int i = 1; i < list_length(topics); i++)
+	{
+		const		TableTopic *topic = (const TableTopic *) list_nth(topics, i - 1);
+		const		TableTopic *next = (const TableTopic *) list_nth(topics, i);
+
+		if ((topic->meant || next->meant) && tk_have_rival_tags(&topic->name, &next->name))
+			ereport(ERROR,
+					(errcode(ERRCODE_DUPLICATE_OBJECT),
+					 errmsg("tables %s and %s of pipeline \"%s\" would have the same keys in topic \"%s\"",
+							topic->table, next->table, d->name, topic->name.topic),
+					 errdetail("Both have \"%s\" in the key_field.", topic->name.key_tag.value),
+					 errhint("If that is meant, give the rule in the option topic_rules \"shared\": true.")));
+	}
+}
+
 /*
  * Each table needs a legal topic, and two tables may share a topic only if it
  * was chosen for both.  The tables and their names come from one snapshot,
@@ -539,6 +568,8 @@ tk_check_topics(const TkDefinition *d, Oid object)
 			end++;
 		check_shared_topic(d, topics, first, end);
 	}
+	if (tk_has_key_fields(d->routing.naming.rules))
+		check_key_tags(d, topics);
 }
 
 static void

@@ -409,6 +409,10 @@ compare_names(MissedDdl *missed, const TkSentTable *table, const char *topic)
 							   &former);
 	foreach(lc, strcmp(former.topic, topic) != 0 ? tk_sent_leaves(table) : NIL)
 		note_deed(missed, table, TK_WARNING_RENAMED, TK_OP_INSERT, lfirst_oid(lc), "it or its schema was renamed");
+	if (strcmp(former.topic, topic) == 0 &&
+		!tk_is_same_tag(&former.key_tag, &tk_names_of_table(table->d, table->relid, table->entry)->key_tag))
+		note_deed(missed, table, TK_WARNING_KEY_CHANGED, TK_OP_UPDATE | TK_OP_DELETE, InvalidOid,
+				  "it or its schema was renamed");
 }
 
 static bool

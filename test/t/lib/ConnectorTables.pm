@@ -417,6 +417,10 @@ sub plan_tables
 	{
 		my (undef, @further) = @{ $table->{shape}->{changes} };
 
+		# These change nothing, or only a column that may be left out.
+		unshift @further, 'UPDATE @ SET name = name', q(UPDATE @ SET status = 'seen')
+		  if $properties->{'skip.messages.without.change'} && { @{ $table->{shape}->{columns} } }->{status};
+
 		# The EventRouter fails on the record of a TRUNCATE.
 		push @further, 'TRUNCATE @' if !$table->{router} || ($properties->{'skipped.operations'} // 't') =~ /t/;
 		push @changes, map { write_statement($table, $_) } @further, $table->{shape}->{rows}->[0];
