@@ -49,7 +49,7 @@ my $storage = query($node, q(SELECT reltoastrelid::regclass FROM pg_class WHERE 
 my $chunk = query($node, "SELECT min(ctid) FROM $storage WHERE chunk_id = (SELECT DISTINCT chunk_id FROM $storage ORDER BY 1 OFFSET 1 LIMIT 1)");
 query($node, "SELECT heap_force_kill('$storage', ARRAY['$chunk'::tid])");
 $node->psql('postgres', q(CALL kafka.create_pipeline('tr_damaged', 'kafka', '{damaged}', options => '{"topic_partitions": 1}')));
-is_stopped($node, 'tr_damaged', 'failed', 'existing row of table "public.damaged" can\'t be read: .* chunk number');
+is_stopped($node, 'tr_damaged', 'failed', 'existing row of table "public.damaged" can\'t be read: column "\w+": .* chunk number');
 $node->psql('postgres', q(CALL kafka.skip('tr_damaged')), stderr => \$notice);
 like($notice, qr/leaves out an existing row of table "public.damaged", key \{"id":2\}/, 'skip() names a row with a damaged value');
 is_deeply([ values_of('after.id', consume_until('tr_damaged.public.damaged', 2)) ], [ 1, 3 ], 'the copy goes on behind it');
