@@ -8,13 +8,43 @@
  */
 #include "postgres.h"
 
+#include "protocol/pipeline.h"
 #include "server/catalog/warnings.h"
+#include "server/options/options.h"
 #include "verify/former_keys.h"
+#include "verify/reading.h"
 
 static bool
 has_warning_of_key(const TkComparison *c)
 {
 	return (c->warned_kinds & TK_WARNINGS_OF_NEW_KEYS) != 0;
+}
+
+/*
+ * Struct{a=x,b=y} escapes nothing, so after the key has lost b it reads as one whose a is "x,b=y".  If a row really has
+ * such a value, its records still match it, and a delete of it only makes a repair send all rows again.
+ */
+bool
+tk_may_hide_former_fields(const TkComparison *c, TkBytes key)
+{
+	static TkBuffer json;
+	const TkLayout *layout = &tk_pipeline->options->layout;
+	bool		in_name = false;
+
+	if (!has_warning_of_key(c) || layout->key_format != TK_KEY_STRING || layout->bare_key)
+		return false;
+	tk_buffer_reset(&json, BLCKSZ);
+	if (!tk_append_key_json(tk_reader, key, &json) || json.failed)
+		return false;
+
+	/* A quote follows each comma between the fields that the reader has found. */
+	for (size_t i = 0; i < json.len; i++)
+	{
+		if (in_name && json.data[i] == '=')
+			return true;
+		in_name = json.data[i] == ',' || (in_name && json.data[i] != '"');
+	}
+	return false;
 }
 
 /* A source also proves a record that has none of the present columns, because all of them may have been renamed. */

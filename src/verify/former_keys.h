@@ -14,7 +14,10 @@
 extern bool tk_has_former_key(TkComparison *c, const TkRawRecord *raw, TkRecordKind kind, const TkRowDigest *row,
 							  uint64 shape);
 
-/* Has that function found a key of this shape? */
+/* May a key that has the present shape be one with more fields? */
+extern bool tk_may_hide_former_fields(const TkComparison *c, TkBytes key);
+
+/* Has tk_has_former_key() found a key of this shape? */
 extern bool tk_is_former_shape(const TkComparison *c, uint64 shape);
 
 #endif							/* TK_FORMER_KEYS_H */

@@ -67,6 +67,26 @@ foreach my $variant (@variants[ 0 .. by_tier(3, 4) ])
 }
 
 #
+# A key as a string that has lost a field: Struct{a=1,b=2} could also be the key of a row whose a is "1,b=2".
+#
+foreach my $type (qw(int text))
+{
+	$name = "rekey_narrow_$type";
+	query($node, <<"SQL");
+CREATE TABLE $name (a $type, b int, v text, PRIMARY KEY (a, b)); INSERT INTO $name VALUES (1, 1), (2, 1), (3, 1);
+SQL
+	create_pipeline($node, $name, tables => [$name], options => { topic_partitions => 1, key_format => 'string' });
+	query($node, "ALTER TABLE $name DROP b, ADD PRIMARY KEY (a); UPDATE $name SET v = 'early' WHERE a = '1'");
+
+	# No number has a comma, so there the records alone tell.
+	query($node, "SELECT kafka.dismiss_warnings('$name')") if $type eq 'int';
+	is(repair($node, $name, $name, delete_stale => 1), 'equal: 3 matching, 3 repaired, 3 deleted',
+		"$type: the longer keys are the table's former ones");
+	is(replay(4) . warning_kinds($node, $name), $mended, '... so they get tombstones before all rows are sent');
+	drop();
+}
+
+#
 # The same fields in other bytes: only the id of the schema changes.
 #
 $name = 'rekey_wider';
