@@ -98,38 +98,22 @@ tk_begin_moves(void)
  * ----------------------------------------------------------------
  */
 
-static void
-warn_of_missing_rows(Oid chunk, const char *reason)
-{
-	tk_warn_later(TK_WARNING_ROWS_MISSING, chunk, reason,
-				  psprintf("Call decompress_chunk(%s), and then kafka.resync() for the hypertable.",
-						   quote_literal_cstr(tk_qualified_name(chunk))));
-}
-
-static void
-warn_of_stale_keys(TkWarningKind kind, Oid chunk, const char *reason)
-{
-	tk_warn_later(kind, chunk, reason,
-				  "Decompress the hypertable and switch its compression off. Then kafka.repair() with delete_stale "
-				  "deletes the keys, of which the topic may have the only copy. Or call kafka.dismiss_warnings().");
-}
-
 /* Older versions of TimescaleDB write no end after they have deleted a whole batch. */
 void
 tk_end_moves(void)
 {
 	if (OidIsValid(moved_chunk))
-		warn_of_stale_keys(TK_WARNING_SKIPPED, moved_chunk,
-						   psprintf("changes of chunk %s were left out after a marker of compression that has no end",
-									tk_qualified_name(moved_chunk)));
+		tk_warn_later(TK_WARNING_SKIPPED, moved_chunk,
+					  psprintf("changes of chunk %s were left out after a marker of compression that has no end",
+							   tk_qualified_name(moved_chunk)), NULL);
 }
 
 void
 tk_check_snapshot_of_chunk(Oid relid)
 {
 	if (tk_is_compressed(relid))
-		warn_of_missing_rows(relid, psprintf("the snapshot of chunk %s lacks its compressed rows",
-											 tk_qualified_name(relid)));
+		tk_warn_later(TK_WARNING_ROWS_MISSING, relid,
+					  psprintf("the snapshot of chunk %s lacks its compressed rows", tk_qualified_name(relid)), NULL);
 }
 
 /*
@@ -173,12 +157,13 @@ warn_of_batch(Oid batches, TkOperation operation)
 	if (!OidIsValid(chunk) || !is_published(chunk, operation == TK_INSERT ? TK_INSERT : TK_DELETE))
 		return;
 	if (operation == TK_INSERT)
-		warn_of_missing_rows(chunk, psprintf("rows may have been inserted into chunk %s in compressed form, "
-											 "without events", tk_qualified_name(chunk)));
+		tk_warn_later(TK_WARNING_ROWS_MISSING, chunk,
+					  psprintf("rows may have been inserted into chunk %s in compressed form, without events",
+							   tk_qualified_name(chunk)), NULL);
 	else
-		warn_of_stale_keys(operation == TK_TRUNCATE ? TK_WARNING_TRUNCATED : TK_WARNING_SKIPPED, chunk,
-						   psprintf("compressed rows of chunk %s may have been removed without events",
-									tk_qualified_name(chunk)));
+		tk_warn_later(operation == TK_TRUNCATE ? TK_WARNING_TRUNCATED : TK_WARNING_SKIPPED, chunk,
+					  psprintf("compressed rows of chunk %s may have been removed without events",
+							   tk_qualified_name(chunk)), NULL);
 }
 
 /* ----------------------------------------------------------------

@@ -216,7 +216,7 @@ warn_of_inexact_key(Oid leaf, const TkChange *change)
 			tk_warn_later(TK_WARNING_KEY_SHARED, leaf,
 						  psprintf("key column \"%s\" of table %s has a value that records can't tell from others",
 								   tk_shown(column->name), tk_qualified_name(leaf)),
-						  "Choose another key, format or scalars. Then resync the table into a new topic.");
+						  "Choose another key, format or scalars.");
 	}
 }
 

@@ -251,7 +251,7 @@ warn_of_miss(const TkRelation *sent, Relation relation, const Gap *gap)
 						   causes[gap->miss]),
 				  gap->miss != TK_MISS_UNDELIVERABLE ? NULL :
 				  "Raise the server's option message.max.bytes and the topic's max.message.bytes, "
-				  "or leave the column out. Then call kafka.resync().");
+				  "or leave the column out.");
 }
 
 /* A later record brings the value, or a snapshot does, or there is a warning. */

@@ -265,7 +265,7 @@ find_obstacle(const TkDelivery *delivery, TkSpan key)
 	{
 		obstacle.error = "no key";
 		obstacle.reason = psprintf("topic \"%s\" is compacted and takes no record without a key", delivery->topic);
-		obstacle.hint = "Set the topic's cleanup.policy to delete, or the pipeline's option undeliverable to dead_letter; then CALL kafka.resume().";
+		obstacle.hint = "Set the topic's cleanup.policy to delete if all its records may expire" OR_DEAD_LETTER;
 	}
 	else if (delivery->partition != TK_PARTITION_BY_KEY && !tk_has_partition(delivery->id, delivery->route, delivery->partition))
 	{

@@ -550,8 +550,7 @@ register_following(const Wanted *wanted, const char **text, TkKafkaError *error)
 			!(ask_for_id(wanted, *text, former, false, error) || ask_for_id(wanted, *text, former, true, error)))
 			continue;
 		if (moved != NULL && wanted->relation != NULL)
-			tk_warn_later(TK_WARNING_FIELD_MOVED, wanted->relation->relid, moved,
-						  "Let consumers read the new field. kafka.resync() sends all rows with it.");
+			tk_warn_later(TK_WARNING_FIELD_MOVED, wanted->relation->relid, moved, "Let consumers read the new field.");
 		return true;
 	}
 	return false;

@@ -703,7 +703,7 @@ claim(Oid relid, const char *schema, const char *table, TkTableTrouble *trouble)
 	trouble->reason = spelling_problem(route, name.topic);
 	if (trouble->reason != NULL)
 	{
-		trouble->hint = "Give one table another topic with kafka.set_table(), or delete the topic that is not needed any more; then CALL kafka.resume().";
+		trouble->hint = "Give one table another topic with kafka.set_table(), then CALL kafka.resume().";
 		return NULL;
 	}
 	if (!name.chosen)
@@ -873,8 +873,10 @@ tk_ensure_progress_topic(void)
 	}
 	if (partitions != 1)
 		tk_stop_sticky(TK_STATE_FAILED,
-					   p->remembered.started ? "Delete that topic, then CALL kafka.accept_position()." :
-					   "Delete that topic, then CALL kafka.resume(); or drop the pipeline and create it with another progress_topic.",
+					   p->remembered.started ?
+					   "If nothing else uses that topic, delete it and CALL kafka.accept_position()." :
+					   "Drop the pipeline and create it with another progress_topic. "
+					   "Or, if nothing else uses that topic, delete it and CALL kafka.resume().",
 					   "progress topic \"%s\" has %d partitions instead of 1", p->progress_topic, partitions);
 
 	deadline = tk_now_us() + POLICY_PATIENCE_US;
@@ -883,7 +885,8 @@ tk_ensure_progress_topic(void)
 						  "reading the progress topic's configuration"))
 		 /* again */ ;
 	if (strcmp(policy, "compact") != 0)
-		tk_stop_sticky(TK_STATE_FAILED, "Set the topic's cleanup.policy to compact, then CALL kafka.resume().",
+		tk_stop_sticky(TK_STATE_FAILED,
+					   "If nothing else uses that topic, set its cleanup.policy to compact and CALL kafka.resume().",
 					   "progress topic \"%s\" has cleanup.policy \"%s\": Kafka would delete the pipeline's position",
 					   p->progress_topic, policy);
 }

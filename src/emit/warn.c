@@ -111,9 +111,8 @@ tk_warn_of_nulled(const TkRelation *relation, int column)
 						   "such as NaN or a further dimension",
 						   tk_shown(relation->columns[column].name), tk_qualified_name(relation->relid)),
 				  relation->outbox.routed ?
-				  "Insert the events again with other values, or after choosing another format or scalars. "
-				  "Then call kafka.dismiss_warnings()." :
-				  "Correct the values, or choose another format or scalars. Then call kafka.resync().");
+				  "Insert the events again with other values, or after choosing another format or scalars." :
+				  "Correct the values, or choose another format or scalars.");
 }
 
 void

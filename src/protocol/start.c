@@ -137,7 +137,7 @@ read_progress(TkProgress *progress)
 				return NULL;
 			tk_stop_sticky(TK_STATE_DIVERGED,
 						   "Find out who wrote to the progress topic. CALL kafka.resume() checks again. "
-						   "CALL kafka.accept_position() goes on from where you say; then kafka.repair() mends the topics.",
+						   "Or CALL kafka.accept_position() goes on from there; then kafka.repair() mends the topics.",
 						   "%s", error.message);
 		}
 	} while (tk_kafka_again(status, &error, deadline, "reading the progress topic"));
@@ -165,6 +165,24 @@ remember(const TkProgress *progress, TkRemembered *mine, TkCommittables *rows)
 		mine->latest_end = tk_slot_position();
 }
 
+/* The worker proposes the end of what this server has sent, but after a promotion Kafka may have more than that. */
+static const char *
+propose_position(const TkProgress *progress, const TkRemembered *mine)
+{
+	static char hint[TK_REASON_MAX];
+	uint64_t	fork = progress != NULL && strcmp(progress->uuid, mine->uuid) == 0 ?
+	tk_timeline_end(mine, progress->timeline) : 0;
+
+	if (fork == 0 || progress->end_lsn < fork)
+		return "Find out what Kafka holds. CALL kafka.resume() checks again. "
+			"Or CALL kafka.accept_position() goes on from there; then kafka.repair() mends the topics.";
+	snprintf(hint, sizeof(hint), "If this server is to take the old primary's place, "
+			 "CALL kafka.accept_position('%s', '%X/%0*X') goes on from its promotion; "
+			 "then kafka.repair() mends the topics.",
+			 tk_pipeline->name, (unsigned) (fork >> 32), mine->lsn_width, (unsigned) fork);
+	return hint;
+}
+
 /*
  * accept_position() was called on the old primary.  That may have carried it out, and sent more since.  And whoever
  * has called it has looked at the old primary's slot and WAL, not at this server's.  So the question is asked again.
@@ -177,6 +195,7 @@ ask_for_position_again(const TkProgress *progress)
 	const TkRemembered *mine = &tk_pipeline->remembered;
 	uint64_t	fork;
 	uint64_t	held_end;
+	char		hint[TK_REASON_MAX];
 
 	if (progress == NULL)
 		tk_stop_sticky(TK_STATE_DIVERGED, find_out, "%s; the progress topic holds no record", before);
@@ -186,8 +205,9 @@ ask_for_position_again(const TkProgress *progress)
 					   "%s; the progress record was written on timeline %u, which is no ancestor of this server's timeline %u",
 					   before, progress->timeline, mine->timeline);
 	held_end = progress->end_lsn > fork ? fork : progress->end_lsn;
-	tk_stop_sticky(TK_STATE_DIVERGED,
-				   "CALL kafka.accept_position() again. With this position nothing is skipped or repeated.",
+	snprintf(hint, sizeof(hint), "CALL kafka.accept_position('%s', '%X/%0*X') skips and repeats nothing.",
+			 tk_pipeline->name, (unsigned) (held_end >> 32), mine->lsn_width, (unsigned) held_end);
+	tk_stop_sticky(TK_STATE_DIVERGED, hint,
 				   "%s; Kafka has everything up to %X/%0*X%s", before,
 				   (unsigned) (held_end >> 32), mine->lsn_width, (unsigned) held_end,
 				   progress->end_lsn > held_end ? ", and transactions that this server lacks" : "");
@@ -206,10 +226,7 @@ judge(const TkProgress *progress, const TkRemembered *mine, bool settled)
 		return TK_VERDICT_GO;
 	verdict = tk_judge(progress, mine, settled, reason, sizeof(reason));
 	if (verdict == TK_VERDICT_DIVERGED)
-		tk_stop_sticky(TK_STATE_DIVERGED,
-					   "Find out what Kafka holds. CALL kafka.resume() checks again. "
-					   "CALL kafka.accept_position() goes on from where you say; then kafka.repair() mends the topics.",
-					   "%s", reason);
+		tk_stop_sticky(TK_STATE_DIVERGED, propose_position(progress, mine), "%s", reason);
 	if (verdict == TK_VERDICT_FENCED)
 		tk_stop_sticky(TK_STATE_FENCED,
 					   "Stop the other instance, then CALL kafka.accept_position() to go on here; or drop this pipeline.",

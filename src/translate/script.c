@@ -217,7 +217,8 @@ tk_write_script(const TkConnector *c, const char *server)
 	if (c->lacks_slot)
 		rows = lappend(rows, write_comment("The connector's slot does not exist, so the pipeline begins when it is "
 										   "created. IF THE CONNECTOR HAS RUN, THE CHANGES SINCE ITS STOP ARE NOT "
-										   "SENT. Then call kafka.repair() with delete_stale for each table.", NIL));
+										   "SENT. Then call kafka.repair() with delete_stale for each table. "
+										   "A topic may have the only copy of the keys that this deletes.", NIL));
 	else if (c->slot == NULL)
 		rows = lappend(rows, write_comment("The pipeline takes over no slot. It begins when it is created.", NIL));
 	else

@@ -311,7 +311,9 @@ tk_read_wal(uint64_t limit)
 			break;
 		case TK_WAL_NO_SNAPSHOT:
 			tk_stop_sticky(TK_STATE_SLOT_LOST,
-						   "Transactions may be missing in Kafka. Drop the slot (pg_drop_replication_slot); then CALL kafka.accept_position() goes on without them, with a new slot, and kafka.repair() mends the topics.",
+						   psprintf("Transactions may be missing in Kafka. To go on without them, "
+									"SELECT pg_drop_replication_slot('%s') and CALL kafka.accept_position(); "
+									"then kafka.repair() mends the topics.", tk_pipeline->slot_name),
 						   "its replication slot can't decode all transactions from its position on: it was copied without its snapshot");
 	}
 	return true;

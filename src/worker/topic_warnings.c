@@ -10,7 +10,6 @@
 #include "access/relation.h"
 #include "storage/bufmgr.h"
 #include "storage/lmgr.h"
-#include "utils/builtins.h"
 #include "utils/rel.h"
 #include "utils/syscache.h"
 
@@ -18,9 +17,6 @@
 #include "server/table/leaves.h"
 #include "sql/ddl/shapes.h"
 #include "worker/topic_warnings.h"
-
-/* The proposed name of a new topic ends with a dot and the number of partitions. */
-#define SUFFIX_MAX 11
 
 /* The rows that are deleted by now are missed by nobody. */
 static void
@@ -64,16 +60,10 @@ warn_of_partitions(const TkSentTable *table, const char *topic, int partitions, 
 {
 	TkWarning	warning = {.kind = TK_WARNING_REDEFINED,.table = table->relid};
 	const char *name = tk_qualified_name(table->relid);
-	const char *arguments = psprintf("%s, %s", quote_literal_cstr(table->d->name), quote_literal_cstr(name));
 
 	warning.reason = psprintf("topic \"%s\" has %d partitions instead of %d, so updates and deletes of table %s "
 							  "can go to another partition than the earlier records of their rows",
 							  topic, partitions, had_partitions, name);
-	warning.hint = psprintf("CALL kafka.repair(%s, delete_stale => true) deletes the keys that deletes have "
-							"missed so far; the topic may have their only copy. The warning stays while rows have "
-							"records in their old partitions. To end that, move the table and its consumers to a new "
-							"topic: SELECT kafka.set_table(%s, '{\"topic\": \"%.*s.%d\"}'), kafka.resync(%s).",
-							arguments, arguments, TK_TOPIC_MAX - SUFFIX_MAX, topic, partitions, arguments);
 	tk_warn(table->d, &warning);
 }
 

@@ -14,6 +14,7 @@
 #include "protocol/outside.h"
 #include "server/runtime/entries.h"
 #include "server/runtime/process.h"
+#include "server/runtime/state_hints.h"
 #include "worker/topic_ids.h"
 #include "worker/trouble.h"
 
@@ -36,7 +37,8 @@ raise_sticky(TkPipelineStateKind state)
 			(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
 			 errmsg("pipeline \"%s\" stops as %s: %s", NameStr(tk_pipeline->entry->name), tk_state_name(state),
 					sticky_reason),
-			 sticky_hint[0] != '\0' ? errhint("%s", sticky_hint) : 0));
+			 sticky_hint[0] != '\0' ?
+			 errhint("%s", tk_complete_hint(sticky_hint, NameStr(tk_pipeline->entry->name))) : 0));
 	pg_unreachable();
 }
 

@@ -44,6 +44,7 @@
 #include "server/runtime/process.h"
 #include "server/runtime/slot.h"
 #include "server/runtime/spill_files.h"
+#include "server/runtime/state_hints.h"
 #include "sql/api/skipped.h"
 #include "worker/churn.h"
 #include "worker/connector_slot.h"
@@ -85,11 +86,27 @@ leave_threads_behind(int code, Datum arg)
 		_exit(code);
 }
 
+/* The end of what this server has sent leaves out nothing that can still be sent, and repeats none of that. */
+static const char *
+propose_position(const char *hint)
+{
+	const TkPipeline *p = tk_pipeline;
+	XLogRecPtr	position;
+
+	if (strstr(hint, "accept_position()") == NULL)
+		return hint;
+	position = tk_committable_end(p->definition->pipeline_id);
+	position = Max(position, p->settled_lsn);
+	if (XLogRecPtrIsInvalid(position) && tk_slot_state(p->slot_name, &position) != TK_SLOT_GOOD)
+		position = tk_flush_position(NULL);
+	return MemoryContextStrdup(p->context, tk_add_position_to_hint(hint, p->definition->name, position));
+}
+
 /*
  * Stores a sticky state in a transaction of its own, because the state must survive a restart of the server.
- * change: describes the change that kafka.skip() would leave out; NULL: there is none.
+ * change: describes the change that kafka.skip() would leave out; NULL: there is none.  Returns the stored hint.
  */
-static void
+static const char *
 store_sticky(TkPipelineStateKind state, const char *reason, const char *hint, const char *change, const TkChangeId *id)
 {
 	tk_transaction_begin();
@@ -98,11 +115,13 @@ store_sticky(TkPipelineStateKind state, const char *reason, const char *hint, co
 	if (tk_redriven_checkpoint() != 0)
 		tk_committable_settle(tk_pipeline->definition->pipeline_id, tk_redriven_checkpoint(), InvalidXLogRecPtr, true, false,
 							  NULL);
+	hint = propose_position(hint);
 	tk_state_sticky(tk_pipeline->definition, tk_state_name(state), reason, hint);
 	if (change != NULL)
 		(void) tk_skipped_store(tk_pipeline->definition->pipeline_id, id, change,
 								tk_last_stop()->reason != NULL ? tk_last_stop()->reason : reason, true);
 	tk_transaction_commit();
+	return hint;
 }
 
 /*
@@ -167,7 +186,7 @@ warn_of_pause(void)
 	if (d != NULL && !d->enabled && !d->dropping)
 		ereport(WARNING,
 				(errmsg("pipeline \"%s\" is paused: the server keeps all WAL from its position on", d->name),
-				 errhint("CALL kafka.resume() continues from there. kafka.drop_pipeline() releases the WAL.")));
+				 errhint("%s", tk_complete_hint(TK_PAUSED_HINT, d->name))));
 }
 
 /*
@@ -307,7 +326,7 @@ handle_error(void)
 	tk_stats_failed(sticky != TK_STATE_STOPPED ? reason : error->message, true);
 	if (sticky != TK_STATE_STOPPED)
 	{
-		store_sticky(sticky, reason, hint, change, &id);
+		hint = store_sticky(sticky, reason, hint, change, &id);
 
 		/* If resume() was called meanwhile the next start follows; the catalog says so, too. */
 		tk_set_state(p->entry, p->entry->generation > p->definition->generation ? TK_STATE_RETRYING : sticky,
@@ -367,7 +386,7 @@ stay_off(void)
 	state_told = !tk_stop_wanted();
 	ereport(WARNING,
 			(errmsg("pipeline \"%s\" is off: %s", NameStr(p->entry->name), reason),
-			 errhint("%s", hint)));
+			 errhint("%s", tk_complete_hint(hint, NameStr(p->entry->name)))));
 	return true;
 }
 

@@ -24,6 +24,7 @@
 #include "server/catalog/kept_keys.h"
 #include "server/catalog/members.h"
 #include "server/catalog/rows.h"
+#include "server/catalog/warning_hints.h"
 #include "server/catalog/warning_messages.h"
 #include "server/catalog/warnings.h"
 #include "server/oids.h"
@@ -91,12 +92,11 @@ tk_kinds_with_remedy(TkRemedy remedy)
 	return kinds;
 }
 
-/* A verification replaces values as the pipeline does, so it can't tell whether the table still has such ones. */
 uint64
 tk_verifiable_kinds(void)
 {
 	return (tk_kinds_with_remedy(TK_REMEDY_RESYNC) | tk_kinds_with_remedy(TK_REMEDY_DELETE_STALE)) &
-		~(TK_WARNING_BIT(TK_WARNING_INVALID_BYTES) | TK_WARNING_BIT(TK_WARNING_VALUE_NULLED));
+		~TK_WARNINGS_OF_REPLACED_VALUES;
 }
 
 static Datum
@@ -147,54 +147,17 @@ make_topic_text(const TkDefinition *d, Oid table)
 	return CStringGetTextDatum(tk_topic_of_table(d, table, tk_load_table_entry(d, table)));
 }
 
-static bool
-lacks_events(const TkDefinition *d, const TkWarning *warning)
-{
-	const TkTableEntry *entry = warning->kind == TK_WARNING_SKIPPED ? tk_load_table_entry(d, warning->table) : NULL;
-
-	return entry != NULL && entry->outbox;
-}
-
-/*
- * No warning is settled while rows have expired, and after most kinds kafka.repair() sends these by itself.  The
- * catalog of version 1.2 lacks the procedure that always does.
- */
-static const char *
-propose_deletes(TkWarningKind kind, const char *arguments)
-{
-	bool		expired_too = (TK_WARNING_BIT(kind) & TK_WARNINGS_OF_KEYS_ONLY) != 0 && tk_remembers_kept_keys();
-
-	return psprintf("%sCALL kafka.%s(%s, delete_stale => true) makes the topic equal to the table%s. "
-					"The topic may have the only copy of the keys that this deletes. "
-					"Or accept the difference: SELECT kafka.dismiss_warnings(%s).",
-					kind == TK_WARNING_UNLOGGED ? "After SET LOGGED, " : "", expired_too ? "repair_expired" : "repair",
-					arguments, expired_too ? ", and sends rows again whose records have expired" : "", arguments);
-}
-
 const char *
 tk_warning_hint(const TkDefinition *d, const TkWarning *warning)
 {
-	const char *arguments;
-
-	if (warning->hint != NULL)
-		return warning->hint;
-	Assert(tk_warning_remedy(warning->kind) != TK_REMEDY_DEFINITION);
-	arguments = psprintf("%s, %s", quote_literal_cstr(d->name), quote_literal_cstr(tk_qualified_name(warning->table)));
-	if (lacks_events(d, warning))
-		return psprintf("Insert the missing events again. Or SELECT kafka.resync(%s) sends all that the table still "
-						"has, also those that Kafka has already. Then SELECT kafka.dismiss_warnings(%s).",
-						arguments, arguments);
-	if (tk_warning_remedy(warning->kind) == TK_REMEDY_RESYNC)
-		return psprintf("CALL kafka.repair(%s) sends the rows that differ, and SELECT kafka.resync(%s) sends all rows.",
-						arguments, arguments);
-	return propose_deletes(warning->kind, arguments);
+	return tk_make_warning_hint(d, warning->kind, warning->table, warning->hint);
 }
 
 void
 tk_report_warning(const TkDefinition *d, const TkWarning *warning)
 {
 	tk_queue_warning_message(d, warning->kind, warning->table, warning->reason, tk_warning_hint(d, warning),
-							 lacks_events(d, warning));
+							 tk_lacks_events(d, warning->kind, warning->table));
 }
 
 static List *
@@ -271,6 +234,15 @@ tk_store_warning(const TkDefinition *d, const TkWarning *warning)
 	{
 		TkCell		changed_by = TK_CELL("changed_by", FullTransactionIdGetDatum(GetTopFullTransactionId()));
 
+		/* The view shows the latest row, which shall be that of the first member that is left. */
+		if (warning->parts != NIL)
+		{
+			const TkWarning *part = list_nth(warning->parts, foreach_current_index(member));
+
+			reason = CStringGetTextDatum(part->reason);
+			hint = CStringGetTextDatum(tk_warning_hint(d, part));
+			now--;
+		}
 		changed_by.isnull = !outdates_unsent_rows(warning->kind);
 		tk_insert_row("warning",
 					  TK_CELLS(TK_OF_PIPELINE(d->pipeline_id), TK_CELL("table", table), TK_CELL("kind", kind),

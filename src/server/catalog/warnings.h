@@ -22,16 +22,11 @@ typedef struct TkWarning
 	List	   *members;		/* OIDs of the tables at or below it that are concerned; NIL: all.  For
 								 * TK_REMEDY_RESYNC each needs its own snapshot. */
 	const char *reason;			/* like an errmsg(), in the database's encoding; it names the table */
-	const char *hint;			/* like an errhint(); NULL: the usual one for the kind's remedy */
+	const char *hint;			/* like an errhint(): see tk_make_warning_hint() */
+	List	   *parts;			/* a TkWarning with the texts of each member; NIL: all have those above */
 	bool		has_own_keys;	/* of TK_WARNING_REPLACED: the topic has only keys that this very table has
 								 * deleted */
 } TkWarning;
-
-/* The causes of all other warnings may also have kept rows or values from consumers. */
-#define TK_WARNINGS_OF_KEYS_ONLY (TK_WARNING_BIT(TK_WARNING_TRUNCATED) | TK_WARNING_BIT(TK_WARNING_PARTITION_REMOVED))
-
-/* After these a row's next record may not replace its earlier ones. */
-#define TK_WARNINGS_OF_NEW_KEYS (TK_WARNING_BIT(TK_WARNING_KEY_CHANGED) | TK_WARNING_BIT(TK_WARNING_REDEFINED))
 
 /* Return TK_WARNING_BIT()s: the kinds that have a remedy, and those that a verification can settle. */
 extern uint64 tk_kinds_with_remedy(TkRemedy remedy);

@@ -70,6 +70,7 @@
 #include "server/runtime/registry.h"
 #include "server/runtime/shared_topics.h"
 #include "server/runtime/slot.h"
+#include "server/runtime/state_hints.h"
 #include "server/runtime/subscriptions.h"
 #include "server/runtime/upgraded.h"
 
@@ -610,7 +611,7 @@ retained_wal_hint(TkPipelineStateKind state)
 	switch (state)
 	{
 		case TK_STATE_STOPPED:
-			return "CALL kafka.resume() continues from there. kafka.drop_pipeline() releases the WAL.";
+			return TK_PAUSED_HINT;
 		case TK_STATE_STARTING:
 		case TK_STATE_RETRYING:
 			return "It goes on by itself once the cause is mended; kafka.drop_pipeline() lets the WAL go.";
@@ -674,7 +675,7 @@ warn_of_retained_wal(TkPipelineEntry *shared)
 			 errdetail("Its replication slot \"%s\" needs all WAL from " TK_LSN " on.%s%s", slot, LSN_FORMAT_ARGS(from),
 					   entry.reason[0] ? " The pipeline says: " : "", entry.reason),
 			 errhint("%s max_slot_wal_keep_size limits what slots keep, at the price of the slot.",
-					 retained_wal_hint(entry.state))));
+					 tk_complete_hint(retained_wal_hint(entry.state), NameStr(entry.name)))));
 	CommitTransactionCommand();
 	MemoryContextSwitchTo(caller);
 }

@@ -20,8 +20,8 @@
 
 #define SHARED_HINT "Unless the databases are shards, give one of them another cluster or topic_prefix. " \
 	"For a test database set transactional_kafka.mode to development."
-#define STORED_HINT SHARED_HINT " kafka.verify() finds the other database's rows, and kafka.dismiss_warnings() ends " \
-	"this warning. For shards add topic_shared to the table's option ignore_warnings."
+#define STORED_HINT SHARED_HINT " For shards add topic_shared to the table's option ignore_warnings. " \
+	"kafka.verify() finds the other database's rows."
 
 typedef struct TopicWriter
 {

@@ -28,8 +28,7 @@
 /* A subscription has stopped if so many looks have missed its worker. */
 #define MISSES_WHEN_STOPPED 2
 
-#define GAP_HINT "Copy the tables again, as relay.md describes, and SELECT kafka.dismiss_warnings(). " \
-	"Only dismiss it if this server has lost none of its transactions."
+#define GAP_HINT "Copy the tables again, as relay.md describes, unless this server has lost none of its transactions."
 
 typedef struct SubscriptionLook
 {
@@ -181,13 +180,14 @@ list_problems(const List *subscriptions)
 		if (!s->has_tables)
 			copying = lappend(copying,
 							  make_problem(s, TK_WARNING_SUBSCRIPTION_COPYING, "has no tables, so it applies no changes",
-										   "If it was restored from a dump, see relay.md: its tables must be copied "
-										   "again by ALTER SUBSCRIPTION ... REFRESH PUBLICATION."));
+										   "If it was restored from a dump, copy its tables again, "
+										   "as relay.md describes."));
 		else if (!s->enabled)
 			stopped = lappend(stopped,
 							  make_problem(s, TK_WARNING_SUBSCRIPTION_STOPPED, "is disabled, so no changes arrive",
 										   psprintf("If an error has disabled it, the server's log has the cause. "
-													"ALTER SUBSCRIPTION %s ENABLE continues.", quote_identifier(s->name))));
+													"To continue, ALTER SUBSCRIPTION %s ENABLE.",
+													quote_identifier(s->name))));
 		else if (s->worker.misses >= MISSES_WHEN_STOPPED)
 			stopped = lappend(stopped,
 							  make_problem(s, TK_WARNING_SUBSCRIPTION_STOPPED, "fails or can't connect, so no changes arrive",
@@ -321,7 +321,7 @@ tk_check_no_subscription_gap(const TkDefinition *d, Oid table)
 							tk_qualified_name(lfirst_oid(lc))),
 					 errdetail("The topic may have changes of the publisher that the table lacks, and a repair would "
 							   "take them back."),
-					 errhint(GAP_HINT)));
+					 errhint(GAP_HINT " Then dismiss the warning.")));
 	}
 }
 

@@ -122,7 +122,7 @@ tk_take_over_upgraded(int elevel)
 		ereport(elevel,
 				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
 				 errmsg("version 1.0 of the extension transactional_kafka can't continue pipelines after pg_upgrade"),
-				 errhint("ALTER EXTENSION transactional_kafka UPDATE, then CALL kafka.resume() for each pipeline.")));
+				 errhint("ALTER EXTENSION transactional_kafka UPDATE, then call kafka.resume() for each pipeline.")));
 		return;
 	}
 	for (uint64 row = 0; row < n; row++)
@@ -182,6 +182,7 @@ tk_report_unsent_rows(const TkDefinition *d)
 			 errdetail("Changes that the old server has not sent, and all changes in this server so far, are missing in Kafka.  These tables were written to: %s.", written) :
 			 errdetail("Changes that the old server has not sent, and all changes in this server so far, are missing in Kafka.  The statistics know of no such table."),
 			 errhint("CALL kafka.repair(%s, delete_stale => true) makes the topics equal to the tables. "
+					 "A topic may have the only copy of the keys that this deletes. "
 					 "Where a topic can't be verified, kafka.resync() sends all rows, but no deletes.",
 					 quote_literal_cstr(d->name))));
 }

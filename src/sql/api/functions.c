@@ -41,6 +41,7 @@
 #include "server/runtime/permit.h"
 #include "server/runtime/process.h"
 #include "server/runtime/slot.h"
+#include "server/runtime/state_hints.h"
 #include "server/runtime/subscriptions.h"
 #include "server/runtime/upgraded.h"
 #include "sql/api/deferred.h"
@@ -105,7 +106,7 @@ report_sticky(const TkEntryCopy *s, const TkStateText *text, const char *advice)
 	ereport(ERROR,
 			(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
 			 errmsg("pipeline \"%s\" has stopped (%s): %s", name, tk_state_name(s->state), text->reason),
-			 text->hint[0] ? errhint("%s%s", text->hint, advice) : 0));
+			 text->hint[0] ? errhint("%s%s", tk_complete_hint(text->hint, name), advice) : 0));
 }
 
 /* Sends a NOTICE for each transaction for which the creation of the slot waits, once. */
@@ -181,7 +182,8 @@ tk_await_start(TkPipelineEntry *entry, const TkDefinition *d)
 					(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
 					 errmsg("pipeline \"%s\" could not start: %s", d->name, text.reason),
 					 errdetail("The pipeline continues to try."),
-					 text.hint[0] ? errhint("%s", text.hint) : errhint("See the view kafka.stat_pipelines.")));
+					 text.hint[0] ? errhint("%s", tk_complete_hint(text.hint, d->name)) :
+					 errhint("See the view kafka.stat_pipelines.")));
 		if (s.slot_ready && give_up == 0)
 			give_up = tk_deadline_in(REACH_KAFKA_MS);
 		if (give_up != 0 && (s.state == TK_STATE_RETRYING || tk_ms_until(give_up) == 0))

@@ -25,6 +25,7 @@
 
 #include "server/catalog/members.h"
 #include "server/pg_compat.h"
+#include "server/runtime/state_hints.h"
 #include "sql/api/functions.h"
 #include "sql/api/skipped.h"
 #include "sql/ddl/eventless.h"
@@ -147,7 +148,7 @@ refuse(const TkDefinition *d, const TkState *state)
 				hint = "CALL kafka.resume() continues it here.";
 				break;
 			default:
-				hint = "CALL kafka.accept_position() says where it is to go on.";
+				hint = "Its hint in the view kafka.pipelines has the call of kafka.accept_position().";
 		}
 	}
 	else if (!d->enabled || !state->exists)
@@ -157,7 +158,7 @@ refuse(const TkDefinition *d, const TkState *state)
 			 errmsg("pipeline \"%s\" has not stopped at a change that it could leave out", d->name),
 			 state->sticky_state != NULL ? errdetail("It has stopped (%s): %s", state->sticky_state, state->sticky_reason) :
 			 d->enabled && state->exists ? errdetail("It runs, or tries again by itself.") : errdetail("It is paused."),
-			 errhint("%s", hint)));
+			 errhint("%s", tk_complete_hint(hint, d->name))));
 }
 
 /* Only the worker knows the table of a single change or of a snapshot's block.  It warns when it passes them. */

@@ -24,6 +24,7 @@
 #include "server/pg_compat.h"
 #include "server/runtime/entries.h"
 #include "server/runtime/permit.h"
+#include "server/runtime/state_hints.h"
 #include "server/runtime/stats.h"
 #include "sql/api/development.h"
 #include "sql/api/functions.h"
@@ -180,7 +181,7 @@ put_live(Row *row, const TkPipelineEntry *entry, const TkStats *stats)
 	put_value(row, Int32GetDatum((int32) e->pid), e->pid == 0);
 	put_text(row, unfed ? tk_warning_name(TK_WARNING_SUBSCRIPTION_STOPPED) : tk_state_name(e->state));
 	put_text(row, paused ? "it is paused" : reason);
-	put_text(row, paused ? "CALL kafka.resume() continues from there. kafka.drop_pipeline() releases the WAL." : hint);
+	put_text(row, tk_complete_hint(paused ? TK_PAUSED_HINT : hint, NameStr(e->name)));
 	put_time(row, e->since);
 	put_int(row, e->failures);
 	put_lsn(row, pg_atomic_read_u64(&e->read_lsn));
@@ -239,6 +240,7 @@ return_developed_rows(FunctionCallInfo fcinfo)
 		const TkDefinition *d = (const TkDefinition *) lfirst(lc);
 
 		entry->pipeline_id = d->pipeline_id;
+		namestrcpy(&entry->name, d->name);
 		if (tk_may_see(d->owner))
 			add_live(entry, stats, (ReturnSetInfo *) fcinfo->resultinfo);
 	}

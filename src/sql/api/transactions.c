@@ -651,7 +651,7 @@ check_not_live(const Known *known, const char *id)
 				 errmsg("pipeline \"%s\" is %s: transactional id \"%s\" may be another instance's", name,
 						known->state.sticky_state, id),
 				 errdetail("%s", known->state.sticky_reason ? known->state.sticky_reason : ""),
-				 errhint("CALL kafka.%s() takes the pipeline over, kafka.drop_pipeline() gives it up.",
+				 errhint("kafka.%s() takes the pipeline over, kafka.drop_pipeline() gives it up.",
 						 sticky == TK_STATE_UPGRADED ? "resume" : "accept_position")));
 }
 

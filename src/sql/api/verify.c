@@ -211,7 +211,8 @@ report_summary(const char *pipeline, const TkVerifyRequest *request, TimestampTz
 				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
 				 errmsg("cannot repair the topic of table %s", tk_qualified_name(request->table)),
 				 errdetail("There is no verdict: %s.", get_text(8)),
-				 errhint("kafka.resync() sends all rows of a table again.")));
+				 errhint("SELECT kafka.resync(%s, %s) sends all its rows again, but deletes no keys.",
+						 quote_literal_cstr(pipeline), quote_literal_cstr(tk_qualified_name(request->table)))));
 	tables = get_number(1) + list_length(unsent);
 	details = add_unsent_tables(get_text(9), unsent);
 	proposal = propose_repair(pipeline, request, get_number(4), get_number(5), get_number(10));

@@ -203,6 +203,5 @@ tk_warn_of_refusal(const TkDefinition *d, Oid relid, const char *because, const 
 	if (refusal->sqlerrcode == ERRCODE_WRONG_OBJECT_TYPE && refusal->detail != NULL)
 		reason = psprintf("%s. %s", reason, refusal->detail);
 	tk_warn_not_sent(d, relid, reason, refusal->hint != NULL ? refusal->hint :
-					 psprintf("Correct that by ALTER TABLE, or SELECT kafka.add_table(%s, %s, options).",
-							  quote_literal_cstr(d->name), quote_literal_cstr(table)));
+					 "Correct that by ALTER TABLE, or call kafka.add_table() with options that fit.");
 }

@@ -55,17 +55,15 @@ join_by_pattern(const TkDefinition *d, TkJoin *join)
 						 psprintf("table %s " BY_PATTERN ", but is not sent: "
 								  "the table that had its name hid columns or rows",
 								  table),
-						 psprintf("SELECT kafka.add_table(%s, %s, options), "
-								  "or set the pipeline's option follow to \"name\".",
-								  quote_literal_cstr(d->name), quote_literal_cstr(table)));
+						 "Call kafka.add_table() with options that hide them, "
+						 "or set the pipeline's option follow to \"name\".");
 		return false;
 	}
 	if (tk_has_selection_of_parent(d, join->relid))
 	{
 		tk_warn_not_sent(d, join->relid,
 						 psprintf("table %s " BY_PATTERN ", but is not sent: its former parent hid columns or rows", table),
-						 psprintf("SELECT kafka.add_table(%s, %s, options), or leave it out by the option exclude.",
-								  quote_literal_cstr(d->name), quote_literal_cstr(table)));
+						 "Call kafka.add_table() with options that hide them, or leave it out by the option exclude.");
 		return false;
 	}
 	join->options = find_kept_masks(d, join->relid);

@@ -159,8 +159,6 @@ warn_of_loss(const TkDefinition *d, const TkTouched *table)
 	warning.reason = table->dropped ? psprintf("table %s was dropped, but its rows stay in its topic", name) :
 		psprintf("table %s has become %s, which is not sent, but its rows stay in its topic", name,
 				 tk_qualified_name(table->relid));
-	warning.hint = psprintf("Delete the topic, or accept that: SELECT kafka.dismiss_warnings(%s, kind => '%s').",
-							quote_literal_cstr(d->name), tk_warning_name(warning.kind));
 	tk_warn(d, &warning);
 }
 
@@ -276,21 +274,23 @@ warn_of_replacement(const Pipeline *p, Oid relid, const TkVacated *vacated, bool
 	warning.has_own_keys = vacated->relid == relid && get_rel_relkind(relid) == RELKIND_RELATION &&
 		!tk_may_have_children(relid);
 	if (lost)
-		warning.hint = "Set them with kafka.set_table(). "
-			"With the pipeline's option \"follow\": \"name\" that happens by itself.";
+		warning.hint = "Set them with kafka.set_table(); "
+			"with the pipeline's option \"follow\": \"name\" that happens by itself.";
 	tk_warn(p->d, &warning);
 }
 
 static void
-warn_of_stranger(const TkDefinition *d, Oid relid)
+warn_of_stranger(const TkDefinition *d, Oid relid, const TkVacated *vacated)
 {
 	char	   *table = tk_qualified_name(relid);
 
 	tk_warn_not_sent(d, relid, psprintf("table %s " BY_NAME ", but is not sent", table),
 					 d->publication != NULL ?
 					 psprintf("Use ALTER PUBLICATION %s ADD TABLE %s.", quote_identifier(d->publication), table) :
-					 psprintf("SELECT kafka.add_table(%s, %s, options), "
-							  "or set the pipeline's option follow to \"name\".",
+					 JB_ROOT_COUNT(vacated->options) > 0 ?
+					 "Call kafka.add_table() with the options that its predecessor had, "
+					 "or set the pipeline's option follow to \"name\"." :
+					 psprintf("SELECT kafka.add_table(%s, %s), or set the pipeline's option follow to \"name\".",
 							  quote_literal_cstr(d->name), quote_literal_cstr(table)));
 }
 
@@ -346,7 +346,7 @@ take_over(const Pipeline *p, Oid relid, const TkVacated *vacated, bool created)
 		if (refusal != NULL)
 			tk_warn_of_refusal(d, relid, BY_NAME, refusal);
 		else
-			warn_of_stranger(d, relid);
+			warn_of_stranger(d, relid, vacated);
 		if (d->publication != NULL)
 			tk_occupy_name(d, relid);
 		return;
@@ -425,7 +425,7 @@ follow_arrival(const Pipeline *p, const TkTouched *table, bool arrived)
 	else if (joined)
 		tk_warn_of_used_topic(d, relid);
 	else if (vacated != NULL && arrived && !tk_is_wanted_by_patterns(d, relid))
-		warn_of_stranger(d, relid);
+		warn_of_stranger(d, relid, vacated);
 }
 
 void

@@ -8,8 +8,6 @@
  */
 #include "postgres.h"
 
-#include "utils/builtins.h"
-
 #include "server/catalog/snapshot_state.h"
 #include "server/catalog/warnings.h"
 #include "server/oids.h"
@@ -31,7 +29,7 @@ typedef enum Condition
 	HAS_RECORDS					/* the topic has; a table without rows may have lost them meanwhile */
 } Condition;
 
-/* In the texts %t is the table, %s and %o are from the detail, %p is the pipeline, and %u its publication. */
+/* In the texts %t is the table, %s and %o are from the detail, and %u is the pipeline's publication. */
 typedef struct Rule
 {
 	int			differences;	/* any of these bits, ... */
@@ -47,8 +45,7 @@ static const Rule rules[] = {
 	{TK_DIFF_TOPIC, 0, 0, HAS_COPIED_ROWS, TK_WARNING_ROWS_MISSING,
 	"table %t has a new topic, which lacks the rows that it has", NULL},
 	{TK_DIFF_LEFT, 0, 0, HAS_ROWS, TK_WARNING_TABLE_GONE,
-		"table %t is no longer sent under its own name, but its rows stay in its topic",
-	"Delete the topic, or accept that: SELECT kafka.dismiss_warnings(%p, kind => 'table_gone')."},
+	"table %t is no longer sent under its own name, but its rows stay in its topic", NULL},
 	{TK_DIFF_UNPUBLISHED, 0, 0, ALWAYS, TK_WARNING_NOT_SENT,
 		"table %t has left publication \"%u\" with a column of its list or filter, and is not sent",
 	"Add it to the publication again."},
@@ -184,10 +181,9 @@ holds(Condition condition, const TkSentTable *table)
 static const char *
 fill_in(const char *text, const TkSentTable *table, const TkDetail *detail)
 {
-	const char *const letters = "tsopu";
+	const char *const letters = "tsou";
 	const char *const values[] = {
-		tk_qualified_name(table->relid), detail->subject, detail->other, quote_literal_cstr(table->d->name),
-		table->d->publication
+		tk_qualified_name(table->relid), detail->subject, detail->other, table->d->publication
 	};
 	StringInfoData result;
 
@@ -212,7 +208,7 @@ warn_by_rule(const TkSentTable *table, const Rule *rule, const TkDetail *detail)
 	if (rule->hint != NULL)
 		warning.hint = fill_in(rule->hint, table, detail);
 	else if (rule->kind == TK_WARNING_KEY_CHANGED && OidIsValid(tk_without_replica_identity(table->relid)))
-		warning.hint = psprintf("When the table has a key again, %s", tk_warning_hint(table->d, &warning));
+		warning.hint = "Give the table a key again.";
 	tk_warn(table->d, &warning);
 }
 

@@ -532,7 +532,6 @@ find_lost_name(MissedDdl *missed, const TkDefinition *d, const List *choices, He
 	Form_pg_class then = FORM(pg_class, version);
 	Oid			heir = get_relname_relid(NameStr(then->relname), then->relnamespace);
 	const char *schema;
-	TkWarning  *warning;
 
 	if (heir == then->oid || then->relpersistence != RELPERSISTENCE_PERMANENT ||
 		(then->relkind != RELKIND_RELATION && (then->relkind != RELKIND_PARTITIONED_TABLE || !publication->pubviaroot)))
@@ -547,13 +546,9 @@ find_lost_name(MissedDdl *missed, const TkDefinition *d, const List *choices, He
 											 tk_make_table_entry(heir, tk_chosen_options(choices, heir), d->name)),
 				  TK_WARNING_REPLACED, TK_OP_INSERT, InvalidOid, "it replaced another table");
 	else if (!tk_publishes_table(d, then->oid))
-	{
-		warning = add_warning(missed, TK_WARNING_TABLE_GONE, then->oid,
-							  psprintf("table %s was dropped or renamed after the starting point, but its rows stay "
-									   "in its topic", quote_qualified_identifier(schema, NameStr(then->relname))));
-		warning->hint = "If other tables share the topic, kafka.verify() shows the keys that are left. "
-			"Otherwise delete the topic, or keep it. Then call kafka.dismiss_warnings().";
-	}
+		(void) add_warning(missed, TK_WARNING_TABLE_GONE, then->oid,
+						   psprintf("table %s was dropped or renamed after the starting point, but its rows stay "
+									"in its topic", quote_qualified_identifier(schema, NameStr(then->relname))));
 }
 
 /* ----------------------------------------------------------------

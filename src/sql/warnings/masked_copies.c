@@ -94,7 +94,7 @@ store_copy(const ClearCopy *copy)
 	if (d == NULL || d->dropping || column == NULL || is_hidden(d, copy->relid, column) ||
 		(!may_be_sent(d, copy->relid) && !tk_sends_any_rows(d, copy->relid)))
 		return;
-	warning.hint = HINT " If its topic has values already, delete the topic. Then dismiss this warning.";
+	warning.hint = HINT " Values that are sent already stay in its topic, which may have the only copy of other rows.";
 	(void) tk_store_warning(d, &warning);
 }
 

@@ -14,6 +14,7 @@
 #include "utils/syscache.h"
 
 #include "server/catalog/members.h"
+#include "server/catalog/warning_hints.h"
 #include "server/oids.h"
 #include "server/table/relatives.h"
 #include "sql/warnings/review.h"
@@ -30,7 +31,10 @@ review_partition(TkReview *review)
 		tk_add_finding(review, TK_WARNING_PARTITION_NOT_SENT,
 					   psprintf("the rows of %s %s are not sent with table %s", foreign ? "foreign table" : "unlogged table",
 								tk_qualified_name(RelationGetRelid(review->member)), tk_qualified_name(review->table->relid)),
-					   foreign ? "Send them from the server that stores them." : "Use ALTER TABLE ... SET LOGGED.");
+					   foreign ? psprintf("Send them from the server that stores them. Then %s.",
+										  tk_propose_dismissal(review->table->d, TK_WARNING_PARTITION_NOT_SENT,
+															   review->table->relid)) :
+					   psprintf("Use ALTER TABLE %s SET LOGGED.", tk_qualified_name(RelationGetRelid(review->member))));
 }
 
 static void (*const reviewers[]) (TkReview *review) =
@@ -41,10 +45,11 @@ static void (*const reviewers[]) (TkReview *review) =
 		tk_review_outbox,
 };
 
-/* The first member's reason stands for all. */
+/* The first member's texts stand for all, until it is corrected.  So each one keeps its own. */
 void
 tk_add_finding(TkReview *review, TkWarningKind kind, const char *reason, const char *hint)
 {
+	TkWarning	part = {.kind = kind,.table = review->table->relid,.reason = reason,.hint = hint};
 	TkWarning  *warning = NULL;
 	ListCell   *lc;
 
@@ -58,15 +63,13 @@ tk_add_finding(TkReview *review, TkWarningKind kind, const char *reason, const c
 	}
 	if (warning == NULL)
 	{
-		warning = palloc0(sizeof(TkWarning));
-		warning->kind = kind;
-		warning->table = review->table->relid;
-		warning->reason = reason;
-		warning->hint = hint;
+		warning = memcpy(palloc(sizeof(TkWarning)), &part, sizeof(TkWarning));
 		review->findings = lappend(review->findings, warning);
 	}
-	if (warning->members == NIL || llast_oid(warning->members) != RelationGetRelid(review->member))
-		warning->members = lappend_oid(warning->members, RelationGetRelid(review->member));
+	if (warning->members != NIL && llast_oid(warning->members) == RelationGetRelid(review->member))
+		return;
+	warning->members = lappend_oid(warning->members, RelationGetRelid(review->member));
+	warning->parts = lappend(warning->parts, memcpy(palloc(sizeof(TkWarning)), &part, sizeof(TkWarning)));
 }
 
 /* Any of the tables may have been dropped just now.  The members of each finding are a set. */

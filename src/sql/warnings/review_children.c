@@ -9,12 +9,15 @@
 
 #include "access/sysattr.h"
 #include "catalog/pg_class.h"
+#include "commands/dbcommands.h"
+#include "miscadmin.h"
 #include "optimizer/optimizer.h"
 #include "utils/builtins.h"
 #include "utils/lsyscache.h"
 #include "utils/rel.h"
 
 #include "server/catalog/journal.h"
+#include "server/catalog/warning_hints.h"
 #include "server/oids.h"
 #include "server/pg_compat.h"
 #include "server/table/leaves.h"
@@ -105,8 +108,11 @@ tk_review_children(TkReview *review)
 					   psprintf("hypertable %s may have compressed chunks, whose rows are not copied, "
 								"and can be deleted without events",
 								tk_qualified_name(table->relid)),
-					   "Decompress them before a snapshot, and set "
-					   "timescaledb.enable_compressed_direct_batch_delete = off.");
+					   psprintf("Decompress them before each snapshot. To get events for all deletes of new sessions, "
+								"ALTER DATABASE %s SET timescaledb.enable_compressed_direct_batch_delete = off. "
+								"Then %s.",
+								quote_identifier(get_database_name(MyDatabaseId)),
+								tk_propose_dismissal(table->d, TK_WARNING_COMPRESSED_CHUNKS, table->relid)));
 	if (member == table->relid)
 		return;
 	if (tk_sends_rows_of(table, member))

@@ -15,6 +15,7 @@
 #include "utils/rel.h"
 
 #include "records/value/mask.h"
+#include "server/catalog/warning_hints.h"
 #include "server/table/table_key.h"
 #include "sql/auto_join/touched.h"
 #include "sql/tables/checks.h"
@@ -33,15 +34,16 @@ find_key(const TkReview *review)
 		tk_leaf_key(review->root, review->member, review->table->operations, review->table->d->routing.primary_key);
 }
 
+/* Returns the columns with commas between them, and with these words around each. */
 static char *
-format_key(const List *key)
+format_key(const List *key, const char *before, const char *after)
 {
 	StringInfoData text;
 	ListCell   *lc;
 
 	initStringInfo(&text);
 	foreach(lc, key)
-		appendStringInfo(&text, "%s%s", text.len > 0 ? ", " : "", quote_identifier(lfirst(lc)));
+		appendStringInfo(&text, "%s%s%s%s", text.len > 0 ? ", " : "", before, quote_identifier(lfirst(lc)), after);
 	return text.data;
 }
 
@@ -49,27 +51,36 @@ static void
 review_uniqueness(TkReview *review, const List *key)
 {
 	TkUniqueness uniqueness = tk_key_uniqueness(review->root, review->member, key);
-	const char *cause = "no unique index covers it";
-	const char *hint = "Add a unique index on these columns, or choose another key with kafka.set_table().";
+	const char *member;
+	const char *cause;
+	const char *remedy;
 
 	/* TimescaleDB allows only unique indexes that have the columns by which it chooses the chunk. */
 	if (uniqueness >= TK_UNIQUE_AT_COMMIT || (uniqueness == TK_UNIQUE_IN_LEAF && tk_is_hypertable(review->root)))
 		return;
+	member = tk_qualified_name(RelationGetRelid(review->member));
 	if (uniqueness == TK_UNIQUE_UNLESS_NULL)
 	{
 		cause = "its unique index takes any number of rows with a null";
-		hint = "Use ALTER TABLE ... SET NOT NULL for its columns.";
+		remedy = psprintf("Use ALTER TABLE %s %s.", member, format_key(key, "ALTER ", " SET NOT NULL"));
 	}
 	else if (uniqueness == TK_UNIQUE_IN_LEAF)
 	{
-		cause = psprintf("it is unique only within %s", tk_qualified_name(RelationGetRelid(review->member)));
-		hint = review->member->rd_rel->relispartition ?
-			"Give the partitioned table a primary key, or dismiss this if the application keeps the key unique." :
-			"Dismiss the warning if the application keeps the key unique across the child tables.";
+		cause = psprintf("it is unique only within %s", member);
+		remedy = review->member->rd_rel->relispartition ? "Give the partitioned table a primary key." :
+			"No index spans child tables.";
+	}
+	else
+	{
+		cause = "no unique index covers it";
+		remedy = psprintf("Choose another key with kafka.set_table(), "
+						  "or use CREATE UNIQUE INDEX CONCURRENTLY ON %s (%s).", member, format_key(key, "", ""));
 	}
 	tk_add_finding(review, TK_WARNING_KEY_NOT_UNIQUE,
 				   psprintf("different rows of table %s can have the same key (%s): %s",
-							tk_qualified_name(review->table->relid), format_key(key), cause), hint);
+							tk_qualified_name(review->table->relid), format_key(key, "", ""), cause),
+				   psprintf("%s If the application keeps the key unique, %s.", remedy,
+							tk_propose_dismissal(review->table->d, TK_WARNING_KEY_NOT_UNIQUE, review->table->relid)));
 }
 
 static bool loses_in_debezium(Oid type, bool element);
@@ -186,7 +197,8 @@ review_identity(TkReview *review, TkWarningKind kind)
 	else if (!tk_is_table_of(table->relid, table->d->owner))
 	{
 		cause = "the pipeline's owner does not own it";
-		hint = "Give it back by ALTER TABLE ... OWNER TO.";
+		hint = psprintf("Give it back by ALTER TABLE %s OWNER TO %s.", tk_qualified_name(table->relid),
+						quote_identifier(GetUserNameFromId(table->d->owner, false)));
 	}
 	else
 		return false;
@@ -196,6 +208,17 @@ review_identity(TkReview *review, TkWarningKind kind)
 							withheld && member != table->relid && membership->filter != NULL ?
 							"; with the option where that holds for all partitions" : ""), hint);
 	return true;
+}
+
+/* With a column list and REPLICA IDENTITY FULL, PostgreSQL refuses the application's updates and deletes. */
+static const char *
+suggest_full_identity(const TkReview *review, const char *otherwise)
+{
+	const TkSentTable *table = review->table;
+
+	if (tk_column_list(table->relid, tk_publication_of_table(table->d, table->relid)) != NULL)
+		return otherwise;
+	return psprintf("Use ALTER TABLE %s REPLICA IDENTITY FULL.", tk_qualified_name(RelationGetRelid(review->member)));
 }
 
 /* The topic's schema says that old rows have what the root would log.  Avro has null for the rest, even if NOT NULL. */
@@ -213,9 +236,8 @@ review_old_rows(TkReview *review)
 					   psprintf("partition %s has a weaker replica identity than table %s, "
 								"so its deletes lack column \"%s\" or have null there",
 								partition, tk_qualified_name(table->relid), unlogged),
-					   tk_column_list(table->relid, tk_publication_of_table(table->d, table->relid)) != NULL ?
-					   "Give the table and its partitions the same replica identity, with columns that are sent." :
-					   psprintf("Use ALTER TABLE %s REPLICA IDENTITY FULL.", partition));
+					   suggest_full_identity(review, "Give the table and its partitions the same replica identity, "
+											 "with columns that are sent."));
 }
 
 void
@@ -249,8 +271,7 @@ tk_review_key(TkReview *review)
 		tk_add_finding(review, TK_WARNING_KEY_NOT_LOGGED,
 					   psprintf("deletes of table %s are sent without a key: its replica identity lacks \"%s\"",
 								tk_qualified_name(member), unlogged),
-					   "Use ALTER TABLE ... REPLICA IDENTITY FULL, or an index that has all columns of the key. "
-					   "Each partition has its own replica identity.");
+					   suggest_full_identity(review, "Make an index with all columns of the key its replica identity."));
 	review_uniqueness(review, key);
 	if (review->table->options->scalars == TK_SCALARS_DEBEZIUM)
 		review_types(review, key);

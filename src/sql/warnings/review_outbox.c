@@ -14,6 +14,7 @@
 #include "utils/rel.h"
 #include "utils/syscache.h"
 
+#include "server/catalog/warning_hints.h"
 #include "sql/warnings/review.h"
 
 static bool
@@ -45,7 +46,8 @@ tk_review_outbox(TkReview *review)
 		tk_add_finding(review, TK_WARNING_EVENTS_MOVE,
 					   psprintf("an UPDATE that moves a row of outbox %s to another partition sends its event again",
 								tk_qualified_name(member)),
-					   "Partition it by a column that never changes, or dismiss this if its partition key is one.");
+					   psprintf("Partition it by a column that never changes. If its partition key is one, %s.",
+								tk_propose_dismissal(review->table->d, TK_WARNING_EVENTS_MOVE, review->table->relid)));
 	}
 	ReleaseSysCache(row);
 }

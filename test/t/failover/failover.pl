@@ -4,6 +4,7 @@ use strict;
 use warnings;
 
 use CopiedTables;
+use Hints qw(list_statements follow_state_hint);
 use Test::More;
 use TransactionalKafka;
 
@@ -128,7 +129,9 @@ subtest 'an asynchronous standby that lacks what Kafka has' => sub {
 	# Another promotion comes between accept_position() and its start.
 	my ($fork) = pipeline_field($standby, 'failover', 'reason') =~ /(\S+)$/;
 	set_failpoint($standby, 'recovery-start:wait');
-	my $call = background_sql($standby, "CALL kafka.accept_position('failover', '$fork')");
+	my ($hinted) = list_statements(pipeline_field($standby, 'failover', 'hint'));
+	is($hinted, "CALL kafka.accept_position('failover', '$fork')", 'the hint has the position of the promotion');
+	my $call = background_sql($standby, $hinted);
 	wait_until { logged($standby, qr/fail-point "recovery-start" waits/) } 'the start that accepts the position';
 	$standby->stop;
 	$call->{run}->finish;
@@ -138,6 +141,7 @@ subtest 'an asynchronous standby that lacks what Kafka has' => sub {
 	$standby->promote;
 	wait_until { pipeline_field($standby, 'failover', 'reason') =~ /was called before/ } 'the question for a position';
 	is_stopped($standby, 'failover', 'diverged', "everything up to $fork, and transactions that this server lacks");
+	follow_state_hint($standby, 'failover', 'diverged', [qr/accept_position.*'$fork'/]);
 };
 
 done_testing();

@@ -177,7 +177,7 @@ $topic = refuse('sr_mode');
 is_stopped($node, 'sr_mode', 'failed',
 	qq(the schema registry refuses the next version of subject "$topic-value", changed size: .*/fields/)
 	  . q(.*; stopped at table "public.sr_mode"));
-like(pipeline_field($node, 'sr_mode', 'hint'), qr/compatibility mode.*another topic.*undeliverable.*kafka\.resume\(\).*kafka\.skip\(\)/,
+like(pipeline_field($node, 'sr_mode', 'hint'), qr/compatibility mode.*another topic.*undeliverable.*kafka\.resume\('sr_mode'\).*kafka\.skip\('sr_mode'\)/,
 	'… and all ways out');
 resume_briefly('sr_mode');
 is_stopped($node, 'sr_mode', 'failed', 'refuses the next version');

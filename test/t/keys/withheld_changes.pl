@@ -108,7 +108,7 @@ subtest 'the hints work as they stand' => sub {
 	settle($node, 'withheld');
 	like(repair($node, 'withheld', 'h', delete_stale => 1), qr/^equal: 1 matching/, '... is repaired then');
 	query($node, 'ALTER TABLE h DROP CONSTRAINT h_pkey');
-	like(query($node, "$hint 'key_changed'"), qr/^When the table has a key again, CALL/, 'a table without a key');
+	like(query($node, "$hint 'key_changed'"), qr/^Give the table a key again. Then CALL/, 'a table without a key');
 	query($node, 'ALTER TABLE h ADD PRIMARY KEY (id) DEFERRABLE');
 	like(query($node, "$hint 'key_not_logged'"), qr/one that is not DEFERRABLE/, 'a key that is no identity');
 };

@@ -2,6 +2,7 @@
 use strict;
 use warnings;
 
+use Hints qw(follow_warning_hint);
 use KeptSession ();
 use Neighbours qw(start_with_extension runs_quietly is_verified has_no_warnings records_of history_of);
 use Swaps qw(warnings_of kinds_of);
@@ -279,6 +280,23 @@ SQL
 switch_off('merged');
 is_verified($node, 'timescale', 'merged', 5, 'after merge_chunks()');
 is(losses_of('merged'), '', '... and that settles the warning');
+
+#
+# The hints
+#
+create_compressible('hinted', $key, '');
+query($node, compress('hinted'));
+add_hypertable('hinted');
+follow_warning_hint($node, 'hinted', 'rows_missing', [ qr/decompress_chunk/, qr/resync/ ]);
+is(losses_of('hinted'), '', 'the hint of a snapshot without compressed rows settles its warning');
+query($node, compress('hinted') . 'DELETE FROM hinted WHERE device = 1');
+follow_warning_hint($node, 'hinted', 'skipped', [ qr/decompress_chunk/, qr/^ALTER TABLE/, qr/repair/ ]);
+is(kinds_of($node, 'timescale', 'hinted'), '', '... and so does that of a deleted batch');
+is_verified($node, 'timescale', 'hinted', 2, 'after these hints');
+query($node, q(ALTER TABLE hinted SET (timescaledb.compress, timescaledb.compress_segmentby = 'device')));
+follow_warning_hint($node, 'hinted', 'compressed_chunks', [ qr/^ALTER DATABASE/, qr/dismiss/ ]);
+sends('hinted', compress('hinted') . 'DELETE FROM hinted WHERE device = 2', '1:d 3:d', '', 'a batch gets events then');
+query($node, 'ALTER DATABASE postgres RESET timescaledb.enable_compressed_direct_batch_delete');
 
 #
 # A pipeline that lags

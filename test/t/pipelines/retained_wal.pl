@@ -63,7 +63,7 @@ forget();
 query($node, q{CALL kafka.pause('paused')});
 wait_until
 {
-	logged($node, qr/WARNING:  pipeline "paused" is paused: the server keeps all WAL from its position on\n.*HINT:  .*kafka\.resume\(\).*kafka\.drop_pipeline\(\)/, $log)
+	logged($node, qr/WARNING:  pipeline "paused" is paused: the server keeps all WAL from its position on\n.*HINT:  .*kafka\.resume\('paused'\).*kafka\.drop_pipeline\(\)/, $log)
 }
 'a warning that a paused pipeline retains WAL';
 pass('a pause says that WAL is kept, and what to do');
@@ -100,7 +100,7 @@ is(warnings_of('\w+'), 0, 'little WAL is no matter');
 set('transactional_kafka.retained_wal_warning', '8MB');
 write_wal(10);
 my %hints = (
-	paused  => [ 'stopped',  qr/HINT:  CALL kafka\.resume\(\).*drop_pipeline.*max_slot_wal_keep_size/ ],
+	paused  => [ 'stopped',  qr/HINT:  CALL kafka\.resume\('paused'\).*drop_pipeline.*max_slot_wal_keep_size/ ],
 	failed  => [ 'failed',   qr/The pipeline says: topic .*HINT:  The view kafka\.pipelines says what to do.*drop_pipeline.*max_slot_wal_keep_size/s ],
 	cut_off => [ 'retrying', qr/The pipeline says: .*Kafka.*HINT:  It goes on by itself.*drop_pipeline.*max_slot_wal_keep_size/s ]);
 my %kept;

@@ -120,7 +120,7 @@ is_past('st_dropped', [ 1, 1, 0, 2 ]);    # the old pipeline's row, the existing
 create_topic('st_wide.position', { partitions => 2, 'cleanup.policy' => 'compact' });
 query($node, 'CREATE TABLE st_wide (id int PRIMARY KEY)');
 fails_with($node, q(CALL kafka.create_pipeline('st_wide', 'kafka', tables => '{st_wide}', options => '{"progress_topic": "st_wide.position"}')),
-	qr/has 2 partitions instead of 1.*Delete that topic/s, 'a progress topic with two partitions stops it');
+	qr/has 2 partitions instead of 1.*if nothing else uses that topic, delete it/s, 'a progress topic with two partitions stops it');
 query($node, 'INSERT INTO st_wide VALUES (1)');
 remove_topic('st_wide.position');
 query($node, q(CALL kafka.resume('st_wide')));
@@ -133,7 +133,8 @@ query($node, q(CALL kafka.pause('st_wide')));
 query($node, 'INSERT INTO st_wide VALUES (2)');
 remove_topic('st_wide.position');
 create_topic('st_wide.position', { partitions => 2, 'cleanup.policy' => 'compact' });
-fails_with($node, q(CALL kafka.resume('st_wide')), qr/has 2 partitions instead of 1.*Delete that topic, then CALL kafka\.accept_position/s, '… also later');
+fails_with($node, q(CALL kafka.resume('st_wide')),
+	qr/has 2 partitions instead of 1.*delete it and CALL kafka\.accept_position\('st_wide', '/s, '… also later');
 remove_topic('st_wide.position');
 query($node, $accept);
 is_past('st_wide', [ 1, 2 ]);

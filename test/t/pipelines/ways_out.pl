@@ -56,7 +56,7 @@ SELECT kafka.produce('wo_out.t', 'last', key => 'c');
 COMMIT;
 SQL
 is_stopped($node, 'wo_out', 'failed', 'topic "wo_out\.t" has no partition 99');
-like(pipeline_field($node, 'wo_out', 'hint'), qr/undeliverable to dead_letter.*kafka\.resume\(\).*kafka\.skip\(\)/, '… and all ways out');
+like(pipeline_field($node, 'wo_out', 'hint'), qr/undeliverable to dead_letter.*kafka\.resume\('wo_out'\).*kafka\.skip\('wo_out'\)/, '… and all ways out');
 $node->psql('postgres', q(CALL kafka.resume('wo_out')));
 is_stopped($node, 'wo_out', 'failed', 'topic "wo_out\.t" has no partition 99');
 skips('wo_out', 'a record of kafka\.produce\(\) for topic "wo_out\.t", key b: change 2 of transaction \d+, at [0-9A-F/]+\nDETAIL:  topic "wo_out\.t" has no partition 99');
@@ -135,7 +135,7 @@ create_topic('wo_loop.dead_letter', { 'cleanup.policy' => 'compact' });
 create_pipeline($node, 'wo_loop', options => { undeliverable => 'dead_letter' });
 query($node, q(SELECT kafka.produce('wo_loop.t', 'nowhere', partition => 99, pipeline => 'wo_loop'); SELECT kafka.produce('wo_loop.t', 'behind', pipeline => 'wo_loop')));
 is_stopped($node, 'wo_loop', 'failed', 'dead letter refused: record refused by Kafka: topic "wo_loop\.dead_letter"');
-like(pipeline_field($node, 'wo_loop', 'hint'), qr/undeliverable to fail; then CALL kafka\.resume\(\)\. CALL kafka\.skip\(\)/, '… and all ways out');
+like(pipeline_field($node, 'wo_loop', 'hint'), qr/undeliverable to fail; then CALL kafka\.resume\('wo_loop'\)\. CALL kafka\.skip\('wo_loop'\)/, '… and all ways out');
 skips('wo_loop', 'a record for topic "wo_loop\.dead_letter", no key: change 1 of transaction');
 holds('wo_loop.t', ['behind'], '… without the record and its letter');
 query($node, q(CALL kafka.drop_pipeline('wo_loop')));
@@ -155,7 +155,7 @@ INSERT INTO wo_blobs SELECT 2, convert_to(repeat($$x$$, 540000000), 'UTF8');
 INSERT INTO wo_blobs VALUES (3, 'c');
 COMMIT;
 SQL
-	is_stopped($node, 'wo_blobs', 'failed', 'a change of table "public\.wo_blobs" can\'t be decoded: invalid memory alloc request size');
+	is_stopped($node, 'wo_blobs', 'failed', 'a change of table "public\.wo_blobs" can\'t be decoded: column "body": invalid memory alloc request size');
 	skips('wo_blobs', 'an INSERT into table "public\.wo_blobs", key \{"id":2\}: change 2 of transaction');
 	is_sent('wo_blobs', [ 1, 3 ]);
 	query($node, q(SELECT kafka.alter_pipeline('wo_blobs', '{"oversize": "dead_letter"}')));
@@ -211,11 +211,14 @@ is(logged($node, $undecodable) - $before, 2, '… after one more');
 query($node, 'CREATE TABLE words (word text PRIMARY KEY, meaning text)', database => 'wo_latin');
 create_pipeline($node, 'wo_latin', tables => ['words'], database => 'wo_latin');
 query($node, q(INSERT INTO words VALUES ('a', 'x'), ('b', chr(129)), (chr(129), 'y'), ('d', 'z')), database => 'wo_latin');
-foreach my $key ('key \{"word":"b"\}: change 2', 'no key: change 3')
+foreach my $case ([ meaning => 'key \{"word":"b"\}: change 2' ], [ word => 'no key: change 3' ])
 {
+	my ($column, $key) = @$case;
+
 	wait_until { state($node, 'wo_latin', database => 'wo_latin') eq 'failed' } 'the pipeline to stop at a character';
-	like(pipeline_field($node, 'wo_latin', 'reason', database => 'wo_latin'), qr/has no equivalent in encoding "UTF8"/,
-		'a character without an equivalent stops it');
+	like(pipeline_field($node, 'wo_latin', 'reason', database => 'wo_latin'),
+		qr/can't be decoded: column "$column": .* has no equivalent in encoding "UTF8"/,
+		'a character without an equivalent stops it, and the reason names its column');
 	my (undef, undef, $stderr) = $node->psql('wo_latin', q(CALL kafka.skip('wo_latin')));
 	like($stderr, qr/leaves out an INSERT into table "public\.words", $key/, '… and skip() leaves out that row');
 }

@@ -6,6 +6,7 @@ use warnings;
 
 use File::Copy qw(copy);
 use Scenario qw(hold_at let_worker_fail terminate_and_set_failpoint is_caught_up);
+use Hints qw(follow_state_hint);
 use Test::More;
 use TransactionalKafka;
 
@@ -186,8 +187,7 @@ subtest 'a slot file that was copied from another server without its snapshot lo
 	$standby->psql('postgres', q(CALL kafka.resume('copied')));
 	is_stopped($standby, 'copied', 'slot_lost', 'it was copied without its snapshot');
 
-	# this is what the hint says
-	query($standby, "SELECT pg_drop_replication_slot('$slot'); CALL kafka.accept_position('copied', pg_current_wal_flush_lsn())");
+	follow_state_hint($standby, 'copied', 'slot_lost', [ qr/pg_drop_replication_slot/, qr/accept_position/ ]);
 	query($standby, 'INSERT INTO copied VALUES (2000)');
 	is_sent('copied', [ 1 .. $id, 2000 ]);
 	eval { $open->{run}->kill_kill };

@@ -33,11 +33,11 @@ sub waits_for_resume
 	my ($database) = @_;
 
 	is( query($node, <<'SQL', database => $database),
-SELECT DISTINCT p.state, p.reason, s.reason = p.reason, p.hint
+SELECT DISTINCT p.state, p.reason, s.reason = p.reason, replace(p.hint, quote_literal(pipeline), 'its name')
 FROM kafka.pipelines p JOIN kafka.stat_pipelines s USING (pipeline)
 SQL
 		'stopped|this definition was restored or cloned into this database|t|'
-		  . 'CALL kafka.resume() starts it here, as a new pipeline.',
+		  . 'CALL kafka.resume(its name) starts it here, as a new pipeline.',
 		"$database: the views say what the pipelines wait for");
 	return;
 }

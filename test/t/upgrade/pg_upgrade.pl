@@ -3,6 +3,7 @@
 use strict;
 use warnings;
 
+use Hints qw(follow_state_hint);
 use Installation qw(install);
 use Test::More;
 use TransactionalKafka;
@@ -153,9 +154,9 @@ my ($accepted) = pg_upgrade($copy, $rehearsal);
 ok($accepted, 'pg_upgrade of a copy');
 $rehearsal->start;
 is_stopped($rehearsal, 'sold', 'upgraded', 'pg_upgrade has made this server');
-fails_with($rehearsal, q(CALL kafka.skip('sold')), qr/\(upgraded\).*HINT:  CALL kafka\.resume\(\)/s, 'skip() has nothing to skip');
+fails_with($rehearsal, q(CALL kafka.skip('sold')), qr/\(upgraded\).*HINT:  CALL kafka\.resume\('sold'\)/s, 'skip() has nothing to skip');
 fails_with($rehearsal, q(SELECT kafka.end_transaction(max(transactional_id), false) FROM kafka.checkpoints WHERE pipeline = 'sold'),
-	qr/may be another instance's.*HINT:  CALL kafka\.resume\(\)/s, "end_transaction() leaves alone what may be the old server's");
+	qr/may be another instance's.*HINT:  kafka\.resume\(\)/s, "end_transaction() leaves alone what may be the old server's");
 wait_for_state($old, $_, 'running') foreach qw(sold chosen);
 resume_stops($rehearsal, 'sold', 'fenced', 'the server from which pg_upgrade has made this one still runs the pipeline');
 $rehearsal->stop;
@@ -217,7 +218,8 @@ is_deeply(\@sold, [ split /\n/, query($new, 'SELECT id FROM sold ORDER BY id') ]
 wait_for_state($new, 'chosen', 'upgraded');
 query($new, 'CREATE TABLE chosen_2 PARTITION OF chosen FOR VALUES FROM (100) TO (200); INSERT INTO chosen VALUES (100)')
   if $keeps_slots;
-foreach my $pipeline (@pipelines, 'half_copied')
+follow_state_hint($new, 'half_copied', 'upgraded', [qr/resume/]);
+foreach my $pipeline (@pipelines)
 {
 	is_stopped($new, $pipeline, 'upgraded', 'pg_upgrade has made this server');
 	my $told = resume($new, $pipeline);

@@ -1,0 +1,85 @@
+# Takes the statements out of a hint, and runs them as they stand. warnings/hints.pl does so for each kind of warning
+# and each state.
+package Hints;
+
+use strict;
+use warnings;
+
+use Carp qw(croak);
+use Exporter qw(import);
+use Test::More ();
+use TransactionalKafka;
+
+our @EXPORT_OK = qw(list_statements list_faults follow_hint follow_state_hint follow_warning_hint);
+
+# A statement begins with a keyword. DDL lasts to the end of its sentence.
+my $call = qr/[\w.]+(\((?:'[^']*'|[^()']|(?-1))*\))/;
+my $statement = qr/
+	\b(?:CALL|SELECT)\ $call (?:,\ $call)* (?:\ FROM\ $call\ \w+)?
+	| \b(?:ALTER\ (?:TABLE|DATABASE|PUBLICATION|SUBSCRIPTION)|CREATE\ UNIQUE\ INDEX)\ .*?(?=\.(?:\ [A-Z]|$))/x;
+
+sub list_statements
+{
+	my ($hint) = @_;
+	my @statements;
+
+	push @statements, $1 while $hint =~ /($statement)/g;
+	return @statements;
+}
+
+# Returns what no hint may have, whichever of its statements a test runs.
+sub list_faults
+{
+	my ($hint) = @_;
+	my @faults = map { "incomplete: $_" } grep { /\(\)|\.\.\.|, options\)/ } list_statements($hint);
+
+	push @faults, 'it deletes a topic' if $hint =~ /delete (?:the|its) topic/i;
+	push @faults, 'it deletes keys without saying what is lost' if $hint =~ /delete_stale/ && $hint !~ /only copy/;
+	push @faults, 'it dismisses other kinds too' if $hint =~ /dismiss_warnings\((?:'[^']*'(?:, )?){0,2}\)/;
+	return @faults;
+}
+
+# follow_hint($node, $hint, [steps], database => ...) dies unless each step succeeds. A step is a pattern that chooses
+# one of the hint's statements. Where the hint leaves the work to the user, it is [pattern of these words, SQL or code].
+sub follow_hint
+{
+	my ($node, $hint, $steps, %in) = @_;
+	my @faults = list_faults($hint);
+
+	Test::More::note("following: $hint");
+	croak "@faults in the hint: $hint" if @faults;
+	foreach my $step (@$steps)
+	{
+		my ($words, $work) = ref $step eq 'ARRAY' ? @$step : ();
+
+		($work) = grep { /$step/ } list_statements($hint) unless $words;
+		croak 'the hint lacks ' . ($words // $step) . ": $hint" if !$work || ($words && $hint !~ $words);
+		if   (ref $work) { $work->() }
+		else             { query($node, $work, %in) }
+	}
+	return;
+}
+
+# Waits for the state, follows its hint, and checks that the pipeline runs then.
+sub follow_state_hint
+{
+	my ($node, $pipeline, $state, $steps, %in) = @_;
+	my $shown = "SELECT hint FROM kafka.pipelines WHERE pipeline = '$pipeline' AND state = '$state'";
+
+	follow_hint($node, (wait_until { query($node, $shown, %in) } "the hint of the state $state"), $steps, %in);
+	wait_until { state($node, $pipeline, %in) ne $state } "the end of the state $state";
+	settle($node, $pipeline, %in);
+	local $Test::Builder::Level = $Test::Builder::Level + 1;
+	return Test::More::is(state($node, $pipeline, %in), 'running', "the hint ends the state $state");
+}
+
+# Waits for the warning of a table, which may be given by its OID, and follows its hint.
+sub follow_warning_hint
+{
+	my ($node, $table, $kind, $steps, %in) = @_;
+	my $shown = qq(SELECT hint FROM kafka.warnings WHERE "table" = '$table'::regclass AND kind = '$kind');
+
+	return follow_hint($node, (wait_until { query($node, $shown, %in) } "the warning $kind of $table"), $steps, %in);
+}
+
+1;
