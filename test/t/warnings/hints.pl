@@ -234,7 +234,7 @@ sub leave_state
 }
 
 # Pauses the pipeline, lets something happen, and tries to resume it.
-sub stop_by(&)
+sub stop_by
 {
 	my ($damage) = @_;
 
@@ -302,14 +302,14 @@ sub try_states
 		leave_state('failed', @$way);
 	}
 
-	stop_by { run($drop_slot) };
+	stop_by(sub { run($drop_slot) });
 	leave_state('slot_lost', $accept);
 
-	stop_by { forge_progress(checkpoint => 777) };
+	stop_by(sub { forge_progress(checkpoint => 777) });
 	leave_state('diverged', $accept);
 	is_continued('diverged');
 
-	stop_by { forge_progress(instance => 12345) };
+	stop_by(sub { forge_progress(instance => 12345) });
 	leave_state('fenced', $accept);
 	is_continued('fenced');
 
@@ -346,7 +346,7 @@ SQL
 	follow_warning_hint($node, 't', 'subscription_stopped', [], %in);
 	leave_state('subscription_stopped', qr/ENABLE/);
 
-	stop_by { run($drop_slot) };
+	stop_by(sub { run($drop_slot) });
 	follow_state_hint($node, $pipeline, 'slot_lost', [$accept], %in);
 	follow_warning_hint($node, 't', 'subscription_gap', [qr/dismiss/], %in);
 	is(run(q(SELECT kind FROM kafka.warnings WHERE "table" = 't'::regclass)), 'skipped', 'only the gap is dismissed');
