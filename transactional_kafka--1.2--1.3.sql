@@ -82,6 +82,37 @@ ORDER BY p.name, w."table", w.kind, w.latest DESC;
 COMMENT ON COLUMN kafka.warnings.auto_repair IS 'why the option auto_repair has not settled it';
 COMMENT ON COLUMN kafka.warnings.retry_at IS 'when that option tries again';
 
+-- The hint for a restored definition names its pipeline.
+CREATE OR REPLACE VIEW kafka.pipelines WITH (security_barrier) AS
+SELECT p.name AS pipeline, p.owner, p.server,
+	coalesce(p.publication, '(its own)') AS publication,
+	(SELECT pg_catalog.array_agg(t."table" ORDER BY t."table"::text COLLATE "C") FROM kafka.published() t
+	 WHERE t.pipeline_id = p.pipeline_id) AS tables,
+	p.options, p.enabled,
+	CASE WHEN l.state IS NOT NULL THEN l.state
+		WHEN s.sticky_state IS NOT NULL AND s.sticky_resumes >= p.resumes THEN s.sticky_state
+		ELSE 'stopped' END AS state,
+	coalesce(nullif(l.reason, ''), CASE WHEN s.sticky_resumes >= p.resumes THEN s.sticky_reason END,
+		CASE WHEN s.pipeline_id IS NULL THEN 'this definition was restored or cloned into this database'
+			WHEN l.state IS NULL THEN 'the server has not read this definition yet' END) AS reason,
+	coalesce(nullif(l.hint, ''), CASE WHEN s.sticky_resumes >= p.resumes THEN s.sticky_hint END,
+		CASE WHEN s.pipeline_id IS NULL
+				THEN pg_catalog.format('CALL kafka.resume(%L) starts it here, as a new pipeline.',
+					p.name COLLATE pg_catalog."default")
+			WHEN l.state IS NULL AND pg_catalog.pg_is_in_recovery()
+				THEN 'This server is in recovery. Pipelines run only after it has been promoted.'
+			WHEN l.state IS NULL THEN 'If this remains so, look at shared_preload_libraries and at the server''s log.'
+		END) AS hint,
+	s.uuid, s.progress_topic,
+	pg_catalog.format('tk_%s_%s', d.oid, p.pipeline_id) AS slot_name,
+	(SELECT o.redrive_off FROM kafka.live_redrive() o WHERE o.pipeline_id = p.pipeline_id) AS redrive_off
+FROM kafka.pipeline p
+	CROSS JOIN pg_catalog.pg_database d
+	LEFT JOIN kafka.pipeline_state s ON s.pipeline_id = p.pipeline_id AND s.database_oid = d.oid
+	LEFT JOIN kafka.live() l ON l.pipeline_id = p.pipeline_id
+WHERE d.datname = pg_catalog.current_database()
+	AND (pg_catalog.pg_has_role(p.owner, 'USAGE') OR pg_catalog.pg_has_role('pg_monitor', 'USAGE'));
+
 -- Topics that may have the only copy of some keys, which auto_repair doesn't delete
 CREATE TABLE kafka.kept_keys (
 	pipeline_id integer NOT NULL,			-- a reference would lock the pipeline's row

@@ -14,6 +14,7 @@
 #include "utils/memutils.h"
 #include "utils/rel.h"
 
+#include "decode/blame.h"
 #include "decode/change.h"
 #include "decode/compression.h"
 #include "decode/copies.h"
@@ -314,6 +315,7 @@ give_up_row(const TkTuples *tuples, const ErrorData *error)
 {
 	Remains		remains = {.tuples = tuples,.row.id = tuples->id};
 	char		message[TK_REASON_MAX]; /* cut, because it may repeat a value of any length */
+	const char *column = tk_blame_column(tuples, error->sqlerrcode);
 
 	tk_extend_retry_mode();
 	tk_copy_text(message, sizeof(message), tk_mask_error(error));
@@ -322,7 +324,9 @@ give_up_row(const TkTuples *tuples, const ErrorData *error)
 	if (!remains.unwanted)
 		tk_emit_undecodable(&remains.row, RelationGetRelid(tuples->relation),
 							tk_to_utf8(get_namespace_name(RelationGetNamespace(tuples->relation))),
-							tk_to_utf8(RelationGetRelationName(tuples->relation)), tk_to_utf8(message));
+							tk_to_utf8(RelationGetRelationName(tuples->relation)),
+							column != NULL ? psprintf("column \"%s\": %s", column, tk_to_utf8(message)) :
+							tk_to_utf8(message));
 	tk_error_scope.emitting = false;
 }
 

@@ -220,7 +220,7 @@ static uint8
 judge_owner(TkComparison *c, const TkRawRecord *raw, TkRecordKind kind, const TkRowDigest *row, uint64 shape)
 {
 	bool		readable = kind != TK_RECORD_FOREIGN && kind != TK_RECORD_DAMAGED;
-	bool		other_key = !has_hash(c->key_shapes, c->nshapes, shape);
+	bool		other_key = !has_hash(c->key_shapes, c->nshapes, shape) || tk_may_hide_former_fields(c, raw->key);
 	uint8		source = judge_source(c, raw, row);
 	uint8		flags = readable ? source : 0;
 

@@ -105,7 +105,7 @@ tk_read_struct_text(const TkKeyColumn *columns, const char *key, size_t len, TkB
 		value = at + strlen(column->name) + 1;
 		for (at = value; at < end; at++)
 		{
-			if (*at == ',' && find_named_column(columns, column, at + 1, end) != NULL)
+			if (*at == ',' && (!column->text || find_named_column(columns, column, at + 1, end) != NULL))
 				break;
 		}
 		append_member(column, value, (size_t) (at - value), out);

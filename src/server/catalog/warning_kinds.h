@@ -12,7 +12,8 @@ typedef enum TkRemedy
 								 * kafka.repair() does. */
 	TK_REMEDY_DISMISS,			/* No command of ours mends it, or can tell that it is over. */
 	TK_REMEDY_SUBSCRIPTION,		/* It holds while a subscription has a problem: see subscriptions.h. */
-	TK_REMEDY_DEFINITION		/* It holds while the table or its options are as they are: see sql/warnings/review.h. */
+	TK_REMEDY_DEFINITION		/* It holds while the table or its options are as they are: see
+								 * sql/warnings/review.h. */
 } TkRemedy;
 
 /* The names are stored in kafka.warning, and users write them in options.  doc/warnings.md explains each. */
@@ -63,6 +64,16 @@ typedef enum TkWarningKind
 
 /* A set of kinds is a uint64 with these bits. */
 #define TK_WARNING_BIT(kind) (UINT64CONST(1) << (kind))
+
+/* The causes of all other warnings may also have kept rows or values from consumers. */
+#define TK_WARNINGS_OF_KEYS_ONLY (TK_WARNING_BIT(TK_WARNING_TRUNCATED) | TK_WARNING_BIT(TK_WARNING_PARTITION_REMOVED))
+
+/* After these a row's next record may not replace its earlier ones. */
+#define TK_WARNINGS_OF_NEW_KEYS (TK_WARNING_BIT(TK_WARNING_KEY_CHANGED) | TK_WARNING_BIT(TK_WARNING_REDEFINED))
+
+/* A verification replaces values as the pipeline does, so it can't tell whether the table still has such ones. */
+#define TK_WARNINGS_OF_REPLACED_VALUES \
+	(TK_WARNING_BIT(TK_WARNING_INVALID_BYTES) | TK_WARNING_BIT(TK_WARNING_VALUE_NULLED))
 
 extern const char *tk_warning_name(TkWarningKind kind);
 extern TkRemedy tk_warning_remedy(TkWarningKind kind);
