@@ -28,6 +28,8 @@
 #   make recipes          the examples of doc/recipes.md, also the one that needs Debezium's JDBC sink
 #   make connectors       each configuration in the folder CONNECTORS in Debezium, compared with its generated pipeline
 #   make frameworks       migrations and test databases of Django and Alembic (doc/applications.md)
+#   make applications     the migrations of Airflow, Wagtail and Synapse, after which topics must equal their tables;
+#                         APPLICATIONS=wagtail chooses some
 #   make neighbours       the real TimescaleDB, PostGIS, pgvector, pg_repack and pg_partman (see test/install)
 #   make citus            the real Citus on three servers; CITUS=DIR builds it from this source tree
 #   make chaos            faults in random order for half an hour; "make check-all" has a few
@@ -79,7 +81,7 @@ override with_llvm = no
 ONE_TEST = $(patsubst test/unit/%.c,%,$(wildcard test/unit/test_*.c))
 OWN_GOALS = check check-all times quick lint cassert updates stored-records demo deb bench bounds matrix \
 	packages suite failovers cluster kerberos patroni monitoring recipes chaos scenarios unit unit-programs simulate \
-	indent indent-check bench-short peers figures connectors frameworks neighbours citus $(ONE_TEST)
+	indent indent-check bench-short peers figures connectors frameworks applications neighbours citus $(ONE_TEST)
 ifneq ($(filter $(OWN_GOALS),$(MAKECMDGOALS)),)
 
 .PHONY: $(MAKECMDGOALS)
@@ -150,6 +152,11 @@ connectors:
 
 frameworks:
 	@test/install frameworks && TK_FRAMEWORKS=1 test/check tap neighbours/frameworks.pl
+
+applications: APPLICATIONS ?= airflow wagtail synapse
+applications:
+	@test/install applications $(APPLICATIONS)
+	@TK_APPLICATIONS=1 TK_TEST_LIMIT=1800 test/check tap $(APPLICATIONS:%=neighbours/%.pl)
 
 neighbours: export TK_NEIGHBOURS = $(or $(NEIGHBOURS),build/neighbours)
 neighbours:

@@ -1,0 +1,230 @@
+# Runs the migrations of a real application under a pipeline that nobody attends to, and compares topics with tables.
+#
+# The program test/applications/migrate_NAME.py prints "stop: ..." between migrations, and waits for a line. At each
+# stop all tables get rows (rows.sql). Only at some does the test wait for the pipeline, so repairs meet migrations.
+package Application;
+
+use strict;
+use warnings;
+
+use Cwd qw(abs_path);
+use Exporter qw(import);
+use File::Basename qw(dirname);
+use IPC::Run ();
+use JSON::XS ();
+use KeyedConsumer qw(compare_with_topic);
+use PostgreSQL::Test::Utils qw(slurp_file);
+use Test::More;
+use TransactionalKafka;
+
+our @EXPORT = qw(test_application);
+
+my $programs = abs_path(dirname(__FILE__)) . '/../../applications';
+my %options = (include => 'public\..*', follow => 'name', auto_repair => 'all', set_replica_identity => \1);
+
+# No repair ends these, and they don't say that a topic differs from a table with a key.
+my $lasting_kinds = q('no_key', 'table_gone');
+
+sub ask { my ($app, $sql) = @_; return query($app->{node}, $sql, database => $app->{name}); }
+sub ask_list { my ($app, $sql) = @_; return split /\n/, ask($app, $sql); }
+
+# The application has an ordinary role, and the pipeline is a superuser's.
+sub prepare_database
+{
+	my ($app) = @_;
+	my ($node, $name) = @$app{qw(node name)};
+	my @rules = map { '(' . quote($_->[0]) . ', ' . quote($_->[1]) . ')' } @{ $app->{rules} };
+
+	query($node, "CREATE ROLE $name LOGIN");
+	query($node, "CREATE DATABASE $name OWNER $name TEMPLATE template0 ENCODING 'UTF8' LOCALE 'C'");
+	ask($app, join ";\n", "SET ROLE $name", slurp_file("$programs/rows.sql"),
+		'INSERT INTO filler.rule (pattern, expression) VALUES ' . join(', ', @rules),
+		'INSERT INTO filler.spared VALUES ' . join(', ', map { '(' . quote($_) . ')' } @{ $app->{spared} }));
+	create_server($node, database => $name);
+	create_pipeline($node, $name, database => $name, options => \%options);
+	return;
+}
+
+# A table counts as swapped once its name has belonged to another table.
+sub note_swaps
+{
+	my ($app) = @_;
+
+	foreach (ask_list($app, q(SELECT relname, oid FROM pg_class WHERE relnamespace = 'public'::regnamespace)))
+	{
+		my ($table, $oid) = split /\|/;
+
+		$app->{swapped}{$table} = 1 if ($app->{oid_of}{$table} //= $oid) != $oid;
+	}
+	return;
+}
+
+sub await_repairs
+{
+	my ($app) = @_;
+	my $open;
+
+	settle($app->{node}, $app->{name}, database => $app->{name});
+	wait_until { ($open = ask($app, <<"SQL")) eq '' } sub { "auto_repair to be done with:\n$open\n" };
+SELECT "table", kind, reason, auto_repair FROM kafka.warnings
+WHERE kind NOT IN ($lasting_kinds) AND (auto_repair IS NULL OR retry_at IS NOT NULL)
+SQL
+	settle($app->{node}, $app->{name}, database => $app->{name});
+	return;
+}
+
+# Returns the logged tables as { name, topic, key, has_key, kinds }. Whether one has a key, PostgreSQL's catalog says.
+sub list_tables
+{
+	my ($app) = @_;
+
+	return map { JSON::XS::decode_json($_) } ask_list($app, <<"SQL");
+SELECT json_build_object('name', relname, 'topic', topic, 'key', key,
+	'has_key', EXISTS (SELECT FROM pg_index
+		WHERE indrelid = c.oid AND indisunique AND indpred IS NULL AND indexprs IS NULL
+		AND NOT EXISTS (SELECT FROM pg_attribute WHERE attrelid = c.oid AND attnum = ANY (indkey) AND NOT attnotnull)),
+	'kinds', (SELECT coalesce(string_agg(kind, ' ' ORDER BY kind), '') FROM kafka.warnings w WHERE w."table" = c.oid))
+FROM pg_class c LEFT JOIN kafka.pipeline_tables t ON t."table" = c.oid
+WHERE relnamespace = 'public'::regnamespace AND relkind = 'r' AND relpersistence = 'p' ORDER BY relname
+SQL
+}
+
+sub verify_tables
+{
+	my ($app) = @_;
+
+	ask($app, "SET client_min_messages = error; CALL kafka.verify('$app->{name}')");
+	return map { split /\|/ } ask_list($app, <<'SQL');
+SELECT relname, CASE WHEN stale > 0 AND missing + different + unsettled + damaged_records = 0 THEN 'stale keys'
+	WHEN result = 'equal' THEN result ELSE concat_ws(': ', result, reason, examples) END
+FROM kafka.verifications JOIN pg_class c ON c.oid = "table"
+SQL
+}
+
+# Expects this result of each table, and shows the others.
+sub results_are
+{
+	my ($found, $expected, $name) = @_;
+	my @wrong = grep { ($found->{$_} // 'nothing') ne $expected->{$_} } sort keys %$expected;
+
+	local $Test::Builder::Level = $Test::Builder::Level + 1;
+	return is(join("\n", map { "$_: " . ($found->{$_} // 'nothing') } @wrong), '', $name);
+}
+
+# The warnings are read first, because verify() settles warnings.
+sub compare_tables
+{
+	my ($app) = @_;
+	my @tables = list_tables($app);
+	my @keyed = grep { $_->{has_key} } @tables;
+	my %warned = map { $_->{name} => $_->{kinds} } @keyed;
+	my %consumed = map { $_->{name} => compare_with_topic($app->{node}, $app->{name}, $_) } grep { $_->{topic} } @keyed;
+	my %verified = verify_tables($app);
+
+	# Without the option auto_delete, the keys that only the former table of a name had stay, with a warning.
+	my %keeps = map { $_ => 1 } grep { $app->{swapped}{$_} && $consumed{$_} eq 'stale keys' } keys %consumed;
+	my %expected = map { $_ => $keeps{$_} ? 'stale keys' : 'equal' } keys %warned;
+
+	note @tables . ' tables, ' . @keyed . ' with a key; swapped, with stale keys: ' . join ' ', sort keys %keeps;
+	cmp_ok(scalar @keyed, '>', keys %keeps, 'there are tables that must equal their topics');
+	is(join(' ', map { $_->{name} } grep { !$_->{topic} } @tables), '', 'all tables are sent');
+	results_are(\%consumed, \%expected, 'a consumer has the rows of each table with a key');
+	results_are(\%verified, \%expected, 'verify() agrees');
+	results_are(\%warned, { map { $_ => '' } grep { !$keeps{$_} } keys %warned }, 'equal tables have no warning');
+	is(join(' ', grep { $warned{$_} !~ /replaced/ } sort keys %keeps), '', 'those with stale keys have one');
+	is(join(' ', map { $_->{name} } grep { !$_->{has_key} && $_->{kinds} !~ /no_key/ } @tables),
+		'', 'so have those without a key');
+	return;
+}
+
+sub handle_stop
+{
+	my ($app, $stop) = @_;
+
+	# The first snapshots must not be so late that they do the work of repairs.
+	settle($app->{node}, $app->{name}, database => $app->{name}) unless $app->{stops}++;
+	note_swaps($app);
+	ask($app, 'CALL filler.write_rows()');
+	if (grep { $_ eq $stop } @{ $app->{compare_at} })
+	{
+		await_repairs($app);
+		subtest $stop => sub { compare_tables($app) };
+		push @{ $app->{compared} }, $stop;
+	}
+	return;
+}
+
+sub run_migrations
+{
+	my ($app) = @_;
+	my ($node, $name) = @$app{qw(node name)};
+	my $folder = PostgreSQL::Test::Utils::tempdir();
+	my ($input, $output, $errors) = ('', '', '');
+	my @environment = ('PGHOST=' . $node->host, 'PGPORT=' . $node->port, "PGDATABASE=$name", "PGUSER=$name",
+		"PYTHONPATH=$ENV{TK_APPLICATIONS}/$name");
+	my $program = IPC::Run::start(
+		[ 'env', '-C', $folder, @environment, qw(python3 -B -S), "$programs/migrate_$name.py" ],
+		\$input, \$output, \$errors);
+
+	while ($program->pumpable)
+	{
+		$program->pump;
+		my ($stop) = $output =~ /^stop: (.*)\n/m or next;
+
+		note "stop: $stop";
+		handle_stop($app, $stop);
+		($input, $output, $errors) = ("\n", '', '');
+	}
+	ok($program->finish, 'no migration fails') or diag $output, $errors;
+	return;
+}
+
+# A repair deletes by an event that looks like a snapshot's, or by a tombstone alone.
+sub count_repairing_deletes
+{
+	my ($topic) = @_;
+	my @records = consume($topic);
+	my @deletes = grep { $_ && $_->{op} eq 'd' && $_->{source}{snapshot} ne 'true' } map { scalar value($_) } @records;
+
+	return grep({ !defined $_->{payload} } @records) - @deletes;
+}
+
+# Without this, equal topics might only show that the migrations have met no rows.
+sub check_work
+{
+	my ($app) = @_;
+	my $node = $app->{node};
+
+	ok(logged($node, qr/may send rows of table public\.$_ again: repair/), "auto_repair has sent rows of $_")
+	  foreach @{ $app->{repaired} };
+	cmp_ok(count_repairing_deletes("$app->{name}.public.$_"), '>', 0, "auto_repair has deleted keys of $_")
+	  foreach @{ $app->{deleted} };
+	ok(logged($node, qr/set_replica_identity: ALTER TABLE public\.\Q$_\E/), "the pipeline has set: $_")
+	  foreach @{ $app->{identities} };
+	return;
+}
+
+# test_application($name, ...):
+#
+#   rules, spared  for rows.sql: pairs of a pattern and an expression; patterns
+#   compare_at     the stops at which topics must equal their tables
+#   repaired       tables of which auto_repair must have sent rows
+#   deleted        tables of which it must have deleted keys
+#   identities     settings that set_replica_identity must have made
+sub test_application
+{
+	my ($name, %o) = @_;
+
+	plan skip_all => 'it needs the application: make applications' unless $ENV{TK_APPLICATIONS};
+	my $app = { %o, name => $name, node => new_node('main') };
+
+	prepare_database($app);
+	run_migrations($app);
+	is_deeply($app->{compared}, $app->{compare_at}, 'all comparisons were made');
+	check_work($app);
+	$app->{node}->stop;
+	done_testing();
+	return;
+}
+
+1;
