@@ -169,6 +169,7 @@ my @keyless = sort grep { !root_key($_) } @roots;
 is_deeply(warned('key_not_logged'), \@lacking, 'partitions that lack the key in the WAL are known in advance');
 is_deeply(warned('no_key'),         \@keyless, '... and those without a key');
 is_deeply(warned('key_not_unique'), \@keyless, '... and those whose key is unique only among their own rows');
+is_deeply(warned('child_identity'), [qw(full full_pk)], '... and those that log the key, but less than their root');
 is_deeply(warned('key_missing'),    [],        'no key is missing yet');
 
 foreach my $root (@roots)

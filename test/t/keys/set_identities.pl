@@ -227,6 +227,29 @@ SQL
 	is(identity_of('aside.added'), 'aside.added_a_key', '... by the commit');
 };
 
+subtest 'without snapshots' => sub {
+	query($node, 'CREATE SCHEMA streamed');
+	create_pipeline($node, 'set_identities_none',
+		options => { %options, include => 'streamed\..*', snapshot => 'none' });
+	query($node, 'BEGIN; CREATE TABLE streamed.t (id int); INSERT INTO streamed.t VALUES (1); COMMIT');
+	settle($node, 'set_identities_none');
+	is(operations_of(consume('set_identities_none.streamed.t')), 'c1', 'a new table joins before its first row');
+};
+
+subtest 'the statements of check()' => sub {
+	my $check = q(kafka.check('kafka', 'planned', '{"\"Odd one\".t"}'));
+
+	query($node, <<"SQL");
+CREATE SCHEMA "Odd one";
+CREATE TABLE "Odd one".t (a int NOT NULL) PARTITION BY LIST (a);
+CREATE TABLE "Odd one"."T 1" PARTITION OF "Odd one".t (UNIQUE (a)) FOR VALUES IN (1);
+CREATE TABLE "Odd one"."T 2" PARTITION OF "Odd one".t DEFAULT;
+SELECT hint FROM $check WHERE item = 'replica identity' \\gexec
+SQL
+	is(identity_of('"Odd one"."T 1"') . ' ' . identity_of('"Odd one"."T 2"'), '"Odd one"."T 1_a_key" f', 'they run');
+	is(query($node, "SELECT count(*) FROM $check WHERE item = 'replica identity'"), 0, '... and leave nothing to do');
+};
+
 subtest 'row filters and generated columns' => sub {
 	plan skip_all => 'they need PostgreSQL 15' if $node->pg_version < 15;
 	query($node, <<'SQL');

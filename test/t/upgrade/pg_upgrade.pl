@@ -83,6 +83,13 @@ my @seen = $old->pg_version >= 15 ? (1) : (0, 1);
 my $options = q("mask": {"name": {"replace": "***"}}) . (@seen == 1 ? q(, "where": "id > 0") : '');
 query($old, "CREATE TABLE customers (id int PRIMARY KEY, name text); SELECT kafka.add_table('sold', 'customers', '{$options}')");
 
+# a replica identity that the pipeline has set
+query($old, <<'SQL');
+CREATE TABLE indexed (id int NOT NULL UNIQUE);
+SELECT kafka.alter_pipeline('sold', '{"set_replica_identity": true}');
+SELECT kafka.add_table('sold', 'indexed');
+SQL
+
 # keys that PostgreSQL 19 prints with leading zeros, and tables whose keys stay
 my @respelled = $new->pg_version->major >= 19 ? qw(spans spots) : ();
 query($old, <<'SQL');
@@ -260,6 +267,10 @@ is(query($new, $changed_keys), join("\n", @respelled), 'the view has the keys th
 repair($new, 'sold', $_, delete_stale => 1) foreach @respelled;
 is(query($new, $changed_keys), '', '… until they are repaired');
 is(verify($new, 'sold', 'spots'), 'equal: 1 matching', 'a table whose key is a pg_lsn equals its topic');
+
+my $setting = q(SELECT relreplident FROM pg_class WHERE oid = 'indexed'::regclass);
+is(query($new, "$setting; ALTER TABLE indexed ALTER id DROP NOT NULL; DELETE FROM indexed; $setting"), "i\nf",
+	'a replica identity of the pipeline is kept, and still gives way');
 
 # The gap still needs the operator's consent.
 resume_stops($new, 'slotless', 'slot_lost', 'was dropped');
