@@ -179,12 +179,12 @@ sub run_migrations
 	return;
 }
 
-# A repair deletes by an event that looks like a snapshot's, or by a tombstone alone.
+# A repair deletes by an event that names no transaction, or by a tombstone alone.
 sub count_repairing_deletes
 {
 	my ($topic) = @_;
 	my @records = consume($topic);
-	my @deletes = grep { $_ && $_->{op} eq 'd' && $_->{source}{snapshot} ne 'true' } map { scalar value($_) } @records;
+	my @deletes = grep { $_ && $_->{op} eq 'd' && $_->{source}{txId} } map { scalar value($_) } @records;
 
 	return grep({ !defined $_->{payload} } @records) - @deletes;
 }
