@@ -139,6 +139,12 @@ delete_keys(TkComparison *c)
 		tk_await_position(tk_pipeline->name, tk_hold_pipeline(tk_verified_entry));
 		tk_find_written_keys(c, &read, written);
 		drop_written_keys(batch, written);
+
+		/* A repair that is interrupted stores no result, and its deletes must not go without a trace. */
+		if (batch->n > 0)
+			ereport(LOG,
+					(errmsg("repair of pipeline \"%s\" deletes stale keys of topic \"%s\": up to %d",
+							tk_pipeline->name, c->topic, batch->n)));
 		tk_await_position(tk_pipeline->name,
 						  tk_mend_keys(tk_verified_entry, c->relid, c->topic, batch->keys, tk_can_go_on(c) ? batch->n : 0));
 	}

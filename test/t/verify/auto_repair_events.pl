@@ -78,6 +78,7 @@ clear_failpoint($node);
 $node->start;
 warnings_become($node, '', 'a crash between the deletes and the rows is made up for');
 is_mirrored($node, 'events.public.t', 'TABLE t', '... and the topic has only the new keys');
+is(logged($node, qr/deletes stale keys of topic "events.public.t": up to 2$/m), 1, '... and the log has the deletes');
 
 KafkaRequest::delete_topic(broker(), 'events.public.t') == 0 or die 'the topic stays';
 wait_until { logged($node, qr/topic "events.public.t" of pipeline "events" was deleted/) } 'the loss to be noticed';
