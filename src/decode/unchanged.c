@@ -11,8 +11,10 @@
 #include "decode/copies.h"
 #include "decode/masks.h"
 #include "decode/unchanged.h"
+#include "protocol/pipeline.h"
 #include "records/envelope/encode_row.h"
 #include "records/value/value.h"
+#include "server/runtime/registry.h"
 
 /* Compares either the columns with masks, or the others.  A value that has stayed in TOAST is the old one. */
 static bool
@@ -30,6 +32,15 @@ has_changed_column(const TkChange *change, bool masked)
 	return false;
 }
 
+/* These are single words.  A repair sets them before it looks for rows, and clears them when the worker is done. */
+static bool
+is_repairing(void)
+{
+	const volatile TkVerifyProgress *progress = &tk_pipeline->entry->verifying;
+
+	return progress->verifier != 0 && progress->repair;
+}
+
 bool
 tk_changes_nothing(const TkTuples *tuples, const TkChange *change)
 {
@@ -38,8 +49,8 @@ tk_changes_nothing(const TkTuples *tuples, const TkChange *change)
 	if (change->operation != TK_UPDATE || change->old_kind != 'O' || change->relation->plan == NULL)
 		return false;
 
-	/* A snapshot leaves the new version of a row to the stream, and may not have sent the old one. */
-	if (tk_copies_has(RelationGetRelid(tuples->relation)) || has_changed_column(change, false))
+	/* A snapshot or repair leaves the new version of a row to the stream, and may not have sent the old one. */
+	if (tk_copies_has(RelationGetRelid(tuples->relation)) || is_repairing() || has_changed_column(change, false))
 		return false;
 
 	/* Hashes take time, and equal values need none. */

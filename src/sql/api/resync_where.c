@@ -173,14 +173,25 @@ send_batch(const char *name, const TkMendRow *rows, int n)
 			 errhint("Repeat the call.")));
 }
 
+/* A pipeline takes the requests of one process at a time.  Meanwhile it skips no update (decode/unchanged.c). */
+static void
+claim_pipeline(const Resync *resync)
+{
+	TkVerifyRequest request = {
+		.database = MyDatabaseId,.catalog = tk_catalog_oid(),.pipeline_id = resync->d->pipeline_id,.caller = MyProcPid,
+		.repair = true
+	};
+
+	tk_progress.table = resync->relid;
+	tk_progress.tables_total = 1;
+	tk_progress.phase = TK_PHASE_SENDING;
+	(void) tk_claim_verification(&request);
+}
+
 static void
 send_matches(Resync *resync)
 {
 	const TkDefinition *d = resync->d;
-	TkVerifyRequest request = {
-		.database = MyDatabaseId,.catalog = tk_catalog_oid(),.pipeline_id = d->pipeline_id,.caller = MyProcPid,
-		.repair = true
-	};
 	TkMendRow  *rows = palloc(TK_MEND_BATCH * sizeof(TkMendRow));
 	XLogRecPtr	end = tk_wal_end();
 	int64		count = 0;
@@ -192,11 +203,6 @@ send_matches(Resync *resync)
 	XLogFlush(end);
 	tk_await_position(d->name, end);
 
-	/* A pipeline takes the requests of one process at a time. */
-	tk_progress.table = resync->relid;
-	tk_progress.tables_total = 1;
-	tk_progress.phase = TK_PHASE_SENDING;
-	(void) tk_claim_verification(&request);
 	tk_begin_mending();
 	while (more)
 	{
@@ -244,6 +250,8 @@ tk_resync_where(PG_FUNCTION_ARGS)
 	{
 		bool		sends = !tk_is_development_only();
 
+		if (sends)
+			claim_pipeline(&resync);
 		find_matches(&resync, condition);
 		tk_spi_commit();
 		if (sends)

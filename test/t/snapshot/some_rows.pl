@@ -77,6 +77,12 @@ $sent{ $_->{key} } .= $_->{headers}{'pg.op'} foreach @records;
 is_deeply(\%sent, { '{"id":1}' => 'r', '{"id":2}' => 'u', '{"id":3}' => 'r' }, '... and no row overwrites a change');
 $next = $records[-1]{offset} + 1;
 
+query($node, q(ALTER TABLE orders REPLICA IDENTITY FULL; SELECT kafka.alter_pipeline('some_rows', '{"skip_unchanged": true}')));
+settle($node, 'some_rows');
+resync_beside(join '; ', map { "UPDATE orders SET customer = customer WHERE id = $_" } 1 .. 3);
+all_sent($node, 'some_rows');
+has_sent('u1 u2 u3', 'an update that takes the place of a row is sent although it changes nothing');
+
 like(resync_beside('CLUSTER orders USING orders_pkey')->{errors}, qr/could not send all .*\n.*was rewritten/,
 	'a rewrite is an error');
 has_sent('', '... and no other rows are sent');
