@@ -29,6 +29,7 @@
 
 static uint64 request_id = 0;
 static int	next_row;			/* the rows before this one are done */
+static TkMendTally tally;
 static bool watching = false;	/* the transactions that the stream sends are noted for the chunks */
 
 static void
@@ -47,6 +48,7 @@ tk_find_mend_request(void)
 	{
 		request_id = request.id;
 		next_row = 0;
+		tally.sought = tally.found = 0;
 		stop_watching();
 	}
 	return request;
@@ -55,7 +57,7 @@ tk_find_mend_request(void)
 void
 tk_answer_mend_request(uint64_t position)
 {
-	tk_post_mend_answer(tk_pipeline->entry, position);
+	tk_post_mend_answer(tk_pipeline->entry, position, tally);
 }
 
 /* Describes the table within the scope of a block, so that an error doesn't stop the pipeline. */
@@ -193,6 +195,8 @@ send_rows_of(TkChunk *chunk, Relation rel, void *arg)
 	do
 		sent += send_next_block(chunk, rel, blocks);
 	while (has_row_beside(first) && !tk_is_chunk_over(chunk));
+	tally.sought += &tk_mend_load->rows[next_row] - first;
+	tally.found += sent;
 	if (sent > 0)
 	{
 		tk_append_copied(&tk_current_checkpoint->copied, tk_wal_end());
@@ -235,22 +239,28 @@ sends_deletes_to(const TkTable *table, const char *topic)
 {
 	const TkRelation *relation = table->relation;
 
-	return relation != NULL && relation->relid == table->relid && (table->sent & TK_OP_DELETE) != 0 &&
-		!relation->outbox.routed && strcmp(relation->topic, topic) == 0;
+	return relation != NULL && (table->sent & TK_OP_DELETE) != 0 && !relation->outbox.routed &&
+		strcmp(relation->topic, topic) == 0;
 }
 
 /*
- * Sinks keep the record of a key that has the highest position.  An open transaction may have inserted a key again, and
- * that must win.  So the deletes name a position before all open transactions.
+ * Sinks keep the record of a key that has the highest position.  So a delete must name one after the key's last record.
+ * But an open transaction may have inserted the key again, and that must win.  It has done so after its own beginning,
+ * and after the earlier row had gone.  A position that the reader has not reached belongs to another server's WAL.
  */
+static XLogRecPtr
+choose_position(const TkChunk *chunk, const TkMendKey *key)
+{
+	XLogRecPtr	before_open = tk_wal_oldest_open() - 1;
+
+	return key->last_lsn < chunk->position ? Max(key->last_lsn + 1, before_open) : before_open;
+}
+
 static TkChunkResult
 send_deletes_of(TkChunk *chunk, Relation rel, void *arg)
 {
 	const TkTable *table = describe_table(rel, TK_OP_DELETE);
-	TkRowChange row = {
-		.id = tk_mended_block_id(0),
-		.change = {.operation = TK_DELETE,.relation = table->relation,.lsn = tk_wal_oldest_open() - 1}
-	};
+	TkRowChange row = {.id = tk_mended_block_id(0),.change = {.operation = TK_DELETE,.relation = table->relation}};
 
 	if (!sends_deletes_to(table, tk_mend_load->topic))
 		return TK_CHUNK_GONE;
@@ -259,6 +269,7 @@ send_deletes_of(TkChunk *chunk, Relation rel, void *arg)
 	{
 		CHECK_FOR_INTERRUPTS();
 		row.id.number = i;
+		row.change.lsn = choose_position(chunk, &tk_mend_load->keys[i]);
 		tk_emit_stale_key(&row, &tk_mend_load->keys[i]);
 	}
 	tk_end_block();

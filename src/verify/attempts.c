@@ -114,6 +114,15 @@ tk_check_attempt(void)
 				 errmsg("table %s was changed while it was repaired", tk_qualified_name(attempt.relid))));
 }
 
+bool
+tk_may_attempt_resend(void)
+{
+	bool		resends = attempt.resends;
+
+	attempt.resends = false;
+	return resends;
+}
+
 /* A worker creates the missing topics of its tables when it starts. */
 static void
 have_topic_created(void)
@@ -128,13 +137,14 @@ tk_finish_attempt(const TkComparison *c, const char *reason)
 	const int64 *keys = c->found.keys;
 	int			failures = attempt.failures + 1;
 	int64		unmended = tk_count_lacking_rows(c) + (attempt.deletes ? keys[TK_FOUND_STALE] : 0);
-	bool		futile = c->no_verdict != NULL || unmended > 0;
+	bool		futile = (c->no_verdict != NULL && !c->resent) || unmended > 0;
 
 	ereport(LOG,
-			(errmsg("auto_repair of pipeline \"%s\" has compared table %s; rows sent: " INT64_FORMAT
+			(errmsg("auto_repair of pipeline \"%s\" has %s table %s; rows sent: " INT64_FORMAT
 					", keys deleted: " INT64_FORMAT,
-					tk_pipeline->name, tk_qualified_name(c->relid), c->repaired, c->deleted)));
-	if (!futile && keys[TK_FOUND_STALE] > 0 && attempt.limit != NULL)
+					tk_pipeline->name, c->resent ? "resent" : "compared", tk_qualified_name(c->relid), c->repaired,
+					c->deleted)));
+	if (!futile && (keys[TK_FOUND_STALE] > 0 || c->resent) && attempt.limit != NULL)
 		reason = attempt.limit;
 	if (reason == NULL)
 		reason = "the repair has not settled this warning";

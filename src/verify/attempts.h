@@ -16,6 +16,9 @@ extern bool tk_begin_attempt(const TkRepairPlan *plan);
 /* Raises a serialization failure unless the attempt's plan still holds. */
 extern void tk_check_attempt(void);
 
+/* May the attempt send all rows without comparing them?  The answer is true only once.  This needs no SPI. */
+extern bool tk_may_attempt_resend(void);
+
 /* The attempt has a result, and has settled the warnings that it could.  reason: as in kafka.verifications. */
 extern void tk_finish_attempt(const TkComparison *c, const char *reason);
 

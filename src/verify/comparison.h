@@ -65,8 +65,10 @@ typedef struct TkComparison
 	uint64		signature;		/* of what must stay the same in all rounds */
 	uint64	   *key_shapes;		/* partitions may have keys of their own */
 	int			nshapes;
+	Oid			keyed_member;	/* the table, or if it has no key a partition that has one */
 	uint64	   *names;			/* sorted hashes of the names that its records may have in "source" */
 	int			nnames;
+	int64		blocks;
 	int64		unkeyed_rows;	/* their key has no form in the format */
 	const char *unsent_child;	/* the name of one whose rows a SELECT returns, and no topic gets; NULL: none */
 
@@ -104,12 +106,18 @@ typedef struct TkComparison
 
 	/* For kafka.repair() */
 	bool		sends_expired;
+	bool		has_toasted;	/* a row that was listed for tk_resend_rows() has a TOASTed value */
+	bool		resent;			/* that function has mended the topic, and so there is no verdict */
 	TkItemSort *lacking_rows;	/* of the last round: one item for each, in the order of the table */
 	TkItemSort *stale_records;
 	int64		mendable;		/* number of items in both */
 	int64		repaired;
 	int64		deleted;
 } TkComparison;
+
+/* A table that leaves loses its warnings, so those of its return or of a successor may stand for one of new keys. */
+#define TK_WARNINGS_OF_MISPLACED \
+	(TK_WARNINGS_OF_NEW_KEYS | TK_WARNING_BIT(TK_WARNING_UNLOGGED) | TK_WARNING_BIT(TK_WARNING_REPLACED))
 
 /* Two sorts of the rounds exist at a time, and so do two filters.  Repairs have two more sorts and one more filter. */
 #define TK_SORT_KB(c) ((c)->request->memory_kb / 8 * 3)

@@ -28,6 +28,7 @@
 #include "verify/examples.h"
 #include "verify/judge.h"
 #include "verify/reading.h"
+#include "verify/rows.h"
 #include "verify/topic.h"
 
 /* Only a foreign producer can make more forms of one key.  The others are found when these are deleted. */
@@ -235,20 +236,6 @@ add_suspect(Judging *judging, uint8 flags)
 		add_to_next_round(judging, key->newest.item);
 }
 
-/* Its place in the table takes the place of the key, so that the worker reads each block once. */
-static void
-add_lacking_row(TkComparison *c, const TkMendRow *row)
-{
-	uint32		place[4] = {pg_hton32(row->leaf), pg_hton32(ItemPointerGetBlockNumber(&row->tid)),
-	pg_hton32(ItemPointerGetOffsetNumber(&row->tid))};
-	TkBytes		no_bytes = {0};
-	TkItem	   *item = tk_make_item(TK_ITEM_ROW, place, no_bytes, NULL, 0);
-
-	item->row = *row;
-	tk_add_item(c->lacking_rows, item);
-	c->mendable++;
-}
-
 static void
 add_stale_records(TkComparison *c, const Key *key)
 {
@@ -346,7 +333,7 @@ judge_key(Judging *judging)
 	if (row != NULL ? key->newest_match == MATCH_ALL : record == NULL)
 	{
 		c->matching += row != NULL;
-		c->misplaced += row != NULL && (c->warned_kinds & TK_WARNINGS_OF_NEW_KEYS) != 0 && is_misplaced(c, key);
+		c->misplaced += row != NULL && (c->warned_kinds & TK_WARNINGS_OF_MISPLACED) != 0 && is_misplaced(c, key);
 		c->repaired += row != NULL && (key->suspect_flags & TK_ITEM_WAS_LACKING) != 0;
 		c->deleted += row == NULL && (key->suspect_flags & TK_ITEM_WAS_STALE) != 0;
 		return;
@@ -363,7 +350,7 @@ judge_key(Judging *judging)
 			 c->lacking_rows != NULL)
 	{
 		if (row->kind == TK_ITEM_ROW)
-			add_lacking_row(c, &row->row);
+			tk_add_lacking_row(c, &row->row);
 		flags = TK_ITEM_WAS_LACKING;
 	}
 	add_suspect(judging, flags);

@@ -3,7 +3,8 @@
  *	  Has the pipeline's worker send what a comparison has found lacking, and delete stale keys.
  *
  * The worker does only what is still right when it does it (server/runtime/mending.h), and may lose a request by a restart.  So nothing
- * counts as mended until another round has found it in the topic, and nothing needs to be stored for a crash.
+ * counts as mended until another round has found it in the topic, or tk_resend_rows() has proved that nothing was lost.
+ * Nothing needs to be stored for a crash.
  */
 #include "postgres.h"
 
@@ -25,10 +26,11 @@
 
 #define BATCH_BYTES (4 * 1024 * 1024)
 
-static void
+static TkMendTally
 send_rows(TkComparison *c)
 {
-	TkMendRow  *rows = palloc(TK_MEND_BATCH * sizeof(TkMendRow));
+	TkMendTally tally = {0};
+	TkMendRow  *rows = palloc(TK_MEND_ROWS_BATCH * sizeof(TkMendRow));
 	XLogRecPtr	sent = InvalidXLogRecPtr;
 	const TkItem *item = tk_next_sorted_item(c->lacking_rows);
 
@@ -37,12 +39,39 @@ send_rows(TkComparison *c)
 	{
 		int			n = 0;
 
-		for (; item != NULL && n < TK_MEND_BATCH; item = tk_next_sorted_item(c->lacking_rows))
+		for (; item != NULL && n < TK_MEND_ROWS_BATCH; item = tk_next_sorted_item(c->lacking_rows))
 			rows[n++] = item->row;
-		sent = tk_mend_rows(tk_verified_entry, rows, n);
+		sent = tk_mend_rows(tk_verified_entry, rows, n, &tally);
 	}
 	tk_await_position(tk_pipeline->name, sent);
 	pfree(rows);
+	return tally;
+}
+
+/*
+ * The listed versions are all that the table had after the DDL.  If one worker has looked for each of them, and its
+ * checkpoints have committed, each was sent or has been replaced.  The stream sends the replacement, but perhaps with
+ * a placeholder, for which consumers would keep an outdated value.  In doubt the comparison follows.
+ */
+void
+tk_resend_rows(TkComparison *c)
+{
+	pid_t		worker;
+	TkMendTally tally;
+
+	tk_list_all_rows(c);
+	if (!tk_can_go_on(c))
+		return;
+	worker = tk_verified_entry->pid;
+	tally = send_rows(c);
+	c->repaired += tally.found;
+	c->resent = tk_can_go_on(c) && worker != 0 && tk_verified_entry->pid == worker && tally.sought == c->mendable &&
+		(tally.found == tally.sought || (!c->has_toasted && (c->operations & TK_OP_UPDATE) != 0));
+	if (c->resent)
+		c->no_verdict = "all rows were sent again without a comparison, because DDL had changed them";
+
+	/* The worker may have registered a schema. */
+	tk_forget_catalog_caches();
 }
 
 /* Stale keys that are deleted under one hold of the pipeline */
@@ -91,6 +120,7 @@ fill_batch(TkComparison *c, Batch *batch, const TkItem *item)
 		key->partition = tk_item_partition(item);
 		key->bytes = memcpy(MemoryContextAlloc(batch->context, bytes.len), bytes.data, bytes.len);
 		key->len = bytes.len;
+		key->last_lsn = item->stamp.position[0];
 		key->json_len = is_hashed_where_masked(c, &json) ? json.len : 0;
 		key->json = memcpy(MemoryContextAlloc(batch->context, key->json_len), json.data, key->json_len);
 		memcpy(batch->hashes[batch->n++], item->key, sizeof(item->key));
@@ -140,7 +170,8 @@ delete_keys(TkComparison *c)
 		tk_find_written_keys(c, &read, written);
 		drop_written_keys(batch, written);
 		tk_await_position(tk_pipeline->name,
-						  tk_mend_keys(tk_verified_entry, c->relid, c->topic, batch->keys, tk_can_go_on(c) ? batch->n : 0));
+						  tk_mend_keys(tk_verified_entry, c->keyed_member, c->topic, batch->keys,
+									   tk_can_go_on(c) ? batch->n : 0));
 	}
 	MemoryContextDelete(batch->context);
 	pfree(batch);
@@ -164,7 +195,7 @@ make_attempts(TkComparison *c, bool rows_too)
 		if (c->stale_records != NULL)
 			delete_keys(c);
 		if (rows_too)
-			send_rows(c);
+			(void) send_rows(c);
 		if (tk_can_go_on(c))
 			tk_compare_in_rounds(c);
 		futile = c->repaired + c->deleted > mended ? 0 : futile + 1;

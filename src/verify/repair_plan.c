@@ -23,6 +23,9 @@
 
 #define KIND(name) TK_WARNING_BIT(TK_WARNING_##name)
 
+/* After these kinds nearly all records differ from their rows. */
+#define KINDS_OF_ALL_ROWS (KIND(REWRITTEN) | KIND(COLUMN_ADDED) | KIND(RENAMED) | KIND(FIELD_MOVED))
+
 /* What the plan depends on */
 typedef struct Facts
 {
@@ -31,6 +34,7 @@ typedef struct Facts
 	const char *topic;
 	uint64		all_kinds;		/* of the table's warnings, also dismissed ones */
 	uint64		kinds;			/* of those that the plan is about */
+	uint64		new_kinds;		/* of those among them that no attempt has taken up */
 	int64		catalog_version;
 	bool		is_detaching;
 } Facts;
@@ -95,6 +99,7 @@ choose_warnings(Facts *facts, Oid relid)
 									 strcmp(tk_get_text(lfirst(lc), "topic"), facts->topic) != 0))
 			continue;
 		facts->kinds |= kind;
+		facts->new_kinds |= tk_is_null(lfirst(lc), "tried_with") ? kind : 0;
 		chosen = lappend(chosen, lfirst(lc));
 	}
 	return chosen;
@@ -168,6 +173,10 @@ decide_actions(TkRepairPlan *plan, const Facts *facts)
 		plan->deletes = plan->limit == NULL;
 	}
 	plan->compares = plan->deletes || (facts->kinds & ~TK_WARNINGS_OF_KEYS_ONLY) != 0;
+
+	/* Only a comparison finds stale keys, the rest of an interrupted attempt, and rows that still can't be sent. */
+	plan->resends = !plan->deletes && (facts->new_kinds & KINDS_OF_ALL_ROWS) != 0 &&
+		(facts->kinds & KIND(ROWS_MISSING)) == 0;
 }
 
 static uint64

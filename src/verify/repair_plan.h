@@ -15,6 +15,7 @@ typedef struct TkRepairPlan
 	List	   *warnings;		/* the rows of kafka.warning that it is about; NIL: there is nothing to do */
 	bool		compares;		/* a repair can do something about them */
 	bool		deletes;
+	bool		resends;		/* it may send all rows instead of comparing them */
 	const char *limit;			/* why it does less than they ask for, a static text; NULL: it doesn't */
 
 	/* Changes with these two, with each DDL on the table, and with its options or the pipeline's */

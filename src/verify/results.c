@@ -151,13 +151,13 @@ settle_warnings(const TkComparison *c)
 	const int64 *keys = c->found.keys;
 	uint64		kinds = tk_verifiable_kinds();
 
-	if (keys[TK_FOUND_STALE] > 0)
+	if (keys[TK_FOUND_STALE] > 0 || c->resent)
 		kinds &= ~tk_kinds_with_remedy(TK_REMEDY_DELETE_STALE);
 	if (c->misplaced > 0)
-		kinds &= ~TK_WARNINGS_OF_NEW_KEYS;
+		kinds &= ~TK_WARNINGS_OF_MISPLACED;
 	if (c->loses_values && !c->request->repair)
 		kinds &= ~TK_WARNING_BIT(TK_WARNING_VALUE_MISSING);
-	if (c->no_verdict != NULL ||
+	if ((c->no_verdict != NULL && !c->resent) ||
 		keys[TK_FOUND_MISSING] + keys[TK_FOUND_DIFFERENT] + keys[TK_FOUND_EXPIRED] + keys[TK_FOUND_UNSETTLED] > 0)
 		return;
 	if (c->request->repair || strcmp(name_result(c), "equal") == 0)

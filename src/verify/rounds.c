@@ -118,6 +118,16 @@ make_round(TkComparison *c)
 }
 
 void
+tk_list_all_rows(TkComparison *c)
+{
+	c->lacking_rows = tk_begin_items(TK_SORT_KB(c));
+	await_commits();
+	tk_enter_phase(TK_PHASE_TABLE);
+	tk_read_compared_table(c);
+	await_pipeline();
+}
+
+void
 tk_compare_in_rounds(TkComparison *c)
 {
 	int			last = c->round + ROUNDS_MAX;

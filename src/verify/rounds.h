@@ -13,6 +13,9 @@
  */
 extern void tk_compare_in_rounds(TkComparison *c);
 
+/* Puts all rows into c->lacking_rows without encoding them, and waits until the pipeline has passed their writers. */
+extern void tk_list_all_rows(TkComparison *c);
+
 /* May the comparison go on? */
 extern bool tk_can_go_on(TkComparison *c);
 

@@ -143,6 +143,20 @@ encode_record(RowScan *scan, const TkTuples *tuples, TkRawRecord *raw)
 	return true;
 }
 
+/* Its place in the table takes the place of the key, so that the worker reads each block once. */
+void
+tk_add_lacking_row(TkComparison *c, const TkMendRow *row)
+{
+	uint32		place[4] = {pg_hton32(row->leaf), pg_hton32(ItemPointerGetBlockNumber(&row->tid)),
+	pg_hton32(ItemPointerGetOffsetNumber(&row->tid))};
+	TkBytes		no_bytes = {0};
+	TkItem	   *item = tk_make_item(TK_ITEM_ROW, place, no_bytes, NULL, 0);
+
+	item->row = *row;
+	tk_add_item(c->lacking_rows, item);
+	c->mendable++;
+}
+
 static void
 add_row(RowScan *scan, HeapTuple tuple)
 {
@@ -152,6 +166,18 @@ add_row(RowScan *scan, HeapTuple tuple)
 	TkKeyDigest key;
 	TkRowDigest row;
 	TkItem	   *item;
+	TkMendRow	version = {
+		RelationGetRelid(scan->leaf), scan->leaf->rd_rel->relfilenode, tuple->t_self,
+		HeapTupleHeaderGetRawXmin(tuple->t_data)
+	};
+
+	/* Before the first round rows are only listed. */
+	if (c->round == 0)
+	{
+		c->has_toasted |= HeapTupleHasExternal(tuple);
+		tk_add_lacking_row(c, &version);
+		return;
+	}
 
 	/* Later rounds need few rows, and the key tells which. */
 	if (c->suspects != NULL && encode_key(scan, &tuples, &raw.key, &key) && !tk_may_be_suspect(c, &key))
@@ -169,10 +195,7 @@ add_row(RowScan *scan, HeapTuple tuple)
 		c->unkeyed_rows++;
 		return;
 	}
-	item->row.leaf = RelationGetRelid(scan->leaf);
-	item->row.filenode = scan->leaf->rd_rel->relfilenode;
-	item->row.tid = tuple->t_self;
-	item->row.xmin = HeapTupleHeaderGetRawXmin(tuple->t_data);
+	item->row = version;
 	tk_compare_item(c, item);
 }
 

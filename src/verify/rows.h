@@ -14,4 +14,7 @@
 /* Adds the rows of a locked table that the active snapshot sees, and that the pipeline would send. */
 extern void tk_read_compared_rows(TkComparison *c, Relation leaf);
 
+/* Notes a row that a repair is to send. */
+extern void tk_add_lacking_row(TkComparison *c, const TkMendRow *row);
+
 #endif							/* TK_VERIFY_ROWS_H */

@@ -11,6 +11,7 @@
 #include "common/hashfn.h"
 #include "executor/spi.h"
 #include "lib/qunique.h"
+#include "storage/bufmgr.h"
 #include "storage/lmgr.h"
 #include "utils/builtins.h"
 #include "utils/datum.h"
@@ -167,6 +168,10 @@ describe_member(TkComparison *c, Relation member)
 		return;
 	}
 	tk_make_readable(table->relation);
+	if (member->rd_rel->relkind == RELKIND_RELATION)
+		c->blocks += RelationGetNumberOfBlocks(member);
+	if (table->relation->nkeys > 0 && c->nshapes == 0)
+		c->keyed_member = RelationGetRelid(member);
 	if (table->relation->nkeys > 0)
 		c->key_shapes[c->nshapes++] = tk_key_shape(tk_reader, table->relation);
 	for (int i = 0; i < table->relation->nkeys; i++)
@@ -245,7 +250,8 @@ describe_table(TkComparison *c)
 	c->outdated |= members == NIL;
 	c->names = MemoryContextAlloc(TopTransactionContext, (list_length(members) + 1) * sizeof(uint64));
 	c->key_shapes = MemoryContextAlloc(TopTransactionContext, (list_length(members) + 1) * sizeof(uint64));
-	c->nnames = c->nshapes = 0;
+	c->blocks = c->nnames = c->nshapes = 0;
+	c->keyed_member = c->relid;
 	foreach(lc, members)
 	{
 		Relation	member = table_open(lfirst_oid(lc), NoLock);

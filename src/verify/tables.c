@@ -21,14 +21,19 @@
 #include "server/runtime/verify_progress.h"
 #include "server/table/table_topic.h"
 #include "sql/api/snapshot_wait.h"
+#include "verify/attempts.h"
 #include "verify/mend.h"
 #include "verify/results.h"
 #include "verify/rounds.h"
 #include "verify/table.h"
 #include "verify/tables.h"
+#include "verify/topic.h"
 
 /* A table is compared so often at most if it is altered each time, or its topic loses unread records. */
 #define BEGINNINGS_MAX 3
+
+/* Comparisons cost several times as much as sending all rows.  For a smaller table a verdict is worth that. */
+#define RESEND_BLOCKS (8 * 1024 * 1024 / BLCKSZ)
 
 typedef struct Topic
 {
@@ -132,6 +137,14 @@ may_lack_rows(const TkComparison *c)
 	return (c->warned_kinds & ~TK_WARNINGS_OF_KEYS_ONLY) != 0;
 }
 
+/* The excuses of find_excuse() are reasons not to send rows, too. */
+static bool
+should_resend(TkComparison *c)
+{
+	return c->request->automatic && tk_may_attempt_resend() && c->blocks >= RESEND_BLOCKS &&
+		tk_pipeline->options->any_origin && (awaits_first_record(c) || tk_find_topic_end(c).partitions > 0);
+}
+
 static void
 compare_table(TkComparison *c)
 {
@@ -139,6 +152,8 @@ compare_table(TkComparison *c)
 	c->sends_expired |= c->request->repair && (c->request->send_expired || may_lack_rows(c));
 	if (c->no_verdict == NULL && is_shared(c->topic))
 		c->no_verdict = "the topic is shared: another table or pipeline of this database has it, too";
+	if (tk_can_go_on(c) && should_resend(c))
+		tk_resend_rows(c);
 	if (tk_can_go_on(c))
 		tk_compare_in_rounds(c);
 	if (tk_can_go_on(c))

@@ -114,6 +114,16 @@ warnings_become($node, '', 'the option auto_delete lets them go');
 is_mirrored($node, "auto.public.$_", "TABLE $_", "table $_ equals its topic") foreach qw(parts swapped);
 is(query($node, 'SELECT count(*) FROM kafka.kept_keys'), 0, '... and then no topic has an only copy');
 
+# Sinks keep the record with the highest position, and a transaction that is older than the keys may be open.
+my $open = $node->background_psql('postgres');
+$open->query_safe(q(BEGIN; INSERT INTO filled VALUES (3)));
+query($node, 'INSERT INTO emptied VALUES (3); TRUNCATE emptied');
+warnings_become($node, '', 'an open transaction does not hold up deletes');
+my @events = grep { $_ } map { value($_) } grep { $_->{key} eq '{"id":3}' } consume('auto.public.emptied');
+is(join(' ', map { $_->{op} } @events), 'c d', '... so the key is deleted');
+cmp_ok($events[1]{source}{lsn}, '>', $events[0]{source}{lsn}, '... at a position after its insert');
+$open->quit;
+
 #
 # accept_position()
 #

@@ -75,9 +75,12 @@ create_pipeline($node, $name, tables => [$name], options => { topic_partitions =
 query($node, "ALTER TABLE $name ALTER id TYPE bigint; INSERT INTO $name VALUES (2)");
 is(repair($node, $name, $name, delete_stale => 1), 'equal: 2 matching', 'a row matches under the old bytes of its key');
 is(warning_kinds($node, $name), 'key_changed', '... but the warning stays, because its delete would miss it');
+query($node, "SELECT kafka.remove_table('$name', '$name'); SELECT kafka.add_table('$name', '$name')");
+repair($node, $name, $name, delete_stale => 1);
+is(warning_kinds($node, $name), 'replaced', '... and so does the warning that takes its place when the table returns');
 query($node, "DELETE FROM $name WHERE id = 1");
-is(repair($node, $name, $name, delete_stale => 1), 'equal: 1 matching, 1 deleted', '... as it does');
-is(warning_kinds($node, $name), '', '... and is settled when no such row is left');
+is(repair($node, $name, $name, delete_stale => 1), 'equal: 1 matching, 1 deleted', 'the delete does miss it');
+is(warning_kinds($node, $name), '', 'the warning is settled when no such row is left');
 drop();
 
 #

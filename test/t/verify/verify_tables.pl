@@ -220,5 +220,18 @@ is(verify($node, 'vt_latin', 't', database => 'latin'), 'equal: 1 matching', 'a 
 plant('vt_latin.public.t', event(1, 'null'), { key => qq({"name":"\xf0\x9f\x90\x98\\u0000"}), value => '{"after":{"name":"x"},"op":"c"}' });
 like(verify($node, 'vt_latin', 't', database => 'latin'), qr/^different: 1 matching, 1 stale/, '… and shows keys that it cannot store');
 
+# Only the partitions have a key, and a compacted topic takes no record without one.
+query($node, <<'SQL');
+CREATE TABLE leafy (id int NOT NULL) PARTITION BY LIST (id);
+CREATE TABLE leafy_1 PARTITION OF leafy (PRIMARY KEY (id)) DEFAULT;
+INSERT INTO leafy VALUES (1);
+SQL
+create_pipeline($node, 'vt_leafy', tables => ['leafy'],
+	options => { topic_partitions => 1, topic_config => { 'cleanup.policy' => 'compact' } });
+query($node, 'SET client_min_messages = error; TRUNCATE leafy_1');
+is(repair($node, 'vt_leafy', 'leafy', delete_stale => 1), 'equal: 1 deleted', "a partition's key is deleted");
+is(join(' ', map { defined $_->{payload} ? value($_)->{op} : 'tombstone' } consume('vt_leafy.public.leafy')),
+	'r d tombstone', '... by the records of a DELETE');
+
 $node->stop;
 done_testing();
