@@ -224,7 +224,8 @@ class Consumer:
     def check_before(self, event, row):
         """Formats with schemas have a value for each column, so only a logged v shows that the image is whole."""
         whole = [event.before.get("v")] == row[self.v][:1]
-        if self.scenario["warns"] or self.scenario["gaps"] or not whole and self.round.format in ("avro", "protobuf"):
+        may_differ = self.scenario["warns"] - {"child_identity"} or self.scenario["gaps"]
+        if may_differ or not whole and self.round.format in ("avro", "protobuf"):
             return
         for number, readings in self.read_row(event.before).items():
             known = row.get(number, [None])

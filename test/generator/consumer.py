@@ -1,12 +1,13 @@
 """The consumer: Kafka's client for Python, with read_committed.
 
-Creating a topic costs more than a scenario, so the rounds use the same topics one after the other. For a round, a
+Creating a topic costs more than a scenario, so most rounds use the same topics one after the other. For a round, a
 topic begins where it ended before.
 """
 import time
 from dataclasses import dataclass
 
 from confluent_kafka import Consumer, KafkaError, KafkaException, TopicPartition
+from confluent_kafka.admin import AdminClient
 
 PATIENCE = 300
 
@@ -25,6 +26,7 @@ class Topics:
             "bootstrap.servers": broker, "group.id": "generator", "enable.auto.commit": False,
             "isolation.level": "read_committed", "enable.partition.eof": True, "auto.offset.reset": "error",
             "fetch.wait.max.ms": 20, "fetch.error.backoff.ms": 20, "log_level": 3})
+        self.admin = AdminClient({"bootstrap.servers": broker, "log_level": 3})
         self.prefixes = None
         self.positions = {}  # (topic, partition) -> the next offset
         self.records = {}  # topic -> those of this round, in the order of each partition
@@ -34,6 +36,12 @@ class Topics:
         self.prefixes = prefixes
         self.positions = self.find_ends()
         self.records = {}
+
+    def delete_all(self):
+        """Each topic slows the broker down, so those that no later round uses must go."""
+        names = [name for name in self.admin.list_topics(timeout=PATIENCE).topics if name.startswith(self.prefixes)]
+        for deletion in self.admin.delete_topics(names, request_timeout=PATIENCE).values() if names else ():
+            deletion.result()
 
     def find_ends(self):
         """Returns the last stable offsets. Kafka's protocol asks for them by the timestamp -1."""

@@ -1,4 +1,5 @@
 """Random migrations. Each declares which warnings it gives cause for, and whether rows may come again after it."""
+import repairs
 import statements
 import tables
 from database import identifier, literal
@@ -10,6 +11,9 @@ PROMOTED = {"smallint": "integer", "integer": "bigint", "real": "double precisio
 REWRITTEN = PROMOTED | {"numeric(10,2)": "numeric(14,4)", "date": "timestamp without time zone"}
 AWAY = {"repeats": True, "gaps": True}  # the facts of a table that is copied again
 REWRITE_WARNINGS = ["rewritten", "value_missing", "field_moved"]
+# After these migrations the topic may have the only copy of a key, for this cause.
+LOSSES = {"drop_partition": "partition_removed", "detach_partition": "partition_removed", "swap": "replaced",
+          "rejoin": "replaced"}
 
 
 def alter(author, action, **facts):
@@ -91,7 +95,7 @@ def widen_key(author):
     column = statements.list_key(author)[0]
     if column.type_name in ("smallint", "integer"):
         alter(author, f"ALTER {column.sql} TYPE {REWRITTEN[column.type_name]}",
-              warns=[*REWRITE_WARNINGS, "key_changed"], repeats=True)
+              warns=[*REWRITE_WARNINGS, "key_changed"], repeats=True, widened_rows=author.rows)
 
 
 def rename_key(author):
@@ -186,8 +190,12 @@ def detach_partition(author):
 
 
 def rename_table(author):
-    name = "renamed" if author.scenario["name"] == "t" else "t"
-    alter(author, f"RENAME TO {name}", name=name, warns=["renamed"] + ["replaced"] * (name == "t"), **AWAY)
+    """Only a table without partitions or children is sure to find its own keys under its old name."""
+    scenario = author.scenario
+    name = "renamed" if scenario["name"] == "t" else "t"
+    is_stranger = name == "t" and scenario["layout"] != "one table"
+    alter(author, f"RENAME TO {name}", name=name, warns=["renamed"] + ["replaced"] * (name == "t"), **AWAY,
+          losses=scenario["losses"] | ({"replaced"} if is_stranger else set()))
 
 
 def swap(author):
@@ -198,7 +206,8 @@ def swap(author):
     tables.set_identity(author, "t_new")
     author.run(f"INSERT INTO t_new ({columns}) SELECT {columns} FROM {scenario.table}"
                + author.random.choice(["", " WHERE v / 1000 % 3 > 0"]))
-    author.run(f"DROP TABLE {scenario.table}", warns=["table_gone", "replaced", "not_sent"], **AWAY)
+    author.run(f"DROP TABLE {scenario.table}", warns=["table_gone", "replaced", "not_sent"], **AWAY,
+               auto_delete=scenario["auto_delete"] if "follow" in author.round.options else ())
     author.run(f"ALTER TABLE t_new RENAME TO {scenario.table}",
                warns=["renamed"] * (author.round.membership == "all_tables"))
     if author.random.random() < 0.8:
@@ -305,8 +314,12 @@ def weigh_migrations(author):
 
 def migrate(author):
     name = author.pick(weigh_migrations(author))
-    if name != "nothing":
-        MIGRATIONS[name](author)
+    if name == "nothing":
+        return
+    before = repairs.read_versions(author.scenario) if name in LOSSES and author.round.auto_repair else None
+    MIGRATIONS[name](author)
+    if before is not None and not author.round.main.has_failed():
+        repairs.note_loss(author.scenario, LOSSES[name], before)
 
 
 MIGRATIONS = {function.__name__: function for function in (

@@ -140,7 +140,8 @@ def damage_records(scenarios):
 
 def write_story(*statements):
     """The statements come when Kafka has the table's first rows."""
-    steps = [Step(0, "CREATE TABLE t (id integer PRIMARY KEY, v bigint NOT NULL, n integer)", facts={"options": {}}),
+    steps = [Step(0, "CREATE TABLE t (id integer PRIMARY KEY, v bigint NOT NULL, n integer)",
+                  facts={"options": {}, "index": ["id"], "layout": "one table"}),
              Step(0, "INSERT INTO t VALUES (1, 1000, 1), (2, 2000, 2)", facts={"first": ("t", {})})]
     return steps + [Step(2, sql, facts=facts) for sql, facts in statements]
 
@@ -162,4 +163,15 @@ STORIES = [
     ("an UPDATE that is not sent", {"outdated"},
      write_story(("""SELECT kafka.set_table('$pipeline', 't', '{"operations": ["insert"]}')""", {}),
                  ("UPDATE t SET v = v + 1", {}))),
+]
+
+# The same with auto_repair
+REPAIRED_STORIES = [
+    ("a TRUNCATE and a rewrite that are repaired", set(),
+     write_story(TRUNCATE, ("INSERT INTO t VALUES (3, 3000, 3)", {}), REWRITE)),
+    ("a rewrite that is not repaired", {"value", "unmended"},
+     write_story(("BEGIN", {}), REWRITE, DISMISS, ("COMMIT", {}))),
+    ("a repair that is not declared", {"needless repair", "twice"}, write_story((REWRITE[0], {}))),
+    ("a repair that deletes an only copy", {"only copy"},
+     write_story(("TRUNCATE t", TRUNCATE[1] | {"only_copies": {("t", 1000)}}))),
 ]

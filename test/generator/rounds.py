@@ -14,6 +14,7 @@ import traceback
 import compare
 import migrations
 import outbox
+import repairs
 import values
 import verdict
 import verification
@@ -85,8 +86,9 @@ class Round:
     """Round None has default options and no faults."""
     turns = 6
 
-    def __init__(self, number, lane):
+    def __init__(self, number, lane, automatic=False):
         self.number = number
+        self.auto_repair = automatic and ("rows" if number is not None and number % 8 == 7 else "all")
         self.lane = lane
         self.features = set()
         self.random = random.Random(f"round {number}")
@@ -97,8 +99,8 @@ class Round:
         self.choose_options(dice)
         self.choose_faults(dice)
         self.began = time.strftime("%T")
-        # kafka.verify() reads whole topics, so they must be new.
-        self.is_verified = number is not None and number % VERIFIED_EVERY == 0
+        # kafka.verify() and auto_repair read whole topics, so these must be new.
+        self.is_verified = automatic or number is not None and number % VERIFIED_EVERY == 0
         self.pipeline = lane.name + (f"v{next(lane.serial)}" if self.is_verified else "c" * self.compacted)
         self.main = None
         self.sessions = []
@@ -124,6 +126,7 @@ class Round:
             and ["insert", "update", "delete", "truncate"],
             "resync_after_rewrite": dice.maybe("resync_after_rewrite", 0.3),
             "toast": dice.maybe("toast_fetch", 0.4 * (not self.compacted)) and "fetch",
+            "auto_repair": self.auto_repair,
             "generated_columns": self.sends_generated,
             "include": self.membership == "patterns" and [r"s\d+\.(t|renamed|odd.*)"],
             "follow": dice.maybe("follow_name", 0.5) and "name",
@@ -236,21 +239,22 @@ class Round:
     def crash(self):
         """The death of a worker by a signal makes the server end all sessions and recover."""
         self.restarts = 0
-        try:
-            os.kill(wait_until("a worker", lambda: self.look_after_pipeline() or self.find_worker()), signal.SIGKILL)
-        except ProcessLookupError:
-            return
-        if wait_until("the crash", self.find_crash) == "crashed":
-            self.connect()
-            for scenario in self.scenarios:
-                scenario.lose_other_session()
+        wait_until("the crash", self.kill_worker)
+        self.connect()
+        for scenario in self.scenarios:
+            scenario.lose_other_session()
 
-    def find_crash(self):
+    def kill_worker(self):
+        """Returns whether the server has crashed. The signal does nothing to a worker that has just exited."""
         try:
-            self.main.query("SELECT")
-            return None
+            self.look_after_pipeline()
+            if pid := self.find_worker():
+                os.kill(pid, signal.SIGKILL)
+        except ProcessLookupError:
+            pass
         except SqlError:
-            return "crashed"
+            return True
+        return False
 
     def begin_fault(self, fault):
         if fault == "catch up":
@@ -288,12 +292,17 @@ class Round:
             self.set_up()
             turns = {each: tell(each) for each, (_, tell) in zip(self.scenarios, stories, strict=True) if tell}
             self.take_turns(turns)
+            expectations = repairs.await_end(self, turns) if self.auto_repair else []
             self.judge(turns)
+            repairs.check(self, expectations)
             if self.is_verified:
                 verification.check(self, turns)
-            self.settle([each for each in self.scenarios if each.warnings and not each.failures])
+            if not self.auto_repair:
+                self.settle([each for each in self.scenarios if each.warnings and not each.failures])
         finally:
             self.tear_down()
+        if self.is_verified:
+            self.lane.topics.delete_all()
 
     def set_up(self):
         if administer(f"SELECT FROM pg_database WHERE datname = '{DATABASE}'"):

@@ -24,6 +24,8 @@ from scenario import Scenario
 SHORT_ROUNDS, SHORT_SEEDS = (0, 4, 9), 10
 # "make check-all" adds fresh rounds to fixed ones, on which the figures of check_sample() can rely.
 LONG_ROUNDS, LONG_SEEDS, FRESH_ROUNDS = range(12), 20, 10
+# Fewer rounds are played again with auto_repair, because they need new topics.
+SHORT_REPAIRED_ROUNDS, FRESH_REPAIRED_ROUNDS = (0, 4), 4
 SHOWN_RECORDS = 200
 
 lane = None
@@ -32,6 +34,7 @@ lane = None
 @dataclass
 class Result:
     name: str
+    automatic: bool
     failures: list = field(default_factory=list)  # texts
     failed_seeds: list = field(default_factory=list)
     counts: collections.Counter = field(default_factory=collections.Counter)
@@ -45,11 +48,11 @@ def open_lane(ports):
     lane = Lane("generated" + os.environ["PGPORT"], os.environ["BROKER"])
 
 
-def play(number, stories):
+def play(number, automatic, stories):
     """A scenario that stops the pipeline has failed, and the round is played again without it."""
     stopped = {}
     while True:
-        round_ = Round(number, lane)
+        round_ = Round(number, lane, automatic)
         try:
             round_.play([(seed, None if slot in stopped else tell) for slot, (seed, tell) in enumerate(stories)])
             return [stopped.get(slot, scenario) for slot, scenario in enumerate(round_.scenarios)]
@@ -61,13 +64,13 @@ def play(number, stories):
             stopped[int(named[1])].failures.append(("stop", str(error)))
 
 
-def replay(number, seed, lists):
-    return play(number, [(seed, functools.partial(Scenario.replay, steps=steps)) for steps in lists])
+def replay(number, automatic, seed, lists):
+    return play(number, automatic, [(seed, functools.partial(Scenario.replay, steps=steps)) for steps in lists])
 
 
 def describe_failure(scenario):
     settings = "".join(f"{name}={os.environ[name]} " for name in ("TK_WITHOUT", "TK_VERIFY_EVERY")
-                       if name in os.environ)
+                       if name in os.environ) + f"TK_AUTO_REPAIR={'on' if scenario.round.auto_repair else 'off'} "
     first = {kind: text for kind, text in reversed(scenario.failures)}
     return "\n".join([
         f"seed {scenario.seed}: " + "; ".join(f"{kind}: {text}" for kind, text in first.items()),
@@ -84,11 +87,12 @@ def describe_records(scenario):
         yield f"-- {event.op} v={version} {event.key} {event.position} {event.before!s:.150} {event.after!s:.200}"
 
 
-def run_round(seeds):
+def run_round(job):
+    seeds, automatic = job
     number = seeds[0] // SEEDS_IN_ROUND
-    result = Result(f"round {number}, seeds {seeds[0]} to {seeds[-1]}")
+    result = Result(f"round {number}, seeds {seeds[0]} to {seeds[-1]}" + ", with auto_repair" * automatic, automatic)
     try:
-        scenarios = play(number, [(seed, story.tell) for seed in seeds])
+        scenarios = play(number, automatic, [(seed, story.tell) for seed in seeds])
         result.damages = planted.damage_records(scenarios)
     except Exception:  # whatever it is, the other rounds must still be played
         result.failures.append(f"round {number}: {traceback.format_exc()}repeat it: TK_ROUND={number} make scenarios")
@@ -100,42 +104,47 @@ def run_round(seeds):
             scenarios=1, statements=len(scenario.steps), records=len(scenario.events), rows=len(scenario.rows),
             errors=sum(step.outcome.startswith("ERROR") for step in scenario.steps), warned=bool(scenario.warnings),
             settled=bool(scenario.warnings and not scenario.remaining_warnings))
+        result.counts.update(scenario.repairs)
         if scenario.verification:
             result.counts[f"verified as {scenario.verification}"] += 1
         if scenario.failures and "TK_REDUCE" in os.environ:
-            scenario = reduce_scenario(scenario, functools.partial(replay, number, scenario.seed))
+            scenario = reduce_scenario(scenario, functools.partial(replay, number, automatic, scenario.seed))
         if scenario.failures:
             result.failures.append(describe_failure(scenario))
             result.failed_seeds.append(scenario.seed)
     return result
 
 
-def run_planted():
-    """Returns the kinds of failures of each story."""
-    round_ = Round(None, lane)
-    round_.play([(0, functools.partial(Scenario.replay, steps=steps)) for _, _, steps in planted.STORIES])
-    return [set(dict(scenario.failures)) for scenario in round_.scenarios]
+def run_planted(automatic):
+    """Returns the name of each story, the kinds of failures that it must have, and those that it has."""
+    round_, stories = Round(None, lane, automatic), planted.REPAIRED_STORIES if automatic else planted.STORIES
+    round_.play([(0, functools.partial(Scenario.replay, steps=steps)) for _, _, steps in stories])
+    return [(name, expected, set(dict(scenario.failures)))
+            for (name, expected, _), scenario in zip(stories, round_.scenarios, strict=True)]
 
 
 def list_seeds(number, count):
     return range(number * SEEDS_IN_ROUND, number * SEEDS_IN_ROUND + count)
 
 
-def choose_tier_seeds() -> list[range]:
+def choose_tier_seeds(automatic: bool) -> list[range]:
     if not os.environ.get("TK_ALL"):
-        return [list_seeds(number, SHORT_SEEDS) for number in SHORT_ROUNDS]
+        return [list_seeds(number, SHORT_SEEDS) for number in (SHORT_REPAIRED_ROUNDS if automatic else SHORT_ROUNDS)]
     first = len(LONG_ROUNDS) + int(os.environ.get("TK_RUN_SEED", 1)) % 1_000_000 * FRESH_ROUNDS
-    return [list_seeds(number, LONG_SEEDS) for number in (*LONG_ROUNDS, *range(first, first + FRESH_ROUNDS))]
+    fresh = range(first, first + (FRESH_REPAIRED_ROUNDS if automatic else FRESH_ROUNDS))
+    return [list_seeds(number, LONG_SEEDS) for number in (*LONG_ROUNDS, *fresh)]
 
 
-def choose_seeds():
-    """Returns the seeds of each round."""
+def choose_seeds(automatic):
+    """Returns the seeds of each round that is played with auto_repair, or without it."""
+    if os.environ.get("TK_AUTO_REPAIR") == ("off" if automatic else "on"):
+        return []
     if "TK_SEED" in os.environ:
         return [[int(seed)] for seed in os.environ["TK_SEED"].split(",")]
     if "TK_ROUND" in os.environ:
         return [list_seeds(int(number), SEEDS_IN_ROUND) for number in os.environ["TK_ROUND"].split(",")]
     if "TK_SEEDS" not in os.environ:
-        return choose_tier_seeds()
+        return choose_tier_seeds(automatic)
     first, count = int(os.environ.get("TK_FIRST_SEED", 0)), int(os.environ["TK_SEEDS"])
     rounds = collections.defaultdict(list)
     for seed in range(first, first + count):
@@ -154,40 +163,57 @@ def check_activity(results: list[Result], counts: collections.Counter[str]) -> N
     report(counts["records"] > counts["rows"] > counts["scenarios"] * 5, "tables have rows, and topics records")
     found = [is_found for result in results for is_found in result.damages.values()]
     report(found and all(found), f"{len(found)} planted damages are found")
+    if results[0].automatic:
+        report(counts["taken up"] > 0, "auto_repair has taken up tables")
 
 
-def check_sample(results, counts, planted_failures):
+def check_sample(results, counts):
     """So would warnings that excuse everything. These figures need many scenarios."""
     unused = features.ENABLED - features.CHECKS - set().union(*(result.features for result in results))
     report(counts["warned"] < counts["scenarios"] * 0.4, "most scenarios end without a warning",
            ", ".join(f"{name}: {count}" for name, count in counts.items()))
-    report(counts["settled"] > counts["warned"] / 8, "resync settles warnings")
+    if results[0].automatic:
+        report(counts["sent rows"] > 0 and counts["deleted keys"] > 0, "auto_repair has sent rows and deleted keys")
+        report(counts["taken up"] / 2 > counts["left"] > 0, "auto_repair leaves few tables")
+    else:
+        report(counts["settled"] > counts["warned"] / 8, "resync settles warnings")
     report(counts["verified as equal"] > counts["verified as different"] > 0, "verify() has found both results")
     report(len(unused) < len(features.ENABLED) / 8, "nearly all features were used", " ".join(sorted(unused)))
     for damage, kind in planted.DAMAGES.items():
         found = [result.damages[damage.__name__] for result in results if damage.__name__ in result.damages]
         report(found and all(found), f"planted in {len(found)} rounds, {damage.__name__} is found as \"{kind}\"")
-    for (name, expected, _), kinds in zip(planted.STORIES, planted_failures, strict=True):
-        report(kinds == expected, f"{name}: {', '.join(expected) or 'no failure'}", " ".join(kinds - expected))
+
+
+def check_results(results, pool):
+    """The results are those of all rounds with auto_repair, or of all without it."""
+    automatic, rounds = results[0].automatic, choose_seeds(results[0].automatic)
+    is_sample = sum(map(len, rounds)) >= len(LONG_ROUNDS) * LONG_SEEDS and "TK_ROUND" not in os.environ
+    if failed := sorted(seed for result in results for seed in result.failed_seeds):
+        print(f"# {len(failed)} of {sum(map(len, rounds))} seeds have failed{' with auto_repair' * automatic}: "
+              + ",".join(map(str, failed)))
+    counts = sum((result.counts for result in results), collections.Counter())
+    is_tier = rounds == choose_tier_seeds(automatic)
+    if is_sample or is_tier:
+        check_activity(results, counts)
+    if is_sample:
+        check_sample(results, counts)
+    # Whether a random scenario needs its rows sent depends on timing, so the short tier plays the planted repairs.
+    if is_sample or is_tier and automatic:
+        for name, expected, kinds in pool.apply(run_planted, [automatic]):
+            report(kinds == expected, f"{name}: {', '.join(expected) or 'no failure'}", " ".join(kinds - expected))
 
 
 def main():
-    ports, rounds, results = multiprocessing.Queue(), choose_seeds(), []
+    ports, results = multiprocessing.Queue(), collections.defaultdict(list)
+    jobs = [(seeds, automatic) for automatic in (False, True) for seeds in choose_seeds(automatic)]
     for port in sys.argv[1:]:
         ports.put(port)
     with multiprocessing.Pool(len(sys.argv) - 1, open_lane, [ports]) as pool:
-        is_sample = sum(map(len, rounds)) >= len(LONG_ROUNDS) * LONG_SEEDS and "TK_ROUND" not in os.environ
-        planted_failures = pool.apply_async(run_planted) if is_sample else None
-        for result in pool.imap_unordered(run_round, rounds):
+        for result in pool.imap_unordered(run_round, jobs):
             report(not result.failures, result.name, "\n".join(result.failures))
-            results.append(result)
-        if failed := sorted(seed for result in results for seed in result.failed_seeds):
-            print(f"# {len(failed)} of {sum(map(len, rounds))} seeds have failed: {','.join(map(str, failed))}")
-        counts = sum((result.counts for result in results), collections.Counter())
-        if is_sample or rounds == choose_tier_seeds():
-            check_activity(results, counts)
-        if planted_failures:
-            check_sample(results, counts, planted_failures.get())
+            results[result.automatic].append(result)
+        for each in results.values():
+            check_results(each, pool)
 
 
 if __name__ == "__main__":

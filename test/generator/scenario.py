@@ -11,8 +11,11 @@ from database import CONNECTION_FAILURE, SqlError, identifier, literal
 from values import TYPES
 
 # name, options: those of the table; warns: the kinds of warnings for which a statement gave cause; repeats: rows may
-# come again; gaps: versions may be left out; keyless: records may have no key
-FIRST_FACTS = {"name": "t", "options": {}, "warns": frozenset(), "repeats": False, "gaps": False, "keyless": False}
+# come again; gaps: versions may be left out; keyless: records may have no key; auto_delete: that option of the table;
+# losses: the causes for which its topic may have the only copy of keys; only_copies: the table's names and the versions
+# of such rows; widened_rows: the rows up to this number were written before the key got another type
+FIRST_FACTS = {"name": "t", "options": {}, "warns": frozenset(), "repeats": False, "gaps": False, "keyless": False,
+               "auto_delete": (), "losses": frozenset(), "only_copies": frozenset(), "widened_rows": 0}
 
 DESCRIBE = """PREPARE describe(text) AS
 SELECT attrelid, attnum, attname, format_type(atttypid, atttypmod), attnotnull, attgenerated <> ''
@@ -65,6 +68,7 @@ class Scenario:
         self.rows = {}  # the table
         self.differences = []
         self.verification = None  # the result of kafka.verify()
+        self.repairs = {}  # what auto_repair has done
         self.warnings = []  # pairs of a kind and a reason ...
         self.remaining_warnings = []  # ... and those that a resync hasn't settled
 

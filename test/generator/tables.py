@@ -6,6 +6,7 @@ knows rows and their versions, whatever the key is. Partitioned tables go by the
 import itertools
 import random
 
+import repairs
 from database import identifier, literal
 from features import Dice
 from scenario import json_literal
@@ -137,7 +138,8 @@ def set_identity(author, table):
                                         f"WHERE indrelid = to_regclass({literal(table)}) AND indisunique")
         author.run(f"ALTER TABLE {table} REPLICA IDENTITY USING INDEX {index}")
     elif identity in ("identity_full", "deferrable_key", "keyless"):
-        author.run(f"ALTER TABLE {table} REPLICA IDENTITY FULL")
+        is_above_weaker = table == author.scenario.table and identity != author.scenario["identity"]
+        author.run(f"ALTER TABLE {table} REPLICA IDENTITY FULL", warns=["child_identity"] * is_above_weaker)
 
 
 def create_lookalike(author, table):
@@ -211,17 +213,20 @@ def choose_options(author):
 
 def publish(author, options):
     """Adds the table to the round's publication, if it has one, and returns the options that the pipeline is given."""
+    causes = [] if author.is_outbox else repairs.choose_auto_delete(author.scenario)
+    given = options | ({"auto_delete": causes} if causes else {})
     if author.round.membership == "tables":
-        return options
+        return given
     if author.round.membership == "publication":
         where = f" WHERE ({options['where']})" if "where" in options else ""
         author.run(f"ALTER PUBLICATION generated ADD TABLE ONLY {author.scenario.table}{where}", options=options)
-    return {name: value for name, value in options.items() if name != "where"}
+    return {name: value for name, value in given.items() if name != "where"}
 
 
 def join_at_start(author, options):
-    author.run("SELECT 'the pipeline begins with this table'", options=options,
-               first=(author.scenario.table, publish(author, options)))
+    given = publish(author, options)
+    author.run("SELECT 'the pipeline begins with this table'", options=options, first=(author.scenario.table, given),
+               auto_delete=given.get("auto_delete", ()))
 
 
 def join(author, options):
@@ -229,4 +234,4 @@ def join(author, options):
     call = "add_table" if author.round.membership == "tables" else "set_table"
     if given or call == "add_table":
         author.run(f"SELECT kafka.{call}('$pipeline', {literal(author.scenario.table)}, {json_literal(given)})",
-                   options=options)
+                   options=options, auto_delete=given.get("auto_delete", ()))
