@@ -121,7 +121,7 @@ fill_batch(TkComparison *c, Batch *batch, const TkItem *item)
 		key->bytes = memcpy(MemoryContextAlloc(batch->context, bytes.len), bytes.data, bytes.len);
 		key->len = bytes.len;
 		key->last_lsn = item->stamp.position[0];
-		key->json_len = is_hashed_where_masked(c, &json) ? json.len : 0;
+		key->json_len = (item->flags & TK_ITEM_FORMER_KEY) == 0 && is_hashed_where_masked(c, &json) ? json.len : 0;
 		key->json = memcpy(MemoryContextAlloc(batch->context, key->json_len), json.data, key->json_len);
 		memcpy(batch->hashes[batch->n++], item->key, sizeof(item->key));
 	}
@@ -169,6 +169,12 @@ delete_keys(TkComparison *c)
 		tk_await_position(tk_pipeline->name, tk_hold_pipeline(tk_verified_entry));
 		tk_find_written_keys(c, &read, written);
 		drop_written_keys(batch, written);
+
+		/* A repair that is interrupted stores no result, and its deletes must not go without a trace. */
+		if (batch->n > 0)
+			ereport(LOG,
+					(errmsg("repair of pipeline \"%s\" deletes stale keys of topic \"%s\": up to %d",
+							tk_pipeline->name, c->topic, batch->n)));
 		tk_await_position(tk_pipeline->name,
 						  tk_mend_keys(tk_verified_entry, c->keyed_member, c->topic, batch->keys,
 									   tk_can_go_on(c) ? batch->n : 0));

@@ -3,6 +3,7 @@
 use strict;
 use warnings;
 
+use Hints qw(follow_state_hint);
 use Installation qw(install);
 use Test::More;
 use TransactionalKafka;
@@ -83,6 +84,13 @@ my @seen = $old->pg_version >= 15 ? (1) : (0, 1);
 my $options = q("mask": {"name": {"replace": "***"}}) . (@seen == 1 ? q(, "where": "id > 0") : '');
 query($old, "CREATE TABLE customers (id int PRIMARY KEY, name text); SELECT kafka.add_table('sold', 'customers', '{$options}')");
 
+# a replica identity that the pipeline has set
+query($old, <<'SQL');
+CREATE TABLE indexed (id int NOT NULL UNIQUE);
+SELECT kafka.alter_pipeline('sold', '{"set_replica_identity": true}');
+SELECT kafka.add_table('sold', 'indexed');
+SQL
+
 # keys that PostgreSQL 19 prints with leading zeros, and tables whose keys stay
 my @respelled = $new->pg_version->major >= 19 ? qw(spans spots) : ();
 query($old, <<'SQL');
@@ -153,9 +161,9 @@ my ($accepted) = pg_upgrade($copy, $rehearsal);
 ok($accepted, 'pg_upgrade of a copy');
 $rehearsal->start;
 is_stopped($rehearsal, 'sold', 'upgraded', 'pg_upgrade has made this server');
-fails_with($rehearsal, q(CALL kafka.skip('sold')), qr/\(upgraded\).*HINT:  CALL kafka\.resume\(\)/s, 'skip() has nothing to skip');
+fails_with($rehearsal, q(CALL kafka.skip('sold')), qr/\(upgraded\).*HINT:  CALL kafka\.resume\('sold'\)/s, 'skip() has nothing to skip');
 fails_with($rehearsal, q(SELECT kafka.end_transaction(max(transactional_id), false) FROM kafka.checkpoints WHERE pipeline = 'sold'),
-	qr/may be another instance's.*HINT:  CALL kafka\.resume\(\)/s, "end_transaction() leaves alone what may be the old server's");
+	qr/may be another instance's.*HINT:  kafka\.resume\(\)/s, "end_transaction() leaves alone what may be the old server's");
 wait_for_state($old, $_, 'running') foreach qw(sold chosen);
 resume_stops($rehearsal, 'sold', 'fenced', 'the server from which pg_upgrade has made this one still runs the pipeline');
 $rehearsal->stop;
@@ -217,7 +225,8 @@ is_deeply(\@sold, [ split /\n/, query($new, 'SELECT id FROM sold ORDER BY id') ]
 wait_for_state($new, 'chosen', 'upgraded');
 query($new, 'CREATE TABLE chosen_2 PARTITION OF chosen FOR VALUES FROM (100) TO (200); INSERT INTO chosen VALUES (100)')
   if $keeps_slots;
-foreach my $pipeline (@pipelines, 'half_copied')
+follow_state_hint($new, 'half_copied', 'upgraded', [qr/resume/]);
+foreach my $pipeline (@pipelines)
 {
 	is_stopped($new, $pipeline, 'upgraded', 'pg_upgrade has made this server');
 	my $told = resume($new, $pipeline);
@@ -260,6 +269,10 @@ is(query($new, $changed_keys), join("\n", @respelled), 'the view has the keys th
 repair($new, 'sold', $_, delete_stale => 1) foreach @respelled;
 is(query($new, $changed_keys), '', '… until they are repaired');
 is(verify($new, 'sold', 'spots'), 'equal: 1 matching', 'a table whose key is a pg_lsn equals its topic');
+
+my $setting = q(SELECT relreplident FROM pg_class WHERE oid = 'indexed'::regclass);
+is(query($new, "$setting; ALTER TABLE indexed ALTER id DROP NOT NULL; DELETE FROM indexed; $setting"), "i\nf",
+	'a replica identity of the pipeline is kept, and still gives way');
 
 # The gap still needs the operator's consent.
 resume_stops($new, 'slotless', 'slot_lost', 'was dropped');
