@@ -33,7 +33,7 @@
 #   make neighbours       the real TimescaleDB, PostGIS, pgvector, pg_repack and pg_partman (see test/install)
 #   make citus            the real Citus on three servers; CITUS=DIR builds it from this source tree
 #   make chaos            faults in random order for half an hour; "make check-all" has a few
-#   make scenarios        10,000 random schemas and migrations, each topic compared with its table (test/generator/README)
+#   make scenarios        10,000 random schemas and migrations, without and with auto_repair (test/generator/README)
 #   make unit             the unit tests of the pure parts only
 #   make test_oversize    one unit test; those that need a Kafka broker run by "test/check unit NAME"
 #   make simulate         the checkpoint protocol simulated, optimized: TK_SEEDS=1000000 make simulate

@@ -45,6 +45,7 @@ static struct
 	NameData	name;
 	uint64		latest;			/* the id of its latest request */
 	uint64		hold;			/* the same if that was a hold; otherwise 0 */
+	TkMendTally tally;			/* of its latest request */
 }			sender;
 
 /* The lock is held. */
@@ -122,6 +123,7 @@ find_answer(TkPipelineEntry *entry, XLogRecPtr *position)
 	check_pipeline(entry);
 	over = box->answered || (box->taker != 0 && box->taker != entry->pid);
 	*position = box->answered ? box->position : pg_atomic_read_u64(&entry->covered_lsn);
+	sender.tally = box->tally;
 	LWLockRelease(tk_shared->lock);
 	return over;
 }
@@ -193,20 +195,24 @@ create_segment(uint64 id, int n, Size size)
 	dsm_segment *segment = dsm_create(add_size(MAXALIGN(sizeof(MendHeader)), size), 0);
 	MendHeader	header = {.id = id,.sender = MyProcPid,.n = n};
 
-	Assert(n >= 0 && n <= TK_MEND_BATCH);
+	Assert(n >= 0 && n <= Max(TK_MEND_BATCH, TK_MEND_ROWS_BATCH));
 	memcpy(dsm_segment_address(segment), &header, sizeof(header));
 	return segment;
 }
 
 XLogRecPtr
-tk_mend_rows(TkPipelineEntry *entry, const TkMendRow *rows, int n)
+tk_mend_rows(TkPipelineEntry *entry, const TkMendRow *rows, int n, TkMendTally *tally)
 {
 	TkMendRequest request = {TK_MEND_ROWS, begin_request(entry), 0};
 	dsm_segment *segment = create_segment(request.id, n, n * sizeof(TkMendRow));
+	XLogRecPtr	position;
 
 	if (n > 0)
 		memcpy(ITEMS_OF(dsm_segment_address(segment)), rows, n * sizeof(TkMendRow));
-	return ask_worker(entry, &request, segment);
+	position = ask_worker(entry, &request, segment);
+	tally->sought += sender.tally.sought;
+	tally->found += sender.tally.found;
+	return position;
 }
 
 XLogRecPtr
@@ -335,13 +341,14 @@ tk_follow_mend_request(TkPipelineEntry *entry)
 }
 
 void
-tk_post_mend_answer(TkPipelineEntry *entry, XLogRecPtr position)
+tk_post_mend_answer(TkPipelineEntry *entry, XLogRecPtr position, TkMendTally tally)
 {
 	LWLockAcquire(tk_shared->lock, LW_EXCLUSIVE);
 	if (entry->mending.request.id == taken.id)
 	{
 		entry->mending.answered = true;
 		entry->mending.position = position;
+		entry->mending.tally = tally;
 	}
 	LWLockRelease(tk_shared->lock);
 	ConditionVariableBroadcast(&entry->changed);

@@ -18,8 +18,9 @@
 #include "server/change_id.h"
 #include "server/runtime/registry.h"
 
-/* The most rows or keys of one call */
+/* The most keys and rows of one call.  Keys hold the pipeline up, and each call costs a checkpoint. */
 #define TK_MEND_BATCH 10000
+#define TK_MEND_ROWS_BATCH 100000
 
 /* A version of a row.  Its writer has committed, and the pipeline has passed that commit. */
 typedef struct TkMendRow
@@ -38,13 +39,15 @@ typedef struct TkMendKey
 	size_t		len;
 	const char *json;			/* the same by tk_append_key_json(); empty: send only a tombstone */
 	size_t		json_len;
+	XLogRecPtr	last_lsn;		/* the position that its last record names; invalid: none */
 } TkMendKey;
 
 /*
  * Has those of the versions sent as "r" that nobody has replaced.  They are sorted by leaf and tid.  Returns a
- * position: when consumers see the pipeline up to there, they see these records.
+ * position: when consumers see the pipeline up to there, they see these records, unless the worker has ended.  Adds
+ * to the tally.
  */
-extern XLogRecPtr tk_mend_rows(TkPipelineEntry *entry, const TkMendRow *rows, int n);
+extern XLogRecPtr tk_mend_rows(TkPipelineEntry *entry, const TkMendRow *rows, int n, TkMendTally *tally);
 
 /*
  * Asks the worker to send nothing after some position, and returns that.  The hold ends by tk_mend_keys(), by the end
@@ -96,6 +99,6 @@ extern const TkMendLoad *const tk_mend_load;
 extern TkMendRequest tk_follow_mend_request(TkPipelineEntry *entry);
 
 /* Answers that request, if it is still posted. */
-extern void tk_post_mend_answer(TkPipelineEntry *entry, XLogRecPtr position);
+extern void tk_post_mend_answer(TkPipelineEntry *entry, XLogRecPtr position, TkMendTally tally);
 
 #endif							/* TK_MENDING_H */

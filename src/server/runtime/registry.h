@@ -72,6 +72,13 @@ typedef enum TkCopyWait
 	TK_COPY_WAITS_KAFKA			/* Kafka hasn't acknowledged what was sent */
 } TkCopyWait;
 
+/* What a worker has done about the rows that kafka.repair() has named */
+typedef struct TkMendTally
+{
+	int64		sought;			/* it has read their blocks */
+	int64		found;			/* nobody had replaced these, so it has sent them, or has warned of them */
+} TkMendTally;
+
 /* A request of kafka.repair(), and its answer; see mending.c */
 typedef struct TkMendBox
 {
@@ -80,6 +87,7 @@ typedef struct TkMendBox
 	pid_t		taker;			/* the worker that has taken it; 0 = none yet */
 	bool		answered;
 	XLogRecPtr	position;
+	TkMendTally tally;
 } TkMendBox;
 
 #define TK_IDS_MAX (TK_PREFIX_MAX + NAMEDATALEN)
