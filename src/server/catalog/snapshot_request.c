@@ -187,6 +187,23 @@ tk_has_own_request(const TkDefinition *d, Oid relid, TkRepetition repetition)
 	return false;
 }
 
+void
+tk_renew_own_requests(const TkDefinition *d, Oid relid)
+{
+	ListCell   *lc;
+
+	foreach(lc, tk_stores_all_bounds() ? find_requests(d, relid) : NIL)
+	{
+		const TkRow *request = (const TkRow *) lfirst(lc);
+		TkPublishers publishers;
+
+		if (tk_is_null(request, "attached") || !tk_is_own_publisher(tk_get_value(request, "attached")))
+			continue;
+		tk_find_publishers(d, relid, &publishers);
+		(void) tk_update_row(request, TK_CELLS(TK_CELL("attached", publishers.sent)));
+	}
+}
+
 /* Requests with bounds come first, and of these the newest last.  All others ask for more rows, so they must win. */
 #define TAKE(bounds, condition, order) \
 	"WITH r AS (DELETE FROM kafka.copy_request WHERE pipeline_id = $1 " condition " RETURNING *) " \

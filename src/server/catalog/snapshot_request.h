@@ -38,6 +38,9 @@ extern void tk_request_later(const TkDefinition *d, const List *relids, const ch
 /* Asks for an event TK_ON_JOIN_LOCKED.  Needs tk_stores_all_bounds(). */
 extern void tk_request_locked(const TkDefinition *d, Oid relid, const TkSnapshotEvent *event);
 
+/* More operations are published since this transaction has made such a request, and nobody has written to the table. */
+extern void tk_renew_own_requests(const TkDefinition *d, Oid relid);
+
 /* Tell whether there is any request, and whether there is one for all rows of this table. */
 extern bool tk_has_requests(const TkDefinition *d);
 extern bool tk_has_copy_request(const TkDefinition *d, Oid relid);

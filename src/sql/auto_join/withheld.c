@@ -27,6 +27,7 @@
 
 #include "server/catalog/gate.h"
 #include "server/catalog/journal.h"
+#include "server/catalog/snapshot_request.h"
 #include "server/catalog/warnings.h"
 #include "server/oids.h"
 #include "server/pg_compat.h"
@@ -242,6 +243,7 @@ fit_table(const TkSentTable *table)
 {
 	List	   *before;
 	List	   *after;
+	List	   *returned;
 	Fit			fit;
 	ListCell   *lc;
 
@@ -262,8 +264,14 @@ fit_table(const TkSentTable *table)
 	after = find_withheld(table);
 	foreach(lc, tk_oids_not_in_set(after, before))
 		tk_note(TK_NOTE_WITHHELD, lfirst_oid(lc), (Oid) table->d->pipeline_id, NULL);
-	warn_of_returned(table, tk_oids_not_in_set(before, after));
-	tk_review_tables(table->d, tk_oids_not_in_set(before, after));
+	returned = tk_oids_not_in_set(before, after);
+	foreach(lc, returned)
+	{
+		if (!tk_is_written_here(lfirst_oid(lc)))
+			tk_renew_own_requests(table->d, lfirst_oid(lc));
+	}
+	warn_of_returned(table, returned);
+	tk_review_tables(table->d, returned);
 }
 
 /* The usual command leaves an identity to each table that it changes, and must not look at all other partitions. */

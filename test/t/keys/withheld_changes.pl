@@ -97,6 +97,20 @@ SQL
 		'without it the root has all operations again');
 };
 
+subtest 'a new partition gets its identity in the same transaction' => sub {
+	query($node, <<'SQL');
+BEGIN;
+CREATE TABLE q (id int NOT NULL, n int) PARTITION BY LIST (id);
+CREATE TABLE q_1 PARTITION OF q FOR VALUES IN (1);
+CREATE UNIQUE INDEX q_1_id ON q_1 (id);
+ALTER TABLE q_1 REPLICA IDENTITY USING INDEX q_1_id;
+INSERT INTO q VALUES (1);
+UPDATE q SET n = 1;
+COMMIT;
+SQL
+	gets('q', 'c1 u1', 'its rows are sent once');
+};
+
 subtest 'the hints work as they stand' => sub {
 	my $hint = q(SELECT hint FROM kafka.warnings WHERE pipeline = 'withheld' AND "table" = 'h'::regclass AND kind =);
 
