@@ -223,8 +223,6 @@ tk_send_mended_rows(long *timeout)
 		*timeout = Min(*timeout, TK_UNSEEN_MS);
 		return TK_MEND_WAITS;
 	}
-	if (result != TK_CHUNK_OK)
-		tk_note_unmended_table();
 	while (result != TK_CHUNK_OK && has_row_beside(first))
 		next_row++;
 	tk_store_noted_warnings();

@@ -25,7 +25,6 @@ typedef struct MendHeader
 {
 	uint64		id;				/* of the request; the handle of a destroyed segment may be used again */
 	uint64		call;
-	pid_t		served_by;		/* the worker sets it, and resets it if it leaves out a table */
 	int			n;
 	Oid			table;
 	char		topic[TK_TOPIC_MAX + 1];
@@ -45,7 +44,6 @@ static struct
 	int32		pipeline_id;
 	NameData	name;
 	uint64		call;			/* the time of the first request of this repair; 0: there was none */
-	pid_t		served_by;		/* of its latest request */
 	uint64		latest;			/* the id of its latest request */
 	uint64		hold;			/* the same if that was a hold; otherwise 0 */
 	TkMendTally tally;			/* of its latest request */
@@ -167,10 +165,8 @@ static void
 end_request(dsm_segment *segment)
 {
 	withdraw_request(0, 0);
-	if (segment == NULL)
-		return;
-	sender.served_by = ((const MendHeader *) dsm_segment_address(segment))->served_by;
-	dsm_detach(segment);
+	if (segment != NULL)
+		dsm_detach(segment);
 }
 
 /* Posts the request and returns its answer.  Only a hold stays posted. */
@@ -218,6 +214,7 @@ tk_mend_rows(TkPipelineEntry *entry, const TkMendRow *rows, int n, TkMendTally *
 	position = ask_worker(entry, &request, segment);
 	tally->sought += sender.tally.sought;
 	tally->found += sender.tally.found;
+	tally->worker = sender.tally.worker;
 	return position;
 }
 
@@ -225,13 +222,6 @@ void
 tk_begin_mending(void)
 {
 	sender.call = 0;
-}
-
-/* A worker ends if one of its checkpoints fails.  So if it still runs, Kafka has all that it has appended. */
-bool
-tk_has_mended_all(const TkPipelineEntry *entry)
-{
-	return sender.served_by != 0 && sender.served_by == entry->pid;
 }
 
 XLogRecPtr
@@ -318,7 +308,7 @@ load_keys(const MendHeader *header)
 static void
 attach_load(dsm_handle handle)
 {
-	MendHeader *header;
+	const MendHeader *header;
 
 	if (handle == DSM_HANDLE_INVALID || (attached = dsm_attach(handle)) == NULL)
 		return;
@@ -326,7 +316,6 @@ attach_load(dsm_handle handle)
 	header = dsm_segment_address(attached);
 	if (dsm_segment_map_length(attached) < sizeof(MendHeader) || header->id != taken.id)
 		return;
-	header->served_by = MyProcPid;
 	load.call = header->call;
 	load.n = header->n;
 	if (taken.kind == TK_MEND_KEYS)
@@ -361,12 +350,6 @@ tk_follow_mend_request(TkPipelineEntry *entry)
 }
 
 void
-tk_note_unmended_table(void)
-{
-	((MendHeader *) dsm_segment_address(attached))->served_by = 0;
-}
-
-void
 tk_post_mend_answer(TkPipelineEntry *entry, XLogRecPtr position, TkMendTally tally)
 {
 	LWLockAcquire(tk_shared->lock, LW_EXCLUSIVE);
@@ -375,6 +358,7 @@ tk_post_mend_answer(TkPipelineEntry *entry, XLogRecPtr position, TkMendTally tal
 		entry->mending.answered = true;
 		entry->mending.position = position;
 		entry->mending.tally = tally;
+		entry->mending.tally.worker = MyProcPid;
 	}
 	LWLockRelease(tk_shared->lock);
 	ConditionVariableBroadcast(&entry->changed);

@@ -65,12 +65,6 @@ extern XLogRecPtr tk_mend_keys(TkPipelineEntry *entry, Oid table, const char *to
 extern void tk_begin_mending(void);
 
 /*
- * For a caller that doesn't compare.  To be asked when consumers see the position of tk_mend_rows(): was nothing left
- * out because of a restart, or because a table was locked, rewritten or dropped?
- */
-extern bool tk_has_mended_all(const TkPipelineEntry *entry);
-
-/*
  * The rest is for the worker.
  */
 
@@ -106,9 +100,6 @@ extern const TkMendLoad *const tk_mend_load;
 
 /* Returns what is asked of this process now.  A request that an earlier worker has taken is not. */
 extern TkMendRequest tk_follow_mend_request(TkPipelineEntry *entry);
-
-/* Tells its sender that the rows of a table are left out. */
-extern void tk_note_unmended_table(void);
 
 /* Answers that request, if it is still posted. */
 extern void tk_post_mend_answer(TkPipelineEntry *entry, XLogRecPtr position, TkMendTally tally);

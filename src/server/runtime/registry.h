@@ -77,6 +77,7 @@ typedef struct TkMendTally
 {
 	int64		sought;			/* it has read their blocks */
 	int64		found;			/* nobody had replaced these, so it has sent them, or has warned of them */
+	pid_t		worker;			/* that has answered the latest request */
 } TkMendTally;
 
 /* A request of kafka.repair(), and its answer; see mending.c */
