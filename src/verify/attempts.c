@@ -142,8 +142,8 @@ tk_finish_attempt(const TkComparison *c, const char *reason)
 	ereport(LOG,
 			(errmsg("auto_repair of pipeline \"%s\" has %s table %s; rows sent: " INT64_FORMAT
 					", keys deleted: " INT64_FORMAT,
-					tk_pipeline->name, c->resent ? "resent" : "compared", tk_qualified_name(c->relid), c->repaired,
-					c->deleted)));
+					tk_pipeline->name, c->resent ? "resent" : c->no_verdict != NULL ? "no verdict for" : "compared",
+					tk_qualified_name(c->relid), c->repaired, c->deleted)));
 	if (!futile && (keys[TK_FOUND_STALE] > 0 || c->resent) && attempt.limit != NULL)
 		reason = attempt.limit;
 	if (reason == NULL)
