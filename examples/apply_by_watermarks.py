@@ -18,7 +18,8 @@ from confluent_kafka import OFFSET_BEGINNING, Consumer, KafkaError, KafkaExcepti
 
 SCHEMA = """
 PRAGMA journal_mode = WAL;
-CREATE TABLE IF NOT EXISTS rows (topic TEXT, key TEXT, row TEXT, PRIMARY KEY (topic, key));
+CREATE TABLE IF NOT EXISTS rows (
+    topic TEXT, partition INTEGER, key TEXT, row TEXT, PRIMARY KEY (topic, partition, key));
 CREATE TABLE IF NOT EXISTS positions (topic TEXT, partition INTEGER, next INTEGER, PRIMARY KEY (topic, partition));
 """
 
@@ -110,10 +111,13 @@ def apply_record(database: sqlite3.Connection, record: Message) -> None:
     if key is None:
         raise ValueError(f'topic {record.topic()} has a record without a key')
     row = json.loads(value)['after'] if value is not None else None
+
+    # With the option partition_by a row can move, and the delete in its old partition may be read last.
+    place = record.topic(), record.partition(), key.decode()
     if row is None:
-        database.execute('DELETE FROM rows WHERE topic = ? AND key = ?', (record.topic(), key.decode()))
+        database.execute('DELETE FROM rows WHERE topic = ? AND partition = ? AND key = ?', place)
     else:
-        database.execute('REPLACE INTO rows VALUES (?, ?, ?)', (record.topic(), key.decode(), json.dumps(row)))
+        database.execute('REPLACE INTO rows VALUES (?, ?, ?, ?)', (*place, json.dumps(row)))
 
 
 def main() -> None:

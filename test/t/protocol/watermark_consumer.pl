@@ -97,11 +97,15 @@ query($node, <<"SQL");
 CREATE TABLE checking (id int PRIMARY KEY, balance int, moves int);
 INSERT INTO checking SELECT generate_series(1, $accounts), 1000, 0;
 CREATE TABLE savings (LIKE checking INCLUDING ALL);
+ALTER TABLE savings REPLICA IDENTITY FULL;
 INSERT INTO savings TABLE checking;
 SQL
+
+# Each transfer also moves a row of savings, most often to another partition.
 create_pipeline($node, 'bank', tables => [qw(checking savings)], settle => 0, options => {
 	watermark_interval => by_tier('200ms', '50ms'), topic_partitions => 3, metadata_headers => JSON::PP::true,
-	checkpoint_interval => '20ms', max_concurrent_checkpoints => 3 });
+	checkpoint_interval => '20ms', max_concurrent_checkpoints => 3,
+	tables => { savings => { partition_by => ['balance'] } } });
 start_consumer();
 start_load();
 await_consumer(30);
