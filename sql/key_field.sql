@@ -48,7 +48,9 @@ INSERT INTO zeta.orders VALUES (4);
 SELECT key FROM records('regress_tag.orders');
 
 -- The field must not be a column of the key.
-SELECT kafka.alter_pipeline('regress_tag', pg_temp.rule('{"key_field": "id"}') || '{"undeliverable": "dead_letter"}');
+SELECT kafka.alter_pipeline('regress_tag', pg_temp.rule('{"key_field": "id"}'));
+SELECT kafka.alter_pipeline('regress_tag', pg_temp.rule('{"key_field": "tag"}') || '{"undeliverable": "dead_letter"}');
+ALTER TABLE zeta.orders RENAME id TO tag;
 INSERT INTO zeta.orders VALUES (5);
 SELECT value::json ->> 'reason' FROM records('regress_tag.dead_letter');
 CALL kafka.pause('regress_tag');

@@ -40,6 +40,7 @@
 #include "sql/produce/allowed.h"
 #include "sql/tables/checks.h"
 #include "sql/tables/namesakes.h"
+#include "sql/tables/sent.h"
 
 /* Functions that concern a pipeline need a server that can write, and that has loaded the library at its start. */
 void
@@ -701,6 +702,26 @@ tk_check_default_key(const TkDefinition *d, const Publication *publication, Oid 
 				 errhint("Set the option generated_columns, use ALTER TABLE ... REPLICA IDENTITY USING INDEX with an index of published columns, or leave the table out.")));
 }
 
+/* Only the encoder knows the names of renamed fields.  It finds the remaining cases (records/envelope/key_tag.c). */
+static void
+check_key_field(const TkDefinition *d, Oid relid, const TkTableEntry *entry)
+{
+	const TkSentTable *table = tk_make_sent_table(d, NULL, relid, entry);
+	const TkTopicName *name = tk_names_of_table(d, relid, entry);
+	List	   *key = tk_parse_table_options(table->entry->options, d->name)->keys;
+
+	if (name == NULL || name->key_tag.field == NULL || table->entry->renames.n > 0 || table->options->renames.n > 0 ||
+		table->options->layout.key_format != TK_KEY_LIKE_VALUE)
+		return;
+	if (tk_has_column(key != NIL ? key : tk_default_key(d, relid, table->operations), name->key_tag.field))
+		ereport(ERROR,
+				(errcode(ERRCODE_DUPLICATE_COLUMN),
+				 errmsg("the keys of table %s in pipeline \"%s\" would have two fields named \"%s\"",
+						tk_qualified_name(relid), d->name, name->key_tag.field),
+				 errdetail("A column of its key has the name of the key_field."),
+				 errhint("Choose another key_field in the option topic_rules.")));
+}
+
 void
 tk_check_default_keys(const TkDefinition *d, Oid relid)
 {
@@ -720,6 +741,8 @@ tk_check_default_keys(const TkDefinition *d, Oid relid)
 
 		if (entry == NULL || (!entry->outbox && entry->settings.nkeys == 0))
 			tk_check_default_key(d, publication, lfirst_oid(lc));
+		if (tk_has_key_fields(d->routing.naming.rules) && (entry == NULL || !entry->outbox))
+			check_key_field(d, lfirst_oid(lc), entry);
 	}
 }
 
