@@ -114,7 +114,8 @@ is(delete_stale('c.orders'), 'equal: 1 matching, 1 deleted', '... until that tab
 
 query($node, 'DROP TABLE c.orders');
 like(query($node, q(SELECT hint FROM kafka.warnings WHERE kind = 'table_gone')),
-	qr/^The topic is shared/, 'nobody is told to delete the topic of a dropped tenant');
+	qr/^The topic may have their only copy, and rows of other tables\. To accept/,
+	'nobody is told to delete the topic of a dropped tenant');
 
 # Only a source could tell whose the old keys are.
 alter(topic_rules => make_rule(key_field => 'tenant'));
