@@ -32,15 +32,6 @@ has_changed_column(const TkChange *change, bool masked)
 	return false;
 }
 
-/* These are single words.  A repair sets them before it looks for rows, and clears them when the worker is done. */
-static bool
-is_repairing(void)
-{
-	const volatile TkVerifyProgress *progress = &tk_pipeline->entry->verifying;
-
-	return progress->verifier != 0 && progress->repair;
-}
-
 bool
 tk_changes_nothing(const TkTuples *tuples, const TkChange *change)
 {
@@ -50,7 +41,8 @@ tk_changes_nothing(const TkTuples *tuples, const TkChange *change)
 		return false;
 
 	/* A snapshot or repair leaves the new version of a row to the stream, and may not have sent the old one. */
-	if (tk_copies_has(RelationGetRelid(tuples->relation)) || is_repairing() || has_changed_column(change, false))
+	if (tk_copies_has(RelationGetRelid(tuples->relation)) || tk_is_repairing(&tk_pipeline->entry->verifying) ||
+		has_changed_column(change, false))
 		return false;
 
 	/* Hashes take time, and equal values need none. */

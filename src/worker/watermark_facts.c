@@ -41,7 +41,9 @@ tk_has_unfinished_snapshots(void)
 	uint32		changes = tk_count_table_changes(tk_pipeline->entry);
 	TkUnfinished found;
 
-	if (pg_atomic_read_u32(&tk_pipeline->entry->owes_rows) != 0 || tk_has_announced())
+	/* A repair may delete the old keys of rows before it sends them again. */
+	if (pg_atomic_read_u32(&tk_pipeline->entry->owes_rows) != 0 || tk_has_announced() ||
+		tk_is_repairing(&tk_pipeline->entry->verifying))
 		return true;
 	if (!unfinished && changes == seen_changes && tk_copies_count_lists() == seen_lists)
 		return false;

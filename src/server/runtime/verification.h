@@ -79,4 +79,11 @@ typedef struct TkVerifyProgress
 	int64		records_read;
 } TkVerifyProgress;
 
+/* This needs no lock.  A repair sets these words before it looks for rows, and clears them when the worker is done. */
+static inline bool
+tk_is_repairing(const volatile TkVerifyProgress *progress)
+{
+	return progress->verifier != 0 && progress->repair;
+}
+
 #endif							/* TK_VERIFICATION_H */

@@ -108,6 +108,13 @@ subtest 'snapshots' => sub {
 
 	is(scalar(consume($quiet)), 40, 'the rows were sent again');
 	includes_topic($watermarks[$finished], $quiet, 'the first watermark without the flag has all of them');
+
+	my $repair = background_sql($node, q(CALL kafka.resync_where('marks', 'quiet', 'pg_sleep(600) IS NULL')));
+	wait_until { query($node, "SELECT count(*) $sleeping") } 'the condition';
+	ok(await_watermark($node, 'marks')->{unfinished_snapshots}, 'a repair counts as unfinished too');
+	query($node, "SELECT pg_cancel_backend(pid) $sleeping");
+	$repair->{run}->finish;
+	await_watermark($node, 'marks', sub { !$_[0]{unfinished_snapshots} });
 };
 
 subtest 'checkpoints without a watermark' => sub {
