@@ -8,7 +8,7 @@ use Test::More;
 use TransactionalKafka;
 use Verify qw(plant verify repair warning_kinds);
 
-my $topic = 'moved.public.t';
+my $topic = 'moved_rows.public.t';
 my $node = new_node('main', "client_min_messages = error\n");
 create_server($node, options => { 'topic.metadata.refresh.interval.ms' => 1000 });
 query($node, <<'SQL');
@@ -17,9 +17,9 @@ CREATE TABLE t (id int PRIMARY KEY, customer int, v int);
 ALTER TABLE t REPLICA IDENTITY FULL;
 INSERT INTO t SELECT n, n % 8 FROM generate_series(1, 24) n;
 SQL
-create_pipeline($node, 'moved', tables => ['t'], options => { topic_partitions => 3 });
+create_pipeline($node, 'moved_rows', tables => ['t'], options => { topic_partitions => 3 });
 
-sub set_table { return query($node, "SELECT kafka.set_table('moved', 't', '$_[0]')"); }
+sub set_table { return query($node, "SELECT kafka.set_table('moved_rows', 't', '$_[0]')"); }
 
 # Returns the records that a consumer is left with that keeps its state by partition.
 sub kept
@@ -59,7 +59,7 @@ my %former = map { ($_->{key} => $_->{partition}) } kept();
 set_table('{"partition_by": ["customer"]}');
 like(query($node, 'SELECT kind, reason FROM kafka.warnings'), qr/^redefined\|.* sent to other partitions from now on/,
 	'the new option gives a warning');
-my $found = verify($node, 'moved', 't');
+my $found = verify($node, 'moved_rows', 't');
 query($node, query($node, q{SELECT substring(hint FROM 'CALL .*?[)]') FROM kafka.warnings}));
 is_in_place('... whose hint moves the rows');
 my $moved = grep { $former{ $_->{key} } != $_->{partition} } kept();
@@ -71,23 +71,23 @@ is(warning_kinds($node, 't'), '', '... and settles it');
 # Rows that move back and forth, and a key that turns up in another partition
 #
 query($node, 'UPDATE t SET customer = (customer + 1) % 8; UPDATE t SET customer = (customer + 7) % 8 WHERE id <= 8');
-is(verify($node, 'moved', 't'), 'equal: 24 matching', 'rows that have moved are no difference');
+is(verify($node, 'moved_rows', 't'), 'equal: 24 matching', 'rows that have moved are no difference');
 is_in_place('... for a consumer either');
 my ($record) = grep { $_->{key} eq '{"id":1}' } kept();
 plant($topic, { key => $record->{key}, value => $record->{payload}, partition => ($record->{partition} + 1) % 3 });
-is(repair($node, 'moved', 't'), 'different: 24 matching, 1 stale', 'a copy of a row in another partition is stale');
-is(repair($node, 'moved', 't', delete_stale => 1), 'equal: 24 matching, 1 deleted', '... and is deleted');
+is(repair($node, 'moved_rows', 't'), 'different: 24 matching, 1 stale', 'a copy of a row in another partition is stale');
+is(repair($node, 'moved_rows', 't', delete_stale => 1), 'equal: 24 matching, 1 deleted', '... and is deleted');
 is_in_place('... there, and not in the partition of the row');
 
 #
 # What moves rows, and what doesn't
 #
 foreach my $case (
-	[ 1, q(SELECT kafka.set_table('moved', 't', '{"partition_by": null}')) ],
-	[ 1, q(SELECT kafka.set_table('moved', 't', '{"partition_by": ["v"]}')) ],
-	[ 1, q(SELECT kafka.set_table('moved', 't', '{"mask": {"customer": "hash"}}')) ],
-	[ 0, q(SELECT kafka.set_table('moved', 't', '{"mask": {"v": "hash"}, "partition_by": "customer"}')) ],
-	[ 0, q(SELECT kafka.alter_pipeline('moved', '{"envelope": "plain"}')) ],
+	[ 1, q(SELECT kafka.set_table('moved_rows', 't', '{"partition_by": null}')) ],
+	[ 1, q(SELECT kafka.set_table('moved_rows', 't', '{"partition_by": ["v"]}')) ],
+	[ 1, q(SELECT kafka.set_table('moved_rows', 't', '{"mask": {"customer": "hash"}}')) ],
+	[ 0, q(SELECT kafka.set_table('moved_rows', 't', '{"mask": {"v": "hash"}, "partition_by": "customer"}')) ],
+	[ 0, q(SELECT kafka.alter_pipeline('moved_rows', '{"envelope": "plain"}')) ],
 	[ 0, 'ALTER TABLE t ALTER customer TYPE bigint' ],
 	[ 1, 'ALTER TABLE t ALTER customer TYPE int USING customer + 1' ],
 	[ 1, 'ALTER TABLE t DROP customer, ADD customer int' ])
@@ -98,7 +98,7 @@ foreach my $case (
 #
 # auto_repair, after a new mask and after more partitions
 #
-query($node, q(SELECT kafka.alter_pipeline('moved', '{"auto_repair": "all"}')));
+query($node, q(SELECT kafka.alter_pipeline('moved_rows', '{"auto_repair": "all"}')));
 set_table('{"mask": {"customer": "hash"}}');
 warnings_become($node, '', 'auto_repair settles the warning of a new mask');
 is_in_place('... by moving the rows');
@@ -114,15 +114,15 @@ ok((grep { $_->{partition} >= 3 } kept()), '... also to the new ones');
 #
 if (is_check_all())
 {
-	query($node, q(SELECT kafka.alter_pipeline('moved', '{"auto_repair": "off"}')));
+	query($node, q(SELECT kafka.alter_pipeline('moved_rows', '{"auto_repair": "off"}')));
 	query($node, 'UPDATE t SET v = 1');
-	settle($node, 'moved');
+	settle($node, 'moved_rows');
 	KafkaRequest::delete_topic(broker(), $topic) == 0 or die 'the topic was not deleted';
 	wait_until { !KafkaRequest::make_topic(broker(), $topic, 2) } 'the new topic';
 	wait_until { warning_kinds($node, 't') eq 'rows_missing' } 'the warning of the lost records';
 	query($node, 'UPDATE t SET v = 2');
-	all_sent($node, 'moved');
-	is(verify($node, 'moved', 't'), 'equal: 24 matching', 'a topic with fewer partitions stops nothing');
+	all_sent($node, 'moved_rows');
+	is(verify($node, 'moved_rows', 't'), 'equal: 24 matching', 'a topic with fewer partitions stops nothing');
 }
 
 done_testing();
