@@ -121,7 +121,7 @@ find_trouble(const TkRowChange *row)
 	{
 		trouble.reason = psprintf("table \"%s.%s\" has no key, and topic \"%s\" is compacted and takes no record without one",
 								  relation->schema, relation->table, relation->topic);
-		trouble.hint = "Choose a key: kafka.set_table(..., '{\"key\": [\"...\"]}'); "
+		trouble.hint = "Choose a key of columns that the table had then: kafka.set_table(..., '{\"key\": [\"...\"]}'); "
 			"or set the topic's cleanup.policy to delete if all its records may expire. Then CALL kafka.resume().";
 	}
 	else if (relation->schemas != NULL)

@@ -10,6 +10,7 @@
 
 #include "access/xact.h"
 #include "access/xlog.h"
+#include "catalog/pg_collation.h"
 #include "catalog/pg_type.h"
 #include "executor/spi.h"
 #include "miscadmin.h"
@@ -453,6 +454,26 @@ tk_settle_old_topics(const TkDefinition *d, Oid table)
 		}
 		else
 			remove_row(row);
+	}
+}
+
+/* Another table may get the old name, and a repair of that one could delete keys that must stay. */
+void
+tk_rename_in_hints(const TkDefinition *d, Oid table, const char *old_name)
+{
+	ListCell   *lc;
+
+	foreach(lc, find_rows(d, "table", table))
+	{
+		const TkRow *row = (const TkRow *) lfirst(lc);
+		Datum		hint;
+
+		if (tk_is_null(row, "hint"))
+			continue;
+		hint = DirectFunctionCall3Coll(replace_text, C_COLLATION_OID, tk_get_value(row, "hint"),
+									   CStringGetTextDatum(quote_literal_cstr(old_name)),
+									   CStringGetTextDatum(quote_literal_cstr(tk_qualified_name(table))));
+		(void) tk_update_row(row, TK_CELLS(TK_CELL("hint", hint)));
 	}
 }
 

@@ -85,6 +85,9 @@ extern bool tk_has_stale_keys(const TkDefinition *d, Oid table);
 /* Removes the warnings about keys in other topics than the one that the table has now. */
 extern void tk_settle_old_topics(const TkDefinition *d, Oid table);
 
+/* The table has had this qualified name until now.  The statements in its hints get the new one. */
+extern void tk_rename_in_hints(const TkDefinition *d, Oid table, const char *old_name);
+
 /* Removes the warnings about tables that were dropped, or have left, apart from what this transaction says of a topic. */
 extern void tk_forget_warnings(const TkDefinition *d, const List *relids);
 

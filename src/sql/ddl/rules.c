@@ -14,6 +14,7 @@
 #include "server/table/table_topic.h"
 #include "sql/ddl/rules.h"
 #include "sql/tables/checks.h"
+#include "sql/warnings/compaction.h"
 #include "sql/warnings/topic_history.h"
 
 /* When a difference leaves something wrong in the topic */
@@ -210,7 +211,9 @@ warn_by_rule(const TkSentTable *table, const Rule *rule, const TkDetail *detail)
 	if (rule->hint != NULL)
 		warning.hint = fill_in(rule->hint, table, detail);
 	else if (rule->kind == TK_WARNING_KEY_CHANGED && OidIsValid(tk_without_replica_identity(table->relid)))
-		warning.hint = "Give the table a key again.";
+		warning.hint = tk_is_known_as_compacted(table) ?
+			"Give the table a key again before it gets a row, because a compacted topic takes none without a key." :
+			"Give the table a key again.";
 	tk_warn(table->d, &warning);
 }
 
