@@ -22,6 +22,7 @@
 
 #include "server/catalog/gate.h"
 #include "server/catalog/journal.h"
+#include "server/catalog/kept_keys.h"
 #include "server/catalog/members.h"
 #include "server/catalog/snapshot_request.h"
 #include "server/catalog/warnings.h"
@@ -208,6 +209,16 @@ warn_of_new_topic(const Pipeline *p, const TkTouched *table)
 	tk_warn(p->d, &warning);
 }
 
+/* A partition that is detached and dropped in one transaction joins for a moment, and never gets its snapshot. */
+static bool
+has_sent_rows(const TkDefinition *d, const TkTouched *table)
+{
+	if (!table->dropped)
+		return tk_sends_any_rows(d, table->relid);
+	return table->had_rows &&
+		(table->written || tk_find_note(TK_NOTE_MATCHED, table->relid, (Oid) d->pipeline_id) == NULL);
+}
+
 /* Returns whether the table had rows in a topic.  One that is empty may have left some there, say by TRUNCATE. */
 static bool
 vacate(const Pipeline *p, const TkTouched *table)
@@ -220,8 +231,7 @@ vacate(const Pipeline *p, const TkTouched *table)
 		return false;
 	vacated.columns = table->dropped ? table->columns : tk_column_names(table->relid);
 	vacated.types = table->dropped ? table->types : tk_column_types(table->relid, vacated.columns);
-	vacated.had_rows = sent && ((table->dropped ? table->had_rows : tk_sends_any_rows(d, table->relid)) ||
-								tk_has_stale_keys(d, table->relid));
+	vacated.had_rows = sent && (has_sent_rows(d, table) || tk_has_stale_keys(d, table->relid));
 	tk_vacate_name(d, table->schema, table->name, &vacated);
 	tk_remember_unlisted(d, table, vacated.columns);
 	return vacated.had_rows;
@@ -234,7 +244,10 @@ follow_departure(const Pipeline *p, const TkTouched *table)
 	bool		had_rows = renamed && vacate(p, table);
 
 	if (!table->dropped && renamed)
+	{
 		tk_withdraw_warnings(p->d, table->relid, TK_WARNING_BIT(TK_WARNING_NOT_SENT), NIL);
+		tk_rename_in_hints(p->d, table->relid, quote_qualified_identifier(table->schema, table->name));
+	}
 	if (!table->dropped && (renamed || table->partition != get_rel_relispartition(table->relid)))
 		tk_match_again(p->d, table);
 	if (had_rows && !table->dropped && tk_publishes_table(p->d, table->relid))
@@ -248,6 +261,13 @@ follow_departure(const Pipeline *p, const TkTouched *table)
  * ----------------------------------------------------------------
  */
 
+static bool
+has_left(const TkDefinition *d, Oid predecessor, Oid successor)
+{
+	return predecessor != successor &&
+		(!SearchSysCacheExists1(RELOID, ObjectIdGetDatum(predecessor)) || !tk_publishes_table(d, predecessor));
+}
+
 /*
  * The old table may be gone, and comparing two large ones would prolong the migration's lock.  So nobody knows whether
  * keys are missing.  lost: the new table has not got the options of the old one.
@@ -258,7 +278,9 @@ warn_of_replacement(const Pipeline *p, Oid relid, const TkVacated *vacated, bool
 	bool		keys = vacated->had_rows && sends_deletes(p, vacated->options);
 	TkWarning	warning = {.kind = TK_WARNING_REPLACED,.table = relid};
 
-	tk_withdraw_warnings(p->d, vacated->relid, TK_WARNING_BIT(TK_WARNING_TABLE_GONE), NIL);
+	/* The new warning stands for all keys of a predecessor that isn't sent any more. */
+	tk_withdraw_warnings(p->d, vacated->relid, keys && has_left(p->d, vacated->relid, relid) ?
+						 tk_kinds_with_remedy(TK_REMEDY_DELETE_STALE) : TK_WARNING_BIT(TK_WARNING_TABLE_GONE), NIL);
 	if (!lost || !tk_has_option(vacated->options, "topic"))
 		tk_check_successor(p->d, relid, vacated->columns, vacated->types);
 
@@ -266,14 +288,18 @@ warn_of_replacement(const Pipeline *p, Oid relid, const TkVacated *vacated, bool
 	if (vacated->relid == relid && tk_has_option(vacated->options, "topic") && !tk_has_patterns(&p->d->patterns) &&
 		p->d->publication == NULL)
 		return;
+	warning.has_own_keys = vacated->relid == relid && get_rel_relkind(relid) == RELKIND_RELATION &&
+		!tk_may_have_children(relid);
 	if (!keys && !lost)
+	{
+		if (vacated->had_rows && !warning.has_own_keys)
+			tk_keep_keys(p->d, relid, TK_LOSS_TABLE);	/* deletes may be sent later */
 		return;
+	}
 	warning.reason = psprintf("table %s %s%s%s", tk_qualified_name(relid),
 							  vacated->relid == relid ? "has its name back" : "has replaced another one",
 							  lost ? " without getting its options" : "",
 							  keys ? ", and the topic may have keys that it lacks" : "");
-	warning.has_own_keys = vacated->relid == relid && get_rel_relkind(relid) == RELKIND_RELATION &&
-		!tk_may_have_children(relid);
 	if (lost)
 		warning.hint = "Set them with kafka.set_table(); "
 			"with the pipeline's option \"follow\": \"name\" that happens by itself.";

@@ -131,6 +131,7 @@ note_dropped(Oid relid)
 		return;
 	table->dropped = true;
 	table->had_rows = tk_has_sent_rows(relid);
+	table->written = table->had_rows && tk_is_written_here(relid);
 	caller = MemoryContextSwitchTo(TopTransactionContext);
 	table->columns = tk_column_names(relid);
 	table->types = tk_column_types(relid, table->columns);
@@ -224,6 +225,7 @@ merge_drop(TkTouched *tables, const List *relids, const TkTouched *drop)
 
 	table->dropped = true;
 	table->had_rows |= drop->had_rows;
+	table->written |= drop->written;
 	table->columns = drop->columns;
 	table->types = drop->types;
 	table->parents = drop->parents;
@@ -233,8 +235,10 @@ merge_drop(TkTouched *tables, const List *relids, const TkTouched *drop)
 	{
 		int			parent = find_place(relids, lfirst_oid(lc));
 
-		if (parent >= 0)
-			tables[parent].had_rows |= table->had_rows;
+		if (parent < 0)
+			continue;
+		tables[parent].had_rows |= table->had_rows;
+		tables[parent].written |= table->written;
 	}
 }
 

@@ -28,6 +28,7 @@ typedef struct TkTouched
 	/* These are set only if it was dropped. */
 	bool		dropped;
 	bool		had_rows;
+	bool		written;		/* this transaction has changed its rows, or those of a partition */
 	List	   *columns;		/* of char * */
 	List	   *types;			/* by tk_column_types() */
 	List	   *parents;		/* OIDs */

@@ -73,6 +73,12 @@ is_lasting_table(Oid relid)
 		get_rel_persistence(relid) != RELPERSISTENCE_TEMP;
 }
 
+static bool
+is_unlogged_leaf(Oid relid)
+{
+	return get_rel_relkind(relid) == RELKIND_RELATION && get_rel_persistence(relid) == RELPERSISTENCE_UNLOGGED;
+}
+
 /* above: the lowest table among whose rows the table's count */
 static void
 note_event(TkDifference kind, Oid relid, Oid above)
@@ -84,6 +90,7 @@ note_event(TkDifference kind, Oid relid, Oid above)
 	event->relid = relid;
 	event->name = tk_qualified_name(relid);
 	event->above = tk_tables_above(list_make1_oid(above));
+	event->unlogged = kind == TK_DIFF_DETACHED && is_unlogged_leaf(relid);
 	tk_note(TK_NOTE_EVENTLESS, relid, InvalidOid, event);
 	MemoryContextSwitchTo(caller);
 }
@@ -150,6 +157,8 @@ note_drop(Oid relid, int column)
 		if (parents == NIL)
 			return;
 		note_table(TK_NOTE_PARENT, linitial_oid(parents));
+		if (is_unlogged_leaf(relid) && tk_is_sent_by_any(relid))
+			note_event(TK_DIFF_DETACHED, relid, relid);
 		tk_note_eventless(TK_DIFF_DETACHED, relid);
 	}
 }
@@ -261,7 +270,8 @@ note_moves(const List *moves)
 			continue;
 		foreach(lc, tk_tables_below(list_make1_oid(move->relid)))
 		{
-			if (is_logged_leaf(lfirst_oid(lc)) && tk_has_rows(lfirst_oid(lc)))
+			if ((is_logged_leaf(lfirst_oid(lc)) && tk_has_rows(lfirst_oid(lc))) ||
+				(!attached && is_unlogged_leaf(lfirst_oid(lc))))
 				note_event(attached ? TK_DIFF_ATTACHED : TK_DIFF_DETACHED, lfirst_oid(lc),
 						   move->other);
 		}

@@ -24,6 +24,28 @@ sends_truncation(const TkSentTable *table, const List *truncated)
 		!tk_has_children_beyond(table->d->pipeline_id, table->relid, truncated);
 }
 
+static bool
+concerns_table(const TkEventless *event, const TkSentTable *table, TkDifference kind)
+{
+	return event->kind == kind && tk_oid_set_has(event->above, table->relid) && tk_sends_rows_of(table, event->relid);
+}
+
+/* That holds also without a warning, because deletes may be sent later. */
+static void
+keep_detached_keys(const TkSentTable *table, const List *events)
+{
+	const ListCell *lc;
+
+	foreach(lc, events)
+	{
+		if (concerns_table((const TkEventless *) lfirst(lc), table, TK_DIFF_DETACHED))
+		{
+			tk_keep_keys(table->d, table->relid, TK_LOSS_PARTITION);
+			return;
+		}
+	}
+}
+
 /* Adds those of the events that concern the table, and are of one kind. */
 static void
 add_events(TkDiff *diff, const TkSentTable *table, TkDifference kind, const List *events)
@@ -36,7 +58,7 @@ add_events(TkDiff *diff, const TkSentTable *table, TkDifference kind, const List
 	{
 		const TkEventless *event = (const TkEventless *) lfirst(lc);
 
-		if (event->kind != kind || !tk_oid_set_has(event->above, table->relid) || !tk_sends_rows_of(table, event->relid))
+		if (event->unlogged || !concerns_table(event, table, kind))
 			continue;
 		name = name != NULL ? name : event->name;
 		members = lappend_oid(members, event->relid);
@@ -67,6 +89,7 @@ tk_warn_of_eventless(const TkDefinition *d, const List *events, const List *trun
 
 		if (table->entry->outbox)
 			continue;
+		keep_detached_keys(table, events);
 		for (int kind = TK_DIFF_TRUNCATED; kind <= kinds; kind <<= 1)
 		{
 			if ((kinds & kind) != 0 && (kind != TK_DIFF_TRUNCATED || !sends_truncation(table, truncated)))
@@ -131,5 +154,7 @@ tk_warn_of_restored(const TkDefinition *d)
 			warn_of_gap(table, TK_WARNING_REPLACED, what, reported);
 		else if (!table->options->snapshot)
 			warn_of_gap(table, TK_WARNING_ROWS_MISSING, what, reported);
+		else
+			tk_keep_keys(d, table->relid, TK_LOSS_HISTORY);
 	}
 }

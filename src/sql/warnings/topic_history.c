@@ -9,6 +9,7 @@
 
 #include "utils/builtins.h"
 
+#include "server/catalog/kept_keys.h"
 #include "server/catalog/members.h"
 #include "server/catalog/warnings.h"
 #include "server/oids.h"
@@ -131,6 +132,8 @@ tk_warn_of_earlier_records(const TkSentTable *table)
 	if ((table->operations & TK_OP_DELETE) != 0)
 		tk_warn_of_table(table, TK_WARNING_REPLACED,
 						 "gets a topic that has records already, perhaps with keys that the table lacks");
+	else if (!table->entry->outbox)
+		tk_keep_keys(table->d, table->relid, TK_LOSS_TABLE);
 }
 
 void

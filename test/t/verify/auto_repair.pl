@@ -114,6 +114,55 @@ warnings_become($node, '', 'the option auto_delete lets them go');
 is_mirrored($node, "auto.public.$_", "TABLE $_", "table $_ equals its topic") foreach qw(parts swapped);
 is(query($node, 'SELECT count(*) FROM kafka.kept_keys'), 0, '... and then no topic has an only copy');
 
+subtest 'keys stay that no warning has told of' => sub {
+	query($node, <<"SQL") foreach qw(archive unlogged);
+CREATE TABLE $_ (id int PRIMARY KEY) PARTITION BY LIST (id);
+CREATE TABLE ${_}_1 PARTITION OF $_ FOR VALUES IN (1);
+CREATE TABLE ${_}_2 PARTITION OF $_ FOR VALUES IN (2);
+INSERT INTO $_ VALUES (1), (2);
+SQL
+	create_tables('undeleted');
+	my $operations = q(SELECT kafka.set_table('auto', t, '{"operations": %s}') FROM unnest('{archive,undeleted}'::regclass[]) t);
+	query($node, sprintf $operations, '["insert", "update"]');
+	settle($node, 'auto');
+	query($node, <<'SQL');
+DROP TABLE archive_1;
+BEGIN; ALTER TABLE unlogged_1 SET UNLOGGED; DROP TABLE unlogged_1; COMMIT;
+BEGIN; DROP TABLE undeleted; CREATE TABLE undeleted (id int PRIMARY KEY, v text); COMMIT;
+SQL
+	query($node, sprintf $operations, 'null');
+	warnings_become($node, <<"END", 'after drops and a swap while no deletes were sent, and of an unlogged partition');
+archive redefined: $only_copy lacks "partition_removed"
+undeleted redefined: $only_copy lacks "replaced"
+unlogged unlogged: $only_copy lacks "partition_removed"
+END
+	is(count_deletes($_), 0, "... $_ gets no delete") foreach qw(archive undeleted unlogged);
+
+	like(query($node, <<'SQL'), qr/^CALL kafka.repair\('auto', 'public.archive_2026'\)/, 'a hint follows a new name');
+BEGIN; ALTER TABLE archive ADD n int DEFAULT 1; ALTER TABLE archive RENAME TO archive_2026;
+SELECT hint FROM kafka.warnings WHERE kind = 'column_added'; COMMIT
+SQL
+	query($node, q(DROP TABLE archive_2026, undeleted, unlogged));
+	query($node, q(SELECT kafka.dismiss_warnings('auto')));
+};
+
+subtest 'no warning is left of a table that is gone' => sub {
+	create_tables('twice');
+	settle($node, 'auto');
+	query($node, <<'SQL');
+BEGIN;
+ALTER TABLE twice RENAME id TO nr;
+DROP TABLE twice;
+CREATE TABLE twice (id int PRIMARY KEY, v text);
+INSERT INTO twice VALUES (1), (2);
+COMMIT;
+INSERT INTO parts VALUES (2);
+SQL
+	settle($node, 'auto');
+	query($node, 'BEGIN; ALTER TABLE parts DETACH PARTITION parts_2; DROP TABLE parts_2; COMMIT');
+	becomes($node, 'SELECT kind FROM kafka.warnings', '', 'neither of a predecessor nor of a detached partition');
+};
+
 # Sinks keep the record with the highest position, and a transaction that is older than the keys may be open.
 my $open = $node->background_psql('postgres');
 $open->query_safe(q(BEGIN; INSERT INTO filled VALUES (3)));
