@@ -25,7 +25,7 @@
 #   make kerberos         a pipeline that authenticates by Kerberos
 #   make patroni          switchovers and failovers by Patroni, with three servers under load (7 minutes)
 #   make monitoring       Prometheus collects the metrics, and answers every query of the dashboard and the alerts
-#   make recipes          the examples of doc/recipes.md, also the one that needs Debezium's JDBC sink
+#   make recipes          the examples of doc/applications.md, also the one that needs Debezium's JDBC sink
 #   make connectors       each configuration in the folder CONNECTORS in Debezium, compared with its generated pipeline
 #   make frameworks       migrations and test databases of Django and Alembic (doc/applications.md)
 #   make applications     the migrations of Airflow, Wagtail and Synapse, after which topics must equal their tables;

@@ -1,4 +1,4 @@
-# Metrics of transactional_kafka for sql_exporter: the same as in metrics_queries.yaml. See metrics.md.
+# Metrics of transactional_kafka for sql_exporter: the same as in metrics_queries.yaml. See production.md.
 collector_name: transactional_kafka
 
 metrics:

@@ -1,9 +1,9 @@
-# Alerts for transactional_kafka, for rule_files of Prometheus. See metrics.md.
+# Alerts for transactional_kafka, for rule_files of Prometheus. See production.md.
 groups:
   - name: transactional_kafka
     rules:
-      # This alert covers everything that keeps transactions from Kafka, whatever the cause is. The others say it earlier, or
-      # more exactly.
+      # This alert covers whatever keeps this server's committed transactions from Kafka. A relay also needs
+      # KafkaSubscriptionStopped.
       - alert: KafkaPipelineBehind
         expr: transactional_kafka_lag_seconds > 300
         for: 1m
@@ -14,7 +14,7 @@ groups:
           description: >-
             Kafka lacks transactions that have committed in database {{ $labels.datname }} of {{ $labels.instance }}.
             SELECT state, reason, hint FROM kafka.metrics WHERE pipeline = '{{ $labels.pipeline }}' says why, and what to do.
-            If the state is running, Kafka or the pipeline is too slow, and doc/troubleshooting.md shows how to find out which.
+            If the state is running, Kafka or the pipeline is too slow, and doc/runbook.md shows how to find out which.
 
       - alert: KafkaPipelineStopped
         expr: transactional_kafka_pipeline_info{state=~"failed|slot_lost|diverged|fenced|upgraded|off"} == 1
@@ -25,7 +25,7 @@ groups:
           description: >-
             It doesn't start again by itself, and the server keeps all WAL from its position on. In database
             {{ $labels.datname }} of {{ $labels.instance }}, SELECT reason, hint FROM kafka.pipelines WHERE
-            pipeline = '{{ $labels.pipeline }}' says what to do. doc/operating.md lists the way out of each state.
+            pipeline = '{{ $labels.pipeline }}' says what to do. doc/runbook.md has the remedy for each state.
 
       # The lag doesn't show this, because it is measured on this server.
       - alert: KafkaSubscriptionStopped
@@ -122,5 +122,5 @@ groups:
           summary: After a failover of {{ $labels.instance }} pipelines may stop
           description: >-
             {{ $labels.problem }}{{ with $labels.standby }} (standby {{ . }}){{ end }}{{ with $labels.pipeline }} (pipeline
-            {{ . }}){{ end }}. {{ $labels.hint }} SELECT * FROM kafka.check_failover() shows this too, and doc/failover.md explains
+            {{ . }}){{ end }}. {{ $labels.hint }} SELECT * FROM kafka.check_failover() shows this too, and doc/servers.md explains
             the settings.

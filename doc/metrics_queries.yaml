@@ -1,4 +1,4 @@
-# Metrics of transactional_kafka for CloudNativePG, postgres_exporter and Grafana Alloy. See metrics.md.
+# Metrics of transactional_kafka for CloudNativePG, postgres_exporter and Grafana Alloy. See production.md.
 
 transactional_kafka:
   query: |

@@ -6,7 +6,7 @@
 
 The pipeline needs the option watermark_interval, the default envelope and format, and tables with keys. All records up
 to a watermark are applied in one transaction, together with their offsets. So the program may be killed at any time,
-and goes on where it was. doc/watermarks.md describes the watermarks.
+and goes on where it was. doc/applications.md describes the watermarks.
 """
 import argparse
 import json

@@ -1,6 +1,6 @@
 /*
  * watermark_record.h
- *	  The records of a watermark, as doc/watermarks.md describes them.
+ *	  The records of a watermark, as doc/applications.md describes them.
  */
 #ifndef TK_WATERMARK_RECORD_H
 #define TK_WATERMARK_RECORD_H

@@ -240,7 +240,7 @@ def unlogged_partition(author):
 
 
 def move_to_topic(scenario, name):
-    """Does what doc/snapshots.md recommends against keys that the table lacks."""
+    """Does what doc/repair.md recommends against keys that the table lacks."""
     topic = {"topic": "$pipeline.$schema." + name}
     scenario.run("BEGIN")
     scenario.run(f"SELECT kafka.set_table('$pipeline', {literal(scenario.table)}, {json_literal(topic)})",

@@ -1,4 +1,4 @@
-"""What the option auto_repair must have done at the end of a round, by doc/auto_repair.md.
+"""What the option auto_repair must have done at the end of a round, by doc/repair.md.
 
 The topic must equal the table, and the warnings must be gone. An exception must follow from the scenario's own facts,
 and needs a warning that stays and gives this reason.

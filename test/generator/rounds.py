@@ -151,7 +151,7 @@ class Round:
             self.faults[turn] = "await snapshots" if self.number is None and turn == 2 else fault
 
     def expresses_special_numbers(self):
-        """doc/records.md has null for NaN in the others."""
+        """doc/formats.md has null for NaN in the others."""
         return self.format in ("json", "protobuf") and not self.debezium_scalars
 
     #

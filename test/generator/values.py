@@ -1,7 +1,7 @@
 """The types of columns: random values for them, and how a value of the table is compared with one of a record.
 
 Both are brought into one form, the first from PostgreSQL's text and the second by the table of types in
-doc/records.md. Whether a record has exactly the documented bytes is the subject of other tests.
+doc/formats.md. Whether a record has exactly the documented bytes is the subject of other tests.
 """
 import base64
 import datetime

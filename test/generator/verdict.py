@@ -1,4 +1,4 @@
-"""Decides which differences a warning excuses. The kinds of warnings are those of doc/warnings.md."""
+"""Decides which differences a warning excuses. The kinds of warnings are those of doc/repair.md."""
 
 ROWS = {"missing", "outdated", "stale"}
 EXCUSES = {

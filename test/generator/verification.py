@@ -1,4 +1,4 @@
-"""Checks the counts of kafka.verify() against the independent consumer. doc/verify.md says what they mean."""
+"""Checks the counts of kafka.verify() against the independent consumer. doc/repair.md says what they mean."""
 import collections
 
 import compare

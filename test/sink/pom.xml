@@ -1,5 +1,5 @@
 <?xml version="1.0" encoding="UTF-8"?>
-<!-- Debezium's JDBC sink, for the recipe of doc/recipes.md that copies a table into another database; test/install copies
+<!-- Debezium's JDBC sink, for the recipe of doc/applications.md that copies a table into another database; test/install copies
      the jars to build/sink (28 MB).  Kafka Connect itself is among the broker's jars. -->
 <project xmlns="http://maven.apache.org/POM/4.0.0">
   <modelVersion>4.0.0</modelVersion>

@@ -625,7 +625,7 @@ violated(const char *format,...)
 	longjmp(run_end, BROKEN);
 }
 
-/* Something has happened that the defence against missing markers is known not to survive: see doc/operating.md. */
+/* Something has happened that the defence against missing markers is known not to survive: see doc/guarantees.md. */
 static void beyond_defence(const char *what) __attribute__((noreturn));
 
 static void

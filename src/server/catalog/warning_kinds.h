@@ -16,7 +16,7 @@ typedef enum TkRemedy
 								 * sql/warnings/review.h. */
 } TkRemedy;
 
-/* The names are stored in kafka.warning, and users write them in options.  doc/warnings.md explains each. */
+/* The names are stored in kafka.warning, and users write them in options.  doc/repair.md explains each. */
 #define TK_WARNING_KINDS \
 	X(TRUNCATED, "truncated", TK_REMEDY_DELETE_STALE) \
 	X(PARTITION_REMOVED, "partition_removed", TK_REMEDY_DELETE_STALE) \

@@ -1,4 +1,4 @@
-# doc/takeover.md with the real Debezium: it is stopped while clients write, and a pipeline goes on at its offset. The
+# doc/debezium.md with the real Debezium: it is stopped while clients write, and a pipeline goes on at its offset. The
 # topic then has each change once, as another slot has seen them.
 use strict;
 use warnings;

@@ -54,7 +54,7 @@ sub fail_over
 	return wait_until { my $state = state($standby, 'failover'); $state =~ /^(?:running|diverged)$/ && $state } 'the pipeline to go on';
 }
 
-# Without hot_standby_feedback, versions from 16 on may invalidate the standby's slot at any moment: see doc/failover.md.
+# Without hot_standby_feedback, versions from 16 on may invalidate the standby's slot at any moment: see doc/servers.md.
 foreach my $feedback ('on', is_check_all() && $primary->pg_version < 16 ? 'off' : ())
 {
 	subtest "an asynchronous standby, hot_standby_feedback $feedback" => sub {

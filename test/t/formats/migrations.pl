@@ -1,11 +1,11 @@
-# Runs the table of doc/migrations.md with a real registry in the mode BACKWARD. Each migration has its own copy of the
+# Runs the table of doc/formats.md with a real registry in the mode BACKWARD. Each migration has its own copy of the
 # table. Confluent's client reads the records, and they must have the values of the format json.
 use strict;
 use warnings;
 
-use File::Basename qw(dirname);
 use JSON::PP ();
 use List::Util qw(uniq);
+use Manual qw(read_section);
 use Oracle;
 use PostgreSQL::Test::Utils qw(slurp_file);
 use RecordBytes;
@@ -13,8 +13,7 @@ use SchemaRegistry;
 use Test::More;
 use TransactionalKafka;
 
-my ($section) = slurp_file(dirname(__FILE__) . '/../../../doc/migrations.md') =~
-	/^## What each migration does\n(.*?)^## /ms;
+my $section = read_section('formats', 'What each migration does');
 my ($setup) = $section =~ /^```sql\n(.*?)^```/ms;
 my ($header, undef, @rows) = map { [ split / \| /, s/^\| | \|$//gr ] } $section =~ /^(\|.*)$/mg;
 my (undef, @formats) = @$header;

@@ -2,7 +2,7 @@
 use strict;
 use warnings;
 
-use File::Basename qw(dirname);
+use Manual qw(read_section);
 use RecordBytes qw(read_bytes);
 use SchemaRegistry;
 use Test::More;
@@ -58,7 +58,7 @@ sub events_in
 #
 # The example of the manual
 #
-my $page = PostgreSQL::Test::Utils::slurp_file(dirname(__FILE__) . '/../../../doc/partition_by.md');
+my $page = read_section('topics', 'Choose the partition by columns');
 my ($example) = $page =~ /^```sql\n(.*?)^```/ms;
 
 query($node, $example =~ s/'shop'/'pby'/r);

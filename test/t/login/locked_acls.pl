@@ -1,11 +1,12 @@
-# ACLs: those in doc/security.md are sufficient, and each of them is needed. If one is missing, the pipeline stops with
-# a message that names it, and makes no further attempts.
+# ACLs: those in doc/connecting.md are sufficient, and each of them is needed. If one is missing, the pipeline stops
+# with a message that names it, and makes no further attempts.
 use strict;
 use warnings;
 
 use Cwd qw(abs_path);
 use File::Basename qw(dirname);
 use IPC::Run ();
+use Manual qw(read_section);
 use Test::More;
 use KafkaRequest;
 use LockedBroker;
@@ -15,8 +16,7 @@ use TransactionalKafka;
 my $locked  = LockedBroker->new;
 my $address = $locked->address;
 my $node    = new_node('main');
-my $readme  = PostgreSQL::Test::Utils::slurp_file(dirname(__FILE__) . '/../../../doc/security.md');
-my ($section) = $readme =~ /^## The way to Kafka\n(.*?)^## /ms;
+my $section = read_section('connecting', 'Grant ACLs');
 my ($prefix_sql) = $section =~ /^```sql\n(SELECT.*?)^```/ms;
 my ($commands)   = $section =~ /^```sh\n(.*?)^```/ms;
 

@@ -4,8 +4,8 @@
 use strict;
 use warnings;
 
-use File::Basename qw(dirname);
 use IPC::Run ();
+use Manual qw(read_section);
 use Test::More;
 use LockedBroker;
 use TransactionalKafka;
@@ -14,8 +14,7 @@ my $locked  = LockedBroker->new;
 my $address = $locked->address;
 my $node    = new_node('main', join "\n", q(shared_preload_libraries = 'transactional_kafka, pg_stat_statements'),
 	'log_min_messages = debug1', 'log_statement = all', 'log_min_duration_statement = 0', 'log_transaction_sample_rate = 1', '');
-my $readme  = PostgreSQL::Test::Utils::slurp_file(dirname(__FILE__) . '/../../../doc/security.md');
-my ($section) = $readme =~ /^## Secrets in PostgreSQL\n(.*)/ms;
+my $section = read_section('connecting', 'Keep secrets out of logs');
 my ($silently) = $section =~ /^```sql\n(.*?)^```/ms;
 my ($silence)  = $silently =~ /^((?:SET [^;]+;\n)+)/;
 
@@ -36,7 +35,7 @@ sub is_silent
 
 sub log_of { my ($offset) = @_; return PostgreSQL::Test::Utils::slurp_file($node->logfile, $offset || 0); }
 
-# as doc/security.md says
+# as doc/connecting.md says
 query($node, 'CREATE EXTENSION transactional_kafka; CREATE EXTENSION pg_stat_statements');
 foreach my $listener ('SASL_SSL', 'SSL')
 {

@@ -2,12 +2,12 @@
 use strict;
 use warnings;
 
-use File::Basename qw(dirname);
+use Manual qw(read_section);
 use Test::More;
 use TransactionalKafka;
 
-my $documents = join '', map { PostgreSQL::Test::Utils::slurp_file(dirname(__FILE__) . "/../../../doc/$_.md") } qw(produce security);
-my ($section) = $documents =~ /^(# produce\(\)\n.*?^## Who may produce\n.*?)^## /ms;
+my @headings = ('Send a record with produce()', 'Read your own writes', 'Values with a schema', 'Who may produce');
+my $section = join '', map { read_section('produce', $_) } @headings;
 my ($produce, $wait, undef, $who, $rotate) = $section =~ /^```sql\n(.*?)^```/msg;    # produce/serialize.pl runs the third
 isnt($rotate, undef, 'five examples');
 s/'shop'/'readme_produce'/ or die 'the example names no pipeline' foreach $produce, $wait;    # other tests have a "shop" too

@@ -46,6 +46,14 @@ is(join(' ', grep { !-e } @named), '', 'the pages that the sources name exist');
 my $readme = read_file('README.md');
 is(join(' ', grep { index($readme, "($_)") < 0 } glob 'doc/*.md'), '', 'the README links to each page');
 
+# The runbook quotes messages, with "…" for what varies.
+my $sources = join '', map { read_file($_) =~ s/\\"/"/gr } glob 'src/*/*.c src/*/*/*.c';
+my @quoted = map { split /…/ } read_file('doc/runbook.md') =~ /^> (.*)/mg;
+is(join('|', grep { index($sources, s/^ | $//gr) < 0 } @quoted), '', 'the messages in the runbook exist');
+
+my %summaries = read_file('doc/metrics_alerts.yaml') =~ s/\{\{.*?\}\}/…/gr =~ /- alert: (\w+).*?summary: (\N*)/gs;
+is_deeply({ read_file('doc/runbook.md') =~ /^\| `(Kafka\w+)` \| (.*?) \|/mg }, \%summaries, 'it has all alerts');
+
 my $map = read_file('src/README');
 foreach my $layer (map { s{^src/}{}r } grep { -d } glob 'src/* src/*/*')
 {

@@ -1,4 +1,4 @@
-# Runs the recipes of doc/recipes.md, exactly as they are written there, but for addresses.
+# Runs the recipes of doc/applications.md, exactly as they are written there, but for addresses.
 #
 # The consumers need Kafka's client for Python, which test/install fetches if it also needs the librdkafka in it. "make
 # recipes" fetches it in any case, and Debezium's JDBC sink. The search index is a program of this test, which does what
@@ -10,10 +10,11 @@ use File::Basename qw(dirname);
 use HTTP::Tiny ();
 use IPC::Run ();
 use JSON::PP ();
+use Manual qw(read_section);
 use Test::More;
 use TransactionalKafka;
 
-my $page = PostgreSQL::Test::Utils::slurp_file(dirname(__FILE__) . '/../../../doc/recipes.md');
+my $page = read_section('applications', 'Write a consumer');
 my $directory = PostgreSQL::Test::Utils::tempdir();
 my $broker = broker();
 my $node = new_node('main', "listen_addresses = '127.0.0.1'\n");
@@ -25,10 +26,18 @@ END { $_->kill_kill foreach values %run; }
 sub examples
 {
 	my ($heading, $language) = @_;
-	my ($section) = "## \n$page" =~ /^## \Q$heading\E\n(.*?)(?=^## |\z)/ms;
+	my ($section) = "### \n$page" =~ /^### \Q$heading\E\n(.*?)(?=^### |\z)/ms;
 
 	$section =~ s/localhost:9092/$broker/g;
 	return $section =~ /^```$language\n(.*?)^```/msg;
+}
+
+sub read_program
+{
+	my ($name) = @_;
+	my $program = PostgreSQL::Test::Utils::slurp_file(dirname(__FILE__) . "/../../../examples/$name.py");
+
+	return $program =~ s/localhost:9092/$broker/r;
 }
 
 sub write_file
@@ -75,7 +84,7 @@ subtest 'an outbox without a table' => sub {
 
 subtest 'a cache that forgets what has changed' => sub {
 	plan skip_all => 'make recipes fetches Kafka\'s client for Python' unless $ENV{TK_PYTHON};
-	my ($program) = examples('A cache that forgets what has changed', 'python');
+	my $program = read_program('invalidate_cache');
 	my ($wait) = examples('A cache that forgets what has changed', 'sql');
 	my ($input, $output) = ('', '');
 	my $ask = sub {
@@ -106,7 +115,7 @@ subtest 'a cache that forgets what has changed' => sub {
 
 subtest 'a search index' => sub {
 	my ($trigger) = examples('A search index', 'sql');
-	my ($program) = examples('A search index', 'python');
+	my $program = read_program('index_documents');
 	my $count = sub { return scalar records_of('book-documents') };
 
 	query($node, $trigger);

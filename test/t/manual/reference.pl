@@ -8,7 +8,7 @@ use Test::More;
 use TransactionalKafka;
 
 my $top  = dirname(__FILE__) . '/../../..';
-my $page = join '', map { slurp_file("$top/doc/$_.md") } qw(reference outbox);
+my $page = join '', map { slurp_file("$top/doc/$_.md") } qw(reference produce);
 
 sub find_section
 {
@@ -123,7 +123,7 @@ subtest 'a role without privileges can call only what anybody may' => sub {
 my %calls = (
 	'## Options of a pipeline' => q(SELECT kafka.alter_pipeline('reference', '{"%s": {"?": []}}');),
 	'## Options of a table'    => q(SELECT kafka.set_table('reference', 'reference', '{"%s": {"?": []}}');),
-	'# Options of an outbox'   => q(SELECT kafka.set_table('reference', 'reference', '{"outbox": {"%s": {"?": []}}}');));
+	'## Options of an outbox'  => q(SELECT kafka.set_table('reference', 'reference', '{"outbox": {"%s": {"?": []}}}');));
 foreach my $heading (sort keys %calls)
 {
 	subtest $heading =~ s/^#+ //r => sub {
@@ -137,7 +137,7 @@ foreach my $heading (sort keys %calls)
 		ok(%words, 'some take words');
 		foreach my $option (grep { $rows->{$_} } sort keys %words)
 		{
-			my $text = "@{ $rows->{$option} }" =~ s/\[formats\]/find_section('## Formats')/er;
+			my $text = "@{ $rows->{$option} }" =~ s/\[formats\]/find_section('### Formats of an outbox')/er;
 			is(join(' ', grep { $text !~ /`\Q$_\E`/ } $words{$option} =~ /"(.*?)"/g), '', "all values of $option");
 		}
 	};

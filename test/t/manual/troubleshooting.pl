@@ -1,13 +1,14 @@
-# Runs the queries and solutions of doc/troubleshooting.md, exactly as they are written there.
+# Runs the queries and solutions of doc/runbook.md, exactly as they are written there.
 use strict;
 use warnings;
 
-use File::Basename qw(dirname);
+use Manual qw(read_section);
 use Test::More;
 use TransactionalKafka;
 
-my $page = PostgreSQL::Test::Utils::slurp_file(dirname(__FILE__) . '/../../../doc/troubleshooting.md');
-my ($long, $aborted, $busy, $orphans) = $page =~ /^```sql\n(.*?)^```/msg;
+my $page = join '',
+  map { read_section('runbook', $_) } 'The state is failed', 'The lag grows', 'Consumers receive nothing';
+my ($aborted, $long, $busy, $orphans) = $page =~ /^```sql\n(.*?)^```/msg;
 isnt($orphans, undef, 'four troubles');
 
 # This test needs its own broker, because other tests have a pipeline named "shop" too.

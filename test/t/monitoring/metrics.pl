@@ -137,8 +137,9 @@ subtest 'dashboard and alerts' => sub {
 		like($alert->{labels}{severity}, qr/^(warning|critical)$/, '… and how urgent it is');
 	}
 	my ($first) = alerts();
-	like(slurp_file(doc_file('metrics.md')), qr/^- alert: $first->{alert}\n  expr: \Q$first->{expr}\E\n  for: $first->{for}\n/m,
-		'metrics.md shows the first of them');
+	like(slurp_file(doc_file('production.md')),
+		qr/^- alert: $first->{alert}\n  expr: \Q$first->{expr}\E\n  for: $first->{for}\n/m,
+		'production.md shows the first of them');
 	note('not on the dashboard: ' . join ' ', grep { !$used{$_} } sort keys %metrics);
 };
 

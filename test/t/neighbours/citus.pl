@@ -1,4 +1,4 @@
-# The real Citus, set up as doc/shards.md says: a coordinator and two workers with a pipeline each. A shard moves and a
+# The real Citus, set up as doc/servers.md says: a coordinator and two workers with a pipeline each. A shard moves and a
 # worker is killed while rows are written, and each row comes once.
 use strict;
 use warnings;

@@ -3,13 +3,13 @@
 use strict;
 use warnings;
 
-use File::Basename qw(dirname);
+use Manual qw(read_section);
 use PostgreSQL::Test::Utils;
 use Test::More;
 use TransactionalKafka;
 
 # the alert of the documents, which goes off at once here
-my ($alert) = slurp_file(dirname(__FILE__) . '/../../../doc/operating.md') =~ /^## Monitoring\n.*?^```sql\n(.*?)^```/ms;
+my ($alert) = read_section('production', 'Monitoring') =~ /^```sql\n(.*?)^```/ms;
 $alert =~ s/5 min/0/ or die 'no alert';
 
 my $node = new_node('main');

@@ -1,11 +1,11 @@
-# For each state that stops a pipeline there is a way out, which doc/operating.md describes. This file tests those that
+# For each state that stops a pipeline there is a way out, which doc/runbook.md describes. This file tests those that
 # no other test has: protocol/accept_position.pl tests diverged, fenced and slot_lost, pipelines/ways_out.pl records
 # and changes, and login/locked_acls.pl ACLs.
 use strict;
 use warnings;
 
-use File::Basename qw(dirname);
 use Launcher qw(freeze_launcher accept_position_while_failing);
+use Manual qw(read_page);
 use PostgreSQL::Test::Utils;
 use Test::More;
 use TransactionalKafka;
@@ -33,8 +33,8 @@ sub remove_topic
 }
 
 # The page describes every state.
-my $page = slurp_file(dirname(__FILE__) . '/../../../doc/operating.md');
-my ($table) = $page =~ /^## States, and the way out of each\n(.*?)^## /ms;
+my $page = read_page('runbook');
+my ($table) = $page =~ /^## States\n(.*?)^## /ms;
 foreach my $state (qw(stopped starting retrying failed slot_lost upgraded diverged fenced off development subscription_stopped))
 {
 	like($table, qr/^\| `$state` \|.*\| .*\w.* \|$/m, "the page has a way out of $state");

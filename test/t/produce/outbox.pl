@@ -4,7 +4,7 @@ use strict;
 use warnings;
 
 use Encode ();
-use File::Basename ();
+use Manual qw(read_section);
 use Test::More;
 use TransactionalKafka;
 use Records;
@@ -254,8 +254,8 @@ all_sent($node, 'shop');
 is_deeply([ map { shown($_) } new_records('outbox.event.unknown', 1) ], ['9 9'], 'it is sent once the topic is there');
 query($node, q(CALL kafka.drop_pipeline('shop')));
 
-# the example in doc/records.md, exactly as it is written there
-my ($example) = PostgreSQL::Test::Utils::slurp_file(File::Basename::dirname(__FILE__) . '/../../../doc/records.md') =~ /## Outbox tables\n.*?```sql\n(.*?)```/s;
+# the example in doc/produce.md, exactly as it is written there
+my ($example) = read_section('produce', 'Use an outbox table') =~ /```sql\n(.*?)```/s;
 create_server($node, name => 'events');
 query($node, 'DROP TABLE outbox');
 my $before = () = consume('outbox.event.order');

@@ -2,8 +2,8 @@
 use strict;
 use warnings;
 
-use File::Basename ();
 use JSON::PP ();
+use Manual qw(read_section);
 use Test::More;
 use TransactionalKafka;
 use Records;
@@ -26,8 +26,8 @@ sub set_outbox
 	return "SELECT kafka.set_table('bank', '$table', '$options')";
 }
 
-# the example in doc/outbox.md, exactly as it is written there
-my $page = PostgreSQL::Test::Utils::slurp_file(File::Basename::dirname(__FILE__) . '/../../../doc/outbox.md');
+# the example in doc/produce.md, exactly as it is written there
+my $page = read_section('produce', 'Adapt an outbox to your columns');
 query($node, $page =~ /```sql\n(.*?)```/s);
 all_sent($node, 'bank');
 my ($id, $ms) = split /\|/, query($node, 'SELECT id, floor(extract(epoch FROM created_at) * 1000) FROM events');

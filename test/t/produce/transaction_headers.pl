@@ -3,7 +3,7 @@
 use strict;
 use warnings;
 
-use File::Basename qw(dirname);
+use Manual qw(read_section);
 use Test::More;
 use TransactionalKafka;
 use Verify qw(verify);
@@ -69,7 +69,7 @@ sub insert_as
 	return qq(BEGIN; SELECT kafka.set_headers('{"actor": "$actor"}'); INSERT INTO orders VALUES ($id); COMMIT);
 }
 
-my $page = PostgreSQL::Test::Utils::slurp_file(dirname(__FILE__) . '/../../../doc/headers.md');
+my $page = read_section('produce', 'Set headers for a transaction');
 my @messages = messages_of($page =~ /^```sql\n(.*?)^```/ms);
 is(scalar @messages, 1, 'the example of the manual writes one message for both pipelines');
 has_actors([qw(- ada)], 'the snapshot has no headers, and the change has');

@@ -8,7 +8,7 @@ use strict;
 use warnings;
 
 use Digest::SHA qw(hmac_sha256_hex);
-use File::Basename qw(dirname);
+use Manual qw(read_section);
 use Test::More;
 use TransactionalKafka;
 
@@ -16,10 +16,11 @@ use PostgreSQL::Test::Utils;
 
 my $secret = qr/Geheim|47656865696d|R2VoZWlt/;
 
-# The example in doc/masks.md, as it is written there
-my ($example) = slurp_file(dirname(__FILE__) . '/../../../doc/masks.md') =~ /^# Masked columns\n.*?^```sql\n(.*?)^```/ms;
+# The example in doc/tables.md, as it is written there
+my ($example) = read_section('tables', 'Mask columns') =~ /^```sql\n(.*?)^```/ms;
 my ($mapping, $masks) = split /^(?=SELECT)/m, $example =~ s/SERVER events/SERVER kafka/r =~ s/'shop'/'masks_own'/r;
-my ($key) = $mapping =~ /mask_key '(.*)'/;
+my $key = 'a secret of the tests, with more than 32 characters';
+$mapping =~ s/mask_key '.{1,31}'/mask_key '$key'/ or die 'the placeholder of the example would pass for a secret';
 
 my $node   = new_node('main');
 my $begin  = -s $node->logfile;
@@ -158,7 +159,7 @@ like($letter->{key}, qr/${\ hash_of('Geheim7')}/, 'a dead letter has the hashed 
 is(scalar(grep { value($_) && value($_)->{person} eq hash_of('Geheim1') } map { consume("masks_all.public.visits_$_") } 'old', 'new'),
 	2, 'the masks of a partitioned table hold for partitions that a publication sends under their own names');
 my ($customer) = consume('masks_own.public.customers');
-is_deeply(value($customer)->{payload}{after}, { id => 1, email => hash_of('Geheim1'), name => 'G', iban => '***' }, 'the example in doc/masks.md works');
+is_deeply(value($customer)->{payload}{after}, { id => 1, email => hash_of('Geheim1'), name => 'G', iban => '***' }, 'the example in doc/tables.md works');
 
 #
 # Errors of PostgreSQL quote values

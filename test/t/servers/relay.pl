@@ -1,14 +1,13 @@
-# doc/relay.md: a server without the extension publishes, and a relay subscribes and runs the pipeline. Kills lose, repeat
+# doc/servers.md: a server without the extension publishes, and a relay subscribes and runs the pipeline. Kills lose, repeat
 # and split nothing, and the subscription's health shows. TK_RELAY_KILLS is the number of kills.
 use strict;
 use warnings;
 
-use File::Basename qw(dirname);
-use PostgreSQL::Test::Utils qw(slurp_file);
+use Manual qw(read_section);
 use Test::More;
 use TransactionalKafka;
 
-my ($publish, $subscribe, $is_copied, $create) = slurp_file(dirname(__FILE__) . '/../../../doc/relay.md') =~ /```sql\n(.*?)```/gs;
+my ($publish, $subscribe, $is_copied, $create) = read_section('servers', 'Managed PostgreSQL') =~ /```sql\n(.*?)```/gs;
 my $source = new_node('source', "shared_preload_libraries = ''\n");
 my $relay  = new_node('relay',  "wal_retrieve_retry_interval = 500ms\n");
 my $address = $source->connstr('postgres') =~ s/'//gr . ' password=not_to_be_shown';

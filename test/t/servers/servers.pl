@@ -1,13 +1,13 @@
-# Several servers write to one topic, with the examples of doc/shards.md: shards that were made apart, and copies by
+# Several servers write to one topic, with the examples of doc/servers.md: shards that were made apart, and copies by
 # pg_basebackup, which have the same transactional ids unless somebody changes them.
 use strict;
 use warnings;
 
-use File::Basename qw(dirname);
+use Manual qw(read_section);
 use Test::More;
 use TransactionalKafka;
 
-my $page = PostgreSQL::Test::Utils::slurp_file(dirname(__FILE__) . '/../../../doc/shards.md');
+my $page = read_section('servers', 'Shards');
 my ($create, undef, $prefix, $split, $forget) = $page =~ /^```sql\n(.*?)^```/msg;
 isnt($forget, undef, 'five examples, of which that of Citus needs Citus');
 s/\bshop\b/shards/g foreach $create, $prefix, $split, $forget;

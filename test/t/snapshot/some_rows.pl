@@ -3,7 +3,7 @@
 use strict;
 use warnings;
 
-use File::Basename qw(dirname);
+use Manual qw(read_section);
 use Test::More;
 use TransactionalKafka;
 
@@ -61,7 +61,7 @@ sub resync_beside
 	return $call;
 }
 
-my $page = PostgreSQL::Test::Utils::slurp_file(dirname(__FILE__) . '/../../../doc/snapshots.md');
+my $page = read_section('repair', 'Send some rows again');
 my ($example) = $page =~ /^(CALL kafka\.resync_where.*)/m;
 query($node, $example =~ s/'shop'/'some_rows'/r);
 has_sent('r1 r2 r3', 'consumers see the rows when the example of the manual returns');

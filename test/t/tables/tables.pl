@@ -8,9 +8,9 @@
 use strict;
 use warnings;
 
-use File::Basename qw(dirname);
 use IPC::Run ();
 use JSON::PP ();
+use Manual qw(read_section);
 use Test::More;
 use TransactionalKafka;
 
@@ -312,7 +312,7 @@ is_deeply([ values_of('id', consume_until('tables_held', 1)) ], [1], 'a row that
 #
 SKIP: {
 	skip 'columns and rows can be chosen from PostgreSQL 15 on', 5 unless $selects;
-	my ($example) = slurp_file(dirname(__FILE__) . '/../../../doc/tables.md') =~ /^# Tables\n.*?^```sql\n(.*?)^```/ms;
+	my ($example) = read_section('tables', 'Add or remove a table') =~ /^```sql\n(.*?)^```/ms;
 	$example =~ s/'shop'/'comes'/g;
 	like(query($node, $example), qr/^customers\|comes\.public\.customers\|\{id\}\|\{id,country\}\|\|\{insert,update,delete\}$/m,
 		'the example of the documents works');

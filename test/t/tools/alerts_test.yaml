@@ -65,7 +65,7 @@ tests:
               description: >-
                 Kafka lacks transactions that have committed in database app of db1.
                 SELECT state, reason, hint FROM kafka.metrics WHERE pipeline = 'shop' says why, and what to do.
-                If the state is running, Kafka or the pipeline is too slow, and doc/troubleshooting.md shows how to find out which.
+                If the state is running, Kafka or the pipeline is too slow, and doc/runbook.md shows how to find out which.
       - { eval_time: 15m, alertname: KafkaPipelineRetainsWal }
       - eval_time: 16m
         alertname: KafkaPipelineRetainsWal
@@ -111,7 +111,7 @@ tests:
               description: >-
                 It doesn't start again by itself, and the server keeps all WAL from its position on. In database
                 app of db1, SELECT reason, hint FROM kafka.pipelines WHERE
-                pipeline = 'shop' says what to do. doc/operating.md lists the way out of each state.
+                pipeline = 'shop' says what to do. doc/runbook.md has the remedy for each state.
       - { eval_time: 5m, alertname: KafkaPipelineDeadLetters }
       - eval_time: 10m
         alertname: KafkaPipelineDeadLetters
@@ -184,7 +184,7 @@ tests:
             exp_annotations:
               summary: After a failover of db2 pipelines may stop
               description: >-
-                hot_standby_feedback is off. Set it. SELECT * FROM kafka.check_failover() shows this too, and doc/failover.md explains
+                hot_standby_feedback is off. Set it. SELECT * FROM kafka.check_failover() shows this too, and doc/servers.md explains
                 the settings.
 
   # One server never had a standby, and the other one loses its standby after 5 minutes.
@@ -207,5 +207,5 @@ tests:
             exp_annotations:
               summary: After a failover of db1 pipelines may stop
               description: >-
-                no standby is connected.  SELECT * FROM kafka.check_failover() shows this too, and doc/failover.md
+                no standby is connected.  SELECT * FROM kafka.check_failover() shows this too, and doc/servers.md
                 explains the settings.

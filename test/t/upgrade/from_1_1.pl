@@ -1,4 +1,4 @@
-# What version 1.2 has changed for the users of 1.1, and the help that doc/upgrading.md gives them.
+# What version 1.2 has changed for the users of 1.1, and the help that doc/installing.md gives them.
 use strict;
 use warnings;
 

@@ -1,16 +1,15 @@
-# An upgrade by logical replication, with the commands of doc/upgrading.md: the pipeline changes over to the new server,
+# An upgrade by logical replication, with the commands of doc/installing.md: the pipeline changes over to the new server,
 # and its topics have each row once.
 use strict;
 use warnings;
 
-use File::Basename qw(dirname);
+use Manual qw(read_section);
 use Test::More;
 use TransactionalKafka;
 
 use PostgreSQL::Test::Utils;
 
-my $page = slurp_file(dirname(__FILE__) . '/../../../doc/upgrading.md');
-my ($section) = $page =~ /^## Logical replication\n(.*)/ms;
+my $section = read_section('installing', 'Logical replication');
 my ($shell) = $section =~ /```sh\n(.*?)```/s;
 my ($publish, $subscribe, $finish, $take_over) = $section =~ /```sql\n(.*?)```/gs;
 
