@@ -265,7 +265,7 @@ ifeq ($(wildcard $(PGXS)),)
 $(error PostgreSQL's build files are missing: install postgresql-server-dev-NN, run test/install, or set PG_CONFIG)
 endif
 include $(PGXS)
-# All extensions share PGXS's own choice, and others may have a security.md too.
+# All extensions share PGXS's own choice, and others may have a reference.md too.
 docmoduledir = transactional_kafka
 
 # PGXS looks for the documents in a subfolder "doc", where it hasn't installed them.
