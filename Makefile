@@ -25,7 +25,7 @@
 #   make kerberos         a pipeline that authenticates by Kerberos
 #   make patroni          switchovers and failovers by Patroni, with three servers under load (7 minutes)
 #   make monitoring       Prometheus collects the metrics, and answers every query of the dashboard and the alerts
-#   make recipes          the examples of doc/recipes.md, also the one that needs Debezium's JDBC sink
+#   make recipes          the examples of doc/applications.md, also the one that needs Debezium's JDBC sink
 #   make connectors       each configuration in the folder CONNECTORS in Debezium, compared with its generated pipeline
 #   make frameworks       migrations and test databases of Django and Alembic (doc/applications.md)
 #   make applications     the migrations of Airflow, Wagtail and Synapse, after which topics must equal their tables;
@@ -265,7 +265,7 @@ ifeq ($(wildcard $(PGXS)),)
 $(error PostgreSQL's build files are missing: install postgresql-server-dev-NN, run test/install, or set PG_CONFIG)
 endif
 include $(PGXS)
-# All extensions share PGXS's own choice, and others may have a security.md too.
+# All extensions share PGXS's own choice, and others may have a reference.md too.
 docmoduledir = transactional_kafka
 
 # PGXS looks for the documents in a subfolder "doc", where it hasn't installed them.
