@@ -17,7 +17,7 @@
 static bool
 has_warning_of_key(const TkComparison *c)
 {
-	return (c->warned_kinds & TK_WARNINGS_OF_NEW_KEYS) != 0;
+	return (c->warned_kinds & TK_WARNINGS_OF_MISPLACED) != 0;
 }
 
 /*

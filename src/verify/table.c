@@ -39,6 +39,12 @@
 #include "verify/table.h"
 #include "verify/tenants.h"
 
+/*
+ * With both warnings a column may have taken the field of a dropped one, and then another name.  A consumer that follows
+ * the name gets the dropped column's values from the older records, so these don't say that the column is null.
+ */
+#define REUSED_AND_MOVED (TK_WARNING_BIT(TK_WARNING_FIELD_REUSED) | TK_WARNING_BIT(TK_WARNING_FIELD_MOVED))
+
 /* Begins a subtransaction, whose end releases the locks.  The catalog is read as it is now. */
 static void
 begin_step(const TkComparison *c)
@@ -318,6 +324,7 @@ tk_describe_compared_table(TkComparison *c)
 	if (tk_finds_other_plugin())
 		deny_verdict(c, "another library takes the place of pgoutput, and may send rows of other tables as this one's");
 	note_warnings(c);
+	tk_tell_absent_from_null(tk_reader, (c->warned_kinds & REUSED_AND_MOVED) == REUSED_AND_MOVED);
 	if (describe_table(c) != NIL)
 		note_topic(c);
 	end_step();

@@ -71,10 +71,7 @@ class Expectation:
             reasons['the option auto_repair is "rows"'] = lambda version: True
         for cause in scenario["losses"] - set(scenario["auto_delete"]):
             reasons[f'auto_delete lacks "{cause}"'] = lambda version: True
-        # Without a source only the warning key_changed proves a former key, and a table that leaves loses it.
-        warns = scenario["warns"]
-        lacks_proof = round_.plain and "key_changed" in warns and {"unlogged", "replaced"} & warns
-        if lacks_proof or "topic" in scenario["options"] and (round_.plain or "renamed" in warns):
+        if "topic" in scenario["options"] and (round_.plain or "renamed" in scenario["warns"]):
             reasons["records don't prove them to be this table's"] = lambda version: True
         if scenario["widened_rows"] and (round_.format != "json" or "schemas" in round_.options):
             reasons["their deletes will miss"] = lambda version: version // 1000 <= scenario["widened_rows"]

@@ -13,6 +13,8 @@ from scenario import json_literal
 from values import TYPES
 
 SHARED_KEYS = ["key_not_unique", "rows_missing"]
+# The replica identities that a partition doesn't get with its primary key
+LATE_IDENTITIES = ("identity_index", "deferrable_key", "keyless", "key_in_partitions")
 # The warnings for which an identity or a layout is the cause
 WARNINGS = {"keyless": ["no_key", *SHARED_KEYS], "deferrable_key": ["rows_missing"], "key_in_partitions": SHARED_KEYS,
             "inheritance": ["children_not_sent"], "inheritance_option": SHARED_KEYS}
@@ -162,8 +164,11 @@ def add_partition(author, low, fill=None):
             fill(table)
         # With all tables published, its rows move from a topic of its own, whose snapshot may still be waiting.
         moves = bool(fill) and author.round.membership == "all_tables"
+        # If it commits without a replica identity, nothing tells later whether its rows were changed meanwhile.
+        is_withheld = (bool(fill) and author.round.membership == "patterns" and scenario["identity"] in LATE_IDENTITIES
+                       and not author.round.main.in_transaction())
         author.run(f"ALTER TABLE {scenario.table} ATTACH PARTITION {table} {bounds}", parts=parts,
-                   warns=["table_gone"] * moves, repeats=moves)
+                   warns=["table_gone"] * moves + ["redefined"] * is_withheld, repeats=moves)
     elif author.maybe("subpartitions", 0.2):
         leaves = [f"{table}_{remainder}" for remainder in (0, 1)]
         author.run(f"CREATE TABLE {table} PARTITION OF {scenario.table} {bounds} PARTITION BY HASH (p)", parts=parts)

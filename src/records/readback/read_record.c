@@ -32,6 +32,7 @@ struct TkRecordReader
 	bool		key_schemas;
 	TkLayout	layout;
 	bool		failed;
+	uint64_t	absent;			/* the digest of a column that a record doesn't have */
 	TkDigester	digester;
 	TkPayloadReader payloads;
 	TkPayload	payload;		/* of the key or value that is being read */
@@ -315,6 +316,12 @@ tk_choose_read_columns(TkRecordReader *reader, const TkRelation *relation)
 	return reader->row.nfields;
 }
 
+void
+tk_tell_absent_from_null(TkRecordReader *reader, bool tell)
+{
+	reader->absent = tell ? TK_DIGEST_NULL + 2 : TK_DIGEST_NULL;
+}
+
 const char *
 tk_read_column_name(const TkRecordReader *reader, int column)
 {
@@ -519,7 +526,7 @@ digest_columns(TkRecordReader *reader)
 		return false;
 	}
 	for (int i = 0; i < reader->row.nfields; i++)
-		reader->digests[i] = TK_DIGEST_NULL;
+		reader->digests[i] = reader->absent;
 	for (bool more = tk_scan_open(&d->json, '}'); more; more = tk_scan_more(&d->json, '}'))
 	{
 		TkJsonString name = tk_digest_name(d);

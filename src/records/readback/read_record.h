@@ -58,6 +58,9 @@ extern bool tk_record_reader_failed(TkRecordReader *reader);
  */
 extern int	tk_choose_read_columns(TkRecordReader *reader, const TkRelation *relation);
 
+/* Says whether a record without the field of such a column differs from one with NULL there.  At first it doesn't. */
+extern void tk_tell_absent_from_null(TkRecordReader *reader, bool tell);
+
 /* Returns the name of such a column. */
 extern const char *tk_read_column_name(const TkRecordReader *reader, int column);
 

@@ -33,8 +33,9 @@ typedef enum TkNoteKind
 	TK_NOTE_FOLLOWED,			/* the pipelines have followed a touched table; payload: TkTouched */
 	TK_NOTE_REDEFINED,			/* the pipeline "other" wants other tables; payload: its earlier options */
 	TK_NOTE_MATCHED,			/* a table joins it by its patterns */
+	TK_NOTE_OWN_TOPIC,			/* a table gets a topic there because its parents have changed */
 	TK_NOTE_IDENTITY,			/* a table may need a replica identity */
-	TK_NOTE_WITHHELD,			/* a table's updates and deletes leave its publications */
+	TK_NOTE_WITHHELD,			/* a table's updates and deletes leave its publications; payload: int64 */
 	TK_NOTE_PUBLISHING,			/* its publication is altered; payload: what that had before */
 	TK_NOTE_LACKING,			/* that loses operations; relid has their TK_OP_* bits */
 	TK_NOTE_UNLOCKED_JOIN,		/* a table joins it without a lock against writers */

@@ -267,10 +267,6 @@ tk_warn(const TkDefinition *d, const TkWarning *warning)
 
 	/* A review stores the lasting conditions, but sees no table that has left the pipeline. */
 	Assert(tk_warning_remedy(warning->kind) != TK_REMEDY_DEFINITION || warning->kind == TK_WARNING_NOT_SENT);
-	if (warning->kind == TK_WARNING_PARTITION_REMOVED)
-		tk_keep_keys(d, warning->table, TK_LOSS_PARTITION);
-	if (warning->kind == TK_WARNING_REPLACED && !warning->has_own_keys)
-		tk_keep_keys(d, warning->table, TK_LOSS_TABLE);
 	if (entry != NULL && (entry->ignored_warnings & TK_WARNING_BIT(warning->kind)) != 0)
 		return;
 	tk_report_warning(d, warning);

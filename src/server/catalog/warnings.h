@@ -24,8 +24,6 @@ typedef struct TkWarning
 	const char *reason;			/* like an errmsg(), in the database's encoding; it names the table */
 	const char *hint;			/* like an errhint(): see tk_make_warning_hint() */
 	List	   *parts;			/* a TkWarning with the texts of each member; NIL: all have those above */
-	bool		has_own_keys;	/* of TK_WARNING_REPLACED: the topic has only keys that this very table has
-								 * deleted */
 } TkWarning;
 
 /* Return TK_WARNING_BIT()s: the kinds that have a remedy, and those that a verification can settle. */

@@ -215,8 +215,7 @@ has_sent_rows(const TkDefinition *d, const TkTouched *table)
 {
 	if (!table->dropped)
 		return tk_sends_any_rows(d, table->relid);
-	return table->had_rows &&
-		(table->written || tk_find_note(TK_NOTE_MATCHED, table->relid, (Oid) d->pipeline_id) == NULL);
+	return table->had_rows && (table->written || !tk_has_just_joined(d, table->relid));
 }
 
 /* Returns whether the table had rows in a topic.  One that is empty may have left some there, say by TRUNCATE. */
@@ -288,14 +287,13 @@ warn_of_replacement(const Pipeline *p, Oid relid, const TkVacated *vacated, bool
 	if (vacated->relid == relid && tk_has_option(vacated->options, "topic") && !tk_has_patterns(&p->d->patterns) &&
 		p->d->publication == NULL)
 		return;
-	warning.has_own_keys = vacated->relid == relid && get_rel_relkind(relid) == RELKIND_RELATION &&
-		!tk_may_have_children(relid);
+
+	/* Also without a warning, because deletes may be sent later.  A single table finds only its own keys again. */
+	if ((vacated->had_rows || lost) &&
+		(vacated->relid != relid || get_rel_relkind(relid) != RELKIND_RELATION || tk_may_have_children(relid)))
+		tk_keep_keys(p->d, relid, TK_LOSS_TABLE);
 	if (!keys && !lost)
-	{
-		if (vacated->had_rows && !warning.has_own_keys)
-			tk_keep_keys(p->d, relid, TK_LOSS_TABLE);	/* deletes may be sent later */
 		return;
-	}
 	warning.reason = psprintf("table %s %s%s%s", tk_qualified_name(relid),
 							  vacated->relid == relid ? "has its name back" : "has replaced another one",
 							  lost ? " without getting its options" : "",
@@ -487,9 +485,19 @@ is_born_below(const TkTouched *table)
 }
 
 /*
- * Returns the tables that have to be without writers when this one joins under its new name.  A writer of its
- * predecessor may still see the old name of the schema, and its records would overwrite those of the successor.
+ * Only ALTER SCHEMA takes a name away without waiting for the table's writers.  These may still see the old name, and
+ * their records would overwrite those of the successor.
  */
+static bool
+may_have_late_writers(Oid predecessor, Oid successor)
+{
+	const char *name = get_rel_name(predecessor);
+	const char *taken = get_rel_name(successor);
+
+	return name != NULL && taken != NULL && strcmp(name, taken) == 0;
+}
+
+/* Returns the tables that have to be without writers when this one joins under its new name. */
 static List *
 list_tables_of_join(const Pipeline *p, const TkTouched *table)
 {
@@ -504,7 +512,9 @@ list_tables_of_join(const Pipeline *p, const TkTouched *table)
 			tk_is_wanted_by_patterns(d, table->relid) && !is_sent(d, table->relid);
 	if (!joins || !tk_may_join(d, table->relid))
 		return NIL;
-	return vacated != NULL ? list_make2_oid(table->relid, vacated->relid) : list_make1_oid(table->relid);
+	if (vacated != NULL && may_have_late_writers(vacated->relid, table->relid))
+		return list_make2_oid(table->relid, vacated->relid);
+	return list_make1_oid(table->relid);
 }
 
 /*

@@ -21,7 +21,9 @@
 #include "catalog/namespace.h"
 #include "catalog/partition.h"
 #include "catalog/pg_class.h"
+#include "pgstat.h"
 #include "storage/lmgr.h"
+#include "utils/fmgrprotos.h"
 #include "utils/lsyscache.h"
 #include "utils/rel.h"
 
@@ -207,15 +209,34 @@ find_withheld(const TkSentTable *table)
 	return withheld;
 }
 
+/* Returns a number that changes with each row of the leaf that this transaction updates or deletes. */
+static int64
+count_changed_rows(Oid leaf)
+{
+	return DatumGetInt64(DirectFunctionCall1(pg_stat_get_xact_tuples_updated, ObjectIdGetDatum(leaf))) +
+		DatumGetInt64(DirectFunctionCall1(pg_stat_get_xact_tuples_deleted, ObjectIdGetDatum(leaf)));
+}
+
+static void
+note_withheld(const TkDefinition *d, Oid leaf)
+{
+	int64	   *count = MemoryContextAlloc(CurTransactionContext, sizeof(int64));
+
+	*count = count_changed_rows(leaf);
+	tk_note(TK_NOTE_WITHHELD, leaf, (Oid) d->pipeline_id, count);
+}
+
 /* Nobody else has written to a leaf that this transaction has both withheld and published again, or has attached. */
 static bool
 may_have_lost_changes(const TkSentTable *table, Oid leaf)
 {
+	const TkNote *note = tk_find_note(TK_NOTE_WITHHELD, leaf, (Oid) table->d->pipeline_id);
 	TkPublishers publishers;
 
+	if (note != NULL)
+		return tk_is_written_here(leaf) &&
+			(!pgstat_track_counts || *(const int64 *) note->payload != count_changed_rows(leaf));
 	tk_find_publishers(table->d, leaf, &publishers);
-	if (tk_find_note(TK_NOTE_WITHHELD, leaf, (Oid) table->d->pipeline_id) != NULL)
-		return tk_is_written_here(leaf);
 	return !tk_is_own_publisher(publishers.published) && tk_has_had_rows(leaf);
 }
 
@@ -263,7 +284,7 @@ fit_table(const TkSentTable *table)
 		publish_old_rows(table, lfirst_oid(lc));
 	after = find_withheld(table);
 	foreach(lc, tk_oids_not_in_set(after, before))
-		tk_note(TK_NOTE_WITHHELD, lfirst_oid(lc), (Oid) table->d->pipeline_id, NULL);
+		note_withheld(table->d, lfirst_oid(lc));
 	returned = tk_oids_not_in_set(before, after);
 	foreach(lc, returned)
 	{
@@ -323,7 +344,7 @@ tk_remove_stand_ins(const TkDefinition *d, Oid relid)
 
 	unpublish_old_rows(d, stand_ins);
 	foreach(lc, stand_ins)
-		tk_note(TK_NOTE_WITHHELD, lfirst_oid(lc), (Oid) d->pipeline_id, NULL);
+		note_withheld(d, lfirst_oid(lc));
 }
 
 /* The first transaction of DETACH PARTITION ... CONCURRENTLY calls no hook. */

@@ -63,7 +63,8 @@ classify_subcommand(const AlterTableStmt * stmt, const AlterTableCmd * part, TkC
 	switch (part->subtype)
 	{
 		case AT_AlterColumnType:
-			command->reshapes = command->retypes = true;
+			command->reshapes = true;
+			command->retyped = lappend(command->retyped, tk_copy_name(part->name));
 			if (!is_plain_cast(part->name, castNode(ColumnDef, part->def)))
 				command->computed = lappend(command->computed, tk_copy_name(part->name));
 			break;

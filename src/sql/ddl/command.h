@@ -16,13 +16,13 @@ typedef struct TkCommand
 	bool		unlocked;		/* it concerns tables that it doesn't lock */
 	bool		reshapes;		/* it may change columns or keys */
 	bool		cascades;		/* it drops objects, and may take columns along */
-	bool		retypes;		/* a column gets a type */
 	bool		relabels;		/* a label of an enum is renamed */
 	bool		rekeys;			/* it changes a user mapping, which has the secret of hashes */
 	bool		reroutes;		/* it sets the options of a publication, such as publish_via_partition_root */
 	const		RangeVar *moved;	/* the table that gets or loses a parent; or NULL */
 	const		RenameStmt *rename; /* of a column; or NULL */
-	List	   *computed;		/* names in UTF-8 of the columns whose values USING computes, if it rewrites */
+	List	   *retyped;		/* names in UTF-8 of the columns that get a type */
+	List	   *computed;		/* those of them whose values USING computes, if it rewrites */
 	List	   *altered;		/* the set of tables and types whose own definitions may change, once they are
 								 * found */
 } TkCommand;

@@ -233,7 +233,10 @@ follow_join(const TkSentTable *table, const TkCommand *command)
 {
 	tk_withdraw_warnings(table->d, table->relid, TK_WARNING_BIT(TK_WARNING_TABLE_GONE), NIL);
 	if (!command->reroutes)
+	{
+		tk_note(TK_NOTE_OWN_TOPIC, table->relid, (Oid) table->d->pipeline_id, NULL);
 		tk_warn_of_used_topic(table->d, table->relid);
+	}
 	else if (!table->entry->outbox)
 		tk_copy_returned(table->d, table->relid);
 }

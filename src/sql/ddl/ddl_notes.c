@@ -34,6 +34,7 @@
 #include "server/subtransaction.h"
 #include "server/table/leaves.h"
 #include "server/table/relatives.h"
+#include "server/table/types.h"
 #include "sql/auto_join/withheld.h"
 #include "sql/ddl/command.h"
 #include "sql/ddl/ddl_notes.h"
@@ -80,11 +81,11 @@ is_unlogged_leaf(Oid relid)
 }
 
 /* above: the lowest table among whose rows the table's count */
-static void
+static TkEventless *
 note_event(TkDifference kind, Oid relid, Oid above)
 {
 	MemoryContext caller = MemoryContextSwitchTo(TopTransactionContext);
-	TkEventless *event = palloc(sizeof(TkEventless));
+	TkEventless *event = palloc0(sizeof(TkEventless));
 
 	event->kind = kind;
 	event->relid = relid;
@@ -93,6 +94,7 @@ note_event(TkDifference kind, Oid relid, Oid above)
 	event->unlogged = kind == TK_DIFF_DETACHED && is_unlogged_leaf(relid);
 	tk_note(TK_NOTE_EVENTLESS, relid, InvalidOid, event);
 	MemoryContextSwitchTo(caller);
+	return event;
 }
 
 static bool
@@ -101,31 +103,42 @@ is_logged_leaf(Oid relid)
 	return get_rel_relkind(relid) == RELKIND_RELATION && get_rel_persistence(relid) == RELPERSISTENCE_PERMANENT;
 }
 
-/* PostgreSQL also rewrites a table to check the nulls of a new column against the constraints of its domain. */
-static bool
-has_new_column_with_values(Oid relid)
+/*
+ * Returns the names of the columns that this transaction may have filled.  PostgreSQL also rewrites a table to check the
+ * nulls of a new column against the constraints of its domain.
+ */
+static List *
+find_filled_columns(Oid relid)
 {
 	CatCList   *columns = SearchSysCacheList1(ATTNUM, ObjectIdGetDatum(relid));
-	bool		result = false;
+	MemoryContext caller = MemoryContextSwitchTo(TopTransactionContext);
+	List	   *names = NIL;
 
-	for (int i = 0; i < columns->n_members && !result; i++)
+	for (int i = 0; i < columns->n_members; i++)
 	{
 		HeapTuple	row = &columns->members[i]->tuple;
 		Form_pg_attribute column = (Form_pg_attribute) GETSTRUCT(row);
 
-		result = !column->attisdropped && TransactionIdIsCurrentTransactionId(HeapTupleHeaderGetRawXmin(row->t_data)) &&
-			(column->atthasdef || column->atthasmissing || column->attidentity || get_typdefault(column->atttypid) != NULL);
+		if (!column->attisdropped && TransactionIdIsCurrentTransactionId(HeapTupleHeaderGetRawXmin(row->t_data)) &&
+			(column->atthasdef || column->atthasmissing || column->attidentity || get_typdefault(column->atttypid) != NULL))
+			names = lappend(names, tk_copy_name(NameStr(column->attname)));
 	}
+	MemoryContextSwitchTo(caller);
 	ReleaseSysCacheList(columns);
-	return result;
+	return names;
 }
 
 void
 tk_note_eventless(TkDifference kind, Oid relid)
 {
-	if (is_watching() && is_logged_leaf(relid) && (kind != TK_DIFF_DEFAULT_ADDED || has_new_column_with_values(relid)) &&
-		tk_has_sent_rows(relid))
-		note_event(kind, relid, relid);
+	List	   *columns = NIL;
+
+	if (!is_watching() || !is_logged_leaf(relid))
+		return;
+	if (kind == TK_DIFF_DEFAULT_ADDED && (columns = find_filled_columns(relid)) == NIL)
+		return;
+	if (tk_has_sent_rows(relid))
+		note_event(kind, relid, relid)->columns = columns;
 }
 
 /*

@@ -230,7 +230,7 @@ describe_columns(TkDescription *description, const TkCommand *command)
 	const TkSentTable *table = description->table;
 	TkColumnRename rename = {.relids = command->altered};
 
-	description->storage = tk_describe_storage(table, command->retypes);
+	description->storage = tk_describe_storage(table, command->retyped != NIL);
 	description->shape = tk_describe_shape(table);
 	if (description->shape == NULL)
 		return;
@@ -338,7 +338,7 @@ diff_columns(const TkDescription *before, const TkDescription *after, const TkCo
 	if (tk_was_rewritten(&before->storage))
 		change.computed = command->computed;
 	tk_diff_fields(after->table, before->shape, after->shape, diff);
-	tk_diff_columns(after->table, before->shape, after->shape, &before->storage, diff);
+	tk_diff_columns(after->table, before->shape, after->shape, &before->storage, command, diff);
 	tk_diff_keys(after->table, &change, diff);
 	if (tk_command_moves_rows(after->table, &change))
 		diff->bits |= TK_DIFF_PARTITIONS;

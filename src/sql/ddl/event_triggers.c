@@ -758,7 +758,10 @@ tk_on_alter(PG_FUNCTION_ARGS)
 	PG_RETURN_NULL();
 }
 
-/* A table that becomes unlogged may leave its publication, so that is reported before the command's end. */
+/*
+ * A table that becomes unlogged may leave its publication, so that is reported before the command's end.  Whether a new
+ * type changes any value is left to retyped.c.
+ */
 static void
 note_rewrite(void)
 {
@@ -773,8 +776,6 @@ note_rewrite(void)
 	(void) tk_execute(&find, NULL, NULL, false);
 	relid = DatumGetObjectId(SPI_getbinval(SPI_tuptable->vals[0], SPI_tuptable->tupdesc, 1, &isnull));
 	reason = DatumGetInt32(SPI_getbinval(SPI_tuptable->vals[0], SPI_tuptable->tupdesc, 2, &isnull));
-	if ((reason & AT_REWRITE_COLUMN_REWRITE) != 0)
-		tk_note_eventless(TK_DIFF_REWRITTEN, relid);
 	if ((reason & AT_REWRITE_DEFAULT_VAL) != 0)
 		tk_note_eventless(TK_DIFF_DEFAULT_ADDED, relid);
 	if ((reason & AT_REWRITE_ALTER_PERSISTENCE) != 0)

@@ -13,7 +13,9 @@
 #include "server/table/children.h"
 #include "server/table/leaves.h"
 #include "server/table/relatives.h"
+#include "server/table/table_key.h"
 #include "sql/ddl/eventless.h"
+#include "sql/ddl/shapes.h"
 #include "sql/tables/sent.h"
 
 /* Does the topic get an event for the truncation after all? */
@@ -46,10 +48,25 @@ keep_detached_keys(const TkSentTable *table, const List *events)
 	}
 }
 
+/* *shape is the table's, or NULL until it is needed. */
+static bool
+changes_sent_column(const TkEventless *event, const TkSentTable *table, const TkRelation **shape)
+{
+	if (event->columns == NIL || (*shape == NULL && (*shape = tk_describe_shape(table)) == NULL))
+		return true;
+	for (int i = 0; i < (*shape)->ncolumns; i++)
+	{
+		if (tk_has_field(table, &(*shape)->columns[i]) && tk_has_column(event->columns, (*shape)->columns[i].name))
+			return true;
+	}
+	return false;
+}
+
 /* Adds those of the events that concern the table, and are of one kind. */
 static void
 add_events(TkDiff *diff, const TkSentTable *table, TkDifference kind, const List *events)
 {
+	const TkRelation *shape = NULL;
 	const char *name = NULL;
 	List	   *members = NIL;
 	const ListCell *lc;
@@ -58,7 +75,7 @@ add_events(TkDiff *diff, const TkSentTable *table, TkDifference kind, const List
 	{
 		const TkEventless *event = (const TkEventless *) lfirst(lc);
 
-		if (event->unlogged || !concerns_table(event, table, kind))
+		if (event->unlogged || !concerns_table(event, table, kind) || !changes_sent_column(event, table, &shape))
 			continue;
 		name = name != NULL ? name : event->name;
 		members = lappend_oid(members, event->relid);

@@ -16,6 +16,7 @@ typedef struct TkEventless
 	Oid			relid;			/* a table that had rows; it may be gone */
 	char	   *name;
 	List	   *above;			/* the set of tables among whose rows these were, or are now */
+	List	   *columns;		/* the names in UTF-8 of the only ones whose values may have changed; NIL: any */
 	bool		unlogged;		/* the topic has none of its rows, or has got a warning of them already */
 } TkEventless;
 

@@ -4,11 +4,12 @@
  *
  * Records can change although no row is rewritten.  A timestamp(3) may be sent in milliseconds, and the same bytes as a
  * timestamp(6) in microseconds.  And a column may have had values before it was sent: it was generated, or only a child
- * had it.
+ * had it.  Conversely a rewrite may change no record, as when an integer becomes a bigint.
  */
 #include "postgres.h"
 
 #include "access/htup_details.h"
+#include "catalog/pg_type.h"
 #include "utils/lsyscache.h"
 #include "utils/rel.h"
 #include "utils/syscache.h"
@@ -16,6 +17,8 @@
 #include "server/table/field_names.h"
 #include "server/table/former_fields.h"
 #include "server/table/leaves.h"
+#include "server/table/relatives.h"
+#include "server/table/table_key.h"
 #include "server/table/types.h"
 #include "sql/ddl/retyped.h"
 #include "sql/ddl/shapes.h"
@@ -115,7 +118,7 @@ find_merged_children(const TkSentTable *table, const char *name)
 	return children;
 }
 
-/* The same as a rewrite of these leaves */
+/* Adds the difference for those of the leaves that have rows in the topic. */
 static void
 add_column(TkDiff *diff, TkDifference difference, const char *name, const List *leaves)
 {
@@ -124,17 +127,33 @@ add_column(TkDiff *diff, TkDifference difference, const char *name, const List *
 
 	foreach(lc, leaves)
 	{
-		if (tk_has_rows(lfirst_oid(lc)))
+		if (tk_is_logged_table(lfirst_oid(lc)) && tk_has_rows(lfirst_oid(lc)))
 			filled = lappend_oid(filled, lfirst_oid(lc));
 	}
 	if (filled != NIL)
 		tk_add_difference(diff, difference, name, NULL, filled);
 }
 
-/* A rewrite has its own warning (eventless.h). */
+/* A cast to varchar(n) removes the trailing spaces that don't fit. */
+static bool
+may_cut_values(const TkType *type)
+{
+	return type->element != NULL ? may_cut_values(type->element) : type->oid == VARCHAROID && type->typmod >= 0;
+}
+
+/* The shape doesn't tell the type of a masked column. */
+static bool
+survives_rewrite(const TkColumn *before, const TkColumn *after, const TkCommand *command)
+{
+	if (!tk_has_column(command->retyped, after->name))
+		return true;
+	return after->mask == NULL && !tk_has_column(command->computed, after->name) &&
+		tk_keeps_values(&before->type, &after->type, false) && !may_cut_values(&after->type);
+}
+
 void
 tk_diff_columns(const TkSentTable *table, const TkRelation *before, const TkRelation *after, const TkStorage *storage,
-				TkDiff *diff)
+				const TkCommand *command, TkDiff *diff)
 {
 	bool		rewritten = tk_was_rewritten(storage);
 
@@ -147,14 +166,17 @@ tk_diff_columns(const TkSentTable *table, const TkRelation *before, const TkRela
 		if (name == NULL || !tk_has_field(table, column))
 			continue;
 		if (former == NULL || !tk_has_field(table, former))
+		{
 			add_column(diff, TK_DIFF_COLUMN_ADDED, name,
 					   column->number > storage->natts ? find_merged_children(table, name) : tk_sent_leaves(table));
-		else if (column->mask == NULL)
-		{
-			(void) tk_check_type(table, name, &former->type, &column->type);
-			if (!rewritten && !tk_keeps_form(table, &former->type, &column->type))
-				add_column(diff, TK_DIFF_COLUMN_FORM, name, tk_sent_leaves(table));
+			continue;
 		}
+		if (column->mask == NULL)
+			(void) tk_check_type(table, name, &former->type, &column->type);
+		if (rewritten && !survives_rewrite(former, column, command))
+			add_column(diff, TK_DIFF_REWRITTEN, name, tk_sent_leaves(table));
+		else if (column->mask == NULL && !tk_keeps_form(table, &former->type, &column->type))
+			add_column(diff, TK_DIFF_COLUMN_FORM, name, tk_sent_leaves(table));
 	}
 }
 

@@ -10,6 +10,7 @@
 #include "postgres.h"
 
 #include "records/change.h"
+#include "sql/ddl/command.h"
 #include "sql/ddl/rules.h"
 
 /* How a table's rows are stored before a command */
@@ -33,7 +34,7 @@ extern bool tk_check_type(const TkSentTable *table, const char *name, const TkTy
 
 /* Compares the shapes before and after a command.  The later one has its reused fields marked. */
 extern void tk_diff_columns(const TkSentTable *table, const TkRelation *before, const TkRelation *after,
-							const TkStorage *storage, TkDiff *diff);
+							const TkStorage *storage, const TkCommand *command, TkDiff *diff);
 
 /* The table has got the topic of one with these columns.  types: as from tk_column_types(). */
 extern void tk_check_successor(const TkDefinition *d, Oid relid, const List *names, const List *types);

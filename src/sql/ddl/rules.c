@@ -24,6 +24,7 @@ typedef enum Condition
 	NOT_COPIED,					/* the same, unless the pipeline makes snapshots */
 	NOT_RESYNCED,				/* the same, unless it has the option resync_after_rewrite */
 	HAS_ROWS,
+	HAD_TOPIC,					/* ... and did not just pass through the pipeline in this transaction */
 	HAS_SENT_ROWS,				/* ... that no unfinished snapshot will send again */
 	HAS_COPIED_ROWS,			/* ... and the pipeline makes snapshots */
 	HAS_SENT_KEYS,				/* the table has rows, and the topic may have any of them */
@@ -45,7 +46,7 @@ typedef struct Rule
 static const Rule rules[] = {
 	{TK_DIFF_TOPIC, 0, 0, HAS_COPIED_ROWS, TK_WARNING_ROWS_MISSING,
 	"table %t has a new topic, which lacks the rows that it has", NULL},
-	{TK_DIFF_LEFT, 0, 0, HAS_ROWS, TK_WARNING_TABLE_GONE,
+	{TK_DIFF_LEFT, 0, 0, HAD_TOPIC, TK_WARNING_TABLE_GONE,
 	"table %t is no longer sent under its own name, but its rows stay in its topic", NULL},
 	{TK_DIFF_UNPUBLISHED, 0, 0, ALWAYS, TK_WARNING_NOT_SENT,
 		"table %t has left publication \"%u\" with a column of its list or filter, and is not sent",
@@ -76,6 +77,8 @@ static const Rule rules[] = {
 	"the earlier records of table %t have the values of another column in field \"%s\"", NULL},
 	{TK_DIFF_COLUMN_FORM, 0, TK_OP_UPDATE, NOT_RESYNCED, TK_WARNING_REWRITTEN,
 	"column \"%s\" of table %t is sent in another form from now on, but the old one stays in its topic", NULL},
+	{TK_DIFF_REWRITTEN, 0, TK_OP_UPDATE, NOT_RESYNCED, TK_WARNING_REWRITTEN,
+	"column \"%s\" of table %t was rewritten, but the new values are not in its topic", NULL},
 	{TK_DIFF_COLUMN_ADDED, 0, TK_OP_UPDATE, NOT_RESYNCED, TK_WARNING_COLUMN_ADDED,
 	"column \"%s\" of table %t is sent from now on, but the rows in its topic lack it", NULL},
 	{TK_DIFF_KEY_COLUMNS, 0, 0, ALWAYS, TK_WARNING_KEY_CHANGED,
@@ -90,8 +93,6 @@ static const Rule rules[] = {
 	"%s is unlogged, so rows that it loses stay in the topic of table %t", NULL},
 	{TK_DIFF_ATTACHED, 0, TK_OP_INSERT, NOT_COPIED, TK_WARNING_ROWS_MISSING,
 	"%s was attached, but its rows are not in the topic of table %t", NULL},
-	{TK_DIFF_REWRITTEN, 0, TK_OP_UPDATE, NOT_RESYNCED, TK_WARNING_REWRITTEN,
-	"%s was rewritten, but the new values are not in the topic of table %t", NULL},
 	{TK_DIFF_DEFAULT_ADDED, 0, TK_OP_UPDATE, NOT_RESYNCED, TK_WARNING_COLUMN_ADDED,
 	"%s has a new column with a default, but its values are not in the topic of table %t", NULL},
 	{TK_DIFF_RELABELLED, 0, TK_OP_UPDATE, ALWAYS, TK_WARNING_LABEL_RENAMED,
@@ -165,9 +166,13 @@ holds(Condition condition, const TkSentTable *table)
 		case NOT_COPIED:
 			return !table->options->snapshot;
 		case NOT_RESYNCED:
-			return !table->options->resync_after_rewrite;
+			return !table->options->resync_after_rewrite && !table->entry->outbox;
 		case HAS_ROWS:
 			return !table->entry->outbox && has_rows(table);
+		case HAD_TOPIC:
+			return holds(HAS_ROWS, table) &&
+				(!tk_has_just_joined(table->d, table->relid) || tk_any_sent_leaf(table, tk_is_written_here) ||
+				 has_records(table));
 		case HAS_SENT_ROWS:
 			return has_rows(table) &&
 				(has_finished_snapshot(table) || (!table->options->snapshot && has_records(table)));

@@ -35,13 +35,13 @@ typedef enum TkDifference
 	TK_DIFF_FIELD_REUSED = 1 << 16,
 	TK_DIFF_COLUMN_ADDED = 1 << 17, /* a column has had values before it was sent */
 	TK_DIFF_COLUMN_FORM = 1 << 18,	/* stored values are written differently */
+	TK_DIFF_REWRITTEN = 1 << 19,	/* a new type has replaced them */
 
 	/* Its rows, without events.  No comparison shows these, so they come from the journal (eventless.h). */
-	TK_DIFF_TRUNCATED = 1 << 19,
-	TK_DIFF_DETACHED = 1 << 20,
-	TK_DIFF_UNLOGGED = 1 << 21,
-	TK_DIFF_ATTACHED = 1 << 22,
-	TK_DIFF_REWRITTEN = 1 << 23,
+	TK_DIFF_TRUNCATED = 1 << 20,
+	TK_DIFF_DETACHED = 1 << 21,
+	TK_DIFF_UNLOGGED = 1 << 22,
+	TK_DIFF_ATTACHED = 1 << 23,
 	TK_DIFF_DEFAULT_ADDED = 1 << 24,
 	TK_DIFF_RELABELLED = 1 << 25,
 

@@ -204,8 +204,10 @@ tk_keeps_values(const TkType *a, const TkType *b, bool relabelled)
 {
 	if (relabelled && a->labels != NULL && b->labels != NULL && strcmp(a->labels, b->labels) != 0)
 		return false;
+
+	/* An oid has no sign. */
 	if (is_integer(a) && is_integer(b))
-		return a->form == b->form;
+		return a->form == b->form && (a->kind == b->kind || (b->kind != TK_KIND_OID && a->kind != TK_KIND_OID));
 
 	/* A uuid has only small letters, and a name is cut. */
 	if (is_plain_text(a) && is_plain_text(b))

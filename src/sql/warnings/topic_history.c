@@ -9,6 +9,7 @@
 
 #include "utils/builtins.h"
 
+#include "server/catalog/journal.h"
 #include "server/catalog/kept_keys.h"
 #include "server/catalog/members.h"
 #include "server/catalog/warnings.h"
@@ -56,6 +57,13 @@ tk_is_topic_written(const TkDefinition *d, const char *topic)
 			return true;
 	}
 	return false;
+}
+
+bool
+tk_has_just_joined(const TkDefinition *d, Oid relid)
+{
+	return tk_find_note(TK_NOTE_MATCHED, relid, (Oid) d->pipeline_id) != NULL ||
+		tk_find_note(TK_NOTE_OWN_TOPIC, relid, (Oid) d->pipeline_id) != NULL;
 }
 
 /* Has a dropped pipeline written to the topic, and this one not yet? */
@@ -129,11 +137,11 @@ tk_warn_of_uncopied(const TkDefinition *d, Oid relid)
 void
 tk_warn_of_earlier_records(const TkSentTable *table)
 {
+	if (!table->entry->outbox)
+		tk_keep_keys(table->d, table->relid, TK_LOSS_TABLE);
 	if ((table->operations & TK_OP_DELETE) != 0)
 		tk_warn_of_table(table, TK_WARNING_REPLACED,
 						 "gets a topic that has records already, perhaps with keys that the table lacks");
-	else if (!table->entry->outbox)
-		tk_keep_keys(table->d, table->relid, TK_LOSS_TABLE);
 }
 
 void

@@ -46,4 +46,7 @@ extern const TkSentTable *tk_find_table_with_topic(const TkDefinition *d, Oid re
 /* Gives a warning whose reason is the table's name with this text. */
 extern void tk_warn_of_table(const TkSentTable *table, TkWarningKind kind, const char *what);
 
+/* Has the table got its topic in this transaction?  Then it gets no snapshot if it leaves again before the commit. */
+extern bool tk_has_just_joined(const TkDefinition *d, Oid relid);
+
 #endif							/* TK_TOPIC_HISTORY_H */
