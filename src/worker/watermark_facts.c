@@ -12,6 +12,7 @@
 #include "protocol/outside.h"
 #include "server/catalog/statement.h"
 #include "server/catalog/unfinished.h"
+#include "server/catalog/warnings.h"
 #include "server/pg_compat.h"
 #include "server/runtime/table_changes.h"
 
@@ -41,17 +42,22 @@ tk_has_unfinished_snapshots(void)
 	uint32		changes = tk_count_table_changes(tk_pipeline->entry);
 	TkUnfinished found;
 
-	/* A repair may delete the old keys of rows before it sends them again. */
 	if (pg_atomic_read_u32(&tk_pipeline->entry->owes_rows) != 0 || tk_has_announced() ||
 		tk_is_repairing(&tk_pipeline->entry->verifying))
+	{
+		unfinished = true;
 		return true;
+	}
 	if (!unfinished && changes == seen_changes && tk_copies_count_lists() == seen_lists)
 		return false;
 	seen_changes = changes;
 	seen_lists = tk_copies_count_lists();
 	tk_transaction_begin();
 	found = tk_find_unfinished(tk_pipeline->definition, tk_pipeline->options);
-	unfinished = found.begun != NIL || found.expected != NIL;
+
+	/* A repair deletes the old keys of rows before it sends them.  If it ends in between, only the warning is left. */
+	unfinished = found.begun != NIL || found.expected != NIL ||
+		tk_find_warned_tables(tk_pipeline->definition, TK_WARNINGS_OF_NEW_KEYS) != NIL;
 	(void) tk_catalog_commit();
 	return unfinished;
 }

@@ -54,6 +54,14 @@ is(warnings_after('displaced_own', 'INSERT INTO p VALUES (3); ALTER TABLE p DETA
 	'p partition_removed, single replaced', '… and is detached again');
 is(verify($node, 'displaced_own', 'single'), 'equal: 3 matching', '… so that its own topic gets its rows again');
 
+create_pipeline($node, 'displaced_all', tables => ['p'], options => { include => 'public\\.passing' });
+query($node, 'CREATE TABLE passing PARTITION OF p FOR VALUES FROM (50) TO (60); INSERT INTO p VALUES (50)');
+unlike(warnings_after('displaced_all', 'BEGIN; ALTER TABLE p DETACH PARTITION passing; '
+		  . 'ALTER TABLE p ATTACH PARTITION passing FOR VALUES FROM (50) TO (70); COMMIT'),
+	qr/table_gone/, 'a partition that is detached and attached in one transaction has never had a topic');
+is(verify($node, 'displaced_all', 'p'), 'equal: 2 matching', '… and its rows are in that of its root');
+query($node, "CALL kafka.drop_pipeline('displaced_all'); SELECT kafka.dismiss_warnings('displaced_own')");
+
 if ($selects)
 {
 	query($node, <<'SQL');

@@ -32,7 +32,10 @@ my $drop_key = 'ALTER TABLE t DROP CONSTRAINT t_pkey';
 my $add_key = 'ALTER TABLE t ADD PRIMARY KEY (id)';
 my @cases = (
 	[ 'id int', '1', 'ALTER TABLE t ALTER id TYPE int USING id + 100', 'key_changed rewritten' ],
-	[ 'id int', '1', 'ALTER TABLE t ALTER id TYPE bigint USING "id"::bigint', 'rewritten' ],
+	[ 'id int', '1', 'ALTER TABLE t ALTER id TYPE bigint USING "id"::bigint', '' ],
+	[ 'id int, a int', '1, -1', 'ALTER TABLE t ALTER a TYPE oid', 'rewritten' ],
+	[ 'id int, a text', q(1, 'ab  '), 'ALTER TABLE t ALTER a TYPE varchar(2)', 'rewritten' ],
+	[ 'id int', '1', 'ALTER TABLE t ADD a int GENERATED ALWAYS AS (id * 2) STORED', '' ],
 	[ 'id int, a int', '1, 1', 'ALTER TABLE t ALTER a TYPE int USING a + 1', 'rewritten' ],
 	[ 'id varchar(5)', q('abc'), 'ALTER TABLE t ALTER id TYPE varchar(2) USING id::varchar(2)', 'key_changed rewritten' ],
 	[ 'id text', q(repeat('A', 32)), 'ALTER TABLE t ALTER id TYPE uuid USING id::uuid', 'key_changed rewritten' ],

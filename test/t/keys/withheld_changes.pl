@@ -36,6 +36,11 @@ subtest 'a table without its key' => sub {
 	gets('t', 'c1 c2', 'it has joined');
 	is(warnings_of($node, 'BEGIN; ALTER TABLE t DROP CONSTRAINT t_pkey; ALTER TABLE t ADD PRIMARY KEY (id); COMMIT'),
 		'', 'a key that returns at once costs nothing');
+	query($node, 'CREATE TABLE ins (id int PRIMARY KEY)');
+	query($node, 'BEGIN; ALTER TABLE ins DROP CONSTRAINT ins_pkey; INSERT INTO ins VALUES (1); '
+		  . 'ALTER TABLE ins ADD PRIMARY KEY (id); COMMIT');
+	unlike(kinds_of($node, 'withheld', 'ins'), qr/redefined/, 'an insert meanwhile is no lost change');
+	query($node, 'DROP TABLE ins');
 	like(warnings_of($node, 'ALTER TABLE t DROP CONSTRAINT t_pkey'),
 		qr/updates and deletes of table public.t are not sent, because it has no replica identity/, 'the key is dropped');
 	query($node, <<'SQL');

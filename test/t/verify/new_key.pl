@@ -7,6 +7,7 @@ use SchemaRegistry;
 use Test::More;
 use TransactionalKafka;
 use Verify qw(plant verify repair warning_kinds);
+use Watermarks;
 
 my $registry = SchemaRegistry->new;
 my $node = new_node('main', "client_min_messages = error\n");
@@ -106,7 +107,7 @@ drop();
 #
 # A crash between the deletes and the rows, when the topic has had all rows under their new keys
 #
-change_key('rekey_crash');
+change_key('rekey_crash', watermark_interval => '100ms');
 is(repair($node, $name, $name), 'different: 3 matching, 3 stale, 2 repaired', 'without delete_stale the old keys stay');
 set_failpoint($node, 'mend-rows-sent:kill');
 my $call = background_sql($node, "CALL kafka.repair('$name', delete_stale => true)");
@@ -118,12 +119,41 @@ settle($node, $name);
 is(replay(6), 'delete delete delete; 3 keys', 'the server crashes after the deletes');
 is(verify($node, $name, $name), 'different: 3 missing', '... so the rows are still to be sent');
 is(warning_kinds($node, $name), 'key_changed', '... and the warning stays');
+ok(await_watermark($node, $name)->{unfinished_snapshots}, '... and watermarks say that rows are lacking');
 is(repair($node, $name, $name), 'equal: 3 matching, 3 repaired', 'the next repair sends them');
 is(replay(6), $mended, '... once');
+ok(await_watermark($node, $name, sub { !$_[0]{unfinished_snapshots} }), '... and then watermarks are finished');
 
 query($node, "ALTER TABLE $name RENAME id TO nr; ALTER TABLE $name DROP a, DROP b, DROP v");
 is(repair($node, $name, $name, delete_stale => 1), 'equal: 3 matching, 3 repaired, 3 deleted',
 	'old keys are found although their records have none of the present columns');
+drop();
+
+#
+# Another table with another key takes the name, and no source tells whose the records are.
+#
+$name = 'rekey_swapped';
+query($node, "CREATE TABLE $name (a int PRIMARY KEY, v text); INSERT INTO $name VALUES (1), (2)");
+create_pipeline($node, $name, tables => [$name], options => { topic_partitions => 1, envelope => 'plain' });
+query($node, <<"SQL");
+BEGIN;
+CREATE TABLE successor (id int PRIMARY KEY, v text); INSERT INTO successor VALUES (7);
+DROP TABLE $name; ALTER TABLE successor RENAME TO $name;
+COMMIT;
+SQL
+like(repair($node, $name, $name, delete_stale => 1), qr/^equal: 1 matching.* 2 deleted$/,
+	'the keys of a predecessor are deleted in the envelope plain');
+is(warning_kinds($node, $name), '', '... which settles the warnings');
+drop();
+
+#
+# A column takes the field of a dropped one, and then another name.
+#
+$name = 'rekey_reused';
+query($node, "CREATE TABLE $name (id int PRIMARY KEY, a int); INSERT INTO $name VALUES (1, 5)");
+create_pipeline($node, $name, tables => [$name], options => { topic_partitions => 1 });
+query($node, "ALTER TABLE $name DROP a; ALTER TABLE $name ADD a int; ALTER TABLE $name RENAME a TO b");
+is(repair($node, $name, $name), 'equal: 1 matching, 1 repaired', 'the value of a dropped column is not taken for null');
 drop();
 
 #

@@ -95,7 +95,8 @@ warns(q(BEGIN; ALTER TABLE plain ADD counted serial; PREPARE TRANSACTION 'counte
 warns(q(COMMIT PREPARED 'counted'), 0, 'plain column_added');
 metric_becomes(1);
 dismiss();
-warns('ALTER TABLE parted ALTER n TYPE bigint', 1, 'parted rewritten');
+warns('ALTER TABLE parted ALTER n TYPE bigint', 0, '');
+warns('ALTER TABLE parted ALTER n TYPE bigint USING n + 1', 1, 'parted rewritten');
 resync('part1');
 is(shown(), 'parted rewritten', 'one partition is not enough');
 resync('parted');
