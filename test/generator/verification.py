@@ -74,6 +74,8 @@ def find_fault(scenario, found):
     if found["unsettled"] != "0" or found["damaged_records"] != "0":
         return "nothing is unsettled or damaged"
     warnings, has_all_rows = set(dict(scenario.warnings)), sum(counts.values()) - counts["stale"] == len(table)
+    if "replaced" in warnings:  # It stands for the predecessor's warning, whose keys count_keys() takes for new ones.
+        warnings |= scenario["warns"] & {"key_changed"}
     if {"field_reused", "field_moved"} <= warnings:
         # The consumer takes a dropped column's values along with the name. By their field they belong to no column.
         is_right = has_all_rows and counts["missing"] >= expected["missing"]

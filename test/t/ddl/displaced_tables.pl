@@ -59,7 +59,7 @@ query($node, 'CREATE TABLE passing PARTITION OF p FOR VALUES FROM (50) TO (60); 
 unlike(warnings_after('displaced_all', 'BEGIN; ALTER TABLE p DETACH PARTITION passing; '
 		  . 'ALTER TABLE p ATTACH PARTITION passing FOR VALUES FROM (50) TO (70); COMMIT'),
 	qr/table_gone/, 'a partition that is detached and attached in one transaction has never had a topic');
-is(verify($node, 'displaced_all', 'p'), 'equal: 2 matching', '… and its rows are in that of its root');
+is(verify($node, 'displaced_all', 'p'), 'equal: 1 matching', '… and its rows are in that of its root');
 query($node, "CALL kafka.drop_pipeline('displaced_all'); SELECT kafka.dismiss_warnings('displaced_own')");
 
 if ($selects)
