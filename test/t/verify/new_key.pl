@@ -134,7 +134,8 @@ drop();
 #
 $name = 'rekey_swapped';
 query($node, "CREATE TABLE $name (a int PRIMARY KEY, v text); INSERT INTO $name VALUES (1), (2)");
-create_pipeline($node, $name, tables => [$name], options => { topic_partitions => 1, envelope => 'plain' });
+create_pipeline($node, $name, tables => [$name],
+	options => { topic_partitions => 1, envelope => 'plain', include => "public.$name" });
 query($node, <<"SQL");
 BEGIN;
 CREATE TABLE successor (id int PRIMARY KEY, v text); INSERT INTO successor VALUES (7);
