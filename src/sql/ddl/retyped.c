@@ -9,6 +9,7 @@
 #include "postgres.h"
 
 #include "access/htup_details.h"
+#include "access/transam.h"
 #include "catalog/pg_type.h"
 #include "utils/lsyscache.h"
 #include "utils/rel.h"
@@ -134,11 +135,21 @@ add_column(TkDiff *diff, TkDifference difference, const char *name, const List *
 		tk_add_difference(diff, difference, name, NULL, filled);
 }
 
-/* A cast to varchar(n) removes the trailing spaces that don't fit. */
 static bool
-may_cut_values(const TkType *type)
+is_users_text_type(const TkType *type)
 {
-	return type->element != NULL ? may_cut_values(type->element) : type->oid == VARCHAROID && type->typmod >= 0;
+	return type->kind == TK_KIND_TEXT && type->oid >= FirstNormalObjectId;
+}
+
+/* A cast to a shorter varchar(n) removes trailing spaces, and one that is not built in may do anything. */
+static bool
+may_alter_text(const TkType *before, const TkType *after)
+{
+	if (before->element != NULL && after->element != NULL)
+		return may_alter_text(before->element, after->element);
+	if (after->oid == VARCHAROID && after->typmod >= 0)
+		return before->oid != VARCHAROID || before->typmod < 0 || before->typmod > after->typmod;
+	return is_users_text_type(before) || is_users_text_type(after);
 }
 
 /* The shape doesn't tell the type of a masked column. */
@@ -148,7 +159,7 @@ survives_rewrite(const TkColumn *before, const TkColumn *after, const TkCommand 
 	if (!tk_has_column(command->retyped, after->name))
 		return true;
 	return after->mask == NULL && !tk_has_column(command->computed, after->name) &&
-		tk_keeps_values(&before->type, &after->type, false) && !may_cut_values(&after->type);
+		tk_keeps_values(&before->type, &after->type, false) && !may_alter_text(&before->type, &after->type);
 }
 
 void
