@@ -4,24 +4,29 @@
     pip install confluent-kafka
     apply_by_watermarks.py localhost:9092 shop shop.db shop.public.orders shop.public.payments
 
-The pipeline needs the option watermark_interval, the default envelope and format, and tables with keys. All records up
-to a watermark are applied in one transaction, together with their offsets. So the program may be killed at any time,
-and goes on where it was. doc/applications.md describes the watermarks.
+The pipeline needs the option watermark_interval, the default envelope, format and scalars, and tables with keys. All
+records up to a watermark are applied in one transaction, together with their offsets. So the program may be killed at
+any time, and goes on where it was. doc/applications.md describes the watermarks.
+
+A TRUNCATE deletes the rows that were sent under the table's present name, because a topic may have several tables.
 """
 import argparse
 import json
 import sqlite3
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 from dataclasses import dataclass
+from typing import Any
 
 from confluent_kafka import OFFSET_BEGINNING, Consumer, KafkaError, KafkaException, Message, TopicPartition
 
 SCHEMA = """
 PRAGMA journal_mode = WAL;
 CREATE TABLE IF NOT EXISTS rows (
-    topic TEXT, partition INTEGER, key TEXT, row TEXT, PRIMARY KEY (topic, partition, key));
+    topic TEXT, partition INTEGER, key TEXT, row TEXT, source_schema TEXT, source_table TEXT, lsn INTEGER,
+    PRIMARY KEY (topic, partition, key));
 CREATE TABLE IF NOT EXISTS positions (topic TEXT, partition INTEGER, next INTEGER, PRIMARY KEY (topic, partition));
 """
+PLACEHOLDER = '__debezium_unavailable_value'
 
 Partition = tuple[str, int]
 Offsets = dict[Partition, int]
@@ -106,18 +111,40 @@ def read_records(consumer: Consumer, positions: Offsets, ends: Offsets) -> Itera
             consumer.incremental_unassign([TopicPartition(*partition)])
 
 
-def apply_record(database: sqlite3.Connection, record: Message) -> None:
-    key, value = record.key(), record.value()
-    if key is None:
+def get_origin(event: dict[str, Any]) -> tuple[str, str, int]:
+    return event['source']['schema'], event['source']['table'], event['source']['lsn']
+
+
+def apply_row(database: sqlite3.Connection, record: Message, event: dict[str, Any] | None) -> None:
+    if (key := record.key()) is None:
         raise ValueError(f'topic {record.topic()} has a record without a key')
-    row = json.loads(value)['after'] if value is not None else None
 
     # With the option partition_by a row can move, and the delete in its old partition may be read last.
     place = record.topic(), record.partition(), key.decode()
-    if row is None:
+    if event is None or (row := event['after']) is None:
         database.execute('DELETE FROM rows WHERE topic = ? AND partition = ? AND key = ?', place)
-    else:
-        database.execute('REPLACE INTO rows VALUES (?, ?, ?, ?)', (*place, json.dumps(row)))
+        return
+
+    # An UPDATE has a placeholder for each TOASTed value that it has left unchanged.
+    if event['op'] == 'u' and PLACEHOLDER in row.values():
+        found = database.execute('SELECT row FROM rows WHERE topic = ? AND partition = ? AND key = ?', place).fetchone()
+        old = json.loads(found[0]) if found is not None else {}
+        row = {name: old.get(name, value) if value == PLACEHOLDER else value for name, value in row.items()}
+    database.execute('REPLACE INTO rows VALUES (?, ?, ?, ?, ?, ?, ?)', (*place, json.dumps(row), *get_origin(event)))
+
+
+def apply_records(database: sqlite3.Connection, records: Iterable[Message]) -> None:
+    truncations = []
+    for record in records:
+        event = json.loads(value) if (value := record.value()) is not None else None
+        if event is not None and event['op'] == 't':
+            truncations.append((record.topic(), *get_origin(event)))
+        else:
+            apply_row(database, record, event)
+
+    # A TRUNCATE is in one partition only, so its WAL position must tell which rows of the others are older.
+    database.executemany('DELETE FROM rows WHERE topic = ? AND source_schema = ? AND source_table = ? AND lsn < ?',
+                         truncations)
 
 
 def main() -> None:
@@ -139,8 +166,7 @@ def main() -> None:
                                             positions.get((marks, 0), OFFSET_BEGINNING)):
         ends = {partition: end for partition, end in watermark.offsets.items() if partition[0] in arguments.topics}
         with database:
-            for record in read_records(consumer, positions, ends):
-                apply_record(database, record)
+            apply_records(database, read_records(consumer, positions, ends))
             positions[marks, 0] = after
             database.executemany('REPLACE INTO positions VALUES (?, ?, ?)', [(*p, at) for p, at in positions.items()])
         if arguments.query and not watermark.unfinished_snapshots:

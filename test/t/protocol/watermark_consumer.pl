@@ -1,5 +1,5 @@
 # Money moves between two tables while the worker, the server and the consumer are killed, and a standby takes over.
-# examples/apply_by_watermarks.py never sees a transfer half done.
+# examples/apply_by_watermarks.py never sees a transfer half done. It also follows TOASTed values and TRUNCATE.
 use strict;
 use warnings;
 
@@ -18,6 +18,7 @@ my $folder   = PostgreSQL::Test::Utils::tempdir();
 my @topics   = map { "bank.public.$_" } qw(checking savings);
 my $accounts = 20;
 my $total    = 2 * $accounts * 1000;
+my $sums     = q(SELECT sum(json_extract(row, '$.balance')), sum(json_extract(row, '$.moves')) FROM rows);
 my ($load, $consumer);
 
 append_to_file("$folder/transfer.sql", <<"SQL");
@@ -47,12 +48,14 @@ sub stop_load
 
 sub start_consumer
 {
+	my ($name, $query, @names) = @_;
+
 	local $ENV{PYTHONPATH} = $ENV{TK_PYTHON} || "$top/build/python";
 	$consumer = IPC::Run::start([
-			'python3', "$top/examples/apply_by_watermarks.py", broker(), 'bank', "$folder/bank.db", @topics, '--query',
-			q(SELECT sum(json_extract(row, '$.balance')), sum(json_extract(row, '$.moves')) FROM rows)
+			'python3', "$top/examples/apply_by_watermarks.py", broker(), $name, "$folder/$name.db", @names, '--query',
+			$query
 		],
-		'<', \undef, '>>', "$folder/seen", '2>>', "$folder/errors");
+		'<', \undef, '>>', "$folder/$name.seen", '2>>', "$folder/errors");
 	return;
 }
 
@@ -64,7 +67,7 @@ sub kill_consumer
 }
 
 # Returns what the consumer has had after each watermark: [all money, number of transfers].
-sub list_states { return map { [ (split ' ')[ 1, 2 ] ] } slurp_file("$folder/seen") =~ /(.*)\n/g; }
+sub list_states { return map { [ (split ' ')[ 1, 2 ] ] } slurp_file("$folder/bank.seen") =~ /(.*)\n/g; }
 
 # Waits until the consumer has all transfers that have committed by now, and so many more.
 sub await_consumer
@@ -106,7 +109,7 @@ create_pipeline($node, 'bank', tables => [qw(checking savings)], settle => 0, op
 	watermark_interval => by_tier('200ms', '50ms'), topic_partitions => 3, metadata_headers => JSON::PP::true,
 	checkpoint_interval => '20ms', max_concurrent_checkpoints => 3,
 	tables => { savings => { partition_by => ['balance'] } } });
-start_consumer();
+start_consumer('bank', $sums, @topics);
 start_load();
 await_consumer(30);
 
@@ -116,7 +119,7 @@ foreach my $step (is_check_all() ? shuffle((@steps) x 2) : 'after-prepare-commit
 	terminate_worker($node, 'bank');
 	await_consumer(20);
 	kill_consumer();
-	start_consumer();
+	start_consumer('bank', $sums, @topics);
 	crash_at($step);
 	await_consumer(20);
 }
@@ -142,6 +145,52 @@ is_deeply([ uniq map { $_->[0] } @states ], [$total], 'the consumer has always h
 is($states[-1][1], query($node, 'SELECT sum(moves) FROM checking'), '... and in the end all transfers');
 is((read_watermarks('bank'))[-1]{timeline}, 2, 'the watermarks name the new timeline');
 divides_topics('bank', \@topics, 'all watermarks divide the topics at their positions');
+
+#
+# Two tables in one topic of several partitions
+#
+
+# Returns the consumer's rows at its first watermark after the statements, each as id:n:length of the text.
+sub copy_after
+{
+	my ($sql) = @_;
+	my $copy;
+
+	query($node, $sql);
+	my $lsn = query($node, q(SELECT pg_current_wal_lsn() - '0/0'));
+	wait_until
+	{
+		die slurp_file("$folder/errors") unless $consumer->pumpable;
+		($copy) = map { /^(\d+) (.*)/ && $1 >= $lsn ? $2 : () } slurp_file("$folder/library.seen") =~ /(.*)\n/g;
+		defined $copy;
+	}
+	"the consumer to have $sql";
+	return $copy;
+}
+
+query($node, <<'SQL');
+CREATE TABLE books (id int PRIMARY KEY, n int, doc text);
+ALTER TABLE books ALTER doc SET STORAGE EXTERNAL;
+CREATE TABLE papers (LIKE books INCLUDING ALL);
+INSERT INTO books VALUES (1, 0, repeat('x', 9000));
+INSERT INTO papers VALUES (99, 0, 'x');
+SQL
+create_pipeline($node, 'library', tables => [qw(books papers)], options => {
+	watermark_interval => '200ms', topic_partitions => 3, operations => [qw(insert update delete truncate)],
+	topic_rules => [ { pattern => 'library\.public\..*', topic => 'library.all', key_field => 'kind' } ] });
+start_consumer('library', <<'SQL', 'library.all');
+SELECT group_concat(line) FROM (SELECT json_extract(row, '$.id') || ':' || json_extract(row, '$.n') || ':' ||
+	length(json_extract(row, '$.doc')) AS line FROM rows ORDER BY json_extract(row, '$.id'))
+SQL
+is(copy_after('UPDATE books SET n = 1'), '1:1:9000,99:0:1', 'an UPDATE keeps an unchanged TOASTed value');
+is(copy_after(<<'SQL'), join(',', map { "$_:3:1" } 6 .. 15) . ',99:0:1', "a TRUNCATE deletes its table's older rows");
+BEGIN;
+INSERT INTO books SELECT generate_series(2, 30), 2, 'x';
+TRUNCATE books;
+INSERT INTO books SELECT generate_series(6, 15), 3, 'x';
+COMMIT;
+SQL
+kill_consumer();
 
 done_testing();
 
