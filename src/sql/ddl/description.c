@@ -9,9 +9,12 @@
 #include "postgres.h"
 
 #include "common/hashfn.h"
+#include "utils/builtins.h"
+#include "utils/lsyscache.h"
 #include "utils/memutils.h"
 
 #include "records/envelope/encode_row.h"
+#include "records/schema/evolution.h"
 #include "records/value/mask.h"
 #include "server/table/field_names.h"
 #include "server/table/table_topic.h"
@@ -95,22 +98,11 @@ add_column(uint64 *digest, const TkRowPlan *plan, const TkColumnPlan *planned, c
 	add_type(digest, &column->type, plan->style);
 }
 
-static const TkRowPlan *
-plan_records(const TkSentTable *table, TkRelation *shape)
-{
-	TkEncodeOptions options = tk_make_encode_options(table->options);
-
-	options.pipeline = options.database = options.version = "";
-	shape->schema = shape->table = "";
-	shape->renames = table->entry->renames.n > 0 ? table->entry->renames : table->options->renames;
-	return tk_plan_shape(table->options->envelope, &options, shape);
-}
-
 /* The shape must not have its key yet. */
 static uint64
 digest_values(const TkSentTable *table, TkRelation *shape)
 {
-	const TkRowPlan *plan = plan_records(table, shape);
+	const TkRowPlan *plan = tk_plan_sent_shape(table, shape);
 	uint64		digest = 0;
 
 	add_text(&digest, table->options->envelope->name);
@@ -131,7 +123,7 @@ digest_values(const TkSentTable *table, TkRelation *shape)
 static uint64
 digest_key(const TkSentTable *table, TkRelation *shape)
 {
-	const TkRowPlan *plan = plan_records(table, shape);
+	const TkRowPlan *plan = tk_plan_sent_shape(table, shape);
 	uint64		digest = 0;
 
 	if (shape->nkeys == 0)
@@ -143,7 +135,11 @@ digest_key(const TkSentTable *table, TkRelation *shape)
 	add_piece(&digest, plan, plan->key_tag);
 	add_text(&digest, plan->registered.key.text);
 	for (int i = 0; i < shape->nkeys; i++)
-		add_column(&digest, plan, &plan->keys[i], &shape->columns[shape->keys[i]]);
+	{
+		TkColumn	column = tk_get_key_column(table, shape, i);
+
+		add_column(&digest, plan, &plan->keys[i], &column);
+	}
 	return digest;
 }
 
@@ -303,6 +299,63 @@ tk_diff_filters(const char *before, const char *after)
 	return (after != NULL ? TK_DIFF_FILTER_SET : 0) | (before != NULL ? TK_DIFF_FILTER_LIFTED : 0);
 }
 
+/* Returns the name of a column whose new field can't follow its old one, or NULL.  Masks let any type follow. */
+static const char *
+find_incompatible_column(const TkSentTable *before, const TkSentTable *after)
+{
+	TkRelation *old = tk_describe_shape(before);
+	TkRelation *new = tk_describe_shape(after);
+	const TkRowPlan *old_plan;
+	const TkRowPlan *new_plan;
+
+	if (old == NULL || new == NULL)
+		return NULL;
+	old_plan = tk_plan_sent_shape(before, old);
+	new_plan = tk_plan_sent_shape(after, new);
+	for (int i = 0, j = 0; i < new->ncolumns; i++)
+	{
+		const TkSchema *field = new_plan->columns[i].schema;
+		const TkSchema *former;
+
+		while (j < old->ncolumns && old->columns[j].number < new->columns[i].number)
+			j++;
+		if (j == old->ncolumns || old->columns[j].number != new->columns[i].number)
+			continue;
+		former = old_plan->columns[j].schema;
+		if (field != NULL && former != NULL && !former->masked && strcmp(field->field, former->field) == 0 &&
+			!tk_can_follow_type(after->options->format, field, former))
+			return get_attname(after->relid, (AttrNumber) new->columns[i].number, true);
+	}
+	return NULL;
+}
+
+/* An option such as bigints or scalars changes the types of fields, as ALTER COLUMN ... TYPE does (retyped.c). */
+static void
+check_field_types(const TkSentTable *before, const TkSentTable *after)
+{
+	MemoryContext work;
+	MemoryContext caller;
+	const char *column;
+
+	if (after->options->format == TK_FORMAT_JSON || before->options->format != after->options->format ||
+		before->options->envelope != after->options->envelope)
+		return;
+	work = AllocSetContextCreate(CurrentMemoryContext, "transactional_kafka field types", ALLOCSET_DEFAULT_SIZES);
+	caller = MemoryContextSwitchTo(work);
+	column = find_incompatible_column(before, after);
+	if (column != NULL)
+		ereport(WARNING,
+				(errmsg("pipeline \"%s\" gets an incompatible type for column \"%s\" of table %s", after->d->name,
+						column, tk_qualified_name(after->relid)),
+				 errdetail("If the subject has the old type, a schema registry in the compatibility mode BACKWARD "
+						   "refuses the new schema, and then the table's rows can't be sent."),
+				 errhint("Set the option back, or give the table another topic with kafka.set_table(), or change the "
+						 "subject's compatibility mode. If the pipeline has stopped, then CALL kafka.resume(%s).",
+						 quote_literal_cstr(after->d->name))));
+	MemoryContextSwitchTo(caller);
+	MemoryContextDelete(work);
+}
+
 static int
 diff_options(const TkDescription *before, const TkDescription *after)
 {
@@ -315,6 +368,8 @@ diff_options(const TkDescription *before, const TkDescription *after)
 		return TK_DIFF_TOPIC;
 	if (after->topic[0] == '\0')
 		return 0;
+	if (before->unmasked_values != after->unmasked_values)
+		check_field_types(before->table, after->table);
 	if (rehashed || (bits != 0 ? before->unmasked_values != after->unmasked_values : before->values != after->values))
 		bits |= TK_DIFF_VALUE_FORM;
 	if (before->key != after->key || (rehashed && after->hashed_key))

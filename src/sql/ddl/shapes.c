@@ -160,6 +160,17 @@ tk_plan_shape(const TkEncoder *envelope, const TkEncodeOptions *options, const T
 	return cleanup->arg;
 }
 
+const TkRowPlan *
+tk_plan_sent_shape(const TkSentTable *table, TkRelation *shape)
+{
+	TkEncodeOptions options = tk_make_encode_options(table->options);
+
+	options.pipeline = options.database = options.version = "";
+	shape->schema = shape->table = "";
+	shape->renames = table->entry->renames.n > 0 ? table->entry->renames : table->options->renames;
+	return tk_plan_shape(table->options->envelope, &options, shape);
+}
+
 /* Plans the records of a table whose key consists of these columns. */
 static const TkRowPlan *
 plan_columns(const TkSentTable *table, TkColumn *columns, int n)
@@ -236,6 +247,17 @@ make_key_schema(const TkSentTable *table, TkColumn *columns, int n)
 	return pnstrdup(plan->text.data + plan->key_head.at, plan->key_head.len);
 }
 
+/* The key_format "string" has no quotes, and only these tell the forms of a bigint apart. */
+TkColumn
+tk_get_key_column(const TkSentTable *table, const TkRelation *shape, int index)
+{
+	TkColumn	column = shape->columns[shape->keys[index]];
+
+	if (table->options->layout.key_format == TK_KEY_STRING && column.type.kind == TK_KIND_BIGINT)
+		column.type.form = TK_FORM_USUAL;
+	return column;
+}
+
 bool
 tk_keeps_key_bytes(const TkSentTable *table, const TkRelation *before, const TkRelation *after, bool relabelled)
 {
@@ -250,8 +272,8 @@ tk_keeps_key_bytes(const TkSentTable *table, const TkRelation *before, const TkR
 		return false;
 	for (int i = 0; i < n; i++)
 	{
-		old[i] = before->columns[before->keys[i]];
-		new[i] = after->columns[after->keys[i]];
+		old[i] = tk_get_key_column(table, before, i);
+		new[i] = tk_get_key_column(table, after, i);
 		if (old[i].number != new[i].number || !tk_keeps_values(&old[i].type, &new[i].type, relabelled))
 			return false;
 		if (options.format != TK_FORMAT_JSON)

@@ -6,9 +6,9 @@ use RecordBytes qw(read_bytes);
 use SchemaRegistry;
 use Test::More;
 use TransactionalKafka;
-use Verify qw(plant repair verify);
+use Verify qw(plant repair verify warning_kinds);
 
-my $registry = SchemaRegistry->new;
+my $registry = SchemaRegistry->new(compatibility => 'BACKWARD');
 my $node = new_node('main');
 my @variants = (
 	{ format => 'avro' },
@@ -47,6 +47,53 @@ SQL
 		'... and is repaired');
 	query($node, "CALL kafka.drop_pipeline('$name')");
 }
+
+# Returns the columns of whose types the call warns.
+sub alter
+{
+	my ($name, $options) = @_;
+	my $messages;
+
+	$node->psql('postgres', "SELECT kafka.alter_pipeline('$name', '$options')", stderr => \$messages,
+		on_error_die => 1);
+	return join ' ', $messages =~ /WARNING:  pipeline "$name" gets an incompatible type for column "(\w+)"/g;
+}
+
+#
+# A running pipeline
+#
+query($node, <<'SQL');
+CREATE TABLE t (id int PRIMARY KEY, n bigint);
+CREATE TABLE small (id int PRIMARY KEY, day date);
+INSERT INTO t VALUES (1, 1);
+INSERT INTO small VALUES (1, '2000-01-01');
+SQL
+foreach my $format (qw(avro protobuf), is_check_all() ? 'json_schema' : ())
+{
+	my $name = "bigints_later_$format";
+
+	create_pipeline($node, $name, tables => [qw(t small)], options => { format => $format });
+	is(alter($name, '{"bigints": "string"}'), 'n', "$format: the call warns of a type that the registry refuses");
+	query($node, 'UPDATE t SET n = n + 1');
+	is_stopped($node, $name, 'failed', 'schema');
+	alter($name, '{"bigints": null}');
+	query($node, "CALL kafka.resume('$name')");
+	is(verify($node, $name, 't'), 'equal: 1 matching', '... and goes on with the option set back');
+	is(alter($name, '{"scalars": "debezium"}'), $format eq 'avro' ? '' : 'day', '... other options warn alike');
+	query($node, "CALL kafka.drop_pipeline('$name')");
+}
+
+#
+# Keys as strings have no quotes.
+#
+query($node, 'CREATE TABLE large (id bigint PRIMARY KEY); INSERT INTO large VALUES (1)');
+create_pipeline($node, 'bigints_keys', tables => [qw(large small)], options => { key_format => 'string' });
+is(alter('bigints_keys', '{"bigints": "string"}'), '', 'JSON has no registry that could refuse a type');
+is(warning_kinds($node, 'large'), 'rows_missing', 'only the values change');
+is(repair($node, 'bigints_keys', 'large'), 'equal: 1 matching, 1 repaired', '... so a repair needs no deletes');
+is(warning_kinds($node, 'large'), '', '... to settle the warning');
+query($node, 'ALTER TABLE small ALTER id TYPE bigint');
+unlike(warning_kinds($node, 'small'), qr/key_changed/, 'an integer that becomes a bigint keeps its keys too');
 
 $node->stop;
 done_testing();
