@@ -67,6 +67,7 @@ typedef struct TkRowPlan
 	struct TkRowPlan *key_plan; /* writes the keys; NULL: this plan does */
 	const struct TkUnwrappedPlan *unwrapped;	/* what that envelope adds */
 	const char *misfit;			/* for TkRelation.misfit */
+	bool		tag_clashes;	/* one reason for it: a column of the key has the field of the tag */
 } TkRowPlan;
 
 /*

@@ -54,7 +54,8 @@ tk_plan_key_tag(TkRowPlan *plan, const TkRelation *relation)
 
 	plan->writer->plan_column(plan, &column, &planned);
 	plan->key_tag = tk_plan_constant(plan, &planned, &column.type, &value, planned.unknown);
-	if (plan->layout.key_format == TK_KEY_LIKE_VALUE && has_clashing_column(plan, relation))
+	plan->tag_clashes = plan->layout.key_format == TK_KEY_LIKE_VALUE && has_clashing_column(plan, relation);
+	if (plan->tag_clashes)
 		plan->misfit = tk_schema_join(&plan->pool, "its keys would have two fields named ", tag->field);
 }
 

@@ -909,6 +909,8 @@ tk_alter_pipeline(PG_FUNCTION_ARGS)
 		tk_check_snapshot_suffices(d, InvalidOid);
 	if (tk_has_routing_option(PG_GETARG_JSONB_P(1)))
 		follow_routing(old, d);
+	else if (tk_options_of_keys(before).format != tk_options_of_keys(after).format)
+		tk_check_key_fields(d);
 	if (d->publication == NULL && tk_has_option(PG_GETARG_JSONB_P(1), "generated_columns"))
 		tk_publish_generated(d->pipeline_id, after->generated_columns);
 	if (before->generated_columns && !after->generated_columns)

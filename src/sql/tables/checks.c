@@ -21,22 +21,26 @@
 #include "utils/builtins.h"
 #include "utils/fmgroids.h"
 #include "utils/lsyscache.h"
+#include "utils/memutils.h"
 #include "utils/rel.h"
 #include "utils/relcache.h"
 #include "utils/syscache.h"
 
 #include "kafka/schemas/schema_registry.h"
+#include "records/envelope/encode_row.h"
 #include "records/route.h"
 #include "server/catalog/members.h"
 #include "server/pg_compat.h"
 #include "server/runtime/permit.h"
 #include "server/runtime/registry.h"
+#include "server/table/field_names.h"
 #include "server/table/generated_columns.h"
 #include "server/table/leaves.h"
 #include "server/table/relatives.h"
 #include "server/table/table_key.h"
 #include "server/table/table_topic.h"
 #include "server/table/types.h"
+#include "sql/ddl/shapes.h"
 #include "sql/produce/allowed.h"
 #include "sql/tables/checks.h"
 #include "sql/tables/namesakes.h"
@@ -702,24 +706,60 @@ tk_check_default_key(const TkDefinition *d, const Publication *publication, Oid 
 				 errhint("Set the option generated_columns, use ALTER TABLE ... REPLICA IDENTITY USING INDEX with an index of published columns, or leave the table out.")));
 }
 
-/* Only the encoder knows the names of renamed fields.  It finds the remaining cases (records/envelope/key_tag.c). */
-static void
-check_key_field(const TkDefinition *d, Oid relid, const TkTableEntry *entry)
+/* Only the encoder knows what a format makes of names, so it plans the table's keys. */
+static bool
+has_clashing_tag(const TkSentTable *table, const TkKeyTag *tag)
 {
-	const TkSentTable *table = tk_make_sent_table(d, NULL, relid, entry);
-	const TkTopicName *name = tk_names_of_table(d, relid, entry);
-	List	   *key = tk_parse_table_options(table->entry->options, d->name)->keys;
+	TkRelation *shape = tk_describe_shape(table);
+	const TkRowPlan *plan;
 
-	if (name == NULL || name->key_tag.field == NULL || table->entry->renames.n > 0 || table->options->renames.n > 0 ||
-		table->options->layout.key_format != TK_KEY_LIKE_VALUE)
+	if (shape == NULL)
+		return false;
+	tk_describe_shape_key(table, shape, NIL);
+	if (tk_has_field_names(table->options->format))
+		tk_set_field_names(table->d->pipeline_id, shape);
+	shape->key_tag = *tag;
+	plan = tk_plan_sent_shape(table, shape);
+	return (plan->key_plan != NULL ? plan->key_plan : plan)->tag_clashes;
+}
+
+/* Shapes and plans are large, and a topic may have thousands of tables. */
+void
+tk_check_key_field(const TkDefinition *d, Oid relid, const TkTableEntry *entry)
+{
+	MemoryContext work;
+	MemoryContext caller;
+	const TkKeyTag *tag;
+
+	if (!tk_has_key_fields(d->routing.naming.rules))
 		return;
-	if (tk_has_column(key != NIL ? key : tk_default_key(d, relid, table->operations), name->key_tag.field))
+	tag = &tk_names_of_table(d, relid, entry)->key_tag;
+	work = AllocSetContextCreate(CurrentMemoryContext, "transactional_kafka key field", ALLOCSET_DEFAULT_SIZES);
+	caller = MemoryContextSwitchTo(work);
+	if (tag->field != NULL && has_clashing_tag(tk_make_sent_table(d, NULL, relid, entry), tag))
 		ereport(ERROR,
 				(errcode(ERRCODE_DUPLICATE_COLUMN),
 				 errmsg("the keys of table %s in pipeline \"%s\" would have two fields named \"%s\"",
-						tk_qualified_name(relid), d->name, name->key_tag.field),
-				 errdetail("A column of its key has the name of the key_field."),
+						tk_qualified_name(relid), d->name, tag->field),
+				 errdetail("A column of its key has the name of the key_field, or one that is the same in the format."),
 				 errhint("Choose another key_field in the option topic_rules.")));
+	MemoryContextSwitchTo(caller);
+	MemoryContextDelete(work);
+}
+
+void
+tk_check_key_fields(const TkDefinition *d)
+{
+	ListCell   *lc;
+
+	if (!tk_has_key_fields(d->routing.naming.rules))
+		return;
+	foreach(lc, tk_find_sent_tables(d, tk_published_oids(d)))
+	{
+		const TkSentTable *table = (const TkSentTable *) lfirst(lc);
+
+		tk_check_key_field(d, table->relid, table->entry);
+	}
 }
 
 void
@@ -741,8 +781,7 @@ tk_check_default_keys(const TkDefinition *d, Oid relid)
 
 		if (entry == NULL || (!entry->outbox && entry->settings.nkeys == 0))
 			tk_check_default_key(d, publication, lfirst_oid(lc));
-		if (tk_has_key_fields(d->routing.naming.rules) && (entry == NULL || !entry->outbox))
-			check_key_field(d, lfirst_oid(lc), entry);
+		tk_check_key_field(d, lfirst_oid(lc), entry);
 	}
 }
 

@@ -984,6 +984,7 @@ tk_check_choice(const TkDefinition *d, Oid relid, Jsonb *options)
 	check_column_names(d, entry, true);
 	columns = choose_columns(d, rel, entry);
 	check_needed_columns(d, entry, columns);
+	tk_check_key_field(d, relid, entry);
 	filter = entry->where != NULL ? tk_parse_filter(rel, entry->where, GetUserId()) : NULL;
 	if (d->publication == NULL)
 		(void) check_identity(d, rel, tk_table_operations(table, defaults->operations), columns, filter, ERROR);
