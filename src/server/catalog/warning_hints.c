@@ -25,10 +25,10 @@ typedef struct Subject
 	const char *name;
 	const char *arguments;		/* pipeline and table */
 	const char *dismissal;
-	const char *topic;
+	const char *topic;			/* the name of a new one begins with it */
 	bool		is_outbox;
 	bool		is_compressed;
-	bool		is_comparable;	/* it has a key, and no rule shares its topic */
+	bool		is_comparable;	/* it has a key, and no rule shares its topic without a key_field */
 } Subject;
 
 static const char *
@@ -51,6 +51,16 @@ tk_lacks_events(const TkDefinition *d, TkWarningKind kind, Oid table)
 	return entry != NULL && entry->outbox;
 }
 
+/* The option topic turns off the rules, and with them the key_field.  So tenants must not move to the same topic. */
+static const char *
+name_topic_without_rules(const TkDefinition *d, Oid table)
+{
+	TkDefinition without = *d;
+
+	without.routing.naming.rules = NIL;
+	return tk_topic_of_table(&without, table, NULL);
+}
+
 /* A table whose key has just gone is about to get another, and partitions may have keys of their own. */
 static Subject
 describe_subject(const TkDefinition *d, TkWarningKind kind, Oid table)
@@ -70,7 +80,10 @@ describe_subject(const TkDefinition *d, TkWarningKind kind, Oid table)
 		subject.is_compressed = tk_has_compression(relation);
 		RelationClose(relation);
 	}
-	subject.is_comparable = has_key && !subject.is_outbox && (!names->chosen || tk_given_topic(entry) != NULL);
+	if (names->key_tag.field != NULL)
+		subject.topic = name_topic_without_rules(d, table);
+	subject.is_comparable = has_key && !subject.is_outbox &&
+		(!names->chosen || names->key_tag.field != NULL || tk_given_topic(entry) != NULL);
 	return subject;
 }
 

@@ -63,6 +63,15 @@ sub json_keys
 	return join ' ', sort map { /(\w)(\d)/ ? qq({"id":$2,"tenant":"$1"}) : () } @keys;
 }
 
+# Returns the first statement of the table's hint that begins like this.
+sub find_hinted
+{
+	my ($table, $start) = @_;
+	my $hint = query($node, qq(SELECT hint FROM kafka.warnings WHERE "table" = '$table'::regclass));
+
+	return $hint =~ /(\Q$start\E.*?\))(?:\.| makes)/ ? $1 : die "no $start in: $hint";
+}
+
 sub delete_stale { my ($table) = @_; return repair($node, $name, $table, delete_stale => 1); }
 
 #
@@ -130,6 +139,46 @@ like(verify($node, $name, 'b.orders'), qr/^no verdict: the topic is shared/, 'eq
 end_case();
 
 #
+# A new topic has no key_field, so each tenant needs its own.
+#
+begin_case('tenants_moved', envelope => 'plain');
+alter(topic_rules => make_rule(key_field => 'tenant'));
+settle($node, $name);
+foreach my $tenant (qw(a b))
+{
+	query($node, find_hinted("$tenant.orders", 'SELECT kafka.set_table'));
+	settle($node, $name);
+	is(warning_kinds($node, "$tenant.orders"), '', "$tenant: the hint's new topic settles the warning");
+}
+is(verify($node, $name, 'a.orders'), 'equal: 2 matching', '... and has no rows of the other tenant');
+end_case();
+
+#
+# Names that are equal only in the format
+#
+query($node, <<'SQL');
+CREATE SCHEMA c CREATE TABLE orders ("tenant-id" int, "shopId" int, PRIMARY KEY ("tenant-id", "shopId"));
+SQL
+$name = 'tenants_clash';
+my $clash = qr/the keys of table c.orders in pipeline "$name" would have two fields named/;
+foreach my $case (
+	[ 1, tenant_id => format => 'avro' ], [ 1, shop_id => format => 'protobuf' ],
+	[ 1, shopId => key_format => 'string' ], [ 0, shop_id => format => 'avro' ],
+	[ 0, shop_id => format => 'protobuf', key_format => 'json' ])
+{
+	my ($clashes, $field, @options) = @$case;
+	my $options = quote(JSON::PP::encode_json({ @options, topic_rules => make_rule(key_field => $field) }));
+	my $arguments = "pipeline => '$name', server => 'kafka', tables => '{c.orders}', options => $options";
+
+	like(query($node, "SELECT * FROM kafka.check($arguments) WHERE item LIKE '%c.orders'"),
+		$clashes ? qr/\|missing\|$clash/ : qr/\|ok\|/, "check() with $field and @options");
+	fails_with($node, "CALL kafka.create_pipeline($arguments)", $clash, '... and create_pipeline()') if $clashes;
+}
+create_pipeline($node, $name, tables => ['c.orders'], options => { topic_rules => make_rule(key_field => 'shop_id') });
+fails_with($node, qq(SELECT kafka.alter_pipeline('$name', '{"format": "protobuf"}')), $clash, 'a new format too');
+end_case();
+
+#
 # A topic that was shared before its keys had the field.  Key 1 is last written by b, and key 2 by a.
 #
 begin_case('tenants_later', rule => { shared => $true });
@@ -139,7 +188,9 @@ alter(topic_rules => make_rule(key_field => 'tenant', key_value => '\1'));
 is(warning_kinds($node, 'a.orders'), 'redefined', 'the new field gives new keys');
 is(delete_stale('a.orders'), 'equal: 2 matching, 2 repaired, 1 deleted', 'a table deletes the key that it wrote last');
 is(list_keys(), json_keys(qw(a1 a2)) =~ s/ / {"id":1} /r, '... and leaves the other');
-is(delete_stale('b.orders'),         'equal: 2 matching, 2 repaired, 1 deleted', '... to its tenant');
+query($node, find_hinted('b.orders', 'CALL kafka.repair'));
+is(list_keys(),                      json_keys(qw(a1 a2 b1 b2)), '... to the hint of its tenant');
+is(warning_kinds($node, 'b.orders'), '',                         '... which settles the warning');
 is(verify($node, $name, 'a.orders'), 'equal: 2 matching',                        '... whose delete voids no row');
 is(scalar(grep { ($_->{value} // '') =~ /"op":"d"/ } read_bytes($name)), 0, '... and no event names a live row');
 
