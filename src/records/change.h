@@ -110,6 +110,7 @@ typedef struct TkColumn
 	bool		not_null;
 	const struct TkMask *mask;	/* hides the values, and then "type" is that of a text; NULL: they are sent as
 								 * they are */
+	const TkType *hidden_type;	/* of a masked column, for those who compare columns: its own; or NULL */
 	const char *field;			/* its name in the binary formats; NULL in all columns: it follows from their
 								 * names */
 	const struct TkValue *default_value;	/* what its schemas have as default; NULL: nothing */

@@ -391,9 +391,9 @@ diff_columns(const TkDescription *before, const TkDescription *after, const TkCo
 	TkKeyChange change = {before->shape, after->shape, command->altered, command->relabels, NIL};
 
 	if (tk_was_rewritten(&before->storage))
-		change.computed = command->computed;
+		change.computed = tk_find_rewritten_columns(before->shape, after->shape, command);
 	tk_diff_fields(after->table, before->shape, after->shape, diff);
-	tk_diff_columns(after->table, before->shape, after->shape, &before->storage, command, diff);
+	tk_diff_columns(after->table, before->shape, after->shape, &before->storage, change.computed, diff);
 	tk_diff_keys(after->table, &change, diff);
 	if (tk_command_moves_rows(after->table, &change))
 		diff->bits |= TK_DIFF_PARTITIONS;

@@ -76,7 +76,7 @@ tk_command_moves_rows(const TkSentTable *table, const TkKeyChange *change)
 
 		if (after != NULL &&
 			(before == NULL || before->number != after->number || tk_has_column(change->computed, name) ||
-			 !tk_keeps_values(&before->type, &after->type, change->relabelled)))
+			 !tk_column_keeps_values(before, after, change->relabelled)))
 			return true;
 	}
 	return false;

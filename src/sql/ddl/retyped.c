@@ -136,38 +136,44 @@ add_column(TkDiff *diff, TkDifference difference, const char *name, const List *
 }
 
 static bool
-is_users_text_type(const TkType *type)
+is_users_type(const TkType *type)
 {
-	return type->kind == TK_KIND_TEXT && type->oid >= FirstNormalObjectId;
+	return type->oid >= FirstNormalObjectId && type->kind != TK_KIND_ENUM;
 }
 
 /* A cast to a shorter varchar(n) removes trailing spaces, and one that is not built in may do anything. */
 static bool
-may_alter_text(const TkType *before, const TkType *after)
+may_cast_alter_values(const TkType *before, const TkType *after)
 {
 	if (before->element != NULL && after->element != NULL)
-		return may_alter_text(before->element, after->element);
+		return may_cast_alter_values(before->element, after->element);
 	if (after->oid == VARCHAROID && after->typmod >= 0)
 		return before->oid != VARCHAROID || before->typmod < 0 || before->typmod > after->typmod;
-	return is_users_text_type(before) || is_users_text_type(after);
+	return (before->oid != after->oid && (is_users_type(before) || is_users_type(after))) ||
+		!tk_keeps_values(before, after, false);
 }
 
-/* The shape doesn't tell the type of a masked column. */
-static bool
-survives_rewrite(const TkColumn *before, const TkColumn *after, const TkCommand *command)
+List *
+tk_find_rewritten_columns(const TkRelation *before, const TkRelation *after, const TkCommand *command)
 {
-	if (!tk_has_column(command->retyped, after->name))
-		return true;
-	return after->mask == NULL && !tk_has_column(command->computed, after->name) &&
-		tk_keeps_values(&before->type, &after->type, false) && !may_alter_text(&before->type, &after->type);
+	List	   *names = list_copy(command->computed);
+
+	for (int i = 0; i < after->ncolumns; i++)
+	{
+		const TkColumn *column = &after->columns[i];
+		const TkColumn *former = find_column(before, column->number, i);
+
+		if (former != NULL && tk_has_column(command->retyped, column->name) &&
+			may_cast_alter_values(tk_get_own_type(former), tk_get_own_type(column)))
+			names = lappend(names, pstrdup(column->name));
+	}
+	return names;
 }
 
 void
 tk_diff_columns(const TkSentTable *table, const TkRelation *before, const TkRelation *after, const TkStorage *storage,
-				const TkCommand *command, TkDiff *diff)
+				const List *rewritten, TkDiff *diff)
 {
-	bool		rewritten = tk_was_rewritten(storage);
-
 	for (int i = 0; i < after->ncolumns; i++)
 	{
 		const TkColumn *column = &after->columns[i];
@@ -184,9 +190,10 @@ tk_diff_columns(const TkSentTable *table, const TkRelation *before, const TkRela
 		}
 		if (column->mask == NULL)
 			(void) tk_check_type(table, name, &former->type, &column->type);
-		if (rewritten && !survives_rewrite(former, column, command))
+		if (tk_has_column(rewritten, column->name))
 			add_column(diff, TK_DIFF_REWRITTEN, name, tk_sent_leaves(table));
-		else if (column->mask == NULL && !tk_keeps_form(table, &former->type, &column->type))
+		else if (column->mask != NULL ? !tk_column_keeps_values(former, column, false) :
+				 !tk_keeps_form(table, &former->type, &column->type))
 			add_column(diff, TK_DIFF_COLUMN_FORM, name, tk_sent_leaves(table));
 	}
 }

@@ -32,9 +32,12 @@ extern TkType *tk_describe_former_type(const TkSentTable *table, Oid oid, int32 
 /* Gives a WARNING and returns false if a registry refuses the new type.  The name is in the database's encoding. */
 extern bool tk_check_type(const TkSentTable *table, const char *name, const TkType *before, const TkType *after);
 
-/* Compares the shapes before and after a command.  The later one has its reused fields marked. */
+/* A command has rewritten the table.  Returns the names of the columns that may have got other values, in UTF-8. */
+extern List *tk_find_rewritten_columns(const TkRelation *before, const TkRelation *after, const TkCommand *command);
+
+/* Compares the shapes before and after a command.  The later one has its reused fields marked.  rewritten: as above. */
 extern void tk_diff_columns(const TkSentTable *table, const TkRelation *before, const TkRelation *after,
-							const TkStorage *storage, const TkCommand *command, TkDiff *diff);
+							const TkStorage *storage, const List *rewritten, TkDiff *diff);
 
 /* The table has got the topic of one with these columns.  types: as from tk_column_types(). */
 extern void tk_check_successor(const TkDefinition *d, Oid relid, const List *names, const List *types);

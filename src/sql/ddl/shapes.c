@@ -8,6 +8,7 @@
 
 #include "access/transam.h"
 #include "catalog/pg_type.h"
+#include "datatype/timestamp.h"
 #include "utils/rel.h"
 
 #include "records/envelope/encode_row.h"
@@ -33,6 +34,7 @@ apply_mask(const TkSentTable *table, TkColumn *column, bool unlisted)
 {
 	static const TkMask omit = {.kind = TK_MASK_OMIT};
 	static const TkMask hide = {.kind = TK_MASK_HASH};
+	TkType		own = column->type;
 	ListCell   *lc;
 
 	foreach(lc, table->entry->masks)
@@ -44,6 +46,8 @@ apply_mask(const TkSentTable *table, TkColumn *column, bool unlisted)
 	}
 	if (unlisted)
 		tk_mask_column(column, &omit);
+	if (column->mask != NULL)
+		column->hidden_type = memcpy(palloc(sizeof(TkType)), &own, sizeof(TkType));
 }
 
 static void
@@ -238,6 +242,24 @@ tk_keeps_values(const TkType *a, const TkType *b, bool relabelled)
 	return a->kind == TK_KIND_COMPOSITE || is_same_type(a, b);
 }
 
+const TkType *
+tk_get_own_type(const TkColumn *column)
+{
+	return column->hidden_type != NULL ? column->hidden_type : &column->type;
+}
+
+/* A mask is applied to the text of a value, which another limit of the same type doesn't change by itself. */
+bool
+tk_column_keeps_values(const TkColumn *before, const TkColumn *after, bool relabelled)
+{
+	const TkType *a = before->hidden_type;
+	const TkType *b = after->hidden_type;
+
+	if (a == NULL || b == NULL)
+		return tk_keeps_values(&before->type, &after->type, relabelled);
+	return tk_keeps_values(a, b, relabelled) || (a->oid == b->oid && a->typmod != b->typmod);
+}
+
 /* Returns the schema that is a part of each key, by its id or as a whole; "": there is none. */
 static const char *
 make_key_schema(const TkSentTable *table, TkColumn *columns, int n)
@@ -276,7 +298,7 @@ tk_keeps_key_bytes(const TkSentTable *table, const TkRelation *before, const TkR
 	{
 		old[i] = tk_get_key_column(table, before, i);
 		new[i] = tk_get_key_column(table, after, i);
-		if (old[i].number != new[i].number || !tk_keeps_values(&old[i].type, &new[i].type, relabelled))
+		if (old[i].number != new[i].number || !tk_column_keeps_values(&old[i], &new[i], relabelled))
 			return false;
 		if (options.format != TK_FORMAT_JSON)
 			new[i].not_null &= old[i].not_null; /* the key keeps its version with the optional field */
@@ -286,6 +308,17 @@ tk_keeps_key_bytes(const TkSentTable *table, const TkRelation *before, const TkR
 			return false;
 	}
 	return n == 0 || strcmp(make_key_schema(&keyed, old, n), make_key_schema(&keyed, new, n)) == 0;
+}
+
+/* Returns how many digits of a second Debezium's scalars write of a timestamptz, and 0 for other types. */
+static int
+count_zoned_digits(const TkType *type)
+{
+	if (type->element != NULL)
+		return count_zoned_digits(type->element);
+	if (type->kind != TK_KIND_TIMESTAMPTZ)
+		return 0;
+	return type->typmod < 0 ? MAX_TIMESTAMP_PRECISION : type->typmod;
 }
 
 /* Debezium's scalars have the units of their schema, also where records lack it. */
@@ -299,6 +332,8 @@ tk_keeps_form(const TkSentTable *table, const TkType *before, const TkType *afte
 
 	if (is_same_type(before, after) || tk_keeps_values(before, after, false))
 		return true;
+	if (options.scalars == TK_SCALARS_DEBEZIUM && count_zoned_digits(before) != count_zoned_digits(after))
+		return false;
 	options.schemas |= options.format == TK_FORMAT_JSON && options.scalars == TK_SCALARS_DEBEZIUM;
 	described.options = &options;
 	return before->oid == after->oid &&

@@ -45,4 +45,10 @@ extern bool tk_is_compatible_type(const TkSentTable *table, const TkType *before
 /* Has a value of the first type the same JSON after a cast to the second? */
 extern bool tk_keeps_values(const TkType *a, const TkType *b, bool relabelled);
 
+/* The same for a column of two shapes, also if it is masked */
+extern bool tk_column_keeps_values(const TkColumn *before, const TkColumn *after, bool relabelled);
+
+/* Returns the type that a column of a shape has without its mask. */
+extern const TkType *tk_get_own_type(const TkColumn *column);
+
 #endif							/* TK_SHAPES_H */

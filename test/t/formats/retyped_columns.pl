@@ -38,6 +38,9 @@ my @cases = (
 	[ 'id int, a varchar(2)', q(1, 'ab'), 'ALTER TABLE t ALTER id TYPE bigint, ALTER a TYPE varchar(3)', '' ],
 	[ 'id int, a text', q(1, '[1, 3]'),
 		'CREATE TYPE span AS RANGE (subtype = int); ALTER TABLE t ALTER a TYPE span USING a::span', 'rewritten', '' ],
+	[ 'id text', q('ab  '), 'ALTER TABLE t ALTER id TYPE varchar(2)', 'key_changed rewritten' ],
+	[ 'id int, a timestamptz(3)', '1, now()', 'ALTER TABLE t ALTER a TYPE timestamptz', '', 'rewritten' ],
+	[ 'id int, a timestamptz(6)', '1, now()', 'ALTER TABLE t ALTER a TYPE timestamptz', '' ],
 	[ 'id int', '1', 'ALTER TABLE t ADD a int GENERATED ALWAYS AS (id * 2) STORED', '' ],
 	[ 'id int, a int', '1, 1', 'ALTER TABLE t ALTER a TYPE int USING a + 1', 'rewritten' ],
 	[ 'id varchar(5)', q('abc'), 'ALTER TABLE t ALTER id TYPE varchar(2) USING id::varchar(2)', 'key_changed rewritten' ],
@@ -91,6 +94,21 @@ like(messages_of('ALTER TABLE parent ADD extra text'), qr/column "extra" of tabl
 	'… and one that a child has');
 is(messages_of('CREATE TABLE grandchild (PRIMARY KEY (id)) INHERITS (child)'), '',
 	'a new child is reviewed when it has its key');
+
+query($node, q(CREATE USER MAPPING FOR PUBLIC SERVER kafka OPTIONS (mask_key '1f0c6a52d7e94b38a5c1e07d9b3f6428')));
+foreach my $case ([ 'cidr', '10.0.0.1/32', 'inet', 'key_changed rewritten' ], [ 'int', 1, 'bigint', '' ],
+	[ 'varchar(5)', 'a', 'varchar(9)', '' ], [ 'numeric(3,2)', '1.25', 'numeric(3,1)', 'key_changed rewritten' ])
+{
+	my ($type, $value, $new_type, $kinds) = @$case;
+	my $table = 'hashed_' . ($type =~ s/\W.*//r);
+
+	query($node, "CREATE TABLE $table (id $type PRIMARY KEY); INSERT INTO $table VALUES ('$value');"
+		  . qq(SELECT kafka.add_table('retyped_readable', '$table', '{"mask": {"id": "hash"}}')));
+	settle($node, 'retyped_readable');
+	messages_of("ALTER TABLE $table ALTER id TYPE $new_type");
+	is(query($node, qq(SELECT string_agg(kind, ' ' ORDER BY kind) FROM kafka.warnings WHERE "table" = '$table'::regclass)),
+		$kinds, "a hashed $type becomes $new_type");
+}
 
 create_pipeline($node, 'resynced', tables => ['timed'],
 	options => { scalars => 'debezium', resync_after_rewrite => JSON::PP::true, topic_partitions => 1 });
