@@ -106,7 +106,7 @@ public class Consumers {
 		}
 	}
 
-	private static RowType rowType(String type) {
+	static RowType rowType(String type) {
 		return (RowType) LogicalTypeParser.parse(type, Consumers.class.getClassLoader());
 	}
 
@@ -185,7 +185,7 @@ public class Consumers {
 		return rows;
 	}
 
-	private static Map<String, Object> flinkRow(RowData data, RowType type) {
+	static Map<String, Object> flinkRow(RowData data, RowType type) {
 		Map<String, Object> row = new LinkedHashMap<>();
 
 		for (int i = 0; i < type.getFieldCount(); i++)
