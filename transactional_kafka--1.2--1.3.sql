@@ -16,6 +16,9 @@ CREATE INDEX ON kafka.masked_topic (pipeline_id, topic);
 -- What a topic was like when it was last asked about, for warnings when that changes. 0 and NULL: not known.
 ALTER TABLE kafka.written_topic ADD COLUMN partitions integer NOT NULL DEFAULT 0, ADD COLUMN compacted boolean;
 
+-- The id of the Kafka cluster in which the topic has its id. Empty: not known.
+ALTER TABLE kafka.written_topic ADD COLUMN cluster text NOT NULL DEFAULT '';
+
 -- Version 1.2 has given keys to tables whose records had none, so their pipelines need one more schema. This concerns
 -- only an update that has begun before 1.2, and so has just created kafka.note_restore().
 DO $$

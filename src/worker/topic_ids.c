@@ -7,6 +7,10 @@
  * time.  A start also waits for ids and partitions, because it is about to create missing topics and to spread keys.
  * New values are stored in the same transaction as their warnings, so a crash loses none of them.
  *
+ * An id means something only in its cluster, so the cluster's id is stored too.  A start that finds another cluster has
+ * written nothing there yet, and so can tell a copy, as MirrorMaker makes it, from a new topic by its records.  Only
+ * kafka.verify() can tell whether the copy is complete.
+ *
  * A catalog before 1.3 has only the id.  The rest is then known for as long as the process runs.
  */
 #include "postgres.h"
@@ -20,6 +24,7 @@
 #include "utils/uuid.h"
 
 #include "emit/topics.h"
+#include "kafka/wire/kafka_markers.h"
 #include "kafka/wire/kafka_topic_ids.h"
 #include "protocol/outside.h"
 #include "protocol/patience.h"
@@ -42,6 +47,7 @@ typedef struct WrittenTopic
 	char		name[TK_TOPIC_MAX + 1]; /* hash key */
 	bool		told;			/* the id is known */
 	pg_uuid_t	id;				/* zeros: the topic was found deleted */
+	char		cluster[TK_CLUSTER_ID_SIZE];	/* where it has that id; "": not known */
 	int			partitions;		/* 0: not known */
 	TkCleanup	cleanup;
 	bool		config_denied;	/* brokers log each refusal, so this process doesn't ask again */
@@ -108,6 +114,15 @@ note_id(WrittenTopic *topic, const TkTopicId *answer)
 	note_unstored(topic);
 }
 
+static void
+note_cluster(WrittenTopic *topic, const char *cluster)
+{
+	if (strcmp(topic->cluster, cluster) == 0)
+		return;
+	strlcpy(topic->cluster, cluster, sizeof(topic->cluster));
+	note_unstored(topic);
+}
+
 /*
  * A topic never loses partitions, so a lower number comes from a broker that is late.  The producers take the new
  * number with the next checkpoint.  If they waited for their own metadata, keys could move after a repair has settled
@@ -150,6 +165,7 @@ note_answers(const TkTopicId *answers, int n)
 		if (!answer->told)
 			continue;
 		note_id(topic, answer);
+		note_cluster(topic, answer->cluster);
 		note_partitions(topic, route, answer->partitions);
 		note_cleanup(topic, route, answer->cleanup);
 		topic->config_denied |= answer->config_denied;
@@ -172,6 +188,81 @@ ask_for_ids(TkTopicId *ids, int n, bool patient)
 		tk_rpc_resume(rpc);
 	if (patient)
 		(void) tk_kafka_again(TK_KAFKA_OK, &error, deadline, "asking for the ids of topics");
+}
+
+static bool
+has_moved(const TkTopicId *answer)
+{
+	const WrittenTopic *topic = enter_topic(answer->topic);
+
+	return answer->told && topic->told && tk_is_topic_id(topic->id.data) &&
+		topic->cluster[0] != '\0' && answer->cluster[0] != '\0' && strcmp(topic->cluster, answer->cluster) != 0;
+}
+
+/* A copy takes the place of its original, with whose partitions and policy it is then compared. */
+static void
+note_move(const TkTopicId *answer, bool has_records)
+{
+	WrittenTopic *topic = enter_topic(answer->topic);
+
+	if (!tk_is_topic_id(answer->id))
+		topic->change.loss = "is missing in the new cluster";
+	else if (!has_records)
+		topic->change.loss = "is empty in the new cluster";
+	else if (answer->partitions < topic->partitions)
+		topic->change.loss = "has fewer partitions in the new cluster";
+	if (topic->change.loss != NULL)
+	{
+		topic->partitions = 0;
+		topic->cleanup = TK_CLEANUP_UNKNOWN;
+	}
+	else
+		ereport(LOG,
+				(errmsg("pipeline \"%s\" continues in a copy of topic \"%s\" in another cluster",
+						NameStr(tk_pipeline->entry->name), topic->name),
+				 errhint("kafka.verify() tells whether the copy is complete.")));
+	memcpy(topic->id.data, answer->id, UUID_LEN);
+	tk_forget_offsets(topic->name);
+	note_unstored(topic);
+}
+
+/* Without an answer the start fails, because the pipeline's own records would make any topic look like a copy. */
+static void
+ask_for_ends(const TkTopicList *topics, TkPartitionEnds *ends)
+{
+	int64		deadline = tk_now_us() + START_PATIENCE_US;
+	TkKafkaError error;
+
+	while (tk_kafka_again(tk_rpc_partition_ends(rpc, topics, &tk_kafka_slice, ends, &error), &error, deadline,
+						  "asking for the ends of topics"))
+		tk_rpc_resume(rpc);
+}
+
+/* Judges the topics that were last seen in another cluster.  The answers are sorted. */
+static void
+note_moves(const TkTopicId *answers, int n)
+{
+	TkTopicList moved = {palloc((n + 1) * sizeof(char *)), 0};
+	bool	   *has_records = palloc0(n + 1);
+	TkPartitionEnds ends = {0};
+
+	for (int i = 0; i < n; i++)
+	{
+		if (has_moved(&answers[i]))
+			moved.names[moved.n++] = answers[i].topic;
+	}
+	if (moved.n > 0)
+		ask_for_ends(&moved, &ends);
+	for (int i = 0; i < ends.n; i++)
+		has_records[ends.ends[i].topic] |= ends.ends[i].high > 0;
+	for (int i = 0, next = 0; i < n; i++)
+	{
+		if (has_moved(&answers[i]))
+			note_move(&answers[i], has_records[next++]);
+	}
+	tk_partition_ends_free(&ends);
+	pfree(has_records);
+	pfree((void *) moved.names);
 }
 
 /* Returns the questions about all topics, in memory that outlasts transactions. */
@@ -253,11 +344,13 @@ store_topic(WrittenTopic *topic)
 		3, {INT4OID, TEXTOID, UUIDOID}, NULL
 	};
 	static TkStatement update_all = {
-		"UPDATE kafka.written_topic SET id = $3, partitions = $4, compacted = $5 WHERE pipeline_id = $1 AND topic = $2",
-		5, {INT4OID, TEXTOID, UUIDOID, INT4OID, BOOLOID}, NULL
+		"UPDATE kafka.written_topic SET id = $3, partitions = $4, compacted = $5, cluster = $6 "
+		"WHERE pipeline_id = $1 AND topic = $2",
+		6, {INT4OID, TEXTOID, UUIDOID, INT4OID, BOOLOID, TEXTOID}, NULL
 	};
-	Datum		values[5] = {Int32GetDatum(tk_pipeline->definition->pipeline_id), CStringGetTextDatum(topic->name),
-	UUIDPGetDatum(&topic->id), Int32GetDatum(topic->partitions), BoolGetDatum(topic->cleanup == TK_CLEANUP_COMPACT)};
+	Datum		values[6] = {Int32GetDatum(tk_pipeline->definition->pipeline_id), CStringGetTextDatum(topic->name),
+		UUIDPGetDatum(&topic->id), Int32GetDatum(topic->partitions), BoolGetDatum(topic->cleanup == TK_CLEANUP_COMPACT),
+	CStringGetTextDatum(topic->cluster)};
 
 	if (topic->change.loss != NULL)
 		log_change(topic, topic->change.loss);
@@ -269,7 +362,7 @@ store_topic(WrittenTopic *topic)
 	memset(&topic->change, 0, sizeof(topic->change));
 	if (topic->told)
 		(void) tk_execute(stores_only_ids() ? &update_id : &update_all, values,
-						  topic->cleanup == TK_CLEANUP_UNKNOWN ? "    n" : NULL, false);
+						  topic->cleanup == TK_CLEANUP_UNKNOWN ? "    n " : NULL, false);
 }
 
 static void
@@ -347,12 +440,14 @@ take_answers(TkTopicId *ids, int n)
 }
 
 static void
-compare_ids(bool patient)
+compare_ids(bool at_start)
 {
 	int			n;
 	TkTopicId  *ids = list_questions(&n);
 
-	ask_for_ids(ids, n, patient);
+	ask_for_ids(ids, n, at_start);
+	if (at_start)
+		note_moves(ids, n);
 	take_answers(ids, n);
 	poll_is_outdated = true;
 	due_us = tk_now_us() + find_interval_us();
@@ -378,11 +473,13 @@ void
 tk_compare_topic_ids(TkRpc *connections)
 {
 	static TkStatement load = {
-		"SELECT topic, id, partitions, compacted FROM kafka.written_topic WHERE pipeline_id = $1 AND topic <> $2",
+		"SELECT topic, id, partitions, compacted, cluster FROM kafka.written_topic "
+		"WHERE pipeline_id = $1 AND topic <> $2",
 		2, {INT4OID, TEXTOID}, NULL
 	};
 	static TkStatement load_ids = {
-		"SELECT topic, id, 0, NULL::pg_catalog.bool FROM kafka.written_topic WHERE pipeline_id = $1 AND topic <> $2",
+		"SELECT topic, id, 0, NULL::pg_catalog.bool, ''::pg_catalog.text FROM kafka.written_topic "
+		"WHERE pipeline_id = $1 AND topic <> $2",
 		2, {INT4OID, TEXTOID}, NULL
 	};
 	Datum		values[2] = {Int32GetDatum(tk_pipeline->definition->pipeline_id)};
@@ -396,8 +493,8 @@ tk_compare_topic_ids(TkRpc *connections)
 	{
 		HeapTuple	tuple = SPI_tuptable->vals[row];
 		WrittenTopic *topic = enter_topic(SPI_getvalue(tuple, SPI_tuptable->tupdesc, 1));
-		Datum		columns[4];
-		bool		nulls[4];
+		Datum		columns[5];
+		bool		nulls[5];
 
 		heap_deform_tuple(tuple, SPI_tuptable->tupdesc, columns, nulls);
 		topic->told = !nulls[1];
@@ -406,6 +503,7 @@ tk_compare_topic_ids(TkRpc *connections)
 		topic->partitions = DatumGetInt32(columns[2]);
 		if (!nulls[3])
 			topic->cleanup = DatumGetBool(columns[3]) ? TK_CLEANUP_COMPACT : TK_CLEANUP_DELETE;
+		text_to_cstring_buffer(DatumGetTextPP(columns[4]), topic->cluster, sizeof(topic->cluster));
 	}
 	(void) tk_catalog_commit();
 	compare_ids(true);

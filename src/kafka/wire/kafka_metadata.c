@@ -204,13 +204,31 @@ read_topic(const Reader *r)
 	skip_end(r, 4);				/* permissions */
 }
 
+static void
+read_cluster(Reader *r)
+{
+	char	   *cluster = r->metadata->cluster;
+	size_t		len;
+	const char *id = get_string(r, &len);
+
+	cluster[0] = '\0';
+	if (id == NULL || len >= TK_CLUSTER_ID_SIZE)
+		return;
+	for (size_t i = 0; i < len; i++)
+	{
+		if (id[i] < ' ' || id[i] > '~')
+			return;
+	}
+	memcpy(cluster, id, len);
+	cluster[len] = '\0';
+}
+
 static int
 read_metadata(TkAnswer *answer, void *reader)
 {
 	Reader	   *r = reader;
 	TkMetadata *m = r->metadata;
 	int			n = count_names(m);
-	size_t		len;
 
 	r->answer = answer;
 	m->topics = check_memory(r, calloc((size_t) n + 1, sizeof(TkTopicMetadata)));
@@ -218,7 +236,7 @@ read_metadata(TkAnswer *answer, void *reader)
 		m->topics[i].epochs = TK_UNTOLD;
 	(void) tk_get_i32(answer);	/* throttle time */
 	read_brokers(r);
-	(void) get_string(r, &len); /* cluster id */
+	read_cluster(r);
 	m->controller = tk_get_i32(answer);
 	if (get_count(r, 9) != n)
 		answer->bad = true;

@@ -40,6 +40,7 @@ typedef struct TkMetadata
 	TkBroker   *brokers;
 	int			nbrokers;		/* at least 1 */
 	int32_t		controller;
+	char		cluster[TK_CLUSTER_ID_SIZE];	/* "": the cluster has no id, or none of printable ASCII that fits */
 	TkTopicMetadata *topics;	/* one for each name */
 } TkMetadata;
 

@@ -44,6 +44,7 @@ tk_rpc_topic_ids(TkRpc *rpc, TkTopicId *ids, int n, const TkKafkaWait *wait, TkK
 	for (int i = 0; i < n && status == TK_KAFKA_OK; i++)
 	{
 		memcpy(ids[i].id, m.topics[i].id, TK_TOPIC_ID_SIZE);
+		memcpy(ids[i].cluster, m.cluster, TK_CLUSTER_ID_SIZE);
 		ids[i].partitions = m.topics[i].partitions;
 		ids[i].told = tk_is_topic_id(ids[i].id) || m.topics[i].code == RD_KAFKA_RESP_ERR_UNKNOWN_TOPIC_OR_PART;
 	}

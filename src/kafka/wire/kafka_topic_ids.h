@@ -17,6 +17,7 @@ typedef struct TkTopicId
 	bool		told;			/* false: we may not see the topic, or the cluster has no ids */
 	unsigned char id[TK_TOPIC_ID_SIZE]; /* zeros: there is no such topic */
 	int			partitions;
+	char		cluster[TK_CLUSTER_ID_SIZE];	/* the id of the cluster that has answered; "": it has none */
 
 	/* Only a poll asks for the policy. */
 	bool		config_denied;	/* the ACL DescribeConfigs is missing; if the caller sets this, it isn't tried */

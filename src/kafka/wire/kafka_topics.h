@@ -9,6 +9,9 @@
 
 #define TK_TOPIC_ID_SIZE 16
 
+/* With the terminator.  Kafka's own ids have 22 characters, but a cluster may be given any text. */
+#define TK_CLUSTER_ID_SIZE 64
+
 /* A leader epoch or an offset that Kafka hasn't told */
 #define TK_UNTOLD INT64_C(-1)
 
