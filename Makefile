@@ -25,7 +25,7 @@
 #   make kerberos         a pipeline that authenticates by Kerberos
 #   make patroni          switchovers and failovers by Patroni, with three servers under load (7 minutes)
 #   make monitoring       Prometheus collects the metrics, and answers every query of the dashboard and the alerts
-#   make recipes          the examples of doc/applications.md, also the one that needs Debezium's JDBC sink
+#   make recipes          the manual's recipes, also those that need Debezium's JDBC sink and MirrorMaker
 #   make connectors       each configuration in the folder CONNECTORS in Debezium, compared with its generated pipeline
 #   make frameworks       migrations and test databases of Django and Alembic (doc/applications.md)
 #   make applications     the migrations of Airflow, Wagtail and Synapse, after which topics must equal their tables;
@@ -145,7 +145,7 @@ monitoring:
 	@test/install monitoring && TK_MONITORING=1 test/check tap monitoring/prometheus.pl
 
 recipes:
-	@test/install recipes && TK_SINK=1 test/check tap manual/recipes.pl
+	@test/install recipes && TK_SINK=1 TK_MIRROR=1 test/check tap manual/recipes.pl manual/mirror_maker.pl
 
 connectors:
 	@test/connectors '$(or $(CONNECTORS),test/oracle/connectors)'
