@@ -6,6 +6,8 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include <openssl/ssl.h>
+
 #include "kafka/wire/kafka_metadata.h"
 #include "kafka/wire/kafka_survey.h"
 
@@ -15,6 +17,8 @@
 /* Kinds of resources in DescribeConfigs */
 #define RESOURCE_TOPIC		2
 #define RESOURCE_BROKER		4
+
+#define MIN_INSYNC			"min.insync.replicas"
 
 /* Kafka 4.0 has dropped older versions of Fetch than this. */
 #define FETCH_SINCE_4_0		4
@@ -108,6 +112,19 @@ tk_survey_scram_fails(const TkRpc *rpc)
 {
 	return (rpc->net.sasl == TK_SASL_SCRAM_SHA_256 || rpc->net.sasl == TK_SASL_SCRAM_SHA_512) &&
 		rd_kafka_version() < TK_SCRAM_MENDED;
+}
+
+TkSecuritySurvey
+tk_survey_security(const TkRpc *rpc)
+{
+	const TkNet *net = &rpc->net;
+	TkSecuritySurvey found = {
+		.encrypts = net->tls != NULL,.verifies_chain = net->verify_chain,.verifies_host = net->verify_host,
+		.has_sasl = net->sasl != TK_SASL_NONE,
+		.has_certificate = net->tls != NULL && SSL_CTX_get0_certificate(net->tls) != NULL
+	};
+
+	return found;
 }
 
 
@@ -357,18 +374,65 @@ read_topic_configs(TkAnswer *answer, void *asked)
 	return 0;
 }
 
+static void
+put_topic_config_requests(TkBuffer *body, const Topics *asked, const char *entry)
+{
+	tk_put_i32(body, asked->n);
+	for (int i = 0; i < asked->n; i++)
+		put_config_request(body, RESOURCE_TOPIC, asked->topics[i].topic, entry);
+	tk_put_i8(body, 0);			/* no synonyms */
+}
+
 TkKafkaStatus
 tk_survey_reading_config(TkRpc *rpc, TkTopicSurvey *topics, int n, const TkKafkaWait *wait, TkKafkaError *error)
 {
 	Topics		asked = {topics, n};
 	TkRequest	request = {.api = &configs_api,.read = read_topic_configs,.result = &asked};
-	int			i;
 
-	tk_put_i32(&request.body, n);
-	for (i = 0; i < n; i++)
-		put_config_request(&request.body, RESOURCE_TOPIC, topics[i].topic, "cleanup.policy");
-	tk_put_i8(&request.body, 0);		/* no synonyms */
+	put_topic_config_requests(&request.body, &asked, "cleanup.policy");
 	return tk_call_request(rpc, "asking for the configuration of topics", &request, wait, error);
+}
+
+/* Returns 0 if the value is no number of replicas. */
+static int
+parse_replicas(const char *value, size_t len)
+{
+	char		digits[16];
+	long		n;
+
+	tk_printable(digits, sizeof(digits), value, len);
+	n = strtol(digits, NULL, 10);
+	return n > 0 && n <= INT16_MAX ? (int) n : 0;
+}
+
+static int
+read_min_insync(TkAnswer *answer, void *asked)
+{
+	(void) tk_get_i32(answer);	/* throttle time */
+	for (int count = tk_get_count(answer, 11); count > 0 && !answer->bad; count--)
+	{
+		const char *name;
+		const char *value;
+		size_t		name_len;
+		size_t		value_len;
+		int			code = read_configs(answer, &name, &name_len, &value, &value_len);
+		TkTopicSurvey *topic = find_topic(asked, name, name_len);
+
+		if (topic != NULL && code == 0 && value != NULL)
+			topic->min_insync = parse_replicas(value, value_len);
+	}
+	return 0;
+}
+
+/* This fills "min_insync" for the topics that exist, and tk_survey_creating() for the others. */
+TkKafkaStatus
+tk_survey_min_insync(TkRpc *rpc, TkTopicSurvey *topics, int n, const TkKafkaWait *wait, TkKafkaError *error)
+{
+	Topics		asked = {topics, n};
+	TkRequest	request = {.api = &configs_api,.read = read_min_insync,.result = &asked};
+
+	put_topic_config_requests(&request.body, &asked, MIN_INSYNC);
+	return tk_call_request(rpc, "asking for " MIN_INSYNC " of topics", &request, wait, error);
 }
 
 typedef struct BrokerConfig
@@ -481,20 +545,26 @@ tk_survey_replicas(TkRpc *rpc, TkTopicSurvey *topics, int n, const TkKafkaWait *
  * New topics
  */
 
-/* Skips the configuration that a new topic would have.  The array may be null. */
-static void
-skip_new_configs(TkAnswer *answer)
+/* Reads the configuration that a new topic would have, and returns its min.insync.replicas.  The array may be null. */
+static int
+read_new_configs(TkAnswer *answer)
 {
 	uint32_t	count;
-	size_t		len;
+	int			min_insync = 0;
 
 	for (count = tk_get_uvarint(answer); count > 1 && !answer->bad; count--)
 	{
-		(void) tk_get_compact_string(answer, &len);
-		(void) tk_get_compact_string(answer, &len);
+		size_t		name_len;
+		size_t		len;
+		const char *name = tk_get_compact_string(answer, &name_len);
+		const char *value = tk_get_compact_string(answer, &len);
+
+		if (name != NULL && value != NULL && name_len == strlen(MIN_INSYNC) && memcmp(name, MIN_INSYNC, name_len) == 0)
+			min_insync = parse_replicas(value, len);
 		(void) tk_get_bytes(answer, 3); /* read-only, source, sensitive */
 		tk_skip_tags(answer);
 	}
+	return min_insync;
 }
 
 static int
@@ -511,10 +581,11 @@ read_creations(TkAnswer *answer, void *asked)
 		int			code = tk_get_i16(answer);
 		const char *why = tk_get_compact_string(answer, &len);
 		int			replicas;
+		int			min_insync;
 
 		(void) tk_get_i32(answer);	/* partitions */
 		replicas = tk_get_i16(answer);	/* -1 without the ACL DescribeConfigs */
-		skip_new_configs(answer);
+		min_insync = read_new_configs(answer);
 		tk_skip_tags(answer);
 		if (topic == NULL)
 			continue;
@@ -522,6 +593,8 @@ read_creations(TkAnswer *answer, void *asked)
 			replicas = topic->spec.replication_factor;
 		if (code == 0 && replicas > 0)
 			topic->replicas = replicas;
+		if (code == 0)
+			topic->min_insync = min_insync;
 		topic->may_create = !is_denied(code);
 		topic->refusal[0] = '\0';
 		topic->refusal_code = 0;

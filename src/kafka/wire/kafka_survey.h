@@ -36,6 +36,18 @@ extern TkKafkaStatus tk_survey_brokers(TkRpc *rpc, const TkKafkaWait *wait, TkBr
 /* Does librdkafka's SCRAM fail with brokers from 4.0 on?  False also if another mechanism is used. */
 extern bool tk_survey_scram_fails(const TkRpc *rpc);
 
+/* How the connections are protected */
+typedef struct TkSecuritySurvey
+{
+	bool		encrypts;
+	bool		verifies_chain;
+	bool		verifies_host;
+	bool		has_sasl;
+	bool		has_certificate;	/* one of the client */
+} TkSecuritySurvey;
+
+extern TkSecuritySurvey tk_survey_security(const TkRpc *rpc);
+
 /* Copies the value of a broker's configuration entry; "" if the broker has left it out. */
 extern TkKafkaStatus tk_survey_broker_config(TkRpc *rpc, const char *entry, const TkKafkaWait *wait, char *value,
 											 size_t size, TkKafkaError *error);
@@ -66,6 +78,7 @@ typedef struct TkTopicSurvey
 	char		refusal[256];	/* why it can't be created, if that isn't a permission; "" = it can */
 	int			refusal_code;
 	int			replicas;		/* the fewest that a partition has, or would have; 0 = not known */
+	int			min_insync;		/* its min.insync.replicas, likewise */
 } TkTopicSurvey;
 
 /* Each of these fills some fields of all topics: exists and may_write, may_create and refusal, ... */
@@ -79,5 +92,7 @@ extern TkKafkaStatus tk_survey_reading_config(TkRpc *rpc, TkTopicSurvey *topics,
 											  TkKafkaError *error);
 extern TkKafkaStatus tk_survey_replicas(TkRpc *rpc, TkTopicSurvey *topics, int n, const TkKafkaWait *wait,
 										TkKafkaError *error);
+extern TkKafkaStatus tk_survey_min_insync(TkRpc *rpc, TkTopicSurvey *topics, int n, const TkKafkaWait *wait,
+										  TkKafkaError *error);
 
 #endif							/* TK_KAFKA_SURVEY_H */

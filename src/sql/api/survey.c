@@ -43,6 +43,7 @@
 #include "server/table/leaves.h"
 #include "server/table/relatives.h"
 #include "server/table/table_topic.h"
+#include "sql/api/advice.h"
 #include "sql/api/cluster.h"
 #include "sql/api/functions.h"
 #include "sql/api/planned_identities.h"
@@ -62,9 +63,6 @@ PG_FUNCTION_INFO_V1(tk_check);
 
 /* More brokers than this are not asked one by one. */
 #define MAX_BROKERS 100
-
-/* A row names at most so many topics. */
-#define MAX_NAMED 10
 
 /* What the column "state" says */
 #define STATE_OK "ok"
@@ -112,6 +110,19 @@ add_row(const Survey *s, const char *item, const char *state, const char *found,
 	bool		nulls[4] = {false, false, false, hint == NULL};
 
 	tuplestore_putvalues(s->rsinfo->setResult, s->rsinfo->setDesc, values, nulls);
+}
+
+static void
+add_advice(const Survey *s, const List *rows)
+{
+	const ListCell *lc;
+
+	foreach(lc, rows)
+	{
+		const TkAdvice *advice = lfirst(lc);
+
+		add_row(s, advice->item, STATE_OK, advice->found, advice->hint);
+	}
 }
 
 static bool
@@ -772,10 +783,8 @@ look_at_topic(const Survey *s, const TkTopicSurvey *t, const char *ids, bool pro
 static void
 look_at_replicas(const Survey *s, const TkTopicSurvey *topics, int n)
 {
-	StringInfoData names;
-	int			single = 0;
+	List	   *single = NIL;
 
-	initStringInfo(&names);
 	for (int i = 0; i < n; i++)
 	{
 		const TkTopicSurvey *t = &topics[i];
@@ -785,14 +794,13 @@ look_at_replicas(const Survey *s, const TkTopicSurvey *topics, int n)
 			continue;
 		if (replicas == 0 && s->brokers == 1)
 			replicas = 1;
-		if (replicas == 1 && ++single <= MAX_NAMED)
-			appendStringInfo(&names, "%s%s", single > 1 ? ", " : "", t->topic);
+		if (replicas == 1)
+			single = lappend(single, unconstify(char *, t->topic));
 	}
-	if (single > MAX_NAMED)
-		appendStringInfo(&names, " and %d more", single - MAX_NAMED);
-	if (single > 0)
+	if (single != NIL)
 		add_row(s, "replicas", STATE_WARNING,
-				psprintf("topics with only one replica lose committed records if their broker's machine fails: %s", names.data),
+				psprintf("topics with only one replica lose committed records if their broker's machine fails: %s",
+						 tk_join_first_names(single)),
 				"Use three brokers, and create the pipeline with the option \"topic_replication_factor\": 3. Add replicas to existing topics with kafka-reassign-partitions.sh.");
 }
 
@@ -881,6 +889,12 @@ look_at_topics(Survey *s, const char *prefix)
 		look_at_topic(s, &topics[i], tk_transactional_ids(prefix, s->pipeline), i == 0);
 	look_at_replicas(s, topics, n);
 	look_at_retention(s, topics + 1);
+
+	/* This only serves advice, so it comes last, and its failure is no row. */
+	tk_cluster_extend(c);
+	ASK(s, status, tk_survey_min_insync(c->rpc, topics, n, &wait, &error));
+	if (status == TK_KAFKA_OK)
+		add_advice(s, tk_advise_on_min_insync(topics, n));
 }
 
 static void
@@ -896,6 +910,7 @@ look_at_kafka(Survey *s)
 	}
 	if (!look_at_brokers(s))
 		return;
+	add_advice(s, tk_advise_on_connection(s->server, s->cluster.rpc));
 	tk_cluster_extend(&s->cluster);
 	if (!look_at_timeout(s) || s->pipeline == NULL)
 		return;
@@ -1052,6 +1067,7 @@ tk_check(PG_FUNCTION_ARGS)
 	find_subscription_problems(s);
 	if (passes(s, "options", check_options))
 	{
+		add_advice(s, tk_advise_on_server(s->server, s->publication, s->options));
 		if (s->pipeline != NULL)
 			look_at_name(s);
 		if (s->tables != NULL || (s->pipeline != NULL && s->options->include != NIL))

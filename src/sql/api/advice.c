@@ -1,0 +1,320 @@
+/*
+ * advice.c
+ *	  What kafka.check() can know of the checklist in doc/production.md.
+ *
+ * A pipeline works without any of these precautions, and scripts fail on rows of kafka.check() that aren't "ok".  So
+ * advice has no state of its own: its row is "ok", and has a hint if something can be improved.  For the same reason
+ * something that can't be found out gives no row, and no error.
+ */
+#include "postgres.h"
+
+#include <sys/statvfs.h>
+#include <unistd.h>
+
+#include "access/xlog.h"
+#include "access/xlog_internal.h"
+#include "executor/spi.h"
+#include "miscadmin.h"
+#include "storage/fd.h"
+#include "utils/builtins.h"
+#include "utils/json.h"
+
+#include "server/catalog/catalog.h"
+#include "sql/api/advice.h"
+
+/* A row names at most so many topics or publications. */
+#define MAX_NAMED 10
+
+/* POSIX allows names of 255 bytes. */
+#define HOST_NAME_SIZE 256
+
+#define MEGABYTE (INT64CONST(1024) * 1024)
+
+static List *
+make_advice(const char *item, const char *found, const char *hint)
+{
+	TkAdvice   *advice = palloc(sizeof(TkAdvice));
+
+	advice->item = item;
+	advice->found = found;
+	advice->hint = hint;
+	return list_make1(advice);
+}
+
+char *
+tk_join_first_names(const List *names)
+{
+	StringInfoData text;
+
+	initStringInfo(&text);
+	for (int i = 0; i < Min(list_length(names), MAX_NAMED); i++)
+		appendStringInfo(&text, "%s%s", i > 0 ? ", " : "", (const char *) list_nth(names, i));
+	if (list_length(names) > MAX_NAMED)
+		appendStringInfo(&text, " and %d more", list_length(names) - MAX_NAMED);
+	return text.data;
+}
+
+/* ----------------------------------------------------------------
+ * This server
+ * ----------------------------------------------------------------
+ */
+
+static int64
+measure_wal_mb(void)
+{
+	DIR		   *dir = AllocateDir(XLOGDIR);
+	const struct dirent *file;
+	int64		segments = 0;
+
+	while ((file = ReadDirExtended(dir, XLOGDIR, LOG)) != NULL)
+		segments += IsXLogFileName(file->d_name);
+	FreeDir(dir);
+	return segments * wal_segment_size / MEGABYTE;
+}
+
+/*
+ * Only a checkpoint enforces max_slot_wal_keep_size, so pg_wal can exceed it by about max_wal_size.  The proposed limit
+ * leaves half of the spare space to tables on the same disk.  It is never less than the present WAL, or following the
+ * hint could cost an existing slot.
+ */
+static List *
+advise_on_disk(void)
+{
+	struct statvfs disk;
+	int64		free_mb;
+	int64		wal_mb;
+	int64		spare_mb;
+	char	   *found;
+
+	if (statvfs(XLOGDIR, &disk) != 0)
+		return NIL;
+	free_mb = (int64) ((uint64) disk.f_bavail * disk.f_frsize / MEGABYTE);
+	wal_mb = measure_wal_mb();
+	spare_mb = free_mb - max_wal_size_mb;
+	found = psprintf("pg_wal has " INT64_FORMAT " MB, and its disk has " INT64_FORMAT " MB free", wal_mb, free_mb);
+	if (max_slot_wal_keep_size_mb >= 0 && max_slot_wal_keep_size_mb <= wal_mb + spare_mb)
+		return make_advice("disk", found, NULL);
+
+	found = psprintf("%s, so it can be full before max_slot_wal_keep_size limits the WAL", found);
+	if (spare_mb <= 0)
+		return make_advice("disk", found, "Enlarge the disk. It has less free space than max_wal_size.");
+	return make_advice("disk", found,
+					   psprintf("Set a limit that fits the disk: ALTER SYSTEM SET max_slot_wal_keep_size = '"
+								INT64_FORMAT "MB'; SELECT pg_reload_conf();", Min(wal_mb + spare_mb / 2, INT_MAX)));
+}
+
+static List *
+advise_on_owner(const char *server)
+{
+	const char *owner = GetUserNameFromId(GetUserId(), false);
+
+	if (!superuser())
+		return make_advice("owner", psprintf("%s is not a superuser", owner), NULL);
+	return make_advice("owner", psprintf("%s is a superuser, so migrations that change the pipeline need one", owner),
+					   psprintf("Create the pipeline as an ordinary role that owns the tables, and has a user mapping "
+								"if Kafka needs a login: CREATE ROLE pipeline_owner LOGIN REPLICATION; "
+								"GRANT USAGE ON FOREIGN SERVER %s TO pipeline_owner;", quote_identifier(server)));
+}
+
+/* The check of the options has already refused a list that lacks this server. */
+static List *
+advise_on_hosts(const TkPipelineOptions *options)
+{
+	char		name[HOST_NAME_SIZE] = {0};
+	StringInfoData quoted;
+
+	if (options->hosts != NIL)
+		return make_advice("hosts", psprintf("the pipeline runs only on %s", tk_join_first_names(options->hosts)),
+						   NULL);
+	if (gethostname(name, sizeof(name) - 1) != 0)
+		return NIL;
+	initStringInfo(&quoted);
+	escape_json(&quoted, name);
+	return make_advice("hosts", "the option hosts is not set, so a clone of this server can take the pipeline over",
+					   psprintf("Set the option \"hosts\": [%s], and add each standby that may be promoted.",
+								quoted.data));
+}
+
+/* Returns the first column of a statement's rows, as a List of char *. */
+static List *
+fetch_names(TkStatement *statement)
+{
+	List	   *names = NIL;
+	Privileged	saved;
+	uint64		n;
+
+	tk_begin_privileged(&saved);
+	n = tk_execute(statement, NULL, NULL, false);
+	for (uint64 row = 0; row < n; row++)
+		names = lappend(names, SPI_getvalue(SPI_tuptable->vals[row], SPI_tuptable->tupdesc, 1));
+	tk_end_privileged(&saved);
+	return names;
+}
+
+/* The receivers of WAL that the option standby_confirms counts */
+#define SELECT_STANDBYS \
+	"SELECT s.application_name FROM pg_catalog.pg_stat_replication s " \
+	"LEFT JOIN pg_catalog.pg_replication_slots r ON r.active_pid = s.pid " \
+	"WHERE s.state IN ('streaming', 'catchup') AND r.slot_type IS DISTINCT FROM 'logical' " \
+	"AND (r.temporary AND pg_catalog.starts_with(r.slot_name, 'pg_basebackup_')) IS NOT TRUE "
+
+/* Only kafka.check_failover() can tell whether a standby keeps the slot, and only when the pipeline exists. */
+static List *
+advise_on_standbys(const TkPipelineOptions *options)
+{
+	static TkStatement select_all = {SELECT_STANDBYS "ORDER BY 1", 0, {0}, NULL};
+	static TkStatement select_slotless = {SELECT_STANDBYS "AND r.slot_name IS NULL ORDER BY 1", 0, {0}, NULL};
+	static TkStatement select_asynchronous = {
+		SELECT_STANDBYS "AND s.sync_state NOT IN ('sync', 'quorum') AND (r.slot_name = ANY ("
+		"pg_catalog.regexp_split_to_array(pg_catalog.current_setting('synchronized_standby_slots', true), '[ ,\"]+')"
+		")) IS NOT TRUE ORDER BY 1", 0, {0}, NULL
+	};
+	List	   *all = fetch_names(&select_all);
+	List	   *slotless = fetch_names(&select_slotless);
+	List	   *asynchronous = fetch_names(&select_asynchronous);
+	List	   *advice;
+
+	if (all == NIL)
+		return make_advice("standbys", "no standby is connected", NULL);
+	advice = make_advice("standbys", psprintf("these are connected: %s", tk_join_first_names(all)),
+						 "After create_pipeline(), run here and on each standby: "
+						 "SELECT * FROM kafka.check_failover();");
+	if (slotless != NIL)
+		advice = list_concat(advice,
+							 make_advice("standbys",
+										 psprintf("these have no replication slot, so with their hot_standby_feedback "
+												  "a pipeline that waits holds up VACUUM: %s",
+												  tk_join_first_names(slotless)),
+										 "Call pg_create_physical_replication_slot() here, "
+										 "and set primary_slot_name there."));
+	if (asynchronous != NIL && options->standby_confirms == 0)
+		advice = list_concat(advice,
+							 make_advice("standbys",
+										 psprintf("these are asynchronous, so Kafka may get transactions that are lost "
+												  "in a failover: %s", tk_join_first_names(asynchronous)),
+										 "Set the option \"standby_confirms\": 1."));
+	return advice;
+}
+
+/* From PostgreSQL 19 on, such a publication has rows in pg_publication_rel if somebody has excepted tables. */
+static List *
+advise_on_subscribers(const char *own_publication)
+{
+	static TkStatement statement = {
+		"SELECT p.pubname FROM pg_catalog.pg_publication p WHERE p.puballtables "
+		"AND NOT EXISTS (SELECT FROM pg_catalog.pg_publication_rel r WHERE r.prpubid = p.oid) ORDER BY 1", 0, {0}, NULL
+	};
+	List	   *publications = fetch_names(&statement);
+	ListCell   *lc;
+
+	foreach(lc, publications)
+	{
+		if (own_publication != NULL && strcmp(lfirst(lc), own_publication) == 0)
+			publications = foreach_delete_current(publications, lc);
+	}
+	if (publications == NIL)
+		return NIL;
+	return make_advice("subscribers",
+					   psprintf("publications FOR ALL TABLES list the tables of the schema kafka, "
+								"which subscriptions can't copy: %s", tk_join_first_names(publications)),
+					   "If a subscription uses one of them, give it a publication of your own tables by "
+					   "ALTER SUBSCRIPTION ... SET PUBLICATION.");
+}
+
+List *
+tk_advise_on_server(const char *server, const char *publication, const TkPipelineOptions *options)
+{
+	List	   *advice;
+
+	/* USAGE on a foreign server is no reason to learn about the disk and the standbys. */
+	if (!superuser() && !has_rolreplication(GetUserId()))
+		return NIL;
+	advice = advise_on_disk();
+	advice = list_concat(advice, advise_on_owner(server));
+	advice = list_concat(advice, advise_on_hosts(options));
+	advice = list_concat(advice, advise_on_standbys(options));
+	return list_concat(advice, advise_on_subscribers(publication));
+}
+
+/* ----------------------------------------------------------------
+ * Kafka
+ * ----------------------------------------------------------------
+ */
+
+static List *
+advise_on_tls(const char *server, const TkSecuritySurvey *security)
+{
+	if (!security->encrypts)
+		return make_advice("TLS", "the connections to Kafka are not encrypted",
+						   psprintf("Name the brokers' TLS listeners in \"bootstrap.servers\" of server %s, "
+									"and set its \"security.protocol\" to '%s'.",
+									quote_identifier(server), security->has_sasl ? "SASL_SSL" : "SSL"));
+	if (!security->verifies_chain)
+		return make_advice("TLS", "the brokers' certificates are not verified",
+						   psprintf("ALTER SERVER %s OPTIONS (SET \"enable.ssl.certificate.verification\" 'true');",
+									quote_identifier(server)));
+	if (!security->verifies_host)
+		return make_advice("TLS", "the names in the brokers' certificates are not verified",
+						   psprintf("ALTER SERVER %s OPTIONS (SET \"ssl.endpoint.identification.algorithm\" 'https');",
+									quote_identifier(server)));
+	return make_advice("TLS", "the connections are encrypted, and the brokers' certificates are verified", NULL);
+}
+
+static List *
+advise_on_login(const TkSecuritySurvey *security)
+{
+	if (security->has_sasl)
+		return make_advice("login", "by SASL", NULL);
+	if (security->has_certificate)
+		return make_advice("login", "by a client certificate", NULL);
+	return make_advice("login", "there is none, so Kafka can't tell the pipeline from other clients",
+					   "Use SASL or a client certificate, and let Kafka's ACLs decide who may read and write.");
+}
+
+List *
+tk_advise_on_connection(const char *server, const TkRpc *rpc)
+{
+	TkSecuritySurvey security = tk_survey_security(rpc);
+
+	return list_concat(advise_on_tls(server, &security), advise_on_login(&security));
+}
+
+/*
+ * The producer waits for all replicas that are in sync, which can be the leader alone.  The option topic_config doesn't
+ * apply to the progress topic, so the hints name the brokers' default.
+ */
+List *
+tk_advise_on_min_insync(const TkTopicSurvey *topics, int n)
+{
+	const char *const item = "min.insync.replicas";
+	const char *const hint = "Use three replicas, and min.insync.replicas=2 as the brokers' default. "
+	"For an existing topic with three replicas: "
+	"kafka-configs.sh --bootstrap-server ... --alter --topic ... --add-config min.insync.replicas=2";
+	List	   *too_few = NIL;
+	List	   *too_many = NIL;
+	List	   *advice = NIL;
+	int			known = 0;
+
+	for (int i = 0; i < n; i++)
+	{
+		const TkTopicSurvey *t = &topics[i];
+
+		if (t->min_insync <= 0 || t->replicas <= 0)
+			continue;
+		known++;
+		if (t->min_insync == 1)
+			too_few = lappend(too_few, unconstify(char *, t->topic));
+		else if (t->min_insync >= t->replicas)
+			too_many = lappend(too_many, unconstify(char *, t->topic));
+	}
+	if (too_few != NIL)
+		advice = make_advice(item, psprintf("it is 1, so Kafka may acknowledge records that only one broker has: %s",
+											tk_join_first_names(too_few)), hint);
+	if (too_many != NIL)
+		advice = list_concat(advice,
+							 make_advice(item, psprintf("it needs all replicas, so the pipeline waits while one "
+														"broker is down: %s", tk_join_first_names(too_many)), hint));
+	if (advice == NIL && known == n)
+		advice = make_advice(item, "each record is on at least two brokers, and one broker may be down", NULL);
+	return advice;
+}
