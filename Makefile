@@ -2,6 +2,7 @@
 #
 #   make, make install    the extension, for the PostgreSQL of $(PG_CONFIG)
 #   make deb              Debian packages, in build/deb
+#   make dist             the archive of the last commit, for PGXN and for rpm/transactional_kafka.spec, in build/dist
 #   make check            at least one test of each behaviour, with fixed seeds; installs what is missing (Debian)
 #   make check-all        also the long permutations, soak and fuzz runs, fresh seeds and the linters
 #   make times            keeps the times of the last "make check" in test/times, by which the TAP files are ordered
@@ -48,7 +49,9 @@ C_FILES := $(sort $(wildcard src/*.c src/*/*.c src/*/*/*.c))
 H_FILES := $(wildcard src/*.h src/*/*.h src/*/*/*.h)
 OBJS = $(C_FILES:.c=.o)
 PGFILEDESC = "transactional_kafka - committed transactions in Kafka, exactly once"
-DOCS := $(wildcard doc/*) CHANGELOG.md
+DOCS := $(filter-out %.md,$(wildcard doc/*))
+PAGES := $(wildcard doc/*.md README.md CHANGELOG.md SECURITY.md)
+LINKED_FILES := $(wildcard LICENSE examples/*.* src/README src/*/README)
 EXTRA_CLEAN = $(OBJS:.o=.d)
 REGRESS = $(patsubst sql/%.sql,%,$(sort $(wildcard sql/*.sql)))
 
@@ -79,7 +82,7 @@ override with_llvm = no
 # These stand on their own, without PGXS: check and demo work before PostgreSQL is installed, and PGXS has a "check"
 # of its own.
 ONE_TEST = $(patsubst test/unit/%.c,%,$(wildcard test/unit/test_*.c))
-OWN_GOALS = check check-all times quick lint cassert updates stored-records demo deb bench bounds matrix \
+OWN_GOALS = check check-all times quick lint cassert updates stored-records demo deb dist bench bounds matrix \
 	packages suite failovers cluster kerberos patroni monitoring recipes chaos scenarios unit unit-programs simulate \
 	indent indent-check bench-short peers figures connectors frameworks applications neighbours citus $(ONE_TEST)
 ifneq ($(filter $(OWN_GOALS),$(MAKECMDGOALS)),)
@@ -116,6 +119,11 @@ demo:
 
 deb:
 	@test/deb
+
+dist: NAME = transactional_kafka-$(shell git show HEAD:./META.json | sed -n 's/^   "version": "\(.*\)",$$/\1/p')
+dist:
+	@mkdir -p build/dist
+	git archive --format=zip --prefix=$(NAME)/ --output=build/dist/$(NAME).zip HEAD
 
 bounds:
 	@TK_SCALE=1 TK_TEST_LIMIT=900 test/check tap limits/bounds.pl
@@ -267,6 +275,18 @@ endif
 include $(PGXS)
 # All extensions share PGXS's own choice, and others may have a reference.md too.
 docmoduledir = transactional_kafka
+
+# The files of doc/ are installed beside the README, so the links between the two levels are rewritten.
+install: install-documents
+.PHONY: install-documents
+install-documents: TARGET = $(DESTDIR)$(docdir)/$(docmoduledir)
+install-documents:
+	$(MKDIR_P) '$(TARGET)' $(foreach folder,$(sort $(dir $(LINKED_FILES))),'$(TARGET)/$(folder)')
+	for file in $(LINKED_FILES); do $(INSTALL_DATA) $$file '$(TARGET)'/$$file || exit; done
+	for page in $(PAGES); do \
+		sed -e 's|](\.\./|](|g' -e 's|](doc/|](|g' $$page >'$(TARGET)'/$${page#doc/} && \
+		chmod $(INSTALL_DATA_MODE) '$(TARGET)'/$${page#doc/} || exit; \
+	done
 
 # PGXS looks for the documents in a subfolder "doc", where it hasn't installed them.
 uninstall: uninstall-documents

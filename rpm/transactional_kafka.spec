@@ -1,0 +1,52 @@
+# For the PostgreSQL packages of PGDG. doc/installing.md tells how it is built.
+%global sname transactional_kafka
+%{!?pgmajorversion:%global pgmajorversion 18}
+%{!?pginstdir:%global pginstdir /usr/pgsql-%{pgmajorversion}}
+
+Name:           %{sname}_%{pgmajorversion}
+Version:        1.3.0
+Release:        1%{?dist}
+Summary:        Committed PostgreSQL transactions in Apache Kafka, exactly once
+License:        PostgreSQL
+# from "make dist"
+Source0:        %{sname}-%{version}.zip
+
+BuildRequires:  gcc make unzip
+BuildRequires:  postgresql%{pgmajorversion}-devel
+BuildRequires:  pkgconfig(libcjson)
+BuildRequires:  pkgconfig(libcurl) >= 7.85
+BuildRequires:  pkgconfig(openssl)
+BuildRequires:  pkgconfig(rdkafka) >= 2.0.2
+Requires:       postgresql%{pgmajorversion}-server
+
+%description
+Change data capture for PostgreSQL. A background worker of the server sends
+what transactions have changed to Apache Kafka: exactly once, in commit order,
+each transaction complete. It needs no other process next to PostgreSQL.
+
+The server loads the library when it starts, so add transactional_kafka to
+shared_preload_libraries.
+
+%prep
+%setup -q -n %{sname}-%{version}
+
+%build
+%{__make} %{?_smp_mflags} PG_CONFIG=%{pginstdir}/bin/pg_config
+
+%install
+%{__make} install PG_CONFIG=%{pginstdir}/bin/pg_config DESTDIR=%{buildroot}
+# The documents link to each other, so they are packaged with the folders of the source.
+%{__make} uninstall-documents PG_CONFIG=%{pginstdir}/bin/pg_config DESTDIR=%{buildroot}
+mkdir documents
+cp --parents src/README src/*/README documents
+
+%files
+%license LICENSE
+%doc README.md CHANGELOG.md SECURITY.md doc examples documents/src
+%{pginstdir}/lib/%{sname}.so
+%{pginstdir}/share/extension/%{sname}.control
+%{pginstdir}/share/extension/%{sname}--*.sql
+
+%changelog
+* Mon Dec 28 2026 transactional_kafka developers <developers@transactional-kafka.invalid> - 1.3.0-1
+- The first version with an RPM spec.
