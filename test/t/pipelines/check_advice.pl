@@ -127,7 +127,9 @@ subtest 'min.insync.replicas' => sub {
 };
 
 subtest 'TLS and the login' => sub {
-	my %careless = ('enable.ssl.certificate.verification' => 'false', 'ssl.endpoint.identification.algorithm' => 'none');
+	my %careless = (
+		'enable.ssl.certificate.verification' => 'false',
+		'ssl.endpoint.identification.algorithm' => 'none');
 	my $connect = sub {
 		my ($server, $listener, %options) = @_;
 		my %secrets = $locked->secrets($listener);
