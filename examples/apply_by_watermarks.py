@@ -9,6 +9,7 @@ records up to a watermark are applied in one transaction, together with their of
 any time, and goes on where it was. doc/applications.md describes the watermarks.
 
 A TRUNCATE deletes the rows that were sent under the table's present name, because a topic may have several tables.
+After RENAME COLUMN a TOASTed value is a placeholder until the table's warning is repaired.
 """
 import argparse
 import json

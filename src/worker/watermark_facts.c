@@ -33,8 +33,8 @@ tk_sample_wal_flush(uint64_t *flushed)
  * The worker notices some tables only a second after they have joined, so it asks the catalogs as
  * kafka.wait_for_snapshots() does.  Those are never older than the reader, so the answer errs only towards true.
  */
-bool
-tk_has_unfinished_snapshots(void)
+static bool
+lacks_snapshots(void)
 {
 	static bool unfinished = true;
 	static int64 seen_lists = 0;
@@ -42,22 +42,26 @@ tk_has_unfinished_snapshots(void)
 	uint32		changes = tk_count_table_changes(tk_pipeline->entry);
 	TkUnfinished found;
 
-	if (pg_atomic_read_u32(&tk_pipeline->entry->owes_rows) != 0 || tk_has_announced() ||
-		tk_is_repairing(&tk_pipeline->entry->verifying))
-	{
-		unfinished = true;
-		return true;
-	}
 	if (!unfinished && changes == seen_changes && tk_copies_count_lists() == seen_lists)
 		return false;
 	seen_changes = changes;
 	seen_lists = tk_copies_count_lists();
-	tk_transaction_begin();
 	found = tk_find_unfinished(tk_pipeline->definition, tk_pipeline->options);
+	unfinished = found.begun != NIL || found.expected != NIL;
+	return unfinished;
+}
 
-	/* A repair deletes the old keys of rows before it sends them.  If it ends in between, only the warning is left. */
-	unfinished = found.begun != NIL || found.expected != NIL ||
-		tk_find_warned_tables(tk_pipeline->definition, TK_WARNINGS_OF_NEW_KEYS) != NIL;
+/* A repair deletes the old keys of rows before it sends them.  If it ends in between, only the warning is left. */
+bool
+tk_has_unfinished_snapshots(void)
+{
+	bool		unfinished;
+
+	if (pg_atomic_read_u32(&tk_pipeline->entry->owes_rows) != 0 || tk_has_announced() ||
+		tk_is_repairing(&tk_pipeline->entry->verifying))
+		return true;
+	tk_transaction_begin();
+	unfinished = lacks_snapshots() || tk_find_warned_tables(tk_pipeline->definition, TK_WARNINGS_OF_NEW_KEYS) != NIL;
 	(void) tk_catalog_commit();
 	return unfinished;
 }

@@ -108,6 +108,7 @@ drop();
 # A crash between the deletes and the rows, when the topic has had all rows under their new keys
 #
 change_key('rekey_crash', watermark_interval => '100ms');
+ok(await_watermark($node, $name)->{unfinished_snapshots}, 'watermarks tell that rows lack their new keys');
 is(repair($node, $name, $name), 'different: 3 matching, 3 stale, 2 repaired', 'without delete_stale the old keys stay');
 set_failpoint($node, 'mend-rows-sent:kill');
 my $call = background_sql($node, "CALL kafka.repair('$name', delete_stale => true)");
