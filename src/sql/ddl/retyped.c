@@ -145,12 +145,16 @@ is_users_type(const TkType *type)
 static bool
 may_cast_alter_values(const TkType *before, const TkType *after)
 {
+	TkType		in_same_form = *after;
+
+	/* Forms are compared later, because keys and values may have different ones. */
+	in_same_form.form = before->form;
 	if (before->element != NULL && after->element != NULL)
 		return may_cast_alter_values(before->element, after->element);
 	if (after->oid == VARCHAROID && after->typmod >= 0)
 		return before->oid != VARCHAROID || before->typmod < 0 || before->typmod > after->typmod;
 	return (before->oid != after->oid && (is_users_type(before) || is_users_type(after))) ||
-		!tk_keeps_values(before, after, false);
+		!tk_keeps_values(before, &in_same_form, false);
 }
 
 List *
