@@ -59,7 +59,8 @@ sub list_warnings
 create_server($node, name => 'events');
 query($node, "CREATE TABLE $_ (id int PRIMARY KEY, n int); INSERT INTO $_ SELECT generate_series(1, 20), 0")
   foreach qw(orders absent hollow narrow);
-create_pipeline($node, 'shop', server => 'events', tables => ['orders'], options => { topic_partitions => 3 });
+create_pipeline($node, 'shop', server => 'events', tables => ['orders'],
+	options => { topic_partitions => 3, watermark_interval => '1s' });
 create_pipeline($node, 'lossy', server => 'events', tables => [qw(absent hollow narrow)],
 	options => { topic_partitions => 2 });
 
@@ -75,6 +76,7 @@ cmp_ok(scalar(() = consume('shop.public.orders', isolation => 'read_uncommitted'
 
 my @progress = map { pipeline_field($node, $_, 'progress_topic') } qw(shop lossy);
 isnt(compare_ends('shop.public.orders'), '', 'the comparison notices a topic that is not copied yet');
+is(compare_ends('shop.public.ordres'), "shop.public.ordres\n", '... and one that neither cluster has');
 query($node, q(CALL kafka.pause('lossy')));
 $properties =~ s/^( *old->new\.topics *=.*)/$1, $progress[1]/m or die 'no list of topics';
 $mirror = start_mirror_maker();
@@ -89,6 +91,7 @@ $mirror->kill_kill;
 undef $mirror;
 my $sent = read_orders($old);
 is_deeply(read_orders($new), $sent, 'the new cluster has each committed record once, in its partition');
+is(KafkaRequest::topic_offsets($new, 'shop.watermark'), 'no topic', '... and no watermarks with the old offsets');
 
 query($node, $_) foreach split /;\K.*\n/, $move =~ s/^.*kafka\.verify.*\n//mr;
 settle($node, 'shop');

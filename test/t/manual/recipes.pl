@@ -251,10 +251,9 @@ END
 SQL
 	};
 
-	query($node, <<'SQL');
-ALTER TABLE books ADD reviews jsonb, ALTER reviews SET STORAGE EXTERNAL;
-UPDATE books SET reviews = (SELECT jsonb_agg(md5(isbn || g)) FROM generate_series(1, 400) g);
-SQL
+	my $toast = 'UPDATE books SET reviews = (SELECT jsonb_agg(md5(isbn || g)) FROM generate_series(1, 400) g)';
+
+	query($node, "ALTER TABLE books ADD reviews jsonb, ALTER reviews SET STORAGE EXTERNAL; $toast");
 	query($node, $create);
 	query($node, 'CREATE ROLE reports LOGIN');
 	query($node, 'CREATE DATABASE reports OWNER reports');
@@ -284,18 +283,21 @@ UPDATE books SET isbn = '7' WHERE isbn = '6';
 SQL
 	$follows->();
 	is(query($node, $rows, database => 'reports'), query($node, $rows), 'the copy follows');
-	cmp_ok(query($node, q(SELECT toast_fetches FROM kafka.stat_pipelines WHERE pipeline = 'bookstore_copy')),
-		'>', 0, 'an UPDATE has left a TOASTed value alone');
 
 	# The value is gone when the pipeline comes to the UPDATE.
-	query($node, 'ALTER TABLE books REPLICA IDENTITY FULL');
 	query($node, q(CALL kafka.pause('bookstore_copy')));
 	query($node, q(UPDATE books SET price = 3 WHERE isbn = '3'));
 	query($node, q(UPDATE books SET reviews = '[]' WHERE isbn = '3'));
 	query($node, 'VACUUM books');
 	query($node, q(CALL kafka.resume('bookstore_copy')));
 	$follows->();
-	is(query($node, $rows, database => 'reports'), query($node, $rows), 'with FULL also if the value is replaced');
+	is(query($node, $rows, database => 'reports'), query($node, $rows), '... also if the value is replaced');
+
+	query($node, "ALTER TABLE books REPLICA IDENTITY DEFAULT; $toast; UPDATE books SET price = price + 1");
+	$follows->();
+	is(query($node, $rows, database => 'reports'), query($node, $rows), '... and without FULL');
+	cmp_ok(query($node, q(SELECT toast_fetches FROM kafka.stat_pipelines WHERE pipeline = 'bookstore_copy')),
+		'>', 0, 'an UPDATE has left a TOASTed value alone');
 	(delete $run{connect})->kill_kill;
 };
 
