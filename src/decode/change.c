@@ -37,6 +37,7 @@
 #include "emit/warn.h"
 #include "protocol/pipeline.h"
 #include "server/catalog/catalog.h"
+#include "server/runtime/mending.h"
 #include "server/runtime/process.h"
 
 static MemoryContext change_context = NULL;
@@ -371,6 +372,47 @@ tk_decode_row(TkTuples *tuples)
 		decode_row(tuples);
 	MemoryContextSwitchTo(caller);
 	MemoryContextReset(change_context);
+}
+
+typedef struct Run
+{
+	TkTuples   *next;
+	TkTuples   *end;
+} Run;
+
+static void
+try_run(void *arg)
+{
+	Run		   *run = (Run *) arg;
+
+	MemoryContextSwitchTo(change_context);
+	for (; run->next < run->end; run->next++)
+	{
+		tk_refresh_masks();
+		try_row(run->next);
+		MemoryContextReset(change_context);
+	}
+}
+
+/* A subtransaction costs about as much as a row.  So mended rows share one, and only a row that fails gets its own. */
+void
+tk_decode_rows(TkTuples *rows, int n)
+{
+	Run			run = {rows, rows + n};
+
+	while (run.next < run.end)
+	{
+		if (tk_is_mended(&whole))
+		{
+			ErrorData  *error = tk_try_decoding(try_run, &run);
+
+			if (error == NULL)
+				return;
+			FreeErrorData(error);
+			MemoryContextReset(change_context);
+		}
+		tk_decode_row(run.next++);
+	}
 }
 
 void

@@ -236,6 +236,7 @@ int
 tk_send_block(const TkChunk *chunk, Relation rel, TkChangeId id, TkWantsRow wants, void *arg)
 {
 	TkBlockRows found;
+	TkTuples	rows[MaxHeapTuplesPerPage];
 	int			sent = 0;
 
 	if (!tk_begin_block(id))
@@ -251,9 +252,9 @@ tk_send_block(const TkChunk *chunk, Relation rel, TkChangeId id, TkWantsRow want
 		row.id.number |= ItemPointerGetOffsetNumber(&tuple->t_self);
 		row.id.xid = HeapTupleHeaderGetRawXmin(tuple->t_data);
 		row.lsn = tk_find_row_position(rel, &found.rows[i]);
-		tk_decode_row(&row);
-		sent++;
+		rows[sent++] = row;
 	}
+	tk_decode_rows(rows, sent);
 	ReleaseBuffer(found.buffer);
 	tk_end_block();
 	return sent;
