@@ -348,8 +348,10 @@ put_config_request(TkBuffer *body, int8_t kind, const char *name, const char *en
 	tk_put_string(body, entry);
 }
 
+/* Calls "note" with the error code and the value of each topic that was asked about. */
 static int
-read_topic_configs(TkAnswer *answer, void *asked)
+read_topic_entries(TkAnswer *answer, void *asked,
+				   void (*note) (TkTopicSurvey *topic, int code, const char *value, size_t len))
 {
 	int			count;
 
@@ -362,16 +364,28 @@ read_topic_configs(TkAnswer *answer, void *asked)
 		size_t		value_len;
 		int			code = read_configs(answer, &name, &name_len, &value, &value_len);
 		TkTopicSurvey *topic = find_topic(asked, name, name_len);
-		char		policy[64];
 
-		if (topic == NULL)
-			continue;
-		topic->may_read_config = !is_denied(code);
-		tk_printable(policy, sizeof(policy), value, value_len);
-		topic->cleanup = code != 0 || value == NULL ? TK_CLEANUP_UNKNOWN :
-			strstr(policy, "compact") != NULL ? TK_CLEANUP_COMPACT : TK_CLEANUP_DELETE;
+		if (topic != NULL)
+			note(topic, code, value, value_len);
 	}
 	return 0;
+}
+
+static void
+note_cleanup(TkTopicSurvey *topic, int code, const char *value, size_t len)
+{
+	char		policy[64];
+
+	topic->may_read_config = !is_denied(code);
+	tk_printable(policy, sizeof(policy), value, len);
+	topic->cleanup = code != 0 || value == NULL ? TK_CLEANUP_UNKNOWN :
+		strstr(policy, "compact") != NULL ? TK_CLEANUP_COMPACT : TK_CLEANUP_DELETE;
+}
+
+static int
+read_topic_configs(TkAnswer *answer, void *asked)
+{
+	return read_topic_entries(answer, asked, note_cleanup);
 }
 
 static void
@@ -405,23 +419,17 @@ parse_replicas(const char *value, size_t len)
 	return n > 0 && n <= INT16_MAX ? (int) n : 0;
 }
 
+static void
+note_min_insync(TkTopicSurvey *topic, int code, const char *value, size_t len)
+{
+	if (code == 0 && value != NULL)
+		topic->min_insync = parse_replicas(value, len);
+}
+
 static int
 read_min_insync(TkAnswer *answer, void *asked)
 {
-	(void) tk_get_i32(answer);	/* throttle time */
-	for (int count = tk_get_count(answer, 11); count > 0 && !answer->bad; count--)
-	{
-		const char *name;
-		const char *value;
-		size_t		name_len;
-		size_t		value_len;
-		int			code = read_configs(answer, &name, &name_len, &value, &value_len);
-		TkTopicSurvey *topic = find_topic(asked, name, name_len);
-
-		if (topic != NULL && code == 0 && value != NULL)
-			topic->min_insync = parse_replicas(value, value_len);
-	}
-	return 0;
+	return read_topic_entries(answer, asked, note_min_insync);
 }
 
 /* This fills "min_insync" for the topics that exist, and tk_survey_creating() for the others. */
