@@ -20,7 +20,7 @@ extern void tk_end_block(void);
 /* Sends a change of that transaction, or a row of that block, if it is published.  May alter "tuples". */
 extern void tk_decode_row(TkTuples *tuples);
 
-/* The same for several rows of a block */
+/* Sends several rows of that block in the same way. */
 extern void tk_decode_rows(TkTuples *rows, int n);
 
 /* Sends a message of that transaction that has produce()'s prefix. */

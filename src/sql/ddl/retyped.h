@@ -35,7 +35,10 @@ extern bool tk_check_type(const TkSentTable *table, const char *name, const TkTy
 /* A command has rewritten the table.  Returns the names of the columns that may have got other values, in UTF-8. */
 extern List *tk_find_rewritten_columns(const TkRelation *before, const TkRelation *after, const TkCommand *command);
 
-/* Compares the shapes before and after a command.  The later one has its reused fields marked.  rewritten: as above. */
+/*
+ * Compares the shapes before and after a command.  The later one has its reused fields marked.  "rewritten" is the result
+ * of tk_find_rewritten_columns(), or NIL if the table wasn't rewritten.
+ */
 extern void tk_diff_columns(const TkSentTable *table, const TkRelation *before, const TkRelation *after,
 							const TkStorage *storage, const List *rewritten, TkDiff *diff);
 

@@ -23,7 +23,7 @@ extern void tk_describe_shape_key(const TkSentTable *table, TkRelation *shape, c
 extern const struct TkRowPlan *tk_plan_shape(const TkEncoder *envelope, const TkEncodeOptions *options,
 											 const TkRelation *shape);
 
-/* The same with all options of the table */
+/* Plans the records of a shape with all options of the table. */
 extern const struct TkRowPlan *tk_plan_sent_shape(const TkSentTable *table, TkRelation *shape);
 
 /* Returns the key's column with this index, with the form that it has in keys. */
@@ -45,7 +45,7 @@ extern bool tk_is_compatible_type(const TkSentTable *table, const TkType *before
 /* Has a value of the first type the same JSON after a cast to the second? */
 extern bool tk_keeps_values(const TkType *a, const TkType *b, bool relabelled);
 
-/* The same for a column of two shapes, also if it is masked */
+/* Answers the same question for a column of two shapes, also if it is masked. */
 extern bool tk_column_keeps_values(const TkColumn *before, const TkColumn *after, bool relabelled);
 
 /* Returns the type that a column of a shape has without its mask. */

@@ -110,7 +110,7 @@ extern void tk_check_default_key(const TkDefinition *d, const Publication *publi
 /* Checks that a rule's key_field is no field of the table's key.  tk_check_default_keys() includes this. */
 extern void tk_check_key_field(const TkDefinition *d, Oid relid, const TkTableEntry *entry);
 
-/* The same for all tables.  Needs SPI, in a privileged section. */
+/* Checks that for all tables.  Needs SPI, in a privileged section. */
 extern void tk_check_key_fields(const TkDefinition *d);
 
 /* Checks that the table has the columns that the layout of its outbox needs, with types that fit. */
