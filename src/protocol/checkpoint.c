@@ -16,13 +16,12 @@
 #include "protocol/checkpoint.h"
 
 /*
- * With checkpoint_interval = 0 a stream of changes that never pauses would
- * close a checkpoint after every transaction, and the pipeline would fall
- * behind.  So under such a stream a checkpoint stays open at least this long.
- * Whenever all WAL has been read it closes at once, so a stream with pauses is
- * not delayed.
+ * A checkpoint is closed before all WAL is read only after the reader has been
+ * at it for so long.  Otherwise a backlog would have one for each transaction
+ * with checkpoint_interval = 0, and with another interval the commits that have
+ * come during it would have to wait for the next one.
  */
-#define STEADY_STREAM_US 20000
+#define BACKLOG_US 20000
 
 /*
  * With an interval that adapts, the CPU time that the pipeline has used must be paid for with a multiple of elapsed time.
@@ -33,6 +32,14 @@
 #define LEAST_MULTIPLE 4
 #define MOST_MULTIPLE 20
 #define TRANSACTIONS_PER_MULTIPLE 4
+
+/*
+ * A wait helps the sessions only if they can use the CPU time that it saves.  So the longest interval is short while a
+ * good part of the machine is idle, and grows to that of the policy as the machine becomes saturated.
+ */
+#define SPARE_INTERVAL_US 10000
+#define SPARE_PERCENT 25
+#define SATURATED_PERCENT 10
 
 /*
  * A snapshot shares its checkpoints with the stream, so it is paced in round trips to the broker.  It can send nothing for
@@ -118,30 +125,36 @@ tk_checkpoint_next(TkCheckpoint *checkpoint)
 	*checkpoint = next;
 }
 
-int64_t
-tk_checkpoint_interval(const TkCheckpointPolicy *policy, int64_t *owed_us, int64_t elapsed_us, int64_t cpu_us,
-					   int64_t transactions)
-{
-	int64_t		multiple = LEAST_MULTIPLE + transactions / TRANSACTIONS_PER_MULTIPLE;
-
-	if (!policy->adapts)
-		return policy->interval_us;
-	*owed_us += (multiple < MOST_MULTIPLE ? multiple : MOST_MULTIPLE) * cpu_us - elapsed_us;
-
-	/* Some credit is kept, so that commits which happen to come close together don't wait. */
-	if (*owed_us < -policy->interval_us)
-		*owed_us = -policy->interval_us;
-	if (*owed_us > policy->interval_us)
-		*owed_us = policy->interval_us;
-	return *owed_us > 0 ? *owed_us : 0;
-}
-
 static int64_t
 clamp(int64_t value, int64_t least, int64_t most)
 {
 	if (value < least)
 		value = least;
 	return value < most ? value : most;
+}
+
+static int64_t
+longest_interval(const TkCheckpointPolicy *policy, int idle_percent)
+{
+	int64_t		short_us = clamp(SPARE_INTERVAL_US, 0, policy->interval_us);
+	int64_t		range = SPARE_PERCENT - SATURATED_PERCENT;
+
+	return short_us + (policy->interval_us - short_us) * clamp(SPARE_PERCENT - idle_percent, 0, range) / range;
+}
+
+int64_t
+tk_checkpoint_interval(const TkCheckpointPolicy *policy, int64_t *owed_us, int64_t elapsed_us, int64_t cpu_us,
+					   int64_t transactions, int idle_percent)
+{
+	int64_t		multiple = clamp(LEAST_MULTIPLE + transactions / TRANSACTIONS_PER_MULTIPLE, 0, MOST_MULTIPLE);
+
+	if (!policy->adapts)
+		return policy->interval_us;
+
+	/* Some credit is kept, so that commits which happen to come close together don't wait. */
+	*owed_us = clamp(*owed_us + multiple * cpu_us - elapsed_us, -policy->interval_us,
+					 longest_interval(policy, idle_percent));
+	return *owed_us > 0 ? *owed_us : 0;
 }
 
 int64_t
@@ -184,9 +197,9 @@ tk_copy_window(const TkCopyPace *pace, bool shared)
 
 bool
 tk_checkpoint_due(const TkCheckpoint *checkpoint, const TkCheckpointPolicy *policy,
-				  int64_t last_us, int64_t now_us, bool dry, bool wanted, bool busy)
+				  int64_t last_us, int64_t now_us, int64_t reading_us, bool wanted, bool busy)
 {
-	int64_t		steady_us;
+	int64_t		open_us = now_us - checkpoint->first_record_us;
 
 	if (checkpoint->state != TK_CHECKPOINT_OPEN)
 		return false;
@@ -198,10 +211,10 @@ tk_checkpoint_due(const TkCheckpoint *checkpoint, const TkCheckpointPolicy *poli
 		return true;
 	if (last_us != 0 && now_us - last_us < policy->interval_us)
 		return false;
-	if (dry)
+	if (reading_us == TK_DRY)
 		return true;
-	steady_us = policy->interval_us > STEADY_STREAM_US ? policy->interval_us : STEADY_STREAM_US;
-	return now_us - checkpoint->first_record_us >= steady_us;
+	return now_us - reading_us >= BACKLOG_US && open_us >= BACKLOG_US && open_us >= policy->interval_us &&
+		open_us >= policy->backlog_us;
 }
 
 int64_t

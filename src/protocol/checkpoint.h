@@ -14,7 +14,8 @@
 typedef struct TkCheckpointPolicy
 {
 	int64_t		interval_us;	/* limits how often checkpoints are taken; not a delay after a change */
-	bool		adapts;			/* it is shorter while checkpoints cost little */
+	bool		adapts;			/* it is shorter while checkpoints cost little, or cores are idle */
+	int64_t		backlog_us;		/* amid a backlog a checkpoint stays open so long, even if the interval is shorter */
 	int64_t		max_records;
 	int64_t		max_bytes;
 } TkCheckpointPolicy;
@@ -39,10 +40,10 @@ extern void tk_checkpoint_next(TkCheckpoint *checkpoint);
 /*
  * Returns the interval that follows a checkpoint of so many transactions.  Since the checkpoint before, elapsed_us have
  * passed, and this process with all its threads has used cpu_us of CPU time.  *owed_us is the account that this function
- * keeps; it begins at 0.
+ * keeps; it begins at 0.  idle_percent is the part of the machine's CPU time that nobody has used lately.
  */
 extern int64_t tk_checkpoint_interval(const TkCheckpointPolicy *policy, int64_t *owed_us, int64_t elapsed_us,
-									  int64_t cpu_us, int64_t transactions);
+									  int64_t cpu_us, int64_t transactions, int idle_percent);
 
 /*
  * A checkpoint is triggered.  Returns the least interval that follows while a snapshot is under way, in which that makes
@@ -56,18 +57,20 @@ extern void tk_adapt_copy_pace(TkCopyPace *pace, const TkCheckpoint *checkpoint)
 /* Returns how many records a snapshot may leave unacknowledged.  shared: transactions are being sent, too. */
 extern int64_t tk_copy_window(const TkCopyPace *pace, bool shared);
 
+#define TK_DRY INT64_MAX
+
 /*
  * Should the open checkpoint be closed now?  To be asked at a transaction
  * boundary only.
  *
  * last_us: when the last checkpoint was triggered, 0 if there was none.
- * dry: all WAL that may be read has been read.
+ * reading_us: since when there has been WAL to read; TK_DRY if all that may be read has been read.
  * wanted: a caller of kafka.checkpoint() or kafka.wait_for() is waiting for it.
  * busy: the previous checkpoint is not committed yet, so this one would have to
  * wait after closing.  So it closes only if max_records or max_bytes is reached.
  */
 extern bool tk_checkpoint_due(const TkCheckpoint *checkpoint, const TkCheckpointPolicy *policy,
-							  int64_t last_us, int64_t now_us, bool dry, bool wanted, bool busy);
+							  int64_t last_us, int64_t now_us, int64_t reading_us, bool wanted, bool busy);
 
 /*
  * When all WAL has been read: in how many µs can tk_checkpoint_due() become

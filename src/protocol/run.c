@@ -59,6 +59,7 @@ static struct
 {
 	uint64_t	dry_limit;		/* all WAL up to here was read */
 	int64_t		dry_at;			/* that WAL has everything that had committed at this time */
+	int64_t		reading_us;		/* when the reader went on after it had run dry; TK_DRY: it hasn't yet */
 	uint64_t	slot_wanted;	/* somebody waits for the slot to come up to here; 0: nobody does */
 	bool		uncovered;		/* the open checkpoint is due once the reader has passed what was copied into it */
 	uint64_t	standby_limit;	/* standbys have the WAL up to here … */
@@ -95,6 +96,7 @@ current_policy(void)
 	TkCheckpointPolicy policy = tk_pipeline->policy;
 	int64_t		copy_us = tk_pipeline->transaction_timeout * INT64_C(1000) / 4;
 
+	policy.backlog_us = policy.interval_us;
 	policy.interval_us = tk_closing->interval_us;
 	if (copy_us > COPY_INTERVAL_US)
 		copy_us = COPY_INTERVAL_US;
@@ -113,7 +115,7 @@ checkpoint_due(bool dry, bool wanted)
 
 	loop.uncovered = false;
 	if (!tk_checkpoint_due(tk_current_checkpoint, &policy, tk_closing->last_triggered_us, tk_now_us(),
-						   dry, wanted, tk_closing_is_full()))
+						   dry ? TK_DRY : loop.reading_us, wanted, tk_closing_is_full()))
 		return false;
 	if (is_covered(tk_current_checkpoint))
 		return true;
@@ -131,6 +133,8 @@ checkpoint_due(bool dry, bool wanted)
 static bool
 read_until_dry(uint64_t limit)
 {
+	if (loop.reading_us == TK_DRY)
+		loop.reading_us = tk_now_us();
 	for (;;)
 	{
 		/* Look before anything is read: what commits after a changed definition goes by the new one. */
@@ -153,6 +157,7 @@ read_until_dry(uint64_t limit)
 				return false;
 		}
 	}
+	loop.reading_us = TK_DRY;
 	return true;
 }
 
@@ -251,6 +256,7 @@ tk_run(void)
 {
 	loop.dry_limit = loop.slot_wanted = 0;
 	loop.dry_at = 0;
+	loop.reading_us = TK_DRY;
 	loop.uncovered = false;
 	tk_mend_init();
 	tk_begin_running();

@@ -119,6 +119,13 @@ tk_cpu_us(void)
 	return sim.now / 100;
 }
 
+/* The machine is saturated and half idle by turns. */
+int
+tk_idle_percent(void)
+{
+	return sim.now / SECOND % 2 == 0 ? 0 : 50;
+}
+
 int64_t
 tk_deadline_in(int64_t ms)
 {

@@ -11,6 +11,9 @@
 /* A clock value as on a server that has been running for a while */
 #define NOW (INT64_C(1000) * SECOND)
 
+/* There has been WAL to read for a long time. */
+#define BEHIND 0
+
 /*
  * The legal moves, written by hand a second time.  Rows are "from" and columns
  * are "to", both in the order none, open, triggered, acknowledged, prepared,
@@ -123,8 +126,8 @@ only_an_open_checkpoint_comes_due(void)
 
 		checkpoint.state = (TkCheckpointState) state;
 		checkpoint.records = 5000;
-		CHECK_INT(tk_checkpoint_due(&checkpoint, &usual, 0, NOW + SECOND, true, true, false), open);
-		CHECK_INT(tk_checkpoint_due(&checkpoint, &usual, 0, NOW + SECOND, false, false, false), open);
+		CHECK_INT(tk_checkpoint_due(&checkpoint, &usual, 0, NOW + SECOND, TK_DRY, true, false), open);
+		CHECK_INT(tk_checkpoint_due(&checkpoint, &usual, 0, NOW + SECOND, BEHIND, false, false), open);
 		CHECK_INT(tk_checkpoint_delay(&checkpoint, &usual, NOW, NOW), open ? 100 * MS : -1);
 	}
 }
@@ -135,11 +138,11 @@ a_lone_commit_is_sent_at_once(void)
 	TkCheckpoint checkpoint = open_since(NOW);
 
 	/* the first checkpoint of all */
-	CHECK(tk_checkpoint_due(&checkpoint, &usual, 0, NOW, true, false, false));
+	CHECK(tk_checkpoint_due(&checkpoint, &usual, 0, NOW, TK_DRY, false, false));
 	CHECK_INT(tk_checkpoint_delay(&checkpoint, &usual, 0, NOW), 0);
 
 	/* the previous checkpoint was an interval ago, so this one needs no delay */
-	CHECK(tk_checkpoint_due(&checkpoint, &usual, NOW - 100 * MS, NOW, true, false, false));
+	CHECK(tk_checkpoint_due(&checkpoint, &usual, NOW - 100 * MS, NOW, TK_DRY, false, false));
 	CHECK_INT(tk_checkpoint_delay(&checkpoint, &usual, NOW - 100 * MS, NOW), 0);
 	CHECK_INT(tk_checkpoint_delay(&checkpoint, &usual, NOW - SECOND, NOW), 0);
 }
@@ -149,11 +152,11 @@ commits_in_quick_succession_wait_for_the_interval(void)
 {
 	TkCheckpoint checkpoint = open_since(NOW);
 
-	CHECK(!tk_checkpoint_due(&checkpoint, &usual, NOW - 1, NOW, true, false, false));
+	CHECK(!tk_checkpoint_due(&checkpoint, &usual, NOW - 1, NOW, TK_DRY, false, false));
 	CHECK_INT(tk_checkpoint_delay(&checkpoint, &usual, NOW - 1, NOW), 100 * MS - 1);
-	CHECK(!tk_checkpoint_due(&checkpoint, &usual, NOW - 1, NOW + 100 * MS - 2, true, false, false));
+	CHECK(!tk_checkpoint_due(&checkpoint, &usual, NOW - 1, NOW + 100 * MS - 2, TK_DRY, false, false));
 	CHECK_INT(tk_checkpoint_delay(&checkpoint, &usual, NOW - 1, NOW + 100 * MS - 2), 1);
-	CHECK(tk_checkpoint_due(&checkpoint, &usual, NOW - 1, NOW + 100 * MS - 1, true, false, false));
+	CHECK(tk_checkpoint_due(&checkpoint, &usual, NOW - 1, NOW + 100 * MS - 1, TK_DRY, false, false));
 	CHECK_INT(tk_checkpoint_delay(&checkpoint, &usual, NOW - 1, NOW + 100 * MS - 1), 0);
 }
 
@@ -162,17 +165,17 @@ a_stream_that_never_runs_dry_is_cut_an_interval_after_its_first_record(void)
 {
 	TkCheckpoint checkpoint = open_since(NOW);
 
-	CHECK(!tk_checkpoint_due(&checkpoint, &usual, NOW - SECOND, NOW, false, false, false));
-	CHECK(!tk_checkpoint_due(&checkpoint, &usual, NOW - SECOND, NOW + 100 * MS - 1, false, false, false));
-	CHECK(tk_checkpoint_due(&checkpoint, &usual, NOW - SECOND, NOW + 100 * MS, false, false, false));
+	CHECK(!tk_checkpoint_due(&checkpoint, &usual, NOW - SECOND, NOW, BEHIND, false, false));
+	CHECK(!tk_checkpoint_due(&checkpoint, &usual, NOW - SECOND, NOW + 100 * MS - 1, BEHIND, false, false));
+	CHECK(tk_checkpoint_due(&checkpoint, &usual, NOW - SECOND, NOW + 100 * MS, BEHIND, false, false));
 
 	/* the same for the first checkpoint of all, before which none was triggered */
-	CHECK(!tk_checkpoint_due(&checkpoint, &usual, 0, NOW + 100 * MS - 1, false, false, false));
-	CHECK(tk_checkpoint_due(&checkpoint, &usual, 0, NOW + 100 * MS, false, false, false));
+	CHECK(!tk_checkpoint_due(&checkpoint, &usual, 0, NOW + 100 * MS - 1, BEHIND, false, false));
+	CHECK(tk_checkpoint_due(&checkpoint, &usual, 0, NOW + 100 * MS, BEHIND, false, false));
 
 	/* but not before the interval has passed */
-	CHECK(!tk_checkpoint_due(&checkpoint, &usual, NOW + 50 * MS, NOW + 120 * MS, false, false, false));
-	CHECK(tk_checkpoint_due(&checkpoint, &usual, NOW + 50 * MS, NOW + 150 * MS, false, false, false));
+	CHECK(!tk_checkpoint_due(&checkpoint, &usual, NOW + 50 * MS, NOW + 120 * MS, BEHIND, false, false));
+	CHECK(tk_checkpoint_due(&checkpoint, &usual, NOW + 50 * MS, NOW + 150 * MS, BEHIND, false, false));
 }
 
 /*
@@ -196,7 +199,7 @@ a_busy_stream_makes_at_most_one_checkpoint_an_interval(void)
 			if (checkpoint.state == TK_CHECKPOINT_NONE)
 				tk_checkpoint_move(&checkpoint, TK_CHECKPOINT_OPEN, now);
 			checkpoint.records++;
-			if (tk_checkpoint_due(&checkpoint, &usual, last, now, dry, false, false))
+			if (tk_checkpoint_due(&checkpoint, &usual, last, now, dry ? TK_DRY : BEHIND, false, false))
 			{
 				CHECK(last == 0 || now - last >= 100 * MS);
 				last = now;
@@ -223,17 +226,17 @@ a_large_checkpoint_is_closed_early(void)
 	TkCheckpoint checkpoint = open_since(NOW);
 
 	checkpoint.records = 999;
-	CHECK(!tk_checkpoint_due(&checkpoint, &usual, NOW, NOW, false, false, false));
+	CHECK(!tk_checkpoint_due(&checkpoint, &usual, NOW, NOW, BEHIND, false, false));
 	checkpoint.records = 1000;
-	CHECK(tk_checkpoint_due(&checkpoint, &usual, NOW, NOW, false, false, false));
+	CHECK(tk_checkpoint_due(&checkpoint, &usual, NOW, NOW, BEHIND, false, false));
 
 	checkpoint.records = 1;
 	checkpoint.bytes = 999999;
-	CHECK(!tk_checkpoint_due(&checkpoint, &usual, NOW, NOW, false, false, false));
+	CHECK(!tk_checkpoint_due(&checkpoint, &usual, NOW, NOW, BEHIND, false, false));
 	checkpoint.bytes = 1000000;
-	CHECK(tk_checkpoint_due(&checkpoint, &usual, NOW, NOW, false, false, false));
+	CHECK(tk_checkpoint_due(&checkpoint, &usual, NOW, NOW, BEHIND, false, false));
 	checkpoint.bytes = 5000000;
-	CHECK(tk_checkpoint_due(&checkpoint, &usual, NOW, NOW, true, false, false));
+	CHECK(tk_checkpoint_due(&checkpoint, &usual, NOW, NOW, TK_DRY, false, false));
 }
 
 static void
@@ -241,12 +244,12 @@ a_wanted_checkpoint_does_not_wait_for_the_interval(void)
 {
 	TkCheckpoint checkpoint = open_since(NOW);
 
-	CHECK(tk_checkpoint_due(&checkpoint, &usual, NOW, NOW, true, true, false));
-	CHECK(tk_checkpoint_due(&checkpoint, &usual, NOW, NOW, false, true, false));
+	CHECK(tk_checkpoint_due(&checkpoint, &usual, NOW, NOW, TK_DRY, true, false));
+	CHECK(tk_checkpoint_due(&checkpoint, &usual, NOW, NOW, BEHIND, true, false));
 
 	/* without a record there is no checkpoint to take */
 	tk_checkpoint_move(&checkpoint, TK_CHECKPOINT_TRIGGERED, NOW);
-	CHECK(!tk_checkpoint_due(&checkpoint, &usual, NOW, NOW, true, true, false));
+	CHECK(!tk_checkpoint_due(&checkpoint, &usual, NOW, NOW, TK_DRY, true, false));
 }
 
 static void
@@ -255,9 +258,9 @@ one_that_has_to_wait_for_another_is_closed_only_when_full(void)
 	const TkCheckpointPolicy at_once = {.max_records = 1000,.max_bytes = 1000000};
 	TkCheckpoint checkpoint = open_since(NOW);
 
-	CHECK(!tk_checkpoint_due(&checkpoint, &at_once, 0, NOW + SECOND, true, true, true));
+	CHECK(!tk_checkpoint_due(&checkpoint, &at_once, 0, NOW + SECOND, TK_DRY, true, true));
 	checkpoint.records = 1000;
-	CHECK(tk_checkpoint_due(&checkpoint, &at_once, 0, NOW + SECOND, false, false, true));
+	CHECK(tk_checkpoint_due(&checkpoint, &at_once, 0, NOW + SECOND, BEHIND, false, true));
 }
 
 static void
@@ -266,22 +269,22 @@ interval_0_is_as_soon_as_the_one_before_is_done(void)
 	const TkCheckpointPolicy at_once = {.max_records = 1000,.max_bytes = 1000000};
 	TkCheckpoint checkpoint = open_since(NOW);
 
-	CHECK(tk_checkpoint_due(&checkpoint, &at_once, 0, NOW, true, false, false));
-	CHECK(tk_checkpoint_due(&checkpoint, &at_once, NOW, NOW, true, false, false));
+	CHECK(tk_checkpoint_due(&checkpoint, &at_once, 0, NOW, TK_DRY, false, false));
+	CHECK(tk_checkpoint_due(&checkpoint, &at_once, NOW, NOW, TK_DRY, false, false));
 	CHECK_INT(tk_checkpoint_delay(&checkpoint, &at_once, NOW, NOW), 0);
 
 	/* A stream without a pause isn't cut after every transaction, but it never waits long. */
-	CHECK(!tk_checkpoint_due(&checkpoint, &at_once, NOW - SECOND, NOW, false, false, false));
-	CHECK(tk_checkpoint_due(&checkpoint, &at_once, NOW - SECOND, NOW + 50 * MS, false, false, false));
+	CHECK(!tk_checkpoint_due(&checkpoint, &at_once, NOW - SECOND, NOW, BEHIND, false, false));
+	CHECK(tk_checkpoint_due(&checkpoint, &at_once, NOW - SECOND, NOW + 50 * MS, BEHIND, false, false));
 	checkpoint.records = 1000;
-	CHECK(tk_checkpoint_due(&checkpoint, &at_once, NOW, NOW, false, false, false));
+	CHECK(tk_checkpoint_due(&checkpoint, &at_once, NOW, NOW, BEHIND, false, false));
 }
 
 static const TkCheckpointPolicy adapting = {.interval_us = 100 * MS,.adapts = true,.max_records = 1000,.max_bytes = 1000000};
 
 /* Returns the interval that a steady stream of commits settles at.  A checkpoint needs 1.2 ms, a transaction 15 us. */
 static int64_t
-settled_interval(int64_t commits_per_second)
+settled_interval(int64_t commits_per_second, int idle_percent)
 {
 	int64_t		gap = SECOND / commits_per_second;
 	int64_t		owed = 0;
@@ -291,7 +294,8 @@ settled_interval(int64_t commits_per_second)
 	{
 		int64_t		elapsed = interval > gap ? interval : gap;
 
-		interval = tk_checkpoint_interval(&adapting, &owed, elapsed, 1200 + 15 * (elapsed / gap), elapsed / gap);
+		interval = tk_checkpoint_interval(&adapting, &owed, elapsed, 1200 + 15 * (elapsed / gap), elapsed / gap,
+										  idle_percent);
 	}
 	return interval;
 }
@@ -301,28 +305,69 @@ an_interval_that_adapts_follows_the_load(void)
 {
 	int64_t		owed = 0;
 
-	CHECK_INT(settled_interval(1), 0);
-	CHECK_INT(settled_interval(100), 0);
-	CHECK_INT(settled_interval(200), 0);
-	CHECK_INT(settled_interval(300), 4 * 1215);
-	CHECK(settled_interval(1000) > 5 * MS && settled_interval(1000) < 10 * MS);
-	CHECK(settled_interval(2000) > 10 * MS && settled_interval(2000) < 100 * MS);
-	CHECK_INT(settled_interval(3000), 100 * MS);
+	CHECK_INT(settled_interval(1, 0), 0);
+	CHECK_INT(settled_interval(100, 0), 0);
+	CHECK_INT(settled_interval(200, 0), 0);
+	CHECK_INT(settled_interval(300, 0), 4 * 1215);
+	CHECK(settled_interval(1000, 0) > 5 * MS && settled_interval(1000, 0) < 10 * MS);
+	CHECK(settled_interval(2000, 0) > 10 * MS && settled_interval(2000, 0) < 100 * MS);
+	CHECK_INT(settled_interval(3000, 0), 100 * MS);
 
 	/* after a pause, although the process has done this and that meanwhile */
 	owed = 100 * MS;
-	CHECK_INT(tk_checkpoint_interval(&adapting, &owed, 60 * SECOND, 100 * MS, 1), 0);
+	CHECK_INT(tk_checkpoint_interval(&adapting, &owed, 60 * SECOND, 100 * MS, 1, 0), 0);
 
 	/* The pause has earned credit for 25 checkpoints of 1 ms, and no more. */
 	for (int i = 0; i < 25; i++)
-		CHECK_INT(tk_checkpoint_interval(&adapting, &owed, 0, MS, 1), 0);
-	CHECK_INT(tk_checkpoint_interval(&adapting, &owed, 0, MS, 1), 4 * MS);
+		CHECK_INT(tk_checkpoint_interval(&adapting, &owed, 0, MS, 1, 0), 0);
+	CHECK_INT(tk_checkpoint_interval(&adapting, &owed, 0, MS, 1, 0), 4 * MS);
 
 	/* a stream of large transactions, and the time after it */
-	CHECK_INT(tk_checkpoint_interval(&adapting, &owed, 100 * MS, 150 * MS, 1), 100 * MS);
-	CHECK_INT(tk_checkpoint_interval(&adapting, &owed, 100 * MS, 400, 1), 1600);
+	CHECK_INT(tk_checkpoint_interval(&adapting, &owed, 100 * MS, 150 * MS, 1, 0), 100 * MS);
+	CHECK_INT(tk_checkpoint_interval(&adapting, &owed, 100 * MS, 400, 1, 0), 1600);
 
-	CHECK_INT(tk_checkpoint_interval(&usual, &owed, SECOND, 400, 1), 100 * MS);
+	CHECK_INT(tk_checkpoint_interval(&usual, &owed, SECOND, 400, 1, 0), 100 * MS);
+}
+
+static void
+nobody_waits_long_while_cores_are_idle(void)
+{
+	int64_t		owed = 100 * MS;
+
+	CHECK_INT(settled_interval(100, 80), 0);
+	CHECK_INT(settled_interval(300, 80), 4 * 1215);
+	CHECK_INT(settled_interval(10000, 80), 10 * MS);
+	CHECK_INT(settled_interval(10000, 25), 10 * MS);
+	CHECK_INT(settled_interval(10000, 20), 40 * MS);
+	CHECK_INT(settled_interval(10000, 10), 100 * MS);
+
+	/* The debts of a saturated time end with it, and an explicit interval is what it says. */
+	CHECK_INT(tk_checkpoint_interval(&adapting, &owed, 100 * MS, 20 * MS, 100, 50), 10 * MS);
+	CHECK_INT(tk_checkpoint_interval(&usual, &owed, 100 * MS, 20 * MS, 100, 50), 100 * MS);
+}
+
+static void
+what_has_committed_during_the_interval_is_in_its_checkpoint(void)
+{
+	TkCheckpoint checkpoint = open_since(NOW);
+	int64_t		end = NOW + 100 * MS;
+
+	CHECK(!tk_checkpoint_due(&checkpoint, &usual, NOW, end + 5 * MS, end, false, false));
+	CHECK(tk_checkpoint_due(&checkpoint, &usual, NOW, end + 5 * MS, TK_DRY, false, false));
+
+	/* unless that turns out to be a backlog */
+	CHECK(tk_checkpoint_due(&checkpoint, &usual, NOW, end + 20 * MS, end, false, false));
+}
+
+static void
+a_backlog_has_large_checkpoints_although_cores_are_idle(void)
+{
+	const TkCheckpointPolicy shortened = {.interval_us = 10 * MS,.backlog_us = 100 * MS,.max_records = 9,.max_bytes = 999};
+	TkCheckpoint checkpoint = open_since(NOW);
+
+	CHECK(!tk_checkpoint_due(&checkpoint, &shortened, NOW, NOW + 99 * MS, BEHIND, false, false));
+	CHECK(tk_checkpoint_due(&checkpoint, &shortened, NOW, NOW + 100 * MS, BEHIND, false, false));
+	CHECK(tk_checkpoint_due(&checkpoint, &shortened, NOW, NOW + 10 * MS, TK_DRY, false, false));
 }
 
 /* Lets the pace learn from a checkpoint that a snapshot has shared with the stream. */
@@ -391,6 +436,9 @@ main(void)
 	states_have_names();
 	only_an_open_checkpoint_comes_due();
 	an_interval_that_adapts_follows_the_load();
+	nobody_waits_long_while_cores_are_idle();
+	what_has_committed_during_the_interval_is_in_its_checkpoint();
+	a_backlog_has_large_checkpoints_although_cores_are_idle();
 	a_snapshot_is_paced_in_round_trips();
 	a_snapshot_makes_up_for_a_lag_but_not_for_an_outage();
 	a_lone_commit_is_sent_at_once();

@@ -1,0 +1,14 @@
+/*
+ * machine_load.h
+ *	  How busy the machine's cores are.  Pure C.
+ */
+#ifndef TK_MACHINE_LOAD_H
+#define TK_MACHINE_LOAD_H
+
+/*
+ * Returns the percentage of all cores' time that was idle between the last two looks at it.  A call looks again if that
+ * is a quarter of a second ago.  Where the system doesn't tell, it is 0.  Limits of a container aren't considered.
+ */
+extern int	tk_idle_percent(void);
+
+#endif							/* TK_MACHINE_LOAD_H */
