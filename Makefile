@@ -188,7 +188,7 @@ bench-short:
 	@test/install bench && test/bench/run --short
 
 peers:
-	@test/install peers && test/bench/run --rounds 1 peers
+	@test/install peers && test/bench/run peers
 
 figures:
 	@test/bench/publish

@@ -12,6 +12,8 @@
  *		moment, in which no record may arrive a second time.  It writes the times
  *		of arrival to the file ARRIVALS, as text in the order of the ids; "" for
  *		no file.  With a file it prints "ready" once it has read the older records.
+ *	follow TOPIC FIRST LAST ARRIVALS
+ *		The same from the present end of the topic.
  *	scan TOPIC N
  *		Reads N records, does nothing with them, and measures the time from the
  *		first to the last: the maximal speed of a consumer.
@@ -196,7 +198,7 @@ admin(const char *what, const char *topic)
  */
 
 static rd_kafka_t *
-consumer(const char *topic, bool tells_ends)
+consumer(const char *topic, int64_t offset, bool tells_ends)
 {
 	rd_kafka_conf_t *conf = rd_kafka_conf_new();
 	rd_kafka_topic_partition_list_t *list;
@@ -216,7 +218,7 @@ consumer(const char *topic, bool tells_ends)
 	rd_kafka_poll_set_consumer(rk);
 	list = list_topics(rk, topic);
 	for (int i = 0; i < list->cnt; i++)
-		list->elems[i].offset = RD_KAFKA_OFFSET_BEGINNING;
+		list->elems[i].offset = offset;
 	rd_kafka_assign(rk, list);
 	rd_kafka_topic_partition_list_destroy(list);
 	return rk;
@@ -249,7 +251,7 @@ next_record(rd_kafka_t *rk)
 static void
 scan_topic(const char *topic, long n)
 {
-	rd_kafka_t *rk = consumer(topic, false);
+	rd_kafka_t *rk = consumer(topic, RD_KAFKA_OFFSET_BEGINNING, false);
 	double		begun = 0;
 	long		got = 0;
 	int			in_vain = 0;
@@ -314,9 +316,9 @@ last_id_of_topic(const rd_kafka_message_t *m)
 }
 
 static void
-read_topic(const char *topic, long first, long last, const char *arrivals)
+read_topic(const char *topic, int64_t offset, long first, long last, const char *arrivals)
 {
-	rd_kafka_t *rk = consumer(topic, *arrivals != '\0');
+	rd_kafka_t *rk = consumer(topic, offset, *arrivals != '\0');
 	long		wanted = last - first + 1;
 	unsigned char *seen = calloc(wanted, 1);
 	double	   *arrived_at = calloc(wanted, sizeof(double));
@@ -330,6 +332,7 @@ read_topic(const char *topic, long first, long last, const char *arrivals)
 	long		backward = 0;
 	long		records = 0;
 	long		offsets = 0;
+	long		skipped = 0;
 
 	while (now() - heard < (got < wanted ? PATIENCE_S : QUIET_S))
 	{
@@ -340,8 +343,9 @@ read_topic(const char *topic, long first, long last, const char *arrivals)
 		if (m == NULL)
 			continue;
 		heard = arrived;
-		records++;
-		offsets = m->offset + 1;
+		if (records++ == 0 && offset == RD_KAFKA_OFFSET_END)
+			skipped = m->offset;
+		offsets = m->offset + 1 - skipped;
 		memcpy(text, m->payload, m->len);
 		text[m->len] = '\0';
 		id = text[0] == '\0' ? find_avro_id(m->key, m->key_len) : find_id(text);
@@ -401,7 +405,7 @@ static long nsamples = 0;
 static void
 load_samples(const char *topic)
 {
-	rd_kafka_t *rk = consumer(topic, false);
+	rd_kafka_t *rk = consumer(topic, RD_KAFKA_OFFSET_BEGINNING, false);
 	double		heard = now();
 
 	while (nsamples < SAMPLES && now() - heard < (nsamples ? QUIET_S : PATIENCE_S))
@@ -609,7 +613,9 @@ main(int argc, char **argv)
 		printf("{}\n");
 	}
 	else if (argc == 6 && strcmp(what, "read") == 0)
-		read_topic(argv[2], atol(argv[3]), atol(argv[4]), argv[5]);
+		read_topic(argv[2], RD_KAFKA_OFFSET_BEGINNING, atol(argv[3]), atol(argv[4]), argv[5]);
+	else if (argc == 6 && strcmp(what, "follow") == 0)
+		read_topic(argv[2], RD_KAFKA_OFFSET_END, atol(argv[3]), atol(argv[4]), argv[5]);
 	else if (argc == 4 && strcmp(what, "scan") == 0)
 		scan_topic(argv[2], atol(argv[3]));
 	else if (argc == 6 && strcmp(what, "produce") == 0)
@@ -623,8 +629,8 @@ main(int argc, char **argv)
 		commit_one_by_one(argv[2], atol(argv[4]), atof(argv[5]));
 	}
 	else
-		die("usage", "create|delete TOPIC, read TOPIC FIRST LAST ARRIVALS, scan TOPIC N, produce TOPIC SAMPLE N TXN, "
-			"commit TOPIC SAMPLE N PAUSE_MS");
+		die("usage", "create|delete TOPIC, read|follow TOPIC FIRST LAST ARRIVALS, scan TOPIC N, "
+			"produce TOPIC SAMPLE N TXN, commit TOPIC SAMPLE N PAUSE_MS");
 	fflush(stdout);
 	_exit(0);					/* destroying the clients properly would only take time */
 }

@@ -6,7 +6,8 @@ same WAL.
 import dataclasses
 from collections.abc import Callable
 
-from pipelines import PATIENCE_S, create_pipeline, database, drain, drop_pipeline, pause, pgoutput_cpu
+from pipelines import (PATIENCE_S, create_pipeline, database, drain, drop_pipeline, pause, pgoutput_cpu,
+                       warm_broker_for_bulk)
 from results import medians
 from servers import note, sql
 from workload import load, set_up
@@ -38,7 +39,7 @@ WORKLOADS = {
     "open_ddl": Workload("{size:,} DDL commits beside an open transaction", "open_ddl", 10_000,
                          lambda size: size // 100 + 1),
     "tenants": Workload("a migration of {size:,} tables, one in 20 published", "tenants", 5_000),
-    "savepoints": Workload("{size:,} savepoints", "savepoints", 100_000, bounded_memory=False),
+    "savepoints": Workload("{size:,} savepoints", "savepoints", 100_000),
     "savepoints_10x": Workload("{size:,} savepoints", "savepoints", 1_000_000, bounded_memory=False),
 }
 FOR_SIZING = "narrow", "single", "wide", "large", "updates", "documents"
@@ -76,6 +77,11 @@ def measure_workload(settings, name, workload, size):
 
 def measure(settings, results):
     found, titles = {}, {}
+    with database("warm"):
+        rows = settings.scaled(WORKLOADS["narrow"].size)
+        set_up("large", rows)
+        load("large", rows)
+        warm_broker_for_bulk(rows)
     for name in settings.workloads:
         workload = WORKLOADS[name]
         size = settings.scaled(workload.size)
@@ -96,4 +102,4 @@ def measure(settings, results):
         results.at_most(f"elapsed time: {titles['savepoints_10x']} / {titles['savepoints']}",
                         found["savepoints_10x"]["seconds"] / found["savepoints"]["seconds"], 15)
     if bounded := [row for name, row in found.items() if WORKLOADS[name].bounded_memory]:
-        results.memory("all workloads but savepoints", bounded)
+        results.memory("all workloads but a million savepoints", bounded)

@@ -3,25 +3,27 @@
 A checkpoint needs three round trips, one after the other: the partitions join the transaction, its records are written,
 and it is committed. So a row that commits at any moment of a checkpoint is visible after 1.5 + 3 of them on average.
 
-Also the rate of a snapshot with such a broker, alone and beside a stream of commits.
+Also the rate of a snapshot with such a broker, alone and beside a stream of commits, and that of librdkafka alone.
 """
 import queue
 import socket
 import subprocess
 import threading
 import time
+from typing import Any
 
 from commits import COLUMNS, INSERT, RATE, TICKS, create_ticks, measure_latency, warm_broker_for_commits
-from pipelines import check_records, create_pipeline, create_server, database, drop_pipeline, wait_for, worker_pid
+from pipelines import (check_records, create_pipeline, create_server, database, drop_pipeline, kafka_alone, wait_for,
+                       worker_pid)
 from results import median_ratio, medians_by_label
 from servers import kafka, note, servers, sql, wait_until
 from workload import load, set_up
 
 ROUND_TRIPS_MS = 5, 20, 80
 WARM_UP_S = 20
-RUN_S = 6
+RUN_S = 4
 SNAPSHOT_ROUND_TRIP_MS = 60
-SNAPSHOT_ROWS = 600_000
+SNAPSHOT_ROWS = 150_000  # for each partition
 SNAPSHOT_PARTITIONS = {"1 partition": 1, "4 partitions": 4}
 BUSY_RATE = 1000  # commits a second
 
@@ -97,22 +99,42 @@ def measure_snapshot(name: str, rows: int, partitions: int) -> dict:
     wait_until(f"pipeline {name} has finished its snapshot", has_finished, pause=0.2)
     wait_for(name)
     exact = partitions > 1 or check_records(name + ".public.orders", rows)["exact"]  # It reads one partition.
-    drop_pipeline(name)
     return {"rate": rates[-1], "exact": exact}
 
 
-def measure_snapshots(number: int, rows: int) -> dict:
-    found = {}
+def measure_snapshots(proxy: Proxy, number: int, rows: int, partitions: int) -> dict:
+    name = f"idle_{partitions}_{number}"
+    sql("TRUNCATE ticks")
+    idle = measure_snapshot(name, rows, partitions)
+    found = {"idle_rate": idle["rate"]}
+    if partitions == 1:  # In one transaction, because two at a time would not keep the order.
+        alone = kafka_alone("produce", name + ".public.orders", rows, rows, broker=proxy.address)
+        found["alone_rate"] = rows / alone["seconds"]
+    drop_pipeline(name)
+
+    name = f"busy_{partitions}_{number}"
+    commits = servers.child(servers.bindir + "/pgbench", "-n", "-f", servers.write("script.sql", INSERT), "-c", "4",
+                            "-T", "600", "-R", str(BUSY_RATE), stdout=subprocess.DEVNULL)
+    busy = measure_snapshot(name, rows, partitions)
+    commits.terminate()
+    commits.wait()
+    drop_pipeline(name)
+    return {**found, "busy_rate": busy["rate"], "exact": idle["exact"] and busy["exact"]}
+
+
+def measure_snapshot_rounds(settings: Any, proxy: Proxy) -> list[dict]:
+    rounds: list[dict] = [{} for _ in range(settings.rounds)]
+    set_up("large", 0)
+    proxy.round_trip_s = SNAPSHOT_ROUND_TRIP_MS / 1000
     for label, partitions in SNAPSHOT_PARTITIONS.items():
-        sql("TRUNCATE ticks")
-        idle = measure_snapshot(f"idle_{partitions}_{number}", rows, partitions)
-        commits = servers.child(servers.bindir + "/pgbench", "-n", "-f", servers.write("script.sql", INSERT), "-c", "4",
-                                "-T", "600", "-R", str(BUSY_RATE), stdout=subprocess.DEVNULL)
-        busy = measure_snapshot(f"busy_{partitions}_{number}", rows, partitions)
-        commits.terminate()
-        commits.wait()
-        found[label] = {"idle_rate": idle["rate"], "busy_rate": busy["rate"], "exact": idle["exact"] and busy["exact"]}
-    return found
+        note(f"snapshots into {label}")
+        rows = settings.scaled(SNAPSHOT_ROWS * partitions)
+        sql("TRUNCATE orders")
+        load("large", rows)
+        for number, found in enumerate(rounds):
+            found[label] = measure_snapshots(proxy, number, rows, partitions)
+    proxy.round_trip_s = 0
+    return rounds
 
 
 def measure(settings, results):
@@ -128,13 +150,7 @@ def measure(settings, results):
             rounds.append(measure_round(proxy, RUN_S * settings.scale))
         proxy.round_trip_s = 0
         drop_pipeline("distant")
-        note("snapshots")
-        rows = settings.scaled(SNAPSHOT_ROWS)
-        set_up("large", rows)
-        load("large", rows)
-        proxy.round_trip_s = SNAPSHOT_ROUND_TRIP_MS / 1000
-        snapshots = [measure_snapshots(number, rows) for number in range(settings.rounds)]
-        proxy.round_trip_s = 0
+        snapshots = measure_snapshot_rounds(settings, proxy)
     found = medians_by_label(rounds)
     results.table("distance", f"By the broker's round trip, at {RATE} commits a second with checkpoint_interval 0",
                   found, [*COLUMNS[:3], ("median in round trips", "round_trips", "{:.1f}"), COLUMNS[4]])
@@ -142,8 +158,10 @@ def measure(settings, results):
         results.at_most(f"median latency with a round trip of {label} / 4.5 round trips", run["round_trips"] / 4.5, 2)
     results.table("distant_snapshot", f"Rows a second of a snapshot, with a round trip of {SNAPSHOT_ROUND_TRIP_MS} ms",
                   medians_by_label(snapshots),
-                  [("alone", "idle_rate", "{:,.0f}"),
-                   (f"beside {BUSY_RATE:,} commits a second", "busy_rate", "{:,.0f}")])
+                  [("alone", "idle_rate", "{:,.0f}"), (f"beside {BUSY_RATE:,} commits a second", "busy_rate", "{:,.0f}"),
+                   ("librdkafka alone", "alone_rate", "{:,.0f}")])
+    results.at_least("distant snapshot, 1 partition / librdkafka alone",
+                     median_ratio(snapshots, ("1 partition", "idle_rate"), ("1 partition", "alone_rate")), 0.8)
     for label in SNAPSHOT_PARTITIONS:
         results.at_least(f"distant snapshot, {label}: beside commits / alone",
                          median_ratio(snapshots, (label, "busy_rate"), (label, "idle_rate")), 0.5)

@@ -1,21 +1,27 @@
-"""The time from a commit to its record, also during a snapshot, and what an idle pipeline costs."""
+"""The time from a commit to its record, also under load and during a snapshot, and what an idle pipeline costs."""
 import concurrent.futures
+import statistics
 import time
 
+import loads
 from commits import (COLUMNS, INSERT, RATE, TICKS, create_ticks, measure_latency, percentiles, pgbench_log,
                      warm_broker_for_commits)
-from pipelines import create_pipeline, database, drop_pipeline, kafka_alone, wait_for, wait_for_snapshot, worker_pid
-from results import medians_by_label
+from pipelines import (create_pipeline, database, drop_pipeline, kafka_alone, wait_for, wait_for_snapshot,
+                       warm_broker_for_bulk, worker_pid)
+from results import median_ratio, medians_by_label
 from servers import kafka, note, servers, sql, wait_until
 from usage import Meter, profiled
 from workload import load, set_up
 
-WARM_UP_S = 40
-RUN_S = 20
+WARM_UP_S = 30
+RUN_S = 10
+LOAD_S = 5
 IDLE_S = 10
-SNAPSHOT_ROWS = 3_000_000
+SNAPSHOT_ROWS = 2_000_000
 DEFAULT = "default options"
+ZERO = "checkpoint_interval 0"
 DURING = "default options, during a snapshot"
+BARE = "librdkafka alone, a transaction of one record"
 
 
 def start_pipeline(name, what=TICKS, **options):
@@ -28,23 +34,33 @@ def measure_pipeline(settings, name, seconds, **more):
         return measure_latency(f"{name}.public.ticks", lambda: [worker_pid(name)], seconds, **more)
 
 
-def measure_round(settings, number):
-    found, seconds, name = {}, RUN_S * settings.scale, f"latency_zero_{number}"
-    start_pipeline(name, checkpoint_interval=0)
-    zero = measure_pipeline(settings, name, seconds / 2)
-    drop_pipeline(name)
+def measure_loads(settings, name, options, *some):
+    with profiled(settings.perf, name + "_load", worker_pid(name)):
+        return {f"{load}, {options}": loads.measure_load(f"{name}.public.ticks", lambda: [worker_pid(name)], load,
+                                                         LOAD_S * settings.scale) for load in some}
 
-    name = f"latency_default_{number}"
+
+def measure_round(settings, number):
+    """Returns the runs with single commits, and those under load."""
+    found, seconds, name = {}, RUN_S * settings.scale, f"latency_default_{number}"
     start_pipeline(name)
     found[DEFAULT] = measure_pipeline(settings, name, seconds)
-    found["checkpoint_interval 0"] = zero
+    found[BARE] = kafka_alone("commit", f"{name}.public.ticks", settings.scaled(500), 1000 // RATE)
     _, durations = pgbench_log(f"{INSERT}SELECT kafka.wait_for(pipeline => '{name}');\n", settings.scaled(300))
     found["an INSERT and wait_for(), as the client sees them"] = percentiles(durations)
-    found["librdkafka alone, a transaction of one record"] = kafka_alone(
-        "commit", f"{name}.public.ticks", settings.scaled(300), 1000 // RATE)
+    loaded = measure_loads(settings, name, DEFAULT, loads.QUIET, loads.BUSY)
     drop_pipeline(name)
     sql("TRUNCATE ticks")
-    return found
+
+    name = f"latency_zero_{number}"
+    start_pipeline(name, checkpoint_interval=0)
+    found[ZERO] = measure_pipeline(settings, name, seconds / 2)
+    loaded |= measure_loads(settings, name, ZERO, loads.BUSY)
+    drop_pipeline(name)
+    sql("TRUNCATE ticks")
+
+    found[DURING] = measure_during_snapshot(settings, f"latency_snapshot_{number}")
+    return found, loaded
 
 
 def await_snapshot_end(name):
@@ -54,14 +70,12 @@ def await_snapshot_end(name):
 
 def measure_during_snapshot(settings, name):
     """Only the commits before the end of the snapshot count."""
-    note("during a snapshot")
-    rows = settings.scaled(SNAPSHOT_ROWS)
-    set_up("large", rows)
-    load("large", rows)
     start_pipeline(name, "tables => '{ticks, orders}'")
     with concurrent.futures.ThreadPoolExecutor() as pool:
         end = pool.submit(await_snapshot_end, name)
-        found = measure_pipeline(settings, name, RUN_S / 4 * settings.scale, warm_up_s=0, counts_until=end.result)
+        found = measure_pipeline(settings, name, RUN_S / 2 * settings.scale, warm_up_s=0, counts_until=end.result)
+    drop_pipeline(name)
+    sql("TRUNCATE ticks")
     return {key: found[key] for key in ("exact", "p50_ms", "p95_ms", "p99_ms", "private_mb")}
 
 
@@ -75,6 +89,8 @@ def count_wal_records(start, end):
 
 def measure_idle(name, seconds):
     note("idle")
+    start_pipeline(name)
+    pgbench_log(INSERT, RATE)
     wait_for(name)
     unsettled = ("SELECT count(*) FROM kafka.checkpoint JOIN kafka.pipeline USING (pipeline_id) "
                  f"WHERE name = '{name}' AND state = 'prepared'")
@@ -84,16 +100,32 @@ def measure_idle(name, seconds):
     return {**meter.stop(), "wal_records": count_wal_records(start, sql("SELECT pg_current_wal_flush_lsn()"))}
 
 
+def warm_broker(settings):
+    rows = settings.scaled(SNAPSHOT_ROWS)
+    set_up("large", rows)
+    load("large", rows)
+    sql("VACUUM orders", "CHECKPOINT")
+    warm_broker_for_bulk(rows // 3)
+    warm_broker_for_commits(WARM_UP_S * settings.scale)
+
+
 def measure(settings, results):
     with database("latency"):
         create_ticks()
-        warm_broker_for_commits(WARM_UP_S * settings.scale)
-        found = medians_by_label([measure_round(settings, number) for number in range(settings.rounds)])
-        found[DURING] = measure_during_snapshot(settings, "latency_snapshot")
-        found["idle"] = measure_idle("latency_snapshot", IDLE_S * settings.scale)
+        warm_broker(settings)
+        single, loaded = zip(*(measure_round(settings, number) for number in range(settings.rounds)), strict=True)
+        found = medians_by_label(single)
+        found["idle"] = measure_idle("latency_idle", IDLE_S * settings.scale)
     results.table("latency", f"From COMMIT to the consumer, at {RATE} commits a second", found, COLUMNS)
+    results.table("load", "From INSERT to the consumer, by commits × rows a transaction", medians_by_label(loaded),
+                  loads.COLUMNS)
+    results.at_most(f"median latency at {loads.BUSY} / at {loads.QUIET}",
+                    median_ratio(loaded, (f"{loads.BUSY}, {DEFAULT}", "p50_ms"),
+                                 (f"{loads.QUIET}, {DEFAULT}", "p50_ms")), 2.5)
+    results.at_most(f"median latency at {RATE} commits a second / a bare Kafka transaction's",
+                    median_ratio(single, (DEFAULT, "p50_ms"), (BARE, "p50_ms")), 1.25)
     results.at_most("median latency during a snapshot, beyond that without one",
-                    found[DURING]["p50_ms"] - found[DEFAULT]["p50_ms"], 20, " ms")
+                    statistics.median(runs[DURING]["p50_ms"] - runs[DEFAULT]["p50_ms"] for runs in single), 20, " ms")
     results.at_most("CPU time of an idle pipeline", found["idle"]["cpu_percent"], 0.5, " %")
     results.at_most("WAL records of an idle pipeline", found["idle"]["wal_records"], 0)
-    results.memory("latency", [run for run in found.values() if "private_mb" in run])
+    results.memory("latency", [run for runs in (found, *loaded) for run in runs.values() if "private_mb" in run])

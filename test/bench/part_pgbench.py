@@ -6,7 +6,7 @@ import time
 from pipelines import create_pipeline, database, drop_pipeline, wait_for, worker_pid
 from results import median_ratio, medians, medians_by_label
 from servers import note, output, pgbench_rate, servers, sql
-from usage import Meter, profiled
+from usage import Meter, idle_percent_since, machine_ticks, profiled
 
 SCALE = 10
 CLIENTS = 4
@@ -41,7 +41,8 @@ def has_exact_records(pipeline):
 
 def run_alone(seconds):
     reset_tables()
-    return {"rate": run_pgbench(seconds)}
+    ticks = machine_ticks()
+    return {"rate": run_pgbench(seconds), "idle_percent": idle_percent_since(ticks)}
 
 
 def run_with_pipeline(settings, name, seconds):
@@ -51,12 +52,13 @@ def run_with_pipeline(settings, name, seconds):
     wait_for(name)
     with profiled(settings.perf, name, worker_pid(name)):
         broker, meter, begun = Meter(servers.broker_pid), Meter(worker_pid(name)), time.monotonic()
+        ticks = machine_ticks()
         rate = run_pgbench(seconds)
-        ended = time.monotonic()
+        ended, idle = time.monotonic(), idle_percent_since(ticks)
         wait_for(name)
         # A pipeline that falls behind must not profit from it, so the time in which it catches up counts.
         rate *= (ended - begun) / (time.monotonic() - begun)
-        found = {"rate": rate, **meter.stop(), "broker_percent": broker.stop()["cpu_percent"]}
+        found = {"rate": rate, "idle_percent": idle, **meter.stop(), "broker_percent": broker.stop()["cpu_percent"]}
     found["exact"] = has_exact_records(name)
     drop_pipeline(name)
     return found
@@ -81,7 +83,7 @@ def measure(settings, results):
     results.table("pgbench", f"pgbench at scale {SCALE} with {CLIENTS} clients", found,
                   [("transactions a second", "rate", "{:,.0f}"), ("worker's CPU, % of a core", "cpu_percent", "{:.1f}"),
                    ("of it main thread", "main_percent", "{:.1f}"), ("broker's CPU", "broker_percent", "{:.1f}"),
-                   ("memory, MB", "private_mb", "{:.0f}")])
+                   ("idle, % of the machine", "idle_percent", "{:.0f}"), ("memory, MB", "private_mb", "{:.0f}")])
     results.at_least("pgbench's transactions a second with a pipeline on all tables / without",
                      median_ratio(rounds, ("with a pipeline", "rate"), ("without a pipeline", "rate")), 0.85)
     results.memory("pgbench", [found["with a pipeline"]])

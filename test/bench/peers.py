@@ -1,18 +1,17 @@
 """Our pipeline, Debezium and Flink CDC behind one interface. All send JSON in Debezium's envelope, exactly once.
 
-prepare(name, publication) makes a slot. send(name, table, publication, for_latency) is a context in which the slot is
-sent to the topic NAME.public.TABLE. It gives the time at which the peer began to read, and a function that lists its
-processes. The start of a JVM is over by then.
+prepare(name, publication, for_latency) makes a slot. send(name, table, publication, for_latency) is a context in which
+the slot is sent to the topic NAME.public.TABLE. It gives a function that lists the peer's processes, once the peer
+reads. For throughput all compress with lz4.
 """
 import contextlib
 import glob
 import json
 import os
-import time
 import urllib.request
 
 from machine import jar_version
-from pipelines import create_pipeline, pause, worker_pid
+from pipelines import create_pipeline, create_server, pause, worker_pid
 from servers import BUILD, TOP, free_port, output, servers, sql, wait_until
 
 JAVA = ["java", "-Xms2g", "-Xmx2g", "-XX:+UseG1GC", "-XX:-UsePerfData",
@@ -21,19 +20,23 @@ JAVA = ["java", "-Xms2g", "-Xmx2g", "-XX:+UseG1GC", "-XX:-UsePerfData",
         "-Dorg.slf4j.simpleLogger.log.org.apache.flink.metrics=error"]
 
 
+def compression(for_latency: bool) -> str:
+    return os.environ["COMPRESSION"] if for_latency else "lz4"
+
+
 class Ours:
     """It has the default options, for throughput and for latency."""
     key, label = "ours", "transactional_kafka"
 
-    def prepare(self, name, publication):
-        create_pipeline(name, f"publication => '{publication}'")
+    def prepare(self, name, publication, for_latency):
+        create_server(name, os.environ["BROKER"], **{"compression.type": compression(for_latency)})
+        create_pipeline(name, f"publication => '{publication}'", server=name)
         pause(name)
 
     @contextlib.contextmanager
     def send(self, name, table, publication, for_latency):
-        begun = time.time()
         sql(f"CALL kafka.resume('{name}')")
-        yield begun, lambda: [worker_pid(name)]
+        yield lambda: [worker_pid(name)]
         sql(f"CALL kafka.drop_pipeline('{name}')")
 
     def close(self):
@@ -56,7 +59,7 @@ def tuned_source(publication, for_latency):
 
 def tuned_producer(for_latency):
     return {"linger.ms": 0 if for_latency else 5, "batch.size": 512 << 10, "buffer.memory": 128 << 20,
-            "compression.type": os.environ["COMPRESSION"]}
+            "compression.type": compression(for_latency)}
 
 
 def start_java(name, *arguments):
@@ -69,7 +72,7 @@ def walsender_pid(slot):
 
 
 class JavaPeer:
-    def prepare(self, name, publication):
+    def prepare(self, name, publication, for_latency):
         sql(f"SELECT pg_create_logical_replication_slot('{name}', 'pgoutput')")
 
     @staticmethod
@@ -77,7 +80,7 @@ class JavaPeer:
         wait_until(f"slot {slot} is read", lambda: walsender_pid(slot) or jvm.poll() is not None)
         if jvm.poll() is not None:
             raise RuntimeError(f"the JVM that should read slot {slot} has ended; its log is in build/bench")
-        return time.time(), lambda: [jvm.pid, walsender_pid(slot)]
+        return lambda: [jvm.pid, walsender_pid(slot)]
 
     @staticmethod
     def drop_slot(slot):

@@ -33,7 +33,7 @@ def database(name):
 def create_server(name, address, **options):
     options["bootstrap.servers"] = address
     if os.environ["COMPRESSION"] != "none":
-        options["compression.type"] = os.environ["COMPRESSION"]
+        options.setdefault("compression.type", os.environ["COMPRESSION"])
     listed = ", ".join(f""""{option}" '{value}'""" for option, value in options.items())
     sql(f"CREATE SERVER {name} FOREIGN DATA WRAPPER transactional_kafka OPTIONS ({listed})")
 
@@ -91,10 +91,10 @@ def flushed_lsn():
     return sql("SELECT pg_current_wal_flush_lsn()")
 
 
-def kafka_alone(command, *arguments):
-    """Runs "produce" or "commit" of bench.c on a new topic."""
+def kafka_alone(command, *arguments, broker=None):
+    """Runs "produce" or "commit" of bench.c on a new topic. "broker" is another address of the broker."""
     kafka("create", "alone")
-    found = kafka(command, "alone", *arguments)
+    found = kafka(command, "alone", *arguments, broker=broker)
     kafka("delete", "alone")
     return found
 
@@ -110,9 +110,9 @@ def warm_broker_for_bulk(rows):
     drop_pipeline("warm")
 
 
-def start_consumer(topic, first, last, arrivals=""):
-    """Starts "read" of bench.c. A topic that ends with a dot stands for all that begin with it."""
-    return servers.child(BUILD + "/bench", "read", topic, str(first), str(last), arrivals, stdout=subprocess.PIPE,
+def start_consumer(topic, first, last, arrivals="", command="read"):
+    """Starts "read" or "follow" of bench.c. A topic that ends with a dot stands for all that begin with it."""
+    return servers.child(BUILD + "/bench", command, topic, str(first), str(last), arrivals, stdout=subprocess.PIPE,
                          text=True)
 
 

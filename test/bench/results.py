@@ -18,8 +18,9 @@ def medians(runs):
 
 
 def medians_by_label(rounds):
-    """Merges rounds that each map labels to runs."""
-    return {label: medians([found[label] for found in rounds]) for label in rounds[0]}
+    """Merges rounds that each map labels to runs. A label that one of them lacks is left out."""
+    return {label: medians([found[label] for found in rounds]) for label in rounds[0]
+            if all(label in found for found in rounds)}
 
 
 def median_ratio(rounds, above, below):

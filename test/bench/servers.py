@@ -58,9 +58,10 @@ def script(text, **variables):
                   input=text)
 
 
-def kafka(*arguments):
+def kafka(*arguments, broker=None):
     """Runs a command of bench.c."""
-    return json.loads(output(BUILD + "/bench", *map(str, arguments)))
+    return json.loads(output(BUILD + "/bench", *map(str, arguments),
+                             env={**os.environ, "BROKER": broker or os.environ["BROKER"]}))
 
 
 def pgbench_rate(seconds, *arguments):

@@ -39,12 +39,19 @@ class Meter(threading.Thread):
         self.pid, self.peak_mb, self.over = pid, 0, threading.Event()
         self.at = time.monotonic()
         self.total, self.main = (0, 0) if since_its_start else (process_cpu(pid), main_thread_cpu(pid))
+        self.history = [(time.time(), self.total)]
         self.start()
 
     def run(self):
-        with contextlib.suppress(OSError):
+        with contextlib.suppress(OSError, RuntimeError):
             while not self.over.wait(0.05):
                 self.peak_mb = max(self.peak_mb, private_mb(self.pid))
+                self.history.append((time.time(), process_cpu(self.pid)))
+
+    def cpu_between(self, begin: float, end: float) -> float:
+        """Returns the CPU seconds between the samples that are nearest to two moments of time.time()."""
+        before, after = (min(self.history, key=lambda sample: abs(sample[0] - moment))[1] for moment in (begin, end))
+        return after - before
 
     def stop(self):
         self.over.set()
@@ -70,6 +77,18 @@ def profiled(perf_options, name, pid):
     perf.send_signal(signal.SIGINT)
     perf.wait()
     note(f"perf report -i {os.path.relpath(path)} --sort comm,dso,symbol")
+
+
+def machine_ticks() -> tuple[int, int]:
+    """Returns the idle time and the whole time of all cores, from an arbitrary start."""
+    with open("/proc/stat") as file:
+        ticks = [int(value) for value in file.readline().split()[1:9]]
+    return ticks[3] + ticks[4], sum(ticks)
+
+
+def idle_percent_since(start: tuple[int, int]) -> float:
+    idle, whole = machine_ticks()
+    return 100 * (idle - start[0]) / (whole - start[1])
 
 
 def read_stat(pid):
