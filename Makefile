@@ -13,10 +13,10 @@
 #   make updates          updates from the binaries of the released versions, which it builds from git's history
 #   make stored-records   writes test/upgrade/records anew, with the binaries of versions 1.1 and 1.2
 #   make demo             shows what it does, on servers of its own
-#   make bench            measures it beside what PostgreSQL and librdkafka alone can do here (doc/performance.md)
+#   make bench            measures it beside what PostgreSQL and librdkafka alone can do here (test/bench/README.md)
 #   make bench-short      the same in five minutes, with one round and smaller sizes
 #   make peers            measures it beside Debezium and Flink CDC (5 minutes)
-#   make figures          writes the last results of these into doc/performance.md, its chart and README.md
+#   make figures          writes the last results of these into the pages and charts that show them
 #   make bounds           the test of large and many at full size (15 minutes, 10 GB of disk); "make check" has it in small
 #   make matrix           all tests with PostgreSQL 14 to 19 and librdkafka 2.0 to 2.14 (as root, with micromamba; three hours)
 #   make packages         Debian packages built, installed, updated and removed in clean Debians (as root; slow at first)
@@ -51,7 +51,7 @@ OBJS = $(C_FILES:.c=.o)
 PGFILEDESC = "transactional_kafka - committed transactions in Kafka, exactly once"
 DOCS := $(filter-out %.md,$(wildcard doc/*))
 PAGES := $(wildcard doc/*.md README.md CHANGELOG.md SECURITY.md)
-LINKED_FILES := $(wildcard LICENSE examples/*.* src/README src/*/README)
+LINKED_FILES := $(wildcard LICENSE examples/*.* src/README src/*/README test/bench/README.md)
 EXTRA_CLEAN = $(OBJS:.o=.d)
 REGRESS = $(patsubst sql/%.sql,%,$(sort $(wildcard sql/*.sql)))
 
