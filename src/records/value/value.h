@@ -76,6 +76,13 @@ extern bool tk_append_debezium_timestamptz(TkBuffer *out, const TkType *type, co
 extern bool tk_append_time_string(TkBuffer *out, const TkType *type, const TkValue *value, int style);
 extern bool tk_append_interval_string(TkBuffer *out, const char *text, size_t len);
 
+/* Returns the number of digits of a second's fraction, from the type modifier of a time or timestamp. */
+static inline int
+tk_time_precision(const TkType *type)
+{
+	return type->typmod < 0 || type->typmod > 6 ? 6 : type->typmod;
+}
+
 /* True if Debezium's number for a time or timestamp counts milliseconds. */
 static inline bool
 tk_counts_ms(const TkType *type)

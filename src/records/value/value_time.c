@@ -345,13 +345,6 @@ tk_write_iso_time(char *w, const TkType *type, const TkValue *value)
 	return w;
 }
 
-/* Returns the number of digits of a second's fraction, from the type modifier of a time or timestamp. */
-static inline int
-time_precision(const TkType *type)
-{
-	return type->typmod < 0 || type->typmod > 6 ? 6 : type->typmod;
-}
-
 bool
 tk_append_debezium_timetz(TkBuffer *out, const char *text, size_t len)
 {
@@ -393,7 +386,7 @@ tk_append_debezium_timestamptz(TkBuffer *out, const TkType *type, const TkValue 
 	if (w == NULL)
 		return true;
 	w = write_java_day(w, split_timestamp(&us));
-	w = write_clock(w, 'T', us, time_precision(type));
+	w = write_clock(w, 'T', us, tk_time_precision(type));
 	tk_buffer_end_at(out, write_literal(w, "Z\""));
 	return true;
 }

@@ -10,7 +10,6 @@
 
 #include "access/htup_details.h"
 #include "access/transam.h"
-#include "catalog/pg_type.h"
 #include "utils/lsyscache.h"
 #include "utils/rel.h"
 #include "utils/syscache.h"
@@ -141,20 +140,13 @@ is_users_type(const TkType *type)
 	return type->oid >= FirstNormalObjectId && type->kind != TK_KIND_ENUM;
 }
 
-/* A cast to a shorter varchar(n) removes trailing spaces, and one that is not built in may do anything. */
+/* A cast that is not built in may do anything. */
 static bool
-may_cast_alter_values(const TkType *before, const TkType *after)
+is_users_cast(const TkType *before, const TkType *after)
 {
-	TkType		in_same_form = *after;
-
-	/* Forms are compared later, because keys and values may have different ones. */
-	in_same_form.form = before->form;
 	if (before->element != NULL && after->element != NULL)
-		return may_cast_alter_values(before->element, after->element);
-	if (after->oid == VARCHAROID && after->typmod >= 0)
-		return before->oid != VARCHAROID || before->typmod < 0 || before->typmod > after->typmod;
-	return (before->oid != after->oid && (is_users_type(before) || is_users_type(after))) ||
-		!tk_keeps_values(before, &in_same_form, false);
+		return is_users_cast(before->element, after->element);
+	return before->oid != after->oid && (is_users_type(before) || is_users_type(after));
 }
 
 List *
@@ -167,8 +159,10 @@ tk_find_rewritten_columns(const TkRelation *before, const TkRelation *after, con
 		const TkColumn *column = &after->columns[i];
 		const TkColumn *former = find_column(before, column->number, i);
 
-		if (former != NULL && tk_has_column(command->retyped, column->name) &&
-			may_cast_alter_values(tk_get_own_type(former), tk_get_own_type(column)))
+		if (former == NULL || !tk_has_column(command->retyped, column->name))
+			continue;
+		if (is_users_cast(tk_get_own_type(former), tk_get_own_type(column)) ||
+			!tk_keeps_values(tk_get_own_type(former), tk_get_own_type(column), false))
 			names = lappend(names, pstrdup(column->name));
 	}
 	return names;

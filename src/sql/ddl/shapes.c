@@ -8,12 +8,12 @@
 
 #include "access/transam.h"
 #include "catalog/pg_type.h"
-#include "datatype/timestamp.h"
 #include "utils/rel.h"
 
 #include "records/envelope/encode_row.h"
 #include "records/schema/evolution.h"
 #include "records/value/mask.h"
+#include "records/value/value.h"
 #include "server/oids.h"
 #include "server/pg_compat.h"
 #include "server/table/generated_columns.h"
@@ -214,21 +214,49 @@ is_plain_text(const TkType *type)
 		type->kind == TK_KIND_ENUM || (type->kind == TK_KIND_TEXT && type->oid >= FirstNormalObjectId);
 }
 
+static bool
+is_time(const TkType *type)
+{
+	return type->kind >= TK_KIND_TIME && type->kind <= TK_KIND_TIMESTAMPTZ;
+}
+
+static bool
+is_bit_string(const TkType *type)
+{
+	return type->kind == TK_KIND_BIT || type->kind == TK_KIND_VARBIT;
+}
+
+/* Both type modifiers must be lengths. */
+static bool
+fits_length(const TkType *a, const TkType *b)
+{
+	return b->typmod < 0 || (a->typmod >= 0 && a->typmod <= b->typmod);
+}
+
 bool
 tk_keeps_values(const TkType *a, const TkType *b, bool relabelled)
 {
 	if (relabelled && a->labels != NULL && b->labels != NULL && strcmp(a->labels, b->labels) != 0)
 		return false;
 
-	/* An oid has no sign. */
+	/* An oid has no sign, and only the casts of bigint mind that. */
 	if (is_integer(a) && is_integer(b))
-		return a->form == b->form && (a->kind == b->kind || (b->kind != TK_KIND_OID && a->kind != TK_KIND_OID));
+		return (a->kind == TK_KIND_OID) == (b->kind == TK_KIND_OID) ||
+			a->kind == TK_KIND_BIGINT || b->kind == TK_KIND_BIGINT;
 
-	/* A uuid has only small letters, and a name is cut. */
+	/* A shorter varchar(n) removes trailing spaces, a uuid has only small letters, and a name is cut. */
+	if (b->oid == VARCHAROID && b->typmod >= 0)
+		return a->oid == VARCHAROID && fits_length(a, b);
 	if (is_plain_text(a) && is_plain_text(b))
 		return a->kind == b->kind || (b->kind != TK_KIND_UUID && b->kind != TK_KIND_NAME);
+	if (is_bit_string(a) && b->kind == TK_KIND_VARBIT)
+		return fits_length(a, b);
 	if (a->kind != b->kind || a->nattributes != b->nattributes)
 		return false;
+	if (b->oid == JSONOID)
+		return true;
+	if (is_time(a))
+		return tk_time_precision(a) <= tk_time_precision(b);
 	if (a->kind == TK_KIND_ARRAY)
 		return tk_keeps_values(a->element, b->element, relabelled);
 	if (a->kind == TK_KIND_NUMERIC && a->typmod >= 0 && b->typmod >= 0)
@@ -258,6 +286,27 @@ tk_column_keeps_values(const TkColumn *before, const TkColumn *after, bool relab
 	if (a == NULL || b == NULL)
 		return tk_keeps_values(&before->type, &after->type, relabelled);
 	return tk_keeps_values(a, b, relabelled) || (a->oid == b->oid && a->typmod != b->typmod);
+}
+
+/* Are two values with the same text written alike?  Debezium's scalars also depend on the type modifier. */
+static bool
+is_written_alike(const TkSentTable *table, const TkType *a, const TkType *b)
+{
+	bool		debezium = table->options->scalars == TK_SCALARS_DEBEZIUM;
+
+	if (debezium && tk_debezium_can_convert(a) != tk_debezium_can_convert(b))
+		return false;
+	if (a->element != NULL && b->element != NULL)
+		return is_written_alike(table, a->element, b->element);
+	if (a->form != b->form)
+		return false;
+	if (debezium && a->kind == TK_KIND_TIMESTAMPTZ)
+		return tk_time_precision(a) == tk_time_precision(b);
+	if (debezium && (a->kind == TK_KIND_TIME || a->kind == TK_KIND_TIMESTAMP))
+		return tk_counts_ms(a) == tk_counts_ms(b);
+
+	/* A single bit is a boolean. */
+	return !debezium || !is_bit_string(a) || (a->typmod == 1) == (b->typmod == 1);
 }
 
 /* Returns the schema that is a part of each key, by its id or as a whole; "": there is none. */
@@ -298,7 +347,8 @@ tk_keeps_key_bytes(const TkSentTable *table, const TkRelation *before, const TkR
 	{
 		old[i] = tk_get_key_column(table, before, i);
 		new[i] = tk_get_key_column(table, after, i);
-		if (old[i].number != new[i].number || !tk_column_keeps_values(&old[i], &new[i], relabelled))
+		if (old[i].number != new[i].number || !tk_column_keeps_values(&old[i], &new[i], relabelled) ||
+			!is_written_alike(table, &old[i].type, &new[i].type))
 			return false;
 		if (options.format != TK_FORMAT_JSON)
 			new[i].not_null &= old[i].not_null; /* the key keeps its version with the optional field */
@@ -310,17 +360,6 @@ tk_keeps_key_bytes(const TkSentTable *table, const TkRelation *before, const TkR
 	return n == 0 || strcmp(make_key_schema(&keyed, old, n), make_key_schema(&keyed, new, n)) == 0;
 }
 
-/* Returns how many digits of a second Debezium's scalars write of a timestamptz, and 0 for other types. */
-static int
-count_zoned_digits(const TkType *type)
-{
-	if (type->element != NULL)
-		return count_zoned_digits(type->element);
-	if (type->kind != TK_KIND_TIMESTAMPTZ)
-		return 0;
-	return type->typmod < 0 ? MAX_TIMESTAMP_PRECISION : type->typmod;
-}
-
 /* Debezium's scalars have the units of their schema, also where records lack it. */
 bool
 tk_keeps_form(const TkSentTable *table, const TkType *before, const TkType *after)
@@ -330,10 +369,12 @@ tk_keeps_form(const TkSentTable *table, const TkType *before, const TkType *afte
 	TkColumn	old = {.name = "c",.number = 1,.type = *before};
 	TkColumn	new = {.name = "c",.number = 1,.type = *after};
 
-	if (is_same_type(before, after) || tk_keeps_values(before, after, false))
+	if (is_same_type(before, after))
 		return true;
-	if (options.scalars == TK_SCALARS_DEBEZIUM && count_zoned_digits(before) != count_zoned_digits(after))
+	if (!is_written_alike(table, before, after))
 		return false;
+	if (tk_keeps_values(before, after, false))
+		return true;
 	options.schemas |= options.format == TK_FORMAT_JSON && options.scalars == TK_SCALARS_DEBEZIUM;
 	described.options = &options;
 	return before->oid == after->oid &&

@@ -42,7 +42,7 @@ extern bool tk_keeps_form(const TkSentTable *table, const TkType *before, const 
 /* Does a schema registry accept the new type of a field in the mode BACKWARD?  True if the format needs no registry. */
 extern bool tk_is_compatible_type(const TkSentTable *table, const TkType *before, const TkType *after);
 
-/* Has a value of the first type the same JSON after a cast to the second? */
+/* Has a value of the first type the same text after a built-in cast to the second?  Its form may still differ. */
 extern bool tk_keeps_values(const TkType *a, const TkType *b, bool relabelled);
 
 /* Answers the same question for a column of two shapes, also if it is masked. */
