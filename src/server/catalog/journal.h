@@ -40,6 +40,7 @@ typedef enum TkNoteKind
 	TK_NOTE_LACKING,			/* that loses operations; relid has their TK_OP_* bits */
 	TK_NOTE_UNLOCKED_JOIN,		/* a table joins it without a lock against writers */
 	TK_NOTE_LOST_KEY,			/* a table loses its key there */
+	TK_NOTE_ABSENT,				/* a partition is detached there, and may return */
 	TK_NOTE_RELABELLED,			/* a label is renamed; relid is the enum */
 	TK_NOTE_CLEAR_COPY,			/* a table gets a copy of a masked column */
 	TK_NOTE_WARNING,			/* a table has got a warning, of which the client has not heard */

@@ -30,12 +30,14 @@
 #include "server/catalog/gate.h"
 #include "server/catalog/journal.h"
 #include "server/catalog/members.h"
+#include "server/catalog/rows.h"
 #include "server/oids.h"
 #include "server/subtransaction.h"
 #include "server/table/leaves.h"
 #include "server/table/relatives.h"
 #include "server/table/types.h"
 #include "sql/auto_join/withheld.h"
+#include "sql/ddl/absences.h"
 #include "sql/ddl/command.h"
 #include "sql/ddl/ddl_notes.h"
 #include "sql/ddl/eventless.h"
@@ -326,23 +328,43 @@ find_changed_tables(const List *relids)
 	return tk_make_oid_set(tables);
 }
 
-/* What was said of a partition doesn't hold for its former parent any more. */
-static void
+static bool
+has_member_warnings(const TkDefinition *d, Oid table, const List *members)
+{
+	const ListCell *lc;
+
+	foreach(lc, members)
+	{
+		if (tk_find_row("warning", TK_CELLS(TK_OF_PIPELINE(d->pipeline_id),
+											TK_CELL("member", ObjectIdGetDatum(lfirst_oid(lc))),
+											TK_CELL("table", ObjectIdGetDatum(table)))) != NULL)
+			return true;
+	}
+	return false;
+}
+
+/* What was said of a partition doesn't hold for its former parent any more.  Returns whether there was anything. */
+static bool
 forget_detached(const TkDefinition *d, const Notes *taken)
 {
+	bool		found = false;
 	const ListCell *each;
 	ListCell   *lc;
 
 	foreach(each, taken->moved)
 	{
 		const TkNote *move = (const TkNote *) lfirst(each);
+		List	   *members = tk_tables_below(list_make1_oid(move->relid));
 
 		foreach(lc, tk_tables_above(list_make1_oid(move->other)))
 		{
-			if (!is_below(move->relid, lfirst_oid(lc)))
-				tk_withdraw_warnings(d, lfirst_oid(lc), PG_UINT64_MAX, tk_tables_below(list_make1_oid(move->relid)));
+			if (is_below(move->relid, lfirst_oid(lc)) || !has_member_warnings(d, lfirst_oid(lc), members))
+				continue;
+			tk_withdraw_warnings(d, lfirst_oid(lc), PG_UINT64_MAX, members);
+			found = true;
 		}
 	}
+	return found;
 }
 
 static void
@@ -359,17 +381,25 @@ report_notes(const Notes *taken, const Node *stmt)
 	{
 		const TkDefinition *d = (const TkDefinition *) lfirst(lc);
 		bool		altered = publication != NULL && d->publication != NULL && strcmp(publication, d->publication) == 0;
+		List	   *events = taken->events;
+		bool		were_warned;
 
 		if (taken->dropped != NIL)
 			tk_forget_warnings(d, taken->dropped);
-		forget_detached(d, taken);
+		were_warned = forget_detached(d, taken);
 		tk_fit_publications(d, taken->changed);
 		tk_restore_publications(d, taken->parents);
 		if ((stmt != NULL && IsA(stmt, AlterExtensionStmt)) || (altered && republished == NIL))
 			tk_review_pipeline(d);
 		else
 			tk_review_tables(d, altered ? list_concat_copy(republished, taken->changed) : taken->changed);
-		tk_warn_of_eventless(d, taken->events, taken->truncated);
+
+		/* If a partition has lost warnings, those of its return stand in for them. */
+		if (were_warned || altered || taken->dropped != NIL)
+			tk_forget_absences();
+		else if (events != NIL)
+			events = tk_follow_absences(d, events);
+		tk_warn_of_eventless(d, events, taken->truncated);
 	}
 	tk_end_section(&saved);
 }

@@ -45,6 +45,7 @@
 #include "sql/auto_join/touched.h"
 #include "sql/auto_join/unpublishing.h"
 #include "sql/auto_join/withheld.h"
+#include "sql/ddl/absences.h"
 #include "sql/ddl/comparison.h"
 #include "sql/ddl/databases.h"
 #include "sql/ddl/ddl_notes.h"
@@ -235,6 +236,9 @@ describe_tables(void *arg)
 {
 	Command    *command = (Command *) arg;
 	Node	   *stmt = command->what.stmt;
+
+	if (command->whole)
+		tk_check_absences(&command->what);
 
 	/* This may wait for the table's lock, so the gate comes after it. */
 	command->comparison = tk_begin_comparison(&command->what);

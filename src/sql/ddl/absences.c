@@ -1,0 +1,261 @@
+/*
+ * absences.c
+ *	  Recognizes partitions that a transaction detaches, and attaches again as they were.
+ *
+ * That is the way to change a partition's bounds, and it leaves the topic as right as it was.  DETACH gives its warning
+ * as always, and the return of the last partition withdraws it.  So in any doubt it is enough to forget the absence.
+ *
+ * The transaction has locked the partition, so only it can have changed the rows.  A write leaves a lock, whatever
+ * track_counts is, and all but a few commands make us forget.  The options are compared, because their change gives no
+ * warning while all rows are away.
+ */
+#include "postgres.h"
+
+#include "storage/lmgr.h"
+#include "utils/lsyscache.h"
+#include "utils/memutils.h"
+#include "utils/rel.h"
+
+#include "server/catalog/journal.h"
+#include "server/catalog/warning_messages.h"
+#include "server/catalog/warnings.h"
+#include "server/oids.h"
+#include "server/table/relatives.h"
+#include "server/table/table_key.h"
+#include "sql/ddl/absences.h"
+#include "sql/ddl/description.h"
+#include "sql/ddl/eventless.h"
+
+/* A partition with rows that has left a sent table */
+typedef struct Absence
+{
+	TkEventless *event;
+	const TkDescription *table; /* when the first of its absent partitions had left */
+} Absence;
+
+void
+tk_forget_absences(void)
+{
+	(void) tk_take_notes(TK_NOTE_ABSENT);
+}
+
+/* A CHECK constraint spares ATTACH its scan.  If a dropped constraint was the key, the table's description differs. */
+static bool
+is_harmless_subcommand(const AlterTableCmd * part)
+{
+	if (part->subtype == AT_AddConstraint)
+		return IsA(part->def, Constraint) && ((const Constraint *) part->def)->contype == CONSTR_CHECK;
+	return part->subtype == AT_AttachPartition || part->subtype == AT_DetachPartition ||
+		part->subtype == AT_ValidateConstraint || part->subtype == AT_DropConstraint;
+}
+
+/* ALTER PUBLICATION counts only if a pipeline reads that publication, which ddl_notes.c finds out. */
+static bool
+is_harmless(const TkCommand *command)
+{
+	const Node *stmt = command->stmt;
+	ListCell   *lc;
+
+	if (!IsA(stmt, AlterTableStmt))
+		return command->lasting ? IsA(stmt, CreateStmt) || IsA(stmt, AlterPublicationStmt) : !IsA(stmt, TruncateStmt);
+	foreach(lc, ((const AlterTableStmt *) stmt)->cmds)
+	{
+		if (!is_harmless_subcommand(lfirst_node(AlterTableCmd, lc)))
+			return false;
+	}
+	return true;
+}
+
+void
+tk_check_absences(const TkCommand *command)
+{
+	if (!is_harmless(command))
+		tk_forget_absences();
+}
+
+static List *
+list_absences(const TkSentTable *table)
+{
+	List	   *absences = NIL;
+	const ListCell *lc;
+
+	foreach(lc, tk_list_notes(TK_NOTE_ABSENT))
+	{
+		Absence    *absence = (Absence *) ((const TkNote *) lfirst(lc))->payload;
+
+		if (absence->table->relid == table->relid && absence->table->pipeline_id == table->d->pipeline_id)
+			absences = lappend(absences, absence);
+	}
+	return absences;
+}
+
+static bool
+is_locked_exclusively(Oid relid)
+{
+	Relation	rel = RelationIdGetRelation(relid);
+	bool		locked = RelationIsValid(rel) && CheckRelationLockedByMe(rel, AccessExclusiveLock, false);
+
+	if (RelationIsValid(rel))
+		RelationClose(rel);
+	return locked;
+}
+
+/* All partitions share one warning, and DETACH and DROP lock only the parent.  So others could add to ours. */
+static bool
+owns_warning(const TkSentTable *table)
+{
+	ListCell   *lc;
+
+	foreach(lc, tk_tables_below(list_make1_oid(table->relid)))
+	{
+		if (get_rel_relkind(lfirst_oid(lc)) == RELKIND_PARTITIONED_TABLE && !is_locked_exclusively(lfirst_oid(lc)))
+			return false;
+	}
+	return tk_find_warnings(table->d->pipeline_id, table->relid, TK_WARNING_PARTITION_REMOVED) == NIL;
+}
+
+/* Otherwise each partition has its own key, and may come back with another one. */
+static bool
+has_common_key(const TkSentTable *table)
+{
+	Relation	rel = RelationIdGetRelation(table->relid);
+	bool		has_own = tk_own_key(rel, table->d->routing.primary_key) != NIL;
+
+	RelationClose(rel);
+	return has_own || table->entry->settings.nkeys > 0 || table->entry->settings.keyless;
+}
+
+static const TkDescription *
+describe_for_transaction(const TkDefinition *d, Oid relid)
+{
+	MemoryContext caller = MemoryContextSwitchTo(CurTransactionContext);
+	const TkSentTable *table = tk_make_sent_table(d, NULL, relid, tk_load_table_entry(d, relid));
+	const TkDescription *description = tk_describe(table, TK_ASPECT_OPTIONS, NULL);
+
+	MemoryContextSwitchTo(caller);
+	return description;
+}
+
+static void
+note_absences(const TkSentTable *table, const List *detached)
+{
+	List	   *earlier = list_absences(table);
+	const TkDescription *description;
+	const ListCell *lc;
+
+	if (earlier != NIL)
+		description = ((const Absence *) linitial(earlier))->table;
+	else if (owns_warning(table) && has_common_key(table))
+		description = describe_for_transaction(table->d, table->relid);
+	else
+		return;
+	foreach(lc, detached)
+	{
+		Absence    *absence = MemoryContextAlloc(CurTransactionContext, sizeof(Absence));
+
+		absence->event = (TkEventless *) lfirst(lc);
+		absence->table = description;
+		tk_note(TK_NOTE_ABSENT, absence->event->relid, (Oid) table->d->pipeline_id, absence);
+	}
+}
+
+/* For other values tk_diff() may repeat a WARNING about their types. */
+static bool
+is_sent_as_before(const TkSentTable *table, const TkDescription *before)
+{
+	const TkDescription *after = tk_describe(table, TK_ASPECT_OPTIONS, NULL);
+
+	return before->unmasked_values == after->unmasked_values && tk_diff(before, after, NULL).bits == 0;
+}
+
+/* Returns the events of the partitions that are back as they were. */
+static List *
+take_returned(const TkSentTable *table, const List *attached)
+{
+	List	   *returned = NIL;
+	const ListCell *lc;
+
+	foreach(lc, attached)
+	{
+		Oid			leaf = ((const TkEventless *) lfirst(lc))->relid;
+		const TkNote *note = tk_find_note(TK_NOTE_ABSENT, leaf, (Oid) table->d->pipeline_id);
+		const TkDescription *before = note != NULL ? ((const Absence *) note->payload)->table : NULL;
+
+		if (before != NULL && before->relid == table->relid && !tk_is_written_here(leaf) &&
+			is_sent_as_before(table, before))
+		{
+			tk_take_note(note);
+			returned = lappend(returned, lfirst(lc));
+		}
+	}
+	return returned;
+}
+
+/* The warning may name a partition that is back.  Returns the events of the others, for a new one. */
+static List *
+withdraw_warning(const TkSentTable *table)
+{
+	List	   *events = NIL;
+	ListCell   *lc;
+
+	foreach(lc, list_absences(table))
+		events = lappend(events, ((const Absence *) lfirst(lc))->event);
+	if (events == NIL)
+		tk_withdraw_warnings(table->d, table->relid, TK_WARNING_BIT(TK_WARNING_PARTITION_REMOVED), NIL);
+	return events;
+}
+
+static List *
+select_events(const List *events, TkDifference kind, Oid table)
+{
+	List	   *selected = NIL;
+	const ListCell *lc;
+
+	foreach(lc, events)
+	{
+		TkEventless *event = (TkEventless *) lfirst(lc);
+
+		if (event->kind == kind && tk_oid_set_has(event->above, table))
+			selected = lappend(selected, event);
+	}
+	return selected;
+}
+
+static List *
+find_parents_of_moved(const List *events)
+{
+	List	   *parents = NIL;
+	const ListCell *lc;
+
+	foreach(lc, events)
+	{
+		const TkEventless *event = (const TkEventless *) lfirst(lc);
+
+		if (event->kind == TK_DIFF_DETACHED || event->kind == TK_DIFF_ATTACHED)
+			parents = list_concat(parents, event->above);
+	}
+	return tk_make_oid_set(parents);
+}
+
+List *
+tk_follow_absences(const TkDefinition *d, const List *events)
+{
+	List	   *result = list_copy(events);
+	ListCell   *lc;
+
+	foreach(lc, tk_find_sent_tables(d, find_parents_of_moved(events)))
+	{
+		const TkSentTable *table = (const TkSentTable *) lfirst(lc);
+		List	   *detached = select_events(events, TK_DIFF_DETACHED, table->relid);
+		List	   *returned;
+
+		if (get_rel_relkind(table->relid) != RELKIND_PARTITIONED_TABLE || table->entry->outbox)
+			continue;
+		if (detached != NIL)
+			note_absences(table, detached);
+		returned = take_returned(table, select_events(events, TK_DIFF_ATTACHED, table->relid));
+		if (returned != NIL)
+			result = list_concat(list_difference_ptr(result, returned), withdraw_warning(table));
+	}
+	return result;
+}
