@@ -17,8 +17,8 @@ extern void tk_forget_absences(void);
 extern void tk_check_absences(const TkCommand *command);
 
 /*
- * To be called with the TkEventless of a command before their warnings are given.  Returns those to warn of.  Needs SPI,
- * in a privileged section.
+ * To be called with the TkEventless of a command before their warnings are given.  Returns those to warn of.  Needs
+ * SPI, in a privileged section.
  */
 extern List *tk_follow_absences(const TkDefinition *d, const List *events);
 

@@ -41,7 +41,8 @@ my @cases = (
 	[ 'a column is replaced', "$detach; ALTER TABLE t1 DROP v, ADD v int; $attach", $both ],
 	[ 'it has had a warning', "ALTER TABLE t ADD w int DEFAULT 1; DELETE FROM t2; COMMIT; BEGIN; $detach; $attach",
 		"column_added $both" ],
-	[ 'the root is renamed', "$detach; $detach_2; ALTER TABLE t RENAME TO u; " . "$attach; $attach_2" =~ s/ t / u /gr, $both ],
+	[ 'the root is renamed', "$detach; $detach_2; ALTER TABLE t RENAME TO u; " . "$attach; $attach_2" =~ s/ t / u /gr,
+		$both ],
 	[ 'the root gets another topic', "$detach; $detach_2; "
 		  . qq(SELECT kafka.set_table('returning', 't', '{"topic": "returning.other"}'); $attach; $attach_2), $both ]);
 
@@ -57,8 +58,8 @@ create_pipeline($node, 'returning_copied', tables => [ map { "c$_.t" } 0, 4 ], o
 query($node, join '', map { "INSERT INTO c$_.t VALUES (1, 1), (2, 2), (11, 11);" } 0 .. $#cases);
 
 my @messages = ('') x @cases;
-$node->psql('postgres', "SET search_path = c$_; BEGIN; $cases[$_][1]; COMMIT", stderr => \$messages[$_], on_error_die => 1)
-  foreach 0 .. $#cases;
+$node->psql('postgres', "SET search_path = c$_; BEGIN; $cases[$_][1]; COMMIT",
+	stderr => \$messages[$_], on_error_die => 1) foreach 0 .. $#cases;
 settle($node, $_) foreach qw(returning returning_copied);
 foreach my $i (0 .. $#cases)
 {

@@ -49,16 +49,19 @@ my @cases = (
 	[ 'id int, a timestamp(3)', '1, now()', 'ALTER TABLE t ALTER a TYPE timestamp(6)', '', 'rewritten' ],
 	[ 'id int, a timestamp(4)', '1, now()', 'ALTER TABLE t ALTER a TYPE timestamp(6)', '' ],
 	[ 'id int, a timestamp', '1, now()', 'SET TimeZone = UTC; ALTER TABLE t ALTER a TYPE timestamptz', 'rewritten' ],
-	[ 'id oid, a oid[]', q(4294967295, '{4294967295}'), 'ALTER TABLE t ALTER id TYPE bigint, ALTER a TYPE bigint[]', '' ],
+	[ 'id oid, a oid[]', q(4294967295, '{4294967295}'), 'ALTER TABLE t ALTER id TYPE bigint, ALTER a TYPE bigint[]',
+		'' ],
 	[ 'id bigint', '4294967295', 'ALTER TABLE t ALTER id TYPE oid', '' ],
 	[ 'id int, a oid', '1, 4294967295', 'ALTER TABLE t ALTER a TYPE int', 'rewritten' ],
 	[ 'id int, a jsonb', q(1, '{"b":1.0,"a":"\n"}'), 'ALTER TABLE t ALTER a TYPE json', '' ],
 	[ 'id int, a json', q(1, '{"b":1.0,"a":"\n"}'), 'ALTER TABLE t ALTER a TYPE jsonb', 'rewritten' ],
-	[ 'id bit(3), a bit(3)', q('010', '010'), 'ALTER TABLE t ALTER id TYPE varbit, ALTER a TYPE varbit(3)', '', 'key_inexact' ],
+	[ 'id bit(3), a bit(3)', q('010', '010'), 'ALTER TABLE t ALTER id TYPE varbit, ALTER a TYPE varbit(3)',
+		'', 'key_inexact' ],
 	[ 'id bit(1)', q('1'), 'ALTER TABLE t ALTER id TYPE varbit', '', 'key_changed key_inexact rewritten' ],
 	[ 'id int, a bit(3)', q(1, '010'), 'CREATE DOMAIN two AS varbit(2); ALTER TABLE t ALTER a TYPE two USING a::two',
 		'rewritten' ],
-	[ 'id timestamp(3)', q('2020-01-01 00:00:00.12'), 'ALTER TABLE t ALTER id TYPE timestamp', '', 'key_changed rewritten' ],
+	[ 'id timestamp(3)', q('2020-01-01 00:00:00.12'), 'ALTER TABLE t ALTER id TYPE timestamp',
+		'', 'key_changed rewritten' ],
 	[ 'id time(1)', q('00:00:00.1'), 'ALTER TABLE t ALTER id TYPE time(3)', '' ],
 	[ 'id timestamptz(3)', 'now()', 'ALTER TABLE t ALTER id TYPE timestamptz', '', 'key_changed rewritten' ],
 	[ 'id timestamp', 'now()', 'ALTER TABLE t ALTER id TYPE timestamp(4)', 'key_changed rewritten' ],
@@ -137,11 +140,13 @@ query($node, "CALL kafka.drop_pipeline('$_')") foreach qw(retyped_readable retyp
 #
 # The casts that give no warning leave the bytes of keys and values as they are, in each format.
 #
-my %tables_of = map { ("${_}_readable" => [qw(same finer)], "${_}_debezium" => ['same']) } qw(json avro json_schema protobuf);
+my %tables_of = map { ("${_}_readable" => [qw(same finer)], "${_}_debezium" => ['same']) }
+  qw(json avro json_schema protobuf);
 
 query($node, <<'SQL');
 CREATE TABLE same (id oid, at timestamp(1), doc jsonb, bits bit(3), PRIMARY KEY (id, at));
-CREATE TABLE finer (at timestamp(3), zoned timestamptz(3), clock time(3), bits bit(1), PRIMARY KEY (at, zoned, clock, bits));
+CREATE TABLE finer (at timestamp(3), zoned timestamptz(3), clock time(3), bits bit(1),
+	PRIMARY KEY (at, zoned, clock, bits));
 SQL
 create_pipeline($node, $_, tables => $tables_of{$_},
 	options => { format => s/_[a-z]+$//r, scalars => s/.*_//r, envelope => 'unwrapped', topic_partitions => 1 })
