@@ -163,10 +163,12 @@ tk_make_warning_hint(const TkDefinition *d, TkWarningKind kind, Oid table, const
 
 	if (tk_warning_remedy(kind) == TK_REMEDY_DEFINITION || tk_warning_remedy(kind) == TK_REMEDY_SUBSCRIPTION)
 		return advice;
+
+	/* Such a table may have no name, and another one may get the name that it had. */
 	if (kind == TK_WARNING_TABLE_GONE)
 		return psprintf("The topic may have their only copy, and rows of other tables. "
-						"To accept that they stay, SELECT kafka.dismiss_warnings(%s, kind => '%s').",
-						quote_literal_cstr(d->name), tk_warning_name(kind));
+						"To accept that they stay, SELECT kafka.dismiss_warnings(%s, '%u', '%s').",
+						quote_literal_cstr(d->name), table, tk_warning_name(kind));
 	subject = describe_subject(d, kind, table);
 	return advice != NULL ? psprintf("%s Then %s", advice, propose_remedy(&subject)) : propose_remedy(&subject);
 }
