@@ -131,7 +131,8 @@ CREATE TABLE kafka.kept_keys (
 	topic text COLLATE "C" NOT NULL,
 	causes integer NOT NULL,			-- bits: 1 = a removed partition, 2 = a replaced table, 4 = another history
 	latest timestamptz NOT NULL,
-	"table" oid NOT NULL DEFAULT 0		-- whose keys these are, if a key_field tells that; 0 = those of any table
+	"table" oid NOT NULL DEFAULT 0		-- whose keys these are, if a key_field tells that; 0 = those of any table,
+							-- 1 = those of tables that come to the topic later
 );
 CREATE INDEX ON kafka.kept_keys (pipeline_id, topic);
 ALTER TABLE kafka.kept_keys REPLICA IDENTITY FULL;

@@ -7,6 +7,8 @@
  * because they end with their table.  So a row stays until a verification has found no stale key in the topic.
  *
  * If tags tell apart the tables of a topic, a verification sees the keys of only one.  So each has rows of its own.
+ * Another row is for the tables that were absent when the pipeline lost transactions.  No verification of a single
+ * table ends that one, and it counts only for the tables that come to the topic later.
  */
 #include "postgres.h"
 
@@ -17,6 +19,9 @@
 #include "server/catalog/kept_keys.h"
 #include "server/catalog/members.h"
 #include "server/table/table_topic.h"
+
+/* The column "table" of that row.  No table has this OID. */
+#define ABSENT_TABLES ((Oid) 1)
 
 bool
 tk_remembers_kept_keys(void)
@@ -70,9 +75,8 @@ tk_causes_of_kept_keys(const List *rows)
 
 /* The row is always a new one, because a verification that is under way may be about to delete the older ones. */
 static void
-add_causes(const TkDefinition *d, Oid table, const char *topic, int causes)
+add_causes(const TkDefinition *d, Oid share, const char *topic, int causes)
 {
-	Oid			share = find_share(d, table);
 	List	   *older = find_rows_of_share(d, topic, share, false);
 	ListCell   *lc;
 
@@ -89,7 +93,43 @@ void
 tk_keep_keys(const TkDefinition *d, Oid table, TkKeyLoss cause)
 {
 	if (tk_remembers_kept_keys())
-		add_causes(d, table, tk_topic_of_table(d, table, tk_load_table_entry(d, table)), (int) cause);
+		add_causes(d, find_share(d, table), tk_topic_of_table(d, table, tk_load_table_entry(d, table)), (int) cause);
+}
+
+void
+tk_keep_keys_of_absent(const TkDefinition *d, const char *topic)
+{
+	if (tk_remembers_kept_keys())
+		add_causes(d, ABSENT_TABLES, topic, TK_LOSS_HISTORY);
+}
+
+void
+tk_keep_keys_of_written_topics(const TkDefinition *d)
+{
+	ListCell   *lc;
+
+	if (!tk_remembers_kept_keys())
+		return;
+	foreach(lc, tk_find_rows("written_topic", TK_CELLS(TK_OF_PIPELINE(d->pipeline_id))))
+		tk_keep_keys_of_absent(d, tk_get_text(lfirst(lc), "topic"));
+}
+
+/* A table without a tag needs nothing, because all rows of its topic count for it. */
+void
+tk_inherit_kept_keys(const TkDefinition *d, Oid table, Oid predecessor, bool had_rows)
+{
+	const char *topic;
+	int			causes;
+
+	if (!tk_remembers_kept_keys() || !OidIsValid(find_share(d, table)))
+		return;
+	topic = tk_topic_of_table(d, table, tk_load_table_entry(d, table));
+	causes = tk_causes_of_kept_keys(find_rows_of_share(d, topic, ABSENT_TABLES, false));
+	if (predecessor != table)
+		causes |= (had_rows ? TK_LOSS_TABLE : 0) |
+			tk_causes_of_kept_keys(find_rows_of_share(d, topic, predecessor, false));
+	if (causes != 0)
+		add_causes(d, table, topic, causes);
 }
 
 void
@@ -98,7 +138,7 @@ tk_pass_on_kept_keys(const TkDefinition *d, Oid table, const char *old_topic, co
 	int			causes = tk_causes_of_kept_keys(tk_find_kept_keys(d, table, old_topic));
 
 	if (causes != 0)
-		add_causes(d, table, topic, causes);
+		add_causes(d, find_share(d, table), topic, causes);
 }
 
 static TimestampTz

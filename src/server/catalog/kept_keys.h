@@ -17,6 +17,16 @@ extern bool tk_remembers_kept_keys(void);
 /* The table has lost rows by this cause, which its present topic may still have.  Needs SPI. */
 extern void tk_keep_keys(const TkDefinition *d, Oid table, TkKeyLoss cause);
 
+/*
+ * The pipeline has lost transactions, so a table that comes to this topic later finds another history there.  The same
+ * for all topics that the pipeline has written.
+ */
+extern void tk_keep_keys_of_absent(const TkDefinition *d, const char *topic);
+extern void tk_keep_keys_of_written_topics(const TkDefinition *d);
+
+/* The table continues its own records, or those of a predecessor.  InvalidOid: that may be any table of the topic. */
+extern void tk_inherit_kept_keys(const TkDefinition *d, Oid table, Oid predecessor, bool had_rows);
+
 /* Changes that were meant for one topic go to another. */
 extern void tk_pass_on_kept_keys(const TkDefinition *d, Oid table, const char *old_topic, const char *topic);
 

@@ -192,8 +192,8 @@ fill_own_publications(const TkDefinition *before, const TkDefinition *d)
 
 		if (!join_by_pattern(d, &join) || before == NULL)
 			continue;
-		tk_occupy_name(d, join.relid);
 		tk_warn_of_used_topic(d, join.relid);
+		tk_occupy_name(d, join.relid);
 	}
 }
 
@@ -337,8 +337,8 @@ tk_apply_patterns_again(const TkDefinition *before, const TkDefinition *d)
 	{
 		if (!tk_join_if_wanted(d, lfirst_oid(lc)))
 			continue;
-		tk_occupy_name(d, lfirst_oid(lc));
 		tk_warn_of_used_topic(d, lfirst_oid(lc));
+		tk_occupy_name(d, lfirst_oid(lc));
 	}
 	tk_arrange_own_tables(d, tk_table_entries(d));
 }

@@ -267,6 +267,18 @@ has_left(const TkDefinition *d, Oid predecessor, Oid successor)
 		(!SearchSysCacheExists1(RELOID, ObjectIdGetDatum(predecessor)) || !tk_publishes_table(d, predecessor));
 }
 
+/* A single table finds only its own keys again.  Others may have lost a partition while they had another name. */
+static void
+keep_earlier_keys(const TkDefinition *d, Oid relid, const TkVacated *vacated)
+{
+	bool		has_members = tk_may_have_had_members(relid, vacated->options);
+
+	if (vacated->relid != relid || has_members)
+		tk_keep_keys(d, relid, TK_LOSS_TABLE);
+	if (has_members && (vacated->relid == relid || !OidIsValid(vacated->relid)))
+		tk_keep_keys(d, relid, TK_LOSS_PARTITION);
+}
+
 /*
  * The old table may be gone, and comparing two large ones would prolong the migration's lock.  So nobody knows whether
  * keys are missing.  lost: the new table has not got the options of the old one.
@@ -288,10 +300,9 @@ warn_of_replacement(const Pipeline *p, Oid relid, const TkVacated *vacated, bool
 		p->d->publication == NULL)
 		return;
 
-	/* Also without a warning, because deletes may be sent later.  A single table finds only its own keys again. */
-	if ((vacated->had_rows || lost) &&
-		(vacated->relid != relid || get_rel_relkind(relid) != RELKIND_RELATION || tk_may_have_children(relid)))
-		tk_keep_keys(p->d, relid, TK_LOSS_TABLE);
+	/* Also without a warning, because deletes may be sent later. */
+	if (vacated->had_rows || lost)
+		keep_earlier_keys(p->d, relid, vacated);
 	if (!keys && !lost)
 		return;
 	warning.reason = psprintf("table %s %s%s%s", tk_qualified_name(relid),

@@ -23,6 +23,7 @@
 #include "server/oids.h"
 #include "server/options/option_values.h"
 #include "server/pg_compat.h"
+#include "server/table/types.h"
 #include "sql/auto_join/own_identity.h"
 #include "sql/auto_join/touched.h"
 #include "sql/auto_join/vacated.h"
@@ -202,13 +203,46 @@ tk_tables_with_vacated_names(const TkDefinition *d)
 void
 tk_occupy_name(const TkDefinition *d, Oid relid)
 {
+	const TkVacated *vacated = tk_remembers_names() ? tk_find_vacated(d, relid) : NULL;
 	ListCell   *lc;
 
-	if (!tk_remembers_names() || !delete_rows(find_name_of(d, relid)))
+	if (vacated == NULL)
+		return;
+	tk_inherit_kept_keys(d, relid, vacated->relid, vacated->had_rows);
+	if (!delete_rows(find_name_of(d, relid)))
 		return;
 	foreach(lc, tk_find_rows("vacated_name",
 							 TK_CELLS(TK_OF_PIPELINE(d->pipeline_id), TK_CELL("table", ObjectIdGetDatum(relid)))))
 		(void) tk_update_row(lfirst(lc), TK_CELLS(TK_CELL("table", ObjectIdGetDatum(InvalidOid))));
+}
+
+static void
+keep_keys_of_name(const TkDefinition *d, const TkRow *row)
+{
+	const JsonbValue *given = tk_find_option(DatumGetJsonbP(tk_get_value(row, "options")), "topic");
+	TkTopicName names;
+
+	if (given != NULL && given->type == jbvString)
+		tk_keep_keys_of_absent(d, pnstrdup(given->val.string.val, given->val.string.len));
+	else if (tk_name_table_topic(&d->routing.naming, tk_copy_name(tk_get_text(row, "schema")),
+								 tk_copy_name(tk_get_text(row, "name")), NULL, &names) == NULL)
+		tk_keep_keys_of_absent(d, names.topic);
+}
+
+void
+tk_keep_keys_of_vacated(const TkDefinition *d, Oid relid)
+{
+	ListCell   *lc;
+
+	if (!tk_remembers_kept_keys())
+		return;
+	foreach(lc, tk_find_rows("vacated_name", TK_CELLS(TK_OF_PIPELINE(d->pipeline_id))))
+	{
+		const TkRow *row = (const TkRow *) lfirst(lc);
+
+		if (!OidIsValid(relid) || DatumGetObjectId(tk_get_value(row, "table")) == relid)
+			keep_keys_of_name(d, row);
+	}
 }
 
 /* This reads all names, so a session does it at most once a day. */

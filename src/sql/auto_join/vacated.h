@@ -39,6 +39,9 @@ extern List *tk_tables_with_vacated_names(const TkDefinition *d);
 /* The table is part of the pipeline under its present name. */
 extern void tk_occupy_name(const TkDefinition *d, Oid relid);
 
+/* The pipeline has lost changes of this table, or with InvalidOid of any.  Protects the topics of its former names. */
+extern void tk_keep_keys_of_vacated(const TkDefinition *d, Oid relid);
+
 /* Bounds the table of names, for publications that take in every scratch table. */
 extern void tk_forget_old_names(const TkDefinition *d);
 

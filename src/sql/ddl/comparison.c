@@ -248,6 +248,8 @@ act_on_diff(const TkDescription *before, const TkDescription *after, const TkDif
 	const ListCell *lc;
 
 	tk_apply_rules(table, diff);
+	if ((diff->bits & TK_DIFF_CHILDREN_LEFT) != 0)
+		tk_keep_keys_of_members(table->d, table->relid, table->entry);
 	if (diff->bits == TK_DIFF_JOINED)
 		follow_join(table, command);
 	if (diff->bits == TK_DIFF_TOPIC)

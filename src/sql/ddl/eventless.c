@@ -14,6 +14,7 @@
 #include "server/table/leaves.h"
 #include "server/table/relatives.h"
 #include "server/table/table_key.h"
+#include "sql/auto_join/vacated.h"
 #include "sql/ddl/eventless.h"
 #include "sql/ddl/shapes.h"
 #include "sql/tables/sent.h"
@@ -138,6 +139,22 @@ warn_of_gap(const TkSentTable *table, TkWarningKind kind, const char *what, bool
 	reported[outbox] = true;
 }
 
+/* A table that isn't sent now gets no warning, but it may return to its topic.  InvalidOid: all tables. */
+static void
+keep_keys_of_former_topics(const TkDefinition *d, Oid relid)
+{
+	ListCell   *lc;
+
+	if (!OidIsValid(relid))
+	{
+		tk_keep_keys_of_written_topics(d);
+		tk_keep_keys_of_vacated(d, InvalidOid);
+		return;
+	}
+	foreach(lc, tk_tables_above(list_make1_oid(relid)))
+		tk_keep_keys_of_vacated(d, lfirst_oid(lc));
+}
+
 void
 tk_warn_of_skipped(const TkDefinition *d, Oid relid, bool deletes, const char *what)
 {
@@ -145,6 +162,7 @@ tk_warn_of_skipped(const TkDefinition *d, Oid relid, bool deletes, const char *w
 	bool		reported[2] = {false, false};
 	ListCell   *lc;
 
+	keep_keys_of_former_topics(d, relid);
 	foreach(lc, tk_find_sent_tables(d, relids))
 	{
 		const TkSentTable *table = (const TkSentTable *) lfirst(lc);
@@ -163,6 +181,7 @@ tk_warn_of_restored(const TkDefinition *d)
 	bool		reported[2] = {false, false};
 	ListCell   *lc;
 
+	keep_keys_of_former_topics(d, InvalidOid);
 	foreach(lc, tk_find_sent_tables(d, tk_published_oids(d)))
 	{
 		const TkSentTable *table = (const TkSentTable *) lfirst(lc);

@@ -110,7 +110,10 @@ warn_of_short_absence(const TkDefinition *d, const Publishing *before, Oid relid
 {
 	const TkSentTable *table = tk_find_table_with_topic(d, relid);
 
-	if (table != NULL && (list_member_oid(before->stale, relid) || has_written_to(table)))
+	if (table == NULL)
+		return;
+	tk_keep_keys_of_members(d, relid, table->entry);
+	if (list_member_oid(before->stale, relid) || has_written_to(table))
 		tk_warn_of_absence(table);
 }
 

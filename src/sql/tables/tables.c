@@ -1124,13 +1124,13 @@ tk_add_table(PG_FUNCTION_ARGS)
 		tk_tell_of_unmasked(d, relid, before, options, WARNING);
 	tk_check_topics(d, relid);
 	tk_check_default_keys(d, relid);
-	tk_occupy_name(d, relid);
 	if (compacted)
 		tk_warn_of_compaction(d, relid);
 	if (entry != NULL && !detached)
 		tk_warn_of_return(d, entry);
 	else
 		tk_warn_of_used_topic(d, relid);
+	tk_occupy_name(d, relid);
 	tk_copy_joined(d, relid);	/* now, while nobody else can write to it: who begins later is sent by the stream */
 	end_call(d, relid, &saved);
 	PG_RETURN_VOID();
@@ -1169,6 +1169,7 @@ tk_remove_table(PG_FUNCTION_ARGS)
 	tk_begin_privileged(&saved);
 	tk_check_not_included(d, relid);
 	tk_remember_left_out(d, relid);
+	tk_keep_keys_of_removed(d, relid);
 	tk_forget_copy(d, relid);	/* while its children count as its own */
 	if ((!OidIsValid(tk_publication_of_table(d, relid)) && load_options(d, relid, false) == NULL) ||
 		!tk_exclude_table(d, relid))

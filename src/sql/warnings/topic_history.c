@@ -7,7 +7,9 @@
  */
 #include "postgres.h"
 
+#include "catalog/pg_class.h"
 #include "utils/builtins.h"
+#include "utils/lsyscache.h"
 
 #include "server/catalog/journal.h"
 #include "server/catalog/kept_keys.h"
@@ -18,6 +20,7 @@
 #include "server/table/field_names.h"
 #include "server/table/relatives.h"
 #include "server/table/table_topic.h"
+#include "sql/auto_join/vacated.h"
 #include "sql/warnings/topic_history.h"
 
 /* Has the option topic given it to another table of the pipeline? */
@@ -134,11 +137,60 @@ tk_warn_of_uncopied(const TkDefinition *d, Oid relid)
 	}
 }
 
+/* ANALYZE makes PostgreSQL forget that a table has had children. */
+bool
+tk_may_have_had_members(Oid relid, Jsonb *options)
+{
+	return get_rel_relkind(relid) == RELKIND_PARTITIONED_TABLE || tk_may_have_children(relid) ||
+		(options != NULL && tk_parse_table_options(options, "a table")->children);
+}
+
+void
+tk_keep_keys_of_members(const TkDefinition *d, Oid relid, const TkTableEntry *entry)
+{
+	if ((entry == NULL || !entry->outbox) && tk_may_have_had_members(relid, entry != NULL ? entry->options : NULL))
+		tk_keep_keys(d, relid, TK_LOSS_PARTITION);
+}
+
+/* When it returns, nothing may show that it has had children, or that a shared topic has records of it. */
+void
+tk_keep_keys_of_removed(const TkDefinition *d, Oid relid)
+{
+	const TkSentTable *table = tk_find_table_with_topic(d, relid);
+
+	if (table == NULL)
+		return;
+	tk_keep_keys(d, relid, TK_LOSS_TABLE);
+	tk_keep_keys_of_members(d, relid, table->entry);
+}
+
+/* Has it just taken the name of another table?  A table can join a user's publication without occupying its name. */
+static bool
+is_successor(const TkSentTable *table)
+{
+	const TkVacated *vacated;
+
+	if (table->d->publication != NULL || !tk_remembers_names())
+		return false;
+	vacated = tk_find_vacated(table->d, table->relid);
+	return vacated != NULL && OidIsValid(vacated->relid) && vacated->relid != table->relid;
+}
+
+/* Unless the records are known to be another table's, they may be its own, from before it has lost a partition. */
+static void
+keep_earlier_keys(const TkSentTable *table)
+{
+	tk_keep_keys(table->d, table->relid, TK_LOSS_TABLE);
+	tk_inherit_kept_keys(table->d, table->relid, table->relid, true);
+	if (!is_successor(table))
+		tk_keep_keys_of_members(table->d, table->relid, table->entry);
+}
+
 void
 tk_warn_of_earlier_records(const TkSentTable *table)
 {
 	if (!table->entry->outbox)
-		tk_keep_keys(table->d, table->relid, TK_LOSS_TABLE);
+		keep_earlier_keys(table);
 	if ((table->operations & TK_OP_DELETE) != 0)
 		tk_warn_of_table(table, TK_WARNING_REPLACED,
 						 "gets a topic that has records already, perhaps with keys that the table lacks");
@@ -159,6 +211,7 @@ tk_warn_of_used_topic(const TkDefinition *d, Oid relid)
 
 	if (name == NULL)
 		return;
+	tk_inherit_kept_keys(d, relid, relid, true);
 
 	/* A shared rule says that the topic has the records of other tables. */
 	if (((!name->chosen || table->entry->settings.topic != NULL) && tk_is_topic_written(d, name->topic) &&

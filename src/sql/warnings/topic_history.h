@@ -49,4 +49,13 @@ extern void tk_warn_of_table(const TkSentTable *table, TkWarningKind kind, const
 /* Has the table got its topic in this transaction?  Then it gets no snapshot if it leaves again before the commit. */
 extern bool tk_has_just_joined(const TkDefinition *d, Oid relid);
 
+/* May its topic have rows of partitions or children?  options: those with which it was sent, or NULL. */
+extern bool tk_may_have_had_members(Oid relid, Jsonb *options);
+
+/* The pipeline hasn't seen, or won't see, whether the table loses any of these.  So their keys stay (kept_keys.h). */
+extern void tk_keep_keys_of_members(const TkDefinition *d, Oid relid, const TkTableEntry *entry);
+
+/* Protects all keys of a table that is about to be removed from the pipeline. */
+extern void tk_keep_keys_of_removed(const TkDefinition *d, Oid relid);
+
 #endif							/* TK_TOPIC_HISTORY_H */

@@ -3,6 +3,7 @@ use strict;
 use warnings;
 
 use AutoRepair;
+use Hints qw(follow_hint);
 use KafkaRequest ();
 use Test::More;
 use TransactionalKafka;
@@ -146,6 +147,57 @@ SQL
 	query($node, q(SELECT kafka.dismiss_warnings('auto')));
 };
 
+subtest 'keys stay of partitions and children that were dropped while they were not sent' => sub {
+	my @partitioned = qw(readded renamed_back successor);
+	my @parents = qw(disowned forgotten);
+	my $set = q(SELECT kafka.%s_table('auto', 'aside.%s', '{"auto_delete": ["replaced"]%s}'););
+	my $create = sub { return <<"SQL" };
+CREATE TABLE aside.$_[0] (id int PRIMARY KEY) PARTITION BY LIST (id);
+CREATE TABLE aside.$_[0]_1 PARTITION OF aside.$_[0] FOR VALUES IN (1);
+CREATE TABLE aside.$_[0]_2 PARTITION OF aside.$_[0] FOR VALUES IN (2);
+SQL
+
+	query($node, $create->($_) . "INSERT INTO aside.$_ VALUES (1), (2);" . sprintf $set, 'add', $_, '')
+	  foreach @partitioned;
+	query($node, <<"SQL" . sprintf $set, 'add', $_, ', "children": true') foreach @parents;
+CREATE TABLE aside.$_ (id int PRIMARY KEY);
+CREATE TABLE aside.${_}_1 (PRIMARY KEY (id)) INHERITS (aside.$_);
+INSERT INTO aside.${_}_1 VALUES (1);
+SQL
+	settle($node, 'auto');
+	query($node, <<'SQL' . $create->('successor') . join '', map { sprintf $set, 'add', $_, '' } qw(readded forgotten));
+SELECT kafka.set_table('auto', 'aside.disowned', '{"children": false}');
+DROP TABLE aside.disowned_1;
+
+SELECT kafka.remove_table('auto', 'aside.readded'), kafka.remove_table('auto', 'aside.forgotten');
+DROP TABLE aside.readded_1, aside.forgotten_1;
+ANALYZE aside.forgotten;
+
+ALTER TABLE aside.renamed_back RENAME TO away;
+DROP TABLE aside.renamed_back_1;
+ALTER TABLE aside.away RENAME TO renamed_back;
+
+DROP TABLE aside.successor;
+SQL
+	becomes($node, <<'SQL', join("\n", map { "aside.$_" } qw(disowned forgotten readded renamed_back)), 'they are left');
+SELECT DISTINCT "table"::text COLLATE "C" FROM kafka.warnings WHERE auto_repair LIKE '%lacks "partition_removed"'
+ORDER BY 1
+SQL
+	becomes($node, q(SELECT kind FROM kafka.warnings WHERE "table" = 'aside.successor'::regclass), '',
+		'a partitioned table that replaces another one needs only "replaced"');
+	is_mirrored($node, 'auto.aside.successor', 'TABLE aside.successor', '... to have its keys deleted');
+	is(scalar(grep { !defined $_->{payload} } consume("auto.aside.$_")), 0, "$_ gets no delete")
+	  foreach qw(readded renamed_back), @parents;
+
+	query($node, 'DROP TABLE ' . join ', ', map { "aside.$_" } @partitioned, @parents);
+	my $gone = q(FROM kafka.warnings WHERE kind = 'table_gone' ORDER BY reason);
+	my ($first, @others) = split /\n/, query($node, "SELECT reason $gone");
+	follow_hint($node, query($node, "SELECT hint $gone LIMIT 1"), [qr/dismiss_warnings/]);
+	cmp_ok(scalar @others, '>', 0, 'several tables are gone');
+	is(query($node, "SELECT reason $gone"), join("\n", @others), '... and a hint dismisses only its own warning');
+	query($node, q(SELECT kafka.dismiss_warnings('auto')));
+};
+
 subtest 'no warning is left of a table that is gone' => sub {
 	create_tables('twice');
 	settle($node, 'auto');
@@ -176,9 +228,14 @@ $open->quit;
 #
 # accept_position()
 #
+create_tables(qw(absent removed));
+settle($node, 'auto');
 query($node, <<'SQL');
-SELECT kafka.alter_pipeline('auto', '{"include": "public[.]swapped"}');
+SELECT kafka.alter_pipeline('auto', '{"include": "public[.](swapped|absent)"}');
+ALTER TABLE absent RENAME TO away;
 CALL kafka.pause('auto');
+DELETE FROM away WHERE id = 1;
+DELETE FROM removed WHERE id = 1;
 DELETE FROM swapped;
 INSERT INTO swapped VALUES (3, 'skipped');
 SELECT pg_drop_replication_slot(slot_name) FROM kafka.pipelines;
@@ -189,6 +246,15 @@ query($node, q(CALL kafka.accept_position('auto', pg_current_wal_flush_lsn())));
 warnings_become($node, qr/\Aswapped skipped: stale keys stay, .* skipped transactions\z/,
 	'after accept_position() not even auto_delete lets keys go');
 is(verification($node, 'auto', 'swapped'), 'different: 1 matching, 1 stale, 1 repaired', '... but rows are sent');
+
+query($node, <<'SQL');
+SELECT kafka.dismiss_warnings('auto');
+ALTER TABLE away RENAME TO absent;
+SELECT kafka.add_table('auto', 'removed', '{"auto_delete": ["replaced"]}');
+SQL
+my $history = qr/replaced: stale keys stay, .* skipped transactions/;
+warnings_become($node, qr/\Aabsent $history\nremoved $history\z/, 'nor do those of tables that were not sent then');
+is(count_deletes($_), 0, "... so $_ gets no delete") foreach qw(absent removed);
 
 $node->stop;
 done_testing();

@@ -214,5 +214,29 @@ is(scalar(grep { ($_->{value} // '') =~ /"schema":"a".*"op":"d"/ } read_bytes($n
 query($node, 'TRUNCATE c.orders');
 warnings_become($node, qr/^c.orders truncated: stale keys stay.*partition_removed/,
 	"... and doesn't forget that the topic has the only copy of another's keys");
+query($node, <<"SQL");
+DROP TABLE c.orders;
+CREATE TABLE c.orders (id int PRIMARY KEY, v text);
+SELECT kafka.add_table('$name', 'c.orders', '{"auto_delete": ["replaced"]}');
+INSERT INTO c.orders VALUES (3);
+SELECT kafka.dismiss_warnings('$name');
+TRUNCATE c.orders;
+SQL
+warnings_become($node, qr/^c.orders truncated: stale keys stay.*partition_removed/, '... nor when that one is replaced');
+
+query($node, <<"SQL");
+SELECT kafka.remove_table('$name', 'b.orders');
+CALL kafka.pause('$name');
+SELECT pg_drop_replication_slot(slot_name) FROM kafka.pipelines WHERE pipeline = '$name';
+SQL
+$node->psql('postgres', "CALL kafka.resume('$name')", stderr => \my $errors);
+wait_for_state($node, $name, 'slot_lost');
+query($node, <<"SQL");
+CALL kafka.accept_position('$name', pg_current_wal_flush_lsn());
+SELECT kafka.add_table('$name', 'b.orders', '{"auto_delete": ["replaced"]}');
+BEGIN; SELECT kafka.dismiss_warnings('$name'); TRUNCATE b.orders; COMMIT;
+SQL
+warnings_become($node, qr/^b.orders truncated: stale keys stay.*skipped transactions/m,
+	'a tenant that was absent during accept_position() keeps its keys');
 
 done_testing();
