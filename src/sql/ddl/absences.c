@@ -66,10 +66,61 @@ is_harmless(const TkCommand *command)
 	return true;
 }
 
+static bool
+is_locked_exclusively(Oid relid)
+{
+	Relation	rel = RelationIdGetRelation(relid);
+	bool		locked = RelationIsValid(rel) && CheckRelationLockedByMe(rel, AccessExclusiveLock, false);
+
+	if (RelationIsValid(rel))
+		RelationClose(rel);
+	return locked;
+}
+
+/*
+ * A default partition or a new one can take a row with an absent row's key, whose deletion then removes that key from
+ * the topic.  DETACH has locked the former, and what has brought the latter has locked that.
+ */
+static bool
+is_stand_in_written(Oid table)
+{
+	List	   *locked = NIL;
+	ListCell   *lc;
+
+	foreach(lc, tk_tables_below(list_make1_oid(table)))
+	{
+		if (lfirst_oid(lc) != table && is_locked_exclusively(lfirst_oid(lc)))
+			locked = lappend_oid(locked, lfirst_oid(lc));
+	}
+	foreach(lc, tk_tables_below(locked))
+	{
+		if (tk_is_written_here(lfirst_oid(lc)))
+			return true;
+	}
+	return false;
+}
+
+static bool
+is_any_stand_in_written(void)
+{
+	List	   *tables = NIL;
+	const ListCell *lc;
+
+	foreach(lc, tk_list_notes(TK_NOTE_ABSENT))
+		tables = list_append_unique_oid(tables, ((const Absence *) ((const TkNote *) lfirst(lc))->payload)->table->relid);
+	foreach(lc, tables)
+	{
+		if (is_stand_in_written(lfirst_oid(lc)))
+			return true;
+	}
+	return false;
+}
+
+/* A stand-in may leave by the command, and so is looked at before it. */
 void
 tk_check_absences(const TkCommand *command)
 {
-	if (!is_harmless(command))
+	if (!is_harmless(command) || (IsA(command->stmt, AlterTableStmt) && is_any_stand_in_written()))
 		tk_forget_absences();
 }
 
@@ -87,17 +138,6 @@ list_absences(const TkSentTable *table)
 			absences = lappend(absences, absence);
 	}
 	return absences;
-}
-
-static bool
-is_locked_exclusively(Oid relid)
-{
-	Relation	rel = RelationIdGetRelation(relid);
-	bool		locked = RelationIsValid(rel) && CheckRelationLockedByMe(rel, AccessExclusiveLock, false);
-
-	if (RelationIsValid(rel))
-		RelationClose(rel);
-	return locked;
 }
 
 /* All partitions share one warning, and DETACH and DROP lock only the parent.  So others could add to ours. */

@@ -36,6 +36,10 @@ my @cases = (
 	[ 'INSERT', "$detach; INSERT INTO t1 VALUES (3); $attach", $both ],
 	[ 'UPDATE', "$detach; SAVEPOINT s; UPDATE t1 SET v = 0; RELEASE s; $attach", $both ],
 	[ 'DELETE', "$detach; DELETE FROM t1 WHERE id = 1; $attach", $both ],
+	[ 'its key passes through the default partition', "CREATE TABLE t3 PARTITION OF t DEFAULT; COMMIT; BEGIN; "
+		  . "$detach; INSERT INTO t VALUES (1); DELETE FROM t WHERE id = 1; $attach", $both ],
+	[ 'its key passes through a stand-in', "$detach; CREATE TABLE t3 PARTITION OF t FOR VALUES FROM (0) TO (10); "
+		  . "INSERT INTO t3 VALUES (1); DELETE FROM t3; ALTER TABLE t DETACH PARTITION t3; $attach", $both ],
 	[ 'TRUNCATE', "$detach; TRUNCATE t1; $attach", 'partition_removed' ],
 	[ 'a rewrite', "$detach; ALTER TABLE t1 ALTER id TYPE int USING id + 2; $attach", $both ],
 	[ 'a column is replaced', "$detach; ALTER TABLE t1 DROP v, ADD v int; $attach", $both ],
