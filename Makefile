@@ -20,6 +20,7 @@
 #   make bounds           the test of large and many at full size (15 minutes, 10 GB of disk); "make check" has it in small
 #   make matrix           all tests with PostgreSQL 14 to 19 and librdkafka 2.0 to 2.14 (as root, with micromamba; three hours)
 #   make packages         Debian packages built, installed, updated and removed in clean Debians (as root; slow at first)
+#   make container        Dockerfile and compose.yaml on podman, with stand-ins for the official images (as root)
 #   make suite            PostgreSQL's own regression tests in a database whose tables are all published (10 minutes)
 #   make failovers        70 failovers under load, at each step of a checkpoint (15 minutes); "make check" has two
 #   make cluster          three brokers with three replicas restart under load, one by one and all at once (5 minutes)
@@ -84,7 +85,7 @@ override with_llvm = no
 ONE_TEST = $(patsubst test/unit/%.c,%,$(wildcard test/unit/test_*.c))
 OWN_GOALS = check check-all times quick lint cassert updates stored-records demo deb dist bench bounds matrix \
 	packages suite failovers cluster kerberos patroni monitoring recipes chaos scenarios unit unit-programs simulate \
-	indent indent-check bench-short peers figures connectors frameworks applications neighbours citus $(ONE_TEST)
+	indent indent-check bench-short peers figures connectors frameworks applications neighbours citus container $(ONE_TEST)
 ifneq ($(filter $(OWN_GOALS),$(MAKECMDGOALS)),)
 
 .PHONY: $(MAKECMDGOALS)
@@ -133,6 +134,9 @@ matrix:
 
 packages:
 	@test/packages/run
+
+container:
+	@test/container
 
 suite:
 	@TK_SUITE=1 TK_TEST_LIMIT=3600 test/check tap ddl/regression_suite.pl ddl/unchanged_suites.pl

@@ -1,0 +1,38 @@
+# The official image of PostgreSQL with transactional_kafka and kcat. compose.yaml runs it together with Kafka.
+#
+#   docker build -t transactional-kafka .
+#   docker build -t transactional-kafka --build-arg BASE=postgres:18-trixie .
+
+ARG BASE=postgres:17-trixie
+
+FROM $BASE AS libraries
+# librdkafka brings libcurl and OpenSSL. The base image has no CAs, without which no hosted Kafka would be trusted.
+RUN apt-get update && \
+    apt-get install -y --no-install-recommends ca-certificates kcat libcjson1 librdkafka1 && \
+    rm -rf /var/lib/apt/lists/*
+
+# Debian 12's librdkafka fails both checks. kcat reports on the library that the server will load.
+RUN lack() { echo "the base image's librdkafka $1: use one with Debian 13 (trixie) or later" >&2; exit 1; }; \
+    version=$(kcat -V | sed -n 's/.*librdkafka \([0-9][0-9.]*\).*/\1/p'); \
+    dpkg --compare-versions "$version" ge 2.6.1 || lack "$version can't do SCRAM with Kafka 4"; \
+    for feature in ssl sasl_scram oidc; do kcat -V | grep -qw $feature || lack "lacks the feature $feature"; done
+
+FROM libraries AS build
+RUN apt-get update && \
+    apt-get install -y --no-install-recommends gcc libc6-dev make pkgconf "postgresql-server-dev-$PG_MAJOR" \
+      libcjson-dev libcurl4-openssl-dev librdkafka-dev libssl-dev
+WORKDIR /source
+COPY . .
+RUN make -s -j"$(nproc)" install PG_CONFIG="/usr/lib/postgresql/$PG_MAJOR/bin/pg_config" DESTDIR=/installed
+
+FROM libraries
+COPY --from=build /installed/usr/ /usr/
+# initdb copies this file. A data directory that exists already needs the two lines in its own postgresql.conf.
+RUN printf '%s\n' "wal_level = logical" "shared_preload_libraries = 'transactional_kafka'" \
+      >>"/usr/share/postgresql/$PG_MAJOR/postgresql.conf.sample"
+
+# apt may have had the headers of a later minor release than this server's, so make sure that the library loads.
+RUN gosu postgres initdb --no-sync --auth=reject /tmp/trial >/dev/null && \
+    echo 'CREATE EXTENSION transactional_kafka' | \
+      gosu postgres postgres --single -D /tmp/trial -c exit_on_error=on postgres >/dev/null && \
+    rm -r /tmp/trial
