@@ -22,8 +22,13 @@ RUN apt-get update && \
     apt-get install -y --no-install-recommends gcc libc6-dev make pkgconf "postgresql-server-dev-$PG_MAJOR" \
       libcjson-dev libcurl4-openssl-dev librdkafka-dev libssl-dev
 WORKDIR /source
+ENV PG_CONFIG=/usr/lib/postgresql/$PG_MAJOR/bin/pg_config
+# The manual and the SQL come later, so that a change of them compiles nothing.
+COPY Makefile transactional_kafka.control ./
+COPY src src
+RUN make -s -j"$(nproc)"
 COPY . .
-RUN make -s -j"$(nproc)" install PG_CONFIG="/usr/lib/postgresql/$PG_MAJOR/bin/pg_config" DESTDIR=/installed
+RUN make -s install DESTDIR=/installed
 
 FROM libraries
 COPY --from=build /installed/usr/ /usr/

@@ -51,13 +51,13 @@ services:
     ports:
       - 127.0.0.1:${KAFKA_PORT:-9092}:9092
     healthcheck:
-      test: [CMD, bash, -c, ': </dev/tcp/127.0.0.1/19092']
+      test: bash -c 'true </dev/tcp/127.0.0.1/19092'
       interval: 2s
       start_period: 3m
 
   consumer:
     build: .
-    command: kcat -b kafka:19092 -t shop.public.orders -C -q -u -X isolation.level=read_committed
+    command: kcat -b kafka:19092 -t shop.public.orders -C -E -q -u -X isolation.level=read_committed
     depends_on:
       postgres:
         condition: service_healthy

@@ -27,5 +27,6 @@ services:
           read $$client, my $$body, $$header =~ /^Content-Length: (\d+)/mi ? $$1 : 0;
           my $$claims = sprintf '{"sub":"shop","iat":%d,"exp":%d}', time - 1, time + 3600;
           my $$token = join '.', map { encode_base64url($$_) } '{"alg":"none"}', $$claims, '';
-          print $$client qq(HTTP/1.0 200 OK\r\n\r\n{"access_token":"$$token","expires_in":3600});
+          print $$client "HTTP/1.0 200 OK\r\nContent-Type: application/json\r\n\r\n",
+            qq({"access_token":"$$token","expires_in":3600});
         }
