@@ -37,23 +37,26 @@
  * A wait helps the sessions only if they can use the CPU time that it saves.  So the longest interval is short while a
  * good part of the machine is idle, and grows to that of the policy as the machine becomes saturated.
  */
-#define SPARE_INTERVAL_US 10000
+#define SPARE_INTERVAL_US 8000
 #define SPARE_PERCENT 25
 #define SATURATED_PERCENT 10
 
 /*
  * A snapshot shares its checkpoints with the stream, so it is paced in round trips to the broker.  It can send nothing for
- * about two of them in each checkpoint, so the interval is several times that.  A commit waits until the snapshot's
+ * three or four of them in each checkpoint, so the interval is several times that.  A commit waits until the snapshot's
  * records before it are acknowledged, so there are only as many of them as the broker takes in a few round trips.  With a
  * broker nearby the two least times apply.
  */
-#define COPY_INTERVAL_TRIPS 6
+#define COPY_INTERVAL_TRIPS 12
 #define COPY_INTERVAL_LEAST_US 10000
 #define COPY_INTERVAL_MOST_US 2000000
-#define COPY_FLUSH_TRIPS 3
+#define COPY_FLUSH_TRIPS 5
 #define COPY_FLUSH_LEAST_US 5000
 #define COPY_WINDOW_LEAST 1000
 #define COPY_WINDOW_MOST 20000
+
+/* Shorter ones make no difference, and the estimate would need long to rise from them. */
+#define ROUND_TRIP_LEAST_US 500
 
 /* legal[from] has a bit for each state that may follow "from". */
 #define BIT(state) (1u << (state))
@@ -172,15 +175,15 @@ tk_copy_interval(TkCopyPace *pace, int64_t now_us, int64_t most_us)
 }
 
 void
-tk_adapt_copy_pace(TkCopyPace *pace, const TkCheckpoint *checkpoint)
+tk_adapt_copy_pace(TkCopyPace *pace, const TkCheckpoint *checkpoint, int64_t round_trip_us)
 {
-	int64_t		commit_us = clamp(checkpoint->committed_us - checkpoint->prepared_us, 1, INT32_MAX);
+	int64_t		commit_us = clamp(round_trip_us, ROUND_TRIP_LEAST_US, INT32_MAX);
 	int64_t		flush_us = clamp(checkpoint->acknowledged_us - checkpoint->triggered_us, 1, INT32_MAX);
 	int64_t		window = tk_copy_window(pace, true);
 	int64_t		wanted_us;
 
-	/* A commit is one request.  Its answer may be noticed late but never early, so the estimate rises slowly. */
-	pace->round_trip_us = pace->round_trip_us == 0 ? commit_us : clamp(commit_us, 1, pace->round_trip_us * 5 / 4 + 1);
+	/* A broker that the snapshot keeps busy answers late, so the estimate rises slowly. */
+	pace->round_trip_us = pace->round_trip_us == 0 ? commit_us : clamp(commit_us, 1, pace->round_trip_us * 9 / 8);
 	if (checkpoint->horizon == 0 || checkpoint->transactions == 0)
 		return;
 	wanted_us = clamp(COPY_FLUSH_TRIPS * pace->round_trip_us, COPY_FLUSH_LEAST_US, INT32_MAX);

@@ -51,8 +51,8 @@ extern int64_t tk_checkpoint_interval(const TkCheckpointPolicy *policy, int64_t 
  */
 extern int64_t tk_copy_interval(TkCopyPace *pace, int64_t now_us, int64_t most_us);
 
-/* Learns from a checkpoint that Kafka has committed. */
-extern void tk_adapt_copy_pace(TkCopyPace *pace, const TkCheckpoint *checkpoint);
+/* Learns from a checkpoint that Kafka has committed.  round_trip_us: of that commit's request. */
+extern void tk_adapt_copy_pace(TkCopyPace *pace, const TkCheckpoint *checkpoint, int64_t round_trip_us);
 
 /* Returns how many records a snapshot may leave unacknowledged.  shared: transactions are being sent, too. */
 extern int64_t tk_copy_window(const TkCopyPace *pace, bool shared);

@@ -303,7 +303,7 @@ static void
 committed(TkClosing *closing)
 {
 	tk_move_checkpoint(&closing->checkpoint, TK_CHECKPOINT_COMMITTED);
-	tk_adapt_copy_pace(&queue.pace, &closing->checkpoint);
+	tk_adapt_copy_pace(&queue.pace, &closing->checkpoint, tk_producer_round_trip_us(producer_of(closing)));
 	tk_note_prepared(0);
 	closing->repeated = tk_producer_repeated_end(producer_of(closing));
 	queue.committed_at = tk_timestamp();

@@ -51,11 +51,11 @@
 #define BUSY_CHUNK_US 0
 #else
 #define CHUNK_US INT64CONST(10000)
-#define BUSY_CHUNK_US INT64CONST(2000)
+#define BUSY_CHUNK_US INT64CONST(1000)
 #endif
 
 /* The clock is looked at after so many blocks; there may be any number of them without a row. */
-#define SLICE_BLOCKS 16
+#define SLICE_BLOCKS 4
 
 /* While too many records aren't acknowledged, they are counted again after so long. */
 #define QUEUE_MS 1

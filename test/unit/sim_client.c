@@ -268,6 +268,13 @@ tk_producer_stable(TkProducer *client, const TkWritten *written, int n, int time
 	return TK_KAFKA_OK;
 }
 
+/* It only paces snapshots. */
+int64_t
+tk_producer_round_trip_us(const TkProducer *client)
+{
+	return MS;
+}
+
 bool
 tk_producer_repeated_end(const TkProducer *client)
 {

@@ -336,13 +336,13 @@ nobody_waits_long_while_cores_are_idle(void)
 
 	CHECK_INT(settled_interval(100, 80), 0);
 	CHECK_INT(settled_interval(300, 80), 4 * 1215);
-	CHECK_INT(settled_interval(10000, 80), 10 * MS);
-	CHECK_INT(settled_interval(10000, 25), 10 * MS);
-	CHECK_INT(settled_interval(10000, 20), 40 * MS);
+	CHECK_INT(settled_interval(10000, 80), 8 * MS);
+	CHECK_INT(settled_interval(10000, 25), 8 * MS);
+	CHECK_INT(settled_interval(10000, 19), 44800);
 	CHECK_INT(settled_interval(10000, 10), 100 * MS);
 
 	/* The debts of a saturated time end with it, and an explicit interval is what it says. */
-	CHECK_INT(tk_checkpoint_interval(&adapting, &owed, 100 * MS, 20 * MS, 100, 50), 10 * MS);
+	CHECK_INT(tk_checkpoint_interval(&adapting, &owed, 100 * MS, 20 * MS, 100, 50), 8 * MS);
 	CHECK_INT(tk_checkpoint_interval(&usual, &owed, 100 * MS, 20 * MS, 100, 50), 100 * MS);
 }
 
@@ -375,11 +375,10 @@ static void
 learn(TkCopyPace *pace, int64_t flush_us, int64_t commit_us)
 {
 	TkCheckpoint checkpoint = {
-		.transactions = 1,.horizon = 1,.triggered_us = NOW,.acknowledged_us = NOW + flush_us,
-		.prepared_us = NOW + flush_us,.committed_us = NOW + flush_us + commit_us
+		.transactions = 1,.horizon = 1,.triggered_us = NOW,.acknowledged_us = NOW + flush_us
 	};
 
-	tk_adapt_copy_pace(pace, &checkpoint);
+	tk_adapt_copy_pace(pace, &checkpoint, commit_us);
 }
 
 /* Returns the pace that settles with a broker that takes so many records in a round trip. */
@@ -401,25 +400,29 @@ a_snapshot_is_paced_in_round_trips(void)
 	TkCopyPace	wide = settled_pace(60 * MS, 50000);
 	TkCopyPace	slow = settled_pace(MS, 10);
 
-	CHECK_INT(tk_copy_interval(&near, NOW, 60 * SECOND), 10 * MS);
+	CHECK_INT(tk_copy_interval(&near, NOW, 60 * SECOND), 12 * MS);
 	CHECK_INT(tk_copy_window(&near, true), 2000);
 	CHECK_INT(tk_copy_window(&near, false), 20000);
-	CHECK_INT(tk_copy_interval(&far, NOW, 60 * SECOND), 360 * MS);
+	CHECK_INT(tk_copy_interval(&far, NOW, 60 * SECOND), 720 * MS);
 	CHECK_INT(tk_copy_interval(&far, NOW, 125 * MS), 125 * MS);
-	CHECK(tk_copy_window(&far, true) > 3900 && tk_copy_window(&far, true) <= 4000);
+	CHECK(tk_copy_window(&far, true) > 7900 && tk_copy_window(&far, true) <= 8000);
 	CHECK_INT(tk_copy_window(&wide, true), 20000);
 	CHECK_INT(tk_copy_window(&slow, true), 1000);
 
 	/* One late answer changes little. */
 	learn(&near, 10 * SECOND, 10 * SECOND);
-	CHECK_INT(tk_copy_interval(&near, NOW, 60 * SECOND), 10 * MS);
+	CHECK_INT(tk_copy_interval(&near, NOW, 60 * SECOND), 13500);
 	CHECK_INT(tk_copy_window(&near, true), 1000);
+
+	/* A broker on the same machine has the least interval. */
+	learn(&near, MS, 20);
+	CHECK_INT(tk_copy_interval(&near, NOW, 60 * SECOND), 10 * MS);
 }
 
 static void
 a_snapshot_makes_up_for_a_lag_but_not_for_an_outage(void)
 {
-	TkCopyPace	pace = settled_pace(MS, 500);
+	TkCopyPace	pace = settled_pace(MS / 2, 500);
 
 	pace.uncovered_us = NOW;
 	CHECK_INT(tk_copy_interval(&pace, NOW + 30 * SECOND, 60 * SECOND), 10 * MS);

@@ -136,6 +136,7 @@ struct TkProducer
 	bool		asked_early;	/* likewise, by librdkafka's thread because the coordinator is distant; atomic */
 	bool		watched;		/* the interceptors on_request() and on_response() are installed */
 	int			ends;			/* EndTxn requests that were sent since the commit began; atomic */
+	int			end_us;			/* how long the answer to the latest one has taken; atomic */
 	size_t		queue_bytes;	/* the size of librdkafka's queue; a larger value never fits */
 	long		queue_headed;	/* the most records that may wait when a record with headers is added */
 	size_t		batch_bytes;	/* batch.size */
@@ -531,6 +532,8 @@ on_response(rd_kafka_t *rk, int socket, const char *broker, int32_t broker_id, i
 {
 	TkProducer *p = opaque;
 
+	if (kind == END_TXN && error == 0 && !is_librdkafka_main && microseconds < INT_MAX)
+		__atomic_store_n(&p->end_us, (int) microseconds, __ATOMIC_RELAXED);
 	if (kind != ADD_PARTITIONS_TO_TXN || error != 0)
 		return RD_KAFKA_RESP_ERR_NO_ERROR;
 	if (is_librdkafka_main)
@@ -1525,6 +1528,12 @@ bool
 tk_producer_repeated_end(const TkProducer *p)
 {
 	return !p->watched || __atomic_load_n(&p->ends, __ATOMIC_SEQ_CST) > 1;
+}
+
+int64_t
+tk_producer_round_trip_us(const TkProducer *p)
+{
+	return __atomic_load_n(&p->end_us, __ATOMIC_RELAXED);
 }
 
 /* A producer's handle has librdkafka's default isolation.level, so the "end" of a partition is its last stable offset. */

@@ -176,6 +176,9 @@ extern TkKafkaStatus tk_producer_stable(TkProducer *p, const TkWritten *written,
  */
 extern bool tk_producer_repeated_end(const TkProducer *p);
 
+/* Returns the time from the latest commit's request to its answer, however late the caller has noticed that. */
+extern int64_t tk_producer_round_trip_us(const TkProducer *p);
+
 /*
  * Makes one of these calls in the producer's own thread, while the caller does
  * something else.  Until tk_producer_finished() returns true, the caller may
