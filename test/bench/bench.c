@@ -19,10 +19,10 @@
  *		first to the last: the maximal speed of a consumer.
  *	produce TOPIC SAMPLE N TXN
  *		Sends N records in transactions of TXN: the maximal throughput.
- *	commit TOPIC SAMPLE N PAUSE_MS
+ *	commit TOPIC SAMPLE N PAUSE_MS BEGINS
  *		Makes N transactions of one record and measures each from begin to
  *		commit.  linger.ms is 0 here, and rd_kafka_poll waits for the delivery
- *		report.
+ *		report.  It writes the times of the begins to the file BEGINS.
  *
  * The records are copies of records that a pipeline wrote to the topic SAMPLE.
  * So they have the same size and compress equally well, and only the sending
@@ -575,12 +575,15 @@ produce(const char *topic, long n, long transaction)
 }
 
 static void
-commit_one_by_one(const char *topic, long n, double pause_ms)
+commit_one_by_one(const char *topic, long n, double pause_ms, const char *begins)
 {
+	FILE	   *file = fopen(begins, "w");
 	Producer	p;
 	double	   *seconds = malloc(sizeof(double) * n);
 	double		cpu_before;
 
+	if (file == NULL)
+		die(begins, "can't be written");
 	open_producer(&p, topic, 0, "0");
 	cpu_before = cpu();
 	for (long i = 0; i < n; i++)
@@ -593,8 +596,10 @@ commit_one_by_one(const char *topic, long n, double pause_ms)
 			rd_kafka_poll(p.rk, 100);
 		check(rd_kafka_commit_transaction(p.rk, TIMEOUT_MS), "commit_transaction");
 		seconds[i] = now() - begun;
+		fprintf(file, "%.6f\n", begun);
 		usleep(pause_ms * 1000);
 	}
+	fclose(file);
 	printf("{\"cpu_ms\": %.3f, ", (cpu() - cpu_before) / n * 1e3);
 	print_percentiles(seconds, n);
 	printf("}\n");
@@ -623,14 +628,14 @@ main(int argc, char **argv)
 		load_samples(argv[3]);
 		produce(argv[2], atol(argv[4]), atol(argv[5]));
 	}
-	else if (argc == 6 && strcmp(what, "commit") == 0)
+	else if (argc == 7 && strcmp(what, "commit") == 0)
 	{
 		load_samples(argv[3]);
-		commit_one_by_one(argv[2], atol(argv[4]), atof(argv[5]));
+		commit_one_by_one(argv[2], atol(argv[4]), atof(argv[5]), argv[6]);
 	}
 	else
 		die("usage", "create|delete TOPIC, read|follow TOPIC FIRST LAST ARRIVALS, scan TOPIC N, "
-			"produce TOPIC SAMPLE N TXN, commit TOPIC SAMPLE N PAUSE_MS");
+			"produce TOPIC SAMPLE N TXN, commit TOPIC SAMPLE N PAUSE_MS BEGINS");
 	fflush(stdout);
 	_exit(0);					/* destroying the clients properly would only take time */
 }

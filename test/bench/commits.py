@@ -80,6 +80,23 @@ def measure_latency(topic, list_pids, seconds, warm_up_s=2, counts_until=time.ti
             **{key: sum(process[key] for process in used) for key in used[0]}}
 
 
+def measure_bare_transactions(sample: str, first: int, commits: int) -> tuple[dict, dict]:
+    """librdkafka alone sends the first records of a topic, whose ids begin with "first", each in a transaction.
+
+    Returns the times until the commits are answered, and those until a consumer has the records.
+    """
+    begins, arrivals = servers.dir + "/begins", servers.dir + "/arrivals"
+    kafka("create", "bare")
+    consumer = start_consumer("bare", first, first + commits - 1, arrivals)
+    await_consumer(consumer)
+    answered = kafka("commit", "bare", sample, commits, 1000 // RATE, begins)
+    exact = finish_consumer(consumer)["exact"]
+    kafka("delete", "bare")
+    with open(begins) as begun, open(arrivals) as arrived:
+        return answered, {"exact": exact, **percentiles([float(end) - float(begin)
+                                                         for begin, end in zip(begun, arrived, strict=True)])}
+
+
 def warm_broker_for_commits(seconds):
     """Until its JVM has compiled the code for small transactions, the broker takes up to twice as long for them."""
     note("warming the broker up")
@@ -88,6 +105,6 @@ def warm_broker_for_commits(seconds):
     load = servers.child(servers.bindir + "/pgbench", "-n", "-f", servers.write("script.sql", INSERT),
                          "-T", str(max(1, round(seconds))), "-R", str(3 * RATE), stdout=subprocess.DEVNULL)
     while load.poll() is None:
-        kafka_alone("commit", "warm.public.ticks", 100, 2)
+        kafka_alone("commit", "warm.public.ticks", 100, 2, os.devnull)
     drop_pipeline("warm")
     sql("TRUNCATE ticks")

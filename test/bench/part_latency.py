@@ -4,10 +4,10 @@ import statistics
 import time
 
 import loads
-from commits import (COLUMNS, INSERT, RATE, TICKS, create_ticks, measure_latency, percentiles, pgbench_log,
-                     warm_broker_for_commits)
-from pipelines import (create_pipeline, database, drop_pipeline, kafka_alone, wait_for, wait_for_snapshot,
-                       warm_broker_for_bulk, worker_pid)
+from commits import (COLUMNS, INSERT, RATE, TICKS, create_ticks, last_id, measure_bare_transactions, measure_latency,
+                     percentiles, pgbench_log, warm_broker_for_commits)
+from pipelines import (create_pipeline, database, drop_pipeline, wait_for, wait_for_snapshot, warm_broker_for_bulk,
+                       worker_pid)
 from results import median_ratio, medians_by_label
 from servers import kafka, note, servers, sql, wait_until
 from usage import Meter, profiled
@@ -22,6 +22,7 @@ DEFAULT = "default options"
 ZERO = "checkpoint_interval 0"
 DURING = "default options, during a snapshot"
 BARE = "librdkafka alone, a transaction of one record"
+CONSUMED = "the same until a consumer has it"
 
 
 def start_pipeline(name, what=TICKS, **options):
@@ -44,8 +45,9 @@ def measure_round(settings, number):
     """Returns the runs with single commits, and those under load."""
     found, seconds, name = {}, RUN_S * settings.scale, f"latency_default_{number}"
     start_pipeline(name)
+    first = last_id() + 1
     found[DEFAULT] = measure_pipeline(settings, name, seconds)
-    found[BARE] = kafka_alone("commit", f"{name}.public.ticks", settings.scaled(500), 1000 // RATE)
+    found[BARE], found[CONSUMED] = measure_bare_transactions(f"{name}.public.ticks", first, settings.scaled(500))
     _, durations = pgbench_log(f"{INSERT}SELECT kafka.wait_for(pipeline => '{name}');\n", settings.scaled(300))
     found["an INSERT and wait_for(), as the client sees them"] = percentiles(durations)
     loaded = measure_loads(settings, name, DEFAULT, loads.QUIET, loads.BUSY)
