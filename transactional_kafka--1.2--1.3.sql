@@ -19,6 +19,9 @@ ALTER TABLE kafka.written_topic ADD COLUMN partitions integer NOT NULL DEFAULT 0
 -- The id of the Kafka cluster in which the topic has its id. Empty: not known.
 ALTER TABLE kafka.written_topic ADD COLUMN cluster text NOT NULL DEFAULT '';
 
+-- Where each partition ended before the topic got its row. NULL: the topic was empty, or that is not known.
+ALTER TABLE kafka.written_topic ADD COLUMN first_offsets bigint[];
+
 -- Version 1.2 has given keys to tables whose records had none, so their pipelines need one more schema. This concerns
 -- only an update that has begun before 1.2, and so has just created kafka.note_restore().
 DO $$

@@ -31,6 +31,8 @@ typedef struct Topic
 	bool		stored;
 	int64_t		listed_for;		/* the latest commit whose list has this topic */
 	int64_t		epochs[TK_PRODUCERS];	/* as each producer's coordinator has told them last */
+	int			partitions;		/* when this process has found it unstored; otherwise 0 */
+	int64_t    *first_offsets;	/* their high watermarks then */
 	char		name[];
 } Topic;
 
@@ -122,11 +124,32 @@ add_topic(const char *name, bool stored)
 
 	topic->stored = stored;
 	topic->listed_for = -1;
+	topic->partitions = 0;
+	topic->first_offsets = NULL;
 	for (int i = 0; i < TK_PRODUCERS; i++)
 		topic->epochs[i] = TK_UNTOLD;
 	memcpy(topic->name, name, strlen(name) + 1);
 	insert_name(&markers.known, topic->name);
 	return topic;
+}
+
+/* markers.ends must be those of this topic, which has no committed record of ours. */
+static void
+add_inspected_topic(const char *name)
+{
+	Topic	   *topic = add_topic(name, false);
+	const TkPartitionEnd *ends = markers.ends.ends;
+	size_t		size;
+
+	for (int i = 0; i < markers.ends.n; i++)
+	{
+		if (ends[i].partition >= topic->partitions)
+			topic->partitions = ends[i].partition + 1;
+	}
+	size = ((size_t) topic->partitions + 1) * sizeof(int64_t);
+	topic->first_offsets = memset(tk_allocate(size), 0, size);
+	for (int i = 0; i < markers.ends.n; i++)
+		topic->first_offsets[ends[i].partition] = ends[i].high;
 }
 
 /* ----------------------------------------------------------------
@@ -191,7 +214,12 @@ tk_markers_settle(char *const *ids, int n, int unused)
 	if (doubted != NULL && find_topic(doubted) == NULL)
 	{
 		if (tk_repair_aborted(doubted))
-			(void) add_topic(doubted, false);
+		{
+			TkTopicList topic = {&doubted, 1};
+
+			tk_markers_await_ends(&topic, &markers.ends);
+			add_inspected_topic(doubted);
+		}
 		else
 			markers.denied = doubted;
 	}
@@ -291,7 +319,16 @@ tk_markers_admit_topic(const char *topic)
 		tk_doubt_topic(topic);
 		tk_restart("topic \"%s\" has an open transaction, which may be an aborted one of this pipeline", topic);
 	}
-	(void) add_topic(topic, false);
+	add_inspected_topic(topic);
+}
+
+int
+tk_markers_first_offsets(const char *name, const int64_t **offsets)
+{
+	const Topic *topic = find_topic(name);
+
+	*offsets = topic != NULL ? topic->first_offsets : NULL;
+	return topic != NULL ? topic->partitions : 0;
 }
 
 /* Asks for the epochs that the proof compares with, where they are unknown.  Without them the leaders are asked. */

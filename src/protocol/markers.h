@@ -39,6 +39,9 @@ extern void tk_markers_await_ends(const TkTopicList *topics, TkPartitionEnds *en
 /* Called before the first record that this process sends to a topic.  It may be called while WAL is decoded. */
 extern void tk_markers_admit_topic(const char *topic);
 
+/* Tells where each partition ended when this process admitted the topic.  Returns their number; 0: it was stored. */
+extern int	tk_markers_first_offsets(const char *name, const int64_t **offsets);
+
 /* Called when the producer's records are acknowledged, before the checkpoint (0: there is none) is prepared. */
 extern void tk_markers_before_commit(int producer, int64_t checkpoint_id);
 

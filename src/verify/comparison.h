@@ -45,6 +45,7 @@ typedef struct TkFindings
 {
 	int64		keys[TK_FINDINGS];
 	int64		not_ours;		/* stale keys that may be another table's or server's */
+	int64		earlier_keys;	/* stale keys that stay because of earlier_keys.c */
 	int64		former_keys;	/* stale keys of a former shape that the repair shall delete */
 	List	   *examples;		/* of JSON objects, as text in UTF-8 */
 } TkFindings;
@@ -117,6 +118,11 @@ typedef struct TkComparison
 	int64		matching;
 	int64		misplaced;		/* rows that match, but have a record that their delete would miss */
 	TkFindings	found;
+
+	/* For earlier_keys.c */
+	bool		keeps_all_keys; /* the pipeline has committed no record in the topic */
+	TkOffsets	first_offsets;	/* the topic's end before the first one */
+	uint64		takeover_lsn;	/* a connector has sent the records up to here; 0: there was none */
 
 	/* For kafka.repair() */
 	bool		sends_expired;

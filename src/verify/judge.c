@@ -25,6 +25,7 @@
 #include "server/catalog/warnings.h"
 #include "server/options/options.h"
 #include "server/pg_compat.h"
+#include "verify/earlier_keys.h"
 #include "verify/examples.h"
 #include "verify/judge.h"
 #include "verify/reading.h"
@@ -240,6 +241,7 @@ static void
 add_stale_records(TkComparison *c, const Key *key)
 {
 	bool		ours = true;
+	bool		earlier = false;
 
 	for (int i = 0; i < key->nforms; i++)
 	{
@@ -247,9 +249,11 @@ add_stale_records(TkComparison *c, const Key *key)
 
 		ours &= (flags & TK_ITEM_FORMER_KEY) != 0 ||
 			(flags & (TK_ITEM_OTHER_SOURCE | TK_ITEM_OTHER_SHAPE | TK_ITEM_ANYBODYS)) == 0;
+		earlier |= tk_is_earlier_record(c, key->forms[i].item);
 	}
 	c->found.not_ours += !ours;
-	for (int i = 0; i < key->nforms && ours && c->stale_records != NULL; i++)
+	c->found.earlier_keys += ours && earlier;
+	for (int i = 0; i < key->nforms && ours && !earlier && c->stale_records != NULL; i++)
 	{
 		c->found.former_keys += (key->forms[i].item->flags & TK_ITEM_FORMER_KEY) != 0;
 		tk_add_item(c->stale_records, key->forms[i].item);

@@ -2,7 +2,7 @@
  * repair_plan.c
  *	  What the option auto_repair does about a table's warnings, and when.
  *
- * It takes up the warnings that a verification can settle.  A repair deletes all stale keys or none, so it deletes only
+ * It takes up the warnings that a verification can settle.  A repair can't tell why a key is stale, so it deletes only
  * if a warning asks for that, and if no cause of stale keys forbids it (server/catalog/kept_keys.c).
  *
  * A warning's row says with which signature it was taken up last (attempts.c).  That tells what is new.

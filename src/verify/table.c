@@ -32,6 +32,7 @@
 #include "server/table/table_key.h"
 #include "server/table/table_topic.h"
 #include "sql/warnings/review.h"
+#include "verify/earlier_keys.h"
 #include "verify/attempts.h"
 #include "verify/give_way.h"
 #include "verify/reading.h"
@@ -352,6 +353,8 @@ tk_read_compared_table(TkComparison *c)
 	PushActiveSnapshot(GetTransactionSnapshot());
 	if (c->request->automatic)
 		check_automatic_repair();
+	if (members != NIL && c->request->automatic && c->request->delete_stale)
+		tk_load_first_offsets(c);
 	TK_FAILPOINT(VERIFY_TABLE_LOCKED);
 	foreach(lc, members)
 	{

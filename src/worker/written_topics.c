@@ -9,8 +9,10 @@
 #include "utils/array.h"
 #include "utils/builtins.h"
 
+#include "protocol/markers.h"
 #include "protocol/outside.h"
 #include "server/catalog/catalog.h"
+#include "server/catalog/kept_keys.h"
 #include "server/catalog/members.h"
 #include "server/catalog/statement.h"
 #include "server/runtime/registry.h"
@@ -47,14 +49,13 @@ tk_catalog_topics(const char ***topics, int *n, int64_t *checkpoint_id)
 	return present;
 }
 
-/* Runs a statement whose parameters are the pipeline, the topics and a checkpoint, in a transaction of its own. */
-static uint64_t
+/* Runs a statement whose parameters are the pipeline, the topics and a checkpoint. */
+static void
 change_topics(TkStatement *statement, const char *const *topics, int n, int64_t checkpoint_id)
 {
 	Datum	   *names;
 	Datum		values[3];
 
-	tk_transaction_begin();
 	names = palloc((size_t) n * sizeof(Datum));
 	for (int i = 0; i < n; i++)
 		names[i] = CStringGetTextDatum(topics[i]);
@@ -63,7 +64,31 @@ change_topics(TkStatement *statement, const char *const *topics, int n, int64_t 
 	values[2] = Int64GetDatum(checkpoint_id);
 	(void) tk_execute(statement, values, NULL, false);
 	tk_store_topic_ids();
-	return tk_catalog_commit();
+}
+
+/* The option auto_repair deletes no key whose last record is before these offsets (verify/earlier_keys.c). */
+static void
+store_first_offsets(const char *topic)
+{
+	static TkStatement update = {
+		"UPDATE kafka.written_topic SET first_offsets = $3 WHERE pipeline_id = $1 AND topic = $2",
+		3, {INT4OID, TEXTOID, INT8ARRAYOID}, NULL
+	};
+	const int64_t *offsets;
+	int			n = tk_markers_first_offsets(topic, &offsets);
+	Datum	   *elements = palloc(((size_t) n + 1) * sizeof(Datum));
+	Datum		values[3] = {Int32GetDatum(tk_pipeline->definition->pipeline_id), CStringGetTextDatum(topic)};
+	bool		used = false;
+
+	for (int i = 0; i < n; i++)
+	{
+		elements[i] = Int64GetDatum(offsets[i]);
+		used |= offsets[i] > 0;
+	}
+	if (!used || !tk_remembers_kept_keys())
+		return;
+	values[2] = PointerGetDatum(construct_array(elements, n, INT8OID, sizeof(int64), FLOAT8PASSBYVAL, TYPALIGN_DOUBLE));
+	(void) tk_execute(&update, values, NULL, false);
 }
 
 uint64_t
@@ -75,7 +100,11 @@ tk_catalog_store_topics(const char *const *topics, int n, int64_t checkpoint_id)
 	};
 
 	tk_learn_topic_ids(topics, n);
-	return change_topics(&insert, topics, n, checkpoint_id);
+	tk_transaction_begin();
+	change_topics(&insert, topics, n, checkpoint_id);
+	for (int i = 0; i < n; i++)
+		store_first_offsets(topics[i]);
+	return tk_catalog_commit();
 }
 
 void
@@ -85,7 +114,9 @@ tk_catalog_forget_topics(const char *const *topics, int n)
 		"DELETE FROM kafka.written_topic WHERE pipeline_id = $1 AND topic = ANY ($2)", 2, {INT4OID, TEXTARRAYOID}, NULL
 	};
 
-	(void) change_topics(&delete, topics, n, 0);
+	tk_transaction_begin();
+	change_topics(&delete, topics, n, 0);
+	(void) tk_catalog_commit();
 	tk_forget_topic_ids(topics, n);
 }
 

@@ -215,6 +215,47 @@ SQL
 	becomes($node, 'SELECT kind FROM kafka.warnings', '', 'neither of a predecessor nor of a detached partition');
 };
 
+subtest 'keys stay that a topic had before the first record of the pipeline' => sub {
+	my @used = qw(prefilled unwritten);
+
+	query($node, "CREATE TABLE aside.$_ (id int PRIMARY KEY)") foreach @used, 'aborted';
+	create_pipeline($node, 'other', tables => [ map { "aside.$_" } @used ], options => {
+		topic_partitions => 3, source_name => 'auto', tables => { map { ("aside.$_" => { topic => "used.$_" }) } @used } });
+	query($node, "INSERT INTO aside.$_ SELECT generate_series(1, 9)") foreach @used;
+	settle($node, 'other');
+	query($node, q(CALL kafka.drop_pipeline('other')));
+	query($node, q(DELETE FROM kafka.written_topic WHERE topic LIKE 'used.%'));
+	query($node, <<'SQL');
+DELETE FROM aside.prefilled WHERE id > 5;
+SELECT kafka.add_table('auto', 'aside.prefilled', '{"topic": "used.prefilled"}');
+SELECT kafka.add_table('auto', 'aside.unwritten', '{"topic": "used.unwritten", "snapshot": "none"}');
+SELECT kafka.dismiss_warnings('auto');
+SQL
+	settle($node, 'auto');
+	query($node, 'TRUNCATE aside.prefilled, aside.unwritten');
+	becomes($node, <<'SQL', 0, 'the repairs of two truncated tables end');
+SELECT count(*) FROM kafka.warnings WHERE auto_repair IS NULL OR retry_at IS NOT NULL
+SQL
+	is_mirrored($node, 'used.prefilled', 'SELECT generate_series(6, 9) AS id', '... which delete only our own keys');
+	is_mirrored($node, 'used.unwritten', 'SELECT generate_series(1, 9) AS id', '... and none if we have sent nothing');
+	query($node, q(DROP TABLE aside.prefilled, aside.unwritten));
+	query($node, q(SELECT kafka.dismiss_warnings('auto')));
+
+	query($node, q(SELECT kafka.add_table('auto', 'aside.aborted')));
+	settle($node, 'auto');
+	set_failpoint($node, 'after-flush:error');
+	query($node, 'INSERT INTO aside.aborted VALUES (1)');
+	wait_until { logged($node, qr/fail-point "after-flush"/) } 'the first record of a topic to be aborted';
+	set_failpoint($node, '');
+	settle($node, 'auto');
+	is(query($node, q(SELECT first_offsets[1] > 0 FROM kafka.written_topic WHERE topic = 'auto.aside.aborted')), 't',
+		'a new topic begins with aborted records');
+	query($node, 'TRUNCATE aside.aborted');
+	warnings_become($node, '', '... and is repaired all the same');
+	is(scalar(grep { !defined $_->{payload} } consume('auto.aside.aborted')), 1, '... by a delete');
+	query($node, q(SELECT kafka.remove_table('auto', 'aside.aborted'), kafka.dismiss_warnings('auto')));
+};
+
 # Sinks keep the record with the highest position, and a transaction that is older than the keys may be open.
 my $open = $node->background_psql('postgres');
 $open->query_safe(q(BEGIN; INSERT INTO filled VALUES (3)));

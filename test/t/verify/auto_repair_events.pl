@@ -93,7 +93,10 @@ my $history = qr/stale keys stay, .* after a restore, a failover or skipped tran
 query($node, q(SELECT kafka.set_table('events', 't', '{"auto_delete": ["partition_removed", "replaced"]}')));
 my $standby = new_standby($node, 'standby', 'events');
 $standby->stop;
-query($node, 'INSERT INTO t VALUES (3)');
+my $migration = q(CREATE TABLE late (id int PRIMARY KEY); SELECT kafka.add_table('events', 'late'););
+query($node, "INSERT INTO t VALUES (3); $migration");
+query($node, 'INSERT INTO late VALUES (1), (2)');
+settle($node, 'events');
 all_sent($node, 'events');
 $node->stop;
 $standby->start;
@@ -107,6 +110,16 @@ warnings_become($node, qr/\At key_changed: $history\z/, '... also after a dismis
 query($node, q(CALL kafka.repair('events', delete_stale => true)));
 query($node, 'TRUNCATE t');
 warnings_become($node, '', '... until a call has deleted it');
+
+query($node, $migration);
+query($node, 'INSERT INTO late VALUES (2), (3)');
+settle($node, 'events');
+query($node, 'TRUNCATE late');
+warnings_become($node, qr/\A(?:late truncated: .* before the pipeline's first record there, .*producer)?\z/,
+	'a table whose creation was lost is created again and truncated');
+is_mirrored($node, 'events.public.late', 'SELECT 1 AS id', '... and only the key from the lost history stays');
+query($node, q(CALL kafka.repair('events', 'late', delete_stale => true)));
+is_mirrored($node, 'events.public.late', 'TABLE late', '... until a call deletes it');
 query($node, q(CALL kafka.drop_pipeline('events')));
 
 #
