@@ -219,8 +219,9 @@ subtest 'keys stay that a topic had before the first record of the pipeline' => 
 	my @used = qw(prefilled unwritten);
 
 	query($node, "CREATE TABLE aside.$_ (id int PRIMARY KEY)") foreach @used, 'aborted';
-	create_pipeline($node, 'other', tables => [ map { "aside.$_" } @used ], options => {
-		topic_partitions => 3, source_name => 'auto', tables => { map { ("aside.$_" => { topic => "used.$_" }) } @used } });
+	my %topics = map { ("aside.$_" => { topic => "used.$_" }) } @used;
+	create_pipeline($node, 'other', tables => [ sort keys %topics ],
+		options => { topic_partitions => 3, source_name => 'auto', tables => \%topics });
 	query($node, "INSERT INTO aside.$_ SELECT generate_series(1, 9)") foreach @used;
 	settle($node, 'other');
 	query($node, q(CALL kafka.drop_pipeline('other')));
@@ -228,7 +229,7 @@ subtest 'keys stay that a topic had before the first record of the pipeline' => 
 	query($node, <<'SQL');
 DELETE FROM aside.prefilled WHERE id > 5;
 SELECT kafka.add_table('auto', 'aside.prefilled', '{"topic": "used.prefilled"}');
-SELECT kafka.add_table('auto', 'aside.unwritten', '{"topic": "used.unwritten", "snapshot": "none"}');
+SELECT kafka.add_table('auto', 'aside.unwritten', '{"topic": "used.unwritten", "where": "id > 9"}');
 SELECT kafka.dismiss_warnings('auto');
 SQL
 	settle($node, 'auto');
