@@ -198,6 +198,31 @@ SQL
 	query($node, q(SELECT kafka.dismiss_warnings('auto')));
 };
 
+subtest 'keys stay of a partition that was dropped while ALTER PUBLICATION had taken its table out' => sub {
+	query($node, <<'SQL');
+CREATE TABLE aside.listed (id int PRIMARY KEY) PARTITION BY LIST (id);
+CREATE TABLE aside.listed_1 PARTITION OF aside.listed FOR VALUES IN (1);
+CREATE TABLE aside.listed_2 PARTITION OF aside.listed FOR VALUES IN (2);
+INSERT INTO aside.listed VALUES (1), (2);
+CREATE PUBLICATION listing FOR TABLE aside.listed WITH (publish_via_partition_root);
+SQL
+	create_pipeline($node, 'listing', publication => 'listing', options => {
+		auto_repair => 'all', topic_partitions => 1, tables => { 'aside.listed' => { auto_delete => ['replaced'] } } });
+	settle($node, 'listing');
+	query($node, <<'SQL');
+BEGIN;
+ALTER PUBLICATION listing DROP TABLE aside.listed;
+DROP TABLE aside.listed_1;
+ALTER PUBLICATION listing ADD TABLE aside.listed;
+COMMIT;
+SELECT kafka.dismiss_warnings('listing');
+TRUNCATE aside.listed;
+SQL
+	warnings_become($node, qq(aside.listed truncated: $only_copy lacks "partition_removed"), 'a TRUNCATE is left');
+	is(scalar(grep { !defined $_->{payload} } consume('listing.aside.listed')), 0, '... without a delete');
+	query($node, q(CALL kafka.drop_pipeline('listing')));
+};
+
 subtest 'no warning is left of a table that is gone' => sub {
 	create_tables('twice');
 	settle($node, 'auto');
