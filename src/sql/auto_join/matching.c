@@ -173,6 +173,13 @@ tk_tables_to_match(const TkDefinition *before, const TkDefinition *d)
 	return tk_make_oid_set(owned);
 }
 
+static void
+let_leave(const TkDefinition *before, const TkDefinition *d, Oid relid)
+{
+	tk_keep_keys_of_removed(before, relid);
+	tk_leave(d, relid);
+}
+
 /* The slot of a new pipeline comes later, and with it the copies of all its tables. */
 static void
 fill_own_publications(const TkDefinition *before, const TkDefinition *d)
@@ -182,7 +189,7 @@ fill_own_publications(const TkDefinition *before, const TkDefinition *d)
 	if (before != NULL)
 	{
 		foreach(lc, find_leaving(before, d))
-			tk_leave(d, lfirst_oid(lc));
+			let_leave(before, d, lfirst_oid(lc));
 		foreach(lc, tk_oids_not_in_set(tk_tables_wanted_by_patterns(before), tk_tables_wanted_by_patterns(d)))
 			tk_withdraw_warnings(d, lfirst_oid(lc), TK_WARNING_BIT(TK_WARNING_NOT_SENT), NIL);
 	}
@@ -205,7 +212,10 @@ filter_publication(const TkDefinition *before, const TkDefinition *d)
 	ListCell   *lc;
 
 	foreach(lc, tk_oids_not_in_set(old, new))
+	{
+		tk_keep_keys_of_removed(before, lfirst_oid(lc));
 		tk_forget_copy(d, lfirst_oid(lc));
+	}
 	foreach(lc, tk_oids_not_in_set(new, old))
 	{
 		tk_check_default_keys(d, lfirst_oid(lc));
@@ -331,7 +341,7 @@ tk_apply_patterns_again(const TkDefinition *before, const TkDefinition *d)
 
 		tk_find_publishers(d, lfirst_oid(lc), &publishers);
 		if (!tk_is_own_publisher(publishers.sent))
-			tk_leave(d, lfirst_oid(lc));
+			let_leave(before, d, lfirst_oid(lc));
 	}
 	foreach(lc, find_joining(d))
 	{
