@@ -198,6 +198,55 @@ SQL
 	query($node, q(SELECT kafka.dismiss_warnings('auto')));
 };
 
+subtest 'keys stay of a partition that was dropped while ALTER PUBLICATION had taken its table out' => sub {
+	query($node, <<'SQL');
+CREATE TABLE aside.listed (id int PRIMARY KEY) PARTITION BY LIST (id);
+CREATE TABLE aside.listed_1 PARTITION OF aside.listed FOR VALUES IN (1);
+CREATE TABLE aside.listed_2 PARTITION OF aside.listed FOR VALUES IN (2);
+INSERT INTO aside.listed VALUES (1), (2);
+CREATE PUBLICATION listing FOR TABLE aside.listed WITH (publish_via_partition_root);
+SQL
+	create_pipeline($node, 'listing', publication => 'listing', options => {
+		auto_repair => 'all', topic_partitions => 1, tables => { 'aside.listed' => { auto_delete => ['replaced'] } } });
+	settle($node, 'listing');
+	query($node, <<'SQL');
+BEGIN;
+ALTER PUBLICATION listing DROP TABLE aside.listed;
+DROP TABLE aside.listed_1;
+ALTER PUBLICATION listing ADD TABLE aside.listed;
+COMMIT;
+SELECT kafka.dismiss_warnings('listing');
+TRUNCATE aside.listed;
+SQL
+	warnings_become($node, qq(aside.listed truncated: $only_copy lacks "partition_removed"), 'a TRUNCATE is left');
+	is(scalar(grep { !defined $_->{payload} } consume('listing.aside.listed')), 0, '... without a delete');
+	query($node, q(CALL kafka.drop_pipeline('listing')));
+};
+
+subtest 'keys stay of a tenant that has left by a pattern' => sub {
+	query($node, <<'SQL');
+CREATE SCHEMA tenant CREATE TABLE orders (id int PRIMARY KEY) PARTITION BY LIST (id);
+CREATE TABLE tenant.old PARTITION OF tenant.orders FOR VALUES IN (1);
+CREATE TABLE tenant.new PARTITION OF tenant.orders FOR VALUES IN (2);
+INSERT INTO tenant.orders VALUES (1), (2);
+SQL
+	create_pipeline($node, 'tenants', options => {
+		include => 'tenant[.]orders', auto_repair => 'all', topic_partitions => 1,
+		topic_rules => [ { pattern => '.*orders', topic => 'tenants', rename_schemas => \1, key_field => 'shop' } ] });
+	settle($node, 'tenants');
+	query($node, <<'SQL');
+SELECT kafka.alter_pipeline('tenants', '{"exclude": "tenant[.]orders"}');
+DROP TABLE tenant.old;
+SELECT kafka.alter_pipeline('tenants', '{"exclude": null}');
+SELECT kafka.dismiss_warnings('tenants');
+SQL
+	settle($node, 'tenants');
+	query($node, 'TRUNCATE tenant.orders');
+	warnings_become($node, qq(tenant.orders truncated: $only_copy lacks "replaced"), 'a TRUNCATE is left');
+	is(scalar(grep { !defined $_->{payload} } consume('tenants')), 0, '... without a delete');
+	query($node, q(CALL kafka.drop_pipeline('tenants')));
+};
+
 subtest 'no warning is left of a table that is gone' => sub {
 	create_tables('twice');
 	settle($node, 'auto');
@@ -213,6 +262,48 @@ SQL
 	settle($node, 'auto');
 	query($node, 'BEGIN; ALTER TABLE parts DETACH PARTITION parts_2; DROP TABLE parts_2; COMMIT');
 	becomes($node, 'SELECT kind FROM kafka.warnings', '', 'neither of a predecessor nor of a detached partition');
+};
+
+subtest 'keys stay that a topic had before the first record of the pipeline' => sub {
+	my @used = qw(prefilled unwritten);
+
+	query($node, "CREATE TABLE aside.$_ (id int PRIMARY KEY)") foreach @used, 'aborted';
+	my %topics = map { ("aside.$_" => { topic => "used.$_" }) } @used;
+	create_pipeline($node, 'other', tables => [ sort keys %topics ],
+		options => { topic_partitions => 3, source_name => 'auto', tables => \%topics });
+	query($node, "INSERT INTO aside.$_ SELECT generate_series(1, 9)") foreach @used;
+	settle($node, 'other');
+	query($node, q(CALL kafka.drop_pipeline('other')));
+	query($node, q(DELETE FROM kafka.written_topic WHERE topic LIKE 'used.%'));
+	query($node, <<'SQL');
+DELETE FROM aside.prefilled WHERE id > 5;
+SELECT kafka.add_table('auto', 'aside.prefilled', '{"topic": "used.prefilled"}');
+SELECT kafka.add_table('auto', 'aside.unwritten', '{"topic": "used.unwritten", "where": "id > 9"}');
+SELECT kafka.dismiss_warnings('auto');
+SQL
+	settle($node, 'auto');
+	query($node, 'TRUNCATE aside.prefilled, aside.unwritten');
+	becomes($node, <<'SQL', 0, 'the repairs of two truncated tables end');
+SELECT count(*) FROM kafka.warnings WHERE auto_repair IS NULL OR retry_at IS NOT NULL
+SQL
+	is_mirrored($node, 'used.prefilled', 'SELECT generate_series(6, 9) AS id', '... which delete only our own keys');
+	is_mirrored($node, 'used.unwritten', 'SELECT generate_series(1, 9) AS id', '... and none if we have sent nothing');
+	query($node, q(DROP TABLE aside.prefilled, aside.unwritten));
+	query($node, q(SELECT kafka.dismiss_warnings('auto')));
+
+	query($node, q(SELECT kafka.add_table('auto', 'aside.aborted')));
+	settle($node, 'auto');
+	set_failpoint($node, 'after-flush:error');
+	query($node, 'INSERT INTO aside.aborted VALUES (1)');
+	wait_until { logged($node, qr/fail-point "after-flush"/) } 'the first record of a topic to be aborted';
+	set_failpoint($node, '');
+	settle($node, 'auto');
+	is(query($node, q(SELECT first_offsets[1] > 0 FROM kafka.written_topic WHERE topic = 'auto.aside.aborted')), 't',
+		'a new topic begins with aborted records');
+	query($node, 'TRUNCATE aside.aborted');
+	warnings_become($node, '', '... and is repaired all the same');
+	is(scalar(grep { !defined $_->{payload} } consume('auto.aside.aborted')), 1, '... by a delete');
+	query($node, q(SELECT kafka.remove_table('auto', 'aside.aborted'), kafka.dismiss_warnings('auto')));
 };
 
 # Sinks keep the record with the highest position, and a transaction that is older than the keys may be open.
