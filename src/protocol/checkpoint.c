@@ -37,7 +37,7 @@
  * A wait helps the sessions only if they can use the CPU time that it saves.  So the longest interval is short while a
  * good part of the machine is idle, and grows to that of the policy as the machine becomes saturated.
  */
-#define SPARE_INTERVAL_US 8000
+#define SPARE_INTERVAL_US 9000
 #define SPARE_PERCENT 25
 #define SATURATED_PERCENT 10
 

@@ -336,13 +336,13 @@ nobody_waits_long_while_cores_are_idle(void)
 
 	CHECK_INT(settled_interval(100, 80), 0);
 	CHECK_INT(settled_interval(300, 80), 4 * 1215);
-	CHECK_INT(settled_interval(10000, 80), 8 * MS);
-	CHECK_INT(settled_interval(10000, 25), 8 * MS);
-	CHECK_INT(settled_interval(10000, 19), 44800);
+	CHECK_INT(settled_interval(10000, 80), 9 * MS);
+	CHECK_INT(settled_interval(10000, 25), 9 * MS);
+	CHECK_INT(settled_interval(10000, 19), 45400);
 	CHECK_INT(settled_interval(10000, 10), 100 * MS);
 
 	/* The debts of a saturated time end with it, and an explicit interval is what it says. */
-	CHECK_INT(tk_checkpoint_interval(&adapting, &owed, 100 * MS, 20 * MS, 100, 50), 8 * MS);
+	CHECK_INT(tk_checkpoint_interval(&adapting, &owed, 100 * MS, 20 * MS, 100, 50), 9 * MS);
 	CHECK_INT(tk_checkpoint_interval(&usual, &owed, 100 * MS, 20 * MS, 100, 50), 100 * MS);
 }
 
