@@ -158,7 +158,8 @@ def measure(settings, results):
         results.at_most(f"median latency with a round trip of {label} / 4.5 round trips", run["round_trips"] / 4.5, 2)
     results.table("distant_snapshot", f"Rows a second of a snapshot, with a round trip of {SNAPSHOT_ROUND_TRIP_MS} ms",
                   medians_by_label(snapshots),
-                  [("alone", "idle_rate", "{:,.0f}"), (f"beside {BUSY_RATE:,} commits a second", "busy_rate", "{:,.0f}"),
+                  [("alone", "idle_rate", "{:,.0f}"),
+                   (f"beside {BUSY_RATE:,} commits a second", "busy_rate", "{:,.0f}"),
                    ("librdkafka alone", "alone_rate", "{:,.0f}")])
     results.at_least("distant snapshot, 1 partition / librdkafka alone",
                      median_ratio(snapshots, ("1 partition", "idle_rate"), ("1 partition", "alone_rate")), 0.8)

@@ -96,7 +96,8 @@ def measure(settings, results):
 
     ours, debezium = peers[0].label, peers[1].label
     for peer in peers[:2]:
-        results.table("curve_" + peer.key, f"{peer.label}, from INSERT to the consumer, by commits × rows a transaction",
+        results.table("curve_" + peer.key,
+                      f"{peer.label}, from INSERT to the consumer, by commits × rows a transaction",
                       medians_by_label([curve[peer.label] for curve in curves]), CURVE_COLUMNS)
     compare_under_load(results, curves, ours, debezium)
     results.at_least("throughput / a warm Debezium's, with lz4",
