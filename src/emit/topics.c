@@ -432,6 +432,26 @@ note_problem(TkTopicRoute *route, char *problem)
 		pfree(problem);
 }
 
+/* Dead letters may lack a key, or have that of another one.  So compaction would refuse or lose them. */
+static const TkKafkaProperty *
+configs_of_topic(const char *topic)
+{
+	const TkKafkaProperty *given = tk_pipeline->options->topic_configs;
+	int			n = tk_pipeline->options->ntopic_configs;
+	TkKafkaProperty *configs;
+
+	if (n == 0 || strcmp(topic, tk_own_topic(&tk_pipeline->definition->routing.naming, "dead_letter")) != 0)
+		return given;
+	configs = palloc(n * sizeof(TkKafkaProperty));
+	for (int i = 0; i < n; i++)
+	{
+		configs[i] = given[i];
+		if (strcmp(given[i].name, "cleanup.policy") == 0)
+			configs[i].value = "delete";
+	}
+	return configs;
+}
+
 /* Makes sure that the route's topic exists.  forgiving: the route notes why it can't be used, for a while. */
 static void
 ensure_route(const TkChangeId *id, TkTopicRoute *route, bool forgiving)
@@ -450,7 +470,7 @@ ensure_route(const TkChangeId *id, TkTopicRoute *route, bool forgiving)
 		spec.partitions = 1;
 	spec.replication_factor = tk_pipeline->options->topic_replication_factor;
 	spec.nconfigs = tk_pipeline->options->ntopic_configs;
-	spec.configs = tk_pipeline->options->topic_configs;
+	spec.configs = configs_of_topic(route->to.topic);
 	note_problem(route, ensure_topic(id, route->to.topic, &spec, expected ? 1 : 0, forgiving ? &route->denied : NULL,
 									 &route->to.partitions));
 	if (route->problem != NULL)

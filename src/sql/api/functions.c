@@ -410,7 +410,7 @@ tell_of_progress_topic(const TkDefinition *d, const TkState *state, bool elsewhe
 	else
 		ereport(NOTICE,
 				(errmsg("the topics of pipeline \"%s\" stay in Kafka", d->name),
-				 errdetail("Nobody needs its progress topic \"%s\" any more, unless a copy of this server runs the pipeline too.",
+				 errdetail("Nobody needs its progress topic \"%s\" any more, unless another server runs the pipeline too.",
 						   state->progress_topic),
 				 errhint("To delete it: kafka-topics.sh --bootstrap-server %s --delete --topic %s", bootstrap_servers(d),
 						 state->progress_topic)));

@@ -140,6 +140,14 @@ skips('wo_loop', 'a record for topic "wo_loop\.dead_letter", no key: change 1 of
 holds('wo_loop.t', ['behind'], '… without the record and its letter');
 query($node, q(CALL kafka.drop_pipeline('wo_loop')));
 
+# The topic for dead letters that a pipeline creates takes them, although its other topics are compacted.
+create_pipeline($node, 'wo_kept',
+	options => { undeliverable => 'dead_letter', topic_config => { 'cleanup.policy' => 'compact' } });
+query($node, q(SELECT kafka.produce('wo_kept.t', 'no key', pipeline => 'wo_kept')));
+all_sent($node, 'wo_kept');
+is_deeply([ map { value($_)->{error} } consume('wo_kept.dead_letter') ], ['no key'], 'topic_config spares dead letters');
+query($node, q(CALL kafka.drop_pipeline('wo_kept')));
+
 #
 # Rows that can't be decoded
 #
