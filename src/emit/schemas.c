@@ -421,7 +421,7 @@ note_refusal(KnownSchema *schema, const char *subject, const char *text, const T
 	else
 	{
 		reason = psprintf("the schema registry refuses the schema for subject \"%s\": %s", subject, error->message);
-		schema->hint = "Mend the cause, or set the option undeliverable to dead_letter; then CALL kafka.resume().";
+		schema->hint = "Correct the cause, or set the option undeliverable to dead_letter; then CALL kafka.resume().";
 	}
 	if (schema->refusal != NULL)
 		pfree(schema->refusal);

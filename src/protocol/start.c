@@ -138,7 +138,7 @@ read_progress(TkProgress *progress)
 				return NULL;
 			tk_stop_sticky(TK_STATE_DIVERGED,
 						   "Find out who wrote to the progress topic. CALL kafka.resume() checks again. "
-						   "Or CALL kafka.accept_position() goes on from there; then kafka.repair() mends the topics.",
+						   "Or CALL kafka.accept_position() goes on from there; then kafka.repair() fixes the topics.",
 						   "%s", error.message);
 		}
 	} while (tk_kafka_again(status, &error, deadline, "reading the progress topic"));
@@ -176,10 +176,10 @@ propose_position(const TkProgress *progress, const TkRemembered *mine)
 
 	if (fork == 0 || progress->end_lsn < fork)
 		return "Find out what Kafka holds. CALL kafka.resume() checks again. "
-			"Or CALL kafka.accept_position() goes on from there; then kafka.repair() mends the topics.";
+			"Or CALL kafka.accept_position() goes on from there; then kafka.repair() fixes the topics.";
 	snprintf(hint, sizeof(hint), "If this server is to take the old primary's place, "
 			 "CALL kafka.accept_position('%s', '%X/%0*X') goes on from its promotion; "
-			 "then kafka.repair() mends the topics.",
+			 "then kafka.repair() fixes the topics.",
 			 tk_pipeline->name, (unsigned) (fork >> 32), mine->lsn_width, (unsigned) fork);
 	return hint;
 }
@@ -464,7 +464,7 @@ check_slot_position(uint64_t known)
 		return;
 	tk_stop_sticky(TK_STATE_SLOT_LOST,
 				   "Transactions may be missing in Kafka. CALL kafka.accept_position() goes on without them; "
-				   "then kafka.repair() mends the topics.",
+				   "then kafka.repair() fixes the topics.",
 				   "its replication slot stands at %X/%0*X, beyond %X/%0*X, the last position of the pipeline: somebody has advanced it or created it again",
 				   (unsigned) (position >> 32), width, (unsigned) position, (unsigned) (limit >> 32), width, (unsigned) limit);
 }
@@ -629,7 +629,7 @@ tk_recover(void)
 	if (lost != NULL)
 		tk_stop_sticky(TK_STATE_SLOT_LOST,
 					   "Transactions may be missing in Kafka. CALL kafka.accept_position() goes on without them; "
-					   "then kafka.repair() mends the topics.",
+					   "then kafka.repair() fixes the topics.",
 					   "%s", lost);
 	fence_transactional_ids(found); /* 3 */
 	decide();					/* 4 */

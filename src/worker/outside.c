@@ -313,7 +313,7 @@ tk_read_wal(uint64_t limit)
 			tk_stop_sticky(TK_STATE_SLOT_LOST,
 						   psprintf("Transactions may be missing in Kafka. To go on without them, "
 									"SELECT pg_drop_replication_slot('%s') and CALL kafka.accept_position(); "
-									"then kafka.repair() mends the topics.", tk_pipeline->slot_name),
+									"then kafka.repair() fixes the topics.", tk_pipeline->slot_name),
 						   "its replication slot can't decode all transactions from its position on: it was copied without its snapshot");
 	}
 	return true;
@@ -679,7 +679,7 @@ stop_without_catalog(XLogRecPtr readable)
 					   "Commit the transactions in pg_prepared_xacts, or roll them back. Then CALL kafka.resume().",
 					   "%s a prepared transaction", lost);
 	tk_stop_sticky(TK_STATE_SLOT_LOST,
-				   psprintf("CALL kafka.accept_position('%s', '" TK_LSN "') goes on without them; then kafka.repair() mends the topics.",
+				   psprintf("CALL kafka.accept_position('%s', '" TK_LSN "') goes on without them; then kafka.repair() fixes the topics.",
 							NameStr(tk_pipeline->entry->name), LSN_FORMAT_ARGS(readable)),
 				   "%s transactions that committed before " TK_LSN, lost, LSN_FORMAT_ARGS(readable));
 }

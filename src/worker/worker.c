@@ -307,7 +307,7 @@ handle_error(void)
 		{
 			sticky = TK_STATE_FAILED;
 			reason = too_many;
-			hint = "Mend the cause, or raise tolerable_failed_checkpoints; then CALL kafka.resume().";
+			hint = "Correct the cause, or raise tolerable_failed_checkpoints; then CALL kafka.resume().";
 		}
 	}
 	AbortOutOfAnyTransaction();

@@ -142,7 +142,7 @@ refuse(const TkDefinition *d, const TkState *state)
 		switch (tk_state_find(state->sticky_state))
 		{
 			case TK_STATE_FAILED:
-				hint = "Mend the cause, then CALL kafka.resume().";
+				hint = "Correct the cause, then CALL kafka.resume().";
 				break;
 			case TK_STATE_UPGRADED:
 				hint = "CALL kafka.resume() continues it here.";
