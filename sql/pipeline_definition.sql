@@ -158,7 +158,10 @@ SELECT enabled, state FROM kafka.pipelines;
 
 -- A table of the pipeline can be dropped.
 INSERT INTO shop.lines VALUES (1, 1);
+-- The hint has the table's OID.
+\set VERBOSITY terse
 DROP TABLE shop.lines;
+\set VERBOSITY default
 INSERT INTO shop.orders VALUES (1, 'one');
 SELECT kafka.wait_for(timeout => '1min');
 SELECT tables, state FROM kafka.pipelines;

@@ -43,19 +43,18 @@
 
 /*
  * A chunk takes so long.  A commit that comes meanwhile waits for its end, and for its rows to be acknowledged.  So it
- * is shorter while transactions are being sent.  In a build for tests a chunk is as small as can be, so that they meet
- * many.
+ * is shorter while transactions are being sent.  The clock is looked at after each slice of blocks, because any number
+ * of them may have no row.  In a build for tests a chunk is one slice, so that they meet many, and know where they end.
  */
 #ifdef TK_FAILPOINTS
 #define CHUNK_US 0
 #define BUSY_CHUNK_US 0
+#define SLICE_BLOCKS 16
 #else
 #define CHUNK_US INT64CONST(10000)
 #define BUSY_CHUNK_US INT64CONST(1000)
-#endif
-
-/* The clock is looked at after so many blocks; there may be any number of them without a row. */
 #define SLICE_BLOCKS 4
+#endif
 
 /* While too many records aren't acknowledged, they are counted again after so long. */
 #define QUEUE_MS 1
