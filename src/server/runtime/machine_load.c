@@ -53,13 +53,15 @@ tk_idle_percent(void)
 	static int	percent;
 	int64_t		now_us = tk_now_us();
 	Ticks		now;
+	int			latest;
 
 	if (looked_us != 0 && now_us - looked_us < LOOK_US)
 		return percent;
 	looked_us = now_us;
 	if (!read_ticks(&now) || now.all == before.all)
 		return percent;
-	percent = (int) (100 * (now.idle - before.idle) / (now.all - before.all));
+	latest = (int) (100 * (now.idle - before.idle) / (now.all - before.all));
+	percent = before.all == 0 ? latest : (percent + latest) / 2;
 	before = now;
 	return percent;
 }
