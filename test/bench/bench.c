@@ -8,7 +8,7 @@
  *		topics that begin with it.
  *	read TOPIC FIRST LAST ARRIVALS
  *		Reads from the beginning, read_committed, until each "id" from FIRST to
- *		LAST has arrived, in ascending order within each topic.  Then it waits a
+ *		LAST has arrived, in ascending order within each partition.  Then it waits a
  *		moment, in which no record may arrive a second time.  It writes the times
  *		of arrival to the file ARRIVALS, as text in the order of the ids; "" for
  *		no file.  With a file it prints "ready" once it has read the older records.
@@ -129,9 +129,12 @@ print_percentiles(double *seconds, long n)
  * Topics
  */
 
-/* Returns the first partition of the topic, or of each topic with this prefix if it ends with a dot. */
+/*
+ * Returns the first partition of the topic, or of each topic with this prefix if it ends with a dot.  all: the other
+ * partitions of the latter too.
+ */
 static rd_kafka_topic_partition_list_t *
-list_topics(rd_kafka_t *rk, const char *topic)
+list_topics(rd_kafka_t *rk, const char *topic, bool all)
 {
 	rd_kafka_topic_partition_list_t *list = rd_kafka_topic_partition_list_new(1);
 	const struct rd_kafka_metadata *metadata;
@@ -147,7 +150,8 @@ list_topics(rd_kafka_t *rk, const char *topic)
 		die("metadata", rd_kafka_err2str(err));
 	for (int i = 0; i < metadata->topic_cnt; i++)
 		if (strncmp(metadata->topics[i].topic, topic, strlen(topic)) == 0)
-			rd_kafka_topic_partition_list_add(list, metadata->topics[i].topic, 0);
+			rd_kafka_topic_partition_list_add_range(list, metadata->topics[i].topic, 0,
+													all ? metadata->topics[i].partition_cnt - 1 : 0);
 	rd_kafka_metadata_destroy(metadata);
 	return list;
 }
@@ -171,7 +175,7 @@ admin(const char *what, const char *topic)
 	}
 	else
 	{
-		rd_kafka_topic_partition_list_t *list = list_topics(rk, topic);
+		rd_kafka_topic_partition_list_t *list = list_topics(rk, topic, false);
 		rd_kafka_DeleteTopic_t **requests;
 
 		if (list->cnt == 0)
@@ -216,7 +220,7 @@ consumer(const char *topic, int64_t offset, bool tells_ends)
 	set(conf, "queued.max.messages.kbytes", "2097151");
 	rk = client(RD_KAFKA_CONSUMER, conf);
 	rd_kafka_poll_set_consumer(rk);
-	list = list_topics(rk, topic);
+	list = list_topics(rk, topic, true);
 	for (int i = 0; i < list->cnt; i++)
 		list->elems[i].offset = offset;
 	rd_kafka_assign(rk, list);
@@ -295,20 +299,22 @@ find_avro_id(const unsigned char *key, size_t len)
 	return (long) (n >> 1);
 }
 
-/* Returns where the last id of the record's topic is kept. */
+/* Returns where the last id of the record's partition is kept. */
 static long *
-last_id_of_topic(const rd_kafka_message_t *m)
+last_id_of_partition(const rd_kafka_message_t *m)
 {
 	static struct
 	{
 		const rd_kafka_topic_t *topic;
+		int32_t		partition;
 		long		id;
 	}			topics[MAX_TOPICS];
 
 	for (int i = 0; i < MAX_TOPICS; i++)
-		if (topics[i].topic == m->rkt || topics[i].topic == NULL)
+		if ((topics[i].topic == m->rkt && topics[i].partition == m->partition) || topics[i].topic == NULL)
 		{
 			topics[i].topic = m->rkt;
+			topics[i].partition = m->partition;
 			return &topics[i].id;
 		}
 	die("read", "too many topics");
@@ -355,7 +361,7 @@ read_topic(const char *topic, int64_t offset, long first, long last, const char 
 			twice++;
 		else if (id >= first)
 		{
-			long	   *before = last_id_of_topic(m);
+			long	   *before = last_id_of_partition(m);
 
 			got++;
 			last_at = arrived;

@@ -11,7 +11,8 @@ MARGIN, LABEL_WIDTH, BAR_WIDTH, BAR_HEIGHT, BAR_STEP = 16, 140, 200, 20, 28
 PANELS = [("throughput", "rate", "{:,.0f}", "Throughput with lz4", "records a second; more is better"),
           ("throughput", "cpu_us", "{:.1f}", "CPU time a record", "microseconds; less is better"),
           ("latency", "p50_ms", "{:.1f}", "Median latency at 100 commits a second", "milliseconds; less is better"),
-          ("latency", "cpu_percent", "{:.0f}", "CPU time at 100 commits a second", "% of a core; less is better")]
+          ("latency", "both_percent", "{:.0f}", "CPU time at 100 commits a second",
+           "% of a core, with the broker's; less is better")]
 # The frame of the curves, and the powers of ten at its edges
 LEFT, RIGHT, TOP, BOTTOM = 70, 850, 60, 340
 RATES, LATENCIES = (1.9, 5.4), (0, 3.5)

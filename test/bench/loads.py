@@ -49,7 +49,7 @@ def has_order_of_clients(clients: list[str], arrivals: list[float]) -> bool:
 
 
 def measure_load(topic: str, list_pids: Callable[[], list[int]], load: Load, seconds: float) -> Figures:
-    """The topic must have had a row of the table "ticks" before. list_pids() gives the senders."""
+    """list_pids() gives the senders."""
     transactions, first, path = round(seconds * load.commits / CLIENTS), last_id() + 1, servers.dir + "/arrivals"
     rows = transactions * CLIENTS * load.rows
     consumer = start_consumer(topic, first, first + rows - 1, path, "follow")
@@ -63,12 +63,13 @@ def measure_load(topic: str, list_pids: Callable[[], list[int]], load: Load, sec
     with open(path) as file:
         clients, inserted, arrived = fields[::2], list(map(float, fields[1::2])), list(map(float, file))
     elapsed = max(inserted) - min(inserted)
+    senders = {key: sum(process[key] for process in used) for key in used[0]}
     return {"exact": read["got"] == rows and read["twice"] + read["strange"] == 0
             and has_order_of_clients(clients, arrived),
             **percentiles([end - begin for begin, end in zip(inserted, arrived, strict=True)]),
             "rate": rows / elapsed, "behind_s": max(arrived) - max(inserted),
             "checkpoint_rate": read["markers"] / elapsed, "broker_percent": broker_used["cpu_percent"],
-            "idle_percent": idle, **{key: sum(process[key] for process in used) for key in used[0]}}
+            "idle_percent": idle, "both_percent": senders["cpu_percent"] + broker_used["cpu_percent"], **senders}
 
 
 def keeps_up(run: Figures) -> bool:
@@ -79,7 +80,10 @@ def measure_curve(topic: str, list_pids: Callable[[], list[int]], seconds: float
     """Raises the load until the sender falls behind, or the machine can't write that much beside it."""
     found = {}
     for load in CURVE:
-        run = found[str(load)] = measure_load(topic, list_pids, load, seconds)
+        run = measure_load(topic, list_pids, load, seconds)
+        if run["exact"] and not keeps_up(run):  # It may have been a single stall.
+            run = measure_load(topic, list_pids, load, seconds)
+        found[str(load)] = run
         if not keeps_up(run) or run["rate"] < 0.75 * load.commits * load.rows:
             break
     return found

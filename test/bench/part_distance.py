@@ -13,10 +13,10 @@ import time
 from typing import Any
 
 from commits import COLUMNS, INSERT, RATE, TICKS, create_ticks, measure_latency, warm_broker_for_commits
-from pipelines import (check_records, create_pipeline, create_server, database, drop_pipeline, kafka_alone, wait_for,
-                       worker_pid)
+from pipelines import (check_records, create_pipeline, create_server, database, drop_pipeline, kafka_alone,
+                       snapshot_rate, wait_for, wait_for_snapshot, worker_pid)
 from results import median_ratio, medians_by_label
-from servers import kafka, note, servers, sql, wait_until
+from servers import kafka, note, servers, sql
 from workload import load, set_up
 
 ROUND_TRIPS_MS = 5, 20, 80
@@ -85,21 +85,12 @@ def measure_round(proxy, seconds):
 
 
 def measure_snapshot(name: str, rows: int, partitions: int) -> dict:
-    """The rate is the last one that the progress view has shown."""
-    create_pipeline(name, "tables => '{ticks, orders}'", server="distant", topic_partitions=partitions)
-    progress = ("SELECT coalesce(rows_per_second, 0) FROM kafka.stat_progress_snapshots "
-                f"WHERE pipeline = '{name}' AND \"table\" = 'orders'::regclass")
-    rates = [0.0]
-
-    def has_finished() -> bool:
-        shown = sql(progress)
-        rates.append(float(shown or 0) or rates[-1])
-        return not shown
-
-    wait_until(f"pipeline {name} has finished its snapshot", has_finished, pause=0.2)
+    """The consumer takes the topics that begin with "orders.", and so all partitions of that table's."""
+    create_pipeline(name, "tables => '{ticks, orders}'", server="distant", topic_partitions=partitions,
+                    tables={"orders": {"topic": name + ".orders.all"}})
+    wait_for_snapshot(name)
     wait_for(name)
-    exact = partitions > 1 or check_records(name + ".public.orders", rows)["exact"]  # It reads one partition.
-    return {"rate": rates[-1], "exact": exact}
+    return {"exact": check_records(name + ".orders.", rows)["exact"], "rate": snapshot_rate(name)}
 
 
 def measure_snapshots(proxy: Proxy, number: int, rows: int, partitions: int) -> dict:
@@ -108,8 +99,8 @@ def measure_snapshots(proxy: Proxy, number: int, rows: int, partitions: int) -> 
     idle = measure_snapshot(name, rows, partitions)
     found = {"idle_rate": idle["rate"]}
     if partitions == 1:  # In one transaction, because two at a time would not keep the order.
-        alone = kafka_alone("produce", name + ".public.orders", rows, rows, broker=proxy.address)
-        found["alone_rate"] = rows / alone["seconds"]
+        alone = kafka_alone("produce", name + ".orders.all", rows, rows, broker=proxy.address)
+        found["alone_rate"] = rows / (alone["seconds"] - 2 * proxy.round_trip_s)  # without its begin and its commit
     drop_pipeline(name)
 
     name = f"busy_{partitions}_{number}"

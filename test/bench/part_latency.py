@@ -6,8 +6,8 @@ import time
 import loads
 from commits import (COLUMNS, INSERT, RATE, TICKS, create_ticks, last_id, measure_bare_transactions, measure_latency,
                      percentiles, pgbench_log, warm_broker_for_commits)
-from pipelines import (create_pipeline, database, drop_pipeline, wait_for, wait_for_snapshot, warm_broker_for_bulk,
-                       worker_pid)
+from pipelines import (create_pipeline, database, drop_pipeline, snapshot_rate, wait_for, wait_for_snapshot,
+                       warm_broker_for_bulk, worker_pid)
 from results import median_ratio, medians_by_label
 from servers import kafka, note, servers, sql, wait_until
 from usage import Meter, profiled
@@ -18,6 +18,7 @@ RUN_S = 10
 LOAD_S = 5
 IDLE_S = 10
 SNAPSHOT_ROWS = 2_000_000
+SNAPSHOT_S = 15
 DEFAULT = "default options"
 ZERO = "checkpoint_interval 0"
 DURING = "default options, during a snapshot"
@@ -72,13 +73,14 @@ def await_snapshot_end(name):
 
 def measure_during_snapshot(settings, name):
     """Only the commits before the end of the snapshot count."""
-    start_pipeline(name, "tables => '{ticks, orders}'")
+    start_pipeline(name, "tables => '{ticks, orders}'", retained_checkpoints=10_000)
     with concurrent.futures.ThreadPoolExecutor() as pool:
         end = pool.submit(await_snapshot_end, name)
-        found = measure_pipeline(settings, name, RUN_S / 2 * settings.scale, warm_up_s=0, counts_until=end.result)
+        found = measure_pipeline(settings, name, SNAPSHOT_S * settings.scale, warm_up_s=0, counts_until=end.result)
+    found["snapshot_rate"] = snapshot_rate(name)
     drop_pipeline(name)
     sql("TRUNCATE ticks")
-    return {key: found[key] for key in ("exact", "p50_ms", "p95_ms", "p99_ms", "private_mb")}
+    return {key: found[key] for key in ("exact", "p50_ms", "p95_ms", "p99_ms", "private_mb", "snapshot_rate")}
 
 
 def count_wal_records(start, end):
@@ -118,7 +120,8 @@ def measure(settings, results):
         single, loaded = zip(*(measure_round(settings, number) for number in range(settings.rounds)), strict=True)
         found = medians_by_label(single)
         found["idle"] = measure_idle("latency_idle", IDLE_S * settings.scale)
-    results.table("latency", f"From COMMIT to the consumer, at {RATE} commits a second", found, COLUMNS)
+    results.table("latency", f"From COMMIT to the consumer, at {RATE} commits a second", found,
+                  [*COLUMNS, ("snapshot's rows/s", "snapshot_rate", "{:,.0f}")])
     results.table("load", "From INSERT to the consumer, by commits × rows a transaction", medians_by_label(loaded),
                   loads.COLUMNS)
     results.at_most(f"median latency at {loads.BUSY} / at {loads.QUIET}",

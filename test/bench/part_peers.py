@@ -4,7 +4,7 @@ The consumer reads meanwhile. The throughput is that of the second half of the r
 code. CPU time and memory are those of the peer and of its walsender, without the broker.
 """
 import loads
-from commits import COLUMNS, RATE, create_ticks, measure_latency, warm_broker_for_commits
+from commits import COLUMNS, RATE, create_ticks, measure_latency, warm_broker_for_commits, warm_up
 from peers import Debezium, Flink, Ours
 from pipelines import database, finish_consumer, start_consumer, warm_broker_for_bulk
 from results import median_ratio, medians_by_label
@@ -14,13 +14,15 @@ from workload import load, set_up
 
 ROWS = 2_000_000
 BROKER_WARM_UP_S = 30
-WARM_UP_S = 15
+WARM_UP_S = 20
 RUN_S = 10
 LOAD_S = 5
 THROUGHPUT_COLUMNS = [("records/s", "rate", "{:,.0f}"), ("CPU, us a record", "cpu_us", "{:.1f}"),
                       ("broker's CPU", "broker_us", "{:.1f}"), ("bytes a record", "bytes_a_record", "{:.0f}"),
                       ("memory, MB", "private_mb", "{:,.0f}")]
-CURVE_COLUMNS = [column for column in loads.COLUMNS if column[1] in ("rate", "p50_ms", "p99_ms", "cpu_percent")]
+CURVE_COLUMNS = [column for column in loads.COLUMNS if column[1] != "p95_ms"]
+RATIOS = [("median latency", "p50_ms", "{:.2f}"), ("CPU time", "cpu_percent", "{:.2f}"),
+          ("CPU time with the broker's", "both_percent", "{:.2f}")]
 
 
 def measure_throughput(peer, name, rows):
@@ -48,22 +50,25 @@ def measure_latencies(settings, peer, name):
     kafka("create", topic)
     peer.prepare(name, "ticks", for_latency=True)
     with peer.send(name, "ticks", "ticks", for_latency=True) as list_pids:
-        single = measure_latency(topic, list_pids, RUN_S * settings.scale, WARM_UP_S * settings.scale)
-        if isinstance(peer, Flink):
-            return single, {}
+        warm_up(topic, 1)  # A peer may connect once more before its first record.
         loads.measure_load(topic, list_pids, loads.Load(1000, 5), WARM_UP_S * settings.scale)
-        return single, loads.measure_curve(topic, list_pids, LOAD_S * settings.scale)
+        single = measure_latency(topic, list_pids, RUN_S * settings.scale, WARM_UP_S / 3 * settings.scale)
+        single["both_percent"] = single["cpu_percent"] + single["broker_percent"]
+        return single, {} if isinstance(peer, Flink) else loads.measure_curve(topic, list_pids, LOAD_S * settings.scale)
 
 
 def compare_under_load(results, curves, ours, debezium):
-    """Compares at the highest load up to loads.BUSY at which Debezium has kept up in all rounds."""
-    load = [load for load in loads.CURVE[:loads.CURVE.index(loads.BUSY) + 1]
-            if all(str(load) in curve[debezium] and loads.keeps_up(curve[debezium][str(load)]) for curve in curves)][-1]
-    runs = [{peer: curve[peer][str(load)] for peer in (ours, debezium)} for curve in curves]
-    results.at_most(f"median latency at {load} / a tuned Debezium's",
-                    median_ratio(runs, (ours, "p50_ms"), (debezium, "p50_ms")), 0.5)
-    results.at_most(f"CPU time at {load} / that Debezium's",
-                    median_ratio(runs, (ours, "cpu_s"), (debezium, "cpu_s")), 0.2)
+    """Compares at each load at which Debezium has kept up in all rounds. The worst ratio counts."""
+    ratios = {}
+    for label in map(str, loads.CURVE):
+        runs = [{peer: curve[peer].get(label) for peer in (ours, debezium)} for curve in curves]
+        if all(run[ours] and run[debezium] and loads.keeps_up(run[debezium]) for run in runs):
+            ratios[label] = {key: median_ratio(runs, (ours, key), (debezium, key)) for _, key, _ in RATIOS}
+    results.table("ratios", "A pipeline's figures divided by Debezium's, by commits × rows a transaction", ratios,
+                  RATIOS)
+    for what, key, bound in (("median latency", "p50_ms", 0.5), ("CPU time", "cpu_percent", 0.2)):
+        results.at_most(f"{what} / a tuned Debezium's, at the worst of the loads that it sustains",
+                        max(row[key] for row in ratios.values()), bound)
 
 
 def measure(settings, results):

@@ -53,6 +53,17 @@ def wait_for_snapshot(name):
     wait_until(f"pipeline {name} has finished its snapshot", lambda: sql(unfinished) == "0", pause=0.25)
 
 
+def snapshot_rate(name: str) -> float:
+    """Returns the rows a second between the commits of the first and the last checkpoint with a snapshot's rows.
+
+    The pipeline must retain these checkpoints, and its other transactions must have one record each.
+    """
+    return float(sql(f"""
+        SELECT (sum(records - transactions) - (array_agg(records - transactions ORDER BY checkpoint_id))[1])
+          / extract(epoch FROM max(committed_at) - min(committed_at))
+        FROM kafka.checkpoints WHERE pipeline = '{name}' AND records > transactions AND committed_at IS NOT NULL"""))
+
+
 def pause(name):
     """Pauses the pipeline when it has nothing left to send."""
     wait_for_snapshot(name)
