@@ -91,7 +91,7 @@ def draw_curve(runs: list[dict], label: str, kind: str) -> Iterator[str]:
     """Our figures stand below the line, and the peer's above it."""
     points, away = [(x_of(run["rate"]), y_of(run["p50_ms"])) for run in runs], 18 if kind == "ours" else -10
     yield f'  <polyline class="{kind}" points="{" ".join(f"{x:.0f},{y:.0f}" for x, y in points)}"/>'
-    yield text(points[0][0] + 30, points[0][1] + 1.4 * away, label, f' class="{kind}"')
+    yield text(points[0][0] + 30, points[0][1] + 1.4 * away - (18 if away < 0 else 0), label, f' class="{kind}"')
     for (x, y), run in zip(points, runs, strict=True):
         yield f'  <circle class="{kind}{"" if keeps_up(run) else " behind"}" cx="{x:.0f}" cy="{y:.0f}" r="4"/>'
         yield text(x, y + away, f"{run['p50_ms']:,.0f}", ' class="small" text-anchor="middle"')
