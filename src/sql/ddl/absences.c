@@ -11,7 +11,6 @@
  */
 #include "postgres.h"
 
-#include "storage/lmgr.h"
 #include "utils/lsyscache.h"
 #include "utils/memutils.h"
 #include "utils/rel.h"
@@ -66,17 +65,6 @@ is_harmless(const TkCommand *command)
 	return true;
 }
 
-static bool
-is_locked_exclusively(Oid relid)
-{
-	Relation	rel = RelationIdGetRelation(relid);
-	bool		locked = RelationIsValid(rel) && CheckRelationLockedByMe(rel, AccessExclusiveLock, false);
-
-	if (RelationIsValid(rel))
-		RelationClose(rel);
-	return locked;
-}
-
 /*
  * A default partition or a new one can take a row with an absent row's key, whose deletion then removes that key from
  * the topic.  DETACH has locked the former, and what has brought the latter has locked that.
@@ -89,7 +77,7 @@ is_stand_in_written(Oid table)
 
 	foreach(lc, tk_tables_below(list_make1_oid(table)))
 	{
-		if (lfirst_oid(lc) != table && is_locked_exclusively(lfirst_oid(lc)))
+		if (lfirst_oid(lc) != table && tk_is_locked_here(lfirst_oid(lc), AccessExclusiveLock))
 			locked = lappend_oid(locked, lfirst_oid(lc));
 	}
 	foreach(lc, tk_tables_below(locked))
@@ -148,7 +136,8 @@ owns_warning(const TkSentTable *table)
 
 	foreach(lc, tk_tables_below(list_make1_oid(table->relid)))
 	{
-		if (get_rel_relkind(lfirst_oid(lc)) == RELKIND_PARTITIONED_TABLE && !is_locked_exclusively(lfirst_oid(lc)))
+		if (get_rel_relkind(lfirst_oid(lc)) == RELKIND_PARTITIONED_TABLE &&
+			!tk_is_locked_here(lfirst_oid(lc), AccessExclusiveLock))
 			return false;
 	}
 	return tk_find_warnings(table->d->pipeline_id, table->relid, TK_WARNING_PARTITION_REMOVED) == NIL;

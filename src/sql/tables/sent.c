@@ -299,14 +299,20 @@ tk_is_withheld(const TkSentTable *table, Oid leaf)
 		((published | tk_published_operations(table->d, leaf)) & TK_OPS_WITH_OLD_ROW) == 0;
 }
 
+bool
+tk_is_locked_here(Oid relid, LOCKMODE mode)
+{
+	Relation	rel = RelationIdGetRelation(relid);
+	bool		locked = RelationIsValid(rel) && CheckRelationLockedByMe(rel, mode, false);
+
+	if (RelationIsValid(rel))
+		RelationClose(rel);
+	return locked;
+}
+
 /* Each command that writes rows takes this lock. */
 bool
 tk_is_written_here(Oid relid)
 {
-	Relation	rel = RelationIdGetRelation(relid);
-	bool		written = RelationIsValid(rel) && CheckRelationLockedByMe(rel, RowExclusiveLock, false);
-
-	if (RelationIsValid(rel))
-		RelationClose(rel);
-	return written;
+	return tk_is_locked_here(relid, RowExclusiveLock);
 }

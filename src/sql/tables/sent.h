@@ -7,6 +7,8 @@
 
 #include "postgres.h"
 
+#include "storage/lockdefs.h"
+
 #include "server/catalog/catalog.h"
 
 typedef struct TkSentTable
@@ -64,6 +66,9 @@ extern bool tk_has_had_rows(Oid relid);
 
 /* Has this transaction written rows of the table, at whatever time? */
 extern bool tk_is_written_here(Oid relid);
+
+/* Does this transaction hold a lock of exactly this mode on the table? */
+extern bool tk_is_locked_here(Oid relid, LOCKMODE mode);
 
 /* Is such a test true for any of tk_sent_leaves()? */
 extern bool tk_any_sent_leaf(const TkSentTable *table, bool (*test) (Oid relid));
