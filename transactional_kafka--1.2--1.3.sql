@@ -134,10 +134,10 @@ CREATE TABLE kafka.kept_keys (
 	topic text COLLATE "C" NOT NULL,
 	causes integer NOT NULL,			-- bits: 1 = a removed partition, 2 = a replaced table, 4 = another history
 	latest timestamptz NOT NULL,
-	"table" oid NOT NULL DEFAULT 0		-- whose keys these are, if a key_field tells that; 0 = those of any table,
-							-- 1 = those of tables that come to the topic later
+	tag text COLLATE "C" NOT NULL DEFAULT ''	-- the keys' value in a key_field; '' = all keys,
+							-- '*' = those of tables that come to the topic later
 );
-CREATE INDEX ON kafka.kept_keys (pipeline_id, topic);
+CREATE INDEX ON kafka.kept_keys (pipeline_id, topic, tag);
 ALTER TABLE kafka.kept_keys REPLICA IDENTITY FULL;
 ALTER TABLE kafka.kept_keys ENABLE ROW LEVEL SECURITY;
 

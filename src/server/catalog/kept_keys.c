@@ -6,9 +6,10 @@
  * partition that was dropped a year ago.  Warnings can't prevent that, because users dismiss and ignore them, and
  * because they end with their table.  So a row stays until a verification has found no stale key in the topic.
  *
- * If tags tell apart the tables of a topic, a verification sees the keys of only one.  So each has rows of its own.
- * Another row is for the tables that were absent when the pipeline lost transactions.  No verification of a single
- * table ends that one, and it counts only for the tables that come to the topic later.
+ * If tags tell apart the tables of a topic, a verification sees the keys of only one tag.  So each tag has rows of its
+ * own, which count for whichever table has it.  Another row is for the tables that were absent when the pipeline lost
+ * transactions.  No verification of a single table ends that one, and it counts only for the tables that come to the
+ * topic later.
  */
 #include "postgres.h"
 
@@ -20,8 +21,9 @@
 #include "server/catalog/members.h"
 #include "server/table/table_topic.h"
 
-/* The column "table" of that row.  No table has this OID. */
-#define ABSENT_TABLES ((Oid) 1)
+/* Values of the column "tag" that no table has, because tags are made like the names of topics */
+#define WHOLE_TOPIC ""
+#define ABSENT_TABLES "*"
 
 bool
 tk_remembers_kept_keys(void)
@@ -29,37 +31,56 @@ tk_remembers_kept_keys(void)
 	return !IsBinaryUpgrade && OidIsValid(tk_own_table("kept_keys"));
 }
 
-/* Returns the column "table" of the rows that the table writes. */
-static Oid
+/* Returns the column "tag" of the rows that the table writes. */
+static const char *
 find_share(const TkDefinition *d, Oid table)
 {
-	return tk_names_of_table(d, table, tk_load_table_entry(d, table))->key_tag.field != NULL ? table : InvalidOid;
+	const TkKeyTag *tag = &tk_names_of_table(d, table, tk_load_table_entry(d, table))->key_tag;
+
+	return tag->field != NULL ? tag->value : WHOLE_TOPIC;
 }
 
-/* InvalidOid stands for the whole topic.  whole_too: a share also gets the rows that concern any table. */
-static List *
-find_rows_of_share(const TkDefinition *d, const char *topic, Oid share, bool whole_too)
+static bool
+is_whole(const char *share)
 {
-	List	   *rows = NIL;
-	ListCell   *lc;
+	return strcmp(share, WHOLE_TOPIC) == 0;
+}
 
+static List *
+find_rows_with_tag(const TkDefinition *d, const char *topic, const char *tag)
+{
+	return tk_find_rows("kept_keys",
+						TK_CELLS(TK_OF_PIPELINE(d->pipeline_id), TK_CELL("topic", CStringGetTextDatum(topic)),
+								 TK_CELL("tag", CStringGetTextDatum(tag))));
+}
+
+/* The whole topic includes the rows of all tags. */
+static List *
+find_rows_of_share(const TkDefinition *d, const char *topic, const char *share)
+{
 	if (!tk_remembers_kept_keys())
 		return NIL;
-	foreach(lc, tk_find_rows("kept_keys",
-							 TK_CELLS(TK_OF_PIPELINE(d->pipeline_id), TK_CELL("topic", CStringGetTextDatum(topic)))))
-	{
-		Oid			its = DatumGetObjectId(tk_get_value(lfirst(lc), "table"));
-
-		if (!OidIsValid(share) || its == share || (whole_too && !OidIsValid(its)))
-			rows = lappend(rows, lfirst(lc));
-	}
-	return rows;
+	if (!is_whole(share))
+		return find_rows_with_tag(d, topic, share);
+	return tk_find_rows("kept_keys",
+						TK_CELLS(TK_OF_PIPELINE(d->pipeline_id), TK_CELL("topic", CStringGetTextDatum(topic))));
 }
 
 List *
 tk_find_kept_keys(const TkDefinition *d, Oid table, const char *topic)
 {
-	return find_rows_of_share(d, topic, find_share(d, table), true);
+	const char *share = find_share(d, table);
+	List	   *rows = find_rows_of_share(d, topic, share);
+
+	if (is_whole(share) || !tk_remembers_kept_keys())
+		return rows;
+	return list_concat(rows, find_rows_with_tag(d, topic, WHOLE_TOPIC));
+}
+
+bool
+tk_keeps_keys_with_tag(const TkDefinition *d, const char *topic, const TkKeyTag *tag)
+{
+	return tag->field != NULL && find_rows_of_share(d, topic, tag->value) != NIL;
 }
 
 int
@@ -75,16 +96,16 @@ tk_causes_of_kept_keys(const List *rows)
 
 /* The row is always a new one, because a verification that is under way may be about to delete the older ones. */
 static void
-add_causes(const TkDefinition *d, Oid share, const char *topic, int causes)
+add_causes(const TkDefinition *d, const char *share, const char *topic, int causes)
 {
-	List	   *older = find_rows_of_share(d, topic, share, false);
+	List	   *older = find_rows_of_share(d, topic, share);
 	ListCell   *lc;
 
 	foreach(lc, older)
 		(void) tk_delete_row(lfirst(lc));
 	tk_insert_row("kept_keys",
 				  TK_CELLS(TK_OF_PIPELINE(d->pipeline_id), TK_CELL("topic", CStringGetTextDatum(topic)),
-						   TK_CELL("table", ObjectIdGetDatum(share)),
+						   TK_CELL("tag", CStringGetTextDatum(share)),
 						   TK_CELL("causes", Int32GetDatum(causes | tk_causes_of_kept_keys(older))),
 						   TK_CELL("latest", TimestampTzGetDatum(GetCurrentTimestamp()))));
 }
@@ -116,26 +137,25 @@ tk_keep_keys_of_written_topics(const TkDefinition *d)
 
 /* A table without a tag needs nothing, because all rows of its topic count for it. */
 void
-tk_inherit_kept_keys(const TkDefinition *d, Oid table, Oid predecessor, bool had_rows)
+tk_inherit_kept_keys(const TkDefinition *d, Oid table, bool replaces_rows)
 {
+	const char *share = tk_remembers_kept_keys() ? find_share(d, table) : WHOLE_TOPIC;
 	const char *topic;
 	int			causes;
 
-	if (!tk_remembers_kept_keys() || !OidIsValid(find_share(d, table)))
+	if (is_whole(share))
 		return;
 	topic = tk_topic_of_table(d, table, tk_load_table_entry(d, table));
-	causes = tk_causes_of_kept_keys(find_rows_of_share(d, topic, ABSENT_TABLES, false));
-	if (predecessor != table)
-		causes |= (had_rows ? TK_LOSS_TABLE : 0) |
-			tk_causes_of_kept_keys(find_rows_of_share(d, topic, predecessor, false));
+	causes = tk_causes_of_kept_keys(find_rows_with_tag(d, topic, ABSENT_TABLES)) | (replaces_rows ? TK_LOSS_TABLE : 0);
 	if (causes != 0)
-		add_causes(d, table, topic, causes);
+		add_causes(d, share, topic, causes);
 }
 
+/* The table may have had another tag in the old topic. */
 void
 tk_pass_on_kept_keys(const TkDefinition *d, Oid table, const char *old_topic, const char *topic)
 {
-	int			causes = tk_causes_of_kept_keys(tk_find_kept_keys(d, table, old_topic));
+	int			causes = tk_causes_of_kept_keys(find_rows_of_share(d, old_topic, WHOLE_TOPIC));
 
 	if (causes != 0)
 		add_causes(d, find_share(d, table), topic, causes);
@@ -153,7 +173,7 @@ tk_forget_kept_keys(const TkDefinition *d, Oid table, const char *topic, const L
 	const ListCell *row;
 	const ListCell *lc;
 
-	foreach(row, find_rows_of_share(d, topic, find_share(d, table), false))
+	foreach(row, find_rows_of_share(d, topic, find_share(d, table)))
 	{
 		foreach(lc, seen)
 		{

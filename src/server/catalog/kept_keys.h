@@ -9,6 +9,7 @@
 
 #include "postgres.h"
 
+#include "records/change.h"
 #include "server/catalog/catalog.h"
 
 /* Has the extension been updated to version 1.3?  Otherwise nothing is remembered, and auto_repair does nothing. */
@@ -24,8 +25,11 @@ extern void tk_keep_keys(const TkDefinition *d, Oid table, TkKeyLoss cause);
 extern void tk_keep_keys_of_absent(const TkDefinition *d, const char *topic);
 extern void tk_keep_keys_of_written_topics(const TkDefinition *d);
 
-/* The table continues its own records, or those of a predecessor.  InvalidOid: that may be any table of the topic. */
-extern void tk_inherit_kept_keys(const TkDefinition *d, Oid table, Oid predecessor, bool had_rows);
+/* The table comes to its topic.  replaces_rows: it has the name of another table, which had rows. */
+extern void tk_inherit_kept_keys(const TkDefinition *d, Oid table, bool replaces_rows);
+
+/* Has a table with this tag lost rows, or left the pipeline? */
+extern bool tk_keeps_keys_with_tag(const TkDefinition *d, const char *topic, const TkKeyTag *tag);
 
 /* Changes that were meant for one topic go to another. */
 extern void tk_pass_on_kept_keys(const TkDefinition *d, Oid table, const char *old_topic, const char *topic);

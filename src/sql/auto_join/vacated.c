@@ -208,7 +208,7 @@ tk_occupy_name(const TkDefinition *d, Oid relid)
 
 	if (vacated == NULL)
 		return;
-	tk_inherit_kept_keys(d, relid, vacated->relid, vacated->had_rows);
+	tk_inherit_kept_keys(d, relid, vacated->relid != relid && vacated->had_rows);
 	if (!delete_rows(find_name_of(d, relid)))
 		return;
 	foreach(lc, tk_find_rows("vacated_name",

@@ -13,9 +13,11 @@
 #include "storage/lmgr.h"
 #include "utils/memutils.h"
 #include "utils/rel.h"
+#include "utils/syscache.h"
 
 #include "server/catalog/gate.h"
 #include "server/catalog/journal.h"
+#include "server/catalog/kept_keys.h"
 #include "server/catalog/members.h"
 #include "server/catalog/snapshot_state.h"
 #include "server/catalog/warnings.h"
@@ -244,4 +246,29 @@ void
 tk_compare_publication(const Node *stmt)
 {
 	visit_pipelines(stmt, compare_publishing);
+}
+
+void
+tk_judge_unpublished_tables(void)
+{
+	ListCell   *lc;
+
+	foreach(lc, tk_take_notes(TK_NOTE_PUBLISHING))
+	{
+		const TkNote *note = (const TkNote *) lfirst(lc);
+		const List *away = ((const Publishing *) note->payload)->away;
+		const TkDefinition *d = away != NIL && tk_remembers_kept_keys() ? tk_definition_at_home((int) note->other) : NULL;
+		Privileged	saved;
+		ListCell   *table;
+
+		if (d == NULL)
+			continue;
+		tk_begin_section(&saved);
+		foreach(table, tk_oids_not_in_set(away, tk_published_among(d, away)))
+		{
+			if (SearchSysCacheExists1(RELOID, ObjectIdGetDatum(lfirst_oid(table))))
+				tk_keep_keys_of_unpublished(d, lfirst_oid(table));
+		}
+		tk_end_section(&saved);
+	}
 }

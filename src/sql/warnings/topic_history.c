@@ -154,14 +154,23 @@ tk_keep_keys_of_members(const TkDefinition *d, Oid relid, const TkTableEntry *en
 
 /* When it returns, nothing may show that it has had children, or that a shared topic has records of it. */
 void
+tk_keep_keys_of_unpublished(const TkDefinition *d, Oid relid)
+{
+	const TkTableEntry *entry = tk_load_table_entry(d, relid);
+
+	if (entry != NULL && entry->outbox)
+		return;
+	tk_keep_keys(d, relid, TK_LOSS_TABLE);
+	tk_keep_keys_of_members(d, relid, entry);
+}
+
+void
 tk_keep_keys_of_removed(const TkDefinition *d, Oid relid)
 {
 	const TkSentTable *table = tk_find_table_with_topic(d, relid);
 
-	if (table == NULL)
-		return;
-	tk_keep_keys(d, relid, TK_LOSS_TABLE);
-	tk_keep_keys_of_members(d, relid, table->entry);
+	if (table != NULL)
+		tk_keep_keys_of_unpublished(d, relid);
 }
 
 /* Has it just taken the name of another table?  A table can join a user's publication without occupying its name. */
@@ -181,7 +190,7 @@ static void
 keep_earlier_keys(const TkSentTable *table)
 {
 	tk_keep_keys(table->d, table->relid, TK_LOSS_TABLE);
-	tk_inherit_kept_keys(table->d, table->relid, table->relid, true);
+	tk_inherit_kept_keys(table->d, table->relid, false);
 	if (!is_successor(table))
 		tk_keep_keys_of_members(table->d, table->relid, table->entry);
 }
@@ -203,6 +212,17 @@ tk_warn_of_absence(const TkSentTable *table)
 	tk_warn_of_earlier_records(table);
 }
 
+/* A shared rule says that the topic has the records of other tables.  A tenant's own ones are known by its tag. */
+static bool
+may_have_own_records(const TkSentTable *table, const TkTopicName *name)
+{
+	if (!tk_is_topic_written(table->d, name->topic))
+		return false;
+	if (name->chosen && table->entry->settings.topic == NULL)
+		return !name->shared_tag && tk_keeps_keys_with_tag(table->d, name->topic, &name->key_tag);
+	return !is_given_to_other(table->d, table->relid, name->topic);
+}
+
 void
 tk_warn_of_used_topic(const TkDefinition *d, Oid relid)
 {
@@ -211,12 +231,10 @@ tk_warn_of_used_topic(const TkDefinition *d, Oid relid)
 
 	if (name == NULL)
 		return;
-	tk_inherit_kept_keys(d, relid, relid, true);
-
-	/* A shared rule says that the topic has the records of other tables. */
-	if (((!name->chosen || table->entry->settings.topic != NULL) && tk_is_topic_written(d, name->topic) &&
-		 !is_given_to_other(d, relid, name->topic)) || is_abandoned(d, name->topic))
+	if (may_have_own_records(table, name) || is_abandoned(d, name->topic))
 		tk_warn_of_absence(table);
+	else
+		tk_inherit_kept_keys(d, relid, false);
 }
 
 void

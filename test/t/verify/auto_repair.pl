@@ -223,30 +223,6 @@ SQL
 	query($node, q(CALL kafka.drop_pipeline('listing')));
 };
 
-subtest 'keys stay of a tenant that has left by a pattern' => sub {
-	query($node, <<'SQL');
-CREATE SCHEMA tenant CREATE TABLE orders (id int PRIMARY KEY) PARTITION BY LIST (id);
-CREATE TABLE tenant.old PARTITION OF tenant.orders FOR VALUES IN (1);
-CREATE TABLE tenant.new PARTITION OF tenant.orders FOR VALUES IN (2);
-INSERT INTO tenant.orders VALUES (1), (2);
-SQL
-	create_pipeline($node, 'tenants', options => {
-		include => 'tenant[.]orders', auto_repair => 'all', topic_partitions => 1,
-		topic_rules => [ { pattern => '.*orders', topic => 'tenants', rename_schemas => \1, key_field => 'shop' } ] });
-	settle($node, 'tenants');
-	query($node, <<'SQL');
-SELECT kafka.alter_pipeline('tenants', '{"exclude": "tenant[.]orders"}');
-DROP TABLE tenant.old;
-SELECT kafka.alter_pipeline('tenants', '{"exclude": null}');
-SELECT kafka.dismiss_warnings('tenants');
-SQL
-	settle($node, 'tenants');
-	query($node, 'TRUNCATE tenant.orders');
-	warnings_become($node, qq(tenant.orders truncated: $only_copy lacks "replaced"), 'a TRUNCATE is left');
-	is(scalar(grep { !defined $_->{payload} } consume('tenants')), 0, '... without a delete');
-	query($node, q(CALL kafka.drop_pipeline('tenants')));
-};
-
 subtest 'no warning is left of a table that is gone' => sub {
 	create_tables('twice');
 	settle($node, 'auto');

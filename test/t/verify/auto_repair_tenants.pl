@@ -1,0 +1,81 @@
+# A tenant of a shared topic loses rows while it isn't sent. When it returns it gets a warning, and the option
+# auto_repair leaves its keys alone, but not those of other tenants.
+use strict;
+use warnings;
+
+use AutoRepair;
+use Test::More;
+use TransactionalKafka;
+
+my $node = new_node('main', "client_min_messages = error\n");
+my $only_copy = q(stale keys stay, because the topic may have their only copy, and the table's option auto_delete);
+
+sub create_sql
+{
+	my ($table) = @_;
+
+	return <<"SQL";
+CREATE TABLE $table (id int PRIMARY KEY) PARTITION BY LIST (id);
+CREATE TABLE ${table}_1 PARTITION OF $table FOR VALUES IN (1);
+CREATE TABLE ${table}_2 PARTITION OF $table FOR VALUES IN (2);
+INSERT INTO $table VALUES (2);
+SQL
+}
+
+# For each pipeline: how it gets its first tables, and the statements by which a table leaves and comes.
+my %ways = (
+	by_call => [
+		[ tables => [qw(by_call.same by_call.anew)] ],
+		q(SELECT kafka.remove_table('by_call', '%s')), q(SELECT kafka.add_table('by_call', '%s')) ],
+	by_publication => [
+		[ publication => 'tenants' ],
+		'ALTER PUBLICATION tenants DROP TABLE %s', 'ALTER PUBLICATION tenants ADD TABLE %s' ],
+	by_pattern => [
+		[], q(SELECT kafka.alter_pipeline('by_pattern', '{"exclude": "%s"}')),
+		q(SELECT kafka.alter_pipeline('by_pattern', '{"exclude": null}') -- %s) ]);
+
+create_server($node);
+query($node, "CREATE SCHEMA $_;" . create_sql("$_.same") . create_sql("$_.anew")) foreach keys %ways;
+query($node, <<'SQL');
+CREATE PUBLICATION tenants FOR TABLE by_publication.same, by_publication.anew WITH (publish_via_partition_root)
+SQL
+
+foreach my $name (sort keys %ways)
+{
+	my ($first, $leave, $come) = @{ $ways{$name} };
+
+	create_pipeline($node, $name, @$first, options => {
+		auto_repair => 'all', topic_partitions => 1, @$first ? () : (include => "$name\[.][a-z]+"),
+		topic_rules => [ { pattern => '.*[.]([a-z]+)', topic => "tenants.$name", rename_schemas => \1,
+			key_field => 'shop', key_value => '\1' } ] });
+	query($node, "INSERT INTO $name.same VALUES (1); INSERT INTO $name.anew VALUES (1)");
+	settle($node, $name);
+
+	foreach my $table (qw(same anew))
+	{
+		query($node, sprintf $leave, "$name.$table");
+		settle($node, $name);
+		query($node, $table eq 'same' ? "DROP TABLE $name.same_1" : "DROP TABLE $name.anew;" . create_sql("$name.anew"));
+		query($node, sprintf $come, "$name.$table");
+		settle($node, $name);
+	}
+	query($node, 'BEGIN;' . create_sql("$name.fresh") . 'COMMIT');
+	query($node, sprintf $come, "$name.fresh") if @$first;
+	warnings_become($node, <<"END", "$name: the tenants that return get a warning, and a new one doesn't");
+$name.anew replaced: $only_copy lacks "replaced"
+$name.same replaced: $only_copy lacks "replaced"
+END
+
+	query($node, "SELECT kafka.dismiss_warnings('$name')");
+	settle($node, $name);
+	query($node, "TRUNCATE $name.same, $name.anew, $name.fresh");
+	warnings_become($node, <<"END", '... and after it is dismissed, only the TRUNCATE of the new one is settled');
+$name.anew truncated: $only_copy lacks "replaced"
+$name.same truncated: $only_copy lacks "replaced"
+END
+	is(join(' ', map { $_->{key} } grep { !defined $_->{payload} } consume("tenants.$name")),
+		'{"id":2,"shop":"fresh"}', '... so that no other key is deleted');
+	query($node, "CALL kafka.drop_pipeline('$name')");
+}
+
+done_testing();
