@@ -296,7 +296,6 @@ static void
 process_utility(PlannedStmt * pstmt, const char *text, bool read_only_tree, ProcessUtilityContext context,
 				ParamListInfo params, QueryEnvironment * environment, DestReceiver * dest, QueryCompletion * completion)
 {
-	ProcessUtility_hook_type run = previous_utility_hook ? previous_utility_hook : standard_ProcessUtility;
 	Node	   *stmt = pstmt->utilityStmt;
 	Command		command = {.what.stmt = stmt,.whole = context != PROCESS_UTILITY_SUBCOMMAND};
 	PlannedStmt *diverted = tk_divert_restored_options(pstmt);
@@ -326,6 +325,8 @@ process_utility(PlannedStmt * pstmt, const char *text, bool read_only_tree, Proc
 	tk_push_start_triggers(&triggers);
 	PG_TRY();
 	{
+		ProcessUtility_hook_type run = previous_utility_hook ? previous_utility_hook : standard_ProcessUtility;
+
 		run(diverted != NULL ? diverted : pstmt, text, read_only_tree, context, params, environment, dest, completion);
 	}
 	PG_FINALLY();
