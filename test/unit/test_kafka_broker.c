@@ -750,8 +750,8 @@ a_broker_that_hangs_holds_nobody_up(pid_t pid)
 
 	/*
 	 * Neither can a transaction be aborted.  The thread that tries it has nearly the caller's time limit, so
-	 * either may give up first.  The result only tells whether the thread has ended.  Here it is the slower one, so
-	 * it must be left behind.
+	 * either may give up first.  The result only tells whether the thread has ended.  Here it is the slower one,
+	 * so it must be left behind.
 	 */
 	left_behind = q;
 	__atomic_store_n(&aborts_linger, true, __ATOMIC_SEQ_CST);

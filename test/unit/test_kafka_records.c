@@ -368,8 +368,9 @@ a_refused_record_is_known_when_a_later_one_fails(void)
 	OK(tk_topic_create(p, topic, &spec, &patient, &error));
 
 	/*
-	 * A partition takes any sequence number from a producer that it doesn't know yet.  So the second batch could be
-	 * accepted while the first one waits for a retry, and then the broker would never see the large record again.
+	 * A partition takes any sequence number from a producer that it doesn't know yet.  So the second batch could
+	 * be accepted while the first one waits for a retry, and then the broker would never see the large record
+	 * again.
 	 */
 	OK(tk_producer_begin(p, &error));
 	(void) send_batch(p, topic, NO_HEADERS, 0, 1);

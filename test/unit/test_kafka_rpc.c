@@ -1531,7 +1531,10 @@ short_calls_get_past_dead_connections(void)
 	rpc = client(servers);
 	while ((status = tk_rpc_end(rpc, "id", 7, 3, true, &brief, &error)) == TK_KAFKA_RETRY && now() < end)
 	{
-		/* Only the lost answer can be late.  The client raises its limit from the default, 0, when it notices that. */
+		/*
+		 * Only the lost answer can be late.  The client raises its limit from the default, 0, when it notices
+		 * that.
+		 */
 		if (!lost && requests_of(&b, 26) == 1)
 		{
 			lost = true;

@@ -602,7 +602,10 @@ count_missing_happenings(void)
 static void
 run_rare_seeds(void)
 {
-	/* These only save time.  After a change of the world or the protocol, the search below prints their successors. */
+	/*
+	 * These only save time.  After a change of the world or the protocol, the search below prints their
+	 * successors.
+	 */
 	static const int known[] = {400, 1919, 2176, 2824, 5154};
 
 	for (int i = 0; i < lengthof(known); i++)

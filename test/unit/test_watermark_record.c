@@ -42,8 +42,14 @@ partitions_and_topics_without_records_are_left_out(void)
 			   "\"unfinished_snapshots\":true,"
 			   "\"offsets\":{\"b\":{\"0\":7,\"2\":9223372036854775807},\"d\":{\"0\":1}},\"last\":true}");
 
-	watermark = (TkWatermark) {"shop", 1, 1, 5, false, topics, 1};
-	cursor = (TkWatermarkCursor) {0};
+	watermark = (TkWatermark)
+	{
+		"shop", 1, 1, 5, false, topics, 1
+	};
+	cursor = (TkWatermarkCursor)
+	{
+		0
+	};
 	CHECK(format_part(&watermark, &cursor, 0));
 	check_part("{\"source\":\"shop\",\"part\":0}",
 			   "{\"source\":\"shop\",\"part\":0,\"lsn\":1,\"timeline\":1,\"ts_us\":5,\"unfinished_snapshots\":false,"
@@ -90,7 +96,10 @@ divide_watermark(size_t limit)
 		snprintf(names[i], sizeof(names[i]), "%d", i);
 		for (int j = 0; j < PARTITIONS; j++)
 			offsets[i][j] = i * PARTITIONS + j + 1;
-		topics[i] = (TkTopicOffsets) {names[i], offsets[i], PARTITIONS};
+		topics[i] = (TkTopicOffsets)
+		{
+			names[i], offsets[i], PARTITIONS
+		};
 	}
 	for (bool last = false; !last;)
 	{

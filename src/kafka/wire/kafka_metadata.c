@@ -266,7 +266,10 @@ tk_metadata_ask(TkCall *call, void *metadata)
 	if (step != TK_STEP_DONE || (m->nbrokers > 0 && !reader.impossible))
 		return step;
 
-	/* Brokers that are fenced, or have just started, aren't listed.  Such a broker may not know the topics either. */
+	/*
+	 * Brokers that are fenced, or have just started, aren't listed.  Such a broker may not know the topics
+	 * either.
+	 */
 	if (m->nbrokers == 0)
 		(void) tk_trouble(&call->rpc->net, NULL, RD_KAFKA_RESP_ERR_BROKER_NOT_AVAILABLE,
 						  "%s:%d: Metadata: no broker is in service", request.answered_by->server.host,

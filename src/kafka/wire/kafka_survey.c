@@ -55,7 +55,7 @@ read_versions(TkAnswer *answer, void *result)
 		int			key = tk_get_i16(answer);
 		int			lowest = tk_get_i16(answer);
 
-		(void) tk_get_i16(answer); /* highest */
+		(void) tk_get_i16(answer);	/* highest */
 		found->since_3_0 |= key == TK_FIRST_OF_3_0;
 		found->since_4_0 |= key == fetch_api.key && lowest >= FETCH_SINCE_4_0;
 	}
@@ -182,8 +182,8 @@ tk_survey_transactional_id(TkRpc *rpc, const char *id, const TkKafkaWait *wait, 
 
 	snprintf(what, sizeof(what), "asking for transactional id \"%s\"", id);
 	tk_put_string(&request.body, id);
-	tk_put_i64(&request.body, -1);		/* producer id */
-	tk_put_i16(&request.body, -1);		/* epoch */
+	tk_put_i64(&request.body, -1);	/* producer id */
+	tk_put_i16(&request.body, -1);	/* epoch */
 	tk_put_i32(&request.body, 1);
 	tk_put_string(&request.body, "transactional_kafka");	/* a topic, which need not exist */
 	tk_put_i32(&request.body, 1);
@@ -227,8 +227,8 @@ tk_survey_writing(TkRpc *rpc, TkTopicSurvey *topics, int n, const TkKafkaWait *w
 	TkRequest	request = {.api = &produce_api,.read = read_produced,.result = &asked};
 	int			i;
 
-	tk_put_i16(&request.body, -1);		/* no transactional id */
-	tk_put_i16(&request.body, -1);		/* acknowledged by all replicas */
+	tk_put_i16(&request.body, -1);	/* no transactional id */
+	tk_put_i16(&request.body, -1);	/* acknowledged by all replicas */
 	tk_put_i32(&request.body, 1000);
 	tk_put_i32(&request.body, n);
 	for (i = 0; i < n; i++)
@@ -281,10 +281,10 @@ tk_survey_reading(TkRpc *rpc, TkTopicSurvey *topics, int n, const TkKafkaWait *w
 	TkRequest	request = {.api = &fetch_api,.read = read_fetched,.result = &asked};
 	int			i;
 
-	tk_put_i32(&request.body, -1);		/* this is no replica */
-	tk_put_i32(&request.body, 0);		/* don't wait */
+	tk_put_i32(&request.body, -1);	/* this is no replica */
+	tk_put_i32(&request.body, 0);	/* don't wait */
 	tk_put_i32(&request.body, 0);
-	tk_put_i32(&request.body, 1);		/* bytes at most */
+	tk_put_i32(&request.body, 1);	/* bytes at most */
 	tk_put_i8(&request.body, 0);
 	tk_put_i32(&request.body, n);
 	for (i = 0; i < n; i++)
@@ -660,7 +660,7 @@ tk_survey_creating(TkRpc *rpc, TkTopicSurvey *topics, int n, const TkKafkaWait *
 		tk_put_uvarint(&request.body, 0);
 	}
 	tk_put_i32(&request.body, VALIDATION_MS);
-	tk_put_i8(&request.body, 1);		/* validate only */
+	tk_put_i8(&request.body, 1);	/* validate only */
 	tk_put_uvarint(&request.body, 0);
 
 	status = tk_call_run(rpc, "asking for topics to create", ask_controller, &request, wait, error);

@@ -162,7 +162,10 @@ send_batch(const char *name, const TkMendRow *rows, int n)
 	{
 		TkMendTally tally = {0};
 
-		/* A worker ends if one of its checkpoints fails.  So if it still runs, Kafka has all that it has appended. */
+		/*
+		 * A worker ends if one of its checkpoints fails.  So if it still runs, Kafka has all that it has
+		 * appended.
+		 */
 		tk_await_position(name, tk_mend_rows(tk_verified_entry, rows, n, &tally));
 		if (tally.sought == n && tally.worker == tk_verified_entry->pid)
 			return;

@@ -452,8 +452,8 @@ check_all_topics(const char *publication, const List *republished)
 		TkDefinition *d = tk_definition_by_id(id);
 
 		/*
-		 * ALTER PUBLICATION ... ADD TABLE and DROP TABLE leave the other tables alone.  But the check of one table
-		 * may read all of them (namesakes.c), so several are checked in one pass.
+		 * ALTER PUBLICATION ... ADD TABLE and DROP TABLE leave the other tables alone.  But the check of one
+		 * table may read all of them (namesakes.c), so several are checked in one pass.
 		 */
 		if (d != NULL && list_length(republished) == 1)
 			object = linitial_oid(republished);

@@ -150,7 +150,7 @@ is_about_to_join(const TkDefinition *d, const Named *table)
 {
 	const Named *schema = table->schema;
 	bool		renamed = (schema->open && get_namespace_oid(NameStr(schema->name), true) != schema->oid) ||
-		(table->open && get_relname_relid(NameStr(table->name), schema->oid) != table->oid);
+	(table->open && get_relname_relid(NameStr(table->name), schema->oid) != table->oid);
 
 	return renamed && table->logged_table && d->publication == NULL && d->patterns.include != NULL &&
 		(!table->partition || d->routing.leaves) &&

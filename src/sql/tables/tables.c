@@ -899,10 +899,11 @@ tk_store_table_options(const TkDefinition *d, Oid relid, Jsonb *raw)
 {
 	const TkRow *row = tk_lock_table_row(d->pipeline_id, relid);
 	TkCell		options = TK_CELL("options", JsonbPGetDatum(raw));
+	TkCell		not_dropped = {.column = "dropped_at",.isnull = true};
 
 	/* The pipeline or the table is locked, so nobody else inserts the row. */
 	if (row != NULL)
-		(void) tk_update_row(row, TK_CELLS(options, {.column = "dropped_at",.isnull = true}));
+		(void) tk_update_row(row, TK_CELLS(options, not_dropped));
 	else
 		tk_insert_row("pipeline_table",
 					  TK_CELLS(TK_OF_PIPELINE(d->pipeline_id), TK_CELL("table", ObjectIdGetDatum(relid)), options));
