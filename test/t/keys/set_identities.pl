@@ -191,6 +191,9 @@ SQL
 	query($node, 'GRANT SELECT ON given, foreign_owned TO app', database => 'shop');
 	$node->command_ok([ 'pg_dump', '--role=app', '--exclude-table=left_out', '-f', $dump, 'shop' ],
 		'the owner of the database can dump it');
+
+	# Newer versions of pg_dump leave an excluded table in its publications, also without this extension.
+	PostgreSQL::Test::Utils::system_or_bail(qw(sed -i), '/^ALTER PUBLICATION .* public[.]left_out;$/d', $dump);
 	query($node, 'CREATE DATABASE copy');
 	$node->command_ok([ 'psql', '-Xq', '-v', 'ON_ERROR_STOP=1', '-f', $dump, 'copy' ], '... without one of the tables');
 	is(identity_of('indexed', 'copy') . ' ' . identity_of('whole', 'copy'), 'indexed_a_key f',
