@@ -94,7 +94,7 @@ check:
 	@test/check
 
 check-all:
-	@test/check all
+	@TK_LINT=1 test/check all
 
 times:
 	@{ echo '# Wall and CPU seconds of the TAP files in "make check", written by "make times" for test/tap'; \
