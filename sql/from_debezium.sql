@@ -149,7 +149,10 @@ SELECT pg_temp.script(line) FROM unnest(ARRAY['column.exclude.list="shop.people.
 	'column.exclude.list=shop.people.name,shop.people.pin # secret', 'column.mask.with.3.chars=''shop.people.pin''',
 	'table.exclude.list="shop.people"', 'schema.blacklist=audit // internal']) line;
 SET client_min_messages = warning;
-SELECT pg_temp.script(line) ~ 'CALL kafka.create_pipeline' FROM unnest(ARRAY[
+-- Such a pattern may match later columns, and only a column list keeps these out, which version 14 lacks.
+SELECT pg_temp.script(line) ~ CASE WHEN line ~ '^column' AND :SERVER_VERSION_NUM < 150000 THEN 'to keep later columns'
+	ELSE 'CALL kafka.create_pipeline' END
+FROM unnest(ARRAY[
 	'column.exclude.list=shop.people.name,people.pin', 'column.truncate.to.3.chars=shop.people.nam',
 	'table.exclude.list=audit.log,people', 'schema.exclude.list=audit']) line;
 SET client_min_messages = error;
