@@ -165,7 +165,8 @@ subtest 'SET UNLOGGED' => sub {
 	like(warnings_of($node, 'ALTER TABLE t_b SET UNLOGGED'), qr/t_b is unlogged and no longer sent/, 'the table leaves');
 	query($node, 'INSERT INTO t_b VALUES (3); ALTER TABLE t_b SET LOGGED');
 	is(operations_of(records_of('t_b')), 'c2 r2 r3', '... and joins again');
-	fails_with($node, 'ALTER TABLE t_masked SET UNLOGGED', qr/part of a publication/, 'options are not given up');
+	fails_with($node, 'ALTER TABLE t_masked SET UNLOGGED', qr/(part of|referenced by) a publication/,
+		'options are not given up');
 };
 
 subtest 'tables that a command concerns are dropped meanwhile' => sub {

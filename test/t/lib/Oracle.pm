@@ -22,7 +22,7 @@ my $classes;
 
 # These programs run for seconds, much of which would go into optimizing and verifying their classes.
 my @java = qw(java -XX:TieredStopAtLevel=1 -XX:+UseSerialGC -XX:-UsePerfData -XX:-PrintWarnings
-  -Xverify:none -Xms192m -Xmx512m -XX:MetaspaceSize=128m -XX:+UseTransparentHugePages);
+  -Xverify:none -Xms192m -Xmx512m -XX:MetaspaceSize=128m -XX:+UseTransparentHugePages -Xlog:pagesize=off);
 
 # The first test of a run that needs the classes compiles them. Without test/check each test does.
 sub classes

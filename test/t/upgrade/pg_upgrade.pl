@@ -230,9 +230,9 @@ foreach my $pipeline (@pipelines)
 {
 	is_stopped($new, $pipeline, 'upgraded', 'pg_upgrade has made this server');
 	my $told = resume($new, $pipeline);
-	my @warned;
+	my $warning = $told =~ s/^(.*WARNING: .*leading zeros\nDETAIL: .*\n.*leading zeros)\nHINT: .*\n?//m ? $1 : '';
+	my @warned = $warning =~ /keys of table public\.(\w+) /g;
 
-	push @warned, $1 while $told =~ s/^.*WARNING: .* keys of table public\.(\w+) .*leading zeros\nHINT: .*\n?//m;
 	is_deeply([ sort @warned ], $pipeline eq 'sold' ? \@respelled : [],
 		"$pipeline: resume() warns of the keys that may change");
 	if ($keeps_slots) { is($told, '', "$pipeline: resume() has nothing to tell") }
