@@ -105,8 +105,9 @@ note("$kinds{$_} × $_") foreach sort { $kinds{$b} <=> $kinds{$a} } keys %kinds;
 unlike($errors, qr/server closed the connection|terminat/, 'no session has ended');
 
 # These say that a topic may differ from its table, and the command succeeds.
-$errors =~ s/WARNING:  pipeline "noted": .*\nHINT:  .*//g;
-unlike($errors, qr/kafka|pipeline|cache lookup failed for publication|could not open relation/, 'no command fails because of the pipeline');
+$errors =~ s/WARNING:  pipeline "noted": .*\n(?:DETAIL:  .*\n(?:(?![A-Z]+:  ).*\n)*)?HINT:  .*//g;
+is(join("\n", grep { /kafka|pipeline|cache lookup failed for publication|could not open relation/ } split /\n/, $errors),
+	'', 'no command fails because of the pipeline');
 settle($node, 'noted', database => 'busy');
 is(pipeline_field($node, 'noted', 'state', database => 'busy'), 'running', 'the pipeline runs');
 is(logged($node, qr/pipeline "noted".*(?:stops as|failed)/), 0, '… and has never stopped');
