@@ -1,4 +1,4 @@
-# What version 1.2 has changed for the users of 1.1, and the help that doc/installing.md gives them.
+# What later versions have changed for the users of 1.1 and 1.2, and the help that doc/installing.md gives them.
 use strict;
 use warnings;
 
@@ -36,5 +36,19 @@ is_deeply([ $messages =~ /ERROR:  (.*)/g ], ['schema "kafka" already exists'],
 	'a column with the row type of a view loads into version 1.1');
 is(query($node, "$update; SELECT (statistics).pipeline FROM history", database => 'restored'),
 	'old_avro', '... and survives the update');
+
+# Version 1.3 has added columns to two views.
+my $create_1_2 = q(CREATE EXTENSION transactional_kafka VERSION '1.2');
+query($node, "CREATE DATABASE $_") foreach qw(later later_restored);
+query($node, $create_1_2, database => $_) foreach qw(later later_restored);
+query($node, <<'SQL', database => 'later');
+CREATE TABLE history AS SELECT jsonb_populate_record(NULL::kafka.warnings, '{"kind": "truncated"}') AS warning,
+	jsonb_populate_record(NULL::kafka.verifications, '{"result": "equal"}') AS verification
+SQL
+system_or_bail('pg_dump', '-Fc', '-f', $dump, '-d', $node->connstr('later'));
+(undef, $messages) = run_command([ 'pg_restore', '-d', $node->connstr('later_restored'), $dump ]);
+is_deeply([ $messages =~ /ERROR:  (.*)/g ], ['schema "kafka" already exists'], 'the same for a dump of version 1.2');
+is(query($node, "$update; SELECT (warning).kind, (verification).result FROM history", database => 'later_restored'),
+	'truncated|equal', '... whose values survive the update');
 
 done_testing();

@@ -223,6 +223,21 @@ SQL
 	query($node, q(CALL kafka.drop_pipeline('listing')));
 };
 
+subtest 'keys stay after skip() has left out the changes of a table' => sub {
+	create_topic('skips.aside_clashing');
+	create_pipeline($node, 'skips', options => { auto_repair => 'all', include => 'aside[.]clashing' });
+	query($node, 'BEGIN; CREATE TABLE aside.clashing (id int PRIMARY KEY); INSERT INTO aside.clashing VALUES (1); COMMIT');
+	is_stopped($node, 'skips', 'failed', 'aside_clashing');
+	KafkaRequest::delete_topic(broker(), 'skips.aside_clashing') == 0 or die 'the topic stays';
+	query($node, q(CALL kafka.skip('skips'); INSERT INTO aside.clashing VALUES (2)));
+	settle($node, 'skips');
+	query($node, q(BEGIN; SELECT kafka.dismiss_warnings('skips'); TRUNCATE aside.clashing; COMMIT));
+	warnings_become($node, qr/\Aaside.clashing truncated: stale keys stay, .* skipped transactions\z/,
+		'a TRUNCATE is left');
+	is(scalar(grep { !defined $_->{payload} } consume('skips.aside.clashing')), 0, '... without a delete');
+	query($node, q(CALL kafka.drop_pipeline('skips')));
+};
+
 subtest 'no warning is left of a table that is gone' => sub {
 	create_tables('twice');
 	settle($node, 'auto');
