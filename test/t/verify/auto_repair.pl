@@ -266,10 +266,11 @@ subtest 'keys stay that a topic had before the first record of the pipeline' => 
 	settle($node, 'other');
 	query($node, q(CALL kafka.drop_pipeline('other')));
 	query($node, q(DELETE FROM kafka.written_topic WHERE topic LIKE 'used.%'));
-	query($node, <<'SQL');
+	my $no_rows = $node->pg_version >= 15 ? '"where": "id > 9"' : '"operations": ["update", "delete"]';
+	query($node, <<"SQL");
 DELETE FROM aside.prefilled WHERE id > 5;
 SELECT kafka.add_table('auto', 'aside.prefilled', '{"topic": "used.prefilled"}');
-SELECT kafka.add_table('auto', 'aside.unwritten', '{"topic": "used.unwritten", "where": "id > 9"}');
+SELECT kafka.add_table('auto', 'aside.unwritten', '{"topic": "used.unwritten", $no_rows}');
 SELECT kafka.dismiss_warnings('auto');
 SQL
 	settle($node, 'auto');
