@@ -94,8 +94,8 @@ if (is_check_all())
 	chdir $new->basedir or die "chdir: $!";
 	command_ok(
 		[
-			"$install/bin/pg_upgrade", '-b', $bin, '-B', "$install/bin", '--no-sync', '-d', $node->data_dir,
-			'-D', $new->data_dir, '-s', $new->host, '-p', $node->port, '-P', $new->port
+			"$install/bin/pg_upgrade", '-b', $bin, '-B', "$install/bin", '-d', $node->data_dir, '-D', $new->data_dir,
+			'-s', $new->host, '-p', $node->port, '-P', $new->port, $node->pg_version >= 15 ? '--no-sync' : ()
 		],
 		'pg_upgrade');
 	$new->start;

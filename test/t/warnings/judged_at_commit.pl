@@ -22,11 +22,11 @@ is(scalar(() = $said =~ /WARNING/g), 1, 'the warnings of one kind come as one me
 is(join(' ', $said =~ /table public.(\w+) matches/g), join(' ', map { "k$_" } 2 .. 12), '... that names the first ones');
 like($said, qr/DETAIL:  The view kafka.warnings has this kind for 11 more tables/, '... and counts the others');
 
+query($node, 'CREATE SCHEMA s');
 SKIP:
 {
 	skip 'column lists need PostgreSQL 15', 4 if $node->pg_version < 15;
 	query($node, <<'SQL');
-CREATE SCHEMA s;
 SET search_path = s;
 CREATE ROLE leaver;
 CREATE TYPE owned AS ENUM ('a');
