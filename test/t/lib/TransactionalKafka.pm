@@ -43,7 +43,7 @@ $ENV{AWS_EC2_METADATA_DISABLED} = 'true';
 $ENV{$_} = 'http://127.0.0.1:1' foreach qw(AWS_EC2_METADATA_SERVICE_ENDPOINT AWS_ENDPOINT_URL_STS);
 
 # A test that hangs ends after this time, and the other tests run.
-my $limit = $ENV{TK_TEST_LIMIT} || 600;
+my $limit = $ENV{TK_TEST_LIMIT} || by_tier(600, 1800);
 $SIG{ALRM} = sub { die "the test ran for more than $limit s\n" };
 $SIG{INT} = $SIG{TERM} = sub { die "killed by SIG$_[0]\n" };
 alarm $limit;

@@ -18,9 +18,6 @@ use Test::More;
 use TransactionalKafka;
 use Verify qw(plant);
 
-# The long tier makes some hundred calls that each wait for Kafka.
-alarm 1800 if is_check_all();
-
 my $top = dirname(__FILE__) . '/../../..';
 my $node = new_node('main', "client_min_messages = error\nwal_retrieve_retry_interval = 500ms\n");
 my @policies = qw(compact delete);
