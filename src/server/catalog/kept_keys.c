@@ -117,6 +117,14 @@ tk_keep_keys(const TkDefinition *d, Oid table, TkKeyLoss cause)
 		add_causes(d, find_share(d, table), tk_topic_of_table(d, table, tk_load_table_entry(d, table)), (int) cause);
 }
 
+/* A table without a tag needs nothing, because kafka.written_topic tells whoever comes to its topic. */
+void
+tk_keep_keys_of_tenant(const TkDefinition *d, const TkTopicName *name)
+{
+	if (name->key_tag.field != NULL && tk_remembers_kept_keys())
+		add_causes(d, name->key_tag.value, name->topic, TK_LOSS_TABLE);
+}
+
 void
 tk_keep_keys_of_absent(const TkDefinition *d, const char *topic)
 {
@@ -137,7 +145,7 @@ tk_keep_keys_of_written_topics(const TkDefinition *d)
 
 /* A table without a tag needs nothing, because all rows of its topic count for it. */
 void
-tk_inherit_kept_keys(const TkDefinition *d, Oid table, bool replaces_rows)
+tk_inherit_kept_keys(const TkDefinition *d, Oid table)
 {
 	const char *share = tk_remembers_kept_keys() ? find_share(d, table) : WHOLE_TOPIC;
 	const char *topic;
@@ -146,7 +154,7 @@ tk_inherit_kept_keys(const TkDefinition *d, Oid table, bool replaces_rows)
 	if (is_whole(share))
 		return;
 	topic = tk_topic_of_table(d, table, tk_load_table_entry(d, table));
-	causes = tk_causes_of_kept_keys(find_rows_with_tag(d, topic, ABSENT_TABLES)) | (replaces_rows ? TK_LOSS_TABLE : 0);
+	causes = tk_causes_of_kept_keys(find_rows_with_tag(d, topic, ABSENT_TABLES));
 	if (causes != 0)
 		add_causes(d, share, topic, causes);
 }

@@ -242,6 +242,8 @@ follow_departure(const Pipeline *p, const TkTouched *table)
 	bool		renamed = !tk_has_kept_name(table);
 	bool		had_rows = renamed && vacate(p, table);
 
+	if (!renamed && !tk_is_logged_table(table->relid) && was_sent(p->d, table))
+		tk_keep_keys_of_tenant(p->d, tk_names_of_table(p->d, table->relid, tk_load_table_entry(p->d, table->relid)));
 	if (!table->dropped && renamed)
 	{
 		tk_withdraw_warnings(p->d, table->relid, TK_WARNING_BIT(TK_WARNING_NOT_SENT), NIL);
@@ -458,7 +460,7 @@ follow_arrival(const Pipeline *p, const TkTouched *table, bool arrived)
 		if (joined || (!table->created && !was_sent(d, table)))
 			tk_warn_of_uncopied(d, relid);
 	}
-	else if (joined)
+	else if (joined || (table->created && d->publication != NULL && is_sent(d, relid)))
 		tk_warn_of_used_topic(d, relid);
 	else if (vacated != NULL && arrived && !tk_is_wanted_by_patterns(d, relid))
 		warn_of_stranger(d, relid, vacated);

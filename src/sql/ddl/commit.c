@@ -51,7 +51,7 @@ work_off_journal(bool preparing)
 		tk_join_unlocked_tables();
 	tk_judge_renamed_labels();
 	tk_judge_lost_keys();
-	tk_judge_unpublished_tables();
+	tk_judge_unpublished_tenants();
 	tk_store_clear_copies();
 	tk_catch_up_with_others();
 	tk_send_warning_messages();

@@ -13,7 +13,6 @@
 #include "storage/lmgr.h"
 #include "utils/memutils.h"
 #include "utils/rel.h"
-#include "utils/syscache.h"
 
 #include "server/catalog/gate.h"
 #include "server/catalog/journal.h"
@@ -24,6 +23,7 @@
 #include "server/oids.h"
 #include "server/pg_compat.h"
 #include "server/table/leaves.h"
+#include "server/table/table_topic.h"
 #include "sql/ddl/description.h"
 #include "sql/ddl/republished.h"
 #include "sql/warnings/topic_history.h"
@@ -38,7 +38,15 @@ typedef struct Publishing
 	int			operations;		/* TK_OP_* bits that were published */
 	List	   *stale;			/* those that had a warning of stale keys */
 	List	   *away;			/* the set of tables that a command has removed */
+	List	   *tenants;		/* of Tenant: the same, if keys can have tags */
 } Publishing;
+
+/* The table may have another name at the commit, or be gone. */
+typedef struct Tenant
+{
+	Oid			relid;
+	const TkTopicName *name;
+} Tenant;
 
 static Publishing *
 find_publishing(const TkDefinition *d)
@@ -167,6 +175,24 @@ note_lacking(const TkDefinition *d, int operations)
 	return operations;
 }
 
+static void
+note_departures(const TkDefinition *d, Publishing *publishing, const List *relids)
+{
+	MemoryContext caller = MemoryContextSwitchTo(TopTransactionContext);
+	ListCell   *lc;
+
+	foreach(lc, tk_has_key_fields(d->routing.naming.rules) ? tk_oids_not_in_set(relids, publishing->away) : NIL)
+	{
+		Tenant	   *tenant = palloc(sizeof(Tenant));
+
+		tenant->relid = lfirst_oid(lc);
+		tenant->name = tk_names_of_table(d, tenant->relid, tk_load_table_entry(d, tenant->relid));
+		publishing->tenants = lappend(publishing->tenants, tenant);
+	}
+	publishing->away = tk_make_oid_set(list_concat(publishing->away, relids));
+	MemoryContextSwitchTo(caller);
+}
+
 /* If the pipeline makes snapshots, the worker copies these tables again by itself. */
 static void
 compare_publishing(const TkDefinition *d, const List *concerned)
@@ -176,7 +202,6 @@ compare_publishing(const TkDefinition *d, const List *concerned)
 	List	   *earlier;
 	int			lacked;
 	bool		more_operations;
-	MemoryContext caller;
 	ListCell   *lc;
 	ListCell   *filter;
 
@@ -189,9 +214,7 @@ compare_publishing(const TkDefinition *d, const List *concerned)
 		warn_of_arrival(d, earlier, lfirst_oid(lc));
 	foreach(lc, tk_oids_in_set(before->away, tables))
 		warn_of_short_absence(d, before, lfirst_oid(lc));
-	caller = MemoryContextSwitchTo(TopTransactionContext);
-	before->away = tk_make_oid_set(list_concat(before->away, tk_oids_not_in_set(earlier, tables)));
-	MemoryContextSwitchTo(caller);
+	note_departures(d, before, tk_oids_not_in_set(earlier, tables));
 	forboth(lc, before->tables, filter, before->filters)
 	{
 		int			bits;
@@ -249,25 +272,27 @@ tk_compare_publication(const Node *stmt)
 }
 
 void
-tk_judge_unpublished_tables(void)
+tk_judge_unpublished_tenants(void)
 {
 	ListCell   *lc;
 
 	foreach(lc, tk_take_notes(TK_NOTE_PUBLISHING))
 	{
 		const TkNote *note = (const TkNote *) lfirst(lc);
-		const List *away = ((const Publishing *) note->payload)->away;
-		const TkDefinition *d = away != NIL && tk_remembers_kept_keys() ? tk_definition_at_home((int) note->other) : NULL;
+		const List *tenants = ((const Publishing *) note->payload)->tenants;
+		const TkDefinition *d = tenants != NIL ? tk_definition_at_home((int) note->other) : NULL;
 		Privileged	saved;
-		ListCell   *table;
+		const ListCell *each;
 
 		if (d == NULL)
 			continue;
 		tk_begin_section(&saved);
-		foreach(table, tk_oids_not_in_set(away, tk_published_among(d, away)))
+		foreach(each, tenants)
 		{
-			if (SearchSysCacheExists1(RELOID, ObjectIdGetDatum(lfirst_oid(table))))
-				tk_keep_keys_of_unpublished(d, lfirst_oid(table));
+			const Tenant *tenant = (const Tenant *) lfirst(each);
+
+			if (!tk_publishes_table(d, tenant->relid))
+				tk_keep_keys_of_tenant(d, tenant->name);
 		}
 		tk_end_section(&saved);
 	}

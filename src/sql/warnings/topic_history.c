@@ -154,23 +154,14 @@ tk_keep_keys_of_members(const TkDefinition *d, Oid relid, const TkTableEntry *en
 
 /* When it returns, nothing may show that it has had children, or that a shared topic has records of it. */
 void
-tk_keep_keys_of_unpublished(const TkDefinition *d, Oid relid)
-{
-	const TkTableEntry *entry = tk_load_table_entry(d, relid);
-
-	if (entry != NULL && entry->outbox)
-		return;
-	tk_keep_keys(d, relid, TK_LOSS_TABLE);
-	tk_keep_keys_of_members(d, relid, entry);
-}
-
-void
 tk_keep_keys_of_removed(const TkDefinition *d, Oid relid)
 {
 	const TkSentTable *table = tk_find_table_with_topic(d, relid);
 
-	if (table != NULL)
-		tk_keep_keys_of_unpublished(d, relid);
+	if (table == NULL)
+		return;
+	tk_keep_keys(d, relid, TK_LOSS_TABLE);
+	tk_keep_keys_of_members(d, relid, table->entry);
 }
 
 /* Has it just taken the name of another table?  A table can join a user's publication without occupying its name. */
@@ -190,7 +181,7 @@ static void
 keep_earlier_keys(const TkSentTable *table)
 {
 	tk_keep_keys(table->d, table->relid, TK_LOSS_TABLE);
-	tk_inherit_kept_keys(table->d, table->relid, false);
+	tk_inherit_kept_keys(table->d, table->relid);
 	if (!is_successor(table))
 		tk_keep_keys_of_members(table->d, table->relid, table->entry);
 }
@@ -234,7 +225,7 @@ tk_warn_of_used_topic(const TkDefinition *d, Oid relid)
 	if (may_have_own_records(table, name) || is_abandoned(d, name->topic))
 		tk_warn_of_absence(table);
 	else
-		tk_inherit_kept_keys(d, relid, false);
+		tk_inherit_kept_keys(d, relid);
 }
 
 void

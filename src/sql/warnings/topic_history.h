@@ -55,8 +55,7 @@ extern bool tk_may_have_had_members(Oid relid, Jsonb *options);
 /* The pipeline hasn't seen, or won't see, whether the table loses any of these.  So their keys stay (kept_keys.h). */
 extern void tk_keep_keys_of_members(const TkDefinition *d, Oid relid, const TkTableEntry *entry);
 
-/* Protect all keys of a table that is about to be removed from the pipeline, or that has left its publication. */
+/* Protects all keys of a table that is about to be removed from the pipeline. */
 extern void tk_keep_keys_of_removed(const TkDefinition *d, Oid relid);
-extern void tk_keep_keys_of_unpublished(const TkDefinition *d, Oid relid);
 
 #endif							/* TK_TOPIC_HISTORY_H */

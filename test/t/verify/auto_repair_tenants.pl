@@ -78,4 +78,33 @@ END
 	query($node, "CALL kafka.drop_pipeline('$name')");
 }
 
+# A table takes the name of one that has left without a call or a command of its own.
+my %departures = (
+	dropped => 'DROP TABLE %s',
+	together => 'BEGIN; ALTER PUBLICATION successors DROP TABLE %1$s; DROP TABLE %1$s; COMMIT',
+	renamed => 'ALTER TABLE %s RENAME TO "Old"; ALTER PUBLICATION successors DROP TABLE named."Old"',
+	$node->pg_version < 15 ? () : (unlogged => 'ALTER TABLE %1$s SET UNLOGGED; DROP TABLE %1$s'));
+my %tables = map { $_ => $_ eq 'unlogged' ? "whole.$_" : "named.$_" } keys %departures;
+my @tables = (sort(values %tables), $tables{unlogged} ? 'whole.without_tag' : ());
+my $create = 'CREATE TABLE %1$s (id int PRIMARY KEY); INSERT INTO %1$s VALUES (%2$d);';
+
+query($node, 'CREATE SCHEMA named; CREATE SCHEMA whole;' . join '', map { sprintf $create, $_, 1 } @tables);
+query($node, 'CREATE PUBLICATION successors FOR TABLE ' . join(', ', grep { /^named/ } @tables)
+	  . ($tables{unlogged} ? ', TABLES IN SCHEMA whole' : ''));
+create_pipeline($node, 'successors', publication => 'successors', options => {
+	auto_repair => 'all', topic_partitions => 1,
+	topic_rules => [ { pattern => '.*[.][a-z]+', topic => 'tenants.successors', rename_schemas => \1,
+		key_field => 'shop' } ] });
+foreach my $table (@tables)
+{
+	query($node, sprintf $departures{ $table =~ s/.*[.]//r } // $departures{unlogged}, $table);
+	settle($node, 'successors');
+	query($node, sprintf $create, $table, 2);
+	query($node, "ALTER PUBLICATION successors ADD TABLE $table") if $table =~ /^named/;
+	settle($node, 'successors');
+}
+warnings_become($node, join('', map { qq($_ replaced: $only_copy lacks "replaced"\n) } @tables),
+	'the successors of tables that have left a publication get a warning');
+is(scalar(grep { !defined $_->{payload} } consume('tenants.successors')), 0, '... and no delete');
+
 done_testing();
