@@ -470,6 +470,63 @@ a_missing_topic_is_named(void)
 	CHECK(tk_producer_destroy(q, true, PATIENT_MS));
 }
 
+/* Uses clients of its own, so that the test's producer still believes in the topic. */
+static void
+delete_topic(const char *topic)
+{
+	TkProducer *asker = producer(name("tx-asker"));
+	rd_kafka_t *rk = open_consumer("read_committed");
+	rd_kafka_queue_t *queue = rd_kafka_queue_new(rk);
+	rd_kafka_DeleteTopic_t *request = rd_kafka_DeleteTopic_new(topic);
+	rd_kafka_event_t *event;
+	double		end = now() + PATIENT_MS / 1000.0;
+	int			partitions = 1;
+	TkKafkaError error;
+
+	rd_kafka_DeleteTopics(rk, &request, 1, NULL, queue);
+	event = rd_kafka_queue_poll(queue, PATIENT_MS);
+	CHECK(event != NULL && rd_kafka_event_error(event) == 0);
+	rd_kafka_event_destroy(event);
+	rd_kafka_DeleteTopic_destroy(request);
+	rd_kafka_queue_destroy(queue);
+	rd_kafka_destroy(rk);
+	while (tk_topic_describe(asker, topic, &patient, &partitions, &error) == TK_KAFKA_OK && partitions > 0 && now() < end)
+		usleep(2000);
+	CHECK_INT(partitions, 0);
+	CHECK(tk_producer_destroy(asker, true, PATIENT_MS));
+}
+
+/* The failure of a transaction may first show at a record, and that may be one for a topic that exists. */
+static void
+a_record_names_the_deleted_topic_of_its_transaction(void)
+{
+	TkProducer *p = producer(name("tx-deleted"));
+	const char *deleted = name("deleted");
+	const char *other = name("other");
+	double		end;
+	TkKafkaError error;
+	TkKafkaStatus status;
+
+	make_topic(p, deleted, 1);
+	make_topic(p, other, 1);
+	OK(tk_producer_begin(p, &error));
+	OK(put(p, deleted, "k", "v", &error));
+	OK(put(p, other, "k", "v", &error));
+	OK(tk_producer_flush(p, &patient, &error));
+	OK(tk_producer_commit(p, &patient, &error));
+
+	delete_topic(deleted);
+	end = now() + PATIENT_MS / 1000.0;
+	OK(tk_producer_begin(p, &error));
+	OK(put(p, deleted, "k", "v", &error));
+	while ((status = put(p, other, "k", "v", &error)) == TK_KAFKA_OK && now() < end)
+		usleep(2000);
+	CHECK_INT(status, TK_KAFKA_ABORT);
+	CHECK_INT(error.cause, TK_CAUSE_TOPIC_DELETED);
+	CHECK(strstr(error.message, deleted) != NULL);
+	CHECK(tk_producer_destroy(p, true, PATIENT_MS));
+}
+
 /* Returns false if the machine was so slow that one of the describer's own periods of 10 s may have ended. */
 static bool
 describe_late(pid_t pid)
@@ -968,6 +1025,7 @@ main(int argc, char **argv)
 	a_second_producer_of_the_same_id_fences_the_first();
 	the_newest_committed_position_is_read();
 	a_missing_topic_is_named();
+	a_record_names_the_deleted_topic_of_its_transaction();
 	a_late_description_is_not_that_of_the_next_transaction(pid);
 	a_record_that_is_too_large_is_named();
 	a_full_queue_is_served_and_taken_up_again();

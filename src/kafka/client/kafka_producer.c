@@ -1066,8 +1066,9 @@ is_silent(TkProducer *p)
 }
 
 /*
- * Corrects the reason of a failed transaction.  librdkafka may name a topic
- * that isn't the cause, or a partition that exists again.
+ * Corrects the reason of a failed transaction, whichever call has found it.
+ * librdkafka may name a topic that isn't the cause, or a partition that exists
+ * again.
  */
 static TkKafkaStatus
 explain(TkProducer *p, TkKafkaStatus status, TkKafkaError *error)
@@ -1112,7 +1113,7 @@ refused(TkProducer *p, TkProducerTopic *topic, int code, int32_t partition, cons
 	snprintf(where, sizeof(where), "topic \"%s\"", topic->name);
 	status = transaction_error(p, where, error);
 	if (status != TK_KAFKA_OK)
-		return note_expiry(p, status, error);
+		return note_expiry(p, explain(p, status, error), error);
 
 	tk_describe_key(key_text, sizeof(key_text), key, key_len);
 	if (code == RD_KAFKA_RESP_ERR_MSG_SIZE_TOO_LARGE || code == RD_KAFKA_RESP_ERR__QUEUE_FULL)
