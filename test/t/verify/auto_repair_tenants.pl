@@ -83,13 +83,16 @@ my %departures = (
 	dropped => 'DROP TABLE %s',
 	together => 'BEGIN; ALTER PUBLICATION successors DROP TABLE %1$s; DROP TABLE %1$s; COMMIT',
 	renamed => 'ALTER TABLE %s RENAME TO "Old"; ALTER PUBLICATION successors DROP TABLE named."Old"',
-	$node->pg_version < 15 ? () : (unlogged => 'ALTER TABLE %1$s SET UNLOGGED; DROP TABLE %1$s'));
+	$node->pg_version < 15 ? () : (
+		filtered => 'ALTER TABLE %1$s DROP COLUMN extra CASCADE; DROP TABLE %1$s',
+		unlogged => 'ALTER TABLE %1$s SET UNLOGGED; DROP TABLE %1$s'));
 my %tables = map { $_ => $_ eq 'unlogged' ? "whole.$_" : "named.$_" } keys %departures;
 my @tables = (sort(values %tables), $tables{unlogged} ? 'whole.without_tag' : ());
-my $create = 'CREATE TABLE %1$s (id int PRIMARY KEY); INSERT INTO %1$s VALUES (%2$d);';
+my $create = 'CREATE TABLE %1$s (id int PRIMARY KEY, extra int); INSERT INTO %1$s VALUES (%2$d);';
 
 query($node, 'CREATE SCHEMA named; CREATE SCHEMA whole;' . join '', map { sprintf $create, $_, 1 } @tables);
-query($node, 'CREATE PUBLICATION successors FOR TABLE ' . join(', ', grep { /^named/ } @tables)
+query($node, 'CREATE PUBLICATION successors FOR TABLE '
+	  . join(', ', map { /filtered/ ? "$_ WHERE (extra IS NULL)" : $_ } grep { /^named/ } @tables)
 	  . ($tables{unlogged} ? ', TABLES IN SCHEMA whole' : ''));
 create_pipeline($node, 'successors', publication => 'successors', options => {
 	auto_repair => 'all', topic_partitions => 1,
