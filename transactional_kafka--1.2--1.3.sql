@@ -148,6 +148,17 @@ FROM kafka.warning
 WHERE kind IN ('partition_removed', 'replaced', 'skipped')
 GROUP BY pipeline_id, topic;
 
+-- The values that a key_field has had in a topic, and the table whose records have had each of them last
+CREATE TABLE kafka.written_tag (
+	pipeline_id integer NOT NULL,
+	topic text COLLATE "C" NOT NULL,
+	tag text COLLATE "C" NOT NULL,
+	"table" oid NOT NULL
+);
+CREATE INDEX ON kafka.written_tag (pipeline_id, topic, tag);
+ALTER TABLE kafka.written_tag REPLICA IDENTITY FULL;
+ALTER TABLE kafka.written_tag ENABLE ROW LEVEL SECURITY;
+
 -- The replica identities that the option set_replica_identity has set. With names, a dump may leave out tables.
 CREATE TABLE kafka.replica_identity (
 	schema name NOT NULL,

@@ -12,6 +12,8 @@
 
 #include "emit/tag_holders.h"
 #include "protocol/pipeline.h"
+#include "server/catalog/statement.h"
+#include "server/catalog/written_tags.h"
 #include "server/table/leaves.h"
 #include "server/table/table_topic.h"
 
@@ -21,12 +23,34 @@ typedef struct TagHolder
 	Oid			relid;
 } TagHolder;
 
+/* A tag that has got a holder, of which the catalog may not know */
+typedef struct TagClaim
+{
+	char	   *topic;
+	char	   *tag;
+	Oid			relid;
+} TagClaim;
+
 static HTAB *holders;
+static List *unstored = NIL;	/* of TagClaim, in the pipeline's context */
 
 static uint64
 add_to_hash(uint64 hash, const char *text)
 {
 	return hash_bytes_extended((const unsigned char *) text, (int) strlen(text) + 1, hash);
+}
+
+static void
+note_claim(Oid relid, const TkTopicName *name)
+{
+	MemoryContext caller = MemoryContextSwitchTo(tk_pipeline->context);
+	TagClaim   *claim = palloc(sizeof(TagClaim));
+
+	claim->topic = pstrdup(name->topic);
+	claim->tag = pstrdup(name->key_tag.value);
+	claim->relid = relid;
+	unstored = lappend(unstored, claim);
+	MemoryContextSwitchTo(caller);
 }
 
 Oid
@@ -47,6 +71,31 @@ tk_claim_key_tag(Oid relid, const TkTopicName *name)
 	if (found && holder->relid != relid && tk_is_published(d, holder->relid) &&
 		tk_have_rival_tags(name, tk_names_of_table(d, holder->relid, NULL)))
 		return holder->relid;
+	if (!found || holder->relid != relid)
+		note_claim(relid, name);
 	holder->relid = relid;
 	return InvalidOid;
+}
+
+void
+tk_store_claimed_tags(void)
+{
+	MemoryContext caller = CurrentMemoryContext;
+	ListCell   *lc;
+
+	if (likely(unstored == NIL))
+		return;
+	tk_transaction_begin();
+	foreach(lc, unstored)
+	{
+		TagClaim   *claim = (TagClaim *) lfirst(lc);
+
+		tk_store_written_tag(tk_pipeline->definition, claim->topic, claim->tag, claim->relid);
+		pfree(claim->topic);
+		pfree(claim->tag);
+	}
+	tk_transaction_commit();
+	MemoryContextSwitchTo(caller);
+	list_free_deep(unstored);
+	unstored = NIL;
 }

@@ -16,6 +16,7 @@
 
 #include "server/catalog/kept_keys.h"
 #include "server/catalog/warnings.h"
+#include "server/catalog/written_tags.h"
 #include "server/oids.h"
 #include "server/table/relatives.h"
 #include "server/table/table_topic.h"
@@ -143,8 +144,9 @@ static const char *
 find_ban_on_deletes(const Facts *facts)
 {
 	const TkTableEntry *entry = facts->entry;
-	int			causes = tk_causes_of_kept_keys(tk_find_kept_keys(facts->d, facts->relid, facts->topic));
+	int			causes = tk_has_tag_of_other(facts->d, facts->relid, facts->topic) ? TK_LOSS_TABLE : 0;
 
+	causes |= tk_causes_of_kept_keys(tk_find_kept_keys(facts->d, facts->relid, facts->topic));
 	if (find_mode(facts->d) != TK_AUTO_REPAIR_ALL)
 		return "stale keys stay, because the option auto_repair is \"rows\"";
 	if (((facts->all_kinds | (entry != NULL ? entry->ignored_warnings : 0)) & KIND(TOPIC_SHARED)) != 0)

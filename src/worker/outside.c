@@ -28,6 +28,7 @@
 #include "emit/message.h"
 #include "emit/schemas.h"
 #include "emit/skips.h"
+#include "emit/tag_holders.h"
 #include "emit/topics.h"
 #include "emit/transaction.h"
 #include "emit/warn.h"
@@ -302,6 +303,7 @@ tk_read_wal(uint64_t limit)
 	{
 		case TK_WAL_RECORD:
 			tk_snapshot_note_repeated();
+			tk_store_claimed_tags();
 			tk_store_noted_warnings();
 			break;
 		case TK_WAL_DRY:
@@ -726,6 +728,7 @@ tk_copy_rows(long *timeout)
 {
 	bool		copied = tk_scan_tables(timeout);
 
+	tk_store_claimed_tags();
 	tk_store_noted_warnings();
 	return copied;
 }

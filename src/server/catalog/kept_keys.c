@@ -77,12 +77,6 @@ tk_find_kept_keys(const TkDefinition *d, Oid table, const char *topic)
 	return list_concat(rows, find_rows_with_tag(d, topic, WHOLE_TOPIC));
 }
 
-bool
-tk_keeps_keys_with_tag(const TkDefinition *d, const char *topic, const TkKeyTag *tag)
-{
-	return tag->field != NULL && find_rows_of_share(d, topic, tag->value) != NIL;
-}
-
 int
 tk_causes_of_kept_keys(const List *rows)
 {
@@ -117,12 +111,11 @@ tk_keep_keys(const TkDefinition *d, Oid table, TkKeyLoss cause)
 		add_causes(d, find_share(d, table), tk_topic_of_table(d, table, tk_load_table_entry(d, table)), (int) cause);
 }
 
-/* A table without a tag needs nothing, because kafka.written_topic tells whoever comes to its topic. */
 void
-tk_keep_keys_of_tenant(const TkDefinition *d, const TkTopicName *name)
+tk_keep_keys_with_tag(const TkDefinition *d, const char *topic, const char *tag)
 {
-	if (name->key_tag.field != NULL && tk_remembers_kept_keys())
-		add_causes(d, name->key_tag.value, name->topic, TK_LOSS_TABLE);
+	if (tk_remembers_kept_keys())
+		add_causes(d, tag, topic, TK_LOSS_TABLE);
 }
 
 void

@@ -10,7 +10,6 @@
 #include "postgres.h"
 
 #include "server/catalog/catalog.h"
-#include "server/options/topic_naming.h"
 
 /* Has the extension been updated to version 1.3?  Otherwise nothing is remembered, and auto_repair does nothing. */
 extern bool tk_remembers_kept_keys(void);
@@ -25,14 +24,11 @@ extern void tk_keep_keys(const TkDefinition *d, Oid table, TkKeyLoss cause);
 extern void tk_keep_keys_of_absent(const TkDefinition *d, const char *topic);
 extern void tk_keep_keys_of_written_topics(const TkDefinition *d);
 
-/* A table is no longer sent with this topic and tag. */
-extern void tk_keep_keys_of_tenant(const TkDefinition *d, const TkTopicName *name);
+/* The tag passes to another table. */
+extern void tk_keep_keys_with_tag(const TkDefinition *d, const char *topic, const char *tag);
 
 /* The table comes to its topic. */
 extern void tk_inherit_kept_keys(const TkDefinition *d, Oid table);
-
-/* Has a table with this tag lost rows, or left the pipeline? */
-extern bool tk_keeps_keys_with_tag(const TkDefinition *d, const char *topic, const TkKeyTag *tag);
 
 /* Changes that were meant for one topic go to another. */
 extern void tk_pass_on_kept_keys(const TkDefinition *d, Oid table, const char *old_topic, const char *topic);

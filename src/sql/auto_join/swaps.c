@@ -242,8 +242,6 @@ follow_departure(const Pipeline *p, const TkTouched *table)
 	bool		renamed = !tk_has_kept_name(table);
 	bool		had_rows = renamed && vacate(p, table);
 
-	if (!renamed && !tk_is_logged_table(table->relid) && was_sent(p->d, table))
-		tk_keep_keys_of_tenant(p->d, tk_names_of_table(p->d, table->relid, tk_load_table_entry(p->d, table->relid)));
 	if (!table->dropped && renamed)
 	{
 		tk_withdraw_warnings(p->d, table->relid, TK_WARNING_BIT(TK_WARNING_NOT_SENT), NIL);

@@ -145,11 +145,6 @@ find_last_options(const TkDefinition *d, Oid relid)
 void
 tk_vacate_name(const TkDefinition *d, const char *schema, const char *name, const TkVacated *vacated)
 {
-	TkTopicName names;
-
-	if (vacated->had_rows && tk_has_key_fields(d->routing.naming.rules) &&
-		tk_name_table_topic(&d->routing.naming, tk_copy_name(schema), tk_copy_name(name), NULL, &names) == NULL)
-		tk_keep_keys_of_tenant(d, &names);
 	(void) delete_rows(find_name(d, schema, name));
 	tk_insert_row("vacated_name",
 				  TK_CELLS(TK_OF_PIPELINE(d->pipeline_id), TK_CELL("schema", tk_make_name(schema)),

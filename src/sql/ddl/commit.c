@@ -24,7 +24,6 @@
 #include "sql/ddl/commit.h"
 #include "sql/ddl/databases.h"
 #include "sql/ddl/ddl_notes.h"
-#include "sql/ddl/republished.h"
 #include "sql/produce/producers.h"
 #include "sql/tables/joining.h"
 #include "sql/warnings/masked_copies.h"
@@ -51,7 +50,6 @@ work_off_journal(bool preparing)
 		tk_join_unlocked_tables();
 	tk_judge_renamed_labels();
 	tk_judge_lost_keys();
-	tk_judge_unpublished_tenants();
 	tk_store_clear_copies();
 	tk_catch_up_with_others();
 	tk_send_warning_messages();

@@ -15,12 +15,10 @@
 
 #include "server/catalog/gate.h"
 #include "server/catalog/journal.h"
-#include "server/catalog/kept_keys.h"
 #include "server/catalog/warnings.h"
 #include "server/oids.h"
 #include "server/table/leaves.h"
 #include "server/table/relatives.h"
-#include "server/table/table_topic.h"
 #include "sql/ddl/comparison.h"
 #include "sql/tables/column_lists.h"
 #include "sql/tables/resync.h"
@@ -252,8 +250,6 @@ act_on_diff(const TkDescription *before, const TkDescription *after, const TkDif
 	tk_apply_rules(table, diff);
 	if ((diff->bits & TK_DIFF_CHILDREN_LEFT) != 0)
 		tk_keep_keys_of_members(table->d, table->relid, table->entry);
-	if ((diff->bits & (TK_DIFF_LEFT | TK_DIFF_UNPUBLISHED)) != 0)
-		tk_keep_keys_of_tenant(table->d, tk_names_of_table(table->d, table->relid, table->entry));
 	if (diff->bits == TK_DIFF_JOINED)
 		follow_join(table, command);
 	if (diff->bits == TK_DIFF_TOPIC)

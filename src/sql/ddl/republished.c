@@ -16,14 +16,12 @@
 
 #include "server/catalog/gate.h"
 #include "server/catalog/journal.h"
-#include "server/catalog/kept_keys.h"
 #include "server/catalog/members.h"
 #include "server/catalog/snapshot_state.h"
 #include "server/catalog/warnings.h"
 #include "server/oids.h"
 #include "server/pg_compat.h"
 #include "server/table/leaves.h"
-#include "server/table/table_topic.h"
 #include "sql/ddl/description.h"
 #include "sql/ddl/republished.h"
 #include "sql/warnings/topic_history.h"
@@ -38,15 +36,7 @@ typedef struct Publishing
 	int			operations;		/* TK_OP_* bits that were published */
 	List	   *stale;			/* those that had a warning of stale keys */
 	List	   *away;			/* the set of tables that a command has removed */
-	List	   *tenants;		/* of Tenant: the same, if keys can have tags */
 } Publishing;
-
-/* The table may have another name at the commit, or be gone. */
-typedef struct Tenant
-{
-	Oid			relid;
-	const TkTopicName *name;
-} Tenant;
 
 static Publishing *
 find_publishing(const TkDefinition *d)
@@ -176,19 +166,10 @@ note_lacking(const TkDefinition *d, int operations)
 }
 
 static void
-note_departures(const TkDefinition *d, Publishing *publishing, const List *relids)
+note_departures(Publishing *publishing, const List *relids)
 {
 	MemoryContext caller = MemoryContextSwitchTo(TopTransactionContext);
-	ListCell   *lc;
 
-	foreach(lc, tk_has_key_fields(d->routing.naming.rules) ? tk_oids_not_in_set(relids, publishing->away) : NIL)
-	{
-		Tenant	   *tenant = palloc(sizeof(Tenant));
-
-		tenant->relid = lfirst_oid(lc);
-		tenant->name = tk_names_of_table(d, tenant->relid, tk_load_table_entry(d, tenant->relid));
-		publishing->tenants = lappend(publishing->tenants, tenant);
-	}
 	publishing->away = tk_make_oid_set(list_concat(publishing->away, relids));
 	MemoryContextSwitchTo(caller);
 }
@@ -214,7 +195,7 @@ compare_publishing(const TkDefinition *d, const List *concerned)
 		warn_of_arrival(d, earlier, lfirst_oid(lc));
 	foreach(lc, tk_oids_in_set(before->away, tables))
 		warn_of_short_absence(d, before, lfirst_oid(lc));
-	note_departures(d, before, tk_oids_not_in_set(earlier, tables));
+	note_departures(before, tk_oids_not_in_set(earlier, tables));
 	forboth(lc, before->tables, filter, before->filters)
 	{
 		int			bits;
@@ -269,31 +250,4 @@ void
 tk_compare_publication(const Node *stmt)
 {
 	visit_pipelines(stmt, compare_publishing);
-}
-
-void
-tk_judge_unpublished_tenants(void)
-{
-	ListCell   *lc;
-
-	foreach(lc, tk_take_notes(TK_NOTE_PUBLISHING))
-	{
-		const TkNote *note = (const TkNote *) lfirst(lc);
-		const List *tenants = ((const Publishing *) note->payload)->tenants;
-		const TkDefinition *d = tenants != NIL ? tk_definition_at_home((int) note->other) : NULL;
-		Privileged	saved;
-		const ListCell *each;
-
-		if (d == NULL)
-			continue;
-		tk_begin_section(&saved);
-		foreach(each, tenants)
-		{
-			const Tenant *tenant = (const Tenant *) lfirst(each);
-
-			if (!tk_publishes_table(d, tenant->relid))
-				tk_keep_keys_of_tenant(d, tenant->name);
-		}
-		tk_end_section(&saved);
-	}
 }

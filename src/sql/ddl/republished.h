@@ -13,7 +13,4 @@
 extern void tk_note_publication(const Node *stmt);
 extern void tk_compare_publication(const Node *stmt);
 
-/* To be called before the commit.  Protects the keys of the tenants that have left a publication and not returned. */
-extern void tk_judge_unpublished_tenants(void);
-
 #endif							/* TK_REPUBLISHED_H */

@@ -15,6 +15,7 @@
 #include "server/catalog/kept_keys.h"
 #include "server/catalog/members.h"
 #include "server/catalog/warnings.h"
+#include "server/catalog/written_tags.h"
 #include "server/oids.h"
 #include "server/options/dated_options.h"
 #include "server/table/field_names.h"
@@ -210,7 +211,7 @@ may_have_own_records(const TkSentTable *table, const TkTopicName *name)
 	if (!tk_is_topic_written(table->d, name->topic))
 		return false;
 	if (name->chosen && table->entry->settings.topic == NULL)
-		return !name->shared_tag && tk_keeps_keys_with_tag(table->d, name->topic, &name->key_tag);
+		return !name->shared_tag && tk_is_tag_written(table->d, name->topic, &name->key_tag);
 	return !is_given_to_other(table->d, table->relid, name->topic);
 }
 
