@@ -580,6 +580,24 @@ tk_schema_in_publication(Oid schema, Oid publication)
 #endif
 }
 
+/* Finds the schema and the publication of such a row by its OID.  Returns false if there is none. */
+static inline bool
+tk_find_published_schema(Oid object, Oid *schema, Oid *publication)
+{
+#if PG_VERSION_NUM >= 150000
+	HeapTuple	row = SearchSysCache1(PUBLICATIONNAMESPACE, ObjectIdGetDatum(object));
+
+	if (!HeapTupleIsValid(row))
+		return false;
+	*schema = ((Form_pg_publication_namespace) GETSTRUCT(row))->pnnspid;
+	*publication = ((Form_pg_publication_namespace) GETSTRUCT(row))->pnpubid;
+	ReleaseSysCache(row);
+	return true;
+#else
+	return false;
+#endif
+}
+
 /* Returns the publications that contain all tables of a schema, as a List of OIDs. */
 static inline List *
 tk_schema_publications(Oid schema)

@@ -17,6 +17,7 @@ typedef enum TkNoteKind
 	/* These are taken at the end of a command. */
 	TK_NOTE_TOUCHED,			/* a table is created, altered or dropped; payload: TkTouched */
 	TK_NOTE_UNPUBLISHED,		/* a table leaves the publication "other" */
+	TK_NOTE_SCHEMA_UNPUBLISHED, /* the same for the schema "relid" */
 	TK_NOTE_EVENTLESS,			/* its rows change without events; payload: TkEventless */
 	TK_NOTE_TRUNCATED,			/* it is truncated, with or without rows */
 	TK_NOTE_CHANGED,			/* a relation of any kind is created or altered */

@@ -126,6 +126,7 @@ note_dropped(Oid relid)
 {
 	TkTouched  *table = note_table(relid);
 	MemoryContext caller;
+	const ListCell *lc;
 
 	if (table == NULL)
 		return;
@@ -138,6 +139,13 @@ note_dropped(Oid relid)
 	table->parents = tk_parents_of(relid);
 	table->named_by = tk_table_publications(relid);
 	table->schema_in = tk_schema_publications(table->schema_oid);
+
+	/* DROP SCHEMA may remove the schema from its publications first. */
+	foreach(lc, tk_list_notes(TK_NOTE_SCHEMA_UNPUBLISHED))
+	{
+		if (((const TkNote *) lfirst(lc))->relid == table->schema_oid)
+			table->schema_in = lappend_oid(table->schema_in, ((const TkNote *) lfirst(lc))->other);
+	}
 	MemoryContextSwitchTo(caller);
 }
 
@@ -152,6 +160,16 @@ note_membership(Oid membership)
 	form = (Form_pg_publication_rel) GETSTRUCT(row);
 	tk_note(TK_NOTE_UNPUBLISHED, form->prrelid, form->prpubid, NULL);
 	ReleaseSysCache(row);
+}
+
+static void
+note_schema_membership(Oid membership)
+{
+	Oid			schema;
+	Oid			publication;
+
+	if (tk_find_published_schema(membership, &schema, &publication))
+		tk_note(TK_NOTE_SCHEMA_UNPUBLISHED, schema, publication, NULL);
 }
 
 static void
@@ -185,6 +203,8 @@ tk_note_touched(ObjectAccessType access, Oid class, Oid object, int column)
 		note_dropped(object);
 	else if (access == OAT_DROP && class == PublicationRelRelationId)
 		note_membership(object);
+	else if (access == OAT_DROP && tk_is_publication_of_schema(class))
+		note_schema_membership(object);
 }
 
 /* The identity of a partition concerns its root. */
@@ -252,6 +272,7 @@ tk_take_touched(void)
 	TkTouched  *tables;
 	ListCell   *lc;
 
+	(void) tk_take_notes(TK_NOTE_SCHEMA_UNPUBLISHED);
 	foreach(lc, notes)
 		relids = lappend_oid(relids, ((const TkTouched *) lfirst(lc))->relid);
 	relids = tk_make_oid_set(relids);

@@ -212,14 +212,15 @@ tk_any_sent_leaf(const TkSentTable *table, bool (*test) (Oid relid))
 	return false;
 }
 
-/* DROP TABLE removes a table from its publications before it drops the table or its partitions. */
+/* DROP removes a table or a schema from its publications before it drops the tables or their partitions. */
 static bool
 has_just_left(const TkDefinition *d, Oid relid)
 {
 	bool		left = false;
 
 	if (d->publication != NULL)
-		return tk_find_note(TK_NOTE_UNPUBLISHED, relid, d->publication_oid) != NULL;
+		return tk_find_note(TK_NOTE_UNPUBLISHED, relid, d->publication_oid) != NULL ||
+			tk_find_note(TK_NOTE_SCHEMA_UNPUBLISHED, get_rel_namespace(relid), d->publication_oid) != NULL;
 	for (int i = 0; i < TK_OPERATIONS && !left; i++)
 		left = tk_find_note(TK_NOTE_UNPUBLISHED, relid, tk_find_owned_publication(d->pipeline_id, i)) != NULL;
 	return left;

@@ -109,5 +109,73 @@ foreach my $table (@tables)
 warnings_become($node, join('', map { qq($_ replaced: $only_copy lacks "replaced"\n) } @tables),
 	'the successors of tables that have left a publication get a warning');
 is(scalar(grep { !defined $_->{payload} } consume('tenants.successors')), 0, '... and no delete');
+query($node, q(CALL kafka.drop_pipeline('successors')));
+
+# The pipeline may be far behind, and then no session can know that a tag is in use.
+query($node, <<'SQL');
+CREATE SCHEMA swap;
+CREATE TABLE swap.atonce (id int PRIMARY KEY);
+INSERT INTO swap.atonce VALUES (1);
+CREATE PUBLICATION swap FOR TABLE swap.atonce;
+SQL
+create_pipeline($node, 'swap', publication => 'swap', options => {
+	auto_repair => 'all', topic_partitions => 1,
+	topic_rules => [ { pattern => '.*[.]([a-z]+)', topic => 'tenants.swap', rename_schemas => \1, key_field => 'shop',
+		key_value => '\1' } ] });
+settle($node, 'swap');
+
+sub replace_sql
+{
+	my ($table, $id) = @_;
+
+	return "ALTER PUBLICATION swap DROP TABLE $table; DROP TABLE $table; CREATE TABLE $table (id int PRIMARY KEY);"
+	  . "ALTER PUBLICATION swap ADD TABLE $table; INSERT INTO $table VALUES ($id);";
+}
+
+query($node, 'BEGIN;' . replace_sql('swap.atonce', 2) . 'COMMIT');
+warnings_become($node, qq(swap.atonce replaced: $only_copy lacks "replaced"\n),
+	'a tenant that is replaced within one transaction gets a warning');
+query($node, <<'SQL' . replace_sql('swap.behind', 2) . q(CALL kafka.resume('swap')));
+CALL kafka.pause('swap');
+CREATE TABLE swap.behind (id int PRIMARY KEY);
+ALTER PUBLICATION swap ADD TABLE swap.behind;
+INSERT INTO swap.behind VALUES (1);
+SQL
+settle($node, 'swap');
+query($node, q(SELECT kafka.dismiss_warnings('swap')));
+settle($node, 'swap');
+query($node, 'TRUNCATE swap.atonce, swap.behind');
+warnings_become($node, <<"END", '... and its keys stay, also if it has come and gone during a pause');
+swap.atonce truncated: $only_copy lacks "replaced"
+swap.behind truncated: $only_copy lacks "replaced"
+END
+is(scalar(grep { !defined $_->{payload} } consume('tenants.swap')), 0, '... without a delete');
+query($node, q(CALL kafka.drop_pipeline('swap')));
+is(query($node, 'SELECT count(*) FROM kafka.written_tag'), 0, 'a dropped pipeline leaves no tags');
+
+SKIP:
+{
+	skip 'publications have schemas since version 15', 3 if $node->pg_version < 15;
+	my $schema = 'CREATE SCHEMA tenant; CREATE TABLE tenant.orders (id int PRIMARY KEY); INSERT INTO tenant.orders VALUES';
+
+	query($node, "$schema (1); CREATE PUBLICATION schemas FOR TABLES IN SCHEMA tenant");
+	create_pipeline($node, 'schemas', publication => 'schemas', options => {
+		auto_repair => 'all', topic_partitions => 1,
+		topic_rules => [ { pattern => '.*[.]orders', topic => 'tenants.schemas', rename_schemas => \1,
+			key_field => 'shop' } ] });
+	settle($node, 'schemas');
+	query($node, 'DROP SCHEMA tenant CASCADE');
+	is(query($node, q(SELECT kind, reason FROM kafka.warnings WHERE pipeline = 'schemas')),
+		'table_gone|table tenant.orders was dropped, but its rows stay in its topic',
+		'a table that goes with its published schema gets a warning');
+	query($node, "$schema (2); ALTER PUBLICATION schemas ADD TABLES IN SCHEMA tenant");
+	settle($node, 'schemas');
+	query($node, 'TRUNCATE tenant.orders');
+	warnings_become($node, <<"END", '... and so does its successor');
+tenant.orders replaced: $only_copy lacks "replaced"
+tenant.orders truncated: $only_copy lacks "replaced"
+END
+	is(scalar(grep { !defined $_->{payload} } consume('tenants.schemas')), 0, '... whose TRUNCATE deletes no key');
+}
 
 done_testing();
