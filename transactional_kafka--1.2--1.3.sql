@@ -152,7 +152,7 @@ GROUP BY pipeline_id, topic;
 CREATE TABLE kafka.written_tag (
 	pipeline_id integer NOT NULL,
 	topic text COLLATE "C" NOT NULL,
-	tag text COLLATE "C" NOT NULL,
+	tag text COLLATE "C" NOT NULL,			-- '' = the topic of a single table, with auto_repair
 	"table" oid NOT NULL
 );
 CREATE INDEX ON kafka.written_tag (pipeline_id, topic, tag);

@@ -12,6 +12,7 @@
 
 #include "emit/tag_holders.h"
 #include "protocol/pipeline.h"
+#include "server/catalog/kept_keys.h"
 #include "server/catalog/statement.h"
 #include "server/catalog/written_tags.h"
 #include "server/table/leaves.h"
@@ -41,13 +42,13 @@ add_to_hash(uint64 hash, const char *text)
 }
 
 static void
-note_claim(Oid relid, const TkTopicName *name)
+note_claim(Oid relid, const char *topic, const char *tag)
 {
 	MemoryContext caller = MemoryContextSwitchTo(tk_pipeline->context);
 	TagClaim   *claim = palloc(sizeof(TagClaim));
 
-	claim->topic = pstrdup(name->topic);
-	claim->tag = pstrdup(name->key_tag.value);
+	claim->topic = pstrdup(topic);
+	claim->tag = pstrdup(tag);
 	claim->relid = relid;
 	unstored = lappend(unstored, claim);
 	MemoryContextSwitchTo(caller);
@@ -58,21 +59,24 @@ tk_claim_key_tag(Oid relid, const TkTopicName *name)
 {
 	const TkDefinition *d = tk_pipeline->definition;
 	HASHCTL		control = {.keysize = sizeof(uint64),.entrysize = sizeof(TagHolder),.hcxt = tk_pipeline->context};
+	bool		tagged = name->key_tag.field != NULL;
+	const char *tag = tagged ? name->key_tag.value : TK_WHOLE_TOPIC;
 	uint64		hash;
 	TagHolder  *holder;
 	bool		found;
 
-	if (name->key_tag.field == NULL)
+	/* Who has had a topic of its own matters only to automatic deletes. */
+	if (!tagged && (name->chosen || tk_pipeline->options->auto_repair != TK_AUTO_REPAIR_ALL))
 		return InvalidOid;
 	if (holders == NULL)
 		holders = hash_create("transactional_kafka tag holders", 64, &control, HASH_ELEM | HASH_BLOBS | HASH_CONTEXT);
-	hash = add_to_hash(add_to_hash(add_to_hash(0, name->topic), name->key_tag.field), name->key_tag.value);
+	hash = add_to_hash(add_to_hash(add_to_hash(0, name->topic), tagged ? name->key_tag.field : ""), tag);
 	holder = hash_search(holders, &hash, HASH_ENTER, &found);
 	if (found && holder->relid != relid && tk_is_published(d, holder->relid) &&
 		tk_have_rival_tags(name, tk_names_of_table(d, holder->relid, NULL)))
 		return holder->relid;
 	if (!found || holder->relid != relid)
-		note_claim(relid, name);
+		note_claim(relid, name->topic, tag);
 	holder->relid = relid;
 	return InvalidOid;
 }

@@ -45,7 +45,8 @@ typedef struct TkFindings
 {
 	int64		keys[TK_FINDINGS];
 	int64		not_ours;		/* stale keys that may be another table's or server's */
-	int64		earlier_keys;	/* stale keys that stay because of earlier_keys.c */
+	int64		earlier_keys;	/* stale keys that stay because of earlier_keys.c, ... */
+	bool		protects_former;	/* ... or because those with other tags do (tenants.c) */
 	int64		former_keys;	/* stale keys of a former shape that the repair shall delete */
 	List	   *examples;		/* of JSON objects, as text in UTF-8 */
 } TkFindings;
@@ -59,6 +60,8 @@ typedef struct TkTenants
 	uint64		former[32];		/* other tags, or 0 for none, under which the table has records */
 	int			nformer;
 	bool		has_doubt;		/* there may be more */
+	uint64	   *kept;			/* the tags whose keys auto_repair must not delete */
+	int			nkept;
 } TkTenants;
 
 typedef struct TkComparison

@@ -30,6 +30,7 @@
 #include "verify/judge.h"
 #include "verify/reading.h"
 #include "verify/rows.h"
+#include "verify/tenants.h"
 #include "verify/topic.h"
 
 /* Only a foreign producer can make more forms of one key.  The others are found when these are deleted. */
@@ -249,7 +250,8 @@ add_stale_records(TkComparison *c, const Key *key)
 
 		ours &= (flags & TK_ITEM_FORMER_KEY) != 0 ||
 			(flags & (TK_ITEM_OTHER_SOURCE | TK_ITEM_OTHER_SHAPE | TK_ITEM_ANYBODYS)) == 0;
-		earlier |= tk_is_earlier_record(c, key->forms[i].item);
+		earlier |= tk_is_earlier_record(c, key->forms[i].item) ||
+			(c->found.protects_former && (flags & TK_ITEM_FORMER_KEY) != 0);
 	}
 	c->found.not_ours += !ours;
 	c->found.earlier_keys += ours && earlier;
@@ -405,6 +407,7 @@ tk_judge_keys(TkComparison *c)
 	judging->comparison = c;
 	judging->next_items = tk_begin_items(TK_SORT_KB(c));
 	begin_findings(c);
+	c->found.protects_former = tk_has_had_protected_tag(c);
 	while (item != NULL && c->no_verdict == NULL)
 	{
 		begin_key(key, item);

@@ -50,6 +50,9 @@ explain_differences(const TkComparison *c)
 		return psprintf(INT64_FORMAT " of the stale keys are never deleted, because their records don't prove them to be this "
 						"table's keys; if they are, give the table a new topic",
 						c->found.not_ours);
+	if (c->found.earlier_keys > 0 && c->found.protects_former)
+		return "stale keys stay, because the topic may have their only copy: "
+			"they have an earlier value in the key_field, from before the table was replaced or has lost rows";
 	if (c->found.earlier_keys > 0)
 		return "stale keys stay, because the topic may have their only copy: "
 			"it had them before the pipeline's first record there, as after a restore or from another producer";

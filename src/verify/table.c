@@ -340,6 +340,17 @@ check_automatic_repair(void)
 	SPI_finish();
 }
 
+static void
+load_protections(TkComparison *c)
+{
+	tk_load_first_offsets(c);
+	if (c->tenants.known == NULL)
+		return;
+	SPI_connect();
+	tk_load_protected_tags(c);
+	SPI_finish();
+}
+
 void
 tk_read_compared_table(TkComparison *c)
 {
@@ -354,7 +365,7 @@ tk_read_compared_table(TkComparison *c)
 	if (c->request->automatic)
 		check_automatic_repair();
 	if (members != NIL && c->request->automatic && c->request->delete_stale)
-		tk_load_first_offsets(c);
+		load_protections(c);
 	TK_FAILPOINT(VERIFY_TABLE_LOCKED);
 	foreach(lc, members)
 	{

@@ -23,8 +23,10 @@
 #include "kafka/client/kafka_conf.h"
 #include "protocol/pipeline.h"
 #include "server/catalog/gate.h"
+#include "server/catalog/kept_keys.h"
 #include "server/catalog/rows.h"
 #include "server/catalog/warnings.h"
+#include "server/catalog/written_tags.h"
 #include "server/runtime/process.h"
 #include "server/table/table_topic.h"
 #include "server/table/types.h"
@@ -172,6 +174,26 @@ tk_describe_tenants(TkComparison *c, const TkKeyTag *own)
 	return apart ? NULL : "the topic is shared with a table whose keys lack the key_field, or have the same value";
 }
 
+void
+tk_load_protected_tags(TkComparison *c)
+{
+	const TkDefinition *d = tk_pipeline->definition;
+	const TkTableEntry *entry = tk_load_table_entry(d, c->relid);
+	int			allowed = entry != NULL ? tk_parse_table_options(entry->options, d->name)->auto_delete : 0;
+	List	   *tags = tk_find_protected_tags(d, c->relid, c->topic, ~allowed);
+	TkTenants  *tenants = &c->tenants;
+	ListCell   *lc;
+
+	tenants->kept = MemoryContextAlloc(TopTransactionContext, (list_length(tags) + 1) * sizeof(uint64));
+	tenants->nkept = 0;
+	foreach(lc, tags)
+	{
+		TkKeyTag	tag = {.value = lfirst(lc)};
+
+		tenants->kept[tenants->nkept++] = strcmp(tag.value, TK_WHOLE_TOPIC) != 0 ? tk_digest_tag(tk_reader, &tag) : 0;
+	}
+}
+
 /*
  * The records
  */
@@ -204,6 +226,17 @@ has_had_tag(const TkTenants *tenants, uint64 tag)
 	for (int i = 0; i < tenants->nformer; i++)
 	{
 		if (tenants->former[i] == tag)
+			return true;
+	}
+	return false;
+}
+
+bool
+tk_has_had_protected_tag(const TkComparison *c)
+{
+	for (int i = 0; i < c->tenants.nkept && c->tenants.nformer > 0; i++)
+	{
+		if (has_had_tag(&c->tenants, c->tenants.kept[i]))
 			return true;
 	}
 	return false;

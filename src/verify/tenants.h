@@ -25,4 +25,11 @@ extern const char *tk_describe_tenants(TkComparison *c, const TkKeyTag *own);
  */
 extern bool tk_has_former_tag(TkComparison *c, uint64 tag, TkRecordKind *kind, const TkRowDigest *row, uint8 source);
 
+/*
+ * The plan of auto_repair goes by the table's present tag, but keys with an earlier one count as the table's too.  The
+ * first function needs SPI.  The second tells whether the records so far had such a tag whose keys must stay.
+ */
+extern void tk_load_protected_tags(TkComparison *c);
+extern bool tk_has_had_protected_tag(const TkComparison *c);
+
 #endif							/* TK_TENANTS_H */

@@ -21,8 +21,7 @@
 #include "server/catalog/members.h"
 #include "server/table/table_topic.h"
 
-/* Values of the column "tag" that no table has, because tags are made like the names of topics */
-#define WHOLE_TOPIC ""
+/* Like TK_WHOLE_TOPIC, no table has this in the column "tag", because tags are made like the names of topics. */
 #define ABSENT_TABLES "*"
 
 bool
@@ -37,17 +36,17 @@ find_share(const TkDefinition *d, Oid table)
 {
 	const TkKeyTag *tag = &tk_names_of_table(d, table, tk_load_table_entry(d, table))->key_tag;
 
-	return tag->field != NULL ? tag->value : WHOLE_TOPIC;
+	return tag->field != NULL ? tag->value : TK_WHOLE_TOPIC;
 }
 
 static bool
 is_whole(const char *share)
 {
-	return strcmp(share, WHOLE_TOPIC) == 0;
+	return strcmp(share, TK_WHOLE_TOPIC) == 0;
 }
 
-static List *
-find_rows_with_tag(const TkDefinition *d, const char *topic, const char *tag)
+List *
+tk_find_kept_keys_with_tag(const TkDefinition *d, const char *topic, const char *tag)
 {
 	return tk_find_rows("kept_keys",
 						TK_CELLS(TK_OF_PIPELINE(d->pipeline_id), TK_CELL("topic", CStringGetTextDatum(topic)),
@@ -61,7 +60,7 @@ find_rows_of_share(const TkDefinition *d, const char *topic, const char *share)
 	if (!tk_remembers_kept_keys())
 		return NIL;
 	if (!is_whole(share))
-		return find_rows_with_tag(d, topic, share);
+		return tk_find_kept_keys_with_tag(d, topic, share);
 	return tk_find_rows("kept_keys",
 						TK_CELLS(TK_OF_PIPELINE(d->pipeline_id), TK_CELL("topic", CStringGetTextDatum(topic))));
 }
@@ -74,7 +73,7 @@ tk_find_kept_keys(const TkDefinition *d, Oid table, const char *topic)
 
 	if (is_whole(share) || !tk_remembers_kept_keys())
 		return rows;
-	return list_concat(rows, find_rows_with_tag(d, topic, WHOLE_TOPIC));
+	return list_concat(rows, tk_find_kept_keys_with_tag(d, topic, TK_WHOLE_TOPIC));
 }
 
 int
@@ -140,14 +139,14 @@ tk_keep_keys_of_written_topics(const TkDefinition *d)
 void
 tk_inherit_kept_keys(const TkDefinition *d, Oid table)
 {
-	const char *share = tk_remembers_kept_keys() ? find_share(d, table) : WHOLE_TOPIC;
+	const char *share = tk_remembers_kept_keys() ? find_share(d, table) : TK_WHOLE_TOPIC;
 	const char *topic;
 	int			causes;
 
 	if (is_whole(share))
 		return;
 	topic = tk_topic_of_table(d, table, tk_load_table_entry(d, table));
-	causes = tk_causes_of_kept_keys(find_rows_with_tag(d, topic, ABSENT_TABLES));
+	causes = tk_causes_of_kept_keys(tk_find_kept_keys_with_tag(d, topic, ABSENT_TABLES));
 	if (causes != 0)
 		add_causes(d, share, topic, causes);
 }
@@ -156,7 +155,7 @@ tk_inherit_kept_keys(const TkDefinition *d, Oid table)
 void
 tk_pass_on_kept_keys(const TkDefinition *d, Oid table, const char *old_topic, const char *topic)
 {
-	int			causes = tk_causes_of_kept_keys(find_rows_of_share(d, old_topic, WHOLE_TOPIC));
+	int			causes = tk_causes_of_kept_keys(find_rows_of_share(d, old_topic, TK_WHOLE_TOPIC));
 
 	if (causes != 0)
 		add_causes(d, find_share(d, table), topic, causes);

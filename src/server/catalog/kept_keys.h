@@ -11,6 +11,9 @@
 
 #include "server/catalog/catalog.h"
 
+/* Stands for all keys of a topic, in place of a tag */
+#define TK_WHOLE_TOPIC ""
+
 /* Has the extension been updated to version 1.3?  Otherwise nothing is remembered, and auto_repair does nothing. */
 extern bool tk_remembers_kept_keys(void);
 
@@ -33,8 +36,9 @@ extern void tk_inherit_kept_keys(const TkDefinition *d, Oid table);
 /* Changes that were meant for one topic go to another. */
 extern void tk_pass_on_kept_keys(const TkDefinition *d, Oid table, const char *old_topic, const char *topic);
 
-/* Returns the rows of kafka.kept_keys that concern a table's keys in a topic, and the TkKeyLoss bits of such rows. */
+/* Return the rows of kafka.kept_keys that concern a table's keys or one tag, and the TkKeyLoss bits of such rows. */
 extern List *tk_find_kept_keys(const TkDefinition *d, Oid table, const char *topic);
+extern List *tk_find_kept_keys_with_tag(const TkDefinition *d, const char *topic, const char *tag);
 extern int	tk_causes_of_kept_keys(const List *rows);
 
 /* A verification has seen these rows, and then found no stale key of the table. */

@@ -56,27 +56,60 @@ tk_is_tag_written(const TkDefinition *d, const char *topic, const TkKeyTag *tag)
 	return tag->field != NULL && find_tag(d, topic, tag->value) != NULL;
 }
 
-/* Returns the row of the table's tag if it names another table, or else NULL. */
-static const TkRow *
-find_tag_of_other(const TkDefinition *d, Oid table, const char *topic)
+static List *
+find_tags(const TkDefinition *d, const char *topic)
+{
+	if (!tk_remembers_kept_keys())
+		return NIL;
+	return tk_find_rows("written_tag",
+						TK_CELLS(TK_OF_PIPELINE(d->pipeline_id), TK_CELL("topic", CStringGetTextDatum(topic))));
+}
+
+/* Returns the rows that name another table, among those of the table's keys.  Without a tag it has the whole topic. */
+static List *
+find_tags_of_others(const TkDefinition *d, Oid table, const char *topic)
 {
 	const TkKeyTag *tag = &tk_names_of_table(d, table, tk_load_table_entry(d, table))->key_tag;
-	const TkRow *row = tag->field != NULL ? find_tag(d, topic, tag->value) : NULL;
+	List	   *rows = tag->field == NULL ? find_tags(d, topic) : list_make1(find_tag(d, topic, tag->value));
+	List	   *others = NIL;
+	ListCell   *lc;
 
-	return is_of_other(row, table) ? row : NULL;
+	foreach(lc, rows)
+	{
+		if (is_of_other(lfirst(lc), table))
+			others = lappend(others, lfirst(lc));
+	}
+	return others;
 }
 
 bool
 tk_has_tag_of_other(const TkDefinition *d, Oid table, const char *topic)
 {
-	return find_tag_of_other(d, table, topic) != NULL;
+	return find_tags_of_others(d, table, topic) != NIL;
 }
 
 void
 tk_adopt_tag(const TkDefinition *d, Oid table, const char *topic)
 {
-	const TkRow *row = find_tag_of_other(d, table, topic);
+	ListCell   *lc;
 
-	if (row != NULL)
-		give_tag(row, table);
+	foreach(lc, find_tags_of_others(d, table, topic))
+		give_tag(lfirst(lc), table);
+}
+
+List *
+tk_find_protected_tags(const TkDefinition *d, Oid table, const char *topic, int causes)
+{
+	List	   *tags = NIL;
+	ListCell   *lc;
+
+	foreach(lc, find_tags(d, topic))
+	{
+		char	   *tag = tk_get_text(lfirst(lc), "tag");
+
+		if ((is_of_other(lfirst(lc), table) && (causes & TK_LOSS_TABLE) != 0) ||
+			(tk_causes_of_kept_keys(tk_find_kept_keys_with_tag(d, topic, tag)) & causes) != 0)
+			tags = lappend(tags, tag);
+	}
+	return tags;
 }

@@ -3,7 +3,9 @@
  *	  Remembers which tags the keys of a shared topic have, and which table has had each of them last.
  *
  * A tag is to a tenant what a topic is to another table.  The worker stores it before its first record commits, so it
- * is known in whichever way the tenant leaves.  These functions work in the caller's transaction and never wait.
+ * is known in whichever way the tenant leaves.  Keys without a tag count as having TK_WHOLE_TOPIC.
+ *
+ * These functions work in the caller's transaction and never wait.
  */
 #ifndef TK_WRITTEN_TAGS_H
 #define TK_WRITTEN_TAGS_H
@@ -26,5 +28,8 @@ extern bool tk_has_tag_of_other(const TkDefinition *d, Oid table, const char *to
 
 /* A verification has found that all keys with the table's tag are its own. */
 extern void tk_adopt_tag(const TkDefinition *d, Oid table, const char *topic);
+
+/* Returns the tags (char *) whose keys the table must not delete because of one of these TkKeyLoss bits. */
+extern List *tk_find_protected_tags(const TkDefinition *d, Oid table, const char *topic, int causes);
 
 #endif							/* TK_WRITTEN_TAGS_H */

@@ -150,8 +150,48 @@ swap.atonce truncated: $only_copy lacks "replaced"
 swap.behind truncated: $only_copy lacks "replaced"
 END
 is(scalar(grep { !defined $_->{payload} } consume('tenants.swap')), 0, '... without a delete');
+
+# Records with an earlier tag prove to be a table's by its name, which its predecessor has had too.
+query($node, <<'SQL');
+CREATE TABLE swap.stays (id int PRIMARY KEY);
+CREATE TABLE swap.late (id int PRIMARY KEY);
+ALTER PUBLICATION swap ADD TABLE swap.stays, swap.late;
+INSERT INTO swap.stays VALUES (1);
+INSERT INTO swap.late VALUES (1);
+SQL
+settle($node, 'swap');
+query($node, <<'SQL');
+BEGIN;
+DROP TABLE swap.late;
+SELECT kafka.alter_pipeline('swap', '{"topic_rules": [{"pattern": ".*[.]([a-z]+)", "topic": "tenants.swap",
+  "rename_schemas": true, "key_field": "shop", "key_value": "new_\\1"}]}');
+COMMIT;
+CREATE TABLE swap.late (id int PRIMARY KEY);
+ALTER PUBLICATION swap ADD TABLE swap.late;
+INSERT INTO swap.late VALUES (2);
+TRUNCATE swap.late;
+SQL
+my $earlier_tag = 'stale keys stay, because the topic may have their only copy: they have an earlier value';
+warnings_become($node,
+	qr/\A(swap[.](atonce|behind) \w+: $earlier_tag.*[a-z]\n)+swap[.]late truncated: $earlier_tag.*[a-z]\z/,
+	'the keys of predecessors stay when the tags change');
+is(join(' ', grep { !/new_/ } map { $_->{key} } grep { !defined $_->{payload} } consume('tenants.swap')),
+	'{"id":1,"shop":"stays"}', '... and only the table that has stayed loses its earlier ones');
 query($node, q(CALL kafka.drop_pipeline('swap')));
 is(query($node, 'SELECT count(*) FROM kafka.written_tag'), 0, 'a dropped pipeline leaves no tags');
+
+# The same holds for a topic that a table has for itself.
+query($node, 'CREATE PUBLICATION alone');
+create_pipeline($node, 'alone', publication => 'alone', options => { auto_repair => 'all', topic_partitions => 1 });
+my $alone = 'CREATE TABLE alone (id int PRIMARY KEY); ALTER PUBLICATION alone ADD TABLE alone;'
+  . 'INSERT INTO alone VALUES';
+query($node, "CALL kafka.pause('alone'); $alone (1); DROP TABLE alone; $alone (2); CALL kafka.resume('alone')");
+settle($node, 'alone');
+query($node, 'TRUNCATE alone');
+warnings_become($node, qq(alone truncated: $only_copy lacks "replaced"\n),
+	'a table without a tag keeps the keys of one that has come and gone during a pause');
+is(scalar(grep { !defined $_->{payload} } consume('alone.public.alone')), 0, '... and gets no delete');
+query($node, q(CALL kafka.drop_pipeline('alone')));
 
 SKIP:
 {
