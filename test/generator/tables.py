@@ -165,10 +165,11 @@ def add_partition(author, low, fill=None):
         # With all tables published, its rows move from a topic of its own, whose snapshot may still be waiting.
         moves = bool(fill) and author.round.membership == "all_tables"
         # If it commits without a replica identity, nothing tells later whether its rows were changed meanwhile.
+        # So a snapshot that hasn't ended when it gets one must also have the rows that were written since.
         is_withheld = (bool(fill) and author.round.membership == "patterns" and scenario["identity"] in LATE_IDENTITIES
                        and not author.round.main.in_transaction())
         author.run(f"ALTER TABLE {scenario.table} ATTACH PARTITION {table} {bounds}", parts=parts,
-                   warns=["table_gone"] * moves + ["redefined"] * is_withheld, repeats=moves)
+                   warns=["table_gone"] * moves + ["redefined"] * is_withheld, repeats=moves or is_withheld)
     elif author.maybe("subpartitions", 0.2):
         leaves = [f"{table}_{remainder}" for remainder in (0, 1)]
         author.run(f"CREATE TABLE {table} PARTITION OF {scenario.table} {bounds} PARTITION BY HASH (p)", parts=parts)
