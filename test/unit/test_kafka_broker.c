@@ -519,8 +519,14 @@ a_record_names_the_deleted_topic_of_its_transaction(void)
 	end = now() + PATIENT_MS / 1000.0;
 	OK(tk_producer_begin(p, &error));
 	OK(put(p, deleted, "k", "v", &error));
-	while ((status = put(p, other, "k", "v", &error)) == TK_KAFKA_OK && now() < end)
-		usleep(2000);
+
+	/* If the producer happens to have newer metadata, no record fails, and only its health tells. */
+	while ((status = put(p, other, "k", "v", &error)) == TK_KAFKA_OK &&
+		   (status = tk_producer_health(p, &error)) == TK_KAFKA_OK && now() < end)
+	{
+		tk_producer_poll(p, 0);
+		usleep(20000);
+	}
 	CHECK_INT(status, TK_KAFKA_ABORT);
 	CHECK_INT(error.cause, TK_CAUSE_TOPIC_DELETED);
 	CHECK(strstr(error.message, deleted) != NULL);
