@@ -178,9 +178,12 @@ subtest 'more partitions than a record can name' => sub {
 	my $partitions = by_tier(40, 2000);
 	my $topic      = 'marks_' . 'w' x 200;
 
+	# A broker shows no other new topic until it has made so many partitions, and it stays slower afterwards.
+	local $ENV{BROKER} = is_check_all() ? start_broker('parts', 'num.partitions=1')->address : broker();
+	create_server($node, name => 'parts');
 	create_topic('parts.watermark', { 'max.message.bytes' => 700, 'cleanup.policy' => 'compact' });
 	create_topic($topic, { partitions => $partitions });
-	create_pipeline($node, 'parts', options => { watermark_interval => '200ms' });
+	create_pipeline($node, 'parts', server => 'parts', options => { watermark_interval => '200ms' });
 	query($node, "SELECT kafka.produce('$topic', 'v', partition => p) FROM generate_series(0, $partitions - 1) p");
 	my $watermark = await_watermark($node, 'parts');
 
