@@ -125,11 +125,11 @@ foreach my $how ('stop', is_check_all() ? qw(suspend kill9) : ())
 	is(query($node, q{SELECT kafka.wait_for(timeout => '10ms')}), 'f', '... wait_for() does not say that it is there');
 
 	# The broker's transactions from before the outage are too old, and so are librdkafka's requests. But the same
-	# process waits for a commit that was under way, as long as checkpoint_timeout.
+	# process waits for a commit that was under way, or for its markers, as long as checkpoint_timeout.
 	wait_until
 	{
 		logged($node, qr/ERROR:  pipeline "outage": Kafka failed while/, $offset) > @failed
-		  || pipeline_field($node, 'outage', 'reason') =~ /while committing a transaction/
+		  || pipeline_field($node, 'outage', 'reason') =~ /while (committing a transaction|waiting for transaction markers)/
 	}
 	'a start that failed';
 	is(logged($node, qr/has an answer from Kafka again/, $log), 0, '... nothing is taken for an answer of Kafka');
