@@ -18,6 +18,7 @@
 #include "server/catalog/written_tags.h"
 #include "server/oids.h"
 #include "server/options/dated_options.h"
+#include "server/options/option_values.h"
 #include "server/table/field_names.h"
 #include "server/table/relatives.h"
 #include "server/table/table_topic.h"
@@ -204,14 +205,30 @@ tk_warn_of_absence(const TkSentTable *table)
 	tk_warn_of_earlier_records(table);
 }
 
+/* Has a table with its name left rows for the topic of that name?  The pipeline may not have written them yet. */
+static bool
+has_name_with_rows(const TkSentTable *table)
+{
+	const TkVacated *vacated = tk_remembers_names() ? tk_find_vacated(table->d, table->relid) : NULL;
+
+	return vacated != NULL && vacated->had_rows && !tk_has_option(vacated->options, "topic") &&
+		table->entry->settings.topic == NULL;
+}
+
 /* A shared rule says that the topic has the records of other tables.  A tenant's own ones are known by its tag. */
 static bool
 may_have_own_records(const TkSentTable *table, const TkTopicName *name)
 {
+	bool		is_ruled = name->chosen && table->entry->settings.topic == NULL;
+
+	if (is_ruled && (name->key_tag.field == NULL || name->shared_tag))
+		return false;
+	if (has_name_with_rows(table))
+		return true;
 	if (!tk_is_topic_written(table->d, name->topic))
 		return false;
-	if (name->chosen && table->entry->settings.topic == NULL)
-		return !name->shared_tag && tk_is_tag_written(table->d, name->topic, &name->key_tag);
+	if (is_ruled)
+		return tk_is_tag_written(table->d, name->topic, &name->key_tag);
 	return !is_given_to_other(table->d, table->relid, name->topic);
 }
 

@@ -162,6 +162,7 @@ SQL
 settle($node, 'swap');
 query($node, <<'SQL');
 BEGIN;
+ALTER PUBLICATION swap DROP TABLE swap.late;
 DROP TABLE swap.late;
 SELECT kafka.alter_pipeline('swap', '{"topic_rules": [{"pattern": ".*[.]([a-z]+)", "topic": "tenants.swap",
   "rename_schemas": true, "key_field": "shop", "key_value": "new_\\1"}]}');
@@ -187,10 +188,21 @@ my $alone = 'CREATE TABLE alone (id int PRIMARY KEY); ALTER PUBLICATION alone AD
   . 'INSERT INTO alone VALUES';
 query($node, "CALL kafka.pause('alone'); $alone (1); DROP TABLE alone; $alone (2); CALL kafka.resume('alone')");
 settle($node, 'alone');
-query($node, 'TRUNCATE alone');
-warnings_become($node, qq(alone truncated: $only_copy lacks "replaced"\n),
-	'a table without a tag keeps the keys of one that has come and gone during a pause');
-is(scalar(grep { !defined $_->{payload} } consume('alone.public.alone')), 0, '... and gets no delete');
+warnings_become($node, qq(alone replaced: $only_copy lacks "replaced"\n),
+	'the successor of a table that has come and gone during a pause gets a warning');
+query($node, q(SELECT kafka.dismiss_warnings('alone')));
+
+# No session sees that this one had rows in a topic.
+query($node, "CALL kafka.pause('alone');" . ($alone =~ s/(TABLE|INTO) alone/$1 unseen/gr) . ' (1);'
+	  . 'ALTER PUBLICATION alone DROP TABLE unseen; DROP TABLE unseen;'
+	  . ($alone =~ s/(TABLE|INTO) alone/$1 unseen/gr) . " (2); CALL kafka.resume('alone')");
+settle($node, 'alone');
+query($node, q(SELECT kafka.dismiss_warnings('alone')));
+query($node, 'TRUNCATE alone, unseen');
+warnings_become($node, join('', map { qq($_ truncated: $only_copy lacks "replaced"\n) } qw(alone unseen)),
+	'... and keeps its keys, also if it was unpublished first');
+is(scalar(grep { !defined $_->{payload} } map { consume("alone.public.$_") } qw(alone unseen)), 0,
+	'... and gets no delete');
 query($node, q(CALL kafka.drop_pipeline('alone')));
 
 SKIP:
