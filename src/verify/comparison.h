@@ -93,7 +93,7 @@ typedef struct TkComparison
 	uint64		warned_kinds;
 	Datum		seen_warnings;
 	List	   *seen_kept_keys; /* likewise by tk_find_kept_keys() */
-	bool		loses_values;	/* compaction may remove the records that have what a placeholder stands for */
+	bool		loses_values;	/* consumers may not keep what a placeholder stands for: compaction, or "fetch" */
 
 	/* The topic */
 	bool		lacks_topic;	/* that is why there is no verdict */

@@ -121,16 +121,23 @@ improve_match(Match best, const TkItem *record, const Kept *row)
 	return Max(match, best);
 }
 
+static bool
+have_same_key(const TkItem *a, const TkItem *b)
+{
+	return a->key_len == b->key_len && memcmp(tk_item_key(a).data, tk_item_key(b).data, a->key_len) == 0;
+}
+
 /*
  * A consumer keeps its value where a record has a placeholder.  But the placeholder's text may be the row's value.  A
- * repair doesn't rely on a record that compaction is about to remove.
+ * repair doesn't rely on a record that consumers may not have, or whose key has other bytes.
  */
 static void
 fill_in_unknown(const TkComparison *c, const Key *key, TkItem *record, const Kept *earlier)
 {
 	const TkItem *row = key->row.is_set && key->row.item->kind == TK_ITEM_ROW ? key->row.item : NULL;
 
-	if ((c->loses_values && c->request->repair) || !earlier->is_set || earlier->item->kind != TK_ITEM_RECORD)
+	if (!earlier->is_set || earlier->item->kind != TK_ITEM_RECORD ||
+		(c->request->repair && (c->loses_values || !have_same_key(record, earlier->item))))
 		return;
 	for (int i = 0; i < record->ncolumns; i++)
 	{
@@ -145,8 +152,7 @@ apply_to_form(Key *key, const TkItem *record, bool in_window)
 	Kept	   *form = key->forms;
 	Kept	   *end = &key->forms[key->nforms];
 
-	while (form < end && (form->item->place != record->place || form->item->key_len != record->key_len ||
-						  memcmp(tk_item_key(form->item).data, tk_item_key(record).data, record->key_len) != 0))
+	while (form < end && (form->item->place != record->place || !have_same_key(form->item, record)))
 		form++;
 	if (record->kind == TK_ITEM_DELETE)
 	{

@@ -315,7 +315,8 @@ note_topic(TkComparison *c)
 {
 	MemoryContextSwitchTo(TopTransactionContext);
 	c->seen_kept_keys = tk_find_kept_keys(tk_pipeline->definition, c->relid, c->topic);
-	c->loses_values = (c->warned_kinds & TK_WARNING_BIT(TK_WARNING_VALUE_MISSING)) != 0 && may_be_compacted(c->topic);
+	c->loses_values = (c->warned_kinds & TK_WARNING_BIT(TK_WARNING_VALUE_MISSING)) != 0 &&
+		(tk_pipeline->options->toast == TK_TOAST_FETCH || may_be_compacted(c->topic));
 }
 
 void

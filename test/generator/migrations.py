@@ -28,17 +28,24 @@ def choose_column(author, condition=lambda column: True):
     return author.random.choice(columns) if columns else None
 
 
+def list_rewrite_losses(author, type_name: str) -> list[str]:
+    """A new column of the domain rewrites the table, with the consequence that replace_files() tells."""
+    return ["value_missing"] * (author.toasted and type_name == "amount")
+
+
 def add_column(author):
     """For a domain with a constraint PostgreSQL rewrites the table."""
     name = author.new_type().name
     if name != "amount" or author.maybe("add_domain_column", 1):
-        alter(author, f"ADD {identifier(author.new_name())} {name}", repeats=name == "amount")
+        alter(author, f"ADD {identifier(author.new_name())} {name}", repeats=name == "amount",
+              warns=list_rewrite_losses(author, name))
 
 
 def add_column_default(author):
     type_ = author.new_type()
     column = f"{identifier(author.new_name())} {type_.name}{author.random.choice(['', ' NOT NULL'])}"
-    alter(author, f"ADD {column} DEFAULT {type_.sample(author.random)}", warns=["column_added", "rewritten"],
+    alter(author, f"ADD {column} DEFAULT {type_.sample(author.random)}",
+          warns=["column_added", "rewritten", *list_rewrite_losses(author, type_.name)],
           repeats="resync_after_rewrite" in author.round.options or type_.name == "amount")
 
 
@@ -54,8 +61,8 @@ def rename_column(author):
 
 def reuse_column_name(author):
     if (column := choose_column(author)) and alter(author, f"DROP {column.sql}"):
-        alter(author, f"ADD {column.sql} {column.type_name}", warns=["field_reused"],
-              repeats=column.type_name == "amount")
+        alter(author, f"ADD {column.sql} {column.type_name}",
+              warns=["field_reused", *list_rewrite_losses(author, column.type_name)], repeats=column.type_name == "amount")
 
 
 def not_null(author):

@@ -261,6 +261,27 @@ settle($node, 'to_t');
 is(new_rows(), 'r 2 b5000, r 7 g1000', '... until a resync has brought the value');
 is(warnings_of('to_t'), '', '... and has settled the warning');
 
+# An earlier record has the value, but consumers don't keep it or can't find it.
+foreach my $case (
+	[ 'unkept', \%fetch, 'UPDATE unkept SET n = 1', 'ALTER TABLE unkept ALTER n TYPE bigint' ],
+	[ 'rekeyed', { %base, schemas => \1 }, 'ALTER TABLE rekeyed ALTER id TYPE bigint', 'UPDATE rekeyed SET n = 1' ])
+{
+	my ($table, $options, @statements) = @$case;
+	my $last_body = sub {
+		my $value = value((consume("to_$table.public.$table"))[-1]);
+		return brief(($value->{payload} // $value)->{after}{body});
+	};
+
+	create_table($table, 1);
+	create_pipeline($node, "to_$table", tables => [$table], options => { %$options, snapshot => 'initial' });
+	as_backlog("to_$table", @statements);
+	is($last_body->(), '?', "$table: the last record has a placeholder");
+	query($node, "CALL kafka.repair('to_$table', '$table')");
+	all_sent($node, "to_$table");
+	is($last_body->(), 'a5000', '... and a repair brings the value');
+	query($node, "CALL kafka.drop_pipeline('to_$table')");
+}
+
 create_table('emptied', 1);
 create_pipeline($node, 'to_emptied', tables => ['emptied'], options => {%fetch});
 as_backlog('to_emptied', 'UPDATE emptied SET n = 1', 'TRUNCATE emptied');
