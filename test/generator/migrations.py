@@ -62,7 +62,8 @@ def rename_column(author):
 def reuse_column_name(author):
     if (column := choose_column(author)) and alter(author, f"DROP {column.sql}"):
         alter(author, f"ADD {column.sql} {column.type_name}",
-              warns=["field_reused", *list_rewrite_losses(author, column.type_name)], repeats=column.type_name == "amount")
+              warns=["field_reused", *list_rewrite_losses(author, column.type_name)],
+              repeats=column.type_name == "amount")
 
 
 def not_null(author):
@@ -198,7 +199,12 @@ def detach_partition(author):
 
 def rename_table(author):
     """Only a table without partitions or children is sure to find its own keys under its old name."""
-    scenario = author.scenario
+    scenario, session = author.scenario, author.round.main
+    # A successor that isn't sent has its warning only for as long as it has the name.
+    if "not_sent" in scenario["warns"] and not session.has_failed() and session.query(
+            "SELECT FROM kafka.warning WHERE kind = 'not_sent' "
+            f"AND \"table\" = to_regclass({literal(scenario.table)})"):
+        return
     name = "renamed" if scenario["name"] == "t" else "t"
     is_stranger = name == "t" and scenario["layout"] != "one table"
     alter(author, f"RENAME TO {name}", name=name, warns=["renamed"] + ["replaced"] * (name == "t"), **AWAY,
