@@ -31,6 +31,7 @@
 #include "server/catalog/journal.h"
 #include "server/catalog/members.h"
 #include "server/catalog/rows.h"
+#include "server/catalog/warnings.h"
 #include "server/oids.h"
 #include "server/subtransaction.h"
 #include "server/table/leaves.h"
@@ -130,6 +131,20 @@ find_filled_columns(Oid relid)
 	return names;
 }
 
+static bool
+has_stale_keys(Oid relid)
+{
+	ListCell   *lc;
+
+	foreach(lc, tk_definitions_at_home())
+	{
+		if (tk_has_stale_keys((const TkDefinition *) lfirst(lc), relid))
+			return true;
+	}
+	return false;
+}
+
+/* An unlogged table loses its other warnings, so this one also stands for the keys that an empty one has left. */
 void
 tk_note_eventless(TkDifference kind, Oid relid)
 {
@@ -139,7 +154,7 @@ tk_note_eventless(TkDifference kind, Oid relid)
 		return;
 	if (kind == TK_DIFF_DEFAULT_ADDED && (columns = find_filled_columns(relid)) == NIL)
 		return;
-	if (tk_has_sent_rows(relid))
+	if (tk_has_sent_rows(relid) || (kind == TK_DIFF_UNLOGGED && has_stale_keys(relid)))
 		note_event(kind, relid, relid)->columns = columns;
 }
 
