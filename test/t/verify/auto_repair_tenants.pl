@@ -22,6 +22,25 @@ INSERT INTO $table VALUES (2);
 SQL
 }
 
+# Sends the tables that the rule matches to the topic tenants.NAME. @source: their publication, or their list.
+sub create_shared_pipeline
+{
+	my ($name, $rule, @source) = @_;
+
+	return create_pipeline($node, $name, @source, options => {
+		auto_repair => 'all', topic_partitions => 1, @source ? () : (include => "$name\[.][a-z]+"),
+		topic_rules => [ { %$rule, topic => "tenants.$name", rename_schemas => \1, key_field => 'shop' } ] });
+}
+
+sub list_deleted_keys
+{
+	my (@topics) = @_;
+
+	return map { $_->{key} } grep { !defined $_->{payload} } map { consume($_) } @topics;
+}
+
+my $by_table = { pattern => '.*[.]([a-z]+)', key_value => '\1' };
+
 # For each pipeline: how it gets its first tables, and the statements by which a table leaves and comes.
 my %ways = (
 	by_call => [
@@ -44,10 +63,7 @@ foreach my $name (sort keys %ways)
 {
 	my ($first, $leave, $come) = @{ $ways{$name} };
 
-	create_pipeline($node, $name, @$first, options => {
-		auto_repair => 'all', topic_partitions => 1, @$first ? () : (include => "$name\[.][a-z]+"),
-		topic_rules => [ { pattern => '.*[.]([a-z]+)', topic => "tenants.$name", rename_schemas => \1,
-			key_field => 'shop', key_value => '\1' } ] });
+	create_shared_pipeline($name, $by_table, @$first);
 	query($node, "INSERT INTO $name.same VALUES (1); INSERT INTO $name.anew VALUES (1)");
 	settle($node, $name);
 
@@ -73,7 +89,7 @@ END
 $name.anew truncated: $only_copy lacks "replaced"
 $name.same truncated: $only_copy lacks "replaced"
 END
-	is(join(' ', map { $_->{key} } grep { !defined $_->{payload} } consume("tenants.$name")),
+	is(join(' ', list_deleted_keys("tenants.$name")),
 		'{"id":2,"shop":"fresh"}', '... so that no other key is deleted');
 	query($node, "CALL kafka.drop_pipeline('$name')");
 }
@@ -94,10 +110,7 @@ query($node, 'CREATE SCHEMA named; CREATE SCHEMA whole;' . join '', map { sprint
 query($node, 'CREATE PUBLICATION successors FOR TABLE '
 	  . join(', ', map { /filtered/ ? "$_ WHERE (extra IS NULL)" : $_ } grep { /^named/ } @tables)
 	  . ($tables{unlogged} ? ', TABLES IN SCHEMA whole' : ''));
-create_pipeline($node, 'successors', publication => 'successors', options => {
-	auto_repair => 'all', topic_partitions => 1,
-	topic_rules => [ { pattern => '.*[.][a-z]+', topic => 'tenants.successors', rename_schemas => \1,
-		key_field => 'shop' } ] });
+create_shared_pipeline('successors', { pattern => '.*[.][a-z]+' }, publication => 'successors');
 foreach my $table (@tables)
 {
 	query($node, sprintf $departures{ $table =~ s/.*[.]//r } // $departures{unlogged}, $table);
@@ -108,20 +121,17 @@ foreach my $table (@tables)
 }
 warnings_become($node, join('', map { qq($_ replaced: $only_copy lacks "replaced"\n) } @tables),
 	'the successors of tables that have left a publication get a warning');
-is(scalar(grep { !defined $_->{payload} } consume('tenants.successors')), 0, '... and no delete');
+is(scalar(list_deleted_keys('tenants.successors')), 0, '... and no delete');
 query($node, q(CALL kafka.drop_pipeline('successors')));
 
-# The pipeline may be far behind, and then no session can know that a tag is in use.
+# A tenant is replaced within one transaction, and another while the pipeline doesn't know its tag yet.
 query($node, <<'SQL');
 CREATE SCHEMA swap;
 CREATE TABLE swap.atonce (id int PRIMARY KEY);
 INSERT INTO swap.atonce VALUES (1);
 CREATE PUBLICATION swap FOR TABLE swap.atonce;
 SQL
-create_pipeline($node, 'swap', publication => 'swap', options => {
-	auto_repair => 'all', topic_partitions => 1,
-	topic_rules => [ { pattern => '.*[.]([a-z]+)', topic => 'tenants.swap', rename_schemas => \1, key_field => 'shop',
-		key_value => '\1' } ] });
+create_shared_pipeline('swap', $by_table, publication => 'swap');
 settle($node, 'swap');
 
 sub replace_sql
@@ -149,7 +159,7 @@ warnings_become($node, <<"END", '... and its keys stay, also if it has come and 
 swap.atonce truncated: $only_copy lacks "replaced"
 swap.behind truncated: $only_copy lacks "replaced"
 END
-is(scalar(grep { !defined $_->{payload} } consume('tenants.swap')), 0, '... without a delete');
+is(scalar(list_deleted_keys('tenants.swap')), 0, '... without a delete');
 
 # Records with an earlier tag prove to be a table's by its name, which its predecessor has had too.
 query($node, <<'SQL');
@@ -176,7 +186,7 @@ my $earlier_tag = 'stale keys stay, because the topic may have their only copy: 
 warnings_become($node,
 	qr/\A(swap[.](atonce|behind) \w+: $earlier_tag.*[a-z]\n)+swap[.]late truncated: $earlier_tag.*[a-z]\z/,
 	'the keys of predecessors stay when the tags change');
-is(join(' ', grep { !/new_/ } map { $_->{key} } grep { !defined $_->{payload} } consume('tenants.swap')),
+is(join(' ', grep { !/new_/ } list_deleted_keys('tenants.swap')),
 	'{"id":1,"shop":"stays"}', '... and only the table that has stayed loses its earlier ones');
 query($node, q(CALL kafka.drop_pipeline('swap')));
 is(query($node, 'SELECT count(*) FROM kafka.written_tag'), 0, 'a dropped pipeline leaves no tags');
@@ -201,8 +211,7 @@ query($node, q(SELECT kafka.dismiss_warnings('alone')));
 query($node, 'TRUNCATE alone, unseen');
 warnings_become($node, join('', map { qq($_ truncated: $only_copy lacks "replaced"\n) } qw(alone unseen)),
 	'... and keeps its keys, also if it was unpublished first');
-is(scalar(grep { !defined $_->{payload} } map { consume("alone.public.$_") } qw(alone unseen)), 0,
-	'... and gets no delete');
+is(scalar(list_deleted_keys(map { "alone.public.$_" } qw(alone unseen))), 0, '... and gets no delete');
 query($node, q(CALL kafka.drop_pipeline('alone')));
 
 SKIP:
@@ -211,10 +220,7 @@ SKIP:
 	my $schema = 'CREATE SCHEMA tenant; CREATE TABLE tenant.orders (id int PRIMARY KEY); INSERT INTO tenant.orders VALUES';
 
 	query($node, "$schema (1); CREATE PUBLICATION schemas FOR TABLES IN SCHEMA tenant");
-	create_pipeline($node, 'schemas', publication => 'schemas', options => {
-		auto_repair => 'all', topic_partitions => 1,
-		topic_rules => [ { pattern => '.*[.]orders', topic => 'tenants.schemas', rename_schemas => \1,
-			key_field => 'shop' } ] });
+	create_shared_pipeline('schemas', { pattern => '.*[.]orders' }, publication => 'schemas');
 	settle($node, 'schemas');
 	query($node, 'DROP SCHEMA tenant CASCADE');
 	is(query($node, q(SELECT kind, reason FROM kafka.warnings WHERE pipeline = 'schemas')),
@@ -227,7 +233,7 @@ SKIP:
 tenant.orders replaced: $only_copy lacks "replaced"
 tenant.orders truncated: $only_copy lacks "replaced"
 END
-	is(scalar(grep { !defined $_->{payload} } consume('tenants.schemas')), 0, '... whose TRUNCATE deletes no key');
+	is(scalar(list_deleted_keys('tenants.schemas')), 0, '... whose TRUNCATE deletes no key');
 }
 
 done_testing();
