@@ -914,18 +914,6 @@ tk_producer_topic(TkProducer *p, const char *name, TkKafkaError *error)
 }
 
 /*
- * Recognizes an id that had expired while it was idle.  If the broker has acknowledged a record of this transaction,
- * the id was known then, and the transaction itself took too long.
- */
-static TkKafkaStatus
-note_expiry(const TkProducer *p, TkKafkaStatus status, TkKafkaError *error)
-{
-	if (error->code == RD_KAFKA_RESP_ERR_INVALID_PRODUCER_ID_MAPPING && !p->asked)
-		error->cause = TK_CAUSE_ID_EXPIRED;
-	return status;
-}
-
-/*
  * librdkafka fails the transaction before it reports the batch that the broker has refused.  Only that report tells
  * which records are to blame.
  */
@@ -1065,29 +1053,36 @@ is_silent(TkProducer *p)
 	return true;
 }
 
-/*
- * Corrects the reason of a failed transaction, whichever call has found it.
- * librdkafka may name a topic that isn't the cause, or a partition that exists
- * again.
- */
-static TkKafkaStatus
-explain(TkProducer *p, TkKafkaStatus status, TkKafkaError *error)
+/* librdkafka may name a topic that isn't the cause, or a partition that exists again. */
+static void
+blame_right_topic(TkProducer *p, TkKafkaError *error)
 {
 	TkKafkaError absence;
 	const TkProducerTopic *topic = p->failed_topic;
 
-	if (status != TK_KAFKA_ABORT || error->cause == TK_CAUSE_OVERSIZE || error->cause == TK_CAUSE_AUTHORIZATION)
-		return status;
 	if (check_topics(p, true, &absence) != TK_KAFKA_OK)
-	{
 		*error = absence;
-		return status;
-	}
-	if (p->absent)
-		return tk_fail(error, status, TK_CAUSE_TOPIC_REMADE, 0, "topic \"%s\" was deleted and created again with %d partitions",
-					   p->absent->name, tk_topic_partitions(p->absent));
-	if (error->cause == TK_CAUSE_NO_TOPIC && (topic == NULL || p->failed_partition < tk_topic_partitions(topic)))
+	else if (p->absent)
+		tk_fail(error, TK_KAFKA_ABORT, TK_CAUSE_TOPIC_REMADE, 0,
+				"topic \"%s\" was deleted and created again with %d partitions",
+				p->absent->name, tk_topic_partitions(p->absent));
+	else if (error->cause == TK_CAUSE_NO_TOPIC && (topic == NULL || p->failed_partition < tk_topic_partitions(topic)))
 		error->cause = TK_CAUSE_OTHER;
+}
+
+/* Corrects the reason of a failed transaction, whichever call has found it. */
+static TkKafkaStatus
+explain(TkProducer *p, TkKafkaStatus status, TkKafkaError *error)
+{
+	if (status == TK_KAFKA_ABORT && error->cause != TK_CAUSE_OVERSIZE && error->cause != TK_CAUSE_AUTHORIZATION)
+		blame_right_topic(p, error);
+
+	/*
+	 * The id had expired while it was idle.  If the broker has acknowledged a record of this transaction, the id
+	 * was known then, and the transaction itself took too long.
+	 */
+	if (error->code == RD_KAFKA_RESP_ERR_INVALID_PRODUCER_ID_MAPPING && !p->asked)
+		error->cause = TK_CAUSE_ID_EXPIRED;
 	return status;
 }
 
@@ -1113,7 +1108,7 @@ refused(TkProducer *p, TkProducerTopic *topic, int code, int32_t partition, cons
 	snprintf(where, sizeof(where), "topic \"%s\"", topic->name);
 	status = transaction_error(p, where, error);
 	if (status != TK_KAFKA_OK)
-		return note_expiry(p, explain(p, status, error), error);
+		return explain(p, status, error);
 
 	tk_describe_key(key_text, sizeof(key_text), key, key_len);
 	if (code == RD_KAFKA_RESP_ERR_MSG_SIZE_TOO_LARGE || code == RD_KAFKA_RESP_ERR__QUEUE_FULL)
@@ -1467,7 +1462,7 @@ tk_producer_health(TkProducer *p, TkKafkaError *error)
 					   p->torn->name);
 	if (p->failure_code == 0 && rd_kafka_fatal_error(p->client.rk, NULL, 0) == 0)
 		return is_silent(p) ? check_topics(p, false, error) : TK_KAFKA_OK;
-	return note_expiry(p, explain(p, first_failure(p, error), error), error);
+	return explain(p, first_failure(p, error), error);
 }
 
 TkKafkaStatus
