@@ -152,7 +152,7 @@ find_ban_on_deletes(const Facts *facts)
 	if (((facts->all_kinds | (entry != NULL ? entry->ignored_warnings : 0)) & KIND(TOPIC_SHARED)) != 0)
 		return "stale keys stay, because another database may write to the topic";
 	causes |= facts->is_detaching ? TK_LOSS_PARTITION : 0;
-	causes &= ~(entry != NULL ? tk_parse_table_options(entry->options, facts->d->name)->auto_delete : 0);
+	causes &= ~(entry != NULL ? entry->auto_delete : 0);
 	if ((causes & TK_LOSS_HISTORY) != 0)
 		return "stale keys stay, because the topic may have their only copy: "
 			"it has another history than the table, as after a restore, a failover or skipped transactions";

@@ -179,7 +179,7 @@ tk_load_protected_tags(TkComparison *c)
 {
 	const TkDefinition *d = tk_pipeline->definition;
 	const TkTableEntry *entry = tk_load_table_entry(d, c->relid);
-	int			allowed = entry != NULL ? tk_parse_table_options(entry->options, d->name)->auto_delete : 0;
+	int			allowed = entry != NULL ? entry->auto_delete : 0;
 	List	   *tags = tk_find_protected_tags(d, c->relid, c->topic, ~allowed);
 	TkTenants  *tenants = &c->tenants;
 	ListCell   *lc;

@@ -557,6 +557,7 @@ tk_make_table_entry(Oid relid, Jsonb *options, const char *pipeline)
 	entry->masks = parsed->masks;
 	entry->renames = parsed->renames;
 	entry->ignored_warnings = parsed->ignored_warnings;
+	entry->auto_delete = parsed->auto_delete;
 	entry->misreadings = parsed->misreadings;
 	return entry;
 }

@@ -202,6 +202,7 @@ typedef struct TkTableEntry
 	TkRenames	renames;		/* as in TkTableOptions */
 	List	   *misreadings;	/* as in TkTableOptions */
 	uint64		ignored_warnings;	/* as in TkTableOptions */
+	int			auto_delete;	/* as in TkTableOptions */
 	bool		removed;		/* dropped, or no part of the pipeline any more; the WAL may still have rows of it */
 } TkTableEntry;
 
