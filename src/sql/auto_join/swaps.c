@@ -211,11 +211,12 @@ warn_of_new_topic(const Pipeline *p, const TkTouched *table)
 
 /* A partition that is detached and dropped in one transaction joins for a moment, and never gets its snapshot. */
 static bool
-has_sent_rows(const TkDefinition *d, const TkTouched *table)
+has_sent_keys(const TkDefinition *d, const TkTouched *table)
 {
 	if (!table->dropped)
-		return tk_sends_any_rows(d, table->relid);
-	return table->had_rows && (table->written || !tk_has_just_joined(d, table->relid));
+		return tk_has_any_keys(d, table->relid);
+	return (table->had_rows && (table->written || !tk_has_just_joined(d, table->relid))) ||
+		tk_has_stale_keys(d, table->relid);
 }
 
 /* Returns whether the table had rows in a topic.  One that is empty may have left some there, say by TRUNCATE. */
@@ -230,7 +231,7 @@ vacate(const Pipeline *p, const TkTouched *table)
 		return false;
 	vacated.columns = table->dropped ? table->columns : tk_column_names(table->relid);
 	vacated.types = table->dropped ? table->types : tk_column_types(table->relid, vacated.columns);
-	vacated.had_rows = sent && (has_sent_rows(d, table) || tk_has_stale_keys(d, table->relid));
+	vacated.had_rows = sent && has_sent_keys(d, table);
 	tk_vacate_name(d, table->schema, table->name, &vacated);
 	tk_remember_unlisted(d, table, vacated.columns);
 	return vacated.had_rows;

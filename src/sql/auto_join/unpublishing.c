@@ -63,7 +63,7 @@ leave_unlogged(const TkDefinition *d, Oid relid)
 	tk_remove_stand_ins(d, relid);
 	if (table == NULL || JB_ROOT_COUNT(table->entry->options) > 0 || !tk_has_joined_by_itself(d, relid))
 		return;
-	if ((table->operations & TK_OP_DELETE) != 0 && tk_has_rows(relid))
+	if ((table->operations & TK_OP_DELETE) != 0 && tk_has_any_keys(d, relid))
 		tk_warn_of_table(table, TK_WARNING_UNLOGGED, "is unlogged and no longer sent, but its rows stay in its topic");
 	tk_leave(d, relid);
 }

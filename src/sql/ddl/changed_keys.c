@@ -105,7 +105,8 @@ keeps_keys(const TkSentTable *table, const TkRelation *before, const TkKeyChange
 }
 
 /*
- * Only a row can have two keys.  A new partition often gets its first key by a second command, beside others with rows.
+ * Only a row can have two keys, or have left one.  A new partition often gets its first key by a second command, beside
+ * others with rows.
  */
 void
 tk_diff_keys(const TkSentTable *table, const TkKeyChange *change, TkDiff *diff)
@@ -125,7 +126,7 @@ tk_diff_keys(const TkSentTable *table, const TkKeyChange *change, TkDiff *diff)
 	else if (change->before->nkeys == 0)
 		changed = has_altered_rows(table, change->altered);
 	else
-		changed = tk_sends_any_rows(table->d, table->relid);
+		changed = tk_has_any_keys(table->d, table->relid);
 
 	if (changed && lost == NULL && change->after->nkeys == 0)
 		note_lost_key(table, change);

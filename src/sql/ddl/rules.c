@@ -27,7 +27,7 @@ typedef enum Condition
 	HAD_TOPIC,					/* ... and did not just pass through the pipeline in this transaction */
 	HAS_SENT_ROWS,				/* ... that no unfinished snapshot will send again */
 	HAS_COPIED_ROWS,			/* ... and the pipeline makes snapshots */
-	HAS_SENT_KEYS,				/* the table has rows, and the topic may have any of them */
+	HAS_SENT_KEYS,				/* the table has rows or stale keys, and the topic may have any of them */
 	HAS_RECORDS					/* the topic has; a table without rows may have lost them meanwhile */
 } Condition;
 
@@ -179,7 +179,7 @@ holds(Condition condition, const TkSentTable *table)
 		case HAS_COPIED_ROWS:
 			return has_rows(table) && table->options->snapshot && has_finished_snapshot(table);
 		case HAS_SENT_KEYS:
-			return has_rows(table) && (has_finished_snapshot(table) || has_records(table));
+			return tk_has_any_keys(table->d, table->relid) && (has_finished_snapshot(table) || has_records(table));
 		case HAS_RECORDS:
 			return has_records(table);
 	}

@@ -19,6 +19,7 @@
 #include "records/value/mask.h"
 #include "server/catalog/gate.h"
 #include "server/catalog/journal.h"
+#include "server/catalog/warnings.h"
 #include "server/oids.h"
 #include "server/options/option_values.h"
 #include "server/pg_compat.h"
@@ -123,6 +124,12 @@ tk_sends_any_rows(const TkDefinition *d, Oid relid)
 			return true;
 	}
 	return false;
+}
+
+bool
+tk_has_any_keys(const TkDefinition *d, Oid relid)
+{
+	return tk_sends_any_rows(d, relid) || tk_has_stale_keys(d, relid);
 }
 
 typedef struct Probe

@@ -43,6 +43,9 @@ extern List *tk_sent_leaves(const TkSentTable *table);
 /* Has any of them rows? */
 extern bool tk_sends_any_rows(const TkDefinition *d, Oid relid);
 
+/* The same, or has an empty table left keys in its topic, say by TRUNCATE? */
+extern bool tk_has_any_keys(const TkDefinition *d, Oid relid);
+
 /* Has the table itself any rows, also ones that open transactions are inserting or deleting?  True in doubt. */
 extern bool tk_has_rows(Oid relid);
 

@@ -68,6 +68,27 @@ foreach my $variant (@variants[ 0 .. by_tier(3, 4) ])
 }
 
 #
+# A table that is emptied before it gets a new key has left keys of the old form too.
+#
+foreach my $case (
+	[ renamed => 'ALTER TABLE %s RENAME a TO id' ],
+	[ option  => q(SELECT kafka.set_table('%s', '%1$s', '{"key": ["a", "b"]}')) ])
+{
+	$name = "rekey_emptied_$case->[0]";
+	query($node, <<"SQL");
+CREATE TABLE $name (a int PRIMARY KEY, b int); ALTER TABLE $name REPLICA IDENTITY FULL;
+INSERT INTO $name VALUES (1, 1), (2, 1);
+SQL
+	create_pipeline($node, $name, tables => [$name], options => { topic_partitions => 1, envelope => 'plain' });
+	query($node, "TRUNCATE $name");
+	query($node, sprintf $case->[1], $name);
+	repair($node, $name, $name, delete_stale => 1);
+	is(replay(2) . warning_kinds($node, $name), 'delete delete; 0 keys',
+		"$case->[0]: the keys of an emptied table are deleted after it has got a new key");
+	drop();
+}
+
+#
 # A key as a string that has lost a field: Struct{a=1,b=2} could also be the key of a row whose a is "1,b=2".
 #
 foreach my $type (qw(int text))

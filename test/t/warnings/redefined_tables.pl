@@ -207,4 +207,11 @@ foreach my $sql ('TRUNCATE emptied', map { "ALTER TABLE emptied SET $_" } qw(UNL
 like(kinds_of($node, 'by_persistence', 'emptied', 'streaming'), qr/^(truncated )?unlogged$/,
 	'an empty table that is unlogged for a while keeps a warning of the keys in its topic');
 
+query($node, 'CREATE TABLE joined (id int PRIMARY KEY); INSERT INTO joined VALUES (1)');
+create_pipeline($node, 'by_pattern',
+	options => { include => 'public\.joined', topic_config => { 'cleanup.policy' => 'compact' } });
+query($node, 'TRUNCATE joined');
+query($node, 'ALTER TABLE joined SET UNLOGGED');
+is(kinds_of($node, 'by_pattern', 'joined'), 'unlogged', '... also if it leaves its pipeline by that');
+
 done_testing();
