@@ -10,6 +10,7 @@
 
 #include "access/xact.h"
 #include "access/xlog.h"
+#include "catalog/pg_class.h"
 #include "catalog/pg_collation.h"
 #include "catalog/pg_type.h"
 #include "executor/spi.h"
@@ -473,9 +474,21 @@ tk_rename_in_hints(const TkDefinition *d, Oid table, const char *old_name)
 	}
 }
 
+/* A table that becomes logged again may return to its publication by itself, and then the warning must be there. */
+static bool
+is_still_unlogged(const TkRow *row)
+{
+	Datum		table = tk_get_value(row, "table");
+
+	return has_kind(row, TK_WARNING_BIT(TK_WARNING_UNLOGGED)) && SearchSysCacheExists1(RELOID, table) &&
+		get_rel_persistence(DatumGetObjectId(table)) == RELPERSISTENCE_UNLOGGED;
+}
+
 static bool
 outlasts_table(const TkRow *row)
 {
+	if (is_still_unlogged(row))
+		return true;
 	if (has_kind(row, TK_WARNING_BIT(TK_WARNING_NOT_SENT)))
 		return SearchSysCacheExists1(RELOID, tk_get_value(row, "member"));
 	if (has_kind(row, tk_kinds_with_remedy(TK_REMEDY_DELETE_STALE)))

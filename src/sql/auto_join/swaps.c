@@ -100,13 +100,18 @@ was_child(const TkDefinition *d, const TkTouched *table)
 	return OidIsValid(tk_sending_parent(d->pipeline_id, table->relid));
 }
 
-/* Did the table have a topic?  The DROP of a partition is reported as a change of its root (eventless.h). */
+/*
+ * Did the table have a topic?  The DROP of a partition is reported as a change of its root (eventless.h).  An unlogged
+ * table counts for as long as a warning says that it has left keys there.
+ */
 static bool
 was_sent(const TkDefinition *d, const TkTouched *table)
 {
 	const Publication *publication;
 
-	if (!table->logged || was_child(d, table))
+	if (!table->logged)
+		return tk_has_stale_keys(d, table->relid);
+	if (was_child(d, table))
 		return false;
 	for (int i = 0; d->publication == NULL && i < TK_OPERATIONS; i++)
 	{
@@ -384,7 +389,7 @@ take_over(const Pipeline *p, Oid relid, const TkVacated *vacated, bool created)
 			tk_warn_of_refusal(d, relid, BY_NAME, refusal);
 		else
 			warn_of_stranger(d, relid, vacated);
-		if (d->publication != NULL)
+		if (d->publication != NULL && get_rel_persistence(relid) == RELPERSISTENCE_PERMANENT)
 			tk_occupy_name(d, relid);
 		return;
 	}
@@ -421,7 +426,10 @@ is_sent_with_root(const TkDefinition *d, Oid relid)
 	return result;
 }
 
-/* arrived: it has a new name.  A table that had to wait, say for its key, is tried again after each ALTER TABLE. */
+/*
+ * arrived: it has a new name, or has become logged.  A table that had to wait, say for its key, is tried again after
+ * each ALTER TABLE.
+ */
 static void
 follow_arrival(const Pipeline *p, const TkTouched *table, bool arrived)
 {
@@ -487,6 +495,13 @@ tk_follow_waiting_tables(const TkDefinition *d)
  * A command
  * ----------------------------------------------------------------
  */
+
+static bool
+has_become_logged(const TkTouched *table)
+{
+	return !table->created && !table->dropped && !table->logged &&
+		get_rel_persistence(table->relid) == RELPERSISTENCE_PERMANENT;
+}
 
 /* A child that a function has created and filled is left to the worker, because the stream has sent its rows. */
 static bool
@@ -580,11 +595,10 @@ follow_pipeline(const TkDefinition *d, const List *touched)
 
 		if (!table->dropped)
 		{
-			follow_arrival(&p, table, !tk_has_kept_name(table));
+			follow_arrival(&p, table, !tk_has_kept_name(table) || has_become_logged(table));
 			tk_check_expected(d, list_make1_oid(table->relid));
 		}
-		if (!table->created && !table->dropped && !table->logged &&
-			get_rel_persistence(table->relid) == RELPERSISTENCE_PERMANENT)
+		if (has_become_logged(table))
 			tk_warn_of_uncopied(d, table->relid);
 		if (is_born_below(table))
 		{

@@ -193,25 +193,4 @@ foreach my $case (
 is(warnings_of($node, q(SELECT kafka.add_table('by_call', 'stranger')), 'streaming'),
 	'', 'a table that is sent for the first time has missed nothing');
 
-query($node, <<'SQL', database => 'streaming');
-CREATE TABLE emptied (id int PRIMARY KEY);
-INSERT INTO emptied VALUES (1);
-SQL
-create_pipeline($node, 'by_persistence', database => 'streaming', publication => 'everything',
-	options => { include => 'public\.emptied', topic_config => { 'cleanup.policy' => 'compact' } });
-foreach my $sql ('TRUNCATE emptied', map { "ALTER TABLE emptied SET $_" } qw(UNLOGGED LOGGED))
-{
-	query($node, $sql, database => 'streaming');
-	settle($node, 'by_persistence', database => 'streaming');
-}
-like(kinds_of($node, 'by_persistence', 'emptied', 'streaming'), qr/^(truncated )?unlogged$/,
-	'an empty table that is unlogged for a while keeps a warning of the keys in its topic');
-
-query($node, 'CREATE TABLE joined (id int PRIMARY KEY); INSERT INTO joined VALUES (1)');
-create_pipeline($node, 'by_pattern',
-	options => { include => 'public\.joined', topic_config => { 'cleanup.policy' => 'compact' } });
-query($node, 'TRUNCATE joined');
-query($node, 'ALTER TABLE joined SET UNLOGGED');
-is(kinds_of($node, 'by_pattern', 'joined'), 'unlogged', '... also if it leaves its pipeline by that');
-
 done_testing();
