@@ -53,7 +53,7 @@ foreach my $table (@tables)
 query($node, 'CREATE UNLOGGED TABLE loaded (id int PRIMARY KEY); INSERT INTO loaded VALUES (1)');
 query($node, 'ALTER TABLE loaded SET LOGGED');
 settle($node, $_) foreach sort keys %pipelines;
-is(query($node, 'SELECT pipeline, kind FROM kafka.warnings'), '', 'a new table that is loaded unlogged gets no warning');
+is(query($node, 'SELECT pipeline, kind FROM kafka.warnings'), '', 'a new table that is loaded unlogged has none');
 
 $node->stop;
 done_testing();
