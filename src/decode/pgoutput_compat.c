@@ -18,6 +18,7 @@
  */
 #include "postgres.h"
 
+#include "access/htup_details.h"
 #include "catalog/partition.h"
 #include "miscadmin.h"
 #include "utils/inval.h"
@@ -121,6 +122,20 @@ tk_refresh_pgoutput(Relation relation)
 	if (detached)
 		hide_detached(relid);
 	known->catalog = now;
+}
+
+/*
+ * The default of an added column is only in the table's descriptor.  Older versions of pgoutput read a tuple with a copy
+ * that lacks it, and would send NULL.
+ */
+HeapTuple
+tk_complete_for_pgoutput(HeapTuple tuple, Relation relation)
+{
+	TupleDesc	descriptor = RelationGetDescr(relation);
+
+	if (tuple == NULL || HeapTupleHeaderGetNatts(tuple->t_data) >= descriptor->natts)
+		return tuple;
+	return heap_expand_tuple(tuple, descriptor);
 }
 
 void

@@ -15,4 +15,7 @@ extern void tk_watch_catalog_for_pgoutput(void);
 /* Lets pgoutput see the table as it is.  To be called before pgoutput gets a change of it. */
 extern void tk_refresh_pgoutput(Relation relation);
 
+/* Returns the tuple with a value for each column that was added after it was written.  NULL stays NULL. */
+extern HeapTuple tk_complete_for_pgoutput(HeapTuple tuple, Relation relation);
+
 #endif							/* TK_PGOUTPUT_COMPAT_H */

@@ -349,8 +349,8 @@ tk_read_by_pgoutput(const TkTuples *tuples, int choice, TkReceiveChange receive)
 		{
 			change.action = tuples->operation == TK_INSERT ? REORDER_BUFFER_CHANGE_INSERT :
 				tuples->operation == TK_UPDATE ? REORDER_BUFFER_CHANGE_UPDATE : REORDER_BUFFER_CHANGE_DELETE;
-			change.data.tp.oldtuple = tk_wrap_tuple(passed.old);
-			change.data.tp.newtuple = tk_wrap_tuple(passed.new);
+			change.data.tp.oldtuple = tk_wrap_tuple(tk_complete_for_pgoutput(passed.old, relation));
+			change.data.tp.newtuple = tk_wrap_tuple(tk_complete_for_pgoutput(passed.new, relation));
 			pgoutput.change_cb(decoding, transaction, relation, &change);
 		}
 	}

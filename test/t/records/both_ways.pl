@@ -163,6 +163,25 @@ is(scalar @{ $copied->{"public.$_"} }, query($node, "SELECT count(*) FROM $_"), 
   foreach qw(plain whole root);
 is(scalar(grep { /"body":"shown"/ } @{ $copied->{'public.plain'} }), 1, 'a text ends at a NUL');
 
+# Rows that are older than a column with a default, in a partition whose columns have another order
+query($node, <<'SQL');
+CREATE TABLE widened (id int PRIMARY KEY, n int) PARTITION BY RANGE (id);
+CREATE TABLE turned (n int, id int PRIMARY KEY);
+ALTER TABLE widened ATTACH PARTITION turned DEFAULT;
+ALTER TABLE widened REPLICA IDENTITY FULL;
+ALTER TABLE turned REPLICA IDENTITY FULL;
+INSERT INTO widened VALUES (1, 1);
+ALTER TABLE widened ADD added int DEFAULT 7;
+SQL
+my %widened = (tables => ['widened'], options => { topic_partitions => 1 });
+create_pipeline($node, 'bw_wide', %widened);
+create_twin($node, 'bw_wide', %widened);
+query($node, 'UPDATE widened SET n = 2');
+all_sent($node, $_) foreach 'bw_wide', twin_of('bw_wide');
+$records{bw_wide} = same_records('bw_wide');
+is(count_records('bw_wide', 'public.widened', qr/"$_":\{"id":1,"n":1,"added":7\}/), 1, "$_ has the default")
+  foreach qw(after before);
+
 # Publications that were changed by hand disagree about the columns. With a row filter pgoutput must cope with that, too.
 SKIP: {
 	skip 'column lists came with PostgreSQL 15', 3 if $version < 150000;
