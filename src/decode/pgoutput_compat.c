@@ -125,8 +125,8 @@ tk_refresh_pgoutput(Relation relation)
 }
 
 /*
- * The default of an added column is only in the table's descriptor.  Older versions of pgoutput read a tuple with a copy
- * that lacks it, and would send NULL.
+ * The default of an added column is only in the table's descriptor.  Older versions of pgoutput read a tuple with a
+ * copy that lacks it, and would send NULL.
  */
 HeapTuple
 tk_complete_for_pgoutput(HeapTuple tuple, Relation relation)
