@@ -22,8 +22,8 @@ our @EXPORT = qw(test_application);
 my $programs = abs_path(dirname(__FILE__)) . '/../../applications';
 my %options = (include => 'public\..*', follow => 'name', auto_repair => 'all', set_replica_identity => \1);
 
-# No repair ends these, and they don't say that a topic differs from a table with a key.
-my $lasting_kinds = q('no_key', 'table_gone');
+# No repair ends these, and they don't say that a topic differs from a sent table with a key.
+my $lasting_kinds = q('no_key', 'table_gone', 'unlogged');
 
 sub ask { my ($app, $sql) = @_; return query($app->{node}, $sql, database => $app->{name}); }
 sub ask_list { my ($app, $sql) = @_; return split /\n/, ask($app, $sql); }
@@ -134,6 +134,9 @@ sub compare_tables
 	is(join(' ', grep { $warned{$_} !~ /replaced/ } sort keys %keeps), '', 'those with stale keys have one');
 	is(join(' ', map { $_->{name} } grep { !$_->{has_key} && $_->{kinds} !~ /no_key/ } @tables),
 		'', 'so have those without a key');
+	is_deeply(
+		[ ask_list($app, q(SELECT "table"::text COLLATE "C" FROM kafka.warnings WHERE kind = 'unlogged' ORDER BY 1)) ],
+		$app->{unlogged} // [], '... and exactly those that were sent until they became unlogged');
 	return;
 }
 
