@@ -193,4 +193,18 @@ foreach my $case (
 is(warnings_of($node, q(SELECT kafka.add_table('by_call', 'stranger')), 'streaming'),
 	'', 'a table that is sent for the first time has missed nothing');
 
+query($node, <<'SQL', database => 'streaming');
+CREATE TABLE emptied (id int PRIMARY KEY);
+INSERT INTO emptied VALUES (1);
+SQL
+create_pipeline($node, 'by_persistence', database => 'streaming', publication => 'everything',
+	options => { include => 'public\.emptied', topic_config => { 'cleanup.policy' => 'compact' } });
+foreach my $sql ('TRUNCATE emptied', map { "ALTER TABLE emptied SET $_" } qw(UNLOGGED LOGGED))
+{
+	query($node, $sql, database => 'streaming');
+	settle($node, 'by_persistence', database => 'streaming');
+}
+like(kinds_of($node, 'by_persistence', 'emptied', 'streaming'), qr/^(truncated )?unlogged$/,
+	'an empty table that is unlogged for a while keeps a warning of the keys in its topic');
+
 done_testing();

@@ -14,7 +14,7 @@ my $unlog = 'ALTER TABLE @ SET UNLOGGED';
 my $log = 'ALTER TABLE @ SET LOGGED';
 my @reload = ('DROP TABLE @', 'CREATE UNLOGGED TABLE @ (id int PRIMARY KEY, n int)', 'INSERT INTO @ VALUES (2, 2)');
 
-# The commands before SET LOGGED, the warning after it under FOR ALL TABLES, and the result of a repair
+# The commands before SET LOGGED, the warning after it under FOR ALL TABLES, and the number of stale keys
 my %cases = (
 	indexed => [ [ $unlog, 'DELETE FROM @ WHERE id = 1', 'CREATE INDEX ON @ (n)' ], 'unlogged', 1 ],
 	emptied => [ [ 'TRUNCATE @', $unlog ], 'unlogged', 2 ],
