@@ -138,10 +138,15 @@ def damage_records(scenarios):
     return results
 
 
-def write_story(*statements):
+PARTITIONS = """ PARTITION BY LIST (id);
+CREATE TABLE p3 PARTITION OF t FOR VALUES IN (3);
+CREATE TABLE others PARTITION OF t DEFAULT"""
+
+
+def write_story(*statements, partitioned=False):
     """The statements come when Kafka has the table's first rows."""
-    steps = [Step(0, "CREATE TABLE t (id integer PRIMARY KEY, v bigint NOT NULL, n integer)",
-                  facts={"options": {}, "index": ["id"], "layout": "one table"}),
+    steps = [Step(0, "CREATE TABLE t (id integer PRIMARY KEY, v bigint NOT NULL, n integer)" + PARTITIONS * partitioned,
+                  facts={"options": {}, "index": ["id"], "layout": "partitions" if partitioned else "one table"}),
              Step(0, "INSERT INTO t VALUES (1, 1000, 1), (2, 2000, 2)", facts={"first": ("t", {})})]
     return steps + [Step(2, sql, facts=facts) for sql, facts in statements]
 
@@ -149,6 +154,7 @@ def write_story(*statements):
 DISMISS = ("SELECT kafka.dismiss_warnings('$pipeline', 't')", {})
 TRUNCATE = ("TRUNCATE t", {"warns": ["truncated"]})
 REWRITE = ("ALTER TABLE t ALTER n TYPE bigint USING n + 1", {"warns": ["rewritten"]})
+UNLOGGED_ROW = ("ALTER TABLE p3 SET UNLOGGED; INSERT INTO t VALUES (3, 3000, 3)", {"warns": ["partition_not_sent"]})
 
 # What each is about, the kinds of failures that it must have, and its steps
 STORIES = [
@@ -174,4 +180,10 @@ REPAIRED_STORIES = [
     ("a repair that is not declared", {"needless repair", "twice"}, write_story((REWRITE[0], {}))),
     ("a repair that deletes an only copy", {"only copy"},
      write_story(("TRUNCATE t", TRUNCATE[1] | {"only_copies": {("t", 1000)}}))),
+    ("a row in a partition that became unlogged while it was empty", set(),
+     write_story(UNLOGGED_ROW, partitioned=True)),
+    ("such a row after SET LOGGED", set(),
+     write_story(UNLOGGED_ROW, ("ALTER TABLE p3 SET LOGGED", {"repeats": True}), partitioned=True)),
+    ("a rewrite that is not repaired beside such a row", {"unmended"},
+     write_story(("BEGIN", {}), REWRITE, DISMISS, ("COMMIT", {}), UNLOGGED_ROW, partitioned=True)),
 ]

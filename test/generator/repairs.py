@@ -30,6 +30,13 @@ def read_versions(scenario):
     return {int(version) for version, in rows}
 
 
+def read_unlogged_rows(scenario):
+    """Returns their numbers. A partition that became unlogged while it was empty has no warning to be taken up."""
+    rows = scenario.round.main.query(f"SELECT v / 1000 FROM {scenario.schema}.{scenario.table} WHERE tableoid IN "
+                                     "(SELECT oid FROM pg_class WHERE relpersistence = 'u')")
+    return {int(number) for number, in rows}
+
+
 def note_loss(scenario, cause, before):
     """Notes the rows that a migration has taken out of the table, and of which the topic now has the only copy."""
     numbers = {version // 1000 for version in read_versions(scenario)}
@@ -58,7 +65,9 @@ class Expectation:
     @functools.cached_property
     def table(self):
         """Returns the rows that are sent."""
-        return compare.read_table(self.scenario, only=self.scenario["layout"] == "inheritance")
+        rows = compare.read_table(self.scenario, only=self.scenario["layout"] == "inheritance")
+        unsent = read_unlogged_rows(self.scenario)
+        return {number: row for number, row in rows.items() if number not in unsent}
 
     def list_reasons_to_skip(self):
         obstacle = verification.find_obstacle(self.scenario, self.table)
