@@ -216,7 +216,10 @@ tk_renew_own_requests(const TkDefinition *d, Oid relid)
 		2, {INT4OID, OIDOID}, NULL} \
 }
 
-/* The bounds hold only if nothing else has published the table since. */
+/*
+ * The bounds hold only if nothing else has published the table since.  One that was empty needs no snapshot even if it has
+ * got or lost its replica identity: the stream has all of its inserts, and withheld changes get a warning.
+ */
 static void
 join_locked(const TkDefinition *d, TkSnapshot *snapshot, TkSnapshotEvent *event)
 {
@@ -225,9 +228,11 @@ join_locked(const TkDefinition *d, TkSnapshot *snapshot, TkSnapshotEvent *event)
 	tk_find_publishers(d, snapshot->table, &publishers);
 	if (event->repetition == TK_REPEAT_NONE && snapshot->state != TK_SNAPSHOT_NONE && event->bounds.last_row != 0)
 		event->repetition = TK_REPEAT_AWAY;
-	if (tk_same_publishers((Datum) event->bounds.publishers, publishers.sent) &&
-		((event->bounds.last_row == 0 && tk_file_of_table(snapshot->table) == event->bounds.file &&
-		  tk_end_snapshot(d, snapshot, TK_ON_BORN, publishers.published)) || tk_change_snapshot(d, snapshot, event)))
+	if (event->bounds.last_row == 0 && tk_file_of_table(snapshot->table) == event->bounds.file &&
+		tk_same_but_withheld(d, (Datum) event->bounds.publishers, publishers.sent) &&
+		tk_end_snapshot(d, snapshot, TK_ON_BORN, publishers.published))
+		return;
+	if (tk_same_publishers((Datum) event->bounds.publishers, publishers.sent) && tk_change_snapshot(d, snapshot, event))
 		return;
 	tk_request_joined(d, snapshot->table, event->repetition != TK_REPEAT_NONE ? event->repetition : TK_REPEAT_WRITERS);
 }

@@ -568,6 +568,36 @@ tk_count_publishers(Datum publishers)
 	return ArrayGetNItems(ARR_NDIM(array), ARR_DIMS(array));
 }
 
+/* Returns the ids, and their number up to where the last one begins to repeat. */
+static int
+count_without_repeats(Datum publishers, const TransactionId **xids)
+{
+	ArrayType  *array = DatumGetArrayTypeP(publishers);
+	int			n = tk_count_publishers(PointerGetDatum(array));
+
+	*xids = (const TransactionId *) ARR_DATA_PTR(array);
+	while (n > 1 && (*xids)[n - 1] == (*xids)[n - 2])
+		n--;
+	return n;
+}
+
+/* With patterns, each further operation repeats the last id, which is that of the inserts. */
+bool
+tk_same_but_withheld(const TkDefinition *d, Datum a, Datum b)
+{
+	const TransactionId *first;
+	const TransactionId *second;
+	int			nfirst;
+	int			nsecond;
+
+	if (d->publication != NULL || d->patterns.include == NULL || DatumGetPointer(a) == NULL ||
+		DatumGetPointer(b) == NULL)
+		return tk_same_publishers(a, b);
+	nfirst = count_without_repeats(a, &first);
+	nsecond = count_without_repeats(b, &second);
+	return nfirst == nsecond && memcmp(first, second, nfirst * sizeof(TransactionId)) == 0;
+}
+
 bool
 tk_is_own_publisher(Datum publishers)
 {

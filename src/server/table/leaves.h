@@ -70,6 +70,9 @@ extern void tk_find_publishers(const TkDefinition *definition, Oid relid, TkPubl
 extern bool tk_same_publishers(Datum a, Datum b);
 extern int	tk_count_publishers(Datum publishers);
 
+/* The same for two of "sent", of which one may be from a time in which updates and deletes were withheld */
+extern bool tk_same_but_withheld(const TkDefinition *definition, Datum a, Datum b);
+
 /* Is the current transaction among them? */
 extern bool tk_is_own_publisher(Datum publishers);
 

@@ -233,11 +233,11 @@ may_have_lost_changes(const TkSentTable *table, Oid leaf)
 	const TkNote *note = tk_find_note(TK_NOTE_WITHHELD, leaf, (Oid) table->d->pipeline_id);
 	TkPublishers publishers;
 
-	if (note != NULL)
-		return tk_is_written_here(leaf) &&
-			(!pgstat_track_counts || *(const int64 *) note->payload != count_changed_rows(leaf));
 	tk_find_publishers(table->d, leaf, &publishers);
-	return !tk_is_own_publisher(publishers.published) && tk_has_had_rows(leaf);
+	if (note == NULL && !tk_is_own_publisher(publishers.published))
+		return tk_has_had_rows(leaf);
+	return tk_is_written_here(leaf) &&
+		(!pgstat_track_counts || count_changed_rows(leaf) != (note != NULL ? *(const int64 *) note->payload : 0));
 }
 
 static void

@@ -116,6 +116,55 @@ SQL
 	gets('q', 'c1 u1', 'its rows are sent once');
 };
 
+subtest 'a new partition gets or loses its identity before the pipeline has noticed it' => sub {
+	my $while_paused = sub {
+		query($node, "CALL kafka.pause('$_')") foreach qw(withheld withheld_too);
+		query($node, $_[0]);
+		query($node, "CALL kafka.resume('$_')") foreach qw(withheld withheld_too);
+	};
+
+	query($node, 'CREATE TABLE r (id int NOT NULL, n int) PARTITION BY LIST (id)');
+	$while_paused->(<<'SQL');
+CREATE TABLE r_1 PARTITION OF r FOR VALUES IN (1);
+ALTER TABLE r_1 ADD PRIMARY KEY (id);
+INSERT INTO r VALUES (1); UPDATE r SET n = 1;
+SQL
+	gets('r', 'c1 u1', 'in a later transaction: its rows are sent once');
+	$while_paused->(<<'SQL');
+BEGIN;
+CREATE TABLE r_2 PARTITION OF r FOR VALUES IN (2);
+INSERT INTO r VALUES (2);
+ALTER TABLE r_2 ADD PRIMARY KEY (id);
+COMMIT;
+SQL
+	gets('r', 'c2', 'so they are if it was filled first');
+	$while_paused->(<<'SQL');
+CREATE TABLE r_3 PARTITION OF r (PRIMARY KEY (id)) FOR VALUES IN (3);
+ALTER TABLE r_3 REPLICA IDENTITY NOTHING;
+INSERT INTO r VALUES (3);
+SQL
+	gets('r', 'c3', '... or loses its identity');
+	unlike(kinds_of($node, 'withheld', 'r'), qr/redefined/, 'nothing was lost');
+
+	# The root is withheld already, because of the last partition.
+	foreach my $case ([ 4, 'BEGIN', 'COMMIT', 'in the same transaction' ], [ 5, '', '', 'in another one' ])
+	{
+		my ($id, $begin, $commit, $name) = @$case;
+
+		$while_paused->(<<"SQL");
+$begin;
+CREATE TABLE r_$id PARTITION OF r FOR VALUES IN ($id);
+INSERT INTO r VALUES ($id); DELETE FROM r_$id;
+ALTER TABLE r_$id ADD PRIMARY KEY (id);
+$commit;
+SQL
+		gets('r', "c$id", "a delete $name is withheld");
+		like(kinds_of($node, 'withheld', 'r'), qr/redefined/, '... with a warning');
+		query($node, q(SELECT kafka.dismiss_warnings('withheld', 'r', 'redefined')));
+		unlike(kinds_of($node, 'withheld', 'r'), qr/redefined/, '... until it is dismissed');
+	}
+};
+
 subtest 'the hints work as they stand' => sub {
 	my $hint = q(SELECT hint FROM kafka.warnings WHERE pipeline = 'withheld' AND "table" = 'h'::regclass AND kind =);
 
