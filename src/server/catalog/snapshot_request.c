@@ -217,8 +217,8 @@ tk_renew_own_requests(const TkDefinition *d, Oid relid)
 }
 
 /*
- * The bounds hold only if nothing else has published the table since.  One that was empty needs no snapshot even if it has
- * got or lost its replica identity: the stream has all of its inserts, and withheld changes get a warning.
+ * The bounds hold only if nothing else has published the table since.  One that was empty needs no snapshot even if it
+ * has got or lost its replica identity: the stream has all of its inserts, and withheld changes get a warning.
  */
 static void
 join_locked(const TkDefinition *d, TkSnapshot *snapshot, TkSnapshotEvent *event)
