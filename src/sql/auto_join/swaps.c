@@ -321,19 +321,27 @@ warn_of_replacement(const Pipeline *p, Oid relid, const TkVacated *vacated, bool
 	tk_warn(p->d, &warning);
 }
 
+static const char *
+propose_adding(const TkDefinition *d, const char *table, const TkVacated *vacated)
+{
+	if (d->publication != NULL)
+		return psprintf("Use ALTER PUBLICATION %s ADD TABLE %s.", quote_identifier(d->publication), table);
+	if (JB_ROOT_COUNT(vacated->options) > 0)
+		return "Call kafka.add_table() with the options that its predecessor had, "
+			"or set the pipeline's option follow to \"name\".";
+	return psprintf("SELECT kafka.add_table(%s, %s), or set the pipeline's option follow to \"name\".",
+					quote_literal_cstr(d->name), quote_literal_cstr(table));
+}
+
 static void
 warn_of_stranger(const TkDefinition *d, Oid relid, const TkVacated *vacated)
 {
 	char	   *table = tk_qualified_name(relid);
+	const char *hint = propose_adding(d, table, vacated);
 
-	tk_warn_not_sent(d, relid, psprintf("table %s " BY_NAME ", but is not sent", table),
-					 d->publication != NULL ?
-					 psprintf("Use ALTER PUBLICATION %s ADD TABLE %s.", quote_identifier(d->publication), table) :
-					 JB_ROOT_COUNT(vacated->options) > 0 ?
-					 "Call kafka.add_table() with the options that its predecessor had, "
-					 "or set the pipeline's option follow to \"name\"." :
-					 psprintf("SELECT kafka.add_table(%s, %s), or set the pipeline's option follow to \"name\".",
-							  quote_literal_cstr(d->name), quote_literal_cstr(table)));
+	if (get_rel_persistence(relid) == RELPERSISTENCE_UNLOGGED)
+		hint = psprintf("ALTER TABLE %s SET LOGGED. If the warning stays: %s", table, hint);
+	tk_warn_not_sent(d, relid, psprintf("table %s " BY_NAME ", but is not sent", table), hint);
 }
 
 /* Are any rows of the table sent?  A user's publication may have only its partitions. */

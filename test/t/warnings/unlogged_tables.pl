@@ -55,5 +55,16 @@ query($node, 'ALTER TABLE loaded SET LOGGED');
 settle($node, $_) foreach sort keys %pipelines;
 is(query($node, 'SELECT pipeline, kind FROM kafka.warnings'), '', 'a new table that is loaded unlogged has none');
 
+query($node, q(CREATE TABLE hinted (id int PRIMARY KEY, n int); INSERT INTO hinted VALUES (1, 1)));
+create_pipeline($node, 'by_list', tables => ['hinted']);
+query($node, s/@/hinted/gr) foreach @reload;
+my $hint_of = q(SELECT hint FROM kafka.warnings WHERE kind = 'not_sent' AND pipeline =);
+like(query($node, "$hint_of '$_'"), qr/^ALTER TABLE public.hinted SET LOGGED\./, "$_: an unlogged successor's hint")
+  foreach qw(by_all by_pattern by_list);
+query($node, 'ALTER TABLE public.hinted SET LOGGED');
+is(query($node, q(SELECT pipeline FROM kafka.warnings WHERE kind = 'not_sent')), 'by_list', '... is enough for most');
+query($node, query($node, "$hint_of 'by_list'") =~ /(SELECT .*?\))/);
+is(query($node, "$hint_of 'by_list'"), '', '... and its second step for the rest');
+
 $node->stop;
 done_testing();
