@@ -393,6 +393,19 @@ tk_has_warnings(const TkDefinition *d, Oid table)
 		tk_find_row("warning", TK_CELLS(TK_OF_PIPELINE(d->pipeline_id), TK_CELL("table", ObjectIdGetDatum(table))));
 }
 
+bool
+tk_has_caused_warning(const TkDefinition *d, Oid member, uint64 kinds)
+{
+	ListCell   *lc;
+
+	foreach(lc, find_rows(d, "member", member))
+	{
+		if (has_kind(lfirst(lc), kinds))
+			return true;
+	}
+	return false;
+}
+
 /* A parent may have a row of another kind for each of thousands of partitions, so there each kind is looked up. */
 static List *
 find_rows_of_stale_keys(const TkDefinition *d, Oid table)

@@ -80,6 +80,9 @@ extern void tk_withdraw_warnings(const TkDefinition *d, Oid table, uint64 kinds,
 extern bool tk_has_warnings(const TkDefinition *d, Oid table);
 extern bool tk_has_stale_keys(const TkDefinition *d, Oid table);
 
+/* Has this table, partition or child caused a warning of one of these kinds? */
+extern bool tk_has_caused_warning(const TkDefinition *d, Oid member, uint64 kinds);
+
 /* Removes the warnings about keys in other topics than the one that the table has now. */
 extern void tk_settle_old_topics(const TkDefinition *d, Oid table);
 

@@ -581,7 +581,10 @@ count_without_repeats(Datum publishers, const TransactionId **xids)
 	return n;
 }
 
-/* With patterns, each further operation repeats the last id, which is that of the inserts. */
+/*
+ * With patterns, each further operation repeats the last id, which is that of the inserts.  So do the operations of new
+ * options, if the same transaction has chosen the earlier ones; but then it asks itself, before it commits.
+ */
 bool
 tk_same_but_withheld(const TkDefinition *d, Datum a, Datum b)
 {
@@ -591,7 +594,7 @@ tk_same_but_withheld(const TkDefinition *d, Datum a, Datum b)
 	int			nsecond;
 
 	if (d->publication != NULL || d->patterns.include == NULL || DatumGetPointer(a) == NULL ||
-		DatumGetPointer(b) == NULL)
+		DatumGetPointer(b) == NULL || tk_is_own_publisher(b))
 		return tk_same_publishers(a, b);
 	nfirst = count_without_repeats(a, &first);
 	nsecond = count_without_repeats(b, &second);

@@ -226,18 +226,30 @@ note_withheld(const TkDefinition *d, Oid leaf)
 	tk_note(TK_NOTE_WITHHELD, leaf, (Oid) d->pipeline_id, count);
 }
 
-/* Nobody else has written to a leaf that this transaction has both withheld and published again, or has attached. */
+/* What this transaction puts below a root that has left is withheld from the start. */
+static void
+note_arrivals(const TkDefinition *d, Oid relid)
+{
+	ListCell   *lc;
+
+	foreach(lc, tk_leaves_of(relid))
+	{
+		if (tk_find_note(TK_NOTE_WITHHELD, lfirst_oid(lc), (Oid) d->pipeline_id) == NULL &&
+			tk_is_own_publisher(tk_published_by(d, lfirst_oid(lc))))
+			note_withheld(d, lfirst_oid(lc));
+	}
+}
+
+/* Nobody else has written to a leaf that this transaction has both withheld and published again. */
 static bool
 may_have_lost_changes(const TkSentTable *table, Oid leaf)
 {
 	const TkNote *note = tk_find_note(TK_NOTE_WITHHELD, leaf, (Oid) table->d->pipeline_id);
-	TkPublishers publishers;
 
-	tk_find_publishers(table->d, leaf, &publishers);
-	if (note == NULL && !tk_is_own_publisher(publishers.published))
+	if (note == NULL)
 		return tk_has_had_rows(leaf);
 	return tk_is_written_here(leaf) &&
-		(!pgstat_track_counts || count_changed_rows(leaf) != (note != NULL ? *(const int64 *) note->payload : 0));
+		(!pgstat_track_counts || *(const int64 *) note->payload != count_changed_rows(leaf));
 }
 
 static void
@@ -311,9 +323,13 @@ tk_fit_publications(const TkDefinition *d, const List *changed)
 		{
 			int			operations = tk_published_operations(d, lfirst_oid(lc));
 
-			if ((operations & TK_OP_INSERT) != 0 &&
-				((operations & TK_OPS_WITH_OLD_ROW) == 0 || find_leaves(d, lfirst_oid(lc), lfirst_oid(each), false) != NIL))
-				roots = lappend_oid(roots, lfirst_oid(lc));
+			if ((operations & TK_OP_INSERT) == 0)
+				continue;
+			if ((operations & TK_OPS_WITH_OLD_ROW) == 0)
+				note_arrivals(d, lfirst_oid(each));
+			else if (find_leaves(d, lfirst_oid(lc), lfirst_oid(each), false) == NIL)
+				continue;
+			roots = lappend_oid(roots, lfirst_oid(lc));
 		}
 	}
 	foreach(lc, tk_find_sent_tables(d, tk_make_oid_set(roots)))

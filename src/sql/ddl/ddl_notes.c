@@ -301,7 +301,7 @@ note_moves(const List *moves)
 		foreach(lc, tk_tables_below(list_make1_oid(move->relid)))
 		{
 			if ((is_logged_leaf(lfirst_oid(lc)) && tk_has_rows(lfirst_oid(lc))) ||
-				(!attached && is_unlogged_leaf(lfirst_oid(lc))))
+				(!attached && (is_unlogged_leaf(lfirst_oid(lc)) || tk_has_withheld_deletes(lfirst_oid(lc)))))
 				note_event(attached ? TK_DIFF_ATTACHED : TK_DIFF_DETACHED, lfirst_oid(lc),
 						   move->other);
 		}

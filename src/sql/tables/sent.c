@@ -5,16 +5,19 @@
 #include "postgres.h"
 
 #include "access/genam.h"
+#include "access/htup_details.h"
 #include "access/relation.h"
 #include "access/xact.h"
 #include "catalog/pg_class.h"
 #include "parser/scansup.h"
 #include "storage/bufmgr.h"
 #include "storage/lmgr.h"
+#include "storage/smgr.h"
 #include "utils/builtins.h"
 #include "utils/lsyscache.h"
 #include "utils/rel.h"
 #include "utils/snapmgr.h"
+#include "utils/syscache.h"
 
 #include "records/value/mask.h"
 #include "server/catalog/gate.h"
@@ -126,10 +129,58 @@ tk_sends_any_rows(const TkDefinition *d, Oid relid)
 	return false;
 }
 
+static bool
+has_full_identity(Oid relid)
+{
+	HeapTuple	class = SearchSysCache1(RELOID, ObjectIdGetDatum(relid));
+	bool		full;
+
+	if (!HeapTupleIsValid(class))
+		return false;
+	full = ((Form_pg_class) GETSTRUCT(class))->relreplident == REPLICA_IDENTITY_FULL;
+	ReleaseSysCache(class);
+	return full;
+}
+
+/*
+ * May the topic have rows that the leaf has lost while its deletes were withheld?  Its warning tells, because DROP has
+ * removed its indexes and memberships before it comes to the table.  A table without a key may well log its old rows.
+ */
+static bool
+has_withheld_deletes(const TkDefinition *d, Oid leaf)
+{
+	return d->publication == NULL && d->patterns.include != NULL &&
+		(tk_has_caused_warning(d, leaf, TK_WARNING_BIT(TK_WARNING_KEY_NOT_LOGGED)) ||
+		 (tk_has_caused_warning(d, leaf, TK_WARNING_BIT(TK_WARNING_NO_KEY)) && !has_full_identity(leaf))) &&
+		tk_has_had_rows(leaf);
+}
+
+bool
+tk_has_withheld_deletes(Oid leaf)
+{
+	ListCell   *lc;
+
+	foreach(lc, tk_definitions_at_home())
+	{
+		if (has_withheld_deletes(lfirst(lc), leaf))
+			return true;
+	}
+	return false;
+}
+
 bool
 tk_has_any_keys(const TkDefinition *d, Oid relid)
 {
-	return tk_sends_any_rows(d, relid) || tk_has_stale_keys(d, relid);
+	ListCell   *lc;
+
+	if (tk_sends_any_rows(d, relid) || tk_has_stale_keys(d, relid))
+		return true;
+	foreach(lc, tk_sent_leaves_of(d, relid))
+	{
+		if (has_withheld_deletes(d, lfirst_oid(lc)))
+			return true;
+	}
+	return false;
 }
 
 typedef struct Probe
@@ -194,10 +245,12 @@ tk_has_rows(Oid relid)
 	return probe_table(relid, has_visible_row) || tk_is_compressed(relid);
 }
 
+/* If VACUUM has cut off all blocks, it has left a free space map. */
 static bool
 has_used_file(Relation rel)
 {
-	return RelationGetNumberOfBlocks(rel) > 0 || rel->rd_rel->relfilenode != RelationGetRelid(rel);
+	return RelationGetNumberOfBlocks(rel) > 0 || rel->rd_rel->relfilenode != RelationGetRelid(rel) ||
+		smgrexists(RelationGetSmgr(rel), FSM_FORKNUM);
 }
 
 bool
@@ -254,7 +307,8 @@ tk_is_sent_by_any(Oid relid)
 bool
 tk_has_sent_rows(Oid relid)
 {
-	return tk_is_sent_by_any(relid) && (tk_may_be_compressed(relid) || tk_has_rows(relid));
+	return tk_is_sent_by_any(relid) &&
+		(tk_may_be_compressed(relid) || tk_has_rows(relid) || tk_has_withheld_deletes(relid));
 }
 
 bool

@@ -43,7 +43,7 @@ extern List *tk_sent_leaves(const TkSentTable *table);
 /* Has any of them rows? */
 extern bool tk_sends_any_rows(const TkDefinition *d, Oid relid);
 
-/* The same, or has an empty table left keys in its topic, say by TRUNCATE? */
+/* The same, or has an empty table left keys in its topic, say by TRUNCATE or by withheld deletes? */
 extern bool tk_has_any_keys(const TkDefinition *d, Oid relid);
 
 /* Has the table itself any rows, also ones that open transactions are inserting or deleting?  True in doubt. */
@@ -52,7 +52,10 @@ extern bool tk_has_rows(Oid relid);
 /* Does any pipeline send the table or one above it, or has it until this command?  Needs no SPI. */
 extern bool tk_is_sent_by_any(Oid relid);
 
-/* tk_has_rows() for hooks, which must not read the tables that no pipeline sends */
+/* May it have lost rows while a pipeline did not get its deletes (sql/auto_join/withheld.c)? */
+extern bool tk_has_withheld_deletes(Oid leaf);
+
+/* Has it rows, or lost some by withheld deletes?  For hooks, which must not read tables that no pipeline sends. */
 extern bool tk_has_sent_rows(Oid relid);
 
 /* Has the table a column list without this column? */

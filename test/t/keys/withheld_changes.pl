@@ -163,6 +163,55 @@ SQL
 		query($node, q(SELECT kafka.dismiss_warnings('withheld', 'r', 'redefined')));
 		unlike(kinds_of($node, 'withheld', 'r'), qr/redefined/, '... until it is dismissed');
 	}
+
+	$while_paused->(<<'SQL');
+BEGIN;
+CREATE TABLE aside.r_6 (LIKE r); INSERT INTO aside.r_6 VALUES (6); UPDATE aside.r_6 SET n = 1;
+ALTER TABLE r ATTACH PARTITION aside.r_6 FOR VALUES IN (6);
+ALTER TABLE aside.r_6 ADD PRIMARY KEY (id);
+COMMIT;
+SQL
+	gets('r', 'r6', 'a table is changed before it is attached');
+	unlike(kinds_of($node, 'withheld', 'r'), qr/redefined/, '... which is no withheld change');
+
+	my $set = q(SELECT kafka.set_table(p, 'u', '{"operations": %s}') FROM unnest('{withheld, withheld_too}'::name[]) p);
+	query($node, 'CREATE TABLE u (id int PRIMARY KEY) PARTITION BY LIST (id)');
+	$while_paused->(sprintf <<"SQL", '["update", "delete"]', 'null');
+BEGIN;
+$set; CREATE TABLE u_1 PARTITION OF u DEFAULT; INSERT INTO u VALUES (1); $set;
+COMMIT;
+SQL
+	gets('u', 'r1', 'new operations still need a snapshot');
+};
+
+subtest 'a table that is emptied meanwhile leaves its keys in the topic' => sub {
+	my %ends = (
+		vacuumed => [ 'ALTER TABLE @ REPLICA IDENTITY DEFAULT', 'redefined' ],
+		dropped  => [ 'DROP TABLE @', 'table_gone' ],
+		unlogged => [ 'ALTER TABLE @ SET UNLOGGED', 'unlogged' ],
+		retired  => [ 'DROP TABLE @', 'partition_removed', 1 ],
+		detached => [ 'ALTER TABLE @_root DETACH PARTITION @', 'partition_removed', 1 ]);
+
+	foreach my $table (sort keys %ends)
+	{
+		my ($end, $kind, $partition) = @{ $ends{$table} };
+		my $root = $partition ? "${table}_root" : $table;
+
+		query($node, "CREATE TABLE $root (id int PRIMARY KEY)"
+			  . ($partition ? " PARTITION BY LIST (id); CREATE TABLE $table PARTITION OF $root DEFAULT" : ''));
+		query($node, "INSERT INTO $root VALUES (1); ALTER TABLE $table REPLICA IDENTITY NOTHING; DELETE FROM $table");
+		gets($root, 'c1', "$table: the delete is withheld");
+		wait_until { query($node, "VACUUM $table; SELECT pg_relation_size('$table') = 0") eq 't' } 'an empty file';
+		query($node, $end =~ s/@/$table/gr);
+		like(query($node, "SELECT kind FROM kafka.warnings WHERE pipeline = 'withheld' AND reason ~ 'public.$root'"),
+			qr/$kind/, "... and there is a warning $kind");
+	}
+
+	query($node, 'CREATE TABLE unused (id int PRIMARY KEY); ALTER TABLE unused REPLICA IDENTITY NOTHING');
+	query($node, 'VACUUM ANALYZE unused; ALTER TABLE unused REPLICA IDENTITY DEFAULT');
+	is(kinds_of($node, 'withheld', 'unused'), '', 'one that never had rows gets none');
+	query($node, 'INSERT INTO unused VALUES (1); DELETE FROM unused');
+	is(warnings_of($node, 'DROP TABLE unused'), '', 'nor does one whose deletes were sent');
 };
 
 subtest 'the hints work as they stand' => sub {
