@@ -17,6 +17,7 @@
 #include "server/catalog/gate.h"
 #include "server/catalog/journal.h"
 #include "server/catalog/members.h"
+#include "server/catalog/snapshot_request.h"
 #include "server/catalog/snapshot_state.h"
 #include "server/catalog/warnings.h"
 #include "server/oids.h"
@@ -117,19 +118,24 @@ warn_of_short_absence(const TkDefinition *d, const Publishing *before, Oid relid
 		tk_warn_of_absence(table);
 }
 
-/* Does the worker know the leaf, other than as a part of a former root?  That took more rows of the catalogs. */
+/*
+ * Does the worker know the leaf, or has it still to be told, other than as a part of a former root?  That took more
+ * rows of the catalogs.
+ */
 static bool
 is_known_to_worker(const TkDefinition *d, Oid leaf)
 {
 	const TkSnapshot *snapshot = tk_load_snapshot(d, leaf);
+	bool		noticed = snapshot->state != TK_SNAPSHOT_NONE;
+	Datum		earlier = noticed ? (Datum) snapshot->bounds.publishers : tk_find_earlier_publishers(d, leaf);
 	TkPublishers now;
 
-	if (snapshot->state == TK_SNAPSHOT_NONE)
-		return false;
-	if (snapshot->bounds.publishers == 0 || !tk_publication(d->publication_oid)->pubviaroot)
+	if (earlier == 0)
+		return noticed;
+	if (!tk_publication(d->publication_oid)->pubviaroot)
 		return true;
 	tk_find_publishers(d, leaf, &now);
-	return tk_count_publishers((Datum) snapshot->bounds.publishers) <=
+	return tk_count_publishers(earlier) <=
 		tk_count_publishers(snapshot->state == TK_SNAPSHOT_DONE ? now.published : now.sent);
 }
 

@@ -207,4 +207,22 @@ foreach my $sql ('TRUNCATE emptied', map { "ALTER TABLE emptied SET $_" } qw(UNL
 like(kinds_of($node, 'by_persistence', 'emptied', 'streaming'), qr/^(truncated )?unlogged$/,
 	'an empty table that is unlogged for a while keeps a warning of the keys in its topic');
 
+query($node, <<'SQL', database => 'streaming');
+CREATE TABLE fickle (id int PRIMARY KEY);
+CREATE PUBLICATION fickle;
+SQL
+create_pipeline($node, 'unnoticed', database => 'streaming', publication => 'fickle');
+query($node, <<'SQL', database => 'streaming');
+CALL kafka.pause('unnoticed');
+ALTER PUBLICATION fickle ADD TABLE fickle;
+INSERT INTO fickle VALUES (1);
+SQL
+is(kinds_of($node, 'unnoticed', 'fickle', 'streaming'), '', 'a table joins during a pause');
+query($node, <<'SQL', database => 'streaming');
+ALTER PUBLICATION fickle DROP TABLE fickle;
+DELETE FROM fickle;
+ALTER PUBLICATION fickle ADD TABLE fickle;
+SQL
+is(kinds_of($node, 'unnoticed', 'fickle', 'streaming'), 'replaced', '... and is away before its first record');
+
 done_testing();
