@@ -125,6 +125,7 @@ class Consumer:
             if numbers and earlier and not numbers & earlier and "field_names" in ENABLED:
                 self.differ("field", f"the field {field} has become the column {columns[0].name}")
             self.field_columns[field] = numbers & earlier or numbers
+            meanings[field] = [column for column in columns if column.number in self.field_columns[field]]
         return meanings
 
     def read_row(self, image, unavailable=()):

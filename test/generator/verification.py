@@ -65,6 +65,9 @@ def find_fault(scenario, found):
         return "the table has no result"
     table = {} if scenario["outbox"] else compare.read_table(scenario, only=scenario["layout"] == "inheritance")
     obstacle = "an outbox" if scenario["outbox"] else find_obstacle(scenario, table)
+    # The new topic of a renamed table is created with its first record.
+    if "renamed" in dict(scenario.warnings) and not scenario.events and "does not exist" in (found["reason"] or ""):
+        obstacle = "no topic"
     if obstacle or found["result"] == "no verdict":
         return None if obstacle and found["result"] == "no verdict" else f"the obstacle is {obstacle}"
     counts, expected = {name: int(found[name]) for name in COUNTS}, count_keys(scenario, table)
