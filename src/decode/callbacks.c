@@ -145,6 +145,8 @@ change_row(LogicalDecodingContext *ctx, ReorderBufferTXN * txn, Relation relatio
 		.new = tk_unwrap_tuple(change->data.tp.newtuple)
 	};
 
+	if (tuples.left_out)
+		tk_doubt_key_holders(relation, tuples.operation);
 	if (updates || !tuples.left_out)
 		tk_decode_row(&tuples);
 }
@@ -174,7 +176,10 @@ truncate_tables(LogicalDecodingContext *ctx, ReorderBufferTXN * txn, int nrelati
 	List	   *truncated = NIL;
 
 	for (int i = 0; i < nrelations; i++)
+	{
 		tk_settle_missing_values(RelationGetRelid(relations[i]));
+		tk_doubt_key_holders(relations[i], TK_TRUNCATE);
+	}
 	if (has_unwanted_origin(txn, change))
 		return;
 	if (has_origin(txn, change) && !tk_is_skipped(&id))
@@ -188,9 +193,7 @@ truncate_tables(LogicalDecodingContext *ctx, ReorderBufferTXN * txn, int nrelati
 		Oid			relid = RelationGetRelid(relations[i]);
 
 		/* After TRUNCATE ONLY a record would make consumers forget the children's rows.  The session has warned. */
-		if (tk_has_children_beyond(tk_pipeline->definition->pipeline_id, relid, truncated))
-			tk_truncate_key_holders(relid);
-		else
+		if (!tk_has_children_beyond(tk_pipeline->definition->pipeline_id, relid, truncated))
 			tk_decode_row(&tuples);
 	}
 	list_free(truncated);

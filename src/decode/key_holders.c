@@ -11,7 +11,8 @@
  *
  *	- A row comes to a key and leaves it again.  The WAL doesn't tell whether an older row holds the key too, so the
  *	  table is asked (key_probe.c).
- *	- The holder was forgotten, because the versions needed too much memory, or DDL changed their table.
+ *	- The holder was forgotten, because the versions needed too much memory, DDL changed their table, or a change that
+ *	  isn't sent may have ended one of them.
  *
  * The versions follow from the transaction's WAL, and last until its end.  After a crash the transaction is read again.
  */
@@ -155,9 +156,10 @@ enter_slot(uint64 hash)
 }
 
 void
-tk_truncate_key_holders(Oid relid)
+tk_doubt_key_holders(Relation leaf, TkOperation operation)
 {
-	if (slots != NULL && slots_lookup(slots, hash_bytes_uint32_extended(relid, OF_LEAF)) != NULL)
+	if (slots != NULL && operation != TK_INSERT &&
+		slots_lookup(slots, hash_bytes_uint32_extended(RelationGetRelid(leaf), OF_LEAF)) != NULL)
 		forget_holders();
 }
 
@@ -382,7 +384,8 @@ warn_of_unknown_holder(const TkTable *table, const TkTuples *tuples, Key *key)
 	const char *cause;
 
 	if (forgotten != NULL && !bloom_lacks_element(forgotten, (unsigned char *) &key->hash, sizeof(key->hash)))
-		cause = "a transaction that was very large, or altered the table, deleted a key that it had written";
+		cause = "a transaction that was very large, altered the table or wasn't sent whole deleted a key that it had "
+			"written";
 	else if (!key->vacated && table->key_risks->uniqueness == TK_UNIQUE_AT_COMMIT && tk_may_have_key(table, tuples))
 		cause = "a transaction gave a row a deferrable key and took it away again, which another row may hold";
 	else

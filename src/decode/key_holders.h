@@ -15,8 +15,8 @@
  */
 extern bool tk_track_key(const TkTable *table, const TkTuples *tuples, const TkChange *change, TkChange *holder);
 
-/* The transaction has truncated this table. */
-extern void tk_truncate_key_holders(Oid relid);
+/* Notes a TRUNCATE, or a change that isn't sent.  A row that it may have ended must not come again. */
+extern void tk_doubt_key_holders(Relation leaf, TkOperation operation);
 
 /* The transaction has ended. */
 extern void tk_reset_key_holders(void);
