@@ -146,7 +146,7 @@ change_row(LogicalDecodingContext *ctx, ReorderBufferTXN * txn, Relation relatio
 	};
 
 	if (tuples.left_out)
-		tk_doubt_key_holders(relation, tuples.operation);
+		tk_doubt_key_holders(&tuples);
 	if (updates || !tuples.left_out)
 		tk_decode_row(&tuples);
 }
@@ -177,8 +177,10 @@ truncate_tables(LogicalDecodingContext *ctx, ReorderBufferTXN * txn, int nrelati
 
 	for (int i = 0; i < nrelations; i++)
 	{
+		TkTuples	tuples = {.relation = relations[i],.operation = TK_TRUNCATE};
+
 		tk_settle_missing_values(RelationGetRelid(relations[i]));
-		tk_doubt_key_holders(relations[i], TK_TRUNCATE);
+		tk_doubt_key_holders(&tuples);
 	}
 	if (has_unwanted_origin(txn, change))
 		return;

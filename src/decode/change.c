@@ -245,9 +245,8 @@ decode_row(TkTuples *tuples)
 		return;
 	if (unlikely(tuples->may_move || table->holds_batches) && tk_follow_compression(table, tuples))
 		return;
+	tk_review_key_holders(table);
 	sent = is_sent(table, tuples);
-	if (!sent)
-		tk_doubt_key_holders(tuples->relation, tuples->operation);
 	if (sent && unlikely(is_contested_event(table, tuples)) && tk_was_event_sent(table, tuples))
 		return;
 
@@ -321,7 +320,7 @@ give_up_row(const TkTuples *tuples, const ErrorData *error)
 	const char *column = tk_blame_column(tuples, error->sqlerrcode);
 
 	tk_extend_retry_mode();
-	tk_doubt_key_holders(tuples->relation, tuples->operation);
+	tk_doubt_key_holders(tuples);
 	tk_copy_text(message, sizeof(message), tk_mask_error(error));
 	(void) tk_try_decoding(try_key, &remains);
 	begin_emitting();
@@ -363,7 +362,7 @@ tk_decode_row(TkTuples *tuples)
 	tk_refresh_masks();
 	if (unlikely(tk_is_skipped(&tuples->id)))
 	{
-		tk_doubt_key_holders(tuples->relation, tuples->operation);
+		tk_doubt_key_holders(tuples);
 		if (tk_pass_skipped(&tuples->id))
 			tk_warn_of_left_out(RelationGetRelid(tuples->relation), tuples->new == NULL || tuples->old != NULL,
 								"it was skipped");

@@ -143,8 +143,9 @@ hash_type(uint64 hash, const TkType *type)
 }
 
 static void
-hash_shapes(const TkRelation *relation, TkKeyRisks *risks)
+hash_shapes(const TkRelation *relation, Relation leaf, TkKeyRisks *risks)
 {
+	risks->leaf_shape = leaf->rd_rel->relfilenode;
 	for (int i = 0; i < relation->ncolumns; i++)
 	{
 		const TkColumn *column = &relation->columns[i];
@@ -191,7 +192,7 @@ tk_find_key_risks(const TkRelation *relation, Relation root, Relation leaf, int 
 		(risks.uniqueness == TK_UNIQUE_AT_COMMIT || tk_pipeline->options->resend_shared_keys);
 	if (risks.unlogged == NULL && risks.unplaced == NULL && !risks.inexact && !risks.shared)
 		return NULL;
-	hash_shapes(relation, &risks);
+	hash_shapes(relation, leaf, &risks);
 	return memcpy(palloc(sizeof(TkKeyRisks)), &risks, sizeof(TkKeyRisks));
 }
 

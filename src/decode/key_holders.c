@@ -11,8 +11,8 @@
  *
  *	- A row comes to a key and leaves it again.  The WAL doesn't tell whether an older row holds the key too, so the
  *	  table is asked (key_probe.c).
- *	- The holder was forgotten, because the versions needed too much memory, DDL changed their table, or a change that
- *	  isn't sent may have ended one of them.
+ *	- The holder was forgotten, because the versions needed too much memory, or because one of its leaf may have ended
+ *	  unseen: by DDL, under another definition of the pipeline, or by a change that isn't sent.
  *
  * The versions follow from the transaction's WAL, and last until its end.  After a crash the transaction is read again.
  */
@@ -47,22 +47,32 @@ enum
 	OF_KEY = 1, OF_ROW, OF_ROOT, OF_LEAF
 };
 
-/* A version of a row that the transaction has written, and not deleted or updated since */
-typedef struct Version
-{
-	dlist_node	node;			/* in Key.holders */
-	struct Version *twin;		/* an earlier one with the same logged values */
-	Oid			leaf;
-	bool		frozen;			/* COPY FREEZE has written it */
-	TkValue		values[FLEXIBLE_ARRAY_MEMBER];	/* the elements and bytes of the values follow */
-} Version;
-
 typedef struct Key
 {
 	uint64		hash;
 	dlist_head	holders;		/* of Version, the oldest first */
 	bool		vacated;		/* a row has left that held it before the transaction */
 } Key;
+
+typedef struct Leaf
+{
+	uint64		shape;
+	dlist_head	versions;
+	bool		frozen;			/* COPY FREEZE has written one of them */
+} Leaf;
+
+/* A version of a row that the transaction has written, and not deleted or updated since */
+typedef struct Version
+{
+	dlist_node	node;			/* in Key.holders */
+	dlist_node	in_leaf;		/* in Leaf.versions */
+	Key		   *key;
+	uint64		hash;
+	struct Version *twin;		/* an earlier one with the same logged values */
+	Oid			leaf;
+	bool		frozen;			/* COPY FREEZE has written it */
+	TkValue		values[FLEXIBLE_ARRAY_MEMBER];	/* the elements and bytes of the values follow */
+} Version;
 
 /* Entries are found by a hash of 64 bits alone.  Among a million, two have the same hash with a probability of 3e-8. */
 typedef struct Slot
@@ -73,7 +83,8 @@ typedef struct Slot
 	{
 		Key		   *key;
 		Version    *version;
-		uint64		shape;
+		Leaf	   *leaf;
+		uint64		shape;		/* of a root */
 	}			of;
 } Slot;
 
@@ -116,10 +127,8 @@ tk_reset_key_holders(void)
 }
 
 static void
-forget_holders(void)
+note_forgotten(Key *key)
 {
-	ListCell   *lc;
-
 	if (forgotten == NULL)
 	{
 		MemoryContext caller = MemoryContextSwitchTo(tk_pipeline->context);
@@ -127,14 +136,37 @@ forget_holders(void)
 		forgotten = bloom_create(FORGOTTEN_KEYS, FORGOTTEN_KB, 0);
 		MemoryContextSwitchTo(caller);
 	}
+	bloom_add_element(forgotten, (unsigned char *) &key->hash, sizeof(key->hash));
+}
+
+static void
+forget_holders(void)
+{
+	ListCell   *lc;
+
 	foreach(lc, keys)
 	{
 		Key		   *key = (Key *) lfirst(lc);
 
 		if (!dlist_is_empty(&key->holders))
-			bloom_add_element(forgotten, (unsigned char *) &key->hash, sizeof(key->hash));
+			note_forgotten(key);
 	}
 	clear_slots();
+}
+
+static void
+forget_versions(Leaf *leaf)
+{
+	while (!dlist_is_empty(&leaf->versions))
+	{
+		Version    *version = dlist_head_element(Version, in_leaf, &leaf->versions);
+
+		note_forgotten(version->key);
+		(void) slots_delete(slots, version->hash);
+		dlist_delete(&version->node);
+		dlist_delete(&version->in_leaf);
+		pfree(version);
+	}
 }
 
 /* A new slot has zeros. */
@@ -155,31 +187,58 @@ enter_slot(uint64 hash)
 	return slot;
 }
 
-void
-tk_doubt_key_holders(Relation leaf, TkOperation operation)
+/* Returns NULL if no change of it is remembered. */
+static inline Leaf *
+find_leaf(Oid relid)
 {
-	if (slots != NULL && operation != TK_INSERT &&
-		slots_lookup(slots, hash_bytes_uint32_extended(RelationGetRelid(leaf), OF_LEAF)) != NULL)
-		forget_holders();
+	Slot	   *slot = slots != NULL ? slots_lookup(slots, hash_bytes_uint32_extended(relid, OF_LEAF)) : NULL;
+
+	return slot != NULL ? slot->of.leaf : NULL;
 }
 
-/* Notes the shape of a table.  Returns false if it had another one. */
-static bool
-keeps_shape(Oid relid, int seed, uint64 shape)
+/* Versions can't be compared with rows of another shape, and another filter may hide their ends. */
+static void
+reshape_leaf(Leaf *leaf, const TkTable *table)
 {
-	Slot	   *slot = enter_slot(hash_bytes_uint32_extended(relid, seed));
+	const TkKeyRisks *risks = table->key_risks;
+	uint64		shape = risks != NULL && risks->shared ? hash_combine64(risks->leaf_shape, table->filter_hash) : 0;
+
+	if (leaf->shape != shape)
+		forget_versions(leaf);
+	leaf->shape = shape;
+}
+
+static Leaf *
+enter_leaf(const TkTable *table)
+{
+	Slot	   *slot = enter_slot(hash_bytes_uint32_extended(table->relid, OF_LEAF));
+
+	if (slot->of.leaf == NULL)
+	{
+		slot->of.leaf = MemoryContextAllocZero(context, sizeof(Leaf));
+		dlist_init(&slot->of.leaf->versions);
+	}
+	return slot->of.leaf;
+}
+
+void
+tk_review_key_holders(const TkTable *table)
+{
+	Leaf	   *leaf = find_leaf(table->relid);
+
+	if (leaf != NULL)
+		reshape_leaf(leaf, table);
+}
+
+/* Notes the shape of the root.  Returns false if it had another one, so that its versions can't be sent any more. */
+static bool
+keeps_root_shape(const TkTable *table)
+{
+	Slot	   *slot = enter_slot(hash_bytes_uint32_extended(table->relation->relid, OF_ROOT));
 
 	if (slot->of.shape == 0)
-		slot->of.shape = shape;
-	return slot->of.shape == shape;
-}
-
-/* Versions can neither be compared with rows of another shape, nor be sent by their description. */
-static bool
-keeps_shapes(const TkTable *table)
-{
-	return keeps_shape(table->relation->relid, OF_ROOT, table->key_risks->root_shape) &&
-		keeps_shape(table->relid, OF_LEAF, table->key_risks->leaf_shape);
+		slot->of.shape = table->key_risks->root_shape;
+	return slot->of.shape == table->key_risks->root_shape;
 }
 
 static inline bool
@@ -297,7 +356,7 @@ copy_values(TkValue *copies, const TkValue *values, uint32 n)
 }
 
 static void
-add_version(const TkTable *table, const TkValue *values, bool frozen)
+add_version(const TkTable *table, Leaf *leaf, const TkValue *values, bool frozen)
 {
 	int			n = table->relation->ncolumns;
 	Version    *version = MemoryContextAllocHuge(context, offsetof(Version, values) + measure_values(values, n));
@@ -306,41 +365,54 @@ add_version(const TkTable *table, const TkValue *values, bool frozen)
 	(void) copy_values(version->values, values, n);
 	version->leaf = table->relid;
 	version->frozen = frozen;
-	dlist_push_tail(&enter_key(table->relation, values)->holders, &version->node);
-	slot = enter_slot(hash_row(table, values));
+	version->key = enter_key(table->relation, values);
+	version->hash = hash_row(table, values);
+	dlist_push_tail(&version->key->holders, &version->node);
+	dlist_push_tail(&leaf->versions, &version->in_leaf);
+	leaf->frozen |= frozen;
+	slot = enter_slot(version->hash);
 	version->twin = slot->of.version;
 	slot->of.version = version;
 }
 
 /*
- * Tells whether the old row of a change can be this version, which has the same values.
+ * Tells whether the old row of a change can be a version, that is, one that the transaction has written.
  *
  * With REPLICA IDENTITY FULL two rows can be equal in all columns, but the WAL has the flags of the old row's header.
  * A transaction that updates or deletes its own row gives it a combo command id.  The flags are those from before the
  * DELETE if the row had TOASTed values; then only a hint bit can tell.  COPY FREEZE sets that bit in new rows too.
  */
 static bool
-can_be_version(const TkTuples *tuples, const TkChange *change, const Version *version)
+can_be_version(const TkTuples *tuples, bool frozen)
 {
 	uint16		flags;
 
-	if (change->old_kind != 'O')
+	if (tuples->old == NULL || tk_old_kind(tuples) != 'O')
 		return true;
 	flags = tuples->old->t_data->t_infomask;
 	if ((flags & HEAP_XMIN_COMMITTED) != 0)
-		return (flags & HEAP_XMIN_INVALID) != 0 && version->frozen;
+		return (flags & HEAP_XMIN_INVALID) != 0 && frozen;
 	return (flags & HEAP_COMBOCID) != 0 ||
 		(tuples->operation == TK_DELETE && ((flags & HEAP_XMAX_INVALID) != 0 || HEAP_XMAX_IS_LOCKED_ONLY(flags)));
 }
 
+void
+tk_doubt_key_holders(const TkTuples *tuples)
+{
+	Leaf	   *leaf = find_leaf(RelationGetRelid(tuples->relation));
+
+	if (leaf != NULL && tuples->operation != TK_INSERT && can_be_version(tuples, leaf->frozen))
+		forget_versions(leaf);
+}
+
 /* Notes that the old row has left its key.  Returns its version for the caller to free; NULL: it is an older row. */
 static Version *
-remove_version(const TkTable *table, const TkTuples *tuples, const TkChange *change, const TkValue *values, Key *key)
+remove_version(const TkTable *table, const TkTuples *tuples, const TkValue *values, Key *key)
 {
 	Slot	   *slot = slots_lookup(slots, hash_row(table, values));
 	Version    *version = slot != NULL ? slot->of.version : NULL;
 
-	if (version == NULL || !can_be_version(tuples, change, version))
+	if (version == NULL || !can_be_version(tuples, version->frozen))
 	{
 		key->vacated = true;
 		return NULL;
@@ -349,6 +421,7 @@ remove_version(const TkTable *table, const TkTuples *tuples, const TkChange *cha
 	if (version->twin == NULL)
 		slots_delete_item(slots, slot);
 	dlist_delete(&version->node);
+	dlist_delete(&version->in_leaf);
 	return version;
 }
 
@@ -434,13 +507,16 @@ bool
 tk_track_key(const TkTable *table, const TkTuples *tuples, const TkChange *change, TkChange *holder)
 {
 	Version    *previous = NULL;
+	Leaf	   *leaf;
 	bool		repeats = false;
 
 	Assert(table->key_risks->shared && change->relation == table->relation);
 	if (tuples->id.op == 'r' || change->operation == TK_TRUNCATE)
 		return false;
-	while (!keeps_shapes(table))
+	while (!keeps_root_shape(table))
 		forget_holders();
+	leaf = enter_leaf(table);
+	reshape_leaf(leaf, table);
 
 	if (change->operation != TK_INSERT)
 	{
@@ -449,7 +525,7 @@ tk_track_key(const TkTable *table, const TkTuples *tuples, const TkChange *chang
 		Key		   *key = enter_key(table->relation, old);
 		bool		deletes = change->operation == TK_DELETE || tk_row_key_changed(change);
 
-		previous = remove_version(table, tuples, change, old, key);
+		previous = remove_version(table, tuples, old, key);
 		repeats = deletes && !dlist_is_empty(&key->holders);
 		if (repeats)
 			repeat_holder(table, tuples, change, dlist_tail_element(Version, node, &key->holders), holder);
@@ -457,7 +533,7 @@ tk_track_key(const TkTable *table, const TkTuples *tuples, const TkChange *chang
 			warn_of_unknown_holder(table, tuples, key);
 	}
 	if (change->operation != TK_DELETE)
-		add_version(table, complete_new_row(table, tuples, change, previous),
+		add_version(table, leaf, complete_new_row(table, tuples, change, previous),
 					HeapTupleHeaderXminFrozen(tuples->new->t_data));
 	if (previous != NULL)
 		pfree(previous);

@@ -11,6 +11,7 @@
 
 #include "catalog/partition.h"
 #include "catalog/pg_publication.h"
+#include "common/hashfn.h"
 #include "utils/lsyscache.h"
 #include "utils/rel.h"
 
@@ -111,13 +112,17 @@ find_selection(const List *publications, Relation relation, TkPublished *publish
 		const Publication *publication = (const Publication *) lfirst(lc);
 		int2vector *list = tk_column_list(published->root, publication->oid);
 		Bitmapset  *columns = tk_published_columns(relation, publication, list);
+		const char *filter = tk_row_filter(published->root, publication->oid);
 
 		/* PostgreSQL 15 may take a list of all columns for something else than no list. */
 		if (foreach_current_index(lc) > 0 && (listed != (list != NULL) || !bms_equal(columns, published->columns)))
 			published->disagree = true;
 		listed = list != NULL;
 		published->columns = columns;
-		published->filtered |= tk_row_filter(published->root, publication->oid) != NULL;
+		if (filter == NULL)
+			continue;
+		published->filtered = true;
+		published->filter_hash += hash_bytes((const unsigned char *) filter, (int) strlen(filter));
 	}
 	if (publications == NIL)
 		published->columns = tk_published_columns(relation, NULL, NULL);

@@ -212,6 +212,7 @@ describe_root(TkTable *table, Relation root, const TkPublished *published)
 	table->relation = relation;
 	table->added = added;
 	table->filtered = published->filtered;
+	table->filter_hash = published->filter_hash;
 	table->serial = ++serial;
 	table->readers = palloc0((relation->ncolumns + 1) * sizeof(TkDatumReader));
 	table->attributes = palloc((relation->ncolumns + 1) * sizeof(int));
@@ -300,6 +301,7 @@ describe_partition(Description *description, Relation partition, Relation root)
 	table->readers = shared->table.readers;
 	table->added = shared->table.added;
 	table->filtered = shared->table.filtered;
+	table->filter_hash = shared->table.filter_hash;
 	table->serial = shared->table.serial;
 	table->attributes = palloc((table->relation->ncolumns + 1) * sizeof(int));
 	for (int i = 0; i < table->relation->ncolumns; i++)

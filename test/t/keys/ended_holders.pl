@@ -1,5 +1,4 @@
-# A row comes again if another one deletes its key (exchanged_keys.pl). But it must not, if a change that wasn't sent has
-# ended it.
+# A row comes again if another one deletes its key (exchanged_keys.pl). But it must not, if it has ended unseen.
 use strict;
 use warnings;
 
@@ -62,12 +61,47 @@ is(list_versions('eh_skipped'), '1 deleted', '... by a change that was skipped')
 
 SKIP:
 {
-	skip 'rows can be chosen from PostgreSQL 15 on', 1 if query($node, 'SHOW server_version_num') < 150000;
+	skip 'rows can be chosen from PostgreSQL 15 on', 2 if query($node, 'SHOW server_version_num') < 150000;
 	begin_pipeline('eh_undecodable', undeliverable => 'dead_letter',
 		tables => { eh_undecodable => { where => 'note IS NULL OR parse_ident(note) IS NOT NULL' } });
 	write_around('eh_undecodable',
 		q(UPDATE eh_undecodable SET note = '- -'; UPDATE eh_undecodable SET version = 2, note = NULL));
-	is(list_versions('eh_undecodable'), '1 deleted', '... or by changes that have become dead letters');
+	is(list_versions('eh_undecodable'), '1 deleted', '... by changes that have become dead letters');
+
+	my $filter = sub { qq(SELECT kafka.set_table('eh_filter', 'eh_filter', '{"where": "id < $_[0]"}')) };
+	begin_pipeline('eh_filter');
+	query($node, $filter->(9));
+	write_around('eh_filter', $filter->(0) . '; UPDATE eh_filter SET version = 2;' . $filter->(9));
+	is(list_versions('eh_filter'), '1 deleted', 'another filter has hidden the update');
 }
+
+my $new_key = 'SET CONSTRAINTS ALL IMMEDIATE; ALTER TABLE eh_key DROP CONSTRAINT eh_key_pkey, ADD PRIMARY KEY (id)';
+begin_pipeline('eh_key');
+write_around('eh_key', "$new_key; UPDATE eh_key SET version = 2; $new_key DEFERRABLE");
+is(list_versions('eh_key'), '1 2 deleted', 'the key was always unique during the update');
+
+begin_pipeline('eh_rewrite');
+write_around('eh_rewrite', 'ALTER TABLE eh_rewrite ALTER version TYPE int USING 2');
+is(list_versions('eh_rewrite'), '1 deleted', 'a rewrite has changed the row');
+
+# Two rows exchange their keys around changes that are left out: of an older row, and of another table's new one.
+begin_pipeline('eh_kept', origin => 'none');
+query($node, <<'SQL');
+CREATE TABLE eh_other (LIKE eh_kept INCLUDING ALL);
+ALTER TABLE eh_other REPLICA IDENTITY FULL;
+SELECT kafka.add_table('eh_kept', 'eh_other');
+INSERT INTO eh_kept VALUES (1, 10), (2, 20), (3, 30);
+BEGIN;
+SET CONSTRAINTS ALL DEFERRED;
+INSERT INTO eh_other VALUES (1, 1);
+UPDATE eh_kept SET id = 2 WHERE version = 10;
+SELECT pg_replication_origin_session_setup('elsewhere');
+UPDATE eh_kept SET note = 'left out' WHERE id = 3;
+UPDATE eh_other SET version = 2;
+SELECT pg_replication_origin_session_reset();
+UPDATE eh_kept SET id = 1 WHERE version = 20;
+COMMIT;
+SQL
+is(list_versions('eh_kept'), '10 20 30 deleted 10 deleted 20 10', 'a row that is known to hold its key still comes again');
 
 done_testing();
