@@ -177,10 +177,8 @@ truncate_tables(LogicalDecodingContext *ctx, ReorderBufferTXN * txn, int nrelati
 
 	for (int i = 0; i < nrelations; i++)
 	{
-		TkTuples	tuples = {.relation = relations[i],.operation = TK_TRUNCATE};
-
 		tk_settle_missing_values(RelationGetRelid(relations[i]));
-		tk_doubt_key_holders(&tuples);
+		tk_forget_key_holders(RelationGetRelid(relations[i]));
 	}
 	if (has_unwanted_origin(txn, change))
 		return;

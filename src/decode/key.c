@@ -145,7 +145,7 @@ hash_type(uint64 hash, const TkType *type)
 static void
 hash_shapes(const TkRelation *relation, Relation leaf, TkKeyRisks *risks)
 {
-	risks->leaf_shape = leaf->rd_rel->relfilenode;
+	risks->leaf_shape = hash_combine64(relation->relid, leaf->rd_rel->relfilenode);
 	for (int i = 0; i < relation->ncolumns; i++)
 	{
 		const TkColumn *column = &relation->columns[i];

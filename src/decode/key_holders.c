@@ -230,6 +230,15 @@ tk_review_key_holders(const TkTable *table)
 		reshape_leaf(leaf, table);
 }
 
+void
+tk_forget_key_holders(Oid relid)
+{
+	Leaf	   *leaf = find_leaf(relid);
+
+	if (leaf != NULL)
+		forget_versions(leaf);
+}
+
 /* Notes the shape of the root.  Returns false if it had another one, so that its versions can't be sent any more. */
 static bool
 keeps_root_shape(const TkTable *table)

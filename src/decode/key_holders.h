@@ -18,8 +18,11 @@ extern bool tk_track_key(const TkTable *table, const TkTuples *tuples, const TkC
 /* To be called before each change.  The table may have another description now, under which its rows end unseen. */
 extern void tk_review_key_holders(const TkTable *table);
 
-/* Notes a TRUNCATE, or a change that is left out.  A row that it may have ended must not come again. */
+/* Notes a change that is left out.  A row that it may have ended must not come again. */
 extern void tk_doubt_key_holders(const TkTuples *tuples);
+
+/* Any row of this table may have ended. */
+extern void tk_forget_key_holders(Oid relid);
 
 /* The transaction has ended. */
 extern void tk_reset_key_holders(void);

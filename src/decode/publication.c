@@ -122,7 +122,7 @@ find_selection(const List *publications, Relation relation, TkPublished *publish
 		if (filter == NULL)
 			continue;
 		published->filtered = true;
-		published->filter_hash += hash_bytes((const unsigned char *) filter, (int) strlen(filter));
+		published->filter_hash = hash_bytes((const unsigned char *) filter, (int) strlen(filter));
 	}
 	if (publications == NIL)
 		published->columns = tk_published_columns(relation, NULL, NULL);

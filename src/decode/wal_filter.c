@@ -19,6 +19,7 @@
 #include "utils/hsearch.h"
 #include "utils/memutils.h"
 
+#include "decode/key_holders.h"
 #include "decode/relation.h"
 #include "decode/wal_filter.h"
 #include "decode/wal_guess.h"
@@ -217,5 +218,6 @@ tk_filter_verify(const TkDropped *dropped)
 	RelationClose(relation);
 	if (sent)
 		restart_unfiltered(dropped->file.number);
+	tk_forget_key_holders(relid);
 	return delivered ? dropped->rows : 0;
 }

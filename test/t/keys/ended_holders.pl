@@ -104,4 +104,54 @@ COMMIT;
 SQL
 is(list_versions('eh_kept'), '10 20 30 deleted 10 deleted 20 10', 'a row that is known to hold its key still comes again');
 
+# The two roots have their columns in different orders.
+query($node, <<'SQL');
+CREATE TABLE eh_first (id int NOT NULL, version int NOT NULL, note text, n bigint) PARTITION BY RANGE (version);
+CREATE TABLE eh_second (id int NOT NULL, version int NOT NULL, n bigint, note text) PARTITION BY RANGE (version);
+CREATE TABLE eh_leaf PARTITION OF eh_first (PRIMARY KEY (id, version)) DEFAULT;
+ALTER TABLE eh_leaf ALTER note SET STORAGE EXTERNAL;
+ALTER TABLE eh_first REPLICA IDENTITY FULL;
+ALTER TABLE eh_second REPLICA IDENTITY FULL;
+SQL
+create_pipeline($node, 'eh_second', tables => [qw(eh_first eh_second)], options => {
+		envelope => 'plain', snapshot => 'none', topic_partitions => 1,
+		tables   => { map { $_ => { key => ['id'] } } qw(eh_first eh_second) } });
+query($node, <<'SQL');
+BEGIN;
+INSERT INTO eh_first VALUES (1, 1, repeat('x', 9000), 4242);
+ALTER TABLE eh_first DETACH PARTITION eh_leaf;
+ALTER TABLE eh_second ATTACH PARTITION eh_leaf DEFAULT;
+UPDATE eh_second SET n = 7;
+INSERT INTO eh_second VALUES (1, 2);
+DELETE FROM eh_second WHERE version = 2;
+COMMIT;
+SQL
+is(list_versions('eh_second'), '1 2 deleted 1', 'a row comes again after its partition has got another root');
+is_deeply(value((consume('eh_second.public.eh_second'))[-1]), { id => 1, version => 1, n => 7, note => 'x' x 9000 },
+	'... with its values');
+
+# The changes of a large transaction are dropped early if their table seems unpublished, from its 32nd change on.
+query($node, <<'SQL');
+ALTER SYSTEM SET logical_decoding_work_mem = '64kB';
+SELECT pg_reload_conf();
+CREATE TABLE eh_filler (n int);
+CREATE TABLE eh_large (LIKE eh_kept INCLUDING ALL);
+ALTER TABLE eh_large REPLICA IDENTITY FULL;
+CREATE PUBLICATION eh_large FOR TABLE eh_large;
+SQL
+create_pipeline($node, 'eh_large', publication => 'eh_large',
+	options => { envelope => 'plain', snapshot => 'none', topic_partitions => 1 });
+my $writer = $node->background_psql('postgres');
+$writer->query_safe(<<'SQL');
+BEGIN;
+INSERT INTO eh_filler SELECT generate_series(1, 5000);
+INSERT INTO eh_large SELECT i, i FROM generate_series(1, 31) i;
+SQL
+query($node, 'ALTER PUBLICATION eh_large DROP TABLE eh_large');
+$writer->query_safe('UPDATE eh_large SET version = 32 WHERE id = 1');
+query($node, 'ALTER PUBLICATION eh_large ADD TABLE eh_large');
+$writer->query_safe('ALTER TABLE eh_filler ADD m int; DELETE FROM eh_large WHERE id = 1; COMMIT');
+$writer->quit;
+is(list_versions('eh_large'), join(' ', 1 .. 31, 'deleted'), 'a large transaction has updated an unpublished row');
+
 done_testing();
