@@ -444,6 +444,14 @@ find_sent_position(const TkDefinition *d)
 	return tk_refresh_copy(&copy, NULL) ? position : InvalidXLogRecPtr;
 }
 
+/* The pipeline passes the changes of an open transaction, such as this one, and sends them only after its commit. */
+static bool
+may_follow_unsent_changes(const TkDefinition *d, const TkRow *warning)
+{
+	return DatumGetTimestampTz(tk_get_value(warning, "latest")) >= GetCurrentTransactionStartTimestamp() ||
+		DatumGetLSN(tk_get_value(warning, "lsn")) > find_sent_position(d);
+}
+
 /* Changes that aren't sent yet go to the new topic.  If they are older than a warning, it holds there too. */
 void
 tk_settle_old_topics(const TkDefinition *d, Oid table)
@@ -457,7 +465,7 @@ tk_settle_old_topics(const TkDefinition *d, Oid table)
 
 		if (strcmp(tk_get_text(row, "topic"), TextDatumGetCString(topic)) == 0)
 			continue;
-		if (DatumGetLSN(tk_get_value(row, "lsn")) > find_sent_position(d))
+		if (may_follow_unsent_changes(d, row))
 		{
 			tk_pass_on_kept_keys(d, table, tk_get_text(row, "topic"), TextDatumGetCString(topic));
 			(void) tk_update_row(row, TK_CELLS(TK_CELL("topic", topic)));

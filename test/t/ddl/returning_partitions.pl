@@ -79,5 +79,17 @@ foreach my $i (0 .. $#cases)
 }
 like(verify($node, 'returning_copied', "c$_.t"), qr/^equal/, "with snapshots too: $cases[$_][0]") foreach 0, 4;
 
+# The pipeline passes the DETACH while its transaction is open. The rows from before it still go to the new topic.
+my $session = $node->background_psql('postgres');
+$session->query_safe("SET search_path = c1; BEGIN; INSERT INTO t VALUES (3, 3); $detach");
+query($node, 'INSERT INTO c2.t VALUES (3, 3)');
+all_sent($node, 'returning');
+$session->query_safe(q(SELECT kafka.set_table('returning', 't', '{"topic": "returning.late"}'); COMMIT));
+$session->quit;
+settle($node, 'returning');
+is(query($node, q(SELECT count(*) FROM kafka.warnings WHERE "table" = 'c1.t'::regclass AND kind = 'partition_removed')),
+	1, 'the warning passes to a topic that the table gets later in the transaction');
+like(verify($node, 'returning', 'c1.t'), qr/\b1 stale/, '… which has the stale key');
+
 $node->stop;
 done_testing();
