@@ -20,7 +20,7 @@ typedef struct TkKeyRisks
 	bool		shared;			/* two rows can hold a key at once, so key_holders.c follows the changes */
 	const bool *logged;			/* for each column, whether old rows have it */
 	uint64		root_shape;		/* a hash of the columns and their types */
-	uint64		leaf_shape;		/* a hash of its root and file, of the logged columns and of the key */
+	uint64		leaf_shape;		/* a hash of the leaf's root, file, logged columns and key */
 } TkKeyRisks;
 
 /*

@@ -11,8 +11,8 @@
  *
  *	- A row comes to a key and leaves it again.  The WAL doesn't tell whether an older row holds the key too, so the
  *	  table is asked (key_probe.c).
- *	- The holder was forgotten, because the versions needed too much memory, or because one of its leaf may have ended
- *	  unseen: by DDL, under another definition of the pipeline, or by a change that isn't sent.
+ *	- The holder was forgotten, because the versions needed too much memory, or because a version in its leaf may
+ *	  have ended unseen: by DDL, under another definition of the pipeline, or by a change that isn't sent.
  *
  * The versions follow from the transaction's WAL, and last until its end.  After a crash the transaction is read again.
  */
@@ -84,7 +84,7 @@ typedef struct Slot
 		Key		   *key;
 		Version    *version;
 		Leaf	   *leaf;
-		uint64		shape;		/* of a root */
+		uint64		shape;		/* a root has only its shape */
 	}			of;
 } Slot;
 
@@ -187,7 +187,7 @@ enter_slot(uint64 hash)
 	return slot;
 }
 
-/* Returns NULL if no change of it is remembered. */
+/* Returns the entry of a leaf, or NULL if no change of that leaf is remembered. */
 static inline Leaf *
 find_leaf(Oid relid)
 {
@@ -239,7 +239,7 @@ tk_forget_key_holders(Oid relid)
 		forget_versions(leaf);
 }
 
-/* Notes the shape of the root.  Returns false if it had another one, so that its versions can't be sent any more. */
+/* Notes the shape of the root.  Returns false if the root had another shape, whose versions can't be sent any more. */
 static bool
 keeps_root_shape(const TkTable *table)
 {

@@ -15,13 +15,13 @@
  */
 extern bool tk_track_key(const TkTable *table, const TkTuples *tuples, const TkChange *change, TkChange *holder);
 
-/* To be called before each change.  The table may have another description now, under which its rows end unseen. */
+/* Forgets the table's rows if its description has changed, because they may end unseen now.  Precedes each change. */
 extern void tk_review_key_holders(const TkTable *table);
 
 /* Notes a change that is left out.  A row that it may have ended must not come again. */
 extern void tk_doubt_key_holders(const TkTuples *tuples);
 
-/* Any row of this table may have ended. */
+/* Forgets the rows of this table, because any of them may have ended. */
 extern void tk_forget_key_holders(Oid relid);
 
 /* The transaction has ended. */

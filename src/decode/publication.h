@@ -24,7 +24,7 @@ typedef struct TkPublished
 	/* These are set only if the table is its own root. */
 	Bitmapset  *columns;		/* numbers of the published attributes */
 	bool		filtered;		/* there is a row filter */
-	uint32		filter_hash;
+	uint32		filter_hash;	/* this hash tells one row filter from another */
 	bool		disagree;		/* the publications differ in the columns, so each operation needs its own */
 } TkPublished;
 

@@ -27,7 +27,7 @@ typedef struct TkTable
 	TkDatumReader *readers;		/* one for each column of "relation" */
 	const Bitmapset *added;		/* numbers of the generated columns that are sent though they aren't published */
 	bool		filtered;		/* there is a row filter, which only pgoutput evaluates */
-	uint32		filter_hash;	/* differs for another one */
+	uint32		filter_hash;	/* this hash tells one row filter from another */
 	int		   *attributes;		/* for each column of "relation", its index in this table's tuples */
 	const TkKeyRisks *key_risks;	/* NULL: none */
 	uint64		serial;			/* changes whenever "relation" is replaced */
