@@ -48,6 +48,28 @@ rd_kafka_abort_transaction(rd_kafka_t *rk, int timeout_ms)
 	return result;
 }
 
+static TkProducer *stalled;
+static int	stall_ms;
+static int	asked_after_failure;
+
+/* Takes the place of librdkafka's function.  The broker hangs at the second call after a record of "stalled" fails. */
+rd_kafka_resp_err_t
+rd_kafka_metadata(rd_kafka_t *rk, int all, rd_kafka_topic_t *only, const struct rd_kafka_metadata **result,
+				  int timeout_ms)
+{
+	rd_kafka_resp_err_t (*real) (rd_kafka_t *, int, rd_kafka_topic_t *, const struct rd_kafka_metadata **, int);
+	pid_t		pid;
+
+	*(void **) &real = dlsym(RTLD_NEXT, "rd_kafka_metadata");
+	if (stalled == NULL || tk_producer_unacknowledged(stalled) > 0 || ++asked_after_failure != 2)
+		return real(rk, all, only, result, timeout_ms);
+	pid = (pid_t) unit_setting("BROKER_PID", 0);
+	suspend_process(pid);
+	CHECK_INT(real(rk, all, only, result, timeout_ms < stall_ms ? timeout_ms : stall_ms), RD_KAFKA_RESP_ERR__TIMED_OUT);
+	kill(pid, SIGCONT);
+	return timeout_ms > stall_ms ? real(rk, all, only, result, timeout_ms - stall_ms) : RD_KAFKA_RESP_ERR__TIMED_OUT;
+}
+
 static TkProducer *
 producer(const char *id)
 {
@@ -468,6 +490,37 @@ a_missing_topic_is_named(void)
 	OK(put(q, topic, "k", "v", &error));
 	CHECK_INT(tk_producer_flush(q, &wait, &error), TK_KAFKA_RETRY);
 	CHECK(tk_producer_destroy(q, true, PATIENT_MS));
+}
+
+static TkKafkaCause
+cause_with_stalled_broker(int ms)
+{
+	TkKafkaError error;
+	TkProducer *p;
+
+	properties[1].name = "topic.metadata.propagation.max.ms";
+	properties[1].value = "1000";
+	conf.nproperties = 2;
+	p = producer(name("tx-stalled"));
+	conf.nproperties = 1;
+	OK(tk_producer_begin(p, &error));
+	OK(put(p, name("stalled"), "k", "v", &error));
+	stalled = p;
+	stall_ms = ms;
+	asked_after_failure = 0;
+	CHECK_INT(tk_producer_flush(p, &patient, &error), TK_KAFKA_ABORT);
+	stalled = NULL;
+	CHECK(tk_producer_destroy(p, true, PATIENT_MS));
+	return error.cause;
+}
+
+static void
+silence_does_not_bring_a_topic_back(void)
+{
+	CHECK_INT(cause_with_stalled_broker(1000), TK_CAUSE_TOPIC_DELETED);
+
+	/* Without an answer nothing is certain, so the pipeline tries again. */
+	CHECK_INT(cause_with_stalled_broker(PATIENT_MS), TK_CAUSE_OTHER);
 }
 
 /* Uses clients of its own, so that the test's producer still believes in the topic. */
@@ -1031,6 +1084,7 @@ main(int argc, char **argv)
 	a_second_producer_of_the_same_id_fences_the_first();
 	the_newest_committed_position_is_read();
 	a_missing_topic_is_named();
+	silence_does_not_bring_a_topic_back();
 	a_record_names_the_deleted_topic_of_its_transaction();
 	a_late_description_is_not_that_of_the_next_transaction(pid);
 	a_record_that_is_too_large_is_named();

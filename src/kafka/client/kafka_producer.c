@@ -57,12 +57,14 @@
  * transaction's topics still exist, and wait ASK_MS for the answer.  A missing
  * topic may be created again at this moment, so it counts as deleted only
  * after ABSENCE_MS.  If a topic has too few partitions, the broker may not
- * know the new ones yet, but for no longer than FEWER_MS.
+ * know the new ones yet, but for no longer than FEWER_MS.  If a failed
+ * transaction waits for that verdict, a slow broker gets CONFIRM_MS to answer.
  */
 #define SILENCE_MS 1000
 #define ASK_MS 500
 #define ABSENCE_MS 10000
 #define FEWER_MS 3000
+#define CONFIRM_MS 5000
 
 /* The numbers of these requests in Kafka's protocol */
 #define ADD_PARTITIONS_TO_TXN 24
@@ -152,6 +154,7 @@ struct TkProducer
 	int64_t		heard_ms;		/* time when "heard" last changed; 0 = not in this transaction */
 	int64_t		absent_ms;		/* time since which a topic or partitions are missing; 0 = none are missing */
 	TkProducerTopic *absent;	/* a topic that was missing in this transaction */
+	bool		complete;		/* the latest answer lacked no topic and no partition */
 	TkProducerTopic *failed_topic;	/* topic of the first failed record */
 	int32_t		failed_partition;	/* and its partition */
 	const rd_kafka_topic_t *run;	/* The latest acknowledgements are for consecutive records of this topic, */
@@ -964,14 +967,14 @@ transaction_error(TkProducer *p, const char *where, TkKafkaError *error)
  * if a topic or partitions are missing.  Returns OK also if no broker answers.
  */
 static TkKafkaStatus
-ask_for_topics(TkProducer *p, TkKafkaError *error)
+ask_for_topics(TkProducer *p, int timeout_ms, TkKafkaError *error)
 {
 	const struct rd_kafka_metadata *metadata;
 	TkKafkaStatus status = TK_KAFKA_OK;
 	int			i;
 
 	/* This asks for all topics that the handle knows, in one request. */
-	if (rd_kafka_metadata(p->client.rk, 0, NULL, &metadata, ASK_MS) != 0)
+	if (rd_kafka_metadata(p->client.rk, 0, NULL, &metadata, timeout_ms) != 0)
 		return TK_KAFKA_OK;
 	for (i = 0; i < metadata->topic_cnt && status == TK_KAFKA_OK; i++)
 	{
@@ -998,13 +1001,14 @@ ask_for_topics(TkProducer *p, TkKafkaError *error)
 							 topic->name, found->partition_cnt, agreed);
 	}
 	rd_kafka_metadata_destroy(metadata);
+	p->complete = status == TK_KAFKA_OK;
 	return status;
 }
 
 /*
  * Checks whether the transaction's topics still exist.  Returns ABORT if a
  * topic is missing, or has fewer partitions, for longer than can be temporary.
- * With "wait", returns only when this is certain.
+ * With "wait", returns only when this is certain, or no broker answers.
  */
 static TkKafkaStatus
 check_topics(TkProducer *p, bool wait, TkKafkaError *error)
@@ -1014,7 +1018,7 @@ check_topics(TkProducer *p, bool wait, TkKafkaError *error)
 		TkKafkaStatus status;
 
 		__atomic_store_n(&p->lacking, false, __ATOMIC_SEQ_CST);
-		status = ask_for_topics(p, error);
+		status = ask_for_topics(p, wait && p->absent_ms != 0 ? CONFIRM_MS : ASK_MS, error);
 		if (status == TK_KAFKA_OK)
 		{
 			p->absent_ms = 0;
@@ -1062,7 +1066,7 @@ blame_right_topic(TkProducer *p, TkKafkaError *error)
 
 	if (check_topics(p, true, &absence) != TK_KAFKA_OK)
 		*error = absence;
-	else if (p->absent)
+	else if (p->absent && p->complete)
 		tk_fail(error, TK_KAFKA_ABORT, TK_CAUSE_TOPIC_REMADE, 0,
 				"topic \"%s\" was deleted and created again with %d partitions",
 				p->absent->name, tk_topic_partitions(p->absent));
