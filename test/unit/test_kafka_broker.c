@@ -509,6 +509,8 @@ cause_with_stalled_broker(int ms)
 	stall_ms = ms;
 	asked_after_failure = 0;
 	CHECK_INT(tk_producer_flush(p, &patient, &error), TK_KAFKA_ABORT);
+	CHECK(strstr(error.message, name("stalled")) != NULL);
+	CHECK((strstr(error.message, "no broker answers") != NULL) == (error.cause == TK_CAUSE_OTHER));
 	stalled = NULL;
 	CHECK(tk_producer_destroy(p, true, PATIENT_MS));
 	return error.cause;

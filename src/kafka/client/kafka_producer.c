@@ -1070,6 +1070,9 @@ blame_right_topic(TkProducer *p, TkKafkaError *error)
 		tk_fail(error, TK_KAFKA_ABORT, TK_CAUSE_TOPIC_REMADE, 0,
 				"topic \"%s\" was deleted and created again with %d partitions",
 				p->absent->name, tk_topic_partitions(p->absent));
+	else if (p->absent)
+		tk_fail(error, TK_KAFKA_ABORT, TK_CAUSE_OTHER, 0, "topic \"%s\" was missing, and now no broker answers",
+				p->absent->name);
 	else if (error->cause == TK_CAUSE_NO_TOPIC && (topic == NULL || p->failed_partition < tk_topic_partitions(topic)))
 		error->cause = TK_CAUSE_OTHER;
 }
