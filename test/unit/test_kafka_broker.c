@@ -52,7 +52,7 @@ static TkProducer *stalled;
 static int	stall_ms;
 static int	asked_after_failure;
 
-/* Takes the place of librdkafka's function.  The broker hangs at the second call after a record of "stalled" fails. */
+/* This replaces librdkafka's function.  The broker hangs at the second call after a record of "stalled" fails. */
 rd_kafka_resp_err_t
 rd_kafka_metadata(rd_kafka_t *rk, int all, rd_kafka_topic_t *only, const struct rd_kafka_metadata **result,
 				  int timeout_ms)
@@ -442,6 +442,20 @@ the_newest_committed_position_is_read(void)
 	CHECK(!tk_kafka_threads_left());
 }
 
+/* Returns a producer whose records wait this long for a missing topic before they fail. */
+static TkProducer *
+producer_awaiting_topics(const char *id, const char *ms)
+{
+	TkProducer *p;
+
+	properties[1].name = "topic.metadata.propagation.max.ms";
+	properties[1].value = ms;
+	conf.nproperties = 2;
+	p = producer(id);
+	conf.nproperties = 1;
+	return p;
+}
+
 static void
 a_missing_topic_is_named(void)
 {
@@ -455,11 +469,7 @@ a_missing_topic_is_named(void)
 	TkProducer *q;
 
 	/* A producer whose topic is missing for a moment */
-	properties[1].name = "topic.metadata.propagation.max.ms";
-	properties[1].value = "600000";
-	conf.nproperties = 2;
-	q = producer(name("tx-missing.q"));
-	conf.nproperties = 1;
+	q = producer_awaiting_topics(name("tx-missing.q"), "600000");
 	OK(tk_producer_begin(q, &error));
 	OK(put(q, name("late"), "k", "v", &error));
 	CHECK_INT(tk_producer_flush(q, &wait, &error), TK_KAFKA_RETRY);
@@ -474,10 +484,7 @@ a_missing_topic_is_named(void)
 	CHECK(strstr(error.message, topic) != NULL);
 	CHECK(tk_progress_reader_destroy(reader, PATIENT_MS));
 
-	properties[1].value = "1000";
-	conf.nproperties = 2;
-	p = producer(name("tx-missing"));
-	conf.nproperties = 1;
+	p = producer_awaiting_topics(name("tx-missing"), "1000");
 	OK(tk_producer_begin(p, &error));
 	OK(put(p, topic, "k", "v", &error));
 	CHECK_INT(tk_producer_flush(p, &patient, &error), TK_KAFKA_ABORT);
@@ -498,11 +505,7 @@ cause_with_stalled_broker(int ms)
 	TkKafkaError error;
 	TkProducer *p;
 
-	properties[1].name = "topic.metadata.propagation.max.ms";
-	properties[1].value = "1000";
-	conf.nproperties = 2;
-	p = producer(name("tx-stalled"));
-	conf.nproperties = 1;
+	p = producer_awaiting_topics(name("tx-stalled"), "1000");
 	OK(tk_producer_begin(p, &error));
 	OK(put(p, name("stalled"), "k", "v", &error));
 	stalled = p;
