@@ -4,6 +4,7 @@ The consumer keeps the last row for the bytes of each key, as compaction does. I
 of a sink would: it knows a column under its old names and types, and forgets one that was dropped.
 """
 import base64
+import bisect
 import hashlib
 import hmac
 import json
@@ -34,6 +35,10 @@ class Event:
     after: dict | None
     unavailable: list
     position: tuple  # lsn, and both parts of sequence
+
+    @property
+    def lsn(self) -> int:
+        return self.position[0] if self.position else 0
 
 
 def decode(records, reader, plain):
@@ -110,16 +115,21 @@ class Consumer:
     def differ(self, kind, text):
         self.differences.append((kind, text))
 
-    def find_columns(self, fields):
+    def find_columns(self, fields: tuple[str, ...], lsn: int) -> dict[str, list]:
         if self.round.format not in ("avro", "protobuf"):
             return {field: [column for column in self.known if column.name == field] for field in fields}
         fitting = [shape for shape in self.shapes if len(shape) == len(fields) and all(
             any(may_spell(field, each.name) for each in self.known if each.number == column.number)
             for field, column in zip(fields, shape, strict=True))]
-        meanings = {field: list({shape[place] for shape in fitting}) for place, field in enumerate(fields)}
-        for field, columns in meanings.items():
+        # A change can't have a column that came later, however that is spelled. Only a snapshot's row can.
+        reached = self.shapes[:bisect.bisect_right(self.scenario.shape_lsns, lsn)]
+        possible = [shape for shape in fitting if shape in reached] or fitting
+        meanings = {}
+        for place, field in enumerate(fields):
+            columns = list({shape[place] for shape in fitting})
+            existing = {shape[place].number for shape in possible}
             # A new column with the name of a dropped one gets its field. If that matters, values differ.
-            names = {column.name for column in columns}
+            names = {column.name for column in columns if column.number in existing}
             numbers = {column.number for column in self.known if column.name in names}
             earlier = self.field_columns.setdefault(field, numbers)
             if numbers and earlier and not numbers & earlier and "field_names" in ENABLED:
@@ -128,11 +138,11 @@ class Consumer:
             meanings[field] = [column for column in columns if column.number in self.field_columns[field]]
         return meanings
 
-    def read_row(self, image, unavailable=()):
+    def read_row(self, image, lsn, unavailable=()):
         """A column of a row that has no field has no readings, and counts as null."""
         fields = tuple(image)
         if fields not in self.meanings:
-            self.meanings[fields] = self.find_columns(fields)
+            self.meanings[fields] = self.find_columns(fields, lsn)
             for field in (field for field, columns in self.meanings[fields].items() if not columns):
                 self.differ("field", f"{field} in {list(fields)} is no column that is sent")
         row = {}
@@ -165,7 +175,7 @@ class Consumer:
         if event.after is not None:
             self.check_version(event, place)
             self.check_key(event)
-            self.store(place, self.read_row(event.after, event.unavailable))
+            self.store(place, self.read_row(event.after, event.lsn, event.unavailable))
         elif event.op == "tombstone" or event.key is None or not self.round.tombstones:
             self.rows.pop(place, None)
 
@@ -228,7 +238,7 @@ class Consumer:
         may_differ = self.scenario["warns"] - {"child_identity"} or self.scenario["gaps"]
         if may_differ or not whole and self.round.format in ("avro", "protobuf"):
             return
-        for number, readings in self.read_row(event.before).items():
+        for number, readings in self.read_row(event.before, event.lsn).items():
             known = row.get(number, [None])
             if not any(reading in known for reading in readings) and UNAVAILABLE not in known + readings:
                 self.differ("before", f"\"before\" of version {row[self.v][0]} has {abridge(readings[0])} "

@@ -171,6 +171,17 @@ STORIES = [
                  ("UPDATE t SET v = v + 1", {}))),
 ]
 
+# The same in Avro, which would spell both of these names "__"
+DROPPED_NAMESAKE = [('ALTER TABLE t ADD "姓名" text', {}), ("""UPDATE t SET v = v + 1, "姓名" = 'name'""", {}),
+                    ('ALTER TABLE t DROP "姓名"', {})]
+AVRO_STORIES = [
+    ("a new column that is spelled like a dropped one", set(),
+     write_story(*DROPPED_NAMESAKE, ('ALTER TABLE t ADD "电话" text', {}))),
+    ("such a column whose default is the other's value, with a dismissed warning", {"value"},
+     write_story(*DROPPED_NAMESAKE, ("""ALTER TABLE t ADD "电话" text DEFAULT 'name'""", {"warns": ["column_added"]}),
+                 DISMISS)),
+]
+
 # The same with auto_repair
 REPAIRED_STORIES = [
     ("a TRUNCATE and a rewrite that are repaired", set(),

@@ -115,12 +115,19 @@ def run_round(job):
     return result
 
 
-def run_planted(automatic):
+def play_stories(round_, stories):
     """Returns the name of each story, the kinds of failures that it must have, and those that it has."""
-    round_, stories = Round(None, lane, automatic), planted.REPAIRED_STORIES if automatic else planted.STORIES
     round_.play([(0, functools.partial(Scenario.replay, steps=steps)) for _, _, steps in stories])
     return [(name, expected, set(dict(scenario.failures)))
             for (name, expected, _), scenario in zip(stories, round_.scenarios, strict=True)]
+
+
+def run_planted(automatic):
+    if automatic:
+        return play_stories(Round(None, lane, automatic), planted.REPAIRED_STORIES)
+    in_avro = Round(None, lane, automatic)
+    in_avro.format = in_avro.options["format"] = "avro"
+    return play_stories(Round(None, lane, automatic), planted.STORIES) + play_stories(in_avro, planted.AVRO_STORIES)
 
 
 def list_seeds(number, count):

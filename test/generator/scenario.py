@@ -57,6 +57,7 @@ class Scenario:
         self.saved_facts = []  # at BEGIN and at each savepoint
         self.columns = []
         self.shapes = []  # each pair of columns and options that the table has had
+        self.shape_lsns = []  # where in the WAL it has first had each of them
         self.numbers = {}
         self.table_oid = None
         self.steps = []
@@ -155,6 +156,7 @@ class Scenario:
                         for oid, attnum, name, type_name, not_null, generated in rows]
         if (self.columns, self["options"]) not in self.shapes:
             self.shapes.append((self.columns, self["options"]))
+            self.shape_lsns.append(int(self.round.main.value("SELECT pg_current_wal_insert_lsn() - '0/0'")))
 
     def lose_other_session(self):
         """The server has crashed."""
