@@ -121,7 +121,7 @@ class Consumer:
         fitting = [shape for shape in self.shapes if len(shape) == len(fields) and all(
             any(may_spell(field, each.name) for each in self.known if each.number == column.number)
             for field, column in zip(fields, shape, strict=True))]
-        # A change can't have a column that came later, however that is spelled. Only a snapshot's row can.
+        # A change can't have a column that was added after its lsn. A snapshot's row can, so any shape is the fallback.
         reached = self.shapes[:bisect.bisect_right(self.scenario.shape_lsns, lsn)]
         possible = [shape for shape in fitting if shape in reached] or fitting
         meanings = {}

@@ -171,7 +171,7 @@ STORIES = [
                  ("UPDATE t SET v = v + 1", {}))),
 ]
 
-# The same in Avro, which would spell both of these names "__"
+# These stories are played in Avro, which would spell the names of both columns "__".
 DROPPED_NAMESAKE = [('ALTER TABLE t ADD "姓名" text', {}), ("""UPDATE t SET v = v + 1, "姓名" = 'name'""", {}),
                     ('ALTER TABLE t DROP "姓名"', {})]
 AVRO_STORIES = [

@@ -57,7 +57,7 @@ class Scenario:
         self.saved_facts = []  # at BEGIN and at each savepoint
         self.columns = []
         self.shapes = []  # each pair of columns and options that the table has had
-        self.shape_lsns = []  # where in the WAL it has first had each of them
+        self.shape_lsns = []  # This has the position in the WAL at which the table first had each shape.
         self.numbers = {}
         self.table_oid = None
         self.steps = []
