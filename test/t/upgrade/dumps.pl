@@ -3,6 +3,7 @@ use strict;
 use warnings;
 
 use IPC::Run ();
+use Manual qw(read_section);
 use PostgreSQL::Test::Utils;
 use Swaps qw(applied);
 use Test::More;
@@ -172,5 +173,28 @@ is(query($node, $kinds, database => 'replaced'), 't replaced, log rows_missing',
 query($node, q(CALL kafka.repair('dumps_replaced', 't', delete_stale => true)), database => 'replaced');
 is(applied(consume('dumps_replaced.public.t')), 'id=1 id=3', 'a repair makes the topic equal to its table');
 is(query($node, $kinds, database => 'replaced'), 'log rows_missing', '... and settles its warning');
+
+#
+# The manual's way to restore an outbox without sending its events again
+#
+my $without_snapshot = (read_section('servers', 'Dumps and cloned databases') =~ /^```sql\n(.*?)^```/msg)[1];
+query($node, 'CREATE DATABASE events');
+create_server($node, database => 'events');
+query($node, <<'SQL', database => 'events');
+CREATE TABLE t (id int PRIMARY KEY);
+CREATE TABLE outbox (id int PRIMARY KEY, aggregatetype text, aggregateid text, type text, payload text);
+INSERT INTO outbox (id, payload) VALUES (1, 'sent');
+SQL
+create_pipeline($node, 'dumps_events', tables => [qw(t outbox)], database => 'events',
+	options => { tables => { outbox => { route => 'outbox', outbox => { topic => 'dumps_events' } } } });
+query($node, q(CALL kafka.pause('dumps_events'); INSERT INTO t VALUES (1)), database => 'events');
+run_client('a dump with a sent event and an unsent row', 'pg_dump', '-Fc', '-f', $dump, '-d', $node->connstr('events'));
+query($node, 'DROP DATABASE events WITH (FORCE); CREATE DATABASE events');
+run_client('... is restored', 'pg_restore', '--exit-on-error', '-d', $node->connstr('events'), $dump);
+query($node, $without_snapshot =~ s/'shop'/'dumps_events'/gr, database => 'events');
+query($node, q(INSERT INTO outbox (id, payload) VALUES (2, 'new')), database => 'events');
+settle($node, 'dumps_events', database => 'events');
+is_deeply([ map { $_->{payload} } consume('dumps_events') ], [qw(sent new)], 'each event comes once');
+is(applied(consume('dumps_events.public.t')), 'id=1', '... and the repair sends the row');
 
 done_testing();
