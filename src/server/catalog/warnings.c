@@ -23,6 +23,7 @@
 #include "utils/timestamp.h"
 #include "utils/xid8.h"
 
+#include "server/catalog/journal.h"
 #include "server/catalog/kept_keys.h"
 #include "server/catalog/members.h"
 #include "server/catalog/rows.h"
@@ -444,12 +445,17 @@ find_sent_position(const TkDefinition *d)
 	return tk_refresh_copy(&copy, NULL) ? position : InvalidXLogRecPtr;
 }
 
+static bool
+is_of_this_transaction(const TkRow *warning)
+{
+	return DatumGetTimestampTz(tk_get_value(warning, "latest")) >= GetCurrentTransactionStartTimestamp();
+}
+
 /* The pipeline passes the changes of an open transaction, such as this one, and sends them only after its commit. */
 static bool
 may_follow_unsent_changes(const TkDefinition *d, const TkRow *warning)
 {
-	return DatumGetTimestampTz(tk_get_value(warning, "latest")) >= GetCurrentTransactionStartTimestamp() ||
-		DatumGetLSN(tk_get_value(warning, "lsn")) > find_sent_position(d);
+	return is_of_this_transaction(warning) || DatumGetLSN(tk_get_value(warning, "lsn")) > find_sent_position(d);
 }
 
 /* Changes that aren't sent yet go to the new topic.  If they are older than a warning, it holds there too. */
@@ -512,32 +518,72 @@ outlasts_table(const TkRow *row)
 		return true;
 	if (has_kind(row, TK_WARNING_BIT(TK_WARNING_NOT_SENT)))
 		return SearchSysCacheExists1(RELOID, tk_get_value(row, "member"));
-	if (has_kind(row, tk_kinds_with_remedy(TK_REMEDY_DELETE_STALE)))
-		return DatumGetTimestampTz(tk_get_value(row, "latest")) >= GetCurrentTransactionStartTimestamp();
-	return has_kind(row, TK_WARNING_BIT(TK_WARNING_UNMASKED_COPY));
+	return has_kind(row, TK_WARNING_BIT(TK_WARNING_TABLE_GONE) | TK_WARNING_BIT(TK_WARNING_UNMASKED_COPY));
+}
+
+/* A table that was dropped or has become a partition leaves its stale keys behind.  A removed one needs no warning. */
+static void
+warn_of_left_keys(const TkDefinition *d, const TkRow *row)
+{
+	Oid			table = DatumGetObjectId(tk_get_value(row, "table"));
+	TkWarning	warning = {.kind = TK_WARNING_TABLE_GONE,.table = table};
+
+	warning.reason = psprintf("%s; the table no longer has that topic", tk_get_text(row, "reason"));
+	if (tk_find_warnings(d->pipeline_id, table, warning.kind) == NIL &&
+		(!SearchSysCacheExists1(RELOID, ObjectIdGetDatum(table)) ||
+		 tk_published_among(d, tk_tables_above(list_make1_oid(table))) != NIL))
+		tk_warn(d, &warning);
 }
 
 static void
-forget_rows(const List *rows)
+forget_table(const TkDefinition *d, Oid table, bool may_return)
 {
-	const ListCell *lc;
+	ListCell   *lc;
 
-	foreach(lc, rows)
+	foreach(lc, find_rows(d, "table", table))
 	{
-		if (!outlasts_table(lfirst(lc)))
-			remove_row(lfirst(lc));
+		const TkRow *row = (const TkRow *) lfirst(lc);
+		bool		of_keys = has_kind(row, tk_kinds_with_remedy(TK_REMEDY_DELETE_STALE));
+
+		if (outlasts_table(row))
+			continue;
+		if (of_keys && may_return && is_of_this_transaction(row))
+		{
+			tk_note(TK_NOTE_SPARED, table, (Oid) d->pipeline_id, NULL);
+			continue;
+		}
+		remove_row(row);
+		if (of_keys)
+			warn_of_left_keys(d, row);
 	}
 }
 
 void
-tk_forget_warnings(const TkDefinition *d, const List *relids)
+tk_forget_warnings(const TkDefinition *d, Oid table)
 {
-	const ListCell *lc;
+	forget_table(d, table, true);
+}
 
-	foreach(lc, relids)
+void
+tk_forget_spared_warnings(const TkDefinition *d, Oid table)
+{
+	forget_table(d, table, false);
+}
+
+void
+tk_forget_dropped(const TkDefinition *d, const List *relids)
+{
+	const ListCell *relid;
+	ListCell   *lc;
+
+	foreach(relid, relids)
 	{
-		forget_rows(find_rows(d, "table", lfirst_oid(lc)));
-		forget_rows(find_rows(d, "member", lfirst_oid(lc)));
+		forget_table(d, lfirst_oid(relid), false);
+		foreach(lc, find_rows(d, "member", lfirst_oid(relid)))
+		{
+			if (!outlasts_table(lfirst(lc)))
+				remove_row(lfirst(lc));
+		}
 	}
 }
 

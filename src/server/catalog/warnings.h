@@ -86,11 +86,18 @@ extern bool tk_has_caused_warning(const TkDefinition *d, Oid member, uint64 kind
 /* Removes the warnings about keys in other topics than the one that the table has now. */
 extern void tk_settle_old_topics(const TkDefinition *d, Oid table);
 
-/* The table has had this qualified name until now.  The statements in its hints get the new one. */
+/* The table has had this qualified name until now.  The statements in its hints get the new one, or its OID. */
 extern void tk_rename_in_hints(const TkDefinition *d, Oid table, const char *old_name);
 
-/* Removes the warnings about tables that were dropped, or have left, apart from what this transaction says of a topic. */
-extern void tk_forget_warnings(const TkDefinition *d, const List *relids);
+/*
+ * Removes the warnings of a table that isn't sent any more.  It may return before the commit, so what this transaction
+ * says of its keys is spared, with a TK_NOTE_SPARED.  The second function removes that too.
+ */
+extern void tk_forget_warnings(const TkDefinition *d, Oid table);
+extern void tk_forget_spared_warnings(const TkDefinition *d, Oid table);
+
+/* The same for dropped tables, whose roots also lose the warnings about them. */
+extern void tk_forget_dropped(const TkDefinition *d, const List *relids);
 
 /* A user has seen them.  table: InvalidOid for all.  Returns the number of rows that kafka.warnings loses. */
 extern int64 tk_dismiss_warnings(const TkDefinition *d, Oid table, uint64 kinds);

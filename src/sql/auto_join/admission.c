@@ -141,7 +141,7 @@ retire_predecessor(const TkDefinition *d, const TkJoin *join)
 	if (!join->predecessor_stays)
 	{
 		tk_leave(d, entry->relid);
-		tk_forget_warnings(d, list_make1_oid(entry->relid));
+		tk_forget_warnings(d, entry->relid);
 		ereport(NOTICE,
 				(errmsg("table %s is no longer part of pipeline \"%s\"", tk_qualified_name(entry->relid), d->name)));
 	}

@@ -249,10 +249,9 @@ follow_departure(const Pipeline *p, const TkTouched *table)
 	bool		had_rows = renamed && vacate(p, table);
 
 	if (!table->dropped && renamed)
-	{
 		tk_withdraw_warnings(p->d, table->relid, TK_WARNING_BIT(TK_WARNING_NOT_SENT), NIL);
+	if (renamed)
 		tk_rename_in_hints(p->d, table->relid, quote_qualified_identifier(table->schema, table->name));
-	}
 	if (!table->dropped && (renamed || table->partition != get_rel_relispartition(table->relid)))
 		tk_match_again(p->d, table);
 	if (had_rows && !table->dropped && tk_publishes_table(p->d, table->relid))

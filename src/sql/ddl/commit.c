@@ -52,6 +52,7 @@ work_off_journal(bool preparing)
 	tk_judge_lost_keys();
 	tk_store_clear_copies();
 	tk_catch_up_with_others();
+	tk_review_departed_tables();
 	tk_send_warning_messages();
 	tk_check_productions(preparing);
 	XactReadOnly = read_only;

@@ -399,8 +399,7 @@ report_notes(const Notes *taken, const Node *stmt)
 		List	   *events = taken->events;
 		bool		were_warned;
 
-		if (taken->dropped != NIL)
-			tk_forget_warnings(d, taken->dropped);
+		tk_forget_dropped(d, taken->dropped);
 		were_warned = forget_detached(d, taken);
 		tk_fit_publications(d, taken->changed);
 		tk_restore_publications(d, taken->parents);

@@ -13,9 +13,11 @@
 #include "utils/rel.h"
 #include "utils/syscache.h"
 
+#include "server/catalog/journal.h"
 #include "server/catalog/members.h"
 #include "server/catalog/warning_hints.h"
 #include "server/oids.h"
+#include "server/table/leaves.h"
 #include "server/table/relatives.h"
 #include "sql/warnings/review.h"
 
@@ -197,7 +199,28 @@ tk_review_tables(const TkDefinition *d, const List *relids)
 		sent = lappend_oid(sent, table->relid);
 	}
 	foreach(lc, tk_oids_not_in_set(warned, sent))
-		tk_forget_warnings(d, list_make1_oid(lfirst_oid(lc)));
+		tk_forget_warnings(d, lfirst_oid(lc));
+}
+
+void
+tk_review_departed_tables(void)
+{
+	List	   *notes = tk_take_notes(TK_NOTE_SPARED);
+	Privileged	saved;
+	ListCell   *lc;
+
+	if (notes == NIL || !OidIsValid(tk_own_table("warning")))
+		return;
+	tk_begin_section(&saved);
+	foreach(lc, notes)
+	{
+		const TkNote *note = (const TkNote *) lfirst(lc);
+		const TkDefinition *d = tk_definition_by_id((int32) note->other);
+
+		if (d != NULL && !tk_publishes_table(d, note->relid))
+			tk_forget_spared_warnings(d, note->relid);
+	}
+	tk_end_section(&saved);
 }
 
 void
