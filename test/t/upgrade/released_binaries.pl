@@ -312,7 +312,7 @@ sub update_from
 	return;
 }
 
-foreach my $version ('1.0', '1.1', '1.2')
+foreach my $version (sort split ' ', $ENV{TK_VERSIONS})
 {
 	update_from($version, $_) foreach qw(stop crash late);
 }
