@@ -13,7 +13,7 @@ EXCUSES = {
     "replaced": {"stale"},
     "redefined": {"stale"},
     "renamed": {"missing", "unavailable"},
-    "not_sent": ROWS | {"value"},
+    "not_sent": ROWS | {"value", "unavailable"},
     "children_not_sent": {"missing"},
     "key_changed": {"stale", "unavailable"},
     "field_moved": {"value", "unavailable"},
