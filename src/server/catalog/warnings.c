@@ -511,13 +511,23 @@ is_still_unlogged(const TkRow *row)
 		get_rel_persistence(DatumGetObjectId(table)) == RELPERSISTENCE_UNLOGGED;
 }
 
+/* Do the rows of a table that isn't sent itself go to the topic of one above it? */
 static bool
-outlasts_table(const TkRow *row)
+is_sent_with_parent(const TkDefinition *d, Oid table)
 {
+	return tk_publishes_leaf(d, table) ||
+		(get_rel_relispartition(table) && tk_published_among(d, tk_tables_above(list_make1_oid(table))) != NIL);
+}
+
+static bool
+outlasts_table(const TkDefinition *d, const TkRow *row)
+{
+	Datum		member = tk_get_value(row, "member");
+
 	if (is_still_unlogged(row))
 		return true;
 	if (has_kind(row, TK_WARNING_BIT(TK_WARNING_NOT_SENT)))
-		return SearchSysCacheExists1(RELOID, tk_get_value(row, "member"));
+		return SearchSysCacheExists1(RELOID, member) && !is_sent_with_parent(d, DatumGetObjectId(member));
 	return has_kind(row, TK_WARNING_BIT(TK_WARNING_TABLE_GONE) | TK_WARNING_BIT(TK_WARNING_UNMASKED_COPY));
 }
 
@@ -530,8 +540,7 @@ warn_of_left_keys(const TkDefinition *d, const TkRow *row)
 
 	warning.reason = psprintf("%s; the table no longer has that topic", tk_get_text(row, "reason"));
 	if (tk_find_warnings(d->pipeline_id, table, warning.kind) == NIL &&
-		(!SearchSysCacheExists1(RELOID, ObjectIdGetDatum(table)) ||
-		 tk_published_among(d, tk_tables_above(list_make1_oid(table))) != NIL))
+		(!SearchSysCacheExists1(RELOID, ObjectIdGetDatum(table)) || is_sent_with_parent(d, table)))
 		tk_warn(d, &warning);
 }
 
@@ -545,7 +554,7 @@ forget_table(const TkDefinition *d, Oid table, bool may_return)
 		const TkRow *row = (const TkRow *) lfirst(lc);
 		bool		of_keys = has_kind(row, tk_kinds_with_remedy(TK_REMEDY_DELETE_STALE));
 
-		if (outlasts_table(row))
+		if (outlasts_table(d, row))
 			continue;
 		if (of_keys && may_return && is_of_this_transaction(row))
 		{
@@ -581,7 +590,7 @@ tk_forget_dropped(const TkDefinition *d, const List *relids)
 		forget_table(d, lfirst_oid(relid), false);
 		foreach(lc, find_rows(d, "member", lfirst_oid(relid)))
 		{
-			if (!outlasts_table(lfirst(lc)))
+			if (!outlasts_table(d, lfirst(lc)))
 				remove_row(lfirst(lc));
 		}
 	}

@@ -116,5 +116,28 @@ is( query($node, 'SELECT min(reason) FROM kafka.warnings'),
 	'TRUNCATE of public.year_1 is not sent, so its rows stay in the topic of table public.year_1; '
 	  . 'the table no longer has that topic',
 	'... and the reason says both');
+query($node, q(CALL kafka.drop_pipeline('gone')));
+
+query($node, <<'SQL');
+CREATE TABLE months (id int PRIMARY KEY) PARTITION BY LIST (id);
+CREATE TABLE month_1 (id int PRIMARY KEY);
+CREATE TABLE month_2 (id int PRIMARY KEY);
+CREATE TABLE elsewhere (id int PRIMARY KEY) PARTITION BY LIST (id);
+CREATE PUBLICATION listed FOR TABLE months, month_1, month_2 WITH (publish_via_partition_root);
+SQL
+create_pipeline($node, 'gone_listed', publication => 'listed');
+create_pipeline($node, 'gone_named', tables => [qw(months month_1 month_2)]);
+query($node, <<'SQL');
+DROP TABLE month_1, month_2;
+CREATE TABLE month_1 (id int PRIMARY KEY);
+CREATE TABLE month_2 (id int PRIMARY KEY);
+ALTER TABLE months ATTACH PARTITION month_1 FOR VALUES IN (1);
+ALTER TABLE elsewhere ATTACH PARTITION month_2 FOR VALUES IN (2);
+SQL
+foreach my $pipeline (qw(gone_listed gone_named))
+{
+	is(kinds_of($node, $pipeline, 'month_1'), '', "$pipeline: a successor that wasn't sent is sent with its new root");
+	is(kinds_of($node, $pipeline, 'month_2'), 'not_sent', '... unless that is not sent either');
+}
 
 done_testing();
