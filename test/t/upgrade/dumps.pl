@@ -175,7 +175,7 @@ is(applied(consume('dumps_replaced.public.t')), 'id=1 id=3', 'a repair makes the
 is(query($node, $kinds, database => 'replaced'), 'log rows_missing', '... and settles its warning');
 
 #
-# The manual's way to restore an outbox without sending its events again
+# The manual's recipe restores an outbox without sending its events again.
 #
 my $without_snapshot = (read_section('servers', 'Dumps and cloned databases') =~ /^```sql\n(.*?)^```/msg)[1];
 query($node, 'CREATE DATABASE events');
