@@ -355,18 +355,25 @@ SQL
 #
 # A copy of the database, which writes to the same topic
 #
+# A worker that starts on a shared topic has a scout store the warning a moment later, even if it was just dismissed.
+# So only the clone's worker starts while both have the topic.
+#
 sub try_clone
 {
 	my %original = %in;
 
 	run("CALL kafka.pause('$pipeline')");
 	query($node, "CREATE DATABASE ${pipeline}_clone TEMPLATE $in{database}");
+	run("CALL kafka.resume('$pipeline')");
+	settle($node, $pipeline, %original);
 	%in = (database => "${pipeline}_clone");
 	change_rows();
 	follow_state_hint($node, $pipeline, 'stopped', [$resume], %in);
 
-	query($node, "CALL kafka.resume('$pipeline')", %original);
-	my $move = sub { query($node, sprintf($alter, qq({"topic_prefix": "${pipeline}_2"})), %original) };
+	my $move = sub {
+		query($node, sprintf($alter, qq({"topic_prefix": "${pipeline}_2"})), %original);
+		settle($node, $pipeline, %original);
+	};
 	follow_warning_hint($node, 't', 'topic_shared', [ [ qr/another cluster or topic_prefix/, $move ], qr/dismiss/ ],
 		%in);
 	follow_warning_hint($node, 't', 'replaced', [ qr/repair/, qr/set_table/ ], %in);
