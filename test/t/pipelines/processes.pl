@@ -27,7 +27,10 @@ sub stop_fast
 	my $log = -s $node->logfile;
 
 	$node->stop('fast');
-	is(logged($node, qr/LOG:  database system is shut down/, $log), 1, "$name: a fast shutdown ends");
+
+	# The postmaster writes this line after it has removed its pid file, which is all that pg_ctl waits for.
+	is((wait_until { logged($node, qr/LOG:  database system is shut down/, $log) } 'the last line of the postmaster'),
+		1, "$name: a fast shutdown ends");
 	return;
 }
 
