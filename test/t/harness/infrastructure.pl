@@ -59,6 +59,12 @@ wait_until { IPC::Run::run([ 'kcat', '-L', '-m', '5', '-b', $address ], '<', \un
 my $node = new_node('main');
 query($node, 'CREATE TABLE t (i int); INSERT INTO t VALUES (1)');
 crash($node);
+
+# No pipe holds this statement, so psql always ends before all of its input is written.
+like(
+	eval { query($node, 'SELECT 1' . ' ' x 2_000_000) } // substr($@, 0, 1000),
+	qr/Is the server running/,
+	"a statement for a server that is down fails with psql's error");
 $node->start;
 is(query($node, 'SELECT count(*) FROM t'), 1, 'a server starts again after kill -9');
 

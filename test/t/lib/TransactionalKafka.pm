@@ -25,6 +25,7 @@ use Pool ();
 use Session ();
 use Tier qw(is_check_all by_tier seed);
 use Time::HiRes qw(time);
+use UnreadInput ();
 
 use PostgreSQL::Test::Cluster;
 use PostgreSQL::Test::Utils;
