@@ -31,6 +31,11 @@
 
 #define TOKEN_MS	5000		/* time limit of making a token */
 
+/* See forget_topic_ids(). */
+#define CACHES_TOPIC_IDS 0x02040000
+#define TOPIC_IDS_MENDED 0x020a0000
+#define TOPIC_IDS_MS 20
+
 static pthread_mutex_t trouble_mutex = PTHREAD_MUTEX_INITIALIZER;
 
 
@@ -337,6 +342,19 @@ static const TkDefault client_defaults[] = {
 	{"log.connection.close", "false", NULL},
 };
 
+/*
+ * librdkafka 2.4 to 2.9 corrupts its memory if an answer has another id for a topic than its cache has, because the
+ * topic was deleted and created again.  No property keeps it from asking for ids, so let its cache forget each answer
+ * almost at once.  The entries must live long enough for rd_kafka_offsets_for_times() to read them.
+ */
+static bool
+forget_topic_ids(rd_kafka_conf_t *conf, TkKafkaError *error)
+{
+	if (rd_kafka_version() < CACHES_TOPIC_IDS || rd_kafka_version() >= TOPIC_IDS_MENDED)
+		return true;
+	return tk_conf_set_int(conf, "metadata.max.age.ms", TOPIC_IDS_MS, error);
+}
+
 bool
 tk_client_open(TkClient *client, rd_kafka_type_t type, rd_kafka_conf_t *conf, const TkKafkaConf *user,
 			   TkKafkaError *error)
@@ -352,6 +370,7 @@ tk_client_open(TkClient *client, rd_kafka_type_t type, rd_kafka_conf_t *conf, co
 		!tk_conf_defaults(conf, client_defaults, sizeof(client_defaults) / sizeof(client_defaults[0]),
 						  user, error) ||
 		!tk_conf_user(conf, user, type == RD_KAFKA_CONSUMER, error) ||
+		!forget_topic_ids(conf, error) ||
 		!tk_conf_set(conf, "allow.auto.create.topics", "false", error) ||
 		!tk_conf_set(conf, "log.thread.name", "false", error) ||
 		!tk_conf_set(conf, "log.queue", "true", error))
