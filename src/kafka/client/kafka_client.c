@@ -19,6 +19,7 @@
 #include <string.h>
 
 #include "kafka/client/kafka_client.h"
+#include "kafka/client/kafka_names.h"
 #include "kafka/kafka_log.h"
 #include "kafka/kafka_thread.h"
 #include "kafka/wire/kafka_tls.h"
@@ -30,11 +31,6 @@
 #define AFTER_THROTTLE_MS 2000
 
 #define TOKEN_MS	5000		/* time limit of making a token */
-
-/* See forget_topic_ids(). */
-#define CACHES_TOPIC_IDS 0x02040000
-#define TOPIC_IDS_MENDED 0x020a0000
-#define TOPIC_IDS_MS 20
 
 static pthread_mutex_t trouble_mutex = PTHREAD_MUTEX_INITIALIZER;
 
@@ -342,19 +338,6 @@ static const TkDefault client_defaults[] = {
 	{"log.connection.close", "false", NULL},
 };
 
-/*
- * librdkafka 2.4 to 2.9 corrupts its memory if an answer has another id for a topic than its cache has, because the
- * topic was deleted and created again.  No property keeps it from asking for ids, so let its cache forget each answer
- * almost at once.  The entries must live long enough for rd_kafka_offsets_for_times() to read them.
- */
-static bool
-forget_topic_ids(rd_kafka_conf_t *conf, TkKafkaError *error)
-{
-	if (rd_kafka_version() < CACHES_TOPIC_IDS || rd_kafka_version() >= TOPIC_IDS_MENDED)
-		return true;
-	return tk_conf_set_int(conf, "metadata.max.age.ms", TOPIC_IDS_MS, error);
-}
-
 bool
 tk_client_open(TkClient *client, rd_kafka_type_t type, rd_kafka_conf_t *conf, const TkKafkaConf *user,
 			   TkKafkaError *error)
@@ -370,7 +353,6 @@ tk_client_open(TkClient *client, rd_kafka_type_t type, rd_kafka_conf_t *conf, co
 		!tk_conf_defaults(conf, client_defaults, sizeof(client_defaults) / sizeof(client_defaults[0]),
 						  user, error) ||
 		!tk_conf_user(conf, user, type == RD_KAFKA_CONSUMER, error) ||
-		!forget_topic_ids(conf, error) ||
 		!tk_conf_set(conf, "allow.auto.create.topics", "false", error) ||
 		!tk_conf_set(conf, "log.thread.name", "false", error) ||
 		!tk_conf_set(conf, "log.queue", "true", error))
@@ -379,6 +361,7 @@ tk_client_open(TkClient *client, rd_kafka_type_t type, rd_kafka_conf_t *conf, co
 		rd_kafka_conf_destroy(conf);
 		return false;
 	}
+	tk_conf_names_only(conf);
 	rd_kafka_conf_set_opaque(conf, client);
 	rd_kafka_conf_set_log_cb(conf, on_log);
 	rd_kafka_conf_set_error_cb(conf, on_error);
