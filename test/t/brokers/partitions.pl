@@ -5,7 +5,7 @@ use strict;
 use warnings;
 
 use KafkaRequest;
-use Outages qw(await_metadata);
+use Outages qw(await_metadata recreate_topic);
 use Proxy;
 use Swaps qw(kinds_of);
 use Test::More;
@@ -154,8 +154,7 @@ foreach my $partitions (is_check_all() ? (2, 4) : 2)
 		my $log = -s $node->logfile;
 
 		await_checkpoints($name, 20);
-		is(delete_topic($broker->address, $topic), 0, 'deleted');
-		wait_until { make_topic($broker->address, $topic, $partitions) == 0 } 'the topic to be made anew';
+		recreate_topic($broker->address, $topic, $partitions);
 		await_metadata($broker->address);
 		my $version = query($node, "SELECT max(version) FROM $name");
 		wait_until { query($node, "SELECT max(version) FROM $name") > $version + 60 } 'versions to compare';
@@ -191,16 +190,6 @@ subtest 'a topic is deleted, and stays so' => sub {
 	is(kinds_of($node, 'gone', 'gone'), 'rows_missing', '... and warns of the rows that it lacks');
 };
 
-sub recreate_topic
-{
-	my ($topic) = @_;
-
-	is(delete_topic($broker->address, $topic), 0, "$topic is deleted");
-	wait_until { make_topic($broker->address, $topic, 1) == 0 } 'the topic to be made anew';
-	await_metadata($broker->address);
-	return;
-}
-
 subtest 'topics are deleted while nothing is written to them' => sub {
 	my @tables = qw(remade removed emptied untouched);
 	my $shown = sub {
@@ -212,7 +201,8 @@ subtest 'topics are deleted while nothing is written to them' => sub {
 	create_server($node, name => 'idle', broker => $proxy->address);
 	create_pipeline($node, 'idle', server => 'idle', tables => \@tables, options => { topic_partitions => 1 });
 	query($node, q(DELETE FROM emptied; CALL kafka.pause('idle')));
-	recreate_topic("idle.public.$_") foreach qw(remade emptied);
+	recreate_topic($broker->address, "idle.public.$_", 1) foreach qw(remade emptied);
+	await_metadata($broker->address);
 	is(delete_topic($broker->address, 'idle.public.removed'), 0, 'another one stays deleted');
 	wait_until { KafkaRequest::partition_error($broker->address, 'idle.public.removed', 0) != 0 } 'the deletion';
 	query($node, q(CALL kafka.resume('idle')));
@@ -230,7 +220,8 @@ ALTER SERVER idle OPTIONS (ADD "topic.metadata.refresh.interval.ms" '1000');
 CALL kafka.resume('idle');
 SQL
 	settle($node, 'idle');
-	recreate_topic('idle.public.remade');
+	recreate_topic($broker->address, 'idle.public.remade', 1);
+	await_metadata($broker->address);
 	like((wait_until { $shown->() } 'the warning'), qr/^topic "idle.public.remade" was deleted.*remade$/,
 		'a pipeline that runs notices it too');
 };

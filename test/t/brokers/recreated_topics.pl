@@ -1,10 +1,9 @@
-# Topics are deleted and created again so quickly that no client sees them missing. It only sees that their ids have
-# changed, which can corrupt the memory of librdkafka 2.4 to 2.9. "test/matrix 17" has such a version.
+# Topics are deleted and created again so quickly that no client sees them missing. A client only sees that their ids
+# have changed, which can corrupt the memory of librdkafka 2.4 to 2.9. "test/matrix 17" has such a version.
 use strict;
 use warnings;
 
-use KafkaRequest;
-use Outages qw(await_metadata);
+use Outages qw(await_metadata recreate_topic);
 use Test::More;
 use TransactionalKafka;
 
@@ -20,11 +19,7 @@ create_pipeline($node, 'recreated', tables => \@tables, options => { topic_parti
 
 foreach my $round (1 .. by_tier(2, 4))
 {
-	foreach my $topic (map { "recreated.public.$_" } @tables)
-	{
-		delete_topic(broker(), $topic) == 0 or die "$topic is not deleted";
-		wait_until { make_topic(broker(), $topic, 1) == 0 } "$topic to be created again";
-	}
+	recreate_topic(broker(), "recreated.public.$_", 1) foreach @tables;
 	await_metadata(broker());
 	wait_until { query($node, q(SELECT count(*) FROM kafka.warnings WHERE kind = 'rows_missing')) == @tables }
 	'a warning for each table';

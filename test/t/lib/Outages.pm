@@ -14,8 +14,8 @@ use KafkaRequest ();
 use TransactionalKafka;
 
 our @EXPORT_OK =
-  qw(join_broker create_topic_on await_metadata leaders await_leaders transaction_states hold_at begin_foreign
-  abort_foreign);
+  qw(join_broker create_topic_on recreate_topic await_metadata leaders await_leaders transaction_states hold_at
+  begin_foreign abort_foreign);
 
 # Starts another broker in the cluster of the first one, which has the controller.
 sub join_broker
@@ -35,6 +35,16 @@ sub create_topic_on
 
 	wait_until { unpack('x4 x4 n/x s>', KafkaRequest::call($address, 19, 2, $request)) == 0 } "topic $topic";
 	await_leaders($address, $topic, 1);
+	return;
+}
+
+# Deletes a topic, and creates it again as soon as the controller allows that.
+sub recreate_topic
+{
+	my ($address, $topic, $partitions) = @_;
+
+	KafkaRequest::delete_topic($address, $topic) == 0 or die "$topic is not deleted";
+	wait_until { KafkaRequest::make_topic($address, $topic, $partitions) == 0 } "$topic to be created again";
 	return;
 }
 
