@@ -35,7 +35,7 @@
 #define CACHE_BROKEN 0x02040000
 #define CACHE_FIXED 0x020a0000
 
-/* A row of librdkafka's table.  Nothing else that it sorts has this size. */
+/* librdkafka's table has one such row for each request.  Nothing else that it sorts has this size. */
 typedef struct ApiVersions
 {
 	int16_t		request;
@@ -43,7 +43,7 @@ typedef struct ApiVersions
 	int16_t		newest;
 } ApiVersions;
 
-/* The last versions without topic ids.  librdkafka 2.5 would fetch by id even if it has none. */
+/* These are the last versions without topic ids.  librdkafka 2.5 would fetch by id even if it has none. */
 static const struct
 {
 	int16_t		request;

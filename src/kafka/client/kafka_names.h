@@ -9,7 +9,7 @@
 
 #include <librdkafka/rdkafka.h>
 
-/* Must be called before a handle is made from the configuration.  It does nothing in other versions of librdkafka. */
+/* Call this before a handle is made from the configuration.  It does nothing in other versions of librdkafka. */
 extern void tk_conf_names_only(rd_kafka_conf_t *conf);
 
 #endif							/* TK_KAFKA_NAMES_H */

@@ -96,7 +96,7 @@ extern void tk_rename_in_hints(const TkDefinition *d, Oid table, const char *old
 extern void tk_forget_warnings(const TkDefinition *d, Oid table);
 extern void tk_forget_spared_warnings(const TkDefinition *d, Oid table);
 
-/* The same for dropped tables, whose roots also lose the warnings about them. */
+/* This does the same for dropped tables, whose roots also lose the warnings about them. */
 extern void tk_forget_dropped(const TkDefinition *d, const List *relids);
 
 /* A user has seen them.  table: InvalidOid for all.  Returns the number of rows that kafka.warnings loses. */

@@ -44,7 +44,7 @@ extern List *tk_list_findings(const TkSentTable *table);
 extern void tk_review_tables(const TkDefinition *d, const List *relids);
 extern void tk_review_pipeline(const TkDefinition *d);
 
-/* To be called at the commit.  No repair reaches a table that has left for good, so it keeps no hint to call one. */
+/* Call this at the commit.  No repair reaches a table that has left for good, so it keeps no hint to call one. */
 extern void tk_review_departed_tables(void);
 
 /* TimescaleDB carries out some commands before any other hook sees them.  Its catalog tells what they have altered. */
