@@ -87,7 +87,7 @@ subtest 'accept_position() that the old primary has carried out is not carried o
 	wait_for_state($standby, 'accepting', 'standby');
 	query($primary, q(CALL kafka.pause('accepting')));
 	query($primary, 'INSERT INTO accepting VALUES (2)');
-	IPC::Run::run([ qw(kcat -P -K | -b), broker(), '-t', pipeline_field($primary, 'accepting', 'progress_topic') ], '<', \"progress|garbage\n");
+	IPC::Run::run([ kcat(), qw(-P -K | -b), broker(), '-t', pipeline_field($primary, 'accepting', 'progress_topic') ], '<', \"progress|garbage\n");
 	resume_stops($primary, 'accepting', 'diverged', 'has no .* at byte 0');
 
 	# The standby has the call when it is cut off, and nothing of what follows.

@@ -4,11 +4,13 @@ use strict;
 use warnings;
 
 use IPC::Run ();
+use Proxy;
 use Test::More;
 use TransactionalKafka;
 
 my $topic = 'infrastructure';
-my $broker = start_broker('own');
+my $proxy = Proxy->new;
+my $broker = $proxy->broker('own');
 
 is_deeply([ consume($topic) ], [], 'a topic that does not exist holds no records');
 
@@ -18,7 +20,7 @@ is_deeply([ consume($topic, broker => $broker->address) ], [], 'an empty topic h
 sub send_records
 {
 	my ($records, @options) = @_;
-	IPC::Run::run([ 'kcat', '-P', '-b', $broker->address, '-t', $topic, '-K', ':', '-Z', @options ],
+	IPC::Run::run([ kcat(), '-P', '-b', $broker->address, '-t', $topic, '-K', ':', '-Z', @options ],
 		'<', \$records) or die 'kcat -P failed';
 	return;
 }
@@ -30,10 +32,15 @@ is_deeply($records[0]->{headers}, { a => '1', b => '2' }, 'headers');
 is_deeply([ values_of('n.m', @records) ], [ 1, undef ], 'payloads, including a null');
 is($records[1]->{payload}, undef, 'null is not the empty string');
 
+my $fetch = 1;
+$proxy->rule('hold-and-cut', $fetch);
+is(scalar(() = consume($topic, broker => $proxy->address)), 2, 'a consumer that loses its connection reads all records');
+is($proxy->hits, 1, '... and it did lose one');
+
 # A producer that is killed within its transaction leaves it open. kcat sends only after it has read a full buffer.
 my ($in, $out) = ("k3:never\n" x 2000, '');
 my $producer = IPC::Run::start(
-	[ 'kcat', '-P', '-b', $broker->address, '-t', $topic, '-K', ':', '-X', 'transactional.id=open' ],
+	[ kcat(), '-P', '-b', $broker->address, '-t', $topic, '-K', ':', '-X', 'transactional.id=open' ],
 	'<', \$in, '>&', \$out);
 wait_until
 {

@@ -151,7 +151,7 @@ sub events
 	my ($topic, $broker) = @_;
 	my ($output, $errors) = ('', '');
 
-	IPC::Run::run([ qw(kcat -C -q -e -o beginning -X isolation.level=read_committed -f), '%s\n', '-t', $topic, '-b', $broker || broker() ],
+	IPC::Run::run([ kcat(), qw(-C -q -e -o beginning -X isolation.level=read_committed -f), '%s\n', '-t', $topic, '-b', $broker || broker() ],
 		'<', \undef, '>', \$output, '2>', \$errors)
 	  or die "kcat failed: $errors";
 	return map {

@@ -90,7 +90,7 @@ sub raw_records
 	my @records;
 
 	IPC::Run::run([
-			qw(kcat -C -q -e -u -o beginning -X isolation.level=read_committed -X fetch.wait.max.ms=5 -X fetch.error.backoff.ms=20 -b),
+			kcat(), qw(-C -q -e -u -o beginning -X isolation.level=read_committed -X fetch.wait.max.ms=5 -X fetch.error.backoff.ms=20 -b),
 			$o{broker} || broker(), '-t', $topic, '-f', "%p %o %K %S %k%s%h\n" ], '<', \undef, '>', \$output, '2>', \$errors) or croak "kcat: $errors";
 	open my $in, '<:raw', \$output or croak $!;
 	while (!eof $in)

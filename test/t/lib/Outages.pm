@@ -109,7 +109,7 @@ sub begin_foreign
 	my ($address, $topic) = @_;
 	my ($input, $errors) = ("foreign\n" x 2000, '');
 	my $producer = IPC::Run::start(
-		[ qw(kcat -P -X transactional.id=foreign -X transaction.timeout.ms=600000 -b), $address, '-t', $topic ],
+		[ kcat(), qw(-P -X transactional.id=foreign -X transaction.timeout.ms=600000 -b), $address, '-t', $topic ],
 		'<', \$input, '>&', \$errors);
 
 	wait_until {

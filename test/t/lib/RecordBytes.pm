@@ -9,7 +9,7 @@ use Carp qw(croak);
 use Exporter qw(import);
 use IPC::Run ();
 use JSON::PP ();
-use TransactionalKafka qw(broker);
+use TransactionalKafka qw(broker kcat);
 
 our @EXPORT = qw(read_bytes escape show_json show_avro decode_avro show_protobuf show_headers);
 
@@ -24,7 +24,7 @@ sub read_bytes
 	my @partitions;
 
 	IPC::Run::run([
-			qw(kcat -C -q -e -u -o beginning -X isolation.level=read_committed -X fetch.wait.max.ms=5),
+			kcat(), qw(-C -q -e -u -o beginning -X isolation.level=read_committed -X fetch.wait.max.ms=5),
 			'-f', '%p %K %S %k%s%h\n', '-t', $topic, '-b', broker() ],
 		'<', \undef, '>', \$output, '2>', \$errors, IPC::Run::timeout(180))
 	  or croak "kcat failed: $errors";

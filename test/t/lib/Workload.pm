@@ -358,7 +358,7 @@ sub committed_offsets
 	my ($self, $topic) = @_;
 	my $output;
 
-	IPC::Run::run([ qw(kcat -C -q -e -u -o beginning -f), '%o ', '-t', "$self->{pipeline}.$topic", '-b', $self->{broker},
+	IPC::Run::run([ kcat(), qw(-C -q -e -u -o beginning -f), '%o ', '-t', "$self->{pipeline}.$topic", '-b', $self->{broker},
 			'-X', 'isolation.level=read_committed', '-X', 'fetch.wait.max.ms=5' ],
 		'>', \$output, IPC::Run::timeout($timeout)) or die 'kcat failed';
 	return split ' ', $output;

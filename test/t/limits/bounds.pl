@@ -103,7 +103,7 @@ sub each_record
 	my ($topic, $fields, $function, @settings) = @_;
 	my @from = $topic =~ /^\^/ ? ('-G', "bounds.$$." . ++$groups, $topic) : ('-C', '-t', $topic, '-o', 'beginning');
 
-	open my $kcat, '-|', 'kcat', '-b', $direct, '-q', '-e', '-u', '-f', join("\t", @$fields) . '\n',
+	open my $kcat, '-|', kcat(), '-b', $direct, '-q', '-e', '-u', '-f', join("\t", @$fields) . '\n',
 	  '-X', 'isolation.level=read_committed', '-X', 'auto.offset.reset=earliest', map({ ('-X', $_) } @settings), @from
 	  or die "kcat: $!";
 	my $n = 0;

@@ -53,7 +53,7 @@ sub numbers
 	my ($topic) = @_;
 	my $output;
 
-	IPC::Run::run([ qw(kcat -C -q -e -u -o beginning -f), '%k ', '-t', $topic, '-b', broker(),
+	IPC::Run::run([ kcat(), qw(-C -q -e -u -o beginning -f), '%k ', '-t', $topic, '-b', broker(),
 			qw(-X isolation.level=read_committed -X fetch.wait.max.ms=5) ],
 		'>', \$output, IPC::Run::timeout($PostgreSQL::Test::Utils::timeout_default))
 	  or die 'kcat failed';

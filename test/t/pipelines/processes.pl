@@ -227,7 +227,7 @@ set_failpoint($node, '');
 $node->stop('fast');
 $node->start;
 is(query($node, q(SELECT kafka.wait_for(pipeline => 'proc_long', timeout => '300s'))), 't', 'it is sent');
-IPC::Run::run([ qw(kcat -C -e -q -f %k\n -X isolation.level=read_committed -X fetch.wait.max.ms=5 -t proc_long.public.long -b), $address ], '>', \my $keys);
+IPC::Run::run([ kcat(), qw(-C -e -q -f %k\n -X isolation.level=read_committed -X fetch.wait.max.ms=5 -t proc_long.public.long -b), $address ], '>', \my $keys);
 is($keys, join('', map { "{\"id\":$_}\n" } 1 .. $length), '… once');
 query($node, q(CALL kafka.drop_pipeline('proc_long')));
 # The broker is down, with records in flight. The short tier has only the pipeline that is cut off, further up.

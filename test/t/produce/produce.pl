@@ -41,7 +41,7 @@ sub raw
 	my ($output, $errors) = ('', '');
 	my @records;
 
-	IPC::Run::run([ qw(kcat -C -q -e -u -o beginning -X fetch.wait.max.ms=5 -b), broker(), '-t', $topic, '-f', '%K %S %k%s' ],
+	IPC::Run::run([ kcat(), qw(-C -q -e -u -o beginning -X fetch.wait.max.ms=5 -b), broker(), '-t', $topic, '-f', '%K %S %k%s' ],
 		'<', \undef, '>', \$output, '2>', \$errors) or die "kcat: $errors";
 	while ($output =~ s/^(-?\d+) (-?\d+) //)
 	{

@@ -73,7 +73,7 @@ sub write_progress
 
 	$change->(\$payload);
 	$input = "progress|$payload\n";
-	IPC::Run::run([ 'kcat', '-P', '-b', broker(), '-t', $topic, '-K', '|' ], '<', \$input) or die 'kcat -P failed';
+	IPC::Run::run([ kcat(), '-P', '-b', broker(), '-t', $topic, '-K', '|' ], '<', \$input) or die 'kcat -P failed';
 	return;
 }
 

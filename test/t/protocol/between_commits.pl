@@ -130,7 +130,7 @@ subtest 'foreign InitProducerId on a pending id, with a transaction of its own: 
 	my $foreign;
 
 	$scenario->replace_worker('after-progress-read:wait');
-	$foreign = IPC::Run::start([ qw(kcat -P -t between.foreign -b), $workload->{broker},
+	$foreign = IPC::Run::start([ kcat(), qw(-P -t between.foreign -b), $workload->{broker},
 			'-X', "transactional.id=$held->{transactional_id}" ], '<', \$input, '>&', \$output);
 	# kcat sends after it has read a few kB, and keeps its transaction open while more input may come
 	$input = "of another program\n" x 20000;

@@ -82,7 +82,7 @@ sub write_behind
 	my ($topic) = @_;
 	my $record = 'stranger ' . ++$strangers;
 
-	IPC::Run::run([ qw(kcat -P -b), broker(), '-t', $topic, '-p', '0' ], '<', \$record) or die 'kcat failed';
+	IPC::Run::run([ kcat(), qw(-P -b), broker(), '-t', $topic, '-p', '0' ], '<', \$record) or die 'kcat failed';
 	return $record;
 }
 

@@ -296,7 +296,7 @@ subtest 'wal2json#46: a large transaction is one Kafka transaction' => sub {
 		my ($isolation) = @_;
 		my $output = '';
 
-		IPC::Run::run([ qw(kcat -C -q -e -u -o beginning -t big.public.big -b), broker(),
+		IPC::Run::run([ kcat(), qw(-C -q -e -u -o beginning -t big.public.big -b), broker(),
 				'-X', "isolation.level=$isolation", '-X', 'allow.auto.create.topics=false', '-X', 'fetch.wait.max.ms=5', '-f', '%k\n' ],
 			'<', \undef, '>', \$output) or die 'kcat failed';
 		return $output;

@@ -44,7 +44,7 @@ sub write_progress
 	my ($node, $name, $value) = @_;
 	my $record = "progress|$value\n";
 
-	IPC::Run::run([ 'kcat', '-P', '-b', broker(), '-t', pipeline_field($node, $name, 'progress_topic'), '-K', '|', '-Z' ],
+	IPC::Run::run([ kcat(), '-P', '-b', broker(), '-t', pipeline_field($node, $name, 'progress_topic'), '-K', '|', '-Z' ],
 		'<', \$record) or die 'kcat -P failed';
 	return;
 }

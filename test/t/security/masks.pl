@@ -34,7 +34,7 @@ sub all_topics
 	my @topics = $list =~ /topic "([^"]*masks_[^"]*)"/g;
 
 	return join "\n", map {
-		my ($content, $errors) = run_command([ qw(kcat -C -e -q -u -o beginning -X isolation.level=read_uncommitted -X fetch.wait.max.ms=5 -f),
+		my ($content, $errors) = run_command([ kcat(), qw(-C -e -q -u -o beginning -X isolation.level=read_uncommitted -X fetch.wait.max.ms=5 -f),
 				'%t %k %h %s\n', '-t', $_, '-b', broker() ]);
 		$errors =~ /ERROR/ and die $errors;
 		$content;

@@ -44,7 +44,7 @@ sub plant
 		@{ $event->{after} }{qw(id v)} = (0 + $id, -1);
 		$input .= qq({"id":$id}|) . $json->encode($event) . "\n";
 	}
-	IPC::Run::run([ qw(kcat -P -p 0 -K | -Z -H planted=yes -b), broker(), '-t', topic() ], '<', \$input)
+	IPC::Run::run([ kcat(), qw(-P -p 0 -K | -Z -H planted=yes -b), broker(), '-t', topic() ], '<', \$input)
 	  or die 'kcat -P failed';
 	return;
 }
