@@ -5,6 +5,7 @@ use warnings;
 
 use CopiedTables;
 use Hints qw(list_statements follow_state_hint);
+use Kcat qw(kcat_write);
 use Test::More;
 use TransactionalKafka;
 
@@ -87,7 +88,7 @@ subtest 'accept_position() that the old primary has carried out is not carried o
 	wait_for_state($standby, 'accepting', 'standby');
 	query($primary, q(CALL kafka.pause('accepting')));
 	query($primary, 'INSERT INTO accepting VALUES (2)');
-	IPC::Run::run([ kcat(), qw(-P -K | -b), broker(), '-t', pipeline_field($primary, 'accepting', 'progress_topic') ], '<', \"progress|garbage\n");
+	kcat_write(broker(), pipeline_field($primary, 'accepting', 'progress_topic'), "progress|garbage\n", qw(-K |));
 	resume_stops($primary, 'accepting', 'diverged', 'has no .* at byte 0');
 
 	# The standby has the call when it is cut off, and nothing of what follows.

@@ -4,6 +4,7 @@ use strict;
 use warnings;
 
 use IPC::Run ();
+use Kcat qw(kcat_read kcat_write kcat_start_writer);
 use Proxy;
 use Test::More;
 use TransactionalKafka;
@@ -17,14 +18,7 @@ is_deeply([ consume($topic) ], [], 'a topic that does not exist holds no records
 create_topic($topic, { partitions => 1, 'cleanup.policy' => 'compact' }, $broker->address);
 is_deeply([ consume($topic, broker => $broker->address) ], [], 'an empty topic holds no records');
 
-sub send_records
-{
-	my ($records, @options) = @_;
-	IPC::Run::run([ kcat(), '-P', '-b', $broker->address, '-t', $topic, '-K', ':', '-Z', @options ],
-		'<', \$records) or die 'kcat -P failed';
-	return;
-}
-send_records(qq(k1:{"n":{"m":1}}\nk2:\n), '-X', 'transactional.id=infrastructure', '-H', 'a=1', '-H', 'b=2');
+kcat_write($broker->address, $topic, qq(k1:{"n":{"m":1}}\nk2:\n), qw(-K : -Z -X transactional.id=infrastructure -H a=1 -H b=2));
 my @records = consume_until($topic, 2, broker => $broker->address);
 is(scalar @records, 2, 'a consumer sees records of a committed Kafka transaction');
 is_deeply([ map { $_->{key} } @records ], [ 'k1', 'k2' ], 'keys');
@@ -36,12 +30,11 @@ my $fetch = 1;
 $proxy->rule('hold-and-cut', $fetch);
 is(scalar(() = consume($topic, broker => $proxy->address)), 2, 'a consumer that loses its connection reads all records');
 is($proxy->hits, 1, '... and it did lose one');
+like(eval { kcat_read($broker->address, 'absent') } // $@, qr/Unknown topic/, 'a reader fails on a topic that it needs');
 
-# A producer that is killed within its transaction leaves it open. kcat sends only after it has read a full buffer.
-my ($in, $out) = ("k3:never\n" x 2000, '');
-my $producer = IPC::Run::start(
-	[ kcat(), '-P', '-b', $broker->address, '-t', $topic, '-K', ':', '-X', 'transactional.id=open' ],
-	'<', \$in, '>&', \$out);
+# A producer that is killed within its transaction leaves it open.
+my $in = "k3:never\n" x 2000;
+my $producer = kcat_start_writer($broker->address, $topic, \$in, qw(-K : -X transactional.id=open));
 wait_until
 {
 	$producer->pump_nb;
@@ -52,6 +45,7 @@ is(scalar(() = consume($topic, broker => $broker->address)), 2, 'a consumer sees
 $producer->kill_kill(grace => 0);
 
 my $address = $broker->address;
+my $out;
 $broker->kill9;
 $broker->start;
 is($broker->address, $address, 'a killed broker starts again on the same port');

@@ -12,6 +12,7 @@ use strict;
 use warnings;
 
 use IPC::Run ();
+use Kcat qw(kcat_read);
 use Test::More ();
 use TransactionalKafka;
 
@@ -149,11 +150,8 @@ sub roll_back
 sub events
 {
 	my ($topic, $broker) = @_;
-	my ($output, $errors) = ('', '');
+	my $output = kcat_read($broker || broker(), $topic, format => '%s\n');
 
-	IPC::Run::run([ kcat(), qw(-C -q -e -o beginning -X isolation.level=read_committed -f), '%s\n', '-t', $topic, '-b', $broker || broker() ],
-		'<', \undef, '>', \$output, '2>', \$errors)
-	  or die "kcat failed: $errors";
 	return map {
 		/^\{"before":(.*?),"after":(.*?),"source":.*"op":"(\w)"/ or die "no event: $_\n";
 		my ($op, $row) = ($3, $2 eq 'null' ? $1 : $2);

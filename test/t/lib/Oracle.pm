@@ -11,6 +11,7 @@ use Exporter qw(import);
 use Fcntl qw(LOCK_EX);
 use File::Basename qw(basename dirname);
 use IPC::Run ();
+use Kcat qw(kcat_read);
 use TransactionalKafka;
 
 our @EXPORT = qw(java_program start_java run_python raw_records json_fields json_elements json_object);
@@ -86,12 +87,9 @@ sub run_python
 sub raw_records
 {
 	my ($topic, %o) = @_;
-	my ($output, $errors) = ('', '');
+	my $output = kcat_read($o{broker} || broker(), $topic, format => "%p %o %K %S %k%s%h\n");
 	my @records;
 
-	IPC::Run::run([
-			kcat(), qw(-C -q -e -u -o beginning -X isolation.level=read_committed -X fetch.wait.max.ms=5 -X fetch.error.backoff.ms=20 -b),
-			$o{broker} || broker(), '-t', $topic, '-f', "%p %o %K %S %k%s%h\n" ], '<', \undef, '>', \$output, '2>', \$errors) or croak "kcat: $errors";
 	open my $in, '<:raw', \$output or croak $!;
 	while (!eof $in)
 	{

@@ -8,6 +8,7 @@ use warnings;
 use Exporter qw(import);
 use IPC::Run ();
 use JSON::XS ();
+use Kcat qw(kcat_start_writer);
 use PostgreSQL::Test::Utils qw(slurp_file);
 
 use KafkaRequest ();
@@ -107,10 +108,8 @@ sub hold_at
 sub begin_foreign
 {
 	my ($address, $topic) = @_;
-	my ($input, $errors) = ("foreign\n" x 2000, '');
-	my $producer = IPC::Run::start(
-		[ kcat(), qw(-P -X transactional.id=foreign -X transaction.timeout.ms=600000 -b), $address, '-t', $topic ],
-		'<', \$input, '>&', \$errors);
+	my $input = "foreign\n" x 2000;
+	my $producer = kcat_start_writer($address, $topic, \$input, qw(-X transactional.id=foreign -X transaction.timeout.ms=600000));
 
 	wait_until {
 		$producer->pump_nb;

@@ -7,9 +7,9 @@ use warnings;
 
 use Carp qw(croak);
 use Exporter qw(import);
-use IPC::Run ();
 use JSON::PP ();
-use TransactionalKafka qw(broker kcat);
+use Kcat qw(kcat_read);
+use TransactionalKafka qw(broker);
 
 our @EXPORT = qw(read_bytes escape show_json show_avro decode_avro show_protobuf show_headers);
 
@@ -20,14 +20,9 @@ my $varying = qr/$times|version|sequence|txId|lsn|id|pg\.xid|pg\.lsn/;
 sub read_bytes
 {
 	my ($topic) = @_;
-	my ($output, $errors) = ('', '');
+	my $output = kcat_read(broker(), $topic, format => '%p %K %S %k%s%h\n');
 	my @partitions;
 
-	IPC::Run::run([
-			kcat(), qw(-C -q -e -u -o beginning -X isolation.level=read_committed -X fetch.wait.max.ms=5),
-			'-f', '%p %K %S %k%s%h\n', '-t', $topic, '-b', broker() ],
-		'<', \undef, '>', \$output, '2>', \$errors, IPC::Run::timeout(180))
-	  or croak "kcat failed: $errors";
 	while ($output =~ /\G(\d+) (-?\d+) (-?\d+) /gc)
 	{
 		my %record = (partition => $1);

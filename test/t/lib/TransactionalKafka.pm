@@ -18,6 +18,7 @@ use IPC::Run ();
 use JSON::PP ();
 use JSON::XS ();
 use KafkaRequest ();
+use Kcat qw(kcat_read);
 use KeptSession ();
 use List::Util qw(min);
 use POSIX qw(WNOHANG);
@@ -31,7 +32,7 @@ use PostgreSQL::Test::Cluster;
 use PostgreSQL::Test::Utils;
 use Test::More ();
 
-our @EXPORT = qw(broker start_broker create_topic kafka_tool kcat new_node freeze crash await_crash create_server create_pipeline pipeline_field state
+our @EXPORT = qw(broker start_broker create_topic kafka_tool new_node freeze crash await_crash create_server create_pipeline pipeline_field state
   wait_for_state worker_pid peak_memory with_new_worker terminate_worker query quote consume consume_until value values_of
   wait_until set_failpoint clear_failpoint logged start_anew table_pipeline is_sent all_sent fails_with is_stopped resume_stops background_sql
   new_standby fast_compression settle is_check_all by_tier seed state_between_starts);
@@ -586,33 +587,14 @@ sub consume
 	return @{ $last->{records} };
 }
 
-# Returns the start of a command that reads or writes records. Without -E kcat ends when librdkafka says "all brokers
-# down". That can follow from one lost connection, and the library connects again by itself.
-sub kcat { return qw(kcat -E); }
-
 sub read_topic
 {
 	my ($topic, %o) = @_;
-	my ($output, $errors) = ('', '');
 	my @records;
 	my $broker = $o{broker} || broker();
 
 	claim_topic($topic, $broker);
-	my $done = IPC::Run::run([
-			kcat(), qw(-C -J -q -e -u -o), defined $o{from} ? $o{from} : 'beginning', '-t', $topic, '-b', $broker,
-			map { ('-X', $_) } (
-				'isolation.level=' . ($o{isolation} || 'read_committed'),
-				'fetch.wait.max.ms=5', 'fetch.error.backoff.ms=20',
-				'allow.auto.create.topics=false', 'topic.metadata.refresh.fast.interval.ms=50')
-		],
-		'<', \undef, '>', \$output, '2>', \$errors, IPC::Run::timeout($default_timeout));
-
-	if (!$done)
-	{
-		return () if $errors =~ /Unknown topic or partition/;
-		croak "kcat failed: $errors";
-	}
-	foreach my $line (split /\n/, $output)
+	foreach my $line (split /\n/, kcat_read($broker, $topic, %o{qw(isolation from)}, if_exists => 1))
 	{
 		my $record = JSON::XS::decode_json($line);
 		my @list = @{ $record->{headers} || [] };

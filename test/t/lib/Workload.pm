@@ -17,6 +17,7 @@ use warnings;
 use IPC::Run ();
 use JSON::XS ();
 use KafkaLog;
+use Kcat qw(kcat_read);
 use Test::More;
 use TransactionalKafka;
 
@@ -356,12 +357,8 @@ sub check_all
 sub committed_offsets
 {
 	my ($self, $topic) = @_;
-	my $output;
 
-	IPC::Run::run([ kcat(), qw(-C -q -e -u -o beginning -f), '%o ', '-t', "$self->{pipeline}.$topic", '-b', $self->{broker},
-			'-X', 'isolation.level=read_committed', '-X', 'fetch.wait.max.ms=5' ],
-		'>', \$output, IPC::Run::timeout($timeout)) or die 'kcat failed';
-	return split ' ', $output;
+	return split ' ', kcat_read($self->{broker}, "$self->{pipeline}.$topic", format => '%o ');
 }
 
 sub problems

@@ -8,7 +8,9 @@
 use strict;
 use warnings;
 
+use File::Temp ();
 use IPC::Run ();
+use Kcat qw(kcat_read);
 use MIME::Base64 qw(decode_base64);
 use Digest::MD5 qw(md5_hex);
 use List::Util qw(max);
@@ -101,19 +103,18 @@ sub awaiting_all
 sub each_record
 {
 	my ($topic, $fields, $function, @settings) = @_;
-	my @from = $topic =~ /^\^/ ? ('-G', "bounds.$$." . ++$groups, $topic) : ('-C', '-t', $topic, '-o', 'beginning');
+	my $printed = File::Temp->new(DIR => $PostgreSQL::Test::Utils::tmp_check);
 
-	open my $kcat, '-|', kcat(), '-b', $direct, '-q', '-e', '-u', '-f', join("\t", @$fields) . '\n',
-	  '-X', 'isolation.level=read_committed', '-X', 'auto.offset.reset=earliest', map({ ('-X', $_) } @settings), @from
-	  or die "kcat: $!";
+	kcat_read($direct, $topic, format => join("\t", @$fields) . '\n', into => $printed, settings => \@settings, timeout => 1800,
+		group => $topic =~ /^\^/ ? "bounds.$$." . ++$groups : undef);
+	open my $lines, '<', $printed->filename or die "$printed: $!";
 	my $n = 0;
-	while (my $line = <$kcat>)
+	while (my $line = <$lines>)
 	{
 		chomp $line;
 		$n++;
 		$function->(split /\t/, $line, -1);
 	}
-	close $kcat or die "kcat failed: $?";
 	return $n;
 }
 

@@ -4,6 +4,7 @@ use strict;
 use warnings;
 
 use IPC::Run ();
+use Kcat qw(kcat_write);
 use Manual qw(read_section);
 use Test::More;
 use TransactionalKafka;
@@ -105,7 +106,7 @@ is_deeply(read_orders($old), $sent, 'the old cluster gets nothing more');
 subtest 'topics that are no copies' => sub {
 	create_topic('lossy.public.hollow', { partitions => 2 }, $new);
 	create_topic('lossy.public.narrow', { partitions => 1 }, $new);
-	IPC::Run::run([ kcat(), qw(-P -t lossy.public.narrow -b), $new ], '<', \"record\n") or die 'kcat has failed';
+	kcat_write($new, 'lossy.public.narrow', "record\n");
 	query($node, q(CALL kafka.resume('lossy')));
 	settle($node, 'lossy');
 	is( list_warnings('lossy'),
@@ -122,7 +123,7 @@ subtest 'a topic that is replaced in the new cluster' => sub {
 	is(KafkaRequest::delete_topic($new, 'shop.public.orders'), 0, 'it is deleted');
 	wait_until { KafkaRequest::topic_offsets($new, 'shop.public.orders') eq 'no topic' } 'the topic to be gone';
 	create_topic('shop.public.orders', { partitions => 3 }, $new);
-	IPC::Run::run([ kcat(), qw(-P -t shop.public.orders -b), $new ], '<', \"record\n") or die 'kcat has failed';
+	kcat_write($new, 'shop.public.orders', "record\n");
 	query($node, q(CALL kafka.resume('shop')));
 	settle($node, 'shop');
 	like(list_warnings('shop'), qr/^rows_missing\|.* was deleted and created again/, 'it is not taken for a copy');

@@ -5,7 +5,7 @@
 use strict;
 use warnings;
 
-use IPC::Run ();
+use Kcat qw(kcat_read);
 use Launcher qw(freeze_launcher);
 use Test::More;
 use TransactionalKafka;
@@ -51,13 +51,8 @@ sub failures { return query($_[0], q{SELECT failures FROM kafka.stat_pipelines})
 sub numbers
 {
 	my ($topic) = @_;
-	my $output;
 
-	IPC::Run::run([ kcat(), qw(-C -q -e -u -o beginning -f), '%k ', '-t', $topic, '-b', broker(),
-			qw(-X isolation.level=read_committed -X fetch.wait.max.ms=5) ],
-		'>', \$output, IPC::Run::timeout($PostgreSQL::Test::Utils::timeout_default))
-	  or die 'kcat failed';
-	return split ' ', $output;
+	return split ' ', kcat_read(broker(), $topic, format => '%k ');
 }
 
 # Checks that each record was sent exactly once and in order.

@@ -5,6 +5,7 @@ use warnings;
 
 use IO::Socket::INET;
 use IPC::Run ();
+use Kcat qw(kcat_read);
 use Test::More;
 use Time::HiRes qw(time);
 use TransactionalKafka;
@@ -227,7 +228,7 @@ set_failpoint($node, '');
 $node->stop('fast');
 $node->start;
 is(query($node, q(SELECT kafka.wait_for(pipeline => 'proc_long', timeout => '300s'))), 't', 'it is sent');
-IPC::Run::run([ kcat(), qw(-C -e -q -f %k\n -X isolation.level=read_committed -X fetch.wait.max.ms=5 -t proc_long.public.long -b), $address ], '>', \my $keys);
+my $keys = kcat_read($address, 'proc_long.public.long', format => '%k\n');
 is($keys, join('', map { "{\"id\":$_}\n" } 1 .. $length), '… once');
 query($node, q(CALL kafka.drop_pipeline('proc_long')));
 # The broker is down, with records in flight. The short tier has only the pipeline that is cut off, further up.

@@ -3,6 +3,7 @@ use strict;
 use warnings;
 
 use IPC::Run ();
+use Kcat qw(kcat_read);
 use Test::More;
 use TransactionalKafka;
 
@@ -38,11 +39,9 @@ sub refusal
 sub raw
 {
 	my ($topic) = @_;
-	my ($output, $errors) = ('', '');
+	my $output = kcat_read(broker(), $topic, format => '%K %S %k%s');
 	my @records;
 
-	IPC::Run::run([ kcat(), qw(-C -q -e -u -o beginning -X fetch.wait.max.ms=5 -b), broker(), '-t', $topic, '-f', '%K %S %k%s' ],
-		'<', \undef, '>', \$output, '2>', \$errors) or die "kcat: $errors";
 	while ($output =~ s/^(-?\d+) (-?\d+) //)
 	{
 		my @lengths = ($1, $2);

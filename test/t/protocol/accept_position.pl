@@ -3,7 +3,7 @@
 use strict;
 use warnings;
 
-use IPC::Run ();
+use Kcat qw(kcat_write);
 use Scenario qw(hold_at);
 use Test::More;
 use TransactionalKafka;
@@ -69,11 +69,9 @@ sub write_progress
 
 	$topic ||= pipeline_field($node, $name, 'progress_topic');
 	my $payload = (consume($topic))[-1]->{payload};
-	my $input;
 
 	$change->(\$payload);
-	$input = "progress|$payload\n";
-	IPC::Run::run([ kcat(), '-P', '-b', broker(), '-t', $topic, '-K', '|' ], '<', \$input) or die 'kcat -P failed';
+	kcat_write(broker(), $topic, "progress|$payload\n", qw(-K |));
 	return;
 }
 

@@ -16,7 +16,7 @@
 use strict;
 use warnings;
 
-use IPC::Run ();
+use Kcat qw(kcat_start_writer);
 use Test::More;
 use KafkaRequest;
 use Scenario qw(is_caught_up);
@@ -126,12 +126,11 @@ subtest 'foreign InitProducerId on a pending id, the worker lives' => sub {
 
 subtest 'foreign InitProducerId on a pending id, with a transaction of its own: librdkafka\'s, of another program' => sub {
 	my $held = $scenario->stand_at('after-prepare-commit');
-	my ($input, $output) = ('', '');
+	my $input = '';
 	my $foreign;
 
 	$scenario->replace_worker('after-progress-read:wait');
-	$foreign = IPC::Run::start([ kcat(), qw(-P -t between.foreign -b), $workload->{broker},
-			'-X', "transactional.id=$held->{transactional_id}" ], '<', \$input, '>&', \$output);
+	$foreign = kcat_start_writer($workload->{broker}, 'between.foreign', \$input, '-X', "transactional.id=$held->{transactional_id}");
 	# kcat sends after it has read a few kB, and keeps its transaction open while more input may come
 	$input = "of another program\n" x 20000;
 	wait_until { $foreign->pump_nb; consume('between.foreign', isolation => 'read_uncommitted') > 0 } 'a foreign record';

@@ -3,7 +3,7 @@
 use strict;
 use warnings;
 
-use IPC::Run ();
+use Kcat qw(kcat_write);
 use Test::More;
 use TransactionalKafka;
 
@@ -20,7 +20,7 @@ sub forge
 
 	$record =~ s{"end_lsn":"\K(\w+)/(\w+)}{my $end = $change->((hex($1) << 32) + hex $2); sprintf '%X/%X', $end >> 32, $end & 0xFFFFFFFF}e
 	  or die "no position in $record";
-	IPC::Run::run([ kcat(), qw(-P -b), broker(), '-t', $topic, '-K', '|' ], '<', \"progress|$record\n") or die 'kcat failed';
+	kcat_write(broker(), $topic, "progress|$record\n", qw(-K |));
 	return;
 }
 

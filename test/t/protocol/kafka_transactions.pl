@@ -3,7 +3,7 @@
 use strict;
 use warnings;
 
-use IPC::Run ();
+use Kcat qw(kcat_write);
 use Pool ();
 use Scenario qw(hold_at is_caught_up);
 use Test::More;
@@ -82,7 +82,7 @@ sub write_behind
 	my ($topic) = @_;
 	my $record = 'stranger ' . ++$strangers;
 
-	IPC::Run::run([ kcat(), qw(-P -b), broker(), '-t', $topic, '-p', '0' ], '<', \$record) or die 'kcat failed';
+	kcat_write(broker(), $topic, $record, qw(-p 0));
 	return $record;
 }
 

@@ -3,7 +3,7 @@
 use strict;
 use warnings;
 
-use IPC::Run ();
+use Kcat qw(kcat_read);
 use List::Util qw(max shuffle);
 use Scenario qw(is_caught_up);
 use Test::More;
@@ -294,12 +294,8 @@ subtest 'wal2json#46: a large transaction is one Kafka transaction' => sub {
 	my $rows = by_tier(20_000, 200_000);
 	my $count = sub {
 		my ($isolation) = @_;
-		my $output = '';
 
-		IPC::Run::run([ kcat(), qw(-C -q -e -u -o beginning -t big.public.big -b), broker(),
-				'-X', "isolation.level=$isolation", '-X', 'allow.auto.create.topics=false', '-X', 'fetch.wait.max.ms=5', '-f', '%k\n' ],
-			'<', \undef, '>', \$output) or die 'kcat failed';
-		return $output;
+		return kcat_read(broker(), 'big.public.big', format => '%k\n', isolation => $isolation);
 	};
 
 	tables('big');

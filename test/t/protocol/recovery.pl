@@ -4,8 +4,8 @@
 use strict;
 use warnings;
 
-use IPC::Run ();
 use KafkaRequest ();
+use Kcat qw(kcat_write);
 use Test::More;
 use TransactionalKafka;
 
@@ -42,10 +42,8 @@ sub newest_progress
 sub write_progress
 {
 	my ($node, $name, $value) = @_;
-	my $record = "progress|$value\n";
 
-	IPC::Run::run([ kcat(), '-P', '-b', broker(), '-t', pipeline_field($node, $name, 'progress_topic'), '-K', '|', '-Z' ],
-		'<', \$record) or die 'kcat -P failed';
+	kcat_write(broker(), pipeline_field($node, $name, 'progress_topic'), "progress|$value\n", qw(-K | -Z));
 	return;
 }
 

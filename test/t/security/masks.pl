@@ -8,6 +8,7 @@ use strict;
 use warnings;
 
 use Digest::SHA qw(hmac_sha256_hex);
+use Kcat qw(kcat_read);
 use Manual qw(read_section);
 use Test::More;
 use TransactionalKafka;
@@ -33,12 +34,7 @@ sub all_topics
 	my ($list) = run_command([ 'kcat', '-L', '-b', broker() ]);
 	my @topics = $list =~ /topic "([^"]*masks_[^"]*)"/g;
 
-	return join "\n", map {
-		my ($content, $errors) = run_command([ kcat(), qw(-C -e -q -u -o beginning -X isolation.level=read_uncommitted -X fetch.wait.max.ms=5 -f),
-				'%t %k %h %s\n', '-t', $_, '-b', broker() ]);
-		$errors =~ /ERROR/ and die $errors;
-		$content;
-	} @topics;
+	return join "\n", map { kcat_read(broker(), $_, format => '%t %k %h %s\n', isolation => 'read_uncommitted') } @topics;
 }
 
 # Fails with a few characters around the first finding, because the topics are long.

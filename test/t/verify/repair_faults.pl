@@ -6,6 +6,7 @@ use warnings;
 use IPC::Run ();
 use JSON::XS ();
 use KafkaRequest;
+use Kcat qw(kcat_write);
 use Test::More;
 use TransactionalKafka;
 
@@ -44,8 +45,7 @@ sub plant
 		@{ $event->{after} }{qw(id v)} = (0 + $id, -1);
 		$input .= qq({"id":$id}|) . $json->encode($event) . "\n";
 	}
-	IPC::Run::run([ kcat(), qw(-P -p 0 -K | -Z -H planted=yes -b), broker(), '-t', topic() ], '<', \$input)
-	  or die 'kcat -P failed';
+	kcat_write(broker(), topic(), $input, qw(-p 0 -K | -Z -H planted=yes));
 	return;
 }
 
