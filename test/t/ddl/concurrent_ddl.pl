@@ -109,7 +109,7 @@ $errors =~ s/WARNING:  pipeline "noted": .*\n(?:DETAIL:  .*\n(?:(?![A-Z]+:  ).*\
 is(join("\n", grep { /kafka|pipeline|cache lookup failed for publication|could not open relation/ } split /\n/, $errors),
 	'', 'no command fails because of the pipeline');
 settle($node, 'noted', database => 'busy');
-is(pipeline_field($node, 'noted', 'state', database => 'busy'), 'running', 'the pipeline runs');
+is(state_between_starts($node, 'noted', database => 'busy'), 'running', 'the pipeline runs');
 is(logged($node, qr/pipeline "noted".*(?:stops as|failed)/), 0, '… and has never stopped');
 tables_are_in_kafka($node, 'busy');
 

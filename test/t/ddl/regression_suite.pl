@@ -41,7 +41,9 @@ note("errors that are not expected:\n", map { "$_\n" } @errors);
 cmp_ok(scalar(() = $log =~ /^(?:test \S+ +\.\.\.|ok \d|not ok \d|     \S+ +\.\.\.)/mg), '>', 150, 'the tests ran');
 is(logged($node, qr/terminated by signal/), 0, 'no process crashes');
 is_deeply([ grep { /kafka|pipeline|server closed|connection to server|could not open relation/ } @errors ], [], 'no command fails because of the pipeline');
-is(pipeline_field($node, 'noted', q(concat_ws(': ', state, reason)), database => 'regression'), 'running', 'the pipeline runs');
+is(state_between_starts($node, 'noted', database => 'regression'), 'running', 'the pipeline runs');
+is(pipeline_field($node, 'noted', 'reason', database => 'regression'), '', '... and waits for nothing');
+is(logged($node, qr/pipeline "noted".*(?:stops as|failed)/), 0, '... and has never stopped');
 tables_are_in_kafka($node, 'regression');
 same_records('noted', without_snapshots => 1);
 

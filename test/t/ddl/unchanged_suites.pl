@@ -110,7 +110,7 @@ sub check_suite
 		is(join("\n", grep { !$known{$name} || !/$known{$name}/ } differences($result, $input)), '', "$database: $name");
 	}
 	settle($node, $database, database => $database);
-	is(state($node, $database, database => $database), 'running', "$database: the pipeline has sent everything");
+	is(state_between_starts($node, $database, database => $database), 'running', "$database: the pipeline has sent everything");
 	query($node, "CALL kafka.drop_pipeline('$database')", database => $database);
 	return;
 }

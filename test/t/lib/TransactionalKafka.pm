@@ -432,12 +432,13 @@ sub state
 	return pipeline_field($node, $pipeline, 'state', %parameters);
 }
 
-# A pipeline that retries is "starting" during each attempt. This returns the state between the attempts.
+# A pipeline is "starting" during each retry, and when it restarts to release the memory of dropped tables. This returns
+# the state between the starts.
 sub state_between_starts
 {
-	my ($node, $pipeline) = @_;
+	my ($node, $pipeline, %parameters) = @_;
 
-	return wait_until { state($node, $pipeline) =~ s/^starting$//r } "pipeline $pipeline to end its start";
+	return wait_until { state($node, $pipeline, %parameters) =~ s/^starting$//r } "pipeline $pipeline to end its start";
 }
 
 sub wait_for_state
