@@ -270,6 +270,7 @@ tk_stop_sticky(TkPipelineStateKind state, const char *hint, const char *reason,.
 	if (state == TK_STATE_DIVERGED && is_repair_aborted())
 	{
 		HAPPENED(REPAIR_ABORTED);
+		TRACE("stops rightly: %s", text);
 		longjmp(run_end, STOPPED_RIGHTLY);
 	}
 	if (state == TK_STATE_DIVERGED && sim.pipeline.accepted_elsewhere)

@@ -484,6 +484,7 @@ typedef struct Sim
 	int			hold_records;
 	int			poll_records;
 	bool		omits_markers;	/* in a partition without a leader, as Kafka 4.3 and 4.4 do */
+	bool		repair_aborted; /* somebody else has aborted a repair that was to write a missing commit marker */
 	int			offline_at_marker;	/* markers of 1000 whose partition loses its leader just then */
 	bool		low_timeout_limit;	/* the broker's transaction.max.timeout.ms is the pipeline's timeout */
 	bool		odd_timeout;	/* an earlier version has left one in Kafka */

@@ -37,6 +37,8 @@ static bool with_watermarks = false;
 /* So many seeds run in "make check-all".  Everything must happen in as many from 1 on. */
 #define ALL_SEEDS 5000
 
+#define ABORTED_REPAIR_SEED 834242019
+
 #define lengthof(array) ((int) (sizeof(array) / sizeof((array)[0])))
 
 /* ----------------------------------------------------------------
@@ -535,6 +537,28 @@ every_seed_ends_with_each_transaction_once_and_in_order(void)
 	printf("# %" PRId64 " seeds, from %" PRId64 " on\n", seeds, first);
 }
 
+/*
+ * A delayed InitProducerId aborts the repair of a missing commit marker, so the records there are lost.  That is rare,
+ * so the search begins at a known seed, in which a later checkpoint has committed behind them.
+ */
+static void
+an_aborted_repair_stops_the_pipeline(void)
+{
+	for (uint64_t seed = ABORTED_REPAIR_SEED; seed < ABORTED_REPAIR_SEED + MUTATION_SEEDS; seed++)
+	{
+		long		stops = happenings[HAPPENED_REPAIR_ABORTED];
+		bool		passed = run(seed, 0, DEATH_NONE);
+
+		if (sim.repair_aborted)
+		{
+			CHECK(passed);
+			CHECK(happenings[HAPPENED_REPAIR_ABORTED] == stops + 1);
+			return;
+		}
+	}
+	CHECK(sim.repair_aborted);
+}
+
 /* A crash of every kind after every single step of a run.  In "make check" the kinds take turns. */
 static long
 crash_everywhere(uint64_t seed, unsigned steps)
@@ -831,6 +855,7 @@ main(void)
 	every_seed_ends_with_each_transaction_once_and_in_order();
 	a_crash_at_every_step_leaves_what_the_next_start_can_go_on_from();
 	everything_that_can_happen_has_happened();
+	an_aborted_repair_stops_the_pipeline();
 	watermarks_divide_all_partitions_at_the_same_transaction();
 	every_planted_mistake_is_found();
 	return unit_done();
