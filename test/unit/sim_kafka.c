@@ -279,6 +279,15 @@ lacks_marker(int id)
 	return false;
 }
 
+/* Is the coordinator's state all that tells of a missing marker's outcome, or of records that an aborted repair lost? */
+static bool
+holds_outcome(int id)
+{
+	const Coordinator *c = &sim.coordinators[id];
+
+	return lacks_marker(id) || (sim.repair_aborted && c->state == TK_TRANSACTION_COMPLETE_ABORT && c->timeout_ms % 2 == 1);
+}
+
 static void
 append_to_log(Partition *partition, LogEntry entry)
 {
@@ -460,7 +469,7 @@ coordinator_init(int id, AbortCause cause, int timeout_ms, int64_t *pid, int *ep
 		coordinator_finish(id, false, cause);
 		return CONCURRENT_TRANSACTIONS;
 	}
-	if (cause == ABORTED_BY_STRANGER && lacks_marker(id))
+	if (cause == ABORTED_BY_STRANGER && holds_outcome(id))
 		beyond_defence("a foreign or delayed InitProducerId erases the outcome");
 	c->state = TK_TRANSACTION_EMPTY;
 	c->timeout_ms = timeout_ms;
@@ -1071,7 +1080,7 @@ fault(int number)
 			if (!c->exists || c->state == TK_TRANSACTION_ONGOING || is_ending(c))
 				break;
 			HAPPENED(EXPIRED_ID);
-			if (lacks_marker(id))
+			if (holds_outcome(id))
 				beyond_defence("the producer id expires");
 			c->exists = false;
 			break;

@@ -25,10 +25,58 @@ tell_epoch(int partition)
  */
 
 static bool
-is_any_marker_missing(void)
+is_marker_missing(int partition)
+{
+	for (int pid = 0; pid < PRODUCERS; pid++)
+		if (sim.partitions[partition].producers[pid].omitted)
+			return true;
+	return false;
+}
+
+/* The worker looks at a topic that isn't stored only if it has a record for it.  check_the_end() finds unsent ones. */
+static bool
+is_marker_due(int partition)
+{
+	return is_marker_missing(partition) && (partition == PROGRESS_PARTITION || sim.catalog.topics[partition]);
+}
+
+static bool
+is_any_marker_due(void)
+{
+	for (int i = 0; i < PARTITIONS; i++)
+		if (is_marker_due(i))
+			return true;
+	return false;
+}
+
+/* A set of transactional ids has a bit for each. */
+static unsigned
+ids_of_pool(int prefix, int size)
+{
+	return size > 0 ? ((1u << size) - 1) << prefix * POOL_MAX : 0;
+}
+
+/* If a failover has lost the row that names an id, and the definition has other ids now, no start knows that one. */
+static bool
+is_forgotten(int id)
+{
+	return (sim.lost_ids & ~ids_of_pool(sim.prefix, sim.pipeline.pool_size) & 1u << id) != 0;
+}
+
+static void
+check_forgotten_ids(void)
 {
 	for (int id = 0; id < IDS; id++)
-		if (lacks_marker(id))
+		if (is_forgotten(id) && lacks_marker(id))
+			beyond_defence("a failover has lost the name of the id");
+}
+
+/* The transaction of a forgotten id stays open until its timeout. */
+static bool
+is_any_timeout_due(void)
+{
+	for (int id = 0; id < IDS; id++)
+		if (is_forgotten(id) && sim.coordinators[id].state == TK_TRANSACTION_ONGOING)
 			return true;
 	return false;
 }
@@ -51,7 +99,7 @@ check_unstored_topics(void)
 	for (int id = 0; id < IDS; id++)
 	{
 		const Coordinator *c = &sim.coordinators[id];
-		bool		in_use = id / POOL_MAX == sim.prefix && id % POOL_MAX < sim.pipeline.pool_size;
+		bool		in_use = (ids_of_pool(sim.prefix, sim.pipeline.pool_size) & 1u << id) != 0;
 
 		for (int i = 0; c->exists && i < PARTITIONS; i++)
 			if (i != PROGRESS_PARTITION && sim.partitions[i].producers[c->pid].omitted && !sim.catalog.topics[i] &&

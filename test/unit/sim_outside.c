@@ -82,6 +82,8 @@ tk_failpoint(TkFailpoint point)
 
 	if (point == TK_FP_AFTER_PROGRESS_READ)
 		note_redrivable();
+	if (point == TK_FP_AFTER_INIT_TRANSACTIONS)
+		check_forgotten_ids();
 	if (point == TK_FP_ORDERLY_STOP)
 		HAPPENED(ORDERLY_STOP);
 	step(names[point]);
@@ -711,6 +713,7 @@ tk_catalog_instances(const uint64_t instances[2])
 	sim.catalog.instances[1] = instances[1];
 	sim.catalog.prefix = sim.prefix;
 	sim.catalog.pool_size = sim.pipeline.pool_size;
+	sim.lost_ids &= ~ids_of_pool(sim.prefix, sim.pipeline.pool_size);
 }
 
 uint64_t
@@ -893,11 +896,12 @@ tk_serve_sessions(bool dry)
 void
 tk_serve_server(bool dry)
 {
+	check_forgotten_ids();
 	if (sim.calm && sim.committed == sim.nsource && sim.position_lsn >= sim.wal_end &&
 		tk_current_checkpoint->state == TK_CHECKPOINT_NONE && tk_closing->n == 0 && tk_closing->committed_at == 0 &&
 		sim.catalog.settled_lsn <= sim.catalog.confirmed && are_snapshots_done() &&
-		sim.repair.phase == REPAIR_OVER && sim.on_their_way == 0 && !is_any_marker_missing() &&
-		!is_watermark_missing())
+		sim.repair.phase == REPAIR_OVER && sim.on_their_way == 0 && !is_any_marker_due() &&
+		!is_any_timeout_due() && !is_watermark_missing())
 		longjmp(run_end, AT_REST);
 }
 

@@ -230,7 +230,7 @@ typedef enum AbortCause
 {
 	ABORTED_BY_OWNER,			/* EndTxn(abort) */
 	ABORTED_BY_INIT,			/* InitProducerId of the start under way, or of a renewal */
-	ABORTED_BY_STRANGER,		/* likewise, but somebody else's, or one that came late */
+	ABORTED_BY_STRANGER,		/* likewise, but somebody else's or a late one; or kafka.end_transaction() */
 	ABORTED_BY_TIMEOUT
 } AbortCause;
 
@@ -538,6 +538,7 @@ typedef struct Sim
 	int			nsnapshots;
 	uint32_t	timeline;
 	struct TkFork forks[TIMELINES];
+	unsigned	lost_ids;		/* Only rows that a promotion has lost named these transactional ids. */
 	int			prefix;			/* of the definition */
 	int			max_concurrent;
 	bool		stop_wanted;

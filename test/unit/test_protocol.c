@@ -347,6 +347,13 @@ promote(void)
 			sim.source[i].nrecords = 0;
 	expect_anew();
 	sim.catalog = sim.snapshots[number % SNAPSHOTS].catalog;
+	for (int i = number + 1; i < sim.nsnapshots; i++)
+	{
+		const Catalog *lost = &sim.snapshots[i % SNAPSHOTS].catalog;
+
+		sim.lost_ids |= ids_of_pool(lost->prefix, lost->pool_size);
+	}
+	sim.lost_ids &= ~ids_of_pool(sim.catalog.prefix, sim.catalog.pool_size);
 	if (chance(500))
 	{
 		sim.catalog.confirmed_on_disk = safe_position();
@@ -441,7 +448,7 @@ process_has_ended(Death how)
 		if (c->exists && c->state == TK_TRANSACTION_ONGOING)
 		{
 			HAPPENED(ADMIN_ABORT);
-			(void) coordinator_end(id, c->pid, c->epoch, false);
+			coordinator_finish(id, false, ABORTED_BY_STRANGER);
 		}
 	}
 }
@@ -457,7 +464,7 @@ check_the_end(void)
 	{
 		const Partition *partition = &sim.partitions[i];
 
-		if (last_stable_offset(partition) != partition->end)
+		if (last_stable_offset(partition) != partition->end && !is_marker_missing(i))
 			violated("partition %d: a transaction stays open at offset %d of %d", i, last_stable_offset(partition),
 					 partition->end);
 		if (i < DATA_PARTITIONS && partition->next != sim.nrecords)
