@@ -279,13 +279,14 @@ lacks_marker(int id)
 	return false;
 }
 
-/* Is the coordinator's state all that tells of a missing marker's outcome, or of records that an aborted repair lost? */
+/* Does only the coordinator's state tell a missing marker's outcome, or that an aborted repair has lost records? */
 static bool
 holds_outcome(int id)
 {
 	const Coordinator *c = &sim.coordinators[id];
 
-	return lacks_marker(id) || (sim.repair_aborted && c->state == TK_TRANSACTION_COMPLETE_ABORT && c->timeout_ms % 2 == 1);
+	return lacks_marker(id) ||
+		(sim.repair_aborted && c->state == TK_TRANSACTION_COMPLETE_ABORT && c->timeout_ms % 2 == 1);
 }
 
 static void
@@ -316,16 +317,19 @@ leader_produce(const Request *r)
 	if (r->sequence != sequence + 1)
 		return OUT_OF_ORDER_SEQUENCE_NUMBER;
 
+	/* A record of a fenced epoch joins the transaction that is still open here, not the coordinator's new one. */
+	if (r->epoch != c->epoch)
+		entry.transaction = partition->log[partition->producers[r->pid].open_from].transaction;
 	partition->producers[r->pid].epoch = r->epoch;
 	partition->producers[r->pid].sequence = r->sequence;
 	if (partition->producers[r->pid].open_from < 0)
 		partition->producers[r->pid].open_from = partition->end;
 	TRACE("partition %d offset %d: payload %d, transaction %d", r->partition, partition->end, r->payload,
-		  c->transaction);
+		  entry.transaction);
 	append_to_log(partition, entry);
 	if (r->payload >= 0 && r->payload < COPIED_PAYLOAD)
 	{
-		KafkaTransaction *t = &sim.transactions[c->transaction];
+		KafkaTransaction *t = &sim.transactions[entry.transaction];
 
 		if (t->nrecords == 0 || r->payload < t->first)
 			t->first = r->payload;
@@ -557,6 +561,9 @@ coordinator_timeout(const Event *event)
 	if (c->state != TK_TRANSACTION_ONGOING || c->transaction != event->number)
 		return;
 	HAPPENED(TIMEOUT);
+	if (sim.transactions[c->transaction].opened_late && c->timeout_ms % 2 == 1 &&
+		lacks_marker(event->request.transactional_id))
+		beyond_defence("the transaction of a repair's delayed AddPartitionsToTxn times out");
 	c->epoch++;
 	coordinator_finish(event->request.transactional_id, false, ABORTED_BY_TIMEOUT);
 }
@@ -670,7 +677,10 @@ note_late(const Request *r, bool opened)
 			HAPPENED(LATE_END_FENCED);
 	}
 	if (r->api == API_ADD && r->error == 0 && opened)
+	{
 		HAPPENED(LATE_ADD);
+		sim.transactions[sim.ntransactions - 1].opened_late = true;
+	}
 	if (r->api == API_ADD && opened && lacks_marker(r->transactional_id) &&
 		sim.transactions[sim.ntransactions - 1].follows_commit)
 		beyond_defence("a delayed AddPartitionsToTxn erases the outcome");

@@ -238,6 +238,7 @@ typedef struct KafkaTransaction
 {
 	AbortCause	cause;
 	bool		follows_commit; /* that of the same epoch, which only the coordinator's state had told */
+	bool		opened_late;	/* by an AddPartitionsToTxn that nobody waited for any more */
 	int			nrecords;
 	int			first;			/* lowest and highest number of a source record in it */
 	int			last;

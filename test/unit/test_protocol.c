@@ -566,6 +566,24 @@ an_aborted_repair_stops_the_pipeline(void)
 	CHECK(sim.repair_aborted);
 }
 
+/*
+ * These seeds reach the limits of doc/guarantees.md, or come close to them, in ways that one seed in a million does.
+ * After a change of the world or the protocol they are ordinary seeds, and "make simulate" finds their successors.
+ */
+static void
+runs_at_the_limits_of_the_marker_repair_end_rightly(void)
+{
+	check_seed(1342378);		/* A delayed InitProducerId hides an aborted repair. */
+	with_watermarks = true;
+	check_seed(1312717);		/* An operator aborts a repair. */
+	check_seed(10908966);		/* A late record joins a transaction that lacks its abort marker. */
+	check_seed(11333901);		/* The transaction of a delayed AddPartitionsToTxn times out. */
+	check_seed(834043713);		/* A failover loses the name of an id that lacks a marker. */
+	check_seed(834090026);		/* A marker is missing in a topic that never gets a record. */
+	check_seed(834368442);		/* A forgotten id has an open transaction. */
+	with_watermarks = false;
+}
+
 /* A crash of every kind after every single step of a run.  In "make check" the kinds take turns. */
 static long
 crash_everywhere(uint64_t seed, unsigned steps)
@@ -863,6 +881,7 @@ main(void)
 	a_crash_at_every_step_leaves_what_the_next_start_can_go_on_from();
 	everything_that_can_happen_has_happened();
 	an_aborted_repair_stops_the_pipeline();
+	runs_at_the_limits_of_the_marker_repair_end_rightly();
 	watermarks_divide_all_partitions_at_the_same_transaction();
 	every_planted_mistake_is_found();
 	return unit_done();
