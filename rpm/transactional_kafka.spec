@@ -48,5 +48,5 @@ cp --parents src/README src/*/README documents
 %{pginstdir}/share/extension/%{sname}--*.sql
 
 %changelog
-* Mon Dec 28 2026 transactional_kafka developers <developers@transactional-kafka.invalid> - 1.3.0-1
+* Wed Dec 30 2026 transactional_kafka developers <developers@transactional-kafka.invalid> - 1.3.0-1
 - The first version with an RPM spec.
