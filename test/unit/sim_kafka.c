@@ -279,6 +279,13 @@ lacks_marker(int id)
 	return false;
 }
 
+/* The worker gives an id an odd timeout while it writes a missing commit marker. */
+static bool
+is_repairing_commit(int id)
+{
+	return sim.coordinators[id].timeout_ms % 2 == 1 && lacks_marker(id);
+}
+
 /* Does only the coordinator's state tell a missing marker's outcome, or that an aborted repair has lost records? */
 static bool
 holds_outcome(int id)
@@ -387,7 +394,7 @@ coordinator_finish(int id, bool commit, AbortCause cause)
 		  (int) cause, (int) c->pid, c->epoch);
 	c->state = commit ? TK_TRANSACTION_PREPARE_COMMIT : TK_TRANSACTION_PREPARE_ABORT;
 	sim.transactions[c->transaction].cause = cause;
-	if ((cause == ABORTED_BY_STRANGER || cause == ABORTED_BY_TIMEOUT) && c->timeout_ms % 2 == 1 && lacks_marker(id))
+	if ((cause == ABORTED_BY_STRANGER || cause == ABORTED_BY_TIMEOUT) && is_repairing_commit(id))
 		sim.repair_aborted = true;
 	if (commit)
 		check_decided(&sim.transactions[c->transaction]);
@@ -561,8 +568,7 @@ coordinator_timeout(const Event *event)
 	if (c->state != TK_TRANSACTION_ONGOING || c->transaction != event->number)
 		return;
 	HAPPENED(TIMEOUT);
-	if (sim.transactions[c->transaction].opened_late && c->timeout_ms % 2 == 1 &&
-		lacks_marker(event->request.transactional_id))
+	if (sim.transactions[c->transaction].opened_late && is_repairing_commit(event->request.transactional_id))
 		beyond_defence("the transaction of a repair's delayed AddPartitionsToTxn times out");
 	c->epoch++;
 	coordinator_finish(event->request.transactional_id, false, ABORTED_BY_TIMEOUT);

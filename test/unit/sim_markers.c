@@ -56,11 +56,17 @@ ids_of_pool(int prefix, int size)
 	return size > 0 ? ((1u << size) - 1) << prefix * POOL_MAX : 0;
 }
 
+static bool
+is_in_use(int id)
+{
+	return (ids_of_pool(sim.prefix, sim.pipeline.pool_size) & 1u << id) != 0;
+}
+
 /* If a failover has lost the row that names an id, and the definition has other ids now, no start knows that one. */
 static bool
 is_forgotten(int id)
 {
-	return (sim.lost_ids & ~ids_of_pool(sim.prefix, sim.pipeline.pool_size) & 1u << id) != 0;
+	return (sim.lost_ids & 1u << id) != 0 && !is_in_use(id);
 }
 
 static void
@@ -99,11 +105,10 @@ check_unstored_topics(void)
 	for (int id = 0; id < IDS; id++)
 	{
 		const Coordinator *c = &sim.coordinators[id];
-		bool		in_use = (ids_of_pool(sim.prefix, sim.pipeline.pool_size) & 1u << id) != 0;
 
 		for (int i = 0; c->exists && i < PARTITIONS; i++)
 			if (i != PROGRESS_PARTITION && sim.partitions[i].producers[c->pid].omitted && !sim.catalog.topics[i] &&
-				(!in_use || sim.table_given_up))
+				(!is_in_use(id) || sim.table_given_up))
 				beyond_defence("the first transaction in a topic is aborted, and its id or its records are given up");
 	}
 }

@@ -230,7 +230,7 @@ typedef enum AbortCause
 {
 	ABORTED_BY_OWNER,			/* EndTxn(abort) */
 	ABORTED_BY_INIT,			/* InitProducerId of the start under way, or of a renewal */
-	ABORTED_BY_STRANGER,		/* likewise, but somebody else's or a late one; or kafka.end_transaction() */
+	ABORTED_BY_STRANGER,		/* A foreign or late InitProducerId has aborted it, or an operator has. */
 	ABORTED_BY_TIMEOUT
 } AbortCause;
 
@@ -238,7 +238,7 @@ typedef struct KafkaTransaction
 {
 	AbortCause	cause;
 	bool		follows_commit; /* that of the same epoch, which only the coordinator's state had told */
-	bool		opened_late;	/* by an AddPartitionsToTxn that nobody waited for any more */
+	bool		opened_late;	/* An AddPartitionsToTxn that nobody waited for any more has opened it. */
 	int			nrecords;
 	int			first;			/* lowest and highest number of a source record in it */
 	int			last;
@@ -485,7 +485,7 @@ typedef struct Sim
 	int			hold_records;
 	int			poll_records;
 	bool		omits_markers;	/* in a partition without a leader, as Kafka 4.3 and 4.4 do */
-	bool		repair_aborted; /* somebody else has aborted a repair that was to write a missing commit marker */
+	bool		repair_aborted; /* Somebody else has aborted the repair of a missing commit marker. */
 	int			offline_at_marker;	/* markers of 1000 whose partition loses its leader just then */
 	bool		low_timeout_limit;	/* the broker's transaction.max.timeout.ms is the pipeline's timeout */
 	bool		odd_timeout;	/* an earlier version has left one in Kafka */

@@ -464,6 +464,7 @@ check_the_end(void)
 	{
 		const Partition *partition = &sim.partitions[i];
 
+		/* A run at rest lacks markers only in topics that aren't stored: see is_marker_due(). */
 		if (last_stable_offset(partition) != partition->end && !is_marker_missing(i))
 			violated("partition %d: a transaction stays open at offset %d of %d", i, last_stable_offset(partition),
 					 partition->end);
