@@ -4,7 +4,7 @@
 %{!?pginstdir:%global pginstdir /usr/pgsql-%{pgmajorversion}}
 
 Name:           %{sname}_%{pgmajorversion}
-Version:        1.3.0
+Version:        1.4.0
 Release:        1%{?dist}
 Summary:        Committed PostgreSQL transactions in Apache Kafka, exactly once
 License:        PostgreSQL
@@ -48,5 +48,8 @@ cp --parents src/README src/*/README documents
 %{pginstdir}/share/extension/%{sname}--*.sql
 
 %changelog
+* Thu Dec 31 2026 transactional_kafka developers <developers@transactional-kafka.invalid> - 1.4.0-1
+- Version 1.4 of the extension.
+
 * Wed Dec 30 2026 transactional_kafka developers <developers@transactional-kafka.invalid> - 1.3.0-1
 - The first version with an RPM spec.

@@ -18,8 +18,8 @@ metadata = {
   versions = {
     trixie = {
       "18" = {
-        package = "1.3.0-1"
-        sql     = "1.3"
+        package = "1.4.0-1"
+        sql     = "1.4"
       }
     }
   }
