@@ -146,6 +146,7 @@ tk_kafka_again(TkKafkaStatus status, const TkKafkaError *error, int64_t deadline
 	if (status == TK_KAFKA_OK)
 	{
 		tk_wait_end();
+		tk_count_step();
 		end_silence();
 		return false;
 	}

@@ -713,6 +713,14 @@ tk_begin_decoding(uint64_t start)
 	tk_snapshot_load(start);
 }
 
+/* A verifier also talks to Kafka, but that says nothing of the worker. */
+void
+tk_count_step(void)
+{
+	if (tk_pipeline->entry->pid == MyProcPid)
+		(void) pg_atomic_fetch_add_u32(&tk_pipeline->entry->steps, 1);
+}
+
 void
 tk_begin_running(void)
 {

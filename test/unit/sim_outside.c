@@ -351,6 +351,11 @@ tk_outage_ends(void)
 }
 
 void
+tk_count_step(void)
+{
+}
+
+void
 tk_no_redrive(const TkKafkaError *error)
 {
 }

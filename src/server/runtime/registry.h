@@ -198,6 +198,10 @@ typedef struct TkPipelineEntry
 	pid_t		repairer;		/* 0 = none */
 	int64		repairer_due_us;
 
+	/* Only workers use these; see worker/pending_repairs.c */
+	XLogRecPtr	repaired_lsn;	/* no repair was pending when the WAL ended here; Invalid: one may be */
+	uint32		repaired_withdrawals;	/* "withdrawals" at that time */
+
 	/* All fields from here on are initialized only once, whichever pipeline has the entry. */
 
 	/* These are used without the lock. */
@@ -216,6 +220,8 @@ typedef struct TkPipelineEntry
 	pg_atomic_uint32 table_changes; /* counts the commits that may have changed its tables; see table_changes.h */
 	pg_atomic_uint32 warnings;	/* its rows in kafka.warnings, as the latest scout has counted them */
 	pg_atomic_uint32 owes_rows; /* a snapshot is asked for or under way */
+	pg_atomic_uint32 withdrawals;	/* counts the warnings that have gone without their repair */
+	pg_atomic_uint32 steps;		/* changes as long as its worker gets on, as with each answer of Kafka */
 
 	/* The table whose rows are being copied */
 	pg_atomic_uint32 copied_table;	/* 0: none */

@@ -63,8 +63,8 @@ PG_FUNCTION_INFO_V1(tk_accept_position);
 PG_FUNCTION_INFO_V1(tk_checkpoint);
 PG_FUNCTION_INFO_V1(tk_wait_for);
 
-/* The time that create_pipeline and resume wait for Kafka after the slot is durable */
-#define REACH_KAFKA_MS 10000
+/* Once the slot is durable, create_pipeline and resume wait so long for each further step of the worker. */
+#define STEP_MS 10000
 
 TkPipelineEntry *
 tk_request(const TkDefinition *d, int64 generation, bool wanted, bool gone)
@@ -143,15 +143,17 @@ report_blocker(const char *name, pid_t worker, TransactionId *reported)
 }
 
 /*
- * Waits until the pipeline's slot is durable, and then for a limited time
- * until the pipeline runs.  Raises an error if the pipeline has stopped, and a
- * warning if it can't reach Kafka.
+ * Waits until the pipeline's slot is durable, and then until the pipeline runs.
+ * With many topics or a distant cluster that takes long, so only the time between
+ * two steps is limited.  Raises an error if the pipeline has stopped, and a
+ * warning if the worker reports trouble or stands still.
  */
 void
 tk_await_start(TkPipelineEntry *entry, const TkDefinition *d)
 {
 	TransactionId reported = InvalidTransactionId;
 	int64		give_up = 0;
+	uint32		steps = 0;
 	TkEntryCopy s = {.entry = entry,.database = MyDatabaseId,.pipeline_id = d->pipeline_id};
 	TkStateText text;
 
@@ -184,15 +186,19 @@ tk_await_start(TkPipelineEntry *entry, const TkDefinition *d)
 					 errdetail("The pipeline continues to try."),
 					 text.hint[0] ? errhint("%s", tk_complete_hint(text.hint, d->name)) :
 					 errhint("See the view kafka.stat_pipelines.")));
-		if (s.slot_ready && give_up == 0)
-			give_up = tk_deadline_in(REACH_KAFKA_MS);
+		if (s.slot_ready && (give_up == 0 || steps != pg_atomic_read_u32(&entry->steps)))
+		{
+			steps = pg_atomic_read_u32(&entry->steps);
+			give_up = tk_deadline_in(STEP_MS);
+		}
 		if (give_up != 0 && (s.state == TK_STATE_RETRYING || tk_ms_until(give_up) == 0))
 		{
 			ereport(WARNING,
 					(errcode(ERRCODE_CONNECTION_FAILURE),
 					 errmsg("pipeline \"%s\" captures changes, but does not send them yet", d->name),
 					 text.reason[0] ? errdetail("%s", text.reason) : 0,
-					 errhint("It continues to try. kafka.check('%s') looks for the cause.", d->server_name)));
+					 errhint("It continues to try. SELECT * FROM kafka.check(%s, %s) looks for the cause.",
+							 quote_literal_cstr(d->server_name), quote_literal_cstr(d->name))));
 			break;
 		}
 		if (ConditionVariableTimedSleep(&entry->changed, 500, PG_WAIT_EXTENSION))
