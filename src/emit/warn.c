@@ -221,3 +221,18 @@ tk_store_noted_warnings(void)
 	MemoryContextReset(noted_context);
 	due_us = tk_now_us() + REPEAT_US;
 }
+
+bool
+tk_store_warnings_now(uint64 kinds)
+{
+	uint64		noted = 0;
+	ListCell   *lc;
+
+	foreach(lc, unstored)
+		noted |= TK_WARNING_BIT(((const Noted *) lfirst(lc))->key.kind);
+	if ((noted & kinds) == 0)
+		return false;
+	due_us = 0;
+	tk_store_noted_warnings();
+	return true;
+}

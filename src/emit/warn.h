@@ -34,4 +34,7 @@ extern bool tk_is_warning_noted(TkWarningKind kind, Oid member);
 /* Stores what was noted, at most once a second.  To be called outside of transactions. */
 extern void tk_store_noted_warnings(void);
 
+/* The same without the delay, if a warning of one of these kinds is noted.  Returns whether that was so. */
+extern bool tk_store_warnings_now(uint64 kinds);
+
 #endif							/* TK_WARN_H */

@@ -44,7 +44,7 @@ typedef struct Facts
 static TkAutoRepair
 find_mode(const TkDefinition *d)
 {
-	if (d == NULL || !d->enabled || d->dropping)
+	if (d == NULL || d->dropping)
 		return TK_AUTO_REPAIR_OFF;
 	return tk_parse_pipeline_options(d->raw_options, psprintf("pipeline \"%s\"", d->name))->auto_repair;
 }
@@ -58,10 +58,18 @@ find_definition(int32 pipeline_id)
 	return find_mode(d) != TK_AUTO_REPAIR_OFF && tk_remembers_kept_keys() ? d : NULL;
 }
 
+static const TkDefinition *
+find_enabled_definition(int32 pipeline_id)
+{
+	const TkDefinition *d = find_definition(pipeline_id);
+
+	return d != NULL && d->enabled ? d : NULL;
+}
+
 List *
 tk_list_tables_to_repair(int32 pipeline_id)
 {
-	const TkDefinition *d = find_definition(pipeline_id);
+	const TkDefinition *d = find_enabled_definition(pipeline_id);
 
 	return d != NULL ? tk_find_warned_tables(d, tk_verifiable_kinds()) : NIL;
 }
@@ -221,11 +229,11 @@ decide_time(TkRepairPlan *plan)
 	}
 }
 
-TkRepairPlan
-tk_plan_repair(int32 pipeline_id, Oid relid)
+static TkRepairPlan
+make_plan(const TkDefinition *d, Oid relid)
 {
 	TkRepairPlan plan = {.relid = relid,.due_at = DT_NOEND};
-	Facts		facts = {.d = find_definition(pipeline_id),.relid = relid};
+	Facts		facts = {.d = d,.relid = relid};
 
 	if (facts.d == NULL || tk_tables_with_topics(facts.d, list_make1_oid(relid)) == NIL)
 		return plan;
@@ -239,4 +247,29 @@ tk_plan_repair(int32 pipeline_id, Oid relid)
 	plan.signature = make_signature(&plan, &facts);
 	decide_time(&plan);
 	return plan;
+}
+
+TkRepairPlan
+tk_plan_repair(int32 pipeline_id, Oid relid)
+{
+	return make_plan(find_enabled_definition(pipeline_id), relid);
+}
+
+/* An attempt is stored as a failure before it begins, so one that is under way has a time too. */
+bool
+tk_has_pending_repair(int32 pipeline_id)
+{
+	const TkDefinition *d = find_definition(pipeline_id);
+	ListCell   *lc;
+
+	if (d == NULL)
+		return false;
+	foreach(lc, tk_find_warned_tables(d, tk_verifiable_kinds()))
+	{
+		TkRepairPlan plan = make_plan(d, lfirst_oid(lc));
+
+		if (plan.compares && plan.due_at != DT_NOEND)
+			return true;
+	}
+	return false;
 }

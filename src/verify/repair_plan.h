@@ -32,4 +32,7 @@ typedef struct TkRepairPlan
 extern List *tk_list_tables_to_repair(int32 pipeline_id);
 extern TkRepairPlan tk_plan_repair(int32 pipeline_id, Oid relid);
 
+/* Is a repair of any table due, under way, or to be repeated?  A pause only delays it.  Needs SPI too. */
+extern bool tk_has_pending_repair(int32 pipeline_id);
+
 #endif							/* TK_REPAIR_PLAN_H */

@@ -15,6 +15,7 @@
 #include "server/catalog/warnings.h"
 #include "server/pg_compat.h"
 #include "server/runtime/table_changes.h"
+#include "worker/pending_repairs.h"
 
 /* A record and its batch need fewer bytes than this beside key and value. */
 #define RECORD_OVERHEAD 200
@@ -57,7 +58,7 @@ tk_has_unfinished_snapshots(void)
 {
 	bool		unfinished;
 
-	if (pg_atomic_read_u32(&tk_pipeline->entry->owes_rows) != 0 || tk_has_announced() ||
+	if (tk_owes_repair() || pg_atomic_read_u32(&tk_pipeline->entry->owes_rows) != 0 || tk_has_announced() ||
 		tk_is_repairing(&tk_pipeline->entry->verifying))
 		return true;
 	tk_transaction_begin();

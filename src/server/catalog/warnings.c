@@ -138,9 +138,21 @@ has_kind(const TkRow *row, uint64 kinds)
 	return (TK_WARNING_BIT(tk_find_warning_kind(tk_get_text(row, "kind"))) & kinds) != 0;
 }
 
+/* A worker that lags must still tell its consumers that the repair was pending (worker/pending_repairs.c). */
+static void
+count_withdrawal(int32 pipeline_id)
+{
+	TkEntryCopy copy = tk_copy_entry(tk_catalog_oid(), pipeline_id);
+
+	if (copy.entry != NULL)
+		(void) pg_atomic_fetch_add_u32(&copy.entry->withdrawals, 1);
+}
+
 static void
 remove_row(const TkRow *row)
 {
+	if (has_kind(row, tk_verifiable_kinds()))
+		count_withdrawal(DatumGetInt32(tk_get_value(row, "pipeline_id")));
 	count_changes |= tk_delete_row(row);
 }
 
