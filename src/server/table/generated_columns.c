@@ -50,7 +50,7 @@ tk_added_columns(Relation relation, const Bitmapset *published, const TkTableEnt
 bool
 tk_is_unlisted(const TkDefinition *d, const TkTableEntry *entry, const char *column)
 {
-	return d->publication != NULL && entry != NULL && entry->columns != NIL &&
+	return (d->publication != NULL || d->pipeline_id == 0) && entry != NULL && entry->columns != NIL &&
 		is_named(entry->columns, column) == entry->except;
 }
 

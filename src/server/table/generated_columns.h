@@ -23,7 +23,8 @@ extern Bitmapset *tk_added_columns(Relation relation, const Bitmapset *published
 
 /*
  * Does the table's option "columns" leave out a column that a user's publication has?  The worker omits it like a
- * masked one.  entry: may be NULL.  column: in the database's encoding.
+ * masked one.  The option also decides for the pipeline that kafka.check() plans, which has no publications yet.
+ * entry: may be NULL.  column: in the database's encoding.
  */
 extern bool tk_is_unlisted(const TkDefinition *d, const TkTableEntry *entry, const char *column);
 

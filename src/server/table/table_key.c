@@ -17,6 +17,7 @@
 
 #include "server/options/options.h"
 #include "server/pg_compat.h"
+#include "server/table/identity.h"
 #include "server/table/table_key.h"
 
 bool
@@ -115,7 +116,7 @@ list_index_columns(Relation relation, Oid oid)
 List *
 tk_identity_columns(Relation relation)
 {
-	Oid			index = RelationGetReplicaIndex(relation);
+	Oid			index = tk_identity_index(relation);
 
 	return OidIsValid(index) ? list_index_columns(relation, index) : NIL;
 }
@@ -177,7 +178,7 @@ tk_primary_key(Relation relation)
 List *
 tk_own_key(Relation relation, bool primary)
 {
-	List	   *key = list_index_columns(relation, primary ? InvalidOid : RelationGetReplicaIndex(relation));
+	List	   *key = list_index_columns(relation, primary ? InvalidOid : tk_identity_index(relation));
 
 	return key == NIL && primary ? list_first_unique_columns(relation) : key;
 }
@@ -193,7 +194,7 @@ tk_leaf_key(Relation root, Relation leaf, int operations, bool primary)
 const char *
 tk_find_unlogged(Relation leaf, const List *columns)
 {
-	return leaf->rd_rel->relreplident == REPLICA_IDENTITY_FULL ? NULL : find_absent(columns, tk_identity_columns(leaf));
+	return tk_identity_kind(leaf) == REPLICA_IDENTITY_FULL ? NULL : find_absent(columns, tk_identity_columns(leaf));
 }
 
 static bool

@@ -155,9 +155,8 @@ tell_of_timeouts(const TkPipelineOptions *options, const char *name)
 				 errdetail("Kafka aborts a transaction that is open for longer. The pipeline then repeats the checkpoint.")));
 }
 
-/* Returns the tables' OIDs after checking them. */
-static List *
-check_tables(const char *pipeline, ArrayType *array)
+List *
+tk_list_given_tables(const char *pipeline, ArrayType *array)
 {
 	Datum	   *elements;
 	bool	   *nulls;
@@ -168,22 +167,11 @@ check_tables(const char *pipeline, ArrayType *array)
 	deconstruct_array(array, REGCLASSOID, sizeof(Oid), true, TYPALIGN_INT, &elements, &nulls, &n);
 	for (int i = 0; i < n; i++)
 	{
-		Oid			relid;
-
 		if (nulls[i])
 			ereport(ERROR,
 					(errcode(ERRCODE_NULL_VALUE_NOT_ALLOWED),
 					 errmsg("tables of pipeline \"%s\" must not be null", pipeline)));
-		relid = DatumGetObjectId(elements[i]);
-
-		/*
-		 * The lock keeps others from altering or dropping the table until it is published.  Only an owner gets
-		 * the lock.
-		 */
-		tk_check_table(pipeline, relid);
-		LockRelationOid(relid, ShareUpdateExclusiveLock);
-		tk_check_table(pipeline, relid);
-		result = lappend_oid(result, relid);
+		result = lappend_oid(result, DatumGetObjectId(elements[i]));
 	}
 	sorted = list_copy(result);
 	list_sort(sorted, list_oid_cmp);
@@ -196,6 +184,20 @@ check_tables(const char *pipeline, ArrayType *array)
 							pipeline)));
 	}
 	return result;
+}
+
+/* The lock keeps others from altering or dropping a table until it is published.  Only an owner gets the lock. */
+static void
+lock_given_tables(const char *pipeline, const List *tables)
+{
+	const ListCell *lc;
+
+	foreach(lc, tables)
+	{
+		tk_check_table(pipeline, lfirst_oid(lc));
+		LockRelationOid(lfirst_oid(lc), ShareUpdateExclusiveLock);
+		tk_check_table(pipeline, lfirst_oid(lc));
+	}
 }
 
 static int
@@ -303,6 +305,21 @@ include_tables(const TkDefinition *d, List *tables, List *choices, Oid owner)
 	}
 }
 
+bool
+tk_choice_adds_table(const TkDefinition *d, const List *published, Oid relid, Jsonb *options)
+{
+	if (tk_oid_set_has(published, relid))
+		return false;
+	if (tk_is_wanted_by_patterns(d, relid) && tk_is_table_of(relid, d->owner))
+		return true;
+	if (!tk_masks_partitions(d, relid, options))
+		ereport(ERROR,
+				(errcode(ERRCODE_UNDEFINED_OBJECT),
+				 errmsg("table %s is not part of pipeline \"%s\"", tk_qualified_name(relid), d->name),
+				 errdetail("The option \"tables\" names it.")));
+	return false;
+}
+
 /* The tables that a user's publication has, and for which there are options. */
 static List *
 chosen_tables(const TkDefinition *d, List *tables, List *choices)
@@ -316,13 +333,8 @@ chosen_tables(const TkDefinition *d, List *tables, List *choices)
 		const TkTableChoice *choice = (const TkTableChoice *) lfirst(lc);
 		Oid			relid = choice->relid;
 
-		if (!tk_oid_set_has(published, relid) && tk_is_wanted_by_patterns(d, relid) && tk_is_table_of(relid, d->owner))
+		if (tk_choice_adds_table(d, published, relid, choice->options))
 			tables = lappend_oid(tables, relid);
-		else if (!tk_oid_set_has(published, relid) && !tk_masks_partitions(d, relid, choice->options))
-			ereport(ERROR,
-					(errcode(ERRCODE_UNDEFINED_OBJECT),
-					 errmsg("table %s is not part of pipeline \"%s\"", tk_qualified_name(relid), d->name),
-					 errdetail("The option \"tables\" names it.")));
 		result = lappend_oid(result, relid);
 	}
 	return d->publication != NULL ? result : tables;
@@ -453,6 +465,14 @@ note_snapshot(Jsonb *options, const char *pipeline)
 																								  "{\"snapshot\": null}"))));
 }
 
+/* Null stands for the default, which isn't stored. */
+Jsonb *
+tk_complete_new_options(Jsonb *options, const char *pipeline)
+{
+	tk_check_pipeline_options(options, psprintf("pipeline \"%s\"", pipeline));
+	return note_snapshot(tk_merge_options(tk_no_options(), options), pipeline);
+}
+
 /* The caller of a pipeline that starts later would not learn that it can't. */
 static void
 check_may_start_later(const TkStartPoint *start, const char *name)
@@ -556,11 +576,7 @@ create_pipeline(FunctionCallInfo fcinfo)
 	start = tk_take_start_point(&raw_options, name, !PG_ARGISNULL(3));
 	if (later)
 		check_may_start_later(start, name);
-	tk_check_pipeline_options(raw_options, psprintf("pipeline \"%s\"", name));
-
-	/* Null stands for the default, which isn't stored. */
-	raw_options = tk_merge_options(tk_no_options(), raw_options);
-	raw_options = note_snapshot(raw_options, name);
+	raw_options = tk_complete_new_options(raw_options, name);
 	options = tk_parse_pipeline_options(raw_options, psprintf("pipeline \"%s\"", name));
 	tk_check_registry(options, server, name);
 	if (options->progress_topic != NULL)
@@ -574,7 +590,8 @@ create_pipeline(FunctionCallInfo fcinfo)
 	tk_check_version_of_options(raw_options);
 	tk_check_patterns_have_tables(options, publication != NULL || !PG_ARGISNULL(2), name);
 	if (!PG_ARGISNULL(2))
-		tables = check_tables(name, PG_GETARG_ARRAYTYPE_P(2));
+		tables = tk_list_given_tables(name, PG_GETARG_ARRAYTYPE_P(2));
+	lock_given_tables(name, tables);
 
 	tk_begin_privileged(&saved);
 	d = insert_definition(name, owner, server_name, server, publication, publication_oid, raw_options,

@@ -9,6 +9,7 @@
 #include "postgres.h"
 
 #include "fmgr.h"
+#include "utils/array.h"
 
 #include "server/catalog/catalog.h"
 #include "server/pg_compat.h"
@@ -68,7 +69,19 @@ extern TkDefinition *tk_adopt_definition(const TkDefinition *d);
  */
 extern List *tk_take_table_choices(Jsonb **options, const char *pipeline);
 
-/* Returns the options that this list has for a table, or else an empty object. */
+/* Checks the other options of a new pipeline, and returns them as they are stored. */
+extern Jsonb *tk_complete_new_options(Jsonb *options, const char *pipeline);
+
+/* Returns the OIDs in the argument "tables".  Raises an error if one is null or repeated. */
+extern List *tk_list_given_tables(const char *pipeline, ArrayType *array);
+
+/*
+ * Tells whether a new pipeline gets a table because the option "tables" has these options for it.  Raises an error if
+ * the table can't have any.  published: the set of the tables that were given, or that a user's publication has.
+ */
+extern bool tk_choice_adds_table(const TkDefinition *d, const List *published, Oid relid, Jsonb *options);
+
+/* Returns the options that a List of TkTableChoice has for a table, or else an empty object. */
 extern Jsonb *tk_chosen_options(const List *choices, Oid relid);
 
 /*

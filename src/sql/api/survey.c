@@ -347,9 +347,8 @@ check_table(Survey *s)
 	/* Only updates and deletes need the identity that it doesn't have yet. */
 	if (s->gets_identity)
 		options = tk_merge_options(options, DatumGetJsonbP(DirectFunctionCall1(jsonb_in, CStringGetDatum("{\"operations\": \"insert\"}"))));
-	tk_check_choice(&d, s->table, options);
-	if (!tk_has_option(options, "key") && !tk_has_option(options, "route"))
-		tk_check_default_key(&d, s->publication != NULL ? tk_publication(s->publication_oid) : NULL, s->table);
+	(void) tk_check_choice(&d, s->table, options);
+	tk_check_records_key(&d, s->table, tk_make_table_entry(s->table, options, s->pipeline));
 }
 
 /* Names that differ only in "." and "_" are the same key, as they are for Kafka. */

@@ -50,6 +50,13 @@ check_owner(const TkDefinition *d, Oid relid)
 				 errhint("Use ALTER TABLE ... OWNER TO, or leave it out by the option exclude.")));
 }
 
+void
+tk_check_may_join(const TkDefinition *d, Oid relid)
+{
+	tk_check_kind_of_table(d->name, relid);
+	check_owner(d, relid);
+}
+
 /* The writers of a table that belongs to another role by now aren't held up, as in remove_table(). */
 static void
 hold_up_writers(const TkDefinition *d, Oid relid)
@@ -194,8 +201,7 @@ join_table(void *arg)
 	const TkJoin *join = ((const Joining *) arg)->join;
 	bool		first;
 
-	tk_check_kind_of_table(d->name, join->relid);
-	check_owner(d, join->relid);
+	tk_check_may_join(d, join->relid);
 	if (d->publication == NULL)
 		tk_keep_publications(d->pipeline_id);
 	if (d->publication == NULL && !tk_try_hold_up_writers(join->relid))
@@ -246,14 +252,25 @@ tk_warn_not_sent(const TkDefinition *d, Oid relid, const char *reason, const cha
 		tk_report_warning(d, &warning);
 }
 
-void
-tk_warn_of_refusal(const TkDefinition *d, Oid relid, const char *because, const ErrorData *refusal)
+TkWarning
+tk_make_refusal_warning(const TkDefinition *d, Oid relid, const char *because, const ErrorData *refusal)
 {
+	TkWarning	warning = {.kind = TK_WARNING_NOT_SENT,.table = relid};
 	char	   *table = tk_qualified_name(relid);
 	char	   *reason = psprintf("table %s %s, but is not sent: %s", table, because, refusal->message);
 
 	if (refusal->sqlerrcode == ERRCODE_WRONG_OBJECT_TYPE && refusal->detail != NULL)
 		reason = psprintf("%s. %s", reason, refusal->detail);
-	tk_warn_not_sent(d, relid, reason, refusal->hint != NULL ? refusal->hint :
-					 "Correct that by ALTER TABLE, or call kafka.add_table() with options that fit.");
+	warning.reason = reason;
+	warning.hint = refusal->hint != NULL ? refusal->hint :
+		"Correct that by ALTER TABLE, or call kafka.add_table() with options that fit.";
+	return warning;
+}
+
+void
+tk_warn_of_refusal(const TkDefinition *d, Oid relid, const char *because, const ErrorData *refusal)
+{
+	TkWarning	warning = tk_make_refusal_warning(d, relid, because, refusal);
+
+	tk_warn_not_sent(d, relid, warning.reason, warning.hint);
 }

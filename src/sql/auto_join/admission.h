@@ -11,6 +11,7 @@
 #include "postgres.h"
 
 #include "server/catalog/catalog.h"
+#include "server/catalog/warnings.h"
 
 typedef struct TkJoin
 {
@@ -48,5 +49,10 @@ extern void tk_warn_not_sent(const TkDefinition *d, Oid relid, const char *reaso
 
 /* The same with the reason that tk_try_join() has returned.  because: why the table should be sent. */
 extern void tk_warn_of_refusal(const TkDefinition *d, Oid relid, const char *because, const ErrorData *refusal);
+
+/* For kafka.check(): that warning, and the checks with which a join begins.  They need no SPI. */
+extern TkWarning tk_make_refusal_warning(const TkDefinition *d, Oid relid, const char *because,
+										 const ErrorData *refusal);
+extern void tk_check_may_join(const TkDefinition *d, Oid relid);
 
 #endif							/* TK_ADMISSION_H */

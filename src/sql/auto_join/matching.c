@@ -31,8 +31,6 @@
 #include "sql/warnings/masked_topics.h"
 #include "sql/warnings/topic_history.h"
 
-#define BY_PATTERN "matches the option include"
-
 /* A table that was removed or detached has kept its masks, and no other option. */
 static Jsonb *
 find_kept_masks(const TkDefinition *d, Oid relid)
@@ -53,7 +51,7 @@ join_by_pattern(const TkDefinition *d, TkJoin *join)
 	if (vacated != NULL && tk_hides_anything(vacated))
 	{
 		tk_warn_not_sent(d, join->relid,
-						 psprintf("table %s " BY_PATTERN ", but is not sent: "
+						 psprintf("table %s " TK_BY_PATTERN ", but is not sent: "
 								  "the table that had its name hid columns or rows",
 								  table),
 						 "Call kafka.add_table() with options that hide them, "
@@ -63,14 +61,14 @@ join_by_pattern(const TkDefinition *d, TkJoin *join)
 	if (tk_has_selection_of_parent(d, join->relid))
 	{
 		tk_warn_not_sent(d, join->relid,
-						 psprintf("table %s " BY_PATTERN ", but is not sent: its former parent hid columns or rows", table),
+						 psprintf("table %s " TK_BY_PATTERN ", but is not sent: its former parent hid columns or rows", table),
 						 "Call kafka.add_table() with options that hide them, or leave it out by the option exclude.");
 		return false;
 	}
 	join->options = find_kept_masks(d, join->relid);
 	refusal = tk_try_join(d, join);
 	if (refusal != NULL)
-		tk_warn_of_refusal(d, join->relid, BY_PATTERN, refusal);
+		tk_warn_of_refusal(d, join->relid, TK_BY_PATTERN, refusal);
 	else
 		tk_note(TK_NOTE_MATCHED, join->relid, (Oid) d->pipeline_id, NULL);
 	return refusal == NULL;
@@ -256,13 +254,23 @@ is_missed(const TkDefinition *d, const TkDefinition *expectation, Oid relid)
 		(d->publication != NULL ? tk_publishes_table(expectation, relid) : tk_is_wanted_by_patterns(expectation, relid));
 }
 
+TkWarning
+tk_make_missed_warning(const TkDefinition *d, Oid relid)
+{
+	TkWarning	warning = {.kind = TK_WARNING_NOT_SENT,.table = relid};
+
+	warning.reason = psprintf("table %s matches the option expect, but is not sent", tk_qualified_name(relid));
+	warning.hint = "In one transaction, add it to the option include and call kafka.set_table() with its options. "
+		"Without snapshots, kafka.resync() sends the rows that it has. Or add it to the option exclude.";
+	return warning;
+}
+
 static void
 warn_of_missed(const TkDefinition *d, Oid relid)
 {
-	tk_warn_not_sent(d, relid,
-					 psprintf("table %s matches the option expect, but is not sent", tk_qualified_name(relid)),
-					 "In one transaction, add it to the option include and call kafka.set_table() with its options. "
-					 "Without snapshots, kafka.resync() sends the rows that it has. Or add it to the option exclude.");
+	TkWarning	warning = tk_make_missed_warning(d, relid);
+
+	tk_warn_not_sent(d, relid, warning.reason, warning.hint);
 }
 
 void
@@ -280,20 +288,44 @@ tk_check_expected(const TkDefinition *d, const List *relids)
 	}
 }
 
-static void
-apply_expectation(const TkDefinition *before, const TkDefinition *d)
+List *
+tk_list_all_tables(void)
 {
 	static TkStatement find = {
 		"SELECT oid FROM pg_catalog.pg_class WHERE relkind IN ('r', 'p') ORDER BY 1", 0, {0}, NULL
 	};
+
+	(void) tk_execute(&find, NULL, NULL, false);
+	return tk_result_oids();
+}
+
+List *
+tk_list_missed_tables(const TkDefinition *d)
+{
+	const TkDefinition *expectation = make_expectation(d);
+	List	   *missed = NIL;
+	ListCell   *lc;
+
+	if (expectation == NULL)
+		return NIL;
+	foreach(lc, tk_list_all_tables())
+	{
+		if (is_missed(d, expectation, lfirst_oid(lc)))
+			missed = lappend_oid(missed, lfirst_oid(lc));
+	}
+	return missed;
+}
+
+static void
+apply_expectation(const TkDefinition *before, const TkDefinition *d)
+{
 	const TkDefinition *old = make_expectation(before);
 	const TkDefinition *new = make_expectation(d);
 	ListCell   *lc;
 
 	if (old == NULL && new == NULL)
 		return;
-	(void) tk_execute(&find, NULL, NULL, false);
-	foreach(lc, tk_result_oids())
+	foreach(lc, tk_list_all_tables())
 	{
 		Oid			relid = lfirst_oid(lc);
 

@@ -12,7 +12,10 @@
 #include "postgres.h"
 
 #include "server/catalog/catalog.h"
+#include "server/catalog/warnings.h"
 #include "sql/auto_join/touched.h"
+
+#define TK_BY_PATTERN "matches the option include"
 
 /* Lets a table join the pipeline's own publications if the patterns want it.  Returns whether it has joined. */
 extern bool tk_join_if_wanted(const TkDefinition *d, Oid relid);
@@ -26,6 +29,13 @@ extern void tk_match_again(const TkDefinition *d, const TkTouched *table);
 
 /* Gives or withdraws the warning not_sent if the option expect names one of these tables or those below them. */
 extern void tk_check_expected(const TkDefinition *d, const List *relids);
+
+/* For kafka.check(): the set of the tables that would get this warning, and the warning */
+extern List *tk_list_missed_tables(const TkDefinition *d);
+extern TkWarning tk_make_missed_warning(const TkDefinition *d, Oid relid);
+
+/* Returns the set of the database's plain and partitioned tables. */
+extern List *tk_list_all_tables(void);
 
 /* The patterns have changed from those of "before", or with NULL the pipeline is new. */
 extern void tk_apply_patterns(const TkDefinition *before, const TkDefinition *d);

@@ -35,6 +35,7 @@
 #include "server/runtime/registry.h"
 #include "server/table/field_names.h"
 #include "server/table/generated_columns.h"
+#include "server/table/identity.h"
 #include "server/table/leaves.h"
 #include "server/table/relatives.h"
 #include "server/table/table_key.h"
@@ -208,7 +209,7 @@ lacks_replica_identity(Oid relid)
 
 	if (!RelationIsValid(rel))
 		return false;
-	lacks = rel->rd_rel->relreplident != REPLICA_IDENTITY_FULL && !OidIsValid(RelationGetReplicaIndex(rel));
+	lacks = tk_identity_kind(rel) != REPLICA_IDENTITY_FULL && !OidIsValid(tk_identity_index(rel));
 	RelationClose(rel);
 	return lacks;
 }
@@ -535,14 +536,21 @@ check_key_tags(const TkDefinition *d, List *topics)
 void
 tk_check_topics(const TkDefinition *d, Oid object)
 {
-	TkPipelineOptions *options = tk_parse_pipeline_options(d->raw_options, psprintf("pipeline \"%s\"", d->name));
 	List	   *arriving = NIL;
 	List	   *tables = get_rel_relkind(object) != '\0' ? tk_find_namesakes(d, object, &arriving) : tk_published_oids(d);
 	List	   *entries = tk_load_table_entries(d, tables);
+
+	tk_check_topics_among(d, list_concat(tk_name_tables(tables), arriving), entries, object);
+}
+
+void
+tk_check_topics_among(const TkDefinition *d, const List *tables, const List *entries, Oid object)
+{
+	TkPipelineOptions *options = tk_parse_pipeline_options(d->raw_options, psprintf("pipeline \"%s\"", d->name));
 	List	   *topics = NIL;	/* of TableTopic */
 	ListCell   *lc;
 
-	foreach(lc, list_concat(tk_name_tables(tables), arriving))
+	foreach(lc, tables)
 	{
 		TkTableName *table = (TkTableName *) lfirst(lc);
 		const TkTableEntry *entry = tk_find_table_entry(entries, table->relid);
@@ -673,7 +681,8 @@ tk_default_key(const TkDefinition *d, Oid relid, int operations)
 
 /* Returns a column of the table's default key that isn't published, or NULL if there is none. */
 static char *
-unpublished_key_column(const TkDefinition *d, const Publication *publication, Oid relid)
+unpublished_key_column(const TkDefinition *d, const Publication *publication, Oid relid,
+					   const TkTableEntry *entry)
 {
 	Relation	rel = RelationIdGetRelation(relid);
 	Bitmapset  *published;
@@ -685,17 +694,18 @@ unpublished_key_column(const TkDefinition *d, const Publication *publication, Oi
 	published = tk_sent_columns(d, rel, publication, tk_column_list(relid, tk_publication_of_table(d, relid)));
 	foreach(lc, tk_own_key(rel, d->routing.primary_key))
 	{
-		if (result == NULL && !bms_is_member(get_attnum(relid, lfirst(lc)), published))
+		if (result == NULL && (!bms_is_member(get_attnum(relid, lfirst(lc)), published) ||
+							   (d->publication == NULL && tk_is_unlisted(d, entry, lfirst(lc)))))
 			result = lfirst(lc);
 	}
 	RelationClose(rel);
 	return result;
 }
 
-void
-tk_check_default_key(const TkDefinition *d, const Publication *publication, Oid relid)
+static void
+check_default_key(const TkDefinition *d, const Publication *publication, Oid relid, const TkTableEntry *entry)
 {
-	char	   *column = unpublished_key_column(d, publication, relid);
+	char	   *column = unpublished_key_column(d, publication, relid, entry);
 
 	if (column != NULL)
 		ereport(ERROR,
@@ -724,8 +734,8 @@ has_clashing_tag(const TkSentTable *table, const TkKeyTag *tag)
 }
 
 /* Shapes and plans are large, and a topic may have thousands of tables. */
-void
-tk_check_key_field(const TkDefinition *d, Oid relid, const TkTableEntry *entry)
+static void
+check_key_field(const TkDefinition *d, Oid relid, const TkTableEntry *entry)
 {
 	MemoryContext work;
 	MemoryContext caller;
@@ -758,14 +768,21 @@ tk_check_key_fields(const TkDefinition *d)
 	{
 		const TkSentTable *table = (const TkSentTable *) lfirst(lc);
 
-		tk_check_key_field(d, table->relid, table->entry);
+		check_key_field(d, table->relid, table->entry);
 	}
+}
+
+void
+tk_check_records_key(const TkDefinition *d, Oid relid, const TkTableEntry *entry)
+{
+	if (entry == NULL || (!entry->outbox && entry->settings.nkeys == 0))
+		check_default_key(d, d->publication != NULL ? tk_publication(d->publication_oid) : NULL, relid, entry);
+	check_key_field(d, relid, entry);
 }
 
 void
 tk_check_default_keys(const TkDefinition *d, Oid relid)
 {
-	const Publication *publication = d->publication != NULL ? tk_publication(d->publication_oid) : NULL;
 	List	   *tables = NIL;
 	List	   *entries;
 	ListCell   *lc;
@@ -776,13 +793,7 @@ tk_check_default_keys(const TkDefinition *d, Oid relid)
 		tables = list_make1_oid(relid);
 	entries = tk_load_table_entries(d, tables);
 	foreach(lc, tables)
-	{
-		const TkTableEntry *entry = tk_find_table_entry(entries, lfirst_oid(lc));
-
-		if (entry == NULL || (!entry->outbox && entry->settings.nkeys == 0))
-			tk_check_default_key(d, publication, lfirst_oid(lc));
-		tk_check_key_field(d, lfirst_oid(lc), entry);
-	}
+		tk_check_records_key(d, lfirst_oid(lc), tk_find_table_entry(entries, lfirst_oid(lc)));
 }
 
 /*

@@ -104,13 +104,10 @@ extern List *tk_default_key(const TkDefinition *d, Oid relid, int operations);
  */
 extern void tk_check_default_keys(const TkDefinition *d, Oid relid);
 
-/* The same for a single table whose key wasn't chosen.  publication: the pipeline's, if it has a user's. */
-extern void tk_check_default_key(const TkDefinition *d, const Publication *publication, Oid relid);
+/* The same for a table that need not be published yet.  entry: its options, or NULL. */
+extern void tk_check_records_key(const TkDefinition *d, Oid relid, const TkTableEntry *entry);
 
-/* Checks that a rule's key_field is no field of the table's key.  tk_check_default_keys() includes this. */
-extern void tk_check_key_field(const TkDefinition *d, Oid relid, const TkTableEntry *entry);
-
-/* Checks that for all tables.  Needs SPI, in a privileged section. */
+/* Checks that a rule's key_field is no field of any table's key.  The two functions above include this. */
 extern void tk_check_key_fields(const TkDefinition *d);
 
 /* Checks that the table has the columns that the layout of its outbox needs, with types that fit. */
@@ -126,6 +123,9 @@ extern void tk_check_outbox_topic(const TkDefinition *d, Oid relid, const TkOutb
  * privileged section.
  */
 extern void tk_check_topics(const TkDefinition *d, Oid object);
+
+/* The same for tables (TkTableName) that need not be published yet.  entries: their options, in the order of OIDs. */
+extern void tk_check_topics_among(const TkDefinition *d, const List *tables, const List *entries, Oid object);
 
 /*
  * Checks only that no table shares a topic with the pipeline's own records,

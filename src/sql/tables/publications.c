@@ -24,6 +24,7 @@
 #include "server/catalog/catalog.h"
 #include "server/catalog/statement.h"
 #include "server/pg_compat.h"
+#include "server/table/identity.h"
 #include "server/table/table_key.h"
 #include "sql/tables/publications.h"
 
@@ -155,10 +156,10 @@ tk_has_fitting_identity(const TkMembership *membership, Oid leaf)
 
 	if (!RelationIsValid(rel))
 		return true;
-	if (rel->rd_rel->relreplident == REPLICA_IDENTITY_FULL)
+	if (tk_identity_kind(rel) == REPLICA_IDENTITY_FULL)
 		fits = membership->columns == NIL;
 	else
-		fits = OidIsValid(RelationGetReplicaIndex(rel)) && has_filtered_columns(membership, rel);
+		fits = OidIsValid(tk_identity_index(rel)) && has_filtered_columns(membership, rel);
 	foreach(lc, membership->columns != NIL ? tk_identity_columns(rel) : NIL)
 		fits = fits && list_member(membership->columns, makeString(lfirst(lc)));
 	RelationClose(rel);

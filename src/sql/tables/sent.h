@@ -19,6 +19,7 @@ typedef struct TkSentTable
 	const TkTableEntry *entry;	/* its options; never NULL */
 	int			operations;		/* TK_OP_* bits that are published and sent */
 	List	   *planned;		/* for kafka.check(): the set of the other tables that the pipeline would get */
+	Node	   *planned_filter; /* for kafka.check(): the row filter that its own publications would get */
 } TkSentTable;
 
 /* Returns the TK_OP_* bits that a user's publication has; all without one. */

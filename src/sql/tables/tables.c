@@ -55,8 +55,10 @@
 #include "server/runtime/shared_topics.h"
 #include "server/table/children.h"
 #include "server/table/generated_columns.h"
+#include "server/table/identity.h"
 #include "server/table/leaves.h"
 #include "server/table/relatives.h"
+#include "server/table/table_key.h"
 #include "sql/api/deferred.h"
 #include "sql/api/development.h"
 #include "sql/api/functions.h"
@@ -189,6 +191,22 @@ wanted_columns(const TkDefinition *d, Relation rel, const TkTableEntry *entry, i
 	return result;
 }
 
+/* PostgreSQL would refuse the column list too, but kafka.check() can't ask it. */
+static void
+check_listable(const TkDefinition *d, Oid relid, const char *column)
+{
+	char		generated = get_attgenerated(relid, get_attnum(relid, column));
+
+	if (generated != '\0' && (generated != ATTRIBUTE_GENERATED_STORED || !TK_PUBLISHES_GENERATED))
+		ereport(ERROR,
+				(errcode(ERRCODE_INVALID_COLUMN_REFERENCE),
+				 errmsg("cannot use generated column \"%s\" in publication column list", column),
+				 errdetail("The option columns of table %s in pipeline \"%s\" names it.", tk_qualified_name(relid), d->name),
+				 generated == ATTRIBUTE_GENERATED_STORED ?
+				 errhint("Set the pipeline's option \"generated_columns\": true.") :
+				 errhint("Take it out of that option.")));
+}
+
 /* is_new: the option is set now.  Later, names that it leaves out may be missing. */
 static void
 check_column_names(const TkDefinition *d, const TkTableEntry *entry, bool is_new)
@@ -210,6 +228,11 @@ check_column_names(const TkDefinition *d, const TkTableEntry *entry, bool is_new
 		ereport(ERROR,
 				(errcode(ERRCODE_INVALID_PARAMETER_VALUE),
 				 errmsg("no column of table %s is left for pipeline \"%s\"", tk_qualified_name(entry->relid), d->name)));
+	if (d->publication == NULL)
+	{
+		foreach(lc, choose_columns(d, rel, entry))
+			check_listable(d, entry->relid, (const char *) lfirst(lc));
+	}
 	table_close(rel, AccessShareLock);
 }
 
@@ -278,10 +301,9 @@ static bool
 check_identity_of(const TkDefinition *d, Relation rel, List *columns, List *filtered, int elevel)
 {
 	Oid			relid = RelationGetRelid(rel);
-	bool		full = rel->rd_rel->relreplident == REPLICA_IDENTITY_FULL;
-	Bitmapset  *identity = RelationGetIndexAttrBitmap(rel, INDEX_ATTR_BITMAP_IDENTITY_KEY);
+	bool		full = tk_identity_kind(rel) == REPLICA_IDENTITY_FULL;
+	List	   *identity = tk_identity_columns(rel);
 	ListCell   *lc;
-	int			i = -1;
 
 	if (full && columns != NIL)
 	{
@@ -293,11 +315,11 @@ check_identity_of(const TkDefinition *d, Relation rel, List *columns, List *filt
 				 errhint("Use ALTER TABLE ... REPLICA IDENTITY DEFAULT, or set the option operations to insert.")));
 		return false;
 	}
-	while (columns != NIL && (i = bms_next_member(identity, i)) >= 0)
+	foreach(lc, identity)
 	{
-		char	   *name = get_attname(relid, i + FirstLowInvalidHeapAttributeNumber, false);
+		char	   *name = (char *) lfirst(lc);
 
-		if (has_name(columns, name))
+		if (columns == NIL || has_name(columns, name))
 			continue;
 		ereport(elevel,
 				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
@@ -311,7 +333,7 @@ check_identity_of(const TkDefinition *d, Relation rel, List *columns, List *filt
 	{
 		char	   *name = (char *) lfirst(lc);
 
-		if (bms_is_member(get_attnum(relid, name) - FirstLowInvalidHeapAttributeNumber, identity))
+		if (has_name(identity, name))
 			continue;
 		ereport(elevel,
 				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
@@ -968,28 +990,29 @@ tk_admit_table(const TkDefinition *d, Oid relid, Jsonb *options)
 	include_table(d, relid, options, d->owner, false);
 }
 
-void
+Node *
 tk_check_choice(const TkDefinition *d, Oid relid, Jsonb *options)
 {
 	TkTableOptions *table = tk_parse_table_options(options, psprintf("table %s of pipeline \"%s\"", tk_qualified_name(relid), d->name));
 	TkPipelineOptions *defaults = tk_parse_pipeline_options(d->raw_options, psprintf("pipeline \"%s\"", d->name));
 	TkTableEntry *entry = tk_make_table_entry(relid, options, d->name);
 	Relation	rel = table_open(relid, AccessShareLock);
-	List	   *columns;
-	Node	   *filter;
+	Node	   *filter = NULL;
 
 	tk_refuse_misreadings(table->misreadings);
 	tk_check_not_excluded(d, relid);
 	check_options(d, relid, options, true);
 	tk_check_masks(d, relid, table);
 	check_column_names(d, entry, true);
-	columns = choose_columns(d, rel, entry);
-	check_needed_columns(d, entry, columns);
-	tk_check_key_field(d, relid, entry);
-	filter = entry->where != NULL ? tk_parse_filter(rel, entry->where, GetUserId()) : NULL;
 	if (d->publication == NULL)
-		(void) check_identity(d, rel, tk_table_operations(table, defaults->operations), columns, filter, ERROR);
+	{
+		check_columns(d, entry, NEW_COLUMNS);
+		filter = entry->where != NULL ? tk_parse_filter(rel, entry->where, GetUserId()) : NULL;
+		(void) check_identity(d, rel, tk_table_operations(table, defaults->operations), choose_columns(d, rel, entry),
+							  filter, ERROR);
+	}
 	table_close(rel, AccessShareLock);
+	return filter;
 }
 
 /* ----------------------------------------------------------------

@@ -43,9 +43,9 @@ extern bool tk_try_hold_up_writers(Oid relid);
 
 /*
  * For kafka.check(): raises the error that tk_include_table() would raise for a table of a pipeline that doesn't exist.
- * This one is called outside of privileged sections.
+ * Returns the row filter of its option where, or NULL.  This one is called outside of privileged sections.
  */
-extern void tk_check_choice(const TkDefinition *d, Oid relid, Jsonb *options);
+extern Node *tk_check_choice(const TkDefinition *d, Oid relid, Jsonb *options);
 
 /*
  * Makes the pipeline's own publications agree with the options of its tables,

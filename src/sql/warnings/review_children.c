@@ -20,7 +20,9 @@
 #include "server/catalog/warning_hints.h"
 #include "server/oids.h"
 #include "server/pg_compat.h"
+#include "server/table/identity.h"
 #include "server/table/leaves.h"
+#include "server/table/table_key.h"
 #include "sql/warnings/review.h"
 
 void
@@ -50,19 +52,16 @@ logs_filtered_columns(const TkReview *review)
 {
 	Oid			parent = review->table->relid;
 	char	   *filter = tk_row_filter(parent, tk_publication_of_table(review->table->d, parent));
-	Bitmapset  *identity = RelationGetIndexAttrBitmap(review->member, INDEX_ATTR_BITMAP_IDENTITY_KEY);
+	List	   *identity = tk_identity_columns(review->member);
 	Bitmapset  *filtered = NULL;
 	int			i = -1;
 
-	if (filter != NULL)
-		pull_varattnos((Node *) stringToNode(filter), 1, &filtered);
+	pull_varattnos(filter != NULL ? stringToNode(filter) : review->table->planned_filter, 1, &filtered);
 	while ((i = bms_next_member(filtered, i)) >= 0)
 	{
 		char	   *name = get_attname(parent, (AttrNumber) (i + FirstLowInvalidHeapAttributeNumber), true);
 
-		if (name != NULL &&
-			!bms_is_member(get_attnum(RelationGetRelid(review->member), name) - FirstLowInvalidHeapAttributeNumber,
-						   identity))
+		if (name != NULL && !tk_has_column(identity, name))
 			return false;
 	}
 	return true;
@@ -77,9 +76,9 @@ review_identity(TkReview *review)
 	const char *problem = NULL;
 
 	if ((review->table->operations & (TK_OP_UPDATE | TK_OP_DELETE)) == 0 ||
-		child->rd_rel->relkind != RELKIND_RELATION || child->rd_rel->relreplident == REPLICA_IDENTITY_FULL)
+		child->rd_rel->relkind != RELKIND_RELATION || tk_identity_kind(child) == REPLICA_IDENTITY_FULL)
 		return;
-	if (!OidIsValid(RelationGetReplicaIndex(child)))
+	if (!OidIsValid(tk_identity_index(child)))
 		problem = "has no replica identity";
 	else if (!logs_filtered_columns(review))
 		problem = "lacks a column of the row filter in its replica identity";
