@@ -11,7 +11,8 @@
 #   make cassert          all tests on a PostgreSQL with assertions, which it builds from Debian's source package;
 #                         CASSERT=18 chooses that version
 #   make updates          updates from the binaries of the released versions, which it builds from git's history
-#   make stored-records   writes test/upgrade/records anew, with the binaries of versions 1.1 and 1.2
+#   make stored-records   writes test/upgrade/records anew, with the binaries of versions 1.1 to 1.3;
+#                         VERSIONS=1.3 chooses some
 #   make demo             shows what it does, on servers of its own
 #   make bench            measures it beside what PostgreSQL and librdkafka alone can do here (test/bench/README.md)
 #   make bench-short      the same in five minutes, with one round and smaller sizes
@@ -113,7 +114,7 @@ updates:
 	@test/releases check
 
 stored-records:
-	@test/releases store
+	@test/releases store $(VERSIONS)
 
 demo:
 	@test/demo
@@ -281,10 +282,13 @@ include $(PGXS)
 docmoduledir = transactional_kafka
 
 # The files of doc/ are installed beside the README, so the links between the two levels are rewritten.
+# An older version may have left pages that no longer exist.  The folder is named in full, because a shared one, which
+# the command line may give as docmoduledir, must not be removed.
 install: install-documents
 .PHONY: install-documents
 install-documents: TARGET = $(DESTDIR)$(docdir)/$(docmoduledir)
 install-documents:
+	rm -rf '$(DESTDIR)$(docdir)/transactional_kafka'
 	$(MKDIR_P) '$(TARGET)' $(foreach folder,$(sort $(dir $(LINKED_FILES))),'$(TARGET)/$(folder)')
 	for file in $(LINKED_FILES); do $(INSTALL_DATA) $$file '$(TARGET)'/$$file || exit; done
 	for page in $(PAGES); do \

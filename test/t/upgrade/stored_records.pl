@@ -33,7 +33,7 @@ my $registry = HttpServer->new(sub {
 	return qq({"id":$id});
 });
 
-my $node = new_node('main', 'client_min_messages = warning');
+my $node = new_node('main', "client_min_messages = warning\nmax_worker_processes = 64\nmax_replication_slots = 64");
 create_server($node, options => { 'schema.registry.url' => $registry->url });
 
 # Each type has a usual value and an extreme one.
@@ -224,10 +224,173 @@ $pipelines{'1.2'} = {
 						value_format => 'json_with_schema', expand => $true, keep_nulls => $true,
 						keep_empty_arrays => $true } } } } } };
 
+#
+# Version 1.3: the same for its options, and the records of its functions
+#
+my @tenants = map { "tenant_$_.items" } 1, 2;
+my %by_tenant = (pattern => '.*\.tenant_(\d+)\.items', rename_schemas => $true, key_field => 'tenant');
+
+# A pipeline with these options and members of the rule. It has bigints as strings, and two tenants in one topic.
+sub plan_tenants
+{
+	my ($name, $options, %rule) = @_;
+	my $topic = "stored_$name.items";
+
+	return $name => {
+		tables  => [ 'counters', @tenants ],
+		topics  => [ "stored_$name.public.counters", $topic ],
+		options => { %$options, bigints => 'string', topic_rules => [ +{ %by_tenant, topic => $topic, %rule } ] } };
+}
+
+# Each of these tables has a column of one type, whose null, usual value and extreme value choose partitions.
+my @spread = 0 .. $#types;
+my @spread_tables = map { "by_c$_" } @spread;
+
+$pipelines{'1.3'} = {
+	(map { plan_tenants("${_}_tenants", { %{ $formats{$_} }, envelope => 'plain' }, key_value => '\1') } keys %formats),
+	plan_tenants('string_key_tenants', { key_format => 'string', envelope => 'unwrapped', add_fields => ['lsn:lsn'] }),
+	plan_tenants(
+		'debezium_tenants', { format => 'avro', key_format => 'json', scalars => 'debezium', column_defaults => 'schema' },
+		key_pattern => '.*\.(t)enant_(\d+)\..*', key_value => '\2-\1'),
+	partition_by_types => {
+		tables  => \@spread_tables,
+		topics  => ['stored_spread'],
+		options => {
+			envelope => 'unwrapped', topic_partitions => 31,
+			tables   => { map { ($_ => { topic => 'stored_spread', partition_by => ['c'] }) } @spread_tables } } },
+	partition_by => {
+		tables  => [qw(parcels secret_parcels)],
+		options => {
+			topic_partitions => 7,
+			tables => {
+				parcels        => { partition_by => [qw(region customer)] },
+				secret_parcels => { partition_by => ['region'], mask => { region => 'hash' } } } } },
+	skip_unchanged => {
+		tables  => ['parcels'],
+		options => { skip_unchanged => $true, tables => { parcels => { mask => { note => 'omit' } } } } },
+	(
+		map {
+			("shared_keys_$_" => {
+					tables  => ['seats'],
+					options => {
+						envelope => 'plain', resend_shared_keys => $_ eq 'resent' ? $true : JSON::PP::false,
+						tables   => { seats => { key => ['seat'] } } } })
+		} qw(resent unsent)),
+	set_replica_identity => {
+		tables  => [qw(indexed keyless)],
+		options => { set_replica_identity => $true, topic_partitions => 1 } },    # no key chooses a partition
+	set_headers          => {
+		tables  => [qw(traced traced_outbox)],
+		topics  => [qw(stored_set_headers.public.traced stored_traced_events stored_traced_produced)],
+		options => {
+			metadata_headers => $true,
+			tables => { traced_outbox => { route => 'outbox', outbox => { topic => 'stored_traced_events' } } } } },
+	sent_again    => { tables => ['mended'], options => { metadata_headers => $true } },
+	auto_repaired => { tables => ['migrated'], options => { envelope => 'plain', auto_repair => 'all' } },
+	watermarks    => {
+		tables    => ['marked'],
+		watermark => 'stored_watermarks.watermark',
+		options   => { watermark_interval => '1s', topic_partitions => 1, source_name => 'east' } } };
+
+sub create_tables_of_1_3
+{
+	my $spread = join '', map { "CREATE TABLE by_c$_ (n int PRIMARY KEY, c $types[$_][0]);" } @spread;
+	my $full = join '', map { "ALTER TABLE $_ REPLICA IDENTITY FULL;" } @spread_tables, qw(parcels secret_parcels seats);
+
+	query($node, <<"SQL");
+CREATE USER MAPPING FOR PUBLIC SERVER kafka OPTIONS (mask_key '0123456789abcdef0123456789abcdef');
+CREATE TYPE counted AS (total bigint, unit text);
+CREATE TABLE counters (n bigint PRIMARY KEY, total bigint DEFAULT 7, totals bigint[], part counted, small int);
+INSERT INTO counters VALUES (1, 9007199254740993, '{1,NULL}', '(2,kg)', 3);
+CREATE SCHEMA tenant_1 CREATE TABLE items (n int PRIMARY KEY, name text);
+CREATE SCHEMA tenant_2 CREATE TABLE items (n int PRIMARY KEY, name text);
+INSERT INTO tenant_1.items VALUES (1, 'copied');
+CREATE TABLE parcels (n int PRIMARY KEY, region text, customer bigint, note text);
+CREATE TABLE secret_parcels (LIKE parcels INCLUDING ALL);
+INSERT INTO parcels VALUES (1, 'north', 42, 'copied');
+CREATE TABLE seats (n int PRIMARY KEY, seat int NOT NULL);
+CREATE TABLE indexed (n int NOT NULL, code text NOT NULL UNIQUE, UNIQUE (n, code));
+CREATE TABLE keyless (n int, note text);
+CREATE TABLE traced (n int PRIMARY KEY);
+CREATE TABLE traced_outbox (LIKE outbox INCLUDING ALL);
+CREATE TABLE mended (n int PRIMARY KEY, note text);
+CREATE TABLE migrated (n int PRIMARY KEY);
+CREATE TABLE marked (n int PRIMARY KEY);
+$spread
+$full
+SQL
+	return;
+}
+
+# The rows of the tables by_c* are numbered through, so that the records of their one topic tell the type.
+sub write_rows_of_1_3
+{
+	query($node, join '', map { sprintf "INSERT INTO by_c%d VALUES (%1\$d0, NULL), (%1\$d1, E'%s'), (%1\$d2, E'%s');",
+				$_, @{ $types[$_] }[ 1, 2 ] } @spread);
+	query($node, <<'SQL');
+INSERT INTO counters VALUES (-9223372036854775808, NULL, '{}', '(,)', NULL);
+DELETE FROM counters WHERE n = 1;
+INSERT INTO tenant_2.items VALUES (1, 'inserted');
+UPDATE tenant_1.items SET n = 2;
+DELETE FROM tenant_2.items;
+
+INSERT INTO parcels VALUES (2, 'south', 42, NULL), (3, NULL, -1, NULL), (4, E's\u00fcd', NULL, NULL);
+INSERT INTO secret_parcels TABLE parcels ORDER BY n;
+UPDATE parcels SET note = 'only this' WHERE n = 1;
+UPDATE parcels SET customer = 43 WHERE n = 2;
+DELETE FROM parcels WHERE n = 3;
+
+INSERT INTO seats VALUES (1, 1), (2, 2);
+UPDATE seats SET seat = 3 - seat;
+INSERT INTO indexed VALUES (1, 'a');
+UPDATE indexed SET code = 'b';
+INSERT INTO keyless VALUES (1, 'a');
+UPDATE keyless SET note = 'b';
+DELETE FROM keyless;
+
+BEGIN;
+INSERT INTO traced VALUES (1);
+SELECT kafka.set_headers('{"trace": "a b", "count": 1.50, "flag": true, "none": null, "id": "not the event"}');
+INSERT INTO traced VALUES (2);
+DELETE FROM traced WHERE n = 1;
+INSERT INTO traced_outbox VALUES ('a0eebc99-9c0b-4ef8-bb6d-6bb9bd380a05', 'order', '42', 'Paid', '{}');
+SELECT kafka.produce('stored_traced_produced', 'text', 'a', '{"trace": "own"}', pipeline => 'stored_set_headers');
+SELECT kafka.set_headers('{}');
+INSERT INTO traced VALUES (3);
+COMMIT;
+
+INSERT INTO mended VALUES (1, 'truncated');
+INSERT INTO migrated VALUES (1);
+INSERT INTO marked VALUES (1);
+SQL
+	return;
+}
+
+# Each step sends a single record, because a repair sends its rows and deletes in no fixed order.
+sub send_again_in_1_3
+{
+	query($node, <<'SQL');
+SET client_min_messages = error;
+TRUNCATE mended;
+INSERT INTO mended VALUES (2, 'sent again');
+CALL kafka.repair('stored_sent_again', 'mended', delete_stale => true);
+CALL kafka.resync_where('stored_sent_again', 'mended', 'n = 2');
+SQL
+	foreach my $migration ('ALTER TABLE migrated ADD c int DEFAULT 1', 'TRUNCATE migrated')
+	{
+		query($node, "SET client_min_messages = error; $migration");
+		wait_until { !query($node, q(SELECT count(*) FROM kafka.warnings WHERE pipeline = 'stored_auto_repaired')) }
+		'the automatic repair';
+	}
+	return;
+}
+
 # A binary that stores its records is compared with those of the releases before it.
 my @versions = grep { !$storing || $_ le $storing } sort keys %pipelines;
 my @names = map { sort keys %{ $pipelines{$_} } } @versions;
+my $has_1_3 = $versions[-1] ge '1.3';
 
+create_tables_of_1_3() if $has_1_3;
 foreach my $version (@versions)
 {
 	foreach my $name (sort keys %{ $pipelines{$version} })
@@ -240,6 +403,12 @@ foreach my $version (@versions)
 }
 settle($node, "stored_$_") foreach @names;
 
+if ($has_1_3)
+{
+	write_rows_of_1_3();
+	settle($node, "stored_$_") foreach qw(sent_again auto_repaired);
+	send_again_in_1_3();
+}
 query($node, <<"SQL");
 INSERT INTO types VALUES (3, $usual), (4, $extreme);
 INSERT INTO types VALUES (5);
@@ -330,6 +499,18 @@ sub show_topic
 	return @lines;
 }
 
+# Returns the first watermark after the snapshot that names an offset. The offset is hidden, because it depends on the
+# number of Kafka's transactions.
+sub show_watermark
+{
+	my ($topic) = @_;
+	my $record = wait_until { (grep { $_->{value} =~ /false,"offsets":\{"/ } read_bytes($topic))[0] } 'a watermark';
+
+	return "watermark of $topic in partition $record->{partition}",
+	  length $record->{headers} ? 'headers ' . show_headers($record->{headers}) : (),
+	  map { s/(?<="\d":)\d+/#/gr } map { show_bytes($_, $record->{$_}) } qw(key value);
+}
+
 foreach my $version (@versions)
 {
 	foreach my $name (sort keys %{ $pipelines{$version} })
@@ -338,6 +519,7 @@ foreach my $version (@versions)
 		my $topics = $pipeline->{topics} // [ map { "stored_$name.public.$_" } @{ $pipeline->{tables} } ];
 		my @lines = map { show_topic($_, $pipeline->{options}{format}) } @$topics;
 
+		push @lines, show_watermark($pipeline->{watermark}) if $pipeline->{watermark};
 		if ($storing && $version eq $storing)
 		{
 			append_to_file("$stored/$version/$name.txt", join '', map { "$_\n" } @lines);

@@ -109,7 +109,7 @@ is_deeply([ map { $_->{payload} } consume('update_produced') ], [ split /\n/, qu
 # An updated database and a new one have the same objects
 #
 has_objects_of_new_installation($node, 'postgres', 'a database that was updated from 1.0');
-foreach my $version ('1.1', '1.2')
+foreach my $version ('1.1', '1.2', '1.3')
 {
 	my $database = 'from_' . $version =~ tr/./_/r;
 
