@@ -16,6 +16,12 @@
 
 #define COMMENT_WIDTH 100
 
+/* A connector writes without transactions by default, so its consumers have had no need of this. */
+#define ISOLATION_NOTE \
+	"SET isolation.level=read_committed IN ALL CONSUMERS BEFORE THE PIPELINE STARTS. The pipeline writes in Kafka " \
+	"transactions, and Java's consumers by default also read aborted ones, whose records then come twice. A sink of " \
+	"Kafka Connect needs consumer.override.isolation.level=read_committed."
+
 /* Returns a copy that is one line. */
 static char *
 remove_controls(const char *string)
@@ -211,8 +217,7 @@ tk_write_script(const TkConnector *c, const char *server)
 
 	if (without_effect != NIL)
 		rows = lappend(rows, write_comment("Without effect:", without_effect));
-	if (c->notes != NIL)
-		rows = lappend(rows, write_comment("Assumptions and differences:", c->notes));
+	rows = lappend(rows, write_comment("Assumptions and differences:", lcons(ISOLATION_NOTE, list_copy(c->notes))));
 	rows = list_concat(rows, c->preparations);
 	if (c->lacks_slot)
 		rows = lappend(rows, write_comment("The connector's slot does not exist, so the pipeline begins when it is "
