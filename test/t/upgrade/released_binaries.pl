@@ -232,6 +232,60 @@ SQL
 	return;
 }
 
+# Fills the tables that are new in version 1.3, with a pipeline that has its new options. It is paused with a backlog.
+sub leave_state_of_1_3
+{
+	my ($node, $tag) = @_;
+	my $true = JSON::PP::true;
+	my %rule = (pattern => '.*\.(tenant_\d)\.items', topic => "$tag.items", key_field => 'tenant', key_value => '\1');
+
+	query($node, <<'SQL');
+CREATE SCHEMA tenant_1 CREATE TABLE items (id bigint NOT NULL UNIQUE);
+CREATE SCHEMA tenant_2 CREATE TABLE items (id bigint PRIMARY KEY);
+CREATE TABLE months (id int PRIMARY KEY) PARTITION BY LIST (id);
+CREATE TABLE january PARTITION OF months FOR VALUES IN (1);
+CREATE TABLE february PARTITION OF months FOR VALUES IN (2);
+SQL
+	create_pipeline($node, "${tag}_tenants", tables => [qw(tenant_1.items tenant_2.items months)], options => {
+			topic_rules => [ \%rule ], set_replica_identity => $true, bigints => 'string',
+			tables => { months => { partition_by => ['id'] } } });
+	query($node, "INSERT INTO $_ VALUES (1)") foreach qw(tenant_1.items tenant_2.items months);
+	settle($node, "${tag}_tenants");
+	query($node, <<"SQL");
+SET client_min_messages = error;
+DROP TABLE january;
+CALL kafka.pause('${tag}_tenants');
+BEGIN;
+SELECT kafka.set_headers('{"actor": "old"}');
+DELETE FROM tenant_1.items;
+COMMIT;
+SQL
+	isnt(query($node, "SELECT count(*) FROM kafka.$_"), 0, "kafka.$_ has rows")
+	  foreach qw(kept_keys replica_identity written_tag);
+	return;
+}
+
+sub continue_state_of_1_3
+{
+	my ($node, $tag) = @_;
+	my $months = q(FROM kafka.warnings WHERE "table"::text = 'months');
+
+	query($node, qq(SELECT kafka.alter_pipeline('${tag}_tenants', '{"auto_repair": "all"}')));
+	query($node, "CALL kafka.resume('${tag}_tenants')");
+	settle($node, "${tag}_tenants");
+	is_deeply([ map {"$_->{key} $_->{headers}"} read_bytes("$tag.items") ],
+		[ (map {qq({"id":"1","tenant":"tenant_$_"} )} 1, 2), ('{"id":"1","tenant":"tenant_1"} actor=old') x 2 ],
+		'keys keep their tags, and a transaction of the backlog its headers');
+
+	wait_until { query($node, "SELECT count(auto_repair) $months") } 'auto_repair to look at the dropped partition';
+	is(verify($node, "${tag}_tenants", 'months'), 'different: 1 stale', 'the key of a dropped partition stays');
+
+	query($node, 'SET client_min_messages = error; ALTER TABLE tenant_1.items ADD PRIMARY KEY (id)');
+	is(query($node, q(SELECT relreplident FROM pg_class WHERE oid = 'tenant_1.items'::regclass)),
+		'd', 'a primary key undoes the replica identity that the pipeline has set');
+	return;
+}
+
 # $way: "stop" is an orderly shutdown. After "crash" the new library recovers with the old catalog, and after "late" only
 # when the catalog has been updated.
 sub update_from
@@ -257,6 +311,7 @@ sub update_from
 	query($node, "CALL kafka.pause('$backlog')");
 	query($node, "INSERT INTO $backlog $more_rows");
 	query($node, "SELECT kafka.produce('$tag', '$_', pipeline => '$backlog')") foreach 1, 2;
+	leave_state_of_1_3($node, $tag) if $version ge '1.3';
 	if ($version ne '1.0')
 	{
 		query($node, "CREATE TABLE $copied (id int PRIMARY KEY, pad text) WITH (fillfactor = 10); "
@@ -301,6 +356,7 @@ sub update_from
 		is(query($node, $list_warnings), $warnings, "the warnings of $version stay as they are");
 		continue_state_of_1_2($node, $tag);
 	}
+	continue_state_of_1_3($node, $tag) if $version ge '1.3';
 	query($node, "SELECT kafka.produce('$tag', '3', pipeline => '$backlog')");
 	send_more($node, $backlog_rows + 2, @pipelines);
 	$node->restart;
