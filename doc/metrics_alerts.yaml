@@ -14,7 +14,17 @@ groups:
           description: >-
             Kafka lacks transactions that have committed in database {{ $labels.datname }} of {{ $labels.instance }}.
             SELECT state, reason, hint FROM kafka.metrics WHERE pipeline = '{{ $labels.pipeline }}' says why, and what to do.
-            If the state is running, Kafka or the pipeline is too slow, and doc/runbook.md shows how to find out which.
+
+      - alert: KafkaPipelineRetrying
+        expr: transactional_kafka_pipeline_info{state="retrying"} == 1
+        for: 1m
+        labels:
+          severity: warning
+        annotations:
+          summary: Pipeline {{ $labels.pipeline }} keeps failing
+          description: >-
+            It tries again by itself. On {{ $labels.instance }}, SELECT reason, hint FROM kafka.metrics
+            WHERE pipeline = '{{ $labels.pipeline }}' says why it fails, and what to do.
 
       - alert: KafkaPipelineStopped
         expr: transactional_kafka_pipeline_info{state=~"failed|slot_lost|diverged|fenced|upgraded|off"} == 1
@@ -23,14 +33,14 @@ groups:
         annotations:
           summary: Pipeline {{ $labels.pipeline }} has stopped as {{ $labels.state }}
           description: >-
-            It doesn't start again by itself, and the server keeps all WAL from its position on. In database
+            It doesn't start again by itself, and Kafka gets none of its changes. In database
             {{ $labels.datname }} of {{ $labels.instance }}, SELECT reason, hint FROM kafka.pipelines WHERE
             pipeline = '{{ $labels.pipeline }}' says what to do. doc/runbook.md has the remedy for each state.
 
       # The lag doesn't show this, because it is measured on this server.
       - alert: KafkaSubscriptionStopped
         expr: transactional_kafka_pipeline_info{state="subscription_stopped"} == 1
-        for: 5m
+        for: 1m
         labels:
           severity: critical
         annotations:
@@ -39,19 +49,18 @@ groups:
             The publisher keeps all WAL meanwhile. In database {{ $labels.datname }} of {{ $labels.instance }}, SELECT
             reason, hint FROM kafka.pipelines WHERE pipeline = '{{ $labels.pipeline }}' says what to do.
 
-      # Change the limit to what the disk of pg_wal can spare.
+      # Change the limit to what the disk of pg_wal can spare. Below 1 GB, lower
+      # transactional_kafka.retained_wal_warning too, so that the pipeline names the cause.
       - alert: KafkaPipelineRetainsWal
         expr: transactional_kafka_retained_wal_bytes > 10e9
-        for: 5m
+        for: 1m
         labels:
           severity: warning
         annotations:
           summary: The slot of pipeline {{ $labels.pipeline }} keeps {{ $value | humanize1024 }}B of WAL
           description: >-
             When the disk of {{ $labels.instance }} is full, PostgreSQL stops. SELECT state, reason, hint FROM kafka.metrics
-            WHERE pipeline = '{{ $labels.pipeline }}' says why the pipeline doesn't continue. If it is running, look for
-            transactions that have been open for long, in pg_stat_activity and pg_prepared_xacts. If nobody needs the pipeline,
-            kafka.drop_pipeline() in database {{ $labels.datname }} releases the WAL.
+            WHERE pipeline = '{{ $labels.pipeline }}' names the cause, and says what to do.
 
       - alert: KafkaPipelineMayLoseSlot
         expr: transactional_kafka_wal_until_slot_lost_bytes < transactional_kafka_retained_wal_bytes / 4
@@ -60,13 +69,13 @@ groups:
         annotations:
           summary: Pipeline {{ $labels.pipeline }} loses its slot after another {{ $value | humanize1024 }}B of WAL
           description: >-
-            Kafka will then lack the transactions in this WAL. Raise max_slot_wal_keep_size on {{ $labels.instance }} and call
-            pg_reload_conf(), if the disk has room. Then correct what SELECT state, reason, hint FROM kafka.metrics
-            WHERE pipeline = '{{ $labels.pipeline }}' shows.
+            Kafka will then lack the transactions in this WAL. Raise max_slot_wal_keep_size on {{ $labels.instance }}
+            and SELECT pg_reload_conf(), if the disk has room. Then correct what SELECT state, reason, hint
+            FROM kafka.metrics WHERE pipeline = '{{ $labels.pipeline }}' shows.
 
       - alert: KafkaTopicMayDiffer
         expr: transactional_kafka_warnings > 0
-        for: 5m
+        for: 1m
         labels:
           severity: warning
         annotations:
@@ -83,7 +92,8 @@ groups:
           summary: kafka.verify() has found {{ $value }} differences in the topics of pipeline {{ $labels.pipeline }}
           description: >-
             In database {{ $labels.datname }} of {{ $labels.instance }}, SELECT * FROM kafka.verifications WHERE
-            pipeline = '{{ $labels.pipeline }}' shows them. CALL kafka.repair() mends them.
+            pipeline = '{{ $labels.pipeline }}' shows them. CALL kafka.repair('{{ $labels.pipeline }}') sends the rows
+            that are missing or differ.
 
       - alert: KafkaPipelineDeadLetters
         expr: increase(transactional_kafka_dead_letters_total[15m]) > 0
@@ -94,7 +104,8 @@ groups:
           description: >-
             The topic {{ $labels.pipeline }}.dead_letter describes them. In database {{ $labels.datname }} of
             {{ $labels.instance }}, SELECT * FROM kafka.skipped WHERE pipeline = '{{ $labels.pipeline }}' lists those that Kafka
-            has refused. Correct the cause, then kafka.resync() copies the rows of their tables again.
+            has refused. Correct the cause, then CALL kafka.repair('{{ $labels.pipeline }}') sends the rows that
+            are missing.
 
       # If no exporter is reached, or its query fails, the alerts above are silent.
       - alert: KafkaPipelinesNotMonitored

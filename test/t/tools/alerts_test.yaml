@@ -1,6 +1,6 @@
 # For "promtool test rules", which monitoring/prometheus.pl calls: when each alert of doc/metrics_alerts.yaml fires, and what it says.
 rule_files:
-  - ../../doc/metrics_alerts.yaml
+  - ../../../doc/metrics_alerts.yaml
 
 evaluation_interval: 1m
 
@@ -19,10 +19,11 @@ tests:
       - series: transactional_kafka_dead_letters_total{datname="app", pipeline="shop", instance="db1"}
         values: 7x60
       - series: transactional_kafka_warnings{datname="app", pipeline="shop", instance="db1"}
-        values: 0x26 1x2 0x30
+        values: 0x29 1 0x30
     alert_rule_test: &silent
       - { eval_time: 30m, alertname: KafkaPipelineBehind }
       - { eval_time: 30m, alertname: KafkaPipelineStopped }
+      - { eval_time: 30m, alertname: KafkaPipelineRetrying }
       - { eval_time: 30m, alertname: KafkaPipelineRetainsWal }
       - { eval_time: 30m, alertname: KafkaPipelineMayLoseSlot }
       - { eval_time: 30m, alertname: KafkaPipelineDeadLetters }
@@ -65,19 +66,26 @@ tests:
               description: >-
                 Kafka lacks transactions that have committed in database app of db1.
                 SELECT state, reason, hint FROM kafka.metrics WHERE pipeline = 'shop' says why, and what to do.
-                If the state is running, Kafka or the pipeline is too slow, and doc/runbook.md shows how to find out which.
-      - { eval_time: 15m, alertname: KafkaPipelineRetainsWal }
-      - eval_time: 16m
+      - { eval_time: 0m, alertname: KafkaPipelineRetrying }
+      - eval_time: 1m
+        alertname: KafkaPipelineRetrying
+        exp_alerts:
+          - exp_labels: { severity: warning, datname: app, pipeline: shop, instance: db1, state: retrying }
+            exp_annotations:
+              summary: Pipeline shop keeps failing
+              description: >-
+                It tries again by itself. On db1, SELECT reason, hint FROM kafka.metrics
+                WHERE pipeline = 'shop' says why it fails, and what to do.
+      - { eval_time: 11m, alertname: KafkaPipelineRetainsWal }
+      - eval_time: 12m
         alertname: KafkaPipelineRetainsWal
         exp_alerts:
           - exp_labels: { severity: warning, datname: app, pipeline: shop, instance: db1 }
             exp_annotations:
-              summary: The slot of pipeline shop keeps 14.9GiB of WAL
+              summary: The slot of pipeline shop keeps 11.18GiB of WAL
               description: >-
                 When the disk of db1 is full, PostgreSQL stops. SELECT state, reason, hint FROM kafka.metrics
-                WHERE pipeline = 'shop' says why the pipeline doesn't continue. If it is running, look for
-                transactions that have been open for long, in pg_stat_activity and pg_prepared_xacts. If nobody needs the pipeline,
-                kafka.drop_pipeline() in database app releases the WAL.
+                WHERE pipeline = 'shop' names the cause, and says what to do.
       - { eval_time: 40m, alertname: KafkaPipelineMayLoseSlot }
       - eval_time: 41m
         alertname: KafkaPipelineMayLoseSlot
@@ -86,9 +94,9 @@ tests:
             exp_annotations:
               summary: Pipeline shop loses its slot after another 8.382GiB of WAL
               description: >-
-                Kafka will then lack the transactions in this WAL. Raise max_slot_wal_keep_size on db1 and call
-                pg_reload_conf(), if the disk has room. Then correct what SELECT state, reason, hint FROM kafka.metrics
-                WHERE pipeline = 'shop' shows.
+                Kafka will then lack the transactions in this WAL. Raise max_slot_wal_keep_size on db1 and
+                SELECT pg_reload_conf(), if the disk has room. Then correct what SELECT state, reason, hint
+                FROM kafka.metrics WHERE pipeline = 'shop' shows.
       - { eval_time: 41m, alertname: KafkaPipelineStopped }
 
   # A pipeline stops, after a record that it could not send.
@@ -109,7 +117,7 @@ tests:
             exp_annotations:
               summary: Pipeline shop has stopped as failed
               description: >-
-                It doesn't start again by itself, and the server keeps all WAL from its position on. In database
+                It doesn't start again by itself, and Kafka gets none of its changes. In database
                 app of db1, SELECT reason, hint FROM kafka.pipelines WHERE
                 pipeline = 'shop' says what to do. doc/runbook.md has the remedy for each state.
       - { eval_time: 5m, alertname: KafkaPipelineDeadLetters }
@@ -122,7 +130,7 @@ tests:
               description: >-
                 The topic shop.dead_letter describes them. In database app of
                 db1, SELECT * FROM kafka.skipped WHERE pipeline = 'shop' lists those that Kafka
-                has refused. Correct the cause, then kafka.resync() copies the rows of their tables again.
+                has refused. Correct the cause, then CALL kafka.repair('shop') sends the rows that are missing.
       - { eval_time: 40m, alertname: KafkaPipelineDeadLetters }
 
   # A warning that no resync settles
@@ -131,7 +139,7 @@ tests:
       - series: transactional_kafka_warnings{datname="app", pipeline="shop", instance="db1"}
         values: 1x10
     alert_rule_test:
-      - eval_time: 6m
+      - eval_time: 1m
         alertname: KafkaTopicMayDiffer
         exp_alerts:
           - exp_labels: { severity: warning, datname: app, pipeline: shop, instance: db1 }
@@ -155,7 +163,7 @@ tests:
               summary: kafka.verify() has found 3 differences in the topics of pipeline shop
               description: >-
                 In database app of db1, SELECT * FROM kafka.verifications WHERE
-                pipeline = 'shop' shows them. CALL kafka.repair() mends them.
+                pipeline = 'shop' shows them. CALL kafka.repair('shop') sends the rows that are missing or differ.
       - { eval_time: 8m, alertname: KafkaTopicDiffers }
 
   # No exporter, and a standby without a setting
