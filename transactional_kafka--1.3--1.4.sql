@@ -5,3 +5,6 @@
 
 -- Refuses a schema in which another role has created objects. A script that creates objects calls it again after them.
 SELECT kafka.secure_schema();
+
+-- The system identifier of a server that was shut down when Kafka had all its changes, until that server starts again
+ALTER TABLE kafka.pipeline_state ADD drained_in numeric(20, 0);

@@ -61,5 +61,5 @@ tk_check_prepared_ddl(XLogReaderState *record)
 		tk_sleep_briefly(POLL_MS);
 	}
 	tk_request_scout(tk_pipeline->entry->database);
-	tk_restart_silently(psprintf("the definition of pipeline \"%s\" has changed", tk_pipeline->name));
+	tk_restart("the prepared transaction %u has changed its definition", commit.twophase_xid);
 }

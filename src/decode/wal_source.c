@@ -302,6 +302,14 @@ tk_wal_oldest_open(void)
 	return oldest != NULL ? oldest->first_lsn : decoding->reader->EndRecPtr;
 }
 
+TransactionId
+tk_wal_oldest_xid(void)
+{
+	const		ReorderBufferTXN *oldest = ReorderBufferGetOldestTXN(decoding->reorder);
+
+	return oldest != NULL ? oldest->xid : InvalidTransactionId;
+}
+
 size_t
 tk_wal_reordered(void)
 {

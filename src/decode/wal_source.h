@@ -55,6 +55,9 @@ extern XLogRecPtr tk_wal_first_record(TransactionId xid);
 /* Returns the same for the oldest open transaction; the reader's position if none is open. */
 extern XLogRecPtr tk_wal_oldest_open(void);
 
+/* Returns the id of that transaction, which may be of another database; invalid if none is open. */
+extern TransactionId tk_wal_oldest_xid(void);
+
 /*
  * Calls "visit" for the id of each transaction whose commit record begins in [from, to), and for its subtransactions'.
  * Reads as tk_wal_read_apart().

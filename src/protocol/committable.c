@@ -135,7 +135,8 @@ check_index(Oid oid)
 				(errcode(ERRCODE_UNDEFINED_COLUMN),
 				 errmsg("index \"%s\" of table kafka.checkpoint is of a kind that can't be kept up",
 						RelationGetRelationName(index)),
-				 errhint("DROP INDEX, then CALL kafka.resume().")));
+				 errhint("DROP INDEX kafka.%s, then CALL kafka.resume().",
+						 quote_identifier(RelationGetRelationName(index)))));
 	index_close(index, AccessShareLock);
 }
 

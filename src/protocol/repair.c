@@ -198,8 +198,7 @@ static void
 stop_after_aborted_repair(const char *id)
 {
 	tk_stop_sticky(TK_STATE_DIVERGED,
-				   "Give kafka.accept_position() the end_lsn of the newest row of kafka.checkpoints; "
-				   "then kafka.repair() fixes the topics.",
+				   "CALL kafka.accept_position() goes on from there; then CALL kafka.repair() fixes the topics.",
 				   "records of the last checkpoints may be lost: Kafka has aborted the transaction "
 				   "that was to write missing commit markers of transactional id \"%s\" (KAFKA-20734)",
 				   id);

@@ -137,15 +137,16 @@ read_progress(TkProgress *progress)
 			if (p->accepting && p->remembered.started)
 				return NULL;
 			tk_stop_sticky(TK_STATE_DIVERGED,
-						   "Find out who wrote to the progress topic. CALL kafka.resume() checks again. "
-						   "Or CALL kafka.accept_position() goes on from there; then kafka.repair() fixes the topics.",
+						   "Find out who wrote to the progress topic. CALL kafka.accept_position() goes on from there; "
+						   "then CALL kafka.repair() fixes the topics.",
 						   "%s", error.message);
 		}
 	} while (tk_kafka_again(status, &error, deadline, "reading the progress topic"));
 
 	/* An ordinary topic that the option progress_topic names would be closed to everybody else. */
 	if (!found && !p->remembered.started && tk_progress_has_strangers(start.reader))
-		tk_stop_sticky(TK_STATE_FAILED, "Drop the pipeline and create it with another progress_topic.",
+		tk_stop_sticky(TK_STATE_FAILED,
+					   "CALL kafka.drop_pipeline(), and create the pipeline with another progress_topic.",
 					   "topic \"%s\" can't be its progress topic: it has records that no pipeline has written",
 					   p->progress_topic);
 	return found ? progress : NULL;
@@ -175,11 +176,11 @@ propose_position(const TkProgress *progress, const TkRemembered *mine)
 	tk_timeline_end(mine, progress->timeline) : 0;
 
 	if (fork == 0 || progress->end_lsn < fork)
-		return "Find out what Kafka holds. CALL kafka.resume() checks again. "
-			"Or CALL kafka.accept_position() goes on from there; then kafka.repair() fixes the topics.";
+		return "Unless this server is a clone, CALL kafka.accept_position() goes on from there; "
+			"then CALL kafka.repair() fixes the topics.";
 	snprintf(hint, sizeof(hint), "If this server is to take the old primary's place, "
 			 "CALL kafka.accept_position('%s', '%X/%0*X') goes on from its promotion; "
-			 "then kafka.repair() fixes the topics.",
+			 "then CALL kafka.repair() fixes the topics.",
 			 tk_pipeline->name, (unsigned) (fork >> 32), mine->lsn_width, (unsigned) fork);
 	return hint;
 }
@@ -230,7 +231,7 @@ judge(const TkProgress *progress, const TkRemembered *mine, bool settled)
 		tk_stop_sticky(TK_STATE_DIVERGED, propose_position(progress, mine), "%s", reason);
 	if (verdict == TK_VERDICT_FENCED)
 		tk_stop_sticky(TK_STATE_FENCED,
-					   "Stop the other instance, then CALL kafka.accept_position() to go on here; or drop this pipeline.",
+					   "Stop the other instance, then CALL kafka.accept_position() to go on here.",
 					   "%s", reason);
 	return verdict;
 }
@@ -464,7 +465,7 @@ check_slot_position(uint64_t known)
 		return;
 	tk_stop_sticky(TK_STATE_SLOT_LOST,
 				   "Transactions may be missing in Kafka. CALL kafka.accept_position() goes on without them; "
-				   "then kafka.repair() fixes the topics.",
+				   "then CALL kafka.repair() fixes the topics.",
 				   "its replication slot stands at %X/%0*X, beyond %X/%0*X, the last position of the pipeline: somebody has advanced it or created it again",
 				   (unsigned) (position >> 32), width, (unsigned) position, (unsigned) (limit >> 32), width, (unsigned) limit);
 }
@@ -629,7 +630,7 @@ tk_recover(void)
 	if (lost != NULL)
 		tk_stop_sticky(TK_STATE_SLOT_LOST,
 					   "Transactions may be missing in Kafka. CALL kafka.accept_position() goes on without them; "
-					   "then kafka.repair() fixes the topics.",
+					   "then CALL kafka.repair() fixes the topics.",
 					   "%s", lost);
 	fence_transactional_ids(found); /* 3 */
 	decide();					/* 4 */

@@ -207,8 +207,8 @@ tk_watermarks_init(void)
 		return;
 	if (!tk_markers_are_guarded())
 		tk_stop_sticky(TK_STATE_FAILED,
-					   "Run ALTER EXTENSION transactional_kafka UPDATE if that is due, or set the option "
-					   "watermark_interval to null; then CALL kafka.resume().",
+					   "Run ALTER EXTENSION transactional_kafka UPDATE if that is due, and otherwise "
+					   "SELECT kafka.alter_pipeline('{\"watermark_interval\": null}'); then CALL kafka.resume().",
 					   "watermarks need brokers from 3.0 on, an authentication other than Kerberos, "
 					   "and the extension's version 1.2 or later");
 	marks.next.source = tk_pipeline->source;

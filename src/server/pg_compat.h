@@ -419,6 +419,15 @@ tk_begin_set(FunctionCallInfo fcinfo)
 #endif
 }
 
+/* Lets this session report its statistics before it answers the client.  No server is upgraded to version 14. */
+static inline void
+tk_report_statistics_soon(void)
+{
+#if PG_VERSION_NUM >= 150000
+	pgstat_force_next_flush();
+#endif
+}
+
 /* Returns how many background workers run, as far as they report to pg_stat_activity. */
 static inline int
 tk_count_background_workers(void)

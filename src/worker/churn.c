@@ -21,6 +21,7 @@
 #include "server/runtime/clock.h"
 #include "server/runtime/entries.h"
 #include "worker/churn.h"
+#include "worker/trouble.h"
 
 /* How many dropped tables are worth a start, and how many times as long as its start the process must have run */
 #ifdef TK_FAILPOINTS
@@ -79,5 +80,6 @@ tk_check_churn(void)
 	ereport(LOG,
 			(errmsg("pipeline \"%s\" restarts to release memory: %d of the %d tables that it has read are dropped",
 					NameStr(entry->name), dropped, described)));
+	tk_restart_logged = true;
 	TK_SET_FIELD(entry->altered, true);
 }

@@ -186,7 +186,7 @@ take_slot(void)
 			ereport(ERROR,
 					(errcode(ERRCODE_DUPLICATE_OBJECT),
 					 errmsg("replication slot \"%s\" is not one of this database with plugin pgoutput", name),
-					 errhint("Drop it by pg_drop_replication_slot().")));
+					 errhint("SELECT pg_drop_replication_slot('%s') drops it.", name)));
 			break;
 		case TK_SLOT_LOST:
 			tk_slot_drop(name);

@@ -38,6 +38,7 @@
 #include "server/pg_compat.h"
 #include "server/runtime/registry.h"
 #include "worker/lastcall.h"
+#include "worker/trouble.h"
 
 /* The launcher ends within this time, or the server is not being shut down. */
 #define LAUNCHER_MS 200
@@ -49,6 +50,7 @@ static volatile sig_atomic_t told_to_end = false;
 static volatile sig_atomic_t timer_started = false;
 static bool last_call = false;
 static timer_t timer;
+static XLogRecPtr last_commits_end = InvalidXLogRecPtr; /* the end of the WAL when no client was left */
 
 /* Lets the process die after so many seconds.  Zero stops the timer. */
 static void
@@ -108,7 +110,7 @@ tk_last_call_decide(void)
 	until = tk_deadline_in(LAUNCHER_MS);
 	while (tk_shared->launcher_pid != 0 && tk_ms_until(until) > 0)
 		pg_usleep(1000);
-	if (tk_shared->launcher_pid == 0 && tk_pipeline->entry->state == TK_STATE_RUNNING)
+	if (tk_shared->launcher_pid == 0 && tk_is_sending())
 		last_call = true;
 	else
 	{
@@ -158,5 +160,13 @@ tk_is_last_round(void)
 	if (!last_call || CountDBConnections(MyDatabaseId) > count_senders())
 		return false;
 	XLogFlush(tk_wal_end());
+	if (XLogRecPtrIsInvalid(last_commits_end))
+		last_commits_end = tk_flush_position(NULL);
 	return true;
+}
+
+bool
+tk_has_drained(void)
+{
+	return !XLogRecPtrIsInvalid(last_commits_end) && tk_position(TK_POSITION_COVERED) >= last_commits_end;
 }

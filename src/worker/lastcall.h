@@ -14,4 +14,7 @@ extern void tk_last_call_decide(void);
 /* The process ends by itself now: its time can't run out any more. */
 extern void tk_last_call_end(void);
 
+/* Tells whether Kafka has all that the database has committed before this shutdown. */
+extern bool tk_has_drained(void);
+
 #endif							/* TK_LASTCALL_H */

@@ -10,6 +10,7 @@
 #include "access/xlog.h"
 #include "catalog/pg_publication.h"
 #include "miscadmin.h"
+#include "utils/builtins.h"
 #include "utils/lsyscache.h"
 #include "utils/memutils.h"
 
@@ -36,6 +37,8 @@
 
 /* Without the option checkpoint_interval, the interval is this at most. */
 #define INTERVAL_MAX_MS 100
+
+#define RECREATE_HINT "CALL kafka.drop_pipeline(), and create the pipeline again."
 
 static TkPipeline pipeline;
 const TkPipeline *const tk_pipeline = &pipeline;
@@ -68,7 +71,7 @@ check_publications(TkDefinition *d)
 		char	   *name = get_publication_name(d->publication_oid, true);
 
 		if (name == NULL)
-			tk_stop_sticky(TK_STATE_FAILED, "Drop the pipeline and create it again.",
+			tk_stop_sticky(TK_STATE_FAILED, RECREATE_HINT,
 						   "publication \"%s\" was dropped", tk_to_utf8(d->publication));
 		d->publication = name;	/* it may have been renamed */
 		return;
@@ -78,7 +81,7 @@ check_publications(TkDefinition *d)
 		char	   *name = tk_owned_publication(d->pipeline_id, i);
 
 		if (!OidIsValid(tk_find_owned_publication(d->pipeline_id, i)))
-			tk_stop_sticky(TK_STATE_FAILED, "Drop the pipeline and create it again.",
+			tk_stop_sticky(TK_STATE_FAILED, RECREATE_HINT,
 						   "its publication \"%s\" was dropped", name);
 	}
 }
@@ -209,7 +212,10 @@ load_mask_key(const TkDefinition *d)
 		/* A table that has left keeps its masks for ever.  Without the secret masks.c omits these columns. */
 		if (!entry->removed && has_hash(entry))
 			tk_stop_sticky(TK_STATE_FAILED,
-						   "Set the option with CREATE or ALTER USER MAPPING, or change the option mask of the tables; then CALL kafka.resume().",
+						   psprintf("ALTER USER MAPPING FOR %s SERVER %s OPTIONS (ADD mask_key '<the former secret>'), "
+									"or CREATE USER MAPPING if there is none; then CALL kafka.resume().",
+									tk_to_utf8(quote_identifier(GetUserNameFromId(d->owner, false))),
+									tk_to_utf8(quote_identifier(d->server_name))),
 						   "masked columns can't be hashed, because the user mapping of the pipeline's owner for server \"%s\" has no option mask_key",
 						   tk_to_utf8(d->server_name));
 	}
@@ -251,7 +257,7 @@ tk_pipeline_load_for_reading(void)
 	load_accepted(d, &state);
 	pipeline.conf = tk_server_conf(d);
 	if (pipeline.conf == NULL)
-		tk_stop_sticky(TK_STATE_FAILED, "Drop the pipeline and create it again.",
+		tk_stop_sticky(TK_STATE_FAILED, RECREATE_HINT,
 					   "server \"%s\" was dropped", tk_to_utf8(d->server_name));
 	check_publications(d);
 	return true;

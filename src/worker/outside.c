@@ -41,13 +41,16 @@
 #include "server/runtime/repairer.h"
 #include "server/runtime/slot.h"
 #include "server/runtime/subscriptions.h"
+#include "server/runtime/upgraded.h"
 #include "snapshot/event_log.h"
 #include "snapshot/scan.h"
 #include "snapshot/scheduler.h"
 #include "sql/api/skipped.h"
 #include "sql/produce/produce.h"
+#include "sql/warnings/upgrade_gap.h"
 #include "worker/churn.h"
 #include "worker/connector_slot.h"
+#include "worker/failures.h"
 #include "worker/identity_retry.h"
 #include "worker/lastcall.h"
 #include "worker/standbys.h"
@@ -55,8 +58,8 @@
 #include "worker/trouble.h"
 #include "worker/vacuumed.h"
 
-/* A worker that has run so long without a failure has no failures to count any more. */
-#define SOUND_AFTER_US INT64CONST(10000000)
+/* Sessions are told of an open transaction that began so much WAL ago. */
+#define OLD_TRANSACTION_WAL (UINT64CONST(1024) * 1024)
 
 /* The end of a producer's task wakes the process by this pipe. */
 static int	wake_pipe[2];
@@ -64,8 +67,6 @@ static int	wake_pipe[2];
 /* What wakes the process: its latch, the end of the postmaster, the pipe.  Kept, because making it costs six system calls. */
 #define WAKERS 3
 static WaitEventSet * wakers = NULL;
-
-static int64 running_since_us;
 
 /* ----------------------------------------------------------------
  * The process
@@ -197,6 +198,7 @@ tk_restart(const char *reason,...)
 	vsnprintf(text, sizeof(text), reason, args);
 	va_end(args);
 	ereport(LOG, (errmsg("pipeline \"%s\" restarts: %s", NameStr(tk_pipeline->entry->name), text)));
+	tk_restart_logged = true;
 	tk_restart_silently(text);
 }
 
@@ -315,7 +317,7 @@ tk_read_wal(uint64_t limit)
 			tk_stop_sticky(TK_STATE_SLOT_LOST,
 						   psprintf("Transactions may be missing in Kafka. To go on without them, "
 									"SELECT pg_drop_replication_slot('%s') and CALL kafka.accept_position(); "
-									"then kafka.repair() fixes the topics.", tk_pipeline->slot_name),
+									"then CALL kafka.repair() fixes the topics.", tk_pipeline->slot_name),
 						   "its replication slot can't decode all transactions from its position on: it was copied without its snapshot");
 	}
 	return true;
@@ -392,6 +394,8 @@ void
 tk_catalog_slot(uint64_t position)
 {
 	tk_catalog_begin();
+	if (tk_pipeline->slot_left_behind && !tk_pipeline->accepting)
+		(void) tk_warn_of_upgrade_gap(tk_pipeline->definition);
 	if (!tk_state_slot_created(pipeline_id(), tk_pipeline->progress_topic, position))
 		tk_slot_discard(tk_pipeline->slot_name);	/* the pipeline was dropped meanwhile */
 	tk_snapshot_begin_stream(position, next_before_slot);
@@ -491,6 +495,8 @@ tk_catalog_stop(uint64_t position, int64_t checkpoint_id, int64_t committed_at)
 	if (committed_at != 0)
 		tk_committable_mark(pipeline_id(), retained(), checkpoint_id, committed_at);
 	tk_state_settled(pipeline_id(), position);
+	if (tk_has_drained())
+		tk_note_drained(pipeline_id());
 	return tk_catalog_commit();
 }
 
@@ -551,18 +557,10 @@ void
 tk_publish_position(TkPosition which, uint64_t position)
 {
 	pg_atomic_write_u64(find_position(which), position);
+	if (which == TK_POSITION_COVERED)
+		tk_check_recovery(NULL);
 	if (which != TK_POSITION_READ)
 		ConditionVariableBroadcast(&tk_pipeline->entry->changed);
-}
-
-/* The latest failures may not be in the log, so it needs their end. */
-static void
-tell_of_recovery(void)
-{
-	if (tk_pipeline->entry->failures > 0)
-		ereport(LOG,
-				(errmsg("pipeline \"%s\" runs again, after %d failures in a row", NameStr(tk_pipeline->entry->name),
-						tk_pipeline->entry->failures)));
 }
 
 void
@@ -574,12 +572,9 @@ tk_publish_checkpoint(const TkCheckpoint *checkpoint)
 	if (checkpoint->horizon != 0)
 		entry->refusal.first = 0;
 	pg_atomic_write_u64(&entry->covered_lsn, Max(pg_atomic_read_u64(&entry->covered_lsn), checkpoint->read_lsn));
-	if (entry->failures != 0 || entry->failed_checkpoints != 0 || entry->outlived_checkpoint != 0 ||
-		entry->refusal.topic)
-	{
-		tell_of_recovery();
-		tk_clear_failures(entry);
-	}
+	if (entry->failed_checkpoints != 0 || entry->outlived_checkpoint != 0 || entry->refusal.topic)
+		tk_clear_failed_checkpoints(entry);
+	tk_check_recovery(checkpoint);
 	ConditionVariableBroadcast(&entry->changed);
 }
 
@@ -681,7 +676,8 @@ stop_without_catalog(XLogRecPtr readable)
 					   "Commit the transactions in pg_prepared_xacts, or roll them back. Then CALL kafka.resume().",
 					   "%s a prepared transaction", lost);
 	tk_stop_sticky(TK_STATE_SLOT_LOST,
-				   psprintf("CALL kafka.accept_position('%s', '" TK_LSN "') goes on without them; then kafka.repair() fixes the topics.",
+				   psprintf("CALL kafka.accept_position('%s', '" TK_LSN "') goes on without them; "
+							"then CALL kafka.repair() fixes the topics.",
 							NameStr(tk_pipeline->entry->name), LSN_FORMAT_ARGS(readable)),
 				   "%s transactions that committed before " TK_LSN, lost, LSN_FORMAT_ARGS(readable));
 }
@@ -724,8 +720,7 @@ tk_count_step(void)
 void
 tk_begin_running(void)
 {
-	tk_set_state(tk_pipeline->entry, TK_STATE_RUNNING, NULL, NULL);
-	running_since_us = tk_now_us();
+	tk_await_recovery();
 	tk_request_first_subscription_look(tk_pipeline->entry);
 	tk_last_call_begin();
 	tk_churn_run();
@@ -767,6 +762,18 @@ tk_serve_sessions(bool dry)
 	return Max(tk_produce_settle_keys(tk_pipeline->entry), standbys);
 }
 
+/* Short transactions are left out, so that the registry's lock is seldom needed. */
+static void
+publish_oldest_open(void)
+{
+	TkOpenTransaction oldest = {tk_wal_oldest_xid(), tk_wal_oldest_open()};
+
+	if (oldest.first_lsn + OLD_TRANSACTION_WAL > tk_wal_position())
+		oldest.xid = InvalidTransactionId;
+	if (oldest.xid != tk_pipeline->entry->oldest_open.xid)
+		tk_write_field(&tk_pipeline->entry->oldest_open, &oldest, sizeof(oldest));
+}
+
 void
 tk_serve_server(bool dry)
 {
@@ -778,11 +785,8 @@ tk_serve_server(bool dry)
 	tk_watch_identities();
 	if (tk_pipeline->options->auto_repair != TK_AUTO_REPAIR_OFF && !tk_is_last_call())
 		tk_tend_repairer(entry);
-	if (entry->failures != 0 && tk_now_us() - running_since_us > SOUND_AFTER_US)
-	{
-		tell_of_recovery();
-		TK_SET_FIELD(entry->failures, 0);
-	}
+	tk_check_recovery(NULL);
+	publish_oldest_open();
 	if (dry)
 		(void) pgstat_report_stat(false);	/* autovacuum goes by it */
 }

@@ -32,6 +32,9 @@
 #include "server/runtime/entries.h"
 #include "worker/trouble.h"
 
+#define OUTLIVED_HINT "Raise transaction_timeout, at most to the broker's transaction.max.timeout.ms: " \
+	"SELECT kafka.alter_pipeline('{\"transaction_timeout\": \"<time>\"}'). Then CALL kafka.resume()."
+
 /* Is an ACL of a topic missing, and not one that all records need? */
 static bool
 is_denied_topic(const TkKafkaError *error)
@@ -121,12 +124,8 @@ check_outlived(const TkKafkaError *error)
 					  tk_pipeline->transaction_timeout, error->message);
 	commit_lsn = find_long_transaction(checkpoint);
 	if (!XLogRecPtrIsInvalid(commit_lsn))
-		tk_stop_at_transaction(commit_lsn,
-							   "Raise transaction_timeout (at most the broker's transaction.max.timeout.ms), then CALL kafka.resume().",
-							   reason);
-	tk_stop_sticky(TK_STATE_FAILED,
-				   "Raise transaction_timeout (at most the broker's transaction.max.timeout.ms) or lower checkpoint_max_bytes, then CALL kafka.resume().",
-				   "%s", reason);
+		tk_stop_at_transaction(commit_lsn, OUTLIVED_HINT, reason);
+	tk_stop_sticky(TK_STATE_FAILED, OUTLIVED_HINT, "%s", reason);
 }
 
 void
@@ -196,7 +195,10 @@ tk_kafka_failed(const char *doing, const TkKafkaError *error)
 			 errmsg("pipeline \"%s\": Kafka failed while %s: %s", NameStr(tk_pipeline->entry->name), doing,
 					error->message),
 			 error->status != TK_KAFKA_FENCED ?
-			 errhint("It tries again by itself. kafka.check('%s') looks for the cause.", tk_pipeline->definition->server_name) :
-			 errhint("If this happens again and again, another server uses the same transactional ids. Is one a copy of the other? Then give this pipeline a transactional_id_prefix of its own with kafka.alter_pipeline().")));
+			 errhint("It tries again by itself. SELECT * FROM kafka.check() looks for the cause.") :
+			 errhint("If this happens again and again, another server uses the same transactional ids. "
+					 "Is one a copy of the other? Then "
+					 "SELECT kafka.alter_pipeline('{\"transactional_id_prefix\": \"<a new prefix>\"}') "
+					 "gives this pipeline its own.")));
 	pg_unreachable();
 }

@@ -26,6 +26,7 @@
 #include "server/runtime/clock.h"
 #include "server/runtime/registry.h"
 #include "worker/standbys.h"
+#include "worker/trouble.h"
 
 /* The log names standbys of synchronized_standby_slots that are waited for after so long, and so often. */
 #define STANDBYS_LATE_US INT64CONST(1000000)
@@ -79,38 +80,69 @@ find_confirmed(int n, int *connected)
 	return confirmed;
 }
 
-/* Shows in the pipeline's state that no standby has confirmed anything for long, or that this is over. */
-static void
-report_wait(bool waits, int n, int connected)
+/* Which setting keeps the pipeline from reading all WAL */
+typedef enum StandbyRule
 {
-	static int64 since_us = 0;	/* 0: it doesn't wait */
-	static bool shown = false;
-	TkPipelineStateKind state = tk_pipeline->entry->state;
-	bool		calm = state == TK_STATE_RUNNING || state == TK_STATE_STARTING;
+	RULE_NONE,
+	RULE_SYNCHRONOUS,
+	RULE_CONFIRMS,
+	RULE_SLOTS
+} StandbyRule;
+
+static void
+show_wait(StandbyRule rule)
+{
+	int			n = tk_pipeline->options->standby_confirms;
+	int			connected;
 	char		reason[TK_REASON_MAX];
 
-	if (!waits)
+	switch (rule)
 	{
-		if (shown && calm)
-			tk_set_state(tk_pipeline->entry, state, NULL, NULL);
-		shown = false;
-		since_us = 0;
-		return;
+		case RULE_NONE:
+			tk_show_wait(NULL, NULL);
+			break;
+		case RULE_SYNCHRONOUS:
+			tk_show_wait("waits until the standbys of synchronous_standby_names have the newest WAL",
+						 "It goes on by itself once they have it. If they are gone, correct that setting, and reload.");
+			break;
+		case RULE_CONFIRMS:
+			(void) find_confirmed(n, &connected);
+			snprintf(reason, sizeof(reason),
+					 "waits until %d standbys have the newest WAL (option standby_confirms); %d are connected",
+					 n, connected);
+			tk_show_wait(reason, "It goes on by itself once they have it. If they are gone, "
+						 "SELECT kafka.alter_pipeline('{\"standby_confirms\": 0}') sends all without them.");
+			break;
+		case RULE_SLOTS:
+			tk_show_wait("waits until the standbys of synchronized_standby_slots have the newest WAL",
+						 "It goes on by itself once they have it. If they are gone, correct that setting, and reload.");
+			break;
 	}
-	if (since_us == 0)
+}
+
+/* Shows in the pipeline's state that the standbys have kept the limit where it is for long, or that this is over. */
+static void
+report_wait(StandbyRule rule, XLogRecPtr limit)
+{
+	static XLogRecPtr former_limit = InvalidXLogRecPtr;
+	static int64 since_us = 0;	/* 0: it doesn't wait */
+	static StandbyRule shown = RULE_NONE;
+
+	if (rule == RULE_NONE || limit != former_limit)
+		since_us = 0;
+	else if (since_us == 0)
 		since_us = tk_now_us();
-	if (shown || tk_now_us() - since_us < LATE_US || !calm)
-		return;
-	snprintf(reason, sizeof(reason), "waits until %d standbys have the newest WAL (option standby_confirms); %d are connected",
-			 n, connected);
-	tk_set_state(tk_pipeline->entry, state, reason,
-				 "It goes on by itself once they have it. With standby_confirms 0 it sends all without them.");
-	shown = true;
+	former_limit = limit;
+	if (since_us == 0 || tk_now_us() - since_us < LATE_US)
+		rule = RULE_NONE;
+	if (rule != shown)
+		show_wait(rule);
+	shown = rule;
 }
 
 /*
  * Returns the part of the WAL below "limit" that as many standbys have flushed as the
- * pipeline's option says.  While it waits for them for long, the pipeline shows that.
+ * pipeline's option says.
  */
 static XLogRecPtr
 confirmed_limit(XLogRecPtr limit)
@@ -125,7 +157,6 @@ confirmed_limit(XLogRecPtr limit)
 	{
 		XLogRecPtr	confirmed = find_confirmed(n, &connected);
 
-		report_wait(confirmed <= reached, n, connected);
 		reached = Max(reached, confirmed);
 	}
 	return Min(reached, limit);
@@ -222,16 +253,20 @@ standbys_limit(XLogRecPtr end)
 XLogRecPtr
 tk_find_read_limit(void)
 {
-	XLogRecPtr	limit = tk_flush_position(NULL);
+	XLogRecPtr	end = tk_flush_position(NULL);
+	XLogRecPtr	synchronous = end;
+	XLogRecPtr	confirmed;
+	XLogRecPtr	limit;
 
 	if (tk_synchronous_standbys())
 	{
-		XLogRecPtr	standby;
-
 		LWLockAcquire(SyncRepLock, LW_SHARED);
-		standby = WalSndCtl->lsn[SYNC_REP_WAIT_FLUSH];
+		synchronous = Min(end, WalSndCtl->lsn[SYNC_REP_WAIT_FLUSH]);
 		LWLockRelease(SyncRepLock);
-		limit = Min(limit, standby);
 	}
-	return standbys_limit(confirmed_limit(limit));
+	confirmed = confirmed_limit(synchronous);
+	limit = standbys_limit(confirmed);
+	report_wait(limit < confirmed ? RULE_SLOTS : confirmed < synchronous ? RULE_CONFIRMS :
+				synchronous < end ? RULE_SYNCHRONOUS : RULE_NONE, limit);
+	return limit;
 }

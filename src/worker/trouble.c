@@ -12,8 +12,11 @@
 
 #include "protocol/append.h"
 #include "protocol/outside.h"
+#include "protocol/start.h"
+#include "server/catalog/catalog.h"
 #include "server/runtime/entries.h"
 #include "server/runtime/process.h"
+#include "server/runtime/slot.h"
 #include "server/runtime/state_hints.h"
 #include "worker/topic_ids.h"
 #include "worker/trouble.h"
@@ -26,19 +29,34 @@ static char sticky_reason[TK_REASON_MAX];
 static char sticky_hint[TK_HINT_MAX];
 
 bool		tk_stopping = false;
-static TkPipelineStateKind state_before_outage;
+bool		tk_restart_logged = false;
+static bool running = false;	/* the start is over */
 static bool outage = false;		/* the state says that Kafka doesn't answer */
+static char wait_reason[TK_REASON_MAX];
+static char wait_hint[TK_HINT_MAX];
 
+const char *
+tk_complete_own_hint(const char *hint)
+{
+	const char *name = NameStr(tk_pipeline->entry->name);
+
+	if (tk_pipeline->definition != NULL)
+		hint = tk_add_server_to_hint(hint, name, tk_pipeline->definition->server_name);
+	return tk_complete_hint(hint, name);
+}
+
+/* A position needs the catalog, so a hint that lacks one is logged when the state is stored. */
 pg_noreturn static void
 raise_sticky(TkPipelineStateKind state)
 {
+	const char *hint = tk_complete_own_hint(sticky_hint);
+
 	sticky_state = state;
 	ereport(ERROR,
 			(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
 			 errmsg("pipeline \"%s\" stops as %s: %s", NameStr(tk_pipeline->entry->name), tk_state_name(state),
 					sticky_reason),
-			 sticky_hint[0] != '\0' ?
-			 errhint("%s", tk_complete_hint(sticky_hint, NameStr(tk_pipeline->entry->name))) : 0));
+			 hint[0] != '\0' && !tk_hint_lacks_position(hint) ? errhint("%s", hint) : 0));
 	pg_unreachable();
 }
 
@@ -96,7 +114,61 @@ tk_forward_logs(void)
 bool
 tk_is_running(void)
 {
-	return (outage ? state_before_outage : tk_pipeline->entry->state) == TK_STATE_RUNNING;
+	return running;
+}
+
+bool
+tk_is_sending(void)
+{
+	return running && !outage;
+}
+
+static void
+show_state(void)
+{
+	if (!outage)
+		tk_set_state(tk_pipeline->entry, running ? TK_STATE_RUNNING : TK_STATE_STARTING, wait_reason, wait_hint);
+}
+
+void
+tk_show_running(void)
+{
+	running = true;
+	show_state();
+}
+
+void
+tk_show_wait(const char *reason, const char *hint)
+{
+	strlcpy(wait_reason, reason != NULL ? reason : "", sizeof(wait_reason));
+	strlcpy(wait_hint, hint != NULL ? hint : "", sizeof(wait_hint));
+	show_state();
+}
+
+/* The state becomes slot_lost only after Kafka has said what it holds.  Until then only the reason tells of it. */
+const char *
+tk_mention_lost_slot(const char *reason)
+{
+	const TkPipeline *p = tk_pipeline;
+	XLogRecPtr	confirmed;
+	TkSlotState state;
+
+	if (p->definition == NULL || p->slot_name == NULL || (!p->slot_created && !tk_has_slot()))
+		return reason;
+	state = tk_slot_state(p->slot_name, &confirmed);
+	if (state != TK_SLOT_LOST && state != TK_SLOT_MISSING)
+		return reason;
+	return psprintf("%s; besides, its replication slot %s: it will stop as slot_lost", reason,
+					state == TK_SLOT_LOST ? "was invalidated (see max_slot_wal_keep_size)" : "was dropped");
+}
+
+const char *
+tk_describe_retention(void)
+{
+	const TkPipelineEntry *entry = tk_pipeline->entry;
+
+	return XLogRecPtrIsInvalid(tk_slot_keeps(tk_slot_name(entry->database, entry->pipeline_id))) ?
+		"no replication slot keeps its changes" : "the server keeps all WAL from its position on";
 }
 
 void
@@ -116,16 +188,16 @@ tk_outage_begins(const char *doing, const TkKafkaError *error)
 	else if (tk_is_answer(error->code))
 	{
 		what = "an error from Kafka";
-		hint = "It goes on by itself once the cause is gone. kafka.check() looks for the cause.";
+		hint = "It goes on by itself once the cause is gone. SELECT * FROM kafka.check() looks for the cause.";
 	}
-	if (!outage)
-		state_before_outage = tk_pipeline->entry->state;
 	outage = true;
 	ereport(tk_tells_of_failures() ? WARNING : DEBUG1,
 			(errmsg("pipeline \"%s\" %s %s while %s", name, has, what, doing),
 			 errdetail("%s", error->message),
-			 errhint("It continues to try. Meanwhile the server retains all WAL from its position on.")));
-	tk_set_state(tk_pipeline->entry, TK_STATE_RETRYING, psprintf("%s while %s: %s", what, doing, error->message), hint);
+			 errhint("It continues to try. Meanwhile %s.", tk_describe_retention())));
+	tk_set_state(tk_pipeline->entry, TK_STATE_RETRYING,
+				 tk_mention_lost_slot(psprintf("%s while %s: %s", what, doing, error->message)),
+				 tk_complete_own_hint(hint));
 }
 
 void
@@ -134,7 +206,7 @@ tk_outage_ends(void)
 	outage = false;
 	ereport(LOG,
 			(errmsg("pipeline \"%s\" has an answer from Kafka again", NameStr(tk_pipeline->entry->name))));
-	tk_set_state(tk_pipeline->entry, state_before_outage, NULL, NULL);
+	show_state();
 }
 
 void

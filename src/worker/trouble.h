@@ -16,6 +16,27 @@
  */
 extern bool tk_stopping;
 
+/* The log already says why this process is about to restart. */
+extern bool tk_restart_logged;
+
+/* The start is over: shows the state "running", as far as a failure or an outage doesn't last. */
+extern void tk_show_running(void);
+
+/* Shows what the worker waits for, or (NULL) that it waits no more.  An outage comes first. */
+extern void tk_show_wait(const char *reason, const char *hint);
+
+/* Tells whether the start is over, and Kafka answers. */
+extern bool tk_is_sending(void);
+
+/* Gives the calls in a hint their arguments, all but the position of accept_position(). */
+extern const char *tk_complete_own_hint(const char *hint);
+
+/* Adds to the reason of a failure that the slot is lost, if it is. */
+extern const char *tk_mention_lost_slot(const char *reason);
+
+/* Returns what becomes of the WAL while the pipeline sends nothing, as a part of a sentence. */
+extern const char *tk_describe_retention(void);
+
 /*
  * Tells whether this start should write to the log what goes wrong with it.  An
  * outage can last for days, with a new start every 30 s.  So the first three starts

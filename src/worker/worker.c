@@ -48,8 +48,10 @@
 #include "sql/api/skipped.h"
 #include "worker/churn.h"
 #include "worker/connector_slot.h"
+#include "worker/failures.h"
 #include "worker/keeper.h"
 #include "worker/load.h"
+#include "worker/restarts.h"
 #include "worker/trouble.h"
 
 PGDLLEXPORT void tk_pipeline_main(Datum arg);
@@ -64,6 +66,8 @@ pipeline_exit(int code, Datum arg)
 {
 	TkPipelineEntry *entry = tk_pipeline->entry;
 
+	if (!orderly_exit)
+		tk_note_failure();
 	tk_remove_spill_files();
 	tk_set_waiting(entry, false);
 	tk_stats_detach();
@@ -93,13 +97,13 @@ propose_position(const char *hint)
 	const TkPipeline *p = tk_pipeline;
 	XLogRecPtr	position;
 
-	if (strstr(hint, "accept_position()") == NULL)
+	if (!tk_hint_lacks_position(hint))
 		return hint;
 	position = tk_committable_end(p->definition->pipeline_id);
 	position = Max(position, p->settled_lsn);
 	if (XLogRecPtrIsInvalid(position) && tk_slot_state(p->slot_name, &position) != TK_SLOT_GOOD)
 		position = tk_flush_position(NULL);
-	return MemoryContextStrdup(p->context, tk_add_position_to_hint(hint, p->definition->name, position));
+	return tk_add_position_to_hint(hint, p->definition->name, position);
 }
 
 /*
@@ -115,7 +119,7 @@ store_sticky(TkPipelineStateKind state, const char *reason, const char *hint, co
 	if (tk_redriven_checkpoint() != 0)
 		tk_committable_settle(tk_pipeline->definition->pipeline_id, tk_redriven_checkpoint(), InvalidXLogRecPtr, true, false,
 							  NULL);
-	hint = propose_position(hint);
+	hint = MemoryContextStrdup(tk_pipeline->context, tk_complete_own_hint(propose_position(hint)));
 	tk_state_sticky(tk_pipeline->definition, tk_state_name(state), reason, hint);
 	if (change != NULL)
 		(void) tk_skipped_store(tk_pipeline->definition->pipeline_id, id, change,
@@ -134,7 +138,7 @@ store_refused(const char *change, const TkChangeId *id, const char *reason)
 	tk_transaction_begin();
 	if (!tk_skipped_store(tk_pipeline->definition->pipeline_id, id, change, reason, false))
 		tk_state_sticky(tk_pipeline->definition, tk_state_name(TK_STATE_FAILED), reason,
-						"ALTER EXTENSION transactional_kafka UPDATE, then CALL kafka.resume().");
+						tk_complete_own_hint("ALTER EXTENSION transactional_kafka UPDATE, then CALL kafka.resume()."));
 	tk_transaction_commit();
 
 	/* There may be many such changes.  Finding one is no failure after which the launcher should wait longer. */
@@ -146,29 +150,6 @@ static bool
 heals(int sqlerrcode)
 {
 	return sqlerrcode != ERRCODE_UNDEFINED_COLUMN && sqlerrcode != ERRCODE_PROGRAM_LIMIT_EXCEEDED;
-}
-
-/*
- * Returns what is wrong with a lost slot, or NULL.  The state becomes slot_lost only after Kafka has said what it
- * holds; until Kafka answers, the reason of the failure mentions the slot.
- */
-static const char *
-lost_slot(void)
-{
-	const TkPipeline *p = tk_pipeline;
-	XLogRecPtr	confirmed;
-
-	if (p->definition == NULL || p->slot_name == NULL || (!p->slot_created && !tk_has_slot()))
-		return NULL;
-	switch (tk_slot_state(p->slot_name, &confirmed))
-	{
-		case TK_SLOT_LOST:
-			return "was invalidated (see max_slot_wal_keep_size)";
-		case TK_SLOT_MISSING:
-			return "was dropped";
-		default:
-			return NULL;
-	}
 }
 
 /* Warns, after a pause, that WAL accumulates from now on; but not when drop_pipeline() has stopped the pipeline. */
@@ -185,8 +166,28 @@ warn_of_pause(void)
 	tk_transaction_commit();
 	if (d != NULL && !d->enabled && !d->dropping)
 		ereport(WARNING,
-				(errmsg("pipeline \"%s\" is paused: the server keeps all WAL from its position on", d->name),
+				(errmsg("pipeline \"%s\" is paused: %s", d->name, tk_describe_retention()),
 				 errhint("%s", tk_complete_hint(TK_PAUSED_HINT, d->name))));
+}
+
+/* The process ends in order.  Tells the log why, unless the server is shut down or the log knows already. */
+static void
+explain_end(void)
+{
+	const TkPipelineEntry *entry = tk_pipeline->entry;
+
+	orderly_exit = true;
+	warn_of_pause();
+	if (tk_restart_logged || !entry->wanted || tk_mode != TK_MODE_SEND || tk_is_last_call())
+		return;
+	if (tk_last_stop()->refusal != NULL)
+		ereport(LOG,
+				(errmsg("pipeline \"%s\" restarts: Kafka has refused %s", NameStr(entry->name),
+						tk_last_stop()->description)));
+	else if (tk_pipeline->conf != NULL && tk_stop_wanted())
+		tk_log_changed_definition();
+	else if (!tk_stopping)
+		ereport(LOG, (errmsg("pipeline \"%s\" ends its process, because it was sent SIGTERM", NameStr(entry->name))));
 }
 
 /*
@@ -218,13 +219,13 @@ describe_unreadable(const TkChangeId *id, const char *message, const char **whol
 	{
 		*whole = psprintf("block " INT64_FORMAT " of table %s, with its existing rows", TK_BLOCK_OF(id), tk_copies_current()->name);
 		*reason = psprintf("block " INT64_FORMAT " of table %s can't be read: %s", TK_BLOCK_OF(id), tk_copies_current()->name, message);
-		*hint = "CALL kafka.resume() tries again, CALL kafka.skip() goes on without the existing rows of this block.";
+		*hint = "CALL kafka.skip() goes on without the existing rows of this block.";
 		return;
 	}
 	*whole = psprintf("transaction %u, which committed at " TK_LSN ", as a whole", id->xid, LSN_FORMAT_ARGS(id->commit_lsn));
 	*reason = psprintf("transaction %u, which committed at " TK_LSN ", can't be decoded: %s", id->xid,
 					   LSN_FORMAT_ARGS(id->commit_lsn), message);
-	*hint = "CALL kafka.resume() tries again, CALL kafka.skip() goes on without this transaction.";
+	*hint = "CALL kafka.skip() goes on without this transaction.";
 }
 
 /*
@@ -251,7 +252,6 @@ handle_error(void)
 	TkChangeId	id = tk_last_stop()->id;
 	const char *change = tk_last_stop()->description;
 	const TkChangeId *decoded = tk_error_scope.id;
-	const char *lost;
 	const char *copied = decoded != NULL && decoded->op == 'r' && !tk_is_mended(decoded) && tk_copies_current() != NULL ?
 	tk_copies_current()->name : NULL;
 	ErrorData  *error;
@@ -269,8 +269,17 @@ handle_error(void)
 	/* A procedure that wants the process to stop has cancelled its wait. */
 	if (error->sqlerrcode == ERRCODE_QUERY_CANCELED && p->definition != NULL && tk_stop_wanted())
 		tk_stopping = true;
+	if (!tk_stopping)
+		tk_note_failure();
 	told = !tk_stopping && is_news(sticky, error->sqlerrcode);
 	concealed = tk_conceal_error(error);
+
+	/* The error is still on PostgreSQL's stack, so errhint() replaces the hint that the log gets. */
+	if (error->hint != NULL)
+	{
+		error->hint = pstrdup(tk_complete_own_hint(error->hint));
+		errhint("%s", error->hint);
+	}
 	if (told && !concealed)
 		EmitErrorReport();
 	FlushErrorState();
@@ -307,7 +316,7 @@ handle_error(void)
 		{
 			sticky = TK_STATE_FAILED;
 			reason = too_many;
-			hint = "Correct the cause, or raise tolerable_failed_checkpoints; then CALL kafka.resume().";
+			hint = "Correct the cause, then CALL kafka.resume().";
 		}
 	}
 	AbortOutOfAnyTransaction();
@@ -319,8 +328,7 @@ handle_error(void)
 	if (tk_stopping)
 	{
 		tk_stats_failed(error->message, false);
-		orderly_exit = true;
-		warn_of_pause();
+		explain_end();
 		return;
 	}
 	tk_stats_failed(sticky != TK_STATE_STOPPED ? reason : error->message, true);
@@ -333,21 +341,23 @@ handle_error(void)
 					 reason, hint);
 		state_told = true;
 		ereport(WARNING,
-				(errmsg("pipeline \"%s\" has stopped (%s): the server keeps all WAL from its position on",
-						NameStr(p->entry->name), tk_state_name(sticky)),
+				(errmsg("pipeline \"%s\" has stopped (%s): %s", NameStr(p->entry->name), tk_state_name(sticky),
+						tk_describe_retention()),
 				 errdetail("%s", reason),
-				 errhint("See the view kafka.pipelines. kafka.drop_pipeline() releases the WAL.")));
+				 hint[0] != '\0' ? errhint("%s", hint) : 0));
 		orderly_exit = true;
 		return;
 	}
-	lost = lost_slot();
-	reason = lost == NULL ? error->message :
-		psprintf("%s; besides, its replication slot %s: it will stop as slot_lost", error->message, lost);
+	reason = tk_mention_lost_slot(error->message);
+	hint = TK_RETRYING_HINT;
 	if (copied != NULL)
+	{
 		reason = psprintf("existing rows of table %s can't be copied: %s", copied, reason);
-	tk_set_state(p->entry, TK_STATE_RETRYING, reason, error->hint != NULL || copied == NULL ? error->hint :
-				 psprintf("SELECT kafka.cancel_snapshot(%s, %s) goes on without the rows of this table that are not copied yet.",
-						  quote_literal_cstr(NameStr(p->entry->name)), quote_literal_cstr(copied)));
+		hint = psprintf("SELECT kafka.cancel_snapshot(%s, %s) goes on without the rows of this table "
+						"that are not copied yet.",
+						quote_literal_cstr(NameStr(p->entry->name)), quote_literal_cstr(copied));
+	}
+	tk_set_state(p->entry, TK_STATE_RETRYING, reason, error->hint != NULL ? error->hint : hint);
 	state_told = true;
 	tk_request_scout(MyDatabaseId); /* the definition may be gone with its extension */
 	reported = true;
@@ -431,8 +441,7 @@ tk_pipeline_main(Datum arg)
 			tk_restore_connector_slot();
 			tk_recover();
 			tk_run();
-			orderly_exit = true;
-			warn_of_pause();
+			explain_end();
 		}
 	}
 	PG_CATCH();

@@ -7,10 +7,12 @@
  */
 #include "postgres.h"
 
+#include "access/xlog.h"
 #include "miscadmin.h"
 #include "storage/proc.h"
 
 #include "server/runtime/entries.h"
+#include "server/runtime/state_hints.h"
 
 static int64 attached_generation;
 
@@ -226,18 +228,19 @@ tk_detach_worker(TkPipelineEntry *entry, bool orderly, bool state_told)
 		entry->failures++;
 
 	/* pause() may have come after this process has told of its failure. */
-	if (entry->wanted ? !state_told : !tk_state_is_sticky(entry->state))
+	if (!entry->wanted && !tk_state_is_sticky(entry->state))
+		tk_note_state(entry, TK_STATE_STOPPED, NULL, NULL);
+	else if (entry->wanted && !state_told && orderly)
+		tk_note_state(entry, TK_STATE_STARTING, NULL, NULL);
+	else if (entry->wanted && !state_told)
+		tk_note_state(entry, TK_STATE_RETRYING, "its process was ended; see the server's log", TK_RETRYING_HINT);
+
+	/* A standby's worker sends nothing, so it could never get past a failure. */
+	if (!orderly && entry->state == TK_STATE_RETRYING && !RecoveryInProgress())
 	{
-		entry->reason[0] = entry->hint[0] = '\0';
-		if (!entry->wanted)
-			tk_move_state(entry, TK_STATE_STOPPED);
-		else if (orderly)
-			tk_move_state(entry, TK_STATE_STARTING);
-		else
-		{
-			tk_move_state(entry, TK_STATE_RETRYING);
-			strlcpy(entry->reason, "its process was ended; see the server's log", TK_REASON_MAX);
-		}
+		entry->failure.lasts = true;
+		strlcpy(entry->failure.reason, entry->reason, sizeof(entry->failure.reason));
+		strlcpy(entry->failure.hint, entry->hint, sizeof(entry->failure.hint));
 	}
 	LWLockRelease(tk_shared->lock);
 	ConditionVariableBroadcast(&entry->changed);
@@ -254,10 +257,9 @@ tk_withdraw_worker(TkPipelineEntry *entry)
 }
 
 void
-tk_clear_failures(TkPipelineEntry *entry)
+tk_clear_failed_checkpoints(TkPipelineEntry *entry)
 {
 	LWLockAcquire(tk_shared->lock, LW_EXCLUSIVE);
-	entry->failures = 0;
 	entry->failed_checkpoints = 0;
 	entry->outlived_checkpoint = 0;
 	entry->refusal.topic = false;

@@ -84,7 +84,7 @@ extern void tk_detach_worker(TkPipelineEntry *entry, bool orderly, bool state_to
 extern void tk_withdraw_worker(TkPipelineEntry *entry);
 
 /* Forgets the failures that a committed checkpoint has overcome. */
-extern void tk_clear_failures(TkPipelineEntry *entry);
+extern void tk_clear_failed_checkpoints(TkPipelineEntry *entry);
 
 /* Sets one field of the worker's own entry, under the lock. */
 extern void tk_write_field(void *field, const void *value, size_t size);

@@ -64,6 +64,7 @@
 #include "server/catalog/scout.h"
 #include "server/failpoint.h"
 #include "server/pg_compat.h"
+#include "server/runtime/holdups.h"
 #include "server/runtime/launcher.h"
 #include "server/runtime/permit.h"
 #include "server/runtime/process.h"
@@ -543,7 +544,8 @@ tend_pipeline(int index, int64 now, BackgroundWorkerHandle **handle)
 	 * and after a drop inside a transaction, no session is there to cancel it.
 	 */
 	if (entry->in_use && (on_standby || (entry->gone && !entry->slot_ready)) && !entry->wanted && entry->pid != 0 &&
-		entry->state == TK_STATE_STARTING && *handle != NULL)
+		(entry->state == TK_STATE_STARTING || (entry->state == TK_STATE_RETRYING && !entry->slot_ready)) &&
+		*handle != NULL)
 		TerminateBackgroundWorker(*handle);
 	if (entry->in_use && !tk_has_process(entry))
 	{
@@ -605,23 +607,23 @@ tend_pipeline(int index, int64 now, BackgroundWorkerHandle **handle)
 	return BACKOFF_FIRST_MS;
 }
 
-static const char *
-retained_wal_hint(TkPipelineStateKind state)
+/* Returns the reason and the hint that the views have for a pipeline that keeps much WAL. */
+static TkHoldup
+explain_retained_wal(const TkPipelineEntry *entry, int index)
 {
-	switch (state)
-	{
-		case TK_STATE_STOPPED:
-			return TK_PAUSED_HINT;
-		case TK_STATE_STARTING:
-		case TK_STATE_RETRYING:
-			return "It goes on by itself once the cause is mended; kafka.drop_pipeline() lets the WAL go.";
-		case TK_STATE_STANDBY:
-			return "The slot follows the pipeline on the primary, so the cause is there.";
-		case TK_STATE_RUNNING:
-			return "A transaction that is open for long keeps WAL, and so does a Kafka that is slower than this server.";
-		default:
-			return "The view kafka.pipelines says what to do; kafka.drop_pipeline() lets the WAL go.";
-	}
+	TkHoldup	own = {entry->reason, entry->hint};
+	TkHoldup	found;
+	TkStats    *stats;
+
+	if (entry->state == TK_STATE_STOPPED)
+		own.hint = TK_PAUSED_HINT;
+	if (own.hint[0] != '\0')
+		return own;
+	stats = palloc(sizeof(TkStats));
+	tk_stats_read(index, stats);
+	found = tk_find_holdup(entry, stats);
+	own.hint = "It releases the WAL by itself.";
+	return found.reason != NULL ? found : own;
 }
 
 /*
@@ -642,9 +644,10 @@ warn_of_retained_wal(TkPipelineEntry *shared)
 	uint64		megabytes = 0;
 	int			level = 0;
 	char	   *database;
+	TkHoldup	cause;
 
 	LWLockAcquire(tk_shared->lock, LW_SHARED);
-	memcpy(&entry, shared, offsetof(TkPipelineEntry, waiting));
+	memcpy(&entry, shared, sizeof(entry));
 	LWLockRelease(tk_shared->lock);
 	if (!entry.in_use || entry.gone)
 		return;
@@ -669,13 +672,13 @@ warn_of_retained_wal(TkPipelineEntry *shared)
 
 	StartTransactionCommand();
 	database = get_database_name(entry.database);
+	cause = explain_retained_wal(&entry, tk_entry_index(shared));
 	ereport(WARNING,
 			(errmsg("pipeline \"%s\" of database \"%s\" (%s) keeps " UINT64_FORMAT " MB of WAL",
 					NameStr(entry.name), database ? database : "?", tk_state_name(entry.state), megabytes),
 			 errdetail("Its replication slot \"%s\" needs all WAL from " TK_LSN " on.%s%s", slot, LSN_FORMAT_ARGS(from),
-					   entry.reason[0] ? " The pipeline says: " : "", entry.reason),
-			 errhint("%s max_slot_wal_keep_size limits what slots keep, at the price of the slot.",
-					 tk_complete_hint(retained_wal_hint(entry.state), NameStr(entry.name)))));
+					   cause.reason[0] ? " The pipeline says: " : "", cause.reason),
+			 errhint("%s", tk_complete_hint(cause.hint, NameStr(entry.name)))));
 	CommitTransactionCommand();
 	MemoryContextSwitchTo(caller);
 }
@@ -869,6 +872,7 @@ tk_scout_main(Datum arg)
 	{
 		tk_transaction_begin();
 		tk_take_over_upgraded(WARNING);
+		tk_forget_drained();
 		tk_transaction_commit();
 	}
 	tk_catalog_scout();

@@ -33,12 +33,10 @@ extern int	tk_mode;			/* TkMode */
 #define TK_MODE_OFF_REASON (tk_is_developing() ? \
 	"transactional_kafka.mode is development, but the pipeline was created to send" : \
 	"transactional_kafka.mode is off on this server")
-#define TK_MODE_OFF_HINT "On a copy of another server, CALL kafka.drop_pipeline() releases the WAL; " \
-	"name another cluster by ALTER SERVER before you create a pipeline there. " \
+#define TK_MODE_OFF_HINT "On a copy of another server, CALL kafka.drop_pipeline(). " \
 	"Otherwise set transactional_kafka.mode to send, and reload."
-#define TK_OTHER_HOST_HINT "On a copy of another server, CALL kafka.drop_pipeline() releases the WAL; " \
-	"name another cluster by ALTER SERVER before you create a pipeline there. " \
-	"Otherwise add this server to the option by kafka.alter_pipeline()."
+#define TK_OTHER_HOST_HINT "On a copy of another server, CALL kafka.drop_pipeline(). " \
+	"Otherwise SELECT kafka.alter_pipeline('{\"hosts\": [\"<this server>\", \"<its standbys>\"]}')."
 
 /* Called by _PG_init(). */
 extern void tk_define_mode_setting(void);

@@ -236,6 +236,17 @@ announce_changes(void)
 	tk_request_scout(MyDatabaseId);
 }
 
+/* After pg_upgrade only the statistics tell which tables are written to before the slot exists: see upgrade_gap.c. */
+static void
+report_uncaptured_writes(void)
+{
+	tk_foreach_entry(entry, MyDatabaseId)
+	{
+		if (!entry->slot_ready)
+			tk_report_statistics_soon();
+	}
+}
+
 /*
  * Called when a transaction of this backend ends.
  *
@@ -255,6 +266,8 @@ tk_announce_end(bool committed)
 	if (!committed || quiet || XactLastCommitEnd == last_commit_seen)
 		return;
 	last_commit_seen = XactLastCommitEnd;
+	if (tk_shared->upgraded)
+		report_uncaptured_writes();
 	if (pg_atomic_read_u32(&tk_shared->nwaiting) == 0)
 		return;
 	for (int i = 0; i < tk_shared->nentries; i++)
@@ -435,15 +448,25 @@ is_trying(TkPipelineStateKind state)
 void
 tk_move_state(TkPipelineEntry *entry, TkPipelineStateKind state)
 {
+	if (!is_trying(state) && state != TK_STATE_RUNNING)
+		entry->failure.lasts = false;
+	if (entry->failure.lasts)
+		state = TK_STATE_RETRYING;
 	if (entry->since == 0 || (entry->state != state && !(is_trying(entry->state) && is_trying(state))))
 		entry->since = GetCurrentTimestamp();
 	entry->state = state;
+	tk_shared->upgraded |= state == TK_STATE_UPGRADED;
 }
 
-static void
-note_state(TkPipelineEntry *entry, TkPipelineStateKind state, const char *reason, const char *hint)
+void
+tk_note_state(TkPipelineEntry *entry, TkPipelineStateKind state, const char *reason, const char *hint)
 {
 	tk_move_state(entry, state);
+	if (entry->failure.lasts && (reason == NULL || reason[0] == '\0'))
+	{
+		reason = entry->failure.reason;
+		hint = entry->failure.hint;
+	}
 	tk_copy_text(entry->reason, TK_REASON_MAX, reason ? reason : "");
 	tk_copy_text(entry->hint, TK_HINT_MAX, hint ? hint : "");
 }
@@ -467,20 +490,23 @@ apply_publication(TkPipelineEntry *entry, const TkPublication *p, bool news)
 		entry->caught_up_at = p->caught_up_at;
 	if (news)
 	{
+		bool		failing = entry->failure.lasts;
+
 		/* Somebody has changed the pipeline, so don't wait because of an earlier failure. */
+		entry->failure.lasts = false;
 		entry->failures = 0;
 		entry->retry_us = 0;
 		entry->no_worker = false;
 		entry->batch_limit = 0; /* the topics' limits may be higher now, so the worker must ask again */
 		entry->refusal.oversize = 0;
 		entry->refusal.ntopics = 0; /* and we may have the permission to write to them */
-		if (entry->pid == 0 || (p->wanted && tk_state_is_sticky(entry->state)))
-			note_state(entry, p->wanted ? TK_STATE_STARTING : p->state, p->reason, p->hint);
+		if (entry->pid == 0 || (p->wanted && (failing || tk_state_is_sticky(entry->state))))
+			tk_note_state(entry, p->wanted ? TK_STATE_STARTING : p->state, p->reason, p->hint);
 	}
 	else if (!p->wanted && p->state != TK_STATE_STOPPED && p->state != entry->state)
 	{
 		/* A standby learns from the catalog alone that the primary's pipeline has stopped. */
-		note_state(entry, p->state, p->reason, p->hint);
+		tk_note_state(entry, p->state, p->reason, p->hint);
 	}
 	if (entry->gone && !tk_has_process(entry))
 		entry->in_use = false;
@@ -798,7 +824,7 @@ void
 tk_set_state(TkPipelineEntry *entry, TkPipelineStateKind state, const char *reason, const char *hint)
 {
 	LWLockAcquire(tk_shared->lock, LW_EXCLUSIVE);
-	note_state(entry, state, reason, hint);
+	tk_note_state(entry, state, reason, hint);
 	LWLockRelease(tk_shared->lock);
 	ConditionVariableBroadcast(&entry->changed);
 }

@@ -35,7 +35,25 @@
 #include "server/runtime/stats.h"
 #include "server/runtime/verification.h"
 
-#define TK_HINT_MAX 320
+#define TK_HINT_MAX 768
+
+/* The failure that has ended a worker; see worker/failures.c */
+typedef struct TkFailure
+{
+	bool		lasts;			/* no worker has got past it, so the state stays "retrying" */
+	XLogRecPtr	lsn;			/* it is over when Kafka has the WAL up to here, … */
+	TkCopied	rows;			/* … and the snapshots up to here */
+	bool		needs_time;		/* Kafka had all that already */
+	char		reason[TK_REASON_MAX];
+	char		hint[TK_HINT_MAX];
+} TkFailure;
+
+/* A transaction of any database whose end the worker has not read yet */
+typedef struct TkOpenTransaction
+{
+	TransactionId xid;			/* Invalid: none has been open for long */
+	XLogRecPtr	first_lsn;
+} TkOpenTransaction;
 
 /* What is known from failures of decoding; see decode/retry.c */
 typedef struct TkCaution
@@ -175,6 +193,8 @@ typedef struct TkPipelineEntry
 	int64		batch_limit;	/* lowest max.message.bytes of its topics so far, if librdkafka's batches must be
 								 * smaller because of it; 0 = no limit */
 	int64		outlived_checkpoint;	/* a transaction that is older than transaction_timeout; 0 = none */
+	TkFailure	failure;
+	TkOpenTransaction oldest_open;	/* the slot can't pass its first record */
 	TkCaution	caution;
 	TkRefusal	refusal;
 	char		redrive_off[TK_HINT_MAX];	/* why the coordinator can't be asked; "" = it can */
@@ -244,6 +264,7 @@ typedef struct TkShared
 	Latch	   *launcher_latch; /* NULL = there is no launcher */
 	pid_t		launcher_pid;
 	bool		restored;		/* the server was started to be restored from an archive */
+	bool		upgraded;		/* a pipeline has had the state "upgraded" since the server's start */
 	Oid			scouted;		/* the latest database whose scout was successful */
 	int			nrequests;		/* more than TK_MAX_SCOUT_REQUESTS means all databases */
 	Oid			requests[TK_MAX_SCOUT_REQUESTS];
@@ -374,10 +395,14 @@ extern void tk_set_waiting(TkPipelineEntry *entry, bool waiting);
 
 /*
  * Changes only an entry's state, and since when it has that.  An attempt to start
- * again doesn't end an outage, so starting and retrying count as one period.
+ * again doesn't end an outage, so starting and retrying count as one period.  While a
+ * failure lasts, "retrying" takes the place of "starting" and "running".
  * The caller holds the lock.
  */
 extern void tk_move_state(TkPipelineEntry *entry, TkPipelineStateKind state);
+
+/* The same with new texts, which may be NULL.  A failure that lasts keeps its texts unless there is a new reason. */
+extern void tk_note_state(TkPipelineEntry *entry, TkPipelineStateKind state, const char *reason, const char *hint);
 
 /* Changes an entry's state and wakes everybody who waits for that.  "reason" and "hint" may be NULL. */
 extern void tk_set_state(TkPipelineEntry *entry, TkPipelineStateKind state, const char *reason, const char *hint);

@@ -1,6 +1,6 @@
 /*
  * state_hints.h
- *	  Gives the statements in the hint of a state their arguments, so that they run as they stand.
+ *	  Gives the calls in the hints of states and of the worker their arguments, so that they run as they stand.
  */
 #ifndef TK_STATE_HINTS_H
 #define TK_STATE_HINTS_H
@@ -9,13 +9,19 @@
 
 #include "access/xlogdefs.h"
 
-#define TK_PAUSED_HINT "CALL kafka.resume() continues from there. " \
-	"kafka.drop_pipeline() releases the WAL, and gives up what is not sent."
+#define TK_PAUSED_HINT "CALL kafka.resume() continues from there."
+#define TK_RETRYING_HINT "It tries again by itself. The server's log has more about the cause."
 
-/* Completes "CALL kafka.resume()", and likewise skip() and drop_pipeline(). */
+/*
+ * Names the pipeline in "kafka.resume()", and likewise in skip(), drop_pipeline(), repair(), verify() and
+ * "kafka.alter_pipeline('{" with its options.  A call that has its arguments stays as it is.
+ */
 extern const char *tk_complete_hint(const char *hint, const char *pipeline);
 
-/* Completes "CALL kafka.accept_position()". */
+/* Complete "kafka.check()" and "kafka.accept_position()". */
+extern const char *tk_add_server_to_hint(const char *hint, const char *pipeline, const char *server);
 extern const char *tk_add_position_to_hint(const char *hint, const char *pipeline, XLogRecPtr position);
+
+extern bool tk_hint_lacks_position(const char *hint);
 
 #endif							/* TK_STATE_HINTS_H */

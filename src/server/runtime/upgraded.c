@@ -41,6 +41,13 @@ has_column(void)
 	return get_attnum(tk_require_own_table("pipeline_state"), "upgraded_from") != InvalidAttrNumber;
 }
 
+static bool
+can_note_drained(void)
+{
+	return OidIsValid(tk_lock_catalog()) &&
+		get_attnum(tk_require_own_table("pipeline_state"), "drained_in") != InvalidAttrNumber;
+}
+
 /* pg_upgrade has written all rows of the catalogs anew, so other transactions publish the tables. */
 static void
 note_publishers(const TkDefinition *d)
@@ -83,6 +90,10 @@ take_over(int32 pipeline_id, Datum system_identifier)
 		"sticky_since = pg_catalog.now(), sticky_resumes = $6 WHERE pipeline_id = $1",
 		6, {INT4OID, TEXTOID, LSNOID, TEXTOID, TEXTOID, INT8OID}, NULL
 	};
+	static TkStatement twice = {
+		"UPDATE kafka.pipeline_state SET drained_in = NULL WHERE pipeline_id = $1 AND upgraded_from IS NOT NULL",
+		1, {INT4OID}, NULL
+	};
 	Datum		values[6] = {Int32GetDatum(pipeline_id), system_identifier};
 	XLogRecPtr	position;
 	bool		has_slot = tk_slot_state(tk_slot_name(MyDatabaseId, pipeline_id), &position) == TK_SLOT_GOOD;
@@ -96,6 +107,10 @@ take_over(int32 pipeline_id, Datum system_identifier)
 									"pg_upgrade has made this server from the one that ran the pipeline" :
 									"pg_upgrade has made this server from the one that ran the pipeline, but without its replication slot: nothing is captured before kafka.resume() returns");
 	values[4] = CStringGetTextDatum("If the old server doesn't run the pipeline any more, CALL kafka.resume() continues it here.");
+
+	/* Nothing tells what was written to a server between two upgrades. */
+	if (can_note_drained())
+		(void) tk_execute(&twice, values, NULL, false);
 	if (tk_execute(&development, values, NULL, false) == 0)
 		tk_execute(&state, values, has_slot ? NULL : "  n   ", false);
 	if (OidIsValid(tk_own_table("snapshot")))
@@ -122,7 +137,7 @@ tk_take_over_upgraded(int elevel)
 		ereport(elevel,
 				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
 				 errmsg("version 1.0 of the extension transactional_kafka can't continue pipelines after pg_upgrade"),
-				 errhint("ALTER EXTENSION transactional_kafka UPDATE, then call kafka.resume() for each pipeline.")));
+				 errhint("ALTER EXTENSION transactional_kafka UPDATE.")));
 		return;
 	}
 	for (uint64 row = 0; row < n; row++)
@@ -136,53 +151,40 @@ tk_take_over_upgraded(int elevel)
 }
 
 /* ----------------------------------------------------------------
- * Rows that are missing in Kafka
+ * Whether the old server had sent everything
  * ----------------------------------------------------------------
  */
 
-/*
- * The new server's statistics begin with it.  They may lack what was written in the last seconds, or before a crash,
- * so a table without changes proves nothing.
- */
-static char *
-list_written_tables(const TkDefinition *d)
+void
+tk_note_drained(int32 pipeline_id)
 {
-	static TkStatement find = {
-		"SELECT pg_catalog.string_agg($1[i]::pg_catalog.regclass::text, ', ' ORDER BY i) "
-		"FROM pg_catalog.generate_subscripts($1, 1) i WHERE pg_catalog.pg_stat_get_tuples_inserted($1[i]) + "
-		"pg_catalog.pg_stat_get_tuples_updated($1[i]) + pg_catalog.pg_stat_get_tuples_deleted($1[i]) > 0",
-		1, {OIDARRAYOID}, NULL
+	static TkStatement note = {
+		"UPDATE kafka.pipeline_state SET drained_in = system_identifier WHERE pipeline_id = $1", 1, {INT4OID}, NULL
 	};
-	MemoryContext caller = CurrentMemoryContext;
-	List	   *leaves = tk_published_leaves(d);
-	Datum	   *elements = palloc(sizeof(Datum) * Max(list_length(leaves), 1));
-	Datum		tables;
-	char	   *names;
+	Datum		id = Int32GetDatum(pipeline_id);
 
-	for (int i = 0; i < list_length(leaves); i++)
-		elements[i] = ObjectIdGetDatum(list_nth_oid(leaves, i));
-	tables = PointerGetDatum(construct_array(elements, list_length(leaves), OIDOID, sizeof(Oid), true, TYPALIGN_INT));
-	tk_execute(&find, &tables, NULL, true);
-	names = SPI_getvalue(SPI_tuptable->vals[0], SPI_tuptable->tupdesc, 1);
-	return names != NULL ? MemoryContextStrdup(caller, names) : NULL;
+	if (can_note_drained())
+		(void) tk_execute(&note, &id, NULL, false);
 }
 
 void
-tk_report_unsent_rows(const TkDefinition *d)
+tk_forget_drained(void)
 {
-	Privileged	saved;
-	char	   *written;
+	static TkStatement forget = {
+		"UPDATE kafka.pipeline_state SET drained_in = NULL WHERE drained_in = system_identifier", 0, {0}, NULL
+	};
 
-	tk_begin_privileged(&saved);
-	written = list_written_tables(d);
-	tk_end_privileged(&saved);
-	ereport(written != NULL ? WARNING : NOTICE,
-			(errmsg("pipeline \"%s\" sends what commits from now on, because pg_upgrade has brought no replication slot", d->name),
-			 written != NULL ?
-			 errdetail("Changes that the old server has not sent, and all changes in this server so far, are missing in Kafka.  These tables were written to: %s.", written) :
-			 errdetail("Changes that the old server has not sent, and all changes in this server so far, are missing in Kafka.  The statistics know of no such table."),
-			 errhint("CALL kafka.repair(%s, delete_stale => true) makes the topics equal to the tables. "
-					 "A topic may have the only copy of the keys that this deletes. "
-					 "Where a topic can't be verified, kafka.resync() sends all rows, but no deletes.",
-					 quote_literal_cstr(d->name))));
+	if (can_note_drained())
+		(void) tk_execute(&forget, NULL, NULL, false);
+}
+
+bool
+tk_was_drained(int32 pipeline_id)
+{
+	static TkStatement find = {
+		"SELECT FROM kafka.pipeline_state WHERE pipeline_id = $1 AND drained_in = upgraded_from", 1, {INT4OID}, NULL
+	};
+	Datum		id = Int32GetDatum(pipeline_id);
+
+	return can_note_drained() && tk_execute(&find, &id, NULL, false) > 0;
 }

@@ -16,9 +16,14 @@
 extern void tk_take_over_upgraded(int elevel);
 
 /*
- * Tells the user which rows are missing in Kafka because pg_upgrade has brought no
- * replication slot.  To be called when the pipeline has a new slot.
+ * The server is being shut down, and Kafka has all that the pipeline's database has committed.  So pg_upgrade can lose
+ * nothing of this server.  These three functions need SPI; catalogs before version 1.4 have no such note.
  */
-extern void tk_report_unsent_rows(const TkDefinition *definition);
+extern void tk_note_drained(int32 pipeline_id);
+
+/* This server accepts writes again.  The notes that pg_upgrade has brought from another one stay. */
+extern void tk_forget_drained(void);
+
+extern bool tk_was_drained(int32 pipeline_id);
 
 #endif							/* TK_UPGRADED_H */

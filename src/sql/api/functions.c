@@ -54,6 +54,7 @@
 #include "sql/tables/checks.h"
 #include "sql/tables/publications.h"
 #include "sql/warnings/lsn_keys.h"
+#include "sql/warnings/upgrade_gap.h"
 
 PG_FUNCTION_INFO_V1(tk_drop_pipeline);
 PG_FUNCTION_INFO_V1(tk_drop_pipeline_if_exists);
@@ -89,7 +90,7 @@ tk_may_see(Oid owner)
 }
 
 /* The end of the hint if wait_for() waits for several pipelines, of which the caller may need only one */
-#define NAME_ONE " Or wait for a single pipeline: kafka.wait_for(pipeline => '...')."
+#define NAME_ONE " Or wait for a single pipeline: SELECT kafka.wait_for(pipeline => '<name>')."
 
 /* advice: "" or NAME_ONE */
 static void
@@ -248,6 +249,18 @@ await_stop(TkPipelineEntry *entry, int32 pipeline_id)
 	ConditionVariableCancelSleep();
 }
 
+/* d: NULL if the pipeline is gone by now. */
+pg_noreturn static void
+report_dropping(const TkDefinition *d)
+{
+	ereport(ERROR,
+			(errcode(ERRCODE_UNDEFINED_OBJECT),
+			 errmsg("the pipeline is being dropped"),
+			 d == NULL ? 0 : errhint("CALL kafka.drop_pipeline(%s) again if the previous call was interrupted.",
+									 quote_literal_cstr(d->name))));
+	pg_unreachable();
+}
+
 /*
  * Changes a definition's flags; returns its new generation.  set: an
  * assignment list, constant text.
@@ -269,10 +282,7 @@ tk_update_definition(int32 pipeline_id, const char *set, bool dropping_too)
 	updated = tk_execute(&update, NULL, NULL, false);
 	SPI_freeplan(update.plan);
 	if (updated != 1)
-		ereport(ERROR,
-				(errcode(ERRCODE_UNDEFINED_OBJECT),
-				 errmsg("the pipeline is being dropped"),
-				 errhint("CALL kafka.drop_pipeline() again if the previous call was interrupted.")));
+		report_dropping(tk_definition_by_id(pipeline_id));
 	return DatumGetInt64(SPI_getbinval(SPI_tuptable->vals[0], SPI_tuptable->tupdesc, 1, &isnull));
 }
 
@@ -349,8 +359,9 @@ tk_creation_failed(const TkDefinition *d, MemoryContext context)
 	{
 		error->detail = "The pipeline exists, and captures what commits from now on.";
 		if (error->sqlerrcode != ERRCODE_QUERY_CANCELED)
-			error->hint = psprintf("%s%skafka.check('%s', '%s') shows whether more is missing.", error->hint ? error->hint : "",
-								   error->hint ? " " : "", d->server_name, d->name);
+			error->hint = psprintf("%s%sSELECT * FROM kafka.check(%s, %s) shows whether more is missing.",
+								   error->hint ? error->hint : "", error->hint ? " " : "",
+								   quote_literal_cstr(d->server_name), quote_literal_cstr(d->name));
 	}
 	else
 	{
@@ -376,7 +387,7 @@ bootstrap_servers(const TkDefinition *d)
 		if (strcmp(conf->properties[i].name, "bootstrap.servers") == 0)
 			return conf->properties[i].value;
 	}
-	return "...";
+	return "<broker>";
 }
 
 static bool
@@ -558,13 +569,15 @@ tk_pause(PG_FUNCTION_ARGS)
 	PG_RETURN_VOID();
 }
 
-/* Tells whether the pipeline fails again and again.  While it makes another attempt, its state is "starting". */
-static bool
-keeps_failing(int32 pipeline_id)
+/* The records of produce() belong to no table, so no row of kafka.warnings tells of them. */
+static void
+tell_of_new_slot(const TkDefinition *d, bool drained)
 {
-	TkEntryCopy copy = tk_copy_entry(tk_catalog_oid(), pipeline_id);
-
-	return copy.wanted && (copy.state == TK_STATE_RETRYING || (copy.state == TK_STATE_STARTING && copy.failures > 0));
+	ereport(drained ? NOTICE : WARNING,
+			(errmsg("pipeline \"%s\" sends what commits from now on, because pg_upgrade has brought no replication slot",
+					d->name),
+			 drained ? errdetail("The old server has sent everything.") :
+			 errdetail("The changes and the records of produce() that the old server may not have sent are lost.")));
 }
 
 /* SQL: CALL kafka.resume(pipeline) */
@@ -595,14 +608,14 @@ tk_resume(PG_FUNCTION_ARGS)
 	tk_state_load(d, &state);
 	if (TK_PADS_LSNS && state.upgraded_from != 0)
 		tk_warn_of_lsn_keys(d);
+	if (state.upgraded_from != 0 && XLogRecPtrIsInvalid(state.settled_lsn))
+		tell_of_new_slot(d, tk_warn_of_upgrade_gap(d));
 	tk_end_privileged(&saved);
 	if (!state.exists)
 		d = tk_adopt_definition(d);
 	tk_spi_commit();
 	entry = tk_request(d, generation, true, false);
 	tk_await_start(entry, d);
-	if (state.upgraded_from != 0 && XLogRecPtrIsInvalid(state.settled_lsn))
-		tk_report_unsent_rows(d);
 	SPI_finish();
 	PG_RETURN_VOID();
 }
@@ -706,7 +719,7 @@ tk_accept_position(PG_FUNCTION_ARGS)
 
 	tk_begin_privileged(&saved);
 	tk_state_load(d, &state);
-	if (!state.exists || (state.sticky_state == NULL && !keeps_failing(d->pipeline_id)))
+	if (!state.exists || (state.sticky_state == NULL && !is_in_state(d->pipeline_id, TK_STATE_RETRYING)))
 		ereport(ERROR,
 				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
 				 errmsg("pipeline \"%s\" does not ask for a position", d->name),
@@ -819,7 +832,7 @@ await_visible(TkEntryCopy s, XLogRecPtr target, int64 give_up, const char *advic
 					(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
 					 errmsg("pipeline \"%s\" is not running", name),
 					 text.reason[0] && tk_may_see(s.owner) ? errdetail("%s", text.reason) : errdetail("It is paused."),
-					 errhint("CALL kafka.resume('%s').%s", name, advice)));
+					 errhint("CALL kafka.resume(%s).%s", quote_literal_cstr(name), advice)));
 		if (give_up != 0)
 		{
 			/* PostgreSQL sleeps for at most INT_MAX ms at a time. */

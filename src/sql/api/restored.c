@@ -27,6 +27,7 @@
 #include "fmgr.h"
 #include "miscadmin.h"
 #include "tcop/pquery.h"
+#include "utils/builtins.h"
 #include "utils/lsyscache.h"
 #include "utils/rel.h"
 
@@ -165,7 +166,9 @@ check_own_publications(const TkDefinition *d, const List *tables)
 					 errmsg("the options of table %s in pipeline \"%s\" were not restored",
 							tk_qualified_name(lfirst_oid(lc)), d->name),
 					 errdetail("The pipeline would send it without the masks, topic and key that it may have had."),
-					 errhint("Restore the data of kafka.pipeline_table, or set the options by kafka.set_table().")));
+					 errhint("Restore the data of kafka.pipeline_table, "
+							 "or SELECT kafka.set_table(%s, %s, '<its options>').",
+							 quote_literal_cstr(d->name), quote_literal_cstr(tk_qualified_name(lfirst_oid(lc))))));
 	}
 }
 
@@ -179,7 +182,8 @@ check_own_publications(const TkDefinition *d, const List *tables)
 	"JOIN pg_catalog.pg_inherits i ON i.inhparent = b.oid), " \
 	"masked AS (TABLE above UNION TABLE below) "
 
-#define ACCEPT_LOSS "a superuser can DELETE FROM kafka.unrestored WHERE pipeline_id = %d."
+#define ACCEPT_LOSS "a superuser can DELETE FROM kafka.unrestored u USING kafka.pipeline p " \
+	"WHERE p.pipeline_id = u.pipeline_id AND p.name = %s."
 
 static void
 check_options_loaded(const TkDefinition *d)
@@ -196,8 +200,8 @@ check_options_loaded(const TkDefinition *d)
 				 errmsg("the options of the tables in pipeline \"%s\" may not have been restored", d->name),
 				 errdetail("No COPY into kafka.pipeline_table has succeeded. "
 						   "The pipeline would send its tables without the masks that they may have had."),
-				 errhint("Restore the data of kafka.pipeline_table. Or set the options by kafka.set_table(); then "
-						 ACCEPT_LOSS, d->pipeline_id)));
+				 errhint("Restore the data of kafka.pipeline_table. If the tables have the options that they need, "
+						 ACCEPT_LOSS, quote_literal_cstr(d->name))));
 }
 
 /*
@@ -218,20 +222,23 @@ check_lost_masks(const TkDefinition *d, const List *tables)
 	Datum		values[2] = {Int32GetDatum(d->pipeline_id), tk_make_oid_array(tables)};
 	HeapTuple	row;
 	TupleDesc	desc;
+	const char *table;
 	bool		isnull;
 
 	if (tk_execute_join(&find, values, false) == 0)
 		return;
 	row = SPI_tuptable->vals[0];
 	desc = SPI_tuptable->tupdesc;
+	table = tk_qualified_name(DatumGetObjectId(SPI_getbinval(row, desc, 1, &isnull)));
 	ereport(ERROR,
 			(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
 			 errmsg("column \"%s\" of table %s may have lost its mask in pipeline \"%s\"", SPI_getvalue(row, desc, 2),
-					tk_qualified_name(DatumGetObjectId(SPI_getbinval(row, desc, 1, &isnull))), d->name),
+					table, d->name),
 			 errdetail("Table %s was not restored. It had a mask for a column with this name, "
 					   "which also held for its parents and partitions.", SPI_getvalue(row, desc, 3)),
-			 errhint("Set the mask by kafka.set_table(). If the column may be sent in clear, " ACCEPT_LOSS,
-					 d->pipeline_id)));
+			 errhint("SELECT kafka.set_table(%s, %s, '{\"mask\": <its masks>}'). "
+					 "If the column may be sent in clear, " ACCEPT_LOSS,
+					 quote_literal_cstr(d->name), quote_literal_cstr(table), quote_literal_cstr(d->name))));
 }
 
 static void

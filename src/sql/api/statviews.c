@@ -6,13 +6,12 @@
  */
 #include "postgres.h"
 
+#include "access/xlog.h"
 #include "catalog/pg_type.h"
 #include "executor/spi.h"
 #include "fmgr.h"
 #include "funcapi.h"
 #include "miscadmin.h"
-#include "storage/lock.h"
-#include "storage/procarray.h"
 #include "utils/acl.h"
 #include "utils/array.h"
 #include "utils/builtins.h"
@@ -23,7 +22,9 @@
 #include "server/catalog/warnings.h"
 #include "server/pg_compat.h"
 #include "server/runtime/entries.h"
+#include "server/runtime/holdups.h"
 #include "server/runtime/permit.h"
+#include "server/runtime/slot.h"
 #include "server/runtime/state_hints.h"
 #include "server/runtime/stats.h"
 #include "sql/api/development.h"
@@ -133,25 +134,33 @@ return_rows(FunctionCallInfo fcinfo, AddRows add_rows)
 	return return_rows_of(fcinfo, MyDatabaseId, add_rows);
 }
 
-/* Returns the reason if the worker waits for a transaction, or NULL.  It can't report that itself. */
-static const char *
-describe_blocker(pid_t worker)
+/* Returns what the worker can't report itself.  That comes second to its own reason. */
+static TkHoldup
+explain_state(const TkPipelineEntry *e, const TkStats *stats)
 {
-	const		LockData *data = GetLockStatusData();
+	TkHoldup	own = {e->reason, e->hint};
+	TkHoldup	subscription = {e->subscriptions.reason, e->subscriptions.hint};
+	TkHoldup	found;
+	bool		silent = e->reason[0] == '\0';
+	bool		flawless = e->state == TK_STATE_RUNNING && silent;
 
-	for (int i = 0; i < data->nelements; i++)
+	if (e->state == TK_STATE_STOPPED && silent)
 	{
-		const		LockInstanceData *lock = &data->locks[i];
-		TransactionId xid = lock->locktag.locktag_field1;
-		int			holder;
+		XLogRecPtr	kept = tk_slot_keeps(tk_slot_name(e->database, e->pipeline_id));
+		bool		lost = XLogRecPtrIsInvalid(kept) && !RecoveryInProgress();
 
-		if (lock->pid != worker || lock->waitLockMode == NoLock || lock->locktag.locktag_type != LOCKTAG_TRANSACTION)
-			continue;
-		holder = BackendXidGetPid(xid);
-		return psprintf("the creation of its replication slot waits for transaction %u, %s", xid,
-						holder != 0 ? psprintf("which is running in process %d", holder) : "which is prepared");
+		own.reason = lost ? "it is paused, and has no replication slot that keeps its changes" : "it is paused";
+		own.hint = lost ? "CALL kafka.resume() starts it, or says what is lost." : TK_PAUSED_HINT;
+		return own;
 	}
-	return NULL;
+	if (flawless && e->subscriptions.stopped)
+		return subscription;
+
+	/* On a standby each state has a reason, but only trouble has a hint. */
+	if (e->state == TK_STATE_STANDBY ? e->hint[0] != '\0' : !silent)
+		return own;
+	found = tk_find_holdup(e, stats);
+	return found.reason != NULL ? found : flawless ? subscription : own;
 }
 
 static void
@@ -160,28 +169,17 @@ put_live(Row *row, const TkPipelineEntry *entry, const TkStats *stats)
 	TkPipelineEntry *e = unconstify(TkPipelineEntry *, entry);	/* the functions that read atomic variables don't
 																 * accept const */
 	TkStats    *s = unconstify(TkStats *, stats);
-	bool		paused = e->state == TK_STATE_STOPPED && e->reason[0] == '\0';
-	bool		flawless = e->state == TK_STATE_RUNNING && e->reason[0] == '\0';
-	bool		unfed = flawless && e->subscriptions.stopped;	/* the worker runs, and knows nothing of it */
-	const char *reason = flawless ? e->subscriptions.reason : e->reason;
-	const char *hint = flawless ? e->subscriptions.hint : e->hint;
+	bool		unfed = e->state == TK_STATE_RUNNING && e->reason[0] == '\0' && e->subscriptions.stopped;
+	TkHoldup	text = explain_state(entry, stats);
 	double		transactions;
 	double		records;
 	double		bytes;
-	bool		creating = e->state == TK_STATE_STARTING && !e->slot_ready && e->pid != 0;
-	const char *blocker = creating ? describe_blocker(e->pid) : NULL;
 
-	if (blocker != NULL)
-	{
-		reason = blocker;
-		hint = "A replication slot can be created only after the end of all transactions that have written, "
-			"in any database.";
-	}
 	put_int(row, e->pipeline_id);
 	put_value(row, Int32GetDatum((int32) e->pid), e->pid == 0);
 	put_text(row, unfed ? tk_warning_name(TK_WARNING_SUBSCRIPTION_STOPPED) : tk_state_name(e->state));
-	put_text(row, paused ? "it is paused" : reason);
-	put_text(row, tk_complete_hint(paused ? TK_PAUSED_HINT : hint, NameStr(e->name)));
+	put_text(row, text.reason);
+	put_text(row, tk_complete_hint(text.hint, NameStr(e->name)));
 	put_time(row, e->since);
 	put_int(row, e->failures);
 	put_lsn(row, pg_atomic_read_u64(&e->read_lsn));

@@ -160,8 +160,8 @@ prepare_slot(const TkDefinition *d, List *own_tables)
 		ereport(WARNING,
 				(errmsg("pipeline \"%s\" has not sent everything to Kafka", d->name),
 				 errdetail("Its replication slot \"%s\" stands at " TK_LSN ".", name, LSN_FORMAT_ARGS(confirmed)),
-				 errhint("Start the old server, CALL kafka.resume('%s') if the pipeline is stopped, SELECT kafka.wait_for(), and stop the server again.",
-						 d->name)));
+				 errhint("Start the old server, CALL kafka.resume('%s') if the pipeline is stopped, "
+						 "SELECT kafka.wait_for(pipeline => '%s'), and stop the server again.", d->name, d->name)));
 		return;
 	}
 	slot = MemoryContextAlloc(TopMemoryContext, sizeof(Moved));

@@ -432,8 +432,8 @@ sub state
 	return pipeline_field($node, $pipeline, 'state', %parameters);
 }
 
-# A pipeline is "starting" during each retry, and when it restarts to release the memory of dropped tables. This returns
-# the state between the starts.
+# A pipeline is "starting" before its first failure, and when it restarts to release the memory of dropped tables.
+# This returns the state between the starts.
 sub state_between_starts
 {
 	my ($node, $pipeline, %parameters) = @_;
@@ -748,12 +748,14 @@ sub resume_stops
 	Test::More::isnt($failed, 0, "$name: resume fails");
 	Test::More::like($errors, qr/pipeline "$name" has stopped \($state\): .*$reason/, "$name: with the reason");
 	is_stopped($node, $name, $state, $reason);
+	my $wal = query($node, "SELECT wal_status <> 'lost' FROM kafka.stat_pipelines WHERE pipeline = '$name'") eq 't'
+	  ? 'the server keeps all WAL from its position on' : 'no replication slot keeps its changes';
 	wait_until
 	{
 		logged($node,
-			qr/WARNING:  pipeline "$name" has stopped \($state\): the server keeps all WAL from its position on/, $log);
+			qr/WARNING:  pipeline "$name" has stopped \($state\): $wal/, $log);
 	}
-	"a warning of retained WAL for $name";
+	"the warning that $name has stopped: $wal";
 	return;
 }
 

@@ -63,7 +63,7 @@ forget();
 query($node, q{CALL kafka.pause('paused')});
 wait_until
 {
-	logged($node, qr/WARNING:  pipeline "paused" is paused: the server keeps all WAL from its position on\n.*HINT:  .*kafka\.resume\('paused'\).*kafka\.drop_pipeline\(\)/, $log)
+	logged($node, qr/WARNING:  pipeline "paused" is paused: the server keeps all WAL from its position on\n.*HINT:  .*kafka\.resume\('paused'\)/, $log)
 }
 'a warning that a paused pipeline retains WAL';
 pass('a pause says that WAL is kept, and what to do');
@@ -74,7 +74,7 @@ query($node, q{SELECT kafka.alter_pipeline('failed', '{"create_topics": false}')
 wait_for_state($node, 'failed', 'failed');
 wait_until
 {
-	logged($node, qr/WARNING:  pipeline "failed" has stopped \(failed\): the server keeps all WAL from its position on\n.*DETAIL:  .*failed\.public\.failed.*\n.*HINT:  .*kafka\.pipelines.*kafka\.drop_pipeline\(\)/, $log)
+	logged($node, qr/WARNING:  pipeline "failed" has stopped \(failed\): the server keeps all WAL from its position on\n.*DETAIL:  .*failed\.public\.failed.*\n.*HINT:  Create the topic.*CALL kafka\.resume\('failed'\)/, $log)
 }
 'a warning that a failed pipeline retains WAL';
 pass('a sticky state says so too');
@@ -88,7 +88,7 @@ query($node, 'INSERT INTO cut_off VALUES (2)');
 wait_for_state($node, 'cut_off', 'retrying');
 wait_until
 {
-	logged($node, qr/WARNING:  pipeline "cut_off" has no answer from Kafka while .*\n.*DETAIL:  .*\n.*HINT:  .*retains all WAL/, $log)
+	logged($node, qr/WARNING:  pipeline "cut_off" has no answer from Kafka while .*\n.*DETAIL:  .*\n.*HINT:  .*keeps all WAL/, $log)
 }
 'a warning that Kafka does not answer';
 pass('a pipeline that loses Kafka says so');
@@ -100,9 +100,9 @@ is(warnings_of('\w+'), 0, 'little WAL is no matter');
 set('transactional_kafka.retained_wal_warning', '8MB');
 write_wal(10);
 my %hints = (
-	paused  => [ 'stopped',  qr/HINT:  CALL kafka\.resume\('paused'\).*drop_pipeline.*max_slot_wal_keep_size/ ],
-	failed  => [ 'failed',   qr/The pipeline says: topic .*HINT:  The view kafka\.pipelines says what to do.*drop_pipeline.*max_slot_wal_keep_size/s ],
-	cut_off => [ 'retrying', qr/The pipeline says: .*Kafka.*HINT:  It goes on by itself.*drop_pipeline.*max_slot_wal_keep_size/s ]);
+	paused  => [ 'stopped',  qr/HINT:  CALL kafka\.resume\('paused'\)/ ],
+	failed  => [ 'failed',   qr/The pipeline says: topic .*HINT:  Create the topic.*CALL kafka\.resume\('failed'\)/s ],
+	cut_off => [ 'retrying', qr/The pipeline says: .*Kafka.*HINT:  It (?:goes on|tries again) by itself/s ]);
 my %kept;
 foreach my $name (sort keys %hints)
 {
@@ -176,6 +176,8 @@ like($reason, qr/Kafka failed while .*besides, its replication slot was invalida
 $broker->start;
 is_stopped($node, 'cut_off', 'slot_lost', 'its replication slot was invalidated: .*max_slot_wal_keep_size');
 is(logged($node, qr/WARNING:  pipeline "cut_off" has stopped \(slot_lost\)/, $log), 1, '... and so does the log, once');
+is(logged($node, qr/\(slot_lost\): no replication slot keeps its changes\n.*\n.*HINT: .*accept_position\('cut_off', '/,
+	$log), 1, '... with the whole call, and without claiming that WAL is kept');
 resume_stops($node, 'cut_off', 'slot_lost', 'invalidated');
 is(warnings_of('cut_off'), 0, 'a lost slot retains no WAL');
 my ($status, undef, $messages) = $node->psql('postgres', q{CALL kafka.accept_position('cut_off', pg_current_wal_flush_lsn())});

@@ -1,0 +1,21 @@
+/*
+ * holdups.h
+ *	  Finds out why a pipeline that reports no trouble is far behind, or why its slot keeps much WAL.
+ */
+#ifndef TK_HOLDUPS_H
+#define TK_HOLDUPS_H
+
+#include "postgres.h"
+
+#include "server/runtime/registry.h"
+
+typedef struct TkHoldup
+{
+	const char *reason;			/* NULL: nothing holds the pipeline up */
+	const char *hint;
+} TkHoldup;
+
+/* Takes copies of an entry and of its statistics.  To be called in a transaction, without the registry's lock. */
+extern TkHoldup tk_find_holdup(const TkPipelineEntry *entry, const TkStats *stats);
+
+#endif							/* TK_HOLDUPS_H */

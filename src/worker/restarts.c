@@ -1,0 +1,152 @@
+/*
+ * restarts.c
+ *	  Tells the log which change of its definition makes a worker restart.
+ *
+ * Sessions only tell the worker that something has changed.  So the worker compares what it has loaded with the
+ * catalog.  The log gets no values of options, because those of a user mapping are secrets.
+ */
+#include "postgres.h"
+
+#include "access/xact.h"
+#include "lib/stringinfo.h"
+#include "miscadmin.h"
+#include "utils/datum.h"
+#include "utils/lsyscache.h"
+
+#include "protocol/pipeline.h"
+#include "server/catalog/catalog.h"
+#include "server/runtime/process.h"
+#include "worker/restarts.h"
+
+/* A migration can change thousands of tables, so a line names only this many changes. */
+#define NAMED_CHANGES 3
+
+static bool
+is_same_jsonb(Jsonb *a, Jsonb *b)
+{
+	return a == NULL || b == NULL ? a == b : datumIsEqual(JsonbPGetDatum(a), JsonbPGetDatum(b), false, -1);
+}
+
+static bool
+is_same_conf(const TkKafkaConf *a, const TkKafkaConf *b)
+{
+	if (b == NULL || a->nproperties != b->nproperties)
+		return false;
+	for (int i = 0; i < a->nproperties; i++)
+	{
+		if (strcmp(a->properties[i].name, b->properties[i].name) != 0 ||
+			strcmp(a->properties[i].value, b->properties[i].value) != 0)
+			return false;
+	}
+	return true;
+}
+
+static const TkTableEntry *
+find_member(const List *entries, Oid relid)
+{
+	const TkTableEntry *entry = tk_find_table_entry(entries, relid);
+
+	return entry != NULL && !entry->removed ? entry : NULL;
+}
+
+static char *
+describe_table(Oid relid, const char *change)
+{
+	return get_rel_name(relid) == NULL ? "one of its tables was dropped" :
+		psprintf("table %s %s", tk_qualified_name(relid), change);
+}
+
+/* With a publication of the user's, an entry stands only for the options of a table. */
+static List *
+compare_tables(List *changes, const TkDefinition *d)
+{
+	List	   *entries = tk_table_entries(d);
+	bool		own = d->publication == NULL;
+	const ListCell *lc;
+
+	foreach(lc, entries)
+	{
+		const TkTableEntry *now = (const TkTableEntry *) lfirst(lc);
+		const TkTableEntry *before = find_member(tk_pipeline->tables, now->relid);
+
+		if (now->removed || (before != NULL && is_same_jsonb(before->options, now->options)))
+			continue;
+		changes = lappend(changes, describe_table(now->relid, before == NULL && own ? "has joined" : "has new options"));
+	}
+	foreach(lc, tk_pipeline->tables)
+	{
+		const TkTableEntry *before = (const TkTableEntry *) lfirst(lc);
+
+		if (!before->removed && find_member(entries, before->relid) == NULL)
+			changes = lappend(changes, describe_table(before->relid, own ? "has left" : "has lost its options"));
+	}
+	return changes;
+}
+
+static List *
+compare_definitions(const TkDefinition *before, const TkDefinition *now)
+{
+	List	   *changes = NIL;
+
+	if (now->resumes != before->resumes)
+		changes = lappend(changes, "it was resumed");
+	if (!is_same_jsonb(before->raw_options, now->raw_options))
+		changes = lappend(changes, "its options have changed");
+	if (now->owner != before->owner)
+		changes = lappend(changes, "it has a new owner");
+	if (strcmp(now->server_name, before->server_name) != 0 || !is_same_conf(tk_pipeline->conf, tk_server_conf(now)))
+		changes = lappend(changes, psprintf("server \"%s\" or its user mapping has changed", now->server_name));
+	changes = compare_tables(changes, now);
+	if (changes != NIL)
+		return changes;
+	return list_make1(now->generation != before->generation ?
+					  "a call has changed its snapshots, or has stored its definition again" :
+					  "a command has changed its publication, the signing keys, the extension or the database");
+}
+
+/* Returns NULL if the pipeline was paused or dropped, so that no start follows. */
+static const char *
+describe_changes(void)
+{
+	const TkDefinition *d = OidIsValid(tk_lock_catalog()) ? tk_definition_by_id(tk_pipeline->entry->pipeline_id) : NULL;
+	StringInfoData text;
+	List	   *changes;
+
+	if (d == NULL || d->dropping || !d->enabled)
+		return NULL;
+	changes = compare_definitions(tk_pipeline->definition, d);
+	initStringInfo(&text);
+	for (int i = 0; i < Min(list_length(changes), NAMED_CHANGES); i++)
+		appendStringInfo(&text, "%s%s", i > 0 ? "; " : "", (const char *) list_nth(changes, i));
+	if (list_length(changes) > NAMED_CHANGES)
+		appendStringInfo(&text, "; and %d more changes", list_length(changes) - NAMED_CHANGES);
+	return text.data;
+}
+
+void
+tk_log_changed_definition(void)
+{
+	const char *volatile changes = NULL;
+
+	/* Somebody may be waiting for this process to end, and may hold a lock on the catalog. */
+	tk_pin_setting("lock_timeout", "100ms");
+	PG_TRY();
+	{
+		tk_transaction_begin();
+		MemoryContextSwitchTo(tk_pipeline->context);
+		changes = describe_changes();
+		tk_transaction_commit();
+	}
+	PG_CATCH();
+	{
+		HOLD_INTERRUPTS();
+		FlushErrorState();
+		AbortOutOfAnyTransaction();
+		RESUME_INTERRUPTS();
+		changes = "its definition has changed";
+	}
+	PG_END_TRY();
+	MemoryContextSwitchTo(tk_pipeline->context);
+	if (changes != NULL)
+		ereport(LOG, (errmsg("pipeline \"%s\" restarts: %s", NameStr(tk_pipeline->entry->name), changes)));
+}
