@@ -50,7 +50,7 @@ tk_warn_of_invalid_bytes(const TkChange *change, Relation relation)
 					  psprintf("column \"%s\" of table \"%s.%s\" has bytes that are not valid in UTF-8, "
 							   "which were sent as U+FFFD",
 							   sent->columns[i].name, sent->schema, sent->table),
-					  "Convert the values to UTF-8, or store them as bytea.");
+					  "Convert the values to UTF-8.");
 		return;
 	}
 }

@@ -17,6 +17,7 @@
 #include "protocol/pipeline.h"
 #include "records/format/key_loss.h"
 #include "records/value/mask.h"
+#include "server/catalog/proposals.h"
 #include "server/runtime/process.h"
 #include "server/table/types.h"
 
@@ -231,7 +232,8 @@ warn_of_inexact_key(Oid leaf, const TkChange *change)
 			tk_warn_later(TK_WARNING_KEY_SHARED, leaf,
 						  psprintf("key column \"%s\" of table %s has a value that records can't tell from others",
 								   tk_shown(column->name), tk_qualified_name(leaf)),
-						  "Choose another key, format or scalars.");
+						  psprintf("Choose another key: %s.",
+								   tk_propose_table_options(tk_pipeline->definition, relation->relid, TK_OTHER_KEY)));
 	}
 }
 

@@ -250,8 +250,7 @@ warn_of_miss(const TkRelation *sent, Relation relation, const Gap *gap)
 						   tk_shown(sent->schema), tk_shown(sent->table), tk_shown(sent->columns[gap->column].name),
 						   causes[gap->miss]),
 				  gap->miss != TK_MISS_UNDELIVERABLE ? NULL :
-				  "Raise the server's option message.max.bytes and the topic's max.message.bytes, "
-				  "or leave the column out.");
+				  "Raise the server's option message.max.bytes and the topic's max.message.bytes.");
 }
 
 /* A later record brings the value, or a snapshot does, or there is a warning. */

@@ -129,7 +129,7 @@ tk_handle_refused(const TkSuspect *suspect, const TkTopicRoute *route, const cha
 	/* Kafka would refuse the dead letter of a dead letter, too. */
 	if (suspect->is_letter)
 		tk_stop_at_change(id, description,
-						  "Have the topic of dead letters take records with and without a key, or set the pipeline's option undeliverable to fail; then CALL kafka.resume().",
+						  "Have the topic of dead letters take records with and without a key, then CALL kafka.resume().",
 						  psprintf("dead letter refused: %s", reason));
 	if (dead_letters == NULL)
 		tk_stop_at_change(id, description, TK_REFUSED_HINT, reason);

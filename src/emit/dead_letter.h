@@ -12,7 +12,7 @@
 #include "records/oversize.h"
 #include "server/change_id.h"
 
-#define TK_REFUSED_HINT "Correct the cause, or set the pipeline's option undeliverable to dead_letter; then CALL kafka.resume()."
+#define TK_REFUSED_HINT "Correct the cause, then CALL kafka.resume()."
 
 /* Needs the pool. */
 extern void tk_dead_letter_init(void);

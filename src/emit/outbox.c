@@ -12,17 +12,15 @@
 #include "emit/outbox.h"
 #include "emit/transaction.h"
 #include "emit/warn.h"
+#include "protocol/pipeline.h"
 #include "records/envelope/encode_outbox.h"
 #include "records/envelope/encode_row.h"
+#include "server/catalog/proposals.h"
 #include "server/options/topic_naming.h"
 #include "server/runtime/process.h"
 
 /* Messages show so many bytes of a value. */
 #define SHOWN_BYTES 60
-
-#define OPTION_HINT \
-	"Let kafka.set_table() change the option outbox, or set the pipeline's option undeliverable to dead_letter; " \
-	"then CALL kafka.resume()."
 
 static void
 free_plan(void *relation)
@@ -87,7 +85,9 @@ blame_value(const TkChange *change, TkOutboxRole role, const char *error, const 
 	const TkOutboxLayout *layout = tk_outbox_layout(change->relation);
 	TkObstacle	obstacle = {.error = error};
 
-	obstacle.hint = role != TK_OUTBOX_ROUTE_BY || layout->own_topic ? OPTION_HINT : TK_NO_OUTBOX_HINT;
+	obstacle.hint = role != TK_OUTBOX_ROUTE_BY || !layout->own_topic ? TK_NO_OUTBOX_HINT :
+		psprintf("Give the outbox another topic: %s. Then CALL kafka.resume().",
+				 tk_propose_table_options(tk_pipeline->definition, change->relation->relid, "{\"outbox\": <options>}"));
 	obstacle.reason = psprintf("%s, makes %s: %s", describe_value(change, role), error, problem);
 	return obstacle;
 }

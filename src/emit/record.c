@@ -23,7 +23,7 @@
 #include "server/runtime/mending.h"
 #include "server/runtime/registry.h"
 
-#define OR_DEAD_LETTER ", or set the pipeline's option undeliverable to dead_letter; then CALL kafka.resume()."
+#define THEN_RESUME ", then CALL kafka.resume()."
 
 /* Does a dead letter get this header of its record?  These are short, and tell of the transaction. */
 static bool
@@ -217,8 +217,8 @@ replace_oversized(const TkDelivery *original, const TkRecord *record, bool of_ol
 								LSN_FORMAT_ARGS((XLogRecPtr) delivery.lsn),
 								delivery.keyed != NULL ? name_largest_column(delivery.keyed) : ""),
 					   strcmp(letter.limit_name, "max.message.bytes") == 0 ?
-					   "Raise the topic's max.message.bytes" OR_DEAD_LETTER :
-					   "Raise that option of the server with ALTER SERVER" OR_DEAD_LETTER);
+					   "Raise the topic's max.message.bytes" THEN_RESUME :
+					   "Raise that option of the server with ALTER SERVER" THEN_RESUME);
 	return true;
 }
 
@@ -247,7 +247,7 @@ TkObstacle
 tk_topic_obstacle(const char *problem)
 {
 	TkObstacle	obstacle = {problem != NULL ? "topic can't be used" : NULL, problem,
-	"Create the topic, or grant its ACLs" OR_DEAD_LETTER};
+	"Create the topic, or grant its ACLs" THEN_RESUME};
 
 	return obstacle;
 }
@@ -271,13 +271,13 @@ find_obstacle(const TkDelivery *delivery, TkSpan key)
 	{
 		obstacle.error = "no key";
 		obstacle.reason = psprintf("topic \"%s\" is compacted and takes no record without a key", delivery->topic);
-		obstacle.hint = "Set the topic's cleanup.policy to delete if all its records may expire" OR_DEAD_LETTER;
+		obstacle.hint = "Set the topic's cleanup.policy to delete if all its records may expire" THEN_RESUME;
 	}
 	else if (delivery->partition != TK_PARTITION_BY_KEY && !tk_has_partition(delivery->id, delivery->route, delivery->partition))
 	{
 		obstacle.error = "no such partition";
 		obstacle.reason = psprintf("topic \"%s\" has no partition %d", delivery->topic, delivery->partition);
-		obstacle.hint = "Add partitions to the topic" OR_DEAD_LETTER;
+		obstacle.hint = "Add partitions to the topic" THEN_RESUME;
 	}
 	return obstacle;
 }

@@ -25,6 +25,7 @@
 #include "records/envelope/encode_delete.h"
 #include "records/envelope/encode_row.h"
 #include "records/format/key_loss.h"
+#include "server/catalog/proposals.h"
 #include "server/runtime/process.h"
 
 void
@@ -54,6 +55,8 @@ tk_plan_relation(TkRelation *relation, MemoryContext context)
 		tk_plan_partitions(relation, entry->partition_by, context);
 }
 
+#define UNDECODABLE_HINT "If the cause can't be corrected, CALL kafka.skip() goes on without this change."
+
 static inline char
 name_operation(TkOperation operation)
 {
@@ -75,6 +78,14 @@ begin_delivery(TkDelivery *delivery, const TkRowChange *row)
 	*delivery = begun;
 }
 
+/* advice: what these options of the table do */
+static pg_noinline const char *
+propose_options(const TkRelation *relation, const char *advice, const char *options)
+{
+	return psprintf("%s: %s. Then CALL kafka.resume().", advice,
+					tk_propose_table_options(tk_pipeline->definition, relation->relid, options));
+}
+
 /* Returns why no row of the table can be sent.  This is asked at each row, because the reason may pass. */
 static inline TkTableTrouble
 find_trouble(const TkRowChange *row)
@@ -87,29 +98,27 @@ find_trouble(const TkRowChange *row)
 	{
 		trouble.reason = psprintf("table \"%s.%s\" with the route \"outbox\" %s",
 								  relation->schema, relation->table, relation->missing_outbox);
-		trouble.hint = "Publish the column, or let kafka.set_table() name another one in the option outbox; or take the option route back: its rows are then sent as changes. Then CALL kafka.resume().";
+		trouble.hint = propose_options(relation, "Name another column", "{\"outbox\": <options>}");
 	}
 	else if (relation->missing_key != NULL && needs_key)
 	{
 		trouble.reason = psprintf("key column \"%s\" of table \"%s.%s\" is not among the published columns",
 								  relation->missing_key, relation->schema, relation->table);
-		trouble.hint = "Choose another key: kafka.set_table(..., '{\"key\": [\"...\"]}'). Then CALL kafka.resume().";
+		trouble.hint = propose_options(relation, "Choose another key", TK_OTHER_KEY);
 	}
 	else if (relation->masked_key != NULL && needs_key)
 	{
 		trouble.reason = psprintf("key column \"%s\" of table \"%s.%s\" is masked, and not by a hash: different rows would have the same key",
 								  relation->masked_key, relation->schema, relation->table);
-		trouble.hint = "Let kafka.set_table() change the option mask, or choose another key. Then CALL kafka.resume().";
+		trouble.hint = propose_options(relation, "Choose another key", TK_OTHER_KEY);
 	}
 	else if (relation->misfit != NULL)
 	{
 		trouble.reason = psprintf("table \"%s.%s\" does not fit the options: %s", relation->schema, relation->table,
 								  relation->misfit);
 		trouble.hint = relation->partition_by.incomplete ?
-			"Let kafka.set_table() choose other columns for partition_by, or set it to null until this change is sent. "
-			"Then CALL kafka.resume()." :
-			"Choose another key or other names with kafka.set_table(), or change the pipeline's options. "
-			"Then CALL kafka.resume().";
+			propose_options(relation, "Choose other columns for partition_by", "{\"partition_by\": [\"<column>\"]}") :
+			propose_options(relation, "Choose another key or other names", "<options>");
 	}
 	else if (relation->route == NULL)
 		relation->route = tk_table_route(&row->id, relation->relid, relation->schema, relation->table, &trouble);
@@ -121,8 +130,7 @@ find_trouble(const TkRowChange *row)
 	{
 		trouble.reason = psprintf("table \"%s.%s\" has no key, and topic \"%s\" is compacted and takes no record without one",
 								  relation->schema, relation->table, relation->topic);
-		trouble.hint = "Choose a key of columns that the table had then: kafka.set_table(..., '{\"key\": [\"...\"]}'); "
-			"or set the topic's cleanup.policy to delete if all its records may expire. Then CALL kafka.resume().";
+		trouble.hint = propose_options(relation, "Choose a key of columns that the table had then", TK_OTHER_KEY);
 	}
 	else if (relation->schemas != NULL)
 		tk_register_table(relation, &trouble);
@@ -443,7 +451,7 @@ tk_emit_undecodable(const TkRowChange *row, Oid relid, const char *schema, const
 	TkDelivery	delivery = {
 		.id = &row->id,.transaction = tk_emitted,.lsn = row->id.lsn,.op = row->id.op,
 		.relid = relid,.schema = schema,.table = table,.partition = TK_PARTITION_BY_KEY,
-		.obstacle = {.error = "change can't be decoded",.hint = TK_REFUSED_HINT}
+		.obstacle = {.error = "change can't be decoded",.hint = UNDECODABLE_HINT}
 	};
 
 	if (tk_is_mended(&row->id))

@@ -48,8 +48,7 @@ void
 tk_stop_at_change(const TkChangeId *id, const char *description, const char *hint, const char *reason)
 {
 	note_stop(id, description);
-	tk_stop_sticky(TK_STATE_FAILED, psprintf("%s CALL kafka.skip() goes on without this change.", hint), "%s",
-				   add_description(reason, description));
+	tk_stop_sticky(TK_STATE_FAILED, hint, "%s", add_description(reason, description));
 }
 
 void
@@ -58,7 +57,7 @@ tk_stop_at_transaction(XLogRecPtr commit_lsn, const char *hint, const char *reas
 	TkChangeId	id = {.commit_lsn = commit_lsn,.lsn = commit_lsn};
 
 	note_stop(&id, psprintf("the transaction that committed at " TK_LSN ", as a whole", LSN_FORMAT_ARGS(commit_lsn)));
-	tk_stop_sticky(TK_STATE_FAILED, psprintf("%s CALL kafka.skip() goes on without this transaction.", hint), "%s", reason);
+	tk_stop_sticky(TK_STATE_FAILED, hint, "%s", reason);
 }
 
 void
@@ -71,9 +70,7 @@ tk_stop_at_table(const TkChangeId *id, Oid relid, const char *schema, const char
 		all = *id;
 	all.number = TK_CHANGES_OF_TABLE(relid);
 	note_stop(&all, psprintf("the changes of table %s that can't be sent", name));
-	tk_stop_sticky(TK_STATE_FAILED,
-				   psprintf("%s CALL kafka.skip() goes on without what this table has committed until then and can't be sent.",
-							trouble->hint),
+	tk_stop_sticky(TK_STATE_FAILED, trouble->hint,
 				   "%s", strstr(trouble->reason, name) != NULL ? trouble->reason :
 				   add_description(trouble->reason, psprintf("table %s", name)));
 }

@@ -94,8 +94,7 @@ extern const char *tk_table_topic(Oid relid, const char *schema, const char *tab
 extern TkTopicRoute *tk_table_route(const TkChangeId *id, Oid relid, const char *schema, const char *table,
 									TkTableTrouble *trouble);
 
-#define TK_NO_OUTBOX_HINT \
-	"Let kafka.set_table() take the option route back, and CALL kafka.resume(): its rows are sent as changes."
+#define TK_NO_OUTBOX_HINT "CALL kafka.skip() goes on without this event. Then insert it again with other values."
 
 /*
  * The same as tk_find_route() for a topic that a row of an outbox names.  NULL: no outbox may write to it.

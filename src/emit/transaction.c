@@ -76,7 +76,7 @@ init_metadata(void)
 				 errmsg("out of memory")));
 	if (!tk_schemas_register(&metadata_schemas, name.topic, &trouble))
 		tk_stop_sticky(TK_STATE_FAILED,
-					   "Let the registry accept the schema, or set the option transaction_metadata to false; then CALL kafka.resume().",
+					   "Let the registry accept the schema, then CALL kafka.resume().",
 					   "%s", trouble.reason);
 }
 

@@ -62,8 +62,8 @@ tk_is_warning_noted(TkWarningKind kind, Oid member)
 	return noted != NULL && noted->warning != NULL;
 }
 
-void
-tk_warn_later(TkWarningKind kind, Oid member, const char *reason, const char *hint)
+static TkWarning *
+note_warning(TkWarningKind kind, Oid member, const char *reason, const char *hint)
 {
 	NotedKey	key = {member, kind};
 	MemoryContext caller;
@@ -79,7 +79,7 @@ tk_warn_later(TkWarningKind kind, Oid member, const char *reason, const char *hi
 	}
 	noted = hash_search(known, &key, HASH_ENTER, &found);
 	if (found && noted->warning != NULL)
-		return;
+		return noted->warning;
 	if (!found)
 		due_us = 0;
 	caller = switch_to_noted();
@@ -89,6 +89,13 @@ tk_warn_later(TkWarningKind kind, Oid member, const char *reason, const char *hi
 	noted->warning->hint = hint != NULL ? pstrdup(hint) : NULL;
 	unstored = lappend(unstored, noted);
 	MemoryContextSwitchTo(caller);
+	return noted->warning;
+}
+
+void
+tk_warn_later(TkWarningKind kind, Oid member, const char *reason, const char *hint)
+{
+	(void) note_warning(kind, member, reason, hint);
 }
 
 void
@@ -100,19 +107,26 @@ tk_warn_of_left_out(Oid member, bool removes_key, const char *why)
 		tk_warn_later(kind, member, psprintf("a change of table %s is not in its topic: %s", tk_qualified_name(member), why), NULL);
 }
 
-/* A snapshot of an outbox would send its other events again. */
+/*
+ * A NaN is usually a mistake, but an array with further dimensions is meant, so it needs another format.  Debezium's
+ * scalars lose it in all formats.  A snapshot of an outbox would send its other events again.
+ */
 void
 tk_warn_of_nulled(const TkRelation *relation, int column)
 {
+	const TkPipelineOptions *options = tk_pipeline->options;
+	TkWarning  *warning;
+
 	if (tk_is_warning_noted(TK_WARNING_VALUE_NULLED, relation->relid))
 		return;
-	tk_warn_later(TK_WARNING_VALUE_NULLED, relation->relid,
-				  psprintf("column \"%s\" of table %s has a value for which the format has only null, "
-						   "such as NaN or a further dimension",
-						   tk_shown(relation->columns[column].name), tk_qualified_name(relation->relid)),
-				  relation->outbox.routed ?
-				  "Insert the events again with other values, or after choosing another format or scalars." :
-				  "Correct the values, or choose another format or scalars.");
+	warning = note_warning(TK_WARNING_VALUE_NULLED, relation->relid,
+						   psprintf("column \"%s\" of table %s has a value for which the format has only null, "
+									"such as NaN or a further dimension",
+									tk_shown(relation->columns[column].name), tk_qualified_name(relation->relid)),
+						   relation->outbox.routed ?
+						   "Insert the events again with other values." : "Replace these values.");
+	warning->needs_new_topic = relation->columns[column].type.kind == TK_KIND_ARRAY &&
+		options->format != TK_FORMAT_JSON && options->scalars != TK_SCALARS_DEBEZIUM;
 }
 
 void

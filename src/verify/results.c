@@ -172,6 +172,11 @@ settle_warnings(const TkComparison *c)
 		return;
 	if (c->request->repair || strcmp(name_result(c), "equal") == 0)
 		tk_settle_verified(tk_pipeline->definition, c->relid, c->seen_warnings, kinds);
+
+	/* auto_repair spares keys that a call deletes. */
+	if (c->request->delete_stale && !c->request->automatic && !c->resent)
+		tk_give_up_repair(tk_pipeline->definition, c->relid, c->seen_warnings,
+						  tk_kinds_with_remedy(TK_REMEDY_DELETE_STALE) & ~kinds);
 }
 
 void

@@ -58,7 +58,7 @@ has_key(const TkSentTable *table)
 static void
 warn_of_partitions(const TkSentTable *table, const char *topic, int partitions, int had_partitions)
 {
-	TkWarning	warning = {.kind = TK_WARNING_REDEFINED,.table = table->relid};
+	TkWarning	warning = {.kind = TK_WARNING_REDEFINED,.table = table->relid,.needs_new_topic = true};
 	const char *name = tk_qualified_name(table->relid);
 
 	warning.reason = psprintf("topic \"%s\" has %d partitions instead of %d, so updates and deletes of table %s "

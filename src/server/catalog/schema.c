@@ -317,6 +317,6 @@ tk_guard_definitions(PG_FUNCTION_ARGS)
 				(errcode(ERRCODE_INSUFFICIENT_PRIVILEGE),
 				 errmsg("must be superuser to write to table kafka.%s",
 						RelationGetRelationName(((TriggerData *) fcinfo->context)->tg_relation)),
-				 errhint("Use the extension's functions, such as kafka.alter_pipeline().")));
+				 errhint("Use the extension's functions, as in SELECT kafka.alter_pipeline('<pipeline>', '<options>').")));
 	return PointerGetDatum(NULL);
 }

@@ -173,7 +173,7 @@ tk_catalog_scout(void)
 			ereport(RecoveryInProgress() ? DEBUG1 : WARNING,
 					(errmsg("the pipelines of database \"%s\" can't be started", get_database_name(MyDatabaseId)),
 					 errdetail("The tables of the extension transactional_kafka are not in schema kafka, or a role that is not a superuser owns them."),
-					 errhint("Correct this, then CALL kafka.resume() for each pipeline.")));
+					 errhint("Correct this, then CALL kafka.resume('<pipeline>') for each pipeline.")));
 			tk_transaction_commit();
 			return;
 		}

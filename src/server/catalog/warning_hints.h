@@ -11,10 +11,13 @@
 #include "server/catalog/warning_kinds.h"
 
 /*
- * advice: for a lasting condition or a subscription the whole hint.  For other kinds the sentences that say what to do
- * before their remedy, or NULL.  Needs SPI, in a privileged section.
+ * The warning's own hint is the whole hint of a lasting condition or a subscription.  For other kinds it says what to
+ * do before their remedy, or is NULL.  Needs SPI, in a privileged section.
  */
-extern const char *tk_make_warning_hint(const TkDefinition *d, TkWarningKind kind, Oid table, const char *advice);
+extern const char *tk_make_warning_hint(const TkDefinition *d, const TkWarning *warning);
+
+/* Returns the hint of a warning whose table has no name any more. */
+extern const char *tk_make_nameless_hint(const TkDefinition *d, TkWarningKind kind, const char *reason);
 
 /* Returns the statement that dismisses this warning and no other. */
 extern const char *tk_propose_dismissal(const TkDefinition *d, TkWarningKind kind, Oid table);

@@ -5,6 +5,10 @@
 #ifndef TK_WARNING_KINDS_H
 #define TK_WARNING_KINDS_H
 
+#include "postgres.h"
+
+#include "nodes/pg_list.h"
+
 typedef enum TkRemedy
 {
 	TK_REMEDY_RESYNC,			/* The topic lacks rows or values.  A later snapshot or repair brings them. */
@@ -74,6 +78,18 @@ typedef enum TkWarningKind
 /* A verification replaces values as the pipeline does, so it can't tell whether the table still has such ones. */
 #define TK_WARNINGS_OF_REPLACED_VALUES \
 	(TK_WARNING_BIT(TK_WARNING_INVALID_BYTES) | TK_WARNING_BIT(TK_WARNING_VALUE_NULLED))
+
+typedef struct TkWarning
+{
+	TkWarningKind kind;
+	Oid			table;			/* as the pipeline sends it, so a root rather than its partition */
+	List	   *members;		/* OIDs of the tables at or below it that are concerned; NIL: all.  For
+								 * TK_REMEDY_RESYNC each needs its own snapshot. */
+	const char *reason;			/* like an errmsg(), in the database's encoding; it names the table */
+	const char *hint;			/* like an errhint(): see tk_make_warning_hint() */
+	bool		needs_new_topic;	/* the hint proposes that instead of the kind's remedy */
+	List	   *parts;			/* a TkWarning with the texts of each member; NIL: all have those above */
+} TkWarning;
 
 extern const char *tk_warning_name(TkWarningKind kind);
 extern TkRemedy tk_warning_remedy(TkWarningKind kind);

@@ -165,7 +165,7 @@ make_topic_text(const TkDefinition *d, Oid table)
 const char *
 tk_warning_hint(const TkDefinition *d, const TkWarning *warning)
 {
-	return tk_make_warning_hint(d, warning->kind, warning->table, warning->hint);
+	return tk_make_warning_hint(d, warning);
 }
 
 void
@@ -371,6 +371,22 @@ tk_settle_verified(const TkDefinition *d, Oid table, Datum seen, uint64 kinds)
 	remove_rows(&settle, values);
 }
 
+void
+tk_give_up_repair(const TkDefinition *d, Oid table, Datum seen, uint64 kinds)
+{
+	static TkStatement update = {
+		"UPDATE kafka.warning SET hint = $7 WHERE " UNLOCKED(IS_VERIFIABLE " AND latest = ANY ($6)"),
+		7, {INT4OID, OIDOID, TEXTARRAYOID, TEXTARRAYOID, TEXTOID, TIMESTAMPTZARRAYOID, TEXTOID}, NULL
+	};
+	TkWarning	warning = {.kind = TK_WARNING_REDEFINED,.table = table,.needs_new_topic = true};
+	Datum		values[7];
+
+	describe_verifiable(d, table, kinds, values);
+	values[5] = seen;
+	values[6] = CStringGetTextDatum(tk_warning_hint(d, &warning));
+	(void) tk_execute(&update, values, NULL, false);
+}
+
 List *
 tk_find_warned_tables(const TkDefinition *d, uint64 kinds)
 {
@@ -447,6 +463,14 @@ tk_has_stale_keys(const TkDefinition *d, Oid table)
 	return find_rows_of_stale_keys(d, table) != NIL;
 }
 
+const char *
+tk_find_hint_of_stale_keys(const TkDefinition *d, Oid table)
+{
+	List	   *rows = find_rows_of_stale_keys(d, table);
+
+	return rows != NIL ? tk_get_text(linitial(rows), "hint") : NULL;
+}
+
 /* Returns a position before which Kafka has all of the pipeline's transactions. */
 static XLogRecPtr
 find_sent_position(const TkDefinition *d)
@@ -506,9 +530,13 @@ tk_rename_in_hints(const TkDefinition *d, Oid table, const char *old_name)
 
 		if (tk_is_null(row, "hint"))
 			continue;
-		hint = DirectFunctionCall3Coll(replace_text, C_COLLATION_OID, tk_get_value(row, "hint"),
-									   CStringGetTextDatum(quote_literal_cstr(old_name)),
-									   CStringGetTextDatum(quote_literal_cstr(tk_qualified_name(table))));
+		if (!SearchSysCacheExists1(RELOID, ObjectIdGetDatum(table)))
+			hint = CStringGetTextDatum(tk_make_nameless_hint(d, tk_find_warning_kind(tk_get_text(row, "kind")),
+															 tk_get_text(row, "reason")));
+		else
+			hint = DirectFunctionCall3Coll(replace_text, C_COLLATION_OID, tk_get_value(row, "hint"),
+										   CStringGetTextDatum(quote_literal_cstr(old_name)),
+										   CStringGetTextDatum(quote_literal_cstr(tk_qualified_name(table))));
 		(void) tk_update_row(row, TK_CELLS(TK_CELL("hint", hint)));
 	}
 }

@@ -15,17 +15,6 @@
 #include "server/catalog/catalog.h"
 #include "server/catalog/warning_kinds.h"
 
-typedef struct TkWarning
-{
-	TkWarningKind kind;
-	Oid			table;			/* as the pipeline sends it, so a root rather than its partition */
-	List	   *members;		/* OIDs of the tables at or below it that are concerned; NIL: all.  For
-								 * TK_REMEDY_RESYNC each needs its own snapshot. */
-	const char *reason;			/* like an errmsg(), in the database's encoding; it names the table */
-	const char *hint;			/* like an errhint(): see tk_make_warning_hint() */
-	List	   *parts;			/* a TkWarning with the texts of each member; NIL: all have those above */
-} TkWarning;
-
 /* Return TK_WARNING_BIT()s: the kinds that have a remedy, and those that a verification can settle. */
 extern uint64 tk_kinds_with_remedy(TkRemedy remedy);
 extern uint64 tk_verifiable_kinds(void);
@@ -71,6 +60,12 @@ extern uint64 tk_find_verifiable_warnings(const TkDefinition *d, Oid table, Datu
 /* A verification has seen these warnings, and then has disproved those of these kinds. */
 extern void tk_settle_verified(const TkDefinition *d, Oid table, Datum seen, uint64 kinds);
 
+/* A repair has deleted all keys that it may.  The warnings of these kinds stay, so their hints propose a new topic. */
+extern void tk_give_up_repair(const TkDefinition *d, Oid table, Datum seen, uint64 kinds);
+
+/* Returns the hint of a warning that the topic may have keys that the table lacks, or NULL. */
+extern const char *tk_find_hint_of_stale_keys(const TkDefinition *d, Oid table);
+
 /*
  * Removes a table's warnings.  kinds: TK_WARNING_BIT()s.  members: only for these OIDs; NIL: for all.
  */
@@ -86,7 +81,7 @@ extern bool tk_has_caused_warning(const TkDefinition *d, Oid member, uint64 kind
 /* Removes the warnings about keys in other topics than the one that the table has now. */
 extern void tk_settle_old_topics(const TkDefinition *d, Oid table);
 
-/* The table has had this qualified name until now.  The statements in its hints get the new one, or its OID. */
+/* The table has had this qualified name until now.  Its hints get the new one, or do without a name. */
 extern void tk_rename_in_hints(const TkDefinition *d, Oid table, const char *old_name);
 
 /*

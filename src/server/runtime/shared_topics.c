@@ -18,10 +18,7 @@
 #include "server/subtransaction.h"
 #include "server/table/table_topic.h"
 
-#define SHARED_HINT "Unless the databases are shards, give one of them another cluster or topic_prefix. " \
-	"For a test database set transactional_kafka.mode to development."
-#define STORED_HINT SHARED_HINT " For shards add topic_shared to the table's option ignore_warnings. " \
-	"kafka.verify() finds the other database's rows."
+#define SHARED_HINT "Unless the databases are shards, give one of them another cluster or topic_prefix."
 
 typedef struct TopicWriter
 {
@@ -204,7 +201,7 @@ store_warnings(void *arg)
 
 	foreach(lc, conf != NULL ? tk_tables_with_topics(d, NIL) : NIL)
 	{
-		TkWarning	warning = {.kind = TK_WARNING_TOPIC_SHARED,.table = lfirst_oid(lc),.hint = STORED_HINT};
+		TkWarning	warning = {.kind = TK_WARNING_TOPIC_SHARED,.table = lfirst_oid(lc),.hint = SHARED_HINT};
 		const TkTableEntry *entry = tk_find_table_entry(entries, warning.table);
 		const char *topic = tk_topic_of_table(d, warning.table, entry);
 		Oid			sharer = find_sharer(shared, hash_topic(conf, topic));

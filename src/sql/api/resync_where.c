@@ -24,6 +24,7 @@
 #include "utils/tuplestore.h"
 
 #include "server/catalog/members.h"
+#include "server/catalog/proposals.h"
 #include "server/oids.h"
 #include "server/runtime/mending.h"
 #include "server/runtime/verify_progress.h"
@@ -65,7 +66,7 @@ find_leaves(FunctionCallInfo fcinfo, const TkDefinition *d)
 				(errcode(ERRCODE_WRONG_OBJECT_TYPE),
 				 errmsg("table %s is an outbox of pipeline \"%s\"", tk_qualified_name(PG_GETARG_OID(1)), d->name),
 				 errdetail("Consumers would take its rows for new events."),
-				 errhint("Insert the events again, or let kafka.resync() send all of them.")));
+				 errhint("Insert the events again.")));
 	tk_end_privileged(&saved);
 	return leaves;
 }
@@ -244,7 +245,9 @@ tk_resync_where(PG_FUNCTION_ARGS)
 		ereport(ERROR,
 				(errcode(ERRCODE_NULL_VALUE_NOT_ALLOWED),
 				 errmsg("%s must not be null", PG_ARGISNULL(1) ? "table" : "condition"),
-				 errhint("kafka.resync() sends whole tables again.")));
+				 errhint("SELECT kafka.resync(%s) sends all rows again.",
+						 PG_ARGISNULL(1) ? quote_literal_cstr(resync.d->name) :
+						 tk_quote_arguments(resync.d, PG_GETARG_OID(1)))));
 	condition = text_to_cstring(PG_GETARG_TEXT_PP(2));
 	check_condition(condition);
 	resync.relid = PG_GETARG_OID(1);

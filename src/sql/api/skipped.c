@@ -148,7 +148,7 @@ refuse(const TkDefinition *d, const TkState *state)
 				hint = "CALL kafka.resume() continues it here.";
 				break;
 			default:
-				hint = "Its hint in the view kafka.pipelines has the call of kafka.accept_position().";
+				hint = "The view kafka.pipelines has the remedy in its column hint.";
 		}
 	}
 	else if (!d->enabled || !state->exists)

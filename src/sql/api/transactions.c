@@ -651,8 +651,8 @@ check_not_live(const Known *known, const char *id)
 				 errmsg("pipeline \"%s\" is %s: transactional id \"%s\" may be another instance's", name,
 						known->state.sticky_state, id),
 				 errdetail("%s", known->state.sticky_reason ? known->state.sticky_reason : ""),
-				 errhint("kafka.%s() takes the pipeline over, kafka.drop_pipeline() gives it up.",
-						 sticky == TK_STATE_UPGRADED ? "resume" : "accept_position")));
+				 sticky == TK_STATE_UPGRADED ? errhint("CALL kafka.resume('%s') takes the pipeline over.", name) :
+				 errhint("SELECT hint FROM kafka.pipelines WHERE pipeline = '%s' shows how to take the pipeline over.", name)));
 }
 
 static void
@@ -786,8 +786,8 @@ check_abort(const Target *t, const TkTransactionDescription *found)
 					t->id, row.checkpoint_id),
 			 errdetail("The replication slot of pipeline \"%s\" is lost, so it could not be sent again.",
 					   t->known->definition->name),
-			 errhint("Commit it: SELECT kafka.end_transaction(%s, true). If that is refused, CALL kafka.accept_position() ends it.",
-					 quote_literal_cstr(t->id))));
+			 errhint("Commit it: SELECT kafka.end_transaction(%s, true). If that is refused, CALL kafka.accept_position('%s', pg_current_wal_lsn()) ends it.",
+					 quote_literal_cstr(t->id), t->known->definition->name)));
 }
 
 /* Waits until the markers are written, because consumers don't see the decision earlier.  Returns the state. */

@@ -19,6 +19,7 @@
 #include "utils/timestamp.h"
 
 #include "server/catalog/members.h"
+#include "server/catalog/warnings.h"
 #include "server/oids.h"
 #include "server/pg_compat.h"
 #include "server/runtime/clock.h"
@@ -136,10 +137,11 @@ propose_repair(const char *pipeline, const TkVerifyRequest *request, int64 lacki
 
 	if (OidIsValid(request->table))
 		arguments = psprintf("%s, %s", arguments, quote_literal_cstr(tk_qualified_name(request->table)));
+	if (lacking > 0 && stale == 0 && !request->repair)
+		return psprintf("CALL kafka.repair(%s) sends the missing and different rows.", arguments);
 	if (lacking > 0 && !request->repair)
-		return psprintf("CALL kafka.repair(%s) sends the missing and different rows.%s", arguments,
-						stale > 0 ? " With delete_stale => true it also deletes the stale keys, "
-						"of which the topic may have the only copy." : "");
+		return psprintf("CALL kafka.repair(%s) sends the missing and different rows. "
+						"It keeps the stale keys, of which the topic may have the only copy.", arguments);
 	if (stale > 0 && !request->delete_stale)
 		return psprintf("CALL kafka.repair(%s, delete_stale => true) deletes the stale keys, "
 						"of which the topic may have the only copy.", arguments);
@@ -179,6 +181,26 @@ add_unsent_tables(char *details, const List *unsent)
 }
 
 static void
+refuse_repair(const TkVerifyRequest *request, const char *pipeline, const char *reason)
+{
+	ereport(ERROR,
+			(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
+			 errmsg("cannot repair the topic of table %s", tk_qualified_name(request->table)),
+			 errdetail("There is no verdict: %s.", reason),
+			 errhint("SELECT kafka.resync(%s, %s) sends all its rows again, but deletes no keys.",
+					 quote_literal_cstr(pipeline), quote_literal_cstr(tk_qualified_name(request->table)))));
+}
+
+/* Returns the hint of a warning that a repair with delete_stale has not settled, or NULL. */
+static const char *
+find_next_step(const TkVerifyRequest *request)
+{
+	const TkDefinition *d = request->delete_stale ? tk_definition_by_id(request->pipeline_id) : NULL;
+
+	return d != NULL && OidIsValid(request->table) ? tk_find_hint_of_stale_keys(d, request->table) : NULL;
+}
+
+static void
 report_summary(const char *pipeline, const TkVerifyRequest *request, TimestampTz since)
 {
 	static TkStatement summary = {
@@ -200,22 +222,20 @@ report_summary(const char *pipeline, const TkVerifyRequest *request, TimestampTz
 	List	   *unsent;
 	int64		tables;
 	char	   *details;
-	char	   *proposal;
+	const char *proposal;
+	const char *next_step;
 
 	tk_begin_privileged(&saved);
 	unsent = find_unsent_tables(request);
+	next_step = find_next_step(request);
 	(void) tk_execute(&summary, values, NULL, false);
 	tk_end_privileged(&saved);
 	if (request->repair && OidIsValid(request->table) && get_text(8) != NULL)
-		ereport(ERROR,
-				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
-				 errmsg("cannot repair the topic of table %s", tk_qualified_name(request->table)),
-				 errdetail("There is no verdict: %s.", get_text(8)),
-				 errhint("SELECT kafka.resync(%s, %s) sends all its rows again, but deletes no keys.",
-						 quote_literal_cstr(pipeline), quote_literal_cstr(tk_qualified_name(request->table)))));
+		refuse_repair(request, pipeline, get_text(8));
 	tables = get_number(1) + list_length(unsent);
 	details = add_unsent_tables(get_text(9), unsent);
 	proposal = propose_repair(pipeline, request, get_number(4), get_number(5), get_number(10));
+	proposal = proposal != NULL ? proposal : next_step;
 	ereport(tables == get_number(2) ? NOTICE : WARNING,
 			(errmsg("pipeline \"%s\": " INT64_FORMAT " of " INT64_FORMAT " tables equal their topics; matching rows: " INT64_FORMAT "%s",
 					pipeline, get_number(2), tables, get_number(3),

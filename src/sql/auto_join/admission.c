@@ -20,11 +20,13 @@
 #include "utils/syscache.h"
 
 #include "server/catalog/journal.h"
+#include "server/catalog/proposals.h"
 #include "server/catalog/snapshot_state.h"
 #include "server/catalog/warnings.h"
 #include "server/subtransaction.h"
 #include "server/table/relatives.h"
 #include "sql/auto_join/admission.h"
+#include "sql/auto_join/identity_choice.h"
 #include "sql/tables/checks.h"
 #include "sql/tables/publications.h"
 #include "sql/tables/resync.h"
@@ -47,7 +49,8 @@ check_owner(const TkDefinition *d, Oid relid)
 		ereport(ERROR,
 				(errcode(ERRCODE_INSUFFICIENT_PRIVILEGE),
 				 errmsg("role \"%s\", the pipeline's owner, does not own it", GetUserNameFromId(d->owner, false)),
-				 errhint("Use ALTER TABLE ... OWNER TO, or leave it out by the option exclude.")));
+				 errhint("Use ALTER TABLE %s OWNER TO %s.", tk_qualified_name(relid),
+						 quote_identifier(GetUserNameFromId(d->owner, false)))));
 }
 
 void
@@ -252,6 +255,18 @@ tk_warn_not_sent(const TkDefinition *d, Oid relid, const char *reason, const cha
 		tk_report_warning(d, &warning);
 }
 
+/* Tables that join by themselves come again and again, so the option serves better than a statement for each. */
+static const char *
+propose_after_refusal(const TkDefinition *d, Oid relid, const ErrorData *refusal)
+{
+	if (refusal->sqlerrcode == ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE && tk_remembers_identities() &&
+		!tk_sets_identities(d) && OidIsValid(tk_without_replica_identity(relid)))
+		return psprintf("If it can't get a primary key, %s gives it and later tables another replica identity.",
+						tk_propose_pipeline_options(d, "{\"set_replica_identity\": true}"));
+	return refusal->hint != NULL ? refusal->hint :
+		psprintf("Add it with options that fit: %s.", tk_propose_adding(d, relid, "<options>"));
+}
+
 TkWarning
 tk_make_refusal_warning(const TkDefinition *d, Oid relid, const char *because, const ErrorData *refusal)
 {
@@ -262,8 +277,7 @@ tk_make_refusal_warning(const TkDefinition *d, Oid relid, const char *because, c
 	if (refusal->sqlerrcode == ERRCODE_WRONG_OBJECT_TYPE && refusal->detail != NULL)
 		reason = psprintf("%s. %s", reason, refusal->detail);
 	warning.reason = reason;
-	warning.hint = refusal->hint != NULL ? refusal->hint :
-		"Correct that by ALTER TABLE, or call kafka.add_table() with options that fit.";
+	warning.hint = propose_after_refusal(d, relid, refusal);
 	return warning;
 }
 

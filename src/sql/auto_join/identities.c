@@ -315,7 +315,7 @@ tk_provide_identity(const TkDefinition *d, Oid relid, Jsonb *options, bool named
 					(errcode(ERRCODE_LOCK_NOT_AVAILABLE),
 					 errmsg("could not set the replica identity of table %s", tk_qualified_name(pass.relid)),
 					 errdetail("Another transaction is changing the table or its rows."),
-					 errhint("Try again, or use ALTER TABLE ... REPLICA IDENTITY, which waits for it.")));
+					 errhint("Try again when that transaction has ended.")));
 	}
 }
 

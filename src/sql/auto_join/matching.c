@@ -12,6 +12,7 @@
 #include "utils/lsyscache.h"
 
 #include "server/catalog/journal.h"
+#include "server/catalog/proposals.h"
 #include "server/catalog/warnings.h"
 #include "server/oids.h"
 #include "server/options/option_values.h"
@@ -54,15 +55,16 @@ join_by_pattern(const TkDefinition *d, TkJoin *join)
 						 psprintf("table %s " TK_BY_PATTERN ", but is not sent: "
 								  "the table that had its name hid columns or rows",
 								  table),
-						 "Call kafka.add_table() with options that hide them, "
-						 "or set the pipeline's option follow to \"name\".");
+						 psprintf("Add it with the options that its predecessor had: %s.",
+								  tk_propose_adding(d, join->relid, tk_format_options(vacated))));
 		return false;
 	}
 	if (tk_has_selection_of_parent(d, join->relid))
 	{
 		tk_warn_not_sent(d, join->relid,
 						 psprintf("table %s " TK_BY_PATTERN ", but is not sent: its former parent hid columns or rows", table),
-						 "Call kafka.add_table() with options that hide them, or leave it out by the option exclude.");
+						 psprintf("Add it with options that hide them: %s.",
+								  tk_propose_adding(d, join->relid, "<options>")));
 		return false;
 	}
 	join->options = find_kept_masks(d, join->relid);
@@ -260,8 +262,10 @@ tk_make_missed_warning(const TkDefinition *d, Oid relid)
 	TkWarning	warning = {.kind = TK_WARNING_NOT_SENT,.table = relid};
 
 	warning.reason = psprintf("table %s matches the option expect, but is not sent", tk_qualified_name(relid));
-	warning.hint = "In one transaction, add it to the option include and call kafka.set_table() with its options. "
-		"Without snapshots, kafka.resync() sends the rows that it has. Or add it to the option exclude.";
+	warning.hint = psprintf("In one transaction, add it to the option include: %s. Give it its options: %s.%s",
+							  tk_propose_pattern(d, "include", relid), tk_propose_table_options(d, relid, "<options>"),
+							  tk_parse_pipeline_options(d->raw_options, d->name)->snapshot ? "" :
+							  psprintf(" Then SELECT kafka.resync(%s) sends its rows.", tk_quote_arguments(d, relid)));
 	return warning;
 }
 

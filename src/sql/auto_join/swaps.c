@@ -24,6 +24,7 @@
 #include "server/catalog/journal.h"
 #include "server/catalog/kept_keys.h"
 #include "server/catalog/members.h"
+#include "server/catalog/proposals.h"
 #include "server/catalog/snapshot_request.h"
 #include "server/catalog/warnings.h"
 #include "server/oids.h"
@@ -315,28 +316,28 @@ warn_of_replacement(const Pipeline *p, Oid relid, const TkVacated *vacated, bool
 							  lost ? " without getting its options" : "",
 							  keys ? ", and the topic may have keys that it lacks" : "");
 	if (lost)
-		warning.hint = "Set them with kafka.set_table(); "
-			"with the pipeline's option \"follow\": \"name\" that happens by itself.";
+		warning.hint = psprintf("Set them: %s.",
+								tk_propose_table_options(p->d, relid, tk_format_options(vacated)));
 	tk_warn(p->d, &warning);
 }
 
 static const char *
-propose_adding(const TkDefinition *d, const char *table, const TkVacated *vacated)
+propose_adding(const TkDefinition *d, Oid relid, const TkVacated *vacated)
 {
 	if (d->publication != NULL)
-		return psprintf("Use ALTER PUBLICATION %s ADD TABLE %s.", quote_identifier(d->publication), table);
+		return psprintf("Use ALTER PUBLICATION %s ADD TABLE %s.", quote_identifier(d->publication),
+						tk_qualified_name(relid));
 	if (JB_ROOT_COUNT(vacated->options) > 0)
-		return "Call kafka.add_table() with the options that its predecessor had, "
-			"or set the pipeline's option follow to \"name\".";
-	return psprintf("SELECT kafka.add_table(%s, %s), or set the pipeline's option follow to \"name\".",
-					quote_literal_cstr(d->name), quote_literal_cstr(table));
+		return psprintf("Add it with the options that its predecessor had: %s.",
+						tk_propose_adding(d, relid, tk_format_options(vacated)));
+	return psprintf("Add it: %s.", tk_propose_adding(d, relid, NULL));
 }
 
 static void
 warn_of_stranger(const TkDefinition *d, Oid relid, const TkVacated *vacated)
 {
 	char	   *table = tk_qualified_name(relid);
-	const char *hint = propose_adding(d, table, vacated);
+	const char *hint = propose_adding(d, relid, vacated);
 
 	if (get_rel_persistence(relid) == RELPERSISTENCE_UNLOGGED)
 		hint = psprintf("ALTER TABLE %s SET LOGGED. If the warning stays: %s", table, hint);

@@ -20,6 +20,7 @@
 
 #include "server/catalog/kept_keys.h"
 #include "server/catalog/members.h"
+#include "server/catalog/proposals.h"
 #include "server/oids.h"
 #include "server/options/option_values.h"
 #include "server/pg_compat.h"
@@ -325,7 +326,8 @@ omit_unknown_columns(const TkDefinition *d, Oid relid, const TkVacated *vacated,
 				(errmsg("pipeline \"%s\" omits column \"%s\" of table %s", d->name, column, tk_qualified_name(relid)),
 				 errdetail("It may have the values of column \"%s\", which was hidden in the table that had this name.",
 						   lost),
-				 errhint("If it is to be sent, set the option mask anew with kafka.set_table().")));
+				 errhint("If it is to be sent, %s.",
+						 tk_propose_table_options(d, relid, "{\"mask\": <the masks without it>}"))));
 	}
 	return masks;
 }
@@ -355,6 +357,12 @@ tk_inherit_columns(Jsonb *own, const TkVacated *vacated)
 }
 
 /* What the table has hidden by its own options stays hidden. */
+char *
+tk_format_options(const TkVacated *vacated)
+{
+	return JsonbToCString(NULL, &vacated->options->root, (int) VARSIZE(vacated->options));
+}
+
 Jsonb *
 tk_inherit_options(Jsonb *own, const TkVacated *vacated)
 {

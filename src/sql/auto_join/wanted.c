@@ -9,6 +9,7 @@
 #include "catalog/pg_class.h"
 #include "utils/lsyscache.h"
 
+#include "server/catalog/proposals.h"
 #include "server/oids.h"
 #include "server/table/children.h"
 #include "sql/auto_join/wanted.h"
@@ -71,7 +72,7 @@ tk_check_not_included(const TkDefinition *d, Oid relid)
 				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
 				 errmsg("table %s matches the option include of pipeline \"%s\"", tk_qualified_name(relid), d->name),
 				 errdetail("It would join again by itself."),
-				 errhint("Put it into the option exclude with kafka.alter_pipeline().")));
+				 errhint("Put it into the option exclude: %s.", tk_propose_pattern(d, "exclude", relid))));
 }
 
 void

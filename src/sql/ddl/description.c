@@ -16,6 +16,7 @@
 #include "records/envelope/encode_row.h"
 #include "records/schema/evolution.h"
 #include "records/value/mask.h"
+#include "server/catalog/proposals.h"
 #include "server/table/field_names.h"
 #include "server/table/table_topic.h"
 #include "server/table/types.h"
@@ -349,9 +350,9 @@ check_field_types(const TkSentTable *before, const TkSentTable *after)
 						column, tk_qualified_name(after->relid)),
 				 errdetail("If the subject has the old type, a schema registry in the compatibility mode BACKWARD "
 						   "refuses the new schema, and then the table's rows can't be sent."),
-				 errhint("Set the option back, or give the table another topic with kafka.set_table(), or change the "
-						 "subject's compatibility mode. If the pipeline has stopped, then CALL kafka.resume(%s).",
-						 quote_literal_cstr(after->d->name))));
+				 errhint("Move the table and its consumers to a new topic: %s. "
+						 "If the pipeline has stopped, then CALL kafka.resume(%s).",
+						 tk_propose_new_topic(after->d, after->relid), quote_literal_cstr(after->d->name))));
 	MemoryContextSwitchTo(caller);
 	MemoryContextDelete(work);
 }

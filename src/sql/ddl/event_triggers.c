@@ -28,6 +28,7 @@
 #include "server/catalog/gate.h"
 #include "server/catalog/journal.h"
 #include "server/catalog/members.h"
+#include "server/catalog/proposals.h"
 #include "server/oids.h"
 #include "server/options/option_values.h"
 #include "server/pg_compat.h"
@@ -102,14 +103,15 @@ check_published_tables(void)
 					(errcode(ERRCODE_DEPENDENT_OBJECTS_STILL_EXIST),
 					 errmsg("table %s can't leave publication \"%s\", which belongs to pipeline \"%s\"",
 							table, SPI_getvalue(rows->vals[row], rows->tupdesc, 3), d->name),
-					 errhint("SELECT kafka.remove_table('%s', '%s') removes the table. To drop a column, first leave it out of the options columns and where with kafka.set_table().",
-							 d->name, table)));
+					 errhint("To drop a column, first leave it out of the options columns and where: %s. To remove the table, SELECT kafka.remove_table(%s).",
+							 tk_propose_table_options(d, relid, "{\"columns\": <columns>, \"where\": <condition>}"),
+							 tk_quote_arguments(d, relid))));
 		(void) tk_exclude_table(d, relid);
 		tk_forget_copy_later(d, relid);
 		ereport(WARNING,
 				(errmsg("table %s is no longer part of pipeline \"%s\"", table, d->name),
 				 errdetail("The pipeline's options columns or where need a column that was dropped."),
-				 errhint("kafka.add_table() adds the table again.")));
+				 errhint("Add it again with options that fit: %s.", tk_propose_adding(d, relid, "<options>"))));
 	}
 }
 
@@ -389,7 +391,8 @@ check_own_publication(const char *publication)
 				 errmsg("cannot alter publication \"%s\", which belongs to pipeline \"%s\"", publication,
 						SPI_getvalue(SPI_tuptable->vals[0], SPI_tuptable->tupdesc, 1)),
 				 errdetail("The pipeline has a publication for each operation, and they have to agree."),
-				 errhint("Use kafka.add_table(), kafka.remove_table() or kafka.set_table().")));
+				 errhint("Change its tables by the functions add_table, remove_table and set_table, as in SELECT kafka.add_table(%s, '<table>').",
+						 quote_literal_cstr(SPI_getvalue(SPI_tuptable->vals[0], SPI_tuptable->tupdesc, 1)))));
 }
 
 /* Raises an error if a pipeline uses the publication that had this name before its renaming. */

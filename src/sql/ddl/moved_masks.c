@@ -19,6 +19,7 @@
 #include "server/catalog/gate.h"
 #include "server/catalog/journal.h"
 #include "server/catalog/members.h"
+#include "server/catalog/proposals.h"
 #include "server/oids.h"
 #include "server/options/option_values.h"
 #include "server/pg_compat.h"
@@ -125,7 +126,8 @@ leave_mask_behind(const TkDefinition *d, Oid relid, const char *column, Jsonb *m
 		ereport(WARNING,
 				(errmsg(TK_IN_CLEAR, d->name, column, tk_qualified_name(relid)),
 				 errdetail("The mask has left with a table that inherited from it."),
-				 errhint("kafka.set_table() gives the table masks of its own.")));
+				 errhint("If that is a mistake, hide it at once: %s.",
+						 tk_propose_omission(d, relid, list_make1(pstrdup(column)), NULL))));
 }
 
 /* A table has left its parent or was dropped, and its masks have held for the tables above it. */

@@ -21,6 +21,7 @@
 #include "miscadmin.h"
 #include "storage/lmgr.h"
 #include "utils/acl.h"
+#include "utils/builtins.h"
 #include "utils/lsyscache.h"
 #include "utils/rel.h"
 
@@ -105,7 +106,9 @@ tk_follow_owners(const ReassignOwnedStmt * stmt)
 								SPI_getvalue(tuple, desc, 3)),
 						 errdetail("The pipeline uses its owner's user mapping, no longer that of role \"%s\".",
 								   GetUserNameFromId(lfirst_oid(lc), false)),
-						 errhint("CREATE USER MAPPING for the new owner.")));
+						 errhint("Use CREATE USER MAPPING FOR %s SERVER %s OPTIONS (<options>).",
+								 quote_identifier(GetUserNameFromId(newrole, false)),
+								 quote_identifier(SPI_getvalue(tuple, desc, 3)))));
 		}
 		tk_end_privileged(&saved);
 	}

@@ -14,6 +14,7 @@
 #include "utils/rel.h"
 #include "utils/syscache.h"
 
+#include "server/catalog/proposals.h"
 #include "server/table/field_names.h"
 #include "server/table/former_fields.h"
 #include "server/table/leaves.h"
@@ -72,7 +73,8 @@ tk_check_type(const TkSentTable *table, const char *name, const TkType *before, 
 			(errmsg("pipeline \"%s\" gets an incompatible type for column \"%s\" of table %s", table->d->name, name,
 					tk_qualified_name(table->relid)),
 			 errdetail("A schema registry in the compatibility mode BACKWARD refuses the new schema, and then the table's rows can't be sent."),
-			 errhint("Roll back and add a column with another name, or give the table another topic with kafka.set_table(), or change the subject's compatibility mode.")));
+			 errhint("Move the table and its consumers to a new topic: %s.",
+					 tk_propose_new_topic(table->d, table->relid))));
 	return false;
 }
 

@@ -8,6 +8,8 @@
  */
 #include "postgres.h"
 
+#include "utils/builtins.h"
+
 #include "server/catalog/snapshot_state.h"
 #include "server/catalog/warnings.h"
 #include "server/oids.h"
@@ -31,7 +33,7 @@ typedef enum Condition
 	HAS_RECORDS					/* the topic has; a table without rows may have lost them meanwhile */
 } Condition;
 
-/* In the texts %t is the table, %s and %o are from the detail, and %u is the pipeline's publication. */
+/* In the texts %t is the table, %s and %o are from the detail, %u is the pipeline's publication, and %p the same in SQL. */
 typedef struct Rule
 {
 	int			differences;	/* any of these bits, ... */
@@ -50,7 +52,7 @@ static const Rule rules[] = {
 	"table %t is no longer sent under its own name, but its rows stay in its topic", NULL},
 	{TK_DIFF_UNPUBLISHED, 0, 0, ALWAYS, TK_WARNING_NOT_SENT,
 		"table %t has left publication \"%u\" with a column of its list or filter, and is not sent",
-	"Add it to the publication again."},
+	"Use ALTER PUBLICATION %p ADD TABLE %t (<columns>), with the row filter that it is to have."},
 
 	{TK_DIFF_KEY_BYTES, 0, 0, HAS_SENT_KEYS, TK_WARNING_REDEFINED,
 	"table %t has a new key, but its rows stay in its topic under the old one", NULL},
@@ -189,9 +191,10 @@ holds(Condition condition, const TkSentTable *table)
 static const char *
 fill_in(const char *text, const TkSentTable *table, const TkDetail *detail)
 {
-	const char *const letters = "tsou";
+	const char *const letters = "tsoup";
 	const char *const values[] = {
-		tk_qualified_name(table->relid), detail->subject, detail->other, table->d->publication
+		tk_qualified_name(table->relid), detail->subject, detail->other, table->d->publication,
+		table->d->publication != NULL ? quote_identifier(table->d->publication) : NULL
 	};
 	StringInfoData result;
 

@@ -115,7 +115,7 @@ tk_guard_key_secret(const Node *stmt)
 				(errcode(ERRCODE_OBJECT_IN_USE),
 				 errmsg("materialized view kafka.key_secret cannot be emptied"),
 				 errdetail("Records of produce() that are not sent yet would be lost."),
-				 errhint("Use kafka.rotate_key() to get a new key.")));
+				 errhint("SELECT kafka.rotate_key() makes a new key.")));
 }
 
 bytea *
@@ -150,7 +150,7 @@ tk_derive_key(uint32 id, const bytea * stored, uint8 key[TK_KEY_SIZE])
 		ereport(ERROR,
 				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
 				 errmsg("materialized view kafka.key_secret is empty"),
-				 errhint("REFRESH MATERIALIZED VIEW makes a new secret; then call kafka.rotate_key(). "
+				 errhint("REFRESH MATERIALIZED VIEW kafka.key_secret makes a new secret; then SELECT kafka.rotate_key(). "
 						 "Records of produce() that are not sent yet are lost.")));
 	ctx = pg_hmac_create(PG_SHA256);
 	failed = ctx == NULL || pg_hmac_init(ctx, (const uint8 *) VARDATA(secret), VARSIZE(secret) - VARHDRSZ) < 0 ||

@@ -470,7 +470,7 @@ tk_choose_pipeline(const char *name)
 		ereport(ERROR,
 				(errcode(ERRCODE_UNDEFINED_OBJECT),
 				 errmsg("this database has no pipeline"),
-				 errhint("CALL kafka.create_pipeline() first. For tests, set transactional_kafka.mode to development.")));
+				 errhint("CALL kafka.create_pipeline('<pipeline>', '<server>') first. For tests, set transactional_kafka.mode to development.")));
 	if (tk_server_usage(chosen.server, GetUserId()) != ACLCHECK_OK)
 	{
 		ForeignServer *server = GetForeignServerExtended(chosen.server, FSV_MISSING_OK);
@@ -505,12 +505,10 @@ report_missing_slot(const TkEntryCopy *chosen)
 	if ((now.restored && !now.wanted) || state == TK_STATE_DEVELOPMENT)
 		hint = psprintf("CALL kafka.resume('%s') starts it here, and it then writes to its topics. "
 						"In a database for tests, set transactional_kafka.mode to development instead.", name);
-	else if (state == TK_STATE_SLOT_LOST)
-		hint = "kafka.accept_position() gives it a new slot. The view kafka.pipelines tells what was lost.";
 	else if (state == TK_STATE_STOPPED || state == TK_STATE_UPGRADED)
 		hint = psprintf("CALL kafka.resume('%s') creates the slot.", name);
 	else
-		hint = "The view kafka.pipelines has the reason and the remedy.";
+		hint = psprintf("SELECT reason, hint FROM kafka.pipelines WHERE pipeline = '%s' shows the remedy.", name);
 	ereport(ERROR,
 			(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
 			 now.restored && !now.wanted ?

@@ -175,7 +175,7 @@ report_rule(const char *name, const TkSchemaRule *rule)
 			(errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
 			 errmsg("can't use schema \"%s\": it has the rule \"%s\" of type %s", name, rule->name, rule->type),
 			 errdetail("kafka.serialize() executes no rules, so the value would be sent in clear text."),
-			 errhint("Let one of Confluent's serializers encode the value, and pass its result to kafka.produce().")));
+			 errhint("Let one of Confluent's serializers encode the value, and produce its result as bytea.")));
 }
 
 /* Converts a text in UTF-8 for a message. */

@@ -56,7 +56,7 @@ check_headers(const TkBuffer *headers, int n)
 				 errmsg("the headers of the transaction are too large"),
 				 errdetail("Each record repeats them, so there can be %d, with %d bytes of names and values in all.",
 						   TK_SET_HEADERS_MAX, TK_SET_HEADERS_BYTES),
-				 errhint("Send larger data once, by kafka.produce().")));
+				 errhint("Send larger data once, by SELECT kafka.produce('<topic>', '<value>').")));
 	for (int i = 0; i < n; i++)
 	{
 		TkMessageBytes name;

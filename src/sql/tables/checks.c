@@ -246,7 +246,7 @@ tk_check_replica_identity(const char *pipeline, Oid relid, int operations)
 				 errmsg("table %s has no replica identity, so pipeline \"%s\" can't publish its updates and deletes",
 						tk_qualified_name(lacking), pipeline),
 				 errdetail("PostgreSQL would refuse every UPDATE and DELETE of the table."),
-				 errhint("Give it a primary key or ALTER TABLE ... REPLICA IDENTITY, or set the option operations to insert.")));
+				 errhint("If it can't get a primary key, use ALTER TABLE %s REPLICA IDENTITY FULL.", tk_qualified_name(lacking))));
 }
 
 bool
@@ -335,7 +335,7 @@ tk_check_kafka_server(const char *name)
 				(errcode(ERRCODE_WRONG_OBJECT_TYPE),
 				 errmsg("server \"%s\" is not a Kafka cluster", name),
 				 errdetail("Its foreign-data wrapper is \"%s\".", wrapper->fdwname),
-				 errhint("CREATE SERVER ... FOREIGN DATA WRAPPER transactional_kafka.")));
+				 errhint("Use CREATE SERVER <name> FOREIGN DATA WRAPPER transactional_kafka OPTIONS (\"bootstrap.servers\" '<host:port>').")));
 	if (tk_server_usage(server->serverid, GetUserId()) != ACLCHECK_OK)
 		aclcheck_error(ACLCHECK_NO_PRIV, OBJECT_FOREIGN_SERVER, name);
 	return server->serverid;
@@ -351,7 +351,7 @@ tk_check_registry(const TkPipelineOptions *options, Oid server, const char *pipe
 		ereport(ERROR,
 				(errcode(ERRCODE_FDW_OPTION_NAME_NOT_FOUND),
 				 errmsg("the format of pipeline \"%s\" needs a schema registry", pipeline),
-				 errhint("ALTER SERVER %s OPTIONS (ADD \"schema.registry.url\" 'https://...').",
+				 errhint("ALTER SERVER %s OPTIONS (ADD \"schema.registry.url\" '<url>').",
 						 quote_identifier(GetForeignServer(server)->servername))));
 }
 
@@ -614,7 +614,7 @@ check_outbox_part(const TkDefinition *d, Oid relid, const TkOutboxLayout *layout
 				 errmsg("column \"%s\" of outbox %s of pipeline \"%s\" can't have the type %s", column,
 						tk_qualified_name(relid), d->name, format_type_be(attribute->atttypid)),
 				 errdetail("%s.", misfit),
-				 errhint("Change the option \"outbox\" with kafka.set_table().")));
+				 errhint("Name another column in the table's option \"outbox\".")));
 }
 
 void
@@ -713,7 +713,9 @@ check_default_key(const TkDefinition *d, const Publication *publication, Oid rel
 				 errmsg("key column \"%s\" of table %s is not published, so records of pipeline \"%s\" would have no key",
 						column, tk_qualified_name(relid), d->name),
 				 errdetail("PostgreSQL doesn't publish generated columns, and columns that a column list leaves out."),
-				 errhint("Set the option generated_columns, use ALTER TABLE ... REPLICA IDENTITY USING INDEX with an index of published columns, or leave the table out.")));
+				 get_attgenerated(relid, get_attnum(relid, column)) == ATTRIBUTE_GENERATED_STORED ?
+				 errhint("Set the pipeline's option generated_columns to true.") :
+				 errhint("Use ALTER TABLE %s REPLICA IDENTITY USING INDEX <an index of published columns>.", tk_qualified_name(relid))));
 }
 
 /* Only the encoder knows what a format makes of names, so it plans the table's keys. */
@@ -856,7 +858,7 @@ tk_check_key(const TkDefinition *d, Oid relid, List *keys, int operations, int e
 					(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
 					 errmsg("key column \"%s\" of table %s is not in its replica identity", name, tk_qualified_name(relid)),
 					 errdetail("PostgreSQL doesn't log it for a DELETE, so the record would have no key."),
-					 errhint("Use ALTER TABLE ... REPLICA IDENTITY FULL, or USING INDEX with an index that has it.")));
+					 errhint("Use ALTER TABLE %s REPLICA IDENTITY FULL.", tk_qualified_name(relid))));
 	}
 	relation_close(rel, AccessShareLock);
 }

@@ -20,6 +20,7 @@
 #include "utils/syscache.h"
 
 #include "server/catalog/members.h"
+#include "server/catalog/proposals.h"
 #include "server/oids.h"
 #include "server/options/option_values.h"
 #include "server/pg_compat.h"
@@ -31,6 +32,19 @@
 #include "sql/tables/masked.h"
 #include "sql/tables/sent.h"
 
+/* A new mapping for the owner would hide the login in that for PUBLIC. */
+static char *
+propose_secret(const TkDefinition *d)
+{
+	bool		own = SearchSysCacheExists2(USERMAPPINGUSERSERVER, ObjectIdGetDatum(d->owner), ObjectIdGetDatum(d->server));
+	bool		shared = !own &&
+	SearchSysCacheExists2(USERMAPPINGUSERSERVER, ObjectIdGetDatum(InvalidOid), ObjectIdGetDatum(d->server));
+
+	return psprintf("%s USER MAPPING FOR %s SERVER %s OPTIONS (mask_key '<secret>')", own || shared ? "ALTER" : "CREATE",
+					shared ? "PUBLIC" : quote_identifier(GetUserNameFromId(d->owner, false)),
+					quote_identifier(d->server_name));
+}
+
 static void
 check_secret(const TkDefinition *d, const char *column, Oid relid)
 {
@@ -40,7 +54,7 @@ check_secret(const TkDefinition *d, const char *column, Oid relid)
 				 errmsg("column \"%s\" of table %s can't be hashed without a secret", column, tk_qualified_name(relid)),
 				 errdetail("Neither the user mapping of role \"%s\" for server \"%s\" nor that for PUBLIC has the option mask_key.",
 						   GetUserNameFromId(d->owner, false), d->server_name),
-				 errhint("CREATE USER MAPPING ... OPTIONS (mask_key '...'), or ALTER USER MAPPING ... OPTIONS (ADD mask_key '...').")));
+				 errhint("Use %s.", propose_secret(d))));
 }
 
 void
@@ -197,7 +211,8 @@ tk_tell_of_unmasked(const TkDefinition *d, Oid relid, Jsonb *before, Jsonb *afte
 					(errmsg(TK_IN_CLEAR, d->name, column, tk_qualified_name(relid)),
 					 errdetail("The table's last options in this pipeline were %s.",
 							   JsonbToCString(NULL, &before->root, VARSIZE(before))),
-					 errhint("If that is a mistake, roll back, or set the mask at once by kafka.set_table().")));
+					 errhint("If that is a mistake, hide it at once: %s.",
+							 tk_propose_omission(d, relid, list_make1(pstrdup(column)), NULL))));
 	}
 }
 

@@ -40,8 +40,8 @@ tk_check_partition_columns(const TkDefinition *d, Oid relid, const TkTableOption
 							tk_qualified_name(relid)),
 					 errdetail("The option partition_by of the table in pipeline \"%s\" names it, "
 							   "and a delete would miss the partition of its row.", d->name),
-					 errhint("Use ALTER TABLE ... REPLICA IDENTITY FULL. Or use an index that has the column, "
-							 "and keep the key by the option key.")));
+					 errhint("Use ALTER TABLE %s REPLICA IDENTITY %s.", tk_qualified_name(relid),
+							 table->columns == NIL ? "FULL" : "USING INDEX <an index that has the column>")));
 	}
 	relation_close(relation, AccessShareLock);
 }

@@ -47,6 +47,7 @@
 #include "utils/syscache.h"
 
 #include "server/catalog/members.h"
+#include "server/catalog/proposals.h"
 #include "server/oids.h"
 #include "server/options/option_values.h"
 #include "server/pg_compat.h"
@@ -296,9 +297,32 @@ columns_of_filter(Relation rel, Node *filter)
 
 #define WOULD_REFUSE "PostgreSQL refuses every UPDATE and DELETE of a table that is published like this."
 
+/*
+ * Masks leave columns out without a column list.  A WARNING is about a table that is sent, and an error may be about
+ * options of a pipeline that doesn't exist yet.
+ */
+static char *
+propose_masks(const TkDefinition *d, Oid table, const List *columns, int elevel)
+{
+	List	   *others = NIL;
+	ListCell   *lc;
+
+	foreach(lc, tk_column_names(table))
+	{
+		if (!has_name((List *) columns, lfirst(lc)))
+			others = lappend(others, lfirst(lc));
+	}
+	if (others == NIL)
+		return elevel < ERROR ? psprintf("Take the option columns off: %s.", tk_propose_table_options(d, table, "{\"columns\": null}")) :
+			"Leave out the option columns.";
+	if (elevel < ERROR)
+		return psprintf("Replace the option columns by the mask \"omit\": %s.", tk_propose_omission(d, table, others, "columns"));
+	return psprintf("Instead of the option columns, add these to the option \"mask\": %s.", tk_format_omission(others));
+}
+
 /* One table that holds rows: the published one, or a partition of it.  False: see check_identity(). */
 static bool
-check_identity_of(const TkDefinition *d, Relation rel, List *columns, List *filtered, int elevel)
+check_identity_of(const TkDefinition *d, Oid published, Relation rel, List *columns, List *filtered, int elevel)
 {
 	Oid			relid = RelationGetRelid(rel);
 	bool		full = tk_identity_kind(rel) == REPLICA_IDENTITY_FULL;
@@ -312,7 +336,7 @@ check_identity_of(const TkDefinition *d, Relation rel, List *columns, List *filt
 				 errmsg("pipeline \"%s\" can't leave out columns of table %s, because all columns are its replica identity",
 						d->name, tk_qualified_name(relid)),
 				 errdetail(WOULD_REFUSE),
-				 errhint("Use ALTER TABLE ... REPLICA IDENTITY DEFAULT, or set the option operations to insert.")));
+				 errhint("%s", propose_masks(d, published, columns, elevel))));
 		return false;
 	}
 	foreach(lc, identity)
@@ -326,7 +350,7 @@ check_identity_of(const TkDefinition *d, Relation rel, List *columns, List *filt
 				 errmsg("pipeline \"%s\" can't leave out column \"%s\" of table %s, which is in its replica identity",
 						d->name, name, tk_qualified_name(relid)),
 				 errdetail(WOULD_REFUSE),
-				 errhint("Send the column too, or set the option operations to insert.")));
+				 errhint("Let the option columns keep it.")));
 		return false;
 	}
 	foreach(lc, full ? NIL : filtered)
@@ -340,7 +364,8 @@ check_identity_of(const TkDefinition *d, Relation rel, List *columns, List *filt
 				 errmsg("pipeline \"%s\" can't select rows by column \"%s\" of table %s, which is not in its replica identity",
 						d->name, name, tk_qualified_name(relid)),
 				 errdetail(WOULD_REFUSE),
-				 errhint("Use ALTER TABLE ... REPLICA IDENTITY FULL, or USING INDEX with an index that has the column; or set the option operations to insert.")));
+				 errhint("Use ALTER TABLE %s REPLICA IDENTITY %s.", tk_qualified_name(relid),
+						 columns == NIL ? "FULL" : "USING INDEX <an index that has the column>")));
 		return false;
 	}
 	return true;
@@ -373,7 +398,7 @@ check_identity(const TkDefinition *d, Relation rel, int operations, List *column
 
 		if (!RelationIsValid(holder))
 			continue;
-		fits = fits && check_identity_of(d, holder, columns, filtered, elevel);
+		fits = fits && check_identity_of(d, RelationGetRelid(rel), holder, columns, filtered, elevel);
 		RelationClose(holder);
 	}
 	return fits;
@@ -487,7 +512,7 @@ hold_up_writers(List *relids, Oid caller)
 					(errcode(ERRCODE_LOCK_NOT_AVAILABLE),
 					 errmsg("could not lock %d tables at the same time", list_length(tables)),
 					 errdetail("There has always been a transaction that writes to one of them."),
-					 errhint("Try again when fewer transactions write, or change one table after the other with kafka.set_table().")));
+					 errhint("Try again when fewer transactions write.")));
 		CHECK_FOR_INTERRUPTS();
 		wait_for_writers(tables);
 		if (!lock_tables(tables, &first))
@@ -749,7 +774,7 @@ tk_follow_columns(const TkDefinition *d, const TkTableEntry *entry, List *added)
 			ereport(WARNING,
 					(errmsg("pipeline \"%s\" does not get column \"%s\" of table %s", d->name, name, tk_qualified_name(relid)),
 					 errdetail("It was added or renamed while event triggers were disabled, so it may be a column that is to be left out."),
-					 errhint("Set the option columns anew with kafka.set_table().")));
+					 errhint("Set the option columns anew: %s.", tk_propose_table_options(d, relid, "{\"columns\": <columns>}"))));
 	}
 	table_close(rel, AccessShareLock);
 }
@@ -816,7 +841,8 @@ leave_out_column(const TkDefinition *d, const TkTableEntry *entry, const char *n
 		ereport(WARNING,
 				(errmsg("pipeline \"%s\" no longer gets column \"%s\" of table %s", d->name, name, tk_qualified_name(entry->relid)),
 				 errdetail("The option columns leaves out this name."),
-				 errhint("If the column is to be sent, set the option anew with kafka.set_table().")));
+				 errhint("If the column is to be sent, set the option anew: %s.",
+						 tk_propose_table_options(d, entry->relid, "{\"columns\": <columns>}"))));
 	}
 	table_close(rel, AccessShareLock);
 }
@@ -898,7 +924,7 @@ check_options(const TkDefinition *d, Oid relid, Jsonb *raw, bool owned)
 				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
 				 errmsg("option \"%s\" of %s can't be set", table->where != NULL ? "where" : "columns", what),
 				 errdetail("The pipeline has your publication \"%s\", which says what is sent.", d->publication),
-				 errhint("In one transaction, ALTER PUBLICATION %s DROP TABLE %s, and ADD TABLE %s (columns) WHERE (...).",
+				 errhint("In one transaction, ALTER PUBLICATION %s DROP TABLE %s, and ADD TABLE %s (<columns>) WHERE (<condition>).",
 						 quote_identifier(d->publication), tk_qualified_name(relid), tk_qualified_name(relid))));
 	if (table->route == TK_ROUTE_OUTBOX)
 	{
@@ -1135,7 +1161,7 @@ tk_add_table(PG_FUNCTION_ARGS)
 		ereport(ERROR,
 				(errcode(ERRCODE_DUPLICATE_OBJECT),
 				 errmsg("table %s is part of pipeline \"%s\" already", tk_qualified_name(relid), d->name),
-				 errhint("kafka.set_table() changes its options.")));
+				 errhint("To change its options, %s.", tk_propose_table_options(d, relid, "<options>"))));
 	before = load_options(d, relid, true);
 	detached = tk_has_masks_of_parent(d, relid);
 	tk_include_table(d, relid, options, saved.user);
@@ -1254,10 +1280,11 @@ refuse_stranger(const TkDefinition *d, Oid relid)
 			(errcode(ERRCODE_UNDEFINED_OBJECT),
 			 errmsg("table %s is not part of pipeline \"%s\"", table, d->name),
 			 d->publication != NULL && !tk_selects_table(&d->patterns, relid) ?
-			 errhint("Change the options include and exclude with kafka.alter_pipeline().") :
+			 errhint("Let the pipeline's patterns select it: %s.",
+					 tk_propose_pipeline_options(d, "{\"include\": <patterns>, \"exclude\": <patterns>}")) :
 			 d->publication != NULL ?
 			 errhint("Use ALTER PUBLICATION %s ADD TABLE %s.", quote_identifier(d->publication), table) :
-			 errhint("Add it: SELECT kafka.add_table('%s', '%s').", d->name, table)));
+			 errhint("Add it: %s.", tk_propose_adding(d, relid, NULL))));
 }
 
 /* The table's children go to another topic than before, or to none.  Their writers are held up. */

@@ -49,7 +49,8 @@ check_other_options(const JsonbValue *snapshot, const char *pipeline, bool has_p
 				 errmsg("option \"snapshot\" of pipeline \"%s\" cannot be \"initial\" together with \"start_slot\"",
 						pipeline),
 				 errdetail("The connector has sent the existing rows."),
-				 errhint("Call kafka.resync() afterwards to send them again.")));
+				 errhint("Leave that option out. To send the rows again, SELECT kafka.resync(%s) afterwards.",
+						 quote_literal_cstr(pipeline))));
 }
 
 /*
@@ -156,7 +157,7 @@ check_position(const TkStartPoint *point)
 						LSN_FORMAT_ARGS(takeover->sent.lsn), takeover->slot, LSN_FORMAT_ARGS(point->slot.confirmed)),
 				 errdetail("What has committed in between can't be decoded any more."),
 				 errhint("Read the offset after the connector has stopped. If it is the latest one, leave it "
-						 "out to begin at the slot, and call kafka.verify() afterwards.")));
+						 "out to begin at the slot, and verify the topics afterwards.")));
 	if (takeover->sent.lsn > takeover->created_lsn)
 		ereport(ERROR,
 				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),

@@ -24,6 +24,7 @@
 #include "records/value/mask.h"
 #include "server/catalog/journal.h"
 #include "server/catalog/members.h"
+#include "server/catalog/proposals.h"
 #include "server/catalog/warnings.h"
 #include "server/oids.h"
 #include "server/options/dated_options.h"
@@ -32,8 +33,6 @@
 #include "sql/auto_join/wanted.h"
 #include "sql/tables/sent.h"
 #include "sql/warnings/masked_copies.h"
-
-#define HINT "Hide it by kafka.set_table() before it gets values, or keep a new table out by the option exclude."
 
 typedef struct ClearCopy
 {
@@ -83,18 +82,36 @@ is_hidden(const TkDefinition *d, Oid relid, const char *column)
 	return tk_is_left_out(d, relid, column);
 }
 
-/* A column that doesn't exist any more was dropped with its table. */
+/* Returns NULL if the column is hidden by now, or was dropped with its table. */
+static char *
+name_clear_column(const TkDefinition *d, const ClearCopy *copy)
+{
+	char	   *column = get_attname(copy->relid, copy->column, true);
+
+	return column != NULL && !is_hidden(d, copy->relid, column) ? column : NULL;
+}
+
+/* A table has one such warning, so its hint hides the columns of all its copies. */
 static void
-store_copy(const ClearCopy *copy)
+store_copy(const ClearCopy *copy, const List *all)
 {
 	const TkDefinition *d = tk_definition_by_id(copy->pipeline_id);
-	char	   *column = get_attname(copy->relid, copy->column, true);
 	TkWarning	warning = {.kind = TK_WARNING_UNMASKED_COPY,.table = copy->relid,.reason = copy->reason};
+	List	   *columns = NIL;
+	const ListCell *lc;
 
-	if (d == NULL || d->dropping || column == NULL || is_hidden(d, copy->relid, column) ||
+	if (d == NULL || d->dropping || name_clear_column(d, copy) == NULL ||
 		(!may_be_sent(d, copy->relid) && !tk_sends_any_rows(d, copy->relid)))
 		return;
-	warning.hint = HINT " Values that are sent already stay in its topic, which may have the only copy of other rows.";
+	foreach(lc, all)
+	{
+		const ClearCopy *other = (const ClearCopy *) lfirst(lc);
+
+		if (other->pipeline_id == copy->pipeline_id && other->relid == copy->relid && name_clear_column(d, other))
+			columns = lappend(columns, name_clear_column(d, other));
+	}
+	warning.hint = psprintf("Hide it: %s. Values that are sent already stay in its topic.",
+							tk_propose_omission(d, copy->relid, columns, NULL));
 	(void) tk_store_warning(d, &warning);
 }
 
@@ -109,7 +126,7 @@ tk_store_clear_copies(void)
 		return;
 	tk_begin_section(&saved);
 	foreach(lc, noted)
-		store_copy((const ClearCopy *) lfirst(lc));
+		store_copy((const ClearCopy *) lfirst(lc), noted);
 	tk_end_section(&saved);
 }
 
@@ -129,7 +146,8 @@ warn_of_copy(const TkDefinition *d, Oid relid, const char *column, Oid source, c
 					d->name, column, tk_qualified_name(relid)),
 			 errdetail("It seems to be a copy of column \"%s\" of table %s, which is masked or left out.",
 					   original, tk_qualified_name(source)),
-			 errhint(HINT)));
+			 errhint("Hide it before it gets values: %s.",
+					 tk_propose_omission(d, relid, list_make1(pstrdup(column)), NULL))));
 	caller = MemoryContextSwitchTo(TopTransactionContext);
 	copy = palloc(sizeof(ClearCopy));
 	copy->pipeline_id = d->pipeline_id;

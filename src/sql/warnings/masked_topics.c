@@ -22,6 +22,7 @@
 #include "utils/syscache.h"
 
 #include "server/catalog/members.h"
+#include "server/catalog/proposals.h"
 #include "server/oids.h"
 #include "server/options/dated_options.h"
 #include "server/pg_compat.h"
@@ -123,7 +124,8 @@ compare_column(const TkDefinition *d, const List *tables, char *column)
 					(errmsg("pipeline \"%s\" sends column \"%s\" of table %s in clear from now on",
 							d->name, column, tk_qualified_name(table->relid)),
 					 errdetail("Until now this column was masked or left out in topic \"%s\".", table->topic),
-					 errhint("If that is a mistake, roll back, or hide it at once by kafka.set_table().")));
+					 errhint("If that is a mistake, hide it at once: %s.",
+							 tk_propose_omission(d, table->relid, list_make1(pstrdup(column)), NULL))));
 	}
 	if (!lost)
 		return;

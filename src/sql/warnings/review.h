@@ -50,4 +50,7 @@ extern void tk_review_departed_tables(void);
 /* TimescaleDB carries out some commands before any other hook sees them.  Its catalog tells what they have altered. */
 extern void tk_note_altered_hypertables(void);
 
+/* Returns the hint to give the member REPLICA IDENTITY FULL, or the other one if the table has a column list. */
+extern const char *tk_suggest_full_identity(const TkReview *review, const char *otherwise);
+
 #endif							/* TK_REVIEW_H */

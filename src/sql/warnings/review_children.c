@@ -41,7 +41,7 @@ add_unsent(TkReview *review, const char *reason)
 
 	tk_add_finding(review, TK_WARNING_CHILDREN_NOT_SENT, reason,
 				   table->entry->children ?
-				   "Its other parent has the option children too. Take that off, or NO INHERIT." :
+				   "Its other parent has the option children too. Take that option off one of them." :
 				   psprintf("SELECT kafka.set_table(%s, %s, '{\"children\": true}') sends them to its topic.",
 							quote_literal_cstr(table->d->name), quote_literal_cstr(tk_qualified_name(table->relid))));
 }
@@ -86,8 +86,7 @@ review_identity(TkReview *review)
 		tk_add_finding(review, TK_WARNING_CHILD_IDENTITY,
 					   psprintf("%s %s, so its deletes don't reach the topic of table %s", name, problem,
 								tk_qualified_name(review->table->relid)),
-					   psprintf("Give it the primary key of its parent, or use ALTER TABLE %s REPLICA IDENTITY FULL.",
-								name));
+					   psprintf("Use ALTER TABLE %s REPLICA IDENTITY FULL.", name));
 }
 
 /* A child that has a topic of its own is what the user has asked for, unless it is a chunk. */

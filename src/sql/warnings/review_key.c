@@ -15,6 +15,7 @@
 #include "utils/rel.h"
 
 #include "records/value/mask.h"
+#include "server/catalog/proposals.h"
 #include "server/catalog/warning_hints.h"
 #include "server/table/table_key.h"
 #include "sql/auto_join/touched.h"
@@ -47,6 +48,18 @@ format_key(const List *key, const char *before, const char *after)
 	return text.data;
 }
 
+/* No index spans the tables below the root, unless it is the primary key of a partitioned table. */
+static const char *
+suggest_wider_key(const TkReview *review)
+{
+	const TkSentTable *table = review->table;
+
+	if (review->member->rd_rel->relispartition && table->entry->settings.nkeys == 0)
+		return psprintf("Use ALTER TABLE %s ADD PRIMARY KEY (<columns>).", tk_qualified_name(table->relid));
+	return psprintf("No index spans these tables. If the application keeps the key unique, %s.",
+					tk_propose_dismissal(table->d, TK_WARNING_KEY_NOT_UNIQUE, table->relid));
+}
+
 static void
 review_uniqueness(TkReview *review, const List *key)
 {
@@ -67,20 +80,16 @@ review_uniqueness(TkReview *review, const List *key)
 	else if (uniqueness == TK_UNIQUE_IN_LEAF)
 	{
 		cause = psprintf("it is unique only within %s", member);
-		remedy = review->member->rd_rel->relispartition ? "Give the partitioned table a primary key." :
-			"No index spans child tables.";
+		remedy = suggest_wider_key(review);
 	}
 	else
 	{
 		cause = "no unique index covers it";
-		remedy = psprintf("Choose another key with kafka.set_table(), "
-						  "or use CREATE UNIQUE INDEX CONCURRENTLY ON %s (%s).", member, format_key(key, "", ""));
+		remedy = psprintf("Use CREATE UNIQUE INDEX CONCURRENTLY ON %s (%s).", member, format_key(key, "", ""));
 	}
 	tk_add_finding(review, TK_WARNING_KEY_NOT_UNIQUE,
 				   psprintf("different rows of table %s can have the same key (%s): %s",
-							tk_qualified_name(review->table->relid), format_key(key, "", ""), cause),
-				   psprintf("%s If the application keeps the key unique, %s.", remedy,
-							tk_propose_dismissal(review->table->d, TK_WARNING_KEY_NOT_UNIQUE, review->table->relid)));
+							tk_qualified_name(review->table->relid), format_key(key, "", ""), cause), remedy);
 }
 
 static bool loses_in_debezium(Oid type, bool element);
@@ -149,25 +158,36 @@ review_types(TkReview *review, const List *key)
 						   psprintf("different rows of table %s can have the same key: "
 									"Debezium's scalars don't tell all values of column \"%s\" apart",
 									tk_qualified_name(review->table->relid), (const char *) lfirst(lc)),
-						   "Choose another key with kafka.set_table(), or set the option scalars to readable.");
+						   psprintf("Choose another key: %s.",
+									tk_propose_table_options(review->table->d, review->table->relid, TK_OTHER_KEY)));
 	}
 }
 
-/* REPLICA IDENTITY FULL doesn't go with a column list. */
+static char *
+suggest_primary_key(Oid relid)
+{
+	return psprintf("Use ALTER TABLE %s ADD PRIMARY KEY (<columns>).", tk_qualified_name(relid));
+}
+
+/* REPLICA IDENTITY FULL doesn't go with a column list, and gives no key to a table that has none. */
 static char *
 suggest_identity(Relation member, const TkMembership *membership)
 {
+	const char *name = tk_qualified_name(RelationGetRelid(member));
+	bool		by_default = member->rd_rel->relreplident == REPLICA_IDENTITY_DEFAULT;
 	const char *key = "Add a primary key";
 
-	if (member->rd_rel->relreplident != REPLICA_IDENTITY_DEFAULT)
+	if (membership->columns == NIL && by_default && tk_primary_key(member) == NIL)
+		return suggest_primary_key(RelationGetRelid(member));
+	if (membership->columns == NIL)
+		return psprintf("Use ALTER TABLE %s REPLICA IDENTITY FULL.", name);
+	if (!by_default)
 		key = "Use REPLICA IDENTITY DEFAULT with a primary key";
 	else if (OidIsValid(RelationGetReplicaIndex(member)))
 		key = "Change the primary key";
 	else if (tk_primary_key(member) != NIL)
 		key = "Replace the primary key by one that is not DEFERRABLE";
-	if (membership->columns != NIL)
-		return psprintf("%s. The key must have only columns that are sent, and all that select rows.", key);
-	return psprintf("%s, or use ALTER TABLE %s REPLICA IDENTITY FULL.", key, tk_qualified_name(RelationGetRelid(member)));
+	return psprintf("%s. The key must have only columns that are sent, and all that select rows.", key);
 }
 
 /*
@@ -211,8 +231,8 @@ review_identity(TkReview *review, TkWarningKind kind)
 }
 
 /* With a column list and REPLICA IDENTITY FULL, PostgreSQL refuses the application's updates and deletes. */
-static const char *
-suggest_full_identity(const TkReview *review, const char *otherwise)
+const char *
+tk_suggest_full_identity(const TkReview *review, const char *otherwise)
 {
 	const TkSentTable *table = review->table;
 
@@ -236,8 +256,8 @@ review_old_rows(TkReview *review)
 					   psprintf("partition %s has a weaker replica identity than table %s, "
 								"so its deletes lack column \"%s\" or have null there",
 								partition, tk_qualified_name(table->relid), unlogged),
-					   suggest_full_identity(review, "Give the table and its partitions the same replica identity, "
-											 "with columns that are sent."));
+					   tk_suggest_full_identity(review, "Give the table and its partitions the same replica identity, "
+												"with columns that are sent."));
 }
 
 void
@@ -264,14 +284,14 @@ tk_review_key(TkReview *review)
 			tk_add_finding(review, TK_WARNING_NO_KEY,
 						   psprintf("updates and deletes of table %s are sent without a key",
 									tk_qualified_name(member)),
-						   "Add a primary key, or choose a key with kafka.set_table().");
+						   suggest_primary_key(member));
 		return;
 	}
 	if (unlogged != NULL)
 		tk_add_finding(review, TK_WARNING_KEY_NOT_LOGGED,
 					   psprintf("deletes of table %s are sent without a key: its replica identity lacks \"%s\"",
 								tk_qualified_name(member), unlogged),
-					   suggest_full_identity(review, "Make an index with all columns of the key its replica identity."));
+					   tk_suggest_full_identity(review, "Make an index with all columns of the key its replica identity."));
 	review_uniqueness(review, key);
 	if (review->table->options->scalars == TK_SCALARS_DEBEZIUM)
 		review_types(review, key);

@@ -27,6 +27,6 @@ tk_review_partition_by(TkReview *review)
 		tk_add_finding(review, TK_WARNING_KEY_NOT_LOGGED,
 					   psprintf("deletes of table %s miss the partitions of their rows: "
 								"its replica identity lacks \"%s\"", tk_qualified_name(member), unlogged),
-					   "Use ALTER TABLE ... REPLICA IDENTITY FULL, or an index that has all columns of the key and "
-					   "of the option partition_by. Each partition has its own replica identity.");
+					   tk_suggest_full_identity(review, "Make an index with all columns of the key and of the option "
+												"partition_by its replica identity."));
 }

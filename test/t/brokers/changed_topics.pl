@@ -70,7 +70,8 @@ sub shown
 
 sub follow_hints
 {
-	my $hints = query($node, 'SELECT hint FROM kafka.warnings');
+	my ($table) = @_;
+	my $hints = query($node, qq(SELECT hint FROM kafka.warnings WHERE "table" = '$table'::regclass));
 
 	query($node, $_) foreach $hints =~ /^((?:CALL|SELECT) kafka\.\w+\(.*?\))/mg;
 	settle($node, 'ct');
@@ -103,8 +104,10 @@ all_sent($node, 'ct');
 ok((grep { $_->{partition} >= 2 } consume('ct.public.grown')), 'the next checkpoint uses the new partitions');
 is(verify($node, 'ct', 'toasted'), 'equal: 1 matching', 'the record with the TOASTed value is still there');
 is(shown(), 'grown redefined, toasted value_missing', '... but that settles nothing, since compaction will remove it');
-follow_hints();
-is(shown(), 'grown redefined', 'the hints settle the warnings, but not while rows are in their old partitions');
+my $repair = q(CALL kafka.repair('ct', 'grown', delete_stale => true));
+query($node, $repair);
+follow_hints('toasted');
+is(shown(), 'grown redefined', 'repairs settle the warnings, but not while rows are in their old partitions');
 is(query($node, q(SELECT result, matching, deleted > 0 FROM kafka.verifications WHERE "table" = 'grown'::regclass)),
 	'equal|10|t', '... the keys that the deletes have missed are gone');
 is(last_body(), $body, '... and the last record of the row has its TOASTed value');
@@ -113,7 +116,7 @@ all_sent($node, 'ct');
 is(last_body(), $body, 'so has the record of a later update');
 
 query($node, 'DELETE FROM grown');
-follow_hints();
+query($node, $repair);
 is(shown(), '', 'the warning is settled when those rows are gone');
 query($node, 'INSERT INTO grown SELECT generate_series(1, 30)');
 all_sent($node, 'ct');
@@ -146,7 +149,7 @@ query($node, q(CALL kafka.pause('ct')));
 add_partitions(8, 'grown');
 query($node, q(CALL kafka.resume('ct')));
 settle($node, 'ct');
-query($node, query($node, q(SELECT substring(hint FROM 'SELECT kafka.set_table.*(?=[.] Or)') FROM kafka.warnings)));
+query($node, query($node, q(SELECT substring(hint FROM 'SELECT kafka.set_table.*(?=[.]$)') FROM kafka.warnings)));
 settle($node, 'ct');
 is(verify($node, 'ct', 'grown') . shown(), 'equal: 30 matching', 'the new topic of the hint settles the warning');
 

@@ -227,7 +227,7 @@ subtest 'the hints work as they stand' => sub {
 	query($node, 'ALTER TABLE h DROP CONSTRAINT h_pkey');
 	like(query($node, "$hint 'key_changed'"), qr/^Give the table a key again. Then CALL/, 'a table without a key');
 	query($node, 'ALTER TABLE h ADD PRIMARY KEY (id) DEFERRABLE');
-	like(query($node, "$hint 'key_not_logged'"), qr/one that is not DEFERRABLE/, 'a key that is no identity');
+	like(query($node, "$hint 'key_not_logged'"), qr/^Use ALTER TABLE public.h REPLICA IDENTITY FULL/, 'a key that is no identity');
 };
 
 subtest 'a table that is given away meanwhile' => sub {

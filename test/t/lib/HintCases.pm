@@ -1,4 +1,5 @@
-# For warnings/hints.pl: how each kind of warning about a table is provoked, and the ways that its hint offers.
+# For warnings/hints.pl: how each kind of warning about a table is provoked, and the ways that its hint and the
+# manual offer.
 #
 # A case has these fields. In its SQL %t is the table, %p the pipeline, and %s both as arguments.
 #
@@ -7,7 +8,7 @@
 #   create    the table, by default with the columns id and v and three rows
 #   options   of the table
 #   provoke   SQL, or code that gets the topic. Without it the warning is there from the start
-#   ways      each is a list of steps for follow_hint(). "make check" takes the first
+#   ways      each is a list of steps for follow_hint(). The first follows the hint, and "make check" takes only that
 #   rounds    so often the hint is followed, because it tells of one partition or one step at a time
 #   result    of verify() at the end, if it isn't "equal"
 #   only      the one cleanup.policy that makes sense
@@ -19,6 +20,7 @@ use warnings;
 
 use Exporter qw(import);
 use KafkaRequest ();
+use Manual qw(read_section);
 use TransactionalKafka;
 
 our @EXPORT_OK = qw(list_cases);
@@ -37,11 +39,24 @@ my $unlogged_keys = $partitioned . join '',
 my $parent = "$plain CREATE TABLE %t_child () INHERITS (%t); INSERT INTO %t_child VALUES (4);";
 my $toasted = "$plain ALTER TABLE %t ALTER v SET STORAGE EXTERNAL; UPDATE %t SET v = repeat('x', 5000) WHERE id = 2;";
 
-my ($repair, $resync, $dismiss) = (qr/^CALL kafka.repair/, qr/^SELECT kafka.resync/, qr/dismiss_warnings/);
+# Returns a step that runs these statements of doc/repair.md, whatever the hint says.
+sub from_manual
+{
+	my ($heading, $pattern) = @_;
+	my ($sql) = read_section('repair', $heading) =~ /($pattern)/ or die "\"$heading\" lacks $pattern";
+
+	return [ qr/./, $sql =~ s/'shop', 'orders'/%s/gr =~ s/shop\.public\.orders/%p.%t/r ];
+}
+
+my ($repair, $dismiss) = (qr/^CALL kafka.repair/, qr/dismiss_warnings/);
 my ($new_topic, $ddl) = (qr/set_table.*"topic"/, qr/^(?:ALTER|CREATE)/);
-my @rows_ways = (ways => [ [$repair], [$resync] ]);
+my $other_key = [ qr/set_table.*"key"/, \'id' ];
+my $manual_resync = from_manual('Send a table again', qr/SELECT kafka.resync\(.*?\)/);
+my $manual_topic = from_manual('Send a table again', qr/BEGIN;.*?COMMIT;/s);
+my $manual_dismissal = from_manual('Dismiss and ignore', qr/SELECT kafka.dismiss_warnings\(.*?\)/);
+my @rows_ways = (ways => [ [$repair], [$manual_resync] ]);
 my @keys_ways = (ways => [ [$repair] ]);
-my @new_keys_ways = (ways => [ [$repair], [$new_topic] ]);
+my @new_keys_ways = (ways => [ [$repair], [$manual_topic] ]);
 my @no_verdict = (result => 'no verdict');
 
 sub set_table { return "SELECT kafka.set_table(%s, '$_[0]')"; }
@@ -66,7 +81,9 @@ my @stale_keys = (
 	{ kind => 'truncated', provoke => 'TRUNCATE %t; INSERT INTO %t VALUES (3)', @keys_ways },
 	{   kind => 'truncated', name => 'keyless_truncated', create => $keyless, provoke => 'TRUNCATE %t',
 		options => { ignore_warnings => ['no_key'] }, only => 'delete',
-		ways => [ [$new_topic], [$dismiss] ], @no_verdict },
+		ways => [ [$dismiss], [$manual_topic] ], @no_verdict },
+	{   kind => 'truncated', name => 'kept_truncated', provoke => 'TRUNCATE %t', only => 'compact',
+		ways => [ undef, [$manual_dismissal] ], result => 'different' },
 	{   kind => 'truncated', name => 'tenant_truncated', provoke => 'TRUNCATE %t',
 		ways => [ [$dismiss] ], @no_verdict },
 	{ kind => 'partition_removed', create => $partitioned, provoke => 'DROP TABLE %t_1', @keys_ways },
@@ -78,14 +95,14 @@ my @stale_keys = (
 	{ kind => 'redefined', create => "$full ALTER TABLE %t ALTER v SET NOT NULL, ADD UNIQUE (v)",
 		provoke => set_table('{"key": ["v"]}'), @new_keys_ways },
 	{   kind => 'redefined', name => 'more_partitions', provoke => \&add_partition,
-		ways => [ [ $repair, $new_topic ], [$new_topic] ] },
+		ways => [ [$new_topic] ] },
 	{   kind => 'key_changed', provoke => 'ALTER TABLE %t DROP CONSTRAINT %t_pkey, ADD n serial PRIMARY KEY',
 		@new_keys_ways },
 	{   kind => 'key_missing', create => $unlogged_keys, provoke => 'UPDATE %t SET id = 0 WHERE id = 1', @keys_ways },
 	{   kind => 'key_shared', lossy => 1, provoke => q(INSERT INTO %t VALUES (4, '[0:0]={1}')),
 		create => q(CREATE TABLE %t (id int NOT NULL UNIQUE, v int[] PRIMARY KEY); INSERT INTO %t VALUES (1, '{1}');)
 		  . 'ALTER TABLE %t REPLICA IDENTITY FULL',
-		ways => [ [ [ qr/Choose another key/, set_table('{"key": ["id"]}') ], $repair ] ] });
+		ways => [ [ $other_key, $repair ] ] });
 
 my @missing_values = (
 	{ kind => 'renamed', provoke => 'ALTER TABLE %t RENAME TO %t_now', @rows_ways },
@@ -108,11 +125,11 @@ my @missing_values = (
 	{ kind => 'value_missing', create => $toasted, provoke => \&compact, only => 'delete', @rows_ways },
 	{   kind => 'value_nulled', lossy => 1, create => "CREATE TABLE %t (id int PRIMARY KEY, v numeric); $rows",
 		provoke => q(INSERT INTO %t VALUES (4, 'NaN')),
-		ways => [ [ [ qr/Correct the values/, 'UPDATE %t SET v = 4 WHERE id = 4' ], qr/./ ] ] },
+		ways => [ [ [ qr/Replace these values/, 'UPDATE %t SET v = 4 WHERE id = 4' ], qr/./ ] ] },
 	{   kind => 'invalid_bytes', lossy => 1, provoke => q(INSERT INTO %t VALUES (4, E'\xff')),
 		ways => [ [ [ qr/Convert the values/, q(UPDATE %t SET v = 'y' WHERE id = 4) ], qr/./ ] ] },
 	{   kind => 'unmasked_copy', options => { mask => { v => 'omit' } }, provoke => 'ALTER TABLE %t ADD new_v text',
-		ways => [ [ [ qr/Hide it/, set_table('{"mask": {"v": "omit", "new_v": "omit"}}') ], $dismiss ] ] });
+		ways => [ [ qr/set_table/, $dismiss ] ] });
 
 my @conditions = (
 	{   kind => 'not_sent', ways => [ [qr/add_table/] ],
@@ -126,13 +143,13 @@ my @conditions = (
 		create => 'CREATE TABLE %t (id int, v text, aggregatetype text, aggregateid text, payload jsonb) '
 		  . 'PARTITION BY LIST (v)' },
 	{   kind => 'no_key', create => $keyless, only => 'delete',
-		ways => [ [ [ qr/Add a primary key/, 'ALTER TABLE %t ADD PRIMARY KEY (id)' ] ] ] },
+		ways => [ [ [ qr/ADD PRIMARY KEY/, \'id' ] ] ] },
 	{ kind => 'key_not_logged', create => $unlogged_keys, ways => [ [$ddl] ], rounds => 2 },
 	{ kind => 'key_not_unique', create => $full, options => { key => ['v'] }, ways => [ [$ddl] ], rounds => 2 },
 	{   kind => 'key_inexact', lossy => 1,
 		create => "CREATE TABLE %t (id int NOT NULL UNIQUE, v interval PRIMARY KEY); $rows"
 		  . 'ALTER TABLE %t REPLICA IDENTITY FULL',
-		ways => [ [ [ qr/Choose another key/, set_table('{"key": ["id"]}') ] ] ] },
+		ways => [ [$other_key] ] },
 	{   kind => 'partition_not_sent', create => $partitioned, provoke => 'ALTER TABLE %t_1 SET UNLOGGED',
 		ways => [ [$ddl] ] });
 

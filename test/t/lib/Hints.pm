@@ -7,16 +7,17 @@ use warnings;
 
 use Carp qw(croak);
 use Exporter qw(import);
+use HintFaults qw(list_faults);
 use Test::More ();
 use TransactionalKafka;
 
-our @EXPORT_OK = qw(list_statements list_faults follow_hint follow_state_hint follow_warning_hint);
+our @EXPORT_OK = qw(list_statements follow_hint follow_state_hint follow_warning_hint);
 
-# A statement begins with a keyword. DDL lasts to the end of its sentence.
+# A statement begins with a keyword. DDL and a query of a view last to the end of their sentence.
 my $call = qr/[\w.]+(\((?:'[^']*'|[^()']|(?-1))*\))/;
 my $statement = qr/
-	\b(?:CALL|SELECT)\ $call (?:,\ $call)* (?:\ FROM\ $call\ \w+)?
-	| \b(?:ALTER\ (?:TABLE|DATABASE|PUBLICATION|SUBSCRIPTION)|CREATE\ UNIQUE\ INDEX)\ .*?(?=\.(?:\ [A-Z]|$))/x;
+	\b(?:CALL|SELECT)\ $call (?:,\ $call)* (?:\ FROM\ $call\ \w+ | \ FROM\ kafka\.\w+\ WHERE\ (?:'[^']*'|[^'.])*)?
+	| \b(?:ALTER\ (?:TABLE|DATABASE|PUBLICATION|SUBSCRIPTION|USER)|CREATE\ UNIQUE\ INDEX)\ .*?(?=\.(?:\ [A-Z]|$))/x;
 
 sub list_statements
 {
@@ -27,20 +28,9 @@ sub list_statements
 	return @statements;
 }
 
-# Returns what no hint may have, whichever of its statements a test runs.
-sub list_faults
-{
-	my ($hint) = @_;
-	my @faults = map { "incomplete: $_" } grep { /\(\)|\.\.\.|, options\)/ } list_statements($hint);
-
-	push @faults, 'it deletes a topic' if $hint =~ /delete (?:the|its) topic/i;
-	push @faults, 'it deletes keys without saying what is lost' if $hint =~ /delete_stale/ && $hint !~ /only copy/;
-	push @faults, 'it dismisses other kinds too' if $hint =~ /dismiss_warnings\((?:'[^']*'(?:, )?){0,2}\)/;
-	return @faults;
-}
-
 # follow_hint($node, $hint, [steps], database => ...) dies unless each step succeeds. A step is a pattern that chooses
 # one of the hint's statements. Where the hint leaves the work to the user, it is [pattern of these words, SQL or code].
+# If the chosen statement has a <placeholder>, the step is [pattern, reference to its value].
 sub follow_hint
 {
 	my ($node, $hint, $steps, %in) = @_;
@@ -51,9 +41,11 @@ sub follow_hint
 	foreach my $step (@$steps)
 	{
 		my ($words, $work) = ref $step eq 'ARRAY' ? @$step : ();
+		my $value = ref $work eq 'SCALAR' ? $$work : undef;
 
-		($work) = grep { /$step/ } list_statements($hint) unless $words;
+		($work) = grep { $_ =~ ($words // $step) } list_statements($hint) if !$words || defined $value;
 		croak 'the hint lacks ' . ($words // $step) . ": $hint" if !$work || ($words && $hint !~ $words);
+		$work =~ s/<[\w ]+>/$value/ or croak "no placeholder in: $work" if defined $value;
 		if   (ref $work) { $work->() }
 		else             { query($node, $work, %in) }
 	}
@@ -78,8 +70,10 @@ sub follow_warning_hint
 {
 	my ($node, $table, $kind, $steps, %in) = @_;
 	my $shown = qq(SELECT hint FROM kafka.warnings WHERE "table" = '$table'::regclass AND kind = '$kind');
+	my $hint = wait_until { query($node, $shown, %in) } "the warning $kind of $table";
 
-	return follow_hint($node, (wait_until { query($node, $shown, %in) } "the warning $kind of $table"), $steps, %in);
+	croak "more than one remedy in the hint: $hint" if $hint =~ /\bOr\b|[,;] or /;
+	return follow_hint($node, $hint, $steps, %in);
 }
 
 1;

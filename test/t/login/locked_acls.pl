@@ -223,7 +223,7 @@ SELECT kafka.produce('shop.audit', 'last');
 COMMIT;
 SQL
 is_stopped($node, 'shop', 'failed', 'not authorized: .*readonly');
-like(pipeline_field($node, 'shop', 'hint'), qr/undeliverable.*kafka\.skip/, '... at the record, so that it can be skipped');
+like(pipeline_field($node, 'shop', 'reason'), qr/; stopped at /, '... at the record, so that it can be skipped');
 $locked->grant(@topics, 'Create');
 query($node, q(SELECT kafka.alter_pipeline('shop', '{"undeliverable": "dead_letter"}'); CALL kafka.resume('shop')));
 is(query($node, q(SELECT kafka.wait_for(timeout => '5min'))), 't', '... or a dead letter takes its place');

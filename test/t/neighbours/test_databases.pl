@@ -248,7 +248,7 @@ subtest 'pipelines without a worker' => sub {
 	query($node, q(CALL kafka.pause('tdb_broken')), database => 'broken');
 	query($node, 'SELECT pg_drop_replication_slot(slot_name) FROM pg_replication_slots', database => 'broken');
 	fails_with($node, q(CALL kafka.resume('tdb_broken')), qr/slot_lost/, 'a slot is lost', 'broken');
-	fails_with($node, 'INSERT INTO t VALUES (1)', qr/in the state "slot_lost".*HINT:  kafka.accept_position/s,
+	fails_with($node, 'INSERT INTO t VALUES (1)', qr/in the state "slot_lost".*HINT:  SELECT reason, hint FROM kafka.pipelines/s,
 		'produce() names the remedy', 'broken');
 	wait_until { query($node, 'SELECT pid IS NULL FROM kafka.stat_pipelines', database => 'broken') eq 't' }
 	'the end of its worker';

@@ -56,7 +56,7 @@ SELECT kafka.produce('wo_out.t', 'last', key => 'c');
 COMMIT;
 SQL
 is_stopped($node, 'wo_out', 'failed', 'topic "wo_out\.t" has no partition 99');
-like(pipeline_field($node, 'wo_out', 'hint'), qr/undeliverable to dead_letter.*kafka\.resume\('wo_out'\).*kafka\.skip\('wo_out'\)/, '… and all ways out');
+like(pipeline_field($node, 'wo_out', 'hint'), qr/then CALL kafka\.resume\('wo_out'\)\.$/, '… and the remedy');
 $node->psql('postgres', q(CALL kafka.resume('wo_out')));
 is_stopped($node, 'wo_out', 'failed', 'topic "wo_out\.t" has no partition 99');
 skips('wo_out', 'a record of kafka\.produce\(\) for topic "wo_out\.t", key b: change 2 of transaction \d+, at [0-9A-F/]+\nDETAIL:  topic "wo_out\.t" has no partition 99');
@@ -135,7 +135,7 @@ create_topic('wo_loop.dead_letter', { 'cleanup.policy' => 'compact' });
 create_pipeline($node, 'wo_loop', options => { undeliverable => 'dead_letter' });
 query($node, q(SELECT kafka.produce('wo_loop.t', 'nowhere', partition => 99, pipeline => 'wo_loop'); SELECT kafka.produce('wo_loop.t', 'behind', pipeline => 'wo_loop')));
 is_stopped($node, 'wo_loop', 'failed', 'dead letter refused: record refused by Kafka: topic "wo_loop\.dead_letter"');
-like(pipeline_field($node, 'wo_loop', 'hint'), qr/undeliverable to fail; then CALL kafka\.resume\('wo_loop'\)\. CALL kafka\.skip\('wo_loop'\)/, '… and all ways out');
+like(pipeline_field($node, 'wo_loop', 'hint'), qr/without a key, then CALL kafka\.resume\('wo_loop'\)\.$/, '… and the remedy');
 skips('wo_loop', 'a record for topic "wo_loop\.dead_letter", no key: change 1 of transaction');
 holds('wo_loop.t', ['behind'], '… without the record and its letter');
 query($node, q(CALL kafka.drop_pipeline('wo_loop')));

@@ -114,7 +114,7 @@ new_records('outbox.event.order', 1);
 query($node, q(INSERT INTO outbox VALUES ('a0eebc99-9c0b-4ef8-bb6d-6bb9bd380a08', 'or der', '6', 'x', '6'), ('a0eebc99-9c0b-4ef8-bb6d-6bb9bd380a09', 'order', '7', 'x', '7')));
 is_stopped($node, 'shop', 'failed',
 	'aggregatetype "or der" of outbox "public\.outbox", id "a0eebc99-9c0b-4ef8-bb6d-6bb9bd380a08", at .*, makes no topic: the name may contain only');
-like(pipeline_field($node, 'shop', 'hint'), qr/set_table\(\) take the option route back, and CALL kafka\.resume/, '… with a hint');
+like(pipeline_field($node, 'shop', 'hint'), qr/^CALL kafka\.skip\('shop'\) goes on without this event/, '… with a hint');
 records_are('outbox.event.order', \&shown, [], '… nothing of that transaction is there');
 query($node, q(ALTER TABLE outbox REPLICA IDENTITY FULL; SELECT kafka.set_table('shop', 'outbox', '{"route": null, "event_type_header": null}')));
 query($node, q(CALL kafka.resume('shop')));

@@ -75,7 +75,7 @@ my $reason = pipeline_field($node, 'docs', 'reason');
 my ($bytes) = $reason =~ /of (\d+) bytes/;
 cmp_ok($bytes, '>=', $two_megabytes, 'cockroach#65211: … it names table, key, size');
 cmp_ok($bytes, '<', $two_megabytes + 200, '… that of key, value and headers');
-like(pipeline_field($node, 'docs', 'hint'), qr/max\.message\.bytes.*undeliverable.*dead_letter/, '… and the options');
+like(pipeline_field($node, 'docs', 'hint'), qr/max\.message\.bytes.*kafka\.resume/, '… and the remedy');
 unlike(slurp_file($node->logfile, $log), qr/xxxxxxxxxx/, '… without the record');
 is_deeply([ values_of('id', grep { value($_)->{id} > 1 } consume('docs.public.docs')) ], [], '… of its transaction nothing is there');
 

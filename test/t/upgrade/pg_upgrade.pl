@@ -163,7 +163,7 @@ $rehearsal->start;
 is_stopped($rehearsal, 'sold', 'upgraded', 'pg_upgrade has made this server');
 fails_with($rehearsal, q(CALL kafka.skip('sold')), qr/\(upgraded\).*HINT:  CALL kafka\.resume\('sold'\)/s, 'skip() has nothing to skip');
 fails_with($rehearsal, q(SELECT kafka.end_transaction(max(transactional_id), false) FROM kafka.checkpoints WHERE pipeline = 'sold'),
-	qr/may be another instance's.*HINT:  kafka\.resume\(\)/s, "end_transaction() leaves alone what may be the old server's");
+	qr/may be another instance's.*HINT:  CALL kafka\.resume\('sold'\)/s, "end_transaction() leaves alone what may be the old server's");
 wait_for_state($old, $_, 'running') foreach qw(sold chosen);
 resume_stops($rehearsal, 'sold', 'fenced', 'the server from which pg_upgrade has made this one still runs the pipeline');
 $rehearsal->stop;

@@ -123,7 +123,7 @@ is(delete_stale('c.orders'), 'equal: 1 matching, 1 deleted', '... until that tab
 
 query($node, 'DROP TABLE c.orders');
 like(query($node, q(SELECT hint FROM kafka.warnings WHERE kind = 'table_gone')),
-	qr/^The topic may have their only copy, and rows of other tables\. To accept/,
+	qr/^The topic may have the only copy of these rows\. To accept/,
 	'nobody is told to delete the topic of a dropped tenant');
 
 # Only a source could tell whose the old keys are.
@@ -146,7 +146,7 @@ alter(topic_rules => make_rule(key_field => 'tenant'));
 settle($node, $name);
 foreach my $tenant (qw(a b))
 {
-	query($node, find_hinted("$tenant.orders", 'SELECT kafka.set_table'));
+	query($node, find_hinted("$tenant.orders", $_)) foreach 'CALL kafka.repair', 'SELECT kafka.set_table';
 	settle($node, $name);
 	is(warning_kinds($node, "$tenant.orders"), '', "$tenant: the hint's new topic settles the warning");
 }

@@ -98,7 +98,7 @@ CREATE TABLE leaked AS TABLE people;
 DROP TABLE leaked;
 SQL
 my $leak = q(FROM kafka.warnings WHERE kind = 'unmasked_copy');
-my ($dismissal) = query($node, "SELECT hint $leak") =~ /(SELECT kafka.dismiss_warnings\(.*?\))/;
+my ($dismissal) = query($node, "SELECT hint $leak") =~ /(SELECT kafka.dismiss_warnings\(.*public\.leaked.*)\.$/;
 is(query($node, $dismissal), 1, 'the warning of an unmasked copy outlasts it, and its hint still works');
 
 query($node, <<'SQL');

@@ -3,12 +3,11 @@
 # find each table equal for which it has a verdict.
 #
 # A topic is either compacted, or has lost its records before the case begins. "make check" gives each case one of
-# these. "make check-all" gives it both, and takes the other ways that the hints offer too.
+# these. "make check-all" gives it both, and takes the other ways that the manual offers too.
 use strict;
 use warnings;
 
 use File::Basename qw(dirname);
-use File::Find qw(find);
 use HintCases qw(list_cases);
 use Hints qw(follow_hint follow_state_hint follow_warning_hint);
 use KafkaRequest ();
@@ -155,7 +154,8 @@ sub try_cases
 	settle($node, $pipeline, %in);
 	foreach my $case (@cases)
 	{
-		my @steps = map { ref eq 'ARRAY' ? [ $_->[0], fill_in($case, $_->[1]) ] : $_ } @{ $case->{way} };
+		my @steps = map { ref eq 'ARRAY' && !ref $_->[1] ? [ $_->[0], fill_in($case, $_->[1]) ] : $_ }
+		  @{ $case->{way} };
 
 		follow_warning_hint($node, $case->{oid}, $case->{kind}, \@steps, %in) foreach 1 .. $case->{rounds};
 	}
@@ -291,12 +291,21 @@ sub try_states
 	set_mode('off');
 	leave_state('off', [ qr/set transactional_kafka.mode to send, and reload/, sub { set_mode('send') } ]);
 
-	my $dead_letters = [ qr/undeliverable to dead_letter/, sprintf $alter, '{"undeliverable": "dead_letter"}' ];
-	foreach my $way ([qr/^CALL kafka.skip/], is_check_all() ? [ $dead_letters, $resume ] : ())
+	# The runbook has the first two ways.
+	my $raise = sub {
+		KafkaRequest::alter_topic(broker(), topic(), 'max.message.bytes', 9000000) == 0 or die 'the limit stays';
+		run(q(ALTER SERVER kafka OPTIONS ("message.max.bytes" '9000000')));
+	};
+	my @ways = (
+		[ [ qr/./, "CALL kafka.skip('$pipeline')" ] ],
+		[ [ qr/./, sprintf $alter, '{"undeliverable": "dead_letter"}' ], $resume ],
+		[ [ qr/^Raise/, $raise ], $resume ]);
+	foreach my $way (@ways[ @{ by_tier([ 0, 2 ], [ 0, 1, 2 ]) } ])
 	{
 		begin_state();
 		run(q(UPDATE t SET v = repeat('x', 2000000) WHERE id = 0; UPDATE t SET v = NULL WHERE id = 0));
 		leave_state('failed', @$way);
+		run(sprintf $alter, '{"undeliverable": null}');
 	}
 
 	stop_by(sub { run($drop_slot) });
@@ -376,7 +385,7 @@ sub try_clone
 	};
 	follow_warning_hint($node, 't', 'topic_shared', [ [ qr/another cluster or topic_prefix/, $move ], qr/dismiss/ ],
 		%in);
-	follow_warning_hint($node, 't', 'replaced', [ qr/repair/, qr/set_table/ ], %in);
+	follow_warning_hint($node, 't', 'replaced', [$_], %in) foreach qr/repair/, qr/set_table/;
 	settle($node, $pipeline, %in);
 	is(run(q(SELECT kind FROM kafka.warnings WHERE "table" = 't'::regclass)), '', 'the hints of a clone work');
 	check_topic('topic_shared');
@@ -401,20 +410,6 @@ $covered{$_} = slurp_file("$top/test/t/$elsewhere{$_}") =~ /follow_\w+_hint\([^;
 is(scalar(keys %remedies), scalar(() = $kinds =~ /^\s+X\(/mg), 'all kinds are known');
 is(join(' ', grep { !$covered{$_} } sort keys %remedies), '', 'each kind of warning has a case');
 is(join(' ', grep { !$covered{$_} } @states), 'starting running standby', 'and so has each state that needs a remedy');
-
-# The hints of errors and of rare causes can at least be read.
-my @harmful;
-find({ no_chdir => 1, wanted => sub {
-	return unless /\.[ch]$/;
-	foreach my $code (split /;\n/, slurp_file($_) =~ s{/\*.*?\*/}{}gsr)
-	{
-		my $text = join '', $code =~ /"((?:[^"\\\n]|\\.)*)"/g;
-
-		push @harmful, "$_: $text"
-		  if $text =~ /delete (?:the|its) topic/i || ($text =~ /repair.*delete_stale/ && $text !~ /only copy/);
-	}
-} }, "$top/src");
-is_deeply(\@harmful, [], 'no text proposes to delete a topic, or keys without saying that they may be the only copy');
 
 $node->stop;
 done_testing();

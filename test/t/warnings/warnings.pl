@@ -76,8 +76,7 @@ warns('DO $$BEGIN TRUNCATE plain, no_such_table; EXCEPTION WHEN undefined_table 
 # A snapshot brings new values.
 warns('ALTER TABLE plain ADD b int DEFAULT 7', 1, 'plain column_added');
 is(query($node, 'SELECT hint FROM kafka.warnings'),
-	q(CALL kafka.repair('warned', 'public.plain') sends the rows that differ, )
-	  . q(and SELECT kafka.resync('warned', 'public.plain') sends all rows.),
+	q(CALL kafka.repair('warned', 'public.plain') sends the rows that differ.),
 	'the hint says what to do');
 is(query($node, 'SET ROLE stranger; SELECT count(*) FROM kafka.warnings'), 0, 'other roles see nothing');
 fails_with($node, q(SET ROLE stranger; SELECT kafka.dismiss_warnings('warned')), qr/must be owner/,

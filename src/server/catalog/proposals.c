@@ -1,0 +1,144 @@
+/*
+ * proposals.c
+ *	  Writes the statements that hints propose, with all their arguments.
+ *
+ * A new value of an option replaces the whole old one, and a user may follow a hint much later, or after another hint.
+ * So a statement that adds a mask or a pattern reads the others when it runs.  A copy of today's masks would take off
+ * those that were set in between.
+ */
+#include "postgres.h"
+
+#include "utils/builtins.h"
+#include "utils/json.h"
+#include "utils/lsyscache.h"
+
+#include "server/catalog/proposals.h"
+#include "server/table/table_topic.h"
+
+#define NEW_NAME_SUFFIX "-2"
+
+char *
+tk_quote_arguments(const TkDefinition *d, Oid table)
+{
+	return psprintf("%s, %s", quote_literal_cstr(d->name), quote_literal_cstr(tk_qualified_name(table)));
+}
+
+char *
+tk_propose_table_options(const TkDefinition *d, Oid table, const char *options)
+{
+	return psprintf("SELECT kafka.set_table(%s, %s)", tk_quote_arguments(d, table), quote_literal_cstr(options));
+}
+
+char *
+tk_propose_adding(const TkDefinition *d, Oid table, const char *options)
+{
+	if (options == NULL)
+		return psprintf("SELECT kafka.add_table(%s)", tk_quote_arguments(d, table));
+	return psprintf("SELECT kafka.add_table(%s, %s)", tk_quote_arguments(d, table), quote_literal_cstr(options));
+}
+
+char *
+tk_propose_pipeline_options(const TkDefinition *d, const char *options)
+{
+	return psprintf("SELECT kafka.alter_pipeline(%s, %s)", quote_literal_cstr(d->name), quote_literal_cstr(options));
+}
+
+/* Brackets escape most characters, because JSON and SQL would each double a backslash. */
+static char *
+make_pattern(const char *name)
+{
+	StringInfoData pattern;
+
+	initStringInfo(&pattern);
+	for (; *name != '\0'; name++)
+	{
+		if (strchr(".*+?|$(){[", *name) != NULL)
+			appendStringInfo(&pattern, "[%c]", *name);
+		else
+			appendStringInfo(&pattern, "%s%c", *name == '\\' || *name == '^' ? "\\" : "", *name);
+	}
+	return pattern.data;
+}
+
+char *
+tk_propose_pattern(const TkDefinition *d, const char *option, Oid table)
+{
+	char	   *name = psprintf("%s.%s", get_namespace_name(get_rel_namespace(table)), get_rel_name(table));
+	StringInfoData json;
+
+	initStringInfo(&json);
+	escape_json(&json, make_pattern(name));
+	return psprintf("SELECT kafka.alter_pipeline(pipeline, jsonb_build_object('%s', "
+					"coalesce(options -> '%s', '[]') || %s)) FROM kafka.pipelines WHERE pipeline = %s",
+					option, option, quote_literal_cstr(json.data), quote_literal_cstr(d->name));
+}
+
+char *
+tk_format_omission(const List *columns)
+{
+	StringInfoData json;
+	const ListCell *lc;
+
+	initStringInfo(&json);
+	appendStringInfoChar(&json, '{');
+	foreach(lc, columns)
+	{
+		escape_json(&json, (const char *) lfirst(lc));
+		appendStringInfo(&json, ": \"omit\"%s", lnext(columns, lc) != NULL ? ", " : "");
+	}
+	appendStringInfoChar(&json, '}');
+	return json.data;
+}
+
+/* With the view in a FROM clause of its own, the statement would do nothing for a table that isn't sent yet. */
+char *
+tk_propose_omission(const TkDefinition *d, Oid table, const List *columns, const char *replaced)
+{
+	return psprintf("SELECT kafka.set_table(%s, jsonb_build_object(%s'mask', coalesce((SELECT mask "
+					"FROM kafka.pipeline_tables WHERE pipeline = %s AND \"table\" = %s::regclass), '{}') || %s))",
+					tk_quote_arguments(d, table), replaced != NULL ? psprintf("'%s', NULL, ", replaced) : "",
+					quote_literal_cstr(d->name), quote_literal_cstr(tk_qualified_name(table)),
+					quote_literal_cstr(tk_format_omission(columns)));
+}
+
+/* The option topic turns off the rules, and with them the key_field.  So tenants must not move to the same topic. */
+static const char *
+name_own_topic(const TkDefinition *d, Oid table)
+{
+	const TkTopicName *names = tk_names_of_table(d, table, tk_load_table_entry(d, table));
+	TkDefinition without = *d;
+
+	if (names->key_tag.field == NULL)
+		return names->topic;
+	without.routing.naming.rules = NIL;
+	return tk_topic_of_table(&without, table, NULL);
+}
+
+char *
+tk_propose_new_topic(const TkDefinition *d, Oid table)
+{
+	char	   *options = psprintf("{\"topic\": \"%.*s" NEW_NAME_SUFFIX "\"}",
+								   TK_TOPIC_MAX - (int) strlen(NEW_NAME_SUFFIX), name_own_topic(d, table));
+
+	return psprintf("%s, kafka.resync(%s)", tk_propose_table_options(d, table, options), tk_quote_arguments(d, table));
+}
+
+/* A topic that stays would have records of both formats, and a schema registry refuses the second kind of schema. */
+char *
+tk_propose_new_format(const TkDefinition *d, const char *format)
+{
+	char	   *options = psprintf("{\"format\": \"%s\", \"topic_prefix\": \"%s" NEW_NAME_SUFFIX "\"}", format,
+								   d->routing.naming.prefix);
+	ListCell   *lc;
+
+	if (d->routing.naming.rules != NIL)
+		return NULL;
+	foreach(lc, tk_table_entries(d))
+	{
+		const TkTableEntry *entry = (const TkTableEntry *) lfirst(lc);
+
+		if (!entry->removed && (entry->outbox || tk_given_topic(entry) != NULL))
+			return NULL;
+	}
+	return psprintf("%s, kafka.resync(%s)", tk_propose_pipeline_options(d, options), quote_literal_cstr(d->name));
+}

@@ -1,0 +1,39 @@
+/*
+ * proposals.h
+ *	  Writes the statements that hints propose, with all their arguments.
+ *
+ * A value that only the user knows stands in angle brackets, as in {"key": ["<column>"]}.  No result ends with a period.
+ */
+#ifndef TK_PROPOSALS_H
+#define TK_PROPOSALS_H
+
+#include "postgres.h"
+
+#include "server/catalog/catalog.h"
+
+#define TK_OTHER_KEY "{\"key\": [\"<column>\"]}"
+
+/* Returns the first arguments of a call for this table, such as 'shop', 'public.orders'. */
+extern char *tk_quote_arguments(const TkDefinition *d, Oid table);
+
+/* These call set_table(), add_table() and alter_pipeline().  options: a JSON object; add_table() also takes NULL. */
+extern char *tk_propose_table_options(const TkDefinition *d, Oid table, const char *options);
+extern char *tk_propose_adding(const TkDefinition *d, Oid table, const char *options);
+extern char *tk_propose_pipeline_options(const TkDefinition *d, const char *options);
+
+/* Adds the table's name to the patterns of the pipeline's option include or exclude. */
+extern char *tk_propose_pattern(const TkDefinition *d, const char *option, Oid table);
+
+/* Returns a value for the option mask that omits these columns. */
+extern char *tk_format_omission(const List *columns);
+
+/* Adds that to the table's masks.  replaced: an option that the same call resets, or NULL. */
+extern char *tk_propose_omission(const TkDefinition *d, Oid table, const List *columns, const char *replaced);
+
+/* Gives the table another topic, and sends its rows there.  This reads the table's options. */
+extern char *tk_propose_new_topic(const TkDefinition *d, Oid table);
+
+/* The same for all tables, in another format.  Returns NULL if rules or options keep a table in its topic. */
+extern char *tk_propose_new_format(const TkDefinition *d, const char *format);
+
+#endif							/* TK_PROPOSALS_H */

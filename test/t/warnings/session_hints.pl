@@ -1,0 +1,131 @@
+# The statements in the hints of errors and WARNINGs run as they stand, keep the other options, and lead all the way.
+use strict;
+use warnings;
+
+use Hints qw(follow_hint follow_state_hint follow_warning_hint);
+use Manual qw(read_section);
+use RecordBytes qw(read_bytes);
+use SchemaRegistry;
+use Test::More;
+use TransactionalKafka;
+
+my $registry = SchemaRegistry->new(compatibility => 'BACKWARD');
+my $node = new_node('main', 'client_min_messages = warning');
+
+create_server($node, options => { 'schema.registry.url' => $registry->url });
+
+# Returns the hints that the statements give, whether or not they fail.
+sub hints_of
+{
+	my ($sql) = @_;
+
+	$node->psql('postgres', $sql, stderr => \my $messages);
+	return $messages =~ /^HINT:  (.*)/mg;
+}
+
+sub masks_of { return query($node, qq(SELECT mask FROM kafka.pipeline_tables WHERE "table" = '$_[0]'::regclass)); }
+
+sub last_row
+{
+	my ($pipeline, $table) = @_;
+
+	settle($node, $pipeline);
+	return value((consume("$pipeline.public.$table"))[-1])->{after};
+}
+
+sub list_kinds { return query($node, "SELECT kind FROM kafka.warnings WHERE pipeline = '$_[0]' ORDER BY 1"); }
+
+create_pipeline($node, 'said', options => { include => 'public[.]in_.*', expect => 'public[.]pay.*',
+	topic_partitions => 1 });
+
+SKIP:
+{
+	skip 'column lists need PostgreSQL 15', 2 if $node->pg_version < 15;
+	query($node, <<'SQL');
+CREATE TABLE listed (id int PRIMARY KEY, name text, seen int, twice int GENERATED ALWAYS AS (2 * id) STORED);
+SELECT kafka.add_table('said', 'listed', '{"columns": {"except": ["seen"]}, "mask": {"name": {"truncate": 1}}}');
+INSERT INTO listed VALUES (1, 'ab', 0);
+SQL
+	follow_hint($node, hints_of('ALTER TABLE listed REPLICA IDENTITY FULL'), [qr/omit/]);
+	query($node, q(UPDATE listed SET name = 'cd', seen = 1));
+	is_deeply(last_row('said', 'listed'), { id => 1, name => 'c' }, 'after FULL, updates work and hide what they hid');
+	like((hints_of(q(SELECT kafka.set_table('said', 'listed', '{"columns": ["id", "name"]}'))))[0],
+		qr/"mask": \{"seen": "omit"/, 'the error for a column list names the mask too');
+	query($node, q(SELECT kafka.remove_table('said', 'listed')));
+}
+
+query($node, <<'SQL');
+CREATE TABLE in_people (id int PRIMARY KEY, mail text, phone text);
+SELECT kafka.set_table('said', 'in_people', '{"mask": {"mail": "omit", "phone": "omit"}}');
+SQL
+follow_hint($node, $_, [qr/set_table/]) foreach hints_of('CREATE TABLE in_copy (LIKE in_people INCLUDING ALL)');
+is(masks_of('in_copy'), masks_of('in_people'), 'the hint for a second copied column keeps the mask of the first');
+query($node, 'CREATE TABLE in_later (LIKE in_people INCLUDING ALL)');
+follow_warning_hint($node, 'in_later', 'unmasked_copy', [ qr/set_table/, qr/dismiss/ ]);
+is(masks_of('in_later'), masks_of('in_people'), '... and that of the stored warning hides both');
+query($node, q(SELECT kafka.dismiss_warnings('said')));
+
+my $hash = q(SELECT kafka.set_table('said', 'in_copy', '{"mask": {"mail": "hash"}}'));
+query($node, 'CREATE USER MAPPING FOR PUBLIC SERVER kafka');
+follow_hint($node, hints_of($hash), [ [ qr/FOR PUBLIC/, \('0123456789abcdef' x 4) ] ]);
+query($node, $hash);
+is(masks_of('in_copy'), '{"mail": "hash"}', 'the secret goes into the user mapping that the pipeline uses');
+
+query($node, 'CREATE TABLE in_keyless (id int NOT NULL UNIQUE); INSERT INTO in_keyless VALUES (1)');
+follow_warning_hint($node, 'in_keyless', 'not_sent', [qr/set_replica_identity/]);
+is_deeply([ last_row('said', 'in_keyless'), list_kinds('said') ], [ { id => 1 }, '' ], 'a table without a key joins');
+
+my $sent = q(SELECT "table" FROM kafka.pipeline_tables WHERE "table"::text ~ 'pay|in_a' ORDER BY "table"::text);
+query($node, 'CREATE TABLE pay_1 (id int PRIMARY KEY); CREATE TABLE pay_2 (LIKE pay_1 INCLUDING ALL)');
+follow_warning_hint($node, $_, 'not_sent', [ qr/alter_pipeline/, [ qr/set_table/, \'{}' ] ]) foreach qw(pay_1 pay_2);
+is(query($node, $sent), "pay_1\npay_2", 'the hint for a second expected table keeps the pattern of the first');
+
+query($node, 'CREATE TABLE in_ab (id int PRIMARY KEY); CREATE TABLE "in_a.\^[\'" (id int PRIMARY KEY)');
+follow_hint($node, hints_of(q(SELECT kafka.remove_table('said', '"in_a.\^[''"'))), [qr/exclude/]);
+is(query($node, $sent), "in_ab\npay_1\npay_2", 'a pattern for exclude matches its table, and no other');
+
+query($node, <<'SQL');
+CREATE TABLE swapped (id int PRIMARY KEY, secret text);
+SELECT kafka.add_table('said', 'swapped', '{"mask": {"secret": "omit"}}');
+SQL
+query($node, 'DROP TABLE swapped; CREATE TABLE swapped (id int PRIMARY KEY, secret text)');
+follow_warning_hint($node, 'swapped', 'not_sent', [qr/add_table/]);
+is(masks_of('swapped'), '{"secret": "omit"}', 'a successor gets the options of its predecessor');
+
+query($node, <<'SQL');
+CREATE TABLE events (id int PRIMARY KEY, aggregatetype text, aggregateid text, payload jsonb);
+SELECT kafka.add_table('said', 'events', '{"route": "outbox"}');
+SQL
+settle($node, 'said');
+query($node, q(INSERT INTO events VALUES (1, 'no topic', 'a', '1'), (2, 'said', 'b', '2')));
+follow_state_hint($node, 'said', 'failed', [qr/skip/]);
+is(join(' ', map { $_->{key} } consume('outbox.event.said')), 'b', 'only the event without a topic is left out');
+
+#
+# A registry refuses another format or type for a topic that it knows.
+#
+query($node, <<'SQL');
+CREATE TABLE grids (id int PRIMARY KEY, grid int[][]); INSERT INTO grids VALUES (1, '{{1,2},{3,4}}');
+CREATE TABLE retyped (id int PRIMARY KEY, n int); INSERT INTO retyped VALUES (1, 1);
+SQL
+create_pipeline($node, "said_$_", tables => [$_], options => { format => 'avro', topic_partitions => 1 })
+  foreach qw(grids retyped);
+follow_warning_hint($node, 'grids', 'value_nulled', [qr/alter_pipeline/]);
+settle($node, 'said_grids');
+is_deeply([ map { value($_)->{after}{grid} } consume('said_grids-2.public.grids') ], [ [ [ 1, 2 ], [ 3, 4 ] ] ],
+	'an array that Avro has no form for reaches the new topic');
+is(state($node, 'said_grids') . list_kinds('said_grids'), 'running', '... and no warning is left');
+
+create_pipeline($node, 'said_manual', tables => ['grids'], options => { format => 'avro', topic_partitions => 1 });
+query($node, (read_section('repair', 'Change the format') =~ /```sql\n(.*?)```/s)[0] =~ s/shop/said_manual/gr);
+settle($node, 'said_manual');
+like((read_bytes('said_manual2.public.grids'))[0]{value}, qr/\Q[[1,2],[3,4]]/, '... also in the format of the manual');
+is(state($node, 'said_manual') . list_kinds('said_manual'), 'running', '... which the registry accepts');
+
+follow_hint($node, (hints_of('ALTER TABLE retyped ALTER n TYPE text'))[0], [qr/set_table/]);
+settle($node, 'said_retyped');
+is(scalar(read_bytes('said_retyped.public.retyped-2')), 1, 'so does a column with an incompatible type');
+is(state($node, 'said_retyped') . list_kinds('said_retyped'), 'running', '... without a warning');
+
+$node->stop;
+done_testing();
