@@ -27,11 +27,12 @@
 
 #include "emit/skips.h"
 #include "emit/tag_holders.h"
+#include "emit/topic_batches.h"
 #include "emit/topics.h"
 #include "emit/warn.h"
 #include "kafka/client/progress_topic.h"
 #include "kafka/wire/kafka_survey.h"
-#include "protocol/control.h"
+#include "protocol/outside.h"
 #include "protocol/patience.h"
 #include "protocol/pipeline.h"
 #include "protocol/task.h"
@@ -43,6 +44,7 @@
 #include "server/runtime/process.h"
 #include "server/runtime/registry.h"
 #include "server/runtime/shared_topics.h"
+#include "server/runtime/state_hints.h"
 #include "server/table/leaves.h"
 #include "sql/produce/allowed.h"
 
@@ -68,8 +70,17 @@
 #define LIMITS_PATIENCE_US INT64CONST(10000000)
 #define LIMITS_AT_A_TIME 200
 
+/*
+ * For fewer topics a batch isn't worth its own connection.  A batch has at most so many partitions, or else one topic,
+ * because a broker answers slowly while it creates them.
+ */
+#define BATCH_MIN_TOPICS 8
+#define BATCH_MAX_PARTITIONS 300
+
 /* Headers and varints of a record are counted only if its key and value come so close to the limit. */
 #define MARGIN 2048
+
+#define CREATE_HINT "Create the topic, then CALL kafka.resume()."
 
 /* A topic that kafka.set_table() or a shared rule has given to tables */
 typedef struct ChosenTopic
@@ -291,8 +302,7 @@ ensure_topic(const TkChangeId *id, const char *topic, TkTopicSpec *spec, int exp
 		if (denied != NULL)
 			return psprintf("topic \"%s\" does not exist and create_topics is false", topic);
 		tk_stop_sticky(TK_STATE_FAILED,
-					   "Create the topic, or set the option create_topics to true; then CALL kafka.resume().",
-					   "topic \"%s\" does not exist and create_topics is false", topic);
+					   CREATE_HINT, "topic \"%s\" does not exist and create_topics is false", topic);
 	}
 	snprintf(doing, sizeof(doing), "creating topic \"%s\"", topic);
 	return create_topic(topic, spec, doing, &error) ? NULL : describe_refusal(doing, &error, denied);
@@ -452,11 +462,33 @@ configs_of_topic(const char *topic)
 	return configs;
 }
 
+static TkTopicSpec
+make_spec(const char *topic)
+{
+	TkTopicSpec spec = {0};
+
+	spec.partitions = tk_pipeline->options->topic_partitions;
+	if (tk_pipeline->watermark_topic != NULL && strcmp(topic, tk_pipeline->watermark_topic) == 0)
+		spec.partitions = 1;
+	spec.replication_factor = tk_pipeline->options->topic_replication_factor;
+	spec.nconfigs = tk_pipeline->options->ntopic_configs;
+	spec.configs = configs_of_topic(topic);
+	return spec;
+}
+
+static void
+note_existence(TkTopicRoute *route)
+{
+	route->exists = true;
+	tk_forget_offsets(route->to.topic);
+	tk_note_own_topic(tk_pipeline->entry, tk_pipeline->conf, route->to.topic);
+}
+
 /* Makes sure that the route's topic exists.  forgiving: the route notes why it can't be used, for a while. */
 static void
 ensure_route(const TkChangeId *id, TkTopicRoute *route, bool forgiving)
 {
-	TkTopicSpec spec = {0};
+	TkTopicSpec spec;
 	bool		expected;
 
 	if (route->exists || (forgiving && route->problem != NULL && answer_holds(id, &route->problem_asked)))
@@ -465,19 +497,12 @@ ensure_route(const TkChangeId *id, TkTopicRoute *route, bool forgiving)
 	/* A topic's absence is doubted when it is news, and would make dead letters. */
 	expected = route->problem == NULL && !tk_pipeline->options->create_topics && tk_wants_dead_letters();
 	note_asking(&route->problem_asked);
-	spec.partitions = tk_pipeline->options->topic_partitions;
-	if (tk_pipeline->watermark_topic != NULL && strcmp(route->to.topic, tk_pipeline->watermark_topic) == 0)
-		spec.partitions = 1;
-	spec.replication_factor = tk_pipeline->options->topic_replication_factor;
-	spec.nconfigs = tk_pipeline->options->ntopic_configs;
-	spec.configs = configs_of_topic(route->to.topic);
+	spec = make_spec(route->to.topic);
 	note_problem(route, ensure_topic(id, route->to.topic, &spec, expected ? 1 : 0, forgiving ? &route->denied : NULL,
 									 &route->to.partitions));
 	if (route->problem != NULL)
 		return;
-	route->exists = true;
-	tk_forget_offsets(route->to.topic);
-	tk_note_own_topic(tk_pipeline->entry, tk_pipeline->conf, route->to.topic);
+	note_existence(route);
 	if (!started)
 		return;
 	ask_limits(&route, 1);
@@ -730,15 +755,22 @@ hand_over(TkTopicRoute *route, Oid relid, const char *schema, const char *table)
 	route->table_name = name;
 }
 
+/* table: its qualified name, in UTF-8 like all texts of a stop */
+static const char *
+propose_other_topic(const char *table)
+{
+	return psprintf("Give the table another topic: SELECT kafka.set_table(%s, %s, '{\"topic\": \"<topic>\"}'). "
+					"Then CALL kafka.resume().", quote_literal_cstr(tk_pipeline->name), quote_literal_cstr(table));
+}
+
 /* Gives the table its topic; or returns NULL, and *trouble says why. */
 static TkTopicRoute *
-claim(Oid relid, const char *schema, const char *table, TkTableTrouble *trouble)
+try_to_claim(Oid relid, const char *schema, const char *table, TkTableTrouble *trouble)
 {
 	TkTopicName name;
 	TkTopicRoute *route;
 	Oid			rival;
 
-	trouble->hint = "Give the table another topic with kafka.set_table(), then CALL kafka.resume().";
 	trouble->reason = tk_table_topic(relid, schema, table, &name);
 	if (trouble->reason != NULL)
 		return NULL;
@@ -757,19 +789,26 @@ claim(Oid relid, const char *schema, const char *table, TkTableTrouble *trouble)
 		trouble->reason = psprintf("tables %s and \"%s.%s\" would share the topic \"%s\"%s",
 								   tk_to_utf8(tk_qualified_name(rival)), schema, table, route->to.topic,
 								   name.key_tag.field != NULL ? " without different values in a key_field" : "");
-		trouble->hint = "Give one of them a topic of its own with kafka.set_table(), then CALL kafka.resume().";
 		return NULL;
 	}
 	trouble->reason = spelling_problem(route, name.topic);
 	if (trouble->reason != NULL)
-	{
-		trouble->hint = "Give one table another topic with kafka.set_table(), then CALL kafka.resume().";
 		return NULL;
-	}
 	if (!name.chosen)
 		hand_over(route, relid, schema, table);
 	else if (given_topic(relid) == NULL)
 		note_chosen_topic(name.topic, relid);
+	return route;
+}
+
+/* The same with a hint. */
+static TkTopicRoute *
+claim(Oid relid, const char *schema, const char *table, TkTableTrouble *trouble)
+{
+	TkTopicRoute *route = try_to_claim(relid, schema, table, trouble);
+
+	if (route == NULL)
+		trouble->hint = propose_other_topic(quote_qualified_identifier(schema, table));
 	return route;
 }
 
@@ -779,8 +818,7 @@ ensure_table_route(const TkChangeId *id, TkTopicRoute *route, TkTableTrouble *tr
 {
 	ensure_route(id, route, true);
 	trouble->reason = route->problem;
-	trouble->hint = route->denied ? "Grant it in Kafka's ACLs, then CALL kafka.resume()." :
-		"Create the topic, or give the table another one with kafka.set_table(); then CALL kafka.resume().";
+	trouble->hint = route->denied ? "Grant it in Kafka's ACLs, then CALL kafka.resume()." : CREATE_HINT;
 	return route->problem == NULL;
 }
 
@@ -828,7 +866,7 @@ tk_outbox_route(const TkChangeId *id, Oid relid, const char *topic, const char *
 	rival = rival_of(relid, route, true);
 	if (OidIsValid(rival))
 	{
-		*stop_hint = "Give the table another topic with kafka.set_table(), then CALL kafka.resume().";
+		*stop_hint = propose_other_topic(tk_to_utf8(tk_qualified_name(rival)));
 		*problem = psprintf("table %s and outbox %s would share the topic \"%s\"", tk_to_utf8(tk_qualified_name(rival)),
 							tk_to_utf8(tk_qualified_name(relid)), topic);
 		return NULL;
@@ -851,7 +889,65 @@ judge_trouble(const TkTableName *table, const TkTableTrouble *trouble)
 	ereport(WARNING,
 			(errmsg("pipeline \"%s\" has no topic for table %s: %s", NameStr(tk_pipeline->entry->name), table->qualified,
 					tk_shown(trouble->reason)),
-			 errhint("%s", trouble->hint)));
+			 errhint("%s", tk_complete_hint(tk_shown(trouble->hint), tk_pipeline->name))));
+}
+
+/* Asks about the next routes from "first" on together.  Returns the index after the last of them. */
+static int
+ensure_route_batch(TkRpc *rpc, const List *theirs, int first)
+{
+	int			partitions = Max(tk_pipeline->options->topic_partitions, 1);
+	int			most = Max(Min(BATCH_MAX_PARTITIONS / partitions, TK_TOPIC_BATCH_MAX), 1);
+	TkWantedTopic topics[TK_TOPIC_BATCH_MAX] = {0};
+	List	   *batch = NIL;
+	int			next = first;
+	ListCell   *lc;
+
+	for (; next < list_length(theirs) && list_length(batch) < most; next++)
+	{
+		TkTopicRoute *route = list_nth(theirs, next);
+
+		if (route == NULL || route->exists || route->problem != NULL || list_member_ptr(batch, route))
+			continue;
+		topics[list_length(batch)].name = route->to.topic;
+		topics[list_length(batch)].spec = make_spec(route->to.topic);
+		batch = lappend(batch, route);
+	}
+	if (batch != NIL)
+		tk_ensure_topic_batch(rpc, topics, list_length(batch), !tk_wants_dead_letters());
+	foreach(lc, batch)
+	{
+		TkTopicRoute *route = lfirst(lc);
+
+		if (!topics[foreach_current_index(lc)].ready)
+			continue;
+		route->to.partitions = topics[foreach_current_index(lc)].partitions;
+		note_existence(route);
+	}
+	list_free(batch);
+	return next;
+}
+
+/* theirs: the route of each table, or NULL.  With Kerberos we have no connections of our own, and so no batches. */
+static void
+ensure_routes(const List *tables, const List *theirs)
+{
+	TkKafkaError error;
+	TkRpc	   *rpc = hash_get_num_entries(routes) >= BATCH_MIN_TOPICS ? tk_rpc_create(tk_pipeline->conf, &error) : NULL;
+	int			next_batch = 0;
+	TkTableTrouble trouble;
+
+	for (int i = 0; i < list_length(theirs); i++)
+	{
+		TkTopicRoute *route = list_nth(theirs, i);
+
+		if (rpc != NULL && i == next_batch)
+			next_batch = ensure_route_batch(rpc, theirs, i);
+		if (route != NULL && !ensure_table_route(NULL, route, &trouble))
+			judge_trouble(list_nth(tables, i), &trouble);
+	}
+	if (rpc != NULL)
+		tk_rpc_destroy(rpc);
 }
 
 void
@@ -860,7 +956,6 @@ tk_ensure_table_topics(void)
 	List	   *tables;
 	List	   *theirs = NIL;
 	ListCell   *lc;
-	ListCell   *lc2;
 	TkTableTrouble trouble;
 
 	/* Each table claims its topic before the first one is created.  The older table has the older right. */
@@ -880,16 +975,13 @@ tk_ensure_table_topics(void)
 				judge_trouble(table, &trouble);
 		}
 		theirs = lappend(theirs, route);
+		tk_count_step();
 	}
 	claimed_until = tk_flush_position(NULL);
 	tk_transaction_commit();
 	MemoryContextSwitchTo(tk_pipeline->context);
 
-	forboth(lc, tables, lc2, theirs)
-	{
-		if (lfirst(lc2) != NULL && !ensure_table_route(NULL, (TkTopicRoute *) lfirst(lc2), &trouble))
-			judge_trouble((TkTableName *) lfirst(lc), &trouble);
-	}
+	ensure_routes(tables, theirs);
 	ask_all_limits();
 	list_free(theirs);
 	list_free_deep(tables);
@@ -935,8 +1027,7 @@ tk_ensure_progress_topic(void)
 		tk_stop_sticky(TK_STATE_FAILED,
 					   p->remembered.started ?
 					   "If nothing else uses that topic, delete it and CALL kafka.accept_position()." :
-					   "Drop the pipeline and create it with another progress_topic. "
-					   "Or, if nothing else uses that topic, delete it and CALL kafka.resume().",
+					   "If nothing else uses that topic, delete it and CALL kafka.resume().",
 					   "progress topic \"%s\" has %d partitions instead of 1", p->progress_topic, partitions);
 
 	deadline = tk_now_us() + POLICY_PATIENCE_US;

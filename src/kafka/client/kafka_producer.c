@@ -1776,57 +1776,108 @@ admin_failed(TkProducer *p, int code, const char *text, const char *needs, const
 	return tk_fail(error, TK_KAFKA_RETRY, cause, code, "%s: %s", what, text);
 }
 
+#define NEEDS_CREATE " (needs the ACL Create on the topic)"
+
+/* Notes which topics exist now.  The results have no documented order. */
+static TkKafkaStatus
+read_creations(TkProducer *p, rd_kafka_event_t *event, TkNewTopic *topics, int n, TkKafkaError *error)
+{
+	const rd_kafka_CreateTopics_result_t *result = rd_kafka_event_CreateTopics_result(event);
+	size_t		nresults = 0;
+	const rd_kafka_topic_result_t **results = result ? rd_kafka_CreateTopics_result_topics(result, &nresults) : NULL;
+	TkKafkaStatus status = tk_ok(error);
+
+	for (int i = 0; i < n; i++)
+	{
+		int			code = RD_KAFKA_RESP_ERR__BAD_MSG;
+		const char *text = NULL;
+		char		what[300];
+
+		for (size_t j = 0; j < nresults; j++)
+		{
+			if (strcmp(rd_kafka_topic_result_name(results[j]), topics[i].name) != 0)
+				continue;
+			code = rd_kafka_topic_result_error(results[j]);
+			text = rd_kafka_topic_result_error_string(results[j]);
+		}
+		topics[i].exists = code == 0 || code == RD_KAFKA_RESP_ERR_TOPIC_ALREADY_EXISTS;
+		if (topics[i].exists || status != TK_KAFKA_OK)
+			continue;
+		snprintf(what, sizeof(what), "creating topic \"%s\"", topics[i].name);
+		status = admin_failed(p, code, text ? text : rd_kafka_err2str(code), NEEDS_CREATE, what, error);
+	}
+	return status;
+}
+
+static TkKafkaStatus
+create_topics(TkProducer *p, TkNewTopic *topics, int n, const char *what, const TkDeadline *deadline, TkKafkaError *error)
+{
+	rd_kafka_NewTopic_t **requests = calloc((size_t) n + 1, sizeof(*requests));
+	char		why[300] = "";
+	TkKafkaStatus status;
+	int			made;
+
+	if (requests == NULL)
+		return tk_fail(error, TK_KAFKA_FATAL, TK_CAUSE_OUT_OF_MEMORY, 0, "out of memory");
+	for (made = 0; made < n; made++)
+	{
+		const TkTopicSpec *spec = topics[made].spec;
+
+		requests[made] = rd_kafka_NewTopic_new(topics[made].name, spec->partitions, spec->replication_factor, why, sizeof(why));
+		if (requests[made] == NULL)
+			break;
+		for (int i = 0; i < spec->nconfigs; i++)
+			rd_kafka_NewTopic_set_config(requests[made], spec->configs[i].name, spec->configs[i].value);
+	}
+	if (made < n)
+		status = tk_fail(error, TK_KAFKA_FATAL, TK_CAUSE_CONFIGURATION, RD_KAFKA_RESP_ERR__INVALID_ARG, "%s: %s", what, why);
+	else
+	{
+		rd_kafka_queue_t *queue = rd_kafka_queue_new(p->client.rk);
+		rd_kafka_AdminOptions_t *options = admin_options(p, RD_KAFKA_ADMIN_OP_CREATETOPICS, deadline);
+		rd_kafka_event_t *event;
+
+		rd_kafka_CreateTopics(p->client.rk, requests, (size_t) n, options, queue);
+		event = admin_answer(p, queue, deadline);
+		if (event == NULL)
+			status = tk_gave_up(&p->client, deadline, what, error);
+		else if (rd_kafka_event_error(event))
+			status = admin_failed(p, rd_kafka_event_error(event), rd_kafka_event_error_string(event), NEEDS_CREATE, what, error);
+		else
+			status = read_creations(p, event, topics, n, error);
+		if (event)
+			rd_kafka_event_destroy(event);
+		if (options)
+			rd_kafka_AdminOptions_destroy(options);
+		rd_kafka_queue_destroy(queue);
+	}
+	rd_kafka_NewTopic_destroy_array(requests, (size_t) made);
+	free(requests);
+	return status;
+}
+
+TkKafkaStatus
+tk_topics_create(TkProducer *p, TkNewTopic *topics, int n, const TkKafkaWait *wait, TkKafkaError *error)
+{
+	TkDeadline	deadline = tk_deadline(wait);
+
+	return create_topics(p, topics, n, "creating topics", &deadline, error);
+}
+
 TkKafkaStatus
 tk_topic_create(TkProducer *p, const char *name, const TkTopicSpec *spec, const TkKafkaWait *wait,
 				TkKafkaError *error)
 {
 	TkDeadline	deadline = tk_deadline(wait);
 	TkProducerTopic *topic = tk_producer_topic(p, name, error);
-	const char *needs = " (needs the ACL Create on the topic)";
+	TkNewTopic	request = {name, spec, false};
 	char		what[300];
-	char		why[300] = "";
-	rd_kafka_NewTopic_t *request;
-	rd_kafka_AdminOptions_t *options;
-	rd_kafka_queue_t *queue;
-	rd_kafka_event_t *event;
-	TkKafkaStatus status = TK_KAFKA_OK;
-	int			i;
+	TkKafkaStatus status;
 
 	if (topic == NULL)
 		return TK_KAFKA_FATAL;
 	snprintf(what, sizeof(what), "creating topic \"%s\"", name);
-	request = rd_kafka_NewTopic_new(name, spec->partitions, spec->replication_factor, why, sizeof(why));
-	if (request == NULL)
-		return tk_fail(error, TK_KAFKA_FATAL, TK_CAUSE_CONFIGURATION, RD_KAFKA_RESP_ERR__INVALID_ARG, "%s: %s",
-					   what, why);
-	for (i = 0; i < spec->nconfigs; i++)
-		rd_kafka_NewTopic_set_config(request, spec->configs[i].name, spec->configs[i].value);
-
-	queue = rd_kafka_queue_new(p->client.rk);
-	options = admin_options(p, RD_KAFKA_ADMIN_OP_CREATETOPICS, &deadline);
-	rd_kafka_CreateTopics(p->client.rk, &request, 1, options, queue);
-	event = admin_answer(p, queue, &deadline);
-	if (event == NULL)
-		status = tk_gave_up(&p->client, &deadline, what, error);
-	else if (rd_kafka_event_error(event))
-		status = admin_failed(p, rd_kafka_event_error(event), rd_kafka_event_error_string(event), needs, what, error);
-	else
-	{
-		const rd_kafka_CreateTopics_result_t *result = rd_kafka_event_CreateTopics_result(event);
-		size_t		n = 0;
-		const rd_kafka_topic_result_t **topics = result ? rd_kafka_CreateTopics_result_topics(result, &n) : NULL;
-		int			code = n == 1 ? rd_kafka_topic_result_error(topics[0]) : RD_KAFKA_RESP_ERR__BAD_MSG;
-		const char *text = n == 1 ? rd_kafka_topic_result_error_string(topics[0]) : NULL;
-
-		if (code != 0 && code != RD_KAFKA_RESP_ERR_TOPIC_ALREADY_EXISTS)
-			status = admin_failed(p, code, text ? text : rd_kafka_err2str(code), needs, what, error);
-	}
-	if (event)
-		rd_kafka_event_destroy(event);
-	if (options)
-		rd_kafka_AdminOptions_destroy(options);
-	rd_kafka_NewTopic_destroy(request);
-	rd_kafka_queue_destroy(queue);
+	status = create_topics(p, &request, 1, what, &deadline, error);
 
 	/* The brokers learn of a new topic one after the other, and its leaders are elected a moment later. */
 	while (status == TK_KAFKA_OK)

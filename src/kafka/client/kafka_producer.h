@@ -229,6 +229,17 @@ extern TkKafkaStatus tk_topic_describe(TkProducer *p, const char *topic, const T
 extern TkKafkaStatus tk_topic_create(TkProducer *p, const char *topic, const TkTopicSpec *spec,
 									 const TkKafkaWait *wait, TkKafkaError *error);
 
+typedef struct TkNewTopic
+{
+	const char *name;			/* these two are the caller's */
+	const TkTopicSpec *spec;
+	bool		exists;			/* the cluster has created it, now or earlier */
+} TkNewTopic;
+
+/* Creates topics in one request, and doesn't wait for their leaders.  The result is that of the first failure. */
+extern TkKafkaStatus tk_topics_create(TkProducer *p, TkNewTopic *topics, int n, const TkKafkaWait *wait,
+									  TkKafkaError *error);
+
 /* What a topic accepts */
 typedef struct TkTopicLimits
 {

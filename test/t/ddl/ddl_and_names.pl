@@ -441,7 +441,7 @@ query($node, 'INSERT INTO shop.other VALUES (2); INSERT INTO shop."a b" VALUES (
 all_sent($node, 'everything');
 query($node, 'INSERT INTO shop.a_b VALUES (1); INSERT INTO shop.other VALUES (3)');
 is_stopped($node, 'everything', 'failed', 'tables shop\."a b" and "shop\.a_b" would share the topic "everything\.shop\.a_b"');
-like(pipeline_field($node, 'everything', 'hint'), qr/kafka\.set_table\(\)/, '… with a hint');
+like(pipeline_field($node, 'everything', 'hint'), qr/kafka\.set_table\('everything', 'shop\.a_b', /, '… with a hint');
 resume_stops($node, 'everything', 'failed', 'would share the topic');
 records_are('everything.shop.a_b', \&shown, [ map { "{\"id\":$_} {\"id\":$_}" } 1, 2 ], '… nothing of the second table is in the topic');
 

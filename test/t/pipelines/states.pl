@@ -120,7 +120,7 @@ is_past('st_dropped', [ 1, 1, 0, 2 ]);    # the old pipeline's row, the existing
 create_topic('st_wide.position', { partitions => 2, 'cleanup.policy' => 'compact' });
 query($node, 'CREATE TABLE st_wide (id int PRIMARY KEY)');
 fails_with($node, q(CALL kafka.create_pipeline('st_wide', 'kafka', tables => '{st_wide}', options => '{"progress_topic": "st_wide.position"}')),
-	qr/has 2 partitions instead of 1.*if nothing else uses that topic, delete it/s, 'a progress topic with two partitions stops it');
+	qr/has 2 partitions instead of 1.*If nothing else uses that topic, delete it/s, 'a progress topic with two partitions stops it');
 query($node, 'INSERT INTO st_wide VALUES (1)');
 remove_topic('st_wide.position');
 query($node, q(CALL kafka.resume('st_wide')));

@@ -1,0 +1,187 @@
+/*
+ * topic_batches.c
+ *	  Looks for many topics at once, and creates the missing ones together.
+ *
+ * This only saves round trips.  Whatever doesn't succeed at the first attempt is left to topics.c, which asks about
+ * each remaining topic alone, waits for outages, and judges refusals.  The controller validates a batch before any of
+ * its topics is created.  So a pipeline that stops at a refused topic leaves no later ones behind.
+ */
+#include "postgres.h"
+
+#include "emit/topic_batches.h"
+#include "kafka/wire/kafka_markers.h"
+#include "kafka/wire/kafka_survey.h"
+#include "kafka/wire/kafka_topic_ids.h"
+#include "protocol/outside.h"
+#include "protocol/patience.h"
+#include "protocol/pool.h"
+#include "server/options/options.h"
+#include "server/runtime/clock.h"
+
+/* After this time without an answer or a new leader, topics.c takes over and reports the trouble. */
+#define PATIENCE_MS 5000
+
+#define LEADER_POLL_MS 20
+
+static const TkKafkaWait patience = {PATIENCE_MS, tk_is_interrupted};
+
+/* Topics that have passed the steps so far, in the caller's order */
+typedef struct Batch
+{
+	TkWantedTopic *topics[TK_TOPIC_BATCH_MAX];
+	int			n;
+} Batch;
+
+static bool
+has_answered(TkKafkaStatus status, const TkKafkaError *error)
+{
+	tk_check_interrupts();
+	if (status == TK_KAFKA_OK)
+		(void) tk_kafka_again(status, error, PG_INT64_MAX, "looking for topics");
+	return status == TK_KAFKA_OK;
+}
+
+static const TkTopicId *
+find_answer(const TkTopicId *ids, const char *name)
+{
+	while (ids->topic != name)
+		ids++;
+	return ids;
+}
+
+/* Marks the topics that exist, and returns those that certainly don't. */
+static Batch
+find_missing(TkRpc *rpc, TkWantedTopic *topics, int n, bool in_order)
+{
+	TkTopicId	ids[TK_TOPIC_BATCH_MAX] = {0};
+	Batch		missing = {.n = 0};
+	TkKafkaError error;
+
+	for (int i = 0; i < n; i++)
+		ids[i].topic = topics[i].name;
+	if (!has_answered(tk_rpc_topic_ids(rpc, ids, n, &patience, &error), &error))
+		return missing;
+	for (int i = 0; i < n; i++)
+	{
+		const TkTopicId *answer = find_answer(ids, topics[i].name);
+
+		topics[i].partitions = answer->told ? answer->partitions : 0;
+		topics[i].ready = topics[i].partitions > 0;
+		if (answer->told && !tk_is_topic_id(answer->id))
+			missing.topics[missing.n++] = &topics[i];
+		else if (!topics[i].ready && in_order)
+			break;
+	}
+	return missing;
+}
+
+/* Returns the topics that the ACLs and the cluster's policies allow. */
+static Batch
+validate_topics(TkRpc *rpc, const Batch *missing, bool in_order)
+{
+	TkTopicSurvey surveys[TK_TOPIC_BATCH_MAX] = {0};
+	Batch		allowed = {.n = 0};
+	TkKafkaError error;
+
+	for (int i = 0; i < missing->n; i++)
+	{
+		surveys[i].topic = missing->topics[i]->name;
+		surveys[i].spec = missing->topics[i]->spec;
+	}
+	if (missing->n == 0 || !has_answered(tk_survey_creating(rpc, surveys, missing->n, &patience, &error), &error))
+		return allowed;
+	for (int i = 0; i < missing->n; i++)
+	{
+		if (surveys[i].may_create && surveys[i].refusal_code == 0)
+			allowed.topics[allowed.n++] = missing->topics[i];
+		else if (in_order)
+			break;
+	}
+	return allowed;
+}
+
+/* Returns the topics that exist now. */
+static Batch
+create_topics(const Batch *allowed)
+{
+	TkNewTopic	requests[TK_TOPIC_BATCH_MAX];
+	Batch		created = {.n = 0};
+	TkKafkaError error;
+
+	if (allowed->n == 0)
+		return created;
+	for (int i = 0; i < allowed->n; i++)
+		requests[i] = (TkNewTopic) {.name = allowed->topics[i]->name,.spec = &allowed->topics[i]->spec};
+	(void) has_answered(tk_topics_create(tk_current_producer(), requests, allowed->n, &patience, &error), &error);
+	for (int i = 0; i < allowed->n; i++)
+	{
+		if (!requests[i].exists)
+			continue;
+		created.topics[created.n++] = allowed->topics[i];
+		ereport(LOG, (errmsg("pipeline \"%s\" created topic \"%s\"", tk_pipeline->name, requests[i].name)));
+	}
+	return created;
+}
+
+static int
+compare_names(const void *a, const void *b)
+{
+	return strcmp((*(TkWantedTopic *const *) a)->name, (*(TkWantedTopic *const *) b)->name);
+}
+
+/* Marks the topics of which the leaders of all partitions have answered, and returns their number. */
+static int
+mark_led_topics(const Batch *created, const TkPartitionEnds *ends)
+{
+	int			ready = 0;
+
+	for (int i = 0; i < ends->n; i++)
+		created->topics[ends->ends[i].topic]->ready = true;
+	for (int i = 0; i < ends->n; i++)
+		created->topics[ends->ends[i].topic]->ready &= ends->ends[i].high != TK_UNTOLD;
+	for (int i = 0; i < created->n; i++)
+		ready += created->topics[i]->ready ? 1 : 0;
+	return ready;
+}
+
+/* The brokers need some milliseconds for each new partition.  This wait also keeps the next batch from piling up. */
+static void
+await_leaders(TkRpc *rpc, Batch *created)
+{
+	const char *names[TK_TOPIC_BATCH_MAX];
+	TkTopicList list = {names, created->n};
+	TkPartitionEnds ends = {0};
+	int64		deadline = tk_deadline_in(PATIENCE_MS);
+	int			ready = 0;
+	TkKafkaError error;
+
+	qsort((void *) created->topics, created->n, sizeof(TkWantedTopic *), compare_names);
+	for (int i = 0; i < created->n; i++)
+		names[i] = created->topics[i]->name;
+	while (ready < created->n && tk_ms_until(deadline) > 0 && !tk_is_interrupted() &&
+		   has_answered(tk_rpc_partition_ends(rpc, &list, &patience, &ends, &error), &error))
+	{
+		int			before = ready;
+
+		ready = mark_led_topics(created, &ends);
+		if (ready > before)
+			deadline = tk_deadline_in(PATIENCE_MS);
+		if (ready < created->n)
+			tk_sleep_briefly(LEADER_POLL_MS);
+	}
+	tk_partition_ends_free(&ends);
+}
+
+void
+tk_ensure_topic_batch(TkRpc *rpc, TkWantedTopic *topics, int n, bool in_order)
+{
+	Batch		batch;
+
+	Assert(n <= TK_TOPIC_BATCH_MAX);
+	batch = find_missing(rpc, topics, n, in_order);
+	if (!tk_pipeline->options->create_topics)
+		return;
+	batch = validate_topics(rpc, &batch, in_order);
+	batch = create_topics(&batch);
+	await_leaders(rpc, &batch);
+}
