@@ -11,6 +11,8 @@
 #include "kafka/wire/kafka_metadata.h"
 
 #define LATEST_OFFSET	(-1)
+#define EARLIEST_OFFSET	(-2)
+#define NO_OFFSET		0		/* for requests that name only partitions */
 #define CLIENT_REPLICA	(-1)	/* the replica id of a request that isn't a follower's */
 
 static const TkApi list_offsets_api = {2, 2, false, "ListOffsets", TK_BUFFER_MAX};
@@ -73,7 +75,7 @@ skip_topic(const TkPartitionEnds *ends, int first)
 
 /* Appends the partitions, grouped by topic.  For ListOffsets each is followed by the offset that is wanted. */
 static void
-put_partitions(TkBuffer *body, const TkTopicList *topics, const TkPartitionEnds *ends, bool latest)
+put_partitions(TkBuffer *body, const TkTopicList *topics, const TkPartitionEnds *ends, int64_t offset)
 {
 	int			ntopics = 0;
 
@@ -89,8 +91,8 @@ put_partitions(TkBuffer *body, const TkTopicList *topics, const TkPartitionEnds 
 		for (; i < next; i++)
 		{
 			tk_put_i32(body, ends->ends[i].partition);
-			if (latest)
-				tk_put_i64(body, LATEST_OFFSET);
+			if (offset != NO_OFFSET)
+				tk_put_i64(body, offset);
 		}
 	}
 }
@@ -122,12 +124,19 @@ compare_leaders(const void *a, const void *b)
 	return compare_partitions(a, b);
 }
 
-/* A question for the high watermarks, or the last stable offsets, of the partitions that one broker leads */
+typedef enum OffsetKind
+{
+	HIGH_WATERMARK,
+	LAST_STABLE,
+	LOG_START
+} OffsetKind;
+
+/* A question for one kind of offset of the partitions that one broker leads */
 typedef struct Offsets
 {
 	const TkTopicList *topics;
 	const TkPartitionEnds *its;
-	bool		stable;
+	OffsetKind	kind;
 } Offsets;
 
 static int
@@ -156,8 +165,10 @@ read_offsets(TkAnswer *answer, void *arg)
 			end = bsearch(&key, asked->its->ends, (size_t) asked->its->n, sizeof(key), compare_partitions);
 			if (end == NULL || code != 0 || offset < 0)
 				continue;
-			if (!asked->stable)
+			if (asked->kind == HIGH_WATERMARK)
 				end->high = offset;
+			else if (asked->kind == LOG_START)
+				end->low = offset;
 			else if (end->high != TK_UNTOLD)
 				end->stable = offset;
 		}
@@ -166,22 +177,24 @@ read_offsets(TkAnswer *answer, void *arg)
 }
 
 static TkStep
-list_offsets(TkCall *call, const TkBroker *broker, const TkTopicList *topics, const TkPartitionEnds *its, bool stable)
+list_offsets(TkCall *call, const TkBroker *broker, const TkTopicList *topics, const TkPartitionEnds *its,
+			 OffsetKind kind)
 {
-	Offsets		asked = {topics, its, stable};
+	Offsets		asked = {topics, its, kind};
 	TkRequest	request = {.api = &list_offsets_api,.read = read_offsets,.result = &asked};
 	TkStep		step;
 
 	tk_put_i32(&request.body, CLIENT_REPLICA);
-	tk_put_i8(&request.body, stable ? 1 : 0);	/* isolation level */
-	put_partitions(&request.body, topics, its, true);
+	tk_put_i8(&request.body, kind == LAST_STABLE ? 1 : 0);	/* isolation level */
+	put_partitions(&request.body, topics, its, kind == LOG_START ? EARLIEST_OFFSET : LATEST_OFFSET);
 	step = tk_call_exchange(call, tk_call_connect(call, &broker->server, tk_call_left_ms(call)), &request);
 	tk_buffer_free(&request.body);
 	return step;
 }
 
+/* Asks each leader for its high watermarks, and then for a second kind of offset. */
 static TkStep
-find_ends(TkCall *call, void *metadata)
+find_offsets(TkCall *call, void *metadata, OffsetKind second)
 {
 	const TkMetadata *m = metadata;
 	TkPartitionEnds *ends = m->ends;
@@ -200,12 +213,35 @@ find_ends(TkCall *call, void *metadata)
 				its.ends = &ends->ends[i];
 		if (its.n == 0)
 			continue;
-		step = list_offsets(call, broker, m->names, &its, false);
+		step = list_offsets(call, broker, m->names, &its, HIGH_WATERMARK);
 		if (step == TK_STEP_DONE)
-			step = list_offsets(call, broker, m->names, &its, true);
+			step = list_offsets(call, broker, m->names, &its, second);
 	}
 	qsort(ends->ends, (size_t) ends->n, sizeof(TkPartitionEnd), compare_partitions);
 	return step;
+}
+
+static TkStep
+find_ends(TkCall *call, void *metadata)
+{
+	return find_offsets(call, metadata, LAST_STABLE);
+}
+
+static TkStep
+find_ranges(TkCall *call, void *metadata)
+{
+	return find_offsets(call, metadata, LOG_START);
+}
+
+TkKafkaStatus
+tk_rpc_partition_ranges(TkRpc *rpc, const TkTopicList *topics, const TkKafkaWait *wait, TkPartitionEnds *ends,
+						TkKafkaError *error)
+{
+	TkMetadata	m = {.version = TK_METADATA_EPOCHS,.names = topics,.ends = ends};
+	TkKafkaStatus status = tk_call_run(rpc, "asking for the offsets of partitions", find_ranges, &m, wait, error);
+
+	tk_metadata_free(&m);
+	return status;
 }
 
 TkKafkaStatus
@@ -298,6 +334,6 @@ tk_rpc_add(TkRpc *rpc, const char *id, TkProducerId producer, const TkTopicList 
 	tk_put_string(&request.body, id);
 	tk_put_i64(&request.body, producer.id);
 	tk_put_i16(&request.body, producer.epoch);
-	put_partitions(&request.body, topics, partitions, false);
+	put_partitions(&request.body, topics, partitions, NO_OFFSET);
 	return tk_call_request(rpc, "opening a transaction without records", &request, wait, error);
 }

@@ -161,7 +161,7 @@ read_partitions(const Reader *r, int index)
 	}
 	for (int i = 0; i < n && !r->answer->bad; i++)
 	{
-		TkPartitionEnd end = {index, 0, 0, TK_UNTOLD, TK_UNTOLD};
+		TkPartitionEnd end = {index, 0, 0, TK_UNTOLD, TK_UNTOLD, TK_UNTOLD};
 		int32_t		epoch;
 		int			replicas;
 

@@ -29,6 +29,7 @@ typedef struct TkPartitionEnd
 	int32_t		leader;			/* broker id; -1: none */
 	int64_t		high;			/* high watermark, or TK_UNTOLD */
 	int64_t		stable;			/* last stable offset, read after "high"; TK_UNTOLD if either is */
+	int64_t		low;			/* log start offset, or TK_UNTOLD; only tk_rpc_partition_ranges() asks */
 } TkPartitionEnd;
 
 typedef struct TkPartitionEnds

@@ -523,6 +523,8 @@ start_at_commit(const TkDefinition *d, const TkPipelineOptions *options, bool at
 static void
 start_now(const TkDefinition *d, MemoryContext context)
 {
+	Privileged	saved;
+
 	tk_spi_commit();
 	PG_TRY();
 	{
@@ -533,6 +535,9 @@ start_now(const TkDefinition *d, MemoryContext context)
 		tk_creation_failed(d, context);
 	}
 	PG_END_TRY();
+	tk_begin_privileged(&saved);
+	tk_report_abandoned_topics(d);
+	tk_end_privileged(&saved);
 }
 
 static void
@@ -601,8 +606,6 @@ create_pipeline(FunctionCallInfo fcinfo)
 	if (publication != NULL)
 		warn_of_publication(d);
 	tell_of_other_pipeline(d);
-	if (start == NULL)			/* otherwise a connector has kept the topics up to date */
-		tk_warn_of_abandoned_topics(d);
 	if (!tk_is_developing())
 		tk_warn_of_shared_topics(d, NIL);
 	tk_end_privileged(&saved);

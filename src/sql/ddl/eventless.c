@@ -18,6 +18,7 @@
 #include "sql/ddl/eventless.h"
 #include "sql/ddl/shapes.h"
 #include "sql/tables/sent.h"
+#include "sql/warnings/topic_history.h"
 
 /* Does the topic get an event for the truncation after all? */
 static bool
@@ -127,6 +128,9 @@ warn_of_gap(const TkSentTable *table, TkWarningKind kind, const char *what, bool
 	bool		outbox = table->entry->outbox;
 	TkWarning	warning = {.kind = outbox ? TK_WARNING_SKIPPED : kind,.table = table->relid};
 
+	/* After a restore the snapshot makes an empty topic equal to its table. */
+	if (warning.kind == TK_WARNING_REPLACED && table->options->snapshot)
+		warning.members = TK_PRESUMED_USE;
 	if (!outbox)
 		tk_keep_keys(table->d, table->relid, TK_LOSS_HISTORY);
 	if ((table->entry->ignored_warnings & TK_WARNING_BIT(warning.kind)) != 0)
@@ -177,7 +181,7 @@ tk_warn_of_skipped(const TkDefinition *d, Oid relid, bool deletes, const char *w
 void
 tk_warn_of_restored(const TkDefinition *d)
 {
-	const char *what = "the pipeline was restored or cloned (dismiss this if its topics are new)";
+	const char *what = "the pipeline was restored or cloned";
 	bool		reported[2] = {false, false};
 	ListCell   *lc;
 

@@ -8,12 +8,15 @@
 #include "postgres.h"
 
 #include "catalog/pg_class.h"
+#include "executor/spi.h"
 #include "utils/builtins.h"
 #include "utils/lsyscache.h"
+#include "utils/timestamp.h"
 
 #include "server/catalog/journal.h"
 #include "server/catalog/kept_keys.h"
 #include "server/catalog/members.h"
+#include "server/catalog/warning_messages.h"
 #include "server/catalog/warnings.h"
 #include "server/catalog/written_tags.h"
 #include "server/oids.h"
@@ -71,20 +74,57 @@ tk_has_just_joined(const TkDefinition *d, Oid relid)
 		tk_find_note(TK_NOTE_OWN_TOPIC, relid, (Oid) d->pipeline_id) != NULL;
 }
 
+static List *
+find_dropped_writers(const char *topic)
+{
+	List	   *rows = find_writers(topic);
+	ListCell   *lc;
+
+	foreach(lc, rows)
+	{
+		const TkDefinition *writer = tk_definition_by_id(DatumGetInt32(tk_get_value(lfirst(lc), "pipeline_id")));
+
+		if (writer != NULL && !writer->dropping)
+			rows = foreach_delete_current(rows, lc);
+	}
+	return rows;
+}
+
 /* Has a dropped pipeline written to the topic, and this one not yet? */
 static bool
 is_abandoned(const TkDefinition *d, const char *topic)
 {
+	return find_dropped_writers(topic) != NIL && !tk_is_topic_written(d, topic);
+}
+
+List *
+tk_list_abandoned_topics(void)
+{
+	static TkStatement find = {
+		"SELECT topic FROM kafka.written_topic "
+		"WHERE pipeline_id NOT IN (SELECT pipeline_id FROM kafka.pipeline WHERE NOT dropping)", 0, {0}, NULL
+	};
+	uint64		n = tk_execute(&find, NULL, NULL, false);
+	List	   *topics = NIL;
+
+	for (uint64 i = 0; i < n; i++)
+		topics = lappend(topics, SPI_getvalue(SPI_tuptable->vals[i], SPI_tuptable->tupdesc, 1));
+	return topics;
+}
+
+/* A row from before version 1.3 names no cluster. */
+void
+tk_forget_abandoned_topic(const char *topic, const char *cluster)
+{
 	ListCell   *lc;
 
-	foreach(lc, find_writers(topic))
+	foreach(lc, find_dropped_writers(topic))
 	{
-		const TkDefinition *writer = tk_definition_by_id(DatumGetInt32(tk_get_value(lfirst(lc), "pipeline_id")));
+		const char *its = tk_get_text(lfirst(lc), "cluster");
 
-		if (writer == NULL || writer->dropping)
-			return !tk_is_topic_written(d, topic);
+		if (its == NULL || its[0] == '\0' || strcmp(its, cluster) == 0)
+			(void) tk_delete_row(lfirst(lc));
 	}
-	return false;
 }
 
 const TkSentTable *
@@ -188,21 +228,31 @@ keep_earlier_keys(const TkSentTable *table)
 		tk_keep_keys_of_members(table->d, table->relid, table->entry);
 }
 
-void
-tk_warn_of_earlier_records(const TkSentTable *table)
+/* members: NIL, or TK_PRESUMED_USE */
+static void
+warn_of_earlier_records(const TkSentTable *table, List *members)
 {
+	TkWarning	warning = {.kind = TK_WARNING_REPLACED,.table = table->relid,.members = members};
+
 	if (!table->entry->outbox)
 		keep_earlier_keys(table);
+	warning.reason = psprintf("table %s gets a topic that has records already, perhaps with keys that the table lacks",
+							  tk_qualified_name(table->relid));
 	if ((table->operations & TK_OP_DELETE) != 0)
-		tk_warn_of_table(table, TK_WARNING_REPLACED,
-						 "gets a topic that has records already, perhaps with keys that the table lacks");
+		tk_warn(table->d, &warning);
+}
+
+static void
+warn_of_absence(const TkSentTable *table, List *members)
+{
+	warn_of_uncopied(table, tk_sent_leaves(table));
+	warn_of_earlier_records(table, members);
 }
 
 void
 tk_warn_of_absence(const TkSentTable *table)
 {
-	warn_of_uncopied(table, tk_sent_leaves(table));
-	tk_warn_of_earlier_records(table);
+	warn_of_absence(table, NIL);
 }
 
 /* Has a table with its name left rows for the topic of that name?  The pipeline may not have written them yet. */
@@ -215,19 +265,25 @@ has_name_with_rows(const TkSentTable *table)
 		table->entry->settings.topic == NULL;
 }
 
+static bool
+is_ruled(const TkSentTable *table, const TkTopicName *name)
+{
+	return name->chosen && table->entry->settings.topic == NULL;
+}
+
 /* A shared rule says that the topic has the records of other tables.  A tenant's own ones are known by its tag. */
 static bool
-may_have_own_records(const TkSentTable *table, const TkTopicName *name)
+can_have_own_records(const TkSentTable *table, const TkTopicName *name)
 {
-	bool		is_ruled = name->chosen && table->entry->settings.topic == NULL;
+	return !is_ruled(table, name) || (name->key_tag.field != NULL && !name->shared_tag);
+}
 
-	if (is_ruled && (name->key_tag.field == NULL || name->shared_tag))
-		return false;
-	if (has_name_with_rows(table))
-		return true;
+static bool
+has_written_records(const TkSentTable *table, const TkTopicName *name)
+{
 	if (!tk_is_topic_written(table->d, name->topic))
 		return false;
-	if (is_ruled)
+	if (is_ruled(table, name))
 		return tk_is_tag_written(table->d, name->topic, &name->key_tag);
 	return !is_given_to_other(table->d, table->relid, name->topic);
 }
@@ -240,30 +296,90 @@ tk_warn_of_used_topic(const TkDefinition *d, Oid relid)
 
 	if (name == NULL)
 		return;
-	if (may_have_own_records(table, name) || is_abandoned(d, name->topic))
+	if (can_have_own_records(table, name) && has_name_with_rows(table))
 		tk_warn_of_absence(table);
+	else if ((can_have_own_records(table, name) && has_written_records(table, name)) || is_abandoned(d, name->topic))
+		warn_of_absence(table, TK_PRESUMED_USE);
 	else
 		tk_inherit_kept_keys(d, relid);
 }
 
 void
-tk_warn_of_abandoned_topics(const TkDefinition *d)
+tk_warn_at_first_start(const TkSentTable *table, TkTopicUse use)
 {
-	static TkStatement find = {
-		"SELECT FROM kafka.written_topic "
-		"WHERE pipeline_id NOT IN (SELECT pipeline_id FROM kafka.pipeline WHERE NOT dropping) LIMIT 1", 0, {0}, NULL
-	};
+	if (use == TK_TOPIC_USED)
+		tk_keep_keys(table->d, table->relid, TK_LOSS_HISTORY);
+	if (is_abandoned(table->d, tk_topic_of_table(table->d, table->relid, table->entry)))
+		warn_of_absence(table, TK_PRESUMED_USE);
+	else if (use == TK_TOPIC_USED)
+		warn_of_earlier_records(table, TK_PRESUMED_USE);
+}
+
+void
+tk_report_abandoned_topics(const TkDefinition *d)
+{
 	ListCell   *lc;
 
-	if (!OidIsValid(tk_own_table("written_topic")) || tk_execute(&find, NULL, NULL, false) == 0)
+	if (!OidIsValid(tk_own_table("warning")))
 		return;
-	foreach(lc, tk_find_sent_tables(d, tk_published_oids(d)))
+	foreach(lc, tk_find_rows("warning", TK_CELLS(TK_OF_PIPELINE(d->pipeline_id))))
 	{
-		const TkSentTable *table = (const TkSentTable *) lfirst(lc);
+		const TkRow *row = lfirst(lc);
+		TkWarningKind kind = tk_find_warning_kind(tk_get_text(row, "kind"));
 
-		if (!table->entry->outbox && is_abandoned(d, tk_topic_of_table(d, table->relid, table->entry)))
-			tk_warn_of_absence(table);
+		if ((kind == TK_WARNING_REPLACED || kind == TK_WARNING_ROWS_MISSING) &&
+			find_dropped_writers(tk_get_text(row, "topic")) != NIL)
+			tk_queue_warning_message(d, kind, DatumGetObjectId(tk_get_value(row, "table")), tk_get_text(row, "reason"),
+									 tk_get_text(row, "hint"), false);
 	}
+}
+
+List *
+tk_list_presumed_used(const TkDefinition *d)
+{
+	List	   *relids = NIL;
+	ListCell   *lc;
+
+	foreach(lc, tk_find_rows("warning", TK_CELLS(TK_OF_PIPELINE(d->pipeline_id),
+												 TK_CELL("member", ObjectIdGetDatum(InvalidOid)))))
+		relids = lappend_oid(relids, DatumGetObjectId(tk_get_value(lfirst(lc), "table")));
+	return tk_make_oid_set(relids);
+}
+
+static TimestampTz
+get_latest(const TkRow *row)
+{
+	return DatumGetTimestampTz(tk_get_value(row, "latest"));
+}
+
+/* The keys that were protected with the warning don't exist.  A later protection may be about unsent changes. */
+static void
+forget_earlier_keys(const TkSentTable *table, const TkRow *warning)
+{
+	const char *topic = tk_topic_of_table(table->d, table->relid, table->entry);
+	List	   *kept = tk_find_kept_keys(table->d, table->relid, topic);
+	ListCell   *lc;
+
+	foreach(lc, kept)
+	{
+		if (get_latest(lfirst(lc)) > get_latest(warning))
+			kept = foreach_delete_current(kept, lc);
+	}
+	tk_forget_kept_keys(table->d, table->relid, topic, kept);
+}
+
+void
+tk_withdraw_presumed_use(const TkSentTable *table)
+{
+	const TkRow *warning = tk_find_row("warning", TK_CELLS(TK_OF_PIPELINE(table->d->pipeline_id),
+														   TK_CELL("member", ObjectIdGetDatum(InvalidOid)),
+														   TK_CELL("table", ObjectIdGetDatum(table->relid))));
+
+	if (warning == NULL || !tk_delete_row(warning))
+		return;
+	tk_recount_warnings_at_commit();
+	if (!tk_has_stale_keys(table->d, table->relid))
+		forget_earlier_keys(table, warning);
 }
 
 void

@@ -19,11 +19,33 @@
  */
 extern void tk_warn_of_used_topic(const TkDefinition *d, Oid relid);
 
-/* The same for all tables of a new pipeline. */
-extern void tk_warn_of_abandoned_topics(const TkDefinition *d);
+/* What Kafka has told of a topic */
+typedef enum TkTopicUse
+{
+	TK_TOPIC_UNKNOWN,
+	TK_TOPIC_EMPTY,				/* or it doesn't exist */
+	TK_TOPIC_USED
+} TkTopicUse;
 
-/* The caller knows that the table's topic has records from elsewhere. */
-extern void tk_warn_of_earlier_records(const TkSentTable *table);
+/* The worker of a new pipeline has asked about the table's topic.  Without an answer the catalog decides. */
+extern void tk_warn_at_first_start(const TkSentTable *table, TkTopicUse use);
+
+/* Gives the creator of a pipeline the WARNINGs that its first start has stored about topics of dropped pipelines. */
+extern void tk_report_abandoned_topics(const TkDefinition *d);
+
+/*
+ * A session can't ask Kafka, so it may only presume that a topic has records.  Such a warning "replaced" has this list
+ * of members.  That keeps it apart from the warnings that also hold for an empty topic, because of unsent changes.
+ */
+#define TK_PRESUMED_USE list_make1_oid(InvalidOid)
+
+/* Returns the set of tables with such a warning; and withdraws it, because the topic is empty. */
+extern List *tk_list_presumed_used(const TkDefinition *d);
+extern void tk_withdraw_presumed_use(const TkSentTable *table);
+
+/* Returns the topics that dropped pipelines have written; and forgets one that is empty in this cluster. */
+extern List *tk_list_abandoned_topics(void);
+extern void tk_forget_abandoned_topic(const char *topic, const char *cluster);
 
 /* Like tk_warn_of_used_topic(), for a table that was removed, and is added again.  old: its options until then. */
 extern void tk_warn_of_return(const TkDefinition *d, const TkTableEntry *old);

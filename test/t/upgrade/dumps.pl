@@ -85,7 +85,7 @@ query($node, q(CALL kafka.resume('dumps_own'); INSERT INTO users VALUES (1, 'hid
 is_deeply([ values_of('after', consume_until('dumps_own.public.users', 1)) ], [ { id => 1 } ],
 	'the restored pipeline works, with its masks');
 is(query($node, q(SELECT pipeline, "table" FROM kafka.warnings WHERE kind = 'replaced'), database => 'trial'),
-	'dumps_own|users', 'it warns that the topic may have rows from after the dump');
+	'', 'it keeps no warning about a topic that was empty');
 fails_with($node, 'DROP PUBLICATION tk_1_insert', qr/because pipeline "dumps_own" uses it/,
 	'from then on its publications can not be dropped', 'trial');
 

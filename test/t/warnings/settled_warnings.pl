@@ -138,6 +138,7 @@ is(applied(consume('stale_anew.public.anew')), 'id=2', 'a repair deletes the key
 is(query($node, $kinds), '', '... and settles the warning');
 
 query($node, "BEGIN; $drop; DROP TABLE anew; CREATE TABLE anew (id int PRIMARY KEY); $create; COMMIT");
+settle($node, 'stale_anew');
 is(query($node, $kinds), 'anew replaced', 'one transaction replaces pipeline and table');
 query($node, qq($drop; CALL kafka.create_pipeline('stale_anew', 'kafka'); SELECT kafka.add_table('stale_anew', 'anew')));
 is(query($node, $kinds), 'anew replaced', 'the table joins later, after a pipeline that has written nothing');

@@ -1,0 +1,76 @@
+# The warning "replaced" depends on whether a topic has earlier records, and not only on whether it has had some.
+use strict;
+use warnings;
+
+use KafkaRequest ();
+use Test::More;
+use TransactionalKafka;
+
+my $node   = new_node('main');
+my @tables = qw(deleted emptied remade kept joins_early joins_late returns);
+my $kinds  = q(SELECT string_agg("table" || ' ' || kind, ', ' ORDER BY "table"::text) FROM kafka.warnings);
+
+sub delete_topic
+{
+	my ($table) = @_;
+	my $topic = "vacant.public.$table";
+
+	KafkaRequest::delete_topic(broker(), $topic) == 0 or die "could not delete $topic";
+	wait_until { KafkaRequest::partition_error(broker(), $topic, 0) } "the deletion of $topic";
+	return;
+}
+
+# Returns the WARNINGs of the statements.
+sub run
+{
+	my ($sql) = @_;
+	my (undef, undef, $said) = $node->psql('postgres', $sql, on_error_die => 1);
+
+	settle($node, 'vacant');
+	return join "\n", $said =~ /WARNING: +(.*)/g, $said =~ /DETAIL: +(The view .*)/g;
+}
+
+create_server($node);
+query($node, join '', map { "CREATE TABLE $_ (id int PRIMARY KEY); INSERT INTO $_ VALUES (1);" } @tables);
+create_pipeline($node, 'vacant', tables => \@tables, options => { topic_partitions => 1 });
+query($node, q(CALL kafka.drop_pipeline('vacant')));
+delete_topic($_) foreach qw(deleted remade joins_early);
+create_topic('vacant.public.remade');
+is(KafkaRequest::empty_partition(broker(), 'vacant.public.emptied'), 0, 'a topic loses all its records');
+
+like(run(q(CALL kafka.create_pipeline('vacant', 'kafka', tables => '{deleted, emptied, remade, kept}'))),
+	qr/\Apipeline "vacant": table public\.kept gets a topic that has records already[^\n]*\z/,
+	'a pipeline that is created again warns only of the topic with records');
+is(query($node, $kinds), 'kept replaced', '... and so does the view');
+is(query($node, 'SELECT topic FROM kafka.kept_keys'), 'vacant.public.kept', '... and only its keys are protected');
+query($node, q(CALL kafka.repair('vacant', 'kept')));
+
+is(run(q(SELECT kafka.add_table('vacant', 'joins_early'))), '', 'a table that joins later gets no warning either');
+
+delete_topic('joins_late');
+run(q(SELECT kafka.add_table('vacant', 'joins_late')));
+is(query($node, $kinds), '', 'if its topic was deleted since the first start, the worker withdraws the warning');
+is(query($node, 'SELECT topic FROM kafka.kept_keys'), '', '... and the protection of keys');
+
+run(q(SELECT kafka.add_table('vacant', 'returns')));
+is(query($node, $kinds), 'returns replaced', 'the warning about a topic with records stays');
+run(q(SELECT kafka.remove_table('vacant', 'returns')));
+run(q(CALL kafka.pause('vacant'); CALL kafka.resume('vacant')));
+delete_topic('returns');
+run(q(SELECT kafka.add_table('vacant', 'returns')));
+unlike(query($node, $kinds), qr/replaced/, 'it goes when the table returns to a topic that was deleted meanwhile');
+query($node, q(CALL kafka.repair('vacant', 'returns')));
+
+# The row of the first table is still to be sent when the worker finds the topic empty.
+run(q(CREATE TABLE unsent (id int PRIMARY KEY); SELECT kafka.add_table('vacant', 'unsent')));
+run(<<'SQL');
+CALL kafka.pause('vacant');
+INSERT INTO unsent VALUES (1);
+SELECT kafka.remove_table('vacant', 'unsent');
+DELETE FROM unsent;
+SELECT kafka.add_table('vacant', 'unsent');
+CALL kafka.resume('vacant');
+SQL
+is(query($node, $kinds), 'unsent replaced', 'unsent changes keep the warning about an empty topic');
+
+done_testing();
