@@ -27,6 +27,9 @@ extern bool tk_stop_wanted(void);
 /* The same, or is there an interrupt to look at?  Then a wait for Kafka pauses. */
 extern bool tk_is_interrupted(void);
 
+/* The worker has got on, as by an answer of Kafka.  So a session that waits for its start goes on waiting. */
+extern void tk_count_step(void);
+
 /* Uses a changed configuration.  Not to be called while a record is decoded. */
 extern void tk_follow_reload(void);
 

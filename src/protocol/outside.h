@@ -89,9 +89,6 @@ extern void tk_impossible(const char *format,...) __attribute__((noreturn, forma
 extern void tk_outage_begins(const char *doing, const TkKafkaError *error);
 extern void tk_outage_ends(void);
 
-/* Kafka has answered, so a session that waits for the start goes on waiting. */
-extern void tk_count_step(void);
-
 /* Says, once, that Kafka can't be asked about transactions. */
 extern void tk_no_redrive(const TkKafkaError *error);
 
