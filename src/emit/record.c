@@ -9,6 +9,7 @@
 #include "postgres.h"
 
 #include "pgtime.h"
+#include "utils/builtins.h"
 
 #include "emit/dead_letter.h"
 #include "emit/encoding.h"
@@ -218,7 +219,8 @@ replace_oversized(const TkDelivery *original, const TkRecord *record, bool of_ol
 								delivery.keyed != NULL ? name_largest_column(delivery.keyed) : ""),
 					   strcmp(letter.limit_name, "max.message.bytes") == 0 ?
 					   "Raise the topic's max.message.bytes" THEN_RESUME :
-					   "Raise that option of the server with ALTER SERVER" THEN_RESUME);
+					   psprintf("Raise the option \"%s\" by ALTER SERVER %s" THEN_RESUME, letter.limit_name,
+								quote_identifier(tk_pipeline->definition->server_name)));
 	return true;
 }
 

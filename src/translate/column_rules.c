@@ -405,7 +405,7 @@ add_column_options(TkConnector *c, TkCapturedTable *table)
 		tk_refuse_setting(c, table->listed_by, "it leaves no column of table %s", table->qualified);
 	else
 		table->options = lappend(table->options, tk_write_member("columns", tk_write_strings(sent)));
-	tk_add_note(c, "The option columns of a table lists today's columns. Add later ones by kafka.set_table(). "
+	tk_add_note(c, "The option columns of a table lists today's columns, so add later ones to it. "
 				"A listed column that is renamed IS STILL SENT, even if the connector would hide its new name.");
 }
 

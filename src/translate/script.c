@@ -220,10 +220,11 @@ tk_write_script(const TkConnector *c, const char *server)
 	rows = lappend(rows, write_comment("Assumptions and differences:", lcons(ISOLATION_NOTE, list_copy(c->notes))));
 	rows = list_concat(rows, c->preparations);
 	if (c->lacks_slot)
-		rows = lappend(rows, write_comment("The connector's slot does not exist, so the pipeline begins when it is "
-										   "created. IF THE CONNECTOR HAS RUN, THE CHANGES SINCE ITS STOP ARE NOT "
-										   "SENT. Then call kafka.repair() with delete_stale for each table. "
-										   "A topic may have the only copy of the keys that this deletes.", NIL));
+		rows = lappend(rows, write_comment(psprintf("The connector's slot does not exist, so the pipeline begins when "
+													"it is created. IF THE CONNECTOR HAS RUN, THE CHANGES SINCE ITS "
+													"STOP ARE NOT SENT. Then CALL kafka.repair(%s, '<table>', "
+													"delete_stale => true) for each table. A topic may have the only "
+													"copy of the keys that this deletes.", pipeline), NIL));
 	else if (c->slot == NULL)
 		rows = lappend(rows, write_comment("The pipeline takes over no slot. It begins when it is created.", NIL));
 	else

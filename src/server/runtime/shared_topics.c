@@ -4,6 +4,7 @@
  */
 #include "postgres.h"
 
+#include "access/xact.h"
 #include "commands/dbcommands.h"
 #include "common/hashfn.h"
 #include "mb/pg_wchar.h"
@@ -97,6 +98,35 @@ mark_writers(uint64 hash, Oid other)
 	list_free(databases);
 }
 
+/* The database may be dropped by now, or have a name in another encoding. */
+static char *
+describe_database(Oid database)
+{
+	const char *name = get_database_name(database);
+
+	if (name == NULL || !pg_verifymbstr(name, (int) strlen(name), true))
+		return psprintf("database %u", database);
+	return psprintf("database \"%s\"", name);
+}
+
+/* The names need a transaction, which the worker has amid decoding but not at its start. */
+static void
+log_other_writer(const TkPipelineEntry *entry, const char *topic, const TopicWriter *other)
+{
+	MemoryContext caller = CurrentMemoryContext;
+	bool		outside = !IsTransactionState();
+
+	if (outside)
+		StartTransactionCommand();
+	ereport(WARNING,
+			(errmsg("pipeline \"%s\" of %s shares topic \"%s\" with pipeline \"%s\" of %s", NameStr(entry->name),
+					describe_database(MyDatabaseId), topic, NameStr(other->pipeline), describe_database(other->database)),
+			 errhint(SHARED_HINT)));
+	if (outside)
+		CommitTransactionCommand();
+	MemoryContextSwitchTo(caller);
+}
+
 /* The topic is noted before the search, so of two workers that start together at least one finds the other. */
 void
 tk_note_own_topic(TkPipelineEntry *entry, const TkKafkaConf *conf, const char *topic)
@@ -112,13 +142,9 @@ tk_note_own_topic(TkPipelineEntry *entry, const TkKafkaConf *conf, const char *t
 	if (!find_other_writer(&noted.hash, &other))
 		return;
 	mark_writers(noted.hash, other.database);
-	if (warned)
-		return;
+	if (!warned)
+		log_other_writer(entry, topic, &other);
 	warned = true;
-	ereport(WARNING,
-			(errmsg("pipeline \"%s\" of database %u shares topic \"%s\" with pipeline \"%s\" of database %u",
-					NameStr(entry->name), MyDatabaseId, topic, NameStr(other.pipeline), other.database),
-			 errhint(SHARED_HINT)));
 }
 
 void
@@ -176,17 +202,6 @@ find_sharer(const SharedTopics *shared, uint64 hash)
 			return shared->topics[t].sharer;
 	}
 	return InvalidOid;
-}
-
-/* The database may be dropped by now, or have a name in another encoding. */
-static char *
-describe_database(Oid database)
-{
-	const char *name = get_database_name(database);
-
-	if (name == NULL || !pg_verifymbstr(name, (int) strlen(name), true))
-		return psprintf("database %u", database);
-	return psprintf("database \"%s\"", name);
 }
 
 /* The worker has logged its WARNING already. */

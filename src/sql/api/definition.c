@@ -26,6 +26,7 @@
 #include "utils/syscache.h"
 
 #include "server/catalog/members.h"
+#include "server/catalog/proposals.h"
 #include "server/catalog/scout.h"
 #include "server/oids.h"
 #include "server/options/option_values.h"
@@ -113,7 +114,8 @@ warn_of_publication(const TkDefinition *d)
 		ereport(WARNING,
 				(errmsg("publication \"%s\" has tables without a replica identity: %s", d->publication, names.data),
 				 errdetail("PostgreSQL refuses their UPDATEs and DELETEs while it publishes them."),
-				 errhint("Give them a primary key or ALTER TABLE ... REPLICA IDENTITY.")));
+				 errhint("If they can't get a primary key, %s gives them another replica identity.",
+						 tk_propose_pipeline_options(d, "{\"set_replica_identity\": true}"))));
 }
 
 /* Tells the user how much WAL the slot may retain, while nothing has happened yet. */
@@ -392,7 +394,7 @@ insert_definition(const char *name, Oid owner, const char *server_name, Oid serv
 				 errmsg("pipeline \"%s\" already exists", name),
 				 is_being_dropped(name) ?
 				 errhint("It is being dropped. CALL kafka.drop_pipeline('%s') ends that.", name) :
-				 errhint("A pipeline outlasts its tables. Change it, or remove it by kafka.drop_pipeline().")));
+				 errhint("A pipeline outlasts its tables. To start anew, CALL kafka.drop_pipeline('%s') first.", name)));
 	d = tk_definition_by_name(name);
 	if (publication == NULL)
 		d->pipeline_id = take_free_number(d->pipeline_id);
@@ -484,7 +486,7 @@ check_may_start_later(const TkStartPoint *start, const char *name)
 				 errmsg("option \"start_slot\" can't be used while transactional_kafka.mode is development") :
 				 errmsg("option \"start_slot\" can't be used inside a transaction block"),
 				 errdetail("Pipeline \"%s\" must copy the slot before the connector can move or drop it.", name),
-				 errhint("CALL kafka.create_pipeline() outside of BEGIN ... COMMIT, with the mode send.")));
+				 errhint("Repeat the call outside of BEGIN ... COMMIT, with the mode send.")));
 	if (tk_mode == TK_MODE_OFF)
 		ereport(ERROR,
 				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),

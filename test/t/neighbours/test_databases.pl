@@ -169,7 +169,7 @@ subtest 'two databases write to the same topic' => sub {
 	like(get_messages(q(CALL kafka.resume('tdb')), 'copy'),
 		qr/WARNING:  pipeline "tdb": topic "tdb.public.t" is also written by pipeline "tdb" of database "live"/,
 		'resume() warns');
-	ok(logged($node, qr/WARNING:  pipeline "tdb" of database \d+ shares topic "tdb.public.t"/), 'so does the log');
+	ok(logged($node, qr/WARNING:  pipeline "tdb" of database "\w+" shares topic "tdb.public.t"/), 'so does the log');
 	is(get_messages(q(BEGIN; CALL kafka.create_pipeline('tdb_other', 'kafka', '{t}'); ROLLBACK), 'copy'), '',
 		'other topics are no reason');
 	my $prefixed = q(CALL kafka.create_pipeline('tdb_other', 'kafka', '{t}', NULL, '{"topic_prefix": "tdb"}'));

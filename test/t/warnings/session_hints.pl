@@ -75,6 +75,12 @@ query($node, 'CREATE TABLE in_keyless (id int NOT NULL UNIQUE); INSERT INTO in_k
 follow_warning_hint($node, 'in_keyless', 'not_sent', [qr/set_replica_identity/]);
 is_deeply([ last_row('said', 'in_keyless'), list_kinds('said') ], [ { id => 1 }, '' ], 'a table without a key joins');
 
+query($node, 'CREATE TABLE theirs (id int); INSERT INTO theirs VALUES (1); CREATE PUBLICATION theirs FOR TABLE theirs');
+my @said = hints_of(q(CALL kafka.create_pipeline('said_theirs', 'kafka', publication => 'theirs')));
+follow_hint($node, (grep { /replica identity/ } @said)[0], [qr/set_replica_identity/]);
+is(query($node, 'UPDATE theirs SET id = 2 RETURNING id'), 2, "a table of the user's publication takes updates again");
+query($node, q(CALL kafka.drop_pipeline('said_theirs')));
+
 my $sent = q(SELECT "table" FROM kafka.pipeline_tables WHERE "table"::text ~ 'pay|in_a' ORDER BY "table"::text);
 query($node, 'CREATE TABLE pay_1 (id int PRIMARY KEY); CREATE TABLE pay_2 (LIKE pay_1 INCLUDING ALL)');
 follow_warning_hint($node, $_, 'not_sent', [ qr/alter_pipeline/, [ qr/set_table/, \'{}' ] ]) foreach qw(pay_1 pay_2);
