@@ -10,6 +10,8 @@
 
 #include <stdarg.h>
 
+#include "miscadmin.h"
+
 #include "protocol/append.h"
 #include "protocol/outside.h"
 #include "protocol/start.h"
@@ -165,10 +167,10 @@ tk_mention_lost_slot(const char *reason)
 const char *
 tk_describe_retention(void)
 {
-	const TkPipelineEntry *entry = tk_pipeline->entry;
+	XLogRecPtr	confirmed;
 
-	return XLogRecPtrIsInvalid(tk_slot_keeps(tk_slot_name(entry->database, entry->pipeline_id))) ?
-		"no replication slot keeps its changes" : "the server keeps all WAL from its position on";
+	return tk_slot_state(tk_slot_name(MyDatabaseId, tk_pipeline->entry->pipeline_id), &confirmed) == TK_SLOT_GOOD ?
+		"the server keeps all WAL from its position on" : "no replication slot keeps its changes";
 }
 
 void

@@ -748,7 +748,8 @@ sub resume_stops
 	Test::More::isnt($failed, 0, "$name: resume fails");
 	Test::More::like($errors, qr/pipeline "$name" has stopped \($state\): .*$reason/, "$name: with the reason");
 	is_stopped($node, $name, $state, $reason);
-	my $wal = query($node, "SELECT wal_status <> 'lost' FROM kafka.stat_pipelines WHERE pipeline = '$name'") eq 't'
+	my $wal = query($node, "SELECT count(*) FROM kafka.pipelines JOIN pg_replication_slots USING (slot_name) "
+		  . "WHERE pipeline = '$name' AND plugin = 'pgoutput' AND database = 'postgres' AND wal_status <> 'lost'")
 	  ? 'the server keeps all WAL from its position on' : 'no replication slot keeps its changes';
 	wait_until
 	{

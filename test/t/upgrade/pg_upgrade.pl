@@ -3,7 +3,7 @@
 use strict;
 use warnings;
 
-use Hints qw(follow_state_hint);
+use Hints qw(follow_state_hint follow_warning_hint);
 use Installation qw(install);
 use Test::More;
 use TransactionalKafka;
@@ -221,6 +221,12 @@ else              { fails_with($new, $change, qr/pipeline "sold" does not captur
 like(query($new, q(SELECT srvoptions FROM pg_foreign_server WHERE srvname = 'misread')), qr/,linger\.ms=30s\}/,
 	'a server keeps a value that is misread');
 query($new, 'INSERT INTO rested VALUES (3)');
+wait_for_state($new, 'sold', 'upgraded');
+
+# This session has just reported its statistics, so PostgreSQL would keep those of the second statement back.
+my $early = $new->background_psql('postgres');
+$early->query_safe(q(SELECT pg_stat_force_next_flush()));
+$early->query_safe(q(INSERT INTO spot_values VALUES (2, '1/2'); TRUNCATE indexed));
 is_deeply(\@sold, [ split /\n/, query($new, 'SELECT id FROM sold ORDER BY id') ], 'Kafka had all ' . @sold . ' rows before the upgrade');
 wait_for_state($new, 'chosen', 'upgraded');
 query($new, 'CREATE TABLE chosen_2 PARTITION OF chosen FOR VALUES FROM (100) TO (200); INSERT INTO chosen VALUES (100)')
@@ -238,10 +244,15 @@ foreach my $pipeline (@pipelines)
 	if ($keeps_slots) { is($told, '', "$pipeline: resume() has nothing to tell") }
 	elsif ($pipeline eq 'rested')
 	{
-		like($told, qr/WARNING: .* no replication slot\n.*missing in Kafka.*: public\.rested\.\nHINT: .*kafka\.resync/, 'resume() says which rows may be missing');
+		like($told, qr/WARNING: .* no replication slot\n.*may not have sent are lost/, 'resume() says that changes may be lost');
 	}
-	else { like($told, qr/NOTICE: .* no replication slot\n.*missing in Kafka/, "$pipeline: resume() says that rows may be missing") }
+	else { like($told, qr/NOTICE: .* no replication slot\n.*has sent everything/, "$pipeline: the old server has lost nothing") }
 }
+$early->quit;
+is(query($new, q(SELECT string_agg("table"::text, ' ' ORDER BY "table"::text) FROM kafka.warnings )
+		  . q(WHERE kind = 'skipped' AND pipeline <> 'half_copied')),
+	$keeps_slots ? '' : 'indexed rested spot_values',
+	'the tables of a paused pipeline and those that were written to too early have a warning, and no others');
 is(query($new, $identity) =~ s/half_copied [^,]*, //r, $was =~ s/half_copied [^,]*, //r, 'the pipelines are the same, with their progress topics');
 
 my $next = $sold[-1] + 1;
@@ -284,6 +295,8 @@ is_sent('slotless', [ 1, 3 ]);
 #
 $old->start;
 is_stopped($old, 'sold', 'diverged', 'the progress record was written by system');
+is(query($old, 'SELECT count(drained_in) FROM kafka.pipeline_state'), 0,
+	'another upgrade could not rely on what the pipelines had sent before this start');
 all_sent($new, 'sold');
 
 # the way to what was written too early
@@ -293,6 +306,8 @@ if (!$keeps_slots)
 	settle($new, 'rested');
 	is_deeply([ values_of('after.id', consume('rested.public.rested')) ], [ 1, 2, 4, 1 .. 4 ],
 		'resync() sends the row that was written too early');
+	follow_warning_hint($new, 'spot_values', 'skipped', [qr/repair/]);
+	is(verify($new, 'sold', 'spot_values'), 'equal: 2 matching', 'so does the hint of the warning');
 }
 
 done_testing();

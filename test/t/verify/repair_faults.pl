@@ -254,7 +254,7 @@ INSERT INTO $name SELECT generate_series(201, 220);
 SELECT pg_drop_replication_slot(slot_name) FROM kafka.pipelines WHERE pipeline = '$name';
 SQL
 $node->psql('postgres', "CALL kafka.resume('$name')", stderr => \my $errors);
-like($errors, qr/slot_lost.*HINT: .*kafka\.accept_position\('.*kafka\.repair\(\)/s,
+like($errors, qr/slot_lost.*HINT: .*kafka\.accept_position\('.*CALL kafka\.repair\('$name'\)/s,
 	'the hint of slot_lost shows the way');
 $node->psql('postgres', "CALL kafka.accept_position('$name', pg_current_wal_flush_lsn())", stderr => \$errors);
 my ($advice) = query($node, "SELECT hint FROM kafka.warnings WHERE pipeline = '$name'") =~ /(CALL kafka\.repair\(.*?\))/;
