@@ -60,6 +60,9 @@
 /* Kafka's answer that a topic or partition can't be used holds for at most so long. */
 #define ANSWER_LASTS_US INT64CONST(10000000)
 
+/* A question that Kafka has not answered is asked again after so long. */
+#define UNABLE_MS 60000
+
 /* The same question is not asked more often than this. */
 #define ASK_PAUSE_US INT64CONST(100000)
 
@@ -522,7 +525,7 @@ ensure_route(const TkChangeId *id, TkTopicRoute *route, bool forgiving)
 
 /*
  * Asks whether we may write to a topic by now.  librdkafka could find that out only at the cost of a transaction, so our
- * own connection asks.  If that fails, Kafka's earlier refusal stands for as long as this process runs.
+ * own connection asks.  If that fails, Kafka's earlier refusal stands for a minute.
  */
 static bool
 may_write_again(const char *topic)
@@ -530,10 +533,14 @@ may_write_again(const char *topic)
 	static const TkKafkaWait wait = {TOPIC_PATIENCE_US / 1000, tk_is_interrupted};
 	static TkRpc *rpc = NULL;
 	static bool unable = false;
+	static int64 retry_us = 0;
 	TkTopicSurvey survey = {.topic = topic};
 	TkKafkaError error;
 
-	if (rpc == NULL && !unable)
+	if (unable && tk_now_us() < retry_us)
+		return false;
+	unable = false;
+	if (rpc == NULL)
 		unable = (rpc = tk_rpc_create(tk_pipeline->conf, &error)) == NULL;
 	while (!unable && tk_survey_writing(rpc, &survey, 1, &wait, &error) != TK_KAFKA_OK)
 	{
@@ -541,6 +548,7 @@ may_write_again(const char *topic)
 		if (!unable)
 			(void) tk_kafka_again(TK_KAFKA_RETRY, &error, PG_INT64_MAX, "asking for the ACLs of a topic");
 	}
+	retry_us = tk_deadline_in(UNABLE_MS);
 	return !unable && survey.may_write;
 }
 
@@ -582,6 +590,22 @@ tk_existing_route(const char *topic)
 	TkTopicRoute *route = routes != NULL ? hash_search(routes, topic, HASH_FIND, NULL) : NULL;
 
 	return route != NULL && route->exists && strcmp(route->to.topic, topic) == 0 ? route : NULL;
+}
+
+List *
+tk_list_existing_routes(void)
+{
+	List	   *existing = NIL;
+	HASH_SEQ_STATUS status;
+	TkTopicRoute *route;
+
+	hash_seq_init(&status, routes);
+	while ((route = hash_seq_search(&status)) != NULL)
+	{
+		if (route->exists)
+			existing = lappend(existing, route);
+	}
+	return existing;
 }
 
 bool

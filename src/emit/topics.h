@@ -73,6 +73,9 @@ extern TkTopicRoute *tk_find_route(const TkChangeId *id, const char *topic, cons
 /* Returns the route of a topic that is known to exist, or NULL. */
 extern TkTopicRoute *tk_existing_route(const char *topic);
 
+/* Returns a new list of all such routes. */
+extern List *tk_list_existing_routes(void);
+
 /* Are there topics that records have named, and no definition? */
 extern bool tk_topics_chosen_by_data(void);
 

@@ -11,6 +11,9 @@
  * written nothing there yet, and so can tell a copy, as MirrorMaker makes it, from a new topic by its records.  Only
  * kafka.verify() can tell whether the copy is complete.
  *
+ * The thread also asks for the settings by which records are refused before they are sent.  These matter for topics
+ * without a record too, because that may be the reason why they have none.
+ *
  * A catalog before 1.3 has only the id.  The rest is then known for as long as the process runs.
  */
 #include "postgres.h"
@@ -141,17 +144,28 @@ note_partitions(WrittenTopic *topic, TkTopicRoute *route, int partitions)
 }
 
 static void
-note_cleanup(WrittenTopic *topic, TkTopicRoute *route, TkCleanup cleanup)
+note_cleanup(WrittenTopic *topic, TkCleanup cleanup)
 {
-	if (cleanup == TK_CLEANUP_UNKNOWN)
-		return;
-	if (route != NULL)
-		route->compacted = cleanup == TK_CLEANUP_COMPACT;
-	if (cleanup == topic->cleanup)
+	if (cleanup == TK_CLEANUP_UNKNOWN || cleanup == topic->cleanup)
 		return;
 	topic->change.newly_compacted = topic->cleanup == TK_CLEANUP_DELETE;
 	topic->cleanup = cleanup;
 	note_unstored(topic);
+}
+
+/* The broker enforces a lower limit, and the start after its refusal asks for it (refusal.c). */
+static void
+update_route(TkTopicRoute *route, const TkTopicId *answer)
+{
+	if (answer->cleanup != TK_CLEANUP_UNKNOWN)
+		route->compacted = answer->cleanup == TK_CLEANUP_COMPACT;
+	if (route->max_batch == 0 || answer->max_batch <= route->max_batch)
+		return;
+	ereport(LOG,
+			(errmsg("topic \"%s\" of pipeline \"%s\" has max.message.bytes %zu instead of %zu", answer->topic,
+					NameStr(tk_pipeline->entry->name), answer->max_batch, route->max_batch)));
+	route->max_batch = answer->max_batch;
+	tk_pipeline->entry->refusal.oversize = 0;
 }
 
 static void
@@ -159,15 +173,18 @@ note_answers(const TkTopicId *answers, int n)
 {
 	for (const TkTopicId *answer = answers; answer < answers + n; answer++)
 	{
-		WrittenTopic *topic = enter_topic(answer->topic);
 		TkTopicRoute *route = tk_existing_route(answer->topic);
+		WrittenTopic *topic;
 
-		if (!answer->told)
+		if (route != NULL)
+			update_route(route, answer);
+		if (!answer->told || !answer->is_written)
 			continue;
+		topic = enter_topic(answer->topic);
 		note_id(topic, answer);
 		note_cluster(topic, answer->cluster);
 		note_partitions(topic, route, answer->partitions);
-		note_cleanup(topic, route, answer->cleanup);
+		note_cleanup(topic, answer->cleanup);
 		topic->config_denied |= answer->config_denied;
 	}
 }
@@ -265,12 +282,12 @@ note_moves(const TkTopicId *answers, int n)
 	pfree((void *) moved.names);
 }
 
-/* Returns the questions about all topics, in memory that outlasts transactions. */
+/* Returns the questions about all written topics, in memory that outlasts transactions and has room for more. */
 static TkTopicId *
-list_questions(int *n)
+list_questions(int *n, int more)
 {
 	long		count = written != NULL ? hash_get_num_entries(written) : 0;
-	TkTopicId  *ids = MemoryContextAllocZero(tk_pipeline->context, (count + 1) * sizeof(TkTopicId));
+	TkTopicId  *ids = MemoryContextAllocZero(tk_pipeline->context, (count + more + 1) * sizeof(TkTopicId));
 	HASH_SEQ_STATUS status;
 	const WrittenTopic *topic;
 
@@ -281,6 +298,7 @@ list_questions(int *n)
 	while ((topic = hash_seq_search(&status)) != NULL)
 	{
 		ids[*n].topic = topic->name;
+		ids[*n].is_written = true;
 		ids[(*n)++].config_denied = topic->config_denied;
 	}
 	return ids;
@@ -300,6 +318,7 @@ tk_learn_topic_ids(const char *const *topics, int n)
 
 		if (topic == NULL || topic->told)
 			continue;
+		ids[unknown].is_written = true;
 		ids[unknown++].topic = topics[i];
 
 		/* What counts is how these records were made, and the topic may have changed since its route was made. */
@@ -426,24 +445,30 @@ find_interval_us(void)
 	return (ms > 0 ? Max(ms, 1000) : REFRESH_MS) * 1000;
 }
 
-/* Acts on the answers, and frees them. */
+/* Acts on the answers, and frees them.  The next start stops if Kafka would delete the pipeline's position. */
 static void
 take_answers(TkTopicId *ids, int n)
 {
 	note_answers(ids, n);
+	if (unstored != NIL)
+	{
+		tk_transaction_begin();
+		tk_store_topic_ids();
+		(void) tk_catalog_commit();
+	}
+	for (int i = 0; i < n; i++)
+	{
+		if (ids[i].expires && strcmp(ids[i].topic, tk_pipeline->progress_topic) == 0)
+			tk_restart("the cleanup.policy of progress topic \"%s\" has changed", ids[i].topic);
+	}
 	pfree(ids);
-	if (unstored == NIL)
-		return;
-	tk_transaction_begin();
-	tk_store_topic_ids();
-	(void) tk_catalog_commit();
 }
 
 static void
 compare_ids(bool at_start)
 {
 	int			n;
-	TkTopicId  *ids = list_questions(&n);
+	TkTopicId  *ids = list_questions(&n, 0);
 
 	ask_for_ids(ids, n, at_start);
 	if (at_start)
@@ -453,6 +478,27 @@ compare_ids(bool at_start)
 	due_us = tk_now_us() + find_interval_us();
 }
 
+/* A route without a limit is that of a topic whose settings we may not read. */
+static void
+list_poll_questions(void)
+{
+	List	   *routes = tk_list_existing_routes();
+	ListCell   *lc;
+
+	topic_poll.ids = list_questions(&topic_poll.n, list_length(routes) + 1);
+	topic_poll.ids[topic_poll.n++].topic = tk_pipeline->progress_topic;
+	foreach(lc, routes)
+	{
+		const TkTopicRoute *route = (const TkTopicRoute *) lfirst(lc);
+		bool		is_listed = strcmp(route->to.topic, tk_pipeline->progress_topic) == 0 ||
+			(written != NULL && hash_search(written, route->to.topic, HASH_FIND, NULL) != NULL);
+
+		if (!is_listed && route->max_batch > 0)
+			topic_poll.ids[topic_poll.n++].topic = route->to.topic;
+	}
+	list_free(routes);
+}
+
 /* Without memory or a thread the next poll tries again. */
 static void
 begin_poll(void)
@@ -460,15 +506,15 @@ begin_poll(void)
 	due_us = tk_now_us() + find_interval_us();
 	if (topic_poll.rpc == NULL && rpc != NULL)
 		topic_poll.rpc = tk_rpc_clone(rpc);
-	topic_poll.ids = list_questions(&topic_poll.n);
+	list_poll_questions();
 	poll_is_outdated = false;
-	if (topic_poll.rpc != NULL && topic_poll.n > 0 && tk_begin_poll(&topic_poll))
+	if (topic_poll.rpc != NULL && tk_begin_poll(&topic_poll))
 		return;
 	pfree(topic_poll.ids);
 	topic_poll.ids = NULL;
 }
 
-/* The progress topic has its own checks (protocol/recovery.c). */
+/* A start has its own checks of the progress topic (protocol/recovery.c). */
 void
 tk_compare_topic_ids(TkRpc *connections)
 {

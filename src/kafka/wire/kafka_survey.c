@@ -380,6 +380,7 @@ note_cleanup(TkTopicSurvey *topic, int code, const char *value, size_t len)
 	tk_printable(policy, sizeof(policy), value, len);
 	topic->cleanup = code != 0 || value == NULL ? TK_CLEANUP_UNKNOWN :
 		strstr(policy, "compact") != NULL ? TK_CLEANUP_COMPACT : TK_CLEANUP_DELETE;
+	topic->expires = topic->cleanup != TK_CLEANUP_UNKNOWN && strstr(policy, "delete") != NULL;
 }
 
 static int
@@ -441,6 +442,31 @@ tk_survey_min_insync(TkRpc *rpc, TkTopicSurvey *topics, int n, const TkKafkaWait
 
 	put_topic_config_requests(&request.body, &asked, MIN_INSYNC);
 	return tk_call_request(rpc, "asking for " MIN_INSYNC " of topics", &request, wait, error);
+}
+
+static void
+note_max_batch(TkTopicSurvey *topic, int code, const char *value, size_t len)
+{
+	char		digits[16];
+
+	tk_printable(digits, sizeof(digits), value, len);
+	topic->max_batch = code == 0 && digits[0] != '-' ? strtoul(digits, NULL, 10) : 0;
+}
+
+static int
+read_max_batch(TkAnswer *answer, void *asked)
+{
+	return read_topic_entries(answer, asked, note_max_batch);
+}
+
+TkKafkaStatus
+tk_survey_max_batch(TkRpc *rpc, TkTopicSurvey *topics, int n, const TkKafkaWait *wait, TkKafkaError *error)
+{
+	Topics		asked = {topics, n};
+	TkRequest	request = {.api = &configs_api,.read = read_max_batch,.result = &asked};
+
+	put_topic_config_requests(&request.body, &asked, "max.message.bytes");
+	return tk_call_request(rpc, "asking for the limits of topics", &request, wait, error);
 }
 
 typedef struct BrokerConfig

@@ -75,6 +75,8 @@ typedef struct TkTopicSurvey
 	bool		may_read;
 	bool		may_read_config;
 	TkCleanup	cleanup;		/* is filled together with may_read_config */
+	bool		expires;		/* likewise: the policy has "delete" */
+	size_t		max_batch;		/* its max.message.bytes; 0 = not known */
 	char		refusal[256];	/* why it can't be created, if that isn't a permission; "" = it can */
 	int			refusal_code;
 	int			replicas;		/* the fewest that a partition has, or would have; 0 = not known */
@@ -94,5 +96,7 @@ extern TkKafkaStatus tk_survey_replicas(TkRpc *rpc, TkTopicSurvey *topics, int n
 										TkKafkaError *error);
 extern TkKafkaStatus tk_survey_min_insync(TkRpc *rpc, TkTopicSurvey *topics, int n, const TkKafkaWait *wait,
 										  TkKafkaError *error);
+extern TkKafkaStatus tk_survey_max_batch(TkRpc *rpc, TkTopicSurvey *topics, int n, const TkKafkaWait *wait,
+										 TkKafkaError *error);
 
 #endif							/* TK_KAFKA_SURVEY_H */

@@ -1,8 +1,8 @@
 /*
  * kafka_topic_ids.c
- *	  Asks for the ids, partitions and cleanup policies of topics.
+ *	  Asks for the ids, partitions and settings of topics.
  *
- * One Metadata request tells the ids and partitions of all topics.  The policies are asked for in batches.
+ * One Metadata request tells the ids and partitions of all topics.  The settings are asked for in batches.
  */
 #include <stdlib.h>
 #include <string.h>
@@ -10,7 +10,7 @@
 #include "kafka/wire/kafka_metadata.h"
 #include "kafka/wire/kafka_topic_ids.h"
 
-#define POLICIES_AT_A_TIME	200
+#define SETTINGS_AT_A_TIME	200
 #define POLL_REQUEST_MS		10000
 #define THREAD_STACK		((size_t) 512 * 1024)
 
@@ -53,15 +53,15 @@ tk_rpc_topic_ids(TkRpc *rpc, TkTopicId *ids, int n, const TkKafkaWait *wait, TkK
 	return status;
 }
 
-/* Asks for the policies of the next topics from *next on.  Returns false if Kafka doesn't answer. */
+/* Asks for the settings of the next topics from *next on.  Returns false if Kafka doesn't answer. */
 static bool
-ask_for_policies(const TkTopicPoll *poll, int *next, const TkKafkaWait *wait)
+ask_for_settings(const TkTopicPoll *poll, int *next, const TkKafkaWait *wait)
 {
-	TkTopicSurvey surveys[POLICIES_AT_A_TIME] = {0};
-	TkTopicId  *asked[POLICIES_AT_A_TIME];
+	TkTopicSurvey surveys[SETTINGS_AT_A_TIME] = {0};
+	TkTopicId  *asked[SETTINGS_AT_A_TIME];
 	int			n = 0;
 
-	for (; *next < poll->n && n < POLICIES_AT_A_TIME; (*next)++)
+	for (; *next < poll->n && n < SETTINGS_AT_A_TIME; (*next)++)
 	{
 		asked[n] = &poll->ids[*next];
 		if (!tk_is_topic_id(asked[n]->id) || asked[n]->config_denied)
@@ -69,12 +69,15 @@ ask_for_policies(const TkTopicPoll *poll, int *next, const TkKafkaWait *wait)
 		surveys[n].topic = asked[n]->topic;
 		surveys[n++].may_read_config = true;
 	}
-	if (n > 0 && tk_survey_reading_config(poll->rpc, surveys, n, wait, NULL) != TK_KAFKA_OK)
+	if (n > 0 && (tk_survey_reading_config(poll->rpc, surveys, n, wait, NULL) != TK_KAFKA_OK ||
+				  tk_survey_max_batch(poll->rpc, surveys, n, wait, NULL) != TK_KAFKA_OK))
 		return false;
 	for (int i = 0; i < n; i++)
 	{
 		asked[i]->config_denied = !surveys[i].may_read_config;
 		asked[i]->cleanup = surveys[i].cleanup;
+		asked[i]->expires = surveys[i].expires;
+		asked[i]->max_batch = surveys[i].max_batch;
 	}
 	return true;
 }
@@ -87,7 +90,7 @@ run_poll(void *data)
 	bool		answers = tk_rpc_topic_ids(poll->rpc, poll->ids, poll->n, &wait, NULL) == TK_KAFKA_OK;
 
 	for (int next = 0; answers && next < poll->n;)
-		answers = ask_for_policies(poll, &next, &wait);
+		answers = ask_for_settings(poll, &next, &wait);
 }
 
 bool

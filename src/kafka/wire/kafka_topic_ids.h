@@ -1,7 +1,7 @@
 /*
  * kafka_topic_ids.h
- *	  Asks for what can change in a topic without our doing: its id, its number of partitions and its cleanup.policy.  A
- *	  topic that is deleted and created again has another id.
+ *	  Asks for what can change in a topic without our doing: its id, its number of partitions, its cleanup.policy and its
+ *	  max.message.bytes.  A topic that is deleted and created again has another id.
  *
  * It uses Metadata v10, which brokers know from 2.8 on, and has the results of kafka_rpc.h.
  */
@@ -19,9 +19,13 @@ typedef struct TkTopicId
 	int			partitions;
 	char		cluster[TK_CLUSTER_ID_SIZE];	/* the id of the cluster that has answered; "": it has none */
 
-	/* Only a poll asks for the policy. */
+	/* Only a poll asks for the settings. */
 	bool		config_denied;	/* the ACL DescribeConfigs is missing; if the caller sets this, it isn't tried */
 	TkCleanup	cleanup;
+	bool		expires;		/* the policy has "delete" */
+	size_t		max_batch;		/* 0: not told */
+
+	bool		is_written;		/* the caller's */
 } TkTopicId;
 
 /* A thread that asks about topics, so that its owner never waits for Kafka */

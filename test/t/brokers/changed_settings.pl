@@ -1,0 +1,66 @@
+# Somebody changes a topic's settings while the pipeline runs. It makes no dead letters by outdated ones, and stops
+# before Kafka deletes its position.
+use strict;
+use warnings;
+
+use KafkaRequest ();
+use Test::More;
+use TransactionalKafka;
+
+my $node = new_node('main');
+
+sub alter_topic
+{
+	my ($topic, @setting) = @_;
+
+	KafkaRequest::alter_topic(broker(), $topic, @setting) == 0 or die "$topic is not altered\n";
+	return;
+}
+
+# Inserts rows until one of them is sent.
+sub is_sent_at_last
+{
+	my ($table, $values, $name) = @_;
+
+	wait_until
+	{
+		query($node, "INSERT INTO $table VALUES ($values)");
+		settle($node, 'cs');
+		consume("cs.public.$table");
+	}
+	"a record of $table";
+	return is(state($node, 'cs'), 'running', $name);
+}
+
+create_server($node, options => { 'topic.metadata.refresh.interval.ms' => 1000 });
+create_topic('cs.public.large', { 'max.message.bytes' => 20_000 });
+create_topic('cs.public.keyless', { 'cleanup.policy' => 'compact' });
+query($node, <<'SQL');
+CREATE TABLE large (id serial PRIMARY KEY, body text);
+CREATE TABLE keyless (n int);
+ALTER TABLE keyless REPLICA IDENTITY FULL;
+SQL
+create_pipeline($node, 'cs', tables => [qw(large keyless)], options => { undeliverable => 'dead_letter' });
+query($node, q(INSERT INTO large (body) VALUES (repeat('x', 30000)); INSERT INTO keyless VALUES (1)));
+is(scalar consume_until('cs.dead_letter', 2), 2, 'two topics take no record');
+
+my $pid = worker_pid($node, 'cs');
+
+alter_topic('cs.public.large', 'max.message.bytes' => 100_000);
+alter_topic('cs.public.keyless', 'cleanup.policy' => 'delete');
+is_sent_at_last('large', q(DEFAULT, repeat('x', 30000)), 'a higher limit is noticed');
+is_sent_at_last('keyless', '2', '... and so is the end of compaction');
+is(worker_pid($node, 'cs'), $pid, '... without a restart');
+
+my $progress = pipeline_field($node, 'cs', 'progress_topic');
+
+alter_topic($progress, 'cleanup.policy' => 'compact,delete');
+is_stopped($node, 'cs', 'failed', 'has cleanup.policy "compact,delete"');
+alter_topic($progress, 'cleanup.policy' => 'compact');
+wait_until { KafkaRequest::topic_setting(broker(), $progress, 'cleanup.policy') eq 'compact' } 'the policy';
+query($node, q(CALL kafka.resume('cs')));
+settle($node, 'cs');
+is(state($node, 'cs'), 'running', 'with the right policy of its progress topic the pipeline goes on');
+
+$node->stop;
+done_testing();
