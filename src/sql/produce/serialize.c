@@ -8,8 +8,9 @@
  * options of the server and of the owner's user mapping.  So a caller with USAGE on
  * the server chooses a schema, but neither an address nor an account.
  *
- * The schema of an id never changes, so a session asks for it once.  It asks for a
- * subject's newest version again after a minute.
+ * A session asks for a schema again after a minute, because a subject may get a newer
+ * version, and a registry may lose an id.  If the registry doesn't answer then, an id
+ * keeps its schema for another minute.
  */
 #include "postgres.h"
 
@@ -26,6 +27,7 @@
 #include "kafka/schemas/schema_registry.h"
 #include "records/format/avro_type.h"
 #include "server/catalog/catalog.h"
+#include "server/failpoint.h"
 #include "server/pg_compat.h"
 #include "server/runtime/clock.h"
 #include "server/runtime/permit.h"
@@ -36,7 +38,8 @@ PG_FUNCTION_INFO_V1(tk_serialize_text);
 PG_FUNCTION_INFO_V1(tk_serialize_jsonb);
 PG_FUNCTION_INFO_V1(tk_serialize_bytea);
 
-#define SUBJECT_MS		60000
+#define KEPT_MS			TK_PAUSE(60000)
+#define RECHECK_MS		1000	/* the wait for a schema that can do without an answer */
 #define SCHEMAS_MAX		100		/* that a session remembers */
 
 typedef struct Schema
@@ -44,7 +47,7 @@ typedef struct Schema
 	Oid			server;
 	char	   *url;			/* and logical cluster of the registry.  Another one has other ids. */
 	char	   *name;			/* a subject, or an id as digits, which may follow a context */
-	int64		until_us;		/* the subject may have a newer version then; 0 = this is an id */
+	int64		until_us;		/* the registry is asked again then */
 	int32		id;
 	TkFormat	format;
 	TkAvroSchema avro;			/* only if this is the format */
@@ -66,7 +69,7 @@ forget_schema(Schema *schema)
 	pfree(schema);
 }
 
-/* Returns a schema that this session has asked for, unless its subject may have a newer version by now. */
+/* Returns a schema that this session has asked for, however long ago. */
 static Schema *
 recall_schema(Oid server, const char *url, const char *name)
 {
@@ -76,12 +79,8 @@ recall_schema(Oid server, const char *url, const char *name)
 	{
 		Schema	   *schema = (Schema *) lfirst(lc);
 
-		if (schema->server != server || strcmp(schema->url, url) != 0 || strcmp(schema->name, name) != 0)
-			continue;
-		if (schema->until_us == 0 || tk_ms_until(schema->until_us) > 0)
+		if (schema->server == server && strcmp(schema->url, url) == 0 && strcmp(schema->name, name) == 0)
 			return schema;
-		forget_schema(schema);
-		break;
 	}
 	return NULL;
 }
@@ -139,9 +138,9 @@ ask_by_name(TkCluster *c, TkSchemaRegistry *registry, const char *name, TkRegist
 	return tk_schema_by_id(registry, pnstrdup(name, context), parse_id(name + context), &wait, schema, error);
 }
 
-/* Asks the registry for a schema, whose text the caller frees. */
-static void
-ask_registry(TkCluster *c, const TkKafkaConf *conf, const char *name, TkRegistered *schema)
+/* Asks the registry for a schema, whose text the caller frees.  Returns false if an optional answer doesn't come. */
+static bool
+ask_registry(TkCluster *c, const TkKafkaConf *conf, const char *name, bool optional, TkRegistered *schema)
 {
 	TkKafkaError error;
 	TkSchemaRegistry *registry = tk_schema_registry_create(conf, &error);
@@ -149,6 +148,8 @@ ask_registry(TkCluster *c, const TkKafkaConf *conf, const char *name, TkRegister
 	if (registry == NULL)
 		report_refusal(name, &error);
 	tk_cluster_extend(c);
+	if (optional)
+		c->until_us = tk_deadline_in(RECHECK_MS);
 	pgstat_report_wait_start(PG_WAIT_EXTENSION);
 	PG_TRY();
 	{
@@ -164,8 +165,11 @@ ask_registry(TkCluster *c, const TkKafkaConf *conf, const char *name, TkRegister
 		tk_schema_registry_destroy(registry);
 	}
 	PG_END_TRY();
+	if (optional && error.status == TK_KAFKA_RETRY)
+		return false;
 	if (error.status != TK_KAFKA_OK)
 		report_refusal(name, &error);
+	return true;
 }
 
 pg_noreturn static void
@@ -187,8 +191,9 @@ to_message(const TkBuffer *text)
 	return pg_any_to_server(copy, strlen(copy), PG_UTF8);
 }
 
+/* expired: what the session has had for this name, or NULL */
 static Schema *
-load_schema(TkCluster *c, const TkKafkaConf *conf, const char *url, const char *name)
+load_schema(TkCluster *c, const TkKafkaConf *conf, const char *url, const char *name, Schema *expired)
 {
 	Schema		loaded = {.server = c->server};
 	TkBuffer	why = {0};
@@ -196,7 +201,13 @@ load_schema(TkCluster *c, const TkKafkaConf *conf, const char *url, const char *
 	Schema	   *schema;
 	TkRegistered found;
 
-	ask_registry(c, conf, name, &found);
+	if (!ask_registry(c, conf, name, expired != NULL && parse_id(name) != 0, &found))
+	{
+		expired->until_us = tk_deadline_in(KEPT_MS);
+		return expired;
+	}
+	if (expired != NULL)
+		forget_schema(expired);
 	if (found.rule.reach != TK_RULE_NONE)
 	{
 		free(found.text);
@@ -204,7 +215,7 @@ load_schema(TkCluster *c, const TkKafkaConf *conf, const char *url, const char *
 	}
 	loaded.id = found.id;
 	loaded.format = found.format;
-	loaded.until_us = parse_id(name) != 0 ? 0 : tk_deadline_in(SUBJECT_MS);
+	loaded.until_us = tk_deadline_in(KEPT_MS);
 	if (loaded.format == TK_FORMAT_AVRO && !tk_avro_read_schema(&loaded.avro, found.text, strlen(found.text), &why))
 	{
 		char	   *reason = to_message(&why);
@@ -262,7 +273,9 @@ find_schema(FunctionCallInfo fcinfo)
 	if (tenant != NULL)
 		url = psprintf("%s %s", url, tenant);
 	schema = recall_schema(chosen.server, url, name);
-	return schema != NULL ? schema : load_schema(&cluster, conf, url, name);
+	if (schema != NULL && tk_ms_until(schema->until_us) > 0)
+		return schema;
+	return load_schema(&cluster, conf, url, name, schema);
 }
 
 /*
