@@ -4,9 +4,9 @@
  *
  * In all formats but JSON a record begins with the ids that a registry has given to
  * its schemas.  The first record of a table's shape asks for them, so a changed table
- * has its new schema there before any row of the new shape is sent.  An id never
- * changes.  So each schema costs one or two requests in the life of the process, even
- * if its table is described again and again.
+ * has its new schema there before any row of the new shape is sent.  The process keeps
+ * the id, even if its table is described again and again.  If the registry loses it,
+ * worker/schema_watch.c ends the process.
  *
  * While a transaction is decoded nothing can be vacuumed from the catalogs, so the wait
  * for an answer is short.  Then the process ends, and the next one waits at its start,
@@ -28,6 +28,7 @@
 
 #include "emit/encoding.h"
 #include "emit/schemas.h"
+#include "emit/used_schemas.h"
 #include "emit/warn.h"
 #include "kafka/schemas/schema_difference.h"
 #include "kafka/schemas/schema_registry.h"
@@ -36,6 +37,7 @@
 #include "records/envelope/encode_row.h"
 #include "records/schema/evolution.h"
 #include "server/catalog/catalog.h"
+#include "server/catalog/proposals.h"
 #include "server/options/options.h"
 #include "server/runtime/clock.h"
 #include "server/runtime/process.h"
@@ -65,7 +67,7 @@ typedef struct KnownSchema
 	int32		id;				/* 0: it was refused */
 	TkFormerSchema former;		/* the id is that of the schema which follows this one */
 	char	   *refusal;
-	const char *hint;
+	char	   *hint;			/* NULL: each table that has the schema should get a new subject */
 	int64		refused_us;
 } KnownSchema;
 
@@ -316,8 +318,7 @@ give_up(const char *subject, const TkKafkaError *error)
 			 errmsg("pipeline \"%s\": no %s from the schema registry about subject \"%s\": %s",
 					NameStr(tk_pipeline->entry->name), tk_schema_request_rejected(error) ? "id" : "answer",
 					subject, error->message),
-			 errhint("%s It tries again by itself. kafka.check('%s') looks for the cause.",
-					 tk_schema_registry_remedy(error), tk_pipeline->definition->server_name)));
+			 errhint("%s The pipeline tries again by itself.", tk_schema_registry_remedy(error))));
 }
 
 typedef struct Request
@@ -376,56 +377,124 @@ ask(const Request *request, const char *subject, TkRegistered *schema, TkKafkaEr
 
 /* Returns what speaks against the next version of a subject: the fields that differ, and the registry's own reason. */
 static char *
-describe_conflict(const char *subject, const char *text, const TkKafkaError *error)
+describe_conflict(const char *subject, const char *text, const char *latest, const TkKafkaError *error)
 {
 	TkKafkaWait wait = {QUESTION_MS, tk_is_interrupted};
 	char		difference[160] = "";
 	char		why[240] = "";
-	TkRegistered latest;
 	bool		compatible;
 	TkKafkaError ignored;
 
-	if (tk_schema_latest(registry, subject, &wait, &latest, &ignored) == TK_KAFKA_OK)
-	{
-		tk_schema_difference(latest.text, text, difference, sizeof(difference));
-		free(latest.text);
-	}
+	if (latest != NULL)
+		tk_schema_difference(latest, text, difference, sizeof(difference));
 	(void) tk_schema_is_compatible(registry, subject, tk_pipeline->options->format, text, &wait, &compatible, why, sizeof(why),
 								   &ignored);
 	return psprintf("the schema registry refuses the next version of subject \"%s\"%s%s: %s", subject,
 					difference[0] != '\0' ? ", " : "", difference, why[0] != '\0' ? why : error->message);
 }
 
-/* Notes why the registry refuses a schema, and what the operator can do. */
-static void
-note_refusal(KnownSchema *schema, const char *subject, const char *text, const TkKafkaError *error)
+static const char *
+name_format(TkFormat format)
 {
-	char	   *reason;
+	return format == TK_FORMAT_PROTOBUF ? "protobuf" : format == TK_FORMAT_JSON_SCHEMA ? "json_schema" : "avro";
+}
 
-	if (error->code == TK_REGISTRY_INCOMPATIBLE)
+/* Would another topic give the table another subject?  The option topic would take a tenant's tag out of its keys. */
+static bool
+can_change_subject(const TkRelation *relation)
+{
+	return relation != NULL && relation->key_tag.field == NULL &&
+		tk_pipeline->options->subject_strategy != TK_SUBJECT_RECORD;
+}
+
+static char *
+propose_new_subject(const TkRelation *relation)
+{
+	char	   *options = psprintf("{\"topic\": \"%.*s-2\"}", TK_TOPIC_MAX - 2, relation->topic);
+
+	return psprintf("Move the table and its consumers to a new topic: %s. Then CALL kafka.resume().",
+					tk_to_utf8(tk_propose_table_options(tk_pipeline->definition, relation->relid, options)));
+}
+
+/* Apicurio's registry takes no other format in any compatibility mode. */
+static char *
+propose_former_format(TkFormat format)
+{
+	char	   *options = psprintf("{\"format\": \"%s\"}", name_format(format));
+
+	return psprintf("Another format needs new subjects. Keep the old one: %s. Then CALL kafka.resume().",
+					tk_to_utf8(tk_propose_pipeline_options(tk_pipeline->definition, options)));
+}
+
+/* Says why the registry refuses to register a schema.  The hint is NULL if the table should get a new subject. */
+static TkTableTrouble
+explain_verdict(const char *subject, bool can_change, const char *text, const TkKafkaError *error)
+{
+	TkKafkaWait wait = {QUESTION_MS, tk_is_interrupted};
+	TkFormat	format = tk_pipeline->options->format;
+	TkRegistered latest;
+	TkKafkaError ignored;
+	char	   *latest_text = NULL;
+	TkTableTrouble trouble;
+
+	if (tk_schema_latest(registry, subject, &wait, &latest, &ignored) == TK_KAFKA_OK)
 	{
-		reason = describe_conflict(subject, text, error);
-		schema->hint = tk_pipeline->options->subject_strategy == TK_SUBJECT_RECORD ?
-			"Change the subject's compatibility mode, or set the option undeliverable to dead_letter; then CALL kafka.resume()." :
-			"Change the subject's compatibility mode, or give the table another topic with kafka.set_table(), or set the option undeliverable to dead_letter; then CALL kafka.resume().";
+		latest_text = pstrdup(latest.text);
+		free(latest.text);
 	}
-	else if (error->code == TK_REGISTRY_NOT_FOUND && !tk_pipeline->options->register_schemas)
+	if (latest_text != NULL && latest.format != format)
 	{
-		reason = psprintf("subject \"%s\" does not have the schema, and register_schemas is false: %s", subject, error->message);
-		schema->hint = "Register the schema, which is in the server's log, or set the option register_schemas to true; then CALL kafka.resume().";
-		if (schema->refusal == NULL)
-			ereport(LOG,
-					(errmsg("pipeline \"%s\" needs a schema under subject \"%s\"", NameStr(tk_pipeline->entry->name), subject),
-					 errdetail("%s", tk_shown(text))));
+		trouble.reason = psprintf("the schema registry refuses format %s for subject \"%s\", which has format %s",
+								  name_format(format), subject, name_format(latest.format));
+		trouble.hint = can_change ? NULL : propose_former_format(latest.format);
+	}
+	else if (error->code == TK_REGISTRY_INCOMPATIBLE)
+	{
+		trouble.reason = describe_conflict(subject, text, latest_text, error);
+		trouble.hint = can_change ? NULL :
+			"If consumers can read the new schema, change the subject's compatibility mode. Then CALL kafka.resume().";
 	}
 	else
 	{
-		reason = psprintf("the schema registry refuses the schema for subject \"%s\": %s", subject, error->message);
-		schema->hint = "Correct the cause, or set the option undeliverable to dead_letter; then CALL kafka.resume().";
+		trouble.reason = psprintf("the schema registry refuses the schema for subject \"%s\": %s", subject, error->message);
+		trouble.hint = "Correct the cause, then CALL kafka.resume().";
 	}
+	return trouble;
+}
+
+/* Says that somebody else has to register a schema, and logs that schema once. */
+static TkTableTrouble
+explain_absence(const Wanted *wanted, const char *text, const TkKafkaError *error)
+{
+	TkTableTrouble trouble = {
+		psprintf("subject \"%s\" does not have the schema, and register_schemas is false: %s", wanted->subject,
+				 error->message),
+		"Register the schema, which is in the server's log. Then CALL kafka.resume()."
+	};
+
+	if (wanted->entry->refusal == NULL)
+		ereport(LOG,
+				(errmsg("pipeline \"%s\" needs a schema under subject \"%s\"", NameStr(tk_pipeline->entry->name),
+						wanted->subject),
+				 errdetail("%s", tk_shown(text))));
+	return trouble;
+}
+
+/* Notes why the registry refuses a schema, and what the operator can do. */
+static void
+note_refusal(const Wanted *wanted, const char *text, const TkKafkaError *error)
+{
+	KnownSchema *schema = wanted->entry;
+	TkTableTrouble trouble = error->code == TK_REGISTRY_NOT_FOUND && !tk_pipeline->options->register_schemas ?
+		explain_absence(wanted, text, error) :
+		explain_verdict(wanted->subject, can_change_subject(wanted->relation), text, error);
+
 	if (schema->refusal != NULL)
 		pfree(schema->refusal);
-	schema->refusal = MemoryContextStrdup(tk_pipeline->context, reason);
+	if (schema->hint != NULL)
+		pfree(schema->hint);
+	schema->refusal = MemoryContextStrdup(tk_pipeline->context, trouble.reason);
+	schema->hint = trouble.hint != NULL ? MemoryContextStrdup(tk_pipeline->context, trouble.hint) : NULL;
 	schema->refused_us = tk_now_us();
 }
 
@@ -453,7 +522,7 @@ check_rule(const char *subject, const TkSchemaRule *rule)
 {
 	if (rule->reach == TK_RULE_APPLIES)
 		tk_stop_sticky(TK_STATE_FAILED,
-					   "Disable the rule, and hide the columns with the table's option mask; or give the table another topic with kafka.set_table(). Then CALL kafka.resume().",
+					   "Disable the rule, and hide the columns with the table's option mask. Then CALL kafka.resume().",
 					   "subject \"%s\" has the rule \"%s\" of type %s, which pipelines can't execute: the values would be sent in clear text",
 					   subject, rule->name, rule->type);
 
@@ -610,7 +679,7 @@ find_id(const Wanted *wanted)
 		return;
 	if (error.status == TK_KAFKA_RETRY)
 		give_up(wanted->subject, &error);
-	note_refusal(wanted->entry, wanted->subject, registers ? text : propose_schema(wanted), &error);
+	note_refusal(wanted, registers ? text : propose_schema(wanted), &error);
 }
 
 /* Returns what is known of a schema, with its id; NULL if the registry refuses it. */
@@ -631,8 +700,22 @@ look_up(Wanted *wanted, const char *topic, TkTableTrouble *trouble)
 	if (entry->id != 0)
 		return entry;
 	trouble->reason = entry->refusal;
-	trouble->hint = entry->hint;
+	trouble->hint = entry->hint != NULL ? entry->hint : propose_new_subject(wanted->relation);
 	return NULL;
+}
+
+static void
+give_id(TkRecordSchema *schema, const Wanted *wanted, const char *topic)
+{
+	TkUsedSchema used = {
+		.topic = topic,.is_key = wanted->key,.subject = wanted->subject,.format = tk_pipeline->options->format,
+		.text = schema->text
+	};
+
+	if (schema->text == NULL)
+		return;
+	schema->id = used.id = wanted->entry->id;
+	tk_note_used_schema(&used);
 }
 
 static bool
@@ -652,8 +735,8 @@ fill_in_ids(TkRelation *relation, TkRecordSchemas *schemas, const char *topic, T
 		replace_plan(relation, &former);
 		schemas = relation->schemas;
 	}
-	schemas->key.id = key->id;
-	schemas->value.id = value->id;
+	give_id(&schemas->key, &wanted_key, topic);
+	give_id(&schemas->value, &wanted_value, topic);
 	return true;
 }
 

@@ -75,9 +75,7 @@ init_metadata(void)
 				(errcode(ERRCODE_OUT_OF_MEMORY),
 				 errmsg("out of memory")));
 	if (!tk_schemas_register(&metadata_schemas, name.topic, &trouble))
-		tk_stop_sticky(TK_STATE_FAILED,
-					   "Let the registry accept the schema, then CALL kafka.resume().",
-					   "%s", trouble.reason);
+		tk_stop_sticky(TK_STATE_FAILED, trouble.hint, "%s", trouble.reason);
 }
 
 void

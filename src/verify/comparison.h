@@ -112,6 +112,7 @@ typedef struct TkComparison
 	TkTenants	tenants;
 	int64		foreign_records;
 	int64		damaged_records;
+	int64		unknown_schemas;	/* so many of them have an id that the schema registry doesn't know */
 
 	/* The rounds */
 	int			round;			/* from 1 */

@@ -28,6 +28,10 @@ TkRecordReader *tk_reader;
 static TkSchemaRegistry *registry;	/* NULL: the server has none */
 static List *own_schemas;		/* of char *; the first has the id FIRST_OWN_ID, the next one more */
 static List *registered_ids;	/* for each of them the id that the pipeline's keys have; 0: none */
+static List *unknown_ids;		/* the latest ones for which the registry has had no schema */
+
+/* Only a foreign producer's records can have more. */
+#define UNKNOWN_IDS_MAX 100
 
 /* No registry gives out such ids. */
 #define FIRST_OWN_ID PG_INT32_MIN
@@ -39,6 +43,17 @@ static uint64_t
 hash_any_bytes(const char *data, size_t len, uint64_t seed)
 {
 	return hash_bytes_extended((const unsigned char *) data, (int) len, seed);
+}
+
+static void
+note_unknown_id(int32 id)
+{
+	MemoryContext caller = MemoryContextSwitchTo(TopMemoryContext);
+
+	if (list_length(unknown_ids) == UNKNOWN_IDS_MAX)
+		unknown_ids = list_delete_first(unknown_ids);
+	unknown_ids = list_append_unique_int(unknown_ids, id);
+	MemoryContextSwitchTo(caller);
 }
 
 static const char *
@@ -68,6 +83,8 @@ find_schema(int32_t id, TkFormat *format)
 				(errcode(ERRCODE_CONNECTION_FAILURE),
 				 errmsg("could not read schema %d from the schema registry: %s", id, error.message),
 				 errhint("%s", tk_schema_registry_remedy(&error))));
+	if (status != TK_KAFKA_OK)
+		note_unknown_id(id);
 	*format = schema.format;
 	return status == TK_KAFKA_OK ? schema.text : NULL;
 }
@@ -147,6 +164,12 @@ read_schema_id(TkBytes key)
 	if (key.len >= PREFIX_LEN && key.data[0] == 0)
 		memcpy(&id, key.data + 1, sizeof(id));
 	return (int32) pg_ntoh32(id);
+}
+
+bool
+tk_has_unknown_schema(TkBytes bytes)
+{
+	return list_member_int(unknown_ids, read_schema_id(bytes));
 }
 
 bool

@@ -20,6 +20,9 @@ extern void tk_make_readable(TkRelation *relation);
 /* Would the pipeline give a row, whose key such a relation has encoded, the very bytes that this record's key has? */
 extern bool tk_has_same_key_bytes(TkBytes of_row, TkBytes of_record);
 
+/* Does a key or value that was read begin with an id that the schema registry doesn't know? */
+extern bool tk_has_unknown_schema(TkBytes bytes);
+
 /* Raises an error if the reader has run out of memory. */
 extern void tk_check_reader(void);
 

@@ -44,6 +44,8 @@ explain_differences(const TkComparison *c)
 {
 	const int64 *keys = c->found.keys;
 
+	if (c->request->repair && tk_count_lacking_rows(c) > 0 && c->unknown_schemas > 0)
+		return "some rows could not be sent: the schema registry may not take their schema, or they were locked";
 	if (c->request->repair && tk_count_lacking_rows(c) > 0)
 		return "some rows could not be sent: they were locked or kept changing, or their records can't be made or delivered";
 	if (c->found.not_ours > 0)
@@ -84,6 +86,9 @@ explain_result(const TkComparison *c)
 		return c->no_verdict;
 	initStringInfo(&reasons);
 	add_reason(&reasons, explain_differences(c));
+	if (c->unknown_schemas > 0)
+		add_reason(&reasons, psprintf(INT64_FORMAT " records have ids that the schema registry does not know, so "
+									  "consumers must skip them; a new topic has none", c->unknown_schemas));
 	if (c->misplaced > 0)
 		add_reason(&reasons, psprintf(INT64_FORMAT " rows have records that their deletes will miss, in another "
 									  "partition or with other bytes of the key; a new topic has none", c->misplaced));

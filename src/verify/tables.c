@@ -13,10 +13,13 @@
 #include "utils/memutils.h"
 #include "utils/timestamp.h"
 
+#include "protocol/control.h"
 #include "protocol/pipeline.h"
 #include "server/catalog/catalog.h"
 #include "server/catalog/gate.h"
 #include "server/catalog/warnings.h"
+#include "server/runtime/clock.h"
+#include "server/runtime/entries.h"
 #include "server/runtime/verify_progress.h"
 #include "server/table/table_topic.h"
 #include "sql/api/snapshot_wait.h"
@@ -34,6 +37,8 @@
 
 /* Comparisons cost several times as much as sending all rows.  For a smaller table a verdict is worth that. */
 #define RESEND_BLOCKS (8 * 1024 * 1024 / BLCKSZ)
+
+#define AUDIT_POLL_MS 10
 
 typedef struct Topic
 {
@@ -188,6 +193,30 @@ verify_table(const TkVerifyRequest *request, Oid relid)
 	}
 }
 
+/*
+ * The worker may have ids that the schema registry has lost, and nobody could read the rows of a repair.  So it audits
+ * them first (worker/schema_watch.c).  That can also make the topic's records readable again.  If the pipeline stops
+ * meanwhile, the comparison says why.
+ */
+static void
+await_schema_audit(void)
+{
+	static bool is_audited = false;
+	TkPipelineEntry *entry = tk_verified_entry;
+	int64		now_us = tk_now_us();
+
+	if (is_audited || tk_pipeline->options->format == TK_FORMAT_JSON)
+		return;
+	TK_SET_FIELD(entry->schemas_awaited_us, now_us);
+	while (entry->schemas_audited_us < now_us && !tk_state_is_sticky(entry->state) && !tk_is_redefined())
+	{
+		tk_wake_worker(entry);
+		tk_sleep_briefly(AUDIT_POLL_MS);
+		CHECK_FOR_INTERRUPTS();
+	}
+	is_audited = true;
+}
+
 bool
 tk_verify_tables(TkVerifyRequest *request)
 {
@@ -197,6 +226,7 @@ tk_verify_tables(TkVerifyRequest *request)
 	StartTransactionCommand();
 	(void) tk_await_snapshots(tk_pipeline->name, request->table, 0);
 	CommitTransactionCommand();
+	await_schema_audit();
 
 	foreach(lc, plan_tables(request))
 	{

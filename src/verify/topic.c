@@ -262,6 +262,8 @@ add_record(TkComparison *c, const TkConsumed *record, const TkRawRecord *raw)
 	uint8		flags;
 	TkItem	   *item;
 
+	if (!keyed || !readable)
+		c->unknown_schemas += tk_has_unknown_schema(raw->key) || tk_has_unknown_schema(raw->value);
 	if (!keyed)
 	{
 		note_keyless(c, record, kind, readable && judge_source(c, raw, &row) != 0, &stamp);

@@ -31,6 +31,7 @@
 #include "emit/tag_holders.h"
 #include "emit/topics.h"
 #include "emit/transaction.h"
+#include "emit/used_schemas.h"
 #include "emit/warn.h"
 #include "protocol/committable.h"
 #include "protocol/outside.h"
@@ -53,6 +54,7 @@
 #include "worker/failures.h"
 #include "worker/identity_retry.h"
 #include "worker/lastcall.h"
+#include "worker/schema_watch.h"
 #include "worker/standbys.h"
 #include "worker/topic_ids.h"
 #include "worker/trouble.h"
@@ -60,6 +62,9 @@
 
 /* Sessions are told of an open transaction that began so much WAL ago. */
 #define OLD_TRANSACTION_WAL (UINT64CONST(1024) * 1024)
+
+/* After so many WAL records the worker looks whether Kafka or the schema registry should be asked again. */
+#define RECORDS_PER_WATCH 256
 
 /* The end of a producer's task wakes the process by this pipe. */
 static int	wake_pipe[2];
@@ -298,6 +303,27 @@ tk_slot_may_keep(void)
 	return max_slot_wal_keep_size_mb < 0 ? PG_UINT64_MAX : (uint64) max_slot_wal_keep_size_mb * 1024 * 1024;
 }
 
+/* Decoding can't write to tables. */
+static void
+store_notes(void)
+{
+	tk_store_claimed_tags();
+	tk_store_used_schemas();
+	tk_store_noted_warnings();
+}
+
+/* The main loop comes by tk_serve_server() only when it has read a backlog, which can take hours. */
+static void
+watch_amid_backlog(void)
+{
+	static uint32 records = 0;
+
+	if (++records % RECORDS_PER_WATCH != 0)
+		return;
+	tk_watch_topic_ids();
+	tk_watch_schemas();
+}
+
 bool
 tk_read_wal(uint64_t limit)
 {
@@ -305,8 +331,8 @@ tk_read_wal(uint64_t limit)
 	{
 		case TK_WAL_RECORD:
 			tk_snapshot_note_repeated();
-			tk_store_claimed_tags();
-			tk_store_noted_warnings();
+			store_notes();
+			watch_amid_backlog();
 			break;
 		case TK_WAL_DRY:
 			return false;
@@ -692,6 +718,7 @@ tk_begin_stream(uint64_t start)
 	tk_encoding_init();
 	tk_relations_init();
 	tk_catalog_commit();
+	tk_begin_schema_watch();
 	tk_emit_init();
 	tk_ensure_table_topics();
 }
@@ -731,8 +758,7 @@ tk_copy_rows(long *timeout)
 {
 	bool		copied = tk_scan_tables(timeout);
 
-	tk_store_claimed_tags();
-	tk_store_noted_warnings();
+	store_notes();
 	return copied;
 }
 
@@ -782,6 +808,7 @@ tk_serve_server(bool dry)
 	tk_follow_reload();
 	tk_forward_logs();
 	tk_watch_topic_ids();
+	tk_watch_schemas();
 	tk_watch_identities();
 	if (tk_pipeline->options->auto_repair != TK_AUTO_REPAIR_OFF && !tk_is_last_call())
 		tk_tend_repairer(entry);

@@ -14,6 +14,8 @@
 
 #define NO_CODE			(-1)
 #define CODE_READ_ONLY	42205
+#define CODE_EXCEPTION	0		/* Apicurio's, for an error that has no code of its own */
+#define SERVER_ERROR	500
 
 /* Confluent's registry, Karapace and Apicurio's use the same codes, unless a comment names one. */
 static const struct
@@ -64,6 +66,8 @@ read_error(const char *body, char *message, size_t size)
 static TkKafkaCause
 find_cause(int status, int code)
 {
+	if (status == SERVER_ERROR && code == CODE_EXCEPTION)
+		return TK_CAUSE_OTHER;
 	if (status < 400 || status == 408 || status == 429 || status >= 500)
 		return TK_CAUSE_UNREACHABLE;
 	if (status == TK_REGISTRY_DENIED || code == CODE_READ_ONLY || is_verdict(status, code))
@@ -103,9 +107,17 @@ tk_schema_request_rejected(const TkKafkaError *error)
 		(error->cause == TK_CAUSE_AUTHORIZATION || error->cause == TK_CAUSE_CONFIGURATION);
 }
 
+bool
+tk_is_registry_exception(const TkKafkaError *error)
+{
+	return error->code == SERVER_ERROR && error->cause == TK_CAUSE_OTHER;
+}
+
 const char *
 tk_schema_registry_remedy(const TkKafkaError *error)
 {
+	if (error->code == SERVER_ERROR)
+		return "The registry has an internal error, whose cause is in its own log.";
 	switch (error->cause)
 	{
 		case TK_CAUSE_AUTHENTICATION:

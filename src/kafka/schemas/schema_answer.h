@@ -24,6 +24,9 @@ extern TkKafkaStatus tk_schema_judge_answer(const TkUrl *url, const TkHttpAnswer
 /* Tells whether a request was turned down without a verdict: it was denied, or didn't reach a registry's API. */
 extern bool tk_schema_request_rejected(const TkKafkaError *error);
 
+/* Tells whether the registry itself has answered with an internal error that has no code. */
+extern bool tk_is_registry_exception(const TkKafkaError *error);
+
 /* Returns what an operator can check after an error with the status RETRY, as sentences. */
 extern const char *tk_schema_registry_remedy(const TkKafkaError *error);
 

@@ -274,18 +274,31 @@ make_path(const char *before, const char *subject, const char *behind)
 	return path.data;
 }
 
+const char *
+tk_registry_format_name(TkFormat format)
+{
+	return format == TK_FORMAT_PROTOBUF ? "PROTOBUF" : format == TK_FORMAT_JSON_SCHEMA ? "JSON" : "AVRO";
+}
+
+TkFormat
+tk_registry_format(const char *name)
+{
+	if (name != NULL && strcmp(name, "PROTOBUF") == 0)
+		return TK_FORMAT_PROTOBUF;
+	return name != NULL && strcmp(name, "JSON") == 0 ? TK_FORMAT_JSON_SCHEMA : TK_FORMAT_AVRO;
+}
+
 /* Returns the description of a schema in a request.  The caller frees it; NULL: there is no memory. */
 static char *
 make_body(TkFormat format, const char *text)
 {
 	cJSON	   *json = cJSON_CreateObject();
-	const char *type = format == TK_FORMAT_PROTOBUF ? "PROTOBUF" : format == TK_FORMAT_JSON_SCHEMA ? "JSON" : NULL;
 	bool		ok = cJSON_AddStringToObject(json, "schema", text) != NULL;
 	char	   *body;
 
 	/* Avro is the default, and the only type that old registries know. */
-	if (type != NULL)
-		ok &= cJSON_AddStringToObject(json, "schemaType", type) != NULL;
+	if (format == TK_FORMAT_PROTOBUF || format == TK_FORMAT_JSON_SCHEMA)
+		ok &= cJSON_AddStringToObject(json, "schemaType", tk_registry_format_name(format)) != NULL;
 	body = ok ? cJSON_PrintUnformatted(json) : NULL;
 	cJSON_Delete(json);
 	return body;
@@ -346,14 +359,58 @@ tk_schema_registry_mode(TkSchemaRegistry *registry, const TkKafkaWait *wait, cha
 	return status;
 }
 
-static TkFormat
-read_format(const cJSON *json)
+static int
+compare_names(const void *a, const void *b)
 {
-	const char *type = cJSON_GetStringValue(cJSON_GetObjectItemCaseSensitive(json, "schemaType"));
+	return strcmp(*(const char *const *) a, *(const char *const *) b);
+}
 
-	if (type != NULL && strcmp(type, "PROTOBUF") == 0)
-		return TK_FORMAT_PROTOBUF;
-	return type != NULL && strcmp(type, "JSON") == 0 ? TK_FORMAT_JSON_SCHEMA : TK_FORMAT_AVRO;
+/* In a context the names begin with it, as in ":.staging:orders-value". */
+static const char *
+skip_context(const char *name)
+{
+	const char *end = strncmp(name, ":.", 2) == 0 ? strchr(name + 2, ':') : NULL;
+
+	return end != NULL ? end + 1 : name;
+}
+
+TkKafkaStatus
+tk_schema_subjects(TkSchemaRegistry *registry, const TkKafkaWait *wait, TkSubjects *subjects, TkKafkaError *error)
+{
+	Request		request = {.path = "/subjects"};
+	TkKafkaStatus status = ask_json(registry, &request, wait, &subjects->answer, error);
+	const cJSON *name;
+
+	if (status != TK_KAFKA_OK)
+		return status;
+	subjects->n = 0;
+	subjects->names = calloc((size_t) cJSON_GetArraySize(subjects->answer) + 1, sizeof(char *));
+	if (subjects->names == NULL || !cJSON_IsArray(subjects->answer))
+	{
+		status = subjects->names == NULL ? fail_memory(error) : fail_malformed(registry, error);
+		tk_free_subjects(subjects);
+		return status;
+	}
+	cJSON_ArrayForEach(name, subjects->answer)
+	{
+		if (cJSON_IsString(name))
+			subjects->names[subjects->n++] = skip_context(name->valuestring);
+	}
+	qsort(subjects->names, (size_t) subjects->n, sizeof(char *), compare_names);
+	return status;
+}
+
+bool
+tk_has_subject(const TkSubjects *subjects, const char *name)
+{
+	return bsearch(&name, subjects->names, (size_t) subjects->n, sizeof(char *), compare_names) != NULL;
+}
+
+void
+tk_free_subjects(TkSubjects *subjects)
+{
+	cJSON_Delete(subjects->answer);
+	free(subjects->names);
 }
 
 /* Reads all but the text from an answer, which may be NULL. */
@@ -362,7 +419,7 @@ read_schema(const cJSON *json, TkRegistered *schema)
 {
 	schema->id = read_number(json, "id");
 	schema->version = read_number(json, "version");
-	schema->format = read_format(json);
+	schema->format = tk_registry_format(cJSON_GetStringValue(cJSON_GetObjectItemCaseSensitive(json, "schemaType")));
 	schema->text = NULL;
 	tk_schema_find_rule(json, &schema->rule);
 }
@@ -389,6 +446,44 @@ tk_schema_find(TkSchemaRegistry *registry, const char *subject, TkFormat format,
 }
 
 TkKafkaStatus
+tk_schema_find_again(TkSchemaRegistry *registry, const char *subject, TkFormat format, const char *text,
+					 bool deleted_too, const TkKafkaWait *wait, TkRegistered *schema, TkKafkaError *error)
+{
+	cJSON	   *json;
+	TkKafkaStatus status = send_schema(registry, "/subjects/", subject, deleted_too ? "?deleted=true" : "?deleted=false",
+									   format, text, wait, &json, error);
+	const char *spelling = cJSON_GetStringValue(cJSON_GetObjectItemCaseSensitive(json, "schema"));
+
+	read_schema(json, schema);
+	if (status == TK_KAFKA_OK && schema->id == 0)
+		status = fail_malformed(registry, error);
+	else if (spelling != NULL && (schema->text = strdup(spelling)) == NULL)
+		status = fail_memory(error);
+	cJSON_Delete(json);
+	return status;
+}
+
+/*
+ * Apicurio's registry parses the subject's latest version in the format of the new one, in any compatibility mode.  If
+ * the formats differ, it has the same exception each time, so that is a verdict.
+ */
+static TkKafkaStatus
+judge_exception(TkSchemaRegistry *registry, const char *subject, TkFormat format, const TkKafkaWait *wait,
+				TkKafkaError *error)
+{
+	TkRegistered latest;
+	TkKafkaError ignored;
+
+	if (tk_schema_latest(registry, subject, wait, &latest, &ignored) != TK_KAFKA_OK)
+		return error->status;
+	free(latest.text);
+	if (latest.format == format)
+		return error->status;
+	return tk_fail(error, TK_KAFKA_FATAL, TK_CAUSE_CONFIGURATION, TK_REGISTRY_INCOMPATIBLE,
+				   "its latest version has the type %s", tk_registry_format_name(latest.format));
+}
+
+TkKafkaStatus
 tk_schema_register(TkSchemaRegistry *registry, const char *subject, TkFormat format, const char *text,
 				   const TkKafkaWait *wait, TkRegistered *schema, TkKafkaError *error)
 {
@@ -396,11 +491,13 @@ tk_schema_register(TkSchemaRegistry *registry, const char *subject, TkFormat for
 	TkKafkaWait rest = *wait;
 	TkKafkaStatus status = ask_for_id(registry, subject, VERSIONS, format, text, wait, schema, error);
 
+	rest.timeout_ms = tk_slice(&deadline, wait->timeout_ms);
+	if (status == TK_KAFKA_RETRY && tk_is_registry_exception(error))
+		return judge_exception(registry, subject, format, &rest, error);
 	if (status != TK_KAFKA_FATAL || error->code != TK_REGISTRY_INCOMPATIBLE)
 		return status;
 
 	/* Apicurio's registry gives the same answer if another client creates the subject at this moment. */
-	rest.timeout_ms = tk_slice(&deadline, wait->timeout_ms);
 	return ask_for_id(registry, subject, VERSIONS, format, text, &rest, schema, error);
 }
 

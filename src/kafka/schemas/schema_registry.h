@@ -34,6 +34,18 @@ typedef struct TkRegistered
 	TkSchemaRule rule;
 } TkRegistered;
 
+/* The names of a registry's subjects, without their contexts */
+typedef struct TkSubjects
+{
+	struct cJSON *answer;
+	const char **names;			/* sorted; they point into the answer */
+	int			n;
+} TkSubjects;
+
+/* Convert between a format with schemas and its name in the registry's API, such as "PROTOBUF".  NULL is Avro. */
+extern const char *tk_registry_format_name(TkFormat format);
+extern TkFormat tk_registry_format(const char *name);
+
 /* Is the address of a registry among the options? */
 extern bool tk_schema_registry_is_set(const TkKafkaConf *conf);
 
@@ -48,9 +60,23 @@ extern TkKafkaStatus tk_schema_registry_ping(TkSchemaRegistry *registry, const T
 extern TkKafkaStatus tk_schema_registry_mode(TkSchemaRegistry *registry, const TkKafkaWait *wait, char *mode, size_t size,
 											 TkKafkaError *error);
 
+/* Lists the subjects that aren't deleted.  After OK the caller frees the list. */
+extern TkKafkaStatus tk_schema_subjects(TkSchemaRegistry *registry, const TkKafkaWait *wait, TkSubjects *subjects,
+										TkKafkaError *error);
+extern bool tk_has_subject(const TkSubjects *subjects, const char *name);
+extern void tk_free_subjects(TkSubjects *subjects);
+
 /* Looks for the id of a schema under a subject.  The refusal is NOT_FOUND if the subject doesn't have it. */
 extern TkKafkaStatus tk_schema_find(TkSchemaRegistry *registry, const char *subject, TkFormat format, const char *text,
 									const TkKafkaWait *wait, TkRegistered *schema, TkKafkaError *error);
+
+/*
+ * The same, and schema->text is the registry's spelling of the schema, or NULL if the answer has none.  deleted_too: a
+ * version counts even if it was deleted softly.
+ */
+extern TkKafkaStatus tk_schema_find_again(TkSchemaRegistry *registry, const char *subject, TkFormat format,
+										  const char *text, bool deleted_too, const TkKafkaWait *wait,
+										  TkRegistered *schema, TkKafkaError *error);
 
 /* Makes the schema the subject's newest version, unless the subject has it already. */
 extern TkKafkaStatus tk_schema_register(TkSchemaRegistry *registry, const char *subject, TkFormat format, const char *text,

@@ -233,6 +233,9 @@ tk_state_create(int32 pipeline_id)
 	static TkStatement forget_topics = {
 		"DELETE FROM kafka.written_topic WHERE pipeline_id = $1", 1, {INT4OID}, NULL
 	};
+	static TkStatement forget_schemas = {
+		"DELETE FROM kafka.written_schema WHERE pipeline_id = $1", 1, {INT4OID}, NULL
+	};
 	static TkStatement forget_verifications = {
 		"DELETE FROM kafka.verification WHERE pipeline_id = $1", 1, {INT4OID}, NULL
 	};
@@ -253,6 +256,8 @@ tk_state_create(int32 pipeline_id)
 	tk_execute(&forget_checkpoints, values, NULL, false);
 	if (OidIsValid(tk_own_table("written_topic")))
 		tk_execute(&forget_topics, values, NULL, false);
+	if (OidIsValid(tk_own_table("written_schema")))
+		tk_execute(&forget_schemas, values, NULL, false);
 	if (OidIsValid(tk_own_table("verification")))
 		tk_execute(&forget_verifications, values, NULL, false);
 	if (OidIsValid(tk_own_table("warning")))

@@ -33,6 +33,9 @@ typedef struct Subject
 const char *
 tk_propose_dismissal(const TkDefinition *d, TkWarningKind kind, Oid table)
 {
+	if (!OidIsValid(table))
+		return psprintf("SELECT kafka.dismiss_warnings(%s, kind => '%s')", quote_literal_cstr(d->name),
+						tk_warning_name(kind));
 	return psprintf("SELECT kafka.dismiss_warnings(%s, '%s')", tk_quote_arguments(d, table), tk_warning_name(kind));
 }
 

@@ -211,6 +211,8 @@ typedef struct TkPipelineEntry
 	/* kafka.verify() */
 	uint64		alterations;	/* counts the changes of its definition */
 	TkVerifyProgress verifying;
+	int64		schemas_awaited_us; /* a verifier waits for an audit of the schemas' ids that begins after this time */
+	int64		schemas_audited_us; /* when the worker's latest finished audit began */
 	int64		differences;	/* in kafka.verifications, as the latest scout has counted them */
 	TimestampTz verified_at;	/* begin of the oldest verification there; 0 = there is none */
 

@@ -39,12 +39,18 @@ sub holds
 	return @records;
 }
 
+# Returns the requests since the last call, without those of the audits, which come at any time.
+sub requests
+{
+	return grep { !/\?deleted=/ } $gate->requests;
+}
+
 # Returns the schemas that the pipelines have asked for since the last call, each request once. A slow machine can cause more.
 sub asked
 {
 	my %seen;
 
-	return grep { /^POST/ && !$seen{$_}++ } $gate->requests;
+	return grep { /^POST/ && !$seen{$_}++ } requests();
 }
 
 sub latest
@@ -121,7 +127,7 @@ query($node, q(ALTER TABLE sr_shapes ALTER note SET STATISTICS 10; INSERT INTO s
 query($node, q(ALTER TABLE sr_shapes DROP extra; INSERT INTO sr_shapes VALUES (7, 'row 7')));
 @records = holds($topic, [ 1 .. 7 ], 'the column is dropped again');
 is($records[-1]{schema}, $first, 'the first shape has its first schema again');
-is_deeply([ $gate->requests ], [], 'a shape that is known costs no request');
+is_deeply([ requests() ], [], 'a shape that is known costs no request');
 
 with_new_worker { start_anew($node, 'sr_shapes') } $node, 'sr_shapes';
 query($node, q(INSERT INTO sr_shapes VALUES (8, 'row 8')));
@@ -268,7 +274,7 @@ foreach my $outage (is_check_all() ? sort keys %outages : ('503', 'a page', 'sil
 		"$outage: the wait holds no snapshot");
 
 	# Schemas are asked for during a fixed time, so a slow machine asks less often.
-	my @requests = grep { /^POST/ } $gate->requests;
+	my @requests = grep { /^POST/ } requests();
 	cmp_ok(scalar @requests, '<', 20, "$outage: there is no request for each row") or diag explain \@requests;
 	$gate->answer('pass');
 	$row += 1000;

@@ -23,7 +23,8 @@ my @policies = qw(compact delete);
 my %covered;
 
 # These need another server or extension, so the test that has one follows their hints.
-my %elsewhere = (upgraded => 'upgrade/pg_upgrade.pl', compressed_chunks => 'neighbours/timescaledb.pl');
+my %elsewhere = (upgraded => 'upgrade/pg_upgrade.pl', compressed_chunks => 'neighbours/timescaledb.pl',
+	metadata_lost => 'formats/lost_schemas.pl');
 
 my ($pipeline, %in);    # the pipeline in work, and its database
 
