@@ -32,7 +32,7 @@
 #include "emit/warn.h"
 #include "kafka/client/progress_topic.h"
 #include "kafka/wire/kafka_survey.h"
-#include "protocol/outside.h"
+#include "protocol/control.h"
 #include "protocol/patience.h"
 #include "protocol/pipeline.h"
 #include "protocol/task.h"
