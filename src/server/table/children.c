@@ -16,6 +16,21 @@
 #include "server/table/children.h"
 #include "server/table/relatives.h"
 
+/* The set of the tables that kafka.check() assumes to have the option */
+static const List *assumed_parents = NIL;
+
+void
+tk_assume_sending_parents(const List *parents)
+{
+	assumed_parents = parents;
+}
+
+static bool
+has_option(int32 pipeline_id, Oid relid)
+{
+	return pipeline_id == 0 ? tk_oid_set_has(assumed_parents, relid) : tk_sends_children(pipeline_id, relid);
+}
+
 List *
 tk_sending_ancestors(int32 pipeline_id, Oid relid)
 {
@@ -26,7 +41,7 @@ tk_sending_ancestors(int32 pipeline_id, Oid relid)
 	{
 		List	   *above = tk_sending_ancestors(pipeline_id, lfirst_oid(lc));
 
-		if (above != NIL || tk_sends_children(pipeline_id, lfirst_oid(lc)))
+		if (above != NIL || has_option(pipeline_id, lfirst_oid(lc)))
 			return lcons_oid(lfirst_oid(lc), above);
 	}
 	return NIL;
@@ -46,7 +61,7 @@ tk_sent_children(int32 pipeline_id, Oid parent)
 	List	   *result = NIL;
 	ListCell   *lc;
 
-	if (!tk_may_have_children(parent) || !tk_sends_children(pipeline_id, parent))
+	if (!tk_may_have_children(parent) || !has_option(pipeline_id, parent))
 		return NIL;
 	foreach(lc, tk_tables_below(list_make1_oid(parent)))
 	{

@@ -30,4 +30,10 @@ extern List *tk_sent_children(int32 pipeline_id, Oid parent);
 /* Is one of them not in this set?  Then a TRUNCATE of the set has left rows that are in the parent's topic. */
 extern bool tk_has_children_beyond(int32 pipeline_id, Oid parent, const List *relids);
 
+/*
+ * The pipeline that kafka.check() plans has the id 0, and no stored options.  From now on this set of tables has the
+ * option in it.  The caller must take that back by NIL, also after an error.
+ */
+extern void tk_assume_sending_parents(const List *parents);
+
 #endif							/* TK_CHILDREN_H */

@@ -20,7 +20,9 @@
 #include "utils/json.h"
 
 #include "server/catalog/catalog.h"
+#include "server/catalog/proposals.h"
 #include "sql/api/advice.h"
+#include "sql/api/cluster.h"
 
 /* A row names at most so many topics or publications. */
 #define MAX_NAMED 10
@@ -33,12 +35,23 @@
 static List *
 make_advice(const char *item, const char *found, const char *hint)
 {
-	TkAdvice   *advice = palloc(sizeof(TkAdvice));
+	TkCheckReport report = {NIL};
 
-	advice->item = item;
-	advice->found = found;
-	advice->hint = hint;
-	return list_make1(advice);
+	(void) tk_report_row(&report, item, TK_CHECK_OK, found, hint);
+	return report.rows;
+}
+
+/* The caller of a pipeline that doesn't exist has the options in its own statement. */
+const char *
+tk_propose_option(const TkPlannedPipeline *pipeline, Oid table, const char *option, const char *value)
+{
+	const char *change = psprintf("{\"%s\": %s}", option, value);
+
+	if (pipeline->existing != NULL && OidIsValid(table))
+		return psprintf("%s;", tk_propose_table_options(pipeline->existing, table, change));
+	if (pipeline->existing != NULL)
+		return psprintf("%s;", tk_propose_pipeline_options(pipeline->existing, change));
+	return strcmp(value, "null") == 0 ? "Leave the option out." : psprintf("Set the option \"%s\": %s.", option, value);
 }
 
 char *
@@ -104,22 +117,26 @@ advise_on_disk(void)
 }
 
 static List *
-advise_on_owner(const char *server)
+advise_on_owner(const TkDefinition *d)
 {
-	const char *owner = GetUserNameFromId(GetUserId(), false);
+	const char *owner = GetUserNameFromId(d->owner, true);
 
-	if (!superuser())
+	if (owner == NULL)
+		return NIL;
+	if (!superuser_arg(d->owner))
 		return make_advice("owner", psprintf("%s is not a superuser", owner), NULL);
 	return make_advice("owner", psprintf("%s is a superuser, so migrations that change the pipeline need one", owner),
 					   psprintf("Create the pipeline as an ordinary role that owns the tables, and has a user mapping "
 								"if Kafka needs a login: CREATE ROLE pipeline_owner LOGIN REPLICATION; "
-								"GRANT USAGE ON FOREIGN SERVER %s TO pipeline_owner;", quote_identifier(server)));
+								"GRANT USAGE ON FOREIGN SERVER %s TO pipeline_owner;",
+								quote_identifier(d->server_name)));
 }
 
-/* The check of the options has already refused a list that lacks this server. */
+/* The check of new options has already refused a list that lacks this server. */
 static List *
-advise_on_hosts(const TkPipelineOptions *options)
+advise_on_hosts(const TkPlannedPipeline *pipeline)
 {
+	const TkPipelineOptions *options = pipeline->options;
 	char		name[HOST_NAME_SIZE] = {0};
 	StringInfoData quoted;
 
@@ -131,8 +148,8 @@ advise_on_hosts(const TkPipelineOptions *options)
 	initStringInfo(&quoted);
 	escape_json(&quoted, name);
 	return make_advice("hosts", "the option hosts is not set, so a clone of this server can take the pipeline over",
-					   psprintf("Set the option \"hosts\": [%s], and add each standby that may be promoted.",
-								quoted.data));
+					   psprintf("Add each standby that may be promoted to this list. %s",
+								tk_propose_option(pipeline, InvalidOid, "hosts", psprintf("[%s]", quoted.data))));
 }
 
 /* Returns the first column of a statement's rows, as a List of char *. */
@@ -160,7 +177,7 @@ fetch_names(TkStatement *statement)
 
 /* Only kafka.check_failover() can tell whether a standby keeps the slot, and only when the pipeline exists. */
 static List *
-advise_on_standbys(const TkPipelineOptions *options)
+advise_on_standbys(const TkPlannedPipeline *pipeline)
 {
 	static TkStatement select_all = {SELECT_STANDBYS "ORDER BY 1", 0, {0}, NULL};
 	static TkStatement select_slotless = {SELECT_STANDBYS "AND r.slot_name IS NULL ORDER BY 1", 0, {0}, NULL};
@@ -172,8 +189,13 @@ advise_on_standbys(const TkPipelineOptions *options)
 	List	   *all = fetch_names(&select_all);
 	List	   *slotless = fetch_names(&select_slotless);
 	List	   *asynchronous = fetch_names(&select_asynchronous);
+	int			confirms = pipeline->options->standby_confirms;
 	List	   *advice;
 
+	if (list_length(all) < confirms)
+		return make_advice("standbys",
+						   psprintf("%d are connected, so the pipeline waits for the %d of the option standby_confirms",
+									list_length(all), confirms), "Start the standbys that are missing.");
 	if (all == NIL)
 		return make_advice("standbys", "no standby is connected", NULL);
 	advice = make_advice("standbys", psprintf("these are connected: %s", tk_join_first_names(all)),
@@ -185,14 +207,14 @@ advise_on_standbys(const TkPipelineOptions *options)
 										 psprintf("these have no replication slot, so with their hot_standby_feedback "
 												  "a pipeline that waits holds up VACUUM: %s",
 												  tk_join_first_names(slotless)),
-										 "Call pg_create_physical_replication_slot() here, "
-										 "and set primary_slot_name there."));
-	if (asynchronous != NIL && options->standby_confirms == 0)
+										 "For each, SELECT pg_create_physical_replication_slot('<slot>') here, "
+										 "and set primary_slot_name = '<slot>' there."));
+	if (asynchronous != NIL && confirms == 0)
 		advice = list_concat(advice,
 							 make_advice("standbys",
 										 psprintf("these are asynchronous, so Kafka may get transactions that are lost "
 												  "in a failover: %s", tk_join_first_names(asynchronous)),
-										 "Set the option \"standby_confirms\": 1."));
+										 tk_propose_option(pipeline, InvalidOid, "standby_confirms", "1")));
 	return advice;
 }
 
@@ -217,23 +239,24 @@ advise_on_subscribers(const char *own_publication)
 	return make_advice("subscribers",
 					   psprintf("publications FOR ALL TABLES list the tables of the schema kafka, "
 								"which subscriptions can't copy: %s", tk_join_first_names(publications)),
-					   "If a subscription uses one of them, give it a publication of your own tables by "
-					   "ALTER SUBSCRIPTION ... SET PUBLICATION.");
+					   "If a subscription uses one of them, give it a publication of your own tables: "
+					   "ALTER SUBSCRIPTION <subscription> SET PUBLICATION <publication>.");
 }
 
 List *
-tk_advise_on_server(const char *server, const char *publication, const TkPipelineOptions *options)
+tk_advise_on_server(const TkPlannedPipeline *pipeline)
 {
+	const TkDefinition *d = pipeline->keeps_tables ? pipeline->existing : &pipeline->d;
 	List	   *advice;
 
 	/* USAGE on a foreign server is no reason to learn about the disk and the standbys. */
 	if (!superuser() && !has_rolreplication(GetUserId()))
 		return NIL;
 	advice = advise_on_disk();
-	advice = list_concat(advice, advise_on_owner(server));
-	advice = list_concat(advice, advise_on_hosts(options));
-	advice = list_concat(advice, advise_on_standbys(options));
-	return list_concat(advice, advise_on_subscribers(publication));
+	advice = list_concat(advice, advise_on_owner(&pipeline->d));
+	advice = list_concat(advice, advise_on_hosts(pipeline));
+	advice = list_concat(advice, advise_on_standbys(pipeline));
+	return list_concat(advice, advise_on_subscribers(d->publication));
 }
 
 /* ----------------------------------------------------------------
@@ -279,17 +302,23 @@ tk_advise_on_connection(const char *server, const TkRpc *rpc)
 	return list_concat(advise_on_tls(server, &security), advise_on_login(&security));
 }
 
+static char *
+propose_min_insync(Oid server, const List *topics)
+{
+	return psprintf("Use three replicas, and min.insync.replicas=2 as the brokers' default. "
+					"For each existing topic with three replicas: "
+					"kafka-configs.sh --bootstrap-server %s --alter --topic %s --add-config min.insync.replicas=2",
+					tk_name_bootstrap_servers(server), (const char *) llast(topics));
+}
+
 /*
  * The producer waits for all replicas that are in sync, which can be the leader alone.  The option topic_config doesn't
  * apply to the progress topic, so the hints name the brokers' default.
  */
 List *
-tk_advise_on_min_insync(const TkTopicSurvey *topics, int n)
+tk_advise_on_min_insync(Oid server, const TkTopicSurvey *topics, int n)
 {
 	const char *const item = "min.insync.replicas";
-	const char *const hint = "Use three replicas, and min.insync.replicas=2 as the brokers' default. "
-	"For an existing topic with three replicas: "
-	"kafka-configs.sh --bootstrap-server ... --alter --topic ... --add-config min.insync.replicas=2";
 	List	   *too_few = NIL;
 	List	   *too_many = NIL;
 	List	   *advice = NIL;
@@ -309,11 +338,12 @@ tk_advise_on_min_insync(const TkTopicSurvey *topics, int n)
 	}
 	if (too_few != NIL)
 		advice = make_advice(item, psprintf("it is 1, so Kafka may acknowledge records that only one broker has: %s",
-											tk_join_first_names(too_few)), hint);
+											tk_join_first_names(too_few)), propose_min_insync(server, too_few));
 	if (too_many != NIL)
 		advice = list_concat(advice,
 							 make_advice(item, psprintf("it needs all replicas, so the pipeline waits while one "
-														"broker is down: %s", tk_join_first_names(too_many)), hint));
+														"broker is down: %s", tk_join_first_names(too_many)),
+										 propose_min_insync(server, too_many)));
 	if (advice == NIL && known == n)
 		advice = make_advice(item, "each record is on at least two brokers, and one broker may be down", NULL);
 	return advice;

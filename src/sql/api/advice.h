@@ -2,7 +2,7 @@
  * advice.h
  *	  What kafka.check() can know of the checklist in doc/production.md.
  *
- * Each function returns a List of TkAdvice, which is empty if it can't know the answer.
+ * Each function returns a List of TkReportRow, which is empty if it can't know the answer.
  */
 #ifndef TK_ADVICE_H
 #define TK_ADVICE_H
@@ -12,23 +12,22 @@
 #include "nodes/pg_list.h"
 
 #include "kafka/wire/kafka_survey.h"
-#include "server/options/options.h"
+#include "sql/api/planned_pipeline.h"
 
-/* A row of kafka.check() with the state "ok" */
-typedef struct TkAdvice
-{
-	const char *item;
-	const char *found;
-	const char *hint;			/* NULL: there is nothing to improve */
-} TkAdvice;
-
-/* Needs SPI.  publication: the one that the pipeline would use, or NULL. */
-extern List *tk_advise_on_server(const char *server, const char *publication, const TkPipelineOptions *options);
+/* Needs SPI. */
+extern List *tk_advise_on_server(const TkPlannedPipeline *pipeline);
 
 extern List *tk_advise_on_connection(const char *server, const TkRpc *rpc);
 
 /* The topics need their fields "replicas" and "min_insync". */
-extern List *tk_advise_on_min_insync(const TkTopicSurvey *topics, int n);
+extern List *tk_advise_on_min_insync(Oid server, const TkTopicSurvey *topics, int n);
+
+/*
+ * Returns a hint that sets an option, or with the value "null" takes it out.  table: invalid for an option of the
+ * pipeline.  value: in JSON.
+ */
+extern const char *tk_propose_option(const TkPlannedPipeline *pipeline, Oid table, const char *option,
+									 const char *value);
 
 /* Joins the first few of these names (char *), and says how many more there are. */
 extern char *tk_join_first_names(const List *names);

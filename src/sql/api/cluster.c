@@ -7,6 +7,8 @@
 
 #include <unistd.h>
 
+#include "commands/defrem.h"
+#include "foreign/foreign.h"
 #include "miscadmin.h"
 #include "pgstat.h"
 #include "storage/ipc.h"
@@ -66,6 +68,19 @@ void
 tk_cluster_extend(TkCluster *c)
 {
 	c->until_us = tk_deadline_in(ASK_PATIENCE_MS) - get_discounted_us(c);
+}
+
+const char *
+tk_name_bootstrap_servers(Oid server)
+{
+	ListCell   *lc;
+
+	foreach(lc, GetForeignServer(server)->options)
+	{
+		if (strcmp(lfirst_node(DefElem, lc)->defname, "bootstrap.servers") == 0)
+			return defGetString(lfirst_node(DefElem, lc));
+	}
+	return "<broker>";
 }
 
 TkKafkaConf *

@@ -27,6 +27,9 @@ typedef struct TkCluster
 /* Returns the options for requests of this session, and prepares its end; NULL: the server was dropped. */
 extern TkKafkaConf *tk_cluster_conf(const TkCluster *c);
 
+/* Returns the option bootstrap.servers, for the commands in hints. */
+extern const char *tk_name_bootstrap_servers(Oid server);
+
 /* The caller must call tk_cluster_close() in any case, also if this fails or raises an error. */
 extern bool tk_cluster_open(TkCluster *c, TkKafkaError *error);
 extern void tk_cluster_close(TkCluster *c);

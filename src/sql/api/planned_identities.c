@@ -6,17 +6,21 @@
  */
 #include "postgres.h"
 
+#include "catalog/pg_class.h"
+#include "utils/lsyscache.h"
+
 #include "server/subtransaction.h"
-#include "server/table/leaves.h"
+#include "server/table/identity.h"
+#include "server/table/relatives.h"
 #include "sql/api/planned_identities.h"
 #include "sql/auto_join/identity_choice.h"
 #include "sql/tables/checks.h"
 
 typedef struct Planning
 {
+	TkCheckReport *report;
 	TkIdentityCase given;
-	List	   *identities;
-	bool		provided;
+	List	   *leaves;			/* those that lack an identity */
 } Planning;
 
 static bool
@@ -26,55 +30,56 @@ choose_setting(Planning *plan, Oid leaf, bool advice, TkIdentityChoice *choice)
 	return tk_choose_identity(leaf, &plan->given, choice);
 }
 
-/* Returns whether the pipeline will give it an identity. */
-static bool
+static void
 plan_leaf(Planning *plan, Oid leaf)
 {
-	TkPlannedIdentity *planned = palloc0(sizeof(TkPlannedIdentity));
 	TkIdentityChoice choice;
 	bool		provided = tk_sets_identities(plan->given.d) && choose_setting(plan, leaf, false, &choice);
 	const char *statement;
+	const char *found;
 
 	if (!provided && !choose_setting(plan, leaf, true, &choice))
-		return false;
+		return;
+	if (provided)
+		tk_assume_identity(leaf, choice.identity.kind, choice.identity.index);
 	statement = tk_format_identity(leaf, choice.identity);
-	planned->fine = provided && !choice.keyless;
-	planned->found = provided ? psprintf("the pipeline will do this: %s", statement) :
+	found = provided ? psprintf("the pipeline will do this: %s", statement) :
 		psprintf("table %s has none", tk_qualified_name(leaf));
 	if (choice.keyless)
-		planned->found = psprintf("%s; its records will have no key", planned->found);
-	planned->statement = provided ? NULL : psprintf("%s;", statement);
-	plan->identities = lappend(plan->identities, planned);
-	return provided;
+		found = psprintf("%s; its records will have no key", found);
+	(void) tk_report_row(plan->report, "replica identity", provided && !choice.keyless ? TK_CHECK_OK : TK_CHECK_WARNING,
+						 found, provided ? NULL : psprintf("%s;", statement));
 }
 
 static bool
 plan_leaves(void *arg)
 {
 	Planning   *plan = (Planning *) arg;
-	bool		all = true;
 	Privileged	saved;
 	ListCell   *lc;
 
 	tk_begin_privileged(&saved);
-	foreach(lc, tk_leaves_of(plan->given.relid))
-	{
-		if (OidIsValid(tk_without_replica_identity(lfirst_oid(lc))))
-			all &= plan_leaf(plan, lfirst_oid(lc));
-	}
+	foreach(lc, plan->leaves)
+		plan_leaf(plan, lfirst_oid(lc));
 	tk_end_privileged(&saved);
-	plan->provided = all && plan->identities != NIL;
 	return true;
 }
 
 /* The other checks report what is wrong with the options. */
-List *
-tk_plan_identities(const TkDefinition *d, Oid relid, Jsonb *options, bool named, bool *provided)
+void
+tk_plan_identities(TkCheckReport *report, const TkDefinition *d, const TkTableEntry *entry, bool named)
 {
-	Planning	plan = {.given = {.d = d,.relid = relid,.options = options,.named = named}};
+	Planning	plan = {.report = report,.given = {.d = d,.relid = entry->relid,.options = entry->options,.named = named}};
+	List	   *tables = list_make1_oid(entry->relid);
+	ListCell   *lc;
 
-	if (OidIsValid(tk_without_replica_identity(relid)))
+	if (entry->children || get_rel_relkind(entry->relid) == RELKIND_PARTITIONED_TABLE)
+		tables = tk_tables_below(tables);
+	foreach(lc, tables)
+	{
+		if (get_rel_relkind(lfirst_oid(lc)) == RELKIND_RELATION && OidIsValid(tk_without_replica_identity(lfirst_oid(lc))))
+			plan.leaves = lappend_oid(plan.leaves, lfirst_oid(lc));
+	}
+	if (plan.leaves != NIL)
 		(void) tk_try_subtransaction(plan_leaves, &plan);
-	*provided = plan.provided;
-	return plan.identities;
 }

@@ -8,18 +8,13 @@
 #include "postgres.h"
 
 #include "server/catalog/catalog.h"
-
-typedef struct TkPlannedIdentity
-{
-	bool		fine;			/* the pipeline will set it, and the records will have a key */
-	const char *found;
-	const char *statement;		/* for the user to run; NULL: the pipeline does that */
-} TkPlannedIdentity;
+#include "sql/api/check_report.h"
 
 /*
- * Returns one for the table, or for each of its partitions, that has no identity and can have one.  *provided: the
- * pipeline will set all that are missing.  named: the table doesn't only match a pattern.  Needs SPI.
+ * Reports the table, or each of its partitions and sent children, if it has no identity and can have one.  Assumes
+ * those that the pipeline will set (server/table/identity.h).  named: the table doesn't only match a pattern.  Needs
+ * SPI.
  */
-extern List *tk_plan_identities(const TkDefinition *d, Oid relid, Jsonb *options, bool named, bool *provided);
+extern void tk_plan_identities(TkCheckReport *report, const TkDefinition *d, const TkTableEntry *entry, bool named);
 
 #endif							/* TK_PLANNED_IDENTITIES_H */

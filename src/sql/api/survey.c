@@ -4,7 +4,8 @@
  *	  row for each thing.
  *
  * create_pipeline() stops at the first error.  Here the same checks (checks.c) run
- * each in a subtransaction, and an error becomes a row.  What only Kafka knows is
+ * each in a subtransaction, and an error becomes a row; planned_tables.c does that for
+ * the tables.  What only Kafka knows is
  * asked with the caller's credentials, which would be the pipeline's, and without
  * changing anything there (kafka_survey.h).
  *
@@ -16,86 +17,68 @@
 #include "access/xact.h"
 #include "access/xlog.h"
 #include "catalog/pg_type.h"
-#include "common/hashfn.h"
 #include "executor/spi.h"
 #include "fmgr.h"
 #include "miscadmin.h"
 #include "replication/slot.h"
+#include "utils/acl.h"
 #include "utils/array.h"
 #include "utils/builtins.h"
 #include "utils/guc.h"
-#include "utils/hsearch.h"
-#include "utils/lsyscache.h"
 
 #include "kafka/client/progress_topic.h"
 #include "kafka/schemas/schema_registry.h"
 #include "kafka/wire/kafka_survey.h"
-#include "records/route.h"
 #include "server/catalog/catalog.h"
 #include "server/catalog/warnings.h"
-#include "server/oids.h"
 #include "server/options/option_values.h"
 #include "server/options/properties.h"
 #include "server/pg_compat.h"
 #include "server/runtime/entries.h"
-#include "server/runtime/subscriptions.h"
+#include "server/runtime/permit.h"
 #include "server/subtransaction.h"
-#include "server/table/leaves.h"
-#include "server/table/relatives.h"
-#include "server/table/table_topic.h"
+#include "server/table/table_key.h"
 #include "sql/api/advice.h"
 #include "sql/api/cluster.h"
 #include "sql/api/functions.h"
-#include "sql/api/planned_identities.h"
+#include "sql/api/idle_options.h"
+#include "sql/api/literal.h"
 #include "sql/api/planned_keys.h"
+#include "sql/api/planned_records.h"
+#include "sql/api/planned_tables.h"
 #include "sql/auto_join/vacated.h"
 #include "sql/auto_join/wanted.h"
 #include "sql/tables/checks.h"
 #include "sql/tables/tables.h"
 #include "sql/takeover/start_point.h"
 #include "sql/warnings/compaction.h"
-#include "sql/warnings/review.h"
 
 PG_FUNCTION_INFO_V1(tk_check);
 
 /* A session whose transaction has been idle for so long may be forgotten. */
 #define FORGOTTEN "10 s"
 
+/* A hint raises a limit by so much, because each change needs a restart. */
+#define SPARE_PLACES 8
+
 /* More brokers than this are not asked one by one. */
 #define MAX_BROKERS 100
 
-/* What the column "state" says */
-#define STATE_OK "ok"
-#define STATE_WARNING "warning"
-#define STATE_MISSING "missing"
-
-/* The topic that a table would have */
-typedef struct PlannedTopic
-{
-	char		name[TK_TOPIC_MAX + 1];
-	bool		given;			/* by the option "tables", or a shared rule */
-} PlannedTopic;
-
 typedef struct Survey
 {
-	ReturnSetInfo *rsinfo;
+	TkCheckReport report;
+	FunctionCallInfo fcinfo;
 	const char *server;
 	const char *pipeline;		/* NULL: the caller has named none */
+	ArrayType  *tables;			/* likewise */
+	List	   *given;			/* their OIDs */
 	Jsonb	   *raw_options;
 	TkPipelineOptions *options;
-	List	   *choices;		/* of TkTableChoice */
+	TkPlannedPipeline plan;
+	const TkDefinition *namesake;	/* the pipeline that has this name already, or NULL */
+	TkState		state;			/* of plan.existing */
 	TkStartPoint *start;		/* NULL: it takes nothing over */
-	ArrayType  *tables;			/* NULL: the caller has named none */
-	char	   *publication;	/* likewise */
-	Oid			publication_oid;
-	List	   *planned;		/* the set of tables that its own publications would get */
-	List	   *subscription_problems;	/* of TkSubscriptionProblem */
-	Oid			table;			/* the one that is being looked at */
 	void		(*check) (struct Survey *s);	/* the one that is running */
-	bool		optional;		/* it only matches a pattern */
-	bool		gets_identity;	/* the pipeline will set its replica identity */
-	List	   *topics;			/* of PlannedTopic */
-	HTAB	   *topics_by_name; /* those of tables; NULL: none yet */
 	TkCluster	cluster;
 	TkSchemaRegistry *registry;
 	int			brokers;
@@ -105,23 +88,25 @@ typedef struct Survey
 static void
 add_row(const Survey *s, const char *item, const char *state, const char *found, const char *hint)
 {
-	Datum		values[4] = {CStringGetTextDatum(item), CStringGetTextDatum(state), CStringGetTextDatum(found),
-	hint != NULL ? CStringGetTextDatum(hint) : (Datum) 0};
-	bool		nulls[4] = {false, false, false, hint == NULL};
-
-	tuplestore_putvalues(s->rsinfo->setResult, s->rsinfo->setDesc, values, nulls);
+	(void) tk_report_row(s->plan.report, pstrdup(item), state, pstrdup(found), hint != NULL ? pstrdup(hint) : NULL);
 }
 
 static void
-add_advice(const Survey *s, const List *rows)
+add_advice(Survey *s, const List *rows)
+{
+	s->report.rows = list_concat(s->report.rows, rows);
+}
+
+static void
+add_misreadings(const Survey *s, const List *misreadings)
 {
 	const ListCell *lc;
 
-	foreach(lc, rows)
+	foreach(lc, misreadings)
 	{
-		const TkAdvice *advice = lfirst(lc);
+		const TkMisreading *misreading = lfirst(lc);
 
-		add_row(s, advice->item, STATE_OK, advice->found, advice->hint);
+		add_row(s, psprintf("option %s", misreading->option), TK_CHECK_WARNING, misreading->detail, misreading->hint);
 	}
 }
 
@@ -136,16 +121,8 @@ run_check(void *survey)
 static bool
 passes(Survey *s, const char *item, void (*check) (Survey *s))
 {
-	const ErrorData *error;
-
 	s->check = check;
-	error = tk_try_subtransaction(run_check, s);
-	if (error == NULL)
-		return true;
-	add_row(s, item, s->optional ? STATE_WARNING : STATE_MISSING,
-			error->detail == NULL ? error->message : psprintf("%s. %s", error->message, error->detail),
-			error->hint);
-	return false;
+	return tk_report_error(&s->report, item, tk_try_subtransaction(run_check, s));
 }
 
 /* ----------------------------------------------------------------
@@ -175,8 +152,8 @@ check_role(Survey *s)
 static void
 look_at_limit(const Survey *s, const char *setting, int used, int limit)
 {
-	add_row(s, setting, used < limit ? STATE_OK : STATE_MISSING, psprintf("%d of %d are in use", Min(used, limit), limit),
-			used < limit ? NULL : psprintf("Raise %s in postgresql.conf and restart the server.", setting));
+	add_row(s, setting, used < limit ? TK_CHECK_OK : TK_CHECK_MISSING, psprintf("%d of %d are in use", Min(used, limit), limit),
+			used < limit ? NULL : psprintf("ALTER SYSTEM SET %s = %d; and restart the server.", setting, limit + SPARE_PLACES));
 }
 
 static int
@@ -199,7 +176,7 @@ look_at_transactions(const Survey *s)
 		"SELECT pg_catalog.format('prepared transaction %L is open', gid), "
 		"pg_catalog.format('COMMIT PREPARED %L, or ROLLBACK PREPARED %L.', gid, gid) FROM pg_catalog.pg_prepared_xacts UNION ALL "
 		"SELECT pg_catalog.format('process %s has been idle in a transaction since %s', pid, state_change), "
-		"'End it, for example by pg_terminate_backend().' FROM pg_catalog.pg_stat_activity WHERE backend_xid IS NOT NULL "
+		"pg_catalog.format('SELECT pg_terminate_backend(%s) rolls it back.', pid) FROM pg_catalog.pg_stat_activity WHERE backend_xid IS NOT NULL "
 		"AND state IN ('idle in transaction', 'idle in transaction (aborted)') "
 		"AND state_change < pg_catalog.clock_timestamp() - interval '" FORGOTTEN "'", 0, {0}, NULL
 	};
@@ -209,33 +186,9 @@ look_at_transactions(const Survey *s)
 	tk_begin_privileged(&saved);
 	n = tk_execute(&statement, NULL, NULL, false);
 	for (uint64 row = 0; row < n; row++)
-		add_row(s, "open transactions", STATE_WARNING,
+		add_row(s, "open transactions", TK_CHECK_WARNING,
 				psprintf("%s: create_pipeline() waits for its end", SPI_getvalue(SPI_tuptable->vals[row], SPI_tuptable->tupdesc, 1)),
 				SPI_getvalue(SPI_tuptable->vals[row], SPI_tuptable->tupdesc, 2));
-	tk_end_privileged(&saved);
-}
-
-/* Older versions have stored values that are refused now. */
-static void
-look_at_properties(const Survey *s)
-{
-	ListCell   *lc;
-
-	foreach(lc, tk_find_server_misreadings(s->cluster.server))
-	{
-		const TkMisreading *misreading = lfirst(lc);
-
-		add_row(s, psprintf("option %s", misreading->option), STATE_WARNING, misreading->detail, misreading->hint);
-	}
-}
-
-static void
-find_subscription_problems(Survey *s)
-{
-	Privileged	saved;
-
-	tk_begin_privileged(&saved);
-	s->subscription_problems = tk_find_subscription_problems();
 	tk_end_privileged(&saved);
 }
 
@@ -244,21 +197,24 @@ look_at_server(Survey *s)
 {
 	if (passes(s, "shared_preload_libraries", check_loaded))
 	{
-		add_row(s, "shared_preload_libraries", STATE_OK, "the library is loaded", NULL);
+		add_row(s, "shared_preload_libraries", TK_CHECK_OK, "the library is loaded", NULL);
 		look_at_limit(s, "transactional_kafka.max_pipelines", list_length(tk_copy_entries(InvalidOid)),
 					  tk_shared->nentries);
 	}
+	if (tk_mode == TK_MODE_OFF)
+		add_row(s, "transactional_kafka.mode", TK_CHECK_MISSING, TK_MODE_OFF_REASON,
+				"Unless this server is a copy of another one: ALTER SYSTEM SET transactional_kafka.mode = 'send'; SELECT pg_reload_conf();");
 	if (passes(s, "wal_level", check_wal_level))
-		add_row(s, "wal_level", STATE_OK, GetConfigOption("wal_level", false, false), NULL);
+		add_row(s, "wal_level", TK_CHECK_OK, GetConfigOption("wal_level", false, false), NULL);
 	look_at_limit(s, "max_replication_slots", count_slots(), max_replication_slots);
 	look_at_limit(s, "max_worker_processes", tk_count_background_workers(), max_worker_processes);
 	if (max_slot_wal_keep_size_mb < 0)
-		add_row(s, "max_slot_wal_keep_size", STATE_WARNING, "while Kafka is away, the server keeps all WAL until the disk is full",
-				"Set a limit. A pipeline that needs more WAL than that stops as slot_lost.");
+		add_row(s, "max_slot_wal_keep_size", TK_CHECK_WARNING, "while Kafka is away, the server keeps all WAL until the disk is full",
+				"Set the limit that the row \"disk\" proposes. A pipeline that needs more WAL than that stops as slot_lost.");
 	else
-		add_row(s, "max_slot_wal_keep_size", STATE_OK, GetConfigOption("max_slot_wal_keep_size", false, false), NULL);
+		add_row(s, "max_slot_wal_keep_size", TK_CHECK_OK, GetConfigOption("max_slot_wal_keep_size", false, false), NULL);
 	if (passes(s, "role", check_role))
-		add_row(s, "role", STATE_OK, psprintf("%s may create pipelines", GetUserNameFromId(GetUserId(), false)), NULL);
+		add_row(s, "role", TK_CHECK_OK, psprintf("%s may create pipelines", GetUserNameFromId(GetUserId(), false)), NULL);
 	look_at_transactions(s);
 }
 
@@ -267,324 +223,147 @@ look_at_server(Survey *s)
  * ----------------------------------------------------------------
  */
 
+/* The stored options are taken only for a caller who has the owner's privileges, because they tell what is masked. */
+static void
+find_namesake(Survey *s)
+{
+	TkPlannedPipeline *plan = &s->plan;
+	const TkDefinition *d;
+	Privileged	saved;
+	bool		wants_stored = JB_ROOT_IS_OBJECT(s->raw_options) && JB_ROOT_COUNT(s->raw_options) == 0;
+	bool		at_home;
+
+	tk_begin_privileged(&saved);
+	d = s->namesake = tk_definition_by_name(s->pipeline);
+	at_home = d != NULL && tk_is_at_home(d->pipeline_id);
+	if (at_home && wants_stored && !d->dropping && has_privs_of_role(saved.user, d->owner))
+		tk_state_load(d, &s->state);
+	tk_end_privileged(&saved);
+	if (d == NULL || d->dropping || !wants_stored)
+		return;
+	if (!has_privs_of_role(GetUserId(), d->owner))
+	{
+		add_row(s, "options", TK_CHECK_OK, "the default options are checked, because the pipeline belongs to another role",
+				"To check its stored options, call as its owner.");
+		return;
+	}
+	add_row(s, "options", TK_CHECK_OK, psprintf("the stored options of pipeline \"%s\" are checked", d->name), NULL);
+	s->raw_options = d->raw_options;
+	plan->existing = d;
+	plan->d.owner = d->owner;
+
+	/* The OIDs of a restored pipeline may be those of another database. */
+	plan->keeps_tables = at_home &&
+		(plan->d.publication == NULL || (d->publication != NULL && strcmp(plan->d.publication, d->publication) == 0));
+}
+
+static void
+check_new_options(Survey *s)
+{
+	const char *name = s->plan.d.name;
+	bool		has_publication = s->plan.d.publication != NULL;
+
+	tk_check_repeated_names(s->fcinfo, 4);
+	s->plan.choices = tk_take_table_choices(&s->raw_options, name);
+	s->start = tk_take_start_point(&s->raw_options, name, has_publication);
+	s->raw_options = tk_complete_new_options(s->raw_options, name);
+	tk_check_version_of_options(s->raw_options);
+	tk_check_patterns_have_tables(tk_parse_pipeline_options(s->raw_options, psprintf("pipeline \"%s\"", name)),
+								  s->tables != NULL || has_publication, name);
+}
+
+/* Completes the pipeline as create_pipeline() would define it. */
 static void
 check_options(Survey *s)
 {
-	char	   *what = psprintf("pipeline \"%s\"", s->pipeline != NULL ? s->pipeline : "");
+	TkDefinition *d = &s->plan.d;
 
-	s->choices = tk_take_table_choices(&s->raw_options, s->pipeline != NULL ? s->pipeline : "");
-	s->start = tk_take_start_point(&s->raw_options, s->pipeline != NULL ? s->pipeline : "", s->publication != NULL);
-	tk_check_pipeline_options(s->raw_options, what);
-	s->options = tk_parse_pipeline_options(s->raw_options, what);
-	tk_check_version_of_options(s->raw_options);
-	tk_check_patterns_have_tables(s->options, s->tables != NULL || s->publication != NULL,
-								  s->pipeline != NULL ? s->pipeline : "");
+	if (s->plan.existing == NULL)
+		check_new_options(s);
+	s->options = s->plan.options = tk_parse_pipeline_options(s->raw_options, psprintf("pipeline \"%s\"", d->name));
+	d->raw_options = s->raw_options;
+	d->patterns = tk_parse_patterns(s->raw_options);
+	d->routing = tk_parse_routing(s->raw_options, d->name);
 }
 
+/* A pipeline that exists has its transactional ids and its progress topic already. */
 static void
 check_name(Survey *s)
 {
 	tk_check_pipeline_name(s->pipeline);
-	if (tk_shared != NULL)
-		tk_check_prefix(s->options, s->pipeline, 0);
+	if (tk_shared == NULL || s->plan.existing != NULL)
+		return;
+	if (s->options->progress_topic != NULL && s->namesake == NULL)
+		tk_check_new_progress_topic(s->options->progress_topic, s->pipeline);
+	tk_check_prefix(s->options, s->pipeline, s->namesake != NULL ? s->namesake->pipeline_id : 0);
 }
-
-static TkDefinition planned_definition(const Survey *s);
 
 static void
 check_routing(Survey *s)
 {
-	TkDefinition d = planned_definition(s);
 	Privileged	saved;
 
 	tk_begin_privileged(&saved);
-	tk_check_routing(&d, s->options);
+	tk_check_routing(&s->plan.d, s->options);
 	tk_end_privileged(&saved);
 }
 
 static void
 look_at_name(Survey *s)
 {
-	Privileged	saved;
-	bool		exists;
-
 	if (!passes(s, "pipeline", check_name) || !passes(s, "options", check_routing))
 		return;
-	tk_begin_privileged(&saved);
-	exists = tk_definition_by_name(s->pipeline) != NULL;
-	tk_end_privileged(&saved);
-	if (exists)
-		add_row(s, "pipeline", STATE_WARNING, psprintf("\"%s\" exists already", s->pipeline),
+	if (s->namesake != NULL)
+		add_row(s, "pipeline", TK_CHECK_WARNING, psprintf("\"%s\" exists already", s->pipeline),
 				"The view kafka.pipelines shows its state. For a new pipeline choose another name.");
 	else
-		add_row(s, "pipeline", STATE_OK, psprintf("the name \"%s\" is free", s->pipeline), NULL);
-}
-
-/* The pipeline as create_pipeline() would define it */
-static TkDefinition
-planned_definition(const Survey *s)
-{
-	return (TkDefinition)
-	{
-		.name = unconstify(char *, s->pipeline),.owner = GetUserId(),.server = s->cluster.server,
-			.server_name = unconstify(char *, s->server),.raw_options = s->raw_options,
-			.patterns = tk_parse_patterns(s->raw_options),
-			.routing = tk_parse_routing(s->raw_options, unconstify(char *, s->pipeline)),
-			.publication = s->publication,.publication_oid = s->publication_oid
-	};
+		add_row(s, "pipeline", TK_CHECK_OK, psprintf("the name \"%s\" is free", s->pipeline), NULL);
 }
 
 static void
-check_table(Survey *s)
+check_given_tables(Survey *s)
 {
-	TkDefinition d = planned_definition(s);
-	Jsonb	   *options = tk_chosen_options(s->choices, s->table);
-
-	/* Of the caller's publication every table may be looked at. */
-	if (s->tables != NULL || s->publication == NULL)
-		tk_check_table(s->pipeline, s->table);
-
-	/* Only updates and deletes need the identity that it doesn't have yet. */
-	if (s->gets_identity)
-		options = tk_merge_options(options, DatumGetJsonbP(DirectFunctionCall1(jsonb_in, CStringGetDatum("{\"operations\": \"insert\"}"))));
-	(void) tk_check_choice(&d, s->table, options);
-	tk_check_records_key(&d, s->table, tk_make_table_entry(s->table, options, s->pipeline));
-}
-
-/* Names that differ only in "." and "_" are the same key, as they are for Kafka. */
-static uint32
-hash_topic(const void *key, Size size)
-{
-	uint32		hash = 0;
-
-	for (const char *c = (const char *) key; *c != '\0'; c++)
-		hash = hash_combine(hash, *c == '.' ? '_' : (unsigned char) *c);
-	return murmurhash32(hash);
-}
-
-static int
-match_topics(const void *a, const void *b, Size size)
-{
-	return tk_compare_topics((const char *) a, (const char *) b);
-}
-
-static HTAB *
-create_topic_table(void)
-{
-	HASHCTL		control = {
-		.keysize = TK_TOPIC_MAX + 1,.entrysize = sizeof(PlannedTopic),.hash = hash_topic,.match = match_topics,
-		.hcxt = CurrentMemoryContext
-	};
-
-	return hash_create("transactional_kafka planned topics", 64, &control,
-					   HASH_ELEM | HASH_FUNCTION | HASH_COMPARE | HASH_CONTEXT);
-}
-
-/* Notes the table's topic, unless it is an outbox whose rows name theirs. */
-static void
-note_topic(Survey *s)
-{
-	TkTableEntry *entry = tk_make_table_entry(s->table, tk_chosen_options(s->choices, s->table), s->pipeline);
-	PlannedTopic *planned = palloc0(sizeof(PlannedTopic));
-	char	   *table = get_rel_name(s->table);
-	char	   *schema = table != NULL ? get_namespace_name(get_rel_namespace(s->table)) : NULL;
-	TkDefinition d = planned_definition(s);
-	TkTopicName name;
-	TkTopicName transactions;
-	const char *problem;
-	PlannedTopic *other;
-	bool		found;
-
-	if ((entry->outbox && tk_given_topic(entry) == NULL) || schema == NULL)
-		return;					/* without a schema it was dropped just now */
-	problem = tk_name_table_topic(&d.routing.naming, tk_to_utf8(schema), tk_to_utf8(table), tk_given_topic(entry),
-								  &name);
-	strlcpy(planned->name, name.topic, sizeof(planned->name));
-	planned->given = name.chosen;
-	if (problem != NULL)
-		ereport(ERROR,
-				(errcode(ERRCODE_INVALID_NAME),
-				 errmsg("the table has no legal topic: %s", problem),
-				 errhint("Give it one: options => '{\"tables\": {\"%s\": {\"topic\": \"...\"}}}'.", tk_qualified_name(s->table))));
-	if (s->options->transaction_metadata && tk_name_transaction_topic(&d.routing.naming, &transactions) == NULL &&
-		tk_compare_topics(name.topic, transactions.topic) == 0)
-		ereport(ERROR,
-				(errcode(ERRCODE_DUPLICATE_OBJECT),
-				 errmsg("the table would share the topic \"%s\" with the transaction metadata", name.topic)));
-	if (s->topics_by_name == NULL)
-		s->topics_by_name = create_topic_table();
-	other = (PlannedTopic *) hash_search(s->topics_by_name, planned->name, HASH_ENTER, &found);
-	if (found)
-	{
-		if (other->given && planned->given && strcmp(other->name, planned->name) == 0)
-			return;				/* both tables shall have it */
-		ereport(ERROR,
-				(errcode(ERRCODE_DUPLICATE_OBJECT),
-				 errmsg("the table would share the topic \"%s\" with another one", other->name),
-				 errhint("Give one of them another topic by the option \"tables\".")));
-	}
-	other->given = planned->given;
-	s->topics = lappend(s->topics, planned);
-}
-
-/* Will PostgreSQL refuse UPDATEs and DELETEs of the table because a user's publication has it? */
-static bool
-lacks_identity(const Survey *s, Oid relid)
-{
-	const Publication *publication = s->publication != NULL ? tk_publication(s->publication_oid) : NULL;
-
-	return publication != NULL && (publication->pubactions.pubupdate || publication->pubactions.pubdelete) &&
-		OidIsValid(tk_without_replica_identity(relid));
-}
-
-/* Adds what kafka.warnings would show of the table.  Returns whether there is anything. */
-static bool
-add_findings(const Survey *s, const char *item, Oid relid)
-{
-	TkDefinition d = planned_definition(s);
-	TkTableEntry *entry = tk_make_table_entry(relid, tk_chosen_options(s->choices, relid), s->pipeline);
-	TkSentTable *table = tk_make_sent_table(&d, s->options, relid, entry);
-	List	   *findings;
-	ListCell   *lc;
-
-	table->planned = s->planned;
-	findings = tk_list_findings(table);
-	foreach(lc, findings)
-		add_row(s, item, STATE_WARNING, ((TkWarning *) lfirst(lc))->reason, ((TkWarning *) lfirst(lc))->hint);
-	if (tk_creates_compacted_topics(s->options) && tk_lacks_key(table))
-	{
-		add_row(s, item, STATE_WARNING, "it has no key, and the option topic_config asks for compaction. " TK_KEYLESS_DETAIL,
-				TK_KEYLESS_HINT);
-		return true;
-	}
-	if ((table->operations & TK_OP_TRUNCATE) == 0 || entry->outbox || !tk_creates_compacted_topics(s->options))
-		return findings != NIL;
-	add_row(s, item, STATE_WARNING,
-			"its TRUNCATEs can't be sent, because a compacted topic takes no record without a key",
-			"Use DELETE instead, or take cleanup.policy=compact out of the option topic_config.");
-	return true;
-}
-
-static void
-add_subscription_problems(const Survey *s, const char *item, Oid relid)
-{
-	TkTableEntry *entry = tk_make_table_entry(relid, tk_chosen_options(s->choices, relid), s->pipeline);
-	ListCell   *lc;
-
-	foreach(lc, s->subscription_problems)
-	{
-		const TkSubscriptionProblem *problem = lfirst(lc);
-
-		if ((entry->ignored_warnings & TK_WARNING_BIT(problem->kind)) == 0 &&
-			tk_problem_concerns(problem, entry->children ? tk_tables_below(list_make1_oid(relid)) : tk_leaves_of(relid)))
-			add_row(s, item, STATE_WARNING, problem->reason, problem->hint);
-	}
-}
-
-static void
-look_at_table(Survey *s, Oid relid)
-{
-	char	   *item = psprintf("table %s", tk_qualified_name(relid));
-	TkDefinition d = planned_definition(s);
-	ListCell   *lc;
-
-	foreach(lc, tk_plan_identities(&d, relid, tk_chosen_options(s->choices, relid), !s->optional, &s->gets_identity))
-	{
-		const TkPlannedIdentity *planned = (const TkPlannedIdentity *) lfirst(lc);
-
-		add_row(s, "replica identity", planned->fine ? STATE_OK : STATE_WARNING, planned->found, planned->statement);
-	}
-	s->table = relid;
-	if (!passes(s, item, check_table) | !passes(s, item, note_topic))
-		return;
-	if (s->gets_identity)
-		add_row(s, item, STATE_OK, "it can be published", NULL);
-	else if (lacks_identity(s, relid))
-		add_row(s, item, STATE_WARNING, "it has no replica identity, so PostgreSQL refuses its UPDATEs and DELETEs while it publishes them",
-				"Give it a primary key or ALTER TABLE ... REPLICA IDENTITY.");
-	else if (!add_findings(s, item, relid))
-		add_row(s, item, STATE_OK, "it can be published", NULL);
-	if (s->subscription_problems != NIL)
-		add_subscription_problems(s, item, relid);
-}
-
-static List *
-list_named_tables(const Survey *s)
-{
-	List	   *tables = NIL;
-	Datum	   *elements;
-	bool	   *nulls;
-	int			n = 0;
-
-	if (s->tables != NULL)
-		deconstruct_array(s->tables, REGCLASSOID, sizeof(Oid), true, TYPALIGN_INT, &elements, &nulls, &n);
-	for (int i = 0; i < n; i++)
-		if (!nulls[i] && get_rel_name(DatumGetObjectId(elements[i])) != NULL)
-			tables = lappend_oid(tables, DatumGetObjectId(elements[i]));
-	return tables;
-}
-
-/* Will the table go to the topic of a table that it inherits from? */
-static bool
-is_planned_child(const Survey *s, Oid relid)
-{
-	ListCell   *lc;
-
-	foreach(lc, s->choices != NIL ? tk_tables_above(tk_parents_of(relid)) : NIL)
-	{
-		if (tk_make_table_entry(lfirst_oid(lc), tk_chosen_options(s->choices, lfirst_oid(lc)), s->pipeline)->children)
-			return true;
-	}
-	return false;
-}
-
-/* A table that only matches a pattern doesn't make create_pipeline() fail. */
-static void
-look_at_tables(Survey *s)
-{
-	TkDefinition d = planned_definition(s);
-	List	   *named = list_named_tables(s);
-	List	   *matching = tk_oids_not_in_set(tk_tables_wanted_by_patterns(&d), tk_make_oid_set(list_copy(named)));
-	ListCell   *lc;
-
-	s->planned = tk_make_oid_set(list_concat_copy(named, matching));
-	foreach(lc, named)
-		look_at_table(s, lfirst_oid(lc));
-	foreach(lc, matching)
-	{
-		Jsonb	   *options = tk_chosen_options(s->choices, lfirst_oid(lc));
-
-		s->optional = JB_ROOT_COUNT(options) == 0;
-		if (!is_planned_child(s, lfirst_oid(lc)))
-			look_at_table(s, lfirst_oid(lc));
-	}
-	s->optional = false;
+	s->given = tk_list_given_tables(s->pipeline, s->tables);
 }
 
 static void
 check_publication(Survey *s)
 {
-	s->publication_oid = tk_check_publication(s->pipeline, s->publication, s->tables != NULL);
+	s->plan.d.publication_oid = tk_check_publication(s->pipeline, s->plan.d.publication, s->tables != NULL);
 }
 
+/* Without its publication a pipeline would get only the tables that are given. */
 static void
 look_at_publication(Survey *s)
 {
-	char	   *item = psprintf("publication %s", quote_identifier(s->publication));
-	TkDefinition d;
-	List	   *tables;
-	ListCell   *lc;
+	TkDefinition *d = &s->plan.d;
+	char	   *item = psprintf("publication %s", quote_identifier(d->publication));
 
-	if (!passes(s, item, check_publication))
-		return;
-	d = planned_definition(s);
-	tables = tk_published_tables(&d);
-	add_row(s, item, STATE_OK, psprintf("it has %d tables", list_length(tables)), NULL);
-	foreach(lc, tables)
+	if (passes(s, item, check_publication))
+		add_row(s, item, TK_CHECK_OK, psprintf("it has %d tables", list_length(tk_published_oids(d))), NULL);
+	else
 	{
-		if (!is_planned_child(s, ((TkTableName *) lfirst(lc))->relid))
-			look_at_table(s, ((TkTableName *) lfirst(lc))->relid);
+		d->publication = NULL;
+		d->patterns.include = NULL;
+		s->plan.choices = s->tables != NULL ? s->plan.choices : NIL;
+		s->plan.keeps_tables = false;
 	}
+}
+
+static void
+look_at_tables(Survey *s)
+{
+	TkPlannedPipeline *plan = &s->plan;
+
+	if (plan->d.publication != NULL)
+		look_at_publication(s);
+	else if (plan->keeps_tables)
+	{
+		plan->d.publication = plan->existing->publication;
+		plan->d.publication_oid = plan->existing->publication_oid;
+	}
+	if (s->tables == NULL || passes(s, "tables", check_given_tables))
+		tk_plan_tables(plan, s->given);
 }
 
 /* ----------------------------------------------------------------
@@ -592,8 +371,13 @@ look_at_publication(Survey *s)
  * ----------------------------------------------------------------
  */
 
-/* The beginning of the command that grants an ACL */
-#define GRANT_BY "kafka-acls.sh --bootstrap-server ... --add --allow-principal User:... "
+/* Returns the beginning of the command that grants an ACL.  Only the broker knows the principal of a login. */
+static char *
+begin_grant(const Survey *s)
+{
+	return psprintf("kafka-acls.sh --bootstrap-server %s --add --allow-principal User:<user>",
+					tk_name_bootstrap_servers(s->cluster.server));
+}
 
 #define ASK(s, status, call) \
 	do \
@@ -611,7 +395,7 @@ add_failure(const Survey *s, const char *item, const TkKafkaError *error)
 	bool		no_key = strstr(error->message, "\"aws.") != NULL;
 
 	if (no_account)
-		hint = psprintf("CREATE USER MAPPING FOR %s SERVER %s OPTIONS (\"sasl.username\" '...', \"sasl.password\" '...').",
+		hint = psprintf("CREATE USER MAPPING FOR %s SERVER %s OPTIONS (\"sasl.username\" '<user>', \"sasl.password\" '<password>').",
 						quote_identifier(GetUserNameFromId(GetUserId(), false)), quote_identifier(s->server));
 	else if (no_key || error->cause == TK_CAUSE_AUTHENTICATION)
 		hint = "Check the options of the server, and the user mapping of this role.";
@@ -619,7 +403,7 @@ add_failure(const Survey *s, const char *item, const TkKafkaError *error)
 		hint = "Grant it in Kafka's ACLs.";
 	else if (error->cause == TK_CAUSE_CONFIGURATION)
 		hint = "Only a pipeline can connect like this. Its state shows whether it can, after create_pipeline().";
-	add_row(s, item, error->cause == TK_CAUSE_CONFIGURATION && !no_account && !no_key ? STATE_WARNING : STATE_MISSING, error->message, hint);
+	add_row(s, item, error->cause == TK_CAUSE_CONFIGURATION && !no_account && !no_key ? TK_CHECK_WARNING : TK_CHECK_MISSING, error->message, hint);
 }
 
 /* Returns false if no broker answers. */
@@ -646,20 +430,20 @@ look_at_brokers(Survey *s)
 		s->old_broker |= brokers[i].reached && !brokers[i].since_3_0;
 		new |= brokers[i].since_4_0;
 		if (!brokers[i].reached)
-			add_row(s, "Kafka", STATE_MISSING, psprintf("broker %s can't be reached: %s", brokers[i].address, brokers[i].problem),
+			add_row(s, "Kafka", TK_CHECK_MISSING, psprintf("broker %s can't be reached: %s", brokers[i].address, brokers[i].problem),
 					"Clients use the addresses in the brokers' advertised.listeners. This server must be able to resolve and reach them.");
 	}
 	if (reached == 0)
 		return false;
 	s->brokers = n;
-	add_row(s, "Kafka", STATE_OK, psprintf("%d of %d brokers answer", reached, n), NULL);
+	add_row(s, "Kafka", TK_CHECK_OK, psprintf("%d of %d brokers answer", reached, n), NULL);
 	if (s->old_broker)
-		add_row(s, "Kafka's version", STATE_WARNING, "it is older than 3.0",
+		add_row(s, "Kafka's version", TK_CHECK_WARNING, "it is older than 3.0",
 				"After a crash a prepared checkpoint is sent again and not committed, and kafka.kafka_transactions doesn't work.");
 	else
-		add_row(s, "Kafka's version", STATE_OK, new ? "4.0 or later" : "3.0 or later", NULL);
+		add_row(s, "Kafka's version", TK_CHECK_OK, new ? "4.0 or later" : "3.0 or later", NULL);
 	if (new && tk_survey_scram_fails(c->rpc))
-		add_row(s, "librdkafka", STATE_MISSING, "its SCRAM is refused by brokers from 4.0 on, as if the password were wrong",
+		add_row(s, "librdkafka", TK_CHECK_MISSING, "its SCRAM is refused by brokers from 4.0 on, as if the password were wrong",
 				"Install librdkafka 2.6.1 or later, or use PLAIN over TLS, or client certificates.");
 	return true;
 }
@@ -686,12 +470,12 @@ look_at_timeout(Survey *s)
 	if (limit <= 0)
 		return true;
 	if (limit < s->options->transaction_timeout)
-		add_row(s, "transaction.max.timeout.ms", STATE_MISSING,
+		add_row(s, "transaction.max.timeout.ms", TK_CHECK_MISSING,
 				psprintf("the broker's limit is " INT64_FORMAT " ms, and the option transaction_timeout %d ms", limit,
 						 s->options->transaction_timeout),
-				psprintf("Create the pipeline with the option \"transaction_timeout\": \"" INT64_FORMAT "ms\", or raise the broker's limit.", limit));
+				tk_propose_option(&s->plan, InvalidOid, "transaction_timeout", psprintf("\"" INT64_FORMAT "ms\"", limit)));
 	else
-		add_row(s, "transaction.max.timeout.ms", STATE_OK, value, NULL);
+		add_row(s, "transaction.max.timeout.ms", TK_CHECK_OK, value, NULL);
 	return true;
 }
 
@@ -708,8 +492,8 @@ look_at_coordinator(Survey *s, const char *prefix)
 	ASK(s, status, tk_survey_transactional_id(c->rpc, id, &wait, &error));
 	if (error.cause == TK_CAUSE_AUTHORIZATION)
 	{
-		add_row(s, "transactional ids", STATE_MISSING, "the ACL is missing for: Write",
-				psprintf(GRANT_BY "--resource-pattern-type prefixed --transactional-id %s. --operation Write",
+		add_row(s, "transactional ids", TK_CHECK_MISSING, "the ACL is missing for: Write",
+				psprintf("%s --resource-pattern-type prefixed --transactional-id %s. --operation Write", begin_grant(s),
 						 tk_transactional_ids(prefix, s->pipeline)));
 		return true;
 	}
@@ -719,9 +503,9 @@ look_at_coordinator(Survey *s, const char *prefix)
 		ASK(s, status, tk_rpc_describe(c->rpc, id, &wait, &found, &error));
 	}
 	if (status == TK_KAFKA_OK)
-		add_row(s, "transactional ids", STATE_OK, psprintf("%s.* may be used", tk_transactional_ids(prefix, s->pipeline)), NULL);
+		add_row(s, "transactional ids", TK_CHECK_OK, psprintf("%s.* may be used", tk_transactional_ids(prefix, s->pipeline)), NULL);
 	else
-		add_row(s, "transactional ids", STATE_MISSING, error.message,
+		add_row(s, "transactional ids", TK_CHECK_MISSING, error.message,
 				"A new cluster needs some seconds to get a transaction coordinator. If it doesn't get one: with fewer than three brokers, set the brokers' transaction.state.log.replication.factor and transaction.state.log.min.isr.");
 	return status == TK_KAFKA_OK;
 }
@@ -738,16 +522,17 @@ static void
 look_at_topic(const Survey *s, const TkTopicSurvey *t, const char *ids, bool progress)
 {
 	char	   *item = psprintf("topic %s", t->topic);
-	char	   *common = psprintf("%s.", progress ? ids : planned_definition(s).routing.naming.prefix);
+	char	   *common = psprintf("%s.", progress ? ids : s->plan.d.routing.naming.prefix);
+	const char *brokers = tk_name_bootstrap_servers(s->cluster.server);
 	StringInfoData acls;
 	StringInfoData grant;
 
 	initStringInfo(&acls);
 	initStringInfo(&grant);
 	if (strncmp(t->topic, common, strlen(common)) == 0)
-		appendStringInfo(&grant, GRANT_BY "--resource-pattern-type prefixed --topic %s", common);
+		appendStringInfo(&grant, "%s --resource-pattern-type prefixed --topic %s", begin_grant(s), common);
 	else
-		appendStringInfo(&grant, GRANT_BY "--topic %s", t->topic);
+		appendStringInfo(&grant, "%s --topic %s", begin_grant(s), t->topic);
 	if (!t->may_write)
 		need_acl(&acls, &grant, "Write");
 	if (progress && !t->may_read)
@@ -764,18 +549,24 @@ look_at_topic(const Survey *s, const TkTopicSurvey *t, const char *ids, bool pro
 		 */
 		bool		runs = !progress && t->may_write && (t->exists || t->may_create);
 
-		add_row(s, item, runs ? STATE_WARNING : STATE_MISSING, psprintf("the ACL is missing for: %s", acls.data), grant.data);
+		add_row(s, item, runs ? TK_CHECK_WARNING : TK_CHECK_MISSING, psprintf("the ACL is missing for: %s", acls.data), grant.data);
 	}
 	else if (!t->exists && !s->options->create_topics)
-		add_row(s, item, STATE_MISSING, "it does not exist, and the option create_topics is false",
+		add_row(s, item, TK_CHECK_MISSING, "it does not exist, and the option create_topics is false",
 				progress ? "Create a topic with one partition and cleanup.policy=compact, and name it in the option progress_topic." :
-				"Create the topic.");
+				psprintf("kafka-topics.sh --bootstrap-server %s --create --topic %s", brokers, t->topic));
+	else if (progress && t->exists && t->cleanup == TK_CLEANUP_DELETE)
+		add_row(s, item, TK_CHECK_MISSING, "it is not compacted, so Kafka would delete the pipeline's position",
+				psprintf("If nothing else uses it: kafka-configs.sh --bootstrap-server %s --alter --topic %s --add-config cleanup.policy=compact",
+						 brokers, t->topic));
 	else if (!t->exists && t->refusal[0] != '\0')
-		add_row(s, item, STATE_MISSING, psprintf("Kafka would not create it: %s", t->refusal),
-				progress ? "Change the option topic_replication_factor. Or create a topic with one partition and cleanup.policy=compact, and name it in the option progress_topic." :
-				"Change the options topic_partitions, topic_replication_factor and topic_config, or create the topic.");
+		add_row(s, item, TK_CHECK_MISSING, psprintf("Kafka would not create it: %s", t->refusal),
+				s->options->topic_replication_factor > s->brokers ?
+				psprintf("Set the option \"topic_replication_factor\": %d, or add brokers.", s->brokers) :
+				progress ? "Create a topic with one partition and cleanup.policy=compact, and name it in the option progress_topic." :
+				"Change the option that Kafka objects to: topic_partitions, topic_replication_factor or topic_config.");
 	else
-		add_row(s, item, STATE_OK, t->exists ? "it exists" : "it will be created", NULL);
+		add_row(s, item, TK_CHECK_OK, t->exists ? "it exists" : "it will be created", NULL);
 }
 
 /* Kafka acknowledges the records of a topic with one replica before they are on a disk. */
@@ -797,7 +588,7 @@ look_at_replicas(const Survey *s, const TkTopicSurvey *topics, int n)
 			single = lappend(single, unconstify(char *, t->topic));
 	}
 	if (single != NIL)
-		add_row(s, "replicas", STATE_WARNING,
+		add_row(s, "replicas", TK_CHECK_WARNING,
 				psprintf("topics with only one replica lose committed records if their broker's machine fails: %s",
 						 tk_join_first_names(single)),
 				"Use three brokers, and create the pipeline with the option \"topic_replication_factor\": 3. Add replicas to existing topics with kafka-reassign-partitions.sh.");
@@ -805,32 +596,47 @@ look_at_replicas(const Survey *s, const TkTopicSurvey *topics, int n)
 
 /* Either policy can be right, so this is no warning.  The policy of an existing topic is somebody's choice. */
 static void
-look_at_retention(const Survey *s, const TkTopicSurvey *topics)
+look_at_retention(const Survey *s)
 {
 	bool		creates = false;
+	ListCell   *lc;
 
-	for (int i = 0; i < list_length(s->topics); i++)
-		creates |= !topics[i].exists && s->topics_by_name != NULL &&
-			hash_search(s->topics_by_name, topics[i].topic, HASH_FIND, NULL) != NULL;
+	foreach(lc, s->plan.topics)
+		creates |= !((const TkPlannedTopic *) lfirst(lc))->exists;
 	if (creates && s->options->create_topics && !tk_creates_compacted_topics(s->options))
-		add_row(s, "retention", STATE_OK,
+		add_row(s, "retention", TK_CHECK_OK,
 				"the option topic_config doesn't ask for compaction, so records of new topics may expire",
-				"If later consumers or kafka.verify() need every row, and all tables have keys, set the option "
+				"If later consumers need every row, and all tables have keys, set the option "
 				"\"topic_config\": {\"cleanup.policy\": \"compact\"}. Keep retention if consumers need every change.");
 }
 
-/* Adds a topic that the pipeline itself writes to. */
-static void
-note_own_topic(Survey *s, const char *topic)
+/* Kafka refuses a request that names a topic twice. */
+static List *
+add_own_topic(List *topics, const char *topic)
 {
-	PlannedTopic *planned = palloc0(sizeof(PlannedTopic));
+	return tk_has_column(topics, topic) ? topics : lappend(topics, pstrdup(topic));
+}
+
+/* Returns the names of the tables' topics, and then of those that the pipeline itself writes to. */
+static List *
+list_topics(const Survey *s)
+{
+	const TkNaming *naming = &s->plan.d.routing.naming;
+	List	   *topics = NIL;
+	TkTopicName transactions;
 	ListCell   *lc;
 
-	strlcpy(planned->name, topic, sizeof(planned->name));
-	foreach(lc, s->topics)
-		if (strcmp(((const PlannedTopic *) lfirst(lc))->name, planned->name) == 0)
-		return;					/* Kafka refuses a request that names a topic twice */
-	s->topics = lappend(s->topics, planned);
+	foreach(lc, s->plan.topics)
+		topics = lappend(topics, ((TkPlannedTopic *) lfirst(lc))->name);
+	if (s->options->transaction_metadata && tk_name_transaction_topic(naming, &transactions) == NULL)
+		topics = add_own_topic(topics, transactions.topic);
+	if (s->options->undeliverable == TK_UNDELIVERABLE_DEAD_LETTER)
+		topics = add_own_topic(topics, tk_own_topic(naming, "dead_letter"));
+	if (s->options->snapshot_metadata)
+		topics = add_own_topic(topics, tk_own_topic(naming, "snapshot"));
+	if (s->options->watermark_interval > 0)
+		topics = add_own_topic(topics, tk_own_topic(naming, "watermark"));
+	return topics;
 }
 
 /* All topics that a start creates.  The one for the pipeline's position comes first. */
@@ -838,29 +644,21 @@ static void
 look_at_topics(Survey *s, const char *prefix)
 {
 	TkCluster  *c = &s->cluster;
-	int			n;
-	TkTopicSurvey *topics;
+	List	   *names = list_topics(s);
+	int			n = list_length(names) + 1;
+	TkTopicSurvey *topics = palloc0(sizeof(TkTopicSurvey) * n);
 	TkKafkaStatus status;
 	TkKafkaError error;
 	ListCell   *lc;
 	int			i = 1;
-	TkNaming	naming = planned_definition(s).routing.naming;
-	TkTopicName transactions;
 
-	if (s->options->transaction_metadata && tk_name_transaction_topic(&naming, &transactions) == NULL)
-		note_own_topic(s, transactions.topic);
-	if (s->options->undeliverable == TK_UNDELIVERABLE_DEAD_LETTER)
-		note_own_topic(s, tk_own_topic(&naming, "dead_letter"));
-	if (s->options->watermark_interval > 0)
-		note_own_topic(s, tk_own_topic(&naming, "watermark"));
-	n = list_length(s->topics) + 1;
-	topics = palloc0(sizeof(TkTopicSurvey) * n);
-	topics[0].topic = s->options->progress_topic != NULL ? s->options->progress_topic :
+	topics[0].topic = s->state.progress_topic != NULL ? s->state.progress_topic :
+		s->options->progress_topic != NULL ? s->options->progress_topic :
 		psprintf("%s.00000000.progress", tk_transactional_ids(prefix, s->pipeline));
 	topics[0].spec = tk_progress_topic_spec(s->options->topic_replication_factor);
-	foreach(lc, s->topics)
+	foreach(lc, names)
 	{
-		topics[i].topic = ((PlannedTopic *) lfirst(lc))->name;
+		topics[i].topic = (const char *) lfirst(lc);
 		topics[i].spec.partitions = s->options->topic_partitions;
 		topics[i].spec.replication_factor = s->options->topic_replication_factor;
 		topics[i].spec.nconfigs = s->options->ntopic_configs;
@@ -886,21 +684,27 @@ look_at_topics(Survey *s, const char *prefix)
 	}
 	for (i = 0; i < n; i++)
 		look_at_topic(s, &topics[i], tk_transactional_ids(prefix, s->pipeline), i == 0);
+	foreach(lc, s->plan.topics)
+	{
+		((TkPlannedTopic *) lfirst(lc))->exists = topics[foreach_current_index(lc) + 1].exists;
+		((TkPlannedTopic *) lfirst(lc))->cleanup = topics[foreach_current_index(lc) + 1].cleanup;
+	}
 	look_at_replicas(s, topics, n);
-	look_at_retention(s, topics + 1);
+	look_at_retention(s);
 
 	/* This only serves advice, so it comes last, and its failure is no row. */
 	tk_cluster_extend(c);
 	ASK(s, status, tk_survey_min_insync(c->rpc, topics, n, &wait, &error));
 	if (status == TK_KAFKA_OK)
-		add_advice(s, tk_advise_on_min_insync(topics, n));
+		add_advice(s, tk_advise_on_min_insync(s->cluster.server, topics, n));
 }
 
 static void
 look_at_kafka(Survey *s)
 {
 	TkKafkaError error;
-	const char *prefix = s->options->transactional_id_prefix != NULL ? s->options->transactional_id_prefix : tk_default_prefix();
+	const char *prefix = s->options->transactional_id_prefix != NULL ? s->options->transactional_id_prefix :
+		s->state.exists ? tk_kept_prefix(&s->state) : tk_default_prefix();
 
 	if (!tk_cluster_open(&s->cluster, &error))
 	{
@@ -934,7 +738,7 @@ check_registry(Survey *s)
 static void
 add_registry_failure(const Survey *s, const TkKafkaError *error)
 {
-	add_row(s, "schema registry", STATE_MISSING, error->message, error->cause == TK_CAUSE_AUTHENTICATION ?
+	add_row(s, "schema registry", TK_CHECK_MISSING, error->message, error->cause == TK_CAUSE_AUTHENTICATION ?
 			"Check schema.registry.ssl.* of the server, and schema.registry.basic.auth.* or schema.registry.bearer.auth.* of the user mapping of this role." :
 			tk_schema_registry_remedy(error));
 }
@@ -960,10 +764,10 @@ look_at_registry(Survey *s)
 	if (status == TK_KAFKA_OK)
 		ASK(s, status, tk_schema_registry_mode(s->registry, &wait, mode, sizeof(mode), &error));
 	if (status == TK_KAFKA_OK)
-		add_row(s, "schema registry", STATE_OK, psprintf("it answers, and the compatibility mode is %s", mode), NULL);
+		add_row(s, "schema registry", TK_CHECK_OK, psprintf("it answers, and the compatibility mode is %s", mode), NULL);
 	else if (error.cause == TK_CAUSE_AUTHORIZATION)
-		add_row(s, "schema registry", STATE_WARNING, psprintf("it answers, and denies a request: %s", error.message),
-				"A pipeline needs to read and write its subjects. Only kafka.check() reads the compatibility mode.");
+		add_row(s, "schema registry", TK_CHECK_WARNING, psprintf("it answers, and denies a request: %s", error.message),
+				"A pipeline needs to read and write its subjects. Only this check reads the compatibility mode.");
 	else
 		add_registry_failure(s, &error);
 }
@@ -983,26 +787,23 @@ check_start_rights(Survey *s)
 static void
 check_start_point(Survey *s)
 {
-	TkDefinition d = planned_definition(s);
-
-	tk_check_start_point(s->start, &d, s->choices);
+	tk_check_start_point(s->start, &s->plan.d, s->plan.choices);
 }
 
 static void
 look_at_start_point(Survey *s, const char *item)
 {
-	TkDefinition d = planned_definition(s);
 	ListCell   *lc;
 
 	if (!passes(s, item, check_start_point))
 		return;
 	foreach(lc, s->start->missed)
-		add_row(s, "DDL since the starting point", STATE_WARNING, ((const TkWarning *) lfirst(lc))->reason,
-				tk_warning_hint(&d, lfirst(lc)));
+		add_row(s, "DDL since the starting point", TK_CHECK_WARNING, ((const TkWarning *) lfirst(lc))->reason,
+				tk_warning_hint(&s->plan.d, lfirst(lc)));
 	if (s->start->slot.active)
-		add_row(s, item, STATE_WARNING, "it is active", "Stop the connector before create_pipeline(), and read its offset afterwards.");
+		add_row(s, item, TK_CHECK_WARNING, "it is active", "Stop the connector before create_pipeline(), and read its offset afterwards.");
 	else
-		add_row(s, item, STATE_OK, psprintf("the pipeline would begin at " TK_LSN, LSN_FORMAT_ARGS(s->start->takeover.sent.lsn)),
+		add_row(s, item, TK_CHECK_OK, psprintf("the pipeline would begin at " TK_LSN, LSN_FORMAT_ARGS(s->start->takeover.sent.lsn)),
 				NULL);
 }
 
@@ -1011,13 +812,12 @@ static void
 look_at_takeover(Survey *s)
 {
 	char	   *item = psprintf("slot %s", quote_identifier(s->start->takeover.slot));
-	TkDefinition d = planned_definition(s);
 	ListCell   *lc;
 
-	if (!OidIsValid(s->publication_oid) || !passes(s, item, check_start_rights))
+	if (!OidIsValid(s->plan.d.publication_oid) || !passes(s, item, check_start_rights))
 		return;
 	look_at_start_point(s, item);
-	foreach(lc, s->brokers > 0 ? tk_compare_planned_keys(&d, s->choices) : NIL)
+	foreach(lc, s->brokers > 0 ? tk_compare_planned_keys(&s->plan.d, s->plan.choices) : NIL)
 	{
 		const TkCheckRow *row = (const TkCheckRow *) lfirst(lc);
 
@@ -1025,12 +825,47 @@ look_at_takeover(Survey *s)
 	}
 }
 
+/* Kafka knows which topics are compacted, so records and options are judged after its answers. */
 static void
-close_connections(Survey *s)
+look_at_pipeline(Survey *s)
 {
-	if (s->registry != NULL)
-		tk_schema_registry_destroy(s->registry);
-	tk_cluster_close(&s->cluster);
+	PG_TRY();
+	{
+		if (s->pipeline != NULL)
+		{
+			look_at_name(s);
+			look_at_tables(s);
+		}
+		look_at_kafka(s);
+		look_at_registry(s);
+		tk_plan_records_of_tables(&s->plan);
+		tk_advise_on_idle_options(&s->plan);
+	}
+	PG_FINALLY();
+	{
+		tk_forget_assumptions();
+		if (s->registry != NULL)
+			tk_schema_registry_destroy(s->registry);
+		tk_cluster_close(&s->cluster);
+	}
+	PG_END_TRY();
+}
+
+static void
+return_rows(const Survey *s)
+{
+	const ReturnSetInfo *rsinfo = (const ReturnSetInfo *) s->fcinfo->resultinfo;
+	ListCell   *lc;
+
+	foreach(lc, s->report.rows)
+	{
+		const TkReportRow *row = (const TkReportRow *) lfirst(lc);
+		Datum		values[4] = {CStringGetTextDatum(row->item), CStringGetTextDatum(row->state),
+		CStringGetTextDatum(row->found), row->hint != NULL ? CStringGetTextDatum(row->hint) : (Datum) 0};
+		bool		nulls[4] = {false, false, false, row->hint == NULL};
+
+		tuplestore_putvalues(rsinfo->setResult, rsinfo->setDesc, values, nulls);
+	}
 }
 
 /*
@@ -1054,40 +889,32 @@ tk_check(PG_FUNCTION_ARGS)
 				 errdetail("The names of their topics begin with the pipeline's name.")));
 	if (!PG_ARGISNULL(2))
 		s->tables = PG_GETARG_ARRAYTYPE_P(2);
-	if (!PG_ARGISNULL(3))
-		s->publication = pstrdup(NameStr(*PG_GETARG_NAME(3)));
+	s->fcinfo = fcinfo;
+	s->plan.report = &s->report;
+	s->plan.d = (TkDefinition)
+	{
+		.name = pstrdup(s->pipeline != NULL ? s->pipeline : ""),.owner = GetUserId(),.server = s->cluster.server,
+			.server_name = pstrdup(s->server),.publication = PG_ARGISNULL(3) ? NULL : pstrdup(NameStr(*PG_GETARG_NAME(3)))
+	};
 	tk_begin_set(fcinfo);
-	s->rsinfo = (ReturnSetInfo *) fcinfo->resultinfo;
 	SPI_connect();
 	s->raw_options = PG_ARGISNULL(4) ? tk_no_options() : PG_GETARG_JSONB_P_COPY(4);
 
 	look_at_server(s);
-	look_at_properties(s);
-	find_subscription_problems(s);
+
+	/* Older versions have stored values that are refused now. */
+	add_misreadings(s, tk_find_server_misreadings(s->cluster.server));
+	if (s->pipeline != NULL)
+		find_namesake(s);
 	if (passes(s, "options", check_options))
 	{
-		add_advice(s, tk_advise_on_server(s->server, s->publication, s->options));
-		if (s->pipeline != NULL)
-			look_at_name(s);
-		if (s->tables != NULL || (s->pipeline != NULL && s->options->include != NIL))
-			look_at_tables(s);
-		if (s->publication != NULL)
-			look_at_publication(s);
-		PG_TRY();
-		{
-			look_at_kafka(s);
-			look_at_registry(s);
-		}
-		PG_CATCH();
-		{
-			close_connections(s);
-			PG_RE_THROW();
-		}
-		PG_END_TRY();
-		close_connections(s);
+		add_misreadings(s, s->options->misreadings);
+		add_advice(s, tk_advise_on_server(&s->plan));
+		look_at_pipeline(s);
 		if (s->start != NULL)
 			look_at_takeover(s);
 	}
+	return_rows(s);
 	SPI_finish();
 	return (Datum) 0;
 }

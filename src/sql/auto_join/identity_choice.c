@@ -21,6 +21,7 @@
 #include "server/catalog/gate.h"
 #include "server/options/dated_options.h"
 #include "server/pg_compat.h"
+#include "server/table/identity.h"
 #include "server/table/leaves.h"
 #include "server/table/relatives.h"
 #include "server/table/table_key.h"
@@ -228,7 +229,7 @@ add_old_rows(Needs *needs, const TkSentTable *table, bool pending, bool refuses)
 
 	/* TimescaleDB would pass an index on to the chunks, as a setting that isn't ours. */
 	needs->no_index |= tk_is_hypertable(root) ||
-		(root != needs->leaf && root->rd_rel->relreplident == REPLICA_IDENTITY_FULL);
+		(root != needs->leaf && tk_identity_kind(root) == REPLICA_IDENTITY_FULL);
 	RelationClose(root);
 }
 

@@ -96,7 +96,7 @@ tk_find_sent_by_any(const List *relids)
 	return tables;
 }
 
-/* A child that has just left its parent has no sending parent any more, and neither has any in kafka.check(). */
+/* A child that has just left its parent has no sending parent any more. */
 bool
 tk_sends_rows_of(const TkSentTable *table, Oid member)
 {

@@ -11,7 +11,7 @@ create_server($node);
 create_server($node, name => 'down', broker => '127.0.0.1:1');
 query($node, 'CREATE TABLE orders (id int PRIMARY KEY); CREATE TABLE log (line text); CREATE TABLE again (id int PRIMARY KEY); CREATE ROLE app; GRANT USAGE ON FOREIGN SERVER kafka, down TO app');
 
-sub lacks { return query($node, "$_[1] SELECT concat_ws(' | ', item, state, found, hint) FROM kafka.check($_[0]) WHERE state <> 'ok' AND item <> 'replicas'") }
+sub lacks { return query($node, ($_[1] // '') . " SELECT concat_ws(' | ', item, state, found, hint) FROM kafka.check($_[0]) WHERE state <> 'ok' AND item <> 'replicas'") }
 
 is(lacks(q('kafka', 'check', '{orders}')), '', 'nothing is missing');
 like(query($node, q(SELECT item, state, found FROM kafka.check('kafka', 'check', '{orders}') WHERE state <> 'ok')),
@@ -34,8 +34,8 @@ is(query($node, 'SELECT count(*) FROM kafka.pipeline'), 0, '… and no pipeline'
 
 my $found = lacks(q('kafka', 'check', '{orders, log}', options => '{"topic_replication_factor": 3, "transaction_timeout": "1h", "tables": {"log": {"topic": "check.public.orders"}}}'));
 like($found, $_->[0], $_->[1])
-  foreach [ qr/^table public\.log \| missing \| .*has no replica identity.*\| Give it a primary key/m, 'a table that can\'t be published' ],
-  [ qr/^table public\.log \| missing \| the table would share the topic "check\.public\.orders" with another one/m, '… and all else that is wrong with it' ],
+  foreach [ qr/^table public\.log \| missing \| .*has no replica identity.*\| .*ALTER TABLE public\.log REPLICA IDENTITY FULL/m, 'a table that can\'t be published' ],
+  [ qr/^table public\.log \| missing \| tables public\.orders and public\.log of pipeline "check" would share the topic "check\.public\.orders"/m, '… and all else that is wrong with it' ],
   [ qr/^transaction\.max\.timeout\.ms \| missing \| the broker's limit is 900000 ms, and the option transaction_timeout 3600000 ms/m, 'a limit of the broker' ],
   [ qr/^topic check\.public\.orders \| missing \| Kafka would not create it: .*replication factor/m, 'a topic that Kafka would refuse' ];
 
@@ -50,7 +50,7 @@ query($node, <<'SQL');
 CREATE TABLE lines (nr int GENERATED ALWAYS AS (length(line)) STORED PRIMARY KEY, line text);
 CREATE PUBLICATION shop FOR TABLE orders, log, lines;
 SQL
-is(query($node, q(SELECT item, state FROM kafka.check('kafka', 'check', publication => 'shop') WHERE item ~ '^(pub|table|topic check)' ORDER BY item)), <<'ROWS' =~ s/\n\z//r,
+is(query($node, q(SELECT DISTINCT item, state FROM kafka.check('kafka', 'check', publication => 'shop') WHERE item ~ '^(pub|table|topic check)' ORDER BY item)), <<'ROWS' =~ s/\n\z//r,
 publication shop|ok
 table public.lines|missing
 table public.log|warning
@@ -85,6 +85,19 @@ query($node, 'REVOKE USAGE ON FOREIGN SERVER down FROM app');
 fails_with($node, q(SET ROLE app; SELECT kafka.check('down')), qr/permission denied for foreign server down/, 'only who may use the server may ask');
 fails_with($node, q(SELECT kafka.check('nowhere')), qr/server "nowhere" does not exist/, 'an unknown server');
 fails_with($node, q(SET statement_timeout = '1s'; SELECT kafka.check('down')), qr/canceling statement due to statement timeout/, 'it can be cancelled');
+
+like(lacks(q('kafka', 'check', '{orders, NULL}')), qr/^tables \| missing \| .* must not be null/m, 'a table that is null');
+like(lacks(q('kafka', 'check', '{orders}', options => '{"tables": {"orders": {"mask": {}, "mask": {}}}}')), qr/^options \| missing \| .*"mask" twice/m, 'a name that jsonb would drop');
+like(lacks(q('kafka', 'check', options => '{"snapshot_metadata": true, "create_topics": false}')), qr/^topic check\.snapshot \| missing \| .*\| kafka-topics\.sh --bootstrap-server \S+:\d+ --create --topic check\.snapshot$/m,
+	'a topic that the pipeline itself writes to');
+is(query($node, q(BEGIN READ ONLY; SELECT found FROM kafka.check('kafka', 'check', '{log}', options => '{"set_replica_identity": true}') WHERE item ~ '^table'; COMMIT;
+	SELECT state FROM kafka.check('kafka', 'check', '{log}') WHERE item ~ '^table')), "updates and deletes of table public.log are sent without a key\nmissing",
+	'a replica identity that the pipeline would set is assumed, without a write and only for that call');
+
+$node->append_conf('postgresql.conf', "transactional_kafka.mode = off\n");
+$node->restart;
+like(lacks(q('kafka')), qr/^transactional_kafka\.mode \| missing \| .* is off/m, 'a server whose pipelines are off');
+fails_with($node, q(CALL kafka.create_pipeline('check', 'kafka')), qr/mode is off/, '… refuses a new one');
 
 $node->append_conf('postgresql.conf', "shared_preload_libraries = ''\nmax_slot_wal_keep_size = -1\nwal_level = replica\n");
 $node->restart;

@@ -5,6 +5,7 @@ use warnings;
 
 use IPC::Run ();
 use LockedBroker;
+use Manual qw(read_page);
 use Sys::Hostname qw(hostname);
 use Test::More;
 use TransactionalKafka;
@@ -51,6 +52,19 @@ sub change_setting
 
 wait_until { advice('topic advised.public.orders') =~ /^ok/ } 'the broker to have a coordinator';
 
+subtest 'the query of the manual' => sub {
+	my $all = q(SELECT string_agg(item, ' ') FROM kafka.check('kafka', 'advised', '{orders}'));
+	my $wanted = query($node, "$all WHERE hint <> '' OR state IN ('warning', 'missing')");
+
+	like($wanted, qr/disk owner hosts .*TLS login .*replicas/, 'there is advice, and a warning');
+	foreach my $page (qw(connecting production runbook tables))
+	{
+		my @conditions = read_page($page) =~ /^ *SELECT \* FROM kafka\.check\([^;]*?\)\s*(WHERE [^;]*);/mg;
+
+		is_deeply([ map { query($node, "$all $_") } @conditions ], [$wanted], "$page.md shows these rows and no others");
+	}
+};
+
 subtest 'the disk' => sub {
 	my $too_small = qr/\Aok\|pg_wal has [1-9]\d* MB, and its disk has \d+ MB free, so it can be full before/;
 
@@ -91,6 +105,8 @@ subtest 'standbys' => sub {
 	my $connected = qr/\Aok\|these are connected: second\|.*kafka\.check_failover\(\);/;
 
 	is(advice('standbys'), 'ok|no standby is connected|', 'none');
+	like(advice('standbys', options => '"standby_confirms": 1'), qr/\Aok\|0 are connected, so the pipeline waits/,
+		'... although an option needs one');
 	my $receiver = $receive->();
 	like(advice('standbys'), qr/^ok\|these have no replication slot.*: second\|/m, 'one without a slot');
 	$receiver->kill_kill;

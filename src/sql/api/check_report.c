@@ -1,0 +1,33 @@
+/*
+ * check_report.c
+ *	  Collects the rows that kafka.check() returns.
+ *
+ * They are kept until the end, because Kafka's answers can still change the row of a table.
+ */
+#include "postgres.h"
+
+#include "sql/api/check_report.h"
+
+TkReportRow *
+tk_report_row(TkCheckReport *report, const char *item, const char *state, const char *found, const char *hint)
+{
+	TkReportRow *row = palloc(sizeof(TkReportRow));
+
+	row->item = item;
+	row->state = state;
+	row->found = found;
+	row->hint = hint;
+	report->rows = lappend(report->rows, row);
+	return row;
+}
+
+bool
+tk_report_error(TkCheckReport *report, const char *item, const ErrorData *error)
+{
+	if (error == NULL)
+		return true;
+	(void) tk_report_row(report, item, TK_CHECK_MISSING,
+						 error->detail == NULL ? error->message : psprintf("%s. %s", error->message, error->detail),
+						 error->hint);
+	return false;
+}

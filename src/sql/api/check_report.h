@@ -1,0 +1,37 @@
+/*
+ * check_report.h
+ *	  The rows that kafka.check() returns.
+ */
+#ifndef TK_CHECK_REPORT_H
+#define TK_CHECK_REPORT_H
+
+#include "postgres.h"
+
+#include "nodes/pg_list.h"
+
+/* What the column "state" says.  Scripts fail on the last two, so mere advice is "ok" with a hint. */
+#define TK_CHECK_OK "ok"
+#define TK_CHECK_WARNING "warning"	/* the pipeline can be created, but doesn't send all, or harms the application */
+#define TK_CHECK_MISSING "missing"	/* the pipeline can't be created or can't start */
+
+typedef struct TkReportRow
+{
+	const char *item;
+	const char *state;
+	const char *found;
+	const char *hint;			/* NULL: there is nothing to do */
+} TkReportRow;
+
+typedef struct TkCheckReport
+{
+	List	   *rows;			/* of TkReportRow */
+} TkCheckReport;
+
+/* The texts aren't copied. */
+extern TkReportRow *tk_report_row(TkCheckReport *report, const char *item, const char *state, const char *found,
+								  const char *hint);
+
+/* Adds the row "missing" for an error.  Returns true if there is none, because the error is NULL. */
+extern bool tk_report_error(TkCheckReport *report, const char *item, const ErrorData *error);
+
+#endif							/* TK_CHECK_REPORT_H */

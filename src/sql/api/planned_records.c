@@ -1,0 +1,270 @@
+/*
+ * planned_records.c
+ *	  Tells kafka.check() which tables have records that can't be sent.
+ *
+ * create_pipeline() accepts these tables, and the worker stops at their first row (emit/row.c).  Only causes count that
+ * hold for all rows of a table or partition, whatever their values are.  The encoder itself says whether a table fits
+ * the options.
+ */
+#include "postgres.h"
+
+#include "miscadmin.h"
+#include "utils/memutils.h"
+#include "utils/rel.h"
+
+#include "records/envelope/encode_row.h"
+#include "server/oids.h"
+#include "server/options/option_values.h"
+#include "server/runtime/process.h"
+#include "server/subtransaction.h"
+#include "server/table/field_names.h"
+#include "server/table/relatives.h"
+#include "server/table/table_key.h"
+#include "sql/api/functions.h"
+#include "sql/api/planned_records.h"
+#include "sql/api/planned_tables.h"
+#include "sql/ddl/shapes.h"
+#include "sql/tables/publications.h"
+#include "sql/warnings/compaction.h"
+
+typedef struct RecordTrial
+{
+	const TkPlannedPipeline *pipeline;
+	const TkPlannedTable *table;
+	Oid			unlogging;		/* a leaf whose deletes have no key; invalid: there is none */
+	const char *problem;		/* NULL: all its records can be sent */
+	const char *hint;
+} RecordTrial;
+
+/* The option topic_config doesn't apply to a topic that exists. */
+static bool
+is_compacted(const TkPlannedTable *table)
+{
+	if (table->topic == NULL)
+		return false;
+	if (table->topic->exists && table->topic->cleanup != TK_CLEANUP_UNKNOWN)
+		return table->topic->cleanup == TK_CLEANUP_COMPACT;
+	return tk_is_known_as_compacted(table->sent);
+}
+
+/* Returns the columns that are the key of a leaf's records, in the database's encoding. */
+static List *
+find_key(const TkSentTable *table, Relation root, Relation leaf)
+{
+	List	   *chosen = tk_parse_table_options(table->entry->options, table->d->name)->keys;
+
+	return chosen != NIL ? chosen : tk_leaf_key(root, leaf, table->operations, table->d->routing.primary_key);
+}
+
+/* A leaf whose replica identity doesn't fit its publication has no deletes that could be sent. */
+static bool
+has_keyless_deletes(const TkSentTable *table, Relation leaf, const List *key)
+{
+	return (table->operations & TK_OP_DELETE) != 0 && table->options->layout.deletes != TK_DELETES_DROP &&
+		tk_find_unlogged(leaf, key) != NULL && !tk_is_withheld(table, RelationGetRelid(leaf)) &&
+		tk_has_fitting_identity(tk_read_membership(table->d->publication_oid, table->relid), RelationGetRelid(leaf));
+}
+
+/* Adds the key as a List of String in UTF-8, unless it is there already. */
+static List *
+add_key(List *keys, const List *key)
+{
+	List	   *names = NIL;
+	const ListCell *lc;
+
+	foreach(lc, key)
+		names = lappend(names, makeString(tk_to_utf8(lfirst(lc))));
+	return list_append_unique(keys, names);
+}
+
+/* Partitions and children have keys of their own if their table has none.  Returns each key once. */
+static List *
+list_keys(RecordTrial *trial)
+{
+	const TkSentTable *table = trial->table->sent;
+	Relation	root = RelationIdGetRelation(table->relid);
+	List	   *keys = NIL;
+	ListCell   *lc;
+
+	if (!RelationIsValid(root))
+		return NIL;
+	foreach(lc, tk_tables_below(list_make1_oid(table->relid)))
+	{
+		Oid			member = lfirst_oid(lc);
+		Relation	leaf = RelationIdGetRelation(member);
+
+		if (!RelationIsValid(leaf))
+			continue;
+		if (leaf->rd_rel->relkind == RELKIND_RELATION && RelationIsPermanent(leaf) && tk_sends_rows_of(table, member))
+		{
+			List	   *key = find_key(table, root, leaf);
+
+			keys = add_key(keys, key);
+			if (has_keyless_deletes(table, leaf, key))
+				trial->unlogging = member;
+		}
+		RelationClose(leaf);
+	}
+	if (keys == NIL)
+		keys = add_key(NIL, find_key(table, root, root));
+	RelationClose(root);
+	return keys;
+}
+
+static bool
+hides_key_column(const List *masks, const char *column)
+{
+	const ListCell *lc;
+
+	foreach(lc, masks)
+	{
+		const TkMask *mask = (const TkMask *) lfirst(lc);
+
+		if (mask->kind != TK_MASK_HASH && strcmp(mask->column, column) == 0)
+			return true;
+	}
+	return false;
+}
+
+/* The masks of a table hold for those above and below it too. */
+static List *
+list_masks(const RecordTrial *trial)
+{
+	const TkSentTable *table = trial->table->sent;
+	List	   *own = list_make1_oid(table->relid);
+	List	   *masks = list_copy(table->entry->masks);
+	ListCell   *lc;
+
+	if (trial->pipeline->choices == NIL)
+		return masks;
+	foreach(lc, tk_oids_not_in_set(list_concat(tk_tables_above(own), tk_tables_below(own)), own))
+	{
+		Jsonb	   *options = tk_chosen_options(trial->pipeline->choices, lfirst_oid(lc));
+
+		if (tk_find_option(options, "mask") != NULL)
+			masks = list_concat(masks, tk_make_table_entry(lfirst_oid(lc), options, table->d->name)->masks);
+	}
+	return masks;
+}
+
+static const char *
+find_unusable_column(const TkRelation *shape, const List *key, const List *masks)
+{
+	const ListCell *lc;
+
+	foreach(lc, key)
+	{
+		const char *name = strVal(lfirst(lc));
+		bool		published = false;
+
+		for (int i = 0; i < shape->ncolumns; i++)
+			published |= strcmp(shape->columns[i].name, name) == 0 &&
+				(shape->columns[i].mask == NULL || shape->columns[i].mask->kind != TK_MASK_OMIT);
+		if (hides_key_column(masks, name))
+			return psprintf("its key column \"%s\" is masked, and not by a hash", tk_shown(name));
+		if (!published)
+			return psprintf("its key column \"%s\" is not among the published columns", tk_shown(name));
+	}
+	return NULL;
+}
+
+/* Returns why the table's records can't have this key and the layout of the options, or NULL. */
+static const char *
+find_misfit(const TkSentTable *table, const List *key, const List *masks)
+{
+	TkSentTable keyed = *table;
+	TkTableEntry entry = *table->entry;
+	TkRelation *shape;
+	const char *misfit;
+	const ListCell *lc;
+
+	entry.masks = unconstify(List *, masks);
+	entry.settings.keyless = key == NIL;
+	entry.settings.nkeys = 0;
+	entry.settings.keys = palloc((list_length(key) + 1) * sizeof(char *));
+	foreach(lc, key)
+		entry.settings.keys[entry.settings.nkeys++] = strVal(lfirst(lc));
+	keyed.entry = &entry;
+	shape = tk_describe_shape(&keyed);
+	if (shape == NULL)
+		return NULL;
+	misfit = find_unusable_column(shape, key, masks);
+	if (misfit != NULL)
+		return misfit;
+	tk_describe_shape_key(&keyed, shape, NIL);
+	if (tk_has_field_names(table->options->format))
+		tk_set_field_names(table->d->pipeline_id, shape);
+	misfit = tk_plan_sent_shape(&keyed, shape)->misfit;
+	return misfit != NULL ? psprintf("it does not fit the options: %s", tk_shown(misfit)) : NULL;
+}
+
+static bool
+try_records(void *arg)
+{
+	RecordTrial *trial = (RecordTrial *) arg;
+	const TkSentTable *table = trial->table->sent;
+	List	   *masks = list_masks(trial);
+	ListCell   *lc;
+
+	foreach(lc, list_keys(trial))
+	{
+		if (lfirst(lc) == NIL && is_compacted(trial->table))
+		{
+			trial->problem = trial->table->topic->exists ? "it has no key, and its topic is compacted" :
+				"it has no key, and the option topic_config asks for compaction";
+			trial->hint = "Give the table a primary key, because a compacted topic takes no record without a key.";
+			return true;
+		}
+		trial->problem = find_misfit(table, lfirst(lc), masks);
+		trial->hint = "Choose another key by the table's option key, or other names by its option rename.";
+		if (trial->problem != NULL)
+			return true;
+	}
+	if (OidIsValid(trial->unlogging) && is_compacted(trial->table))
+	{
+		trial->problem = psprintf("rows that are deleted from %s have no key, and its topic is compacted",
+								  tk_qualified_name(trial->unlogging));
+		trial->hint = "Give it a replica identity that has all columns of the key.";
+	}
+	return true;
+}
+
+/* Shapes and plans are large, and a pipeline may have thousands of tables.  Other rows report errors in options. */
+static void
+report_unsendable_rows(const TkPlannedPipeline *pipeline, const TkPlannedTable *table)
+{
+	MemoryContext work = AllocSetContextCreate(CurrentMemoryContext, "transactional_kafka planned records",
+											   ALLOCSET_DEFAULT_SIZES);
+	MemoryContext caller = MemoryContextSwitchTo(work);
+	RecordTrial trial = {.pipeline = pipeline,.table = table};
+
+	(void) tk_try_subtransaction(try_records, &trial);
+	MemoryContextSwitchTo(caller);
+	if (trial.problem != NULL)
+		tk_report_table_warning(pipeline, table,
+								psprintf("%s. %s", trial.problem,
+										 pipeline->options->undeliverable == TK_UNDELIVERABLE_DEAD_LETTER ?
+										 "Each such row becomes a dead letter." : "The first such row stops the pipeline."),
+								trial.hint);
+	MemoryContextDelete(work);
+}
+
+void
+tk_plan_records_of_tables(const TkPlannedPipeline *pipeline)
+{
+	ListCell   *lc;
+
+	foreach(lc, pipeline->tables)
+	{
+		const TkPlannedTable *table = (const TkPlannedTable *) lfirst(lc);
+
+		CHECK_FOR_INTERRUPTS();
+		if (table->sent->entry->outbox)
+			continue;
+		report_unsendable_rows(pipeline, table);
+		if ((table->sent->operations & TK_OP_TRUNCATE) != 0 && is_compacted(table))
+			tk_report_table_warning(pipeline, table,
+									"its TRUNCATEs can't be sent, because a compacted topic takes no record without a key",
+									psprintf("Use DELETE FROM %s instead.", tk_qualified_name(table->sent->relid)));
+	}
+}

@@ -1,0 +1,526 @@
+/*
+ * planned_tables.c
+ *	  Tells kafka.check() which tables a pipeline would send, which it would refuse, and their warnings.
+ *
+ * Creating the pipeline and rolling back would keep writers out of its tables.  So this file only takes the tables in
+ * the order of create_pipeline(), and calls the same checks and reviewers, each table in a subtransaction.  A check
+ * that create_pipeline() has and this file lacks makes test/t/pipelines/check_predictions.pl fail.
+ *
+ * The tables of an existing pipeline are only reviewed.  Their stored options may name columns that were renamed
+ * since, which the checks of new options would refuse.
+ */
+#include "postgres.h"
+
+#include "common/hashfn.h"
+#include "miscadmin.h"
+#include "utils/hsearch.h"
+#include "utils/lsyscache.h"
+
+#include "records/route.h"
+#include "server/oids.h"
+#include "server/options/option_values.h"
+#include "server/runtime/subscriptions.h"
+#include "server/subtransaction.h"
+#include "server/table/children.h"
+#include "server/table/identity.h"
+#include "server/table/leaves.h"
+#include "server/table/relatives.h"
+#include "server/table/table_topic.h"
+#include "sql/api/functions.h"
+#include "sql/api/planned_identities.h"
+#include "sql/api/planned_tables.h"
+#include "sql/auto_join/admission.h"
+#include "sql/auto_join/matching.h"
+#include "sql/auto_join/wanted.h"
+#include "sql/tables/checks.h"
+#include "sql/tables/publications.h"
+#include "sql/tables/tables.h"
+#include "sql/warnings/review.h"
+
+/* Why a table is looked at */
+typedef enum Reason
+{
+	REASON_NAMED,				/* by the argument "tables", or by the option if the patterns want it */
+	REASON_PUBLISHED,			/* a user's publication has it */
+	REASON_MATCHED,				/* only the patterns want it, so a refusal is a warning */
+	REASON_MASKED,				/* it only has the masks of its partitions, which a user's publication has */
+	REASON_SENT					/* the existing pipeline sends it */
+} Reason;
+
+typedef struct Candidate
+{
+	struct TablePlanning *planning;
+	Oid			relid;
+	Reason		reason;
+	const char *item;
+	const TkTableEntry *entry;	/* NULL until its options are parsed */
+	Node	   *filter;
+	const TkPlannedTopic *topic;
+	bool		adds;			/* the option "tables" makes it a part of the pipeline */
+} Candidate;
+
+typedef struct TablePlanning
+{
+	TkPlannedPipeline *pipeline;
+	List	   *candidates;		/* of Candidate */
+	List	   *members;		/* the set of tables that were given, are published or are sent */
+	List	   *parents;		/* OIDs of the candidates with the option children */
+	HTAB	   *topics;			/* of TkPlannedTopic */
+} TablePlanning;
+
+static char *
+name_item(Oid relid)
+{
+	return psprintf("table %s", tk_qualified_name(relid));
+}
+
+/* Returns whether the check has passed.  Otherwise the table has got the row "missing". */
+static bool
+passes(Candidate *table, bool (*check) (void *table))
+{
+	return tk_report_error(table->planning->pipeline->report, table->item, tk_try_subtransaction(check, table));
+}
+
+/* ----------------------------------------------------------------
+ * The candidates
+ * ----------------------------------------------------------------
+ */
+
+static Candidate *
+make_candidate(TablePlanning *planning, Oid relid, Reason reason)
+{
+	Candidate  *table = palloc0(sizeof(Candidate));
+
+	table->planning = planning;
+	table->relid = relid;
+	table->reason = reason;
+	table->item = name_item(relid);
+	return table;
+}
+
+static bool
+parse_options(void *arg)
+{
+	Candidate  *table = (Candidate *) arg;
+	const TkPlannedPipeline *pipeline = table->planning->pipeline;
+	Jsonb	   *options = tk_merge_options(tk_no_options(), tk_chosen_options(pipeline->choices, table->relid));
+
+	/* An error in the options names the table. */
+	(void) tk_parse_table_options(options, psprintf("%s of pipeline \"%s\"", table->item, pipeline->d.name));
+	table->entry = tk_make_table_entry(table->relid, options, pipeline->d.name);
+	return true;
+}
+
+static void
+add_candidates(TablePlanning *planning, const List *relids, Reason reason)
+{
+	const ListCell *lc;
+
+	foreach(lc, relids)
+	{
+		Candidate  *table = make_candidate(planning, lfirst_oid(lc), reason);
+
+		if (!passes(table, parse_options))
+			continue;
+		planning->candidates = lappend(planning->candidates, table);
+		if (table->entry->children)
+			planning->parents = lappend_oid(planning->parents, table->relid);
+	}
+}
+
+static void
+add_sent_tables(TablePlanning *planning)
+{
+	const TkDefinition *existing = planning->pipeline->existing;
+	Privileged	saved;
+	List	   *sent;
+	ListCell   *lc;
+
+	tk_begin_privileged(&saved);
+	planning->members = tk_published_oids(existing);
+	sent = tk_find_sent_tables(existing, planning->members);
+	tk_end_privileged(&saved);
+	foreach(lc, sent)
+	{
+		const TkSentTable *each = (const TkSentTable *) lfirst(lc);
+		Candidate  *table = make_candidate(planning, each->relid, REASON_SENT);
+
+		table->entry = each->entry;
+		planning->candidates = lappend(planning->candidates, table);
+		if (table->entry->children)
+			planning->parents = lappend_oid(planning->parents, table->relid);
+	}
+}
+
+/* Adds those of the tables that aren't candidates yet. */
+static void
+add_members(TablePlanning *planning, const List *relids, Reason reason)
+{
+	List	   *added = tk_oids_not_in_set(relids, planning->members);
+
+	add_candidates(planning, added, reason);
+	planning->members = tk_make_oid_set(list_concat(planning->members, added));
+}
+
+static bool
+check_choice_has_table(void *arg)
+{
+	Candidate  *table = (Candidate *) arg;
+	const TkPlannedPipeline *pipeline = table->planning->pipeline;
+
+	table->adds = tk_choice_adds_table(&pipeline->d, table->planning->members, table->relid,
+									   tk_chosen_options(pipeline->choices, table->relid));
+	return true;
+}
+
+static void
+add_chosen_tables(TablePlanning *planning)
+{
+	List	   *named = NIL;
+	List	   *masked = NIL;
+	ListCell   *lc;
+
+	foreach(lc, planning->pipeline->choices)
+	{
+		Candidate  *table = make_candidate(planning, ((const TkTableChoice *) lfirst(lc))->relid, REASON_NAMED);
+
+		if (!passes(table, check_choice_has_table))
+			continue;
+		if (table->adds)
+			named = lappend_oid(named, table->relid);
+		else
+			masked = lappend_oid(masked, table->relid);
+	}
+	add_members(planning, named, REASON_NAMED);
+	add_members(planning, masked, REASON_MASKED);
+}
+
+static void
+find_candidates(TablePlanning *planning, const List *given)
+{
+	const TkPlannedPipeline *pipeline = planning->pipeline;
+
+	if (pipeline->keeps_tables)
+		add_sent_tables(planning);
+	add_members(planning, given, REASON_NAMED);
+	if (!pipeline->keeps_tables && pipeline->d.publication != NULL)
+		add_members(planning, tk_published_oids(&pipeline->d), REASON_PUBLISHED);
+	add_chosen_tables(planning);
+
+	/* create_pipeline() has stored the options of all these tables when it comes to the patterns. */
+	tk_assume_sending_parents(tk_make_oid_set(planning->parents));
+	add_members(planning, tk_tables_wanted_by_patterns(&pipeline->d), REASON_MATCHED);
+}
+
+/* ----------------------------------------------------------------
+ * Topics
+ * ----------------------------------------------------------------
+ */
+
+/* Names that differ only in "." and "_" are the same key, as they are for Kafka. */
+static uint32
+hash_topic(const void *key, Size size)
+{
+	uint32		hash = 0;
+
+	for (const char *c = (const char *) key; *c != '\0'; c++)
+		hash = hash_combine(hash, *c == '.' ? '_' : (unsigned char) *c);
+	return murmurhash32(hash);
+}
+
+static int
+match_topics(const void *a, const void *b, Size size)
+{
+	return tk_compare_topics((const char *) a, (const char *) b);
+}
+
+static HTAB *
+create_topic_table(void)
+{
+	HASHCTL		control = {
+		.keysize = TK_TOPIC_MAX + 1,.entrysize = sizeof(TkPlannedTopic),.hash = hash_topic,.match = match_topics,
+		.hcxt = CurrentMemoryContext
+	};
+
+	return hash_create("transactional_kafka planned topics", 64, &control,
+					   HASH_ELEM | HASH_FUNCTION | HASH_COMPARE | HASH_CONTEXT);
+}
+
+static int
+compare_entries(const ListCell *a, const ListCell *b)
+{
+	Oid			first = ((const TkTableEntry *) lfirst(a))->relid;
+	Oid			second = ((const TkTableEntry *) lfirst(b))->relid;
+
+	return (first > second) - (first < second);
+}
+
+/* object: the table whose errors count; InvalidOid: all */
+static void
+check_topics_of(const TkDefinition *d, List *entries, Oid object)
+{
+	List	   *relids = NIL;
+	ListCell   *lc;
+
+	list_sort(entries, compare_entries);
+	foreach(lc, entries)
+		relids = lappend_oid(relids, ((const TkTableEntry *) lfirst(lc))->relid);
+	tk_check_topics_among(d, tk_name_tables(relids), entries, object);
+}
+
+/* A table may share its topic with all others if it may share it with the first one. */
+static bool
+check_topic(void *arg)
+{
+	Candidate  *table = (Candidate *) arg;
+	TkPlannedPipeline *pipeline = table->planning->pipeline;
+	const char *given = tk_given_topic(table->entry);
+	char		name[TK_TOPIC_MAX + 1] = {0};
+	List	   *entries = list_make1(unconstify(TkTableEntry *, table->entry));
+	TkPlannedTopic *topic;
+
+	strlcpy(name, given != NULL ? given : tk_topic_of_table(&pipeline->d, table->relid, table->entry), sizeof(name));
+	topic = hash_search(table->planning->topics, name, HASH_FIND, NULL);
+	if (topic != NULL)
+		entries = lappend(entries, unconstify(TkTableEntry *, topic->first));
+	check_topics_of(&pipeline->d, entries, table->relid);
+	if (topic == NULL && name[0] != '\0')
+	{
+		topic = hash_search(table->planning->topics, name, HASH_ENTER, NULL);
+		topic->first = table->entry;
+		topic->exists = false;
+		topic->cleanup = TK_CLEANUP_UNKNOWN;
+		pipeline->topics = lappend(pipeline->topics, topic);
+	}
+	table->topic = topic;
+	return true;
+}
+
+/* Any two tables of a topic may have the same key_field, and not only the first one and another. */
+static bool
+check_all_topics(void *arg)
+{
+	const TkPlannedPipeline *pipeline = (const TkPlannedPipeline *) arg;
+	List	   *entries = NIL;
+	ListCell   *lc;
+
+	foreach(lc, pipeline->tables)
+		entries = lappend(entries, unconstify(TkTableEntry *, ((const TkPlannedTable *) lfirst(lc))->sent->entry));
+	check_topics_of(&pipeline->d, entries, InvalidOid);
+	return true;
+}
+
+/* ----------------------------------------------------------------
+ * Refusals
+ * ----------------------------------------------------------------
+ */
+
+static bool
+is_sent_as_parent(Oid relid)
+{
+	return OidIsValid(tk_sending_parent(0, relid));
+}
+
+/* Of the caller's publication every table may be looked at. */
+static bool
+check_table(void *arg)
+{
+	Candidate  *table = (Candidate *) arg;
+	const TkDefinition *d = &table->planning->pipeline->d;
+
+	if (table->reason == REASON_NAMED)
+		tk_check_table(d->name, table->relid);
+	else if (table->reason == REASON_MATCHED)
+		tk_check_may_join(d, table->relid);
+	if (table->reason != REASON_PUBLISHED || JB_ROOT_COUNT(table->entry->options) > 0)
+		table->filter = tk_check_choice(d, table->relid, table->entry->options);
+	if (table->reason != REASON_MASKED && !is_sent_as_parent(table->relid))
+		tk_check_records_key(d, table->relid, table->entry);
+	return true;
+}
+
+static void
+report_unsent(const TkPlannedPipeline *pipeline, const TkWarning *warning)
+{
+	(void) tk_report_row(pipeline->report, name_item(warning->table), TK_CHECK_WARNING, warning->reason, warning->hint);
+}
+
+static const TkDefinition *
+find_definition(const Candidate *table)
+{
+	const TkPlannedPipeline *pipeline = table->planning->pipeline;
+
+	return table->reason == REASON_SENT ? pipeline->existing : &pipeline->d;
+}
+
+static void
+accept_table(const Candidate *table)
+{
+	TkPlannedPipeline *pipeline = table->planning->pipeline;
+	TkPlannedTable *planned = palloc(sizeof(TkPlannedTable));
+
+	planned->sent = tk_make_sent_table(find_definition(table), pipeline->options, table->relid, table->entry);
+	planned->sent->planned_filter = table->filter;
+	planned->topic = table->topic;
+	planned->row = tk_report_row(pipeline->report, table->item, TK_CHECK_OK,
+								 table->reason == REASON_SENT ? "it is published" : "it can be published", NULL);
+	pipeline->tables = lappend(pipeline->tables, planned);
+}
+
+/* Even a table that only matches a pattern makes create_pipeline() fail if it can't have its topic. */
+static void
+judge_candidate(Candidate *table)
+{
+	TkPlannedPipeline *pipeline = table->planning->pipeline;
+	bool		passed_over = is_sent_as_parent(table->relid);
+	const ErrorData *refusal = NULL;
+
+	if (!passed_over || table->reason == REASON_NAMED)
+		tk_plan_identities(pipeline->report, find_definition(table), table->entry, table->reason == REASON_NAMED);
+	if (table->reason != REASON_SENT)
+		refusal = tk_try_subtransaction(check_table, table);
+	if (refusal != NULL && table->reason == REASON_MATCHED)
+	{
+		TkWarning	warning = tk_make_refusal_warning(&pipeline->d, table->relid, TK_BY_PATTERN, refusal);
+
+		report_unsent(pipeline, &warning);
+		return;
+	}
+	(void) tk_report_error(pipeline->report, table->item, refusal);
+	if (passed_over)
+		pipeline->passed_over = lappend_oid(pipeline->passed_over, table->relid);
+	else if (table->reason != REASON_MASKED && passes(table, check_topic) && refusal == NULL)
+		accept_table(table);
+}
+
+static void
+report_missed_tables(const TablePlanning *planning)
+{
+	const TkPlannedPipeline *pipeline = planning->pipeline;
+	ListCell   *lc;
+
+	foreach(lc, tk_oids_not_in_set(tk_list_missed_tables(&pipeline->d), planning->members))
+	{
+		TkWarning	warning = tk_make_missed_warning(&pipeline->d, lfirst_oid(lc));
+
+		report_unsent(pipeline, &warning);
+	}
+}
+
+/* ----------------------------------------------------------------
+ * Warnings
+ * ----------------------------------------------------------------
+ */
+
+void
+tk_report_table_warning(const TkPlannedPipeline *pipeline, const TkPlannedTable *table, const char *found,
+						const char *hint)
+{
+	TkReportRow warning = {table->row->item, TK_CHECK_WARNING, found, hint};
+
+	if (strcmp(table->row->state, TK_CHECK_OK) == 0)
+		*table->row = warning;
+	else
+		(void) tk_report_row(pipeline->report, warning.item, warning.state, found, hint);
+}
+
+/* The pipeline's own publications never have a table whose writes they would make fail. */
+static void
+report_refused_writes(const TkPlannedPipeline *pipeline, const TkPlannedTable *table)
+{
+	const TkDefinition *d = table->sent->d;
+	const TkMembership *membership;
+	ListCell   *lc;
+
+	if (d->publication == NULL || (tk_operations_of_publication(d) & TK_OPS_WITH_OLD_ROW) == 0)
+		return;
+	membership = tk_read_membership(d->publication_oid, table->sent->relid);
+	foreach(lc, tk_leaves_of(table->sent->relid))
+	{
+		Oid			leaf = lfirst_oid(lc);
+		const char *name;
+
+		if (!tk_is_logged_table(leaf) || tk_has_fitting_identity(membership, leaf))
+			continue;
+		name = tk_qualified_name(leaf);
+		tk_report_table_warning(pipeline, table,
+								psprintf("%s %s, so PostgreSQL refuses its UPDATEs and DELETEs while it publishes them",
+										 name, OidIsValid(tk_without_replica_identity(leaf)) ? "has no replica identity" :
+										 "has a replica identity that doesn't fit its column list or row filter"),
+								membership->columns == NIL ? psprintf("ALTER TABLE %s REPLICA IDENTITY FULL;", name) :
+								psprintf("Choose a unique index that has only listed columns, and all that select rows: "
+										 "ALTER TABLE %s REPLICA IDENTITY USING INDEX <index>;", name));
+		return;
+	}
+}
+
+/* Adds what kafka.warnings would show of the table.  problems: of TkSubscriptionProblem. */
+static void
+report_findings(const TkPlannedPipeline *pipeline, const TkPlannedTable *table, const List *problems)
+{
+	const TkTableEntry *entry = table->sent->entry;
+	const ListCell *lc;
+
+	foreach(lc, tk_list_findings(table->sent))
+		tk_report_table_warning(pipeline, table, ((TkWarning *) lfirst(lc))->reason, ((TkWarning *) lfirst(lc))->hint);
+	foreach(lc, problems)
+	{
+		const TkSubscriptionProblem *problem = lfirst(lc);
+
+		if ((entry->ignored_warnings & TK_WARNING_BIT(problem->kind)) == 0 &&
+			tk_problem_concerns(problem, entry->children ? tk_tables_below(list_make1_oid(entry->relid)) :
+								tk_leaves_of(entry->relid)))
+			tk_report_table_warning(pipeline, table, problem->reason, problem->hint);
+	}
+}
+
+/* A parent's review depends on which of its children are sent, so it comes when all tables are judged. */
+static void
+review_tables(const TkPlannedPipeline *pipeline)
+{
+	List	   *relids = NIL;
+	List	   *problems;
+	Privileged	saved;
+	ListCell   *lc;
+
+	tk_begin_privileged(&saved);
+	problems = tk_find_subscription_problems();
+	tk_end_privileged(&saved);
+	foreach(lc, pipeline->tables)
+		relids = lappend_oid(relids, ((const TkPlannedTable *) lfirst(lc))->sent->relid);
+	relids = tk_make_oid_set(list_concat(relids, pipeline->passed_over));
+	foreach(lc, pipeline->tables)
+	{
+		const TkPlannedTable *table = (const TkPlannedTable *) lfirst(lc);
+
+		CHECK_FOR_INTERRUPTS();
+		table->sent->planned = relids;
+		report_refused_writes(pipeline, table);
+		report_findings(pipeline, table, problems);
+	}
+}
+
+void
+tk_forget_assumptions(void)
+{
+	tk_assume_sending_parents(NIL);
+	tk_forget_assumed_identities();
+}
+
+void
+tk_plan_tables(TkPlannedPipeline *pipeline, const List *given)
+{
+	TablePlanning planning = {.pipeline = pipeline,.topics = create_topic_table()};
+	ListCell   *lc;
+
+	find_candidates(&planning, given);
+	foreach(lc, planning.candidates)
+	{
+		CHECK_FOR_INTERRUPTS();
+		judge_candidate((Candidate *) lfirst(lc));
+	}
+	if (tk_has_key_fields(pipeline->d.routing.naming.rules))
+		(void) tk_report_error(pipeline->report, "options", tk_try_subtransaction(check_all_topics, pipeline));
+	report_missed_tables(&planning);
+	review_tables(pipeline);
+}
