@@ -42,6 +42,9 @@ typedef enum TkNoteKind
 	TK_NOTE_UNLOCKED_JOIN,		/* a table joins it without a lock against writers */
 	TK_NOTE_LOST_KEY,			/* a table loses its key there */
 	TK_NOTE_ABSENT,				/* a partition is detached there, and may return */
+	TK_NOTE_REVISED_OPTIONS,	/* a table's options change there; payload: TkRevision */
+	TK_NOTE_REVISED_FIELDS,		/* the same for the names of its fields */
+	TK_NOTE_REVISED_COLUMNS,	/* the same for the values of its columns */
 	TK_NOTE_RELABELLED,			/* a label is renamed; relid is the enum */
 	TK_NOTE_CLEAR_COPY,			/* a table gets a copy of a masked column */
 	TK_NOTE_WARNING,			/* a table has got a warning, of which the client has not heard */

@@ -20,6 +20,9 @@
 #include "server/table/leaves.h"
 #include "server/table/relatives.h"
 #include "sql/ddl/comparison.h"
+#include "sql/ddl/moved_fields.h"
+#include "sql/ddl/outdated_columns.h"
+#include "sql/ddl/undone_options.h"
 #include "sql/tables/column_lists.h"
 #include "sql/tables/resync.h"
 #include "sql/warnings/topic_history.h"
@@ -247,9 +250,7 @@ act_on_diff(const TkDescription *before, const TkDescription *after, const TkDif
 	const TkSentTable *table = after->table;
 	const ListCell *lc;
 
-	tk_apply_rules(table, diff);
-	if ((diff->bits & TK_DIFF_CHILDREN_LEFT) != 0)
-		tk_keep_keys_of_members(table->d, table->relid, table->entry);
+	tk_apply_rules_of_columns(table, diff);
 	if (diff->bits == TK_DIFF_JOINED)
 		follow_join(table, command);
 	if (diff->bits == TK_DIFF_TOPIC)
@@ -266,16 +267,31 @@ act_on_diff(const TkDescription *before, const TkDescription *after, const TkDif
 	}
 }
 
-/* A partitioned table that isn't sent itself may have masks for its partitions. */
+static void
+judge_options(const TkDescription *before, const TkDescription *after)
+{
+	TkDiff		diff = tk_diff(before, after, NULL);
+
+	if (after->topic[0] != '\0')
+		act_on_diff(before, after, &diff, NULL);
+	tk_check_field_types(before, after);
+}
+
+/*
+ * A partitioned table that isn't sent itself may have masks for its partitions.  A table that has had children may have
+ * none now, and the pipeline won't see whether it gets and loses others.
+ */
 bool
 tk_compare_table(const TkDefinition *d, const TkDescription *before)
 {
 	const TkDescription *after = tk_describe(make_table(d, before->relid), TK_ASPECT_OPTIONS, NULL);
-	TkDiff		diff = tk_diff(before, after, NULL);
+	bool		sent = tk_publishes_table(d, before->relid);
 
-	if (after->topic[0] != '\0' && tk_publishes_table(d, before->relid))
-		act_on_diff(before, after, &diff, NULL);
-	return (diff.bits & OTHER_RECORDS) != 0;
+	if (sent && before->records != after->records)
+		tk_judge_options(before, after, judge_options);
+	if (sent && before->table->entry->children && !after->table->entry->children)
+		tk_keep_keys_of_members(d, before->relid, after->table->entry);
+	return (tk_diff(before, after, NULL).bits & OTHER_RECORDS) != 0;
 }
 
 List *
@@ -317,6 +333,8 @@ compare_after_command(const TkDescription *before, const TkCommand *command)
 	diff = tk_diff(before, after, command);
 	if (command == NULL)
 		diff.bits = diff.bits == TK_DIFF_LEFT ? TK_DIFF_UNPUBLISHED : 0;
+	if (before->shape != NULL && after->shape != NULL)
+		tk_follow_fields(after->table, before->shape, after->shape, &diff);
 	act_on_diff(before, after, &diff, command);
 }
 

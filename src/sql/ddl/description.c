@@ -2,13 +2,12 @@
  * description.c
  *	  What a pipeline makes of a table's rows, and how two such descriptions differ.
  *
- * No list says which options change records.  The digests are made of what the pipeline's own encoder plans for the
- * table, so an option counts exactly if it changes that plan.  They leave out what tells of an event rather than of its
- * row, such as headers and the name of the source.
+ * The names of fields are compared by moved_fields.c, which also knows what earlier commands have done to them.
  */
 #include "postgres.h"
 
-#include "common/hashfn.h"
+#include "catalog/pg_class.h"
+#include "mb/pg_wchar.h"
 #include "utils/builtins.h"
 #include "utils/lsyscache.h"
 #include "utils/memutils.h"
@@ -17,132 +16,16 @@
 #include "records/schema/evolution.h"
 #include "records/value/mask.h"
 #include "server/catalog/proposals.h"
+#include "server/pg_compat.h"
 #include "server/table/field_names.h"
+#include "server/table/former_fields.h"
 #include "server/table/table_topic.h"
 #include "server/table/types.h"
 #include "sql/ddl/changed_keys.h"
 #include "sql/ddl/description.h"
-#include "sql/ddl/moved_fields.h"
+#include "sql/ddl/digests.h"
 #include "sql/ddl/moved_rows.h"
 #include "sql/ddl/shapes.h"
-
-static void
-add_bytes(uint64 *digest, const void *bytes, size_t length)
-{
-	*digest = hash_bytes_extended(bytes, (int) length, *digest);
-}
-
-static void
-add_number(uint64 *digest, int number)
-{
-	add_bytes(digest, &number, sizeof(number));
-}
-
-static void
-add_text(uint64 *digest, const char *string)
-{
-	add_bytes(digest, string != NULL ? string : "", string != NULL ? strlen(string) : 0);
-}
-
-static void
-add_piece(uint64 *digest, const TkRowPlan *plan, TkPiece piece)
-{
-	add_bytes(digest, plan->text.data + piece.at, piece.len);
-}
-
-/* Returns the TK_STYLE_* bits that may change how a value of this kind is written. */
-static int
-find_styles(TkKind kind)
-{
-	switch (kind)
-	{
-		case TK_KIND_TEXT:
-		case TK_KIND_UUID:
-		case TK_KIND_ENUM:
-		case TK_KIND_BOOL:
-		case TK_KIND_SMALLINT:
-		case TK_KIND_INTEGER:
-		case TK_KIND_BIGINT:
-			return 0;
-		case TK_KIND_JSON:
-			return TK_STYLE_INLINE_JSON;
-		case TK_KIND_HSTORE:
-		case TK_KIND_COMPOSITE:
-			return ~0;
-		default:
-			return ~TK_STYLE_INLINE_JSON;
-	}
-}
-
-static void
-add_type(uint64 *digest, const TkType *type, int style)
-{
-	add_number(digest, (int) type->kind);
-	add_number(digest, (int) type->form);
-	add_number(digest, style & find_styles(type->kind));
-	if (type->kind == TK_KIND_ARRAY)
-		add_type(digest, type->element, style);
-	for (int i = 0; i < type->nattributes; i++)
-		add_type(digest, &type->attributes[i].type, style);
-}
-
-static void
-add_column(uint64 *digest, const TkRowPlan *plan, const TkColumnPlan *planned, const TkColumn *column)
-{
-	if (!planned->sent)
-		return;
-	add_number(digest, column->number);
-	add_number(digest, column->mask != NULL);
-	add_piece(digest, plan, planned->before);
-	if (!column->not_null)
-		add_piece(digest, plan, planned->null);
-	add_type(digest, &column->type, plan->style);
-}
-
-/* The shape must not have its key yet. */
-static uint64
-digest_values(const TkSentTable *table, TkRelation *shape)
-{
-	const TkRowPlan *plan = tk_plan_sent_shape(table, shape);
-	uint64		digest = 0;
-
-	add_text(&digest, table->options->envelope->name);
-	add_piece(&digest, plan, plan->value_head);
-	add_text(&digest, plan->registered.value.text);
-	for (int i = 0; i < shape->ncolumns; i++)
-		add_column(&digest, plan, &plan->columns[i], &shape->columns[i]);
-	if (plan->layout.deletes == TK_DELETES_REWRITE)
-		add_text(&digest, tk_rename_field(&shape->renames, TK_DELETED_FIELD));
-	for (int i = 0; i < plan->layout.fields.n; i++)
-	{
-		add_number(&digest, plan->layout.fields.items[i].field);
-		add_text(&digest, tk_rename_field(&shape->renames, plan->layout.fields.items[i].name));
-	}
-	return digest;
-}
-
-static uint64
-digest_key(const TkSentTable *table, TkRelation *shape)
-{
-	const TkRowPlan *plan = tk_plan_sent_shape(table, shape);
-	uint64		digest = 0;
-
-	if (shape->nkeys == 0)
-		return digest;
-	add_number(&digest, plan->layout.key_format == TK_KEY_STRING);
-	if (plan->key_plan != NULL)
-		plan = plan->key_plan;
-	add_piece(&digest, plan, plan->key_head);
-	add_piece(&digest, plan, plan->key_tag);
-	add_text(&digest, plan->registered.key.text);
-	for (int i = 0; i < shape->nkeys; i++)
-	{
-		TkColumn	column = tk_get_key_column(table, shape, i);
-
-		add_column(&digest, plan, &plan->keys[i], &column);
-	}
-	return digest;
-}
 
 static const TkMask *
 find_mask(const List *masks, const char *column)
@@ -162,7 +45,7 @@ is_hashed(const TkSentTable *table, const TkColumn *column)
 {
 	const TkMask *mask = find_mask(table->entry->masks, column->name);
 
-	return mask != NULL && mask->kind == TK_MASK_HASH;
+	return mask != NULL && mask->kind == TK_MASK_HASH && !tk_is_omitted(column);
 }
 
 static uint64
@@ -175,7 +58,27 @@ digest_unmasked(const TkSentTable *table)
 	entry.masks = NIL;
 	unmasked.entry = &entry;
 	shape = tk_describe_shape(&unmasked);
-	return shape != NULL ? digest_values(&unmasked, shape) : 0;
+	return shape != NULL ? tk_digest_planned_values(&unmasked, shape) : 0;
+}
+
+static void
+describe_fields(TkDescription *description, const TkRelation *shape)
+{
+	for (int i = 0; i < shape->ncolumns; i++)
+	{
+		const TkColumn *column = &shape->columns[i];
+		const TkMask *mask = find_mask(description->table->entry->masks, column->name);
+
+		if (!tk_has_field(description->table, column))
+			continue;
+		description->sent = bms_add_member(description->sent, column->number);
+		if (mask == NULL)
+			continue;
+		tk_digest_number(&description->masks, (uint64) column->number);
+		tk_digest_number(&description->masks, (uint64) mask->kind);
+		tk_digest_number(&description->masks, (uint64) mask->length);
+		tk_digest_text(&description->masks, mask->kind == TK_MASK_REPLACE ? mask->text : NULL);
+	}
 }
 
 /* Returns whether a column is hashed. */
@@ -186,18 +89,63 @@ describe_records(TkDescription *description, TkRelation *shape)
 	const TkTopicName *name = tk_names_of_table(table->d, table->relid, table->entry);
 	bool		hashed = false;
 
-	description->ncolumns = shape->ncolumns;
-	description->values = digest_values(table, shape);
+	describe_fields(description, shape);
+	description->has_children = table->entry->children && get_rel_relkind(table->relid) == RELKIND_RELATION &&
+		list_delete_oid(tk_sent_leaves(table), table->relid) != NIL;
+	description->values = tk_digest_planned_values(table, shape);
 	description->unmasked_values = table->entry->masks != NIL ? digest_unmasked(table) : description->values;
 	tk_describe_shape_key(table, shape, NIL);
 	shape->schema_prefix = name->schemas;
 	shape->key_tag = name->key_tag;
-	description->key = digest_key(table, shape);
+	description->key = tk_digest_planned_key(table, shape);
 	for (int i = 0; i < shape->nkeys; i++)
 		description->hashed_key |= is_hashed(table, &shape->columns[shape->keys[i]]);
 	for (int i = 0; i < shape->ncolumns; i++)
 		hashed |= is_hashed(table, &shape->columns[i]);
 	return hashed;
+}
+
+/* Returns NULL for a filter that all rows pass.  The positions of its parts in the user's text don't count. */
+static Node *
+read_filter(const char *tree)
+{
+	Node	   *filter = tree != NULL ? stringToNode(tree) : NULL;
+	const Const *constant = filter != NULL && IsA(filter, Const) ? (const Const *) filter : NULL;
+
+	return constant != NULL && !constant->constisnull && DatumGetBool(constant->constvalue) ? NULL : filter;
+}
+
+/* The filters of a user's publication are compared by republished.c. */
+static const char *
+describe_filter(const TkSentTable *table)
+{
+	Node	   *filter;
+
+	if (table->d->publication != NULL || table->entry->where == NULL)
+		return NULL;
+	filter = read_filter(tk_row_filter(table->relid, tk_publication_of_table(table->d, table->relid)));
+	return filter != NULL ? nodeToString(filter) : NULL;
+}
+
+static void
+digest_description(TkDescription *description)
+{
+	ListCell   *lc;
+
+	tk_digest_number(&description->selection, (uint64) description->operations);
+	tk_digest_number(&description->selection, description->has_children);
+	tk_digest_number(&description->selection, description->masks);
+	tk_digest_text(&description->selection, description->filter);
+	for (int number = -1; (number = bms_next_member(description->sent, number)) >= 0;)
+		tk_digest_number(&description->selection, (uint64) number);
+
+	description->records = description->selection;
+	tk_digest_text(&description->records, description->topic);
+	tk_digest_number(&description->records, description->key);
+	tk_digest_number(&description->records, description->values);
+	tk_digest_text(&description->records, description->secret);
+	foreach(lc, description->table->entry->partition_by)
+		tk_digest_text(&description->records, lfirst(lc));
 }
 
 /* Shapes and plans are large, and a caller may describe all tables. */
@@ -214,10 +162,13 @@ describe_options(TkDescription *description)
 	hashed = shape != NULL && describe_records(description, shape);
 	MemoryContextSwitchTo(caller);
 	description->topic = shape != NULL ? pstrdup(shape->topic) : "";
+	description->sent = bms_copy(description->sent);
+	description->filter = describe_filter(table);
 	description->secret = hashed ? tk_mask_key(table->d) : NULL;
 	description->operations = table->operations;
 	if (table->options->layout.deletes == TK_DELETES_DROP)
 		description->operations &= ~TK_OP_DELETE;
+	digest_description(description);
 	MemoryContextDelete(work);
 }
 
@@ -262,25 +213,56 @@ tk_describe(const TkSentTable *table, TkAspect aspect, const TkCommand *command)
 	return description;
 }
 
-static int
-diff_masks(const List *before, const List *after)
+static bool
+has_masked_field(const TkDescription *description, const TkMask *mask)
 {
-	int			bits = list_length(before) != list_length(after) ? TK_DIFF_MASKS : 0;
-	const ListCell *lc;
+	const char *name = mask->column;
+	AttrNumber	number;
 
-	foreach(lc, before)
+	if (GetDatabaseEncoding() != PG_SQL_ASCII)
+		name = pg_any_to_server(name, (int) strlen(name), PG_UTF8);
+	number = get_attnum(description->relid, name);
+	return number > 0 && bms_is_member(number, description->sent);
+}
+
+/* Does the new mask, or NULL, show something that the old one has hidden? */
+static bool
+shows_more(const TkMask *old, const TkMask *new)
+{
+	return new == NULL || (new->kind != old->kind && new->kind != TK_MASK_REPLACE) ||
+		(new->kind == TK_MASK_TRUNCATE && new->length > old->length);
+}
+
+/* Does a mask omit a column that had a field? */
+static bool
+omits_field(const TkDescription *before, const TkDescription *after)
+{
+	ListCell   *lc;
+
+	foreach(lc, after->table->entry->masks)
+	{
+		const TkMask *new = (const TkMask *) lfirst(lc);
+
+		if (new->kind == TK_MASK_OMIT && has_masked_field(before, new))
+			return true;
+	}
+	return false;
+}
+
+/* A mask counts only for a column that has a field, before or after. */
+static int
+diff_masks(const TkDescription *before, const TkDescription *after)
+{
+	ListCell   *lc;
+
+	foreach(lc, before->table->entry->masks)
 	{
 		const TkMask *old = (const TkMask *) lfirst(lc);
-		const TkMask *new = find_mask(after, old->column);
 
-		if (new == NULL || (new->kind != old->kind && new->kind != TK_MASK_OMIT && new->kind != TK_MASK_REPLACE) ||
-			(new->kind == TK_MASK_TRUNCATE && new->length > old->length))
-			bits |= TK_DIFF_MASKS | TK_DIFF_MASK_LIFTED;
-		else if (new->kind != old->kind || new->length != old->length ||
-				 (new->kind == TK_MASK_REPLACE && strcmp(new->text, old->text) != 0))
-			bits |= TK_DIFF_MASKS;
+		if (has_masked_field(after, old) && shows_more(old, find_mask(after->table->entry->masks, old->column)))
+			return TK_DIFF_MASKS | TK_DIFF_MASK_LIFTED;
 	}
-	return bits;
+	return before->masks != after->masks || omits_field(before, after) ? TK_DIFF_MASKS : 0;
 }
 
 int
@@ -295,9 +277,12 @@ tk_diff_operations(int before, int after)
 int
 tk_diff_filters(const char *before, const char *after)
 {
-	if (before != NULL && after != NULL && strcmp(before, after) == 0)
+	const Node *old = read_filter(before);
+	const Node *new = read_filter(after);
+
+	if (equal(old, new))
 		return 0;
-	return (after != NULL ? TK_DIFF_FILTER_SET : 0) | (before != NULL ? TK_DIFF_FILTER_LIFTED : 0);
+	return (new != NULL ? TK_DIFF_FILTER_SET : 0) | (old != NULL ? TK_DIFF_FILTER_LIFTED : 0);
 }
 
 /* Returns the name of a column whose new field can't follow its old one, or NULL.  Masks let any type follow. */
@@ -331,14 +316,17 @@ find_incompatible_column(const TkSentTable *before, const TkSentTable *after)
 }
 
 /* An option such as bigints or scalars changes the types of fields, as ALTER COLUMN ... TYPE does (retyped.c). */
-static void
-check_field_types(const TkSentTable *before, const TkSentTable *after)
+void
+tk_check_field_types(const TkDescription *old, const TkDescription *new)
 {
+	const TkSentTable *before = old->table;
+	const TkSentTable *after = new->table;
 	MemoryContext work;
 	MemoryContext caller;
 	const char *column;
 
-	if (after->options->format == TK_FORMAT_JSON || before->options->format != after->options->format ||
+	if (strcmp(old->topic, new->topic) != 0 || old->unmasked_values == new->unmasked_values ||
+		after->options->format == TK_FORMAT_JSON || before->options->format != after->options->format ||
 		before->options->envelope != after->options->envelope)
 		return;
 	work = AllocSetContextCreate(CurrentMemoryContext, "transactional_kafka field types", ALLOCSET_DEFAULT_SIZES);
@@ -363,14 +351,12 @@ diff_options(const TkDescription *before, const TkDescription *after)
 	const TkTableEntry *old = before->table->entry;
 	const TkTableEntry *new = after->table->entry;
 	bool		rehashed = before->secret != NULL && after->secret != NULL && strcmp(before->secret, after->secret) != 0;
-	int			bits = diff_masks(old->masks, new->masks);
+	int			bits = diff_masks(before, after);
 
 	if (strcmp(before->topic, after->topic) != 0)
 		return TK_DIFF_TOPIC;
 	if (after->topic[0] == '\0')
 		return 0;
-	if (before->unmasked_values != after->unmasked_values)
-		check_field_types(before->table, after->table);
 	if (rehashed || (bits != 0 ? before->unmasked_values != after->unmasked_values : before->values != after->values))
 		bits |= TK_DIFF_VALUE_FORM;
 	if (before->key != after->key || (rehashed && after->hashed_key))
@@ -378,11 +364,12 @@ diff_options(const TkDescription *before, const TkDescription *after)
 	if (tk_options_move_rows(old, new, rehashed))
 		bits |= TK_DIFF_PARTITIONS;
 	if (!before->table->options->generated_columns && after->table->options->generated_columns &&
-		after->ncolumns > before->ncolumns)
+		!bms_is_subset(after->sent, before->sent))
 		bits |= TK_DIFF_GENERATED;
-	if (old->children && !new->children)
+	if (before->has_children && !new->children)
 		bits |= TK_DIFF_CHILDREN_LEFT;
-	return bits | tk_diff_filters(old->where, new->where) | tk_diff_operations(before->operations, after->operations);
+	return bits | tk_diff_filters(before->filter, after->filter) |
+		tk_diff_operations(before->operations, after->operations);
 }
 
 /* Other columns need not give other bytes, as when an integer key becomes a bigint.  So digests wouldn't do. */
@@ -393,7 +380,8 @@ diff_columns(const TkDescription *before, const TkDescription *after, const TkCo
 
 	if (tk_was_rewritten(&before->storage))
 		change.computed = tk_find_rewritten_columns(before->shape, after->shape, command);
-	tk_diff_fields(after->table, before->shape, after->shape, diff);
+	if (after->table->options->format != TK_FORMAT_JSON)
+		tk_mark_reused_fields(after->pipeline_id, after->shape);
 	tk_diff_columns(after->table, before->shape, after->shape, &before->storage, change.computed, diff);
 	tk_diff_keys(after->table, &change, diff);
 	if (tk_command_moves_rows(after->table, &change))

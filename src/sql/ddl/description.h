@@ -32,10 +32,15 @@ typedef struct TkDescription
 	/* TK_ASPECT_OPTIONS */
 	const char *topic;			/* "": its rows aren't sent as changes, and the rest is not set */
 	int			operations;		/* those that make records */
-	int			ncolumns;
+	Bitmapset  *sent;			/* the numbers of the columns that have fields */
+	const char *filter;			/* of the option "where", as a node tree; NULL: all rows pass */
+	bool		has_children;	/* whose rows are sent as its own */
 	uint64		key;			/* digests of how keys and values are written */
 	uint64		values;
 	uint64		unmasked_values;	/* the same without the table's masks */
+	uint64		masks;			/* of the columns that have fields */
+	uint64		selection;		/* of the options that apply to a row when it is written, not when it is sent */
+	uint64		records;		/* of all that tk_diff() compares */
 	const char *secret;			/* of its hashes; NULL: it has none, or they can't be made */
 	bool		hashed_key;
 
@@ -50,10 +55,13 @@ typedef struct TkDescription
  */
 extern TkDescription *tk_describe(const TkSentTable *table, TkAspect aspect, const TkCommand *command);
 
-/* Compares two descriptions of the same aspect.  Needs SPI and privileges, because lost keys and fields are noted. */
+/* Compares two descriptions of the same aspect.  Needs SPI and privileges, because lost keys are noted. */
 extern TkDiff tk_diff(const TkDescription *before, const TkDescription *after, const TkCommand *command);
 
-/* Return the TkDifference bits for a change of only these parts. */
+/* Gives a WARNING if new options give a field a type that a schema registry refuses. */
+extern void tk_check_field_types(const TkDescription *before, const TkDescription *after);
+
+/* Return the TkDifference bits for a change of only these parts.  Filters are node trees, or NULL. */
 extern int	tk_diff_operations(int before, int after);
 extern int	tk_diff_filters(const char *before, const char *after);
 

@@ -16,6 +16,7 @@
 #include "server/table/table_key.h"
 #include "sql/auto_join/vacated.h"
 #include "sql/ddl/eventless.h"
+#include "sql/ddl/outdated_columns.h"
 #include "sql/ddl/shapes.h"
 #include "sql/tables/sent.h"
 #include "sql/warnings/topic_history.h"
@@ -50,18 +51,24 @@ keep_detached_keys(const TkSentTable *table, const List *events)
 	}
 }
 
-/* *shape is the table's, or NULL until it is needed. */
+/* *shape is the table's, or NULL until it is needed.  Adds the numbers of the columns if the event names them. */
 static bool
-changes_sent_column(const TkEventless *event, const TkSentTable *table, const TkRelation **shape)
+changes_sent_column(const TkEventless *event, const TkSentTable *table, const TkRelation **shape, List **columns)
 {
+	bool		changes = false;
+
 	if (event->columns == NIL || (*shape == NULL && (*shape = tk_describe_shape(table)) == NULL))
 		return true;
 	for (int i = 0; i < (*shape)->ncolumns; i++)
 	{
-		if (tk_has_field(table, &(*shape)->columns[i]) && tk_has_column(event->columns, (*shape)->columns[i].name))
-			return true;
+		const TkColumn *column = &(*shape)->columns[i];
+
+		if (!tk_has_field(table, column) || !tk_has_column(event->columns, column->name))
+			continue;
+		*columns = list_append_unique_int(*columns, column->number);
+		changes = true;
 	}
-	return false;
+	return changes;
 }
 
 /* Adds those of the events that concern the table, and are of one kind. */
@@ -71,13 +78,15 @@ add_events(TkDiff *diff, const TkSentTable *table, TkDifference kind, const List
 	const TkRelation *shape = NULL;
 	const char *name = NULL;
 	List	   *members = NIL;
+	List	   *columns = NIL;
 	const ListCell *lc;
 
 	foreach(lc, events)
 	{
 		const TkEventless *event = (const TkEventless *) lfirst(lc);
 
-		if (event->unlogged || !concerns_table(event, table, kind) || !changes_sent_column(event, table, &shape))
+		if (event->unlogged || !concerns_table(event, table, kind) ||
+			!changes_sent_column(event, table, &shape, &columns))
 			continue;
 		name = name != NULL ? name : event->name;
 		members = lappend_oid(members, event->relid);
@@ -86,7 +95,7 @@ add_events(TkDiff *diff, const TkSentTable *table, TkDifference kind, const List
 	if (list_length(members) > 1)
 		name = psprintf("%s (and %d more)", name, list_length(members) - 1);
 	if (members != NIL)
-		tk_add_difference(diff, kind, name, NULL, members);
+		tk_add_difference(diff, kind, name, NULL, members)->columns = kind == TK_DIFF_DEFAULT_ADDED ? columns : NIL;
 }
 
 void
@@ -114,7 +123,7 @@ tk_warn_of_eventless(const TkDefinition *d, const List *events, const List *trun
 			if ((kinds & kind) != 0 && (kind != TK_DIFF_TRUNCATED || !sends_truncation(table, truncated)))
 				add_events(&diff, table, (TkDifference) kind, events);
 		}
-		tk_apply_rules(table, &diff);
+		tk_apply_rules_of_columns(table, &diff);
 	}
 }
 

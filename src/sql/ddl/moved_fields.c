@@ -5,46 +5,91 @@
  * After a RENAME they lack the new field.  And if a column gets the name of a dropped one, they have that column's
  * values in its field.  That may be long after the DROP, so kafka.former_field remembers the fields that have lost
  * their columns, and the types of these (server/table/former_fields.h).
+ *
+ * A name that a column has only between two commands of a transaction is in no record, unless that transaction writes
+ * rows meanwhile.  So each command is compared with the fields from before the first one since such a write.
  */
 #include "postgres.h"
 
 #include "mb/pg_wchar.h"
 #include "utils/builtins.h"
+#include "utils/memutils.h"
 
 #include "server/catalog/members.h"
+#include "server/catalog/saved_rows.h"
 #include "server/table/former_fields.h"
+#include "sql/ddl/digests.h"
 #include "sql/ddl/moved_fields.h"
+#include "sql/ddl/outdated_columns.h"
 #include "sql/ddl/retyped.h"
+#include "sql/ddl/revisions.h"
 #include "sql/ddl/shapes.h"
+
+/* The differences that the name of a column can make beside that of its field */
+#define BY_NAME (TK_DIFF_KEY_COLUMNS | TK_DIFF_PARTITIONS)
 
 /* A field, also within a composite type */
 typedef struct FieldPath
 {
 	char	   *names;			/* "address.zip", in the database's encoding */
+	char	   *shown;			/* the same after the option "rename" */
 	char	   *numbers;		/* "4.2" */
-	const TkType *type;
+	char	   *column;			/* the name of its own column or attribute, in UTF-8 */
+	Oid			oid;			/* of its type */
+	int32		typmod;
+	const TkType *type;			/* NULL in a FieldHistory */
 	List	   *former;			/* of TkType: those of the other columns that the field has had */
 } FieldPath;
 
-static List *
-add_field(List *paths, const FieldPath *around, const char *name, int number, const TkType *type)
+/* What a transaction has done to the fields of a table */
+typedef struct FieldHistory
+{
+	List	   *first;			/* of FieldPath: those before its first command */
+	uint64		last;			/* the digest of topic and fields after its last one */
+	List	   *lost;			/* of FieldPath: those that it has added to kafka.former_field */
+	List	   *taken;			/* likewise, those that it has deleted there */
+	int			by_name;		/* the BY_NAME bits that renamed columns have caused */
+	List	   *renamed;		/* of FieldPath: those columns, with their first names */
+} FieldHistory;
+
+static char *
+join_names(const char *around, const char *name)
+{
+	if (GetDatabaseEncoding() != PG_SQL_ASCII)
+		name = pg_any_to_server(name, (int) strlen(name), PG_UTF8);
+	return around != NULL ? psprintf("%s.%s", around, name) : pstrdup(name);
+}
+
+/* field: NULL if the format names it like the column. */
+static FieldPath *
+make_field(const FieldPath *around, const char *column, const char *field, int number, const TkType *type)
 {
 	FieldPath  *path = palloc0(sizeof(FieldPath));
 
-	if (GetDatabaseEncoding() != PG_SQL_ASCII)
-		name = pg_any_to_server(name, (int) strlen(name), PG_UTF8);
-	path->names = around != NULL ? psprintf("%s.%s", around->names, name) : pstrdup(name);
-	path->numbers = psprintf("%s.%d", around != NULL ? around->numbers : "", number);
+	path->names = join_names(around->names, field != NULL ? field : column);
+	path->shown = join_names(around->shown, field != NULL ? field : column);
+	path->numbers = psprintf("%s.%d", around->numbers, number);
+	path->column = pstrdup(column);
+	path->oid = type->oid;
+	path->typmod = type->typmod;
 	path->type = type;
+	return path;
+}
+
+/* Adds the field, and those within it. */
+static List *
+add_field(List *paths, FieldPath *path)
+{
+	const TkType *type = path->type;
+
 	paths = lappend(paths, path);
 	while (type->element != NULL)
 		type = type->element;
 	for (int i = 0; i < type->nattributes; i++)
 	{
-		const TkAttribute *attribute = &type->attributes[i];
+		const TkAttribute *part = &type->attributes[i];
 
-		paths = add_field(paths, path, attribute->field != NULL ? attribute->field : attribute->name, attribute->number,
-						  &attribute->type);
+		paths = add_field(paths, make_field(path, part->name, part->field, part->number, &part->type));
 	}
 	return paths;
 }
@@ -52,17 +97,68 @@ add_field(List *paths, const FieldPath *around, const char *name, int number, co
 static List *
 list_fields(const TkSentTable *table, const TkRelation *shape)
 {
+	const TkRenames *renames = table->entry->renames.n > 0 ? &table->entry->renames : &table->options->renames;
+	FieldPath	row = {.numbers = ""};
 	List	   *paths = NIL;
 
 	for (int i = 0; i < shape->ncolumns; i++)
 	{
 		const TkColumn *column = &shape->columns[i];
+		const char *shown = tk_rename_field(renames, column->name);
+		FieldPath  *path;
 
-		if (tk_has_field(table, column))
-			paths = add_field(paths, NULL, column->field != NULL ? column->field : column->name, column->number,
-							  &column->type);
+		if (!tk_has_field(table, column))
+			continue;
+		path = make_field(&row, column->name, column->field, column->number, &column->type);
+		if (shown != column->name)
+			path->shown = join_names(NULL, shown);
+		paths = add_field(paths, path);
 	}
 	return paths;
+}
+
+/* Returns copies without their types, which last as long as CurTransactionContext. */
+static List *
+keep_fields(const List *paths)
+{
+	MemoryContext caller = MemoryContextSwitchTo(CurTransactionContext);
+	List	   *copies = NIL;
+	const ListCell *lc;
+
+	foreach(lc, paths)
+	{
+		const FieldPath *path = (const FieldPath *) lfirst(lc);
+		FieldPath  *copy = palloc0(sizeof(FieldPath));
+
+		copy->names = pstrdup(path->names);
+		copy->shown = pstrdup(path->shown);
+		copy->numbers = pstrdup(path->numbers);
+		copy->column = pstrdup(path->column);
+		copy->oid = path->oid;
+		copy->typmod = path->typmod;
+		copies = lappend(copies, copy);
+	}
+	MemoryContextSwitchTo(caller);
+	return copies;
+}
+
+static uint64
+digest_fields(const char *topic, const List *paths)
+{
+	uint64		digest = 0;
+	const ListCell *lc;
+
+	tk_digest_text(&digest, topic);
+	foreach(lc, paths)
+	{
+		const FieldPath *path = (const FieldPath *) lfirst(lc);
+
+		tk_digest_text(&digest, path->names);
+		tk_digest_text(&digest, path->shown);
+		tk_digest_text(&digest, path->numbers);
+		tk_digest_text(&digest, path->column);
+	}
+	return digest;
 }
 
 /* The search begins at *place and leaves it at the result, because most fields keep their order. */
@@ -90,8 +186,37 @@ remembers_fields(void)
 }
 
 static void
+remember_field(const TkSentTable *table, const char *topic, const FieldPath *path)
+{
+	tk_insert_row("former_field",
+				  TK_CELLS(TK_OF_PIPELINE(table->d->pipeline_id), TK_CELL("topic", CStringGetTextDatum(topic)),
+						   TK_CELL("field", CStringGetTextDatum(path->names)),
+						   TK_CELL("type", ObjectIdGetDatum(path->oid)),
+						   TK_CELL("typmod", Int32GetDatum(path->typmod))));
+}
+
+static List *
+find_former_columns(const TkSentTable *table, const char *topic, const FieldPath *path)
+{
+	if (!remembers_fields())
+		return NIL;
+	return tk_find_rows("former_field",
+						TK_CELLS(TK_OF_PIPELINE(table->d->pipeline_id), TK_CELL("topic", CStringGetTextDatum(topic)),
+								 TK_CELL("field", CStringGetTextDatum(path->names))));
+}
+
+static bool
+has_type_of(const TkRow *row, const FieldPath *path)
+{
+	return DatumGetObjectId(tk_get_value(row, "type")) == path->oid &&
+		DatumGetInt32(tk_get_value(row, "typmod")) == path->typmod;
+}
+
+/* Returns the fields that it has remembered. */
+static List *
 remember_lost_fields(const TkSentTable *table, const char *topic, const List *old, const List *new)
 {
+	List	   *lost = NIL;
 	int			place = 0;
 	const ListCell *lc;
 
@@ -100,52 +225,66 @@ remember_lost_fields(const TkSentTable *table, const char *topic, const List *ol
 		const FieldPath *path = (const FieldPath *) lfirst(lc);
 		const FieldPath *namesake = find_field(new, path, true, &place);
 
-		if ((namesake == NULL || strcmp(namesake->numbers, path->numbers) != 0) && remembers_fields())
-			tk_insert_row("former_field",
-						  TK_CELLS(TK_OF_PIPELINE(table->d->pipeline_id), TK_CELL("topic", CStringGetTextDatum(topic)),
-								   TK_CELL("field", CStringGetTextDatum(path->names)),
-								   TK_CELL("type", ObjectIdGetDatum(path->type->oid)),
-								   TK_CELL("typmod", Int32GetDatum(path->type->typmod))));
+		if ((namesake != NULL && strcmp(namesake->numbers, path->numbers) == 0) || !remembers_fields())
+			continue;
+		remember_field(table, topic, path);
+		lost = lappend(lost, lfirst(lc));
 	}
+	return lost;
 }
 
-/* A column gets this field.  Returns whether the field has had one before, and notes the types that still exist. */
+/*
+ * A column gets this field.  Returns whether the field has had one before, and notes the types that still exist.  The
+ * field is added to *taken for each row that is deleted.
+ */
 static bool
-take_field(const TkSentTable *table, const char *topic, FieldPath *path)
+take_field(const TkSentTable *table, const char *topic, FieldPath *path, List **taken)
 {
-	List	   *rows;
+	List	   *rows = find_former_columns(table, topic, path);
 	ListCell   *lc;
 
-	if (!remembers_fields())
-		return false;
-	rows = tk_find_rows("former_field",
-						TK_CELLS(TK_OF_PIPELINE(table->d->pipeline_id), TK_CELL("topic", CStringGetTextDatum(topic)),
-								 TK_CELL("field", CStringGetTextDatum(path->names))));
 	foreach(lc, rows)
 	{
-		Oid			oid = DatumGetObjectId(tk_get_value(lfirst(lc), "type"));
-		int32		typmod = DatumGetInt32(tk_get_value(lfirst(lc), "typmod"));
-		TkType	   *type = tk_describe_former_type(table, oid, typmod);
+		const TkRow *row = (const TkRow *) lfirst(lc);
+		TkType	   *type = tk_describe_former_type(table, DatumGetObjectId(tk_get_value(row, "type")),
+												   DatumGetInt32(tk_get_value(row, "typmod")));
 
 		if (type != NULL)
 			path->former = lappend(path->former, type);
-		if (oid == path->type->oid && typmod == path->type->typmod)
-			(void) tk_delete_row(lfirst(lc));
+		if (has_type_of(row, path) && tk_delete_row(row))
+			*taken = lappend(*taken, path);
 	}
 	return rows != NIL;
 }
 
-/* Not all types can share a field: a union has only one array. */
+/* Other tables in the same topic may have equal rows, so only one is deleted. */
 static void
-check_former_types(const TkSentTable *table, const List *paths)
+forget_field(const TkSentTable *table, const char *topic, const FieldPath *path)
 {
+	ListCell   *lc;
+
+	foreach(lc, find_former_columns(table, topic, path))
+	{
+		if (has_type_of(lfirst(lc), path) && tk_is_own_row(lfirst(lc)) && tk_delete_row(lfirst(lc)))
+			return;
+	}
+}
+
+/* Not all types can share a field: a union has only one array.  The fields of earlier commands were checked then. */
+static void
+check_former_types(const TkSentTable *table, const List *old, const List *new)
+{
+	int			place = 0;
 	const ListCell *lc;
 	ListCell   *former;
 
-	foreach(lc, paths)
+	foreach(lc, new)
 	{
 		const FieldPath *path = (const FieldPath *) lfirst(lc);
+		const FieldPath *namesake = find_field(old, path, true, &place);
 
+		if (namesake != NULL && strcmp(namesake->numbers, path->numbers) == 0)
+			continue;
 		foreach(former, path->former)
 		{
 			if (!tk_check_type(table, path->names, (const TkType *) lfirst(former), path->type))
@@ -154,31 +293,131 @@ check_former_types(const TkSentTable *table, const List *paths)
 	}
 }
 
-void
-tk_diff_fields(const TkSentTable *table, const TkRelation *before, TkRelation *after, TkDiff *diff)
+/* Compares with the first fields of the history, and notes there what it changes in kafka.former_field. */
+static TkDiff
+diff_fields(const TkSentTable *table, const char *topic, FieldHistory *history, const List *new)
 {
-	List	   *old = list_fields(table, before);
-	List	   *new = list_fields(table, after);
+	const List *old = history->first;
+	List	   *taken = NIL;
+	TkDiff		diff = {0};
 	int			place = 0;
-	ListCell   *lc;
+	const ListCell *lc;
 
-	remember_lost_fields(table, after->topic, old, new);
+	history->lost = keep_fields(remember_lost_fields(table, topic, old, new));
 	foreach(lc, new)
 	{
 		FieldPath  *path = (FieldPath *) lfirst(lc);
 		const FieldPath *namesake = find_field(old, path, true, &place);
 		const FieldPath *same = find_field(old, path, false, &place);
 		bool		stays = namesake != NULL && namesake == same;
-		bool		had_other = !stays && (take_field(table, after->topic, path) || namesake != NULL);
+		bool		had_other = !stays && (take_field(table, topic, path, &taken) || namesake != NULL);
+		TkType	   *type = NULL;
 
 		if (!stays && namesake != NULL && path->former == NIL)
-			path->former = list_make1(unconstify(TkType *, namesake->type));
-		if (same != NULL && same != namesake)
-			tk_add_difference(diff, TK_DIFF_FIELD_MOVED, path->names, same->names, NIL);
+			type = tk_describe_former_type(table, namesake->oid, namesake->typmod);
+		if (type != NULL)
+			path->former = list_make1(type);
+		if (same != NULL && strcmp(same->shown, path->shown) != 0)
+			(void) tk_add_difference(&diff, TK_DIFF_FIELD_MOVED, path->shown, same->shown, NIL);
 		if (had_other && same == NULL)
-			tk_add_difference(diff, TK_DIFF_FIELD_REUSED, path->names, NULL, NIL);
+			(void) tk_add_difference(&diff, TK_DIFF_FIELD_REUSED, path->shown, NULL, NIL);
 	}
+	history->taken = keep_fields(taken);
+	return diff;
+}
+
+/*
+ * The commands of a transaction
+ */
+
+/* Returns those of the fields whose columns have another name in the other list.  gone: or aren't in that list. */
+static List *
+select_renamed(const List *paths, const List *others, bool gone)
+{
+	List	   *renamed = NIL;
+	int			place = 0;
+	const ListCell *lc;
+
+	foreach(lc, paths)
+	{
+		const FieldPath *same = find_field(others, lfirst(lc), false, &place);
+
+		if (same != NULL ? strcmp(same->column, ((const FieldPath *) lfirst(lc))->column) != 0 : gone)
+			renamed = lappend(renamed, lfirst(lc));
+	}
+	return renamed;
+}
+
+/* Moves the BY_NAME bits of a command that has renamed columns into the history. */
+static void
+note_renamed(FieldHistory *history, const List *old, const List *new, TkDiff *diff)
+{
+	List	   *renamed = (diff->bits & BY_NAME) != 0 ? select_renamed(old, new, false) : NIL;
+	List	   *first = list_copy(history->renamed);
+	int			place = 0;
+	ListCell   *lc;
+
+	if (renamed == NIL)
+		return;
+	foreach(lc, renamed)
+	{
+		const FieldPath *path = find_field(history->first, lfirst(lc), false, &place);
+
+		first = lappend(first, path != NULL ? unconstify(FieldPath *, path) : lfirst(lc));
+	}
+	history->renamed = keep_fields(first);
+	history->by_name |= diff->bits & BY_NAME;
+	diff->bits &= ~BY_NAME;
+}
+
+/* Begins a step, and fills in the history up to it.  What the earlier steps have stored is undone. */
+static TkRevision *
+begin_step(const TkSentTable *table, const char *topic, const List *old, FieldHistory *history)
+{
+	const TkRevision *previous = tk_find_revision(table, TK_NOTE_REVISED_FIELDS);
+	TkRevision *revision;
+	ListCell   *lc;
+
+	if (previous == NULL || tk_is_written_since(table, previous) ||
+		((const FieldHistory *) previous->history)->last != digest_fields(topic, old))
+	{
+		history->first = keep_fields(old);
+		return tk_begin_revision(table, TK_NOTE_REVISED_FIELDS, NULL);
+	}
+	*history = *(const FieldHistory *) previous->history;
+	revision = tk_begin_revision(table, TK_NOTE_REVISED_FIELDS, previous);
+	tk_take_back_warnings(table, revision);
+	foreach(lc, history->taken)
+		remember_field(table, topic, lfirst(lc));
+	foreach(lc, history->lost)
+		forget_field(table, topic, lfirst(lc));
+	return revision;
+}
+
+void
+tk_follow_fields(const TkSentTable *table, const TkRelation *before, TkRelation *after, TkDiff *diff)
+{
+	List	   *old = list_fields(table, before);
+	List	   *new = list_fields(table, after);
+	FieldHistory *history;
+	TkRevision *revision;
+	TkDiff		net;
+
+	if (digest_fields(after->topic, old) == digest_fields(after->topic, new))
+		return;
+	history = MemoryContextAllocZero(CurTransactionContext, sizeof(FieldHistory));
+	revision = begin_step(table, after->topic, old, history);
+	note_renamed(history, old, new, diff);
+	net = diff_fields(table, after->topic, history, new);
+	if (select_renamed(history->renamed, new, true) != NIL)
+		net.bits |= history->by_name;
+	tk_apply_rules(table, &net);
+	history->last = digest_fields(after->topic, new);
+	tk_end_revision(table, revision, history);
+
 	if (table->options->format != TK_FORMAT_JSON)
 		tk_mark_reused_fields(table->d->pipeline_id, after);
-	check_former_types(table, new);
+	check_former_types(table, old, new);
+	if (select_renamed(old, new, true) != NIL)
+		tk_forget_dropped_columns(table);
 }

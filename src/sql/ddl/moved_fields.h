@@ -10,7 +10,11 @@
 #include "records/change.h"
 #include "sql/ddl/rules.h"
 
-/* Compares the shapes before and after a command, and marks the reused fields of the later one.  Needs privileges. */
-extern void tk_diff_fields(const TkSentTable *table, const TkRelation *before, TkRelation *after, TkDiff *diff);
+/*
+ * Warns of what the transaction has done to the fields so far, given the shapes before and after its latest command.
+ * If that has renamed columns, it also warns of what follows for keys, and takes these bits out of the command's diff.
+ * Needs SPI, in a privileged section.
+ */
+extern void tk_follow_fields(const TkSentTable *table, const TkRelation *before, TkRelation *after, TkDiff *diff);
 
 #endif							/* TK_MOVED_FIELDS_H */

@@ -122,9 +122,10 @@ find_merged_children(const TkSentTable *table, const char *name)
 
 /* Adds the difference for those of the leaves that have rows in the topic. */
 static void
-add_column(TkDiff *diff, TkDifference difference, const char *name, const List *leaves)
+add_column(TkDiff *diff, TkDifference difference, const char *name, int number, const List *leaves)
 {
 	List	   *filled = NIL;
+	TkDetail   *detail;
 	const ListCell *lc;
 
 	foreach(lc, leaves)
@@ -132,8 +133,10 @@ add_column(TkDiff *diff, TkDifference difference, const char *name, const List *
 		if (tk_is_logged_table(lfirst_oid(lc)) && tk_has_rows(lfirst_oid(lc)))
 			filled = lappend_oid(filled, lfirst_oid(lc));
 	}
-	if (filled != NIL)
-		tk_add_difference(diff, difference, name, NULL, filled);
+	if (filled == NIL)
+		return;
+	detail = tk_add_difference(diff, difference, name, NULL, filled);
+	detail->columns = lappend_int(detail->columns, number);
 }
 
 static bool
@@ -184,17 +187,17 @@ tk_diff_columns(const TkSentTable *table, const TkRelation *before, const TkRela
 			continue;
 		if (former == NULL || !tk_has_field(table, former))
 		{
-			add_column(diff, TK_DIFF_COLUMN_ADDED, name,
+			add_column(diff, TK_DIFF_COLUMN_ADDED, name, column->number,
 					   column->number > storage->natts ? find_merged_children(table, name) : tk_sent_leaves(table));
 			continue;
 		}
 		if (column->mask == NULL)
 			(void) tk_check_type(table, name, &former->type, &column->type);
 		if (tk_has_column(rewritten, column->name))
-			add_column(diff, TK_DIFF_REWRITTEN, name, tk_sent_leaves(table));
+			add_column(diff, TK_DIFF_REWRITTEN, name, column->number, tk_sent_leaves(table));
 		else if (column->mask != NULL ? !tk_column_keeps_values(former, column, false) :
 				 !tk_keeps_form(table, &former->type, &column->type))
-			add_column(diff, TK_DIFF_COLUMN_FORM, name, tk_sent_leaves(table));
+			add_column(diff, TK_DIFF_COLUMN_FORM, name, column->number, tk_sent_leaves(table));
 	}
 }
 

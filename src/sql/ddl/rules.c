@@ -10,6 +10,7 @@
 
 #include "utils/builtins.h"
 
+#include "server/catalog/rows.h"
 #include "server/catalog/snapshot_state.h"
 #include "server/catalog/warnings.h"
 #include "server/oids.h"
@@ -30,6 +31,7 @@ typedef enum Condition
 	HAS_SENT_ROWS,				/* ... that no unfinished snapshot will send again */
 	HAS_COPIED_ROWS,			/* ... and the pipeline makes snapshots */
 	HAS_SENT_KEYS,				/* the table has rows or stale keys, and the topic may have any of them */
+	HAS_SPREAD_KEYS,			/* ... and the topic is not known to have a single partition */
 	HAS_RECORDS					/* the topic has; a table without rows may have lost them meanwhile */
 } Condition;
 
@@ -56,7 +58,7 @@ static const Rule rules[] = {
 
 	{TK_DIFF_KEY_BYTES, 0, 0, HAS_SENT_KEYS, TK_WARNING_REDEFINED,
 	"table %t has a new key, but its rows stay in its topic under the old one", NULL},
-	{TK_DIFF_PARTITIONS, TK_DIFF_KEY_BYTES, 0, HAS_SENT_KEYS, TK_WARNING_REDEFINED,
+	{TK_DIFF_PARTITIONS, TK_DIFF_KEY_BYTES, 0, HAS_SPREAD_KEYS, TK_WARNING_REDEFINED,
 	"table %t has its rows sent to other partitions from now on, but its topic keeps them in the old ones", NULL},
 	{TK_DIFF_FILTER_SET, TK_DIFF_KEY_BYTES, TK_OP_DELETE, HAS_SENT_KEYS, TK_WARNING_REDEFINED,
 	"table %t has a new row filter, but rows that don't pass it stay in its topic", NULL},
@@ -114,7 +116,7 @@ find_detail(const TkDiff *diff, int bits)
 	return NULL;
 }
 
-void
+TkDetail *
 tk_add_difference(TkDiff *diff, TkDifference difference, const char *subject, const char *other, const List *members)
 {
 	TkDetail   *detail = find_detail(diff, difference);
@@ -129,6 +131,7 @@ tk_add_difference(TkDiff *diff, TkDifference difference, const char *subject, co
 	}
 	detail->members = tk_make_oid_set(list_concat(detail->members, members));
 	diff->bits |= difference;
+	return detail;
 }
 
 static bool
@@ -150,6 +153,19 @@ static bool
 has_records(const TkSentTable *table)
 {
 	return tk_is_topic_written(table->d, tk_topic_of_table(table->d, table->relid, table->entry));
+}
+
+/* If the topic has got more by now, the worker warns of that when it notices them. */
+static bool
+has_single_partition(const TkSentTable *table)
+{
+	Datum		topic = CStringGetTextDatum(tk_topic_of_table(table->d, table->relid, table->entry));
+	const TkRow *row;
+
+	if (!has_records(table))
+		return false;
+	row = tk_find_row("written_topic", TK_CELLS(TK_OF_PIPELINE(table->d->pipeline_id), TK_CELL("topic", topic)));
+	return row != NULL && DatumGetInt32(tk_get_value(row, "partitions")) == 1;
 }
 
 static bool
@@ -182,6 +198,8 @@ holds(Condition condition, const TkSentTable *table)
 			return has_rows(table) && table->options->snapshot && has_finished_snapshot(table);
 		case HAS_SENT_KEYS:
 			return tk_has_any_keys(table->d, table->relid) && (has_finished_snapshot(table) || has_records(table));
+		case HAS_SPREAD_KEYS:
+			return holds(HAS_SENT_KEYS, table) && !has_single_partition(table);
 		case HAS_RECORDS:
 			return has_records(table);
 	}

@@ -56,6 +56,7 @@ typedef struct TkDetail
 	const char *subject;		/* a column, field or partition */
 	const char *other;
 	List	   *members;		/* the set of leaves whose rows are concerned */
+	List	   *columns;		/* the numbers of the only columns that are, if their values are outdated */
 } TkDetail;
 
 typedef struct TkDiff
@@ -64,9 +65,9 @@ typedef struct TkDiff
 	List	   *details;		/* of TkDetail */
 } TkDiff;
 
-/* A second detail of the same difference only adds its members. */
-extern void tk_add_difference(TkDiff *diff, TkDifference difference, const char *subject, const char *other,
-							  const List *members);
+/* Returns the detail.  A second one of the same difference only adds its members to the first. */
+extern TkDetail *tk_add_difference(TkDiff *diff, TkDifference difference, const char *subject, const char *other,
+								   const List *members);
 
 /* Give the warnings that a diff calls for, or these bits without details.  They need SPI, in a privileged section. */
 extern void tk_apply_rules(const TkSentTable *table, const TkDiff *diff);

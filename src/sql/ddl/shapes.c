@@ -321,8 +321,8 @@ make_key_schema(const TkSentTable *table, TkColumn *columns, int n)
 }
 
 /* The key_format "string" has no quotes, and only these tell the forms of a bigint apart. */
-TkColumn
-tk_get_key_column(const TkSentTable *table, const TkRelation *shape, int index)
+static TkColumn
+get_key_column(const TkSentTable *table, const TkRelation *shape, int index)
 {
 	TkColumn	column = shape->columns[shape->keys[index]];
 
@@ -345,8 +345,8 @@ tk_keeps_key_bytes(const TkSentTable *table, const TkRelation *before, const TkR
 		return false;
 	for (int i = 0; i < n; i++)
 	{
-		old[i] = tk_get_key_column(table, before, i);
-		new[i] = tk_get_key_column(table, after, i);
+		old[i] = get_key_column(table, before, i);
+		new[i] = get_key_column(table, after, i);
 		if (old[i].number != new[i].number || !tk_column_keeps_values(&old[i], &new[i], relabelled) ||
 			!is_written_alike(table, &old[i].type, &new[i].type))
 			return false;

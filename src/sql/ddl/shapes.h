@@ -26,9 +26,6 @@ extern const struct TkRowPlan *tk_plan_shape(const TkEncoder *envelope, const Tk
 /* Plans the records of a shape with all options of the table. */
 extern const struct TkRowPlan *tk_plan_sent_shape(const TkSentTable *table, TkRelation *shape);
 
-/* Returns the key's column with this index, with the form that it has in keys. */
-extern TkColumn tk_get_key_column(const TkSentTable *table, const TkRelation *shape, int index);
-
 /* Do the records have a column of the shape? */
 extern bool tk_has_field(const TkSentTable *table, const TkColumn *column);
 

@@ -250,7 +250,8 @@ $pipelines{'1.3'} = {
 	(map { plan_tenants("${_}_tenants", { %{ $formats{$_} }, envelope => 'plain' }, key_value => '\1') } keys %formats),
 	plan_tenants('string_key_tenants', { key_format => 'string', envelope => 'unwrapped', add_fields => ['lsn:lsn'] }),
 	plan_tenants(
-		'debezium_tenants', { format => 'avro', key_format => 'json', scalars => 'debezium', column_defaults => 'schema' },
+		'debezium_tenants',
+		{ format => 'avro', key_format => 'json', scalars => 'debezium', column_defaults => 'schema' },
 		key_pattern => '.*\.(t)enant_(\d+)\..*', key_value => '\2-\1'),
 	partition_by_types => {
 		tables  => \@spread_tables,
@@ -295,7 +296,8 @@ $pipelines{'1.3'} = {
 sub create_tables_of_1_3
 {
 	my $spread = join '', map { "CREATE TABLE by_c$_ (n int PRIMARY KEY, c $types[$_][0]);" } @spread;
-	my $full = join '', map { "ALTER TABLE $_ REPLICA IDENTITY FULL;" } @spread_tables, qw(parcels secret_parcels seats);
+	my $full = join '', map { "ALTER TABLE $_ REPLICA IDENTITY FULL;" } @spread_tables,
+	  qw(parcels secret_parcels seats);
 
 	query($node, <<"SQL");
 CREATE USER MAPPING FOR PUBLIC SERVER kafka OPTIONS (mask_key '0123456789abcdef0123456789abcdef');

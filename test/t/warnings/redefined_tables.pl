@@ -142,7 +142,7 @@ foreach my $case (
 	[ '"json": "inline", "metadata_headers": false, "source_name": "x", "key_format": "json"', '' ],
 	[ '"json": "string"', 'by_document redefined, documents rows_missing' ],
 	[ '"rename": {"note": "text"}', 'simple rows_missing' ],
-	[ '"envelope": "unwrapped"', 'by_document rows_missing, documents rows_missing, simple rows_missing' ],
+	[ '"envelope": "unwrapped"', '' ],
 	[ '"add_fields": ["op"]', 'by_document rows_missing, documents rows_missing, simple rows_missing' ],
 	[ '"bare_key": true', 'by_document redefined, documents redefined, simple redefined' ])
 {

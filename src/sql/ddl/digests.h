@@ -1,0 +1,24 @@
+/*
+ * digests.h
+ *	  Digests of how a table's keys and values are written.  Options that give the same records give the same digests.
+ */
+#ifndef TK_DIGESTS_H
+#define TK_DIGESTS_H
+
+#include "postgres.h"
+
+#include "records/change.h"
+#include "sql/tables/sent.h"
+
+extern void tk_digest_number(uint64 *digest, uint64 number);
+
+/* NULL counts as "". */
+extern void tk_digest_text(uint64 *digest, const char *string);
+
+/* The shape must not have its key yet.  Of a mask only its presence counts. */
+extern uint64 tk_digest_planned_values(const TkSentTable *table, TkRelation *shape);
+
+/* Returns 0 if the shape has no key. */
+extern uint64 tk_digest_planned_key(const TkSentTable *table, TkRelation *shape);
+
+#endif							/* TK_DIGESTS_H */
