@@ -110,7 +110,7 @@ static Node *
 read_filter(const char *tree)
 {
 	Node	   *filter = tree != NULL ? stringToNode(tree) : NULL;
-	const Const *constant = filter != NULL && IsA(filter, Const) ? (const Const *) filter : NULL;
+	const		Const *constant = filter != NULL && IsA(filter, Const) ? (const Const *) filter : NULL;
 
 	return constant != NULL && !constant->constisnull && DatumGetBool(constant->constvalue) ? NULL : filter;
 }

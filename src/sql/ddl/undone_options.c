@@ -23,7 +23,7 @@ typedef struct KeptDescription
 
 typedef struct OptionHistory
 {
-	const KeptDescription *first;			/* before the first change */
+	const KeptDescription *first;	/* before the first change */
 	uint64		last;			/* the digest of the description after the last one */
 } OptionHistory;
 
