@@ -47,6 +47,7 @@
 #include "snapshot/scan.h"
 #include "snapshot/scheduler.h"
 #include "sql/api/skipped.h"
+#include "sql/ddl/eventless.h"
 #include "sql/produce/produce.h"
 #include "sql/warnings/upgrade_gap.h"
 #include "worker/churn.h"
@@ -420,7 +421,11 @@ void
 tk_catalog_slot(uint64_t position)
 {
 	tk_catalog_begin();
-	if (tk_pipeline->slot_left_behind && !tk_pipeline->accepting)
+
+	/* The former slot may have been lost only after accept_position() had looked at it. */
+	if (tk_pipeline->accepting && tk_pipeline->slot_created)
+		tk_warn_of_skipped(tk_pipeline->definition, InvalidOid, true, "accept_position() has made a new slot");
+	else if (tk_pipeline->slot_left_behind)
 		(void) tk_warn_of_upgrade_gap(tk_pipeline->definition);
 	if (!tk_state_slot_created(pipeline_id(), tk_pipeline->progress_topic, position))
 		tk_slot_discard(tk_pipeline->slot_name);	/* the pipeline was dropped meanwhile */

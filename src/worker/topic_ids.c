@@ -38,6 +38,7 @@
 #include "sql/tables/sent.h"
 #include "worker/topic_ids.h"
 #include "worker/topic_warnings.h"
+#include "worker/trouble.h"
 
 /* How often the topics are asked about, unless the server has the option topic.metadata.refresh.interval.ms */
 #define REFRESH_MS TK_PAUSE(45000)
@@ -237,7 +238,7 @@ note_move(const TkTopicId *answer, bool has_records)
 		ereport(LOG,
 				(errmsg("pipeline \"%s\" continues in a copy of topic \"%s\" in another cluster",
 						NameStr(tk_pipeline->entry->name), topic->name),
-				 errhint("kafka.verify() tells whether the copy is complete.")));
+				 errhint("%s", tk_complete_own_hint("CALL kafka.verify() tells whether the copy is complete."))));
 	memcpy(topic->id.data, answer->id, UUID_LEN);
 	tk_forget_offsets(topic->name);
 	note_unstored(topic);

@@ -156,4 +156,22 @@ foreach my $case (
 	like($stderr, $error, "refused: $name");
 }
 
+# The slot is lost between the call and the start that carries it out.
+{
+	my $position = make('acc_late');
+	my $warned = q(SELECT "table", kind FROM kafka.warnings WHERE pipeline = 'acc_late');
+	my $call;
+
+	write_progress('acc_late', sub { ${ $_[0] } = 'garbage' });
+	stops_as('acc_late', 'diverged');
+	hold_at($node, 'recovery-start',
+		sub { $call = background_sql($node, "CALL kafka.accept_position('acc_late', '$position')") });
+	query($node, q(SELECT kafka.dismiss_warnings('acc_late')));
+	query($node, q(SELECT pg_drop_replication_slot(slot_name) FROM kafka.pipelines WHERE pipeline = 'acc_late'));
+	is(query($node, $warned), '', 'no gap is known yet');
+	set_failpoint($node, '');
+	ok($call->{run}->finish, 'the start makes a new slot') or diag $call->{errors};
+	is(query($node, $warned), 'acc_late|skipped', '… and warns of the gap');
+}
+
 done_testing();
