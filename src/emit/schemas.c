@@ -27,17 +27,16 @@
 #include "utils/resowner.h"
 
 #include "emit/encoding.h"
+#include "emit/schema_refusal.h"
 #include "emit/schemas.h"
 #include "emit/used_schemas.h"
 #include "emit/warn.h"
-#include "kafka/schemas/schema_difference.h"
 #include "kafka/schemas/schema_registry.h"
 #include "protocol/control.h"
 #include "protocol/pipeline.h"
 #include "records/envelope/encode_row.h"
 #include "records/schema/evolution.h"
 #include "server/catalog/catalog.h"
-#include "server/catalog/proposals.h"
 #include "server/options/options.h"
 #include "server/runtime/clock.h"
 #include "server/runtime/process.h"
@@ -66,8 +65,7 @@ typedef struct KnownSchema
 	uint8		digest[PG_SHA256_DIGEST_LENGTH];	/* of the subject, the schema and hash_history() */
 	int32		id;				/* 0: it was refused */
 	TkFormerSchema former;		/* the id is that of the schema which follows this one */
-	char	   *refusal;
-	char	   *hint;			/* NULL: each table that has the schema should get a new subject */
+	TkSchemaRefusal refusal;
 	int64		refused_us;
 } KnownSchema;
 
@@ -375,126 +373,18 @@ ask(const Request *request, const char *subject, TkRegistered *schema, TkKafkaEr
 	return status == TK_KAFKA_OK;
 }
 
-/* Returns what speaks against the next version of a subject: the fields that differ, and the registry's own reason. */
-static char *
-describe_conflict(const char *subject, const char *text, const char *latest, const TkKafkaError *error)
-{
-	TkKafkaWait wait = {QUESTION_MS, tk_is_interrupted};
-	char		difference[160] = "";
-	char		why[240] = "";
-	bool		compatible;
-	TkKafkaError ignored;
-
-	if (latest != NULL)
-		tk_schema_difference(latest, text, difference, sizeof(difference));
-	(void) tk_schema_is_compatible(registry, subject, tk_pipeline->options->format, text, &wait, &compatible, why, sizeof(why),
-								   &ignored);
-	return psprintf("the schema registry refuses the next version of subject \"%s\"%s%s: %s", subject,
-					difference[0] != '\0' ? ", " : "", difference, why[0] != '\0' ? why : error->message);
-}
-
-static const char *
-name_format(TkFormat format)
-{
-	return format == TK_FORMAT_PROTOBUF ? "protobuf" : format == TK_FORMAT_JSON_SCHEMA ? "json_schema" : "avro";
-}
-
-/* Would another topic give the table another subject?  The option topic would take a tenant's tag out of its keys. */
-static bool
-can_change_subject(const TkRelation *relation)
-{
-	return relation != NULL && relation->key_tag.field == NULL &&
-		tk_pipeline->options->subject_strategy != TK_SUBJECT_RECORD;
-}
-
-static char *
-propose_new_subject(const TkRelation *relation)
-{
-	char	   *options = psprintf("{\"topic\": \"%.*s-2\"}", TK_TOPIC_MAX - 2, relation->topic);
-
-	return psprintf("Move the table and its consumers to a new topic: %s. Then CALL kafka.resume().",
-					tk_to_utf8(tk_propose_table_options(tk_pipeline->definition, relation->relid, options)));
-}
-
-/* Apicurio's registry takes no other format in any compatibility mode. */
-static char *
-propose_former_format(TkFormat format)
-{
-	char	   *options = psprintf("{\"format\": \"%s\"}", name_format(format));
-
-	return psprintf("Another format needs new subjects. Keep the old one: %s. Then CALL kafka.resume().",
-					tk_to_utf8(tk_propose_pipeline_options(tk_pipeline->definition, options)));
-}
-
-/* Says why the registry refuses to register a schema.  The hint is NULL if the table should get a new subject. */
-static TkTableTrouble
-explain_verdict(const char *subject, bool can_change, const char *text, const TkKafkaError *error)
-{
-	TkKafkaWait wait = {QUESTION_MS, tk_is_interrupted};
-	TkFormat	format = tk_pipeline->options->format;
-	TkRegistered latest;
-	TkKafkaError ignored;
-	char	   *latest_text = NULL;
-	TkTableTrouble trouble;
-
-	if (tk_schema_latest(registry, subject, &wait, &latest, &ignored) == TK_KAFKA_OK)
-	{
-		latest_text = pstrdup(latest.text);
-		free(latest.text);
-	}
-	if (latest_text != NULL && latest.format != format)
-	{
-		trouble.reason = psprintf("the schema registry refuses format %s for subject \"%s\", which has format %s",
-								  name_format(format), subject, name_format(latest.format));
-		trouble.hint = can_change ? NULL : propose_former_format(latest.format);
-	}
-	else if (error->code == TK_REGISTRY_INCOMPATIBLE)
-	{
-		trouble.reason = describe_conflict(subject, text, latest_text, error);
-		trouble.hint = can_change ? NULL :
-			"If consumers can read the new schema, change the subject's compatibility mode. Then CALL kafka.resume().";
-	}
-	else
-	{
-		trouble.reason = psprintf("the schema registry refuses the schema for subject \"%s\": %s", subject, error->message);
-		trouble.hint = "Correct the cause, then CALL kafka.resume().";
-	}
-	return trouble;
-}
-
-/* Says that somebody else has to register a schema, and logs that schema once. */
-static TkTableTrouble
-explain_absence(const Wanted *wanted, const char *text, const TkKafkaError *error)
-{
-	TkTableTrouble trouble = {
-		psprintf("subject \"%s\" does not have the schema, and register_schemas is false: %s", wanted->subject,
-				 error->message),
-		"Register the schema, which is in the server's log. Then CALL kafka.resume()."
-	};
-
-	if (wanted->entry->refusal == NULL)
-		ereport(LOG,
-				(errmsg("pipeline \"%s\" needs a schema under subject \"%s\"", NameStr(tk_pipeline->entry->name),
-						wanted->subject),
-				 errdetail("%s", tk_shown(text))));
-	return trouble;
-}
-
-/* Notes why the registry refuses a schema, and what the operator can do. */
+/* Notes why the registry refuses a schema.  One that somebody else has to register goes to the log, once. */
 static void
 note_refusal(const Wanted *wanted, const char *text, const TkKafkaError *error)
 {
 	KnownSchema *schema = wanted->entry;
-	TkTableTrouble trouble = error->code == TK_REGISTRY_NOT_FOUND && !tk_pipeline->options->register_schemas ?
-		explain_absence(wanted, text, error) :
-		explain_verdict(wanted->subject, can_change_subject(wanted->relation), text, error);
 
-	if (schema->refusal != NULL)
-		pfree(schema->refusal);
-	if (schema->hint != NULL)
-		pfree(schema->hint);
-	schema->refusal = MemoryContextStrdup(tk_pipeline->context, trouble.reason);
-	schema->hint = trouble.hint != NULL ? MemoryContextStrdup(tk_pipeline->context, trouble.hint) : NULL;
+	if (schema->refusal.reason == NULL && tk_awaits_registration(error))
+		ereport(LOG,
+				(errmsg("pipeline \"%s\" needs a schema under subject \"%s\"", NameStr(tk_pipeline->entry->name),
+						wanted->subject),
+				 errdetail("%s", tk_shown(text))));
+	tk_explain_refusal(&schema->refusal, registry, wanted->subject, text, error);
 	schema->refused_us = tk_now_us();
 }
 
@@ -695,12 +585,12 @@ look_up(Wanted *wanted, const char *topic, TkTableTrouble *trouble)
 	wanted->subject = make_subject(schema, topic, wanted->key ? "key" : "value");
 	wanted->own = schema->text;
 	wanted->entry = entry = find_known(wanted);
-	if (entry->id == 0 && (entry->refusal == NULL || tk_now_us() - entry->refused_us >= REFUSAL_LASTS_US))
+	if (entry->id == 0 && (entry->refusal.reason == NULL || tk_now_us() - entry->refused_us >= REFUSAL_LASTS_US))
 		find_id(wanted);
 	if (entry->id != 0)
 		return entry;
-	trouble->reason = entry->refusal;
-	trouble->hint = entry->hint != NULL ? entry->hint : propose_new_subject(wanted->relation);
+	trouble->reason = entry->refusal.reason;
+	trouble->hint = tk_make_refusal_hint(&entry->refusal, wanted->relation);
 	return NULL;
 }
 

@@ -158,6 +158,8 @@ settle($node, 'marked');
 is(subjects_of_last('marked.transaction'), 'marked.transaction-key marked.transaction-value', '... and new ids');
 $session->{run}->finish;
 like($session->{errors}, qr/does not return schema "$key_id"/, 'a session stops writing a lost id');
+$registry->encrypt('marked.transaction-value');
+is_stopped($node, 'marked', 'failed', 'has the rule "seal"');
 query($node, q(CALL kafka.drop_pipeline('marked')));
 
 #

@@ -6,6 +6,7 @@
 #   $registry->forget($n)             it is empty, and then other clients get the ids 1 to n
 #   $registry->skip($n)               it is empty, and its next id is n + 1
 #   $registry->hide($subject)         deletes the subject softly
+#   $registry->encrypt($subject)      gives its versions a rule that encrypts the payload
 #   $registry->subject_of($id)        the first subject that has had the id; '' if the id is unknown
 package ForgetfulRegistry;
 
@@ -18,6 +19,7 @@ use JSON::PP ();
 
 my $json = JSON::PP->new->allow_nonref;
 my @not_found = ('404 Not Found', '{"error_code":40403,"message":"not found"}');
+my %rules = (ruleSet => { encodingRules => [ { name => 'seal', type => 'ENCRYPT_PAYLOAD' } ] });
 
 # Only the server's process uses these.
 my (@schemas, %subjects);
@@ -27,9 +29,9 @@ sub obey
 	my ($command, $argument) = @_;
 
 	return $argument <= @schemas && $schemas[ $argument - 1 ]{subject} || '' if $command eq 'subject_of';
-	if ($command eq 'hide')
+	if ($command eq 'hide' || $command eq 'encrypt')
 	{
-		$_->{deleted} = 1 foreach values %{ $subjects{$argument} };
+		$_->{$command} = 1 foreach values %{ $subjects{$argument} };
 		return '';
 	}
 	%subjects = ();
@@ -47,15 +49,15 @@ sub find_or_add
 		push @schemas, { subject => $subject, schema => "$text " } if !$version;
 		$version = $subjects{$subject}{$text} = { id => $version ? $version->{id} : scalar @schemas };
 	}
-	return @not_found if !$version || ($version->{deleted} && $rest ne '?deleted=true');
-	return $json->encode({ id => $version->{id}, schema => "$text " });
+	return @not_found if !$version || ($version->{hide} && $rest ne '?deleted=true');
+	return $json->encode({ id => $version->{id}, schema => "$text ", $version->{encrypt} ? %rules : () });
 }
 
 sub is_listed
 {
 	my ($subject) = @_;
 
-	return scalar grep { !$_->{deleted} } values %{ $subjects{$subject} };
+	return scalar grep { !$_->{hide} } values %{ $subjects{$subject} };
 }
 
 sub answer
@@ -95,6 +97,7 @@ sub url        { my ($self) = @_; return $self->{server}->url; }
 sub forget     { my ($self, $n) = @_; return $self->command("forget/$n"); }
 sub skip       { my ($self, $n) = @_; return $self->command("skip/$n"); }
 sub hide       { my ($self, $subject) = @_; return $self->command("hide/$subject"); }
+sub encrypt    { my ($self, $subject) = @_; return $self->command("encrypt/$subject"); }
 sub subject_of { my ($self, $id) = @_; return $self->command("subject_of/$id"); }
 
 1;

@@ -1,0 +1,146 @@
+/*
+ * schema_refusal.c
+ *	  Says why the schema registry refuses a schema, and what the operator can do.
+ *
+ * The best remedy for a conflict with a subject's earlier versions is a new topic, because no consumer then meets both
+ * schemas.  Another compatibility mode doesn't always help: Apicurio's registry takes a second format in no mode.
+ */
+#include "postgres.h"
+
+#include "utils/memutils.h"
+
+#include "emit/schema_refusal.h"
+#include "kafka/schemas/schema_difference.h"
+#include "protocol/control.h"
+#include "protocol/pipeline.h"
+#include "server/catalog/proposals.h"
+#include "server/options/options.h"
+#include "server/runtime/process.h"
+
+#define NEW_TOPIC_SUFFIX "-2"
+
+static const TkKafkaWait patience = {5000, tk_is_interrupted};
+
+static const char *
+name_format(TkFormat format)
+{
+	return format == TK_FORMAT_PROTOBUF ? "protobuf" : format == TK_FORMAT_JSON_SCHEMA ? "json_schema" : "avro";
+}
+
+bool
+tk_awaits_registration(const TkKafkaError *verdict)
+{
+	return verdict->code == TK_REGISTRY_NOT_FOUND && !tk_pipeline->options->register_schemas;
+}
+
+/* Returns the text of the subject's latest version, or NULL.  *format stays as it is in that case. */
+static char *
+read_latest(TkSchemaRegistry *registry, const char *subject, TkFormat *format)
+{
+	TkRegistered latest;
+	TkKafkaError ignored;
+	char	   *text;
+
+	if (tk_schema_latest(registry, subject, &patience, &latest, &ignored) != TK_KAFKA_OK)
+		return NULL;
+	text = pstrdup(latest.text);
+	free(latest.text);
+	*format = latest.format;
+	return text;
+}
+
+/* Names the fields that differ, and the registry's own reason. */
+static char *
+describe_conflict(TkSchemaRegistry *registry, const char *subject, const char *text, const char *latest,
+				  const TkKafkaError *verdict)
+{
+	char		difference[160] = "";
+	char		why[240] = "";
+	bool		compatible;
+	TkKafkaError ignored;
+
+	if (latest != NULL)
+		tk_schema_difference(latest, text, difference, sizeof(difference));
+	(void) tk_schema_is_compatible(registry, subject, tk_pipeline->options->format, text, &patience, &compatible, why,
+								   sizeof(why), &ignored);
+	return psprintf("the schema registry refuses the next version of subject \"%s\"%s%s: %s", subject,
+					difference[0] != '\0' ? ", " : "", difference, why[0] != '\0' ? why : verdict->message);
+}
+
+void
+tk_explain_refusal(TkSchemaRefusal *refusal, TkSchemaRegistry *registry, const char *subject, const char *text,
+				   const TkKafkaError *verdict)
+{
+	TkFormat	format = tk_pipeline->options->format;
+	const char *latest;
+	const char *reason;
+
+	refusal->format = format;
+	latest = tk_awaits_registration(verdict) ? NULL : read_latest(registry, subject, &refusal->format);
+	if (tk_awaits_registration(verdict))
+	{
+		refusal->cause = TK_SCHEMA_ABSENT;
+		reason = psprintf("subject \"%s\" does not have the schema, and register_schemas is false: %s", subject,
+						  verdict->message);
+	}
+	else if (refusal->format != format)
+	{
+		refusal->cause = TK_SCHEMA_OTHER_FORMAT;
+		reason = psprintf("the schema registry refuses format %s for subject \"%s\", which has format %s",
+						  name_format(format), subject, name_format(refusal->format));
+	}
+	else if (verdict->code == TK_REGISTRY_INCOMPATIBLE)
+	{
+		refusal->cause = TK_SCHEMA_INCOMPATIBLE;
+		reason = describe_conflict(registry, subject, text, latest, verdict);
+	}
+	else
+	{
+		refusal->cause = TK_SCHEMA_INVALID;
+		reason = psprintf("the schema registry refuses the schema for subject \"%s\": %s", subject, verdict->message);
+	}
+	if (refusal->reason != NULL)
+		pfree(refusal->reason);
+	refusal->reason = MemoryContextStrdup(tk_pipeline->context, reason);
+}
+
+/* Would another topic give the table another subject?  The option topic would take a tenant's tag out of its keys. */
+static bool
+can_change_subject(const TkRelation *relation)
+{
+	return relation != NULL && relation->key_tag.field == NULL &&
+		tk_pipeline->options->subject_strategy != TK_SUBJECT_RECORD;
+}
+
+static char *
+propose_new_subject(const TkRelation *relation)
+{
+	char	   *options = psprintf("{\"topic\": \"%.*s" NEW_TOPIC_SUFFIX "\"}",
+								   TK_TOPIC_MAX - (int) strlen(NEW_TOPIC_SUFFIX), relation->topic);
+
+	return psprintf("Move the table and its consumers to a new topic: %s. Then CALL kafka.resume().",
+					tk_to_utf8(tk_propose_table_options(tk_pipeline->definition, relation->relid, options)));
+}
+
+static char *
+propose_former_format(TkFormat format)
+{
+	char	   *options = psprintf("{\"format\": \"%s\"}", name_format(format));
+
+	return psprintf("Another format needs new subjects, so keep the old one: %s. Then CALL kafka.resume().",
+					tk_to_utf8(tk_propose_pipeline_options(tk_pipeline->definition, options)));
+}
+
+const char *
+tk_make_refusal_hint(const TkSchemaRefusal *refusal, const TkRelation *relation)
+{
+	if (refusal->cause == TK_SCHEMA_ABSENT)
+		return "Register the schema, which is in the server's log. Then CALL kafka.resume().";
+	if (refusal->cause == TK_SCHEMA_INVALID)
+		return "Correct the cause, then CALL kafka.resume().";
+	if (can_change_subject(relation))
+		return propose_new_subject(relation);
+	if (refusal->cause == TK_SCHEMA_OTHER_FORMAT)
+		return propose_former_format(refusal->format);
+	return "If consumers can read the new schema, change the subject's compatibility mode. Then CALL kafka.resume().";
+}
