@@ -245,14 +245,12 @@ follow_join(const TkSentTable *table, const TkCommand *command)
 }
 
 static void
-act_on_diff(const TkDescription *before, const TkDescription *after, const TkDiff *diff, const TkCommand *command)
+act_on_diff(const TkDescription *before, const TkDescription *after, const TkDiff *diff)
 {
 	const TkSentTable *table = after->table;
 	const ListCell *lc;
 
 	tk_apply_rules_of_columns(table, diff);
-	if (diff->bits == TK_DIFF_JOINED)
-		follow_join(table, command);
 	if (diff->bits == TK_DIFF_TOPIC)
 	{
 		tk_pass_on_fields(table, before->topic, after->topic);
@@ -273,7 +271,7 @@ judge_options(const TkDescription *before, const TkDescription *after)
 	TkDiff		diff = tk_diff(before, after, NULL);
 
 	if (after->topic[0] != '\0')
-		act_on_diff(before, after, &diff, NULL);
+		act_on_diff(before, after, &diff);
 	tk_check_field_types(before, after);
 }
 
@@ -335,7 +333,9 @@ compare_after_command(const TkDescription *before, const TkCommand *command)
 		diff.bits = diff.bits == TK_DIFF_LEFT ? TK_DIFF_UNPUBLISHED : 0;
 	if (before->shape != NULL && after->shape != NULL)
 		tk_follow_fields(after->table, before->shape, after->shape, &diff);
-	act_on_diff(before, after, &diff, command);
+	act_on_diff(before, after, &diff);
+	if (command != NULL && diff.bits == TK_DIFF_JOINED)
+		follow_join(after->table, command);
 }
 
 static void
