@@ -1,7 +1,7 @@
 /*
  * kafka_topic_ids.h
- *	  Asks for what can change in a topic without our doing: its id, its number of partitions, its cleanup.policy and its
- *	  max.message.bytes.  A topic that is deleted and created again has another id.
+ *	  Asks for what can change in a topic without our doing: its id, its number of partitions, its cleanup.policy
+ *	  and its max.message.bytes.  A topic that is deleted and created again has another id.
  *
  * It uses Metadata v10, which brokers know from 2.8 on, and has the results of kafka_rpc.h.
  */

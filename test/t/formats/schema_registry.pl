@@ -184,7 +184,8 @@ is_stopped($node, 'sr_mode', 'failed',
 	qq(the schema registry refuses the next version of subject "$topic-value", changed size: .*/fields/)
 	  . q(.*; stopped at table "public.sr_mode"));
 like(pipeline_field($node, 'sr_mode', 'hint'),
-	qr/new topic: SELECT kafka\.set_table\('sr_mode', 'public\.sr_mode', .*kafka\.resume\('sr_mode'\)/, '… and the best remedy');
+	qr/new topic: SELECT kafka\.set_table\('sr_mode', 'public\.sr_mode', .*kafka\.resume\('sr_mode'\)/,
+	'… and the best remedy');
 resume_briefly('sr_mode');
 is_stopped($node, 'sr_mode', 'failed', 'refuses the next version');
 $registry->ask(PUT => "config/$topic-value", { compatibility => 'NONE' });
