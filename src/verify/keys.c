@@ -47,7 +47,7 @@
 #define FRAME_BYTES 5
 
 #define FIT_OPTIONS "Set the options that correspond to the connector's key.converter and its settings. " \
-	"kafka.from_debezium() chooses them."
+	"SELECT * FROM kafka.from_debezium('<configuration>', '<server>') shows them."
 
 /* A topic, and the tables that hold its rows */
 typedef struct KeyedTopic

@@ -105,7 +105,8 @@ my @stale_keys = (
 		ways => [ [ $other_key, $repair ] ] });
 
 my @missing_values = (
-	{ kind => 'renamed', provoke => 'ALTER TABLE %t RENAME TO %t_now', @rows_ways },
+	{   kind => 'renamed', provoke => 'ALTER TABLE %t RENAME TO %t_now',
+		ways => [ [$repair], [ [ qr/./, $manual_resync->[1] =~ s/%s/'%p', '%t_now'/r ] ] ] },
 	{ kind => 'field_moved', provoke => 'ALTER TABLE %t RENAME v TO w', @rows_ways },
 	{ kind => 'field_reused', provoke => 'ALTER TABLE %t DROP v; ALTER TABLE %t ADD v text', @rows_ways },
 	{   kind => 'rows_missing', options => { mask => { v => 'omit' } },
