@@ -38,7 +38,6 @@
 #include "sql/tables/sent.h"
 #include "worker/topic_ids.h"
 #include "worker/topic_warnings.h"
-#include "worker/trouble.h"
 
 /* How often the topics are asked about, unless the server has the option topic.metadata.refresh.interval.ms */
 #define REFRESH_MS TK_PAUSE(45000)
@@ -238,7 +237,8 @@ note_move(const TkTopicId *answer, bool has_records)
 		ereport(LOG,
 				(errmsg("pipeline \"%s\" continues in a copy of topic \"%s\" in another cluster",
 						NameStr(tk_pipeline->entry->name), topic->name),
-				 errhint("%s", tk_complete_own_hint("CALL kafka.verify() tells whether the copy is complete."))));
+				 errhint("CALL kafka.verify(%s) tells whether the copy is complete.",
+						 quote_literal_cstr(NameStr(tk_pipeline->entry->name)))));
 	memcpy(topic->id.data, answer->id, UUID_LEN);
 	tk_forget_offsets(topic->name);
 	note_unstored(topic);
@@ -492,7 +492,7 @@ list_poll_questions(void)
 	{
 		const TkTopicRoute *route = (const TkTopicRoute *) lfirst(lc);
 		bool		is_listed = strcmp(route->to.topic, tk_pipeline->progress_topic) == 0 ||
-			(written != NULL && hash_search(written, route->to.topic, HASH_FIND, NULL) != NULL);
+		(written != NULL && hash_search(written, route->to.topic, HASH_FIND, NULL) != NULL);
 
 		if (!is_listed && route->max_batch > 0)
 			topic_poll.ids[topic_poll.n++].topic = route->to.topic;
