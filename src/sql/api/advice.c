@@ -51,7 +51,9 @@ tk_propose_option(const TkPlannedPipeline *pipeline, Oid table, const char *opti
 		return psprintf("%s;", tk_propose_table_options(pipeline->existing, table, change));
 	if (pipeline->existing != NULL)
 		return psprintf("%s;", tk_propose_pipeline_options(pipeline->existing, change));
-	return strcmp(value, "null") == 0 ? "Leave the option out." : psprintf("Set the option \"%s\": %s.", option, value);
+	if (strcmp(value, "null") == 0)
+		return "Leave the option out.";
+	return psprintf("Set the %soption \"%s\": %s.", OidIsValid(table) ? "table's " : "", option, value);
 }
 
 char *

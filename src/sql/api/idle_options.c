@@ -413,7 +413,8 @@ static const IdleRule pipeline_rules[] = {
 	{"envelope", ONLY_OUTBOXES},
 	{"deletes", NO_OLD_ROWS},
 	{"rename", NO_EFFECT("no table that takes it has such a column"),.needs = takes_renames},
-	{"tombstones", NO_EFFECT("deletes have no record of their own that a tombstone could follow"),.applies = has_no_delete_records},
+	{"tombstones", NO_EFFECT("deletes have no record of their own that a tombstone could follow"),
+	.applies = has_no_delete_records},
 	{"tombstones", NO_OLD_ROWS},
 	{"set_replica_identity", NO_OLD_ROWS},
 	{"default_key", ONLY_OUTBOXES},
@@ -427,7 +428,8 @@ static const IdleRule pipeline_rules[] = {
 	{"topic_config", NO_CREATION},
 	{"topic_config", "a topic is not compacted, because it exists already",.applies = has_uncompacted_topic,
 	.propose = propose_compaction},
-	{"checkpoint_timeout", NO_EFFECT("Kafka aborts a checkpoint earlier, after transaction_timeout"),.applies = is_aborted_earlier},
+	{"checkpoint_timeout", NO_EFFECT("Kafka aborts a checkpoint earlier, after transaction_timeout"),
+	.applies = is_aborted_earlier},
 	{0}
 };
 

@@ -69,7 +69,9 @@ plan_leaves(void *arg)
 void
 tk_plan_identities(TkCheckReport *report, const TkDefinition *d, const TkTableEntry *entry, bool named)
 {
-	Planning	plan = {.report = report,.given = {.d = d,.relid = entry->relid,.options = entry->options,.named = named}};
+	Planning	plan = {
+		.report = report,.given = {.d = d,.relid = entry->relid,.options = entry->options,.named = named}
+	};
 	List	   *tables = list_make1_oid(entry->relid);
 	ListCell   *lc;
 
@@ -77,7 +79,8 @@ tk_plan_identities(TkCheckReport *report, const TkDefinition *d, const TkTableEn
 		tables = tk_tables_below(tables);
 	foreach(lc, tables)
 	{
-		if (get_rel_relkind(lfirst_oid(lc)) == RELKIND_RELATION && OidIsValid(tk_without_replica_identity(lfirst_oid(lc))))
+		if (get_rel_relkind(lfirst_oid(lc)) == RELKIND_RELATION &&
+			OidIsValid(tk_without_replica_identity(lfirst_oid(lc))))
 			plan.leaves = lappend_oid(plan.leaves, lfirst_oid(lc));
 	}
 	if (plan.leaves != NIL)

@@ -20,6 +20,7 @@
 #include "server/table/field_names.h"
 #include "server/table/relatives.h"
 #include "server/table/table_key.h"
+#include "sql/api/advice.h"
 #include "sql/api/functions.h"
 #include "sql/api/planned_records.h"
 #include "sql/api/planned_tables.h"
@@ -168,14 +169,15 @@ find_unusable_column(const TkRelation *shape, const List *key, const List *masks
 	return NULL;
 }
 
-/* Returns why the table's records can't have this key and the layout of the options, or NULL. */
-static const char *
-find_misfit(const TkSentTable *table, const List *key, const List *masks)
+/* Notes it if the table's records can't have this key and the layout of the options. */
+static void
+try_key(RecordTrial *trial, const List *key, const List *masks)
 {
+	const TkSentTable *table = trial->table->sent;
 	TkSentTable keyed = *table;
 	TkTableEntry entry = *table->entry;
 	TkRelation *shape;
-	const char *misfit;
+	const TkRowPlan *plan;
 	const ListCell *lc;
 
 	entry.masks = unconstify(List *, masks);
@@ -187,15 +189,20 @@ find_misfit(const TkSentTable *table, const List *key, const List *masks)
 	keyed.entry = &entry;
 	shape = tk_describe_shape(&keyed);
 	if (shape == NULL)
-		return NULL;
-	misfit = find_unusable_column(shape, key, masks);
-	if (misfit != NULL)
-		return misfit;
+		return;
+	trial->problem = find_unusable_column(shape, key, masks);
+	trial->hint = tk_propose_option(trial->pipeline, table->relid, "key", "[\"<column>\"]");
+	if (trial->problem != NULL)
+		return;
 	tk_describe_shape_key(&keyed, shape, NIL);
 	if (tk_has_field_names(table->options->format))
 		tk_set_field_names(table->d->pipeline_id, shape);
-	misfit = tk_plan_sent_shape(&keyed, shape)->misfit;
-	return misfit != NULL ? psprintf("it does not fit the options: %s", tk_shown(misfit)) : NULL;
+	plan = tk_plan_sent_shape(&keyed, shape);
+	if (plan->misfit == NULL)
+		return;
+	trial->problem = psprintf("it does not fit the options: %s", tk_shown(plan->misfit));
+	if (plan->key_plan == NULL || plan->key_plan->misfit != plan->misfit)
+		trial->hint = tk_propose_option(trial->pipeline, table->relid, "rename", "{\"<column>\": \"<field>\"}");
 }
 
 static bool
@@ -212,11 +219,11 @@ try_records(void *arg)
 		{
 			trial->problem = trial->table->topic->exists ? "it has no key, and its topic is compacted" :
 				"it has no key, and the option topic_config asks for compaction";
-			trial->hint = "Give the table a primary key, because a compacted topic takes no record without a key.";
+			trial->hint = psprintf("A compacted topic takes no record without a key: "
+								   "ALTER TABLE %s ADD PRIMARY KEY (<column>);", tk_qualified_name(table->relid));
 			return true;
 		}
-		trial->problem = find_misfit(table, lfirst(lc), masks);
-		trial->hint = "Choose another key by the table's option key, or other names by its option rename.";
+		try_key(trial, lfirst(lc), masks);
 		if (trial->problem != NULL)
 			return true;
 	}
@@ -224,7 +231,9 @@ try_records(void *arg)
 	{
 		trial->problem = psprintf("rows that are deleted from %s have no key, and its topic is compacted",
 								  tk_qualified_name(trial->unlogging));
-		trial->hint = "Give it a replica identity that has all columns of the key.";
+		trial->hint = psprintf("Choose a unique index that has all columns of the key: "
+							   "ALTER TABLE %s REPLICA IDENTITY USING INDEX <index>;",
+							   tk_qualified_name(trial->unlogging));
 	}
 	return true;
 }
@@ -237,15 +246,14 @@ report_unsendable_rows(const TkPlannedPipeline *pipeline, const TkPlannedTable *
 											   ALLOCSET_DEFAULT_SIZES);
 	MemoryContext caller = MemoryContextSwitchTo(work);
 	RecordTrial trial = {.pipeline = pipeline,.table = table};
+	const char *consequence = pipeline->options->undeliverable == TK_UNDELIVERABLE_DEAD_LETTER ?
+		"Each such row becomes a dead letter." : "The first such row stops the pipeline.";
 
 	(void) tk_try_subtransaction(try_records, &trial);
 	MemoryContextSwitchTo(caller);
 	if (trial.problem != NULL)
 		tk_report_table_warning(pipeline, table,
-								psprintf("%s. %s", trial.problem,
-										 pipeline->options->undeliverable == TK_UNDELIVERABLE_DEAD_LETTER ?
-										 "Each such row becomes a dead letter." : "The first such row stops the pipeline."),
-								trial.hint);
+								psprintf("%s. %s", trial.problem, consequence), pstrdup(trial.hint));
 	MemoryContextDelete(work);
 }
 
@@ -264,7 +272,8 @@ tk_plan_records_of_tables(const TkPlannedPipeline *pipeline)
 		report_unsendable_rows(pipeline, table);
 		if ((table->sent->operations & TK_OP_TRUNCATE) != 0 && is_compacted(table))
 			tk_report_table_warning(pipeline, table,
-									"its TRUNCATEs can't be sent, because a compacted topic takes no record without a key",
+									"its TRUNCATEs can't be sent, "
+									"because a compacted topic takes no record without a key",
 									psprintf("Use DELETE FROM %s instead.", tk_qualified_name(table->sent->relid)));
 	}
 }

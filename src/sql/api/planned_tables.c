@@ -439,17 +439,20 @@ report_refused_writes(const TkPlannedPipeline *pipeline, const TkPlannedTable *t
 	{
 		Oid			leaf = lfirst_oid(lc);
 		const char *name;
+		const char *cause;
+		const char *hint;
 
 		if (!tk_is_logged_table(leaf) || tk_has_fitting_identity(membership, leaf))
 			continue;
 		name = tk_qualified_name(leaf);
+		cause = OidIsValid(tk_without_replica_identity(leaf)) ? "has no replica identity" :
+			"has a replica identity that doesn't fit its column list or row filter";
+		hint = membership->columns == NIL ? psprintf("ALTER TABLE %s REPLICA IDENTITY FULL;", name) :
+			psprintf("Choose a unique index that has only listed columns, and all that select rows: "
+					 "ALTER TABLE %s REPLICA IDENTITY USING INDEX <index>;", name);
 		tk_report_table_warning(pipeline, table,
 								psprintf("%s %s, so PostgreSQL refuses its UPDATEs and DELETEs while it publishes them",
-										 name, OidIsValid(tk_without_replica_identity(leaf)) ? "has no replica identity" :
-										 "has a replica identity that doesn't fit its column list or row filter"),
-								membership->columns == NIL ? psprintf("ALTER TABLE %s REPLICA IDENTITY FULL;", name) :
-								psprintf("Choose a unique index that has only listed columns, and all that select rows: "
-										 "ALTER TABLE %s REPLICA IDENTITY USING INDEX <index>;", name));
+										 name, cause), hint);
 		return;
 	}
 }

@@ -62,7 +62,8 @@ join_by_pattern(const TkDefinition *d, TkJoin *join)
 	if (tk_has_selection_of_parent(d, join->relid))
 	{
 		tk_warn_not_sent(d, join->relid,
-						 psprintf("table %s " TK_BY_PATTERN ", but is not sent: its former parent hid columns or rows", table),
+						 psprintf("table %s " TK_BY_PATTERN ", but is not sent: "
+								  "its former parent hid columns or rows", table),
 						 psprintf("Add it with options that hide them: %s.",
 								  tk_propose_adding(d, join->relid, "<options>")));
 		return false;

@@ -61,7 +61,7 @@ subtest 'the query of the manual' => sub {
 	{
 		my @conditions = read_page($page) =~ /^ *SELECT \* FROM kafka\.check\([^;]*?\)\s*(WHERE [^;]*);/mg;
 
-		is_deeply([ map { query($node, "$all $_") } @conditions ], [$wanted], "$page.md shows these rows and no others");
+		is_deeply([ map { query($node, "$all $_") } @conditions ], [$wanted], "$page.md shows exactly these rows");
 	}
 };
 

@@ -43,7 +43,8 @@ my $truncate = '"operations": ["insert", "truncate"]';
 # The option, its cause, and the tables and options with which it is idle; then those with which it has an effect
 my @cases = (
 	[ 'skip_unchanged', 'REPLICA IDENTITY FULL', '{plain}', '"skip_unchanged": true', '{plain, whole}' ],
-	[ 'skip_unchanged', 'no updates', '{whole}', qq("skip_unchanged": true, $inserts), undef, '"skip_unchanged": true' ],
+	[ 'skip_unchanged', 'no updates', '{whole}', qq("skip_unchanged": true, $inserts), undef,
+		'"skip_unchanged": true' ],
 	[ 'toast', 'no updates', '{plain}', qq("toast": "fetch", $inserts), undef, '"toast": "fetch"' ],
 	[ 'generated_columns', 'no table has', '{plain}', '"generated_columns": true', '{whole}' ],
 	[ 'partitions', 'no table is', '{plain}', '"partitions": "leaf"', '{part}' ],
@@ -54,10 +55,12 @@ my @cases = (
 	[ 'operations', 'of its own', '{outbox}', "$inserts, $outbox", '{outbox, plain}' ],
 	[ 'tombstones', 'no record of their own', '{plain}', '"tombstones": false, "envelope": "plain"', undef,
 		'"tombstones": false' ],
-	[ 'oversize', 'undeliverable', '{plain}', '"oversize": "fail", "undeliverable": "fail"', undef, '"oversize": "fail"' ],
+	[ 'oversize', 'undeliverable', '{plain}', '"oversize": "fail", "undeliverable": "fail"', undef,
+		'"oversize": "fail"' ],
 	[ 'confluent_decimal', 'not protobuf', '{plain}', '"confluent_decimal": true', undef,
 		'"confluent_decimal": true, "format": "protobuf"' ],
-	[ 'schema_names', 'no schemas', '{plain}', '"schema_names": "avro"', undef, '"schema_names": "avro", "schemas": true' ],
+	[ 'schema_names', 'no schemas', '{plain}', '"schema_names": "avro"', undef,
+		'"schema_names": "avro", "schemas": true' ],
 	[ 'checkpoint_timeout', 'aborts', '{plain}', '"checkpoint_timeout": "1h"', undef, '"checkpoint_timeout": "1min"' ],
 	[ 'topic_config', 'exists already', '{plain}', qq($compact, "tables": {"plain": {"topic": "idle_kept"}}), undef,
 		$compact ],
@@ -79,7 +82,8 @@ sub add_cases
 	{
 		my $own = qq("$option": $values{$option});
 
-		push @cases, [ $option, $cause, $tables, join(', ', $own, $idle // ()), '{plain}', join ', ', $own, $working // () ];
+		push @cases,
+		  [ $option, $cause, $tables, join(', ', $own, $idle // ()), '{plain}', join ', ', $own, $working // () ];
 	}
 	return;
 }
@@ -92,7 +96,8 @@ add_cases('outboxes', '{outbox}', $outbox, undef,
 	resync_after_rewrite => 'true', envelope => '"plain"', default_key => '"primary_key"');
 add_cases('create_topics', '{plain}', '"create_topics": false', undef,
 	topic_partitions => 2, topic_replication_factor => 1, topic_config => '{"retention.ms": "1000"}');
-push @cases, [ $_, 'pattern "whole" matches no table', '{plain}', qq("$_": ["whole"]), undef, qq("$_": ["public.whole"]) ]
+push @cases,
+  [ $_, 'pattern "whole" matches no table', '{plain}', qq("$_": ["whole"]), undef, qq("$_": ["public.whole"]) ]
   foreach qw(include exclude expect);
 push @cases, [ 'mask of table public.plain', 'leaves these columns out', '{plain}',
 	'"tables": {"plain": {"mask": {"secret": "omit"}, "columns": ["id"]}}', undef,
@@ -116,7 +121,8 @@ subtest 'a pipeline that exists' => sub {
 		my ($condition, $arguments, $role) = @_;
 
 		return query($node, 'SET ROLE ' . ($role // 'NONE') . "; SELECT concat_ws('|', item, state, found) "
-			  . "FROM kafka.check('kafka', 'idle'" . ($arguments // '') . ") WHERE $condition ORDER BY item COLLATE \"C\"");
+			  . "FROM kafka.check('kafka', 'idle'" . ($arguments // '') . ")"
+			  . " WHERE $condition ORDER BY item COLLATE \"C\"");
 	};
 
 	create_pipeline($node, 'idle', tables => [qw(plain parent)],
@@ -138,8 +144,10 @@ topic idle_progress|ok|it exists
 ROWS
 	is($rows->(q(item = 'table public.whole'), q(, '{whole}')), 'table public.whole|ok|it can be published',
 		'a table that is to be added');
-	is($rows->(q(item ~ '^option'), q(, options => '{"tombstones": true}')), '', 'other options replace the stored ones');
-	like($rows->(q(item ~ '^(option|table)'), '', 'stranger'), qr/\Aoptions\|ok\|the default options are checked[^|]*\z/,
+	is($rows->(q(item ~ '^option'), q(, options => '{"tombstones": true}')), '',
+		'other options replace the stored ones');
+	like($rows->(q(item ~ '^(option|table)'), '', 'stranger'),
+		qr/\Aoptions\|ok\|the default options are checked[^|]*\z/,
 		'another role learns nothing of them');
 
 	my @hints = split /\n/, query($node, q(SELECT hint FROM kafka.check('kafka', 'idle') WHERE item ~ '^option '));
