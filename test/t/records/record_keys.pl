@@ -9,7 +9,7 @@ use TransactionalKafka;
 
 my $node = new_node('main');
 my $version = query($node, 'SHOW server_version_num');
-my $unpublished = sub { qr/key column "$_[1]" of table public\.$_[0] is not published.*REPLICA IDENTITY USING INDEX/s };
+my $unpublished = sub { qr/key column "$_[1]" of table public\.$_[0] is not published.*@{[ $_[1] eq 'double' ? 'option generated_columns' : 'REPLICA IDENTITY USING INDEX' ]}/s };
 create_server($node);
 
 # Checks that the topic holds these records, as "key value" (envelope "plain").
@@ -28,11 +28,14 @@ sub holds
 query($node, 'CREATE TABLE priced (a int NOT NULL, double int GENERATED ALWAYS AS (a * 2) STORED, PRIMARY KEY (a, double))');
 fails_with($node, q(CALL kafka.create_pipeline('listed', 'kafka', tables => '{priced}')), $unpublished->('priced', 'double'),
 	'a primary key with a generated column is refused');
+query($node, 'CREATE TABLE doubled (LIKE priced INCLUDING ALL); INSERT INTO doubled VALUES (1)');
+create_pipeline($node, 'generating', tables => ['doubled'], options => { envelope => 'plain', generated_columns => \1 });
+holds('generating.public.doubled', ['{"a":1,"double":2} {"a":1,"double":2}'], '… the option of the hint sends it');
 query($node, 'CREATE UNIQUE INDEX by_a ON priced (a); ALTER TABLE priced REPLICA IDENTITY USING INDEX by_a');
 create_pipeline($node, 'listed', tables => ['priced'], options => { envelope => 'plain' });
 query($node, 'INSERT INTO priced VALUES (1)');
 all_sent($node, 'listed');
-holds('listed.public.priced', ['{"a":1} {"a":1}'], '… the way out that the hint shows leads there');
+holds('listed.public.priced', ['{"a":1} {"a":1}'], '… and another replica identity does without it');
 
 #
 # When a table is added later or changes
