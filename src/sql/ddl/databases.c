@@ -19,6 +19,7 @@
 #include "storage/proc.h"
 #include "storage/procarray.h"
 #include "utils/acl.h"
+#include "utils/builtins.h"
 #include "utils/syscache.h"
 #include "utils/wait_event.h"
 
@@ -228,8 +229,7 @@ check_no_active_pipeline(Oid database, const char *name)
 					(errcode(ERRCODE_OBJECT_IN_USE),
 					 errmsg("database \"%s\" is in use by pipeline \"%s\" of transactional_kafka",
 							name, NameStr(copy.name)),
-					 errhint("Use DROP DATABASE ... WITH (FORCE), or drop the pipeline first. "
-							 "For a test database set transactional_kafka.mode to development.")));
+					 errhint("Use DROP DATABASE %s WITH (FORCE).", quote_identifier(name))));
 	}
 }
 

@@ -17,7 +17,8 @@ sub list_incomplete
 	my ($hint) = @_;
 	my @faults = map { "no arguments: $_" } $hint =~ /\bkafka\.(?!(?:$needs_none)\()\w+\(\)/g;
 
-	push @faults, map { "an ellipsis: $_" } $hint =~ /\bkafka\.\w+\([^()]*\.\.\.|\b(?:ALTER|CREATE) [A-Z ]+ \.\.\./g;
+	push @faults, map { "an ellipsis: $_" }
+	  $hint =~ /\bkafka\.\w+\([^()]*\.\.\.|\b(?:ALTER|CREATE|DROP) [A-Z ]+ \.\.\./g;
 	push @faults, map { "an OID: $_" } $hint =~ /\bkafka\.\w+\('[^']*', '\d+'/g;
 	return @faults;
 }

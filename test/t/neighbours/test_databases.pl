@@ -189,7 +189,7 @@ subtest 'DROP DATABASE WITH (FORCE)' => sub {
 	fails_with($node, "SET ROLE stranger; $drop", qr/must be owner of database/, 'a stranger');
 	fails_with($node, "BEGIN; $drop", qr/cannot run inside a transaction block/, 'a transaction');
 	fails_with($node, 'DROP DATABASE live',
-		qr/in use by pipeline "tdb".*HINT:  Use DROP DATABASE ... WITH \(FORCE\)/s, 'no FORCE');
+		qr/in use by pipeline "tdb".*HINT:  Use DROP DATABASE live WITH \(FORCE\)/s, 'no FORCE');
 	is(get_worker('live'), $worker, 'none of these disturbs the worker');
 
 	query($node, q(BEGIN; INSERT INTO t VALUES (4); PREPARE TRANSACTION 'in the way'), database => 'live');

@@ -9,7 +9,8 @@ use TransactionalKafka;
 
 my $node = new_node('main');
 my $version = query($node, 'SHOW server_version_num');
-my $unpublished = sub { qr/key column "$_[1]" of table public\.$_[0] is not published.*@{[ $_[1] eq 'double' ? 'option generated_columns' : 'REPLICA IDENTITY USING INDEX' ]}/s };
+my %remedy = (double => 'option generated_columns', id => 'REPLICA IDENTITY USING INDEX');
+my $unpublished = sub { qr/key column "$_[1]" of table public\.$_[0] is not published.*$remedy{$_[1]}/s };
 create_server($node);
 
 # Checks that the topic holds these records, as "key value" (envelope "plain").
