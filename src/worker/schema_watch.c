@@ -159,7 +159,7 @@ make_question(const TkUsedSchema *schema, const Topic *topic)
 {
 	const TkPipelineOptions *options = tk_pipeline->options;
 	bool		registers = options->register_schemas && schema->format == options->format && !schema->is_refused &&
-		!schema->is_former;
+	!schema->is_former;
 	TkAuditedSchema question = {
 		.subject = schema->subject,.text = schema->text,.format = schema->format,.id = schema->id,.is_asked = is_full,
 		.is_expected = registers && topic->newest[schema->is_key] == schema,

@@ -71,7 +71,10 @@ list_topics(MemoryContext context)
 		names[n++] = MemoryContextStrdup(context, lfirst(lc));
 	qsort((void *) names, n, sizeof(char *), pg_qsort_strcmp);
 	n = qunique((void *) names, n, sizeof(char *), pg_qsort_strcmp);
-	return (TkTopicList) {names, (int) n};
+	return (TkTopicList)
+	{
+		names, (int) n
+	};
 }
 
 /* Only the request for ids tells a missing topic from one that we may not see. */

@@ -247,7 +247,7 @@ report_unsendable_rows(const TkPlannedPipeline *pipeline, const TkPlannedTable *
 	MemoryContext caller = MemoryContextSwitchTo(work);
 	RecordTrial trial = {.pipeline = pipeline,.table = table};
 	const char *consequence = pipeline->options->undeliverable == TK_UNDELIVERABLE_DEAD_LETTER ?
-		"Each such row becomes a dead letter." : "The first such row stops the pipeline.";
+	"Each such row becomes a dead letter." : "The first such row stops the pipeline.";
 
 	(void) tk_try_subtransaction(try_records, &trial);
 	MemoryContextSwitchTo(caller);

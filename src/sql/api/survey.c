@@ -704,7 +704,7 @@ look_at_kafka(Survey *s)
 {
 	TkKafkaError error;
 	const char *prefix = s->options->transactional_id_prefix != NULL ? s->options->transactional_id_prefix :
-		s->state.exists ? tk_kept_prefix(&s->state) : tk_default_prefix();
+	s->state.exists ? tk_kept_prefix(&s->state) : tk_default_prefix();
 
 	if (!tk_cluster_open(&s->cluster, &error))
 	{

@@ -264,9 +264,9 @@ tk_make_missed_warning(const TkDefinition *d, Oid relid)
 
 	warning.reason = psprintf("table %s matches the option expect, but is not sent", tk_qualified_name(relid));
 	warning.hint = psprintf("In one transaction, add it to the option include: %s. Give it its options: %s.%s",
-							  tk_propose_pattern(d, "include", relid), tk_propose_table_options(d, relid, "<options>"),
-							  tk_parse_pipeline_options(d->raw_options, d->name)->snapshot ? "" :
-							  psprintf(" Then SELECT kafka.resync(%s) sends its rows.", tk_quote_arguments(d, relid)));
+							tk_propose_pattern(d, "include", relid), tk_propose_table_options(d, relid, "<options>"),
+							tk_parse_pipeline_options(d->raw_options, d->name)->snapshot ? "" :
+							psprintf(" Then SELECT kafka.resync(%s) sends its rows.", tk_quote_arguments(d, relid)));
 	return warning;
 }
 
