@@ -54,7 +54,7 @@ PGFILEDESC = "transactional_kafka - committed transactions in Kafka, exactly onc
 DOCS := $(filter-out %.md,$(wildcard doc/*))
 PAGES := $(wildcard doc/*.md README.md CHANGELOG.md SECURITY.md)
 LINKED_FILES := $(wildcard LICENSE examples/*.* src/README src/*/README test/bench/README.md)
-EXTRA_CLEAN = $(OBJS:.o=.d)
+EXTRA_CLEAN = $(OBJS:.o=.d) src/relay/source.inc
 REGRESS = $(patsubst sql/%.sql,%,$(sort $(wildcard sql/*.sql)))
 
 PG_CONFIG ?= pg_config
@@ -70,12 +70,13 @@ LIBRARIES = $(RDKAFKA_LIBS) $(OPENSSL_LIBS) $(CURL_LIBS) $(CJSON_LIBS)
 LIBRARIES_CFLAGS = $(RDKAFKA_CFLAGS) $(OPENSSL_CFLAGS) $(CURL_CFLAGS)
 
 # -Bsymbolic: calls between our files don't go through the linker's table, as with the hidden symbols of version 16
-SHLIB_LINK = $(LIBRARIES) $(if $(filter linux,$(PORTNAME)),$(BIND_LOCALLY))
+SHLIB_LINK = $(LIBRARIES) $(libpq) $(if $(filter linux,$(PORTNAME)),$(BIND_LOCALLY))
 BIND_LOCALLY = -Wl,-Bsymbolic
 # -Wno-unused-parameter: callbacks have the parameters that PostgreSQL and librdkafka give them
 WARNINGS = -Wall -Wextra -Wno-unused-parameter $(if $(WERROR),-Werror)
 # -isystem: warnings are about our code, not about PostgreSQL's headers
-PG_CPPFLAGS = -I$(srcdir)/src -isystem $(shell $(PG_CONFIG) --includedir-server) $(LIBRARIES_CFLAGS) $(if $(FAILPOINTS),-DTK_FAILPOINTS)
+PG_CPPFLAGS = -I$(srcdir)/src -isystem $(shell $(PG_CONFIG) --includedir-server) -isystem $(includedir) \
+	$(LIBRARIES_CFLAGS) $(if $(FAILPOINTS),-DTK_FAILPOINTS)
 # -MMD: PGXS looks at no headers
 PG_CFLAGS = $(WARNINGS) -MMD -MP
 # no bitcode for the JIT: nothing here is called per row of a query
@@ -301,6 +302,11 @@ uninstall: uninstall-documents
 .PHONY: uninstall-documents
 uninstall-documents:
 	rm -rf '$(DESTDIR)$(docdir)/$(docmoduledir)'
+
+# The library has the script that a relay runs at its source, as a string for each line.
+src/relay/source.o: src/relay/source.inc
+src/relay/source.inc: src/relay/source.sql
+	sed -e 's/[\\"?]/\\&/g' -e 's/.*/"&\\n",/' $< >$@
 
 $(OBJS): Makefile
 -include $(OBJS:.o=.d)

@@ -14,6 +14,7 @@
 #include "utils/guc.h"
 
 #include "decode/plugin.h"
+#include "relay/supervisor.h"
 #include "server/failpoint.h"
 #include "server/pg_compat.h"
 #include "server/runtime/launcher.h"
@@ -51,5 +52,6 @@ _PG_init(void)
 	tk_define_pgoutput_setting();
 	tk_launcher_init();
 	tk_hooks_init();
+	tk_relay_init();
 	EmitWarningsOnPlaceholders("transactional_kafka");
 }

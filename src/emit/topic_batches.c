@@ -112,7 +112,10 @@ create_topics(const Batch *allowed)
 	if (allowed->n == 0)
 		return created;
 	for (int i = 0; i < allowed->n; i++)
-		requests[i] = (TkNewTopic) {.name = allowed->topics[i]->name,.spec = &allowed->topics[i]->spec};
+		requests[i] = (TkNewTopic)
+	{
+		.name = allowed->topics[i]->name,.spec = &allowed->topics[i]->spec
+	};
 	(void) has_answered(tk_topics_create(tk_current_producer(), requests, allowed->n, &patience, &error), &error);
 	for (int i = 0; i < allowed->n; i++)
 	{

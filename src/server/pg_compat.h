@@ -1133,4 +1133,51 @@ tk_has_custom_decoder(void)
 	return false;
 }
 
+/*
+ * For the relay.  These are macros, so that only their users include the headers of subscriptions and rewrites.
+ */
+#if PG_VERSION_NUM >= 190000
+#define tk_origin_commit_end() replorigin_xact_state.origin_lsn
+#define tk_origin_commit_time() replorigin_xact_state.origin_timestamp
+#define tk_stop_apply_worker(subscription) logicalrep_worker_stop(WORKERTYPE_APPLY, subscription, InvalidOid)
+#define TK_REWRITE_HEADER "commands/repack.h"
+#define tk_swap_heaps(old, new, persistence) \
+	finish_heap_swap(old, new, false, false, true, true, true, RecentXmin, ReadNextMultiXactId(), persistence)
+#else
+#define tk_origin_commit_end() replorigin_session_origin_lsn
+#define tk_origin_commit_time() replorigin_session_origin_timestamp
+#define tk_stop_apply_worker(subscription) logicalrep_worker_stop(subscription, InvalidOid)
+#define TK_REWRITE_HEADER "commands/cluster.h"
+#define tk_swap_heaps(old, new, persistence) \
+	finish_heap_swap(old, new, false, false, true, true, RecentXmin, ReadNextMultiXactId(), persistence)
+#endif
+
+#if PG_VERSION_NUM >= 170000
+#define tk_add_subscribed_table(subscription, relid) \
+	AddSubscriptionRelState(subscription, relid, SUBREL_STATE_READY, InvalidXLogRecPtr, false)
+#else
+#define tk_add_subscribed_table(subscription, relid) \
+	AddSubscriptionRelState(subscription, relid, SUBREL_STATE_READY, InvalidXLogRecPtr)
+#endif
+
+/* Lets the launcher start an apply worker at once.  Before version 16 it starts one every wal_retrieve_retry_interval. */
+#if PG_VERSION_NUM >= 160000
+#define tk_hasten_apply_worker(subscription) (ApplyLauncherForgetWorkerStartTime(subscription), ApplyLauncherWakeupAtCommit())
+#else
+#define tk_hasten_apply_worker(subscription) ((void) 0)
+#endif
+
+#if PG_VERSION_NUM >= 150000
+#define tk_create_subscription(stmt) CreateSubscription(make_parsestate(NULL), stmt, false)
+#define tk_alter_subscription(stmt) AlterSubscription(make_parsestate(NULL), stmt, false)
+#define tk_make_new_heap(rel) \
+	make_new_heap(RelationGetRelid(rel), (rel)->rd_rel->reltablespace, (rel)->rd_rel->relam, \
+				  (rel)->rd_rel->relpersistence, AccessExclusiveLock)
+#else
+#define tk_create_subscription(stmt) CreateSubscription(stmt, false)
+#define tk_alter_subscription(stmt) AlterSubscription(stmt, false)
+#define tk_make_new_heap(rel) \
+	make_new_heap(RelationGetRelid(rel), (rel)->rd_rel->reltablespace, (rel)->rd_rel->relpersistence, AccessExclusiveLock)
+#endif
+
 #endif							/* TK_PG_COMPAT_H */

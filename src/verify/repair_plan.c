@@ -15,6 +15,7 @@
 #include "utils/timestamp.h"
 
 #include "server/catalog/kept_keys.h"
+#include "server/catalog/relay_copies.h"
 #include "server/catalog/warnings.h"
 #include "server/catalog/written_tags.h"
 #include "server/oids.h"
@@ -144,6 +145,8 @@ find_ban(const Facts *facts)
 		return "the table is skipped while it has the warning unmasked_copy";
 	if ((facts->all_kinds & KIND(SUBSCRIPTION_GAP)) != 0)
 		return "the table is skipped while it has the warning subscription_gap";
+	if (tk_has_doubted_copy(tk_tables_below(list_make1_oid(facts->relid))))
+		return "the table is skipped until the relay has compared it with the source";
 	return NULL;
 }
 

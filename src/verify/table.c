@@ -24,6 +24,7 @@
 #include "emit/topics.h"
 #include "protocol/pipeline.h"
 #include "server/catalog/kept_keys.h"
+#include "server/catalog/relay_copies.h"
 #include "server/failpoint.h"
 #include "server/oids.h"
 #include "server/runtime/process.h"
@@ -134,6 +135,8 @@ find_hidden_rows(Relation member)
 	if (member->rd_rel->relkind != RELKIND_RELATION || !RelationIsPermanent(member) ||
 		member->rd_tableam != GetHeapamTableAmRoutine())
 		return psprintf("the WAL lacks the rows of %s", tk_qualified_name(RelationGetRelid(member)));
+	if (tk_has_doubted_copy(list_make1_oid(RelationGetRelid(member))))
+		return psprintf("the relay's copy %s may differ from the source", tk_qualified_name(RelationGetRelid(member)));
 	return NULL;
 }
 

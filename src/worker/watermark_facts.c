@@ -10,6 +10,7 @@
 #include "decode/copies.h"
 #include "emit/topics.h"
 #include "protocol/outside.h"
+#include "server/catalog/relay_copies.h"
 #include "server/catalog/statement.h"
 #include "server/catalog/unfinished.h"
 #include "server/catalog/warnings.h"
@@ -62,7 +63,8 @@ tk_has_unfinished_snapshots(void)
 		tk_is_repairing(&tk_pipeline->entry->verifying))
 		return true;
 	tk_transaction_begin();
-	unfinished = lacks_snapshots() || tk_find_warned_tables(tk_pipeline->definition, TK_WARNINGS_OF_NEW_KEYS) != NIL;
+	unfinished = lacks_snapshots() || tk_find_warned_tables(tk_pipeline->definition, TK_WARNINGS_OF_NEW_KEYS) != NIL ||
+		tk_is_relay_mending();
 	(void) tk_catalog_commit();
 	return unfinished;
 }

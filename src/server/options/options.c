@@ -9,6 +9,7 @@
 
 #include <limits.h>
 
+#include "server/catalog/relay_copies.h"
 #include "server/options/option_reader.h"
 #include "server/options/options.h"
 #include "server/pg_compat.h"
@@ -258,7 +259,7 @@ tk_parse_pipeline_options(Jsonb *options, const char *what)
 void
 tk_check_pipeline_options(Jsonb *options, const char *what)
 {
-	TkPipelineOptions alone = {0};
+	TkPipelineOptions alone = {.any_origin = true};
 
 	tk_refuse_misreadings(tk_read_options(pipeline_specs, &options->root, &alone, what));
 	tk_check_patterns(alone.include, "include", what);
@@ -266,6 +267,10 @@ tk_check_pipeline_options(Jsonb *options, const char *what)
 	tk_check_patterns(alone.expect, "expect", what);
 	tk_check_topic_rules(alone.routing.naming.rules, what);
 	tk_check_hosts(alone.hosts, what);
+	if (!alone.any_origin)
+		tk_refuse_on_relay("origin", what, "All changes of a relay are replicated ones, so none would be sent.");
+	if (alone.generated_columns)
+		tk_refuse_on_relay("generated_columns", what, "The source doesn't replicate them, so the copies lack them.");
 }
 
 JsonbValue *

@@ -60,6 +60,7 @@
 #include "utils/wait_event.h"
 
 #include "server/catalog/catalog.h"
+#include "server/catalog/relay_copies.h"
 #include "server/catalog/removal.h"
 #include "server/catalog/scout.h"
 #include "server/failpoint.h"
@@ -882,6 +883,9 @@ tk_scout_main(Datum arg)
 		tk_store_shared_topics();
 	}
 	tk_watch_subscriptions();
-	tk_shared->scouted = MyDatabaseId;
+	tk_transaction_begin();
+	if (tk_relay_scout_hook())
+		tk_shared->scouted = MyDatabaseId;
+	tk_transaction_commit();
 	proc_exit(0);
 }

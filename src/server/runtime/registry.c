@@ -268,6 +268,12 @@ tk_announce_end(bool committed)
 	last_commit_seen = XactLastCommitEnd;
 	if (tk_shared->upgraded)
 		report_uncaptured_writes();
+	tk_wake_waiting_workers();
+}
+
+void
+tk_wake_waiting_workers(void)
+{
 	if (pg_atomic_read_u32(&tk_shared->nwaiting) == 0)
 		return;
 	for (int i = 0; i < tk_shared->nentries; i++)

@@ -211,7 +211,8 @@ typedef struct TkPipelineEntry
 	/* kafka.verify() */
 	uint64		alterations;	/* counts the changes of its definition */
 	TkVerifyProgress verifying;
-	int64		schemas_awaited_us; /* a verifier waits for an audit of the schemas' ids that begins after this time */
+	int64		schemas_awaited_us; /* a verifier waits for an audit of the schemas' ids that begins after this
+									 * time */
 	int64		schemas_audited_us; /* when the worker's latest finished audit began */
 	int64		differences;	/* in kafka.verifications, as the latest scout has counted them */
 	TimestampTz verified_at;	/* begin of the oldest verification there; 0 = there is none */
@@ -416,5 +417,8 @@ extern void tk_definition_follows(int32 pipeline_id);
 extern void tk_announce_commit(void);
 extern void tk_announce_prepare(void);
 extern void tk_announce_end(bool committed);
+
+/* Wakes the workers of this database that wait for WAL.  A commit does so by itself. */
+extern void tk_wake_waiting_workers(void);
 
 #endif							/* TK_REGISTRY_H */

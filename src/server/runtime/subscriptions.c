@@ -18,6 +18,7 @@
 #include "utils/pg_lsn.h"
 
 #include "server/catalog/members.h"
+#include "server/catalog/relay_copies.h"
 #include "server/oids.h"
 #include "server/runtime/clock.h"
 #include "server/runtime/process.h"
@@ -33,6 +34,7 @@
 typedef struct SubscriptionLook
 {
 	const char *name;
+	bool		is_relays;		/* create_relay() has made it */
 	bool		enabled;
 	bool		has_tables;
 	bool		copying;
@@ -86,6 +88,7 @@ list_subscriptions(void)
 
 		s->worker.subscription = DatumGetObjectId(get_column(row, 1));
 		s->name = pstrdup(NameStr(*DatumGetName(get_column(row, 2))));
+		s->is_relays = tk_is_relay_subscription(s->name);
 		s->enabled = DatumGetBool(get_column(row, 3));
 		s->copying = DatumGetBool(get_column(row, 4));
 		s->worker.pid = DatumGetInt32(get_column(row, 5));
@@ -177,7 +180,11 @@ list_problems(const List *subscriptions)
 		const SubscriptionLook *s = lfirst(lc);
 
 		/* pg_dump leaves out which tables a subscription has.  If it is only enabled, it discards their changes. */
-		if (!s->has_tables)
+		if (s->is_relays && s->has_tables && (!s->enabled || s->worker.misses >= MISSES_WHEN_STOPPED))
+			stopped = lappend(stopped,
+							  make_problem(s, TK_WARNING_SUBSCRIPTION_STOPPED, "applies no changes",
+										   "SELECT state, reason, hint FROM kafka.relays says why, and what to do."));
+		else if (!s->has_tables)
 			copying = lappend(copying,
 							  make_problem(s, TK_WARNING_SUBSCRIPTION_COPYING, "has no tables, so it applies no changes",
 										   "If it was restored from a dump, copy its tables again, "
@@ -303,7 +310,9 @@ tk_warn_of_subscription_gaps(const TkDefinition *d)
 		make_problem(lfirst(lc), TK_WARNING_SUBSCRIPTION_GAP,
 					 "has skipped changes if this server has lost transactions by a failover or restore", GAP_HINT);
 
-		(void) warn_of_problem(d, problem, find_concerned_tables(d, problem));
+		/* A relay notices its own gaps, and compares its copies with the source. */
+		if (!((const SubscriptionLook *) lfirst(lc))->is_relays)
+			(void) warn_of_problem(d, problem, find_concerned_tables(d, problem));
 	}
 }
 

@@ -19,6 +19,7 @@
 #include "utils/timestamp.h"
 
 #include "server/catalog/members.h"
+#include "server/catalog/relay_copies.h"
 #include "server/catalog/warnings.h"
 #include "server/oids.h"
 #include "server/pg_compat.h"
@@ -270,6 +271,8 @@ serve_call(FunctionCallInfo fcinfo, bool repair, bool send_expired)
 		tk_end_privileged(&saved);
 	}
 	tk_spi_commit();
+	if (tk_relay_verify_hook != NULL)
+		tk_relay_verify_hook(request.table);
 
 	/* This says why a pipeline doesn't run. */
 	(void) tk_await_all_sent(d->name, tk_deadline_in(0));

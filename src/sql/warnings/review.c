@@ -15,6 +15,7 @@
 
 #include "server/catalog/journal.h"
 #include "server/catalog/members.h"
+#include "server/catalog/relay_copies.h"
 #include "server/catalog/warning_hints.h"
 #include "server/oids.h"
 #include "server/table/leaves.h"
@@ -39,9 +40,20 @@ review_partition(TkReview *review)
 					   psprintf("Use ALTER TABLE %s SET LOGGED.", tk_qualified_name(RelationGetRelid(review->member))));
 }
 
+static void
+review_copy(TkReview *review)
+{
+	const char *hint;
+	const char *obstacle = tk_find_copy_obstacle(RelationGetRelid(review->member), &hint);
+
+	if (obstacle != NULL && tk_sends_rows_of(review->table, RelationGetRelid(review->member)))
+		tk_add_finding(review, TK_WARNING_NOT_SENT, obstacle, hint);
+}
+
 static void (*const reviewers[]) (TkReview *review) =
 {
 	review_partition,
+		review_copy,
 		tk_review_key,
 		tk_review_partition_by,
 		tk_review_children,

@@ -1,0 +1,239 @@
+/*
+ * attach.c
+ *	  Gives a relay a stream that begins where its copies have their descriptions, and takes it away again.
+ *
+ * A new relay is one without copies, so create_relay() and resync_relay() take the same steps.  Until the last one the
+ * subscription lacks the table of messages.  After an interruption the supervisor sees that, and asks for another call.
+ */
+#include "postgres.h"
+
+#include "access/xact.h"
+#include "commands/subscriptioncmds.h"
+#include "nodes/makefuncs.h"
+#include "replication/logicallauncher.h"
+#include "replication/worker_internal.h"
+#include "utils/builtins.h"
+#include "utils/guc.h"
+#include "utils/snapmgr.h"
+
+#include "relay/attach.h"
+#include "relay/source.h"
+#include "server/pg_compat.h"
+#include "server/runtime/permit.h"
+#include "server/subtransaction.h"
+
+/* relay_format_partitioning() uses the operator class.  Nothing is stored in the table, and no pipeline sends it. */
+#define CREATE_OWN_SCHEMA \
+	"CREATE SCHEMA %1$s; " \
+	"CREATE UNLOGGED TABLE %1$s.message (body jsonb); " \
+	"CREATE TRIGGER receive BEFORE INSERT ON %1$s.message FOR EACH ROW EXECUTE FUNCTION kafka.relay_receive(); " \
+	"ALTER TABLE %1$s.message ENABLE REPLICA TRIGGER receive; " \
+	"CREATE FUNCTION %1$s.agree(integer, integer) RETURNS boolean LANGUAGE sql IMMUTABLE RETURN true; " \
+	"CREATE OPERATOR %1$s.=== (LEFTARG = integer, RIGHTARG = integer, FUNCTION = %1$s.agree); " \
+	"CREATE OPERATOR CLASS %1$s.any_row_ops FOR TYPE integer USING btree " \
+	"AS OPERATOR 3 %1$s.===, FUNCTION 1 btint4cmp(integer, integer)"
+
+static DefElem *
+make_option(char *name, const char *value)
+{
+	return makeDefElem(name, (Node *) makeString(pstrdup(value)), -1);
+}
+
+/* The commands are no SQL, so that no error's context and no view of statements has the password. */
+void
+tk_store_conninfo(const TkRelay *relay, const char *conninfo)
+{
+	CreateSubscriptionStmt *create = makeNode(CreateSubscriptionStmt);
+	AlterSubscriptionStmt *alter = makeNode(AlterSubscriptionStmt);
+	int			level = NewGUCNestLevel();
+	ListCell   *lc;
+
+	alter->kind = ALTER_SUBSCRIPTION_CONNECTION;
+	alter->subname = create->subname = pstrdup(relay->prefix);
+	alter->conninfo = create->conninfo = pstrdup(conninfo);
+	foreach(lc, tk_list_source_publications(relay))
+		create->publication = lappend(create->publication, makeString(lfirst(lc)));
+
+	/* The gate needs each transaction whole, and in the order of the commits. */
+	create->options = list_make3(make_option("connect", "false"), make_option("streaming", "off"),
+								 make_option("synchronous_commit", "off"));
+
+	/* PostgreSQL would warn that the subscription isn't connected. */
+	(void) set_config_option("client_min_messages", "error", PGC_USERSET, PGC_S_SESSION, GUC_ACTION_SAVE, true, 0, false);
+	PushActiveSnapshot(GetTransactionSnapshot());
+	if (OidIsValid(relay->subscription))
+		tk_alter_subscription(alter);
+	else
+		tk_create_subscription(create);
+	PopActiveSnapshot();
+	AtEOXact_GUC(false, level);
+	CommandCounterIncrement();
+}
+
+static void
+stop_subscription(const TkRelay *relay)
+{
+	(void) tk_relay_query(psprintf("ALTER SUBSCRIPTION %s DISABLE", relay->prefix), TK_NO_ARGS);
+	tk_relay_commit();
+	tk_stop_apply_worker(relay->subscription);
+}
+
+static void
+subscribe_to_messages(const TkRelay *relay, bool applies)
+{
+	(void) tk_relay_query("SELECT kafka.relay_subscribe(($1 || '.message')::regclass, $2::boolean)",
+						  TK_ARGS(relay->prefix, applies ? "true" : "false"));
+}
+
+/* A copy that somebody has dropped is created again. */
+static void
+detach_copies(const TkRelay *relay)
+{
+	if (!tk_bool_at(tk_relay_query("SELECT to_regnamespace($1) IS NOT NULL", TK_ARGS(relay->prefix)), 0, 0))
+		(void) tk_relay_query(psprintf(CREATE_OWN_SCHEMA, relay->prefix), TK_NO_ARGS);
+	subscribe_to_messages(relay, false);
+	(void) tk_relay_query("DELETE FROM kafka.relay_table WHERE NOT EXISTS (SELECT FROM pg_class WHERE oid = \"table\"); "
+						  "DELETE FROM kafka.relay_type WHERE NOT EXISTS (SELECT FROM pg_type t WHERE t.oid = type); "
+						  "UPDATE kafka.relay SET heartbeat = NULL; "
+						  "SELECT kafka.relay_doubt(NULL, 'the relay has a new slot', 0, true)", TK_NO_ARGS);
+	tk_relay_commit();
+}
+
+/* Each table has a transaction of its own, so that no DDL waits for long. */
+static void
+publish_tables(TkSource *source, const TkRelay *relay)
+{
+	TkTextRows	tables = tk_ask_source(source, relay, "SELECT id FROM kafka_relay_NAME.list_objects() WHERE misplaced", TK_NO_ARGS);
+
+	for (int i = 0; i < tables.nrows; i++)
+		(void) tk_ask_source(source, relay, "SELECT kafka_relay_NAME.repeat('table', $1)", TK_ARGS(tk_text_at(tables, i, 0)));
+}
+
+/* In another cluster or database the OIDs and the numbers of columns are others, so only names tell. */
+static void
+match_copies_by_name(const char *objects)
+{
+	(void) tk_relay_query("UPDATE kafka.relay_table SET source_oid = NULL, description = NULL; "
+						  "UPDATE kafka.relay_type SET source_oid = NULL, description = NULL", TK_NO_ARGS);
+	(void) tk_relay_query("WITH o AS (SELECT kind, id, format('%I.%I', schema, name) AS name "
+						  "FROM jsonb_to_recordset($1::jsonb) o (kind text, id oid, schema text, name text)), "
+						  "types AS (UPDATE kafka.relay_type SET source_oid = id FROM o "
+						  "WHERE kind = 'type' AND type = to_regtype(o.name)) "
+						  "UPDATE kafka.relay_table SET source_oid = id FROM o "
+						  "WHERE kind = 'table' AND \"table\" = to_regclass(o.name)", TK_ARGS(objects));
+}
+
+/* condition: on kafka.relay_table and kafka.relay_type.  One transaction could not lock all tables. */
+static void
+drop_copies(const char *condition, int nargs, const char *const *args)
+{
+	TkTextRows	tables = tk_relay_query(psprintf("SELECT \"table\"::oid FROM kafka.relay_table WHERE %s ORDER BY 1 DESC",
+												 condition), nargs, args);
+
+	for (int i = 0; i < tables.nrows; i++)
+	{
+		(void) tk_relay_query("SELECT kafka.relay_follow_drops(ARRAY[$1::oid], '{}')", TK_ARGS(tk_text_at(tables, i, 0)));
+		tk_relay_commit();
+	}
+}
+
+static void
+drop_types(const char *condition, int nargs, const char *const *args)
+{
+	(void) tk_relay_query(psprintf("SELECT kafka.relay_follow_drops('{}', ARRAY(SELECT type FROM kafka.relay_type WHERE %s))",
+								   condition), nargs, args);
+}
+
+/* The source's transaction has the snapshot of the slot, so the stream goes on from these descriptions. */
+static void
+follow_catalog(TkSource *source, const TkRelay *relay)
+{
+	const char *gone = "source_oid IS NULL OR source_oid NOT IN (SELECT id FROM jsonb_to_recordset($1::jsonb) o (id oid))";
+	TkTextRows	catalog = tk_ask_source(source, relay, "SELECT split_part(kafka_relay_NAME.name_history(), '.', 1) || '.' || "
+										"(SELECT oid FROM pg_database WHERE datname = current_database()), "
+										"coalesce(jsonb_agg(jsonb_build_object('kind', kind, 'id', id::bigint, 'schema', nspname, "
+										"'name', coalesce(relname, typname))), '[]') FROM kafka_relay_NAME.list_objects() "
+										"LEFT JOIN pg_class c ON kind = 'table' AND c.oid = id "
+										"LEFT JOIN pg_type t ON kind = 'type' AND t.oid = id "
+										"JOIN pg_namespace n ON n.oid = coalesce(relnamespace, typnamespace)", TK_NO_ARGS);
+	const char *objects = tk_text_at(catalog, 0, 1);
+	TkTextRows	messages = tk_ask_source(source, relay, "SELECT jsonb_build_object('descriptions', ARRAY(SELECT d || "
+										 "'{\"altered\": true}' FROM kafka_relay_NAME.describe_table(id) d)) "
+										 "FROM kafka_relay_NAME.list_objects() WHERE kind = 'table'", TK_NO_ARGS);
+
+	tk_close_source(source);
+	if (tk_relay_query("UPDATE kafka.relay SET cluster = $1 WHERE cluster IS DISTINCT FROM $1 RETURNING true",
+					   TK_ARGS(tk_text_at(catalog, 0, 0))).nrows > 0)
+		match_copies_by_name(objects);
+	tk_relay_commit();
+
+	/* A table that has taken another one's name drops that one first, as a swap does. */
+	drop_copies(gone, TK_ARGS(objects));
+	for (int i = 0; i < messages.nrows; i++)
+	{
+		(void) tk_relay_query("SELECT kafka.relay_follow($1::jsonb)", TK_ARGS(tk_text_at(messages, i, 0)));
+		tk_relay_commit();
+	}
+	drop_types(gone, TK_ARGS(objects));
+}
+
+void
+tk_attach_relay(const TkRelay *relay)
+{
+	TkSource   *source = tk_connect_source(relay->conninfo, false, NULL);
+	TkSource   *creator = tk_connect_source(relay->conninfo, true, NULL);
+	XLogRecPtr	start;
+
+	tk_install_at_source(source, relay);
+	detach_copies(relay);
+	stop_subscription(relay);
+	tk_drop_source_slot(source, relay);
+	publish_tables(source, relay);
+	tk_close_source(source);
+	start = tk_create_source_slot(creator, relay->prefix, false);
+	follow_catalog(creator, relay);
+
+	/* After a failover or a restore, the source's WAL may end before the last position that was applied. */
+	(void) tk_relay_query("SELECT pg_replication_origin_advance('pg_' || $1, $2::pg_lsn)",
+						  TK_ARGS(psprintf("%u", relay->subscription), psprintf(TK_LSN, LSN_FORMAT_ARGS(start))));
+	subscribe_to_messages(relay, true);
+	(void) tk_relay_query(psprintf("ALTER SUBSCRIPTION %s ENABLE", relay->prefix), TK_NO_ARGS);
+	tk_hasten_apply_worker(relay->subscription);
+	tk_relay_commit();
+}
+
+/* With the mode off this server may be a clone, and the objects at the source the original's. */
+static bool
+remove_from_source(void *arg)
+{
+	const TkRelay *relay = (const TkRelay *) arg;
+
+	if (tk_mode != TK_MODE_SEND || relay->conninfo == NULL)
+		ereport(ERROR,
+				(errmsg("%s", relay->conninfo == NULL ? "the subscription with the connection string was dropped" :
+						TK_MODE_OFF_REASON)));
+	tk_remove_from_source(relay);
+	return true;
+}
+
+void
+tk_remove_relay(const TkRelay *relay)
+{
+	const ErrorData *error;
+
+	if (OidIsValid(relay->subscription))
+		stop_subscription(relay);
+	if ((error = tk_try_subtransaction(remove_from_source, (void *) relay)) != NULL)
+		ereport(WARNING,
+				(errmsg("relay \"%s\" could not be removed from its source: %s", relay->name, error->message),
+				 errdetail("While the source has the replication slot \"%s\", it keeps all WAL.", relay->prefix),
+				 errhint("Unless another server runs this relay, run this in the source's database: %s",
+						 tk_propose_removal(relay))));
+	if (OidIsValid(relay->subscription))
+		(void) tk_relay_query(psprintf("ALTER SUBSCRIPTION %1$s SET (slot_name = NONE); DROP SUBSCRIPTION %1$s",
+									   relay->prefix), TK_NO_ARGS);
+	drop_copies("true", TK_NO_ARGS);
+	drop_types("true", TK_NO_ARGS);
+	(void) tk_relay_query(psprintf("DROP SCHEMA IF EXISTS %s CASCADE; DELETE FROM kafka.relay", relay->prefix), TK_NO_ARGS);
+	tk_relay_commit();
+}

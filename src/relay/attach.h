@@ -1,0 +1,23 @@
+/*
+ * attach.h
+ *	  Attaches a relay to its source, and removes it.
+ *
+ * The caller holds TK_RELAY_WORK.  The last two functions commit.
+ */
+#ifndef TK_RELAY_ATTACH_H
+#define TK_RELAY_ATTACH_H
+
+#include "postgres.h"
+
+#include "relay/definition.h"
+
+/* Creates the relay's subscription, which is disabled, or gives it another connection string. */
+extern void tk_store_conninfo(const TkRelay *relay, const char *conninfo);
+
+/* Starts the stream anew with a new slot.  Afterwards each table has a copy, and the supervisor compares or fills it. */
+extern void tk_attach_relay(const TkRelay *relay);
+
+/* Removes the relay on both sides.  If the source's part fails, a WARNING says what to run there. */
+extern void tk_remove_relay(const TkRelay *relay);
+
+#endif							/* TK_RELAY_ATTACH_H */

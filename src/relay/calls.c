@@ -1,0 +1,314 @@
+/*
+ * calls.c
+ *	  kafka.create_relay(), alter_relay(), resync_relay() and drop_relay()
+ *
+ * A call takes the relay's lock from the supervisor, does its work, and then lets the supervisor go on.
+ */
+#include "postgres.h"
+
+#include "access/xact.h"
+#include "access/xlog.h"
+#include "executor/spi.h"
+#include "fmgr.h"
+#include "miscadmin.h"
+#include "pgstat.h"
+#include "tcop/tcopprot.h"
+#include "utils/builtins.h"
+
+#include "relay/attach.h"
+#include "relay/entry.h"
+#include "relay/source.h"
+#include "relay/supervisor.h"
+#include "relay/waits.h"
+#include "server/catalog/members.h"
+#include "server/catalog/relay_copies.h"
+#include "server/pg_compat.h"
+#include "server/runtime/permit.h"
+#include "server/runtime/registry.h"
+#include "sql/tables/checks.h"
+
+PG_FUNCTION_INFO_V1(tk_create_relay);
+PG_FUNCTION_INFO_V1(tk_alter_relay);
+PG_FUNCTION_INFO_V1(tk_resync_relay);
+PG_FUNCTION_INFO_V1(tk_drop_relay);
+
+/* The names of slots and publications begin with the relay's, and have room for a process id. */
+#define NAME_MAX_LEN 40
+
+/* Each row is something that the relay's own server or database lacks, with its remedy. */
+#define FIND_OWN_LACKS \
+	"SELECT reason, hint FROM (VALUES " \
+	"(current_setting('max_logical_replication_workers')::int <= (SELECT count(*) FROM pg_stat_subscription WHERE pid > 0), " \
+	"'this server has no free logical replication worker', 'Raise max_logical_replication_workers, and restart the server.'), " \
+	"(EXISTS (SELECT FROM pg_class c JOIN pg_namespace n ON n.oid = c.relnamespace " \
+	"WHERE relkind IN ('r', 'p', 'f', 'v', 'm') AND nspname !~ '^(pg_|information_schema$)' AND NOT EXISTS (" \
+	"SELECT FROM pg_depend WHERE classid = 'pg_class'::regclass AND objid = c.oid AND deptype = 'e')), " \
+	"'this database has tables or views', 'Create the relay in an empty database.'), " \
+	"(EXISTS (SELECT FROM pg_roles r WHERE rolname = 'kafka_relay' AND (rolsuper OR rolcanlogin OR rolcreaterole " \
+	"OR EXISTS (SELECT FROM pg_auth_members WHERE member = r.oid))), " \
+	"'role kafka_relay, which is to own the copies, has privileges', 'ALTER ROLE kafka_relay RENAME TO another_name.') " \
+	") c (lacks, reason, hint) WHERE lacks"
+
+static const char *
+get_text(FunctionCallInfo fcinfo, int argument)
+{
+	return PG_ARGISNULL(argument) ? NULL : text_to_cstring(PG_GETARG_TEXT_PP(argument));
+}
+
+/* The statement may have a password, which neither pg_stat_activity nor the log of an error shall show. */
+static const char *
+begin_call(FunctionCallInfo fcinfo, const char *procedure, bool contacts_source)
+{
+	debug_query_string = NULL;
+	pgstat_report_activity(STATE_RUNNING, psprintf("CALL kafka.%s", procedure));
+	if (!superuser())
+		ereport(ERROR,
+				(errcode(ERRCODE_INSUFFICIENT_PRIVILEGE),
+				 errmsg("must be superuser to call %s", procedure)));
+	if (contacts_source && tk_mode != TK_MODE_SEND)
+		ereport(ERROR,
+				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
+				 errmsg("%s needs transactional_kafka.mode = send", procedure)));
+	tk_check_server_ready(procedure);
+	tk_check_not_atomic(fcinfo, procedure);
+	SPI_connect_ext(SPI_OPT_NONATOMIC);
+	return tk_required_name(fcinfo, 0, "relay");
+}
+
+static void
+take_over_from_supervisor(void)
+{
+	while (!tk_try_lock_relay(TK_RELAY_WORK))
+	{
+		TK_SET_RELAY_STATE(yield, true);
+		tk_relay_nap(TK_TICK_MS / 5);
+	}
+}
+
+static void
+require_supervisor(void)
+{
+	if (!tk_start_supervisor())
+		ereport(ERROR,
+				(errcode(ERRCODE_CONFIGURATION_LIMIT_EXCEEDED),
+				 errmsg("no free background worker slot for the relay"),
+				 errhint("Raise max_worker_processes and restart the server.")));
+}
+
+/* What the supervisor and the apply worker have said before is outdated. */
+static void
+hand_over_to_supervisor(void)
+{
+	TkRelayEntry *entry = tk_lock_relay_entry();
+
+	if (entry != NULL)
+	{
+		entry->state.passed = InvalidXLogRecPtr;
+		entry->state.committed_at = entry->state.applied_at = 0;
+		entry->state.heartbeat = entry->state.error.sqlerrcode = 0;
+		entry->state.trouble = (TkRelayTrouble)
+		{
+			.state = "starting"
+		};
+		entry->state.survey = entry->state.yield = true;
+		tk_unlock_relay_entry();
+	}
+	tk_unlock_relay(TK_RELAY_WORK);
+	require_supervisor();
+}
+
+static void
+check_patterns(const TkRelay *relay)
+{
+	if (relay->include == NULL)
+		ereport(ERROR,
+				(errcode(ERRCODE_NULL_VALUE_NOT_ALLOWED),
+				 errmsg("argument \"include\" must not be null")));
+	(void) tk_relay_query("SELECT '' ~ p, '' ~ ('^(?:' || p || ')$') FROM unnest(ARRAY[$1, $2]) p",
+						  TK_ARGS(relay->include, relay->exclude));
+}
+
+static void
+check_new_relay(const TkRelay *relay)
+{
+	const TkRelay *existing = tk_load_relay();
+	size_t		len = strlen(relay->name);
+	TkTextRows	lacks;
+
+	if (len == 0 || len > NAME_MAX_LEN || strspn(relay->name, "abcdefghijklmnopqrstuvwxyz0123456789_") != len)
+		ereport(ERROR,
+				(errcode(ERRCODE_INVALID_NAME),
+				 errmsg("invalid name of a relay: \"%s\"", relay->name),
+				 errhint("Use up to %d lower case letters, digits and underscores.", NAME_MAX_LEN)));
+	if (relay->conninfo == NULL)
+		ereport(ERROR,
+				(errcode(ERRCODE_NULL_VALUE_NOT_ALLOWED),
+				 errmsg("argument \"source\" must not be null")));
+	if (existing != NULL)
+		ereport(ERROR,
+				(errcode(ERRCODE_DUPLICATE_OBJECT),
+				 errmsg("this database already has the relay \"%s\"", existing->name),
+				 errhint("Create another database for another source.")));
+	check_patterns(relay);
+	lacks = tk_relay_query(FIND_OWN_LACKS, TK_NO_ARGS);
+	if (lacks.nrows > 0)
+		ereport(ERROR,
+				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
+				 errmsg("cannot create relay \"%s\", because %s", relay->name, tk_text_at(lacks, 0, 0)),
+				 errhint("%s", tk_text_at(lacks, 0, 1))));
+	tk_check_source(relay);
+}
+
+/* The row is durable before anything is made at the source, so that somebody can always remove that. */
+static void
+define_relay(const TkRelay *relay)
+{
+	(void) tk_relay_query("INSERT INTO kafka.relay (name, include, exclude) VALUES ($1, $2, $3)",
+						  TK_ARGS(relay->name, relay->include, relay->exclude));
+	if (tk_relay_query("SELECT FROM pg_roles WHERE rolname = 'kafka_relay'", TK_NO_ARGS).nrows == 0)
+		(void) tk_relay_query("CREATE ROLE kafka_relay", TK_NO_ARGS);
+	tk_store_conninfo(relay, relay->conninfo);
+	tk_relay_commit();
+	XLogFlush(XactLastCommitEnd);
+}
+
+/* The supervisor runs from the start, so that it can clean up if this session is ended. */
+static void
+build_relay(const char *name)
+{
+	require_supervisor();
+	tk_attach_relay(tk_require_relay(name));
+	hand_over_to_supervisor();
+	tk_await_copies(name);
+
+	/* The supervisor reads the row and tries the creator's lock under the other lock. */
+	take_over_from_supervisor();
+	(void) tk_relay_query("UPDATE kafka.relay SET created = true", TK_NO_ARGS);
+	tk_relay_commit();
+	tk_unlock_relay(TK_RELAY_WORK);
+}
+
+/* The rollback releases the locks, so the supervisor may remove the relay first. */
+pg_noreturn static void
+undo_creation(MemoryContext context)
+{
+	const TkRelay *relay;
+	ErrorData  *error;
+
+	MemoryContextSwitchTo(context);
+	error = CopyErrorData();
+	FlushErrorState();
+	tk_spi_rollback();
+	MemoryContextSwitchTo(context);
+	take_over_from_supervisor();
+	if ((relay = tk_load_relay()) != NULL)
+		tk_remove_relay(relay);
+	ReThrowError(error);
+}
+
+/* SQL: CALL kafka.create_relay(relay name, source text, include text, exclude text) */
+Datum
+tk_create_relay(PG_FUNCTION_ARGS)
+{
+	const char *name = begin_call(fcinfo, "create_relay()", true);
+	MemoryContext context = CurrentMemoryContext;
+	TkRelay		relay = {
+		.name = name,.prefix = psprintf(TK_RELAY_PREFIX "%s", name),.conninfo = get_text(fcinfo, 1),
+		.include = get_text(fcinfo, 2),.exclude = get_text(fcinfo, 3)
+	};
+
+	take_over_from_supervisor();
+	check_new_relay(&relay);
+	if (!tk_try_lock_relay(TK_RELAY_CREATOR))
+		elog(ERROR, "another session is creating a relay");
+	define_relay(&relay);
+	PG_TRY();
+	{
+		build_relay(name);
+	}
+	PG_CATCH();
+	{
+		undo_creation(context);
+	}
+	PG_END_TRY();
+	tk_unlock_relay(TK_RELAY_CREATOR);
+	SPI_finish();
+	PG_RETURN_VOID();
+}
+
+/* SQL: CALL kafka.alter_relay(relay name, source text, include text, exclude text).  An empty "exclude" removes it. */
+Datum
+tk_alter_relay(PG_FUNCTION_ARGS)
+{
+	const char *name = begin_call(fcinfo, "alter_relay()", true);
+	const char *conninfo = get_text(fcinfo, 1);
+	TkRelay    *relay;
+	TkSource   *source;
+	bool		has_new_patterns;
+
+	take_over_from_supervisor();
+	relay = tk_require_relay(name);
+	if (conninfo == NULL && relay->conninfo == NULL)
+		ereport(ERROR,
+				(errcode(ERRCODE_NULL_VALUE_NOT_ALLOWED),
+				 errmsg("argument \"source\" is needed, because the relay's subscription was dropped")));
+	source = tk_connect_source(conninfo != NULL ? conninfo : relay->conninfo, false, NULL);
+	if (conninfo != NULL && (relay->conninfo == NULL || strcmp(conninfo, relay->conninfo) != 0))
+		tk_store_conninfo(relay, conninfo);
+	has_new_patterns = tk_relay_query("UPDATE kafka.relay r SET include = n.include, exclude = n.exclude "
+									  "FROM (SELECT coalesce($1, include), nullif(coalesce($2, exclude), '') FROM kafka.relay) "
+									  "n (include, exclude) WHERE (r.include, r.exclude) IS DISTINCT FROM (n.include, n.exclude) "
+									  "RETURNING true", TK_ARGS(get_text(fcinfo, 2), get_text(fcinfo, 3))).nrows > 0;
+	relay = tk_require_relay(name);
+	check_patterns(relay);
+	tk_install_at_source(source, relay);
+	if (has_new_patterns)
+		(void) tk_ask_source(source, relay, "SELECT kafka_relay_NAME.unpublish_unmatched()", TK_NO_ARGS);
+	tk_close_source(source);
+	tk_relay_commit();
+	hand_over_to_supervisor();
+	SPI_finish();
+	PG_RETURN_VOID();
+}
+
+/* SQL: CALL kafka.resync_relay(relay name) */
+Datum
+tk_resync_relay(PG_FUNCTION_ARGS)
+{
+	const char *name = begin_call(fcinfo, "resync_relay()", true);
+	const TkRelay *relay;
+
+	take_over_from_supervisor();
+	relay = tk_require_relay(name);
+	if (relay->conninfo == NULL)
+		ereport(ERROR,
+				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
+				 errmsg("the subscription of relay \"%s\" was dropped", name),
+				 errhint("First CALL kafka.alter_relay(%s, source => '<connection string>').", quote_literal_cstr(name))));
+	tk_attach_relay(relay);
+	hand_over_to_supervisor();
+	tk_await_copies(name);
+	SPI_finish();
+	PG_RETURN_VOID();
+}
+
+/* SQL: CALL kafka.drop_relay(relay name) */
+Datum
+tk_drop_relay(PG_FUNCTION_ARGS)
+{
+	const char *name = begin_call(fcinfo, "drop_relay()", false);
+	TkRelayState state;
+
+	take_over_from_supervisor();
+	tk_remove_relay(tk_require_relay(name));
+	tk_unlock_relay(TK_RELAY_WORK);
+
+	/* The supervisor would keep DROP DATABASE waiting, and a new relay without one. */
+	while (tk_read_relay_state(&state) && tk_load_relay() == NULL)
+	{
+		TK_SET_RELAY_STATE(yield, true);
+		tk_relay_nap(TK_TICK_MS / 5);
+	}
+	SPI_finish();
+	PG_RETURN_VOID();
+}

@@ -1,0 +1,47 @@
+/*
+ * connection.h
+ *	  A connection to a relay's source.
+ *
+ * Each wait serves interrupts.  The source's errors are raised with their SQLSTATE, and no message has a password.
+ */
+#ifndef TK_RELAY_CONNECTION_H
+#define TK_RELAY_CONNECTION_H
+
+#include "postgres.h"
+
+#include "access/xlogdefs.h"
+
+#include "relay/rows.h"
+
+typedef struct TkSource TkSource;
+
+/* A wait calls it at least so often.  It may raise an error, and use another connection. */
+typedef void (*TkTick) (void);
+
+#define TK_TICK_MS 100
+
+/* Raises an error if libpq would not read the string, or would take a part of the password for something else. */
+extern void tk_check_conninfo(const char *conninfo);
+
+/* The connection is closed with the current memory context at the latest.  tick may be NULL. */
+extern TkSource *tk_connect_source(const char *conninfo, bool replication, TkTick tick);
+extern void tk_close_source(TkSource *source);
+extern bool tk_is_source_open(const TkSource *source);
+extern int	tk_source_pid(const TkSource *source);
+
+/* Without arguments, sql may have several statements.  Returns the rows of the last one. */
+extern TkTextRows tk_source_query(TkSource *source, const char *sql, int nargs, const char *const *args);
+
+/* Runs COPY ... TO STDOUT.  The second function returns 0 at its end. */
+extern void tk_begin_source_copy(TkSource *source, const char *sql);
+extern int	tk_read_source_copy(TkSource *source, char *buffer, int size);
+
+/*
+ * On a replication connection: creates a slot, and begins a transaction that sees exactly the transactions that commit
+ * before the returned position.  That waits for the source's open transactions.
+ */
+extern XLogRecPtr tk_create_source_slot(TkSource *source, const char *name, bool temporary);
+
+extern XLogRecPtr tk_parse_lsn(const char *text);
+
+#endif							/* TK_RELAY_CONNECTION_H */

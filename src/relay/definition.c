@@ -1,0 +1,101 @@
+/*
+ * definition.c
+ *	  Reads and locks the definition of this database's relay.
+ */
+#include "postgres.h"
+
+#include "access/xact.h"
+#include "catalog/pg_extension.h"
+#include "miscadmin.h"
+#include "storage/lock.h"
+
+#include "relay/definition.h"
+#include "relay/rows.h"
+#include "server/catalog/members.h"
+#include "server/catalog/relay_copies.h"
+#include "server/pg_compat.h"
+
+TkRelay *
+tk_load_relay(void)
+{
+	TkTextRows	rows;
+	TkRelay    *relay;
+
+	if (!OidIsValid(tk_own_table("relay")))
+		return NULL;
+	rows = tk_relay_query("SELECT r.name, r.id, r.include, r.exclude, r.created, s.oid, s.subconninfo, s.subenabled, "
+						  "EXISTS (SELECT FROM pg_subscription_rel "
+						  "WHERE srsubid = s.oid AND srrelid = to_regclass($1 || r.name || '.message')) "
+						  "FROM kafka.relay r LEFT JOIN pg_subscription s ON s.subname = $1 || r.name "
+						  "AND s.subdbid = (SELECT oid FROM pg_database WHERE datname = current_database())",
+						  TK_ARGS(TK_RELAY_PREFIX));
+	if (rows.nrows == 0)
+		return NULL;
+	relay = palloc0(sizeof(TkRelay));
+	relay->name = tk_text_at(rows, 0, 0);
+	relay->prefix = psprintf(TK_RELAY_PREFIX "%s", relay->name);
+	relay->id = tk_text_at(rows, 0, 1);
+	relay->include = tk_text_at(rows, 0, 2);
+	relay->exclude = tk_text_at(rows, 0, 3);
+	relay->created = tk_bool_at(rows, 0, 4);
+	relay->subscription = (Oid) tk_int_at(rows, 0, 5);
+	relay->conninfo = tk_text_at(rows, 0, 6);
+	relay->enabled = tk_bool_at(rows, 0, 7);
+	relay->attached = tk_bool_at(rows, 0, 8);
+	return relay;
+}
+
+TkRelay *
+tk_require_relay(const char *name)
+{
+	TkRelay    *relay = tk_load_relay();
+
+	if (relay == NULL || strcmp(relay->name, name) != 0)
+		ereport(ERROR,
+				(errcode(ERRCODE_UNDEFINED_OBJECT),
+				 errmsg("relay \"%s\" does not exist", name),
+				 relay != NULL ? errhint("The relay of this database is \"%s\".", relay->name) : 0));
+	return relay;
+}
+
+/* PostgreSQL locks no part of an extension, so these tags are free. */
+static LOCKTAG
+make_tag(TkRelayLock lock)
+{
+	LOCKTAG		tag;
+
+	SET_LOCKTAG_OBJECT(tag, MyDatabaseId, ExtensionRelationId, tk_extension_oid(), lock);
+	return tag;
+}
+
+bool
+tk_try_lock_relay(TkRelayLock lock)
+{
+	LOCKTAG		tag = make_tag(lock);
+
+	return LockAcquire(&tag, ExclusiveLock, true, true) != LOCKACQUIRE_NOT_AVAIL;
+}
+
+void
+tk_unlock_relay(TkRelayLock lock)
+{
+	LOCKTAG		tag = make_tag(lock);
+
+	LockRelease(&tag, ExclusiveLock, true);
+}
+
+void
+tk_relay_commit(void)
+{
+	MemoryContext caller = CurrentMemoryContext;
+
+	if (MyBackendType != B_BG_WORKER)
+		tk_spi_commit();
+	else
+	{
+		CommitTransactionCommand();
+		SetCurrentStatementStartTimestamp();
+		StartTransactionCommand();
+	}
+	MemoryContextSwitchTo(caller);
+}

@@ -1,0 +1,43 @@
+/*
+ * definition.h
+ *	  The relay of this database: its row in kafka.relay, its subscription, and the locks on it.
+ */
+#ifndef TK_RELAY_DEFINITION_H
+#define TK_RELAY_DEFINITION_H
+
+#include "postgres.h"
+
+typedef struct TkRelay
+{
+	const char *name;
+	const char *prefix;			/* names the slot, the subscription, and the schema on both sides */
+	const char *id;
+	const char *include;
+	const char *exclude;		/* or NULL */
+	bool		created;
+	Oid			subscription;	/* Invalid: somebody has dropped it */
+	const char *conninfo;
+	bool		enabled;
+	bool		attached;		/* the subscription applies the source's messages */
+} TkRelay;
+
+typedef enum TkRelayLock
+{
+	TK_RELAY_WORK = 1,			/* held by the one process that may change the relay or its source */
+	TK_RELAY_CREATOR			/* held by create_relay() until it returns */
+} TkRelayLock;
+
+/* Returns NULL if the database has no relay.  Needs a transaction. */
+extern TkRelay *tk_load_relay(void);
+
+/* Raises an error unless the database has a relay of this name. */
+extern TkRelay *tk_require_relay(const char *name);
+
+/* The locks last until they are released, or until a transaction is aborted. */
+extern bool tk_try_lock_relay(TkRelayLock lock);
+extern void tk_unlock_relay(TkRelayLock lock);
+
+/* Commits, and begins the next transaction, in a procedure or in the supervisor.  Keeps the memory context. */
+extern void tk_relay_commit(void);
+
+#endif							/* TK_RELAY_DEFINITION_H */

@@ -1,0 +1,108 @@
+/*
+ * entry.h
+ *	  The shared memory in which a relay's supervisor, its apply worker and sessions meet.
+ *
+ * An entry exists while its supervisor runs.
+ */
+#ifndef TK_RELAY_ENTRY_H
+#define TK_RELAY_ENTRY_H
+
+#include "postgres.h"
+
+#include "access/xlogdefs.h"
+#include "datatype/timestamp.h"
+#include "storage/condition_variable.h"
+#include "storage/latch.h"
+
+#define TK_GATE_OPEN PG_UINT64_MAX
+
+/* Why a relay doesn't follow its source */
+typedef struct TkRelayTrouble
+{
+	char		state[16];		/* empty: there is no trouble */
+	char		reason[512];
+	char		hint[512];
+} TkRelayTrouble;
+
+/* The apply worker's last error */
+typedef struct TkApplyError
+{
+	int			sqlerrcode;		/* 0: it has committed since */
+	int64		count;
+	char		schema[NAMEDATALEN];	/* of a table whose constraint was violated */
+	char		table[NAMEDATALEN];
+	char		message[400];
+	char		hint[400];
+} TkApplyError;
+
+/* Positions and the time "committed_at" are the source's. */
+typedef struct TkRelayState
+{
+	Oid			subscription;
+
+	/* The gate: see gate.c */
+	XLogRecPtr	limit;			/* the apply worker commits transactions that end up to here */
+	XLogRecPtr	passed;			/* the end of the last one that it was allowed to */
+	XLogRecPtr	waiting;		/* the end of the one with which it waits; Invalid: none */
+	bool		waits_with_heartbeat;
+
+	/* What the apply worker has committed */
+	XLogRecPtr	written;		/* in the relay's WAL */
+	TimestampTz committed_at;
+	TimestampTz applied_at;
+	int64		messages;
+	int64		heartbeat;
+	TkApplyError error;
+
+	/* Requests of sessions */
+	bool		yield;			/* the supervisor shall release the relay's lock */
+	bool		survey;			/* ... compare the catalogs before it answers */
+	int64		asked;			/* counts the requests for a heartbeat */
+	int64		answered;		/* heartbeat number "answer" was sent after so many of them */
+	int64		answer;
+
+	/* What the supervisor knows */
+	TkRelayTrouble trouble;
+	bool		has_contact;	/* the next three fields are known */
+	int64		clock_offset;	/* the source's clock minus ours */
+	int64		retained_wal;	/* -1: none */
+	int64		wal_until_lost;
+} TkRelayState;
+
+typedef struct TkRelayEntry
+{
+	Oid			database;		/* Invalid: the entry is free */
+	Latch	   *supervisor;
+	ConditionVariable changed;
+	TkRelayState state;
+} TkRelayEntry;
+
+extern void tk_relay_entries_init(void);
+
+/* Makes this process the supervisor of its database, until it exits.  Returns false if there is one already. */
+extern bool tk_take_relay_entry(void);
+
+/* Returns this database's entry, locked.  NULL: there is none, and nothing is locked. */
+extern TkRelayEntry *tk_lock_relay_entry(void);
+extern void tk_unlock_relay_entry(void);
+
+/* Copies the state.  Returns false if there is no entry. */
+extern bool tk_read_relay_state(TkRelayState *state);
+
+/* Sets one field of the state, and wakes the supervisor if another process does so. */
+#define TK_SET_RELAY_STATE(field, value) \
+	do { \
+		TkRelayEntry *entry_ = tk_lock_relay_entry(); \
+		if (entry_ != NULL) \
+		{ \
+			entry_->state.field = (value); \
+			if (entry_->supervisor != MyLatch) \
+				SetLatch(entry_->supervisor); \
+			tk_unlock_relay_entry(); \
+		} \
+	} while (0)
+
+/* Sleeps until the latch is set, at most so long, and serves interrupts. */
+extern void tk_relay_nap(long ms);
+
+#endif							/* TK_RELAY_ENTRY_H */

@@ -1,0 +1,114 @@
+/*
+ * meeting.c
+ *	  Finds a snapshot at the source and a moment of the relay that have the same transactions.
+ *
+ * The snapshot of a new replication slot has exactly the transactions that commit before the slot's position.  That
+ * position is known only afterwards, so the gate is closed first.  The slot's creation waits for open transactions,
+ * which may take hours.  While it does, its position can only come after the present end of the WAL, so the gate moves
+ * there and the stream goes on.  The result is checked all the same.
+ */
+#include "postgres.h"
+
+#include "miscadmin.h"
+
+#include "relay/entry.h"
+#include "relay/gate.h"
+#include "relay/meeting.h"
+#include "relay/watch.h"
+#include "server/pg_compat.h"
+#include "server/runtime/clock.h"
+
+/* The state names a transaction that has been awaited for so long. */
+#define PATIENCE_MS 5000
+
+/* The position is read first.  The third column says whether anybody waits for the meeting's locks or snapshot. */
+#define LOOK_AT_READER \
+	"SELECT pg_current_wal_lsn(), (pg_blocking_pids($1))[1], " \
+	"EXISTS (SELECT FROM pg_locks WHERE NOT granted AND $1 = ANY (pg_blocking_pids(pid)))"
+
+static TkSource *reader = NULL;
+static bool creates_slot = false;
+static int64 look_due_us = 0;
+static int64 patience_us = 0;
+
+/* A process that computes doesn't notice a closed connection. */
+pg_noreturn static void
+give_way(const char *pid)
+{
+	(void) tk_source_query(tk_control, "SELECT pg_terminate_backend($1)", TK_ARGS(pid));
+	tk_close_source(reader);
+	ereport(ERROR,
+			(errcode(ERRCODE_LOCK_NOT_AVAILABLE),
+			 errmsg("the relay gives way to a statement at the source")));
+}
+
+void
+tk_watch_meeting(void)
+{
+	char		pid[16];
+	TkTextRows	look;
+
+	tk_keep_watch();
+	if (!tk_is_source_open(reader) || tk_now_us() < look_due_us)
+		return;
+	snprintf(pid, sizeof(pid), "%d", tk_source_pid(reader));
+	look = tk_source_query(tk_control, LOOK_AT_READER, TK_ARGS(pid));
+	look_due_us = tk_deadline_in(TK_TICK_MS);
+	if (tk_bool_at(look, 0, 2))
+		give_way(pid);
+	if (creates_slot && tk_text_at(look, 0, 1) != NULL)
+	{
+		char		reason[128];
+
+		snprintf(reason, sizeof(reason), "it waits for the open transaction of process %s at the source", tk_text_at(look, 0, 1));
+		tk_show_relay_wait(tk_now_us() >= patience_us ? reason : NULL);
+		tk_set_gate(tk_parse_lsn(tk_text_at(look, 0, 0)));
+	}
+	tk_free_text_rows(look);
+}
+
+/* The heartbeat commits after the position, so the apply worker comes to wait even if the source is idle. */
+static bool
+await_apply_worker(XLogRecPtr position)
+{
+	TkRelayState state;
+
+	tk_set_gate(position);
+	tk_send_heartbeat();
+	while (tk_read_relay_state(&state) && state.passed <= position && tk_is_stream_intact())
+	{
+		if (state.waiting > position)
+			return true;
+		tk_relay_nap(TK_TICK_MS);
+		tk_watch_meeting();
+	}
+	return false;
+}
+
+TkSource *
+tk_meet_source(const TkRelay *relay)
+{
+	XLogRecPtr	position;
+
+	reader = NULL;
+	creates_slot = false;
+	reader = tk_connect_source(relay->conninfo, true, tk_watch_meeting);
+	look_due_us = tk_deadline_in(TK_TICK_MS / 5);
+	patience_us = tk_deadline_in(PATIENCE_MS);
+	tk_set_gate(tk_parse_lsn(tk_text_at(tk_source_query(tk_control, "SELECT pg_current_wal_lsn()", TK_NO_ARGS), 0, 0)));
+	creates_slot = true;
+	position = tk_create_source_slot(reader, psprintf("%s_%d", relay->prefix, tk_source_pid(reader)), true);
+	creates_slot = false;
+	tk_show_relay_wait(NULL);
+	return await_apply_worker(position) ? reader : NULL;
+}
+
+void
+tk_end_meeting(void)
+{
+	if (reader != NULL)
+		tk_close_source(reader);
+	reader = NULL;
+	tk_show_relay_wait(NULL);
+	tk_set_gate(TK_GATE_OPEN);
+}

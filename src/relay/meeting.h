@@ -1,0 +1,28 @@
+/*
+ * meeting.h
+ *	  Brings the relay and a transaction at the source to the same position, so that their rows must be equal.
+ */
+#ifndef TK_RELAY_MEETING_H
+#define TK_RELAY_MEETING_H
+
+#include "postgres.h"
+
+#include "relay/connection.h"
+#include "relay/definition.h"
+
+/*
+ * Returns a connection whose transaction sees exactly what the apply worker has committed.  The worker waits at the gate
+ * until the caller opens it.  NULL: the stream doesn't get there.
+ *
+ * If a session at the source waits for that transaction, the connection is closed, and its user gets the error
+ * lock_not_available.
+ */
+extern TkSource *tk_meet_source(const TkRelay *relay);
+
+/* For long work of the relay itself during a meeting: keeps watch, and gives way likewise. */
+extern void tk_watch_meeting(void);
+
+/* Closes the connection and opens the gate. */
+extern void tk_end_meeting(void);
+
+#endif							/* TK_RELAY_MEETING_H */

@@ -1,0 +1,419 @@
+/*
+ * mend.c
+ *	  The answer to whatever the stream can't give: compare, and copy again.
+ *
+ * Both happen at a meeting (meeting.c), and so have an exact result however much the application writes.  A comparison
+ * needs only a snapshot of the relay, so the stream goes on beside it.  New rows must be there before the next change
+ * is applied, so the stream waits for them.  After a crash the table is still in doubt, and all is repeated.
+ *
+ * The source's snapshot doesn't hold for its catalog: a query goes by the present names and files.  So a result counts
+ * only if the table's description is the same in the snapshot, and after the query while the table is still locked.
+ */
+#include "postgres.h"
+
+#include "access/xact.h"
+#include "executor/spi.h"
+#include "mb/pg_wchar.h"
+#include "nodes/value.h"
+#include "replication/logicallauncher.h"
+#include "replication/worker_internal.h"
+#include "storage/lmgr.h"
+#include "utils/snapmgr.h"
+
+#include "relay/copies.h"
+#include "relay/entry.h"
+#include "relay/gate.h"
+#include "relay/meeting.h"
+#include "relay/mend.h"
+#include "relay/source.h"
+#include "relay/watch.h"
+#include "server/catalog/catalog.h"
+#include "server/catalog/members.h"
+#include "server/failpoint.h"
+#include "server/pg_compat.h"
+#include "server/runtime/clock.h"
+#include "server/subtransaction.h"
+
+/* A table that DDL has locked or changed is tried again soon, and one that has failed later. */
+#define BUSY_RETRY_MS 500
+#define FAILURE_RETRY_MS TK_PAUSE(10000)
+
+#define ROWS_A_FETCH 2000
+
+/* $1: whether copies are listed that are known to differ.  Without an index, all columns identify a row. */
+#define LIST_DOUBTED \
+	"SELECT \"table\"::oid, source_oid, doubts, doubt, difference, NOT filled, lost, " \
+	"jsonb_build_array(description -> 'columns', description -> 'membership'), " \
+	"(SELECT kafka.relay_list_names(jsonb_agg(c -> 'name')) FROM jsonb_array_elements(description -> 'columns') c), " \
+	"kafka.relay_list_names(coalesce(description -> 'identity_index', description -> 'primary_key') -> 'columns') " \
+	"FROM kafka.relay_table WHERE doubt IS NOT NULL AND obstacle IS NULL AND (difference > 0) = $1::boolean " \
+	"AND description ? 'membership' AND coalesce(retry_at <= clock_timestamp(), true) ORDER BY retry_at NULLS FIRST, 1"
+
+#define DIGEST_OF(table) "(SELECT string_agg(d ->> 'digest', '') FROM kafka_relay_NAME.describe_table(" table ") d)"
+
+#define DESCRIBE_IN_SNAPSHOT \
+	"SAVEPOINT locked; " \
+	"SELECT format('%%I.%%I', d ->> 'schema', d ->> 'name'), " DIGEST_OF("%1$s") ", d -> 'file', getdatabaseencoding(), " \
+	"jsonb_build_array(d -> 'columns', d -> 'membership') " \
+	"FROM kafka_relay_NAME.describe_table(%1$s) d WHERE d ->> 'is' = 'table'"
+
+/* A copy that is in doubt, as of the meeting */
+typedef struct Doubt
+{
+	const TkRelay *relay;
+	Oid			relid;
+	const char *source_oid;
+	const char *count;			/* of its doubts so far */
+	const char *why;
+	TkCopyDifference difference;
+	bool		first;
+	bool		lost;
+	const char *shape;			/* the parts of its description on which rows depend */
+	const char *columns;		/* quoted */
+	const char *key;			/* the same, or NULL */
+
+	/* What the source says */
+	const char *name;
+	const char *digest;
+	const char *file;
+	bool		has_our_encoding;
+
+	/* The attempt */
+	Snapshot	snapshot;
+	const ErrorData *error;
+	int64		took_ms;
+} Doubt;
+
+/* Sums of hashes, which don't depend on the order of rows */
+typedef struct Checksum
+{
+	uint64		rows;
+	uint64		keys;
+} Checksum;
+
+static TkSource *reader;
+static const Doubt *copied;		/* the table whose rows are being read */
+
+static List *
+list_doubts(const TkRelay *relay, bool differing)
+{
+	TkTextRows	rows = tk_relay_query(LIST_DOUBTED, TK_ARGS(differing ? "true" : "false"));
+	List	   *doubts = NIL;
+
+	for (int i = 0; i < rows.nrows; i++)
+	{
+		Doubt	   *doubt = palloc0(sizeof(Doubt));
+
+		*doubt = (Doubt)
+		{
+			.relay = relay,.relid = (Oid) tk_int_at(rows, i, 0),.source_oid = tk_text_at(rows, i, 1),
+				.count = tk_text_at(rows, i, 2),.why = tk_text_at(rows, i, 3),.difference = tk_int_at(rows, i, 4),
+				.first = tk_bool_at(rows, i, 5),.lost = tk_bool_at(rows, i, 6),.shape = tk_text_at(rows, i, 7),
+				.columns = tk_text_at(rows, i, 8) != NULL ? tk_text_at(rows, i, 8) : "",.key = tk_text_at(rows, i, 9)
+		};
+		doubts = lappend(doubts, doubt);
+	}
+	return doubts;
+}
+
+pg_noreturn static void
+raise_changed(void)
+{
+	ereport(ERROR,
+			(errcode(ERRCODE_T_R_SERIALIZATION_FAILURE),
+			 errmsg("the table has changed at the source")));
+}
+
+/* If the snapshot has another description than the copy, an event trigger has missed a command. */
+static void
+lock_at_source(Doubt *doubt)
+{
+	TkTextRows	found = tk_ask_source(reader, doubt->relay, psprintf(DESCRIBE_IN_SNAPSHOT, doubt->source_oid), TK_NO_ARGS);
+
+	if (found.nrows == 0 || strcmp(tk_text_at(found, 0, 4), doubt->shape) != 0)
+	{
+		TK_SET_RELAY_STATE(survey, true);
+		raise_changed();
+	}
+	doubt->name = tk_text_at(found, 0, 0);
+	doubt->digest = tk_text_at(found, 0, 1);
+	doubt->file = tk_text_at(found, 0, 2);
+	doubt->has_our_encoding = strcmp(tk_text_at(found, 0, 3), GetDatabaseEncodingName()) == 0;
+	(void) tk_source_query(reader, psprintf("LOCK TABLE ONLY %s IN ACCESS SHARE MODE NOWAIT", doubt->name), TK_NO_ARGS);
+}
+
+static bool
+has_changed_at_source(const Doubt *doubt)
+{
+	const char *digest = tk_text_at(tk_ask_source(tk_control, doubt->relay, "SELECT " DIGEST_OF("$1"), TK_ARGS(doubt->source_oid)),
+									0, 0);
+
+	return doubt->digest != NULL && (digest == NULL || strcmp(digest, doubt->digest) != 0);
+}
+
+static void
+unlock_at_source(const Doubt *doubt)
+{
+	if (has_changed_at_source(doubt))
+		raise_changed();
+	(void) tk_source_query(reader, "ROLLBACK TO locked; RELEASE locked", TK_NO_ARGS);
+}
+
+/* This hash is the same in all versions, because hash partitions depend on it. */
+static char *
+hash_columns(const Doubt *doubt, const char *columns)
+{
+	return psprintf(doubt->has_our_encoding ? "hashtextextended(ROW(%s)::text COLLATE \"C\", 0)" :
+					"hashtextextended(encode(convert_to(ROW(%s)::text, 'UTF8'), 'hex') COLLATE \"C\", 0)", columns);
+}
+
+static char *
+select_hashes(const Doubt *doubt, const char *table)
+{
+	return psprintf("SELECT %s AS r, %s AS k FROM ONLY %s", hash_columns(doubt, doubt->columns),
+					doubt->key != NULL ? hash_columns(doubt, doubt->key) : "0::bigint", table);
+}
+
+static Checksum
+sum_at_source(const Doubt *doubt)
+{
+	TkTextRows	sums = tk_source_query(reader, psprintf("SELECT (coalesce(sum(r), 0) %% %1$s + %1$s) %% %1$s, "
+														"(coalesce(sum(k), 0) %% %1$s + %1$s) %% %1$s FROM (%2$s) hashes",
+														"18446744073709551616", select_hashes(doubt, doubt->name)), TK_NO_ARGS);
+
+	return (Checksum)
+	{
+		strtoull(tk_text_at(sums, 0, 0), NULL, 10), strtoull(tk_text_at(sums, 0, 1), NULL, 10)
+	};
+}
+
+/* The rows come by a cursor, so that the supervisor keeps watch meanwhile. */
+static Checksum
+sum_copy(const Doubt *doubt)
+{
+	Checksum	sum = {0};
+	const char *sql = select_hashes(doubt, tk_qualified_name(doubt->relid));
+	Portal		cursor;
+	bool		isnull;
+
+	PushActiveSnapshot(doubt->snapshot);
+	SPI_connect();
+	cursor = SPI_cursor_open_with_args(NULL, sql, 0, NULL, NULL, NULL, true, CURSOR_OPT_NO_SCROLL);
+	for (SPI_cursor_fetch(cursor, true, ROWS_A_FETCH); SPI_processed > 0; SPI_cursor_fetch(cursor, true, ROWS_A_FETCH))
+	{
+		for (uint64 i = 0; i < SPI_processed; i++)
+		{
+			sum.rows += DatumGetUInt64(SPI_getbinval(SPI_tuptable->vals[i], SPI_tuptable->tupdesc, 1, &isnull));
+			sum.keys += DatumGetUInt64(SPI_getbinval(SPI_tuptable->vals[i], SPI_tuptable->tupdesc, 2, &isnull));
+		}
+		SPI_freetuptable(SPI_tuptable);
+		tk_watch_meeting();
+	}
+	SPI_cursor_close(cursor);
+	SPI_finish();
+	PopActiveSnapshot();
+	return sum;
+}
+
+/*
+ * The copy is locked first.  If the source's table has had no DDL by the end of its query, then the copy has had none
+ * since its snapshot either.  Returns false, so that the lock is released.
+ */
+static bool
+compare_table(void *arg)
+{
+	Doubt	   *doubt = (Doubt *) arg;
+	Checksum	theirs;
+	Checksum	ours;
+
+	LockRelationOid(doubt->relid, AccessShareLock);
+	lock_at_source(doubt);
+	theirs = sum_at_source(doubt);
+	unlock_at_source(doubt);
+	ours = sum_copy(doubt);
+	if (ours.rows != theirs.rows)
+		doubt->difference = doubt->key != NULL && ours.keys == theirs.keys ? TK_COPY_VALUES : TK_COPY_KEYS;
+	return false;
+}
+
+static int
+read_rows(void *buffer, int least, int most)
+{
+	int			len;
+
+	tk_watch_meeting();
+	len = tk_read_source_copy(reader, buffer, most);
+
+	/* The table's lock goes before the indexes are built, during which nobody keeps watch. */
+	if (len == 0 && copied != NULL)
+	{
+		unlock_at_source(copied);
+		copied = NULL;
+	}
+	return len;
+}
+
+static List *
+list_column_names(Oid relid)
+{
+	TkTextRows	rows = tk_relay_query("SELECT c ->> 'name' FROM kafka.relay_table, jsonb_array_elements(description -> 'columns') c "
+									  "WHERE \"table\" = $1::oid", TK_ARGS(psprintf("%u", relid)));
+	List	   *names = NIL;
+
+	for (int i = 0; i < rows.nrows; i++)
+		names = lappend(names, makeString(tk_text_at(rows, i, 0)));
+	return names;
+}
+
+/* Nothing is settled if the apply worker has raised another doubt since the meeting. */
+static void
+settle_doubt(const Doubt *doubt)
+{
+	if (tk_relay_query("UPDATE kafka.relay_table SET doubt = NULL, difference = 0, filled = true, lost = false, failure = NULL, "
+					   "retry_at = NULL, description = jsonb_set(description, '{file}', $3::jsonb) "
+					   "WHERE \"table\" = $1::oid AND doubts = $2::bigint RETURNING true",
+					   TK_ARGS(psprintf("%u", doubt->relid), doubt->count, doubt->file)).nrows == 0)
+		return;
+	tk_report_mended_copy(doubt->relid, doubt->difference, doubt->first, doubt->lost, doubt->why);
+	tk_review_copy(doubt->relid);
+}
+
+static bool
+copy_table(void *arg)
+{
+	Doubt	   *doubt = (Doubt *) arg;
+	uint64		rows;
+
+	LockRelationOid(doubt->relid, AccessExclusiveLock);
+	lock_at_source(doubt);
+	tk_begin_source_copy(reader, psprintf("COPY (SELECT %s FROM ONLY %s) TO STDOUT", doubt->columns, doubt->name));
+	copied = doubt;
+	rows = tk_replace_rows(doubt->relid, list_column_names(doubt->relid), read_rows);
+	tk_subscribe_to_copy(doubt->relay->subscription, doubt->relid, true);
+	settle_doubt(doubt);
+	ereport(LOG,
+			(errmsg("relay \"%s\" has copied table %s, because %s; rows: " UINT64_FORMAT, doubt->relay->name,
+					tk_qualified_name(doubt->relid), doubt->why, rows)));
+	return true;
+}
+
+/* After an error the source's transaction is of no more use, so the meeting ends. */
+static bool
+attempt(bool (*step) (void *arg), Doubt *doubt)
+{
+	int64		begun_us = tk_now_us();
+
+	doubt->error = tk_try_subtransaction(step, doubt);
+	doubt->took_ms = (tk_now_us() - begun_us) / 1000;
+	if (doubt->error != NULL)
+		tk_end_meeting();
+	return doubt->error == NULL;
+}
+
+/* The stream has waited for a failed copy, so the next try comes only after ten times as long. */
+static void
+postpone(const Doubt *doubt)
+{
+	int			code = doubt->error->sqlerrcode;
+	bool		is_busy = code == ERRCODE_LOCK_NOT_AVAILABLE || code == ERRCODE_T_R_SERIALIZATION_FAILURE ||
+	code == ERRCODE_T_R_DEADLOCK_DETECTED || has_changed_at_source(doubt);
+	const char *cause = ERRCODE_TO_CATEGORY(code) == ERRCODE_DATA_EXCEPTION ? "a value does not fit its column" :
+	doubt->error->message;
+	const char *failure = is_busy ? NULL : psprintf("table %s can't be copied: %s", tk_qualified_name(doubt->relid), cause);
+
+	if (failure != NULL)
+		ereport(LOG, (errmsg("relay \"%s\": %s", doubt->relay->name, failure)));
+	(void) tk_relay_query("UPDATE kafka.relay_table SET failure = $2, retry_at = clock_timestamp() + $3::bigint * interval '1ms' "
+						  "WHERE \"table\" = $1::oid",
+						  TK_ARGS(psprintf("%u", doubt->relid), failure,
+								  psprintf(INT64_FORMAT, is_busy ? Max(BUSY_RETRY_MS, doubt->took_ms) :
+										   Max(FAILURE_RETRY_MS, 10 * doubt->took_ms))));
+	tk_review_copy(doubt->relid);
+}
+
+/* The results are stored afterwards, because the apply worker may need a table's row meanwhile. */
+static void
+compare_tables(const TkRelay *relay)
+{
+	List	   *doubts = list_doubts(relay, false);
+	Snapshot	snapshot = RegisterSnapshot(GetLatestSnapshot());
+	int			compared = 0;
+
+	tk_set_gate(TK_GATE_OPEN);
+	while (compared < list_length(doubts))
+	{
+		Doubt	   *doubt = list_nth(doubts, compared++);
+
+		doubt->snapshot = snapshot;
+		if (!attempt(compare_table, doubt))
+			break;
+	}
+	UnregisterSnapshot(snapshot);
+	tk_end_meeting();
+	for (int i = 0; i < compared; i++)
+	{
+		const Doubt *doubt = list_nth(doubts, i);
+
+		if (doubt->error != NULL)
+			postpone(doubt);
+		else if (doubt->difference == TK_COPY_SAME)
+			settle_doubt(doubt);
+		else
+			(void) tk_relay_query("SELECT kafka.relay_doubt(ARRAY[$1::oid], $2, $3::integer)",
+								  TK_ARGS(psprintf("%u", doubt->relid), doubt->why, psprintf("%d", doubt->difference)));
+		tk_relay_commit();
+	}
+}
+
+/*
+ * The transaction with which the apply worker waits may have changed or ignored rows of these tables, so it is rolled
+ * back, and applied again afterwards.  The next worker waits at its start.
+ */
+static void
+copy_tables(const TkRelay *relay)
+{
+	List	   *doubts = list_doubts(relay, true);
+	TkRelayState state;
+	ListCell   *lc;
+
+	if (tk_read_relay_state(&state) && !state.waits_with_heartbeat)
+	{
+		ereport(LOG, (errmsg("relay \"%s\" restarts its apply worker to copy tables", relay->name)));
+		tk_set_gate(InvalidXLogRecPtr);
+		tk_stop_apply_worker(relay->subscription);
+		tk_hasten_apply_worker(relay->subscription);
+	}
+	foreach(lc, doubts)
+	{
+		bool		succeeded = attempt(copy_table, lfirst(lc));
+
+		if (!succeeded)
+			postpone(lfirst(lc));
+		tk_relay_commit();
+		if (!succeeded)
+			break;
+	}
+}
+
+bool
+tk_mend_copies(const TkRelay *relay)
+{
+	bool		has_worked = false;
+
+	for (int differing = 0; differing < 2; differing++)
+	{
+		bool		is_needed = list_doubts(relay, differing) != NIL;
+
+		tk_relay_commit();
+		if (!is_needed)
+			continue;
+		has_worked = true;
+		reader = tk_meet_source(relay);
+		if (reader != NULL && differing)
+			copy_tables(relay);
+		else if (reader != NULL)
+			compare_tables(relay);
+		tk_end_meeting();
+	}
+	return has_worked;
+}

@@ -1,0 +1,366 @@
+/*
+ * supervisor.c
+ *	  The process that sends a relay's heartbeats, compares the two catalogs, and mends copies.
+ *
+ * The stream doesn't depend on it: the subscription applies rows and descriptions by itself.  It works in rounds, each
+ * with the relay's lock and a definition that doesn't change.  An error ends a round, and so does a session that wants
+ * the lock.  If the process ends, a scout starts the next one.
+ */
+#include "postgres.h"
+
+#include "access/xact.h"
+#include "access/xlog.h"
+#include "miscadmin.h"
+#include "postmaster/bgworker.h"
+#include "postmaster/interrupt.h"
+#include "storage/ipc.h"
+#include "storage/lock.h"
+#include "tcop/tcopprot.h"
+#include "utils/builtins.h"
+#include "utils/memutils.h"
+#include "utils/timestamp.h"
+
+#include "relay/attach.h"
+#include "relay/entry.h"
+#include "relay/gate.h"
+#include "relay/meeting.h"
+#include "relay/mend.h"
+#include "relay/source.h"
+#include "relay/supervisor.h"
+#include "relay/waits.h"
+#include "relay/watch.h"
+#include "server/catalog/relay_copies.h"
+#include "server/failpoint.h"
+#include "server/runtime/permit.h"
+#include "server/runtime/process.h"
+#include "server/runtime/registry.h"
+
+/* The pauses between two rounds: after a session has asked for the lock, and otherwise */
+#define YIELD_MS 100
+#define RETRY_MS TK_PAUSE(2000)
+
+/* The least time between two surveys: usually, and while an event trigger is disabled */
+#define SURVEY_MS TK_PAUSE(30000)
+#define URGENT_SURVEY_MS TK_PAUSE(3000)
+
+/* After a description the next ones of the same migration have this time to arrive. */
+#define SETTLE_MS 100
+
+/* With more lag, a meeting would keep its snapshot at the source for too long. */
+#define MEETING_LAG_MS 60000
+
+/* The objects whose descriptions differ or are missing on either side: dropped tables first, and dropped types last */
+#define FIND_DIFFERENCES \
+	"SELECT kind, id FROM ROWS FROM (jsonb_to_recordset($1::jsonb) AS (kind text, id oid, digest text, misplaced boolean)) " \
+	"WITH ORDINALITY s (kind, id, digest, misplaced, place) FULL JOIN (" \
+	"SELECT 'table', source_oid, description ->> 'digest' FROM kafka.relay_table UNION ALL " \
+	"SELECT 'type', source_oid, description ->> 'digest' FROM kafka.relay_type) r (kind, id, digest) " \
+	"USING (kind, id) WHERE (kind = 'table' OR r.id IS NOT NULL) AND s.digest IS DISTINCT FROM r.digest " \
+	"ORDER BY coalesce(place, CASE kind WHEN 'table' THEN 0 END)"
+
+/* The tables that the source couldn't publish, or whose obstacle may have gone */
+#define FIND_WAITING \
+	"SELECT 'table', source_oid FROM kafka.relay_table " \
+	"WHERE doubt IS NOT NULL AND (obstacle IS NOT NULL OR NOT description ? 'membership')"
+
+PGDLLEXPORT void tk_supervisor_main(Datum arg);
+
+static const TkRelay *relay = NULL; /* of this round */
+static bool is_removed = false;
+
+bool
+tk_start_supervisor(void)
+{
+	BackgroundWorker worker = tk_describe_process("transactional_kafka relay", "transactional_kafka relay", "tk_supervisor_main",
+												  ObjectIdGetDatum(MyDatabaseId));
+	TkRelayState state;
+
+	worker.bgw_notify_pid = 0;
+	return RecoveryInProgress() || tk_read_relay_state(&state) || tk_load_relay() == NULL ||
+		RegisterDynamicBackgroundWorker(&worker, NULL);
+}
+
+void
+tk_relay_init(void)
+{
+	tk_relay_entries_init();
+	tk_gate_init();
+	tk_relay_scout_hook = tk_start_supervisor;
+	tk_relay_verify_hook = tk_compare_with_source;
+}
+
+static void
+begin_transaction(void)
+{
+	MemoryContext caller = CurrentMemoryContext;
+
+	SetCurrentStatementStartTimestamp();
+	StartTransactionCommand();
+	MemoryContextSwitchTo(caller);
+}
+
+static void
+end_transaction(void)
+{
+	MemoryContext caller = CurrentMemoryContext;
+
+	CommitTransactionCommand();
+	MemoryContextSwitchTo(caller);
+}
+
+/* The new descriptions come through the stream, so one that was on its way already does no harm. */
+static void
+ask_for_descriptions(TkTextRows objects)
+{
+	tk_relay_commit();
+	for (int i = 0; i < objects.nrows; i++)
+		(void) tk_ask_source(tk_control, relay, "SELECT kafka_relay_NAME.repeat($1, $2)",
+							 TK_ARGS(tk_text_at(objects, i, 0), tk_text_at(objects, i, 1)));
+}
+
+/* Finds what the event triggers have missed.  Returns how long the source has worked for that, in ms. */
+static int64
+survey_catalogs(void)
+{
+	int64		begun_us = tk_now_us();
+	TkTextRows	objects = tk_ask_source(tk_control, relay, "SELECT coalesce(json_agg(o), '[]') FROM kafka_relay_NAME.list_objects() o",
+										TK_NO_ARGS);
+	int64		took_ms = (tk_now_us() - begun_us) / 1000;
+
+	ask_for_descriptions(tk_relay_query(FIND_DIFFERENCES, TK_ARGS(tk_text_at(objects, 0, 0))));
+	return took_ms;
+}
+
+/* Surveys take at most a hundredth of one of the source's cores, or a tenth while they are urgent. */
+static void
+refresh_descriptions(bool is_asked)
+{
+	static int64 surveyed_us = 0;
+	static int64 took_ms = 0;
+	static int64 retry_us = 0;
+	int64		pause_ms = tk_are_triggers_enabled() ? Max(SURVEY_MS, 100 * took_ms) : Max(URGENT_SURVEY_MS, 10 * took_ms);
+
+	if (is_asked || tk_now_us() >= surveyed_us + pause_ms * 1000)
+	{
+		TK_SET_RELAY_STATE(survey, false);
+		took_ms = survey_catalogs();
+		surveyed_us = tk_now_us();
+	}
+	if (tk_now_us() >= retry_us)
+	{
+		int64		begun_us = tk_now_us();
+
+		ask_for_descriptions(tk_relay_query(FIND_WAITING, TK_NO_ARGS));
+		retry_us = tk_deadline_in(Max(RETRY_MS, (tk_now_us() - begun_us) / 100));
+	}
+}
+
+/*
+ * A copy that violates a constraint has wrong rows, as after ALTER COLUMN id TYPE ... USING id + 1000.  Its changes are
+ * ignored until it has been copied again, so that those of the other tables go on.
+ */
+static void
+pass_over_wrong_copy(const TkApplyError *error)
+{
+	if (ERRCODE_TO_CATEGORY(error->sqlerrcode) == ERRCODE_INTEGRITY_CONSTRAINT_VIOLATION && error->table[0] != '\0')
+		(void) tk_relay_query("SELECT kafka.relay_subscribe(\"table\", false), "
+							  "kafka.relay_doubt(ARRAY[\"table\"], 'a change of the source did not fit its copy', 2) "
+							  "FROM kafka.relay_table WHERE \"table\" = to_regclass(format('%I.%I', $1, $2))",
+							  TK_ARGS(error->schema, error->table));
+}
+
+static bool
+is_near_source(const TkRelayState *state)
+{
+	return !TimestampDifferenceExceeds(state->committed_at - state->clock_offset, state->applied_at, MEETING_LAG_MS);
+}
+
+static bool
+has_same_subscription(void)
+{
+	const TkRelay *present = tk_load_relay();
+
+	return present != NULL && present->subscription == relay->subscription && present->enabled && present->attached &&
+		strcmp(present->conninfo, relay->conninfo) == 0;
+}
+
+/* Returns when the subscription has changed.  The relay's database is read only after a message, and once a heartbeat. */
+static void
+follow_source(void)
+{
+	MemoryContext step = AllocSetContextCreate(CurrentMemoryContext, "relay step", ALLOCSET_DEFAULT_SIZES);
+	TkRelayState seen = {0};
+	int64		look_us = 0;
+
+	tk_begin_watch(relay);
+	end_transaction();
+	MemoryContextSwitchTo(step);
+	for (;;)
+	{
+		TkRelayState state;
+
+		tk_keep_watch();
+		(void) tk_read_relay_state(&state);
+		if (state.messages != seen.messages || state.survey)
+			look_us = Min(look_us, tk_deadline_in(SETTLE_MS));
+		seen.messages = state.messages;
+		if (tk_now_us() < look_us)
+		{
+			tk_relay_nap(Min(TK_TICK_MS, tk_ms_until(look_us) + 1));
+			continue;
+		}
+		begin_transaction();
+		if (!has_same_subscription())
+			return;
+		if (state.error.count != seen.error.count)
+			pass_over_wrong_copy(&state.error);
+		seen.error = state.error;
+		if (state.survey || (tk_is_stream_intact() && is_near_source(&state)))
+			refresh_descriptions(state.survey);
+		tk_relay_commit();
+		look_us = tk_deadline_in(tk_is_stream_intact() && is_near_source(&state) && tk_mend_copies(relay) ?
+								 TK_TICK_MS : TK_HEARTBEAT_MS);
+		end_transaction();
+		MemoryContextReset(step);
+	}
+}
+
+/* Returns whether the supervisor may contact the source.  Otherwise it shows why not. */
+static bool
+check_relay(void)
+{
+	const char *name = quote_literal_cstr(relay->name);
+
+	if (tk_mode != TK_MODE_SEND)
+		tk_show_relay_state(relay, "off", TK_MODE_OFF_REASON,
+							psprintf("On a copy of another server, CALL kafka.drop_relay(%s). "
+									 "Otherwise set transactional_kafka.mode to send, and reload.", name));
+	else if (!OidIsValid(relay->subscription))
+		tk_show_relay_state(relay, "failed", "its subscription was dropped",
+							psprintf("CALL kafka.alter_relay(%s, source => '<connection string>'), and then kafka.resync_relay(%s).",
+									 name, name));
+	else if (!relay->attached)
+		tk_show_relay_state(relay, "failed", "its subscription has no tables, as after pg_upgrade or an interrupted resync_relay()",
+							tk_propose_resync(relay));
+	else if (!relay->enabled)
+		tk_show_relay_state(relay, "stopped", "its subscription is disabled, and the source keeps all WAL meanwhile",
+							psprintf("ALTER SUBSCRIPTION %s ENABLE.", relay->prefix));
+	else
+		return true;
+	return false;
+}
+
+/* If create_relay() has neither returned nor its lock, its session was ended, and couldn't remove the relay itself. */
+static void
+run_round(void)
+{
+	begin_transaction();
+	if (!tk_try_lock_relay(TK_RELAY_WORK))
+		return;
+	relay = tk_load_relay();
+	if (relay != NULL && !relay->created && tk_try_lock_relay(TK_RELAY_CREATOR))
+	{
+		ereport(LOG, (errmsg("relay \"%s\" is removed, because its creation was interrupted", relay->name)));
+		tk_remove_relay(relay);
+		relay = NULL;
+	}
+	is_removed = relay == NULL;
+	if (is_removed)
+		return;
+	TK_SET_RELAY_STATE(subscription, relay->subscription);
+	if (check_relay())
+		follow_source();
+}
+
+/* Returns the pause before the next round. */
+static long
+handle_error(void)
+{
+	const ErrorData *error = CopyErrorData();
+	bool		is_damaged = error->sqlerrcode == ERRCODE_UNDEFINED_SCHEMA || error->sqlerrcode == ERRCODE_UNDEFINED_TABLE ||
+	error->sqlerrcode == ERRCODE_UNDEFINED_FUNCTION;
+
+	if (relay == NULL)
+		EmitErrorReport();
+	FlushErrorState();
+	if (error->sqlerrcode == ERRCODE_QUERY_CANCELED)
+		return YIELD_MS;
+	if (relay != NULL)
+		tk_show_relay_state(relay, is_damaged ? "failed" : "retrying", error->message, is_damaged ? tk_propose_resync(relay) :
+							psprintf("The relay tries again by itself. If the source has another address or password, "
+									 "CALL kafka.alter_relay(%s, source => '<connection string>').",
+									 quote_literal_cstr(relay->name)));
+	return RETRY_MS;
+}
+
+static void
+request_successor(int code, Datum arg)
+{
+	if (!is_removed)
+		tk_request_scout(MyDatabaseId);
+}
+
+static void
+pause_between_rounds(long ms)
+{
+	int64		until_us = tk_deadline_in(ms);
+	TkRelayState state;
+
+	do
+	{
+		tk_relay_nap(Min(TK_TICK_MS, ms));
+		(void) tk_read_relay_state(&state);
+	} while (tk_now_us() < until_us && !(state.yield && ms > YIELD_MS));
+	TK_SET_RELAY_STATE(yield, false);
+	if (ConfigReloadPending)
+	{
+		ConfigReloadPending = false;
+		ProcessConfigFile(PGC_SIGHUP);
+	}
+}
+
+void
+tk_supervisor_main(Datum arg)
+{
+	MemoryContext round = AllocSetContextCreate(TopMemoryContext, "relay round", ALLOCSET_DEFAULT_SIZES);
+
+	pqsignal(SIGHUP, SignalHandlerForConfigReload);
+	pqsignal(SIGTERM, die);
+	BackgroundWorkerUnblockSignals();
+	tk_pin_settings();
+
+	/* Values are printed as at the source.  No wait for a lock may be long, because the apply worker may be held. */
+	tk_pin_setting("intervalstyle", "postgres");
+	tk_pin_setting("lock_timeout", "2s");
+	BackgroundWorkerInitializeConnectionByOid(DatumGetObjectId(arg), InvalidOid, 0);
+	tk_pin_role();
+	tk_catch_up_with_reload();
+	before_shmem_exit(request_successor, 0);
+	is_removed = !tk_take_relay_entry();
+	while (!is_removed)
+	{
+		volatile long pause_ms = RETRY_MS;
+
+		relay = NULL;
+		MemoryContextSwitchTo(round);
+		PG_TRY();
+		{
+			run_round();
+			pause_ms = relay == NULL ? YIELD_MS : RETRY_MS;
+		}
+		PG_CATCH();
+		{
+			MemoryContextSwitchTo(round);
+			pause_ms = handle_error();
+		}
+		PG_END_TRY();
+		AbortOutOfAnyTransaction();
+		LockReleaseSession(DEFAULT_LOCKMETHOD);
+		tk_end_meeting();
+		MemoryContextSwitchTo(TopMemoryContext);
+		MemoryContextReset(round);
+		if (!is_removed)
+			pause_between_rounds(pause_ms);
+	}
+	proc_exit(0);
+}

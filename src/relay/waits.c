@@ -1,0 +1,267 @@
+/*
+ * waits.c
+ *	  kafka.wait_for_relay(), the other waits for a relay, and the function behind the view kafka.relays
+ *
+ * A session asks the supervisor for a heartbeat.  That commits after all that the source had committed at the call, so
+ * its arrival shows that the copies have the same, apart from those that are in doubt.
+ */
+#include "postgres.h"
+
+#include "access/htup_details.h"
+#include "access/xlog.h"
+#include "catalog/pg_authid.h"
+#include "fmgr.h"
+#include "funcapi.h"
+#include "miscadmin.h"
+#include "utils/builtins.h"
+#include "utils/snapmgr.h"
+#include "utils/timestamp.h"
+
+#include "relay/entry.h"
+#include "relay/waits.h"
+#include "relay/watch.h"
+#include "server/runtime/clock.h"
+#include "server/runtime/wal_reader.h"
+#include "server/table/relatives.h"
+#include "sql/api/functions.h"
+#include "sql/api/snapshot_wait.h"
+#include "sql/tables/checks.h"
+
+PG_FUNCTION_INFO_V1(tk_wait_for_relay);
+PG_FUNCTION_INFO_V1(tk_live_relay);
+
+#define POLL_MS 10
+#define PROGRESS_MS 5000
+
+/* A procedure fails if the relay has retried for so long. */
+#define RETRY_PATIENCE_MS 60000
+
+typedef struct Wait
+{
+	const char *name;
+	int64		give_up;		/* 0: never */
+	bool		is_procedure;
+	int64		progress_us;
+	int64		retrying_until_us;	/* 0: the relay isn't retrying */
+} Wait;
+
+static void
+report_progress(const Wait *wait, const TkRelayState *state)
+{
+	TkTextRows	done = tk_relay_query("SELECT count(*) FILTER (WHERE doubt IS NULL), count(*), "
+									  "(SELECT tuples_processed FROM pg_stat_progress_copy JOIN pg_stat_activity a USING (pid) "
+									  "WHERE backend_type = 'transactional_kafka relay' AND a.datname = current_database()) "
+									  "FROM kafka.relay_table", TK_NO_ARGS);
+
+	ereport(NOTICE,
+			(errmsg("relay \"%s\": %s of %s tables are ready%s", wait->name, tk_text_at(done, 0, 0), tk_text_at(done, 0, 1),
+					tk_text_at(done, 0, 2) != NULL ? psprintf(", and %s rows of the next one", tk_text_at(done, 0, 2)) : ""),
+			 state->trouble.reason[0] != '\0' ? errdetail("The relay is %s: %s.", state->trouble.state, state->trouble.reason) : 0));
+}
+
+/* Returns false at the deadline.  The state "failed" may pass, when the supervisor sets a wrong copy aside. */
+static bool
+pause_wait(Wait *wait, const TkRelayState *state, long ms)
+{
+	const char *kind = state->trouble.state;
+	bool		is_stopped = strcmp(kind, "stopped") == 0 || strcmp(kind, "slot_lost") == 0 || strcmp(kind, "off") == 0;
+	bool		is_retrying = strcmp(kind, "failed") == 0 ||
+	(wait->is_procedure && (strcmp(kind, "retrying") == 0 || strcmp(kind, "starting") == 0));
+
+	if (!is_retrying)
+		wait->retrying_until_us = 0;
+	else if (wait->retrying_until_us == 0)
+		wait->retrying_until_us = tk_deadline_in(RETRY_PATIENCE_MS);
+	if (is_stopped || (is_retrying && tk_now_us() >= wait->retrying_until_us))
+		ereport(ERROR,
+				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
+				 errmsg("relay \"%s\" is %s: %s", wait->name, kind, state->trouble.reason),
+				 errhint("%s", state->trouble.hint)));
+	if (wait->give_up != 0 && (ms = Min(ms, tk_ms_until(wait->give_up))) == 0)
+		return false;
+	if (wait->is_procedure && tk_now_us() >= wait->progress_us)
+	{
+		report_progress(wait, state);
+		wait->progress_us = tk_deadline_in(PROGRESS_MS);
+	}
+	if (wait->is_procedure)
+		tk_relay_commit();
+	InvalidateCatalogSnapshot();
+	tk_relay_nap(ms);
+	return true;
+}
+
+/* Returns the request's number; 0: there is no supervisor. */
+static int64
+ask_for_heartbeat(bool survey)
+{
+	TkRelayEntry *entry = tk_lock_relay_entry();
+	int64		ticket;
+
+	if (entry == NULL)
+		return 0;
+	ticket = ++entry->state.asked;
+	entry->state.survey |= survey;
+	SetLatch(entry->supervisor);
+	tk_unlock_relay_entry();
+	return ticket;
+}
+
+/* A new supervisor counts the requests anew, so it is asked again. */
+static bool
+await_heartbeat(Wait *wait, bool survey)
+{
+	int64		ticket = 0;
+	int64		number = 0;
+	TkRelayState state;
+
+	do
+	{
+		if (!tk_read_relay_state(&state) || ticket == 0 || state.asked < ticket)
+			ticket = number != 0 ? ticket : ask_for_heartbeat(survey);
+		else if (number == 0 && state.answered >= ticket)
+			number = state.answer;
+		if (number != 0 && state.heartbeat >= number)
+			return true;
+	} while (pause_wait(wait, &state, POLL_MS));
+	return false;
+}
+
+static bool
+await_doubts(Wait *wait)
+{
+	TkRelayState state;
+
+	do
+	{
+		TkTextRows	doubted = tk_relay_query("SELECT FROM kafka.relay_table "
+											 "WHERE doubt IS NOT NULL AND obstacle IS NULL AND failure IS NULL LIMIT 1", TK_NO_ARGS);
+
+		if (doubted.nrows == 0)
+			return true;
+		tk_free_text_rows(doubted);
+		(void) tk_read_relay_state(&state);
+	} while (pause_wait(wait, &state, TK_TICK_MS / 2));
+	return false;
+}
+
+static Wait
+begin_procedure_wait(const char *name)
+{
+	return (Wait)
+	{
+		.name = name,.is_procedure = true,.progress_us = tk_deadline_in(PROGRESS_MS)
+	};
+}
+
+void
+tk_await_copies(const char *name)
+{
+	Wait		wait = begin_procedure_wait(name);
+	TkTextRows	left_out;
+
+	(void) await_heartbeat(&wait, false);
+	(void) await_doubts(&wait);
+	left_out = tk_relay_query("SELECT reason, hint FROM kafka.relay_tables WHERE state = 'not_copied'", TK_NO_ARGS);
+	for (int i = 0; i < left_out.nrows; i++)
+		ereport(WARNING,
+				(errmsg("relay \"%s\": %s", name, tk_text_at(left_out, i, 0)),
+				 errhint("%s", tk_text_at(left_out, i, 1))));
+	if (tk_relay_query("SELECT FROM kafka.relay_table LIMIT 1", TK_NO_ARGS).nrows == 0)
+		ereport(WARNING,
+				(errmsg("relay \"%s\": no table of the source matches the patterns yet", name),
+				 errhint("A pattern is a regular expression for the whole of schema.table, such as public\\..*")));
+}
+
+/* The survey comes first, so that the copies have the source's columns. */
+void
+tk_compare_with_source(Oid table)
+{
+	const TkRelay *relay = tk_load_relay();
+	Wait		wait;
+	ListCell   *lc;
+
+	if (relay == NULL)
+		return;
+	wait = begin_procedure_wait(relay->name);
+	(void) await_heartbeat(&wait, true);
+	foreach(lc, tk_tables_below(list_make1_oid(table)))
+	{
+		(void) tk_relay_query("SELECT kafka.relay_doubt(CASE WHEN $1 <> '0' THEN ARRAY[$1::oid] END, "
+							  "'a verification has compared it with the source')", TK_ARGS(psprintf("%u", lfirst_oid(lc))));
+		tk_relay_commit();
+	}
+	(void) await_heartbeat(&wait, false);
+	(void) await_doubts(&wait);
+	XLogFlush(tk_wal_end());
+}
+
+/* SQL: kafka.wait_for_relay(relay name, timeout interval) returns boolean */
+Datum
+tk_wait_for_relay(PG_FUNCTION_ARGS)
+{
+	Wait		wait = {.give_up = tk_begin_waiting(fcinfo, "wait_for_relay()", 1)};
+	TkTextRows	pipelines;
+
+	wait.name = tk_require_relay(tk_required_name(fcinfo, 0, "relay"))->name;
+	if (!await_heartbeat(&wait, false) || !await_doubts(&wait))
+		PG_RETURN_BOOL(false);
+	XLogFlush(tk_wal_end());
+	pipelines = tk_relay_query("SELECT name FROM kafka.pipeline WHERE NOT dropping", TK_NO_ARGS);
+	for (int i = 0; i < pipelines.nrows; i++)
+	{
+		if (!tk_await_snapshots(tk_text_at(pipelines, i, 0), InvalidOid, wait.give_up))
+			PG_RETURN_BOOL(false);
+	}
+	PG_RETURN_BOOL(true);
+}
+
+/*
+ * While heartbeats arrive, the lag is the time that the last transaction has taken from its commit at the source.
+ * Otherwise it is the age of that commit.
+ */
+static double
+measure_lag(const TkRelayState *state)
+{
+	TimestampTz now = GetCurrentTimestamp();
+	TimestampTz until = TimestampDifferenceExceeds(state->applied_at, now, 2 * TK_HEARTBEAT_MS) ? now : state->applied_at;
+
+	return (double) Max(until + state->clock_offset - state->committed_at, 0) / USECS_PER_SEC;
+}
+
+/* SQL: kafka.live_relay() returns record */
+Datum
+tk_live_relay(PG_FUNCTION_ARGS)
+{
+	TkRelayState state;
+	TupleDesc	descriptor;
+	Datum		values[6];
+	bool		nulls[6];
+
+	if (get_call_result_type(fcinfo, NULL, &descriptor) != TYPEFUNC_COMPOSITE)
+		elog(ERROR, "return type must be a row type");
+	if (!tk_may_see(BOOTSTRAP_SUPERUSERID))
+		PG_RETURN_NULL();
+	if (!tk_read_relay_state(&state))
+		state.trouble = RecoveryInProgress() ? (TkRelayTrouble)
+	{
+		.state = "standby"
+	} :
+		(TkRelayTrouble)
+	{
+		"starting", "its supervisor does not run", "If this lasts, raise max_worker_processes and restart."
+	};
+	values[0] = CStringGetTextDatum(state.trouble.state[0] != '\0' ? state.trouble.state : "running");
+	values[1] = CStringGetTextDatum(state.trouble.reason);
+	values[2] = CStringGetTextDatum(state.trouble.hint);
+	values[3] = Float8GetDatum(measure_lag(&state));
+	values[4] = Int64GetDatum(state.retained_wal);
+	values[5] = Int64GetDatum(state.wal_until_lost);
+	nulls[0] = false;
+	nulls[1] = state.trouble.reason[0] == '\0';
+	nulls[2] = state.trouble.hint[0] == '\0';
+	nulls[3] = state.applied_at == 0;
+	nulls[4] = !state.has_contact || state.retained_wal == -1;
+	nulls[5] = !state.has_contact || state.wal_until_lost == -1;
+	PG_RETURN_DATUM(HeapTupleGetDatum(heap_form_tuple(BlessTupleDesc(descriptor), values, nulls)));
+}

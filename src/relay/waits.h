@@ -1,0 +1,16 @@
+/*
+ * waits.h
+ *	  Lets a session wait until the relay has caught up with its source.
+ */
+#ifndef TK_RELAY_WAITS_H
+#define TK_RELAY_WAITS_H
+
+#include "postgres.h"
+
+/* For a procedure: waits until no copy is in doubt that could be mended, and reports the progress.  Commits. */
+extern void tk_await_copies(const char *name);
+
+/* For kafka.verify() and kafka.repair(): has the copies below a table, or with InvalidOid all, made equal to the source. */
+extern void tk_compare_with_source(Oid table);
+
+#endif							/* TK_RELAY_WAITS_H */

@@ -1,0 +1,41 @@
+/*
+ * watch.h
+ *	  What the supervisor does all the time, also while it waits for something else.
+ */
+#ifndef TK_RELAY_WATCH_H
+#define TK_RELAY_WATCH_H
+
+#include "postgres.h"
+
+#include "relay/connection.h"
+#include "relay/definition.h"
+
+#define TK_HEARTBEAT_MS 2000
+
+/* The supervisor's connection for short statements, from tk_begin_watch() until its memory context ends */
+extern TkSource *tk_control;
+
+extern void tk_begin_watch(const TkRelay *relay);
+
+/* Flushes what the apply worker has committed, and raises a cancellation if a session wants the relay's lock. */
+extern void tk_serve_others(void);
+
+/* The same, and sends a heartbeat if one is due or asked for.  It doesn't read the relay's database. */
+extern void tk_keep_watch(void);
+
+/* Sends a heartbeat now, and shows the state that the source reports with it. */
+extern void tk_send_heartbeat(void);
+
+/* Has the last heartbeat found that the stream can flow?  That the source describes its DDL? */
+extern bool tk_is_stream_intact(void);
+extern bool tk_are_triggers_enabled(void);
+
+/* Shows a state in kafka.relays, and logs it if it is new.  state: NULL if all is well.  hint may be NULL. */
+extern void tk_show_relay_state(const TkRelay *relay, const char *state, const char *reason, const char *hint);
+
+/* What keeps the next comparison from beginning, for the state; NULL: nothing. */
+extern void tk_show_relay_wait(const char *reason);
+
+extern char *tk_propose_resync(const TkRelay *relay);
+
+#endif							/* TK_RELAY_WATCH_H */

@@ -1,0 +1,76 @@
+/*
+ * relay_copies.c
+ *	  Reads kafka.relay_table for the layers below the relay.
+ */
+#include "postgres.h"
+
+#include "server/catalog/members.h"
+#include "server/catalog/relay_copies.h"
+#include "server/catalog/rows.h"
+#include "server/catalog/statement.h"
+
+bool		(*tk_relay_scout_hook) (void) = NULL;
+void		(*tk_relay_verify_hook) (Oid table) = NULL;
+
+/* A catalog before version 1.4 has no relay. */
+static const TkRow *
+find_copy(Oid relid)
+{
+	if (!OidIsValid(tk_own_table("relay_table")))
+		return NULL;
+	return tk_find_row("relay_table", TK_CELLS(TK_CELL("table", ObjectIdGetDatum(relid))));
+}
+
+bool
+tk_is_relay_copy(Oid relid)
+{
+	return find_copy(relid) != NULL;
+}
+
+bool
+tk_has_doubted_copy(const List *relids)
+{
+	const ListCell *lc;
+
+	foreach(lc, relids)
+	{
+		const TkRow *copy = find_copy(lfirst_oid(lc));
+
+		if (copy != NULL && !tk_is_null(copy, "doubt"))
+			return true;
+	}
+	return false;
+}
+
+const char *
+tk_find_copy_obstacle(Oid relid, const char **hint)
+{
+	const TkRow *copy = find_copy(relid);
+
+	if (copy == NULL || (tk_is_null(copy, "obstacle") && tk_is_null(copy, "failure")))
+		return NULL;
+	*hint = tk_is_null(copy, "obstacle") ? "Correct the cause. The relay tries again by itself." :
+		tk_get_text(copy, "obstacle_hint");
+	return tk_get_text(copy, tk_is_null(copy, "obstacle") ? "failure" : "obstacle");
+}
+
+bool
+tk_is_relay_mending(void)
+{
+	static TkStatement find = {
+		"SELECT FROM kafka.relay_table WHERE doubt IS NOT NULL AND obstacle IS NULL LIMIT 1", 0, {0}, NULL
+	};
+
+	return OidIsValid(tk_own_table("relay_table")) && tk_execute(&find, NULL, NULL, false) > 0;
+}
+
+void
+tk_refuse_on_relay(const char *option, const char *what, const char *detail)
+{
+	if (OidIsValid(tk_own_table("relay")) && tk_find_row("relay", NULL) != NULL)
+		ereport(ERROR,
+				(errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
+				 errmsg("option \"%s\" of %s cannot have this value in the database of a relay", option, what),
+				 errdetail("%s", detail),
+				 errhint("Leave the option out.")));
+}

@@ -1,0 +1,35 @@
+/*
+ * relay_copies.h
+ *	  What pipelines know of a relay: that a table is a copy which may not equal its source at present.
+ */
+#ifndef TK_RELAY_COPIES_OF_CATALOG_H
+#define TK_RELAY_COPIES_OF_CATALOG_H
+
+#include "postgres.h"
+
+#include "nodes/pg_list.h"
+
+/* The names of a relay's subscription, slot and schemas are this and the relay's name. */
+#define TK_RELAY_PREFIX "kafka_relay_"
+
+#define tk_is_relay_subscription(name) (strncmp(name, TK_RELAY_PREFIX, strlen(TK_RELAY_PREFIX)) == 0)
+
+/* The relay's part in scouts and in verifications.  The first returns false if the scout must be repeated. */
+extern bool (*tk_relay_scout_hook) (void);
+extern void (*tk_relay_verify_hook) (Oid table);
+
+/* Is any copy about to be compared or to get new rows?  Only this function needs SPI. */
+extern bool tk_is_relay_mending(void);
+
+/* Raises an error about a value of this option if the database has a relay.  "what" names the pipeline. */
+extern void tk_refuse_on_relay(const char *option, const char *what, const char *detail);
+
+extern bool tk_is_relay_copy(Oid relid);
+
+/* Is one of these tables a copy that awaits a comparison or new rows?  Then it may lack rows that the source has. */
+extern bool tk_has_doubted_copy(const List *relids);
+
+/* Returns why the relay can't copy the table, and sets *hint.  NULL: it can, or the table is no copy. */
+extern const char *tk_find_copy_obstacle(Oid relid, const char **hint);
+
+#endif							/* TK_RELAY_COPIES_OF_CATALOG_H */
