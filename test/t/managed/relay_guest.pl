@@ -1,0 +1,115 @@
+# A relay is a guest at its source: no statement of the application fails or waits because of it.
+use strict;
+use warnings;
+
+use ManagedSource;
+use Test::More;
+use TransactionalKafka;
+
+my $source = new_source('source');
+my $relay  = new_relay('relay');
+
+sub list_not_sent
+{
+	return query($relay, q(SELECT "table", reason, hint FROM kafka.warnings WHERE kind = 'not_sent' AND reason ~ 'copied'));
+}
+
+# PostgreSQL itself lets only a superuser create an event trigger. All else runs with the rights of an administrator.
+query($source, <<'SQL');
+CREATE ROLE admin LOGIN REPLICATION SUPERUSER;
+CREATE ROLE app LOGIN;
+CREATE ROLE stranger;
+GRANT app TO admin;
+GRANT CREATE ON SCHEMA public TO app, stranger;
+ALTER DEFAULT PRIVILEGES FOR ROLE admin GRANT ALL ON TABLES TO app;
+SET ROLE app;
+CREATE TABLE keyless (v int);
+CREATE TABLE keyed (id int PRIMARY KEY, v int);
+CREATE TABLE indexed (id int NOT NULL, v int);
+CREATE UNIQUE INDEX indexed_id ON indexed (id);
+ALTER TABLE indexed REPLICA IDENTITY USING INDEX indexed_id;
+CREATE TABLE deferred (id int PRIMARY KEY DEFERRABLE, v int);
+INSERT INTO keyless VALUES (1);
+INSERT INTO keyed VALUES (1, 1);
+INSERT INTO indexed VALUES (1, 1);
+INSERT INTO deferred VALUES (1, 1);
+SQL
+query($relay, "CALL kafka.create_relay('rg', " . quote(address_of($source) . ' user=admin') . ')');
+query($source, 'ALTER ROLE admin NOSUPERUSER');
+create_pipeline($relay, 'rg', options => { include => '.*', topic_partitions => 1 });
+
+is(try_sql($source, <<'SQL'), '', 'tables that lack or lose a replica identity stay writable');
+SET ROLE app;
+UPDATE keyless SET v = 2;
+UPDATE deferred SET v = 2;
+BEGIN;
+ALTER TABLE keyed DROP CONSTRAINT keyed_pkey;
+UPDATE keyed SET v = 2;
+DROP INDEX indexed_id;
+UPDATE indexed SET v = 2;
+COMMIT;
+ALTER TABLE keyed ADD PRIMARY KEY (id);
+ALTER TABLE indexed ADD PRIMARY KEY (id), REPLICA IDENTITY DEFAULT;
+SQL
+has_copies($relay, $source, '... and their updates arrive when they have one again', 'keyed|indexed');
+like(try_sql($source, q(SET ROLE app; INSERT INTO kafka_relay_rg.message VALUES ('{}'))),
+	qr/permission denied/, "default privileges don't let the application write descriptions");
+ok($source->run_log([ 'pg_dump', '-U', 'app', '-n', 'kafka_relay_rg', '-f', '/dev/null', 'postgres' ]), '... but it can dump the schema');
+
+my @sessions = map { open_session($source) } 1, 2;
+$sessions[$_]->("SET ROLE app; BEGIN ISOLATION LEVEL SERIALIZABLE; CREATE TABLE serial_$_ (id int PRIMARY KEY)") foreach 0, 1;
+$sessions[$_]->("ALTER TABLE serial_$_ ADD v int; INSERT INTO serial_$_ VALUES (1, 1)") foreach 0, 1;
+$_->('COMMIT') foreach @sessions;
+has_copies($relay, $source, 'migrations at SERIALIZABLE neither wait nor conflict', 'serial');
+is_deeply([ map { list_changes("rg.public.serial_$_") } 0, 1 ], [ ('{"id":1} c null {"id":1,"v":1}') x 2 ],
+	'... and both are in the stream from the start');
+
+query($source, 'SET ROLE stranger; CREATE TABLE theirs (id int PRIMARY KEY); INSERT INTO theirs VALUES (1)');
+my $hint = relay_becomes($relay, qr/^incomplete\|table public.theirs is not copied/, 'a table that the relay may not publish shows');
+like(list_not_sent(), qr/^theirs\|.*may not publish.*GRANT stranger TO admin/, '... and has the warning not_sent');
+query($source, $hint =~ /(GRANT .*)\./);
+relay_becomes($relay, qr/^running\|/, 'the hint works');
+has_copies($relay, $source, '... and the table is copied', 'theirs');
+is(list_not_sent(), '', '... without a warning');
+is_deeply([ list_changes('rg.public.theirs') ], ['{"id":1} r null {"id":1}'], '... and sent');
+
+query($source, q(CREATE EXTENSION hstore; SET ROLE app; ALTER TABLE keyed ADD tags hstore; UPDATE keyed SET tags = 'a=>1'));
+query($source, 'INSERT INTO indexed VALUES (2, 2)');
+$hint = relay_becomes($relay, qr/^incomplete\|.*lacks its type hstore/, 'a type that the relay lacks shows');
+has_copies($relay, $source, '... and stops no other table', 'indexed');
+query($relay, $hint =~ /(CREATE EXTENSION .*)\./);
+relay_becomes($relay, qr/^running\|/, 'the hint works');
+has_copies($relay, $source, '... and the table is copied', 'keyed');
+
+# A comparison waits for an open transaction, but the stream doesn't.
+$sessions[0]->('BEGIN; INSERT INTO serial_0 VALUES (2, 2)');
+query($source, 'ALTER TABLE indexed ALTER v TYPE int USING v * 2');
+relay_becomes($relay, qr/^copying\|it waits for the open transaction of process \d+/, 'the state names an open transaction');
+query($source, 'INSERT INTO serial_1 VALUES (2, 2)');
+wait_until { query($relay, 'SELECT count(*) FROM serial_1') eq '2' } 'the stream';
+like(try_sql($relay, q(SET statement_timeout = '1s'; CALL kafka.repair('rg', 'indexed'))), qr/statement timeout/,
+	'... and a repair waits for the copy');
+$sessions[0]->('COMMIT');
+has_copies($relay, $source, 'the copy follows when that has ended', 'indexed|serial');
+
+# These rows are small on disk, but reading them takes minutes.
+query($source, <<'SQL');
+SET ROLE app;
+CREATE TEMPORARY TABLE seed AS SELECT repeat('x', 10000000) AS filler;
+CREATE TABLE large AS SELECT g AS id, 'a' AS a, 'b' AS b, filler FROM seed, generate_series(1, 300) g;
+SQL
+wait_until { query($source, q(SELECT count(*) FROM pg_stat_progress_copy WHERE tuples_processed > 0)) eq '1' } 'the copy to begin';
+query($source, <<'SQL');
+BEGIN;
+ALTER TABLE large DROP filler, ADD PRIMARY KEY (id);
+ALTER TABLE large RENAME a TO c;
+ALTER TABLE large RENAME b TO a;
+ALTER TABLE large RENAME c TO b;
+UPDATE large SET a = 'new' WHERE id = 1;
+COMMIT;
+SQL
+is(logged($source, qr/terminating connection due to administrator command.*\n.*COPY \(SELECT/), 1, "the relay's read gives way to DDL");
+has_copies($relay, $source, '... and columns that swap their names during a copy keep their values', 'large');
+is(scalar(list_changes('rg.public.large')), 300, '... and each row is sent once');
+
+done_testing();

@@ -1,0 +1,126 @@
+# Whatever keeps changes from a relay is noticed. The relay copies what differs, or stops with a hint that works.
+use strict;
+use warnings;
+
+use ManagedSource;
+use Test::More;
+use TransactionalKafka;
+
+my $source = new_source('source');
+my $relay  = new_relay('relay');
+my $next   = 100;
+
+sub write_rows
+{
+	$next++;
+	query($source, "INSERT INTO t VALUES ($next, 0); UPDATE t SET v = $next WHERE id = 1");
+	return;
+}
+
+sub follow_hint
+{
+	my ($node, $hint) = @_;
+
+	query($node, $hint =~ /((?:CALL|ALTER) .*?)(?: goes on| creates|\.$)/ ? $1 : die "no statement in: $hint");
+	return;
+}
+
+sub stop_applying
+{
+	query($relay, 'ALTER SUBSCRIPTION kafka_relay_rl DISABLE');
+	wait_until { query($source, 'SELECT count(*) FROM pg_replication_slots WHERE active') eq '0' } 'the slot to be free';
+	return;
+}
+
+sub has_topic
+{
+	my ($name) = @_;
+
+	has_copies($relay, $source, $name);
+	wait_until { query($relay, 'SELECT count(*) FROM kafka.warnings') eq '0' } 'the repair';
+	catch_up($relay);
+	local $Test::Builder::Level = $Test::Builder::Level + 1;
+	is_deeply([ sort { $a <=> $b } map { /"id":(\d+)/ } @{ fold_topic('rl.public.t') } ],
+		[ split /\n/, query($source, 'SELECT id FROM t ORDER BY 1') ], '... and the topic follows');
+	return;
+}
+
+query($source, 'CREATE TABLE t (id int PRIMARY KEY, v int); INSERT INTO t VALUES (1, 0), (2, 0); CREATE TABLE other (id int PRIMARY KEY)');
+create_relay($relay, 'rl', $source);
+create_pipeline($relay, 'rl', options => { include => '.*', auto_repair => 'all', topic_partitions => 1 });
+
+query($relay, 'UPDATE t SET v = -1 WHERE id = 2');
+query($relay, q(CALL kafka.verify('rl', 't')));
+is(query($relay, q(SELECT result, different FROM kafka.verifications WHERE "table" = 't'::regclass)),
+	'different|1', 'verify() compares with the source');
+has_topic('... and the copy is mended');
+
+query($source, 'ALTER PUBLICATION ' . query($source, q(SELECT pubname FROM pg_publication_tables WHERE tablename = 't'))
+	  . ' DROP TABLE t; DELETE FROM t WHERE id = 2');
+wait_until { query($relay, 'SELECT count(*) FROM t') eq '1' } 'the survey';
+has_topic('a table that was taken out of the publication returns');
+
+query($source, 'ALTER EVENT TRIGGER kafka_relay_rl_ddl DISABLE; ALTER TABLE t ALTER v TYPE int USING v + 1');
+my $hint = relay_becomes($relay, qr/^incomplete\|an event trigger/, 'a disabled event trigger shows');
+wait_until { query($relay, 'SELECT v FROM t') eq '1' } 'the survey';
+query($source, 'ALTER TABLE t ADD w int; INSERT INTO t VALUES (3, 3, 3); ALTER TABLE t DROP w');
+follow_hint($source, $hint);
+follow_hint($relay, relay_becomes($relay, qr/^failed\|.*missing replicated column/, 'a migration that was missed stops the stream'));
+has_topic('... and resync_relay() goes on');
+
+stop_applying();
+relay_becomes($relay, qr/^stopped\|its subscription is disabled/, 'a disabled subscription shows');
+query($source, q(SELECT pg_drop_replication_slot('kafka_relay_rl'); DELETE FROM t WHERE id = 3));
+query($relay, 'ALTER SUBSCRIPTION kafka_relay_rl ENABLE');
+$hint = relay_becomes($relay, qr/^slot_lost\|/, 'a lost slot shows');
+like(try_sql($relay, q(SELECT kafka.wait_for_relay('rl'))), qr/is slot_lost.*resync_relay/s, '... also to those who wait');
+follow_hint($relay, $hint);
+has_copies($relay, $source, '... and resync_relay() goes on');
+$hint = wait_until { query($relay, q(SELECT hint FROM kafka.warnings WHERE kind = 'skipped' AND auto_repair ~ 'only copy')) }
+'auto_repair to spare the key';
+query($relay, $hint =~ /(CALL kafka.repair\(.*?\))/);
+has_topic('a key that a lost transaction has deleted stays until the hint is followed');
+
+stop_applying();
+write_rows();
+query($source, q(SELECT pg_drop_replication_slot('kafka_relay_rl'), pg_create_logical_replication_slot('kafka_relay_rl', 'pgoutput')));
+query($relay, 'ALTER SUBSCRIPTION kafka_relay_rl ENABLE');
+relay_becomes($relay, qr/^(running|copying)/, 'the subscription goes on with a slot that was created again');
+has_topic('... and the gap is noticed');
+
+# The relay is restored from a backup, and has lost what the slot has confirmed since.
+query($relay, q(CALL kafka.pause('rl')));
+$relay->stop;
+$relay->backup_fs_cold('old');
+$relay->start;
+write_rows();
+my $lsn = query($source, 'SELECT pg_current_wal_lsn()');
+wait_until { query($source, "SELECT bool_and(confirmed_flush_lsn > '$lsn') FROM pg_replication_slots") eq 't' } 'the confirmation';
+my $original = $relay;
+$original->stop;
+$relay = PostgreSQL::Test::Cluster->new('restored');
+$relay->init_from_backup($original, 'old');
+$relay->append_conf('postgresql.conf', 'transactional_kafka.mode = off');
+$relay->start;
+relay_becomes($relay, qr/^off\|/, 'a clone with the mode off is off');
+wait_until { query($relay, 'SELECT count(pid) FROM pg_stat_subscription') eq '1' } 'its apply worker';
+is(query($source, 'SELECT active FROM pg_replication_slots'), 'f', '... and leaves the slot alone');
+$relay->append_conf('postgresql.conf', 'transactional_kafka.mode = send');
+$relay->restart;
+query($relay, q(CALL kafka.resume('rl')));
+has_topic('a relay that was restored notices what it has missed');
+
+# After a dump and restore of the source, all OIDs are others.
+my $moved = new_source('moved');
+query($moved, 'CREATE TABLE other (gone int, id int PRIMARY KEY); ALTER TABLE other DROP gone; CREATE TABLE t (v int, id int PRIMARY KEY)');
+query($moved, 'INSERT INTO t (id, v) VALUES ' . query($source, q(SELECT string_agg(t::text, ',') FROM t)));
+my $copy = query($relay, q(SELECT 't'::regclass::oid));
+$source->stop;
+$source = $moved;
+query($relay, "CALL kafka.alter_relay('rl', " . quote(address_of($source)) . ')');
+follow_hint($relay, relay_becomes($relay, qr/^slot_lost\|/, 'another source has no slot'));
+write_rows();
+has_topic('the relay goes on with another cluster');
+is(query($relay, q(SELECT 't'::regclass::oid)), $copy, '... and keeps its copies, with their options');
+
+done_testing();

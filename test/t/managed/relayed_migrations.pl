@@ -1,0 +1,217 @@
+# One source has both a pipeline and a relay. After migrations that a description can give, the two pipelines have sent
+# the same records and warnings. After the others, their topics come to have the same rows.
+use strict;
+use warnings;
+
+use ManagedSource;
+use Test::More;
+use TransactionalKafka;
+
+my $source  = new_node('source');
+my $relay   = new_relay('relay');
+my %options = (include => '.*', exclude => '.*_(new|old)|kafka_relay_.*', follow => 'name', topic_partitions => 1);
+my %pipeline_of = (mg_direct => $source, mg_relayed => $relay);
+
+sub settle_both
+{
+	catch_up($relay);
+	settle($source, 'mg_direct');
+	return;
+}
+
+sub list_warnings
+{
+	my ($node) = @_;
+	return query($node, q(SELECT kind, CASE WHEN kind <> 'table_gone' THEN "table"::text END FROM kafka.warnings ORDER BY 2, 1));
+}
+
+sub has_same_records
+{
+	my ($name, @tables) = @_;
+
+	settle_both();
+	local $Test::Builder::Level = $Test::Builder::Level + 1;
+	foreach my $table (map { /\./ ? $_ : "public.$_" } @tables)
+	{
+		my @direct = list_changes("mg_direct.$table");
+
+		is_deeply([ list_changes("mg_relayed.$table") ], @direct ? \@direct : ['some records'], "$name: $table");
+	}
+	return;
+}
+
+create_server($source);
+query($source, <<'SQL');
+CREATE TYPE mood AS ENUM ('sad', 'glad');
+CREATE DOMAIN price AS numeric(10,2) CHECK (VALUE >= 0);
+CREATE TYPE place AS (city text, zip int);
+CREATE TABLE fees (id int PRIMARY KEY, amount numeric(10,2), a text, b text, ssn text, consent boolean NOT NULL DEFAULT true);
+CREATE TABLE typed (id int PRIMARY KEY, m mood, ms mood[], p price, at place, twice int GENERATED ALWAYS AS (id * 2) STORED);
+CREATE TABLE events (id int, day date, note text, PRIMARY KEY (id, day)) PARTITION BY RANGE (day);
+CREATE TABLE events_1 PARTITION OF events FOR VALUES FROM (MINVALUE) TO ('2026-02-01');
+CREATE TABLE "Odd ""name%" ("a b" int PRIMARY KEY, "it's %s" text DEFAULT 'it''s');
+INSERT INTO fees VALUES (1, 19.90, 'a', 'b', 'secret', false);
+INSERT INTO typed VALUES (1, 'sad', '{sad,glad}', 1.50, ('Ulm', 89073));
+INSERT INTO events VALUES (1, '2026-01-01', 'first');
+INSERT INTO "Odd ""name%" VALUES (1);
+SQL
+create_relay($relay, 'mg', $source);
+has_copies($relay, $source, 'create_relay() returns with the tables copied');
+create_pipeline($pipeline_of{$_}, $_, options => \%options) foreach sort keys %pipeline_of;
+
+query($source, <<'SQL');
+BEGIN;
+INSERT INTO fees VALUES (2, 1, 'a2', 'b2', 'secret');
+ALTER TABLE fees ADD since date NOT NULL DEFAULT '2026-01-01', ADD tags int[] DEFAULT '{1,2}';
+UPDATE fees SET amount = 2 WHERE id = 1;
+ALTER TABLE fees RENAME a TO c;
+ALTER TABLE fees RENAME b TO a;
+ALTER TABLE fees RENAME c TO b;
+INSERT INTO fees (id, a, b) VALUES (3, 'a3', 'b3');
+SAVEPOINT s;
+ALTER TABLE fees DROP a;
+ROLLBACK TO s;
+ALTER TABLE fees DROP ssn, DROP consent;
+UPDATE fees SET amount = 3 WHERE id = 2;
+COMMIT;
+ALTER TABLE fees ALTER amount TYPE numeric(12,4), ALTER id TYPE bigint;
+INSERT INTO fees (id, amount) VALUES (4, 0.0049);
+ALTER TABLE fees RENAME id TO fee_id;
+DELETE FROM fees WHERE fee_id = 3;
+
+ALTER TYPE mood ADD VALUE 'calm' BEFORE 'glad';
+ALTER TYPE mood RENAME VALUE 'sad' TO 'blue';
+ALTER TYPE mood RENAME TO temper;
+ALTER TYPE place ADD ATTRIBUTE street text;
+ALTER TYPE place RENAME ATTRIBUTE zip TO code;
+INSERT INTO typed VALUES (2, 'calm', '{blue}', 2, ('Jena', 7743, 'Markt'));
+
+CREATE TABLE events_2 PARTITION OF events FOR VALUES FROM ('2026-02-01') TO ('2026-03-01');
+CREATE TABLE events_rest PARTITION OF events DEFAULT;
+ALTER TABLE events ADD kind int DEFAULT 7;
+INSERT INTO events VALUES (2, '2026-02-02', 'second'), (3, '2027-01-01', 'third');
+UPDATE events SET day = '2026-02-03' WHERE id = 1;
+DROP TABLE events_rest;
+
+BEGIN;
+CREATE SCHEMA tenant;
+CREATE TABLE tenant.notes (id int PRIMARY KEY, body text);
+INSERT INTO tenant.notes VALUES (1, 'born');
+COMMIT;
+
+CREATE TABLE documents (n int, body json, spot point);
+ALTER TABLE documents REPLICA IDENTITY FULL;
+CREATE TABLE coded (code text NOT NULL, n int);
+CREATE UNIQUE INDEX coded_code ON coded (code);
+ALTER TABLE coded REPLICA IDENTITY USING INDEX coded_code;
+CREATE TABLE by_letter (name text, n int) PARTITION BY LIST (lower(left(name, 1)));
+CREATE TABLE by_letter_a PARTITION OF by_letter (PRIMARY KEY (name)) FOR VALUES IN ('a');
+CREATE TABLE by_letter_b PARTITION OF by_letter (PRIMARY KEY (name)) FOR VALUES IN ('b');
+CREATE TABLE parent (id int PRIMARY KEY, v int);
+CREATE TABLE child (extra text, PRIMARY KEY (id)) INHERITS (parent);
+ALTER TABLE "Odd ""name%" ADD "x""y" text DEFAULT 'a''b\c';
+SQL
+settle_both();
+query($source, <<'SQL');
+INSERT INTO documents VALUES (1, '{"a": 1}', '(1,2)'), (1, '{"a": 2}', '(1,2)');
+UPDATE documents SET n = 2 WHERE body ->> 'a' = '2';
+DELETE FROM documents WHERE n = 1;
+INSERT INTO coded VALUES ('x', 1);
+UPDATE coded SET code = 'y';
+INSERT INTO by_letter VALUES ('Ada', 1), ('Bob', 2);
+UPDATE by_letter SET n = 3 WHERE name = 'Bob';
+INSERT INTO child VALUES (1, 1, 'x');
+ALTER TABLE parent RENAME v TO w;
+ALTER TABLE parent ADD z int DEFAULT 5;
+UPDATE child SET w = 2;
+SQL
+has_copies($relay, $source, 'the copies follow migrations');
+has_same_records('the same records', qw(fees typed events tenant.notes documents coded by_letter child));
+is(list_warnings($relay), list_warnings($source), '... and the same warnings');
+is(logged($relay, qr/relay "mg" has copied table/), 4, '... without copying a table again');
+is( query($relay, q(SELECT enum_range(NULL::temper), count(*) FROM pg_constraint WHERE contypid = 'price'::regtype)),
+	'{blue,calm,glad}|0', 'an enum keeps its order, and a domain has no check of the source');
+
+query($source, <<'SQL');
+BEGIN;
+INSERT INTO tenant.notes VALUES (2, 'before');
+ALTER SCHEMA tenant RENAME TO client;
+CREATE SCHEMA tenant;
+CREATE TABLE tenant.notes (id int PRIMARY KEY, body text);
+INSERT INTO client.notes VALUES (3, 'after');
+COMMIT;
+BEGIN;
+CREATE TABLE fees_new (LIKE fees INCLUDING ALL);
+INSERT INTO fees_new TABLE fees;
+ALTER TABLE fees RENAME TO fees_old;
+ALTER TABLE fees_new RENAME TO fees;
+DROP TABLE fees_old;
+COMMIT;
+ALTER TABLE events DETACH PARTITION events_1 CONCURRENTLY;
+ALTER TABLE child NO INHERIT parent;
+DROP TYPE place CASCADE;
+DROP TABLE "Odd ""name%";
+SQL
+has_copies($relay, $source, 'the copies follow swaps, detached partitions and drops');
+has_same_records('the same records after swaps', qw(fees client.notes));
+is(list_warnings($relay), list_warnings($source), '... and the same warnings');
+
+query($source, 'CREATE TABLE made AS SELECT g AS id FROM generate_series(1, 3) g; ALTER TABLE made ADD PRIMARY KEY (id)');
+catch_up($relay);
+is_deeply([ map { s/.* (\w) null.*/$1/r } list_changes('mg_relayed.public.made') ], [qw(r r r)],
+	'the rows of CREATE TABLE AS come once, as the reads of a snapshot');
+
+foreach my $pipeline (sort keys %pipeline_of)
+{
+	query($pipeline_of{$pipeline}, "SELECT kafka.dismiss_warnings('$pipeline')");
+	query($pipeline_of{$pipeline}, qq(SELECT kafka.alter_pipeline('$pipeline', '{"auto_repair": "all"}')));
+}
+query($source, <<'SQL');
+CREATE TABLE doubled (id int PRIMARY KEY, v int, secret text);
+CREATE TABLE stamped (id int PRIMARY KEY);
+CREATE TABLE parsed (id int PRIMARY KEY, v text);
+CREATE TABLE shifted (id int PRIMARY KEY, v int);
+CREATE TABLE computed (id int PRIMARY KEY, twice int GENERATED ALWAYS AS (id * 2) STORED);
+SQL
+settle_both();
+query($pipeline_of{$_}, qq(SELECT kafka.set_table('$_', 'doubled', '{"mask": {"secret": "omit"}}'))) foreach sort keys %pipeline_of;
+query($source, <<'SQL');
+INSERT INTO doubled SELECT g, g, 'in clear' FROM generate_series(1, 20) g;
+INSERT INTO stamped VALUES (1), (2);
+INSERT INTO parsed VALUES (1, '1 kg'), (2, '2 kg');
+INSERT INTO shifted VALUES (1, 1), (2, 2);
+INSERT INTO computed VALUES (1);
+SQL
+settle_both();
+query($source, <<'SQL');
+ALTER TABLE doubled ALTER v TYPE int USING v * 2;
+UPDATE doubled SET v = 0 WHERE id = 1;
+ALTER TABLE stamped ADD token uuid NOT NULL DEFAULT gen_random_uuid();
+DELETE FROM stamped WHERE id = 1;
+ALTER TABLE parsed ALTER v TYPE int USING left(v, 1)::int;
+ALTER TABLE parsed RENAME v TO kg;
+BEGIN;
+ALTER TABLE shifted ALTER id TYPE int USING id + 1000;
+INSERT INTO shifted VALUES (1, 3);
+COMMIT;
+ALTER TABLE computed ALTER twice DROP EXPRESSION;
+SQL
+has_copies($relay, $source, 'tables whose rows a migration has changed are copied again');
+foreach my $table (qw(doubled stamped parsed computed))
+{
+	my $rows = query($source, "SELECT count(*) FROM $table");
+
+	wait_until { query($_, qq(SELECT count(*) FROM kafka.warnings WHERE "table" = '$table'::regclass)) eq '0' }
+	"the repair of $table" foreach $relay, $source;
+	settle_both();
+	is_deeply(fold_topic("mg_relayed.public.$table"), fold_topic("mg_direct.public.$table"), "... and topic $table follows");
+	is(scalar @{ fold_topic("mg_relayed.public.$table") }, $rows, '... with all its rows');
+}
+unlike(join('', list_changes('mg_relayed.public.doubled')), qr/in clear| [dt] /, '... with its masks, and without a delete');
+
+query($source, 'INSERT INTO fees (fee_id) VALUES (9)');
+catch_up($relay);
+my @times = map { value((consume("$_.public.fees"))[-1])->{source}{ts_ms} } qw(mg_relayed mg_direct);
+is($times[0], $times[1], "a record has the source's commit time");
+
+done_testing();
