@@ -72,8 +72,10 @@ CREATE FUNCTION kafka.relay_empty(copy regclass) RETURNS void AS 'MODULE_PATHNAM
 COMMENT ON FUNCTION kafka.relay_empty(regclass) IS 'internal: removes the rows of a copy, unseen by pipelines';
 CREATE FUNCTION kafka.relay_subscribe(copy regclass, applies boolean) RETURNS void
 AS 'MODULE_PATHNAME', 'tk_relay_subscribe' LANGUAGE C STRICT;
-COMMENT ON FUNCTION kafka.relay_subscribe(regclass, boolean) IS 'internal: lets the subscription apply or ignore changes';
-CREATE FUNCTION kafka.relay_review(copy regclass) RETURNS void AS 'MODULE_PATHNAME', 'tk_relay_review' LANGUAGE C STRICT;
+COMMENT ON FUNCTION kafka.relay_subscribe(regclass, boolean) IS
+'internal: lets the subscription apply or ignore changes';
+CREATE FUNCTION kafka.relay_review(copy regclass) RETURNS void
+AS 'MODULE_PATHNAME', 'tk_relay_review' LANGUAGE C STRICT;
 COMMENT ON FUNCTION kafka.relay_review(regclass) IS 'internal: brings the warnings about a copy up to date';
 CREATE FUNCTION kafka.relay_note(heartbeat bigint) RETURNS void AS 'MODULE_PATHNAME', 'tk_relay_note' LANGUAGE C STRICT;
 COMMENT ON FUNCTION kafka.relay_note(bigint) IS 'internal: tells the supervisor of a message';
@@ -88,7 +90,8 @@ RETURNS void LANGUAGE sql SET search_path = pg_catalog, pg_temp AS $$
 	SET doubt = coalesce(t.doubt, why), doubts = t.doubts + 1, difference = greatest(t.difference, known),
 		lost = t.lost OR has_lost, retry_at = NULL
 	FROM pg_class c
-	WHERE (copies IS NULL OR t."table" = ANY (copies)) AND c.oid = t."table" AND c.relkind = 'r' AND c.relpersistence = 'p'
+	WHERE (copies IS NULL OR t."table" = ANY (copies))
+		AND c.oid = t."table" AND c.relkind = 'r' AND c.relpersistence = 'p'
 $$;
 COMMENT ON FUNCTION kafka.relay_doubt(regclass[], text, integer, boolean) IS
 'internal: has copies compared with the source; NULL means all';
@@ -101,7 +104,8 @@ LANGUAGE sql STABLE SET search_path = pg_catalog, pg_temp AS $$
 	WHERE t.oid = coalesce((SELECT type FROM kafka.relay_type WHERE source_oid = (reference ->> 'oid')::oid), (
 		SELECT n.oid FROM pg_type n JOIN pg_namespace s ON s.oid = n.typnamespace
 		WHERE n.typname = (reference ->> 'name')::name AND n.typtype <> 'p'
-			AND NOT (s.nspname = 'pg_catalog' AND n.typname ~ '^(reg|aclitem$|pg_)' AND n.typname !~ '^pg_(lsn|snapshot)$')
+			AND NOT (s.nspname = 'pg_catalog' AND n.typname ~ '^(reg|aclitem$|pg_)'
+				AND n.typname !~ '^pg_(lsn|snapshot)$')
 			AND CASE WHEN reference ? 'extension'
 				THEN EXISTS (SELECT FROM pg_depend d JOIN pg_extension e ON e.oid = d.refobjid
 					WHERE d.classid = 'pg_type'::regclass AND d.objid = n.oid AND d.deptype = 'e'
@@ -142,8 +146,8 @@ BEGIN
 		WHERE t.typname = name AND t.typnamespace = quote_ident(schema)::regnamespace AND t.oid IS DISTINCT FROM own
 			AND t.typowner = 'kafka_relay'::regrole AND t.typarray <> 0
 	LOOP
-		EXECUTE format('ALTER %s %I.%I RENAME TO %I', CASE WHEN holder.is_table THEN 'TABLE' ELSE 'TYPE' END, schema, name,
-			'displaced_' || holder.oid);
+		EXECUTE format('ALTER %s %I.%I RENAME TO %I',
+			CASE WHEN holder.is_table THEN 'TABLE' ELSE 'TYPE' END, schema, name, 'displaced_' || holder.oid);
 	END LOOP;
 END $$;
 COMMENT ON FUNCTION kafka.relay_free_name(name, name, regtype) IS 'internal: makes room for a copy';
@@ -170,7 +174,8 @@ END $$;
 COMMENT ON FUNCTION kafka.relay_follow_name(text, regtype, jsonb) IS 'internal: renames a copy';
 
 -- Columns are known by their numbers at the source, and without an earlier description by their names.  The commands on
--- a parent reach the columns that are inherited.  A cast stands for any USING: a rewritten table is compared afterwards.
+-- a parent reach the columns that are inherited.  A cast stands for any USING: a rewritten table is compared
+-- afterwards.
 CREATE FUNCTION kafka.relay_follow_columns(relid regclass, earlier jsonb, columns jsonb) RETURNS void
 LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
 DECLARE
@@ -186,7 +191,8 @@ BEGIN
 		FROM pg_attribute a
 			LEFT JOIN jsonb_array_elements(earlier) o (old) ON o.old ->> 'name' = a.attname
 			LEFT JOIN jsonb_array_elements(columns) n (new)
-				ON CASE WHEN o.old IS NULL THEN n.new ->> 'name' = a.attname ELSE n.new -> 'number' = o.old -> 'number' END
+				ON CASE WHEN o.old IS NULL THEN n.new ->> 'name' = a.attname
+					ELSE n.new -> 'number' = o.old -> 'number' END
 		WHERE a.attrelid = relid AND a.attnum > 0 AND NOT a.attisdropped AND a.attinhcount = 0
 			AND n.new ->> 'name' IS DISTINCT FROM a.attname
 		ORDER BY n.new IS NOT NULL, a.attnum
@@ -196,12 +202,14 @@ BEGIN
 			EXECUTE format(command, 'RENAME', c.name, 'TO displaced_' || holder);
 		END IF;
 		EXECUTE format(command, CASE WHEN c.name IS NULL THEN 'DROP' ELSE 'RENAME' END,
-			(SELECT attname FROM pg_attribute WHERE attrelid = relid AND attnum = c.attnum), 'TO ' || quote_ident(c.name));
+			(SELECT attname FROM pg_attribute WHERE attrelid = relid AND attnum = c.attnum),
+			'TO ' || quote_ident(c.name));
 	END LOOP;
 
 	FOR c IN
 		SELECT n.new, n.new ->> 'name' AS name, t.type, a.attnum, a.atthasdef,
-			a.attnotnull IS TRUE AS not_null, a.attinhcount = 0 AND t.type <> format_type(a.atttypid, a.atttypmod) AS retyped,
+			a.attnotnull IS TRUE AS not_null,
+			a.attinhcount = 0 AND t.type <> format_type(a.atttypid, a.atttypmod) AS retyped,
 			n.new -> 'default' IS DISTINCT FROM o.old -> 'default' AS has_new_default
 		FROM jsonb_array_elements(columns) WITH ORDINALITY n (new, place)
 			CROSS JOIN kafka.relay_format_type(n.new) t (type)
@@ -254,7 +262,8 @@ BEGIN
 		IF EXISTS (SELECT FROM pg_enum WHERE enumtypid = enum AND enumlabel = l.label) THEN
 			EXECUTE format('ALTER TYPE %s RENAME VALUE %L TO %L', enum, l.label, 'displaced_' || l.oid);
 		END IF;
-		EXECUTE format('ALTER TYPE %s RENAME VALUE %L TO %L', enum, (SELECT enumlabel FROM pg_enum WHERE oid = l.oid), l.label);
+		EXECUTE format('ALTER TYPE %s RENAME VALUE %L TO %L', enum,
+			(SELECT enumlabel FROM pg_enum WHERE oid = l.oid), l.label);
 	END LOOP;
 	FOR l IN
 		SELECT * FROM (
@@ -281,8 +290,10 @@ BEGIN
 		RETURN;
 	ELSIF FOUND THEN
 		PERFORM kafka.relay_follow_name('TYPE', known.type, received);
-	ELSIF received ->> 'schema' ~ '^(pg_|kafka_relay_|(kafka|information_schema)$)' OR (received ? 'of' AND base IS NULL)
-		OR EXISTS (SELECT FROM jsonb_array_elements(received -> 'columns') c WHERE kafka.relay_find_type(c -> 'type') IS NULL)
+	ELSIF received ->> 'schema' ~ '^(pg_|kafka_relay_|(kafka|information_schema)$)'
+		OR (received ? 'of' AND base IS NULL)
+		OR EXISTS (SELECT FROM jsonb_array_elements(received -> 'columns') c
+			WHERE kafka.relay_find_type(c -> 'type') IS NULL)
 	THEN
 		RETURN;
 	ELSE
@@ -373,7 +384,8 @@ $$;
 COMMENT ON FUNCTION kafka.relay_format_key(text, jsonb) IS 'internal: a key of a copy';
 
 -- Returns the copy's constraints that a description's primary key and replica identity correspond to, in their form.
-CREATE FUNCTION kafka.relay_list_keys(relid regclass, OUT name name, OUT part text, OUT inherited boolean, OUT index jsonb)
+CREATE FUNCTION kafka.relay_list_keys(relid regclass, OUT name name, OUT part text, OUT inherited boolean,
+	OUT index jsonb)
 RETURNS SETOF record LANGUAGE sql STABLE SET search_path = pg_catalog, pg_temp AS $$
 	SELECT c.conname, CASE c.contype WHEN 'p' THEN 'primary_key' ELSE 'identity_index' END, c.conparentid <> 0,
 		jsonb_build_object('deferrable', c.condeferrable, 'columns', (
@@ -395,7 +407,8 @@ DECLARE
 	command text;
 BEGIN
 	FOR command IN
-		SELECT CASE WHEN c.relispartition THEN format('ALTER TABLE %s DETACH PARTITION %s', i.inhparent::regclass, relid)
+		SELECT CASE WHEN c.relispartition
+			THEN format('ALTER TABLE %s DETACH PARTITION %s', i.inhparent::regclass, relid)
 			ELSE format('ALTER TABLE %s NO INHERIT %s', relid, i.inhparent::regclass) END
 		FROM pg_inherits i JOIN pg_class c ON c.oid = i.inhrelid
 		WHERE i.inhrelid = relid
@@ -425,7 +438,8 @@ BEGIN
 		SELECT format('ALTER TABLE %s ADD %s', relid, kafka.relay_format_key(kind, received -> p.part))
 		FROM (VALUES ('primary_key', 'PRIMARY KEY'), ('identity_index', 'UNIQUE')) p (part, kind)
 		WHERE received ? p.part AND NOT received @> '{"partitioning": {"portable": false}}'
-			AND NOT EXISTS (SELECT FROM kafka.relay_list_keys(relid) k WHERE k.part = p.part AND k.index = received -> p.part)
+			AND NOT EXISTS (SELECT FROM kafka.relay_list_keys(relid) k
+				WHERE k.part = p.part AND k.index = received -> p.part)
 		UNION ALL
 		SELECT format('ALTER TABLE %s SET %s', relid, CASE relpersistence WHEN 'p' THEN 'UNLOGGED' ELSE 'LOGGED' END)
 		FROM pg_class
@@ -435,7 +449,8 @@ BEGIN
 	END LOOP;
 
 	SELECT name INTO key FROM kafka.relay_list_keys(relid) WHERE part = 'identity_index' AND index = received -> part;
-	IF key IS NOT NULL AND NOT (SELECT i.indisreplident FROM pg_constraint c JOIN pg_index i ON i.indexrelid = c.conindid
+	IF key IS NOT NULL AND NOT
+		(SELECT i.indisreplident FROM pg_constraint c JOIN pg_index i ON i.indexrelid = c.conindid
 		WHERE c.conrelid = relid AND c.conname = key)
 	THEN
 		EXECUTE format('ALTER TABLE %s REPLICA IDENTITY USING INDEX %I', relid, key);
@@ -503,7 +518,8 @@ BEGIN
 			received -> 'foreign_owner' ->> 1);
 	ELSIF received ? 'generated_identity' THEN
 		reason := 'it has a generated column and REPLICA IDENTITY FULL at the source';
-		hint := format('At the source, give the table a primary key and run ALTER TABLE %s REPLICA IDENTITY DEFAULT.', name);
+		hint := format('At the source, give the table a primary key and run ALTER TABLE %s REPLICA IDENTITY DEFAULT.',
+			name);
 	END IF;
 	reason := format('table %s is not copied, because ', name) || reason;
 END $$;
@@ -548,7 +564,9 @@ BEGIN
 		PERFORM kafka.relay_subscribe(known."table", false);
 		PERFORM kafka.relay_doubt(ARRAY[known."table"], CASE WHEN received ? 'membership'
 			THEN 'it has rows that the stream lacks' ELSE 'the source could not publish it at once' END, 2);
-	ELSIF received -> 'membership' IS DISTINCT FROM known.description -> 'membership' AND known.description IS NOT NULL THEN
+	ELSIF received -> 'membership' IS DISTINCT FROM known.description -> 'membership'
+		AND known.description IS NOT NULL
+	THEN
 		PERFORM kafka.relay_doubt(ARRAY[known."table"], 'the source may not have published all its changes');
 	ELSIF received -> 'file' <> known.description -> 'file' OR EXISTS (
 		-- DROP EXPRESSION makes an old column appear.
@@ -575,7 +593,8 @@ DECLARE
 	command text;
 BEGIN
 	FOR command IN
-		SELECT CASE WHEN c.relispartition THEN format('ALTER TABLE %s DETACH PARTITION %s', i.inhparent::regclass, c.oid::regclass)
+		SELECT CASE WHEN c.relispartition
+			THEN format('ALTER TABLE %s DETACH PARTITION %s', i.inhparent::regclass, c.oid::regclass)
 			ELSE format('ALTER TABLE %s NO INHERIT %s', c.oid::regclass, i.inhparent::regclass) END
 		FROM pg_inherits i JOIN pg_class c ON c.oid = i.inhrelid
 		WHERE i.inhparent = ANY (tables::oid[]) AND i.inhrelid <> ALL (tables::oid[])
@@ -606,7 +625,8 @@ DECLARE
 			THEN 'heartbeats are missing, so the relay has missed transactions'
 		WHEN present -> 'history' <> earlier -> 'history' THEN 'the source has failed over or was upgraded'
 		WHEN present -> 'relay_timeline' <> earlier -> 'relay_timeline' THEN 'the relay was promoted or restored'
-		WHEN present -> 'decoded' < earlier -> 'decoded' THEN 'the source has crashed, or its slot was created again' END;
+		WHEN present -> 'decoded' < earlier -> 'decoded'
+			THEN 'the source has crashed, or its slot was created again' END;
 BEGIN
 	UPDATE kafka.relay SET heartbeat = present;
 	IF why IS NOT NULL THEN
@@ -639,9 +659,11 @@ BEGIN
 	IF NOT message ? 'descriptions' THEN
 		PERFORM kafka.relay_follow_drops(
 			ARRAY(SELECT "table" FROM kafka.relay_table
-				WHERE source_oid = ANY (ARRAY(SELECT jsonb_array_elements_text(nullif(message -> 'dropped_tables', 'null'))::oid))),
+				WHERE source_oid = ANY (ARRAY(
+					SELECT jsonb_array_elements_text(nullif(message -> 'dropped_tables', 'null'))::oid))),
 			ARRAY(SELECT type FROM kafka.relay_type
-				WHERE source_oid = ANY (ARRAY(SELECT jsonb_array_elements_text(nullif(message -> 'dropped_types', 'null'))::oid))));
+				WHERE source_oid = ANY (ARRAY(
+					SELECT jsonb_array_elements_text(nullif(message -> 'dropped_types', 'null'))::oid))));
 	END IF;
 	PERFORM kafka.relay_note(0);
 END $$;
@@ -659,19 +681,24 @@ AS 'MODULE_PATHNAME', 'tk_create_relay' LANGUAGE C;
 COMMENT ON PROCEDURE kafka.create_relay(name, text, text, text) IS
 'keeps copies of the tables of a server that can''t load the extension, and follows its migrations';
 
-CREATE PROCEDURE kafka.alter_relay(relay name, source text DEFAULT NULL, include text DEFAULT NULL, exclude text DEFAULT NULL)
+CREATE PROCEDURE kafka.alter_relay(relay name, source text DEFAULT NULL, include text DEFAULT NULL,
+	exclude text DEFAULT NULL)
 AS 'MODULE_PATHNAME', 'tk_alter_relay' LANGUAGE C;
-COMMENT ON PROCEDURE kafka.alter_relay(name, text, text, text) IS 'changes the connection string or the patterns of a relay';
+COMMENT ON PROCEDURE kafka.alter_relay(name, text, text, text) IS
+'changes the connection string or the patterns of a relay';
 
 CREATE PROCEDURE kafka.resync_relay(relay name) AS 'MODULE_PATHNAME', 'tk_resync_relay' LANGUAGE C;
-COMMENT ON PROCEDURE kafka.resync_relay(name) IS 'gives a relay a new slot at the source, and copies the tables that differ';
+COMMENT ON PROCEDURE kafka.resync_relay(name) IS
+'gives a relay a new slot at the source, and copies the tables that differ';
 
 CREATE PROCEDURE kafka.drop_relay(relay name) AS 'MODULE_PATHNAME', 'tk_drop_relay' LANGUAGE C;
-COMMENT ON PROCEDURE kafka.drop_relay(name) IS 'removes a relay with its copies, and all that it has created at the source';
+COMMENT ON PROCEDURE kafka.drop_relay(name) IS
+'removes a relay with its copies, and all that it has created at the source';
 
 CREATE FUNCTION kafka.wait_for_relay(relay name, timeout interval DEFAULT NULL) RETURNS boolean
 AS 'MODULE_PATHNAME', 'tk_wait_for_relay' LANGUAGE C VOLATILE PARALLEL UNSAFE;
-COMMENT ON FUNCTION kafka.wait_for_relay(name, interval) IS 'waits until consumers can see all that the source has committed';
+COMMENT ON FUNCTION kafka.wait_for_relay(name, interval) IS
+'waits until consumers can see all that the source has committed';
 
 CREATE FUNCTION kafka.live_relay(OUT state text, OUT reason text, OUT hint text, OUT lag_seconds double precision,
 	OUT source_retained_wal_bytes bigint, OUT source_wal_until_slot_lost_bytes bigint)
@@ -698,12 +725,14 @@ SELECT r.name AS relay, r.include, r.exclude,
 		ELSE 'the relay is ' || t.state || ' table ' || t."table"::text || ', because ' || t.reason END AS reason,
 	CASE WHEN l.reason IS NOT NULL THEN l.hint ELSE t.hint END AS hint,
 	coalesce(l.lag_seconds,
-		EXTRACT(epoch FROM pg_catalog.clock_timestamp() - (r.heartbeat ->> 'at')::timestamptz)::double precision) AS lag_seconds,
+		EXTRACT(epoch FROM pg_catalog.clock_timestamp() - (r.heartbeat ->> 'at')::timestamptz)::double precision)
+		AS lag_seconds,
 	l.source_retained_wal_bytes, l.source_wal_until_slot_lost_bytes,
 	'kafka_relay_' || r.name::text AS slot_name
 FROM kafka.relay r
 	CROSS JOIN kafka.live_relay() l
-	LEFT JOIN (SELECT * FROM kafka.relay_tables WHERE state <> 'streaming' ORDER BY state DESC, "table" LIMIT 1) t ON true
+	LEFT JOIN (SELECT * FROM kafka.relay_tables WHERE state <> 'streaming' ORDER BY state DESC, "table" LIMIT 1) t
+		ON true
 WHERE pg_catalog.pg_has_role('pg_monitor', 'USAGE');
 COMMENT ON VIEW kafka.relays IS 'the relay of this database, and how it follows its source';
 

@@ -308,7 +308,8 @@ DECLARE
 	types jsonb[] := ARRAY(
 		SELECT kafka_relay_NAME.describe_type(type)
 		FROM (SELECT DISTINCT c -> 'type' FROM jsonb_array_elements(columns) c ORDER BY 1) c (type));
-	membership oid := CASE WHEN NOT kafka_relay_NAME.is_misplaced(relid) THEN (kafka_relay_NAME.find_membership(relid)).id END;
+	membership oid := CASE WHEN NOT kafka_relay_NAME.is_misplaced(relid)
+		THEN (kafka_relay_NAME.find_membership(relid)).id END;
 BEGIN
 	RETURN QUERY SELECT t FROM unnest(types) t WHERE t ->> 'is' = 'type';
 	RETURN QUERY
@@ -359,7 +360,8 @@ BEGIN
 	LOOP
 		PERFORM kafka_relay_NAME.publish(relid, kafka_relay_NAME.choose_publication(relid));
 		items := items || ARRAY(
-			SELECT CASE WHEN relid = ANY (created) AND pg_relation_size(relid) = 0 THEN d || '{"empty": true}' ELSE d END
+			SELECT CASE WHEN relid = ANY (created) AND pg_relation_size(relid) = 0
+				THEN d || '{"empty": true}' ELSE d END
 			FROM kafka_relay_NAME.describe_table(relid) d);
 	END LOOP;
 	IF items <> '{}' THEN
@@ -368,7 +370,8 @@ BEGIN
 END $$;
 
 CREATE OR REPLACE FUNCTION kafka_relay_NAME.announce_drops(tables oid[], types oid[]) RETURNS void LANGUAGE sql AS $$
-	SELECT kafka_relay_NAME.send(jsonb_build_object('dropped_tables', tables::bigint[], 'dropped_types', types::bigint[]))
+	SELECT kafka_relay_NAME.send(
+		jsonb_build_object('dropped_tables', tables::bigint[], 'dropped_types', types::bigint[]))
 	WHERE tables <> '{}' OR types <> '{}'
 $$;
 
@@ -418,7 +421,8 @@ BEGIN
 
 	-- ALTER INDEX ... ATTACH PARTITION completes a primary key, and ALTER TYPE reports a composite type as a relation.
 	PERFORM kafka_relay_NAME.announce(
-		kafka_relay_NAME.add_descendants(relations || ARRAY(SELECT indrelid FROM pg_index WHERE indexrelid = ANY (relations))),
+		kafka_relay_NAME.add_descendants(
+			relations || ARRAY(SELECT indrelid FROM pg_index WHERE indexrelid = ANY (relations))),
 		types || ARRAY(SELECT reltype FROM pg_class WHERE oid = ANY (relations) AND relkind = 'c'), created);
 
 	-- Before version 16 pgoutput keeps the old name of a schema until its tables are invalidated, which this does.
@@ -458,7 +462,8 @@ BEGIN
 					AND NOT EXISTS (SELECT FROM pg_index WHERE indrelid = c.oid AND indisreplident) OFFSET 0));
 	END IF;
 	PERFORM kafka_relay_NAME.announce_drops(tables, '{}');
-	PERFORM kafka_relay_NAME.announce(altered, ARRAY(SELECT reltype FROM pg_class WHERE oid = ANY (altered) AND relkind = 'c'));
+	PERFORM kafka_relay_NAME.announce(altered,
+		ARRAY(SELECT reltype FROM pg_class WHERE oid = ANY (altered) AND relkind = 'c'));
 	PERFORM kafka_relay_NAME.announce_drops('{}', types);
 END $$;
 
@@ -482,13 +487,15 @@ END $$;
 --
 
 -- Lists the wanted tables, parents first, and the types.  misplaced: the table isn't in the right publication.
-CREATE OR REPLACE FUNCTION kafka_relay_NAME.list_objects(OUT kind text, OUT id oid, OUT digest text, OUT misplaced boolean)
+CREATE OR REPLACE FUNCTION kafka_relay_NAME.list_objects(OUT kind text, OUT id oid, OUT digest text,
+	OUT misplaced boolean)
 RETURNS SETOF record LANGUAGE sql STABLE AS $$
 	SELECT 'type', t.oid, d ->> 'digest', false
 	FROM pg_type t, kafka_relay_NAME.refer_to_type(t.oid) r, kafka_relay_NAME.describe_type(r) d
 	WHERE t.oid >= 16384 AND t.typtype IN ('e', 'd', 'r', 'c') AND d -> 'oid' = r -> 'oid'
 	UNION ALL
-	(SELECT 'table', c.oid, (SELECT d ->> 'digest' FROM kafka_relay_NAME.describe_table(c.oid) d WHERE d ->> 'is' = 'table'),
+	(SELECT 'table', c.oid,
+		(SELECT d ->> 'digest' FROM kafka_relay_NAME.describe_table(c.oid) d WHERE d ->> 'is' = 'table'),
 		kafka_relay_NAME.is_misplaced(c.oid)
 	FROM pg_class c
 	WHERE c.relkind IN ('r', 'p', 'f') AND kafka_relay_NAME.is_wanted(c.oid)
