@@ -96,6 +96,8 @@ subtest 'the manual calls procedures by CALL, and functions by SELECT' => sub {
 subtest 'a role without privileges can call only what anybody may' => sub {
 	my %examples = (
 		pipeline         => q('reference'),
+		relay            => q('reference'),
+		source           => q('no connection string'),
 		server           => q('kafka'),
 		table            => q('reference'),
 		options          => q('{}'),
@@ -162,8 +164,12 @@ SQL
 	my @documented = $page =~ /^### (kafka\.\w+)$/mg;
 
 	have_same_names(\@documented, [ keys %columns ], 'all views');
-	have_same_names([ 'pipeline', keys %{ read_rows("### $_") } ], [ split ' ', $columns{$_} ], "the columns of $_")
-	  for grep { $columns{$_} } @documented;
+	foreach my $view (grep { $columns{$_} } @documented)
+	{
+		my $subject = $view =~ /^kafka\.relay/ ? 'relay' : 'pipeline';
+
+		have_same_names([ $subject, keys %{ read_rows("### $view") } ], [ split ' ', $columns{$view} ], "the columns of $view");
+	}
 };
 
 have_same_names(
