@@ -59,7 +59,8 @@ tk_store_conninfo(const TkRelay *relay, const char *conninfo)
 								 make_option("synchronous_commit", "off"));
 
 	/* PostgreSQL would warn that the subscription isn't connected. */
-	(void) set_config_option("client_min_messages", "error", PGC_USERSET, PGC_S_SESSION, GUC_ACTION_SAVE, true, 0, false);
+	(void) set_config_option("client_min_messages", "error", PGC_USERSET, PGC_S_SESSION, GUC_ACTION_SAVE, true, 0,
+							 false);
 	PushActiveSnapshot(GetTransactionSnapshot());
 	if (OidIsValid(relay->subscription))
 		tk_alter_subscription(alter);
@@ -92,7 +93,8 @@ detach_copies(const TkRelay *relay)
 	if (!tk_bool_at(tk_relay_query("SELECT to_regnamespace($1) IS NOT NULL", TK_ARGS(relay->prefix)), 0, 0))
 		(void) tk_relay_query(psprintf(CREATE_OWN_SCHEMA, relay->prefix), TK_NO_ARGS);
 	subscribe_to_messages(relay, false);
-	(void) tk_relay_query("DELETE FROM kafka.relay_table WHERE NOT EXISTS (SELECT FROM pg_class WHERE oid = \"table\"); "
+	(void) tk_relay_query("DELETE FROM kafka.relay_table WHERE NOT EXISTS (SELECT FROM pg_class "
+						  "WHERE oid = \"table\"); "
 						  "DELETE FROM kafka.relay_type WHERE NOT EXISTS (SELECT FROM pg_type t WHERE t.oid = type); "
 						  "UPDATE kafka.relay SET heartbeat = NULL; "
 						  "SELECT kafka.relay_doubt(NULL, 'the relay has a new slot', 0, true)", TK_NO_ARGS);
@@ -103,10 +105,12 @@ detach_copies(const TkRelay *relay)
 static void
 publish_tables(TkSource *source, const TkRelay *relay)
 {
-	TkTextRows	tables = tk_ask_source(source, relay, "SELECT id FROM kafka_relay_NAME.list_objects() WHERE misplaced", TK_NO_ARGS);
+	TkTextRows	tables = tk_ask_source(source, relay, "SELECT id FROM kafka_relay_NAME.list_objects() WHERE misplaced",
+									   TK_NO_ARGS);
 
 	for (int i = 0; i < tables.nrows; i++)
-		(void) tk_ask_source(source, relay, "SELECT kafka_relay_NAME.repeat('table', $1)", TK_ARGS(tk_text_at(tables, i, 0)));
+		(void) tk_ask_source(source, relay, "SELECT kafka_relay_NAME.repeat('table', $1)", TK_ARGS(tk_text_at(tables, i,
+																											  0)));
 }
 
 /* In another cluster or database the OIDs and the numbers of columns are others, so only names tell. */
@@ -127,12 +131,14 @@ match_copies_by_name(const char *objects)
 static void
 drop_copies(const char *condition, int nargs, const char *const *args)
 {
-	TkTextRows	tables = tk_relay_query(psprintf("SELECT \"table\"::oid FROM kafka.relay_table WHERE %s ORDER BY 1 DESC",
+	TkTextRows	tables = tk_relay_query(psprintf("SELECT \"table\"::oid FROM kafka.relay_table WHERE %s "
+												 "ORDER BY 1 DESC",
 												 condition), nargs, args);
 
 	for (int i = 0; i < tables.nrows; i++)
 	{
-		(void) tk_relay_query("SELECT kafka.relay_follow_drops(ARRAY[$1::oid], '{}')", TK_ARGS(tk_text_at(tables, i, 0)));
+		(void) tk_relay_query("SELECT kafka.relay_follow_drops(ARRAY[$1::oid], '{}')", TK_ARGS(tk_text_at(tables, i,
+																										  0)));
 		tk_relay_commit();
 	}
 }
@@ -140,7 +146,8 @@ drop_copies(const char *condition, int nargs, const char *const *args)
 static void
 drop_types(const char *condition, int nargs, const char *const *args)
 {
-	(void) tk_relay_query(psprintf("SELECT kafka.relay_follow_drops('{}', ARRAY(SELECT type FROM kafka.relay_type WHERE %s))",
+	(void) tk_relay_query(psprintf("SELECT kafka.relay_follow_drops('{}', ARRAY(SELECT type FROM kafka.relay_type "
+								   "WHERE %s))",
 								   condition), nargs, args);
 }
 
@@ -148,14 +155,19 @@ drop_types(const char *condition, int nargs, const char *const *args)
 static void
 follow_catalog(TkSource *source, const TkRelay *relay)
 {
-	const char *gone = "source_oid IS NULL OR source_oid NOT IN (SELECT id FROM jsonb_to_recordset($1::jsonb) o (id oid))";
-	TkTextRows	catalog = tk_ask_source(source, relay, "SELECT split_part(kafka_relay_NAME.name_history(), '.', 1) || '.' || "
+	const char *gone = "source_oid IS NULL OR source_oid NOT IN (SELECT id FROM jsonb_to_recordset($1::jsonb) o (id "
+	"oid))";
+	TkTextRows	catalog = tk_ask_source(source, relay, "SELECT split_part(kafka_relay_NAME.name_history(), '.', "
+										"1) || '.' || "
 										"(SELECT oid FROM pg_database WHERE datname = current_database()), "
-										"coalesce(jsonb_agg(jsonb_build_object('kind', kind, 'id', id::bigint, 'schema', nspname, "
-										"'name', coalesce(relname, typname))), '[]') FROM kafka_relay_NAME.list_objects() "
+										"coalesce(jsonb_agg(jsonb_build_object('kind', kind, 'id', id::bigint, "
+										"'schema', nspname, "
+										"'name', coalesce(relname, typname))), '[]') "
+										"FROM kafka_relay_NAME.list_objects() "
 										"LEFT JOIN pg_class c ON kind = 'table' AND c.oid = id "
 										"LEFT JOIN pg_type t ON kind = 'type' AND t.oid = id "
-										"JOIN pg_namespace n ON n.oid = coalesce(relnamespace, typnamespace)", TK_NO_ARGS);
+										"JOIN pg_namespace n ON n.oid = coalesce(relnamespace, typnamespace)",
+										TK_NO_ARGS);
 	const char *objects = tk_text_at(catalog, 0, 1);
 	TkTextRows	messages = tk_ask_source(source, relay, "SELECT jsonb_build_object('descriptions', ARRAY(SELECT d || "
 										 "'{\"altered\": true}' FROM kafka_relay_NAME.describe_table(id) d)) "
@@ -234,6 +246,7 @@ tk_remove_relay(const TkRelay *relay)
 									   relay->prefix), TK_NO_ARGS);
 	drop_copies("true", TK_NO_ARGS);
 	drop_types("true", TK_NO_ARGS);
-	(void) tk_relay_query(psprintf("DROP SCHEMA IF EXISTS %s CASCADE; DELETE FROM kafka.relay", relay->prefix), TK_NO_ARGS);
+	(void) tk_relay_query(psprintf("DROP SCHEMA IF EXISTS %s CASCADE; DELETE FROM kafka.relay", relay->prefix),
+						  TK_NO_ARGS);
 	tk_relay_commit();
 }

@@ -14,7 +14,7 @@
 /* Creates the relay's subscription, which is disabled, or gives it another connection string. */
 extern void tk_store_conninfo(const TkRelay *relay, const char *conninfo);
 
-/* Starts the stream anew with a new slot.  Afterwards each table has a copy, and the supervisor compares or fills it. */
+/* Starts the stream with a new slot.  Afterwards each table has a copy, and the supervisor compares or fills it. */
 extern void tk_attach_relay(const TkRelay *relay);
 
 /* Removes the relay on both sides.  If the source's part fails, a WARNING says what to run there. */

@@ -38,15 +38,18 @@ PG_FUNCTION_INFO_V1(tk_drop_relay);
 /* Each row is something that the relay's own server or database lacks, with its remedy. */
 #define FIND_OWN_LACKS \
 	"SELECT reason, hint FROM (VALUES " \
-	"(current_setting('max_logical_replication_workers')::int <= (SELECT count(*) FROM pg_stat_subscription WHERE pid > 0), " \
-	"'this server has no free logical replication worker', 'Raise max_logical_replication_workers, and restart the server.'), " \
+	"(current_setting('max_logical_replication_workers')::int <= (SELECT count(*) FROM pg_stat_subscription " \
+	"WHERE pid > 0), " \
+	"'this server has no free logical replication worker', 'Raise max_logical_replication_workers, " \
+	"and restart the server.'), " \
 	"(EXISTS (SELECT FROM pg_class c JOIN pg_namespace n ON n.oid = c.relnamespace " \
 	"WHERE relkind IN ('r', 'p', 'f', 'v', 'm') AND nspname !~ '^(pg_|information_schema$)' AND NOT EXISTS (" \
 	"SELECT FROM pg_depend WHERE classid = 'pg_class'::regclass AND objid = c.oid AND deptype = 'e')), " \
 	"'this database has tables or views', 'Create the relay in an empty database.'), " \
 	"(EXISTS (SELECT FROM pg_roles r WHERE rolname = 'kafka_relay' AND (rolsuper OR rolcanlogin OR rolcreaterole " \
 	"OR EXISTS (SELECT FROM pg_auth_members WHERE member = r.oid))), " \
-	"'role kafka_relay, which is to own the copies, has privileges', 'ALTER ROLE kafka_relay RENAME TO another_name.') " \
+	"'role kafka_relay, which is to own the copies, has privileges', 'ALTER ROLE kafka_relay RENAME TO " \
+	"another_name.') " \
 	") c (lacks, reason, hint) WHERE lacks"
 
 static const char *
@@ -256,8 +259,10 @@ tk_alter_relay(PG_FUNCTION_ARGS)
 	if (conninfo != NULL && (relay->conninfo == NULL || strcmp(conninfo, relay->conninfo) != 0))
 		tk_store_conninfo(relay, conninfo);
 	has_new_patterns = tk_relay_query("UPDATE kafka.relay r SET include = n.include, exclude = n.exclude "
-									  "FROM (SELECT coalesce($1, include), nullif(coalesce($2, exclude), '') FROM kafka.relay) "
-									  "n (include, exclude) WHERE (r.include, r.exclude) IS DISTINCT FROM (n.include, n.exclude) "
+									  "FROM (SELECT coalesce($1, include), nullif(coalesce($2, exclude), '') "
+									  "FROM kafka.relay) "
+									  "n (include, exclude) WHERE (r.include, r.exclude) IS DISTINCT FROM (n.include, "
+									  "n.exclude) "
 									  "RETURNING true", TK_ARGS(get_text(fcinfo, 2), get_text(fcinfo, 3))).nrows > 0;
 	relay = tk_require_relay(name);
 	check_patterns(relay);
@@ -284,7 +289,8 @@ tk_resync_relay(PG_FUNCTION_ARGS)
 		ereport(ERROR,
 				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
 				 errmsg("the subscription of relay \"%s\" was dropped", name),
-				 errhint("First CALL kafka.alter_relay(%s, source => '<connection string>').", quote_literal_cstr(name))));
+				 errhint("First CALL kafka.alter_relay(%s, source => '<connection string>').",
+						 quote_literal_cstr(name))));
 	tk_attach_relay(relay);
 	hand_over_to_supervisor();
 	tk_await_copies(name);
@@ -297,18 +303,11 @@ Datum
 tk_drop_relay(PG_FUNCTION_ARGS)
 {
 	const char *name = begin_call(fcinfo, "drop_relay()", false);
-	TkRelayState state;
 
 	take_over_from_supervisor();
 	tk_remove_relay(tk_require_relay(name));
 	tk_unlock_relay(TK_RELAY_WORK);
-
-	/* The supervisor would keep DROP DATABASE waiting, and a new relay without one. */
-	while (tk_read_relay_state(&state) && tk_load_relay() == NULL)
-	{
-		TK_SET_RELAY_STATE(yield, true);
-		tk_relay_nap(TK_TICK_MS / 5);
-	}
+	TK_SET_RELAY_STATE(yield, true);
 	SPI_finish();
 	PG_RETURN_VOID();
 }

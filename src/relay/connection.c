@@ -111,7 +111,8 @@ tk_check_conninfo(const char *conninfo)
 				(errcode(ERRCODE_SYNTAX_ERROR),
 				 errmsg("the source is not a valid connection string"),
 				 errdetail("The string is not shown, because it may have a password."),
-				 errhint("Write postgresql://user:password@host:5432/database, with %%40 for @, %%2F for / and %%25 for %% "
+				 errhint("Write postgresql://user:password@host:5432/database, with %%40 for @, "
+						 "%%2F for / and %%25 for %% "
 						 "in the password.")));
 }
 
@@ -198,6 +199,7 @@ static void
 check_result(const TkSource *source)
 {
 	const char *code = PQresultErrorField(source->result, PG_DIAG_SQLSTATE);
+	const char *hint = PQresultErrorField(source->result, PG_DIAG_MESSAGE_HINT);
 
 	if (source->result != NULL && PQresultStatus(source->result) != PGRES_FATAL_ERROR)
 		return;
@@ -205,7 +207,8 @@ check_result(const TkSource *source)
 		raise_lost(source);
 	ereport(ERROR,
 			(errcode(MAKE_SQLSTATE(code[0], code[1], code[2], code[3], code[4])),
-			 errmsg("the source answers: %s", PQresultErrorField(source->result, PG_DIAG_MESSAGE_PRIMARY))));
+			 errmsg("the source answers: %s", PQresultErrorField(source->result, PG_DIAG_MESSAGE_PRIMARY)),
+			 hint != NULL ? errhint("At the source: %s", hint) : 0));
 }
 
 /* Keeps the last result, or the first error.  COPY's result comes before its data. */
@@ -236,7 +239,8 @@ tk_source_query(TkSource *source, const char *sql, int nargs, const char *const 
 {
 	TkTextRows	rows;
 
-	if (!(nargs > 0 ? PQsendQueryParams(source->conn, sql, nargs, NULL, args, NULL, NULL, 0) : PQsendQuery(source->conn, sql)))
+	if (!(nargs > 0 ? PQsendQueryParams(source->conn, sql, nargs, NULL, args, NULL, NULL, 0) : PQsendQuery(source->conn,
+																										   sql)))
 		raise_lost(source);
 	await_results(source);
 	rows = tk_make_text_rows(PQntuples(source->result), PQnfields(source->result));

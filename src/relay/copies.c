@@ -3,7 +3,7 @@
  *	  What the relay does to a copy outside the stream, and what follows for the pipelines that send it.
  *
  * New rows come by a rewrite, as those of REFRESH MATERIALIZED VIEW do.  Decoding skips the rows of a rewrite, so no
- * consumer gets a TRUNCATE or an insert that the source never had.  The table keeps its OID, and so its options and masks.
+ * consumer gets a TRUNCATE or an insert that the source never had.  The table keeps its OID, options and masks.
  */
 #include "postgres.h"
 
@@ -94,7 +94,8 @@ warn_of_copy(const TkSentTable *table, Oid relid, TkWarningKind kind, const char
 {
 	TkWarning	warning = {.kind = kind,.table = table->relid};
 
-	warning.reason = psprintf("the topic of table %s may lack %s, because %s", tk_qualified_name(table->relid), what, why);
+	warning.reason = psprintf("the topic of table %s may lack %s, because %s", tk_qualified_name(table->relid), what,
+							  why);
 	if (kind == TK_WARNING_ROWS_MISSING)
 		warning.members = list_make1_oid(relid);
 	tk_warn(table->d, &warning);
@@ -105,7 +106,8 @@ warn_of_copy(const TkSentTable *table, Oid relid, TkWarningKind kind, const char
  * read, so it is warned of even if its rows are equal.
  */
 static void
-report_to_pipeline(const TkSentTable *table, Oid relid, TkCopyDifference difference, bool first, bool lost, const char *why)
+report_to_pipeline(const TkSentTable *table, Oid relid, TkCopyDifference difference, bool first, bool lost,
+				   const char *why)
 {
 	bool		is_outbox = table->entry->outbox;
 	bool		sends_rows = first ? table->options->snapshot :

@@ -72,7 +72,7 @@ pass_gate(void)
 	{
 		bool		passes = end <= entry->state.limit && !XLogRecPtrIsInvalid(entry->state.limit);
 
-		entry->state.passed = passes ? end : entry->state.passed;
+		entry->state.passed = Max(entry->state.passed, passes ? end : InvalidXLogRecPtr);
 		entry->state.waiting = passes ? InvalidXLogRecPtr : end;
 		entry->state.waits_with_heartbeat = heartbeat != 0;
 		if (!passes)

@@ -11,7 +11,7 @@
 
 extern void tk_gate_init(void);
 
-/* The apply worker may commit the transactions that end up to here.  TK_GATE_OPEN: all.  Invalid: it can't even start. */
+/* The apply worker may commit the transactions that end up to here.  TK_GATE_OPEN: all.  Invalid: it can't start. */
 extern void tk_set_gate(XLogRecPtr limit);
 
 #endif							/* TK_RELAY_GATE_H */

@@ -60,7 +60,8 @@ tk_watch_meeting(void)
 	{
 		char		reason[128];
 
-		snprintf(reason, sizeof(reason), "it waits for the open transaction of process %s at the source", tk_text_at(look, 0, 1));
+		snprintf(reason, sizeof(reason), "it waits for the open transaction of process %s at the source",
+				 tk_text_at(look, 0, 1));
 		tk_show_relay_wait(tk_now_us() >= patience_us ? reason : NULL);
 		tk_set_gate(tk_parse_lsn(tk_text_at(look, 0, 0)));
 	}

@@ -11,8 +11,8 @@
 #include "relay/definition.h"
 
 /*
- * Returns a connection whose transaction sees exactly what the apply worker has committed.  The worker waits at the gate
- * until the caller opens it.  NULL: the stream doesn't get there.
+ * Returns a connection whose transaction sees exactly what the apply worker has committed.  The worker waits at the
+ * gate until the caller opens it.  NULL: the stream doesn't get there.
  *
  * If a session at the source waits for that transaction, the connection is closed, and its user gets the error
  * lock_not_available.

@@ -53,7 +53,8 @@
 
 #define DESCRIBE_IN_SNAPSHOT \
 	"SAVEPOINT locked; " \
-	"SELECT format('%%I.%%I', d ->> 'schema', d ->> 'name'), " DIGEST_OF("%1$s") ", d -> 'file', getdatabaseencoding(), " \
+	"SELECT format('%%I.%%I', d ->> 'schema', d ->> 'name'), " DIGEST_OF("%1$s") ", d -> 'file', " \
+	"getdatabaseencoding(), " \
 	"jsonb_build_array(d -> 'columns', d -> 'membership') " \
 	"FROM kafka_relay_NAME.describe_table(%1$s) d WHERE d ->> 'is' = 'table'"
 
@@ -128,7 +129,8 @@ raise_changed(void)
 static void
 lock_at_source(Doubt *doubt)
 {
-	TkTextRows	found = tk_ask_source(reader, doubt->relay, psprintf(DESCRIBE_IN_SNAPSHOT, doubt->source_oid), TK_NO_ARGS);
+	TkTextRows	found = tk_ask_source(reader, doubt->relay, psprintf(DESCRIBE_IN_SNAPSHOT, doubt->source_oid),
+									  TK_NO_ARGS);
 
 	if (found.nrows == 0 || strcmp(tk_text_at(found, 0, 4), doubt->shape) != 0)
 	{
@@ -145,7 +147,8 @@ lock_at_source(Doubt *doubt)
 static bool
 has_changed_at_source(const Doubt *doubt)
 {
-	const char *digest = tk_text_at(tk_ask_source(tk_control, doubt->relay, "SELECT " DIGEST_OF("$1"), TK_ARGS(doubt->source_oid)),
+	const char *digest = tk_text_at(tk_ask_source(tk_control, doubt->relay, "SELECT " DIGEST_OF("$1"),
+												  TK_ARGS(doubt->source_oid)),
 									0, 0);
 
 	return doubt->digest != NULL && (digest == NULL || strcmp(digest, doubt->digest) != 0);
@@ -178,8 +181,10 @@ static Checksum
 sum_at_source(const Doubt *doubt)
 {
 	TkTextRows	sums = tk_source_query(reader, psprintf("SELECT (coalesce(sum(r), 0) %% %1$s + %1$s) %% %1$s, "
-														"(coalesce(sum(k), 0) %% %1$s + %1$s) %% %1$s FROM (%2$s) hashes",
-														"18446744073709551616", select_hashes(doubt, doubt->name)), TK_NO_ARGS);
+														"(coalesce(sum(k), 0) %% %1$s + %1$s) %% %1$s "
+														"FROM (%2$s) hashes",
+														"18446744073709551616", select_hashes(doubt, doubt->name)),
+									   TK_NO_ARGS);
 
 	return (Checksum)
 	{
@@ -256,7 +261,8 @@ read_rows(void *buffer, int least, int most)
 static List *
 list_column_names(Oid relid)
 {
-	TkTextRows	rows = tk_relay_query("SELECT c ->> 'name' FROM kafka.relay_table, jsonb_array_elements(description -> 'columns') c "
+	TkTextRows	rows = tk_relay_query("SELECT c ->> 'name' FROM kafka.relay_table, jsonb_array_elements(description -> "
+									  "'columns') c "
 									  "WHERE \"table\" = $1::oid", TK_ARGS(psprintf("%u", relid)));
 	List	   *names = NIL;
 
@@ -269,7 +275,8 @@ list_column_names(Oid relid)
 static void
 settle_doubt(const Doubt *doubt)
 {
-	if (tk_relay_query("UPDATE kafka.relay_table SET doubt = NULL, difference = 0, filled = true, lost = false, failure = NULL, "
+	if (tk_relay_query("UPDATE kafka.relay_table SET doubt = NULL, difference = 0, filled = true, lost = false, "
+					   "failure = NULL, "
 					   "retry_at = NULL, description = jsonb_set(description, '{file}', $3::jsonb) "
 					   "WHERE \"table\" = $1::oid AND doubts = $2::bigint RETURNING true",
 					   TK_ARGS(psprintf("%u", doubt->relid), doubt->count, doubt->file)).nrows == 0)
@@ -310,20 +317,30 @@ attempt(bool (*step) (void *arg), Doubt *doubt)
 	return doubt->error == NULL;
 }
 
+/* DDL was in the way, or the connection was cut. */
+static bool
+is_passing(const Doubt *doubt)
+{
+	int			code = doubt->error->sqlerrcode;
+
+	return code == ERRCODE_LOCK_NOT_AVAILABLE || tk_is_passing_error(code) || has_changed_at_source(doubt);
+}
+
 /* The stream has waited for a failed copy, so the next try comes only after ten times as long. */
 static void
 postpone(const Doubt *doubt)
 {
 	int			code = doubt->error->sqlerrcode;
-	bool		is_busy = code == ERRCODE_LOCK_NOT_AVAILABLE || code == ERRCODE_T_R_SERIALIZATION_FAILURE ||
-	code == ERRCODE_T_R_DEADLOCK_DETECTED || has_changed_at_source(doubt);
+	bool		is_busy = is_passing(doubt);
 	const char *cause = ERRCODE_TO_CATEGORY(code) == ERRCODE_DATA_EXCEPTION ? "a value does not fit its column" :
 	doubt->error->message;
-	const char *failure = is_busy ? NULL : psprintf("table %s can't be copied: %s", tk_qualified_name(doubt->relid), cause);
+	const char *failure = is_busy ? NULL : psprintf("table %s can't be copied: %s", tk_qualified_name(doubt->relid),
+													cause);
 
 	if (failure != NULL)
 		ereport(LOG, (errmsg("relay \"%s\": %s", doubt->relay->name, failure)));
-	(void) tk_relay_query("UPDATE kafka.relay_table SET failure = $2, retry_at = clock_timestamp() + $3::bigint * interval '1ms' "
+	(void) tk_relay_query("UPDATE kafka.relay_table SET failure = $2, retry_at = clock_timestamp() + $3::bigint * "
+						  "interval '1ms' "
 						  "WHERE \"table\" = $1::oid",
 						  TK_ARGS(psprintf("%u", doubt->relid), failure,
 								  psprintf(INT64_FORMAT, is_busy ? Max(BUSY_RETRY_MS, doubt->took_ms) :

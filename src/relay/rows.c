@@ -75,7 +75,8 @@ copy_result(void)
 		return rows;
 	rows = tk_make_text_rows((int) SPI_processed, SPI_tuptable->tupdesc->natts);
 	for (int i = 0; i < rows.nrows * rows.ncolumns; i++)
-		rows.values[i] = SPI_getvalue(SPI_tuptable->vals[i / rows.ncolumns], SPI_tuptable->tupdesc, i % rows.ncolumns + 1);
+		rows.values[i] = SPI_getvalue(SPI_tuptable->vals[i / rows.ncolumns], SPI_tuptable->tupdesc,
+									  i % rows.ncolumns + 1);
 	return rows;
 }
 
@@ -91,7 +92,8 @@ run_query(void *arg)
 	int			result;
 
 	tk_begin_section(&saved);
-	(void) set_config_option("client_min_messages", "warning", PGC_USERSET, PGC_S_SESSION, GUC_ACTION_SAVE, true, 0, false);
+	(void) set_config_option("client_min_messages", "warning", PGC_USERSET, PGC_S_SESSION, GUC_ACTION_SAVE, true, 0,
+							 false);
 	for (int i = 0; i < query->nargs; i++)
 	{
 		types[i] = TEXTOID;

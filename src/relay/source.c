@@ -23,7 +23,8 @@
 
 #define DROP_SLOT "SELECT pg_drop_replication_slot(slot_name) FROM pg_replication_slots " \
 	"WHERE slot_name = 'kafka_relay_NAME' AND database = current_database()"
-#define DROP_TRIGGERS "DROP EVENT TRIGGER IF EXISTS kafka_relay_NAME_ddl; DROP EVENT TRIGGER IF EXISTS kafka_relay_NAME_sql"
+#define DROP_TRIGGERS "DROP EVENT TRIGGER IF EXISTS kafka_relay_NAME_ddl; " \
+	"DROP EVENT TRIGGER IF EXISTS kafka_relay_NAME_sql"
 #define PUBLICATIONS_OF(kind) "kafka_relay_NAME_" kind "0, kafka_relay_NAME_" kind "1, kafka_relay_NAME_" kind "2, " \
 	"kafka_relay_NAME_" kind "3, kafka_relay_NAME_" kind "4, kafka_relay_NAME_" kind "5, kafka_relay_NAME_" kind "6, " \
 	"kafka_relay_NAME_" kind "7"
@@ -109,8 +110,10 @@ try_event_trigger(void *arg)
 	const Trial *trial = (Trial *) arg;
 
 	(void) tk_ask_source(trial->source, trial->relay, "BEGIN; CREATE SCHEMA kafka_relay_NAME; "
-						 "CREATE FUNCTION kafka_relay_NAME.trial() RETURNS event_trigger LANGUAGE plpgsql AS 'BEGIN END'; "
-						 "CREATE EVENT TRIGGER kafka_relay_NAME_ddl ON sql_drop EXECUTE FUNCTION kafka_relay_NAME.trial(); "
+						 "CREATE FUNCTION kafka_relay_NAME.trial() RETURNS event_trigger LANGUAGE plpgsql AS 'BEGIN "
+						 "END'; "
+						 "CREATE EVENT TRIGGER kafka_relay_NAME_ddl ON sql_drop EXECUTE FUNCTION "
+						 "kafka_relay_NAME.trial(); "
 						 "ROLLBACK", TK_NO_ARGS);
 	return true;
 }
@@ -124,7 +127,8 @@ check_name_is_free(TkSource *source, const TkRelay *relay)
 				(errcode(ERRCODE_DUPLICATE_OBJECT),
 				 errmsg("the source already has a relay \"%s\"", relay->name),
 				 errdetail("It has a replication slot or a schema \"%s\".", relay->prefix),
-				 errhint("Choose another name. If that relay is gone for good, run this in its database at the source: %s",
+				 errhint("Choose another name. If that relay is gone for good, run this in its database at the source: "
+						 "%s",
 						 tk_propose_removal(relay))));
 }
 
@@ -147,12 +151,14 @@ tk_check_source(const TkRelay *relay)
 	if ((error = tk_try_subtransaction(try_replication, &trial)) != NULL)
 	{
 		appendStringInfo(reasons, "\nRole %s can't replicate: %s.", role, error->message);
-		appendStringInfo(hints, "\nRun ALTER ROLE %s REPLICATION, or at Amazon GRANT rds_replication TO %s.", role, role);
+		appendStringInfo(hints, "\nRun ALTER ROLE %s REPLICATION, or at Amazon GRANT rds_replication TO %s.", role,
+						 role);
 	}
 	if ((error = tk_try_subtransaction(try_event_trigger, &trial)) != NULL)
 	{
 		appendStringInfo(reasons, "\nRole %s can't create an event trigger: %s.", role, error->message);
-		appendStringInfoString(hints, "\nConnect as the provider's administrator. If the provider allows no event triggers, "
+		appendStringInfoString(hints, "\nConnect as the provider's administrator. If the provider allows no event "
+							   "triggers, "
 							   "see \"A relay made by hand\" in managed.md.");
 	}
 	tk_close_source(trial.source);
@@ -167,9 +173,11 @@ tk_check_source(const TkRelay *relay)
 static bool
 belongs_to_other(TkSource *source, const TkRelay *relay)
 {
-	return tk_bool_at(tk_ask_source(source, relay, "SELECT to_regclass('kafka_relay_NAME.heartbeat') IS NOT NULL", TK_NO_ARGS),
+	return tk_bool_at(tk_ask_source(source, relay, "SELECT to_regclass('kafka_relay_NAME.heartbeat') IS NOT NULL",
+									TK_NO_ARGS),
 					  0, 0) &&
-		tk_ask_source(source, relay, "SELECT FROM kafka_relay_NAME.heartbeat WHERE relay <> $1", TK_ARGS(relay->id)).nrows > 0;
+		tk_ask_source(source, relay, "SELECT FROM kafka_relay_NAME.heartbeat WHERE relay <> $1",
+					  TK_ARGS(relay->id)).nrows > 0;
 }
 
 /* As with a pipeline's patterns, a pattern is for the whole of "schema.table", and case doesn't matter. */
@@ -187,7 +195,8 @@ tk_install_at_source(TkSource *source, const TkRelay *relay)
 
 	if (belongs_to_other(source, relay) ||
 		tk_ask_source(source, relay, "SELECT FROM pg_namespace WHERE nspname = 'kafka_relay_NAME' "
-					  "AND NOT (pg_has_role(nspowner, 'USAGE') AND to_regclass('kafka_relay_NAME.heartbeat') IS NOT NULL)",
+					  "AND NOT (pg_has_role(nspowner, 'USAGE') AND to_regclass('kafka_relay_NAME.heartbeat') IS NOT "
+					  "NULL)",
 					  TK_NO_ARGS).nrows > 0)
 		ereport(ERROR,
 				(errcode(ERRCODE_DUPLICATE_OBJECT),
@@ -223,7 +232,8 @@ tk_drop_source_slot(TkSource *source, const TkRelay *relay)
 					(errcode(ERRCODE_OBJECT_IN_USE),
 					 errmsg("replication slot \"%s\" at the source is in use by process %s", relay->prefix, user),
 					 errdetail("That may be a copy of this server, or its original."),
-					 errhint("If no other server runs the relay, run SELECT pg_terminate_backend(%s) at the source.", user)));
+					 errhint("If no other server runs the relay, run SELECT pg_terminate_backend(%s) at the source.",
+							 user)));
 		tk_relay_nap(TK_TICK_MS);
 	}
 	(void) tk_ask_source(source, relay, DROP_SLOT, TK_NO_ARGS);

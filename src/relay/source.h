@@ -13,7 +13,8 @@
 #include "relay/definition.h"
 
 /* Runs a statement in which kafka_relay_NAME stands for the relay's prefix. */
-extern TkTextRows tk_ask_source(TkSource *source, const TkRelay *relay, const char *sql, int nargs, const char *const *args);
+extern TkTextRows tk_ask_source(TkSource *source, const TkRelay *relay, const char *sql, int nargs,
+								const char *const *args);
 
 /* Returns the names (char *) of the relay's publications at the source. */
 extern List *tk_list_source_publications(const TkRelay *relay);

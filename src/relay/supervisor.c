@@ -51,7 +51,8 @@
 
 /* The objects whose descriptions differ or are missing on either side: dropped tables first, and dropped types last */
 #define FIND_DIFFERENCES \
-	"SELECT kind, id FROM ROWS FROM (jsonb_to_recordset($1::jsonb) AS (kind text, id oid, digest text, misplaced boolean)) " \
+	"SELECT kind, id FROM ROWS FROM (jsonb_to_recordset($1::jsonb) AS (kind text, id oid, digest text, " \
+	"misplaced boolean)) " \
 	"WITH ORDINALITY s (kind, id, digest, misplaced, place) FULL JOIN (" \
 	"SELECT 'table', source_oid, description ->> 'digest' FROM kafka.relay_table UNION ALL " \
 	"SELECT 'type', source_oid, description ->> 'digest' FROM kafka.relay_type) r (kind, id, digest) " \
@@ -66,12 +67,14 @@
 PGDLLEXPORT void tk_supervisor_main(Datum arg);
 
 static const TkRelay *relay = NULL; /* of this round */
+static bool has_entry = false;
 static bool is_removed = false;
 
 bool
 tk_start_supervisor(void)
 {
-	BackgroundWorker worker = tk_describe_process("transactional_kafka relay", "transactional_kafka relay", "tk_supervisor_main",
+	BackgroundWorker worker = tk_describe_process("transactional_kafka relay", "transactional_kafka relay",
+												  "tk_supervisor_main",
 												  ObjectIdGetDatum(MyDatabaseId));
 	TkRelayState state;
 
@@ -123,7 +126,8 @@ static int64
 survey_catalogs(void)
 {
 	int64		begun_us = tk_now_us();
-	TkTextRows	objects = tk_ask_source(tk_control, relay, "SELECT coalesce(json_agg(o), '[]') FROM kafka_relay_NAME.list_objects() o",
+	TkTextRows	objects = tk_ask_source(tk_control, relay, "SELECT coalesce(json_agg(o), '[]') "
+										"FROM kafka_relay_NAME.list_objects() o",
 										TK_NO_ARGS);
 	int64		took_ms = (tk_now_us() - begun_us) / 1000;
 
@@ -138,7 +142,8 @@ refresh_descriptions(bool is_asked)
 	static int64 surveyed_us = 0;
 	static int64 took_ms = 0;
 	static int64 retry_us = 0;
-	int64		pause_ms = tk_are_triggers_enabled() ? Max(SURVEY_MS, 100 * took_ms) : Max(URGENT_SURVEY_MS, 10 * took_ms);
+	int64		pause_ms = tk_are_triggers_enabled() ? Max(SURVEY_MS, 100 * took_ms) : Max(URGENT_SURVEY_MS,
+																						   10 * took_ms);
 
 	if (is_asked || tk_now_us() >= surveyed_us + pause_ms * 1000)
 	{
@@ -184,7 +189,7 @@ has_same_subscription(void)
 		strcmp(present->conninfo, relay->conninfo) == 0;
 }
 
-/* Returns when the subscription has changed.  The relay's database is read only after a message, and once a heartbeat. */
+/* Returns when the subscription has changed.  Reads the relay's database after a message, and once a heartbeat. */
 static void
 follow_source(void)
 {
@@ -237,10 +242,12 @@ check_relay(void)
 									 "Otherwise set transactional_kafka.mode to send, and reload.", name));
 	else if (!OidIsValid(relay->subscription))
 		tk_show_relay_state(relay, "failed", "its subscription was dropped",
-							psprintf("CALL kafka.alter_relay(%s, source => '<connection string>'), and then kafka.resync_relay(%s).",
+							psprintf("CALL kafka.alter_relay(%s, source => '<connection string>'), "
+									 "and then kafka.resync_relay(%s).",
 									 name, name));
 	else if (!relay->attached)
-		tk_show_relay_state(relay, "failed", "its subscription has no tables, as after pg_upgrade or an interrupted resync_relay()",
+		tk_show_relay_state(relay, "failed", "its subscription has no tables, as after pg_upgrade or an interrupted "
+							"resync_relay()",
 							tk_propose_resync(relay));
 	else if (!relay->enabled)
 		tk_show_relay_state(relay, "stopped", "its subscription is disabled, and the source keeps all WAL meanwhile",
@@ -272,13 +279,28 @@ run_round(void)
 		follow_source();
 }
 
+static void
+show_error(const ErrorData *error)
+{
+	const char *hint = error->hint != NULL ? error->hint : "The relay tries again by itself.";
+	int			code = error->sqlerrcode;
+
+	if (code == ERRCODE_UNDEFINED_SCHEMA || code == ERRCODE_UNDEFINED_TABLE || code == ERRCODE_UNDEFINED_FUNCTION)
+		tk_show_relay_state(relay, "failed", error->message, tk_propose_resync(relay));
+	else if (code == ERRCODE_SQLCLIENT_UNABLE_TO_ESTABLISH_SQLCONNECTION)
+		tk_show_relay_state(relay, "retrying", error->message,
+							psprintf("%s If the source has another address or password, "
+									 "CALL kafka.alter_relay(%s, source => '<connection string>').",
+									 hint, quote_literal_cstr(relay->name)));
+	else
+		tk_show_relay_state(relay, "retrying", error->message, hint);
+}
+
 /* Returns the pause before the next round. */
 static long
 handle_error(void)
 {
 	const ErrorData *error = CopyErrorData();
-	bool		is_damaged = error->sqlerrcode == ERRCODE_UNDEFINED_SCHEMA || error->sqlerrcode == ERRCODE_UNDEFINED_TABLE ||
-	error->sqlerrcode == ERRCODE_UNDEFINED_FUNCTION;
 
 	if (relay == NULL)
 		EmitErrorReport();
@@ -286,17 +308,15 @@ handle_error(void)
 	if (error->sqlerrcode == ERRCODE_QUERY_CANCELED)
 		return YIELD_MS;
 	if (relay != NULL)
-		tk_show_relay_state(relay, is_damaged ? "failed" : "retrying", error->message, is_damaged ? tk_propose_resync(relay) :
-							psprintf("The relay tries again by itself. If the source has another address or password, "
-									 "CALL kafka.alter_relay(%s, source => '<connection string>').",
-									 quote_literal_cstr(relay->name)));
+		show_error(error);
 	return RETRY_MS;
 }
 
+/* Also after a relay was removed, because a session may have created the next one and counted on this process. */
 static void
 request_successor(int code, Datum arg)
 {
-	if (!is_removed)
+	if (has_entry)
 		tk_request_scout(MyDatabaseId);
 }
 
@@ -336,8 +356,8 @@ tk_supervisor_main(Datum arg)
 	tk_pin_role();
 	tk_catch_up_with_reload();
 	before_shmem_exit(request_successor, 0);
-	is_removed = !tk_take_relay_entry();
-	while (!is_removed)
+	has_entry = tk_take_relay_entry();
+	while (has_entry && !is_removed)
 	{
 		volatile long pause_ms = RETRY_MS;
 

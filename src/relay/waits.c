@@ -49,14 +49,19 @@ static void
 report_progress(const Wait *wait, const TkRelayState *state)
 {
 	TkTextRows	done = tk_relay_query("SELECT count(*) FILTER (WHERE doubt IS NULL), count(*), "
-									  "(SELECT tuples_processed FROM pg_stat_progress_copy JOIN pg_stat_activity a USING (pid) "
-									  "WHERE backend_type = 'transactional_kafka relay' AND a.datname = current_database()) "
+									  "(SELECT tuples_processed FROM pg_stat_progress_copy "
+									  "JOIN pg_stat_activity a USING (pid) "
+									  "WHERE backend_type = 'transactional_kafka relay' "
+									  "AND a.datname = current_database()) "
 									  "FROM kafka.relay_table", TK_NO_ARGS);
 
 	ereport(NOTICE,
-			(errmsg("relay \"%s\": %s of %s tables are ready%s", wait->name, tk_text_at(done, 0, 0), tk_text_at(done, 0, 1),
-					tk_text_at(done, 0, 2) != NULL ? psprintf(", and %s rows of the next one", tk_text_at(done, 0, 2)) : ""),
-			 state->trouble.reason[0] != '\0' ? errdetail("The relay is %s: %s.", state->trouble.state, state->trouble.reason) : 0));
+			(errmsg("relay \"%s\": %s of %s tables are ready%s", wait->name, tk_text_at(done, 0, 0), tk_text_at(done, 0,
+																												1),
+					tk_text_at(done, 0, 2) != NULL ? psprintf(", and %s rows of the next one", tk_text_at(done, 0, 2)) :
+					""),
+			 state->trouble.reason[0] != '\0' ? errdetail("The relay is %s: %s.", state->trouble.state,
+														  state->trouble.reason) : 0));
 }
 
 /* Returns false at the deadline.  The state "failed" may pass, when the supervisor sets a wrong copy aside. */
@@ -135,7 +140,8 @@ await_doubts(Wait *wait)
 	do
 	{
 		TkTextRows	doubted = tk_relay_query("SELECT FROM kafka.relay_table "
-											 "WHERE doubt IS NOT NULL AND obstacle IS NULL AND failure IS NULL LIMIT 1", TK_NO_ARGS);
+											 "WHERE doubt IS NOT NULL AND obstacle IS NULL AND failure IS NULL LIMIT 1",
+											 TK_NO_ARGS);
 
 		if (doubted.nrows == 0)
 			return true;
@@ -188,7 +194,8 @@ tk_compare_with_source(Oid table)
 	foreach(lc, tk_tables_below(list_make1_oid(table)))
 	{
 		(void) tk_relay_query("SELECT kafka.relay_doubt(CASE WHEN $1 <> '0' THEN ARRAY[$1::oid] END, "
-							  "'a verification has compared it with the source')", TK_ARGS(psprintf("%u", lfirst_oid(lc))));
+							  "'a verification has compared it with the source')", TK_ARGS(psprintf("%u",
+																									lfirst_oid(lc))));
 		tk_relay_commit();
 	}
 	(void) await_heartbeat(&wait, false);
@@ -224,7 +231,8 @@ static double
 measure_lag(const TkRelayState *state)
 {
 	TimestampTz now = GetCurrentTimestamp();
-	TimestampTz until = TimestampDifferenceExceeds(state->applied_at, now, 2 * TK_HEARTBEAT_MS) ? now : state->applied_at;
+	TimestampTz until = TimestampDifferenceExceeds(state->applied_at, now, 2 * TK_HEARTBEAT_MS) ? now :
+	state->applied_at;
 
 	return (double) Max(until + state->clock_offset - state->committed_at, 0) / USECS_PER_SEC;
 }

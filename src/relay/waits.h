@@ -10,7 +10,7 @@
 /* For a procedure: waits until no copy is in doubt that could be mended, and reports the progress.  Commits. */
 extern void tk_await_copies(const char *name);
 
-/* For kafka.verify() and kafka.repair(): has the copies below a table, or with InvalidOid all, made equal to the source. */
+/* For verify() and repair(): has the copies below a table, or with InvalidOid all, made equal to the source. */
 extern void tk_compare_with_source(Oid table);
 
 #endif							/* TK_RELAY_WAITS_H */

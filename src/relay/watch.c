@@ -34,14 +34,16 @@
 	"(SELECT count(*) = 16 FROM pg_publication WHERE pubname ~ '^kafka_relay_NAME_(all|inserts)[0-7]$' " \
 	"AND pubinsert AND pubtruncate AND NOT pubviaroot AND (pubupdate AND pubdelete OR pubname !~ '_all.$')) " \
 	"AND (kafka_relay_NAME.find_membership('kafka_relay_NAME.message'::regclass)).id IS NOT NULL, " \
-	"t.present = 2, t.disabled FROM (SELECT count(*), min(evtname) FILTER (WHERE evtenabled <> 'A') FROM pg_event_trigger " \
+	"t.present = 2, t.disabled FROM (SELECT count(*), min(evtname) FILTER (WHERE evtenabled <> 'A') " \
+	"FROM pg_event_trigger " \
 	"WHERE evtname IN ('kafka_relay_NAME_ddl', 'kafka_relay_NAME_sql')) t (present, disabled) " \
 	"LEFT JOIN pg_replication_slots s ON s.slot_name = 'kafka_relay_NAME' AND s.database = current_database()"
 
 /* The columns of that statement */
 enum
 {
-	NUMBER, CLOCK, POSITION, HAS_SLOT, IS_ACTIVE, RETAINED_WAL, WAL_UNTIL_LOST, HAS_PUBLICATIONS, HAS_TRIGGERS, DISABLED_TRIGGER
+	NUMBER, CLOCK, POSITION, HAS_SLOT, IS_ACTIVE, RETAINED_WAL, WAL_UNTIL_LOST, HAS_PUBLICATIONS, HAS_TRIGGERS,
+	DISABLED_TRIGGER
 };
 
 TkSource   *tk_control = NULL;
@@ -139,13 +141,21 @@ tk_serve_others(void)
 				 errmsg("the relay's definition changes")));
 }
 
-/* An error of the connection passes.  After any other one the subscription fails at the same change again. */
+bool
+tk_is_passing_error(int sqlerrcode)
+{
+	int			category = ERRCODE_TO_CATEGORY(sqlerrcode);
+
+	return category == ERRCODE_CONNECTION_EXCEPTION || category == ERRCODE_OPERATOR_INTERVENTION ||
+		category == ERRCODE_TRANSACTION_ROLLBACK;
+}
+
+/* After another kind of error the subscription fails at the same change again. */
 static void
 show_apply_error(const TkApplyError *error)
 {
-	int			category = ERRCODE_TO_CATEGORY(error->sqlerrcode);
-	bool		passes = category == ERRCODE_CONNECTION_EXCEPTION || category == ERRCODE_OPERATOR_INTERVENTION ||
-	category == ERRCODE_TRANSACTION_ROLLBACK || category == ERRCODE_INSUFFICIENT_RESOURCES;
+	bool		passes = tk_is_passing_error(error->sqlerrcode) ||
+	ERRCODE_TO_CATEGORY(error->sqlerrcode) == ERRCODE_INSUFFICIENT_RESOURCES;
 
 	tk_show_relay_state(watched, passes ? "retrying" : "failed", psprintf("its subscription fails: %s", error->message),
 						passes ? "The relay tries again by itself." :
@@ -175,7 +185,8 @@ judge_answer(TkTextRows answer, const TkRelayState *state)
 	is_intact = tk_bool_at(answer, 0, HAS_SLOT) && broken == NULL && state->error.sqlerrcode == 0;
 	has_triggers = tk_bool_at(answer, 0, HAS_TRIGGERS) && disabled == NULL;
 	if (!tk_bool_at(answer, 0, HAS_SLOT))
-		tk_show_relay_state(watched, "slot_lost", psprintf("its replication slot \"%s\" at the source was dropped or invalidated",
+		tk_show_relay_state(watched, "slot_lost", psprintf("its replication slot \"%s\" at the source was dropped or "
+														   "invalidated",
 														   watched->prefix), tk_propose_resync(watched));
 	else if (broken != NULL)
 		tk_show_relay_state(watched, "failed", broken, tk_propose_resync(watched));
@@ -183,11 +194,15 @@ judge_answer(TkTextRows answer, const TkRelayState *state)
 		show_apply_error(&state->error);
 	else if (is_silent && TimestampDifferenceExceeds(state->applied_at, GetCurrentTimestamp(), SILENCE_MS))
 		tk_show_relay_state(watched, "starting", "its subscription has no apply worker yet",
-							"If this lasts, raise max_logical_replication_workers and max_worker_processes, and restart.");
+							"If this lasts, raise max_logical_replication_workers and max_worker_processes, "
+							"and restart.");
 	else if (!has_triggers)
-		tk_show_relay_state(watched, "incomplete", "an event trigger at the source is disabled or missing, so migrations arrive late",
-							disabled != NULL ? psprintf("At the source, run ALTER EVENT TRIGGER %s ENABLE ALWAYS.", disabled) :
-							psprintf("CALL kafka.alter_relay(%s) creates it again.", quote_literal_cstr(watched->name)));
+		tk_show_relay_state(watched, "incomplete", "an event trigger at the source is disabled or missing, "
+							"so migrations arrive late",
+							disabled != NULL ? psprintf("At the source, run ALTER EVENT TRIGGER %s ENABLE ALWAYS.",
+														disabled) :
+							psprintf("CALL kafka.alter_relay(%s) creates it again.",
+									 quote_literal_cstr(watched->name)));
 	else if (awaited[0] != '\0')
 		tk_show_relay_state(watched, "copying", awaited, "The relay goes on when that transaction has ended.");
 	else

@@ -36,6 +36,9 @@ extern void tk_show_relay_state(const TkRelay *relay, const char *state, const c
 /* What keeps the next comparison from beginning, for the state; NULL: nothing. */
 extern void tk_show_relay_wait(const char *reason);
 
+/* Is it an error of the connection, or a conflict with another transaction? */
+extern bool tk_is_passing_error(int sqlerrcode);
+
 extern char *tk_propose_resync(const TkRelay *relay);
 
 #endif							/* TK_RELAY_WATCH_H */
