@@ -304,6 +304,43 @@ metrics:
     values:
       - transaction_seconds
     query_ref: transactional_kafka_open
+  - metric_name: transactional_kafka_relay_lag_seconds
+    type: gauge
+    help: Time from a commit at the source to the copies; if nothing arrives, the age of the last commit
+    key_labels:
+      - datname
+      - relay
+    values:
+      - lag_seconds
+    query_ref: transactional_kafka_relay
+  - metric_name: transactional_kafka_relay_source_retained_wal_bytes
+    type: gauge
+    help: WAL that the source keeps for the slot of the relay, as of the last contact
+    key_labels:
+      - datname
+      - relay
+    values:
+      - source_retained_wal_bytes
+    query_ref: transactional_kafka_relay
+  - metric_name: transactional_kafka_relay_source_wal_until_slot_lost_bytes
+    type: gauge
+    help: WAL that the source can still write before the slot may be lost; none without a limit
+    key_labels:
+      - datname
+      - relay
+    values:
+      - source_wal_until_slot_lost_bytes
+    query_ref: transactional_kafka_relay
+  - metric_name: transactional_kafka_relay_state_info
+    type: gauge
+    help: Always 1; the label says in which state the relay is
+    key_labels:
+      - datname
+      - relay
+      - state
+    values:
+      - info
+    query_ref: transactional_kafka_relay_state
 
 queries:
   - query_name: transactional_kafka
@@ -341,3 +378,16 @@ queries:
       WHERE NOT EXISTS (SELECT FROM kafka.metrics
         WHERE datname = current_database() AND state IN ('starting', 'retrying'))
       GROUP BY 1, 2, 3
+  - query_name: transactional_kafka_relay
+    query: |
+      SELECT current_database() AS datname, r.*
+      FROM (SELECT query_to_xml('TABLE kafka.relays', false, false, '')
+          WHERE to_regclass('kafka.relays') IS NOT NULL) v (doc),
+        xmltable('/table/row' PASSING v.doc COLUMNS relay text, lag_seconds double precision,
+          source_retained_wal_bytes bigint, source_wal_until_slot_lost_bytes bigint) r
+  - query_name: transactional_kafka_relay_state
+    query: |
+      SELECT current_database() AS datname, r.*, 1 AS info
+      FROM (SELECT query_to_xml('TABLE kafka.relays', false, false, '')
+          WHERE to_regclass('kafka.relays') IS NOT NULL) v (doc),
+        xmltable('/table/row' PASSING v.doc COLUMNS relay text, state text) r

@@ -3,7 +3,7 @@ groups:
   - name: transactional_kafka
     rules:
       # This alert covers whatever keeps this server's committed transactions from Kafka. A relay also needs
-      # KafkaSubscriptionStopped.
+      # the group transactional_kafka_relay, or if it was made by hand KafkaSubscriptionStopped.
       - alert: KafkaPipelineBehind
         expr: transactional_kafka_lag_seconds > 300
         for: 1m
@@ -118,6 +118,69 @@ groups:
           description: >-
             Look at the exporter's log. Its role needs pg_monitor, its database needs the extension, and
             shared_preload_libraries must contain transactional_kafka. A server without any pipeline has no metrics either.
+
+  # These need an exporter that connects to the relay's database.
+  - name: transactional_kafka_relay
+    rules:
+      - alert: KafkaRelayBehind
+        expr: transactional_kafka_relay_lag_seconds > 300
+        for: 1m
+        labels:
+          severity: critical
+        annotations:
+          summary: Relay {{ $labels.relay }} is {{ $value | humanizeDuration }} behind its source
+          description: >-
+            Kafka lacks transactions that have committed at the source. In database {{ $labels.datname }} of
+            {{ $labels.instance }}, SELECT state, reason, hint FROM kafka.relays says why, and what to do.
+
+      # The state failed passes by itself if the relay can copy the table again.
+      - alert: KafkaRelayStopped
+        expr: transactional_kafka_relay_state_info{state=~"failed|slot_lost|stopped|off"} == 1
+        for: 1m
+        labels:
+          severity: critical
+        annotations:
+          summary: Relay {{ $labels.relay }} gets no changes, and its state is {{ $labels.state }}
+          description: >-
+            It doesn't start again by itself. In database {{ $labels.datname }} of {{ $labels.instance }}, SELECT
+            reason, hint FROM kafka.relays says what to do.
+
+      - alert: KafkaRelayIncomplete
+        expr: transactional_kafka_relay_state_info{state="incomplete"} == 1
+        for: 1m
+        labels:
+          severity: warning
+        annotations:
+          summary: Relay {{ $labels.relay }} lacks a table or an event trigger
+          description: >-
+            In database {{ $labels.datname }} of {{ $labels.instance }}, SELECT reason, hint FROM kafka.relays says
+            which, and what to do.
+
+      # Change the limit to what the source's disk can spare.
+      - alert: KafkaRelayRetainsWal
+        expr: transactional_kafka_relay_source_retained_wal_bytes > 10e9
+        for: 1m
+        labels:
+          severity: warning
+        annotations:
+          summary: The source of relay {{ $labels.relay }} keeps {{ $value | humanize1024 }}B of WAL
+          description: >-
+            When its disk is full, the source stops. In database {{ $labels.datname }} of {{ $labels.instance }}, SELECT
+            state, reason, hint FROM kafka.relays shows what holds the relay up. If it is running, look for a long
+            transaction at the source.
+
+      - alert: KafkaRelayMayLoseSlot
+        expr: >-
+          transactional_kafka_relay_source_wal_until_slot_lost_bytes
+          < transactional_kafka_relay_source_retained_wal_bytes / 4
+        labels:
+          severity: critical
+        annotations:
+          summary: Relay {{ $labels.relay }} loses its slot after another {{ $value | humanize1024 }}B of WAL
+          description: >-
+            Kafka will then lack the transactions in this WAL. Raise max_slot_wal_keep_size at the source, if its disk
+            has room. Then correct what SELECT state, reason, hint FROM kafka.relays shows in database
+            {{ $labels.datname }} of {{ $labels.instance }}.
 
   # This is silent for a server that has had no standby in the last 7 days.
   - name: transactional_kafka_failover

@@ -189,3 +189,49 @@ transactional_kafka_open:
     - transaction_seconds:
         usage: GAUGE
         description: Age of the oldest transaction that is open in Kafka; read_committed consumers of its topics wait for its end
+
+# The relay of the connected database. Before version 1.4 the extension lacks the view kafka.relays, so these two
+# queries read it by query_to_xml(), and have no rows there instead of an error.
+transactional_kafka_relay:
+  query: |
+    SELECT current_database() AS datname, r.*
+    FROM (SELECT query_to_xml('TABLE kafka.relays', false, false, '')
+        WHERE to_regclass('kafka.relays') IS NOT NULL) v (doc),
+      xmltable('/table/row' PASSING v.doc COLUMNS relay text, lag_seconds double precision,
+        source_retained_wal_bytes bigint, source_wal_until_slot_lost_bytes bigint) r
+  metrics:
+    - datname:
+        usage: LABEL
+        description: Database to which the exporter connects
+    - relay:
+        usage: LABEL
+        description: Name of the relay
+    - lag_seconds:
+        usage: GAUGE
+        description: Time from a commit at the source to the copies; if nothing arrives, the age of the last commit
+    - source_retained_wal_bytes:
+        usage: GAUGE
+        description: WAL that the source keeps for the slot of the relay, as of the last contact
+    - source_wal_until_slot_lost_bytes:
+        usage: GAUGE
+        description: WAL that the source can still write before the slot may be lost; none without a limit
+
+transactional_kafka_relay_state:
+  query: |
+    SELECT current_database() AS datname, r.*, 1 AS info
+    FROM (SELECT query_to_xml('TABLE kafka.relays', false, false, '')
+        WHERE to_regclass('kafka.relays') IS NOT NULL) v (doc),
+      xmltable('/table/row' PASSING v.doc COLUMNS relay text, state text) r
+  metrics:
+    - datname:
+        usage: LABEL
+        description: Database to which the exporter connects
+    - relay:
+        usage: LABEL
+        description: Name of the relay
+    - state:
+        usage: LABEL
+        description: State of the relay, as in kafka.relays
+    - info:
+        usage: GAUGE
+        description: Always 1; the label says in which state the relay is

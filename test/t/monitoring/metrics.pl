@@ -5,6 +5,7 @@ use strict;
 use warnings;
 
 use IPC::Run ();
+use ManagedSource qw(new_source create_relay);
 use Metrics;
 use Pool ();
 use PostgreSQL::Test::Utils qw(slurp_file);
@@ -18,6 +19,8 @@ sub metrics { return query($node, "SELECT $_[0] FROM kafka.metrics WHERE pipelin
 
 create_server($node, options => { 'message.max.bytes' => 60_000 });
 query($node, 'CREATE ROLE watcher LOGIN IN ROLE pg_monitor; CREATE ROLE somebody; CREATE DATABASE other');
+my $source = new_source('source', "max_slot_wal_keep_size = 10GB\n");
+create_relay($node, 'metered', $source);
 query($node, 'CREATE TABLE counted (id int PRIMARY KEY, v text)');
 create_pipeline($node, 'counted', tables => ['counted'], options => { undeliverable => 'dead_letter' });
 
@@ -94,6 +97,28 @@ SQL
 	my ($open) = grep { $_->{name} eq 'transactional_kafka_open' } exporter_queries();
 	is(as_exporter($node, $open->{query}), 'postgres|counted|false|0|0', 'Kafka is asked for open transactions');
 	is(as_exporter($node, $open->{query}, database => 'other'), '', '… but not by a database whose pipelines do not reach it');
+};
+
+subtest "the relay's queries" => sub {
+	my %queries = map { $_->{name} => $_->{query} } exporter_queries();
+	my $numbers = <<"SQL";
+SELECT datname, relay, lag_seconds BETWEEN 0 AND 300, source_retained_wal_bytes BETWEEN 1 AND 1e9,
+	source_wal_until_slot_lost_bytes > 9e9
+FROM ($queries{transactional_kafka_relay}) q
+SQL
+
+	is(as_exporter($node, $numbers), 'postgres|metered|t|t|t', 'its lag and the WAL of its source');
+	is(as_exporter($node, $queries{transactional_kafka_relay_state}), 'postgres|metered|running|1', 'its state');
+	is(as_exporter($node, $queries{$_}, database => 'other'), '', "$_ has no row without a relay")
+	  foreach grep { /_relay/ } sort keys %queries;
+
+	query($node, 'CREATE DATABASE older');
+	query($node, q(CREATE EXTENSION transactional_kafka VERSION '1.3'), database => 'older');
+	like(as_exporter($node, "SELECT count(*) FROM ($queries{$_}) q", database => 'older'), /_relay/ ? qr/^0$/ : qr/^\d+$/,
+		"$_ runs on the catalog of 1.3")
+	  foreach sort keys %queries;
+	query($node, q(CALL kafka.drop_relay('metered')));
+	$source->stop;
 };
 
 subtest 'sql_exporter gets the same metrics' => sub {

@@ -9,6 +9,7 @@ use warnings;
 use HTTP::Tiny ();
 use IPC::Run ();
 use JSON::PP ();
+use ManagedSource qw(new_source create_relay);
 use Metrics;
 use Test::More;
 use TransactionalKafka;
@@ -67,9 +68,11 @@ foreach my $command ([ 'check', 'rules', doc_file('metrics_alerts.yaml') ], [ 't
 }
 
 #
-# A pipeline that sends, one that copies a table, and one that has stopped
+# A relay, a pipeline that sends, one that copies a table, and one that has stopped
 #
+my $source = new_source('source', "max_slot_wal_keep_size = 10GB\n");
 create_server($node, options => { 'message.max.bytes' => 60_000 });
+create_relay($node, 'watched', $source);
 query($node, 'CREATE ROLE watcher LOGIN IN ROLE pg_monitor');
 query($node, "CREATE TABLE $_ (id serial PRIMARY KEY, v text)") foreach qw(busy copied broken);
 create_pipeline($node, 'busy', tables => ['busy'], options => { undeliverable => 'dead_letter' });
@@ -226,6 +229,15 @@ subtest 'the alerts' => sub {
 		}
 		"$alert->{alert} to find what the view says";
 		isnt(scalar(ask($expr)), 0, "$alert->{alert} finds what the view says");
+	}
+
+	query($node, 'ALTER SUBSCRIPTION kafka_relay_watched DISABLE');
+	foreach my $alert (grep { $_->{alert} =~ /^KafkaRelay(?!Incomplete)/ } alerts())
+	{
+		my $expr = $alert->{expr} =~ s/> (300|10e9)$/> 0/r =~ s{/ 4$}{* 1e9}r;
+		my $found = wait_until { (ask($expr))[0] } "$alert->{alert} to find the relay";
+
+		is($found->{metric}{relay}, 'watched', "$alert->{alert} finds a stopped relay, if its limit is low");
 	}
 
 	my ($absent) = map { $_->{expr} } grep { $_->{alert} eq 'KafkaPipelinesNotMonitored' } alerts();

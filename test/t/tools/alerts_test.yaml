@@ -20,7 +20,20 @@ tests:
         values: 7x60
       - series: transactional_kafka_warnings{datname="app", pipeline="shop", instance="db1"}
         values: 0x29 1 0x30
+      - series: transactional_kafka_relay_lag_seconds{datname="app", relay="shop", instance="db1"}
+        values: 0.1x60
+      - series: transactional_kafka_relay_state_info{datname="app", relay="shop", instance="db1", state="copying"}
+        values: 1x60
+      - series: transactional_kafka_relay_source_retained_wal_bytes{datname="app", relay="shop", instance="db1"}
+        values: 3e7x60
+      - series: transactional_kafka_relay_source_wal_until_slot_lost_bytes{datname="app", relay="shop", instance="db1"}
+        values: 1e11x60
     alert_rule_test: &silent
+      - { eval_time: 30m, alertname: KafkaRelayBehind }
+      - { eval_time: 30m, alertname: KafkaRelayStopped }
+      - { eval_time: 30m, alertname: KafkaRelayIncomplete }
+      - { eval_time: 30m, alertname: KafkaRelayRetainsWal }
+      - { eval_time: 30m, alertname: KafkaRelayMayLoseSlot }
       - { eval_time: 30m, alertname: KafkaPipelineBehind }
       - { eval_time: 30m, alertname: KafkaPipelineStopped }
       - { eval_time: 30m, alertname: KafkaPipelineRetrying }
@@ -217,3 +230,65 @@ tests:
               description: >-
                 no standby is connected.  SELECT * FROM kafka.check_failover() shows this too, and doc/servers.md
                 explains the settings.
+
+  # A relay lacks a table, falls behind, and loses its slot after 10 minutes.
+  - interval: 1m
+    input_series:
+      - series: transactional_kafka_relay_lag_seconds{datname="app", relay="shop", instance="db1"}
+        values: 0+60x20
+      - series: transactional_kafka_relay_state_info{datname="app", relay="shop", instance="db1", state="incomplete"}
+        values: 1x9 stale
+      - series: transactional_kafka_relay_state_info{datname="app", relay="shop", instance="db1", state="slot_lost"}
+        values: _x10 1x10
+      - series: transactional_kafka_relay_source_retained_wal_bytes{datname="app", relay="shop", instance="db1"}
+        values: 3e7x4 21474836480x4 stale
+      - series: transactional_kafka_relay_source_wal_until_slot_lost_bytes{datname="app", relay="shop", instance="db1"}
+        values: 2e10x4 1073741824x4 stale
+    alert_rule_test:
+      - { eval_time: 6m, alertname: KafkaRelayBehind }
+      - eval_time: 7m
+        alertname: KafkaRelayBehind
+        exp_alerts:
+          - exp_labels: { severity: critical, datname: app, relay: shop, instance: db1 }
+            exp_annotations:
+              summary: Relay shop is 7m 0s behind its source
+              description: >-
+                Kafka lacks transactions that have committed at the source. In database app of db1, SELECT state,
+                reason, hint FROM kafka.relays says why, and what to do.
+      - eval_time: 1m
+        alertname: KafkaRelayIncomplete
+        exp_alerts:
+          - exp_labels: { severity: warning, datname: app, relay: shop, instance: db1, state: incomplete }
+            exp_annotations:
+              summary: Relay shop lacks a table or an event trigger
+              description: >-
+                In database app of db1, SELECT reason, hint FROM kafka.relays says which, and what to do.
+      - eval_time: 6m
+        alertname: KafkaRelayRetainsWal
+        exp_alerts:
+          - exp_labels: { severity: warning, datname: app, relay: shop, instance: db1 }
+            exp_annotations:
+              summary: The source of relay shop keeps 20GiB of WAL
+              description: >-
+                When its disk is full, the source stops. In database app of db1, SELECT state, reason, hint FROM
+                kafka.relays shows what holds the relay up. If it is running, look for a long transaction at the source.
+      - eval_time: 5m
+        alertname: KafkaRelayMayLoseSlot
+        exp_alerts:
+          - exp_labels: { severity: critical, datname: app, relay: shop, instance: db1 }
+            exp_annotations:
+              summary: Relay shop loses its slot after another 1GiB of WAL
+              description: >-
+                Kafka will then lack the transactions in this WAL. Raise max_slot_wal_keep_size at the source, if its
+                disk has room. Then correct what SELECT state, reason, hint FROM kafka.relays shows in database app of
+                db1.
+      - { eval_time: 10m, alertname: KafkaRelayStopped }
+      - eval_time: 11m
+        alertname: KafkaRelayStopped
+        exp_alerts:
+          - exp_labels: { severity: critical, datname: app, relay: shop, instance: db1, state: slot_lost }
+            exp_annotations:
+              summary: Relay shop gets no changes, and its state is slot_lost
+              description: >-
+                It doesn't start again by itself. In database app of db1, SELECT reason, hint FROM kafka.relays says
+                what to do.
