@@ -12,11 +12,13 @@ License:        PostgreSQL
 Source0:        %{sname}-%{version}.zip
 
 BuildRequires:  gcc make unzip
+# This package also has the headers of libpq, by which a relay talks to its source.
 BuildRequires:  postgresql%{pgmajorversion}-devel
 BuildRequires:  pkgconfig(libcjson)
 BuildRequires:  pkgconfig(libcurl) >= 7.85
 BuildRequires:  pkgconfig(openssl)
 BuildRequires:  pkgconfig(rdkafka) >= 2.0.2
+Requires:       postgresql%{pgmajorversion}-libs
 Requires:       postgresql%{pgmajorversion}-server
 
 %description

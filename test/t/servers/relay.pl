@@ -1,4 +1,4 @@
-# doc/servers.md: a server without the extension publishes, and a relay subscribes and runs the pipeline. Kills lose, repeat
+# doc/managed.md: a server without the extension publishes, and a relay subscribes and runs the pipeline. Kills lose, repeat
 # and split nothing, and the subscription's health shows. TK_RELAY_KILLS is the number of kills.
 use strict;
 use warnings;
@@ -7,7 +7,7 @@ use Manual qw(read_section);
 use Test::More;
 use TransactionalKafka;
 
-my ($publish, $subscribe, $is_copied, $create) = read_section('servers', 'Managed PostgreSQL') =~ /```sql\n(.*?)```/gs;
+my ($publish, $subscribe, $is_copied, $create) = read_section('managed', 'A relay made by hand') =~ /```sql\n(.*?)```/gs;
 my $source = new_node('source', "shared_preload_libraries = ''\n");
 my $relay  = new_node('relay',  "wal_retrieve_retry_interval = 500ms\n");
 my $address = $source->connstr('postgres') =~ s/'//gr . ' password=not_to_be_shown';
