@@ -21,9 +21,12 @@ query($node, q(CREATE TABLE orders (id int PRIMARY KEY); INSERT INTO orders VALU
 $node->safe_psql('postgres', read_example('production', $_))
   foreach 'Limit the retained WAL', 'Create a role for the pipeline';
 
-my $rows = run_as_owner(read_example('production', 'The checklist'));
-like($rows, qr/^max_slot_wal_keep_size\|ok\|/m, 'the WAL is limited');
-like($rows, qr/^role\|ok\|shop_owner /m, 'the role has its rights');
+my $checklist = read_example('production', 'The checklist');
+my $all       = run_as_owner($checklist =~ s/^WHERE .*//mr);
+like($all, qr/^max_slot_wal_keep_size\|ok\|/m, 'the WAL is limited');
+like($all, qr/^role\|ok\|shop_owner /m, 'the role has its rights');
+
+my $rows = run_as_owner($checklist);
 like($rows, qr/^replicas\|warning\|/m, 'one replica is too few');
 unlike($rows, qr/\|missing\|/, 'nothing is missing');
 
