@@ -119,6 +119,23 @@ groups:
             Look at the exporter's log. Its role needs pg_monitor, its database needs the extension, and
             shared_preload_libraries must contain transactional_kafka. A server without any pipeline has no metrics either.
 
+  # This is silent for a server that has had no standby in the last 7 days.
+  - name: transactional_kafka_failover
+    rules:
+      - alert: KafkaFailoverUnsafe
+        expr: >-
+          transactional_kafka_failover_unsafe == 1
+          unless on (instance) max by (instance) (max_over_time(transactional_kafka_standby_known[7d])) == 0
+        for: 10m
+        labels:
+          severity: warning
+        annotations:
+          summary: After a failover of {{ $labels.instance }} pipelines may stop
+          description: >-
+            {{ $labels.problem }}{{ with $labels.standby }} (standby {{ . }}){{ end }}{{ with $labels.pipeline }} (pipeline
+            {{ . }}){{ end }}. {{ $labels.hint }} SELECT * FROM kafka.check_failover() shows this too, and doc/servers.md explains
+            the settings.
+
   # These need an exporter that connects to the relay's database.
   - name: transactional_kafka_relay
     rules:
@@ -181,20 +198,3 @@ groups:
             Kafka will then lack the transactions in this WAL. Raise max_slot_wal_keep_size at the source, if its disk
             has room. Then correct what SELECT state, reason, hint FROM kafka.relays shows in database
             {{ $labels.datname }} of {{ $labels.instance }}.
-
-  # This is silent for a server that has had no standby in the last 7 days.
-  - name: transactional_kafka_failover
-    rules:
-      - alert: KafkaFailoverUnsafe
-        expr: >-
-          transactional_kafka_failover_unsafe == 1
-          unless on (instance) max by (instance) (max_over_time(transactional_kafka_standby_known[7d])) == 0
-        for: 10m
-        labels:
-          severity: warning
-        annotations:
-          summary: After a failover of {{ $labels.instance }} pipelines may stop
-          description: >-
-            {{ $labels.problem }}{{ with $labels.standby }} (standby {{ . }}){{ end }}{{ with $labels.pipeline }} (pipeline
-            {{ . }}){{ end }}. {{ $labels.hint }} SELECT * FROM kafka.check_failover() shows this too, and doc/servers.md explains
-            the settings.

@@ -1,0 +1,103 @@
+# Runs the statements of doc/managed.md in their order, with the password in a file, and checks what the page says of them.
+use strict;
+use warnings;
+
+use ManagedSource;
+use Manual qw(read_section);
+use PostgreSQL::Test::Utils qw(append_to_file slurp_file);
+use Test::More;
+use TransactionalKafka;
+
+my $source   = new_source('source');
+my $relay    = new_node('relay', "wal_retrieve_retry_interval = 200ms\nlog_statement = all\n");
+my $passfile = $relay->basedir . '/pgpass';
+my $host     = $source->host;
+my $port     = $source->port;
+my $url      = "postgresql://admin\@/shop?host=$host&port=$port&passfile=$passfile";
+
+# Other tests have a pipeline named "shop" too.
+sub read_examples
+{
+	my ($page, $heading) = @_;
+	my $broker = broker();
+
+	return map { s/'shop'/'paged'/gr =~ s/localhost:9092/$broker/r =~ s{postgresql://admin\@db\.example/shop(\?)?}{$url . ($1 ? '&' : '')}er }
+	  read_section($page, $heading) =~ /^```sql\n(.*?)^```/msg;
+}
+
+sub run_example { return query($relay, (read_examples('managed', $_[0]))[0]); }
+sub at_source { return query($source, $_[0], database => 'shop'); }
+
+sub list_operations
+{
+	my ($table) = @_;
+
+	catch_up($relay);
+	return join '', map { / (\w) / } list_changes("paged.$table");
+}
+
+my ($line) = read_section('managed', 'Keep the password secret') =~ /^    db\.example:5432(:.*)/m;
+append_to_file($passfile, "$host:$port$line\n");
+chmod 0600, $passfile or die "chmod: $!";
+query($source, q(CREATE ROLE admin LOGIN SUPERUSER PASSWORD 'secret'; CREATE DATABASE shop));
+my $rules = slurp_file($source->data_dir . '/pg_hba.conf');
+unlink $source->data_dir . '/pg_hba.conf';
+$source->append_conf('pg_hba.conf', "local all admin scram-sha-256\n$rules");
+$source->reload;
+at_source(<<'SQL');
+CREATE TABLE orders (id int PRIMARY KEY, total int);
+CREATE TABLE names (name text PRIMARY KEY) PARTITION BY RANGE (name);
+CREATE TABLE names_all PARTITION OF names DEFAULT;
+CREATE TABLE access_log (id int PRIMARY KEY);
+CREATE SCHEMA billing;
+CREATE TABLE billing.invoices (id int PRIMARY KEY);
+INSERT INTO orders VALUES (1, 10);
+INSERT INTO names VALUES ('Ada');
+INSERT INTO billing.invoices VALUES (1);
+SQL
+
+my ($create, $wait) = read_examples('managed', 'Create a relay');
+query($relay, $create);
+at_source('INSERT INTO orders VALUES (2, 20)');
+is(query($relay, $wait), 't', 'the two calls, and the wait');
+is_deeply(fold_topic('paged.public.orders'), [ '{"id":1,"total":10}', '{"id":2,"total":20}' ], '... after which Kafka has the rows');
+like(run_example('Watch a relay'), qr/^paged\|running\|\|\|[\d.e-]+\|\d+\z/, 'the views show a relay that is well');
+like(query($relay, read_examples('runbook', 'A relay is behind')), qr/^running\|/, "... and so does the runbook's query");
+
+my @named = read_section('managed', 'What the relay creates there') =~ /`kafka_relay_shop(\w*)`/g;
+is_deeply([ grep { !/[1-7]$/ } split /\n/, at_source(<<'SQL') ], [ sort map { "kafka_relay_paged$_" } @named ], 'the objects at the source');
+SELECT name FROM (
+	SELECT slot_name FROM pg_replication_slots UNION ALL SELECT nspname FROM pg_namespace UNION ALL
+	SELECT pubname FROM pg_publication UNION ALL SELECT evtname FROM pg_event_trigger) o (name)
+WHERE name ~ 'relay' ORDER BY 1
+SQL
+
+like((list_changes('paged.public.names'))[0], qr/^\{"name":"Ada"\} r /, 'a range of strings has the key of its partition');
+query($relay, q(CALL kafka.verify('paged', 'names')));
+is(query($relay, 'SELECT result FROM kafka.verifications'), 'equal', '... and verify() has a verdict');
+query($relay, q(SELECT kafka.dismiss_warnings('paged', 'names', 'key_not_unique')));
+query($relay, q(SELECT kafka.alter_pipeline('paged', '{"operations": "insert, update, delete, truncate", "auto_repair": "off"}')));
+settle($relay, 'paged');
+at_source('TRUNCATE names');
+is(list_operations('public.names'), 'r', 'the TRUNCATE of a partitioned table gives no record');
+is(query($relay, 'SELECT "table", kind FROM kafka.warnings'), 'names|truncated', '... but a warning');
+
+run_example('Change the password or the patterns');
+is(list_operations('billing.invoices'), 'r', 'new patterns add a table');
+is(query($relay, q(SELECT to_regclass('access_log'))), '', '... and drop a copy');
+
+# The steps for a provider that upgrades only without slots and event triggers
+query($relay, 'ALTER SUBSCRIPTION kafka_relay_paged DISABLE');
+wait_until { at_source('SELECT count(*) FROM pg_replication_slots WHERE active') eq '0' } 'the slot to be free';
+at_source(q(SELECT pg_drop_replication_slot('kafka_relay_paged')));
+at_source("DROP EVENT TRIGGER kafka_relay_paged_$_") foreach qw(ddl sql);
+run_example('The slot is lost');
+at_source('ALTER TABLE orders ADD note text; DELETE FROM orders WHERE id = 1');
+like(list_operations('public.orders'), qr/^r[rc]d$/, 'after resync_relay() the stream goes on, and repeats nothing');
+relay_becomes($relay, qr/^running\|/, '... with its event triggers');
+
+run_example('Remove a relay');
+is(at_source(q(SELECT count(*), to_regnamespace('kafka_relay_paged') FROM pg_replication_slots)), '0|', 'the relay is removed');
+is(logged($relay, qr/secret/), 0, 'the log of all statements lacks the password');
+
+done_testing();
