@@ -228,19 +228,17 @@ remove_from_source(void *arg)
 	return true;
 }
 
-void
-tk_remove_relay(const TkRelay *relay)
+static const ErrorData *
+leave_source(const TkRelay *relay)
 {
-	const ErrorData *error;
-
 	if (OidIsValid(relay->subscription))
 		stop_subscription(relay);
-	if ((error = tk_try_subtransaction(remove_from_source, (void *) relay)) != NULL)
-		ereport(WARNING,
-				(errmsg("relay \"%s\" could not be removed from its source: %s", relay->name, error->message),
-				 errdetail("While the source has the replication slot \"%s\", it keeps all WAL.", relay->prefix),
-				 errhint("Unless another server runs this relay, run this in the source's database: %s",
-						 tk_propose_removal(relay))));
+	return tk_try_subtransaction(remove_from_source, (void *) relay);
+}
+
+static void
+remove_own_objects(const TkRelay *relay)
+{
 	if (OidIsValid(relay->subscription))
 		(void) tk_relay_query(psprintf("ALTER SUBSCRIPTION %1$s SET (slot_name = NONE); DROP SUBSCRIPTION %1$s",
 									   relay->prefix), TK_NO_ARGS);
@@ -249,4 +247,28 @@ tk_remove_relay(const TkRelay *relay)
 	(void) tk_relay_query(psprintf("DROP SCHEMA IF EXISTS %s CASCADE; DELETE FROM kafka.relay", relay->prefix),
 						  TK_NO_ARGS);
 	tk_relay_commit();
+}
+
+void
+tk_remove_relay(const TkRelay *relay)
+{
+	const ErrorData *error = leave_source(relay);
+
+	if (error != NULL)
+		ereport(WARNING,
+				(errmsg("relay \"%s\" could not be removed from its source: %s", relay->name, error->message),
+				 errdetail("While the source has the replication slot \"%s\", it keeps all WAL.", relay->prefix),
+				 errhint("Unless another server runs this relay, run this in the source's database: %s",
+						 tk_propose_removal(relay))));
+	remove_own_objects(relay);
+}
+
+const ErrorData *
+tk_try_remove_relay(const TkRelay *relay)
+{
+	const ErrorData *error = leave_source(relay);
+
+	if (error == NULL)
+		remove_own_objects(relay);
+	return error;
 }

@@ -2,7 +2,7 @@
  * attach.h
  *	  Attaches a relay to its source, and removes it.
  *
- * The caller holds TK_RELAY_WORK.  The last two functions commit.
+ * The caller holds TK_RELAY_WORK.  All functions but the first one commit.
  */
 #ifndef TK_RELAY_ATTACH_H
 #define TK_RELAY_ATTACH_H
@@ -19,5 +19,8 @@ extern void tk_attach_relay(const TkRelay *relay);
 
 /* Removes the relay on both sides.  If the source's part fails, a WARNING says what to run there. */
 extern void tk_remove_relay(const TkRelay *relay);
+
+/* The same for a relay whose creation has failed.  If the source's part fails, returns its error and keeps the relay. */
+extern const ErrorData *tk_try_remove_relay(const TkRelay *relay);
 
 #endif							/* TK_RELAY_ATTACH_H */

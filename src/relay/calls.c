@@ -204,8 +204,10 @@ undo_creation(MemoryContext context)
 	tk_spi_rollback();
 	MemoryContextSwitchTo(context);
 	take_over_from_supervisor();
-	if ((relay = tk_load_relay()) != NULL)
-		tk_remove_relay(relay);
+	if ((relay = tk_load_relay()) != NULL && tk_try_remove_relay(relay) != NULL)
+		ereport(WARNING,
+				(errmsg("relay \"%s\" could not be removed from its source yet", relay->name),
+				 errhint("SELECT state, reason, hint FROM kafka.relays shows it until the source is clean.")));
 	ReThrowError(error);
 }
 

@@ -55,6 +55,18 @@ static const char *const script[] = {
 	"format('Run GRANT CREATE ON DATABASE %I TO %I.', current_database(), current_user))" \
 	") c (lacks, reason, hint) WHERE lacks"
 
+/*
+ * A publication FOR ALL TABLES gets the relay's tables too, and a subscription stops at a table that it lacks.  Its
+ * walsender has the name of its slot, unlike that of a connector.
+ */
+#define FIND_PUBLISHED_ALL \
+	"SELECT pubname, (SELECT min(slot_name) FROM pg_replication_slots s " \
+	"JOIN pg_stat_replication w ON w.pid = s.active_pid AND w.application_name = s.slot_name " \
+	"WHERE s.database = current_database() AND s.plugin = 'pgoutput' AND s.slot_name !~ '^kafka_relay_') " \
+	"FROM pg_publication WHERE puballtables ORDER BY 1"
+#define CREATE_AT_SUBSCRIBER "CREATE SCHEMA kafka_relay_NAME; CREATE TABLE kafka_relay_NAME.message (body jsonb); " \
+	"CREATE TABLE kafka_relay_NAME.heartbeat (relay uuid, number bigint);"
+
 /* One step of the check, which may raise an error */
 typedef struct Trial
 {
@@ -132,6 +144,24 @@ check_name_is_free(TkSource *source, const TkRelay *relay)
 						 tk_propose_removal(relay))));
 }
 
+static void
+check_other_subscribers(TkSource *source, const TkRelay *relay)
+{
+	TkTextRows	found = tk_source_query(source, FIND_PUBLISHED_ALL, TK_NO_ARGS);
+	const char *subscription = tk_text_at(found, 0, 1);
+
+	if (found.nrows > 0)
+		ereport(subscription != NULL ? ERROR : WARNING,
+				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
+				 errmsg("publication \"%s\" at the source is FOR ALL TABLES, and so gets the two tables of relay \"%s\"",
+						tk_text_at(found, 0, 0), relay->name),
+				 subscription != NULL ? errdetail("Subscription \"%s\" may stop at their first row.", subscription) :
+				 errdetail("A connector sends them unless it excludes their schema, and a subscription stops."),
+				 errhint("%sOn each subscriber of this publication, run: %s",
+						 subscription != NULL ? "Disable that subscription until the relay is created. " : "",
+						 fill_in_prefix(relay, CREATE_AT_SUBSCRIBER))));
+}
+
 void
 tk_check_source(const TkRelay *relay)
 {
@@ -143,6 +173,7 @@ tk_check_source(const TkRelay *relay)
 	const ErrorData *error;
 
 	check_name_is_free(trial.source, relay);
+	check_other_subscribers(trial.source, relay);
 	for (int i = 0; i < lacks.nrows; i++)
 	{
 		appendStringInfo(reasons, "\n%s", tk_text_at(lacks, i, 0));
@@ -158,8 +189,7 @@ tk_check_source(const TkRelay *relay)
 	{
 		appendStringInfo(reasons, "\nRole %s can't create an event trigger: %s.", role, error->message);
 		appendStringInfoString(hints, "\nConnect as the provider's administrator. If the provider allows no event "
-							   "triggers, "
-							   "see \"A relay made by hand\" in managed.md.");
+							   "triggers, see \"A relay made by hand\" in managed.md.");
 	}
 	tk_close_source(trial.source);
 	if (reasons->len > 0)

@@ -185,8 +185,8 @@ has_same_subscription(void)
 {
 	const TkRelay *present = tk_load_relay();
 
-	return present != NULL && present->subscription == relay->subscription && present->enabled && present->attached &&
-		strcmp(present->conninfo, relay->conninfo) == 0;
+	return present != NULL && present->subscription == relay->subscription && present->enabled == relay->enabled &&
+		present->attached == relay->attached && strcmp(present->conninfo, relay->conninfo) == 0;
 }
 
 /* Returns when the subscription has changed.  Reads the relay's database after a message, and once a heartbeat. */
@@ -245,19 +245,29 @@ check_relay(void)
 							psprintf("CALL kafka.alter_relay(%s, source => '<connection string>'), "
 									 "and then kafka.resync_relay(%s).",
 									 name, name));
-	else if (!relay->attached)
-		tk_show_relay_state(relay, "failed", "its subscription has no tables, as after pg_upgrade or an interrupted "
-							"resync_relay()",
-							tk_propose_resync(relay));
-	else if (!relay->enabled)
-		tk_show_relay_state(relay, "stopped", "its subscription is disabled, and the source keeps all WAL meanwhile",
-							psprintf("ALTER SUBSCRIPTION %s ENABLE.", relay->prefix));
 	else
 		return true;
 	return false;
 }
 
-/* If create_relay() has neither returned nor its lock, its session was ended, and couldn't remove the relay itself. */
+/* The row stays until the source is clean, because only the relay's id proves which objects there are its own. */
+static bool
+remove_unfinished_relay(void)
+{
+	const ErrorData *error = tk_try_remove_relay(relay);
+
+	if (error == NULL)
+		ereport(LOG, (errmsg("relay \"%s\" was removed, because its creation was interrupted", relay->name)));
+	else
+		tk_show_relay_state(relay, "failed",
+							psprintf("its creation was interrupted, and it can't be removed from the source: %s",
+									 error->message),
+							psprintf("The relay tries again by itself. CALL kafka.drop_relay(%s) gives up, "
+									 "and says what to run at the source.", quote_literal_cstr(relay->name)));
+	return error == NULL;
+}
+
+/* If create_relay() has neither returned nor its lock, its session has not been able to remove the relay. */
 static void
 run_round(void)
 {
@@ -265,15 +275,11 @@ run_round(void)
 	if (!tk_try_lock_relay(TK_RELAY_WORK))
 		return;
 	relay = tk_load_relay();
-	if (relay != NULL && !relay->created && tk_try_lock_relay(TK_RELAY_CREATOR))
+	if (relay == NULL || (!relay->created && tk_try_lock_relay(TK_RELAY_CREATOR)))
 	{
-		ereport(LOG, (errmsg("relay \"%s\" is removed, because its creation was interrupted", relay->name)));
-		tk_remove_relay(relay);
-		relay = NULL;
-	}
-	is_removed = relay == NULL;
-	if (is_removed)
+		is_removed = relay == NULL || remove_unfinished_relay();
 		return;
+	}
 	TK_SET_RELAY_STATE(subscription, relay->subscription);
 	if (check_relay())
 		follow_source();
@@ -376,6 +382,7 @@ tk_supervisor_main(Datum arg)
 		PG_END_TRY();
 		AbortOutOfAnyTransaction();
 		LockReleaseSession(DEFAULT_LOCKMETHOD);
+		TK_SET_RELAY_STATE(has_contact, false);
 		tk_end_meeting();
 		MemoryContextSwitchTo(TopMemoryContext);
 		MemoryContextReset(round);

@@ -168,6 +168,8 @@ find_break(TkTextRows answer, const TkRelayState *state)
 {
 	if (tk_text_at(answer, 0, NUMBER) == NULL)
 		return "its objects at the source belong to another relay";
+	if (!watched->attached)
+		return "its subscription has no tables, as after pg_upgrade or an interrupted resync";
 	if (!tk_bool_at(answer, 0, HAS_PUBLICATIONS))
 		return "its publications at the source were dropped or altered";
 	if (Max(state->passed, applied_before) > tk_parse_lsn(tk_text_at(answer, 0, POSITION)))
@@ -182,7 +184,7 @@ judge_answer(TkTextRows answer, const TkRelayState *state)
 	const char *disabled = tk_text_at(answer, 0, DISABLED_TRIGGER);
 	bool		is_silent = !tk_bool_at(answer, 0, IS_ACTIVE) && state->limit == TK_GATE_OPEN;
 
-	is_intact = tk_bool_at(answer, 0, HAS_SLOT) && broken == NULL && state->error.sqlerrcode == 0;
+	is_intact = tk_bool_at(answer, 0, HAS_SLOT) && broken == NULL && watched->enabled && state->error.sqlerrcode == 0;
 	has_triggers = tk_bool_at(answer, 0, HAS_TRIGGERS) && disabled == NULL;
 	if (!tk_bool_at(answer, 0, HAS_SLOT))
 		tk_show_relay_state(watched, "slot_lost", psprintf("its replication slot \"%s\" at the source was dropped or "
@@ -190,6 +192,9 @@ judge_answer(TkTextRows answer, const TkRelayState *state)
 														   watched->prefix), tk_propose_resync(watched));
 	else if (broken != NULL)
 		tk_show_relay_state(watched, "failed", broken, tk_propose_resync(watched));
+	else if (!watched->enabled)
+		tk_show_relay_state(watched, "stopped", "its subscription is disabled, and the source keeps all WAL meanwhile",
+							psprintf("ALTER SUBSCRIPTION %s ENABLE.", watched->prefix));
 	else if (state->error.sqlerrcode != 0)
 		show_apply_error(&state->error);
 	else if (is_silent && TimestampDifferenceExceeds(state->applied_at, GetCurrentTimestamp(), SILENCE_MS))

@@ -4,6 +4,8 @@
  */
 #include "postgres.h"
 
+#include "utils/builtins.h"
+
 #include "server/catalog/members.h"
 #include "server/catalog/relay_copies.h"
 #include "server/catalog/rows.h"
@@ -73,4 +75,18 @@ tk_refuse_on_relay(const char *option, const char *what, const char *detail)
 				 errmsg("option \"%s\" of %s cannot have this value in the database of a relay", option, what),
 				 errdetail("%s", detail),
 				 errhint("Leave the option out.")));
+}
+
+void
+tk_refuse_to_drop_relay(void)
+{
+	const TkRow *relay = tk_find_row("relay", NULL);
+	const char *name = relay != NULL ? NameStr(*DatumGetName(tk_get_value(relay, "name"))) : NULL;
+
+	if (name != NULL)
+		ereport(ERROR,
+				(errcode(ERRCODE_DEPENDENT_OBJECTS_STILL_EXIST),
+				 errmsg("cannot drop extension transactional_kafka while the database has the relay \"%s\"", name),
+				 errdetail("Its replication slot and its event triggers would stay at the source."),
+				 errhint("First CALL kafka.drop_relay(%s).", quote_literal_cstr(name))));
 }

@@ -24,6 +24,9 @@ extern bool tk_is_relay_mending(void);
 /* Raises an error about a value of this option if the database has a relay.  "what" names the pipeline. */
 extern void tk_refuse_on_relay(const char *option, const char *what, const char *detail);
 
+/* To be called when kafka.relay is dropped.  Raises an error if it has a row. */
+extern void tk_refuse_to_drop_relay(void);
+
 extern bool tk_is_relay_copy(Oid relid);
 
 /* Is one of these tables a copy that awaits a comparison or new rows?  Then it may lack rows that the source has. */

@@ -35,6 +35,7 @@
 #include "server/catalog/gate.h"
 #include "server/catalog/journal.h"
 #include "server/catalog/members.h"
+#include "server/catalog/relay_copies.h"
 #include "server/catalog/warnings.h"
 #include "server/runtime/table_changes.h"
 #include "server/subtransaction.h"
@@ -165,6 +166,8 @@ note_drop(Oid class, Oid object, int column)
 	/* kafka.pipeline can only be dropped together with the extension. */
 	if (is_table && column == 0 && tk_is_own_table(object, "pipeline"))
 		tk_all_definitions_change();
+	if (is_table && column == 0 && tk_is_own_table(object, "relay"))
+		tk_refuse_to_drop_relay();
 	if ((is_table || is_used || class == PublicationRelRelationId) && tk_list_notes(TK_NOTE_ANY_DROP) == NIL)
 		tk_note(TK_NOTE_ANY_DROP, InvalidOid, InvalidOid, NULL);
 	tk_prepare_drop(class, object, column, running != T_AlterPublicationStmt);

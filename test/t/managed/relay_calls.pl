@@ -54,9 +54,32 @@ foreach my $function (qw(pg_cancel_backend pg_terminate_backend))
 	is(list_leftovers($source), '', "nothing stays at the source after $function()");
 	is(query($relay, 'SELECT count(*) FROM pg_subscription'), '0', '... nor at the relay');
 }
-$writer->('COMMIT');
+
+my $interrupted = background_sql($relay, "$create)");
+wait_until { list_leftovers($source) =~ /^kafka_relay_rc\nkafka_relay_rc\n/ } 'the slot';
+$source->stop;
+$interrupted->{run}->finish;
+relay_becomes($relay, qr/^failed\|its creation was interrupted/, 'a relay stays while its source is down');
+$source->start;
+wait_until { query($relay, 'SELECT count(*) FROM kafka.relays') eq '0' } 'the supervisor';
+is(list_leftovers($source), '', '... and is removed there afterwards');
+
+query($source, 'CREATE PUBLICATION everything FOR ALL TABLES; CREATE DATABASE subscriber');
+query($source, q(SELECT pg_create_logical_replication_slot('theirs', 'pgoutput')));
+query($source, "CREATE TABLE t (id int PRIMARY KEY); CREATE TABLE u (id int); CREATE SUBSCRIPTION theirs CONNECTION "
+	  . quote($address) . ' PUBLICATION everything WITH (create_slot = false, copy_data = false)', database => 'subscriber');
+wait_until { query($source, 'SELECT active FROM pg_replication_slots') eq 't' } 'the subscriber';
+my ($tables) = try_sql($relay, "$create)") =~ /ERROR: .*FOR ALL TABLES.*run: (.*)/s;
+ok($tables, 'a relay that would stop a subscriber of all tables is refused');
+query($source, "$tables ALTER SUBSCRIPTION theirs DISABLE", database => 'subscriber');
+wait_until { query($source, 'SELECT active FROM pg_replication_slots') eq 'f' } 'the subscriber to stop';
 
 create_relay($relay, 'rc', $source, q(include => 'PUBLIC\..*', exclude => 'public\.u'));
+query($source, 'ALTER SUBSCRIPTION theirs ENABLE', database => 'subscriber');
+query($source, 'INSERT INTO t VALUES (3)');
+ok(wait_until(sub { query($source, 'TABLE t', database => 'subscriber') eq '3' }, 'the row'), '... and the hint keeps it running');
+query($source, 'DROP SUBSCRIPTION theirs', database => 'subscriber');
+query($source, 'DROP PUBLICATION everything');
 is(query($relay, 'SELECT "table", state FROM kafka.relay_tables'), 't|streaming', 'the patterns choose the tables');
 is( query($relay, 'SELECT state, reason, hint, lag_seconds < 300, source_retained_wal_bytes > 0, slot_name FROM kafka.relays'),
 	'running|||t|t|kafka_relay_rc', 'the view shows a relay that is well');
@@ -64,6 +87,8 @@ is(query($relay, 'SELECT tableowner FROM pg_tables WHERE tablename = $$t$$'), 'k
 like(try_sql($relay, "$create)"), qr/already has the relay "rc"/, 'a database has one relay');
 like(try_sql($relay, q(CALL kafka.create_pipeline('rc', 'kafka', options => '{"origin": "none"}'))),
 	qr/option "origin".*relay/s, 'a pipeline that would leave out all changes is refused');
+like(try_sql($relay, 'DROP EXTENSION transactional_kafka CASCADE'), qr/First CALL kafka.drop_relay\('rc'\)/,
+	'DROP EXTENSION would leave the slot, and is refused');
 
 query($relay, 'CREATE ROLE watcher');
 is(query($relay, 'SET ROLE watcher; SELECT count(*) FROM kafka.relays'), '0', 'the view needs pg_monitor');
