@@ -1,5 +1,6 @@
-"""Sessions of PostgreSQL, by libpq. The server is the one that PGHOST and PGPORT name."""
+"""Sessions of PostgreSQL, by libpq. The server is the one that PGHOST and PGPORT name, unless a port is given."""
 import ctypes
+import os
 from ctypes import c_char_p, c_int, c_void_p
 
 libpq = ctypes.CDLL("libpq.so.5")
@@ -42,8 +43,9 @@ def error_field(result, code):
 
 
 class Session:
-    def __init__(self, database):
-        self.connection = libpq.PQconnectdb(f"dbname={database} client_encoding=UTF8 options='{SETTINGS}'".encode())
+    def __init__(self, database, port=None):
+        self.connection = libpq.PQconnectdb(
+            f"dbname={database} port={port or os.environ['PGPORT']} client_encoding=UTF8 options='{SETTINGS}'".encode())
         if libpq.PQstatus(self.connection) != 0:
             message = libpq.PQerrorMessage(self.connection).decode()
             self.close()

@@ -36,7 +36,11 @@ def read_list(variable):
     return names
 
 
-ENABLED = FEATURES - read_list("TK_WITHOUT")
+# A relay refuses generated columns, and PostgreSQL refuses SET UNLOGGED for the tables that it publishes. A publication
+# for all tables would have the relay's own. With a relay the first snapshots end before the first changes.
+NOT_WITH_RELAY = {"send_generated", "unlogged", "unlogged_partition", "all_tables", "held_start"}
+HAS_RELAY = bool(os.environ.get("TK_RELAY"))
+ENABLED = FEATURES - read_list("TK_WITHOUT") - (NOT_WITH_RELAY if HAS_RELAY else set())
 
 
 class Dice:

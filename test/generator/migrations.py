@@ -46,7 +46,8 @@ def add_column_default(author):
     column = f"{identifier(author.new_name())} {type_.name}{author.random.choice(['', ' NOT NULL'])}"
     alter(author, f"ADD {column} DEFAULT {type_.sample(author.random)}",
           warns=["column_added", "rewritten", *list_rewrite_losses(author, type_.name)],
-          repeats="resync_after_rewrite" in author.round.options or type_.name == "amount")
+          repeats="resync_after_rewrite" in author.round.options or type_.name == "amount",
+          new_values=author.scenario["new_values"] or type_.name == "amount")
 
 
 def drop_column(author):
@@ -89,7 +90,8 @@ def retype(author):
 
     if column := choose_column(author, is_possible):
         change = REWRITTEN.get(column.type_name) or f"text USING {column.sql}::text || '!'"
-        alter(author, f"ALTER {column.sql} TYPE {change}", warns=REWRITE_WARNINGS, repeats=True)
+        alter(author, f"ALTER {column.sql} TYPE {change}", warns=REWRITE_WARNINGS, repeats=True,
+              new_values=author.scenario["new_values"] or "USING" in change)
 
 
 def rename_label(author):

@@ -13,7 +13,7 @@ import verification
 
 PATIENCE = int(os.environ.get("PG_TEST_TIMEOUT_DEFAULT", 300))
 OF_KEYS_ONLY = {"truncated", "partition_removed"}
-OF_KEYS = OF_KEYS_ONLY | {"key_changed", "redefined", "unlogged", "replaced"}
+OF_KEYS = OF_KEYS_ONLY | {"key_changed", "redefined", "unlogged", "replaced", "skipped"}
 TAKEN_UP = OF_KEYS | {"rewritten", "column_added", "label_renamed", "renamed", "field_moved", "field_reused",
                       "rows_missing", "value_missing"}
 OBSTACLES = {"no key": "has no key", "an unlogged partition": "the WAL lacks", "rows with the same key": "the same key"}
@@ -80,6 +80,8 @@ class Expectation:
             reasons['the option auto_repair is "rows"'] = lambda version: True
         for cause in scenario["losses"] - set(scenario["auto_delete"]):
             reasons[f'auto_delete lacks "{cause}"'] = lambda version: True
+        if scenario["other_history"]:
+            reasons["it has another history"] = lambda version: True
         if "topic" in scenario["options"] and (round_.plain or "renamed" in scenario["warns"]):
             reasons["records don't prove them to be this table's"] = lambda version: True
         if scenario["widened_rows"] and (round_.format != "json" or "schemas" in round_.options):

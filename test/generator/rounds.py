@@ -46,8 +46,8 @@ def wait_until(what, condition):
     return result
 
 
-def administer(sql):
-    session = Session("postgres")
+def administer(sql, port=None):
+    session = Session("postgres", port)
     try:
         return session.query(sql)
     finally:
@@ -68,16 +68,23 @@ class Lane:
         self.name = name
         self.serial = itertools.count()
         self.registry = Registry()
+        self.broker = broker
         self.topics = Topics(broker)
-        administer(f"DROP DATABASE IF EXISTS {TEMPLATE}")
-        administer(f"CREATE DATABASE {TEMPLATE} TEMPLATE template0 ENCODING 'UTF8' LOCALE 'C'")
-        template = Session(TEMPLATE)
+        self.create_template(None, values.DEFINITIONS)
+
+    def make_round(self, number, automatic):
+        return Round(number, self, automatic)
+
+    def create_template(self, port, definitions):
+        administer(f"DROP DATABASE IF EXISTS {TEMPLATE}", port)
+        administer(f"CREATE DATABASE {TEMPLATE} TEMPLATE template0 ENCODING 'UTF8' LOCALE 'C'", port)
+        template = Session(TEMPLATE, port)
         template.query(f"""
             CREATE EXTENSION transactional_kafka;
             CREATE SERVER kafka FOREIGN DATA WRAPPER transactional_kafka
-              OPTIONS ("bootstrap.servers" {literal(broker)}, "schema.registry.url" {literal(self.registry.url)});
+              OPTIONS ("bootstrap.servers" {literal(self.broker)}, "schema.registry.url" {literal(self.registry.url)});
             CREATE USER MAPPING FOR CURRENT_USER SERVER kafka OPTIONS (mask_key {literal(compare.MASK_KEY)});
-            {values.DEFINITIONS}""")
+            {definitions}""")
         self.version = template.version
         template.close()
 
@@ -195,6 +202,10 @@ class Round:
             tables = f"tables => ARRAY[{', '.join(map(literal, first))}]::regclass[]"
         return f"CALL kafka.create_pipeline('{self.pipeline}', 'kafka', {tables}, options => {json_literal(options)})"
 
+    def expand(self, scenario, sql):
+        """Returns what a session runs for a statement of a scenario."""
+        return scenario.expand(sql)
+
     def tell(self, turn, scenario):
         """Returns the lines of a scenario's script that precede a turn."""
         if turn == 0:
@@ -292,36 +303,48 @@ class Round:
             self.set_up()
             turns = {each: tell(each) for each, (_, tell) in zip(self.scenarios, stories, strict=True) if tell}
             self.take_turns(turns)
-            expectations = repairs.await_end(self, turns) if self.auto_repair else []
-            self.judge(turns)
-            repairs.check(self, expectations)
-            if self.is_verified:
-                verification.check(self, turns)
-            if not self.auto_repair:
-                self.settle([each for each in self.scenarios if each.warnings and not each.failures])
+            self.conclude(turns)
         finally:
             self.tear_down()
         if self.is_verified:
             self.lane.topics.delete_all()
 
+    def conclude(self, scenarios):
+        expectations = repairs.await_end(self, scenarios) if self.auto_repair else []
+        self.judge(scenarios)
+        repairs.check(self, expectations)
+        if self.is_verified:
+            verification.check(self, scenarios)
+        if not self.auto_repair:
+            self.settle([each for each in self.scenarios if each.warnings and not each.failures])
+
+    def create_database(self, port=None):
+        """This strategy makes a checkpoint, so the recovery from a crash is short."""
+        strategy = "STRATEGY file_copy" if self.lane.version >= 15 else ""
+        administer(f"CREATE DATABASE {DATABASE} TEMPLATE {TEMPLATE} {strategy}", port)
+
+    def list_topic_prefixes(self):
+        return f"{self.pipeline}.", f"outbox.event.{self.pipeline}."
+
     def set_up(self):
         if administer(f"SELECT FROM pg_database WHERE datname = '{DATABASE}'"):
             self.tear_down()  # That of the last round has failed.
-        # This strategy makes a checkpoint, so the recovery from a crash is short.
-        strategy = "STRATEGY file_copy" if self.lane.version >= 15 else ""
-        administer(f"CREATE DATABASE {DATABASE} TEMPLATE {TEMPLATE} {strategy}")
+        self.create_database()
         self.connect()
         self.configure(failpoints="", **self.settings)
         self.main.query("".join(f"CREATE SCHEMA {scenario.schema};" for scenario in self.scenarios))
         if self.has_publication:
             self.main.query(self.write_publication())
         self.lane.registry.reset(self.backward)
-        self.lane.topics.begin_round((f"{self.pipeline}.", f"outbox.event.{self.pipeline}."))
+        self.lane.topics.begin_round(self.list_topic_prefixes())
         self.reader = Reader(self.options, self.lane.registry)
 
     def create_pipeline(self):
+        self.start_pipeline(self.write_creation(self.scenarios))
+
+    def start_pipeline(self, creation):
         """Its first start warns of the records of earlier rounds, which this round's consumer doesn't read."""
-        self.main.query(self.write_creation(self.scenarios))
+        self.main.query(creation)
         wait_until("the first start", lambda: self.look_after_pipeline()
                    or self.main.value("SELECT started FROM kafka.pipeline_state") == "t")
         if not self.is_verified:
@@ -389,12 +412,15 @@ class Round:
         for scenario in scenarios:
             scenario.failures += verdict.judge_resync(scenario.remaining_warnings)
 
+    def drop_pipelines(self):
+        for name, in self.main.query("SELECT pipeline FROM kafka.pipelines"):
+            self.main.query(f"CALL kafka.drop_pipeline({literal(name)})")
+
     def tear_down(self):
         self.connect()
         self.configure(failpoints="")
         for name, in self.main.query("SELECT gid FROM pg_prepared_xacts"):
             self.main.query(f"ROLLBACK PREPARED {literal(name)}")
-        for name, in self.main.query("SELECT pipeline FROM kafka.pipelines"):
-            self.main.query(f"CALL kafka.drop_pipeline({literal(name)})")
+        self.drop_pipelines()
         self.main.close()
         administer(f"DROP DATABASE {DATABASE} WITH (FORCE)")

@@ -1,7 +1,7 @@
 """Runs random scenarios and compares their topics with their tables: see README.
 
-The arguments are the ports of the servers, each of which plays one round at a time. The output is TAP without
-numbers.
+The arguments are the ports of the servers, each of which plays one round at a time. With TK_RELAY each argument is
+"port,the relay's port,the relay's log". The output is TAP without numbers.
 """
 import collections
 import functools
@@ -16,6 +16,7 @@ import features
 import planted
 import story
 from reduce import reduce_scenario
+from relay import LaneWithRelay
 from rounds import SEEDS_IN_ROUND, Lane, PipelineStopped, Round
 from scenario import Scenario
 
@@ -26,7 +27,10 @@ SHORT_ROUNDS, SHORT_SEEDS = (0, 4, 9), 10
 LONG_ROUNDS, LONG_SEEDS, FRESH_ROUNDS = range(12), 20, 10
 # Fewer rounds are played again with auto_repair, because they need new topics.
 SHORT_REPAIRED_ROUNDS, FRESH_REPAIRED_ROUNDS = (0, 4), 4
+# With a relay a round costs twice as much, so the tiers have fewer.
+SHORT_RELAYED_ROUND, FRESH_RELAYED_ROUNDS = 1, 4
 SHOWN_RECORDS = 200
+TARGET = "relayed-scenarios" if features.HAS_RELAY else "scenarios"
 
 lane = None
 
@@ -44,15 +48,15 @@ class Result:
 
 def open_lane(ports):
     global lane
-    os.environ["PGPORT"] = ports.get()
-    lane = Lane("generated" + os.environ["PGPORT"], os.environ["BROKER"])
+    os.environ["PGPORT"], *relay = ports.get().split(",", 2)
+    lane = (LaneWithRelay if relay else Lane)("generated" + os.environ["PGPORT"], os.environ["BROKER"], *relay)
 
 
 def play(number, automatic, stories):
     """A scenario that stops the pipeline has failed, and the round is played again without it."""
     stopped = {}
     while True:
-        round_ = Round(number, lane, automatic)
+        round_ = lane.make_round(number, automatic)
         try:
             round_.play([(seed, None if slot in stopped else tell) for slot, (seed, tell) in enumerate(stories)])
             return [stopped.get(slot, scenario) for slot, scenario in enumerate(round_.scenarios)]
@@ -74,11 +78,17 @@ def describe_failure(scenario):
     first = {kind: text for kind, text in reversed(scenario.failures)}
     return "\n".join([
         f"seed {scenario.seed}: " + "; ".join(f"{kind}: {text}" for kind, text in first.items()),
-        f"repeat it alone: {settings}TK_SEED={scenario.seed} make scenarios",
+        f"repeat it alone: {settings}TK_SEED={scenario.seed} make {TARGET}",
         f"its round began at {scenario.round.began} in the server's log",
         "features: " + " ".join(sorted(scenario.features | scenario.round.features)),
         f"warnings: {scenario.warnings}", f"at the end: {[kind for kind, _ in scenario.remaining_warnings]}",
-        scenario.script(), *describe_records(scenario)])
+        scenario.script(), *describe_records(scenario), *describe_relayed(scenario.relayed)])
+
+
+def describe_relayed(scenario):
+    if scenario:
+        yield f"-- The relay{' has copied a table again, and' * scenario.is_copied_again} has {scenario.warnings}"
+        yield from describe_records(scenario)
 
 
 def describe_records(scenario):
@@ -95,7 +105,7 @@ def run_round(job):
         scenarios = play(number, automatic, [(seed, story.tell) for seed in seeds])
         result.damages = planted.damage_records(scenarios)
     except Exception:  # whatever it is, the other rounds must still be played
-        result.failures.append(f"round {number}: {traceback.format_exc()}repeat it: TK_ROUND={number} make scenarios")
+        result.failures.append(f"round {number}: {traceback.format_exc()}repeat it: TK_ROUND={number} make {TARGET}")
         result.failed_seeds += seeds
         return result
     for scenario in scenarios:
@@ -103,7 +113,8 @@ def run_round(job):
         result.counts.update(
             scenarios=1, statements=len(scenario.steps), records=len(scenario.events), rows=len(scenario.rows),
             errors=sum(step.outcome.startswith("ERROR") for step in scenario.steps), warned=bool(scenario.warnings),
-            settled=bool(scenario.warnings and not scenario.remaining_warnings))
+            settled=bool(scenario.warnings and not scenario.remaining_warnings),
+            compared=scenario.compared_records, copied=scenario.is_copied_again)
         result.counts.update(scenario.repairs)
         if scenario.verification:
             result.counts[f"verified as {scenario.verification}"] += 1
@@ -134,11 +145,23 @@ def list_seeds(number, count):
     return range(number * SEEDS_IN_ROUND, number * SEEDS_IN_ROUND + count)
 
 
+def choose_fresh_rounds(count: int) -> range:
+    first = len(LONG_ROUNDS) + int(os.environ.get("TK_RUN_SEED", 1)) % 1_000_000 * FRESH_ROUNDS
+    return range(first, first + count)
+
+
+def choose_relayed_seeds(automatic: bool) -> list[range]:
+    if os.environ.get("TK_ALL"):
+        return [list_seeds(number, LONG_SEEDS) for number in choose_fresh_rounds(FRESH_RELAYED_ROUNDS)]
+    return [] if automatic else [list_seeds(SHORT_RELAYED_ROUND, SHORT_SEEDS)]
+
+
 def choose_tier_seeds(automatic: bool) -> list[range]:
+    if features.HAS_RELAY:
+        return choose_relayed_seeds(automatic)
     if not os.environ.get("TK_ALL"):
         return [list_seeds(number, SHORT_SEEDS) for number in (SHORT_REPAIRED_ROUNDS if automatic else SHORT_ROUNDS)]
-    first = len(LONG_ROUNDS) + int(os.environ.get("TK_RUN_SEED", 1)) % 1_000_000 * FRESH_ROUNDS
-    fresh = range(first, first + (FRESH_REPAIRED_ROUNDS if automatic else FRESH_ROUNDS))
+    fresh = choose_fresh_rounds(FRESH_REPAIRED_ROUNDS if automatic else FRESH_ROUNDS)
     return [list_seeds(number, LONG_SEEDS) for number in (*LONG_ROUNDS, *fresh)]
 
 
@@ -200,6 +223,11 @@ def check_results(results, pool):
               + ",".join(map(str, failed)))
     counts = sum((result.counts for result in results), collections.Counter())
     is_tier = rounds == choose_tier_seeds(automatic)
+    if features.HAS_RELAY:
+        if is_sample or is_tier:
+            report(counts["compared"] > counts["scenarios"] * 5, "the relay's records were compared with the source's",
+                   ", ".join(f"{name}: {count}" for name, count in counts.items()) * is_sample)
+        return
     if is_sample or is_tier:
         check_activity(results, counts)
     if is_sample:

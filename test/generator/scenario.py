@@ -13,9 +13,11 @@ from values import TYPES
 # name, options: those of the table; warns: the kinds of warnings for which a statement gave cause; repeats: rows may
 # come again; gaps: versions may be left out; keyless: records may have no key; auto_delete: that option of the table;
 # losses: the causes for which its topic may have the only copy of keys; only_copies: the table's names and the versions
-# of such rows; widened_rows: the rows up to this number were written before the key got another type
+# of such rows; widened_rows: the rows up to this number were written before the key got another type;
+# new_values: a rewrite has made values that no cast gives; other_history: a relay may have lost transactions
 FIRST_FACTS = {"name": "t", "options": {}, "warns": frozenset(), "repeats": False, "gaps": False, "keyless": False,
-               "auto_delete": (), "losses": frozenset(), "only_copies": frozenset(), "widened_rows": 0}
+               "auto_delete": (), "losses": frozenset(), "only_copies": frozenset(), "widened_rows": 0,
+               "new_values": False, "other_history": False}
 
 DESCRIBE = """PREPARE describe(text) AS
 SELECT attrelid, attnum, attname, format_type(atttypid, atttypmod), attnotnull, attgenerated <> ''
@@ -72,6 +74,9 @@ class Scenario:
         self.repairs = {}  # what auto_repair has done
         self.warnings = []  # pairs of a kind and a reason ...
         self.remaining_warnings = []  # ... and those that a resync hasn't settled
+        self.relayed = None  # the same scenario as a relay has had it
+        self.is_copied_again = False  # by that relay
+        self.compared_records = 0  # with those of that relay
 
     def __getitem__(self, fact):
         return self.facts.get(fact)
@@ -87,8 +92,8 @@ class Scenario:
         default = "$pipeline.$schema." + re.sub(r"[^A-Za-z0-9._-]", "_", self["name"])
         return self.expand(self["options"].get("topic") or default)
 
-    def expand(self, text):
-        return text.replace("$pipeline", self.round.pipeline).replace("$schema", self.schema)
+    def expand(self, text, pipeline=None):
+        return text.replace("$pipeline", pipeline or self.round.pipeline).replace("$schema", self.schema)
 
     def has_open_transaction(self):
         return self.other is not None or self.prepared
@@ -109,7 +114,7 @@ class Scenario:
         had_failed = session.has_failed()
         self.prepare_session(session, other)
         try:
-            session.query(self.expand(sql))
+            session.query(self.round.expand(self, sql))
             step.outcome = "".join("WARNING: " + text for text in session.warnings)
         except SqlError as error:
             if error.sqlstate == CONNECTION_FAILURE:

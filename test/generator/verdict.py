@@ -7,6 +7,7 @@ EXCUSES = {
     "unlogged": {"stale"},
     "partition_not_sent": ROWS | {"value"},
     "rows_missing": {"missing", "outdated", "unavailable"},
+    "skipped": ROWS | {"value", "unavailable"},
     "rewritten": {"value", "unavailable"},
     "column_added": {"value"},
     "table_gone": {"stale"},

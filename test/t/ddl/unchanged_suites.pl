@@ -4,25 +4,14 @@
 use strict;
 use warnings;
 
-use File::Basename qw(basename dirname);
-use IPC::Run ();
-use List::Util qw(reduce);
-use PostgreSQL::Test::Utils;
+use Suites;
 use Test::More;
 use TransactionalKafka;
 
-my $suite = $ENV{TK_SUITE} or plan skip_all => 'make suite runs it';
-my $results = $PostgreSQL::Test::Utils::tmp_check;
-my $settings = <<'C';
-shared_buffers = 128MB
-max_connections = 100
-max_wal_size = 2GB
-log_statement = none
-log_min_messages = warning
-C
-my @initdb = (extra => [qw(--no-locale --encoding=UTF8)]);
-my $node = new_node('main', $settings, @initdb);
-my $control = new_node('control', "${settings}shared_preload_libraries = ''", @initdb);
+plan skip_all => 'make suite runs it' unless $ENV{TK_SUITE};
+
+my $node = new_suite_node('main');
+my $control = new_suite_node('control', "shared_preload_libraries = ''");
 
 # The lines that may differ, with the reason
 my $layout = qr/^. (?:[-+]+|\(\d+ rows?\))$/;
@@ -50,77 +39,27 @@ sub without_ours
 	return $text;
 }
 
-# Returns the lines in which a result differs from the nearest of its expected files.
-sub differences
-{
-	my ($result, $input) = @_;
-	my $name = basename($result, '.out');
-	my $text = without_ours(slurp_file($result));
-	my @candidates;
-
-	foreach my $expected ("$input/expected/$name.out", glob("$input/expected/${name}_[0-9].out"),
-		grep { -e } $result =~ s{/main_}{/control_}r)
-	{
-		IPC::Run::run([ 'diff', $known{$name} ? '-b' : (), $expected, '-' ], '<', \$text, '>', \my $output);
-		push @candidates, [ grep { /^[<>]/ } split /\n/, $output ];
-	}
-	my $nearest = reduce { @$a <= @$b ? $a : $b } @candidates;
-	return @$nearest;
-}
-
-sub create_database
-{
-	my ($server, $database) = @_;
-
-	query($server, "CREATE DATABASE $database TEMPLATE template0");
-	return query($server, "ALTER DATABASE $database SET timezone_abbreviations = 'Default'");
-}
-
-# Returns the folder with the results.
-sub run_suite
-{
-	my ($server, $database, $program, $input, $schedule) = @_;
-	my $output = "$results/" . $server->name . "_$database";
-
-	mkdir $output or die "$output: $!";
-	run_log([
-			$program, '--use-existing', "--dbname=$database", "--inputdir=$input", "--outputdir=$output",
-			"--dlpath=$suite", "--schedule=$input/$schedule", '--host=' . $server->host, '--port=' . $server->port,
-			'--bindir=' . $server->config_data('--bindir')
-	]);
-	return "$output/results";
-}
-
 sub check_suite
 {
-	my ($database, $program, $input, $schedule) = @_;
+	my ($suite) = @_;
+	my $database = $suite->{database};
 
 	create_database($node, $database);
 	create_server($node, database => $database, options => { 'message.max.bytes' => 100_000_000 });
 	create_pipeline($node, $database, database => $database,
 		options => { include => '.*', topic_partitions => 1, topic_config => { 'max.message.bytes' => 100_000_000 } });
 
-	my @results = glob(run_suite($node, $database, $program, $input, $schedule) . '/*.out');
-	my @scheduled = map { split ' ' } slurp_file("$input/$schedule") =~ /^test: (.*)/mg;
-	is(scalar @results, scalar @scheduled, "$database: all tests ran");
-	foreach my $result (@results)
-	{
-		my $name = basename($result, '.out');
-
-		is(join("\n", grep { !$known{$name} || !/$known{$name}/ } differences($result, $input)), '', "$database: $name");
-	}
+	check_results($node, $suite, \&without_ours, %known);
 	settle($node, $database, database => $database);
 	is(state_between_starts($node, $database, database => $database), 'running', "$database: the pipeline has sent everything");
 	query($node, "CALL kafka.drop_pipeline('$database')", database => $database);
 	return;
 }
 
-my @regression = ('regression', $ENV{PG_REGRESS}, $suite, 'parallel_schedule');
 create_database($control, 'regression');
-run_suite($control, @regression);
+run_suite($control, regression_suite());
 $control->stop;
-check_suite(@regression);
-check_suite('isolation_regression', dirname($ENV{PG_REGRESS}) . '/../isolation/pg_isolation_regress',
-	"$suite/isolation", 'isolation_schedule');
+check_suite(regression_suite());
+check_suite(isolation_suite());
 
 done_testing();

@@ -1,4 +1,5 @@
 # Runs the migrations of a real application under a pipeline that nobody attends to, and compares topics with tables.
+# The application's database is also the source of a relay, which has the same pipeline and must do as well.
 #
 # The program test/applications/migrate_NAME.py prints "stop: ..." between migrations, and waits for a line. At each
 # stop all tables get rows (rows.sql). Only at some does the test wait for the pipeline, so repairs meet migrations.
@@ -13,6 +14,7 @@ use File::Basename qw(dirname);
 use IPC::Run ();
 use JSON::XS ();
 use KeyedConsumer qw(compare_with_topic);
+use ManagedSource;
 use PostgreSQL::Test::Utils qw(slurp_file);
 use Test::More;
 use TransactionalKafka;
@@ -25,7 +27,7 @@ my %options = (include => 'public\..*', follow => 'name', auto_repair => 'all', 
 # No repair ends these, and they don't say that a topic differs from a sent table with a key.
 my $lasting_kinds = q('no_key', 'table_gone', 'unlogged');
 
-sub ask { my ($app, $sql) = @_; return query($app->{node}, $sql, database => $app->{name}); }
+sub ask { my ($app, $sql) = @_; return query($app->{node}, $sql, database => $app->{database}); }
 sub ask_list { my ($app, $sql) = @_; return split /\n/, ask($app, $sql); }
 
 # The application has an ordinary role, and the pipeline is a superuser's.
@@ -43,6 +45,19 @@ sub prepare_database
 	create_server($node, database => $name);
 	create_pipeline($node, $name, database => $name, options => \%options);
 	return;
+}
+
+# Returns the application as the relay has it. PostgreSQL refuses SET UNLOGGED for a table that it publishes.
+sub prepare_relay
+{
+	my ($app) = @_;
+	my $relay = new_relay('relay');
+	my $exclude = $app->{unlogged} ? quote(join '|', map { "public\\.$_" } @{ $app->{unlogged} }) : 'NULL';
+
+	query($relay, "CALL kafka.create_relay('app', " . quote(address_of($app->{node}, $app->{database}))
+		  . ', include => ' . quote($options{include}) . ", exclude => $exclude)");
+	create_pipeline($relay, "$app->{name}_relayed", options => \%options);
+	return { node => $relay, database => 'postgres', name => "$app->{name}_relayed", swapped => $app->{swapped} };
 }
 
 # A table counts as swapped once its name has belonged to another table.
@@ -64,12 +79,12 @@ sub await_repairs
 	my ($app) = @_;
 	my $open;
 
-	settle($app->{node}, $app->{name}, database => $app->{name});
+	settle($app->{node}, $app->{name}, database => $app->{database});
 	wait_until { ($open = ask($app, <<"SQL")) eq '' } sub { "auto_repair to be done with:\n$open\n" };
 SELECT "table", kind, reason, auto_repair FROM kafka.warnings
 WHERE kind NOT IN ($lasting_kinds) AND (auto_repair IS NULL OR retry_at IS NOT NULL)
 SQL
-	settle($app->{node}, $app->{name}, database => $app->{name});
+	settle($app->{node}, $app->{name}, database => $app->{database});
 	return;
 }
 
@@ -118,7 +133,7 @@ sub compare_tables
 	my @tables = list_tables($app);
 	my @keyed = grep { $_->{has_key} } @tables;
 	my %warned = map { $_->{name} => $_->{kinds} } @keyed;
-	my %consumed = map { $_->{name} => compare_with_topic($app->{node}, $app->{name}, $_) } grep { $_->{topic} } @keyed;
+	my %consumed = map { $_->{name} => compare_with_topic(@$app{qw(node database)}, $_) } grep { $_->{topic} } @keyed;
 	my %verified = verify_tables($app);
 
 	# Without the option auto_delete, the keys that only the former table of a name had stay, with a warning.
@@ -140,18 +155,66 @@ sub compare_tables
 	return;
 }
 
+sub list_keys
+{
+	my ($app) = @_;
+	return { map { $_->{name} => $_->{key} } list_tables($app) };
+}
+
+# Leaves out the records of snapshots and repairs, whose places depend on timing.
+sub list_streamed
+{
+	my ($topic) = @_;
+	my @records = grep { $_->[1] && $_->[1]{op} ne 'r' && $_->[1]{source}{txId} }
+	  map { [ $_->{key}, scalar value($_) ] } consume($topic);
+
+	return [ map { [ $_->[0], @{ $_->[1] }{qw(op before after)} ] } @records ];
+}
+
+sub compare_changes
+{
+	my ($app) = @_;
+	my $relay = $app->{relayed};
+	my %copied = map { $_ => 1 } slurp_file($relay->{node}->logfile) =~ /relay "app" has copied table public\.(\w+)/g;
+	my @tables = grep { !$copied{$_} } map { $_->{name} } list_tables($app);
+
+	note 'copied again: ' . join ' ', sort keys %copied;
+	cmp_ok(scalar @tables, '>', keys %copied, 'the relay has followed most tables without copying them again');
+	is_deeply(list_streamed("$relay->{name}.public.$_"), list_streamed("$app->{name}.public.$_"),
+		"the relay has sent the same changes of $_")
+	  foreach @tables;
+	return;
+}
+
+sub compare_relay
+{
+	my ($app) = @_;
+	my $relay = $app->{relayed};
+
+	has_copies($relay->{node}, $app->{node}, 'the copies equal the tables', '^public', database => $app->{database});
+	await_repairs($relay);
+	is_deeply(list_keys($relay), list_keys($app), 'their records have the same keys');
+	compare_tables($relay);
+	return;
+}
+
 sub handle_stop
 {
 	my ($app, $stop) = @_;
 
 	# The first snapshots must not be so late that they do the work of repairs.
-	settle($app->{node}, $app->{name}, database => $app->{name}) unless $app->{stops}++;
+	if (!$app->{stops}++)
+	{
+		settle($app->{node}, $app->{name}, database => $app->{database});
+		catch_up($app->{relayed}{node});
+	}
 	note_swaps($app);
 	ask($app, 'CALL filler.write_rows()');
 	if (grep { $_ eq $stop } @{ $app->{compare_at} })
 	{
 		await_repairs($app);
 		subtest $stop => sub { compare_tables($app) };
+		subtest "$stop, on the relay" => sub { compare_relay($app) };
 		push @{ $app->{compared} }, $stop;
 	}
 	return;
@@ -214,18 +277,21 @@ sub check_work
 #   repaired       tables of which auto_repair must have sent rows
 #   deleted        tables of which it must have deleted keys
 #   identities     settings that set_replica_identity must have made
+#   unlogged       tables that become unlogged
 sub test_application
 {
 	my ($name, %o) = @_;
 
 	plan skip_all => 'it needs the application: make applications' unless $ENV{TK_APPLICATIONS};
-	my $app = { %o, name => $name, node => new_node('main') };
+	my $app = { %o, name => $name, database => $name, node => new_node('main'), swapped => {} };
 
 	prepare_database($app);
+	$app->{relayed} = prepare_relay($app);
 	run_migrations($app);
 	is_deeply($app->{compared}, $app->{compare_at}, 'all comparisons were made');
 	check_work($app);
-	$app->{node}->stop;
+	compare_changes($app);
+	$_->{node}->stop foreach $app->{relayed}, $app;
 	done_testing();
 	return;
 }

@@ -5,7 +5,9 @@ use strict;
 use warnings;
 
 use Exporter qw(import);
+use File::Basename qw(dirname);
 use JSON::XS ();
+use PostgreSQL::Test::Utils qw(slurp_file);
 use Session ();
 use Test::More ();
 use TransactionalKafka;
@@ -94,38 +96,24 @@ sub relay_becomes
 	return $shown =~ s/.*\|//sr;
 }
 
-# Lists the tables with their columns, keys, parents and rows.
 sub list_tables
 {
-	my ($node, $pattern) = @_;
+	my ($node, $pattern, @database) = @_;
+	my $sql = slurp_file(dirname(__FILE__) . '/../tools/copies.sql') =~ s/~ \K:pattern/quote($pattern)/er;
 
-	return query($node, <<"SQL");
-SET TimeZone = UTC;
-SELECT c.oid::regclass, c.relkind, c.relreplident,
-	(SELECT string_agg(inhparent::regclass::text, ',' ORDER BY inhseqno) FROM pg_inherits WHERE inhrelid = c.oid),
-	(SELECT pg_get_constraintdef(oid) FROM pg_constraint WHERE conrelid = c.oid AND contype = 'p'), a.definitions,
-	CASE c.relkind WHEN 'r' THEN (xpath('//sum/text()', query_to_xml(format(
-		'SELECT count(*) || '' '' || coalesce(md5(string_agg(ROW(%1\$s)::text, '''' ORDER BY ROW(%1\$s)::text COLLATE "C")), '''') AS sum '
-		'FROM ONLY %2\$s', a.names, c.oid::regclass), false, false, '')))[1]::text END
-FROM pg_class c JOIN pg_namespace n ON n.oid = c.relnamespace, LATERAL (
-	SELECT string_agg(quote_ident(attname), ', ' ORDER BY attname),
-		string_agg(concat_ws(' ', attname, format_type(atttypid, atttypmod), CASE WHEN attnotnull THEN 'NOT NULL' END), ', '
-			ORDER BY attname)
-	FROM pg_attribute WHERE attrelid = c.oid AND attnum > 0 AND NOT attisdropped AND attgenerated = '') a (names, definitions)
-WHERE c.relkind IN ('r', 'p') AND c.relpersistence = 'p' AND n.nspname !~ '^(pg_|kafka|information_schema)'
-	AND n.nspname || '.' || c.relname ~ '$pattern'
-ORDER BY c.oid::regclass::text COLLATE "C"
-SQL
+	return query($node, "SET TimeZone = UTC;\n$sql", @database);
 }
 
-# Checks by plain queries that the relay has the source's tables, or those that match a pattern.
+# Checks by plain queries that the relay has the source's tables, or those that match a pattern. The source's database
+# may follow, as for query().
 sub has_copies
 {
-	my ($relay, $source, $name, $pattern) = @_;
+	my ($relay, $source, $name, $pattern, @database) = @_;
 
 	catch_up($relay);
 	local $Test::Builder::Level = $Test::Builder::Level + 1;
-	return Test::More::is_deeply(map({ [ split /\n/, list_tables($_, $pattern // '') ] } $relay, $source), $name);
+	return Test::More::is_deeply([ split /\n/, list_tables($relay, $pattern // '') ],
+		[ split /\n/, list_tables($source, $pattern // '', @database) ], $name);
 }
 
 sub list_leftovers
