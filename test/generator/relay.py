@@ -130,7 +130,10 @@ class RoundWithRelay(Round):
             scenario.is_copied_again = scenario.schema in copied
             if scenario.is_copied_again and not scenario["new_values"]:
                 scenario.failures.append(("needless copy", "no statement has changed rows outside the stream"))
-            if not scenario.is_copied_again and not (self.auto_repair and scenario["warns"] & repairs.TAKEN_UP):
+            # A new topic also gets the earlier changes that a pipeline hasn't sent yet.
+            is_moved = "topic" in scenario["options"]
+            is_repaired = self.auto_repair and scenario["warns"] & repairs.TAKEN_UP
+            if not (scenario.is_copied_again or is_moved or is_repaired):
                 self.compare_records(scenario, is_first=False)
         mirrors = {scenario: self.mirror(scenario) for scenario in scenarios}
         self.relay.scenarios = list(mirrors.values())

@@ -5,7 +5,8 @@ SELECT c.oid::regclass, c.relkind, c.relreplident,
 	(SELECT pg_get_constraintdef(oid) FROM pg_constraint WHERE conrelid = c.oid AND contype = 'p'), a.definitions,
 	CASE c.relkind WHEN 'r' THEN (xpath('//sum/text()', query_to_xml(format(
 		$$SELECT concat_ws(' ', count(*), md5(string_agg(r, '' ORDER BY r COLLATE "C"))) AS sum
-		FROM (SELECT ROW(%s)::text FROM ONLY %s) texts (r)$$, a.names, c.oid::regclass), false, false, '')))[1]::text END
+		FROM (SELECT ROW(%s)::text FROM ONLY %s) texts (r)$$,
+		a.names, c.oid::regclass), false, false, '')))[1]::text END
 FROM pg_class c JOIN pg_namespace n ON n.oid = c.relnamespace, LATERAL (
 	SELECT string_agg(quote_ident(attname), ', ' ORDER BY attname),
 		string_agg(concat_ws(' ', attname, format_type(atttypid, atttypmod), CASE WHEN attnotnull THEN 'NOT NULL' END),
