@@ -174,16 +174,18 @@ END $$;
 COMMENT ON FUNCTION kafka.relay_follow_name(text, regtype, jsonb) IS 'internal: renames a copy';
 
 -- Columns are known by their numbers at the source, and without an earlier description by their names.  The commands on
--- a parent reach the columns that are inherited.  A cast stands for any USING: a rewritten table is compared
--- afterwards.
+-- a parent reach the columns that are inherited, but a child drops a column only by its own description.  A cast stands
+-- for any USING: a rewritten table is compared afterwards.
 CREATE FUNCTION kafka.relay_follow_columns(relid regclass, earlier jsonb, columns jsonb) RETURNS void
 LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
 DECLARE
-	is_table boolean := (SELECT relkind <> 'c' FROM pg_class WHERE oid = relid);
+	kind "char" := (SELECT relkind FROM pg_class WHERE oid = relid);
+	is_table boolean := kind <> 'c';
 	command text := replace(format('ALTER %s %s', CASE WHEN is_table THEN 'TABLE' ELSE 'TYPE' END, relid), '%', '%%')
 		|| CASE WHEN is_table THEN ' %s COLUMN %I %s' ELSE ' %s ATTRIBUTE %I %s' END;
 	c record;
 	holder smallint;
+	old_name name;
 	has_default boolean;
 BEGIN
 	FOR c IN
@@ -201,9 +203,10 @@ BEGIN
 		IF FOUND THEN
 			EXECUTE format(command, 'RENAME', c.name, 'TO displaced_' || holder);
 		END IF;
-		EXECUTE format(command, CASE WHEN c.name IS NULL THEN 'DROP' ELSE 'RENAME' END,
-			(SELECT attname FROM pg_attribute WHERE attrelid = relid AND attnum = c.attnum),
-			'TO ' || quote_ident(c.name));
+		old_name := (SELECT attname FROM pg_attribute WHERE attrelid = relid AND attnum = c.attnum);
+		EXECUTE CASE WHEN c.name IS NOT NULL THEN format(command, 'RENAME', old_name, 'TO ' || quote_ident(c.name))
+			WHEN kind = 'r' THEN format('ALTER TABLE ONLY %s DROP COLUMN %I', relid, old_name)
+			ELSE format(command, 'DROP', old_name, '') END;
 	END LOOP;
 
 	FOR c IN
@@ -525,35 +528,66 @@ BEGIN
 END $$;
 COMMENT ON FUNCTION kafka.relay_find_obstacle(jsonb) IS 'internal: why a table can''t be copied';
 
--- If the copy's rows don't fit the description, the source has changed them outside the stream, and they must go.
+-- Returns the copies whose rows may have made a command on a copy fail: its leaves.  If the error names a copy that
+-- isn't below it, such as the default partition beside a new one, they are the leaves of that.
+CREATE FUNCTION kafka.relay_list_misfits(copy regclass, named_schema text, named_table text) RETURNS regclass[]
+LANGUAGE sql STABLE SET search_path = pg_catalog, pg_temp AS $$
+	WITH RECURSIVE named AS (
+		SELECT c.oid
+		FROM kafka.relay_table t JOIN pg_class c ON c.oid = t."table" JOIN pg_namespace n ON n.oid = c.relnamespace
+		WHERE n.nspname = named_schema AND c.relname = named_table
+	), tree (root, relid) AS (
+		SELECT r, r FROM unnest(ARRAY[copy::oid, (TABLE named)]) r
+		UNION
+		SELECT root, inhrelid FROM tree JOIN pg_inherits ON inhparent = relid)
+	SELECT ARRAY(
+		SELECT relid::regclass FROM tree JOIN pg_class c ON c.oid = relid
+		WHERE c.relkind = 'r' AND root = coalesce((TABLE named EXCEPT SELECT relid FROM tree WHERE root = copy), copy))
+$$;
+COMMENT ON FUNCTION kafka.relay_list_misfits(regclass, text, text) IS 'internal: the copies that hinder a command';
+
+-- If rows don't fit the description, the source has changed them outside the stream, and they must go.  A cast may
+-- refuse a value with any SQLSTATE, so all errors count but those that pass by themselves.
 CREATE FUNCTION kafka.relay_follow_table(received jsonb) RETURNS void
 LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
 DECLARE
 	known kafka.relay_table;
 	hindrance record := kafka.relay_find_obstacle(received);
-	emptied regclass[];
+	is_new boolean;
+	named_schema text;
+	named_table text;
+	misfits regclass[];
+	emptied regclass[] := '{}';
 BEGIN
 	SELECT * INTO known FROM kafka.relay_table WHERE source_oid = (received ->> 'oid')::oid FOR UPDATE;
-	IF FOUND THEN
+	is_new := NOT FOUND;
+	IF NOT is_new THEN
 		PERFORM kafka.relay_follow_name('TABLE', (SELECT reltype FROM pg_class WHERE oid = known."table"), received);
-	ELSE
-		INSERT INTO kafka.relay_table ("table", source_oid, filled)
-		VALUES (kafka.relay_create_table(received), (received ->> 'oid')::oid,
-			received ? 'empty' AND received ? 'membership' AND hindrance.reason IS NULL)
-		RETURNING * INTO known;
-		PERFORM kafka.relay_subscribe(known."table", known.filled AND NOT received ? 'partitioning');
 	END IF;
-	BEGIN
-		PERFORM kafka.relay_alter_table(known."table", known.description, received);
-	EXCEPTION WHEN data_exception OR integrity_constraint_violation THEN
-		emptied := ARRAY(
-			WITH RECURSIVE tree (relid) AS (
-				SELECT known."table"::oid UNION SELECT inhrelid FROM tree JOIN pg_inherits ON inhparent = relid)
-			SELECT relid::regclass FROM tree JOIN pg_class c ON c.oid = relid WHERE c.relkind = 'r');
-		PERFORM kafka.relay_empty(e) FROM unnest(emptied) e;
-		PERFORM kafka.relay_doubt(emptied, 'a migration has changed its rows', 2);
-		PERFORM kafka.relay_alter_table(known."table", known.description, received);
-	END;
+	LOOP
+		BEGIN
+			IF is_new THEN
+				INSERT INTO kafka.relay_table ("table", source_oid, filled)
+				VALUES (kafka.relay_create_table(received), (received ->> 'oid')::oid,
+					received ? 'empty' AND received ? 'membership' AND hindrance.reason IS NULL)
+				RETURNING * INTO known;
+				PERFORM kafka.relay_subscribe(known."table", known.filled AND NOT received ? 'partitioning');
+			END IF;
+			PERFORM kafka.relay_alter_table(known."table", known.description, received);
+			EXIT;
+		EXCEPTION WHEN transaction_rollback OR insufficient_resources OR lock_not_available OR system_error THEN
+			RAISE;
+		WHEN OTHERS THEN
+			GET STACKED DIAGNOSTICS named_schema = SCHEMA_NAME, named_table = TABLE_NAME;
+			misfits := kafka.relay_list_misfits(known."table", named_schema, named_table);
+			IF misfits <@ emptied THEN
+				RAISE;
+			END IF;
+		END;
+		PERFORM kafka.relay_empty(m) FROM unnest(misfits) m;
+		PERFORM kafka.relay_doubt(misfits, 'a migration has changed its rows', 2);
+		emptied := emptied || misfits;
+	END LOOP;
 	IF received ->> 'identity' = 'f' AND NOT received @> '{"primary_key": {"deferrable": false}}' THEN
 		PERFORM kafka.relay_give_equality(t.oid)
 		FROM jsonb_array_elements(received -> 'named_types') n JOIN pg_type t ON t.oid = kafka.relay_find_type(n)

@@ -102,14 +102,16 @@ BEGIN
 END $$;
 
 -- Generated columns are not in the stream.  "missing" is the value of the rows that are older than the column, which a
--- partitioned table leaves to its partitions.  "default" is there if it is a constant.
+-- partitioned table leaves to its partitions that store rows.  "default" is there if it is a constant.
 CREATE OR REPLACE FUNCTION kafka_relay_NAME.describe_columns(relid oid) RETURNS jsonb LANGUAGE plpgsql STABLE AS $$
 DECLARE
-	holder oid := relid;
+	holder oid := (
+		WITH RECURSIVE tree (id) AS (
+			SELECT relid
+			UNION ALL
+			SELECT i.* FROM tree, LATERAL (SELECT inhrelid FROM pg_inherits WHERE inhparent = id ORDER BY 1) i)
+		SELECT id FROM tree WHERE (SELECT relkind FROM pg_class WHERE oid = id) IN ('r', 'c') LIMIT 1);
 BEGIN
-	WHILE (SELECT relkind FROM pg_class WHERE oid = holder) = 'p' LOOP
-		holder := (SELECT min(inhrelid) FROM pg_inherits WHERE inhparent = holder);
-	END LOOP;
 	RETURN (
 		SELECT coalesce(jsonb_agg(jsonb_strip_nulls(jsonb_build_object(
 			'number', a.attnum, 'name', a.attname, 'type', kafka_relay_NAME.refer_to_type(a.atttypid),

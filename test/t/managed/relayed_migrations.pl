@@ -209,6 +209,38 @@ foreach my $table (qw(doubled stamped parsed computed))
 }
 unlike(join('', list_changes('mg_relayed.public.doubled')), qr/in clear| [dt] /, '... with its masks, and without a delete');
 
+# The DELETEs of a table without a replica identity aren't published, so the copies of the default partition keep rows.
+query($source, <<'SQL');
+CREATE TABLE visits (day int) PARTITION BY LIST (day);
+CREATE TABLE visits_rest PARTITION OF visits DEFAULT PARTITION BY HASH (day);
+CREATE TABLE visits_even PARTITION OF visits_rest FOR VALUES WITH (MODULUS 2, REMAINDER 0);
+CREATE TABLE visits_odd PARTITION OF visits_rest FOR VALUES WITH (MODULUS 2, REMAINDER 1);
+INSERT INTO visits SELECT generate_series(1, 9);
+DELETE FROM visits WHERE day < 9;
+CREATE TABLE visits_1 PARTITION OF visits FOR VALUES IN (1, 2, 3, 4, 5, 6, 7, 8);
+INSERT INTO visits VALUES (1), (10);
+DELETE FROM visits WHERE day = 10;
+CREATE TABLE visits_10 (day int);
+ALTER TABLE visits ATTACH PARTITION visits_10 FOR VALUES IN (10);
+
+CREATE TABLE searched (id int PRIMARY KEY, words text);
+INSERT INTO searched VALUES (1, 'at 10:x');
+ALTER TABLE searched ALTER words TYPE tsvector USING to_tsvector('simple', words);
+
+ALTER TABLE child INHERIT parent;
+ALTER TABLE parent ADD kept int, ADD dropped int;
+UPDATE child SET kept = 1;
+ALTER TABLE ONLY parent DROP kept;
+ALTER TABLE parent DROP dropped;
+
+CREATE TABLE sparse (id int PRIMARY KEY) PARTITION BY LIST (id);
+CREATE TABLE sparse_leafless PARTITION OF sparse FOR VALUES IN (1) PARTITION BY LIST (id);
+CREATE TABLE sparse_2 PARTITION OF sparse FOR VALUES IN (2);
+INSERT INTO sparse VALUES (2);
+ALTER TABLE sparse ADD n int DEFAULT 7;
+SQL
+has_copies($relay, $source, "rows that don't fit are copied again, and children and partitions keep their values");
+
 query($source, 'INSERT INTO fees (fee_id) VALUES (9)');
 catch_up($relay);
 my @times = map { value((consume("$_.public.fees"))[-1])->{source}{ts_ms} } qw(mg_relayed mg_direct);
