@@ -1,4 +1,5 @@
 # The official image of PostgreSQL with transactional_kafka and kcat. compose.yaml runs it together with Kafka.
+# With the variables RELAY_* it is a relay for another server: see doc/managed.md and examples/compose_relay.yaml.
 #
 #   docker build -t transactional-kafka .
 #   docker build -t transactional-kafka --build-arg BASE=postgres:18-trixie .
@@ -20,7 +21,7 @@ RUN lack() { echo "the base image's librdkafka $1: use one with Debian 13 (trixi
 FROM libraries AS build
 RUN apt-get update && \
     apt-get install -y --no-install-recommends gcc libc6-dev make pkgconf "postgresql-server-dev-$PG_MAJOR" \
-      libcjson-dev libcurl4-openssl-dev librdkafka-dev libssl-dev
+      libcjson-dev libcurl4-openssl-dev libpq-dev librdkafka-dev libssl-dev
 WORKDIR /source
 ENV PG_CONFIG=/usr/lib/postgresql/$PG_MAJOR/bin/pg_config
 # The manual and the SQL come later, so that a change of them compiles nothing.
@@ -28,7 +29,9 @@ COPY Makefile transactional_kafka.control ./
 COPY src src
 RUN make -s -j"$(nproc)"
 COPY . .
-RUN make -s install DESTDIR=/installed
+RUN make -s install DESTDIR=/installed && \
+    install -D -m 644 -t /installed/usr/local/lib/kafka-relay docker/*.sql && \
+    install docker/kafka-relay /installed/usr/local/lib/kafka-relay/
 
 FROM libraries
 COPY --from=build /installed/usr/ /usr/
@@ -41,3 +44,10 @@ RUN gosu postgres initdb --no-sync --auth=reject /tmp/trial >/dev/null && \
     echo 'CREATE EXTENSION transactional_kafka' | \
       gosu postgres postgres --single -D /tmp/trial -c exit_on_error=on postgres >/dev/null && \
     rm -r /tmp/trial
+
+# Without the variables RELAY_* the entrypoint is the base image's, and the health check always succeeds. The start
+# period is for a relay's first copy, which a restart would begin anew.
+RUN ln -s ../lib/kafka-relay/kafka-relay /usr/local/bin/ && command -v docker-ensure-initdb.sh
+HEALTHCHECK --interval=10s --timeout=30s --start-period=1h --retries=6 CMD ["kafka-relay", "health"]
+ENTRYPOINT ["kafka-relay", "start"]
+CMD ["postgres"]

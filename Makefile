@@ -14,6 +14,7 @@
 #   make stored-records   writes test/upgrade/records anew, with the binaries of versions 1.1 to 1.3;
 #                         VERSIONS=1.3 chooses some
 #   make demo             shows what it does, on servers of its own
+#   make demo-relay       shows a relay: its source is migrated under load, and the relay is killed
 #   make bench            measures it beside what PostgreSQL and librdkafka alone can do here (test/bench/README.md)
 #   make bench-short      the same in five minutes, with one round and smaller sizes
 #   make peers            measures it beside Debezium and Flink CDC (5 minutes)
@@ -21,7 +22,7 @@
 #   make bounds           the test of large and many at full size (15 minutes, 10 GB of disk); "make check" has it in small
 #   make matrix           all tests with PostgreSQL 14 to 19 and librdkafka 2.0 to 2.14 (as root, with micromamba; three hours)
 #   make packages         Debian packages built, installed, updated and removed in clean Debians (as root; slow at first)
-#   make container        Dockerfile and compose.yaml on podman, with stand-ins for the official images (as root)
+#   make container        Dockerfile and both compose files on podman, with stand-ins for the official images (as root)
 #   make suite            PostgreSQL's own regression tests in a database whose tables are all published (10 minutes)
 #   make failovers        70 failovers under load, at each step of a checkpoint (15 minutes); "make check" has two
 #   make cluster          three brokers with three replicas restart under load, one by one and all at once (5 minutes)
@@ -87,7 +88,8 @@ override with_llvm = no
 ONE_TEST = $(patsubst test/unit/%.c,%,$(wildcard test/unit/test_*.c))
 OWN_GOALS = check check-all times quick lint cassert updates stored-records demo deb dist bench bounds matrix \
 	packages suite failovers cluster kerberos patroni monitoring recipes chaos scenarios unit unit-programs simulate \
-	indent indent-check bench-short peers figures connectors frameworks applications neighbours citus container $(ONE_TEST)
+	indent indent-check bench-short peers figures connectors frameworks applications neighbours citus container \
+	demo-relay $(ONE_TEST)
 ifneq ($(filter $(OWN_GOALS),$(MAKECMDGOALS)),)
 
 .PHONY: $(MAKECMDGOALS)
@@ -119,6 +121,9 @@ stored-records:
 
 demo:
 	@test/demo
+
+demo-relay:
+	@test/demo_relay
 
 deb:
 	@test/deb

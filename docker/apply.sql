@@ -1,0 +1,194 @@
+-- "kafka-relay apply": makes the foreign server, the relay and the pipeline agree with the variables RELAY_*.
+--
+-- Each step looks at what exists, so the script can be killed at any point and run again.  The comment on the foreign
+-- server remembers what the variables have set.  So an option that has left them is reset, and one that somebody has
+-- set by SQL stays.  Everybody can read that comment, so it has only the names of properties and secrets.
+
+-- Statements have passwords, so this session writes nothing to the server's log.  psql prints its messages.
+SET log_min_messages = panic;
+SET pg_stat_statements.track = none;
+SET track_activities = off;
+SET client_min_messages = warning;
+
+\set name `printenv RELAY_NAME`
+\set source `printenv RELAY_SOURCE`
+\set brokers `printenv RELAY_BROKERS`
+\set include `printenv RELAY_INCLUDE`
+\set exclude `printenv RELAY_EXCLUDE`
+\set options `printenv RELAY_OPTIONS`
+\set properties `printenv RELAY_KAFKA_PROPERTIES`
+\set secrets `printenv RELAY_KAFKA_SECRETS`
+
+-- The parser's message would quote the text.
+CREATE FUNCTION pg_temp.parse_object(variable text, value text) RETURNS jsonb LANGUAGE plpgsql AS $$
+BEGIN
+	PERFORM jsonb_object_keys(coalesce(nullif(value, ''), '{}')::jsonb);
+	RETURN coalesce(nullif(value, ''), '{}');
+EXCEPTION WHEN data_exception THEN
+	RAISE '% is not a JSON object', variable USING ERRCODE = 'invalid_parameter_value',
+		HINT = 'Write {"name": "value", "other": "value"}, with \\ for each backslash.';
+END $$;
+
+CREATE FUNCTION pg_temp.drop_nulls(object jsonb) RETURNS jsonb LANGUAGE sql AS $$
+	SELECT coalesce(jsonb_object_agg(key, value), '{}') FROM jsonb_each(object) WHERE value <> 'null'
+$$;
+
+-- Returns the same names, each with the null that resets an option.
+CREATE FUNCTION pg_temp.make_resets(object jsonb) RETURNS jsonb LANGUAGE sql AS $$
+	SELECT coalesce(jsonb_object_agg(key, NULL), '{}') FROM jsonb_object_keys(object) key
+$$;
+
+CREATE FUNCTION pg_temp.recall() RETURNS jsonb LANGUAGE sql AS $$
+	SELECT coalesce(obj_description(oid, 'pg_foreign_server'), '{}')::jsonb
+	FROM pg_foreign_server WHERE srvname = 'events'
+$$;
+
+CREATE PROCEDURE pg_temp.remember(name text, value jsonb) LANGUAGE plpgsql AS $$
+BEGIN
+	EXECUTE format('COMMENT ON SERVER events IS %L', pg_temp.recall() || jsonb_build_object(name, value));
+END $$;
+
+-- The error is raised again without its statement, which has the values.
+CREATE FUNCTION pg_temp.set_options(variable text, object text, present text[], wanted jsonb) RETURNS void
+LANGUAGE plpgsql AS $$
+DECLARE
+	changes text;
+	detail text;
+	hint text;
+BEGIN
+	SELECT string_agg(CASE WHEN w.value IS NULL THEN format('DROP %I', w.key)
+		ELSE format('%s %I %L', CASE WHEN option_name IS NULL THEN 'ADD' ELSE 'SET' END, w.key, w.value) END, ', ')
+	INTO changes
+	FROM jsonb_each_text(pg_temp.make_resets(pg_temp.recall() -> variable) || wanted) w
+		LEFT JOIN pg_options_to_table(present) ON option_name = w.key
+	WHERE w.value IS DISTINCT FROM option_value;
+	IF changes IS NOT NULL THEN
+		EXECUTE format('ALTER %s OPTIONS (%s)', object, changes);
+	END IF;
+	CALL pg_temp.remember(variable, pg_temp.make_resets(wanted));
+EXCEPTION WHEN OTHERS THEN
+	GET STACKED DIAGNOSTICS detail = PG_EXCEPTION_DETAIL, hint = PG_EXCEPTION_HINT;
+	RAISE '%: %', variable, concat_ws(E'\n', SQLERRM, nullif(detail, ''), nullif(hint, '')) USING ERRCODE = SQLSTATE;
+END $$;
+
+-- "snapshot" is named because alter_pipeline() resets it to "none".  Three options are left to the user:
+-- set_replica_identity would change only the copy, while the source still published only inserts.  A compacted topic
+-- would stop the pipeline at a table without a key.  auto_delete would delete rows that only the topic has.
+CREATE TEMPORARY TABLE wanted AS
+SELECT coalesce(nullif(:'name', ''), 'relay') AS name, :'source' AS source,
+	:'include' AS include, :'exclude' AS exclude,
+	pg_temp.drop_nulls(
+		jsonb_build_object('include', :'include', 'exclude', nullif(:'exclude', ''))
+		|| '{"follow": "name", "auto_repair": "all", "snapshot": "initial"}'
+		|| pg_temp.parse_object('RELAY_OPTIONS', :'options')) AS options,
+	pg_temp.parse_object('RELAY_KAFKA_PROPERTIES', :'properties')
+		|| jsonb_build_object('bootstrap.servers', :'brokers') AS properties,
+	pg_temp.parse_object('RELAY_KAFKA_SECRETS', :'secrets') AS secrets;
+RESET track_activities;
+SELECT name FROM wanted \gset
+
+CREATE EXTENSION IF NOT EXISTS transactional_kafka;
+ALTER EXTENSION transactional_kafka UPDATE;
+
+DO $$
+DECLARE
+	w wanted := (SELECT wanted FROM wanted);
+	existing name := (SELECT name FROM kafka.relay);
+BEGIN
+	IF NOT (SELECT created FROM kafka.relay) THEN
+		RAISE 'an earlier start was interrupted, and relay "%" is still being removed', existing;
+	ELSIF existing <> w.name THEN
+		RAISE 'this database has the relay "%", but RELAY_NAME is "%"', existing, w.name
+			USING HINT = format('Set RELAY_NAME=%s. A relay can''t be renamed.', existing);
+	END IF;
+
+	-- One transaction, because a pipeline stops if it gets a new certificate without its key.
+	EXECUTE format('CREATE SERVER IF NOT EXISTS events FOREIGN DATA WRAPPER transactional_kafka '
+		'OPTIONS ("bootstrap.servers" %L)', w.properties ->> 'bootstrap.servers');
+	CREATE USER MAPPING IF NOT EXISTS FOR CURRENT_USER SERVER events;
+	PERFORM pg_temp.set_options('RELAY_KAFKA_PROPERTIES', 'SERVER events', srvoptions, w.properties)
+	FROM pg_foreign_server WHERE srvname = 'events';
+	PERFORM pg_temp.set_options('RELAY_KAFKA_SECRETS', 'USER MAPPING FOR CURRENT_USER SERVER events',
+		umoptions, w.secrets)
+	FROM pg_user_mappings WHERE srvname = 'events' AND usename = current_user;
+END $$;
+
+RESET client_min_messages;
+SELECT NOT EXISTS (SELECT FROM kafka.relay) AS lacks_relay,
+	NOT EXISTS (SELECT FROM kafka.pipelines WHERE pipeline = :'name') AS lacks_pipeline \gset
+
+-- Kafka and the options are checked before the source is touched, and before a copy that may take hours.
+\if :lacks_pipeline
+	DO $$
+	DECLARE
+		w wanted := (SELECT wanted FROM wanted);
+		lacks text;
+	BEGIN
+		SELECT string_agg(concat_ws(E'\n', item || ': ' || c.found, hint), E'\n') INTO lacks
+		FROM kafka.check('events', w.name, options => w.options - 'tables') c WHERE state = 'missing';
+		IF lacks IS NOT NULL THEN
+			RAISE 'pipeline "%" could not start', w.name USING DETAIL = lacks;
+		END IF;
+		CALL pg_temp.remember('RELAY_OPTIONS', w.options);
+	END $$;
+\endif
+
+-- The argument of a CALL can't be a subquery, and the statement itself shall not have the password.
+CREATE FUNCTION pg_temp.get_wanted() RETURNS wanted LANGUAGE sql STABLE AS 'SELECT * FROM wanted';
+
+\if :lacks_relay
+	CALL kafka.create_relay(:'name', (pg_temp.get_wanted()).source, :'include', nullif(:'exclude', ''));
+\else
+	-- A start that changes nothing here doesn't need the source.
+	SELECT (s.subconninfo, r.include, coalesce(r.exclude, '')) IS DISTINCT FROM (w.source, w.include, w.exclude)
+		AS differs
+	FROM wanted w, kafka.relays r LEFT JOIN pg_subscription s
+		ON s.subname = r.slot_name
+			AND s.subdbid = (SELECT oid FROM pg_database WHERE datname = current_database()) \gset
+	\if :differs
+		CALL kafka.alter_relay(:'name', (pg_temp.get_wanted()).source, :'include', :'exclude');
+		SELECT FROM kafka.wait_for_relay(:'name', '30s') \gset
+	\endif
+\endif
+
+\if :lacks_pipeline
+	CALL kafka.create_pipeline(:'name', 'events', options => (pg_temp.get_wanted()).options);
+\endif
+
+-- The pipeline has the patterns too, and gets them in one transaction with the options of tables.  So a table that a
+-- new pattern adds is never sent without its masks.  Until its copy has arrived, this step fails.
+DO $$
+DECLARE
+	w wanted := (SELECT wanted FROM wanted);
+	earlier jsonb := coalesce(pg_temp.recall() -> 'RELAY_OPTIONS', '{}');
+	t record;
+BEGIN
+	IF w.options = earlier THEN
+		RETURN;
+	END IF;
+	PERFORM kafka.alter_pipeline(w.name, (pg_temp.make_resets(earlier) || w.options) - 'tables');
+	FOR t IN
+		SELECT key, pg_temp.make_resets(old.value) || coalesce(new.value, '{}') AS options
+		FROM jsonb_each(earlier -> 'tables') old FULL JOIN jsonb_each(w.options -> 'tables') new USING (key)
+		WHERE new.value IS NOT NULL
+			OR to_regclass(key) IN (SELECT "table" FROM kafka.pipeline_tables WHERE pipeline = w.name)
+		ORDER BY new.value IS NOT NULL
+	LOOP
+		IF to_regclass(t.key) IS NULL THEN
+			RAISE 'RELAY_OPTIONS names the table %, of which the relay has no copy', t.key
+				USING HINT = 'If the source lacks the table, or the patterns don''t match it, remove it from "tables".';
+		END IF;
+		PERFORM kafka.set_table(w.name, t.key::regclass, t.options);
+	END LOOP;
+	CALL pg_temp.remember('RELAY_OPTIONS', w.options);
+END $$;
+
+-- Whoever has corrected the cause of a failure starts the container again.  Other states need a decision.
+SELECT state = 'failed' AS has_failed FROM kafka.pipelines WHERE pipeline = :'name' \gset
+\if :has_failed
+	CALL kafka.resume(:'name');
+\endif
+
+-- health.sql looks for this.
+CALL pg_temp.remember('applied_for_start', to_jsonb(extract(epoch FROM pg_postmaster_start_time())));
+SELECT format('kafka-relay: relay "%s" and its pipeline agree with the variables', :'name');

@@ -1,0 +1,226 @@
+# The image's entrypoint and health check (docker/), with the stand-ins of test/images for the official scripts: a first
+# start succeeds after kills and outages, later ones apply what has changed, and no log has a password.
+use strict;
+use warnings;
+
+use Cwd qw(abs_path);
+use File::Basename qw(dirname);
+use IPC::Run ();
+use ManagedSource;
+use PostgreSQL::Test::Utils qw(append_to_file slurp_file);
+use Test::More;
+use TransactionalKafka;
+
+my $top    = abs_path(dirname(__FILE__) . '/../../..');
+my $folder = PostgreSQL::Test::Utils::tempdir();
+my $source = new_source('source');
+my $relay  = PostgreSQL::Test::Cluster->new('relay');
+my $secret = q(not_to_be_shown 'a' \b :c `d` $e);
+my ($container, $log_start);
+
+query($source, <<'SQL');
+CREATE TABLE orders (id int PRIMARY KEY, card text);
+CREATE TABLE users (id int PRIMARY KEY, email text);
+CREATE TABLE "it's" (id int PRIMARY KEY);
+INSERT INTO orders VALUES (1, '4111');
+INSERT INTO users VALUES (1, 'a@example.com');
+SQL
+append_to_file("$folder/source", address_of($source) . "\n");
+append_to_file($relay->logfile, '');
+
+my %variables = (
+	RELAY_NAME             => 'boxed',
+	RELAY_SOURCE_FILE      => "$folder/source",
+	RELAY_BROKERS          => broker(),
+	RELAY_INCLUDE          => 'public\..*',
+	RELAY_EXCLUDE          => q(public\.(users|it's)),
+	RELAY_OPTIONS          => '{"topic_partitions": 1, "follow": "table", '
+	  . '"tables": {"orders": {"mask": {"card": "omit"}}}}',
+	RELAY_KAFKA_PROPERTIES => '{"compression.type": "lz4", "linger.ms": 5}',
+	RELAY_KAFKA_SECRETS    => JSON::PP->new->encode({ mask_key => $secret, 'sasl.password' => $secret }));
+my %server = (
+	PATH                 => "$folder:$top/test/images:$ENV{PATH}",
+	PGDATA               => $relay->data_dir,
+	PGHOST               => $relay->host,
+	PGPORT               => $relay->port,
+	POSTGRES_INITDB_ARGS => '--no-sync --auth=trust');
+my @settings = map { ('-c', s/ = /=/r =~ s/'//gr) } 'listen_addresses = ', 'unix_socket_directories = ' . $relay->host,
+  qw(wal_level=logical shared_preload_libraries=transactional_kafka fsync=off shared_buffers=16MB log_statement=all
+  log_min_duration_statement=0 wal_retrieve_retry_interval=200ms), "transactional_kafka.test_speedup=$ENV{TK_SPEEDUP}",
+  split /\n/, slurp_file("$ENV{TK_STAGE}.conf");
+
+# Returns the exit status and the output, as "0: text".
+sub run_script
+{
+	my ($arguments, %changes) = @_;
+	local %ENV = (%ENV, %server, %variables, %changes);
+
+	IPC::Run::run([ "$top/docker/kafka-relay", @$arguments ], '<', \undef, '>&', \my $output);
+	my $status = $? >> 8;
+	append_to_file("$folder/outputs", $output);
+	return "$status: $output";
+}
+
+# The script and the server get a process group, as they would get a container.
+sub spawn_container
+{
+	local %ENV = (%ENV, %server, %variables);
+
+	$log_start = -s $relay->logfile;
+	$container = IPC::Run::start([ 'setsid', "$top/docker/kafka-relay", 'start', @settings ],
+		'<', '/dev/null', '>>', $relay->logfile, '2>&1');
+	return;
+}
+
+sub log_shows
+{
+	my ($pattern, $name) = @_;
+
+	wait_until { slurp_file($relay->logfile, $log_start) =~ $pattern } $name;
+	return pass($name);
+}
+
+sub start_container
+{
+	spawn_container();
+	wait_until { slurp_file($relay->logfile, $log_start) =~ /statement: SET log_min_messages/ } 'the server';
+	$relay->_update_pid(1);
+	return;
+}
+
+sub kill_container
+{
+	kill 'KILL', -$container->{KIDS}[0]{PID} if $container && !$relay->{_pid};
+	if (my $group = $relay->{_pid})
+	{
+		crash($relay);
+		kill 'KILL', -$group;
+	}
+	$container->finish if $container;
+	undef $container;
+	return;
+}
+
+END { local $? = $?; kill_container() }
+
+sub health_becomes
+{
+	my ($pattern, $name) = @_;
+	my $shown;
+
+	wait_until { ($shown = run_script(['health'])) =~ $pattern } sub { "\"$name\"; the check says $shown" };
+	return pass($name);
+}
+
+my %unset = map { $_ => '' } keys %variables;
+is(run_script([qw(start echo as before)], %unset), "0: as before\n", 'without the variables a command runs');
+is(run_script(['health'], %unset), '0: ', '... and is healthy');
+foreach my $case (
+	[ { RELAY_BROKERS     => '' },      qr/RELAY_BROKERS is not set/ ],
+	[ { RELAY_SOURCE      => $secret }, qr/both RELAY_SOURCE and RELAY_SOURCE_FILE are set/ ],
+	[ { RELAY_SOURCE_FILE => $secret }, qr/the file that RELAY_SOURCE_FILE names can't be read/ ])
+{
+	like(run_script([qw(start postgres)], %{ $case->[0] }), qr/^1: .*$case->[1]/, "no start: $case->[1]");
+}
+
+# Each of these programs kills the container when it has done its work.
+foreach my $program (qw(initdb sync))
+{
+	append_to_file("$folder/$program", qq(#!/bin/sh\nrm "\$0"\n$program "\$@"\nkill -KILL 0\n));
+	chmod 0755, "$folder/$program";
+	spawn_container();
+	$container->finish;
+	undef $container;
+	ok(!-e "$folder/$program" && !-e $relay->data_dir . '/PG_VERSION',
+		"a start that is killed after $program leaves no database");
+}
+
+$source->stop;
+start_container();
+log_shows(qr/ERROR:  could not connect to the source.*\n.*Trying again/, 'the log says that the source is down');
+like(run_script(['health']), qr/^1: unhealthy\nthe variables are not applied yet/,
+	'... and the container is unhealthy');
+
+# The slot's creation waits for this transaction.
+$source->start;
+my $writer = open_session($source);
+$writer->(q(BEGIN; INSERT INTO orders VALUES (2, '4222')));
+wait_until { list_leftovers($source) =~ /^kafka_relay_boxed\nkafka_relay_boxed\n/ } 'the slot';
+my @family = map { ($_, TransactionalKafka::children($_)) } TransactionalKafka::children($relay->{_pid});
+my $arguments = join "\n", map { slurp_file("/proc/$_/cmdline") } grep { -e "/proc/$_" } @family;
+like($arguments, qr/psql/, 'the container tries again by itself');
+unlike($arguments, qr/not_to_be_shown/, 'no process has a password in its arguments');
+kill_container();
+$writer->('COMMIT');
+
+start_container();
+health_becomes(qr/^0: healthy\nrelay "boxed": running\npipeline "boxed": running/, 'the start after a kill succeeds');
+catch_up($relay);
+is_deeply(fold_topic('boxed.public.orders'), [ '{"id":1}', '{"id":2}' ], 'the topic has the rows, with their mask');
+is(query($relay, 'SELECT "table" FROM kafka.relay_tables'), 'orders', 'RELAY_EXCLUDE applies');
+my $list_options = q(SELECT options - '{include,exclude,snapshot}'::text[] FROM kafka.pipelines);
+my $list_properties = <<'SQL';
+SELECT string_agg(o, ' ' ORDER BY o COLLATE "C")
+FROM pg_foreign_server s JOIN pg_user_mapping ON umserver = s.oid, unnest(srvoptions || umoptions) o
+WHERE o !~ '^bootstrap'
+SQL
+is(query($relay, $list_options), '{"follow": "table", "auto_repair": "all", "topic_partitions": 1}',
+	'RELAY_OPTIONS wins over the choices of the image');
+is(query($relay, $list_properties), "compression.type=lz4 linger.ms=5 mask_key=$secret sasl.password=$secret",
+	'properties and secrets arrive unchanged');
+
+foreach my $case (
+	[ RELAY_KAFKA_SECRETS    => qq({"sasl.password": not_to_be_shown}), qr/RELAY_KAFKA_SECRETS is not a JSON object/ ],
+	[ RELAY_KAFKA_SECRETS    => '{"": "not_to_be_shown"}',              qr/RELAY_KAFKA_SECRETS: zero-length/ ],
+	[ RELAY_KAFKA_PROPERTIES => '{"sasl.password": "not_to_be_shown"}', qr/PROPERTIES: .* a user mapping/ ],
+	[ RELAY_OPTIONS          => '[]',                                   qr/RELAY_OPTIONS is not a JSON object/ ],
+	[ RELAY_OPTIONS          => '{"folow": "name"}',                    qr/"folow"/ ],
+	[ RELAY_OPTIONS          => '{"tables": {"gone": {}}}',             qr/table gone, .* has no copy/ ],
+	[ RELAY_NAME             => 'other',                                qr/Set RELAY_NAME=boxed/ ])
+{
+	like(run_script(['apply'], @$case[ 0, 1 ]), qr/^3: .*$case->[2]/s, "refused: $case->[2]");
+}
+like(run_script(['apply'], RELAY_EXLUDE => 'x'), qr/^0: .*WARNING: RELAY_EXLUDE is ignored/,
+	'a misspelt variable gets a warning');
+query($relay, 'CREATE DATABASE second');
+like(run_script(['apply'], POSTGRES_DB => 'second', RELAY_NAME => 'second', RELAY_BROKERS => '127.0.0.1:1'),
+	qr/^3: ERROR:  pipeline "second" could not start.*127\.0\.0\.1:1/s, 'a first start says that Kafka is down');
+unlike(list_leftovers($source), qr/second/, '... before it touches the source');
+
+query($relay, q(SELECT kafka.alter_pipeline('boxed', '{"retained_checkpoints": 7}')));
+kill_container();
+query($source, q(INSERT INTO orders VALUES (3, '4333')));
+@variables{qw(RELAY_EXCLUDE RELAY_OPTIONS RELAY_KAFKA_PROPERTIES RELAY_KAFKA_SECRETS)} =
+  ('', '{"tables": {"users": {"mask": {"email": "omit"}}}}', '{"linger.ms": 6}',
+	'{"sasl.password": "not_to_be_shown"}');
+start_container();
+health_becomes(qr/^0: healthy/, 'a later start with other variables');
+is(query($relay, $list_options), '{"follow": "name", "auto_repair": "all", "retained_checkpoints": 7}',
+	'removed options are reset, and those of SQL stay');
+is(query($relay, $list_properties), 'linger.ms=6 sasl.password=not_to_be_shown', 'so are properties and secrets');
+query($source, q(INSERT INTO orders VALUES (4, '4444')));
+catch_up($relay);
+is(join(' ', map { $_->{after}{id} } grep { $_->{op} eq 'c' } map { value($_) } consume('boxed.public.orders')), '3 4',
+	'the pipeline continues, and sends each insert once');
+wait_until { 4 == grep { /card/ } @{ fold_topic('boxed.public.orders') } } 'auto_repair';
+is(fold_topic('boxed.public.orders')->[0], '{"card":"4111","id":1}',
+	'the removed mask is gone, and the topic mends itself');
+is_deeply([ map { value($_)->{after} } consume_until('boxed.public.users', 1, settle => 0) ], [ { id => 1 } ],
+	'a new table is never sent without its mask');
+
+run_script(['apply'], RELAY_OPTIONS => '{"snapshot": "none"}') =~ /^0:/ or die 'the option is refused';
+query($relay, q(CALL kafka.pause('boxed')));
+$source->stop;
+like(run_script(['apply']), qr/^0: .*agree with the variables/,
+	'a start with the same source and patterns needs no source');
+is(query($relay, q(SELECT options ->> 'snapshot' FROM kafka.pipelines)), 'initial',
+	'snapshots are back without "none"');
+health_becomes(qr/^1: unhealthy\nrelay "boxed": retrying: .*\npipeline "boxed": stopped/,
+	'the check shows both states');
+
+unlike(slurp_file($_), qr/not_to_be_shown/, 'no password is in ' . s{.*/}{}r)
+  foreach "$folder/outputs", $source->logfile;
+kill_container();
+unlike(slurp_file($relay->logfile), qr/not_to_be_shown/, "... nor in the container's log, which has all statements");
+
+done_testing();
