@@ -96,7 +96,8 @@ DECLARE
 	existing name := (SELECT name FROM kafka.relay);
 BEGIN
 	IF NOT (SELECT created FROM kafka.relay) THEN
-		RAISE 'an earlier start was interrupted, and relay "%" is still being removed', existing;
+		RAISE 'an earlier start was interrupted, and relay "%" is still being removed', existing
+			USING DETAIL = (SELECT concat_ws(E'\n', 'Its state is ' || state || '.', reason, hint) FROM kafka.relays);
 	ELSIF existing <> w.name THEN
 		RAISE 'this database has the relay "%", but RELAY_NAME is "%"', existing, w.name
 			USING HINT = format('Set RELAY_NAME=%s. A relay can''t be renamed.', existing);

@@ -153,8 +153,11 @@ unlike($arguments, qr/not_to_be_shown/, 'no process has a password in its argume
 kill_container();
 $writer->('COMMIT');
 
+$source->stop;
 start_container();
-health_becomes(qr/^0: healthy\nrelay "boxed": running\npipeline "boxed": running/, 'the start after a kill succeeds');
+log_shows(qr/an earlier start was interrupted/, 'the next start waits until the source is clean');
+$source->start;
+health_becomes(qr/^0: healthy\nrelay "boxed": running\npipeline "boxed": running/, '... and then succeeds');
 catch_up($relay);
 is_deeply(fold_topic('boxed.public.orders'), [ '{"id":1}', '{"id":2}' ], 'the topic has the rows, with their mask');
 is(query($relay, 'SELECT "table" FROM kafka.relay_tables'), 'orders', 'RELAY_EXCLUDE applies');
