@@ -270,9 +270,9 @@ serve_call(FunctionCallInfo fcinfo, bool repair, bool send_expired)
 		tk_check_no_subscription_gap(d, request.table);
 		tk_end_privileged(&saved);
 	}
-	tk_spi_commit();
 	if (tk_relay_verify_hook != NULL)
 		tk_relay_verify_hook(request.table);
+	tk_spi_commit();
 
 	/* This says why a pipeline doesn't run. */
 	(void) tk_await_all_sent(d->name, tk_deadline_in(0));

@@ -63,12 +63,15 @@ my %values = (
 	text => sub { one_of("'fuzz-a'", "'fuzz.b'", "''", "'.'", "'..'", "repeat('x', 249)", "repeat('x', 250)", "'fuzz'", "repeat('\x{e9}', 100000)",
 			"(SELECT progress_topic FROM kafka.pipelines LIMIT 1)", "'" . random_text() . "'") },
 	name => sub { one_of("'fuzz'", "'fuzz'", "'fuzz_owned'", "'none'", "''", "'kafka'", "repeat('x', 100)::name", "'" . random_text() . "'") },
+	regtype => sub { one_of("'integer'::regtype", '0::regtype') },
+	'regtype[]' => sub { one_of("'{}'::regtype[]", "'{text,NULL}'::regtype[]") },
 	bytea => sub { one_of(q('\x'::bytea), q('\x00ff'::bytea), q(decode(repeat('00', 5000), 'hex')), q('abc'::bytea)) },
 	jsonb => sub { "'" . random_json(0) . "'::jsonb" },
 	'kafka.headers' => sub { "'" . random_json(0) . "'" . one_of('', '', '::kafka.headers', '::json', '::jsonb') },
 	# Only partitions are integers. A partition that doesn't exist would stop the pipeline, and the number of partitions
 	# depends on who creates the topic first.
 	integer => sub { one_of(0, -1, -2147483648) },
+	bigint => sub { one_of(0, -1, '9223372036854775807') },
 	boolean => sub { one_of('true', 'false') },
 	interval => sub { one_of(map { "'$_'::interval" } '0', '-1s', '50ms', '1 year', '178000000 years', '-178000000 years', '1 mon -1 day') },
 	pg_lsn => sub { one_of(map { "'$_'::pg_lsn" } '0/0', '0/1', 'FFFFFFFF/FFFFFFFF', '1/0') },
