@@ -23,7 +23,8 @@
 #   make matrix           all tests with PostgreSQL 14 to 19 and librdkafka 2.0 to 2.14 (as root, with micromamba; three hours)
 #   make packages         Debian packages built, installed, updated and removed in clean Debians (as root; slow at first)
 #   make container        Dockerfile and both compose files on podman, with stand-ins for the official images (as root)
-#   make suite            PostgreSQL's own regression tests in a database whose tables are all published (10 minutes)
+#   make suite            PostgreSQL's own regression tests in a database whose tables are all published, and its
+#                         isolation tests also in the source of a relay (15 minutes)
 #   make failovers        70 failovers under load, at each step of a checkpoint (15 minutes); "make check" has two
 #   make cluster          three brokers with three replicas restart under load, one by one and all at once (5 minutes)
 #   make kerberos         a pipeline that authenticates by Kerberos
@@ -32,12 +33,13 @@
 #   make recipes          the manual's recipes, also those that need Debezium's JDBC sink and MirrorMaker
 #   make connectors       each configuration in the folder CONNECTORS in Debezium, compared with its generated pipeline
 #   make frameworks       migrations and test databases of Django and Alembic (doc/applications.md)
-#   make applications     the migrations of Airflow, Wagtail and Synapse, after which topics must equal their tables;
-#                         APPLICATIONS=wagtail chooses some
+#   make applications     the migrations of Airflow, Wagtail and Synapse, after which topics must equal their tables,
+#                         also those of a relay; APPLICATIONS=wagtail chooses some
 #   make neighbours       the real TimescaleDB, PostGIS, pgvector, pg_repack and pg_partman (see test/install)
 #   make citus            the real Citus on three servers; CITUS=DIR builds it from this source tree
 #   make chaos            faults in random order for half an hour; "make check-all" has a few
 #   make scenarios        10,000 random schemas and migrations, without and with auto_repair (test/generator/README)
+#   make relayed-scenarios  2,000 of them in a source that has both a pipeline and a relay, whose records must agree
 #   make unit             the unit tests of the pure parts only
 #   make test_oversize    one unit test; those that need a Kafka broker run by "test/check unit NAME"
 #   make simulate         the checkpoint protocol simulated, optimized: TK_SEEDS=1000000 make simulate
@@ -89,7 +91,8 @@ ONE_TEST = $(patsubst test/unit/%.c,%,$(wildcard test/unit/test_*.c))
 OWN_GOALS = check check-all times quick lint cassert updates stored-records demo deb dist bench bounds matrix \
 	packages suite failovers cluster kerberos patroni monitoring recipes chaos scenarios unit unit-programs simulate \
 	indent indent-check bench-short peers figures connectors frameworks applications neighbours citus container \
-	demo-relay $(ONE_TEST)
+	demo-relay \
+	relayed-scenarios $(ONE_TEST)
 ifneq ($(filter $(OWN_GOALS),$(MAKECMDGOALS)),)
 
 .PHONY: $(MAKECMDGOALS)
@@ -146,7 +149,8 @@ container:
 	@test/container
 
 suite:
-	@TK_SUITE=1 TK_TEST_LIMIT=3600 test/check tap ddl/regression_suite.pl ddl/unchanged_suites.pl
+	@TK_SUITE=1 TK_TEST_LIMIT=3600 test/check tap ddl/regression_suite.pl ddl/unchanged_suites.pl \
+		managed/relayed_isolation.pl
 
 failovers:
 	@TK_FAILOVERS=$(or $(TK_FAILOVERS),70) TK_TEST_LIMIT=3600 test/check tap failover/failover_steps.pl
@@ -191,6 +195,10 @@ chaos:
 
 scenarios:
 	@TK_SEEDS=$(or $(TK_SEEDS),10000) TK_SERVERS=$(or $(TK_SERVERS),3) TK_TEST_LIMIT=7200 test/check tap ddl/scenarios.pl
+
+relayed-scenarios:
+	@TK_SEEDS=$(or $(TK_SEEDS),2000) TK_SERVERS=$(or $(TK_SERVERS),3) TK_TEST_LIMIT=7200 \
+		test/check tap managed/relayed_scenarios.pl
 
 bench:
 	@test/install bench && test/bench/run
