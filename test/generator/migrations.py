@@ -135,9 +135,9 @@ def vacuum(author):
     author.run(f"VACUUM {author.random.choice(['', 'FREEZE '])}{author.scenario.table}")
 
 
-def replace_files(author, sql, warns):
+def replace_files(author, sql, warns, **facts):
     """An earlier UPDATE that isn't sent yet may then lack its TOASTed values."""
-    author.run(sql, warns=warns + ["value_missing"] * author.toasted, repeats=True)
+    author.run(sql, warns=warns + ["value_missing"] * author.toasted, repeats=True, **facts)
 
 
 def vacuum_full(author):
@@ -145,7 +145,8 @@ def vacuum_full(author):
 
 
 def truncate(author):
-    replace_files(author, f"TRUNCATE {author.scenario.table}", [] if sends_truncate(author) else ["truncated"])
+    replace_files(author, f"TRUNCATE {author.scenario.table}", [] if sends_truncate(author) else ["truncated"],
+                  truncated_tree=author.scenario["layout"] == "partitions")
 
 
 def sends_truncate(author):

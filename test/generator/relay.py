@@ -177,7 +177,7 @@ class RoundWithRelay(Round):
         has_other_partitions = self.compacted and (self.format != "json" or self.reader.with_schemas)
         for topic, records in self.list_topics(round_, scenario).items():
             for event in compare.decode(records, self.reader, self.plain):
-                if is_first or event.op != "r":
+                if (is_first or event.op != "r") and not (event.op == "t" and scenario["truncated_tree"]):
                     changes[topic, repr(event.key) if has_other_partitions else event.place[0]].append(event)
         return changes
 
@@ -209,6 +209,8 @@ class RoundWithRelay(Round):
                                              "repeats": True, "gaps": True, "other_history": has_crashed}
         if scenario["outbox"] and has_crashed:
             mirror.facts = scenario.facts | {"warns": scenario["warns"] | {"skipped"}}
+        if scenario["truncated_tree"]:  # The source publishes it as a TRUNCATE of each partition, which isn't sent.
+            mirror.facts = mirror.facts | {"warns": mirror["warns"] | {"truncated"}}
         return mirror
 
     def tear_down(self):
