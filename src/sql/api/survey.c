@@ -825,21 +825,30 @@ look_at_takeover(Survey *s)
 	}
 }
 
-/* Kafka knows which topics are compacted, so records and options are judged after its answers. */
+/*
+ * Kafka knows which topics are compacted, so records and options are judged after its answers.  If this were inlined
+ * into PG_TRY(), gcc would warn of clobbered variables.
+ */
+static pg_noinline void
+look_at_parts(Survey *s)
+{
+	if (s->pipeline != NULL)
+	{
+		look_at_name(s);
+		look_at_tables(s);
+	}
+	look_at_kafka(s);
+	look_at_registry(s);
+	tk_plan_records_of_tables(&s->plan);
+	tk_advise_on_idle_options(&s->plan);
+}
+
 static void
 look_at_pipeline(Survey *s)
 {
 	PG_TRY();
 	{
-		if (s->pipeline != NULL)
-		{
-			look_at_name(s);
-			look_at_tables(s);
-		}
-		look_at_kafka(s);
-		look_at_registry(s);
-		tk_plan_records_of_tables(&s->plan);
-		tk_advise_on_idle_options(&s->plan);
+		look_at_parts(s);
 	}
 	PG_FINALLY();
 	{
