@@ -264,6 +264,15 @@ metrics:
     values:
       - info
     query_ref: transactional_kafka_pipeline
+  - metric_name: transactional_kafka_consumers_blocked
+    type: gauge
+    help: 1 if the pipeline runs, but Kafka, the schema registry or another producer blocks consumers
+    key_labels:
+      - datname
+      - pipeline
+    values:
+      - blocked
+    query_ref: transactional_kafka_consumers
   - metric_name: transactional_kafka_failover_unsafe
     type: gauge
     help: Always 1; without a problem there is no series
@@ -357,6 +366,11 @@ queries:
       FROM kafka.metrics
   - query_name: transactional_kafka_pipeline
     query: SELECT datname, pipeline, state, 1 AS info FROM kafka.metrics
+  - query_name: transactional_kafka_consumers
+    query: |
+      SELECT datname, pipeline,
+        coalesce(reason LIKE '%consumers may be blocked, because%', false)::integer AS blocked
+      FROM kafka.metrics
   - query_name: transactional_kafka_failover
     query: |
       SELECT DISTINCT current_database() AS datname, coalesce(pipeline::text, '') AS pipeline, coalesce(standby, '') AS standby,
@@ -376,7 +390,8 @@ queries:
         coalesce(max(extract(epoch FROM age)), 0)::double precision AS transaction_seconds
       FROM kafka.kafka_transactions
       WHERE NOT EXISTS (SELECT FROM kafka.metrics
-        WHERE datname = current_database() AND state IN ('starting', 'retrying'))
+        WHERE datname = current_database()
+          AND (state IN ('starting', 'retrying') OR reason LIKE '%blocked, because Kafka%'))
       GROUP BY 1, 2, 3
   - query_name: transactional_kafka_relay
     query: |

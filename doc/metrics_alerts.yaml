@@ -37,6 +37,18 @@ groups:
             {{ $labels.datname }} of {{ $labels.instance }}, SELECT reason, hint FROM kafka.pipelines WHERE
             pipeline = '{{ $labels.pipeline }}' says what to do. doc/runbook.md has the remedy for each state.
 
+      # The pipeline reports a fault only after about half a minute, so this needs no "for".
+      - alert: KafkaConsumersBlocked
+        expr: transactional_kafka_consumers_blocked == 1
+        labels:
+          severity: warning
+        annotations:
+          summary: Consumers of pipeline {{ $labels.pipeline }} may be blocked
+          description: >-
+            The pipeline runs, but Kafka or the schema registry is down, or another producer's transaction stays open.
+            On {{ $labels.instance }}, SELECT reason, hint FROM kafka.metrics
+            WHERE pipeline = '{{ $labels.pipeline }}' says which, and what to do.
+
       # The lag doesn't show this, because it is measured on this server.
       - alert: KafkaSubscriptionStopped
         expr: transactional_kafka_pipeline_info{state="subscription_stopped"} == 1

@@ -120,6 +120,22 @@ transactional_kafka_pipeline:
         usage: GAUGE
         description: Always 1; the label says in which state the pipeline is
 
+transactional_kafka_consumers:
+  query: |
+    SELECT datname, pipeline,
+      coalesce(reason LIKE '%consumers may be blocked, because%', false)::integer AS blocked
+    FROM kafka.metrics
+  metrics:
+    - datname:
+        usage: LABEL
+        description: Database of the pipeline
+    - pipeline:
+        usage: LABEL
+        description: Name of the pipeline
+    - blocked:
+        usage: GAUGE
+        description: 1 if the pipeline runs, but Kafka, the schema registry or another producer blocks consumers
+
 # Each series is something that a failover would lack. A server without standbys has one, which says so.
 transactional_kafka_failover:
   query: |
@@ -170,7 +186,8 @@ transactional_kafka_open:
       coalesce(max(extract(epoch FROM age)), 0)::double precision AS transaction_seconds
     FROM kafka.kafka_transactions
     WHERE NOT EXISTS (SELECT FROM kafka.metrics
-      WHERE datname = current_database() AND state IN ('starting', 'retrying'))
+      WHERE datname = current_database()
+        AND (state IN ('starting', 'retrying') OR reason LIKE '%blocked, because Kafka%'))
     GROUP BY 1, 2, 3
   cache_seconds: 30
   metrics:

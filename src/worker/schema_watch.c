@@ -28,6 +28,7 @@
 #include "server/table/leaves.h"
 #include "server/table/table_topic.h"
 #include "sql/tables/sent.h"
+#include "worker/blockages.h"
 #include "worker/schema_watch.h"
 
 #define INTERVAL_MS TK_PAUSE(30000)
@@ -244,6 +245,8 @@ begin_audit(bool full)
 		audit.registry = tk_schema_registry_create(tk_pipeline->conf, &ignored);
 	if (audit.n > 0)
 		choose_next_schemas();
+	else
+		tk_note_registry_poll(NULL);
 	if (audit.n == 0 || audit.registry == NULL || !tk_begin_schema_audit(&audit))
 		finish_audit();
 }
@@ -398,8 +401,9 @@ note_registrations(void)
 				 errdetail("Of these, %d have their former ids.", unchanged)));
 }
 
+/* After a failure the next audit comes sooner, to tell an outage from a single failed request. */
 static void
-log_first_failure(void)
+note_failure(void)
 {
 	static bool has_failed = false;
 
@@ -409,6 +413,9 @@ log_first_failure(void)
 						NameStr(tk_pipeline->entry->name), audit.error.message),
 				 errdetail("The pipeline goes on with the ids that it has, and asks again.")));
 	has_failed = audit.error.status != TK_KAFKA_OK;
+	if (has_failed)
+		due_us = began_us + TK_BLOCKAGE_POLL_MS * INT64CONST(1000);
+	tk_note_registry_poll(has_failed ? audit.error.message : NULL);
 }
 
 static void
@@ -416,7 +423,7 @@ take_answers(void)
 {
 	char	   *changed = NULL;
 
-	log_first_failure();
+	note_failure();
 	note_registrations();
 	if (audit.error.status != TK_KAFKA_OK || !is_anything_amiss())
 	{

@@ -1,6 +1,6 @@
 /*
  * topic_ids.c
- *	  Notices that a topic was deleted, has got more partitions or has become compacted.
+ *	  Notices that a topic was deleted, has got more partitions or has another cleanup.policy.
  *
  * A producer notices a deletion only if it writes to the topic before and after, and the other changes look harmless to
  * it.  So the topic's id, partitions and policy are stored with its first records.  A thread asks for them from time to
@@ -13,6 +13,8 @@
  *
  * The thread also asks for the settings by which records are refused before they are sent.  These matter for topics
  * without a record too, because that may be the reason why they have none.
+ *
+ * Between these polls the thread asks only whether Kafka answers and where the partitions end, for blockages.c.
  *
  * A catalog before 1.3 has only the id.  The rest is then known for as long as the process runs.
  */
@@ -36,6 +38,7 @@
 #include "server/failpoint.h"
 #include "server/table/table_topic.h"
 #include "sql/tables/sent.h"
+#include "worker/blockages.h"
 #include "worker/topic_ids.h"
 #include "worker/topic_warnings.h"
 
@@ -53,6 +56,8 @@ typedef struct WrittenTopic
 	char		cluster[TK_CLUSTER_ID_SIZE];	/* where it has that id; "": not known */
 	int			partitions;		/* 0: not known */
 	TkCleanup	cleanup;
+	bool		policy_was_polled;	/* by this process */
+	bool		expires;		/* the policy had "delete" then */
 	bool		config_denied;	/* brokers log each refusal, so this process doesn't ask again */
 	TkTopicChange change;		/* until that is stored */
 } WrittenTopic;
@@ -61,6 +66,7 @@ static TkRpc *rpc = NULL;		/* NULL: Kafka can't be asked */
 static HTAB *written = NULL;
 static List *unstored = NIL;	/* of WrittenTopic, in the pipeline's context; it may have one twice */
 static int64 due_us = PG_INT64_MAX;
+static int64 ends_due_us = PG_INT64_MAX;
 static bool has_new_loss = false;	/* a producer has found one */
 
 static TkTopicPoll topic_poll;	/* "ids" is not NULL while its thread has not been joined */
@@ -143,14 +149,22 @@ note_partitions(WrittenTopic *topic, TkTopicRoute *route, int partitions)
 	note_unstored(topic);
 }
 
+/* The catalog doesn't tell "compact" from "compact,delete", so only an earlier poll shows a change between these. */
 static void
-note_cleanup(WrittenTopic *topic, TkCleanup cleanup)
+note_cleanup(WrittenTopic *topic, const TkTopicId *answer)
 {
-	if (cleanup == TK_CLEANUP_UNKNOWN || cleanup == topic->cleanup)
+	bool		kept_rows = topic->cleanup == TK_CLEANUP_COMPACT &&
+	(topic->policy_was_polled ? !topic->expires : answer->cleanup == TK_CLEANUP_DELETE);
+
+	if (answer->cleanup == TK_CLEANUP_UNKNOWN)
 		return;
-	topic->change.newly_compacted = topic->cleanup == TK_CLEANUP_DELETE;
-	topic->cleanup = cleanup;
-	note_unstored(topic);
+	topic->change.newly_compacted |= topic->cleanup == TK_CLEANUP_DELETE && answer->cleanup == TK_CLEANUP_COMPACT;
+	topic->change.newly_expires |= kept_rows && answer->expires;
+	if (answer->cleanup != topic->cleanup || topic->change.newly_expires)
+		note_unstored(topic);
+	topic->cleanup = answer->cleanup;
+	topic->expires = answer->expires;
+	topic->policy_was_polled = true;
 }
 
 /* The broker enforces a lower limit, and the start after its refusal asks for it (refusal.c). */
@@ -184,7 +198,7 @@ note_answers(const TkTopicId *answers, int n)
 		note_id(topic, answer);
 		note_cluster(topic, answer->cluster);
 		note_partitions(topic, route, answer->partitions);
-		note_cleanup(topic, answer->cleanup);
+		note_cleanup(topic, answer);
 		topic->config_denied |= answer->config_denied;
 	}
 }
@@ -379,6 +393,8 @@ store_topic(WrittenTopic *topic)
 				   psprintf("has %d partitions instead of %d", topic->partitions, topic->change.had_partitions));
 	if (topic->change.newly_compacted)
 		log_change(topic, "has become compacted");
+	if (topic->change.newly_expires)
+		log_change(topic, "has got \"delete\" in its cleanup.policy");
 	memset(&topic->change, 0, sizeof(topic->change));
 	if (topic->told)
 		(void) tk_execute(stores_only_ids() ? &update_id : &update_all, values,
@@ -406,7 +422,8 @@ tk_store_topic_ids(void)
 	{
 		const WrittenTopic *topic = lfirst(lc);
 
-		any_change |= topic->change.loss != NULL || topic->change.had_partitions > 0 || topic->change.newly_compacted;
+		any_change |= topic->change.loss != NULL || topic->change.had_partitions > 0 ||
+			topic->change.newly_compacted || topic->change.newly_expires;
 	}
 	if (any_change)
 	{
@@ -477,6 +494,7 @@ compare_ids(bool at_start)
 	take_answers(ids, n);
 	poll_is_outdated = true;
 	due_us = tk_now_us() + find_interval_us();
+	ends_due_us = tk_deadline_in(TK_BLOCKAGE_POLL_MS);
 }
 
 /* A route without a limit is that of a topic whose settings we may not read. */
@@ -504,7 +522,10 @@ list_poll_questions(void)
 static void
 begin_poll(void)
 {
-	due_us = tk_now_us() + find_interval_us();
+	topic_poll.asks_settings = tk_now_us() >= due_us;
+	if (topic_poll.asks_settings)
+		due_us = tk_now_us() + find_interval_us();
+	ends_due_us = tk_deadline_in(TK_BLOCKAGE_POLL_MS);
 	if (topic_poll.rpc == NULL && rpc != NULL)
 		topic_poll.rpc = tk_rpc_clone(rpc);
 	list_poll_questions();
@@ -575,13 +596,14 @@ tk_watch_topic_ids(void)
 		has_new_loss = false;
 		compare_ids(false);
 	}
-	else if (topic_poll.ids == NULL && unlikely(tk_now_us() >= due_us))
+	else if (topic_poll.ids == NULL && unlikely(tk_now_us() >= Min(due_us, ends_due_us)))
 		begin_poll();
 	else if (topic_poll.ids != NULL && tk_end_poll(&topic_poll))
 	{
 		TkTopicId  *ids = topic_poll.ids;
 
+		tk_note_kafka_poll(&topic_poll);
 		topic_poll.ids = NULL;
-		take_answers(ids, poll_is_outdated ? 0 : topic_poll.n);
+		take_answers(ids, topic_poll.asks_settings && !poll_is_outdated ? topic_poll.n : 0);
 	}
 }

@@ -1,6 +1,6 @@
 /*
  * topic_warnings.c
- *	  Warns of a table whose topic has lost records, has got more partitions or has become compacted.
+ *	  Warns of a table whose topic has lost records, has got more partitions or has another cleanup.policy.
  *
  * The worker calls this while it runs, so nothing here waits for a lock on the table.
  */
@@ -15,6 +15,7 @@
 
 #include "server/catalog/warnings.h"
 #include "server/table/leaves.h"
+#include "sql/api/cluster.h"
 #include "sql/ddl/shapes.h"
 #include "worker/topic_warnings.h"
 
@@ -108,6 +109,20 @@ warn_of_compaction(const TkSentTable *table, const char *topic)
 		tk_warn(table->d, &warning);
 }
 
+/* An empty table gets the warning too, because its later rows will expire. */
+static void
+warn_of_expiry(const TkSentTable *table, const char *topic)
+{
+	TkWarning	warning = {.kind = TK_WARNING_ROWS_MISSING,.table = table->relid};
+
+	warning.reason = psprintf("topic \"%s\" has got \"delete\" in its cleanup.policy, so it loses the rows of table %s "
+							  "that don't change within its retention", topic, tk_qualified_name(table->relid));
+	warning.hint = psprintf("Run kafka-configs.sh --bootstrap-server %s --alter --topic %s "
+							"--add-config cleanup.policy=compact to keep them.",
+							tk_name_bootstrap_servers(table->d->server), topic);
+	tk_warn(table->d, &warning);
+}
+
 void
 tk_warn_of_changed_topic(const TkSentTable *table, const char *topic, int partitions, const TkTopicChange *change)
 {
@@ -115,6 +130,8 @@ tk_warn_of_changed_topic(const TkSentTable *table, const char *topic, int partit
 		warn_of_loss(table, topic, change->loss);
 	if (table->entry->outbox)
 		return;
+	if (change->newly_expires && (table->operations & (TK_OP_INSERT | TK_OP_UPDATE)) != 0)
+		warn_of_expiry(table, topic);
 	if (change->had_partitions > 0 && (table->operations & (TK_OP_UPDATE | TK_OP_DELETE)) != 0 && has_key(table))
 		warn_of_partitions(table, topic, partitions, change->had_partitions);
 	if (change->newly_compacted && (table->operations & TK_OP_UPDATE) != 0 && table->options->toast == TK_TOAST_DEFAULT)

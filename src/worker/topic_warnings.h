@@ -1,6 +1,6 @@
 /*
  * topic_warnings.h
- *	  Warns of a table whose topic has lost records, has got more partitions or has become compacted.
+ *	  Warns of a table whose topic has lost records, has got more partitions or has another cleanup.policy.
  */
 #ifndef TK_TOPIC_WARNINGS_H
 #define TK_TOPIC_WARNINGS_H
@@ -15,6 +15,7 @@ typedef struct TkTopicChange
 	const char *loss;			/* completes "topic t ..."; NULL: none */
 	int			had_partitions; /* 0: it has got no more */
 	bool		newly_compacted;
+	bool		newly_expires;	/* its policy was "compact", and now has "delete" */
 } TkTopicChange;
 
 /* partitions: so many it has now.  To be called in a transaction with SPI. */

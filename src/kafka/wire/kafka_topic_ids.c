@@ -1,12 +1,13 @@
 /*
  * kafka_topic_ids.c
- *	  Asks for the ids, partitions and settings of topics.
+ *	  Asks for the ids, partitions, ends and settings of topics.
  *
  * One Metadata request tells the ids and partitions of all topics.  The settings are asked for in batches.
  */
 #include <stdlib.h>
 #include <string.h>
 
+#include "kafka/wire/kafka_markers.h"
 #include "kafka/wire/kafka_metadata.h"
 #include "kafka/wire/kafka_topic_ids.h"
 
@@ -83,14 +84,33 @@ ask_for_settings(const TkTopicPoll *poll, int *next, const TkKafkaWait *wait)
 }
 
 static void
+ask_for_ends(TkTopicPoll *poll, const TkKafkaWait *wait)
+{
+	TkTopicList topics = {calloc((size_t) poll->n + 1, sizeof(char *)), poll->n};
+
+	if (topics.names == NULL)
+		return;
+	for (int i = 0; i < poll->n; i++)
+		topics.names[i] = poll->ids[i].topic;
+	if (tk_rpc_partition_ends(poll->rpc, &topics, wait, &poll->ends, NULL) != TK_KAFKA_OK)
+		tk_partition_ends_free(&poll->ends);
+	free((void *) topics.names);
+}
+
+static void
 run_poll(void *data)
 {
 	static const TkKafkaWait wait = {POLL_REQUEST_MS, NULL};
 	TkTopicPoll *poll = data;
-	bool		answers = tk_rpc_topic_ids(poll->rpc, poll->ids, poll->n, &wait, NULL) == TK_KAFKA_OK;
+	bool		answers = true;
 
-	for (int next = 0; answers && next < poll->n;)
+	tk_partition_ends_free(&poll->ends);
+	(void) tk_ok(&poll->error);
+	if (tk_rpc_topic_ids(poll->rpc, poll->ids, poll->n, &wait, &poll->error) != TK_KAFKA_OK)
+		return;
+	for (int next = 0; poll->asks_settings && answers && next < poll->n;)
 		answers = ask_for_settings(poll, &next, &wait);
+	ask_for_ends(poll, &wait);
 }
 
 bool

@@ -1,7 +1,8 @@
 /*
  * kafka_topic_ids.h
  *	  Asks for what can change in a topic without our doing: its id, its number of partitions, its cleanup.policy
- *	  and its max.message.bytes.  A topic that is deleted and created again has another id.
+ *	  and its max.message.bytes.  A topic that is deleted and created again has another id.  A poll also asks where the
+ *	  partitions end.
  *
  * It uses Metadata v10, which brokers know from 2.8 on, and has the results of kafka_rpc.h.
  */
@@ -34,6 +35,9 @@ typedef struct TkTopicPoll
 	TkRpc	   *rpc;			/* nobody else may use it meanwhile */
 	TkTopicId  *ids;
 	int			n;
+	bool		asks_settings;
+	TkKafkaError error;			/* of the question about the ids */
+	TkPartitionEnds ends;		/* of the topics in "ids", sorted; none if a leader hasn't answered */
 	TkThread	thread;
 } TkTopicPoll;
 

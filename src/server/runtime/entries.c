@@ -206,6 +206,7 @@ tk_attach_worker(int index, Oid database, int32 pipeline_id)
 	attached_generation = entry->generation;
 	entry->altered = false;		/* the worker reads the definition after this */
 	entry->redrive_off[0] = '\0';
+	entry->blockage.reason[0] = '\0';
 	entry->ntopics = 0;
 	entry->pid = MyProcPid;
 	entry->latch = &MyProc->procLatch;

@@ -55,6 +55,13 @@ typedef struct TkOpenTransaction
 	XLogRecPtr	first_lsn;
 } TkOpenTransaction;
 
+/* What keeps consumers from reading although the pipeline runs; see worker/blockages.c */
+typedef struct TkBlockage
+{
+	char		reason[TK_REASON_MAX];	/* "" = nothing */
+	char		hint[TK_HINT_MAX];
+} TkBlockage;
+
 /* What is known from failures of decoding; see decode/retry.c */
 typedef struct TkCaution
 {
@@ -195,6 +202,7 @@ typedef struct TkPipelineEntry
 	int64		outlived_checkpoint;	/* a transaction that is older than transaction_timeout; 0 = none */
 	TkFailure	failure;
 	TkOpenTransaction oldest_open;	/* the slot can't pass its first record */
+	TkBlockage	blockage;
 	TkCaution	caution;
 	TkRefusal	refusal;
 	char		redrive_off[TK_HINT_MAX];	/* why the coordinator can't be asked; "" = it can */

@@ -163,6 +163,22 @@ explain_state(const TkPipelineEntry *e, const TkStats *stats)
 	return found.reason != NULL ? found : flawless ? subscription : own;
 }
 
+/* One alert looks for the words of a blockage, and the others need their reasons too. */
+static TkHoldup
+add_blockage(const TkPipelineEntry *e, TkHoldup text)
+{
+	TkHoldup	blockage = {e->blockage.reason, e->blockage.hint};
+
+	if (e->state != TK_STATE_RUNNING || blockage.reason[0] == '\0')
+		return text;
+	if (text.reason[0] != '\0')
+	{
+		blockage.reason = psprintf("%s; %s", text.reason, blockage.reason);
+		blockage.hint = psprintf("%s%s%s", text.hint, text.hint[0] != '\0' ? " " : "", blockage.hint);
+	}
+	return blockage;
+}
+
 static void
 put_live(Row *row, const TkPipelineEntry *entry, const TkStats *stats)
 {
@@ -170,7 +186,7 @@ put_live(Row *row, const TkPipelineEntry *entry, const TkStats *stats)
 																 * accept const */
 	TkStats    *s = unconstify(TkStats *, stats);
 	bool		unfed = e->state == TK_STATE_RUNNING && e->reason[0] == '\0' && e->subscriptions.stopped;
-	TkHoldup	text = explain_state(entry, stats);
+	TkHoldup	text = add_blockage(entry, explain_state(entry, stats));
 	double		transactions;
 	double		records;
 	double		bytes;

@@ -1,8 +1,9 @@
 # Somebody changes a topic's settings while the pipeline runs. It makes no dead letters by outdated ones, and stops
-# before Kafka deletes its position.
+# before Kafka deletes its position. It warns if a compacted topic begins to delete rows.
 use strict;
 use warnings;
 
+use Hints qw(follow_warning_hint);
 use KafkaRequest ();
 use Test::More;
 use TransactionalKafka;
@@ -35,12 +36,15 @@ sub is_sent_at_last
 create_server($node, options => { 'topic.metadata.refresh.interval.ms' => 1000 });
 create_topic('cs.public.large', { 'max.message.bytes' => 20_000 });
 create_topic('cs.public.keyless', { 'cleanup.policy' => 'compact' });
+create_topic('cs.public.kept', { 'cleanup.policy' => 'compact' });
 query($node, <<'SQL');
+CREATE TABLE kept (id int PRIMARY KEY);
+INSERT INTO kept VALUES (1);
 CREATE TABLE large (id serial PRIMARY KEY, body text);
 CREATE TABLE keyless (n int);
 ALTER TABLE keyless REPLICA IDENTITY FULL;
 SQL
-create_pipeline($node, 'cs', tables => [qw(large keyless)], options => { undeliverable => 'dead_letter' });
+create_pipeline($node, 'cs', tables => [qw(kept large keyless)], options => { undeliverable => 'dead_letter' });
 query($node, q(INSERT INTO large (body) VALUES (repeat('x', 30000)); INSERT INTO keyless VALUES (1)));
 is(scalar consume_until('cs.dead_letter', 2), 2, 'two topics take no record');
 
@@ -51,6 +55,28 @@ alter_topic('cs.public.keyless', 'cleanup.policy' => 'delete');
 is_sent_at_last('large', q(DEFAULT, repeat('x', 30000)), 'a higher limit is noticed');
 is_sent_at_last('keyless', '2', '... and so is the end of compaction');
 is(worker_pid($node, 'cs'), $pid, '... without a restart');
+
+my $partitions = 1;
+
+foreach my $policy ('compact,delete', 'delete')
+{
+	my $reason = q(SELECT reason FROM kafka.warnings WHERE "table" = 'kept'::regclass);
+	my $compacted = q(SELECT compacted FROM kafka.written_topic WHERE topic = 'cs.public.kept');
+
+	alter_topic('cs.public.kept', 'cleanup.policy' => $policy);
+	like((wait_until { query($node, $reason) } 'a warning'), qr/^topic "cs.public.kept" has got "delete"/,
+		"a compacted topic that gets the policy $policy gives a warning");
+	follow_warning_hint($node, 'kept', 'rows_missing', [
+		[ qr/--topic cs.public.kept --add-config cleanup.policy=compact /,
+			sub { alter_topic('cs.public.kept', 'cleanup.policy' => 'compact') } ],
+		qr/repair/ ]);
+	is(query($node, $reason), '', '... which its hint settles');
+
+	# The poll that notices the new partition has also seen the policy.
+	KafkaRequest::add_partitions(broker(), 'cs.public.large', ++$partitions) == 0 or die "no new partition\n";
+	wait_until { logged($node, qr/"cs.public.large" .* has $partitions partitions/) } 'the next poll';
+	is(query($node, $compacted), 't', '... and the topic counts as compacted again');
+}
 
 my $progress = pipeline_field($node, 'cs', 'progress_topic');
 

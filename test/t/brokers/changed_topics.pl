@@ -123,7 +123,7 @@ all_sent($node, 'ct');
 
 set_policy('delete', 'toasted');
 await_stored('compacted', 2);
-is(shown(), '', 'the end of compaction does no harm');
+is(shown(), '', 'the end of compaction does no harm to a topic whose records expired already');
 
 #
 # While the server is down

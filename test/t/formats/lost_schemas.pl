@@ -73,7 +73,10 @@ await_log("can't ask the schema registry", sub { $gate->answer("HTTP/1.1 503 x\r
 query($node, 'INSERT INTO b VALUES (2, 2)');
 settle($node, 'lost');
 is(scalar read_bytes('lost.public.b'), 2, 'a registry that is down stops no pipeline that has its ids');
+like((wait_until { pipeline_field($node, 'lost', q(state || ': ' || reason)) } 'a reason'),
+	qr/^running: consumers may be blocked, because the schema registry fails: .*503/, '... but gives it a reason');
 $gate->answer('pass');
+wait_until { pipeline_field($node, 'lost', 'reason IS NULL') eq 't' } 'the end of the reason';
 is(shown(), '', 'none of this gives a warning');
 is(worker_pid($node, 'lost'), $pid, '... or restarts the worker');
 

@@ -85,7 +85,7 @@ SQL
 		foreach my $column (@columns)
 		{
 			is($column->{description}, $comments{ $column->{name} }, "$name: $column->{name} is described as in the view")
-			  if $query->{query} =~ /FROM kafka\.metrics\s*$/ && $column->{name} ne 'info';
+			  if $query->{query} =~ /FROM kafka\.metrics\s*$/ && $column->{name} !~ /^(info|blocked)$/;
 			isnt($column->{description} // '', '', "$name: $column->{name} has a description");
 			is($column->{usage}, $column->{name} =~ /_total$/ ? 'COUNTER' : 'GAUGE', "$name: $column->{name} is named as its type demands")
 			  if $column->{usage} ne 'LABEL';

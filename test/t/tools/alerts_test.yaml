@@ -44,6 +44,24 @@ tests:
       - { eval_time: 30m, alertname: KafkaPipelinesNotMonitored }
       - { eval_time: 30m, alertname: KafkaFailoverUnsafe }
 
+  # The schema registry is down for two minutes.
+  - interval: 1m
+    input_series:
+      - series: transactional_kafka_consumers_blocked{datname="app", pipeline="shop", instance="db1"}
+        values: 0 1 1 0
+    alert_rule_test:
+      - { eval_time: 0m, alertname: KafkaConsumersBlocked }
+      - eval_time: 1m
+        alertname: KafkaConsumersBlocked
+        exp_alerts:
+          - exp_labels: { severity: warning, datname: app, pipeline: shop, instance: db1 }
+            exp_annotations:
+              summary: Consumers of pipeline shop may be blocked
+              description: >-
+                The pipeline runs, but Kafka or the schema registry is down, or another producer's transaction stays
+                open. On db1, SELECT reason, hint FROM kafka.metrics WHERE pipeline = 'shop' says which, and what to do.
+      - { eval_time: 3m, alertname: KafkaConsumersBlocked }
+
   # A standby has no lag, and an exporter says NaN or nothing.
   - interval: 5m
     input_series:
