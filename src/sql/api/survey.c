@@ -825,39 +825,38 @@ look_at_takeover(Survey *s)
 	}
 }
 
-/*
- * Kafka knows which topics are compacted, so records and options are judged after its answers.  If this were inlined
- * into PG_TRY(), gcc would warn of clobbered variables.
- */
-static pg_noinline void
-look_at_parts(Survey *s)
+static void
+end_survey(Survey *s)
 {
-	if (s->pipeline != NULL)
-	{
-		look_at_name(s);
-		look_at_tables(s);
-	}
-	look_at_kafka(s);
-	look_at_registry(s);
-	tk_plan_records_of_tables(&s->plan);
-	tk_advise_on_idle_options(&s->plan);
+	tk_forget_assumptions();
+	if (s->registry != NULL)
+		tk_schema_registry_destroy(s->registry);
+	tk_cluster_close(&s->cluster);
 }
 
+/* Kafka knows which topics are compacted, so records and options are judged after its answers. */
 static void
 look_at_pipeline(Survey *s)
 {
 	PG_TRY();
 	{
-		look_at_parts(s);
+		if (s->pipeline != NULL)
+		{
+			look_at_name(s);
+			look_at_tables(s);
+		}
+		look_at_kafka(s);
+		look_at_registry(s);
+		tk_plan_records_of_tables(&s->plan);
+		tk_advise_on_idle_options(&s->plan);
 	}
-	PG_FINALLY();
+	PG_CATCH();
 	{
-		tk_forget_assumptions();
-		if (s->registry != NULL)
-			tk_schema_registry_destroy(s->registry);
-		tk_cluster_close(&s->cluster);
+		end_survey(s);
+		PG_RE_THROW();
 	}
 	PG_END_TRY();
+	end_survey(s);
 }
 
 static void
