@@ -56,8 +56,25 @@ sub prepare_relay
 
 	query($relay, "CALL kafka.create_relay('app', " . quote(address_of($app->{node}, $app->{database}))
 		  . ', include => ' . quote($options{include}) . ", exclude => $exclude)");
-	create_pipeline($relay, "$app->{name}_relayed", options => \%options);
+	create_pipeline($relay, "$app->{name}_relayed", options => { %options, set_replica_identity => \0 });
 	return { node => $relay, database => 'postgres', name => "$app->{name}_relayed", swapped => $app->{swapped} };
+}
+
+# The option set_replica_identity fires no event trigger, as an administrator's ALTER TABLE at a managed source would.
+# So another command tells the relay. Of a table that has rows by then, the relay may have sent other records.
+sub announce_identities
+{
+	my ($app) = @_;
+	my $log = slurp_file($app->{node}->logfile, $app->{log_read} //= 0);
+	my %altered = map { $_ => 1 } $log =~ /set_replica_identity: ALTER TABLE public\.(\w+)/g;
+
+	$app->{log_read} += length $log;
+	foreach my $table (grep { $altered{$_} } ask_list($app, 'SELECT relname FROM pg_stat_user_tables'))
+	{
+		ask($app, qq(ALTER TABLE "$table" RESET (fillfactor)));
+		$app->{announced_late}{$table} = 1 if ask($app, qq(SELECT 1 FROM "$table" LIMIT 1));
+	}
+	return;
 }
 
 # A table counts as swapped once its name has belonged to another table.
@@ -176,9 +193,9 @@ sub compare_changes
 	my ($app) = @_;
 	my $relay = $app->{relayed};
 	my %copied = map { $_ => 1 } slurp_file($relay->{node}->logfile) =~ /relay "app" has copied table public\.(\w+)/g;
-	my @tables = grep { !$copied{$_} } map { $_->{name} } list_tables($app);
+	my @tables = grep { !$copied{$_} && !$app->{announced_late}{$_} } map { $_->{name} } list_tables($app);
 
-	note 'copied again: ' . join ' ', sort keys %copied;
+	note @tables . ' tables are compared; copied again: ' . join ' ', sort keys %copied;
 	cmp_ok(scalar @tables, '>', keys %copied, 'the relay has followed most tables without copying them again');
 	is_deeply(list_streamed("$relay->{name}.public.$_"), list_streamed("$app->{name}.public.$_"),
 		"the relay has sent the same changes of $_")
@@ -201,6 +218,8 @@ sub compare_relay
 sub handle_stop
 {
 	my ($app, $stop) = @_;
+
+	announce_identities($app);
 
 	# The first snapshots must not be so late that they do the work of repairs.
 	if (!$app->{stops}++)
