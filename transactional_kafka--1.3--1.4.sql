@@ -173,9 +173,27 @@ BEGIN
 END $$;
 COMMENT ON FUNCTION kafka.relay_follow_name(text, regtype, jsonb) IS 'internal: renames a copy';
 
+-- A child may keep a column that its parent drops, so it waits for its own description.  But if a new column has the
+-- same name, the children must make room for it, and are compared afterwards.
+CREATE FUNCTION kafka.relay_drop_column(copy regclass, name name, is_replaced boolean) RETURNS void
+LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
+DECLARE
+	copies regclass[] := CASE WHEN is_replaced THEN kafka.relay_list_misfits(copy, NULL, NULL) ELSE ARRAY[copy] END;
+	holder regclass;
+BEGIN
+	LOOP
+		SELECT attrelid INTO holder FROM pg_attribute
+		WHERE attrelid = ANY (copies::oid[]) AND attname = name AND attinhcount = 0;
+		EXIT WHEN NOT FOUND;
+		EXECUTE format('ALTER TABLE ONLY %s DROP COLUMN %I', holder, name);
+	END LOOP;
+	PERFORM kafka.relay_doubt(array_remove(copies, copy), 'its parent has replaced a column');
+END $$;
+COMMENT ON FUNCTION kafka.relay_drop_column(regclass, name, boolean) IS 'internal: drops a column of a copy';
+
 -- Columns are known by their numbers at the source, and without an earlier description by their names.  The commands on
--- a parent reach the columns that are inherited, but a child drops a column only by its own description.  A cast stands
--- for any USING: a rewritten table is compared afterwards.
+-- a parent reach the columns that are inherited.  A cast stands for any USING: a rewritten table is compared
+-- afterwards.
 CREATE FUNCTION kafka.relay_follow_columns(relid regclass, earlier jsonb, columns jsonb) RETURNS void
 LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
 DECLARE
@@ -204,9 +222,13 @@ BEGIN
 			EXECUTE format(command, 'RENAME', c.name, 'TO displaced_' || holder);
 		END IF;
 		old_name := (SELECT attname FROM pg_attribute WHERE attrelid = relid AND attnum = c.attnum);
-		EXECUTE CASE WHEN c.name IS NOT NULL THEN format(command, 'RENAME', old_name, 'TO ' || quote_ident(c.name))
-			WHEN kind = 'r' THEN format('ALTER TABLE ONLY %s DROP COLUMN %I', relid, old_name)
-			ELSE format(command, 'DROP', old_name, '') END;
+		IF c.name IS NULL AND kind = 'r' THEN
+			PERFORM kafka.relay_drop_column(relid, old_name,
+				columns @> jsonb_build_array(jsonb_build_object('name', old_name)));
+		ELSE
+			EXECUTE format(command, CASE WHEN c.name IS NULL THEN 'DROP' ELSE 'RENAME' END, old_name,
+				'TO ' || quote_ident(c.name));
+		END IF;
 	END LOOP;
 
 	FOR c IN

@@ -403,6 +403,7 @@ DECLARE
 	relations oid[];
 	created oid[];
 	types oid[];
+	composites oid[];
 	schemas oid[];
 	publication name;
 BEGIN
@@ -421,11 +422,18 @@ BEGIN
 		RETURN;
 	END IF;
 
-	-- ALTER INDEX ... ATTACH PARTITION completes a primary key, and ALTER TYPE reports a composite type as a relation.
+	-- ALTER TYPE reports a composite type as a relation, and not the tables OF that type, which CASCADE alters too.
+	composites := ARRAY(SELECT reltype FROM pg_class WHERE oid = ANY (relations) AND relkind = 'c');
+	relations := relations || ARRAY(
+		SELECT objid FROM pg_depend
+		WHERE refclassid = 'pg_type'::regclass AND refobjid = ANY (composites) AND classid = 'pg_class'::regclass
+			AND objsubid = 0);
+
+	-- ALTER INDEX ... ATTACH PARTITION completes a primary key.
 	PERFORM kafka_relay_NAME.announce(
 		kafka_relay_NAME.add_descendants(
 			relations || ARRAY(SELECT indrelid FROM pg_index WHERE indexrelid = ANY (relations))),
-		types || ARRAY(SELECT reltype FROM pg_class WHERE oid = ANY (relations) AND relkind = 'c'), created);
+		types || composites, created);
 
 	-- Before version 16 pgoutput keeps the old name of a schema until its tables are invalidated, which this does.
 	FOR publication IN

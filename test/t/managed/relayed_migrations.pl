@@ -232,6 +232,16 @@ ALTER TABLE parent ADD kept int, ADD dropped int;
 UPDATE child SET kept = 1;
 ALTER TABLE ONLY parent DROP kept;
 ALTER TABLE parent DROP dropped;
+ALTER TABLE parent ADD a int DEFAULT 1, ADD b int DEFAULT 2;
+ALTER TABLE parent DROP a, ADD a text DEFAULT 'new', DROP b, ADD b int;
+ALTER TABLE parent DROP z, ADD z int;
+
+CREATE TYPE shape AS (id int);
+CREATE TABLE shaped OF shape (PRIMARY KEY (id));
+ALTER TYPE shape ADD ATTRIBUTE sides int CASCADE;
+INSERT INTO shaped VALUES (1, 3);
+ALTER TYPE shape RENAME ATTRIBUTE sides TO corners CASCADE;
+INSERT INTO shaped VALUES (2, 4);
 
 CREATE TABLE sparse (id int PRIMARY KEY) PARTITION BY LIST (id);
 CREATE TABLE sparse_leafless PARTITION OF sparse FOR VALUES IN (1) PARTITION BY LIST (id);
@@ -239,7 +249,7 @@ CREATE TABLE sparse_2 PARTITION OF sparse FOR VALUES IN (2);
 INSERT INTO sparse VALUES (2);
 ALTER TABLE sparse ADD n int DEFAULT 7;
 SQL
-has_copies($relay, $source, "rows that don't fit are copied again, and children and partitions keep their values");
+has_copies($relay, $source, "rows that don't fit are copied again, and children, partitions and typed tables follow");
 
 query($source, 'INSERT INTO fees (fee_id) VALUES (9)');
 catch_up($relay);
