@@ -55,8 +55,9 @@ CREATE TABLE kafka.relay_table (
 	filled boolean NOT NULL,			-- the copy has had the source's rows at some time
 	doubt text,					-- why the copy may differ from the source; NULL: it is equal
 	doubts bigint NOT NULL DEFAULT 0,		-- counts them, so that a comparison settles no later one
-	difference integer NOT NULL DEFAULT 0,		-- what is known to differ: 1 = values, 2 = keys
+	difference integer NOT NULL DEFAULT 0,		-- known to differ: 1 = values, 2 = keys, 3 = even inserts
 	lost boolean NOT NULL DEFAULT false,		-- transactions may be lost, so the topic may have the only copy of keys
+	inserts_only boolean NOT NULL DEFAULT false,	-- the table has no replica identity at the source
 	obstacle text,					-- why no copy is possible, by the description
 	obstacle_hint text,
 	failure text,					-- why the last comparison or copy has failed
@@ -619,7 +620,7 @@ BEGIN
 	IF hindrance.reason IS NOT NULL OR NOT known.filled OR NOT received ? 'membership' THEN
 		PERFORM kafka.relay_subscribe(known."table", false);
 		PERFORM kafka.relay_doubt(ARRAY[known."table"], CASE WHEN received ? 'membership'
-			THEN 'it has rows that the stream lacks' ELSE 'the source could not publish it at once' END, 2);
+			THEN 'it has rows that the stream lacks' ELSE 'the source could not publish it at once' END, 3);
 	ELSIF received -> 'membership' IS DISTINCT FROM known.description -> 'membership'
 		AND known.description IS NOT NULL
 	THEN
@@ -633,10 +634,10 @@ BEGIN
 		PERFORM kafka.relay_doubt(ARRAY[known."table"], 'the source has rewritten it');
 	END IF;
 	UPDATE kafka.relay_table t
-	SET description = received, obstacle = hindrance.reason,
-		obstacle_hint = hindrance.hint
+	SET description = received, obstacle = hindrance.reason, obstacle_hint = hindrance.hint,
+		inserts_only = received ? 'inserts_only'
 	WHERE t."table" = known."table";
-	IF hindrance.reason IS DISTINCT FROM known.obstacle THEN
+	IF hindrance.reason IS DISTINCT FROM known.obstacle OR received ? 'inserts_only' <> known.inserts_only THEN
 		PERFORM kafka.relay_review(known."table");
 	END IF;
 END $$;

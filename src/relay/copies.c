@@ -117,9 +117,9 @@ report_to_pipeline(const TkSentTable *table, Oid relid, TkCopyDifference differe
 		tk_request_later(table->d, list_make1_oid(relid), TK_REQUEST_COPY, first ? TK_REPEAT_AWAY : TK_REPEAT_REWRITE);
 	if (lost && !first && difference != TK_COPY_SAME)
 		tk_keep_keys(table->d, table->relid, TK_LOSS_HISTORY);
-	if (is_outbox && (lost || difference == TK_COPY_KEYS))
+	if (is_outbox && (lost || difference == TK_COPY_CHANGES))
 		warn_of_copy(table, relid, TK_WARNING_SKIPPED, "events", why);
-	else if (!is_outbox && !first && difference == TK_COPY_KEYS)
+	else if (!is_outbox && !first && difference >= TK_COPY_KEYS)
 		warn_of_copy(table, relid, TK_WARNING_SKIPPED, "rows, values and deletes", why);
 	else if (!is_outbox && difference != TK_COPY_SAME && !sends_rows)
 		warn_of_copy(table, relid, TK_WARNING_ROWS_MISSING, "rows or values", why);

@@ -14,7 +14,8 @@ typedef enum TkCopyDifference
 {
 	TK_COPY_SAME,
 	TK_COPY_VALUES,				/* the copy has had the right keys all the time */
-	TK_COPY_KEYS
+	TK_COPY_KEYS,				/* it has got all inserts, but has lost its older rows */
+	TK_COPY_CHANGES				/* it may have missed any change */
 } TkCopyDifference;
 
 /* Loads these columns (String) from COPY's text format, and returns the number of rows.  read: NULL for no rows. */

@@ -29,8 +29,8 @@ typedef struct TkApplyError
 {
 	int			sqlerrcode;		/* 0: it has committed since */
 	int64		count;
-	char		schema[NAMEDATALEN];	/* of a table whose constraint was violated */
-	char		table[NAMEDATALEN];
+	int			repeats;		/* errors since that commit */
+	char		place[400];		/* the line of its context that names the table of the change */
 	char		message[400];
 	char		hint[400];
 } TkApplyError;
@@ -51,15 +51,15 @@ typedef struct TkRelayState
 	TimestampTz committed_at;
 	TimestampTz applied_at;
 	int64		messages;
-	int64		heartbeat;
+	XLogRecPtr	heartbeat;		/* the end of the last one */
 	TkApplyError error;
 
 	/* Requests of sessions */
 	bool		yield;			/* the supervisor shall release the relay's lock */
 	bool		survey;			/* ... compare the catalogs before it answers */
 	int64		asked;			/* counts the requests for a heartbeat */
-	int64		answered;		/* heartbeat number "answer" was sent after so many of them */
-	int64		answer;
+	int64		answered;		/* after so many of them, a heartbeat was sent that ends after "answer" */
+	XLogRecPtr	answer;
 
 	/* What the supervisor knows */
 	TkRelayTrouble trouble;

@@ -100,7 +100,7 @@ report_commit(void)
 	entry->state.committed_at = tk_origin_commit_time();
 	entry->state.applied_at = now;
 	entry->state.messages += has_message;
-	entry->state.heartbeat = heartbeat != 0 ? heartbeat : entry->state.heartbeat;
+	entry->state.heartbeat = heartbeat != 0 ? reported : entry->state.heartbeat;
 	entry->state.error.sqlerrcode = 0;
 	SetLatch(entry->supervisor);
 	tk_unlock_relay_entry();
@@ -123,6 +123,14 @@ end_applied_transaction(XactEvent event, void *arg)
 	heartbeat = 0;
 }
 
+static const char *
+find_last_line(const char *text)
+{
+	const char *end = text != NULL ? strrchr(text, '\n') : NULL;
+
+	return end != NULL ? end + 1 : text != NULL ? text : "";
+}
+
 /* An error ends the apply worker.  The message of a data exception may quote a value, which a mask should hide. */
 static void
 report_error(ErrorData *error)
@@ -134,10 +142,10 @@ report_error(ErrorData *error)
 		TkApplyError *last = &entry->state.error;
 		bool		has_value = ERRCODE_TO_CATEGORY(error->sqlerrcode) == ERRCODE_DATA_EXCEPTION;
 
+		last->repeats = last->sqlerrcode != 0 ? last->repeats + 1 : 1;
 		last->sqlerrcode = error->sqlerrcode;
 		last->count++;
-		tk_copy_text(last->schema, sizeof(last->schema), error->schema_name != NULL ? error->schema_name : "");
-		tk_copy_text(last->table, sizeof(last->table), error->table_name != NULL ? error->table_name : "");
+		tk_copy_text(last->place, sizeof(last->place), find_last_line(error->context));
 		tk_copy_text(last->message, sizeof(last->message),
 					 has_value || error->message == NULL ? "a value does not fit its column" : error->message);
 		tk_copy_text(last->hint, sizeof(last->hint), error->hint != NULL ? error->hint : "");

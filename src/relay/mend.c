@@ -237,7 +237,7 @@ compare_table(void *arg)
 	unlock_at_source(doubt);
 	ours = sum_copy(doubt);
 	if (ours.rows != theirs.rows)
-		doubt->difference = doubt->key != NULL && ours.keys == theirs.keys ? TK_COPY_VALUES : TK_COPY_KEYS;
+		doubt->difference = doubt->key != NULL && ours.keys == theirs.keys ? TK_COPY_VALUES : TK_COPY_CHANGES;
 	return false;
 }
 

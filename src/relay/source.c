@@ -153,7 +153,8 @@ check_other_subscribers(TkSource *source, const TkRelay *relay)
 	if (found.nrows > 0)
 		ereport(subscription != NULL ? ERROR : WARNING,
 				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
-				 errmsg("publication \"%s\" at the source is FOR ALL TABLES, and so gets the two tables of relay \"%s\"",
+				 errmsg("publication \"%s\" at the source is FOR ALL TABLES, and so gets the two tables of relay "
+						"\"%s\"",
 						tk_text_at(found, 0, 0), relay->name),
 				 subscription != NULL ? errdetail("Subscription \"%s\" may stop at their first row.", subscription) :
 				 errdetail("A connector sends them unless it excludes their schema, and a subscription stops."),

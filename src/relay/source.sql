@@ -329,6 +329,7 @@ BEGIN
 			SELECT coalesce(jsonb_agg(inhrelid::bigint ORDER BY inhrelid), '[]')
 			FROM pg_inherits WHERE inhparent = relid) END,
 		'membership', membership::bigint,
+		'inserts_only', nullif(c.relkind = 'r' AND kafka_relay_NAME.choose_publication(relid) = 'inserts', false),
 		'generated_identity', nullif(kafka_relay_NAME.has_generated_identity(relid), false),
 		'foreign_owner', CASE WHEN membership IS NULL AND NOT pg_has_role(c.relowner, 'USAGE')
 			THEN jsonb_build_array(pg_get_userbyid(c.relowner), current_user) END)))

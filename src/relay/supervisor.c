@@ -162,16 +162,19 @@ refresh_descriptions(bool is_asked)
 
 /*
  * A copy that violates a constraint has wrong rows, as after ALTER COLUMN id TYPE ... USING id + 1000.  Its changes are
- * ignored until it has been copied again, so that those of the other tables go on.
+ * ignored until it has been copied again, so that those of the other tables go on.  From version 18 on
+ * only the error's context names the table, in the server's language.
  */
 static void
 pass_over_wrong_copy(const TkApplyError *error)
 {
-	if (ERRCODE_TO_CATEGORY(error->sqlerrcode) == ERRCODE_INTEGRITY_CONSTRAINT_VIOLATION && error->table[0] != '\0')
-		(void) tk_relay_query("SELECT kafka.relay_subscribe(\"table\", false), "
-							  "kafka.relay_doubt(ARRAY[\"table\"], 'a change of the source did not fit its copy', 2) "
-							  "FROM kafka.relay_table WHERE \"table\" = to_regclass(format('%I.%I', $1, $2))",
-							  TK_ARGS(error->schema, error->table));
+	if (ERRCODE_TO_CATEGORY(error->sqlerrcode) == ERRCODE_INTEGRITY_CONSTRAINT_VIOLATION)
+		(void) tk_relay_query("SELECT kafka.relay_subscribe(copy, false), "
+							  "kafka.relay_doubt(ARRAY[copy], 'a change of the source did not fit its copy', 3) FROM ("
+							  "SELECT \"table\" FROM kafka.relay_table JOIN pg_class c ON c.oid = \"table\" "
+							  "JOIN pg_namespace n ON n.oid = relnamespace WHERE strpos($1, nspname || '.' || relname) "
+							  "> 0 "
+							  "ORDER BY length(nspname || relname) DESC LIMIT 1) named (copy)", TK_ARGS(error->place));
 }
 
 static bool

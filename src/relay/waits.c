@@ -112,21 +112,22 @@ ask_for_heartbeat(bool survey)
 	return ticket;
 }
 
-/* A new supervisor counts the requests anew, so it is asked again. */
+/* A new supervisor counts the requests anew, so it is asked again.  A heartbeat's number may go back at the source. */
 static bool
 await_heartbeat(Wait *wait, bool survey)
 {
 	int64		ticket = 0;
-	int64		number = 0;
+	XLogRecPtr	position = InvalidXLogRecPtr;
 	TkRelayState state;
 
 	do
 	{
-		if (!tk_read_relay_state(&state) || ticket == 0 || state.asked < ticket)
-			ticket = number != 0 ? ticket : ask_for_heartbeat(survey);
-		else if (number == 0 && state.answered >= ticket)
-			number = state.answer;
-		if (number != 0 && state.heartbeat >= number)
+		(void) tk_read_relay_state(&state);
+		if (XLogRecPtrIsInvalid(position) && (ticket == 0 || state.asked < ticket))
+			ticket = ask_for_heartbeat(survey);
+		else if (XLogRecPtrIsInvalid(position) && state.answered >= ticket)
+			position = state.answer;
+		if (!XLogRecPtrIsInvalid(position) && state.heartbeat > position)
 			return true;
 	} while (pause_wait(wait, &state, POLL_MS));
 	return false;

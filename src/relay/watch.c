@@ -27,6 +27,8 @@
 /* An apply worker that neither commits nor fails for so long is missing, or busy with a large transaction. */
 #define SILENCE_MS 60000
 
+#define LASTING_REPEATS 4
+
 #define SEND_HEARTBEAT \
 	"SELECT kafka_relay_NAME.beat($1), (extract(epoch FROM clock_timestamp() - '2000-01-01 UTC') * 1000000)::bigint, " \
 	"pg_current_wal_lsn(), s.slot_name IS NOT NULL AND s.wal_status <> 'lost', s.active, " \
@@ -150,12 +152,15 @@ tk_is_passing_error(int sqlerrcode)
 		category == ERRCODE_TRANSACTION_ROLLBACK;
 }
 
-/* After another kind of error the subscription fails at the same change again. */
+/*
+ * After another kind of error the subscription fails at the same change again.  Each error of the walsender counts as a
+ * violation of the protocol, and only its repetition tells one that lasts.
+ */
 static void
 show_apply_error(const TkApplyError *error)
 {
-	bool		passes = tk_is_passing_error(error->sqlerrcode) ||
-	ERRCODE_TO_CATEGORY(error->sqlerrcode) == ERRCODE_INSUFFICIENT_RESOURCES;
+	bool		passes = error->sqlerrcode == ERRCODE_PROTOCOL_VIOLATION ? error->repeats < LASTING_REPEATS :
+	tk_is_passing_error(error->sqlerrcode) || ERRCODE_TO_CATEGORY(error->sqlerrcode) == ERRCODE_INSUFFICIENT_RESOURCES;
 
 	tk_show_relay_state(watched, passes ? "retrying" : "failed", psprintf("its subscription fails: %s", error->message),
 						passes ? "The relay tries again by itself." :
@@ -236,10 +241,10 @@ tk_send_heartbeat(void)
 	entry->state.clock_offset = offset;
 	entry->state.retained_wal = tk_int_at(answer, 0, RETAINED_WAL);
 	entry->state.wal_until_lost = tk_int_at(answer, 0, WAL_UNTIL_LOST);
-	if (!state.survey && state.asked != state.answered)
+	if (is_intact && !state.survey && state.asked != state.answered)
 	{
 		entry->state.answered = state.asked;
-		entry->state.answer = tk_int_at(answer, 0, NUMBER);
+		entry->state.answer = tk_parse_lsn(tk_text_at(answer, 0, POSITION));
 	}
 	tk_unlock_relay_entry();
 	MemoryContextSwitchTo(caller);
@@ -250,7 +255,7 @@ void
 tk_keep_watch(void)
 {
 	TkRelayEntry *entry = tk_lock_relay_entry();
-	bool		is_asked = !entry->state.survey && entry->state.asked != entry->state.answered;
+	bool		is_asked = is_intact && !entry->state.survey && entry->state.asked != entry->state.answered;
 
 	tk_unlock_relay_entry();
 	tk_serve_others();

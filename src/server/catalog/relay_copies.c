@@ -30,6 +30,14 @@ tk_is_relay_copy(Oid relid)
 }
 
 bool
+tk_gets_only_inserts(Oid relid)
+{
+	const TkRow *copy = find_copy(relid);
+
+	return copy != NULL && DatumGetBool(tk_get_value(copy, "inserts_only"));
+}
+
+bool
 tk_has_doubted_copy(const List *relids)
 {
 	const ListCell *lc;

@@ -29,6 +29,9 @@ extern void tk_refuse_to_drop_relay(void);
 
 extern bool tk_is_relay_copy(Oid relid);
 
+/* Is it a copy whose source publishes only inserts, whatever replica identity the copy has? */
+extern bool tk_gets_only_inserts(Oid relid);
+
 /* Is one of these tables a copy that awaits a comparison or new rows?  Then it may lack rows that the source has. */
 extern bool tk_has_doubted_copy(const List *relids);
 

@@ -40,14 +40,22 @@ review_partition(TkReview *review)
 					   psprintf("Use ALTER TABLE %s SET LOGGED.", tk_qualified_name(RelationGetRelid(review->member))));
 }
 
+/* The relay's copy may have a replica identity of its own, as from the option set_replica_identity. */
 static void
 review_copy(TkReview *review)
 {
+	Oid			relid = RelationGetRelid(review->member);
 	const char *hint;
-	const char *obstacle = tk_find_copy_obstacle(RelationGetRelid(review->member), &hint);
+	const char *obstacle = tk_find_copy_obstacle(relid, &hint);
 
-	if (obstacle != NULL && tk_sends_rows_of(review->table, RelationGetRelid(review->member)))
+	if (obstacle != NULL && tk_sends_rows_of(review->table, relid))
 		tk_add_finding(review, TK_WARNING_NOT_SENT, obstacle, hint);
+	else if (tk_gets_only_inserts(relid) && tk_sends_rows_of(review->table, relid) && !review->table->entry->outbox &&
+			 (review->table->operations & (TK_OP_UPDATE | TK_OP_DELETE)) != 0)
+		tk_add_finding(review, TK_WARNING_NO_KEY,
+					   psprintf("table %s has no replica identity at the source, so its updates and deletes are not sent",
+								tk_qualified_name(relid)),
+					   psprintf("Use ALTER TABLE %s ADD PRIMARY KEY (<columns>).", tk_qualified_name(relid)));
 }
 
 static void (*const reviewers[]) (TkReview *review) =
@@ -71,6 +79,9 @@ tk_add_finding(TkReview *review, TkWarningKind kind, const char *reason, const c
 	Assert(tk_warning_remedy(kind) == TK_REMEDY_DEFINITION && hint != NULL);
 	if ((review->table->entry->ignored_warnings & TK_WARNING_BIT(kind)) != 0)
 		return;
+	if (kind != TK_WARNING_NOT_SENT && strstr(hint, "ALTER TABLE") != NULL &&
+		tk_is_relay_copy(RelationGetRelid(review->member)))
+		part.hint = psprintf("%s Alter the table at the source, and not on the relay.", hint);
 	foreach(lc, review->findings)
 	{
 		if (((TkWarning *) lfirst(lc))->kind == kind)

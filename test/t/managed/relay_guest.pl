@@ -52,6 +52,11 @@ ALTER TABLE keyed ADD PRIMARY KEY (id);
 ALTER TABLE indexed ADD PRIMARY KEY (id), REPLICA IDENTITY DEFAULT;
 SQL
 has_copies($relay, $source, '... and their updates arrive when they have one again', 'keyed|indexed');
+query($relay, q(SELECT kafka.alter_pipeline('rg', '{"set_replica_identity": true}')));
+like(
+	query($relay, q(SELECT reason, hint FROM kafka.warnings WHERE "table" = 'keyless'::regclass)),
+	qr/no replica identity at the source.*ADD PRIMARY KEY.*Alter the table at the source/,
+	"a replica identity of the copy doesn't hide that the source has none");
 like(try_sql($source, q(SET ROLE app; INSERT INTO kafka_relay_rg.message VALUES ('{}'))),
 	qr/permission denied/, "default privileges don't let the application write descriptions");
 ok($source->run_log([ 'pg_dump', '-U', 'app', '-n', 'kafka_relay_rg', '-f', '/dev/null', 'postgres' ]), '... but it can dump the schema');

@@ -88,6 +88,32 @@ query($relay, 'ALTER SUBSCRIPTION kafka_relay_rl ENABLE');
 relay_becomes($relay, qr/^(running|copying)/, 'the subscription goes on with a slot that was created again');
 has_topic('... and the gap is noticed');
 
+# pg_restore --clean drops the publications, and sets the heartbeat's number back.
+query($source, 'UPDATE kafka_relay_rl.heartbeat SET number = 0');
+write_rows();
+catch_up($relay);
+is(query($relay, 'SELECT max(id) FROM t'), $next, "wait_for_relay() doesn't go by the numbers of heartbeats");
+query($source, 'DROP PUBLICATION kafka_relay_rl_all0');
+write_rows();
+query($source, 'CREATE PUBLICATION kafka_relay_rl_all0');
+
+# From version 18 on, the walsender passes over a publication that is missing.
+follow_hint($relay, relay_becomes($relay, qr/^failed\|.*does not exist/, 'an error of the walsender that lasts shows'))
+  if query($source, 'SHOW server_version_num') < 180000;
+query($relay, q(CALL kafka.verify('rl')));
+has_topic('... and the relay goes on');
+
+query($source, 'CREATE TABLE events (id uuid PRIMARY KEY, aggregatetype text, aggregateid text, payload jsonb)');
+catch_up($relay);
+query($relay, q(SELECT kafka.set_table('rl', 'events', '{"route": "outbox"}')));
+query($source, q(INSERT INTO events VALUES (gen_random_uuid(), 'relayed', '1', '{}')));
+query($source, q(ALTER TABLE events ADD n bigserial; INSERT INTO events VALUES (gen_random_uuid(), 'relayed', '2', '{}')));
+has_copies($relay, $source, 'an outbox is copied again');
+is(scalar(consume('outbox.event.relayed')), 2, '... and sends each event once');
+is(query($relay, 'SELECT count(*) FROM kafka.warnings'), '0', '... without a warning');
+query($relay, q(SELECT kafka.alter_pipeline('rl', '{"exclude": "public.events"}')));
+query($source, 'DROP TABLE events');
+
 # The relay is restored from a backup, and has lost what the slot has confirmed since.
 query($relay, q(CALL kafka.pause('rl')));
 $relay->stop;
