@@ -195,9 +195,15 @@ advise_on_standbys(const TkPlannedPipeline *pipeline)
 	List	   *advice;
 
 	if (list_length(all) < confirms)
-		return make_advice("standbys",
-						   psprintf("%d are connected, so the pipeline waits for the %d of the option standby_confirms",
-									list_length(all), confirms), "Start the standbys that are missing.");
+	{
+		TkCheckReport report = {NIL};
+
+		(void) tk_report_row(&report, "standbys", TK_CHECK_MISSING,
+							 psprintf("%d are connected, and the pipeline doesn't start or send without the %d of "
+									  "the option standby_confirms", list_length(all), confirms),
+							 "Start the standbys that are missing.");
+		return report.rows;
+	}
 	if (all == NIL)
 		return make_advice("standbys", "no standby is connected", NULL);
 	advice = make_advice("standbys", psprintf("these are connected: %s", tk_join_first_names(all)),

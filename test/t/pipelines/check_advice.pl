@@ -105,8 +105,8 @@ subtest 'standbys' => sub {
 	my $connected = qr/\Aok\|these are connected: second\|.*kafka\.check_failover\(\);/;
 
 	is(advice('standbys'), 'ok|no standby is connected|', 'none');
-	like(advice('standbys', options => '"standby_confirms": 1'), qr/\Aok\|0 are connected, so the pipeline waits/,
-		'... although an option needs one');
+	like(advice('standbys', options => '"standby_confirms": 1'), qr/\Amissing\|0 are connected, .* doesn't start/,
+		'... which keeps a pipeline from starting if an option needs one');
 	my $receiver = $receive->();
 	like(advice('standbys'), qr/^ok\|these have no replication slot.*: second\|/m, 'one without a slot');
 	$receiver->kill_kill;
