@@ -38,6 +38,27 @@ ALTER TABLE orders REPLICA IDENTITY FULL;
 SELECT kafka.set_table('regress_tables', 'orders', '{"columns": ["id", "note"]}');
 ALTER TABLE orders REPLICA IDENTITY DEFAULT;
 
+-- While PostgreSQL refuses a table's updates because of these options, the view and check() say so. The hints work.
+CREATE TABLE unfit (id int PRIMARY KEY, code int NOT NULL UNIQUE, seen int);
+SELECT kafka.add_table('regress_tables', 'unfit', '{"columns": {"except": ["code", "seen"]}}');
+CREATE VIEW refusals AS SELECT kind, reason, hint FROM kafka.warnings WHERE reason ~ 'will fail';
+CREATE VIEW remedy AS SELECT substring(hint FROM '(?:SELECT|ALTER) .*[^.]') FROM refusals;
+ALTER TABLE unfit REPLICA IDENTITY USING INDEX unfit_code_key;
+TABLE remedy \gexec
+UPDATE unfit SET seen = 1;
+ALTER TABLE unfit REPLICA IDENTITY FULL;
+SELECT kind, state FROM refusals JOIN kafka.check('kafka', 'regress_tables') c
+	ON found = reason AND c.hint = refusals.hint;
+TABLE remedy \gexec
+UPDATE unfit SET seen = 1;
+SELECT kafka.set_table('regress_tables', 'unfit', '{"where": "code > 0"}');
+ALTER TABLE unfit REPLICA IDENTITY DEFAULT;
+TABLE remedy \gexec
+UPDATE unfit SET seen = 1;
+SELECT count(*) FROM refusals;
+DROP VIEW remedy, refusals;
+DROP TABLE unfit;
+
 -- All except some: new columns are sent, and any column may be renamed, changed or dropped.
 ALTER TABLE orders ADD at timestamptz;
 SELECT columns FROM tables;

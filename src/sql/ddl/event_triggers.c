@@ -565,7 +565,7 @@ follow_new_columns(const TkDefinition *d, const TkTableEntry *entry, Node *stmt)
 			added = lappend(added, castNode(ColumnDef, command->def)->colname);
 	}
 	tk_follow_columns(d, entry, added);
-	tk_warn_of_identity(d, entry->relid);
+	tk_warn_of_identity(d, entry);
 }
 
 static void

@@ -301,8 +301,8 @@ columns_of_filter(Relation rel, Node *filter)
  * Masks leave columns out without a column list.  A WARNING is about a table that is sent, and an error may be about
  * options of a pipeline that doesn't exist yet.
  */
-static char *
-propose_masks(const TkDefinition *d, Oid table, const List *columns, int elevel)
+char *
+tk_propose_masks(const TkDefinition *d, Oid table, const List *columns, int elevel)
 {
 	List	   *others = NIL;
 	ListCell   *lc;
@@ -336,7 +336,7 @@ check_identity_of(const TkDefinition *d, Oid published, Relation rel, List *colu
 				 errmsg("pipeline \"%s\" can't leave out columns of table %s, because all columns are its replica identity",
 						d->name, tk_qualified_name(relid)),
 				 errdetail(WOULD_REFUSE),
-				 errhint("%s", propose_masks(d, published, columns, elevel))));
+				 errhint("%s", tk_propose_masks(d, published, columns, elevel))));
 		return false;
 	}
 	foreach(lc, identity)
@@ -780,14 +780,17 @@ tk_follow_columns(const TkDefinition *d, const TkTableEntry *entry, List *added)
 }
 
 void
-tk_warn_of_identity(const TkDefinition *d, Oid relid)
+tk_warn_of_identity(const TkDefinition *d, const TkTableEntry *entry)
 {
+	Oid			relid = entry->relid;
+	uint64		kinds = TK_WARNING_BIT(TK_WARNING_NO_KEY) | TK_WARNING_BIT(TK_WARNING_KEY_NOT_LOGGED);
+	bool		is_reviewed = OidIsValid(tk_own_table("warning")) && (entry->ignored_warnings & kinds) == 0;
 	Oid			publication = d->publication == NULL ? tk_publication_of_table(d, relid) : InvalidOid;
 	Relation	rel;
 	List	   *columns = NIL;
 	int2vector *published;
 
-	if (!OidIsValid(publication) ||
+	if (is_reviewed || !OidIsValid(publication) ||
 		(tk_column_list(relid, publication) == NULL && tk_row_filter(relid, publication) == NULL) ||
 		tk_may_withhold(d, relid, tk_published_operations(d, relid)))
 		return;

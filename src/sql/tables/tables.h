@@ -82,9 +82,12 @@ extern void tk_follow_column_name(const TkDefinition *d, const TkTableEntry *ent
 								  const char *new_name);
 
 /*
- * In an event trigger: the table may have another replica identity.  Warns if
- * PostgreSQL refuses its UPDATEs from now on, because of the options columns or where.
+ * In an event trigger: the table may have another replica identity.  Warns if PostgreSQL refuses its UPDATEs from now
+ * on because of the options columns or where, unless the table's review can tell that (sql/warnings/review_key.c).
  */
-extern void tk_warn_of_identity(const TkDefinition *d, Oid relid);
+extern void tk_warn_of_identity(const TkDefinition *d, const TkTableEntry *entry);
+
+/* Returns the hint to replace a column list by masks.  columns: the names (char *) in the list. */
+extern char *tk_propose_masks(const TkDefinition *d, Oid table, const List *columns, int elevel);
 
 #endif							/* TK_TABLES_H */

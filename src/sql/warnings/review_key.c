@@ -11,16 +11,19 @@
 #include "mb/pg_wchar.h"
 #include "miscadmin.h"
 #include "utils/builtins.h"
+#include "utils/json.h"
 #include "utils/lsyscache.h"
 #include "utils/rel.h"
 
 #include "records/value/mask.h"
 #include "server/catalog/proposals.h"
 #include "server/catalog/warning_hints.h"
+#include "server/table/identity.h"
 #include "server/table/table_key.h"
 #include "sql/auto_join/touched.h"
 #include "sql/tables/checks.h"
 #include "sql/tables/publications.h"
+#include "sql/tables/tables.h"
 #include "sql/warnings/review.h"
 
 static List *
@@ -190,6 +193,54 @@ suggest_identity(Relation member, const TkMembership *membership)
 	return psprintf("%s. The key must have only columns that are sent, and all that select rows.", key);
 }
 
+/* Returns the table's option columns with all columns of the replica identity, as JSON. */
+static char *
+format_wider_columns(const TkTableEntry *entry, const List *identity)
+{
+	List	   *names = NIL;
+	StringInfoData json;
+	const ListCell *lc;
+
+	foreach(lc, entry->columns)
+		names = lappend(names, makeString(lfirst(lc)));
+	foreach(lc, identity)
+		names = (entry->except ? list_delete : list_append_unique) (names, makeString(lfirst(lc)));
+	if (names == NIL)
+		return "{\"columns\": null}";
+	initStringInfo(&json);
+	foreach(lc, names)
+	{
+		appendStringInfoString(&json, json.len > 0 ? ", " : "");
+		escape_json(&json, strVal(lfirst(lc)));
+	}
+	return psprintf(entry->except ? "{\"columns\": {\"except\": [%s]}}" : "{\"columns\": [%s]}", json.data);
+}
+
+/* Returns how the option columns can make way for the member's replica identity; NULL: it is not in the way. */
+static const char *
+suggest_columns(const TkReview *review, const TkMembership *membership)
+{
+	const TkSentTable *table = review->table;
+	List	   *identity = tk_identity_columns(review->member);
+	List	   *listed = NIL;
+	ListCell   *lc;
+
+	if (table->d->publication != NULL || membership->columns == NIL)
+		return NULL;
+	foreach(lc, membership->columns)
+		listed = lappend(listed, strVal(lfirst(lc)));
+	if (tk_identity_kind(review->member) == REPLICA_IDENTITY_FULL)
+		return tk_propose_masks(table->d, table->relid, listed, WARNING);
+	foreach(lc, identity)
+	{
+		if (!list_member(membership->columns, makeString(lfirst(lc))))
+			return psprintf("Send column \"%s\" too, which is in the replica identity: %s.", (char *) lfirst(lc),
+							tk_propose_table_options(table->d, table->relid,
+													 format_wider_columns(table->entry, identity)));
+	}
+	return NULL;
+}
+
 /*
  * Returns true if the member has no updates and deletes to send.  No publication has a child, so PostgreSQL doesn't
  * refuse those of a child.
@@ -205,16 +256,20 @@ review_identity(TkReview *review, TkWarningKind kind)
 	const char *cause;
 	const char *hint;
 
-	if ((!lacking && !withheld) || !RelationIsPermanent(review->member) ||
-		(member != table->relid && !review->member->rd_rel->relispartition))
+	if (!RelationIsPermanent(review->member) || (member != table->relid && !review->member->rd_rel->relispartition))
 		return false;
 	membership = tk_read_membership(tk_publication_of_table(table->d, table->relid), table->relid);
 	if (!tk_has_fitting_identity(membership, member))
 	{
-		cause = lacking ? "it has no replica identity" : "its replica identity doesn't fit the option columns or where";
-		hint = suggest_identity(review->member, membership);
+		cause = table->d->publication != NULL ? "its replica identity doesn't fit its column list or row filter" :
+			"its replica identity doesn't fit the option columns or where";
+		if (lacking)
+			cause = "it has no replica identity";
+		hint = lacking || withheld ? NULL : suggest_columns(review, membership);
+		if (hint == NULL)
+			hint = suggest_identity(review->member, membership);
 	}
-	else if (!tk_is_table_of(table->relid, table->d->owner))
+	else if (withheld && !tk_is_table_of(table->relid, table->d->owner))
 	{
 		cause = "the pipeline's owner does not own it";
 		hint = psprintf("Give it back by ALTER TABLE %s OWNER TO %s.", tk_qualified_name(table->relid),
@@ -268,11 +323,12 @@ tk_review_key(TkReview *review)
 	const char *unlogged;
 	List	   *key;
 
-	if (review->member->rd_rel->relkind != RELKIND_RELATION || review->table->entry->outbox ||
-		!tk_sends_rows_of(review->table, member))
+	if (review->member->rd_rel->relkind != RELKIND_RELATION || !tk_sends_rows_of(review->table, member))
 		return;
 	key = find_key(review);
 	if (old_rows && review_identity(review, key == NIL ? TK_WARNING_NO_KEY : TK_WARNING_KEY_NOT_LOGGED))
+		return;
+	if (review->table->entry->outbox)
 		return;
 	unlogged = old_rows ? tk_find_unlogged(review->member, key) : NULL;
 	if (old_rows && unlogged == NULL && member != review->table->relid && review->member->rd_rel->relispartition &&
