@@ -250,7 +250,8 @@ warn_of_miss(const TkRelation *sent, Relation relation, const Gap *gap)
 						   tk_shown(sent->schema), tk_shown(sent->table), tk_shown(sent->columns[gap->column].name),
 						   causes[gap->miss]),
 				  gap->miss != TK_MISS_UNDELIVERABLE ? NULL :
-				  "Raise the server's option message.max.bytes and the topic's max.message.bytes.");
+				  psprintf("Raise the server's option message.max.bytes, and run %s for the topic.",
+						   tk_propose_topic_setting(sent->topic, "max.message.bytes=<bytes>")));
 }
 
 /* A later record brings the value, or a snapshot does, or there is a warning. */

@@ -143,7 +143,7 @@ tk_emit_message(const TkChangeId *id, const char *content, Size size)
 	tk_begin_event(NULL);
 	delivery.lsn = id->lsn;
 	delivery.route = tk_find_route(id, topic, &problem);
-	delivery.obstacle = tk_topic_obstacle(problem);
+	delivery.obstacle = tk_topic_obstacle(delivery.route, problem);
 	delivery.partition = produced.partition >= 0 ? produced.partition : TK_PARTITION_BY_KEY;
 	announce_headers(&delivery, content, &produced);
 

@@ -110,7 +110,7 @@ address_record(TkDelivery *delivery, const TkChange *change)
 		delivery->dated_by = tk_outbox_layout(change->relation)->parts[TK_OUTBOX_TIMESTAMP].column;
 	if (!tk_outbox_partition(change, &delivery->partition))
 		return blame_value(change, TK_OUTBOX_PARTITION, "no partition", "it is out of range");
-	return tk_topic_obstacle(problem);
+	return tk_topic_obstacle(delivery->route, problem);
 }
 
 void

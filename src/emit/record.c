@@ -26,6 +26,14 @@
 
 #define THEN_RESUME ", then CALL kafka.resume()."
 
+#define MEGABYTE (1024 * 1024)
+
+static char *
+propose_setting(const char *advice, const char *topic, const char *setting)
+{
+	return psprintf("%s: run %s and then CALL kafka.resume().", advice, tk_propose_topic_setting(topic, setting));
+}
+
 /* Does a dead letter get this header of its record?  These are short, and tell of the transaction. */
 static bool
 is_metadata(const TkHeader *header)
@@ -218,7 +226,8 @@ replace_oversized(const TkDelivery *original, const TkRecord *record, bool of_ol
 								LSN_FORMAT_ARGS((XLogRecPtr) delivery.lsn),
 								delivery.keyed != NULL ? name_largest_column(delivery.keyed) : ""),
 					   strcmp(letter.limit_name, "max.message.bytes") == 0 ?
-					   "Raise the topic's max.message.bytes" THEN_RESUME :
+					   propose_setting("Raise the topic's limit", delivery.topic,
+									   psprintf("max.message.bytes=%zu", TYPEALIGN(MEGABYTE, letter.size))) :
 					   psprintf("Raise the option \"%s\" by ALTER SERVER %s" THEN_RESUME, letter.limit_name,
 								quote_identifier(tk_pipeline->definition->server_name)));
 	return true;
@@ -246,11 +255,13 @@ tk_is_oversized(const TkDelivery *delivery, const TkRecord *record)
 }
 
 TkObstacle
-tk_topic_obstacle(const char *problem)
+tk_topic_obstacle(const TkTopicRoute *route, const char *problem)
 {
 	TkObstacle	obstacle = {problem != NULL ? "topic can't be used" : NULL, problem,
 	"Create the topic, or grant its ACLs" THEN_RESUME};
 
+	if (problem != NULL && route != NULL && problem == route->problem)
+		obstacle.hint = route->hint;
 	return obstacle;
 }
 
@@ -273,7 +284,8 @@ find_obstacle(const TkDelivery *delivery, TkSpan key)
 	{
 		obstacle.error = "no key";
 		obstacle.reason = psprintf("topic \"%s\" is compacted and takes no record without a key", delivery->topic);
-		obstacle.hint = "Set the topic's cleanup.policy to delete if all its records may expire" THEN_RESUME;
+		obstacle.hint = propose_setting("If all records of the topic may expire", delivery->topic,
+										"cleanup.policy=delete");
 	}
 	else if (delivery->partition != TK_PARTITION_BY_KEY && !tk_has_partition(delivery->id, delivery->route, delivery->partition))
 	{

@@ -44,7 +44,7 @@ typedef struct TkDelivery
 } TkDelivery;
 
 /* Returns the obstacle for a topic that a record has named; none if "problem" is NULL. */
-extern TkObstacle tk_topic_obstacle(const char *problem);
+extern TkObstacle tk_topic_obstacle(const TkTopicRoute *route, const char *problem);
 
 /* Does the record exceed a limit that is known?  The delivery needs its route. */
 extern bool tk_is_oversized(const TkDelivery *delivery, const TkRecord *record);

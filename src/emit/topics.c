@@ -84,6 +84,10 @@
 #define MARGIN 2048
 
 #define CREATE_HINT "Create the topic, then CALL kafka.resume()."
+#define GRANT_HINT "Grant it in Kafka's ACLs, then CALL kafka.resume()."
+#define OPTION_HINT(option, value) \
+	"Correct the option " option ": SELECT kafka.alter_pipeline('{\"" option "\": " value "}'). " \
+	"Then CALL kafka.resume()."
 
 /* A topic that kafka.set_table() or a shared rule has given to tables */
 typedef struct ChosenTopic
@@ -273,42 +277,66 @@ create_topic(const char *topic, TkTopicSpec *spec, const char *doing, TkKafkaErr
 	return true;
 }
 
-static char *
-describe_refusal(const char *doing, const TkKafkaError *error, bool *denied)
+/* One broker is enough for the tool, and a hint has limited room. */
+char *
+tk_propose_topic_setting(const char *topic, const char *setting)
 {
-	if (denied == NULL)
+	const TkKafkaConf *conf = tk_pipeline->conf;
+	const char *brokers = "<broker>";
+
+	for (int i = 0; i < conf->nproperties; i++)
+	{
+		if (strcmp(conf->properties[i].name, "bootstrap.servers") == 0)
+			brokers = conf->properties[i].value + strspn(conf->properties[i].value, ", ");
+	}
+	return psprintf("kafka-configs.sh --bootstrap-server %.*s --alter --topic %s --add-config %s",
+					(int) strcspn(brokers, ", "), brokers, topic, setting);
+}
+
+static char *
+describe_refusal(const char *doing, const TkKafkaError *error, const char **hint)
+{
+	bool		denied = error->cause == TK_CAUSE_AUTHORIZATION;
+
+	if (hint == NULL)
 		tk_kafka_failed(doing, error);
-	*denied = error->cause == TK_CAUSE_AUTHORIZATION;
-	return psprintf("%s while %s: %s", *denied ? "not authorized" : "refused configuration", doing, error->message);
+	if (denied)
+		*hint = GRANT_HINT;
+	else if (tk_is_invalid_config(error->code) && tk_pipeline->options->ntopic_configs > 0)
+		*hint = OPTION_HINT("topic_config", "<settings>");
+	else if (tk_is_invalid_partitions(error->code))
+		*hint = OPTION_HINT("topic_partitions", "<number>");
+	return psprintf("%s while %s: %s", denied ? "not authorized" : "refused configuration", doing, error->message);
 }
 
 /*
  * Makes sure that the topic exists.  If it can't be used, the pipeline stops; or,
- * with "denied", the reason is returned (palloc'd), and *denied says whether an ACL
- * is missing.  *partitions: how many the topic has, 0 if it is new.  expected: see count_partitions().
+ * with "hint", the reason is returned (palloc'd), and *hint says what helps.
+ * *partitions: how many the topic has, 0 if it is new.  expected: see count_partitions().
  */
 static char *
-ensure_topic(const TkChangeId *id, const char *topic, TkTopicSpec *spec, int expected, bool *denied, int *partitions)
+ensure_topic(const TkChangeId *id, const char *topic, TkTopicSpec *spec, int expected, const char **hint,
+			 int *partitions)
 {
 	TkKafkaError error;
 	char		doing[TK_TOPIC_MAX + 32];
 
-	if (denied != NULL)
-		*denied = false;
+	if (hint != NULL)
+		*hint = CREATE_HINT;
 	snprintf(doing, sizeof(doing), "looking for topic \"%s\"", topic);
 	if (!count_partitions(id, topic, expected, doing, partitions, &error))
-		return describe_refusal(doing, &error, denied);
+		return describe_refusal(doing, &error, hint);
 	if (*partitions > 0)
 		return NULL;
 	if (!tk_pipeline->options->create_topics)
 	{
-		if (denied != NULL)
+		if (hint != NULL)
 			return psprintf("topic \"%s\" does not exist and create_topics is false", topic);
 		tk_stop_sticky(TK_STATE_FAILED,
 					   CREATE_HINT, "topic \"%s\" does not exist and create_topics is false", topic);
 	}
 	snprintf(doing, sizeof(doing), "creating topic \"%s\"", topic);
-	return create_topic(topic, spec, doing, &error) ? NULL : describe_refusal(doing, &error, denied);
+	return create_topic(topic, spec, doing, &error) ? NULL : describe_refusal(doing, &error, hint);
 }
 
 /* Returns the route of a topic, which may not exist yet. */
@@ -501,7 +529,7 @@ ensure_route(const TkChangeId *id, TkTopicRoute *route, bool forgiving)
 	expected = route->problem == NULL && !tk_pipeline->options->create_topics && tk_wants_dead_letters();
 	note_asking(&route->problem_asked);
 	spec = make_spec(route->to.topic);
-	note_problem(route, ensure_topic(id, route->to.topic, &spec, expected ? 1 : 0, forgiving ? &route->denied : NULL,
+	note_problem(route, ensure_topic(id, route->to.topic, &spec, expected ? 1 : 0, forgiving ? &route->hint : NULL,
 									 &route->to.partitions));
 	if (route->problem != NULL)
 		return;
@@ -562,6 +590,7 @@ check_denied(const TkChangeId *id, TkTopicRoute *route, char *remembered)
 	if (!may_write_again(route->to.topic))
 	{
 		note_problem(route, psprintf("topic \"%s\" may not be written: it needs the ACL Write", route->to.topic));
+		route->hint = GRANT_HINT;
 		return;
 	}
 	note_problem(route, NULL);
@@ -842,7 +871,7 @@ ensure_table_route(const TkChangeId *id, TkTopicRoute *route, TkTableTrouble *tr
 {
 	ensure_route(id, route, true);
 	trouble->reason = route->problem;
-	trouble->hint = route->denied ? "Grant it in Kafka's ACLs, then CALL kafka.resume()." : CREATE_HINT;
+	trouble->hint = route->hint;
 	return route->problem == NULL;
 }
 
@@ -1061,7 +1090,8 @@ tk_ensure_progress_topic(void)
 		 /* again */ ;
 	if (strcmp(policy, "compact") != 0)
 		tk_stop_sticky(TK_STATE_FAILED,
-					   "If nothing else uses that topic, set its cleanup.policy to compact and CALL kafka.resume().",
+					   psprintf("If nothing else uses that topic, run %s and then CALL kafka.resume().",
+								tk_propose_topic_setting(p->progress_topic, "cleanup.policy=compact")),
 					   "progress topic \"%s\" has cleanup.policy \"%s\": Kafka would delete the pipeline's position",
 					   p->progress_topic, policy);
 }

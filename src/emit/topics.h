@@ -26,7 +26,7 @@ typedef struct TkTopicRoute
 	bool		chosen_by_data; /* a record names it, and no definition */
 	char	   *problem;		/* why the topic can't be used; NULL: it can, or wasn't tried */
 	TkAsked		problem_asked;	/* when that was found */
-	bool		denied;			/* an ACL is missing */
+	const char *hint;			/* what helps against it; a constant */
 	int			known_partitions;	/* it has at least so many; only records that name a partition ask */
 	TkAsked		partitions_asked;	/* when a partition was found missing */
 	bool		reserved;		/* for the pipeline's own records: no table may have it */
@@ -54,6 +54,9 @@ extern const TkClientLimits *const tk_client_limits;
 
 /* Returns how large a batch of the topic may be; 0: that is not known, or only the broker can tell. */
 extern size_t tk_batch_limit(const TkTopicRoute *route);
+
+/* Returns the command of Kafka's tools that gives a topic a setting, such as "cleanup.policy=compact". */
+extern char *tk_propose_topic_setting(const char *topic, const char *setting);
 
 /* Does a description take the place of a record that can't be sent?  Else such a record stops the pipeline. */
 extern bool tk_wants_dead_letters(void);

@@ -165,3 +165,15 @@ tk_producer_needs(int code)
 		code == RD_KAFKA_RESP_ERR_TRANSACTIONAL_ID_AUTHORIZATION_FAILED ?
 		TK_NEEDS(code, "Write on the transactional id") : "";
 }
+
+bool
+tk_is_invalid_config(int code)
+{
+	return code == RD_KAFKA_RESP_ERR_INVALID_CONFIG;
+}
+
+bool
+tk_is_invalid_partitions(int code)
+{
+	return code == RD_KAFKA_RESP_ERR_INVALID_PARTITIONS;
+}

@@ -88,4 +88,8 @@ extern bool tk_is_fenced(int code);
 /* The same for a code that a transactional producer can get for its topics or for its transactional id. */
 extern const char *tk_producer_needs(int code);
 
+/* Does Kafka refuse to create a topic because of one of its settings, or because of its number of partitions? */
+extern bool tk_is_invalid_config(int code);
+extern bool tk_is_invalid_partitions(int code);
+
 #endif							/* TK_KAFKA_RESULT_H */
