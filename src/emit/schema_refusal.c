@@ -21,12 +21,6 @@
 
 static const TkKafkaWait patience = {5000, tk_is_interrupted};
 
-static const char *
-name_format(TkFormat format)
-{
-	return format == TK_FORMAT_PROTOBUF ? "protobuf" : format == TK_FORMAT_JSON_SCHEMA ? "json_schema" : "avro";
-}
-
 bool
 tk_awaits_registration(const TkKafkaError *verdict)
 {
@@ -87,7 +81,7 @@ tk_explain_refusal(TkSchemaRefusal *refusal, TkSchemaRegistry *registry, const c
 	{
 		refusal->cause = TK_SCHEMA_OTHER_FORMAT;
 		reason = psprintf("the schema registry refuses format %s for subject \"%s\", which has format %s",
-						  name_format(format), subject, name_format(refusal->format));
+						  tk_name_schema_format(format), subject, tk_name_schema_format(refusal->format));
 	}
 	else if (verdict->code == TK_REGISTRY_INCOMPATIBLE)
 	{
@@ -118,17 +112,9 @@ propose_new_subject(const TkRelation *relation)
 	char	   *options = psprintf("{\"topic\": \"%.*s" NEW_TOPIC_SUFFIX "\"}",
 								   TK_TOPIC_MAX - (int) strlen(NEW_TOPIC_SUFFIX), relation->topic);
 
-	return psprintf("Move the table and its consumers to a new topic: %s. Then CALL kafka.resume().",
-					tk_to_utf8(tk_propose_table_options(tk_pipeline->definition, relation->relid, options)));
-}
-
-static char *
-propose_former_format(TkFormat format)
-{
-	char	   *options = psprintf("{\"format\": \"%s\"}", name_format(format));
-
-	return psprintf("Another format needs new subjects, so keep the old one: %s. Then CALL kafka.resume().",
-					tk_to_utf8(tk_propose_pipeline_options(tk_pipeline->definition, options)));
+	return psprintf("Move the table and its consumers to a new topic: %s, kafka.resync(%s). Then CALL kafka.resume().",
+					tk_to_utf8(tk_propose_table_options(tk_pipeline->definition, relation->relid, options)),
+					tk_to_utf8(tk_quote_arguments(tk_pipeline->definition, relation->relid)));
 }
 
 const char *
@@ -138,9 +124,11 @@ tk_make_refusal_hint(const TkSchemaRefusal *refusal, const TkRelation *relation)
 		return "Register the schema, which is in the server's log. Then CALL kafka.resume().";
 	if (refusal->cause == TK_SCHEMA_INVALID)
 		return "Correct the cause, then CALL kafka.resume().";
+	if (refusal->cause == TK_SCHEMA_OTHER_FORMAT)
+		return psprintf("%s Then CALL kafka.resume().",
+						tk_to_utf8(tk_advise_on_second_format(tk_pipeline->definition, tk_pipeline->options,
+															  refusal->format)));
 	if (can_change_subject(relation))
 		return propose_new_subject(relation);
-	if (refusal->cause == TK_SCHEMA_OTHER_FORMAT)
-		return propose_former_format(refusal->format);
 	return "If consumers can read the new schema, change the subject's compatibility mode. Then CALL kafka.resume().";
 }

@@ -142,3 +142,31 @@ tk_propose_new_format(const TkDefinition *d, const char *format)
 	}
 	return psprintf("%s, kafka.resync(%s)", tk_propose_pipeline_options(d, options), quote_literal_cstr(d->name));
 }
+
+const char *
+tk_name_schema_format(TkFormat format)
+{
+	return format == TK_FORMAT_PROTOBUF ? "protobuf" : format == TK_FORMAT_JSON_SCHEMA ? "json_schema" : "avro";
+}
+
+/*
+ * The statement finds the tables when it runs, so it also moves those that have the option topic.  That option would
+ * take a tenant's tag out of its keys, and a rule may send the next table to an old topic.  Only another prefix moves
+ * the topic of transactions.
+ */
+char *
+tk_advise_on_second_format(const TkDefinition *d, const TkPipelineOptions *options, TkFormat former)
+{
+	char	   *prefix = psprintf("{\"topic_prefix\": \"%s" NEW_NAME_SUFFIX "\"}", d->routing.naming.prefix);
+	char	   *format = psprintf("{\"format\": \"%s\"}", tk_name_schema_format(former));
+
+	if (d->routing.naming.rules != NIL || options->subject_strategy == TK_SUBJECT_RECORD)
+		return psprintf(TK_SECOND_FORMAT ", so keep the old one: %s.",
+						tk_propose_pipeline_options(d, format));
+	return psprintf(TK_SECOND_FORMAT ", so move all tables and their consumers to new topics: "
+					"SELECT kafka.set_table(pipeline, \"table\", "
+					"jsonb_build_object('topic', topic || '" NEW_NAME_SUFFIX "')), kafka.resync(pipeline, \"table\") "
+					"FROM kafka.pipeline_tables WHERE pipeline = %s AND topic IS NOT NULL.%s",
+					quote_literal_cstr(d->name), !options->transaction_metadata ? "" :
+					psprintf(" For the topic of transactions, %s.", tk_propose_pipeline_options(d, prefix)));
+}

@@ -11,6 +11,9 @@
 
 #include "server/catalog/catalog.h"
 
+/* Each result of tk_advise_on_second_format() begins with these words. */
+#define TK_SECOND_FORMAT "Another format needs new subjects"
+
 #define TK_OTHER_KEY "{\"key\": [\"<column>\"]}"
 
 /* Returns the first arguments of a call for this table, such as 'shop', 'public.orders'. */
@@ -35,5 +38,11 @@ extern char *tk_propose_new_topic(const TkDefinition *d, Oid table);
 
 /* The same for all tables, in another format.  Returns NULL if rules or options keep a table in its topic. */
 extern char *tk_propose_new_format(const TkDefinition *d, const char *format);
+
+/* Returns the value of the option format for a format with schemas. */
+extern const char *tk_name_schema_format(TkFormat format);
+
+/* Returns whole sentences with the remedy for all tables when their subjects still have the former format. */
+extern char *tk_advise_on_second_format(const TkDefinition *d, const TkPipelineOptions *options, TkFormat former);
 
 #endif							/* TK_PROPOSALS_H */

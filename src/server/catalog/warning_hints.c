@@ -157,7 +157,7 @@ tk_make_warning_hint(const TkDefinition *d, const TkWarning *warning)
 	const char *hint;
 	Subject		subject;
 
-	if (remedy == TK_REMEDY_DEFINITION || remedy == TK_REMEDY_SUBSCRIPTION)
+	if (remedy == TK_REMEDY_DEFINITION || remedy == TK_REMEDY_SUBSCRIPTION || warning->has_whole_hint)
 		return warning->hint;
 	if (warning->kind == TK_WARNING_TABLE_GONE)
 		return tk_make_nameless_hint(d, warning->kind, warning->reason);

@@ -89,6 +89,7 @@ typedef struct TkWarning
 	const char *reason;			/* like an errmsg(), in the database's encoding; it names the table */
 	const char *hint;			/* like an errhint(): see tk_make_warning_hint() */
 	bool		needs_new_topic;	/* the hint proposes that instead of the kind's remedy */
+	bool		has_whole_hint; /* "hint" is the remedy, and that of the kind would fail */
 	List	   *parts;			/* a TkWarning with the texts of each member; NIL: all have those above */
 } TkWarning;
 

@@ -26,6 +26,7 @@
 #include "server/catalog/journal.h"
 #include "server/catalog/kept_keys.h"
 #include "server/catalog/members.h"
+#include "server/catalog/proposals.h"
 #include "server/catalog/rows.h"
 #include "server/catalog/warning_hints.h"
 #include "server/catalog/warning_messages.h"
@@ -494,7 +495,17 @@ may_follow_unsent_changes(const TkDefinition *d, const TkRow *warning)
 	return is_of_this_transaction(warning) || DatumGetLSN(tk_get_value(warning, "lsn")) > find_sent_position(d);
 }
 
-/* Changes that aren't sent yet go to the new topic.  If they are older than a warning, it holds there too. */
+static bool
+is_of_second_format(const TkRow *warning)
+{
+	return !tk_is_null(warning, "hint") &&
+		strncmp(tk_get_text(warning, "hint"), TK_SECOND_FORMAT, strlen(TK_SECOND_FORMAT)) == 0;
+}
+
+/*
+ * Changes that aren't sent yet go to the new topic.  If they are older than a warning, it holds there too.  But they
+ * get today's format, so a warning that has no other cause than a new format ends here.
+ */
 void
 tk_settle_old_topics(const TkDefinition *d, Oid table)
 {
@@ -504,16 +515,26 @@ tk_settle_old_topics(const TkDefinition *d, Oid table)
 	{
 		const TkRow *row = (const TkRow *) lfirst(lc);
 		Datum		topic = make_topic_text(d, table);
+		bool		has_one_cause = DatumGetTimestampTz(tk_get_value(row, "since")) ==
+		DatumGetTimestampTz(tk_get_value(row, "latest"));
 
 		if (strcmp(tk_get_text(row, "topic"), TextDatumGetCString(topic)) == 0)
 			continue;
-		if (may_follow_unsent_changes(d, row))
+		if (!may_follow_unsent_changes(d, row) || (is_of_second_format(row) && has_one_cause))
 		{
-			tk_pass_on_kept_keys(d, table, tk_get_text(row, "topic"), TextDatumGetCString(topic));
-			(void) tk_update_row(row, TK_CELLS(TK_CELL("topic", topic)));
+			remove_row(row);
+			continue;
+		}
+		tk_pass_on_kept_keys(d, table, tk_get_text(row, "topic"), TextDatumGetCString(topic));
+		if (is_of_second_format(row))
+		{
+			TkWarning	usual = {.kind = tk_find_warning_kind(tk_get_text(row, "kind")),.table = table};
+			Datum		hint = CStringGetTextDatum(tk_warning_hint(d, &usual));
+
+			(void) tk_update_row(row, TK_CELLS(TK_CELL("topic", topic), TK_CELL("hint", hint)));
 		}
 		else
-			remove_row(row);
+			(void) tk_update_row(row, TK_CELLS(TK_CELL("topic", topic)));
 	}
 }
 

@@ -10,11 +10,13 @@
 #include "access/xact.h"
 #include "catalog/namespace.h"
 #include "miscadmin.h"
+#include "utils/builtins.h"
 #include "utils/lsyscache.h"
 #include "utils/memutils.h"
 
 #include "server/catalog/gate.h"
 #include "server/catalog/journal.h"
+#include "server/catalog/proposals.h"
 #include "server/catalog/warnings.h"
 #include "server/oids.h"
 #include "server/table/leaves.h"
@@ -268,8 +270,16 @@ act_on_diff(const TkDescription *before, const TkDescription *after, const TkDif
 static void
 judge_options(const TkDescription *before, const TkDescription *after)
 {
+	const TkSentTable *table = after->table;
+	TkFormat	former = before->table->options->format;
+	TkFormat	format = table->options->format;
 	TkDiff		diff = tk_diff(before, after, NULL);
 
+	/* A schema registry refuses a second format for a subject. */
+	if (former != format && former != TK_FORMAT_JSON && format != TK_FORMAT_JSON && diff.bits != TK_DIFF_TOPIC)
+		diff.remedy = psprintf("%s If the pipeline has stopped, then CALL kafka.resume(%s).",
+							   tk_advise_on_second_format(table->d, table->options, former),
+							   quote_literal_cstr(table->d->name));
 	if (after->topic[0] != '\0')
 		act_on_diff(before, after, &diff);
 	tk_check_field_types(before, after);

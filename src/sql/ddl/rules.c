@@ -228,13 +228,16 @@ fill_in(const char *text, const TkSentTable *table, const TkDetail *detail)
 }
 
 static void
-warn_by_rule(const TkSentTable *table, const Rule *rule, const TkDetail *detail)
+warn_by_rule(const TkSentTable *table, const Rule *rule, const TkDetail *detail, const char *remedy)
 {
 	TkWarning	warning = {.kind = rule->kind,.table = table->relid,.reason = fill_in(rule->reason, table, detail)};
 
 	if (tk_warning_remedy(rule->kind) == TK_REMEDY_RESYNC)
 		warning.members = detail->members;
-	if (rule->hint != NULL)
+	warning.has_whole_hint = remedy != NULL;
+	if (remedy != NULL)
+		warning.hint = remedy;
+	else if (rule->hint != NULL)
 		warning.hint = fill_in(rule->hint, table, detail);
 	else if (rule->kind == TK_WARNING_KEY_CHANGED && OidIsValid(tk_without_replica_identity(table->relid)))
 		warning.hint = tk_is_known_as_compacted(table) ?
@@ -254,7 +257,7 @@ tk_apply_rules(const TkSentTable *table, const TkDiff *diff)
 
 		if ((diff->bits & rule->differences) != 0 && (diff->bits & rule->unless) == 0 &&
 			(rule->operations & ~table->operations) == 0 && holds(rule->condition, table))
-			warn_by_rule(table, rule, detail != NULL ? detail : &nothing);
+			warn_by_rule(table, rule, detail != NULL ? detail : &nothing, diff->remedy);
 	}
 }
 

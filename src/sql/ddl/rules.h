@@ -63,6 +63,8 @@ typedef struct TkDiff
 {
 	int			bits;			/* of TkDifference */
 	List	   *details;		/* of TkDetail */
+	const char *remedy;			/* the hint of all its warnings, because no repair would work; NULL: the usual
+								 * ones */
 } TkDiff;
 
 /* Returns the detail.  A second one of the same difference only adds its members to the first. */
