@@ -4,7 +4,7 @@
  *
  * A schema registry can lose its contents while no worker runs.  So each id is stored with its schema before a record
  * with it commits, and worker/schema_watch.c asks the registry about it later.  A catalog before 1.4 lacks the table.
- * The schemas are then known for as long as the process runs.
+ * The schemas are then known for as long as the process runs, and worker/earlier_schemas.c looks them up anew.
  */
 #include "postgres.h"
 
@@ -60,18 +60,32 @@ enter_schema(const TkUsedSchema *schema, uint64 hash, bool *found)
 	return entry;
 }
 
-void
-tk_note_used_schema(const TkUsedSchema *schema)
+static TkUsedSchema *
+note_schema(const TkUsedSchema *schema)
 {
 	MemoryContext caller = MemoryContextSwitchTo(tk_pipeline->context);
 	bool		found;
 	TkUsedSchema *entry = enter_schema(schema, hash_schema(schema), &found);
 
-	entry->is_in_use = true;
-	entry->last_use = GetCurrentTimestamp();
 	if (!found)
 		unstored = lappend(unstored, entry);
 	MemoryContextSwitchTo(caller);
+	return entry;
+}
+
+void
+tk_note_used_schema(const TkUsedSchema *schema)
+{
+	TkUsedSchema *entry = note_schema(schema);
+
+	entry->is_in_use = true;
+	entry->last_use = GetCurrentTimestamp();
+}
+
+void
+tk_note_earlier_schema(const TkUsedSchema *schema)
+{
+	(void) note_schema(schema);
 }
 
 /* A bytea has the layout of a text, so the macros for texts serve for it, and convert no encoding. */

@@ -31,6 +31,9 @@ typedef struct TkUsedSchema
 /* Notes that records are about to get an id.  The six fields after the hash count, and are copied. */
 extern void tk_note_used_schema(const TkUsedSchema *schema);
 
+/* The same for an id that only earlier records have.  last_use counts too. */
+extern void tk_note_earlier_schema(const TkUsedSchema *schema);
+
 /* Stores what was noted.  To be called outside of transactions, before Kafka commits such records. */
 extern void tk_store_used_schemas(void);
 

@@ -52,9 +52,11 @@
 #include "sql/warnings/upgrade_gap.h"
 #include "worker/churn.h"
 #include "worker/connector_slot.h"
+#include "worker/earlier_schemas.h"
 #include "worker/failures.h"
 #include "worker/identity_retry.h"
 #include "worker/lastcall.h"
+#include "worker/restarts.h"
 #include "worker/schema_watch.h"
 #include "worker/standbys.h"
 #include "worker/topic_ids.h"
@@ -322,6 +324,7 @@ watch_amid_backlog(void)
 	if (++records % RECORDS_PER_WATCH != 0)
 		return;
 	tk_watch_topic_ids();
+	tk_adopt_earlier_schemas();
 	tk_watch_schemas();
 }
 
@@ -722,8 +725,10 @@ tk_begin_stream(uint64_t start)
 	MemoryContextSwitchTo(tk_pipeline->context);
 	tk_encoding_init();
 	tk_relations_init();
+	tk_note_surroundings();
 	tk_catalog_commit();
 	tk_begin_schema_watch();
+	tk_find_unwatched_subjects();
 	tk_emit_init();
 	tk_ensure_table_topics();
 }
@@ -813,6 +818,7 @@ tk_serve_server(bool dry)
 	tk_follow_reload();
 	tk_forward_logs();
 	tk_watch_topic_ids();
+	tk_adopt_earlier_schemas();
 	tk_watch_schemas();
 	tk_watch_identities();
 	if (tk_pipeline->options->auto_repair != TK_AUTO_REPAIR_OFF && !tk_is_last_call())

@@ -8,18 +8,96 @@
 #include "postgres.h"
 
 #include "access/xact.h"
+#include "executor/spi.h"
 #include "lib/stringinfo.h"
 #include "miscadmin.h"
 #include "utils/datum.h"
 #include "utils/lsyscache.h"
+#include "utils/syscache.h"
 
+#include "protocol/control.h"
 #include "protocol/pipeline.h"
 #include "server/catalog/catalog.h"
+#include "server/catalog/members.h"
+#include "server/catalog/rows.h"
+#include "server/catalog/statement.h"
 #include "server/runtime/process.h"
 #include "worker/restarts.h"
 
 /* A migration can change thousands of tables, so a line names only this many changes. */
 #define NAMED_CHANGES 3
+
+#define SOME_CHANGE "its definition has changed"
+
+/* What a worker depends on besides its definition */
+typedef struct Surroundings
+{
+	const char *version;		/* of the extension; NULL: nothing is known */
+	int32		signing_key;	/* the newest one */
+	uint64		alterations;	/* only a commit raises this number */
+} Surroundings;
+
+static Surroundings at_start;
+
+static Surroundings
+read_surroundings(void)
+{
+	static TkStatement select_version = {
+		"SELECT extversion FROM pg_catalog.pg_extension WHERE extname = 'transactional_kafka'", 0, {0}, NULL
+	};
+	Surroundings now = {.alterations = tk_pipeline->entry->alterations};
+	List	   *keys = OidIsValid(tk_own_table("produce_key")) ? tk_find_rows("produce_key", NULL) : NIL;
+	ListCell   *lc;
+
+	foreach(lc, keys)
+		now.signing_key = Max(now.signing_key, DatumGetInt32(tk_get_value(lfirst(lc), "key_id")));
+	if (tk_execute(&select_version, NULL, NULL, false) > 0)
+		now.version = MemoryContextStrdup(tk_pipeline->context,
+										  SPI_getvalue(SPI_tuptable->vals[0], SPI_tuptable->tupdesc, 1));
+	return now;
+}
+
+/* If the worker is to stop already, the catalog may have the change by now. */
+void
+tk_note_surroundings(void)
+{
+	at_start = read_surroundings();
+	if (tk_stop_wanted())
+		at_start.version = NULL;
+}
+
+static bool
+has_publications(const TkDefinition *d)
+{
+	if (d->publication != NULL)
+		return SearchSysCacheExists1(PUBLICATIONOID, ObjectIdGetDatum(d->publication_oid));
+	for (int i = 0; i < TK_OPERATIONS; i++)
+	{
+		if (!OidIsValid(tk_find_owned_publication(d->pipeline_id, i)))
+			return false;
+	}
+	return true;
+}
+
+/* Returns NULL if they are the same.  Only a repair and commands on the database end a worker without a commit. */
+static const char *
+compare_surroundings(const TkDefinition *d)
+{
+	Surroundings now = read_surroundings();
+
+	if (!has_publications(d))
+		return "its publication was dropped";
+	if (at_start.version == NULL || now.version == NULL)
+		return NULL;
+	if (strcmp(now.version, at_start.version) != 0)
+		return psprintf("the extension was updated to version %s", now.version);
+	if (now.signing_key != at_start.signing_key)
+		return "there is a new signing key";
+	if (now.alterations != at_start.alterations || d->generation != tk_pipeline->definition->generation)
+		return NULL;
+	return tk_pipeline->entry->verifying.verifier != 0 ? "a repair needs a topic that is missing" :
+		"a command needs its database without connections";
+}
 
 static bool
 is_same_jsonb(Jsonb *a, Jsonb *b)
@@ -86,7 +164,8 @@ compare_tables(List *changes, const TkDefinition *d)
 static List *
 compare_definitions(const TkDefinition *before, const TkDefinition *now)
 {
-	List	   *changes = NIL;
+	const char *around = compare_surroundings(now);
+	List	   *changes = around != NULL ? list_make1(unconstify(char *, around)) : NIL;
 
 	if (now->resumes != before->resumes)
 		changes = lappend(changes, "it was resumed");
@@ -100,8 +179,7 @@ compare_definitions(const TkDefinition *before, const TkDefinition *now)
 	if (changes != NIL)
 		return changes;
 	return list_make1(now->generation != before->generation ?
-					  "a call has changed its snapshots, or has stored its definition again" :
-					  "a command has changed its publication, the signing keys, the extension or the database");
+					  "a call has changed its snapshots, or has stored its definition again" : SOME_CHANGE);
 }
 
 /* Returns NULL if the pipeline was paused or dropped, so that no start follows. */
@@ -143,7 +221,7 @@ tk_log_changed_definition(void)
 		FlushErrorState();
 		AbortOutOfAnyTransaction();
 		RESUME_INTERRUPTS();
-		changes = "its definition has changed";
+		changes = SOME_CHANGE;
 	}
 	PG_END_TRY();
 	MemoryContextSwitchTo(tk_pipeline->context);

@@ -47,6 +47,7 @@ my @restarts = (
 	[ q(SELECT kafka.set_table('again', 'again_2', '{"topic": "again.2"}')), 'table public.again_2 has new options' ],
 	[ q(SELECT kafka.resync('again')), 'a call has changed its snapshots' ],
 	[ q(ALTER SERVER kafka OPTIONS (ADD "linger.ms" '7')), 'server "kafka" or its user mapping has changed' ],
+	[ 'SELECT kafka.rotate_key()', 'there is a new signing key' ],
 	[
 		q(BEGIN; CREATE TABLE again_3 (id int PRIMARY KEY); PREPARE TRANSACTION 'ddl'; COMMIT PREPARED 'ddl'),
 		'the prepared transaction \d+ has changed its definition'
