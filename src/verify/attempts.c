@@ -123,14 +123,6 @@ tk_may_attempt_resend(void)
 	return resends;
 }
 
-/* A worker creates the missing topics of its tables when it starts. */
-static void
-have_topic_created(void)
-{
-	TK_SET_FIELD(tk_verified_entry->altered, true);
-	tk_wake_worker(tk_verified_entry);
-}
-
 void
 tk_finish_attempt(const TkComparison *c, const char *reason)
 {
@@ -148,8 +140,6 @@ tk_finish_attempt(const TkComparison *c, const char *reason)
 		reason = attempt.limit;
 	if (reason == NULL)
 		reason = "the repair has not settled this warning";
-	if (c->lacks_topic && failures < FUTILE_MAX && tk_pipeline->options->create_topics)
-		have_topic_created();
 
 	if (futile)
 		end_attempt(failures, failures < FUTILE_MAX ? find_retry_time(failures) : DT_NOEND, reason);

@@ -32,13 +32,13 @@
 #include "verify/tenants.h"
 #include "verify/topic.h"
 
-/* A table is compared so often at most if it is altered each time, or its topic loses unread records. */
+/* A table is compared so often at most if it is altered each time, or its topic is gone or loses unread records. */
 #define BEGINNINGS_MAX 3
 
 /* Comparisons cost several times as much as sending all rows.  For a smaller table a verdict is worth that. */
 #define RESEND_BLOCKS (8 * 1024 * 1024 / BLCKSZ)
 
-#define AUDIT_POLL_MS 10
+#define WORKER_POLL_MS 10
 
 typedef struct Topic
 {
@@ -123,9 +123,10 @@ find_excuse(TkComparison *c)
 	if (!tk_pipeline->options->any_origin)
 		return "the topic differs, but the option origin leaves out replicated changes, so that may be intended";
 	c->lacks_topic = c->read.partitions == 0 && !awaits_first_record(c);
-	if (c->lacks_topic)
-		return "the topic does not exist; the pipeline creates it when it starts again";
-	return NULL;
+	if (!c->lacks_topic)
+		return NULL;
+	return tk_pipeline->options->create_topics ? "the topic does not exist; a repair creates it" :
+		"the topic does not exist, and the option create_topics is false";
 }
 
 static bool
@@ -162,6 +163,27 @@ compare_table(TkComparison *c)
 	tk_end_items(c->stale_records);
 }
 
+/*
+ * A worker creates the missing topics of its tables when it starts.  If that fails, the pipeline stops or retries, and
+ * the next comparison says why.
+ */
+static void
+have_topics_created(void)
+{
+	TkPipelineEntry *entry = tk_verified_entry;
+	pid_t		former = entry->pid;
+
+	TK_SET_FIELD(entry->altered, true);
+	tk_wake_worker(entry);
+	while ((entry->pid == former || entry->pid == 0 || entry->state == TK_STATE_STARTING) &&
+		   entry->state != TK_STATE_RETRYING && entry->state != TK_STATE_OFF && !tk_state_is_sticky(entry->state) &&
+		   !tk_is_redefined())
+	{
+		tk_sleep_briefly(WORKER_POLL_MS);
+		CHECK_FOR_INTERRUPTS();
+	}
+}
+
 /* Returns false if the pipeline's definition has changed. */
 static bool
 verify_table(const TkVerifyRequest *request, Oid relid)
@@ -172,6 +194,7 @@ verify_table(const TkVerifyRequest *request, Oid relid)
 	{
 		TkComparison c = initial;
 		bool		redefined;
+		bool		needs_topic;
 		bool		ended;
 
 		SetCurrentStatementStartTimestamp();
@@ -179,7 +202,8 @@ verify_table(const TkVerifyRequest *request, Oid relid)
 		c.started_at = GetCurrentTimestamp();
 		compare_table(&c);
 		redefined = tk_is_redefined();
-		ended = !c.outdated || beginning == BEGINNINGS_MAX;
+		needs_topic = c.lacks_topic && request->repair && tk_pipeline->options->create_topics;
+		ended = !(c.outdated || needs_topic) || beginning == BEGINNINGS_MAX;
 		if (c.outdated)
 			c.no_verdict = "in each of several attempts the table was altered, or its topic lost unread records";
 		if (ended && !redefined)
@@ -187,6 +211,8 @@ verify_table(const TkVerifyRequest *request, Oid relid)
 		CommitTransactionCommand();
 		if (ended || redefined)
 			return !redefined;
+		if (needs_topic)
+			have_topics_created();
 		initial.sends_expired = c.sends_expired;
 		initial.repaired = c.repaired;
 		initial.deleted = c.deleted;
@@ -211,7 +237,7 @@ await_schema_audit(void)
 	while (entry->schemas_audited_us < now_us && !tk_state_is_sticky(entry->state) && !tk_is_redefined())
 	{
 		tk_wake_worker(entry);
-		tk_sleep_briefly(AUDIT_POLL_MS);
+		tk_sleep_briefly(WORKER_POLL_MS);
 		CHECK_FOR_INTERRUPTS();
 	}
 	is_audited = true;

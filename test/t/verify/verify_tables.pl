@@ -199,9 +199,13 @@ foreach my $table (sort keys %reasons)
 {
 	like(verification($node, 'vt', $table), qr/^no verdict: $reasons{$table}/, "$table gets no verdict");
 	like($summary, qr/public\.$table: no verdict; $reasons{$table}/, '… which the summary says');
+	next if $table eq 'deleted';
 	fails_with($node, "CALL kafka.repair('vt', '$table', true)",
 		qr/cannot repair the topic of table public.$table\nDETAIL:  There is no verdict: $reasons{$table}/, '… and no repair');
 }
+like(repair($node, 'vt', 'deleted'), qr/\Aequal: (\d+) matching, \1 repaired\z/, 'a repair fills a deleted topic');
+is(query($node, q(SELECT kind FROM kafka.warnings WHERE "table" = 'deleted'::regclass)), '', '… without a warning');
+is(logged($node, qr/restarts: a repair needs a topic that is missing/), 1, '… and the log explains the restart');
 
 query($node, 'DROP TABLE keyless, deleted');
 query($node, q(SELECT kafka.remove_table('vt', 'outbox')));
