@@ -33,6 +33,8 @@ warn_of_loss(const TkSentTable *table, const char *topic, const char *loss)
 	}
 	warning.reason = psprintf("topic \"%s\" %s, so it lacks rows of table %s", topic, loss,
 							  tk_qualified_name(table->relid));
+	if (!table->options->create_topics)
+		warning.hint = "If the topic is still missing, create it.";
 	if (warning.members != NIL)
 		tk_warn(table->d, &warning);
 }
