@@ -60,8 +60,12 @@ tk_watch_meeting(void)
 	{
 		char		reason[128];
 
-		snprintf(reason, sizeof(reason), "it waits for the open transaction of process %s at the source",
-				 tk_text_at(look, 0, 1));
+		if (tk_int_at(look, 0, 1) == 0)
+			strlcpy(reason, "it waits for a prepared transaction at the source, which pg_prepared_xacts shows",
+					sizeof(reason));
+		else
+			snprintf(reason, sizeof(reason), "it waits for the open transaction of process %s at the source",
+					 tk_text_at(look, 0, 1));
 		tk_show_relay_wait(tk_now_us() >= patience_us ? reason : NULL);
 		tk_set_gate(tk_parse_lsn(tk_text_at(look, 0, 0)));
 	}

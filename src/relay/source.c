@@ -46,6 +46,9 @@ static const char *const script[] = {
 	"(current_setting('wal_level') <> 'logical', 'Its wal_level is not logical.', " \
 	"'Set wal_level = logical (rds.logical_replication = 1 at Amazon, cloudsql.logical_decoding = on at Google), " \
 	"and restart the source.'), " \
+	"(current_setting('synchronous_standby_names') ~ '[*]', " \
+	"'Its synchronous_standby_names has *, so its commits could wait for the relay.', " \
+	"'Name the standbys in synchronous_standby_names.'), " \
 	"(slots < used_slots + 2, 'It has fewer than two free replication slots.', " \
 	"format('Set max_replication_slots = %s, and restart the source.', used_slots + 2)), " \
 	"(senders < used_senders + 2, 'It has fewer than two free WAL senders.', " \
@@ -224,6 +227,11 @@ tk_install_at_source(TkSource *source, const TkRelay *relay)
 {
 	StringInfoData sql;
 
+	if (tk_bool_at(tk_source_query(source, "SELECT pg_is_in_recovery()", TK_NO_ARGS), 0, 0))
+		ereport(ERROR,
+				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
+				 errmsg("the source of relay \"%s\" is a standby", relay->name),
+				 errhint("Connect to the primary, or promote this standby first.")));
 	if (belongs_to_other(source, relay) ||
 		tk_ask_source(source, relay, "SELECT FROM pg_namespace WHERE nspname = 'kafka_relay_NAME' "
 					  "AND NOT (pg_has_role(nspowner, 'USAGE') AND to_regclass('kafka_relay_NAME.heartbeat') IS NOT "

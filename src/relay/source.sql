@@ -478,13 +478,33 @@ BEGIN
 	PERFORM kafka_relay_NAME.announce_drops('{}', types);
 END $$;
 
+-- If somebody else takes a table out of a publication, its description says so, and the relay publishes it again.
+CREATE OR REPLACE FUNCTION kafka_relay_NAME.follow_publication() RETURNS void LANGUAGE plpgsql AS $$
+DECLARE
+	callers text;
+	relid oid;
+BEGIN
+	GET DIAGNOSTICS callers = PG_CONTEXT;
+	FOR relid IN
+		SELECT to_regclass(format('%I.%I', address_names[1], address_names[2])) FROM pg_event_trigger_dropped_objects()
+		WHERE object_type = 'publication relation' AND address_args[1] ~ '^kafka_relay_NAME_(all|inserts)[0-7]$'
+			AND callers !~ 'drop_from_publication'
+	LOOP
+		PERFORM kafka_relay_NAME.send(
+			jsonb_build_object('descriptions', ARRAY(SELECT kafka_relay_NAME.describe_table(relid))))
+		WHERE kafka_relay_NAME.is_wanted(relid);
+	END LOOP;
+END $$;
+
 -- If a description fails, the relay finds the difference when it next compares the catalogs.
 CREATE OR REPLACE FUNCTION kafka_relay_NAME.follow_ddl() RETURNS event_trigger LANGUAGE plpgsql SECURITY DEFINER
 SET search_path = pg_catalog, pg_temp SET lock_timeout = '100ms' SET jit = off SET plan_cache_mode = force_generic_plan
 SET enable_seqscan = off SET DateStyle = ISO SET IntervalStyle = postgres SET TimeZone = UTC SET extra_float_digits = 3
 SET bytea_output = hex SET lc_monetary = 'C' SET standard_conforming_strings = on SET client_min_messages = error AS $$
 BEGIN
-	IF tg_event = 'sql_drop' THEN
+	IF tg_event = 'sql_drop' AND tg_tag = 'ALTER PUBLICATION' THEN
+		PERFORM kafka_relay_NAME.follow_publication();
+	ELSIF tg_event = 'sql_drop' THEN
 		PERFORM kafka_relay_NAME.follow_drops();
 	ELSIF tg_tag <> 'ALTER PUBLICATION' THEN
 		PERFORM kafka_relay_NAME.follow_command();

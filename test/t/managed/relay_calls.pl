@@ -7,7 +7,7 @@ use ManagedSource;
 use Test::More;
 use TransactionalKafka;
 
-my $source  = new_source('source', "wal_level = replica\n");
+my $source  = new_source('source', "wal_level = replica\nsynchronous_standby_names = '*'\nsynchronous_commit = local\n");
 my $relay   = new_relay('relay', "log_statement = none\n");
 my $address = address_of($source);
 my $create  = "CALL kafka.create_relay('rc', " . quote($address);
@@ -16,8 +16,8 @@ query($source, 'CREATE ROLE plain LOGIN; CREATE TABLE t (id int PRIMARY KEY); IN
 my $refusal = try_sql($relay, "CALL kafka.create_relay('rc', " . quote("$address user=plain") . ')');
 like($refusal, $_, "the check says: $_")
   foreach qr/wal_level is not logical/, qr/GRANT CREATE ON DATABASE postgres TO plain/, qr/ALTER ROLE plain REPLICATION/,
-  qr/can't create an event trigger.*A relay made by hand/s;
-$source->append_conf('postgresql.conf', 'wal_level = logical');
+  qr/commits could wait for the relay/, qr/can't create an event trigger.*A relay made by hand/s;
+$source->append_conf('postgresql.conf', "wal_level = logical\nsynchronous_standby_names = ''");
 $source->restart;
 
 foreach my $case (

@@ -57,7 +57,6 @@ has_topic('... and the copy is mended');
 
 query($source, 'ALTER PUBLICATION ' . query($source, q(SELECT pubname FROM pg_publication_tables WHERE tablename = 't'))
 	  . ' DROP TABLE t; DELETE FROM t WHERE id = 2');
-wait_until { query($relay, 'SELECT count(*) FROM t') eq '1' } 'the survey';
 has_topic('a table that was taken out of the publication returns');
 
 query($source, 'ALTER EVENT TRIGGER kafka_relay_rl_ddl DISABLE; ALTER TABLE t ALTER v TYPE int USING v + 1');
