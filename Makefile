@@ -17,7 +17,7 @@
 #   make demo-relay       shows a relay: its source is migrated under load, and the relay is killed
 #   make bench            measures it beside what PostgreSQL and librdkafka alone can do here (test/bench/README.md)
 #   make bench-short      the same in five minutes, with one round and smaller sizes
-#   make peers            measures it beside Debezium and Flink CDC (5 minutes)
+#   make peers            measures it beside Debezium and Flink CDC, and a relay beside a bare subscription (40 minutes)
 #   make figures          writes the last results of these into the pages and charts that show them
 #   make bounds           the test of large and many at full size (15 minutes, 10 GB of disk); "make check" has it in small
 #   make matrix           all tests with PostgreSQL 14 to 19 and librdkafka 2.0 to 2.14 (as root, with micromamba; three hours)
@@ -207,7 +207,7 @@ bench-short:
 	@test/install bench && test/bench/run --short
 
 peers:
-	@test/install peers && test/bench/run peers
+	@test/install peers && test/bench/run peers relay
 
 figures:
 	@test/bench/publish

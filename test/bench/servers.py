@@ -93,7 +93,7 @@ class Servers:
 
     def __init__(self):
         self.postgres = self.broker_pid = self.dir = self.bindir = None
-        self.children = []
+        self.children, self.postmasters = [], []
 
     def start(self):
         self.bindir = output(os.environ.get("PG_CONFIG", "pg_config"), "--bindir")
@@ -107,7 +107,8 @@ class Servers:
         if os.getuid() == 0:
             output("chown", "-R", "postgres:", self.dir)
         self.start_broker()
-        self.start_postgres()
+        self.postgres, port = self.start_postgres()
+        os.environ.update(PGHOST=self.dir, PGPORT=str(port), PGUSER="bench", PGDATABASE="postgres", PGOPTIONS="")
 
     def start_broker(self):
         os.environ.update(KAFKA_JARS=self.dir + "/jars", KAFKA_JAVA_OPTS=BROKER_JVM)
@@ -115,17 +116,20 @@ class Servers:
         with open(self.dir + "/broker/pid") as file:
             self.broker_pid = int(file.read())
 
-    def start_postgres(self):
-        data, port = self.dir + "/data", free_port()
+    def start_postgres(self, name="postgres", data="data"):
+        """Returns the process and the port of a new server."""
+        data, port = f"{self.dir}/{data}", free_port()
         self.as_user(self.bindir + "/initdb", "--no-sync", "-A", "trust", "-U", "bench", "-D", data)
         with open(data + "/postgresql.conf", "a") as file:
             file.write(POSTGRESQL_CONF.format(dir=self.dir, port=port))
             file.write(output(TOP + "/test/stage_conf", self.dir + "/stage") + "\n")
-        os.environ.update(PGHOST=self.dir, PGPORT=str(port), PGUSER="bench", PGDATABASE="postgres", PGOPTIONS="")
-        with open(self.dir + "/postgres.log", "w") as log:
-            self.postgres = self.child(TOP + "/test/run_as", self.bindir + "/postgres", "-D", data, stdout=log,
-                                       stderr=log, cwd=self.dir)
-        wait_until("PostgreSQL has started", lambda: subprocess.call([self.bindir + "/pg_isready", "-q"]) == 0)
+        with open(f"{self.dir}/{name}.log", "w") as log:
+            process = self.child(TOP + "/test/run_as", self.bindir + "/postgres", "-D", data, stdout=log, stderr=log,
+                                 cwd=self.dir)
+        self.postmasters.append(process)
+        wait_until("PostgreSQL has started",
+                   lambda: subprocess.call([self.bindir + "/pg_isready", "-q", "-h", self.dir, "-p", str(port)]) == 0)
+        return process, port
 
     def as_user(self, *command):
         return output(TOP + "/test/run_as", *command, cwd=self.dir)
@@ -148,7 +152,7 @@ class Servers:
     def stop(self):
         for process in self.children:
             if process.poll() is None:
-                process.send_signal(signal.SIGQUIT if process is self.postgres else signal.SIGKILL)
+                process.send_signal(signal.SIGQUIT if process in self.postmasters else signal.SIGKILL)
         for process in self.children:
             try:
                 process.wait(20)
@@ -156,7 +160,7 @@ class Servers:
                 process.kill()
         if os.path.exists(self.dir + "/broker/pid"):
             self.broker("kill")
-        for log in ("postgres.log", "broker/log"):
+        for log in ("postgres.log", "relay.log", "broker/log"):
             if os.path.exists(f"{self.dir}/{log}"):
                 shutil.copy(f"{self.dir}/{log}", BUILD + "/" + log.replace("/", "."))
         shutil.rmtree(self.dir, ignore_errors=True)
