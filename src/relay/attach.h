@@ -20,7 +20,7 @@ extern void tk_attach_relay(const TkRelay *relay);
 /* Removes the relay on both sides.  If the source's part fails, a WARNING says what to run there. */
 extern void tk_remove_relay(const TkRelay *relay);
 
-/* The same for a relay whose creation has failed.  If the source's part fails, returns its error and keeps the relay. */
+/* The same for a relay whose creation has failed.  If the source's part fails, returns the error, and keeps it. */
 extern const ErrorData *tk_try_remove_relay(const TkRelay *relay);
 
 #endif							/* TK_RELAY_ATTACH_H */

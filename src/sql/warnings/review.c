@@ -53,8 +53,8 @@ review_copy(TkReview *review)
 	else if (tk_gets_only_inserts(relid) && tk_sends_rows_of(review->table, relid) && !review->table->entry->outbox &&
 			 (review->table->operations & (TK_OP_UPDATE | TK_OP_DELETE)) != 0)
 		tk_add_finding(review, TK_WARNING_NO_KEY,
-					   psprintf("table %s has no replica identity at the source, so its updates and deletes are not sent",
-								tk_qualified_name(relid)),
+					   psprintf("table %s has no replica identity at the source, so its updates and deletes "
+								"are not sent", tk_qualified_name(relid)),
 					   psprintf("Use ALTER TABLE %s ADD PRIMARY KEY (<columns>).", tk_qualified_name(relid)));
 }
 

@@ -25,7 +25,8 @@ sub new_source
 
 	local $ENV{TK_STAGE}   = '';
 	local $ENV{TK_SPEEDUP} = '';
-	return new_node($name, "shared_preload_libraries = ''\n" . ($configuration // ''), $other ? (install_path => $other) : ());
+	return new_node($name, "shared_preload_libraries = ''\n" . ($configuration // ''),
+		$other ? (install_path => $other) : ());
 }
 
 sub new_relay
@@ -70,7 +71,8 @@ sub create_relay
 {
 	my ($relay, $name, $source, $arguments) = @_;
 
-	query($relay, "CALL kafka.create_relay('$name', " . quote(address_of($source)) . ($arguments ? ", $arguments)" : ')'));
+	query($relay, "CALL kafka.create_relay('$name', " . quote(address_of($source))
+		. ($arguments ? ", $arguments)" : ')'));
 	return;
 }
 
@@ -135,7 +137,8 @@ sub list_changes
 
 	return map {
 		my $value = value($_);
-		join ' ', $_->{key} // 'null', $value ? ($value->{op}, $json->encode($value->{before}), $json->encode($value->{after})) : ();
+		join ' ', $_->{key} // 'null',
+			$value ? ($value->{op}, $json->encode($value->{before}), $json->encode($value->{after})) : ();
 	} consume($topic);
 }
 

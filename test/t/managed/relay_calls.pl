@@ -7,15 +7,18 @@ use ManagedSource;
 use Test::More;
 use TransactionalKafka;
 
-my $source  = new_source('source', "wal_level = replica\nsynchronous_standby_names = '*'\nsynchronous_commit = local\n");
+my $source  = new_source('source',
+	"wal_level = replica\nsynchronous_standby_names = '*'\nsynchronous_commit = local\n");
 my $relay   = new_relay('relay', "log_statement = none\n");
 my $address = address_of($source);
 my $create  = "CALL kafka.create_relay('rc', " . quote($address);
 
-query($source, 'CREATE ROLE plain LOGIN; CREATE TABLE t (id int PRIMARY KEY); INSERT INTO t VALUES (1); CREATE TABLE u (id int)');
+query($source, 'CREATE ROLE plain LOGIN; CREATE TABLE t (id int PRIMARY KEY); INSERT INTO t VALUES (1);
+	CREATE TABLE u (id int)');
 my $refusal = try_sql($relay, "CALL kafka.create_relay('rc', " . quote("$address user=plain") . ')');
 like($refusal, $_, "the check says: $_")
-  foreach qr/wal_level is not logical/, qr/GRANT CREATE ON DATABASE postgres TO plain/, qr/ALTER ROLE plain REPLICATION/,
+  foreach qr/wal_level is not logical/, qr/GRANT CREATE ON DATABASE postgres TO plain/,
+	qr/ALTER ROLE plain REPLICATION/,
   qr/commits could wait for the relay/, qr/can't create an event trigger.*A relay made by hand/s;
 $source->append_conf('postgresql.conf', "wal_level = logical\nsynchronous_standby_names = ''");
 $source->restart;
@@ -24,7 +27,8 @@ foreach my $case (
 	[ "CALL kafka.create_relay('Shop', 'x')",                              qr/invalid name of a relay/ ],
 	[ "CALL kafka.create_relay('rc', NULL)",                               qr/"source" must not be null/ ],
 	[ "CALL kafka.create_relay('rc', 'not_to_be_shown')",                  qr/not a valid connection string/ ],
-	[ "CALL kafka.create_relay('rc', 'postgresql://u:a\@not_to_be_shown\@127.0.0.1:1/d')", qr/not a valid connection string/ ],
+	[ "CALL kafka.create_relay('rc', 'postgresql://u:a\@not_to_be_shown\@127.0.0.1:1/d')",
+		qr/not a valid connection string/ ],
 	[ "CALL kafka.create_relay('rc', 'postgresql://u:not_to_be_shown\@127.0.0.1:1/d')",    qr/could not connect to the source/ ],
 	[ "$create, include => '(')",                                          qr/invalid regular expression/ ],
 	[ "BEGIN; $create)",                                                   qr/transaction block/ ],
@@ -50,7 +54,8 @@ foreach my $function (qw(pg_cancel_backend pg_terminate_backend))
 		'pg_stat_activity lacks the password');
 	query($relay, "SELECT $function(pid) FROM pg_stat_activity WHERE query = 'CALL kafka.create_relay()'");
 	$call->{run}->finish;
-	wait_until { query($relay, 'SELECT count(*) FROM kafka.relays') eq '0' } 'the supervisor' if $function =~ /terminate/;
+	wait_until { query($relay, 'SELECT count(*) FROM kafka.relays') eq '0' } 'the supervisor'
+		if $function =~ /terminate/;
 	is(list_leftovers($source), '', "nothing stays at the source after $function()");
 	is(query($relay, 'SELECT count(*) FROM pg_subscription'), '0', '... nor at the relay');
 }
@@ -67,7 +72,8 @@ is(list_leftovers($source), '', '... and is removed there afterwards');
 query($source, 'CREATE PUBLICATION everything FOR ALL TABLES; CREATE DATABASE subscriber');
 query($source, q(SELECT pg_create_logical_replication_slot('theirs', 'pgoutput')));
 query($source, "CREATE TABLE t (id int PRIMARY KEY); CREATE TABLE u (id int); CREATE SUBSCRIPTION theirs CONNECTION "
-	  . quote($address) . ' PUBLICATION everything WITH (create_slot = false, copy_data = false)', database => 'subscriber');
+	  . quote($address) . ' PUBLICATION everything WITH (create_slot = false, copy_data = false)',
+		database => 'subscriber');
 wait_until { query($source, 'SELECT active FROM pg_replication_slots') eq 't' } 'the subscriber';
 my ($tables) = try_sql($relay, "$create)") =~ /ERROR: .*FOR ALL TABLES.*run: (.*)/s;
 ok($tables, 'a relay that would stop a subscriber of all tables is refused');
@@ -77,13 +83,16 @@ wait_until { query($source, 'SELECT active FROM pg_replication_slots') eq 'f' } 
 create_relay($relay, 'rc', $source, q(include => 'PUBLIC\..*', exclude => 'public\.u'));
 query($source, 'ALTER SUBSCRIPTION theirs ENABLE', database => 'subscriber');
 query($source, 'INSERT INTO t VALUES (3)');
-ok(wait_until(sub { query($source, 'TABLE t', database => 'subscriber') eq '3' }, 'the row'), '... and the hint keeps it running');
+ok(wait_until(sub { query($source, 'TABLE t', database => 'subscriber') eq '3' }, 'the row'),
+	'... and the hint keeps it running');
 query($source, 'DROP SUBSCRIPTION theirs', database => 'subscriber');
 query($source, 'DROP PUBLICATION everything');
 is(query($relay, 'SELECT "table", state FROM kafka.relay_tables'), 't|streaming', 'the patterns choose the tables');
-is( query($relay, 'SELECT state, reason, hint, lag_seconds < 300, source_retained_wal_bytes > 0, slot_name FROM kafka.relays'),
+is( query($relay, 'SELECT state, reason, hint, lag_seconds < 300, source_retained_wal_bytes > 0, slot_name
+	FROM kafka.relays'),
 	'running|||t|t|kafka_relay_rc', 'the view shows a relay that is well');
-is(query($relay, 'SELECT tableowner FROM pg_tables WHERE tablename = $$t$$'), 'kafka_relay', 'a role without privileges owns the copy');
+is(query($relay, 'SELECT tableowner FROM pg_tables WHERE tablename = $$t$$'), 'kafka_relay',
+	'a role without privileges owns the copy');
 like(try_sql($relay, "$create)"), qr/already has the relay "rc"/, 'a database has one relay');
 like(try_sql($relay, q(CALL kafka.create_pipeline('rc', 'kafka', options => '{"origin": "none"}'))),
 	qr/option "origin".*relay/s, 'a pipeline that would leave out all changes is refused');
@@ -92,7 +101,8 @@ like(try_sql($relay, 'DROP EXTENSION transactional_kafka CASCADE'), qr/First CAL
 
 query($relay, 'CREATE ROLE watcher');
 is(query($relay, 'SET ROLE watcher; SELECT count(*) FROM kafka.relays'), '0', 'the view needs pg_monitor');
-like(try_sql($relay, "SET ROLE watcher; CALL kafka.drop_relay('rc')"), qr/must be superuser/, '... and the calls a superuser');
+like(try_sql($relay, "SET ROLE watcher; CALL kafka.drop_relay('rc')"), qr/must be superuser/,
+	'... and the calls a superuser');
 
 query($relay, 'CREATE DATABASE second');
 query($relay, 'CREATE EXTENSION transactional_kafka', database => 'second');

@@ -11,7 +11,8 @@ my $relay  = new_relay('relay');
 
 sub list_not_sent
 {
-	return query($relay, q(SELECT "table", reason, hint FROM kafka.warnings WHERE kind = 'not_sent' AND reason ~ 'copied'));
+	return query($relay, q(SELECT "table", reason, hint FROM kafka.warnings
+		WHERE kind = 'not_sent' AND reason ~ 'copied'));
 }
 
 # PostgreSQL itself lets only a superuser create an event trigger. All else runs with the rights of an administrator.
@@ -59,10 +60,12 @@ like(
 	"a replica identity of the copy doesn't hide that the source has none");
 like(try_sql($source, q(SET ROLE app; INSERT INTO kafka_relay_rg.message VALUES ('{}'))),
 	qr/permission denied/, "default privileges don't let the application write descriptions");
-ok($source->run_log([ 'pg_dump', '-U', 'app', '-n', 'kafka_relay_rg', '-f', '/dev/null', 'postgres' ]), '... but it can dump the schema');
+ok($source->run_log([ 'pg_dump', '-U', 'app', '-n', 'kafka_relay_rg', '-f', '/dev/null', 'postgres' ]),
+	'... but it can dump the schema');
 
 my @sessions = map { open_session($source) } 1, 2;
-$sessions[$_]->("SET ROLE app; BEGIN ISOLATION LEVEL SERIALIZABLE; CREATE TABLE serial_$_ (id int PRIMARY KEY)") foreach 0, 1;
+$sessions[$_]->("SET ROLE app; BEGIN ISOLATION LEVEL SERIALIZABLE; CREATE TABLE serial_$_ (id int PRIMARY KEY)")
+	foreach 0, 1;
 $sessions[$_]->("ALTER TABLE serial_$_ ADD v int; INSERT INTO serial_$_ VALUES (1, 1)") foreach 0, 1;
 $_->('COMMIT') foreach @sessions;
 has_copies($relay, $source, 'migrations at SERIALIZABLE neither wait nor conflict', 'serial');
@@ -70,7 +73,8 @@ is_deeply([ map { list_changes("rg.public.serial_$_") } 0, 1 ], [ ('{"id":1} c n
 	'... and both are in the stream from the start');
 
 query($source, 'SET ROLE stranger; CREATE TABLE theirs (id int PRIMARY KEY); INSERT INTO theirs VALUES (1)');
-my $hint = relay_becomes($relay, qr/^incomplete\|table public.theirs is not copied/, 'a table that the relay may not publish shows');
+my $hint = relay_becomes($relay, qr/^incomplete\|table public.theirs is not copied/,
+	'a table that the relay may not publish shows');
 like(list_not_sent(), qr/^theirs\|.*may not publish.*GRANT stranger TO admin/, '... and has the warning not_sent');
 query($source, $hint =~ /(GRANT .*)\./);
 relay_becomes($relay, qr/^running\|/, 'the hint works');
@@ -78,7 +82,8 @@ has_copies($relay, $source, '... and the table is copied', 'theirs');
 is(list_not_sent(), '', '... without a warning');
 is_deeply([ list_changes('rg.public.theirs') ], ['{"id":1} r null {"id":1}'], '... and sent');
 
-query($source, q(CREATE EXTENSION hstore; SET ROLE app; ALTER TABLE keyed ADD tags hstore; UPDATE keyed SET tags = 'a=>1'));
+query($source, q(CREATE EXTENSION hstore; SET ROLE app; ALTER TABLE keyed ADD tags hstore;
+	UPDATE keyed SET tags = 'a=>1'));
 query($source, 'INSERT INTO indexed VALUES (2, 2)');
 $hint = relay_becomes($relay, qr/^incomplete\|.*lacks its type hstore/, 'a type that the relay lacks shows');
 has_copies($relay, $source, '... and stops no other table', 'indexed');
@@ -89,7 +94,8 @@ has_copies($relay, $source, '... and the table is copied', 'keyed');
 # A comparison waits for an open transaction, but the stream doesn't.
 $sessions[0]->('BEGIN; INSERT INTO serial_0 VALUES (2, 2)');
 query($source, 'ALTER TABLE indexed ALTER v TYPE int USING v * 2');
-relay_becomes($relay, qr/^copying\|it waits for the open transaction of process \d+/, 'the state names an open transaction');
+relay_becomes($relay, qr/^copying\|it waits for the open transaction of process \d+/,
+	'the state names an open transaction');
 query($source, 'INSERT INTO serial_1 VALUES (2, 2)');
 wait_until { query($relay, 'SELECT count(*) FROM serial_1') eq '2' } 'the stream';
 like(try_sql($relay, q(SET statement_timeout = '1s'; CALL kafka.repair('rg', 'indexed'))), qr/statement timeout/,
@@ -103,7 +109,8 @@ SET ROLE app;
 CREATE TEMPORARY TABLE seed AS SELECT repeat('x', 10000000) AS filler;
 CREATE TABLE large AS SELECT g AS id, 'a' AS a, 'b' AS b, filler FROM seed, generate_series(1, 300) g;
 SQL
-wait_until { query($source, q(SELECT count(*) FROM pg_stat_progress_copy WHERE tuples_processed > 0)) eq '1' } 'the copy to begin';
+wait_until { query($source, q(SELECT count(*) FROM pg_stat_progress_copy WHERE tuples_processed > 0)) eq '1' }
+	'the copy to begin';
 query($source, <<'SQL');
 BEGIN;
 ALTER TABLE large DROP filler, ADD PRIMARY KEY (id);
@@ -113,7 +120,8 @@ ALTER TABLE large RENAME c TO b;
 UPDATE large SET a = 'new' WHERE id = 1;
 COMMIT;
 SQL
-is(logged($source, qr/terminating connection due to administrator command.*\n.*COPY \(SELECT/), 1, "the relay's read gives way to DDL");
+is(logged($source, qr/terminating connection due to administrator command.*\n.*COPY \(SELECT/), 1,
+	"the relay's read gives way to DDL");
 has_copies($relay, $source, '... and columns that swap their names during a copy keep their values', 'large');
 is(scalar(list_changes('rg.public.large')), 300, '... and each row is sent once');
 

@@ -1,6 +1,6 @@
 # Clients write at the source, and migrate a table, while either server is killed and their connections are cut. Each
-# transaction reaches Kafka once and in the order of the commits, which a slot of test_decoding tells. Comparisons beside
-# the writes find no difference. TK_RELAY_KILLS is the number of faults.
+# transaction reaches Kafka once and in the order of the commits, which a slot of test_decoding tells. Comparisons
+# beside the writes find no difference. TK_RELAY_KILLS is the number of faults.
 use strict;
 use warnings;
 
@@ -27,7 +27,8 @@ SQL
 
 sub start_load
 {
-	$load = IPC::Run::start([ qw(pgbench -n -c 4 -R 100 -T 3600 -f), $script, $source->connstr('postgres') ], '>&', \my $output);
+	$load = IPC::Run::start([ qw(pgbench -n -c 4 -R 100 -T 3600 -f), $script, $source->connstr('postgres') ],
+		'>&', \my $output);
 	return;
 }
 
@@ -42,8 +43,10 @@ sub await_progress
 my @faults = (
 	sub { crash($relay); $relay->start },
 	sub { crash($source); $load->finish; $source->start; start_load() },
-	sub { query($source, q(SELECT pg_terminate_backend(pid) FROM pg_stat_activity WHERE application_name ~ '^(transactional_)?kafka.relay')) },
-	sub { query($relay, q(SELECT pg_terminate_backend(pid) FROM pg_stat_activity WHERE backend_type = 'transactional_kafka relay')) });
+	sub { query($source, q(SELECT pg_terminate_backend(pid) FROM pg_stat_activity
+		WHERE application_name ~ '^(transactional_)?kafka.relay')) },
+	sub { query($relay, q(SELECT pg_terminate_backend(pid) FROM pg_stat_activity
+		WHERE backend_type = 'transactional_kafka relay')) });
 
 query($source, <<'SQL');
 CREATE TABLE accounts (id int PRIMARY KEY, balance int);
@@ -70,7 +73,8 @@ query($relay, q(CALL kafka.verify('rk', 'ledger'))) foreach 1 .. by_tier(2, 20);
 $load->kill_kill;
 
 has_copies($relay, $source, 'the copies equal their tables');
-is(logged($relay, qr/relay "rk" has copied table public.ledger/), 1, '... and no comparison has found a false difference');
+is(logged($relay, qr/relay "rk" has copied table public.ledger/), 1,
+	'... and no comparison has found a false difference');
 is_deeply(
 	[ map { "$_->{op} $_->{after}{id}" } map { value($_) } consume('rk.public.ledger') ],
 	[

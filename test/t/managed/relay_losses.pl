@@ -28,7 +28,8 @@ sub follow_hint
 sub stop_applying
 {
 	query($relay, 'ALTER SUBSCRIPTION kafka_relay_rl DISABLE');
-	wait_until { query($source, 'SELECT count(*) FROM pg_replication_slots WHERE active') eq '0' } 'the slot to be free';
+	wait_until { query($source, 'SELECT count(*) FROM pg_replication_slots WHERE active') eq '0' }
+		'the slot to be free';
 	return;
 }
 
@@ -45,7 +46,8 @@ sub has_topic
 	return;
 }
 
-query($source, 'CREATE TABLE t (id int PRIMARY KEY, v int); INSERT INTO t VALUES (1, 0), (2, 0); CREATE TABLE other (id int PRIMARY KEY)');
+query($source, 'CREATE TABLE t (id int PRIMARY KEY, v int); INSERT INTO t VALUES (1, 0), (2, 0);
+	CREATE TABLE other (id int PRIMARY KEY)');
 create_relay($relay, 'rl', $source);
 create_pipeline($relay, 'rl', options => { include => '.*', auto_repair => 'all', topic_partitions => 1 });
 
@@ -64,7 +66,8 @@ my $hint = relay_becomes($relay, qr/^incomplete\|an event trigger/, 'a disabled 
 wait_until { query($relay, 'SELECT v FROM t') eq '1' } 'the survey';
 query($source, 'ALTER TABLE t ADD w int; INSERT INTO t VALUES (3, 3, 3); ALTER TABLE t DROP w');
 follow_hint($source, $hint);
-follow_hint($relay, relay_becomes($relay, qr/^failed\|.*missing replicated column/, 'a migration that was missed stops the stream'));
+follow_hint($relay, relay_becomes($relay, qr/^failed\|.*missing replicated column/,
+	'a migration that was missed stops the stream'));
 has_topic('... and resync_relay() goes on');
 
 stop_applying();
@@ -72,17 +75,20 @@ relay_becomes($relay, qr/^stopped\|its subscription is disabled/, 'a disabled su
 query($source, q(SELECT pg_drop_replication_slot('kafka_relay_rl'); DELETE FROM t WHERE id = 3));
 query($relay, 'ALTER SUBSCRIPTION kafka_relay_rl ENABLE');
 $hint = relay_becomes($relay, qr/^slot_lost\|/, 'a lost slot shows');
-like(try_sql($relay, q(SELECT kafka.wait_for_relay('rl'))), qr/is slot_lost.*resync_relay/s, '... also to those who wait');
+like(try_sql($relay, q(SELECT kafka.wait_for_relay('rl'))), qr/is slot_lost.*resync_relay/s,
+	'... also to those who wait');
 follow_hint($relay, $hint);
 has_copies($relay, $source, '... and resync_relay() goes on');
-$hint = wait_until { query($relay, q(SELECT hint FROM kafka.warnings WHERE kind = 'skipped' AND auto_repair ~ 'only copy')) }
+$hint = wait_until { query($relay, q(SELECT hint FROM kafka.warnings
+	WHERE kind = 'skipped' AND auto_repair ~ 'only copy')) }
 'auto_repair to spare the key';
 query($relay, $hint =~ /(CALL kafka.repair\(.*?\))/);
 has_topic('a key that a lost transaction has deleted stays until the hint is followed');
 
 stop_applying();
 write_rows();
-query($source, q(SELECT pg_drop_replication_slot('kafka_relay_rl'), pg_create_logical_replication_slot('kafka_relay_rl', 'pgoutput')));
+query($source, q(SELECT pg_drop_replication_slot('kafka_relay_rl'),
+	pg_create_logical_replication_slot('kafka_relay_rl', 'pgoutput')));
 query($relay, 'ALTER SUBSCRIPTION kafka_relay_rl ENABLE');
 relay_becomes($relay, qr/^(running|copying)/, 'the subscription goes on with a slot that was created again');
 has_topic('... and the gap is noticed');
@@ -106,7 +112,8 @@ query($source, 'CREATE TABLE events (id uuid PRIMARY KEY, aggregatetype text, ag
 catch_up($relay);
 query($relay, q(SELECT kafka.set_table('rl', 'events', '{"route": "outbox"}')));
 query($source, q(INSERT INTO events VALUES (gen_random_uuid(), 'relayed', '1', '{}')));
-query($source, q(ALTER TABLE events ADD n bigserial; INSERT INTO events VALUES (gen_random_uuid(), 'relayed', '2', '{}')));
+query($source, q(ALTER TABLE events ADD n bigserial;
+	INSERT INTO events VALUES (gen_random_uuid(), 'relayed', '2', '{}')));
 has_copies($relay, $source, 'an outbox is copied again');
 is(scalar(consume('outbox.event.relayed')), 2, '... and sends each event once');
 is(query($relay, 'SELECT count(*) FROM kafka.warnings'), '0', '... without a warning');
@@ -120,7 +127,8 @@ $relay->backup_fs_cold('old');
 $relay->start;
 write_rows();
 my $lsn = query($source, 'SELECT pg_current_wal_lsn()');
-wait_until { query($source, "SELECT bool_and(confirmed_flush_lsn > '$lsn') FROM pg_replication_slots") eq 't' } 'the confirmation';
+wait_until { query($source, "SELECT bool_and(confirmed_flush_lsn > '$lsn') FROM pg_replication_slots") eq 't' }
+	'the confirmation';
 my $original = $relay;
 $original->stop;
 $relay = PostgreSQL::Test::Cluster->new('restored');
@@ -137,7 +145,8 @@ has_topic('a relay that was restored notices what it has missed');
 
 # After a dump and restore of the source, all OIDs are others.
 my $moved = new_source('moved');
-query($moved, 'CREATE TABLE other (gone int, id int PRIMARY KEY); ALTER TABLE other DROP gone; CREATE TABLE t (v int, id int PRIMARY KEY)');
+query($moved, 'CREATE TABLE other (gone int, id int PRIMARY KEY); ALTER TABLE other DROP gone;
+	CREATE TABLE t (v int, id int PRIMARY KEY)');
 query($moved, 'INSERT INTO t (id, v) VALUES ' . query($source, q(SELECT string_agg(t::text, ',') FROM t)));
 my $copy = query($relay, q(SELECT 't'::regclass::oid));
 $source->stop;

@@ -22,7 +22,8 @@ sub settle_both
 sub list_warnings
 {
 	my ($node) = @_;
-	return query($node, q(SELECT kind, CASE WHEN kind <> 'table_gone' THEN "table"::text END FROM kafka.warnings ORDER BY 2, 1));
+	return query($node, q(SELECT kind, CASE WHEN kind <> 'table_gone' THEN "table"::text END
+		FROM kafka.warnings ORDER BY 2, 1));
 }
 
 sub has_same_records
@@ -45,8 +46,10 @@ query($source, <<'SQL');
 CREATE TYPE mood AS ENUM ('sad', 'glad');
 CREATE DOMAIN price AS numeric(10,2) CHECK (VALUE >= 0);
 CREATE TYPE place AS (city text, zip int);
-CREATE TABLE fees (id int PRIMARY KEY, amount numeric(10,2), a text, b text, ssn text, consent boolean NOT NULL DEFAULT true);
-CREATE TABLE typed (id int PRIMARY KEY, m mood, ms mood[], p price, at place, twice int GENERATED ALWAYS AS (id * 2) STORED);
+CREATE TABLE fees (id int PRIMARY KEY, amount numeric(10,2), a text, b text, ssn text,
+	consent boolean NOT NULL DEFAULT true);
+CREATE TABLE typed (id int PRIMARY KEY, m mood, ms mood[], p price, at place,
+	twice int GENERATED ALWAYS AS (id * 2) STORED);
 CREATE TABLE events (id int, day date, note text, PRIMARY KEY (id, day)) PARTITION BY RANGE (day);
 CREATE TABLE events_1 PARTITION OF events FOR VALUES FROM (MINVALUE) TO ('2026-02-01');
 CREATE TABLE "Odd ""name%" ("a b" int PRIMARY KEY, "it's %s" text DEFAULT 'it''s');
@@ -156,7 +159,8 @@ has_copies($relay, $source, 'the copies follow swaps, detached partitions and dr
 has_same_records('the same records after swaps', qw(fees client.notes));
 is(list_warnings($relay), list_warnings($source), '... and the same warnings');
 
-query($source, 'CREATE TABLE made AS SELECT g AS id FROM generate_series(1, 3) g; ALTER TABLE made ADD PRIMARY KEY (id)');
+query($source, 'CREATE TABLE made AS SELECT g AS id FROM generate_series(1, 3) g;
+	ALTER TABLE made ADD PRIMARY KEY (id)');
 catch_up($relay);
 is_deeply([ map { s/.* (\w) null.*/$1/r } list_changes('mg_relayed.public.made') ], [qw(r r r)],
 	'the rows of CREATE TABLE AS come once, as the reads of a snapshot');
@@ -174,7 +178,8 @@ CREATE TABLE shifted (id int PRIMARY KEY, v int);
 CREATE TABLE computed (id int PRIMARY KEY, twice int GENERATED ALWAYS AS (id * 2) STORED);
 SQL
 settle_both();
-query($pipeline_of{$_}, qq(SELECT kafka.set_table('$_', 'doubled', '{"mask": {"secret": "omit"}}'))) foreach sort keys %pipeline_of;
+query($pipeline_of{$_}, qq(SELECT kafka.set_table('$_', 'doubled', '{"mask": {"secret": "omit"}}')))
+	foreach sort keys %pipeline_of;
 query($source, <<'SQL');
 INSERT INTO doubled SELECT g, g, 'in clear' FROM generate_series(1, 20) g;
 INSERT INTO stamped VALUES (1), (2);
@@ -204,10 +209,12 @@ foreach my $table (qw(doubled stamped parsed computed))
 	wait_until { query($_, qq(SELECT count(*) FROM kafka.warnings WHERE "table" = '$table'::regclass)) eq '0' }
 	"the repair of $table" foreach $relay, $source;
 	settle_both();
-	is_deeply(fold_topic("mg_relayed.public.$table"), fold_topic("mg_direct.public.$table"), "... and topic $table follows");
+	is_deeply(fold_topic("mg_relayed.public.$table"), fold_topic("mg_direct.public.$table"),
+		"... and topic $table follows");
 	is(scalar @{ fold_topic("mg_relayed.public.$table") }, $rows, '... with all its rows');
 }
-unlike(join('', list_changes('mg_relayed.public.doubled')), qr/in clear| [dt] /, '... with its masks, and without a delete');
+unlike(join('', list_changes('mg_relayed.public.doubled')), qr/in clear| [dt] /,
+	'... with its masks, and without a delete');
 
 # The DELETEs of a table without a replica identity aren't published, so the copies of the default partition keep rows.
 query($source, <<'SQL');
