@@ -101,15 +101,18 @@ def measure_backlog(receiver, debezium, workload, rows, name):
         with receiver.relay(name):
             for database_name, subscription in SUBSCRIPTIONS.values():
                 receiver.sql(database_name, f"ALTER SUBSCRIPTION {subscription} DISABLE")
-            kafka("create", f"dbz_{name}.public.orders")
-            debezium.prepare("dbz_" + name, "p", for_latency=False)
+            if debezium:
+                kafka("create", f"dbz_{name}.public.orders")
+                debezium.prepare("dbz_" + name, "p", for_latency=False)
             load(workload, rows)
             found = {label: drain(receiver, label, rows) for label in (BARE, RELAY)}
             found[RELAY]["exact"] = check_records(name + ".public.orders", rows)["exact"]
         receiver.sql("bare", "DROP SUBSCRIPTION bare")
         receiver.sql("postgres", "DROP DATABASE bare")
         kafka("delete", name + ".")
-        return found | {debezium.label: measure_throughput(debezium, "dbz_" + name, rows)}
+        if debezium:
+            found[debezium.label] = measure_throughput(debezium, "dbz_" + name, rows)
+        return found
 
 
 def measure_latencies(settings, receiver, debezium, name):
@@ -170,7 +173,9 @@ def measure(settings, results):
         warm_broker_for_bulk(settings.scaled(1_000_000))
     for workload, (title, size) in BACKLOGS.items():
         note(title)
-        rounds = [measure_backlog(receiver, debezium, workload, settings.scaled(size), f"relay_{workload}_{number}")
+        # Debezium commits once a second, so its rate can't be told from the few rows of the other backlog.
+        peer = debezium if workload == "narrow" else None
+        rounds = [measure_backlog(receiver, peer, workload, settings.scaled(size), f"relay_{workload}_{number}")
                   for number in range(settings.rounds)]
         results.table(workload, f"A backlog of {settings.scaled(size):,} inserts at the source, {title}",
                       medians_by_label(rounds), [("rows/s", "rate", "{:,.0f}")])
