@@ -368,7 +368,7 @@ tk_supervisor_main(Datum arg)
 	has_entry = tk_take_relay_entry();
 	while (has_entry && !is_removed)
 	{
-		volatile long pause_ms = RETRY_MS;
+		volatile long pause_ms;
 
 		relay = NULL;
 		MemoryContextSwitchTo(round);
@@ -385,7 +385,10 @@ tk_supervisor_main(Datum arg)
 		PG_END_TRY();
 		AbortOutOfAnyTransaction();
 		LockReleaseSession(DEFAULT_LOCKMETHOD);
-		TK_SET_RELAY_STATE(has_contact, false);
+
+		/* A round that only gave way to a session has not lost the source, whose figures stay in kafka.relays. */
+		if (pause_ms != YIELD_MS)
+			TK_SET_RELAY_STATE(has_contact, false);
 		tk_end_meeting();
 		MemoryContextSwitchTo(TopMemoryContext);
 		MemoryContextReset(round);
