@@ -36,6 +36,7 @@
 	"(SELECT count(*) = 16 FROM pg_publication WHERE pubname ~ '^kafka_relay_NAME_(all|inserts)[0-7]$' " \
 	"AND pubinsert AND pubtruncate AND NOT pubviaroot AND (pubupdate AND pubdelete OR pubname !~ '_all.$')) " \
 	"AND (kafka_relay_NAME.find_membership('kafka_relay_NAME.message'::regclass)).id IS NOT NULL, " \
+	"current_setting('synchronous_standby_names') ~ '[*]', " \
 	"t.present = 2, t.disabled FROM (SELECT count(*), min(evtname) FILTER (WHERE evtenabled <> 'A') " \
 	"FROM pg_event_trigger " \
 	"WHERE evtname IN ('kafka_relay_NAME_ddl', 'kafka_relay_NAME_sql')) t (present, disabled) " \
@@ -44,8 +45,8 @@
 /* The columns of that statement */
 enum
 {
-	NUMBER, CLOCK, POSITION, HAS_SLOT, IS_ACTIVE, RETAINED_WAL, WAL_UNTIL_LOST, HAS_PUBLICATIONS, HAS_TRIGGERS,
-	DISABLED_TRIGGER
+	NUMBER, CLOCK, POSITION, HAS_SLOT, IS_ACTIVE, RETAINED_WAL, WAL_UNTIL_LOST, HAS_PUBLICATIONS, MAY_BE_SYNC,
+	HAS_TRIGGERS, DISABLED_TRIGGER
 };
 
 TkSource   *tk_control = NULL;
@@ -213,6 +214,10 @@ judge_answer(TkTextRows answer, const TkRelayState *state)
 														disabled) :
 							psprintf("CALL kafka.alter_relay(%s) creates it again.",
 									 quote_literal_cstr(watched->name)));
+	else if (tk_bool_at(answer, 0, MAY_BE_SYNC))
+		tk_show_relay_state(watched, "running", "commits at the source can wait for the relay, "
+							"because its synchronous_standby_names has *",
+							"At the source, name the standbys in synchronous_standby_names.");
 	else if (awaited[0] != '\0')
 		tk_show_relay_state(watched, "copying", awaited, "The relay goes on when that transaction has ended.");
 	else

@@ -119,6 +119,9 @@ is(query($relay, q(SELECT to_regclass('u'), to_regnamespace('kafka_relay_rc'), c
 	'... and at the relay');
 
 create_relay($relay, 'rc', $source);
+$source->append_conf('postgresql.conf', "synchronous_standby_names = '*'");
+$source->reload;
+relay_becomes($relay, qr/^running\|commits at the source can wait/, 'a relay that may be a synchronous standby says so');
 $source->stop;
 relay_becomes($relay, qr/^retrying\|could not connect to the source/, 'the state shows that the source is down');
 is(query($relay, q(SELECT kafka.wait_for_relay('rc', '10ms'))), 'f', '... and wait_for_relay() times out');
