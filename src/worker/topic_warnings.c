@@ -10,6 +10,7 @@
 #include "access/relation.h"
 #include "storage/bufmgr.h"
 #include "storage/lmgr.h"
+#include "utils/builtins.h"
 #include "utils/rel.h"
 #include "utils/syscache.h"
 
@@ -111,17 +112,19 @@ warn_of_compaction(const TkSentTable *table, const char *topic)
 		tk_warn(table->d, &warning);
 }
 
-/* An empty table gets the warning too, because its later rows will expire. */
+/* No repair settles the warning, and an empty table gets it too, because later rows will expire. */
 static void
 warn_of_expiry(const TkSentTable *table, const char *topic)
 {
-	TkWarning	warning = {.kind = TK_WARNING_ROWS_MISSING,.table = table->relid};
+	TkWarning	warning = {.kind = TK_WARNING_TOPIC_EXPIRES,.table = table->relid};
 
 	warning.reason = psprintf("topic \"%s\" has got \"delete\" in its cleanup.policy, so it loses the rows of table %s "
 							  "that don't change within its retention", topic, tk_qualified_name(table->relid));
 	warning.hint = psprintf("Run kafka-configs.sh --bootstrap-server %s --alter --topic %s "
-							"--add-config cleanup.policy=compact to keep them.",
-							tk_name_bootstrap_servers(table->d->server), topic);
+							"--add-config cleanup.policy=compact to keep them. "
+							"CALL kafka.repair_expired(%s, %s) sends those that are gone.",
+							tk_name_bootstrap_servers(table->d->server), topic, quote_literal_cstr(table->d->name),
+							quote_literal_cstr(tk_qualified_name(table->relid)));
 	tk_warn(table->d, &warning);
 }
 

@@ -41,6 +41,7 @@ typedef enum TkRemedy
 	X(LABEL_RENAMED, "label_renamed", TK_REMEDY_RESYNC) \
 	X(UNMASKED_COPY, "unmasked_copy", TK_REMEDY_DISMISS) \
 	X(TOPIC_SHARED, "topic_shared", TK_REMEDY_DISMISS) \
+	X(TOPIC_EXPIRES, "topic_expires", TK_REMEDY_DISMISS) \
 	X(METADATA_LOST, "metadata_lost", TK_REMEDY_DISMISS) \
 	X(VALUE_NULLED, "value_nulled", TK_REMEDY_RESYNC) \
 	X(INVALID_BYTES, "invalid_bytes", TK_REMEDY_RESYNC) \

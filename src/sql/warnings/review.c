@@ -20,6 +20,7 @@
 #include "server/oids.h"
 #include "server/table/leaves.h"
 #include "server/table/relatives.h"
+#include "sql/tables/checks.h"
 #include "sql/warnings/review.h"
 
 /* Neither kind of partition is in the WAL. */
@@ -50,7 +51,8 @@ review_copy(TkReview *review)
 
 	if (obstacle != NULL && tk_sends_rows_of(review->table, relid))
 		tk_add_finding(review, TK_WARNING_NOT_SENT, obstacle, hint);
-	else if (tk_gets_only_inserts(relid) && tk_sends_rows_of(review->table, relid) && !review->table->entry->outbox &&
+	else if (tk_gets_only_inserts(relid) && !OidIsValid(tk_without_replica_identity(relid)) &&
+			 tk_sends_rows_of(review->table, relid) && !review->table->entry->outbox &&
 			 (review->table->operations & (TK_OP_UPDATE | TK_OP_DELETE)) != 0)
 		tk_add_finding(review, TK_WARNING_NO_KEY,
 					   psprintf("table %s has no replica identity at the source, so its updates and deletes "

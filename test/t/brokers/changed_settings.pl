@@ -66,11 +66,13 @@ foreach my $policy ('compact,delete', 'delete')
 	alter_topic('cs.public.kept', 'cleanup.policy' => $policy);
 	like((wait_until { query($node, $reason) } 'a warning'), qr/^topic "cs.public.kept" has got "delete"/,
 		"a compacted topic that gets the policy $policy gives a warning");
-	follow_warning_hint($node, 'kept', 'rows_missing', [
+	query($node, q(CALL kafka.repair('cs', 'kept')));
+	isnt(query($node, $reason), '', '... which no repair settles');
+	follow_warning_hint($node, 'kept', 'topic_expires', [
 		[ qr/--topic cs.public.kept --add-config cleanup.policy=compact /,
 			sub { alter_topic('cs.public.kept', 'cleanup.policy' => 'compact') } ],
-		qr/repair/ ]);
-	is(query($node, $reason), '', '... which its hint settles');
+		qr/repair_expired/, qr/dismiss/ ]);
+	is(query($node, $reason), '', '... but its hint does');
 
 	# The poll that notices the new partition has also seen the policy.
 	KafkaRequest::add_partitions(broker(), 'cs.public.large', ++$partitions) == 0 or die "no new partition\n";
