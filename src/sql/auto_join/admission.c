@@ -21,6 +21,7 @@
 
 #include "server/catalog/journal.h"
 #include "server/catalog/proposals.h"
+#include "server/catalog/relay_copies.h"
 #include "server/catalog/snapshot_state.h"
 #include "server/catalog/warnings.h"
 #include "server/subtransaction.h"
@@ -255,12 +256,17 @@ tk_warn_not_sent(const TkDefinition *d, Oid relid, const char *reason, const cha
 		tk_report_warning(d, &warning);
 }
 
-/* Tables that join by themselves come again and again, so the option serves better than a statement for each. */
+/*
+ * Tables that join by themselves come again and again, so the option serves better than a statement for each.  On a
+ * relay the option would change only the copy, and the source would still publish no updates.
+ */
 static const char *
 propose_after_refusal(const TkDefinition *d, Oid relid, const ErrorData *refusal)
 {
-	if (refusal->sqlerrcode == ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE && tk_remembers_identities() &&
-		!tk_sets_identities(d) && OidIsValid(tk_without_replica_identity(relid)))
+	Oid			lacking = refusal->sqlerrcode == ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE ?
+		tk_without_replica_identity(relid) : InvalidOid;
+
+	if (OidIsValid(lacking) && tk_remembers_identities() && !tk_sets_identities(d) && !tk_is_relay_copy(lacking))
 		return psprintf("If it can't get a primary key, %s gives it and later tables another replica identity.",
 						tk_propose_pipeline_options(d, "{\"set_replica_identity\": true}"));
 	return refusal->hint != NULL ? refusal->hint :

@@ -30,6 +30,7 @@
 #include "records/envelope/encode_row.h"
 #include "records/route.h"
 #include "server/catalog/members.h"
+#include "server/catalog/relay_copies.h"
 #include "server/pg_compat.h"
 #include "server/runtime/permit.h"
 #include "server/runtime/registry.h"
@@ -246,7 +247,8 @@ tk_check_replica_identity(const char *pipeline, Oid relid, int operations)
 				 errmsg("table %s has no replica identity, so pipeline \"%s\" can't publish its updates and deletes",
 						tk_qualified_name(lacking), pipeline),
 				 errdetail("PostgreSQL would refuse every UPDATE and DELETE of the table."),
-				 errhint("If it can't get a primary key, use ALTER TABLE %s REPLICA IDENTITY FULL.", tk_qualified_name(lacking))));
+				 errhint("If it can't get a primary key, use ALTER TABLE %s REPLICA IDENTITY FULL%s.",
+						 tk_qualified_name(lacking), tk_is_relay_copy(lacking) ? " at the source" : "")));
 }
 
 bool

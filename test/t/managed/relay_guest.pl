@@ -53,6 +53,12 @@ ALTER TABLE keyed ADD PRIMARY KEY (id);
 ALTER TABLE indexed ADD PRIMARY KEY (id), REPLICA IDENTITY DEFAULT;
 SQL
 has_copies($relay, $source, '... and their updates arrive when they have one again', 'keyed|indexed');
+my ($remedy) = query($relay, q(SELECT hint FROM kafka.warnings WHERE "table" = 'deferred'::regclass)) =~
+  /use (ALTER TABLE .*) at the source/;
+ok($remedy, 'the hint for a table without a replica identity alters it at the source');
+query($source, "$remedy; UPDATE deferred SET v = 3");
+has_copies($relay, $source, '... and then its updates arrive', 'deferred');
+like((list_changes('rg.public.deferred'))[-1], qr/"v":3/, '... and are sent');
 query($relay, q(SELECT kafka.alter_pipeline('rg', '{"set_replica_identity": true}')));
 like(
 	query($relay, q(SELECT reason, hint FROM kafka.warnings WHERE "table" = 'keyless'::regclass)),
