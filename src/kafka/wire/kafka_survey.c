@@ -348,11 +348,20 @@ put_config_request(TkBuffer *body, int8_t kind, const char *name, const char *en
 	tk_put_string(body, entry);
 }
 
-/* Calls "note" with the error code and the value of each topic that was asked about. */
-static int
-read_topic_entries(TkAnswer *answer, void *asked,
-				   void (*note) (TkTopicSurvey *topic, int code, const char *value, size_t len))
+/* A question for one entry in the configuration of some topics */
+typedef struct TopicEntries
 {
+	Topics		asked;
+	const char *entry;
+
+	/* Gets the error code and the entry's value of each topic */
+	void		(*note) (TkTopicSurvey *topic, int code, const char *value, size_t len);
+} TopicEntries;
+
+static int
+read_topic_entries(TkAnswer *answer, void *result)
+{
+	const TopicEntries *entries = result;
 	int			count;
 
 	(void) tk_get_i32(answer);	/* throttle time */
@@ -363,12 +372,24 @@ read_topic_entries(TkAnswer *answer, void *asked,
 		size_t		name_len;
 		size_t		value_len;
 		int			code = read_configs(answer, &name, &name_len, &value, &value_len);
-		TkTopicSurvey *topic = find_topic(asked, name, name_len);
+		TkTopicSurvey *topic = find_topic(&entries->asked, name, name_len);
 
 		if (topic != NULL)
-			note(topic, code, value, value_len);
+			entries->note(topic, code, value, value_len);
 	}
 	return 0;
+}
+
+static TkKafkaStatus
+ask_for_entries(TkRpc *rpc, const char *what, TopicEntries *entries, const TkKafkaWait *wait, TkKafkaError *error)
+{
+	TkRequest	request = {.api = &configs_api,.read = read_topic_entries,.result = entries};
+
+	tk_put_i32(&request.body, entries->asked.n);
+	for (int i = 0; i < entries->asked.n; i++)
+		put_config_request(&request.body, RESOURCE_TOPIC, entries->asked.topics[i].topic, entries->entry);
+	tk_put_i8(&request.body, 0);	/* no synonyms */
+	return tk_call_request(rpc, what, &request, wait, error);
 }
 
 static void
@@ -383,29 +404,12 @@ note_cleanup(TkTopicSurvey *topic, int code, const char *value, size_t len)
 	topic->expires = topic->cleanup != TK_CLEANUP_UNKNOWN && strstr(policy, "delete") != NULL;
 }
 
-static int
-read_topic_configs(TkAnswer *answer, void *asked)
-{
-	return read_topic_entries(answer, asked, note_cleanup);
-}
-
-static void
-put_topic_config_requests(TkBuffer *body, const Topics *asked, const char *entry)
-{
-	tk_put_i32(body, asked->n);
-	for (int i = 0; i < asked->n; i++)
-		put_config_request(body, RESOURCE_TOPIC, asked->topics[i].topic, entry);
-	tk_put_i8(body, 0);			/* no synonyms */
-}
-
 TkKafkaStatus
 tk_survey_reading_config(TkRpc *rpc, TkTopicSurvey *topics, int n, const TkKafkaWait *wait, TkKafkaError *error)
 {
-	Topics		asked = {topics, n};
-	TkRequest	request = {.api = &configs_api,.read = read_topic_configs,.result = &asked};
+	TopicEntries entries = {{topics, n}, "cleanup.policy", note_cleanup};
 
-	put_topic_config_requests(&request.body, &asked, "cleanup.policy");
-	return tk_call_request(rpc, "asking for the configuration of topics", &request, wait, error);
+	return ask_for_entries(rpc, "asking for the configuration of topics", &entries, wait, error);
 }
 
 /* Returns 0 if the value is no number of replicas. */
@@ -427,21 +431,13 @@ note_min_insync(TkTopicSurvey *topic, int code, const char *value, size_t len)
 		topic->min_insync = parse_replicas(value, len);
 }
 
-static int
-read_min_insync(TkAnswer *answer, void *asked)
-{
-	return read_topic_entries(answer, asked, note_min_insync);
-}
-
 /* This fills "min_insync" for the topics that exist, and tk_survey_creating() for the others. */
 TkKafkaStatus
 tk_survey_min_insync(TkRpc *rpc, TkTopicSurvey *topics, int n, const TkKafkaWait *wait, TkKafkaError *error)
 {
-	Topics		asked = {topics, n};
-	TkRequest	request = {.api = &configs_api,.read = read_min_insync,.result = &asked};
+	TopicEntries entries = {{topics, n}, MIN_INSYNC, note_min_insync};
 
-	put_topic_config_requests(&request.body, &asked, MIN_INSYNC);
-	return tk_call_request(rpc, "asking for " MIN_INSYNC " of topics", &request, wait, error);
+	return ask_for_entries(rpc, "asking for " MIN_INSYNC " of topics", &entries, wait, error);
 }
 
 static void
@@ -453,20 +449,12 @@ note_max_batch(TkTopicSurvey *topic, int code, const char *value, size_t len)
 	topic->max_batch = code == 0 && digits[0] != '-' ? strtoul(digits, NULL, 10) : 0;
 }
 
-static int
-read_max_batch(TkAnswer *answer, void *asked)
-{
-	return read_topic_entries(answer, asked, note_max_batch);
-}
-
 TkKafkaStatus
 tk_survey_max_batch(TkRpc *rpc, TkTopicSurvey *topics, int n, const TkKafkaWait *wait, TkKafkaError *error)
 {
-	Topics		asked = {topics, n};
-	TkRequest	request = {.api = &configs_api,.read = read_max_batch,.result = &asked};
+	TopicEntries entries = {{topics, n}, "max.message.bytes", note_max_batch};
 
-	put_topic_config_requests(&request.body, &asked, "max.message.bytes");
-	return tk_call_request(rpc, "asking for the limits of topics", &request, wait, error);
+	return ask_for_entries(rpc, "asking for the limits of topics", &entries, wait, error);
 }
 
 typedef struct BrokerConfig
