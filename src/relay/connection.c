@@ -12,6 +12,8 @@
 #include "mb/pg_wchar.h"
 #include "miscadmin.h"
 #include "storage/latch.h"
+#include "utils/fmgrprotos.h"
+#include "utils/pg_lsn.h"
 #include "utils/wait_event.h"
 
 #include "relay/connection.h"
@@ -292,13 +294,7 @@ tk_read_source_copy(TkSource *source, char *buffer, int size)
 XLogRecPtr
 tk_parse_lsn(const char *text)
 {
-	char	   *rest;
-	uint64		high;
-
-	if (text == NULL)
-		return InvalidXLogRecPtr;
-	high = strtoul(text, &rest, 16);
-	return *rest == '/' ? high << 32 | strtoul(rest + 1, NULL, 16) : InvalidXLogRecPtr;
+	return text == NULL ? InvalidXLogRecPtr : DatumGetLSN(DirectFunctionCall1(pg_lsn_in, CStringGetDatum(text)));
 }
 
 /* The slot's creation waits for transactions by their locks. */
