@@ -134,9 +134,14 @@ flags_wrong_sums('a worker that lags', sub {
 	set_failpoint($node, 'transaction-decoded:wait');
 	query($node, "BEGIN; $migrate; $transfer; COMMIT");
 	wait_until { logged($node, qr/fail-point "transaction-decoded" waits/) } 'the worker';
+	my $held = query($node, 'SELECT now()');
+
 	query($node, 'BEGIN; DELETE FROM accounts; DROP TABLE accounts; COMMIT');
 	is(query($node, q(SELECT count(*) FROM kafka.warnings WHERE kind = 'rewritten')), 0,
 		'the warning is withdrawn before the worker has sent the migration');
+
+	# A watermark comes between the two transactions only if watermark_interval has passed while the worker waits.
+	wait_until { query($node, "SELECT now() > '$held'::timestamptz + interval '100ms'") eq 't' } 'a watermark to be due';
 	set_failpoint($node, '');
 });
 
