@@ -153,6 +153,9 @@ tk_classify(Node *stmt, TkCommand *command)
 			command->reshapes = command->unlocked = true;
 			command->relabels = ((AlterEnumStmt *) stmt)->oldVal != NULL;
 			break;
+		case T_ViewStmt:
+			command->reshapes = command->unlocked = ((ViewStmt *) stmt)->replace;
+			break;
 		case T_AlterPublicationStmt:
 			command->unlocked = true;
 			command->reroutes = ((AlterPublicationStmt *) stmt)->options != NIL;
@@ -270,6 +273,19 @@ find_users_of_altered_type(const Node *stmt)
 	return get_typtype(type) == (is_enum ? TYPTYPE_ENUM : TYPTYPE_DOMAIN) ? tk_find_users_of_type(type) : NIL;
 }
 
+/*
+ * CREATE OR REPLACE VIEW can add fields to the view's row type.  RangeVarGetRelid() would demand USAGE on the schema,
+ * which the command itself doesn't need.
+ */
+static List *
+find_users_of_view(const RangeVar * view)
+{
+	Oid			relid = view->schemaname == NULL ? RelnameGetRelid(view->relname) :
+	get_relname_relid(view->relname, LookupNamespaceNoError(view->schemaname));
+
+	return get_rel_relkind(relid) == RELKIND_VIEW ? tk_find_users_of_type(get_rel_type_id(relid)) : NIL;
+}
+
 List *
 tk_find_altered(const TkCommand *command)
 {
@@ -280,6 +296,8 @@ tk_find_altered(const TkCommand *command)
 		return find_tables_of_indexes((DropStmt *) stmt);
 	if (IsA(stmt, AlterEnumStmt) || IsA(stmt, AlterDomainStmt))
 		return find_users_of_altered_type(stmt);
+	if (IsA(stmt, ViewStmt))
+		return find_users_of_view(((ViewStmt *) stmt)->view);
 	if (IsA(stmt, AlterTableStmt))
 		relid = AlterTableLookupRelation((AlterTableStmt *) stmt,
 										 AlterTableGetLockLevel(((AlterTableStmt *) stmt)->cmds));
