@@ -35,19 +35,25 @@ CREATE FUNCTION noted.note_ddl() RETURNS event_trigger LANGUAGE plpgsql SECURITY
 DECLARE
 	touched oid[];
 BEGIN
-	-- the tables of the command, those with a column of its type, and all that inherit from them
-	WITH RECURSIVE meant(oid) AS (
-		SELECT objid FROM pg_event_trigger_ddl_commands() WHERE classid = 'pg_class'::regclass
-		UNION SELECT c.oid FROM pg_event_trigger_ddl_commands() d, pg_class c
+	-- The tables of the command, all that inherit from them, and those with a column that contains the command's type.
+	-- A table or view is a type too, so ALTER TABLE and CREATE OR REPLACE VIEW can change the rows of other tables.
+	WITH RECURSIVE meant(class, oid) AS (
+		SELECT classid, objid FROM pg_event_trigger_ddl_commands()
+		WHERE classid IN ('pg_class'::regclass, 'pg_type'::regclass)
+		UNION SELECT c.tableoid, c.oid FROM pg_event_trigger_ddl_commands() d, pg_class c
 		WHERE d.classid = 'pg_namespace'::regclass AND c.relnamespace = d.objid
-		UNION SELECT a.attrelid FROM pg_event_trigger_ddl_commands() d, pg_type t, pg_attribute a
-		WHERE tg_tag IN ('ALTER TYPE', 'ALTER DOMAIN') AND d.objid IN (t.oid, t.typelem, t.typbasetype, t.typrelid) AND a.atttypid = t.oid
-		UNION SELECT i.inhrelid FROM meant m, pg_inherits i WHERE i.inhparent = m.oid)
+		UNION SELECT next.* FROM meant m, LATERAL (
+			SELECT m.class, inhrelid FROM pg_inherits WHERE m.class = 'pg_class'::regclass AND inhparent = m.oid
+			UNION ALL SELECT 'pg_type'::regclass::oid, reltype FROM pg_class WHERE tableoid = m.class AND oid = m.oid
+			UNION ALL SELECT classid, objid FROM pg_depend
+			WHERE m.class = 'pg_type'::regclass AND refclassid = m.class AND refobjid = m.oid
+				AND (classid = m.class OR objsubid > 0) OFFSET 0) next)
 	SELECT array_agg(c.oid) INTO touched FROM meant m, pg_class c
-	WHERE c.oid = m.oid AND c.relkind = 'r' AND c.relpersistence <> 't' AND c.relnamespace <> 'noted'::regnamespace;
+	WHERE c.tableoid = m.class AND c.oid = m.oid AND c.relkind = 'r' AND c.relpersistence <> 't'
+		AND c.relnamespace <> 'noted'::regnamespace;
 	IF touched IS NOT NULL THEN
 		UPDATE pg_class SET relreplident = 'f' WHERE oid = ANY (touched) AND relreplident <> 'f';
-		INSERT INTO noted.ddl SELECT 'named', c.oid, n.nspname || '.' || c.relname, tg_tag LIKE 'ALTER%', c.relpersistence = 'u'
+		INSERT INTO noted.ddl SELECT 'named', c.oid, n.nspname || '.' || c.relname, tg_tag ~ '^(ALTER|CREATE VIEW)', c.relpersistence = 'u'
 		FROM pg_class c, pg_namespace n WHERE c.oid = ANY (touched) AND n.oid = c.relnamespace;
 	END IF;
 END
