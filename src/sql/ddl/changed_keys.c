@@ -83,45 +83,53 @@ find_lost_key(const TkSentTable *table, const List *altered)
 	return NULL;
 }
 
-static bool
-keeps_keys(const TkSentTable *table, const TkRelation *before, const TkKeyChange *change)
+/* Returns TkDifference bits. */
+static int
+compare_keys(const TkSentTable *table, const TkRelation *before, const TkKeyChange *change)
 {
 	const TkRelation *after = change->after;
 
 	for (int i = 0; i < after->nkeys; i++)
 	{
 		if (tk_has_column(change->computed, after->columns[after->keys[i]].name))
-			return false;
+			return TK_DIFF_KEY_COLUMNS;
 	}
-	return tk_keeps_key_bytes(table, before, after, change->relabelled || before != change->before);
+	return tk_diff_key_bytes(table, before, after, change->relabelled || before != change->before);
 }
 
 /*
  * There is no warning unless rows or stale keys exist.  For a first key only the rows of the altered tables count,
  * because a new, empty partition often gets its key by a second command while its siblings have rows.
  */
+static bool
+has_keys_to_change(const TkSentTable *table, const TkKeyChange *change)
+{
+	if (change->before->nkeys == 0)
+		return tk_any_oid(tk_oids_in_set(tk_sent_leaves(table), change->altered), tk_has_rows);
+	return tk_has_any_keys(table->d, table->relid);
+}
+
 void
 tk_diff_keys(const TkSentTable *table, const TkKeyChange *change, TkDiff *diff)
 {
 	const TkNote *note = find_lost_key(table, change->altered);
 	const LostKey *lost = note != NULL ? (const LostKey *) note->payload : NULL;
-	bool		changed;
+	int			bits;
 
 	/* Judge a lost key when a key comes back, or when a rewrite may have changed the values of its columns. */
 	if (lost != NULL && (change->after->nkeys > 0 || change->computed != NIL))
 	{
 		tk_take_note(note);
-		changed = !keeps_keys(table, lost->shape, change) || tk_any_sent_leaf(table, tk_is_written_here);
+		bits = compare_keys(table, lost->shape, change);
+		diff->bits |= bits == 0 && tk_any_sent_leaf(table, tk_is_written_here) ? TK_DIFF_KEY_COLUMNS : bits;
+		return;
 	}
-	else if (keeps_keys(table, change->before, change))
-		changed = false;
-	else if (change->before->nkeys == 0)
-		changed = tk_any_oid(tk_oids_in_set(tk_sent_leaves(table), change->altered), tk_has_rows);
-	else
-		changed = tk_has_any_keys(table->d, table->relid);
 
-	if (changed && lost == NULL && change->after->nkeys == 0)
+	bits = compare_keys(table, change->before, change);
+	if (bits == 0 || !has_keys_to_change(table, change))
+		return;
+	if (lost == NULL && change->after->nkeys == 0)
 		note_lost_key(table, change);
-	else if (changed)
-		diff->bits |= TK_DIFF_KEY_COLUMNS;
+	else
+		diff->bits |= bits;
 }

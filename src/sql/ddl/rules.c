@@ -232,15 +232,17 @@ fill_in(const char *text, const TkSentTable *table, const TkDetail *detail)
 }
 
 static void
-warn_by_rule(const TkSentTable *table, const Rule *rule, const TkDetail *detail, const char *remedy)
+warn_by_rule(const TkSentTable *table, const Rule *rule, const TkDetail *detail, const TkDiff *diff)
 {
 	TkWarning	warning = {.kind = rule->kind,.table = table->relid,.reason = fill_in(rule->reason, table, detail)};
 
 	if (tk_warning_remedy(rule->kind) == TK_REMEDY_RESYNC)
 		warning.members = detail->members;
-	warning.has_whole_hint = remedy != NULL;
-	if (remedy != NULL)
-		warning.hint = remedy;
+	if (rule->kind == TK_WARNING_KEY_CHANGED && (diff->bits & TK_DIFF_KEY_SCHEMA) != 0)
+		warning.needs_new_topic = holds(HAS_ROWS, table);
+	warning.has_whole_hint = diff->remedy != NULL;
+	if (diff->remedy != NULL)
+		warning.hint = diff->remedy;
 	else if (rule->hint != NULL)
 		warning.hint = fill_in(rule->hint, table, detail);
 	else if (rule->kind == TK_WARNING_KEY_CHANGED && OidIsValid(tk_without_replica_identity(table->relid)))
@@ -261,7 +263,7 @@ tk_apply_rules(const TkSentTable *table, const TkDiff *diff)
 
 		if ((diff->bits & rule->differences) != 0 && (diff->bits & rule->unless) == 0 &&
 			(rule->operations & ~table->operations) == 0 && holds(rule->condition, table))
-			warn_by_rule(table, rule, detail != NULL ? detail : &nothing, diff->remedy);
+			warn_by_rule(table, rule, detail != NULL ? detail : &nothing, diff);
 	}
 }
 

@@ -49,7 +49,13 @@ typedef enum TkDifference
 	TK_DIFF_RELABELLED = 1 << 25,
 
 	/* Options or DDL move the rows to other Kafka partitions, by the option partition_by. */
-	TK_DIFF_PARTITIONS = 1 << 26
+	TK_DIFF_PARTITIONS = 1 << 26,
+
+	/*
+	 * With TK_DIFF_KEY_COLUMNS: the keys keep their names and values, and only their schema is new.  No repair deletes
+	 * the old bytes of such a key, because a consumer would delete the live row for that.
+	 */
+	TK_DIFF_KEY_SCHEMA = 1 << 27
 } TkDifference;
 
 /* What a warning needs to know of a difference.  Any field but the first may be unset. */

@@ -2,6 +2,7 @@
 use strict;
 use warnings;
 
+use Hints qw(follow_hint);
 use RecordBytes qw(read_bytes);
 use SchemaRegistry;
 use Test::More;
@@ -124,6 +125,38 @@ query($node, "DELETE FROM $name WHERE id = 1");
 is(repair($node, $name, $name, delete_stale => 1), 'equal: 1 matching, 1 deleted', 'the delete does miss it');
 is(warning_kinds($node, $name), '', 'the warning is settled when no such row is left');
 drop();
+
+#
+# The first hint of key_changed proposes a new topic exactly if a repair can't settle the warning.
+#
+my %migrations = (
+	widened => 'ALTER TABLE %t ALTER id TYPE bigint',
+	rebuilt => 'BEGIN; ALTER TABLE %t DROP CONSTRAINT %t_pkey; ALTER TABLE %t ALTER id TYPE bigint;'
+	  . 'ALTER TABLE %t ADD PRIMARY KEY (id); COMMIT',
+	shifted => 'ALTER TABLE %t ALTER id TYPE bigint USING id + 10',
+	renamed => 'ALTER TABLE %t RENAME id TO nr');
+foreach my $format (@{ by_tier(['avro'], [qw(json avro protobuf json_schema)]) })
+{
+	$name = "first_hint_$format";
+	query($node, "CREATE TABLE ${name}_$_ (id int PRIMARY KEY); INSERT INTO ${name}_$_ VALUES (1)")
+	  foreach keys %migrations;
+	create_pipeline($node, $name, tables => [ map { "${name}_$_" } keys %migrations ],
+		options => { topic_partitions => 1, $format eq 'json' ? (schemas => \1) : (format => $format) });
+	foreach my $migration (sort keys %migrations)
+	{
+		my $table = "${name}_$migration";
+		my $shown = qq(SELECT hint FROM kafka.warnings WHERE "table" = '$table'::regclass AND kind = 'key_changed');
+
+		query($node, $migrations{$migration} =~ s/%t/$table/gr);
+		my $hint = query($node, $shown);
+		repair($node, $name, $table, delete_stale => 1);
+		like($hint, query($node, $shown) ? qr/to a new topic/ : qr/^CALL kafka.repair/, "$table: the first hint");
+		follow_hint($node, $hint, [qr/./]);
+		settle($node, $name);
+		is(query($node, $shown), '', "$table: the hint settles the warning");
+	}
+	drop();
+}
 
 #
 # A crash between the deletes and the rows, when the topic has had all rows under their new keys
