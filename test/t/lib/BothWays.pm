@@ -86,7 +86,8 @@ sub same_records
 		my ($ours, $theirs) = @texts;
 		my ($first) = grep { ($ours->[$_] // '') ne ($theirs->[$_] // '') } 0 .. (@$ours > @$theirs ? $#$ours : $#$theirs);
 
-		$result{$topic} = $ours if @$ours;
+		# A million records in this process would slow down each fork of kcat.
+		$result{$topic} = defined wantarray ? $ours : [] if @$ours;
 		push @differences, sprintf "%s, record %d:\n  tuples:   %.2000s\n  pgoutput: %.2000s", $topic, $first,
 		  $ours->[$first] // 'none', $theirs->[$first] // 'none'
 		  if defined $first;
