@@ -128,7 +128,8 @@ def change_key(author):
 
 def change_identity(author):
     full = author.scenario["identity"] == "default"
-    alter(author, f"REPLICA IDENTITY {'FULL' if full else 'DEFAULT'}", identity="identity_full" if full else "default")
+    alter(author, f"REPLICA IDENTITY {'FULL' if full else 'DEFAULT'}", identity="identity_full" if full else "default",
+          warns=tables.list_warnings_of_full(author) * full)
 
 
 def vacuum(author):
@@ -297,7 +298,8 @@ def weigh_migrations(author):
         "rename_column": 1.5 * harmful,
         "not_null": 2,
         "widen": 2,
-        "change_identity": 3 * (single and free_identity),
+        "change_identity": 3 * (single and free_identity) * ("generated_columns" not in scenario.features
+                                                             or tables.allows_full_with_generated(author.round)),
         "vacuum": alone,
         "vacuum_full": alone,
         "add_partition": 6 * has_room,

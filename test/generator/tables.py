@@ -8,7 +8,7 @@ import random
 
 import repairs
 from database import identifier, literal
-from features import Dice
+from features import HAS_RELAY, Dice
 from scenario import json_literal
 from values import TYPES
 
@@ -80,6 +80,21 @@ def choose_identity(author, layout):
         "insert_only": not round_.compacted and round_.membership != "patterns"})
 
 
+def refuses_generated_identity(round_):
+    """From version 18 on PostgreSQL refuses UPDATE and DELETE with FULL and a generated column that isn't published."""
+    return round_.main.version >= 18 and (round_.has_publication or not round_.sends_generated)
+
+
+def list_warnings_of_full(author):
+    return ["key_not_logged"] * ("generated_columns" in author.scenario.features
+                                 and refuses_generated_identity(author.round))
+
+
+def allows_full_with_generated(round_):
+    """Patterns and relays keep such a table writable by not sending its changes, which leaves nothing to compare."""
+    return not (refuses_generated_identity(round_) and (HAS_RELAY or round_.membership == "patterns"))
+
+
 def create_table(author):
     scenario, dice = author.scenario, author.random
     # A publication for all tables sends each child to a topic of its own, which is no difference.
@@ -95,7 +110,8 @@ def create_table(author):
     columns += ["v bigint NOT NULL"] + ["p integer NOT NULL"] * (layout == "partitions")
     columns += [f"{identifier(author.new_name())} {author.new_type().name}" + dice.choice(["", "", "", " NOT NULL"])
                 for _ in range(dice.randint(0, 5))]
-    if author.maybe("generated_columns", 0.15):
+    is_never_full = identity in ("default", "identity_index", "insert_only")
+    if author.maybe("generated_columns", 0.15 * (is_never_full or allows_full_with_generated(author.round))):
         columns.append(f"{identifier(author.new_name())} bigint GENERATED ALWAYS AS (v * 2) STORED")
     own_enum = author.maybe("rename_label", 0.1 * (not author.harmless))
     if own_enum:
@@ -141,7 +157,8 @@ def set_identity(author, table):
         author.run(f"ALTER TABLE {table} REPLICA IDENTITY USING INDEX {index}")
     elif identity in ("identity_full", "deferrable_key", "keyless"):
         is_above_weaker = table == author.scenario.table and identity != author.scenario["identity"]
-        author.run(f"ALTER TABLE {table} REPLICA IDENTITY FULL", warns=["child_identity"] * is_above_weaker)
+        author.run(f"ALTER TABLE {table} REPLICA IDENTITY FULL",
+                   warns=["child_identity"] * is_above_weaker + list_warnings_of_full(author))
 
 
 def create_lookalike(author, table):

@@ -3,6 +3,7 @@
 use strict;
 use warnings;
 
+use Hints qw(follow_hint);
 use ManagedSource;
 use Test::More;
 use TransactionalKafka;
@@ -322,6 +323,21 @@ for my $migration (
 	has_copies($relay, $source, "a child is as at the source after $migration", 'elder|younger');
 	is(query($relay, $defaults), query($source, $defaults), 'and so are the defaults');
 }
+
+# From version 18 on PostgreSQL refuses this UPDATE while the table's updates are published.
+query($source, <<'SQL');
+CREATE TABLE derived (id int PRIMARY KEY, v int, twice int GENERATED ALWAYS AS (v * 2) STORED);
+INSERT INTO derived VALUES (1, 1);
+ALTER TABLE derived REPLICA IDENTITY FULL;
+UPDATE derived SET v = 2;
+SQL
+if ($source->pg_version >= 18)
+{
+	my $shown = q(SELECT hint FROM kafka.warnings WHERE reason ~ 'derived is not copied, because it has a generated');
+
+	follow_hint($source, (wait_until { query($relay, $shown) } 'the warning of the table'), [qr/IDENTITY DEFAULT/]);
+}
+has_copies($relay, $source, 'a table with FULL and a generated column stays writable, and gets its copy', 'derived');
 
 query($source, 'INSERT INTO fees (fee_id) VALUES (9)');
 catch_up($relay);
