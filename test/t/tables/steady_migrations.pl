@@ -50,7 +50,8 @@ END
 SQL
 
 #
-# A new pipeline starts and takes its snapshot while a masked table is swapped all the time.
+# A new pipeline starts and takes its snapshot while a masked table is swapped all the time. After 200 dropped tables
+# the tests' build would restart the worker on purpose (worker/churn.c).
 #
 set_failpoint($node, 'after-progress-read:wait');
 create_pipeline(
@@ -69,7 +70,7 @@ query($node, 'CALL swap(' . ++$swaps . ')');
 set_failpoint($node, '');
 wait_until {
 	query($node, 'CALL swap(' . ++$swaps . ')');
-	$swaps >= by_tier(20, 500) && logged($node, qr/has copied table public.large: 10000 rows/)
+	$swaps >= by_tier(20, 150) && logged($node, qr/has copied table public.large: 10000 rows/)
 }
 'the snapshot to end amid swaps';
 settle($node, 'steady');
