@@ -7,7 +7,7 @@ import time
 from dataclasses import dataclass
 
 from confluent_kafka import Consumer, KafkaError, KafkaException, TopicPartition
-from confluent_kafka.admin import AdminClient
+from confluent_kafka.admin import AdminClient, NewTopic
 
 PATIENCE = 300
 
@@ -36,6 +36,15 @@ class Topics:
         self.prefixes = prefixes
         self.positions = self.find_ends()
         self.records = {}
+
+    def create(self, name, policy):
+        """Returns when the broker has the topic, which is later than the controller's answer."""
+        new = NewTopic(name, 1, config={"cleanup.policy": policy})
+        self.admin.create_topics([new], request_timeout=PATIENCE)[name].result()
+        deadline = time.monotonic() + PATIENCE
+        while name not in self.admin.list_topics(timeout=PATIENCE).topics:
+            if time.monotonic() > deadline:
+                raise TimeoutError(name)
 
     def delete_all(self):
         """Each topic slows the broker down, so those that no later round uses must go."""

@@ -8,7 +8,6 @@ import sys
 import time
 from dataclasses import dataclass
 
-from confluent_kafka.admin import NewTopic
 from consumer import PATIENCE, Topics
 from database import Session, SqlError
 from definitions import Definition
@@ -159,10 +158,8 @@ class Trial:
             except SqlError:
                 if "PUBLICATION" not in statement:  # it can't have an unlogged table, and then it is missing
                     raise
-        new = [NewTopic(name, 1, config={"cleanup.policy": policy})
-               for name, policy in self.definition.existing_topics.items()]
-        for creation in topics.admin.create_topics(new, request_timeout=PATIENCE).values() if new else ():
-            creation.result()
+        for name, policy in self.definition.existing_topics.items():
+            topics.create(name, policy)
         identities = self.list_identities()
         self.prediction = self.check(f", {self.arguments}")
         refusal = self.create()
