@@ -11,6 +11,7 @@
  */
 #include "postgres.h"
 
+#include "catalog/partition.h"
 #include "common/hashfn.h"
 #include "miscadmin.h"
 #include "utils/hsearch.h"
@@ -53,6 +54,7 @@ typedef struct Candidate
 	struct TablePlanning *planning;
 	Oid			relid;
 	Reason		reason;
+	List	   *ancestors;		/* OIDs; only of a partition with REASON_NAMED */
 	const char *item;
 	const TkTableEntry *entry;	/* NULL until its options are parsed */
 	Node	   *filter;
@@ -65,6 +67,7 @@ typedef struct TablePlanning
 	TkPlannedPipeline *pipeline;
 	List	   *candidates;		/* of Candidate */
 	List	   *members;		/* the set of tables that were given, are published or are sent */
+	List	   *roots;			/* OIDs of the partitioned tables that are accepted so far */
 	List	   *parents;		/* OIDs of the candidates with the option children */
 	HTAB	   *topics;			/* of TkPlannedTopic */
 } TablePlanning;
@@ -95,6 +98,8 @@ make_candidate(TablePlanning *planning, Oid relid, Reason reason)
 	table->planning = planning;
 	table->relid = relid;
 	table->reason = reason;
+	if (reason == REASON_NAMED && get_rel_relispartition(relid))
+		table->ancestors = get_partition_ancestors(relid);
 	table->item = name_item(relid);
 	return table;
 }
@@ -322,6 +327,20 @@ is_sent_as_parent(Oid relid)
 	return OidIsValid(tk_sending_parent(0, relid));
 }
 
+/* A partition that is named beside one of its ancestors goes to the ancestor's topic. */
+static bool
+is_sent_with_root(const Candidate *table)
+{
+	ListCell   *lc;
+
+	foreach(lc, table->ancestors)
+	{
+		if (list_member_oid(table->planning->roots, lfirst_oid(lc)))
+			return true;
+	}
+	return false;
+}
+
 /* Of the caller's publication every table may be looked at. */
 static bool
 check_table(void *arg)
@@ -335,7 +354,7 @@ check_table(void *arg)
 		tk_check_may_join(d, table->relid);
 	if (table->reason != REASON_PUBLISHED || JB_ROOT_COUNT(table->entry->options) > 0)
 		table->filter = tk_check_choice(d, table->relid, table->entry->options);
-	if (table->reason != REASON_MASKED && !is_sent_as_parent(table->relid))
+	if (table->reason != REASON_MASKED && !is_sent_as_parent(table->relid) && !is_sent_with_root(table))
 		tk_check_records_key(d, table->relid, table->entry);
 	return true;
 }
@@ -362,10 +381,13 @@ accept_table(const Candidate *table)
 
 	planned->sent = tk_make_sent_table(find_definition(table), table->relid, table->entry);
 	planned->sent->planned_filter = table->filter;
+	planned->sent->planned_by_pattern = table->reason == REASON_MATCHED;
 	planned->topic = table->topic;
 	planned->row = tk_report_row(pipeline->report, table->item, TK_CHECK_OK,
 								 table->reason == REASON_SENT ? "it is published" : "it can be published", NULL);
 	pipeline->tables = lappend(pipeline->tables, planned);
+	if (get_rel_relkind(table->relid) == RELKIND_PARTITIONED_TABLE)
+		table->planning->roots = lappend_oid(table->planning->roots, table->relid);
 }
 
 /* Even a table that only matches a pattern makes create_pipeline() fail if it can't have its topic. */
@@ -373,7 +395,7 @@ static void
 judge_candidate(Candidate *table)
 {
 	TkPlannedPipeline *pipeline = table->planning->pipeline;
-	bool		passed_over = is_sent_as_parent(table->relid);
+	bool		passed_over = is_sent_as_parent(table->relid) || is_sent_with_root(table);
 	const ErrorData *refusal = NULL;
 
 	if (!passed_over || table->reason == REASON_NAMED)
@@ -392,6 +414,28 @@ judge_candidate(Candidate *table)
 		pipeline->passed_over = lappend_oid(pipeline->passed_over, table->relid);
 	else if (table->reason != REASON_MASKED && passes(table, check_topic) && refusal == NULL)
 		accept_table(table);
+}
+
+/* Keeps the order of the candidates, but judges a partition after those of its ancestors that are candidates too. */
+static void
+judge_candidates(const TablePlanning *planning)
+{
+	int			left = list_length(planning->candidates);
+	ListCell   *lc;
+
+	for (int level = 0; left > 0; level++)
+	{
+		foreach(lc, planning->candidates)
+		{
+			Candidate  *table = (Candidate *) lfirst(lc);
+
+			CHECK_FOR_INTERRUPTS();
+			if (list_length(tk_oids_in_set(table->ancestors, planning->members)) != level)
+				continue;
+			judge_candidate(table);
+			left--;
+		}
+	}
 }
 
 static void
@@ -425,17 +469,18 @@ tk_report_table_warning(const TkPlannedPipeline *pipeline, const TkPlannedTable 
 		(void) tk_report_row(pipeline->report, warning.item, warning.state, found, hint);
 }
 
-/* The pipeline's own publications never have a table whose writes they would make fail. */
+/* If an existing pipeline's own publications make writes fail, report_findings() says so. */
 static void
 report_refused_writes(const TkPlannedPipeline *pipeline, const TkPlannedTable *table)
 {
 	const TkDefinition *d = table->sent->d;
+	int			operations = d->publication != NULL ? tk_operations_of_publication(d) : table->sent->operations;
 	const TkMembership *membership;
 	ListCell   *lc;
 
-	if (d->publication == NULL || (tk_operations_of_publication(d) & TK_OPS_WITH_OLD_ROW) == 0)
+	if ((d->publication == NULL && d->pipeline_id != 0) || (operations & TK_OPS_WITH_OLD_ROW) == 0)
 		return;
-	membership = tk_read_membership(d->publication_oid, table->sent->relid);
+	membership = tk_find_membership(table->sent);
 	foreach(lc, tk_leaves_of(table->sent->relid))
 	{
 		Oid			leaf = lfirst_oid(lc);
@@ -444,7 +489,7 @@ report_refused_writes(const TkPlannedPipeline *pipeline, const TkPlannedTable *t
 		const char *hint;
 		const char *for_generated;
 
-		if (!tk_is_logged_table(leaf) || tk_has_fitting_identity(membership, leaf))
+		if (!tk_is_logged_table(leaf) || tk_has_fitting_identity(membership, leaf) || tk_is_withheld(table->sent, leaf))
 			continue;
 		name = tk_qualified_name(leaf);
 		cause = OidIsValid(tk_without_replica_identity(leaf)) ? "has no replica identity" :
@@ -521,14 +566,9 @@ void
 tk_plan_tables(TkPlannedPipeline *pipeline, const List *given)
 {
 	TablePlanning planning = {.pipeline = pipeline,.topics = create_topic_table()};
-	ListCell   *lc;
 
 	find_candidates(&planning, given);
-	foreach(lc, planning.candidates)
-	{
-		CHECK_FOR_INTERRUPTS();
-		judge_candidate((Candidate *) lfirst(lc));
-	}
+	judge_candidates(&planning);
 	if (tk_has_key_fields(pipeline->d.routing.naming.rules))
 		(void) tk_report_error(pipeline->report, "options", tk_try_subtransaction(check_all_topics, pipeline));
 	report_missed_tables(&planning);

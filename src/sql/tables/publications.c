@@ -112,12 +112,14 @@ tk_read_membership(Oid publication, Oid relid)
 {
 	TkMembership *membership = palloc0(sizeof(TkMembership));
 	const		int2vector *list = tk_column_list(relid, publication);
+	const Publication *settings = TK_PUBLISHES_GENERATED ? tk_publication(publication) : NULL;
 
 	membership->publication = publication;
 	membership->relid = relid;
 	for (int i = 0; list != NULL && i < list->dim1; i++)
 		membership->columns = lappend(membership->columns, makeString(get_attname(relid, list->values[i], false)));
 	membership->filter = tk_row_filter(relid, publication);
+	membership->omits_generated = settings != NULL && !tk_publishes_generated(settings);
 	return membership;
 }
 
@@ -148,13 +150,11 @@ has_filtered_columns(const TkMembership *membership, Relation leaf)
 static char
 find_unpublished_generated(const TkMembership *membership, Relation leaf)
 {
-	const Publication *publication;
 	List	   *identity;
 	char		found = '\0';
 
 	if (!TK_PUBLISHES_GENERATED || membership->columns != NIL || RelationGetDescr(leaf)->constr == NULL)
 		return found;
-	publication = tk_publication(membership->publication);
 	identity = tk_identity_columns(leaf);
 	for (int i = 0; i < RelationGetNumberOfAttributes(leaf); i++)
 	{
@@ -166,7 +166,7 @@ find_unpublished_generated(const TkMembership *membership, Relation leaf)
 			continue;
 		if (column->attgenerated != ATTRIBUTE_GENERATED_STORED)
 			return column->attgenerated;
-		if (publication != NULL && !tk_publishes_generated(publication))
+		if (membership->omits_generated)
 			found = column->attgenerated;
 	}
 	return found;

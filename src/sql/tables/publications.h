@@ -35,6 +35,7 @@ typedef struct TkMembership
 	Oid			relid;
 	List	   *columns;		/* of String; NIL: all */
 	char	   *filter;			/* as PostgreSQL stores it; NULL: none */
+	bool		omits_generated;	/* it lacks the stored generated columns, unless "columns" has them */
 } TkMembership;
 
 /* If the publication lacks the table, the result has all columns and rows. */

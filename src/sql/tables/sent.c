@@ -314,13 +314,27 @@ tk_masked_columns(const TkDefinition *d, Oid relid)
 	return names;
 }
 
+TkMembership *
+tk_find_membership(const TkSentTable *table)
+{
+	TkMembership *membership = tk_read_membership(tk_publication_of_table(table->d, table->relid), table->relid);
+
+	/* The option "columns" is refused unless it has the whole replica identity. */
+	if (table->d->pipeline_id == 0 && table->d->publication == NULL)
+		membership->omits_generated = !table->options->generated_columns && table->entry->columns == NIL;
+	return membership;
+}
+
 bool
 tk_is_withheld(const TkSentTable *table, Oid leaf)
 {
 	int			published = table->d->publication == NULL ? tk_published_operations(table->d, table->relid) : 0;
 
-	return published != 0 && (table->operations & TK_OPS_WITH_OLD_ROW) != 0 &&
-		((published | tk_published_operations(table->d, leaf)) & TK_OPS_WITH_OLD_ROW) == 0;
+	if ((table->operations & TK_OPS_WITH_OLD_ROW) == 0)
+		return false;
+	if (table->planned_by_pattern)
+		return (table->operations & TK_OP_INSERT) != 0 && !tk_has_fitting_identity(tk_find_membership(table), leaf);
+	return published != 0 && ((published | tk_published_operations(table->d, leaf)) & TK_OPS_WITH_OLD_ROW) == 0;
 }
 
 bool

@@ -10,6 +10,7 @@
 #include "storage/lockdefs.h"
 
 #include "server/catalog/catalog.h"
+#include "sql/tables/publications.h"
 
 typedef struct TkSentTable
 {
@@ -20,6 +21,7 @@ typedef struct TkSentTable
 	int			operations;		/* TK_OP_* bits that are published and sent */
 	List	   *planned;		/* for kafka.check(): the set of the other tables that the pipeline would get */
 	Node	   *planned_filter; /* for kafka.check(): the row filter that its own publications would get */
+	bool		planned_by_pattern; /* for kafka.check(): the table would join only by the option include */
 } TkSentTable;
 
 /* Returns the TK_OP_* bits that a user's publication has; all without one. */
@@ -30,6 +32,9 @@ extern TkSentTable *tk_make_sent_table(const TkDefinition *d, Oid relid, const T
 
 /* Describes a table with its stored options. */
 extern TkSentTable *tk_load_sent_table(const TkDefinition *d, Oid relid);
+
+/* Returns what the pipeline's publications have of the table.  For a planned pipeline that lacks columns and filter. */
+extern TkMembership *tk_find_membership(const TkSentTable *table);
 
 /* Returns those of a set of tables that the pipeline sends, as a List of TkSentTable.  Needs SPI and privileges. */
 extern List *tk_find_sent_tables(const TkDefinition *d, const List *relids);

@@ -260,7 +260,7 @@ review_identity(TkReview *review, TkWarningKind kind)
 
 	if (!RelationIsPermanent(review->member) || (member != table->relid && !review->member->rd_rel->relispartition))
 		return false;
-	membership = tk_read_membership(tk_publication_of_table(table->d, table->relid), table->relid);
+	membership = tk_find_membership(table);
 	if ((hint = tk_propose_for_generated(table->d, membership, member)) != NULL)
 		cause = "its replica identity " TK_GENERATED_MISFIT;
 	else if (!tk_has_fitting_identity(membership, member))

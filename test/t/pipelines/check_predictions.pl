@@ -4,13 +4,17 @@ use strict;
 use warnings;
 
 use File::Basename qw(dirname);
+use List::Util qw(uniq);
 use Test::More;
 use TransactionalKafka;
 
 # Together the short tier's seeds have each outcome.
 my @short = (0, 4, 9, 16, 19, 38, 46, 95, 190);
+
+# These seeds name a partition beside its root, or have FULL with a generated column, which matters from version 18 on.
+push @short, 169187877, 169187836, 169187844;
 my $first = $ENV{TK_FIRST_SEED} // (seed() % 1_000_000) * 200;
-my @seeds = (@short, $first .. $first + by_tier(0, 200) - 1);
+my @seeds = uniq(@short, $first .. $first + by_tier(0, 200) - 1);
 my $chosen = $ENV{TK_SEEDS} || defined $ENV{TK_SEED};
 
 @seeds = ($first .. $first + $ENV{TK_SEEDS} - 1) if $ENV{TK_SEEDS};

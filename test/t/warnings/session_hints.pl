@@ -52,6 +52,15 @@ is(last_row('said', 'in_full')->{n}, 2, 'a table with a generated column in its 
 query($node, 'DROP TABLE in_full');
 query($node, q(SELECT kafka.alter_pipeline('said', '{"generated_columns": false}')));
 
+query($node, <<'SQL');
+CREATE TABLE full_before (id int PRIMARY KEY, n int, twice int GENERATED ALWAYS AS (2 * id) STORED);
+ALTER TABLE full_before REPLICA IDENTITY FULL;
+INSERT INTO full_before VALUES (1, 0);
+SQL
+create_pipeline($node, 'said_later', options => { include => 'public[.]full_before' });
+is(query($node, 'UPDATE full_before SET n = 1 RETURNING n'), 1, '... also if it is older than the pipeline');
+query($node, q(CALL kafka.drop_pipeline('said_later')));
+
 SKIP:
 {
 	skip 'column lists need PostgreSQL 15', 2 if $node->pg_version < 15;
