@@ -272,6 +272,14 @@ handle_error(void)
 	return RETRY_MS;
 }
 
+/* PostgreSQL doesn't release the session locks of a process that exits between two transactions. */
+static void
+release_locks(int code, Datum arg)
+{
+	AbortOutOfAnyTransaction();
+	LockReleaseSession(DEFAULT_LOCKMETHOD);
+}
+
 /* Also after a relay was removed, because a session may have created the next one and counted on this process. */
 static void
 request_successor(int code, Datum arg)
@@ -319,6 +327,7 @@ tk_supervisor_main(Datum arg)
 	tk_pin_role();
 	tk_catch_up_with_reload();
 	before_shmem_exit(request_successor, 0);
+	before_shmem_exit(release_locks, 0);
 	has_entry = tk_take_relay_entry();
 	while (has_entry && !is_removed)
 	{
@@ -337,8 +346,7 @@ tk_supervisor_main(Datum arg)
 			pause_ms = handle_error();
 		}
 		PG_END_TRY();
-		AbortOutOfAnyTransaction();
-		LockReleaseSession(DEFAULT_LOCKMETHOD);
+		release_locks(0, 0);
 
 		/* A round that only gave way to a session has not lost the source, whose figures stay in kafka.relays. */
 		if (pause_ms != YIELD_MS)
