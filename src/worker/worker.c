@@ -188,7 +188,7 @@ explain_end(void)
 						tk_last_stop()->description)));
 	else if (tk_pipeline->conf != NULL && tk_stop_wanted())
 		tk_log_changed_definition();
-	else if (!tk_stopping)
+	else if (!tk_stopping && tk_shared->launcher_pid != 0)	/* a shutdown ends the launcher too */
 		ereport(LOG, (errmsg("pipeline \"%s\" ends its process, because it was sent SIGTERM", NameStr(entry->name))));
 }
 
