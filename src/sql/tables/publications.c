@@ -172,25 +172,46 @@ find_unpublished_generated(const TkMembership *membership, Relation leaf)
 	return found;
 }
 
+/* Would REPLICA IDENTITY DEFAULT give the table an identity without generated columns? */
+static bool
+has_plain_primary_key(Relation rel)
+{
+	ListCell   *lc;
+
+	foreach(lc, tk_list_unique_indexes(rel))
+	{
+		const TkUniqueIndex *index = (const TkUniqueIndex *) lfirst(lc);
+
+		if (index->primary)
+			return !index->deferrable && !index->generated;
+	}
+	return false;
+}
+
+#define MASK_FIRST "Mask each generated column that is computed from hidden data. "
+
+/* The primary key is the better remedy, because the generated columns of other tables may show what masks hide. */
 char *
 tk_propose_for_generated(const TkDefinition *d, const TkMembership *membership, Oid leaf)
 {
 	Relation	rel = RelationIdGetRelation(leaf);
 	char		generated;
+	bool		key_suffices;
 
 	if (!RelationIsValid(rel))
 		return NULL;
 	generated = find_unpublished_generated(membership, rel);
+	key_suffices = generated != '\0' && membership->filter == NULL && has_plain_primary_key(rel);
 	RelationClose(rel);
 	if (generated == '\0')
 		return NULL;
-	if (generated != ATTRIBUTE_GENERATED_STORED)
+	if (generated != ATTRIBUTE_GENERATED_STORED || key_suffices)
 		return psprintf("Let the table have a primary key, and use ALTER TABLE %s REPLICA IDENTITY DEFAULT.",
 						tk_qualified_name(leaf));
 	if (d->publication != NULL)
-		return psprintf("Use ALTER PUBLICATION %s SET (publish_generated_columns = stored).",
+		return psprintf(MASK_FIRST "Then use ALTER PUBLICATION %s SET (publish_generated_columns = stored).",
 						quote_identifier(d->publication));
-	return psprintf("Send the generated columns of all tables: %s.",
+	return psprintf(MASK_FIRST "Then send the generated columns of all tables: %s.",
 					tk_propose_pipeline_options(d, "{\"generated_columns\": true}"));
 }
 

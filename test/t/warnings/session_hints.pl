@@ -46,19 +46,21 @@ ALTER TABLE in_full ADD twice int GENERATED ALWAYS AS (2 * id) STORED;
 INSERT INTO in_full VALUES (1, 0);
 UPDATE in_full SET n = 1;
 SQL
-follow_warning_hint($node, 'in_full', 'key_not_logged', [qr/generated_columns/]) if $node->pg_version >= 18;
+follow_warning_hint($node, 'in_full', 'key_not_logged', [qr/IDENTITY DEFAULT/]) if $node->pg_version >= 18;
 query($node, 'UPDATE in_full SET n = 2');
 is(last_row('said', 'in_full')->{n}, 2, 'a table with a generated column in its identity stays writable, and is sent');
 query($node, 'DROP TABLE in_full');
-query($node, q(SELECT kafka.alter_pipeline('said', '{"generated_columns": false}')));
 
 query($node, <<'SQL');
-CREATE TABLE full_before (id int PRIMARY KEY, n int, twice int GENERATED ALWAYS AS (2 * id) STORED);
+CREATE TABLE full_before (id int, n int, twice int GENERATED ALWAYS AS (2 * id) STORED);
 ALTER TABLE full_before REPLICA IDENTITY FULL;
 INSERT INTO full_before VALUES (1, 0);
 SQL
 create_pipeline($node, 'said_later', options => { include => 'public[.]full_before' });
 is(query($node, 'UPDATE full_before SET n = 1 RETURNING n'), 1, '... also if it is older than the pipeline');
+follow_warning_hint($node, 'full_before', 'no_key', [qr/generated_columns/]) if $node->pg_version >= 18;
+query($node, 'UPDATE full_before SET n = 2');
+is(last_row('said_later', 'full_before')->{n}, 2, '... and without a primary key another hint has it sent');
 query($node, q(CALL kafka.drop_pipeline('said_later')));
 
 SKIP:
@@ -70,9 +72,7 @@ SELECT kafka.add_table('said', 'listed', '{"columns": {"except": ["seen"]}, "mas
 INSERT INTO listed VALUES (1, 'ab', 0);
 SQL
 	follow_hint($node, hints_of('ALTER TABLE listed REPLICA IDENTITY FULL'), [qr/omit/]);
-	follow_hint($node, query($node, q(SELECT hint FROM kafka.warnings WHERE reason ~ 'generated column that')),
-		[qr/generated_columns/])
-	  if $node->pg_version >= 18;
+	query($node, q(SELECT kafka.alter_pipeline('said', '{"generated_columns": true}'))) if $node->pg_version >= 18;
 	query($node, q(UPDATE listed SET name = 'cd', seen = 1));
 	is_deeply(last_row('said', 'listed'), { id => 1, name => 'c' }, 'after FULL, updates work and hide what they hid');
 	like((hints_of(q(SELECT kafka.set_table('said', 'listed', '{"columns": ["id", "name"]}'))))[0],
