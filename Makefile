@@ -21,7 +21,7 @@
 #   make peers            measures it beside Debezium and Flink CDC, and a relay beside a bare subscription (40 minutes)
 #   make figures          writes the last results of these into the pages and charts that show them
 #   make bounds           the test of large and many at full size (15 minutes, 10 GB of disk); smaller in "make check-all"
-#   make matrix           all tests with PostgreSQL 14 to 19 and librdkafka 2.0 to 2.14 (as root, with micromamba; three hours)
+#   make matrix           all tests with PostgreSQL 14 to 19 and librdkafka 2.0 to 2.14 (as root, with micromamba; four hours)
 #   make old-libcurl      the unit tests of HTTP with the oldest supported libcurl, that of EL9 (with micromamba)
 #   make packages         Debian packages built, installed, updated and removed in clean Debians (as root; slow at first)
 #   make container        Dockerfile and both compose files on podman, with stand-ins for the official images (as root)
