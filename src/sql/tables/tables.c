@@ -979,7 +979,8 @@ tk_admit_table(const TkDefinition *d, Oid relid, Jsonb *options)
 	include_table(d, relid, options, d->owner, false);
 
 	/* From version 18 on even a table with a replica identity may have to be withheld, for a generated column. */
-	tk_fit_publications(d, list_make1_oid(relid));
+	if (TK_PUBLISHES_GENERATED)
+		tk_fit_publications(d, list_make1_oid(relid));
 }
 
 Node *
