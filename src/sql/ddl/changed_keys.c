@@ -88,13 +88,17 @@ static int
 compare_keys(const TkSentTable *table, const TkRelation *before, const TkKeyChange *change)
 {
 	const TkRelation *after = change->after;
+	TkKeyBytes	bytes;
 
 	for (int i = 0; i < after->nkeys; i++)
 	{
 		if (tk_has_column(change->computed, after->columns[after->keys[i]].name))
 			return TK_DIFF_KEY_COLUMNS;
 	}
-	return tk_diff_key_bytes(table, before, after, change->relabelled || before != change->before);
+	bytes = tk_compare_key_bytes(table, before, after, change->relabelled || before != change->before);
+	if (bytes == TK_KEYS_SAME)
+		return 0;
+	return TK_DIFF_KEY_COLUMNS | (bytes == TK_KEYS_NEW_SCHEMA ? TK_DIFF_KEY_SCHEMA : 0);
 }
 
 /*

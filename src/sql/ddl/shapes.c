@@ -27,7 +27,6 @@
 #include "server/table/table_topic.h"
 #include "server/table/types.h"
 #include "server/table/value_modes.h"
-#include "sql/ddl/rules.h"
 #include "sql/ddl/shapes.h"
 
 /*
@@ -295,8 +294,8 @@ get_key_column(const TkSentTable *table, const TkRelation *shape, int index)
 	return column;
 }
 
-int
-tk_diff_key_bytes(const TkSentTable *table, const TkRelation *before, const TkRelation *after, bool relabelled)
+TkKeyBytes
+tk_compare_key_bytes(const TkSentTable *table, const TkRelation *before, const TkRelation *after, bool relabelled)
 {
 	int			n = after->nkeys;
 	TkColumn   *old = palloc((n + 1) * sizeof(TkColumn));
@@ -307,14 +306,14 @@ tk_diff_key_bytes(const TkSentTable *table, const TkRelation *before, const TkRe
 
 	keyed.options = &options;
 	if (before->nkeys != n)
-		return TK_DIFF_KEY_COLUMNS;
+		return TK_KEYS_NEW;
 	for (int i = 0; i < n; i++)
 	{
 		old[i] = get_key_column(table, before, i);
 		new[i] = get_key_column(table, after, i);
 		if (old[i].number != new[i].number || !tk_column_keeps_values(&old[i], &new[i], relabelled) ||
 			!is_written_alike(table, &old[i].type, &new[i].type))
-			return TK_DIFF_KEY_COLUMNS;
+			return TK_KEYS_NEW;
 		if (options.format != TK_FORMAT_JSON)
 			new[i].not_null &= old[i].not_null; /* the key keeps its schema with the optional field */
 		else if (options.layout.bare_key)
@@ -322,10 +321,10 @@ tk_diff_key_bytes(const TkSentTable *table, const TkRelation *before, const TkRe
 		renamed |= strcmp(old[i].name, new[i].name) != 0;
 	}
 	if (renamed && options.format == TK_FORMAT_JSON)
-		return TK_DIFF_KEY_COLUMNS;
+		return TK_KEYS_NEW;
 	if (n == 0 || strcmp(make_key_schema(&keyed, old, n), make_key_schema(&keyed, new, n)) == 0)
-		return 0;
-	return TK_DIFF_KEY_COLUMNS | (renamed ? 0 : TK_DIFF_KEY_SCHEMA);
+		return TK_KEYS_SAME;
+	return renamed ? TK_KEYS_NEW : TK_KEYS_NEW_SCHEMA;
 }
 
 /* With Debezium's scalars the schema tells a value's unit, so schemas are compared even if records have none. */

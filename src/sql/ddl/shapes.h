@@ -25,12 +25,16 @@ extern const struct TkRowPlan *tk_plan_sent_shape(const TkSentTable *table, TkRe
 /* Has this column a field in the records?  Not if a mask omits it, or Debezium's scalars can't convert its type. */
 extern bool tk_has_field(const TkSentTable *table, const TkColumn *column);
 
-/*
- * Returns the TkDifference bits of the keys, or 0 if each key has the same bytes with both shapes.  relabelled: a label
- * of an enum was renamed in between.
- */
-extern int	tk_diff_key_bytes(const TkSentTable *table, const TkRelation *before, const TkRelation *after,
-							  bool relabelled);
+typedef enum TkKeyBytes
+{
+	TK_KEYS_SAME,
+	TK_KEYS_NEW_SCHEMA,			/* the keys keep their names and values, but contain another schema */
+	TK_KEYS_NEW
+} TkKeyBytes;
+
+/* Has each key the same bytes with both shapes?  relabelled: a label of an enum was renamed in between. */
+extern TkKeyBytes tk_compare_key_bytes(const TkSentTable *table, const TkRelation *before, const TkRelation *after,
+									   bool relabelled);
 
 /* Is a stored value written alike with both types? */
 extern bool tk_keeps_form(const TkSentTable *table, const TkType *before, const TkType *after);
