@@ -321,15 +321,9 @@ check_all_topics(void *arg)
  * ----------------------------------------------------------------
  */
 
+/* Does the table go to an ancestor's topic, as a partition that is named beside its root or by the option children? */
 static bool
-is_sent_as_parent(Oid relid)
-{
-	return OidIsValid(tk_sending_parent(0, relid));
-}
-
-/* A partition that is named beside one of its ancestors goes to the ancestor's topic. */
-static bool
-is_sent_with_root(const Candidate *table)
+is_sent_as_ancestor(const Candidate *table)
 {
 	ListCell   *lc;
 
@@ -338,7 +332,7 @@ is_sent_with_root(const Candidate *table)
 		if (list_member_oid(table->planning->roots, lfirst_oid(lc)))
 			return true;
 	}
-	return false;
+	return OidIsValid(tk_sending_parent(0, table->relid));
 }
 
 /* Of the caller's publication every table may be looked at. */
@@ -354,7 +348,7 @@ check_table(void *arg)
 		tk_check_may_join(d, table->relid);
 	if (table->reason != REASON_PUBLISHED || JB_ROOT_COUNT(table->entry->options) > 0)
 		table->filter = tk_check_choice(d, table->relid, table->entry->options);
-	if (table->reason != REASON_MASKED && !is_sent_as_parent(table->relid) && !is_sent_with_root(table))
+	if (table->reason != REASON_MASKED && !is_sent_as_ancestor(table))
 		tk_check_records_key(d, table->relid, table->entry);
 	return true;
 }
@@ -395,7 +389,7 @@ static void
 judge_candidate(Candidate *table)
 {
 	TkPlannedPipeline *pipeline = table->planning->pipeline;
-	bool		passed_over = is_sent_as_parent(table->relid) || is_sent_with_root(table);
+	bool		passed_over = is_sent_as_ancestor(table);
 	const ErrorData *refusal = NULL;
 
 	if (!passed_over || table->reason == REASON_NAMED)

@@ -35,7 +35,7 @@ typedef struct TkMembership
 	Oid			relid;
 	List	   *columns;		/* of String; NIL: all */
 	char	   *filter;			/* as PostgreSQL stores it; NULL: none */
-	bool		omits_generated;	/* it lacks the stored generated columns, unless "columns" has them */
+	bool		omits_generated;	/* the publication lacks the generated columns that aren't listed */
 } TkMembership;
 
 /* If the publication lacks the table, the result has all columns and rows. */

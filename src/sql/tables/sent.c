@@ -328,12 +328,13 @@ tk_find_membership(const TkSentTable *table)
 bool
 tk_is_withheld(const TkSentTable *table, Oid leaf)
 {
-	int			published = table->d->publication == NULL ? tk_published_operations(table->d, table->relid) : 0;
+	int			published;
 
-	if ((table->operations & TK_OPS_WITH_OLD_ROW) == 0)
+	if (table->d->publication != NULL || (table->operations & TK_OPS_WITH_OLD_ROW) == 0)
 		return false;
 	if (table->planned_by_pattern)
 		return (table->operations & TK_OP_INSERT) != 0 && !tk_has_fitting_identity(tk_find_membership(table), leaf);
+	published = tk_published_operations(table->d, table->relid);
 	return published != 0 && ((published | tk_published_operations(table->d, leaf)) & TK_OPS_WITH_OLD_ROW) == 0;
 }
 

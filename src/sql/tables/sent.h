@@ -33,7 +33,10 @@ extern TkSentTable *tk_make_sent_table(const TkDefinition *d, Oid relid, const T
 /* Describes a table with its stored options. */
 extern TkSentTable *tk_load_sent_table(const TkDefinition *d, Oid relid);
 
-/* Returns what the publications have of the table.  Own publications that are only planned give no list or filter. */
+/*
+ * Returns what the pipeline's publications have of the table.  If kafka.check() only plans these publications, the
+ * result has no column list and no row filter.
+ */
 extern TkMembership *tk_find_membership(const TkSentTable *table);
 
 /* Returns those of a set of tables that the pipeline sends, as a List of TkSentTable.  Needs SPI and privileges. */
