@@ -282,3 +282,21 @@ tk_has_pending_repair(int32 pipeline_id)
 	}
 	return false;
 }
+
+bool
+tk_may_ask_for_repair(int32 pipeline_id, const TkRow *warning)
+{
+	uint64		kind = get_kind(warning);
+	const TkDefinition *d;
+	const TkTableEntry *entry;
+
+	if (DatumGetInt32(tk_get_value(warning, "pipeline_id")) != pipeline_id || (kind & tk_verifiable_kinds()) == 0)
+		return false;
+	if ((kind & TK_WARNINGS_OF_KEYS_ONLY) == 0)
+		return true;
+	d = find_definition(pipeline_id);
+	if (find_mode(d) != TK_AUTO_REPAIR_ALL)
+		return false;
+	entry = tk_load_table_entry(d, DatumGetObjectId(tk_get_value(warning, "table")));
+	return kind != KIND(PARTITION_REMOVED) || (entry != NULL && (entry->auto_delete & TK_LOSS_PARTITION) != 0);
+}

@@ -35,4 +35,7 @@ extern TkRepairPlan tk_plan_repair(int32 pipeline_id, Oid relid);
 /* Is a repair of any table due, under way, or to be repeated?  Also true while the pipeline is paused.  Needs SPI. */
 extern bool tk_has_pending_repair(int32 pipeline_id);
 
+/* Might a plan act on this row of kafka.warning?  For a row that no snapshot sees yet, so only options decide. */
+extern bool tk_may_ask_for_repair(int32 pipeline_id, const TkRow *warning);
+
 #endif							/* TK_REPAIR_PLAN_H */

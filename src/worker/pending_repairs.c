@@ -35,13 +35,6 @@
 #include "verify/repair_plan.h"
 #include "worker/pending_repairs.h"
 
-static bool
-may_ask_for_repair(const TkRow *warning)
-{
-	return DatumGetInt32(tk_get_value(warning, "pipeline_id")) == tk_pipeline->definition->pipeline_id &&
-		(TK_WARNING_BIT(tk_find_warning_kind(tk_get_text(warning, "kind"))) & tk_verifiable_kinds()) != 0;
-}
-
 /*
  * Has the reader passed the commit of a warning that no snapshot sees yet?  If not, *version gets a number that changes
  * with the visible rows of kafka.warning.
@@ -64,7 +57,8 @@ has_unseen_warning(uint64 *version)
 		if (!TransactionIdIsValid(dirty.xmin))
 			*version += hash_bytes_uint32_extended(HeapTupleHeaderGetRawXmin(tuple->t_data), 0);
 		else if (tk_had_ended(dirty.xmin))
-			found = may_ask_for_repair(tk_make_row(tuple, RelationGetDescr(rel)));
+			found = tk_may_ask_for_repair(tk_pipeline->definition->pipeline_id,
+										  tk_make_row(tuple, RelationGetDescr(rel)));
 	}
 	systable_endscan(scan);
 	table_close(rel, NoLock);

@@ -136,6 +136,25 @@ flags_wrong_sums('a migration that is not visible yet', sub {
 	$migration->{run}->finish;
 });
 
+foreach my $deletes (0, 1)
+{
+	query($node, <<'SQL');
+CREATE TABLE part_0 PARTITION OF parts FOR VALUES IN (0);
+INSERT INTO parts VALUES (0);
+SQL
+	query($node, q(SELECT kafka.set_table('owing', 'parts', '{"auto_delete": ["partition_removed"]}'))) if $deletes;
+	await_finished();
+	query($standby, 'SELECT pg_wal_replay_pause()');
+	becomes($standby, 'SELECT pg_get_wal_replay_pause_state()', 'paused', 'the standby applies nothing');
+	my $drop = background_sql($node, 'SET synchronous_commit = remote_apply; DROP TABLE part_0');
+
+	becomes($node, q(SELECT wait_event FROM pg_stat_activity WHERE query ~ 'DROP TABLE part_[0]'), 'SyncRep',
+		'a dropped partition is not visible yet');
+	is(is_flagged() ? 1 : 0, $deletes, '... and has the flag only if auto_repair will delete its keys');
+	query($standby, 'SELECT pg_wal_replay_resume()');
+	$drop->{run}->finish;
+}
+
 flags_wrong_sums('a worker that lags', sub {
 	set_failpoint($node, 'transaction-decoded:wait');
 	query($node, "BEGIN; $migrate; $transfer; COMMIT");
