@@ -31,6 +31,7 @@
 #include "sql/api/functions.h"
 #include "sql/api/idle_options.h"
 #include "sql/auto_join/wanted.h"
+#include "sql/tables/publications.h"
 #include "sql/warnings/compaction.h"
 
 /* What a rule looks at */
@@ -308,15 +309,14 @@ propose_full_identity(const OptionUse *use)
 	{
 		const TkSentTable *table = ((const TkPlannedTable *) lfirst(each))->sent;
 
-		if (!sends_updates(table) || (table->entry->columns != NIL && table->d->publication == NULL) ||
-			(TK_PUBLISHES_GENERATED && has_generated_columns(table)))
+		if (!sends_updates(table) || (table->entry->columns != NIL && table->d->publication == NULL))
 			continue;
 		foreach(lc, tk_leaves_of(table->relid))
 		{
 			Oid			leaf = lfirst_oid(lc);
 			const char *hint;
 
-			if (has_column_list(leaf))
+			if (has_column_list(leaf) || !tk_may_get_full_identity(leaf))
 				continue;
 			hint = psprintf("Do this for each table whose updates are to be skipped: "
 							"ALTER TABLE %s REPLICA IDENTITY FULL;", tk_qualified_name(leaf));

@@ -37,6 +37,7 @@
 #include "sql/tables/checks.h"
 #include "sql/tables/publications.h"
 #include "sql/tables/tables.h"
+#include "sql/warnings/generated_identity.h"
 #include "sql/warnings/review.h"
 
 /* Why a table is looked at */
@@ -488,10 +489,10 @@ report_refused_writes(const TkPlannedPipeline *pipeline, const TkPlannedTable *t
 		name = tk_qualified_name(leaf);
 		cause = OidIsValid(tk_without_replica_identity(leaf)) ? "has no replica identity" :
 			"has a replica identity that doesn't fit its column list or row filter";
-		hint = membership->columns == NIL ? psprintf("ALTER TABLE %s REPLICA IDENTITY FULL;", name) :
+		hint = membership->columns == NIL ? psprintf("%s;", tk_propose_wider_identity(leaf)) :
 			psprintf("Choose a unique index that has only listed columns, and all that select rows: "
 					 "ALTER TABLE %s REPLICA IDENTITY USING INDEX <index>;", name);
-		if ((for_generated = tk_propose_for_generated(d, membership, leaf)) != NULL)
+		if ((for_generated = tk_propose_for_generated(table->sent, membership, leaf)) != NULL)
 		{
 			cause = "has a replica identity that " TK_GENERATED_MISFIT;
 			hint = for_generated;

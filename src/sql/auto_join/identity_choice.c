@@ -304,10 +304,7 @@ find_needs(Needs *needs, const TkIdentityCase *given)
 		foreach(lc, definitions)
 			add_pipeline(needs, (const TkDefinition *) lfirst(lc), lfirst_oid(each), given);
 	}
-
-	/* From version 18 on PostgreSQL refuses writes if the identity has a generated column that isn't published. */
-	for (int i = 0; TK_PUBLISHES_GENERATED && i < RelationGetNumberOfAttributes(needs->leaf); i++)
-		needs->no_full |= TupleDescAttr(RelationGetDescr(needs->leaf), i)->attgenerated != '\0';
+	needs->no_full |= !tk_may_get_full_identity(RelationGetRelid(needs->leaf));
 
 	/* If the library isn't preloaded, no hook could release our index when DROP NOT NULL needs that. */
 	needs->no_index |= tk_shared == NULL && !given->advice;

@@ -48,6 +48,7 @@
 #include "sql/produce/allowed.h"
 #include "sql/tables/checks.h"
 #include "sql/tables/namesakes.h"
+#include "sql/tables/publications.h"
 #include "sql/tables/sent.h"
 
 /* Functions that concern a pipeline need a server that can write, and that has loaded the library at its start. */
@@ -242,8 +243,8 @@ tk_check_replica_identity(const char *pipeline, Oid relid, int operations)
 				 errmsg("table %s has no replica identity, so pipeline \"%s\" can't publish its updates and deletes",
 						tk_qualified_name(lacking), pipeline),
 				 errdetail("PostgreSQL would refuse every UPDATE and DELETE of the table."),
-				 errhint("If it can't get a primary key, use ALTER TABLE %s REPLICA IDENTITY FULL%s.",
-						 tk_qualified_name(lacking), tk_is_relay_copy(lacking) ? " at the source" : "")));
+				 errhint("If it can't get a primary key, use %s%s.",
+						 tk_propose_wider_identity(lacking), tk_is_relay_copy(lacking) ? " at the source" : "")));
 }
 
 bool
@@ -833,7 +834,7 @@ tk_check_key(const TkDefinition *d, Oid relid, List *keys, int operations, int e
 					(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
 					 errmsg("key column \"%s\" of table %s is not in its replica identity", name, tk_qualified_name(relid)),
 					 errdetail("PostgreSQL doesn't log it for a DELETE, so the record would have no key."),
-					 errhint("Use ALTER TABLE %s REPLICA IDENTITY FULL.", tk_qualified_name(relid))));
+					 errhint("Use %s.", tk_propose_wider_identity(relid))));
 	}
 	relation_close(rel, AccessShareLock);
 }

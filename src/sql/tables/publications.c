@@ -20,10 +20,10 @@
 #include "utils/syscache.h"
 
 #include "server/catalog/catalog.h"
-#include "server/catalog/proposals.h"
 #include "server/catalog/statement.h"
 #include "server/pg_compat.h"
 #include "server/table/identity.h"
+#include "server/table/relatives.h"
 #include "server/table/table_key.h"
 #include "sql/tables/filter.h"
 #include "sql/tables/publications.h"
@@ -143,12 +143,9 @@ has_filtered_columns(const TkMembership *membership, Relation leaf)
 		tk_find_unlogged(leaf, tk_columns_of_filter(membership->relid, stringToNode(membership->filter))) == NULL;
 }
 
-/*
- * From version 18 on PostgreSQL refuses UPDATE and DELETE if the replica identity has a generated column that is not
- * published.  Returns that column's attgenerated, or 0.  A virtual column is never published, and so counts first.
- */
-static char
-find_unpublished_generated(const TkMembership *membership, Relation leaf)
+/* A virtual column is never published, and so counts first. */
+char
+tk_find_unpublished_generated(const TkMembership *membership, Relation leaf)
 {
 	List	   *identity;
 	char		found = '\0';
@@ -172,47 +169,28 @@ find_unpublished_generated(const TkMembership *membership, Relation leaf)
 	return found;
 }
 
-/* Would REPLICA IDENTITY DEFAULT give the table an identity without generated columns? */
 static bool
-has_plain_primary_key(Relation rel)
+has_generated_column(Relation rel)
 {
-	ListCell   *lc;
-
-	foreach(lc, tk_list_unique_indexes(rel))
+	for (int i = 0; i < RelationGetNumberOfAttributes(rel); i++)
 	{
-		const TkUniqueIndex *index = (const TkUniqueIndex *) lfirst(lc);
-
-		if (index->primary)
-			return !index->deferrable && !index->generated;
+		if (TupleDescAttr(RelationGetDescr(rel), i)->attgenerated != '\0')
+			return true;
 	}
 	return false;
 }
 
-#define MASK_FIRST "Mask each generated column that is computed from hidden data. "
-
-/* The primary key is the better remedy, because the generated columns of other tables may show what masks hide. */
-char *
-tk_propose_for_generated(const TkDefinition *d, const TkMembership *membership, Oid leaf)
+bool
+tk_may_get_full_identity(Oid leaf)
 {
-	Relation	rel = RelationIdGetRelation(leaf);
-	char		generated;
-	bool		key_suffices;
+	return !TK_PUBLISHES_GENERATED || !tk_test_relation(leaf, has_generated_column);
+}
 
-	if (!RelationIsValid(rel))
-		return NULL;
-	generated = find_unpublished_generated(membership, rel);
-	key_suffices = generated != '\0' && membership->filter == NULL && has_plain_primary_key(rel);
-	RelationClose(rel);
-	if (generated == '\0')
-		return NULL;
-	if (generated != ATTRIBUTE_GENERATED_STORED || key_suffices)
-		return psprintf("Let the table have a primary key, and use ALTER TABLE %s REPLICA IDENTITY DEFAULT.",
-						tk_qualified_name(leaf));
-	if (d->publication != NULL)
-		return psprintf(MASK_FIRST "Then use ALTER PUBLICATION %s SET (publish_generated_columns = stored).",
-						quote_identifier(d->publication));
-	return psprintf(MASK_FIRST "Then send the generated columns of all tables: %s.",
-					tk_propose_pipeline_options(d, "{\"generated_columns\": true}"));
+char *
+tk_propose_wider_identity(Oid leaf)
+{
+	return psprintf("ALTER TABLE %s REPLICA IDENTITY %s", tk_qualified_name(leaf),
+					tk_may_get_full_identity(leaf) ? "FULL" : "USING INDEX <unique index with the needed columns>");
 }
 
 bool
@@ -230,7 +208,7 @@ tk_has_fitting_identity(const TkMembership *membership, Oid leaf)
 		fits = OidIsValid(tk_identity_index(rel)) && has_filtered_columns(membership, rel);
 	foreach(lc, membership->columns != NIL ? tk_identity_columns(rel) : NIL)
 		fits = fits && list_member(membership->columns, makeString(lfirst(lc)));
-	fits = fits && find_unpublished_generated(membership, rel) == '\0';
+	fits = fits && tk_find_unpublished_generated(membership, rel) == '\0';
 	RelationClose(rel);
 	return fits;
 }

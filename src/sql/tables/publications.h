@@ -47,9 +47,14 @@ extern void tk_publish_membership(const TkMembership *membership);
 /* Does PostgreSQL allow UPDATE and DELETE of a table at or below the member, if these are published like this? */
 extern bool tk_has_fitting_identity(const TkMembership *membership, Oid leaf);
 
-/* Returns a hint if an unpublished generated column keeps the identity from fitting, or else NULL. */
-extern char *tk_propose_for_generated(const TkDefinition *d, const TkMembership *membership, Oid leaf);
+/*
+ * From version 18 on PostgreSQL refuses UPDATE and DELETE if the replica identity has a generated column that is not
+ * published.  The first function returns that column's attgenerated, or 0.  The second is false if FULL may cause that.
+ */
+extern char tk_find_unpublished_generated(const TkMembership *membership, Relation leaf);
+extern bool tk_may_get_full_identity(Oid leaf);
 
-#define TK_GENERATED_MISFIT "has a generated column that is not published"
+/* For a hint: returns the ALTER TABLE that lets the replica identity log more columns, and keeps the table writable. */
+extern char *tk_propose_wider_identity(Oid leaf);
 
 #endif							/* TK_PUBLICATIONS_H */

@@ -32,6 +32,7 @@
 #include "sql/tables/checks.h"
 #include "sql/tables/publications.h"
 #include "sql/tables/tables.h"
+#include "sql/warnings/generated_identity.h"
 #include "sql/warnings/review.h"
 
 static List *
@@ -178,14 +179,13 @@ suggest_primary_key(Oid relid)
 static char *
 suggest_identity(Relation member, const TkMembership *membership)
 {
-	const char *name = tk_qualified_name(RelationGetRelid(member));
 	bool		by_default = member->rd_rel->relreplident == REPLICA_IDENTITY_DEFAULT;
 	const char *key = "Add a primary key";
 
 	if (membership->columns == NIL && by_default && tk_primary_key(member) == NIL)
 		return suggest_primary_key(RelationGetRelid(member));
 	if (membership->columns == NIL)
-		return psprintf("Use ALTER TABLE %s REPLICA IDENTITY FULL.", name);
+		return psprintf("Use %s.", tk_propose_wider_identity(RelationGetRelid(member)));
 	if (!by_default)
 		key = "Use REPLICA IDENTITY DEFAULT with a primary key";
 	else if (OidIsValid(RelationGetReplicaIndex(member)))
@@ -261,7 +261,7 @@ review_identity(TkReview *review, TkWarningKind kind)
 	if (!RelationIsPermanent(review->member) || (member != table->relid && !review->member->rd_rel->relispartition))
 		return false;
 	membership = tk_find_membership(table);
-	if ((hint = tk_propose_for_generated(table->d, membership, member)) != NULL)
+	if ((hint = tk_propose_for_generated(table, membership, member)) != NULL)
 		cause = "its replica identity " TK_GENERATED_MISFIT;
 	else if (!tk_has_fitting_identity(membership, member))
 	{
@@ -297,7 +297,7 @@ tk_suggest_full_identity(const TkReview *review, const char *otherwise)
 
 	if (tk_column_list(table->relid, tk_publication_of_table(table->d, table->relid)) != NULL)
 		return otherwise;
-	return psprintf("Use ALTER TABLE %s REPLICA IDENTITY FULL.", tk_qualified_name(RelationGetRelid(review->member)));
+	return psprintf("Use %s.", tk_propose_wider_identity(RelationGetRelid(review->member)));
 }
 
 /*
