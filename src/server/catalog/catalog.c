@@ -298,14 +298,16 @@ tk_forget_dropped_tables(int32 pipeline_id, XLogRecPtr position)
 {
 	static TkStatement statement = {
 		"DELETE FROM kafka.pipeline_table WHERE pipeline_id = $1 AND \"table\" IN (SELECT \"table\" FROM kafka.pipeline_table "
-		"t WHERE pipeline_id = $1 AND dropped_at <= $2 AND NOT ((options ? 'mask' OR dropped_at = '0/0') AND EXISTS "
+		"t WHERE pipeline_id = $1 AND dropped_at <= $2 "
+		"AND NOT ((options ?| '{mask,columns,where}' OR dropped_at = '0/0') AND EXISTS "
 		"(SELECT FROM pg_catalog.pg_class c WHERE c.oid = t.\"table\")) FOR UPDATE SKIP LOCKED)",
 		2, {INT4OID, LSNOID}, NULL
 	};
 	static TkStatement keep_masks = {
 		"UPDATE kafka.pipeline_table SET options = pg_catalog.jsonb_build_object('mask', options -> 'mask') "
 		"WHERE pipeline_id = $1 AND \"table\" IN (SELECT \"table\" FROM kafka.pipeline_table WHERE pipeline_id = $1 "
-		"AND dropped_at BETWEEN '0/1' AND $2 AND options ? 'mask' AND options - 'mask' <> '{}' FOR UPDATE SKIP LOCKED)",
+		"AND dropped_at BETWEEN '0/1' AND $2 AND options ? 'mask' AND options - 'mask' <> '{}' "
+		"AND NOT options ?| '{columns,where}' FOR UPDATE SKIP LOCKED)",
 		2, {INT4OID, LSNOID}, NULL
 	};
 

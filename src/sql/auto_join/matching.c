@@ -30,8 +30,8 @@
 #include "sql/auto_join/wanted.h"
 #include "sql/tables/checks.h"
 #include "sql/tables/joining.h"
-#include "sql/tables/masked.h"
 #include "sql/tables/resync.h"
+#include "sql/tables/selection.h"
 #include "sql/tables/tables.h"
 #include "sql/warnings/masked_topics.h"
 #include "sql/warnings/topic_history.h"
@@ -70,7 +70,7 @@ join_by_pattern(const TkDefinition *d, TkJoin *join)
 	{
 		tk_warn_not_sent(d, join->relid, psprintf("table %s " TK_BY_PATTERN ", but is not sent: %s", table, doubt),
 						 psprintf("Add it with options that hide them: %s.",
-								  tk_propose_adding(d, join->relid, "<options>")));
+								  tk_propose_return(d, join->relid, tk_no_options(), tk_no_options())));
 		return false;
 	}
 	join->options = find_kept_masks(d, join->relid);

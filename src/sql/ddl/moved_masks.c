@@ -175,11 +175,13 @@ keep_selection(const TkDefinition *d, Oid relid, const List *above)
 	{
 		Jsonb	   *options = ((const TkTableEntry *) lfirst(lc))->options;
 
+		/* The replica identity may fit these options only because no updates are sent. */
+		if (tk_has_option(options, "columns") || tk_has_option(options, "where"))
+			hidden = tk_merge_options(hidden, tk_pick_option(options, "operations", "operations"));
 		hidden = tk_merge_options(hidden, tk_pick_option(options, "columns", "columns"));
 		hidden = tk_merge_options(hidden, tk_pick_option(options, "where", "where"));
 	}
-	if (JB_ROOT_COUNT(hidden) > 0 && d->publication == NULL && d->patterns.include != NULL &&
-		tk_published_operations(d, relid) == 0)
+	if (JB_ROOT_COUNT(hidden) > 0 && d->publication == NULL && tk_published_operations(d, relid) == 0)
 		tk_store_selection_of_parent(d, relid, hidden);
 }
 

@@ -193,9 +193,6 @@ tk_tell_of_unmasked(const TkDefinition *d, Oid relid, Jsonb *before, Jsonb *afte
 	}
 }
 
-/* The option where of a table of which no row is known to be fit for sending */
-#define UNKNOWN_SELECTION "unknown"
-
 /* The row of such a table has the dropped_at 0/0. */
 bool
 tk_was_never_sent(const TkDefinition *d, Oid relid)
@@ -204,18 +201,6 @@ tk_was_never_sent(const TkDefinition *d, Oid relid)
 
 	return row != NULL && !tk_is_null(row, "dropped_at") &&
 		XLogRecPtrIsInvalid(DatumGetLSN(tk_get_value(row, "dropped_at")));
-}
-
-const char *
-tk_find_reason_to_hold_back(const TkDefinition *d, Oid relid)
-{
-	const TkTableEntry *entry = tk_was_never_sent(d, relid) ? tk_load_table_entry(d, relid) : NULL;
-
-	if (entry == NULL || (entry->columns == NIL && entry->where == NULL))
-		return NULL;
-	if (entry->where != NULL && strcmp(entry->where, UNKNOWN_SELECTION) == 0)
-		return "it was restored outside of the pipeline, and may have columns or rows to hide";
-	return "its former parent hid columns or rows";
 }
 
 /*
@@ -270,12 +255,4 @@ void
 tk_store_selection_of_parent(const TkDefinition *d, Oid relid, Jsonb *selection)
 {
 	add_options(d, relid, lock_table_row(d, relid), selection, true);
-}
-
-void
-tk_store_unknown_selection(const TkDefinition *d, Oid relid)
-{
-	Datum		selection = DirectFunctionCall1(jsonb_in, CStringGetDatum("{\"where\": \"" UNKNOWN_SELECTION "\"}"));
-
-	tk_store_selection_of_parent(d, relid, DatumGetJsonbP(selection));
 }

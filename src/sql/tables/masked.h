@@ -50,12 +50,7 @@ extern Oid	tk_find_masking_relative(const TkDefinition *d, Oid relid, const char
 /* Adds masks to those that the table has: "others" only for columns that have none, "new" for any. */
 extern void tk_add_masks(const TkDefinition *d, Oid relid, Jsonb *others, Jsonb *new);
 
-/*
- * A table must not join by a pattern if it has left a parent with the option columns or where, or if nobody knows what
- * it has to hide.  The first function tells which is the case, or returns NULL.  add_table() ends both.
- */
-extern const char *tk_find_reason_to_hold_back(const TkDefinition *d, Oid relid);
-extern void tk_store_unknown_selection(const TkDefinition *d, Oid relid);
+/* Adds options to a table that is no part of the pipeline, so that it is held back (selection.h). */
 extern void tk_store_selection_of_parent(const TkDefinition *d, Oid relid, Jsonb *selection);
 
 #endif							/* TK_MASKED_H */

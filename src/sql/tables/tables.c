@@ -77,6 +77,7 @@
 #include "sql/tables/partition_by.h"
 #include "sql/tables/publications.h"
 #include "sql/tables/resync.h"
+#include "sql/tables/selection.h"
 #include "sql/tables/tables.h"
 #include "sql/warnings/compaction.h"
 #include "sql/warnings/masked_topics.h"
@@ -1237,8 +1238,10 @@ change_kept_masks(const TkDefinition *d, Oid relid, Jsonb *change)
 }
 
 static void
-refuse_stranger(const TkDefinition *d, Oid relid)
+refuse_stranger(const TkDefinition *d, Oid relid, Jsonb *change)
 {
+	const TkVacated *vacated = tk_remembers_names() ? tk_find_vacated(d, relid) : NULL;
+	Jsonb	   *inherited = vacated != NULL && tk_hides_anything(vacated) ? vacated->options : tk_no_options();
 	char	   *table = tk_qualified_name(relid);
 
 	tk_check_not_sent_as_parent(d, relid);
@@ -1250,7 +1253,7 @@ refuse_stranger(const TkDefinition *d, Oid relid)
 					 tk_propose_pipeline_options(d, "{\"include\": <patterns>, \"exclude\": <patterns>}")) :
 			 d->publication != NULL ?
 			 errhint("Use ALTER PUBLICATION %s ADD TABLE %s.", quote_identifier(d->publication), table) :
-			 errhint("Add it: %s.", tk_propose_adding(d, relid, NULL))));
+			 errhint("Add it: %s.", tk_propose_return(d, relid, inherited, change))));
 }
 
 /* The table's children go to another topic than before, or to none.  Their writers are held up. */
@@ -1313,7 +1316,7 @@ tk_set_table(PG_FUNCTION_ARGS)
 	if (before == NULL && !owned)
 		aclcheck_error(ACLCHECK_NOT_OWNER, OBJECT_TABLE, get_rel_name(relid));
 	if (before == NULL)
-		refuse_stranger(d, relid);
+		refuse_stranger(d, relid, change);
 	tk_provide_identity(d, relid, tk_merge_options(before, change), false);
 	described = tk_describe(tk_make_sent_table(d, relid, tk_make_table_entry(relid, before, d->name)),
 							TK_ASPECT_OPTIONS, NULL);

@@ -25,6 +25,7 @@
 #include "server/table/relatives.h"
 #include "server/table/sending.h"
 #include "sql/tables/checks.h"
+#include "sql/tables/selection.h"
 #include "sql/warnings/review.h"
 
 /* The WAL has the rows of neither foreign nor unlogged partitions. */
@@ -170,6 +171,7 @@ review_table(const TkSentTable *table, const List *members, const List *warned)
 		if (tk_store_warning(table->d, (const TkWarning *) lfirst(lc)))
 			tk_report_warning(table->d, (const TkWarning *) lfirst(lc));
 	}
+	tk_warn_of_overruled_selections(table, members);
 	if (tk_oid_set_has(warned, table->relid))
 		withdraw_vanished(table, members, findings);
 }

@@ -1,0 +1,128 @@
+# What the options columns and where hide is not sent silently when a table leaves and returns, or is sent as its root.
+use strict;
+use warnings;
+
+use Hints qw(follow_hint follow_warning_hint);
+use Test::More;
+use TransactionalKafka;
+
+my $node = new_node('main', 'client_min_messages = warning');
+plan skip_all => 'column lists and row filters need PostgreSQL 15' if $node->pg_version < 15;
+
+my $no_pin = '{"columns": {"except": ["pin"]}}';
+my $rows   = q(VALUES (1, 'a', 'secret'), (2, 'b', 'secret'));
+
+sub messages_of
+{
+	my ($sql) = @_;
+
+	$node->psql('postgres', $sql, stderr => \my $messages);
+	return $messages;
+}
+
+sub hint_of { return messages_of(@_) =~ /^HINT:  (.*)/m ? $1 : ''; }
+
+# Returns the values in the table's topic, without repetitions.
+sub values_of
+{
+	my ($table, $pipeline) = @_;
+
+	$pipeline //= 'selecting';
+	settle($node, $pipeline);
+	my %seen = map { $_ => 1 } map { values %{ value($_)->{after} } } consume_until("$pipeline.public.$table", 1);
+	return join ' ', sort keys %seen;
+}
+
+sub create_table
+{
+	my ($name, $options) = @_;
+
+	return query($node, <<"SQL");
+CREATE TABLE $name (LIKE shape INCLUDING ALL);
+SELECT kafka.set_table('selecting', '$name', '$options');
+INSERT INTO $name $rows;
+SQL
+}
+
+sub create_partitioned
+{
+	my ($name) = @_;
+
+	return query($node, <<"SQL");
+CREATE TABLE $name (LIKE shape INCLUDING ALL) PARTITION BY RANGE (id);
+CREATE TABLE ${name}_part PARTITION OF $name DEFAULT;
+SQL
+}
+
+create_server($node);
+query($node, <<'SQL');
+CREATE TABLE shape (id int PRIMARY KEY, name text, pin text);
+CREATE TABLE in_ticks (id serial PRIMARY KEY);
+SQL
+create_pipeline($node, 'selecting', options => { include => 'public[.]in_.*' });
+
+subtest 'a table returns under another name' => sub {
+	my %options = (
+		columns => $no_pin,
+		renamed => $no_pin,
+		rows    => q({"where": "name < ''b''", "operations": ["insert"], "mask": {"pin": "omit"}}),
+		open    => '{}');
+
+	create_table("in_$_", $options{$_}) foreach sort keys %options;
+	query($node, "ALTER TABLE in_$_ RENAME TO out_$_") foreach sort keys %options;
+	query($node, "ALTER TABLE out_$_ RENAME pin TO code") foreach qw(renamed rows);
+	wait_until {
+		query($node, 'INSERT INTO in_ticks DEFAULT VALUES');
+		settle($node, 'selecting');
+		with_new_worker { start_anew($node, 'selecting') } $node, 'selecting';
+		query($node, q(SELECT count(*) FROM kafka.pipeline_table WHERE "table" = 'out_open'::regclass)) eq '0';
+	} 'the pipeline to forget the table that hides nothing';
+	query($node, "ALTER TABLE out_$_ RENAME TO in_${_}_again") foreach sort keys %options;
+
+	is(values_of('in_open_again'), '1 2 a b secret', 'a table that hid nothing joins');
+	follow_warning_hint($node, "in_${_}_again", 'not_sent', [qr/add_table/]) foreach qw(columns rows);
+	is(values_of('in_columns_again'), '1 2 a b', 'the others wait, and the hint hides the same columns');
+	is(values_of('in_rows_again'), '1 a', '... and the same rows, with the mask of a renamed column');
+	follow_warning_hint($node, 'in_renamed_again', 'not_sent', [ [ qr/add_table/, \'{"columns": ["id"]}' ] ]);
+	is(values_of('in_renamed_again'), '1 2', 'if a column that was left out is missing, the user chooses');
+};
+
+subtest 'a table returns by other patterns' => sub {
+	create_table('in_paused', $no_pin);
+	query($node, qq(SELECT kafka.alter_pipeline('selecting', '{"exclude": $_}'))) foreach '".*_paused"', 'null';
+	follow_hint($node, hint_of(q(SELECT kafka.set_table('selecting', 'in_paused', '{"mask": {"name": "omit"}}'))),
+		[qr/add_table/]);
+	query($node, q(INSERT INTO in_paused VALUES (3, 'c', 'secret')));
+	like(values_of('in_paused'), qr/^1 2 3( a b)?$/, 'the hint of set_table has the old options and the new one');
+};
+
+subtest 'a partition is detached before the pipeline has patterns' => sub {
+	create_partitioned('early');
+	create_pipeline($node, 'selecting_later', tables => ['early']);
+	query($node, <<"SQL");
+SELECT kafka.set_table('selecting_later', 'early', '{"where": "name < ''b''", "operations": ["insert"]}');
+INSERT INTO early $rows;
+ALTER TABLE early DETACH PARTITION early_part;
+SELECT kafka.alter_pipeline('selecting_later', '{"include": "public[.]early.*"}');
+SQL
+	follow_warning_hint($node, 'early_part', 'not_sent', [qr/add_table/]);
+	is(values_of('early_part', 'selecting_later'), '1 a secret', 'it waits, and the hint has the filter of its parent');
+};
+
+subtest 'a partition with its own options is sent as its root' => sub {
+	my $overruled = qr/WARNING:  option "columns" of table public.whole_part hides nothing/;
+	my ($root, $part) = map { "SELECT kafka.add_table('selecting', $_);" } q('whole'), "'whole_part', '$no_pin'";
+	my ($detach, $attach) = map { "ALTER TABLE whole $_;" } 'DETACH PARTITION whole_part',
+	  'ATTACH PARTITION whole_part DEFAULT';
+
+	create_partitioned('whole');
+	like(messages_of("BEGIN; $root $part"), $overruled, 'a WARNING comes if the partition is added last');
+	like(messages_of("BEGIN; $detach $root $part $attach"), $overruled, '... or attached');
+	is(messages_of($part), '', '... but not while it is sent alone');
+	follow_hint($node, messages_of($root) =~ /$overruled.*?^HINT:  (\N*)/ms, [qr/set_table/]);
+	query($node, "INSERT INTO whole $rows");
+	is(values_of('whole'), '1 2 a b', 'if the root is added last, the hint hides the column there');
+	is(messages_of('ALTER TABLE whole ADD note text'), '', '... and ends the WARNINGs');
+};
+
+done_testing();
