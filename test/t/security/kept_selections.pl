@@ -25,10 +25,10 @@ sub hint_of { return messages_of(@_) =~ /^HINT:  (.*)/m ? $1 : ''; }
 # Returns the values in the table's topic, without repetitions.
 sub values_of
 {
-	my ($table, $pipeline) = @_;
+	my ($table, $pipeline, @in) = @_;
 
 	$pipeline //= 'selecting';
-	settle($node, $pipeline);
+	settle($node, $pipeline, @in);
 	my %seen = map { $_ => 1 } map { values %{ value($_)->{after} } } consume_until("$pipeline.public.$table", 1);
 	return join ' ', sort keys %seen;
 }
@@ -123,6 +123,33 @@ subtest 'a partition with its own options is sent as its root' => sub {
 	query($node, "INSERT INTO whole $rows");
 	is(values_of('whole'), '1 2 a b', 'if the root is added last, the hint hides the column there');
 	is(messages_of('ALTER TABLE whole ADD note text'), '', '... and ends the WARNINGs');
+};
+
+subtest 'a dump lacks the options of an excluded table' => sub {
+	my @in   = (database => 'dumped');
+	my $dump = $node->basedir . '/dump';
+
+	query($node, 'CREATE DATABASE dumped');
+	query($node, 'CREATE EXTENSION transactional_kafka; CREATE TABLE t (id int PRIMARY KEY, name text, pin text)', @in);
+	create_server($node, @in);
+	create_pipeline($node, 'selecting_restored', @in, options => { include => 'public[.].*', exclude => '.*_old' });
+	query($node, <<"SQL", @in);
+SELECT kafka.set_table('selecting_restored', 't', '$no_pin');
+ALTER TABLE t RENAME TO t_old;
+INSERT INTO t_old $rows;
+SQL
+	$node->command_ok([ qw(pg_dump -Fc -f), $dump, 'dumped' ], 'the dump');
+	query($node, 'DROP DATABASE dumped WITH (FORCE); CREATE DATABASE dumped');
+	$node->command_ok([ qw(pg_restore --exit-on-error -d dumped), $dump ], '... is restored');
+	query($node, <<'SQL', @in);
+CALL kafka.resume('selecting_restored');
+BEGIN;
+SELECT kafka.alter_pipeline('selecting_restored', '{"exclude": null}');
+SELECT kafka.set_table('selecting_restored', 't_old',
+	'{"columns": {"except": ["pin"]}, "where": "id = 1", "mask": {"name": "omit"}}');
+COMMIT;
+SQL
+	is(values_of('t_old', 'selecting_restored', @in), '1', 'set_table in the joining transaction hides all in time');
 };
 
 done_testing();
