@@ -224,6 +224,7 @@ def swap(author):
     author.run(f"INSERT INTO t_new ({columns}) SELECT {columns} FROM {scenario.table}"
                + author.random.choice(["", " WHERE v / 1000 % 3 > 0"]))
     author.run(f"DROP TABLE {scenario.table}", warns=["table_gone", "replaced", "not_sent"], **AWAY,
+               dropped_in_doubt=scenario["new_values"] and scenario["identity"] in ("deferrable_key", "keyless"),
                auto_delete=scenario["auto_delete"] if "follow" in author.round.options else ())
     author.run(f"ALTER TABLE t_new RENAME TO {scenario.table}",
                warns=["renamed"] * (author.round.membership == "all_tables"))

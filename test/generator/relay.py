@@ -133,7 +133,7 @@ class RoundWithRelay(Round):
             # A new topic also gets the earlier changes that a pipeline hasn't sent yet.
             is_moved = "topic" in scenario["options"]
             is_repaired = self.auto_repair and scenario["warns"] & repairs.TAKEN_UP
-            if not (scenario.is_copied_again or is_moved or is_repaired):
+            if not (scenario.is_copied_again or scenario["dropped_in_doubt"] or is_moved or is_repaired):
                 self.compare_records(scenario, is_first=False)
         mirrors = {scenario: self.mirror(scenario) for scenario in scenarios}
         self.relay.scenarios = list(mirrors.values())

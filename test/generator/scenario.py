@@ -15,10 +15,11 @@ from values import TYPES
 # losses: the causes for which its topic may have the only copy of keys; only_copies: the table's names and the versions
 # of such rows; widened_rows: the rows up to this number were written before the key got another type;
 # new_values: a rewrite has made values that no cast gives; other_history: a relay may have lost transactions;
-# truncated_tree: a partitioned table was truncated as a whole
+# truncated_tree: a partitioned table was truncated as a whole; dropped_in_doubt: a table with new values, whose rows a
+# relay finds by all their columns, was dropped
 FIRST_FACTS = {"name": "t", "options": {}, "warns": frozenset(), "repeats": False, "gaps": False, "keyless": False,
                "auto_delete": (), "losses": frozenset(), "only_copies": frozenset(), "widened_rows": 0,
-               "new_values": False, "other_history": False, "truncated_tree": False}
+               "new_values": False, "other_history": False, "truncated_tree": False, "dropped_in_doubt": False}
 
 DESCRIBE = """PREPARE describe(text) AS
 SELECT attrelid, attnum, attname, format_type(atttypid, atttypmod), attnotnull, attgenerated <> ''
