@@ -65,11 +65,9 @@ follow_hint($node, $error =~ /^HINT:  (.*)/m, [$by_index]);
 query($node, $by_name);
 sends_update('the error for a key outside of the identity does not propose FULL');
 
-foreach my $identity (qw(DEFAULT NOTHING))
-{
-	query($node, "ALTER TABLE t REPLICA IDENTITY $identity");
-	follow_warning_hint($node, 't', 'key_not_logged', [$by_index]);
-	sends_update("... nor does the warning after $identity");
-}
+create_table();
+query($node, 'ALTER TABLE t ADD g int GENERATED ALWAYS AS (id), REPLICA IDENTITY NOTHING');
+follow_hint($node, query($node, q(SELECT hint FROM kafka.warnings WHERE reason ~ 'will fail')), [$by_index]);
+sends_update('... nor does the warning for a table without an identity');
 
 done_testing();
