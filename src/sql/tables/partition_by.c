@@ -14,6 +14,7 @@
 #include "server/table/table_key.h"
 #include "sql/tables/checks.h"
 #include "sql/tables/partition_by.h"
+#include "sql/tables/publications.h"
 
 void
 tk_check_partition_columns(const TkDefinition *d, Oid relid, const TkTableOptions *table, int operations, int elevel)
@@ -41,7 +42,8 @@ tk_check_partition_columns(const TkDefinition *d, Oid relid, const TkTableOption
 					 errdetail("The option partition_by of the table in pipeline \"%s\" names it, "
 							   "and a delete would miss the partition of its row.", d->name),
 					 errhint("Use ALTER TABLE %s REPLICA IDENTITY %s.", tk_qualified_name(relid),
-							 table->columns == NIL ? "FULL" : "USING INDEX <an index that has the column>")));
+							 table->columns == NIL && tk_may_get_full_identity(relid) ? "FULL" :
+							 "USING INDEX <an index that has the column>")));
 	}
 	relation_close(relation, AccessShareLock);
 }
