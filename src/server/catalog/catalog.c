@@ -293,21 +293,25 @@ tk_share_definition(int32 pipeline_id)
 	return row != NULL && !DatumGetBool(tk_get_value(row, "dropping"));
 }
 
+#define HIDING_OPTIONS "'{mask,columns,where}'"
+#define KEPT_OPTIONS "'{mask,columns,where,operations}'::pg_catalog.text[]"
+
 void
 tk_forget_dropped_tables(int32 pipeline_id, XLogRecPtr position)
 {
 	static TkStatement statement = {
 		"DELETE FROM kafka.pipeline_table WHERE pipeline_id = $1 AND \"table\" IN (SELECT \"table\" FROM kafka.pipeline_table "
 		"t WHERE pipeline_id = $1 AND dropped_at <= $2 "
-		"AND NOT ((options ?| '{mask,columns,where}' OR dropped_at = '0/0') AND EXISTS "
+		"AND NOT ((options ?| " HIDING_OPTIONS " OR dropped_at = '0/0') AND EXISTS "
 		"(SELECT FROM pg_catalog.pg_class c WHERE c.oid = t.\"table\")) FOR UPDATE SKIP LOCKED)",
 		2, {INT4OID, LSNOID}, NULL
 	};
 	static TkStatement keep_masks = {
-		"UPDATE kafka.pipeline_table SET options = pg_catalog.jsonb_build_object('mask', options -> 'mask') "
+		"UPDATE kafka.pipeline_table SET options = options - "
+		"ARRAY(SELECT pg_catalog.jsonb_object_keys(options - " KEPT_OPTIONS ")) "
 		"WHERE pipeline_id = $1 AND \"table\" IN (SELECT \"table\" FROM kafka.pipeline_table WHERE pipeline_id = $1 "
-		"AND dropped_at BETWEEN '0/1' AND $2 AND options ? 'mask' AND options - 'mask' <> '{}' "
-		"AND NOT options ?| '{columns,where}' FOR UPDATE SKIP LOCKED)",
+		"AND dropped_at BETWEEN '0/1' AND $2 AND options ?| " HIDING_OPTIONS " "
+		"AND options - " KEPT_OPTIONS " <> '{}' FOR UPDATE SKIP LOCKED)",
 		2, {INT4OID, LSNOID}, NULL
 	};
 

@@ -385,6 +385,25 @@ accept_table(const Candidate *table)
 		table->planning->roots = lappend_oid(table->planning->roots, table->relid);
 }
 
+/* Returns whether the existing pipeline holds back a table that its patterns want. */
+static bool
+report_if_held_back(const Candidate *table)
+{
+	const TkPlannedPipeline *pipeline = table->planning->pipeline;
+	TkWarning	warning = {.kind = TK_WARNING_NOT_SENT,.table = table->relid};
+	Privileged	saved;
+	bool		held;
+
+	if (table->reason != REASON_MATCHED || !pipeline->keeps_tables)
+		return false;
+	tk_begin_privileged(&saved);
+	held = tk_is_held_back(pipeline->existing, table->relid, &warning);
+	tk_end_privileged(&saved);
+	if (held)
+		report_unsent(pipeline, &warning);
+	return held;
+}
+
 /* Even a table that only matches a pattern makes create_pipeline() fail if it can't have its topic. */
 static void
 judge_candidate(Candidate *table)
@@ -393,6 +412,8 @@ judge_candidate(Candidate *table)
 	bool		passed_over = is_sent_as_ancestor(table);
 	const ErrorData *refusal = NULL;
 
+	if (report_if_held_back(table))
+		return;
 	if (!passed_over || table->reason == REASON_NAMED)
 		tk_plan_identities(pipeline->report, find_definition(table), table->entry, table->reason == REASON_NAMED);
 	if (table->reason != REASON_SENT)

@@ -36,44 +36,39 @@
 #include "sql/warnings/masked_topics.h"
 #include "sql/warnings/topic_history.h"
 
-/*
- * Returns the options with which a table joins.  If it was removed or detached, it has kept its masks, and no others.
- */
-static Jsonb *
-find_kept_masks(const TkDefinition *d, Oid relid)
+/* Nobody reviews a table that joins by itself, so it stays out if it might reveal what was hidden until now. */
+bool
+tk_is_held_back(const TkDefinition *d, Oid relid, TkWarning *warning)
 {
-	TkVacated	nothing = {.options = tk_no_options()};
+	const TkVacated *vacated = tk_find_vacated(d, relid);
+	bool		succeeds = vacated != NULL && tk_hides_anything(vacated);
+	const char *doubt = succeeds ? "the table that had its name hid columns or rows" :
+	tk_find_reason_to_hold_back(d, relid);
 
-	return tk_inherit_masks(d, relid, &nothing);
+	if (doubt == NULL)
+		return false;
+	warning->reason = psprintf("table %s " TK_BY_PATTERN ", but is not sent: %s", tk_qualified_name(relid), doubt);
+	warning->hint = psprintf("Add it with %s: %s.",
+							 succeeds ? "the options that its predecessor had" : "options that hide them",
+							 tk_propose_return(d, relid, succeeds ? vacated->options : tk_no_options(),
+											   tk_no_options()));
+	return true;
 }
 
-/* Nobody reviews a table that joins by itself, so it stays out if it might reveal what was hidden until now. */
+/* A table that was removed or detached joins with the options that it has kept, which are those that hide data. */
 static bool
 join_by_pattern(const TkDefinition *d, TkJoin *join)
 {
-	const TkVacated *vacated = tk_find_vacated(d, join->relid);
-	char	   *table = tk_qualified_name(join->relid);
-	const char *doubt = tk_find_reason_to_hold_back(d, join->relid);
+	TkVacated	nothing = {.options = tk_no_options()};
+	TkWarning	warning;
 	const ErrorData *refusal;
 
-	if (vacated != NULL && tk_hides_anything(vacated))
+	if (tk_is_held_back(d, join->relid, &warning))
 	{
-		tk_warn_not_sent(d, join->relid,
-						 psprintf("table %s " TK_BY_PATTERN ", but is not sent: "
-								  "the table that had its name hid columns or rows",
-								  table),
-						 psprintf("Add it with the options that its predecessor had: %s.",
-								  tk_propose_adding(d, join->relid, tk_format_options(vacated))));
+		tk_warn_not_sent(d, join->relid, warning.reason, warning.hint);
 		return false;
 	}
-	if (doubt != NULL)
-	{
-		tk_warn_not_sent(d, join->relid, psprintf("table %s " TK_BY_PATTERN ", but is not sent: %s", table, doubt),
-						 psprintf("Add it with options that hide them: %s.",
-								  tk_propose_return(d, join->relid, tk_no_options(), tk_no_options())));
-		return false;
-	}
-	join->options = find_kept_masks(d, join->relid);
+	join->options = tk_inherit_masks(d, join->relid, &nothing);
 	refusal = tk_try_join(d, join);
 	if (refusal != NULL)
 		tk_warn_of_refusal(d, join->relid, TK_BY_PATTERN, refusal);

@@ -20,6 +20,9 @@
 /* Lets a table join the pipeline's own publications if the patterns want it.  Returns whether it has joined. */
 extern bool tk_join_if_wanted(const TkDefinition *d, Oid relid);
 
+/* Must the table wait for add_table(), although the patterns want it?  Then sets the warning's reason and hint. */
+extern bool tk_is_held_back(const TkDefinition *d, Oid relid, TkWarning *warning);
+
 /* Has the table the replica identity that a join needs? */
 extern bool tk_may_join(const TkDefinition *d, Oid relid);
 

@@ -28,6 +28,7 @@
 #include "server/catalog/snapshot_request.h"
 #include "server/catalog/warnings.h"
 #include "server/oids.h"
+#include "server/options/option_values.h"
 #include "server/pg_compat.h"
 #include "server/runtime/table_changes.h"
 #include "server/table/children.h"
@@ -46,6 +47,7 @@
 #include "sql/ddl/rules.h"
 #include "sql/tables/joining.h"
 #include "sql/tables/resync.h"
+#include "sql/tables/selection.h"
 #include "sql/tables/sent.h"
 #include "sql/warnings/masked_topics.h"
 #include "sql/warnings/topic_history.h"
@@ -355,8 +357,8 @@ propose_adding(const TkDefinition *d, Oid relid, const TkVacated *vacated)
 						tk_qualified_name(relid));
 	if (JB_ROOT_COUNT(vacated->options) > 0)
 		return psprintf("Add it with the options that its predecessor had: %s.",
-						tk_propose_adding(d, relid, tk_format_options(vacated)));
-	return psprintf("Add it: %s.", tk_propose_adding(d, relid, NULL));
+						tk_propose_return(d, relid, vacated->options, tk_no_options()));
+	return psprintf("Add it: %s.", tk_propose_return(d, relid, tk_no_options(), tk_no_options()));
 }
 
 /* Warns that a table has a vacated name, but isn't sent. */

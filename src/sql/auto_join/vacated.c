@@ -33,6 +33,7 @@
 #include "sql/auto_join/own_identity.h"
 #include "sql/auto_join/touched.h"
 #include "sql/auto_join/vacated.h"
+#include "sql/tables/selection.h"
 
 /* A name without options is forgotten after this time. */
 #define MEMORY_USECS (30 * USECS_PER_DAY)
@@ -188,6 +189,10 @@ tk_find_vacated(const TkDefinition *d, Oid relid)
 	vacated->columns = read_text_array(tk_get_value(row, "columns"));
 	vacated->had_rows = DatumGetBool(tk_get_value(row, "had_rows"));
 	vacated->types = read_text_array(tk_get_value(row, "types"));
+
+	/* A table gets its own name back.  Its kept options have followed the columns that were renamed meanwhile. */
+	if (vacated->relid == relid)
+		vacated->options = tk_merge_options(vacated->options, tk_find_kept_selection(d, relid));
 	return vacated;
 }
 
@@ -331,7 +336,7 @@ tk_inherit_masks(const TkDefinition *d, Oid relid, const TkVacated *vacated)
 {
 	const TkTableEntry *own = tk_load_table_entry(d, relid);
 	const TkTableEntry *old = OidIsValid(vacated->relid) ? tk_load_table_entry(d, vacated->relid) : NULL;
-	Jsonb	   *options = own != NULL && !own->removed ? own->options : tk_no_options();
+	Jsonb	   *options = own != NULL && !own->removed ? own->options : tk_find_kept_selection(d, relid);
 	Jsonb	   *masks = own != NULL ? tk_get_option(own->options, "mask") : tk_no_options();
 
 	masks = tk_merge_options(masks, tk_get_option(vacated->options, "mask"));

@@ -29,6 +29,8 @@
 #include "server/table/sending.h"
 #include "sql/ddl/moved_masks.h"
 #include "sql/tables/masked.h"
+#include "sql/tables/selection.h"
+#include "sql/tables/tables.h"
 #include "sql/warnings/masked_topics.h"
 
 static List *
@@ -80,6 +82,10 @@ follow_column(const RenameStmt * stmt)
 			if (JB_ROOT_COUNT(mask) > 0)
 				tk_add_masks(lfirst(each), entry->relid, mask,
 							 tk_oid_set_has(below, entry->relid) ? mask : tk_no_options());
+
+			/* An event trigger does this for the tables that are sent. */
+			if (entry->removed && tk_oid_set_has(below, entry->relid))
+				tk_follow_column_name(lfirst(each), entry, stmt->subname, stmt->newname);
 		}
 	}
 }
@@ -172,15 +178,7 @@ keep_selection(const TkDefinition *d, Oid relid, const List *above)
 	ListCell   *lc;
 
 	foreach(lc, tk_load_table_entries(d, above))
-	{
-		Jsonb	   *options = ((const TkTableEntry *) lfirst(lc))->options;
-
-		/* The replica identity may fit these options only because no updates are sent. */
-		if (tk_has_option(options, "columns") || tk_has_option(options, "where"))
-			hidden = tk_merge_options(hidden, tk_pick_option(options, "operations", "operations"));
-		hidden = tk_merge_options(hidden, tk_pick_option(options, "columns", "columns"));
-		hidden = tk_merge_options(hidden, tk_pick_option(options, "where", "where"));
-	}
+		hidden = tk_merge_options(hidden, tk_pick_selection(lfirst(lc)));
 	if (JB_ROOT_COUNT(hidden) > 0 && d->publication == NULL && tk_published_operations(d, relid) == 0)
 		tk_store_selection_of_parent(d, relid, hidden);
 }

@@ -7,18 +7,18 @@
  *	ALTER TABLE users_old RENAME TO people;		-- matches the option include again
  *
  * Unlike masks, these options work through the table's entries in publications, which go when the table leaves.  So
- * its row in kafka.pipeline_table keeps them as long as the table exists.  No pattern adds the table with them, because
- * they don't follow DDL meanwhile, and "pin" may have another name by now.  The table waits for add_table().
+ * its row in kafka.pipeline_table keeps them as long as the table exists, and the table joins again with them.  A
+ * detached partition gets those of its former parent, and waits for add_table().
  */
 #include "postgres.h"
 
 #include "utils/builtins.h"
+#include "utils/json.h"
 #include "utils/lsyscache.h"
 
 #include "server/catalog/proposals.h"
 #include "server/options/option_values.h"
 #include "server/pg_compat.h"
-#include "sql/auto_join/touched.h"
 #include "sql/tables/masked.h"
 #include "sql/tables/selection.h"
 
@@ -48,54 +48,110 @@ has_unknown_selection(const TkTableEntry *entry)
 const char *
 tk_find_reason_to_hold_back(const TkDefinition *d, Oid relid)
 {
-	const TkTableEntry *entry = tk_load_table_entry(d, relid);
+	const TkTableEntry *entry = tk_was_never_sent(d, relid) ? tk_load_table_entry(d, relid) : NULL;
 
-	if (entry == NULL || !entry->removed || !has_selection(entry))
+	if (entry == NULL || !has_selection(entry))
 		return NULL;
-	if (!tk_was_never_sent(d, relid))
-		return "it hid columns or rows when it left the pipeline";
 	if (has_unknown_selection(entry))
 		return "it was restored outside of the pipeline, and may have columns or rows to hide";
 	return "its former parent hid columns or rows";
 }
 
-/* After a RENAME the masks have the column's old name too, which add_table() refuses. */
-static Jsonb *
-find_kept_options(const TkTableEntry *entry)
+Jsonb *
+tk_make_columns_option(List *names, bool except)
 {
-	Jsonb	   *masks = tk_no_options();
+	StringInfoData json;
 	ListCell   *lc;
 
-	if (entry == NULL || entry->masks == NIL)
-		return entry != NULL && has_selection(entry) ? entry->options : tk_no_options();
-	foreach(lc, tk_column_names(entry->relid))
-		masks = tk_merge_options(masks, tk_pick_option(tk_get_option(entry->options, "mask"), lfirst(lc), lfirst(lc)));
-	return tk_set_option(entry->options, "mask", masks);
-}
-
-/* A column that is missing may have another name now, and only the user knows which. */
-static bool
-names_missing_column(const TkDefinition *d, Oid relid, Jsonb *options)
-{
-	List	   *names = list_concat(tk_list_option_names(tk_get_option(options, "mask")),
-									tk_parse_table_options(options, d->name)->columns);
-	ListCell   *lc;
-
+	initStringInfo(&json);
+	appendStringInfoString(&json, except ? "{\"columns\": {\"except\": [" : "{\"columns\": [");
 	foreach(lc, names)
 	{
-		if (get_attnum(relid, lfirst(lc)) <= 0)
-			return true;
+		escape_json(&json, (char *) lfirst(lc));
+		appendStringInfoString(&json, lnext(names, lc) != NULL ? ", " : except ? "]}}" : "]}");
 	}
-	return false;
+	return DatumGetJsonbP(DirectFunctionCall1(jsonb_in, CStringGetDatum(json.data)));
+}
+
+/* The replica identity may fit the other two options only because no updates are sent. */
+Jsonb *
+tk_pick_selection(const TkTableEntry *entry)
+{
+	static const char *const names[] = {"columns", "where", "operations"};
+	Jsonb	   *selection = tk_no_options();
+
+	for (int i = 0; has_selection(entry) && i < (int) lengthof(names); i++)
+		selection = tk_merge_options(selection, tk_pick_option(entry->options, names[i], names[i]));
+	return selection;
+}
+
+Jsonb *
+tk_find_kept_selection(const TkDefinition *d, Oid relid)
+{
+	const TkTableEntry *entry = tk_load_table_entry(d, relid);
+
+	if (entry == NULL || !entry->removed || has_unknown_selection(entry))
+		return tk_no_options();
+	return tk_pick_selection(entry);
+}
+
+bool
+tk_changes_kept_options(Jsonb *kept, Jsonb *change)
+{
+	Jsonb	   *values = tk_merge_options(tk_no_options(), change);
+	ListCell   *lc;
+
+	foreach(lc, tk_list_option_names(change))
+	{
+		const char *name = (const char *) lfirst(lc);
+		bool		resets = (strcmp(name, "columns") == 0 || strcmp(name, "where") == 0) && !tk_has_option(values, name);
+
+		if (!tk_has_option(kept, name) || (!resets && strcmp(name, "mask") != 0))
+			return false;
+	}
+	return JB_ROOT_COUNT(change) > 0;
+}
+
+static Jsonb *
+remove_option(Jsonb *options, const char *name)
+{
+	return DatumGetJsonbP(DirectFunctionCall2(jsonb_delete, JsonbPGetDatum(options), CStringGetTextDatum(name)));
+}
+
+/* Adds what the table has kept.  That has the old names of renamed columns too, which add_table() would refuse. */
+static Jsonb *
+add_kept_options(Jsonb *options, const TkTableEntry *entry)
+{
+	Jsonb	   *own_masks = tk_get_option(entry->options, "mask");
+	Jsonb	   *masks = tk_merge_options(own_masks, tk_get_option(options, "mask"));
+	List	   *columns = NIL;
+	ListCell   *lc;
+
+	foreach(lc, tk_list_option_names(own_masks))
+	{
+		if (get_attnum(entry->relid, lfirst(lc)) <= 0)
+			masks = remove_option(masks, lfirst(lc));
+	}
+	foreach(lc, entry->columns)
+	{
+		if (get_attnum(entry->relid, lfirst(lc)) > 0)
+			columns = lappend(columns, lfirst(lc));
+	}
+	options = tk_merge_options(options, tk_pick_selection(entry));
+	if (columns != NIL)
+		options = tk_merge_options(options, tk_make_columns_option(columns, entry->except));
+	else if (entry->except)
+		options = remove_option(options, "columns");
+	return JB_ROOT_COUNT(masks) > 0 ? tk_set_option(options, "mask", masks) : remove_option(options, "mask");
 }
 
 char *
 tk_propose_return(const TkDefinition *d, Oid relid, Jsonb *inherited, Jsonb *change)
 {
 	const TkTableEntry *entry = tk_load_table_entry(d, relid);
-	Jsonb	   *options = tk_merge_options(tk_merge_options(inherited, find_kept_options(entry)), change);
+	Jsonb	   *options = tk_merge_options(entry != NULL ? add_kept_options(inherited, entry) : inherited, change);
 
-	if ((entry != NULL && has_unknown_selection(entry)) || names_missing_column(d, relid, options))
+	if (entry != NULL && has_unknown_selection(entry))
 		return tk_propose_adding(d, relid, "<options>");
 	return tk_propose_adding(d, relid, JB_ROOT_COUNT(options) == 0 ? NULL :
 							 JsonbToCString(NULL, &options->root, (int) VARSIZE(options)));
@@ -112,7 +168,9 @@ warn_of_overruled_option(const TkSentTable *root, const TkTableEntry *member, co
 	ereport(WARNING,
 			(errmsg("option \"%s\" of table %s hides nothing in pipeline \"%s\"", option,
 					tk_qualified_name(member->relid), root->d->name),
-			 errdetail("The rows of this table are sent as those of table %s.", tk_qualified_name(root->relid)),
+			 errdetail("The rows of this table are sent as those of table %s. "
+					   "This warning ends when both have the same value, or set_table() has reset this table's.",
+					   tk_qualified_name(root->relid)),
 			 errhint("Set the option there, for all its rows: %s.",
 					 tk_propose_table_options(root->d, root->relid, tk_has_option(root->entry->options, option) ?
 											  psprintf("{\"%s\": <value for both tables>}", option) :
@@ -128,7 +186,7 @@ tk_warn_of_overruled_selections(const TkSentTable *root, const List *members)
 	{
 		const TkTableEntry *entry = lfirst_oid(lc) != root->relid ? tk_load_table_entry(root->d, lfirst_oid(lc)) : NULL;
 
-		if (entry == NULL || entry->removed || !tk_sends_rows_of(root, entry->relid))
+		if (entry == NULL || has_unknown_selection(entry) || !tk_sends_rows_of(root, entry->relid))
 			continue;
 		warn_of_overruled_option(root, entry, "columns");
 		warn_of_overruled_option(root, entry, "where");

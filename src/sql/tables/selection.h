@@ -9,10 +9,19 @@
 
 #include "sql/tables/sent.h"
 
+/* Returns options that have only "columns", with these names.  There must be at least one. */
+extern Jsonb *tk_make_columns_option(List *names, bool except);
+
+/* Return the options that select columns and rows: of an entry, or those that a table has kept since it left. */
+extern Jsonb *tk_pick_selection(const TkTableEntry *entry);
+extern Jsonb *tk_find_kept_selection(const TkDefinition *d, Oid relid);
+
+/* For a table that has left, set_table() can change kept masks, and reset a kept option columns or where. */
+extern bool tk_changes_kept_options(Jsonb *kept, Jsonb *change);
+
 /*
- * A table must not join by a pattern if it has left the pipeline or a parent while the option columns or where held for
- * it, or if nobody knows what it has to hide.  The first function tells which is the case, or returns NULL.
- * add_table() ends each of these.
+ * A table must not join by a pattern if it has left a parent with the option columns or where, or if nobody knows what
+ * it has to hide.  The first function tells which is the case, or returns NULL.  add_table() ends both.
  */
 extern const char *tk_find_reason_to_hold_back(const TkDefinition *d, Oid relid);
 extern void tk_store_unknown_selection(const TkDefinition *d, Oid relid);

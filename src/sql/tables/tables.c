@@ -343,7 +343,8 @@ check_identity_of(const TkDefinition *d, Oid published, Relation rel, List *colu
 						d->name, name, tk_qualified_name(relid)),
 				 errdetail(WOULD_REFUSE),
 				 errhint("Use ALTER TABLE %s REPLICA IDENTITY %s.", tk_qualified_name(relid),
-						 columns == NIL ? "FULL" : "USING INDEX <an index that has the column>")));
+						 columns == NIL && tk_may_get_full_identity(relid) ? "FULL" :
+						 "USING INDEX <an index that has the column>")));
 		return false;
 	}
 	return true;
@@ -765,23 +766,6 @@ tk_warn_of_identity(const TkDefinition *d, const TkTableEntry *entry)
 	table_close(rel, AccessShareLock);
 }
 
-/* The option "columns" with these names, in an object */
-static Jsonb *
-make_columns_option(List *names, bool except)
-{
-	StringInfoData json;
-	ListCell   *lc;
-
-	initStringInfo(&json);
-	appendStringInfoString(&json, except ? "{\"columns\": {\"except\": [" : "{\"columns\": [");
-	foreach(lc, names)
-	{
-		escape_json(&json, (char *) lfirst(lc));
-		appendStringInfoString(&json, lnext(names, lc) != NULL ? ", " : except ? "]}}" : "]}");
-	}
-	return DatumGetJsonbP(DirectFunctionCall1(jsonb_in, CStringGetDatum(json.data)));
-}
-
 /* A column has got a name that the option leaves out, say that of a column that was dropped. */
 static void
 leave_out_column(const TkDefinition *d, const TkTableEntry *entry, const char *name)
@@ -835,7 +819,7 @@ tk_follow_column_name(const TkDefinition *d, const TkTableEntry *entry, const ch
 		return;
 	if (tk_has_column(entry->columns, new_name))
 	{
-		if (entry->except && !tk_has_column(entry->columns, old_name))
+		if (entry->except && !entry->removed && !tk_has_column(entry->columns, old_name))
 			leave_out_column(d, entry, new_name);
 		return;
 	}
@@ -850,7 +834,7 @@ tk_follow_column_name(const TkDefinition *d, const TkTableEntry *entry, const ch
 	}
 	names = lappend(names, unconstify(char *, new_name));
 	update_options(d, relid,
-				   tk_merge_options(load_options(d, relid, false), make_columns_option(names, entry->except)));
+				   tk_merge_options(load_options(d, relid, true), tk_make_columns_option(names, entry->except)));
 
 	/* The worker chooses generated columns by these names, as they were at the time of each change. */
 	tk_masks_change(relid);
@@ -1219,18 +1203,18 @@ change_masks(const TkDefinition *d, Oid relid, Jsonb *before, Jsonb *after)
 	tk_tell_of_unmasked(d, relid, before, after, NOTICE);
 }
 
-/* A table that is no part of the pipeline may have kept masks.  Returns false if the change isn't about these. */
+/* A table that is no part of the pipeline may have kept options.  Returns false if the change isn't about these. */
 static bool
-change_kept_masks(const TkDefinition *d, Oid relid, Jsonb *change)
+change_kept_options(const TkDefinition *d, Oid relid, Jsonb *change)
 {
 	Jsonb	   *before = load_options(d, relid, true);
 	Jsonb	   *after;
 
-	if (before == NULL || !tk_has_option(before, "mask") ||
-		JB_ROOT_COUNT(change) != 1 || !tk_has_option(change, "mask"))
+	if (before == NULL || !tk_changes_kept_options(before, change))
 		return false;
 	after = tk_merge_options(before, change);
-	change_masks(d, relid, before, after);
+	if (tk_has_option(change, "mask"))
+		change_masks(d, relid, before, after);
 	update_options(d, relid, after);
 	tk_check_stored_masks(d->pipeline_id, relid);
 	tk_masks_change(relid);
@@ -1306,7 +1290,7 @@ tk_set_table(PG_FUNCTION_ARGS)
 	tk_begin_privileged(&saved);
 	tk_find_restored_publication(d);
 	before = load_options(d, relid, false);
-	if (before == NULL && owned && change_kept_masks(d, relid, change))
+	if (before == NULL && owned && change_kept_options(d, relid, change))
 	{
 		end_call(d, relid, &saved);
 		PG_RETURN_VOID();

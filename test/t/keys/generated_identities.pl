@@ -59,11 +59,16 @@ foreach my $case (
 	sends_update("the hint for FULL and a $kind column has an UPDATE sent after: $need");
 }
 
-create_table();
-$node->psql('postgres', "ALTER TABLE t ADD g int GENERATED ALWAYS AS (id); $by_name", stderr => \my $error);
-follow_hint($node, $error =~ /^HINT:  (.*)/m, [$by_index]);
-query($node, $by_name);
-sends_update('the error for a key outside of the identity does not propose FULL');
+foreach my $option ('"key": ["name"]', '"partition_by": ["name"]', '"where": "name IS NOT NULL"')
+{
+	my $call = "SELECT kafka.set_table('computing', 't', '{$option}')";
+
+	create_table();
+	$node->psql('postgres', "ALTER TABLE t ADD g int GENERATED ALWAYS AS (id); $call", stderr => \my $error);
+	follow_hint($node, $error =~ /^HINT:  (.*)/m, [$by_index]);
+	query($node, $call);
+	sends_update("the error for $option does not propose FULL");
+}
 
 create_table();
 query($node, 'ALTER TABLE t ADD g int GENERATED ALWAYS AS (id), REPLICA IDENTITY NOTHING');

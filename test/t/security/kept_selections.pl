@@ -80,21 +80,53 @@ subtest 'a table returns under another name' => sub {
 	query($node, "ALTER TABLE out_$_ RENAME TO in_${_}_again") foreach sort keys %options;
 
 	is(values_of('in_open_again'), '1 2 a b secret', 'a table that hid nothing joins');
-	follow_warning_hint($node, "in_${_}_again", 'not_sent', [qr/add_table/]) foreach qw(columns rows);
-	is(values_of('in_columns_again'), '1 2 a b', 'the others wait, and the hint hides the same columns');
-	is(values_of('in_rows_again'), '1 a', '... and the same rows, with the mask of a renamed column');
-	follow_warning_hint($node, 'in_renamed_again', 'not_sent', [ [ qr/add_table/, \'{"columns": ["id"]}' ] ]);
-	is(values_of('in_renamed_again'), '1 2', 'if a column that was left out is missing, the user chooses');
+	is(values_of('in_columns_again'), '1 2 a b', 'the others hide the same columns');
+	is(values_of('in_renamed_again'), '1 2 a b', '... also if these were renamed');
+	is(values_of('in_rows_again'), '1 a', '... and the same rows');
 };
 
 subtest 'a table returns by other patterns' => sub {
-	create_table('in_paused', $no_pin);
-	query($node, qq(SELECT kafka.alter_pipeline('selecting', '{"exclude": $_}'))) foreach '".*_paused"', 'null';
-	follow_hint($node, hint_of(q(SELECT kafka.set_table('selecting', 'in_paused', '{"mask": {"name": "omit"}}'))),
+	create_table("in_${_}_paused", $no_pin) foreach qw(a b);
+	query($node, q(SELECT kafka.alter_pipeline('selecting', '{"include": "public[.]in_.*(?<!_paused)"}')));
+	follow_hint($node, hint_of(q(SELECT kafka.set_table('selecting', 'in_a_paused', '{"topic": "selecting.public.a"}'))),
 		[qr/add_table/]);
-	query($node, q(INSERT INTO in_paused VALUES (3, 'c', 'secret')));
-	like(values_of('in_paused'), qr/^1 2 3( a b)?$/, 'the hint of set_table has the old options and the new one');
+	is(values_of('a'), '1 2 a b', 'the hint of set_table has the kept options and the new one');
+	query($node, <<'SQL');
+SELECT kafka.alter_pipeline('selecting', '{"include": "public[.]in_.*"}');
+INSERT INTO in_b_paused VALUES (3, 'c', 'secret');
+SQL
+	is(values_of('in_b_paused'), '1 2 3 a b c', 'the patterns add a table with its kept options');
 };
+
+foreach my $follow (qw(table name))
+{
+	subtest "a table takes a vacated name, with follow $follow" => sub {
+		my ($own, $other) = map { "in_${follow}_$_" } qw(own other);
+
+		query($node, qq(SELECT kafka.alter_pipeline('selecting', '{"follow": "$follow"}')));
+		create_table($_, $no_pin) foreach $own, 'in_moving_' . $follow;
+		query($node, <<"SQL");
+ALTER TABLE $own RENAME pin TO code;
+ALTER TABLE $own RENAME TO away;
+ALTER TABLE away RENAME code TO legacy;
+ALTER TABLE away ADD code text;
+ALTER TABLE away RENAME TO $own;
+CREATE TABLE $other (LIKE shape INCLUDING ALL);
+ALTER TABLE in_moving_$follow RENAME TO away;
+DROP TABLE $other;
+ALTER TABLE away RENAME TO $other;
+SQL
+		if ($follow eq 'table')
+		{
+			like(query($node, "SELECT state, found FROM kafka.check('kafka', 'selecting') WHERE item ~ 'table .*$own'"),
+				qr/^warning\|.* is not sent/, 'check() tells that the table waits');
+			follow_warning_hint($node, $own, 'not_sent', [qr/add_table/]);
+		}
+		query($node, "INSERT INTO $own VALUES (3, 'c', 'secret', 'secret')");
+		is(values_of($own), '1 2 3 a b c', 'with its own name it hides a column that was renamed twice');
+		is(values_of($other), '1 2 a b', 'with the name of a table that hid nothing it keeps its own options');
+	};
+}
 
 subtest 'a partition is detached before the pipeline has patterns' => sub {
 	create_partitioned('early');
@@ -123,6 +155,15 @@ subtest 'a partition with its own options is sent as its root' => sub {
 	query($node, "INSERT INTO whole $rows");
 	is(values_of('whole'), '1 2 a b', 'if the root is added last, the hint hides the column there');
 	is(messages_of('ALTER TABLE whole ADD note text'), '', '... and ends the WARNINGs');
+
+	create_table('in_attached', $no_pin);
+	query($node, 'CREATE TABLE in_root (LIKE shape INCLUDING ALL) PARTITION BY RANGE (id)');
+	like(messages_of('ALTER TABLE in_root ATTACH PARTITION in_attached DEFAULT'), qr/in_attached hides nothing/,
+		'a table that leaves the patterns by ATTACH gets the WARNING too');
+	is(messages_of(<<'SQL'), '', '... until its option is reset');
+SELECT kafka.set_table('selecting', 'in_attached', '{"columns": null}');
+ALTER TABLE in_root ADD note text;
+SQL
 };
 
 subtest 'a dump lacks the options of an excluded table' => sub {
