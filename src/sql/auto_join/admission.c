@@ -27,6 +27,7 @@
 #include "server/catalog/relay_copies.h"
 #include "server/catalog/snapshot_state.h"
 #include "server/catalog/warnings.h"
+#include "server/options/option_values.h"
 #include "server/subtransaction.h"
 #include "server/table/relatives.h"
 #include "sql/auto_join/admission.h"
@@ -34,6 +35,7 @@
 #include "sql/tables/checks.h"
 #include "sql/tables/publications.h"
 #include "sql/tables/resync.h"
+#include "sql/tables/selection.h"
 #include "sql/tables/tables.h"
 #include "sql/warnings/masked_topics.h"
 #include "sql/warnings/review.h"
@@ -275,6 +277,10 @@ propose_after_refusal(const TkDefinition *d, Oid relid, const ErrorData *refusal
 	Oid			lacking = refusal->sqlerrcode == ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE ?
 	tk_without_replica_identity(relid) : InvalidOid;
 
+	/* PostgreSQL refuses FULL beside a column list. */
+	if (OidIsValid(lacking) && tk_has_option(tk_find_kept_selection(d, relid), "columns"))
+		return tk_direct_hint_to_source(lacking, psprintf("Use ALTER TABLE %s ADD PRIMARY KEY (<sent columns>).",
+														  tk_qualified_name(lacking)));
 	if (OidIsValid(lacking) && tk_remembers_identities() && !tk_sets_identities(d) && !tk_is_relay_copy(lacking))
 		return psprintf("If it can't get a primary key, %s gives it and later tables another replica identity.",
 						tk_propose_pipeline_options(d, "{\"set_replica_identity\": true}"));
@@ -288,7 +294,10 @@ tk_make_refusal_warning(const TkDefinition *d, Oid relid, const char *because, c
 	TkWarning	warning = {.kind = TK_WARNING_NOT_SENT,.table = relid};
 	char	   *table = tk_qualified_name(relid);
 	char	   *reason = psprintf("table %s %s, but is not sent: %s", table, because, refusal->message);
+	Jsonb	   *kept = tk_find_kept_selection(d, relid);
 
+	if (JB_ROOT_COUNT(kept) > 0)
+		reason = psprintf("%s; it has kept the options %s", reason, tk_format_options(kept));
 	if (refusal->sqlerrcode == ERRCODE_WRONG_OBJECT_TYPE && refusal->detail != NULL)
 		reason = psprintf("%s. %s", reason, refusal->detail);
 	warning.reason = reason;

@@ -21,6 +21,7 @@
 
 #include "records/value/mask.h"
 #include "server/catalog/gate.h"
+#include "server/options/option_values.h"
 #include "server/pg_compat.h"
 #include "server/table/hypertables.h"
 #include "server/table/identity.h"
@@ -35,6 +36,7 @@
 #include "sql/tables/checks.h"
 #include "sql/tables/filter.h"
 #include "sql/tables/publications.h"
+#include "sql/tables/selection.h"
 #include "sql/warnings/compaction.h"
 
 /* What pipelines and publications need of a leaf's replica identity.  Columns are given by name. */
@@ -251,7 +253,9 @@ find_waiting_entry(const TkDefinition *d, Oid relid)
 		vacated = tk_find_vacated(d, relid);
 	if (vacated != NULL)
 		return tk_make_table_entry(relid, vacated->options, d->name);
-	return tk_is_wanted_by_patterns(d, relid) ? tk_make_sent_table(d, relid, NULL)->entry : NULL;
+	if (!tk_is_wanted_by_patterns(d, relid))
+		return NULL;
+	return tk_make_table_entry(relid, tk_pick_option(tk_find_kept_selection(d, relid), "columns", "columns"), d->name);
 }
 
 static void

@@ -345,7 +345,7 @@ warn_of_replacement(const TkDefinition *d, Oid relid, const TkVacated *vacated, 
 							  keys ? ", and the topic may have keys that it lacks" : "");
 	if (lost)
 		warning.hint = psprintf("Set them: %s.",
-								tk_propose_table_options(d, relid, tk_format_options(vacated)));
+								tk_propose_table_options(d, relid, tk_format_options(vacated->options)));
 	tk_warn(d, &warning);
 }
 
@@ -400,6 +400,7 @@ take_over(const TkDefinition *d, Oid relid, const TkVacated *vacated, bool creat
 	Jsonb	   *hiding = d->publication != NULL ? tk_inherit_columns(own, vacated) : own;
 	TkJoin		join = {.relid = relid,.options = tk_inherit_options(own, vacated),.copy = d->publication == NULL};
 	bool		optionless = d->publication != NULL && JB_ROOT_COUNT(join.options) == 0 && JB_ROOT_COUNT(own) == 0;
+	bool		returns = !is_sent(d, relid);
 	const ErrorData *refusal = NULL;
 	bool		had_topic;
 
@@ -410,6 +411,8 @@ take_over(const TkDefinition *d, Oid relid, const TkVacated *vacated, bool creat
 	had_topic = OidIsValid(join.predecessor) && has_option_topic(d, join.predecessor);
 	if (!optionless)
 		refusal = tk_try_join(d, &join);
+	if (refusal == NULL && returns)
+		tk_warn_of_added_selection(d, relid, vacated->options, join.options);
 
 	/* A predecessor that is still sent has lost its option topic, and so goes to the topic of its new name. */
 	if (had_topic && !has_option_topic(d, join.predecessor) && tk_publishes_table(d, join.predecessor) &&

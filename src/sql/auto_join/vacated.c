@@ -354,12 +354,6 @@ tk_inherit_columns(Jsonb *own, const TkVacated *vacated)
 	return tk_set_option(own, "columns", tk_get_option(vacated->options, "columns"));
 }
 
-char *
-tk_format_options(const TkVacated *vacated)
-{
-	return JsonbToCString(NULL, &vacated->options->root, (int) VARSIZE(vacated->options));
-}
-
 /* What the table has hidden by its own options stays hidden. */
 Jsonb *
 tk_inherit_options(Jsonb *own, const TkVacated *vacated)
@@ -368,9 +362,5 @@ tk_inherit_options(Jsonb *own, const TkVacated *vacated)
 
 	if (tk_has_option(own, "mask"))
 		options = tk_set_option(options, "mask", tk_get_option(own, "mask"));
-	if (tk_has_option(own, "columns") && !tk_has_option(options, "columns"))
-		options = tk_set_option(options, "columns", tk_get_option(own, "columns"));
-	if (tk_has_option(own, "where") && !tk_has_option(options, "where"))
-		options = tk_set_option(options, "where", tk_get_option(own, "where"));
-	return options;
+	return tk_add_selection(options, own);
 }

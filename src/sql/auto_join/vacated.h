@@ -24,9 +24,6 @@ typedef struct TkVacated
 /* Has the catalog the table kafka.vacated_name?  It comes with version 1.2. */
 extern bool tk_remembers_names(void);
 
-/* Returns the options that the table had, as JSON. */
-extern char *tk_format_options(const TkVacated *vacated);
-
 /* Raises an error if an option needs a later version of the catalog. */
 extern void tk_check_version_of_options(Jsonb *options);
 

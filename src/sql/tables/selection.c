@@ -19,6 +19,7 @@
 #include "server/catalog/proposals.h"
 #include "server/options/option_values.h"
 #include "server/pg_compat.h"
+#include "server/table/table_key.h"
 #include "sql/tables/masked.h"
 #include "sql/tables/selection.h"
 
@@ -57,6 +58,12 @@ tk_find_reason_to_hold_back(const TkDefinition *d, Oid relid)
 	return "its former parent hid columns or rows";
 }
 
+char *
+tk_format_options(Jsonb *options)
+{
+	return JsonbToCString(NULL, &options->root, (int) VARSIZE(options));
+}
+
 Jsonb *
 tk_make_columns_option(List *names, bool except)
 {
@@ -85,14 +92,51 @@ tk_pick_selection(const TkTableEntry *entry)
 	return selection;
 }
 
+static List *
+list_existing_columns(const TkTableEntry *entry)
+{
+	List	   *columns = NIL;
+	ListCell   *lc;
+
+	foreach(lc, entry->columns)
+	{
+		if (get_attnum(entry->relid, lfirst(lc)) > 0)
+			columns = lappend(columns, lfirst(lc));
+	}
+	return columns;
+}
+
+/* A listed column may have been dropped.  A name that is left out stays so, because another column may get it. */
 Jsonb *
 tk_find_kept_selection(const TkDefinition *d, Oid relid)
 {
 	const TkTableEntry *entry = tk_load_table_entry(d, relid);
+	List	   *listed;
 
 	if (entry == NULL || !entry->removed || has_unknown_selection(entry))
 		return tk_no_options();
-	return tk_pick_selection(entry);
+	listed = entry->except ? NIL : list_existing_columns(entry);
+	return tk_merge_options(tk_pick_selection(entry),
+							listed != NIL ? tk_make_columns_option(listed, false) : tk_no_options());
+}
+
+Jsonb *
+tk_add_selection(Jsonb *options, Jsonb *own)
+{
+	const TkTableOptions *first = tk_parse_table_options(tk_pick_option(options, "columns", "columns"), "a table");
+	const TkTableOptions *second = tk_parse_table_options(tk_pick_option(own, "columns", "columns"), "a table");
+	List	   *left_out = first->except && second->except ? first->columns : NIL;
+	ListCell   *lc;
+
+	foreach(lc, left_out != NIL ? second->columns : NIL)
+	{
+		if (!tk_has_column(left_out, lfirst(lc)))
+			left_out = lappend(left_out, lfirst(lc));
+	}
+	if (left_out != NIL)
+		options = tk_merge_options(options, tk_make_columns_option(left_out, true));
+	options = tk_merge_options(tk_pick_option(own, "columns", "columns"), options);
+	return tk_merge_options(tk_pick_option(own, "where", "where"), options);
 }
 
 bool
@@ -104,9 +148,9 @@ tk_changes_kept_options(Jsonb *kept, Jsonb *change)
 	foreach(lc, tk_list_option_names(change))
 	{
 		const char *name = (const char *) lfirst(lc);
-		bool		resets = (strcmp(name, "columns") == 0 || strcmp(name, "where") == 0) && !tk_has_option(values, name);
+		bool		selects = strcmp(name, "columns") == 0 || strcmp(name, "where") == 0;
 
-		if (!tk_has_option(kept, name) || (!resets && strcmp(name, "mask") != 0))
+		if (!tk_has_option(kept, name) || (selects ? tk_has_option(values, name) : strcmp(name, "mask") != 0))
 			return false;
 	}
 	return JB_ROOT_COUNT(change) > 0;
@@ -124,7 +168,7 @@ add_kept_options(Jsonb *options, const TkTableEntry *entry)
 {
 	Jsonb	   *own_masks = tk_get_option(entry->options, "mask");
 	Jsonb	   *masks = tk_merge_options(own_masks, tk_get_option(options, "mask"));
-	List	   *columns = NIL;
+	List	   *columns = list_existing_columns(entry);
 	ListCell   *lc;
 
 	foreach(lc, tk_list_option_names(own_masks))
@@ -132,17 +176,20 @@ add_kept_options(Jsonb *options, const TkTableEntry *entry)
 		if (get_attnum(entry->relid, lfirst(lc)) <= 0)
 			masks = remove_option(masks, lfirst(lc));
 	}
-	foreach(lc, entry->columns)
-	{
-		if (get_attnum(entry->relid, lfirst(lc)) > 0)
-			columns = lappend(columns, lfirst(lc));
-	}
 	options = tk_merge_options(options, tk_pick_selection(entry));
 	if (columns != NIL)
 		options = tk_merge_options(options, tk_make_columns_option(columns, entry->except));
 	else if (entry->except)
 		options = remove_option(options, "columns");
 	return JB_ROOT_COUNT(masks) > 0 ? tk_set_option(options, "mask", masks) : remove_option(options, "mask");
+}
+
+Jsonb *
+tk_find_kept_options(const TkDefinition *d, Oid relid)
+{
+	const TkTableEntry *entry = tk_load_table_entry(d, relid);
+
+	return entry != NULL && !has_unknown_selection(entry) ? add_kept_options(tk_no_options(), entry) : tk_no_options();
 }
 
 char *
@@ -153,8 +200,34 @@ tk_propose_return(const TkDefinition *d, Oid relid, Jsonb *inherited, Jsonb *cha
 
 	if (entry != NULL && has_unknown_selection(entry))
 		return tk_propose_adding(d, relid, "<options>");
-	return tk_propose_adding(d, relid, JB_ROOT_COUNT(options) == 0 ? NULL :
-							 JsonbToCString(NULL, &options->root, (int) VARSIZE(options)));
+	return tk_propose_adding(d, relid, JB_ROOT_COUNT(options) == 0 ? NULL : tk_format_options(options));
+}
+
+static bool
+has_same_option(Jsonb *a, Jsonb *b, const char *name)
+{
+	return compareJsonbContainers(&tk_pick_option(a, name, name)->root, &tk_pick_option(b, name, name)->root) == 0;
+}
+
+void
+tk_warn_of_added_selection(const TkDefinition *d, Oid relid, Jsonb *inherited, Jsonb *options)
+{
+	static const char *const names[] = {"columns", "where"};
+
+	for (int i = 0; i < (int) lengthof(names); i++)
+	{
+		Jsonb	   *before = tk_pick_option(inherited, names[i], names[i]);
+
+		if (has_same_option(inherited, options, names[i]))
+			continue;
+		ereport(WARNING,
+				(errmsg("pipeline \"%s\" sends less of table %s than of the table that had its name", d->name,
+						tk_qualified_name(relid)),
+				 errdetail("The table has kept its own option \"%s\".", names[i]),
+				 errhint("To send as much as before, %s.",
+						 tk_propose_table_options(d, relid, JB_ROOT_COUNT(before) > 0 ? tk_format_options(before) :
+												  psprintf("{\"%s\": null}", names[i])))));
+	}
 }
 
 static void
@@ -162,8 +235,7 @@ warn_of_overruled_option(const TkSentTable *root, const TkTableEntry *member, co
 {
 	Jsonb	   *own = tk_pick_option(member->options, option, option);
 
-	if (JB_ROOT_COUNT(own) == 0 ||
-		compareJsonbContainers(&own->root, &tk_pick_option(root->entry->options, option, option)->root) == 0)
+	if (JB_ROOT_COUNT(own) == 0 || has_same_option(own, root->entry->options, option))
 		return;
 	ereport(WARNING,
 			(errmsg("option \"%s\" of table %s hides nothing in pipeline \"%s\"", option,
@@ -174,7 +246,7 @@ warn_of_overruled_option(const TkSentTable *root, const TkTableEntry *member, co
 			 errhint("Set the option there, for all its rows: %s.",
 					 tk_propose_table_options(root->d, root->relid, tk_has_option(root->entry->options, option) ?
 											  psprintf("{\"%s\": <value for both tables>}", option) :
-											  JsonbToCString(NULL, &own->root, (int) VARSIZE(own))))));
+											  tk_format_options(own)))));
 }
 
 void
@@ -187,6 +259,10 @@ tk_warn_of_overruled_selections(const TkSentTable *root, const List *members)
 		const TkTableEntry *entry = lfirst_oid(lc) != root->relid ? tk_load_table_entry(root->d, lfirst_oid(lc)) : NULL;
 
 		if (entry == NULL || has_unknown_selection(entry) || !tk_sends_rows_of(root, entry->relid))
+			continue;
+
+		/* A partition that was attached again has a copy of the root's old options, which the root may change. */
+		if (tk_was_never_sent(root->d, entry->relid) && list_member_oid(members, root->relid))
 			continue;
 		warn_of_overruled_option(root, entry, "columns");
 		warn_of_overruled_option(root, entry, "where");

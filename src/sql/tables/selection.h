@@ -9,12 +9,25 @@
 
 #include "sql/tables/sent.h"
 
+/* Returns the options as JSON. */
+extern char *tk_format_options(Jsonb *options);
+
 /* Returns options that have only "columns", with these names.  There must be at least one. */
 extern Jsonb *tk_make_columns_option(List *names, bool except);
 
 /* Return the options that select columns and rows: of an entry, or those that a table has kept since it left. */
 extern Jsonb *tk_pick_selection(const TkTableEntry *entry);
 extern Jsonb *tk_find_kept_selection(const TkDefinition *d, Oid relid);
+
+/* Returns the kept selection and masks, without the names of missing columns, as add_table() would accept them. */
+extern Jsonb *tk_find_kept_options(const TkDefinition *d, Oid relid);
+
+/*
+ * For a table that inherits options with a name.  The first function adds the table's own columns and where, if the
+ * inherited options lack them, and unites two lists of "except".  The second gives a WARNING if that has added any.
+ */
+extern Jsonb *tk_add_selection(Jsonb *options, Jsonb *own);
+extern void tk_warn_of_added_selection(const TkDefinition *d, Oid relid, Jsonb *inherited, Jsonb *options);
 
 /* For a table that has left, set_table() can change kept masks, and reset a kept option columns or where. */
 extern bool tk_changes_kept_options(Jsonb *kept, Jsonb *change);

@@ -811,28 +811,33 @@ void
 tk_follow_column_name(const TkDefinition *d, const TkTableEntry *entry, const char *old_name, const char *new_name)
 {
 	Oid			relid = entry->relid;
+	bool		was_named = tk_has_column(entry->columns, old_name);
 	List	   *names = NIL;
 	ListCell   *lc;
 
 	/* A table that inherits from the altered one may have another column with that name. */
 	if (get_attnum(relid, old_name) > 0 || get_attnum(relid, new_name) <= 0)
 		return;
-	if (tk_has_column(entry->columns, new_name))
+	if (tk_has_column(entry->columns, new_name) && (entry->except || !entry->removed))
 	{
-		if (entry->except && !entry->removed && !tk_has_column(entry->columns, old_name))
+		if (entry->except && !entry->removed && !was_named)
 			leave_out_column(d, entry, new_name);
 		return;
 	}
-	if (!tk_has_column(entry->columns, old_name))
+	if (!was_named && !tk_has_column(entry->columns, new_name))
 		return;
 
-	/* A name that is left out remains so: often another column gets it soon. */
+	/*
+	 * A name that is left out remains so: often another column gets it soon.  The list of a removed table may have
+	 * the new name from a dropped column, which must not reveal this one.  An empty list would mean all columns.
+	 */
 	foreach(lc, entry->columns)
 	{
-		if (entry->except || strcmp((char *) lfirst(lc), old_name) != 0)
+		if (entry->except || (strcmp(lfirst(lc), old_name) != 0 && strcmp(lfirst(lc), new_name) != 0))
 			names = lappend(names, lfirst(lc));
 	}
-	names = lappend(names, unconstify(char *, new_name));
+	if (was_named || names == NIL)
+		names = lappend(names, pstrdup(was_named ? new_name : old_name));
 	update_options(d, relid,
 				   tk_merge_options(load_options(d, relid, true), tk_make_columns_option(names, entry->except)));
 

@@ -128,6 +128,51 @@ SQL
 	};
 }
 
+subtest 'a swap is taken back' => sub {
+	create_table('in_swapped', '{"columns": {"except": ["pin"]}, "where": "id < 3"}');
+	query($node, <<'SQL');
+CREATE TABLE newer (LIKE shape INCLUDING ALL);
+ALTER TABLE in_swapped RENAME TO older;
+ALTER TABLE newer RENAME TO in_swapped;
+SELECT kafka.set_table('selecting', 'in_swapped', '{"where": null}');
+ALTER TABLE older RENAME pin TO legacy;
+ALTER TABLE older ADD pin text;
+ALTER TABLE in_swapped RENAME TO newer;
+SQL
+	follow_hint($node, messages_of('ALTER TABLE older RENAME TO in_swapped') =~ /own option "where".\nHINT:  (.*)/,
+		[qr/set_table/]);
+	query($node, q(INSERT INTO in_swapped VALUES (3, 'c', 'secret', 'secret')));
+	is(values_of('in_swapped'), '1 2 3 a b c', 'a WARNING tells of the old filter, and both lists of columns hold');
+};
+
+subtest 'the kept options no longer fit' => sub {
+	my %change = (
+		dropped => 'DROP name',
+		reused  => 'DROP name; ALTER TABLE away RENAME pin TO name',
+		full    => 'REPLICA IDENTITY FULL',
+		keyless => 'DROP CONSTRAINT in_keyless_pkey');
+
+	query($node, q(SELECT kafka.alter_pipeline('selecting', '{"set_replica_identity": true}')));
+	foreach my $name (sort keys %change)
+	{
+		create_table("in_$name", '{"columns": ["id", "name"], "where": "id = 1"}');
+		query($node, <<"SQL");
+ALTER TABLE in_$name RENAME TO away;
+ALTER TABLE away $change{$name};
+ALTER TABLE away RENAME TO in_${name}_again;
+UPDATE in_${name}_again SET id = id;
+SQL
+	}
+	is(values_of('in_dropped_again'), '1', 'a listed column was dropped');
+	is(values_of('in_reused_again'), '1', 'a hidden column has got its name');
+	like(query($node, q(SELECT reason FROM kafka.warnings WHERE "table" = 'in_full_again'::regclass)),
+		qr/is not sent: .* kept the options .*id = 1/, 'a refusal shows the kept options');
+	like(query($node, q(SELECT found FROM kafka.check('kafka', 'selecting') WHERE item ~ 'table .*in_full_again')),
+		qr/is not sent/, '... and check() reports it');
+	follow_warning_hint($node, 'in_keyless_again', 'not_sent', [ [ qr/PRIMARY KEY/, \'id' ] ]);
+	is(values_of('in_keyless_again'), '1 a', 'a table without a key gets no FULL, and joins by the hint');
+};
+
 subtest 'a partition is detached before the pipeline has patterns' => sub {
 	create_partitioned('early');
 	create_pipeline($node, 'selecting_later', tables => ['early']);
@@ -156,6 +201,11 @@ subtest 'a partition with its own options is sent as its root' => sub {
 	is(values_of('whole'), '1 2 a b', 'if the root is added last, the hint hides the column there');
 	is(messages_of('ALTER TABLE whole ADD note text'), '', '... and ends the WARNINGs');
 
+	unlike(messages_of(<<"SQL"), qr/ERROR|hides nothing/, 'a partition that is attached again follows its root');
+SELECT kafka.set_table('selecting', 'whole_part', '{"columns": null}'), kafka.remove_table('selecting', 'whole_part');
+$detach $attach
+SELECT kafka.set_table('selecting', 'whole', '{"columns": null}');
+SQL
 	create_table('in_attached', $no_pin);
 	query($node, 'CREATE TABLE in_root (LIKE shape INCLUDING ALL) PARTITION BY RANGE (id)');
 	like(messages_of('ALTER TABLE in_root ATTACH PARTITION in_attached DEFAULT'), qr/in_attached hides nothing/,
