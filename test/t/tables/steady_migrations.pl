@@ -112,8 +112,8 @@ is(worker_pid($node, 'steady'), $pid, 'the same worker has deleted the options o
 
 query($node, <<"SQL");
 CREATE TABLE pay $columns;
-INSERT INTO pay VALUES (1, 'a');
 SELECT kafka.set_table('steady', 'pay', '{"topic": "steady.payments"}');
+INSERT INTO pay VALUES (1, 'a');
 SQL
 settle($node, 'steady');
 query($node, 'BEGIN; ALTER TABLE pay RENAME TO pay_2025; CREATE TABLE pay (LIKE pay_2025 INCLUDING ALL); COMMIT');
