@@ -50,6 +50,9 @@
 /* How long a start waits for the answer */
 #define START_PATIENCE_US INT64CONST(30000000)
 
+/* For so long after a topic has got a new id, missing answers are blamed on that. */
+#define REMADE_US INT64CONST(60000000)
+
 typedef struct WrittenTopic
 {
 	char		name[TK_TOPIC_MAX + 1]; /* hash key */
@@ -70,6 +73,8 @@ static List *unstored = NIL;	/* of WrittenTopic, in the pipeline's context; it m
 static int64 due_us = PG_INT64_MAX;
 static int64 ends_due_us = PG_INT64_MAX;
 static bool has_new_loss = false;	/* a producer has found one */
+static const WrittenTopic *remade = NULL;	/* it has got a new id since the start, at this time */
+static int64 remade_us;
 
 static TkTopicPoll topic_poll;	/* "ids" is not NULL while its thread has not been joined */
 static bool poll_is_outdated;	/* newer answers were taken since it began */
@@ -139,6 +144,11 @@ note_id(WrittenTopic *topic, const TkTopicId *answer)
 		topic->change.loss = "was deleted";
 	else if (topic->told && tk_is_topic_id(topic->id.data))
 		topic->change.loss = "was deleted and created again";
+	if (topic->told && tk_is_topic_id(answer->id) && tk_is_running())
+	{
+		remade = topic;
+		remade_us = tk_now_us();
+	}
 	if (topic->told || topic->change.loss != NULL)
 	{
 		topic->partitions = 0;
@@ -614,10 +624,25 @@ tk_note_lost_topic(const char *name)
 	has_new_loss = true;
 }
 
+/*
+ * librdkafka may never report the records that were on their way when their topic was deleted.  A producer notices a
+ * topic that stays missing, but not one that is back at once.  Only new producers end the wait then.
+ */
+static void
+restart_if_stranded(void)
+{
+	if (tk_now_us() - remade_us > REMADE_US)
+		remade = NULL;
+	else if (tk_last_outage() != 0 && tk_pipeline->entry->state == TK_STATE_RETRYING)
+		tk_restart("topic \"%s\" was deleted and created again, and Kafka's answers are missing", remade->name);
+}
+
 /* Only a loss that is known already waits for an answer, so that its warning is stored once, with the new id. */
 void
 tk_watch_topic_ids(void)
 {
+	if (unlikely(remade != NULL))
+		restart_if_stranded();
 	if (unlikely(has_new_loss))
 	{
 		has_new_loss = false;
