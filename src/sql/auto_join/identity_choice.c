@@ -262,7 +262,7 @@ static void
 add_pipeline(Needs *needs, const TkDefinition *d, Oid relid, const TkIdentityCase *given)
 {
 	const TkPipelineOptions *options = tk_options_of(d);
-	bool		is_given = d == given->d && relid == given->relid;
+	bool		is_given = given->d != NULL && d == given->d && relid == given->relid;
 	bool		sent = tk_publishes_table(d, relid);
 	const TkTableEntry *entry;
 	const TkSentTable *table;
