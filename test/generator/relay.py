@@ -52,6 +52,11 @@ def find_difference(scenario, theirs, ours):
     return found != expected and f"{found:.600} instead of {expected:.600}"
 
 
+def list_relay_warnings(scenario):
+    """The source publishes a TRUNCATE of a partitioned table as a TRUNCATE of each partition, which isn't sent."""
+    return scenario["warns"] | ({"truncated"} if scenario["truncated_tree"] else set())
+
+
 class LaneWithRelay(Lane):
     def __init__(self, name, broker, relay_port, relay_log):
         super().__init__(name, broker)
@@ -132,7 +137,7 @@ class RoundWithRelay(Round):
                 scenario.failures.append(("needless copy", "no statement has changed rows outside the stream"))
             # A new topic also gets the earlier changes that a pipeline hasn't sent yet.
             is_moved = "topic" in scenario["options"]
-            is_repaired = self.auto_repair and scenario["warns"] & repairs.TAKEN_UP
+            is_repaired = self.auto_repair and list_relay_warnings(scenario) & repairs.TAKEN_UP
             if not (scenario.is_copied_again or scenario["dropped_in_doubt"] or is_moved or is_repaired):
                 self.compare_records(scenario, is_first=False)
         mirrors = {scenario: self.mirror(scenario) for scenario in scenarios}
@@ -209,8 +214,7 @@ class RoundWithRelay(Round):
                                              "repeats": True, "gaps": True, "other_history": has_crashed}
         if scenario["outbox"] and has_crashed:
             mirror.facts = scenario.facts | {"warns": scenario["warns"] | {"skipped"}}
-        if scenario["truncated_tree"]:  # The source publishes it as a TRUNCATE of each partition, which isn't sent.
-            mirror.facts = mirror.facts | {"warns": mirror["warns"] | {"truncated"}}
+        mirror.facts = mirror.facts | {"warns": list_relay_warnings(mirror)}
         return mirror
 
     def tear_down(self):
