@@ -73,8 +73,8 @@ static List *unstored = NIL;	/* of WrittenTopic, in the pipeline's context; it m
 static int64 due_us = PG_INT64_MAX;
 static int64 ends_due_us = PG_INT64_MAX;
 static bool has_new_loss = false;	/* a producer has found one */
-static const WrittenTopic *remade = NULL;	/* it has got a new id since the start, at this time */
-static int64 remade_us;
+static const WrittenTopic *remade = NULL;	/* the last topic that has got a new id while the worker ran */
+static int64 remade_us;			/* when the worker saw that id */
 
 static TkTopicPoll topic_poll;	/* "ids" is not NULL while its thread has not been joined */
 static bool poll_is_outdated;	/* newer answers were taken since it began */

@@ -17,6 +17,12 @@ tk_no_options(void)
 	return DatumGetJsonbP(DirectFunctionCall1(jsonb_in, CStringGetDatum("{}")));
 }
 
+char *
+tk_format_options(Jsonb *options)
+{
+	return JsonbToCString(NULL, &options->root, (int) VARSIZE(options));
+}
+
 Jsonb *
 tk_get_option(Jsonb *options, const char *name)
 {

@@ -13,6 +13,9 @@
 /* Returns an empty object. */
 extern Jsonb *tk_no_options(void);
 
+/* Returns the options as JSON. */
+extern char *tk_format_options(Jsonb *options);
+
 /* Returns the option's value, or an empty object if it isn't there. */
 extern Jsonb *tk_get_option(Jsonb *options, const char *name);
 

@@ -272,13 +272,13 @@ tk_warn_not_sent(const TkDefinition *d, Oid relid, const char *reason, const cha
  * copy, and the source would still publish no updates.
  */
 static const char *
-propose_after_refusal(const TkDefinition *d, Oid relid, const ErrorData *refusal)
+propose_after_refusal(const TkDefinition *d, Oid relid, Jsonb *kept, const ErrorData *refusal)
 {
 	Oid			lacking = refusal->sqlerrcode == ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE ?
 	tk_without_replica_identity(relid) : InvalidOid;
 
 	/* PostgreSQL refuses FULL beside a column list. */
-	if (OidIsValid(lacking) && tk_has_option(tk_find_kept_selection(d, relid), "columns"))
+	if (OidIsValid(lacking) && tk_has_option(kept, "columns"))
 		return tk_direct_hint_to_source(lacking, psprintf("Use ALTER TABLE %s ADD PRIMARY KEY (<sent columns>).",
 														  tk_qualified_name(lacking)));
 	if (OidIsValid(lacking) && tk_remembers_identities() && !tk_sets_identities(d) && !tk_is_relay_copy(lacking))
@@ -301,7 +301,7 @@ tk_make_refusal_warning(const TkDefinition *d, Oid relid, const char *because, c
 	if (refusal->sqlerrcode == ERRCODE_WRONG_OBJECT_TYPE && refusal->detail != NULL)
 		reason = psprintf("%s. %s", reason, refusal->detail);
 	warning.reason = reason;
-	warning.hint = propose_after_refusal(d, relid, refusal);
+	warning.hint = propose_after_refusal(d, relid, kept, refusal);
 	return warning;
 }
 

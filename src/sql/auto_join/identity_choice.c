@@ -191,8 +191,8 @@ find_given_key(const TkSentTable *table, Relation root, Relation leaf)
 
 /*
  * An index must have the columns of the row filter.  The publication's own filter is preferred, because the text of the
- * option "where" may name columns that were renamed since.  pending: the publications don't have the table's options
- * yet.
+ * option "where" misses a RENAME COLUMN that fired no event trigger.  pending: the publications don't have the table's
+ * options yet.
  */
 static void
 add_row_filter(Needs *needs, const TkSentTable *table, Relation root, bool pending)

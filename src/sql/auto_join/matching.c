@@ -68,7 +68,7 @@ join_by_pattern(const TkDefinition *d, TkJoin *join)
 		tk_warn_not_sent(d, join->relid, warning.reason, warning.hint);
 		return false;
 	}
-	join->options = tk_inherit_masks(d, join->relid, &nothing);
+	join->options = tk_gather_own_options(d, join->relid, &nothing);
 	refusal = tk_try_join(d, join);
 	if (refusal != NULL)
 		tk_warn_of_refusal(d, join->relid, TK_BY_PATTERN, refusal);

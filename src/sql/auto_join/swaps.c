@@ -396,7 +396,7 @@ count_as_repetition(const TkDefinition *d, Oid relid)
 static void
 take_over(const TkDefinition *d, Oid relid, const TkVacated *vacated, bool created)
 {
-	Jsonb	   *own = tk_inherit_masks(d, relid, vacated);
+	Jsonb	   *own = tk_gather_own_options(d, relid, vacated);
 	Jsonb	   *hiding = d->publication != NULL ? tk_inherit_columns(own, vacated) : own;
 	TkJoin		join = {.relid = relid,.options = tk_inherit_options(own, vacated),.copy = d->publication == NULL};
 	bool		optionless = d->publication != NULL && JB_ROOT_COUNT(join.options) == 0 && JB_ROOT_COUNT(own) == 0;

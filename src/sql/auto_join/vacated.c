@@ -332,7 +332,7 @@ omit_unknown_columns(const TkDefinition *d, Oid relid, const TkVacated *vacated,
 
 /* Uses the old table's present masks too, because it may have got more since it vacated the name. */
 Jsonb *
-tk_inherit_masks(const TkDefinition *d, Oid relid, const TkVacated *vacated)
+tk_gather_own_options(const TkDefinition *d, Oid relid, const TkVacated *vacated)
 {
 	const TkTableEntry *own = tk_load_table_entry(d, relid);
 	const TkTableEntry *old = OidIsValid(vacated->relid) ? tk_load_table_entry(d, vacated->relid) : NULL;

@@ -48,8 +48,8 @@ extern void tk_forget_old_names(const TkDefinition *d);
 /* Did the options keep any values or rows from consumers? */
 extern bool tk_hides_anything(const TkVacated *vacated);
 
-/* Returns the table's own options, with the masks that it inherits added.  May give a WARNING. */
-extern Jsonb *tk_inherit_masks(const TkDefinition *d, Oid relid, const TkVacated *vacated);
+/* Returns the table's own or kept options, with the masks that it inherits added.  May give a WARNING. */
+extern Jsonb *tk_gather_own_options(const TkDefinition *d, Oid relid, const TkVacated *vacated);
 
 /* Add to that result ("own") the inherited option columns, or all inherited options. */
 extern Jsonb *tk_inherit_columns(Jsonb *own, const TkVacated *vacated);

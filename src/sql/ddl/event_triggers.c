@@ -168,8 +168,7 @@ warn_of_dropped_masks(const TkDefinition *d, const TkRow *row, const char *table
 	options = tk_get_option(options, "mask");
 	ereport(WARNING,
 			(errmsg("the masks of table %s in pipeline \"%s\" are dropped with it", table, d->name),
-			 errdetail("They were %s. A new table with this name has none.",
-					   JsonbToCString(NULL, &options->root, (int) VARSIZE(options))),
+			 errdetail("They were %s. A new table with this name has none.", tk_format_options(options)),
 			 errhint("If you create the table again, set its masks in the same transaction.")));
 }
 

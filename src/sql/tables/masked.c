@@ -189,7 +189,7 @@ tk_tell_of_unmasked(const TkDefinition *d, Oid relid, Jsonb *before, Jsonb *afte
 			ereport(NOTICE, (errmsg(TK_IN_CLEAR, d->name, column, tk_qualified_name(relid))));
 		else
 			tk_warn_of_clear_column(d, relid, column, psprintf("The table's last options in this pipeline were %s.",
-															   JsonbToCString(NULL, &before->root, VARSIZE(before))));
+															   tk_format_options(before)));
 	}
 }
 

@@ -20,6 +20,7 @@
 #include "server/options/option_values.h"
 #include "server/pg_compat.h"
 #include "server/table/table_key.h"
+#include "sql/tables/filter_text.h"
 #include "sql/tables/masked.h"
 #include "sql/tables/selection.h"
 
@@ -58,12 +59,6 @@ tk_find_reason_to_hold_back(const TkDefinition *d, Oid relid)
 	return "its former parent hid columns or rows";
 }
 
-char *
-tk_format_options(Jsonb *options)
-{
-	return JsonbToCString(NULL, &options->root, (int) VARSIZE(options));
-}
-
 Jsonb *
 tk_make_columns_option(List *names, bool except)
 {
@@ -80,7 +75,24 @@ tk_make_columns_option(List *names, bool except)
 	return DatumGetJsonbP(DirectFunctionCall1(jsonb_in, CStringGetDatum(json.data)));
 }
 
-/* The replica identity may fit the other two options only because no updates are sent. */
+Jsonb *
+tk_make_renamed_where_option(const TkTableEntry *entry, const char *old_name, const char *new_name)
+{
+	JsonbValue	condition = {.type = jbvString};
+
+	if (entry->where == NULL || has_unknown_selection(entry))
+		return NULL;
+	condition.val.string.val = tk_rename_filter_column(entry->where, old_name, new_name);
+	if (condition.val.string.val == NULL)
+		return NULL;
+	condition.val.string.len = (int) strlen(condition.val.string.val);
+	return tk_set_option(tk_no_options(), "where", JsonbValueToJsonb(&condition));
+}
+
+/*
+ * The option operations belongs to the selection.  With "insert" alone, columns and where needn't fit the replica
+ * identity, so the table might be refused with the pipeline's operations.
+ */
 Jsonb *
 tk_pick_selection(const TkTableEntry *entry)
 {
@@ -92,15 +104,16 @@ tk_pick_selection(const TkTableEntry *entry)
 	return selection;
 }
 
+/* A name is stale if the table's own option columns has it, but the table has no such column any more. */
 static List *
-list_existing_columns(const TkTableEntry *entry)
+remove_stale_names(const List *names, const TkTableEntry *entry)
 {
 	List	   *columns = NIL;
-	ListCell   *lc;
+	const ListCell *lc;
 
-	foreach(lc, entry->columns)
+	foreach(lc, names)
 	{
-		if (get_attnum(entry->relid, lfirst(lc)) > 0)
+		if (get_attnum(entry->relid, lfirst(lc)) > 0 || !tk_has_column(entry->columns, lfirst(lc)))
 			columns = lappend(columns, lfirst(lc));
 	}
 	return columns;
@@ -115,16 +128,22 @@ tk_find_kept_selection(const TkDefinition *d, Oid relid)
 
 	if (entry == NULL || !entry->removed || has_unknown_selection(entry))
 		return tk_no_options();
-	listed = entry->except ? NIL : list_existing_columns(entry);
+	listed = entry->except ? NIL : remove_stale_names(entry->columns, entry);
 	return tk_merge_options(tk_pick_selection(entry),
 							listed != NIL ? tk_make_columns_option(listed, false) : tk_no_options());
+}
+
+static const TkTableOptions *
+parse_columns_option(Jsonb *options)
+{
+	return tk_parse_table_options(tk_pick_option(options, "columns", "columns"), "a table");
 }
 
 Jsonb *
 tk_add_selection(Jsonb *options, Jsonb *own)
 {
-	const TkTableOptions *first = tk_parse_table_options(tk_pick_option(options, "columns", "columns"), "a table");
-	const TkTableOptions *second = tk_parse_table_options(tk_pick_option(own, "columns", "columns"), "a table");
+	const TkTableOptions *first = parse_columns_option(options);
+	const TkTableOptions *second = parse_columns_option(own);
 	List	   *left_out = first->except && second->except ? first->columns : NIL;
 	ListCell   *lc;
 
@@ -162,13 +181,19 @@ remove_option(Jsonb *options, const char *name)
 	return DatumGetJsonbP(DirectFunctionCall2(jsonb_delete, JsonbPGetDatum(options), CStringGetTextDatum(name)));
 }
 
-/* Adds what the table has kept.  That has the old names of renamed columns too, which add_table() would refuse. */
+/*
+ * Adds the table's kept options to inherited ones, as a join by name does.  The kept options may have names of dropped
+ * or renamed columns.  The result lacks these names, because add_table() would refuse them.
+ */
 static Jsonb *
-add_kept_options(Jsonb *options, const TkTableEntry *entry)
+add_kept_options(Jsonb *inherited, const TkTableEntry *entry)
 {
+	Jsonb	   *own = tk_pick_selection(entry);
 	Jsonb	   *own_masks = tk_get_option(entry->options, "mask");
-	Jsonb	   *masks = tk_merge_options(own_masks, tk_get_option(options, "mask"));
-	List	   *columns = list_existing_columns(entry);
+	Jsonb	   *masks = tk_merge_options(own_masks, tk_get_option(inherited, "mask"));
+	Jsonb	   *options = tk_merge_options(own, tk_add_selection(inherited, own));
+	const TkTableOptions *merged = parse_columns_option(options);
+	List	   *columns = remove_stale_names(merged->columns, entry);
 	ListCell   *lc;
 
 	foreach(lc, tk_list_option_names(own_masks))
@@ -176,10 +201,9 @@ add_kept_options(Jsonb *options, const TkTableEntry *entry)
 		if (get_attnum(entry->relid, lfirst(lc)) <= 0)
 			masks = remove_option(masks, lfirst(lc));
 	}
-	options = tk_merge_options(options, tk_pick_selection(entry));
 	if (columns != NIL)
-		options = tk_merge_options(options, tk_make_columns_option(columns, entry->except));
-	else if (entry->except)
+		options = tk_merge_options(options, tk_make_columns_option(columns, merged->except));
+	else if (merged->except)
 		options = remove_option(options, "columns");
 	return JB_ROOT_COUNT(masks) > 0 ? tk_set_option(options, "mask", masks) : remove_option(options, "mask");
 }
@@ -240,10 +264,10 @@ warn_of_overruled_option(const TkSentTable *root, const TkTableEntry *member, co
 	ereport(WARNING,
 			(errmsg("option \"%s\" of table %s hides nothing in pipeline \"%s\"", option,
 					tk_qualified_name(member->relid), root->d->name),
-			 errdetail("The rows of this table are sent as those of table %s. "
-					   "This warning ends when both have the same value, or set_table() has reset this table's.",
+			 errdetail("The table's rows are sent with the options of its root %s. This warning ends when the root "
+					   "has the same option, or when set_table() has reset the table's own option.",
 					   tk_qualified_name(root->relid)),
-			 errhint("Set the option there, for all its rows: %s.",
+			 errhint("Set the option for all rows of the root: %s.",
 					 tk_propose_table_options(root->d, root->relid, tk_has_option(root->entry->options, option) ?
 											  psprintf("{\"%s\": <value for both tables>}", option) :
 											  tk_format_options(own)))));

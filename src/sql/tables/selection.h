@@ -9,11 +9,11 @@
 
 #include "sql/tables/sent.h"
 
-/* Returns the options as JSON. */
-extern char *tk_format_options(Jsonb *options);
-
 /* Returns options that have only "columns", with these names.  There must be at least one. */
 extern Jsonb *tk_make_columns_option(List *names, bool except);
+
+/* Returns options that have only "where", with a column's new name.  NULL: the table's condition needs no change. */
+extern Jsonb *tk_make_renamed_where_option(const TkTableEntry *entry, const char *old_name, const char *new_name);
 
 /* Return the options that select columns and rows: of an entry, or those that a table has kept since it left. */
 extern Jsonb *tk_pick_selection(const TkTableEntry *entry);

@@ -797,14 +797,20 @@ leave_out_column(const TkDefinition *d, const TkTableEntry *entry, const char *n
 	table_close(rel, AccessShareLock);
 }
 
-/* Changes the table's row, but not whether the table is part of the pipeline. */
+/*
+ * Changes some options in the table's row, but not whether the table is part of the pipeline.  The other options are
+ * read under the row's lock, because a concurrent set_table() may have changed them.
+ */
 static void
-update_options(const TkDefinition *d, Oid relid, Jsonb *options)
+update_options(const TkDefinition *d, Oid relid, Jsonb *change)
 {
 	const TkRow *row = tk_lock_table_row(d->pipeline_id, relid);
+	Jsonb	   *options;
 
-	if (row != NULL)
-		(void) tk_update_row(row, TK_CELLS(TK_CELL("options", JsonbPGetDatum(options))));
+	if (row == NULL)
+		return;
+	options = tk_merge_options(DatumGetJsonbP(tk_get_value(row, "options")), change);
+	(void) tk_update_row(row, TK_CELLS(TK_CELL("options", JsonbPGetDatum(options))));
 }
 
 void
@@ -812,12 +818,16 @@ tk_follow_column_name(const TkDefinition *d, const TkTableEntry *entry, const ch
 {
 	Oid			relid = entry->relid;
 	bool		was_named = tk_has_column(entry->columns, old_name);
+	Jsonb	   *where;
 	List	   *names = NIL;
 	ListCell   *lc;
 
 	/* A table that inherits from the altered one may have another column with that name. */
 	if (get_attnum(relid, old_name) > 0 || get_attnum(relid, new_name) <= 0)
 		return;
+	where = tk_make_renamed_where_option(entry, old_name, new_name);
+	if (where != NULL)
+		update_options(d, relid, where);
 	if (tk_has_column(entry->columns, new_name) && (entry->except || !entry->removed))
 	{
 		if (entry->except && !entry->removed && !was_named)
@@ -838,8 +848,7 @@ tk_follow_column_name(const TkDefinition *d, const TkTableEntry *entry, const ch
 	}
 	if (was_named || names == NIL)
 		names = lappend(names, pstrdup(was_named ? new_name : old_name));
-	update_options(d, relid,
-				   tk_merge_options(load_options(d, relid, true), tk_make_columns_option(names, entry->except)));
+	update_options(d, relid, tk_make_columns_option(names, entry->except));
 
 	/* The worker chooses generated columns by these names, as they were at the time of each change. */
 	tk_masks_change(relid);
@@ -1213,14 +1222,12 @@ static bool
 change_kept_options(const TkDefinition *d, Oid relid, Jsonb *change)
 {
 	Jsonb	   *before = load_options(d, relid, true);
-	Jsonb	   *after;
 
 	if (before == NULL || !tk_changes_kept_options(before, change))
 		return false;
-	after = tk_merge_options(before, change);
 	if (tk_has_option(change, "mask"))
-		change_masks(d, relid, before, after);
-	update_options(d, relid, after);
+		change_masks(d, relid, before, tk_merge_options(before, change));
+	update_options(d, relid, change);
 	tk_check_stored_masks(d->pipeline_id, relid);
 	tk_masks_change(relid);
 	return true;

@@ -77,7 +77,7 @@ extern bool tk_exclude_table(const TkDefinition *d, Oid relid);
  */
 extern void tk_follow_columns(const TkDefinition *d, const TkTableEntry *entry, List *added);
 
-/* Likewise: a column has another name.  The option "columns" may name it. */
+/* Likewise: a column has another name.  The options "columns" and "where" may name it. */
 extern void tk_follow_column_name(const TkDefinition *d, const TkTableEntry *entry, const char *old_name,
 								  const char *new_name);
 

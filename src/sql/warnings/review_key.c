@@ -18,19 +18,20 @@
 #include "mb/pg_wchar.h"
 #include "miscadmin.h"
 #include "utils/builtins.h"
-#include "utils/json.h"
 #include "utils/lsyscache.h"
 #include "utils/rel.h"
 
 #include "server/catalog/proposals.h"
 #include "server/catalog/relay_copies.h"
 #include "server/catalog/warning_hints.h"
+#include "server/options/option_values.h"
 #include "server/table/identity.h"
 #include "server/table/relatives.h"
 #include "server/table/table_key.h"
 #include "sql/auto_join/touched.h"
 #include "sql/tables/checks.h"
 #include "sql/tables/publications.h"
+#include "sql/tables/selection.h"
 #include "sql/tables/tables.h"
 #include "sql/warnings/generated_identity.h"
 #include "sql/warnings/review.h"
@@ -199,23 +200,15 @@ suggest_identity(Relation member, const TkMembership *membership)
 static char *
 format_wider_columns(const TkTableEntry *entry, const List *identity)
 {
-	List	   *names = NIL;
-	StringInfoData json;
+	List	   *names = entry->except ? NIL : list_copy(entry->columns);
 	const ListCell *lc;
 
-	foreach(lc, entry->columns)
-		names = lappend(names, makeString(lfirst(lc)));
-	foreach(lc, identity)
-		names = (entry->except ? list_delete : list_append_unique) (names, makeString(lfirst(lc)));
-	if (names == NIL)
-		return "{\"columns\": null}";
-	initStringInfo(&json);
-	foreach(lc, names)
+	foreach(lc, entry->except ? entry->columns : identity)
 	{
-		appendStringInfoString(&json, json.len > 0 ? ", " : "");
-		escape_json(&json, strVal(lfirst(lc)));
+		if (!tk_has_column(entry->except ? identity : entry->columns, lfirst(lc)))
+			names = lappend(names, lfirst(lc));
 	}
-	return psprintf(entry->except ? "{\"columns\": {\"except\": [%s]}}" : "{\"columns\": [%s]}", json.data);
+	return names != NIL ? tk_format_options(tk_make_columns_option(names, entry->except)) : "{\"columns\": null}";
 }
 
 /* Returns a hint to change the option columns so that it fits the replica identity, or NULL if it is not the cause. */

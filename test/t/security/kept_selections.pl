@@ -145,6 +145,69 @@ SQL
 	is(values_of('in_swapped'), '1 2 3 a b c', 'a WARNING tells of the old filter, and both lists of columns hold');
 };
 
+subtest 'a table waits with its own options and those of a predecessor' => sub {
+	query($node, q(SELECT kafka.alter_pipeline('selecting', '{"follow": "table"}')));
+	create_table('in_former', '{"columns": {"except": ["pin"]}, "where": "id <> 2"}');
+	create_table('in_latter', '{"columns": {"except": ["name"]}, "where": "id > 0"}');
+	query($node, <<'SQL');
+ALTER TABLE in_latter RENAME TO away;
+ALTER TABLE in_former RENAME TO out_former;
+ALTER TABLE away RENAME TO in_former;
+INSERT INTO in_former VALUES (3, 'c', 'secret');
+SQL
+	follow_warning_hint($node, 'in_former', 'not_sent', [qr/add_table/]);
+	is(values_of('in_former'), '1 3 a', 'the hint reveals nothing that the predecessor hid');
+	query($node, q(SELECT kafka.alter_pipeline('selecting', '{"follow": "name"}')));
+};
+
+subtest 'the option where follows a renamed column' => sub {
+	my $read = q(SELECT options ->> 'where' FROM kafka.pipeline_table WHERE "table" = 'in_filtered'::regclass);
+	my $set = q(SELECT kafka.set_table('selecting', 'in_filtered', jsonb_build_object('where', $c$%s$c$)));
+	my $exchange = 'ALTER TABLE %1$s RENAME name TO x; ALTER TABLE %1$s RENAME pin TO name; '
+	  . 'ALTER TABLE %1$s RENAME x TO pin';
+
+	create_table('in_filtered', q({"where": "name <> ''b''", "operations": ["insert"]}));
+	foreach my $case (
+		[ q(name(NAME) <> 'name'::name /* name */), 'x', q(name(x) <> 'name'::name /* name */) ],
+		[ q(public.in_filtered . name > pin OR"name"IS NULL), 'x', q(public.in_filtered . x > pin OR"x"IS NULL) ],
+		[ q(position(name IN name) > 0), '"a ""B"""', q(position("a ""B""" IN "a ""B""") > 0) ],
+		[ q(U&"n\0061me" > ''), '"order"', q("order" > '') ],
+		[ q(pin > ''), 'x', q(pin > '') ])
+	{
+		my ($before, $name, $after) = @$case;
+		my $sql = sprintf("BEGIN; $set; ALTER TABLE in_filtered RENAME name TO $name; $read", $before);
+
+		is(query($node, $sql) =~ s/^\n//r, $after, $before);
+	}
+	query($node, sprintf(<<"SQL", 'in_filtered'));
+$exchange;
+CREATE TABLE unfiltered (LIKE in_filtered INCLUDING ALL);
+INSERT INTO unfiltered VALUES (3, 'b', 'secret'), (4, 'd', 'secret');
+ALTER TABLE in_filtered RENAME TO away;
+ALTER TABLE unfiltered RENAME TO in_filtered;
+SQL
+	is(values_of('in_filtered'), '1 4 a d secret', 'a successor is filtered by the same column');
+	query($node, sprintf("$exchange; ALTER TABLE away RENAME TO in_filtered_again", 'away'));
+	is(values_of('in_filtered_again'), '1 a secret', 'so is a table that was outside of the pipeline at the RENAME');
+};
+
+subtest 'RENAME COLUMN meets an open set_table' => sub {
+	my $session = $node->background_psql('postgres');
+
+	create_table('in_contended', $no_pin);
+	$session->query('BEGIN');
+	$session->query(q(SELECT kafka.set_table('selecting', 'in_contended', '{"topic": "selecting.public.moved"}')));
+	my $renaming = background_sql($node, 'ALTER TABLE in_contended RENAME pin TO code');
+	wait_until {
+		query($node, q(SELECT count(*) FROM pg_stat_activity WHERE query ~ '^ALTER' AND wait_event_type = 'Lock'));
+	} 'the RENAME to wait';
+	$session->query('COMMIT');
+	$session->quit;
+	$renaming->{run}->finish;
+	is(query($node, q(SELECT options FROM kafka.pipeline_table WHERE "table" = 'in_contended'::regclass)),
+		'{"topic": "selecting.public.moved", "columns": {"except": ["pin", "code"]}}', 'both changes are stored');
+};
+
 subtest 'the kept options no longer fit' => sub {
 	my %change = (
 		dropped => 'DROP name',

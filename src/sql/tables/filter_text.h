@@ -1,0 +1,13 @@
+/*
+ * filter_text.h
+ *	  Lets the text of the table option "where" follow RENAME COLUMN.
+ */
+#ifndef TK_FILTER_TEXT_H
+#define TK_FILTER_TEXT_H
+
+#include "postgres.h"
+
+/* Returns the condition with the column's new name, or NULL if it doesn't use the column or can't be parsed. */
+extern char *tk_rename_filter_column(const char *condition, const char *old_name, const char *new_name);
+
+#endif							/* TK_FILTER_TEXT_H */
