@@ -33,10 +33,10 @@
 #include "sql/api/planned_tables.h"
 #include "sql/auto_join/admission.h"
 #include "sql/auto_join/matching.h"
+#include "sql/auto_join/vacated.h"
 #include "sql/auto_join/wanted.h"
 #include "sql/tables/checks.h"
 #include "sql/tables/publications.h"
-#include "sql/tables/selection.h"
 #include "sql/tables/tables.h"
 #include "sql/warnings/generated_identity.h"
 #include "sql/warnings/review.h"
@@ -114,7 +114,7 @@ parse_options(void *arg)
 	Jsonb	   *options = tk_merge_options(tk_no_options(), tk_chosen_options(pipeline->choices, table->relid));
 
 	if (table->reason == REASON_MATCHED && pipeline->keeps_tables)
-		options = tk_find_kept_options(pipeline->existing, table->relid);
+		options = tk_find_kept_options(pipeline->existing, table->relid, NULL);
 
 	/* An error in the options names the table. */
 	(void) tk_parse_table_options(options, psprintf("%s of pipeline \"%s\"", table->item, pipeline->d.name));

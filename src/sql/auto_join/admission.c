@@ -32,10 +32,10 @@
 #include "server/table/relatives.h"
 #include "sql/auto_join/admission.h"
 #include "sql/auto_join/identity_choice.h"
+#include "sql/auto_join/vacated.h"
 #include "sql/tables/checks.h"
 #include "sql/tables/publications.h"
 #include "sql/tables/resync.h"
-#include "sql/tables/selection.h"
 #include "sql/tables/tables.h"
 #include "sql/warnings/masked_topics.h"
 #include "sql/warnings/review.h"
@@ -164,7 +164,7 @@ retire_predecessor(const TkDefinition *d, const TkJoin *join)
 				(errmsg("table %s is no longer part of pipeline \"%s\"", tk_qualified_name(entry->relid), d->name)));
 	}
 	else if (entry->settings.topic != NULL)
-		tk_store_table_options(d, entry->relid, tk_merge_options(entry->options, no_topic));
+		tk_change_table_options(d, entry->relid, no_topic);
 }
 
 typedef struct Joining
@@ -284,7 +284,9 @@ propose_after_refusal(const TkDefinition *d, Oid relid, Jsonb *kept, const Error
 	if (OidIsValid(lacking) && tk_remembers_identities() && !tk_sets_identities(d) && !tk_is_relay_copy(lacking))
 		return psprintf("If it can't get a primary key, %s gives it and later tables another replica identity.",
 						tk_propose_pipeline_options(d, "{\"set_replica_identity\": true}"));
-	return refusal->hint != NULL ? refusal->hint :
+
+	/* The parser's hint for a condition only guesses a column, and doesn't say how the table can join. */
+	return refusal->hint != NULL && refusal->internalquery == NULL ? refusal->hint :
 		psprintf("Add it with options that fit: %s.", tk_propose_adding(d, relid, "<options>"));
 }
 
@@ -294,10 +296,11 @@ tk_make_refusal_warning(const TkDefinition *d, Oid relid, const char *because, c
 	TkWarning	warning = {.kind = TK_WARNING_NOT_SENT,.table = relid};
 	char	   *table = tk_qualified_name(relid);
 	char	   *reason = psprintf("table %s %s, but is not sent: %s", table, because, refusal->message);
-	Jsonb	   *kept = tk_find_kept_selection(d, relid);
+	bool		inherits = tk_options_of(d)->follow_name && tk_remembers_names();
+	Jsonb	   *kept = tk_find_kept_options(d, relid, inherits ? tk_find_vacated(d, relid) : NULL);
 
 	if (JB_ROOT_COUNT(kept) > 0)
-		reason = psprintf("%s; it has kept the options %s", reason, tk_format_options(kept));
+		reason = psprintf("%s; it has inherited or kept the options %s", reason, tk_format_options(kept));
 	if (refusal->sqlerrcode == ERRCODE_WRONG_OBJECT_TYPE && refusal->detail != NULL)
 		reason = psprintf("%s. %s", reason, refusal->detail);
 	warning.reason = reason;

@@ -255,7 +255,7 @@ find_waiting_entry(const TkDefinition *d, Oid relid)
 		return tk_make_table_entry(relid, vacated->options, d->name);
 	if (!tk_is_wanted_by_patterns(d, relid))
 		return NULL;
-	return tk_make_table_entry(relid, tk_pick_option(tk_find_kept_selection(d, relid), "columns", "columns"), d->name);
+	return tk_make_table_entry(relid, tk_pick_option(tk_find_selection(d, relid), "columns", "columns"), d->name);
 }
 
 static void

@@ -50,8 +50,7 @@ tk_is_held_back(const TkDefinition *d, Oid relid, TkWarning *warning)
 	warning->reason = psprintf("table %s " TK_BY_PATTERN ", but is not sent: %s", tk_qualified_name(relid), doubt);
 	warning->hint = psprintf("Add it with %s: %s.",
 							 succeeds ? "the options that its predecessor had" : "options that hide them",
-							 tk_propose_return(d, relid, succeeds ? vacated->options : tk_no_options(),
-											   tk_no_options()));
+							 tk_propose_return(d, relid, succeeds ? vacated : NULL, tk_no_options()));
 	return true;
 }
 

@@ -344,8 +344,11 @@ warn_of_replacement(const TkDefinition *d, Oid relid, const TkVacated *vacated, 
 							  lost ? " without getting its options" : "",
 							  keys ? ", and the topic may have keys that it lacks" : "");
 	if (lost)
-		warning.hint = psprintf("Set them: %s.",
-								tk_propose_table_options(d, relid, tk_format_options(vacated->options)));
+	{
+		char	   *options = tk_format_options(tk_find_kept_options(d, relid, vacated));
+
+		warning.hint = psprintf("Set them: %s.", tk_propose_table_options(d, relid, options));
+	}
 	tk_warn(d, &warning);
 }
 
@@ -357,8 +360,8 @@ propose_adding(const TkDefinition *d, Oid relid, const TkVacated *vacated)
 						tk_qualified_name(relid));
 	if (JB_ROOT_COUNT(vacated->options) > 0)
 		return psprintf("Add it with the options that its predecessor had: %s.",
-						tk_propose_return(d, relid, vacated->options, tk_no_options()));
-	return psprintf("Add it: %s.", tk_propose_return(d, relid, tk_no_options(), tk_no_options()));
+						tk_propose_return(d, relid, vacated, tk_no_options()));
+	return psprintf("Add it: %s.", tk_propose_return(d, relid, NULL, tk_no_options()));
 }
 
 /* Warns that a table has a vacated name, but isn't sent. */

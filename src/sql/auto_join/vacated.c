@@ -190,9 +190,9 @@ tk_find_vacated(const TkDefinition *d, Oid relid)
 	vacated->had_rows = DatumGetBool(tk_get_value(row, "had_rows"));
 	vacated->types = read_text_array(tk_get_value(row, "types"));
 
-	/* A table gets its own name back.  Its kept options have followed the columns that were renamed meanwhile. */
+	/* A table gets its own name back.  Meanwhile set_table() or RENAME COLUMN may have changed its selection. */
 	if (vacated->relid == relid)
-		vacated->options = tk_merge_options(vacated->options, tk_find_kept_selection(d, relid));
+		vacated->options = tk_merge_options(vacated->options, tk_find_selection(d, relid));
 	return vacated;
 }
 
@@ -336,7 +336,7 @@ tk_gather_own_options(const TkDefinition *d, Oid relid, const TkVacated *vacated
 {
 	const TkTableEntry *own = tk_load_table_entry(d, relid);
 	const TkTableEntry *old = OidIsValid(vacated->relid) ? tk_load_table_entry(d, vacated->relid) : NULL;
-	Jsonb	   *options = own != NULL && !own->removed ? own->options : tk_find_kept_selection(d, relid);
+	Jsonb	   *options = own != NULL && !own->removed ? own->options : tk_find_selection(d, relid);
 	Jsonb	   *masks = own != NULL ? tk_get_option(own->options, "mask") : tk_no_options();
 
 	masks = tk_merge_options(masks, tk_get_option(vacated->options, "mask"));
@@ -363,4 +363,41 @@ tk_inherit_options(Jsonb *own, const TkVacated *vacated)
 	if (tk_has_option(own, "mask"))
 		options = tk_set_option(options, "mask", tk_get_option(own, "mask"));
 	return tk_add_selection(options, own);
+}
+
+/*
+ * Stored options also have the former names of renamed and dropped columns, which add_table() would refuse.  One kind
+ * of missing name must stay: the predecessor had the column, and the table's own options didn't follow it.  The table
+ * may have the hidden values under another name, so its user has to decide.
+ */
+Jsonb *
+tk_find_kept_options(const TkDefinition *d, Oid relid, const TkVacated *vacated)
+{
+	const TkTableEntry *entry = tk_load_table_entry(d, relid);
+	Jsonb	   *inherited = vacated != NULL ? vacated->options : tk_no_options();
+	Jsonb	   *own = tk_find_selection(d, relid);
+	Jsonb	   *own_masks = entry != NULL ? tk_get_option(entry->options, "mask") : tk_no_options();
+	Jsonb	   *options = tk_merge_options(own, tk_add_selection(inherited, own));
+	List	   *own_names = list_concat(tk_list_option_names(own_masks), entry != NULL ? entry->columns : NIL);
+	List	   *spared = NIL;
+	ListCell   *lc;
+
+	foreach(lc, vacated != NULL ? vacated->columns : NIL)
+	{
+		if (!tk_has_column(own_names, lfirst(lc)))
+			spared = lappend(spared, lfirst(lc));
+	}
+	options = tk_set_option(options, "mask", tk_merge_options(own_masks, tk_get_option(inherited, "mask")));
+	return tk_remove_missing_columns(options, relid, spared);
+}
+
+char *
+tk_propose_return(const TkDefinition *d, Oid relid, const TkVacated *vacated, Jsonb *change)
+{
+	const TkTableEntry *entry = tk_load_table_entry(d, relid);
+	Jsonb	   *options = tk_merge_options(tk_find_kept_options(d, relid, vacated), change);
+
+	if (entry != NULL && tk_has_unknown_selection(entry))
+		return tk_propose_adding(d, relid, "<options>");
+	return tk_propose_adding(d, relid, JB_ROOT_COUNT(options) == 0 ? NULL : tk_format_options(options));
 }

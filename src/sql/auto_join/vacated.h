@@ -55,4 +55,10 @@ extern Jsonb *tk_gather_own_options(const TkDefinition *d, Oid relid, const TkVa
 extern Jsonb *tk_inherit_columns(Jsonb *own, const TkVacated *vacated);
 extern Jsonb *tk_inherit_options(Jsonb *own, const TkVacated *vacated);
 
+/* For add_table(): returns the table's selection and masks, with the options of a vacated name (or NULL). */
+extern Jsonb *tk_find_kept_options(const TkDefinition *d, Oid relid, const TkVacated *vacated);
+
+/* For a hint: returns the add_table() that hides what the table has kept or inherited, with "change" applied. */
+extern char *tk_propose_return(const TkDefinition *d, Oid relid, const TkVacated *vacated, Jsonb *change);
+
 #endif							/* TK_VACATED_H */

@@ -41,8 +41,8 @@ has_selection(const TkTableEntry *entry)
 	return entry->columns != NIL || entry->where != NULL;
 }
 
-static bool
-has_unknown_selection(const TkTableEntry *entry)
+bool
+tk_has_unknown_selection(const TkTableEntry *entry)
 {
 	return entry->where != NULL && strcmp(entry->where, UNKNOWN_SELECTION) == 0;
 }
@@ -54,7 +54,7 @@ tk_find_reason_to_hold_back(const TkDefinition *d, Oid relid)
 
 	if (entry == NULL || !has_selection(entry))
 		return NULL;
-	if (has_unknown_selection(entry))
+	if (tk_has_unknown_selection(entry))
 		return "it was restored outside of the pipeline, and may have columns or rows to hide";
 	return "its former parent hid columns or rows";
 }
@@ -80,7 +80,7 @@ tk_make_renamed_where_option(const TkTableEntry *entry, const char *old_name, co
 {
 	JsonbValue	condition = {.type = jbvString};
 
-	if (entry->where == NULL || has_unknown_selection(entry))
+	if (entry->where == NULL || tk_has_unknown_selection(entry))
 		return NULL;
 	condition.val.string.val = tk_rename_filter_column(entry->where, old_name, new_name);
 	if (condition.val.string.val == NULL)
@@ -104,16 +104,16 @@ tk_pick_selection(const TkTableEntry *entry)
 	return selection;
 }
 
-/* A name is stale if the table's own option columns has it, but the table has no such column any more. */
+/* Returns the names that are columns of the table, or among "spared". */
 static List *
-remove_stale_names(const List *names, const TkTableEntry *entry)
+remove_missing_names(const List *names, Oid relid, const List *spared)
 {
 	List	   *columns = NIL;
 	const ListCell *lc;
 
 	foreach(lc, names)
 	{
-		if (get_attnum(entry->relid, lfirst(lc)) > 0 || !tk_has_column(entry->columns, lfirst(lc)))
+		if (get_attnum(relid, lfirst(lc)) > 0 || tk_has_column(spared, lfirst(lc)))
 			columns = lappend(columns, lfirst(lc));
 	}
 	return columns;
@@ -121,14 +121,14 @@ remove_stale_names(const List *names, const TkTableEntry *entry)
 
 /* A listed column may have been dropped.  A name that is left out stays so, because another column may get it. */
 Jsonb *
-tk_find_kept_selection(const TkDefinition *d, Oid relid)
+tk_find_selection(const TkDefinition *d, Oid relid)
 {
 	const TkTableEntry *entry = tk_load_table_entry(d, relid);
 	List	   *listed;
 
-	if (entry == NULL || !entry->removed || has_unknown_selection(entry))
+	if (entry == NULL || tk_has_unknown_selection(entry))
 		return tk_no_options();
-	listed = entry->except ? NIL : remove_stale_names(entry->columns, entry);
+	listed = entry->except ? NIL : remove_missing_names(entry->columns, relid, NIL);
 	return tk_merge_options(tk_pick_selection(entry),
 							listed != NIL ? tk_make_columns_option(listed, false) : tk_no_options());
 }
@@ -181,50 +181,22 @@ remove_option(Jsonb *options, const char *name)
 	return DatumGetJsonbP(DirectFunctionCall2(jsonb_delete, JsonbPGetDatum(options), CStringGetTextDatum(name)));
 }
 
-/*
- * Adds the table's kept options to inherited ones, as a join by name does.  The kept options may have names of dropped
- * or renamed columns.  The result lacks these names, because add_table() would refuse them.
- */
-static Jsonb *
-add_kept_options(Jsonb *inherited, const TkTableEntry *entry)
+Jsonb *
+tk_remove_missing_columns(Jsonb *options, Oid relid, const List *spared)
 {
-	Jsonb	   *own = tk_pick_selection(entry);
-	Jsonb	   *own_masks = tk_get_option(entry->options, "mask");
-	Jsonb	   *masks = tk_merge_options(own_masks, tk_get_option(inherited, "mask"));
-	Jsonb	   *options = tk_merge_options(own, tk_add_selection(inherited, own));
-	const TkTableOptions *merged = parse_columns_option(options);
-	List	   *columns = remove_stale_names(merged->columns, entry);
+	const TkTableOptions *parsed = parse_columns_option(options);
+	List	   *columns = remove_missing_names(parsed->columns, relid, spared);
+	Jsonb	   *all_masks = tk_get_option(options, "mask");
+	Jsonb	   *masks = tk_no_options();
 	ListCell   *lc;
 
-	foreach(lc, tk_list_option_names(own_masks))
-	{
-		if (get_attnum(entry->relid, lfirst(lc)) <= 0)
-			masks = remove_option(masks, lfirst(lc));
-	}
+	foreach(lc, remove_missing_names(tk_list_option_names(all_masks), relid, spared))
+		masks = tk_merge_options(masks, tk_pick_option(all_masks, lfirst(lc), lfirst(lc)));
 	if (columns != NIL)
-		options = tk_merge_options(options, tk_make_columns_option(columns, merged->except));
-	else if (merged->except)
+		options = tk_merge_options(options, tk_make_columns_option(columns, parsed->except));
+	else if (parsed->except)
 		options = remove_option(options, "columns");
 	return JB_ROOT_COUNT(masks) > 0 ? tk_set_option(options, "mask", masks) : remove_option(options, "mask");
-}
-
-Jsonb *
-tk_find_kept_options(const TkDefinition *d, Oid relid)
-{
-	const TkTableEntry *entry = tk_load_table_entry(d, relid);
-
-	return entry != NULL && !has_unknown_selection(entry) ? add_kept_options(tk_no_options(), entry) : tk_no_options();
-}
-
-char *
-tk_propose_return(const TkDefinition *d, Oid relid, Jsonb *inherited, Jsonb *change)
-{
-	const TkTableEntry *entry = tk_load_table_entry(d, relid);
-	Jsonb	   *options = tk_merge_options(entry != NULL ? add_kept_options(inherited, entry) : inherited, change);
-
-	if (entry != NULL && has_unknown_selection(entry))
-		return tk_propose_adding(d, relid, "<options>");
-	return tk_propose_adding(d, relid, JB_ROOT_COUNT(options) == 0 ? NULL : tk_format_options(options));
 }
 
 static bool
@@ -282,7 +254,7 @@ tk_warn_of_overruled_selections(const TkSentTable *root, const List *members)
 	{
 		const TkTableEntry *entry = lfirst_oid(lc) != root->relid ? tk_load_table_entry(root->d, lfirst_oid(lc)) : NULL;
 
-		if (entry == NULL || has_unknown_selection(entry) || !tk_sends_rows_of(root, entry->relid))
+		if (entry == NULL || tk_has_unknown_selection(entry) || !tk_sends_rows_of(root, entry->relid))
 			continue;
 
 		/* A partition that was attached again has a copy of the root's old options, which the root may change. */

@@ -15,12 +15,12 @@ extern Jsonb *tk_make_columns_option(List *names, bool except);
 /* Returns options that have only "where", with a column's new name.  NULL: the table's condition needs no change. */
 extern Jsonb *tk_make_renamed_where_option(const TkTableEntry *entry, const char *old_name, const char *new_name);
 
-/* Return the options that select columns and rows: of an entry, or those that a table has kept since it left. */
+/* Return the options that select columns and rows: of an entry, or of a table that is sent or has left. */
 extern Jsonb *tk_pick_selection(const TkTableEntry *entry);
-extern Jsonb *tk_find_kept_selection(const TkDefinition *d, Oid relid);
+extern Jsonb *tk_find_selection(const TkDefinition *d, Oid relid);
 
-/* Returns the kept selection and masks, without the names of missing columns, as add_table() would accept them. */
-extern Jsonb *tk_find_kept_options(const TkDefinition *d, Oid relid);
+/* Takes the names of missing columns out of the options mask and columns, apart from those in "spared". */
+extern Jsonb *tk_remove_missing_columns(Jsonb *options, Oid relid, const List *spared);
 
 /*
  * For a table that inherits options with a name.  The first function adds the table's own columns and where, if the
@@ -38,9 +38,7 @@ extern bool tk_changes_kept_options(Jsonb *kept, Jsonb *change);
  */
 extern const char *tk_find_reason_to_hold_back(const TkDefinition *d, Oid relid);
 extern void tk_store_unknown_selection(const TkDefinition *d, Oid relid);
-
-/* For a hint: returns the add_table() that hides what the table has kept or inherited, with "change" applied. */
-extern char *tk_propose_return(const TkDefinition *d, Oid relid, Jsonb *inherited, Jsonb *change);
+extern bool tk_has_unknown_selection(const TkTableEntry *entry);
 
 /* Gives a WARNING for each member whose option columns or where has no effect, because it is sent as this root. */
 extern void tk_warn_of_overruled_selections(const TkSentTable *root, const List *members);

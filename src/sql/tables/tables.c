@@ -927,6 +927,16 @@ tk_store_table_options(const TkDefinition *d, Oid relid, Jsonb *raw)
 	CommandCounterIncrement();
 }
 
+void
+tk_change_table_options(const TkDefinition *d, Oid relid, Jsonb *change)
+{
+	const TkRow *row = tk_lock_table_row(d->pipeline_id, relid);
+	bool		is_member = row != NULL && tk_is_null(row, "dropped_at");
+	Jsonb	   *options = is_member ? DatumGetJsonbP(tk_get_value(row, "options")) : tk_no_options();
+
+	tk_store_table_options(d, relid, tk_merge_options(options, change));
+}
+
 /*
  * DDL that renames a column, or takes a table away from the one above it, takes the masks along.  It doesn't see
  * masks that have not committed yet, so it has to wait for them.  Returns the locked tables.
@@ -1237,7 +1247,7 @@ static void
 refuse_stranger(const TkDefinition *d, Oid relid, Jsonb *change)
 {
 	const TkVacated *vacated = tk_remembers_names() ? tk_find_vacated(d, relid) : NULL;
-	Jsonb	   *inherited = vacated != NULL && tk_hides_anything(vacated) ? vacated->options : tk_no_options();
+	const TkVacated *inherited = vacated != NULL && tk_hides_anything(vacated) ? vacated : NULL;
 	char	   *table = tk_qualified_name(relid);
 
 	tk_check_not_sent_as_parent(d, relid);
@@ -1330,7 +1340,7 @@ tk_set_table(PG_FUNCTION_ARGS)
 					   (tk_has_option(change, "columns") ? NEW_COLUMNS : 0) | (tk_has_option(change, "where") ? NEW_FILTER : 0),
 					   saved.user);
 	}
-	tk_store_table_options(d, relid, stored);
+	tk_change_table_options(d, relid, change);
 	tk_fit_publications(d, list_make1_oid(relid));
 	tk_check_topics(d, relid);
 	tk_check_default_keys(d, relid);

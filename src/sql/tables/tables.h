@@ -35,6 +35,9 @@ extern void tk_admit_table(const TkDefinition *d, Oid relid, Jsonb *options);
 /* Only stores the options.  The pipeline must be locked. */
 extern void tk_store_table_options(const TkDefinition *d, Oid relid, Jsonb *raw);
 
+/* Likewise for some options.  The others are read under the row's lock, because RENAME COLUMN changes them too. */
+extern void tk_change_table_options(const TkDefinition *d, Oid relid, Jsonb *change);
+
 /* Locks the tables and those below them against writers.  Returns false, without a lock, unless the role owns them. */
 extern bool tk_hold_up_writers(List *relids, Oid role);
 

@@ -191,21 +191,65 @@ SQL
 	is(values_of('in_filtered_again'), '1 a secret', 'so is a table that was outside of the pipeline at the RENAME');
 };
 
-subtest 'RENAME COLUMN meets an open set_table' => sub {
-	my $session = $node->background_psql('postgres');
+foreach my $first (qw(call rename))
+{
+	subtest "RENAME COLUMN meets set_table, and the $first comes first" => sub {
+		my $session    = $node->background_psql('postgres');
+		my @statements = (
+			qq(SELECT kafka.set_table('selecting', 'in_$first', '{"topic": "selecting.$first"}')),
+			"ALTER TABLE in_$first RENAME pin TO code");
+		my $waiting = q(FROM pg_stat_activity WHERE backend_type = 'client backend' AND wait_event_type = 'Lock');
 
-	create_table('in_contended', $no_pin);
-	$session->query('BEGIN');
-	$session->query(q(SELECT kafka.set_table('selecting', 'in_contended', '{"topic": "selecting.public.moved"}')));
-	my $renaming = background_sql($node, 'ALTER TABLE in_contended RENAME pin TO code');
-	wait_until {
-		query($node, q(SELECT count(*) FROM pg_stat_activity WHERE query ~ '^ALTER' AND wait_event_type = 'Lock'));
-	} 'the RENAME to wait';
-	$session->query('COMMIT');
-	$session->quit;
-	$renaming->{run}->finish;
-	is(query($node, q(SELECT options FROM kafka.pipeline_table WHERE "table" = 'in_contended'::regclass)),
-		'{"topic": "selecting.public.moved", "columns": {"except": ["pin", "code"]}}', 'both changes are stored');
+		@statements = reverse @statements if $first eq 'rename';
+		create_table("in_$first", $no_pin);
+		$session->query("BEGIN; $statements[0]");
+		my $later = background_sql($node, $statements[1]);
+		wait_until { query($node, "SELECT count(*) $waiting") } 'the later statement to wait';
+		$session->query('COMMIT');
+		$session->quit;
+		$later->{run}->finish;
+		is(query($node, qq(SELECT options FROM kafka.pipeline_table WHERE "table" = 'in_$first'::regclass)),
+			qq({"topic": "selecting.$first", "columns": {"except": ["pin", "code"]}}), 'both changes are stored');
+	};
+}
+
+subtest 'a table gets its name back, and was sent meanwhile' => sub {
+	create_table('in_back', '{"columns": ["id", "name"], "where": "id > 0"}');
+	settle($node, 'selecting');
+	query($node, <<'SQL');
+ALTER TABLE in_back RENAME TO in_forth;
+SELECT kafka.set_table('selecting', 'in_forth', '{"columns": ["id"], "where": "id < 4"}');
+ALTER TABLE in_forth RENAME TO in_back;
+INSERT INTO in_back VALUES (3, 'c', 'secret'), (4, 'd', 'secret');
+SQL
+	is(values_of('in_back'), '1 2 3 a b', 'it keeps its present options');
+};
+
+subtest 'hidden columns were renamed before a swap' => sub {
+	my $swap = 'CREATE TABLE copy (LIKE named INCLUDING ALL); %s; DROP TABLE named; ALTER TABLE copy RENAME TO named';
+
+	query($node, 'CREATE TABLE named (LIKE shape INCLUDING ALL)');
+	create_pipeline($node, 'selecting_named', tables => ['named']);
+	query($node, <<'SQL');
+SELECT kafka.set_table('selecting_named', 'named', '{"columns": {"except": ["pin"]}, "mask": {"name": "omit"}}');
+ALTER TABLE named RENAME pin TO code;
+ALTER TABLE named RENAME name TO title;
+SQL
+	query($node, sprintf($swap, "INSERT INTO copy $rows"));
+	follow_warning_hint($node, 'named', 'not_sent', [qr/add_table/]);
+	is(values_of('named', 'selecting_named'), '1 2', 'the hint works, and hides them');
+	like(messages_of(sprintf($swap, 'ALTER TABLE copy RENAME code TO pin2')), qr/add_table.*"except": \["code"\]/,
+		'a hint keeps a hidden name that only the successor lacks');
+};
+
+subtest 'an inherited filter does not fit' => sub {
+	create_table('in_unfit', '{"where": "id > 0", "mask": {"pin": "omit"}}');
+	like(messages_of(<<'SQL'), qr/options \{"mask": \{"pin": "omit"\}, "where": "id > 0"\}\nHINT: .*add_table/,
+CREATE TABLE unfit (ids int PRIMARY KEY, pin text);
+DROP TABLE in_unfit;
+ALTER TABLE unfit RENAME TO in_unfit;
+SQL
+		'the warning shows all options, and how to add the table');
 };
 
 subtest 'the kept options no longer fit' => sub {
