@@ -42,6 +42,12 @@ tk_set_option(Jsonb *options, const char *name, Jsonb *value)
 }
 
 Jsonb *
+tk_remove_option(Jsonb *options, const char *name)
+{
+	return DatumGetJsonbP(DirectFunctionCall2(jsonb_delete, JsonbPGetDatum(options), CStringGetTextDatum(name)));
+}
+
+Jsonb *
 tk_pick_option(Jsonb *options, const char *name, const char *new_name)
 {
 	if (!tk_has_option(options, name))

@@ -20,6 +20,7 @@ extern char *tk_format_options(Jsonb *options);
 extern Jsonb *tk_get_option(Jsonb *options, const char *name);
 
 extern Jsonb *tk_set_option(Jsonb *options, const char *name, Jsonb *value);
+extern Jsonb *tk_remove_option(Jsonb *options, const char *name);
 
 /* Returns an object with only this option, under the new name; or an empty one. */
 extern Jsonb *tk_pick_option(Jsonb *options, const char *name, const char *new_name);

@@ -32,6 +32,7 @@
 #include "server/table/relatives.h"
 #include "sql/auto_join/admission.h"
 #include "sql/auto_join/identity_choice.h"
+#include "sql/auto_join/inherited.h"
 #include "sql/auto_join/vacated.h"
 #include "sql/tables/checks.h"
 #include "sql/tables/publications.h"

@@ -25,6 +25,7 @@
 #include "server/table/relatives.h"
 #include "sql/auto_join/admission.h"
 #include "sql/auto_join/identities.h"
+#include "sql/auto_join/inherited.h"
 #include "sql/auto_join/matching.h"
 #include "sql/auto_join/vacated.h"
 #include "sql/auto_join/wanted.h"

@@ -36,6 +36,7 @@
 #include "server/table/table_topic.h"
 #include "sql/auto_join/admission.h"
 #include "sql/auto_join/identities.h"
+#include "sql/auto_join/inherited.h"
 #include "sql/auto_join/matching.h"
 #include "sql/auto_join/own_identity.h"
 #include "sql/auto_join/swaps.h"
@@ -358,10 +359,9 @@ propose_adding(const TkDefinition *d, Oid relid, const TkVacated *vacated)
 	if (d->publication != NULL)
 		return psprintf("Use ALTER PUBLICATION %s ADD TABLE %s.", quote_identifier(d->publication),
 						tk_qualified_name(relid));
-	if (JB_ROOT_COUNT(vacated->options) > 0)
-		return psprintf("Add it with the options that its predecessor had: %s.",
-						tk_propose_return(d, relid, vacated, tk_no_options()));
-	return psprintf("Add it: %s.", tk_propose_return(d, relid, NULL, tk_no_options()));
+	return psprintf("Add it%s: %s.",
+					JB_ROOT_COUNT(vacated->options) > 0 ? " with the options that its predecessor had" : "",
+					tk_propose_return(d, relid, vacated, tk_no_options()));
 }
 
 /* Warns that a table has a vacated name, but isn't sent. */
@@ -397,8 +397,9 @@ count_as_repetition(const TkDefinition *d, Oid relid)
  * fails.  So the options that hide columns are stored first, even if they name columns that the table lacks.
  */
 static void
-take_over(const TkDefinition *d, Oid relid, const TkVacated *vacated, bool created)
+take_over(const TkDefinition *d, Oid relid, const TkVacated *stored, bool created)
 {
+	const TkVacated *vacated = tk_respell_filter(d, relid, stored);
 	Jsonb	   *own = tk_gather_own_options(d, relid, vacated);
 	Jsonb	   *hiding = d->publication != NULL ? tk_inherit_columns(own, vacated) : own;
 	TkJoin		join = {.relid = relid,.options = tk_inherit_options(own, vacated),.copy = d->publication == NULL};
@@ -503,7 +504,7 @@ follow_arrival(const TkDefinition *d, const TkTouched *table, bool arrived)
 
 		tk_occupy_name(d, relid);
 		warn_of_replacement(d, relid, vacated,
-							JB_ROOT_COUNT(vacated->options) > 0 &&
+							JB_ROOT_COUNT(tk_find_kept_options(d, relid, vacated)) > 0 &&
 							(entry == NULL || JB_ROOT_COUNT(entry->options) == 0));
 		if (joined || (!table->created && !was_sent(d, table)))
 			tk_warn_of_uncopied(d, relid);

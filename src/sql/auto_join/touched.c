@@ -220,12 +220,14 @@ tk_touch_table(Oid relid)
 		(void) note_table(lfirst_oid(lc));
 }
 
-/* ALTER TABLE calls no hook for the table itself when it adds a primary key or sets the replica identity. */
+/* ALTER TABLE calls no hook for the table itself when it adds a key, sets the identity or renames a column. */
 void
 tk_note_touched_by(const Node *stmt)
 {
 	if (IsA(stmt, AlterTableStmt))
 		tk_touch_table(RangeVarGetRelid(((const AlterTableStmt *) stmt)->relation, NoLock, true));
+	else if (IsA(stmt, RenameStmt) && ((const RenameStmt *) stmt)->renameType == OBJECT_COLUMN)
+		tk_touch_table(RangeVarGetRelid(((const RenameStmt *) stmt)->relation, NoLock, true));
 }
 
 /* Returns the table's index in the set, or -1. */

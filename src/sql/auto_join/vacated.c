@@ -24,14 +24,11 @@
 
 #include "server/catalog/kept_keys.h"
 #include "server/catalog/members.h"
-#include "server/catalog/proposals.h"
 #include "server/oids.h"
 #include "server/options/option_values.h"
 #include "server/pg_compat.h"
-#include "server/table/table_key.h"
 #include "server/table/table_topic.h"
 #include "sql/auto_join/own_identity.h"
-#include "sql/auto_join/touched.h"
 #include "sql/auto_join/vacated.h"
 #include "sql/tables/selection.h"
 
@@ -85,8 +82,8 @@ read_text_array(Datum array)
 	return texts;
 }
 
-static Jsonb *
-add_omission(Jsonb *masks, const char *column)
+Jsonb *
+tk_add_omission(Jsonb *masks, const char *column)
 {
 	return tk_set_option(masks, column, DatumGetJsonbP(DirectFunctionCall1(jsonb_in, CStringGetDatum("\"omit\""))));
 }
@@ -144,7 +141,7 @@ find_last_options(const TkDefinition *d, Oid relid)
 		const char *column = tk_get_text(lfirst(lc), "column");
 
 		if (!tk_has_option(tk_get_option(options, "mask"), column))
-			options = tk_set_option(options, "mask", add_omission(tk_get_option(options, "mask"), column));
+			options = tk_set_option(options, "mask", tk_add_omission(tk_get_option(options, "mask"), column));
 	}
 	return options;
 }
@@ -169,6 +166,21 @@ get_since(const TkRow *row)
 	return DatumGetTimestampTz(tk_get_value(row, "since"));
 }
 
+/*
+ * A table gets its own name back, and set_table() or RENAME COLUMN may have changed its options meanwhile.  The stored
+ * options still give what a table loses when it leaves the pipeline, such as its topic.  inherited.c adds new masks.
+ */
+static Jsonb *
+update_own_options(const TkDefinition *d, Oid relid, Jsonb *stored)
+{
+	const TkTableEntry *entry = tk_load_table_entry(d, relid);
+
+	if (entry == NULL || entry->removed)
+		return tk_merge_options(stored, tk_find_selection(d, relid));
+	stored = tk_remove_option(tk_remove_option(tk_remove_option(stored, "columns"), "where"), "operations");
+	return tk_merge_options(stored, tk_remove_option(entry->options, "mask"));
+}
+
 TkVacated *
 tk_find_vacated(const TkDefinition *d, Oid relid)
 {
@@ -189,10 +201,8 @@ tk_find_vacated(const TkDefinition *d, Oid relid)
 	vacated->columns = read_text_array(tk_get_value(row, "columns"));
 	vacated->had_rows = DatumGetBool(tk_get_value(row, "had_rows"));
 	vacated->types = read_text_array(tk_get_value(row, "types"));
-
-	/* A table gets its own name back.  Meanwhile set_table() or RENAME COLUMN may have changed its selection. */
 	if (vacated->relid == relid)
-		vacated->options = tk_merge_options(vacated->options, tk_find_selection(d, relid));
+		vacated->options = update_own_options(d, relid, vacated->options);
 	return vacated;
 }
 
@@ -272,132 +282,4 @@ tk_forget_old_names(const TkDefinition *d)
 			JB_ROOT_COUNT(DatumGetJsonbP(tk_get_value(lfirst(lc), "options"))) == 0)
 			(void) tk_delete_row(lfirst(lc));
 	}
-}
-
-/* ----------------------------------------------------------------
- * Inherited options
- * ----------------------------------------------------------------
- */
-
-bool
-tk_hides_anything(const TkVacated *vacated)
-{
-	return tk_has_option(vacated->options, "mask") || tk_has_option(vacated->options, "columns") ||
-		tk_has_option(vacated->options, "where");
-}
-
-/* Returns a column that the old table has hidden and the new one lacks, or NULL. */
-static const char *
-find_lost_column(Oid relid, const TkVacated *vacated, Jsonb *masks)
-{
-	const TkTableOptions *old = tk_parse_table_options(vacated->options, "a table");
-	const ListCell *lc;
-
-	foreach(lc, vacated->columns)
-	{
-		const char *column = (const char *) lfirst(lc);
-
-		if ((tk_has_option(masks, column) || (old->except && tk_has_column(old->columns, column))) &&
-			get_attnum(relid, column) <= 0)
-			return column;
-	}
-	return NULL;
-}
-
-/*
- * If a hidden column is missing in the new table, the migration may have renamed it.  So all new columns are omitted.
- */
-static Jsonb *
-omit_unknown_columns(const TkDefinition *d, Oid relid, const TkVacated *vacated, Jsonb *masks)
-{
-	const char *lost = find_lost_column(relid, vacated, masks);
-	ListCell   *lc;
-
-	foreach(lc, lost != NULL ? tk_column_names(relid) : NIL)
-	{
-		const char *column = (const char *) lfirst(lc);
-
-		if (tk_has_column(vacated->columns, column) || tk_has_option(masks, column))
-			continue;
-		masks = add_omission(masks, column);
-		ereport(WARNING,
-				(errmsg("pipeline \"%s\" omits column \"%s\" of table %s", d->name, column, tk_qualified_name(relid)),
-				 errdetail("It may have the values of column \"%s\", which was hidden in the table that had this name.",
-						   lost),
-				 errhint("If it is to be sent, %s.",
-						 tk_propose_table_options(d, relid, "{\"mask\": <the masks without it>}"))));
-	}
-	return masks;
-}
-
-/* Uses the old table's present masks too, because it may have got more since it vacated the name. */
-Jsonb *
-tk_gather_own_options(const TkDefinition *d, Oid relid, const TkVacated *vacated)
-{
-	const TkTableEntry *own = tk_load_table_entry(d, relid);
-	const TkTableEntry *old = OidIsValid(vacated->relid) ? tk_load_table_entry(d, vacated->relid) : NULL;
-	Jsonb	   *options = own != NULL && !own->removed ? own->options : tk_find_selection(d, relid);
-	Jsonb	   *masks = own != NULL ? tk_get_option(own->options, "mask") : tk_no_options();
-
-	masks = tk_merge_options(masks, tk_get_option(vacated->options, "mask"));
-	if (old != NULL)
-		masks = tk_merge_options(masks, tk_get_option(old->options, "mask"));
-	masks = omit_unknown_columns(d, relid, vacated, masks);
-	return JB_ROOT_COUNT(masks) > 0 ? tk_set_option(options, "mask", masks) : options;
-}
-
-Jsonb *
-tk_inherit_columns(Jsonb *own, const TkVacated *vacated)
-{
-	if (!tk_has_option(vacated->options, "columns"))
-		return own;
-	return tk_set_option(own, "columns", tk_get_option(vacated->options, "columns"));
-}
-
-/* What the table has hidden by its own options stays hidden. */
-Jsonb *
-tk_inherit_options(Jsonb *own, const TkVacated *vacated)
-{
-	Jsonb	   *options = vacated->options;
-
-	if (tk_has_option(own, "mask"))
-		options = tk_set_option(options, "mask", tk_get_option(own, "mask"));
-	return tk_add_selection(options, own);
-}
-
-/*
- * Stored options also have the former names of renamed and dropped columns, which add_table() would refuse.  One kind
- * of missing name must stay: the predecessor had the column, and the table's own options didn't follow it.  The table
- * may have the hidden values under another name, so its user has to decide.
- */
-Jsonb *
-tk_find_kept_options(const TkDefinition *d, Oid relid, const TkVacated *vacated)
-{
-	const TkTableEntry *entry = tk_load_table_entry(d, relid);
-	Jsonb	   *inherited = vacated != NULL ? vacated->options : tk_no_options();
-	Jsonb	   *own = tk_find_selection(d, relid);
-	Jsonb	   *own_masks = entry != NULL ? tk_get_option(entry->options, "mask") : tk_no_options();
-	Jsonb	   *options = tk_merge_options(own, tk_add_selection(inherited, own));
-	List	   *own_names = list_concat(tk_list_option_names(own_masks), entry != NULL ? entry->columns : NIL);
-	List	   *spared = NIL;
-	ListCell   *lc;
-
-	foreach(lc, vacated != NULL ? vacated->columns : NIL)
-	{
-		if (!tk_has_column(own_names, lfirst(lc)))
-			spared = lappend(spared, lfirst(lc));
-	}
-	options = tk_set_option(options, "mask", tk_merge_options(own_masks, tk_get_option(inherited, "mask")));
-	return tk_remove_missing_columns(options, relid, spared);
-}
-
-char *
-tk_propose_return(const TkDefinition *d, Oid relid, const TkVacated *vacated, Jsonb *change)
-{
-	const TkTableEntry *entry = tk_load_table_entry(d, relid);
-	Jsonb	   *options = tk_merge_options(tk_find_kept_options(d, relid, vacated), change);
-
-	if (entry != NULL && tk_has_unknown_selection(entry))
-		return tk_propose_adding(d, relid, "<options>");
-	return tk_propose_adding(d, relid, JB_ROOT_COUNT(options) == 0 ? NULL : tk_format_options(options));
 }

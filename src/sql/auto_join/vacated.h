@@ -1,6 +1,6 @@
 /*
  * vacated.h
- *	  The names that a pipeline's tables have given up, and the options that another table inherits with such a name.
+ *	  The names that a pipeline's tables have given up, with the options that these tables had.
  *
  * All functions need SPI, in a privileged section.
  */
@@ -45,20 +45,7 @@ extern void tk_keep_keys_of_vacated(const TkDefinition *d, const List *tables, T
 /* Deletes old names without options.  Otherwise a publication FOR ALL TABLES would leave one for each scratch table. */
 extern void tk_forget_old_names(const TkDefinition *d);
 
-/* Did the options keep any values or rows from consumers? */
-extern bool tk_hides_anything(const TkVacated *vacated);
-
-/* Returns the table's own or kept options, with the masks that it inherits added.  May give a WARNING. */
-extern Jsonb *tk_gather_own_options(const TkDefinition *d, Oid relid, const TkVacated *vacated);
-
-/* Add to that result ("own") the inherited option columns, or all inherited options. */
-extern Jsonb *tk_inherit_columns(Jsonb *own, const TkVacated *vacated);
-extern Jsonb *tk_inherit_options(Jsonb *own, const TkVacated *vacated);
-
-/* For add_table(): returns the table's selection and masks, with the options of a vacated name (or NULL). */
-extern Jsonb *tk_find_kept_options(const TkDefinition *d, Oid relid, const TkVacated *vacated);
-
-/* For a hint: returns the add_table() that hides what the table has kept or inherited, with "change" applied. */
-extern char *tk_propose_return(const TkDefinition *d, Oid relid, const TkVacated *vacated, Jsonb *change);
+/* Returns the masks with "omit" for this column. */
+extern Jsonb *tk_add_omission(Jsonb *masks, const char *column);
 
 #endif							/* TK_VACATED_H */

@@ -17,6 +17,7 @@
 #include "utils/builtins.h"
 
 #include "server/subtransaction.h"
+#include "server/table/table_key.h"
 #include "sql/tables/filter.h"
 #include "sql/tables/filter_text.h"
 
@@ -107,4 +108,28 @@ tk_rename_filter_column(const char *condition, const char *old_name, const char 
 	if (tk_try_subtransaction(replace_references, &renaming) != NULL || renaming.references == NIL)
 		return NULL;
 	return renaming.result.data;
+}
+
+bool
+tk_is_renamed_filter(const char *old_condition, const List *old_columns, const char *condition, const List *columns)
+{
+	const ListCell *before;
+	const ListCell *after;
+
+	foreach(before, old_columns)
+	{
+		foreach(after, tk_has_column(columns, lfirst(before)) ? NIL : columns)
+		{
+			const char *renamed;
+
+			if (tk_has_column(old_columns, lfirst(after)))
+				continue;
+			renamed = tk_rename_filter_column(old_condition, lfirst(before), lfirst(after));
+			if (renamed == NULL)
+				break;
+			if (strcmp(renamed, condition) == 0)
+				return true;
+		}
+	}
+	return false;
 }

@@ -7,7 +7,13 @@
 
 #include "postgres.h"
 
+#include "nodes/pg_list.h"
+
 /* Returns the condition with the column's new name, or NULL if it doesn't use the column or can't be parsed. */
 extern char *tk_rename_filter_column(const char *condition, const char *old_name, const char *new_name);
+
+/* Do two tables' conditions differ only by the name of one column, of which each table has only its own name? */
+extern bool tk_is_renamed_filter(const char *old_condition, const List *old_columns, const char *condition,
+								 const List *columns);
 
 #endif							/* TK_FILTER_TEXT_H */

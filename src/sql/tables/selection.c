@@ -175,12 +175,6 @@ tk_changes_kept_options(Jsonb *kept, Jsonb *change)
 	return JB_ROOT_COUNT(change) > 0;
 }
 
-static Jsonb *
-remove_option(Jsonb *options, const char *name)
-{
-	return DatumGetJsonbP(DirectFunctionCall2(jsonb_delete, JsonbPGetDatum(options), CStringGetTextDatum(name)));
-}
-
 Jsonb *
 tk_remove_missing_columns(Jsonb *options, Oid relid, const List *spared)
 {
@@ -195,8 +189,8 @@ tk_remove_missing_columns(Jsonb *options, Oid relid, const List *spared)
 	if (columns != NIL)
 		options = tk_merge_options(options, tk_make_columns_option(columns, parsed->except));
 	else if (parsed->except)
-		options = remove_option(options, "columns");
-	return JB_ROOT_COUNT(masks) > 0 ? tk_set_option(options, "mask", masks) : remove_option(options, "mask");
+		options = tk_remove_option(options, "columns");
+	return JB_ROOT_COUNT(masks) > 0 ? tk_set_option(options, "mask", masks) : tk_remove_option(options, "mask");
 }
 
 static bool

@@ -66,6 +66,7 @@
 #include "sql/api/literal.h"
 #include "sql/api/restored.h"
 #include "sql/auto_join/identities.h"
+#include "sql/auto_join/inherited.h"
 #include "sql/auto_join/vacated.h"
 #include "sql/auto_join/wanted.h"
 #include "sql/auto_join/withheld.h"

@@ -223,6 +223,28 @@ ALTER TABLE in_forth RENAME TO in_back;
 INSERT INTO in_back VALUES (3, 'c', 'secret'), (4, 'd', 'secret');
 SQL
 	is(values_of('in_back'), '1 2 3 a b', 'it keeps its present options');
+	query($node, <<'SQL');
+SELECT kafka.set_table('selecting', 'in_back', '{"operations": ["insert"]}');
+ALTER TABLE in_back RENAME TO in_further;
+SELECT kafka.set_table('selecting', 'in_further', '{"where": null, "operations": null, "key": ["id"]}');
+ALTER TABLE in_further RENAME TO in_back;
+SQL
+	is(query($node, q(SELECT options FROM kafka.pipeline_table WHERE "table" = 'in_back'::regclass)),
+		'{"key": ["id"], "columns": ["id"]}', '... also if options were added or reset');
+};
+
+subtest 'a swap is taken back after the column of its filter was renamed' => sub {
+	create_table('in_undone', '{"columns": {"except": ["pin"]}, "where": "id % 2 = 1"}');
+	query($node, <<'SQL');
+CREATE TABLE attempt (LIKE shape INCLUDING ALL);
+ALTER TABLE in_undone RENAME TO original;
+ALTER TABLE attempt RENAME TO in_undone;
+ALTER TABLE in_undone RENAME id TO number;
+DROP TABLE in_undone;
+ALTER TABLE original RENAME TO in_undone;
+INSERT INTO in_undone VALUES (3, 'c', 'secret'), (4, 'd', 'secret');
+SQL
+	is(values_of('in_undone'), '1 3 a c', 'the old table is sent with the same filter');
 };
 
 subtest 'hidden columns were renamed before a swap' => sub {
@@ -240,6 +262,12 @@ SQL
 	is(values_of('named', 'selecting_named'), '1 2', 'the hint works, and hides them');
 	like(messages_of(sprintf($swap, 'ALTER TABLE copy RENAME code TO pin2')), qr/add_table.*"except": \["code"\]/,
 		'a hint keeps a hidden name that only the successor lacks');
+	like(messages_of(<<'SQL'), qr/add_table.*\{"mask": \{"title": "omit"\}\}/, '... and has masks that came later');
+SELECT kafka.add_table('selecting_named', 'named');
+ALTER TABLE named RENAME TO renamed;
+SELECT kafka.set_table('selecting_named', 'renamed', '{"mask": {"title": "omit"}}');
+CREATE TABLE named (LIKE renamed INCLUDING ALL);
+SQL
 };
 
 subtest 'an inherited filter does not fit' => sub {
@@ -250,6 +278,8 @@ DROP TABLE in_unfit;
 ALTER TABLE unfit RENAME TO in_unfit;
 SQL
 		'the warning shows all options, and how to add the table');
+	query($node, q(ALTER TABLE in_unfit RENAME ids TO id; INSERT INTO in_unfit VALUES (3, 'secret'), (0, 'secret')));
+	is(values_of('in_unfit'), '1 2 3 a b', 'the table joins when RENAME COLUMN makes the filter fit');
 };
 
 subtest 'the kept options no longer fit' => sub {
