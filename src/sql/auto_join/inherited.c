@@ -91,7 +91,7 @@ gather_masks(const TkDefinition *d, Oid relid, const TkVacated *vacated)
 
 /*
  * A swap is taken back after RENAME COLUMN in the newer table.  That table's option where then has the new name, which
- * the older table lacks.  If the older table's own condition differs only by that name, it selects the same rows.
+ * the older table lacks.  If the older table's own condition differs only by such names, it selects the same rows.
  */
 const TkVacated *
 tk_respell_filter(const TkDefinition *d, Oid relid, const TkVacated *vacated)

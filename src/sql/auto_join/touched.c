@@ -220,14 +220,17 @@ tk_touch_table(Oid relid)
 		(void) note_table(lfirst_oid(lc));
 }
 
-/* ALTER TABLE calls no hook for the table itself when it adds a key, sets the identity or renames a column. */
+/*
+ * ALTER TABLE calls no hook for the table itself when it adds a primary key or sets the replica identity.
+ *
+ * RENAME COLUMN touches nothing.  Each column needs a statement of its own, and a refused table that joined between two
+ * of them would have the remaining columns omitted (inherited.c).
+ */
 void
 tk_note_touched_by(const Node *stmt)
 {
 	if (IsA(stmt, AlterTableStmt))
 		tk_touch_table(RangeVarGetRelid(((const AlterTableStmt *) stmt)->relation, NoLock, true));
-	else if (IsA(stmt, RenameStmt) && ((const RenameStmt *) stmt)->renameType == OBJECT_COLUMN)
-		tk_touch_table(RangeVarGetRelid(((const RenameStmt *) stmt)->relation, NoLock, true));
 }
 
 /* Returns the table's index in the set, or -1. */

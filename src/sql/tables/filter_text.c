@@ -24,7 +24,7 @@
 typedef struct ColumnRenaming
 {
 	const char *condition;
-	const char *old_name;
+	const char *old_name;		/* NULL stands for any name */
 	const char *new_name;
 	List	   *references;		/* each ColumnRef of the condition that ends with the old name */
 	StringInfoData result;
@@ -39,10 +39,17 @@ collect_references(Node *node, void *arg)
 	{
 		Node	   *name = llast(castNode(ColumnRef, node)->fields);
 
-		if (IsA(name, String) && strcmp(strVal(name), renaming->old_name) == 0)
+		if (IsA(name, String) && (renaming->old_name == NULL || strcmp(strVal(name), renaming->old_name) == 0))
 			renaming->references = lappend(renaming->references, node);
 	}
 	return raw_expression_tree_walker(node, collect_references, arg);
+}
+
+static bool
+find_references(void *renaming)
+{
+	(void) collect_references(tk_parse_expression(((ColumnRenaming *) renaming)->condition), renaming);
+	return true;
 }
 
 /* Returns the number of tokens in the reference that begins at this location, such as 3 for users.land, or 0. */
@@ -79,7 +86,7 @@ replace_references(void *arg)
 	int			copied = 0;
 	int			tokens_left = 0;
 
-	(void) collect_references(tk_parse_expression(renaming->condition), renaming);
+	(void) find_references(renaming);
 	scanner = scanner_init(renaming->condition, &state, &ScanKeywords, ScanKeywordTokens);
 	while (core_yylex(&value, &location, scanner) != 0)
 	{
@@ -110,26 +117,38 @@ tk_rename_filter_column(const char *condition, const char *old_name, const char 
 	return renaming.result.data;
 }
 
+/* Returns the column names (char *) in the condition, in the order of its parse tree.  NIL if it can't be parsed. */
+static List *
+list_column_names(const char *condition)
+{
+	ColumnRenaming search = {.condition = condition};
+	List	   *names = NIL;
+	ListCell   *lc;
+
+	if (tk_try_subtransaction(find_references, &search) != NULL)
+		return NIL;
+	foreach(lc, search.references)
+		names = lappend(names, strVal(llast(lfirst_node(ColumnRef, lc)->fields)));
+	return names;
+}
+
 bool
 tk_is_renamed_filter(const char *old_condition, const List *old_columns, const char *condition, const List *columns)
 {
-	const ListCell *before;
-	const ListCell *after;
+	List	   *old_names = list_column_names(old_condition);
+	List	   *names = list_column_names(condition);
+	const char *text = old_condition;
+	ListCell   *before;
+	ListCell   *after;
 
-	foreach(before, old_columns)
+	forboth(before, old_names, after, names)
 	{
-		foreach(after, tk_has_column(columns, lfirst(before)) ? NIL : columns)
-		{
-			const char *renamed;
+		const char *renamed = NULL;
 
-			if (tk_has_column(old_columns, lfirst(after)))
-				continue;
-			renamed = tk_rename_filter_column(old_condition, lfirst(before), lfirst(after));
-			if (renamed == NULL)
-				break;
-			if (strcmp(renamed, condition) == 0)
-				return true;
-		}
+		if (!tk_has_column(columns, lfirst(before)) && !tk_has_column(old_columns, lfirst(after)))
+			renamed = tk_rename_filter_column(text, lfirst(before), lfirst(after));
+		if (renamed != NULL)
+			text = renamed;
 	}
-	return false;
+	return strcmp(text, condition) == 0;
 }

@@ -12,7 +12,7 @@
 /* Returns the condition with the column's new name, or NULL if it doesn't use the column or can't be parsed. */
 extern char *tk_rename_filter_column(const char *condition, const char *old_name, const char *new_name);
 
-/* Do two tables' conditions differ only by the name of one column, of which each table has only its own name? */
+/* Are two tables' conditions equal, apart from names of columns that only one of the tables has? */
 extern bool tk_is_renamed_filter(const char *old_condition, const List *old_columns, const char *condition,
 								 const List *columns);
 

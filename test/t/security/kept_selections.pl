@@ -233,13 +233,15 @@ SQL
 		'{"key": ["id"], "columns": ["id"]}', '... also if options were added or reset');
 };
 
-subtest 'a swap is taken back after the column of its filter was renamed' => sub {
-	create_table('in_undone', '{"columns": {"except": ["pin"]}, "where": "id % 2 = 1"}');
+subtest 'a swap is taken back after the columns of its filter were renamed' => sub {
+	create_table('in_undone',
+		q({"columns": {"except": ["pin"]}, "where": "id > 0 AND name <> ''b'' AND id < 4", "operations": ["insert"]}));
 	query($node, <<'SQL');
 CREATE TABLE attempt (LIKE shape INCLUDING ALL);
 ALTER TABLE in_undone RENAME TO original;
 ALTER TABLE attempt RENAME TO in_undone;
 ALTER TABLE in_undone RENAME id TO number;
+ALTER TABLE in_undone RENAME name TO title;
 DROP TABLE in_undone;
 ALTER TABLE original RENAME TO in_undone;
 INSERT INTO in_undone VALUES (3, 'c', 'secret'), (4, 'd', 'secret');
@@ -278,8 +280,12 @@ DROP TABLE in_unfit;
 ALTER TABLE unfit RENAME TO in_unfit;
 SQL
 		'the warning shows all options, and how to add the table');
-	query($node, q(ALTER TABLE in_unfit RENAME ids TO id; INSERT INTO in_unfit VALUES (3, 'secret'), (0, 'secret')));
-	is(values_of('in_unfit'), '1 2 3 a b', 'the table joins when RENAME COLUMN makes the filter fit');
+	query($node, <<'SQL');
+ALTER TABLE in_unfit RENAME ids TO id;
+ALTER TABLE in_unfit ADD name text;
+INSERT INTO in_unfit VALUES (3, 'secret', 'c'), (0, 'secret', 'd');
+SQL
+	is(values_of('in_unfit'), '1 2 3 a b c', 'the table joins with these options once they fit');
 };
 
 subtest 'the kept options no longer fit' => sub {
