@@ -27,6 +27,11 @@
 #define OLD_METADATA		4
 #define OLD_LIST_OFFSETS	2
 
+/* Before version 2.11.1 librdkafka recognizes a broker's features only by the versions that introduced them. */
+#define LIBRDKAFKA_2_11_1	0x020b01ff
+#define BATCHES_PRODUCE		3
+#define BATCHES_FETCH		4
+
 /* Up to version 2.16 at least, librdkafka knows only version 0 of AddPartitionsToTxn. */
 #define LIBRDKAFKA_2_17		0x02110000
 
@@ -49,8 +54,20 @@ lacks(const TkVersions *versions, const TkApi *api)
 	return tk_choose_version(versions, api) == TK_NO_VERSION;
 }
 
+/* The features that a pipeline needs are record batches, producer ids, and the handshake of a login by SASL. */
+static bool
+needs_newer_librdkafka(const TkVersions *v, bool has_sasl)
+{
+	if (rd_kafka_version() < LIBRDKAFKA_2_1 &&
+		(v->lowest[tk_api_metadata.key] > OLD_METADATA || v->lowest[tk_api_list_offsets.key] > OLD_LIST_OFFSETS))
+		return true;
+	return rd_kafka_version() < LIBRDKAFKA_2_11_1 &&
+		(v->lowest[tk_api_produce.key] > BATCHES_PRODUCE || v->lowest[tk_api_fetch.key] > BATCHES_FETCH ||
+		 v->lowest[tk_api_init_producer_id.key] > 0 || (has_sasl && v->lowest[tk_api_sasl_handshake.key] > 0));
+}
+
 static unsigned
-find_lacks(const TkVersions *v)
+find_lacks(const TkVersions *v, bool has_sasl)
 {
 	unsigned	found = 0;
 
@@ -66,8 +83,7 @@ find_lacks(const TkVersions *v)
 		found |= TK_LACKS_DESCRIBE_CONFIGS;
 	if (lacks(v, &tk_api_create_topics))
 		found |= TK_LACKS_CREATE_TOPICS;
-	if (rd_kafka_version() < LIBRDKAFKA_2_1 &&
-		(v->lowest[tk_api_metadata.key] > OLD_METADATA || v->lowest[tk_api_list_offsets.key] > OLD_LIST_OFFSETS))
+	if (needs_newer_librdkafka(v, has_sasl))
 		found |= TK_LACKS_OLD_VERSIONS;
 	if (rd_kafka_version() < LIBRDKAFKA_2_17 && v->lowest[tk_api_add_partitions.key] > 0)
 		found |= TK_LACKS_FIRST_ADD_PARTITIONS;
@@ -91,7 +107,7 @@ survey_broker(TkCall *call, const TkBroker *broker, TkBrokerSurvey *found)
 		snprintf(found->problem, sizeof(found->problem), "%s", trouble->trouble_code ? trouble->trouble : "no answer");
 		return;
 	}
-	found->lacks = find_lacks(&c->versions);
+	found->lacks = find_lacks(&c->versions, call->rpc->net.sasl != TK_SASL_NONE);
 	found->since_4_0 = c->versions.beyond[tk_api_end_txn.key] > END_TXN_SINCE_4_0;
 }
 

@@ -25,7 +25,7 @@ typedef enum TkLack
 	TK_LACKS_TOPIC_IDS = 1 << 3,
 	TK_LACKS_DESCRIBE_CONFIGS = 1 << 4,
 	TK_LACKS_CREATE_TOPICS = 1 << 5,
-	TK_LACKS_OLD_VERSIONS = 1 << 6, /* of Metadata or ListOffsets, which the loaded librdkafka needs */
+	TK_LACKS_OLD_VERSIONS = 1 << 6, /* of requests, which the loaded librdkafka needs */
 	TK_LACKS_FIRST_ADD_PARTITIONS = 1 << 7	/* version 0 of AddPartitionsToTxn, likewise */
 } TkLack;
 

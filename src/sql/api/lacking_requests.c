@@ -37,8 +37,8 @@ static const LackingRequest requests[] = {
 		TK_LACKS_OLD_VERSIONS,
 		{
 			"librdkafka", TK_CHECK_MISSING,
-			"the brokers have dropped the versions of Metadata or ListOffsets that it uses",
-			"Install librdkafka 2.1 or later."
+			"the brokers have dropped old versions of requests that this librdkafka needs",
+			"Install librdkafka 2.11.1 or later."
 		}
 	},
 	{

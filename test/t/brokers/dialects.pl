@@ -18,7 +18,7 @@ my %lacks          = (
 	event_hubs     => "$no_description\n$no_ids");
 my @points = by_tier(1, 0) ? 'after-prepare-commit' : qw(after-begin after-append after-flush before-prepare-commit
   after-prepare-commit after-kafka-commit after-slot-confirm);
-my ($has_old_library) = `kcat -V` =~ /librdkafka (2\.0\.)/;
+my $has_old_library = Dialect::has_old_library();
 
 sub check_rows
 {
@@ -134,7 +134,9 @@ sub meets_dropped_versions
 		'kafka.check() names the dropped versions that librdkafka needs');
 	$proxy->change(AddPartitionsToTxn => '0-3');
 	return unless $has_old_library;
-	$ENV{LD_LIBRARY_PATH} = $ENV{TK_NEWER_LIBRDKAFKA} or die 'a newer librdkafka is missing: run test/install';
+	my ($newer) = glob "$ENV{TK_PYTHON}/confluent_kafka.libs/librdkafka-*.so.1";
+	$ENV{LD_LIBRARY_PATH} = $node->basedir;
+	symlink $newer, "$ENV{LD_LIBRARY_PATH}/librdkafka.so.1" or die "no newer librdkafka: $!";
 	$node->stop;
 	$node->start;
 	return;

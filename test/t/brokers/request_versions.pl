@@ -92,6 +92,13 @@ SQL
 query($node, "CREATE TABLE $_ (id int PRIMARY KEY); INSERT INTO $_ VALUES (1)")
   foreach qw(no_configs new_configs no_creation no_list no_transactions);
 
+foreach my $range ('Produce 7-9', 'Fetch 10-12', 'InitProducerId 1-4', 'SaslHandshake 1-1')
+{
+	$proxy->limit(split ' ', $range);
+	is(lacking('unsent', '{}'), Dialect::has_old_library() ? 'librdkafka|missing' : '',
+		"with only $range kafka.check() tells whether librdkafka is too old");
+}
+
 $proxy->limit(DescribeConfigs => 'none');
 is(lacking('no_configs', '{}'), 'request DescribeConfigs|ok', 'kafka.check() names a lack of DescribeConfigs');
 create_pipeline($node, 'no_configs', tables => ['no_configs']);

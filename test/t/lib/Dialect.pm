@@ -79,6 +79,14 @@ sub make_server
 	return;
 }
 
+# Returns whether the system's librdkafka is older than 2.11.1, and so fails if brokers have dropped old versions.
+sub has_old_library
+{
+	my @version = `kcat -V` =~ /librdkafka (\d+)\.(\d+)\.(\d+)/ or die 'kcat tells no version of librdkafka';
+
+	return pack('C3', @version) lt pack('C3', 2, 11, 1);
+}
+
 sub limit      { my ($self, @ranges) = @_; $self->ask("limit ranges @ranges");     return; }
 sub change     { my ($self, @ranges) = @_; $self->ask("change @ranges");           return; }
 sub limit_ours { my ($self, @ranges) = @_; $self->ask("limit our_ranges @ranges"); return; }
