@@ -27,6 +27,7 @@
 #include "sql/ddl/shapes.h"
 #include "sql/tables/publications.h"
 #include "sql/warnings/compaction.h"
+#include "sql/warnings/review.h"
 
 typedef struct RecordTrial
 {
@@ -57,12 +58,13 @@ find_key(const TkSentTable *table, Relation root, Relation leaf)
 	return chosen != NIL ? chosen : tk_leaf_key(root, leaf, table->operations, table->d->routing.primary_key);
 }
 
-/* A leaf whose replica identity doesn't fit its publication has no deletes that could be sent. */
+/* A leaf whose replica identity doesn't fit its publication or the row filter has no deletes that could be sent. */
 static bool
 has_keyless_deletes(const TkSentTable *table, Relation leaf, const List *key)
 {
 	return (table->operations & TK_OP_DELETE) != 0 && table->options->layout.deletes != TK_DELETES_DROP &&
 		tk_find_unlogged(leaf, key) != NULL && !tk_is_withheld(table, RelationGetRelid(leaf)) &&
+		tk_logs_filtered_columns(table, leaf) &&
 		tk_has_fitting_identity(tk_read_membership(table->d->publication_oid, table->relid), RelationGetRelid(leaf));
 }
 

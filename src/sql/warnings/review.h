@@ -55,4 +55,7 @@ extern void tk_note_altered_hypertables(void);
 /* Returns the hint to give the member REPLICA IDENTITY FULL, or "otherwise" if the table has a column list. */
 extern const char *tk_suggest_full_identity(const TkReview *review, const char *otherwise);
 
+/* Does the child's replica identity include all columns of the parent's row filter? */
+extern bool tk_logs_filtered_columns(const TkSentTable *parent, Relation child);
+
 #endif							/* TK_REVIEW_H */

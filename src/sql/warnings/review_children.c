@@ -48,15 +48,13 @@ add_unsent(TkReview *review, const char *reason)
 							quote_literal_cstr(table->d->name), quote_literal_cstr(tk_qualified_name(table->relid))));
 }
 
-/* Does the child's replica identity include all columns of the parent's row filter? */
-static bool
-logs_filtered_columns(const TkReview *review)
+bool
+tk_logs_filtered_columns(const TkSentTable *parent, Relation child)
 {
-	Oid			parent = review->table->relid;
-	char	   *filter = tk_row_filter(parent, tk_publication_of_table(review->table->d, parent));
-	Node	   *tree = filter != NULL ? stringToNode(filter) : review->table->planned_filter;
+	char	   *filter = tk_row_filter(parent->relid, tk_publication_of_table(parent->d, parent->relid));
+	Node	   *tree = filter != NULL ? stringToNode(filter) : parent->planned_filter;
 
-	return tk_find_unlogged(review->member, tk_columns_of_filter(parent, tree)) == NULL;
+	return tk_find_unlogged(child, tk_columns_of_filter(parent->relid, tree)) == NULL;
 }
 
 /* No publication contains the child, so PostgreSQL allows its UPDATE and DELETE even without a replica identity. */
@@ -72,7 +70,7 @@ review_identity(TkReview *review)
 		return;
 	if (!OidIsValid(tk_identity_index(child)))
 		problem = "has no replica identity";
-	else if (!logs_filtered_columns(review))
+	else if (!tk_logs_filtered_columns(review->table, child))
 		problem = "lacks a column of the row filter in its replica identity";
 	if (problem != NULL)
 		tk_add_finding(review, TK_WARNING_CHILD_IDENTITY,

@@ -13,6 +13,9 @@ my @short = (0, 4, 9, 16, 19, 38, 46, 95, 190);
 
 # These seeds name a partition beside its root, or have FULL with a generated column, which matters from version 18 on.
 push @short, 169187877, 169187836, 169187844;
+
+# This seed has a child whose deletes would have no key, but don't pass the parent's row filter.
+push @short, 195379816;
 my $first = $ENV{TK_FIRST_SEED} // (seed() % 1_000_000) * 200;
 my @seeds = uniq(@short, $first .. $first + by_tier(0, 200) - 1);
 my $chosen = $ENV{TK_SEEDS} || defined $ENV{TK_SEED};
