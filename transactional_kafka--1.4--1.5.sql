@@ -1,0 +1,7 @@
+/* transactional_kafka--1.4--1.5.sql */
+
+-- complain if script is sourced in psql, rather than via ALTER EXTENSION
+\echo Use "ALTER EXTENSION transactional_kafka UPDATE TO '1.5'" to load this file. \quit
+
+-- Refuses a schema in which another role has created objects. A script that creates objects calls it again after them.
+SELECT kafka.secure_schema();
