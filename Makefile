@@ -13,7 +13,8 @@
 #   make updates          updates from the binaries of the released versions, which it builds from git's history
 #   make stored-records   writes test/upgrade/records anew, with the binaries of versions 1.1 to 1.3;
 #                         VERSIONS=1.3 chooses some
-#   make schema           writes doc/schema.txt anew, which shows the SQL objects of a new installation
+#   make schema           writes the relay's functions into the newest update script, and doc/schema.txt anew, which
+#                         shows the SQL objects of a new installation
 #   make demo             shows what it does, on servers of its own
 #   make demo-relay       shows a relay: its source is migrated under load, and the relay is killed
 #   make bench            measures it beside what PostgreSQL and librdkafka alone can do here (test/bench/README.md)
@@ -133,6 +134,7 @@ stored-records:
 
 # The test runs as another user if the caller is root.
 schema:
+	@src/relay/receiver/generate
 	@folder=$$(mktemp -d) && trap 'rm -r "$$folder"' EXIT && { [ "$$(id -u)" != 0 ] || chown postgres: "$$folder"; } && \
 		TK_SCHEMA=$$folder/schema.txt test/check tap upgrade/current_schema.pl && cp "$$folder/schema.txt" doc/
 
@@ -344,8 +346,8 @@ uninstall-documents:
 
 # The library has the script that a relay runs at its source, as a string for each line.
 src/relay/source.o: src/relay/source.inc
-src/relay/source.inc: src/relay/source.sql
-	sed -e 's/[\\"?]/\\&/g' -e 's/.*/"&\\n",/' $< >$@
+src/relay/source.inc: $(patsubst %,src/relay/at_source/%.sql,schema messages types publishing tables survey triggers)
+	sed -e 's/[\\"?]/\\&/g' -e 's/.*/"&\\n",/' $^ >$@
 
 $(OBJS): Makefile
 -include $(OBJS:.o=.d)

@@ -5,3 +5,9 @@
 
 -- Refuses a schema in which another role has created objects. A script that creates objects calls it again after them.
 SELECT kafka.secure_schema();
+
+-- Begin of the part that "make schema" generates from src/relay/receiver
+
+-- End of the generated part
+
+SELECT kafka.secure_schema();

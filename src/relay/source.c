@@ -31,7 +31,7 @@
 #define PUBLICATIONS PUBLICATIONS_OF("all") ", " PUBLICATIONS_OF("inserts")
 #define DROP_REST "DROP PUBLICATION IF EXISTS " PUBLICATIONS "; DROP SCHEMA IF EXISTS kafka_relay_NAME CASCADE"
 
-/* The Makefile turns each line of source.sql into a string. */
+/* The Makefile turns each line of at_source/ into a string. */
 static const char *const script[] = {
 #include "relay/source.inc"
 };

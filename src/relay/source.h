@@ -22,7 +22,7 @@ extern List *tk_list_source_publications(const TkRelay *relay);
 /* Raises an error that names all that the source lacks for a new relay.  Changes nothing. */
 extern void tk_check_source(const TkRelay *relay);
 
-/* Creates or replaces the objects of source.sql, in one transaction. */
+/* Creates or replaces the objects of at_source/, in one transaction. */
 extern void tk_install_at_source(TkSource *source, const TkRelay *relay);
 
 /* Waits a little for the slot's last user to leave.  Raises an error if the slot stays in use. */

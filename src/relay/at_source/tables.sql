@@ -1,0 +1,115 @@
+-- tables.sql
+--	  Describes tables, and sends the descriptions.
+
+-- Returns the columns of the primary key or of the index that is the replica identity, if a copy can have that index.
+CREATE OR REPLACE FUNCTION kafka_relay_NAME.describe_index(relid oid, is_primary boolean) RETURNS jsonb
+LANGUAGE plpgsql STABLE AS $$
+BEGIN
+	RETURN (
+		SELECT jsonb_build_object('columns', jsonb_agg(a.attname ORDER BY k.place), 'deferrable', NOT i.indimmediate)
+		FROM pg_index i
+			CROSS JOIN unnest(i.indkey) WITH ORDINALITY k (number, place)
+			JOIN pg_attribute a ON a.attrelid = relid AND a.attnum = k.number
+		WHERE i.indrelid = relid AND CASE WHEN is_primary THEN i.indisprimary ELSE i.indisreplident END
+			AND i.indisvalid AND NOT i.indisexclusion AND k.place <= i.indnkeyatts
+		GROUP BY i.indimmediate
+		HAVING bool_and(a.attgenerated = '')
+		LIMIT 1);
+END $$;
+
+-- Bounds mean the same on another server only for plain columns, and neither for a range of strings, which depends on
+-- the collation, nor for the hash of a type whose values are OIDs.
+CREATE OR REPLACE FUNCTION kafka_relay_NAME.describe_partitioning(relid oid) RETURNS jsonb LANGUAGE plpgsql STABLE AS $$
+BEGIN
+	RETURN (
+		SELECT jsonb_build_object('strategy', p.partstrat, 'columns', jsonb_agg(a.attname ORDER BY k.place),
+			'portable', bool_and(k.number <> 0 AND o.opcdefault AND (p.partstrat <> 'r' OR k.collation = 0) AND
+				(p.partstrat <> 'h' OR a.atttypid < 16384) AND
+				coalesce((SELECT collisdeterministic FROM pg_collation WHERE oid = k.collation), true)))
+		FROM pg_partitioned_table p
+			CROSS JOIN unnest(p.partattrs, p.partclass, p.partcollation)
+				WITH ORDINALITY k (number, class, "collation", place)
+			JOIN pg_opclass o ON o.oid = k.class
+			LEFT JOIN pg_attribute a ON a.attrelid = relid AND a.attnum =
+				CASE k.number WHEN 0 THEN substring(p.partexprs::text FROM ':varattno (\d+)')::integer ELSE k.number END
+		WHERE p.partrelid = relid
+		GROUP BY p.partstrat);
+END $$;
+
+-- Returns the descriptions of the table's types, and then that of the table.  A new "file" or "membership" tells the
+-- relay that rows may have changed outside the stream.
+CREATE OR REPLACE FUNCTION kafka_relay_NAME.describe_table(relid oid) RETURNS SETOF jsonb LANGUAGE plpgsql STABLE AS $$
+DECLARE
+	columns jsonb := kafka_relay_NAME.describe_columns(relid);
+	types jsonb[] := ARRAY(
+		SELECT kafka_relay_NAME.describe_type(type)
+		FROM (SELECT DISTINCT c -> 'type' FROM jsonb_array_elements(columns) c ORDER BY 1) c (type));
+	membership oid := CASE WHEN NOT kafka_relay_NAME.is_misplaced(relid)
+		THEN (kafka_relay_NAME.find_membership(relid)).id END;
+BEGIN
+	RETURN QUERY SELECT t FROM unnest(types) t WHERE t ->> 'is' = 'type';
+	RETURN QUERY
+	SELECT kafka_relay_NAME.add_digest(jsonb_strip_nulls(jsonb_build_object(
+		'is', 'table', 'oid', relid::bigint, 'schema', n.nspname, 'name', c.relname,
+		'logged', c.relpersistence = 'p' AND c.relkind <> 'f', 'file', c.relfilenode::bigint,
+		'last_column', c.relnatts, 'columns', columns,
+		'named_types', (SELECT jsonb_agg(DISTINCT t - 'is') FROM unnest(types) t WHERE t ->> 'is' = 'named'),
+		'identity', c.relreplident, 'primary_key', kafka_relay_NAME.describe_index(relid, true),
+		'identity_index', CASE c.relreplident WHEN 'i' THEN kafka_relay_NAME.describe_index(relid, false) END,
+		'parents', (SELECT jsonb_agg(inhparent::bigint ORDER BY inhseqno) FROM pg_inherits WHERE inhrelid = relid),
+		'bound', pg_get_expr(c.relpartbound, 0),
+		'partitioning', CASE c.relkind WHEN 'p' THEN kafka_relay_NAME.describe_partitioning(relid) END,
+		'partitions', CASE c.relkind WHEN 'p' THEN (
+			SELECT coalesce(jsonb_agg(inhrelid::bigint ORDER BY inhrelid), '[]')
+			FROM pg_inherits WHERE inhparent = relid) END,
+		'membership', membership::bigint,
+		'inserts_only', nullif(c.relkind = 'r' AND kafka_relay_NAME.choose_publication(relid) = 'inserts', false),
+		'generated_identity', nullif(kafka_relay_NAME.has_generated_identity(relid), false),
+		'foreign_owner', CASE WHEN membership IS NULL AND NOT pg_has_role(c.relowner, 'USAGE')
+			THEN jsonb_build_array(pg_get_userbyid(c.relowner), current_user) END)))
+	FROM pg_class c JOIN pg_namespace n ON n.oid = c.relnamespace
+	WHERE c.oid = relid
+	ORDER BY age(c.xmin)
+	LIMIT 1;
+END $$;
+
+CREATE OR REPLACE FUNCTION kafka_relay_NAME.count_ancestors(relid oid) RETURNS integer LANGUAGE plpgsql STABLE AS $$
+BEGIN
+	RETURN (SELECT coalesce(max(kafka_relay_NAME.count_ancestors(inhparent)) + 1, 0)
+		FROM pg_inherits WHERE inhrelid = relid);
+END $$;
+
+-- Publishes and describes the wanted ones of these tables, parents first.  created: those that the command has created,
+-- so that nobody else can have written to them.  The description of a type alters its copy only with "altered": a table
+-- doesn't lock its types, so its command may commit after one that it hasn't seen.  late: rows may have passed the
+-- stream between a migration and these descriptions.
+CREATE OR REPLACE FUNCTION kafka_relay_NAME.announce(tables oid[], types oid[], created oid[] DEFAULT '{}',
+	late boolean DEFAULT false)
+RETURNS void LANGUAGE plpgsql AS $$
+DECLARE
+	items jsonb[] := ARRAY(
+		SELECT d || jsonb_build_object('altered', d -> 'oid' = r -> 'oid')
+		FROM unnest(types) t, kafka_relay_NAME.refer_to_type(t) r, kafka_relay_NAME.describe_type(r) d
+		WHERE d ->> 'is' = 'type' AND NOT r ? 'array');
+	relid oid;
+BEGIN
+	FOR relid IN
+		SELECT t FROM (SELECT DISTINCT unnest(tables)) u (t) WHERE kafka_relay_NAME.is_wanted(t)
+		ORDER BY kafka_relay_NAME.count_ancestors(t), t
+	LOOP
+		PERFORM kafka_relay_NAME.publish(relid, kafka_relay_NAME.choose_publication(relid));
+		items := items || ARRAY(
+			SELECT CASE WHEN relid = ANY (created) AND pg_relation_size(relid) = 0
+				THEN d || '{"empty": true}' ELSE d END
+			FROM kafka_relay_NAME.describe_table(relid) d);
+	END LOOP;
+	IF items <> '{}' THEN
+		PERFORM kafka_relay_NAME.send(jsonb_build_object('descriptions', items, 'late', late));
+	END IF;
+END $$;
+
+CREATE OR REPLACE FUNCTION kafka_relay_NAME.announce_drops(tables oid[], types oid[]) RETURNS void LANGUAGE sql AS $$
+	SELECT kafka_relay_NAME.send(
+		jsonb_build_object('dropped_tables', tables::bigint[], 'dropped_types', types::bigint[]))
+	WHERE tables <> '{}' OR types <> '{}'
+$$;

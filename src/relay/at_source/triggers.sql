@@ -1,0 +1,149 @@
+-- triggers.sql
+--	  The event triggers, which describe each table and type that DDL has changed.
+--
+-- The triggers run in the application's transactions.  So they read no table but the catalogs, wait less than a second
+-- for a lock, and raise no error.
+
+-- PostgreSQL reports only the table that a command names.  Of the tables below it, a command has reached those with
+-- catalog rows that are as young as this transaction, and those that it has made wanted.
+CREATE OR REPLACE FUNCTION kafka_relay_NAME.add_descendants(tables oid[]) RETURNS oid[] LANGUAGE plpgsql STABLE AS $$
+BEGIN
+	RETURN tables || ARRAY(
+		WITH RECURSIVE below (relid, linked_by) AS (
+			SELECT inhrelid, xmin::text FROM pg_inherits WHERE inhparent = ANY (tables)
+			UNION ALL
+			SELECT i.* FROM below b,
+				LATERAL (SELECT inhrelid, xmin::text FROM pg_inherits WHERE inhparent = b.relid OFFSET 0) i)
+		SELECT b.relid FROM below b
+		WHERE least(age(b.linked_by::xid), (SELECT min(age(xmin)) FROM pg_class WHERE oid = b.relid),
+				(SELECT min(age(xmin)) FROM pg_attribute WHERE attrelid = b.relid),
+				(SELECT min(age(xmin)) FROM pg_index WHERE indrelid = b.relid)) <= 0
+			OR kafka_relay_NAME.is_misplaced(b.relid));
+END $$;
+
+CREATE OR REPLACE FUNCTION kafka_relay_NAME.follow_command() RETURNS void LANGUAGE plpgsql AS $$
+DECLARE
+	relations oid[];
+	created oid[];
+	types oid[];
+	composites oid[];
+	schemas oid[];
+	publication name;
+BEGIN
+	SELECT array_agg(objid) FILTER (WHERE classid = 'pg_class'::regclass AND command_tag <> 'CREATE INDEX'),
+		array_agg(objid) FILTER (WHERE command_tag IN ('CREATE TABLE', 'CREATE TABLE AS', 'SELECT INTO')),
+		array_agg(objid) FILTER (WHERE classid = 'pg_type'::regclass AND command_tag LIKE 'ALTER %'),
+		array_agg(objid) FILTER (WHERE command_tag = 'ALTER SCHEMA')
+	INTO relations, created, types, schemas
+	FROM pg_event_trigger_ddl_commands()
+	WHERE command_tag ~ '^(CREATE|ALTER|SELECT) ' AND schema_name IS DISTINCT FROM 'pg_temp';
+	IF schemas IS NOT NULL THEN
+		relations := ARRAY(SELECT oid FROM pg_class WHERE relnamespace = ANY (schemas) AND relkind IN ('r', 'p', 'f'));
+		types := ARRAY(SELECT oid FROM pg_type WHERE typnamespace = ANY (schemas) AND typtype IN ('e', 'd', 'r', 'c'));
+	END IF;
+	IF relations IS NULL AND types IS NULL THEN
+		RETURN;
+	END IF;
+
+	-- ALTER TYPE reports a composite type as a relation, and not the tables OF that type, which CASCADE alters too.
+	composites := ARRAY(SELECT reltype FROM pg_class WHERE oid = ANY (relations) AND relkind = 'c');
+	relations := relations || ARRAY(
+		SELECT objid FROM pg_depend
+		WHERE refclassid = 'pg_type'::regclass AND refobjid = ANY (composites) AND classid = 'pg_class'::regclass
+			AND objsubid = 0);
+
+	-- ALTER INDEX ... ATTACH PARTITION completes a primary key.
+	PERFORM kafka_relay_NAME.announce(
+		kafka_relay_NAME.add_descendants(
+			relations || ARRAY(SELECT indrelid FROM pg_index WHERE indexrelid = ANY (relations))),
+		types || composites, created);
+
+	-- Before version 16 pgoutput keeps the old name of a schema until its tables are invalidated, which this does.
+	FOR publication IN
+		SELECT DISTINCT (kafka_relay_NAME.find_membership(r)).publication FROM unnest(relations) r
+		WHERE schemas IS NOT NULL AND current_setting('server_version_num')::integer < 160000
+	LOOP
+		CONTINUE WHEN publication IS NULL;
+		BEGIN
+			EXECUTE format('ALTER PUBLICATION %I SET (publish_via_partition_root = false)', publication);
+		EXCEPTION WHEN lock_not_available OR internal_error THEN
+			NULL;				-- the apply worker fails at the old name, and the next one gets the new name
+		END;
+	END LOOP;
+END $$;
+
+-- A dropped index doesn't name its table, but this session has locked that table.
+CREATE OR REPLACE FUNCTION kafka_relay_NAME.follow_drops() RETURNS void LANGUAGE plpgsql AS $$
+DECLARE
+	tables oid[];
+	types oid[];
+	altered oid[];
+	has_index boolean;
+BEGIN
+	SELECT array_agg(objid) FILTER (WHERE object_type IN ('table', 'foreign table')),
+		array_agg(objid) FILTER (WHERE object_type = 'type'),
+		array_agg(objid) FILTER (WHERE classid = 'pg_class'::regclass AND objsubid > 0),
+		bool_or(object_type = 'index')
+	INTO tables, types, altered, has_index
+	FROM pg_event_trigger_dropped_objects()
+	WHERE NOT is_temporary;
+	IF has_index THEN
+		altered := altered || ARRAY(
+			SELECT l.relation FROM pg_locks l
+			WHERE l.pid = pg_backend_pid() AND l.mode IN ('AccessExclusiveLock', 'ShareUpdateExclusiveLock')
+				AND EXISTS (SELECT FROM pg_class c WHERE c.oid = l.relation AND c.relkind = 'r' AND c.relreplident = 'i'
+					AND NOT EXISTS (SELECT FROM pg_index WHERE indrelid = c.oid AND indisreplident) OFFSET 0));
+	END IF;
+	PERFORM kafka_relay_NAME.announce_drops(tables, '{}');
+	PERFORM kafka_relay_NAME.announce(altered,
+		ARRAY(SELECT reltype FROM pg_class WHERE oid = ANY (altered) AND relkind = 'c'));
+	PERFORM kafka_relay_NAME.announce_drops('{}', types);
+END $$;
+
+-- If somebody else takes a table out of a publication, its description says so, and the relay publishes it again.
+CREATE OR REPLACE FUNCTION kafka_relay_NAME.follow_publication() RETURNS void LANGUAGE plpgsql AS $$
+DECLARE
+	callers text;
+	relid oid;
+BEGIN
+	GET DIAGNOSTICS callers = PG_CONTEXT;
+	FOR relid IN
+		SELECT to_regclass(format('%I.%I', address_names[1], address_names[2])) FROM pg_event_trigger_dropped_objects()
+		WHERE object_type = 'publication relation' AND address_args[1] ~ '^kafka_relay_NAME_(all|inserts)[0-7]$'
+			AND callers !~ 'drop_from_publication'
+	LOOP
+		PERFORM kafka_relay_NAME.send(
+			jsonb_build_object('descriptions', ARRAY(SELECT kafka_relay_NAME.describe_table(relid))))
+		WHERE kafka_relay_NAME.is_wanted(relid);
+	END LOOP;
+END $$;
+
+-- If a description fails, the relay finds the difference when it next compares the catalogs.
+CREATE OR REPLACE FUNCTION kafka_relay_NAME.follow_ddl() RETURNS event_trigger LANGUAGE plpgsql SECURITY DEFINER
+SET search_path = pg_catalog, pg_temp SET lock_timeout = '100ms' SET jit = off SET plan_cache_mode = force_generic_plan
+SET enable_seqscan = off SET DateStyle = ISO SET IntervalStyle = postgres SET TimeZone = UTC SET extra_float_digits = 3
+SET bytea_output = hex SET lc_monetary = 'C' SET standard_conforming_strings = on SET client_min_messages = error AS $$
+BEGIN
+	IF tg_event = 'sql_drop' AND tg_tag = 'ALTER PUBLICATION' THEN
+		PERFORM kafka_relay_NAME.follow_publication();
+	ELSIF tg_event = 'sql_drop' THEN
+		PERFORM kafka_relay_NAME.follow_drops();
+	ELSIF tg_tag <> 'ALTER PUBLICATION' THEN
+		PERFORM kafka_relay_NAME.follow_command();
+	END IF;
+EXCEPTION WHEN OTHERS THEN
+	RAISE LOG 'kafka_relay_NAME could not describe %: %', tg_tag, SQLERRM;
+END $$;
+
+DO $$
+DECLARE
+	event text;
+BEGIN
+	FOREACH event IN ARRAY ARRAY['ddl_command_end', 'sql_drop'] LOOP
+		IF NOT EXISTS (SELECT FROM pg_event_trigger WHERE evtname = 'kafka_relay_NAME_' || left(event, 3)) THEN
+			EXECUTE format('CREATE EVENT TRIGGER %I ON %s EXECUTE FUNCTION kafka_relay_NAME.follow_ddl()',
+				'kafka_relay_NAME_' || left(event, 3), event);
+		END IF;
+		EXECUTE format('ALTER EVENT TRIGGER %I ENABLE ALWAYS', 'kafka_relay_NAME_' || left(event, 3));
+	END LOOP;
+END $$;

@@ -1,0 +1,88 @@
+-- types.sql
+--	  Describes types and columns.  A description has facts from the catalogs, and never the text of a command.
+
+CREATE OR REPLACE FUNCTION kafka_relay_NAME.add_digest(description jsonb) RETURNS jsonb LANGUAGE sql STABLE AS $$
+	SELECT description ||
+		jsonb_build_object('digest', encode(substr(sha256(convert_to(description::text, 'UTF8')), 1, 12), 'hex'))
+$$;
+
+-- The relay creates enums, domains, ranges and composite types itself, and knows them by their OIDs.  It looks up the
+-- other types by their names.
+CREATE OR REPLACE FUNCTION kafka_relay_NAME.refer_to_type(type oid) RETURNS jsonb LANGUAGE plpgsql STABLE AS $$
+DECLARE
+	t pg_type;
+	extension name;
+BEGIN
+	SELECT * INTO t FROM pg_type WHERE oid = type;
+	IF t.typelem <> 0 AND (SELECT typarray FROM pg_type WHERE oid = t.typelem) = type THEN
+		RETURN kafka_relay_NAME.refer_to_type(t.typelem) || '{"array": true}';
+	END IF;
+	IF type >= 16384 THEN
+		SELECT e.extname INTO extension FROM pg_depend d JOIN pg_extension e ON e.oid = d.refobjid
+		WHERE d.classid = 'pg_type'::regclass AND d.objid = type AND d.deptype = 'e';
+		IF extension IS NULL AND
+			(t.typtype IN ('e', 'd', 'r') OR (SELECT relkind FROM pg_class WHERE oid = t.typrelid) = 'c')
+		THEN
+			RETURN jsonb_build_object('oid', type::bigint);
+		END IF;
+	END IF;
+	RETURN jsonb_strip_nulls(jsonb_build_object('schema', (SELECT nspname FROM pg_namespace WHERE oid = t.typnamespace),
+		'name', t.typname, 'extension', extension));
+END $$;
+
+-- Generated columns are not in the stream.  "missing" is the value of the rows that are older than the column, which a
+-- partitioned table leaves to its partitions that store rows.  "default" is there if it is a constant.
+CREATE OR REPLACE FUNCTION kafka_relay_NAME.describe_columns(relid oid) RETURNS jsonb LANGUAGE plpgsql STABLE AS $$
+DECLARE
+	holder oid := (
+		WITH RECURSIVE tree (id) AS (
+			SELECT relid
+			UNION ALL
+			SELECT i.* FROM tree, LATERAL (SELECT inhrelid FROM pg_inherits WHERE inhparent = id ORDER BY 1) i)
+		SELECT id FROM tree WHERE (SELECT relkind FROM pg_class WHERE oid = id) IN ('r', 'c') LIMIT 1);
+BEGIN
+	RETURN (
+		SELECT coalesce(jsonb_agg(jsonb_strip_nulls(jsonb_build_object(
+			'number', a.attnum, 'name', a.attname, 'type', kafka_relay_NAME.refer_to_type(a.atttypid),
+			'typmod', a.atttypmod,
+			'not_null', a.attnotnull AND NOT EXISTS (SELECT FROM pg_constraint
+				WHERE conrelid = relid AND contype = 'n' AND NOT convalidated AND conkey = ARRAY[a.attnum]),
+			'missing', (SELECT array_to_string(h.attmissingval, '') FROM pg_attribute h
+				WHERE h.attrelid = holder AND h.attname = a.attname AND h.atthasmissing),
+			'default', (SELECT coalesce(substring(e FROM '^([0-9.]+|true|false)$'),
+					replace(substring(e FROM $r$^'((?:[^']|'')*)'::[^']*\Z$r$), '''''', ''''))
+				FROM pg_attrdef d, pg_get_expr(d.adbin, 0) e WHERE d.adrelid = relid AND d.adnum = a.attnum)))
+			ORDER BY a.attnum), '[]')
+		FROM pg_attribute a
+		WHERE a.attrelid = relid AND a.attnum > 0 AND NOT a.attisdropped AND a.attgenerated = '');
+END $$;
+
+-- Returns the descriptions of a type and of the types that it is made of, those first.
+CREATE OR REPLACE FUNCTION kafka_relay_NAME.describe_type(type jsonb) RETURNS SETOF jsonb LANGUAGE plpgsql STABLE AS $$
+DECLARE
+	description jsonb;
+BEGIN
+	IF NOT type ? 'oid' THEN
+		RETURN NEXT (type - 'array') || '{"is": "named"}';
+		RETURN;
+	END IF;
+	SELECT jsonb_build_object('is', 'type', 'oid', t.oid::bigint, 'schema', n.nspname, 'name', t.typname,
+			'kind', t.typtype) ||
+		CASE t.typtype
+			WHEN 'e' THEN jsonb_build_object('labels', (
+				SELECT coalesce(jsonb_agg(jsonb_build_object('oid', oid::bigint, 'label', enumlabel)
+					ORDER BY enumsortorder), '[]')
+				FROM pg_enum WHERE enumtypid = t.oid))
+			WHEN 'd' THEN jsonb_build_object('of', kafka_relay_NAME.refer_to_type(t.typbasetype), 'typmod', t.typtypmod)
+			WHEN 'r' THEN jsonb_build_object('of',
+				(SELECT kafka_relay_NAME.refer_to_type(rngsubtype) FROM pg_range WHERE rngtypid = t.oid))
+			ELSE jsonb_build_object('columns', kafka_relay_NAME.describe_columns(t.typrelid))
+		END
+	INTO description
+	FROM pg_type t JOIN pg_namespace n ON n.oid = t.typnamespace
+	WHERE t.oid = (type ->> 'oid')::oid;
+	RETURN QUERY SELECT part FROM kafka_relay_NAME.describe_type(description -> 'of') part WHERE description ? 'of';
+	RETURN QUERY SELECT part
+		FROM jsonb_array_elements(description -> 'columns') c, kafka_relay_NAME.describe_type(c -> 'type') part;
+	RETURN NEXT kafka_relay_NAME.add_digest(description);
+END $$;

@@ -1,0 +1,124 @@
+-- columns.sql
+--	  Makes the columns of a copy or of a composite type agree with their description.
+
+-- A child may keep a column that its parent drops, so it waits for its own description.  But if a new column has the
+-- same name, the children must make room for it, and are compared afterwards.
+CREATE FUNCTION kafka.relay_drop_column(copy regclass, name name, is_replaced boolean) RETURNS void
+LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
+DECLARE
+	copies regclass[] := CASE WHEN is_replaced THEN kafka.relay_list_misfits(copy, NULL, NULL) ELSE ARRAY[copy] END;
+	holder regclass;
+BEGIN
+	LOOP
+		SELECT attrelid INTO holder FROM pg_attribute
+		WHERE attrelid = ANY (copies::oid[]) AND attname = name AND attinhcount = 0;
+		EXIT WHEN NOT FOUND;
+		EXECUTE format('ALTER TABLE ONLY %s DROP COLUMN %I', holder, name);
+	END LOOP;
+	PERFORM kafka.relay_doubt(array_remove(copies, copy), 'its parent has replaced a column');
+END $$;
+COMMENT ON FUNCTION kafka.relay_drop_column(regclass, name, boolean) IS 'internal: drops a column of a copy';
+
+-- Columns are known by their numbers at the source, and without an earlier description by their names.  The commands on
+-- a parent add, drop, rename and retype the columns that are inherited.  A child's NOT NULL and defaults follow its own
+-- description, because the source's command may have had ONLY.  A cast stands for any USING: a rewritten table is
+-- compared afterwards.
+CREATE FUNCTION kafka.relay_follow_columns(relid regclass, earlier jsonb, columns jsonb) RETURNS void
+LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
+DECLARE
+	kind "char" := (SELECT relkind FROM pg_class WHERE oid = relid);
+	is_table boolean := kind <> 'c';
+	command text := replace(format('ALTER %s %s', CASE WHEN is_table THEN 'TABLE' ELSE 'TYPE' END, relid), '%', '%%')
+		|| CASE WHEN is_table THEN ' %s COLUMN %I %s' ELSE ' %s ATTRIBUTE %I %s' END;
+	alter_only text := replace(format('ALTER TABLE ONLY %s', relid), '%', '%%') || ' ALTER COLUMN %I %s';
+	c record;
+	holder smallint;
+	old_name name;
+	has_default boolean;
+	step text;
+BEGIN
+	FOR c IN
+		SELECT a.attnum, n.new ->> 'name' AS name
+		FROM pg_attribute a
+			LEFT JOIN jsonb_array_elements(earlier) o (old) ON o.old ->> 'name' = a.attname
+			LEFT JOIN jsonb_array_elements(columns) n (new)
+				ON CASE WHEN o.old IS NULL THEN n.new ->> 'name' = a.attname
+					ELSE n.new -> 'number' = o.old -> 'number' END
+		WHERE a.attrelid = relid AND a.attnum > 0 AND NOT a.attisdropped AND a.attinhcount = 0
+			AND n.new ->> 'name' IS DISTINCT FROM a.attname
+		ORDER BY n.new IS NOT NULL, a.attnum
+	LOOP
+		SELECT attnum INTO holder FROM pg_attribute WHERE attrelid = relid AND attname = c.name::name;
+		IF FOUND THEN
+			EXECUTE format(command, 'RENAME', c.name, 'TO displaced_' || holder);
+		END IF;
+		old_name := (SELECT attname FROM pg_attribute WHERE attrelid = relid AND attnum = c.attnum);
+		IF c.name IS NULL AND kind = 'r' THEN
+			PERFORM kafka.relay_drop_column(relid, old_name,
+				columns @> jsonb_build_array(jsonb_build_object('name', old_name)));
+		ELSE
+			EXECUTE format(command, CASE WHEN c.name IS NULL THEN 'DROP' ELSE 'RENAME' END, old_name,
+				'TO ' || quote_ident(c.name));
+		END IF;
+	END LOOP;
+
+	FOR c IN
+		SELECT n.new, n.new ->> 'name' AS name, t.type, a.attnum, a.atthasdef,
+			a.attnotnull IS TRUE AS not_null,
+			a.attinhcount = 0 AND t.type <> format_type(a.atttypid, a.atttypmod) AS retyped,
+			n.new -> 'default' IS DISTINCT FROM o.old -> 'default' AS has_new_default
+		FROM jsonb_array_elements(columns) WITH ORDINALITY n (new, place)
+			CROSS JOIN kafka.relay_format_type(n.new) t (type)
+			LEFT JOIN jsonb_array_elements(earlier) o (old) ON o.old -> 'number' = n.new -> 'number'
+			LEFT JOIN pg_attribute a ON a.attrelid = relid AND a.attname = (n.new ->> 'name')::name
+		ORDER BY n.place
+	LOOP
+		has_default := c.atthasdef;
+		IF c.attnum IS NULL THEN
+			has_default := c.new ? 'missing';
+			EXECUTE format(command, 'ADD', c.name, concat(c.type, ' DEFAULT ' || quote_literal(c.new ->> 'missing')));
+		ELSIF c.retyped AND NOT is_table THEN
+			EXECUTE format(command, 'ALTER', c.name, 'TYPE ' || c.type);
+		ELSIF c.retyped THEN
+			EXECUTE format(command, 'ALTER', c.name, 'DROP DEFAULT');
+			BEGIN
+				EXECUTE format(command, 'ALTER', c.name, format('TYPE %s USING %I::%1$s', c.type, c.name));
+			EXCEPTION WHEN cannot_coerce THEN
+				EXECUTE format(command, 'ALTER', c.name, format('TYPE %s USING %I::text::%1$s', c.type, c.name));
+			END;
+		END IF;
+		CONTINUE WHEN NOT is_table;
+		IF c.not_null <> (c.new ->> 'not_null')::boolean THEN
+			-- From version 18 on a child can't drop a NOT NULL constraint while its ancestors hand that down.
+			FOR step IN
+				WITH RECURSIVE line (id, level, constraint_name) AS (
+					SELECT relid::oid, 0, NULL::name WHERE c.not_null
+					UNION
+					SELECT i.inhparent, l.level + 1, k.conname
+					FROM line l JOIN pg_inherits i ON i.inhrelid = l.id
+						JOIN pg_attribute a ON a.attrelid = i.inhparent AND a.attname = c.name::name
+						JOIN pg_constraint k ON k.conrelid = i.inhparent AND k.conkey = ARRAY[a.attnum]
+					WHERE k.contype = 'n' AND NOT k.connoinherit)
+				SELECT format('ALTER TABLE %s ALTER CONSTRAINT %I NO INHERIT', id::regclass, constraint_name)
+				FROM line WHERE level > 0 ORDER BY level DESC
+			LOOP
+				EXECUTE step;
+			END LOOP;
+			-- A partitioned table refuses ONLY.  From version 18 on, SET with ONLY makes the constraint NO INHERIT,
+			-- which would hinder a later primary key.
+			step := CASE WHEN c.not_null THEN 'DROP NOT NULL' ELSE 'SET NOT NULL' END;
+			EXECUTE CASE WHEN kind = 'r' AND (c.not_null OR current_setting('server_version_num')::integer < 180000)
+				THEN format(alter_only, c.name, step) ELSE format(command, 'ALTER', c.name, step) END;
+		END IF;
+		IF c.new ? 'default' AND (c.has_new_default OR c.retyped OR NOT has_default) THEN
+			BEGIN
+				EXECUTE format(alter_only, c.name, 'SET DEFAULT ' || quote_literal(c.new ->> 'default'));
+			EXCEPTION WHEN data_exception THEN
+				NULL;			-- a constant of another type, such as 1.5 for an integer; no row depends on it
+			END;
+		ELSIF NOT c.new ? 'default' AND has_default THEN
+			EXECUTE format(alter_only, c.name, 'DROP DEFAULT');
+		END IF;
+	END LOOP;
+END $$;
+COMMENT ON FUNCTION kafka.relay_follow_columns(regclass, jsonb, jsonb) IS 'internal: alters the columns of a copy';

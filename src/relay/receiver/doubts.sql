@@ -1,0 +1,43 @@
+-- doubts.sql
+--	  Notes that a copy may differ from its table, or that a table can't be copied.
+
+-- known: what is known to differ, as in kafka.relay_table.difference
+CREATE FUNCTION kafka.relay_doubt(copies regclass[], why text, known integer DEFAULT 0, has_lost boolean DEFAULT false)
+RETURNS void LANGUAGE sql SET search_path = pg_catalog, pg_temp AS $$
+	UPDATE kafka.relay_table t
+	SET doubt = coalesce(t.doubt, why), doubts = t.doubts + 1, difference = greatest(t.difference, known),
+		lost = t.lost OR has_lost, retry_at = NULL
+	FROM pg_class c
+	WHERE (copies IS NULL OR t."table" = ANY (copies))
+		AND c.oid = t."table" AND c.relkind = 'r' AND c.relpersistence = 'p'
+$$;
+COMMENT ON FUNCTION kafka.relay_doubt(regclass[], text, integer, boolean) IS
+'internal: has copies compared with the source; NULL means all';
+
+CREATE FUNCTION kafka.relay_find_obstacle(received jsonb, OUT reason text, OUT hint text)
+LANGUAGE plpgsql STABLE SET search_path = pg_catalog, pg_temp AS $$
+DECLARE
+	name text := format('%I.%I', received ->> 'schema', received ->> 'name');
+	type jsonb;
+BEGIN
+	SELECT t INTO type FROM jsonb_array_elements(received -> 'named_types') t WHERE kafka.relay_find_type(t) IS NULL;
+	IF received ? 'partitioning' OR received -> 'logged' = 'false' THEN
+		RETURN;
+	ELSIF type ? 'extension' THEN
+		reason := format('the relay lacks its type %I', type ->> 'name');
+		hint := format('On the relay, run CREATE EXTENSION %I CASCADE.', type ->> 'extension');
+	ELSIF type IS NOT NULL THEN
+		reason := format('the relay can''t have its type %I.%I', type ->> 'schema', type ->> 'name');
+		hint := 'At the source, give its column another type, such as text.';
+	ELSIF received ? 'foreign_owner' THEN
+		reason := format('role %I may not publish it at the source', received -> 'foreign_owner' ->> 1);
+		hint := format('At the source, run GRANT %I TO %I.', received -> 'foreign_owner' ->> 0,
+			received -> 'foreign_owner' ->> 1);
+	ELSIF received ? 'generated_identity' THEN
+		reason := 'it has a generated column and REPLICA IDENTITY FULL at the source';
+		hint := format('At the source, give the table a primary key and run ALTER TABLE %s REPLICA IDENTITY DEFAULT.',
+			name);
+	END IF;
+	reason := format('table %s is not copied, because ', name) || reason;
+END $$;
+COMMENT ON FUNCTION kafka.relay_find_obstacle(jsonb) IS 'internal: why a table can''t be copied';

@@ -1,0 +1,67 @@
+-- messages.sql
+--	  Receives the source's messages, in the apply worker.
+--
+-- A message comes from another server, and is data.  So the functions of this folder quote each name and value, look up
+-- each type, and evaluate no expression of the source.  "make schema" writes them into the newest update script.
+
+-- The source never repeats what a slot has confirmed, and doesn't say so.  Heartbeats show such a gap afterwards.
+CREATE FUNCTION kafka.relay_follow_heartbeat(received jsonb) RETURNS void
+LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
+DECLARE
+	earlier jsonb := (SELECT heartbeat FROM kafka.relay);
+	present jsonb := received || jsonb_build_object('relay_timeline', (pg_control_checkpoint()).timeline_id);
+	why text := CASE
+		WHEN (present ->> 'heartbeat')::bigint <> (earlier ->> 'heartbeat')::bigint + 1
+			THEN 'heartbeats are missing, so the relay has missed transactions'
+		WHEN present -> 'history' <> earlier -> 'history' THEN 'the source has failed over or was upgraded'
+		WHEN present -> 'relay_timeline' <> earlier -> 'relay_timeline' THEN 'the relay was promoted or restored'
+		WHEN present -> 'decoded' < earlier -> 'decoded'
+			THEN 'the source has crashed, or its slot was created again' END;
+BEGIN
+	UPDATE kafka.relay SET heartbeat = present;
+	IF why IS NOT NULL THEN
+		RAISE WARNING 'relay "%" compares all tables with the source, because %', (SELECT name FROM kafka.relay), why;
+		PERFORM kafka.relay_doubt(NULL, why, 0, true);
+	END IF;
+	PERFORM kafka.relay_note((present ->> 'heartbeat')::bigint);
+END $$;
+COMMENT ON FUNCTION kafka.relay_follow_heartbeat(jsonb) IS 'internal: notices lost transactions';
+
+-- The settings are those with which the source has printed constants.
+CREATE FUNCTION kafka.relay_follow(message jsonb) RETURNS void LANGUAGE plpgsql
+SET search_path = pg_catalog, pg_temp SET DateStyle = ISO SET IntervalStyle = postgres SET TimeZone = UTC
+SET lc_monetary = 'C' SET standard_conforming_strings = on SET jit = off SET plan_cache_mode = force_generic_plan
+SET enable_seqscan = off AS $$
+DECLARE
+	received jsonb;
+BEGIN
+	IF message ? 'heartbeat' THEN
+		PERFORM kafka.relay_follow_heartbeat(message);
+		RETURN;
+	END IF;
+	FOR received IN SELECT jsonb_array_elements(message -> 'descriptions') LOOP
+		IF received ->> 'is' = 'type' THEN
+			PERFORM kafka.relay_follow_type(received);
+		ELSE
+			PERFORM kafka.relay_follow_table(received, message @> '{"late": true}');
+		END IF;
+	END LOOP;
+	IF NOT message ? 'descriptions' THEN
+		PERFORM kafka.relay_follow_drops(
+			ARRAY(SELECT "table" FROM kafka.relay_table
+				WHERE source_oid = ANY (ARRAY(
+					SELECT jsonb_array_elements_text(nullif(message -> 'dropped_tables', 'null'))::oid))),
+			ARRAY(SELECT type FROM kafka.relay_type
+				WHERE source_oid = ANY (ARRAY(
+					SELECT jsonb_array_elements_text(nullif(message -> 'dropped_types', 'null'))::oid))));
+	END IF;
+	PERFORM kafka.relay_note(0);
+END $$;
+COMMENT ON FUNCTION kafka.relay_follow(jsonb) IS 'internal: acts on a message of the source';
+
+CREATE FUNCTION kafka.relay_receive() RETURNS trigger LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
+BEGIN
+	PERFORM kafka.relay_follow(NEW.body);
+	RETURN NULL;
+END $$;
+COMMENT ON FUNCTION kafka.relay_receive() IS 'internal: the trigger on the copy of the source''s table of messages';

@@ -1,0 +1,71 @@
+-- partitions.sql
+--	  Mirrors the source's partitioning and inheritance.
+
+-- The subscription writes to each partition directly, and PostgreSQL only checks the bound.  Where bounds aren't
+-- portable, the key's operator class calls all values equal, so that each partition takes any row.
+CREATE FUNCTION kafka.relay_format_partitioning(partitioning jsonb) RETURNS text
+LANGUAGE sql STABLE STRICT SET search_path = pg_catalog, pg_temp AS $$
+	SELECT CASE WHEN partitioning -> 'portable' = 'true'
+		THEN format('PARTITION BY %s (%s)',
+			CASE partitioning ->> 'strategy' WHEN 'r' THEN 'RANGE' WHEN 'l' THEN 'LIST' ELSE 'HASH' END,
+			kafka.relay_list_names(partitioning -> 'columns'))
+		ELSE format('PARTITION BY LIST (num_nulls(%I) %I.any_row_ops)', partitioning -> 'columns' ->> 0,
+			(SELECT 'kafka_relay_' || name FROM kafka.relay)) END
+$$;
+COMMENT ON FUNCTION kafka.relay_format_partitioning(jsonb) IS 'internal: the partition key of a copy';
+
+CREATE FUNCTION kafka.relay_format_bound(parent regclass, received jsonb) RETURNS text
+LANGUAGE plpgsql STABLE SET search_path = pg_catalog, pg_temp AS $$
+DECLARE
+	constant text := $r$('([^']|'')*'|[0-9.]+|true|false|NULL|MINVALUE|MAXVALUE)$r$;
+BEGIN
+	IF (SELECT partexprs IS NOT NULL FROM pg_partitioned_table WHERE partrelid = parent) THEN
+		RETURN format('FOR VALUES IN (%L)', (received ->> 'oid')::oid::integer);
+	ELSIF received ->> 'bound' ~ format(
+		'^(DEFAULT|FOR VALUES (IN %1$s|FROM %1$s TO %1$s|WITH \(modulus \d+, remainder \d+\)))$',
+		format('\(%1$s(, %1$s)*\)', constant))
+	THEN
+		RETURN received ->> 'bound';
+	END IF;
+	RAISE 'the bound of partition "%" is no list of constants', received ->> 'name' USING ERRCODE = 'syntax_error';
+END $$;
+COMMENT ON FUNCTION kafka.relay_format_bound(regclass, jsonb) IS 'internal: the bound of a copy''s partition';
+
+CREATE FUNCTION kafka.relay_list_parents(received jsonb) RETURNS regclass[]
+LANGUAGE sql STABLE SET search_path = pg_catalog, pg_temp AS $$
+	SELECT ARRAY(
+		SELECT t."table" FROM jsonb_array_elements_text(received -> 'parents') WITH ORDINALITY p (id, place)
+			JOIN kafka.relay_table t ON t.source_oid = p.id::oid
+		ORDER BY p.place)
+$$;
+COMMENT ON FUNCTION kafka.relay_list_parents(jsonb) IS 'internal: the copies of a table''s parents';
+
+-- PostgreSQL allows no key on a table that has a partition key with an expression anywhere in its tree.  Copies have
+-- such an expression wherever the source's bounds aren't portable.
+CREATE FUNCTION kafka.relay_forbids_keys(relid regclass) RETURNS boolean
+LANGUAGE sql SET search_path = pg_catalog, pg_temp AS $$
+	SELECT EXISTS (SELECT FROM pg_partition_tree(relid) t JOIN pg_partitioned_table p ON p.partrelid = t.relid
+		WHERE p.partexprs IS NOT NULL)
+$$;
+COMMENT ON FUNCTION kafka.relay_forbids_keys(regclass) IS 'internal: whether only the leaves of a copy can have keys';
+
+-- If the partition forbids keys, its new ancestors hand theirs down to their other partitions.
+CREATE FUNCTION kafka.relay_attach(parent regclass, partition regclass, received jsonb) RETURNS void
+LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
+DECLARE
+	drops text[] := ARRAY(
+		SELECT format('ALTER TABLE %s DROP CONSTRAINT %I', a, k.name)
+		FROM pg_partition_ancestors(parent) a, kafka.relay_list_keys(a) k
+		WHERE NOT k.inherited AND kafka.relay_forbids_keys(partition));
+BEGIN
+	EXECUTE array_to_string(
+		drops || format('ALTER TABLE %s ATTACH PARTITION %s %s', parent, partition,
+			kafka.relay_format_bound(parent, received)), '; ');
+	IF drops <> '{}' THEN
+		PERFORM kafka.relay_add_keys(copy, description) FROM (
+			SELECT t."table", CASE t."table" WHEN partition THEN received ELSE t.description END
+			FROM pg_partition_tree(pg_partition_root(parent)) p JOIN kafka.relay_table t ON t."table" = p.relid
+			ORDER BY p.level) tree (copy, description);
+	END IF;
+END $$;
+COMMENT ON FUNCTION kafka.relay_attach(regclass, regclass, jsonb) IS 'internal: attaches a copy to its parent';

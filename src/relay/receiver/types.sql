@@ -1,0 +1,115 @@
+-- types.sql
+--	  Finds, creates and alters the relay's types for those of the source.
+
+-- NULL: the relay lacks the type.  The values of the types reg* and aclitem name objects that only the source has.
+CREATE FUNCTION kafka.relay_find_type(reference jsonb) RETURNS regtype
+LANGUAGE sql STABLE SET search_path = pg_catalog, pg_temp AS $$
+	SELECT CASE WHEN reference ? 'array' THEN nullif(t.typarray, 0) ELSE t.oid END::regtype
+	FROM pg_type t
+	WHERE t.oid = coalesce((SELECT type FROM kafka.relay_type WHERE source_oid = (reference ->> 'oid')::oid), (
+		SELECT n.oid FROM pg_type n JOIN pg_namespace s ON s.oid = n.typnamespace
+		WHERE n.typname = (reference ->> 'name')::name AND n.typtype <> 'p'
+			AND NOT (s.nspname = 'pg_catalog' AND n.typname ~ '^(reg|aclitem$|pg_)'
+				AND n.typname !~ '^pg_(lsn|snapshot)$')
+			AND CASE WHEN reference ? 'extension'
+				THEN EXISTS (SELECT FROM pg_depend d JOIN pg_extension e ON e.oid = d.refobjid
+					WHERE d.classid = 'pg_type'::regclass AND d.objid = n.oid AND d.deptype = 'e'
+						AND e.extname = reference ->> 'extension')
+				ELSE s.nspname = reference ->> 'schema' END))
+$$;
+COMMENT ON FUNCTION kafka.relay_find_type(jsonb) IS 'internal: the relay''s type for one of the source';
+
+-- A column whose type is missing is text, so that the subscription can still read the table's changes and ignore them.
+CREATE FUNCTION kafka.relay_format_type(attribute jsonb) RETURNS text
+LANGUAGE sql STABLE SET search_path = pg_catalog, pg_temp AS $$
+	SELECT coalesce(format_type(kafka.relay_find_type(attribute -> 'type'), (attribute ->> 'typmod')::integer), 'text')
+$$;
+COMMENT ON FUNCTION kafka.relay_format_type(jsonb) IS 'internal: the type of a copy''s column';
+
+CREATE FUNCTION kafka.relay_follow_labels(enum regtype, earlier jsonb, labels jsonb) RETURNS void
+LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
+DECLARE
+	l record;
+BEGIN
+	FOR l IN
+		SELECT e.oid, n ->> 'label' AS label
+		FROM jsonb_array_elements(earlier) o
+			JOIN jsonb_array_elements(labels) n ON n -> 'oid' = o -> 'oid' AND n -> 'label' <> o -> 'label'
+			JOIN pg_enum e ON e.enumtypid = enum AND e.enumlabel = o ->> 'label'
+	LOOP
+		IF EXISTS (SELECT FROM pg_enum WHERE enumtypid = enum AND enumlabel = l.label) THEN
+			EXECUTE format('ALTER TYPE %s RENAME VALUE %L TO %L', enum, l.label, 'displaced_' || l.oid);
+		END IF;
+		EXECUTE format('ALTER TYPE %s RENAME VALUE %L TO %L', enum,
+			(SELECT enumlabel FROM pg_enum WHERE oid = l.oid), l.label);
+	END LOOP;
+	FOR l IN
+		SELECT * FROM (
+			SELECT n ->> 'label' AS label, lead(n ->> 'label') OVER (ORDER BY place) AS successor, place
+			FROM jsonb_array_elements(labels) WITH ORDINALITY a (n, place)) a
+		WHERE NOT EXISTS (SELECT FROM pg_enum WHERE enumtypid = enum AND enumlabel = a.label)
+		ORDER BY place DESC
+	LOOP
+		EXECUTE format('ALTER TYPE %s ADD VALUE %L %s', enum, l.label, 'BEFORE ' || quote_literal(l.successor));
+	END LOOP;
+END $$;
+COMMENT ON FUNCTION kafka.relay_follow_labels(regtype, jsonb, jsonb) IS 'internal: alters the labels of an enum';
+
+-- A type that is made of a missing one isn't created.  The description of each table that needs it brings it again.
+CREATE FUNCTION kafka.relay_follow_type(received jsonb) RETURNS void
+LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
+DECLARE
+	known kafka.relay_type;
+	name text := format('%I.%I', received ->> 'schema', received ->> 'name');
+	base regtype := kafka.relay_find_type(received -> 'of');
+BEGIN
+	SELECT * INTO known FROM kafka.relay_type WHERE source_oid = (received ->> 'oid')::oid;
+	IF FOUND AND NOT received @> '{"altered": true}' THEN
+		RETURN;
+	ELSIF FOUND THEN
+		PERFORM kafka.relay_follow_name('TYPE', known.type, received);
+	ELSIF received ->> 'schema' ~ '^(pg_|kafka_relay_|(kafka|information_schema)$)'
+		OR (received ? 'of' AND base IS NULL)
+		OR EXISTS (SELECT FROM jsonb_array_elements(received -> 'columns') c
+			WHERE kafka.relay_find_type(c -> 'type') IS NULL)
+	THEN
+		RETURN;
+	ELSE
+		PERFORM kafka.relay_free_name(received ->> 'schema', received ->> 'name', NULL);
+		EXECUTE CASE received ->> 'kind'
+			WHEN 'd' THEN format('CREATE DOMAIN %s AS %s', name, format_type(base, (received ->> 'typmod')::integer))
+			WHEN 'r' THEN format('CREATE TYPE %s AS RANGE (subtype = %s)', name, base)
+			WHEN 'c' THEN format('CREATE TYPE %s AS ()', name)
+			WHEN 'e' THEN format('CREATE TYPE %s AS ENUM (%s)', name, (
+				SELECT string_agg(quote_literal(l ->> 'label'), ', ' ORDER BY place)
+				FROM jsonb_array_elements(received -> 'labels') WITH ORDINALITY a (l, place)))
+			END;
+		EXECUTE format('ALTER TYPE %s OWNER TO kafka_relay', name);
+		INSERT INTO kafka.relay_type VALUES (name::regtype, (received ->> 'oid')::oid) RETURNING * INTO known;
+	END IF;
+	IF received ->> 'kind' = 'e' THEN
+		PERFORM kafka.relay_follow_labels(known.type, known.description -> 'labels', received -> 'labels');
+	ELSIF received ->> 'kind' = 'c' THEN
+		PERFORM kafka.relay_follow_columns(name::regclass, known.description -> 'columns', received -> 'columns');
+	END IF;
+	UPDATE kafka.relay_type t SET description = received WHERE t.type = known.type;
+END $$;
+COMMENT ON FUNCTION kafka.relay_follow_type(jsonb) IS 'internal: creates or alters the copy of a type';
+
+-- Under REPLICA IDENTITY FULL the subscription finds a row by comparing all columns, which fails for json, xml and
+-- point.  Such a type gets an equality by its text, in this database only.
+CREATE FUNCTION kafka.relay_give_equality(type regtype) RETURNS void
+LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
+BEGIN
+	EXECUTE format('SELECT DISTINCT NULL::%s', type);
+EXCEPTION WHEN undefined_function THEN
+	EXECUTE format($sql$
+		CREATE FUNCTION %1$I.equal(%2$s, %2$s) RETURNS boolean LANGUAGE sql IMMUTABLE STRICT
+			RETURN $1::text = $2::text;
+		CREATE FUNCTION %1$I.hash(%2$s) RETURNS integer LANGUAGE sql IMMUTABLE STRICT RETURN hashtext($1::text);
+		CREATE OPERATOR %1$I.=== (LEFTARG = %2$s, RIGHTARG = %2$s, FUNCTION = %1$I.equal);
+		CREATE OPERATOR CLASS %1$I.%3$I DEFAULT FOR TYPE %2$s USING hash
+			AS OPERATOR 1 %1$I.===, FUNCTION 1 %1$I.hash(%2$s)$sql$,
+		(SELECT 'kafka_relay_' || name FROM kafka.relay), type, 'text_ops_' || type::oid);
+END $$;
+COMMENT ON FUNCTION kafka.relay_give_equality(regtype) IS 'internal: lets the subscription compare values of a type';
