@@ -85,6 +85,13 @@ BEGIN
 	EXECUTE format('ALTER PUBLICATION %I DROP TABLE ONLY %s', publication, relid::regclass);
 END $$;
 
+-- Older minor releases lose changes of a table that is published while an open transaction has written to it.
+CREATE OR REPLACE FUNCTION kafka_relay_NAME.lock_out_writers(relid oid) RETURNS void
+LANGUAGE plpgsql SET lock_timeout = '100ms' AS $$
+BEGIN
+	EXECUTE format('LOCK TABLE ONLY %s IN SHARE MODE', relid::regclass);
+END $$;
+
 -- Moves a table to a publication of the chosen kind, or with NULL out of all.  If that fails, its description shows it,
 -- and the relay tries again.
 CREATE OR REPLACE FUNCTION kafka_relay_NAME.publish(relid oid, chosen text) RETURNS void LANGUAGE plpgsql AS $$
@@ -102,6 +109,9 @@ BEGIN
 	IF chosen IS NOT NULL AND present.kind IS DISTINCT FROM chosen THEN
 		BEGIN
 			EXECUTE format('LOCK TABLE ONLY %s IN SHARE UPDATE EXCLUSIVE MODE', relid::regclass);
+			PERFORM kafka_relay_NAME.lock_out_writers(relid)
+			WHERE current_setting('server_version_num')::integer
+				<@ '{[140000,140018), [150000,150013), [160000,160009), [170000,170005)}'::int4multirange;
 			PERFORM kafka_relay_NAME.add_to_publication(relid, chosen);
 		EXCEPTION WHEN insufficient_privilege OR lock_not_available OR duplicate_object THEN
 			NULL;

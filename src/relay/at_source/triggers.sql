@@ -122,7 +122,8 @@ END $$;
 CREATE OR REPLACE FUNCTION kafka_relay_NAME.follow_ddl() RETURNS event_trigger LANGUAGE plpgsql SECURITY DEFINER
 SET search_path = pg_catalog, pg_temp SET lock_timeout = '100ms' SET jit = off SET plan_cache_mode = force_generic_plan
 SET enable_seqscan = off SET DateStyle = ISO SET IntervalStyle = postgres SET TimeZone = UTC SET extra_float_digits = 3
-SET bytea_output = hex SET lc_monetary = 'C' SET standard_conforming_strings = on SET client_min_messages = error AS $$
+SET bytea_output = hex SET lc_monetary = 'C' SET standard_conforming_strings = on SET client_min_messages = error
+SET quote_all_identifiers = off SET exit_on_error = off SET plpgsql.extra_errors = none AS $$
 BEGIN
 	IF tg_event = 'sql_drop' AND tg_tag = 'ALTER PUBLICATION' THEN
 		PERFORM kafka_relay_NAME.follow_publication();

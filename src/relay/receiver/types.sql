@@ -1,7 +1,8 @@
 -- types.sql
 --	  Finds, creates and alters the relay's types for those of the source.
 
--- NULL: the relay lacks the type.  The values of the types reg* and aclitem name objects that only the source has.
+-- NULL: the relay lacks the type.  The values of the types reg* and aclitem name objects that only the source has.  A
+-- type of one of the relay's ordinary roles doesn't count, because a superuser would run the constraints of its domains.
 CREATE FUNCTION kafka.relay_find_type(reference jsonb) RETURNS regtype
 LANGUAGE sql STABLE SET search_path = pg_catalog, pg_temp AS $$
 	SELECT CASE WHEN reference ? 'array' THEN nullif(t.typarray, 0) ELSE t.oid END::regtype
@@ -9,6 +10,7 @@ LANGUAGE sql STABLE SET search_path = pg_catalog, pg_temp AS $$
 	WHERE t.oid = coalesce((SELECT type FROM kafka.relay_type WHERE source_oid = (reference ->> 'oid')::oid), (
 		SELECT n.oid FROM pg_type n JOIN pg_namespace s ON s.oid = n.typnamespace
 		WHERE n.typname = (reference ->> 'name')::name AND n.typtype <> 'p'
+			AND (SELECT rolsuper OR rolname = 'kafka_relay' FROM pg_roles WHERE oid = n.typowner)
 			AND NOT (s.nspname = 'pg_catalog' AND n.typname ~ '^(reg|aclitem$|pg_)'
 				AND n.typname !~ '^pg_(lsn|snapshot)$')
 			AND CASE WHEN reference ? 'extension'
