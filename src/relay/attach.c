@@ -86,11 +86,19 @@ subscribe_to_messages(const TkRelay *relay, bool applies)
 						  TK_ARGS(relay->prefix, applies ? "true" : "false"));
 }
 
+/* The apply worker would run the triggers of an ordinary role that has made a schema of this name. */
+static bool
+has_own_schema(const TkRelay *relay)
+{
+	return tk_relay_query("SELECT FROM pg_namespace n JOIN pg_roles r ON r.oid = nspowner WHERE nspname = $1 "
+						  "AND rolsuper", TK_ARGS(relay->prefix)).nrows > 0;
+}
+
 /* A copy that somebody has dropped is created again. */
 static void
 detach_copies(const TkRelay *relay)
 {
-	if (!tk_bool_at(tk_relay_query("SELECT to_regnamespace($1) IS NOT NULL", TK_ARGS(relay->prefix)), 0, 0))
+	if (!has_own_schema(relay))
 		(void) tk_relay_query(psprintf(CREATE_OWN_SCHEMA, relay->prefix), TK_NO_ARGS);
 	subscribe_to_messages(relay, false);
 	(void) tk_relay_query("DELETE FROM kafka.relay_table WHERE NOT EXISTS (SELECT FROM pg_class "
@@ -244,8 +252,9 @@ remove_own_objects(const TkRelay *relay)
 									   relay->prefix), TK_NO_ARGS);
 	drop_copies("true", TK_NO_ARGS);
 	drop_types("true", TK_NO_ARGS);
-	(void) tk_relay_query(psprintf("DROP SCHEMA IF EXISTS %s CASCADE; DELETE FROM kafka.relay", relay->prefix),
-						  TK_NO_ARGS);
+	if (has_own_schema(relay))
+		(void) tk_relay_query(psprintf("DROP SCHEMA %s CASCADE", relay->prefix), TK_NO_ARGS);
+	(void) tk_relay_query("DELETE FROM kafka.relay", TK_NO_ARGS);
 	tk_relay_commit();
 }
 

@@ -17,6 +17,7 @@
 
 #include "relay/attach.h"
 #include "relay/entry.h"
+#include "relay/readiness.h"
 #include "relay/source.h"
 #include "relay/supervisor.h"
 #include "relay/waits.h"
@@ -258,6 +259,14 @@ tk_alter_relay(PG_FUNCTION_ARGS)
 				(errcode(ERRCODE_NULL_VALUE_NOT_ALLOWED),
 				 errmsg("argument \"source\" is needed, because the relay's subscription was dropped")));
 	source = tk_connect_source(conninfo != NULL ? conninfo : relay->conninfo, false, NULL);
+
+	/* The doubt is committed first, because nothing shows its cause once the publications are mended. */
+	if (!tk_bool_at(tk_ask_source(source, relay, "SELECT " TK_HAS_PUBLICATIONS, TK_NO_ARGS), 0, 0))
+	{
+		(void) tk_relay_query("SELECT kafka.relay_doubt(NULL, 'the publications at the source were dropped or altered', "
+							  "0, true)", TK_NO_ARGS);
+		tk_relay_commit();
+	}
 	if (conninfo != NULL && (relay->conninfo == NULL || strcmp(conninfo, relay->conninfo) != 0))
 		tk_store_conninfo(relay, conninfo);
 	has_new_patterns = tk_relay_query("UPDATE kafka.relay r SET include = n.include, exclude = n.exclude "

@@ -4,6 +4,9 @@
  *
  * A process must keep watch while the source works for it, so that a long read can give way to DDL.  The functions of
  * walreceiver.h can't do that.
+ *
+ * A statement may take hours, and a proxy may keep a dead connection open.  So neither a timeout nor TCP tells whether
+ * an answer will come.  A second connection asks the source whether the first one's process is still working.
  */
 #include "postgres.h"
 
@@ -17,31 +20,34 @@
 #include "utils/wait_event.h"
 
 #include "relay/connection.h"
+#include "relay/conninfo.h"
+#include "relay/settings.h"
 #include "server/pg_compat.h"
 #include "server/runtime/clock.h"
 
-#define CONNECT_MS 15000
+/* The source is asked about a silent connection after this time, and then less often while its process works. */
+#define SILENCE_MS 5000
+#define WORK_MS 20000
 
-/*
- * Values are printed as the relay reads and compares them, whatever the role's settings are.  A lock is awaited for
- * longer than the usual deadlock_timeout, after which autovacuum gives it up.
- */
-#define SETTINGS \
-	"SET search_path = pg_catalog, pg_temp; " \
-	"SELECT set_config(name, value, false) FROM pg_settings JOIN (VALUES " \
-	"('DateStyle', 'ISO, YMD'), ('IntervalStyle', 'postgres'), ('TimeZone', 'UTC'), ('extra_float_digits', '3'), " \
-	"('bytea_output', 'hex'), ('lc_monetary', 'C'), ('standard_conforming_strings', 'on'), ('row_security', 'off'), " \
-	"('quote_all_identifiers', 'off'), ('default_transaction_isolation', 'read committed'), " \
-	"('default_transaction_read_only', 'off'), ('synchronous_commit', 'local'), ('lock_timeout', '1200'), " \
-	"('statement_timeout', '0'), ('transaction_timeout', '0'), ('idle_in_transaction_session_timeout', '0'), " \
-	"('tcp_keepalives_idle', '5'), ('tcp_keepalives_interval', '5'), ('tcp_user_timeout', '30000'), " \
-	"('idle_session_timeout', '0'), ('client_min_messages', 'error'), ('jit', 'off'), " \
-	"('max_parallel_workers_per_gather', '0')) s (name, value) USING (name)"
+/* The source may give a process id to another process. */
+#define PROCESS_NAME "concat(pid, ' ', backend_start)"
+#define PROCESS_NAME_LEN 64
+
+#define NAME_OWN_PROCESS "SELECT " PROCESS_NAME " FROM pg_stat_get_activity(pg_backend_pid())"
+#define FIND_WORKING_PROCESS \
+	"SELECT FROM pg_stat_activity WHERE " PROCESS_NAME " = $1 AND coalesce(wait_event, '') !~ '^Client(Read|Write)$'"
+#define END_PROCESS \
+	"SELECT pg_terminate_backend(pid) FROM pg_stat_activity WHERE " PROCESS_NAME " = $1 AND usename = current_user"
 
 struct TkSource
 {
 	PGconn	   *conn;			/* NULL: it is closed */
+	const char *conninfo;
 	TkTick		tick;
+	char		process[PROCESS_NAME_LEN];	/* empty: silence is not inquired into, but ends the connection */
+	int64		silent_us;		/* when the connection counts as silent */
+	bool		seemed_dead;	/* at the last inquiry */
+	bool		is_refused;		/* a server was reached, and has refused the login */
 	PGresult   *result;			/* libpq's memory, which an error must not leak */
 	char	   *line;
 	int			line_len;
@@ -49,6 +55,12 @@ struct TkSource
 	bool		copying;
 	MemoryContextCallback cleanup;
 };
+
+/* The processes of the last connections that were closed amid a transaction.  They may not have noticed that. */
+static char abandoned[4][PROCESS_NAME_LEN];
+static unsigned nabandoned = 0;
+
+static TkSource *try_connection(const char *conninfo, bool replication, TkTick tick);
 
 static void
 keep_result(TkSource *source, PGresult *result)
@@ -68,6 +80,8 @@ forget_line(TkSource *source)
 void
 tk_close_source(TkSource *source)
 {
+	if (source->conn != NULL && source->process[0] != '\0' && PQtransactionStatus(source->conn) != PQTRANS_IDLE)
+		strlcpy(abandoned[nabandoned++ % lengthof(abandoned)], source->process, PROCESS_NAME_LEN);
 	keep_result(source, NULL);
 	forget_line(source);
 	PQfinish(source->conn);
@@ -87,36 +101,15 @@ tk_is_source_open(const TkSource *source)
 }
 
 int
-tk_source_pid(const TkSource *source)
+tk_source_version(const TkSource *source)
 {
-	return PQbackendPID(source->conn);
+	return PQserverVersion(source->conn);
 }
 
-/* In a URL, the rest of a password with an unescaped @ or / becomes the host, port or database, which errors show. */
-void
-tk_check_conninfo(const char *conninfo)
+int
+tk_source_pid(const TkSource *source)
 {
-	PQconninfoOption *options = PQconninfoParse(conninfo, NULL);
-	bool		valid = options != NULL;
-	bool		is_url = strncmp(conninfo, "postgres", strlen("postgres")) == 0;
-
-	for (const PQconninfoOption *option = options; option != NULL && option->keyword != NULL; option++)
-	{
-		if (option->val != NULL && strcmp(option->keyword, "port") == 0)
-			valid &= strspn(option->val, "0123456789,") == strlen(option->val);
-		else if (option->val != NULL && is_url &&
-				 (strcmp(option->keyword, "host") == 0 || strcmp(option->keyword, "dbname") == 0))
-			valid &= strchr(option->val, '@') == NULL;
-	}
-	PQconninfoFree(options);
-	if (!valid)
-		ereport(ERROR,
-				(errcode(ERRCODE_SYNTAX_ERROR),
-				 errmsg("the source is not a valid connection string"),
-				 errdetail("The string is not shown, because it may have a password."),
-				 errhint("Write postgresql://user:password@host:5432/database, with %%40 for @, "
-						 "%%2F for / and %%25 for %% "
-						 "in the password.")));
+	return atoi(source->process);
 }
 
 /* libpq's messages have several lines. */
@@ -153,11 +146,60 @@ await_socket(const TkSource *source, int event)
 	return (events & event) != 0;
 }
 
-static void
-receive_more(const TkSource *source)
+/* A source that refuses the inquiry, as at max_connections, would refuse a new connection too. */
+static bool
+is_process_working(const TkSource *source)
 {
-	if (PQsocket(source->conn) < 0 || (await_socket(source, WL_SOCKET_READABLE) && !PQconsumeInput(source->conn)))
+	TkSource   *inquiry = try_connection(source->conninfo, false, source->tick);
+	bool		works = !tk_is_source_open(inquiry) ? inquiry->is_refused :
+	tk_source_query(inquiry, FIND_WORKING_PROCESS, TK_ARGS(source->process)).nrows > 0;
+
+	tk_close_source(inquiry);
+	return works;
+}
+
+/* The answer may be on its way during one inquiry, so only the second one counts. */
+static void
+judge_silence(TkSource *source)
+{
+	bool		is_named = source->process[0] != '\0';
+	bool		works = is_named && is_process_working(source);
+
+	if (!works && (source->seemed_dead || !is_named))
+	{
+		tk_close_source(source);
+		ereport(ERROR,
+				(errcode(ERRCODE_CONNECTION_FAILURE),
+				 errmsg("lost the connection to the source: no answer")));
+	}
+	source->seemed_dead = !works;
+	source->silent_us = tk_deadline_in(works ? WORK_MS : SILENCE_MS);
+}
+
+static void
+expect_answer(TkSource *source)
+{
+	source->seemed_dead = false;
+	source->silent_us = tk_deadline_in(source->process[0] != '\0' ? SILENCE_MS : TK_CONNECT_MS);
+}
+
+/* PQconsumeInput() also sends what is left of the statement. */
+static void
+receive_more(TkSource *source)
+{
+	bool		is_overdue = tk_now_us() >= source->silent_us;
+	int			events = WL_SOCKET_READABLE | (PQflush(source->conn) > 0 ? WL_SOCKET_WRITEABLE : 0);
+
+	if (PQsocket(source->conn) < 0)
 		raise_lost(source);
+	if (await_socket(source, events))
+	{
+		if (!PQconsumeInput(source->conn))
+			raise_lost(source);
+		expect_answer(source);
+	}
+	else if (is_overdue)
+		judge_silence(source);
 }
 
 static void
@@ -166,8 +208,8 @@ ignore_notice(void *arg, const char *message)
 }
 
 /* The connection string comes after the defaults, which it may replace, and before what it may not. */
-TkSource *
-tk_connect_source(const char *conninfo, bool replication, TkTick tick)
+static TkSource *
+try_connection(const char *conninfo, bool replication, TkTick tick)
 {
 	const char *const keys[] = {"keepalives_idle", "keepalives_interval", "tcp_user_timeout", "dbname",
 	"application_name", "client_encoding", "replication", NULL};
@@ -175,20 +217,57 @@ tk_connect_source(const char *conninfo, bool replication, TkTick tick)
 	"transactional_kafka relay", GetDatabaseEncodingName(), replication ? "database" : "false", NULL};
 	TkSource   *source = palloc0(sizeof(TkSource));
 	PostgresPollingStatusType status = PGRES_POLLING_WRITING;
-	int64		deadline = tk_deadline_in(CONNECT_MS);
+	int64		deadline = tk_deadline_in(TK_CONNECT_MS);
 
+	source->conninfo = pstrdup(conninfo);
 	source->tick = tick;
 	source->cleanup.func = close_with_context;
 	source->cleanup.arg = source;
 	MemoryContextRegisterResetCallback(CurrentMemoryContext, &source->cleanup);
-	tk_check_conninfo(conninfo);
 	source->conn = PQconnectStartParams(keys, values, true);
 	while (PQstatus(source->conn) != CONNECTION_BAD && status != PGRES_POLLING_OK && tk_ms_until(deadline) > 0)
 	{
 		if (await_socket(source, status == PGRES_POLLING_READING ? WL_SOCKET_READABLE : WL_SOCKET_WRITEABLE))
+		{
+			bool		has_asked = PQstatus(source->conn) == CONNECTION_AWAITING_RESPONSE ||
+			PQstatus(source->conn) == CONNECTION_AUTH_OK;
+
 			status = PQconnectPoll(source->conn);
+			source->is_refused = has_asked && status == PGRES_POLLING_FAILED;
+		}
 	}
-	if (status != PGRES_POLLING_OK)
+	if (status == PGRES_POLLING_OK)
+	{
+		PQsetNoticeProcessor(source->conn, ignore_notice, NULL);
+		(void) PQsetnonblocking(source->conn, true);
+		(void) tk_source_query(source, tk_pin_source_session(), TK_NO_ARGS);
+	}
+	return source;
+}
+
+/* Such a process would keep its snapshot and its locks. */
+static void
+end_abandoned_processes(TkSource *source)
+{
+	for (unsigned i = 0; i < Min(nabandoned, lengthof(abandoned)); i++)
+		(void) tk_source_query(source, END_PROCESS, TK_ARGS(abandoned[i]));
+	nabandoned = 0;
+}
+
+TkSource *
+tk_connect_source(const char *conninfo, bool replication, TkTick tick)
+{
+	TkSource   *source;
+
+	tk_check_conninfo(conninfo);
+	source = try_connection(conninfo, replication, tick);
+	while (!tk_is_source_open(source) && PQstatus(source->conn) != CONNECTION_BAD &&
+		   (conninfo = tk_skip_first_host(conninfo)) != NULL)
+	{
+		tk_close_source(source);
+		source = try_connection(conninfo, replication, tick);
+	}
+	if (!tk_is_source_open(source))
 		ereport(ERROR,
 				(errcode(ERRCODE_SQLCLIENT_UNABLE_TO_ESTABLISH_SQLCONNECTION),
 				 errmsg("could not connect to the source%s: %s", replication ? " for replication" : "",
@@ -196,8 +275,9 @@ tk_connect_source(const char *conninfo, bool replication, TkTick tick)
 				 PQconnectionNeedsPassword(source->conn) ?
 				 errhint("Put the password into ~/.pgpass of the system user that runs the relay's server, "
 						 "and give that file the mode 0600.") : 0));
-	PQsetNoticeProcessor(source->conn, ignore_notice, NULL);
-	(void) tk_source_query(source, SETTINGS, TK_NO_ARGS);
+	strlcpy(source->process, tk_text_at(tk_source_query(source, NAME_OWN_PROCESS, TK_NO_ARGS), 0, 0), PROCESS_NAME_LEN);
+	if (!replication)
+		end_abandoned_processes(source);
 	return source;
 }
 
@@ -248,6 +328,7 @@ tk_source_query(TkSource *source, const char *sql, int nargs, const char *const 
 	if (!(nargs > 0 ? PQsendQueryParams(source->conn, sql, nargs, NULL, args, NULL, NULL, 0) : PQsendQuery(source->conn,
 																										   sql)))
 		raise_lost(source);
+	expect_answer(source);
 	await_results(source);
 	rows = tk_make_text_rows(PQntuples(source->result), PQnfields(source->result));
 	for (int i = 0; i < rows.nrows * rows.ncolumns; i++)
@@ -305,8 +386,10 @@ tk_parse_lsn(const char *text)
 XLogRecPtr
 tk_create_source_slot(TkSource *source, const char *name, bool temporary)
 {
-	const char *create = psprintf("CREATE_REPLICATION_SLOT %s %s LOGICAL pgoutput USE_SNAPSHOT", name,
-								  temporary ? "TEMPORARY" : "");
+	const char *create = psprintf(temporary ? "CREATE_REPLICATION_SLOT %s TEMPORARY LOGICAL pgoutput USE_SNAPSHOT" :
+								  PQserverVersion(source->conn) >= TK_FAILOVER_SLOT_VERSION ?
+								  "CREATE_REPLICATION_SLOT %s LOGICAL pgoutput (SNAPSHOT 'use', FAILOVER)" :
+								  "CREATE_REPLICATION_SLOT %s LOGICAL pgoutput USE_SNAPSHOT", name);
 	XLogRecPtr	position;
 
 	(void) tk_source_query(source, "SET lock_timeout = 0", TK_NO_ARGS);

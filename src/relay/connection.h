@@ -20,13 +20,14 @@ typedef void (*TkTick) (void);
 
 #define TK_TICK_MS 100
 
-/* Raises an error if libpq would not read the string, or would take a part of the password for something else. */
-extern void tk_check_conninfo(const char *conninfo);
+/* From this version on, a source's standbys can keep a copy of a slot. */
+#define TK_FAILOVER_SLOT_VERSION 170000
 
 /* The connection is closed with the current memory context at the latest.  tick may be NULL. */
 extern TkSource *tk_connect_source(const char *conninfo, bool replication, TkTick tick);
 extern void tk_close_source(TkSource *source);
 extern bool tk_is_source_open(const TkSource *source);
+extern int	tk_source_version(const TkSource *source);
 extern int	tk_source_pid(const TkSource *source);
 
 /* Without arguments, sql may have several statements.  Returns the rows of the last one. */

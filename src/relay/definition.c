@@ -14,6 +14,7 @@
 #include "server/catalog/members.h"
 #include "server/catalog/relay_copies.h"
 #include "server/pg_compat.h"
+#include "server/runtime/process.h"
 
 TkRelay *
 tk_load_relay(void)
@@ -25,7 +26,8 @@ tk_load_relay(void)
 		return NULL;
 	rows = tk_relay_query("SELECT r.name, r.id, r.include, r.exclude, r.created, s.oid, s.subconninfo, s.subenabled, "
 						  "EXISTS (SELECT FROM pg_subscription_rel "
-						  "WHERE srsubid = s.oid AND srrelid = to_regclass($1 || r.name || '.message')) "
+						  "WHERE srsubid = s.oid AND srrelid = to_regclass($1 || r.name || '.message')), "
+						  "(SELECT extversion FROM pg_extension WHERE extname = 'transactional_kafka') "
 						  "FROM kafka.relay r LEFT JOIN pg_subscription s ON s.subname = $1 || r.name "
 						  "AND s.subdbid = (SELECT oid FROM pg_database WHERE datname = current_database())",
 						  TK_ARGS(TK_RELAY_PREFIX));
@@ -42,6 +44,7 @@ tk_load_relay(void)
 	relay->conninfo = tk_text_at(rows, 0, 6);
 	relay->enabled = tk_bool_at(rows, 0, 7);
 	relay->attached = tk_bool_at(rows, 0, 8);
+	relay->version = strverscmp(tk_text_at(rows, 0, 9), TK_VERSION) < 0 ? tk_text_at(rows, 0, 9) : TK_VERSION;
 	return relay;
 }
 

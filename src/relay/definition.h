@@ -14,6 +14,7 @@ typedef struct TkRelay
 	const char *id;
 	const char *include;
 	const char *exclude;		/* or NULL */
+	const char *version;		/* for its objects at the source: the catalog's, unless the library is older */
 	bool		created;
 	Oid			subscription;	/* Invalid: somebody has dropped it */
 	const char *conninfo;

@@ -29,7 +29,9 @@ typedef struct TkApplyError
 {
 	int			sqlerrcode;		/* 0: it has committed since */
 	int64		count;
-	int			repeats;		/* errors since that commit */
+	int			repeats;		/* errors of this kind in a row */
+	int			cut_streams;	/* streams whose connection has failed since that commit */
+	bool		is_at_start;	/* the stream had not begun */
 	char		place[400];		/* a text that names the table of the change */
 	char		message[400];
 	char		hint[400];
@@ -38,13 +40,10 @@ typedef struct TkApplyError
 /* Positions and the time "committed_at" are the source's. */
 typedef struct TkRelayState
 {
-	Oid			subscription;
-
-	/* The gate: see gate.c */
-	XLogRecPtr	limit;			/* the apply worker commits transactions that end up to here */
-	XLogRecPtr	passed;			/* the end of the last one that it was allowed to */
-	XLogRecPtr	waiting;		/* the end of the one with which it waits; Invalid: none */
-	bool		waits_with_heartbeat;
+	/* The gate: see tap/gate.c */
+	XLogRecPtr	limit;			/* the apply worker begins the transactions that commit before this position */
+	XLogRecPtr	passed;			/* the commit of the last one that it has begun */
+	XLogRecPtr	waiting;		/* the commit of the one before which it waits; Invalid: none */
 
 	/* What the apply worker has committed */
 	XLogRecPtr	written;		/* in the relay's WAL */

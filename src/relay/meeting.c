@@ -12,8 +12,8 @@
 #include "miscadmin.h"
 
 #include "relay/entry.h"
-#include "relay/gate.h"
 #include "relay/meeting.h"
+#include "relay/tap/gate.h"
 #include "relay/watch.h"
 #include "server/failpoint.h"
 #include "server/pg_compat.h"
@@ -78,9 +78,9 @@ await_apply_worker(XLogRecPtr position)
 
 	tk_set_gate(position);
 	tk_send_heartbeat();
-	while (tk_read_relay_state(&state) && state.passed <= position && tk_is_stream_intact())
+	while (tk_read_relay_state(&state) && state.passed < position && tk_is_stream_intact())
 	{
-		if (state.waiting > position)
+		if (state.waiting >= position)
 			return true;
 		tk_relay_nap(TK_TICK_MS);
 		tk_watch_meeting();
@@ -89,13 +89,15 @@ await_apply_worker(XLogRecPtr position)
 }
 
 TkSource *
-tk_meet_source(const TkRelay *relay)
+tk_meet_source(const TkRelay *relay, void (*prepare) (TkSource *source))
 {
 	XLogRecPtr	position;
 
 	reader = NULL;
 	creates_slot = false;
 	reader = tk_connect_source(relay->conninfo, true, tk_watch_meeting);
+	if (prepare != NULL)
+		prepare(reader);
 	look_due_us = tk_deadline_in(TK_TICK_MS / 5);
 	patience_us = tk_deadline_in(PATIENCE_MS);
 	tk_set_gate(tk_parse_lsn(tk_text_at(tk_source_query(tk_control, "SELECT pg_current_wal_lsn()", TK_NO_ARGS), 0, 0)));

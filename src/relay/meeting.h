@@ -12,12 +12,13 @@
 
 /*
  * Returns a connection whose transaction sees exactly what the apply worker has committed.  The worker waits at the
- * gate until the caller opens it.  NULL: the stream doesn't get there.
+ * gate until the caller opens it.  NULL: the stream doesn't get there.  "prepare" runs before that transaction, unless
+ * it is NULL.
  *
  * If a session at the source waits for that transaction, the connection is closed, and its user gets the error
  * lock_not_available.
  */
-extern TkSource *tk_meet_source(const TkRelay *relay);
+extern TkSource *tk_meet_source(const TkRelay *relay, void (*prepare) (TkSource *source));
 
 /* For long work of the relay itself during a meeting: keeps watch, and gives way likewise. */
 extern void tk_watch_meeting(void);

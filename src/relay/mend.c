@@ -12,20 +12,22 @@
 #include "postgres.h"
 
 #include "access/xact.h"
-#include "executor/spi.h"
 #include "mb/pg_wchar.h"
 #include "nodes/value.h"
-#include "replication/logicallauncher.h"
-#include "replication/worker_internal.h"
 #include "storage/lmgr.h"
+#include "utils/builtins.h"
 #include "utils/snapmgr.h"
+#include "utils/varlena.h"
 
+#include "relay/as_owner.h"
+#include "relay/checksum.h"
 #include "relay/copies.h"
 #include "relay/entry.h"
-#include "relay/gate.h"
 #include "relay/meeting.h"
 #include "relay/mend.h"
 #include "relay/source.h"
+#include "relay/tap/gate.h"
+#include "relay/trouble.h"
 #include "relay/watch.h"
 #include "server/catalog/catalog.h"
 #include "server/catalog/members.h"
@@ -37,8 +39,6 @@
 /* A table that DDL has locked or changed is tried again soon, and one that has failed later. */
 #define BUSY_RETRY_MS 500
 #define FAILURE_RETRY_MS TK_PAUSE(10000)
-
-#define ROWS_A_FETCH 2000
 
 /* The indexes of a table that was read in this time are built in less than a second. */
 #define SHORT_READ_MS 100
@@ -73,14 +73,12 @@ typedef struct Doubt
 	bool		first;
 	bool		lost;
 	const char *shape;			/* the parts of its description on which rows depend */
-	const char *columns;		/* quoted */
-	const char *key;			/* the same, or NULL */
+	TkSummedTable table;
 
 	/* What the source says */
 	const char *name;
 	const char *digest;
 	const char *file;
-	bool		has_our_encoding;
 
 	/* The attempt */
 	Snapshot	snapshot;
@@ -90,15 +88,22 @@ typedef struct Doubt
 	bool		is_last;		/* of its meeting */
 } Doubt;
 
-/* Sums of hashes, which don't depend on the order of rows */
-typedef struct Checksum
-{
-	uint64		rows;
-	uint64		keys;
-} Checksum;
-
 static TkSource *reader;
 static const Doubt *copied;		/* the table whose rows are being read */
+
+/* Returns a List of String. */
+static List *
+split_names(char *quoted)
+{
+	List	   *names = NIL;
+	ListCell   *lc;
+
+	if (quoted != NULL)
+		(void) SplitIdentifierString(quoted, ',', &names);
+	foreach(lc, names)
+		lfirst(lc) = makeString(lfirst(lc));
+	return names;
+}
 
 static List *
 list_doubts(const TkRelay *relay, bool differing)
@@ -115,8 +120,9 @@ list_doubts(const TkRelay *relay, bool differing)
 			.relay = relay,.relid = (Oid) tk_int_at(rows, i, 0),.source_oid = tk_text_at(rows, i, 1),
 				.count = tk_text_at(rows, i, 2),.why = tk_text_at(rows, i, 3),.difference = tk_int_at(rows, i, 4),
 				.first = tk_bool_at(rows, i, 5),.lost = tk_bool_at(rows, i, 6),.shape = tk_text_at(rows, i, 7),
-				.columns = tk_text_at(rows, i, 8) != NULL ? tk_text_at(rows, i, 8) : "",.key = tk_text_at(rows, i, 9)
+				.table = {.columns = split_names(tk_text_at(rows, i, 8)),.key = split_names(tk_text_at(rows, i, 9))}
 		};
+		doubt->table.copy = doubt->relid;
 		doubts = lappend(doubts, doubt);
 	}
 	return doubts;
@@ -145,8 +151,11 @@ lock_at_source(Doubt *doubt)
 	doubt->name = tk_text_at(found, 0, 0);
 	doubt->digest = tk_text_at(found, 0, 1);
 	doubt->file = tk_text_at(found, 0, 2);
-	doubt->has_our_encoding = strcmp(tk_text_at(found, 0, 3), GetDatabaseEncodingName()) == 0;
-	(void) tk_source_query(reader, psprintf("LOCK TABLE ONLY %s IN ACCESS SHARE MODE NOWAIT", doubt->name), TK_NO_ARGS);
+	doubt->table.has_our_encoding = strcmp(tk_text_at(found, 0, 3), GetDatabaseEncodingName()) == 0;
+	if (tk_source_query(reader, psprintf("LOCK TABLE ONLY %s IN ACCESS SHARE MODE NOWAIT; "
+										 "SELECT WHERE to_regclass(%s)::oid = %s", doubt->name,
+										 quote_literal_cstr(doubt->name), doubt->source_oid), TK_NO_ARGS).nrows == 0)
+		raise_changed();
 }
 
 static bool
@@ -167,61 +176,41 @@ unlock_at_source(const Doubt *doubt)
 	(void) tk_source_query(reader, "ROLLBACK TO locked; RELEASE locked", TK_NO_ARGS);
 }
 
-/* This hash is the same in all versions, because hash partitions depend on it. */
-static char *
-hash_columns(const Doubt *doubt, const char *columns)
+/* This form of COPY plans no query and refuses a view, so it runs no code of the table's owner. */
+static void
+begin_reading(const Doubt *doubt)
 {
-	return psprintf(doubt->has_our_encoding ? "hashtextextended(ROW(%s)::text COLLATE \"C\", 0)" :
-					"hashtextextended(encode(convert_to(ROW(%s)::text, 'UTF8'), 'hex') COLLATE \"C\", 0)", columns);
+	const char *columns = doubt->table.columns != NIL ? psprintf("(%s)", tk_quote_names(doubt->table.columns)) : "";
+
+	tk_begin_source_copy(reader, psprintf("COPY %s %s TO STDOUT", doubt->name, columns));
 }
 
-static char *
-select_hashes(const Doubt *doubt, const char *table)
+static int
+read_text(void *buffer, int least, int most)
 {
-	return psprintf("SELECT %s AS r, %s AS k FROM ONLY %s", hash_columns(doubt, doubt->columns),
-					doubt->key != NULL ? hash_columns(doubt, doubt->key) : "0::bigint", table);
+	tk_watch_meeting();
+	return tk_read_source_copy(reader, buffer, most);
 }
 
-static Checksum
+/* If the table's owner can't compute the sums, all rows have to cross the network. */
+static TkChecksum
 sum_at_source(const Doubt *doubt)
 {
-	TkTextRows	sums = tk_source_query(reader, psprintf("SELECT (coalesce(sum(r), 0) %% %1$s + %1$s) %% %1$s, "
-														"(coalesce(sum(k), 0) %% %1$s + %1$s) %% %1$s "
-														"FROM (%2$s) hashes",
-														"18446744073709551616", select_hashes(doubt, doubt->name)),
-									   TK_NO_ARGS);
+	const char *query = tk_select_as_owner(reader, tk_control, doubt->source_oid, tk_make_sum_targets(&doubt->table),
+										   "of_rows numeric, of_keys numeric");
+	TkChecksum	sum = {0};
+	TkTextRows	sums;
 
-	return (Checksum)
+	if (query == NULL)
 	{
-		strtoull(tk_text_at(sums, 0, 0), NULL, 10), strtoull(tk_text_at(sums, 0, 1), NULL, 10)
-	};
-}
-
-/* The rows come by a cursor, so that the supervisor keeps watch meanwhile. */
-static Checksum
-sum_copy(const Doubt *doubt)
-{
-	Checksum	sum = {0};
-	const char *sql = select_hashes(doubt, tk_qualified_name(doubt->relid));
-	Portal		cursor;
-	bool		isnull;
-
-	PushActiveSnapshot(doubt->snapshot);
-	SPI_connect();
-	cursor = SPI_cursor_open_with_args(NULL, sql, 0, NULL, NULL, NULL, true, CURSOR_OPT_NO_SCROLL);
-	for (SPI_cursor_fetch(cursor, true, ROWS_A_FETCH); SPI_processed > 0; SPI_cursor_fetch(cursor, true, ROWS_A_FETCH))
-	{
-		for (uint64 i = 0; i < SPI_processed; i++)
-		{
-			sum.rows += DatumGetUInt64(SPI_getbinval(SPI_tuptable->vals[i], SPI_tuptable->tupdesc, 1, &isnull));
-			sum.keys += DatumGetUInt64(SPI_getbinval(SPI_tuptable->vals[i], SPI_tuptable->tupdesc, 2, &isnull));
-		}
-		SPI_freetuptable(SPI_tuptable);
-		tk_watch_meeting();
+		begin_reading(doubt);
+		return tk_sum_copy_text(&doubt->table, read_text);
 	}
-	SPI_cursor_close(cursor);
-	SPI_finish();
-	PopActiveSnapshot();
+	sums = tk_source_query(reader, query, TK_NO_ARGS);
+	if (tk_text_at(sums, 0, 0) == NULL || tk_text_at(sums, 0, 1) == NULL)
+		elog(ERROR, "the source has returned no checksum");
+	sum.rows = strtoull(tk_text_at(sums, 0, 0), NULL, 10);
+	sum.keys = strtoull(tk_text_at(sums, 0, 1), NULL, 10);
 	return sum;
 }
 
@@ -233,16 +222,18 @@ static bool
 compare_table(void *arg)
 {
 	Doubt	   *doubt = (Doubt *) arg;
-	Checksum	theirs;
-	Checksum	ours;
+	TkChecksum	theirs;
+	TkChecksum	ours;
 
 	LockRelationOid(doubt->relid, AccessShareLock);
 	lock_at_source(doubt);
 	theirs = sum_at_source(doubt);
 	unlock_at_source(doubt);
-	ours = sum_copy(doubt);
+	PushActiveSnapshot(doubt->snapshot);
+	ours = tk_sum_copy(&doubt->table, doubt->snapshot, tk_watch_meeting);
+	PopActiveSnapshot();
 	if (ours.rows != theirs.rows)
-		doubt->difference = doubt->key != NULL && ours.keys == theirs.keys ? TK_COPY_VALUES : TK_COPY_CHANGES;
+		doubt->difference = doubt->table.key != NIL && ours.keys == theirs.keys ? TK_COPY_VALUES : TK_COPY_CHANGES;
 	return false;
 }
 
@@ -267,27 +258,13 @@ read_rows(void *buffer, int least, int most)
 
 	if (copied == NULL)
 		return 0;
-	tk_watch_meeting();
-	len = tk_read_source_copy(reader, buffer, most);
+	len = read_text(buffer, least, most);
 	if (len == 0)
 	{
 		finish_reading(copied);
 		copied = NULL;
 	}
 	return len;
-}
-
-static List *
-list_column_names(Oid relid)
-{
-	TkTextRows	rows = tk_relay_query("SELECT c ->> 'name' FROM kafka.relay_table, jsonb_array_elements(description -> "
-									  "'columns') c "
-									  "WHERE \"table\" = $1::oid", TK_ARGS(psprintf("%u", relid)));
-	List	   *names = NIL;
-
-	for (int i = 0; i < rows.nrows; i++)
-		names = lappend(names, makeString(tk_text_at(rows, i, 0)));
-	return names;
 }
 
 /* Nothing is settled if the apply worker has raised another doubt since the meeting. */
@@ -312,9 +289,9 @@ copy_table(void *arg)
 
 	LockRelationOid(doubt->relid, AccessExclusiveLock);
 	lock_at_source(doubt);
-	tk_begin_source_copy(reader, psprintf("COPY (SELECT %s FROM ONLY %s) TO STDOUT", doubt->columns, doubt->name));
+	begin_reading(doubt);
 	copied = doubt;
-	rows = tk_replace_rows(doubt->relid, list_column_names(doubt->relid), read_rows);
+	rows = tk_replace_rows(doubt->relid, doubt->table.columns, read_rows);
 	tk_subscribe_to_copy(doubt->relay->subscription, doubt->relid, true);
 	settle_doubt(doubt);
 	TK_FAILPOINT(RELAY_ROWS_STORED);
@@ -402,24 +379,12 @@ compare_tables(const TkRelay *relay)
 	}
 }
 
-/*
- * The transaction with which the apply worker waits may have changed or ignored rows of these tables, so it is rolled
- * back, and applied again afterwards.  The next worker waits at its start.
- */
 static void
 copy_tables(const TkRelay *relay)
 {
 	List	   *doubts = list_doubts(relay, true);
-	TkRelayState state;
 	ListCell   *lc;
 
-	if (tk_read_relay_state(&state) && !state.waits_with_heartbeat)
-	{
-		ereport(LOG, (errmsg("relay \"%s\" restarts its apply worker to copy tables", relay->name)));
-		tk_set_gate(InvalidXLogRecPtr);
-		tk_stop_apply_worker(relay->subscription);
-		tk_hasten_apply_worker(relay->subscription);
-	}
 	foreach(lc, doubts)
 	{
 		Doubt	   *doubt = lfirst(lc);
@@ -431,6 +396,16 @@ copy_tables(const TkRelay *relay)
 		if (!tk_is_source_open(reader))
 			break;
 	}
+}
+
+static void
+prepare_comparisons(TkSource *source)
+{
+	TkTextRows	tables = tk_relay_query("SELECT ARRAY(SELECT source_oid FROM kafka.relay_table "
+										"WHERE doubt IS NOT NULL AND difference = 0)", TK_NO_ARGS);
+
+	tk_relay_commit();
+	tk_prepare_reads_as_owner(source, tk_text_at(tables, 0, 0));
 }
 
 bool
@@ -446,7 +421,7 @@ tk_mend_copies(const TkRelay *relay)
 		if (!is_needed)
 			continue;
 		has_worked = true;
-		reader = tk_meet_source(relay);
+		reader = tk_meet_source(relay, differing ? NULL : prepare_comparisons);
 		if (reader != NULL && differing)
 			copy_tables(relay);
 		else if (reader != NULL)

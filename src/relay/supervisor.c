@@ -22,12 +22,14 @@
 
 #include "relay/attach.h"
 #include "relay/entry.h"
-#include "relay/gate.h"
 #include "relay/meeting.h"
 #include "relay/mend.h"
+#include "relay/settings.h"
 #include "relay/source.h"
 #include "relay/supervisor.h"
 #include "relay/survey.h"
+#include "relay/tap/tap.h"
+#include "relay/trouble.h"
 #include "relay/waits.h"
 #include "relay/watch.h"
 #include "server/catalog/relay_copies.h"
@@ -35,6 +37,7 @@
 #include "server/runtime/permit.h"
 #include "server/runtime/process.h"
 #include "server/runtime/registry.h"
+#include "server/subtransaction.h"
 
 /* The pauses between two rounds: after a session has asked for the lock, and otherwise */
 #define YIELD_MS 100
@@ -42,6 +45,9 @@
 
 /* After a description the next ones of the same migration have this time to arrive. */
 #define SETTLE_MS 100
+
+/* An update of the objects at the source fails beside an open migration, and is then repeated. */
+#define UPDATE_RETRY_MS TK_PAUSE(20000)
 
 /* With more lag, a meeting would keep its snapshot at the source for too long. */
 #define MEETING_LAG_MS 60000
@@ -69,7 +75,7 @@ void
 tk_relay_init(void)
 {
 	tk_relay_entries_init();
-	tk_gate_init();
+	tk_tap_init();
 	tk_relay_scout_hook = tk_start_supervisor;
 	tk_relay_verify_hook = tk_compare_with_source;
 }
@@ -140,7 +146,27 @@ has_same_subscription(void)
 	const TkRelay *present = tk_load_relay();
 
 	return present != NULL && present->subscription == relay->subscription && present->enabled == relay->enabled &&
-		present->attached == relay->attached && strcmp(present->conninfo, relay->conninfo) == 0;
+		present->attached == relay->attached && strcmp(present->conninfo, relay->conninfo) == 0 &&
+		strcmp(present->version, relay->version) == 0;
+}
+
+static bool
+update_source(void *arg)
+{
+	tk_update_source(tk_control, relay);
+	return true;
+}
+
+/* Returns why the update has failed, or NULL.  The relay works with the older objects meanwhile. */
+static const char *
+try_update(void)
+{
+	const ErrorData *error = tk_try_subtransaction(update_source, NULL);
+
+	if (error == NULL)
+		return NULL;
+	(void) tk_source_query(tk_control, "ROLLBACK", TK_NO_ARGS);
+	return error->message;
 }
 
 /* Returns when the subscription has changed.  Reads the relay's database after a message, and once a heartbeat. */
@@ -150,6 +176,7 @@ follow_source(void)
 	MemoryContext step = AllocSetContextCreate(CurrentMemoryContext, "relay step", ALLOCSET_DEFAULT_SIZES);
 	TkRelayState seen = {0};
 	int64		look_us = 0;
+	int64		update_us = 0;
 
 	tk_begin_watch(relay);
 	end_transaction();
@@ -171,6 +198,13 @@ follow_source(void)
 		begin_transaction();
 		if (!has_same_subscription())
 			return;
+		if (tk_has_source_objects() && tk_now_us() >= update_us)
+		{
+			const char *failure = try_update();
+
+			tk_show_failed_update(failure);
+			update_us = failure != NULL ? tk_deadline_in(UPDATE_RETRY_MS) : PG_INT64_MAX;
+		}
 		if (state.error.count != seen.error.count)
 			answer_apply_error(&state.error);
 		seen.error = state.error;
@@ -192,8 +226,8 @@ check_relay(void)
 
 	if (tk_mode != TK_MODE_SEND)
 		tk_show_relay_state(relay, "off", TK_MODE_OFF_REASON,
-							psprintf("On a copy of another server, CALL kafka.drop_relay(%s). "
-									 "Otherwise set transactional_kafka.mode to send, and reload.", name));
+							psprintf("If this server is the relay, set transactional_kafka.mode to send, and reload. "
+									 "Only on a clone of the relay, CALL kafka.drop_relay(%s).", name));
 	else if (!OidIsValid(relay->subscription))
 		tk_show_relay_state(relay, "failed", "its subscription was dropped",
 							psprintf("CALL kafka.alter_relay(%s, source => '<connection string>'), "
@@ -234,26 +268,8 @@ run_round(void)
 		is_removed = relay == NULL || remove_unfinished_relay();
 		return;
 	}
-	TK_SET_RELAY_STATE(subscription, relay->subscription);
 	if (check_relay())
 		follow_source();
-}
-
-static void
-show_error(const ErrorData *error)
-{
-	const char *hint = error->hint != NULL ? error->hint : "The relay tries again by itself.";
-	int			code = error->sqlerrcode;
-
-	if (code == ERRCODE_UNDEFINED_SCHEMA || code == ERRCODE_UNDEFINED_TABLE || code == ERRCODE_UNDEFINED_FUNCTION)
-		tk_show_relay_state(relay, "failed", error->message, tk_propose_resync(relay));
-	else if (code == ERRCODE_SQLCLIENT_UNABLE_TO_ESTABLISH_SQLCONNECTION)
-		tk_show_relay_state(relay, "retrying", error->message,
-							psprintf("%s If the source has another address or password, "
-									 "CALL kafka.alter_relay(%s, source => '<connection string>').",
-									 hint, quote_literal_cstr(relay->name)));
-	else
-		tk_show_relay_state(relay, "retrying", error->message, hint);
 }
 
 /* Returns the pause before the next round. */
@@ -268,7 +284,7 @@ handle_error(void)
 	if (error->sqlerrcode == ERRCODE_QUERY_CANCELED)
 		return YIELD_MS;
 	if (relay != NULL)
-		show_error(error);
+		tk_show_supervisor_error(relay, error);
 	return RETRY_MS;
 }
 
@@ -315,13 +331,9 @@ tk_supervisor_main(Datum arg)
 	pqsignal(SIGHUP, SignalHandlerForConfigReload);
 	pqsignal(SIGTERM, die);
 	BackgroundWorkerUnblockSignals();
-	tk_pin_settings();
+	tk_pin_relay_process();
 
-	/*
-	 * Values are printed as at the source.  No wait for a lock may be long, because the apply worker may be held,
-	 * and DDL at the source may wait for the meeting.
-	 */
-	tk_pin_setting("intervalstyle", "postgres");
+	/* No wait for a lock may be long: the apply worker may be held, and DDL at the source may wait for the meeting. */
 	tk_pin_setting("lock_timeout", "700ms");
 	BackgroundWorkerInitializeConnectionByOid(DatumGetObjectId(arg), InvalidOid, 0);
 	tk_pin_role();

@@ -268,6 +268,11 @@ tk_live_relay(PG_FUNCTION_ARGS)
 	{
 		"starting", "its supervisor does not run", "If this lasts, raise max_worker_processes and restart."
 	};
+
+	/* In kafka.relays mere advice would hide the reason of a table. */
+	if (state.trouble.state[0] == '\0' && state.trouble.reason[0] != '\0' &&
+		tk_relay_query("SELECT FROM kafka.relay_table WHERE doubt IS NOT NULL LIMIT 1", TK_NO_ARGS).nrows > 0)
+		memset(&state.trouble, 0, sizeof(state.trouble));
 	values[0] = CStringGetTextDatum(state.trouble.state[0] != '\0' ? state.trouble.state : "running");
 	values[1] = CStringGetTextDatum(state.trouble.reason);
 	values[2] = CStringGetTextDatum(state.trouble.hint);

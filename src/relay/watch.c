@@ -11,42 +11,56 @@
 #include "access/xlog.h"
 #include "miscadmin.h"
 #include "postmaster/interrupt.h"
+#include "replication/worker_internal.h"
+#include "storage/lwlock.h"
 #include "utils/builtins.h"
 #include "utils/guc.h"
 #include "utils/memutils.h"
 #include "utils/timestamp.h"
 
 #include "relay/entry.h"
+#include "relay/releases.h"
 #include "relay/source.h"
+#include "relay/trouble.h"
 #include "relay/watch.h"
+#include "server/failpoint.h"
+#include "server/pg_compat.h"
 #include "server/runtime/clock.h"
 #include "server/runtime/permit.h"
 #include "server/runtime/process.h"
 #include "server/runtime/registry.h"
 
-/* An apply worker that neither commits nor fails for so long is missing, or busy with a large transaction. */
-#define SILENCE_MS 60000
+/* The state says so if the apply worker has been missing for this time, or has taken it for one message. */
+#define MISSING_MS 60000
+#define BUSY_MS TK_PAUSE(15000)
 
-#define LASTING_REPEATS 4
+/*
+ * A failover slot delivers only what the standbys of synchronized_standby_slots have.  One that lacks position $2 is
+ * seconds behind.
+ */
+#define FIND_AWAITED_STANDBY \
+	"SELECT name, p.active IS TRUE FROM regexp_split_to_table(" \
+	"lower(current_setting('synchronized_standby_slots', true)), '\\W+') name " \
+	"LEFT JOIN pg_replication_slots p ON p.slot_name = name AND p.slot_type = 'physical' " \
+	"WHERE name <> '' AND to_jsonb(s) -> 'failover' = 'true' AND (p.active AND p.restart_lsn >= $2) IS NOT TRUE " \
+	"ORDER BY 2 LIMIT 1"
 
 #define SEND_HEARTBEAT \
 	"SELECT kafka_relay_NAME.beat($1), (extract(epoch FROM clock_timestamp() - '2000-01-01 UTC') * 1000000)::bigint, " \
-	"pg_current_wal_lsn(), s.slot_name IS NOT NULL AND s.wal_status <> 'lost', s.active, " \
-	"coalesce(pg_current_wal_lsn() - s.restart_lsn, -1), coalesce(s.safe_wal_size, -1), " \
-	"(SELECT count(*) = 16 FROM pg_publication WHERE pubname ~ '^kafka_relay_NAME_(all|inserts)[0-7]$' " \
-	"AND pubinsert AND pubtruncate AND NOT pubviaroot AND (pubupdate AND pubdelete OR pubname !~ '_all.$')) " \
-	"AND (kafka_relay_NAME.find_membership('kafka_relay_NAME.message'::regclass)).id IS NOT NULL, " \
-	"current_setting('synchronous_standby_names') ~ '[*]', " \
-	"t.present = 2, t.disabled FROM (SELECT count(*), min(evtname) FILTER (WHERE evtenabled <> 'A') " \
-	"FROM pg_event_trigger " \
+	"pg_current_wal_lsn(), s.wal_status <> 'lost' AND to_jsonb(s) ->> 'invalidation_reason' IS NULL, s.active_pid, " \
+	"coalesce(pg_current_wal_lsn() - s.restart_lsn, -1), coalesce(s.safe_wal_size, -1), " TK_HAS_PUBLICATIONS ", " \
+	"current_setting('synchronous_standby_names') ~ '[*]', t.present = 2, t.disabled, " \
+	"current_setting('event_triggers', true) = 'off', standby.* " \
+	"FROM (SELECT count(*), min(evtname) FILTER (WHERE evtenabled <> 'A') FROM pg_event_trigger " \
 	"WHERE evtname IN ('kafka_relay_NAME_ddl', 'kafka_relay_NAME_sql')) t (present, disabled) " \
-	"LEFT JOIN pg_replication_slots s ON s.slot_name = 'kafka_relay_NAME' AND s.database = current_database()"
+	"LEFT JOIN pg_replication_slots s ON s.slot_name = 'kafka_relay_NAME' AND s.database = current_database() " \
+	"LEFT JOIN LATERAL (" FIND_AWAITED_STANDBY ") standby ON true"
 
 /* The columns of that statement */
 enum
 {
-	NUMBER, CLOCK, POSITION, HAS_SLOT, IS_ACTIVE, RETAINED_WAL, WAL_UNTIL_LOST, HAS_PUBLICATIONS, MAY_BE_SYNC,
-	HAS_TRIGGERS, DISABLED_TRIGGER
+	NUMBER, CLOCK, POSITION, HAS_SLOT, SLOT_USER, RETAINED_WAL, WAL_UNTIL_LOST, HAS_PUBLICATIONS, MAY_BE_SYNC,
+	HAS_TRIGGERS, DISABLED_TRIGGER, ARE_TRIGGERS_OFF, AWAITED_STANDBY, IS_STANDBY_ACTIVE
 };
 
 TkSource   *tk_control = NULL;
@@ -59,6 +73,10 @@ static bool is_intact = false;
 static bool has_objects = false;
 static bool has_triggers = false;
 static char awaited[256] = "";
+static char failed_update[256] = "";
+
+/* The source's positions at the last two heartbeats that were due, the older one first */
+static XLogRecPtr earlier_positions[2];
 
 void
 tk_begin_watch(const TkRelay *relay)
@@ -69,39 +87,21 @@ tk_begin_watch(const TkRelay *relay)
 	watched = relay;
 	heartbeat_context = AllocSetContextCreate(CurrentMemoryContext, "relay heartbeat", ALLOCSET_DEFAULT_SIZES);
 	heartbeat_due_us = 0;
-	awaited[0] = '\0';
+	awaited[0] = failed_update[0] = '\0';
+	earlier_positions[0] = earlier_positions[1] = InvalidXLogRecPtr;
 	tk_control = tk_connect_source(relay->conninfo, false, tk_serve_others);
-}
-
-char *
-tk_propose_resync(const TkRelay *relay)
-{
-	return psprintf("CALL kafka.resync_relay(%s) goes on with a new slot, and copies the tables that differ. "
-					"Consumers then get the present rows, but not the changes in between.",
-					quote_literal_cstr(relay->name));
-}
-
-void
-tk_show_relay_state(const TkRelay *relay, const char *state, const char *reason, const char *hint)
-{
-	static TkRelayTrouble logged;
-	TkRelayTrouble trouble = {0};
-
-	tk_copy_text(trouble.state, sizeof(trouble.state), state != NULL ? state : "");
-	tk_copy_text(trouble.reason, sizeof(trouble.reason), reason != NULL ? reason : "");
-	tk_copy_text(trouble.hint, sizeof(trouble.hint), hint != NULL ? hint : "");
-	TK_SET_RELAY_STATE(trouble, trouble);
-	if (reason != NULL && strcmp(trouble.reason, logged.reason) != 0)
-		ereport(LOG,
-				(errmsg("relay \"%s\" is %s: %s", relay->name, trouble.state, reason),
-				 hint != NULL ? errhint("%s", hint) : 0));
-	logged = trouble;
 }
 
 void
 tk_show_relay_wait(const char *transaction)
 {
 	tk_copy_text(awaited, sizeof(awaited), transaction != NULL ? transaction : "");
+}
+
+void
+tk_show_failed_update(const char *cause)
+{
+	tk_copy_text(failed_update, sizeof(failed_update), cause != NULL ? cause : "");
 }
 
 bool
@@ -152,79 +152,83 @@ tk_serve_others(void)
 				 errmsg("the relay's definition changes")));
 }
 
-bool
-tk_is_passing_error(int sqlerrcode)
+/* Returns whether the stream can't flow, and then shows why. */
+static bool
+show_break(TkTextRows answer, const TkRelayState *state)
 {
-	int			category = ERRCODE_TO_CATEGORY(sqlerrcode);
-
-	return category == ERRCODE_CONNECTION_EXCEPTION || category == ERRCODE_OPERATOR_INTERVENTION ||
-		category == ERRCODE_TRANSACTION_ROLLBACK;
-}
-
-/*
- * After another kind of error the subscription fails at the same change again, unless the supervisor can mend the copy.
- * So only a repetition tells an error that lasts.  The hint for that leaves out changes, and must not come too early.
- * Each error of the walsender counts as a violation of the protocol.
- */
-static void
-show_apply_error(const TkApplyError *error)
-{
-	bool		passes = error->repeats < LASTING_REPEATS ||
-	(tk_is_passing_error(error->sqlerrcode) && error->sqlerrcode != ERRCODE_PROTOCOL_VIOLATION) ||
-	ERRCODE_TO_CATEGORY(error->sqlerrcode) == ERRCODE_INSUFFICIENT_RESOURCES;
-
-	tk_show_relay_state(watched, passes ? "retrying" : "failed", psprintf("its subscription fails: %s", error->message),
-						passes ? "The relay tries again by itself." :
-						error->hint[0] != '\0' ? error->hint : tk_propose_resync(watched));
-}
-
-/* Returns why only a new slot helps, or NULL. */
-static const char *
-find_break(TkTextRows answer, const TkRelayState *state)
-{
-	if (tk_text_at(answer, 0, NUMBER) == NULL)
-		return "its objects at the source belong to another relay";
-	if (!watched->attached)
-		return "its subscription has no tables, as after pg_upgrade or an interrupted resync";
-	if (!tk_bool_at(answer, 0, HAS_PUBLICATIONS))
-		return "its publications at the source were dropped or altered";
-	if (Max(state->passed, applied_before) > tk_parse_lsn(tk_text_at(answer, 0, POSITION)))
-		return "the source's WAL ends before what the relay has applied, as after a restore or a failover";
-	return NULL;
-}
-
-static void
-judge_answer(TkTextRows answer, const TkRelayState *state)
-{
-	const char *broken = find_break(answer, state);
-	const char *disabled = tk_text_at(answer, 0, DISABLED_TRIGGER);
-	bool		is_silent = !tk_bool_at(answer, 0, IS_ACTIVE) && state->limit == TK_GATE_OPEN;
-
-	is_intact = tk_bool_at(answer, 0, HAS_SLOT) && broken == NULL && watched->enabled && state->error.sqlerrcode == 0;
-	has_objects = tk_text_at(answer, 0, NUMBER) != NULL && tk_bool_at(answer, 0, HAS_PUBLICATIONS) && watched->attached;
-	has_triggers = tk_bool_at(answer, 0, HAS_TRIGGERS) && disabled == NULL;
 	if (!tk_bool_at(answer, 0, HAS_SLOT))
-		tk_show_relay_state(watched, "slot_lost", psprintf("its replication slot \"%s\" at the source was dropped or "
-														   "invalidated",
-														   watched->prefix), tk_propose_resync(watched));
-	else if (broken != NULL)
-		tk_show_relay_state(watched, "failed", broken, tk_propose_resync(watched));
+		tk_show_relay_state(watched, "slot_lost",
+							psprintf("its replication slot \"%s\" at the source was dropped or invalidated",
+									 watched->prefix), tk_propose_resync(watched));
+	else if (tk_text_at(answer, 0, NUMBER) == NULL)
+		tk_show_relay_state(watched, "failed", "its objects at the source belong to another relay, or to none",
+							tk_propose_installation(watched));
+	else if (!watched->attached)
+		tk_show_relay_state(watched, "failed", "its subscription has no tables, as after pg_upgrade or an interrupted "
+							"resync", tk_propose_resync(watched));
+	else if (!tk_bool_at(answer, 0, HAS_PUBLICATIONS))
+		tk_show_relay_state(watched, "failed", "its publications at the source were dropped or altered",
+							tk_propose_installation(watched));
+	else if (Max(state->passed, applied_before) > tk_parse_lsn(tk_text_at(answer, 0, POSITION)))
+		tk_show_relay_state(watched, "failed", "the source's WAL ends before what the relay has applied, as after a "
+							"restore or a failover", tk_propose_resync(watched));
 	else if (!watched->enabled)
 		tk_show_relay_state(watched, "stopped", "its subscription is disabled, and the source keeps all WAL meanwhile",
 							psprintf("ALTER SUBSCRIPTION %s ENABLE.", watched->prefix));
+	else if (tk_text_at(answer, 0, AWAITED_STANDBY) != NULL && !tk_bool_at(answer, 0, IS_STANDBY_ACTIVE))
+		tk_show_relay_state(watched, "retrying",
+							psprintf("its slot waits for a standby of the source, and none uses the slot \"%s\"",
+									 tk_text_at(answer, 0, AWAITED_STANDBY)),
+							"Start that standby. If it is gone for good, remove its slot from "
+							"synchronized_standby_slots at the source, and reload.");
 	else if (state->error.sqlerrcode != 0)
-		show_apply_error(&state->error);
-	else if (is_silent && TimestampDifferenceExceeds(state->applied_at, GetCurrentTimestamp(), SILENCE_MS))
+		tk_show_apply_error(watched, &state->error, tk_text_at(answer, 0, SLOT_USER));
+	else
+		return false;
+	return true;
+}
+
+/* Returns when the apply worker has taken its last message.  0: there is no worker. */
+static TimestampTz
+find_last_receipt(void)
+{
+	const LogicalRepWorker *worker;
+	TimestampTz receipt;
+
+	LWLockAcquire(LogicalRepWorkerLock, LW_SHARED);
+	worker = tk_find_apply_worker(watched->subscription);
+	receipt = worker != NULL ? worker->last_recv_time : 0;
+	LWLockRelease(LogicalRepWorkerLock);
+	return receipt;
+}
+
+static const char *
+propose_triggers(TkTextRows answer)
+{
+	const char *disabled = tk_text_at(answer, 0, DISABLED_TRIGGER);
+
+	if (disabled != NULL)
+		return psprintf("At the source, run ALTER EVENT TRIGGER %s ENABLE ALWAYS.", disabled);
+	return tk_bool_at(answer, 0, ARE_TRIGGERS_OFF) ? "At the source, set event_triggers = on, and reload." :
+		tk_propose_installation(watched);
+}
+
+/* Shows the weightiest of the things that delay or endanger a stream. */
+static void
+show_hindrance(TkTextRows answer, const TkRelayState *state)
+{
+	TimestampTz now = GetCurrentTimestamp();
+	TimestampTz receipt = find_last_receipt();
+	const char *hint = NULL;
+	const char *faulty_release = tk_find_faulty_release(tk_source_version(tk_control), &hint);
+
+	if (receipt == 0 && TimestampDifferenceExceeds(state->applied_at, now, MISSING_MS))
 		tk_show_relay_state(watched, "starting", "its subscription has no apply worker yet",
 							"If this lasts, raise max_logical_replication_workers and max_worker_processes, "
 							"and restart.");
 	else if (!has_triggers)
 		tk_show_relay_state(watched, "incomplete", "an event trigger at the source is disabled or missing, "
-							"so migrations arrive late",
-							disabled != NULL ? psprintf("At the source, run ALTER EVENT TRIGGER %s ENABLE ALWAYS.",
-														disabled) :
-							psprintf("CALL kafka.alter_relay(%s) creates it again.",
-									 quote_literal_cstr(watched->name)));
+							"so migrations arrive late", propose_triggers(answer));
 	else if (tk_bool_at(answer, 0, MAY_BE_SYNC))
 		tk_show_relay_state(watched, "running", "commits at the source can wait for the relay, "
 							"because its synchronous_standby_names has *",
@@ -232,8 +236,31 @@ judge_answer(TkTextRows answer, const TkRelayState *state)
 	else if (awaited[0] != '\0')
 		tk_show_relay_state(watched, "copying", psprintf("it waits for %s at the source", awaited),
 							"The relay goes on when that transaction has ended.");
+	else if (tk_text_at(answer, 0, AWAITED_STANDBY) != NULL)
+		tk_show_relay_state(watched, "running",
+							psprintf("its slot waits for a standby of the source, which lags with the slot \"%s\"",
+									 tk_text_at(answer, 0, AWAITED_STANDBY)),
+							"The relay gets each change when that standby has it.");
+	else if (receipt != 0 && TimestampDifferenceExceeds(receipt, now, BUSY_MS + TK_HEARTBEAT_MS))
+		tk_show_relay_state(watched, "running", "its apply worker is busy, as with the migration of a large table",
+							"The relay goes on by itself. Its pg_stat_activity shows whether the worker waits for a "
+							"lock.");
+	else if (failed_update[0] != '\0')
+		tk_show_relay_state(watched, NULL, psprintf("it can't update its objects at the source: %s", failed_update),
+							"Correct the cause. The relay tries again by itself.");
 	else
-		tk_show_relay_state(watched, NULL, NULL, NULL);
+		tk_show_relay_state(watched, NULL, faulty_release, hint);
+}
+
+static void
+judge_answer(TkTextRows answer, const TkRelayState *state)
+{
+	has_objects = tk_text_at(answer, 0, NUMBER) != NULL && tk_bool_at(answer, 0, HAS_PUBLICATIONS) && watched->attached;
+	has_triggers = tk_bool_at(answer, 0, HAS_TRIGGERS) && tk_text_at(answer, 0, DISABLED_TRIGGER) == NULL &&
+		!tk_bool_at(answer, 0, ARE_TRIGGERS_OFF);
+	is_intact = !show_break(answer, state);
+	if (is_intact)
+		show_hindrance(answer, state);
 }
 
 /* The state is read before the source is asked, so that all requests and positions in it are older than the answer. */
@@ -248,7 +275,13 @@ tk_send_heartbeat(void)
 	int64		offset;
 
 	(void) tk_read_relay_state(&state);
-	answer = tk_ask_source(tk_control, watched, SEND_HEARTBEAT, TK_ARGS(watched->id));
+	answer = tk_ask_source(tk_control, watched, SEND_HEARTBEAT,
+						   TK_ARGS(watched->id, psprintf(TK_LSN, LSN_FORMAT_ARGS(earlier_positions[0]))));
+	if (tk_now_us() >= heartbeat_due_us)
+	{
+		earlier_positions[0] = earlier_positions[1];
+		earlier_positions[1] = tk_parse_lsn(tk_text_at(answer, 0, POSITION));
+	}
 	offset = tk_int_at(answer, 0, CLOCK) - (asked_at + GetCurrentTimestamp()) / 2;
 	heartbeat_due_us = tk_deadline_in(TK_HEARTBEAT_MS);
 	judge_answer(answer, &state);

@@ -34,15 +34,10 @@ extern bool tk_is_stream_intact(void);
 extern bool tk_has_source_objects(void);
 extern bool tk_are_triggers_enabled(void);
 
-/* Shows a state in kafka.relays, and logs it if it is new.  state: NULL if all is well.  hint may be NULL. */
-extern void tk_show_relay_state(const TkRelay *relay, const char *state, const char *reason, const char *hint);
-
 /* Names the transaction that keeps the next comparison from beginning, for the state; NULL: none. */
 extern void tk_show_relay_wait(const char *transaction);
 
-/* Is it an error of the connection, or a conflict with another transaction? */
-extern bool tk_is_passing_error(int sqlerrcode);
-
-extern char *tk_propose_resync(const TkRelay *relay);
+/* Says in the state why the objects at the source can't be updated; NULL: they are up to date. */
+extern void tk_show_failed_update(const char *cause);
 
 #endif							/* TK_RELAY_WATCH_H */

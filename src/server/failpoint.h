@@ -56,6 +56,7 @@
 	X(MEND_KEYS_SENT, "mend-keys-sent") \
 	X(VERIFY_TABLE_LOCKED, "verify-table-locked") \
 	X(AMID_REPAIR, "amid-repair") \
+	X(RELAY_READ_AHEAD, "relay-read-ahead") \
 	X(RELAY_COMPARED, "relay-compared") \
 	X(RELAY_ROWS_READ, "relay-rows-read") \
 	X(RELAY_ROWS_STORED, "relay-rows-stored")

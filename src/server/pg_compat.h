@@ -1137,6 +1137,8 @@ tk_has_custom_decoder(void)
  * For the relay.  These are macros, so that only their users include the headers of subscriptions and rewrites.
  */
 #if PG_VERSION_NUM >= 190000
+#define tk_write_origin replorigin_xact_state.origin
+#define tk_find_apply_worker(subscription) logicalrep_worker_find(WORKERTYPE_APPLY, subscription, InvalidOid, true)
 #define tk_origin_commit_end() replorigin_xact_state.origin_lsn
 #define tk_origin_commit_time() replorigin_xact_state.origin_timestamp
 #define tk_stop_apply_worker(subscription) logicalrep_worker_stop(WORKERTYPE_APPLY, subscription, InvalidOid)
@@ -1144,6 +1146,8 @@ tk_has_custom_decoder(void)
 #define tk_swap_heaps(old, new, persistence) \
 	finish_heap_swap(old, new, false, false, true, true, true, RecentXmin, ReadNextMultiXactId(), persistence)
 #else
+#define tk_write_origin replorigin_session_origin
+#define tk_find_apply_worker(subscription) logicalrep_worker_find(subscription, InvalidOid, true)
 #define tk_origin_commit_end() replorigin_session_origin_lsn
 #define tk_origin_commit_time() replorigin_session_origin_timestamp
 #define tk_stop_apply_worker(subscription) logicalrep_worker_stop(subscription, InvalidOid)
@@ -1158,6 +1162,22 @@ tk_has_custom_decoder(void)
 #else
 #define tk_add_subscribed_table(subscription, relid) \
 	AddSubscriptionRelState(subscription, relid, SUBREL_STATE_READY, InvalidXLogRecPtr)
+#endif
+
+/* What walrcv_connect() takes between the connection string and the application's name */
+#if PG_VERSION_NUM >= 170000
+#define TK_CONNECT_FLAGS(type) type replication, type logical, type must_use_password
+#elif PG_VERSION_NUM >= 160000
+#define TK_CONNECT_FLAGS(type) type logical, type must_use_password
+#else
+#define TK_CONNECT_FLAGS(type) type logical
+#endif
+
+/* The commit that ALTER SUBSCRIPTION ... SKIP has named */
+#if PG_VERSION_NUM >= 150000
+#define tk_skipped_commit() (MySubscription->skiplsn)
+#else
+#define tk_skipped_commit() InvalidXLogRecPtr
 #endif
 
 /* Lets the launcher start an apply worker at once.  Before version 16 it starts one every wal_retrieve_retry_interval. */

@@ -9,7 +9,8 @@ LANGUAGE plpgsql SET enable_seqscan = off SET enable_tidscan = on AS $$
 DECLARE
 	place tid;
 BEGIN
-	INSERT INTO kafka_relay_NAME.message VALUES (send.body) RETURNING ctid INTO place;
+	INSERT INTO kafka_relay_NAME.message VALUES (send.body || jsonb_build_object('version', kafka_relay_NAME.version()))
+	RETURNING ctid INTO place;
 	DELETE FROM kafka_relay_NAME.message WHERE ctid = place;
 END $$;
 

@@ -2,9 +2,9 @@
 --	  The schema, the tables and the publications that a relay has at its source.
 --
 -- source.c runs the files of this folder in one transaction, in the Makefile's order.  It replaces kafka_relay_NAME by
--- the relay's prefix, and adds the function matches().  The files may run again, also on the objects of an older version.
+-- the relay's prefix, and first creates the schema with the functions version() and matches().  The files may run
+-- again, also on the objects of an older version.
 
-CREATE SCHEMA IF NOT EXISTS kafka_relay_NAME;
 COMMENT ON SCHEMA kafka_relay_NAME IS 'describes tables to a relay of transactional_kafka';
 
 CREATE TABLE IF NOT EXISTS kafka_relay_NAME.message (body jsonb NOT NULL);
@@ -51,3 +51,26 @@ END $$;
 -- Each role that could run pg_dump must still be able to.
 GRANT USAGE ON SCHEMA kafka_relay_NAME TO PUBLIC;
 GRANT SELECT ON kafka_relay_NAME.message, kafka_relay_NAME.heartbeat TO PUBLIC;
+
+CREATE OR REPLACE FUNCTION kafka_relay_NAME.refuse_stranger() RETURNS trigger
+LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
+BEGIN
+	IF NOT pg_has_role((SELECT relowner FROM pg_class WHERE oid = tg_relid LIMIT 1), 'USAGE') THEN
+		RAISE 'permission denied for table %', tg_table_name USING ERRCODE = 'insufficient_privilege',
+			DETAIL = 'Only a relay of transactional_kafka writes to this table.';
+	END IF;
+	RETURN NULL;
+END $$;
+
+-- Members of pg_write_all_data need no grant, and row-level security would make pg_dump fail for ordinary roles.  DDL
+-- that queues behind this function's lock must get its turn before follow_ddl() gives up.
+CREATE OR REPLACE FUNCTION kafka_relay_NAME.guard_tables() RETURNS void LANGUAGE plpgsql SET lock_timeout = '10ms' AS $$
+DECLARE
+	relid regclass;
+BEGIN
+	FOREACH relid IN ARRAY '{kafka_relay_NAME.heartbeat, kafka_relay_NAME.message}'::text[] LOOP
+		CONTINUE WHEN EXISTS (SELECT FROM pg_trigger WHERE tgrelid = relid AND tgname = 'guard' AND tgenabled = 'A');
+		EXECUTE format('CREATE OR REPLACE TRIGGER guard BEFORE INSERT OR UPDATE OR DELETE ON %1$s '
+			'EXECUTE FUNCTION kafka_relay_NAME.refuse_stranger(); ALTER TABLE %1$s ENABLE ALWAYS TRIGGER guard', relid);
+	END LOOP;
+END $$;

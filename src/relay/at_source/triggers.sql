@@ -136,7 +136,7 @@ EXCEPTION WHEN OTHERS THEN
 	RAISE LOG 'kafka_relay_NAME could not describe %: %', tg_tag, SQLERRM;
 END $$;
 
-DO $$
+CREATE OR REPLACE FUNCTION kafka_relay_NAME.enable_triggers() RETURNS void LANGUAGE plpgsql AS $$
 DECLARE
 	event text;
 BEGIN

@@ -31,10 +31,21 @@ COMMENT ON FUNCTION kafka.relay_follow_heartbeat(jsonb) IS 'internal: notices lo
 CREATE FUNCTION kafka.relay_follow(message jsonb) RETURNS void LANGUAGE plpgsql
 SET search_path = pg_catalog, pg_temp SET DateStyle = ISO SET IntervalStyle = postgres SET TimeZone = UTC
 SET lc_monetary = 'C' SET standard_conforming_strings = on SET jit = off SET plan_cache_mode = force_generic_plan
-SET enable_seqscan = off AS $$
+SET enable_seqscan = off SET array_nulls = on SET xmloption = content SET default_table_access_method = heap
+SET exit_on_error = off SET plpgsql.extra_errors = none AS $$
 DECLARE
+	version text := coalesce(message ->> 'version', '1.4');
 	received jsonb;
 BEGIN
+	IF (SELECT CASE WHEN version !~ '^\d{1,4}(\.\d{1,4})+$' THEN true
+			ELSE string_to_array(version, '.')::integer[] > string_to_array(extversion, '.')::integer[] END
+		FROM pg_extension WHERE extname = 'transactional_kafka')
+	THEN
+		RAISE 'the source has sent a message of version %, which this relay does not know', version
+			USING ERRCODE = 'feature_not_supported', DETAIL = 'The source keeps all changes from this message on.',
+			HINT = format('Install version %s on the relay, and run ALTER EXTENSION transactional_kafka UPDATE.',
+				version);
+	END IF;
 	IF message ? 'heartbeat' THEN
 		PERFORM kafka.relay_follow_heartbeat(message);
 		RETURN;

@@ -13,7 +13,7 @@ use Test::More ();
 use TransactionalKafka;
 
 our @EXPORT = qw(new_source new_hosted_source new_relay address_of create_relay catch_up relay_becomes has_copies
-  list_leftovers list_changes fold_topic try_sql open_session);
+  list_leftovers list_changes fold_topic try_sql open_session follow_hint stop_applying);
 
 my $json = JSON::XS->new->canonical->allow_nonref;
 
@@ -112,6 +112,25 @@ sub relay_becomes
 	local $Test::Builder::Level = $Test::Builder::Level + 1;
 	Test::More::like($shown, $pattern, $name);
 	return $shown =~ s/.*\|//sr;
+}
+
+sub follow_hint
+{
+	my ($node, $hint) = @_;
+
+	query($node, $hint =~ /((?:CALL|ALTER) .*?)(?: goes on| creates|\.$)/ ? $1 : die "no statement in: $hint");
+	return;
+}
+
+sub stop_applying
+{
+	my ($relay, $source) = @_;
+	my $slot = query($relay, 'SELECT slot_name FROM kafka.relays');
+
+	query($relay, "ALTER SUBSCRIPTION $slot DISABLE");
+	wait_until { query($source, "SELECT active FROM pg_replication_slots WHERE slot_name = '$slot'") ne 't' }
+	'the slot to be free';
+	return;
 }
 
 sub list_tables

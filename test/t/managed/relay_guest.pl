@@ -147,7 +147,7 @@ ALTER TABLE large RENAME c TO b;
 UPDATE large SET a = 'new' WHERE id = 1;
 COMMIT;
 SQL
-is(logged($source, qr/terminating connection due to administrator command.*\n(?:.*DETAIL.*\n)?.*COPY \(SELECT/), 1,
+is(logged($source, qr/terminating connection due to administrator command.*\n(?:.*DETAIL.*\n)?.*COPY public\.large /), 1,
 	"the relay's read gives way to DDL");
 has_copies($relay, $source, '... and columns that swap their names during a copy keep their values', 'large');
 is(scalar(list_changes('rg.public.large')), 300, '... and each row is sent once');

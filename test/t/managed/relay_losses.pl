@@ -17,22 +17,6 @@ sub write_rows
 	return;
 }
 
-sub follow_hint
-{
-	my ($node, $hint) = @_;
-
-	query($node, $hint =~ /((?:CALL|ALTER) .*?)(?: goes on| creates|\.$)/ ? $1 : die "no statement in: $hint");
-	return;
-}
-
-sub stop_applying
-{
-	query($relay, 'ALTER SUBSCRIPTION kafka_relay_rl DISABLE');
-	wait_until { query($source, 'SELECT count(*) FROM pg_replication_slots WHERE active') eq '0' }
-		'the slot to be free';
-	return;
-}
-
 sub has_topic
 {
 	my ($name) = @_;
@@ -112,7 +96,7 @@ is(join('', map { / (\w) / } list_changes('rl.public.tree')), 'cu', 'an unreport
 migrate_unreported('CREATE TABLE tree_2 PARTITION OF tree FOR VALUES IN (2); INSERT INTO tree VALUES (2, 2)');
 has_copies($relay, $source, 'an unreported partition is copied');
 
-stop_applying();
+stop_applying($relay, $source);
 migrate_unreported('ALTER TABLE quiet DROP CONSTRAINT quiet_pkey');
 ok((wait_until { try_sql($source, 'UPDATE quiet SET n = 4') eq '' } 'the survey'),
 	'a table that has lost its key unreported becomes writable, also while the stream stands still');
@@ -124,7 +108,7 @@ query($source, 'DROP TABLE quiet, tree');
 catch_up($relay);
 query($relay, q(SELECT kafka.dismiss_warnings('rl')));
 
-stop_applying();
+stop_applying($relay, $source);
 relay_becomes($relay, qr/^stopped\|its subscription is disabled/, 'a disabled subscription shows');
 query($source, q(SELECT pg_drop_replication_slot('kafka_relay_rl'); DELETE FROM t WHERE id = 3));
 query($relay, 'ALTER SUBSCRIPTION kafka_relay_rl ENABLE');
@@ -139,7 +123,7 @@ $hint = wait_until { query($relay, q(SELECT hint FROM kafka.warnings
 query($relay, $hint =~ /(CALL kafka.repair\(.*?\))/);
 has_topic('a key that a lost transaction has deleted stays until the hint is followed');
 
-stop_applying();
+stop_applying($relay, $source);
 write_rows();
 query($source, q(SELECT pg_drop_replication_slot('kafka_relay_rl'),
 	pg_create_logical_replication_slot('kafka_relay_rl', 'pgoutput')));

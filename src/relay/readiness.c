@@ -1,0 +1,188 @@
+/*
+ * readiness.c
+ *	  What a new relay needs of its source, and what could make it lose changes there.
+ */
+#include "postgres.h"
+
+#include "lib/stringinfo.h"
+
+#include "relay/readiness.h"
+#include "relay/releases.h"
+#include "relay/source.h"
+#include "server/subtransaction.h"
+
+/* Each row is something that the source lacks, with its remedy. */
+#define FIND_LACKS \
+	"SELECT reason, hint FROM (SELECT current_setting('max_replication_slots')::int, " \
+	"(SELECT count(*) FROM pg_replication_slots), current_setting('max_wal_senders')::int, " \
+	"(SELECT count(*) FROM pg_stat_replication)) n (slots, used_slots, senders, used_senders), LATERAL (VALUES " \
+	"(current_setting('server_version_num')::int < 140000, 'Its version is older than 14.', 'Upgrade the source.'), " \
+	"(pg_is_in_recovery(), 'It is a standby.', 'Connect to the primary.'), " \
+	"(current_setting('wal_level') <> 'logical', 'Its wal_level is not logical.', " \
+	"'Set wal_level = logical (rds.logical_replication = 1 at Amazon, cloudsql.logical_decoding = on at Google), " \
+	"and restart the source.'), " \
+	"(current_setting('synchronous_standby_names') ~ '[*]', " \
+	"'Its synchronous_standby_names has *, so its commits could wait for the relay.', " \
+	"'Name the standbys in synchronous_standby_names.'), " \
+	"(slots < used_slots + 2, 'It has fewer than two free replication slots.', " \
+	"format('Set max_replication_slots = %s, and restart the source.', used_slots + 2)), " \
+	"(senders < used_senders + 2, 'It has fewer than two free WAL senders.', " \
+	"format('Set max_wal_senders = %s, and restart the source.', used_senders + 2)), " \
+	"(NOT has_database_privilege(current_database(), 'CREATE'), " \
+	"format('Role %I may not create schemas and publications.', current_user), " \
+	"format('Run GRANT CREATE ON DATABASE %I TO %I.', current_database(), current_user))" \
+	") c (lacks, reason, hint) WHERE lacks"
+
+/*
+ * A publication FOR ALL TABLES gets the relay's tables too, and a subscription stops at a table that it lacks.  Its
+ * walsender has the name of its slot, unlike that of a connector.
+ */
+#define FIND_PUBLISHED_ALL \
+	"SELECT pubname, (SELECT min(slot_name) FROM pg_replication_slots s " \
+	"JOIN pg_stat_replication w ON w.pid = s.active_pid AND w.application_name = s.slot_name " \
+	"WHERE s.database = current_database() AND s.plugin = 'pgoutput' AND s.slot_name !~ '^kafka_relay_') " \
+	"FROM pg_publication WHERE puballtables ORDER BY 1"
+#define CREATE_AT_SUBSCRIBER "CREATE SCHEMA kafka_relay_NAME; CREATE TABLE kafka_relay_NAME.message (body jsonb); " \
+	"CREATE TABLE kafka_relay_NAME.heartbeat (relay uuid, number bigint);"
+
+/*
+ * Each row is a reason why the slot would not survive a failover.  A standby shows by its slot or by its walsender, and
+ * its settings by their effects.
+ */
+#define FIND_FAILOVER_RISKS \
+	"WITH standbys AS (SELECT s.* FROM pg_replication_slots s FULL JOIN pg_stat_replication w ON w.pid = active_pid " \
+	"WHERE coalesce(slot_type = 'physical' AND NOT temporary, " \
+	"(SELECT datid IS NULL FROM pg_stat_get_activity(w.pid))) " \
+	"AND coalesce(application_name, '') !~ '^(pg_basebackup|pg_receivewal|barman)') " \
+	"SELECT reason, hint FROM current_setting('synchronized_standby_slots', true) awaited, LATERAL (VALUES " \
+	"(awaited IS NULL, 'Before version 17, PostgreSQL does not copy slots to standbys.', " \
+	"'Upgrade the source, unless its provider, Patroni or pg_failover_slots copies the slot.'), " \
+	"(awaited IS NOT NULL AND NOT EXISTS (SELECT FROM pg_stat_activity WHERE application_name ~ 'slotsync worker$'), " \
+	"'No standby synchronizes slots.', 'On the standby, set sync_replication_slots = on, hot_standby_feedback = on " \
+	"and primary_slot_name, and put a dbname into primary_conninfo.'), " \
+	"(awaited = '', 'The relay can get ahead of the standby.', 'At the source, set synchronized_standby_slots to ' || " \
+	"coalesce((SELECT quote_literal(string_agg(slot_name, ', ')) FROM standbys WHERE active), " \
+	"'the slot of the standby') || '.')" \
+	") c (lacks, reason, hint) WHERE lacks AND EXISTS (TABLE standbys)"
+
+/* One step of the check, which may raise an error */
+typedef struct Trial
+{
+	const TkRelay *relay;
+	TkSource   *source;
+} Trial;
+
+static bool
+try_replication(void *arg)
+{
+	tk_close_source(tk_connect_source(((Trial *) arg)->relay->conninfo, true, NULL));
+	return true;
+}
+
+/* Providers give this right in ways of their own, so only a trial shows it.  The transaction is never committed. */
+static bool
+try_event_trigger(void *arg)
+{
+	const Trial *trial = (Trial *) arg;
+	const char *sql = "BEGIN; CREATE SCHEMA kafka_relay_NAME; "
+	"CREATE FUNCTION kafka_relay_NAME.trial() RETURNS event_trigger LANGUAGE plpgsql AS 'BEGIN END'; "
+	"CREATE EVENT TRIGGER kafka_relay_NAME_ddl ON sql_drop EXECUTE FUNCTION kafka_relay_NAME.trial(); ROLLBACK";
+
+	(void) tk_source_query(trial->source, tk_fill_in_prefix(trial->relay, sql), TK_NO_ARGS);
+	return true;
+}
+
+static void
+check_name_is_free(TkSource *source, const TkRelay *relay)
+{
+	TkTextRows	found = tk_ask_source(source, relay, "SELECT active OR database <> current_database() "
+									  "FROM pg_replication_slots WHERE slot_name = 'kafka_relay_NAME' UNION ALL "
+									  "SELECT false FROM pg_namespace WHERE nspname = 'kafka_relay_NAME' UNION ALL "
+									  "SELECT false FROM pg_publication WHERE pubname ~ " TK_PUBLICATION_NAMES
+									  " ORDER BY 1 DESC", TK_NO_ARGS);
+
+	if (found.nrows > 0)
+		ereport(ERROR,
+				(errcode(ERRCODE_DUPLICATE_OBJECT),
+				 errmsg("the source already has a relay \"%s\"", relay->name),
+				 errdetail("It has a replication slot, a schema or publications named \"%s\".", relay->prefix),
+				 tk_bool_at(found, 0, 0) ? errhint("Choose another name.") :
+				 errhint("Choose another name. If that relay is gone for good, run this in its database at the source: "
+						 "%s", tk_propose_removal(relay))));
+}
+
+static void
+check_other_subscribers(TkSource *source, const TkRelay *relay)
+{
+	TkTextRows	found = tk_source_query(source, FIND_PUBLISHED_ALL, TK_NO_ARGS);
+	const char *subscription = tk_text_at(found, 0, 1);
+
+	if (found.nrows > 0)
+		ereport(subscription != NULL ? ERROR : WARNING,
+				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
+				 errmsg("publication \"%s\" at the source is FOR ALL TABLES, and so gets the two tables of relay "
+						"\"%s\"",
+						tk_text_at(found, 0, 0), relay->name),
+				 subscription != NULL ? errdetail("Subscription \"%s\" may stop at their first row.", subscription) :
+				 errdetail("A connector sends them unless it excludes their schema, and a subscription stops."),
+				 errhint("%sOn each subscriber of this publication, run: %s",
+						 subscription != NULL ? "Disable that subscription until the relay is created. " : "",
+						 tk_fill_in_prefix(relay, CREATE_AT_SUBSCRIBER))));
+}
+
+static void
+warn_of_risks(TkSource *source, const TkRelay *relay)
+{
+	TkTextRows	risks = tk_source_query(source, FIND_FAILOVER_RISKS, TK_NO_ARGS);
+	const char *hint;
+	const char *fault = tk_find_faulty_release(tk_source_version(source), &hint);
+
+	for (int i = 0; i < risks.nrows; i++)
+		ereport(WARNING,
+				(errmsg("the source has a standby, and the slot of relay \"%s\" would not survive a failover",
+						relay->name),
+				 errdetail_internal("%s", tk_text_at(risks, i, 0)),
+				 errhint("%s", tk_text_at(risks, i, 1))));
+	if (fault != NULL)
+		ereport(WARNING, (errmsg("relay \"%s\": %s", relay->name, fault), errhint("%s", hint)));
+}
+
+void
+tk_check_source(const TkRelay *relay)
+{
+	Trial		trial = {relay, tk_connect_source(relay->conninfo, false, NULL)};
+	TkTextRows	lacks = tk_source_query(trial.source, FIND_LACKS, TK_NO_ARGS);
+	const char *role = tk_text_at(tk_source_query(trial.source, "SELECT quote_ident(current_user)", TK_NO_ARGS), 0, 0);
+	StringInfo	reasons = makeStringInfo();
+	StringInfo	hints = makeStringInfo();
+	const ErrorData *error;
+
+	check_name_is_free(trial.source, relay);
+	check_other_subscribers(trial.source, relay);
+	if (lacks.nrows == 0)
+		warn_of_risks(trial.source, relay);
+	for (int i = 0; i < lacks.nrows; i++)
+	{
+		appendStringInfo(reasons, "\n%s", tk_text_at(lacks, i, 0));
+		appendStringInfo(hints, "\n%s", tk_text_at(lacks, i, 1));
+	}
+	if ((error = tk_try_subtransaction(try_replication, &trial)) != NULL)
+	{
+		appendStringInfo(reasons, "\nRole %s can't replicate: %s.", role, error->message);
+		appendStringInfo(hints, "\nRun ALTER ROLE %s REPLICATION, or at Amazon GRANT rds_replication TO %s.", role,
+						 role);
+	}
+	if ((error = tk_try_subtransaction(try_event_trigger, &trial)) != NULL)
+	{
+		appendStringInfo(reasons, "\nRole %s can't create an event trigger: %s.", role, error->message);
+		appendStringInfoString(hints, "\nConnect as a superuser, or as the provider's administrator. If the provider "
+							   "allows no event triggers, see \"A relay made by hand\" in managed.md.");
+	}
+	tk_close_source(trial.source);
+	if (reasons->len > 0)
+		ereport(ERROR,
+				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
+				 errmsg("the source is not ready for relay \"%s\"", relay->name),
+				 errdetail_internal("%s", reasons->data + 1),
+				 errhint("%s", hints->data + 1)));
+}

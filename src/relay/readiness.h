@@ -1,0 +1,15 @@
+/*
+ * readiness.h
+ *	  Checks whether a source is ready for a new relay.
+ */
+#ifndef TK_RELAY_READINESS_H
+#define TK_RELAY_READINESS_H
+
+#include "postgres.h"
+
+#include "relay/definition.h"
+
+/* Raises an error that names all that the source lacks for a new relay.  Changes nothing. */
+extern void tk_check_source(const TkRelay *relay);
+
+#endif							/* TK_RELAY_READINESS_H */

@@ -1,0 +1,71 @@
+/*
+ * settings.c
+ *	  The settings that a relay pins in its processes on both servers.  "Settings" in README lists all that matter.
+ */
+#include "postgres.h"
+
+#include "replication/walreceiver.h"
+#include "utils/guc.h"
+
+#include "relay/settings.h"
+#include "server/runtime/process.h"
+
+/* Values are printed as the relay reads and compares them.  A setting that the source's version lacks is left out. */
+#define PIN_AT_SOURCE(more) \
+	"SET statement_timeout = 0; SET search_path = pg_catalog, pg_temp; " \
+	"SELECT count(set_config(name, value, false))::text FROM (VALUES " \
+	"('transaction_timeout', '0'), ('idle_in_transaction_session_timeout', '0'), ('idle_session_timeout', '0'), " \
+	"('DateStyle', 'ISO, YMD'), ('IntervalStyle', 'postgres'), ('TimeZone', 'UTC'), ('extra_float_digits', '3'), " \
+	"('bytea_output', 'hex'), ('lc_monetary', 'C'), ('standard_conforming_strings', 'on'), ('row_security', 'off'), " \
+	"('quote_all_identifiers', 'off'), ('default_transaction_isolation', 'read committed'), " \
+	"('default_transaction_read_only', 'off'), ('synchronous_commit', 'local'), ('exit_on_error', 'off'), " \
+	"('default_tablespace', ''), ('default_table_access_method', 'heap'), ('plpgsql.extra_errors', 'none'), " \
+	"('tcp_keepalives_idle', '5'), ('tcp_keepalives_interval', '5'), ('client_min_messages', 'error'), " \
+	"('jit', 'off'), ('max_parallel_workers_per_gather', '0'), " more ") s (name, value) " \
+	"WHERE current_setting(name, true) IS NOT NULL"
+
+/* A lock is awaited for longer than the usual deadlock_timeout, after which autovacuum gives it up. */
+char *
+tk_pin_source_session(void)
+{
+	return PIN_AT_SOURCE("('lock_timeout', '1200'), ('tcp_user_timeout', '30000')");
+}
+
+/*
+ * Only its timeout makes the walsender of a dead connection release the slot.  A walsender that has nothing to send
+ * speaks after half of that time, which must be before the apply worker gives up.
+ */
+char *
+tk_pin_walsender(int receiver_timeout_ms)
+{
+	return psprintf(PIN_AT_SOURCE("('lock_timeout', '0'), ('tcp_user_timeout', '0'), ('wal_sender_timeout', "
+								  "(SELECT greatest(least(nullif(setting::integer, 0), %d), 1000)::text "
+								  "FROM pg_settings WHERE name = 'wal_sender_timeout'))"), receiver_timeout_ms);
+}
+
+void
+tk_pin_relay_process(void)
+{
+	tk_pin_settings();
+	tk_pin_setting("intervalstyle", "postgres");
+	if (GetConfigOption("event_triggers", true, false) != NULL)
+		tk_pin_setting("event_triggers", "on");
+}
+
+void
+tk_pin_apply_worker(void)
+{
+	const char *synchronous_commit = pstrdup(GetConfigOption("synchronous_commit", false, false));
+
+	tk_pin_relay_process();
+	tk_pin_setting("session_replication_role", "replica");
+	tk_pin_setting("search_path", "");
+	tk_pin_setting("synchronous_commit", synchronous_commit);
+
+	/* The supervisor hears only of errors that are logged. */
+	tk_pin_setting("log_min_messages", !message_level_is_interesting(WARNING) ? "error" :
+				   pstrdup(GetConfigOption("log_min_messages", false, false)));
+
+	/* With 0 the slot would move only when the source asks. */
+	SetConfigOption("wal_receiver_status_interval", "10s", PGC_SIGHUP, PGC_S_OVERRIDE);
+}

@@ -1,0 +1,18 @@
+/*
+ * settings.h
+ *	  Keeps the settings of both servers, their databases and their roles from changing what a relay does.
+ */
+#ifndef TK_RELAY_SETTINGS_H
+#define TK_RELAY_SETTINGS_H
+
+#include "postgres.h"
+
+/* Return the statements for a session at the source, and for the walsender of the stream. */
+extern char *tk_pin_source_session(void);
+extern char *tk_pin_walsender(int receiver_timeout_ms);
+
+/* For the supervisor and for the apply worker, until they exit */
+extern void tk_pin_relay_process(void);
+extern void tk_pin_apply_worker(void);
+
+#endif							/* TK_RELAY_SETTINGS_H */

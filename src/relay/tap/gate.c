@@ -1,0 +1,51 @@
+/*
+ * gate.c
+ *	  Holds the apply worker between two transactions.
+ *
+ * The worker applies one transaction after the other, in the order of their commits at the source.  So while it waits
+ * before the first one that commits after some position, the copies have exactly the transactions before that position,
+ * and the worker has no lock on them.
+ */
+#include "postgres.h"
+
+#include "utils/wait_event.h"
+
+#include "relay/entry.h"
+#include "relay/tap/gate.h"
+
+/* The worker answers the source after each wait, well within the least wal_sender_timeout. */
+#define WAIT_MS 250
+
+bool
+tk_pass_gate(XLogRecPtr commit)
+{
+	TkRelayEntry *entry;
+	bool		passes = true;
+
+	while ((entry = tk_lock_relay_entry()) != NULL)
+	{
+		passes = commit < entry->state.limit;
+		entry->state.passed = passes ? commit : entry->state.passed;
+		entry->state.waiting = passes ? InvalidXLogRecPtr : commit;
+		if (!passes)
+			SetLatch(entry->supervisor);
+		tk_unlock_relay_entry();
+		if (passes || ConditionVariableTimedSleep(&entry->changed, WAIT_MS, PG_WAIT_EXTENSION))
+			break;
+	}
+	ConditionVariableCancelSleep();
+	return passes;
+}
+
+void
+tk_set_gate(XLogRecPtr limit)
+{
+	TkRelayEntry *entry = tk_lock_relay_entry();
+
+	if (entry == NULL)
+		return;
+	entry->state.limit = limit;
+	entry->state.waiting = InvalidXLogRecPtr;	/* a worker that still waits says so again */
+	tk_unlock_relay_entry();
+	ConditionVariableBroadcast(&entry->changed);
+}

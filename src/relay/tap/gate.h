@@ -1,0 +1,18 @@
+/*
+ * gate.h
+ *	  Lets the supervisor hold a relay's apply worker at an exact position of the source's WAL.
+ */
+#ifndef TK_RELAY_TAP_GATE_H
+#define TK_RELAY_TAP_GATE_H
+
+#include "postgres.h"
+
+#include "access/xlogdefs.h"
+
+/* The apply worker may begin the transactions that commit before this position.  TK_GATE_OPEN: all. */
+extern void tk_set_gate(XLogRecPtr limit);
+
+/* For the apply worker.  Returns false after a short wait, if the transaction with this commit may not begin yet. */
+extern bool tk_pass_gate(XLogRecPtr commit);
+
+#endif							/* TK_RELAY_TAP_GATE_H */

@@ -1,0 +1,122 @@
+/*
+ * reports.c
+ *	  Writes the apply worker's commits and errors into the relay's shared memory.
+ */
+#include "postgres.h"
+
+#include "access/xact.h"
+#include "access/xlog.h"
+#include "fmgr.h"
+#include "replication/origin.h"
+#include "utils/timestamp.h"
+
+#include "relay/entry.h"
+#include "relay/tap/reports.h"
+#include "server/pg_compat.h"
+#include "server/runtime/process.h"
+
+PG_FUNCTION_INFO_V1(tk_relay_note);
+
+static emit_log_hook_type previous_log_hook = NULL;
+static bool has_stream = false;
+
+/* What the present transaction has brought */
+static bool has_message = false;
+static bool has_heartbeat = false;
+
+/* The commit is asynchronous.  The supervisor flushes it together with those that follow meanwhile. */
+static void
+report_commit(XactEvent event, void *arg)
+{
+	static XLogRecPtr reported = InvalidXLogRecPtr;
+	TkRelayEntry *entry;
+	TimestampTz now;
+
+	if (event != XACT_EVENT_COMMIT || tk_origin_commit_end() == reported)
+		return;
+	reported = tk_origin_commit_end();
+	now = GetCurrentTimestamp();
+	if ((entry = tk_lock_relay_entry()) != NULL)
+	{
+		entry->state.written = XactLastCommitEnd;
+		entry->state.committed_at = tk_origin_commit_time();
+		entry->state.applied_at = now;
+		entry->state.messages += has_message;
+		entry->state.heartbeat = has_heartbeat ? reported : entry->state.heartbeat;
+		entry->state.error.sqlerrcode = entry->state.error.cut_streams = 0;
+		SetLatch(entry->supervisor);
+		tk_unlock_relay_entry();
+	}
+	has_message = has_heartbeat = false;
+}
+
+/* In version 14 the apply worker gives an error no context, but the violation of a constraint names its table. */
+static void
+note_place(const ErrorData *error, char *place, size_t size)
+{
+	const char *line_end = error->context != NULL ? strrchr(error->context, '\n') : NULL;
+
+	if (error->context == NULL && error->schema_name != NULL && error->table_name != NULL)
+		snprintf(place, size, "%s.%s", error->schema_name, error->table_name);
+	else
+		tk_copy_text(place, size, line_end != NULL ? line_end + 1 : error->context != NULL ? error->context : "");
+}
+
+/* The message of a data exception may quote a value, which a mask should hide. */
+static const char *
+describe_error(const ErrorData *error)
+{
+	if (ERRCODE_TO_CATEGORY(error->sqlerrcode) == ERRCODE_DATA_EXCEPTION || error->message == NULL)
+		return "a value does not fit its column";
+	if (error->sqlerrcode == ERRCODE_QUERY_CANCELED && !has_stream)
+		return "the source does not answer";
+	return error->message;
+}
+
+/* An error ends the apply worker. */
+static void
+report_error(ErrorData *error)
+{
+	TkRelayEntry *entry = error->elevel == ERROR ? tk_lock_relay_entry() : NULL;
+
+	if (entry != NULL)
+	{
+		TkApplyError *last = &entry->state.error;
+
+		last->repeats = last->sqlerrcode == error->sqlerrcode && last->is_at_start != has_stream ? last->repeats + 1 : 1;
+		last->cut_streams += has_stream && error->sqlerrcode == ERRCODE_CONNECTION_FAILURE;
+		last->is_at_start = !has_stream;
+		last->sqlerrcode = error->sqlerrcode;
+		last->count++;
+		note_place(error, last->place, sizeof(last->place));
+		tk_copy_text(last->message, sizeof(last->message), describe_error(error));
+		tk_copy_text(last->hint, sizeof(last->hint), error->hint != NULL ? error->hint : "");
+		SetLatch(entry->supervisor);
+		tk_unlock_relay_entry();
+	}
+	if (previous_log_hook != NULL)
+		previous_log_hook(error);
+}
+
+void
+tk_begin_reports(void)
+{
+	RegisterXactCallback(report_commit, NULL);
+	previous_log_hook = emit_log_hook;
+	emit_log_hook = report_error;
+}
+
+void
+tk_report_stream(void)
+{
+	has_stream = true;
+}
+
+/* SQL: kafka.relay_note(heartbeat bigint) returns void.  0: the message has descriptions. */
+Datum
+tk_relay_note(PG_FUNCTION_ARGS)
+{
+	has_message = true;
+	has_heartbeat = PG_GETARG_INT64(0) != 0;
+	PG_RETURN_VOID();
+}

@@ -1,0 +1,16 @@
+/*
+ * reports.h
+ *	  What a relay's apply worker tells the supervisor.
+ */
+#ifndef TK_RELAY_TAP_REPORTS_H
+#define TK_RELAY_TAP_REPORTS_H
+
+#include "postgres.h"
+
+/* From now on this process reports its commits and errors. */
+extern void tk_begin_reports(void);
+
+/* The source has begun to stream. */
+extern void tk_report_stream(void);
+
+#endif							/* TK_RELAY_TAP_REPORTS_H */

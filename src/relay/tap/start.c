@@ -1,0 +1,143 @@
+/*
+ * start.c
+ *	  Gives the stream the settings and options that a relay needs, and a time limit for its start.
+ */
+#include "postgres.h"
+
+#include "access/xact.h"
+#include "nodes/value.h"
+#include "replication/worker_internal.h"
+#include "utils/guc.h"
+#include "utils/memutils.h"
+#include "utils/timeout.h"
+
+#include "relay/conninfo.h"
+#include "relay/entry.h"
+#include "relay/settings.h"
+#include "relay/source.h"
+#include "relay/tap/reports.h"
+#include "relay/tap/start.h"
+#include "relay/tap/upstream.h"
+#include "server/catalog/relay_copies.h"
+#include "server/subtransaction.h"
+
+/* Bounds of wal_receiver_timeout, and its value if it is switched off */
+#define LEAST_TIMEOUT_MS 5000
+#define MOST_TIMEOUT_MS 3600000
+#define USUAL_TIMEOUT_MS 60000
+
+#define MOST_DOUBLINGS 8
+
+static int	timeout_ms;
+
+static void
+set_receiver_timeout(int ms)
+{
+	SetConfigOption("wal_receiver_timeout", psprintf("%d", ms), PGC_SIGHUP, PGC_S_OVERRIDE);
+}
+
+/*
+ * Before version 16 a walsender is silent while it decodes the rewrite of a table, however long that takes.  So the
+ * timeout doubles with each stream that has ended without a commit.
+ */
+static void
+begin_patience(void)
+{
+	TkRelayState state;
+
+	(void) tk_read_relay_state(&state);
+	timeout_ms = wal_receiver_timeout == 0 ? USUAL_TIMEOUT_MS :
+		Min(Max(wal_receiver_timeout, LEAST_TIMEOUT_MS), MOST_TIMEOUT_MS);
+	set_receiver_timeout(timeout_ms << Min(state.error.cut_streams, MOST_DOUBLINGS));
+}
+
+void
+tk_end_patience(void)
+{
+	set_receiver_timeout(timeout_ms);
+}
+
+/* PostgreSQL would wait for ever for a host that accepts the connection and doesn't answer. */
+WalReceiverConn *
+tk_connect_stream(const char *conninfo, TK_CONNECT_FLAGS(bool), const char *name, char **error)
+{
+	MemoryContext caller = CurrentMemoryContext;
+	const char *other_hosts = tk_skip_first_host(conninfo);
+	WalReceiverConn *volatile conn = NULL;
+
+	tk_pin_apply_worker();
+	enable_timeout_after(STATEMENT_TIMEOUT, TK_CONNECT_MS);
+	PG_TRY();
+	{
+		conn = (tk_receiver->walrcv_connect) (conninfo, TK_CONNECT_FLAGS(), name, error);
+	}
+	PG_CATCH();
+	{
+		if (other_hosts == NULL || geterrcode() != ERRCODE_QUERY_CANCELED)
+			PG_RE_THROW();
+		MemoryContextSwitchTo(caller);
+		FlushErrorState();
+		conn = tk_connect_stream(other_hosts, TK_CONNECT_FLAGS(), name, error);
+	}
+	PG_END_TRY();
+	enable_timeout_after(STATEMENT_TIMEOUT, 2 * TK_CONNECT_MS);
+	return conn;
+}
+
+/* The slot may be older than its source's upgrade, or than version 1.5.  Only an idle slot can be altered. */
+static bool
+make_failover_slot(void *conn)
+{
+	const char *find = "SELECT slot_name FROM pg_replication_slots WHERE slot_name = 'kafka_relay_NAME' "
+	"AND database = current_database() AND NOT failover AND NOT active AND invalidation_reason IS NULL";
+
+	if (walrcv_server_version(conn) >= TK_FAILOVER_SLOT_VERSION &&
+		tk_ask_walsender(conn, tk_fill_in_prefix(tk_tapped_relay, find), 1).nrows > 0)
+		(void) tk_ask_walsender(conn, psprintf("ALTER_REPLICATION_SLOT %s (FAILOVER)", tk_tapped_relay->prefix), 0);
+	return true;
+}
+
+/* Whatever ALTER SUBSCRIPTION has chosen, transactions of all origins come whole, at their commits, and as text. */
+static WalRcvStreamOptions
+choose_options(const WalRcvStreamOptions *options)
+{
+	WalRcvStreamOptions chosen;
+	List	   *publications = list_copy(options->proto.logical.publication_names);
+	ListCell   *lc;
+
+	foreach(lc, tk_list_source_publications(tk_tapped_relay))
+		publications = list_append_unique(publications, makeString(lfirst(lc)));
+	memset(&chosen, 0, sizeof(chosen));
+	chosen.logical = true;
+	chosen.slotname = pstrdup(tk_tapped_relay->prefix);
+	chosen.startpoint = options->startpoint;
+	chosen.proto.logical.proto_version = options->proto.logical.proto_version;
+	chosen.proto.logical.publication_names = publications;
+	return chosen;
+}
+
+bool
+tk_start_stream(WalReceiverConn *conn, const WalRcvStreamOptions *options)
+{
+	MemoryContext caller = CurrentMemoryContext;
+	WalRcvStreamOptions chosen;
+	const ErrorData *error;
+	bool		has_begun;
+
+	begin_patience();
+	StartTransactionCommand();
+	MemoryContextSwitchTo(TopMemoryContext);
+	tk_tapped_relay = tk_require_relay(MySubscription->name + strlen(TK_RELAY_PREFIX));
+	chosen = choose_options(options);
+	(void) tk_ask_walsender(conn, tk_pin_walsender(timeout_ms), 1);
+	if ((error = tk_try_subtransaction(make_failover_slot, conn)) != NULL)
+		ereport(WARNING,
+				(errmsg("relay \"%s\" could not make its slot a failover slot: %s", tk_tapped_relay->name,
+						error->message)));
+	has_begun = (tk_receiver->walrcv_startstreaming) (conn, &chosen);
+	disable_timeout(STATEMENT_TIMEOUT, false);
+	CommitTransactionCommand();
+	MemoryContextSwitchTo(caller);
+	tk_report_stream();
+	return has_begun;
+}

@@ -1,0 +1,46 @@
+/*
+ * upstream.h
+ *	  The apply worker's connection to the source, as the tap uses it.
+ */
+#ifndef TK_RELAY_TAP_UPSTREAM_H
+#define TK_RELAY_TAP_UPSTREAM_H
+
+#include "postgres.h"
+
+#include "lib/stringinfo.h"
+#include "replication/walreceiver.h"
+
+#include "relay/definition.h"
+#include "relay/rows.h"
+
+/* A message of the replication protocol.  It is valid until the next one is read. */
+typedef struct TkStreamMessage
+{
+	char	   *data;
+	int			len;			/* 0: none has come; negative: the stream has ended */
+} TkStreamMessage;
+
+/* The functions of libpqwalreceiver, which the tap has replaced */
+extern WalReceiverFunctionsType *tk_receiver;
+
+/* The relay as of the worker's start */
+extern const TkRelay *tk_tapped_relay;
+
+/* Returns the kind of pgoutput's message, and in *body what follows it.  0: it is none, but a keepalive, say. */
+extern char tk_open_message(TkStreamMessage message, StringInfo body);
+
+/* Returns a keepalive that names no position.  With "asks" the worker answers the source. */
+extern TkStreamMessage tk_make_keepalive(bool asks);
+
+extern TkStreamMessage tk_read_stream(WalReceiverConn *conn, pgsocket *socket);
+
+/*
+ * Takes back the message that was just read.  tk_read_stream() returns it again when the source has sent the rest of its
+ * transaction.  Returns false, and does nothing, if that has happened already.
+ */
+extern bool tk_read_ahead(TkStreamMessage message);
+
+/* Before the stream, and in a transaction: runs a statement whose result has this number of columns. */
+extern TkTextRows tk_ask_walsender(WalReceiverConn *conn, const char *sql, int ncolumns);
+
+#endif							/* TK_RELAY_TAP_UPSTREAM_H */

@@ -1,0 +1,113 @@
+/*
+ * trouble.c
+ *	  Turns errors into the state of a relay, and chooses the hint.
+ *
+ * resync_relay() drops the slot with all changes that it keeps.  So a hint proposes that call only if the slot is gone,
+ * or can never deliver these changes.
+ */
+#include "postgres.h"
+
+#include "miscadmin.h"
+#include "utils/builtins.h"
+
+#include "relay/trouble.h"
+#include "server/runtime/process.h"
+
+#define LASTING_REPEATS 4
+
+char *
+tk_propose_installation(const TkRelay *relay)
+{
+	return psprintf("CALL kafka.alter_relay(%s) creates what the source lacks, and keeps the slot.",
+					quote_literal_cstr(relay->name));
+}
+
+char *
+tk_propose_resync(const TkRelay *relay)
+{
+	return psprintf("CALL kafka.resync_relay(%s) goes on with a new slot, and copies the tables that differ. "
+					"Consumers then get the present rows, but not the changes in between.",
+					quote_literal_cstr(relay->name));
+}
+
+void
+tk_show_relay_state(const TkRelay *relay, const char *state, const char *reason, const char *hint)
+{
+	static TkRelayTrouble logged;
+	TkRelayTrouble trouble = {0};
+
+	tk_copy_text(trouble.state, sizeof(trouble.state), state != NULL ? state : "");
+	tk_copy_text(trouble.reason, sizeof(trouble.reason), reason != NULL ? reason : "");
+	tk_copy_text(trouble.hint, sizeof(trouble.hint), hint != NULL ? hint : "");
+	TK_SET_RELAY_STATE(trouble, trouble);
+	if (reason != NULL && strcmp(trouble.reason, logged.reason) != 0)
+		ereport(LOG,
+				(errmsg("relay \"%s\" is %s: %s", relay->name, state != NULL ? state : "running", reason),
+				 hint != NULL ? errhint("%s", hint) : 0));
+	logged = trouble;
+}
+
+bool
+tk_is_passing_error(int sqlerrcode)
+{
+	int			category = ERRCODE_TO_CATEGORY(sqlerrcode);
+
+	return category == ERRCODE_CONNECTION_EXCEPTION || category == ERRCODE_OPERATOR_INTERVENTION ||
+		category == ERRCODE_TRANSACTION_ROLLBACK;
+}
+
+void
+tk_show_supervisor_error(const TkRelay *relay, const ErrorData *error)
+{
+	const char *hint = error->hint != NULL ? error->hint : "The relay tries again by itself.";
+	int			code = error->sqlerrcode;
+
+	if (code == ERRCODE_UNDEFINED_SCHEMA || code == ERRCODE_UNDEFINED_TABLE || code == ERRCODE_UNDEFINED_FUNCTION)
+		tk_show_relay_state(relay, "failed", error->message, tk_propose_installation(relay));
+	else if (code == ERRCODE_DUPLICATE_OBJECT)
+		tk_show_relay_state(relay, "failed", error->message, hint);
+	else if (code == ERRCODE_SQLCLIENT_UNABLE_TO_ESTABLISH_SQLCONNECTION || code == ERRCODE_READ_ONLY_SQL_TRANSACTION)
+		tk_show_relay_state(relay, "retrying", error->message,
+							psprintf("%s If the source has another address or password, "
+									 "CALL kafka.alter_relay(%s, source => '<connection string>').",
+									 hint, quote_literal_cstr(relay->name)));
+	else
+		tk_show_relay_state(relay, "retrying", error->message, hint);
+}
+
+/*
+ * Before version 18 a walsender can't pass a change that was made while a publication was missing, even if that has
+ * been created again.  Each error of the walsender counts as a violation of the protocol.
+ */
+static bool
+lacks_publication(const TkRelay *relay, const TkApplyError *error)
+{
+	return error->sqlerrcode == ERRCODE_PROTOCOL_VIOLATION &&
+		(strstr(error->message, psprintf("%s_all", relay->prefix)) != NULL ||
+		 strstr(error->message, psprintf("%s_inserts", relay->prefix)) != NULL);
+}
+
+/* The next worker may get past the change, so only a repetition tells an error that lasts. */
+void
+tk_show_apply_error(const TkRelay *relay, const TkApplyError *error, const char *slot_user)
+{
+	const char *reason = psprintf("its subscription fails: %s", error->message);
+	bool		is_of_walsender = error->sqlerrcode == ERRCODE_PROTOCOL_VIOLATION;
+	bool		passes = error->repeats < LASTING_REPEATS ||
+	(tk_is_passing_error(error->sqlerrcode) && (error->is_at_start || !is_of_walsender)) ||
+	ERRCODE_TO_CATEGORY(error->sqlerrcode) == ERRCODE_INSUFFICIENT_RESOURCES;
+
+	if (error->is_at_start && is_of_walsender && slot_user != NULL && strstr(error->message, slot_user) != NULL)
+		tk_show_relay_state(relay, "retrying", psprintf("process %s at the source still uses its slot", slot_user),
+							"The source ends the process of a lost connection after wal_sender_timeout. If this "
+							"lasts, look for a clone of the relay in the source's pg_stat_replication.");
+	else if (passes)
+		tk_show_relay_state(relay, "retrying", reason, "The relay tries again by itself.");
+	else if (error->hint[0] != '\0')
+		tk_show_relay_state(relay, "failed", reason, error->hint);
+	else if (lacks_publication(relay, error) || error->sqlerrcode == ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE)
+		tk_show_relay_state(relay, "failed", reason, tk_propose_resync(relay));
+	else
+		tk_show_relay_state(relay, "failed", reason, "Correct the cause, of which the relay's log has the details. "
+							"The relay tries again by itself, and the source keeps all changes meanwhile.");
+}

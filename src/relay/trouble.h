@@ -1,0 +1,27 @@
+/*
+ * trouble.h
+ *	  Shows in kafka.relays what keeps a relay from following its source, and what helps.
+ */
+#ifndef TK_RELAY_TROUBLE_H
+#define TK_RELAY_TROUBLE_H
+
+#include "postgres.h"
+
+#include "relay/definition.h"
+#include "relay/entry.h"
+
+/* Shows a state in kafka.relays, and logs it if it is new.  With the state NULL a reason is only advice. */
+extern void tk_show_relay_state(const TkRelay *relay, const char *state, const char *reason, const char *hint);
+
+/* The same for an error of the supervisor, and of the apply worker.  slot_user: the process that has the slot, or NULL. */
+extern void tk_show_supervisor_error(const TkRelay *relay, const ErrorData *error);
+extern void tk_show_apply_error(const TkRelay *relay, const TkApplyError *error, const char *slot_user);
+
+/* Is it an error of the connection, or a conflict with another transaction? */
+extern bool tk_is_passing_error(int sqlerrcode);
+
+/* Return hints: for objects that the source lacks, and for a stream that can't go on by any other means. */
+extern char *tk_propose_installation(const TkRelay *relay);
+extern char *tk_propose_resync(const TkRelay *relay);
+
+#endif							/* TK_RELAY_TROUBLE_H */

@@ -1,0 +1,146 @@
+# A relay gets past slow migrations, silent connections and any settings, and no hint for these leaves out changes.
+use strict;
+use warnings;
+
+use IO::Socket::INET;
+use ManagedSource;
+use Test::More;
+use TransactionalKafka;
+
+my $source = new_source('source', "wal_sender_timeout = 3s\n");
+my $relay  = new_relay('relay');
+my $paid   = 0;
+
+# An INSERT and a DELETE leave no row, so only the stream can bring them.
+sub pay
+{
+	$paid++;
+	query($source, "BEGIN; INSERT INTO pay VALUES ($paid); DELETE FROM pay; COMMIT");
+	return;
+}
+
+sub has_payments
+{
+	my ($name) = @_;
+
+	catch_up($relay);
+	local $Test::Builder::Level = $Test::Builder::Level + 1;
+	return is_deeply([ map { /^\{"id":(\d+)\} ([cd])/ ? "$2$1" : () } list_changes('rs.public.pay') ],
+		[ map { ("c$_", "d$_") } 1 .. $paid ], $name);
+}
+
+sub find_walsender
+{
+	return query($source, q(SELECT active_pid FROM pg_replication_slots WHERE slot_name = 'kafka_relay_rs'));
+}
+
+query($source, <<'SQL');
+CREATE TABLE pay (id int PRIMARY KEY);
+CREATE TABLE slow (id int PRIMARY KEY);
+CREATE TABLE bulk (id int PRIMARY KEY, filler text);
+CREATE TABLE forms (id int PRIMARY KEY, d date, i interval, f float8, a text[], x xml);
+SQL
+create_relay($relay, 'rs', $source);
+create_pipeline($relay, 'rs', options => { include => 'public.pay', topic_partitions => 1 });
+
+# The lock stands for a long rewrite. The rows that follow don't fit into the buffers of the connection.
+my $holder = open_session($relay);
+my $fill   = q(INSERT INTO bulk SELECT g, repeat('x', 100000) FROM generate_series(1, 200) g);
+$holder->('BEGIN; LOCK slow');
+query($source, "BEGIN; ALTER TABLE slow ALTER id TYPE bigint; $fill; COMMIT");
+wait_until { find_walsender() eq '' } 'the timeout of the walsender';
+relay_becomes($relay, qr/^running\|its apply worker is busy/, 'a busy apply worker is not taken for missing');
+$source->stop;
+$holder->('COMMIT');
+ok((wait_until { query($relay, 'SELECT count(*) FROM bulk') eq '200' } 'the rows'),
+	'a migration that outlasts its connection is committed');
+$source->append_conf('postgresql.conf', 'wal_sender_timeout = 0');
+$source->start;
+pay();
+has_payments('... and the stream goes on');
+
+my $walsender = find_walsender();
+freeze($walsender);
+query($relay, 'SELECT pg_terminate_backend(pid) FROM pg_stat_subscription');
+pay();
+wait_until { logged($relay, qr/is active for PID/) > 5 } 'several attempts';
+relay_becomes($relay, qr/^retrying\|process $walsender at the source still uses/, 'a slot that is in use is no failure');
+kill 'CONT', $walsender;
+has_payments('... and loses no change');
+
+# A process that is suspended amid its work would count as busy.
+my $control;
+wait_until {
+	my $idle = q(SELECT pid FROM pg_stat_activity
+		WHERE application_name = 'transactional_kafka relay' AND wait_event = 'ClientRead' AND state = 'idle');
+
+	kill 'CONT', $control if $control;
+	($control = query($source, "$idle LIMIT 1")) && freeze($control) && query($source, "$idle AND pid = $control");
+} "the supervisor's connection to be idle";
+pay();
+has_payments('a connection that has gone silent is replaced');
+kill 'CONT', $control;
+
+query($source, 'DROP FUNCTION kafka_relay_rs.beat');
+pay();
+follow_hint($relay, relay_becomes($relay, qr/^failed\|.*beat.* does not exist/, 'a missing function shows'));
+has_payments('... and its hint loses no change');
+query($source, q(ALTER PUBLICATION kafka_relay_rs_all0 SET (publish_via_partition_root)));
+pay();
+follow_hint($relay, relay_becomes($relay, qr/^failed\|its publications/, 'an altered publication shows'));
+has_payments('... and its hint loses no change');
+
+# This host accepts connections, and never answers.
+my $mute  = IO::Socket::INET->new(LocalAddr => '127.0.0.1', Listen => 64) or die "no port: $!";
+my $hosts = ' host=127.0.0.1,' . $source->host . ' port=' . $mute->sockport . ',' . $source->port;
+query($relay, 'ALTER SUBSCRIPTION kafka_relay_rs CONNECTION ' . quote(address_of($source) . $hosts));
+$relay->restart;
+pay();
+has_payments("the relay passes over a host that doesn't answer");
+close $mute;
+is(logged($relay, qr/resync_relay/), 0, 'no hint has proposed a new slot');
+
+stop_applying($relay, $source);
+query($source, "BEGIN; SELECT pg_replication_origin_create('other'); SELECT pg_replication_origin_session_setup('other');
+	TRUNCATE bulk; $fill; COMMIT");
+query($source, q(INSERT INTO forms VALUES (1, '2001-02-03', '-1 day -2 hours', 0.1::float8 + 0.2, '{NULL}', 'text')));
+query($relay, 'ALTER SUBSCRIPTION kafka_relay_rs SET (binary, streaming'
+	  . (query($relay, 'SHOW server_version_num') >= 160000 ? ' = parallel, origin = none)' : ')'));
+query($relay, 'ALTER SUBSCRIPTION kafka_relay_rs SET PUBLICATION kafka_relay_rs_all0 WITH (refresh = false)');
+query($source, join ';', 'CREATE ROLE odd SUPERUSER LOGIN', map { "ALTER ROLE odd SET $_" } q(DateStyle = 'SQL, DMY'),
+	'IntervalStyle = sql_standard', 'extra_float_digits = -3', 'logical_decoding_work_mem = 64', 'exit_on_error = on',
+	'default_transaction_read_only = on', 'idle_in_transaction_session_timeout = 1', 'quote_all_identifiers = on',
+	'default_transaction_isolation = serializable', q(plpgsql.extra_errors = 'all'));
+query($relay, 'ALTER SUBSCRIPTION kafka_relay_rs CONNECTION ' . quote(address_of($source) . ' user=odd'));
+query($relay, join ';', 'CREATE ROLE odd SUPERUSER LOGIN', 'ALTER SUBSCRIPTION kafka_relay_rs OWNER TO odd',
+	map { "ALTER ROLE odd SET $_" } 'array_nulls = off', 'xmloption = document', 'log_min_messages = panic',
+	'exit_on_error = on', 'default_transaction_read_only = on', 'temp_file_limit = 0', q(plpgsql.extra_errors = 'all'),
+	query($relay, 'SHOW server_version_num') >= 170000 ? q(transaction_timeout = '2s') : ());
+query($relay, 'ALTER SUBSCRIPTION kafka_relay_rs ENABLE');
+query($source, q(SET plpgsql.extra_errors = 'all'; ALTER TABLE forms ADD b text[] DEFAULT '{NULL}'));
+my $copies = logged($relay, qr/relay "rs" has copied/);
+has_copies($relay, $source, 'no setting or option of the subscription changes a value, or stops the stream');
+is(logged($relay, qr/relay "rs" has copied/), $copies, '... without a copy');
+is(logged($source, qr/could not describe/), 0, '... or fails an event trigger');
+is(query($source, 'SELECT sum(stream_txns) FROM pg_stat_replication_slots'), '0', '... or splits a transaction');
+
+# The objects of version 1.4 lack the function version() and the guards.
+query($source, <<'SQL');
+ALTER EVENT TRIGGER kafka_relay_rs_sql DISABLE;
+CREATE OR REPLACE FUNCTION kafka_relay_rs.send(body jsonb) RETURNS void LANGUAGE sql
+	AS 'INSERT INTO kafka_relay_rs.message VALUES (body); DELETE FROM kafka_relay_rs.message';
+DROP FUNCTION kafka_relay_rs.version, kafka_relay_rs.refuse_stranger CASCADE;
+SQL
+$relay->restart;
+wait_until { logged($relay, qr/has updated its objects at the source/) } 'the update';
+is(query($source, 'SELECT kafka_relay_rs.version()'),
+	query($relay, q(SELECT extversion FROM pg_extension WHERE extname = 'transactional_kafka')),
+	'the supervisor updates older objects');
+follow_hint($source, relay_becomes($relay, qr/^incomplete\|an event trigger/, '... and enables no event trigger'));
+
+query($source, q(CREATE OR REPLACE FUNCTION kafka_relay_rs.version() RETURNS text LANGUAGE sql RETURN '1.10'));
+like(relay_becomes($relay, qr/^failed\|.*message of version 1\.10/, 'a newer message is refused, whatever is logged'),
+	qr/ALTER EXTENSION/, '... with a hint');
+like(try_sql($relay, q(CALL kafka.resync_relay('rs'))), qr/are newer than/, '... and no call replaces newer objects');
+
+done_testing();
