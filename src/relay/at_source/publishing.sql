@@ -63,6 +63,13 @@ BEGIN
 	RETURN (kafka_relay_NAME.find_membership(relid)).kind IS DISTINCT FROM kafka_relay_NAME.choose_publication(relid);
 END $$;
 
+-- A publication of a partitioned table also has the inserts of all its partitions.
+CREATE OR REPLACE FUNCTION kafka_relay_NAME.publishes_inserts(relid oid) RETURNS boolean LANGUAGE plpgsql STABLE AS $$
+BEGIN
+	RETURN EXISTS (SELECT FROM unnest(relid || ARRAY(SELECT pg_partition_ancestors(relid)::oid)) t
+		WHERE (kafka_relay_NAME.find_membership(t)).id IS NOT NULL);
+END $$;
+
 -- The commands of one transaction begin with the same publication, and so lock only one of each kind.
 CREATE OR REPLACE FUNCTION kafka_relay_NAME.add_to_publication(relid oid, kind text) RETURNS void
 LANGUAGE plpgsql SET lock_timeout = '1ms' AS $$

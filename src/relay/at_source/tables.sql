@@ -37,7 +37,8 @@ BEGIN
 END $$;
 
 -- Returns the descriptions of the table's types, and then that of the table.  A new "file" or "membership" tells the
--- relay that rows may have changed outside the stream.
+-- relay that rows may have changed outside the stream.  A table that isn't in the right publication has no
+-- "membership", and then "inserts_published" says that the stream has its inserts nevertheless.
 CREATE OR REPLACE FUNCTION kafka_relay_NAME.describe_table(relid oid) RETURNS SETOF jsonb LANGUAGE plpgsql STABLE AS $$
 DECLARE
 	columns jsonb := kafka_relay_NAME.describe_columns(relid);
@@ -67,6 +68,8 @@ BEGIN
 		'generated_identity', nullif(kafka_relay_NAME.has_generated_identity(relid), false),
 		'foreign_owner', CASE WHEN membership IS NULL AND NOT pg_has_role(c.relowner, 'USAGE')
 			THEN jsonb_build_array(pg_get_userbyid(c.relowner), current_user) END)))
+		|| CASE WHEN membership IS NULL AND c.relkind = 'r' AND c.relpersistence = 'p'
+			AND kafka_relay_NAME.publishes_inserts(relid) THEN jsonb '{"inserts_published": true}' ELSE '{}' END
 	FROM pg_class c JOIN pg_namespace n ON n.oid = c.relnamespace
 	WHERE c.oid = relid
 	ORDER BY age(c.xmin)

@@ -113,6 +113,7 @@ LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
 DECLARE
 	known kafka.relay_table;
 	hindrance record := kafka.relay_find_obstacle(received);
+	has_inserts boolean := received ?| '{membership, inserts_published}';
 	is_new boolean;
 	named_schema text;
 	named_table text;
@@ -129,9 +130,8 @@ BEGIN
 			IF is_new THEN
 				INSERT INTO kafka.relay_table ("table", source_oid, filled)
 				VALUES (kafka.relay_create_table(received), (received ->> 'oid')::oid,
-					received ? 'empty' AND received ? 'membership' AND hindrance.reason IS NULL)
+					received ? 'empty' AND has_inserts AND hindrance.reason IS NULL)
 				RETURNING * INTO known;
-				PERFORM kafka.relay_subscribe(known."table", known.filled AND NOT received ? 'partitioning');
 			END IF;
 			PERFORM kafka.relay_alter_table(known."table", known.description, received);
 			EXIT;
@@ -154,10 +154,21 @@ BEGIN
 		WHERE t.typtype = 'b';
 	END IF;
 
-	IF hindrance.reason IS NOT NULL OR NOT known.filled OR NOT received ? 'membership' THEN
+	-- Only a missing type keeps changes from being passed on.  But a table with another obstacle doesn't begin to be
+	-- sent, unless it is a new partition of a published table.
+	IF EXISTS (SELECT FROM jsonb_array_elements(received -> 'named_types') t WHERE kafka.relay_find_type(t) IS NULL) THEN
 		PERFORM kafka.relay_subscribe(known."table", false);
+	ELSIF hindrance.reason IS NULL OR received ?& '{empty, inserts_published}' THEN
+		PERFORM kafka.relay_subscribe(known."table", NOT received ? 'partitioning');
+	END IF;
+
+	IF hindrance.reason IS NOT NULL OR NOT known.filled OR NOT has_inserts THEN
 		PERFORM kafka.relay_doubt(ARRAY[known."table"], CASE WHEN received ? 'membership'
 			THEN 'it has rows that the stream lacks' ELSE 'the source could not publish it at once' END, 3);
+	ELSIF received ? 'inserts_published' OR known.description ? 'inserts_published'
+		OR (NOT is_late AND received ? 'inserts_only' <> known.description ? 'inserts_only')
+	THEN
+		PERFORM kafka.relay_doubt(ARRAY[known."table"], 'the source has published only its inserts');
 	ELSIF received -> 'membership' IS DISTINCT FROM known.description -> 'membership'
 		AND known.description IS NOT NULL
 	THEN
