@@ -6,20 +6,41 @@
 -- Refuses a schema in which another role has created objects. A script that creates objects calls it again after them.
 SELECT kafka.secure_schema();
 
+CREATE FUNCTION kafka.relay_list_hidden(copy regclass) RETURNS text[]
+AS 'MODULE_PATHNAME', 'tk_relay_list_hidden' LANGUAGE C STRICT;
+COMMENT ON FUNCTION kafka.relay_list_hidden(regclass) IS 'internal: the columns of a copy that a pipeline hides';
+REVOKE ALL ON FUNCTION kafka.relay_list_hidden(regclass) FROM PUBLIC;
+
+-- Version 1.4 ignored the changes of a table that awaited its rows.
+SELECT kafka.relay_subscribe(t."table", true)
+FROM kafka.relay r, kafka.relay_table t
+WHERE t.doubt IS NOT NULL AND t.obstacle IS NULL AND t."table" IN (SELECT oid FROM pg_catalog.pg_class)
+	AND pg_catalog.to_regclass('kafka_relay_' || r.name || '.message')
+		IN (SELECT srrelid FROM pg_catalog.pg_subscription_rel);
+
 -- Begin of the part that "make schema" generates from src/relay/receiver
 
 CREATE OR REPLACE FUNCTION kafka.relay_doubt(copies regclass[], why text, known integer DEFAULT 0, has_lost boolean DEFAULT false)
 RETURNS void LANGUAGE sql SET search_path = pg_catalog, pg_temp AS $$
 	UPDATE kafka.relay_table t
-	SET doubt = coalesce(nullif(t.doubt, mild), why), doubts = t.doubts + 1,
+	SET doubt = coalesce(CASE why WHEN verification THEN t.doubt ELSE nullif(nullif(t.doubt, mild), verification) END, why),
+		doubts = t.doubts + 1,
 		difference = greatest(t.difference, least(known, CASE WHEN why = mild AND t.doubt = mild THEN 2 END)),
 		lost = t.lost OR has_lost, retry_at = NULL
-	FROM pg_class c, (VALUES ('the source has published only its inserts')) m (mild)
+	FROM pg_class c, (VALUES ('the source has published only its inserts',
+		'a verification has compared it with the source')) m (mild, verification)
 	WHERE (copies IS NULL OR t."table" = ANY (copies))
 		AND c.oid = t."table" AND c.relkind = 'r' AND c.relpersistence = 'p'
 $$;
 COMMENT ON FUNCTION kafka.relay_doubt(regclass[], text, integer, boolean) IS
 'internal: has copies compared with the source; NULL means all';
+
+CREATE FUNCTION kafka.relay_find_column(description jsonb, field text, value jsonb) RETURNS jsonb
+LANGUAGE sql IMMUTABLE SET search_path = pg_catalog, pg_temp AS $$
+	SELECT c FROM jsonb_array_elements(description -> 'columns') c WHERE c -> field = $3
+$$;
+COMMENT ON FUNCTION kafka.relay_find_column(jsonb, text, jsonb) IS 'internal: a column of a description';
+REVOKE ALL ON FUNCTION kafka.relay_find_column(jsonb, text, jsonb) FROM PUBLIC;
 
 CREATE OR REPLACE FUNCTION kafka.relay_find_type(reference jsonb) RETURNS regtype
 LANGUAGE sql STABLE SET search_path = pg_catalog, pg_temp AS $$
@@ -80,6 +101,69 @@ BEGIN
 	PERFORM kafka.relay_note(0);
 END $$;
 COMMENT ON FUNCTION kafka.relay_follow(jsonb) IS 'internal: acts on a message of the source';
+
+CREATE OR REPLACE FUNCTION kafka.relay_follow_heartbeat(received jsonb) RETURNS void
+LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
+DECLARE
+	earlier jsonb := (SELECT heartbeat FROM kafka.relay);
+	present jsonb := received || jsonb_build_object('proven', current_setting('kafka_relay.history', true));
+	why text := CASE
+		WHEN (present ->> 'heartbeat')::bigint <> (earlier ->> 'heartbeat')::bigint + 1
+			THEN 'heartbeats are missing, so the relay has missed transactions'
+		WHEN earlier ->> 'proven' IS NULL AND present -> 'history' <> earlier -> 'history'
+			THEN 'the source has failed over or was upgraded' END;
+BEGIN
+	UPDATE kafka.relay SET heartbeat = present;
+	IF why IS NOT NULL THEN
+		RAISE WARNING 'relay "%" compares all tables with the source, because %', (SELECT name FROM kafka.relay), why;
+		PERFORM kafka.relay_doubt(NULL, why, 0, true);
+	END IF;
+	PERFORM kafka.relay_note((present ->> 'heartbeat')::bigint);
+END $$;
+COMMENT ON FUNCTION kafka.relay_follow_heartbeat(jsonb) IS 'internal: notices lost transactions';
+
+CREATE FUNCTION kafka.relay_follow_relation(relation jsonb, catalog jsonb) RETURNS boolean
+LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
+DECLARE
+	leaf record;
+	inferred jsonb;
+	hidden text[];
+	was_dropped boolean;
+	descriptions jsonb[];
+BEGIN
+	DELETE FROM kafka.relay_table
+	WHERE source_oid = (relation ->> 'oid')::oid AND NOT EXISTS (SELECT FROM pg_class WHERE oid = "table");
+	was_dropped := FOUND;
+	SELECT * INTO leaf FROM kafka.relay_list_line(relation -> 'oid', catalog) WHERE earlier -> 'oid' = relation -> 'oid';
+	IF leaf.copy IS NULL AND NOT was_dropped AND catalog -> 'tables' -> -1 -> 'bound' IS NULL AND EXISTS (
+		SELECT FROM kafka.relay_table
+		WHERE description ? 'partitioning' AND kafka.relay_list_columns(description) <@ kafka.relay_list_columns(relation))
+	THEN
+		RAISE 'nothing tells any more of which table %.% was a partition', relation ->> 'schema', relation ->> 'name'
+			USING ERRCODE = 'object_not_in_prerequisite_state',
+			DETAIL = 'No event trigger has reported the partition, and the source has detached or dropped it since.',
+			HINT = format('If the source still has the table, attach it again. Otherwise CALL kafka.resync_relay(%L) '
+				'goes on with a new slot, and leaves out all changes since.', (SELECT name FROM kafka.relay));
+	ELSIF leaf.earlier IS NULL THEN
+		RETURN false;
+	END IF;
+
+	hidden := ARRAY(SELECT unnest(kafka.relay_list_hidden(copy)) FROM kafka.relay_list_line(relation -> 'oid', catalog));
+	inferred := kafka.relay_infer_table(relation, catalog, leaf.earlier, leaf.later, hidden);
+	IF inferred = leaf.earlier AND leaf.copy IS NOT NULL THEN
+		RETURN false;
+	END IF;
+	descriptions := ARRAY(SELECT t FROM jsonb_array_elements(catalog -> 'types') t WHERE t ->> 'is' = 'type') || ARRAY(
+		SELECT d - '{digest, empty, partitions}'::text[]
+		FROM kafka.relay_list_line(relation -> 'oid', catalog) l,
+			kafka.relay_infer_ancestor(l.earlier, l.later, inferred, leaf.earlier, leaf.later) d
+		WHERE d -> 'oid' <> relation -> 'oid' AND (d <> l.earlier OR l.copy IS NULL));
+	PERFORM kafka.relay_follow(jsonb_build_object('late', true,
+		'descriptions', descriptions || (inferred - '{digest, empty}'::text[])));
+	RETURN true;
+END $$;
+COMMENT ON FUNCTION kafka.relay_follow_relation(jsonb, jsonb) IS 'internal: alters a copy by a Relation message';
+REVOKE ALL ON FUNCTION kafka.relay_follow_relation(jsonb, jsonb) FROM PUBLIC;
 
 CREATE OR REPLACE FUNCTION kafka.relay_follow_table(received jsonb, is_late boolean) RETURNS void
 LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
@@ -171,6 +255,254 @@ BEGIN
 	END IF;
 END $$;
 COMMENT ON FUNCTION kafka.relay_follow_table(jsonb, boolean) IS 'internal: creates or alters the copy of a table';
+
+CREATE FUNCTION kafka.relay_has_identity(description jsonb, relation jsonb) RETURNS boolean
+LANGUAGE sql IMMUTABLE SET search_path = pg_catalog, pg_temp AS $$
+	SELECT description ? 'inserts_only' OR (description -> 'identity' = relation -> 'identity'
+		AND kafka.relay_list_identity(description) = kafka.relay_list_identity(relation))
+$$;
+COMMENT ON FUNCTION kafka.relay_has_identity(jsonb, jsonb) IS 'internal: compares replica identities';
+REVOKE ALL ON FUNCTION kafka.relay_has_identity(jsonb, jsonb) FROM PUBLIC;
+
+CREATE FUNCTION kafka.relay_infer_ancestor(earlier jsonb, later jsonb, leaf jsonb, earlier_leaf jsonb, later_leaf jsonb)
+RETURNS jsonb LANGUAGE plpgsql STABLE SET search_path = pg_catalog, pg_temp AS $$
+DECLARE
+	is_partitioned boolean := earlier ? 'partitioning';
+	inferred jsonb;
+BEGIN
+	SELECT kafka.relay_replace_columns(earlier, coalesce(jsonb_agg(
+		CASE WHEN (own -> 'type', own -> 'typmod') = (c -> 'type', c -> 'typmod') THEN own ELSE '{}' END
+		|| (c - '{missing, default}'::text[]) || jsonb_build_object('number', number, 'not_null',
+			own -> 'not_null' IS NOT DISTINCT FROM 'true' AND (c -> 'not_null' = 'true'
+				OR (NOT is_partitioned AND number <= earlier -> 'last_column'))) ORDER BY number), '[]'))
+	INTO inferred
+	FROM jsonb_array_elements(leaf -> 'columns') c,
+		coalesce(
+			kafka.relay_find_column(later, 'name', kafka.relay_find_column(later_leaf, 'number', c -> 'number') -> 'name'),
+			kafka.relay_find_column(earlier, 'name',
+				kafka.relay_find_column(earlier_leaf, 'number', c -> 'number') -> 'name'),
+			kafka.relay_find_column(earlier, 'name', c -> 'name')) twin,
+		coalesce(twin -> 'number', to_jsonb(1600 + (c -> 'number')::integer)) number,
+		coalesce(kafka.relay_find_column(earlier, 'number', number), twin) own
+	WHERE twin IS NOT NULL OR is_partitioned;
+	IF is_partitioned AND inferred ? 'primary_key' AND inferred -> 'primary_key' IS DISTINCT FROM leaf -> 'primary_key' THEN
+		inferred := jsonb_strip_nulls(inferred || jsonb_build_object('primary_key', leaf -> 'primary_key', 'columns',
+			ARRAY(SELECT CASE WHEN leaf -> 'primary_key' -> 'columns' @> (c -> 'name') THEN c || '{"not_null": true}'
+				ELSE c END FROM jsonb_array_elements(inferred -> 'columns') c)));
+	END IF;
+	RETURN CASE WHEN inferred = earlier THEN earlier
+		ELSE inferred || jsonb_strip_nulls(jsonb_build_object('named_types', leaf -> 'named_types')) END;
+END $$;
+COMMENT ON FUNCTION kafka.relay_infer_ancestor(jsonb, jsonb, jsonb, jsonb, jsonb) IS
+'internal: the description of an ancestor of the table of a Relation message';
+REVOKE ALL ON FUNCTION kafka.relay_infer_ancestor(jsonb, jsonb, jsonb, jsonb, jsonb) FROM PUBLIC;
+
+CREATE FUNCTION kafka.relay_infer_columns(relation jsonb, types jsonb, earlier jsonb, later jsonb, hidden text[])
+RETURNS jsonb LANGUAGE sql STABLE SET search_path = pg_catalog, pg_temp AS $$
+	SELECT coalesce(jsonb_agg(
+		CASE WHEN (known -> 'type', known -> 'typmod') = (t.type, t.typmod) THEN known
+			ELSE coalesce(known - '{missing, default}'::text[], '{}') END
+		|| jsonb_build_object('number', number, 'name', r -> 'name', 'type', t.type, 'typmod', t.typmod,
+			'not_null', r -> 'nullable' = 'false' AND (r ->> 'name' = ANY (identity)
+				OR coalesce(old -> 'not_null' = 'true', known ? 'missing' AND known -> 'not_null' = 'true', false)))
+		|| CASE WHEN number = ANY (uncertain) THEN '{"uncertain": true}' ELSE '{}' END::jsonb ORDER BY place), '[]')
+	FROM kafka.relay_list_identity(relation) identity, kafka.relay_list_columns(relation) names,
+		kafka.relay_number_columns(names, earlier, later) numbers,
+		kafka.relay_list_uncertain(names, numbers, earlier, later, hidden) uncertain,
+		ROWS FROM (jsonb_array_elements(relation -> 'columns'), jsonb_array_elements(types), unnest(numbers))
+			WITH ORDINALITY c (r, reference, number, place),
+		kafka.relay_find_column(earlier, 'number', to_jsonb(number)) o (old),
+		coalesce(old, kafka.relay_find_column(later, 'number', to_jsonb(number))) known,
+		LATERAL (
+			SELECT reference, r -> 'typmod' WHERE reference <> '{}'
+			UNION ALL
+			SELECT old -> 'type', r -> 'typmod' WHERE NOT old @> '{"type": {"schema": "pg_catalog"}}'
+			UNION ALL
+			SELECT '{"schema": "pg_catalog", "name": "text"}', '-1'
+			LIMIT 1) t (type, typmod)
+$$;
+COMMENT ON FUNCTION kafka.relay_infer_columns(jsonb, jsonb, jsonb, jsonb, text[]) IS
+'internal: the columns of a Relation message, as in a description';
+REVOKE ALL ON FUNCTION kafka.relay_infer_columns(jsonb, jsonb, jsonb, jsonb, text[]) FROM PUBLIC;
+
+CREATE FUNCTION kafka.relay_infer_table(relation jsonb, catalog jsonb, earlier jsonb, later jsonb, hidden text[])
+RETURNS jsonb LANGUAGE plpgsql STABLE SET search_path = pg_catalog, pg_temp AS $$
+DECLARE
+	names text[] := kafka.relay_list_columns(relation);
+	key text[] := kafka.relay_list_identity(relation);
+	part text := CASE relation ->> 'identity' WHEN 'd' THEN 'primary_key' ELSE 'identity_index' END;
+	inferred jsonb;
+BEGIN
+	later := coalesce(later, jsonb_build_object('last_column', (earlier -> 'last_column')::integer + cardinality(names),
+		'columns', ARRAY(SELECT c FROM jsonb_array_elements(earlier -> 'columns') c
+			WHERE c ->> 'name' = ANY (CASE WHEN hidden <@ names THEN names ELSE key END))));
+	inferred := kafka.relay_replace_columns(earlier,
+		kafka.relay_infer_columns(relation, catalog -> 'references', earlier, later, hidden));
+
+	-- ALTER SCHEMA doesn't wait for writers, whose messages then have the old name.
+	inferred := inferred || jsonb_build_object('name', relation -> 'name', 'schema',
+		CASE WHEN later -> 'schema' = relation -> 'schema' THEN relation ELSE earlier END -> 'schema');
+	IF jsonb_path_query_array(inferred, '$.columns.type') <> jsonb_path_query_array(earlier, '$.columns.type') THEN
+		inferred := inferred || jsonb_build_object('named_types',
+			ARRAY(SELECT DISTINCT t - 'is' FROM jsonb_array_elements(catalog -> 'types') t WHERE t ->> 'is' = 'named'));
+	END IF;
+	IF kafka.relay_has_identity(inferred, relation) THEN
+		RETURN inferred;
+	END IF;
+	inferred := inferred - 'identity_index' - part || jsonb_build_object('identity', relation -> 'identity');
+	RETURN CASE WHEN key = '{}' THEN inferred ELSE inferred || jsonb_build_object(part,
+		CASE WHEN later -> 'identity' = relation -> 'identity' AND kafka.relay_list_identity(later) = key
+			THEN later -> part ELSE jsonb_build_object('columns', key, 'deferrable', false) END) END;
+END $$;
+COMMENT ON FUNCTION kafka.relay_infer_table(jsonb, jsonb, jsonb, jsonb, text[]) IS
+'internal: the description of the table of a Relation message';
+REVOKE ALL ON FUNCTION kafka.relay_infer_table(jsonb, jsonb, jsonb, jsonb, text[]) FROM PUBLIC;
+
+CREATE FUNCTION kafka.relay_list_candidates(earlier jsonb, later jsonb, width integer, OUT number integer,
+	OUT old_name text, OUT new_name text, OUT first_place bigint, OUT last_place bigint)
+RETURNS SETOF record LANGUAGE sql IMMUTABLE SET search_path = pg_catalog, pg_temp AS $$
+	SELECT number, o.name, n.name,
+		greatest(count(o.name || n.name) OVER before + 1, width - count(*) OVER after),
+		least(count(*) OVER before + 1, width - count(o.name || n.name) OVER after)
+	FROM generate_series(1, greatest(earlier -> 'last_column', later -> 'last_column')::integer) g (number)
+		LEFT JOIN jsonb_to_recordset(earlier -> 'columns') o (number integer, name text) USING (number)
+		LEFT JOIN jsonb_to_recordset(later -> 'columns') n (number integer, name text) USING (number)
+	WHERE coalesce(o.name, n.name) IS NOT NULL OR number > (earlier -> 'last_column')::integer
+	WINDOW before AS (ORDER BY number ROWS BETWEEN UNBOUNDED PRECEDING AND 1 PRECEDING),
+		after AS (ORDER BY number ROWS BETWEEN 1 FOLLOWING AND UNBOUNDED FOLLOWING)
+$$;
+COMMENT ON FUNCTION kafka.relay_list_candidates(jsonb, jsonb, integer) IS
+'internal: the columns that a Relation message may have';
+REVOKE ALL ON FUNCTION kafka.relay_list_candidates(jsonb, jsonb, integer) FROM PUBLIC;
+
+CREATE FUNCTION kafka.relay_list_columns(description jsonb) RETURNS text[]
+LANGUAGE sql IMMUTABLE SET search_path = pg_catalog, pg_temp AS $$
+	SELECT ARRAY(SELECT c ->> 'name' FROM jsonb_array_elements(description -> 'columns') c)
+$$;
+COMMENT ON FUNCTION kafka.relay_list_columns(jsonb) IS 'internal: the names of the columns of a description';
+REVOKE ALL ON FUNCTION kafka.relay_list_columns(jsonb) FROM PUBLIC;
+
+CREATE FUNCTION kafka.relay_list_identity(shape jsonb) RETURNS text[]
+LANGUAGE sql IMMUTABLE SET search_path = pg_catalog, pg_temp AS $$
+	SELECT ARRAY(
+		SELECT c ->> 'name' FROM jsonb_array_elements(shape -> 'columns') c
+		WHERE shape ->> 'identity' IN ('d', 'i') AND (c -> 'key' = 'true'
+			OR shape -> CASE shape ->> 'identity' WHEN 'd' THEN 'primary_key' ELSE 'identity_index' END
+				@> jsonb_build_object('deferrable', false, 'columns', jsonb_build_array(c -> 'name'))))
+$$;
+COMMENT ON FUNCTION kafka.relay_list_identity(jsonb) IS 'internal: the columns of a replica identity';
+REVOKE ALL ON FUNCTION kafka.relay_list_identity(jsonb) FROM PUBLIC;
+
+CREATE FUNCTION kafka.relay_list_line(id jsonb, catalog jsonb, OUT copy regclass, OUT earlier jsonb, OUT later jsonb)
+RETURNS SETOF record LANGUAGE plpgsql STABLE SET search_path = pg_catalog, pg_temp AS $$
+DECLARE
+	root record;
+BEGIN
+	SELECT "table", description INTO copy, earlier FROM kafka.relay_table WHERE source_oid = id::bigint::oid;
+	SELECT d INTO later FROM jsonb_array_elements(catalog -> 'tables') d WHERE d -> 'oid' = id;
+	IF copy IS NULL AND NOT catalog -> 'wanted' @> id THEN
+		RETURN;
+	END IF;
+	RETURN QUERY SELECT l.*
+		FROM jsonb_array_elements(coalesce(earlier, later) -> 'parents') p, kafka.relay_list_line(p, catalog) l;
+	IF earlier IS NULL THEN
+		SELECT * INTO root FROM kafka.relay_list_line(later -> 'parents' -> 0, catalog) WHERE later ? 'bound' LIMIT 1;
+		earlier := later - 'membership';
+		IF root.earlier -> 'columns' <> root.later -> 'columns' THEN
+			earlier := earlier - '{primary_key, identity_index}'::text[] || jsonb_strip_nulls(jsonb_build_object(
+				'primary_key', root.earlier -> 'primary_key',
+				'last_column', jsonb_array_length(root.earlier -> 'columns'),
+				'columns', ARRAY(SELECT c || jsonb_build_object('number', place)
+					FROM jsonb_array_elements(root.earlier -> 'columns') WITH ORDINALITY a (c, place))));
+		END IF;
+	END IF;
+	RETURN NEXT;
+END $$;
+COMMENT ON FUNCTION kafka.relay_list_line(jsonb, jsonb) IS 'internal: the descriptions of a table and its ancestors';
+REVOKE ALL ON FUNCTION kafka.relay_list_line(jsonb, jsonb) FROM PUBLIC;
+
+CREATE FUNCTION kafka.relay_list_uncertain(names text[], numbers integer[], earlier jsonb, later jsonb, hidden text[])
+RETURNS integer[] LANGUAGE sql IMMUTABLE SET search_path = pg_catalog, pg_temp AS $$
+	WITH candidates AS (
+		SELECT *, array_position(numbers, number) AS place,
+			old_name = ANY (hidden) OR (old_name IS NOT NULL AND new_name = ANY (hidden)) AS may_be_hidden,
+			old_name = new_name AND old_name = names[array_position(numbers, number)] AS is_steady
+		FROM kafka.relay_list_candidates(earlier, later, cardinality(names)))
+	SELECT ARRAY(
+		SELECT c.number
+		FROM candidates c JOIN candidates h ON h.number <> c.number AND c.place BETWEEN h.first_place AND h.last_place
+		WHERE h.may_be_hidden AND h.is_steady IS NOT TRUE AND c.is_steady IS NOT TRUE
+			AND (names <> kafka.relay_list_columns(earlier)
+				OR EXISTS (SELECT FROM candidates WHERE new_name = c.old_name AND number <> c.number)
+					AND c.old_name <> ALL (hidden)))
+$$;
+COMMENT ON FUNCTION kafka.relay_list_uncertain(text[], integer[], jsonb, jsonb, text[]) IS
+'internal: the columns of a Relation message that may be hidden ones';
+REVOKE ALL ON FUNCTION kafka.relay_list_uncertain(text[], integer[], jsonb, jsonb, text[]) FROM PUBLIC;
+
+CREATE FUNCTION kafka.relay_number_columns(names text[], earlier jsonb, later jsonb) RETURNS integer[]
+LANGUAGE plpgsql IMMUTABLE SET search_path = pg_catalog, pg_temp AS $$
+DECLARE
+	same jsonb := CASE names WHEN kafka.relay_list_columns(earlier) THEN earlier
+		WHEN kafka.relay_list_columns(later) THEN later END;
+	numbers integer[] := ARRAY(SELECT (c -> 'number')::integer FROM jsonb_array_elements(same -> 'columns') c);
+BEGIN
+	FOR place IN cardinality(numbers) + 1 .. cardinality(names) LOOP
+		numbers[place] := coalesce((
+				WITH rest AS (
+					SELECT * FROM kafka.relay_list_candidates(earlier, later, cardinality(names))
+					WHERE number > coalesce(numbers[place - 1], 0))
+				SELECT number FROM rest
+				WHERE place BETWEEN first_place AND last_place
+					AND number <= ALL (SELECT number FROM rest WHERE old_name || new_name IS NOT NULL)
+				ORDER BY names[place] IN (old_name, new_name) IS TRUE DESC, number
+				LIMIT 1),
+			(SELECT (kafka.relay_find_column(earlier, 'name', to_jsonb(names[place])) -> 'number')::integer
+			EXCEPT SELECT unnest(numbers)),
+			1600 + place);
+	END LOOP;
+	RETURN numbers;
+END $$;
+COMMENT ON FUNCTION kafka.relay_number_columns(text[], jsonb, jsonb) IS
+'internal: the likeliest numbers of the columns of a Relation message';
+REVOKE ALL ON FUNCTION kafka.relay_number_columns(text[], jsonb, jsonb) FROM PUBLIC;
+
+CREATE FUNCTION kafka.relay_replace_columns(description jsonb, columns jsonb) RETURNS jsonb
+LANGUAGE sql IMMUTABLE SET search_path = pg_catalog, pg_temp AS $$
+	SELECT description - '{primary_key, identity_index}'::text[]
+		|| jsonb_build_object('columns', columns, 'last_column', greatest((description -> 'last_column')::integer,
+			(SELECT max(number) FROM jsonb_to_recordset(columns) c (number integer) WHERE number <= 1600)))
+		|| coalesce(jsonb_object_agg(part, jsonb_set(description -> part, '{columns}', names)), '{}')
+	FROM unnest('{primary_key, identity_index}'::text[]) part, LATERAL (
+		SELECT jsonb_agg(n -> 'name' ORDER BY place)
+		FROM jsonb_array_elements(description -> part -> 'columns') WITH ORDINALITY k (name, place)
+			LEFT JOIN jsonb_array_elements(columns) n
+				ON n -> 'number' = kafka.relay_find_column(description, 'name', k.name) -> 'number'
+		HAVING bool_and(n -> 'not_null' IS NOT DISTINCT FROM 'true')) k (names)
+$$;
+COMMENT ON FUNCTION kafka.relay_replace_columns(jsonb, jsonb) IS 'internal: a description with other columns';
+REVOKE ALL ON FUNCTION kafka.relay_replace_columns(jsonb, jsonb) FROM PUBLIC;
+
+CREATE FUNCTION kafka.relay_trusts_relation(relation jsonb) RETURNS boolean
+LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp SET plan_cache_mode = force_generic_plan AS $$
+BEGIN
+	RETURN (
+		SELECT (description -> 'schema', description -> 'name') = (relation -> 'schema', relation -> 'name')
+			AND kafka.relay_has_identity(description, relation)
+			AND NOT EXISTS (
+				SELECT FROM ROWS FROM (jsonb_array_elements(description -> 'columns'),
+						jsonb_array_elements(relation -> 'columns')) p (d, r)
+					LEFT JOIN pg_attribute a ON a.attrelid = "table" AND a.attname = (d ->> 'name')::name
+				WHERE ((d -> 'name', d -> 'typmod') = (r -> 'name', r -> 'typmod')
+					AND NOT (a.attnotnull AND r -> 'nullable' = 'true')
+					AND (d -> 'type' = jsonb_build_object('oid', r -> 'type')
+						OR (a.atttypid = (r ->> 'type')::oid AND a.atttypid < 10000))) IS NOT TRUE)
+			AND kafka.relay_list_hidden("table") = '{}'
+		FROM kafka.relay_table
+		WHERE source_oid = (relation ->> 'oid')::oid AND EXISTS (SELECT FROM pg_class WHERE oid = "table"));
+END $$;
+COMMENT ON FUNCTION kafka.relay_trusts_relation(jsonb) IS 'internal: whether a Relation message shows nothing new';
+REVOKE ALL ON FUNCTION kafka.relay_trusts_relation(jsonb) FROM PUBLIC;
 
 -- End of the generated part
 

@@ -19,6 +19,7 @@
 #include "decode/compression.h"
 #include "decode/key_holders.h"
 #include "decode/pgoutput_reader.h"
+#include "decode/unknown_values.h"
 #include "emit/message.h"
 #include "emit/skips.h"
 #include "emit/transaction.h"
@@ -101,6 +102,7 @@ begin_transaction(LogicalDecodingContext *ctx, ReorderBufferTXN * txn)
 	tk_emit_origin(name_origin(txn->origin_id), txn->origin_lsn);
 	tk_pgoutput_begin(txn);
 	tk_begin_moves();
+	tk_noted_unknown_values = NULL;
 }
 
 static void
@@ -145,6 +147,11 @@ change_row(LogicalDecodingContext *ctx, ReorderBufferTXN * txn, Relation relatio
 		.new = tk_unwrap_tuple(change->data.tp.newtuple)
 	};
 
+	/* The change of a note may have been dropped, if its table isn't sent. */
+	if (unlikely(tk_noted_unknown_values != NULL) && tk_noted_unknown_values->relid == RelationGetRelid(relation) &&
+		has_origin(txn, change))
+		tuples.unknown = tk_noted_unknown_values;
+	tk_noted_unknown_values = NULL;
 	if (tuples.left_out)
 		tk_doubt_key_holders(&tuples);
 	if (updates || !tuples.left_out)
@@ -206,7 +213,7 @@ receive_message(LogicalDecodingContext *ctx, ReorderBufferTXN * txn, XLogRecPtr 
 	bool		has_our_prefix = strcmp(prefix, TK_MESSAGE_PREFIX) == 0;
 
 	/* A marker gets no number, because stored skips rely on the numbers of releases that didn't decode markers. */
-	if (!has_our_prefix && tk_pass_marker(prefix))
+	if (!has_our_prefix && (tk_pass_marker(prefix) || tk_note_unknown_values(prefix, content, size)))
 		return;
 	if (transactional)
 	{
@@ -228,7 +235,7 @@ is_left_out(LogicalDecodingContext *ctx, RepOriginId origin)
 {
 	TkChangeId	id = {.commit_lsn = ctx->reader->ReadRecPtr};
 
-	return tk_is_skipped(&id) || tk_pgoutput_filters_origin(origin);
+	return origin == TK_QUIET_ORIGIN || tk_is_skipped(&id) || tk_pgoutput_filters_origin(origin);
 }
 
 void

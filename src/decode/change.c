@@ -29,6 +29,7 @@
 #include "decode/sent_events.h"
 #include "decode/toasted.h"
 #include "decode/unchanged.h"
+#include "decode/unknown_values.h"
 #include "emit/message.h"
 #include "emit/row.h"
 #include "emit/skips.h"
@@ -172,6 +173,8 @@ static inline void
 emit_change(const TkTuples *tuples, const TkTable *table, const TkChange *change)
 {
 	begin_emitting();
+	if (unlikely(tuples->unknown != NULL))
+		change = tk_mark_unknown_values(table, tuples, change);
 	if ((table->sent & tk_operation_bit(change->operation)) != 0)
 	{
 		bool		unchanged = unlikely(tk_pipeline->options->skip_unchanged) && tk_changes_nothing(tuples, change);

@@ -23,6 +23,7 @@
 #include "decode/missing.h"
 #include "decode/retry.h"
 #include "decode/toasted.h"
+#include "decode/unknown_values.h"
 #include "emit/topics.h"
 #include "emit/trial.h"
 #include "emit/warn.h"
@@ -61,9 +62,15 @@ compare_sizes(const ListCell *a, const ListCell *b)
 Datum
 tk_find_pointer(const TkTable *table, const TkTuples *tuples, int column)
 {
+	static char nowhere[TOAST_POINTER_SIZE];
 	bool		isnull;
 	Datum		pointer = tk_get_attribute(table, column, tuples->relation, tuples->new, &isnull);
 
+	if (tuples->unknown != NULL && tk_is_unknown_value(table, tuples, column))
+	{
+		SET_VARTAG_EXTERNAL(nowhere, VARTAG_ONDISK);
+		return PointerGetDatum(nowhere);
+	}
 	if (isnull || !VARATT_IS_EXTERNAL_ONDISK(DatumGetPointer(pointer)))
 		elog(ERROR, "column %d of relation %u is unchanged, but not in TOAST", table->relation->columns[column].number,
 			 table->relation->relid);
@@ -95,7 +102,7 @@ find_gaps(const TkTable *table, const TkTuples *tuples, const TkChange *change)
 static bool
 needs_values(const TkTuples *tuples)
 {
-	return tuples->as_snapshot || tuples->old != NULL || tk_copies_has(RelationGetRelid(tuples->relation));
+	return tuples->operation == TK_INSERT || tuples->old != NULL || tk_copies_has(RelationGetRelid(tuples->relation));
 }
 
 static bool
@@ -222,6 +229,7 @@ static const char *const causes[] = {
 	[TK_MISS_MOVED] = "the table was rewritten or emptied before the change was sent",
 	[TK_MISS_UNPROVEN] = "the value that is stored in its place was written after the change, as by VACUUM FULL",
 	[TK_MISS_LOCKED] = "a session has locked the table, or its TOAST table, for long",
+	[TK_MISS_UNKNOWN] = "the relay's copy of the table may have differed from the source",
 	[TK_MISS_UNDELIVERABLE] = "the record would be too large with it, or it can't be converted"
 };
 
@@ -283,6 +291,7 @@ settle_miss(const TkTable *table, Relation relation, const Gap *gap)
 		case TK_MISS_LOCKED:
 			repeat_snapshot(relation, gap->miss);
 			return;
+		case TK_MISS_UNKNOWN:
 		case TK_MISS_UNDELIVERABLE:
 			break;
 	}

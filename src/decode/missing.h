@@ -15,8 +15,8 @@
 static inline bool
 tk_may_lack_values(const TkTuples *tuples)
 {
-	return tuples->new != NULL && HeapTupleHasExternal(tuples->new) &&
-		(tuples->operation == TK_UPDATE || tuples->as_snapshot);
+	return tuples->new != NULL && (tuples->unknown != NULL || (HeapTupleHasExternal(tuples->new) &&
+															   (tuples->operation == TK_UPDATE || tuples->as_snapshot)));
 }
 
 /*

@@ -19,6 +19,7 @@
 #include "decode/compression.h"
 #include "decode/packing.h"
 #include "decode/reorder.h"
+#include "decode/unknown_values.h"
 #include "decode/wal_filter.h"
 #include "decode/wal_guess.h"
 #include "server/failpoint.h"
@@ -472,7 +473,7 @@ tk_reorder_record(LogicalDecodingContext *ctx)
 	Size		limit;
 
 	if (XLogRecGetRmid(ctx->reader) == RM_LOGICALMSG_ID && !tk_is_marker(ctx->reader) &&
-		tk_pass_foreign_message(ctx->reader, reorder))
+		!tk_is_unknown_values_note(ctx->reader) && tk_pass_foreign_message(ctx->reader, reorder))
 		return;
 	logical_decoding_work_mem = MAX_KILOBYTES;
 	LogicalDecodingProcessRecord(ctx, ctx->reader);

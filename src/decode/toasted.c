@@ -408,8 +408,8 @@ tk_fetch_toasted(const TkTuples *tuples, Datum pointer, TkMiss *miss)
 
 	Assert(HistoricSnapshotActive() && VARATT_IS_EXTERNAL_ONDISK(DatumGetPointer(pointer)));
 	VARATT_EXTERNAL_GET_POINTER(external, DatumGetPointer(pointer));
-	*miss = TK_MISS_LOCKED;
-	if (!lock_briefly(external.va_toastrelid))
+	*miss = OidIsValid(external.va_toastrelid) ? TK_MISS_LOCKED : TK_MISS_UNKNOWN;
+	if (*miss == TK_MISS_UNKNOWN || !lock_briefly(external.va_toastrelid))
 		return NULL;
 	size = VARATT_EXTERNAL_GET_EXTSIZE(external) + VARHDRSZ;
 	result = palloc(size);

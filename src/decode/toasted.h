@@ -21,6 +21,7 @@ typedef enum TkMiss
 	TK_MISS_MOVED,				/* the TOAST table has a new file without it: by VACUUM FULL, CLUSTER or TRUNCATE */
 	TK_MISS_UNPROVEN,			/* the chunks with its OID may be younger than the UPDATE */
 	TK_MISS_LOCKED,				/* a session has locked the TOAST table for long */
+	TK_MISS_UNKNOWN,			/* a relay didn't know it, and its pointer leads nowhere */
 	TK_MISS_UNDELIVERABLE		/* the record couldn't be sent with it */
 } TkMiss;
 

@@ -12,6 +12,7 @@
 
 #include "decode/relation.h"
 #include "server/change_id.h"
+#include "server/relay_writes.h"
 
 /* A change of a row as PostgreSQL has it, from the WAL or from a snapshot */
 typedef struct TkTuples
@@ -25,6 +26,7 @@ typedef struct TkTuples
 	XLogRecPtr	lsn;			/* the position that its records name */
 	HeapTuple	old;			/* NULL: the WAL has none */
 	HeapTuple	new;			/* NULL: a DELETE */
+	const TkUnknownValues *unknown; /* NULL: each null of the tuples is one */
 } TkTuples;
 
 /* Returns TkChange.old_kind for a change with an old row.  The table that holds the row decides that, and not its root. */

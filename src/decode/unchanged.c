@@ -37,7 +37,8 @@ tk_changes_nothing(const TkTuples *tuples, const TkChange *change)
 {
 	TkChange	masked = *change;
 
-	if (change->operation != TK_UPDATE || change->old_kind != 'O' || change->relation->plan == NULL)
+	if (change->operation != TK_UPDATE || change->old_kind != 'O' || change->relation->plan == NULL ||
+		tuples->unknown != NULL)
 		return false;
 
 	/* A snapshot or repair leaves the new version of a row to the stream, and may not have sent the old one. */

@@ -19,6 +19,7 @@
 
 #include "relay/copies.h"
 #include "relay/definition.h"
+#include "relay/first_rows.h"
 #include "server/catalog/kept_keys.h"
 #include "server/catalog/relay_copies.h"
 #include "server/catalog/snapshot_request.h"
@@ -113,8 +114,10 @@ report_to_pipeline(const TkSentTable *table, Oid relid, TkCopyDifference differe
 	bool		sends_rows = first ? table->options->snapshot :
 	difference != TK_COPY_SAME && table->options->resync_after_rewrite && !is_outbox;
 
-	if (sends_rows)
-		tk_request_later(table->d, list_make1_oid(relid), TK_REQUEST_COPY, first ? TK_REPEAT_AWAY : TK_REPEAT_REWRITE);
+	if (sends_rows && first)
+		tk_request_first_rows(table->d, relid);
+	else if (sends_rows)
+		tk_request_later(table->d, list_make1_oid(relid), TK_REQUEST_COPY, TK_REPEAT_REWRITE);
 	if (lost && !first && difference != TK_COPY_SAME)
 		tk_keep_keys(table->d, table->relid, TK_LOSS_HISTORY);
 	if (is_outbox && (lost || difference == TK_COPY_CHANGES))

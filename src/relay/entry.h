@@ -32,7 +32,7 @@ typedef struct TkApplyError
 	int			repeats;		/* errors of this kind in a row */
 	int			cut_streams;	/* streams whose connection has failed since that commit */
 	bool		is_at_start;	/* the stream had not begun */
-	char		place[400];		/* a text that names the table of the change */
+	Oid			table;			/* at the source: that of the row, or Invalid */
 	char		message[400];
 	char		hint[400];
 } TkApplyError;

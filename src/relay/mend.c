@@ -23,6 +23,7 @@
 #include "relay/checksum.h"
 #include "relay/copies.h"
 #include "relay/entry.h"
+#include "relay/first_rows.h"
 #include "relay/meeting.h"
 #include "relay/mend.h"
 #include "relay/source.h"
@@ -268,7 +269,7 @@ read_rows(void *buffer, int least, int most)
 }
 
 /* Nothing is settled if the apply worker has raised another doubt since the meeting. */
-static void
+static bool
 settle_doubt(const Doubt *doubt)
 {
 	if (tk_relay_query("UPDATE kafka.relay_table SET doubt = NULL, difference = 0, filled = true, lost = false, "
@@ -276,24 +277,30 @@ settle_doubt(const Doubt *doubt)
 					   "retry_at = NULL, description = jsonb_set(description, '{file}', $3::jsonb) "
 					   "WHERE \"table\" = $1::oid AND doubts = $2::bigint RETURNING true",
 					   TK_ARGS(psprintf("%u", doubt->relid), doubt->count, doubt->file)).nrows == 0)
-		return;
+		return false;
 	tk_report_mended_copy(doubt->relid, doubt->difference, doubt->first, doubt->lost, doubt->why);
 	tk_review_copy(doubt->relid);
+	return true;
 }
 
 static bool
 copy_table(void *arg)
 {
 	Doubt	   *doubt = (Doubt *) arg;
+	const char *streamed;
 	uint64		rows;
 
 	LockRelationOid(doubt->relid, AccessExclusiveLock);
+	streamed = doubt->first ? tk_list_streamed_rows(&doubt->table) : NULL;
 	lock_at_source(doubt);
 	begin_reading(doubt);
 	copied = doubt;
 	rows = tk_replace_rows(doubt->relid, doubt->table.columns, read_rows);
 	tk_subscribe_to_copy(doubt->relay->subscription, doubt->relid, true);
-	settle_doubt(doubt);
+	if (!settle_doubt(doubt))
+		raise_changed();
+	if (streamed != NULL)
+		tk_spare_streamed_rows(&doubt->table, streamed);
 	TK_FAILPOINT(RELAY_ROWS_STORED);
 	ereport(LOG,
 			(errmsg("relay \"%s\" has copied table %s, because %s; rows: " UINT64_FORMAT, doubt->relay->name,
@@ -371,7 +378,7 @@ compare_tables(const TkRelay *relay)
 		if (doubt->error != NULL)
 			postpone(doubt);
 		else if (doubt->difference == TK_COPY_SAME)
-			settle_doubt(doubt);
+			(void) settle_doubt(doubt);
 		else
 			(void) tk_relay_query("SELECT kafka.relay_doubt(ARRAY[$1::oid], $2, $3::integer)",
 								  TK_ARGS(psprintf("%u", doubt->relid), doubt->why, psprintf("%d", doubt->difference)));

@@ -99,41 +99,6 @@ end_transaction(void)
 	MemoryContextSwitchTo(caller);
 }
 
-/*
- * A copy that violates a constraint has wrong rows, as after ALTER COLUMN id TYPE ... USING id + 1000.  Its changes are
- * ignored until it has been copied again, so that those of the other tables go on.  From version 18 on
- * only the error's context names the table, in the server's language.
- */
-static void
-pass_over_wrong_copy(const TkApplyError *error)
-{
-	(void) tk_relay_query("SELECT kafka.relay_subscribe(copy, false), "
-						  "kafka.relay_doubt(ARRAY[copy], 'a change of the source did not fit its copy', 3) FROM ("
-						  "SELECT \"table\" FROM kafka.relay_table JOIN pg_class c ON c.oid = \"table\" "
-						  "JOIN pg_namespace n ON n.oid = relnamespace "
-						  "WHERE strpos($1, nspname || '.' || relname) > 0 "
-						  "ORDER BY length(nspname || relname) DESC LIMIT 1) named (copy)", TK_ARGS(error->place));
-}
-
-/*
- * A null, a value or a name that doesn't fit points to a migration that no event trigger has reported.  But the first
- * unknown name may be one that the walsender has cached, and then the next worker gets on by itself.
- */
-static void
-answer_apply_error(const TkApplyError *error)
-{
-	int			category = ERRCODE_TO_CATEGORY(error->sqlerrcode);
-
-	if (error->sqlerrcode == ERRCODE_NOT_NULL_VIOLATION || category == ERRCODE_DATA_EXCEPTION ||
-		(category == ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE && error->repeats > 1))
-	{
-		if (tk_follow_failed_table(relay, error))
-			return;
-	}
-	if (category == ERRCODE_INTEGRITY_CONSTRAINT_VIOLATION)
-		pass_over_wrong_copy(error);
-}
-
 static bool
 is_near_source(const TkRelayState *state)
 {
@@ -206,7 +171,7 @@ follow_source(void)
 			update_us = failure != NULL ? tk_deadline_in(UPDATE_RETRY_MS) : PG_INT64_MAX;
 		}
 		if (state.error.count != seen.error.count)
-			answer_apply_error(&state.error);
+			tk_follow_failed_table(relay, &state.error);
 		seen.error = state.error;
 		if (state.survey || tk_has_source_objects())
 			tk_survey_source(relay, state.survey, tk_is_stream_intact() && is_near_source(&state));

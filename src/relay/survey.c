@@ -10,6 +10,7 @@
 
 #include "relay/source.h"
 #include "relay/survey.h"
+#include "relay/trouble.h"
 #include "relay/watch.h"
 #include "server/failpoint.h"
 #include "server/pg_compat.h"
@@ -41,12 +42,28 @@
 	"USING (kind, id) WHERE (kind = 'table' OR r.id IS NOT NULL) AND (place IS NOT NULL OR $2::boolean) " \
 	"AND s.digest IS DISTINCT FROM r.digest ORDER BY coalesce(place, CASE kind WHEN 'table' THEN 0 END)"
 
-/* The tables that the source couldn't publish, or whose obstacle may have gone */
+/* The tables that the source couldn't publish, whose obstacle may have gone, or that a Relation message has altered */
 #define FIND_WAITING \
 	"SELECT 'table', source_oid FROM kafka.relay_table " \
-	"WHERE doubt IS NOT NULL AND (obstacle IS NOT NULL OR NOT description ? 'membership')"
+	"WHERE doubt IS NOT NULL AND (obstacle IS NOT NULL OR NOT description ? 'membership') " \
+	"OR NOT description ? 'digest'"
 
-#define SUM_DIGESTS "SELECT coalesce(sum(hashtextextended(description ->> 'digest', 0)), 0) FROM kafka.relay_table"
+#define DESCRIBE_TYPES \
+	"SELECT jsonb_build_object('descriptions', ARRAY(SELECT d || '{\"altered\": true}' " \
+	"FROM kafka_relay_NAME.describe_table($1) d WHERE d ->> 'is' = 'type'))"
+
+#define FOLLOW_BOUND \
+	"SELECT kafka.relay_follow(jsonb_build_object('late', true, 'descriptions', jsonb_build_array(" \
+	"description - '{parents, bound, digest}'::text[] || $2::jsonb))) FROM kafka.relay_table " \
+	"WHERE source_oid = $1::oid AND description ? 'bound'"
+#define DESCRIBE_BOUND \
+	"SELECT coalesce(jsonb_object_agg(key, value), '{}') FROM kafka_relay_NAME.describe_table($1) d, jsonb_each(d) " \
+	"WHERE key IN ('parents', 'bound')"
+
+/* A catalog of version 1.4 can't follow a Relation message, and gets the table's present description instead. */
+#define DESCRIBE_FOR_OLD_CATALOG \
+	"SELECT kafka_relay_NAME.describe_named(nspname || '.' || relname) " \
+	"FROM pg_class c JOIN pg_namespace n ON n.oid = relnamespace WHERE c.oid = $1"
 
 /* When a kind of survey has last ended, and how long the source has worked for it */
 typedef struct Survey
@@ -123,18 +140,27 @@ tk_survey_source(const TkRelay *relay, bool is_asked, bool is_current)
 }
 
 /*
- * A description in the stream would come only after the change at which the apply worker fails, such as the first row
- * with a new column.  So this one goes past the stream.  It fits that change unless the table was migrated again
- * meanwhile.  Then the copy is compared, or the worker goes on failing until it gets a new slot.
+ * A Relation message shows neither the labels and attributes of types nor the bound of a partition.  A description in
+ * the stream would come only after the change at which the apply worker fails, so these go past the stream.
  */
-bool
+void
 tk_follow_failed_table(const TkRelay *relay, const TkApplyError *error)
 {
-	TkTextRows	messages = tk_ask_source(tk_control, relay, "SELECT kafka_relay_NAME.describe_named($1)",
-										 TK_ARGS(psprintf("%s %s", error->message, error->place)));
-	const char *before = tk_text_at(tk_relay_query(SUM_DIGESTS, TK_NO_ARGS), 0, 0);
+	const char *table = psprintf("%u", error->table);
+	TkTextRows	messages = {0};
 
+	if (!OidIsValid(error->table) || error->sqlerrcode == 0 || tk_is_passing_error(error->sqlerrcode))
+		return;
+	if (error->sqlerrcode == ERRCODE_CHECK_VIOLATION)
+	{
+		const char *bound = tk_text_at(tk_ask_source(tk_control, relay, DESCRIBE_BOUND, TK_ARGS(table)), 0, 0);
+
+		(void) tk_relay_query(FOLLOW_BOUND, TK_ARGS(table, bound));
+	}
+	else if (strcmp(relay->version, "1.4") == 0 && error->sqlerrcode != ERRCODE_UNIQUE_VIOLATION)
+		messages = tk_ask_source(tk_control, relay, DESCRIBE_FOR_OLD_CATALOG, TK_ARGS(table));
+	else if (ERRCODE_TO_CATEGORY(error->sqlerrcode) == ERRCODE_DATA_EXCEPTION)
+		messages = tk_ask_source(tk_control, relay, DESCRIBE_TYPES, TK_ARGS(table));
 	for (int i = 0; i < messages.nrows; i++)
 		(void) tk_relay_query("SELECT kafka.relay_follow($1::jsonb)", TK_ARGS(tk_text_at(messages, i, 0)));
-	return strcmp(before, tk_text_at(tk_relay_query(SUM_DIGESTS, TK_NO_ARGS), 0, 0)) != 0;
 }

@@ -16,7 +16,7 @@
  */
 extern void tk_survey_source(const TkRelay *relay, bool is_asked, bool is_current);
 
-/* Gives the copy at which the apply worker has failed the source's present definition.  False: it had that already. */
-extern bool tk_follow_failed_table(const TkRelay *relay, const TkApplyError *error);
+/* Follows the migrations that only an error of the apply worker shows. */
+extern void tk_follow_failed_table(const TkRelay *relay, const TkApplyError *error);
 
 #endif							/* TK_RELAY_SURVEY_H */

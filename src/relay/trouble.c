@@ -105,7 +105,7 @@ tk_show_apply_error(const TkRelay *relay, const TkApplyError *error, const char 
 		tk_show_relay_state(relay, "retrying", reason, "The relay tries again by itself.");
 	else if (error->hint[0] != '\0')
 		tk_show_relay_state(relay, "failed", reason, error->hint);
-	else if (lacks_publication(relay, error) || error->sqlerrcode == ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE)
+	else if (lacks_publication(relay, error))
 		tk_show_relay_state(relay, "failed", reason, tk_propose_resync(relay));
 	else
 		tk_show_relay_state(relay, "failed", reason, "Correct the cause, of which the relay's log has the details. "

@@ -68,7 +68,6 @@ TkSource   *tk_control = NULL;
 static const TkRelay *watched = NULL;
 static MemoryContext heartbeat_context = NULL;
 static int64 heartbeat_due_us = 0;
-static XLogRecPtr applied_before = InvalidXLogRecPtr;	/* the origin's position when the watch began */
 static bool is_intact = false;
 static bool has_objects = false;
 static bool has_triggers = false;
@@ -81,8 +80,6 @@ static XLogRecPtr earlier_positions[2];
 void
 tk_begin_watch(const TkRelay *relay)
 {
-	applied_before = tk_parse_lsn(tk_text_at(tk_relay_query("SELECT pg_replication_origin_progress('pg_' || $1, false)",
-															TK_ARGS(psprintf("%u", relay->subscription))), 0, 0));
 	tk_relay_commit();
 	watched = relay;
 	heartbeat_context = AllocSetContextCreate(CurrentMemoryContext, "relay heartbeat", ALLOCSET_DEFAULT_SIZES);
@@ -169,9 +166,6 @@ show_break(TkTextRows answer, const TkRelayState *state)
 	else if (!tk_bool_at(answer, 0, HAS_PUBLICATIONS))
 		tk_show_relay_state(watched, "failed", "its publications at the source were dropped or altered",
 							tk_propose_installation(watched));
-	else if (Max(state->passed, applied_before) > tk_parse_lsn(tk_text_at(answer, 0, POSITION)))
-		tk_show_relay_state(watched, "failed", "the source's WAL ends before what the relay has applied, as after a "
-							"restore or a failover", tk_propose_resync(watched));
 	else if (!watched->enabled)
 		tk_show_relay_state(watched, "stopped", "its subscription is disabled, and the source keeps all WAL meanwhile",
 							psprintf("ALTER SUBSCRIPTION %s ENABLE.", watched->prefix));

@@ -57,6 +57,9 @@
 	X(VERIFY_TABLE_LOCKED, "verify-table-locked") \
 	X(AMID_REPAIR, "amid-repair") \
 	X(RELAY_READ_AHEAD, "relay-read-ahead") \
+	X(RELAY_STAND_IN_WRITTEN, "relay-stand-in-written") \
+	X(RELAY_RELATION_FOLLOWED, "relay-relation-followed") \
+	X(RELAY_POSITION_STORED, "relay-position-stored") \
 	X(RELAY_COMPARED, "relay-compared") \
 	X(RELAY_ROWS_READ, "relay-rows-read") \
 	X(RELAY_ROWS_STORED, "relay-rows-stored")

@@ -22,8 +22,8 @@ EXCEPTION WHEN insufficient_privilege OR feature_not_supported THEN
 	RETURN extract(epoch FROM pg_postmaster_start_time());
 END $$;
 
--- Sends the next heartbeat, and returns its number.  NULL: these objects belong to another relay.  A slot has no
--- identity, but a slot that was created again has decoded fewer transactions.
+-- Sends the next heartbeat, and returns its number.  NULL: these objects belong to another relay.  Only a catalog
+-- of version 1.4 reads "decoded".
 CREATE OR REPLACE FUNCTION kafka_relay_NAME.beat(relay uuid) RETURNS bigint LANGUAGE plpgsql AS $$
 DECLARE
 	sent bigint;

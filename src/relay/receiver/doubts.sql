@@ -2,14 +2,17 @@
 --	  Notes that a copy may differ from its table, or that a table can't be copied.
 
 -- known: what is known to differ, as in kafka.relay_table.difference.  While the only reason is the mild one, the
--- stream has had all inserts, whatever a comparison finds.  So an outbox has lost no event.
+-- stream has had all inserts, whatever a comparison finds.  So an outbox has lost no event.  While it is a verification,
+-- the tap trusts the copy.
 CREATE FUNCTION kafka.relay_doubt(copies regclass[], why text, known integer DEFAULT 0, has_lost boolean DEFAULT false)
 RETURNS void LANGUAGE sql SET search_path = pg_catalog, pg_temp AS $$
 	UPDATE kafka.relay_table t
-	SET doubt = coalesce(nullif(t.doubt, mild), why), doubts = t.doubts + 1,
+	SET doubt = coalesce(CASE why WHEN verification THEN t.doubt ELSE nullif(nullif(t.doubt, mild), verification) END, why),
+		doubts = t.doubts + 1,
 		difference = greatest(t.difference, least(known, CASE WHEN why = mild AND t.doubt = mild THEN 2 END)),
 		lost = t.lost OR has_lost, retry_at = NULL
-	FROM pg_class c, (VALUES ('the source has published only its inserts')) m (mild)
+	FROM pg_class c, (VALUES ('the source has published only its inserts',
+		'a verification has compared it with the source')) m (mild, verification)
 	WHERE (copies IS NULL OR t."table" = ANY (copies))
 		AND c.oid = t."table" AND c.relkind = 'r' AND c.relpersistence = 'p'
 $$;

@@ -4,19 +4,18 @@
 -- A message comes from another server, and is data.  So the functions of this folder quote each name and value, look up
 -- each type, and evaluate no expression of the source.  "make schema" writes them into the newest update script.
 
--- The source never repeats what a slot has confirmed, and doesn't say so.  Heartbeats show such a gap afterwards.
+-- Stores the history in which the tap has proved the stream (tap/history.c).  A gap in the numbers shows the one loss that
+-- positions can't: the source was restored from a copy of its disk, and has written as much WAL again.
 CREATE FUNCTION kafka.relay_follow_heartbeat(received jsonb) RETURNS void
 LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
 DECLARE
 	earlier jsonb := (SELECT heartbeat FROM kafka.relay);
-	present jsonb := received || jsonb_build_object('relay_timeline', (pg_control_checkpoint()).timeline_id);
+	present jsonb := received || jsonb_build_object('proven', current_setting('kafka_relay.history', true));
 	why text := CASE
 		WHEN (present ->> 'heartbeat')::bigint <> (earlier ->> 'heartbeat')::bigint + 1
 			THEN 'heartbeats are missing, so the relay has missed transactions'
-		WHEN present -> 'history' <> earlier -> 'history' THEN 'the source has failed over or was upgraded'
-		WHEN present -> 'relay_timeline' <> earlier -> 'relay_timeline' THEN 'the relay was promoted or restored'
-		WHEN present -> 'decoded' < earlier -> 'decoded'
-			THEN 'the source has crashed, or its slot was created again' END;
+		WHEN earlier ->> 'proven' IS NULL AND present -> 'history' <> earlier -> 'history'
+			THEN 'the source has failed over or was upgraded' END;
 BEGIN
 	UPDATE kafka.relay SET heartbeat = present;
 	IF why IS NOT NULL THEN

@@ -8,13 +8,31 @@
  */
 #include "postgres.h"
 
+#include "postmaster/interrupt.h"
+#include "utils/guc.h"
 #include "utils/wait_event.h"
 
 #include "relay/entry.h"
 #include "relay/tap/gate.h"
+#include "server/runtime/permit.h"
 
 /* The worker answers the source after each wait, well within the least wal_sender_timeout. */
 #define WAIT_MS 250
+
+/* A clone of the relay must not take changes from the original's slot. */
+void
+tk_await_mode(void)
+{
+	while (tk_mode != TK_MODE_SEND)
+	{
+		tk_relay_nap(1000);
+		if (ConfigReloadPending)
+		{
+			ConfigReloadPending = false;
+			ProcessConfigFile(PGC_SIGHUP);
+		}
+	}
+}
 
 bool
 tk_pass_gate(XLogRecPtr commit)
@@ -22,6 +40,7 @@ tk_pass_gate(XLogRecPtr commit)
 	TkRelayEntry *entry;
 	bool		passes = true;
 
+	tk_await_mode();
 	while ((entry = tk_lock_relay_entry()) != NULL)
 	{
 		passes = commit < entry->state.limit;

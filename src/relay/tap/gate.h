@@ -12,6 +12,9 @@
 /* The apply worker may begin the transactions that commit before this position.  TK_GATE_OPEN: all. */
 extern void tk_set_gate(XLogRecPtr limit);
 
+/* Waits while transactional_kafka.mode is off. */
+extern void tk_await_mode(void);
+
 /* For the apply worker.  Returns false after a short wait, if the transaction with this commit may not begin yet. */
 extern bool tk_pass_gate(XLogRecPtr commit);
 

@@ -8,6 +8,7 @@
 #include "access/xlog.h"
 #include "fmgr.h"
 #include "replication/origin.h"
+#include "replication/worker_internal.h"
 #include "utils/timestamp.h"
 
 #include "relay/entry.h"
@@ -16,6 +17,8 @@
 #include "server/runtime/process.h"
 
 PG_FUNCTION_INFO_V1(tk_relay_note);
+
+Oid			tk_changed_table = InvalidOid;
 
 static emit_log_hook_type previous_log_hook = NULL;
 static bool has_stream = false;
@@ -32,7 +35,7 @@ report_commit(XactEvent event, void *arg)
 	TkRelayEntry *entry;
 	TimestampTz now;
 
-	if (event != XACT_EVENT_COMMIT || tk_origin_commit_end() == reported)
+	if (event != XACT_EVENT_COMMIT || !in_remote_transaction || tk_origin_commit_end() == reported)
 		return;
 	reported = tk_origin_commit_end();
 	now = GetCurrentTimestamp();
@@ -50,24 +53,16 @@ report_commit(XactEvent event, void *arg)
 	has_message = has_heartbeat = false;
 }
 
-/* In version 14 the apply worker gives an error no context, but the violation of a constraint names its table. */
-static void
-note_place(const ErrorData *error, char *place, size_t size)
-{
-	const char *line_end = error->context != NULL ? strrchr(error->context, '\n') : NULL;
-
-	if (error->context == NULL && error->schema_name != NULL && error->table_name != NULL)
-		snprintf(place, size, "%s.%s", error->schema_name, error->table_name);
-	else
-		tk_copy_text(place, size, line_end != NULL ? line_end + 1 : error->context != NULL ? error->context : "");
-}
-
-/* The message of a data exception may quote a value, which a mask should hide. */
+/* The message of a data exception may quote a value, which a mask should hide.  Its context names table and column. */
 static const char *
 describe_error(const ErrorData *error)
 {
+	const char *place = error->context != NULL ? error->context : "";
+
+	if (strrchr(place, '\n') != NULL)
+		place = strrchr(place, '\n') + 1;
 	if (ERRCODE_TO_CATEGORY(error->sqlerrcode) == ERRCODE_DATA_EXCEPTION || error->message == NULL)
-		return "a value does not fit its column";
+		return psprintf("a value does not fit its column, in %s", place);
 	if (error->sqlerrcode == ERRCODE_QUERY_CANCELED && !has_stream)
 		return "the source does not answer";
 	return error->message;
@@ -88,13 +83,17 @@ report_error(ErrorData *error)
 		last->is_at_start = !has_stream;
 		last->sqlerrcode = error->sqlerrcode;
 		last->count++;
-		note_place(error, last->place, sizeof(last->place));
+		last->table = tk_changed_table;
 		tk_copy_text(last->message, sizeof(last->message), describe_error(error));
 		tk_copy_text(last->hint, sizeof(last->hint), error->hint != NULL ? error->hint : "");
 		SetLatch(entry->supervisor);
 		tk_unlock_relay_entry();
 	}
-	if (previous_log_hook != NULL)
+
+	/* From version 18 on PostgreSQL logs a row that it misses, with its values.  The tap passes that change on. */
+	if (error->elevel == LOG && error->funcname != NULL && strcmp(error->funcname, "ReportApplyConflict") == 0)
+		error->output_to_server = false;
+	else if (previous_log_hook != NULL)
 		previous_log_hook(error);
 }
 

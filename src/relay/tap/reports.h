@@ -7,6 +7,9 @@
 
 #include "postgres.h"
 
+/* The source's OID of the table whose row the worker is changing, or Invalid */
+extern Oid	tk_changed_table;
+
 /* From now on this process reports its commits and errors. */
 extern void tk_begin_reports(void);
 

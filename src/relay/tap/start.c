@@ -15,6 +15,7 @@
 #include "relay/entry.h"
 #include "relay/settings.h"
 #include "relay/source.h"
+#include "relay/tap/history.h"
 #include "relay/tap/reports.h"
 #include "relay/tap/start.h"
 #include "relay/tap/upstream.h"
@@ -128,14 +129,21 @@ tk_start_stream(WalReceiverConn *conn, const WalRcvStreamOptions *options)
 	StartTransactionCommand();
 	MemoryContextSwitchTo(TopMemoryContext);
 	tk_tapped_relay = tk_require_relay(MySubscription->name + strlen(TK_RELAY_PREFIX));
+	if (!tk_tapped_relay->attached)
+		ereport(ERROR,
+				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
+				 errmsg("the subscription of relay \"%s\" has no tables, and would discard all changes",
+						tk_tapped_relay->name)));
 	chosen = choose_options(options);
 	(void) tk_ask_walsender(conn, tk_pin_walsender(timeout_ms), 1);
 	if ((error = tk_try_subtransaction(make_failover_slot, conn)) != NULL)
 		ereport(WARNING,
 				(errmsg("relay \"%s\" could not make its slot a failover slot: %s", tk_tapped_relay->name,
 						error->message)));
+	tk_prove_history(conn);
 	has_begun = (tk_receiver->walrcv_startstreaming) (conn, &chosen);
 	disable_timeout(STATEMENT_TIMEOUT, false);
+	tk_adopt_history();
 	CommitTransactionCommand();
 	MemoryContextSwitchTo(caller);
 	tk_report_stream();

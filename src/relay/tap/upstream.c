@@ -26,6 +26,7 @@
 
 WalReceiverFunctionsType *tk_receiver = NULL;
 const TkRelay *tk_tapped_relay = NULL;
+TransactionId tk_streamed_xid = InvalidTransactionId;
 
 static BufFile *ahead = NULL;	/* messages, each after its length */
 static bool is_complete;		/* the file has the transaction's commit */
@@ -78,6 +79,12 @@ tk_read_ahead(TkStreamMessage message)
 	return true;
 }
 
+bool
+tk_has_read_ahead(void)
+{
+	return ahead != NULL && is_complete;
+}
+
 static void
 read_exactly(void *buffer, size_t len)
 {
@@ -114,7 +121,7 @@ tk_read_stream(WalReceiverConn *conn, pgsocket *socket)
 	StringInfoData body;
 	char		kind;
 
-	if (ahead != NULL && is_complete)
+	if (tk_has_read_ahead())
 		return replay_message();
 	message.len = (tk_receiver->walrcv_receive) (conn, &message.data, socket);
 	if (ahead == NULL || (kind = tk_open_message(message, &body)) == 0)

@@ -26,6 +26,9 @@ extern WalReceiverFunctionsType *tk_receiver;
 /* The relay as of the worker's start */
 extern const TkRelay *tk_tapped_relay;
 
+/* The source's id of the transaction that the worker applies */
+extern TransactionId tk_streamed_xid;
+
 /* Returns the kind of pgoutput's message, and in *body what follows it.  0: it is none, but a keepalive, say. */
 extern char tk_open_message(TkStreamMessage message, StringInfo body);
 
@@ -39,6 +42,9 @@ extern TkStreamMessage tk_read_stream(WalReceiverConn *conn, pgsocket *socket);
  * transaction.  Returns false, and does nothing, if that has happened already.
  */
 extern bool tk_read_ahead(TkStreamMessage message);
+
+/* Does the present transaction need no more of the connection? */
+extern bool tk_has_read_ahead(void);
 
 /* Before the stream, and in a transaction: runs a statement whose result has this number of columns. */
 extern TkTextRows tk_ask_walsender(WalReceiverConn *conn, const char *sql, int ncolumns);

@@ -1,0 +1,82 @@
+-- numbers.sql
+--	  Tells which columns a Relation message has, by the descriptions of its table from before and after that message.
+--
+-- The message lists columns in the order of their numbers, and PostgreSQL gives no number twice.  So a column that both
+-- descriptions have is in the message, whatever it was called then.  That settles all columns, unless some were dropped
+-- and others added.  Then names decide, and a column that may be a hidden one is "uncertain": its values aren't sent.
+
+CREATE FUNCTION kafka.relay_list_columns(description jsonb) RETURNS text[]
+LANGUAGE sql IMMUTABLE SET search_path = pg_catalog, pg_temp AS $$
+	SELECT ARRAY(SELECT c ->> 'name' FROM jsonb_array_elements(description -> 'columns') c)
+$$;
+COMMENT ON FUNCTION kafka.relay_list_columns(jsonb) IS 'internal: the names of the columns of a description';
+
+CREATE FUNCTION kafka.relay_find_column(description jsonb, field text, value jsonb) RETURNS jsonb
+LANGUAGE sql IMMUTABLE SET search_path = pg_catalog, pg_temp AS $$
+	SELECT c FROM jsonb_array_elements(description -> 'columns') c WHERE c -> field = $3
+$$;
+COMMENT ON FUNCTION kafka.relay_find_column(jsonb, text, jsonb) IS 'internal: a column of a description';
+
+-- Lists the columns that a message with so many may have, each with its first and last possible place there.
+CREATE FUNCTION kafka.relay_list_candidates(earlier jsonb, later jsonb, width integer, OUT number integer,
+	OUT old_name text, OUT new_name text, OUT first_place bigint, OUT last_place bigint)
+RETURNS SETOF record LANGUAGE sql IMMUTABLE SET search_path = pg_catalog, pg_temp AS $$
+	SELECT number, o.name, n.name,
+		greatest(count(o.name || n.name) OVER before + 1, width - count(*) OVER after),
+		least(count(*) OVER before + 1, width - count(o.name || n.name) OVER after)
+	FROM generate_series(1, greatest(earlier -> 'last_column', later -> 'last_column')::integer) g (number)
+		LEFT JOIN jsonb_to_recordset(earlier -> 'columns') o (number integer, name text) USING (number)
+		LEFT JOIN jsonb_to_recordset(later -> 'columns') n (number integer, name text) USING (number)
+	WHERE coalesce(o.name, n.name) IS NOT NULL OR number > (earlier -> 'last_column')::integer
+	WINDOW before AS (ORDER BY number ROWS BETWEEN UNBOUNDED PRECEDING AND 1 PRECEDING),
+		after AS (ORDER BY number ROWS BETWEEN 1 FOLLOWING AND UNBOUNDED FOLLOWING)
+$$;
+COMMENT ON FUNCTION kafka.relay_list_candidates(jsonb, jsonb, integer) IS
+'internal: the columns that a Relation message may have';
+
+-- Numbers above 1600 are no column's, so the next description replaces such a column.
+CREATE FUNCTION kafka.relay_number_columns(names text[], earlier jsonb, later jsonb) RETURNS integer[]
+LANGUAGE plpgsql IMMUTABLE SET search_path = pg_catalog, pg_temp AS $$
+DECLARE
+	same jsonb := CASE names WHEN kafka.relay_list_columns(earlier) THEN earlier
+		WHEN kafka.relay_list_columns(later) THEN later END;
+	numbers integer[] := ARRAY(SELECT (c -> 'number')::integer FROM jsonb_array_elements(same -> 'columns') c);
+BEGIN
+	FOR place IN cardinality(numbers) + 1 .. cardinality(names) LOOP
+		numbers[place] := coalesce((
+				WITH rest AS (
+					SELECT * FROM kafka.relay_list_candidates(earlier, later, cardinality(names))
+					WHERE number > coalesce(numbers[place - 1], 0))
+				SELECT number FROM rest
+				WHERE place BETWEEN first_place AND last_place
+					AND number <= ALL (SELECT number FROM rest WHERE old_name || new_name IS NOT NULL)
+				ORDER BY names[place] IN (old_name, new_name) IS TRUE DESC, number
+				LIMIT 1),
+			(SELECT (kafka.relay_find_column(earlier, 'name', to_jsonb(names[place])) -> 'number')::integer
+			EXCEPT SELECT unnest(numbers)),
+			1600 + place);
+	END LOOP;
+	RETURN numbers;
+END $$;
+COMMENT ON FUNCTION kafka.relay_number_columns(text[], jsonb, jsonb) IS
+'internal: the likeliest numbers of the columns of a Relation message';
+
+-- Returns those of the chosen numbers at whose places a hidden column could stand as well.  A column whose name is the
+-- same all three times is taken for itself.  A message with the earlier names is doubted only if a name has been reused.
+CREATE FUNCTION kafka.relay_list_uncertain(names text[], numbers integer[], earlier jsonb, later jsonb, hidden text[])
+RETURNS integer[] LANGUAGE sql IMMUTABLE SET search_path = pg_catalog, pg_temp AS $$
+	WITH candidates AS (
+		SELECT *, array_position(numbers, number) AS place,
+			old_name = ANY (hidden) OR (old_name IS NOT NULL AND new_name = ANY (hidden)) AS may_be_hidden,
+			old_name = new_name AND old_name = names[array_position(numbers, number)] AS is_steady
+		FROM kafka.relay_list_candidates(earlier, later, cardinality(names)))
+	SELECT ARRAY(
+		SELECT c.number
+		FROM candidates c JOIN candidates h ON h.number <> c.number AND c.place BETWEEN h.first_place AND h.last_place
+		WHERE h.may_be_hidden AND h.is_steady IS NOT TRUE AND c.is_steady IS NOT TRUE
+			AND (names <> kafka.relay_list_columns(earlier)
+				OR EXISTS (SELECT FROM candidates WHERE new_name = c.old_name AND number <> c.number)
+					AND c.old_name <> ALL (hidden)))
+$$;
+COMMENT ON FUNCTION kafka.relay_list_uncertain(text[], integer[], jsonb, jsonb, text[]) IS
+'internal: the columns of a Relation message that may be hidden ones';

@@ -1,0 +1,231 @@
+-- relations.sql
+--	  Makes a description from a Relation message, for a migration that no event trigger has reported.
+--
+-- "relation" is that message, and "catalog" what the source says of the table today (tap/relations.c).  The source may
+-- be further migrations ahead, so the message decides all that it can.  Such a description has no digest, and hence the
+-- survey has the source send a whole one.
+
+-- Returns the columns of the replica identity, of a description or of a Relation message.  None for FULL.
+CREATE FUNCTION kafka.relay_list_identity(shape jsonb) RETURNS text[]
+LANGUAGE sql IMMUTABLE SET search_path = pg_catalog, pg_temp AS $$
+	SELECT ARRAY(
+		SELECT c ->> 'name' FROM jsonb_array_elements(shape -> 'columns') c
+		WHERE shape ->> 'identity' IN ('d', 'i') AND (c -> 'key' = 'true'
+			OR shape -> CASE shape ->> 'identity' WHEN 'd' THEN 'primary_key' ELSE 'identity_index' END
+				@> jsonb_build_object('deferrable', false, 'columns', jsonb_build_array(c -> 'name'))))
+$$;
+COMMENT ON FUNCTION kafka.relay_list_identity(jsonb) IS 'internal: the columns of a replica identity';
+
+CREATE FUNCTION kafka.relay_has_identity(description jsonb, relation jsonb) RETURNS boolean
+LANGUAGE sql IMMUTABLE SET search_path = pg_catalog, pg_temp AS $$
+	SELECT description ? 'inserts_only' OR (description -> 'identity' = relation -> 'identity'
+		AND kafka.relay_list_identity(description) = kafka.relay_list_identity(relation))
+$$;
+COMMENT ON FUNCTION kafka.relay_has_identity(jsonb, jsonb) IS 'internal: compares replica identities';
+
+-- The OIDs below 10000 are the same on all servers.
+CREATE FUNCTION kafka.relay_trusts_relation(relation jsonb) RETURNS boolean
+LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp SET plan_cache_mode = force_generic_plan AS $$
+BEGIN
+	RETURN (
+		SELECT (description -> 'schema', description -> 'name') = (relation -> 'schema', relation -> 'name')
+			AND kafka.relay_has_identity(description, relation)
+			AND NOT EXISTS (
+				SELECT FROM ROWS FROM (jsonb_array_elements(description -> 'columns'),
+						jsonb_array_elements(relation -> 'columns')) p (d, r)
+					LEFT JOIN pg_attribute a ON a.attrelid = "table" AND a.attname = (d ->> 'name')::name
+				WHERE ((d -> 'name', d -> 'typmod') = (r -> 'name', r -> 'typmod')
+					AND NOT (a.attnotnull AND r -> 'nullable' = 'true')
+					AND (d -> 'type' = jsonb_build_object('oid', r -> 'type')
+						OR (a.atttypid = (r ->> 'type')::oid AND a.atttypid < 10000))) IS NOT TRUE)
+			AND kafka.relay_list_hidden("table") = '{}'
+		FROM kafka.relay_table
+		WHERE source_oid = (relation ->> 'oid')::oid AND EXISTS (SELECT FROM pg_class WHERE oid = "table"));
+END $$;
+COMMENT ON FUNCTION kafka.relay_trusts_relation(jsonb) IS 'internal: whether a Relation message shows nothing new';
+
+-- Returns a description with other columns.  Its keys follow their columns, or go with them.
+CREATE FUNCTION kafka.relay_replace_columns(description jsonb, columns jsonb) RETURNS jsonb
+LANGUAGE sql IMMUTABLE SET search_path = pg_catalog, pg_temp AS $$
+	SELECT description - '{primary_key, identity_index}'::text[]
+		|| jsonb_build_object('columns', columns, 'last_column', greatest((description -> 'last_column')::integer,
+			(SELECT max(number) FROM jsonb_to_recordset(columns) c (number integer) WHERE number <= 1600)))
+		|| coalesce(jsonb_object_agg(part, jsonb_set(description -> part, '{columns}', names)), '{}')
+	FROM unnest('{primary_key, identity_index}'::text[]) part, LATERAL (
+		SELECT jsonb_agg(n -> 'name' ORDER BY place)
+		FROM jsonb_array_elements(description -> part -> 'columns') WITH ORDINALITY k (name, place)
+			LEFT JOIN jsonb_array_elements(columns) n
+				ON n -> 'number' = kafka.relay_find_column(description, 'name', k.name) -> 'number'
+		HAVING bool_and(n -> 'not_null' IS NOT DISTINCT FROM 'true')) k (names)
+$$;
+COMMENT ON FUNCTION kafka.relay_replace_columns(jsonb, jsonb) IS 'internal: a description with other columns';
+
+-- A type that the source has dropped since has the reference {}.  A new column without a value for the older rows may
+-- have got NOT NULL only later.
+CREATE FUNCTION kafka.relay_infer_columns(relation jsonb, types jsonb, earlier jsonb, later jsonb, hidden text[])
+RETURNS jsonb LANGUAGE sql STABLE SET search_path = pg_catalog, pg_temp AS $$
+	SELECT coalesce(jsonb_agg(
+		CASE WHEN (known -> 'type', known -> 'typmod') = (t.type, t.typmod) THEN known
+			ELSE coalesce(known - '{missing, default}'::text[], '{}') END
+		|| jsonb_build_object('number', number, 'name', r -> 'name', 'type', t.type, 'typmod', t.typmod,
+			'not_null', r -> 'nullable' = 'false' AND (r ->> 'name' = ANY (identity)
+				OR coalesce(old -> 'not_null' = 'true', known ? 'missing' AND known -> 'not_null' = 'true', false)))
+		|| CASE WHEN number = ANY (uncertain) THEN '{"uncertain": true}' ELSE '{}' END::jsonb ORDER BY place), '[]')
+	FROM kafka.relay_list_identity(relation) identity, kafka.relay_list_columns(relation) names,
+		kafka.relay_number_columns(names, earlier, later) numbers,
+		kafka.relay_list_uncertain(names, numbers, earlier, later, hidden) uncertain,
+		ROWS FROM (jsonb_array_elements(relation -> 'columns'), jsonb_array_elements(types), unnest(numbers))
+			WITH ORDINALITY c (r, reference, number, place),
+		kafka.relay_find_column(earlier, 'number', to_jsonb(number)) o (old),
+		coalesce(old, kafka.relay_find_column(later, 'number', to_jsonb(number))) known,
+		LATERAL (
+			SELECT reference, r -> 'typmod' WHERE reference <> '{}'
+			UNION ALL
+			SELECT old -> 'type', r -> 'typmod' WHERE NOT old @> '{"type": {"schema": "pg_catalog"}}'
+			UNION ALL
+			SELECT '{"schema": "pg_catalog", "name": "text"}', '-1'
+			LIMIT 1) t (type, typmod)
+$$;
+COMMENT ON FUNCTION kafka.relay_infer_columns(jsonb, jsonb, jsonb, jsonb, text[]) IS
+'internal: the columns of a Relation message, as in a description';
+
+-- Of a table that was dropped since, the columns that have kept their names are taken for the same.  But if a hidden
+-- column has lost its name, any column outside the key may be that one.
+CREATE FUNCTION kafka.relay_infer_table(relation jsonb, catalog jsonb, earlier jsonb, later jsonb, hidden text[])
+RETURNS jsonb LANGUAGE plpgsql STABLE SET search_path = pg_catalog, pg_temp AS $$
+DECLARE
+	names text[] := kafka.relay_list_columns(relation);
+	key text[] := kafka.relay_list_identity(relation);
+	part text := CASE relation ->> 'identity' WHEN 'd' THEN 'primary_key' ELSE 'identity_index' END;
+	inferred jsonb;
+BEGIN
+	later := coalesce(later, jsonb_build_object('last_column', (earlier -> 'last_column')::integer + cardinality(names),
+		'columns', ARRAY(SELECT c FROM jsonb_array_elements(earlier -> 'columns') c
+			WHERE c ->> 'name' = ANY (CASE WHEN hidden <@ names THEN names ELSE key END))));
+	inferred := kafka.relay_replace_columns(earlier,
+		kafka.relay_infer_columns(relation, catalog -> 'references', earlier, later, hidden));
+
+	-- ALTER SCHEMA doesn't wait for writers, whose messages then have the old name.
+	inferred := inferred || jsonb_build_object('name', relation -> 'name', 'schema',
+		CASE WHEN later -> 'schema' = relation -> 'schema' THEN relation ELSE earlier END -> 'schema');
+	IF jsonb_path_query_array(inferred, '$.columns.type') <> jsonb_path_query_array(earlier, '$.columns.type') THEN
+		inferred := inferred || jsonb_build_object('named_types',
+			ARRAY(SELECT DISTINCT t - 'is' FROM jsonb_array_elements(catalog -> 'types') t WHERE t ->> 'is' = 'named'));
+	END IF;
+	IF kafka.relay_has_identity(inferred, relation) THEN
+		RETURN inferred;
+	END IF;
+	inferred := inferred - 'identity_index' - part || jsonb_build_object('identity', relation -> 'identity');
+	RETURN CASE WHEN key = '{}' THEN inferred ELSE inferred || jsonb_build_object(part,
+		CASE WHEN later -> 'identity' = relation -> 'identity' AND kafka.relay_list_identity(later) = key
+			THEN later -> part ELSE jsonb_build_object('columns', key, 'deferrable', false) END) END;
+END $$;
+COMMENT ON FUNCTION kafka.relay_infer_table(jsonb, jsonb, jsonb, jsonb, text[]) IS
+'internal: the description of the table of a Relation message';
+
+-- Only commands on an ancestor can alter inherited columns.  These have the same names in the whole tree at any time,
+-- but other numbers.  The message of another leaf may have brought the ancestor up to date already.
+CREATE FUNCTION kafka.relay_infer_ancestor(earlier jsonb, later jsonb, leaf jsonb, earlier_leaf jsonb, later_leaf jsonb)
+RETURNS jsonb LANGUAGE plpgsql STABLE SET search_path = pg_catalog, pg_temp AS $$
+DECLARE
+	is_partitioned boolean := earlier ? 'partitioning';
+	inferred jsonb;
+BEGIN
+	SELECT kafka.relay_replace_columns(earlier, coalesce(jsonb_agg(
+		CASE WHEN (own -> 'type', own -> 'typmod') = (c -> 'type', c -> 'typmod') THEN own ELSE '{}' END
+		|| (c - '{missing, default}'::text[]) || jsonb_build_object('number', number, 'not_null',
+			own -> 'not_null' IS NOT DISTINCT FROM 'true' AND (c -> 'not_null' = 'true'
+				OR (NOT is_partitioned AND number <= earlier -> 'last_column'))) ORDER BY number), '[]'))
+	INTO inferred
+	FROM jsonb_array_elements(leaf -> 'columns') c,
+		coalesce(
+			kafka.relay_find_column(later, 'name', kafka.relay_find_column(later_leaf, 'number', c -> 'number') -> 'name'),
+			kafka.relay_find_column(earlier, 'name',
+				kafka.relay_find_column(earlier_leaf, 'number', c -> 'number') -> 'name'),
+			kafka.relay_find_column(earlier, 'name', c -> 'name')) twin,
+		coalesce(twin -> 'number', to_jsonb(1600 + (c -> 'number')::integer)) number,
+		coalesce(kafka.relay_find_column(earlier, 'number', number), twin) own
+	WHERE twin IS NOT NULL OR is_partitioned;
+	IF is_partitioned AND inferred ? 'primary_key' AND inferred -> 'primary_key' IS DISTINCT FROM leaf -> 'primary_key' THEN
+		inferred := jsonb_strip_nulls(inferred || jsonb_build_object('primary_key', leaf -> 'primary_key', 'columns',
+			ARRAY(SELECT CASE WHEN leaf -> 'primary_key' -> 'columns' @> (c -> 'name') THEN c || '{"not_null": true}'
+				ELSE c END FROM jsonb_array_elements(inferred -> 'columns') c)));
+	END IF;
+	RETURN CASE WHEN inferred = earlier THEN earlier
+		ELSE inferred || jsonb_strip_nulls(jsonb_build_object('named_types', leaf -> 'named_types')) END;
+END $$;
+COMMENT ON FUNCTION kafka.relay_infer_ancestor(jsonb, jsonb, jsonb, jsonb, jsonb) IS
+'internal: the description of an ancestor of the table of a Relation message';
+
+-- Returns the descriptions of a table and of its ancestors, these first: the copies' own, and those of the catalog.  A
+-- new partition has begun with the columns of its root's copy.
+CREATE FUNCTION kafka.relay_list_line(id jsonb, catalog jsonb, OUT copy regclass, OUT earlier jsonb, OUT later jsonb)
+RETURNS SETOF record LANGUAGE plpgsql STABLE SET search_path = pg_catalog, pg_temp AS $$
+DECLARE
+	root record;
+BEGIN
+	SELECT "table", description INTO copy, earlier FROM kafka.relay_table WHERE source_oid = id::bigint::oid;
+	SELECT d INTO later FROM jsonb_array_elements(catalog -> 'tables') d WHERE d -> 'oid' = id;
+	IF copy IS NULL AND NOT catalog -> 'wanted' @> id THEN
+		RETURN;
+	END IF;
+	RETURN QUERY SELECT l.*
+		FROM jsonb_array_elements(coalesce(earlier, later) -> 'parents') p, kafka.relay_list_line(p, catalog) l;
+	IF earlier IS NULL THEN
+		SELECT * INTO root FROM kafka.relay_list_line(later -> 'parents' -> 0, catalog) WHERE later ? 'bound' LIMIT 1;
+		earlier := later - 'membership';
+		IF root.earlier -> 'columns' <> root.later -> 'columns' THEN
+			earlier := earlier - '{primary_key, identity_index}'::text[] || jsonb_strip_nulls(jsonb_build_object(
+				'primary_key', root.earlier -> 'primary_key',
+				'last_column', jsonb_array_length(root.earlier -> 'columns'),
+				'columns', ARRAY(SELECT c || jsonb_build_object('number', place)
+					FROM jsonb_array_elements(root.earlier -> 'columns') WITH ORDINALITY a (c, place))));
+		END IF;
+	END IF;
+	RETURN NEXT;
+END $$;
+COMMENT ON FUNCTION kafka.relay_list_line(jsonb, jsonb) IS 'internal: the descriptions of a table and its ancestors';
+
+-- Returns whether a copy has changed.  A table without a copy is a new partition of a published table, or has left the
+-- patterns while a transaction was writing to it, or somebody has dropped its copy.
+CREATE FUNCTION kafka.relay_follow_relation(relation jsonb, catalog jsonb) RETURNS boolean
+LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
+DECLARE
+	leaf record;
+	inferred jsonb;
+	hidden text[];
+	was_dropped boolean;
+	descriptions jsonb[];
+BEGIN
+	DELETE FROM kafka.relay_table
+	WHERE source_oid = (relation ->> 'oid')::oid AND NOT EXISTS (SELECT FROM pg_class WHERE oid = "table");
+	was_dropped := FOUND;
+	SELECT * INTO leaf FROM kafka.relay_list_line(relation -> 'oid', catalog) WHERE earlier -> 'oid' = relation -> 'oid';
+	IF leaf.copy IS NULL AND NOT was_dropped AND catalog -> 'tables' -> -1 -> 'bound' IS NULL AND EXISTS (
+		SELECT FROM kafka.relay_table
+		WHERE description ? 'partitioning' AND kafka.relay_list_columns(description) <@ kafka.relay_list_columns(relation))
+	THEN
+		RAISE 'nothing tells any more of which table %.% was a partition', relation ->> 'schema', relation ->> 'name'
+			USING ERRCODE = 'object_not_in_prerequisite_state',
+			DETAIL = 'No event trigger has reported the partition, and the source has detached or dropped it since.',
+			HINT = format('If the source still has the table, attach it again. Otherwise CALL kafka.resync_relay(%L) '
+				'goes on with a new slot, and leaves out all changes since.', (SELECT name FROM kafka.relay));
+	ELSIF leaf.earlier IS NULL THEN
+		RETURN false;
+	END IF;
+
+	hidden := ARRAY(SELECT unnest(kafka.relay_list_hidden(copy)) FROM kafka.relay_list_line(relation -> 'oid', catalog));
+	inferred := kafka.relay_infer_table(relation, catalog, leaf.earlier, leaf.later, hidden);
+	IF inferred = leaf.earlier AND leaf.copy IS NOT NULL THEN
+		RETURN false;
+	END IF;
+	descriptions := ARRAY(SELECT t FROM jsonb_array_elements(catalog -> 'types') t WHERE t ->> 'is' = 'type') || ARRAY(
+		SELECT d - '{digest, empty, partitions}'::text[]
+		FROM kafka.relay_list_line(relation -> 'oid', catalog) l,
+			kafka.relay_infer_ancestor(l.earlier, l.later, inferred, leaf.earlier, leaf.later) d
+		WHERE d -> 'oid' <> relation -> 'oid' AND (d <> l.earlier OR l.copy IS NULL));
+	PERFORM kafka.relay_follow(jsonb_build_object('late', true,
+		'descriptions', descriptions || (inferred - '{digest, empty}'::text[])));
+	RETURN true;
+END $$;
+COMMENT ON FUNCTION kafka.relay_follow_relation(jsonb, jsonb) IS 'internal: alters a copy by a Relation message';

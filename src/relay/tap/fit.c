@@ -1,0 +1,261 @@
+/*
+ * fit.c
+ *	  Passes on the changes of a copy that may be wrong.
+ *
+ * Pipelines decode what is written to a copy.  PostgreSQL skips an UPDATE or DELETE whose row the copy lacks, and takes
+ * the old row and the TOASTed values from the copy.  So for a copy in doubt the change is made on a stand-in: a row that
+ * is built from the message alone, and is inserted and removed quietly.  No other transaction ever sees that row, so it
+ * needs no index entries and may have nulls anywhere.  Then PostgreSQL applies the change quietly, as far as it can.
+ *
+ * A row that holds one of the new row's unique keys can't exist at the source, and is removed quietly.
+ */
+#include "postgres.h"
+
+#include "access/genam.h"
+#include "access/heapam.h"
+#include "access/stratnum.h"
+#include "access/tableam.h"
+#include "access/xact.h"
+#include "executor/tuptable.h"
+#include "replication/logicalrelation.h"
+#include "replication/origin.h"
+#include "utils/lsyscache.h"
+#include "utils/rel.h"
+#include "utils/snapmgr.h"
+
+#include "relay/tap/fit.h"
+#include "relay/tap/relations.h"
+#include "server/failpoint.h"
+#include "server/pg_compat.h"
+#include "server/relay_writes.h"
+
+typedef struct Change
+{
+	TkStreamedTable *table;
+	char		kind;
+	bool		has_old;
+	LogicalRepTupleData old_data;
+	LogicalRepTupleData new_data;
+
+	LogicalRepRelMapEntry *map;
+	Relation	copy;
+	int			column;			/* the one that is being read */
+	HeapTuple	old;			/* at least the replica identity; NULL: an INSERT */
+	HeapTuple	new;			/* NULL: a DELETE */
+	Bitmapset  *unknown;		/* columns whose nulls stand for other values */
+} Change;
+
+static void
+read_message(Change *change, StringInfo body)
+{
+	change->has_old = change->kind == LOGICAL_REP_MSG_DELETE;
+	if (change->kind == LOGICAL_REP_MSG_INSERT)
+		(void) logicalrep_read_insert(body, &change->new_data);
+	else if (change->kind == LOGICAL_REP_MSG_UPDATE)
+		(void) logicalrep_read_update(body, &change->has_old, &change->old_data, &change->new_data);
+	else
+		(void) logicalrep_read_delete(body, &change->old_data);
+}
+
+static char
+get_status(const LogicalRepTupleData *data, int place)
+{
+	return place >= 0 && place < data->ncols ? data->colstatus[place] : 0;
+}
+
+/* A Relation message doesn't show DROP NOT NULL, but the first null does. */
+static void
+open_copy(Change *change)
+{
+	Bitmapset  *nullable = NULL;
+
+	change->map = logicalrep_rel_open(change->table->id, RowExclusiveLock);
+	for (int i = 0; i < change->map->attrmap->maplen; i++)
+	{
+		int			place = change->map->attrmap->attnums[i];
+
+		if (TupleDescAttr(RelationGetDescr(change->map->localrel), i)->attnotnull &&
+			get_status(&change->new_data, place) == LOGICALREP_COLUMN_NULL)
+			nullable = bms_add_member(nullable, place);
+	}
+	if (nullable != NULL)
+	{
+		logicalrep_rel_close(change->map, NoLock);
+		tk_follow_relation(change->table->relation, nullable);
+		tk_outdate_streamed_tables();
+		change->map = logicalrep_rel_open(tk_get_streamed_table(change->table->id)->id, RowExclusiveLock);
+	}
+	change->copy = change->map->localrel;
+}
+
+static void
+name_column(void *arg)
+{
+	const Change *change = (const Change *) arg;
+
+	errcontext("column \"%s\" of table \"%s.%s\"",
+			   NameStr(TupleDescAttr(RelationGetDescr(change->copy), change->column)->attname),
+			   change->map->remoterel.nspname, change->map->remoterel.relname);
+}
+
+/* A TOASTed value that an UPDATE has left alone is in the message only if the old row has it. */
+static HeapTuple
+build_row(Change *change, const LogicalRepTupleData *data, bool only_identity)
+{
+	TupleDesc	columns = RelationGetDescr(change->copy);
+	Datum	   *values = palloc0(columns->natts * sizeof(Datum));
+	bool	   *nulls = palloc(columns->natts * sizeof(bool));
+	ErrorContextCallback context = {error_context_stack, name_column, change};
+
+	error_context_stack = &context;
+	for (int i = 0; i < columns->natts; i++)
+	{
+		int			place = change->map->attrmap->attnums[i];
+		bool		is_unchanged = get_status(data, place) == LOGICALREP_COLUMN_UNCHANGED;
+		const LogicalRepTupleData *holder = is_unchanged ? &change->old_data : data;
+		bool		is_uncertain = bms_is_member(i + 1, change->table->uncertain);
+		Oid			input;
+		Oid			parameter;
+
+		nulls[i] = is_uncertain || get_status(holder, place) != LOGICALREP_COLUMN_TEXT;
+		if (nulls[i] && (is_unchanged || is_uncertain))
+			change->unknown = bms_add_member(change->unknown, i + 1);
+		nulls[i] = nulls[i] || (only_identity && !bms_is_member(place, change->map->remoterel.attkeys));
+		if (nulls[i])
+			continue;
+		change->column = i;
+		getTypeInputInfo(TupleDescAttr(columns, i)->atttypid, &input, &parameter);
+		values[i] = OidInputFunctionCall(input, holder->colvalues[place].data, parameter,
+										 TupleDescAttr(columns, i)->atttypmod);
+	}
+	error_context_stack = context.previous;
+	return heap_form_tuple(columns, values, nulls);
+}
+
+/* Returns the place of the row that has the same values as "row" in a unique index.  NULL: there is none. */
+static ItemPointer
+find_holder(Relation copy, Oid index_oid, HeapTuple row)
+{
+	Relation	index = index_open(index_oid, RowExclusiveLock);
+	int			nkeys = IndexRelationGetNumberOfKeyAttributes(index);
+	bool		is_unusable = !index->rd_index->indimmediate || !index->rd_index->indisvalid ||
+	(!index->rd_index->indisprimary && !index->rd_index->indisreplident);
+	ScanKeyData keys[INDEX_MAX_KEYS];
+	ItemPointer place = NULL;
+	SysScanDesc scan;
+	HeapTuple	holder;
+
+	for (int i = 0; i < nkeys && !is_unusable; i++)
+	{
+		AttrNumber	number = index->rd_index->indkey.values[i];
+		Oid			type = index->rd_opcintype[i];
+
+		ScanKeyInit(&keys[i], number, BTEqualStrategyNumber,
+					get_opcode(get_opfamily_member(index->rd_opfamily[i], type, type, BTEqualStrategyNumber)),
+					heap_getattr(row, number, RelationGetDescr(copy), &is_unusable));
+		keys[i].sk_collation = index->rd_indcollation[i];
+	}
+	index_close(index, NoLock);
+	if (is_unusable)
+		return NULL;
+	scan = systable_beginscan(copy, index_oid, true, SnapshotSelf, nkeys, keys);
+	if ((holder = systable_getnext(scan)) != NULL)
+		place = memcpy(palloc(sizeof(ItemPointerData)), &holder->t_self, sizeof(ItemPointerData));
+	systable_endscan(scan);
+	return place;
+}
+
+static void
+write_quietly(Relation copy, HeapTuple inserted, ItemPointer deleted)
+{
+	RepOriginId origin = tk_write_origin;
+
+	tk_write_origin = TK_QUIET_ORIGIN;
+	if (inserted != NULL)
+		simple_heap_insert(copy, inserted);
+	else
+		simple_heap_delete(copy, deleted);
+	tk_write_origin = origin;
+	CommandCounterIncrement();
+}
+
+static void
+make_room(const Change *change)
+{
+	List	   *indexes = RelationGetIndexList(change->copy);
+	Oid			identity = OidIsValid(change->copy->rd_replidindex) ? change->copy->rd_replidindex : change->copy->rd_pkindex;
+	ItemPointer own = change->old != NULL && OidIsValid(identity) ? find_holder(change->copy, identity, change->old) : NULL;
+	ListCell   *lc;
+
+	foreach(lc, indexes)
+	{
+		ItemPointer holder = find_holder(change->copy, lfirst_oid(lc), change->new);
+
+		if (holder == NULL || (own != NULL && ItemPointerEquals(holder, own)))
+			continue;
+		write_quietly(change->copy, NULL, holder);
+		tk_note_wrong_copy(change->table, "a change of the source did not fit its copy", TK_COPY_KEYS);
+	}
+}
+
+static void
+note_unknown_values(const Change *change)
+{
+	TkUnknownValues *note = palloc0(TK_UNKNOWN_VALUES_SIZE(bms_num_members(change->unknown)));
+	bool		has_whole_old = change->map->remoterel.replident == REPLICA_IDENTITY_FULL;
+
+	if (change->unknown == NULL && (has_whole_old || change->copy->rd_rel->relreplident != REPLICA_IDENTITY_FULL))
+		return;
+	note->relid = change->table->copy;
+	note->old_kind = !change->has_old ? 0 : has_whole_old ? 'O' : 'K';
+	for (int number = -1; (number = bms_next_member(change->unknown, number)) >= 0;)
+		note->columns[note->ncolumns++] = (AttrNumber) number;
+	tk_log_message(TK_UNKNOWN_VALUES_PREFIX, (const char *) note, TK_UNKNOWN_VALUES_SIZE(note->ncolumns));
+}
+
+static void
+change_stand_in(const Change *change)
+{
+	if (change->old != NULL)
+		write_quietly(change->copy, change->old, NULL);
+	note_unknown_values(change);
+	if (change->old == NULL)
+		simple_heap_insert(change->copy, change->new);
+	else if (change->new != NULL)
+		tk_update_heap_row(change->copy, &change->old->t_self, change->new);
+	else
+		simple_heap_delete(change->copy, &change->old->t_self);
+	CommandCounterIncrement();
+	TK_FAILPOINT(RELAY_STAND_IN_WRITTEN);
+	if (change->new != NULL)
+		write_quietly(change->copy, NULL, &change->new->t_self);
+}
+
+/* The copy must not store the value of an uncertain column, because a snapshot would send it. */
+TkApplying
+tk_fit_change(TkStreamedTable *table, char kind, StringInfoData body)
+{
+	Change		change = {.table = table,.kind = kind};
+	TkApplying	applying;
+
+	read_message(&change, &body);
+	tk_join_transaction();
+	PushActiveSnapshot(GetTransactionSnapshot());
+	open_copy(&change);
+	if (kind != LOGICAL_REP_MSG_INSERT)
+		change.old = build_row(&change, change.has_old ? &change.old_data : &change.new_data, !change.has_old);
+	if (kind != LOGICAL_REP_MSG_DELETE)
+	{
+		change.new = build_row(&change, &change.new_data, false);
+		make_room(&change);
+	}
+	if (table->uncertain != NULL)
+		tk_note_wrong_copy(table, "a column may be a hidden one", TK_COPY_CHANGES);
+	applying = table->uncertain != NULL ? TK_APPLY_NOT :
+		table->is_doubted && kind != LOGICAL_REP_MSG_INSERT ? TK_APPLY_QUIETLY : TK_APPLY;
+	if (applying != TK_APPLY)
+		change_stand_in(&change);
+	logicalrep_rel_close(change.map, NoLock);
+	PopActiveSnapshot();
+	return applying;
+}

@@ -1,0 +1,240 @@
+/*
+ * messages.c
+ *	  Decides for each message of the stream what the tap does before PostgreSQL applies it.
+ *
+ * The worker applies a message before it asks for the next one.  In place of one that it must not apply, it gets a
+ * keepalive.
+ *
+ * The changes of a copy that is not in doubt go straight to PostgreSQL.  If the copy is wrong after all, PostgreSQL
+ * either misses the row, which shows afterwards, or fails.  Then the next worker begins with the same transaction.  So
+ * each worker is careful until its first commit: it fits all changes, and reads the transaction ahead.
+ */
+#include "postgres.h"
+
+#include "access/xact.h"
+#include "libpq/pqformat.h"
+#include "replication/origin.h"
+#include "replication/worker_internal.h"
+#include "utils/fmgrprotos.h"
+#include "utils/memutils.h"
+
+#include "relay/tap/fit.h"
+#include "relay/tap/gate.h"
+#include "relay/tap/history.h"
+#include "relay/tap/messages.h"
+#include "relay/tap/relations.h"
+#include "relay/tap/reports.h"
+#include "relay/tap/start.h"
+#include "relay/tap/upstream.h"
+#include "server/relay_writes.h"
+
+#define DESCRIPTIONS "\"descriptions\""
+
+/* The worker's feedback has 'r', the positions that it has received, flushed and applied, a time, and a request. */
+#define FEEDBACK_LEN 34
+#define FLUSHED_AT 9
+
+static TkStreamMessage held;	/* a Begin that waits at the gate */
+static bool is_careful = true;
+static bool is_skipped = false; /* the transaction, by ALTER SUBSCRIPTION ... SKIP */
+static bool is_asked = false;	/* the source wants feedback */
+static RepOriginId own_origin = 0;
+static LogicalRepRelId message_table = InvalidOid;
+
+/* The UPDATE or DELETE that PostgreSQL has got last, for a copy that was not in doubt */
+static struct
+{
+	TkStreamedTable *table;		/* NULL: none */
+	char		kind;
+	StringInfoData body;
+	int64		count;
+}			unchecked;
+
+static int64
+count_changed_rows(Oid copy, char kind)
+{
+	return DatumGetInt64(DirectFunctionCall1(kind == LOGICAL_REP_MSG_UPDATE ? pg_stat_get_xact_tuples_updated :
+											 pg_stat_get_xact_tuples_deleted, ObjectIdGetDatum(copy)));
+}
+
+static void
+check_last_change(void)
+{
+	TkStreamedTable *table = unchecked.table;
+
+	unchecked.table = NULL;
+	if (table == NULL || count_changed_rows(table->copy, unchecked.kind) != unchecked.count)
+		return;
+	tk_note_wrong_copy(table, "a change of the source did not fit its copy", TK_COPY_KEYS);
+	(void) tk_fit_change(table, unchecked.kind, unchecked.body);
+}
+
+/* A message may alter copies, and take long for that. */
+static TkApplying
+pass_own_message(TkStreamMessage message)
+{
+	tk_close_catalog_connection();
+	tk_outdate_streamed_tables();
+	return memmem(message.data, message.len, DESCRIPTIONS, strlen(DESCRIPTIONS)) != NULL && tk_read_ahead(message) ?
+		TK_APPLY_NOT : TK_APPLY;
+}
+
+static TkApplying
+pass_change(TkStreamMessage message, char kind, StringInfoData body)
+{
+	StringInfoData rest = body;
+	LogicalRepRelId id = pq_getmsgint(&rest, 4);
+	TkStreamedTable *table;
+
+	if (id == message_table)
+		return pass_own_message(message);
+	tk_changed_table = id;
+	table = tk_get_streamed_table(id);
+	if (is_skipped)
+		tk_note_wrong_copy(table, "a transaction was skipped", TK_COPY_CHANGES);
+	if (is_skipped || table->is_ignored || (table->inserts_only && kind != LOGICAL_REP_MSG_INSERT))
+		return TK_APPLY_NOT;
+	if (table->is_doubted || is_careful)
+	{
+		TkApplying	applying = tk_fit_change(table, kind, body);
+
+		if (applying != TK_APPLY)
+			return applying;
+	}
+	if (kind != LOGICAL_REP_MSG_INSERT)
+	{
+		unchecked.table = table;
+		unchecked.kind = kind;
+		unchecked.body = body;
+		unchecked.count = count_changed_rows(table->copy, kind);
+	}
+	return TK_APPLY;
+}
+
+static TkApplying
+pass_relation(StringInfo body)
+{
+	StringInfoData rest = *body;
+	const LogicalRepRelation *relation = logicalrep_read_rel(&rest);
+
+	if (strcmp(relation->nspname, tk_tapped_relay->prefix) == 0 && strcmp(relation->relname, "message") == 0)
+	{
+		message_table = relation->remoteid;
+		return TK_APPLY;
+	}
+	tk_note_relation(body);
+	return TK_APPLY_NOT;
+}
+
+static void
+map_truncated_tables(StringInfo body)
+{
+	bool		ignored;
+	ListCell   *lc;
+
+	foreach(lc, logicalrep_read_truncate(body, &ignored, &ignored))
+	{
+		if (lfirst_oid(lc) != message_table)
+			(void) tk_get_streamed_table(lfirst_oid(lc));
+	}
+}
+
+static TkApplying
+pass_begin(TkStreamMessage message, StringInfo body)
+{
+	LogicalRepBeginData begin;
+
+	if (is_careful && tk_read_ahead(message))
+		return TK_APPLY_NOT;
+	logicalrep_read_begin(body, &begin);
+	held = message;
+	if (!tk_pass_gate(begin.final_lsn))
+		return TK_APPLY_NOT;
+	held.len = 0;
+	tk_streamed_xid = begin.xid;
+	is_skipped = tk_skipped_commit() == begin.final_lsn;
+	return TK_APPLY;
+}
+
+/* A transaction that writes nothing doesn't move the origin, so the next worker may get it again. */
+static void
+note_commit(void)
+{
+	if (!is_careful || !TransactionIdIsValid(GetTopTransactionIdIfAny()))
+		return;
+	is_careful = false;
+	tk_end_patience();
+}
+
+static TkApplying
+pass_message(TkStreamMessage message)
+{
+	StringInfoData body = {0};
+	char		kind = tk_open_message(message, &body);
+
+	tk_changed_table = InvalidOid;
+	if (kind == LOGICAL_REP_MSG_INSERT || kind == LOGICAL_REP_MSG_UPDATE || kind == LOGICAL_REP_MSG_DELETE)
+		return pass_change(message, kind, body);
+	if (kind == LOGICAL_REP_MSG_BEGIN)
+		return pass_begin(message, &body);
+	if (kind == LOGICAL_REP_MSG_RELATION)
+		return pass_relation(&body);
+	if (kind == LOGICAL_REP_MSG_COMMIT)
+		note_commit();
+	else if (kind == LOGICAL_REP_MSG_TRUNCATE)
+		map_truncated_tables(&body);
+	else if (message.len > 0 && message.data[0] == 'k')
+		is_asked |= message.data[message.len - 1] != 0;
+	return TK_APPLY;
+}
+
+/*
+ * The origin is set anew for each message.  That also helps releases before 16.9 and 17.5, which forget it at an error
+ * that is caught, and would then repeat transactions.
+ */
+int
+tk_receive_message(WalReceiverConn *conn, char **buffer, pgsocket *socket)
+{
+	static MemoryContext context = NULL;
+	MemoryContext caller;
+	TkStreamMessage message;
+	TkApplying	applying;
+
+	if (context == NULL)
+	{
+		context = AllocSetContextCreate(TopMemoryContext, "relay tap", ALLOCSET_DEFAULT_SIZES);
+		own_origin = tk_write_origin;
+	}
+	tk_write_origin = own_origin;
+	caller = MemoryContextSwitchTo(context);
+	check_last_change();
+	message = held.len > 0 ? held : tk_read_stream(conn, socket);
+	applying = pass_message(message);
+	MemoryContextSwitchTo(caller);
+	MemoryContextReset(context);
+	if (applying == TK_APPLY_NOT)
+		message = tk_make_keepalive(held.len > 0);
+	tk_write_origin = applying == TK_APPLY_QUIETLY ? TK_QUIET_ORIGIN : own_origin;
+	*buffer = message.data;
+	return message.len;
+}
+
+/* A transaction that was read ahead must commit even if the connection has ended meanwhile. */
+void
+tk_send_feedback(WalReceiverConn *conn, const char *buffer, int len)
+{
+	char		feedback[FEEDBACK_LEN];
+	uint64		flushed;
+
+	if (in_remote_transaction && tk_has_read_ahead())
+		return;
+	if (len == FEEDBACK_LEN && buffer[0] == 'r')
+	{
+		buffer = memcpy(feedback, buffer, len);
+		memcpy(&flushed, feedback + FLUSHED_AT, sizeof(flushed));
+		flushed = pg_hton64(tk_limit_confirmation(pg_ntoh64(flushed), is_asked));
+		memcpy(feedback + FLUSHED_AT, &flushed, sizeof(flushed));
+		is_asked = false;
+	}
+	(tk_receiver->walrcv_send) (conn, buffer, len);
+}

@@ -1,0 +1,167 @@
+/*
+ * relations.c
+ *	  Hands a Relation message to ../receiver/relations.sql, with what the source's catalog says of that table today.
+ *
+ * The source sends such a message before a table's first row, and again after any DDL on it.  It has no numbers of
+ * columns, so it doesn't tell a dropped column from a renamed one.  Hence the catalog is asked if the message differs
+ * from the copy's description, and always if a pipeline hides a column of the table.
+ */
+#include "postgres.h"
+
+#include "catalog/pg_type.h"
+#include "fmgr.h"
+#include "libpq/pqformat.h"
+#include "nodes/value.h"
+#include "utils/array.h"
+#include "utils/builtins.h"
+#include "utils/json.h"
+#include "utils/memutils.h"
+#include "utils/rel.h"
+
+#include "relay/entry.h"
+#include "relay/source.h"
+#include "relay/tap/relations.h"
+#include "relay/tap/upstream.h"
+#include "server/catalog/statement.h"
+#include "server/failpoint.h"
+#include "server/table/relatives.h"
+#include "sql/tables/sent.h"
+
+PG_FUNCTION_INFO_V1(tk_relay_list_hidden);
+
+/* A commit is in the stream before queries see it, and for long if it waits for a synchronous standby. */
+#define FIND_UNSEEN_COMMIT "SELECT FROM pg_locks WHERE transactionid = $1 AND mode = 'ExclusiveLock' AND granted"
+
+#define READ_CATALOG \
+	"WITH RECURSIVE line (id) AS (SELECT ($1::jsonb ->> 'oid')::oid " \
+	"UNION SELECT inhparent FROM line JOIN pg_inherits ON inhrelid = id), " \
+	"types (reference) AS MATERIALIZED (SELECT kafka_relay_NAME.refer_to_type((c ->> 'type')::oid) " \
+	"FROM jsonb_array_elements($1::jsonb -> 'columns') c) " \
+	"SELECT jsonb_build_object('references', ARRAY(TABLE types), " \
+	"'types', ARRAY(SELECT kafka_relay_NAME.describe_type(reference) FROM types WHERE reference <> '{}'), " \
+	"'tables', ARRAY(SELECT d FROM line, kafka_relay_NAME.describe_table(id) d WHERE d ->> 'is' = 'table' " \
+	"ORDER BY kafka_relay_NAME.count_ancestors(id)), " \
+	"'wanted', ARRAY(SELECT id::bigint FROM line WHERE kafka_relay_NAME.is_wanted(id)))"
+
+static MemoryContext connection_context = NULL;
+static TkSource *source = NULL;
+
+void
+tk_close_catalog_connection(void)
+{
+	if (source != NULL)
+		MemoryContextDelete(connection_context);
+	source = NULL;
+}
+
+static const char *
+read_catalog(const char *relation)
+{
+	if (source == NULL)
+	{
+		MemoryContext caller = CurrentMemoryContext;
+
+		connection_context = AllocSetContextCreate(TopMemoryContext, "relay catalog", ALLOCSET_DEFAULT_SIZES);
+		MemoryContextSwitchTo(connection_context);
+		source = tk_connect_source(tk_tapped_relay->conninfo, false, NULL);
+		MemoryContextSwitchTo(caller);
+	}
+	while (tk_source_query(source, FIND_UNSEEN_COMMIT, TK_ARGS(psprintf("%u", tk_streamed_xid))).nrows > 0)
+		tk_relay_nap(TK_TICK_MS / 2);
+	return tk_text_at(tk_ask_source(source, tk_tapped_relay, READ_CATALOG, TK_ARGS(relation)), 0, 0);
+}
+
+/* logicalrep_read_rel() would skip the modifiers of the types. */
+static const char *
+convert_to_json(StringInfo message, const Bitmapset *nullable)
+{
+	StringInfo	json = makeStringInfo();
+	int			ncolumns;
+
+	appendStringInfo(json, "{\"oid\": %u, \"schema\": ", pq_getmsgint(message, 4));
+	escape_json(json, pq_getmsgrawstring(message));
+	appendStringInfoString(json, ", \"name\": ");
+	escape_json(json, pq_getmsgrawstring(message));
+	appendStringInfo(json, ", \"identity\": \"%c\", \"columns\": [", pq_getmsgbyte(message));
+	ncolumns = (int) pq_getmsgint(message, 2);
+	for (int i = 0; i < ncolumns; i++)
+	{
+		appendStringInfo(json, "%s{\"nullable\": %s, \"key\": %s, \"name\": ", i > 0 ? ", " : "",
+						 bms_is_member(i, nullable) ? "true" : "false", pq_getmsgbyte(message) & 1 ? "true" : "false");
+		escape_json(json, pq_getmsgrawstring(message));
+		appendStringInfo(json, ", \"type\": %u", pq_getmsgint(message, 4));
+		appendStringInfo(json, ", \"typmod\": %d}", (int) pq_getmsgint(message, 4));
+	}
+	appendStringInfoString(json, "]}");
+	return json->data;
+}
+
+/* ALTER EXTENSION UPDATE doesn't restart the worker. */
+bool
+tk_follows_relations(void)
+{
+	static bool follows = false;
+
+	if (!follows)
+		follows = strcmp(tk_require_relay(tk_tapped_relay->name)->version, "1.4") != 0;
+	return follows;
+}
+
+void
+tk_follow_relation(StringInfoData message, const Bitmapset *nullable)
+{
+	const char *relation = convert_to_json(&message, nullable);
+	const char *catalog;
+
+	if (!tk_follows_relations() ||
+		tk_relay_query("SELECT WHERE kafka.relay_trusts_relation($1::jsonb)", TK_ARGS(relation)).nrows > 0)
+		return;
+	catalog = read_catalog(relation);
+	if (tk_relay_query("SELECT WHERE kafka.relay_follow_relation($1::jsonb, $2::jsonb)",
+					   TK_ARGS(relation, catalog)).nrows == 0)
+		return;
+	tk_close_catalog_connection();
+	TK_FAILPOINT(RELAY_RELATION_FOLLOWED);
+}
+
+/* A table that is not sent at present may keep masks. */
+static bool
+is_hidden(const List *masked, const List *sent, char *column)
+{
+	const ListCell *lc;
+
+	foreach(lc, sent)
+	{
+		const TkSentTable *table = lfirst(lc);
+
+		if (tk_is_left_out(table->d, table->relid, column))
+			return true;
+	}
+	return list_member(masked, makeString(column));
+}
+
+/* SQL: kafka.relay_list_hidden(copy regclass) returns text[] */
+Datum
+tk_relay_list_hidden(PG_FUNCTION_ARGS)
+{
+	Oid			relid = PG_GETARG_OID(0);
+	ArrayBuildState *names = initArrayResult(TEXTOID, CurrentMemoryContext, false);
+	TkTextRows	columns = tk_relay_query("SELECT attname FROM pg_attribute WHERE attrelid = $1::oid AND attnum > 0 "
+										 "AND NOT attisdropped", TK_ARGS(psprintf("%u", relid)));
+	List	   *masked = NIL;
+	List	   *sent;
+	Privileged	saved;
+	ListCell   *lc;
+
+	tk_begin_section(&saved);
+	sent = tk_find_sent_by_any(tk_tables_above(list_make1_oid(relid)));
+	foreach(lc, tk_all_definitions())
+		masked = list_concat(masked, tk_masked_columns(lfirst(lc), relid));
+	for (int i = 0; i < columns.nrows; i++)
+	{
+		if (is_hidden(masked, sent, tk_text_at(columns, i, 0)))
+			(void) accumArrayResult(names, CStringGetTextDatum(tk_text_at(columns, i, 0)), false, TEXTOID, names->mcontext);
+	}
+	tk_end_section(&saved);
+	PG_RETURN_DATUM(makeArrayResult(names, CurrentMemoryContext));
+}

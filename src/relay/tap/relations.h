@@ -1,0 +1,25 @@
+/*
+ * relations.h
+ *	  Follows the migrations that no event trigger has reported, by the stream's Relation messages.
+ */
+#ifndef TK_RELAY_TAP_RELATIONS_H
+#define TK_RELAY_TAP_RELATIONS_H
+
+#include "postgres.h"
+
+#include "lib/stringinfo.h"
+#include "nodes/bitmapset.h"
+
+/*
+ * Gives the table's copy the name, columns and key of the message, in the worker's transaction.  nullable: the places of
+ * columns in which a null has come.
+ */
+extern void tk_follow_relation(StringInfoData message, const Bitmapset *nullable);
+
+/* A catalog of version 1.4 can't, and then the function above does nothing. */
+extern bool tk_follows_relations(void);
+
+/* That function may have connected to the source. */
+extern void tk_close_catalog_connection(void);
+
+#endif							/* TK_RELAY_TAP_RELATIONS_H */

@@ -1,0 +1,156 @@
+/*
+ * streamed.c
+ *	  Keeps for each table of the stream what its changes need to know of kafka.relay_table.
+ *
+ * The apply worker raises most doubts itself, by a message of the source.  It sees those of other processes after the
+ * next heartbeat.  Whether the supervisor has settled a doubt is looked up in each transaction.
+ */
+#include "postgres.h"
+
+#include "access/xact.h"
+#include "catalog/pg_subscription_rel.h"
+#include "libpq/pqformat.h"
+#include "replication/logicalrelation.h"
+#include "utils/hsearch.h"
+#include "utils/lsyscache.h"
+#include "utils/memutils.h"
+
+#include "relay/tap/relations.h"
+#include "relay/tap/streamed.h"
+#include "relay/tap/upstream.h"
+#include "server/catalog/rows.h"
+
+/* Another partition's message may have made an inherited column uncertain. */
+#define LIST_UNCERTAIN \
+	"WITH RECURSIVE line (id) AS (SELECT $1::oid UNION SELECT inhparent FROM line JOIN pg_inherits ON inhrelid = id) " \
+	"SELECT c ->> 'name' FROM line, jsonb_array_elements((SELECT description -> 'columns' FROM kafka.relay_table " \
+	"WHERE \"table\" = id)) c WHERE c ? 'uncertain'"
+
+static HTAB *tables = NULL;
+static uint64 generation = 1;
+
+void
+tk_join_transaction(void)
+{
+	MemoryContext caller = CurrentMemoryContext;
+
+	if (IsTransactionState())
+		return;
+	SetCurrentStatementStartTimestamp();
+	StartTransactionCommand();
+	MemoryContextSwitchTo(caller);
+}
+
+void
+tk_outdate_streamed_tables(void)
+{
+	generation++;
+}
+
+void
+tk_note_relation(StringInfo body)
+{
+	HASHCTL		control = {.keysize = sizeof(LogicalRepRelId),.entrysize = sizeof(TkStreamedTable)};
+	StringInfoData rest = *body;
+	LogicalRepRelId id = pq_getmsgint(&rest, 4);
+	TkStreamedTable *table;
+	bool		found;
+
+	if (tables == NULL)
+		tables = hash_create("relay tables", 64, &control, HASH_ELEM | HASH_BLOBS);
+	table = hash_search(tables, &id, HASH_ENTER, &found);
+	if (found)
+		pfree(table->relation.data);
+	else
+		table->uncertain = NULL;
+	table->relation = *body;
+	table->relation.data = memcpy(MemoryContextAllocZero(TopMemoryContext, body->len + 1), body->data, body->len);
+	table->generation = 0;
+	tk_join_transaction();
+	tk_follow_relation(*body, NULL);
+}
+
+/* A verification compares copies against which nothing speaks, so their TOASTed values count as right. */
+static void
+read_state(TkStreamedTable *table)
+{
+	const TkRow *row;
+	const char *doubt;
+	XLogRecPtr	ignored;
+
+	tk_join_transaction();
+	row = tk_find_row("relay_table", TK_CELLS(TK_CELL("source_oid", ObjectIdGetDatum(table->id))));
+	doubt = row != NULL ? tk_get_text(row, "doubt") : NULL;
+	table->read_in = tk_streamed_xid;
+	table->copy = row != NULL ? DatumGetObjectId(tk_get_value(row, "table")) : InvalidOid;
+	table->inserts_only = row != NULL && DatumGetBool(tk_get_value(row, "inserts_only"));
+	table->differs = row != NULL && DatumGetInt32(tk_get_value(row, "difference")) >= TK_COPY_KEYS;
+	table->is_doubted = doubt != NULL &&
+		(strcmp(doubt, TK_VERIFICATION_DOUBT) != 0 || DatumGetInt32(tk_get_value(row, "difference")) != TK_COPY_SAME);
+
+	/* PostgreSQL raises an error for a copy that is missing, and the next worker or the supervisor creates it. */
+	table->is_ignored = row == NULL ? tk_follows_relations() : get_rel_name(table->copy) != NULL &&
+		GetSubscriptionRelState(tk_tapped_relay->subscription, table->copy, &ignored) == SUBREL_STATE_UNKNOWN;
+}
+
+static void
+read_uncertain_columns(TkStreamedTable *table)
+{
+	TkTextRows	names = {0};
+	MemoryContext caller;
+
+	if (table->is_doubted)
+		names = tk_relay_query(LIST_UNCERTAIN, TK_ARGS(psprintf("%u", table->copy)));
+	bms_free(table->uncertain);
+	table->uncertain = NULL;
+	caller = MemoryContextSwitchTo(TopMemoryContext);
+	for (int i = 0; i < names.nrows; i++)
+		table->uncertain = bms_add_member(table->uncertain, get_attnum(table->copy, tk_text_at(names, i, 0)));
+	MemoryContextSwitchTo(caller);
+}
+
+/* PostgreSQL finds a copy by the message's name, which can be outdated after ALTER SCHEMA. */
+static void
+map_to_copy(const TkStreamedTable *table)
+{
+	StringInfoData body = table->relation;
+	LogicalRepRelation *relation = logicalrep_read_rel(&body);
+	char	   *name = get_rel_name(table->copy);
+
+	if (name != NULL)
+	{
+		relation->nspname = get_namespace_name(get_rel_namespace(table->copy));
+		relation->relname = name;
+	}
+	logicalrep_relmap_update(relation);
+}
+
+TkStreamedTable *
+tk_get_streamed_table(LogicalRepRelId id)
+{
+	TkStreamedTable *table = tables != NULL ? hash_search(tables, &id, HASH_FIND, NULL) : NULL;
+
+	if (table == NULL)
+		elog(ERROR, "the source has sent a change of table %u without its Relation message", id);
+	if (table->generation != generation)
+	{
+		read_state(table);
+		read_uncertain_columns(table);
+		map_to_copy(table);
+		table->generation = generation;
+	}
+	else if (table->is_doubted && table->read_in != tk_streamed_xid)
+		read_state(table);
+	return table;
+}
+
+void
+tk_note_wrong_copy(TkStreamedTable *table, const char *why, TkCopyDifference difference)
+{
+	if (table->differs)
+		return;
+	tk_join_transaction();
+	(void) tk_relay_query("SELECT kafka.relay_doubt(ARRAY[$1::oid], $2, $3::integer)",
+						  TK_ARGS(psprintf("%u", table->copy), why, psprintf("%d", difference)));
+	table->is_doubted = table->differs = true;
+}

@@ -1,0 +1,44 @@
+/*
+ * streamed.h
+ *	  The tables of the stream, and the state of their copies.
+ */
+#ifndef TK_RELAY_TAP_STREAMED_H
+#define TK_RELAY_TAP_STREAMED_H
+
+#include "postgres.h"
+
+#include "replication/logicalproto.h"
+
+#include "relay/copies.h"
+
+typedef struct TkStreamedTable
+{
+	LogicalRepRelId id;			/* its OID at the source */
+	StringInfoData relation;	/* the body of its last Relation message */
+	uint64		generation;		/* of what follows */
+	TransactionId read_in;		/* the source's transaction in which it was last read */
+
+	Oid			copy;			/* Invalid: there is none */
+	bool		is_ignored;		/* the relay doesn't want the table, or can't copy it */
+	bool		inserts_only;	/* the table has no replica identity of its own */
+	bool		is_doubted;		/* the copy may have other rows than the table */
+	bool		differs;		/* ... and is known to have other keys */
+	Bitmapset  *uncertain;		/* the copy's columns that may get the values of a hidden column */
+} TkStreamedTable;
+
+/* Begins the worker's transaction, unless PostgreSQL has done so.  PostgreSQL commits it in any case. */
+extern void tk_join_transaction(void);
+
+/* Takes a Relation message in PostgreSQL's place. */
+extern void tk_note_relation(StringInfo body);
+
+/* Returns a table that has had such a message. */
+extern TkStreamedTable *tk_get_streamed_table(LogicalRepRelId id);
+
+/* Copies may have been altered or put in doubt. */
+extern void tk_outdate_streamed_tables(void);
+
+/* A change has shown that the copy has other keys than its table. */
+extern void tk_note_wrong_copy(TkStreamedTable *table, const char *why, TkCopyDifference difference);
+
+#endif							/* TK_RELAY_TAP_STREAMED_H */
