@@ -740,6 +740,13 @@ tk_never_null(TupleDesc descriptor, int i)
 #define tk_nulls_are_distinct(index) true
 #endif
 
+/* Do two LockInstanceData belong to the same transaction? */
+#if PG_VERSION_NUM >= 170000
+#define TK_HAVE_SAME_VXID(a, b) VirtualTransactionIdEquals((a)->vxid, (b)->vxid)
+#else
+#define TK_HAVE_SAME_VXID(a, b) ((a)->backend == (b)->backend && (a)->lxid == (b)->lxid)
+#endif
+
 /* A tuple as a decoded change has it, and back.  Both take NULL. */
 #if PG_VERSION_NUM >= 170000
 #define tk_wrap_tuple(tuple) (tuple)

@@ -96,8 +96,8 @@ find_prepared(TransactionId xid, const char **gid, const char **database)
 	return *gid != NULL && *database != NULL;
 }
 
-static const char *
-propose_end_of_prepared(TransactionId xid)
+const char *
+tk_propose_end_of_prepared(TransactionId xid)
 {
 	const char *gid;
 	const char *database;
@@ -128,24 +128,65 @@ blame_transaction(const char *effect, TransactionId xid)
 	int			pid = BackendXidGetPid(xid);
 
 	if (pid == 0)
-		return make_holdup(psprintf("%s transaction %u, which is prepared", effect, xid), propose_end_of_prepared(xid));
+		return make_holdup(psprintf("%s transaction %u, which is prepared", effect, xid),
+						   tk_propose_end_of_prepared(xid));
 	return make_holdup(psprintf("%s transaction %u, which is running in process %d", effect, xid, pid),
 					   propose_end_of_session(pid));
+}
+
+static const LockInstanceData *
+find_awaited_lock(const LockData * data, pid_t worker)
+{
+	for (int i = 0; i < data->nelements; i++)
+		if (data->locks[i].pid == worker && data->locks[i].waitLockMode != NoLock)
+			return &data->locks[i];
+	return NULL;
 }
 
 static TkHoldup
 explain_slot_creation(pid_t worker)
 {
-	const		LockData *data = GetLockStatusData();
+	const		LockInstanceData *lock = find_awaited_lock(GetLockStatusData(), worker);
 
+	if (lock == NULL || lock->locktag.locktag_type != LOCKTAG_TRANSACTION)
+		return none;
+	return blame_transaction("the creation of its replication slot waits for", lock->locktag.locktag_field1);
+}
+
+/* A lock names only the virtual id of its transaction.  But each transaction also holds a lock on its real id. */
+static TransactionId
+find_prepared_owner(const LockData * data, const LockInstanceData * held)
+{
 	for (int i = 0; i < data->nelements; i++)
 	{
 		const		LockInstanceData *lock = &data->locks[i];
 
-		if (lock->pid == worker && lock->waitLockMode != NoLock && lock->locktag.locktag_type == LOCKTAG_TRANSACTION)
-			return blame_transaction("the creation of its replication slot waits for", lock->locktag.locktag_field1);
+		if (lock->pid == 0 && lock->locktag.locktag_type == LOCKTAG_TRANSACTION && TK_HAVE_SAME_VXID(lock, held))
+			return lock->locktag.locktag_field1;
 	}
-	return none;
+	return InvalidTransactionId;
+}
+
+/* Returns a prepared transaction whose lock the worker waits for, or InvalidTransactionId. */
+static TransactionId
+find_prepared_holder(pid_t worker)
+{
+	const		LockData *data = GetLockStatusData();
+	const		LockInstanceData *awaited = find_awaited_lock(data, worker);
+	LOCKMASK	conflicts;
+
+	if (awaited == NULL)
+		return InvalidTransactionId;
+	conflicts = GetLockTagsMethodTable(&awaited->locktag)->conflictTab[awaited->waitLockMode];
+	for (int i = 0; i < data->nelements; i++)
+	{
+		const		LockInstanceData *lock = &data->locks[i];
+
+		if (lock->pid == 0 && (lock->holdMask & conflicts) != 0 &&
+			memcmp(&lock->locktag, &awaited->locktag, sizeof(LOCKTAG)) == 0)
+			return find_prepared_owner(data, lock);
+	}
+	return InvalidTransactionId;
 }
 
 /* Returns a process whose lock the worker waits for; 0 stands for a prepared transaction, and -1 for none. */
@@ -197,12 +238,13 @@ static TkHoldup
 explain_lag(const TkPipelineEntry *entry, const TkStats *stats, TkWaitKind awaited, uint64 lag)
 {
 	int			holder = find_lock_holder(entry->pid);
+	TransactionId prepared = holder == 0 ? find_prepared_holder(entry->pid) : InvalidTransactionId;
 
 	if (holder > 0)
 		return describe_lag(lag, psprintf("it waits for a lock of process %d", holder), propose_end_of_session(holder));
-	if (holder == 0)
-		return describe_lag(lag, "it waits for a lock of a prepared transaction",
-							"Commit it or roll it back. SELECT * FROM pg_prepared_xacts shows it.");
+	if (TransactionIdIsValid(prepared))
+		return describe_lag(lag, psprintf("it waits for a lock of transaction %u, which is prepared", prepared),
+							tk_propose_end_of_prepared(prepared));
 	if (entry->state == TK_STATE_STARTING)
 		return describe_lag(lag, "it is still starting",
 							propose_view("stat_pipelines", entry, "shows what it waits for"));

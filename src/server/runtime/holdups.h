@@ -18,4 +18,7 @@ typedef struct TkHoldup
 /* Takes copies of an entry and of its statistics.  To be called in a transaction, without the registry's lock. */
 extern TkHoldup tk_find_holdup(const TkPipelineEntry *entry, const TkStats *stats);
 
+/* Returns a hint that has the transaction's name and database, if the current role may see them. */
+extern const char *tk_propose_end_of_prepared(TransactionId xid);
+
 #endif							/* TK_HOLDUPS_H */

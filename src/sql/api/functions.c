@@ -38,6 +38,7 @@
 #include "server/catalog/scout.h"
 #include "server/pg_compat.h"
 #include "server/runtime/entries.h"
+#include "server/runtime/holdups.h"
 #include "server/runtime/permit.h"
 #include "server/runtime/process.h"
 #include "server/runtime/slot.h"
@@ -115,7 +116,7 @@ static void
 report_blocker(const char *name, pid_t worker, TransactionId *reported)
 {
 	static TkStatement statement = {
-		"SELECT w.transactionid, h.pid FROM pg_catalog.pg_locks w LEFT JOIN pg_catalog.pg_locks h "
+		"SELECT w.transactionid, h.pid FROM pg_catalog.pg_locks w JOIN pg_catalog.pg_locks h "
 		"ON h.locktype = 'transactionid' AND h.transactionid = w.transactionid AND h.granted "
 		"WHERE w.pid = $1 AND w.locktype = 'transactionid' AND NOT w.granted LIMIT 1", 1, {INT4OID}, NULL
 	};
@@ -123,6 +124,7 @@ report_blocker(const char *name, pid_t worker, TransactionId *reported)
 	Datum		value = Int32GetDatum((int32) worker);
 	TransactionId xid = InvalidTransactionId;
 	char	   *holder = NULL;
+	const char *remedy;
 
 	tk_begin_privileged(&saved);
 	if (tk_execute(&statement, &value, NULL, false) > 0)
@@ -137,10 +139,14 @@ report_blocker(const char *name, pid_t worker, TransactionId *reported)
 	if (!TransactionIdIsValid(xid) || xid == *reported)
 		return;
 	*reported = xid;
+
+	/* Only a prepared transaction holds a lock without a process. */
+	remedy = holder ? "" : psprintf("%s ", tk_propose_end_of_prepared(xid));
 	ereport(NOTICE,
 			(errmsg("pipeline \"%s\" waits for transaction %u to end", name, xid),
-			 holder ? errdetail("It is running in process %s.", holder) : 0,
-			 errhint("A replication slot can be created only after the end of all transactions that have written.")));
+			 holder ? errdetail("It is running in process %s.", holder) : errdetail("It is prepared."),
+			 errhint("%sA replication slot can be created only after the end of all transactions that have written.",
+					 remedy)));
 }
 
 /*

@@ -178,7 +178,8 @@ look_at_transactions(const Survey *s)
 {
 	static TkStatement statement = {
 		"SELECT pg_catalog.format('prepared transaction %L is open', gid), "
-		"pg_catalog.format('COMMIT PREPARED %L, or ROLLBACK PREPARED %L.', gid, gid) FROM pg_catalog.pg_prepared_xacts UNION ALL "
+		"pg_catalog.format('COMMIT PREPARED %L, or ROLLBACK PREPARED %L, in database \"%s\".', gid, gid, database) "
+		"FROM pg_catalog.pg_prepared_xacts UNION ALL "
 		"SELECT pg_catalog.format('process %s has been idle in a transaction since %s', pid, state_change), "
 		"pg_catalog.format('SELECT pg_terminate_backend(%s) rolls it back.', pid) FROM pg_catalog.pg_stat_activity WHERE backend_xid IS NOT NULL "
 		"AND state IN ('idle in transaction', 'idle in transaction (aborted)') "

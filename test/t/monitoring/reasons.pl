@@ -78,6 +78,34 @@ subtest 'an open transaction in another database' => sub {
 	$session->{run}->kill_kill;
 };
 
+subtest 'a prepared transaction that create_pipeline() waits for' => sub {
+	my $xid = query($node, q(BEGIN; SELECT txid_current(); PREPARE TRANSACTION 'left'), database => 'other');
+	like(query($node, q(SELECT hint FROM kafka.check('kafka') WHERE item = 'open transactions')),
+		qr/ROLLBACK PREPARED 'left', in database "other"/, 'check() has its gid and database');
+
+	my $call = background_sql($node, q(CALL kafka.create_pipeline('reasons_late', 'kafka')));
+	wait_until { $call->{run}->pump_nb; $call->{errors} =~ /to end\n.*HINT: .*\n/s } 'the notice';
+	like($call->{errors}, qr/transaction $xid to end\nDETAIL:  It is prepared\./, 'the notice says what it is');
+	my ($statement) = $call->{errors} =~ /(ROLLBACK .*) in database "other"/;
+	is($statement, q(ROLLBACK PREPARED 'left'), '... and has its gid and database');
+	query($node, $statement, database => 'other');
+	ok($call->{run}->finish, 'the hint lets the call return');
+	query($node, q(CALL kafka.drop_pipeline('reasons_late')));
+};
+
+subtest 'a lock of a prepared transaction' => sub {
+	query($node, q(BEGIN; LOCK kafka.checkpoint IN ACCESS SHARE MODE; PREPARE TRANSACTION 'harmless'));
+	my $xid = query($node,
+		q(BEGIN; LOCK kafka.checkpoint IN SHARE MODE; SELECT txid_current(); PREPARE TRANSACTION 'locker'));
+	query($node, 'INSERT INTO reasons VALUES (-1)');
+	wait_until { query($node, 'SELECT count(*) FROM pg_locks WHERE NOT granted') } 'the worker to wait';
+	write_wal();
+	my ($statement) = await_reason(qr/a lock of transaction $xid, which is prepared\|/) =~ /(ROLLBACK .*) in database/;
+	is($statement, q(ROLLBACK PREPARED 'locker'), 'the hint names the one whose lock conflicts');
+	query($node, $_) foreach $statement, q(ROLLBACK PREPARED 'harmless');
+	is_released('the hint ends the lag');
+};
+
 subtest 'a prepared transaction' => sub {
 	query($node, q(BEGIN; CREATE TABLE t (); PREPARE TRANSACTION 'it''s mine'), database => 'other');
 	write_wal();
