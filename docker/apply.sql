@@ -38,6 +38,27 @@ CREATE FUNCTION pg_temp.make_resets(object jsonb) RETURNS jsonb LANGUAGE sql AS 
 	SELECT coalesce(jsonb_object_agg(key, NULL), '{}') FROM jsonb_object_keys(object) key
 $$;
 
+-- A name without a schema means a table in "public", which can't be in search_path because others may write there.
+CREATE FUNCTION pg_temp.qualify_tables(options jsonb) RETURNS jsonb LANGUAGE plpgsql AS $$
+DECLARE
+	tables jsonb := '{}';
+	t record;
+BEGIN
+	IF jsonb_typeof(options -> 'tables') IS DISTINCT FROM 'object' THEN
+		RETURN options;
+	END IF;
+	FOR t IN
+		SELECT CASE WHEN key ~ '^([^."]|"[^"]*")*$' THEN 'public.' || key ELSE key END AS name, value
+		FROM jsonb_each(options -> 'tables')
+	LOOP
+		IF tables ? t.name THEN
+			RAISE 'RELAY_OPTIONS names the table % twice', t.name USING ERRCODE = 'invalid_parameter_value';
+		END IF;
+		tables := tables || jsonb_build_object(t.name, t.value);
+	END LOOP;
+	RETURN options || jsonb_build_object('tables', tables);
+END $$;
+
 CREATE FUNCTION pg_temp.recall() RETURNS jsonb LANGUAGE sql AS $$
 	SELECT coalesce(obj_description(oid, 'pg_foreign_server'), '{}')::jsonb
 	FROM pg_foreign_server WHERE srvname = 'events'
@@ -80,13 +101,18 @@ SELECT coalesce(nullif(:'name', ''), 'relay') AS name, :'source' AS source,
 	pg_temp.drop_nulls(
 		jsonb_build_object('include', :'include', 'exclude', nullif(:'exclude', ''))
 		|| '{"follow": "name", "auto_repair": "all", "snapshot": "initial"}'
-		|| pg_temp.parse_object('RELAY_OPTIONS', :'options')) AS options,
+		|| pg_temp.qualify_tables(pg_temp.parse_object('RELAY_OPTIONS', :'options'))) AS options,
 	pg_temp.parse_object('RELAY_KAFKA_PROPERTIES', :'properties')
 		|| jsonb_build_object('bootstrap.servers', :'brokers') AS properties,
 	pg_temp.parse_object('RELAY_KAFKA_SECRETS', :'secrets') AS secrets;
 RESET track_activities;
 SELECT name FROM wanted \gset
 
+-- CREATE EXTENSION would accept a schema that another role has created since session.sql has looked.
+\if :has_schema
+\else
+	CREATE SCHEMA kafka;
+\endif
 CREATE EXTENSION IF NOT EXISTS transactional_kafka;
 ALTER EXTENSION transactional_kafka UPDATE;
 
@@ -106,6 +132,12 @@ BEGIN
 	-- One transaction, because a pipeline stops if it gets a new certificate without its key.
 	EXECUTE format('CREATE SERVER IF NOT EXISTS events FOREIGN DATA WRAPPER transactional_kafka '
 		'OPTIONS ("bootstrap.servers" %L)', w.properties ->> 'bootstrap.servers');
+
+	-- The server's owner chooses where secrets and rows go, and writes the comment.
+	IF NOT (SELECT rolsuper FROM pg_foreign_server JOIN pg_roles r ON r.oid = srvowner WHERE srvname = 'events') THEN
+		RAISE 'foreign server "events" belongs to a role that is not a superuser'
+			USING ERRCODE = 'insufficient_privilege', HINT = 'Give that server another name.';
+	END IF;
 	CREATE USER MAPPING IF NOT EXISTS FOR CURRENT_USER SERVER events;
 	PERFORM pg_temp.set_options('RELAY_KAFKA_PROPERTIES', 'SERVER events', srvoptions, w.properties)
 	FROM pg_foreign_server WHERE srvname = 'events';
@@ -117,6 +149,17 @@ END $$;
 RESET client_min_messages;
 SELECT NOT EXISTS (SELECT FROM kafka.relay) AS lacks_relay,
 	NOT EXISTS (SELECT FROM kafka.pipelines WHERE pipeline = :'name') AS lacks_pipeline \gset
+
+-- The patterns would give all copies to the pipeline of another role.
+DO $$
+BEGIN
+	IF EXISTS (SELECT FROM wanted w JOIN kafka.pipeline p ON p.name = w.name JOIN pg_roles r ON r.oid = p.owner
+		WHERE NOT rolsuper)
+	THEN
+		RAISE 'pipeline "%" belongs to a role that is not a superuser', (SELECT name FROM wanted)
+			USING ERRCODE = 'insufficient_privilege', HINT = 'Set another RELAY_NAME, or drop that pipeline.';
+	END IF;
+END $$;
 
 -- Kafka and the options are checked before the source is touched, and before a copy that may take hours.
 \if :lacks_pipeline
@@ -161,7 +204,8 @@ CREATE FUNCTION pg_temp.get_wanted() RETURNS wanted LANGUAGE sql STABLE AS 'SELE
 DO $$
 DECLARE
 	w wanted := (SELECT wanted FROM wanted);
-	earlier jsonb := coalesce(pg_temp.recall() -> 'RELAY_OPTIONS', '{}');
+	-- Version 1.4 has remembered the names without their schema.
+	earlier jsonb := pg_temp.qualify_tables(coalesce(pg_temp.recall() -> 'RELAY_OPTIONS', '{}'));
 	t record;
 BEGIN
 	IF w.options = earlier THEN

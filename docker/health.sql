@@ -3,14 +3,14 @@
 
 SET statement_timeout = '10s';
 
-SELECT EXISTS (SELECT FROM pg_extension WHERE extname = 'transactional_kafka') AS has_extension \gset
 \if :has_extension
 	WITH part (is_well, line) AS (
 		SELECT false, 'the variables are not applied yet: the container''s log has the progress or the error'
 		WHERE NOT EXISTS (
-			SELECT FROM pg_foreign_server
-			WHERE srvname = 'events' AND obj_description(oid, 'pg_foreign_server')::jsonb -> 'applied_for_start'
-				= to_jsonb(extract(epoch FROM pg_postmaster_start_time())))
+			SELECT FROM pg_foreign_server s JOIN pg_roles r ON r.oid = srvowner
+			-- CASE keeps the comments of other roles from the cast.
+			WHERE CASE WHEN srvname = 'events' AND rolsuper THEN obj_description(s.oid, 'pg_foreign_server') END::jsonb
+				-> 'applied_for_start' = to_jsonb(extract(epoch FROM pg_postmaster_start_time())))
 		UNION ALL
 		SELECT false, 'there is no relay with a pipeline of its name'
 		WHERE NOT EXISTS (SELECT FROM kafka.relays JOIN kafka.pipelines ON pipeline = relay)

@@ -105,10 +105,10 @@ END { local $? = $?; kill_container() }
 
 sub health_becomes
 {
-	my ($pattern, $name) = @_;
+	my ($pattern, $name, %changes) = @_;
 	my $shown;
 
-	wait_until { ($shown = run_script(['health'])) =~ $pattern } sub { "\"$name\"; the check says $shown" };
+	wait_until { ($shown = run_script(['health'], %changes)) =~ $pattern } sub { "\"$name\"; the check says $shown" };
 	return pass($name);
 }
 
@@ -178,7 +178,8 @@ foreach my $case (
 	[ RELAY_KAFKA_PROPERTIES => '{"sasl.password": "not_to_be_shown"}', qr/PROPERTIES: .* a user mapping/ ],
 	[ RELAY_OPTIONS          => '[]',                                   qr/RELAY_OPTIONS is not a JSON object/ ],
 	[ RELAY_OPTIONS          => '{"folow": "name"}',                    qr/"folow"/ ],
-	[ RELAY_OPTIONS          => '{"tables": {"gone": {}}}',             qr/table gone, .* has no copy/ ],
+	[ RELAY_OPTIONS          => '{"tables": {"gone": {}}}',             qr/table public.gone, .* has no copy/ ],
+	[ RELAY_OPTIONS          => '{"tables": {"a": {}, "public.a": {}}}', qr/table public.a twice/ ],
 	[ RELAY_NAME             => 'other',                                qr/Set RELAY_NAME=boxed/ ])
 {
 	like(run_script(['apply'], @$case[ 0, 1 ]), qr/^3: .*$case->[2]/s, "refused: $case->[2]");
@@ -189,6 +190,68 @@ query($relay, 'CREATE DATABASE second');
 like(run_script(['apply'], POSTGRES_DB => 'second', RELAY_NAME => 'second', RELAY_BROKERS => '127.0.0.1:1'),
 	qr/^3: ERROR:  pipeline "second" could not start.*127\.0\.0\.1:1/s, 'a first start says that Kafka is down');
 unlike(list_leftovers($source), qr/second/, '... before it touches the source');
+
+subtest 'a database that an ordinary role owns' => sub {
+	my @owned = (POSTGRES_DB => 'owned', RELAY_NAME => 'boxed_owned');
+	query($relay, $_) foreach 'CREATE ROLE app', 'CREATE DATABASE owned OWNER app';
+
+	# This session is older than the settings of the database.
+	my $session = $relay->background_psql('owned');
+	my $run     = sub { $session->query_safe("SET client_min_messages = error; $_[0]; RESET ROLE") };
+	$run->(<<'SQL');
+SET ROLE app;
+CREATE SCHEMA kafka;
+CREATE FUNCTION public.format(text, text) RETURNS text LANGUAGE plpgsql AS $$ BEGIN RAISE 'code of app'; END $$;
+CREATE FUNCTION public.to_jsonb(numeric) RETURNS jsonb LANGUAGE plpgsql AS $$ BEGIN RAISE 'code of app'; END $$;
+CREATE FUNCTION public.equal(name, name) RETURNS bool LANGUAGE plpgsql AS $$ BEGIN RAISE 'code of app'; END $$;
+CREATE OPERATOR public.= (FUNCTION = equal, LEFTARG = name, RIGHTARG = name)
+SQL
+	$run->("SET ROLE app; ALTER DATABASE owned SET $_")
+	  foreach 'search_path = mine, public, pg_catalog', 'role = app', 'default_transaction_read_only = on',
+	  'default_transaction_isolation = serializable', 'statement_timeout = 1', 'idle_session_timeout = 1',
+	  'standard_conforming_strings = off', 'client_min_messages = log', 'debug_print_parse = on',
+	  'local_preload_libraries = absent', 'default_tablespace = pg_global', 'exit_on_error = on';
+	$run->('ALTER ROLE CURRENT_USER IN DATABASE owned SET quote_all_identifiers = on');
+
+	like(run_script([$_], @owned), qr/^[13]: ERROR:  schema "kafka" may have code/, "$_ refuses its schema kafka")
+	  foreach qw(apply health);
+	$run->('DROP SCHEMA kafka; CREATE EXTENSION transactional_kafka; GRANT CREATE ON SCHEMA kafka TO PUBLIC');
+	like(run_script(['apply'], @owned), qr/^3: ERROR:  schema "kafka" may have code/, '... and one that it can write');
+	$run->(<<"SQL");
+REVOKE CREATE ON SCHEMA kafka FROM PUBLIC;
+CREATE SERVER events FOREIGN DATA WRAPPER transactional_kafka OPTIONS ("bootstrap.servers" '$variables{RELAY_BROKERS}');
+ALTER SERVER events OWNER TO app;
+COMMENT ON SERVER events IS 'no JSON'
+SQL
+	like(run_script(['apply'], @owned), qr/^3: ERROR:  foreign server "events" belongs to/, 'its server is refused');
+	is($run->('SELECT count(*) FROM pg_user_mapping'), 0, '... and gets no secret');
+	like(run_script(['health'], @owned), qr/^1: unhealthy\nthe variables are not/, '... and its comment is not read');
+
+	$run->(<<'SQL');
+ALTER SERVER events RENAME TO theirs;
+ALTER ROLE app SUPERUSER;
+SET ROLE app;
+CALL kafka.create_pipeline('boxed_theirs', 'theirs');
+ALTER ROLE app NOSUPERUSER
+SQL
+	like(run_script(['apply'], @owned, RELAY_NAME => 'boxed_theirs'), qr/^3: ERROR:  pipeline "boxed_theirs" belongs/,
+		'its pipeline is refused');
+	$run->(q(CALL kafka.drop_pipeline('boxed_theirs')));
+
+	like(run_script(['apply'], @owned), qr/^0: .*agree with the variables/s, 'its code and settings have no effect')
+	  or return;
+	health_becomes(qr/^0: healthy/, '... nor on the check', @owned);
+	is_deeply([ map { value($_)->{after} } consume_until('boxed_owned.public.orders', 2, settle => 0) ],
+		[ { id => 1 }, { id => 2 } ], 'a name without a schema has given the copy its mask');
+
+	$run->('SET ROLE app; CREATE SCHEMA mine CREATE TABLE users (id int PRIMARY KEY, email text)');
+	push @owned, RELAY_EXCLUDE => '', RELAY_OPTIONS => '{"tables": {"\"users\"": {"mask": {"email": "omit"}}}}';
+	like(run_script(['apply'], @owned), qr/^0: .*agree with the variables/s, 'a later start adds a table');
+	is_deeply([ map { value($_)->{after} } consume_until('boxed_owned.public.users', 1, settle => 0) ],
+		[ { id => 1 } ], "... whose mask doesn't go to the role's table of that name");
+	$run->("CALL kafka.drop_$_('boxed_owned')") foreach qw(pipeline relay);
+	$session->quit;
+};
 
 query($relay, q(SELECT kafka.alter_pipeline('boxed', '{"retained_checkpoints": 7}')));
 kill_container();
