@@ -4,6 +4,7 @@ use strict;
 use warnings;
 
 use ExtensionObjects;
+use ForgetfulRegistry;
 use JSON::PP ();
 use KafkaRequest;
 use RecordBytes qw(decode_avro read_bytes);
@@ -286,6 +287,35 @@ sub continue_state_of_1_3
 	return;
 }
 
+# Fills kafka.written_schema, and returns the registry. released_relay.pl has the other tables that are new in 1.4.
+sub leave_state_of_1_4
+{
+	my ($node, $tag) = @_;
+	my $forgetful = ForgetfulRegistry->new;
+
+	create_server($node, name => 'forgetful', options => { 'schema.registry.url' => $forgetful->url });
+	query($node, 'CREATE TABLE described (id int PRIMARY KEY); INSERT INTO described VALUES (1)');
+	create_pipeline($node, "${tag}_described", tables => ['described'], server => 'forgetful',
+		options => { format => 'avro' });
+	query($node, "CALL kafka.pause('${tag}_described')");
+	is(query($node, q(SELECT count(*) FROM kafka.written_schema WHERE topic ~ 'described$')),
+		2, 'kafka.written_schema has the schemas of key and value');
+	return $forgetful;
+}
+
+sub continue_state_of_1_4
+{
+	my ($node, $tag, $forgetful) = @_;
+	my $kinds = "SELECT kind FROM kafka.warnings WHERE pipeline = '${tag}_described'";
+
+	$forgetful->skip(1000);
+	query($node, "CALL kafka.resume('${tag}_described')");
+	is((wait_until { query($node, $kinds) } 'a warning'),
+		'key_changed', 'the loss of a schema that only the old library has written is noticed');
+	query($node, "CALL kafka.drop_pipeline('${tag}_described')");
+	return;
+}
+
 # $way: "stop" is an orderly shutdown. After "crash" the new library recovers with the old catalog, and after "late" only
 # when the catalog has been updated.
 sub update_from
@@ -312,6 +342,7 @@ sub update_from
 	query($node, "INSERT INTO $backlog $more_rows");
 	query($node, "SELECT kafka.produce('$tag', '$_', pipeline => '$backlog')") foreach 1, 2;
 	leave_state_of_1_3($node, $tag) if $version ge '1.3';
+	my $forgetful = $version ge '1.4' && leave_state_of_1_4($node, $tag);
 	if ($version ne '1.0')
 	{
 		query($node, "CREATE TABLE $copied (id int PRIMARY KEY, pad text) WITH (fillfactor = 10); "
@@ -357,6 +388,7 @@ sub update_from
 		continue_state_of_1_2($node, $tag);
 	}
 	continue_state_of_1_3($node, $tag) if $version ge '1.3';
+	continue_state_of_1_4($node, $tag, $forgetful) if $version ge '1.4';
 	query($node, "SELECT kafka.produce('$tag', '3', pipeline => '$backlog')");
 	send_more($node, $backlog_rows + 2, @pipelines);
 	$node->restart;
