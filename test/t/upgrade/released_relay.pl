@@ -1,0 +1,350 @@
+# Updates relays that the binaries of 1.4 have made. Before and after ALTER EXTENSION UPDATE nothing is lost, repeated,
+# compared or copied again. "make updates" and "test/releases relay" build those binaries and run this file.
+use strict;
+use warnings;
+
+use Cwd qw(abs_path);
+use ExtensionObjects;
+use File::Basename qw(dirname);
+use IPC::Run ();
+use JSON::PP ();
+use ManagedSource;
+use PostgreSQL::Test::Utils qw(append_to_file slurp_file);
+use Test::More;
+use TransactionalKafka;
+
+plan skip_all => 'run by "make updates"' unless $ENV{TK_RELEASES};
+
+my $released    = "$ENV{TK_RELEASES}/1.4";
+my $docker      = abs_path(dirname(__FILE__) . '/../../../docker');
+my $load_script = PostgreSQL::Test::Utils::tempdir() . '/load.sql';
+my $update      = 'ALTER EXTENSION transactional_kafka UPDATE';
+
+# A comparison raises "doubts", and a copy changes the file.
+my $list_copies = <<'SQL';
+SELECT "table", doubts, pg_relation_filenode("table") FROM kafka.relay_table WHERE "table"::text !~ '^added' ORDER BY 1
+SQL
+
+# Each call has the next number, and reads exactly two rows: the counter and its event.
+my $application = <<'SQL';
+CREATE TYPE stage AS ENUM ();
+CREATE TABLE counter (id int PRIMARY KEY, n int);
+CREATE TABLE ledger (id int PRIMARY KEY, card text);
+CREATE TABLE outbox (id int PRIMARY KEY, aggregatetype text, aggregateid text, type text, payload text);
+CREATE TABLE idle (id int PRIMARY KEY);
+INSERT INTO counter VALUES (1, 0);
+INSERT INTO idle VALUES (1);
+CREATE FUNCTION work() RETURNS int LANGUAGE plpgsql AS $$
+DECLARE
+	number int;
+BEGIN
+	UPDATE counter SET n = n + 1 RETURNING n INTO number;
+	INSERT INTO ledger VALUES (number, '4111');
+	INSERT INTO outbox (id, payload) VALUES (number, number);
+	DELETE FROM outbox;
+	RETURN number;
+END $$;
+SQL
+append_to_file($load_script, 'SELECT work()');
+
+# Each part sets these: the name of its relay and pipeline, their servers, and the first number after each migration.
+my ($name, $source, $relay, %migrations);
+
+sub start_servers
+{
+	($name) = @_;
+	local $ENV{TK_STAGE} = $released;
+
+	%migrations = ();
+	$source     = new_source("${name}_source");
+	$relay      = new_relay($name);
+	return;
+}
+
+sub start_new_binaries
+{
+	$relay->append_conf('postgresql.conf', slurp_file("$ENV{TK_STAGE}.conf"));
+	return $relay->start;
+}
+
+sub run_image_script
+{
+	my ($folder, $command, $options) = @_;
+	local %ENV = (%ENV, PGHOST => $relay->host, PGPORT => $relay->port, POSTGRES_DB => 'postgres',
+		POSTGRES_USER => query($relay, 'SELECT current_user'), RELAY_NAME => $name, RELAY_BROKERS => broker(),
+		RELAY_SOURCE  => address_of($source), RELAY_INCLUDE => '.*', RELAY_OPTIONS => JSON::PP::encode_json($options));
+
+	my $output;
+	return ok(IPC::Run::run([ "$folder/kafka-relay", $command ], '<', \undef, '>&', \$output), "kafka-relay $command")
+	  || diag $output;
+}
+
+# Returns '' for the objects of 1.4.
+sub read_source_version
+{
+	my $call = "kafka_relay_$name.version()";
+
+	return query($source, "SELECT to_regprocedure('$call')") && query($source, "SELECT $call");
+}
+
+sub is_still_old
+{
+	return is(extension_version($relay) . '|' . read_source_version(), '1.4|', 'catalog and source are those of 1.4');
+}
+
+sub await_new_source
+{
+	return is((wait_until { read_source_version() } 'the new objects at the source'), '1.5', 'the source is updated');
+}
+
+# A process reports its reads at the latest when it ends, so the relay must be stopped.
+sub count_rows_read
+{
+	my $others = q(FROM pg_stat_activity WHERE datname IS NOT NULL AND pid <> pg_backend_pid());
+
+	wait_until { query($source, "SELECT count(*) $others") eq '0' } 'the end of the sessions at the source';
+	return query($source,
+		q(SELECT sum(seq_tup_read + idx_tup_fetch) FROM pg_stat_user_tables WHERE schemaname = 'public'));
+}
+
+sub work { return $source->safe_psql('postgres', 'SELECT work()'); }
+
+# Changes a type and a table, and creates a table, between other rows.
+sub migrate
+{
+	my ($stage) = @_;
+
+	work();
+	$migrations{$stage} = $source->safe_psql('postgres', <<"SQL");
+ALTER TYPE stage ADD VALUE '$stage';
+CREATE TABLE added_$stage (id int PRIMARY KEY, stage stage);
+INSERT INTO added_$stage VALUES (1, '$stage');
+BEGIN;
+LOCK counter;
+ALTER TABLE ledger ADD $stage int, ALTER $stage SET DEFAULT 7;
+SELECT work();
+COMMIT;
+SQL
+	return;
+}
+
+sub await_progress
+{
+	my $number = work();
+
+	wait_until { query($relay, 'SELECT n FROM counter') > $number + 10 } 'new rows at the relay';
+	return;
+}
+
+sub expect_ledger_row
+{
+	my ($id) = @_;
+
+	return [ 'c', { id => $id, map { $_ => 7 } grep { $migrations{$_} <= $id } keys %migrations } ];
+}
+
+# Returns the number of calls so far.
+sub has_each_change_once
+{
+	my ($when, $copies) = @_;
+	my $count = work();
+
+	catch_up($relay);
+	settle($relay, $name);
+	is_deeply([ map { [ @{ value($_) }{qw(op after)} ] } consume("$name.public.ledger") ],
+		[ map { expect_ledger_row($_) } 1 .. $count ], "$when each insert has come once, with its columns and mask");
+	is_deeply([ values_of('after.n', consume("$name.public.counter")) ], [ 0 .. $count ], '... and each update');
+	is_deeply([ map { $_->{payload} } consume("$name.events") ], [ 1 .. $count ], '... and each deleted event');
+	is_deeply([ list_changes("$name.public.idle") ], ['{"id":1} r null {"id":1}'], '... and the snapshot');
+	is_deeply([ list_changes("$name.public.added_$_") ], [qq({"id":1} c null {"id":1,"stage":"$_"})],
+		"... and the row of added_$_")
+	  foreach sort keys %migrations;
+	is(query($relay, $list_copies), $copies, '... no copy was in doubt or rewritten');
+	is(query($relay, 'SELECT kind, reason FROM kafka.warnings'), '', '... and there is no warning');
+	is(query($relay, 'SELECT state, reason FROM kafka.relays'), 'running|', '... nor a reason');
+	return $count;
+}
+
+# The two functions get the options of the pipeline.
+sub update_running_relay
+{
+	my ($create, $update_catalog) = @_;
+	my %options = (include => '.*', topic_partitions => 1, tables => {
+			ledger => { mask  => { card => 'omit' } },
+			outbox => { route => 'outbox', outbox => { topic => "$name.events" } } });
+
+	$source->safe_psql('postgres', $application);
+	$create->(\%options);
+	settle($relay, $name);
+	my $copies = query($relay, $list_copies);
+	migrate('released');
+	my $before = has_each_change_once('under 1.4', $copies);
+	$relay->stop;
+	my $rows_read = count_rows_read();
+	cmp_ok($rows_read, '>', 2 * $before, "the source's statistics show the first copy");
+	migrate("backlog_$_") foreach 1, 2;
+
+	my $log_start = -s $relay->logfile;
+	start_new_binaries();
+	catch_up($relay);
+	migrate('old_catalog');
+	has_each_change_once('with the new binaries', $copies);
+	is_still_old();
+
+	my $load = IPC::Run::start([ qw(pgbench -n -R 100 -T 3600 -f), $load_script, $source->connstr('postgres') ],
+		'>&', \my $output);
+	await_progress();
+	migrate('before_update');
+	$update_catalog->(\%options);
+	migrate('after_update');
+	await_new_source();
+	migrate('new_source');
+	await_progress();
+	$load->kill_kill;
+	wait_until { !query($source, q(SELECT count(*) FROM pg_stat_activity WHERE query = 'SELECT work()')) }
+	'the end of the load';
+	has_each_change_once('after the update', $copies);
+
+	$relay->restart;
+	migrate('restarted');
+	my $after = has_each_change_once('after a restart', $copies);
+	is_deeply([ (values_of('source.version', consume("$name.public.ledger")))[ $before - 1, $before ] ],
+		[ '1.4', extension_version($relay) ], 'the new library has sent the backlog');
+	$relay->stop;
+	is(count_rows_read() - $rows_read, 2 * ($after - $before), 'only the application has read rows at the source');
+	is_deeply([ slurp_file($relay->logfile, $log_start) =~ /((?:WARNING: |has copied table).*)/g ], [],
+		'the log has no warning and no copy');
+	return $source->stop;
+}
+
+subtest 'by SQL' => sub {
+	start_servers('updated_sql');
+	update_running_relay(
+		sub { create_relay($relay, $name, $source); create_pipeline($relay, $name, options => $_[0]) },
+		sub { is(try_sql($relay, $update), '', 'the update has no message') });
+};
+
+subtest "by the image's scripts" => sub {
+	start_servers('updated_image');
+	update_running_relay(
+		sub { run_image_script("$released.docker", 'apply', @_) },
+		sub {
+			run_image_script($docker, 'apply', @_);
+			catch_up($relay);
+			settle($relay, $name);
+			run_image_script($docker, 'health', @_);
+		});
+};
+
+sub states_become
+{
+	my ($expected, $test) = @_;
+	my $list = q(SELECT string_agg("table" || ' ' || state, ', ' ORDER BY "table"::text) FROM kafka.relay_tables);
+	my $shown;
+
+	wait_until { ($shown = query($relay, $list)) eq $expected } sub { "$expected; the relay shows $shown" };
+	return pass($test);
+}
+
+sub topic_becomes
+{
+	my ($table, @rows) = @_;
+	my $shown;
+
+	wait_until { ($shown = "@{ fold_topic(qq($name.public.$table)) }") eq "@rows" } sub { "@rows instead of $shown" };
+	return pass("the topic has the rows of $table");
+}
+
+subtest 'copies in each state' => sub {
+	my $left_out = 'lapsed not_copied, unsent not_copied';
+	my $settled  = "changed streaming, equal streaming, filled streaming, $left_out";
+	my $warnings = q(SELECT "table", kind FROM kafka.warnings ORDER BY "table"::text, kind);
+
+	start_servers('updated_states');
+	query($source, "CREATE TABLE $_ (id int PRIMARY KEY, v int); INSERT INTO $_ VALUES (1, 1)")
+	  foreach qw(changed equal lapsed);
+	create_relay($relay, $name, $source);
+	create_pipeline($relay, $name, options => { include => '.*', auto_repair => 'all', topic_partitions => 1 });
+
+	# Comparisons and copies need a slot, whose creation waits for this transaction.
+	my $session = open_session($source);
+	$session->('BEGIN; SELECT txid_current()');
+	query($source, <<'SQL');
+CREATE EXTENSION hstore;
+CREATE TABLE unsent (id int PRIMARY KEY, tags hstore);
+INSERT INTO unsent VALUES (1);
+ALTER TABLE lapsed ADD tags hstore;
+UPDATE lapsed SET v = 2;
+ALTER TABLE changed ALTER v TYPE int USING -v;
+VACUUM FULL equal;
+BEGIN;
+CREATE TABLE filled AS SELECT 1 AS id, 1 AS v;
+ALTER TABLE filled ADD PRIMARY KEY (id);
+COMMIT;
+SQL
+	states_become("changed comparing, equal comparing, filled copying, $left_out", '1.4 leaves each state');
+	$relay->stop;
+	$session->('COMMIT');
+
+	start_new_binaries();
+	states_become($settled, 'the new binaries finish the comparisons and the copy');
+	catch_up($relay);
+	topic_becomes(changed => '{"id":1,"v":-1}');
+	topic_becomes(filled  => '{"id":1,"v":1}');
+	is_still_old();
+
+	query($relay, $update);
+	await_new_source();
+	query($source, "INSERT INTO $_ VALUES (2)") foreach qw(changed equal filled lapsed unsent);
+	catch_up($relay);
+	settle($relay, $name);
+	states_become($settled, 'the update changes no state');
+	topic_becomes(changed => '{"id":1,"v":-1}', '{"id":2,"v":null}');
+	topic_becomes(filled  => '{"id":1,"v":1}',  '{"id":2,"v":null}');
+	is_deeply([ values_of('op', consume("$name.public.equal")) ], [qw(r c)], 'an equal table is not sent again');
+	is_deeply([ values_of('op', consume("$name.public.lapsed")) ], ['r'], 'a table that was sent keeps its topic');
+	is(scalar(my @sent = consume("$name.public.unsent")), 0, 'a table that was never sent is not started');
+	is(join(' ', query($relay, $warnings) =~ /^(\w+)\|not_sent$/mg), 'lapsed unsent', 'both have their warning');
+
+	query($relay, 'CREATE EXTENSION hstore');
+	states_become($settled =~ s/not_copied/streaming/gr, 'the missing extension starts both');
+	has_copies($relay, $source, 'all copies equal their tables');
+	topic_becomes(lapsed => '{"id":1,"tags":null,"v":2}', '{"id":2,"tags":null,"v":null}');
+	topic_becomes(unsent => '{"id":1,"tags":null}',       '{"id":2,"tags":null}');
+	$_->stop foreach $relay, $source;
+};
+
+sub use_calls
+{
+	my ($column) = @_;
+
+	is(query($relay, 'SELECT "table" FROM kafka.relay_tables'), 'one', 'the relay has one table');
+	query($relay, "CALL kafka.alter_relay('$name', include => '.*')");
+	has_copies($relay, $source, 'alter_relay() adds the other one');
+	query($relay, "CALL kafka.resync_relay('$name')");
+	query($source, "ALTER TABLE one ADD $column int; UPDATE one SET $column = 1");
+	has_copies($relay, $source, 'a migration arrives after resync_relay()');
+	is_still_old();
+	query($relay, "CALL kafka.drop_relay('$name')");
+	return is(list_leftovers($source), '', 'drop_relay() leaves nothing at the source');
+}
+
+subtest 'the calls of the new library on the catalog of 1.4' => sub {
+	start_servers('updated_calls');
+	query($source, "CREATE TABLE $_ (id int PRIMARY KEY); INSERT INTO $_ VALUES (1)") foreach qw(one two);
+	create_relay($relay, $name, $source, q('public\.one'));
+	$relay->stop;
+	start_new_binaries();
+	use_calls('of_old_relay');
+	create_relay($relay, $name, $source, q('public\.one'));
+	use_calls('of_new_relay');
+
+	create_relay($relay, $name, $source);
+	query($relay, $update);
+	await_new_source();
+	query($source, 'ALTER TABLE two ADD v int; UPDATE two SET v = 1');
+	has_copies($relay, $source, 'a relay that the new library has created there can be updated');
+	$_->stop foreach $relay, $source;
+};
+
+done_testing();
