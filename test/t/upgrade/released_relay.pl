@@ -94,7 +94,8 @@ sub is_still_old
 
 sub await_new_source
 {
-	return is((wait_until { read_source_version() } 'the new objects at the source'), '1.5', 'the source is updated');
+	wait_until { read_source_version() !~ /^(1\.4)?$/ } 'the new objects at the source';
+	return is(read_source_version(), '1.5', 'the source is updated');
 }
 
 # A process reports its reads at the latest when it ends, so the relay must be stopped.
@@ -324,7 +325,8 @@ sub use_calls
 	query($relay, "CALL kafka.resync_relay('$name')");
 	query($source, "ALTER TABLE one ADD $column int; UPDATE one SET $column = 1");
 	has_copies($relay, $source, 'a migration arrives after resync_relay()');
-	is_still_old();
+	is(extension_version($relay) . '|' . read_source_version(), '1.4|1.4',
+		"the new objects have the catalog's version");
 	query($relay, "CALL kafka.drop_relay('$name')");
 	return is(list_leftovers($source), '', 'drop_relay() leaves nothing at the source');
 }
