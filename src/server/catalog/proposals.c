@@ -91,14 +91,30 @@ tk_format_omission(const List *columns)
 }
 
 /* With the view in a FROM clause of its own, the statement would do nothing for a table that isn't sent yet. */
-char *
-tk_propose_omission(const TkDefinition *d, Oid table, const List *columns, const char *replaced)
+static char *
+propose_more_masks(const TkDefinition *d, Oid table, const char *masks, const char *replaced)
 {
 	return psprintf("SELECT kafka.set_table(%s, jsonb_build_object(%s'mask', coalesce((SELECT mask "
 					"FROM kafka.pipeline_tables WHERE pipeline = %s AND \"table\" = %s::regclass), '{}') || %s))",
 					tk_quote_arguments(d, table), replaced != NULL ? psprintf("'%s', NULL, ", replaced) : "",
 					quote_literal_cstr(d->name), quote_literal_cstr(tk_qualified_name(table)),
-					quote_literal_cstr(tk_format_omission(columns)));
+					quote_literal_cstr(masks));
+}
+
+char *
+tk_propose_omission(const TkDefinition *d, Oid table, const List *columns, const char *replaced)
+{
+	return propose_more_masks(d, table, tk_format_omission(columns), replaced);
+}
+
+char *
+tk_propose_hash(const TkDefinition *d, Oid table, const char *column)
+{
+	StringInfoData name;
+
+	initStringInfo(&name);
+	escape_json(&name, column);
+	return propose_more_masks(d, table, psprintf("{%s: \"hash\"}", name.data), NULL);
 }
 
 /* The option topic turns off the rules, and with them the key_field.  So tenants must not move to the same topic. */

@@ -33,6 +33,9 @@ extern char *tk_format_omission(const List *columns);
 /* Adds that to the table's masks.  replaced: an option that the same call resets, or NULL. */
 extern char *tk_propose_omission(const TkDefinition *d, Oid table, const List *columns, const char *replaced);
 
+/* Lets one column be hashed, and keeps the table's other masks. */
+extern char *tk_propose_hash(const TkDefinition *d, Oid table, const char *column);
+
 /* Gives the table another topic, and sends its rows there.  This reads the table's options. */
 extern char *tk_propose_new_topic(const TkDefinition *d, Oid table);
 

@@ -34,6 +34,7 @@ typedef struct Holder
 	Oid			relid;
 	bool		has_left;
 	const char *topic;			/* NULL: it has none, or its options have to be parsed to tell */
+	Jsonb	   *options;		/* only in the list "naming" */
 } Holder;
 
 /* Lists of Holder */
@@ -42,6 +43,7 @@ typedef struct Holders
 	List	   *masking;
 	List	   *parents;		/* these have the option children, and have not left */
 	List	   *routed;			/* these have the option topic or outbox */
+	List	   *naming;			/* these have the option key, partition_by or route */
 } Holders;
 
 static Oid	catalog = InvalidOid;	/* kafka.pipeline_table, when it was last read */
@@ -71,6 +73,12 @@ add_holder(Holders *holders, int32 pipeline_id, Oid relid, Jsonb *options, bool 
 		holders->routed = lappend(holders->routed, holder);
 	if (options == NULL || tk_has_option(options, "mask"))
 		holders->masking = lappend(holders->masking, holder);
+	if (options != NULL &&
+		(tk_has_option(options, "key") || tk_has_option(options, "partition_by") || tk_has_option(options, "route")))
+	{
+		holder->options = DatumGetJsonbPCopy(JsonbPGetDatum(options));
+		holders->naming = lappend(holders->naming, holder);
+	}
 
 	/* tk_check_stored_masks() refuses "children" in options that are stored apart. */
 	if (options != NULL && !has_left && tk_has_option(options, "children") &&
@@ -189,6 +197,14 @@ tk_dated_topic(int32 pipeline_id, Oid relid)
 	const Holder *holder = find_holder(get_holders()->routed, pipeline_id, relid);
 
 	return holder != NULL && !holder->has_left && holder->topic != NULL ? pstrdup(holder->topic) : NULL;
+}
+
+Jsonb *
+tk_dated_naming_options(int32 pipeline_id, Oid relid)
+{
+	const Holder *holder = find_holder(get_holders()->naming, pipeline_id, relid);
+
+	return holder != NULL ? DatumGetJsonbPCopy(JsonbPGetDatum(holder->options)) : tk_no_options();
 }
 
 /* topic: NULL for all */

@@ -10,12 +10,16 @@
 #include "postgres.h"
 
 #include "nodes/pg_list.h"
+#include "utils/jsonb.h"
 
 /* Has the table the option "children"?  With InvalidOid: has any table of the pipeline? */
 extern bool tk_sends_children(int32 pipeline_id, Oid relid);
 
 /* Returns a copy of the table's option "topic", or NULL. */
 extern char *tk_dated_topic(int32 pipeline_id, Oid relid);
+
+/* Returns a copy of the table's options if they have key, partition_by or route, and otherwise empty ones. */
+extern Jsonb *tk_dated_naming_options(int32 pipeline_id, Oid relid);
 
 /*
  * Return the set of tables that may have masks, or whose options may give them a topic that Kafka takes for this one.

@@ -29,6 +29,7 @@
 #include "server/catalog/journal.h"
 #include "server/catalog/members.h"
 #include "server/catalog/proposals.h"
+#include "server/catalog/relay_copies.h"
 #include "server/oids.h"
 #include "server/options/option_values.h"
 #include "server/pg_compat.h"
@@ -387,6 +388,8 @@ check_topics(const TkDefinition *d, Oid object)
 {
 	if (tk_shared == NULL)
 		return;					/* not preloaded: nothing runs */
+	if (tk_is_relay_copy(object))
+		return;					/* the source has renamed it already, so the worker judges */
 	if (!SearchSysCacheExists1(RELOID, ObjectIdGetDatum(object)) || tk_publishes_table(d, object) ||
 		SearchSysCacheExists1(NAMESPACEOID, ObjectIdGetDatum(object)))
 		tk_check_topics(d, object);
@@ -396,7 +399,7 @@ check_topics(const TkDefinition *d, Oid object)
  * Columns of a table have changed.  Checks those that set_table() has chosen
  * for the key, whether masks spare the key, and the columns that an outbox needs.  If the table belongs to
  * another role by now, this role may change it: it only gets a warning, and
- * the pipeline will stop.
+ * the pipeline will stop.  A relay's copy has to follow its source, so there too the worker judges.
  */
 static void
 check_keys(const TkDefinition *d, const TkTableEntry *entry, Node *stmt)
@@ -409,6 +412,8 @@ check_keys(const TkDefinition *d, const TkTableEntry *entry, Node *stmt)
 	if (!tk_has_option(entry->options, "key") && !tk_has_option(entry->options, "route") &&
 		!tk_has_option(entry->options, "mask") && (d->publication == NULL || entry->columns == NIL) &&
 		entry->partition_by == NIL)
+		return;
+	if (tk_is_relay_copy(relid))
 		return;
 	table = tk_parse_table_options(entry->options, psprintf("pipeline \"%s\"", d->name));
 	if (table->route == TK_ROUTE_OUTBOX)

@@ -252,6 +252,22 @@ tk_add_masks(const TkDefinition *d, Oid relid, Jsonb *others, Jsonb *new)
 }
 
 void
+tk_follow_with_options(const TkDefinition *d, Oid relid, Jsonb *change)
+{
+	const TkRow *row;
+
+	if (JB_ROOT_COUNT(change) == 0 || !tk_share_definition(d->pipeline_id))
+		return;
+	row = lock_table_row(d, relid);
+	if (row == NULL)
+		return;
+	add_options(d, relid, row, change, false);
+	tk_check_stored_masks(d->pipeline_id, relid);
+	tk_masks_change(relid);
+	tk_definition_follows(d->pipeline_id);
+}
+
+void
 tk_store_selection_of_parent(const TkDefinition *d, Oid relid, Jsonb *selection)
 {
 	add_options(d, relid, lock_table_row(d, relid), selection, true);

@@ -53,4 +53,7 @@ extern void tk_add_masks(const TkDefinition *d, Oid relid, Jsonb *others, Jsonb 
 /* Adds options to a table that is no part of the pipeline, so that it is held back (selection.h). */
 extern void tk_store_selection_of_parent(const TkDefinition *d, Oid relid, Jsonb *selection);
 
+/* For DDL: changes some options of a table, and has the worker read them.  A table that has left stays out. */
+extern void tk_follow_with_options(const TkDefinition *d, Oid relid, Jsonb *change);
+
 #endif							/* TK_MASKED_H */

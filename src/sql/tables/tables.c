@@ -47,7 +47,9 @@
 
 #include "server/catalog/members.h"
 #include "server/catalog/proposals.h"
+#include "server/catalog/relay_copies.h"
 #include "server/oids.h"
+#include "server/options/copy_options.h"
 #include "server/options/dated_options.h"
 #include "server/options/option_values.h"
 #include "server/pg_compat.h"
@@ -826,6 +828,8 @@ tk_follow_column_name(const TkDefinition *d, const TkTableEntry *entry, const ch
 	/* A table that inherits from the altered one may have another column with that name. */
 	if (get_attnum(relid, old_name) > 0 || get_attnum(relid, new_name) <= 0)
 		return;
+	if (tk_is_relay_copy(relid))
+		tk_follow_with_options(d, relid, tk_rename_in_options(entry, old_name, new_name));
 	where = tk_make_renamed_where_option(entry, old_name, new_name);
 	if (where != NULL)
 		update_options(d, relid, where);
@@ -1224,7 +1228,17 @@ needs_owner(Jsonb *options)
 static void
 change_masks(const TkDefinition *d, Oid relid, Jsonb *before, Jsonb *after)
 {
-	tk_check_masks(d, relid, tk_parse_table_options(after, d->name));
+	Jsonb	   *masks = tk_get_option(after, "mask");
+	ListCell   *lc;
+
+	/* Hints repeat a copy's masks, which include the former names of its columns. */
+	foreach(lc, tk_list_option_names(tk_get_option(before, "mask")))
+	{
+		if (get_attnum(relid, lfirst(lc)) <= 0 && tk_is_relay_copy(relid))
+			masks = tk_remove_option(masks, lfirst(lc));
+	}
+	if (JB_ROOT_COUNT(masks) > 0)
+		tk_check_masks(d, relid, tk_parse_table_options(tk_set_option(after, "mask", masks), d->name));
 	tk_tell_of_unmasked(d, relid, before, after, NOTICE);
 }
 
