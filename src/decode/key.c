@@ -17,6 +17,7 @@
 #include "protocol/pipeline.h"
 #include "records/format/key_loss.h"
 #include "server/catalog/proposals.h"
+#include "server/options/copy_options.h"
 #include "server/runtime/process.h"
 #include "server/table/table_shape.h"
 
@@ -91,7 +92,8 @@ tk_describe_variant(const TkRelation *shared, Relation root, Relation leaf, int 
 	}
 	if (shared->replica_identity == REPLICA_IDENTITY_FULL && leaf->rd_rel->relreplident != REPLICA_IDENTITY_FULL)
 		variant->replica_identity = REPLICA_IDENTITY_DEFAULT;
-	tk_choose_key(variant, tk_pipeline->definition, tk_table_entry(variant->relid), root, leaf, operations);
+	tk_choose_key(variant, tk_pipeline->definition,
+				  tk_date_entry(tk_table_entry(variant->relid), CurrentMemoryContext), root, leaf, operations);
 	return tk_same_variant(variant, shared) ? NULL : variant;
 }
 

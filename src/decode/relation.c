@@ -31,6 +31,7 @@
 #include "protocol/pipeline.h"
 #include "server/catalog/members.h"
 #include "server/invalidation.h"
+#include "server/options/copy_options.h"
 #include "server/pg_compat.h"
 #include "server/table/generated_columns.h"
 #include "server/table/hypertables.h"
@@ -213,7 +214,8 @@ describe_root(TkTable *table, Relation root, const TkPublished *published)
 	domains = tk_apply_domains(relation, root, tk_pipeline->options->layout.like_debezium);
 	foreach(lc, domains)
 		watch_domain(lfirst_oid(lc));
-	tk_choose_key(relation, tk_pipeline->definition, tk_table_entry(relation->relid), root, root, 0);
+	tk_choose_key(relation, tk_pipeline->definition,
+				  tk_date_entry(tk_table_entry(relation->relid), CurrentMemoryContext), root, root, 0);
 	tk_plan_relation(relation, CurrentMemoryContext);
 
 	as_text = relation->outbox.routed || GetDatabaseEncoding() != PG_UTF8;

@@ -26,12 +26,13 @@
 #include "records/envelope/encode_row.h"
 #include "records/format/key_loss.h"
 #include "server/catalog/proposals.h"
+#include "server/options/copy_options.h"
 #include "server/runtime/process.h"
 
 void
 tk_plan_relation(TkRelation *relation, MemoryContext context)
 {
-	const TkTableEntry *entry = tk_table_entry(relation->relid);
+	const TkTableEntry *entry = tk_date_entry(tk_table_entry(relation->relid), context);
 	TkTopicName name;
 
 	/* If the table can't have a topic, its first row says why.  So an empty table never disturbs a pipeline. */
@@ -86,6 +87,38 @@ propose_options(const TkRelation *relation, const char *advice, const char *opti
 					tk_propose_table_options(tk_pipeline->definition, relation->relid, options));
 }
 
+/* Another key would have to be in the replica identity, which the source of a relay's copy has chosen. */
+static pg_noinline const char *
+propose_hashed_key(const TkRelation *relation)
+{
+	return psprintf("Hash the column: %s. Then CALL kafka.resume().",
+					tk_propose_hash(tk_pipeline->definition, relation->relid, tk_shown(relation->masked_key)));
+}
+
+/* Other tables refuse a replica identity that lacks a column of these options.  A relay's copy can't refuse it. */
+static TkTableTrouble
+find_unlogged_option(const TkRowChange *row)
+{
+	const TkRelation *relation = row->change.relation;
+	TkTableTrouble trouble = {0};
+
+	for (int i = 0; i < relation->nkeys + relation->partition_by.n && trouble.reason == NULL; i++)
+	{
+		bool		is_key = i < relation->nkeys;
+		int			column = is_key ? relation->keys[i] : relation->partition_by.columns[i - relation->nkeys];
+		const char *option = is_key ? "key" : "partition_by";
+
+		if (row->change.old[column].kind != TK_VALUE_NULL || relation->columns[column].identity ||
+			!tk_is_loaded_copy(relation->relid) || !tk_has_option(tk_table_entry(relation->relid)->options, option))
+			continue;
+		trouble.reason = psprintf("column \"%s\" of table \"%s.%s\" is not in its replica identity, "
+								  "but the option %s needs it",
+								  relation->columns[column].name, relation->schema, relation->table, option);
+		trouble.hint = propose_options(relation, "Take the option off", psprintf("{\"%s\": null}", option));
+	}
+	return trouble;
+}
+
 /* Returns why no row of the table can be sent.  This is asked at each row, because the reason may pass. */
 static inline TkTableTrouble
 find_trouble(const TkRowChange *row)
@@ -110,7 +143,8 @@ find_trouble(const TkRowChange *row)
 	{
 		trouble.reason = psprintf("key column \"%s\" of table \"%s.%s\" is masked, and not by a hash: different rows would have the same key",
 								  relation->masked_key, relation->schema, relation->table);
-		trouble.hint = propose_options(relation, "Choose another key", TK_OTHER_KEY);
+		trouble.hint = tk_is_loaded_copy(relation->relid) ? propose_hashed_key(relation) :
+			propose_options(relation, "Choose another key", TK_OTHER_KEY);
 	}
 	else if (relation->misfit != NULL)
 	{
@@ -122,6 +156,8 @@ find_trouble(const TkRowChange *row)
 	}
 	else if (relation->route == NULL)
 		relation->route = tk_table_route(&row->id, relation->relid, relation->schema, relation->table, &trouble);
+	if (trouble.reason == NULL && row->change.operation == TK_DELETE && row->change.old_kind == 'K')
+		trouble = find_unlogged_option(row);
 	if (trouble.reason != NULL)
 		return trouble;
 

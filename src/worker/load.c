@@ -19,6 +19,7 @@
 #include "protocol/control.h"
 #include "server/catalog/catalog.h"
 #include "server/catalog/takeover.h"
+#include "server/options/copy_options.h"
 #include "server/options/properties.h"
 #include "server/pg_compat.h"
 #include "server/runtime/permit.h"
@@ -248,6 +249,7 @@ tk_pipeline_load_tables(void)
 	pg_read_barrier();			/* the rows are at least as new as that number */
 	changed = load_tables(pipeline.definition);
 	require_mask_key(pipeline.definition);
+	tk_load_copies(pipeline.definition->pipeline_id, pipeline.tables);
 	return changed;
 }
 
