@@ -32,6 +32,7 @@
 
 #include "server/catalog/gate.h"
 #include "server/catalog/journal.h"
+#include "server/catalog/relay_copies.h"
 #include "server/catalog/snapshot_request.h"
 #include "server/catalog/warnings.h"
 #include "server/oids.h"
@@ -86,6 +87,19 @@ tk_may_withhold(const TkDefinition *d, Oid relid, int operations)
 }
 
 /*
+ * No application writes to a relay's copy.  If it has any replica identity, the source publishes its updates and
+ * deletes, and the relay must rather stop at them than lose them.  A partition without one gets none, and must not
+ * keep back those of the other partitions, as it would with a row filter.
+ */
+static bool
+counts_as_fitting(const TkMembership *inserts, Oid leaf)
+{
+	return tk_has_fitting_identity(inserts, leaf) ||
+		(tk_is_relay_copy(leaf) &&
+		 (!OidIsValid(tk_without_replica_identity(leaf)) || (inserts->filter != NULL && leaf != inserts->relid)));
+}
+
+/*
  * Returns the set of logged leaves at or below relid whose replica identity fits the root's column list and row filter,
  * or with !fitting those whose identity doesn't.
  */
@@ -98,7 +112,7 @@ find_leaves(const TkDefinition *d, Oid root, Oid relid, bool fitting)
 
 	foreach(lc, tk_leaves_of(relid))
 	{
-		if (tk_is_logged_table(lfirst_oid(lc)) && tk_has_fitting_identity(inserts, lfirst_oid(lc)) == fitting)
+		if (tk_is_logged_table(lfirst_oid(lc)) && counts_as_fitting(inserts, lfirst_oid(lc)) == fitting)
 			leaves = lappend_oid(leaves, lfirst_oid(lc));
 	}
 	return tk_make_oid_set(leaves);

@@ -23,6 +23,7 @@
 #include "server/catalog/gate.h"
 #include "server/catalog/journal.h"
 #include "server/catalog/proposals.h"
+#include "server/catalog/relay_copies.h"
 #include "server/catalog/warnings.h"
 #include "server/oids.h"
 #include "server/table/leaves.h"
@@ -32,6 +33,7 @@
 #include "sql/ddl/outdated_columns.h"
 #include "sql/ddl/undone_options.h"
 #include "sql/tables/column_lists.h"
+#include "sql/tables/copy_selection.h"
 #include "sql/tables/resync.h"
 #include "sql/warnings/topic_history.h"
 
@@ -89,6 +91,13 @@ tk_describe_pipeline(const TkDefinition *d)
 	return descriptions;
 }
 
+static bool
+alters_copies(const TkCommand *command)
+{
+	return command->altered != NIL && IsA(command->stmt, AlterTableStmt) &&
+		tk_is_relay_copy(linitial_oid(command->altered));
+}
+
 /* moved: the tables that get or lose a parent.  They may lose their own topic by that, or get one. */
 static void
 describe_tables(TkComparison *comparison, const List *moved)
@@ -114,6 +123,9 @@ describe_tables(TkComparison *comparison, const List *moved)
 			comparison->released = tk_release_listed_columns(comparison->released, table,
 															 (AlterTableStmt *) command->stmt);
 	}
+	if (alters_copies(command))
+		comparison->released = tk_release_copies(comparison->released, command->altered,
+												 (AlterTableStmt *) command->stmt);
 }
 
 static void
@@ -380,6 +392,8 @@ tk_end_comparison(TkComparison *comparison)
 	end_cascade(comparison);
 	CommandCounterIncrement();
 	tk_hold_listed_columns(comparison->released);
+	if (alters_copies(&comparison->command))
+		tk_refit_copies(comparison->command.altered, (AlterTableStmt *) comparison->command.stmt);
 
 	/* The column has its new name by now, so the second description must not prepare for the rename again. */
 	comparison->command.rename = NULL;

@@ -23,6 +23,7 @@
 
 #include "server/pg_compat.h"
 #include "sql/tables/column_lists.h"
+#include "sql/tables/masked.h"
 
 typedef struct Released
 {
@@ -71,6 +72,18 @@ delete_dependency(const Released *released)
 	return found;
 }
 
+static List *
+release_dependency(List *released, Oid publication, Oid relid, int column)
+{
+	Released   *one = palloc(sizeof(Released));
+
+	ObjectAddressSet(one->member, PublicationRelRelationId,
+					 GetSysCacheOid2(PUBLICATIONRELMAP, Anum_pg_publication_rel_oid,
+									 ObjectIdGetDatum(relid), ObjectIdGetDatum(publication)));
+	ObjectAddressSubSet(one->column, RelationRelationId, relid, column);
+	return delete_dependency(one) ? lappend(released, one) : released;
+}
+
 /*
  * Returns the listed columns that the command may change.  An empty list would mean all columns, so the last one
  * stays.
@@ -113,16 +126,21 @@ tk_release_listed_columns(List *released, const TkSentTable *table, const AlterT
 		if (changed != NIL)
 			LockRelationOid(table->relid, AccessExclusiveLock);
 		foreach(lc, changed)
-		{
-			Released   *one = palloc(sizeof(Released));
+			released = release_dependency(released, publication, table->relid, lfirst_int(lc));
+	}
+	return released;
+}
 
-			ObjectAddressSet(one->member, PublicationRelRelationId,
-							 GetSysCacheOid2(PUBLICATIONRELMAP, Anum_pg_publication_rel_oid,
-											 ObjectIdGetDatum(table->relid), ObjectIdGetDatum(publication)));
-			ObjectAddressSubSet(one->column, RelationRelationId, table->relid, lfirst_int(lc));
-			if (delete_dependency(one))
-				released = lappend(released, one);
-		}
+List *
+tk_release_column(List *released, const TkSentTable *table, AttrNumber column)
+{
+	for (int i = 0; table->d->publication == NULL && column > 0 && i < TK_OPERATIONS; i++)
+	{
+		Oid			publication = tk_find_owned_publication(table->d->pipeline_id, i);
+
+		/* The list and the filter have one dependency each. */
+		released = release_dependency(released, publication, table->relid, column);
+		released = release_dependency(released, publication, table->relid, column);
 	}
 	return released;
 }
@@ -143,16 +161,40 @@ tk_hold_listed_columns(const List *released)
 	}
 }
 
+static void
+update_member(HeapTuple member, const char *column, Datum value)
+{
+	Relation	catalog = table_open(PublicationRelRelationId, RowExclusiveLock);
+	int			position = get_attnum(PublicationRelRelationId, column);
+	bool		isnull = false;
+
+	member = heap_modify_tuple_by_cols(member, RelationGetDescr(catalog), 1, &position, &value, &isnull);
+	CatalogTupleUpdate(catalog, &member->t_self, member);
+	table_close(catalog, RowExclusiveLock);
+}
+
+void
+tk_replace_filter(const TkSentTable *table, const Node *filter)
+{
+	for (int i = 0; i < TK_OPERATIONS; i++)
+	{
+		Oid			publication = tk_find_owned_publication(table->d->pipeline_id, i);
+		HeapTuple	row = SearchSysCacheCopy2(PUBLICATIONRELMAP, ObjectIdGetDatum(table->relid),
+											  ObjectIdGetDatum(publication));
+
+		if (HeapTupleIsValid(row))
+			update_member(row, "prqual", CStringGetTextDatum(nodeToString(filter)));
+	}
+	tk_masks_change(table->relid);
+	CommandCounterIncrement();
+}
+
 /* Writes the list without a column, or with it at the end. */
 static void
 store_list(HeapTuple member, const int2vector * list, AttrNumber column, bool listed)
 {
-	Relation	catalog = table_open(PublicationRelRelationId, RowExclusiveLock);
-	int			position = get_attnum(PublicationRelRelationId, "prattrs");
 	int16	   *numbers = palloc((list->dim1 + 1) * sizeof(int16));
 	int			n = 0;
-	bool		isnull = false;
-	Datum		value;
 
 	for (int i = 0; i < list->dim1; i++)
 	{
@@ -162,10 +204,7 @@ store_list(HeapTuple member, const int2vector * list, AttrNumber column, bool li
 	if (listed)
 		numbers[n++] = column;
 	Assert(n > 0);
-	value = PointerGetDatum(buildint2vector(numbers, n));
-	member = heap_modify_tuple_by_cols(member, RelationGetDescr(catalog), 1, &position, &value, &isnull);
-	CatalogTupleUpdate(catalog, &member->t_self, member);
-	table_close(catalog, RowExclusiveLock);
+	update_member(member, "prattrs", PointerGetDatum(buildint2vector(numbers, n)));
 }
 
 void

@@ -18,6 +18,12 @@
 /* Before the command, for each sent table whose columns it changes.  Appends to the list for the next function. */
 extern List *tk_release_listed_columns(List *released, const TkSentTable *table, const AlterTableStmt * stmt);
 
+/* The same for a column of a relay's copy, also in a row filter.  The caller must then replace that filter. */
+extern List *tk_release_column(List *released, const TkSentTable *table, AttrNumber column);
+
+/* The new filter has the same columns.  The table stays in its publications, so that a snapshot goes on. */
+extern void tk_replace_filter(const TkSentTable *table, const Node *filter);
+
 /* After the command. */
 extern void tk_hold_listed_columns(const List *released);
 
