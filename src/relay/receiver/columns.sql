@@ -19,6 +19,50 @@ BEGIN
 END $$;
 COMMENT ON FUNCTION kafka.relay_drop_column(regclass, name, boolean) IS 'internal: drops a column of a copy';
 
+-- PostgreSQL retypes no attribute of a type that a table uses.  So if a copy uses it, the source has changed that
+-- column in a migration which the copy has missed.  The column is text until the table's description arrives.
+CREATE FUNCTION kafka.relay_release_type(released regtype) RETURNS void
+LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
+DECLARE
+	command text;
+BEGIN
+	FOR command IN
+		WITH RECURSIVE containers (id) AS (
+			SELECT released::oid
+			UNION
+			SELECT coalesce(c.reltype, d.objid)
+			FROM containers JOIN pg_depend d ON d.refclassid = 'pg_type'::regclass AND d.refobjid = id
+				LEFT JOIN pg_class c ON d.classid = 'pg_class'::regclass AND c.oid = d.objid
+			WHERE d.classid = 'pg_type'::regclass OR c.relkind = 'c')
+		SELECT format('ALTER TABLE %s ALTER %I DROP DEFAULT, ALTER %2$I TYPE text', t."table", a.attname)
+		FROM kafka.relay_table t JOIN pg_attribute a ON a.attrelid = t."table"
+		WHERE a.atttypid IN (TABLE containers) AND a.attinhcount = 0
+	LOOP
+		EXECUTE command;
+	END LOOP;
+END $$;
+COMMENT ON FUNCTION kafka.relay_release_type(regtype) IS 'internal: takes a composite type out of the copies';
+
+-- The extension alters no publication of a user.  PostgreSQL's own error would not tell how the relay can go on.
+CREATE FUNCTION kafka.relay_check_unlisted(copy regclass, number smallint) RETURNS void
+LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
+DECLARE
+	publication name;
+BEGIN
+	SELECT p.pubname INTO publication
+	FROM pg_depend d JOIN pg_publication_rel r ON r.oid = d.objid JOIN pg_publication p ON p.oid = r.prpubid
+	WHERE d.classid = 'pg_publication_rel'::regclass AND d.refclassid = 'pg_class'::regclass AND d.refobjid = copy
+		AND d.refobjsubid = number AND p.pubname !~ '^tk_\d+_(insert|update|delete|truncate)$';
+	IF FOUND THEN
+		RAISE 'a migration drops or retypes column "%" of table %, which publication "%" names',
+			(SELECT attname FROM pg_attribute WHERE attrelid = copy AND attnum = number), copy, publication
+		USING ERRCODE = 'dependent_objects_still_exist', HINT = format('Stop naming the column, in one '
+			'transaction on the relay: ALTER PUBLICATION %I DROP TABLE %s; ALTER PUBLICATION %1$I ADD TABLE %2$s '
+			'<columns and condition>.', publication, copy);
+	END IF;
+END $$;
+COMMENT ON FUNCTION kafka.relay_check_unlisted(regclass, smallint) IS 'internal: whether a column of a copy may change';
+
 -- Columns are known by their numbers at the source, and without an earlier description by their names.  The commands on
 -- a parent add, drop, rename and retype the columns that are inherited.  A child's NOT NULL and defaults follow its own
 -- description, because the source's command may have had ONLY.  A cast stands for any USING: a rewritten table is
@@ -53,6 +97,7 @@ BEGIN
 			EXECUTE format(command, 'RENAME', c.name, 'TO displaced_' || holder);
 		END IF;
 		old_name := (SELECT attname FROM pg_attribute WHERE attrelid = relid AND attnum = c.attnum);
+		PERFORM kafka.relay_check_unlisted(relid, c.attnum) WHERE c.name IS NULL;
 		IF c.name IS NULL AND kind = 'r' THEN
 			PERFORM kafka.relay_drop_column(relid, old_name,
 				columns @> jsonb_build_array(jsonb_build_object('name', old_name)));
@@ -78,8 +123,10 @@ BEGIN
 			has_default := c.new ? 'missing';
 			EXECUTE format(command, 'ADD', c.name, concat(c.type, ' DEFAULT ' || quote_literal(c.new ->> 'missing')));
 		ELSIF c.retyped AND NOT is_table THEN
+			PERFORM kafka.relay_release_type((SELECT reltype FROM pg_class WHERE oid = relid));
 			EXECUTE format(command, 'ALTER', c.name, 'TYPE ' || c.type);
 		ELSIF c.retyped THEN
+			PERFORM kafka.relay_check_unlisted(relid, c.attnum);
 			EXECUTE format(command, 'ALTER', c.name, 'DROP DEFAULT');
 			BEGIN
 				EXECUTE format(command, 'ALTER', c.name, format('TYPE %s USING %I::%1$s', c.type, c.name));
@@ -113,8 +160,8 @@ BEGIN
 		IF c.new ? 'default' AND (c.has_new_default OR c.retyped OR NOT has_default) THEN
 			BEGIN
 				EXECUTE format(alter_only, c.name, 'SET DEFAULT ' || quote_literal(c.new ->> 'default'));
-			EXCEPTION WHEN data_exception THEN
-				NULL;			-- a constant of another type, such as 1.5 for an integer; no row depends on it
+			EXCEPTION WHEN data_exception OR unsafe_new_enum_value_usage THEN
+				NULL;			-- such as 1.5 for an integer, or a label of this transaction; no row depends on it
 			END;
 		ELSIF NOT c.new ? 'default' AND has_default THEN
 			EXECUTE format(alter_only, c.name, 'DROP DEFAULT');

@@ -58,11 +58,13 @@ END $$;
 COMMENT ON FUNCTION kafka.relay_follow_labels(regtype, jsonb, jsonb) IS 'internal: alters the labels of an enum';
 
 -- A type that is made of a missing one isn't created.  The description of each table that needs it brings it again.
+-- A range is created under a random name, because its functions keep that name and could be in the way of a later one.
 CREATE FUNCTION kafka.relay_follow_type(received jsonb) RETURNS void
 LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
 DECLARE
 	known kafka.relay_type;
-	name text := format('%I.%I', received ->> 'schema', received ->> 'name');
+	name text := format('%I.%I', received ->> 'schema',
+		CASE WHEN received ? 'multirange' THEN 'range_' || gen_random_uuid() ELSE received ->> 'name' END);
 	base regtype := kafka.relay_find_type(received -> 'of');
 BEGIN
 	SELECT * INTO known FROM kafka.relay_type WHERE source_oid = (received ->> 'oid')::oid;
@@ -70,7 +72,7 @@ BEGIN
 		RETURN;
 	ELSIF FOUND THEN
 		PERFORM kafka.relay_follow_name('TYPE', known.type, received);
-	ELSIF received ->> 'schema' ~ '^(pg_|kafka_relay_|(kafka|information_schema)$)'
+	ELSIF kafka.relay_is_reserved(received ->> 'schema')
 		OR (received ? 'of' AND base IS NULL)
 		OR EXISTS (SELECT FROM jsonb_array_elements(received -> 'columns') c
 			WHERE kafka.relay_find_type(c -> 'type') IS NULL)
@@ -88,11 +90,16 @@ BEGIN
 			END;
 		EXECUTE format('ALTER TYPE %s OWNER TO kafka_relay', name);
 		INSERT INTO kafka.relay_type VALUES (name::regtype, (received ->> 'oid')::oid) RETURNING * INTO known;
+		PERFORM kafka.relay_follow_name('TYPE', known.type, received);
 	END IF;
 	IF received ->> 'kind' = 'e' THEN
 		PERFORM kafka.relay_follow_labels(known.type, known.description -> 'labels', received -> 'labels');
 	ELSIF received ->> 'kind' = 'c' THEN
-		PERFORM kafka.relay_follow_columns(name::regclass, known.description -> 'columns', received -> 'columns');
+		PERFORM kafka.relay_follow_columns((SELECT typrelid FROM pg_type WHERE oid = known.type),
+			known.description -> 'columns', received -> 'columns');
+	ELSIF received ? 'multirange' THEN
+		PERFORM kafka.relay_follow_name('TYPE', (SELECT rngmultitypid FROM pg_range WHERE rngtypid = known.type),
+			received -> 'multirange');
 	END IF;
 	UPDATE kafka.relay_type t SET description = received WHERE t.type = known.type;
 END $$;
