@@ -91,7 +91,7 @@ CREATE OR REPLACE FUNCTION kafka_relay_NAME.announce(tables oid[], types oid[], 
 RETURNS void LANGUAGE plpgsql AS $$
 DECLARE
 	items jsonb[] := ARRAY(
-		SELECT d || jsonb_build_object('altered', d -> 'oid' = r -> 'oid')
+		SELECT d || jsonb_build_object('altered', d -> 'oid' = r -> 'oid' OR d -> 'multirange' = r)
 		FROM unnest(types) t, kafka_relay_NAME.refer_to_type(t) r, kafka_relay_NAME.describe_type(r) d
 		WHERE d ->> 'is' = 'type' AND NOT r ? 'array');
 	relid oid;

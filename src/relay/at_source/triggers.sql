@@ -39,7 +39,7 @@ BEGIN
 	WHERE command_tag ~ '^(CREATE|ALTER|SELECT) ' AND schema_name IS DISTINCT FROM 'pg_temp';
 	IF schemas IS NOT NULL THEN
 		relations := ARRAY(SELECT oid FROM pg_class WHERE relnamespace = ANY (schemas) AND relkind IN ('r', 'p', 'f'));
-		types := ARRAY(SELECT oid FROM pg_type WHERE typnamespace = ANY (schemas) AND typtype IN ('e', 'd', 'r', 'c'));
+		types := ARRAY(SELECT oid FROM pg_type WHERE typnamespace = ANY (schemas) AND typtype NOT IN ('b', 'p'));
 	END IF;
 	IF relations IS NULL AND types IS NULL THEN
 		RETURN;

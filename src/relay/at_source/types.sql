@@ -63,6 +63,12 @@ DECLARE
 	description jsonb;
 BEGIN
 	IF NOT type ? 'oid' THEN
+		-- The relay gets a multirange by creating its range.
+		RETURN QUERY SELECT part
+			FROM pg_type m JOIN pg_namespace n ON n.oid = m.typnamespace JOIN pg_range r ON r.rngmultitypid = m.oid,
+				kafka_relay_NAME.describe_type(kafka_relay_NAME.refer_to_type(r.rngtypid)) part
+			WHERE type ->> 'schema' <> 'pg_catalog' AND NOT type ? 'extension'
+				AND m.typname = (type ->> 'name')::name AND n.nspname = type ->> 'schema';
 		RETURN NEXT (type - 'array') || '{"is": "named"}';
 		RETURN;
 	END IF;
@@ -74,8 +80,10 @@ BEGIN
 					ORDER BY enumsortorder), '[]')
 				FROM pg_enum WHERE enumtypid = t.oid))
 			WHEN 'd' THEN jsonb_build_object('of', kafka_relay_NAME.refer_to_type(t.typbasetype), 'typmod', t.typtypmod)
-			WHEN 'r' THEN jsonb_build_object('of',
-				(SELECT kafka_relay_NAME.refer_to_type(rngsubtype) FROM pg_range WHERE rngtypid = t.oid))
+			WHEN 'r' THEN (
+				SELECT jsonb_build_object('of', kafka_relay_NAME.refer_to_type(rngsubtype),
+					'multirange', kafka_relay_NAME.refer_to_type(rngmultitypid))
+				FROM pg_range WHERE rngtypid = t.oid)
 			ELSE jsonb_build_object('columns', kafka_relay_NAME.describe_columns(t.typrelid))
 		END
 	INTO description
