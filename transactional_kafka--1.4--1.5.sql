@@ -20,6 +20,26 @@ WHERE t.doubt IS NOT NULL AND t.obstacle IS NULL AND t."table" IN (SELECT oid FR
 
 -- Begin of the part that "make schema" generates from src/relay/receiver
 
+CREATE FUNCTION kafka.relay_check_unlisted(copy regclass, number smallint) RETURNS void
+LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
+DECLARE
+	publication name;
+BEGIN
+	SELECT p.pubname INTO publication
+	FROM pg_depend d JOIN pg_publication_rel r ON r.oid = d.objid JOIN pg_publication p ON p.oid = r.prpubid
+	WHERE d.classid = 'pg_publication_rel'::regclass AND d.refclassid = 'pg_class'::regclass AND d.refobjid = copy
+		AND d.refobjsubid = number AND p.pubname !~ '^tk_\d+_(insert|update|delete|truncate)$';
+	IF FOUND THEN
+		RAISE 'a migration drops or retypes column "%" of table %, which publication "%" names',
+			(SELECT attname FROM pg_attribute WHERE attrelid = copy AND attnum = number), copy, publication
+		USING ERRCODE = 'dependent_objects_still_exist', HINT = format('Stop naming the column, in one '
+			'transaction on the relay: ALTER PUBLICATION %I DROP TABLE %s; ALTER PUBLICATION %1$I ADD TABLE %2$s '
+			'<columns and condition>.', publication, copy);
+	END IF;
+END $$;
+COMMENT ON FUNCTION kafka.relay_check_unlisted(regclass, smallint) IS 'internal: whether a column of a copy may change';
+REVOKE ALL ON FUNCTION kafka.relay_check_unlisted(regclass, smallint) FROM PUBLIC;
+
 CREATE OR REPLACE FUNCTION kafka.relay_doubt(copies regclass[], why text, known integer DEFAULT 0, has_lost boolean DEFAULT false)
 RETURNS void LANGUAGE sql SET search_path = pg_catalog, pg_temp AS $$
 	UPDATE kafka.relay_table t
@@ -102,6 +122,109 @@ BEGIN
 END $$;
 COMMENT ON FUNCTION kafka.relay_follow(jsonb) IS 'internal: acts on a message of the source';
 
+CREATE OR REPLACE FUNCTION kafka.relay_follow_columns(relid regclass, earlier jsonb, columns jsonb) RETURNS void
+LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
+DECLARE
+	kind "char" := (SELECT relkind FROM pg_class WHERE oid = relid);
+	is_table boolean := kind <> 'c';
+	command text := replace(format('ALTER %s %s', CASE WHEN is_table THEN 'TABLE' ELSE 'TYPE' END, relid), '%', '%%')
+		|| CASE WHEN is_table THEN ' %s COLUMN %I %s' ELSE ' %s ATTRIBUTE %I %s' END;
+	alter_only text := replace(format('ALTER TABLE ONLY %s', relid), '%', '%%') || ' ALTER COLUMN %I %s';
+	c record;
+	holder smallint;
+	old_name name;
+	has_default boolean;
+	step text;
+BEGIN
+	FOR c IN
+		SELECT a.attnum, n.new ->> 'name' AS name
+		FROM pg_attribute a
+			LEFT JOIN jsonb_array_elements(earlier) o (old) ON o.old ->> 'name' = a.attname
+			LEFT JOIN jsonb_array_elements(columns) n (new)
+				ON CASE WHEN o.old IS NULL THEN n.new ->> 'name' = a.attname
+					ELSE n.new -> 'number' = o.old -> 'number' END
+		WHERE a.attrelid = relid AND a.attnum > 0 AND NOT a.attisdropped AND a.attinhcount = 0
+			AND n.new ->> 'name' IS DISTINCT FROM a.attname
+		ORDER BY n.new IS NOT NULL, a.attnum
+	LOOP
+		SELECT attnum INTO holder FROM pg_attribute WHERE attrelid = relid AND attname = c.name::name;
+		IF FOUND THEN
+			EXECUTE format(command, 'RENAME', c.name, 'TO displaced_' || holder);
+		END IF;
+		old_name := (SELECT attname FROM pg_attribute WHERE attrelid = relid AND attnum = c.attnum);
+		PERFORM kafka.relay_check_unlisted(relid, c.attnum) WHERE c.name IS NULL;
+		IF c.name IS NULL AND kind = 'r' THEN
+			PERFORM kafka.relay_drop_column(relid, old_name,
+				columns @> jsonb_build_array(jsonb_build_object('name', old_name)));
+		ELSE
+			EXECUTE format(command, CASE WHEN c.name IS NULL THEN 'DROP' ELSE 'RENAME' END, old_name,
+				'TO ' || quote_ident(c.name));
+		END IF;
+	END LOOP;
+
+	FOR c IN
+		SELECT n.new, n.new ->> 'name' AS name, t.type, a.attnum, a.atthasdef,
+			a.attnotnull IS TRUE AS not_null,
+			a.attinhcount = 0 AND t.type <> format_type(a.atttypid, a.atttypmod) AS retyped,
+			n.new -> 'default' IS DISTINCT FROM o.old -> 'default' AS has_new_default
+		FROM jsonb_array_elements(columns) WITH ORDINALITY n (new, place)
+			CROSS JOIN kafka.relay_format_type(n.new) t (type)
+			LEFT JOIN jsonb_array_elements(earlier) o (old) ON o.old -> 'number' = n.new -> 'number'
+			LEFT JOIN pg_attribute a ON a.attrelid = relid AND a.attname = (n.new ->> 'name')::name
+		ORDER BY n.place
+	LOOP
+		has_default := c.atthasdef;
+		IF c.attnum IS NULL THEN
+			has_default := c.new ? 'missing';
+			EXECUTE format(command, 'ADD', c.name, concat(c.type, ' DEFAULT ' || quote_literal(c.new ->> 'missing')));
+		ELSIF c.retyped AND NOT is_table THEN
+			PERFORM kafka.relay_release_type((SELECT reltype FROM pg_class WHERE oid = relid));
+			EXECUTE format(command, 'ALTER', c.name, 'TYPE ' || c.type);
+		ELSIF c.retyped THEN
+			PERFORM kafka.relay_check_unlisted(relid, c.attnum);
+			EXECUTE format(command, 'ALTER', c.name, 'DROP DEFAULT');
+			BEGIN
+				EXECUTE format(command, 'ALTER', c.name, format('TYPE %s USING %I::%1$s', c.type, c.name));
+			EXCEPTION WHEN cannot_coerce THEN
+				EXECUTE format(command, 'ALTER', c.name, format('TYPE %s USING %I::text::%1$s', c.type, c.name));
+			END;
+		END IF;
+		CONTINUE WHEN NOT is_table;
+		IF c.not_null <> (c.new ->> 'not_null')::boolean THEN
+			-- From version 18 on a child can't drop a NOT NULL constraint while its ancestors hand that down.
+			FOR step IN
+				WITH RECURSIVE line (id, level, constraint_name) AS (
+					SELECT relid::oid, 0, NULL::name WHERE c.not_null
+					UNION
+					SELECT i.inhparent, l.level + 1, k.conname
+					FROM line l JOIN pg_inherits i ON i.inhrelid = l.id
+						JOIN pg_attribute a ON a.attrelid = i.inhparent AND a.attname = c.name::name
+						JOIN pg_constraint k ON k.conrelid = i.inhparent AND k.conkey = ARRAY[a.attnum]
+					WHERE k.contype = 'n' AND NOT k.connoinherit)
+				SELECT format('ALTER TABLE %s ALTER CONSTRAINT %I NO INHERIT', id::regclass, constraint_name)
+				FROM line WHERE level > 0 ORDER BY level DESC
+			LOOP
+				EXECUTE step;
+			END LOOP;
+			-- A partitioned table refuses ONLY.  From version 18 on, SET with ONLY makes the constraint NO INHERIT,
+			-- which would hinder a later primary key.
+			step := CASE WHEN c.not_null THEN 'DROP NOT NULL' ELSE 'SET NOT NULL' END;
+			EXECUTE CASE WHEN kind = 'r' AND (c.not_null OR current_setting('server_version_num')::integer < 180000)
+				THEN format(alter_only, c.name, step) ELSE format(command, 'ALTER', c.name, step) END;
+		END IF;
+		IF c.new ? 'default' AND (c.has_new_default OR c.retyped OR NOT has_default) THEN
+			BEGIN
+				EXECUTE format(alter_only, c.name, 'SET DEFAULT ' || quote_literal(c.new ->> 'default'));
+			EXCEPTION WHEN data_exception OR unsafe_new_enum_value_usage THEN
+				NULL;			-- such as 1.5 for an integer, or a label of this transaction; no row depends on it
+			END;
+		ELSIF NOT c.new ? 'default' AND has_default THEN
+			EXECUTE format(alter_only, c.name, 'DROP DEFAULT');
+		END IF;
+	END LOOP;
+END $$;
+COMMENT ON FUNCTION kafka.relay_follow_columns(regclass, jsonb, jsonb) IS 'internal: alters the columns of a copy';
+
 CREATE OR REPLACE FUNCTION kafka.relay_follow_heartbeat(received jsonb) RETURNS void
 LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
 DECLARE
@@ -121,6 +244,30 @@ BEGIN
 	PERFORM kafka.relay_note((present ->> 'heartbeat')::bigint);
 END $$;
 COMMENT ON FUNCTION kafka.relay_follow_heartbeat(jsonb) IS 'internal: notices lost transactions';
+
+CREATE OR REPLACE FUNCTION kafka.relay_follow_name(kind text, own regtype, received jsonb) RETURNS void
+LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
+DECLARE
+	new_schema name := received ->> 'schema';
+	new_name name := received ->> 'name';
+	old_schema name;
+	old_name name;
+BEGIN
+	IF kind = 'TYPE' AND kafka.relay_is_reserved(new_schema) THEN
+		RETURN;
+	END IF;
+	SELECT n.nspname, t.typname INTO old_schema, old_name
+	FROM pg_type t JOIN pg_namespace n ON n.oid = t.typnamespace WHERE t.oid = own;
+	IF old_schema <> new_schema THEN
+		PERFORM kafka.relay_free_name(new_schema, old_name, own);
+		EXECUTE format('ALTER %s %I.%I SET SCHEMA %I', kind, old_schema, old_name, new_schema);
+	END IF;
+	IF old_name <> new_name THEN
+		PERFORM kafka.relay_free_name(new_schema, new_name, own);
+		EXECUTE format('ALTER %s %I.%I RENAME TO %I', kind, new_schema, old_name, new_name);
+	END IF;
+END $$;
+COMMENT ON FUNCTION kafka.relay_follow_name(text, regtype, jsonb) IS 'internal: renames a copy';
 
 CREATE FUNCTION kafka.relay_follow_relation(relation jsonb, catalog jsonb) RETURNS boolean
 LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
@@ -256,6 +403,75 @@ BEGIN
 END $$;
 COMMENT ON FUNCTION kafka.relay_follow_table(jsonb, boolean) IS 'internal: creates or alters the copy of a table';
 
+CREATE OR REPLACE FUNCTION kafka.relay_follow_type(received jsonb) RETURNS void
+LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
+DECLARE
+	known kafka.relay_type;
+	name text := format('%I.%I', received ->> 'schema',
+		CASE WHEN received ? 'multirange' THEN 'range_' || gen_random_uuid() ELSE received ->> 'name' END);
+	base regtype := kafka.relay_find_type(received -> 'of');
+BEGIN
+	SELECT * INTO known FROM kafka.relay_type WHERE source_oid = (received ->> 'oid')::oid;
+	IF FOUND AND NOT received @> '{"altered": true}' THEN
+		RETURN;
+	ELSIF FOUND THEN
+		PERFORM kafka.relay_follow_name('TYPE', known.type, received);
+	ELSIF kafka.relay_is_reserved(received ->> 'schema')
+		OR (received ? 'of' AND base IS NULL)
+		OR EXISTS (SELECT FROM jsonb_array_elements(received -> 'columns') c
+			WHERE kafka.relay_find_type(c -> 'type') IS NULL)
+	THEN
+		RETURN;
+	ELSE
+		PERFORM kafka.relay_free_name(received ->> 'schema', received ->> 'name', NULL);
+		EXECUTE CASE received ->> 'kind'
+			WHEN 'd' THEN format('CREATE DOMAIN %s AS %s', name, format_type(base, (received ->> 'typmod')::integer))
+			WHEN 'r' THEN format('CREATE TYPE %s AS RANGE (subtype = %s)', name, base)
+			WHEN 'c' THEN format('CREATE TYPE %s AS ()', name)
+			WHEN 'e' THEN format('CREATE TYPE %s AS ENUM (%s)', name, (
+				SELECT string_agg(quote_literal(l ->> 'label'), ', ' ORDER BY place)
+				FROM jsonb_array_elements(received -> 'labels') WITH ORDINALITY a (l, place)))
+			END;
+		EXECUTE format('ALTER TYPE %s OWNER TO kafka_relay', name);
+		INSERT INTO kafka.relay_type VALUES (name::regtype, (received ->> 'oid')::oid) RETURNING * INTO known;
+		PERFORM kafka.relay_follow_name('TYPE', known.type, received);
+	END IF;
+	IF received ->> 'kind' = 'e' THEN
+		PERFORM kafka.relay_follow_labels(known.type, known.description -> 'labels', received -> 'labels');
+	ELSIF received ->> 'kind' = 'c' THEN
+		PERFORM kafka.relay_follow_columns((SELECT typrelid FROM pg_type WHERE oid = known.type),
+			known.description -> 'columns', received -> 'columns');
+	ELSIF received ? 'multirange' THEN
+		PERFORM kafka.relay_follow_name('TYPE', (SELECT rngmultitypid FROM pg_range WHERE rngtypid = known.type),
+			received -> 'multirange');
+	END IF;
+	UPDATE kafka.relay_type t SET description = received WHERE t.type = known.type;
+END $$;
+COMMENT ON FUNCTION kafka.relay_follow_type(jsonb) IS 'internal: creates or alters the copy of a type';
+
+CREATE OR REPLACE FUNCTION kafka.relay_free_name(schema name, name name, own regtype) RETURNS void
+LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
+DECLARE
+	holder record;
+BEGIN
+	IF kafka.relay_is_reserved(schema) THEN
+		RAISE 'a relay cannot have a copy in schema "%"', schema USING ERRCODE = 'reserved_name';
+	ELSIF to_regnamespace(quote_ident(schema)) IS NULL THEN
+		EXECUTE format('CREATE SCHEMA %I', schema);
+	END IF;
+	FOR holder IN
+		SELECT t.oid, t.typrelid IN (SELECT "table" FROM kafka.relay_table) AS is_table
+		FROM pg_type t
+		WHERE t.typname = name AND t.typnamespace = quote_ident(schema)::regnamespace AND t.oid IS DISTINCT FROM own
+			AND t.typarray <> 0 AND (t.typowner = 'kafka_relay'::regrole
+				OR t.oid IN (SELECT rngmultitypid FROM pg_range JOIN kafka.relay_type ON type = rngtypid))
+	LOOP
+		EXECUTE format('ALTER %s %I.%I RENAME TO %I',
+			CASE WHEN holder.is_table THEN 'TABLE' ELSE 'TYPE' END, schema, name, 'displaced_' || holder.oid);
+	END LOOP;
+END $$;
+COMMENT ON FUNCTION kafka.relay_free_name(name, name, regtype) IS 'internal: makes room for a copy';
+
 CREATE FUNCTION kafka.relay_has_identity(description jsonb, relation jsonb) RETURNS boolean
 LANGUAGE sql IMMUTABLE SET search_path = pg_catalog, pg_temp AS $$
 	SELECT description ? 'inserts_only' OR (description -> 'identity' = relation -> 'identity'
@@ -357,6 +573,13 @@ END $$;
 COMMENT ON FUNCTION kafka.relay_infer_table(jsonb, jsonb, jsonb, jsonb, text[]) IS
 'internal: the description of the table of a Relation message';
 REVOKE ALL ON FUNCTION kafka.relay_infer_table(jsonb, jsonb, jsonb, jsonb, text[]) FROM PUBLIC;
+
+CREATE FUNCTION kafka.relay_is_reserved(schema name) RETURNS boolean
+LANGUAGE sql IMMUTABLE PARALLEL SAFE SET search_path = pg_catalog, pg_temp AS $$
+	SELECT schema ~ '^(pg_|kafka_relay_|(kafka|information_schema)$)'
+$$;
+COMMENT ON FUNCTION kafka.relay_is_reserved(name) IS 'internal: whether a schema must have no copies';
+REVOKE ALL ON FUNCTION kafka.relay_is_reserved(name) FROM PUBLIC;
 
 CREATE FUNCTION kafka.relay_list_candidates(earlier jsonb, later jsonb, width integer, OUT number integer,
 	OUT old_name text, OUT new_name text, OUT first_place bigint, OUT last_place bigint)
@@ -467,6 +690,29 @@ COMMENT ON FUNCTION kafka.relay_number_columns(text[], jsonb, jsonb) IS
 'internal: the likeliest numbers of the columns of a Relation message';
 REVOKE ALL ON FUNCTION kafka.relay_number_columns(text[], jsonb, jsonb) FROM PUBLIC;
 
+CREATE FUNCTION kafka.relay_release_type(released regtype) RETURNS void
+LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
+DECLARE
+	command text;
+BEGIN
+	FOR command IN
+		WITH RECURSIVE containers (id) AS (
+			SELECT released::oid
+			UNION
+			SELECT coalesce(c.reltype, d.objid)
+			FROM containers JOIN pg_depend d ON d.refclassid = 'pg_type'::regclass AND d.refobjid = id
+				LEFT JOIN pg_class c ON d.classid = 'pg_class'::regclass AND c.oid = d.objid
+			WHERE d.classid = 'pg_type'::regclass OR c.relkind = 'c')
+		SELECT format('ALTER TABLE %s ALTER %I DROP DEFAULT, ALTER %2$I TYPE text', t."table", a.attname)
+		FROM kafka.relay_table t JOIN pg_attribute a ON a.attrelid = t."table"
+		WHERE a.atttypid IN (TABLE containers) AND a.attinhcount = 0
+	LOOP
+		EXECUTE command;
+	END LOOP;
+END $$;
+COMMENT ON FUNCTION kafka.relay_release_type(regtype) IS 'internal: takes a composite type out of the copies';
+REVOKE ALL ON FUNCTION kafka.relay_release_type(regtype) FROM PUBLIC;
+
 CREATE FUNCTION kafka.relay_replace_columns(description jsonb, columns jsonb) RETURNS jsonb
 LANGUAGE sql IMMUTABLE SET search_path = pg_catalog, pg_temp AS $$
 	SELECT description - '{primary_key, identity_index}'::text[]
@@ -503,251 +749,6 @@ BEGIN
 END $$;
 COMMENT ON FUNCTION kafka.relay_trusts_relation(jsonb) IS 'internal: whether a Relation message shows nothing new';
 REVOKE ALL ON FUNCTION kafka.relay_trusts_relation(jsonb) FROM PUBLIC;
-CREATE FUNCTION kafka.relay_check_unlisted(copy regclass, number smallint) RETURNS void
-LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
-DECLARE
-	publication name;
-BEGIN
-	SELECT p.pubname INTO publication
-	FROM pg_depend d JOIN pg_publication_rel r ON r.oid = d.objid JOIN pg_publication p ON p.oid = r.prpubid
-	WHERE d.classid = 'pg_publication_rel'::regclass AND d.refclassid = 'pg_class'::regclass AND d.refobjid = copy
-		AND d.refobjsubid = number AND p.pubname !~ '^tk_\d+_(insert|update|delete|truncate)$';
-	IF FOUND THEN
-		RAISE 'a migration drops or retypes column "%" of table %, which publication "%" names',
-			(SELECT attname FROM pg_attribute WHERE attrelid = copy AND attnum = number), copy, publication
-		USING ERRCODE = 'dependent_objects_still_exist', HINT = format('Stop naming the column, in one '
-			'transaction on the relay: ALTER PUBLICATION %I DROP TABLE %s; ALTER PUBLICATION %1$I ADD TABLE %2$s '
-			'<columns and condition>.', publication, copy);
-	END IF;
-END $$;
-COMMENT ON FUNCTION kafka.relay_check_unlisted(regclass, smallint) IS 'internal: whether a column of a copy may change';
-REVOKE ALL ON FUNCTION kafka.relay_check_unlisted(regclass, smallint) FROM PUBLIC;
-
-CREATE OR REPLACE FUNCTION kafka.relay_follow_columns(relid regclass, earlier jsonb, columns jsonb) RETURNS void
-LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
-DECLARE
-	kind "char" := (SELECT relkind FROM pg_class WHERE oid = relid);
-	is_table boolean := kind <> 'c';
-	command text := replace(format('ALTER %s %s', CASE WHEN is_table THEN 'TABLE' ELSE 'TYPE' END, relid), '%', '%%')
-		|| CASE WHEN is_table THEN ' %s COLUMN %I %s' ELSE ' %s ATTRIBUTE %I %s' END;
-	alter_only text := replace(format('ALTER TABLE ONLY %s', relid), '%', '%%') || ' ALTER COLUMN %I %s';
-	c record;
-	holder smallint;
-	old_name name;
-	has_default boolean;
-	step text;
-BEGIN
-	FOR c IN
-		SELECT a.attnum, n.new ->> 'name' AS name
-		FROM pg_attribute a
-			LEFT JOIN jsonb_array_elements(earlier) o (old) ON o.old ->> 'name' = a.attname
-			LEFT JOIN jsonb_array_elements(columns) n (new)
-				ON CASE WHEN o.old IS NULL THEN n.new ->> 'name' = a.attname
-					ELSE n.new -> 'number' = o.old -> 'number' END
-		WHERE a.attrelid = relid AND a.attnum > 0 AND NOT a.attisdropped AND a.attinhcount = 0
-			AND n.new ->> 'name' IS DISTINCT FROM a.attname
-		ORDER BY n.new IS NOT NULL, a.attnum
-	LOOP
-		SELECT attnum INTO holder FROM pg_attribute WHERE attrelid = relid AND attname = c.name::name;
-		IF FOUND THEN
-			EXECUTE format(command, 'RENAME', c.name, 'TO displaced_' || holder);
-		END IF;
-		old_name := (SELECT attname FROM pg_attribute WHERE attrelid = relid AND attnum = c.attnum);
-		PERFORM kafka.relay_check_unlisted(relid, c.attnum) WHERE c.name IS NULL;
-		IF c.name IS NULL AND kind = 'r' THEN
-			PERFORM kafka.relay_drop_column(relid, old_name,
-				columns @> jsonb_build_array(jsonb_build_object('name', old_name)));
-		ELSE
-			EXECUTE format(command, CASE WHEN c.name IS NULL THEN 'DROP' ELSE 'RENAME' END, old_name,
-				'TO ' || quote_ident(c.name));
-		END IF;
-	END LOOP;
-
-	FOR c IN
-		SELECT n.new, n.new ->> 'name' AS name, t.type, a.attnum, a.atthasdef,
-			a.attnotnull IS TRUE AS not_null,
-			a.attinhcount = 0 AND t.type <> format_type(a.atttypid, a.atttypmod) AS retyped,
-			n.new -> 'default' IS DISTINCT FROM o.old -> 'default' AS has_new_default
-		FROM jsonb_array_elements(columns) WITH ORDINALITY n (new, place)
-			CROSS JOIN kafka.relay_format_type(n.new) t (type)
-			LEFT JOIN jsonb_array_elements(earlier) o (old) ON o.old -> 'number' = n.new -> 'number'
-			LEFT JOIN pg_attribute a ON a.attrelid = relid AND a.attname = (n.new ->> 'name')::name
-		ORDER BY n.place
-	LOOP
-		has_default := c.atthasdef;
-		IF c.attnum IS NULL THEN
-			has_default := c.new ? 'missing';
-			EXECUTE format(command, 'ADD', c.name, concat(c.type, ' DEFAULT ' || quote_literal(c.new ->> 'missing')));
-		ELSIF c.retyped AND NOT is_table THEN
-			PERFORM kafka.relay_release_type((SELECT reltype FROM pg_class WHERE oid = relid));
-			EXECUTE format(command, 'ALTER', c.name, 'TYPE ' || c.type);
-		ELSIF c.retyped THEN
-			PERFORM kafka.relay_check_unlisted(relid, c.attnum);
-			EXECUTE format(command, 'ALTER', c.name, 'DROP DEFAULT');
-			BEGIN
-				EXECUTE format(command, 'ALTER', c.name, format('TYPE %s USING %I::%1$s', c.type, c.name));
-			EXCEPTION WHEN cannot_coerce THEN
-				EXECUTE format(command, 'ALTER', c.name, format('TYPE %s USING %I::text::%1$s', c.type, c.name));
-			END;
-		END IF;
-		CONTINUE WHEN NOT is_table;
-		IF c.not_null <> (c.new ->> 'not_null')::boolean THEN
-			-- From version 18 on a child can't drop a NOT NULL constraint while its ancestors hand that down.
-			FOR step IN
-				WITH RECURSIVE line (id, level, constraint_name) AS (
-					SELECT relid::oid, 0, NULL::name WHERE c.not_null
-					UNION
-					SELECT i.inhparent, l.level + 1, k.conname
-					FROM line l JOIN pg_inherits i ON i.inhrelid = l.id
-						JOIN pg_attribute a ON a.attrelid = i.inhparent AND a.attname = c.name::name
-						JOIN pg_constraint k ON k.conrelid = i.inhparent AND k.conkey = ARRAY[a.attnum]
-					WHERE k.contype = 'n' AND NOT k.connoinherit)
-				SELECT format('ALTER TABLE %s ALTER CONSTRAINT %I NO INHERIT', id::regclass, constraint_name)
-				FROM line WHERE level > 0 ORDER BY level DESC
-			LOOP
-				EXECUTE step;
-			END LOOP;
-			-- A partitioned table refuses ONLY.  From version 18 on, SET with ONLY makes the constraint NO INHERIT,
-			-- which would hinder a later primary key.
-			step := CASE WHEN c.not_null THEN 'DROP NOT NULL' ELSE 'SET NOT NULL' END;
-			EXECUTE CASE WHEN kind = 'r' AND (c.not_null OR current_setting('server_version_num')::integer < 180000)
-				THEN format(alter_only, c.name, step) ELSE format(command, 'ALTER', c.name, step) END;
-		END IF;
-		IF c.new ? 'default' AND (c.has_new_default OR c.retyped OR NOT has_default) THEN
-			BEGIN
-				EXECUTE format(alter_only, c.name, 'SET DEFAULT ' || quote_literal(c.new ->> 'default'));
-			EXCEPTION WHEN data_exception OR unsafe_new_enum_value_usage THEN
-				NULL;			-- such as 1.5 for an integer, or a label of this transaction; no row depends on it
-			END;
-		ELSIF NOT c.new ? 'default' AND has_default THEN
-			EXECUTE format(alter_only, c.name, 'DROP DEFAULT');
-		END IF;
-	END LOOP;
-END $$;
-COMMENT ON FUNCTION kafka.relay_follow_columns(regclass, jsonb, jsonb) IS 'internal: alters the columns of a copy';
-
-CREATE OR REPLACE FUNCTION kafka.relay_follow_name(kind text, own regtype, received jsonb) RETURNS void
-LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
-DECLARE
-	new_schema name := received ->> 'schema';
-	new_name name := received ->> 'name';
-	old_schema name;
-	old_name name;
-BEGIN
-	IF kind = 'TYPE' AND kafka.relay_is_reserved(new_schema) THEN
-		RETURN;
-	END IF;
-	SELECT n.nspname, t.typname INTO old_schema, old_name
-	FROM pg_type t JOIN pg_namespace n ON n.oid = t.typnamespace WHERE t.oid = own;
-	IF old_schema <> new_schema THEN
-		PERFORM kafka.relay_free_name(new_schema, old_name, own);
-		EXECUTE format('ALTER %s %I.%I SET SCHEMA %I', kind, old_schema, old_name, new_schema);
-	END IF;
-	IF old_name <> new_name THEN
-		PERFORM kafka.relay_free_name(new_schema, new_name, own);
-		EXECUTE format('ALTER %s %I.%I RENAME TO %I', kind, new_schema, old_name, new_name);
-	END IF;
-END $$;
-COMMENT ON FUNCTION kafka.relay_follow_name(text, regtype, jsonb) IS 'internal: renames a copy';
-
-CREATE OR REPLACE FUNCTION kafka.relay_follow_type(received jsonb) RETURNS void
-LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
-DECLARE
-	known kafka.relay_type;
-	name text := format('%I.%I', received ->> 'schema',
-		CASE WHEN received ? 'multirange' THEN 'range_' || gen_random_uuid() ELSE received ->> 'name' END);
-	base regtype := kafka.relay_find_type(received -> 'of');
-BEGIN
-	SELECT * INTO known FROM kafka.relay_type WHERE source_oid = (received ->> 'oid')::oid;
-	IF FOUND AND NOT received @> '{"altered": true}' THEN
-		RETURN;
-	ELSIF FOUND THEN
-		PERFORM kafka.relay_follow_name('TYPE', known.type, received);
-	ELSIF kafka.relay_is_reserved(received ->> 'schema')
-		OR (received ? 'of' AND base IS NULL)
-		OR EXISTS (SELECT FROM jsonb_array_elements(received -> 'columns') c
-			WHERE kafka.relay_find_type(c -> 'type') IS NULL)
-	THEN
-		RETURN;
-	ELSE
-		PERFORM kafka.relay_free_name(received ->> 'schema', received ->> 'name', NULL);
-		EXECUTE CASE received ->> 'kind'
-			WHEN 'd' THEN format('CREATE DOMAIN %s AS %s', name, format_type(base, (received ->> 'typmod')::integer))
-			WHEN 'r' THEN format('CREATE TYPE %s AS RANGE (subtype = %s)', name, base)
-			WHEN 'c' THEN format('CREATE TYPE %s AS ()', name)
-			WHEN 'e' THEN format('CREATE TYPE %s AS ENUM (%s)', name, (
-				SELECT string_agg(quote_literal(l ->> 'label'), ', ' ORDER BY place)
-				FROM jsonb_array_elements(received -> 'labels') WITH ORDINALITY a (l, place)))
-			END;
-		EXECUTE format('ALTER TYPE %s OWNER TO kafka_relay', name);
-		INSERT INTO kafka.relay_type VALUES (name::regtype, (received ->> 'oid')::oid) RETURNING * INTO known;
-		PERFORM kafka.relay_follow_name('TYPE', known.type, received);
-	END IF;
-	IF received ->> 'kind' = 'e' THEN
-		PERFORM kafka.relay_follow_labels(known.type, known.description -> 'labels', received -> 'labels');
-	ELSIF received ->> 'kind' = 'c' THEN
-		PERFORM kafka.relay_follow_columns((SELECT typrelid FROM pg_type WHERE oid = known.type),
-			known.description -> 'columns', received -> 'columns');
-	ELSIF received ? 'multirange' THEN
-		PERFORM kafka.relay_follow_name('TYPE', (SELECT rngmultitypid FROM pg_range WHERE rngtypid = known.type),
-			received -> 'multirange');
-	END IF;
-	UPDATE kafka.relay_type t SET description = received WHERE t.type = known.type;
-END $$;
-COMMENT ON FUNCTION kafka.relay_follow_type(jsonb) IS 'internal: creates or alters the copy of a type';
-
-CREATE OR REPLACE FUNCTION kafka.relay_free_name(schema name, name name, own regtype) RETURNS void
-LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
-DECLARE
-	holder record;
-BEGIN
-	IF kafka.relay_is_reserved(schema) THEN
-		RAISE 'a relay cannot have a copy in schema "%"', schema USING ERRCODE = 'reserved_name';
-	ELSIF to_regnamespace(quote_ident(schema)) IS NULL THEN
-		EXECUTE format('CREATE SCHEMA %I', schema);
-	END IF;
-	FOR holder IN
-		SELECT t.oid, t.typrelid IN (SELECT "table" FROM kafka.relay_table) AS is_table
-		FROM pg_type t
-		WHERE t.typname = name AND t.typnamespace = quote_ident(schema)::regnamespace AND t.oid IS DISTINCT FROM own
-			AND t.typarray <> 0 AND (t.typowner = 'kafka_relay'::regrole
-				OR t.oid IN (SELECT rngmultitypid FROM pg_range JOIN kafka.relay_type ON type = rngtypid))
-	LOOP
-		EXECUTE format('ALTER %s %I.%I RENAME TO %I',
-			CASE WHEN holder.is_table THEN 'TABLE' ELSE 'TYPE' END, schema, name, 'displaced_' || holder.oid);
-	END LOOP;
-END $$;
-COMMENT ON FUNCTION kafka.relay_free_name(name, name, regtype) IS 'internal: makes room for a copy';
-
-CREATE FUNCTION kafka.relay_is_reserved(schema name) RETURNS boolean
-LANGUAGE sql IMMUTABLE PARALLEL SAFE SET search_path = pg_catalog, pg_temp AS $$
-	SELECT schema ~ '^(pg_|kafka_relay_|(kafka|information_schema)$)'
-$$;
-COMMENT ON FUNCTION kafka.relay_is_reserved(name) IS 'internal: whether a schema must have no copies';
-REVOKE ALL ON FUNCTION kafka.relay_is_reserved(name) FROM PUBLIC;
-
-CREATE FUNCTION kafka.relay_release_type(released regtype) RETURNS void
-LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
-DECLARE
-	command text;
-BEGIN
-	FOR command IN
-		WITH RECURSIVE containers (id) AS (
-			SELECT released::oid
-			UNION
-			SELECT coalesce(c.reltype, d.objid)
-			FROM containers JOIN pg_depend d ON d.refclassid = 'pg_type'::regclass AND d.refobjid = id
-				LEFT JOIN pg_class c ON d.classid = 'pg_class'::regclass AND c.oid = d.objid
-			WHERE d.classid = 'pg_type'::regclass OR c.relkind = 'c')
-		SELECT format('ALTER TABLE %s ALTER %I DROP DEFAULT, ALTER %2$I TYPE text', t."table", a.attname)
-		FROM kafka.relay_table t JOIN pg_attribute a ON a.attrelid = t."table"
-		WHERE a.atttypid IN (TABLE containers) AND a.attinhcount = 0
-	LOOP
-		EXECUTE command;
-	END LOOP;
-END $$;
-COMMENT ON FUNCTION kafka.relay_release_type(regtype) IS 'internal: takes a composite type out of the copies';
-REVOKE ALL ON FUNCTION kafka.relay_release_type(regtype) FROM PUBLIC;
 
 -- End of the generated part
 

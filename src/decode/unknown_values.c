@@ -71,15 +71,30 @@ mark_row(const TkTable *table, const TkTuples *tuples, const TkValue *row)
 	return marked;
 }
 
+static const TkValue *
+keep_only_key(const TkRelation *relation, const TkValue *row)
+{
+	TkValue    *kept = palloc0(relation->ncolumns * sizeof(TkValue));
+
+	for (int i = 0; i < relation->ncolumns; i++)
+		kept[i].kind = TK_VALUE_NULL;
+	for (int i = 0; i < relation->nkeys; i++)
+		kept[relation->keys[i]] = row[relation->keys[i]];
+	return kept;
+}
+
 /* A copy may have REPLICA IDENTITY FULL while its source sends only the old key. */
 const TkChange *
 tk_mark_unknown_values(const TkTable *table, const TkTuples *tuples, const TkChange *change)
 {
 	TkChange   *marked = memcpy(palloc(sizeof(TkChange)), change, sizeof(TkChange));
 
-	if (change->old_kind == 'O' && tuples->unknown->old_kind != 'O')
-		marked->old_kind = tuples->unknown->old_kind == 0 && change->operation == TK_UPDATE ? 0 : 'K';
-	if (marked->old_kind == 'O')
+	if (change->old_kind == 'O' && tuples->unknown->lacks_old_row)
+	{
+		marked->old_kind = 'K';
+		marked->old = keep_only_key(change->relation, change->old);
+	}
+	else if (change->old_kind == 'O')
 		marked->old = mark_row(table, tuples, change->old);
 	if (change->operation != TK_DELETE)
 		marked->new = mark_row(table, tuples, change->new);

@@ -16,12 +16,15 @@
 
 #define TK_GATE_OPEN PG_UINT64_MAX
 
+/* A hint may list the columns of a table. */
+#define TK_RELAY_TEXT_MAX 2048
+
 /* Why a relay doesn't follow its source */
 typedef struct TkRelayTrouble
 {
 	char		state[16];		/* empty: there is no trouble */
 	char		reason[512];
-	char		hint[512];
+	char		hint[TK_RELAY_TEXT_MAX];
 } TkRelayTrouble;
 
 /* The apply worker's last error */
@@ -34,7 +37,7 @@ typedef struct TkApplyError
 	bool		is_at_start;	/* the stream had not begun */
 	Oid			table;			/* at the source: that of the row, or Invalid */
 	char		message[400];
-	char		hint[400];
+	char		hint[TK_RELAY_TEXT_MAX];
 } TkApplyError;
 
 /* Positions and the time "committed_at" are the source's. */

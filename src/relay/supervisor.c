@@ -171,7 +171,10 @@ follow_source(void)
 			update_us = failure != NULL ? tk_deadline_in(UPDATE_RETRY_MS) : PG_INT64_MAX;
 		}
 		if (state.error.count != seen.error.count)
+		{
+			tk_study_apply_error(&state.error);
 			tk_follow_failed_table(relay, &state.error);
+		}
 		seen.error = state.error;
 		if (state.survey || tk_has_source_objects())
 			tk_survey_source(relay, state.survey, tk_is_stream_intact() && is_near_source(&state));

@@ -12,8 +12,11 @@
 
 #include "relay/trouble.h"
 #include "server/runtime/process.h"
+#include "sql/tables/copy_selection.h"
 
 #define LASTING_REPEATS 4
+
+static char unfit_hint[TK_RELAY_TEXT_MAX] = "";
 
 char *
 tk_propose_installation(const TkRelay *relay)
@@ -87,6 +90,14 @@ lacks_publication(const TkRelay *relay, const TkApplyError *error)
 		 strstr(error->message, psprintf("%s_inserts", relay->prefix)) != NULL);
 }
 
+/* PostgreSQL has no hint for an UPDATE or DELETE that a publication of the relay refuses. */
+void
+tk_study_apply_error(const TkApplyError *error)
+{
+	if (error->sqlerrcode == ERRCODE_INVALID_COLUMN_REFERENCE)
+		tk_copy_text(unfit_hint, sizeof(unfit_hint), tk_advise_on_unfit_copy());
+}
+
 /* The next worker may get past the change, so only a repetition tells an error that lasts. */
 void
 tk_show_apply_error(const TkRelay *relay, const TkApplyError *error, const char *slot_user)
@@ -103,6 +114,8 @@ tk_show_apply_error(const TkRelay *relay, const TkApplyError *error, const char 
 							"lasts, look for a clone of the relay in the source's pg_stat_replication.");
 	else if (passes)
 		tk_show_relay_state(relay, "retrying", reason, "The relay tries again by itself.");
+	else if (error->sqlerrcode == ERRCODE_INVALID_COLUMN_REFERENCE)
+		tk_show_relay_state(relay, unfit_hint[0] != '\0' ? "failed" : "retrying", reason, unfit_hint);
 	else if (error->hint[0] != '\0')
 		tk_show_relay_state(relay, "failed", reason, error->hint);
 	else if (lacks_publication(relay, error))

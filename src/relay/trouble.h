@@ -17,6 +17,9 @@ extern void tk_show_relay_state(const TkRelay *relay, const char *state, const c
 extern void tk_show_supervisor_error(const TkRelay *relay, const ErrorData *error);
 extern void tk_show_apply_error(const TkRelay *relay, const TkApplyError *error, const char *slot_user);
 
+/* Looks up what the hint for a new error needs.  Only this function needs a transaction. */
+extern void tk_study_apply_error(const TkApplyError *error);
+
 /* Is it an error of the connection, or a conflict with another transaction? */
 extern bool tk_is_passing_error(int sqlerrcode);
 

@@ -21,7 +21,7 @@
 typedef struct TkUnknownValues
 {
 	Oid			relid;
-	int16		old_kind;		/* what the source has sent of the old row, as in TkChange */
+	int16		lacks_old_row;	/* not 0: the source has sent at most its key */
 	int16		ncolumns;
 	AttrNumber	columns[FLEXIBLE_ARRAY_MEMBER];
 } TkUnknownValues;

@@ -16,7 +16,7 @@
 #include "access/stratnum.h"
 #include "access/tableam.h"
 #include "access/xact.h"
-#include "executor/tuptable.h"
+#include "executor/executor.h"
 #include "replication/logicalrelation.h"
 #include "replication/origin.h"
 #include "utils/lsyscache.h"
@@ -132,8 +132,8 @@ build_row(Change *change, const LogicalRepTupleData *data, bool only_identity)
 	return heap_form_tuple(columns, values, nulls);
 }
 
-/* Returns the place of the row that has the same values as "row" in a unique index.  NULL: there is none. */
-static ItemPointer
+/* Returns the row that has the same values as "row" in a unique index.  NULL: there is none. */
+static HeapTuple
 find_holder(Relation copy, Oid index_oid, HeapTuple row)
 {
 	Relation	index = index_open(index_oid, RowExclusiveLock);
@@ -141,7 +141,6 @@ find_holder(Relation copy, Oid index_oid, HeapTuple row)
 	bool		is_unusable = !index->rd_index->indimmediate || !index->rd_index->indisvalid ||
 	(!index->rd_index->indisprimary && !index->rd_index->indisreplident);
 	ScanKeyData keys[INDEX_MAX_KEYS];
-	ItemPointer place = NULL;
 	SysScanDesc scan;
 	HeapTuple	holder;
 
@@ -159,10 +158,20 @@ find_holder(Relation copy, Oid index_oid, HeapTuple row)
 	if (is_unusable)
 		return NULL;
 	scan = systable_beginscan(copy, index_oid, true, SnapshotSelf, nkeys, keys);
-	if ((holder = systable_getnext(scan)) != NULL)
-		place = memcpy(palloc(sizeof(ItemPointerData)), &holder->t_self, sizeof(ItemPointerData));
+	holder = heap_copytuple(systable_getnext(scan));
 	systable_endscan(scan);
-	return place;
+	return holder;
+}
+
+/* Returns the row that PostgreSQL will change, if an index finds it. */
+static HeapTuple
+find_own_row(const Change *change)
+{
+	Oid			index = RelationGetReplicaIndex(change->copy);
+
+	if (!OidIsValid(index))
+		index = change->copy->rd_pkindex;
+	return change->old != NULL && OidIsValid(index) ? find_holder(change->copy, index, change->old) : NULL;
 }
 
 static void
@@ -182,42 +191,55 @@ write_quietly(Relation copy, HeapTuple inserted, ItemPointer deleted)
 static void
 make_room(const Change *change)
 {
-	List	   *indexes = RelationGetIndexList(change->copy);
-	Oid			identity = OidIsValid(change->copy->rd_replidindex) ? change->copy->rd_replidindex : change->copy->rd_pkindex;
-	ItemPointer own = change->old != NULL && OidIsValid(identity) ? find_holder(change->copy, identity, change->old) : NULL;
+	HeapTuple	own = find_own_row(change);
 	ListCell   *lc;
 
-	foreach(lc, indexes)
+	foreach(lc, RelationGetIndexList(change->copy))
 	{
-		ItemPointer holder = find_holder(change->copy, lfirst_oid(lc), change->new);
+		HeapTuple	holder = find_holder(change->copy, lfirst_oid(lc), change->new);
 
-		if (holder == NULL || (own != NULL && ItemPointerEquals(holder, own)))
+		if (holder == NULL || (own != NULL && ItemPointerEquals(&holder->t_self, &own->t_self)))
 			continue;
-		write_quietly(change->copy, NULL, holder);
+		write_quietly(change->copy, NULL, &holder->t_self);
 		tk_note_wrong_copy(change->table, "a change of the source did not fit its copy", TK_COPY_KEYS);
 	}
+}
+
+/* The user may have given a copy REPLICA IDENTITY FULL for the sake of a row filter. */
+static bool
+logs_more_than_source(const Change *change)
+{
+	return change->copy->rd_rel->relreplident == REPLICA_IDENTITY_FULL &&
+		change->map->remoterel.replident != REPLICA_IDENTITY_FULL;
 }
 
 static void
 note_unknown_values(const Change *change)
 {
 	TkUnknownValues *note = palloc0(TK_UNKNOWN_VALUES_SIZE(bms_num_members(change->unknown)));
-	bool		has_whole_old = change->map->remoterel.replident == REPLICA_IDENTITY_FULL;
 
-	if (change->unknown == NULL && (has_whole_old || change->copy->rd_rel->relreplident != REPLICA_IDENTITY_FULL))
+	if (change->unknown == NULL && !logs_more_than_source(change))
 		return;
 	note->relid = change->table->copy;
-	note->old_kind = !change->has_old ? 0 : has_whole_old ? 'O' : 'K';
+	note->lacks_old_row = logs_more_than_source(change);
 	for (int number = -1; (number = bms_next_member(change->unknown, number)) >= 0;)
 		note->columns[note->ncolumns++] = (AttrNumber) number;
 	tk_log_message(TK_UNKNOWN_VALUES_PREFIX, (const char *) note, TK_UNKNOWN_VALUES_SIZE(note->ncolumns));
 }
 
+/* Such a filter gets the copy's old row, which is what the topic has.  The record gets only its key. */
 static void
-change_stand_in(const Change *change)
+change_stand_in(Change *change)
 {
+	HeapTuple	own = logs_more_than_source(change) ? find_own_row(change) : NULL;
+
+	if (own != NULL)
+		change->old = heap_modify_tuple_by_cols(own, RelationGetDescr(change->copy), 0, NULL, NULL, NULL);
 	if (change->old != NULL)
+	{
+		CheckCmdReplicaIdentity(change->copy, change->new != NULL ? CMD_UPDATE : CMD_DELETE);
 		write_quietly(change->copy, change->old, NULL);
+	}
 	note_unknown_values(change);
 	if (change->old == NULL)
 		simple_heap_insert(change->copy, change->new);

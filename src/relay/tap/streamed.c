@@ -8,6 +8,7 @@
 #include "postgres.h"
 
 #include "access/xact.h"
+#include "catalog/pg_enum.h"
 #include "catalog/pg_subscription_rel.h"
 #include "libpq/pqformat.h"
 #include "replication/logicalrelation.h"
@@ -134,6 +135,8 @@ tk_get_streamed_table(LogicalRepRelId id)
 		elog(ERROR, "the source has sent a change of table %u without its Relation message", id);
 	if (table->generation != generation)
 	{
+		/* From version 17 on, a source lets a transaction use the new labels of an enum that it has created. */
+		AtEOXact_Enum();
 		read_state(table);
 		read_uncertain_columns(table);
 		map_to_copy(table);

@@ -13,7 +13,7 @@ use Test::More ();
 use TransactionalKafka;
 
 our @EXPORT = qw(new_source new_hosted_source new_relay address_of create_relay catch_up relay_becomes has_copies
-  list_leftovers list_changes fold_topic try_sql open_session follow_hint stop_applying);
+  list_leftovers list_changes fold_topic try_sql open_session follow_hint stop_applying migrate_unreported);
 
 my $json = JSON::XS->new->canonical->allow_nonref;
 
@@ -95,9 +95,10 @@ sub create_relay
 sub catch_up
 {
 	my ($relay) = @_;
+	my $timeout = 0.8 * $PostgreSQL::Test::Utils::timeout_default;
 
-	query($relay, q(SELECT kafka.wait_for_relay(relay, '240s'), state, reason FROM kafka.relays)) =~ /^(f.*)/
-	  and die "the relay has not caught up: $1";
+	query($relay, "SELECT kafka.wait_for_relay(relay, '${timeout}s') FROM kafka.relays") eq 'f'
+	  and die 'the relay has not caught up: ' . query($relay, 'SELECT state, reason FROM kafka.relays');
 	return;
 }
 
@@ -130,6 +131,17 @@ sub stop_applying
 	query($relay, "ALTER SUBSCRIPTION $slot DISABLE");
 	wait_until { query($source, "SELECT active FROM pg_replication_slots WHERE slot_name = '$slot'") ne 't' }
 	'the slot to be free';
+	return;
+}
+
+# Supabase skips event triggers for superusers. The relay can't see that here either.
+sub migrate_unreported
+{
+	my ($source, $sql) = @_;
+	my $alter = q(SELECT string_agg('ALTER EVENT TRIGGER ' || evtname || ' DISABLE', '; ') FROM pg_event_trigger);
+	my $off   = query($source, $alter);
+
+	query($source, "BEGIN; $off; $sql; " . $off =~ s/DISABLE/ENABLE ALWAYS/gr . '; COMMIT');
 	return;
 }
 

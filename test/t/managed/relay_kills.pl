@@ -75,7 +75,9 @@ foreach my $point (@points)
 	catch_up($relay);
 	set_failpoint($relay, "$point:wait");
 	query($source, 'ALTER TABLE accounts ALTER balance TYPE int USING -balance');
-	wait_until { logged($relay, qr/fail-point "$point" waits/) } "the supervisor to reach $point";
+	migrate_unreported($source, 'ALTER TABLE accounts ADD gone int; UPDATE accounts SET gone = 1 WHERE id = 1;
+		ALTER TABLE accounts DROP gone; UPDATE accounts SET id = id WHERE id = 1') if $point =~ /relation|stand-in/;
+	wait_until { logged($relay, qr/fail-point "$point" waits/) } "the relay to reach $point";
 	crash($relay);
 	clear_failpoint($relay);
 	$relay->start;
@@ -87,11 +89,16 @@ $load->kill_kill;
 has_copies($relay, $source, 'the copies equal their tables');
 is(logged($relay, qr/relay "rk" has copied table public.ledger/), 1,
 	'... and no comparison has found a false difference');
+my $decoded = query($source, q(SELECT data FROM pg_logical_slot_get_changes('oracle', NULL, NULL)));
+is_deeply(
+	[ map { @{ $_->{after} }{qw(id balance)} } grep { $_->{op} ne 'r' } map { value($_) } consume('rk.public.accounts') ],
+	[ $decoded =~ /^table public.accounts: UPDATE: id\S+:(\d+) balance\S+:(\S+)/mg ],
+	'the table that was rewritten again and again has sent each change');
 is_deeply(
 	[ map { "$_->{op} $_->{after}{id}" } map { value($_) } consume('rk.public.ledger') ],
 	[
 		map { /^table public.ledger: INSERT: id\[bigint\]:(\d+)/ ? "c $1" : () } split /\n/,
-		query($source, q(SELECT data FROM pg_logical_slot_get_changes('oracle', NULL, NULL)))
+		$decoded
 	],
 	'each transaction has arrived once, in the order of the commits');
 wait_until { query($relay, 'SELECT count(*) FROM kafka.warnings') eq '0' } 'the repair';

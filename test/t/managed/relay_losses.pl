@@ -51,23 +51,10 @@ query($source, 'ALTER TABLE t ALTER v TYPE int USING v + 1');
 catch_up($relay);
 is(query($relay, 'SELECT v FROM t'), '2', '... and wait_for_relay() finds the migrations that it has missed');
 
-# If others could see the column, the relay might get it from the source's catalog in time.
 query($source, 'BEGIN; ALTER TABLE t ADD w int; INSERT INTO t VALUES (3, 3, 3); ALTER TABLE t DROP w; COMMIT');
 follow_hint($source, $hint);
-follow_hint($relay, relay_becomes($relay, qr/^failed\|.*missing replicated column/,
-	'a migration that was missed stops the stream'));
-has_topic('... and resync_relay() goes on');
-
-# Supabase skips event triggers for superusers. The relay can't see that here either.
-sub migrate_unreported
-{
-	my ($sql) = @_;
-	my $alter = 'ALTER EVENT TRIGGER kafka_relay_rl';
-
-	query($source, "BEGIN; ${alter}_ddl DISABLE; ${alter}_sql DISABLE; $sql;
-		${alter}_sql ENABLE ALWAYS; ${alter}_ddl ENABLE ALWAYS; COMMIT");
-	return;
-}
+has_topic('a column that has come and gone unreported stops nothing');
+is(scalar(grep { /^\{"id":3\} c .*"w":3/ } list_changes('rl.public.t')), 1, '... and its value is sent');
 
 sub list_recent
 {
@@ -77,27 +64,29 @@ sub list_recent
 
 query($source, q(CREATE TYPE mood AS ENUM ('sad'); CREATE TABLE quiet (id int PRIMARY KEY, a text, b text, m mood)));
 my $since = query($source, 'SELECT pg_current_xact_id()::xid');
-migrate_unreported(q(ALTER TYPE mood ADD VALUE 'glad'));
-migrate_unreported(q(ALTER TABLE quiet ADD n int; INSERT INTO quiet VALUES (1, 'a', 'b', 'glad', 1)));
+migrate_unreported($source, q(ALTER TYPE mood ADD VALUE 'glad'));
+migrate_unreported($source, q(ALTER TABLE quiet ADD n int; INSERT INTO quiet VALUES (1, 'a', 'b', 'glad', 1)));
 query($source, 'UPDATE quiet SET n = 2; UPDATE quiet SET n = 3');
 is(list_recent($since), 'quiet,mood', 'a brief survey describes only what DDL has changed');
 has_copies($relay, $source, "a new column or label that wasn't reported stops nothing");
 is(join(' ', (map { /"n":(\d)}$/ } list_changes('rl.public.quiet'))[ 0 .. 2 ]), '1 2 3', '... and no change is lost');
-migrate_unreported(q(ALTER TABLE quiet RENAME a TO c; ALTER TABLE quiet RENAME b TO a; ALTER TABLE quiet RENAME c TO b;
+migrate_unreported($source,
+	q(ALTER TABLE quiet RENAME a TO c; ALTER TABLE quiet RENAME b TO a; ALTER TABLE quiet RENAME c TO b;
 	INSERT INTO quiet (id, a, b) VALUES (2, 'new a', 'new b')));
 wait_until { query($relay, 'SELECT a FROM quiet ORDER BY id') eq "b\nnew a" } 'the comparison';
 has_copies($relay, $source, 'rows that have passed before a late description are corrected');
 query($source, 'CREATE TABLE tree (id int PRIMARY KEY, v int NOT NULL) PARTITION BY LIST (id);
 	CREATE TABLE tree_1 PARTITION OF tree FOR VALUES IN (1)');
 catch_up($relay);
-migrate_unreported('ALTER TABLE tree ALTER v DROP NOT NULL; INSERT INTO tree VALUES (1, NULL); UPDATE tree SET v = 1');
+migrate_unreported($source,
+	'ALTER TABLE tree ALTER v DROP NOT NULL; INSERT INTO tree VALUES (1, NULL); UPDATE tree SET v = 1');
 catch_up($relay);
 is(join('', map { / (\w) / } list_changes('rl.public.tree')), 'cu', 'an unreported DROP NOT NULL loses no change');
-migrate_unreported('CREATE TABLE tree_2 PARTITION OF tree FOR VALUES IN (2); INSERT INTO tree VALUES (2, 2)');
+migrate_unreported($source, 'CREATE TABLE tree_2 PARTITION OF tree FOR VALUES IN (2); INSERT INTO tree VALUES (2, 2)');
 has_copies($relay, $source, 'an unreported partition is copied');
 
 stop_applying($relay, $source);
-migrate_unreported('ALTER TABLE quiet DROP CONSTRAINT quiet_pkey');
+migrate_unreported($source, 'ALTER TABLE quiet DROP CONSTRAINT quiet_pkey');
 ok((wait_until { try_sql($source, 'UPDATE quiet SET n = 4') eq '' } 'the survey'),
 	'a table that has lost its key unreported becomes writable, also while the stream stands still');
 like(try_sql($relay, q(SELECT kafka.wait_for_relay('rl'))), qr/is stopped/,

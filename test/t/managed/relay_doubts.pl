@@ -1,0 +1,138 @@
+# Each change becomes its record, whatever rows its copy has. No record shows how the relay has made that possible.
+use strict;
+use warnings;
+
+use ManagedSource;
+use Test::More;
+use TransactionalKafka;
+
+my $source = new_source('source');
+my $relay  = new_relay('relay');
+my $large  = q((SELECT string_agg(md5(g::text), '') FROM generate_series(1, 200) g));
+my $ticks  = 0;
+
+# wait_for_relay() would also wait for the comparisons.
+sub await_stream
+{
+	query($source, 'INSERT INTO ticks VALUES (' . ++$ticks . ')');
+	wait_until { query($relay, 'SELECT count(*) FROM ticks') == $ticks } 'the stream';
+	wait_until { consume('rd.public.ticks') == $ticks } 'the pipeline';
+	return;
+}
+
+sub has_changes
+{
+	my ($table, $expected, $name) = @_;
+	my @found = map { s/"//gr =~ s/^\S+ //r =~ s/([0-9a-f]{4})[0-9a-f]{6396}/$1.../gir }
+	  grep { /^\S+ [cudt] / } list_changes("rd.public.$table");
+
+	local $Test::Builder::Level = $Test::Builder::Level + 1;
+	return is(join("\n", @found), join("\n", @$expected), $name);
+}
+
+query($source, <<"SQL");
+CREATE TABLE ticks (id int PRIMARY KEY);
+CREATE TABLE emptied (id int PRIMARY KEY, level text NOT NULL, doc text NOT NULL);
+INSERT INTO emptied VALUES (1, 'gold', $large), (2, 'none', 'x'), (3, 'none', 'x');
+CREATE TABLE stale (id int PRIMARY KEY, v int, doc text);
+INSERT INTO stale VALUES (1, 1, $large);
+CREATE TABLE whole (LIKE stale INCLUDING ALL);
+CREATE TABLE keyless (v int);
+CREATE TABLE shifted (id int PRIMARY KEY, code int NOT NULL UNIQUE);
+ALTER TABLE whole REPLICA IDENTITY FULL;
+ALTER TABLE keyless REPLICA IDENTITY FULL;
+ALTER TABLE shifted REPLICA IDENTITY USING INDEX shifted_code_key;
+INSERT INTO whole TABLE stale;
+INSERT INTO keyless VALUES (1), (2);
+INSERT INTO shifted VALUES (1, 1), (2, 2), (3, 3);
+CREATE TABLE swapped (id int PRIMARY KEY);
+CREATE TABLE lacking (id int PRIMARY KEY, v int);
+CREATE TABLE surplus (id int PRIMARY KEY, v int);
+INSERT INTO swapped VALUES (1), (2);
+CREATE TABLE outbox (id int PRIMARY KEY, aggregatetype text, aggregateid text, payload jsonb) PARTITION BY RANGE (id);
+CREATE TABLE outbox_0 PARTITION OF outbox FOR VALUES FROM (0) TO (10);
+SQL
+create_relay($relay, 'rd', $source, q(exclude => '.*_new'));
+create_pipeline($relay, 'rd', options => { include => '.*', follow => 'name', auto_repair => 'all', toast => 'fetch',
+	topic_partitions => 1, tables => { outbox => { route => 'outbox' } } });
+
+# No comparison or copy can begin while this transaction is open.
+my $open = open_session($source);
+$open->('BEGIN; SELECT pg_current_xact_id()');
+query($source, <<'SQL');
+ALTER TABLE emptied ALTER level TYPE int USING (level = 'gold')::int;
+BEGIN;
+UPDATE emptied SET level = 7 WHERE id = 1;
+UPDATE emptied SET id = 4 WHERE id = 2;
+DELETE FROM emptied WHERE id = 3;
+INSERT INTO emptied VALUES (5, 5, 'y');
+UPDATE emptied SET doc = 'z' WHERE id = 5;
+COMMIT;
+ALTER TABLE stale ALTER doc TYPE text USING upper(doc);
+UPDATE stale SET v = 2;
+ALTER TABLE whole ALTER doc TYPE text USING upper(doc), ALTER v TYPE int USING -v;
+UPDATE whole SET v = 2;
+ALTER TABLE keyless ALTER v TYPE int USING -v;
+UPDATE keyless SET v = 5 WHERE v = -1;
+DELETE FROM keyless WHERE v = -2;
+ALTER TABLE shifted ALTER id TYPE int USING id + 10, ALTER code TYPE int USING code + 10;
+INSERT INTO shifted VALUES (1, 2);
+UPDATE shifted SET code = 3 WHERE id = 1;
+BEGIN;
+CREATE TABLE swapped_new AS TABLE swapped;
+ALTER TABLE swapped_new ADD PRIMARY KEY (id);
+DROP TABLE swapped;
+ALTER TABLE swapped_new RENAME TO swapped;
+COMMIT;
+DELETE FROM swapped WHERE id = 2;
+CREATE TABLE outbox_new (LIKE outbox);
+INSERT INTO outbox_new VALUES (10, 'rd', 'k', '10'), (11, 'rd', 'k', '11');
+ALTER TABLE outbox ATTACH PARTITION outbox_new FOR VALUES FROM (10) TO (20);
+INSERT INTO outbox VALUES (12, 'rd', 'k', '12'), (13, 'rd', 'k', '13');
+UPDATE outbox SET aggregateid = 'k' WHERE id IN (11, 13);
+DELETE FROM outbox WHERE id = 12;
+SQL
+await_stream();
+is(query($relay, q(SELECT count(*) FROM kafka.relay_tables WHERE state <> 'streaming')), '7', 'the copies are in doubt');
+
+my $unknown = '__debezium_unavailable_value';
+has_changes('emptied', [ "u null {doc:$unknown,id:1,level:7}", 'd {doc:null,id:2,level:null} null',
+	'c null {doc:x,id:4,level:0}', 'd {doc:null,id:3,level:null} null', 'c null {doc:y,id:5,level:5}',
+	'u null {doc:z,id:5,level:5}' ], 'the changes of rows that a copy lacks are sent');
+has_changes('stale', ["u null {doc:$unknown,id:1,v:2}"], 'an outdated TOASTed value is not');
+has_changes('whole', ['u {doc:C4CA...,id:1,v:-1} {doc:C4CA...,id:1,v:2}'], 'the old row is that of the source');
+has_changes('keyless', [ 'u {v:-1} {v:5}', 'd {v:-2} null' ], '... also without a key');
+has_changes('shifted', [ 'c null {code:2,id:1}', 'd {code:2,id:null} null', 'c null {code:3,id:1}' ],
+	'wrong rows in two unique indexes give way unseen');
+has_changes('swapped', ['d {id:2} null'], 'a DELETE after a swap arrives before the rows');
+is(join(' ', map { $_->{payload} } consume('outbox.event.rd')), '12 13', 'an outbox that awaits its rows sends events');
+
+# Writes to a copy stand for any difference of which the relay doesn't know.
+query($source, 'INSERT INTO lacking VALUES (1, 1), (2, 2)');
+await_stream();
+query($relay, 'DELETE FROM lacking; INSERT INTO surplus VALUES (1, 0)');
+query($source, 'UPDATE lacking SET v = 3 WHERE id = 1; DELETE FROM lacking WHERE id = 2');
+await_stream();
+query($source, 'INSERT INTO surplus VALUES (1, 1)');
+await_stream();
+has_changes('lacking', [ 'c null {id:1,v:1}', 'c null {id:2,v:2}', 'd {id:1,v:null} null', 'd {id:2,v:null} null',
+	'u null {id:1,v:3}', 'd {id:2,v:null} null' ], 'a row that is missing unexpectedly loses no change');
+has_changes('surplus', [ 'c null {id:1,v:0}', 'c null {id:1,v:1}' ], '... nor does one that is in the way');
+is(logged($relay, qr/conflict=\w+_missing/), 0, '... and the log has no values of such rows');
+
+$open->('COMMIT');
+has_copies($relay, $source, 'the copies are mended');
+is(join(' ', sort map { $_->{payload} } consume('outbox.event.rd')), '10 11 12 13', '... and no event is repeated');
+is(query($relay, q(SELECT count(*) FROM kafka.warnings WHERE "table" = 'outbox'::regclass)), '0',
+	'... or said to be lost');
+wait_until { query($relay, q(SELECT count(*) FROM kafka.warnings WHERE "table"::text ~ 'emptied|stale|shifted')) eq '0' }
+'the repairs';
+catch_up($relay);
+foreach my $table (qw(emptied stale shifted swapped))
+{
+	is_deeply(fold_topic("rd.public.$table"), [ sort split /\n/, query($source, "SELECT (SELECT replace(
+		json_object_agg(key, value ORDER BY key)::text, ' ', '') FROM json_each(to_json(t))) FROM $table t") ],
+		"the topic of $table has all values");
+}
+
+done_testing();

@@ -1,0 +1,87 @@
+# A relay compares its tables if and only if positions and timelines don't prove that it has all transactions.
+use strict;
+use warnings;
+
+use ManagedSource;
+use PostgreSQL::Test::Utils qw(slurp_file);
+use Test::More;
+use TransactionalKafka;
+
+my $source = new_source('source');
+my $relay  = new_relay('relay');
+my $last   = 0;
+
+sub insert_row { return query($source, 'INSERT INTO t VALUES (' . ++$last . ')'); }
+
+sub is_doubted
+{
+	my ($why, $name) = @_;
+
+	insert_row();
+	has_copies($relay, $source, $name);
+	local $Test::Builder::Level = $Test::Builder::Level + 1;
+	is(join('; ', slurp_file($relay->logfile) =~ /compares all tables with the source, because (.*)/g), $why,
+		$why ? '... after one comparison' : '... without a comparison');
+	truncate $relay->logfile, 0 or die "truncate: $!";
+	return;
+}
+
+# A copy of the disk has the slot in any version, and its promotion begins a new timeline.
+sub promote_copy
+{
+	my ($name) = @_;
+	my $copy = PostgreSQL::Test::Cluster->new($name, map { (install_path => $_) } $ENV{TK_SOURCE_INSTALL} || ());
+
+	$copy->init_from_backup($source, $name);
+	$copy->set_standby_mode;
+	$copy->start;
+	$copy->promote;
+	$source = $copy;
+	insert_row();
+	query($relay, "CALL kafka.alter_relay('rh', " . quote(address_of($source)) . ')');
+	return;
+}
+
+query($source, 'CREATE TABLE t (id int PRIMARY KEY); CREATE TABLE unsent (id int)');
+create_relay($relay, 'rh', $source, q(include => 'public.t'));
+create_pipeline($relay, 'rh', options => { include => '.*', topic_partitions => 1 });
+
+insert_row();
+crash($source);
+$source->start;
+is_doubted('', 'the relay goes on after a crash of the source');
+
+query($source, 'INSERT INTO unsent VALUES (1)');
+$source->stop;
+crash($relay);
+$source->backup_fs_cold('switched');
+$relay->start;
+promote_copy('switched');
+is_doubted('', '... and after a switchover, whose shutdown it has confirmed just before its own crash');
+
+$source->stop;
+$source->backup_fs_cold('behind');
+$source->start;
+query($source, 'INSERT INTO unsent SELECT generate_series(1, 20000)');
+insert_row();
+catch_up($relay);
+$source->stop;
+promote_copy('behind');
+is_doubted('a failover of the source has taken back transactions', 'the relay goes on with a standby that was behind');
+is_deeply([ map { /^\{"id":(\d+)\} c/ } list_changes('rh.public.t') ], [ 1 .. $last ],
+	'... and has skipped no transaction of the new timeline');
+
+# No heartbeat is missing in these two cases, because the relay has all when its supervisor stops.
+foreach my $loss (q(pg_replication_slot_advance('kafka_relay_rh', pg_current_wal_lsn())),
+	q(pg_drop_replication_slot('kafka_relay_rh'), pg_create_logical_replication_slot('kafka_relay_rh', 'pgoutput')))
+{
+	catch_up($relay);
+	$relay->stop;
+	wait_until { query($source, 'SELECT bool_or(active) FROM pg_replication_slots') eq 'f' } 'the slot to be free';
+	insert_row();
+	query($source, "SELECT $loss");
+	$relay->start;
+	is_doubted("the relay's slot has passed transactions that the relay lacks", "the loss by $loss is mended");
+}
+
+done_testing();

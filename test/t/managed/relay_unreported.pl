@@ -1,0 +1,107 @@
+# Migrations that no event trigger reports are followed before their first row, also if the source is further ahead.
+use strict;
+use warnings;
+
+use ManagedSource;
+use Test::More;
+use TransactionalKafka;
+
+my $source = new_source('source');
+my $relay  = new_relay('relay');
+my $users  = '(id int PRIMARY KEY, note text, email text)';
+my $tree   = 'PARTITION BY LIST (id); CREATE TABLE T_1 PARTITION OF T FOR VALUES IN (1)';
+my $hide   = { mask => { email => 'omit' } };
+
+# Each case has its table T, the table's options, transactions, and the records that these must make.
+my %cases = (
+	wider => [ '(id int PRIMARY KEY, n numeric(10, 2))', {},
+		[ 'ALTER TABLE T ALTER n TYPE numeric(12, 4); INSERT INTO T VALUES (1, 0.0049)', 'ALTER TABLE T DROP n' ],
+		'c {id:1,n:0.0049}' ],
+	domain => [ '(id int PRIMARY KEY, n cents)', {},
+		['CREATE DOMAIN fine AS numeric(12, 4); ALTER TABLE T ALTER n TYPE fine; INSERT INTO T VALUES (1, 0.0049)'],
+		'c {id:1,n:0.0049}' ],
+	narrower => [ '(id int PRIMARY KEY, a int DEFAULT 7, b int)', {},
+		[ 'ALTER TABLE T DROP a; INSERT INTO T VALUES (1, 1)', 'ALTER TABLE T ADD c int; UPDATE T SET c = 2' ],
+		'c {b:1,id:1} u {b:1,c:2,id:1}' ],
+	nulls => [ '(id int PRIMARY KEY, v int NOT NULL)', {},
+		['ALTER TABLE T ALTER v DROP NOT NULL; INSERT INTO T VALUES (1, NULL); UPDATE T SET v = 1;
+			ALTER TABLE T ALTER v SET NOT NULL'], 'c {id:1,v:null} u {id:1,v:1}' ],
+	rekeyed => [ '(id int PRIMARY KEY, v int)', {},
+		['ALTER TABLE T DROP CONSTRAINT T_pkey, ADD PRIMARY KEY (v, id); INSERT INTO T VALUES (1, 1), (1, 2)'],
+		'c {id:1,v:1} c {id:1,v:2}' ],
+	replaced => [ $users, $hide,
+		[q(ALTER TABLE T DROP note; ALTER TABLE T RENAME email TO note; INSERT INTO T VALUES (1, 'secret'))],
+		'c {id:1}' ],
+	without => [ $users, $hide, [q(ALTER TABLE T DROP email, ADD x text; INSERT INTO T VALUES (1, 'n', 'x'))],
+		qr/^c \{id:1,note:n,x:(?:x|UNKNOWN)\}$/ ],
+	exchanged => [ $users, $hide,
+		[ q(ALTER TABLE T RENAME note TO x; ALTER TABLE T RENAME email TO note; ALTER TABLE T RENAME x TO email;
+			INSERT INTO T VALUES (1, 'n', 'secret')), 'ALTER TABLE T RENAME note TO y' ], 'c {email:n,id:1}' ],
+	same_names => [ $users, $hide,
+		[q(ALTER TABLE T DROP note; ALTER TABLE T RENAME email TO note; ALTER TABLE T ADD email text;
+			INSERT INTO T VALUES (1, 'secret', 'e'); UPDATE T SET email = 'f')],
+		'c {id:1,note:UNKNOWN} u {id:1,note:UNKNOWN}' ],
+	gone => [ $users, $hide,
+		[ q(ALTER TABLE T DROP note; ALTER TABLE T RENAME email TO note; INSERT INTO T VALUES (1, 'secret')),
+			'DROP TABLE T' ], 'c {id:1,note:UNKNOWN}' ],
+	tree => [ "$users $tree; CREATE TABLE T_2 (email text, note text, id int NOT NULL);
+			ALTER TABLE T ATTACH PARTITION T_2 FOR VALUES IN (2)", $hide,
+		[ q(ALTER TABLE T RENAME email TO mail; ALTER TABLE T ADD v int; INSERT INTO T VALUES (2, 'n', 'secret', 2),
+				(1, 'n', 'secret', 1)),
+			q(CREATE TABLE T_3 PARTITION OF T FOR VALUES IN (3); INSERT INTO T VALUES (3, 'n', 'secret', 3)),
+			'ALTER TABLE T DROP note; ALTER TABLE T RENAME mail TO note' ],
+		'c {id:2,note:n,v:2} c {id:1,note:n,v:1} c {id:3,note:n,v:3}' ],
+	rebound => [ "(id int PRIMARY KEY) $tree", {},
+		['ALTER TABLE T DETACH PARTITION T_1; ALTER TABLE T ATTACH PARTITION T_1 FOR VALUES IN (1, 2);
+			INSERT INTO T VALUES (2)'], 'c {id:2}' ],
+	family => [ '(id int PRIMARY KEY, a int); CREATE TABLE T_1 (own int, PRIMARY KEY (id)) INHERITS (T)', {},
+		['ALTER TABLE T RENAME a TO b; ALTER TABLE T ADD c int; INSERT INTO T_1 VALUES (1, 1, 1, 1);
+			INSERT INTO T VALUES (2, 2, 2)'], qr/c \{b:2,c:2,id:2\}$/ ]);
+
+sub name_table { my ($sql, $name) = @_; return $sql =~ s/\bT(?=\b|_)/$name/gr; }
+
+sub list_rows
+{
+	my ($name) = @_;
+	my $rows = join ' ', map { /^\S+ ([cud]) \S+ (.*)/ } list_changes("ru.public.$name");
+
+	return $rows =~ s/"//gr =~ s/__debezium_unavailable_value/UNKNOWN/gr;
+}
+
+query($source, 'CREATE DOMAIN cents AS numeric(10, 2); CREATE TABLE former (id int PRIMARY KEY);
+	CREATE TABLE reported (id int PRIMARY KEY, a text, b text, email text)');
+query($source, name_table("CREATE TABLE T $cases{$_}[0]", $_)) foreach sort keys %cases;
+create_relay($relay, 'ru', $source);
+create_pipeline($relay, 'ru', options => { include => '.*', auto_repair => 'rows', topic_partitions => 1,
+	tables => { reported => $hide, map { $_ => $cases{$_}[1] } keys %cases } });
+
+# Without the supervisor no survey describes a table between its migrations.
+stop_applying($relay, $source);
+$relay->stop;
+foreach my $name (sort keys %cases)
+{
+	migrate_unreported($source, name_table($_, $name)) foreach @{ $cases{$name}[2] };
+}
+migrate_unreported($source, 'ALTER TABLE former RENAME TO latter; INSERT INTO latter VALUES (1)');
+query($source, q(INSERT INTO reported VALUES (1, 'a', 'b', 'secret');
+	ALTER TABLE reported DROP a, DROP b, DROP email, ADD c text, ADD email text));
+$relay->start;
+query($relay, 'ALTER SUBSCRIPTION kafka_relay_ru ENABLE');
+wait_until { query($relay, q(SELECT to_regclass('gone') IS NULL)) eq 't' } 'the survey';
+has_copies($relay, $source, 'the copies come to equal their tables');
+
+foreach my $name (sort keys %cases)
+{
+	my $expected = $cases{$name}[3];
+
+	like(list_rows($name), ref $expected ? $expected : qr/^\Q$expected\E$/, "the records of $name");
+}
+is(list_rows('latter'),   'c {id:1}',         'a renamed table has its new topic at once');
+is(list_rows('reported'), 'c {a:a,b:b,id:1}', 'a later migration that is reported withholds no value');
+query($relay, q(SELECT kafka.resync('ru', 'same_names')));
+catch_up($relay);
+is_deeply(fold_topic('ru.public.same_names'), ['{"email":"f","id":1}'], 'the mask has followed an uncertain column');
+is(scalar(grep { /secret/ } map { list_changes("ru.public.$_") } keys %cases), 0, 'no record has a hidden value');
+is(logged($relay, qr/secret/), 0, '... nor has the log');
+
+done_testing();
