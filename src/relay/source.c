@@ -28,7 +28,19 @@
 	"kafka_relay_NAME_" kind "3, kafka_relay_NAME_" kind "4, kafka_relay_NAME_" kind "5, kafka_relay_NAME_" kind "6, " \
 	"kafka_relay_NAME_" kind "7"
 #define PUBLICATIONS PUBLICATIONS_OF("all") ", " PUBLICATIONS_OF("inserts")
-#define DROP_REST "DROP PUBLICATION IF EXISTS " PUBLICATIONS "; DROP SCHEMA IF EXISTS kafka_relay_NAME CASCADE"
+
+/*
+ * Gives tables their own replica identities back (at_source/publishing.sql).  DROP TABLE waits for the open migrations,
+ * whose loans aren't visible yet.  The schema may be a stranger's, so none of its functions is called.
+ */
+#define END_LOANS "DROP TABLE IF EXISTS kafka_relay_NAME.message; DO $$DECLARE command text; BEGIN FOR command IN " \
+	"SELECT 'ALTER TABLE ONLY ' || c.oid::regclass::text || ' REPLICA IDENTITY ' || " \
+	"CASE WHEN proname ~ 'd$' THEN 'DEFAULT' ELSE 'NOTHING' END " \
+	"FROM pg_proc JOIN pg_class c ON c.oid::text = split_part(proname::text, '_', 2) " \
+	"WHERE pronamespace = to_regnamespace('kafka_relay_NAME')::oid AND relreplident = 'f' " \
+	"AND pg_has_role(proowner, relowner, 'USAGE') LOOP EXECUTE command; END LOOP; END$$"
+#define DROP_REST "DROP PUBLICATION IF EXISTS " PUBLICATIONS "; " END_LOANS "; " \
+	"DROP SCHEMA IF EXISTS kafka_relay_NAME CASCADE"
 
 /*
  * Any role that may create schemas can make one of this name, whose functions would run with the relay's rights.  So its
