@@ -3,6 +3,11 @@
 --
 -- ALTER PUBLICATION locks its publication until the commit.  So there are eight publications of each kind, and a
 -- transaction takes one that is free.  The kind "all" has all operations, and "inserts" has inserts and TRUNCATE.
+--
+-- PostgreSQL refuses the UPDATEs of a table that has lost its key until it has left "all".  If other migrations have
+-- locked the publications, the table is lent REPLICA IDENTITY FULL instead.  It is described with its own identity, and
+-- counts as misplaced.  So the relay leaves out its updates and deletes, tries the move again, and compares it
+-- afterwards.
 
 -- Returns the table's row in the relay's publications.  If it has several, one of the kind "all" counts.
 CREATE OR REPLACE FUNCTION kafka_relay_NAME.find_membership(relid oid, OUT id oid, OUT kind text, OUT publication name)
@@ -35,12 +40,38 @@ BEGIN
 		AND NOT EXISTS (SELECT FROM pg_depend WHERE classid = 'pg_class'::regclass AND objid = relid AND deptype = 'e');
 END $$;
 
+-- A loan is noted as an empty function, whose name has the table and its own identity.  A table of loans would conflict
+-- at SERIALIZABLE, and stop the subscribers of a publication FOR ALL TABLES.  Each relay that needs the loan has a
+-- note.  source.c reads the notes too.
+CREATE OR REPLACE FUNCTION kafka_relay_NAME.list_loans(relid oid, OUT note regprocedure, OUT identity "char",
+	OUT is_ours boolean, OUT owner oid)
+RETURNS SETOF record LANGUAGE plpgsql STABLE AS $$
+BEGIN
+	RETURN QUERY
+	SELECT p.oid::regprocedure, right(p.proname, 1)::"char", n.nspname = 'kafka_relay_NAME', p.proowner
+	FROM pg_proc p, LATERAL (SELECT nspname FROM pg_namespace WHERE oid = p.pronamespace OFFSET 0) n
+	WHERE p.proname = ANY (format('{loan_%1$s_d, loan_%1$s_i, loan_%1$s_n}', relid)::name[])
+		AND (n.nspname = 'kafka_relay_NAME' OR n.nspname ~ '^kafka_relay_'
+			AND EXISTS (SELECT FROM pg_class WHERE oid = relid AND pg_has_role(p.proowner, relowner, 'USAGE')));
+END $$;
+
+-- Returns the replica identity that the application has given the table.
+CREATE OR REPLACE FUNCTION kafka_relay_NAME.find_own_identity(relid oid, present "char") RETURNS "char"
+LANGUAGE plpgsql STABLE AS $$
+BEGIN
+	IF present <> 'f' THEN
+		RETURN present;
+	END IF;
+	RETURN coalesce((SELECT identity FROM kafka_relay_NAME.list_loans(relid) LIMIT 1), present);
+END $$;
+
 -- From version 18 on, PostgreSQL refuses the UPDATEs of such a table if they are published.
 CREATE OR REPLACE FUNCTION kafka_relay_NAME.has_generated_identity(relid oid) RETURNS boolean
 LANGUAGE plpgsql STABLE AS $$
 BEGIN
 	RETURN current_setting('server_version_num')::integer >= 180000
-		AND (SELECT relreplident = 'f' AND relkind = 'r' FROM pg_class WHERE oid = relid)
+		AND (SELECT kafka_relay_NAME.find_own_identity(relid, relreplident) = 'f' AND relkind = 'r'
+			FROM pg_class WHERE oid = relid)
 		AND EXISTS (SELECT FROM pg_attribute WHERE attrelid = relid AND attgenerated <> '' AND NOT attisdropped);
 END $$;
 
@@ -49,7 +80,7 @@ END $$;
 CREATE OR REPLACE FUNCTION kafka_relay_NAME.choose_publication(relid oid) RETURNS text LANGUAGE plpgsql STABLE AS $$
 BEGIN
 	RETURN (
-		SELECT CASE WHEN relkind = 'r' AND CASE relreplident
+		SELECT CASE WHEN relkind = 'r' AND CASE kafka_relay_NAME.find_own_identity(relid, relreplident)
 				WHEN 'd' THEN kafka_relay_NAME.describe_index(relid, true) -> 'deferrable' = 'false'
 				WHEN 'i' THEN kafka_relay_NAME.describe_index(relid, false) IS NOT NULL
 				WHEN 'f' THEN NOT kafka_relay_NAME.has_generated_identity(relid) END
@@ -60,7 +91,8 @@ END $$;
 
 CREATE OR REPLACE FUNCTION kafka_relay_NAME.is_misplaced(relid oid) RETURNS boolean LANGUAGE plpgsql STABLE AS $$
 BEGIN
-	RETURN (kafka_relay_NAME.find_membership(relid)).kind IS DISTINCT FROM kafka_relay_NAME.choose_publication(relid);
+	RETURN (kafka_relay_NAME.find_membership(relid)).kind IS DISTINCT FROM kafka_relay_NAME.choose_publication(relid)
+		OR EXISTS (SELECT FROM kafka_relay_NAME.list_loans(relid) WHERE is_ours);
 END $$;
 
 -- A publication of a partitioned table also has the inserts of all its partitions.
@@ -85,10 +117,76 @@ BEGIN
 	END LOOP;
 END $$;
 
--- The table's UPDATEs depend on this, so it waits longer, but ends before PostgreSQL looks for a deadlock.
+-- Would FULL, and only FULL, keep the table writable?  If somebody else publishes its updates, they fail without a
+-- relay too, and neither that publication's column list nor its subscribers may suit FULL.
+CREATE OR REPLACE FUNCTION kafka_relay_NAME.can_borrow(relid oid) RETURNS boolean LANGUAGE plpgsql STABLE AS $$
+DECLARE
+	version integer := current_setting('server_version_num');
+	line oid[] := relid || ARRAY(SELECT pg_partition_ancestors(relid)::oid);
+	publications oid[] := ARRAY(SELECT prpubid FROM pg_publication_rel WHERE prrelid = ANY (line));
+BEGIN
+	IF version >= 150000 THEN
+		publications := publications || ARRAY(SELECT pnpubid FROM pg_publication_namespace
+			WHERE pnnspid IN (SELECT relnamespace FROM pg_class WHERE oid = ANY (line)));
+	END IF;
+	RETURN EXISTS (SELECT FROM pg_class c, kafka_relay_NAME.find_own_identity(relid, c.relreplident) own
+			WHERE c.oid = relid AND c.relkind = 'r' AND own <> 'f' AND pg_has_role(c.relowner, 'USAGE')
+				AND NOT EXISTS (SELECT FROM pg_index WHERE indrelid = relid AND indisvalid AND indimmediate
+					AND CASE own WHEN 'd' THEN indisprimary ELSE indisreplident END))
+		AND NOT EXISTS (SELECT FROM pg_attribute
+			WHERE version >= 180000 AND attrelid = relid AND attgenerated <> '' AND NOT attisdropped)
+		AND NOT EXISTS (SELECT FROM pg_publication
+			WHERE (puballtables OR oid = ANY (publications)) AND (pubupdate OR pubdelete)
+				AND pubname !~ '^kafka_relay_.*_all[0-7]$');
+END $$;
+
+-- The event triggers of all relays know this function by its name, and ignore its command.  If the index of an identity
+-- was dropped, NOTHING is the same.
+CREATE OR REPLACE FUNCTION kafka_relay_NAME.swap_identity(relid oid, identity "char") RETURNS void
+LANGUAGE plpgsql SET lock_timeout = '100ms' AS $$
+BEGIN
+	EXECUTE format('ALTER TABLE ONLY %s REPLICA IDENTITY %s', relid::regclass,
+		CASE identity WHEN 'f' THEN 'FULL' WHEN 'd' THEN 'DEFAULT' ELSE 'NOTHING' END);
+END $$;
+
+-- Drops the notes of a table that is gone, or whose replica identity the application has set.
+CREATE OR REPLACE FUNCTION kafka_relay_NAME.forget_loans(relid oid) RETURNS void LANGUAGE plpgsql AS $$
+DECLARE
+	loan record;
+BEGIN
+	FOR loan IN SELECT * FROM kafka_relay_NAME.list_loans(relid) WHERE is_ours OR pg_has_role(owner, 'USAGE') LOOP
+		EXECUTE format('DROP FUNCTION %s', loan.note);
+	END LOOP;
+END $$;
+
+CREATE OR REPLACE FUNCTION kafka_relay_NAME.lend_identity(relid oid) RETURNS void LANGUAGE plpgsql AS $$
+BEGIN
+	IF NOT EXISTS (SELECT FROM kafka_relay_NAME.list_loans(relid) WHERE is_ours) THEN
+		EXECUTE format('CREATE FUNCTION kafka_relay_NAME.loan_%s_%s() RETURNS void LANGUAGE sql AS %L', relid,
+			(SELECT kafka_relay_NAME.find_own_identity(relid, relreplident) FROM pg_class WHERE oid = relid), '');
+		PERFORM kafka_relay_NAME.swap_identity(relid, 'f');
+	END IF;
+END $$;
+
+CREATE OR REPLACE FUNCTION kafka_relay_NAME.end_loan(relid oid) RETURNS void LANGUAGE plpgsql AS $$
+DECLARE
+	loan record;
+BEGIN
+	FOR loan IN SELECT * FROM kafka_relay_NAME.list_loans(relid) WHERE is_ours LOOP
+		-- This only takes the lock, so that of two relays one sees that it is the last.
+		PERFORM kafka_relay_NAME.swap_identity(relid, 'f');
+		EXECUTE format('DROP FUNCTION %s', loan.note);
+		PERFORM kafka_relay_NAME.swap_identity(relid, loan.identity)
+		WHERE NOT EXISTS (SELECT FROM kafka_relay_NAME.list_loans(relid));
+	END LOOP;
+END $$;
+
+-- Without a loan the table's UPDATEs depend on this.  Then it waits longer, but ends before PostgreSQL looks for a
+-- deadlock.
 CREATE OR REPLACE FUNCTION kafka_relay_NAME.drop_from_publication(relid oid, publication name) RETURNS void
 LANGUAGE plpgsql SET lock_timeout = '800ms' AS $$
 BEGIN
+	PERFORM set_config('lock_timeout', '1ms', true) WHERE kafka_relay_NAME.can_borrow(relid);
 	EXECUTE format('ALTER PUBLICATION %I DROP TABLE ONLY %s', publication, relid::regclass);
 END $$;
 
@@ -101,7 +199,7 @@ END $$;
 
 -- Moves a table to a publication of the chosen kind, or with NULL out of all.  If that fails, its description shows it,
 -- and the relay tries again.
-CREATE OR REPLACE FUNCTION kafka_relay_NAME.publish(relid oid, chosen text) RETURNS void LANGUAGE plpgsql AS $$
+CREATE OR REPLACE FUNCTION kafka_relay_NAME.move_table(relid oid, chosen text) RETURNS void LANGUAGE plpgsql AS $$
 DECLARE
 	present record := kafka_relay_NAME.find_membership(relid);
 BEGIN
@@ -122,6 +220,43 @@ BEGIN
 			PERFORM kafka_relay_NAME.add_to_publication(relid, chosen);
 		EXCEPTION WHEN insufficient_privilege OR lock_not_available OR duplicate_object THEN
 			NULL;
+		END;
+	END IF;
+END $$;
+
+-- Moves a table, and begins or ends its loan.  Half a move would lose inserts, so a loan is better.
+CREATE OR REPLACE FUNCTION kafka_relay_NAME.publish(relid oid, chosen text) RETURNS void LANGUAGE plpgsql AS $$
+BEGIN
+	PERFORM kafka_relay_NAME.forget_loans(relid) FROM pg_class WHERE oid = relid AND relreplident <> 'f';
+	IF chosen = 'inserts' AND (kafka_relay_NAME.find_membership(relid)).kind = 'all'
+		AND kafka_relay_NAME.can_borrow(relid)
+	THEN
+		BEGIN
+			PERFORM kafka_relay_NAME.move_table(relid, chosen);
+			IF (kafka_relay_NAME.find_membership(relid)).kind IS DISTINCT FROM chosen THEN
+				RAISE lock_not_available;
+			END IF;
+		EXCEPTION WHEN lock_not_available THEN
+			BEGIN
+				PERFORM kafka_relay_NAME.lend_identity(relid);
+				RETURN;
+			EXCEPTION WHEN OTHERS THEN
+				NULL;			-- the table is in use, or the application's own event trigger has refused
+			END;
+		END;
+	END IF;
+	PERFORM kafka_relay_NAME.move_table(relid, chosen);
+	IF EXISTS (SELECT FROM kafka_relay_NAME.list_loans(relid) WHERE is_ours)
+		AND NOT ((kafka_relay_NAME.find_membership(relid)).kind IS NOT DISTINCT FROM 'all'
+			AND kafka_relay_NAME.can_borrow(relid))
+	THEN
+		BEGIN
+			PERFORM kafka_relay_NAME.end_loan(relid);
+		EXCEPTION WHEN lock_not_available OR insufficient_privilege OR object_in_use THEN
+			-- The relay tries again, but only for a table that it wants.
+			IF chosen IS NULL THEN
+				RAISE;
+			END IF;
 		END;
 	END IF;
 END $$;

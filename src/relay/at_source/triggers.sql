@@ -21,6 +21,23 @@ BEGIN
 			OR kafka_relay_NAME.is_misplaced(b.relid));
 END $$;
 
+-- REPLICA IDENTITY FULL changes no catalog row of a table that was lent it, so only the command's text tells.  If the
+-- text sets the table's identity several times, the last one counts.
+CREATE OR REPLACE FUNCTION kafka_relay_NAME.asks_for_full_identity(relid oid) RETURNS boolean LANGUAGE plpgsql AS $$
+DECLARE
+	names text[] := (pg_identify_object_as_address('pg_class'::regclass, relid, 0)).object_names;
+	pattern text := format(
+		'\malter\s+table\s+(?:if\s+exists\s+)?(?:only\s+)?(?:"?%s"?\s*\.\s*)?"?%s["\s][^;]*'
+		|| '\mreplica\s+identity\s+(\w+)',
+		VARIADIC ARRAY(SELECT regexp_replace(replace(n, '"', '""'), '\W', '.', 'g') FROM unnest(names) n));
+	commands text;
+BEGIN
+	GET DIAGNOSTICS commands = PG_CONTEXT;
+	commands := regexp_replace(concat(current_query(), E'\n;', commands), '--[^\n]*|/\*([^*]|\*+[^*/])*\*+/', ' ', 'g');
+	RETURN (SELECT lower(word[1]) = 'full' FROM regexp_matches(commands, pattern, 'gi') WITH ORDINALITY m (word, place)
+		ORDER BY place DESC LIMIT 1);
+END $$;
+
 CREATE OR REPLACE FUNCTION kafka_relay_NAME.follow_command() RETURNS void LANGUAGE plpgsql AS $$
 DECLARE
 	relations oid[];
@@ -44,6 +61,10 @@ BEGIN
 	IF relations IS NULL AND types IS NULL THEN
 		RETURN;
 	END IF;
+
+	PERFORM kafka_relay_NAME.forget_loans(r) FROM unnest(relations) r
+	WHERE CASE WHEN EXISTS (SELECT FROM kafka_relay_NAME.list_loans(r))
+		THEN kafka_relay_NAME.asks_for_full_identity(r) END;
 
 	-- ALTER TYPE reports a composite type as a relation, and not the tables OF that type, which CASCADE alters too.
 	composites := ARRAY(SELECT reltype FROM pg_class WHERE oid = ANY (relations) AND relkind = 'c');
@@ -94,6 +115,7 @@ BEGIN
 				AND EXISTS (SELECT FROM pg_class c WHERE c.oid = l.relation AND c.relkind = 'r' AND c.relreplident = 'i'
 					AND NOT EXISTS (SELECT FROM pg_index WHERE indrelid = c.oid AND indisreplident) OFFSET 0));
 	END IF;
+	PERFORM kafka_relay_NAME.forget_loans(t) FROM unnest(tables) t;
 	PERFORM kafka_relay_NAME.announce_drops(tables, '{}');
 	PERFORM kafka_relay_NAME.announce(altered,
 		ARRAY(SELECT reltype FROM pg_class WHERE oid = ANY (altered) AND relkind = 'c'));
@@ -124,8 +146,13 @@ SET search_path = pg_catalog, pg_temp SET lock_timeout = '100ms' SET jit = off S
 SET enable_seqscan = off SET DateStyle = ISO SET IntervalStyle = postgres SET TimeZone = UTC SET extra_float_digits = 3
 SET bytea_output = hex SET lc_monetary = 'C' SET standard_conforming_strings = on SET client_min_messages = error
 SET quote_all_identifiers = off SET exit_on_error = off SET plpgsql.extra_errors = none AS $$
+DECLARE
+	callers text;
 BEGIN
-	IF tg_event = 'sql_drop' AND tg_tag = 'ALTER PUBLICATION' THEN
+	GET DIAGNOSTICS callers = PG_CONTEXT;
+	IF callers ~ 'kafka_relay_\w+\.swap_identity\(oid' THEN
+		RETURN;
+	ELSIF tg_event = 'sql_drop' AND tg_tag = 'ALTER PUBLICATION' THEN
 		PERFORM kafka_relay_NAME.follow_publication();
 	ELSIF tg_event = 'sql_drop' THEN
 		PERFORM kafka_relay_NAME.follow_drops();
