@@ -34,6 +34,7 @@
 #include "records/value/mask.h"
 #include "server/catalog/catalog.h"
 #include "server/catalog/members.h"
+#include "server/catalog/relay_copies.h"
 #include "server/catalog/takeover.h"
 #include "server/table/generated_columns.h"
 
@@ -365,7 +366,8 @@ tk_describe_masks(TkRelation *relation, Relation root)
 		TkColumn   *column = &relation->columns[i];
 		const TkMask *mask = choose_mask(tk_find_mask(now, column->name), tk_find_mask(then, column->name));
 
-		if (tk_is_unlisted(tk_pipeline->definition, entry,
+		if (tk_has_missing_type(relation->relid, column->number) ||
+			tk_is_unlisted(tk_pipeline->definition, entry,
 						   NameStr(TupleDescAttr(RelationGetDescr(root), column->number - 1)->attname)))
 			mask = &omit;
 		if (mask == NULL)

@@ -4,9 +4,13 @@
  */
 #include "postgres.h"
 
+#include "access/transam.h"
+#include "catalog/namespace.h"
 #include "catalog/pg_type.h"
 #include "utils/array.h"
 #include "utils/builtins.h"
+#include "utils/lsyscache.h"
+#include "utils/syscache.h"
 
 #include "server/catalog/members.h"
 #include "server/catalog/relay_copies.h"
@@ -99,6 +103,26 @@ tk_find_copy_obstacle(Oid relid, const char **hint)
 	*hint = tk_is_null(copy, "obstacle") ? "Correct the cause. The relay tries again by itself." :
 		tk_get_text(copy, "obstacle_hint");
 	return tk_get_text(copy, tk_is_null(copy, "obstacle") ? "failure" : "obstacle");
+}
+
+bool
+tk_has_missing_type(Oid relid, int number)
+{
+	Oid			type = get_atttype(relid, (AttrNumber) number);
+
+	return type >= FirstNormalObjectId &&
+		type == GetSysCacheOid2(TYPENAMENSP, Anum_pg_type_oid, CStringGetDatum("missing_type"),
+								ObjectIdGetDatum(get_namespace_oid("kafka", true)));
+}
+
+const char *
+tk_propose_missing_types(Oid relid)
+{
+	const TkRow *copy = find_copy(relid);
+
+	if (copy == NULL || !tk_is_null(copy, "obstacle") || tk_is_null(copy, "obstacle_hint"))
+		return NULL;
+	return tk_get_text(copy, "obstacle_hint");
 }
 
 bool

@@ -44,4 +44,10 @@ extern bool tk_has_doubted_copy(const List *relids);
 /* Returns why the relay can't copy the table, and sets *hint.  NULL: it can, or the table is no copy. */
 extern const char *tk_find_copy_obstacle(Oid relid, const char **hint);
 
+/* Has the column the domain that stands for a type which the relay lacks?  Records omit it.  Works in decoding too. */
+extern bool tk_has_missing_type(Oid relid, int number);
+
+/* Returns how the relay gets the types that a copy lacks.  NULL: it lacks none, or the table is no copy. */
+extern const char *tk_propose_missing_types(Oid relid);
+
 #endif							/* TK_RELAY_COPIES_OF_CATALOG_H */

@@ -14,6 +14,7 @@
 #include "access/xact.h"
 #include "catalog/pg_class.h"
 #include "miscadmin.h"
+#include "utils/lsyscache.h"
 #include "utils/rel.h"
 #include "utils/syscache.h"
 
@@ -68,10 +69,31 @@ review_copy(TkReview *review)
 					   psprintf("Use ALTER TABLE %s ADD PRIMARY KEY (<columns>).", tk_qualified_name(relid)));
 }
 
+/* The events of an outbox lack nothing, because the relay stops if they need such a column. */
+static void
+review_missing_types(TkReview *review)
+{
+	const TkSentTable *table = review->table;
+	const char *hint = review->member == review->root ? tk_propose_missing_types(table->relid) : NULL;
+
+	if (hint == NULL || table->entry->outbox)
+		return;
+	for (int number = 1; number <= RelationGetNumberOfAttributes(review->root); number++)
+	{
+		const char *name = get_attname(table->relid, (AttrNumber) number, false);
+
+		if (tk_has_missing_type(table->relid, number) && !tk_is_left_out(table->d, table->relid, name))
+			tk_add_finding(review, TK_WARNING_NOT_SENT,
+						   psprintf("column \"%s\" of table %s is not sent, because the relay lacks its type", name,
+									tk_qualified_name(table->relid)), hint);
+	}
+}
+
 static void (*const reviewers[]) (TkReview *review) =
 {
 	review_partition,
 		review_copy,
+		review_missing_types,
 		tk_review_key,
 		tk_review_partition_by,
 		tk_review_children,
