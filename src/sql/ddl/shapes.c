@@ -19,6 +19,7 @@
 #include "records/schema/evolution.h"
 #include "records/value/mask.h"
 #include "records/value/value.h"
+#include "server/catalog/relay_copies.h"
 #include "server/oids.h"
 #include "server/pg_compat.h"
 #include "server/table/generated_columns.h"
@@ -44,7 +45,7 @@ apply_mask(const TkSentTable *table, TkColumn *column, bool unlisted)
 
 	if (mask != NULL)
 		tk_mask_column(column, mask->kind == TK_MASK_OMIT ? &omit : &hide);
-	if (unlisted)
+	if (unlisted || tk_has_missing_type(table->relid, column->number))
 		tk_mask_column(column, &omit);
 	if (column->mask != NULL)
 		column->hidden_type = memcpy(palloc(sizeof(TkType)), &own, sizeof(TkType));
