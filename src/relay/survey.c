@@ -42,10 +42,15 @@
 	"USING (kind, id) WHERE (kind = 'table' OR r.id IS NOT NULL) AND (place IS NOT NULL OR $2::boolean) " \
 	"AND s.digest IS DISTINCT FROM r.digest ORDER BY coalesce(place, CASE kind WHEN 'table' THEN 0 END)"
 
-/* The tables that the source couldn't publish, whose obstacle may have gone, or that a Relation message has altered */
+/*
+ * The tables that the source couldn't publish, whose obstacle may have gone, whose missing type has come, or that a
+ * Relation message has altered
+ */
 #define FIND_WAITING \
 	"SELECT 'table', source_oid FROM kafka.relay_table " \
 	"WHERE doubt IS NOT NULL AND (obstacle IS NOT NULL OR NOT description ? 'membership') " \
+	"OR obstacle_hint IS NOT NULL AND EXISTS (SELECT FROM jsonb_array_elements(description -> 'missing_types') t " \
+	"WHERE kafka.relay_find_type(t) IS NOT NULL) " \
 	"OR NOT description ? 'digest'"
 
 #define DESCRIBE_TYPES \
