@@ -18,6 +18,15 @@ WHERE t.doubt IS NOT NULL AND t.obstacle IS NULL AND t."table" IN (SELECT oid FR
 	AND pg_catalog.to_regclass('kafka_relay_' || r.name || '.message')
 		IN (SELECT srrelid FROM pg_catalog.pg_subscription_rel);
 
+CREATE DOMAIN kafka.missing_type AS pg_catalog.text;
+COMMENT ON DOMAIN kafka.missing_type IS 'internal: stands for a type that a relay lacks; records omit such a column';
+
+CREATE FUNCTION kafka.relay_list_needed_columns(copy regclass, by_filters boolean) RETURNS text[]
+AS 'MODULE_PATHNAME', 'tk_relay_list_needed_columns' LANGUAGE C STRICT;
+COMMENT ON FUNCTION kafka.relay_list_needed_columns(regclass, boolean) IS
+'internal: the columns of a copy that pipelines cannot omit';
+REVOKE ALL ON FUNCTION kafka.relay_list_needed_columns(regclass, boolean) FROM PUBLIC;
+
 -- Begin of the part that "make schema" generates from src/relay/receiver
 
 CREATE FUNCTION kafka.relay_check_unlisted(copy regclass, number smallint) RETURNS void
@@ -39,6 +48,34 @@ BEGIN
 END $$;
 COMMENT ON FUNCTION kafka.relay_check_unlisted(regclass, smallint) IS 'internal: whether a column of a copy may change';
 REVOKE ALL ON FUNCTION kafka.relay_check_unlisted(regclass, smallint) FROM PUBLIC;
+
+CREATE FUNCTION kafka.relay_create_extension(extension name) RETURNS void
+LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
+DECLARE
+	installed oid := (SELECT extnamespace FROM pg_extension WHERE extname = extension);
+	offer record;
+	home regnamespace;
+BEGIN
+	SELECT v.trusted, v.requires, coalesce(v.schema, (SELECT 'kafka_relay_' || name FROM kafka.relay)) AS schema
+	INTO offer
+	FROM pg_available_extensions e
+		JOIN pg_available_extension_versions v ON v.name = e.name AND v.version = e.default_version
+	WHERE e.name = extension;
+	home := coalesce(installed, to_regnamespace(quote_ident(offer.schema)));
+	IF installed IS NULL AND offer.trusted IS NOT TRUE THEN
+		RAISE 'extension "%" is not available or not trusted', extension;
+	ELSIF home IS NULL
+		OR EXISTS (SELECT FROM pg_roles WHERE NOT rolsuper AND rolname !~ '^pg_'
+			AND has_schema_privilege(oid, home, 'CREATE'))
+	THEN
+		RAISE 'extension "%" has no schema in which only superusers can create objects', extension;
+	ELSIF installed IS NULL THEN
+		PERFORM kafka.relay_create_extension(r) FROM unnest(offer.requires) r;
+		EXECUTE format('CREATE EXTENSION %I SCHEMA %s', extension, home);
+	END IF;
+END $$;
+COMMENT ON FUNCTION kafka.relay_create_extension(name) IS 'internal: creates a trusted extension';
+REVOKE ALL ON FUNCTION kafka.relay_create_extension(name) FROM PUBLIC;
 
 CREATE OR REPLACE FUNCTION kafka.relay_doubt(copies regclass[], why text, known integer DEFAULT 0, has_lost boolean DEFAULT false)
 RETURNS void LANGUAGE sql SET search_path = pg_catalog, pg_temp AS $$
@@ -62,6 +99,33 @@ $$;
 COMMENT ON FUNCTION kafka.relay_find_column(jsonb, text, jsonb) IS 'internal: a column of a description';
 REVOKE ALL ON FUNCTION kafka.relay_find_column(jsonb, text, jsonb) FROM PUBLIC;
 
+CREATE OR REPLACE FUNCTION kafka.relay_find_obstacle(received jsonb, OUT reason text, OUT hint text)
+LANGUAGE plpgsql STABLE SET search_path = pg_catalog, pg_temp AS $$
+DECLARE
+	name text := format('%I.%I', received ->> 'schema', received ->> 'name');
+	type jsonb := kafka.relay_list_missing_types(received) -> 0;
+BEGIN
+	IF received ? 'partitioning' OR received -> 'logged' = 'false' THEN
+		RETURN;
+	ELSIF type ? 'extension' THEN
+		reason := format('the relay lacks its type %I', type ->> 'name');
+		hint := kafka.relay_propose_types(jsonb_build_array(type));
+	ELSIF type IS NOT NULL THEN
+		reason := format('the relay can''t have its type %I.%I', type ->> 'schema', type ->> 'name');
+		hint := 'At the source, give its column another type, such as text.';
+	ELSIF received ? 'foreign_owner' THEN
+		reason := format('role %I may not publish it at the source', received -> 'foreign_owner' ->> 1);
+		hint := format('At the source, run GRANT %I TO %I.', received -> 'foreign_owner' ->> 0,
+			received -> 'foreign_owner' ->> 1);
+	ELSIF received ? 'generated_identity' THEN
+		reason := 'it has a generated column and REPLICA IDENTITY FULL at the source';
+		hint := format('At the source, give the table a primary key and run ALTER TABLE %s REPLICA IDENTITY DEFAULT.',
+			name);
+	END IF;
+	reason := format('table %s is not copied, because ', name) || reason;
+END $$;
+COMMENT ON FUNCTION kafka.relay_find_obstacle(jsonb) IS 'internal: why a table can''t be copied';
+
 CREATE OR REPLACE FUNCTION kafka.relay_find_type(reference jsonb) RETURNS regtype
 LANGUAGE sql STABLE SET search_path = pg_catalog, pg_temp AS $$
 	SELECT CASE WHEN reference ? 'array' THEN nullif(t.typarray, 0) ELSE t.oid END::regtype
@@ -76,7 +140,11 @@ LANGUAGE sql STABLE SET search_path = pg_catalog, pg_temp AS $$
 				THEN EXISTS (SELECT FROM pg_depend d JOIN pg_extension e ON e.oid = d.refobjid
 					WHERE d.classid = 'pg_type'::regclass AND d.objid = n.oid AND d.deptype = 'e'
 						AND e.extname = reference ->> 'extension')
-				ELSE s.nspname = reference ->> 'schema' END))
+				ELSE s.nspname = reference ->> 'schema' END), (
+		SELECT n.oid FROM pg_type n
+		WHERE n.typname = (reference ->> 'name')::name AND n.typtype = 'd' AND NOT reference ? 'extension'
+			AND n.typnamespace = (SELECT to_regnamespace('kafka_relay_' || name) FROM kafka.relay)
+			AND (SELECT rolsuper FROM pg_roles WHERE oid = n.typowner)))
 $$;
 COMMENT ON FUNCTION kafka.relay_find_type(jsonb) IS 'internal: the relay''s type for one of the source';
 
@@ -102,6 +170,7 @@ BEGIN
 		PERFORM kafka.relay_follow_heartbeat(message);
 		RETURN;
 	END IF;
+	PERFORM kafka.relay_follow_extensions(message -> 'descriptions');
 	FOR received IN SELECT jsonb_array_elements(message -> 'descriptions') LOOP
 		IF received ->> 'is' = 'type' THEN
 			PERFORM kafka.relay_follow_type(received);
@@ -225,6 +294,38 @@ BEGIN
 END $$;
 COMMENT ON FUNCTION kafka.relay_follow_columns(regclass, jsonb, jsonb) IS 'internal: alters the columns of a copy';
 
+CREATE FUNCTION kafka.relay_follow_extensions(descriptions jsonb) RETURNS void
+LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
+DECLARE
+	extension name;
+BEGIN
+	FOR extension IN
+		SELECT n ->> 'extension'
+		FROM jsonb_array_elements(descriptions) d, jsonb_array_elements(d -> 'named_types') n
+		WHERE n ? 'extension' AND NOT EXISTS (SELECT FROM kafka.relay_table
+			WHERE source_oid = ANY ((d ->> 'oid')::oid || ARRAY(SELECT jsonb_array_elements_text(d -> 'parents')::oid))
+				AND description -> 'named_types' @> jsonb_build_array(n - 'schema'))
+		UNION
+		SELECT e #>> '{}' FROM jsonb_path_query(descriptions, '$[*] ? (@."is" == "type").**.extension') e
+		WHERE EXISTS (SELECT FROM jsonb_array_elements(descriptions) d
+				JOIN kafka.relay_type t ON t.source_oid = (d ->> 'oid')::oid
+			WHERE d @> '{"is": "type", "altered": true}' AND d -> 'columns' <> t.description -> 'columns')
+		EXCEPT
+		SELECT extname FROM pg_extension
+	LOOP
+		BEGIN
+			PERFORM kafka.relay_create_extension(extension);
+			RAISE LOG 'the relay has created extension "%"', extension;
+		EXCEPTION WHEN transaction_rollback OR insufficient_resources OR lock_not_available THEN
+			RAISE;
+		WHEN OTHERS THEN
+			RAISE LOG 'the relay could not create extension "%": %', extension, SQLERRM;
+		END;
+	END LOOP;
+END $$;
+COMMENT ON FUNCTION kafka.relay_follow_extensions(jsonb) IS 'internal: creates the extensions of new types';
+REVOKE ALL ON FUNCTION kafka.relay_follow_extensions(jsonb) FROM PUBLIC;
+
 CREATE OR REPLACE FUNCTION kafka.relay_follow_heartbeat(received jsonb) RETURNS void
 LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
 DECLARE
@@ -317,6 +418,10 @@ LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
 DECLARE
 	known kafka.relay_table;
 	hindrance record := kafka.relay_find_obstacle(received);
+	missing jsonb := kafka.relay_list_missing_types(received);
+	goes_on boolean;
+	shape jsonb := received;
+	hindrance record;
 	has_inserts boolean := received ?| '{membership, inserts_published}';
 	is_new boolean;
 	named_schema text;
@@ -326,6 +431,16 @@ DECLARE
 BEGIN
 	SELECT * INTO known FROM kafka.relay_table WHERE source_oid = (received ->> 'oid')::oid FOR UPDATE;
 	is_new := NOT FOUND;
+	PERFORM kafka.relay_restore_columns(kafka.relay_list_parents(received)) WHERE received ? 'parents';
+	goes_on := missing IS NOT NULL AND kafka.relay_goes_on(known."table", received);
+	IF goes_on THEN
+		-- A hint without an obstacle is that of the warning about the omitted columns.
+		shape := kafka.relay_omit_columns(known."table", known.description, received);
+		hindrance := kafka.relay_find_obstacle(received - 'named_types');
+		hindrance.hint := coalesce(hindrance.hint, kafka.relay_propose_types(missing));
+	ELSE
+		hindrance := kafka.relay_find_obstacle(received);
+	END IF;
 	IF NOT is_new THEN
 		PERFORM kafka.relay_follow_name('TABLE', (SELECT reltype FROM pg_class WHERE oid = known."table"), received);
 	END IF;
@@ -338,6 +453,11 @@ BEGIN
 				RETURNING * INTO known;
 			END IF;
 			PERFORM kafka.relay_alter_table(known."table", known.description, received);
+				VALUES (kafka.relay_create_table(shape), (received ->> 'oid')::oid,
+					received ? 'empty' AND has_inserts AND hindrance.reason IS NULL)
+				RETURNING * INTO known;
+			END IF;
+			PERFORM kafka.relay_alter_table(known."table", known.description, shape);
 			EXIT;
 		EXCEPTION WHEN transaction_rollback OR insufficient_resources OR lock_not_available OR system_error THEN
 			RAISE;
@@ -361,6 +481,7 @@ BEGIN
 	-- Only a missing type keeps changes from being passed on.  But a table with another obstacle doesn't begin to be
 	-- sent, unless it is a new partition of a published table.
 	IF EXISTS (SELECT FROM jsonb_array_elements(received -> 'named_types') t WHERE kafka.relay_find_type(t) IS NULL) THEN
+	IF missing IS NOT NULL AND NOT goes_on THEN
 		PERFORM kafka.relay_subscribe(known."table", false);
 	ELSIF hindrance.reason IS NULL OR received ?& '{empty, inserts_published}' THEN
 		PERFORM kafka.relay_subscribe(known."table", NOT received ? 'partitioning');
@@ -389,12 +510,16 @@ BEGIN
 	END IF;
 	UPDATE kafka.relay_table t
 	SET description = received, obstacle = hindrance.reason, obstacle_hint = hindrance.hint,
+	SET description = received - 'missing_types' || jsonb_strip_nulls(jsonb_build_object('missing_types', missing)),
+		obstacle = hindrance.reason, obstacle_hint = hindrance.hint,
 		inserts_only = received ? 'inserts_only',
 		primary_key = nullif(ARRAY(SELECT jsonb_array_elements_text(received -> 'primary_key' -> 'columns')), '{}'),
 		identity_index =
 			nullif(ARRAY(SELECT jsonb_array_elements_text(received -> 'identity_index' -> 'columns')), '{}')
 	WHERE t."table" = known."table";
 	IF hindrance.reason IS DISTINCT FROM known.obstacle OR received ? 'inserts_only' <> known.inserts_only
+	IF (hindrance.reason, hindrance.hint) IS DISTINCT FROM (known.obstacle, known.obstacle_hint)
+		OR received ? 'inserts_only' <> known.inserts_only
 		OR (received ? 'partitioning' AND (received -> 'primary_key', received -> 'identity_index')
 			IS DISTINCT FROM (known.description -> 'primary_key', known.description -> 'identity_index'))
 	THEN
@@ -449,6 +574,13 @@ BEGIN
 END $$;
 COMMENT ON FUNCTION kafka.relay_follow_type(jsonb) IS 'internal: creates or alters the copy of a type';
 
+CREATE OR REPLACE FUNCTION kafka.relay_format_type(attribute jsonb) RETURNS text
+LANGUAGE sql STABLE SET search_path = pg_catalog, pg_temp AS $$
+	SELECT coalesce(format_type(kafka.relay_find_type(attribute -> 'type'), (attribute ->> 'typmod')::integer),
+		CASE WHEN attribute ? 'omitted' THEN 'kafka.missing_type' ELSE 'text' END)
+$$;
+COMMENT ON FUNCTION kafka.relay_format_type(jsonb) IS 'internal: the type of a copy''s column';
+
 CREATE OR REPLACE FUNCTION kafka.relay_free_name(schema name, name name, own regtype) RETURNS void
 LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
 DECLARE
@@ -471,6 +603,24 @@ BEGIN
 	END LOOP;
 END $$;
 COMMENT ON FUNCTION kafka.relay_free_name(name, name, regtype) IS 'internal: makes room for a copy';
+
+CREATE FUNCTION kafka.relay_goes_on(copy regclass, received jsonb) RETURNS boolean
+LANGUAGE sql SET search_path = pg_catalog, pg_temp AS $$
+	SELECT coalesce(
+		(SELECT bool_or(a.atttypid = 'kafka.missing_type'::regtype)
+		FROM jsonb_array_elements(received -> 'columns') c JOIN pg_attribute a ON a.attname = (c ->> 'name')::name
+		WHERE a.attrelid = ANY (kafka.relay_list_parents(received)::oid[])
+			AND kafka.relay_find_type(c -> 'type') IS NULL),
+		(SELECT bool_or((t.obstacle IS NULL AND t.obstacle_hint IS NOT NULL)
+			OR (EXISTS (SELECT FROM pg_subscription_rel WHERE srrelid = t."table")
+				OR (t.obstacle IS NULL AND kafka.relay_list_missing_types(t.description) IS NULL))
+			AND t."table" = copy AND kafka.relay_list_needed_columns(copy, false) IS NOT NULL)
+		FROM kafka.relay_table t
+		WHERE t."table" = ANY (copy || CASE WHEN received ? 'bound' THEN kafka.relay_list_parents(received) END)),
+		false)
+$$;
+COMMENT ON FUNCTION kafka.relay_goes_on(regclass, jsonb) IS 'internal: whether a table is sent despite a missing type';
+REVOKE ALL ON FUNCTION kafka.relay_goes_on(regclass, jsonb) FROM PUBLIC;
 
 CREATE FUNCTION kafka.relay_has_identity(description jsonb, relation jsonb) RETURNS boolean
 LANGUAGE sql IMMUTABLE SET search_path = pg_catalog, pg_temp AS $$
@@ -644,6 +794,13 @@ END $$;
 COMMENT ON FUNCTION kafka.relay_list_line(jsonb, jsonb) IS 'internal: the descriptions of a table and its ancestors';
 REVOKE ALL ON FUNCTION kafka.relay_list_line(jsonb, jsonb) FROM PUBLIC;
 
+CREATE FUNCTION kafka.relay_list_missing_types(description jsonb) RETURNS jsonb
+LANGUAGE sql STABLE SET search_path = pg_catalog, pg_temp AS $$
+	SELECT jsonb_agg(t) FROM jsonb_array_elements(description -> 'named_types') t WHERE kafka.relay_find_type(t) IS NULL
+$$;
+COMMENT ON FUNCTION kafka.relay_list_missing_types(jsonb) IS 'internal: the types of a table that the relay lacks';
+REVOKE ALL ON FUNCTION kafka.relay_list_missing_types(jsonb) FROM PUBLIC;
+
 CREATE FUNCTION kafka.relay_list_uncertain(names text[], numbers integer[], earlier jsonb, later jsonb, hidden text[])
 RETURNS integer[] LANGUAGE sql IMMUTABLE SET search_path = pg_catalog, pg_temp AS $$
 	WITH candidates AS (
@@ -690,6 +847,52 @@ COMMENT ON FUNCTION kafka.relay_number_columns(text[], jsonb, jsonb) IS
 'internal: the likeliest numbers of the columns of a Relation message';
 REVOKE ALL ON FUNCTION kafka.relay_number_columns(text[], jsonb, jsonb) FROM PUBLIC;
 
+CREATE FUNCTION kafka.relay_omit_columns(copy regclass, earlier jsonb, received jsonb) RETURNS jsonb
+LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
+DECLARE
+	relative regclass := coalesce(copy, (kafka.relay_list_parents(received))[1]);
+	needed text[] := kafka.relay_list_needed_columns(relative, false);
+	filtered text[] := kafka.relay_list_needed_columns(relative, true);
+	name text := format('%I.%I', received ->> 'schema', received ->> 'name');
+	c record;
+BEGIN
+	FOR c IN
+		SELECT n.new ->> 'name' AS name, coalesce(o.old, n.new) ->> 'name' AS old_name, n.new -> 'type' AS type, n.place
+		FROM jsonb_array_elements(received -> 'columns') WITH ORDINALITY n (new, place)
+			LEFT JOIN jsonb_array_elements(earlier -> 'columns') o (old) ON o.old -> 'number' = n.new -> 'number'
+		WHERE kafka.relay_find_type(n.new -> 'type') IS NULL
+	LOOP
+		IF c.old_name = ANY (filtered) THEN
+			RAISE 'the relay lacks the type of column "%" of table %, which a row filter needs', c.name, name
+			USING ERRCODE = 'undefined_object', HINT =
+				'On the relay, rewrite the option "where" or your publication''s filter without this column.';
+		ELSIF c.old_name = ANY (needed) OR needed IS NOT NULL
+			AND (received #> '{primary_key, columns}' ? c.name OR received #> '{identity_index, columns}' ? c.name
+				OR received #> '{partitioning, columns}' ? c.name)
+		THEN
+			RAISE 'the relay lacks the type of column "%" of table %, which a key or an outbox needs', c.name, name
+			USING ERRCODE = 'undefined_object', HINT = kafka.relay_propose_types(CASE WHEN c.type ? 'oid'
+				THEN kafka.relay_list_missing_types(received) ELSE jsonb_build_array(c.type) END);
+		END IF;
+		received := jsonb_set(received, ARRAY['columns', (c.place - 1)::text, 'omitted'], 'true');
+	END LOOP;
+	RETURN received;
+END $$;
+COMMENT ON FUNCTION kafka.relay_omit_columns(regclass, jsonb, jsonb) IS 'internal: marks columns that records lack';
+REVOKE ALL ON FUNCTION kafka.relay_omit_columns(regclass, jsonb, jsonb) FROM PUBLIC;
+
+CREATE FUNCTION kafka.relay_propose_types(missing jsonb) RETURNS text
+LANGUAGE sql STABLE STRICT SET search_path = pg_catalog, pg_temp AS $$
+	SELECT format('On the relay, run %s.', string_agg(DISTINCT CASE
+		WHEN NOT t ? 'extension' THEN format('CREATE DOMAIN %I.%I AS text', 'kafka_relay_' || r.name, t ->> 'name')
+		WHEN t ->> 'extension' IN (SELECT extname FROM pg_extension)
+			THEN format('ALTER EXTENSION %I UPDATE', t ->> 'extension')
+		ELSE format('CREATE EXTENSION %I CASCADE', t ->> 'extension') END, '; '))
+	FROM jsonb_array_elements(missing) t, kafka.relay r
+$$;
+COMMENT ON FUNCTION kafka.relay_propose_types(jsonb) IS 'internal: how the relay gets missing types';
+REVOKE ALL ON FUNCTION kafka.relay_propose_types(jsonb) FROM PUBLIC;
+
 CREATE FUNCTION kafka.relay_release_type(released regtype) RETURNS void
 LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
 DECLARE
@@ -728,6 +931,62 @@ LANGUAGE sql IMMUTABLE SET search_path = pg_catalog, pg_temp AS $$
 $$;
 COMMENT ON FUNCTION kafka.relay_replace_columns(jsonb, jsonb) IS 'internal: a description with other columns';
 REVOKE ALL ON FUNCTION kafka.relay_replace_columns(jsonb, jsonb) FROM PUBLIC;
+
+CREATE FUNCTION kafka.relay_trusts_relation(relation jsonb) RETURNS boolean
+LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp SET plan_cache_mode = force_generic_plan AS $$
+BEGIN
+	RETURN (
+		SELECT (description -> 'schema', description -> 'name') = (relation -> 'schema', relation -> 'name')
+			AND kafka.relay_has_identity(description, relation)
+			AND NOT EXISTS (
+				SELECT FROM ROWS FROM (jsonb_array_elements(description -> 'columns'),
+						jsonb_array_elements(relation -> 'columns')) p (d, r)
+					LEFT JOIN pg_attribute a ON a.attrelid = "table" AND a.attname = (d ->> 'name')::name
+				WHERE ((d -> 'name', d -> 'typmod') = (r -> 'name', r -> 'typmod')
+					AND NOT (a.attnotnull AND r -> 'nullable' = 'true')
+					AND (d -> 'type' = jsonb_build_object('oid', r -> 'type')
+						OR (a.atttypid = (r ->> 'type')::oid AND a.atttypid < 10000))) IS NOT TRUE)
+			AND kafka.relay_list_hidden("table") = '{}'
+		FROM kafka.relay_table
+		WHERE source_oid = (relation ->> 'oid')::oid AND EXISTS (SELECT FROM pg_class WHERE oid = "table"));
+END $$;
+COMMENT ON FUNCTION kafka.relay_trusts_relation(jsonb) IS 'internal: whether a Relation message shows nothing new';
+REVOKE ALL ON FUNCTION kafka.relay_trusts_relation(jsonb) FROM PUBLIC;
+
+CREATE FUNCTION kafka.relay_replace_columns(description jsonb, columns jsonb) RETURNS jsonb
+LANGUAGE sql IMMUTABLE SET search_path = pg_catalog, pg_temp AS $$
+	SELECT description - '{primary_key, identity_index}'::text[]
+		|| jsonb_build_object('columns', columns, 'last_column', greatest((description -> 'last_column')::integer,
+			(SELECT max(number) FROM jsonb_to_recordset(columns) c (number integer) WHERE number <= 1600)))
+		|| coalesce(jsonb_object_agg(part, jsonb_set(description -> part, '{columns}', names)), '{}')
+	FROM unnest('{primary_key, identity_index}'::text[]) part, LATERAL (
+		SELECT jsonb_agg(n -> 'name' ORDER BY place)
+		FROM jsonb_array_elements(description -> part -> 'columns') WITH ORDINALITY k (name, place)
+			LEFT JOIN jsonb_array_elements(columns) n
+				ON n -> 'number' = kafka.relay_find_column(description, 'name', k.name) -> 'number'
+		HAVING bool_and(n -> 'not_null' IS NOT DISTINCT FROM 'true')) k (names)
+$$;
+COMMENT ON FUNCTION kafka.relay_replace_columns(jsonb, jsonb) IS 'internal: a description with other columns';
+REVOKE ALL ON FUNCTION kafka.relay_replace_columns(jsonb, jsonb) FROM PUBLIC;
+
+CREATE FUNCTION kafka.relay_restore_columns(copies regclass[]) RETURNS void
+LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
+DECLARE
+	t kafka.relay_table;
+BEGIN
+	FOR t IN
+		SELECT * FROM kafka.relay_table
+		WHERE "table" = ANY (copies)
+			AND EXISTS (SELECT FROM pg_attribute WHERE attrelid = "table" AND atttypid = 'kafka.missing_type'::regtype)
+	LOOP
+		PERFORM kafka.relay_restore_columns(kafka.relay_list_parents(t.description));
+		PERFORM kafka.relay_follow_columns(t."table", t.description -> 'columns',
+			kafka.relay_omit_columns(t."table", t.description, t.description) -> 'columns')
+		WHERE t.description -> 'missing_types' IS DISTINCT FROM kafka.relay_list_missing_types(t.description);
+	END LOOP;
+END $$;
+COMMENT ON FUNCTION kafka.relay_restore_columns(regclass[]) IS 'internal: ends the omission of inherited columns';
+REVOKE ALL ON FUNCTION kafka.relay_restore_columns(regclass[]) FROM PUBLIC;
 
 CREATE FUNCTION kafka.relay_trusts_relation(relation jsonb) RETURNS boolean
 LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp SET plan_cache_mode = force_generic_plan AS $$

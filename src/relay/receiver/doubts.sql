@@ -23,14 +23,13 @@ CREATE FUNCTION kafka.relay_find_obstacle(received jsonb, OUT reason text, OUT h
 LANGUAGE plpgsql STABLE SET search_path = pg_catalog, pg_temp AS $$
 DECLARE
 	name text := format('%I.%I', received ->> 'schema', received ->> 'name');
-	type jsonb;
+	type jsonb := kafka.relay_list_missing_types(received) -> 0;
 BEGIN
-	SELECT t INTO type FROM jsonb_array_elements(received -> 'named_types') t WHERE kafka.relay_find_type(t) IS NULL;
 	IF received ? 'partitioning' OR received -> 'logged' = 'false' THEN
 		RETURN;
 	ELSIF type ? 'extension' THEN
 		reason := format('the relay lacks its type %I', type ->> 'name');
-		hint := format('On the relay, run CREATE EXTENSION %I CASCADE.', type ->> 'extension');
+		hint := kafka.relay_propose_types(jsonb_build_array(type));
 	ELSIF type IS NOT NULL THEN
 		reason := format('the relay can''t have its type %I.%I', type ->> 'schema', type ->> 'name');
 		hint := 'At the source, give its column another type, such as text.';

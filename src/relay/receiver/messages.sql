@@ -49,6 +49,7 @@ BEGIN
 		PERFORM kafka.relay_follow_heartbeat(message);
 		RETURN;
 	END IF;
+	PERFORM kafka.relay_follow_extensions(message -> 'descriptions');
 	FOR received IN SELECT jsonb_array_elements(message -> 'descriptions') LOOP
 		IF received ->> 'is' = 'type' THEN
 			PERFORM kafka.relay_follow_type(received);

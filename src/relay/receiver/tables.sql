@@ -112,7 +112,10 @@ CREATE FUNCTION kafka.relay_follow_table(received jsonb, is_late boolean) RETURN
 LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
 DECLARE
 	known kafka.relay_table;
-	hindrance record := kafka.relay_find_obstacle(received);
+	missing jsonb := kafka.relay_list_missing_types(received);
+	goes_on boolean;
+	shape jsonb := received;
+	hindrance record;
 	has_inserts boolean := received ?| '{membership, inserts_published}';
 	is_new boolean;
 	named_schema text;
@@ -122,6 +125,16 @@ DECLARE
 BEGIN
 	SELECT * INTO known FROM kafka.relay_table WHERE source_oid = (received ->> 'oid')::oid FOR UPDATE;
 	is_new := NOT FOUND;
+	PERFORM kafka.relay_restore_columns(kafka.relay_list_parents(received)) WHERE received ? 'parents';
+	goes_on := missing IS NOT NULL AND kafka.relay_goes_on(known."table", received);
+	IF goes_on THEN
+		-- A hint without an obstacle is that of the warning about the omitted columns.
+		shape := kafka.relay_omit_columns(known."table", known.description, received);
+		hindrance := kafka.relay_find_obstacle(received - 'named_types');
+		hindrance.hint := coalesce(hindrance.hint, kafka.relay_propose_types(missing));
+	ELSE
+		hindrance := kafka.relay_find_obstacle(received);
+	END IF;
 	IF NOT is_new THEN
 		PERFORM kafka.relay_follow_name('TABLE', (SELECT reltype FROM pg_class WHERE oid = known."table"), received);
 	END IF;
@@ -129,11 +142,11 @@ BEGIN
 		BEGIN
 			IF is_new THEN
 				INSERT INTO kafka.relay_table ("table", source_oid, filled)
-				VALUES (kafka.relay_create_table(received), (received ->> 'oid')::oid,
+				VALUES (kafka.relay_create_table(shape), (received ->> 'oid')::oid,
 					received ? 'empty' AND has_inserts AND hindrance.reason IS NULL)
 				RETURNING * INTO known;
 			END IF;
-			PERFORM kafka.relay_alter_table(known."table", known.description, received);
+			PERFORM kafka.relay_alter_table(known."table", known.description, shape);
 			EXIT;
 		EXCEPTION WHEN transaction_rollback OR insufficient_resources OR lock_not_available OR system_error THEN
 			RAISE;
@@ -156,7 +169,7 @@ BEGIN
 
 	-- Only a missing type keeps changes from being passed on.  But a table with another obstacle doesn't begin to be
 	-- sent, unless it is a new partition of a published table.
-	IF EXISTS (SELECT FROM jsonb_array_elements(received -> 'named_types') t WHERE kafka.relay_find_type(t) IS NULL) THEN
+	IF missing IS NOT NULL AND NOT goes_on THEN
 		PERFORM kafka.relay_subscribe(known."table", false);
 	ELSIF hindrance.reason IS NULL OR received ?& '{empty, inserts_published}' THEN
 		PERFORM kafka.relay_subscribe(known."table", NOT received ? 'partitioning');
@@ -184,13 +197,15 @@ BEGIN
 		PERFORM kafka.relay_doubt(ARRAY[known."table"], 'no event trigger has reported a migration');
 	END IF;
 	UPDATE kafka.relay_table t
-	SET description = received, obstacle = hindrance.reason, obstacle_hint = hindrance.hint,
+	SET description = received - 'missing_types' || jsonb_strip_nulls(jsonb_build_object('missing_types', missing)),
+		obstacle = hindrance.reason, obstacle_hint = hindrance.hint,
 		inserts_only = received ? 'inserts_only',
 		primary_key = nullif(ARRAY(SELECT jsonb_array_elements_text(received -> 'primary_key' -> 'columns')), '{}'),
 		identity_index =
 			nullif(ARRAY(SELECT jsonb_array_elements_text(received -> 'identity_index' -> 'columns')), '{}')
 	WHERE t."table" = known."table";
-	IF hindrance.reason IS DISTINCT FROM known.obstacle OR received ? 'inserts_only' <> known.inserts_only
+	IF (hindrance.reason, hindrance.hint) IS DISTINCT FROM (known.obstacle, known.obstacle_hint)
+		OR received ? 'inserts_only' <> known.inserts_only
 		OR (received ? 'partitioning' AND (received -> 'primary_key', received -> 'identity_index')
 			IS DISTINCT FROM (known.description -> 'primary_key', known.description -> 'identity_index'))
 	THEN

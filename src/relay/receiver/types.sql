@@ -3,6 +3,7 @@
 
 -- NULL: the relay lacks the type.  The values of the types reg* and aclitem name objects that only the source has.  A
 -- type of one of the relay's ordinary roles doesn't count, because a superuser would run the constraints of its domains.
+-- For a type that no extension brings, the user can create a domain of that name in the relay's own schema.
 CREATE FUNCTION kafka.relay_find_type(reference jsonb) RETURNS regtype
 LANGUAGE sql STABLE SET search_path = pg_catalog, pg_temp AS $$
 	SELECT CASE WHEN reference ? 'array' THEN nullif(t.typarray, 0) ELSE t.oid END::regtype
@@ -17,14 +18,20 @@ LANGUAGE sql STABLE SET search_path = pg_catalog, pg_temp AS $$
 				THEN EXISTS (SELECT FROM pg_depend d JOIN pg_extension e ON e.oid = d.refobjid
 					WHERE d.classid = 'pg_type'::regclass AND d.objid = n.oid AND d.deptype = 'e'
 						AND e.extname = reference ->> 'extension')
-				ELSE s.nspname = reference ->> 'schema' END))
+				ELSE s.nspname = reference ->> 'schema' END), (
+		SELECT n.oid FROM pg_type n
+		WHERE n.typname = (reference ->> 'name')::name AND n.typtype = 'd' AND NOT reference ? 'extension'
+			AND n.typnamespace = (SELECT to_regnamespace('kafka_relay_' || name) FROM kafka.relay)
+			AND (SELECT rolsuper FROM pg_roles WHERE oid = n.typowner)))
 $$;
 COMMENT ON FUNCTION kafka.relay_find_type(jsonb) IS 'internal: the relay''s type for one of the source';
 
--- A column whose type is missing is text, so that the subscription can still read the table's changes and ignore them.
+-- A column whose type is missing is text, so that the subscription can still read the table's changes.  If the
+-- table goes on, a domain tells pipelines to omit the column, which so keeps its values and its mask.
 CREATE FUNCTION kafka.relay_format_type(attribute jsonb) RETURNS text
 LANGUAGE sql STABLE SET search_path = pg_catalog, pg_temp AS $$
-	SELECT coalesce(format_type(kafka.relay_find_type(attribute -> 'type'), (attribute ->> 'typmod')::integer), 'text')
+	SELECT coalesce(format_type(kafka.relay_find_type(attribute -> 'type'), (attribute ->> 'typmod')::integer),
+		CASE WHEN attribute ? 'omitted' THEN 'kafka.missing_type' ELSE 'text' END)
 $$;
 COMMENT ON FUNCTION kafka.relay_format_type(jsonb) IS 'internal: the type of a copy''s column';
 

@@ -96,14 +96,15 @@ has_copies($relay, $source, '... and the table is copied', 'theirs');
 is(list_not_sent(), '', '... without a warning');
 is_deeply([ list_changes('rg.public.theirs') ], ['{"id":1} r null {"id":1}'], '... and sent');
 
-query($source, q(CREATE EXTENSION hstore; SET ROLE app; ALTER TABLE keyed ADD tags hstore;
-	UPDATE keyed SET tags = 'a=>1'));
+query($source, q(CREATE EXTENSION dblink; SET ROLE app;
+	CREATE TABLE linked (id int PRIMARY KEY, link dblink_pkey_results); INSERT INTO linked VALUES (1, '(1,a)')));
 query($source, 'INSERT INTO indexed VALUES (2, 2)');
-$hint = relay_becomes($relay, qr/^incomplete\|.*lacks its type hstore/, 'a type that the relay lacks shows');
+$hint = relay_becomes($relay, qr/^incomplete\|.*lacks its type dblink_pkey_results/,
+	'a type that the relay lacks shows');
 has_copies($relay, $source, '... and stops no other table', 'indexed');
 query($relay, $hint =~ /(CREATE EXTENSION .*)\./);
 relay_becomes($relay, qr/^running\|/, 'the hint works');
-has_copies($relay, $source, '... and the table is copied', 'keyed');
+has_copies($relay, $source, '... and the table is copied', 'linked');
 
 # A comparison waits for an open transaction, but the stream doesn't.
 $sessions[0]->('BEGIN; INSERT INTO serial_0 VALUES (2, 2)');

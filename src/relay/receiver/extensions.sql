@@ -1,0 +1,157 @@
+-- extensions.sql
+--	  Creates the extensions whose types the source uses, and decides what becomes of a table whose type is missing.
+
+-- The name comes from another server.  So the relay creates only what PostgreSQL would let the owner of a database
+-- create.  An extension's script searches its own schema and those of the extensions that it requires, so no ordinary
+-- role may be able to create objects there.
+CREATE FUNCTION kafka.relay_create_extension(extension name) RETURNS void
+LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
+DECLARE
+	installed oid := (SELECT extnamespace FROM pg_extension WHERE extname = extension);
+	offer record;
+	home regnamespace;
+BEGIN
+	SELECT v.trusted, v.requires, coalesce(v.schema, (SELECT 'kafka_relay_' || name FROM kafka.relay)) AS schema
+	INTO offer
+	FROM pg_available_extensions e
+		JOIN pg_available_extension_versions v ON v.name = e.name AND v.version = e.default_version
+	WHERE e.name = extension;
+	home := coalesce(installed, to_regnamespace(quote_ident(offer.schema)));
+	IF installed IS NULL AND offer.trusted IS NOT TRUE THEN
+		RAISE 'extension "%" is not available or not trusted', extension;
+	ELSIF home IS NULL
+		OR EXISTS (SELECT FROM pg_roles WHERE NOT rolsuper AND rolname !~ '^pg_'
+			AND has_schema_privilege(oid, home, 'CREATE'))
+	THEN
+		RAISE 'extension "%" has no schema in which only superusers can create objects', extension;
+	ELSIF installed IS NULL THEN
+		PERFORM kafka.relay_create_extension(r) FROM unnest(offer.requires) r;
+		EXECUTE format('CREATE EXTENSION %I SCHEMA %s', extension, home);
+	END IF;
+END $$;
+COMMENT ON FUNCTION kafka.relay_create_extension(name) IS 'internal: creates a trusted extension';
+
+-- Only a type that is new to a table and its parents, or to a composite type, counts.  Otherwise an update of this
+-- extension would begin to send tables that nobody has given masks.
+CREATE FUNCTION kafka.relay_follow_extensions(descriptions jsonb) RETURNS void
+LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
+DECLARE
+	extension name;
+BEGIN
+	FOR extension IN
+		SELECT n ->> 'extension'
+		FROM jsonb_array_elements(descriptions) d, jsonb_array_elements(d -> 'named_types') n
+		WHERE n ? 'extension' AND NOT EXISTS (SELECT FROM kafka.relay_table
+			WHERE source_oid = ANY ((d ->> 'oid')::oid || ARRAY(SELECT jsonb_array_elements_text(d -> 'parents')::oid))
+				AND description -> 'named_types' @> jsonb_build_array(n - 'schema'))
+		UNION
+		SELECT e #>> '{}' FROM jsonb_path_query(descriptions, '$[*] ? (@."is" == "type").**.extension') e
+		WHERE EXISTS (SELECT FROM jsonb_array_elements(descriptions) d
+				JOIN kafka.relay_type t ON t.source_oid = (d ->> 'oid')::oid
+			WHERE d @> '{"is": "type", "altered": true}' AND d -> 'columns' <> t.description -> 'columns')
+		EXCEPT
+		SELECT extname FROM pg_extension
+	LOOP
+		BEGIN
+			PERFORM kafka.relay_create_extension(extension);
+			RAISE LOG 'the relay has created extension "%"', extension;
+		EXCEPTION WHEN transaction_rollback OR insufficient_resources OR lock_not_available THEN
+			RAISE;
+		WHEN OTHERS THEN
+			RAISE LOG 'the relay could not create extension "%": %', extension, SQLERRM;
+		END;
+	END LOOP;
+END $$;
+COMMENT ON FUNCTION kafka.relay_follow_extensions(jsonb) IS 'internal: creates the extensions of new types';
+
+CREATE FUNCTION kafka.relay_list_missing_types(description jsonb) RETURNS jsonb
+LANGUAGE sql STABLE SET search_path = pg_catalog, pg_temp AS $$
+	SELECT jsonb_agg(t) FROM jsonb_array_elements(description -> 'named_types') t WHERE kafka.relay_find_type(t) IS NULL
+$$;
+COMMENT ON FUNCTION kafka.relay_list_missing_types(jsonb) IS 'internal: the types of a table that the relay lacks';
+
+-- A later migration at the source can't help a relay that has stopped, so the remedy is on the relay.
+CREATE FUNCTION kafka.relay_propose_types(missing jsonb) RETURNS text
+LANGUAGE sql STABLE STRICT SET search_path = pg_catalog, pg_temp AS $$
+	SELECT format('On the relay, run %s.', string_agg(DISTINCT CASE
+		WHEN NOT t ? 'extension' THEN format('CREATE DOMAIN %I.%I AS text', 'kafka_relay_' || r.name, t ->> 'name')
+		WHEN t ->> 'extension' IN (SELECT extname FROM pg_extension)
+			THEN format('ALTER EXTENSION %I UPDATE', t ->> 'extension')
+		ELSE format('CREATE EXTENSION %I CASCADE', t ->> 'extension') END, '; '))
+	FROM jsonb_array_elements(missing) t, kafka.relay r
+$$;
+COMMENT ON FUNCTION kafka.relay_propose_types(jsonb) IS 'internal: how the relay gets missing types';
+
+-- Does a table with a missing type go on, because it is being sent?  An inherited column has its parent's type, so the
+-- parent decides.  A partitioned table has no obstacle, and only its description shows whether it was complete.
+CREATE FUNCTION kafka.relay_goes_on(copy regclass, received jsonb) RETURNS boolean
+LANGUAGE sql SET search_path = pg_catalog, pg_temp AS $$
+	SELECT coalesce(
+		(SELECT bool_or(a.atttypid = 'kafka.missing_type'::regtype)
+		FROM jsonb_array_elements(received -> 'columns') c JOIN pg_attribute a ON a.attname = (c ->> 'name')::name
+		WHERE a.attrelid = ANY (kafka.relay_list_parents(received)::oid[])
+			AND kafka.relay_find_type(c -> 'type') IS NULL),
+		(SELECT bool_or((t.obstacle IS NULL AND t.obstacle_hint IS NOT NULL)
+			OR (EXISTS (SELECT FROM pg_subscription_rel WHERE srrelid = t."table")
+				OR (t.obstacle IS NULL AND kafka.relay_list_missing_types(t.description) IS NULL))
+			AND t."table" = copy AND kafka.relay_list_needed_columns(copy, false) IS NOT NULL)
+		FROM kafka.relay_table t
+		WHERE t."table" = ANY (copy || CASE WHEN received ? 'bound' THEN kafka.relay_list_parents(received) END)),
+		false)
+$$;
+COMMENT ON FUNCTION kafka.relay_goes_on(regclass, jsonb) IS 'internal: whether a table is sent despite a missing type';
+
+-- Marks the columns whose types are missing as "omitted", or stops the relay if records can't do without one.  Options
+-- still have the earlier name of a column that the same description renames.
+CREATE FUNCTION kafka.relay_omit_columns(copy regclass, earlier jsonb, received jsonb) RETURNS jsonb
+LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
+DECLARE
+	relative regclass := coalesce(copy, (kafka.relay_list_parents(received))[1]);
+	needed text[] := kafka.relay_list_needed_columns(relative, false);
+	filtered text[] := kafka.relay_list_needed_columns(relative, true);
+	name text := format('%I.%I', received ->> 'schema', received ->> 'name');
+	c record;
+BEGIN
+	FOR c IN
+		SELECT n.new ->> 'name' AS name, coalesce(o.old, n.new) ->> 'name' AS old_name, n.new -> 'type' AS type, n.place
+		FROM jsonb_array_elements(received -> 'columns') WITH ORDINALITY n (new, place)
+			LEFT JOIN jsonb_array_elements(earlier -> 'columns') o (old) ON o.old -> 'number' = n.new -> 'number'
+		WHERE kafka.relay_find_type(n.new -> 'type') IS NULL
+	LOOP
+		IF c.old_name = ANY (filtered) THEN
+			RAISE 'the relay lacks the type of column "%" of table %, which a row filter needs', c.name, name
+			USING ERRCODE = 'undefined_object', HINT =
+				'On the relay, rewrite the option "where" or your publication''s filter without this column.';
+		ELSIF c.old_name = ANY (needed) OR needed IS NOT NULL
+			AND (received #> '{primary_key, columns}' ? c.name OR received #> '{identity_index, columns}' ? c.name
+				OR received #> '{partitioning, columns}' ? c.name)
+		THEN
+			RAISE 'the relay lacks the type of column "%" of table %, which a key or an outbox needs', c.name, name
+			USING ERRCODE = 'undefined_object', HINT = kafka.relay_propose_types(CASE WHEN c.type ? 'oid'
+				THEN kafka.relay_list_missing_types(received) ELSE jsonb_build_array(c.type) END);
+		END IF;
+		received := jsonb_set(received, ARRAY['columns', (c.place - 1)::text, 'omitted'], 'true');
+	END LOOP;
+	RETURN received;
+END $$;
+COMMENT ON FUNCTION kafka.relay_omit_columns(regclass, jsonb, jsonb) IS 'internal: marks columns that records lack';
+
+-- Gives the omitted columns of these copies and of their ancestors the types that have come.  A child may need that
+-- before the stream brings its parent's next description.
+CREATE FUNCTION kafka.relay_restore_columns(copies regclass[]) RETURNS void
+LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
+DECLARE
+	t kafka.relay_table;
+BEGIN
+	FOR t IN
+		SELECT * FROM kafka.relay_table
+		WHERE "table" = ANY (copies)
+			AND EXISTS (SELECT FROM pg_attribute WHERE attrelid = "table" AND atttypid = 'kafka.missing_type'::regtype)
+	LOOP
+		PERFORM kafka.relay_restore_columns(kafka.relay_list_parents(t.description));
+		PERFORM kafka.relay_follow_columns(t."table", t.description -> 'columns',
+			kafka.relay_omit_columns(t."table", t.description, t.description) -> 'columns')
+		WHERE t.description -> 'missing_types' IS DISTINCT FROM kafka.relay_list_missing_types(t.description);
+	END LOOP;
+END $$;
+COMMENT ON FUNCTION kafka.relay_restore_columns(regclass[]) IS 'internal: ends the omission of inherited columns';

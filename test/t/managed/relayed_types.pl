@@ -1,0 +1,147 @@
+# A migration brings a type that the relay lacks. The relay creates its extension, omits the column, or stops in time.
+use strict;
+use warnings;
+
+use ManagedSource;
+use Test::More;
+use TransactionalKafka;
+
+my $source = new_source('source');
+my $relay  = new_relay('relay');
+
+query($source, <<'SQL');
+CREATE EXTENSION ltree;
+CREATE EXTENSION citext;
+CREATE EXTENSION hstore;
+CREATE EXTENSION isn;
+CREATE EXTENSION dblink;
+CREATE TYPE pair AS (a int);
+CREATE TABLE trusted (id int PRIMARY KEY, pair pair);
+CREATE TABLE plain (id int PRIMARY KEY, secret text);
+CREATE TABLE tree (id int PRIMARY KEY) PARTITION BY LIST (id);
+CREATE TABLE tree_1 PARTITION OF tree FOR VALUES IN (1);
+CREATE TABLE keyed (id text PRIMARY KEY);
+CREATE TABLE filtered (id int PRIMARY KEY, kind text);
+CREATE TABLE outbox (id int PRIMARY KEY, aggregatetype text, aggregateid text, type text, payload text);
+SQL
+create_relay($relay, 'ty', $source);
+create_pipeline($relay, 'ty', options => {
+	include          => '.*',
+	topic_partitions => 1,
+	tables           => { outbox => { route => 'outbox' }, plain => { mask => { secret => { truncate => 2 } } } }
+});
+
+sub list_rows
+{
+	my ($table) = @_;
+
+	catch_up($relay);
+	return [ map { s/^\S+ (.) null/$1/r } list_changes("ty.public.$table") ];
+}
+
+sub list_warnings
+{
+	return query($relay, q(SELECT string_agg("table" || '=' || kind, ' ' ORDER BY "table"::text) FROM kafka.warnings));
+}
+
+sub list_extensions
+{
+	return query($relay, q(SELECT string_agg(extname, ' ' ORDER BY extname) FROM pg_extension
+		WHERE extnamespace = 'kafka_relay_ty'::regnamespace));
+}
+
+sub create_type
+{
+	my ($hint) = @_;
+	return query($relay, $hint =~ /^On the relay, run (.*)\.$/);
+}
+
+query($source, <<'SQL');
+BEGIN;
+CREATE DOMAIN email AS citext;
+ALTER TABLE trusted ADD path ltree, ADD mail email[];
+ALTER TYPE pair ADD ATTRIBUTE tags hstore;
+INSERT INTO trusted VALUES (1, NULL, 'a.b', '{Ann}');
+COMMIT;
+SQL
+is_deeply(list_rows('trusted'), ['c {"id":1,"mail":["Ann"],"pair":null,"path":"a.b"}'], 'trusted types need no step');
+is(list_extensions(), 'citext hstore ltree', "... and their extensions are in the relay's own schema");
+
+query($source, <<'SQL');
+BEGIN;
+ALTER TABLE plain ADD link dblink_pkey_results, ALTER secret TYPE dblink_pkey_results USING NULL;
+ALTER TABLE tree ADD class regclass;
+CREATE TABLE tree_2 PARTITION OF tree FOR VALUES IN (2);
+ALTER TABLE outbox ADD class regclass;
+INSERT INTO plain VALUES (1, '(7,hidden)', '(1,a)');
+INSERT INTO tree VALUES (1, 'pg_class'), (2, 'pg_type');
+INSERT INTO outbox VALUES (1, 'ty', 'a', 'paid', 'first');
+DELETE FROM outbox;
+COMMIT;
+SQL
+is_deeply(list_rows('plain'), ['c {"id":1}'], 'a table goes on without the types of an untrusted extension');
+is_deeply(list_rows('tree'), [ 'c {"id":1}', 'c {"id":2}' ], '... and so do old and new partitions without a regclass');
+is(list_warnings(), 'plain=not_sent tree=not_sent', '... with warnings');
+query($relay, q(CALL kafka.repair('ty', 'plain')));
+is_deeply(list_rows('plain'), ['c {"id":1}'], '... and a repair finds nothing to do');
+create_type($_) foreach split /\n/, query($relay, 'SELECT hint FROM kafka.warnings');
+wait_until { list_warnings() =~ /plain=column_added.*tree=column_added/ } sub { 'the columns: ' . list_warnings() };
+catch_up($relay);
+query($relay, "CALL kafka.repair('ty', '$_')") foreach qw(plain tree);
+is_deeply(list_rows('plain'), [ 'c {"id":1}', 'r {"id":1,"link":{"colname":"a","position":1},"secret":"(7"}' ],
+	'after the hint a repair brings the columns, with their masks');
+is_deeply([ sort @{ list_rows('tree') } ],
+	[ 'c {"id":1}', 'c {"id":2}', 'r {"class":"pg_class","id":1}', 'r {"class":"pg_type","id":2}' ],
+	'... also those of partitions');
+is(list_warnings(), '', '... and settles the warnings');
+
+query($source, <<'SQL');
+INSERT INTO keyed VALUES ('text');
+ALTER TABLE keyed ALTER id TYPE regtype USING id::regtype;
+INSERT INTO keyed VALUES ('uuid');
+ALTER TABLE outbox ALTER aggregateid TYPE regnamespace USING NULL;
+INSERT INTO outbox VALUES (2, 'ty', 'public', 'paid', 'second');
+DELETE FROM outbox;
+SQL
+my $hint = relay_becomes($relay, qr/^failed\|.*column "id" of table public.keyed/, 'the relay stops for a key');
+is(query($relay, 'TABLE keyed'), 'text', '... and the copy keeps its rows');
+create_type($hint);
+create_type(relay_becomes($relay, qr/^failed\|.*"aggregateid" of table public.outbox/, 'it stops for an outbox'));
+is_deeply(list_rows('keyed'), [ 'c {"id":"text"}', 'c {"id":"uuid"}' ], 'the hints lose no row');
+is_deeply([ map { $_->{payload} } consume('outbox.event.ty') ], [qw(first second)], '... and no event');
+
+query($source, <<'SQL');
+ALTER TABLE tree ADD config regconfig NOT NULL DEFAULT 'simple';
+CREATE UNIQUE INDEX wide ON tree_1 (id, config);
+ALTER TABLE tree_1 REPLICA IDENTITY USING INDEX wide;
+UPDATE tree_1 SET class = NULL;
+SQL
+create_type(relay_becomes($relay, qr/^failed\|.*"config" of table public.tree_1/, "it stops for a partition's key"));
+is_deeply([ map { /\bu .*?(\S+)$/ } @{ list_rows('tree') } ], ['{"class":null,"config":"simple","id":1}'],
+	'... and the parent gets the type before the next change');
+
+SKIP:
+{
+	skip 'row filters need PostgreSQL 15', 2 if $relay->pg_version < 15;
+	query($relay, q(SELECT kafka.set_table('ty', 'filtered', '{"operations": ["insert"], "where": "kind IS NULL"}')));
+	query($source, 'ALTER TABLE filtered ALTER kind TYPE regrole USING NULL; INSERT INTO filtered VALUES (1), (2)');
+	relay_becomes($relay, qr/^failed\|.*"kind" of table public.filtered.*"where"/, 'it stops for a row filter');
+	query($relay, q(SELECT kafka.set_table('ty', 'filtered', '{"operations": ["insert"], "where": "id > 1"}')));
+	is_deeply(list_rows('filtered'), ['c {"id":2}'], '... and goes on with another one');
+}
+
+query($relay, 'CREATE ROLE planter; GRANT CREATE ON SCHEMA kafka_relay_ty TO planter');
+query($source, 'CREATE TABLE books (id int PRIMARY KEY, code isbn); INSERT INTO books VALUES (1)');
+$hint = relay_becomes($relay, qr/^incomplete\|table public.books is not copied/,
+	'no extension is created in an open schema, and a table that was never sent is not copied');
+query($relay, 'REVOKE CREATE ON SCHEMA kafka_relay_ty FROM planter');
+query($source, 'ALTER TABLE books ADD v int; INSERT INTO books VALUES (2)');
+is_deeply(list_rows('books'), [], "a description that only repeats the type doesn't start the table");
+create_type($hint);
+relay_becomes($relay, qr/^running\|/, 'the hint does');
+is(scalar @{ list_rows('books') }, 2, '... and each row is sent once');
+
+query($relay, "CALL kafka.$_('ty')") foreach qw(drop_pipeline drop_relay);
+is(query($relay, q(SELECT count(*) FROM pg_extension WHERE extname = 'ltree')), 0, 'drop_relay drops its extensions');
+
+done_testing();
