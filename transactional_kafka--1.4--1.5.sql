@@ -173,6 +173,10 @@ BEGIN
 	PERFORM kafka.relay_follow_extensions(message -> 'descriptions');
 	FOR received IN SELECT jsonb_array_elements(message -> 'descriptions') LOOP
 		IF received ->> 'is' = 'type' THEN
+			-- A table whose type an older version couldn't create must not begin to be sent by an update alone.
+			CONTINUE WHEN message @> '{"late": true}' AND EXISTS (SELECT FROM kafka.relay_table
+				WHERE source_oid = (message #>> '{descriptions, -1, oid}')::oid AND obstacle ~ 'can''t have its type'
+					AND description -> 'digest' = message #> '{descriptions, -1, digest}');
 			PERFORM kafka.relay_follow_type(received);
 		ELSE
 			PERFORM kafka.relay_follow_table(received, message @> '{"late": true}');
@@ -417,7 +421,6 @@ CREATE OR REPLACE FUNCTION kafka.relay_follow_table(received jsonb, is_late bool
 LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
 DECLARE
 	known kafka.relay_table;
-	hindrance record := kafka.relay_find_obstacle(received);
 	missing jsonb := kafka.relay_list_missing_types(received);
 	goes_on boolean;
 	shape jsonb := received;
@@ -448,18 +451,15 @@ BEGIN
 		BEGIN
 			IF is_new THEN
 				INSERT INTO kafka.relay_table ("table", source_oid, filled)
-				VALUES (kafka.relay_create_table(received), (received ->> 'oid')::oid,
-					received ? 'empty' AND has_inserts AND hindrance.reason IS NULL)
-				RETURNING * INTO known;
-			END IF;
-			PERFORM kafka.relay_alter_table(known."table", known.description, received);
 				VALUES (kafka.relay_create_table(shape), (received ->> 'oid')::oid,
 					received ? 'empty' AND has_inserts AND hindrance.reason IS NULL)
 				RETURNING * INTO known;
 			END IF;
 			PERFORM kafka.relay_alter_table(known."table", known.description, shape);
 			EXIT;
-		EXCEPTION WHEN transaction_rollback OR insufficient_resources OR lock_not_available OR system_error THEN
+		EXCEPTION WHEN transaction_rollback OR insufficient_resources OR lock_not_available OR system_error
+			OR dependent_objects_still_exist
+		THEN
 			RAISE;
 		WHEN OTHERS THEN
 			GET STACKED DIAGNOSTICS named_schema = SCHEMA_NAME, named_table = TABLE_NAME;
@@ -480,7 +480,6 @@ BEGIN
 
 	-- Only a missing type keeps changes from being passed on.  But a table with another obstacle doesn't begin to be
 	-- sent, unless it is a new partition of a published table.
-	IF EXISTS (SELECT FROM jsonb_array_elements(received -> 'named_types') t WHERE kafka.relay_find_type(t) IS NULL) THEN
 	IF missing IS NOT NULL AND NOT goes_on THEN
 		PERFORM kafka.relay_subscribe(known."table", false);
 	ELSIF hindrance.reason IS NULL OR received ?& '{empty, inserts_published}' THEN
@@ -489,7 +488,9 @@ BEGIN
 
 	IF hindrance.reason IS NOT NULL OR NOT known.filled OR NOT has_inserts THEN
 		PERFORM kafka.relay_doubt(ARRAY[known."table"], CASE WHEN received ? 'membership'
-			THEN 'it has rows that the stream lacks' ELSE 'the source could not publish it at once' END, 3);
+			THEN 'it has rows that the stream lacks' ELSE 'the source could not publish it at once' END,
+			CASE WHEN hindrance.reason IS NULL AND has_inserts AND (received ? 'bound' OR NOT (is_new AND is_late))
+				THEN 2 ELSE 3 END);
 	ELSIF received ? 'inserts_published' OR known.description ? 'inserts_published'
 		OR (NOT is_late AND received ? 'inserts_only' <> known.description ? 'inserts_only')
 	THEN
@@ -509,7 +510,6 @@ BEGIN
 		PERFORM kafka.relay_doubt(ARRAY[known."table"], 'no event trigger has reported a migration');
 	END IF;
 	UPDATE kafka.relay_table t
-	SET description = received, obstacle = hindrance.reason, obstacle_hint = hindrance.hint,
 	SET description = received - 'missing_types' || jsonb_strip_nulls(jsonb_build_object('missing_types', missing)),
 		obstacle = hindrance.reason, obstacle_hint = hindrance.hint,
 		inserts_only = received ? 'inserts_only',
@@ -517,7 +517,6 @@ BEGIN
 		identity_index =
 			nullif(ARRAY(SELECT jsonb_array_elements_text(received -> 'identity_index' -> 'columns')), '{}')
 	WHERE t."table" = known."table";
-	IF hindrance.reason IS DISTINCT FROM known.obstacle OR received ? 'inserts_only' <> known.inserts_only
 	IF (hindrance.reason, hindrance.hint) IS DISTINCT FROM (known.obstacle, known.obstacle_hint)
 		OR received ? 'inserts_only' <> known.inserts_only
 		OR (received ? 'partitioning' AND (received -> 'primary_key', received -> 'identity_index')
@@ -779,9 +778,9 @@ BEGIN
 	RETURN QUERY SELECT l.*
 		FROM jsonb_array_elements(coalesce(earlier, later) -> 'parents') p, kafka.relay_list_line(p, catalog) l;
 	IF earlier IS NULL THEN
-		SELECT * INTO root FROM kafka.relay_list_line(later -> 'parents' -> 0, catalog) WHERE later ? 'bound' LIMIT 1;
-		earlier := later - 'membership';
-		IF root.earlier -> 'columns' <> root.later -> 'columns' THEN
+		SELECT * INTO root FROM kafka.relay_list_line(later -> 'parents' -> 0, catalog) LIMIT 1;
+		earlier := later - 'membership' || '{"inserts_published": true}';
+		IF later ? 'bound' AND root.earlier -> 'columns' <> root.later -> 'columns' THEN
 			earlier := earlier - '{primary_key, identity_index}'::text[] || jsonb_strip_nulls(jsonb_build_object(
 				'primary_key', root.earlier -> 'primary_key',
 				'last_column', jsonb_array_length(root.earlier -> 'columns'),
@@ -915,43 +914,6 @@ BEGIN
 END $$;
 COMMENT ON FUNCTION kafka.relay_release_type(regtype) IS 'internal: takes a composite type out of the copies';
 REVOKE ALL ON FUNCTION kafka.relay_release_type(regtype) FROM PUBLIC;
-
-CREATE FUNCTION kafka.relay_replace_columns(description jsonb, columns jsonb) RETURNS jsonb
-LANGUAGE sql IMMUTABLE SET search_path = pg_catalog, pg_temp AS $$
-	SELECT description - '{primary_key, identity_index}'::text[]
-		|| jsonb_build_object('columns', columns, 'last_column', greatest((description -> 'last_column')::integer,
-			(SELECT max(number) FROM jsonb_to_recordset(columns) c (number integer) WHERE number <= 1600)))
-		|| coalesce(jsonb_object_agg(part, jsonb_set(description -> part, '{columns}', names)), '{}')
-	FROM unnest('{primary_key, identity_index}'::text[]) part, LATERAL (
-		SELECT jsonb_agg(n -> 'name' ORDER BY place)
-		FROM jsonb_array_elements(description -> part -> 'columns') WITH ORDINALITY k (name, place)
-			LEFT JOIN jsonb_array_elements(columns) n
-				ON n -> 'number' = kafka.relay_find_column(description, 'name', k.name) -> 'number'
-		HAVING bool_and(n -> 'not_null' IS NOT DISTINCT FROM 'true')) k (names)
-$$;
-COMMENT ON FUNCTION kafka.relay_replace_columns(jsonb, jsonb) IS 'internal: a description with other columns';
-REVOKE ALL ON FUNCTION kafka.relay_replace_columns(jsonb, jsonb) FROM PUBLIC;
-
-CREATE FUNCTION kafka.relay_trusts_relation(relation jsonb) RETURNS boolean
-LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp SET plan_cache_mode = force_generic_plan AS $$
-BEGIN
-	RETURN (
-		SELECT (description -> 'schema', description -> 'name') = (relation -> 'schema', relation -> 'name')
-			AND kafka.relay_has_identity(description, relation)
-			AND NOT EXISTS (
-				SELECT FROM ROWS FROM (jsonb_array_elements(description -> 'columns'),
-						jsonb_array_elements(relation -> 'columns')) p (d, r)
-					LEFT JOIN pg_attribute a ON a.attrelid = "table" AND a.attname = (d ->> 'name')::name
-				WHERE ((d -> 'name', d -> 'typmod') = (r -> 'name', r -> 'typmod')
-					AND NOT (a.attnotnull AND r -> 'nullable' = 'true')
-					AND (d -> 'type' = jsonb_build_object('oid', r -> 'type')
-						OR (a.atttypid = (r ->> 'type')::oid AND a.atttypid < 10000))) IS NOT TRUE)
-			AND kafka.relay_list_hidden("table") = '{}'
-		FROM kafka.relay_table
-		WHERE source_oid = (relation ->> 'oid')::oid AND EXISTS (SELECT FROM pg_class WHERE oid = "table"));
-END $$;
-COMMENT ON FUNCTION kafka.relay_trusts_relation(jsonb) IS 'internal: whether a Relation message shows nothing new';
-REVOKE ALL ON FUNCTION kafka.relay_trusts_relation(jsonb) FROM PUBLIC;
 
 CREATE FUNCTION kafka.relay_replace_columns(description jsonb, columns jsonb) RETURNS jsonb
 LANGUAGE sql IMMUTABLE SET search_path = pg_catalog, pg_temp AS $$

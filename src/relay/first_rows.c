@@ -25,6 +25,7 @@ typedef struct Sparing
 {
 	const char *sql;
 	const char *streamed;
+	bool		has_all;
 } Sparing;
 
 static char *
@@ -75,12 +76,12 @@ tk_request_first_rows(const TkDefinition *d, Oid relid)
 static bool
 write_again(void *arg)
 {
-	const Sparing *sparing = (const Sparing *) arg;
+	Sparing    *sparing = (Sparing *) arg;
 
 	tk_write_origin = TK_QUIET_ORIGIN;
 	PG_TRY();
 	{
-		(void) tk_relay_query(sparing->sql, TK_ARGS(sparing->streamed));
+		sparing->has_all = tk_bool_at(tk_relay_query(sparing->sql, TK_ARGS(sparing->streamed)), 0, 0);
 	}
 	PG_FINALLY();
 	{
@@ -91,18 +92,22 @@ write_again(void *arg)
 }
 
 /* A row that has a twin may be an older one.  A publication can forbid the UPDATE, and then the rows are repeated. */
-void
+bool
 tk_spare_streamed_rows(const TkSummedTable *table, const char *streamed)
 {
 	Sparing		sparing = {.streamed = streamed};
 	const ErrorData *error;
 
-	sparing.sql = psprintf("UPDATE ONLY %1$s SET %2$s = %2$s WHERE ctid = ANY (ARRAY(SELECT min(ctid) FROM ONLY %1$s "
-						   "WHERE CASE WHEN $1::jsonb ? %3$s THEN $1::jsonb ->> %3$s = %4$s END "
-						   "GROUP BY %3$s HAVING count(*) = 1))", tk_qualified_name(table->copy),
+	sparing.sql = psprintf("WITH found (place, twins) AS (SELECT min(ctid), count(*) FROM ONLY %1$s "
+						   "WHERE CASE WHEN $1::jsonb ? %3$s THEN $1::jsonb ->> %3$s = %4$s END GROUP BY %3$s), "
+						   "written AS (UPDATE ONLY %1$s SET %2$s = %2$s "
+						   "WHERE ctid = ANY (ARRAY(SELECT place FROM found WHERE twins = 1))) "
+						   "SELECT count(*) = (SELECT count(*) FROM jsonb_object_keys($1::jsonb)) FROM found",
+						   tk_qualified_name(table->copy),
 						   tk_quote_names(list_make1(linitial(table->columns))), make_key_digest(table),
 						   make_digest(table->columns));
 	if ((error = tk_try_subtransaction(write_again, &sparing)) != NULL)
 		ereport(LOG,
 				(errmsg("the snapshot of table %s repeats rows: %s", tk_qualified_name(table->copy), error->message)));
+	return sparing.has_all;
 }

@@ -12,10 +12,10 @@
 
 /*
  * The transaction that fills the copy calls these in this order, and replaces the rows after the first one.  That one
- * returns NULL if the copy is empty.
+ * returns NULL if the copy is empty.  The last one returns false if a row of the stream has changed outside it.
  */
 extern const char *tk_list_streamed_rows(const TkSummedTable *table);
 extern void tk_request_first_rows(const TkDefinition *d, Oid relid);
-extern void tk_spare_streamed_rows(const TkSummedTable *table, const char *streamed);
+extern bool tk_spare_streamed_rows(const TkSummedTable *table, const char *streamed);
 
 #endif							/* TK_RELAY_FIRST_ROWS_H */

@@ -299,8 +299,8 @@ copy_table(void *arg)
 	tk_subscribe_to_copy(doubt->relay->subscription, doubt->relid, true);
 	if (!settle_doubt(doubt))
 		raise_changed();
-	if (streamed != NULL)
-		tk_spare_streamed_rows(&doubt->table, streamed);
+	if (streamed != NULL && !tk_spare_streamed_rows(&doubt->table, streamed))
+		tk_report_mended_copy(doubt->relid, TK_COPY_KEYS, false, doubt->lost, doubt->why);
 	TK_FAILPOINT(RELAY_ROWS_STORED);
 	ereport(LOG,
 			(errmsg("relay \"%s\" has copied table %s, because %s; rows: " UINT64_FORMAT, doubt->relay->name,

@@ -52,6 +52,10 @@ BEGIN
 	PERFORM kafka.relay_follow_extensions(message -> 'descriptions');
 	FOR received IN SELECT jsonb_array_elements(message -> 'descriptions') LOOP
 		IF received ->> 'is' = 'type' THEN
+			-- A table whose type an older version couldn't create must not begin to be sent by an update alone.
+			CONTINUE WHEN message @> '{"late": true}' AND EXISTS (SELECT FROM kafka.relay_table
+				WHERE source_oid = (message #>> '{descriptions, -1, oid}')::oid AND obstacle ~ 'can''t have its type'
+					AND description -> 'digest' = message #> '{descriptions, -1, digest}');
 			PERFORM kafka.relay_follow_type(received);
 		ELSE
 			PERFORM kafka.relay_follow_table(received, message @> '{"late": true}');

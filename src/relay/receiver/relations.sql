@@ -172,9 +172,9 @@ BEGIN
 	RETURN QUERY SELECT l.*
 		FROM jsonb_array_elements(coalesce(earlier, later) -> 'parents') p, kafka.relay_list_line(p, catalog) l;
 	IF earlier IS NULL THEN
-		SELECT * INTO root FROM kafka.relay_list_line(later -> 'parents' -> 0, catalog) WHERE later ? 'bound' LIMIT 1;
-		earlier := later - 'membership';
-		IF root.earlier -> 'columns' <> root.later -> 'columns' THEN
+		SELECT * INTO root FROM kafka.relay_list_line(later -> 'parents' -> 0, catalog) LIMIT 1;
+		earlier := later - 'membership' || '{"inserts_published": true}';
+		IF later ? 'bound' AND root.earlier -> 'columns' <> root.later -> 'columns' THEN
 			earlier := earlier - '{primary_key, identity_index}'::text[] || jsonb_strip_nulls(jsonb_build_object(
 				'primary_key', root.earlier -> 'primary_key',
 				'last_column', jsonb_array_length(root.earlier -> 'columns'),

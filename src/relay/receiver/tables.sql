@@ -148,7 +148,9 @@ BEGIN
 			END IF;
 			PERFORM kafka.relay_alter_table(known."table", known.description, shape);
 			EXIT;
-		EXCEPTION WHEN transaction_rollback OR insufficient_resources OR lock_not_available OR system_error THEN
+		EXCEPTION WHEN transaction_rollback OR insufficient_resources OR lock_not_available OR system_error
+			OR dependent_objects_still_exist
+		THEN
 			RAISE;
 		WHEN OTHERS THEN
 			GET STACKED DIAGNOSTICS named_schema = SCHEMA_NAME, named_table = TABLE_NAME;
@@ -177,7 +179,9 @@ BEGIN
 
 	IF hindrance.reason IS NOT NULL OR NOT known.filled OR NOT has_inserts THEN
 		PERFORM kafka.relay_doubt(ARRAY[known."table"], CASE WHEN received ? 'membership'
-			THEN 'it has rows that the stream lacks' ELSE 'the source could not publish it at once' END, 3);
+			THEN 'it has rows that the stream lacks' ELSE 'the source could not publish it at once' END,
+			CASE WHEN hindrance.reason IS NULL AND has_inserts AND (received ? 'bound' OR NOT (is_new AND is_late))
+				THEN 2 ELSE 3 END);
 	ELSIF received ? 'inserts_published' OR known.description ? 'inserts_published'
 		OR (NOT is_late AND received ? 'inserts_only' <> known.description ? 'inserts_only')
 	THEN

@@ -90,6 +90,10 @@ report_error(ErrorData *error)
 		tk_unlock_relay_entry();
 	}
 
+	/* The detail has the row's values, which a mask may hide. */
+	if (ERRCODE_TO_CATEGORY(error->sqlerrcode) == ERRCODE_INTEGRITY_CONSTRAINT_VIOLATION)
+		error->detail = NULL;
+
 	/* From version 18 on PostgreSQL logs a row that it misses, with its values.  The tap passes that change on. */
 	if (error->elevel == LOG && error->funcname != NULL && strcmp(error->funcname, "ReportApplyConflict") == 0)
 		error->output_to_server = false;

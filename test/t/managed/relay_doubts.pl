@@ -96,13 +96,13 @@ await_stream();
 is(query($relay, q(SELECT count(*) FROM kafka.relay_tables WHERE state <> 'streaming')), '7', 'the copies are in doubt');
 
 my $unknown = '__debezium_unavailable_value';
-has_changes('emptied', [ "u null {doc:$unknown,id:1,level:7}", 'd {doc:null,id:2,level:null} null',
-	'c null {doc:x,id:4,level:0}', 'd {doc:null,id:3,level:null} null', 'c null {doc:y,id:5,level:5}',
+has_changes('emptied', [ "u null {doc:$unknown,id:1,level:7}", 'd {id:2} null',
+	'c null {doc:x,id:4,level:0}', 'd {id:3} null', 'c null {doc:y,id:5,level:5}',
 	'u null {doc:z,id:5,level:5}' ], 'the changes of rows that a copy lacks are sent');
 has_changes('stale', ["u null {doc:$unknown,id:1,v:2}"], 'an outdated TOASTed value is not');
 has_changes('whole', ['u {doc:C4CA...,id:1,v:-1} {doc:C4CA...,id:1,v:2}'], 'the old row is that of the source');
 has_changes('keyless', [ 'u {v:-1} {v:5}', 'd {v:-2} null' ], '... also without a key');
-has_changes('shifted', [ 'c null {code:2,id:1}', 'd {code:2,id:null} null', 'c null {code:3,id:1}' ],
+has_changes('shifted', [ 'c null {code:2,id:1}', 'd {code:2} null', 'c null {code:3,id:1}' ],
 	'wrong rows in two unique indexes give way unseen');
 has_changes('swapped', ['d {id:2} null'], 'a DELETE after a swap arrives before the rows');
 is(join(' ', map { $_->{payload} } consume('outbox.event.rd')), '12 13', 'an outbox that awaits its rows sends events');
@@ -115,8 +115,8 @@ query($source, 'UPDATE lacking SET v = 3 WHERE id = 1; DELETE FROM lacking WHERE
 await_stream();
 query($source, 'INSERT INTO surplus VALUES (1, 1)');
 await_stream();
-has_changes('lacking', [ 'c null {id:1,v:1}', 'c null {id:2,v:2}', 'd {id:1,v:null} null', 'd {id:2,v:null} null',
-	'u null {id:1,v:3}', 'd {id:2,v:null} null' ], 'a row that is missing unexpectedly loses no change');
+has_changes('lacking', [ 'c null {id:1,v:1}', 'c null {id:2,v:2}', 'd {id:1} null', 'd {id:2} null',
+	'u null {id:1,v:3}', 'd {id:2} null' ], 'a row that is missing unexpectedly loses no change');
 has_changes('surplus', [ 'c null {id:1,v:0}', 'c null {id:1,v:1}' ], '... nor does one that is in the way');
 is(logged($relay, qr/conflict=\w+_missing/), 0, '... and the log has no values of such rows');
 

@@ -151,7 +151,8 @@ SQL
 is(logged($source, qr/terminating connection due to administrator command.*\n(?:.*DETAIL.*\n)?.*COPY public\.large /), 1,
 	"the relay's read gives way to DDL");
 has_copies($relay, $source, '... and columns that swap their names during a copy keep their values', 'large');
-is(scalar(list_changes('rg.public.large')), 300, '... and each row is sent once');
+is(join('', map { / (\w) / } list_changes('rg.public.large')), 'u' . 'r' x 300,
+	'... and the update and each row are sent once');
 
 # Returns how many catalog rows each command reads at the source, in a session that has run such commands before.
 sub count_catalog_rows

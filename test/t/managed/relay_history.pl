@@ -18,7 +18,7 @@ sub is_doubted
 	my ($why, $name) = @_;
 
 	insert_row();
-	has_copies($relay, $source, $name);
+	has_copies($relay, $source, $name, '^public.t');
 	local $Test::Builder::Level = $Test::Builder::Level + 1;
 	is(join('; ', slurp_file($relay->logfile) =~ /compares all tables with the source, because (.*)/g), $why,
 		$why ? '... after one comparison' : '... without a comparison');

@@ -121,7 +121,7 @@ query($source, q(SET plpgsql.extra_errors = 'all'; ALTER TABLE forms ADD b text[
 my $copies = logged($relay, qr/relay "rs" has copied/);
 has_copies($relay, $source, 'no setting or option of the subscription changes a value, or stops the stream');
 is(logged($relay, qr/relay "rs" has copied/), $copies, '... without a copy');
-is(logged($source, qr/could not describe/), 0, '... or fails an event trigger');
+is(logged($source, qr/could not describe \w/), 0, '... or fails an event trigger');
 is(query($source, 'SELECT sum(stream_txns) FROM pg_stat_replication_slots'), '0', '... or splits a transaction');
 
 # The objects of version 1.4 lack the function version() and the guards.
