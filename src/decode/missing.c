@@ -253,7 +253,9 @@ warn_of_miss(const TkRelation *sent, Relation relation, const Gap *gap)
 	if (tk_is_warning_noted(TK_WARNING_VALUE_MISSING, RelationGetRelid(relation)))
 		return;
 	tk_warn_later(TK_WARNING_VALUE_MISSING, RelationGetRelid(relation),
-				  psprintf("an UPDATE of table \"%s.%s\" was sent without the TOASTed value of column \"%s\", "
+				  psprintf(gap->miss == TK_MISS_UNKNOWN ?
+						   "a row of table \"%s.%s\" was sent without the value of column \"%s\", because %s" :
+						   "an UPDATE of table \"%s.%s\" was sent without the TOASTed value of column \"%s\", "
 						   "because %s",
 						   tk_shown(sent->schema), tk_shown(sent->table), tk_shown(sent->columns[gap->column].name),
 						   causes[gap->miss]),

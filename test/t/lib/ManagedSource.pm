@@ -13,7 +13,7 @@ use Test::More ();
 use TransactionalKafka;
 
 our @EXPORT = qw(new_source new_hosted_source new_relay address_of create_relay catch_up relay_becomes has_copies
-  list_leftovers list_changes fold_topic try_sql open_session follow_hint stop_applying migrate_unreported);
+  list_leftovers list_changes fold_topic try_sql open_session run_hint stop_applying migrate_unreported);
 
 my $json = JSON::XS->new->canonical->allow_nonref;
 
@@ -115,7 +115,7 @@ sub relay_becomes
 	return $shown =~ s/.*\|//sr;
 }
 
-sub follow_hint
+sub run_hint
 {
 	my ($node, $hint) = @_;
 

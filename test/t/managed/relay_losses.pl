@@ -52,7 +52,7 @@ catch_up($relay);
 is(query($relay, 'SELECT v FROM t'), '2', '... and wait_for_relay() finds the migrations that it has missed');
 
 query($source, 'BEGIN; ALTER TABLE t ADD w int; INSERT INTO t VALUES (3, 3, 3); ALTER TABLE t DROP w; COMMIT');
-follow_hint($source, $hint);
+run_hint($source, $hint);
 has_topic('a column that has come and gone unreported stops nothing');
 is(scalar(grep { /^\{"id":3\} c .*"w":3/ } list_changes('rl.public.t')), 1, '... and its value is sent');
 
@@ -104,7 +104,7 @@ query($relay, 'ALTER SUBSCRIPTION kafka_relay_rl ENABLE');
 $hint = relay_becomes($relay, qr/^slot_lost\|/, 'a lost slot shows');
 like(try_sql($relay, q(SELECT kafka.wait_for_relay('rl'))), qr/is slot_lost.*resync_relay/s,
 	'... also to those who wait');
-follow_hint($relay, $hint);
+run_hint($relay, $hint);
 has_copies($relay, $source, '... and resync_relay() goes on');
 $hint = wait_until { query($relay, q(SELECT hint FROM kafka.warnings
 	WHERE kind = 'skipped' AND auto_repair ~ 'only copy')) }
@@ -130,7 +130,7 @@ write_rows();
 query($source, 'CREATE PUBLICATION kafka_relay_rl_all0');
 
 # From version 18 on, the walsender passes over a publication that is missing.
-follow_hint($relay, relay_becomes($relay, qr/^failed\|.*does not exist/, 'an error of the walsender that lasts shows'))
+run_hint($relay, relay_becomes($relay, qr/^failed\|.*does not exist/, 'an error of the walsender that lasts shows'))
   if query($source, 'SHOW server_version_num') < 180000;
 query($relay, q(CALL kafka.verify('rl')));
 has_topic('... and the relay goes on');
@@ -179,7 +179,7 @@ my $copy = query($relay, q(SELECT 't'::regclass::oid));
 $source->stop;
 $source = $moved;
 query($relay, "CALL kafka.alter_relay('rl', " . quote(address_of($source)) . ')');
-follow_hint($relay, relay_becomes($relay, qr/^slot_lost\|/, 'another source has no slot'));
+run_hint($relay, relay_becomes($relay, qr/^slot_lost\|/, 'another source has no slot'));
 write_rows();
 has_topic('the relay goes on with another cluster');
 is(query($relay, q(SELECT 't'::regclass::oid)), $copy, '... and keeps its copies, with their options');

@@ -83,11 +83,11 @@ kill 'CONT', $control;
 
 query($source, 'DROP FUNCTION kafka_relay_rs.beat');
 pay();
-follow_hint($relay, relay_becomes($relay, qr/^failed\|.*beat.* does not exist/, 'a missing function shows'));
+run_hint($relay, relay_becomes($relay, qr/^failed\|.*beat.* does not exist/, 'a missing function shows'));
 has_payments('... and its hint loses no change');
 query($source, q(ALTER PUBLICATION kafka_relay_rs_all0 SET (publish_via_partition_root)));
 pay();
-follow_hint($relay, relay_becomes($relay, qr/^failed\|its publications/, 'an altered publication shows'));
+run_hint($relay, relay_becomes($relay, qr/^failed\|its publications/, 'an altered publication shows'));
 has_payments('... and its hint loses no change');
 
 # This host accepts connections, and never answers.
@@ -136,7 +136,7 @@ wait_until { logged($relay, qr/has updated its objects at the source/) } 'the up
 is(query($source, 'SELECT kafka_relay_rs.version()'),
 	query($relay, q(SELECT extversion FROM pg_extension WHERE extname = 'transactional_kafka')),
 	'the supervisor updates older objects');
-follow_hint($source, relay_becomes($relay, qr/^incomplete\|an event trigger/, '... and enables no event trigger'));
+run_hint($source, relay_becomes($relay, qr/^incomplete\|an event trigger/, '... and enables no event trigger'));
 
 query($source, q(CREATE OR REPLACE FUNCTION kafka_relay_rs.version() RETURNS text LANGUAGE sql RETURN '1.10'));
 like(relay_becomes($relay, qr/^failed\|.*message of version 1\.10/, 'a newer message is refused, whatever is logged'),

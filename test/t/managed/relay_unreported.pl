@@ -12,7 +12,8 @@ my $users  = '(id int PRIMARY KEY, note text, email text)';
 my $tree   = 'PARTITION BY LIST (id); CREATE TABLE T_1 PARTITION OF T FOR VALUES IN (1)';
 my $hide   = { mask => { email => 'omit' } };
 
-# Each case has its table T, the table's options, transactions, and the records that these must make.
+# Each case has its table T, the table's options, transactions, and the records that these must make. After a RENAME
+# a mask holds for both names.
 my %cases = (
 	wider => [ '(id int PRIMARY KEY, n numeric(10, 2))', {},
 		[ 'ALTER TABLE T ALTER n TYPE numeric(12, 4); INSERT INTO T VALUES (1, 0.0049)', 'ALTER TABLE T DROP n' ],
@@ -36,7 +37,7 @@ my %cases = (
 		qr/^c \{id:1,note:n,x:(?:x|UNKNOWN)\}$/ ],
 	exchanged => [ $users, $hide,
 		[ q(ALTER TABLE T RENAME note TO x; ALTER TABLE T RENAME email TO note; ALTER TABLE T RENAME x TO email;
-			INSERT INTO T VALUES (1, 'n', 'secret')), 'ALTER TABLE T RENAME note TO y' ], 'c {email:n,id:1}' ],
+			INSERT INTO T VALUES (1, 'n', 'secret')), 'ALTER TABLE T RENAME note TO y' ], 'c {id:1}' ],
 	same_names => [ $users, $hide,
 		[q(ALTER TABLE T DROP note; ALTER TABLE T RENAME email TO note; ALTER TABLE T ADD email text;
 			INSERT INTO T VALUES (1, 'secret', 'e'); UPDATE T SET email = 'f')],
@@ -100,7 +101,7 @@ is(list_rows('latter'),   'c {id:1}',         'a renamed table has its new topic
 is(list_rows('reported'), 'c {a:a,b:b,id:1}', 'a later migration that is reported withholds no value');
 query($relay, q(SELECT kafka.resync('ru', 'same_names')));
 catch_up($relay);
-is_deeply(fold_topic('ru.public.same_names'), ['{"email":"f","id":1}'], 'the mask has followed an uncertain column');
+is_deeply(fold_topic('ru.public.same_names'), ['{"id":1}'], 'the mask has followed an uncertain column');
 is(scalar(grep { /secret/ } map { list_changes("ru.public.$_") } keys %cases), 0, 'no record has a hidden value');
 is(logged($relay, qr/secret/), 0, '... nor has the log');
 
