@@ -135,4 +135,13 @@ foreach my $table (qw(emptied stale shifted swapped))
 		"the topic of $table has all values");
 }
 
+# A relay before version 17 would refuse that by itself.
+if (query($source, 'SHOW server_version_num') >= 170000)
+{
+	query($source, q(BEGIN; CREATE TYPE mood AS ENUM ('sad'); CREATE TABLE moods (id mood PRIMARY KEY);
+		ALTER TYPE mood ADD VALUE 'glad'; INSERT INTO moods VALUES ('glad'); COMMIT));
+	catch_up($relay);
+	has_changes('moods', ['c null {id:glad}'], 'a transaction may use a label that it has added to its new enum');
+}
+
 done_testing();
