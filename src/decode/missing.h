@@ -15,8 +15,9 @@
 static inline bool
 tk_may_lack_values(const TkTuples *tuples)
 {
-	return tuples->new != NULL && (tuples->unknown != NULL || (HeapTupleHasExternal(tuples->new) &&
-															   (tuples->operation == TK_UPDATE || tuples->as_snapshot)));
+	if (tuples->new == NULL || tuples->unknown != NULL)
+		return tuples->new != NULL;
+	return HeapTupleHasExternal(tuples->new) && (tuples->operation == TK_UPDATE || tuples->as_snapshot);
 }
 
 /*

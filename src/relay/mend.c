@@ -120,12 +120,10 @@ list_doubts(const TkRelay *relay, bool differing)
 		{
 			.relay = relay,.relid = (Oid) tk_int_at(rows, i, 0),.source_oid = tk_text_at(rows, i, 1),
 				.count = tk_text_at(rows, i, 2),.why = tk_text_at(rows, i, 3),.difference = tk_int_at(rows, i, 4),
-				.first = tk_bool_at(rows, i, 5),.lost = tk_bool_at(rows, i, 6),.shape = tk_text_at(rows, i, 7),
-				.table =
-			{
-				.columns = split_names(tk_text_at(rows, i, 8)),.key = split_names(tk_text_at(rows, i, 9))
-			}
+				.first = tk_bool_at(rows, i, 5),.lost = tk_bool_at(rows, i, 6),.shape = tk_text_at(rows, i, 7)
 		};
+		doubt->table.columns = split_names(tk_text_at(rows, i, 8));
+		doubt->table.key = split_names(tk_text_at(rows, i, 9));
 		doubt->table.copy = doubt->relid;
 		doubts = lappend(doubts, doubt);
 	}

@@ -60,7 +60,8 @@
 	"(awaited IS NOT NULL AND NOT EXISTS (SELECT FROM pg_stat_activity WHERE application_name ~ 'slotsync worker$'), " \
 	"'No standby synchronizes slots.', 'On the standby, set sync_replication_slots = on, hot_standby_feedback = on " \
 	"and primary_slot_name, and put a dbname into primary_conninfo.'), " \
-	"(awaited = '', 'The relay can get ahead of the standby.', 'At the source, set synchronized_standby_slots to ' || " \
+	"(awaited = '', 'The relay can get ahead of the standby.', " \
+	"'At the source, set synchronized_standby_slots to ' || " \
 	"coalesce((SELECT quote_literal(string_agg(slot_name, ', ')) FROM standbys WHERE active), " \
 	"'the slot of the standby') || '.')" \
 	") c (lacks, reason, hint) WHERE lacks AND EXISTS (TABLE standbys)"

@@ -43,8 +43,8 @@
 	"DROP SCHEMA IF EXISTS kafka_relay_NAME CASCADE"
 
 /*
- * Any role that may create schemas can make one of this name, whose functions would run with the relay's rights.  So its
- * owner must have those rights anyway, or an administrator must have made the event trigger on its function.
+ * Any role that may create schemas can make one of this name, whose functions would run with the relay's rights.  So
+ * its owner must have those rights anyway, or an administrator must have made the event trigger on its function.
  */
 #define FIND_OWNER \
 	"SELECT pg_has_role(nspowner, current_user, 'USAGE') OR EXISTS (SELECT FROM pg_event_trigger " \

@@ -12,7 +12,7 @@
 #include "relay/connection.h"
 #include "relay/definition.h"
 
-/* For statements at the source: a pattern for the names of the publications, and whether these publish what they must */
+/* For statements at the source: a pattern for the publications, and whether these publish what they must */
 #define TK_PUBLICATION_NAMES "'^kafka_relay_NAME_(all|inserts)[0-7]$'"
 #define TK_HAS_PUBLICATIONS \
 	"(SELECT count(*) = 16 AND bool_or(EXISTS (SELECT FROM pg_publication_rel WHERE prpubid = p.oid " \

@@ -301,10 +301,7 @@ tk_supervisor_main(Datum arg)
 	BackgroundWorkerUnblockSignals();
 	tk_pin_relay_process();
 
-	/*
-	 * No wait for a lock may be long: the apply worker may be held, and DDL at the source may wait for the
-	 * meeting.
-	 */
+	/* No wait for a lock may be long, because the apply worker and DDL at the source may wait for a meeting. */
 	tk_pin_setting("lock_timeout", "700ms");
 	BackgroundWorkerInitializeConnectionByOid(DatumGetObjectId(arg), InvalidOid, 0);
 	tk_pin_role();

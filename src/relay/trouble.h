@@ -13,7 +13,7 @@
 /* Shows a state in kafka.relays, and logs it if it is new.  With the state NULL a reason is only advice. */
 extern void tk_show_relay_state(const TkRelay *relay, const char *state, const char *reason, const char *hint);
 
-/* The same for an error of the supervisor, and of the apply worker.  slot_user: the process that has the slot, or NULL. */
+/* The same for an error of the supervisor, and of the apply worker.  slot_user: the slot's active_pid, or NULL. */
 extern void tk_show_supervisor_error(const TkRelay *relay, const ErrorData *error);
 extern void tk_show_apply_error(const TkRelay *relay, const TkApplyError *error, const char *slot_user);
 

@@ -3,9 +3,10 @@
  *	  Passes on the changes of a copy that may be wrong.
  *
  * Pipelines decode what is written to a copy.  PostgreSQL skips an UPDATE or DELETE whose row the copy lacks, and takes
- * the old row and the TOASTed values from the copy.  So for a copy in doubt the change is made on a stand-in: a row that
- * is built from the message alone, and is inserted and removed quietly.  No other transaction ever sees that row, so it
- * needs no index entries and may have nulls anywhere.  Then PostgreSQL applies the change quietly, as far as it can.
+ * the old row and the TOASTed values from the copy.  So for a copy in doubt the change is made on a stand-in: a row
+ * that is built from the message alone, and is inserted and removed quietly.  No other transaction ever sees that row,
+ * so it needs no index entries and may have nulls anywhere.  Then PostgreSQL applies the change quietly, as far as it
+ * can.
  *
  * A row that holds one of the new row's unique keys can't exist at the source, and is removed quietly.
  */

@@ -56,7 +56,8 @@ static bool
 find_fork(void *arg)
 {
 	Fork	   *fork = (Fork *) arg;
-	const char *file = tk_text_at(tk_ask_walsender(fork->conn, psprintf("TIMELINE_HISTORY %s", fork->present), 2), 0, 1);
+	TkTextRows	answer = tk_ask_walsender(fork->conn, psprintf("TIMELINE_HISTORY %s", fork->present), 2);
+	const char *file = tk_text_at(answer, 0, 1);
 
 	fork->position = tk_parse_lsn(tk_text_at(tk_relay_query("SELECT substring($1 FROM '(?n)^' || $2 || '\\t(\\S+)')",
 															TK_ARGS(file, fork->stored)), 0, 0));

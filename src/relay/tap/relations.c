@@ -160,7 +160,8 @@ tk_relay_list_hidden(PG_FUNCTION_ARGS)
 	for (int i = 0; i < columns.nrows; i++)
 	{
 		if (is_hidden(masked, sent, tk_text_at(columns, i, 0)))
-			(void) accumArrayResult(names, CStringGetTextDatum(tk_text_at(columns, i, 0)), false, TEXTOID, names->mcontext);
+			(void) accumArrayResult(names, CStringGetTextDatum(tk_text_at(columns, i, 0)), false, TEXTOID,
+									names->mcontext);
 	}
 	tk_end_section(&saved);
 	PG_RETURN_DATUM(makeArrayResult(names, CurrentMemoryContext));

@@ -11,8 +11,8 @@
 #include "nodes/bitmapset.h"
 
 /*
- * Gives the table's copy the name, columns and key of the message, in the worker's transaction.  nullable: the places of
- * columns in which a null has come.
+ * Gives the table's copy the name, columns and key of the message, in the worker's transaction.  nullable: the places
+ * of columns in which a null has come.
  */
 extern void tk_follow_relation(StringInfoData message, const Bitmapset *nullable);
 

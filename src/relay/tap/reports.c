@@ -77,8 +77,9 @@ report_error(ErrorData *error)
 	if (entry != NULL)
 	{
 		TkApplyError *last = &entry->state.error;
+		bool		is_same = last->sqlerrcode == error->sqlerrcode && last->is_at_start != has_stream;
 
-		last->repeats = last->sqlerrcode == error->sqlerrcode && last->is_at_start != has_stream ? last->repeats + 1 : 1;
+		last->repeats = is_same ? last->repeats + 1 : 1;
 		last->cut_streams += has_stream && error->sqlerrcode == ERRCODE_CONNECTION_FAILURE;
 		last->is_at_start = !has_stream;
 		last->sqlerrcode = error->sqlerrcode;

@@ -4,7 +4,8 @@
  *
  * A worker that rewrites a large copy doesn't answer the walsender, which ends after wal_sender_timeout.  If a part of
  * the transaction were still to come, the worker would fail, and repeat the rewrite without end.  So that part is first
- * read into a file.  Switching the timeout off would do harm, because a shutdown of the source waits for its walsenders.
+ * read into a file.  Switching the timeout off would do harm, because a shutdown of the source waits for its
+ * walsenders.
  */
 #include "postgres.h"
 

@@ -38,8 +38,8 @@ extern TkStreamMessage tk_make_keepalive(bool asks);
 extern TkStreamMessage tk_read_stream(WalReceiverConn *conn, pgsocket *socket);
 
 /*
- * Takes back the message that was just read.  tk_read_stream() returns it again when the source has sent the rest of its
- * transaction.  Returns false, and does nothing, if that has happened already.
+ * Takes back the message that was just read.  tk_read_stream() returns it again when the source has sent the rest of
+ * its transaction.  Returns false, and does nothing, if that has happened already.
  */
 extern bool tk_read_ahead(TkStreamMessage message);
 

@@ -93,7 +93,8 @@ UPDATE outbox SET aggregateid = 'k' WHERE id IN (11, 13);
 DELETE FROM outbox WHERE id = 12;
 SQL
 await_stream();
-is(query($relay, q(SELECT count(*) FROM kafka.relay_tables WHERE state <> 'streaming')), '7', 'the copies are in doubt');
+is(query($relay, q(SELECT count(*) FROM kafka.relay_tables WHERE state <> 'streaming')), '7',
+	'the copies are in doubt');
 
 my $unknown = '__debezium_unavailable_value';
 has_changes('emptied', [ "u null {doc:$unknown,id:1,level:7}", 'd {id:2} null',
@@ -125,7 +126,8 @@ has_copies($relay, $source, 'the copies are mended');
 is(join(' ', sort map { $_->{payload} } consume('outbox.event.rd')), '10 11 12 13', '... and no event is repeated');
 is(query($relay, q(SELECT count(*) FROM kafka.warnings WHERE "table" = 'outbox'::regclass)), '0',
 	'... or said to be lost');
-wait_until { query($relay, q(SELECT count(*) FROM kafka.warnings WHERE "table"::text ~ 'emptied|stale|shifted')) eq '0' }
+wait_until { query($relay, q(SELECT count(*) FROM kafka.warnings
+	WHERE "table"::text ~ 'emptied|stale|shifted')) eq '0' }
 'the repairs';
 catch_up($relay);
 foreach my $table (qw(emptied stale shifted swapped))

@@ -78,6 +78,7 @@ emit($standby);
 query($relay, 'ALTER SUBSCRIPTION kafka_relay_rf ENABLE');
 catch_up($relay);
 is_deeply([ map { $_->{payload} } consume('outbox.event.rf') ], [ 1 .. $emitted ], 'a failover loses no event');
-is(query($relay, q(SELECT count(*) FROM kafka.warnings WHERE kind = 'skipped')), '0', '... and gives no warning of that');
+is(query($relay, q(SELECT count(*) FROM kafka.warnings WHERE kind = 'skipped')), '0',
+	'... and gives no warning of that');
 
 done_testing();

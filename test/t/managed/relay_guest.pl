@@ -148,7 +148,8 @@ ALTER TABLE large RENAME c TO b;
 UPDATE large SET a = 'new' WHERE id = 1;
 COMMIT;
 SQL
-is(logged($source, qr/terminating connection due to administrator command.*\n(?:.*DETAIL.*\n)?.*COPY public\.large /), 1,
+is(logged($source,
+	qr/terminating connection due to administrator command.*\n(?:.*DETAIL.*\n)?.*COPY public\.large /), 1,
 	"the relay's read gives way to DDL");
 has_copies($relay, $source, '... and columns that swap their names during a copy keep their values', 'large');
 is(join('', map { / (\w) / } list_changes('rg.public.large')), 'u' . 'r' x 300,

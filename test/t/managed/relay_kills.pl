@@ -91,7 +91,8 @@ is(logged($relay, qr/relay "rk" has copied table public.ledger/), 1,
 	'... and no comparison has found a false difference');
 my $decoded = query($source, q(SELECT data FROM pg_logical_slot_get_changes('oracle', NULL, NULL)));
 is_deeply(
-	[ map { @{ $_->{after} }{qw(id balance)} } grep { $_->{op} ne 'r' } map { value($_) } consume('rk.public.accounts') ],
+	[ map { @{ $_->{after} }{qw(id balance)} } grep { $_->{op} ne 'r' }
+		map { value($_) } consume('rk.public.accounts') ],
 	[ $decoded =~ /^table public.accounts: UPDATE: id\S+:(\d+) balance\S+:(\S+)/mg ],
 	'the table that was rewritten again and again has sent each change');
 is_deeply(

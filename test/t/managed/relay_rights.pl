@@ -89,7 +89,8 @@ DROP EVENT TRIGGER kafka_relay_rr_sql;
 DROP SCHEMA kafka_relay_rr CASCADE;
 COMMIT;
 SQL
-like(relay_becomes($relay, qr/^failed\|the source has no schema/, 'a missing schema shows'), qr/^CALL kafka.alter_relay/,
+like(relay_becomes($relay, qr/^failed\|the source has no schema/, 'a missing schema shows'),
+	qr/^CALL kafka.alter_relay/,
 	'... with a hint that keeps the slot');
 query($source, <<'SQL');
 SET ROLE app;

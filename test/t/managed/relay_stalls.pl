@@ -64,7 +64,8 @@ freeze($walsender);
 query($relay, 'SELECT pg_terminate_backend(pid) FROM pg_stat_subscription');
 pay();
 wait_until { logged($relay, qr/is active for PID/) > 5 } 'several attempts';
-relay_becomes($relay, qr/^retrying\|process $walsender at the source still uses/, 'a slot that is in use is no failure');
+relay_becomes($relay, qr/^retrying\|process $walsender at the source still uses/,
+	'a slot that is in use is no failure');
 kill 'CONT', $walsender;
 has_payments('... and loses no change');
 
@@ -101,7 +102,8 @@ close $mute;
 is(logged($relay, qr/resync_relay/), 0, 'no hint has proposed a new slot');
 
 stop_applying($relay, $source);
-query($source, "BEGIN; SELECT pg_replication_origin_create('other'); SELECT pg_replication_origin_session_setup('other');
+query($source, "BEGIN; SELECT pg_replication_origin_create('other');
+	SELECT pg_replication_origin_session_setup('other');
 	TRUNCATE bulk; $fill; COMMIT");
 query($source, q(INSERT INTO forms VALUES (1, '2001-02-03', '-1 day -2 hours', 0.1::float8 + 0.2, '{NULL}', 'text')));
 query($relay, 'ALTER SUBSCRIPTION kafka_relay_rs SET (binary, streaming'
