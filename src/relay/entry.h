@@ -65,6 +65,7 @@ typedef struct TkRelayState
 
 	/* What the supervisor knows */
 	TkRelayTrouble trouble;
+	int64		answered_us;	/* when the source has last answered a heartbeat, by tk_now_us() */
 	bool		has_contact;	/* the next three fields are known */
 	int64		clock_offset;	/* the source's clock minus ours */
 	int64		retained_wal;	/* -1: none */

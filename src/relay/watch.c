@@ -281,6 +281,7 @@ tk_send_heartbeat(void)
 	judge_answer(answer, &state);
 
 	entry = tk_lock_relay_entry();
+	entry->state.answered_us = tk_now_us();
 	entry->state.has_contact = true;
 	entry->state.clock_offset = offset;
 	entry->state.retained_wal = tk_int_at(answer, 0, RETAINED_WAL);

@@ -14,10 +14,17 @@
 
 #include "relay/entry.h"
 #include "relay/tap/gate.h"
+#include "server/runtime/clock.h"
 #include "server/runtime/permit.h"
 
 /* The worker answers the source after each wait, well within the least wal_sender_timeout. */
 #define WAIT_MS 250
+
+/*
+ * A shutdown of the source waits for a walsender that gets answers.  A supervisor that builds an index would not notice
+ * that shutdown, so the answers stop when heartbeats have stopped for this time.
+ */
+#define UNWATCHED_MS 10000
 
 /* A clone of the relay must not take changes from the original's slot. */
 void
@@ -43,13 +50,16 @@ tk_pass_gate(XLogRecPtr commit)
 	tk_await_mode();
 	while ((entry = tk_lock_relay_entry()) != NULL)
 	{
+		int64		answered_us = entry->state.answered_us;
+
 		passes = commit < entry->state.limit;
 		entry->state.passed = passes ? commit : entry->state.passed;
 		entry->state.waiting = passes ? InvalidXLogRecPtr : commit;
 		if (!passes)
 			SetLatch(entry->supervisor);
 		tk_unlock_relay_entry();
-		if (passes || ConditionVariableTimedSleep(&entry->changed, WAIT_MS, PG_WAIT_EXTENSION))
+		if (passes || (ConditionVariableTimedSleep(&entry->changed, WAIT_MS, PG_WAIT_EXTENSION) &&
+					   tk_now_us() - answered_us < UNWATCHED_MS * INT64CONST(1000)))
 			break;
 	}
 	ConditionVariableCancelSleep();

@@ -29,8 +29,14 @@
 
 PG_FUNCTION_INFO_V1(tk_relay_list_hidden);
 
-/* A commit is in the stream before queries see it, and for long if it waits for a synchronous standby. */
-#define FIND_UNSEEN_COMMIT "SELECT FROM pg_locks WHERE transactionid = $1 AND mode = 'ExclusiveLock' AND granted"
+/*
+ * A commit is in the stream before queries see it, and for long if it waits for a synchronous standby.  That matters if
+ * the transaction has run DDL.  But if the relay counts as such a standby, the commit may be waiting for this worker.
+ */
+#define FIND_UNSEEN_DDL \
+	"SELECT FROM pg_locks WHERE granted AND NOT EXISTS (SELECT FROM pg_stat_replication " \
+	"WHERE application_name = 'kafka_relay_NAME' AND sync_state IN ('sync', 'quorum')) GROUP BY virtualtransaction " \
+	"HAVING bool_or(transactionid = $1 AND mode = 'ExclusiveLock') AND bool_or(mode = 'AccessExclusiveLock')"
 
 #define READ_CATALOG \
 	"WITH RECURSIVE line (id) AS (SELECT ($1::jsonb ->> 'oid')::oid " \
@@ -66,7 +72,7 @@ read_catalog(const char *relation)
 		source = tk_connect_source(tk_tapped_relay->conninfo, false, NULL);
 		MemoryContextSwitchTo(caller);
 	}
-	while (tk_source_query(source, FIND_UNSEEN_COMMIT, TK_ARGS(psprintf("%u", tk_streamed_xid))).nrows > 0)
+	while (tk_ask_source(source, tk_tapped_relay, FIND_UNSEEN_DDL, TK_ARGS(psprintf("%u", tk_streamed_xid))).nrows > 0)
 		tk_relay_nap(TK_TICK_MS / 2);
 	return tk_text_at(tk_ask_source(source, tk_tapped_relay, READ_CATALOG, TK_ARGS(relation)), 0, 0);
 }
