@@ -706,7 +706,8 @@ BEGIN
 
 	-- ALTER SCHEMA doesn't wait for writers, whose messages then have the old name.
 	inferred := inferred || jsonb_build_object('name', relation -> 'name', 'schema',
-		CASE WHEN later -> 'schema' = relation -> 'schema' THEN relation ELSE earlier END -> 'schema');
+		CASE WHEN later -> 'schema' = relation -> 'schema' AND catalog -> 'wanted' @> (relation -> 'oid') THEN relation
+			ELSE earlier END -> 'schema');
 	IF jsonb_path_query_array(inferred, '$.columns.type') <> jsonb_path_query_array(earlier, '$.columns.type') THEN
 		inferred := inferred || jsonb_build_object('named_types',
 			ARRAY(SELECT DISTINCT t - 'is' FROM jsonb_array_elements(catalog -> 'types') t WHERE t ->> 'is' = 'named'));

@@ -36,6 +36,7 @@ typedef struct TkApplyError
 	int			cut_streams;	/* streams whose connection has failed since that commit */
 	bool		is_at_start;	/* the stream had not begun */
 	Oid			table;			/* at the source: that of the row, or Invalid */
+	char		label[400];		/* of an enum that lacks it, as in public.mood: "sad"; a mask may hide it */
 	char		message[400];
 	char		hint[TK_RELAY_TEXT_MAX];
 } TkApplyError;

@@ -62,7 +62,8 @@ tk_pin_apply_worker(void)
 	tk_pin_setting("search_path", "");
 	tk_pin_setting("synchronous_commit", synchronous_commit);
 
-	/* The supervisor hears only of errors that are logged. */
+	/* The supervisor hears only of errors that are logged, and reads some of them. */
+	tk_pin_setting("lc_messages", "C");
 	tk_pin_setting("log_min_messages", !message_level_is_interesting(WARNING) ? "error" :
 				   pstrdup(GetConfigOption("log_min_messages", false, false)));
 

@@ -26,6 +26,7 @@
 #include "relay/mend.h"
 #include "relay/settings.h"
 #include "relay/source.h"
+#include "relay/subscription.h"
 #include "relay/supervisor.h"
 #include "relay/survey.h"
 #include "relay/tap/tap.h"
@@ -76,6 +77,7 @@ tk_relay_init(void)
 {
 	tk_relay_entries_init();
 	tk_tap_init();
+	tk_subscription_guard_init();
 	tk_relay_scout_hook = tk_start_supervisor;
 	tk_relay_verify_hook = tk_compare_with_source;
 }

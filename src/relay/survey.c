@@ -57,6 +57,16 @@
 	"SELECT jsonb_build_object('descriptions', ARRAY(SELECT d || '{\"altered\": true}' " \
 	"FROM kafka_relay_NAME.describe_table($1) d WHERE d ->> 'is' = 'type'))"
 
+/* $1 is TkApplyError.label. */
+#define FIND_MISSING_LABEL \
+	"SELECT format('ALTER TYPE %s ADD VALUE %L', type, label), source_oid FROM kafka.relay_type, " \
+	"left(substr($1, length(type::text) + 4), -1) label WHERE starts_with($1, type || ': \"') " \
+	"AND NOT EXISTS (SELECT FROM pg_enum WHERE enumtypid = type AND enumlabel = label)"
+#define DOUBT_USERS_OF_TYPE \
+	"SELECT kafka.relay_doubt(ARRAY(SELECT \"table\" FROM kafka.relay_table WHERE source_oid = $1::oid " \
+	"OR description -> 'columns' @> format('[{\"type\": {\"oid\": %s}}]', $2)::jsonb), " \
+	"'a row has come with a label that the source has renamed')"
+
 #define FOLLOW_BOUND \
 	"SELECT kafka.relay_follow(jsonb_build_object('late', true, 'descriptions', jsonb_build_array(" \
 	"description - '{parents, bound, digest}'::text[] || $2::jsonb))) FROM kafka.relay_table " \
@@ -145,6 +155,21 @@ tk_survey_source(const TkRelay *relay, bool is_asked, bool is_current)
 }
 
 /*
+ * RENAME VALUE doesn't wait for writers, so rows with the old label can follow it.  Their records must have that label,
+ * as those of a pipeline in the source do, and so the relay's enum gets it back.
+ */
+static void
+add_missing_label(const char *table, const char *label)
+{
+	TkTextRows	missing = tk_relay_query(FIND_MISSING_LABEL, TK_ARGS(label));
+
+	if (missing.nrows == 0)
+		return;
+	(void) tk_relay_query(tk_text_at(missing, 0, 0), TK_NO_ARGS);
+	(void) tk_relay_query(DOUBT_USERS_OF_TYPE, TK_ARGS(table, tk_text_at(missing, 0, 1)));
+}
+
+/*
  * A Relation message shows neither the labels and attributes of types nor the bound of a partition.  A description in
  * the stream would come only after the change at which the apply worker fails, so these go past the stream.
  */
@@ -168,4 +193,5 @@ tk_follow_failed_table(const TkRelay *relay, const TkApplyError *error)
 		messages = tk_ask_source(tk_control, relay, DESCRIBE_TYPES, TK_ARGS(table));
 	for (int i = 0; i < messages.nrows; i++)
 		(void) tk_relay_query("SELECT kafka.relay_follow($1::jsonb)", TK_ARGS(tk_text_at(messages, i, 0)));
+	add_missing_label(table, error->label);
 }

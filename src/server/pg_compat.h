@@ -1153,6 +1153,7 @@ tk_has_custom_decoder(void)
 #define tk_swap_heaps(old, new, persistence) \
 	finish_heap_swap(old, new, false, false, true, true, true, RecentXmin, ReadNextMultiXactId(), persistence)
 #else
+#define ALTER_SUBSCRIPTION_REFRESH_PUBLICATION ALTER_SUBSCRIPTION_REFRESH
 #define tk_write_origin replorigin_session_origin
 #define tk_find_apply_worker(subscription) logicalrep_worker_find(subscription, InvalidOid, true)
 #define tk_origin_commit_end() replorigin_session_origin_lsn

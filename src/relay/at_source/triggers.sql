@@ -45,7 +45,6 @@ DECLARE
 	types oid[];
 	composites oid[];
 	schemas oid[];
-	publication name;
 BEGIN
 	SELECT array_agg(objid) FILTER (WHERE classid = 'pg_class'::regclass AND command_tag <> 'CREATE INDEX'),
 		array_agg(objid) FILTER (WHERE command_tag IN ('CREATE TABLE', 'CREATE TABLE AS', 'SELECT INTO')),
@@ -78,19 +77,6 @@ BEGIN
 		kafka_relay_NAME.add_descendants(
 			relations || ARRAY(SELECT indrelid FROM pg_index WHERE indexrelid = ANY (relations))),
 		types || composites, created);
-
-	-- Before version 16 pgoutput keeps the old name of a schema until its tables are invalidated, which this does.
-	FOR publication IN
-		SELECT DISTINCT (kafka_relay_NAME.find_membership(r)).publication FROM unnest(relations) r
-		WHERE schemas IS NOT NULL AND current_setting('server_version_num')::integer < 160000
-	LOOP
-		CONTINUE WHEN publication IS NULL;
-		BEGIN
-			EXECUTE format('ALTER PUBLICATION %I SET (publish_via_partition_root = false)', publication);
-		EXCEPTION WHEN lock_not_available OR internal_error THEN
-			NULL;				-- the apply worker fails at the old name, and the next one gets the new name
-		END;
-	END LOOP;
 END $$;
 
 -- A dropped index doesn't name its table, but this session has locked that table.
@@ -140,6 +126,18 @@ BEGIN
 	END LOOP;
 END $$;
 
+-- If somebody makes a publication leave out operations, a message might be left out too.  But a gap in the numbers of
+-- the heartbeats arrives in any case, and has all tables compared.
+CREATE OR REPLACE FUNCTION kafka_relay_NAME.follow_operations() RETURNS void LANGUAGE plpgsql AS $$
+BEGIN
+	IF EXISTS (SELECT FROM pg_event_trigger_ddl_commands() c JOIN pg_publication p ON p.oid = c.objid
+		WHERE c.object_type = 'publication' AND pubname ~ '^kafka_relay_NAME_(all|inserts)[0-7]$'
+			AND NOT (pubinsert AND pubtruncate AND (pubupdate AND pubdelete OR pubname !~ '_all.$')))
+	THEN
+		UPDATE kafka_relay_NAME.heartbeat SET number = number + 1;
+	END IF;
+END $$;
+
 -- If a description fails, the relay finds the difference when it next compares the catalogs.
 CREATE OR REPLACE FUNCTION kafka_relay_NAME.follow_ddl() RETURNS event_trigger LANGUAGE plpgsql SECURITY DEFINER
 SET search_path = pg_catalog, pg_temp SET lock_timeout = '100ms' SET jit = off SET plan_cache_mode = force_generic_plan
@@ -158,6 +156,8 @@ BEGIN
 		PERFORM kafka_relay_NAME.follow_drops();
 	ELSIF tg_tag <> 'ALTER PUBLICATION' THEN
 		PERFORM kafka_relay_NAME.follow_command();
+	ELSE
+		PERFORM kafka_relay_NAME.follow_operations();
 	END IF;
 EXCEPTION WHEN OTHERS THEN
 	RAISE LOG 'kafka_relay_NAME could not describe %: %', tg_tag, SQLERRM;

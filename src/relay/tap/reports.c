@@ -18,6 +18,9 @@
 
 PG_FUNCTION_INFO_V1(tk_relay_note);
 
+/* PostgreSQL tells the type and the label only in this message, which settings.c keeps in English. */
+#define NO_LABEL "invalid input value for enum "
+
 Oid			tk_changed_table = InvalidOid;
 
 static emit_log_hook_type previous_log_hook = NULL;
@@ -77,6 +80,7 @@ report_error(ErrorData *error)
 	if (entry != NULL)
 	{
 		TkApplyError *last = &entry->state.error;
+		bool		lacks_label = error->message != NULL && strncmp(error->message, NO_LABEL, strlen(NO_LABEL)) == 0;
 		bool		is_same = last->sqlerrcode == error->sqlerrcode && last->is_at_start != has_stream;
 
 		last->repeats = is_same ? last->repeats + 1 : 1;
@@ -85,13 +89,19 @@ report_error(ErrorData *error)
 		last->sqlerrcode = error->sqlerrcode;
 		last->count++;
 		last->table = tk_changed_table;
+		tk_copy_text(last->label, sizeof(last->label), lacks_label ? error->message + strlen(NO_LABEL) : "");
 		tk_copy_text(last->message, sizeof(last->message), describe_error(error));
 		tk_copy_text(last->hint, sizeof(last->hint), error->hint != NULL ? error->hint : "");
 		SetLatch(entry->supervisor);
 		tk_unlock_relay_entry();
 	}
 
-	/* The detail has the row's values, which a mask may hide. */
+	/* The log must not have a row's values either. */
+	if (ERRCODE_TO_CATEGORY(error->sqlerrcode) == ERRCODE_DATA_EXCEPTION && OidIsValid(tk_changed_table))
+	{
+		error->message = pstrdup("a value does not fit its column");
+		error->detail = NULL;
+	}
 	if (ERRCODE_TO_CATEGORY(error->sqlerrcode) == ERRCODE_INTEGRITY_CONSTRAINT_VIOLATION)
 		error->detail = NULL;
 

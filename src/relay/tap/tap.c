@@ -11,27 +11,16 @@
 #include "replication/logicalworker.h"
 #include "replication/worker_internal.h"
 
+#include "relay/subscription.h"
 #include "relay/tap/gate.h"
 #include "relay/tap/messages.h"
 #include "relay/tap/reports.h"
 #include "relay/tap/start.h"
 #include "relay/tap/tap.h"
 #include "relay/tap/upstream.h"
-#include "server/catalog/members.h"
 #include "server/catalog/relay_copies.h"
-#include "server/catalog/rows.h"
 
 static WalReceiverFunctionsType tapped;
-
-/* A subscription that was made by hand may have a name like a relay's. */
-static bool
-is_relay_worker(void)
-{
-	Datum		name = tk_make_name(MySubscription->name + strlen(TK_RELAY_PREFIX));
-
-	return MyLogicalRepWorker->relid == InvalidOid && OidIsValid(tk_own_table("relay")) &&
-		tk_find_row("relay", TK_CELLS(TK_CELL("name", name))) != NULL;
-}
 
 static void
 install_tap(void)
@@ -58,7 +47,7 @@ notice_apply_worker(XactEvent event, void *arg)
 	if (!tk_is_relay_subscription(MySubscription->name))
 		return;
 	tk_await_mode();
-	if (is_relay_worker())
+	if (MyLogicalRepWorker->relid == InvalidOid && tk_is_own_subscription(MySubscription->name))
 		install_tap();
 }
 

@@ -84,4 +84,9 @@ foreach my $loss (q(pg_replication_slot_advance('kafka_relay_rh', pg_current_wal
 	is_doubted("the relay's slot has passed transactions that the relay lacks", "the loss by $loss is mended");
 }
 
+my $alter = 'ALTER PUBLICATION ' . query($source, q(SELECT pubname FROM pg_publication_tables WHERE tablename = 't'));
+query($source, "BEGIN; $alter SET (publish = ''); INSERT INTO t VALUES (0);
+	$alter SET (publish = 'insert, update, delete, truncate'); COMMIT");
+is_doubted('heartbeats are missing, so the relay has missed transactions', 'so is a loss by an altered publication');
+
 done_testing();

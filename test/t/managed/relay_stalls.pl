@@ -91,6 +91,11 @@ pay();
 run_hint($relay, relay_becomes($relay, qr/^failed\|its publications/, 'an altered publication shows'));
 has_payments('... and its hint loses no change');
 
+like(try_sql($relay, 'ALTER SUBSCRIPTION kafka_relay_rs SET PUBLICATION kafka_relay_rs_inserts0'),
+	qr/ERROR: .*belongs to a relay/, "ALTER SUBSCRIPTION can't take tables away");
+like(try_sql($relay, 'ALTER SUBSCRIPTION kafka_relay_rs REFRESH PUBLICATION'), qr/NOTICE: .*is not refreshed/,
+	'... also not by a refresh');
+
 # This host accepts connections, and never answers.
 my $mute  = IO::Socket::INET->new(LocalAddr => '127.0.0.1', Listen => 64) or die "no port: $!";
 my $hosts = ' host=127.0.0.1,' . $source->host . ' port=' . $mute->sockport . ',' . $source->port;

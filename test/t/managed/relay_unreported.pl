@@ -105,4 +105,17 @@ is_deeply(fold_topic('ru.public.same_names'), ['{"id":1}'], 'the mask has follow
 is(scalar(grep { /secret/ } map { list_changes("ru.public.$_") } keys %cases), 0, 'no record has a hidden value');
 is(logged($relay, qr/secret/), 0, '... nor has the log');
 
+# These two commands don't wait for a writer, whose rows then arrive after their description.
+my $writer = open_session($source);
+query($source, q(CREATE TYPE mood AS ENUM ('sad'); CREATE TABLE moods (id int PRIMARY KEY, m mood[]);
+	CREATE SCHEMA one; CREATE TABLE one.t (id int PRIMARY KEY)));
+$writer->(q(BEGIN; INSERT INTO moods VALUES (1, '{sad}'); INSERT INTO one.t VALUES (1)));
+query($source, q(ALTER TYPE mood RENAME VALUE 'sad' TO 'blue'; ALTER SCHEMA one RENAME TO two));
+$writer->('COMMIT');
+migrate_unreported($source, q(INSERT INTO moods VALUES (2, '{blue}'); ALTER TYPE mood RENAME VALUE 'blue' TO 'low';
+	INSERT INTO moods VALUES (3, '{low}')));
+has_copies($relay, $source, 'rows with an earlier label or name of their schema stop nothing');
+is(list_rows('moods'), 'c {id:1,m:[sad]} c {id:2,m:[blue]} c {id:3,m:[low]}', '... and have the label of their time');
+is(scalar(grep { / c / } list_changes('ru.two.t')), 1, '... and the present name');
+
 done_testing();
