@@ -83,6 +83,19 @@ BEGIN
 		FROM pg_inherits WHERE inhrelid = relid);
 END $$;
 
+-- Is the table empty, and will nobody else write to it before this transaction ends?  A command that changes its
+-- replica identity has such a lock already.  Asking pg_locks would take quadratic time in a large migration.
+CREATE OR REPLACE FUNCTION kafka_relay_NAME.stays_empty(relid oid) RETURNS boolean LANGUAGE plpgsql AS $$
+BEGIN
+	IF pg_relation_size(relid) > 0 THEN
+		RETURN false;
+	END IF;
+	EXECUTE format('LOCK TABLE ONLY %s IN SHARE MODE NOWAIT', relid::regclass);
+	RETURN pg_relation_size(relid) = 0;
+EXCEPTION WHEN lock_not_available OR insufficient_privilege THEN
+	RETURN false;
+END $$;
+
 -- Publishes and describes the wanted ones of these tables, parents first.  created: those that the command has created,
 -- so that nobody else can have written to them.  The description of a type alters its copy only with "altered": a table
 -- doesn't lock its types, so its command may commit after one that it hasn't seen.  late: rows may have passed the
@@ -96,16 +109,20 @@ DECLARE
 		FROM unnest(types) t, kafka_relay_NAME.refer_to_type(t) r, kafka_relay_NAME.describe_type(r) d
 		WHERE d ->> 'is' = 'type' AND NOT r ? 'array');
 	relid oid;
+	former text;
+	marks jsonb;
 BEGIN
 	FOR relid IN
 		SELECT t FROM (SELECT DISTINCT unnest(tables)) u (t) WHERE kafka_relay_NAME.is_wanted(t)
 		ORDER BY kafka_relay_NAME.count_ancestors(t), t
 	LOOP
+		former := (kafka_relay_NAME.find_membership(relid)).kind;
 		PERFORM kafka_relay_NAME.publish(relid, kafka_relay_NAME.choose_publication(relid));
-		items := items || ARRAY(
-			SELECT CASE WHEN relid = ANY (created) AND pg_relation_size(relid) = 0
-				THEN d || '{"empty": true}' ELSE d END
-			FROM kafka_relay_NAME.describe_table(relid) d);
+		marks := CASE WHEN relid = ANY (created) AND pg_relation_size(relid) = 0 THEN '{"empty": true}' ELSE '{}' END;
+		IF former <> (kafka_relay_NAME.find_membership(relid)).kind AND NOT late THEN
+			marks := marks || jsonb_build_object('moved_empty', kafka_relay_NAME.stays_empty(relid));
+		END IF;
+		items := items || ARRAY(SELECT d || marks FROM kafka_relay_NAME.describe_table(relid) d);
 	END LOOP;
 	IF items <> '{}' THEN
 		PERFORM kafka_relay_NAME.send(jsonb_build_object('descriptions', items, 'late', late));

@@ -118,6 +118,7 @@ DECLARE
 	hindrance record;
 	has_inserts boolean := received ?| '{membership, inserts_published}';
 	is_new boolean;
+	are_both_empty boolean := false;
 	named_schema text;
 	named_table text;
 	misfits regclass[];
@@ -177,6 +178,10 @@ BEGIN
 		PERFORM kafka.relay_subscribe(known."table", NOT received ? 'partitioning');
 	END IF;
 
+	-- A table often gets its key just after its creation.  A doubt would cost its first UPDATEs their TOASTed values.
+	IF received @> '{"moved_empty": true}' AND received ? 'membership' THEN
+		EXECUTE format('SELECT NOT EXISTS (SELECT FROM ONLY %s)', known."table") INTO are_both_empty;
+	END IF;
 	IF hindrance.reason IS NOT NULL OR NOT known.filled OR NOT has_inserts THEN
 		PERFORM kafka.relay_doubt(ARRAY[known."table"], CASE WHEN received ? 'membership'
 			THEN 'it has rows that the stream lacks' ELSE 'the source could not publish it at once' END,
@@ -185,7 +190,8 @@ BEGIN
 	ELSIF received ? 'inserts_published' OR known.description ? 'inserts_published'
 		OR (NOT is_late AND received ? 'inserts_only' <> known.description ? 'inserts_only')
 	THEN
-		PERFORM kafka.relay_doubt(ARRAY[known."table"], 'the source has published only its inserts');
+		PERFORM kafka.relay_doubt(ARRAY[known."table"], 'the source has published only its inserts')
+		WHERE NOT are_both_empty;
 	ELSIF received -> 'membership' IS DISTINCT FROM known.description -> 'membership'
 		AND known.description IS NOT NULL
 	THEN
@@ -201,7 +207,8 @@ BEGIN
 		PERFORM kafka.relay_doubt(ARRAY[known."table"], 'no event trigger has reported a migration');
 	END IF;
 	UPDATE kafka.relay_table t
-	SET description = received - 'missing_types' || jsonb_strip_nulls(jsonb_build_object('missing_types', missing)),
+	SET description = received - '{missing_types, moved_empty}'::text[]
+			|| jsonb_strip_nulls(jsonb_build_object('missing_types', missing)),
 		obstacle = hindrance.reason, obstacle_hint = hindrance.hint,
 		inserts_only = received ? 'inserts_only',
 		primary_key = nullif(ARRAY(SELECT jsonb_array_elements_text(received -> 'primary_key' -> 'columns')), '{}'),
