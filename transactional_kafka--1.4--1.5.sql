@@ -336,7 +336,7 @@ DECLARE
 	earlier jsonb := (SELECT heartbeat FROM kafka.relay);
 	present jsonb := received || jsonb_build_object('proven', current_setting('kafka_relay.history', true));
 	why text := CASE
-		WHEN (present ->> 'heartbeat')::bigint <> (earlier ->> 'heartbeat')::bigint + 1
+		WHEN (present ->> 'heartbeat')::bigint NOT IN (1, (earlier ->> 'heartbeat')::bigint + 1)
 			THEN 'heartbeats are missing, so the relay has missed transactions'
 		WHEN earlier ->> 'proven' IS NULL AND present -> 'history' <> earlier -> 'history'
 			THEN 'the source has failed over or was upgraded' END;

@@ -13,6 +13,7 @@
 
 #include "relay/entry.h"
 #include "relay/meeting.h"
+#include "relay/source.h"
 #include "relay/tap/gate.h"
 #include "relay/watch.h"
 #include "server/failpoint.h"
@@ -31,6 +32,8 @@
 	"JOIN pg_locks ON transactionid = transaction WHERE pid = $1 AND NOT granted), " \
 	"'the open transaction of process ' || (pg_blocking_pids($1))[1]), " \
 	"EXISTS (SELECT FROM pg_locks WHERE NOT granted AND $1 = ANY (pg_blocking_pids(pid)))"
+
+#define READER_NAME "'kafka_relay_NAME reader'"
 
 static TkSource *reader = NULL;
 static bool creates_slot = false;
@@ -96,6 +99,7 @@ tk_meet_source(const TkRelay *relay, void (*prepare) (TkSource *source))
 	reader = NULL;
 	creates_slot = false;
 	reader = tk_connect_source(relay->conninfo, true, tk_watch_meeting);
+	(void) tk_ask_source(reader, relay, "SET application_name = " READER_NAME, TK_NO_ARGS);
 	if (prepare != NULL)
 		prepare(reader);
 	look_due_us = tk_deadline_in(TK_TICK_MS / 5);
@@ -116,4 +120,12 @@ tk_end_meeting(void)
 	reader = NULL;
 	tk_show_relay_wait(NULL);
 	tk_set_gate(TK_GATE_OPEN);
+}
+
+void
+tk_end_earlier_meetings(const TkRelay *relay)
+{
+	(void) tk_ask_source(tk_control, relay, "SELECT pg_terminate_backend(pid) FROM pg_stat_activity "
+						 "WHERE application_name = " READER_NAME " AND backend_type = 'walsender' "
+						 "AND usename = current_user AND datname = current_database()", TK_NO_ARGS);
 }

@@ -26,4 +26,7 @@ extern void tk_watch_meeting(void);
 /* Closes the connection and opens the gate. */
 extern void tk_end_meeting(void);
 
+/* Behind a proxy, the source's process for a supervisor that has ended may still have its snapshot. */
+extern void tk_end_earlier_meetings(const TkRelay *relay);
+
 #endif							/* TK_RELAY_MEETING_H */

@@ -55,8 +55,9 @@
 
 #define DIGEST_OF(table) "(SELECT string_agg(d ->> 'digest', '') FROM kafka_relay_NAME.describe_table(" table ") d)"
 
+/* If the connection goes silent, the source releases the table's lock by itself. */
 #define DESCRIBE_IN_SNAPSHOT \
-	"SAVEPOINT locked; " \
+	"SAVEPOINT locked; SET LOCAL idle_in_transaction_session_timeout = '30s'; " \
 	"SELECT format('%%I.%%I', d ->> 'schema', d ->> 'name'), " DIGEST_OF("%1$s") ", d -> 'file', " \
 	"getdatabaseencoding(), " \
 	"jsonb_build_array(d -> 'columns', d -> 'membership') " \
@@ -327,7 +328,8 @@ is_passing(const Doubt *doubt)
 {
 	int			code = doubt->error->sqlerrcode;
 
-	return code == ERRCODE_LOCK_NOT_AVAILABLE || tk_is_passing_error(code) || has_changed_at_source(doubt);
+	return code == ERRCODE_LOCK_NOT_AVAILABLE || code == ERRCODE_IDLE_IN_TRANSACTION_SESSION_TIMEOUT ||
+		tk_is_passing_error(code) || has_changed_at_source(doubt);
 }
 
 /* The stream has waited for a failed copy, so the next try comes only after ten times as long. */

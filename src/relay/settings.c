@@ -12,7 +12,7 @@
 
 /* Values are printed as the relay reads and compares them.  A setting that the source's version lacks is left out. */
 #define PIN_AT_SOURCE(more) \
-	"SET statement_timeout = 0; SET search_path = pg_catalog, pg_temp; " \
+	"SET statement_timeout = 0; SET work_mem = '16MB'; SET search_path = pg_catalog, pg_temp; " \
 	"SELECT count(set_config(name, value, false))::text FROM (VALUES " \
 	"('transaction_timeout', '0'), ('idle_in_transaction_session_timeout', '0'), ('idle_session_timeout', '0'), " \
 	"('DateStyle', 'ISO, YMD'), ('IntervalStyle', 'postgres'), ('TimeZone', 'UTC'), ('extra_float_digits', '3'), " \

@@ -146,6 +146,7 @@ follow_source(void)
 	int64		update_us = 0;
 
 	tk_begin_watch(relay);
+	tk_end_earlier_meetings(relay);
 	end_transaction();
 	MemoryContextSwitchTo(step);
 	for (;;)

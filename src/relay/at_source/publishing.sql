@@ -9,11 +9,14 @@
 -- counts as misplaced.  So the relay leaves out its updates and deletes, tries the move again, and compares it
 -- afterwards.
 
--- Returns the table's row in the relay's publications.  If it has several, one of the kind "all" counts.
+-- Returns the table's row in the relay's publications.  If it has several, one of the kind "all" counts.  The kind is
+-- "narrowed" if somebody has added a row filter or a column list.
 CREATE OR REPLACE FUNCTION kafka_relay_NAME.find_membership(relid oid, OUT id oid, OUT kind text, OUT publication name)
 LANGUAGE plpgsql STABLE AS $$
 BEGIN
-	SELECT r.oid, substring(p.pubname FROM '_([a-z]+).$'), p.pubname INTO id, kind, publication
+	SELECT r.oid, p.pubname, CASE WHEN jsonb_strip_nulls(to_jsonb(r)) ?| '{prqual, prattrs}' THEN 'narrowed'
+		ELSE substring(p.pubname FROM '_([a-z]+).$') END
+	INTO id, publication, kind
 	FROM pg_publication_rel r JOIN pg_publication p ON p.oid = r.prpubid
 	WHERE r.prrelid = relid AND p.pubname ~ '^kafka_relay_NAME_(all|inserts)[0-7]$'
 	ORDER BY p.pubname;
@@ -99,7 +102,7 @@ END $$;
 CREATE OR REPLACE FUNCTION kafka_relay_NAME.publishes_inserts(relid oid) RETURNS boolean LANGUAGE plpgsql STABLE AS $$
 BEGIN
 	RETURN EXISTS (SELECT FROM unnest(relid || ARRAY(SELECT pg_partition_ancestors(relid)::oid)) t
-		WHERE (kafka_relay_NAME.find_membership(t)).id IS NOT NULL);
+		WHERE (kafka_relay_NAME.find_membership(t)).kind <> 'narrowed');
 END $$;
 
 -- The commands of one transaction begin with the same publication, and so lock only one of each kind.
@@ -203,7 +206,7 @@ CREATE OR REPLACE FUNCTION kafka_relay_NAME.move_table(relid oid, chosen text) R
 DECLARE
 	present record := kafka_relay_NAME.find_membership(relid);
 BEGIN
-	WHILE present.kind IS NOT NULL AND (chosen IS NULL OR (chosen, present.kind) = ('inserts', 'all')) LOOP
+	WHILE present.kind IS NOT NULL AND (chosen IS NULL OR present.kind NOT IN (chosen, 'inserts')) LOOP
 		BEGIN
 			PERFORM kafka_relay_NAME.drop_from_publication(relid, present.publication);
 		EXCEPTION WHEN lock_not_available OR undefined_object THEN

@@ -6,13 +6,14 @@
 
 -- Stores the history in which the tap has proved the stream (tap/history.c).  A gap in the numbers shows the one loss that
 -- positions can't: the source was restored from a copy of its disk, and has written as much WAL again.
+-- The numbers begin anew if alter_relay() has put their row back.
 CREATE FUNCTION kafka.relay_follow_heartbeat(received jsonb) RETURNS void
 LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
 DECLARE
 	earlier jsonb := (SELECT heartbeat FROM kafka.relay);
 	present jsonb := received || jsonb_build_object('proven', current_setting('kafka_relay.history', true));
 	why text := CASE
-		WHEN (present ->> 'heartbeat')::bigint <> (earlier ->> 'heartbeat')::bigint + 1
+		WHEN (present ->> 'heartbeat')::bigint NOT IN (1, (earlier ->> 'heartbeat')::bigint + 1)
 			THEN 'heartbeats are missing, so the relay has missed transactions'
 		WHEN earlier ->> 'proven' IS NULL AND present -> 'history' <> earlier -> 'history'
 			THEN 'the source has failed over or was upgraded' END;

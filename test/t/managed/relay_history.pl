@@ -89,4 +89,15 @@ query($source, "BEGIN; $alter SET (publish = ''); INSERT INTO t VALUES (0);
 	$alter SET (publish = 'insert, update, delete, truncate'); COMMIT");
 is_doubted('heartbeats are missing, so the relay has missed transactions', 'so is a loss by an altered publication');
 
+query($source, 'DELETE FROM kafka_relay_rh.heartbeat');
+run_hint($relay, relay_becomes($relay, qr/^failed\|its objects/, "the loss of the heartbeat's row shows"));
+is_doubted('', '... and the hint works');
+
+if (query($source, 'SHOW server_version_num') >= 150000)
+{
+	query($source, "BEGIN; $alter SET TABLE t WHERE (false); INSERT INTO t VALUES (-1); COMMIT");
+	has_copies($relay, $source, 'a table that somebody has given a row filter is copied again', '^public.t');
+	is(query($source, 'SELECT count(prqual) FROM pg_publication_rel'), '0', '... and published without it');
+}
+
 done_testing();

@@ -82,6 +82,17 @@ pay();
 has_payments('a connection that has gone silent is replaced');
 kill 'CONT', $control;
 
+# A reader that waits for this transaction doesn't notice that the relay has gone.
+my $open   = open_session($source);
+my $reader = q(SELECT pid FROM pg_stat_activity WHERE wait_event = 'transactionid');
+$open->('BEGIN; SELECT pg_current_xact_id()');
+query($source, 'INSERT INTO slow VALUES (1); ALTER TABLE slow ALTER id TYPE int');
+my $orphan = wait_until { query($source, $reader) } 'the comparison';
+crash($relay);
+$relay->start;
+ok((wait_until { query($source, "$reader AND pid = $orphan") eq '' } 'its end'), 'a start ends an earlier reader');
+$open->('COMMIT');
+
 query($source, 'DROP FUNCTION kafka_relay_rs.beat');
 pay();
 run_hint($relay, relay_becomes($relay, qr/^failed\|.*beat.* does not exist/, 'a missing function shows'));
@@ -117,7 +128,8 @@ query($relay, 'ALTER SUBSCRIPTION kafka_relay_rs SET PUBLICATION kafka_relay_rs_
 query($source, join ';', 'CREATE ROLE odd SUPERUSER LOGIN', map { "ALTER ROLE odd SET $_" } q(DateStyle = 'SQL, DMY'),
 	'IntervalStyle = sql_standard', 'extra_float_digits = -3', 'logical_decoding_work_mem = 64', 'exit_on_error = on',
 	'default_transaction_read_only = on', 'idle_in_transaction_session_timeout = 1', 'quote_all_identifiers = on',
-	'default_transaction_isolation = serializable', q(plpgsql.extra_errors = 'all'));
+	'default_transaction_isolation = serializable', 'work_mem = 64', 'temp_file_limit = 0',
+	q(plpgsql.extra_errors = 'all'));
 query($relay, 'ALTER SUBSCRIPTION kafka_relay_rs CONNECTION ' . quote(address_of($source) . ' user=odd'));
 query($relay, join ';', 'CREATE ROLE odd SUPERUSER LOGIN', 'ALTER SUBSCRIPTION kafka_relay_rs OWNER TO odd',
 	map { "ALTER ROLE odd SET $_" } 'array_nulls = off', 'xmloption = document', 'log_min_messages = panic',

@@ -74,6 +74,13 @@ $sessions{$_}->('SET ROLE app; BEGIN ISOLATION LEVEL SERIALIZABLE;' . replace_ke
 $sessions{$_}->('COMMIT') foreach @tenants;
 has_copies($relay, $source, 'more tenants than publications replace their keys side by side', 'tenant');
 
+# In version 14 ALTER PUBLICATION doesn't lock the publication, so no table needs a loan.
+if (query($source, 'SHOW server_version_num') < 150000)
+{
+	done_testing();
+	exit;
+}
+
 migrate('BEGIN;' . replace_key('alone') . 'COMMIT');
 lock_publications('inserts');
 migrate('BEGIN;' . replace_key('halfway') . 'COMMIT');
