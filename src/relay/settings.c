@@ -4,7 +4,7 @@
  */
 #include "postgres.h"
 
-#include "replication/walreceiver.h"
+#include "mb/pg_wchar.h"
 #include "utils/guc.h"
 
 #include "relay/settings.h"
@@ -48,6 +48,9 @@ tk_pin_relay_process(void)
 {
 	tk_pin_settings();
 	tk_pin_setting("intervalstyle", "postgres");
+
+	/* COPY and the reader of the stream's names convert from this encoding. */
+	tk_pin_setting("client_encoding", GetDatabaseEncodingName());
 	if (GetConfigOption("event_triggers", true, false) != NULL)
 		tk_pin_setting("event_triggers", "on");
 }

@@ -11,7 +11,7 @@
 extern char *tk_pin_source_session(void);
 extern char *tk_pin_walsender(int receiver_timeout_ms);
 
-/* For the supervisor and for the apply worker, until they exit */
+/* For the supervisor and for the apply worker, once they have their database */
 extern void tk_pin_relay_process(void);
 extern void tk_pin_apply_worker(void);
 

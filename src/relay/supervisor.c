@@ -302,12 +302,13 @@ tk_supervisor_main(Datum arg)
 	pqsignal(SIGHUP, SignalHandlerForConfigReload);
 	pqsignal(SIGTERM, die);
 	BackgroundWorkerUnblockSignals();
+	tk_pin_settings();
+	BackgroundWorkerInitializeConnectionByOid(DatumGetObjectId(arg), InvalidOid, 0);
+	tk_pin_role();
 	tk_pin_relay_process();
 
 	/* No wait for a lock may be long, because the apply worker and DDL at the source may wait for a meeting. */
 	tk_pin_setting("lock_timeout", "700ms");
-	BackgroundWorkerInitializeConnectionByOid(DatumGetObjectId(arg), InvalidOid, 0);
-	tk_pin_role();
 	tk_catch_up_with_reload();
 	before_shmem_exit(request_successor, 0);
 	before_shmem_exit(release_locks, 0);

@@ -150,12 +150,19 @@ CREATE OR REPLACE FUNCTION kafka_relay_rs.send(body jsonb) RETURNS void LANGUAGE
 	AS 'INSERT INTO kafka_relay_rs.message VALUES (body); DELETE FROM kafka_relay_rs.message';
 DROP FUNCTION kafka_relay_rs.version, kafka_relay_rs.refuse_stranger CASCADE;
 SQL
+query($relay, 'ALTER DATABASE postgres SET client_encoding = LATIN1');
 $relay->restart;
 wait_until { logged($relay, qr/has updated its objects at the source/) } 'the update';
 is(query($source, 'SELECT kafka_relay_rs.version()'),
 	query($relay, q(SELECT extversion FROM pg_extension WHERE extname = 'transactional_kafka')),
 	'the supervisor updates older objects');
 run_hint($source, relay_becomes($relay, qr/^incomplete\|an event trigger/, '... and enables no event trigger'));
+
+query($source, q(CREATE TABLE accents AS SELECT 'é' AS "ü"));
+catch_up($relay);
+query($source, q(INSERT INTO accents VALUES ('é')));
+catch_up($relay);
+is(query($relay, 'SELECT octet_length(accents::text) FROM accents'), "4\n4", 'client_encoding garbles no text');
 
 query($source, q(CREATE OR REPLACE FUNCTION kafka_relay_rs.version() RETURNS text LANGUAGE sql RETURN '1.10'));
 like(relay_becomes($relay, qr/^failed\|.*message of version 1\.10/, 'a newer message is refused, whatever is logged'),
