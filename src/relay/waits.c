@@ -217,10 +217,12 @@ tk_wait_for_relay(PG_FUNCTION_ARGS)
 	TkRelayState state;
 
 	wait.name = tk_require_relay(tk_required_name(fcinfo, 0, "relay"))->name;
-	(void) tk_read_relay_state(&state);
+	if (!await_heartbeat(&wait, false))
+		PG_RETURN_BOOL(false);
 
-	/* The supervisor shows this state while an event trigger is disabled.  Then only a survey finds migrations. */
-	if (!await_heartbeat(&wait, strcmp(state.trouble.state, "incomplete") == 0) || !await_doubts(&wait))
+	/* That heartbeat has shown this state if an event trigger is disabled.  Then only a survey finds new tables. */
+	(void) tk_read_relay_state(&state);
+	if ((strcmp(state.trouble.state, "incomplete") == 0 && !await_heartbeat(&wait, true)) || !await_doubts(&wait))
 		PG_RETURN_BOOL(false);
 	XLogFlush(tk_wal_end());
 	pipelines = tk_relay_query("SELECT name FROM kafka.pipeline WHERE NOT dropping", TK_NO_ARGS);

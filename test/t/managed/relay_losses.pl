@@ -46,6 +46,8 @@ query($source, 'ALTER PUBLICATION ' . query($source, q(SELECT pubname FROM pg_pu
 has_topic('a table that was taken out of the publication returns');
 
 query($source, 'ALTER EVENT TRIGGER kafka_relay_rl_ddl DISABLE; ALTER TABLE t ALTER v TYPE int USING v + 1');
+catch_up($relay);
+is(query($relay, 'SELECT v FROM t'), '1', 'wait_for_relay() notices at once that an event trigger is disabled');
 my $hint = relay_becomes($relay, qr/^incomplete\|an event trigger/, 'a disabled event trigger shows');
 query($source, 'ALTER TABLE t ALTER v TYPE int USING v + 1');
 catch_up($relay);
