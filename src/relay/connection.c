@@ -116,7 +116,7 @@ tk_source_pid(const TkSource *source)
 static char *
 describe_connection(const TkSource *source)
 {
-	char	   *message = pchomp(PQerrorMessage(source->conn));
+	char	   *message = pchomp(source->conn != NULL ? PQerrorMessage(source->conn) : "no answer");
 	char	   *end = strchr(message, '\n');
 
 	if (end != NULL)

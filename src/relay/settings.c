@@ -39,7 +39,7 @@ char *
 tk_pin_walsender(int receiver_timeout_ms)
 {
 	return psprintf(PIN_AT_SOURCE("('lock_timeout', '0'), ('tcp_user_timeout', '0'), ('wal_sender_timeout', "
-								  "(SELECT greatest(least(nullif(setting::integer, 0), %d), 1000)::text "
+								  "(SELECT greatest(least(nullif(setting::integer, 0), %d), 5000)::text "
 								  "FROM pg_settings WHERE name = 'wal_sender_timeout'))"), receiver_timeout_ms);
 }
 
@@ -70,6 +70,6 @@ tk_pin_apply_worker(void)
 	tk_pin_setting("log_min_messages", !message_level_is_interesting(WARNING) ? "error" :
 				   pstrdup(GetConfigOption("log_min_messages", false, false)));
 
-	/* With 0 the slot would move only when the source asks. */
-	SetConfigOption("wal_receiver_status_interval", "10s", PGC_SIGHUP, PGC_S_OVERRIDE);
+	/* A walsender that comes back from decoding a long rewrite must find an answer, or it times out. */
+	SetConfigOption("wal_receiver_status_interval", "1s", PGC_SIGHUP, PGC_S_OVERRIDE);
 }

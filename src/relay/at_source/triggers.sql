@@ -126,13 +126,13 @@ BEGIN
 	END LOOP;
 END $$;
 
--- If somebody makes a publication leave out operations, a message might be left out too.  But a gap in the numbers of
--- the heartbeats arrives in any case, and has all tables compared.
+-- If somebody renames a publication or takes operations from it, a message might be left out too.  But a gap in the
+-- numbers of the heartbeats arrives in any case, and has all tables compared.
 CREATE OR REPLACE FUNCTION kafka_relay_NAME.follow_operations() RETURNS void LANGUAGE plpgsql AS $$
 BEGIN
-	IF EXISTS (SELECT FROM pg_event_trigger_ddl_commands() c JOIN pg_publication p ON p.oid = c.objid
-		WHERE c.object_type = 'publication' AND pubname ~ '^kafka_relay_NAME_(all|inserts)[0-7]$'
-			AND NOT (pubinsert AND pubtruncate AND (pubupdate AND pubdelete OR pubname !~ '_all.$')))
+	IF EXISTS (SELECT FROM pg_event_trigger_ddl_commands() WHERE object_type = 'publication')
+		AND (SELECT count(*) < 16 FROM pg_publication WHERE pubname ~ '^kafka_relay_NAME_(all|inserts)[0-7]$'
+			AND pubinsert AND pubtruncate AND (pubupdate AND pubdelete OR pubname !~ '_all.$'))
 	THEN
 		UPDATE kafka_relay_NAME.heartbeat SET number = number + 1;
 	END IF;
