@@ -27,7 +27,108 @@ COMMENT ON FUNCTION kafka.relay_list_needed_columns(regclass, boolean) IS
 'internal: the columns of a copy that pipelines cannot omit';
 REVOKE ALL ON FUNCTION kafka.relay_list_needed_columns(regclass, boolean) FROM PUBLIC;
 
+-- "created" is set when copying begins.
+ALTER TABLE kafka.relay ADD unfinished boolean NOT NULL DEFAULT false;	-- create_relay() has not returned since
+
+-- Transactions that were open when a table got another row in a publication may have changes that the stream lacks.
+ALTER TABLE kafka.relay_table ADD trusted_membership oid;	-- the table's row there when the copy was last right
+
+-- How far a copy or comparison is.  Only the supervisor writes to this table.
+CREATE TABLE kafka.relay_range (
+	"table" regclass PRIMARY KEY,
+	doubts bigint NOT NULL,				-- as in kafka.relay_table; with a later doubt the ranges begin anew
+	source_key jsonb,				-- the source's index; NULL: there is none, and the table is read at a meeting
+	key smallint[],					-- the same columns of the copy
+	published xid8,					-- older writers of the table must end before the first read
+	is_fill boolean,				-- ranges are fetched without a comparison; NULL: not decided yet
+	read_to text[],					-- the last key in the source's order
+	is_read boolean NOT NULL DEFAULT false,
+	swept_to text[],				-- the last key in the copy's order
+	is_swept boolean NOT NULL DEFAULT false,
+	ahead_until pg_lsn,				-- the copy may have rows of the source's transactions that commit before this
+	had_wrong_rows boolean NOT NULL,		-- the copy has had a row or a value that the source lacks
+	sizes jsonb NOT NULL DEFAULT '{}',		-- the rows of each kind of read
+	row_bytes bigint,
+	rows_total bigint,				-- the source's estimate
+	rows_done bigint NOT NULL DEFAULT 0,
+	rows_written bigint NOT NULL DEFAULT 0,
+	recent_rows double precision NOT NULL DEFAULT 0,
+	recent_seconds double precision NOT NULL DEFAULT 0,
+	stepped_at timestamptz NOT NULL DEFAULT pg_catalog.clock_timestamp()
+);
+
+CREATE TABLE kafka.relay_key (
+	"table" regclass NOT NULL,
+	kind "char" NOT NULL,				-- c: compare their rows, f: fetch them, s: the stream has inserted them
+	count integer NOT NULL,
+	keys text[] NOT NULL,				-- for each row the texts of the key's columns
+	writer xid8					-- of an insert, if known
+);
+CREATE INDEX ON kafka.relay_key ("table", kind);
+
+ALTER TABLE kafka.relay_range ENABLE ROW LEVEL SECURITY;
+ALTER TABLE kafka.relay_key REPLICA IDENTITY FULL, ENABLE ROW LEVEL SECURITY, ALTER keys SET STORAGE EXTERNAL;
+
+CREATE FUNCTION kafka.relay_find_key_index(copy regclass, key smallint[]) RETURNS oid
+AS 'MODULE_PATHNAME', 'tk_relay_find_key_index' LANGUAGE C STABLE STRICT;
+COMMENT ON FUNCTION kafka.relay_find_key_index(regclass, smallint[]) IS 'internal: the index of the ranges of a copy';
+REVOKE ALL ON FUNCTION kafka.relay_find_key_index(regclass, smallint[]) FROM PUBLIC;
+
+-- A step that is overdue lowers the rate.
+CREATE VIEW kafka.relay_progress WITH (security_barrier) AS
+SELECT l.name AS relay, t."table",
+	CASE WHEN t.doubt IS NULL THEN 'done' WHEN c.pid IS NULL AND r.is_fill IS NULL THEN 'waiting'
+		WHEN t.difference = 0 THEN 'comparing' ELSE 'copying' END AS phase,
+	n.done AS rows_done, n.total AS rows_total, n.rate AS rows_per_second,
+	(n.total - n.done) / NULLIF(n.rate, 0) AS remaining_seconds
+FROM kafka.relay l
+	CROSS JOIN kafka.relay_table t
+	LEFT JOIN kafka.relay_range r ON r."table" = t."table" AND r.doubts = t.doubts
+	LEFT JOIN (
+		SELECT p.pid, p.tuples_processed, a.xact_start, k.relation
+		FROM pg_catalog.pg_stat_progress_copy p JOIN pg_catalog.pg_stat_activity a ON a.pid = p.pid
+			JOIN pg_catalog.pg_locks k ON k.pid = p.pid AND k.mode = 'AccessExclusiveLock'
+		WHERE a.backend_type = 'transactional_kafka relay' AND a.datname = pg_catalog.current_database()) c
+		ON c.relation = t."table"
+	CROSS JOIN LATERAL (
+		SELECT coalesce(c.tuples_processed, r.rows_done) AS done,
+			CASE WHEN r.is_read THEN r.rows_done ELSE greatest(r.rows_total, r.rows_done, c.tuples_processed) END AS total,
+			coalesce(c.tuples_processed, r.recent_rows) / NULLIF(r.recent_seconds + pg_catalog.date_part('epoch',
+				pg_catalog.clock_timestamp() - coalesce(c.xact_start, r.stepped_at)), 0) AS rate) n
+WHERE pg_catalog.pg_has_role('pg_monitor', 'USAGE');
+COMMENT ON VIEW kafka.relay_progress IS 'how far a relay has copied or compared each table';
+GRANT SELECT ON kafka.relay_progress TO PUBLIC;
+
 -- Begin of the part that "make schema" generates from src/relay/receiver
+
+CREATE FUNCTION kafka.relay_begin_ranges(copy regclass, plan jsonb) RETURNS void
+LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp SET plan_cache_mode = force_generic_plan AS $$
+DECLARE
+	t kafka.relay_table := (SELECT t FROM kafka.relay_table t WHERE "table" = copy);
+	earlier kafka.relay_range;
+	names jsonb;
+	numbers smallint[];
+BEGIN
+	SELECT jsonb_agg(a.attname ORDER BY place), array_agg(a.attnum ORDER BY place) INTO names, numbers
+	FROM jsonb_array_elements(plan -> 'key') WITH ORDINALITY k (part, place)
+		LEFT JOIN pg_attribute a ON a.attrelid = copy
+			AND a.attname = (kafka.relay_find_column(t.description, 'number', part -> 'number') ->> 'name')::name;
+	IF t.doubt IS NULL OR names @> 'null' THEN
+		RAISE 'the table has changed at the source' USING ERRCODE = 'serialization_failure';
+	ELSIF numbers IS NOT NULL AND kafka.relay_find_key_index(copy, numbers) IS NULL THEN
+		EXECUTE format('CREATE INDEX %I ON %s (%s)', 'range_' || replace(gen_random_uuid()::text, '-', ''), copy,
+			kafka.relay_list_names(names));
+	END IF;
+	DELETE FROM kafka.relay_range WHERE "table" = copy RETURNING * INTO earlier;
+	DELETE FROM kafka.relay_key WHERE "table" = copy AND (kind <> 's' OR earlier.key IS DISTINCT FROM numbers);
+	INSERT INTO kafka.relay_range ("table", doubts, source_key, key, published, ahead_until, had_wrong_rows, rows_total)
+	VALUES (copy, t.doubts, plan -> 'key', numbers,
+		CASE WHEN t.trusted_membership IS DISTINCT FROM (t.description ->> 'membership')::oid
+			THEN (plan ->> 'horizon')::xid8 END,
+		earlier.ahead_until, earlier.had_wrong_rows IS TRUE, (plan ->> 'rows')::bigint);
+END $$;
+COMMENT ON FUNCTION kafka.relay_begin_ranges(regclass, jsonb) IS 'internal: begins a copy or comparison by ranges';
+REVOKE ALL ON FUNCTION kafka.relay_begin_ranges(regclass, jsonb) FROM PUBLIC;
 
 CREATE FUNCTION kafka.relay_check_unlisted(copy regclass, number smallint) RETURNS void
 LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
@@ -48,6 +149,222 @@ BEGIN
 END $$;
 COMMENT ON FUNCTION kafka.relay_check_unlisted(regclass, smallint) IS 'internal: whether a column of a copy may change';
 REVOKE ALL ON FUNCTION kafka.relay_check_unlisted(regclass, smallint) FROM PUBLIC;
+
+CREATE FUNCTION kafka.relay_choose_fill(copy regclass) RETURNS void
+LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp SET plan_cache_mode = force_generic_plan AS $$
+DECLARE
+	t kafka.relay_table := (SELECT t FROM kafka.relay_table t WHERE "table" = copy);
+	size bigint := pg_relation_size(copy);
+	fills boolean := t.difference >= 2 AND size <= 8 * 1024 * 1024;
+	has_only_sent_rows boolean;
+	list text;
+BEGIN
+	UPDATE kafka.relay_range SET is_fill = fills, is_swept = fills WHERE "table" = copy
+	RETURNING NOT t.filled AND ahead_until IS NULL INTO has_only_sent_rows;
+	IF size = 0 THEN
+		RETURN;
+	END IF;
+	list := format('SELECT ARRAY[%s] AS key FROM ONLY %s t', (kafka.relay_compose_key(copy, NULL)).texts, copy);
+	IF fills THEN
+		EXECUTE format('SELECT kafka.relay_queue_keys($1, ''c'', array_agg(key)) FROM (%s) t', list) USING copy;
+	END IF;
+	IF has_only_sent_rows THEN
+		EXECUTE format('INSERT INTO kafka.relay_key SELECT $1, ''s'', 1, ARRAY[key] FROM (%s) t', list) USING copy;
+	END IF;
+END $$;
+COMMENT ON FUNCTION kafka.relay_choose_fill(regclass) IS 'internal: whether the ranges of a copy are compared';
+REVOKE ALL ON FUNCTION kafka.relay_choose_fill(regclass) FROM PUBLIC;
+
+CREATE FUNCTION kafka.relay_choose_step(copy regclass, plan jsonb, most_bytes bigint, OUT step text, OUT request jsonb,
+	OUT keys text[], OUT notes text[])
+LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp SET plan_cache_mode = force_generic_plan AS $$
+DECLARE
+	r kafka.relay_range := (SELECT r FROM kafka.relay_range r JOIN kafka.relay_table t USING ("table", doubts)
+		WHERE "table" = copy AND r.source_key = plan -> 'key');
+	is_through boolean := r.is_read AND r.is_swept;
+	queued record;
+	note record;
+	size integer;
+BEGIN
+	IF r."table" IS NULL OR kafka.relay_find_key_index(copy, r.key) IS NULL THEN
+		step := 'begin';
+	ELSIF plan ? 'writer' THEN
+		step := 'wait';
+	ELSIF r.is_fill IS NULL THEN
+		step := 'choose';
+	ELSE
+		SELECT bool_or(kind = 'c') AS has_suspects, sum(count) AS count INTO queued
+		FROM kafka.relay_key WHERE "table" = copy AND kind IN ('c', 'f');
+		step := CASE WHEN queued.has_suspects THEN 'compare keys'
+			WHEN queued.count >= 1000 OR queued.count > 0 AND is_through THEN 'fetch keys'
+			WHEN is_through THEN 'settle' WHEN r.is_fill THEN 'fetch range' ELSE 'compare range' END;
+	END IF;
+	IF step !~ ' ' THEN
+		RETURN;
+	END IF;
+
+	size := greatest(least(coalesce((r.sizes ->> step)::integer, 256), most_bytes / coalesce(r.row_bytes, 65536)), 1);
+	request := jsonb_strip_nulls(jsonb_build_object('key', r.source_key, 'limit', size,
+		'rows', nullif(step ~ 'fetch', false), 'in_utf8', nullif(plan ->> 'encoding' <> getdatabaseencoding(), false),
+		'after', CASE WHEN step ~ 'range' THEN r.read_to END));
+	IF step ~ 'range' THEN
+		RETURN;
+	END IF;
+	FOR note IN
+		SELECT k.*, k.ctid, concat(k.ctid, k.xmin) AS name FROM kafka.relay_key k
+		WHERE "table" = copy AND kind = left(step, 1)::"char"
+	LOOP
+		IF note.count > size THEN
+			DELETE FROM kafka.relay_key WHERE ctid = note.ctid;
+			PERFORM kafka.relay_queue_keys(copy, note.kind, note.keys[size + 1:]);
+			note.keys := note.keys[:size];
+			note.name := kafka.relay_queue_keys(copy, note.kind, note.keys);
+		END IF;
+		keys := keys || note.keys;
+		notes := notes || note.name;
+		size := size - note.count;
+		EXIT WHEN size <= 0 OR cardinality(notes) >= 2000;
+	END LOOP;
+END $$;
+COMMENT ON FUNCTION kafka.relay_choose_step(regclass, jsonb, bigint) IS 'internal: the next step of a copy by ranges';
+REVOKE ALL ON FUNCTION kafka.relay_choose_step(regclass, jsonb, bigint) FROM PUBLIC;
+
+CREATE FUNCTION kafka.relay_compare_rows(copy regclass, request jsonb, keys text[], hashes bigint[],
+	OUT verdict jsonb, OUT differing text[], OUT suspects text[])
+LANGUAGE plpgsql STABLE SET search_path = pg_catalog, pg_temp SET jit = off SET work_mem = '16MB'
+SET enable_seqscan = off SET enable_bitmapscan = off SET max_parallel_workers_per_gather = 0 AS $$
+DECLARE
+	r kafka.relay_range := (SELECT r FROM kafka.relay_range r WHERE "table" = copy);
+	key record := kafka.relay_compose_key(copy, r.swept_to);
+	is_asked boolean := request ? 'keys';
+	listed integer := coalesce(cardinality(hashes), 0);
+	is_last boolean := listed < (request ->> 'limit')::integer;
+	size integer := CASE WHEN r.is_swept THEN 0 ELSE (request ->> 'limit')::integer * 1.1 + 1 END;
+	text_of_row text := format(CASE WHEN request ? 'in_utf8'
+		THEN 'encode(convert_to(ROW(%s)::text, ''UTF8''), ''hex'')' ELSE 'ROW(%s)::text' END, (
+			SELECT string_agg(format('t.%I', c ->> 'name'), ', ' ORDER BY place)
+			FROM kafka.relay_table, jsonb_array_elements(description -> 'columns') WITH ORDINALITY d (c, place)
+			WHERE "table" = copy));
+	candidates text := CASE WHEN is_asked
+		THEN format('SELECT t.* FROM unnest(%s) a (%s), LATERAL (SELECT ctid, ARRAY[%s] FROM ONLY %s t WHERE %s OFFSET 0) t',
+			format(key.slices, '$3'), key.asked, key.texts, copy, key.has_asked_key)
+		ELSE (SELECT format('SELECT * FROM (%s) t LIMIT %s', string_agg(
+				format('(SELECT ctid, ARRAY[%s] FROM ONLY %s t WHERE %s ORDER BY %s LIMIT %s)', key.texts, copy, part,
+					key.ordering, size), ' UNION ALL ' ORDER BY place), size)
+			FROM unnest(key.beyond) WITH ORDINALITY p (part, place)) END;
+	found record;
+BEGIN
+	EXECUTE format($sql$
+		WITH matches AS MATERIALIZED (
+			SELECT ARRAY[%1$s] AS key, t.place, t.hash = a.hash AS is_equal, a.n = lag(a.n) OVER () AS is_twin
+			FROM unnest(%2$s, $2) WITH ORDINALITY a (%1$s, hash, n) LEFT JOIN LATERAL (
+				SELECT ctid, hashtextextended(%3$s COLLATE "C", 0) FROM ONLY %4$s t WHERE %5$s OFFSET 0
+			) t (place, hash) ON true
+		), candidates AS MATERIALIZED (
+			SELECT c.key, c.n, m.place IS NOT NULL AS is_matched
+			FROM (SELECT *, row_number() OVER () FROM (%6$s) c) c (place, key, n) FULL JOIN matches m ON m.place = c.place
+		), cut (n, has_all) AS MATERIALIZED (
+			SELECT CASE WHEN $4 THEN max(n) WHEN bool_or(is_matched) THEN coalesce(max(n) FILTER (WHERE is_matched), max(n))
+				END, count(n) < $5
+			FROM candidates)
+		SELECT m.*, (SELECT array_agg(key) FROM candidates WHERE NOT is_matched AND n <= cut.n) AS unmatched,
+			(SELECT key FROM candidates WHERE n = cut.n LIMIT 1) AS swept_to,
+			cut.has_all AND NOT EXISTS (SELECT FROM candidates WHERE n > coalesce(cut.n, 0)) AS is_swept
+		FROM cut, (
+			SELECT array_agg(key) AS differing, bool_or(place IS NULL) AS lacks, bool_or(is_twin) AS has_twins,
+				bool_or(place IS NOT NULL) AS has_other_values
+			FROM matches WHERE is_equal IS NOT TRUE OR is_twin) m$sql$,
+		key.asked, format(key.slices, '$1'), text_of_row, copy, key.has_asked_key, candidates)
+	INTO found USING keys, hashes, (request ->> 'keys')::text[], is_asked OR is_last, size;
+
+	differing := found.differing || CASE WHEN is_asked THEN found.unmatched END;
+	suspects := CASE WHEN NOT is_asked THEN found.unmatched END;
+	verdict := jsonb_strip_nulls(jsonb_build_object('rows', listed, 'last', ARRAY(SELECT unnest(keys[listed:listed])),
+		'difference', CASE WHEN found.lacks OR found.has_twins OR is_asked AND found.unmatched IS NOT NULL THEN 3
+			WHEN found.has_other_values THEN 1 END,
+		'had_wrong_rows', found.has_other_values OR is_asked AND found.unmatched IS NOT NULL,
+		'swept_to', CASE WHEN NOT is_asked THEN found.swept_to END, 'is_swept', NOT is_asked AND found.is_swept));
+END $$;
+COMMENT ON FUNCTION kafka.relay_compare_rows(regclass, jsonb, text[], bigint[]) IS
+'internal: compares rows of a copy with those of the source';
+REVOKE ALL ON FUNCTION kafka.relay_compare_rows(regclass, jsonb, text[], bigint[]) FROM PUBLIC;
+
+CREATE FUNCTION kafka.relay_compose_key(copy regclass, after text[], OUT texts text, OUT ordering text, OUT asked text,
+	OUT slices text, OUT has_asked_key text, OUT beyond text[])
+LANGUAGE plpgsql STABLE SET search_path = pg_catalog, pg_temp SET plan_cache_mode = force_generic_plan AS $$
+DECLARE
+	c record;
+	prefix text := 'true';
+BEGIN
+	FOR c IN
+		SELECT k.place, format('t.%I', a.attname) AS name, p.operators ->> '3' AS equals, p.operators ->> '5' AS follows,
+			(WITH RECURSIVE line (id, base) AS (
+				SELECT oid, typbasetype FROM pg_type
+				WHERE oid = (SELECT CASE typtype WHEN 'p' THEN a.atttypid ELSE oid END FROM pg_type WHERE oid = o.opcintype)
+				UNION ALL
+				SELECT base, (SELECT typbasetype FROM pg_type WHERE oid = base) FROM line WHERE base <> 0)
+			SELECT format_type(id, -1) FROM line WHERE base = 0) AS type
+		FROM kafka.relay_range r JOIN pg_index i ON i.indexrelid = kafka.relay_find_key_index(copy, r.key),
+			unnest(i.indkey, i.indclass) WITH ORDINALITY k (number, class, place)
+			JOIN pg_attribute a ON a.attrelid = copy AND a.attnum = k.number
+			JOIN pg_opclass o ON o.oid = k.class,
+			LATERAL (
+				SELECT jsonb_object_agg(amopstrategy, format('OPERATOR(%s.%s)', oprnamespace::regnamespace, oprname))
+				FROM pg_amop JOIN pg_operator x ON x.oid = amopopr
+				WHERE amopfamily = o.opcfamily AND amoplefttype = o.opcintype AND amoprighttype = o.opcintype) p (operators)
+		WHERE r."table" = copy
+		ORDER BY k.place
+	LOOP
+		texts := concat_ws(', ', texts, format('concat(%s)', c.name));
+		ordering := concat_ws(', ', ordering, c.name);
+		asked := concat_ws(', ', asked, 'k' || c.place);
+		slices := concat_ws(', ', slices, format('(%%1$s)[:][%s:%1$s]', c.place));
+		has_asked_key := concat_ws(' AND ', has_asked_key,
+			format('%s::%s %s a.k%s::%2$s', c.name, c.type, c.equals, c.place));
+		beyond := format('%s AND %s::%s %s %L::%3$s', prefix, c.name, c.type, c.follows, after[c.place]) || beyond;
+		prefix := format('%s AND %s::%s %s %L::%3$s', prefix, c.name, c.type, c.equals, after[c.place]);
+	END LOOP;
+	IF texts IS NULL THEN
+		RAISE 'the copy has lost its index' USING ERRCODE = 'serialization_failure';
+	END IF;
+	beyond := CASE WHEN after IS NULL THEN '{true}' ELSE beyond END;
+END $$;
+COMMENT ON FUNCTION kafka.relay_compose_key(regclass, text[]) IS 'internal: parts of queries by a copy''s key';
+REVOKE ALL ON FUNCTION kafka.relay_compose_key(regclass, text[]) FROM PUBLIC;
+
+CREATE FUNCTION kafka.relay_conclude_read(copy regclass, outcome jsonb, notes text[], differing text[], suspects text[])
+RETURNS boolean LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp SET plan_cache_mode = force_generic_plan AS $$
+DECLARE
+	step text := outcome ->> 'step';
+	size integer := outcome ->> 'limit';
+	count integer := outcome ->> 'rows';
+	advance integer := CASE WHEN step ~ 'range' THEN count ELSE 0 END;
+	factor float8 := least((outcome ->> 'goal_ms')::float8 / greatest((outcome ->> 'ms')::float8, 1), 8);
+BEGIN
+	DELETE FROM kafka.relay_key WHERE "table" = copy AND kind IN ('c', 'f') AND concat(ctid, xmin) = ANY (notes);
+	PERFORM kafka.relay_queue_keys(copy, 'f', differing), kafka.relay_queue_keys(copy, 'c', suspects);
+	UPDATE kafka.relay_range r
+	SET read_to = CASE WHEN advance > 0 THEN ARRAY(SELECT jsonb_array_elements_text(outcome -> 'last')) ELSE read_to END,
+		is_read = is_read OR step ~ 'range' AND count < size,
+		swept_to = coalesce(nullif(ARRAY(SELECT jsonb_array_elements_text(outcome -> 'swept_to')), '{}'), swept_to),
+		is_swept = is_swept OR outcome @> '{"is_swept": true}',
+		had_wrong_rows = had_wrong_rows OR outcome @> '{"had_wrong_rows": true}',
+		published = NULL,
+		sizes = sizes || CASE WHEN count >= size OR factor < 1
+			THEN jsonb_build_object(step, least(ceil(size * factor), 100000)::integer) ELSE '{}' END,
+		row_bytes = coalesce((outcome ->> 'bytes')::bigint / nullif(count, 0) + 1, row_bytes),
+		rows_done = rows_done + advance,
+		rows_written = rows_written + CASE WHEN step ~ 'fetch' THEN count ELSE 0 END,
+		(recent_rows, recent_seconds, stepped_at) = (
+			SELECT recent_rows * weight + advance, recent_seconds * weight + seconds, clock_timestamp()
+			FROM date_part('epoch', clock_timestamp() - stepped_at) seconds, exp(-least(seconds / 60, 50)) weight)
+	WHERE "table" = copy;
+	UPDATE kafka.relay_table SET failure = NULL, retry_at = NULL WHERE "table" = copy AND retry_at IS NOT NULL;
+	RETURN outcome ? 'difference' AND kafka.relay_note_difference(copy, (outcome ->> 'difference')::integer) IS TRUE;
+END $$;
+COMMENT ON FUNCTION kafka.relay_conclude_read(regclass, jsonb, text[], text[], text[]) IS
+'internal: stores the result of a step of a copy by ranges';
+REVOKE ALL ON FUNCTION kafka.relay_conclude_read(regclass, jsonb, text[], text[], text[]) FROM PUBLIC;
 
 CREATE FUNCTION kafka.relay_create_extension(extension name) RETURNS void
 LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
@@ -77,11 +394,23 @@ END $$;
 COMMENT ON FUNCTION kafka.relay_create_extension(name) IS 'internal: creates a trusted extension';
 REVOKE ALL ON FUNCTION kafka.relay_create_extension(name) FROM PUBLIC;
 
+CREATE FUNCTION kafka.relay_describe_progress() RETURNS text LANGUAGE sql SET search_path = pg_catalog, pg_temp AS $$
+	SELECT string_agg(line, E'\n') FROM (
+		SELECT format('Table %s: %s, %s of about %s rows, %s rows a second, %s left.', "table", phase, rows_done,
+			rows_total, round(rows_per_second), make_interval(secs => least(round(remaining_seconds), 1e9)))
+		FROM kafka.relay_progress WHERE phase IN ('comparing', 'copying') AND rows_per_second >= 1
+		ORDER BY rows_per_second DESC LIMIT 5) p (line)
+$$;
+COMMENT ON FUNCTION kafka.relay_describe_progress() IS 'internal: how far copies and comparisons are';
+REVOKE ALL ON FUNCTION kafka.relay_describe_progress() FROM PUBLIC;
+
 CREATE OR REPLACE FUNCTION kafka.relay_doubt(copies regclass[], why text, known integer DEFAULT 0, has_lost boolean DEFAULT false)
 RETURNS void LANGUAGE sql SET search_path = pg_catalog, pg_temp AS $$
 	UPDATE kafka.relay_table t
 	SET doubt = coalesce(CASE why WHEN verification THEN t.doubt ELSE nullif(nullif(t.doubt, mild), verification) END, why),
-		doubts = t.doubts + 1,
+		doubts = t.doubts + (why <> verification OR t.doubt IS NULL)::integer,
+		trusted_membership = CASE WHEN t.doubt IS NULL THEN (t.description ->> 'membership')::oid
+			ELSE t.trusted_membership END,
 		difference = greatest(t.difference, least(known, CASE WHEN why = mild AND t.doubt = mild THEN 2 END)),
 		lost = t.lost OR has_lost, retry_at = NULL
 	FROM pg_class c, (VALUES ('the source has published only its inserts',
@@ -91,6 +420,23 @@ RETURNS void LANGUAGE sql SET search_path = pg_catalog, pg_temp AS $$
 $$;
 COMMENT ON FUNCTION kafka.relay_doubt(regclass[], text, integer, boolean) IS
 'internal: has copies compared with the source; NULL means all';
+
+CREATE FUNCTION kafka.relay_drop_range_indexes(copies regclass[], "column" name) RETURNS void
+LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
+DECLARE
+	index regclass;
+BEGIN
+	FOR index IN
+		SELECT DISTINCT c.oid FROM pg_index i JOIN pg_class c ON c.oid = i.indexrelid
+			JOIN pg_attribute a ON a.attrelid = i.indrelid AND a.attnum = ANY (i.indkey)
+		WHERE i.indrelid = ANY (copies::oid[]) AND c.relname ~ '^range_[0-9a-f]{32}$'
+			AND a.attname = coalesce("column", a.attname)
+	LOOP
+		EXECUTE format('DROP INDEX %s', index);
+	END LOOP;
+END $$;
+COMMENT ON FUNCTION kafka.relay_drop_range_indexes(regclass[], name) IS 'internal: drops indexes that ranges have made';
+REVOKE ALL ON FUNCTION kafka.relay_drop_range_indexes(regclass[], name) FROM PUBLIC;
 
 CREATE FUNCTION kafka.relay_find_column(description jsonb, field text, value jsonb) RETURNS jsonb
 LANGUAGE sql IMMUTABLE SET search_path = pg_catalog, pg_temp AS $$
@@ -147,6 +493,18 @@ LANGUAGE sql STABLE SET search_path = pg_catalog, pg_temp AS $$
 			AND (SELECT rolsuper FROM pg_roles WHERE oid = n.typowner)))
 $$;
 COMMENT ON FUNCTION kafka.relay_find_type(jsonb) IS 'internal: the relay''s type for one of the source';
+
+CREATE FUNCTION kafka.relay_fits_read(copy regclass, digests jsonb) RETURNS boolean
+LANGUAGE plpgsql STABLE SET search_path = pg_catalog, pg_temp SET plan_cache_mode = force_generic_plan AS $$
+BEGIN
+	RETURN EXISTS (SELECT FROM kafka.relay_table t JOIN kafka.relay_range USING ("table", doubts)
+			WHERE "table" = copy AND digests -> ('table' || t.source_oid) = t.description -> 'digest')
+		AND NOT EXISTS (SELECT FROM jsonb_each(digests) d
+			JOIN kafka.relay_type t ON t.source_oid = substring(d.key FROM '^type(.*)')::oid
+			WHERE t.description -> 'digest' IS DISTINCT FROM d.value);
+END $$;
+COMMENT ON FUNCTION kafka.relay_fits_read(regclass, jsonb) IS 'internal: whether a read of the source counts';
+REVOKE ALL ON FUNCTION kafka.relay_fits_read(regclass, jsonb) FROM PUBLIC;
 
 CREATE OR REPLACE FUNCTION kafka.relay_follow(message jsonb) RETURNS void LANGUAGE plpgsql
 SET search_path = pg_catalog, pg_temp SET DateStyle = ISO SET IntervalStyle = postgres SET TimeZone = UTC
@@ -256,6 +614,7 @@ BEGIN
 		ELSIF c.retyped THEN
 			PERFORM kafka.relay_check_unlisted(relid, c.attnum);
 			EXECUTE format(command, 'ALTER', c.name, 'DROP DEFAULT');
+			PERFORM kafka.relay_drop_range_indexes(kafka.relay_list_misfits(relid, NULL, NULL), c.name);
 			BEGIN
 				EXECUTE format(command, 'ALTER', c.name, format('TYPE %s USING %I::%1$s', c.type, c.name));
 			EXCEPTION WHEN cannot_coerce THEN
@@ -491,7 +850,10 @@ BEGIN
 	IF received @> '{"moved_empty": true}' AND received ? 'membership' THEN
 		EXECUTE format('SELECT NOT EXISTS (SELECT FROM ONLY %s)', known."table") INTO are_both_empty;
 	END IF;
-	IF hindrance.reason IS NOT NULL OR NOT known.filled OR NOT has_inserts THEN
+	-- A description that says nothing new must not let the ranges of a first copy begin anew.
+	IF hindrance.reason IS NOT NULL OR NOT has_inserts OR (NOT known.filled
+		AND (known.doubt IS NULL OR known.description -> 'membership' IS DISTINCT FROM received -> 'membership'))
+	THEN
 		PERFORM kafka.relay_doubt(ARRAY[known."table"], CASE WHEN received ? 'membership'
 			THEN 'it has rows that the stream lacks' ELSE 'the source could not publish it at once' END,
 			CASE WHEN hindrance.reason IS NULL AND has_inserts AND (received ? 'bound' OR NOT (is_new AND is_late))
@@ -827,6 +1189,16 @@ COMMENT ON FUNCTION kafka.relay_list_uncertain(text[], integer[], jsonb, jsonb, 
 'internal: the columns of a Relation message that may be hidden ones';
 REVOKE ALL ON FUNCTION kafka.relay_list_uncertain(text[], integer[], jsonb, jsonb, text[]) FROM PUBLIC;
 
+CREATE FUNCTION kafka.relay_note_difference(copy regclass, known integer) RETURNS boolean
+LANGUAGE sql SET search_path = pg_catalog, pg_temp AS $$
+	UPDATE kafka.relay_table
+	SET difference = least(known, CASE doubt WHEN 'the source has published only its inserts' THEN 2 END)
+	WHERE "table" = copy AND doubt IS NOT NULL AND difference < least(known, 2)
+	RETURNING true
+$$;
+COMMENT ON FUNCTION kafka.relay_note_difference(regclass, integer) IS 'internal: notes what differs in a copy';
+REVOKE ALL ON FUNCTION kafka.relay_note_difference(regclass, integer) FROM PUBLIC;
+
 CREATE FUNCTION kafka.relay_number_columns(names text[], earlier jsonb, later jsonb) RETURNS integer[]
 LANGUAGE plpgsql IMMUTABLE SET search_path = pg_catalog, pg_temp AS $$
 DECLARE
@@ -900,6 +1272,14 @@ $$;
 COMMENT ON FUNCTION kafka.relay_propose_types(jsonb) IS 'internal: how the relay gets missing types';
 REVOKE ALL ON FUNCTION kafka.relay_propose_types(jsonb) FROM PUBLIC;
 
+CREATE FUNCTION kafka.relay_queue_keys(copy regclass, kind "char", keys text[]) RETURNS text
+LANGUAGE sql STRICT SET search_path = pg_catalog, pg_temp AS $$
+	INSERT INTO kafka.relay_key VALUES (copy, kind, array_length(keys, 1), keys) RETURNING concat(ctid, xmin)
+$$;
+COMMENT ON FUNCTION kafka.relay_queue_keys(regclass, "char", text[]) IS
+'internal: notes keys for a later step, and returns the name of that note';
+REVOKE ALL ON FUNCTION kafka.relay_queue_keys(regclass, "char", text[]) FROM PUBLIC;
+
 CREATE FUNCTION kafka.relay_release_type(released regtype) RETURNS void
 LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
 DECLARE
@@ -957,6 +1337,33 @@ BEGIN
 END $$;
 COMMENT ON FUNCTION kafka.relay_restore_columns(regclass[]) IS 'internal: ends the omission of inherited columns';
 REVOKE ALL ON FUNCTION kafka.relay_restore_columns(regclass[]) FROM PUBLIC;
+
+CREATE FUNCTION kafka.relay_spare_rows(copy regclass, most bigint) RETURNS boolean
+LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp SET jit = off SET enable_seqscan = off AS $$
+DECLARE
+	key record := kafka.relay_compose_key(copy, NULL);
+	keys text[];
+BEGIN
+	FOR keys IN
+		SELECT array_agg(one) FROM (
+			SELECT ARRAY(SELECT unnest(k.keys)), row_number() OVER ()
+			FROM kafka.relay_key k
+			WHERE k."table" = copy AND k.kind = 's' AND NOT EXISTS (SELECT FROM kafka.snapshot s
+				WHERE s."table" = copy AND s.finished_at IS NULL AND s.last_row IS DISTINCT FROM 0
+					AND pg_visible_in_snapshot(k.writer, s.existing) IS NOT FALSE)
+			LIMIT most) k (one, n)
+		GROUP BY n / 10000
+	LOOP
+		EXECUTE format('UPDATE ONLY %s t SET %I = %2$I WHERE ctid = ANY (ARRAY(SELECT ctid FROM unnest(%s) a (%s), '
+			'LATERAL (SELECT ctid FROM ONLY %1$s t WHERE %5$s OFFSET 0) t))', copy,
+			(SELECT attname FROM pg_attribute JOIN kafka.relay_range r ON attnum = r.key[1]
+				WHERE attrelid = copy AND "table" = copy), format(key.slices, '$1'), key.asked, key.has_asked_key)
+		USING keys;
+	END LOOP;
+	RETURN true;
+END $$;
+COMMENT ON FUNCTION kafka.relay_spare_rows(regclass, bigint) IS 'internal: keeps sent rows out of a copy''s snapshot';
+REVOKE ALL ON FUNCTION kafka.relay_spare_rows(regclass, bigint) FROM PUBLIC;
 
 CREATE FUNCTION kafka.relay_trusts_relation(relation jsonb) RETURNS boolean
 LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp SET plan_cache_mode = force_generic_plan AS $$

@@ -350,6 +350,50 @@ metrics:
     values:
       - info
     query_ref: transactional_kafka_relay_state
+  - metric_name: transactional_kafka_relay_progress_rows_done
+    type: gauge
+    help: Rows of the table that the relay has read
+    key_labels:
+      - datname
+      - relay
+      - table
+      - phase
+    values:
+      - rows_done
+    query_ref: transactional_kafka_relay_progress
+  - metric_name: transactional_kafka_relay_progress_rows_total
+    type: gauge
+    help: Rows of the table, as the source estimates
+    key_labels:
+      - datname
+      - relay
+      - table
+      - phase
+    values:
+      - rows_total
+    query_ref: transactional_kafka_relay_progress
+  - metric_name: transactional_kafka_relay_progress_rows_per_second
+    type: gauge
+    help: Rows that the relay has read in a second, over about the last minute
+    key_labels:
+      - datname
+      - relay
+      - table
+      - phase
+    values:
+      - rows_per_second
+    query_ref: transactional_kafka_relay_progress
+  - metric_name: transactional_kafka_relay_progress_remaining_seconds
+    type: gauge
+    help: Time that the remaining rows take at that rate
+    key_labels:
+      - datname
+      - relay
+      - table
+      - phase
+    values:
+      - remaining_seconds
+    query_ref: transactional_kafka_relay_progress
 
 queries:
   - query_name: transactional_kafka
@@ -406,3 +450,10 @@ queries:
       FROM (SELECT query_to_xml('TABLE kafka.relays', false, false, '')
           WHERE to_regclass('kafka.relays') IS NOT NULL) v (doc),
         xmltable('/table/row' PASSING v.doc COLUMNS relay text, state text) r
+  - query_name: transactional_kafka_relay_progress
+    query: |
+      SELECT current_database() AS datname, r.*
+      FROM (SELECT query_to_xml('TABLE kafka.relay_progress', false, false, '')
+          WHERE to_regclass('kafka.relay_progress') IS NOT NULL) v (doc),
+        xmltable('/table/row[phase != "done"]' PASSING v.doc COLUMNS relay text, "table" text, phase text,
+          rows_done bigint, rows_total bigint, rows_per_second double precision, remaining_seconds double precision) r

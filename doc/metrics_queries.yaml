@@ -252,3 +252,37 @@ transactional_kafka_relay_state:
     - info:
         usage: GAUGE
         description: Always 1; the label says in which state the relay is
+
+# The tables that the relay has yet to copy or compare. Before version 1.5 this query has no rows.
+transactional_kafka_relay_progress:
+  query: |
+    SELECT current_database() AS datname, r.*
+    FROM (SELECT query_to_xml('TABLE kafka.relay_progress', false, false, '')
+        WHERE to_regclass('kafka.relay_progress') IS NOT NULL) v (doc),
+      xmltable('/table/row[phase != "done"]' PASSING v.doc COLUMNS relay text, "table" text, phase text,
+        rows_done bigint, rows_total bigint, rows_per_second double precision, remaining_seconds double precision) r
+  metrics:
+    - datname:
+        usage: LABEL
+        description: Database to which the exporter connects
+    - relay:
+        usage: LABEL
+        description: Name of the relay
+    - table:
+        usage: LABEL
+        description: Table that is not ready yet
+    - phase:
+        usage: LABEL
+        description: Whether the table is waiting, comparing or copying
+    - rows_done:
+        usage: GAUGE
+        description: Rows of the table that the relay has read
+    - rows_total:
+        usage: GAUGE
+        description: Rows of the table, as the source estimates
+    - rows_per_second:
+        usage: GAUGE
+        description: Rows that the relay has read in a second, over about the last minute
+    - remaining_seconds:
+        usage: GAUGE
+        description: Time that the remaining rows take at that rate

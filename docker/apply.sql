@@ -193,6 +193,12 @@ CREATE FUNCTION pg_temp.get_wanted() RETURNS wanted LANGUAGE sql STABLE AS 'SELE
 		CALL kafka.alter_relay(:'name', (pg_temp.get_wanted()).source, :'include', :'exclude');
 		SELECT FROM kafka.wait_for_relay(:'name', '30s') \gset
 	\endif
+
+	-- A restart has interrupted the first copy, and the same call waits for its end.
+	SELECT unfinished FROM kafka.relay \gset
+	\if :unfinished
+		CALL kafka.create_relay(:'name', (pg_temp.get_wanted()).source, :'include', nullif(:'exclude', ''));
+	\endif
 \endif
 
 \if :lacks_pipeline

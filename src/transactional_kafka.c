@@ -20,6 +20,7 @@
 #include "server/runtime/launcher.h"
 #include "server/runtime/permit.h"
 #include "server/runtime/process.h"
+#include "server/runtime/read_rate.h"
 #include "server/runtime/registry.h"
 #include "sql/api/servers.h"
 #include "sql/api/upgrade.h"
@@ -48,6 +49,7 @@ _PG_init(void)
 	}
 
 	tk_registry_init();
+	tk_read_rate_init();
 	tk_failpoint_init();
 	tk_define_pgoutput_setting();
 	tk_launcher_init();

@@ -176,20 +176,63 @@ define_relay(const TkRelay *relay)
 	XLogFlush(XactLastCommitEnd);
 }
 
+/* A catalog of version 1.4 lacks the column, and so its calls can't be repeated. */
+static void
+mark_unfinished(bool is_unfinished)
+{
+	if (OidIsValid(tk_own_table("relay_range")))
+		(void) tk_relay_query("UPDATE kafka.relay SET unfinished = $1::boolean", TK_ARGS(is_unfinished ? "on" : "off"));
+	tk_relay_commit();
+}
+
+/* Has an earlier call with the same arguments lost its session, as in a restart? */
+static bool
+is_repeated_call(const TkRelay *relay)
+{
+	const TkRelay *existing = tk_load_relay();
+
+	return existing != NULL && existing->created && existing->conninfo != NULL && relay->conninfo != NULL &&
+		strcmp(existing->conninfo, relay->conninfo) == 0 &&
+		tk_relay_query("SELECT FROM kafka.relay r WHERE to_jsonb(r) -> 'unfinished' = 'true' "
+					   "AND (name, include, exclude) IS NOT DISTINCT FROM ($1, $2, $3)",
+					   TK_ARGS(relay->name, relay->include, relay->exclude)).nrows > 0;
+}
+
+static void
+tell_that_relay_stays(void *name)
+{
+	if (geterrcode() == ERRCODE_ADMIN_SHUTDOWN)
+		errcontext("The relay goes on copying. Repeat the call to wait for it, or CALL kafka.drop_relay(%s).",
+				   quote_literal_cstr(name));
+}
+
+static void
+finish_creation(const char *name, bool is_repeated)
+{
+	ErrorContextCallback context = {error_context_stack, tell_that_relay_stays, (void *) name};
+
+	if (is_repeated)
+		ereport(NOTICE,
+				(errmsg("relay \"%s\" exists from an interrupted call, and stays if you cancel this one", name),
+				 errhint("CALL kafka.drop_relay(%s) removes it.", quote_literal_cstr(name))));
+	error_context_stack = &context;
+	tk_await_copies(name, is_repeated);
+	error_context_stack = context.previous;
+	mark_unfinished(false);
+}
+
 /* The supervisor runs from the start, so that it can clean up if this session is ended. */
 static void
 build_relay(const char *name)
 {
 	require_supervisor();
 	tk_attach_relay(tk_require_relay(name));
-	hand_over_to_supervisor();
-	tk_await_copies(name);
 
-	/* The supervisor reads the row and tries the creator's lock under the other lock. */
-	take_over_from_supervisor();
+	/* From here on the relay outlasts this session.  The supervisor reads the row under the lock that we have. */
 	(void) tk_relay_query("UPDATE kafka.relay SET created = true", TK_NO_ARGS);
-	tk_relay_commit();
-	tk_unlock_relay(TK_RELAY_WORK);
+	mark_unfinished(true);
+	hand_over_to_supervisor();
+	finish_creation(name, false);
 }
 
 /* The rollback releases the locks, so the supervisor may remove the relay first. */
@@ -205,10 +248,14 @@ undo_creation(MemoryContext context)
 	tk_spi_rollback();
 	MemoryContextSwitchTo(context);
 	take_over_from_supervisor();
+	(void) tk_relay_query("UPDATE kafka.relay SET created = false", TK_NO_ARGS);
+	tk_relay_commit();
 	if ((relay = tk_load_relay()) != NULL && tk_try_remove_relay(relay) != NULL)
 		ereport(WARNING,
 				(errmsg("relay \"%s\" could not be removed from its source yet", relay->name),
-				 errhint("SELECT state, reason, hint FROM kafka.relays shows it until the source is clean.")));
+				 errdetail("The relay tries again by itself, and kafka.relays shows it until the source is clean."),
+				 errhint("If this server won't run until then, run this in the source's database: %s",
+						 tk_propose_removal(relay))));
 	ReThrowError(error);
 }
 
@@ -223,6 +270,12 @@ tk_create_relay(PG_FUNCTION_ARGS)
 		.include = get_text(fcinfo, 2),.exclude = get_text(fcinfo, 3)
 	};
 
+	if (is_repeated_call(&relay))
+	{
+		finish_creation(name, true);
+		SPI_finish();
+		PG_RETURN_VOID();
+	}
 	take_over_from_supervisor();
 	check_new_relay(&relay);
 	if (!tk_try_lock_relay(TK_RELAY_CREATOR))
@@ -304,7 +357,7 @@ tk_resync_relay(PG_FUNCTION_ARGS)
 						 quote_literal_cstr(name))));
 	tk_attach_relay(relay);
 	hand_over_to_supervisor();
-	tk_await_copies(name);
+	tk_await_copies(name, false);
 	SPI_finish();
 	PG_RETURN_VOID();
 }

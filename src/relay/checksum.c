@@ -1,9 +1,6 @@
 /*
  * checksum.c
- *	  Sums the hashes of the texts of rows, in SQL for the source and in C for the relay.
- *
- * The hash is the same in all versions, because hash partitions depend on it.  The relay plans no query on a copy, and
- * so runs no function that somebody has attached to it.
+ *	  Sums the hashes of the texts of rows, as the source sends them and as a copy has them.
  */
 #include "postgres.h"
 
@@ -11,7 +8,6 @@
 #include "access/tableam.h"
 #include "common/hashfn.h"
 #include "executor/spi.h"
-#include "mb/pg_wchar.h"
 #include "nodes/value.h"
 #include "utils/builtins.h"
 #include "utils/lsyscache.h"
@@ -33,25 +29,6 @@ typedef struct Sum
 	TkChecksum	result;
 } Sum;
 
-static void
-append_quoted(StringInfo text, const char *value, const char *doubled)
-{
-	appendStringInfoChar(text, '"');
-	while (*value != '\0')
-	{
-		int			len = (int) strcspn(value, doubled);
-
-		appendBinaryStringInfo(text, value, len);
-		value += len;
-		if (*value != '\0')
-		{
-			appendStringInfoChar(text, *value);
-			appendStringInfoChar(text, *value++);
-		}
-	}
-	appendStringInfoChar(text, '"');
-}
-
 char *
 tk_quote_names(const List *names)
 {
@@ -60,68 +37,37 @@ tk_quote_names(const List *names)
 
 	foreach(lc, names)
 	{
-		if (text->len > 0)
-			appendStringInfoString(text, ", ");
-		append_quoted(text, strVal(lfirst(lc)), "\"");
+		appendStringInfoString(text, text->len > 0 ? ", \"" : "\"");
+		for (const char *c = strVal(lfirst(lc)); *c != '\0'; c++)
+			appendStringInfo(text, *c == '"' ? "\"%c" : "%c", *c);
+		appendStringInfoChar(text, '"');
 	}
 	return text->data;
 }
 
-static char *
-make_sum(const TkSummedTable *table, const List *columns)
-{
-	const char *text = psprintf(table->has_our_encoding ? "ROW(%s)::text" :
-								"encode(convert_to(ROW(%s)::text, 'UTF8'), 'hex')", tk_quote_names(columns));
-
-	return psprintf("(coalesce(sum(hashtextextended(%1$s COLLATE \"C\", 0)), 0) %% %2$s + %2$s) %% %2$s", text,
-					"18446744073709551616");
-}
-
-char *
-tk_make_sum_targets(const TkSummedTable *table)
-{
-	return psprintf("%s, %s", make_sum(table, table->columns), make_sum(table, table->key));
-}
-
-/* The text is that of ROW(...)::text. */
+/* A null hashes as no byte, and a text with its terminator. */
 static uint64
 hash_fields(Sum *sum, char *const *fields, const List *places)
 {
-	StringInfo	text = makeStringInfo();
+	uint64		hash = 0;
 	const ListCell *lc;
 
-	appendStringInfoChar(text, '(');
 	foreach(lc, places)
 	{
 		const char *field = fields[lfirst_int(lc)];
+		int			len = field != NULL ? (int) strlen(field) + 1 : 0;
 
-		if (foreach_current_index(lc) > 0)
-			appendStringInfoChar(text, ',');
-		if (field != NULL && (field[0] == '\0' || strpbrk(field, "\"\\(), \t\n\v\f\r") != NULL))
-			append_quoted(text, field, "\"\\");
-		else if (field != NULL)
-			appendStringInfoString(text, field);
+		hash = hash_bytes_extended((const unsigned char *) field, len, hash);
+		sum->bytes += len;
 	}
-	appendStringInfoChar(text, ')');
-	if (!sum->table->has_our_encoding)
-	{
-		const char *utf8 = pg_server_to_any(text->data, text->len, PG_UTF8);
-
-		text->data = palloc(2 * strlen(utf8));
-		text->len = (int) hex_encode(utf8, strlen(utf8), text->data);
-	}
-	sum->bytes += text->len;
-	return hash_bytes_extended((unsigned char *) text->data, text->len, 0);
+	return hash + 1;
 }
 
 static void
 add_row(Sum *sum, char *const *fields)
 {
-	MemoryContext caller = MemoryContextSwitchTo(sum->row_context);
-
 	sum->result.rows += hash_fields(sum, fields, sum->row_fields);
 	sum->result.keys += hash_fields(sum, fields, sum->key_fields);
-	MemoryContextSwitchTo(caller);
 	MemoryContextReset(sum->row_context);
 }
 

@@ -24,14 +24,10 @@ typedef struct TkSummedTable
 	Oid			copy;
 	List	   *columns;		/* String */
 	List	   *key;			/* the same; NIL: there is none */
-	bool		has_our_encoding;	/* at the source */
 } TkSummedTable;
 
 /* Returns the names (String) as a list for a statement, in any version of PostgreSQL. */
 extern char *tk_quote_names(const List *names);
-
-/* Returns the targets of a query that lets the source compute the two sums. */
-extern char *tk_make_sum_targets(const TkSummedTable *table);
 
 /* Sums the rows that come in COPY's text format, or those of the copy.  The caller has locked the copy. */
 extern TkChecksum tk_sum_copy_text(const TkSummedTable *table, copy_data_source_cb read);

@@ -291,6 +291,10 @@ check_result(const TkSource *source)
 		return;
 	if (code == NULL || strlen(code) != 5)
 		raise_lost(source);
+
+	/* A timeout at the source is no cancellation of this process. */
+	if (strcmp(code, "57014") == 0)
+		code = "57000";
 	ereport(ERROR,
 			(errcode(MAKE_SQLSTATE(code[0], code[1], code[2], code[3], code[4])),
 			 errmsg("the source answers: %s", PQresultErrorField(source->result, PG_DIAG_MESSAGE_PRIMARY)),
@@ -337,6 +341,17 @@ tk_source_query(TkSource *source, const char *sql, int nargs, const char *const 
 			rows.values[i] = pstrdup(PQgetvalue(source->result, i / rows.ncolumns, i % rows.ncolumns));
 	}
 	return rows;
+}
+
+void
+tk_abort_at_source(TkSource *source)
+{
+	PGTransactionStatusType status = PQtransactionStatus(source->conn);
+
+	if (status == PQTRANS_INTRANS || status == PQTRANS_INERROR)
+		(void) tk_source_query(source, "ROLLBACK", TK_NO_ARGS);
+	else if (status != PQTRANS_IDLE)
+		tk_close_source(source);
 }
 
 void

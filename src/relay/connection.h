@@ -33,6 +33,9 @@ extern int	tk_source_pid(const TkSource *source);
 /* Without arguments, sql may have several statements.  Returns the rows of the last one. */
 extern TkTextRows tk_source_query(TkSource *source, const char *sql, int nargs, const char *const *args);
 
+/* After an error: rolls the transaction back, or closes the connection if a statement is still running. */
+extern void tk_abort_at_source(TkSource *source);
+
 /* Runs COPY ... TO STDOUT.  The second function returns 0 at its end. */
 extern void tk_begin_source_copy(TkSource *source, const char *sql);
 extern int	tk_read_source_copy(TkSource *source, char *buffer, int size);

@@ -102,6 +102,13 @@ warn_of_copy(const TkSentTable *table, Oid relid, TkWarningKind kind, const char
 	tk_warn(table->d, &warning);
 }
 
+/* A snapshot that has waited for the ranges would take their rows for such that the stream has sent. */
+static bool
+lacks_fetched_rows(const TkDefinition *d, Oid relid)
+{
+	return tk_has_fetched_ranges(relid) && tk_is_unfinished(d, relid);
+}
+
 /*
  * The first rows of a copy are sent as those of a table that joins.  An outbox may have deleted events before they were
  * read, so it is warned of even if its rows are equal.
@@ -111,11 +118,11 @@ report_to_pipeline(const TkSentTable *table, Oid relid, TkCopyDifference differe
 				   const char *why)
 {
 	bool		is_outbox = table->entry->outbox;
-	bool		sends_rows = first ? table->options->snapshot :
-	difference != TK_COPY_SAME && table->options->resync_after_rewrite && !is_outbox;
+	bool		sends_rows = first ? table->options->snapshot : difference != TK_COPY_SAME &&
+	((table->options->resync_after_rewrite && !is_outbox) || lacks_fetched_rows(table->d, relid));
 
 	if (sends_rows && first)
-		tk_request_first_rows(table->d, relid);
+		tk_request_first_rows(table->d, relid, is_outbox);
 	else if (sends_rows)
 		tk_request_later(table->d, list_make1_oid(relid), TK_REQUEST_COPY, TK_REPEAT_REWRITE);
 	if (lost && !first && difference != TK_COPY_SAME)

@@ -143,6 +143,8 @@ tk_take_relay_entry(void)
 	{
 		entry->database = MyDatabaseId;
 		entry->supervisor = MyLatch;
+		entry->applied.worker = 0;
+		entry->applied.count = 0;
 		entry->state = (TkRelayState)
 		{
 			.limit = TK_GATE_OPEN,.trouble.state = "starting"

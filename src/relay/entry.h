@@ -73,12 +73,29 @@ typedef struct TkRelayState
 	int64		wal_until_lost;
 } TkRelayState;
 
+typedef struct TkAppliedIds
+{
+	TransactionId at_source;
+	TransactionId own;
+} TkAppliedIds;
+
+#define TK_APPLIED_RING 8192
+
+/* The last transactions of the apply worker: see ranges/applied.c */
+typedef struct TkApplied
+{
+	pid_t		worker;
+	uint64		count;
+	TkAppliedIds ring[TK_APPLIED_RING];
+} TkApplied;
+
 typedef struct TkRelayEntry
 {
 	Oid			database;		/* Invalid: the entry is free */
 	Latch	   *supervisor;
 	ConditionVariable changed;
 	TkRelayState state;
+	TkApplied	applied;
 } TkRelayEntry;
 
 extern void tk_relay_entries_init(void);

@@ -10,12 +10,17 @@
 #include "relay/checksum.h"
 #include "server/catalog/catalog.h"
 
+/* For the transaction that settles a first copy.  It locks out the apply worker. */
+extern void tk_request_first_rows(const TkDefinition *d, Oid relid, bool is_outbox);
+
+/* Follows those requests if the copy was filled by ranges, and otherwise does nothing. */
+extern void tk_spare_noted_rows(Oid relid);
+
 /*
- * The transaction that fills the copy calls these in this order, and replaces the rows after the first one.  That one
- * returns NULL if the copy is empty.  The last one returns false if a row of the stream has changed outside it.
+ * A meeting calls the first function before it replaces the rows, and the second one after the requests.  The first one
+ * returns NULL if the copy is empty.  The second one returns false if a row of the stream has changed outside it.
  */
 extern const char *tk_list_streamed_rows(const TkSummedTable *table);
-extern void tk_request_first_rows(const TkDefinition *d, Oid relid);
 extern bool tk_spare_streamed_rows(const TkSummedTable *table, const char *streamed);
 
 #endif							/* TK_RELAY_FIRST_ROWS_H */

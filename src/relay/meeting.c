@@ -92,7 +92,7 @@ await_apply_worker(XLogRecPtr position)
 }
 
 TkSource *
-tk_meet_source(const TkRelay *relay, void (*prepare) (TkSource *source))
+tk_meet_source(const TkRelay *relay)
 {
 	XLogRecPtr	position;
 
@@ -100,8 +100,6 @@ tk_meet_source(const TkRelay *relay, void (*prepare) (TkSource *source))
 	creates_slot = false;
 	reader = tk_connect_source(relay->conninfo, true, tk_watch_meeting);
 	(void) tk_ask_source(reader, relay, "SET application_name = " READER_NAME, TK_NO_ARGS);
-	if (prepare != NULL)
-		prepare(reader);
 	look_due_us = tk_deadline_in(TK_TICK_MS / 5);
 	patience_us = tk_deadline_in(PATIENCE_MS);
 	tk_set_gate(tk_parse_lsn(tk_text_at(tk_source_query(tk_control, "SELECT pg_current_wal_lsn()", TK_NO_ARGS), 0, 0)));

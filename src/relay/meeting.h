@@ -12,13 +12,12 @@
 
 /*
  * Returns a connection whose transaction sees exactly what the apply worker has committed.  The worker waits at the
- * gate until the caller opens it.  NULL: the stream doesn't get there.  "prepare" runs before that transaction, unless
- * it is NULL.
+ * gate until the caller opens it.  NULL: the stream doesn't get there.
  *
  * If a session at the source waits for that transaction, the connection is closed, and its user gets the error
  * lock_not_available.
  */
-extern TkSource *tk_meet_source(const TkRelay *relay, void (*prepare) (TkSource *source));
+extern TkSource *tk_meet_source(const TkRelay *relay);
 
 /* For long work of the relay itself during a meeting: keeps watch, and gives way likewise. */
 extern void tk_watch_meeting(void);

@@ -8,6 +8,7 @@
 #include "executor/spi.h"
 #include "utils/builtins.h"
 #include "utils/guc.h"
+#include "utils/snapmgr.h"
 
 #include "relay/rows.h"
 #include "server/catalog/members.h"
@@ -18,6 +19,7 @@
 
 typedef struct LocalQuery
 {
+	Snapshot	snapshot;		/* or NULL */
 	const char *sql;
 	int			nargs;
 	const char *const *args;
@@ -100,7 +102,9 @@ run_query(void *arg)
 		values[i] = query->args[i] != NULL ? CStringGetTextDatum(query->args[i]) : (Datum) 0;
 		nulls[i] = query->args[i] != NULL ? ' ' : 'n';
 	}
-	result = SPI_execute_with_args(query->sql, query->nargs, types, values, nulls, false, 0);
+	PushActiveSnapshot(query->snapshot != NULL ? query->snapshot : GetActiveSnapshot());
+	result = SPI_execute_with_args(query->sql, query->nargs, types, values, nulls, query->snapshot != NULL, 0);
+	PopActiveSnapshot();
 	if (result < 0)
 		elog(ERROR, "could not execute \"%s\": %s", query->sql, SPI_result_code_string(result));
 	MemoryContextSwitchTo(caller);
@@ -114,9 +118,9 @@ run_query(void *arg)
  * ends the query's SPI connection after an error, so that a procedure can still roll back and clean up.
  */
 TkTextRows
-tk_relay_query(const char *sql, int nargs, const char *const *args)
+tk_relay_query_as_of(Snapshot snapshot, const char *sql, int nargs, const char *const *args)
 {
-	LocalQuery	query = {.sql = sql,.nargs = nargs,.args = args};
+	LocalQuery	query = {.snapshot = snapshot,.sql = sql,.nargs = nargs,.args = args};
 
 	Assert(nargs <= ARGS_MAX);
 	(void) tk_require_own_table("relay");

@@ -7,6 +7,8 @@
 
 #include "postgres.h"
 
+#include "utils/snapshot.h"
+
 typedef struct TkTextRows
 {
 	int			nrows;
@@ -27,6 +29,9 @@ extern bool tk_bool_at(TkTextRows rows, int row, int column);
 extern int64 tk_int_at(TkTextRows rows, int row, int column);
 
 /* Runs a statement in the relay's database, as a superuser.  Needs a transaction, but neither SPI nor a snapshot. */
-extern TkTextRows tk_relay_query(const char *sql, int nargs, const char *const *args);
+#define tk_relay_query(...) tk_relay_query_as_of(NULL, __VA_ARGS__)
+
+/* With a snapshot the statement can only read. */
+extern TkTextRows tk_relay_query_as_of(Snapshot snapshot, const char *sql, int nargs, const char *const *args);
 
 #endif							/* TK_RELAY_ROWS_H */

@@ -23,7 +23,7 @@
 #include "relay/attach.h"
 #include "relay/entry.h"
 #include "relay/meeting.h"
-#include "relay/mend.h"
+#include "relay/ranges/turn.h"
 #include "relay/settings.h"
 #include "relay/source.h"
 #include "relay/subscription.h"
@@ -33,6 +33,7 @@
 #include "relay/trouble.h"
 #include "relay/waits.h"
 #include "relay/watch.h"
+#include "relay/whole_tables.h"
 #include "server/catalog/relay_copies.h"
 #include "server/failpoint.h"
 #include "server/runtime/permit.h"
@@ -50,7 +51,7 @@
 /* An update of the objects at the source fails beside an open migration, and is then repeated. */
 #define UPDATE_RETRY_MS TK_PAUSE(20000)
 
-/* With more lag, a meeting would keep its snapshot at the source for too long. */
+/* With more lag, a meeting would keep its snapshot at the source for too long, and ranges would slow the stream. */
 #define MEETING_LAG_MS 60000
 
 PGDLLEXPORT void tk_supervisor_main(Datum arg);
@@ -136,6 +137,18 @@ try_update(void)
 	return error->message;
 }
 
+/* Returns the milliseconds until there is more to do. */
+static long
+mend_copies(void)
+{
+	bool		has_ranges = tk_has_ranges(relay);
+	long		pause_ms = has_ranges ? tk_take_turn(relay) : -1;
+
+	if ((pause_ms != 0 || tk_is_source_calm()) && tk_mend_whole_tables(relay, has_ranges))
+		return pause_ms == 0 ? 0 : TK_TICK_MS;
+	return pause_ms >= 0 ? pause_ms : TK_HEARTBEAT_MS;
+}
+
 /* Returns when the subscription has changed.  Reads the relay's database after a message, and once a heartbeat. */
 static void
 follow_source(void)
@@ -147,6 +160,7 @@ follow_source(void)
 
 	tk_begin_watch(relay);
 	tk_end_earlier_meetings(relay);
+	tk_begin_ranges();
 	end_transaction();
 	MemoryContextSwitchTo(step);
 	for (;;)
@@ -182,8 +196,7 @@ follow_source(void)
 		if (state.survey || tk_has_source_objects())
 			tk_survey_source(relay, state.survey, tk_is_stream_intact() && is_near_source(&state));
 		tk_relay_commit();
-		look_us = tk_deadline_in(tk_is_stream_intact() && is_near_source(&state) && tk_mend_copies(relay) ?
-								 TK_TICK_MS : TK_HEARTBEAT_MS);
+		look_us = tk_deadline_in(tk_is_stream_intact() && is_near_source(&state) ? mend_copies() : TK_HEARTBEAT_MS);
 		end_transaction();
 		MemoryContextReset(step);
 	}

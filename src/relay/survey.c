@@ -189,6 +189,9 @@ tk_follow_failed_table(const TkRelay *relay, const TkApplyError *error)
 	}
 	else if (strcmp(relay->version, "1.4") == 0 && error->sqlerrcode != ERRCODE_UNIQUE_VIOLATION)
 		messages = tk_ask_source(tk_control, relay, DESCRIBE_FOR_OLD_CATALOG, TK_ARGS(table));
+	else if (error->sqlerrcode == ERRCODE_PROGRAM_LIMIT_EXCEEDED)
+		(void) tk_relay_query("SELECT kafka.relay_drop_range_indexes(ARRAY[\"table\"], NULL) FROM kafka.relay_table "
+							  "WHERE source_oid = $1::oid", TK_ARGS(table));
 	else if (ERRCODE_TO_CATEGORY(error->sqlerrcode) == ERRCODE_DATA_EXCEPTION)
 		messages = tk_ask_source(tk_control, relay, DESCRIBE_TYPES, TK_ARGS(table));
 	for (int i = 0; i < messages.nrows; i++)

@@ -21,6 +21,7 @@
 #include "relay/entry.h"
 #include "relay/waits.h"
 #include "relay/watch.h"
+#include "server/catalog/members.h"
 #include "server/runtime/clock.h"
 #include "server/runtime/wal_reader.h"
 #include "server/table/relatives.h"
@@ -42,6 +43,7 @@ typedef struct Wait
 	const char *name;
 	int64		give_up;		/* 0: never */
 	bool		is_procedure;
+	bool		outlasts_outages;
 	int64		progress_us;
 	int64		retrying_until_us;	/* 0: the relay isn't retrying */
 } Wait;
@@ -49,20 +51,16 @@ typedef struct Wait
 static void
 report_progress(const Wait *wait, const TkRelayState *state)
 {
-	TkTextRows	done = tk_relay_query("SELECT count(*) FILTER (WHERE doubt IS NULL), count(*), "
-									  "(SELECT tuples_processed FROM pg_stat_progress_copy "
-									  "JOIN pg_stat_activity a USING (pid) "
-									  "WHERE backend_type = 'transactional_kafka relay' "
-									  "AND a.datname = current_database()) "
-									  "FROM kafka.relay_table", TK_NO_ARGS);
+	TkTextRows	done = tk_relay_query(psprintf("SELECT count(*) FILTER (WHERE doubt IS NULL), count(*), %s "
+											   "FROM kafka.relay_table", OidIsValid(tk_own_table("relay_range")) ?
+											   "kafka.relay_describe_progress()" : "NULL"), TK_NO_ARGS);
+	const char *detail = state->trouble.reason[0] == '\0' ? tk_text_at(done, 0, 2) :
+	psprintf("The relay is %s: %s.", state->trouble.state, state->trouble.reason);
 
 	ereport(NOTICE,
-			(errmsg("relay \"%s\": %s of %s tables are ready%s", wait->name, tk_text_at(done, 0, 0), tk_text_at(done, 0,
-																												1),
-					tk_text_at(done, 0, 2) != NULL ? psprintf(", and %s rows of the next one", tk_text_at(done, 0, 2)) :
-					""),
-			 state->trouble.reason[0] != '\0' ? errdetail("The relay is %s: %s.", state->trouble.state,
-														  state->trouble.reason) : 0));
+			(errmsg("relay \"%s\": %s of %s tables are ready", wait->name, tk_text_at(done, 0, 0),
+					tk_text_at(done, 0, 1)),
+			 detail != NULL ? errdetail_internal("%s", detail) : 0));
 }
 
 /*
@@ -76,7 +74,7 @@ pause_wait(Wait *wait, const TkRelayState *state, long ms)
 	bool		is_stopped = strcmp(kind, "slot_lost") == 0 || strcmp(kind, "off") == 0 ||
 	(strcmp(kind, "stopped") == 0 && !tk_require_relay(wait->name)->enabled);
 	bool		is_retrying = strcmp(kind, "failed") == 0 ||
-	(wait->is_procedure && (strcmp(kind, "retrying") == 0 || strcmp(kind, "starting") == 0));
+	(wait->is_procedure && !wait->outlasts_outages && (strcmp(kind, "retrying") == 0 || strcmp(kind, "starting") == 0));
 
 	if (!is_retrying)
 		wait->retrying_until_us = 0;
@@ -167,12 +165,15 @@ begin_procedure_wait(const char *name)
 }
 
 void
-tk_await_copies(const char *name)
+tk_await_copies(const char *name, bool has_streamed)
 {
 	Wait		wait = begin_procedure_wait(name);
 	TkTextRows	left_out;
 
+	/* Once the stream has worked, a failure would throw away what has been copied. */
+	wait.outlasts_outages = has_streamed;
 	(void) await_heartbeat(&wait, false);
+	wait.outlasts_outages = true;
 	(void) await_doubts(&wait);
 	left_out = tk_relay_query("SELECT reason, hint FROM kafka.relay_tables WHERE state = 'not_copied'", TK_NO_ARGS);
 	for (int i = 0; i < left_out.nrows; i++)

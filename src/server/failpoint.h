@@ -60,6 +60,9 @@
 	X(RELAY_STAND_IN_WRITTEN, "relay-stand-in-written") \
 	X(RELAY_RELATION_FOLLOWED, "relay-relation-followed") \
 	X(RELAY_POSITION_STORED, "relay-position-stored") \
+	X(RELAY_RANGE_FETCHED, "relay-range-fetched") \
+	X(RELAY_RANGES_READ, "relay-ranges-read") \
+	X(RELAY_RANGES_SETTLED, "relay-ranges-settled") \
 	X(RELAY_COMPARED, "relay-compared") \
 	X(RELAY_ROWS_READ, "relay-rows-read") \
 	X(RELAY_ROWS_STORED, "relay-rows-stored")

@@ -11,6 +11,7 @@
  */
 #include "postgres.h"
 
+#include "access/detoast.h"
 #include "access/heapam.h"
 #include "access/relation.h"
 #include "access/tableam.h"
@@ -37,6 +38,7 @@
 #include "server/catalog/catalog.h"
 #include "server/pg_compat.h"
 #include "server/runtime/clock.h"
+#include "server/runtime/read_rate.h"
 #include "server/table/children.h"
 #include "snapshot/chunk.h"
 #include "snapshot/positions.h"
@@ -62,6 +64,9 @@
 /* With more WAL than this that the reader may not read yet, a standby may need long for it. */
 #define FAR_BEHIND (UINT64CONST(64) * 1024 * 1024)
 #define STANDBY_MS 100
+
+/* Under max_read_rate a snapshot makes up for pauses of this length, so that it needn't sleep after each block. */
+#define RATE_CREDIT_US INT64CONST(50000)
 
 /* Transactions are being sent if the last one was sent so recently. */
 #define BUSY_US INT64CONST(100000)
@@ -124,6 +129,11 @@ tk_find_chunk_wait(long *timeout)
 	{
 		*timeout = Min(*timeout, STANDBY_MS);
 		return TK_COPY_WAITS_STANDBY;
+	}
+	if (tk_await_read_rate() > 0)
+	{
+		*timeout = Min(*timeout, tk_await_read_rate() + 1);
+		return TK_COPY_WAITS_RATE;
 	}
 	return TK_COPY_WAITS_NOT;
 }
@@ -231,12 +241,29 @@ tk_check_chunk_file(Relation rel, Oid filenode)
  * ----------------------------------------------------------------
  */
 
+static int64
+measure_toasted_values(Relation rel, HeapTuple row)
+{
+	int64		bytes = 0;
+
+	for (int i = 0; i < RelationGetNumberOfAttributes(rel); i++)
+	{
+		bool		isnull;
+		Datum		value = heap_getattr(row, i + 1, RelationGetDescr(rel), &isnull);
+
+		if (!isnull && TupleDescAttr(RelationGetDescr(rel), i)->attlen == -1 && VARATT_IS_EXTERNAL(DatumGetPointer(value)))
+			bytes += (int64) toast_datum_size(value);
+	}
+	return bytes;
+}
+
 int
 tk_send_block(const TkChunk *chunk, Relation rel, TkChangeId id, TkWantsRow wants, void *arg)
 {
 	TkBlockRows found;
 	TkTuples	rows[MaxHeapTuplesPerPage];
 	int			sent = 0;
+	int64		bytes = BLCKSZ;
 
 	if (!tk_begin_block(id))
 		return 0;
@@ -252,7 +279,11 @@ tk_send_block(const TkChunk *chunk, Relation rel, TkChangeId id, TkWantsRow want
 		row.id.xid = HeapTupleHeaderGetRawXmin(tuple->t_data);
 		row.lsn = tk_find_row_position(rel, &found.rows[i]);
 		rows[sent++] = row;
+		if (tk_max_read_rate > 0 && HeapTupleHasExternal(tuple))
+			bytes += measure_toasted_values(rel, tuple);
 	}
+	if (tk_max_read_rate > 0)
+		tk_count_read_bytes(bytes, tk_now_us() - RATE_CREDIT_US);
 	tk_decode_rows(rows, sent);
 	ReleaseBuffer(found.buffer);
 	tk_end_block();
@@ -264,7 +295,8 @@ bool
 tk_is_chunk_over(TkChunk *chunk)
 {
 	CHECK_FOR_INTERRUPTS();
-	chunk->over |= tk_is_too_much() || (++chunk->blocks % SLICE_BLOCKS == 0 && tk_now_us() >= chunk->until);
+	chunk->over |= tk_is_too_much() || tk_await_read_rate() > 0 ||
+		(++chunk->blocks % SLICE_BLOCKS == 0 && tk_now_us() >= chunk->until);
 	return chunk->over;
 }
 

@@ -33,6 +33,7 @@
 #include "protocol/append.h"
 #include "protocol/pipeline.h"
 #include "protocol/snapshot_set.h"
+#include "server/catalog/relay_copies.h"
 #include "server/failpoint.h"
 #include "server/runtime/registry.h"
 #include "snapshot/chunk.h"
@@ -59,6 +60,8 @@ check_table(const TkCopiedTable *table, Relation rel)
 {
 	TkChunkResult result = tk_check_chunk_file(rel, table->filenode);
 
+	if (tk_must_snapshot_await_relay(tk_pipeline->definition->pipeline_id, table->relid))
+		return TK_CHUNK_IN_RANGES;
 	if (result == TK_CHUNK_OK &&
 		tk_snapshot_set_has_expired(&table->set, U64FromFullTransactionId(ReadNextFullTransactionId())))
 		return TK_CHUNK_REWRITTEN;
@@ -218,6 +221,7 @@ tk_scan_tables(long *timeout)
 {
 	TkCopiedTable *table;
 	TkCopyWait	wait;
+	TkChunkResult result;
 
 	/*
 	 * A copy leaves to the stream all transactions behind the reader.  But a reader that waits for standbys may
@@ -239,7 +243,8 @@ tk_scan_tables(long *timeout)
 		report_pause(table, wait);
 	if (wait != TK_COPY_WAITS_NOT)
 		return false;
-	switch (tk_read_chunk(table->relid, copy_tables, table))
+	result = tk_read_chunk(table->relid, copy_tables, table);
+	switch (result)
 	{
 		case TK_CHUNK_OK:
 			TK_FAILPOINT(SNAPSHOT_CHUNK);
@@ -253,8 +258,9 @@ tk_scan_tables(long *timeout)
 			*timeout = Min(*timeout, LOCKED_MS);
 			return false;
 		case TK_CHUNK_LOCKED:
+		case TK_CHUNK_IN_RANGES:
 			report_progress(table, next_block(table), 0);
-			report_wait(TK_COPY_WAITS_LOCK);
+			report_wait(result == TK_CHUNK_LOCKED ? TK_COPY_WAITS_LOCK : TK_COPY_WAITS_RELAY);
 			tk_snapshot_postpone(table);
 			*timeout = Min(*timeout, LOCKED_MS);
 			return false;

@@ -128,6 +128,7 @@ BEGIN
 		ELSIF c.retyped THEN
 			PERFORM kafka.relay_check_unlisted(relid, c.attnum);
 			EXECUTE format(command, 'ALTER', c.name, 'DROP DEFAULT');
+			PERFORM kafka.relay_drop_range_indexes(kafka.relay_list_misfits(relid, NULL, NULL), c.name);
 			BEGIN
 				EXECUTE format(command, 'ALTER', c.name, format('TYPE %s USING %I::%1$s', c.type, c.name));
 			EXCEPTION WHEN cannot_coerce THEN

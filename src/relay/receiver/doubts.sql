@@ -3,12 +3,14 @@
 
 -- known: what is known to differ, as in kafka.relay_table.difference.  While the only reason is the mild one, the
 -- stream has had all inserts, whatever a comparison finds.  So an outbox has lost no event.  While it is a verification,
--- the tap trusts the copy.
+-- the tap trusts the copy.  Any other reason lets ranges begin anew.
 CREATE FUNCTION kafka.relay_doubt(copies regclass[], why text, known integer DEFAULT 0, has_lost boolean DEFAULT false)
 RETURNS void LANGUAGE sql SET search_path = pg_catalog, pg_temp AS $$
 	UPDATE kafka.relay_table t
 	SET doubt = coalesce(CASE why WHEN verification THEN t.doubt ELSE nullif(nullif(t.doubt, mild), verification) END, why),
-		doubts = t.doubts + 1,
+		doubts = t.doubts + (why <> verification OR t.doubt IS NULL)::integer,
+		trusted_membership = CASE WHEN t.doubt IS NULL THEN (t.description ->> 'membership')::oid
+			ELSE t.trusted_membership END,
 		difference = greatest(t.difference, least(known, CASE WHEN why = mild AND t.doubt = mild THEN 2 END)),
 		lost = t.lost OR has_lost, retry_at = NULL
 	FROM pg_class c, (VALUES ('the source has published only its inserts',

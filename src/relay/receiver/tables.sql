@@ -182,7 +182,10 @@ BEGIN
 	IF received @> '{"moved_empty": true}' AND received ? 'membership' THEN
 		EXECUTE format('SELECT NOT EXISTS (SELECT FROM ONLY %s)', known."table") INTO are_both_empty;
 	END IF;
-	IF hindrance.reason IS NOT NULL OR NOT known.filled OR NOT has_inserts THEN
+	-- A description that says nothing new must not let the ranges of a first copy begin anew.
+	IF hindrance.reason IS NOT NULL OR NOT has_inserts OR (NOT known.filled
+		AND (known.doubt IS NULL OR known.description -> 'membership' IS DISTINCT FROM received -> 'membership'))
+	THEN
 		PERFORM kafka.relay_doubt(ARRAY[known."table"], CASE WHEN received ? 'membership'
 			THEN 'it has rows that the stream lacks' ELSE 'the source could not publish it at once' END,
 			CASE WHEN hindrance.reason IS NULL AND has_inserts AND (received ? 'bound' OR NOT (is_new AND is_late))

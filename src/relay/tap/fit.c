@@ -8,23 +8,22 @@
  * so it needs no index entries and may have nulls anywhere.  Then PostgreSQL applies the change quietly, as far as it
  * can.
  *
- * A row that holds one of the new row's unique keys can't exist at the source, and is removed quietly.
+ * A row that holds one of the new row's unique keys doesn't exist at the source at this change, and is removed quietly.
  */
 #include "postgres.h"
 
-#include "access/genam.h"
 #include "access/heapam.h"
-#include "access/stratnum.h"
 #include "access/tableam.h"
 #include "access/xact.h"
 #include "executor/executor.h"
 #include "replication/logicalrelation.h"
-#include "replication/origin.h"
 #include "utils/lsyscache.h"
 #include "utils/rel.h"
 #include "utils/snapmgr.h"
 
+#include "relay/copy_rows.h"
 #include "relay/tap/fit.h"
+#include "relay/tap/gate.h"
 #include "relay/tap/relations.h"
 #include "server/failpoint.h"
 #include "server/pg_compat.h"
@@ -40,6 +39,7 @@ typedef struct Change
 
 	LogicalRepRelMapEntry *map;
 	Relation	copy;
+	const TkRanges *ranges;		/* NULL: the copy is not being read by ranges */
 	int			column;			/* the one that is being read */
 	HeapTuple	old;			/* at least the replica identity; NULL: an INSERT */
 	HeapTuple	new;			/* NULL: a DELETE */
@@ -133,85 +133,77 @@ build_row(Change *change, const LogicalRepTupleData *data, bool only_identity)
 	return heap_form_tuple(columns, values, nulls);
 }
 
-/* Returns the row that has the same values as "row" in a unique index.  NULL: there is none. */
-static HeapTuple
-find_holder(Relation copy, Oid index_oid, HeapTuple row)
-{
-	Relation	index = index_open(index_oid, RowExclusiveLock);
-	int			nkeys = IndexRelationGetNumberOfKeyAttributes(index);
-	bool		is_unusable = !index->rd_index->indimmediate || !index->rd_index->indisvalid ||
-	(!index->rd_index->indisprimary && !index->rd_index->indisreplident);
-	ScanKeyData keys[INDEX_MAX_KEYS];
-	SysScanDesc scan;
-	HeapTuple	holder;
-
-	for (int i = 0; i < nkeys && !is_unusable; i++)
-	{
-		AttrNumber	number = index->rd_index->indkey.values[i];
-		Oid			type = index->rd_opcintype[i];
-
-		ScanKeyInit(&keys[i], number, BTEqualStrategyNumber,
-					get_opcode(get_opfamily_member(index->rd_opfamily[i], type, type, BTEqualStrategyNumber)),
-					heap_getattr(row, number, RelationGetDescr(copy), &is_unusable));
-		keys[i].sk_collation = index->rd_indcollation[i];
-	}
-	index_close(index, NoLock);
-	if (is_unusable)
-		return NULL;
-	scan = systable_beginscan(copy, index_oid, true, SnapshotSelf, nkeys, keys);
-	holder = heap_copytuple(systable_getnext(scan));
-	systable_endscan(scan);
-	return holder;
-}
-
-/* Returns the row that PostgreSQL will change, if an index finds it. */
-static HeapTuple
-find_own_row(const Change *change)
-{
-	Oid			index = RelationGetReplicaIndex(change->copy);
-
-	if (!OidIsValid(index))
-		index = change->copy->rd_pkindex;
-	return change->old != NULL && OidIsValid(index) ? find_holder(change->copy, index, change->old) : NULL;
-}
-
-static void
-write_quietly(Relation copy, HeapTuple inserted, ItemPointer deleted)
-{
-	RepOriginId origin = tk_write_origin;
-
-	tk_write_origin = TK_QUIET_ORIGIN;
-	if (inserted != NULL)
-		simple_heap_insert(copy, inserted);
-	else
-		simple_heap_delete(copy, deleted);
-	tk_write_origin = origin;
-	CommandCounterIncrement();
-}
-
-static void
-make_room(const Change *change)
-{
-	HeapTuple	own = find_own_row(change);
-	ListCell   *lc;
-
-	foreach(lc, RelationGetIndexList(change->copy))
-	{
-		HeapTuple	holder = find_holder(change->copy, lfirst_oid(lc), change->new);
-
-		if (holder == NULL || (own != NULL && ItemPointerEquals(&holder->t_self, &own->t_self)))
-			continue;
-		write_quietly(change->copy, NULL, &holder->t_self);
-		tk_note_wrong_copy(change->table, "a change of the source did not fit its copy", TK_COPY_KEYS);
-	}
-}
-
 /* The user may have given a copy REPLICA IDENTITY FULL for the sake of a row filter. */
 static bool
 logs_more_than_source(const Change *change)
 {
 	return change->copy->rd_rel->relreplident == REPLICA_IDENTITY_FULL &&
 		change->map->remoterel.replident != REPLICA_IDENTITY_FULL;
+}
+
+/* Returns the row that the change is about, if an index finds it. */
+static HeapTuple
+find_own_row(const Change *change)
+{
+	Oid			index = RelationGetReplicaIndex(change->copy);
+
+	if (!OidIsValid(index))
+		index = change->ranges != NULL ? change->ranges->index : change->copy->rd_pkindex;
+	return change->old != NULL && OidIsValid(index) ? tk_find_holder(change->copy, index, change->old) : NULL;
+}
+
+/* Ranges may have brought the rows that this transaction and later ones make.  Then a misfit proves nothing. */
+static bool
+may_be_ahead(const Change *change)
+{
+	return change->ranges != NULL && tk_streamed_commit < change->ranges->ahead_until;
+}
+
+static void
+note_misfit(const Change *change, TkCopyDifference difference)
+{
+	if (change->ranges != NULL)
+		tk_note_difference(change->table, difference);
+	else
+		tk_note_wrong_copy(change->table, "a change of the source did not fit its copy", difference);
+}
+
+static void
+make_room(const Change *change, HeapTuple own)
+{
+	int			held = tk_make_room(change->copy, change->ranges, change->new, own, false);
+
+	if ((held & TK_HELD_OTHER_INDEX) != 0 || (held != 0 && !may_be_ahead(change)))
+		note_misfit(change, TK_COPY_KEYS);
+}
+
+/*
+ * A range that has been read is not read again, so an UPDATE must leave its new row there, or have that row fetched.
+ * The copy's TOASTed values are those of the new row only if the row has kept its key.  Returns whether PostgreSQL still
+ * has to apply the change, which it can't if it compares all columns with those of a newer row.
+ */
+static bool
+keep_ranges_right(const Change *change, HeapTuple own, HeapTuple new)
+{
+	bool		may_move = change->has_old || change->ranges->index != RelationGetReplicaIndex(change->copy);
+	TupleTableSlot *slot;
+
+	if (own == NULL && !may_be_ahead(change))
+		note_misfit(change, TK_COPY_CHANGES);
+	if (new != NULL && change->unknown != NULL &&
+		(own == NULL || (may_move && (!change->ranges->is_through || may_be_ahead(change)))))
+		tk_note_key(change->copy, change->ranges, new, TK_KEY_FETCH);
+	if (own != NULL && change->map->remoterel.replident != REPLICA_IDENTITY_FULL)
+		return true;
+	if (own != NULL)
+		tk_write_quietly(change->copy, NULL, &own->t_self);
+	if (new == NULL || change->unknown != NULL)
+		return false;
+	slot = table_slot_create(change->copy, NULL);
+	ExecForceStoreHeapTuple(new, slot, false);
+	tk_insert_quietly(change->copy, &slot, 1);
+	ExecDropSingleTupleTableSlot(slot);
+	return false;
 }
 
 static void
@@ -230,16 +222,14 @@ note_unknown_values(const Change *change)
 
 /* Such a filter gets the copy's old row, which is what the topic has.  The record gets only its key. */
 static void
-change_stand_in(Change *change)
+change_stand_in(Change *change, HeapTuple own)
 {
-	HeapTuple	own = logs_more_than_source(change) ? find_own_row(change) : NULL;
-
-	if (own != NULL)
+	if (own != NULL && logs_more_than_source(change))
 		change->old = heap_modify_tuple_by_cols(own, RelationGetDescr(change->copy), 0, NULL, NULL, NULL);
 	if (change->old != NULL)
 	{
 		CheckCmdReplicaIdentity(change->copy, change->new != NULL ? CMD_UPDATE : CMD_DELETE);
-		write_quietly(change->copy, change->old, NULL);
+		tk_write_quietly(change->copy, change->old, NULL);
 	}
 	note_unknown_values(change);
 	if (change->old == NULL)
@@ -251,7 +241,7 @@ change_stand_in(Change *change)
 	CommandCounterIncrement();
 	TK_FAILPOINT(RELAY_STAND_IN_WRITTEN);
 	if (change->new != NULL)
-		write_quietly(change->copy, NULL, &change->new->t_self);
+		tk_write_quietly(change->copy, NULL, &change->new->t_self);
 }
 
 /* The copy must not store the value of an uncertain column, because a snapshot would send it. */
@@ -260,24 +250,40 @@ tk_fit_change(TkStreamedTable *table, char kind, StringInfoData body)
 {
 	Change		change = {.table = table,.kind = kind};
 	TkApplying	applying;
+	HeapTuple	own;
 
 	read_message(&change, &body);
 	tk_join_transaction();
 	PushActiveSnapshot(GetTransactionSnapshot());
 	open_copy(&change);
+	if (table->is_doubted)
+	{
+		tk_lock_out_ranges(table->copy, RowExclusiveLock);
+		change.ranges = tk_find_ranges(change.copy);
+	}
 	if (kind != LOGICAL_REP_MSG_INSERT)
 		change.old = build_row(&change, change.has_old ? &change.old_data : &change.new_data, !change.has_old);
+	own = find_own_row(&change);
 	if (kind != LOGICAL_REP_MSG_DELETE)
 	{
 		change.new = build_row(&change, &change.new_data, false);
-		make_room(&change);
+		make_room(&change, own);
 	}
 	if (table->uncertain != NULL)
 		tk_note_wrong_copy(table, "a column may be a hidden one", TK_COPY_CHANGES);
 	applying = table->uncertain != NULL ? TK_APPLY_NOT :
 		table->is_doubted && kind != LOGICAL_REP_MSG_INSERT ? TK_APPLY_QUIETLY : TK_APPLY;
 	if (applying != TK_APPLY)
-		change_stand_in(&change);
+	{
+		HeapTuple	new = change.ranges != NULL ? heap_copytuple(change.new) : NULL;
+
+		change_stand_in(&change, own);
+		if (applying == TK_APPLY_QUIETLY && change.ranges != NULL && OidIsValid(change.ranges->index) &&
+			!keep_ranges_right(&change, own, new))
+			applying = TK_APPLY_NOT;
+	}
+	else if (change.ranges != NULL && table->is_unfilled)
+		tk_note_key(change.copy, change.ranges, change.new, TK_KEY_STREAMED);
 	logicalrep_rel_close(change.map, NoLock);
 	PopActiveSnapshot();
 	return applying;

@@ -26,6 +26,8 @@
  */
 #define UNWATCHED_MS 10000
 
+XLogRecPtr	tk_streamed_commit = InvalidXLogRecPtr;
+
 /* A clone of the relay must not take changes from the original's slot. */
 void
 tk_await_mode(void)
@@ -48,6 +50,7 @@ tk_pass_gate(XLogRecPtr commit)
 	bool		passes = true;
 
 	tk_await_mode();
+	tk_streamed_commit = commit;
 	while ((entry = tk_lock_relay_entry()) != NULL)
 	{
 		int64		answered_us = entry->state.answered_us;

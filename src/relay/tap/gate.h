@@ -9,6 +9,9 @@
 
 #include "access/xlogdefs.h"
 
+/* Where the transaction that the worker applies commits at the source */
+extern XLogRecPtr tk_streamed_commit;
+
 /* The apply worker may begin the transactions that commit before this position.  TK_GATE_OPEN: all. */
 extern void tk_set_gate(XLogRecPtr limit);
 

@@ -63,7 +63,7 @@ tk_note_relation(StringInfo body)
 	if (found)
 		pfree(table->relation.data);
 	else
-		table->uncertain = NULL;
+		*table = (TkStreamedTable) {.id = id};
 	table->relation = *body;
 	table->relation.data = memcpy(MemoryContextAllocZero(TopMemoryContext, body->len + 1), body->data, body->len);
 	table->generation = 0;
@@ -85,6 +85,7 @@ read_state(TkStreamedTable *table)
 	table->read_in = tk_streamed_xid;
 	table->copy = row != NULL ? DatumGetObjectId(tk_get_value(row, "table")) : InvalidOid;
 	table->inserts_only = row != NULL && DatumGetBool(tk_get_value(row, "inserts_only"));
+	table->is_unfilled = row != NULL && !DatumGetBool(tk_get_value(row, "filled"));
 	table->differs = row != NULL && DatumGetInt32(tk_get_value(row, "difference")) >= TK_COPY_KEYS;
 	table->is_doubted = doubt != NULL &&
 		(strcmp(doubt, TK_VERIFICATION_DOUBT) != 0 || DatumGetInt32(tk_get_value(row, "difference")) != TK_COPY_SAME);
@@ -148,10 +149,21 @@ tk_get_streamed_table(LogicalRepRelId id)
 }
 
 void
+tk_note_difference(TkStreamedTable *table, TkCopyDifference difference)
+{
+	if (!table->differs)
+		(void) tk_relay_query("SELECT kafka.relay_note_difference($1::oid, $2::integer)",
+							  TK_ARGS(psprintf("%u", table->copy), psprintf("%d", difference)));
+	table->differs = true;
+}
+
+/* A change that the copy doesn't get may be in a range that has been read, so each such transaction counts. */
+void
 tk_note_wrong_copy(TkStreamedTable *table, const char *why, TkCopyDifference difference)
 {
-	if (table->differs)
+	if (table->differs && (difference != TK_COPY_CHANGES || table->doubted_in == tk_streamed_xid))
 		return;
+	table->doubted_in = tk_streamed_xid;
 	tk_join_transaction();
 	(void) tk_relay_query("SELECT kafka.relay_doubt(ARRAY[$1::oid], $2, $3::integer)",
 						  TK_ARGS(psprintf("%u", table->copy), why, psprintf("%d", difference)));

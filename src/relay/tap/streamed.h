@@ -17,10 +17,12 @@ typedef struct TkStreamedTable
 	StringInfoData relation;	/* the body of its last Relation message */
 	uint64		generation;		/* of what follows */
 	TransactionId read_in;		/* the source's transaction in which it was last read */
+	TransactionId doubted_in;	/* the last one that has raised a doubt */
 
 	Oid			copy;			/* Invalid: there is none */
 	bool		is_ignored;		/* the relay doesn't want the table, or can't copy it */
 	bool		inserts_only;	/* the table has no replica identity of its own */
+	bool		is_unfilled;	/* the copy has never had the table's older rows */
 	bool		is_doubted;		/* the copy may have other rows than the table */
 	bool		differs;		/* ... and is known to have other keys */
 	Bitmapset  *uncertain;		/* the copy's columns that may get the values of a hidden column */
@@ -40,5 +42,8 @@ extern void tk_outdate_streamed_tables(void);
 
 /* A change has shown that the copy has other keys than its table. */
 extern void tk_note_wrong_copy(TkStreamedTable *table, const char *why, TkCopyDifference difference);
+
+/* The same if the change has mended the copy, so that its ranges needn't begin anew */
+extern void tk_note_difference(TkStreamedTable *table, TkCopyDifference difference);
 
 #endif							/* TK_RELAY_TAP_STREAMED_H */

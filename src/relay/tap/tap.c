@@ -11,6 +11,7 @@
 #include "replication/logicalworker.h"
 #include "replication/worker_internal.h"
 
+#include "relay/ranges/applied.h"
 #include "relay/subscription.h"
 #include "relay/tap/gate.h"
 #include "relay/tap/messages.h"
@@ -41,6 +42,8 @@ notice_apply_worker(XactEvent event, void *arg)
 {
 	static bool is_noticed = false;
 
+	if (event == XACT_EVENT_PRE_COMMIT && WalReceiverFunctions == &tapped && in_remote_transaction)
+		tk_note_applied(tk_streamed_xid);
 	if (!IsLogicalWorker() || event != XACT_EVENT_PRE_COMMIT || MySubscription == NULL || is_noticed)
 		return;
 	is_noticed = true;

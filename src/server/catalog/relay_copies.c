@@ -93,6 +93,23 @@ tk_has_doubted_copy(const List *relids)
 	return false;
 }
 
+bool
+tk_has_fetched_ranges(Oid relid)
+{
+	const TkRow *ranges = !OidIsValid(tk_own_table("relay_range")) ? NULL :
+	tk_find_row("relay_range", TK_CELLS(TK_CELL("table", ObjectIdGetDatum(relid))));
+
+	return ranges != NULL && !tk_is_null(ranges, "ahead_until");
+}
+
+bool
+tk_must_snapshot_await_relay(int32 pipeline_id, Oid relid)
+{
+	return tk_is_relay_copy(relid) && (tk_has_fetched_ranges(relid) ||
+									   tk_find_row("copy_request", TK_CELLS(TK_OF_PIPELINE(pipeline_id),
+																			TK_CELL("table", ObjectIdGetDatum(relid)))) != NULL);
+}
+
 const char *
 tk_find_copy_obstacle(Oid relid, const char **hint)
 {

@@ -41,6 +41,12 @@ extern bool tk_is_unique_at_source(Oid relid, const List *columns);
 /* Is one of these tables a copy that awaits a comparison or new rows?  Then it may lack rows that the source has. */
 extern bool tk_has_doubted_copy(const List *relids);
 
+/* Have ranges written to the copy since it was last right?  Then it may have rows that are newer than the stream. */
+extern bool tk_has_fetched_ranges(Oid relid);
+
+/* Such a copy has no snapshot until the pipeline has carried out the request that the last range may have left. */
+extern bool tk_must_snapshot_await_relay(int32 pipeline_id, Oid relid);
+
 /* Returns why the relay can't copy the table, and sets *hint.  NULL: it can, or the table is no copy. */
 extern const char *tk_find_copy_obstacle(Oid relid, const char **hint);
 

@@ -136,6 +136,8 @@ init_shared_memory(void)
 		memset(tk_shared, 0, shared_size());
 		tk_shared->lock = &GetNamedLWLockTranche(TRANCHE_NAME)->lock;
 		pg_atomic_init_u32(&tk_shared->nwaiting, 0);
+		pg_atomic_init_u64(&tk_shared->next_read_us, 0);
+		pg_atomic_init_u64(&tk_shared->read_rate, 0);
 		tk_shared->nentries = max_pipelines;
 
 		/*

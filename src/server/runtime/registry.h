@@ -94,6 +94,8 @@ typedef enum TkCopyWait
 	TK_COPY_WAITS_LOCK,			/* somebody has locked the table */
 	TK_COPY_WAITS_COMMIT,		/* a transaction that was sent isn't in the commit log yet */
 	TK_COPY_WAITS_STANDBY,		/* it lags by more than a Kafka transaction can wait */
+	TK_COPY_WAITS_RATE,			/* max_read_rate */
+	TK_COPY_WAITS_RELAY,		/* it is copying the table by ranges */
 	TK_COPY_WAITS_KAFKA			/* Kafka hasn't acknowledged what was sent */
 } TkCopyWait;
 
@@ -281,6 +283,8 @@ typedef struct TkShared
 	int			nrequests;		/* more than TK_MAX_SCOUT_REQUESTS means all databases */
 	Oid			requests[TK_MAX_SCOUT_REQUESTS];
 	pg_atomic_uint32 nwaiting;	/* number of workers whose "waiting" is set */
+	pg_atomic_uint64 next_read_us;	/* see read_rate.c */
+	pg_atomic_uint64 read_rate; /* by which that time was computed */
 	int			nentries;
 	TkPipelineEntry entries[FLEXIBLE_ARRAY_MEMBER];
 } TkShared;

@@ -444,6 +444,8 @@ add_snapshot(const TkPipelineEntry *entry, const TkStats *stats, ReturnSetInfo *
 		[TK_COPY_WAITS_LOCK] = "a lock on the table",
 		[TK_COPY_WAITS_COMMIT] = "a commit to become visible",
 		[TK_COPY_WAITS_STANDBY] = "a standby to catch up",
+		[TK_COPY_WAITS_RATE] = "max_read_rate",
+		[TK_COPY_WAITS_RELAY] = "the relay to copy the table",
 		[TK_COPY_WAITS_KAFKA] = "acknowledgements of Kafka"
 	};
 	TkPipelineEntry *e = unconstify(TkPipelineEntry *, entry);	/* as in add_live() */

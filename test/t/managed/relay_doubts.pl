@@ -56,9 +56,8 @@ create_relay($relay, 'rd', $source, q(exclude => '.*_new'));
 create_pipeline($relay, 'rd', options => { include => '.*', follow => 'name', auto_repair => 'all', toast => 'fetch',
 	topic_partitions => 1, tables => { outbox => { route => 'outbox' } } });
 
-# No comparison or copy can begin while this transaction is open.
-my $open = open_session($source);
-$open->('BEGIN; SELECT pg_current_xact_id()');
+# No comparison or copy can begin while the supervisor waits here.
+set_failpoint($relay, 'relay-ranges-read:wait');
 query($source, <<'SQL');
 ALTER TABLE emptied ALTER level TYPE int USING (level = 'gold')::int;
 BEGIN;
@@ -121,7 +120,7 @@ has_changes('lacking', [ 'c null {id:1,v:1}', 'c null {id:2,v:2}', 'd {id:1} nul
 has_changes('surplus', [ 'c null {id:1,v:0}', 'c null {id:1,v:1}' ], '... nor does one that is in the way');
 is(logged($relay, qr/conflict=\w+_missing/), 0, '... and the log has no values of such rows');
 
-$open->('COMMIT');
+set_failpoint($relay, '');
 has_copies($relay, $source, 'the copies are mended');
 is(join(' ', sort map { $_->{payload} } consume('outbox.event.rd')), '10 11 12 13', '... and no event is repeated');
 is(query($relay, q(SELECT count(*) FROM kafka.warnings WHERE "table" = 'outbox'::regclass)), '0',

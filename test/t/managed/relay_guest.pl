@@ -106,29 +106,32 @@ query($relay, $hint =~ /(CREATE EXTENSION .*)\./);
 relay_becomes($relay, qr/^running\|/, 'the hint works');
 has_copies($relay, $source, '... and the table is copied', 'linked');
 
-# A comparison waits for an open transaction, but the stream doesn't.
+# Without an index a comparison needs a meeting. That waits for an open transaction, but the stream doesn't.
+query($source, 'SET ROLE app; CREATE TABLE heap (v int); ALTER TABLE heap REPLICA IDENTITY FULL;
+	INSERT INTO heap VALUES (1)');
+catch_up($relay);
 $sessions[0]->('BEGIN; INSERT INTO serial_0 VALUES (2, 2)');
-query($source, 'SET ROLE app; ALTER TABLE indexed ALTER v TYPE int USING v * 2');
+query($source, 'SET ROLE app; ALTER TABLE heap ALTER v TYPE int USING v * 2');
 relay_becomes($relay, qr/^copying\|it waits for the open transaction of process \d+/,
 	'the state names an open transaction');
 query($source, 'INSERT INTO serial_1 VALUES (2, 2)');
 wait_until { query($relay, 'SELECT count(*) FROM serial_1') eq '2' } 'the stream';
-like(try_sql($relay, q(SET statement_timeout = '1s'; CALL kafka.repair('rg', 'indexed'))), qr/statement timeout/,
+like(try_sql($relay, q(SET statement_timeout = '1s'; CALL kafka.repair('rg', 'heap'))), qr/statement timeout/,
 	'... and a repair waits for the copy');
 $sessions[0]->('COMMIT');
-has_copies($relay, $source, 'the copy follows when that has ended', 'indexed|serial');
+has_copies($relay, $source, 'the copy follows when that has ended', 'heap|serial');
 
 query($source, q(BEGIN; INSERT INTO serial_0 VALUES (3, 3); PREPARE TRANSACTION 'order 7'));
-query($source, 'SET ROLE app; ALTER TABLE indexed ALTER v TYPE int USING v * 2');
+query($source, 'SET ROLE app; ALTER TABLE heap ALTER v TYPE int USING v * 2');
 relay_becomes($relay, qr/^copying\|it waits for the prepared transaction 'order 7'/,
 	'the state names a prepared transaction');
 set_failpoint($relay, 'relay-rows-read:wait');
 query($source, q(COMMIT PREPARED 'order 7'));
 wait_until { logged($relay, qr/fail-point "relay-rows-read" waits/) } 'the last row';
-is(try_sql($source, "SET lock_timeout = '60s'; CREATE INDEX CONCURRENTLY ON indexed (v)"), '',
+is(try_sql($source, "SET lock_timeout = '60s'; CREATE INDEX CONCURRENTLY ON heap (v)"), '',
 	"CREATE INDEX CONCURRENTLY doesn't wait while the relay builds its own indexes");
 set_failpoint($relay, '');
-has_copies($relay, $source, '... and the copy is completed', 'indexed');
+has_copies($relay, $source, '... and the copy is completed', 'heap');
 
 # These rows are small on disk, but reading them takes minutes.
 query($source, <<'SQL');

@@ -50,6 +50,7 @@ my @faults = (
 
 query($source, <<'SQL');
 CREATE TABLE accounts (id int PRIMARY KEY, balance int);
+CREATE TABLE heap AS SELECT 1 AS v;
 CREATE TABLE ledger (id bigserial PRIMARY KEY, account int);
 INSERT INTO accounts SELECT g, 0 FROM generate_series(1, 100) g;
 SQL
@@ -75,6 +76,7 @@ foreach my $point (@points)
 	catch_up($relay);
 	set_failpoint($relay, "$point:wait");
 	query($source, 'ALTER TABLE accounts ALTER balance TYPE int USING -balance');
+	query($source, 'ALTER TABLE heap ALTER v TYPE int USING -v');
 	migrate_unreported($source, 'ALTER TABLE accounts ADD gone int; UPDATE accounts SET gone = 1 WHERE id = 1;
 		ALTER TABLE accounts DROP gone; UPDATE accounts SET id = id WHERE id = 1') if $point =~ /relation|stand-in/;
 	wait_until { logged($relay, qr/fail-point "$point" waits/) } "the relay to reach $point";

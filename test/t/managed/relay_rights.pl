@@ -48,12 +48,11 @@ is(try_sql($relay, 'DROP SCHEMA kafka_relay_rr'), '', '... nor removes it');
 
 create_relay($relay, 'rr', $source);
 create_pipeline($relay, 'rr', options => { include => '.*', auto_repair => 'all' });
-is(logged($source, qr/code runs as \w/), 0, "a copy runs no code of the table's owner");
+cmp_ok(logged($source, qr/code runs as app/), '>', 0, "a copy runs the code of the table's owner as that owner");
 
 query($relay, q(CALL kafka.verify('rr')));
-cmp_ok(logged($source, qr/code runs as app/), '>', 0, 'a comparison runs such code as the owner');
-is(logged($source, qr/COPY public\.indexed/), 1, '... and lets the source compute the sums');
-is(logged($source, qr/COPY public\.forced/),  2, "... unless the owner can't see all rows");
+is(logged($source, qr/COPY public\.indexed/), 0, '... and so does a comparison');
+is(logged($source, qr/COPY public\.forced/),  2, "plain COPY reads a table whose owner can't see all rows");
 query($source, 'REVOKE TEMPORARY ON DATABASE postgres FROM PUBLIC; REVOKE SELECT ON bare FROM app');
 query($relay, q(CALL kafka.verify('rr')));
 is(logged($relay, qr/relay "rr" has copied/), 3, 'neither way finds a false difference');
@@ -61,17 +60,16 @@ query($relay, "UPDATE $_ SET v = NULL WHERE v = ''") foreach qw(indexed forced);
 query($relay, q(CALL kafka.verify('rr')));
 is(logged($relay, qr/relay "rr" has copied/), 5, '... and both find a true one');
 
-# The comparison waits for this transaction, when it has made its function.
-my $session = open_session($source);
+# The comparison waits here, when it has made its function.
 query($source, 'GRANT pg_read_all_data TO app');
-$session->('BEGIN; SELECT pg_current_xact_id()');
+set_failpoint($relay, 'relay-ranges-read:wait');
 query($source, 'ALTER TABLE indexed ALTER v TYPE text USING v || $$$$');
-relay_becomes($relay, qr/^copying\|it waits for the open transaction/, 'a comparison waits');
+wait_until { logged($relay, qr/fail-point "relay-ranges-read" waits/) } 'the comparison';
 my $function = query($source, q(SELECT oid::regproc FROM pg_proc WHERE proname ~ '^read_as'));
-like(try_sql($source, "SET ROLE writer; SELECT FROM $function('SELECT 1', '{}'::int[]) r (n int)"),
+like(try_sql($source, "SET ROLE writer; SELECT FROM $function(0, '{}', '{}'::int[]) r (n int)"),
 	qr/permission denied/, "no other role may call the function of the table's owner");
 query($source, "SET ROLE app; ALTER FUNCTION $function SECURITY INVOKER SET role = app");
-$session->('COMMIT');
+set_failpoint($relay, '');
 wait_until { logged($relay, qr/indexed can't be copied: .*insufficient_privilege/) } 'the refusal';
 relay_becomes($relay, qr/^running\|/, '... and if the owner alters it, the next comparison makes a new one');
 

@@ -86,7 +86,7 @@ kill 'CONT', $control;
 my $open   = open_session($source);
 my $reader = q(SELECT pid FROM pg_stat_activity WHERE wait_event = 'transactionid');
 $open->('BEGIN; SELECT pg_current_xact_id()');
-query($source, 'INSERT INTO slow VALUES (1); ALTER TABLE slow ALTER id TYPE int');
+query($source, 'CREATE TABLE heap AS SELECT 1 AS v');
 my $orphan = wait_until { query($source, $reader) } 'the comparison';
 crash($relay);
 $relay->start;

@@ -1,0 +1,214 @@
+-- ranges.sql
+--	  Reads a table by ranges of a unique index, with only the rights of the table's owner.
+--
+-- A request is data.  "key" is what find_range_key() has returned, and "rows" asks for rows instead of their hashes.  It
+-- selects either the rows with the "keys" of a two-dimensional array, or at most "limit" rows "after" a key.  A key has
+-- the text of each column.
+--
+-- To plan a query, PostgreSQL evaluates functions in the table's indexes, constraints and statistics.  CREATE INDEX
+-- doesn't wait for a reader's lock, so no check of the catalog excludes such functions.  They can undo SET ROLE, but
+-- they can't leave a SECURITY DEFINER function.  So the query runs in such a function of the table's owner.  That
+-- function is temporary, and hence hinders no later DROP ROLE.  Three more things could go wrong:
+--
+-- - The owner's code changes the session, say its search_path.  The caller's rollback undoes that.
+-- - The owner makes the function SECURITY INVOKER.  Its body, which the owner can't replace, checks who runs it.
+-- - The table's name comes to mean a view, because its schema is renamed.  The query passes the parser only if it reads
+--   rows of the witness's type, which is an array of the table's rows.
+
+-- Returns the columns of a unique index that has each row, and whose equality is that of their types.  The result names
+-- no index, so it outlasts REINDEX.  NULL: there is no such index.  The replica identity comes first, because a DELETE
+-- has no other columns.
+CREATE OR REPLACE FUNCTION kafka_relay_NAME.find_range_key(relid oid, preferred jsonb) RETURNS jsonb
+LANGUAGE plpgsql STABLE AS $$
+BEGIN
+	RETURN (
+		SELECT key
+		FROM pg_index i, LATERAL (
+			SELECT jsonb_agg(jsonb_build_object('number', k.number, 'class', k.class::bigint,
+				'collation', k.collation::bigint, 'order', k.option) ORDER BY k.place)
+			FROM unnest(i.indkey, i.indclass, i.indcollation, i.indoption)
+					WITH ORDINALITY k (number, class, "collation", option, place)
+				JOIN pg_opclass o ON o.oid = k.class
+				LEFT JOIN pg_attribute a ON a.attrelid = relid AND a.attnum = k.number
+			HAVING bool_and(a.attnotnull IS TRUE AND a.attgenerated = '' AND o.opcdefault
+				AND o.opcmethod = (SELECT oid FROM pg_am WHERE amname = 'btree')
+				AND (o.opcintype = a.atttypid OR NOT EXISTS (SELECT FROM pg_opclass
+					WHERE opcmethod = o.opcmethod AND opcdefault AND opcintype = a.atttypid))
+				AND NOT EXISTS (SELECT FROM pg_constraint
+					WHERE conrelid = relid AND contype = 'n' AND NOT convalidated AND conkey = ARRAY[a.attnum]))) c (key)
+		WHERE i.indrelid = relid AND i.indisunique AND i.indisvalid AND i.indimmediate AND i.indpred IS NULL
+		ORDER BY i.indisreplident DESC, i.indisprimary DESC, key = preferred DESC, i.indnkeyatts, key
+		LIMIT 1);
+END $$;
+
+-- Returns how a query names, types and compares each column of a key.  A type of an extension has its operators outside
+-- the search_path.  The type is no domain, so that no constraint refuses a key that the relay asks for.
+CREATE OR REPLACE FUNCTION kafka_relay_NAME.list_key_columns(relid oid, key jsonb, OUT place bigint, OUT name name,
+	OUT term text, OUT type text, OUT equals text, OUT follows text, OUT direction text)
+RETURNS SETOF record LANGUAGE plpgsql STABLE AS $$
+BEGIN
+	RETURN QUERY
+	SELECT k.place, a.attname,
+		concat(format('t.%I::%s', a.attname, t.name), ' COLLATE ' || nullif(k.collation, 0)::regcollation), t.name,
+		p.operators ->> '3', p.operators ->> CASE k."order" & 1 WHEN 0 THEN '5' ELSE '1' END,
+		(ARRAY['', 'DESC NULLS LAST', 'NULLS FIRST', 'DESC'])[k."order" + 1]
+	FROM ROWS FROM (jsonb_to_recordset(key) AS (number smallint, class oid, "collation" oid, "order" integer))
+			WITH ORDINALITY k (number, class, "collation", "order", place)
+		JOIN pg_attribute a ON a.attrelid = relid AND a.attnum = k.number AND NOT a.attisdropped
+		JOIN pg_opclass o ON o.oid = k.class,
+		LATERAL (
+			WITH RECURSIVE line (id, base) AS (
+				SELECT oid, typbasetype FROM pg_type
+				WHERE oid = (SELECT CASE typtype WHEN 'p' THEN a.atttypid ELSE oid END FROM pg_type WHERE oid = o.opcintype)
+				UNION ALL
+				SELECT base, (SELECT typbasetype FROM pg_type WHERE oid = base) FROM line WHERE base <> 0)
+			SELECT format_type(id, -1) FROM line WHERE base = 0) t (name),
+		LATERAL (
+			SELECT jsonb_object_agg(amopstrategy, format('OPERATOR(%s.%s)', oprnamespace::regnamespace, oprname))
+			FROM pg_amop JOIN pg_operator r ON r.oid = amopopr
+			WHERE amopfamily = o.opcfamily AND amoplefttype = o.opcintype AND amoprighttype = o.opcintype) p (operators)
+	ORDER BY k.place;
+END $$;
+
+-- Returns the query for a request.  A row that was asked for by its key is followed by that key, and has only nulls if
+-- it doesn't exist.  A range is read in one part for each column of the key, because a comparison of rows has only one
+-- operator and direction.
+CREATE OR REPLACE FUNCTION kafka_relay_NAME.compose_read(relid oid, request jsonb, witness regtype) RETURNS text
+LANGUAGE plpgsql STABLE SET search_path = pg_catalog, pg_temp AS $$
+DECLARE
+	columns text := (SELECT string_agg(format('t.%I', attname), ', ' ORDER BY attnum) FROM pg_attribute
+		WHERE attrelid = relid AND attnum > 0 AND NOT attisdropped AND attgenerated = '');
+	scan text := format('SELECT %s FROM ONLY %s t WHERE (true OR array_eq(ARRAY[t.*], $1))', columns, relid::regclass);
+	size integer := request ->> 'limit';
+	c record;
+	key text[];
+	asked text[];
+	slices text[];
+	ordering text[];
+	prefix text := '';
+	parts text[];
+	selection text;
+BEGIN
+	IF witness::oid IS DISTINCT FROM (SELECT typarray FROM pg_class JOIN pg_type t ON t.oid = reltype
+		WHERE pg_class.oid = relid)
+	THEN
+		RAISE 'the table has changed its name' USING ERRCODE = 'serialization_failure';
+	END IF;
+	FOR c IN SELECT * FROM kafka_relay_NAME.list_key_columns(relid, request -> 'key') LOOP
+		key := key || format('concat(t.%I)', c.name);
+		asked := asked || format('k%s', c.place);
+		slices := slices || format('($2::text[])[:][%s:%1$s]', c.place);
+		ordering := ordering || format('%s %s', c.term, c.direction);
+		parts := format('%s AND %s %s %L::%s', prefix, c.term, c.follows, request -> 'after' ->> c.place::integer - 1,
+			c.type) || parts;
+		prefix := format('%s AND %s %s %s::%s', prefix, c.term, c.equals, CASE WHEN request ? 'keys'
+			THEN 'a.k' || c.place ELSE quote_nullable(request -> 'after' ->> c.place::integer - 1) END, c.type);
+	END LOOP;
+	IF request ? 'keys' THEN
+		selection := format('unnest(%s) a (%s) %s JOIN LATERAL (%s %s OFFSET 0) t ON true', array_to_string(slices, ', '),
+			array_to_string(asked, ', '), CASE WHEN request ? 'rows' THEN 'LEFT' END, scan, prefix);
+	ELSE
+		SELECT format('(%s) t', string_agg(format('(%s %s ORDER BY %s LIMIT %s)', scan, part,
+			array_to_string(ordering, ', '), size), ' UNION ALL ' ORDER BY place))
+		INTO selection
+		FROM unnest(CASE WHEN request ? 'after' THEN parts ELSE '{""}' END) WITH ORDINALITY p (part, place);
+	END IF;
+	IF request ? 'rows' THEN
+		RETURN format('SELECT t.* %s FROM %s LIMIT %L', CASE WHEN request ? 'keys' THEN ', a.*' END, selection, size);
+	END IF;
+	RETURN format('SELECT count(*), sum(octet_length(r)), array_agg(k), array_agg(hashtextextended(r COLLATE "C", 0)) '
+		'FROM (SELECT ARRAY[%s], %s FROM %s LIMIT %L OFFSET 0) s (k, r)', array_to_string(key, ', '),
+		format(CASE WHEN request ? 'in_utf8' THEN 'encode(convert_to(ROW(%s)::text, ''UTF8''), ''hex'')'
+			ELSE 'ROW(%s)::text' END, columns), selection, size);
+END $$;
+
+-- Returns the name of this session's function that reads the table as its owner.  NULL: the owner can't read all rows,
+-- or may not have temporary objects.  The owner could give the function another search_path, so its body qualifies all
+-- names.  ALTER DEFAULT PRIVILEGES may have granted the function.
+CREATE OR REPLACE FUNCTION kafka_relay_NAME.lend_reader(relid oid) RETURNS text LANGUAGE plpgsql AS $$
+DECLARE
+	owner oid := (SELECT relowner FROM pg_class
+		WHERE oid = relid AND has_table_privilege(relowner, relid, 'SELECT')
+			AND has_schema_privilege(relowner, relnamespace, 'USAGE') AND NOT (relrowsecurity AND relforcerowsecurity));
+	name text := 'pg_temp.read_as_' || owner;
+	signature text := name || '(oid, jsonb, anyarray)';
+BEGIN
+	IF owner IS NULL OR to_regprocedure(signature) IS NOT NULL THEN
+		RETURN name;
+	END IF;
+	EXECUTE format('CREATE FUNCTION %s RETURNS SETOF record LANGUAGE plpgsql STABLE SECURITY DEFINER AS %L', signature,
+		format($body$BEGIN
+			IF pg_catalog.textne(pg_catalog.concat_ws(' ', CURRENT_USER, SESSION_USER,
+				pg_catalog.current_setting('role')), %L)
+			THEN
+				RAISE insufficient_privilege;
+			END IF;
+			RETURN QUERY EXECUTE kafka_relay_NAME.compose_read($1, $2, pg_catalog.pg_typeof($3))
+			USING $3, pg_catalog.jsonb_object_field_text($2, 'keys')::pg_catalog.text[];
+		END$body$, concat_ws(' ', pg_get_userbyid(owner), session_user, current_setting('role'))));
+	EXECUTE format('ALTER FUNCTION %s OWNER TO %s', signature, owner::regrole);
+	EXECUTE format('REVOKE ALL ON FUNCTION %s FROM PUBLIC%s', signature, (
+		SELECT string_agg(', ' || grantee::regrole, '') FROM pg_proc, aclexplode(proacl)
+		WHERE oid = signature::regprocedure AND grantee NOT IN (0, owner)));
+	RETURN name;
+EXCEPTION WHEN insufficient_privilege OR raise_exception THEN
+	RETURN NULL;
+END $$;
+
+-- Names an open transaction that has an older id than the horizon, and may have written to the table.
+CREATE OR REPLACE FUNCTION kafka_relay_NAME.find_old_writer(relid oid, horizon xid8) RETURNS text
+LANGUAGE plpgsql STRICT AS $$
+BEGIN
+	IF pg_snapshot_xmin(pg_current_snapshot()) >= horizon THEN
+		RETURN NULL;
+	END IF;
+	RETURN (
+		SELECT coalesce('the open transaction of process ' || min(l.pid), format('the prepared transaction %L', min(p.gid)))
+		FROM pg_locks l LEFT JOIN pg_prepared_xacts p ON p.transaction = l.transactionid
+		WHERE l.granted
+		GROUP BY l.virtualtransaction
+		HAVING bool_or(l.relation = relid AND l.mode = 'RowExclusiveLock'
+				AND l.database = (SELECT oid FROM pg_database WHERE datname = current_database()))
+			AND bool_or(l.mode = 'ExclusiveLock' AND age(l.transactionid) > age(horizon::xid))
+		LIMIT 1);
+END $$;
+
+-- Says how the table can be read, and whether that must wait for a writer.  "horizon" in the result is later than all
+-- transactions that have written so far.  published: such a horizon from when the table was published.  forgotten: one
+-- from when the relay has lost track of the commits that it has applied, which may still wait for a standby.
+CREATE OR REPLACE FUNCTION kafka_relay_NAME.plan_read(relid oid, preferred jsonb, published xid8, forgotten xid8)
+RETURNS jsonb LANGUAGE plpgsql AS $$
+DECLARE
+	key jsonb := kafka_relay_NAME.find_range_key(relid, preferred);
+	reader text := CASE WHEN key IS NOT NULL THEN kafka_relay_NAME.lend_reader(relid) END;
+BEGIN
+	RETURN jsonb_strip_nulls(jsonb_build_object('key', CASE WHEN reader IS NOT NULL THEN key END, 'reader', reader,
+		'horizon', pg_current_xact_id(), 'encoding', getdatabaseencoding(),
+		'rows', (SELECT greatest(reltuples::bigint, pg_stat_get_live_tuples(relid)) FROM pg_class WHERE oid = relid),
+		'writer', kafka_relay_NAME.find_old_writer(relid,
+			greatest(published, CASE WHEN current_setting('synchronous_standby_names') <> '' THEN forgotten END))));
+END $$;
+
+-- For a transaction that has locked the table.  "digests" are those of the table and of its types.  "call" is a FROM
+-- clause, to be completed by the request's literal between its two parts.
+CREATE OR REPLACE FUNCTION kafka_relay_NAME.begin_read(relid oid, reader text, request jsonb, OUT snapshot pg_snapshot,
+	OUT "position" pg_lsn, OUT digests jsonb, OUT call text, OUT rest text)
+LANGUAGE plpgsql STABLE AS $$
+BEGIN
+	IF kafka_relay_NAME.find_range_key(relid, request -> 'key') IS DISTINCT FROM request -> 'key'
+		OR reader IS DISTINCT FROM (SELECT 'pg_temp.read_as_' || relowner FROM pg_class WHERE oid = relid)
+	THEN
+		RAISE 'the table has changed its key or its owner' USING ERRCODE = 'serialization_failure';
+	END IF;
+	snapshot := pg_current_snapshot();
+	"position" := pg_current_wal_insert_lsn();
+	digests := (SELECT jsonb_object_agg(concat(d ->> 'is', d ->> 'oid'), d -> 'digest')
+		FROM kafka_relay_NAME.describe_table(relid) d);
+	call := format('%s(%s, ', reader, relid);
+	rest := format(', NULL::%s[]) r (%s)', relid::regclass, CASE WHEN NOT request ? 'rows'
+		THEN 'count bigint, bytes bigint, keys text[], hashes bigint[]'
+		ELSE concat((SELECT string_agg(format('c%s %s', attnum, format_type(atttypid, -1)), ', ' ORDER BY attnum)
+				FROM pg_attribute WHERE attrelid = relid AND attnum > 0 AND NOT attisdropped AND attgenerated = ''),
+			(SELECT string_agg(format(', k%s text', n), '') FROM generate_series(1, jsonb_array_length(request -> 'key')) n
+				WHERE request ? 'keys')) END);
+END $$;

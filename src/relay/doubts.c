@@ -1,0 +1,123 @@
+/*
+ * doubts.c
+ *	  Reads and settles the doubts of kafka.relay_table, for ranges and for meetings.
+ */
+#include "postgres.h"
+
+#include "nodes/value.h"
+#include "utils/varlena.h"
+
+#include "relay/doubts.h"
+#include "relay/first_rows.h"
+#include "relay/trouble.h"
+#include "server/catalog/catalog.h"
+#include "server/catalog/members.h"
+#include "server/failpoint.h"
+
+/* A table that DDL has locked or changed is tried again soon, and one that has failed later. */
+#define BUSY_RETRY_MS 500
+#define FAILURE_RETRY_MS TK_PAUSE(10000)
+
+/* Without an index, all columns identify a row. */
+#define LIST_DOUBTED \
+	"SELECT \"table\"::oid, source_oid, format('%%I.%%I', description ->> 'schema', description ->> 'name'), doubts, " \
+	"doubt, difference, NOT filled, lost, retry_at IS NOT NULL, " \
+	"jsonb_build_array(description -> 'columns', description -> 'membership'), " TK_COLUMN_NAMES ", " \
+	"kafka.relay_list_names(coalesce(description -> 'identity_index', description -> 'primary_key') -> 'columns') " \
+	"FROM kafka.relay_table t WHERE doubt IS NOT NULL AND obstacle IS NULL AND description ? 'membership' " \
+	"AND coalesce(retry_at <= clock_timestamp(), true) AND %s"
+
+List *
+tk_split_names(char *quoted)
+{
+	List	   *names = NIL;
+	ListCell   *lc;
+
+	if (quoted != NULL)
+		(void) SplitIdentifierString(quoted, ',', &names);
+	foreach(lc, names)
+		lfirst(lc) = makeString(lfirst(lc));
+	return names;
+}
+
+List *
+tk_list_doubts(const TkRelay *relay, const char *condition)
+{
+	TkTextRows	rows = tk_relay_query(psprintf(LIST_DOUBTED, condition), TK_NO_ARGS);
+	List	   *doubts = NIL;
+
+	for (int i = 0; i < rows.nrows; i++)
+	{
+		TkDoubt    *doubt = palloc(sizeof(TkDoubt));
+
+		*doubt = (TkDoubt)
+		{
+			.relay = relay,.copy_oid = tk_text_at(rows, i, 0),.source_oid = tk_text_at(rows, i, 1),
+				.name = tk_text_at(rows, i, 2),.count = tk_text_at(rows, i, 3),.why = tk_text_at(rows, i, 4),
+				.difference = tk_int_at(rows, i, 5),.first = tk_bool_at(rows, i, 6),.lost = tk_bool_at(rows, i, 7),
+				.was_postponed = tk_bool_at(rows, i, 8),.shape = tk_text_at(rows, i, 9)
+		};
+		doubt->table.copy = (Oid) tk_int_at(rows, i, 0);
+		doubt->table.columns = tk_split_names(tk_text_at(rows, i, 10));
+		doubt->table.key = tk_split_names(tk_text_at(rows, i, 11));
+		doubts = lappend(doubts, doubt);
+	}
+	return doubts;
+}
+
+void
+tk_raise_changed(void)
+{
+	ereport(ERROR,
+			(errcode(ERRCODE_T_R_SERIALIZATION_FAILURE),
+			 errmsg("the table has changed at the source")));
+}
+
+/* The first report needs the row in kafka.relay_range.  With that row the second one would ask for another snapshot. */
+bool
+tk_settle_doubt(const TkDoubt *doubt, const char *file, int64 rows)
+{
+	Oid			relid = doubt->table.copy;
+
+	if (tk_relay_query("UPDATE kafka.relay_table SET doubt = NULL, difference = 0, filled = true, lost = false, "
+					   "failure = NULL, retry_at = NULL, "
+					   "description = jsonb_set(description, '{file}', coalesce($3::jsonb, description -> 'file')) "
+					   "WHERE \"table\" = $1::oid AND doubts = $2::bigint RETURNING true",
+					   TK_ARGS(doubt->copy_oid, doubt->count, file)).nrows == 0)
+		return false;
+	tk_report_mended_copy(relid, doubt->difference, doubt->first, doubt->lost, doubt->why);
+	if (doubt->first)
+		tk_spare_noted_rows(relid);
+	if (OidIsValid(tk_own_table("relay_range")))
+		(void) tk_relay_query("DELETE FROM kafka.relay_range WHERE \"table\" = $1::oid", TK_ARGS(doubt->copy_oid));
+	if (doubt->first && doubt->had_wrong_rows)
+		tk_report_mended_copy(relid, TK_COPY_KEYS, false, doubt->lost, doubt->why);
+	tk_review_copy(relid);
+	if (doubt->difference != TK_COPY_SAME)
+		ereport(LOG,
+				(errmsg("relay \"%s\" has copied table %s, because %s; rows: " INT64_FORMAT, doubt->relay->name,
+						tk_qualified_name(relid), doubt->why, rows)));
+	return true;
+}
+
+/* The stream may have waited for a failed copy, so the next try comes only after ten times as long. */
+void
+tk_postpone_doubt(const TkDoubt *doubt, bool is_busy)
+{
+	int			code = doubt->error->sqlerrcode;
+	bool		passes = is_busy || code == ERRCODE_LOCK_NOT_AVAILABLE ||
+	code == ERRCODE_IDLE_IN_TRANSACTION_SESSION_TIMEOUT || tk_is_passing_error(code);
+	const char *cause = ERRCODE_TO_CATEGORY(code) == ERRCODE_DATA_EXCEPTION ? "a value does not fit its column" :
+	doubt->error->message;
+	const char *failure = passes ? NULL : psprintf("table %s can't be copied: %s",
+													tk_qualified_name(doubt->table.copy), cause);
+
+	ereport(failure != NULL ? LOG : DEBUG1,
+			(errmsg("relay \"%s\": %s", doubt->relay->name, failure != NULL ? failure : cause)));
+	(void) tk_relay_query("UPDATE kafka.relay_table SET failure = $2, "
+						  "retry_at = clock_timestamp() + $3::bigint * interval '1ms' WHERE \"table\" = $1::oid",
+						  TK_ARGS(doubt->copy_oid, failure,
+								  psprintf(INT64_FORMAT, passes ? Max(BUSY_RETRY_MS, doubt->took_ms) :
+										   Max(FAILURE_RETRY_MS, 10 * doubt->took_ms))));
+	tk_review_copy(doubt->table.copy);
+}

@@ -1,0 +1,58 @@
+/*
+ * doubts.h
+ *	  The copies that are in doubt, and the two ends of an attempt to make one right.
+ */
+#ifndef TK_RELAY_DOUBTS_H
+#define TK_RELAY_DOUBTS_H
+
+#include "postgres.h"
+
+#include "relay/checksum.h"
+#include "relay/copies.h"
+#include "relay/definition.h"
+#include "server/pg_compat.h"
+
+/* For a query on kafka.relay_table: the names of the columns, for tk_split_names() */
+#define TK_COLUMN_NAMES \
+	"(SELECT kafka.relay_list_names(jsonb_agg(c -> 'name')) FROM jsonb_array_elements(description -> 'columns') c)"
+
+typedef struct TkDoubt
+{
+	const TkRelay *relay;
+	const char *copy_oid;
+	const char *source_oid;
+	const char *name;			/* at the source, quoted */
+	const char *count;			/* of its doubts so far */
+	const char *why;
+	TkCopyDifference difference;
+	bool		first;
+	bool		lost;
+	bool		was_postponed;	/* the last attempt has failed */
+	const char *shape;			/* the parts of its description on which rows depend */
+	TkSummedTable table;
+
+	/* The attempt */
+	const ErrorData *error;
+	int64		took_ms;
+	bool		had_wrong_rows; /* a first copy has had a row that has changed outside the stream */
+} TkDoubt;
+
+/* Returns the doubts (TkDoubt) that are due and meet a condition on kafka.relay_table t, which may end in ORDER BY. */
+extern List *tk_list_doubts(const TkRelay *relay, const char *condition);
+
+/* Returns a List of String. */
+extern List *tk_split_names(char *quoted);
+
+/* Ends an attempt that should be repeated soon. */
+pg_noreturn extern void tk_raise_changed(void);
+
+/*
+ * Notes that the copy is right, and tells its pipelines.  Returns false if the copy has got a newer doubt.  file: that
+ * of the source's table, or NULL for the description's.  rows: the number that was copied.
+ */
+extern bool tk_settle_doubt(const TkDoubt *doubt, const char *file, int64 rows);
+
+/* Notes the attempt's error, and when the next attempt is due.  is_busy: DDL was in the way, whatever the error is. */
+extern void tk_postpone_doubt(const TkDoubt *doubt, bool is_busy);
+
+#endif							/* TK_RELAY_DOUBTS_H */

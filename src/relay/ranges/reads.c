@@ -1,0 +1,196 @@
+/*
+ * reads.c
+ *	  Reads from the source in a short transaction, and stores or compares the result.  "Ranges" in ../README has the
+ *	  argument.
+ */
+#include "postgres.h"
+
+#include "storage/lmgr.h"
+#include "utils/builtins.h"
+#include "utils/snapmgr.h"
+
+#include "relay/copy_rows.h"
+#include "relay/entry.h"
+#include "relay/ranges/applied.h"
+#include "relay/ranges/fetch.h"
+#include "relay/ranges/reads.h"
+#include "relay/source.h"
+#include "relay/watch.h"
+#include "server/failpoint.h"
+#include "server/runtime/clock.h"
+#include "server/runtime/read_rate.h"
+#include "server/table/leaves.h"
+
+/* How long a read waits at first for the source's queries to see what the relay has applied */
+#define LEAST_PATIENCE_MS 200
+#define MOST_PATIENCE_MS 12800
+
+/*
+ * The lock comes before the snapshot, which hence has the table's present columns and file.  If the connection goes
+ * silent, the source releases both by itself.  A single row may take any time.
+ */
+#define BEGIN_READ \
+	"BEGIN READ ONLY ISOLATION LEVEL REPEATABLE READ; SET LOCAL lock_timeout = 100; " \
+	"SET LOCAL idle_in_transaction_session_timeout = '10s'; SET LOCAL enable_seqscan = off; " \
+	"SET LOCAL enable_bitmapscan = off; SET LOCAL enable_sort = off; SET LOCAL work_mem = '32MB'; " \
+	"LOCK TABLE ONLY %s IN ACCESS SHARE MODE NOWAIT; " \
+	"SELECT b.*, set_config('statement_timeout', CASE q ->> 'limit' WHEN '1' THEN '0' ELSE '750' END, true) " \
+	"FROM (VALUES (%s::jsonb)) v (q), %s.begin_read(%s, %s::jsonb ->> 'reader', q) b"
+
+/* The columns of that statement */
+enum
+{
+	SNAPSHOT, POSITION, DIGESTS, CALL, REST_OF_CALL
+};
+
+static TkRead *fetching;
+
+void
+tk_watch_reads(void)
+{
+	(void) tk_collect_applied();
+	tk_keep_watch();
+}
+
+/* Returns the answer of begin_read(), in a transaction that sees the first "applied" transactions of the relay. */
+static TkTextRows
+begin_read(TkRead *read, int applied)
+{
+	static int	patience_ms = LEAST_PATIENCE_MS;
+	int64		deadline = tk_deadline_in(patience_ms);
+	const char *request = read->asked == NULL ? read->request : psprintf("{\"keys\": \"\", %s", read->request + 1);
+	const char *sql = psprintf(BEGIN_READ, read->doubt->name, quote_literal_cstr(request), read->doubt->relay->prefix,
+							   read->doubt->source_oid, quote_literal_cstr(read->plan));
+
+	for (;;)
+	{
+		int64		begun_us = tk_now_us();
+		TkTextRows	begun = tk_source_query(read->source, sql, TK_NO_ARGS);
+
+		read->took_ms = (begun_us - tk_now_us()) / 1000;
+		read->seen = DirectFunctionCall1(pg_snapshot_in, CStringGetDatum(tk_text_at(begun, 0, SNAPSHOT)));
+		read->digests = tk_text_at(begun, 0, DIGESTS);
+		if (read->gaps != tk_count_applied_gaps())
+			tk_raise_changed();
+		if (tk_sees_applied(read->seen, applied))
+		{
+			patience_ms = LEAST_PATIENCE_MS;
+			return begun;
+		}
+		(void) tk_source_query(read->source, "ROLLBACK", TK_NO_ARGS);
+		if (tk_ms_until(deadline) == 0)
+		{
+			patience_ms = Min(2 * patience_ms, MOST_PATIENCE_MS);
+			tk_raise_changed();
+		}
+		tk_relay_nap(TK_TICK_MS / 20);
+	}
+}
+
+static char *
+make_query(const TkRead *read, TkTextRows begun)
+{
+	return psprintf("SELECT r.* FROM %s%s::jsonb || jsonb_strip_nulls(jsonb_build_object('keys', %s))%s",
+					tk_text_at(begun, 0, CALL), quote_literal_cstr(read->request),
+					read->asked != NULL ? quote_literal_cstr(read->asked) : "NULL", tk_text_at(begun, 0, REST_OF_CALL));
+}
+
+/* Returns the copy's columns, if the read has the same.  Until the stream brings a migration, it has others. */
+static List *
+list_fitting_columns(const TkRead *read)
+{
+	TkTextRows	found = tk_relay_query("SELECT " TK_COLUMN_NAMES " FROM kafka.relay_table "
+									   "WHERE \"table\" = $1::oid AND kafka.relay_fits_read(\"table\", $2::jsonb)",
+									   TK_ARGS(read->doubt->copy_oid, read->digests));
+
+	if (found.nrows == 0)
+		tk_raise_changed();
+	return tk_split_names(tk_text_at(found, 0, 0));
+}
+
+static int
+read_text(void *buffer, int least, int most)
+{
+	int			len = tk_read_source_copy(fetching->source, buffer, most);
+
+	fetching->bytes += len;
+	tk_watch_reads();
+	return len;
+}
+
+/* If a failover takes back rows of a range, their keys are still noted, and so these rows are fetched again. */
+void
+tk_fetch_rows(TkRead *read)
+{
+	Oid			copy = read->doubt->table.copy;
+	TkTextRows	begun;
+	TkFetched	fetched;
+	List	   *columns;
+	int64		begun_us;
+
+	tk_lock_out_ranges(copy, ExclusiveLock);
+	if (!ConditionalLockRelationOid(copy, RowExclusiveLock))
+		tk_raise_changed();
+	begun = begin_read(read, tk_collect_applied());
+	columns = list_fitting_columns(read);
+	begun_us = tk_now_us();
+	fetching = read;
+	tk_begin_source_copy(read->source, psprintf("COPY (%s) TO STDOUT; ROLLBACK", make_query(read, begun)));
+	PushActiveSnapshot(GetTransactionSnapshot());
+	fetched = tk_store_fetched_rows(copy, columns, read->asked != NULL, read_text);
+	PopActiveSnapshot();
+	tk_count_read_bytes(read->bytes, begun_us);
+	TK_FAILPOINT(RELAY_RANGE_FETCHED);
+	begun = tk_relay_query("UPDATE kafka.relay_range SET ahead_until = $2::pg_lsn WHERE \"table\" = $1::oid RETURNING "
+						   "jsonb_strip_nulls(jsonb_build_object('rows', $3::bigint, 'last', $4::text[], "
+						   "'difference', CASE WHEN $5::boolean THEN 2 END)), "
+						   "$6::text[] || array_remove(ARRAY[kafka.relay_queue_keys(\"table\", 'f', $7::text[])], NULL)",
+						   TK_ARGS(read->doubt->copy_oid, tk_text_at(begun, 0, POSITION),
+								   psprintf(INT64_FORMAT, fetched.rows), fetched.last,
+								   fetched.has_displaced ? "true" : "false", read->notes, fetched.keys));
+	read->verdict = tk_text_at(begun, 0, 0);
+	read->notes = tk_text_at(begun, 0, 1);
+	read->took_ms += (tk_now_us() - begun_us) / 1000;
+}
+
+void
+tk_list_hashes(TkRead *read, int applied)
+{
+	TkTextRows	begun;
+	TkTextRows	listed;
+	int64		begun_us;
+
+	read->file = tk_file_of_table(read->doubt->table.copy);
+	begun = begin_read(read, applied);
+	begun_us = tk_now_us();
+	listed = tk_source_query(read->source, make_query(read, begun), TK_NO_ARGS);
+	read->took_ms += (tk_now_us() - begun_us) / 1000;
+	(void) tk_source_query(read->source, "ROLLBACK", TK_NO_ARGS);
+	read->bytes = tk_int_at(listed, 0, 1);
+	read->keys = tk_text_at(listed, 0, 2);
+	read->hashes = tk_text_at(listed, 0, 3);
+	tk_count_read_bytes(read->bytes, begun_us);
+}
+
+/* A snapshot doesn't hold for a TRUNCATE or a migration of the copy, and these show in its file or its description. */
+void
+tk_compare_hashes(TkRead *read)
+{
+	int64		begun_us = tk_now_us();
+	Snapshot	snapshot;
+	TkTextRows	found;
+
+	LockRelationOid(read->doubt->table.copy, AccessShareLock);
+	(void) list_fitting_columns(read);
+	snapshot = tk_translate_snapshot(read->seen);
+	if (read->file != tk_file_of_table(read->doubt->table.copy) || read->gaps != tk_count_applied_gaps())
+		tk_raise_changed();
+	found = tk_relay_query_as_of(snapshot, "SELECT * FROM kafka.relay_compare_rows($1::oid, $2::jsonb || "
+								 "jsonb_strip_nulls(jsonb_build_object('keys', $3)), $4::text[], $5::bigint[])",
+								 TK_ARGS(read->doubt->copy_oid, read->request, read->asked, read->keys, read->hashes));
+	UnregisterSnapshot(snapshot);
+	read->verdict = tk_text_at(found, 0, 0);
+	read->differing = tk_text_at(found, 0, 1);
+	read->suspects = tk_text_at(found, 0, 2);
+	read->took_ms = Max(read->took_ms, (tk_now_us() - begun_us) / 1000);
+}

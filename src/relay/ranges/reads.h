@@ -1,0 +1,56 @@
+/*
+ * reads.h
+ *	  One read of a table at the source: of a range or of some keys, and of their rows or their hashes.
+ */
+#ifndef TK_RELAY_RANGES_READS_H
+#define TK_RELAY_RANGES_READS_H
+
+#include "postgres.h"
+
+#include "relay/connection.h"
+#include "relay/doubts.h"
+
+typedef struct TkRead
+{
+	TkDoubt    *doubt;
+	TkSource   *source;
+	const char *plan;			/* of ../at_source/ranges.sql */
+
+	/* What kafka.relay_choose_step() has returned */
+	const char *step;
+	const char *request;
+	const char *asked;
+	const char *notes;
+
+	/* What the source has answered */
+	Datum		seen;			/* its snapshot; 0: none yet */
+	const char *digests;
+	const char *keys;
+	const char *hashes;
+	int64		bytes;
+	int64		took_ms;		/* in proportion to the rows */
+
+	/* A comparison counts only while these are the same. */
+	Oid			file;
+	int64		gaps;
+
+	/* For kafka.relay_conclude_read() */
+	const char *verdict;
+	const char *differing;
+	const char *suspects;
+} TkRead;
+
+/* Keeps watch, and reads the notes of the apply worker.  The connection for reads must have it as its tick. */
+extern void tk_watch_reads(void);
+
+/* Replaces the rows in the copy.  The apply worker can't write to the copy until the caller commits. */
+extern void tk_fetch_rows(TkRead *read);
+
+/*
+ * The two halves of a comparison.  In between, the stream must pass the read.  The caller holds one snapshot from before
+ * the first half, which gets the number of transactions that were applied then.
+ */
+extern void tk_list_hashes(TkRead *read, int applied);
+extern void tk_compare_hashes(TkRead *read);
+
+#endif							/* TK_RELAY_RANGES_READS_H */

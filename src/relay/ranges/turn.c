@@ -1,0 +1,418 @@
+/*
+ * turn.c
+ *	  Gives each table that is in doubt one step, and then gives the stream its turn.
+ *
+ * ../receiver/ranges.sql chooses the steps.  A turn ends when the stream has passed all its reads, so the stream is
+ * never more than one turn behind because of a copy.  Only then are the reads concluded.  Whatever interrupts a turn,
+ * the next one repeats its steps.
+ */
+#include "postgres.h"
+
+#include "access/xact.h"
+#include "access/xlog.h"
+#include "replication/origin.h"
+#include "utils/fmgrprotos.h"
+#include "utils/guc.h"
+#include "utils/memutils.h"
+#include "utils/snapmgr.h"
+#include "utils/xid8.h"
+
+#include "relay/copy_rows.h"
+#include "relay/entry.h"
+#include "relay/ranges/applied.h"
+#include "relay/ranges/reads.h"
+#include "relay/ranges/turn.h"
+#include "relay/source.h"
+#include "relay/watch.h"
+#include "server/catalog/members.h"
+#include "server/failpoint.h"
+#include "server/pg_compat.h"
+#include "server/runtime/clock.h"
+#include "server/runtime/read_rate.h"
+#include "server/subtransaction.h"
+
+/* A read is sized for this time and these bytes, and no step of another table begins after that time. */
+#define STEP_MS 200
+#define STEP_BYTES (16 * 1024 * 1024)
+
+/* The supervisor has other duties, so it gives up a turn that the stream has not passed after this time. */
+#define STREAM_PATIENCE_MS 90000
+
+#define PROGRESS_MS TK_PAUSE(30000)
+
+/* The tables that are nearly done come first. */
+#define HAS_RANGES \
+	"NOT EXISTS (SELECT FROM kafka.relay_range r WHERE (r.\"table\", r.doubts) = (t.\"table\", t.doubts) AND key IS NULL) " \
+	"ORDER BY (SELECT rows_total - rows_done FROM kafka.relay_range r WHERE r.\"table\" = t.\"table\") NULLS FIRST, 1 " \
+	"LIMIT 100"
+
+#define FORGET_SETTLED(table) "DELETE FROM kafka." table " x WHERE NOT EXISTS (SELECT FROM kafka.relay_table t " \
+	"WHERE t.\"table\" = x.\"table\" AND doubt IS NOT NULL); "
+
+#define FIND_POSTPONED "SELECT FROM kafka.relay_table WHERE doubt IS NOT NULL AND retry_at IS NOT NULL AND failure IS NULL LIMIT 1"
+
+static MemoryContext round_context;
+static MemoryContext reader_context;
+static TkSource *reader;		/* NULL: none */
+static bool has_functions;
+
+/* Has a heartbeat arrived since the last doubt or difference was noted?  The tap reads them at each heartbeat. */
+static bool is_tap_informed;
+
+/* A horizon at the source from after the last gap in the apply worker's notes */
+static char forgotten[24];
+static int64 known_gaps = -1;
+
+/* The oldest open transaction at the last read, and the next transaction at some earlier read */
+static uint64 oldest_open;
+static uint64 calm_horizon;
+
+/* The comparisons of a turn share this snapshot of the relay, and the number of transactions that it has. */
+static Snapshot held;
+static int	held_applied;
+
+void
+tk_begin_ranges(void)
+{
+	round_context = CurrentMemoryContext;
+	reader = NULL;
+	held = NULL;
+	has_functions = is_tap_informed = false;
+}
+
+bool
+tk_has_ranges(const TkRelay *relay)
+{
+	if (!has_functions && OidIsValid(tk_own_table("relay_range")))
+		has_functions = tk_ask_source(tk_control, relay, "SELECT WHERE to_regproc('kafka_relay_NAME.plan_read') "
+									  "IS NOT NULL", TK_NO_ARGS).nrows > 0;
+	return has_functions;
+}
+
+bool
+tk_is_source_calm(void)
+{
+	bool		is_calm = calm_horizon != 0 && oldest_open >= calm_horizon;
+
+	calm_horizon = is_calm ? 0 : calm_horizon;
+	return is_calm;
+}
+
+static void
+close_reader(void)
+{
+	if (reader != NULL)
+		MemoryContextDelete(reader_context);
+	reader = NULL;
+}
+
+static void
+open_reader(const TkRelay *relay)
+{
+	MemoryContext caller = CurrentMemoryContext;
+
+	if (tk_is_source_open(reader))
+		return;
+	close_reader();
+	reader_context = AllocSetContextCreate(round_context, "relay reader", ALLOCSET_DEFAULT_SIZES);
+	MemoryContextSwitchTo(reader_context);
+	reader = tk_connect_source(relay->conninfo, false, tk_watch_reads);
+	MemoryContextSwitchTo(caller);
+}
+
+/* The heartbeat commits after all that the source has done so far. */
+static bool
+await_stream(void)
+{
+	XLogRecPtr	position = tk_parse_lsn(tk_text_at(tk_source_query(tk_control, "SELECT pg_current_wal_insert_lsn()",
+																   TK_NO_ARGS), 0, 0));
+	int64		deadline = tk_deadline_in(STREAM_PATIENCE_MS);
+	TkRelayState state;
+
+	tk_send_heartbeat();
+	while (tk_read_relay_state(&state) && state.heartbeat <= position)
+	{
+		if (!tk_is_stream_intact() || tk_ms_until(deadline) == 0)
+			return false;
+		tk_relay_nap(TK_TICK_MS);
+		tk_watch_reads();
+	}
+	return true;
+}
+
+/* A crash takes back at most a turn, whose end flushes the WAL. */
+static void
+commit_step(void)
+{
+	(void) set_config_option("synchronous_commit", "off", PGC_SUSET, PGC_S_OVERRIDE, GUC_ACTION_LOCAL, true, 0, false);
+	tk_relay_commit();
+}
+
+static void
+choose_step(TkRead *read)
+{
+	int64		bytes = tk_max_read_rate > 0 ? Min(tk_max_read_rate * (int64) STEP_MS / 1000, STEP_BYTES) : STEP_BYTES;
+	TkTextRows	chosen = tk_relay_query("SELECT * FROM kafka.relay_choose_step($1::oid, $2::jsonb, $3::bigint)",
+										TK_ARGS(read->doubt->copy_oid, read->plan, psprintf(INT64_FORMAT, bytes)));
+
+	read->step = tk_text_at(chosen, 0, 0);
+	read->request = tk_text_at(chosen, 0, 1);
+	read->asked = tk_text_at(chosen, 0, 2);
+	read->notes = tk_text_at(chosen, 0, 3);
+}
+
+static bool
+is_step(const TkRead *read, const char *prefix)
+{
+	return strncmp(read->step, prefix, strlen(prefix)) == 0;
+}
+
+/* The tap may have noted a key in a transaction that has not committed yet, so the step is chosen under the lock. */
+static bool
+settle_ranges(void *arg)
+{
+	TkRead	   *read = (TkRead *) arg;
+	TkTextRows	range;
+	List	   *doubts;
+
+	tk_lock_out_ranges(read->doubt->table.copy, ExclusiveLock);
+	choose_step(read);
+	range = tk_relay_query("SELECT doubts, had_wrong_rows, rows_written FROM kafka.relay_range WHERE \"table\" = $1::oid",
+						   TK_ARGS(read->doubt->copy_oid));
+	doubts = tk_list_doubts(read->doubt->relay, psprintf("\"table\" = %s::oid", read->doubt->copy_oid));
+	if (is_step(read, "settle") && doubts != NIL && strcmp(((TkDoubt *) linitial(doubts))->count, tk_text_at(range, 0, 0)) == 0)
+	{
+		TkDoubt    *doubt = linitial(doubts);
+
+		doubt->had_wrong_rows = tk_bool_at(range, 0, 1);
+		if (tk_settle_doubt(doubt, NULL, tk_int_at(range, 0, 2)))
+			TK_FAILPOINT(RELAY_RANGES_SETTLED);
+	}
+	return true;
+}
+
+static bool
+plan_step(void *arg)
+{
+	TkRead	   *read = (TkRead *) arg;
+	TkTextRows	range = tk_relay_query("SELECT source_key, published FROM kafka.relay_range WHERE \"table\" = $1::oid",
+									   TK_ARGS(read->doubt->copy_oid));
+	TkTextRows	plan;
+
+	(void) tk_collect_applied();
+	read->gaps = tk_count_applied_gaps();
+	plan = tk_ask_source(reader, read->doubt->relay, "SELECT p, p ->> 'horizon', p ->> 'writer' FROM "
+						 "kafka_relay_NAME.plan_read($1, $2, $3, coalesce($4, pg_current_xact_id())) p",
+						 TK_ARGS(read->doubt->source_oid, tk_text_at(range, 0, 0), tk_text_at(range, 0, 1),
+								 read->gaps == known_gaps ? forgotten : NULL));
+	if (read->gaps != known_gaps)
+		strlcpy(forgotten, tk_text_at(plan, 0, 1), sizeof(forgotten));
+	known_gaps = read->gaps;
+	read->plan = tk_text_at(plan, 0, 0);
+	choose_step(read);
+	if (is_step(read, "wait"))
+	{
+		tk_show_relay_wait(tk_text_at(plan, 0, 2));
+		tk_raise_changed();
+	}
+	if (is_step(read, "begin") && held == NULL)
+		(void) tk_relay_query("SELECT kafka.relay_begin_ranges($1::oid, $2::jsonb)",
+							  TK_ARGS(read->doubt->copy_oid, read->plan));
+	if (is_step(read, "choose") && held == NULL)
+	{
+		(void) tk_relay_query("SELECT kafka.relay_choose_fill($1::oid)", TK_ARGS(read->doubt->copy_oid));
+		choose_step(read);
+	}
+	return true;
+}
+
+static bool
+fetch_rows(void *arg)
+{
+	tk_fetch_rows((TkRead *) arg);
+	return true;
+}
+
+static bool
+list_hashes(void *arg)
+{
+	tk_list_hashes((TkRead *) arg, held_applied);
+	return true;
+}
+
+/* Returns false, so that the copy's lock is released. */
+static bool
+compare_hashes(void *arg)
+{
+	tk_compare_hashes((TkRead *) arg);
+	return false;
+}
+
+static bool
+conclude_read(void *arg)
+{
+	TkRead	   *read = (TkRead *) arg;
+	const char *more = psprintf("{\"step\": \"%s\", \"bytes\": " INT64_FORMAT ", \"ms\": " INT64_FORMAT
+								", \"goal_ms\": %d}", read->step, read->bytes, read->took_ms, STEP_MS);
+
+	if (tk_bool_at(tk_relay_query("SELECT kafka.relay_conclude_read($1::oid, $2::jsonb || $3::jsonb || $4::jsonb, "
+								  "$5::text[], $6::text[], $7::text[])",
+								  TK_ARGS(read->doubt->copy_oid, read->request, read->verdict, more, read->notes,
+										  read->differing, read->suspects)), 0, 0))
+		is_tap_informed = false;
+	choose_step(read);
+	return true;
+}
+
+/* After an error the table is tried again later, by postpone_step(). */
+static bool
+attempt(bool (*step) (void *arg), TkRead *read)
+{
+	read->doubt->error = tk_try_subtransaction(step, read);
+	tk_write_origin = 0;
+	if (read->doubt->error != NULL)
+		tk_abort_at_source(reader);
+	return read->doubt->error == NULL;
+}
+
+/*
+ * A read may have been too large for its time limit.  A value may have a label that the stream has not brought yet, so
+ * only its second failure counts.  Then a cursor may be the cause, and the ranges begin anew.
+ */
+static bool
+postpone_step(void *arg)
+{
+	TkRead	   *read = (TkRead *) arg;
+	int			code = read->doubt->error->sqlerrcode;
+	bool		is_of_value = ERRCODE_TO_CATEGORY(code) == ERRCODE_DATA_EXCEPTION;
+
+	if (code == ERRCODE_OPERATOR_INTERVENTION && read->request != NULL)
+		(void) tk_relay_query("UPDATE kafka.relay_range SET sizes = sizes || jsonb_build_object($2, "
+							  "($3::jsonb ->> 'limit')::integer / 4 + 1) WHERE \"table\" = $1::oid",
+							  TK_ARGS(read->doubt->copy_oid, read->step, read->request));
+	if (is_of_value && read->doubt->was_postponed && (read->bytes == 0 || is_step(read, "compare")))
+		(void) tk_relay_query("UPDATE kafka.relay_range SET doubts = -1 WHERE \"table\" = $1::oid",
+							  TK_ARGS(read->doubt->copy_oid));
+	tk_postpone_doubt(read->doubt, (is_of_value && !read->doubt->was_postponed) || code == ERRCODE_UNDEFINED_TABLE ||
+					  code == ERRCODE_UNDEFINED_SCHEMA || code == ERRCODE_UNDEFINED_FUNCTION);
+	return true;
+}
+
+/* A commit would release the snapshot of the comparisons, so only comparisons follow the first one. */
+static bool
+begin_step(TkRead *read)
+{
+	if (!attempt(plan_step, read))
+		return true;
+	if (is_step(read, "compare"))
+	{
+		if (held == NULL)
+		{
+			commit_step();
+			held = RegisterSnapshot(GetLatestSnapshot());
+			held_applied = tk_collect_applied();
+		}
+		(void) attempt(list_hashes, read);
+		return true;
+	}
+	if (held != NULL)
+		return false;
+	if (is_step(read, "fetch"))
+		(void) attempt(fetch_rows, read);
+	commit_step();
+	return true;
+}
+
+static void
+conclude_step(TkRead *read, bool has_passed)
+{
+	if (read->doubt->error == NULL && has_passed && read->verdict != NULL && attempt(conclude_read, read))
+		commit_step();
+	if (read->doubt->error == NULL && has_passed && is_step(read, "settle"))
+		(void) attempt(settle_ranges, read);
+	if (read->doubt->error != NULL)
+		(void) tk_try_subtransaction(postpone_step, read);
+	commit_step();
+}
+
+static void
+note_snapshot(Datum seen)
+{
+	oldest_open = U64FromFullTransactionId(DatumGetFullTransactionId(DirectFunctionCall1(pg_snapshot_xmin, seen)));
+	if (calm_horizon == 0)
+		calm_horizon = U64FromFullTransactionId(DatumGetFullTransactionId(DirectFunctionCall1(pg_snapshot_xmax, seen)));
+	tk_forget_applied(seen);
+}
+
+static void
+log_progress(const TkRelay *relay)
+{
+	static int64 due_us = 0;
+	const char *tables;
+
+	if (tk_now_us() < due_us)
+		return;
+	due_us = tk_deadline_in(PROGRESS_MS);
+	if ((tables = tk_text_at(tk_relay_query("SELECT kafka.relay_describe_progress()", TK_NO_ARGS), 0, 0)) != NULL)
+		ereport(LOG, (errmsg("relay \"%s\" is reading its source", relay->name), errdetail_internal("%s", tables)));
+}
+
+long
+tk_take_turn(const TkRelay *relay)
+{
+	List	   *doubts = tk_list_doubts(relay, HAS_RANGES);
+	int64		deadline = tk_deadline_in(STEP_MS);
+	List	   *reads = NIL;
+	bool		has_passed;
+	ListCell   *lc;
+
+	if (doubts == NIL)
+	{
+		TkTextRows	waiting = tk_relay_query(FORGET_SETTLED("relay_range") FORGET_SETTLED("relay_key") FIND_POSTPONED,
+											 TK_NO_ARGS);
+
+		tk_relay_commit();
+		if (waiting.nrows > 0)
+			return 2 * TK_TICK_MS;
+		tk_show_relay_wait(NULL);
+		close_reader();
+		return -1;
+	}
+	tk_relay_commit();
+	if (tk_await_read_rate() > 0 || (!is_tap_informed && !await_stream()))
+		return Max(Min(tk_await_read_rate(), TK_TICK_MS), 1);
+	tk_show_relay_wait(NULL);
+	open_reader(relay);
+	foreach(lc, doubts)
+	{
+		TkRead	   *read = palloc0(sizeof(TkRead));
+
+		*read = (TkRead) {.doubt = lfirst(lc),.source = reader};
+		if (begin_step(read))
+			reads = lappend(reads, read);
+		if (tk_ms_until(deadline) == 0 || tk_await_read_rate() > 0 || !tk_is_source_open(reader))
+			break;
+	}
+	TK_FAILPOINT(RELAY_RANGES_READ);
+	is_tap_informed = has_passed = await_stream();
+	foreach(lc, reads)
+	{
+		TkRead	   *read = lfirst(lc);
+
+		if (has_passed && read->doubt->error == NULL && is_step(read, "compare"))
+			(void) attempt(compare_hashes, read);
+	}
+	UnregisterSnapshot(held);
+	held = NULL;
+	foreach(lc, reads)
+	{
+		TkRead	   *read = lfirst(lc);
+
+		if (read->seen != (Datum) 0)
+			note_snapshot(read->seen);
+		conclude_step(read, has_passed);
+	}
+	XLogFlush(XactLastCommitEnd);
+	log_progress(relay);
+	return 0;
+}

@@ -1,0 +1,142 @@
+-- comparisons.sql
+--	  Compares rows of a copy with the keys and hashes that the source has listed.
+--
+-- Keys come as a two-dimensional array, which has for each row the texts of the key's columns.
+
+-- Returns parts of queries on the copy as "t".  "asked" lists the keys of a parameter as "a", and "has_asked_key" finds
+-- their rows.  "beyond" has conditions for the rows that follow a key, in their order.
+CREATE FUNCTION kafka.relay_compose_key(copy regclass, after text[], OUT texts text, OUT ordering text, OUT asked text,
+	OUT slices text, OUT has_asked_key text, OUT beyond text[])
+LANGUAGE plpgsql STABLE SET search_path = pg_catalog, pg_temp SET plan_cache_mode = force_generic_plan AS $$
+DECLARE
+	c record;
+	prefix text := 'true';
+BEGIN
+	FOR c IN
+		SELECT k.place, format('t.%I', a.attname) AS name, p.operators ->> '3' AS equals, p.operators ->> '5' AS follows,
+			(WITH RECURSIVE line (id, base) AS (
+				SELECT oid, typbasetype FROM pg_type
+				WHERE oid = (SELECT CASE typtype WHEN 'p' THEN a.atttypid ELSE oid END FROM pg_type WHERE oid = o.opcintype)
+				UNION ALL
+				SELECT base, (SELECT typbasetype FROM pg_type WHERE oid = base) FROM line WHERE base <> 0)
+			SELECT format_type(id, -1) FROM line WHERE base = 0) AS type
+		FROM kafka.relay_range r JOIN pg_index i ON i.indexrelid = kafka.relay_find_key_index(copy, r.key),
+			unnest(i.indkey, i.indclass) WITH ORDINALITY k (number, class, place)
+			JOIN pg_attribute a ON a.attrelid = copy AND a.attnum = k.number
+			JOIN pg_opclass o ON o.oid = k.class,
+			LATERAL (
+				SELECT jsonb_object_agg(amopstrategy, format('OPERATOR(%s.%s)', oprnamespace::regnamespace, oprname))
+				FROM pg_amop JOIN pg_operator x ON x.oid = amopopr
+				WHERE amopfamily = o.opcfamily AND amoplefttype = o.opcintype AND amoprighttype = o.opcintype) p (operators)
+		WHERE r."table" = copy
+		ORDER BY k.place
+	LOOP
+		texts := concat_ws(', ', texts, format('concat(%s)', c.name));
+		ordering := concat_ws(', ', ordering, c.name);
+		asked := concat_ws(', ', asked, 'k' || c.place);
+		slices := concat_ws(', ', slices, format('(%%1$s)[:][%s:%1$s]', c.place));
+		has_asked_key := concat_ws(' AND ', has_asked_key,
+			format('%s::%s %s a.k%s::%2$s', c.name, c.type, c.equals, c.place));
+		beyond := format('%s AND %s::%s %s %L::%3$s', prefix, c.name, c.type, c.follows, after[c.place]) || beyond;
+		prefix := format('%s AND %s::%s %s %L::%3$s', prefix, c.name, c.type, c.equals, after[c.place]);
+	END LOOP;
+	IF texts IS NULL THEN
+		RAISE 'the copy has lost its index' USING ERRCODE = 'serialization_failure';
+	END IF;
+	beyond := CASE WHEN after IS NULL THEN '{true}' ELSE beyond END;
+END $$;
+COMMENT ON FUNCTION kafka.relay_compose_key(regclass, text[]) IS 'internal: parts of queries by a copy''s key';
+
+-- The caller's snapshot has exactly the transactions that the source's read has seen, so each difference is proven.
+--
+-- The source's order may be another than the relay's, so a range doesn't tell which of the copy's rows the source lacks.
+-- Hence a second cursor sweeps the copy in its own order, up to the last row that the range has matched.  The rows on
+-- its way that the range has not matched are "suspects", for which the source is then asked by their keys.  With the
+-- same order on both sides, these are just the rows that the source lacks.
+CREATE FUNCTION kafka.relay_compare_rows(copy regclass, request jsonb, keys text[], hashes bigint[],
+	OUT verdict jsonb, OUT differing text[], OUT suspects text[])
+LANGUAGE plpgsql STABLE SET search_path = pg_catalog, pg_temp SET jit = off SET work_mem = '16MB'
+SET enable_seqscan = off SET enable_bitmapscan = off SET max_parallel_workers_per_gather = 0 AS $$
+DECLARE
+	r kafka.relay_range := (SELECT r FROM kafka.relay_range r WHERE "table" = copy);
+	key record := kafka.relay_compose_key(copy, r.swept_to);
+	is_asked boolean := request ? 'keys';
+	listed integer := coalesce(cardinality(hashes), 0);
+	is_last boolean := listed < (request ->> 'limit')::integer;
+	size integer := CASE WHEN r.is_swept THEN 0 ELSE (request ->> 'limit')::integer * 1.1 + 1 END;
+	text_of_row text := format(CASE WHEN request ? 'in_utf8'
+		THEN 'encode(convert_to(ROW(%s)::text, ''UTF8''), ''hex'')' ELSE 'ROW(%s)::text' END, (
+			SELECT string_agg(format('t.%I', c ->> 'name'), ', ' ORDER BY place)
+			FROM kafka.relay_table, jsonb_array_elements(description -> 'columns') WITH ORDINALITY d (c, place)
+			WHERE "table" = copy));
+	candidates text := CASE WHEN is_asked
+		THEN format('SELECT t.* FROM unnest(%s) a (%s), LATERAL (SELECT ctid, ARRAY[%s] FROM ONLY %s t WHERE %s OFFSET 0) t',
+			format(key.slices, '$3'), key.asked, key.texts, copy, key.has_asked_key)
+		ELSE (SELECT format('SELECT * FROM (%s) t LIMIT %s', string_agg(
+				format('(SELECT ctid, ARRAY[%s] FROM ONLY %s t WHERE %s ORDER BY %s LIMIT %s)', key.texts, copy, part,
+					key.ordering, size), ' UNION ALL ' ORDER BY place), size)
+			FROM unnest(key.beyond) WITH ORDINALITY p (part, place)) END;
+	found record;
+BEGIN
+	EXECUTE format($sql$
+		WITH matches AS MATERIALIZED (
+			SELECT ARRAY[%1$s] AS key, t.place, t.hash = a.hash AS is_equal, a.n = lag(a.n) OVER () AS is_twin
+			FROM unnest(%2$s, $2) WITH ORDINALITY a (%1$s, hash, n) LEFT JOIN LATERAL (
+				SELECT ctid, hashtextextended(%3$s COLLATE "C", 0) FROM ONLY %4$s t WHERE %5$s OFFSET 0
+			) t (place, hash) ON true
+		), candidates AS MATERIALIZED (
+			SELECT c.key, c.n, m.place IS NOT NULL AS is_matched
+			FROM (SELECT *, row_number() OVER () FROM (%6$s) c) c (place, key, n) FULL JOIN matches m ON m.place = c.place
+		), cut (n, has_all) AS MATERIALIZED (
+			SELECT CASE WHEN $4 THEN max(n) WHEN bool_or(is_matched) THEN coalesce(max(n) FILTER (WHERE is_matched), max(n))
+				END, count(n) < $5
+			FROM candidates)
+		SELECT m.*, (SELECT array_agg(key) FROM candidates WHERE NOT is_matched AND n <= cut.n) AS unmatched,
+			(SELECT key FROM candidates WHERE n = cut.n LIMIT 1) AS swept_to,
+			cut.has_all AND NOT EXISTS (SELECT FROM candidates WHERE n > coalesce(cut.n, 0)) AS is_swept
+		FROM cut, (
+			SELECT array_agg(key) AS differing, bool_or(place IS NULL) AS lacks, bool_or(is_twin) AS has_twins,
+				bool_or(place IS NOT NULL) AS has_other_values
+			FROM matches WHERE is_equal IS NOT TRUE OR is_twin) m$sql$,
+		key.asked, format(key.slices, '$1'), text_of_row, copy, key.has_asked_key, candidates)
+	INTO found USING keys, hashes, (request ->> 'keys')::text[], is_asked OR is_last, size;
+
+	differing := found.differing || CASE WHEN is_asked THEN found.unmatched END;
+	suspects := CASE WHEN NOT is_asked THEN found.unmatched END;
+	verdict := jsonb_strip_nulls(jsonb_build_object('rows', listed, 'last', ARRAY(SELECT unnest(keys[listed:listed])),
+		'difference', CASE WHEN found.lacks OR found.has_twins OR is_asked AND found.unmatched IS NOT NULL THEN 3
+			WHEN found.has_other_values THEN 1 END,
+		'had_wrong_rows', found.has_other_values OR is_asked AND found.unmatched IS NOT NULL,
+		'swept_to', CASE WHEN NOT is_asked THEN found.swept_to END, 'is_swept', NOT is_asked AND found.is_swept));
+END $$;
+COMMENT ON FUNCTION kafka.relay_compare_rows(regclass, jsonb, text[], bigint[]) IS
+'internal: compares rows of a copy with those of the source';
+
+-- Writes the rows once more that the stream has inserted before the copy was filled (first_rows.c).  A row that an
+-- unfinished snapshot owes has not been sent.  The stream waits meanwhile, so the number is bounded if a repeated row
+-- does no harm.
+CREATE FUNCTION kafka.relay_spare_rows(copy regclass, most bigint) RETURNS boolean
+LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp SET jit = off SET enable_seqscan = off AS $$
+DECLARE
+	key record := kafka.relay_compose_key(copy, NULL);
+	keys text[];
+BEGIN
+	FOR keys IN
+		SELECT array_agg(one) FROM (
+			SELECT ARRAY(SELECT unnest(k.keys)), row_number() OVER ()
+			FROM kafka.relay_key k
+			WHERE k."table" = copy AND k.kind = 's' AND NOT EXISTS (SELECT FROM kafka.snapshot s
+				WHERE s."table" = copy AND s.finished_at IS NULL AND s.last_row IS DISTINCT FROM 0
+					AND pg_visible_in_snapshot(k.writer, s.existing) IS NOT FALSE)
+			LIMIT most) k (one, n)
+		GROUP BY n / 10000
+	LOOP
+		EXECUTE format('UPDATE ONLY %s t SET %I = %2$I WHERE ctid = ANY (ARRAY(SELECT ctid FROM unnest(%s) a (%s), '
+			'LATERAL (SELECT ctid FROM ONLY %1$s t WHERE %5$s OFFSET 0) t))', copy,
+			(SELECT attname FROM pg_attribute JOIN kafka.relay_range r ON attnum = r.key[1]
+				WHERE attrelid = copy AND "table" = copy), format(key.slices, '$1'), key.asked, key.has_asked_key)
+		USING keys;
+	END LOOP;
+	RETURN true;
+END $$;
+COMMENT ON FUNCTION kafka.relay_spare_rows(regclass, bigint) IS 'internal: keeps sent rows out of a copy''s snapshot';

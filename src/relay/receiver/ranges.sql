@@ -1,0 +1,209 @@
+-- ranges.sql
+--	  Decides what the next step of a copy or comparison by ranges is, and stores the result of a step.
+--
+-- ../ranges/turn.c calls these functions.  kafka.relay_range has the cursors, and kafka.relay_key the keys that need a
+-- step of their own.
+
+-- Begins anew if the copy has a newer doubt, or the source reads by another key.  An index that is made here is not
+-- unique, so it changes no record's key.
+CREATE FUNCTION kafka.relay_begin_ranges(copy regclass, plan jsonb) RETURNS void
+LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp SET plan_cache_mode = force_generic_plan AS $$
+DECLARE
+	t kafka.relay_table := (SELECT t FROM kafka.relay_table t WHERE "table" = copy);
+	earlier kafka.relay_range;
+	names jsonb;
+	numbers smallint[];
+BEGIN
+	SELECT jsonb_agg(a.attname ORDER BY place), array_agg(a.attnum ORDER BY place) INTO names, numbers
+	FROM jsonb_array_elements(plan -> 'key') WITH ORDINALITY k (part, place)
+		LEFT JOIN pg_attribute a ON a.attrelid = copy
+			AND a.attname = (kafka.relay_find_column(t.description, 'number', part -> 'number') ->> 'name')::name;
+	IF t.doubt IS NULL OR names @> 'null' THEN
+		RAISE 'the table has changed at the source' USING ERRCODE = 'serialization_failure';
+	ELSIF numbers IS NOT NULL AND kafka.relay_find_key_index(copy, numbers) IS NULL THEN
+		EXECUTE format('CREATE INDEX %I ON %s (%s)', 'range_' || replace(gen_random_uuid()::text, '-', ''), copy,
+			kafka.relay_list_names(names));
+	END IF;
+	DELETE FROM kafka.relay_range WHERE "table" = copy RETURNING * INTO earlier;
+	DELETE FROM kafka.relay_key WHERE "table" = copy AND (kind <> 's' OR earlier.key IS DISTINCT FROM numbers);
+	INSERT INTO kafka.relay_range ("table", doubts, source_key, key, published, ahead_until, had_wrong_rows, rows_total)
+	VALUES (copy, t.doubts, plan -> 'key', numbers,
+		CASE WHEN t.trusted_membership IS DISTINCT FROM (t.description ->> 'membership')::oid
+			THEN (plan ->> 'horizon')::xid8 END,
+		earlier.ahead_until, earlier.had_wrong_rows IS TRUE, (plan ->> 'rows')::bigint);
+END $$;
+COMMENT ON FUNCTION kafka.relay_begin_ranges(regclass, jsonb) IS 'internal: begins a copy or comparison by ranges';
+
+-- The source may have dropped its own index, and then use types or values that no index takes.  NULL: on any column.
+CREATE FUNCTION kafka.relay_drop_range_indexes(copies regclass[], "column" name) RETURNS void
+LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
+DECLARE
+	index regclass;
+BEGIN
+	FOR index IN
+		SELECT DISTINCT c.oid FROM pg_index i JOIN pg_class c ON c.oid = i.indexrelid
+			JOIN pg_attribute a ON a.attrelid = i.indrelid AND a.attnum = ANY (i.indkey)
+		WHERE i.indrelid = ANY (copies::oid[]) AND c.relname ~ '^range_[0-9a-f]{32}$'
+			AND a.attname = coalesce("column", a.attname)
+	LOOP
+		EXECUTE format('DROP INDEX %s', index);
+	END LOOP;
+END $$;
+COMMENT ON FUNCTION kafka.relay_drop_range_indexes(regclass[], name) IS 'internal: drops indexes that ranges have made';
+
+-- Runs when the tap knows of the ranges, and so notes the rows that come later.  A copy that is nearly empty is filled
+-- without a comparison, once its few rows have been compared.
+CREATE FUNCTION kafka.relay_choose_fill(copy regclass) RETURNS void
+LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp SET plan_cache_mode = force_generic_plan AS $$
+DECLARE
+	t kafka.relay_table := (SELECT t FROM kafka.relay_table t WHERE "table" = copy);
+	size bigint := pg_relation_size(copy);
+	fills boolean := t.difference >= 2 AND size <= 8 * 1024 * 1024;
+	has_only_sent_rows boolean;
+	list text;
+BEGIN
+	UPDATE kafka.relay_range SET is_fill = fills, is_swept = fills WHERE "table" = copy
+	RETURNING NOT t.filled AND ahead_until IS NULL INTO has_only_sent_rows;
+	IF size = 0 THEN
+		RETURN;
+	END IF;
+	list := format('SELECT ARRAY[%s] AS key FROM ONLY %s t', (kafka.relay_compose_key(copy, NULL)).texts, copy);
+	IF fills THEN
+		EXECUTE format('SELECT kafka.relay_queue_keys($1, ''c'', array_agg(key)) FROM (%s) t', list) USING copy;
+	END IF;
+	IF has_only_sent_rows THEN
+		EXECUTE format('INSERT INTO kafka.relay_key SELECT $1, ''s'', 1, ARRAY[key] FROM (%s) t', list) USING copy;
+	END IF;
+END $$;
+COMMENT ON FUNCTION kafka.relay_choose_fill(regclass) IS 'internal: whether the ranges of a copy are compared';
+
+CREATE FUNCTION kafka.relay_queue_keys(copy regclass, kind "char", keys text[]) RETURNS text
+LANGUAGE sql STRICT SET search_path = pg_catalog, pg_temp AS $$
+	INSERT INTO kafka.relay_key VALUES (copy, kind, array_length(keys, 1), keys) RETURNING concat(ctid, xmin)
+$$;
+COMMENT ON FUNCTION kafka.relay_queue_keys(regclass, "char", text[]) IS
+'internal: notes keys for a later step, and returns the name of that note';
+
+-- Returns the next step: begin, choose, wait, settle, or one of the four reads.  The request for a read is as in
+-- ../at_source/ranges.sql.  Its keys come apart from it, with the names of their notes.  Keys that must be compared go
+-- first, because a fill would overwrite their rows.  Keys that must be fetched wait until a step is worth it.
+CREATE FUNCTION kafka.relay_choose_step(copy regclass, plan jsonb, most_bytes bigint, OUT step text, OUT request jsonb,
+	OUT keys text[], OUT notes text[])
+LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp SET plan_cache_mode = force_generic_plan AS $$
+DECLARE
+	r kafka.relay_range := (SELECT r FROM kafka.relay_range r JOIN kafka.relay_table t USING ("table", doubts)
+		WHERE "table" = copy AND r.source_key = plan -> 'key');
+	is_through boolean := r.is_read AND r.is_swept;
+	queued record;
+	note record;
+	size integer;
+BEGIN
+	IF r."table" IS NULL OR kafka.relay_find_key_index(copy, r.key) IS NULL THEN
+		step := 'begin';
+	ELSIF plan ? 'writer' THEN
+		step := 'wait';
+	ELSIF r.is_fill IS NULL THEN
+		step := 'choose';
+	ELSE
+		SELECT bool_or(kind = 'c') AS has_suspects, sum(count) AS count INTO queued
+		FROM kafka.relay_key WHERE "table" = copy AND kind IN ('c', 'f');
+		step := CASE WHEN queued.has_suspects THEN 'compare keys'
+			WHEN queued.count >= 1000 OR queued.count > 0 AND is_through THEN 'fetch keys'
+			WHEN is_through THEN 'settle' WHEN r.is_fill THEN 'fetch range' ELSE 'compare range' END;
+	END IF;
+	IF step !~ ' ' THEN
+		RETURN;
+	END IF;
+
+	size := greatest(least(coalesce((r.sizes ->> step)::integer, 256), most_bytes / coalesce(r.row_bytes, 65536)), 1);
+	request := jsonb_strip_nulls(jsonb_build_object('key', r.source_key, 'limit', size,
+		'rows', nullif(step ~ 'fetch', false), 'in_utf8', nullif(plan ->> 'encoding' <> getdatabaseencoding(), false),
+		'after', CASE WHEN step ~ 'range' THEN r.read_to END));
+	IF step ~ 'range' THEN
+		RETURN;
+	END IF;
+	FOR note IN
+		SELECT k.*, k.ctid, concat(k.ctid, k.xmin) AS name FROM kafka.relay_key k
+		WHERE "table" = copy AND kind = left(step, 1)::"char"
+	LOOP
+		IF note.count > size THEN
+			DELETE FROM kafka.relay_key WHERE ctid = note.ctid;
+			PERFORM kafka.relay_queue_keys(copy, note.kind, note.keys[size + 1:]);
+			note.keys := note.keys[:size];
+			note.name := kafka.relay_queue_keys(copy, note.kind, note.keys);
+		END IF;
+		keys := keys || note.keys;
+		notes := notes || note.name;
+		size := size - note.count;
+		EXIT WHEN size <= 0 OR cardinality(notes) >= 2000;
+	END LOOP;
+END $$;
+COMMENT ON FUNCTION kafka.relay_choose_step(regclass, jsonb, bigint) IS 'internal: the next step of a copy by ranges';
+
+-- Does a read with these digests have the columns, types and file for which the copy stands at present?
+CREATE FUNCTION kafka.relay_fits_read(copy regclass, digests jsonb) RETURNS boolean
+LANGUAGE plpgsql STABLE SET search_path = pg_catalog, pg_temp SET plan_cache_mode = force_generic_plan AS $$
+BEGIN
+	RETURN EXISTS (SELECT FROM kafka.relay_table t JOIN kafka.relay_range USING ("table", doubts)
+			WHERE "table" = copy AND digests -> ('table' || t.source_oid) = t.description -> 'digest')
+		AND NOT EXISTS (SELECT FROM jsonb_each(digests) d
+			JOIN kafka.relay_type t ON t.source_oid = substring(d.key FROM '^type(.*)')::oid
+			WHERE t.description -> 'digest' IS DISTINCT FROM d.value);
+END $$;
+COMMENT ON FUNCTION kafka.relay_fits_read(regclass, jsonb) IS 'internal: whether a read of the source counts';
+
+-- Notes a proven difference, without beginning anew.  Once keys are known to differ, the cause has told what else may.
+CREATE FUNCTION kafka.relay_note_difference(copy regclass, known integer) RETURNS boolean
+LANGUAGE sql SET search_path = pg_catalog, pg_temp AS $$
+	UPDATE kafka.relay_table
+	SET difference = least(known, CASE doubt WHEN 'the source has published only its inserts' THEN 2 END)
+	WHERE "table" = copy AND doubt IS NOT NULL AND difference < least(known, 2)
+	RETURNING true
+$$;
+COMMENT ON FUNCTION kafka.relay_note_difference(regclass, integer) IS 'internal: notes what differs in a copy';
+
+-- Runs when the stream has passed a read.  Until then a failover could take back what the read has seen, so its cursor
+-- and its notes stay.  The next read of that kind is sized for "goal_ms".  The rate forgets what is a minute old.
+-- Returns whether the tap must learn of a difference before the next step.
+CREATE FUNCTION kafka.relay_conclude_read(copy regclass, outcome jsonb, notes text[], differing text[], suspects text[])
+RETURNS boolean LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp SET plan_cache_mode = force_generic_plan AS $$
+DECLARE
+	step text := outcome ->> 'step';
+	size integer := outcome ->> 'limit';
+	count integer := outcome ->> 'rows';
+	advance integer := CASE WHEN step ~ 'range' THEN count ELSE 0 END;
+	factor float8 := least((outcome ->> 'goal_ms')::float8 / greatest((outcome ->> 'ms')::float8, 1), 8);
+BEGIN
+	DELETE FROM kafka.relay_key WHERE "table" = copy AND kind IN ('c', 'f') AND concat(ctid, xmin) = ANY (notes);
+	PERFORM kafka.relay_queue_keys(copy, 'f', differing), kafka.relay_queue_keys(copy, 'c', suspects);
+	UPDATE kafka.relay_range r
+	SET read_to = CASE WHEN advance > 0 THEN ARRAY(SELECT jsonb_array_elements_text(outcome -> 'last')) ELSE read_to END,
+		is_read = is_read OR step ~ 'range' AND count < size,
+		swept_to = coalesce(nullif(ARRAY(SELECT jsonb_array_elements_text(outcome -> 'swept_to')), '{}'), swept_to),
+		is_swept = is_swept OR outcome @> '{"is_swept": true}',
+		had_wrong_rows = had_wrong_rows OR outcome @> '{"had_wrong_rows": true}',
+		published = NULL,
+		sizes = sizes || CASE WHEN count >= size OR factor < 1
+			THEN jsonb_build_object(step, least(ceil(size * factor), 100000)::integer) ELSE '{}' END,
+		row_bytes = coalesce((outcome ->> 'bytes')::bigint / nullif(count, 0) + 1, row_bytes),
+		rows_done = rows_done + advance,
+		rows_written = rows_written + CASE WHEN step ~ 'fetch' THEN count ELSE 0 END,
+		(recent_rows, recent_seconds, stepped_at) = (
+			SELECT recent_rows * weight + advance, recent_seconds * weight + seconds, clock_timestamp()
+			FROM date_part('epoch', clock_timestamp() - stepped_at) seconds, exp(-least(seconds / 60, 50)) weight)
+	WHERE "table" = copy;
+	UPDATE kafka.relay_table SET failure = NULL, retry_at = NULL WHERE "table" = copy AND retry_at IS NOT NULL;
+	RETURN outcome ? 'difference' AND kafka.relay_note_difference(copy, (outcome ->> 'difference')::integer) IS TRUE;
+END $$;
+COMMENT ON FUNCTION kafka.relay_conclude_read(regclass, jsonb, text[], text[], text[]) IS
+'internal: stores the result of a step of a copy by ranges';
+
+-- Returns a line for each table that is being read, for the log and for the notices of a call.
+CREATE FUNCTION kafka.relay_describe_progress() RETURNS text LANGUAGE sql SET search_path = pg_catalog, pg_temp AS $$
+	SELECT string_agg(line, E'\n') FROM (
+		SELECT format('Table %s: %s, %s of about %s rows, %s rows a second, %s left.', "table", phase, rows_done,
+			rows_total, round(rows_per_second), make_interval(secs => least(round(remaining_seconds), 1e9)))
+		FROM kafka.relay_progress WHERE phase IN ('comparing', 'copying') AND rows_per_second >= 1
+		ORDER BY rows_per_second DESC LIMIT 5) p (line)
+$$;
+COMMENT ON FUNCTION kafka.relay_describe_progress() IS 'internal: how far copies and comparisons are';

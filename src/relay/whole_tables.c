@@ -1,0 +1,285 @@
+/*
+ * whole_tables.c
+ *	  Compares a table with its copy, and copies it again, at a meeting (meeting.c).
+ *
+ * A meeting gives an exact result however much the application writes.  A comparison needs only a snapshot of the relay,
+ * so the stream goes on beside it.  New rows must be there before the next change is applied, so the stream waits for
+ * them.  After a crash the table is still in doubt, and all is repeated.
+ *
+ * The source's snapshot doesn't hold for its catalog: a query goes by the present names and files.  So a result counts
+ * only if the table's description is the same in the snapshot, and after the query while the table is still locked.
+ */
+#include "postgres.h"
+
+#include "storage/lmgr.h"
+#include "utils/builtins.h"
+#include "utils/snapmgr.h"
+
+#include "relay/doubts.h"
+#include "relay/entry.h"
+#include "relay/first_rows.h"
+#include "relay/meeting.h"
+#include "relay/source.h"
+#include "relay/tap/gate.h"
+#include "relay/watch.h"
+#include "relay/whole_tables.h"
+#include "server/catalog/relay_copies.h"
+#include "server/failpoint.h"
+#include "server/runtime/clock.h"
+#include "server/subtransaction.h"
+
+/* The indexes of a table that was read in this time are built in less than a second. */
+#define SHORT_READ_MS 100
+
+#define HAS_NO_RANGES \
+	"EXISTS (SELECT FROM kafka.relay_range r WHERE (r.\"table\", r.doubts) = (t.\"table\", t.doubts) AND key IS NULL)"
+
+#define DIGEST_OF(table) "(SELECT string_agg(d ->> 'digest', '') FROM kafka_relay_NAME.describe_table(" table ") d)"
+
+/* If the connection goes silent, the source releases the table's lock by itself. */
+#define DESCRIBE_IN_SNAPSHOT \
+	"SAVEPOINT locked; SET LOCAL idle_in_transaction_session_timeout = '30s'; " \
+	"SELECT format('%%I.%%I', d ->> 'schema', d ->> 'name'), " DIGEST_OF("%1$s") ", d -> 'file', " \
+	"jsonb_build_array(d -> 'columns', d -> 'membership') " \
+	"FROM kafka_relay_NAME.describe_table(%1$s) d WHERE d ->> 'is' = 'table'"
+
+typedef struct Attempt
+{
+	TkDoubt    *doubt;			/* as of the meeting */
+	const char *digest;			/* at the source */
+	const char *file;
+	Snapshot	snapshot;
+	int64		begun_us;
+	bool		is_last;		/* of its meeting */
+} Attempt;
+
+static TkSource *reader;
+static const Attempt *copied;	/* the table whose rows are being read */
+
+/* differing: the copies that are known to differ, and otherwise the others */
+static List *
+list_attempts(const TkRelay *relay, bool has_ranges, bool differing)
+{
+	List	   *doubts = tk_list_doubts(relay, psprintf("difference %s 0 AND %s ORDER BY retry_at NULLS FIRST, 1",
+														differing ? ">" : "=", has_ranges ? HAS_NO_RANGES : "true"));
+	ListCell   *lc;
+
+	foreach(lc, doubts)
+	{
+		Attempt    *attempt = palloc0(sizeof(Attempt));
+
+		attempt->doubt = lfirst(lc);
+		attempt->is_last = lnext(doubts, lc) == NULL;
+		lfirst(lc) = attempt;
+	}
+	return doubts;
+}
+
+/*
+ * If the snapshot has another description than the copy, an event trigger has missed a command.  This form of COPY plans
+ * no query and refuses a view, so it runs no code of the table's owner.
+ */
+static void
+begin_reading(Attempt *attempt)
+{
+	const TkDoubt *doubt = attempt->doubt;
+	TkTextRows	found = tk_ask_source(reader, doubt->relay, psprintf(DESCRIBE_IN_SNAPSHOT, doubt->source_oid),
+									  TK_NO_ARGS);
+	const char *name = tk_text_at(found, 0, 0);
+
+	if (found.nrows == 0 || strcmp(tk_text_at(found, 0, 3), doubt->shape) != 0)
+	{
+		TK_SET_RELAY_STATE(survey, true);
+		tk_raise_changed();
+	}
+	attempt->digest = tk_text_at(found, 0, 1);
+	attempt->file = tk_text_at(found, 0, 2);
+	if (tk_source_query(reader, psprintf("LOCK TABLE ONLY %s IN ACCESS SHARE MODE NOWAIT; "
+										 "SELECT WHERE to_regclass(%s)::oid = %s", name, quote_literal_cstr(name),
+										 doubt->source_oid), TK_NO_ARGS).nrows == 0)
+		tk_raise_changed();
+	tk_begin_source_copy(reader, psprintf("COPY %s %s TO STDOUT", name, doubt->table.columns == NIL ? "" :
+										  psprintf("(%s)", tk_quote_names(doubt->table.columns))));
+}
+
+static bool
+has_changed_at_source(const Attempt *attempt)
+{
+	const char *digest = tk_text_at(tk_ask_source(tk_control, attempt->doubt->relay, "SELECT " DIGEST_OF("$1"),
+												  TK_ARGS(attempt->doubt->source_oid)), 0, 0);
+
+	return attempt->digest != NULL && (digest == NULL || strcmp(digest, attempt->digest) != 0);
+}
+
+static void
+unlock_at_source(const Attempt *attempt)
+{
+	if (has_changed_at_source(attempt))
+		tk_raise_changed();
+	(void) tk_source_query(reader, "ROLLBACK TO locked; RELEASE locked", TK_NO_ARGS);
+}
+
+static int
+read_text(void *buffer, int least, int most)
+{
+	tk_watch_meeting();
+	return tk_read_source_copy(reader, buffer, most);
+}
+
+/*
+ * The copy is locked first.  If the source's table has had no DDL by the end of its query, then the copy has had none
+ * since its snapshot either.  Returns false, so that the lock is released.
+ */
+static bool
+compare_table(void *arg)
+{
+	Attempt    *attempt = (Attempt *) arg;
+	TkDoubt    *doubt = attempt->doubt;
+	TkChecksum	theirs;
+	TkChecksum	ours;
+
+	LockRelationOid(doubt->table.copy, AccessShareLock);
+	begin_reading(attempt);
+	theirs = tk_sum_copy_text(&doubt->table, read_text);
+	unlock_at_source(attempt);
+	PushActiveSnapshot(attempt->snapshot);
+	ours = tk_sum_copy(&doubt->table, attempt->snapshot, tk_watch_meeting);
+	PopActiveSnapshot();
+	if (ours.rows != theirs.rows)
+		doubt->difference = doubt->table.key != NIL && ours.keys == theirs.keys ? TK_COPY_VALUES : TK_COPY_CHANGES;
+	return false;
+}
+
+/*
+ * The supervisor keeps no watch while it builds the indexes, so it could not give way then.  Hence it first releases
+ * the table's lock.  After a long read it releases the snapshot too, for which CREATE INDEX CONCURRENTLY would wait,
+ * and leaves the remaining tables to the next meeting.
+ */
+static int
+read_rows(void *buffer, int least, int most)
+{
+	int			len = copied != NULL ? read_text(buffer, least, most) : 0;
+
+	if (len > 0 || copied == NULL)
+		return len;
+	unlock_at_source(copied);
+	if (copied->is_last || tk_now_us() - copied->begun_us > SHORT_READ_MS * 1000)
+		tk_close_source(reader);
+	TK_FAILPOINT(RELAY_ROWS_READ);
+	copied = NULL;
+	return 0;
+}
+
+/* If ranges have written to the copy before the table lost its index, nothing tells which rows the stream has sent. */
+static bool
+copy_table(void *arg)
+{
+	Attempt    *attempt = (Attempt *) arg;
+	TkDoubt    *doubt = attempt->doubt;
+	Oid			relid = doubt->table.copy;
+	const char *streamed;
+	uint64		rows;
+
+	LockRelationOid(relid, AccessExclusiveLock);
+	doubt->had_wrong_rows = tk_has_fetched_ranges(relid);
+	streamed = doubt->first && !doubt->had_wrong_rows ? tk_list_streamed_rows(&doubt->table) : NULL;
+	begin_reading(attempt);
+	copied = attempt;
+	rows = tk_replace_rows(relid, doubt->table.columns, read_rows);
+	tk_subscribe_to_copy(doubt->relay->subscription, relid, true);
+	if (!tk_settle_doubt(doubt, attempt->file, (int64) rows))
+		tk_raise_changed();
+	if (streamed != NULL && !tk_spare_streamed_rows(&doubt->table, streamed))
+		tk_report_mended_copy(relid, TK_COPY_KEYS, false, doubt->lost, doubt->why);
+	TK_FAILPOINT(RELAY_ROWS_STORED);
+	return true;
+}
+
+/* After an error the source's transaction is of no more use, so the meeting ends. */
+static bool
+try_attempt(bool (*step) (void *arg), Attempt *attempt)
+{
+	attempt->begun_us = tk_now_us();
+	attempt->doubt->error = tk_try_subtransaction(step, attempt);
+	attempt->doubt->took_ms = (tk_now_us() - attempt->begun_us) / 1000;
+	if (attempt->doubt->error != NULL)
+		tk_end_meeting();
+	return attempt->doubt->error == NULL;
+}
+
+static void
+postpone(const Attempt *attempt)
+{
+	tk_postpone_doubt(attempt->doubt, has_changed_at_source(attempt));
+}
+
+/* The results are stored afterwards, because the apply worker may need a table's row meanwhile. */
+static void
+compare_tables(const List *attempts)
+{
+	Snapshot	snapshot = RegisterSnapshot(GetLatestSnapshot());
+	int			compared = 0;
+
+	tk_set_gate(TK_GATE_OPEN);
+	while (compared < list_length(attempts))
+	{
+		Attempt    *attempt = list_nth(attempts, compared++);
+
+		attempt->snapshot = snapshot;
+		if (!try_attempt(compare_table, attempt))
+			break;
+	}
+	UnregisterSnapshot(snapshot);
+	tk_end_meeting();
+	TK_FAILPOINT(RELAY_COMPARED);
+	for (int i = 0; i < compared; i++)
+	{
+		const Attempt *attempt = list_nth(attempts, i);
+		const TkDoubt *doubt = attempt->doubt;
+
+		if (doubt->error != NULL)
+			postpone(attempt);
+		else if (doubt->difference == TK_COPY_SAME)
+			(void) tk_settle_doubt(doubt, attempt->file, 0);
+		else
+			(void) tk_relay_query("SELECT kafka.relay_doubt(ARRAY[$1::oid], $2, $3::integer)",
+								  TK_ARGS(doubt->copy_oid, doubt->why, psprintf("%d", doubt->difference)));
+		tk_relay_commit();
+	}
+}
+
+static void
+copy_tables(const List *attempts)
+{
+	const ListCell *lc;
+
+	foreach(lc, attempts)
+	{
+		if (!try_attempt(copy_table, lfirst(lc)))
+			postpone(lfirst(lc));
+		tk_relay_commit();
+		if (!tk_is_source_open(reader))
+			break;
+	}
+}
+
+bool
+tk_mend_whole_tables(const TkRelay *relay, bool has_ranges)
+{
+	bool		has_worked = false;
+
+	for (int differing = 0; differing < 2; differing++)
+	{
+		bool		is_needed = list_attempts(relay, has_ranges, differing) != NIL;
+
+		tk_relay_commit();
+		if (!is_needed)
+			continue;
+		has_worked = true;
+		reader = tk_meet_source(relay);
+		if (reader != NULL)
+			(differing ? copy_tables : compare_tables) (list_attempts(relay, has_ranges, differing));
+		tk_end_meeting();
+	}
+	return has_worked;
+}

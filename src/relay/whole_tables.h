@@ -1,0 +1,15 @@
+/*
+ * whole_tables.h
+ *	  Compares and copies, each in one piece, the tables that are in doubt and have no ranges.
+ */
+#ifndef TK_RELAY_WHOLE_TABLES_H
+#define TK_RELAY_WHOLE_TABLES_H
+
+#include "postgres.h"
+
+#include "relay/definition.h"
+
+/* Commits, and returns whether there was anything to do.  has_ranges: other tables are left to tk_take_turn(). */
+extern bool tk_mend_whole_tables(const TkRelay *relay, bool has_ranges);
+
+#endif							/* TK_RELAY_WHOLE_TABLES_H */
