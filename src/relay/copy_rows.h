@@ -15,6 +15,7 @@
 
 /* The kinds of kafka.relay_key that C writes */
 #define TK_KEY_FETCH 'f'
+#define TK_KEY_MOVED 'm'
 #define TK_KEY_STREAMED 's'
 
 /* What kafka.relay_range says of a copy that is being read by ranges */

@@ -40,10 +40,10 @@
 
 #define PROGRESS_MS TK_PAUSE(30000)
 
-/* The tables that are nearly done come first. */
+/* The table that has waited longest comes first, so that a small one needn't wait for a large one. */
 #define HAS_RANGES \
 	"NOT EXISTS (SELECT FROM kafka.relay_range r WHERE (r.\"table\", r.doubts) = (t.\"table\", t.doubts) AND key IS NULL) " \
-	"ORDER BY (SELECT rows_total - rows_done FROM kafka.relay_range r WHERE r.\"table\" = t.\"table\") NULLS FIRST, 1 " \
+	"ORDER BY (SELECT stepped_at FROM kafka.relay_range r WHERE r.\"table\" = t.\"table\") NULLS FIRST, 1 " \
 	"LIMIT 100"
 
 #define FORGET_SETTLED(table) "DELETE FROM kafka." table " x WHERE NOT EXISTS (SELECT FROM kafka.relay_table t " \
@@ -270,7 +270,9 @@ attempt(bool (*step) (void *arg), TkRead *read)
 {
 	read->doubt->error = tk_try_subtransaction(step, read);
 	tk_write_origin = 0;
-	if (read->doubt->error != NULL)
+	if (read->doubt->error != NULL && read->doubt->error->sqlerrcode == ERRCODE_INSUFFICIENT_PRIVILEGE)
+		tk_close_source(reader);	/* the table's owner may have altered the session's function */
+	else if (read->doubt->error != NULL)
 		tk_abort_at_source(reader);
 	return read->doubt->error == NULL;
 }

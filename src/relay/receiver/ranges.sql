@@ -84,9 +84,10 @@ $$;
 COMMENT ON FUNCTION kafka.relay_queue_keys(regclass, "char", text[]) IS
 'internal: notes keys for a later step, and returns the name of that note';
 
--- Returns the next step: begin, choose, wait, settle, or one of the four reads.  The request for a read is as in
--- ../at_source/ranges.sql.  Its keys come apart from it, with the names of their notes.  Keys that must be compared go
--- first, because a fill would overwrite their rows.  Keys that must be fetched wait until a step is worth it.
+-- Returns the next step: begin, choose, wait, settle, or one of the five reads.  The request for a read is as in
+-- ../at_source/ranges.sql.  Its keys come apart from it, with the names of their notes.  Suspects go first, because a
+-- fill would overwrite their rows.  Other keys wait until a step is worth it.  The keys of rows that have moved are
+-- compared rather than fetched, because the rows that move during a fetch would need another one, without end.
 CREATE FUNCTION kafka.relay_choose_step(copy regclass, plan jsonb, most_bytes bigint, OUT step text, OUT request jsonb,
 	OUT keys text[], OUT notes text[])
 LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp SET plan_cache_mode = force_generic_plan AS $$
@@ -94,7 +95,7 @@ DECLARE
 	r kafka.relay_range := (SELECT r FROM kafka.relay_range r JOIN kafka.relay_table t USING ("table", doubts)
 		WHERE "table" = copy AND r.source_key = plan -> 'key');
 	is_through boolean := r.is_read AND r.is_swept;
-	queued record;
+	queued "char";
 	note record;
 	size integer;
 BEGIN
@@ -105,10 +106,10 @@ BEGIN
 	ELSIF r.is_fill IS NULL THEN
 		step := 'choose';
 	ELSE
-		SELECT bool_or(kind = 'c') AS has_suspects, sum(count) AS count INTO queued
-		FROM kafka.relay_key WHERE "table" = copy AND kind IN ('c', 'f');
-		step := CASE WHEN queued.has_suspects THEN 'compare keys'
-			WHEN queued.count >= 1000 OR queued.count > 0 AND is_through THEN 'fetch keys'
+		SELECT k.kind INTO queued FROM kafka.relay_key k WHERE "table" = copy AND k.kind IN ('c', 'f', 'm')
+		GROUP BY 1 HAVING k.kind = 'c' OR is_through OR sum(count) >= 1000 ORDER BY 1 LIMIT 1;
+		step := CASE WHEN queued = 'c' THEN 'compare keys' WHEN queued = 'f' THEN 'fetch keys'
+			WHEN queued = 'm' THEN 'compare moved keys'
 			WHEN is_through THEN 'settle' WHEN r.is_fill THEN 'fetch range' ELSE 'compare range' END;
 	END IF;
 	IF step !~ ' ' THEN
@@ -124,7 +125,7 @@ BEGIN
 	END IF;
 	FOR note IN
 		SELECT k.*, k.ctid, concat(k.ctid, k.xmin) AS name FROM kafka.relay_key k
-		WHERE "table" = copy AND kind = left(step, 1)::"char"
+		WHERE "table" = copy AND kind = queued
 	LOOP
 		IF note.count > size THEN
 			DELETE FROM kafka.relay_key WHERE ctid = note.ctid;
@@ -174,7 +175,9 @@ DECLARE
 	advance integer := CASE WHEN step ~ 'range' THEN count ELSE 0 END;
 	factor float8 := least((outcome ->> 'goal_ms')::float8 / greatest((outcome ->> 'ms')::float8, 1), 8);
 BEGIN
-	DELETE FROM kafka.relay_key WHERE "table" = copy AND kind IN ('c', 'f') AND concat(ctid, xmin) = ANY (notes);
+	-- A row that has moved may have taken the TOASTed values of a newer one, which is no fault of the copy.
+	outcome := outcome - CASE WHEN step ~ 'moved' THEN '{difference, had_wrong_rows}' ELSE '{}' END::text[];
+	DELETE FROM kafka.relay_key WHERE "table" = copy AND kind IN ('c', 'f', 'm') AND concat(ctid, xmin) = ANY (notes);
 	PERFORM kafka.relay_queue_keys(copy, 'f', differing), kafka.relay_queue_keys(copy, 'c', suspects);
 	UPDATE kafka.relay_range r
 	SET read_to = CASE WHEN advance > 0 THEN ARRAY(SELECT jsonb_array_elements_text(outcome -> 'last')) ELSE read_to END,

@@ -192,7 +192,7 @@ keep_ranges_right(const Change *change, HeapTuple own, HeapTuple new)
 		note_misfit(change, TK_COPY_CHANGES);
 	if (new != NULL && change->unknown != NULL &&
 		(own == NULL || (may_move && (!change->ranges->is_through || may_be_ahead(change)))))
-		tk_note_key(change->copy, change->ranges, new, TK_KEY_FETCH);
+		tk_note_key(change->copy, change->ranges, new, own == NULL ? TK_KEY_FETCH : TK_KEY_MOVED);
 	if (own != NULL && change->map->remoterel.replident != REPLICA_IDENTITY_FULL)
 		return true;
 	if (own != NULL)

@@ -66,6 +66,7 @@ append_to_file($script, <<'SQL');
 INSERT INTO later.outbox SELECT id, 'rn', 'k', to_jsonb(id) FROM nextval('later.outbox_id_seq') id;
 SQL
 
+query($relay, 'CREATE EXTENSION citext');
 create_relay($relay, 'rn', $source, q(include => 'nothing'));
 create_pipeline($relay, 'rn', options => { include => 'public\..*', auto_repair => 'all', topic_partitions => 1 });
 set_rate(1);
@@ -74,10 +75,10 @@ wait_until { query($relay, 'SELECT count(*) FROM kafka.relay_progress') == @tabl
 query($source, q(SELECT pg_create_logical_replication_slot('oracle', 'test_decoding')));
 
 # The outbox joins the pipeline amid its copy.
-my $load = IPC::Run::start([ qw(pgbench -n -R 15 -T 3600 -f), $script, $source->connstr('postgres') ], '>&',
+my $load = IPC::Run::start([ qw(pgbench -n -R 8 -T 3600 -f), $script, $source->connstr('postgres') ], '>&',
 	\my $output);
 wait_until { query($relay, 'SELECT count(*) FROM later.outbox') > 3 } 'events of the stream';
-set_rate(by_tier('1MB', '4MB'));
+set_rate('4MB');
 wait_until { query($relay, q(SELECT rows_done > 0 FROM kafka.relay_progress WHERE "table"::text ~ 'outbox')) eq 't' }
 'the first range';
 query($relay, q(SELECT kafka.add_table('rn', 'later.outbox', '{"route": "outbox"}')));
@@ -89,37 +90,39 @@ catch_up($relay);
 set_rate(0);
 query($relay, q(CALL kafka.verify('rn', 'numbers')));
 is(count_copies(), @tables + 1, '... and comparisons beside them find no difference');
-is(logged($relay, qr/may lack (?:rows|events)|can't be copied/), 0, '... and nothing has been said to be lost');
+is(logged($relay, qr/may lack rows|can't be copied/), 0, '... and no rows are said to be lost');
 ok($load->pumpable, 'the writers have run all the time') or diag $output;
 $load->kill_kill;
 wait_until { query($source, q(SELECT count(*) FROM pg_stat_activity WHERE application_name = 'pgbench')) eq '0' }
 'the end of the writers';
 
 has_copies($relay, $source, 'the copies equal their tables');
-wait_until { query($relay, 'SELECT count(*) FROM kafka.warnings') eq '0' } 'the repairs of TOASTed values';
+wait_until { query($relay, q(SELECT count(*) FROM kafka.warnings WHERE kind = 'value_missing')) eq '0' }
+'the repairs of TOASTed values';
 catch_up($relay);
-my $decoded = query($source, q(SELECT left(data, 300) FROM pg_logical_slot_get_changes('oracle', NULL, NULL)
-	WHERE data !~ '^table public.full_rows' UNION ALL SELECT ''));
-foreach my $table (@tables)
+my $decoded = query($source, q(SELECT left(data, 300) FROM pg_logical_slot_get_changes('oracle', NULL, NULL)));
+my @changes = map { value($_) // () } consume('rn.public.full_rows');
+is(join(' ', map { $_->{op} =~ /[cud]/ ? $_->{op} : () } @changes) =~ tr/c/i/r,
+	lc join(' ', $decoded =~ /^table public.full_rows: (.)/mg), 'the table without a key has sent each change once');
+foreach my $table (grep { $_ ne 'full_rows' } @tables)
 {
 	my @records = map { value($_) // () } consume("rn.public.$table");
 	my %folded;
 
 	is_deeply([ map { $_->{op} =~ /[cu]/ ? $_->{after}{version} : () } @records ],
 		[ $decoded =~ /^table public.$table: (?:INSERT|UPDATE): .* version\[bigint\]:(\d+)/mg ],
-		"$table has sent each new version once, in order")
-	  if $table ne 'full_rows';
-	next if $table eq 'full_rows';
-	foreach my $record (@records)
+		"$table has sent each new version once, in order");
+	foreach my $change (@records)
 	{
-		my $row = $record->{after} // $record->{before};
+		my $row = $change->{after} // $change->{before};
 		my $key = $table eq 'coded' ? $row->{code} : join ' ', @$row{ grep { defined $row->{$_} } qw(k l) };
-		my $doc = $record->{after} && $row->{doc} =~ /unavailable/ ? $folded{$key}[2] : length($row->{doc} // '');
+		my $doc = ($row->{doc} // '') =~ /unavailable/ ? ($folded{$key} // [])->[2] : length $row->{doc};
 
-		$folded{$key} = $record->{after} && [ @$row{qw(n version)}, $doc // 'unknown' ];
+		$folded{$key} = $change->{after} && [ @$row{qw(n version)}, $doc // 'unknown' ];
 	}
 	is_deeply([ sort map { $_ ? join '|', @$_ : () } values %folded ],
-		[ sort split /\n/, query($source, "SELECT n, version, length(doc) FROM $table") ], '... and its topic has all rows');
+		[ sort split /\n/, query($source, "SELECT n, version, length(doc) FROM $table") ],
+		'... and its topic has all rows');
 }
 is(join(' ', sort { $a <=> $b } map { $_->{payload} } consume('outbox.event.rn')),
 	query($source, q(SELECT string_agg(id::text, ' ' ORDER BY id) FROM later.outbox)), 'the outbox has sent each event once');

@@ -127,8 +127,8 @@ has_copies($relay, $source, '... and is repeated when the commit is visible');
 
 set_rate(1);
 create_pipeline($relay, 'ru', options => { include => 'public.large' }, settle => 0);
-wait_until { query($relay, 'SELECT waiting_for FROM kafka.stat_progress_snapshot') eq 'max_read_rate' } 'the snapshot';
-cmp_ok(query($relay, 'SELECT blocks_done FROM kafka.stat_progress_snapshot'), '<=', 1, 'the setting also slows a snapshot');
+wait_until { query($relay, 'SELECT waits_for FROM kafka.stat_progress_snapshots') eq 'max_read_rate' } 'the snapshot';
+cmp_ok(query($relay, 'SELECT blocks_done FROM kafka.stat_progress_snapshots'), '<=', 1, 'the setting also slows a snapshot');
 set_rate(0);
 catch_up($relay);
 is(scalar consume('ru.public.large'), $rows, '... until a reload ends that');
