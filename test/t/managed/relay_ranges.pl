@@ -148,7 +148,9 @@ foreach my $table (@tables)
 }
 query($relay, q(SELECT kafka.relay_doubt(NULL, 'it was damaged')));
 has_copies($relay, $source, 'a wrong, a missing and two surplus rows are found with each kind of key');
-is(logged($relay, qr/has copied table public.\w+, because it was damaged; rows: 4\n/), scalar @tables,
+
+# Where the two servers have other orders, both cursors can come across the wrong row.
+is(logged($relay, qr/has copied table public.\w+, because it was damaged; rows: [45]\n/), scalar @tables,
 	'... and only those are fetched');
 is(query($relay, 'SELECT count(*) FROM pg_index WHERE indrelid = $$full_rows$$::regclass AND indisunique'), '0',
 	'the index that ranges have made is no key');
