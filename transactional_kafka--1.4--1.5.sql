@@ -475,7 +475,8 @@ END $$;
 COMMENT ON FUNCTION kafka.relay_find_obstacle(jsonb) IS 'internal: why a table can''t be copied';
 
 CREATE OR REPLACE FUNCTION kafka.relay_find_type(reference jsonb) RETURNS regtype
-LANGUAGE sql STABLE SET search_path = pg_catalog, pg_temp AS $$
+LANGUAGE plpgsql STABLE SET search_path = pg_catalog, pg_temp SET plan_cache_mode = force_generic_plan AS $$
+BEGIN RETURN (
 	SELECT CASE WHEN reference ? 'array' THEN nullif(t.typarray, 0) ELSE t.oid END::regtype
 	FROM pg_type t
 	WHERE t.oid = coalesce((SELECT type FROM kafka.relay_type WHERE source_oid = (reference ->> 'oid')::oid), (
@@ -493,7 +494,7 @@ LANGUAGE sql STABLE SET search_path = pg_catalog, pg_temp AS $$
 		WHERE n.typname = (reference ->> 'name')::name AND n.typtype = 'd' AND NOT reference ? 'extension'
 			AND n.typnamespace = (SELECT to_regnamespace('kafka_relay_' || name) FROM kafka.relay)
 			AND (SELECT rolsuper FROM pg_roles WHERE oid = n.typowner)))
-$$;
+); END $$;
 COMMENT ON FUNCTION kafka.relay_find_type(jsonb) IS 'internal: the relay''s type for one of the source';
 
 CREATE FUNCTION kafka.relay_fits_read(copy regclass, digests jsonb) RETURNS boolean
@@ -1136,6 +1137,21 @@ LANGUAGE sql IMMUTABLE SET search_path = pg_catalog, pg_temp AS $$
 $$;
 COMMENT ON FUNCTION kafka.relay_list_identity(jsonb) IS 'internal: the columns of a replica identity';
 REVOKE ALL ON FUNCTION kafka.relay_list_identity(jsonb) FROM PUBLIC;
+
+CREATE OR REPLACE FUNCTION kafka.relay_list_keys(relid regclass, OUT name name, OUT part text, OUT inherited boolean,
+	OUT index jsonb)
+RETURNS SETOF record LANGUAGE plpgsql STABLE SET search_path = pg_catalog, pg_temp AS $$
+BEGIN
+	RETURN QUERY
+	SELECT c.conname, CASE c.contype WHEN 'p' THEN 'primary_key' ELSE 'identity_index' END, c.conparentid <> 0,
+		jsonb_build_object('deferrable', c.condeferrable, 'columns', (
+			SELECT jsonb_agg(a.attname ORDER BY k.place)
+			FROM unnest(c.conkey) WITH ORDINALITY k (number, place)
+				JOIN pg_attribute a ON a.attrelid = relid AND a.attnum = k.number))
+	FROM pg_constraint c
+	WHERE c.conrelid = relid AND c.contype IN ('p', 'u');
+END $$;
+COMMENT ON FUNCTION kafka.relay_list_keys(regclass) IS 'internal: the keys of a copy';
 
 CREATE FUNCTION kafka.relay_list_line(id jsonb, catalog jsonb, OUT copy regclass, OUT earlier jsonb, OUT later jsonb)
 RETURNS SETOF record LANGUAGE plpgsql STABLE SET search_path = pg_catalog, pg_temp AS $$

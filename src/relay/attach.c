@@ -33,6 +33,22 @@
 	"CREATE OPERATOR CLASS %1$s.any_row_ops FOR TYPE integer USING btree " \
 	"AS OPERATOR 3 %1$s.===, FUNCTION 1 btint4cmp(integer, integer)"
 
+/* list_objects() would describe each table. */
+#define WANTED_TABLES "(SELECT oid FROM pg_class WHERE CASE WHEN relkind IN ('r', 'p', 'f') " \
+	"THEN kafka_relay_NAME.is_wanted(oid) END ORDER BY kafka_relay_NAME.count_ancestors(oid), oid) w (id)"
+
+#define LIST_NAMES \
+	"SELECT split_part(kafka_relay_NAME.name_history(), '.', 1) || '.' || " \
+	"(SELECT oid FROM pg_database WHERE datname = current_database()), " \
+	"coalesce(jsonb_agg(jsonb_build_object('kind', kind, 'id', id::bigint, 'schema', nspname, 'name', name)), '[]') " \
+	"FROM (SELECT 'table', id, relnamespace, relname FROM " WANTED_TABLES " JOIN pg_class ON oid = id UNION ALL " \
+	"SELECT 'type', oid, typnamespace, typname FROM pg_type WHERE CASE WHEN oid >= 16384 AND typarray <> 0 " \
+	"THEN kafka_relay_NAME.refer_to_type(oid) ? 'oid' END) o (kind, id, schema, name) " \
+	"JOIN pg_namespace n ON n.oid = schema"
+
+/* So many copies are created in one transaction. */
+#define COPIES_AT_ONCE 20
+
 static DefElem *
 make_option(char *name, const char *value)
 {
@@ -109,16 +125,16 @@ detach_copies(const TkRelay *relay)
 	tk_relay_commit();
 }
 
-/* Each table has a transaction of its own, so that no DDL waits for long. */
+/* Each table has a transaction of its own, so that no DDL waits for long.  The slot's creation flushes them. */
 static void
 publish_tables(TkSource *source, const TkRelay *relay)
 {
-	TkTextRows	tables = tk_ask_source(source, relay, "SELECT id FROM kafka_relay_NAME.list_objects() WHERE misplaced",
-									   TK_NO_ARGS);
+	TkTextRows	tables = tk_ask_source(source, relay, "SET synchronous_commit = off; SELECT id FROM " WANTED_TABLES
+									   " WHERE kafka_relay_NAME.is_misplaced(id)", TK_NO_ARGS);
 
 	for (int i = 0; i < tables.nrows; i++)
-		(void) tk_ask_source(source, relay, "SELECT kafka_relay_NAME.repeat('table', $1)", TK_ARGS(tk_text_at(tables, i,
-																											  0)));
+		(void) tk_ask_source(source, relay, "SELECT kafka_relay_NAME.repeat('table', $1)",
+							 TK_ARGS(tk_text_at(tables, i, 0)));
 }
 
 /* In another cluster or database the OIDs and the numbers of columns are others, so only names tell. */
@@ -165,21 +181,11 @@ follow_catalog(TkSource *source, const TkRelay *relay)
 {
 	const char *gone = "source_oid IS NULL OR source_oid NOT IN (SELECT id FROM jsonb_to_recordset($1::jsonb) o (id "
 	"oid))";
-	TkTextRows	catalog = tk_ask_source(source, relay, "SELECT split_part(kafka_relay_NAME.name_history(), '.', "
-										"1) || '.' || "
-										"(SELECT oid FROM pg_database WHERE datname = current_database()), "
-										"coalesce(jsonb_agg(jsonb_build_object('kind', kind, 'id', id::bigint, "
-										"'schema', nspname, "
-										"'name', coalesce(relname, typname))), '[]') "
-										"FROM kafka_relay_NAME.list_objects() "
-										"LEFT JOIN pg_class c ON kind = 'table' AND c.oid = id "
-										"LEFT JOIN pg_type t ON kind = 'type' AND t.oid = id "
-										"JOIN pg_namespace n ON n.oid = coalesce(relnamespace, typnamespace)",
-										TK_NO_ARGS);
+	TkTextRows	catalog = tk_ask_source(source, relay, LIST_NAMES, TK_NO_ARGS);
 	const char *objects = tk_text_at(catalog, 0, 1);
 	TkTextRows	messages = tk_ask_source(source, relay, "SELECT jsonb_build_object('descriptions', ARRAY(SELECT d || "
 										 "'{\"altered\": true}' FROM kafka_relay_NAME.describe_table(id) d)) "
-										 "FROM kafka_relay_NAME.list_objects() WHERE kind = 'table'", TK_NO_ARGS);
+										 "FROM " WANTED_TABLES, TK_NO_ARGS);
 
 	tk_close_source(source);
 	if (tk_relay_query("UPDATE kafka.relay SET cluster = $1 WHERE cluster IS DISTINCT FROM $1 RETURNING true",
@@ -192,7 +198,8 @@ follow_catalog(TkSource *source, const TkRelay *relay)
 	for (int i = 0; i < messages.nrows; i++)
 	{
 		(void) tk_relay_query("SELECT kafka.relay_follow($1::jsonb)", TK_ARGS(tk_text_at(messages, i, 0)));
-		tk_relay_commit();
+		if ((i + 1) % COPIES_AT_ONCE == 0)
+			tk_relay_commit();
 	}
 	drop_types(gone, TK_ARGS(objects));
 }

@@ -21,7 +21,8 @@
 	"('default_transaction_read_only', 'off'), ('synchronous_commit', 'local'), ('exit_on_error', 'off'), " \
 	"('default_tablespace', ''), ('default_table_access_method', 'heap'), ('plpgsql.extra_errors', 'none'), " \
 	"('tcp_keepalives_idle', '5'), ('tcp_keepalives_interval', '5'), ('client_min_messages', 'error'), " \
-	"('jit', 'off'), ('max_parallel_workers_per_gather', '0'), " more ") s (name, value) " \
+	"('jit', 'off'), ('max_parallel_workers_per_gather', '0'), ('plan_cache_mode', 'force_generic_plan'), " \
+	more ") s (name, value) " \
 	"WHERE current_setting(name, true) IS NOT NULL"
 
 /* A lock is awaited for longer than the usual deadlock_timeout, after which autovacuum gives it up. */

@@ -12,15 +12,17 @@ COMMENT ON FUNCTION kafka.relay_format_key(text, jsonb) IS 'internal: a key of a
 -- Returns the copy's constraints that a description's primary key and replica identity correspond to, in their form.
 CREATE FUNCTION kafka.relay_list_keys(relid regclass, OUT name name, OUT part text, OUT inherited boolean,
 	OUT index jsonb)
-RETURNS SETOF record LANGUAGE sql STABLE SET search_path = pg_catalog, pg_temp AS $$
+RETURNS SETOF record LANGUAGE plpgsql STABLE SET search_path = pg_catalog, pg_temp AS $$
+BEGIN
+	RETURN QUERY
 	SELECT c.conname, CASE c.contype WHEN 'p' THEN 'primary_key' ELSE 'identity_index' END, c.conparentid <> 0,
 		jsonb_build_object('deferrable', c.condeferrable, 'columns', (
 			SELECT jsonb_agg(a.attname ORDER BY k.place)
 			FROM unnest(c.conkey) WITH ORDINALITY k (number, place)
 				JOIN pg_attribute a ON a.attrelid = relid AND a.attnum = k.number))
 	FROM pg_constraint c
-	WHERE c.conrelid = relid AND c.contype IN ('p', 'u')
-$$;
+	WHERE c.conrelid = relid AND c.contype IN ('p', 'u');
+END $$;
 COMMENT ON FUNCTION kafka.relay_list_keys(regclass) IS 'internal: the keys of a copy';
 
 -- Adds the primary key and the index of the replica identity, if the copy lacks them.

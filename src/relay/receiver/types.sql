@@ -5,7 +5,8 @@
 -- type of one of the relay's ordinary roles doesn't count, because a superuser would run the constraints of its domains.
 -- For a type that no extension brings, the user can create a domain of that name in the relay's own schema.
 CREATE FUNCTION kafka.relay_find_type(reference jsonb) RETURNS regtype
-LANGUAGE sql STABLE SET search_path = pg_catalog, pg_temp AS $$
+LANGUAGE plpgsql STABLE SET search_path = pg_catalog, pg_temp SET plan_cache_mode = force_generic_plan AS $$
+BEGIN RETURN (
 	SELECT CASE WHEN reference ? 'array' THEN nullif(t.typarray, 0) ELSE t.oid END::regtype
 	FROM pg_type t
 	WHERE t.oid = coalesce((SELECT type FROM kafka.relay_type WHERE source_oid = (reference ->> 'oid')::oid), (
@@ -23,7 +24,7 @@ LANGUAGE sql STABLE SET search_path = pg_catalog, pg_temp AS $$
 		WHERE n.typname = (reference ->> 'name')::name AND n.typtype = 'd' AND NOT reference ? 'extension'
 			AND n.typnamespace = (SELECT to_regnamespace('kafka_relay_' || name) FROM kafka.relay)
 			AND (SELECT rolsuper FROM pg_roles WHERE oid = n.typowner)))
-$$;
+); END $$;
 COMMENT ON FUNCTION kafka.relay_find_type(jsonb) IS 'internal: the relay''s type for one of the source';
 
 -- A column whose type is missing is text, so that the subscription can still read the table's changes.  If the
