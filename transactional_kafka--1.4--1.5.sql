@@ -245,15 +245,29 @@ DECLARE
 			SELECT string_agg(format('t.%I', c ->> 'name'), ', ' ORDER BY place)
 			FROM kafka.relay_table, jsonb_array_elements(description -> 'columns') WITH ORDINALITY d (c, place)
 			WHERE "table" = copy));
+	sweep text := (
+		SELECT format('SELECT * FROM (%s) t LIMIT $5', string_agg(format('(SELECT ctid, t.* FROM ONLY %s t WHERE %s '
+			'ORDER BY %s LIMIT $5)', copy, part, key.ordering), ' UNION ALL ' ORDER BY place))
+		FROM unnest(key.beyond) WITH ORDINALITY p (part, place));
 	candidates text := CASE WHEN is_asked
 		THEN format('SELECT t.* FROM unnest(%s) a (%s), LATERAL (SELECT ctid, ARRAY[%s] FROM ONLY %s t WHERE %s OFFSET 0) t',
 			format(key.slices, '$3'), key.asked, key.texts, copy, key.has_asked_key)
-		ELSE (SELECT format('SELECT * FROM (%s) t LIMIT %s', string_agg(
-				format('(SELECT ctid, ARRAY[%s] FROM ONLY %s t WHERE %s ORDER BY %s LIMIT %s)', key.texts, copy, part,
-					key.ordering, size), ' UNION ALL ' ORDER BY place), size)
-			FROM unnest(key.beyond) WITH ORDINALITY p (part, place)) END;
+		ELSE format('SELECT ctid, ARRAY[%s] FROM (%s) t', key.texts, sweep) END;
+	sums record;
 	found record;
 BEGIN
+	verdict := jsonb_build_object('rows', listed, 'last', ARRAY(SELECT unnest(keys[listed:listed])));
+
+	-- Usually the copy's next rows are just the listed ones, which a sum shows in a third of the time.
+	IF NOT is_asked AND NOT r.is_swept AND NOT is_last THEN
+		EXECUTE format('SELECT sum(hashtextextended(%s COLLATE "C", 0)) = (SELECT sum(h) FROM unnest($2) h) AS is_equal, '
+			'(SELECT ARRAY[%s] FROM (%s OFFSET 0) t OFFSET $5 - 1) AS last FROM (%3$s) t', text_of_row, key.texts, sweep)
+		INTO sums USING 0, hashes, 0, 0, listed;
+		IF sums.is_equal THEN
+			verdict := verdict || jsonb_build_object('swept_to', sums.last);
+			RETURN;
+		END IF;
+	END IF;
 	EXECUTE format($sql$
 		WITH matches AS MATERIALIZED (
 			SELECT ARRAY[%1$s] AS key, t.place, t.hash = a.hash AS is_equal, a.n = lag(a.n) OVER () AS is_twin
@@ -279,7 +293,7 @@ BEGIN
 
 	differing := found.differing || CASE WHEN is_asked THEN found.unmatched END;
 	suspects := CASE WHEN NOT is_asked THEN found.unmatched END;
-	verdict := jsonb_strip_nulls(jsonb_build_object('rows', listed, 'last', ARRAY(SELECT unnest(keys[listed:listed])),
+	verdict := verdict || jsonb_strip_nulls(jsonb_build_object(
 		'difference', CASE WHEN found.lacks OR found.has_twins OR is_asked AND found.unmatched IS NOT NULL THEN 3
 			WHEN found.has_other_values THEN 1 END,
 		'had_wrong_rows', found.has_other_values OR is_asked AND found.unmatched IS NOT NULL,

@@ -10,6 +10,7 @@
 #include "access/nbtree.h"
 #include "access/table.h"
 #include "access/tableam.h"
+#include "access/xlog.h"
 #include "executor/spi.h"
 #include "nodes/value.h"
 #include "utils/lsyscache.h"
@@ -92,6 +93,9 @@ insert_batch(Fetch *fetch)
 {
 	if (fetch->nbatch > 0)
 		tk_insert_quietly(fetch->copy, fetch->batch, fetch->nbatch);
+
+	/* The WAL writer flushes meanwhile, so that neither the stream nor the next range has to wait for that. */
+	XLogSetAsyncXactLSN(XactLastRecEnd);
 	while (fetch->nbatch > 0)
 		ExecClearTuple(fetch->batch[--fetch->nbatch]);
 	fetch->bytes = 0;
