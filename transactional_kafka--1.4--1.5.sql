@@ -59,7 +59,8 @@ CREATE TABLE kafka.relay_range (
 
 CREATE TABLE kafka.relay_key (
 	"table" regclass NOT NULL,
-	kind "char" NOT NULL,				-- c: suspects, f: to be fetched, m: moved there, s: inserted by the stream
+	kind "char" NOT NULL,				-- c: suspects, f: to be fetched, m: moved there, s: inserted by the stream,
+							-- p: none, but a record has had a placeholder
 	count integer NOT NULL,
 	keys text[] NOT NULL,				-- for each row the texts of the key's columns
 	writer xid8					-- of an insert, if known
@@ -120,7 +121,8 @@ BEGIN
 			kafka.relay_list_names(names));
 	END IF;
 	DELETE FROM kafka.relay_range WHERE "table" = copy RETURNING * INTO earlier;
-	DELETE FROM kafka.relay_key WHERE "table" = copy AND (kind <> 's' OR earlier.key IS DISTINCT FROM numbers);
+	DELETE FROM kafka.relay_key WHERE "table" = copy AND kind <> 'p'
+		AND (kind <> 's' OR earlier.key IS DISTINCT FROM numbers);
 	INSERT INTO kafka.relay_range ("table", doubts, source_key, key, published, ahead_until, had_wrong_rows, rows_total)
 	VALUES (copy, t.doubts, plan -> 'key', numbers,
 		CASE WHEN t.trusted_membership IS DISTINCT FROM (t.description ->> 'membership')::oid
@@ -469,12 +471,10 @@ DECLARE
 BEGIN
 	IF received ? 'partitioning' OR received -> 'logged' = 'false' THEN
 		RETURN;
-	ELSIF type ? 'extension' THEN
-		reason := format('the relay lacks its type %I', type ->> 'name');
-		hint := kafka.relay_propose_types(jsonb_build_array(type));
 	ELSIF type IS NOT NULL THEN
-		reason := format('the relay can''t have its type %I.%I', type ->> 'schema', type ->> 'name');
-		hint := 'At the source, give its column another type, such as text.';
+		reason := CASE WHEN type ? 'extension' THEN format('the relay lacks its type %I', type ->> 'name')
+			ELSE format('the relay can''t have its type %I.%I', type ->> 'schema', type ->> 'name') END;
+		hint := kafka.relay_propose_types(jsonb_build_array(type));
 	ELSIF received ? 'foreign_owner' THEN
 		reason := format('role %I may not publish it at the source', received -> 'foreign_owner' ->> 1);
 		hint := format('At the source, run GRANT %I TO %I.', received -> 'foreign_owner' ->> 0,

@@ -16,6 +16,8 @@
 
 #include "relay/copy_rows.h"
 #include "relay/first_rows.h"
+#include "server/catalog/members.h"
+#include "server/catalog/rows.h"
 #include "server/catalog/snapshot_request.h"
 #include "server/pg_compat.h"
 #include "server/relay_writes.h"
@@ -55,6 +57,15 @@ static char *
 make_key_digest(const TkSummedTable *table)
 {
 	return make_digest(table->key != NIL ? table->key : table->columns);
+}
+
+/* A snapshot ends the warning value_missing, so it must bring the values. */
+bool
+tk_has_sent_placeholder(Oid relid)
+{
+	return OidIsValid(tk_own_table("relay_key")) &&
+		tk_find_row("relay_key", TK_CELLS(TK_CELL("table", ObjectIdGetDatum(relid)),
+										  TK_CELL("kind", CharGetDatum('p')))) != NULL;
 }
 
 const char *
@@ -147,7 +158,7 @@ tk_spare_noted_rows(Oid relid)
 	Sparing		sparing = {psprintf("SELECT kafka.relay_spare_rows(%u, $1::bigint)", relid),
 	has_outbox ? NULL : NOTED_ROWS_MAX, false};
 
-	if (has_request && has_noted_rows(relid))
+	if (has_request && has_noted_rows(relid) && (has_outbox || !tk_has_sent_placeholder(relid)))
 		(void) try_sparing(relid, &sparing);
 	has_request = has_outbox = false;
 }

@@ -16,6 +16,9 @@ extern void tk_request_first_rows(const TkDefinition *d, Oid relid, bool is_outb
 /* Follows those requests if the copy was filled by ranges, and otherwise does nothing. */
 extern void tk_spare_noted_rows(Oid relid);
 
+/* Has the stream sent a row of this unfilled copy without one of its values? */
+extern bool tk_has_sent_placeholder(Oid relid);
+
 /*
  * A meeting calls the first function before it replaces the rows, and the second one after the requests.  The first one
  * returns NULL if the copy is empty.  The second one returns false if a row of the stream has changed outside it.

@@ -181,7 +181,7 @@ copy_table(void *arg)
 	uint64		rows;
 
 	LockRelationOid(relid, AccessExclusiveLock);
-	doubt->had_wrong_rows = tk_has_fetched_ranges(relid);
+	doubt->had_wrong_rows = tk_has_fetched_ranges(relid) || tk_has_sent_placeholder(relid);
 	streamed = doubt->first && !doubt->had_wrong_rows ? tk_list_streamed_rows(&doubt->table) : NULL;
 	begin_reading(attempt);
 	copied = attempt;

@@ -29,12 +29,10 @@ DECLARE
 BEGIN
 	IF received ? 'partitioning' OR received -> 'logged' = 'false' THEN
 		RETURN;
-	ELSIF type ? 'extension' THEN
-		reason := format('the relay lacks its type %I', type ->> 'name');
-		hint := kafka.relay_propose_types(jsonb_build_array(type));
 	ELSIF type IS NOT NULL THEN
-		reason := format('the relay can''t have its type %I.%I', type ->> 'schema', type ->> 'name');
-		hint := 'At the source, give its column another type, such as text.';
+		reason := CASE WHEN type ? 'extension' THEN format('the relay lacks its type %I', type ->> 'name')
+			ELSE format('the relay can''t have its type %I.%I', type ->> 'schema', type ->> 'name') END;
+		hint := kafka.relay_propose_types(jsonb_build_array(type));
 	ELSIF received ? 'foreign_owner' THEN
 		reason := format('role %I may not publish it at the source', received -> 'foreign_owner' ->> 1);
 		hint := format('At the source, run GRANT %I TO %I.', received -> 'foreign_owner' ->> 0,

@@ -25,7 +25,8 @@ BEGIN
 			kafka.relay_list_names(names));
 	END IF;
 	DELETE FROM kafka.relay_range WHERE "table" = copy RETURNING * INTO earlier;
-	DELETE FROM kafka.relay_key WHERE "table" = copy AND (kind <> 's' OR earlier.key IS DISTINCT FROM numbers);
+	DELETE FROM kafka.relay_key WHERE "table" = copy AND kind <> 'p'
+		AND (kind <> 's' OR earlier.key IS DISTINCT FROM numbers);
 	INSERT INTO kafka.relay_range ("table", doubts, source_key, key, published, ahead_until, had_wrong_rows, rows_total)
 	VALUES (copy, t.doubts, plan -> 'key', numbers,
 		CASE WHEN t.trusted_membership IS DISTINCT FROM (t.description ->> 'membership')::oid

@@ -278,6 +278,8 @@ tk_fit_change(TkStreamedTable *table, char kind, StringInfoData body)
 		HeapTuple	new = change.ranges != NULL ? heap_copytuple(change.new) : NULL;
 
 		change_stand_in(&change, own);
+		if (change.unknown != NULL)
+			tk_note_placeholder(table);
 		if (applying == TK_APPLY_QUIETLY && change.ranges != NULL && OidIsValid(change.ranges->index) &&
 			!keep_ranges_right(&change, own, new))
 			applying = TK_APPLY_NOT;

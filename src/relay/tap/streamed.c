@@ -149,6 +149,15 @@ tk_get_streamed_table(LogicalRepRelId id)
 }
 
 void
+tk_note_placeholder(TkStreamedTable *table)
+{
+	if (!table->is_unfilled || table->has_sent_placeholder || !tk_follows_relations())
+		return;
+	(void) tk_relay_query("INSERT INTO kafka.relay_key VALUES ($1::oid, 'p', 0, '{}')", TK_ARGS(psprintf("%u", table->copy)));
+	table->has_sent_placeholder = true;
+}
+
+void
 tk_note_difference(TkStreamedTable *table, TkCopyDifference difference)
 {
 	if (!table->differs)

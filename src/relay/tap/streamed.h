@@ -23,6 +23,7 @@ typedef struct TkStreamedTable
 	bool		is_ignored;		/* the relay doesn't want the table, or can't copy it */
 	bool		inserts_only;	/* the table has no replica identity of its own */
 	bool		is_unfilled;	/* the copy has never had the table's older rows */
+	bool		has_sent_placeholder;	/* meanwhile */
 	bool		is_doubted;		/* the copy may have other rows than the table */
 	bool		differs;		/* ... and is known to have other keys */
 	Bitmapset  *uncertain;		/* the copy's columns that may get the values of a hidden column */
@@ -45,5 +46,8 @@ extern void tk_note_wrong_copy(TkStreamedTable *table, const char *why, TkCopyDi
 
 /* The same if the change has mended the copy, so that its ranges needn't begin anew */
 extern void tk_note_difference(TkStreamedTable *table, TkCopyDifference difference);
+
+/* A record lacks a value.  The snapshot of a first copy must then send all rows, also those that the stream has sent. */
+extern void tk_note_placeholder(TkStreamedTable *table);
 
 #endif							/* TK_RELAY_TAP_STREAMED_H */

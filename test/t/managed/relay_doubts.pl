@@ -87,12 +87,16 @@ DELETE FROM swapped WHERE id = 2;
 CREATE TABLE outbox_new (LIKE outbox);
 INSERT INTO outbox_new VALUES (10, 'rd', 'k', '10'), (11, 'rd', 'k', '11');
 ALTER TABLE outbox ATTACH PARTITION outbox_new FOR VALUES FROM (10) TO (20);
+CREATE TABLE filled AS SELECT 1 AS id, 'x' AS doc;
+ALTER TABLE filled ADD PRIMARY KEY (id);
+INSERT INTO filled VALUES (2, (SELECT doc FROM whole));
+UPDATE filled SET id = 3 WHERE id = 2;
 INSERT INTO outbox VALUES (12, 'rd', 'k', '12'), (13, 'rd', 'k', '13');
 UPDATE outbox SET aggregateid = 'k' WHERE id IN (11, 13);
 DELETE FROM outbox WHERE id = 12;
 SQL
 await_stream();
-is(query($relay, q(SELECT count(*) FROM kafka.relay_tables WHERE state <> 'streaming')), '7',
+is(query($relay, q(SELECT count(*) FROM kafka.relay_tables WHERE state <> 'streaming')), '8',
 	'the copies are in doubt');
 
 my $unknown = '__debezium_unavailable_value';
@@ -129,7 +133,7 @@ wait_until { query($relay, q(SELECT count(*) FROM kafka.warnings
 	WHERE "table"::text ~ 'emptied|stale|shifted')) eq '0' }
 'the repairs';
 catch_up($relay);
-foreach my $table (qw(emptied stale shifted swapped))
+foreach my $table (qw(emptied stale shifted swapped filled))
 {
 	is_deeply(fold_topic("rd.public.$table"), [ sort split /\n/, query($source, "SELECT (SELECT replace(
 		json_object_agg(key, value ORDER BY key)::text, ' ', '') FROM json_each(to_json(t))) FROM $table t") ],

@@ -55,7 +55,8 @@ CREATE TABLE ledger (id bigserial PRIMARY KEY, account int);
 INSERT INTO accounts SELECT g, 0 FROM generate_series(1, 100) g;
 SQL
 create_relay($relay, 'rk', $source);
-create_pipeline($relay, 'rk', options => { include => '.*', auto_repair => 'rows', topic_partitions => 1 });
+create_pipeline($relay, 'rk', options => { include => '.*', exclude => 'public.heap', auto_repair => 'rows',
+	topic_partitions => 1 });
 query($source, q(SELECT pg_create_logical_replication_slot('oracle', 'test_decoding')));
 start_load();
 

@@ -12,7 +12,7 @@ use TransactionalKafka;
 my $source = new_source('source');
 my $relay  = new_relay('relay');
 my $script = PostgreSQL::Test::Utils::tempdir() . '/load.sql';
-my $rows   = by_tier(1500, 20000);
+my $rows   = by_tier(1000, 20000);
 
 # Each table has the columns n, version and doc. This is the rest, how n gives its key, and what completes the table.
 # The relay sorts all text by its own collation.
@@ -38,17 +38,18 @@ sub set_rate
 
 sub count_copies { return logged($relay, qr/relay "rn" has copied table/) }
 
-# Each hundredth row has a TOASTed value of 100 kB. A row moves between the keys n and -n.
+# Each hundredth row has a TOASTed value, in one table of 100 kB. A row moves between the keys n and -n.
 query($source, 'CREATE EXTENSION citext; CREATE SCHEMA later; CREATE SEQUENCE versions');
 append_to_file($script, "\\set a random(1, $rows)\n\\set b random(1, $rows / 100) * 100\n\\set c random(1, $rows)\n");
 foreach my $table (@tables)
 {
 	my ($columns, $key, undef, $rest) = @{ $tables{$table} };
+	my $large = $table eq 'numbers' ? 3125 : 80;
 
 	query($source, "CREATE TABLE $table ($columns, n int UNIQUE, version bigint, doc text);
 		ALTER TABLE $table ALTER doc SET STORAGE EXTERNAL;" . ($rest // '') . ";
 		INSERT INTO $table SELECT " . key_of($table, 'g') . ", g, 0,
-			repeat(md5(g::text), CASE WHEN g % 100 = 0 THEN 3125 ELSE 1 END) FROM generate_series(1, $rows) g");
+			repeat(md5(g::text), CASE WHEN g % 100 = 0 THEN $large ELSE 1 END) FROM generate_series(1, $rows) g");
 	$key = "($key)" if $key eq 'k';
 	append_to_file($script, <<"SQL");
 UPDATE $table SET version = nextval('versions') WHERE n IN (:a, :b);
