@@ -1202,6 +1202,23 @@ $$;
 COMMENT ON FUNCTION kafka.relay_list_missing_types(jsonb) IS 'internal: the types of a table that the relay lacks';
 REVOKE ALL ON FUNCTION kafka.relay_list_missing_types(jsonb) FROM PUBLIC;
 
+CREATE FUNCTION kafka.relay_list_streamed_rows(copy regclass, most bigint) RETURNS SETOF tid
+LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp SET jit = off SET enable_seqscan = off AS $$
+DECLARE
+	key record := kafka.relay_compose_key(copy, NULL);
+BEGIN
+	RETURN QUERY EXECUTE format($sql$
+		SELECT t.ctid FROM kafka.relay_key k, unnest(%s) a (%s), LATERAL (SELECT ctid FROM ONLY %s t WHERE %s OFFSET 0) t
+		WHERE k."table" = $1 AND k.kind = 's' AND NOT EXISTS (SELECT FROM kafka.snapshot s
+			WHERE s."table" = $1 AND s.finished_at IS NULL AND s.last_row IS DISTINCT FROM 0
+				AND pg_visible_in_snapshot(k.writer, s.existing) IS NOT FALSE)
+		LIMIT $2 $sql$, format(key.slices, 'k.keys'), key.asked, copy, key.has_asked_key)
+	USING copy, most;
+END $$;
+COMMENT ON FUNCTION kafka.relay_list_streamed_rows(regclass, bigint) IS
+'internal: the rows of a first copy that have been sent';
+REVOKE ALL ON FUNCTION kafka.relay_list_streamed_rows(regclass, bigint) FROM PUBLIC;
+
 CREATE FUNCTION kafka.relay_list_uncertain(names text[], numbers integer[], earlier jsonb, later jsonb, hidden text[])
 RETURNS integer[] LANGUAGE sql IMMUTABLE SET search_path = pg_catalog, pg_temp AS $$
 	WITH candidates AS (
@@ -1369,33 +1386,6 @@ BEGIN
 END $$;
 COMMENT ON FUNCTION kafka.relay_restore_columns(regclass[]) IS 'internal: ends the omission of inherited columns';
 REVOKE ALL ON FUNCTION kafka.relay_restore_columns(regclass[]) FROM PUBLIC;
-
-CREATE FUNCTION kafka.relay_spare_rows(copy regclass, most bigint) RETURNS boolean
-LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp SET jit = off SET enable_seqscan = off AS $$
-DECLARE
-	key record := kafka.relay_compose_key(copy, NULL);
-	keys text[];
-BEGIN
-	FOR keys IN
-		SELECT array_agg(one) FROM (
-			SELECT ARRAY(SELECT unnest(k.keys)), row_number() OVER ()
-			FROM kafka.relay_key k
-			WHERE k."table" = copy AND k.kind = 's' AND NOT EXISTS (SELECT FROM kafka.snapshot s
-				WHERE s."table" = copy AND s.finished_at IS NULL AND s.last_row IS DISTINCT FROM 0
-					AND pg_visible_in_snapshot(k.writer, s.existing) IS NOT FALSE)
-			LIMIT most) k (one, n)
-		GROUP BY n / 10000
-	LOOP
-		EXECUTE format('UPDATE ONLY %s t SET %I = %2$I WHERE ctid = ANY (ARRAY(SELECT ctid FROM unnest(%s) a (%s), '
-			'LATERAL (SELECT ctid FROM ONLY %1$s t WHERE %5$s OFFSET 0) t))', copy,
-			(SELECT attname FROM pg_attribute JOIN kafka.relay_range r ON attnum = r.key[1]
-				WHERE attrelid = copy AND "table" = copy), format(key.slices, '$1'), key.asked, key.has_asked_key)
-		USING keys;
-	END LOOP;
-	RETURN true;
-END $$;
-COMMENT ON FUNCTION kafka.relay_spare_rows(regclass, bigint) IS 'internal: keeps sent rows out of a copy''s snapshot';
-REVOKE ALL ON FUNCTION kafka.relay_spare_rows(regclass, bigint) FROM PUBLIC;
 
 CREATE FUNCTION kafka.relay_trusts_relation(relation jsonb) RETURNS boolean
 LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp SET plan_cache_mode = force_generic_plan AS $$

@@ -18,6 +18,7 @@
 
 #include "relay/attach.h"
 #include "relay/source.h"
+#include "server/catalog/members.h"
 #include "server/pg_compat.h"
 #include "server/runtime/permit.h"
 #include "server/subtransaction.h"
@@ -261,6 +262,8 @@ remove_own_objects(const TkRelay *relay)
 	drop_types("true", TK_NO_ARGS);
 	if (has_own_schema(relay))
 		(void) tk_relay_query(psprintf("DROP SCHEMA %s CASCADE", relay->prefix), TK_NO_ARGS);
+	if (OidIsValid(tk_own_table("relay_range")))
+		(void) tk_relay_query("DELETE FROM kafka.relay_range; DELETE FROM kafka.relay_key", TK_NO_ARGS);
 	(void) tk_relay_query("DELETE FROM kafka.relay", TK_NO_ARGS);
 	tk_relay_commit();
 }

@@ -116,18 +116,26 @@ tk_find_holder(Relation copy, Oid index_oid, HeapTuple row)
 	return holder;
 }
 
-/* An error ends the apply worker, and the supervisor resets the origin after each step. */
+/* The supervisor has no origin of its own, and PostgreSQL would crash if it aborted a transaction under this one. */
+#define QUIETLY(write) \
+	do { \
+		RepOriginId origin_ = tk_write_origin; \
+		tk_write_origin = TK_QUIET_ORIGIN; \
+		PG_TRY(); \
+		{ \
+			write; \
+		} \
+		PG_FINALLY(); \
+		{ \
+			tk_write_origin = origin_; \
+		} \
+		PG_END_TRY(); \
+	} while (0)
+
 void
 tk_write_quietly(Relation copy, HeapTuple inserted, ItemPointer deleted)
 {
-	RepOriginId origin = tk_write_origin;
-
-	tk_write_origin = TK_QUIET_ORIGIN;
-	if (inserted != NULL)
-		simple_heap_insert(copy, inserted);
-	else
-		simple_heap_delete(copy, deleted);
-	tk_write_origin = origin;
+	QUIETLY(inserted != NULL ? simple_heap_insert(copy, inserted) : simple_heap_delete(copy, deleted));
 	CommandCounterIncrement();
 }
 
@@ -150,15 +158,12 @@ add_index_entry(Relation copy, Relation index, IndexInfo *info, TupleTableSlot *
 void
 tk_insert_quietly(Relation copy, TupleTableSlot **rows, int nrows)
 {
-	RepOriginId origin = tk_write_origin;
 	EState	   *estate = CreateExecutorState();
 	ResultRelInfo *target = makeNode(ResultRelInfo);
 
 	InitResultRelInfo(target, copy, 0, NULL, 0);
 	ExecOpenIndices(target, false);
-	tk_write_origin = TK_QUIET_ORIGIN;
-	table_multi_insert(copy, rows, nrows, GetCurrentCommandId(true), 0, NULL);
-	tk_write_origin = origin;
+	QUIETLY(table_multi_insert(copy, rows, nrows, GetCurrentCommandId(true), 0, NULL));
 	for (int i = 0; i < target->ri_NumIndices; i++)
 	{
 		for (int j = 0; j < nrows; j++)

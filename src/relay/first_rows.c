@@ -9,10 +9,13 @@
 #include "postgres.h"
 
 #include "access/table.h"
+#include "access/tableam.h"
 #include "miscadmin.h"
 #include "nodes/value.h"
-#include "replication/origin.h"
 #include "storage/lmgr.h"
+#include "utils/fmgrprotos.h"
+#include "utils/memutils.h"
+#include "utils/snapmgr.h"
 
 #include "relay/copy_rows.h"
 #include "relay/first_rows.h"
@@ -20,7 +23,6 @@
 #include "server/catalog/rows.h"
 #include "server/catalog/snapshot_request.h"
 #include "server/pg_compat.h"
-#include "server/relay_writes.h"
 #include "server/subtransaction.h"
 #include "sql/tables/joining.h"
 
@@ -38,13 +40,6 @@
 /* Since the last tk_spare_noted_rows(): a snapshot was asked for, and one of an outbox */
 static bool has_request = false;
 static bool has_outbox = false;
-
-typedef struct Sparing
-{
-	const char *sql;
-	const char *argument;
-	bool		has_all;
-} Sparing;
 
 static char *
 make_digest(const List *columns)
@@ -123,59 +118,62 @@ tk_request_first_rows(const TkDefinition *d, Oid relid, bool is_outbox)
 	has_outbox |= is_outbox;
 }
 
+/* The first column has the place of a row or null, and the second one the copy. */
 static bool
 write_again(void *arg)
 {
-	Sparing    *sparing = (Sparing *) arg;
+	const TkTextRows *places = (const TkTextRows *) arg;
+	Relation	copy = table_open((Oid) tk_int_at(*places, 0, 1), RowExclusiveLock);
+	TupleTableSlot *row = table_slot_create(copy, NULL);
+	MemoryContext context = AllocSetContextCreate(CurrentMemoryContext, "relay row", ALLOCSET_DEFAULT_SIZES);
+	MemoryContext caller = MemoryContextSwitchTo(context);
 
-	tk_write_origin = TK_QUIET_ORIGIN;
-	PG_TRY();
+	PushActiveSnapshot(GetLatestSnapshot());
+	for (int i = 0; i < places->nrows; i++)
 	{
-		sparing->has_all = tk_bool_at(tk_relay_query(sparing->sql, TK_ARGS(sparing->argument)), 0, 0);
+		const char *text = tk_text_at(*places, i, 0);
+		ItemPointer place = text != NULL ? (ItemPointer) DatumGetPointer(DirectFunctionCall1(tidin, CStringGetDatum(text))) : NULL;
+
+		if (place != NULL && table_tuple_fetch_row_version(copy, place, SnapshotSelf, row))
+		{
+			ExecMaterializeSlot(row);
+			tk_write_quietly(copy, NULL, place);
+			tk_insert_quietly(copy, &row, 1);
+		}
+		MemoryContextReset(context);
 	}
-	PG_FINALLY();
-	{
-		tk_write_origin = 0;
-	}
-	PG_END_TRY();
+	PopActiveSnapshot();
+	MemoryContextSwitchTo(caller);
+	ExecDropSingleTupleTableSlot(row);
+	table_close(copy, NoLock);
 	return true;
-}
-
-/* A publication can forbid the UPDATE, and then the rows are repeated. */
-static bool
-try_sparing(Oid relid, Sparing *sparing)
-{
-	const ErrorData *error = tk_try_subtransaction(write_again, sparing);
-
-	if (error != NULL)
-		ereport(LOG, (errmsg("the snapshot of table %s repeats rows: %s", tk_qualified_name(relid), error->message)));
-	return sparing->has_all;
 }
 
 void
 tk_spare_noted_rows(Oid relid)
 {
-	Sparing		sparing = {psprintf("SELECT kafka.relay_spare_rows(%u, $1::bigint)", relid),
-	has_outbox ? NULL : NOTED_ROWS_MAX, false};
+	TkTextRows	places = {0};
 
 	if (has_request && has_noted_rows(relid) && (has_outbox || !tk_has_sent_placeholder(relid)))
-		(void) try_sparing(relid, &sparing);
+		places = tk_relay_query("SELECT *, $1 FROM kafka.relay_list_streamed_rows($1::oid, $2::bigint)",
+								TK_ARGS(psprintf("%u", relid), has_outbox ? NULL : NOTED_ROWS_MAX));
 	has_request = has_outbox = false;
+	if (places.nrows > 0)
+		(void) tk_run_subtransaction(write_again, &places);
 }
 
 /* A row that has a twin may be an older one. */
 bool
 tk_spare_streamed_rows(const TkSummedTable *table, const char *streamed)
 {
-	Sparing		sparing = {.argument = streamed};
+	const char *find = psprintf("SELECT CASE count(*) WHEN 1 THEN min(ctid) END, %1$u, "
+								"count(*) OVER () = (SELECT count(*) FROM jsonb_object_keys($1::jsonb)) FROM ONLY %2$s "
+								"WHERE CASE WHEN $1::jsonb ? %3$s THEN $1::jsonb ->> %3$s = %4$s END GROUP BY %3$s",
+								table->copy, tk_qualified_name(table->copy), make_key_digest(table),
+								make_digest(table->columns));
+	TkTextRows	places = tk_relay_query(find, TK_ARGS(streamed));
 
-	sparing.sql = psprintf("WITH found (place, twins) AS (SELECT min(ctid), count(*) FROM ONLY %1$s "
-						   "WHERE CASE WHEN $1::jsonb ? %3$s THEN $1::jsonb ->> %3$s = %4$s END GROUP BY %3$s), "
-						   "written AS (UPDATE ONLY %1$s SET %2$s = %2$s "
-						   "WHERE ctid = ANY (ARRAY(SELECT place FROM found WHERE twins = 1))) "
-						   "SELECT count(*) = (SELECT count(*) FROM jsonb_object_keys($1::jsonb)) FROM found",
-						   tk_qualified_name(table->copy),
-						   tk_quote_names(list_make1(linitial(table->columns))), make_key_digest(table),
-						   make_digest(table->columns));
-	return try_sparing(table->copy, &sparing);
+	if (places.nrows > 0)
+		(void) tk_run_subtransaction(write_again, &places);
+	return tk_bool_at(places, 0, 2);
 }

@@ -10,7 +10,6 @@
 
 #include "access/xact.h"
 #include "access/xlog.h"
-#include "replication/origin.h"
 #include "utils/fmgrprotos.h"
 #include "utils/guc.h"
 #include "utils/memutils.h"
@@ -269,7 +268,6 @@ static bool
 attempt(bool (*step) (void *arg), TkRead *read)
 {
 	read->doubt->error = tk_try_subtransaction(step, read);
-	tk_write_origin = 0;
 	if (read->doubt->error != NULL && read->doubt->error->sqlerrcode == ERRCODE_INSUFFICIENT_PRIVILEGE)
 		tk_close_source(reader);	/* the table's owner may have altered the session's function */
 	else if (read->doubt->error != NULL)

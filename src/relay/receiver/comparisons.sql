@@ -126,31 +126,20 @@ END $$;
 COMMENT ON FUNCTION kafka.relay_compare_rows(regclass, jsonb, text[], bigint[]) IS
 'internal: compares rows of a copy with those of the source';
 
--- Writes the rows once more that the stream has inserted before the copy was filled (first_rows.c).  A row that an
--- unfinished snapshot owes has not been sent.  The stream waits meanwhile, so the number is bounded if a repeated row
--- does no harm.
-CREATE FUNCTION kafka.relay_spare_rows(copy regclass, most bigint) RETURNS boolean
+-- Returns the places of at most so many rows that the stream has inserted before the copy was filled (first_rows.c).  A
+-- row that an unfinished snapshot owes has not been sent.
+CREATE FUNCTION kafka.relay_list_streamed_rows(copy regclass, most bigint) RETURNS SETOF tid
 LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp SET jit = off SET enable_seqscan = off AS $$
 DECLARE
 	key record := kafka.relay_compose_key(copy, NULL);
-	keys text[];
 BEGIN
-	FOR keys IN
-		SELECT array_agg(one) FROM (
-			SELECT ARRAY(SELECT unnest(k.keys)), row_number() OVER ()
-			FROM kafka.relay_key k
-			WHERE k."table" = copy AND k.kind = 's' AND NOT EXISTS (SELECT FROM kafka.snapshot s
-				WHERE s."table" = copy AND s.finished_at IS NULL AND s.last_row IS DISTINCT FROM 0
-					AND pg_visible_in_snapshot(k.writer, s.existing) IS NOT FALSE)
-			LIMIT most) k (one, n)
-		GROUP BY n / 10000
-	LOOP
-		EXECUTE format('UPDATE ONLY %s t SET %I = %2$I WHERE ctid = ANY (ARRAY(SELECT ctid FROM unnest(%s) a (%s), '
-			'LATERAL (SELECT ctid FROM ONLY %1$s t WHERE %5$s OFFSET 0) t))', copy,
-			(SELECT attname FROM pg_attribute JOIN kafka.relay_range r ON attnum = r.key[1]
-				WHERE attrelid = copy AND "table" = copy), format(key.slices, '$1'), key.asked, key.has_asked_key)
-		USING keys;
-	END LOOP;
-	RETURN true;
+	RETURN QUERY EXECUTE format($sql$
+		SELECT t.ctid FROM kafka.relay_key k, unnest(%s) a (%s), LATERAL (SELECT ctid FROM ONLY %s t WHERE %s OFFSET 0) t
+		WHERE k."table" = $1 AND k.kind = 's' AND NOT EXISTS (SELECT FROM kafka.snapshot s
+			WHERE s."table" = $1 AND s.finished_at IS NULL AND s.last_row IS DISTINCT FROM 0
+				AND pg_visible_in_snapshot(k.writer, s.existing) IS NOT FALSE)
+		LIMIT $2 $sql$, format(key.slices, 'k.keys'), key.asked, copy, key.has_asked_key)
+	USING copy, most;
 END $$;
-COMMENT ON FUNCTION kafka.relay_spare_rows(regclass, bigint) IS 'internal: keeps sent rows out of a copy''s snapshot';
+COMMENT ON FUNCTION kafka.relay_list_streamed_rows(regclass, bigint) IS
+'internal: the rows of a first copy that have been sent';
