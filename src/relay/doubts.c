@@ -110,7 +110,7 @@ tk_postpone_doubt(const TkDoubt *doubt, bool is_busy)
 	const char *cause = ERRCODE_TO_CATEGORY(code) == ERRCODE_DATA_EXCEPTION ? "a value does not fit its column" :
 	doubt->error->message;
 	const char *failure = passes ? NULL : psprintf("table %s can't be copied: %s",
-													tk_qualified_name(doubt->table.copy), cause);
+												   tk_qualified_name(doubt->table.copy), cause);
 
 	ereport(failure != NULL ? LOG : DEBUG1,
 			(errmsg("relay \"%s\": %s", doubt->relay->name, failure != NULL ? failure : cause)));

@@ -36,7 +36,10 @@ tk_note_applied(TransactionId source_xid)
 	if (entry->applied.worker != MyProcPid)
 		entry->applied.count = 0;
 	entry->applied.worker = MyProcPid;
-	entry->applied.ring[entry->applied.count++ % TK_APPLIED_RING] = (TkAppliedIds) {source_xid, own};
+	entry->applied.ring[entry->applied.count++ % TK_APPLIED_RING] = (TkAppliedIds)
+	{
+		source_xid, own
+	};
 	tk_unlock_relay_entry();
 }
 

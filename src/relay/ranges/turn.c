@@ -387,7 +387,10 @@ tk_take_turn(const TkRelay *relay)
 	{
 		TkRead	   *read = palloc0(sizeof(TkRead));
 
-		*read = (TkRead) {.doubt = lfirst(lc),.source = reader};
+		*read = (TkRead)
+		{
+			.doubt = lfirst(lc),.source = reader
+		};
 		if (begin_step(read))
 			reads = lappend(reads, read);
 		if (tk_ms_until(deadline) == 0 || tk_await_read_rate() > 0 || !tk_is_source_open(reader))

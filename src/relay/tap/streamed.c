@@ -63,7 +63,10 @@ tk_note_relation(StringInfo body)
 	if (found)
 		pfree(table->relation.data);
 	else
-		*table = (TkStreamedTable) {.id = id};
+		*table = (TkStreamedTable)
+	{
+		.id = id
+	};
 	table->relation = *body;
 	table->relation.data = memcpy(MemoryContextAllocZero(TopMemoryContext, body->len + 1), body->data, body->len);
 	table->generation = 0;
