@@ -252,7 +252,8 @@ DECLARE
 			'ORDER BY %s LIMIT $5)', copy, part, key.ordering), ' UNION ALL ' ORDER BY place))
 		FROM unnest(key.beyond) WITH ORDINALITY p (part, place));
 	candidates text := CASE WHEN is_asked
-		THEN format('SELECT t.* FROM unnest(%s) a (%s), LATERAL (SELECT ctid, ARRAY[%s] FROM ONLY %s t WHERE %s OFFSET 0) t',
+		THEN format('SELECT t.* FROM unnest(%s) a (%s), '
+			'LATERAL (SELECT ctid, ARRAY[%s] FROM ONLY %s t WHERE %s OFFSET 0) t',
 			format(key.slices, '$3'), key.asked, key.texts, copy, key.has_asked_key)
 		ELSE format('SELECT ctid, ARRAY[%s] FROM (%s) t', key.texts, sweep) END;
 	sums record;
@@ -262,8 +263,10 @@ BEGIN
 
 	-- Usually the copy's next rows are just the listed ones, which a sum shows in a third of the time.
 	IF NOT is_asked AND NOT r.is_swept AND NOT is_last THEN
-		EXECUTE format('SELECT sum(hashtextextended(%s COLLATE "C", 0)) = (SELECT sum(h) FROM unnest($2) h) AS is_equal, '
-			'(SELECT ARRAY[%s] FROM (%s OFFSET 0) t OFFSET $5 - 1) AS last FROM (%3$s) t', text_of_row, key.texts, sweep)
+		EXECUTE format($sql$
+			SELECT sum(hashtextextended(%s COLLATE "C", 0)) = (SELECT sum(h) FROM unnest($2) h) AS is_equal,
+				(SELECT ARRAY[%s] FROM (%s OFFSET 0) t OFFSET $5 - 1) AS last
+			FROM (%3$s) t $sql$, text_of_row, key.texts, sweep)
 		INTO sums USING 0, hashes, 0, 0, listed;
 		IF sums.is_equal THEN
 			verdict := verdict || jsonb_build_object('swept_to', sums.last);
@@ -278,10 +281,11 @@ BEGIN
 			) t (place, hash) ON true
 		), candidates AS MATERIALIZED (
 			SELECT c.key, c.n, m.place IS NOT NULL AS is_matched
-			FROM (SELECT *, row_number() OVER () FROM (%6$s) c) c (place, key, n) FULL JOIN matches m ON m.place = c.place
+			FROM (SELECT *, row_number() OVER () FROM (%6$s) c) c (place, key, n)
+				FULL JOIN matches m ON m.place = c.place
 		), cut (n, has_all) AS MATERIALIZED (
-			SELECT CASE WHEN $4 THEN max(n) WHEN bool_or(is_matched) THEN coalesce(max(n) FILTER (WHERE is_matched), max(n))
-				END, count(n) < $5
+			SELECT CASE WHEN $4 THEN max(n)
+				WHEN bool_or(is_matched) THEN coalesce(max(n) FILTER (WHERE is_matched), max(n)) END, count(n) < $5
 			FROM candidates)
 		SELECT m.*, (SELECT array_agg(key) FROM candidates WHERE NOT is_matched AND n <= cut.n) AS unmatched,
 			(SELECT key FROM candidates WHERE n = cut.n LIMIT 1) AS swept_to,
@@ -313,10 +317,12 @@ DECLARE
 	prefix text := 'true';
 BEGIN
 	FOR c IN
-		SELECT k.place, format('t.%I', a.attname) AS name, p.operators ->> '3' AS equals, p.operators ->> '5' AS follows,
+		SELECT k.place, format('t.%I', a.attname) AS name, p.operators ->> '3' AS equals,
+			p.operators ->> '5' AS follows,
 			(WITH RECURSIVE line (id, base) AS (
 				SELECT oid, typbasetype FROM pg_type
-				WHERE oid = (SELECT CASE typtype WHEN 'p' THEN a.atttypid ELSE oid END FROM pg_type WHERE oid = o.opcintype)
+				WHERE oid = (SELECT CASE typtype WHEN 'p' THEN a.atttypid ELSE oid END FROM pg_type
+					WHERE oid = o.opcintype)
 				UNION ALL
 				SELECT base, (SELECT typbasetype FROM pg_type WHERE oid = base) FROM line WHERE base <> 0)
 			SELECT format_type(id, -1) FROM line WHERE base = 0) AS type
@@ -327,7 +333,8 @@ BEGIN
 			LATERAL (
 				SELECT jsonb_object_agg(amopstrategy, format('OPERATOR(%s.%s)', oprnamespace::regnamespace, oprname))
 				FROM pg_amop JOIN pg_operator x ON x.oid = amopopr
-				WHERE amopfamily = o.opcfamily AND amoplefttype = o.opcintype AND amoprighttype = o.opcintype) p (operators)
+				WHERE amopfamily = o.opcfamily AND amoplefttype = o.opcintype
+					AND amoprighttype = o.opcintype) p (operators)
 		WHERE r."table" = copy
 		ORDER BY k.place
 	LOOP
@@ -362,7 +369,8 @@ BEGIN
 	DELETE FROM kafka.relay_key WHERE "table" = copy AND kind IN ('c', 'f', 'm') AND concat(ctid, xmin) = ANY (notes);
 	PERFORM kafka.relay_queue_keys(copy, 'f', differing), kafka.relay_queue_keys(copy, 'c', suspects);
 	UPDATE kafka.relay_range r
-	SET read_to = CASE WHEN advance > 0 THEN ARRAY(SELECT jsonb_array_elements_text(outcome -> 'last')) ELSE read_to END,
+	SET read_to = CASE WHEN advance > 0 THEN ARRAY(SELECT jsonb_array_elements_text(outcome -> 'last'))
+		ELSE read_to END,
 		is_read = is_read OR step ~ 'range' AND count < size,
 		swept_to = coalesce(nullif(ARRAY(SELECT jsonb_array_elements_text(outcome -> 'swept_to')), '{}'), swept_to),
 		is_swept = is_swept OR outcome @> '{"is_swept": true}',
@@ -1208,7 +1216,8 @@ DECLARE
 	key record := kafka.relay_compose_key(copy, NULL);
 BEGIN
 	RETURN QUERY EXECUTE format($sql$
-		SELECT t.ctid FROM kafka.relay_key k, unnest(%s) a (%s), LATERAL (SELECT ctid FROM ONLY %s t WHERE %s OFFSET 0) t
+		SELECT t.ctid FROM kafka.relay_key k, unnest(%s) a (%s),
+			LATERAL (SELECT ctid FROM ONLY %s t WHERE %s OFFSET 0) t
 		WHERE k."table" = $1 AND k.kind = 's' AND NOT EXISTS (SELECT FROM kafka.snapshot s
 			WHERE s."table" = $1 AND s.finished_at IS NULL AND s.last_row IS DISTINCT FROM 0
 				AND pg_visible_in_snapshot(k.writer, s.existing) IS NOT FALSE)

@@ -152,7 +152,8 @@ add_index_entry(Relation copy, Relation index, IndexInfo *info, TupleTableSlot *
 		return;
 	FormIndexDatum(info, row, estate, values, nulls);
 	(void) index_insert(index, values, nulls, &row->tts_tid, copy,
-						info->ii_Unique && index->rd_index->indimmediate ? UNIQUE_CHECK_YES : UNIQUE_CHECK_NO, false, info);
+						info->ii_Unique && index->rd_index->indimmediate ? UNIQUE_CHECK_YES : UNIQUE_CHECK_NO, false,
+						info);
 }
 
 void
@@ -181,6 +182,7 @@ tk_note_key(Relation copy, const TkRanges *ranges, HeapTuple row, char kind)
 	Datum		texts[INDEX_MAX_KEYS];
 	int			bounds[] = {1, 1};
 	int			sizes[] = {1, ranges->nkeys};
+	ArrayType  *keys;
 
 	for (int i = 0; i < ranges->nkeys; i++)
 	{
@@ -190,11 +192,11 @@ tk_note_key(Relation copy, const TkRanges *ranges, HeapTuple row, char kind)
 			return;
 		texts[i] = CStringGetTextDatum(text);
 	}
+	keys = construct_md_array(texts, NULL, 2, sizes, bounds, TEXTOID, -1, false, TYPALIGN_INT);
 	tk_insert_row("relay_key",
-				  TK_CELLS(TK_CELL("table", ObjectIdGetDatum(RelationGetRelid(copy))), TK_CELL("kind", CharGetDatum(kind)),
-						   TK_CELL("count", Int32GetDatum(1)),
-						   TK_CELL("keys", PointerGetDatum(construct_md_array(texts, NULL, 2, sizes, bounds, TEXTOID, -1,
-																			  false, TYPALIGN_INT))),
+				  TK_CELLS(TK_CELL("table", ObjectIdGetDatum(RelationGetRelid(copy))),
+						   TK_CELL("kind", CharGetDatum(kind)), TK_CELL("count", Int32GetDatum(1)),
+						   TK_CELL("keys", PointerGetDatum(keys)),
 						   TK_CELL("writer", FullTransactionIdGetDatum(GetTopFullTransactionId()))));
 }
 

@@ -34,8 +34,9 @@
 
 /* PostgreSQL would cancel autovacuum only after deadlock_timeout, for which the stream would wait too. */
 #define CANCEL_AUTOVACUUM \
-	"SELECT pg_cancel_backend(pid) FROM pg_locks JOIN pg_stat_get_activity(NULL) USING (pid) WHERE relation = $1::oid " \
-	"AND database = datid AND datid = $2::oid AND backend_type = 'autovacuum worker' AND query !~ 'wraparound'"
+	"SELECT pg_cancel_backend(pid) FROM pg_locks JOIN pg_stat_get_activity(NULL) USING (pid) " \
+	"WHERE relation = $1::oid AND database = datid AND datid = $2::oid " \
+	"AND backend_type = 'autovacuum worker' AND query !~ 'wraparound'"
 
 /* Since the last tk_spare_noted_rows(): a snapshot was asked for, and one of an outbox */
 static bool has_request = false;
@@ -75,8 +76,8 @@ tk_list_streamed_rows(const TkSummedTable *table)
 }
 
 /*
- * If the table has joined the pipeline when it had rows, the stream has not sent these.  The tap's notes tell which rows
- * a snapshot with a set owes.
+ * If the table has joined the pipeline when it had rows, the stream has not sent these.  The tap's notes tell which
+ * rows a snapshot with a set owes.
  */
 static bool
 owes_unknown_rows(const TkDefinition *d, Oid relid, bool has_notes)
@@ -132,9 +133,12 @@ write_again(void *arg)
 	for (int i = 0; i < places->nrows; i++)
 	{
 		const char *text = tk_text_at(*places, i, 0);
-		ItemPointer place = text != NULL ? (ItemPointer) DatumGetPointer(DirectFunctionCall1(tidin, CStringGetDatum(text))) : NULL;
+		ItemPointer place;
 
-		if (place != NULL && table_tuple_fetch_row_version(copy, place, SnapshotSelf, row))
+		if (text == NULL)
+			continue;
+		place = (ItemPointer) DatumGetPointer(DirectFunctionCall1(tidin, CStringGetDatum(text)));
+		if (table_tuple_fetch_row_version(copy, place, SnapshotSelf, row))
 		{
 			ExecMaterializeSlot(row);
 			tk_write_quietly(copy, NULL, place);

@@ -2,9 +2,9 @@
  * whole_tables.c
  *	  Compares a table with its copy, and copies it again, at a meeting (meeting.c).
  *
- * A meeting gives an exact result however much the application writes.  A comparison needs only a snapshot of the relay,
- * so the stream goes on beside it.  New rows must be there before the next change is applied, so the stream waits for
- * them.  After a crash the table is still in doubt, and all is repeated.
+ * A meeting gives an exact result however much the application writes.  A comparison needs only a snapshot of the
+ * relay, so the stream goes on beside it.  New rows must be there before the next change is applied, so the stream
+ * waits for them.  After a crash the table is still in doubt, and all is repeated.
  *
  * The source's snapshot doesn't hold for its catalog: a query goes by the present names and files.  So a result counts
  * only if the table's description is the same in the snapshot, and after the query while the table is still locked.
@@ -76,8 +76,8 @@ list_attempts(const TkRelay *relay, bool has_ranges, bool differing)
 }
 
 /*
- * If the snapshot has another description than the copy, an event trigger has missed a command.  This form of COPY plans
- * no query and refuses a view, so it runs no code of the table's owner.
+ * If the snapshot has another description than the copy, an event trigger has missed a command.  This form of COPY
+ * plans no query and refuses a view, so it runs no code of the table's owner.
  */
 static void
 begin_reading(Attempt *attempt)

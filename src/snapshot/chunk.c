@@ -251,7 +251,8 @@ measure_toasted_values(Relation rel, HeapTuple row)
 		bool		isnull;
 		Datum		value = heap_getattr(row, i + 1, RelationGetDescr(rel), &isnull);
 
-		if (!isnull && TupleDescAttr(RelationGetDescr(rel), i)->attlen == -1 && VARATT_IS_EXTERNAL(DatumGetPointer(value)))
+		if (!isnull && TupleDescAttr(RelationGetDescr(rel), i)->attlen == -1 &&
+			VARATT_IS_EXTERNAL(DatumGetPointer(value)))
 			bytes += (int64) toast_datum_size(value);
 	}
 	return bytes;

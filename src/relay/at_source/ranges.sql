@@ -1,9 +1,9 @@
 -- ranges.sql
 --	  Reads a table by ranges of a unique index, with only the rights of the table's owner.
 --
--- A request is data.  "key" is what find_range_key() has returned, and "rows" asks for rows instead of their hashes.  It
--- selects either the rows with the "keys" of a two-dimensional array, or at most "limit" rows "after" a key.  A key has
--- the text of each column.
+-- A request is data.  "key" is what find_range_key() has returned, and "rows" asks for rows instead of their hashes.
+-- It selects either the rows with the "keys" of a two-dimensional array, or at most "limit" rows "after" a key.  A key
+-- has the text of each column.
 --
 -- To plan a query, PostgreSQL evaluates functions in the table's indexes, constraints and statistics.  CREATE INDEX
 -- doesn't wait for a reader's lock, so no check of the catalog excludes such functions.  They can undo SET ROLE, but
@@ -35,7 +35,8 @@ BEGIN
 				AND (o.opcintype = a.atttypid OR NOT EXISTS (SELECT FROM pg_opclass
 					WHERE opcmethod = o.opcmethod AND opcdefault AND opcintype = a.atttypid))
 				AND NOT EXISTS (SELECT FROM pg_constraint
-					WHERE conrelid = relid AND contype = 'n' AND NOT convalidated AND conkey = ARRAY[a.attnum]))) c (key)
+					WHERE conrelid = relid AND contype = 'n' AND NOT convalidated
+						AND conkey = ARRAY[a.attnum]))) c (key)
 		WHERE i.indrelid = relid AND i.indisunique AND i.indisvalid AND i.indimmediate AND i.indpred IS NULL
 		ORDER BY i.indisreplident DESC, i.indisprimary DESC, key = preferred DESC, i.indnkeyatts, key
 		LIMIT 1);
@@ -59,7 +60,8 @@ BEGIN
 		LATERAL (
 			WITH RECURSIVE line (id, base) AS (
 				SELECT oid, typbasetype FROM pg_type
-				WHERE oid = (SELECT CASE typtype WHEN 'p' THEN a.atttypid ELSE oid END FROM pg_type WHERE oid = o.opcintype)
+				WHERE oid = (SELECT CASE typtype WHEN 'p' THEN a.atttypid ELSE oid END FROM pg_type
+					WHERE oid = o.opcintype)
 				UNION ALL
 				SELECT base, (SELECT typbasetype FROM pg_type WHERE oid = base) FROM line WHERE base <> 0)
 			SELECT format_type(id, -1) FROM line WHERE base = 0) t (name),
@@ -105,8 +107,9 @@ BEGIN
 			THEN 'a.k' || c.place ELSE quote_nullable(request -> 'after' ->> c.place::integer - 1) END, c.type);
 	END LOOP;
 	IF request ? 'keys' THEN
-		selection := format('unnest(%s) a (%s) %s JOIN LATERAL (%s %s OFFSET 0) t ON true', array_to_string(slices, ', '),
-			array_to_string(asked, ', '), CASE WHEN request ? 'rows' THEN 'LEFT' END, scan, prefix);
+		selection := format('unnest(%s) a (%s) %s JOIN LATERAL (%s %s OFFSET 0) t ON true',
+			array_to_string(slices, ', '), array_to_string(asked, ', '),
+			CASE WHEN request ? 'rows' THEN 'LEFT' END, scan, prefix);
 	ELSE
 		SELECT format('(%s) t', string_agg(format('(%s %s ORDER BY %s LIMIT %s)', scan, part,
 			array_to_string(ordering, ', '), size), ' UNION ALL ' ORDER BY place))
@@ -163,7 +166,8 @@ BEGIN
 		RETURN NULL;
 	END IF;
 	RETURN (
-		SELECT coalesce('the open transaction of process ' || min(l.pid), format('the prepared transaction %L', min(p.gid)))
+		SELECT coalesce('the open transaction of process ' || min(l.pid),
+			format('the prepared transaction %L', min(p.gid)))
 		FROM pg_locks l LEFT JOIN pg_prepared_xacts p ON p.transaction = l.transactionid
 		WHERE l.granted
 		GROUP BY l.virtualtransaction
@@ -209,6 +213,6 @@ BEGIN
 		THEN 'count bigint, bytes bigint, keys text[], hashes bigint[]'
 		ELSE concat((SELECT string_agg(format('c%s %s', attnum, format_type(atttypid, -1)), ', ' ORDER BY attnum)
 				FROM pg_attribute WHERE attrelid = relid AND attnum > 0 AND NOT attisdropped AND attgenerated = ''),
-			(SELECT string_agg(format(', k%s text', n), '') FROM generate_series(1, jsonb_array_length(request -> 'key')) n
-				WHERE request ? 'keys')) END);
+			(SELECT string_agg(format(', k%s text', n), '')
+				FROM generate_series(1, jsonb_array_length(request -> 'key')) n WHERE request ? 'keys')) END);
 END $$;

@@ -75,7 +75,8 @@ find_gap(Fetch *fetch, Datum value)
 	fetch->has_gap = fetch->is_gap_endless = true;
 	fetch->gap_begin = value;
 	if (next != NULL)
-		fetch->gap_end = heap_getattr(next, fetch->ranges->key[0], RelationGetDescr(fetch->copy), &fetch->is_gap_endless);
+		fetch->gap_end = heap_getattr(next, fetch->ranges->key[0], RelationGetDescr(fetch->copy),
+									  &fetch->is_gap_endless);
 }
 
 /* Most rows of a first copy have no predecessor, and two comparisons show that faster than the index does. */

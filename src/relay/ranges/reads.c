@@ -144,7 +144,8 @@ tk_fetch_rows(TkRead *read)
 	begun = tk_relay_query("UPDATE kafka.relay_range SET ahead_until = $2::pg_lsn WHERE \"table\" = $1::oid RETURNING "
 						   "jsonb_strip_nulls(jsonb_build_object('rows', $3::bigint, 'last', $4::text[], "
 						   "'difference', CASE WHEN $5::boolean THEN 2 END)), "
-						   "$6::text[] || array_remove(ARRAY[kafka.relay_queue_keys(\"table\", 'f', $7::text[])], NULL)",
+						   "$6::text[] || array_remove(ARRAY[kafka.relay_queue_keys(\"table\", 'f', $7::text[])], "
+						   "NULL)",
 						   TK_ARGS(read->doubt->copy_oid, tk_text_at(begun, 0, POSITION),
 								   psprintf(INT64_FORMAT, fetched.rows), fetched.last,
 								   fetched.has_displaced ? "true" : "false", read->notes, fetched.keys));

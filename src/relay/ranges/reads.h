@@ -47,8 +47,8 @@ extern void tk_watch_reads(void);
 extern void tk_fetch_rows(TkRead *read);
 
 /*
- * The two halves of a comparison.  In between, the stream must pass the read.  The caller holds one snapshot from before
- * the first half, which gets the number of transactions that were applied then.
+ * The two halves of a comparison.  In between, the stream must pass the read.  The caller holds one snapshot from
+ * before the first half, which gets the number of transactions that were applied then.
  */
 extern void tk_list_hashes(TkRead *read, int applied);
 extern void tk_compare_hashes(TkRead *read);

@@ -41,14 +41,16 @@
 
 /* The table that has waited longest comes first, so that a small one needn't wait for a large one. */
 #define HAS_RANGES \
-	"NOT EXISTS (SELECT FROM kafka.relay_range r WHERE (r.\"table\", r.doubts) = (t.\"table\", t.doubts) AND key IS NULL) " \
+	"NOT EXISTS (SELECT FROM kafka.relay_range r WHERE (r.\"table\", r.doubts) = (t.\"table\", t.doubts) " \
+	"AND key IS NULL) " \
 	"ORDER BY (SELECT stepped_at FROM kafka.relay_range r WHERE r.\"table\" = t.\"table\") NULLS FIRST, 1 " \
 	"LIMIT 100"
 
 #define FORGET_SETTLED(table) "DELETE FROM kafka." table " x WHERE NOT EXISTS (SELECT FROM kafka.relay_table t " \
 	"WHERE t.\"table\" = x.\"table\" AND doubt IS NOT NULL); "
 
-#define FIND_POSTPONED "SELECT FROM kafka.relay_table WHERE doubt IS NOT NULL AND retry_at IS NOT NULL AND failure IS NULL LIMIT 1"
+#define FIND_POSTPONED \
+	"SELECT FROM kafka.relay_table WHERE doubt IS NOT NULL AND retry_at IS NOT NULL AND failure IS NULL LIMIT 1"
 
 static MemoryContext round_context;
 static MemoryContext reader_context;
@@ -173,20 +175,21 @@ settle_ranges(void *arg)
 	TkRead	   *read = (TkRead *) arg;
 	TkTextRows	range;
 	List	   *doubts;
+	TkDoubt    *doubt;
 
 	tk_lock_out_ranges(read->doubt->table.copy, ExclusiveLock);
 	choose_step(read);
-	range = tk_relay_query("SELECT doubts, had_wrong_rows, rows_written FROM kafka.relay_range WHERE \"table\" = $1::oid",
+	range = tk_relay_query("SELECT doubts, had_wrong_rows, rows_written FROM kafka.relay_range "
+						   "WHERE \"table\" = $1::oid",
 						   TK_ARGS(read->doubt->copy_oid));
 	doubts = tk_list_doubts(read->doubt->relay, psprintf("\"table\" = %s::oid", read->doubt->copy_oid));
-	if (is_step(read, "settle") && doubts != NIL && strcmp(((TkDoubt *) linitial(doubts))->count, tk_text_at(range, 0, 0)) == 0)
-	{
-		TkDoubt    *doubt = linitial(doubts);
-
-		doubt->had_wrong_rows = tk_bool_at(range, 0, 1);
-		if (tk_settle_doubt(doubt, NULL, tk_int_at(range, 0, 2)))
-			TK_FAILPOINT(RELAY_RANGES_SETTLED);
-	}
+	if (!is_step(read, "settle") || doubts == NIL)
+		return true;
+	doubt = linitial(doubts);
+	doubt->count = tk_text_at(range, 0, 0);
+	doubt->had_wrong_rows = tk_bool_at(range, 0, 1);
+	if (tk_settle_doubt(doubt, NULL, tk_int_at(range, 0, 2)))
+		TK_FAILPOINT(RELAY_RANGES_SETTLED);
 	return true;
 }
 

@@ -181,7 +181,8 @@ BEGIN
 	DELETE FROM kafka.relay_key WHERE "table" = copy AND kind IN ('c', 'f', 'm') AND concat(ctid, xmin) = ANY (notes);
 	PERFORM kafka.relay_queue_keys(copy, 'f', differing), kafka.relay_queue_keys(copy, 'c', suspects);
 	UPDATE kafka.relay_range r
-	SET read_to = CASE WHEN advance > 0 THEN ARRAY(SELECT jsonb_array_elements_text(outcome -> 'last')) ELSE read_to END,
+	SET read_to = CASE WHEN advance > 0 THEN ARRAY(SELECT jsonb_array_elements_text(outcome -> 'last'))
+		ELSE read_to END,
 		is_read = is_read OR step ~ 'range' AND count < size,
 		swept_to = coalesce(nullif(ARRAY(SELECT jsonb_array_elements_text(outcome -> 'swept_to')), '{}'), swept_to),
 		is_swept = is_swept OR outcome @> '{"is_swept": true}',

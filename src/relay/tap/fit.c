@@ -179,8 +179,8 @@ make_room(const Change *change, HeapTuple own)
 
 /*
  * A range that has been read is not read again, so an UPDATE must leave its new row there, or have that row fetched.
- * The copy's TOASTed values are those of the new row only if the row has kept its key.  Returns whether PostgreSQL still
- * has to apply the change, which it can't if it compares all columns with those of a newer row.
+ * The copy's TOASTed values are those of the new row only if the row has kept its key.  Returns whether PostgreSQL
+ * still has to apply the change, which it can't if it compares all columns with those of a newer row.
  */
 static bool
 keep_ranges_right(const Change *change, HeapTuple own, HeapTuple new)

@@ -156,7 +156,8 @@ tk_note_placeholder(TkStreamedTable *table)
 {
 	if (!table->is_unfilled || table->has_sent_placeholder || !tk_follows_relations())
 		return;
-	(void) tk_relay_query("INSERT INTO kafka.relay_key VALUES ($1::oid, 'p', 0, '{}')", TK_ARGS(psprintf("%u", table->copy)));
+	(void) tk_relay_query("INSERT INTO kafka.relay_key VALUES ($1::oid, 'p', 0, '{}')",
+						  TK_ARGS(psprintf("%u", table->copy)));
 	table->has_sent_placeholder = true;
 }
 

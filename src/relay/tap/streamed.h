@@ -47,7 +47,9 @@ extern void tk_note_wrong_copy(TkStreamedTable *table, const char *why, TkCopyDi
 /* The same if the change has mended the copy, so that its ranges needn't begin anew */
 extern void tk_note_difference(TkStreamedTable *table, TkCopyDifference difference);
 
-/* A record lacks a value.  The snapshot of a first copy must then send all rows, also those that the stream has sent. */
+/*
+ * A record lacks a value.  The snapshot of a first copy must then send all rows, also those that the stream has sent.
+ */
 extern void tk_note_placeholder(TkStreamedTable *table);
 
 #endif							/* TK_RELAY_TAP_STREAMED_H */

@@ -105,9 +105,9 @@ tk_has_fetched_ranges(Oid relid)
 bool
 tk_must_snapshot_await_relay(int32 pipeline_id, Oid relid)
 {
-	return tk_is_relay_copy(relid) && (tk_has_fetched_ranges(relid) ||
-									   tk_find_row("copy_request", TK_CELLS(TK_OF_PIPELINE(pipeline_id),
-																			TK_CELL("table", ObjectIdGetDatum(relid)))) != NULL);
+	const TkCell *request = TK_CELLS(TK_OF_PIPELINE(pipeline_id), TK_CELL("table", ObjectIdGetDatum(relid)));
+
+	return tk_is_relay_copy(relid) && (tk_has_fetched_ranges(relid) || tk_find_row("copy_request", request) != NULL);
 }
 
 const char *

@@ -126,11 +126,13 @@ foreach my $table (grep { $_ ne 'full_rows' } @tables)
 		'... and its topic has all rows');
 }
 is(join(' ', sort { $a <=> $b } map { $_->{payload} } consume('outbox.event.rn')),
-	query($source, q(SELECT string_agg(id::text, ' ' ORDER BY id) FROM later.outbox)), 'the outbox has sent each event once');
+	query($source, q(SELECT string_agg(id::text, ' ' ORDER BY id) FROM later.outbox)),
+		'the outbox has sent each event once');
 
 # These changes are applied between a read and its comparison.
 set_failpoint($relay, 'relay-ranges-read:wait@2');
-query($relay, q(SELECT pg_terminate_backend(pid) FROM pg_stat_activity WHERE backend_type = 'transactional_kafka relay'));
+query($relay, q(SELECT pg_terminate_backend(pid) FROM pg_stat_activity
+	WHERE backend_type = 'transactional_kafka relay'));
 query($relay, q(SELECT kafka.relay_doubt('{numbers}', 'a test says so')));
 wait_until { logged($relay, qr/fail-point "relay-ranges-read" waits/) } 'the first read';
 query($source, 'DELETE FROM numbers WHERE k % 7 = 0; UPDATE numbers SET version = -1;

@@ -54,7 +54,8 @@ is(list_leftovers($source), '', 'a call that is cancelled amid its copy leaves n
 $call = background_sql($relay, $create);
 wait_until { count_read_rows() > 0 } 'the first range';
 is(query($relay, q(SELECT phase, rows_total, rows_per_second > 0,
-		round(remaining_seconds * rows_per_second) + rows_done FROM kafka.relay_progress WHERE "table" = 'large'::regclass)),
+		round(remaining_seconds * rows_per_second) + rows_done FROM kafka.relay_progress
+			WHERE "table" = 'large'::regclass)),
 	"copying|$rows|t|$rows", 'the view has the phase, the rows, the rate and the remaining time');
 wait_until { logged($relay, qr/Table public.large: copying, \d+ of about $rows rows, \d+ rows a second/) } 'the log';
 
@@ -117,7 +118,8 @@ foreach my $known (0, 2)
 
 	query($relay, "SELECT kafka.relay_doubt('{pay}', 'a test says so', $known)");
 	wait_until { query($relay, $due) } 'a read that gives up';
-	is(query($relay, q(SELECT id, difference FROM pay, kafka.relay_table WHERE "table" = 'pay'::regclass)), "$id|$known",
+	is(query($relay, q(SELECT id, difference FROM pay, kafka.relay_table WHERE "table" = 'pay'::regclass)),
+		"$id|$known",
 		'a read that lacks an applied commit ' . ($known ? 'is not stored' : 'proves no difference'));
 }
 query($source, 'ALTER SYSTEM RESET synchronous_standby_names');
@@ -128,7 +130,8 @@ has_copies($relay, $source, '... and is repeated when the commit is visible');
 set_rate(1);
 create_pipeline($relay, 'ru', options => { include => 'public.large' }, settle => 0);
 wait_until { query($relay, 'SELECT waits_for FROM kafka.stat_progress_snapshots') eq 'max_read_rate' } 'the snapshot';
-cmp_ok(query($relay, 'SELECT blocks_done FROM kafka.stat_progress_snapshots'), '<=', 1, 'the setting also slows a snapshot');
+cmp_ok(query($relay, 'SELECT blocks_done FROM kafka.stat_progress_snapshots'), '<=', 1,
+	'the setting also slows a snapshot');
 set_rate(0);
 catch_up($relay);
 is(scalar consume('ru.public.large'), $rows, '... until a reload ends that');
