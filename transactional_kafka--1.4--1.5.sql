@@ -102,6 +102,39 @@ GRANT SELECT ON kafka.relay_progress TO PUBLIC;
 
 -- Begin of the part that "make schema" generates from src/relay/receiver
 
+CREATE OR REPLACE FUNCTION kafka.relay_add_keys(relid regclass, received jsonb) RETURNS void
+LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
+DECLARE
+	command text;
+BEGIN
+	FOR command IN
+		SELECT format('ALTER TABLE %s ADD %s', relid, kafka.relay_format_key(kind, received -> p.part))
+		FROM (VALUES ('primary_key', 'PRIMARY KEY'), ('identity_index', 'UNIQUE')) p (part, kind)
+		WHERE received ? p.part AND NOT EXISTS (SELECT FROM kafka.relay_list_keys(relid) k
+			WHERE k.part = p.part AND k.index = received -> p.part)
+	LOOP
+		EXIT WHEN kafka.relay_forbids_keys(relid);
+		EXECUTE command;
+	END LOOP;
+	FOR command IN
+		SELECT format('ALTER TABLE %s REPLICA IDENTITY USING INDEX %I', relid, k.name)
+		FROM kafka.relay_list_keys(relid) k
+			JOIN pg_constraint c ON c.conrelid = relid AND c.conname = k.name
+			JOIN pg_index i ON i.indexrelid = c.conindid
+		WHERE k.part = 'identity_index' AND k.index = received -> k.part AND NOT i.indisreplident
+	LOOP
+		EXECUTE command;
+	END LOOP;
+	IF received ->> 'identity' <> 'f' OR received @> '{"primary_key": {"deferrable": false}}'
+		AND EXISTS (SELECT FROM pg_index WHERE indrelid = relid AND indisprimary)
+	THEN
+		PERFORM kafka.relay_drop_hashes(ARRAY[relid]);
+	ELSIF NOT received ?| '{partitioning, inserts_only}' AND pg_relation_size(relid) = 0 THEN
+		PERFORM kafka.relay_hash_rows(relid);
+	END IF;
+END $$;
+COMMENT ON FUNCTION kafka.relay_add_keys(regclass, jsonb) IS 'internal: adds the keys of a copy';
+
 CREATE FUNCTION kafka.relay_begin_ranges(copy regclass, plan jsonb) RETURNS void
 LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp SET plan_cache_mode = force_generic_plan AS $$
 DECLARE
@@ -447,6 +480,18 @@ $$;
 COMMENT ON FUNCTION kafka.relay_doubt(regclass[], text, integer, boolean) IS
 'internal: has copies compared with the source; NULL means all';
 
+CREATE FUNCTION kafka.relay_drop_hashes(copies regclass[]) RETURNS void
+LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
+DECLARE
+	index regclass;
+BEGIN
+	FOR index IN SELECT kafka.relay_list_hashes(copies) LOOP
+		EXECUTE format('DROP INDEX %s', index);
+	END LOOP;
+END $$;
+COMMENT ON FUNCTION kafka.relay_drop_hashes(regclass[]) IS 'internal: drops the indexes on hashes of rows';
+REVOKE ALL ON FUNCTION kafka.relay_drop_hashes(regclass[]) FROM PUBLIC;
+
 CREATE FUNCTION kafka.relay_drop_range_indexes(copies regclass[], "column" name) RETURNS void
 LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
 DECLARE
@@ -638,6 +683,7 @@ BEGIN
 			EXECUTE format(command, 'ALTER', c.name, 'TYPE ' || c.type);
 		ELSIF c.retyped THEN
 			PERFORM kafka.relay_check_unlisted(relid, c.attnum);
+			PERFORM kafka.relay_drop_hashes(kafka.relay_list_misfits(relid, NULL, NULL));
 			EXECUTE format(command, 'ALTER', c.name, 'DROP DEFAULT');
 			PERFORM kafka.relay_drop_range_indexes(kafka.relay_list_misfits(relid, NULL, NULL), c.name);
 			BEGIN
@@ -967,6 +1013,28 @@ BEGIN
 END $$;
 COMMENT ON FUNCTION kafka.relay_follow_type(jsonb) IS 'internal: creates or alters the copy of a type';
 
+CREATE FUNCTION kafka.relay_format_hashed(relid regclass, name name, type regtype) RETURNS text
+LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
+BEGIN
+	IF EXISTS (
+		WITH RECURSIVE parts (id) AS (
+			SELECT type::oid
+			UNION
+			SELECT refobjid FROM parts JOIN pg_depend ON classid = 'pg_type'::regclass AND objid = id
+			WHERE refclassid = classid)
+		SELECT FROM parts JOIN pg_type t ON t.oid = id WHERE t.typtype = 'c')
+	THEN
+		RETURN NULL;
+	END IF;
+	EXECUTE format('SELECT hash_record_extended(ROW((NULL::%s).%I), 0)', relid, name);
+	RETURN quote_ident(name);
+EXCEPTION WHEN undefined_function THEN
+	RETURN (SELECT format('textin(%s(%I))', t.typoutput, name)
+		FROM pg_type t JOIN pg_proc p ON p.oid = t.typoutput WHERE t.oid = type AND p.provolatile = 'i');
+END $$;
+COMMENT ON FUNCTION kafka.relay_format_hashed(regclass, name, regtype) IS 'internal: a column in the hash of a row';
+REVOKE ALL ON FUNCTION kafka.relay_format_hashed(regclass, name, regtype) FROM PUBLIC;
+
 CREATE OR REPLACE FUNCTION kafka.relay_format_type(attribute jsonb) RETURNS text
 LANGUAGE sql STABLE SET search_path = pg_catalog, pg_temp AS $$
 	SELECT coalesce(format_type(kafka.relay_find_type(attribute -> 'type'), (attribute ->> 'typmod')::integer),
@@ -1022,6 +1090,36 @@ LANGUAGE sql IMMUTABLE SET search_path = pg_catalog, pg_temp AS $$
 $$;
 COMMENT ON FUNCTION kafka.relay_has_identity(jsonb, jsonb) IS 'internal: compares replica identities';
 REVOKE ALL ON FUNCTION kafka.relay_has_identity(jsonb, jsonb) FROM PUBLIC;
+
+CREATE FUNCTION kafka.relay_hash_rows(relid regclass) RETURNS void
+LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
+DECLARE
+	hash text;
+	leader name;
+	hashed integer;
+BEGIN
+	SELECT format('hash_record_extended(ROW(%s), 0)', string_agg(form, ', ' ORDER BY attnum)), count(*),
+		(array_agg(attname ORDER BY attnum) FILTER (WHERE atttypid = ANY ('{int2, int4, int8}'::regtype[])))[1]
+	INTO hash, hashed, leader
+	FROM (
+		SELECT * FROM (
+			SELECT attnum, attname, atttypid, kafka.relay_format_hashed(relid, attname, atttypid)
+			FROM pg_attribute WHERE attrelid = relid AND attnum > 0 AND NOT attisdropped
+			OFFSET 0) a (attnum, attname, atttypid, form)
+		WHERE form IS NOT NULL
+		ORDER BY least(rank() OVER (ORDER BY attnum), rank() OVER (ORDER BY attnum DESC)) LIMIT 100) c;
+	IF EXISTS (SELECT FROM kafka.relay_list_hashes(ARRAY[relid]) i WHERE hashed = (SELECT count(DISTINCT refobjsubid)
+		FROM pg_depend WHERE classid = 'pg_class'::regclass AND objid = i AND refobjsubid > 0))
+	THEN
+		RETURN;
+	END IF;
+	PERFORM kafka.relay_drop_hashes(ARRAY[relid]);
+	EXECUTE format('CREATE INDEX %I ON %s ((%s))', 'hash_' || replace(gen_random_uuid()::text, '-', ''), relid,
+		CASE WHEN leader IS NULL THEN hash
+			ELSE format('(coalesce(%I, 0)::bigint << 32) | (%s & 4294967295)', leader, hash) END);
+END $$;
+COMMENT ON FUNCTION kafka.relay_hash_rows(regclass) IS 'internal: indexes a copy that has no key';
+REVOKE ALL ON FUNCTION kafka.relay_hash_rows(regclass) FROM PUBLIC;
 
 CREATE FUNCTION kafka.relay_infer_ancestor(earlier jsonb, later jsonb, leaf jsonb, earlier_leaf jsonb, later_leaf jsonb)
 RETURNS jsonb LANGUAGE plpgsql STABLE SET search_path = pg_catalog, pg_temp AS $$
@@ -1148,6 +1246,14 @@ LANGUAGE sql IMMUTABLE SET search_path = pg_catalog, pg_temp AS $$
 $$;
 COMMENT ON FUNCTION kafka.relay_list_columns(jsonb) IS 'internal: the names of the columns of a description';
 REVOKE ALL ON FUNCTION kafka.relay_list_columns(jsonb) FROM PUBLIC;
+
+CREATE FUNCTION kafka.relay_list_hashes(copies regclass[]) RETURNS SETOF regclass
+LANGUAGE sql STABLE SET search_path = pg_catalog, pg_temp AS $$
+	SELECT c.oid::regclass FROM pg_index i JOIN pg_class c ON c.oid = i.indexrelid
+	WHERE i.indrelid = ANY (copies::oid[]) AND c.relname ~ '^hash_[0-9a-f]{32}$'
+$$;
+COMMENT ON FUNCTION kafka.relay_list_hashes(regclass[]) IS 'internal: the indexes on hashes of rows';
+REVOKE ALL ON FUNCTION kafka.relay_list_hashes(regclass[]) FROM PUBLIC;
 
 CREATE FUNCTION kafka.relay_list_identity(shape jsonb) RETURNS text[]
 LANGUAGE sql IMMUTABLE SET search_path = pg_catalog, pg_temp AS $$

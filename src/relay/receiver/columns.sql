@@ -127,6 +127,7 @@ BEGIN
 			EXECUTE format(command, 'ALTER', c.name, 'TYPE ' || c.type);
 		ELSIF c.retyped THEN
 			PERFORM kafka.relay_check_unlisted(relid, c.attnum);
+			PERFORM kafka.relay_drop_hashes(kafka.relay_list_misfits(relid, NULL, NULL));
 			EXECUTE format(command, 'ALTER', c.name, 'DROP DEFAULT');
 			PERFORM kafka.relay_drop_range_indexes(kafka.relay_list_misfits(relid, NULL, NULL), c.name);
 			BEGIN

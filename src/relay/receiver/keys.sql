@@ -1,5 +1,5 @@
 -- keys.sql
---	  Gives a copy its primary key and the index of its replica identity.
+--	  Gives a copy its primary key and the index of its replica identity, or else an index on a hash of its rows.
 
 -- Names of indexes are random, so that none is in the way of a table of the source.
 CREATE FUNCTION kafka.relay_format_key(kind text, index jsonb) RETURNS text
@@ -25,7 +25,81 @@ BEGIN
 END $$;
 COMMENT ON FUNCTION kafka.relay_list_keys(regclass) IS 'internal: the keys of a copy';
 
--- Adds the primary key and the index of the replica identity, if the copy lacks them.
+-- Returns what stands for a column in the hash of a row.  NULL: nothing can.  ALTER TYPE would change the hash of a
+-- composite value without rebuilding the index.
+CREATE FUNCTION kafka.relay_format_hashed(relid regclass, name name, type regtype) RETURNS text
+LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
+BEGIN
+	IF EXISTS (
+		WITH RECURSIVE parts (id) AS (
+			SELECT type::oid
+			UNION
+			SELECT refobjid FROM parts JOIN pg_depend ON classid = 'pg_type'::regclass AND objid = id
+			WHERE refclassid = classid)
+		SELECT FROM parts JOIN pg_type t ON t.oid = id WHERE t.typtype = 'c')
+	THEN
+		RETURN NULL;
+	END IF;
+	EXECUTE format('SELECT hash_record_extended(ROW((NULL::%s).%I), 0)', relid, name);
+	RETURN quote_ident(name);
+EXCEPTION WHEN undefined_function THEN
+	RETURN (SELECT format('textin(%s(%I))', t.typoutput, name)
+		FROM pg_type t JOIN pg_proc p ON p.oid = t.typoutput WHERE t.oid = type AND p.provolatile = 'i');
+END $$;
+COMMENT ON FUNCTION kafka.relay_format_hashed(regclass, name, regtype) IS 'internal: a column in the hash of a row';
+
+CREATE FUNCTION kafka.relay_list_hashes(copies regclass[]) RETURNS SETOF regclass
+LANGUAGE sql STABLE SET search_path = pg_catalog, pg_temp AS $$
+	SELECT c.oid::regclass FROM pg_index i JOIN pg_class c ON c.oid = i.indexrelid
+	WHERE i.indrelid = ANY (copies::oid[]) AND c.relname ~ '^hash_[0-9a-f]{32}$'
+$$;
+COMMENT ON FUNCTION kafka.relay_list_hashes(regclass[]) IS 'internal: the indexes on hashes of rows';
+
+CREATE FUNCTION kafka.relay_drop_hashes(copies regclass[]) RETURNS void
+LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
+DECLARE
+	index regclass;
+BEGIN
+	FOR index IN SELECT kafka.relay_list_hashes(copies) LOOP
+		EXECUTE format('DROP INDEX %s', index);
+	END LOOP;
+END $$;
+COMMENT ON FUNCTION kafka.relay_drop_hashes(regclass[]) IS 'internal: drops the indexes on hashes of rows';
+
+-- Builds the index by which the tap finds a row without a key (tap/keyless.c), unless it has all columns already.  Its
+-- expression must fit into a row of pg_index, so it has at most the first and the last 50.  The upper half of an entry
+-- is the first integer, so that rows with neighbouring ids share the index's pages.
+CREATE FUNCTION kafka.relay_hash_rows(relid regclass) RETURNS void
+LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
+DECLARE
+	hash text;
+	leader name;
+	hashed integer;
+BEGIN
+	SELECT format('hash_record_extended(ROW(%s), 0)', string_agg(form, ', ' ORDER BY attnum)), count(*),
+		(array_agg(attname ORDER BY attnum) FILTER (WHERE atttypid = ANY ('{int2, int4, int8}'::regtype[])))[1]
+	INTO hash, hashed, leader
+	FROM (
+		SELECT * FROM (
+			SELECT attnum, attname, atttypid, kafka.relay_format_hashed(relid, attname, atttypid)
+			FROM pg_attribute WHERE attrelid = relid AND attnum > 0 AND NOT attisdropped
+			OFFSET 0) a (attnum, attname, atttypid, form)
+		WHERE form IS NOT NULL
+		ORDER BY least(rank() OVER (ORDER BY attnum), rank() OVER (ORDER BY attnum DESC)) LIMIT 100) c;
+	IF EXISTS (SELECT FROM kafka.relay_list_hashes(ARRAY[relid]) i WHERE hashed = (SELECT count(DISTINCT refobjsubid)
+		FROM pg_depend WHERE classid = 'pg_class'::regclass AND objid = i AND refobjsubid > 0))
+	THEN
+		RETURN;
+	END IF;
+	PERFORM kafka.relay_drop_hashes(ARRAY[relid]);
+	EXECUTE format('CREATE INDEX %I ON %s ((%s))', 'hash_' || replace(gen_random_uuid()::text, '-', ''), relid,
+		CASE WHEN leader IS NULL THEN hash
+			ELSE format('(coalesce(%I, 0)::bigint << 32) | (%s & 4294967295)', leader, hash) END);
+END $$;
+COMMENT ON FUNCTION kafka.relay_hash_rows(regclass) IS 'internal: indexes a copy that has no key';
+
+-- Adds the primary key and the index of the replica identity, if the copy lacks them.  Only an empty copy gets the hash
+-- of its rows here, so that no migration waits for it.
 CREATE FUNCTION kafka.relay_add_keys(relid regclass, received jsonb) RETURNS void
 LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
 DECLARE
@@ -49,5 +123,12 @@ BEGIN
 	LOOP
 		EXECUTE command;
 	END LOOP;
+	IF received ->> 'identity' <> 'f' OR received @> '{"primary_key": {"deferrable": false}}'
+		AND EXISTS (SELECT FROM pg_index WHERE indrelid = relid AND indisprimary)
+	THEN
+		PERFORM kafka.relay_drop_hashes(ARRAY[relid]);
+	ELSIF NOT received ?| '{partitioning, inserts_only}' AND pg_relation_size(relid) = 0 THEN
+		PERFORM kafka.relay_hash_rows(relid);
+	END IF;
 END $$;
 COMMENT ON FUNCTION kafka.relay_add_keys(regclass, jsonb) IS 'internal: adds the keys of a copy';

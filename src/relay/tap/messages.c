@@ -21,6 +21,7 @@
 #include "relay/tap/fit.h"
 #include "relay/tap/gate.h"
 #include "relay/tap/history.h"
+#include "relay/tap/keyless.h"
 #include "relay/tap/messages.h"
 #include "relay/tap/relations.h"
 #include "relay/tap/reports.h"
@@ -85,6 +86,7 @@ pass_change(TkStreamMessage message, char kind, StringInfoData body)
 	StringInfoData rest = body;
 	LogicalRepRelId id = pq_getmsgint(&rest, 4);
 	TkStreamedTable *table;
+	TkApplying	applying = TK_APPLY;
 
 	if (id == message_table)
 		return pass_own_message(message);
@@ -95,20 +97,19 @@ pass_change(TkStreamMessage message, char kind, StringInfoData body)
 	if (is_skipped || table->is_ignored || (table->inserts_only && kind != LOGICAL_REP_MSG_INSERT))
 		return TK_APPLY_NOT;
 	if (table->is_doubted || is_careful)
-	{
-		TkApplying	applying = tk_fit_change(table, kind, body);
-
-		if (applying != TK_APPLY)
-			return applying;
-	}
-	if (kind != LOGICAL_REP_MSG_INSERT)
+		applying = tk_fit_change(table, kind, body);
+	if (kind == LOGICAL_REP_MSG_INSERT || applying == TK_APPLY_NOT)
+		return applying;
+	if (tk_apply_keyless(table, kind, body, applying == TK_APPLY_QUIETLY))
+		return TK_APPLY_NOT;
+	if (applying == TK_APPLY)
 	{
 		unchecked.table = table;
 		unchecked.kind = kind;
 		unchecked.body = body;
 		unchecked.count = count_changed_rows(table->copy, kind);
 	}
-	return TK_APPLY;
+	return applying;
 }
 
 static TkApplying
