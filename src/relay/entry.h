@@ -57,6 +57,10 @@ typedef struct TkRelayState
 	XLogRecPtr	heartbeat;		/* the end of the last one */
 	TkApplyError error;
 
+	/* The apply worker's present transaction */
+	TimestampTz changing_since; /* 0: it is changing no copy */
+	char		changed_table[2 * NAMEDATALEN];
+
 	/* Requests of sessions */
 	bool		yield;			/* the supervisor shall release the relay's lock */
 	bool		survey;			/* ... compare the catalogs before it answers */

@@ -235,8 +235,11 @@ show_hindrance(TkTextRows answer, const TkRelayState *state)
 							psprintf("its slot waits for a standby of the source, which lags with the slot \"%s\"",
 									 tk_text_at(answer, 0, AWAITED_STANDBY)),
 							"The relay gets each change when that standby has it.");
-	else if (receipt != 0 && TimestampDifferenceExceeds(receipt, now, BUSY_MS + TK_HEARTBEAT_MS))
-		tk_show_relay_state(watched, "running", "its apply worker is busy, as with the migration of a large table",
+	else if (receipt != 0 && TimestampDifferenceExceeds(state->changing_since != 0 ? state->changing_since : receipt,
+														now, BUSY_MS + TK_HEARTBEAT_MS))
+		tk_show_relay_state(watched, "running", state->changing_since != 0 ?
+							psprintf("its apply worker is busy with changes of table %s", state->changed_table) :
+							"its apply worker is busy, as with the migration of a large table",
 							"The relay goes on by itself. Its pg_stat_activity shows whether the worker waits for a "
 							"lock.");
 	else if (failed_update[0] != '\0')

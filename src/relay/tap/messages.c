@@ -74,6 +74,7 @@ check_last_change(void)
 static TkApplying
 pass_own_message(TkStreamMessage message)
 {
+	tk_report_table(NULL);
 	tk_close_catalog_connection();
 	tk_outdate_streamed_tables();
 	return memmem(message.data, message.len, DESCRIPTIONS, strlen(DESCRIPTIONS)) != NULL && tk_read_ahead(message) ?
@@ -92,6 +93,7 @@ pass_change(TkStreamMessage message, char kind, StringInfoData body)
 		return pass_own_message(message);
 	tk_changed_table = id;
 	table = tk_get_streamed_table(id);
+	tk_report_table(table);
 	if (is_skipped)
 		tk_note_wrong_copy(table, "a transaction was skipped", TK_COPY_CHANGES);
 	if (is_skipped || table->is_ignored || (table->inserts_only && kind != LOGICAL_REP_MSG_INSERT))
@@ -161,6 +163,7 @@ pass_begin(TkStreamMessage message, StringInfo body)
 static void
 note_commit(void)
 {
+	tk_report_table(NULL);
 	if (!is_careful || !TransactionIdIsValid(GetTopTransactionIdIfAny()))
 		return;
 	is_careful = false;

@@ -124,6 +124,29 @@ void
 tk_report_stream(void)
 {
 	has_stream = true;
+	TK_SET_RELAY_STATE(changing_since, 0);
+}
+
+/* A Relation message has the table's id, and then its schema and its name. */
+void
+tk_report_table(const TkStreamedTable *table)
+{
+	static const TkStreamedTable *reported = NULL;
+	TkRelayEntry *entry = table != reported ? tk_lock_relay_entry() : NULL;
+
+	if (entry == NULL)
+		return;
+	if (table == NULL || entry->state.changing_since == 0)
+		entry->state.changing_since = table != NULL ? GetCurrentTimestamp() : 0;
+	if (table != NULL)
+	{
+		const char *schema = table->relation.data + table->relation.cursor + sizeof(LogicalRepRelId);
+
+		snprintf(entry->state.changed_table, sizeof(entry->state.changed_table), "%s.%s", schema,
+				 schema + strlen(schema) + 1);
+	}
+	reported = table;
+	tk_unlock_relay_entry();
 }
 
 /* SQL: kafka.relay_note(heartbeat bigint) returns void.  0: the message has descriptions. */

@@ -7,6 +7,8 @@
 
 #include "postgres.h"
 
+#include "relay/tap/streamed.h"
+
 /* The source's OID of the table whose row the worker is changing, or Invalid */
 extern Oid	tk_changed_table;
 
@@ -15,5 +17,8 @@ extern void tk_begin_reports(void);
 
 /* The source has begun to stream. */
 extern void tk_report_stream(void);
+
+/* The worker changes this table's copy now.  NULL: it commits, or follows a migration. */
+extern void tk_report_table(const TkStreamedTable *table);
 
 #endif							/* TK_RELAY_TAP_REPORTS_H */

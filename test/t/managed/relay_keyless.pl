@@ -128,4 +128,12 @@ query($source, 'UPDATE twins SET n = n + 10');
 has_copies($relay, $source, 'a copy that lacks the rows is mended', 'twins');
 is(scalar(grep { /^null u .*"n":"1\d[.0]*"\}$/ } list_changes('rk.public.twins')), 4, '... and each change is sent');
 
+my $holder = open_session($relay);
+$holder->('BEGIN; LOCK k_text');
+query($source, 'UPDATE k_text SET n = 2 WHERE n = 1');
+relay_becomes($relay, qr/^running\|its apply worker is busy with changes of table public\.k_text\|/,
+	'the reason names the table that holds the stream up');
+$holder->('COMMIT');
+relay_becomes($relay, qr/^running\|(?!its apply worker)/, '... until that has passed');
+
 done_testing();
