@@ -15,11 +15,15 @@
 #include "relay/tap/reports.h"
 #include "server/pg_compat.h"
 #include "server/runtime/process.h"
+#include "server/runtime/registry.h"
 
 PG_FUNCTION_INFO_V1(tk_relay_note);
 
 /* PostgreSQL tells the type and the label only in this message, which settings.c keeps in English. */
 #define NO_LABEL "invalid input value for enum "
+
+/* A transaction that is so late can wait for the supervisor's next tick. */
+#define BACKLOG_MS 1000
 
 Oid			tk_changed_table = InvalidOid;
 
@@ -30,7 +34,10 @@ static bool has_stream = false;
 static bool has_message = false;
 static bool has_heartbeat = false;
 
-/* The commit is asynchronous.  The supervisor flushes it together with those that follow meanwhile. */
+/*
+ * The commit is asynchronous.  The supervisor flushes it together with those that follow meanwhile, and then wakes the
+ * pipelines.  In a backlog it does so only once a tick, because each flush costs an fsync and a Kafka transaction.
+ */
 static void
 report_commit(XactEvent event, void *arg)
 {
@@ -50,7 +57,9 @@ report_commit(XactEvent event, void *arg)
 		entry->state.messages += has_message;
 		entry->state.heartbeat = has_heartbeat ? reported : entry->state.heartbeat;
 		entry->state.error.sqlerrcode = entry->state.error.cut_streams = 0;
-		SetLatch(entry->supervisor);
+		if (has_message ||
+			!TimestampDifferenceExceeds(entry->state.committed_at - entry->state.clock_offset, now, BACKLOG_MS))
+			SetLatch(entry->supervisor);
 		tk_unlock_relay_entry();
 	}
 	has_message = has_heartbeat = false;
@@ -115,6 +124,7 @@ report_error(ErrorData *error)
 void
 tk_begin_reports(void)
 {
+	tk_commit_quietly();
 	RegisterXactCallback(report_commit, NULL);
 	previous_log_hook = emit_log_hook;
 	emit_log_hook = report_error;

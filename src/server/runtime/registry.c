@@ -271,12 +271,13 @@ tk_announce_end(bool committed)
 	else if (TransactionIdIsValid(announced_xid))
 		withdraw_changes();
 	forget_changes();
-	if (!committed || quiet || XactLastCommitEnd == last_commit_seen)
+	if (!committed || XactLastCommitEnd == last_commit_seen)
 		return;
 	last_commit_seen = XactLastCommitEnd;
 	if (tk_shared->upgraded)
 		report_uncaptured_writes();
-	tk_wake_waiting_workers();
+	if (!quiet)
+		tk_wake_waiting_workers();
 }
 
 void

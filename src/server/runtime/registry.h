@@ -384,7 +384,7 @@ extern void tk_check_transactional_ids(const char *ids, int32 pipeline_id, const
 extern void tk_claim_progress_topic(TkPipelineEntry *entry, const char *topic);
 extern void tk_claim_transactional_ids(TkPipelineEntry *entry, const char *ids);
 
-/* To be called by a worker: its own commits wake no other one, which would find nothing to send. */
+/* From now on the commits of this process wake no worker, because that would find nothing to send yet. */
 extern void tk_commit_quietly(void);
 
 /* Wake a worker, or the launcher, if it is running. */
