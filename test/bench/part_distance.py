@@ -5,16 +5,13 @@ and it is committed. So a row that commits at any moment of a checkpoint is visi
 
 Also the rate of a snapshot with such a broker, alone and beside a stream of commits, and that of librdkafka alone.
 """
-import queue
-import socket
 import subprocess
-import threading
-import time
 from typing import Any
 
 from commits import COLUMNS, INSERT, RATE, TICKS, create_ticks, measure_latency, warm_broker_for_commits
 from pipelines import (check_records, create_pipeline, create_server, database, drop_pipeline, kafka_alone,
                        snapshot_rate, wait_for, wait_for_snapshot, worker_pid)
+from proxy import Proxy
 from results import median_ratio, medians_by_label
 from servers import kafka, note, servers, sql
 from workload import load, set_up
@@ -28,51 +25,13 @@ SNAPSHOT_PARTITIONS = {"1 partition": 1, "4 partitions": 4}
 BUSY_RATE = 1000  # commits a second
 
 
-class Proxy:
-    """The way to the broker's second listener. It takes half of round_trip_s in each direction."""
-
-    def __init__(self):
-        self.round_trip_s = 0
-        with open(servers.dir + "/broker/server.properties") as file:
-            lines = [line.strip() for line in file]
-        near, far = ([line for line in lines if line.startswith(name + "=")][-1].rsplit(":", 1)[1]
-                     for name in ("listeners", "advertised.listeners"))
-        self.broker = ("127.0.0.1", int(near))
-        self.address = "127.0.0.1:" + far
-        self.listener = socket.create_server(("127.0.0.1", int(far)))
-        threading.Thread(target=self.accept, daemon=True).start()
-
-    def accept(self):
-        while True:
-            client, _ = self.listener.accept()
-            broker = socket.create_connection(self.broker)
-            for source, target in ((client, broker), (broker, client)):
-                source.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
-                late = queue.SimpleQueue()
-                threading.Thread(target=self.read, args=(source, late), daemon=True).start()
-                threading.Thread(target=self.write, args=(target, late), daemon=True).start()
-
-    def read(self, source, late):
-        received = True
-        while received:
-            try:
-                received = source.recv(1 << 16)
-            except OSError:
-                received = b""
-            late.put((time.monotonic() + self.round_trip_s / 2, received))
-
-    @staticmethod
-    def write(target, late):
-        while True:
-            due, received = late.get()
-            time.sleep(max(0, due - time.monotonic()))
-            try:
-                if not received:
-                    target.shutdown(socket.SHUT_RDWR)
-                    return
-                target.sendall(received)
-            except OSError:
-                return
+def start_proxy() -> Proxy:
+    """The broker's second listener advertises the proxy's port."""
+    with open(servers.dir + "/broker/server.properties") as file:
+        lines = [line.strip() for line in file]
+    near, far = ([line for line in lines if line.startswith(name + "=")][-1].rsplit(":", 1)[1]
+                 for name in ("listeners", "advertised.listeners"))
+    return Proxy(int(far), int(near))
 
 
 def measure_round(proxy, seconds):
@@ -129,7 +88,7 @@ def measure_snapshot_rounds(settings: Any, proxy: Proxy) -> list[dict]:
 
 
 def measure(settings, results):
-    proxy, rounds = Proxy(), []
+    proxy, rounds = start_proxy(), []
     with database("distance"):
         create_ticks()
         warm_broker_for_commits(WARM_UP_S * settings.scale)

@@ -17,15 +17,17 @@ COLUMNS = [("records/s", "shown_rate", "{:,.0f}"), ("a pipeline is faster by", "
            ("bytes a record", "bytes_a_record", "{:.0f}"), ("memory, MB", "private_mb", "{:,.0f}")]
 
 
-def measure_throughput(peer, name, rows):
-    topic, arrivals = f"{name}.public.orders", servers.dir + "/arrivals"
+def measure_throughput(peer, name, rows, table="orders"):
+    topic, arrivals = name + ".", servers.dir + "/arrivals"
     consumer = start_consumer(topic, 1, rows, arrivals)
-    with peer.send(name, "orders", "p", for_latency=False) as list_pids:
-        broker, meter = Meter(servers.broker_pid), Meter(list_pids()[0])
+    with peer.send(name, table, "p", for_latency=False) as list_pids:
+        earlier = {pid: process_cpu(pid) for pid in list_pids() if pid}
+        broker, meter = Meter(servers.broker_pid), Meter(next(iter(earlier)))
         read = finish_consumer(consumer)
         # A peer may connect once more, so its walsender is looked up at the end. That needs no warm-up.
         used, walsenders = meter.stop(), list_pids()[1:]
-        walsender_s, walsender_mb = sum(map(process_cpu, walsenders)), sum(map(private_mb, walsenders))
+        walsender_s = sum(process_cpu(pid) - earlier.get(pid, 0) for pid in walsenders)
+        walsender_mb = sum(map(private_mb, walsenders))
         broker.stop()
     kafka("delete", topic)
     with open(arrivals) as file:

@@ -2,7 +2,8 @@
 
 prepare(name, publication, for_latency) makes a slot. send(name, table, publication, for_latency) is a context in which
 the slot is sent to the topic NAME.public.TABLE. It gives a function that lists the peer's processes, once the peer
-reads. For throughput all compress with the same codec.
+reads. For throughput all compress with the same codec. If "table" is a pattern, such as pgbench_.*, each table has its
+topic, but Flink sends all to NAME.public.pgbench_.
 """
 import contextlib
 import glob
@@ -36,7 +37,7 @@ class Ours:
 
     def prepare(self, name, publication, for_latency):
         create_server(name, os.environ["BROKER"], **{"compression.type": compression(for_latency)})
-        create_pipeline(name, f"publication => '{publication}'", server=name)
+        create_pipeline(name, f"publication => '{publication}'", server=name, snapshot="none")
         pause(name)
 
     @contextlib.contextmanager
@@ -175,7 +176,7 @@ class Flink(JavaPeer):
 
     @contextlib.contextmanager
     def send(self, name, table, publication, for_latency):
-        job = {"slot": name, "table": "public." + table, "topic": f"{name}.public.{table}",
+        job = {"slot": name, "table": "public." + table, "topic": f"{name}.public.{table.removesuffix('.*')}",
                **prefixed("flink.", {"execution.checkpointing.interval": "100ms" if for_latency else "1s",
                                      "pipeline.object-reuse": "true", "rest.bind-address": "127.0.0.1",
                                      "jobmanager.bind-host": "127.0.0.1", "taskmanager.bind-host": "127.0.0.1"}),

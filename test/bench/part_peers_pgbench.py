@@ -1,0 +1,85 @@
+"""A backlog of pgbench's transactions for a pipeline, a relay, Debezium and Flink CDC, measured as in part_peers.py.
+
+PostgreSQL's own decoding and a bare subscription read the same WAL. They bound the pipeline and the relay.
+"""
+import contextlib
+
+from part_peers import measure_throughput
+from peers import BULK_CODEC, Debezium, Flink, Ours, walsender_pid
+from pipelines import database, pgoutput_cpu
+from relays import BARE, RELAY, Receiver
+from results import medians_by_label
+from servers import kafka, note, wait_until
+from workload import load, set_up
+
+RECORDS = 1_000_000
+WARM_UPS = 2  # runs of a pipeline that don't count, in which the broker's JVM compiles its code
+TABLES = "accounts", "tellers", "branches", "history"
+PGOUTPUT = "pgoutput alone, in a backend"
+LEAD = ("/ the fastest peer's", "lead", "{:.1f}")
+COLUMNS = [("records/s", "shown_rate", "{:,.0f}"), LEAD, ("CPU, us a record", "cpu_us", "{:.1f}"),
+           ("broker's CPU", "broker_us", "{:.1f}"), ("memory, MB", "private_mb", "{:,.0f}")]
+
+
+class Relay:
+    """Its processes are its pipeline's worker, its apply worker, its supervisor and the source's walsender."""
+    label = "transactional_kafka through a relay"
+
+    def __init__(self, receiver):
+        self.receiver = receiver
+
+    @contextlib.contextmanager
+    def send(self, name, table, publication, for_latency):
+        self.receiver.enable(RELAY)
+        wait_until("the relay reads", lambda: walsender_pid("kafka_relay_bench"))
+        yield lambda: [*self.receiver.list_pids("transactional_kafka pipeline"), walsender_pid("kafka_relay_bench"),
+                       *self.receiver.list_pids("^(logical replication|transactional_kafka relay)")]
+
+
+def create_topics(name, tables=TABLES):
+    for table in tables:
+        kafka("create", f"{name}.public.pgbench_{table}")
+
+
+def measure_round(receiver, peers, records, number):
+    warm_ups = {f"small_warm_{warm_up}": peers[0] for warm_up in range(WARM_UPS if number == 0 else 0)}
+    senders = {f"small_{peer.key}_{number}": peer for peer in peers}
+    relayed, found = f"small_relay_{number}", {}
+    with database(f"small_{number}"):
+        set_up("tpcb", records)
+        create_topics(relayed)
+        with receiver.bare("tpcb", records), receiver.relay(relayed):
+            receiver.disable(RELAY)
+            for name, peer in (warm_ups | senders).items():
+                create_topics(name, [""] if isinstance(peer, Flink) else TABLES)
+                peer.prepare(name, "p", for_latency=False)
+            end = load("tpcb", records)[1]
+            found[PGOUTPUT] = {"rate": records / pgoutput_cpu("bare", end)}
+            found[BARE] = receiver.drain(BARE, records, "pgbench_history")
+            receiver.disable(BARE)
+            for name, peer in warm_ups.items():
+                measure_throughput(peer, name, records, "pgbench_.*")
+            for name, peer in senders.items():
+                note(f"round {number + 1}: {peer.label}")
+                found[peer.label] = measure_throughput(peer, name, records, "pgbench_.*")
+                peer.close()
+            note(f"round {number + 1}: {Relay.label}")
+            found[Relay.label] = measure_throughput(Relay(receiver), relayed, records)
+    return found
+
+
+def measure(settings, results):
+    ours, *others = peers = Ours(), Debezium(), Flink()
+    receiver, records = Receiver(), settings.scaled(RECORDS)
+    found = medians_by_label([measure_round(receiver, peers, records, number) for number in range(settings.rounds)])
+    fastest = max(found[peer.label]["rate"] for peer in others)
+    for run in found.values():
+        run |= {"shown_rate": round(run["rate"], -2), "lead": run["rate"] / fastest}
+    results.table("throughput",
+                  f"{records // 4:,} of pgbench's transactions from the WAL, 4 records each, {BULK_CODEC}",
+                  {peer.label: found[peer.label] for peer in (ours, Relay, *others)}, COLUMNS)
+    results.table("bounds", "The same WAL without Kafka", {label: found[label] for label in (PGOUTPUT, BARE)},
+                  [("changes/s", "shown_rate", "{:,.0f}"), LEAD])
+    for sender, what, bound in (ours, "a pipeline", 6), (Relay, "a relay", 2):
+        results.at_least(f"pgbench's transactions: the throughput of {what} / the fastest peer's",
+                         found[sender.label]["lead"], bound)

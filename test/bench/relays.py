@@ -1,0 +1,149 @@
+"""The second server, on which relays and bare subscriptions read the first. Both servers have fsync on."""
+import contextlib
+import functools
+import os
+import time
+
+from pipelines import create_pipeline, create_server
+from servers import script, servers, sql, wait_until
+from workload import read_halves
+
+RELAY, BARE = "a relay, until Kafka has the records", "a bare subscription"
+SUBSCRIPTIONS = {RELAY: ("relay", "kafka_relay_bench"), BARE: ("bare", "bare")}
+# One session polls, because starting psql again and again would take a good part of a core. It commits, because its
+# snapshot would keep the dead versions of rows that are updated again and again.
+AWAIT_ROW = """DO $$ BEGIN
+  WHILE NOT EXISTS (SELECT FROM {} WHERE id = {}) LOOP PERFORM pg_sleep(0.005); COMMIT; END LOOP;
+END $$"""
+
+
+def address(port=None):
+    """Returns the way to the current database, over TCP."""
+    return f"host=127.0.0.1 port={port or os.environ['PGPORT']} user=bench dbname={os.environ['PGDATABASE']}"
+
+
+def create_relay(port=None):
+    return f"CALL kafka.create_relay('bench', '{address(port)}')"
+
+
+def timed(function, *arguments):
+    begun = time.monotonic()
+    function(*arguments)
+    return time.monotonic() - begun
+
+
+@contextlib.contextmanager
+def source(name):
+    """Makes a new database without the extension the current one."""
+    sql(f"CREATE DATABASE {name}")
+    os.environ["PGDATABASE"] = name
+    try:
+        yield
+    finally:
+        os.environ["PGDATABASE"] = "postgres"
+    sql(f"DROP DATABASE {name} (FORCE)")
+
+
+@functools.cache
+def start_server():
+    port = servers.start_postgres("relay", "relay")[1]
+    sql(f"\\connect 'port={port} dbname=postgres'", "ALTER SYSTEM SET wal_retrieve_retry_interval = '100ms'",
+        "SELECT pg_reload_conf()")
+    return port
+
+
+class Receiver:
+    def __init__(self):
+        self.port = start_server()
+
+    @contextlib.contextmanager
+    def connected(self, name):
+        before = {key: os.environ[key] for key in ("PGPORT", "PGDATABASE")}
+        os.environ.update(PGPORT=str(self.port), PGDATABASE=name)
+        try:
+            yield
+        finally:
+            os.environ.update(before)
+
+    def sql(self, name, *statements):
+        with self.connected(name):
+            return sql(*statements)
+
+    def address(self, name):
+        with self.connected(name):
+            return address()
+
+    @contextlib.contextmanager
+    def database(self, name):
+        self.sql("postgres", f"CREATE DATABASE {name}", "CHECKPOINT")
+        try:
+            yield
+        finally:
+            self.sql("postgres", f"DROP DATABASE {name} (FORCE)")
+
+    @contextlib.contextmanager
+    def awaiting_relay(self, pipeline=None):
+        """Makes the database "relay", in which the caller creates the relay. The pipeline sends only changes."""
+        with self.database("relay"):
+            with self.connected("relay"):
+                sql("CREATE EXTENSION transactional_kafka")
+                if pipeline:
+                    create_server("kafka", os.environ["BROKER"], **{"compression.type": "lz4"})
+                    create_pipeline(pipeline, "publication => NULL", include=".*", snapshot="none")
+            try:
+                yield
+            finally:
+                if pipeline:
+                    self.sql("relay", f"CALL kafka.drop_pipeline('{pipeline}')")
+                self.sql("relay", "CALL kafka.drop_relay('bench')")
+
+    @contextlib.contextmanager
+    def relay(self, pipeline=None):
+        """Makes a relay of the current database, and gives the seconds that this has taken."""
+        with self.awaiting_relay(pipeline):
+            yield timed(self.sql, "relay", create_relay())
+
+    @contextlib.contextmanager
+    def bare(self, workload, size):
+        """Makes a disabled subscription to "p", with the rows that the workload begins with.
+
+        It has synchronous_commit = off, with which it is fastest.
+        """
+        with self.database("bare"):
+            subscribe = (f"CREATE SUBSCRIPTION bare CONNECTION '{address()}' PUBLICATION p "
+                         "WITH (synchronous_commit = off, copy_data = false)")
+            with self.connected("bare"):
+                script(read_halves(workload)[0], size=size)
+                sql(subscribe)
+            self.disable(BARE)
+            try:
+                yield
+            finally:
+                self.sql("bare", "DROP SUBSCRIPTION bare")
+
+    def disable(self, label):
+        name, subscription = SUBSCRIPTIONS[label]
+        self.sql(name, f"ALTER SUBSCRIPTION {subscription} DISABLE")
+        wait_until("the apply worker has ended", lambda: not self.list_pids("^logical replication", name))
+        wait_until("its slot is free", lambda: sql(
+            f"SELECT active FROM pg_replication_slots WHERE slot_name = '{subscription}'") == "f")
+
+    def enable(self, label):
+        name, subscription = SUBSCRIPTIONS[label]
+        self.sql(name, "CHECKPOINT", f"ALTER SUBSCRIPTION {subscription} ENABLE")
+
+    def drain(self, label, rows, table="orders"):
+        """Enables a subscription. The time counts from its first contact, until the table or Kafka has the last row."""
+        name, subscription = SUBSCRIPTIONS[label]
+        self.enable(label)
+        last = ["SELECT clock_timestamp()"] if label == BARE else [
+            "SELECT kafka.wait_for_relay('bench')", "SELECT max(committed_at) FROM kafka.checkpoints WHERE records > 0"]
+        ended = self.sql(name, "SET statement_timeout = '10min'", AWAIT_ROW.format(table, rows), *last).splitlines()[-1]
+        seconds = float(sql(f"SELECT extract(epoch FROM '{ended}' - backend_start) FROM pg_stat_replication "
+                            f"WHERE application_name = '{subscription}'"))
+        return {"rate": rows / seconds}
+
+    def list_pids(self, kind="^(logical replication (apply )?worker|transactional_kafka (relay|pipeline))",
+                  name="relay"):
+        return list(map(int, self.sql(name, f"SELECT pid FROM pg_stat_activity WHERE datname = '{name}' "
+                                      f"AND backend_type ~ '{kind}'").split()))
