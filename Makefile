@@ -19,7 +19,7 @@
 #   make demo-relay       shows a relay: its source is migrated under load, and the relay is killed
 #   make bench            measures it beside what PostgreSQL and librdkafka alone can do here (test/bench/README.md)
 #   make bench-short      the same in five minutes, with one round and smaller sizes
-#   make peers            measures it beside Debezium and Flink CDC, and a relay beside a bare subscription (40 minutes)
+#   make peers            measures it beside Debezium and Flink CDC, and a relay beside a bare subscription (an hour)
 #   make figures          writes the last results of these into the pages and charts that show them
 #   make bounds           the test of large and many at full size (15 minutes, 10 GB of disk); smaller in "make check-all"
 #   make matrix           all tests with PostgreSQL 14 to 19 and librdkafka 2.0 to 2.14 (as root, with micromamba; four hours)
@@ -226,7 +226,8 @@ bench-short:
 	@test/install bench && test/bench/run --short
 
 peers:
-	@test/install peers && test/bench/run peers peers_latency relay
+	@test/install peers && test/bench/run peers peers_latency peers_pgbench relay relay_stream && \
+		test/bench/run --rounds 1 relay_copy relay_tables relay_keyless
 
 figures:
 	@test/bench/publish
