@@ -17,16 +17,16 @@ COLUMNS = [("records/s", "shown_rate", "{:,.0f}"), ("a pipeline is faster by", "
            ("bytes a record", "bytes_a_record", "{:.0f}"), ("memory, MB", "private_mb", "{:,.0f}")]
 
 
-def measure_throughput(peer, name, rows, table="orders"):
+def measure_throughput(peer, name, rows, table="orders", earlier=None):
+    """earlier: the CPU seconds that processes of the peer have used for other work, by their ids."""
     topic, arrivals = name + ".", servers.dir + "/arrivals"
     consumer = start_consumer(topic, 1, rows, arrivals)
     with peer.send(name, table, "p", for_latency=False) as list_pids:
-        earlier = {pid: process_cpu(pid) for pid in list_pids() if pid}
-        broker, meter = Meter(servers.broker_pid), Meter(next(iter(earlier)))
+        broker, meter = Meter(servers.broker_pid), Meter(list_pids()[0])
         read = finish_consumer(consumer)
         # A peer may connect once more, so its walsender is looked up at the end. That needs no warm-up.
         used, walsenders = meter.stop(), list_pids()[1:]
-        walsender_s = sum(process_cpu(pid) - earlier.get(pid, 0) for pid in walsenders)
+        walsender_s = sum(process_cpu(pid) - (earlier or {}).get(pid, 0) for pid in walsenders)
         walsender_mb = sum(map(private_mb, walsenders))
         broker.stop()
     kafka("delete", topic)

@@ -10,6 +10,7 @@ from pipelines import database, pgoutput_cpu
 from relays import BARE, RELAY, Receiver
 from results import medians_by_label
 from servers import kafka, note, wait_until
+from usage import process_cpu
 from workload import load, set_up
 
 RECORDS = 1_000_000
@@ -64,7 +65,8 @@ def measure_round(receiver, peers, records, number):
                 found[peer.label] = measure_throughput(peer, name, records, "pgbench_.*")
                 peer.close()
             note(f"round {number + 1}: {Relay.label}")
-            found[Relay.label] = measure_throughput(Relay(receiver), relayed, records)
+            found[Relay.label] = measure_throughput(Relay(receiver), relayed, records,
+                                                    earlier={pid: process_cpu(pid) for pid in receiver.list_pids()})
     return found
 
 
