@@ -70,17 +70,25 @@ def apply_mask(mask, text):
     return mask["replace"] if "replace" in mask else text[:mask["truncate"]]
 
 
+def select_column(column, masks, prefix=""):
+    return prefix + column.sql if column.name in masks else column.type.select.format(prefix + column.sql)
+
+
+def parse_column(column, masks, text):
+    if text is None:
+        return None
+    return apply_mask(masks[column.name], text) if column.name in masks else column.type.parse(text)
+
+
 def read_table(scenario, only=False):
     """Returns what the topic shall have: for the number of each row, its values by the numbers of the columns."""
     options = scenario["options"]
     masks = options.get("mask", {})
     columns = list_sent(scenario.columns, options, scenario.round.sends_generated)
-    selected = ", ".join(column.sql if column.name in masks else column.type.select.format(column.sql)
-                         for column in columns)
+    selected = ", ".join(select_column(column, masks) for column in columns)
     rows = scenario.round.main.query(f"SELECT v / 1000, {selected} FROM {'ONLY ' * only}{scenario.schema}."
                                      f"{scenario.table} WHERE {options.get('where', 'true')}")
-    return {int(number): {column.number: None if text is None else apply_mask(masks[column.name], text)
-                          if column.name in masks else column.type.parse(text)
+    return {int(number): {column.number: parse_column(column, masks, text)
                           for column, text in zip(columns, texts, strict=True)} for number, *texts in rows}
 
 
@@ -99,7 +107,7 @@ class Consumer:
         self.scenario = scenario
         self.round = scenario.round
         self.fills_placeholders = not self.round.fetches
-        self.masks = scenario["options"].get("mask", {})
+        self.masks = {name for _, options in scenario.shapes for name in options.get("mask", ())}
         self.shapes = [list_sent(columns, options, self.round.sends_generated) for columns, options in scenario.shapes]
         self.known = list(dict.fromkeys(column for shape in self.shapes for column in shape))
         self.v = next(column.number for column in self.known if column.name == "v")

@@ -5,7 +5,11 @@ TK_WITHOUT=a,b leaves features out, which changes what a seed means.
 import os
 
 CHECKS = {"once", "order", "before", "field_names"}
-FEATURES = CHECKS | {
+ONLY_WITH_RELAY = {
+    "parallel_migrations", "no_event_triggers", "short_transactions", "held_stream", "await_relay", "terminate_apply",
+    "relay_failpoint", "relay_crash", "partition_by", "outbox_deletes", "outbox_migrations", "add_volatile_column",
+    "rewrite_key", "replace_key", "rename_hidden", "retype_masked"}
+FEATURES = CHECKS | ONLY_WITH_RELAY | {
     # rounds
     "plain_envelope", "debezium_scalars", "connect_schemas", "avro", "backward", "protobuf", "json_schema",
     "no_tombstones", "transaction_metadata", "concurrent_checkpoints", "send_truncate", "resync_after_rewrite",
@@ -40,7 +44,9 @@ def read_list(variable):
 # for all tables would have the relay's own. With a relay the first snapshots end before the first changes.
 NOT_WITH_RELAY = {"send_generated", "unlogged", "unlogged_partition", "all_tables", "held_start"}
 HAS_RELAY = bool(os.environ.get("TK_RELAY"))
-ENABLED = FEATURES - read_list("TK_WITHOUT") - (NOT_WITH_RELAY if HAS_RELAY else set())
+ENABLED = FEATURES - read_list("TK_WITHOUT") - (NOT_WITH_RELAY if HAS_RELAY else ONLY_WITH_RELAY)
+# A relay's rounds have these features more often, by this factor.
+EMPHASIS = {"toasted": 1.5, "outbox": 2.5, "compacted": 2, "key_option": 2, "where": 2, "columns": 3, "mask": 3}
 
 
 class Dice:
@@ -53,7 +59,10 @@ class Dice:
 
     def maybe(self, feature, probability):
         assert feature in FEATURES, feature
-        chosen = self.random.random() < probability and feature in self.enabled
+        if feature in ONLY_WITH_RELAY and not HAS_RELAY:
+            return False
+        factor = EMPHASIS.get(feature, 1) if HAS_RELAY else 1
+        chosen = self.random.random() < probability * factor and feature in self.enabled
         if chosen:
             self.used.add(feature)
         return chosen

@@ -20,10 +20,14 @@ def alter(author, action, **facts):
     return author.run(f"ALTER TABLE {author.scenario.table} {action}", **facts)
 
 
+def list_hidden(author):
+    options = author.scenario["options"]
+    return [*options.get("mask", ()), *options.get("columns", {}).get("except", ())]
+
+
 def choose_column(author, condition=lambda column: True):
     """Columns that an option names are left alone, because the verdict goes by their names."""
-    options = author.scenario["options"]
-    named = [*options.get("mask", ()), *options.get("columns", {}).get("except", ())]
+    named = list_hidden(author)
     columns = [column for column in statements.list_ordinary(author) if column.name not in named and condition(column)]
     return author.random.choice(columns) if columns else None
 
@@ -50,6 +54,11 @@ def add_column_default(author):
           new_values=author.scenario["new_values"] or type_.name == "amount")
 
 
+def add_volatile_column(author):
+    alter(author, f"ADD {identifier(author.new_name())} double precision DEFAULT random()",
+          warns=["column_added", *REWRITE_WARNINGS], repeats=True, new_values=True)
+
+
 def drop_column(author):
     if column := choose_column(author):
         alter(author, f"DROP {column.sql}")
@@ -58,6 +67,22 @@ def drop_column(author):
 def rename_column(author):
     if column := choose_column(author):
         alter(author, f"RENAME {column.sql} TO {identifier(author.new_name())}", warns=["field_moved"])
+
+
+def rename_hidden(author):
+    """The options mask and columns follow the column."""
+    old, new, options = author.random.choice(list_hidden(author)), author.new_name(), dict(author.scenario["options"])
+    if old in options.get("mask", ()):
+        options["mask"] = {new: options["mask"][old]}
+    else:
+        options["columns"] = {"except": [new]}
+    alter(author, f"RENAME {identifier(old)} TO {identifier(new)}", options=options, warns=["field_moved"])
+
+
+def retype_masked(author):
+    column, = map(identifier, author.scenario["options"]["mask"])
+    alter(author, f"ALTER {column} TYPE text USING '!' || {column}::text", warns=REWRITE_WARNINGS, repeats=True,
+          new_values=True)
 
 
 def reuse_column_name(author):
@@ -108,6 +133,14 @@ def widen_key(author):
               warns=[*REWRITE_WARNINGS, "key_changed"], repeats=True, widened_rows=author.rows)
 
 
+def rewrite_key(author):
+    """A later row with one of the old keys would replace another row's record, so no key is used again."""
+    column = statements.list_key(author)[0]
+    if column.type_name in ("integer", "bigint"):
+        alter(author, f"ALTER {column.sql} TYPE {column.type_name} USING {column.sql} - 10000", unique=False,
+              warns=[*REWRITE_WARNINGS, "key_changed"], repeats=True, new_values=True, new_keys=True)
+
+
 def rename_key(author):
     scenario, new = author.scenario, author.new_name()
     old = scenario["key"][0]
@@ -115,11 +148,24 @@ def rename_key(author):
           **{fact: [new if name == old else name for name in scenario[fact]] for fact in ("key", "index")})
 
 
+def find_primary_key(scenario):
+    return scenario.round.main.value(f"SELECT min(conname::text) FROM pg_constraint WHERE contype = 'p' "
+                                     f"AND conrelid = to_regclass({literal(scenario.table)})")
+
+
+def replace_key(author):
+    """Between the two commands the table has no key, so a relay moves it to another publication and back."""
+    scenario = author.scenario
+    if old := find_primary_key(scenario):
+        alter(author, f"DROP CONSTRAINT {identifier(old)}; ALTER TABLE {scenario.table} "
+                      f"ADD PRIMARY KEY ({tables.list_names(scenario['index'])})")
+        author.run(statements.update(author))
+
+
 def change_key(author):
     """Adds v to the primary key, so that each update changes the key."""
     scenario = author.scenario
-    old = author.round.main.value(f"SELECT min(conname::text) FROM pg_constraint WHERE contype = 'p' "
-                                  f"AND conrelid = to_regclass({literal(scenario.table)})")
+    old = find_primary_key(scenario)
     if old and "v" not in scenario["index"]:
         index = [*scenario["index"], "v"]
         alter(author, f"DROP CONSTRAINT {identifier(old)}, ADD PRIMARY KEY ({tables.list_names(index)})", index=index,
@@ -224,7 +270,6 @@ def swap(author):
     author.run(f"INSERT INTO t_new ({columns}) SELECT {columns} FROM {scenario.table}"
                + author.random.choice(["", " WHERE v / 1000 % 3 > 0"]))
     author.run(f"DROP TABLE {scenario.table}", warns=["table_gone", "replaced", "not_sent"], **AWAY,
-               dropped_in_doubt=scenario["new_values"] and scenario["identity"] in ("deferrable_key", "keyless"),
                auto_delete=scenario["auto_delete"] if "follow" in author.round.options else ())
     author.run(f"ALTER TABLE t_new RENAME TO {scenario.table}",
                warns=["renamed"] * (author.round.membership == "all_tables"))
@@ -289,7 +334,9 @@ def weigh_migrations(author):
     single, partitioned = scenario["layout"] == "one table", scenario["layout"] == "partitions"
     alone, harmful = not round_.main.in_transaction(), 2 * (not author.harmless)
     has_room, has_parts = partitioned and bool(find_free_ranges(author)), partitioned and len(scenario["parts"]) > 1
-    free_key = not scenario["keyless"] and "key" not in options and "where" not in options
+    free_key = not scenario["keyless"] and not options.keys() & {"key", "where", "partition_by"}
+    # PostgreSQL forgets which index is a partition's replica identity when it rebuilds the index.
+    may_rebuild_key = identity != "mixed_identities" and (identity != "identity_index" or not partitioned)
     free_identity = identity in ("default", "identity_full") and "where" not in options and "columns" not in options
     sends_all = round_.membership == "all_tables"
     return {
@@ -315,20 +362,24 @@ def weigh_migrations(author):
         "reuse_column_name": harmful / 2,
         "retype": 2 * harmful,
         "rename_label": 8 * scenario["own_enum"],
-        # PostgreSQL forgets which index is a partition's replica identity when it rebuilds the index.
-        "widen_key": harmful * (not scenario["keyless"] and identity != "mixed_identities"
-                                and (identity != "identity_index" or not partitioned)),
+        "widen_key": harmful * (not scenario["keyless"] and may_rebuild_key),
         "rename_key": harmful / 2 * free_key,
         "change_key": harmful / 2 * (free_key and single and identity == "default"),
         "truncate_partition": 2 * harmful * bool(scenario["parts"]),
-        "drop_partition": 2 * harmful * has_parts,
-        "detach_partition": 3 * harmful * has_parts,
+        "drop_partition": 2 * harmful * has_parts * round_.has_event_triggers,
+        "detach_partition": 3 * harmful * has_parts * round_.has_event_triggers,
         "unlogged_partition": harmful * has_parts,
         "unlogged": 2 * harmful * (single and sends_all),
         "rename_table": harmful / 2,
         # Without the option "follow" the new table has none of the old one's options.
-        "swap": 2 * harmful * (single and alone and ("follow" in round_.options or not options)),
-        "cancel_snapshot": harmful / 2}
+        "swap": 2 * harmful * (single and alone and ("follow" in round_.options or not options))
+        * round_.has_event_triggers,
+        "cancel_snapshot": harmful / 2,
+        "add_volatile_column": 2 * harmful,
+        "rewrite_key": 2 * harmful * (free_key and may_rebuild_key),
+        "replace_key": 4 * (identity == "default" and (single or partitioned)),
+        "rename_hidden": 3 * harmful * bool(list_hidden(author)),
+        "retype_masked": 2 * harmful * ("mask" in options)}
 
 
 def migrate(author):
@@ -345,4 +396,5 @@ MIGRATIONS = {function.__name__: function for function in (
     add_column, add_column_default, drop_column, rename_column, reuse_column_name, not_null, widen, retype, widen_key,
     rename_key, change_key, change_identity, vacuum, vacuum_full, truncate, add_partition, attach_partition,
     truncate_partition, drop_partition, detach_partition, tables.add_child, rename_table, swap, unlogged, resync,
-    new_topic, rejoin, rename_label, cancel_snapshot, unlogged_partition)}
+    new_topic, rejoin, rename_label, cancel_snapshot, unlogged_partition, add_volatile_column, rewrite_key, replace_key,
+    rename_hidden, retype_masked)}

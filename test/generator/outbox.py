@@ -15,7 +15,8 @@ def insert(author):
                      f"jsonb_build_object('v', {author.new_row()}, 'noise', noise(1, {size})))"
                      for _ in range(dice.randint(1, 3)))
     return (f"WITH new AS (INSERT INTO t VALUES {rows} RETURNING payload) "
-            f"INSERT INTO events SELECT (payload->'v')::int, {author.scenario['options'] == ROUTE} FROM new")
+            f"INSERT INTO events SELECT (payload->'v')::int, {author.scenario['options'] == ROUTE} FROM new"
+            + "; DELETE FROM t" * author.deletes_events)
 
 
 def choose_statement(author):
@@ -29,6 +30,18 @@ def create(author):
     author.run("CREATE TABLE events (v int PRIMARY KEY, due boolean)")
     author.run("CREATE TABLE t (id uuid PRIMARY KEY, aggregatetype text NOT NULL, aggregateid text NOT NULL, "
                "type text NOT NULL, payload jsonb)", options={}, outbox=True)
+
+
+def migrate(author):
+    """A rewrite repeats a snapshot and so its events, but the snapshots of a relay's first tables have ended."""
+    name, may_rewrite = f"c{next(author.serial)}", bool(author.scenario["first"])
+    sql, has_new_values = author.random.choice([
+        (f"ALTER TABLE t ADD {name} integer DEFAULT 7", False),
+        ("ALTER TABLE t DROP CONSTRAINT t_pkey; ALTER TABLE t ADD PRIMARY KEY (id)", False),
+        *[(f"ALTER TABLE t ADD {name} uuid DEFAULT gen_random_uuid()", True),
+          ("ALTER TABLE t ALTER aggregateid TYPE text USING aggregateid || '!'", True),
+          ("CLUSTER t USING t_pkey", False), ("TRUNCATE t", False)] * may_rewrite])
+    author.run(sql, new_values=author.scenario["new_values"] or has_new_values)
 
 
 def find_differences(scenario, records):

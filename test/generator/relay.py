@@ -7,15 +7,22 @@ import os
 import pathlib
 import re
 
+import changes
 import compare
 import outbox
-import repairs
+import witness
 from database import Session, literal
-from rounds import DATABASE, Lane, PipelineStopped, Round, administer, wait_until
-from scenario import DESCRIBE
+from features import ENABLED, Dice
+from relay_faults import CREATE_TENANTS, RelayFaults
+from rounds import DATABASE, TEMPLATE, Lane, PipelineStopped, Round, administer, wait_until
 
-LIST_TABLES = (pathlib.Path(__file__).parent.parent / "t/tools/copies.sql").read_text().replace(":pattern", r"'^s\d'")
+LIST_TABLES = (pathlib.Path(__file__).parent.parent / "t/tools/copies.sql").read_text().replace(
+    ":pattern", r"'^(s\d|public\.tenant)'")
 RELAYED_ROUTE = {"outbox": {"topic": "outbox.event.relayed_{value}"}} | outbox.ROUTE
+# After these statements a table belongs into another publication of the relay.
+NEEDS_PUBLISHING = re.compile("CREATE TABLE|PRIMARY KEY|REPLICA IDENTITY|ATTACH PARTITION")
+# What the relay's log has of these kinds of warnings, which a repair may have removed since
+LOGGED_WARNINGS = {"skipped": "may lack (events|rows, values and deletes)", "truncated": "(truncated|TRUNCATE)"}
 
 # A statement that defines the pipeline is also a row of the table "calls" at the source. The relay runs it when the row
 # arrives, so both pipelines change at the same place among the rows, and in the same transaction.
@@ -32,29 +39,23 @@ CREATE TRIGGER follow AFTER INSERT ON public.calls FOR EACH ROW EXECUTE FUNCTION
 ALTER TABLE public.calls ENABLE ALWAYS TRIGGER follow;
 SELECT public.run(calls) FROM public.calls ORDER BY number"""
 
-
-def summarize(event, left_out):
-    rows = (row and {field: value for field, value in row.items() if field not in left_out}
-            for row in (event.before, event.after))
-    return repr((event.op, event.key, *rows))
-
-
-def find_difference(scenario, theirs, ours):
-    """Whether a record has an unchanged TOASTed value depends on timing, and the verdict looks after those."""
-    if theirs is None or ours is None:
-        return f"{ours!r:.600} instead of {theirs!r:.600}"
-    fields = [pair for event in (theirs, ours) for row in (event.before, event.after) for pair in (row or {}).items()]
-    left_out = {*theirs.unavailable, *ours.unavailable,
-                *(field for field, value in fields if value in compare.PLACEHOLDERS)}
-    if scenario["new_values"]:  # Until it has been compared, a copy may have other values than the rewrite has made.
-        left_out |= {field for field, _ in fields} - {"v"}
-    expected, found = summarize(theirs, left_out), summarize(ours, left_out)
-    return found != expected and f"{found:.600} instead of {expected:.600}"
+# Without event triggers a user would wait with such a statement until the relay has found the table. That can't be done
+# inside a transaction, so the statement has the tables described, as the relay's survey would.
+DISABLE_TRIGGERS = """
+ALTER EVENT TRIGGER kafka_relay_generated_ddl DISABLE;
+ALTER EVENT TRIGGER kafka_relay_generated_sql DISABLE;
+CREATE FUNCTION public.survey(schema regnamespace) RETURNS void LANGUAGE sql SET search_path = pg_catalog AS $$
+    SELECT kafka_relay_generated.repeat('table', oid) FROM pg_class WHERE relnamespace = schema AND relkind IN ('r', 'p')
+    ORDER BY kafka_relay_generated.count_ancestors(oid) $$"""
 
 
 def list_relay_warnings(scenario):
-    """The source publishes a TRUNCATE of a partitioned table as a TRUNCATE of each partition, which isn't sent."""
-    return scenario["warns"] | ({"truncated"} if scenario["truncated_tree"] else set())
+    """Returns the kinds of warnings for which only the relay has a cause."""
+    lacks_key = scenario["keyless"] or scenario["new_keys"]
+    kinds = {"truncated": scenario["truncated_tree"],
+             "rows_missing": scenario["new_values"] and not scenario["outbox"] or scenario["misplaced"],
+             "skipped": scenario["new_values"] and lacks_key or scenario["misplaced"]}
+    return {kind for kind, has_cause in kinds.items() if has_cause}
 
 
 class LaneWithRelay(Lane):
@@ -63,6 +64,9 @@ class LaneWithRelay(Lane):
         self.relay_port = relay_port
         self.relay_log = pathlib.Path(relay_log)
         self.create_template(relay_port, "CREATE EXTENSION hstore")
+        session = Session(TEMPLATE, relay_port)
+        self.relay_failpoints = [name for name, in session.query("SELECT kafka.failpoints()") if name[:6] == "relay-"]
+        session.close()
 
     def make_round(self, number, automatic):
         return RoundWithRelay(number, self, automatic)
@@ -71,33 +75,51 @@ class LaneWithRelay(Lane):
 class RoundWithRelay(Round):
     """self.relay is the same round as seen in the relay's database, with that pipeline and a session there."""
 
-    def set_up(self):
+    def __init__(self, number, lane, automatic):
+        """The plain envelope lacks the position of a change, which tells whether PostgreSQL has published it."""
+        super().__init__(number, lane, automatic)
+        dice = Dice(self.random, self.features, set() if number is None else ENABLED)
+        self.options["metadata_headers"] = True
+        self.has_event_triggers = not dice.maybe("no_event_triggers", 0.35 * (not self.plain))
+        self.has_short_transactions = dice.maybe("short_transactions", 0.6)
+        self.relay_faults = RelayFaults(self, dice)
         self.relay = None
         self.is_relaying = True
+        self.log = ""
+
+    def set_up(self):
         super().set_up()
-        self.main.query(CREATE_CALLS)
+        self.main.query(CREATE_CALLS + ";" + CREATE_TENANTS * ("parallel_migrations" in self.features))
         self.create_database(self.lane.relay_port)
         self.relay = copy.copy(self)
         self.relay.pipeline = "relayed_" + self.pipeline
         self.relay.is_relaying = False
-        self.relay.main = Session(DATABASE, self.lane.relay_port)
-        self.relay.main.query(DESCRIBE)
+        self.relay.port, self.relay.sessions = self.lane.relay_port, []
+        self.relay.connect()
         if self.has_publication:
             self.relay.main.query(self.write_publication())
 
     def list_topic_prefixes(self):
         return (*super().list_topic_prefixes(), f"relayed_{self.pipeline}.", f"outbox.event.relayed_{self.pipeline}.")
 
+    def tell(self, turn, scenario):
+        if turn == 0 and not self.has_event_triggers:
+            return [*super().tell(turn, scenario), "-- From turn 1 on the relay's event triggers are disabled."]
+        return super().tell(turn, scenario) + [self.relay_faults.tell(turn) for _ in range(0 < turn <= self.turns)]
+
     def translate(self, sql):
         """Returns a statement for the relay. The rows of an outbox name their topic, so that needs an option."""
         return sql.replace(json.dumps(outbox.ROUTE), json.dumps(RELAYED_ROUTE))
 
-    def expand(self, scenario, sql):
-        expanded = scenario.expand(sql)
-        if not (self.is_relaying and sql.startswith(("SELECT kafka.", "ALTER PUBLICATION"))):
-            return expanded
-        relayed = literal(self.translate(scenario.expand(sql, self.relay.pipeline)))
-        return f"{expanded}; INSERT INTO public.calls VALUES (DEFAULT, '{scenario.schema}', {relayed})"
+    def execute(self, scenario, session, sql):
+        if self.is_relaying and sql.startswith(("SELECT kafka.", "ALTER PUBLICATION")):
+            survey = "SELECT public.survey('$schema'); " * (self.turn > 0 and not self.has_event_triggers)
+            relayed = literal(self.translate(scenario.expand(sql, self.relay.pipeline)))
+            sql += f"; {survey}INSERT INTO public.calls VALUES (DEFAULT, '$schema', {relayed})"
+        if witness.is_update(scenario, sql):
+            witness.run_update(scenario, session, sql)
+        else:
+            super().execute(scenario, session, sql)
 
     def create_pipeline(self):
         """The first snapshots meet no change, so their reads must be the same too."""
@@ -107,22 +129,38 @@ class RoundWithRelay(Round):
         self.log_start = self.lane.relay_log.stat().st_size
         self.relay.start_pipeline(self.translate(self.relay.write_creation(self.scenarios)))
         super().create_pipeline()
+        self.main.query(witness.CREATE_SLOT)
         self.await_both()
         for scenario in self.scenarios:
-            self.compare_records(scenario, is_first=True)
+            self.compare_first_rows(scenario)
+        if not self.has_event_triggers:
+            self.main.query(DISABLE_TRIGGERS)
 
-    def await_both(self):
+    def begin_turn(self):
+        super().begin_turn()
+        if self.turn > 0:
+            self.relay_faults.begin(self.turn)
+
+    def end_turn(self):
+        if self.turn > 0:
+            self.relay_faults.end(self.turn)
+        super().end_turn()
+
+    def await_relay(self):
         def has_caught_up():
             (state, reason), = self.relay.main.query("SELECT state, reason FROM kafka.relays")
-            stalls.append(state in ("failed", "incomplete", "slot_lost"))
+            stalls.append(state in ("failed", "slot_lost") or state == "incomplete" and "event trigger" not in reason)
             if all(stalls):
                 raise PipelineStopped(f"the relay is {state}: {reason}")
             self.relay.look_after_pipeline()
-            return self.relay.main.value("SELECT kafka.wait_for_relay('generated', '2s')") == "t"
+            return self.relay.main.value("SELECT kafka.wait_for_relay('generated', '5s')") == "t"
 
         # The state "failed" passes if the relay can set a wrong copy aside.
-        stalls, self.relay.restarts = collections.deque([False] * 8, 8), 0
+        stalls, self.relay.restarts = collections.deque([False] * 5, 5), 0
         wait_until("the relay", has_caught_up)
+
+    def await_both(self):
+        self.await_relay()
         self.await_everything()
         self.lane.topics.read_to_end()
 
@@ -130,16 +168,11 @@ class RoundWithRelay(Round):
         self.is_relaying = False
         self.await_both()
         self.compare_copies()
-        copied = set(re.findall(r'relay "generated" has copied table (s\d+)\.', self.read_relay_log()))
+        self.relay.log = self.read_relay_log()
+        publishing = witness.read_publishing(self.main)
         for scenario in scenarios:
-            scenario.is_copied_again = scenario.schema in copied
-            if scenario.is_copied_again and not scenario["new_values"]:
-                scenario.failures.append(("needless copy", "no statement has changed rows outside the stream"))
-            # A new topic also gets the earlier changes that a pipeline hasn't sent yet.
-            is_moved = "topic" in scenario["options"]
-            is_repaired = self.auto_repair and list_relay_warnings(scenario) & repairs.TAKEN_UP
-            if not (scenario.is_copied_again or scenario["dropped_in_doubt"] or is_moved or is_repaired):
-                self.compare_records(scenario, is_first=False)
+            self.compare_changes(scenario, publishing)
+        self.check_commit_order(scenarios)
         mirrors = {scenario: self.mirror(scenario) for scenario in scenarios}
         self.relay.scenarios = list(mirrors.values())
         Round.conclude(self.relay, self.relay.scenarios)
@@ -153,13 +186,17 @@ class RoundWithRelay(Round):
             log.seek(self.log_start)
             return log.read().decode(errors="replace")
 
+    def describe_log(self, scenario):
+        return ["-- " + line[:400] for line in self.log.splitlines() if re.search(rf"\b{scenario.schema}\.", line)][:40]
+
     def compare_copies(self):
         self.main.set("search_path", "public")
         tables, copies = ({row[0]: row for row in each.main.query(LIST_TABLES)} for each in (self, self.relay))
-        for scenario in self.scenarios:
-            scenario.failures += [("copy", f"{copies.get(name)} instead of {tables.get(name)}")
-                                  for name in sorted(tables | copies)
-                                  if name.startswith(scenario.schema + ".") and copies.get(name) != tables.get(name)]
+        owners = {scenario.schema: scenario for scenario in self.scenarios}
+        for name in sorted(tables | copies):
+            if copies.get(name) != tables.get(name):
+                owner = owners.get(name.partition(".")[0], self.scenarios[0])
+                owner.failures.append(("copy", f"{copies.get(name)} instead of {tables.get(name)}"))
 
     def list_topics(self, round_, scenario):
         """Returns the records of the scenario's topics by the ends of their names."""
@@ -167,37 +204,46 @@ class RoundWithRelay(Round):
         return {own[1]: records for topic, records in self.lane.topics.records.items()
                 if (own := pattern.fullmatch(topic))}
 
-    def list_events(self, round_, scenario, is_first):
-        """An outbox's events that are older than its joining come by a snapshot, at any place."""
-        due = {int(v) for v, in self.main.query(f"SELECT v FROM {scenario.schema}.events WHERE due")}
-        return {"outbox": [
-            compare.Event((), "event", {"id": record.headers["id"], "key": record.key}, None, payload, [], ())
-            for record in self.list_topics(round_, scenario).get("", ())
-            if (payload := json.loads(record.value))["v"] in due or is_first]}
-
-    def list_changes(self, round_, scenario, is_first):
-        """Returns lists of records that have a common order. The places of later reads depend on timing."""
-        changes = collections.defaultdict(list)
-        # A key that names its schema has other bytes in another topic, and so another partition.
-        has_other_partitions = self.compacted and (self.format != "json" or self.reader.with_schemas)
-        for topic, records in self.list_topics(round_, scenario).items():
-            for event in compare.decode(records, self.reader, self.plain):
-                if (is_first or event.op != "r") and not (event.op == "t" and scenario["truncated_tree"]):
-                    changes[topic, repr(event.key) if has_other_partitions else event.place[0]].append(event)
-        return changes
-
-    def compare_records(self, scenario, is_first):
+    def list_first_rows(self, round_, scenario):
         """A snapshot reads partitions in any order."""
-        list_records = self.list_events if scenario["outbox"] else self.list_changes
-        direct, relayed = (list_records(each, scenario, is_first) for each in (self, self.relay))
-        for order in direct | relayed:
-            lists = [sorted(each[order], key=lambda event: event.after["v"]) if is_first else each[order]
-                     for each in (direct, relayed)]
-            for theirs, ours in itertools.zip_longest(*lists):
-                scenario.compared_records += 1
-                if difference := find_difference(scenario, theirs, ours):
-                    scenario.failures.append(("other record", f"{order}: {difference}"))
-                    break
+        return sorted(repr((topic, event.op, event.key, event.after))
+                      for topic, records in self.list_topics(round_, scenario).items()
+                      for event in (map(changes.decode_event, records) if scenario["outbox"]
+                                    else compare.decode(records, self.reader, self.plain)))
+
+    def compare_first_rows(self, scenario):
+        theirs, ours = (self.list_first_rows(each, scenario) for each in (self, self.relay))
+        if theirs != ours:
+            scenario.failures.append(("other first rows", f"{ours!s:.600} instead of {theirs!s:.600}"))
+
+    def note_causes(self, scenario):
+        """Without event triggers the relay learns no default of a new column, and no USING."""
+        steps = [step for step in scenario.steps if step.turn > 0 and not step.outcome.startswith("ERROR")]
+        is_misplaced = any(NEEDS_PUBLISHING.search(step.sql) for step in steps
+                           if self.relay_faults.tenants.get(step.turn) or not self.has_event_triggers)
+        is_unreported = not self.has_event_triggers and any(step.sql.startswith("ALTER T") for step in steps)
+        scenario.facts = scenario.facts | {"misplaced": is_misplaced or scenario["misplaced"],
+                                           "new_values": scenario["new_values"] or is_unreported}
+
+    def compare_changes(self, scenario, publishing):
+        self.note_causes(scenario)
+        lines = "\n".join(re.findall(rf"^.*\b{scenario.schema}\..*", self.relay.log, re.MULTILINE))
+        scenario.is_copied_again = 'relay "generated" has copied table' in lines
+        if scenario.is_copied_again and not (scenario["new_values"] or scenario["misplaced"]):
+            scenario.failures.append(("needless copy", "no statement has changed rows outside the stream"))
+        warned = {kind for kind, pattern in LOGGED_WARNINGS.items() if re.search(f"WARNING: .*{pattern}", lines)}
+        theirs, ours = (changes.list_changes(scenario, self.list_topics(each, scenario), self.reader)
+                        for each in (self, self.relay))
+        scenario.comparison = changes.Comparison(scenario, theirs, ours, publishing, warned)
+        scenario.failures += scenario.comparison.failures
+
+    def check_commit_order(self, scenarios):
+        """The transactions of different scenarios must keep their order too."""
+        commits = sorted(((theirs.place[0], ours.place[0], scenario) for scenario in scenarios
+                          for theirs, ours in scenario.comparison.pairs), key=lambda each: each[:2])
+        for (_, earlier, _), (_, later, scenario) in itertools.pairwise(commits):
+            if later < earlier:
+                scenario.failures.append(("other transaction", "a commit has passed one of another table"))
 
     def mirror(self, scenario):
         """Returns the scenario as the relay has had it, for the verdict on that pipeline."""
@@ -208,20 +254,21 @@ class RoundWithRelay(Round):
         mirror.shapes, mirror.shape_lsns = list(scenario.shapes), [0] * len(scenario.shapes)
         mirror.prepare_session(self.relay.main, impatient=False)
         mirror.describe()
-        has_crashed = "crash" in self.faults.values()  # That looks like a slot that was created again.
-        if scenario.is_copied_again:
-            mirror.facts = scenario.facts | {"warns": scenario["warns"] | {"skipped", "rows_missing"},
-                                             "repeats": True, "gaps": True, "other_history": has_crashed}
-        if scenario["outbox"] and has_crashed:
-            mirror.facts = scenario.facts | {"warns": scenario["warns"] | {"skipped"}}
-        mirror.facts = mirror.facts | {"warns": list_relay_warnings(mirror)}
+        mirror.facts = scenario.facts | {"warns": scenario["warns"] | list_relay_warnings(scenario),
+                                         "repeats": scenario["repeats"] or scenario.is_copied_again,
+                                         "gaps": scenario["gaps"] or scenario.comparison.counts["unpublished"] > 0}
         return mirror
 
     def tear_down(self):
+        self.connect()
+        self.roll_back_prepared()
         if self.relay:
+            self.relay.connect()
+            self.relay.configure(failpoints="")
             self.relay.drop_pipelines()
             for name, in self.relay.main.query("SELECT relay FROM kafka.relays"):
                 self.relay.main.query(f"CALL kafka.drop_relay({literal(name)})")
             self.relay.main.close()
         administer(f"DROP DATABASE IF EXISTS {DATABASE} WITH (FORCE)", self.lane.relay_port)
+        self.main.query(witness.DROP_SLOT)
         super().tear_down()

@@ -82,8 +82,6 @@ class Expectation:
             reasons[f'auto_delete lacks "{cause}"'] = lambda version: True
         if "unlogged" in scenario["warns"] and "crash" in round_.faults.values():  # it may have emptied the table
             reasons.update({} if "replaced" in scenario["auto_delete"] else {'lacks "replaced"': lambda version: True})
-        if scenario["other_history"]:
-            reasons["it has another history"] = lambda version: True
         if "topic" in scenario["options"] and (round_.plain or "renamed" in scenario["warns"]):
             reasons["records don't prove them to be this table's"] = lambda version: True
         if scenario["widened_rows"] and (round_.format != "json" or "schemas" in round_.options):

@@ -54,9 +54,9 @@ def administer(sql, port=None):
         session.close()
 
 
-def try_connect(database):
+def try_connect(database, port=None):
     try:
-        return Session(database)
+        return Session(database, port)
     except SqlError:
         return None
 
@@ -92,6 +92,9 @@ class Lane:
 class Round:
     """Round None has default options and no faults."""
     turns = 6
+    port = None  # that of PGPORT
+    has_short_transactions = False  # none outlasts its turn
+    has_event_triggers = True  # those of a relay
 
     def __init__(self, number, lane, automatic=False):
         self.number = number
@@ -168,7 +171,7 @@ class Round:
     def connect(self):
         for session in self.sessions:
             session.close()
-        self.main = wait_until("the server", lambda: try_connect(DATABASE))
+        self.main = wait_until("the server", lambda: try_connect(DATABASE, self.port))
         self.main.query(DESCRIBE)
         self.sessions, self.idle = [self.main], []
 
@@ -202,9 +205,8 @@ class Round:
             tables = f"tables => ARRAY[{', '.join(map(literal, first))}]::regclass[]"
         return f"CALL kafka.create_pipeline('{self.pipeline}', 'kafka', {tables}, options => {json_literal(options)})"
 
-    def expand(self, scenario, sql):
-        """Returns what a session runs for a statement of a scenario."""
-        return scenario.expand(sql)
+    def execute(self, scenario, session, sql):
+        session.query(scenario.expand(sql))
 
     def tell(self, turn, scenario):
         """Returns the lines of a scenario's script that precede a turn."""
@@ -350,18 +352,23 @@ class Round:
         if not self.is_verified:
             self.main.query(f"SELECT kafka.dismiss_warnings('{self.pipeline}', kind => 'replaced')")
 
+    def begin_turn(self):
+        self.begin_fault(self.faults.get(self.turn, "nothing"))
+        if self.turn == 1:
+            self.create_pipeline()
+
+    def end_turn(self):
+        self.end_fault(self.faults.get(self.turn, "nothing"))
+
     def take_turns(self, stories):
         while self.turn <= self.turns:
-            fault = self.faults.get(self.turn, "nothing")
             self.main.set("lock_timeout", "0")
-            self.begin_fault(fault)
-            if self.turn == 1:
-                self.create_pipeline()
+            self.begin_turn()
             for scenario, story in stories.items():
                 next(story)
-                scenario.end_turn(self.turn == self.turns)
+                scenario.end_turn(self.turn == self.turns or self.has_short_transactions)
             self.main.set("lock_timeout", "0")
-            self.end_fault(fault)
+            self.end_turn()
             self.turn += 1
 
     def read_warnings(self):
@@ -416,11 +423,14 @@ class Round:
         for name, in self.main.query("SELECT pipeline FROM kafka.pipelines"):
             self.main.query(f"CALL kafka.drop_pipeline({literal(name)})")
 
+    def roll_back_prepared(self):
+        for name, in self.main.query("SELECT gid FROM pg_prepared_xacts"):
+            self.main.query(f"ROLLBACK PREPARED {literal(name)}")
+
     def tear_down(self):
         self.connect()
         self.configure(failpoints="")
-        for name, in self.main.query("SELECT gid FROM pg_prepared_xacts"):
-            self.main.query(f"ROLLBACK PREPARED {literal(name)}")
+        self.roll_back_prepared()
         self.drop_pipelines()
         self.main.close()
         administer(f"DROP DATABASE {DATABASE} WITH (FORCE)")

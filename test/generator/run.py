@@ -14,6 +14,7 @@ from dataclasses import dataclass, field
 
 import features
 import planted
+import planted_changes
 import story
 from reduce import reduce_scenario
 from relay import LaneWithRelay
@@ -89,6 +90,7 @@ def describe_relayed(scenario):
     if scenario:
         yield f"-- The relay{' has copied a table again, and' * scenario.is_copied_again} has {scenario.warnings}"
         yield from describe_records(scenario)
+        yield from scenario.round.describe_log(scenario)
 
 
 def describe_records(scenario):
@@ -103,7 +105,7 @@ def run_round(job):
     result = Result(f"round {number}, seeds {seeds[0]} to {seeds[-1]}" + ", with auto_repair" * automatic, automatic)
     try:
         scenarios = play(number, automatic, [(seed, story.tell) for seed in seeds])
-        result.damages = planted.damage_records(scenarios)
+        result.damages = (planted_changes if features.HAS_RELAY else planted).damage_records(scenarios)
     except Exception:  # whatever it is, the other rounds must still be played
         result.failures.append(f"round {number}: {traceback.format_exc()}repeat it: TK_ROUND={number} make {TARGET}")
         result.failed_seeds += seeds
@@ -113,8 +115,8 @@ def run_round(job):
         result.counts.update(
             scenarios=1, statements=len(scenario.steps), records=len(scenario.events), rows=len(scenario.rows),
             errors=sum(step.outcome.startswith("ERROR") for step in scenario.steps), warned=bool(scenario.warnings),
-            settled=bool(scenario.warnings and not scenario.remaining_warnings),
-            compared=scenario.compared_records, copied=scenario.is_copied_again)
+            settled=bool(scenario.warnings and not scenario.remaining_warnings))
+        result.counts.update(scenario.comparison.counts if scenario.comparison else {})
         result.counts.update(scenario.repairs)
         if scenario.verification:
             result.counts[f"verified as {scenario.verification}"] += 1
@@ -134,6 +136,8 @@ def play_stories(round_, stories):
 
 
 def run_planted(automatic):
+    if features.HAS_RELAY:
+        return play_stories(lane.make_round(None, automatic), planted_changes.STORIES)
     if automatic:
         return play_stories(Round(None, lane, automatic), planted.REPAIRED_STORIES)
     in_avro = Round(None, lane, automatic)
@@ -214,6 +218,24 @@ def check_sample(results, counts):
         report(found and all(found), f"planted in {len(found)} rounds, {damage.__name__} is found as \"{kind}\"")
 
 
+def check_relayed(results, counts, is_sample):
+    report(counts["compared"] > counts["scenarios"] * 5, "the relay's changes were compared with the source's",
+           ", ".join(f"{name}: {count}" for name, count in counts.items()) * ("TK_SEEDS" in os.environ))
+    found = [(name, is_found) for result in results for name, is_found in result.damages.items()]
+    report(found and all(is_found for _, is_found in found), f"{len(found)} planted damages are found",
+           " ".join(name for name, is_found in found if not is_found))
+    if is_sample:
+        report(len(dict(found)) == len(planted_changes.DAMAGES), "each damage was planted")
+        report(counts["excused"] < counts["compared"] / 50, "few changes are excused")
+        for name in ("copied again", "moved", "of outboxes", "TOASTed values"):
+            report(counts[name] > 0, f"the comparison has had {name}: {counts[name]}")
+
+
+def check_stories(pool, automatic):
+    for name, expected, kinds in pool.apply(run_planted, [automatic]):
+        report(kinds == expected, f"{name}: {', '.join(expected) or 'no failure'}", " ".join(kinds - expected))
+
+
 def check_results(results, pool):
     """The results are those of all rounds with auto_repair, or of all without it."""
     automatic, rounds = results[0].automatic, choose_seeds(results[0].automatic)
@@ -224,9 +246,10 @@ def check_results(results, pool):
     counts = sum((result.counts for result in results), collections.Counter())
     is_tier = rounds == choose_tier_seeds(automatic)
     if features.HAS_RELAY:
-        if is_sample or is_tier:
-            report(counts["compared"] > counts["scenarios"] * 5, "the relay's records were compared with the source's",
-                   ", ".join(f"{name}: {count}" for name, count in counts.items()) * is_sample)
+        if is_tier or "TK_SEEDS" in os.environ:
+            check_relayed(results, counts, is_sample)
+        if not automatic and (is_sample or "TK_ALL" in os.environ):
+            check_stories(pool, automatic)
         return
     if is_sample or is_tier:
         check_activity(results, counts)
@@ -234,8 +257,7 @@ def check_results(results, pool):
         check_sample(results, counts)
     # Whether a random scenario needs its rows sent depends on timing, so the short tier plays the planted repairs.
     if is_sample or is_tier and automatic:
-        for name, expected, kinds in pool.apply(run_planted, [automatic]):
-            report(kinds == expected, f"{name}: {', '.join(expected) or 'no failure'}", " ".join(kinds - expected))
+        check_stories(pool, automatic)
 
 
 def main():

@@ -14,12 +14,11 @@ from values import TYPES
 # come again; gaps: versions may be left out; keyless: records may have no key; auto_delete: that option of the table;
 # losses: the causes for which its topic may have the only copy of keys; only_copies: the table's names and the versions
 # of such rows; widened_rows: the rows up to this number were written before the key got another type;
-# new_values: a rewrite has made values that no cast gives; other_history: a relay may have lost transactions;
-# truncated_tree: a partitioned table was truncated as a whole; dropped_in_doubt: a table with new values, whose rows a
-# relay finds by all their columns, was dropped
+# new_values: a rewrite has made values that no cast gives; new_keys: also in the key; truncated_tree: a partitioned
+# table was truncated as a whole; misplaced: a relay may have published the table late
 FIRST_FACTS = {"name": "t", "options": {}, "warns": frozenset(), "repeats": False, "gaps": False, "keyless": False,
                "auto_delete": (), "losses": frozenset(), "only_copies": frozenset(), "widened_rows": 0,
-               "new_values": False, "other_history": False, "truncated_tree": False, "dropped_in_doubt": False}
+               "new_values": False, "new_keys": False, "truncated_tree": False, "misplaced": False}
 
 DESCRIBE = """PREPARE describe(text) AS
 SELECT attrelid, attnum, attname, format_type(atttypid, atttypmod), attnotnull, attgenerated <> ''
@@ -78,7 +77,8 @@ class Scenario:
         self.remaining_warnings = []  # ... and those that a resync hasn't settled
         self.relayed = None  # the same scenario as a relay has had it
         self.is_copied_again = False  # by that relay
-        self.compared_records = 0  # with those of that relay
+        self.versions = {}  # v -> the TOASTable values that an UPDATE has returned with it
+        self.comparison = None  # of the changes that both pipelines have sent
 
     def __getitem__(self, fact):
         return self.facts.get(fact)
@@ -116,7 +116,7 @@ class Scenario:
         had_failed = session.has_failed()
         self.prepare_session(session, other)
         try:
-            session.query(self.round.expand(self, sql))
+            self.round.execute(self, session, sql)
             step.outcome = "".join("WARNING: " + text for text in session.warnings)
         except SqlError as error:
             if error.sqlstate == CONNECTION_FAILURE:

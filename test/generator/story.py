@@ -9,6 +9,8 @@ def tell(scenario):
     author = tables.Author(scenario)
     round_ = scenario.round
     author.is_outbox = author.maybe("outbox", 0.06)
+    author.deletes_events = author.maybe("outbox_deletes", 0.5 * author.is_outbox)
+    migrates = not author.is_outbox or author.maybe("outbox_migrations", 0.8)
     way = author.pick({"at the start": 6, "late_join": 2 * (not round_.takes_new_tables), "late_table": 2})
     joins = 0 if way == "at the start" else author.random.randint(1, 2)
     for turn in range(round_.turns + 1):
@@ -18,7 +20,7 @@ def tell(scenario):
             join(author, way)
         if turn > 0 and scenario.columns:
             for _ in range(author.random.randint(0, 3)):
-                act(author, turn >= joins, (turn > joins or joins == 0) and not author.is_outbox)
+                act(author, turn >= joins, (turn > joins or joins == 0) and migrates)
         yield
 
 
@@ -36,6 +38,10 @@ def insert(author, count):
 
 def write(author, other=False):
     author.run((outbox if author.is_outbox else statements).choose_statement(author), other)
+
+
+def migrate(author):
+    (outbox if author.is_outbox else migrations).migrate(author)
 
 
 def create_with_rows(author):
@@ -76,7 +82,7 @@ def act(author, has_joined, may_migrate):
     if action == "statement":
         write(author)
     elif action == "migration":
-        migrations.migrate(author)
+        migrate(author)
     elif action == "second_session":
         use_second_session(author)
     else:
@@ -90,7 +96,7 @@ def run_transaction(author, with_ddl):
         if author.maybe("savepoints", 0.25):
             author.run("SAVEPOINT s")
             savepoints += 1
-        (migrations.migrate if with_ddl and author.random.random() < 0.4 else write)(author)
+        (migrate if with_ddl and author.random.random() < 0.4 else write)(author)
         if savepoints and (session.has_failed() or author.random.random() < 0.3):
             author.run("ROLLBACK TO s")
         elif session.has_failed():

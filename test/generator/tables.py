@@ -35,12 +35,13 @@ class Author:
         dice = Dice(self.random, scenario.features)
         self.maybe, self.pick, self.run = dice.maybe, dice.pick, scenario.run
         self.is_outbox = False
+        self.deletes_events = False
         self.rows = self.keys = 0
         self.serial = itertools.count(1)
         self.names = []  # for new columns
         self.toasted = self.maybe("toasted", 0.35)
         self.specials = self.maybe("special_numbers", 0.3 * self.round.expresses_special_numbers())
-        self.harmless = self.random.random() < 0.6
+        self.harmless = self.random.random() < (0.3 if HAS_RELAY else 0.6)
         if self.maybe("odd_names", 0.25):
             self.names += ODD_NAMES
         if self.maybe("colliding_names", 0.15):
@@ -222,6 +223,8 @@ def choose_options(author):
         options["children"] = True
     if identity != "insert_only" and author.maybe("key_option", 0.8 if identity == "deferrable_key" else 0.1):
         options["key"] = scenario["index"][::-1]
+    if author.maybe("partition_by", 0.4 if round_.compacted else 0.1):
+        options["partition_by"] = scenario["key"][:1]
     first = next(column for column in scenario.columns if column.name == scenario["key"][0])
     if filters and first.type_name != "amount" and author.maybe("where", 0.15):
         options["where"] = ("v % 3 <> 1" if identity in ("identity_full", "keyless")

@@ -27,7 +27,7 @@ END
 sub start_relay_for
 {
 	my ($node) = @_;
-	my $relay = new_relay('relay_' . $node->name, $configuration);
+	my $relay = new_relay('relay_' . $node->name, "${configuration}restart_after_crash = on\n");
 
 	return join ',', $node->port, $relay->port, $relay->logfile;
 }
