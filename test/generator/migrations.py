@@ -158,7 +158,7 @@ def replace_key(author):
     scenario = author.scenario
     if old := find_primary_key(scenario):
         alter(author, f"DROP CONSTRAINT {identifier(old)}; ALTER TABLE {scenario.table} "
-                      f"ADD PRIMARY KEY ({tables.list_names(scenario['index'])})")
+                      f"ADD PRIMARY KEY ({tables.list_names(scenario['index'])})", warns=["key_changed"])
         author.run(statements.update(author))
 
 

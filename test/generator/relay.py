@@ -50,8 +50,11 @@ CREATE FUNCTION public.survey(schema regnamespace) RETURNS void LANGUAGE sql SET
 
 
 def list_relay_warnings(scenario):
-    """Returns the kinds of warnings for which only the relay has a cause."""
-    lacks_key = scenario["keyless"] or scenario["new_keys"]
+    """Returns the kinds of warnings for which only the relay has a cause.
+
+    Without an immediate key all columns identify a row, so a rewrite of any of them makes new keys.
+    """
+    lacks_key = scenario["keyless"] or scenario["identity"] == "deferrable_key" or scenario["new_keys"]
     kinds = {"truncated": scenario["truncated_tree"],
              "rows_missing": scenario["new_values"] and not scenario["outbox"] or scenario["misplaced"],
              "skipped": scenario["new_values"] and lacks_key or scenario["misplaced"]}
@@ -249,9 +252,11 @@ class RoundWithRelay(Round):
         """Returns the scenario as the relay has had it, for the verdict on that pipeline."""
         mirror = copy.copy(scenario)
         mirror.round, mirror.failures, mirror.steps = self.relay, [], []
-        # The source's OIDs and positions in the WAL mean nothing there.
+        # The source's OIDs and positions in the WAL mean nothing there. A shape begins after the last earlier change.
         mirror.table_oid, mirror.numbers = None, {}
-        mirror.shapes, mirror.shape_lsns = list(scenario.shapes), [0] * len(scenario.shapes)
+        mirror.shapes = list(scenario.shapes)
+        mirror.shape_lsns = [max((ours.event.lsn + 1 for theirs, ours in scenario.comparison.pairs
+                                  if theirs.event.lsn < lsn), default=0) for lsn in scenario.shape_lsns]
         mirror.prepare_session(self.relay.main, impatient=False)
         mirror.describe()
         mirror.facts = scenario.facts | {"warns": scenario["warns"] | list_relay_warnings(scenario),

@@ -32,6 +32,9 @@ def judge(scenario, differences, warnings):
     # With resync_after_rewrite a snapshot takes the place of the warning about values, until it is cancelled.
     if "resync_after_rewrite" in scenario.round.options and any("was cancelled" in reason for _, reason in warnings):
         excused.add("value")
+    # A relay has this reason where a rewrite has made other values than its cast.
+    if any("may lack rows or values" in reason for _, reason in warnings):
+        excused.add("value")
     hides = scenario["options"].keys() & {"mask", "columns"}
     caused = {*scenario["warns"], *["unmasked_copy"] * bool(hides)}
     return ([(kind, text) for kind, text in differences if kind not in excused]
