@@ -22,7 +22,7 @@ RELAYED_ROUTE = {"outbox": {"topic": "outbox.event.relayed_{value}"}} | outbox.R
 # After these statements a table belongs into another publication of the relay.
 NEEDS_PUBLISHING = re.compile("CREATE TABLE|PRIMARY KEY|REPLICA IDENTITY|ATTACH PARTITION")
 # What the relay's log has of these kinds of warnings, which a repair may have removed since
-LOGGED_WARNINGS = {"skipped": "may lack (events|rows, values and deletes)", "truncated": "(truncated|TRUNCATE)"}
+LOGGED_WARNINGS = {"skipped": "may lack (changes|events|rows, values and deletes)", "truncated": "(truncated|TRUNCATE)"}
 
 # A statement that defines the pipeline is also a row of the table "calls" at the source. The relay runs it when the row
 # arrives, so both pipelines change at the same place among the rows, and in the same transaction.

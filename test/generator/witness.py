@@ -27,7 +27,7 @@ def is_update(scenario, sql):
 def run_update(scenario, session, sql):
     """Notes the new rows. A version comes again only after a rollback, so its last row is the one that can commit."""
     masks, prefix = scenario["options"].get("mask", {}), "t." if re.search(" t SET | AS t ", sql) else ""
-    columns = [column for column in scenario.columns if column.type.large]
+    columns = [column for column in scenario.columns if column.type.large and masks.get(column.name) != "omit"]
     targets = "".join(f", {compare.select_column(column, masks, prefix)}" for column in columns)
     for version, *texts in session.query(f"{scenario.expand(sql)} RETURNING {prefix}v{targets}"):
         scenario.versions[int(version)] = {
