@@ -122,6 +122,14 @@ BEGIN
 		IF former <> (kafka_relay_NAME.find_membership(relid)).kind AND NOT late THEN
 			marks := marks || jsonb_build_object('moved_empty', kafka_relay_NAME.stays_empty(relid));
 		END IF;
+
+		-- If a table is older than the patterns, its earlier changes were not wanted.
+		IF former IS DISTINCT FROM (kafka_relay_NAME.find_membership(relid)).kind AND pg_relation_size(relid) > 0
+			AND (SELECT age(c.xmin) < age(p.xmin) FROM pg_class c, pg_proc p
+				WHERE c.oid = relid AND p.oid = 'kafka_relay_NAME.matches'::regproc)
+		THEN
+			marks := marks || '{"written": true}';
+		END IF;
 		items := items || ARRAY(SELECT d || marks FROM kafka_relay_NAME.describe_table(relid) d);
 	END LOOP;
 	IF items <> '{}' THEN
