@@ -917,6 +917,9 @@ BEGIN
 		PERFORM kafka.relay_subscribe(known."table", NOT received ? 'partitioning');
 	END IF;
 
+	PERFORM kafka.relay_warn_unpublished(known."table")
+	WHERE kafka.relay_is_published_late(known."table", known.description, received, is_late);
+
 	-- A table often gets its key just after its creation.  A doubt would cost its first UPDATEs their TOASTed values.
 	IF received @> '{"moved_empty": true}' AND received ? 'membership' THEN
 		EXECUTE format('SELECT NOT EXISTS (SELECT FROM ONLY %s)', known."table") INTO are_both_empty;
@@ -949,7 +952,7 @@ BEGIN
 		PERFORM kafka.relay_doubt(ARRAY[known."table"], 'no event trigger has reported a migration');
 	END IF;
 	UPDATE kafka.relay_table t
-	SET description = received - '{missing_types, moved_empty}'::text[]
+	SET description = received - '{missing_types, moved_empty, written}'::text[]
 			|| jsonb_strip_nulls(jsonb_build_object('missing_types', missing)),
 		obstacle = hindrance.reason, obstacle_hint = hindrance.hint,
 		inserts_only = received ? 'inserts_only',
@@ -1215,6 +1218,27 @@ END $$;
 COMMENT ON FUNCTION kafka.relay_infer_table(jsonb, jsonb, jsonb, jsonb, text[]) IS
 'internal: the description of the table of a Relation message';
 REVOKE ALL ON FUNCTION kafka.relay_infer_table(jsonb, jsonb, jsonb, jsonb, text[]) FROM PUBLIC;
+
+CREATE FUNCTION kafka.relay_is_published_late(copy regclass, earlier jsonb, received jsonb, is_late boolean)
+RETURNS boolean LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
+DECLARE
+	has_rows boolean;
+BEGIN
+	IF received ? 'partitioning' OR NOT received ? 'membership' OR NOT (CASE
+		WHEN earlier IS NULL THEN is_late
+		WHEN NOT earlier ?| '{membership, inserts_published}' THEN true
+		WHEN received ? 'inserts_only' THEN false
+		WHEN earlier ? 'inserts_only' THEN is_late
+		ELSE NOT earlier ? 'membership' END)
+	THEN
+		RETURN false;
+	END IF;
+	EXECUTE format('SELECT EXISTS (SELECT FROM ONLY %s)', copy) INTO has_rows;
+	RETURN has_rows OR received ? 'written' OR received -> 'file' <> earlier -> 'file';
+END $$;
+COMMENT ON FUNCTION kafka.relay_is_published_late(regclass, jsonb, jsonb, boolean) IS
+'internal: whether the stream may lack changes of a table';
+REVOKE ALL ON FUNCTION kafka.relay_is_published_late(regclass, jsonb, jsonb, boolean) FROM PUBLIC;
 
 CREATE FUNCTION kafka.relay_is_reserved(schema name) RETURNS boolean
 LANGUAGE sql IMMUTABLE PARALLEL SAFE SET search_path = pg_catalog, pg_temp AS $$

@@ -106,6 +106,28 @@ LANGUAGE sql STABLE SET search_path = pg_catalog, pg_temp AS $$
 $$;
 COMMENT ON FUNCTION kafka.relay_list_misfits(regclass, text, text) IS 'internal: the copies that hinder a command';
 
+-- Has a table come into the right publication after the source may have changed its rows?  A table that gets its
+-- replica identity by a reported command had nothing but inserts to send before.
+CREATE FUNCTION kafka.relay_is_published_late(copy regclass, earlier jsonb, received jsonb, is_late boolean)
+RETURNS boolean LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
+DECLARE
+	has_rows boolean;
+BEGIN
+	IF received ? 'partitioning' OR NOT received ? 'membership' OR NOT (CASE
+		WHEN earlier IS NULL THEN is_late
+		WHEN NOT earlier ?| '{membership, inserts_published}' THEN true
+		WHEN received ? 'inserts_only' THEN false
+		WHEN earlier ? 'inserts_only' THEN is_late
+		ELSE NOT earlier ? 'membership' END)
+	THEN
+		RETURN false;
+	END IF;
+	EXECUTE format('SELECT EXISTS (SELECT FROM ONLY %s)', copy) INTO has_rows;
+	RETURN has_rows OR received ? 'written' OR received -> 'file' <> earlier -> 'file';
+END $$;
+COMMENT ON FUNCTION kafka.relay_is_published_late(regclass, jsonb, jsonb, boolean) IS
+'internal: whether the stream may lack changes of a table';
+
 -- If rows don't fit the description, the source has changed them outside the stream, and they must go.  A cast may
 -- refuse a value with any SQLSTATE, so all errors count but those that pass by themselves.
 CREATE FUNCTION kafka.relay_follow_table(received jsonb, is_late boolean) RETURNS void
@@ -178,6 +200,9 @@ BEGIN
 		PERFORM kafka.relay_subscribe(known."table", NOT received ? 'partitioning');
 	END IF;
 
+	PERFORM kafka.relay_warn_unpublished(known."table")
+	WHERE kafka.relay_is_published_late(known."table", known.description, received, is_late);
+
 	-- A table often gets its key just after its creation.  A doubt would cost its first UPDATEs their TOASTed values.
 	IF received @> '{"moved_empty": true}' AND received ? 'membership' THEN
 		EXECUTE format('SELECT NOT EXISTS (SELECT FROM ONLY %s)', known."table") INTO are_both_empty;
@@ -210,7 +235,7 @@ BEGIN
 		PERFORM kafka.relay_doubt(ARRAY[known."table"], 'no event trigger has reported a migration');
 	END IF;
 	UPDATE kafka.relay_table t
-	SET description = received - '{missing_types, moved_empty}'::text[]
+	SET description = received - '{missing_types, moved_empty, written}'::text[]
 			|| jsonb_strip_nulls(jsonb_build_object('missing_types', missing)),
 		obstacle = hindrance.reason, obstacle_hint = hindrance.hint,
 		inserts_only = received ? 'inserts_only',

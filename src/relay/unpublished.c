@@ -1,0 +1,42 @@
+/*
+ * unpublished.c
+ *	  Warns of the changes that the source may have made while a table was not in the right publication.
+ *
+ * A comparison can't tell: if the first of two UPDATEs was not published, the second one makes the copy equal again.
+ */
+#include "postgres.h"
+
+#include "fmgr.h"
+
+#include "server/catalog/warnings.h"
+#include "server/table/relatives.h"
+#include "sql/tables/sent.h"
+
+PG_FUNCTION_INFO_V1(tk_relay_warn_unpublished);
+
+/*
+ * SQL: kafka.relay_warn_unpublished(copy regclass) returns void
+ *
+ * An outbox needs only inserts.  If those were not published, the copy's doubt gives its warning.
+ */
+Datum
+tk_relay_warn_unpublished(PG_FUNCTION_ARGS)
+{
+	Oid			relid = PG_GETARG_OID(0);
+	Privileged	saved;
+	ListCell   *lc;
+
+	tk_begin_section(&saved);
+	foreach(lc, tk_find_sent_by_any(tk_tables_above(list_make1_oid(relid))))
+	{
+		const TkSentTable *table = lfirst(lc);
+		TkWarning	warning = {.kind = TK_WARNING_SKIPPED,.table = table->relid,.loses_no_rows = true};
+
+		warning.reason = psprintf("the topic of table %s may lack changes, because the source has published %s late",
+								  tk_qualified_name(table->relid), tk_qualified_name(relid));
+		if (!table->entry->outbox && tk_sends_rows_of(table, relid))
+			tk_warn(table->d, &warning);
+	}
+	tk_end_section(&saved);
+	PG_RETURN_VOID();
+}

@@ -1,0 +1,64 @@
+# If the source has published a table late, a warning names the table, even if its copy has the right rows by then.
+use strict;
+use warnings;
+
+use ManagedSource;
+use Test::More;
+use TransactionalKafka;
+
+my $source  = new_source('source');
+my $relay   = new_relay('relay');
+my $columns = '(id int PRIMARY KEY, v int)';
+
+sub list_warnings
+{
+	catch_up($relay);
+	return query($relay, q(SELECT string_agg("table" || '=' || kind, ' ' ORDER BY "table"::text) FROM kafka.warnings));
+}
+
+query($source, <<"SQL");
+CREATE TABLE tree $columns PARTITION BY LIST (id);
+CREATE TABLE spare $columns PARTITION BY LIST (id);
+CREATE TABLE rekeyed $columns;
+CREATE TABLE keyless (id int, v int);
+CREATE TABLE unwanted $columns;
+INSERT INTO rekeyed VALUES (1, 1);
+INSERT INTO keyless VALUES (1, 1);
+INSERT INTO unwanted VALUES (1, 1);
+SQL
+query($relay, "CALL kafka.create_relay('up', " . quote(address_of($source)) . ", exclude => 'public.unwanted')");
+create_pipeline($relay, 'up', options => { include => '.*', topic_partitions => 1 });
+
+query($source, 'ALTER TABLE keyless ADD PRIMARY KEY (id)');
+migrate_unreported($source, 'CREATE TABLE spare_1 PARTITION OF spare DEFAULT');
+query($relay, q(CALL kafka.alter_relay('up', exclude => 'public.none')));
+is(list_warnings(), '', 'a first key, an empty partition and new patterns give no warning');
+
+# Each table ends with the rows that its copy has.
+migrate_unreported($source, <<"SQL");
+CREATE TABLE tree_1 PARTITION OF tree DEFAULT;
+INSERT INTO tree VALUES (1, 1);
+UPDATE tree SET v = 2;
+UPDATE tree SET v = 1;
+CREATE TABLE fresh $columns;
+INSERT INTO fresh VALUES (1, 1);
+DELETE FROM fresh
+SQL
+wait_until { list_warnings() =~ /fresh.*tree/ } sub { 'the survey: ' . list_warnings() };
+is(list_warnings(), 'fresh=skipped tree=skipped', 'a table and a partition that no event trigger has published');
+query($relay, q(SELECT kafka.dismiss_warnings('up')));
+
+SKIP:
+{
+	skip 'ALTER PUBLICATION locks its publication from version 15 on', 1 if $source->pg_version < 15;
+	my $locker = open_session($source);
+
+	query($source, 'ALTER TABLE rekeyed DROP CONSTRAINT rekeyed_pkey');
+	$locker->('BEGIN');
+	$locker->("COMMENT ON PUBLICATION kafka_relay_up_all$_ IS NULL") foreach 0 .. 7;
+	query($source, 'ALTER TABLE rekeyed ADD PRIMARY KEY (id); UPDATE rekeyed SET v = 2; UPDATE rekeyed SET v = 1');
+	$locker->('ROLLBACK');
+	like(list_warnings(), qr/rekeyed=skipped/, 'a table that has got its key while the publications were locked');
+}
+
+done_testing();
