@@ -11,6 +11,11 @@ AS 'MODULE_PATHNAME', 'tk_relay_list_hidden' LANGUAGE C STRICT;
 COMMENT ON FUNCTION kafka.relay_list_hidden(regclass) IS 'internal: the columns of a copy that a pipeline hides';
 REVOKE ALL ON FUNCTION kafka.relay_list_hidden(regclass) FROM PUBLIC;
 
+CREATE FUNCTION kafka.relay_warn_unpublished(copy regclass) RETURNS void
+AS 'MODULE_PATHNAME', 'tk_relay_warn_unpublished' LANGUAGE C STRICT;
+COMMENT ON FUNCTION kafka.relay_warn_unpublished(regclass) IS 'internal: warns of changes that the stream may lack';
+REVOKE ALL ON FUNCTION kafka.relay_warn_unpublished(regclass) FROM PUBLIC;
+
 -- Version 1.4 ignored the changes of a table that awaited its rows.
 SELECT kafka.relay_subscribe(t."table", true)
 FROM kafka.relay r, kafka.relay_table t
