@@ -49,13 +49,21 @@ CREATE FUNCTION public.survey(schema regnamespace) RETURNS void LANGUAGE sql SET
     ORDER BY kafka_relay_generated.count_ancestors(oid) $$"""
 
 
+def list_steps(scenario):
+    """Returns those that have succeeded since the relay was created."""
+    return [step for step in scenario.steps if step.turn > 0 and not step.outcome.startswith("ERROR")]
+
+
 def list_relay_warnings(scenario):
     """Returns the kinds of warnings for which only the relay has a cause.
 
-    Without an immediate key all columns identify a row, so a rewrite of any of them makes new keys.
+    Without an immediate key all columns identify a row, so a rewrite of any of them makes new keys. Until a copy that
+    has moved to another publication is compared, the relay doesn't trust its TOASTed values.
     """
+    is_doubted = scenario["new_values"] or any(NEEDS_PUBLISHING.search(step.sql) for step in list_steps(scenario))
     lacks_key = scenario["keyless"] or scenario["identity"] == "deferrable_key" or scenario["new_keys"]
     kinds = {"truncated": scenario["truncated_tree"],
+             "value_missing": "toasted" in scenario.features and is_doubted,
              "rows_missing": scenario["new_values"] and not scenario["outbox"] or scenario["misplaced"],
              "skipped": scenario["new_values"] and lacks_key or scenario["misplaced"]}
     return {kind for kind, has_cause in kinds.items() if has_cause}
@@ -221,7 +229,7 @@ class RoundWithRelay(Round):
 
     def note_causes(self, scenario):
         """Without event triggers the relay learns no default of a new column, and no USING."""
-        steps = [step for step in scenario.steps if step.turn > 0 and not step.outcome.startswith("ERROR")]
+        steps = list_steps(scenario)
         is_misplaced = any(NEEDS_PUBLISHING.search(step.sql) for step in steps
                            if self.relay_faults.tenants.get(step.turn) or not self.has_event_triggers)
         is_unreported = not self.has_event_triggers and any(step.sql.startswith("ALTER T") for step in steps)
