@@ -23,7 +23,7 @@ class RelayFaults:
         """The relay compares tables only when the source's transactions have ended, so only then can a turn wait."""
         self.round = round_
         self.faults, self.tenants = {}, {}
-        has_tenants = dice.maybe("parallel_migrations", 0.4 * (not round_.plain))
+        has_tenants = dice.maybe("parallel_migrations", 0.6 * (round_.has_event_triggers and not round_.plain))
         for turn in range(1, round_.turns + 1):
             fault = dice.pick({"nothing": 3, "held_stream": 2, "terminate_apply": 1, "relay_failpoint": 2,
                                "relay_crash": 0.5, "await_relay": 3 * round_.has_short_transactions})
