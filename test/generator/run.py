@@ -220,7 +220,7 @@ def check_sample(results, counts):
 
 def check_relayed(results, counts, is_sample):
     report(counts["compared"] > counts["scenarios"] * 5, "the relay's changes were compared with the source's",
-           ", ".join(f"{name}: {count}" for name, count in counts.items()) * ("TK_SEEDS" in os.environ))
+           ", ".join(f"{name}: {count}" for name, count in counts.items()) * (counts["scenarios"] > SHORT_SEEDS))
     found = [(name, is_found) for result in results for name, is_found in result.damages.items()]
     report(found and all(is_found for _, is_found in found), f"{len(found)} planted damages are found",
            " ".join(name for name, is_found in found if not is_found))
@@ -246,7 +246,7 @@ def check_results(results, pool):
     counts = sum((result.counts for result in results), collections.Counter())
     is_tier = rounds == choose_tier_seeds(automatic)
     if features.HAS_RELAY:
-        if is_tier or "TK_SEEDS" in os.environ:
+        if "TK_SEED" not in os.environ:
             check_relayed(results, counts, is_sample)
         if not automatic and (is_sample or "TK_ALL" in os.environ):
             check_stories(pool, automatic)
