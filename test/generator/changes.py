@@ -134,16 +134,17 @@ class Comparison:
                 self.fail("other transaction", f"{describe(ours)} has another time of commit")
 
     def list_lacking(self, event, lsn):
-        """Returns the fields of the new row that have no value, and the numbers of their columns."""
+        """Returns the numbers of the columns that each field without a value may be, and the readings of the row."""
         if self.consumer is None or event.after is None:
-            return set(), {}
+            return {}, {}
         row = self.consumer.read_row(event.after, lsn, event.unavailable)
-        fields = {name for name, columns in self.consumer.meanings[tuple(event.after)].items()
-                  if any(compare.UNAVAILABLE in row[column.number] for column in columns)}
-        return fields | set(event.unavailable), row
+        meanings = {name: [column for column in self.consumer.known if column.name == name]
+                    for name in event.unavailable} | self.consumer.meanings[tuple(event.after)]
+        return {name: {column.number for column in columns} for name, columns in meanings.items()
+                if any(compare.UNAVAILABLE in row[column.number] for column in columns)}, row
 
     def compare_rows(self, theirs, ours):
-        (their_gaps, their_row), (our_gaps, our_row) = (self.list_lacking(each, theirs.lsn) for each in (theirs, ours))
+        (their_gaps, _), (our_gaps, our_row) = (self.list_lacking(each, theirs.lsn) for each in (theirs, ours))
         for image, left_out in (("before", ()), ("after", their_gaps | our_gaps)):
             expected, found = ({name: repr(value) for name, value in (getattr(each, image) or {}).items()
                                 if name not in left_out} for each in (theirs, ours))
@@ -152,16 +153,14 @@ class Comparison:
                 self.fail("other value", f"{image} of {ours.op} {ours.key} {(ours.after or ours.before or {}).get('v')}"
                           + "".join(f", {name} is {found.get(name)!s:.100} instead of {expected.get(name)!s:.100}"
                                     for name in names) + ", has another order of fields" * (not names))
-        if their_gaps or our_gaps:
-            self.check_toasted(ours.after["v"], their_row, our_row)
+        for name, numbers in (their_gaps | our_gaps).items():
+            self.check_toasted(ours.after["v"], name, numbers, our_row)
 
-    def check_toasted(self, version, theirs, ours):
+    def check_toasted(self, version, name, lacking, ours):
         """Whether a record has an unchanged TOASTed value depends on timing. So the UPDATE's own result decides."""
         returned = self.scenario.versions.get(version, {})
-        lacking = [number for number in theirs | ours
-                   if compare.UNAVAILABLE in theirs.get(number, []) + ours.get(number, [])]
         if not returned.keys() & lacking:
-            self.fail("needless placeholder", f"version {version} has no TOASTed value there")
+            self.fail("needless placeholder", f"{name} of version {version} can't be TOASTed")
         for number in returned.keys() & lacking:
             value, may_lack = returned[number]
             self.counts["TOASTed values"] += 1
