@@ -57,11 +57,14 @@ def list_steps(scenario):
 def list_relay_warnings(scenario):
     """Returns the kinds of warnings for which only the relay has a cause.
 
-    Without an immediate key all columns identify a row, so a rewrite of any of them makes new keys. Until a copy that
-    has moved to another publication is compared, the relay doesn't trust its TOASTed values.
+    Without an immediate key all columns identify a row, so a rewrite of any of them makes new keys. A copy that lacks
+    the values for a NOT NULL is emptied, and so can't tell that no key has gone. Until a copy that has moved to another
+    publication is compared, the relay doesn't trust its TOASTed values.
     """
-    is_doubted = scenario["new_values"] or any(NEEDS_PUBLISHING.search(step.sql) for step in list_steps(scenario))
-    lacks_key = scenario["keyless"] or scenario["identity"] == "deferrable_key" or scenario["new_keys"]
+    script = "\n".join(step.sql for step in list_steps(scenario))
+    is_doubted = scenario["new_values"] or NEEDS_PUBLISHING.search(script)
+    lacks_key = (scenario["keyless"] or scenario["identity"] == "deferrable_key" or scenario["new_keys"]
+                 or re.search("NOT NULL DEFAULT|SET NOT NULL", script))
     kinds = {"truncated": scenario["truncated_tree"],
              "value_missing": "toasted" in scenario.features and is_doubted,
              "rows_missing": scenario["new_values"] and not scenario["outbox"] or scenario["misplaced"],
