@@ -1317,7 +1317,7 @@ DECLARE
 BEGIN
 	SELECT "table", description INTO copy, earlier FROM kafka.relay_table WHERE source_oid = id::bigint::oid;
 	SELECT d INTO later FROM jsonb_array_elements(catalog -> 'tables') d WHERE d -> 'oid' = id;
-	IF copy IS NULL AND NOT catalog -> 'wanted' @> id THEN
+	IF copy IS NULL AND (catalog -> 'wanted' @> id) IS NOT TRUE THEN
 		RETURN;
 	END IF;
 	RETURN QUERY SELECT l.*

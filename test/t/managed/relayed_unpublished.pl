@@ -61,4 +61,18 @@ SKIP:
 	like(list_warnings(), qr/rekeyed=skipped/, 'a table that has got its key while the publications were locked');
 }
 
+query($relay, 'DROP TABLE keyless');
+query($source, 'INSERT INTO keyless VALUES (2, 2)');
+has_copies($relay, $source, 'a copy that was dropped on the relay comes again', 'keyless');
+is(scalar(grep { / c null \{"id":2/ } list_changes('up.public.keyless')), 1, '... with the change that has waited');
+
+migrate_unreported($source, q(CREATE TABLE spare_2 PARTITION OF spare FOR VALUES IN (2);
+	INSERT INTO spare VALUES (2, 2); ALTER TABLE spare DETACH PARTITION spare_2));
+like(relay_becomes($relay, qr/^failed\|.*spare_2 was a partition/, 'the relay stops for a partition that has left'),
+	qr/attach it again/, '... and says what to do');
+query($source, 'ALTER TABLE spare ATTACH PARTITION spare_2 FOR VALUES IN (2)');
+relay_becomes($relay, qr/^running\|/, 'the hint helps');
+catch_up($relay);
+is_deeply([ list_changes('up.public.spare') ], ['{"id":2} c null {"id":2,"v":2}'], '... and loses no change');
+
 done_testing();
