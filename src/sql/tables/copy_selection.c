@@ -12,6 +12,7 @@
 #include "postgres.h"
 
 #include "access/relation.h"
+#include "access/transam.h"
 #include "catalog/namespace.h"
 #include "utils/lsyscache.h"
 #include "utils/rel.h"
@@ -158,6 +159,7 @@ parse_filter_again(void *arg)
 	return true;
 }
 
+/* PostgreSQL allows no user-defined type in a row filter, not even below a cast. */
 static void
 follow_new_type(TkSentTable *table, const char *column)
 {
@@ -168,7 +170,9 @@ follow_new_type(TkSentTable *table, const char *column)
 	error = tk_try_subtransaction(parse_filter_again, table);
 	if (error != NULL)
 		refuse_migration(table, column, psprintf("gets a type that doesn't fit the option where: %s", error->message),
-						 "Write a condition that fits both types", OTHER_CONDITION);
+						 get_atttype(table->relid, get_attnum(table->relid, column)) >= FirstNormalObjectId ?
+						 "Select the rows without this column" : "Write a condition that fits both types",
+						 OTHER_CONDITION);
 }
 
 /* set_table() can't name a column that the stopped transaction adds.  Only "except" lets such a column be sent. */

@@ -22,6 +22,7 @@ CREATE TABLE tree (id int PRIMARY KEY) PARTITION BY LIST (id);
 CREATE TABLE tree_1 PARTITION OF tree FOR VALUES IN (1);
 CREATE TABLE keyed (id text PRIMARY KEY);
 CREATE TABLE filtered (id int PRIMARY KEY, kind text);
+CREATE TABLE states (id int PRIMARY KEY, state text);
 CREATE TABLE outbox (id int PRIMARY KEY, aggregatetype text, aggregateid text, type text, payload text);
 SQL
 create_relay($relay, 'ty', $source);
@@ -122,12 +123,20 @@ is_deeply([ map { /\bu .*?(\S+)$/ } @{ list_rows('tree') } ], ['{"class":null,"c
 
 SKIP:
 {
-	skip 'row filters need PostgreSQL 15', 2 if $relay->pg_version < 15;
+	skip 'row filters need PostgreSQL 15', 5 if $relay->pg_version < 15;
 	query($relay, q(SELECT kafka.set_table('ty', 'filtered', '{"operations": ["insert"], "where": "kind IS NULL"}')));
 	query($source, 'ALTER TABLE filtered ALTER kind TYPE regrole USING NULL; INSERT INTO filtered VALUES (1), (2)');
 	relay_becomes($relay, qr/^failed\|.*"kind" of table public.filtered.*"where"/, 'it stops for a row filter');
 	query($relay, q(SELECT kafka.set_table('ty', 'filtered', '{"operations": ["insert"], "where": "id > 1"}')));
 	is_deeply(list_rows('filtered'), ['c {"id":2}'], '... and goes on with another one');
+
+	query($relay, q(SELECT kafka.set_table('ty', 'states', '{"operations": ["insert"], "where": "state = ''a''"}')));
+	query($source, q(CREATE TYPE state AS ENUM ('a'); ALTER TABLE states ALTER state TYPE state USING 'a';
+		INSERT INTO states VALUES (1, 'a')));
+	like(relay_becomes($relay, qr/^failed\|.*"state" of table public.states/, 'it stops for an enum in a row filter'),
+		qr/^Select the rows without this column/, '... which no condition can use');
+	query($relay, q(SELECT kafka.set_table('ty', 'states', '{"where": "id > 0"}')));
+	is_deeply(list_rows('states'), ['c {"id":1,"state":"a"}'], '... and that hint loses no row');
 }
 
 query($relay, 'CREATE ROLE planter; GRANT CREATE ON SCHEMA kafka_relay_ty TO planter');
