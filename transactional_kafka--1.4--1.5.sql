@@ -485,6 +485,17 @@ $$;
 COMMENT ON FUNCTION kafka.relay_doubt(regclass[], text, integer, boolean) IS
 'internal: has copies compared with the source; NULL means all';
 
+CREATE FUNCTION kafka.relay_doubt_values(type regtype, earlier jsonb, received jsonb) RETURNS void
+LANGUAGE sql SET search_path = pg_catalog, pg_temp AS $$
+	SELECT kafka.relay_doubt(ARRAY(SELECT attrelid::regclass FROM pg_attribute
+		WHERE atttypid IN (SELECT kafka.relay_list_containers(type))), 'a migration has changed the type of its values')
+	WHERE NOT jsonb_path_query_array(received, '$.columns.number') @> jsonb_path_query_array(earlier, '$.columns.number')
+		OR EXISTS (SELECT FROM jsonb_array_elements(earlier -> 'labels') o
+			JOIN jsonb_array_elements(received -> 'labels') n ON n -> 'label' = o -> 'label' AND n -> 'oid' <> o -> 'oid')
+$$;
+COMMENT ON FUNCTION kafka.relay_doubt_values(regtype, jsonb, jsonb) IS 'internal: has the users of a type compared';
+REVOKE ALL ON FUNCTION kafka.relay_doubt_values(regtype, jsonb, jsonb) FROM PUBLIC;
+
 CREATE FUNCTION kafka.relay_drop_hashes(copies regclass[]) RETURNS void
 LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
 DECLARE
@@ -988,6 +999,7 @@ BEGIN
 		RETURN;
 	ELSIF FOUND THEN
 		PERFORM kafka.relay_follow_name('TYPE', known.type, received);
+		PERFORM kafka.relay_doubt_values(known.type, known.description, received);
 	ELSIF kafka.relay_is_reserved(received ->> 'schema')
 		OR (received ? 'of' AND base IS NULL)
 		OR EXISTS (SELECT FROM jsonb_array_elements(received -> 'columns') c
@@ -1276,6 +1288,20 @@ $$;
 COMMENT ON FUNCTION kafka.relay_list_columns(jsonb) IS 'internal: the names of the columns of a description';
 REVOKE ALL ON FUNCTION kafka.relay_list_columns(jsonb) FROM PUBLIC;
 
+CREATE FUNCTION kafka.relay_list_containers(part regtype) RETURNS SETOF oid
+LANGUAGE sql STABLE SET search_path = pg_catalog, pg_temp AS $$
+	WITH RECURSIVE containers (id) AS (
+		SELECT part::oid
+		UNION
+		SELECT coalesce(c.reltype, d.objid)
+		FROM containers JOIN pg_depend d ON d.refclassid = 'pg_type'::regclass AND d.refobjid = id
+			LEFT JOIN pg_class c ON d.classid = 'pg_class'::regclass AND c.oid = d.objid
+		WHERE d.classid = 'pg_type'::regclass OR c.relkind = 'c')
+	TABLE containers
+$$;
+COMMENT ON FUNCTION kafka.relay_list_containers(regtype) IS 'internal: the types whose values can have one of a type';
+REVOKE ALL ON FUNCTION kafka.relay_list_containers(regtype) FROM PUBLIC;
+
 CREATE FUNCTION kafka.relay_list_hashes(copies regclass[]) RETURNS SETOF regclass
 LANGUAGE sql STABLE SET search_path = pg_catalog, pg_temp AS $$
 	SELECT c.oid::regclass FROM pg_index i JOIN pg_class c ON c.oid = i.indexrelid
@@ -1479,16 +1505,9 @@ DECLARE
 	command text;
 BEGIN
 	FOR command IN
-		WITH RECURSIVE containers (id) AS (
-			SELECT released::oid
-			UNION
-			SELECT coalesce(c.reltype, d.objid)
-			FROM containers JOIN pg_depend d ON d.refclassid = 'pg_type'::regclass AND d.refobjid = id
-				LEFT JOIN pg_class c ON d.classid = 'pg_class'::regclass AND c.oid = d.objid
-			WHERE d.classid = 'pg_type'::regclass OR c.relkind = 'c')
 		SELECT format('ALTER TABLE %s ALTER %I DROP DEFAULT, ALTER %2$I TYPE text', t."table", a.attname)
 		FROM kafka.relay_table t JOIN pg_attribute a ON a.attrelid = t."table"
-		WHERE a.atttypid IN (TABLE containers) AND a.attinhcount = 0
+		WHERE a.atttypid IN (SELECT kafka.relay_list_containers(released)) AND a.attinhcount = 0
 	LOOP
 		EXECUTE command;
 	END LOOP;

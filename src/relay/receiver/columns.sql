@@ -19,6 +19,20 @@ BEGIN
 END $$;
 COMMENT ON FUNCTION kafka.relay_drop_column(regclass, name, boolean) IS 'internal: drops a column of a copy';
 
+-- Returns a type, and the arrays, domains, ranges and composite types that are made of it.
+CREATE FUNCTION kafka.relay_list_containers(part regtype) RETURNS SETOF oid
+LANGUAGE sql STABLE SET search_path = pg_catalog, pg_temp AS $$
+	WITH RECURSIVE containers (id) AS (
+		SELECT part::oid
+		UNION
+		SELECT coalesce(c.reltype, d.objid)
+		FROM containers JOIN pg_depend d ON d.refclassid = 'pg_type'::regclass AND d.refobjid = id
+			LEFT JOIN pg_class c ON d.classid = 'pg_class'::regclass AND c.oid = d.objid
+		WHERE d.classid = 'pg_type'::regclass OR c.relkind = 'c')
+	TABLE containers
+$$;
+COMMENT ON FUNCTION kafka.relay_list_containers(regtype) IS 'internal: the types whose values can have one of a type';
+
 -- PostgreSQL retypes no attribute of a type that a table uses.  So if a copy uses it, the source has changed that
 -- column in a migration which the copy has missed.  The column is text until the table's description arrives.
 CREATE FUNCTION kafka.relay_release_type(released regtype) RETURNS void
@@ -27,16 +41,9 @@ DECLARE
 	command text;
 BEGIN
 	FOR command IN
-		WITH RECURSIVE containers (id) AS (
-			SELECT released::oid
-			UNION
-			SELECT coalesce(c.reltype, d.objid)
-			FROM containers JOIN pg_depend d ON d.refclassid = 'pg_type'::regclass AND d.refobjid = id
-				LEFT JOIN pg_class c ON d.classid = 'pg_class'::regclass AND c.oid = d.objid
-			WHERE d.classid = 'pg_type'::regclass OR c.relkind = 'c')
 		SELECT format('ALTER TABLE %s ALTER %I DROP DEFAULT, ALTER %2$I TYPE text', t."table", a.attname)
 		FROM kafka.relay_table t JOIN pg_attribute a ON a.attrelid = t."table"
-		WHERE a.atttypid IN (TABLE containers) AND a.attinhcount = 0
+		WHERE a.atttypid IN (SELECT kafka.relay_list_containers(released)) AND a.attinhcount = 0
 	LOOP
 		EXECUTE command;
 	END LOOP;

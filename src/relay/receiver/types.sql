@@ -65,6 +65,18 @@ BEGIN
 END $$;
 COMMENT ON FUNCTION kafka.relay_follow_labels(regtype, jsonb, jsonb) IS 'internal: alters the labels of an enum';
 
+-- The stream has a value's text, and doesn't show when its type has changed.  So if no event trigger has reported that an
+-- attribute was dropped or that a label has got the name of another, the copies may have read later values wrongly.
+CREATE FUNCTION kafka.relay_doubt_values(type regtype, earlier jsonb, received jsonb) RETURNS void
+LANGUAGE sql SET search_path = pg_catalog, pg_temp AS $$
+	SELECT kafka.relay_doubt(ARRAY(SELECT attrelid::regclass FROM pg_attribute
+		WHERE atttypid IN (SELECT kafka.relay_list_containers(type))), 'a migration has changed the type of its values')
+	WHERE NOT jsonb_path_query_array(received, '$.columns.number') @> jsonb_path_query_array(earlier, '$.columns.number')
+		OR EXISTS (SELECT FROM jsonb_array_elements(earlier -> 'labels') o
+			JOIN jsonb_array_elements(received -> 'labels') n ON n -> 'label' = o -> 'label' AND n -> 'oid' <> o -> 'oid')
+$$;
+COMMENT ON FUNCTION kafka.relay_doubt_values(regtype, jsonb, jsonb) IS 'internal: has the users of a type compared';
+
 -- A type that is made of a missing one isn't created.  The description of each table that needs it brings it again.
 -- A range is created under a random name, because its functions keep that name and could be in the way of a later one.
 CREATE FUNCTION kafka.relay_follow_type(received jsonb) RETURNS void
@@ -80,6 +92,7 @@ BEGIN
 		RETURN;
 	ELSIF FOUND THEN
 		PERFORM kafka.relay_follow_name('TYPE', known.type, received);
+		PERFORM kafka.relay_doubt_values(known.type, known.description, received);
 	ELSIF kafka.relay_is_reserved(received ->> 'schema')
 		OR (received ? 'of' AND base IS NULL)
 		OR EXISTS (SELECT FROM jsonb_array_elements(received -> 'columns') c

@@ -1,4 +1,4 @@
-# If the source has published a table late, a warning names the table, even if its copy has the right rows by then.
+# If the source has published or described something late, no change is lost or wrong unless a warning names its table.
 use strict;
 use warnings;
 
@@ -60,6 +60,20 @@ SKIP:
 	$locker->('ROLLBACK');
 	like(list_warnings(), qr/rekeyed=skipped/, 'a table that has got its key while the publications were locked');
 }
+
+query($source, q(CREATE TYPE address AS (street text, zip int); CREATE TYPE mood AS ENUM ('sad', 'glad');
+	CREATE TABLE homes (id int PRIMARY KEY, places address[]); CREATE TABLE moods (id int PRIMARY KEY, m mood)));
+migrate_unreported($source, <<'SQL');
+ALTER TYPE address DROP ATTRIBUTE zip, ADD ATTRIBUTE floor int;
+INSERT INTO homes VALUES (1, '{"(s,7)"}');
+ALTER TYPE mood RENAME VALUE 'sad' TO 'blue';
+ALTER TYPE mood RENAME VALUE 'glad' TO 'sad';
+INSERT INTO moods VALUES (1, 'sad')
+SQL
+wait_until { list_warnings() =~ /homes=rows_missing.*moods=rows_missing/ } sub { 'the types: ' . list_warnings() };
+has_copies($relay, $source, 'values that have come before the description of their type are corrected', 'homes|moods');
+query($relay, q(CALL kafka.repair('up', 'homes')));
+is_deeply(fold_topic('up.public.homes'), ['{"id":1,"places":[{"floor":7,"street":"s"}]}'], '... also in the topic');
 
 query($relay, 'DROP TABLE keyless');
 query($source, 'INSERT INTO keyless VALUES (2, 2)');
