@@ -869,6 +869,7 @@ DECLARE
 	known kafka.relay_table;
 	missing jsonb := kafka.relay_list_missing_types(received);
 	goes_on boolean;
+	is_successor boolean := missing IS NOT NULL AND kafka.relay_takes_sent_name(received);
 	shape jsonb := received;
 	hindrance record;
 	has_inserts boolean := received ?| '{membership, inserts_published}';
@@ -882,7 +883,7 @@ BEGIN
 	SELECT * INTO known FROM kafka.relay_table WHERE source_oid = (received ->> 'oid')::oid FOR UPDATE;
 	is_new := NOT FOUND;
 	PERFORM kafka.relay_restore_columns(kafka.relay_list_parents(received)) WHERE received ? 'parents';
-	goes_on := missing IS NOT NULL AND kafka.relay_goes_on(known."table", received);
+	goes_on := missing IS NOT NULL AND (received ? 'succeeds' OR kafka.relay_goes_on(known."table", received));
 	IF goes_on THEN
 		-- A hint without an obstacle is that of the warning about the omitted columns.
 		shape := kafka.relay_omit_columns(known."table", known.description, received);
@@ -968,7 +969,7 @@ BEGIN
 		PERFORM kafka.relay_doubt(ARRAY[known."table"], 'no event trigger has reported a migration');
 	END IF;
 	UPDATE kafka.relay_table t
-	SET description = received - '{missing_types, moved_empty, written}'::text[]
+	SET description = received - '{missing_types, moved_empty, succeeds, written}'::text[]
 			|| jsonb_strip_nulls(jsonb_build_object('missing_types', missing)),
 		obstacle = hindrance.reason, obstacle_hint = hindrance.hint,
 		inserts_only = received ? 'inserts_only',
@@ -982,6 +983,13 @@ BEGIN
 			IS DISTINCT FROM (known.description -> 'primary_key', known.description -> 'identity_index'))
 	THEN
 		PERFORM kafka.relay_review(known."table");
+	END IF;
+
+	-- Only now the table has its predecessor's options, which tell the columns that it can't do without.
+	IF is_successor AND NOT goes_on AND kafka.relay_list_needed_columns(known."table", false) IS NOT NULL THEN
+		PERFORM kafka.relay_follow_table(description || '{"succeeds": true}', is_late) FROM (
+			SELECT t.description FROM kafka.relay_table t LEFT JOIN pg_partition_tree(known."table") p ON p.relid = t."table"
+			WHERE t."table" = known."table" OR p.level > 0 ORDER BY p.level) tree;
 	END IF;
 END $$;
 COMMENT ON FUNCTION kafka.relay_follow_table(jsonb, boolean) IS 'internal: creates or alters the copy of a table';
@@ -1549,6 +1557,16 @@ BEGIN
 END $$;
 COMMENT ON FUNCTION kafka.relay_restore_columns(regclass[]) IS 'internal: ends the omission of inherited columns';
 REVOKE ALL ON FUNCTION kafka.relay_restore_columns(regclass[]) FROM PUBLIC;
+
+CREATE FUNCTION kafka.relay_takes_sent_name(received jsonb) RETURNS boolean
+LANGUAGE sql SET search_path = pg_catalog, pg_temp AS $$
+	SELECT EXISTS (SELECT FROM kafka.vacated_name WHERE schema = received ->> 'schema' AND name = received ->> 'name')
+		OR EXISTS (SELECT FROM kafka.relay_table
+			WHERE "table" = to_regclass(format('%I.%I', received ->> 'schema', received ->> 'name'))
+				AND source_oid <> (received ->> 'oid')::oid AND obstacle IS NULL)
+$$;
+COMMENT ON FUNCTION kafka.relay_takes_sent_name(jsonb) IS 'internal: whether a table may be the new one of a swap';
+REVOKE ALL ON FUNCTION kafka.relay_takes_sent_name(jsonb) FROM PUBLIC;
 
 CREATE FUNCTION kafka.relay_trusts_relation(relation jsonb) RETURNS boolean
 LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp SET plan_cache_mode = force_generic_plan AS $$

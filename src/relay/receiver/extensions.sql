@@ -101,6 +101,16 @@ LANGUAGE sql SET search_path = pg_catalog, pg_temp AS $$
 $$;
 COMMENT ON FUNCTION kafka.relay_goes_on(regclass, jsonb) IS 'internal: whether a table is sent despite a missing type';
 
+-- A table that takes the name of one that was sent goes on in its place, also with a missing type.
+CREATE FUNCTION kafka.relay_takes_sent_name(received jsonb) RETURNS boolean
+LANGUAGE sql SET search_path = pg_catalog, pg_temp AS $$
+	SELECT EXISTS (SELECT FROM kafka.vacated_name WHERE schema = received ->> 'schema' AND name = received ->> 'name')
+		OR EXISTS (SELECT FROM kafka.relay_table
+			WHERE "table" = to_regclass(format('%I.%I', received ->> 'schema', received ->> 'name'))
+				AND source_oid <> (received ->> 'oid')::oid AND obstacle IS NULL)
+$$;
+COMMENT ON FUNCTION kafka.relay_takes_sent_name(jsonb) IS 'internal: whether a table may be the new one of a swap';
+
 -- Marks the columns whose types are missing as "omitted", or stops the relay if records can't do without one.  Options
 -- still have the earlier name of a column that the same description renames.
 CREATE FUNCTION kafka.relay_omit_columns(copy regclass, earlier jsonb, received jsonb) RETURNS jsonb

@@ -28,6 +28,8 @@ SQL
 create_relay($relay, 'ty', $source);
 create_pipeline($relay, 'ty', options => {
 	include          => '.*',
+	exclude          => '.*_new',
+	follow           => 'name',
 	topic_partitions => 1,
 	tables           => { outbox => { route => 'outbox' }, plain => { mask => { secret => { truncate => 2 } } } }
 });
@@ -110,6 +112,22 @@ create_type($hint);
 create_type(relay_becomes($relay, qr/^failed\|.*"aggregateid" of table public.outbox/, 'it stops for an outbox'));
 is_deeply(list_rows('keyed'), [ 'c {"id":"text"}', 'c {"id":"uuid"}' ], 'the hints lose no row');
 is_deeply([ map { $_->{payload} } consume('outbox.event.ty') ], [qw(first second)], '... and no event');
+
+query($source, <<'SQL');
+CREATE TABLE outbox_new (LIKE outbox INCLUDING ALL, language regdictionary);
+DROP TABLE outbox;
+ALTER TABLE outbox_new RENAME TO outbox;
+INSERT INTO outbox VALUES (3, 'ty', 'public', 'paid', 'third');
+DROP TABLE outbox;
+CREATE TABLE outbox (id int PRIMARY KEY, aggregatetype text, aggregateid text, type text, payload text, p regproc)
+	PARTITION BY LIST (id);
+CREATE TABLE outbox_1 PARTITION OF outbox DEFAULT;
+INSERT INTO outbox VALUES (4, 'ty', 'public', 'paid', 'fourth');
+DELETE FROM outbox;
+SQL
+catch_up($relay);
+is_deeply([ map { $_->{payload} } consume('outbox.event.ty') ], [qw(first second third fourth)],
+	'the new table of a swap goes on without a missing type too');
 
 query($source, <<'SQL');
 ALTER TABLE tree ADD config regconfig NOT NULL DEFAULT 'simple';
