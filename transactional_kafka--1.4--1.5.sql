@@ -1568,16 +1568,6 @@ $$;
 COMMENT ON FUNCTION kafka.relay_takes_sent_name(jsonb) IS 'internal: whether a table may be the new one of a swap';
 REVOKE ALL ON FUNCTION kafka.relay_takes_sent_name(jsonb) FROM PUBLIC;
 
-CREATE FUNCTION kafka.relay_takes_sent_name(received jsonb) RETURNS boolean
-LANGUAGE sql SET search_path = pg_catalog, pg_temp AS $$
-	SELECT EXISTS (SELECT FROM kafka.vacated_name WHERE schema = received ->> 'schema' AND name = received ->> 'name')
-		OR EXISTS (SELECT FROM kafka.relay_table
-			WHERE "table" = to_regclass(format('%I.%I', received ->> 'schema', received ->> 'name'))
-				AND source_oid <> (received ->> 'oid')::oid AND obstacle IS NULL)
-$$;
-COMMENT ON FUNCTION kafka.relay_takes_sent_name(jsonb) IS 'internal: whether a table may be the new one of a swap';
-REVOKE ALL ON FUNCTION kafka.relay_takes_sent_name(jsonb) FROM PUBLIC;
-
 CREATE FUNCTION kafka.relay_trusts_relation(relation jsonb) RETURNS boolean
 LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp SET plan_cache_mode = force_generic_plan AS $$
 BEGIN

@@ -248,6 +248,9 @@ class RoundWithRelay(Round):
         warned = {kind for kind, pattern in LOGGED_WARNINGS.items() if re.search(f"WARNING: .*{pattern}", lines)}
         theirs, ours = (changes.list_changes(scenario, self.list_topics(each, scenario), self.reader)
                         for each in (self, self.relay))
+        if scenario["outbox"]:  # The events from before its joining come by a snapshot, or else when they are deleted.
+            due = {int(v) for v, in self.main.query(f"SELECT v FROM {scenario.schema}.events WHERE due")}
+            theirs, ours = ([change for change in each if change.event.after["v"] in due] for each in (theirs, ours))
         scenario.comparison = changes.Comparison(scenario, theirs, ours, publishing, warned)
         scenario.failures += scenario.comparison.failures
 
