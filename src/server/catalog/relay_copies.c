@@ -102,12 +102,21 @@ tk_has_fetched_ranges(Oid relid)
 	return ranges != NULL && !tk_is_null(ranges, "ahead_until");
 }
 
+/* A copy in doubt may have values that only a cast has made, or rows that the source has changed since. */
+static bool
+may_have_wrong_rows(const TkRow *copy)
+{
+	return !tk_is_null(copy, "doubt") && DatumGetBool(tk_get_value(copy, "filled")) && tk_is_null(copy, "obstacle");
+}
+
 bool
 tk_must_snapshot_await_relay(int32 pipeline_id, Oid relid)
 {
+	const TkRow *copy = find_copy(relid);
 	const TkCell *request = TK_CELLS(TK_OF_PIPELINE(pipeline_id), TK_CELL("table", ObjectIdGetDatum(relid)));
 
-	return tk_is_relay_copy(relid) && (tk_has_fetched_ranges(relid) || tk_find_row("copy_request", request) != NULL);
+	return copy != NULL &&
+		(may_have_wrong_rows(copy) || tk_has_fetched_ranges(relid) || tk_find_row("copy_request", request) != NULL);
 }
 
 const char *

@@ -44,7 +44,10 @@ extern bool tk_has_doubted_copy(const List *relids);
 /* Have ranges written to the copy since it was last right?  Then it may have rows that are newer than the stream. */
 extern bool tk_has_fetched_ranges(Oid relid);
 
-/* Such a copy has no snapshot until the pipeline has carried out the request that the last range may have left. */
+/*
+ * A copy whose rows may be wrong or newer than the stream has no snapshot, until the pipeline has carried out the request
+ * that the end of its doubt may have left.
+ */
 extern bool tk_must_snapshot_await_relay(int32 pipeline_id, Oid relid);
 
 /* Returns why the relay can't copy the table, and sets *hint.  NULL: it can, or the table is no copy. */

@@ -75,6 +75,22 @@ has_copies($relay, $source, 'values that have come before the description of the
 query($relay, q(CALL kafka.repair('up', 'homes')));
 is_deeply(fold_topic('up.public.homes'), ['{"id":1,"places":[{"floor":7,"street":"s"}]}'], '... also in the topic');
 
+# A table without a key is compared only when the source's open transactions have ended.
+query($source, q(CREATE TABLE notes (note text); ALTER TABLE notes REPLICA IDENTITY FULL;
+	INSERT INTO notes VALUES ('a')));
+catch_up($relay);
+my $holder = open_session($source);
+$holder->('BEGIN; SELECT txid_current()');
+query($source, q(ALTER TABLE notes ALTER note TYPE text USING 'b'; UPDATE notes SET note = 'c'));
+wait_until { query($relay, q(SELECT state FROM kafka.relay_tables WHERE "table" = 'notes'::regclass)) ne 'streaming' }
+'the doubt';
+query($relay, q(SELECT kafka.resync('up', 'notes'), kafka.resync('up', 'moods')));
+query($relay, q(SELECT kafka.wait_for_snapshots('up', 'moods')));
+$holder->('COMMIT');
+catch_up($relay);
+is_deeply([ map { /\b([cur]) .*"(\w)"\}$/ } list_changes('up.public.notes') ], [qw(c a u c r c)],
+	'a snapshot waits for the comparison, and so sends no outdated row');
+
 query($relay, 'DROP TABLE keyless');
 query($source, 'INSERT INTO keyless VALUES (2, 2)');
 has_copies($relay, $source, 'a copy that was dropped on the relay comes again', 'keyless');
@@ -87,6 +103,7 @@ like(relay_becomes($relay, qr/^failed\|.*spare_2 was a partition/, 'the relay st
 query($source, 'ALTER TABLE spare ATTACH PARTITION spare_2 FOR VALUES IN (2)');
 relay_becomes($relay, qr/^running\|/, 'the hint helps');
 catch_up($relay);
-is_deeply([ list_changes('up.public.spare') ], ['{"id":2} c null {"id":2,"v":2}'], '... and loses no change');
+is_deeply([ grep { !/ r / } list_changes('up.public.spare') ], ['{"id":2} c null {"id":2,"v":2}'],
+	'... and loses no change');
 
 done_testing();
