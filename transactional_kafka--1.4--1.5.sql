@@ -489,9 +489,11 @@ CREATE FUNCTION kafka.relay_doubt_values(type regtype, earlier jsonb, received j
 LANGUAGE sql SET search_path = pg_catalog, pg_temp AS $$
 	SELECT kafka.relay_doubt(ARRAY(SELECT attrelid::regclass FROM pg_attribute
 		WHERE atttypid IN (SELECT kafka.relay_list_containers(type))), 'a migration has changed the type of its values')
-	WHERE NOT jsonb_path_query_array(received, '$.columns.number') @> jsonb_path_query_array(earlier, '$.columns.number')
+	WHERE NOT jsonb_path_query_array(received, '$.columns.number')
+			@> jsonb_path_query_array(earlier, '$.columns.number')
 		OR EXISTS (SELECT FROM jsonb_array_elements(earlier -> 'labels') o
-			JOIN jsonb_array_elements(received -> 'labels') n ON n -> 'label' = o -> 'label' AND n -> 'oid' <> o -> 'oid')
+			JOIN jsonb_array_elements(received -> 'labels') n ON n -> 'label' = o -> 'label'
+			WHERE n -> 'oid' <> o -> 'oid')
 $$;
 COMMENT ON FUNCTION kafka.relay_doubt_values(regtype, jsonb, jsonb) IS 'internal: has the users of a type compared';
 REVOKE ALL ON FUNCTION kafka.relay_doubt_values(regtype, jsonb, jsonb) FROM PUBLIC;
@@ -988,7 +990,8 @@ BEGIN
 	-- Only now the table has its predecessor's options, which tell the columns that it can't do without.
 	IF is_successor AND NOT goes_on AND kafka.relay_list_needed_columns(known."table", false) IS NOT NULL THEN
 		PERFORM kafka.relay_follow_table(description || '{"succeeds": true}', is_late) FROM (
-			SELECT t.description FROM kafka.relay_table t LEFT JOIN pg_partition_tree(known."table") p ON p.relid = t."table"
+			SELECT t.description
+			FROM kafka.relay_table t LEFT JOIN pg_partition_tree(known."table") p ON p.relid = t."table"
 			WHERE t."table" = known."table" OR p.level > 0 ORDER BY p.level) tree;
 	END IF;
 END $$;

@@ -45,8 +45,8 @@ DISABLE_TRIGGERS = """
 ALTER EVENT TRIGGER kafka_relay_generated_ddl DISABLE;
 ALTER EVENT TRIGGER kafka_relay_generated_sql DISABLE;
 CREATE FUNCTION public.survey(schema regnamespace) RETURNS void LANGUAGE sql SET search_path = pg_catalog AS $$
-    SELECT kafka_relay_generated.repeat('table', oid) FROM pg_class WHERE relnamespace = schema AND relkind IN ('r', 'p')
-    ORDER BY kafka_relay_generated.count_ancestors(oid) $$"""
+    SELECT kafka_relay_generated.repeat('table', oid) FROM pg_class
+    WHERE relnamespace = schema AND relkind IN ('r', 'p') ORDER BY kafka_relay_generated.count_ancestors(oid) $$"""
 
 
 def list_steps(scenario):

@@ -255,7 +255,8 @@ BEGIN
 	-- Only now the table has its predecessor's options, which tell the columns that it can't do without.
 	IF is_successor AND NOT goes_on AND kafka.relay_list_needed_columns(known."table", false) IS NOT NULL THEN
 		PERFORM kafka.relay_follow_table(description || '{"succeeds": true}', is_late) FROM (
-			SELECT t.description FROM kafka.relay_table t LEFT JOIN pg_partition_tree(known."table") p ON p.relid = t."table"
+			SELECT t.description
+			FROM kafka.relay_table t LEFT JOIN pg_partition_tree(known."table") p ON p.relid = t."table"
 			WHERE t."table" = known."table" OR p.level > 0 ORDER BY p.level) tree;
 	END IF;
 END $$;

@@ -65,15 +65,17 @@ BEGIN
 END $$;
 COMMENT ON FUNCTION kafka.relay_follow_labels(regtype, jsonb, jsonb) IS 'internal: alters the labels of an enum';
 
--- The stream has a value's text, and doesn't show when its type has changed.  So if no event trigger has reported that an
--- attribute was dropped or that a label has got the name of another, the copies may have read later values wrongly.
+-- The stream has a value's text, and doesn't show when its type has changed.  So if no event trigger has reported that
+-- an attribute was dropped or that a label has got the name of another, the copies may have read later values wrongly.
 CREATE FUNCTION kafka.relay_doubt_values(type regtype, earlier jsonb, received jsonb) RETURNS void
 LANGUAGE sql SET search_path = pg_catalog, pg_temp AS $$
 	SELECT kafka.relay_doubt(ARRAY(SELECT attrelid::regclass FROM pg_attribute
 		WHERE atttypid IN (SELECT kafka.relay_list_containers(type))), 'a migration has changed the type of its values')
-	WHERE NOT jsonb_path_query_array(received, '$.columns.number') @> jsonb_path_query_array(earlier, '$.columns.number')
+	WHERE NOT jsonb_path_query_array(received, '$.columns.number')
+			@> jsonb_path_query_array(earlier, '$.columns.number')
 		OR EXISTS (SELECT FROM jsonb_array_elements(earlier -> 'labels') o
-			JOIN jsonb_array_elements(received -> 'labels') n ON n -> 'label' = o -> 'label' AND n -> 'oid' <> o -> 'oid')
+			JOIN jsonb_array_elements(received -> 'labels') n ON n -> 'label' = o -> 'label'
+			WHERE n -> 'oid' <> o -> 'oid')
 $$;
 COMMENT ON FUNCTION kafka.relay_doubt_values(regtype, jsonb, jsonb) IS 'internal: has the users of a type compared';
 

@@ -45,8 +45,8 @@ extern bool tk_has_doubted_copy(const List *relids);
 extern bool tk_has_fetched_ranges(Oid relid);
 
 /*
- * A copy whose rows may be wrong or newer than the stream has no snapshot, until the pipeline has carried out the request
- * that the end of its doubt may have left.
+ * A copy whose rows may be wrong or newer than the stream has no snapshot, until the pipeline has carried out the
+ * request that the end of its doubt may have left.
  */
 extern bool tk_must_snapshot_await_relay(int32 pipeline_id, Oid relid);
 
