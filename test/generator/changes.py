@@ -143,12 +143,16 @@ class Comparison:
         return {name: {column.number for column in columns} for name, columns in meanings.items()
                 if any(compare.UNAVAILABLE in row[column.number] for column in columns)}, row
 
+    def knows_order(self):
+        """A Relation message doesn't tell whether a partition's last column is a dropped one or its namesake."""
+        return self.scenario.round.has_event_triggers or "reuse_column_name" not in self.scenario.features
+
     def compare_rows(self, theirs, ours):
         (their_gaps, _), (our_gaps, our_row) = (self.list_lacking(each, theirs.lsn) for each in (theirs, ours))
         for image, left_out in (("before", ()), ("after", their_gaps | our_gaps)):
             expected, found = ({name: repr(value) for name, value in (getattr(each, image) or {}).items()
                                 if name not in left_out} for each in (theirs, ours))
-            if list(expected.items()) != list(found.items()):
+            if expected != found or list(expected) != list(found) and self.knows_order():
                 names = [name for name in expected | found if expected.get(name) != found.get(name)]
                 self.fail("other value", f"{image} of {ours.op} {ours.key} {(ours.after or ours.before or {}).get('v')}"
                           + "".join(f", {name} is {found.get(name)!s:.100} instead of {expected.get(name)!s:.100}"
