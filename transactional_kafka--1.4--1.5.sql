@@ -848,7 +848,10 @@ BEGIN
 		RETURN false;
 	END IF;
 
-	hidden := ARRAY(SELECT unnest(kafka.relay_list_hidden(copy)) FROM kafka.relay_list_line(relation -> 'oid', catalog));
+	catalog := catalog || jsonb_build_object('references', kafka.relay_recall_names(catalog -> 'references', catalog),
+		'types', kafka.relay_recall_names(catalog -> 'types', catalog));
+	hidden := ARRAY(SELECT unnest(kafka.relay_list_hidden(copy))
+		FROM kafka.relay_list_line(relation -> 'oid', catalog));
 	inferred := kafka.relay_infer_table(relation, catalog, leaf.earlier, leaf.later, hidden);
 	IF inferred = leaf.earlier AND leaf.copy IS NOT NULL THEN
 		RETURN false;
@@ -1509,6 +1512,17 @@ $$;
 COMMENT ON FUNCTION kafka.relay_queue_keys(regclass, "char", text[]) IS
 'internal: notes keys for a later step, and returns the name of that note';
 REVOKE ALL ON FUNCTION kafka.relay_queue_keys(regclass, "char", text[]) FROM PUBLIC;
+
+CREATE FUNCTION kafka.relay_recall_names(types jsonb, catalog jsonb) RETURNS jsonb
+LANGUAGE sql STABLE SET search_path = pg_catalog, pg_temp AS $$
+	SELECT coalesce(jsonb_agg(type || coalesce((
+		SELECT t.description -> 'multirange'
+		FROM jsonb_array_elements(catalog -> 'types') r JOIN kafka.relay_type t ON t.source_oid = (r ->> 'oid')::oid
+		WHERE type @> (r -> 'multirange') LIMIT 1), '{}') ORDER BY place), '[]')
+	FROM jsonb_array_elements(types) WITH ORDINALITY a (type, place)
+$$;
+COMMENT ON FUNCTION kafka.relay_recall_names(jsonb, jsonb) IS 'internal: gives types the names that the stream has';
+REVOKE ALL ON FUNCTION kafka.relay_recall_names(jsonb, jsonb) FROM PUBLIC;
 
 CREATE FUNCTION kafka.relay_release_type(released regtype) RETURNS void
 LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$

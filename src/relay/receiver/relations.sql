@@ -60,6 +60,17 @@ LANGUAGE sql IMMUTABLE SET search_path = pg_catalog, pg_temp AS $$
 $$;
 COMMENT ON FUNCTION kafka.relay_replace_columns(jsonb, jsonb) IS 'internal: a description with other columns';
 
+-- A multirange is known by its name, which may be newer in the catalog than in the stream.  Its range has an OID.
+CREATE FUNCTION kafka.relay_recall_names(types jsonb, catalog jsonb) RETURNS jsonb
+LANGUAGE sql STABLE SET search_path = pg_catalog, pg_temp AS $$
+	SELECT coalesce(jsonb_agg(type || coalesce((
+		SELECT t.description -> 'multirange'
+		FROM jsonb_array_elements(catalog -> 'types') r JOIN kafka.relay_type t ON t.source_oid = (r ->> 'oid')::oid
+		WHERE type @> (r -> 'multirange') LIMIT 1), '{}') ORDER BY place), '[]')
+	FROM jsonb_array_elements(types) WITH ORDINALITY a (type, place)
+$$;
+COMMENT ON FUNCTION kafka.relay_recall_names(jsonb, jsonb) IS 'internal: gives types the names that the stream has';
+
 -- A type that the source has dropped since has the reference {}.  A new column without a value for the older rows may
 -- have got NOT NULL only later.
 CREATE FUNCTION kafka.relay_infer_columns(relation jsonb, types jsonb, earlier jsonb, later jsonb, hidden text[])
@@ -215,7 +226,10 @@ BEGIN
 		RETURN false;
 	END IF;
 
-	hidden := ARRAY(SELECT unnest(kafka.relay_list_hidden(copy)) FROM kafka.relay_list_line(relation -> 'oid', catalog));
+	catalog := catalog || jsonb_build_object('references', kafka.relay_recall_names(catalog -> 'references', catalog),
+		'types', kafka.relay_recall_names(catalog -> 'types', catalog));
+	hidden := ARRAY(SELECT unnest(kafka.relay_list_hidden(copy))
+		FROM kafka.relay_list_line(relation -> 'oid', catalog));
 	inferred := kafka.relay_infer_table(relation, catalog, leaf.earlier, leaf.later, hidden);
 	IF inferred = leaf.earlier AND leaf.copy IS NOT NULL THEN
 		RETURN false;

@@ -75,6 +75,18 @@ has_copies($relay, $source, 'values that have come before the description of the
 query($relay, q(CALL kafka.repair('up', 'homes')));
 is_deeply(fold_topic('up.public.homes'), ['{"id":1,"places":[{"floor":7,"street":"s"}]}'], '... also in the topic');
 
+stop_applying($relay, $source);
+query($source, <<'SQL');
+CREATE TYPE span AS RANGE (subtype = int, multirange_type_name = spans);
+CREATE TABLE slots (id int PRIMARY KEY, s spans);
+INSERT INTO slots VALUES (1, '{[1,2)}');
+ALTER TYPE spans RENAME TO periods;
+SQL
+query($relay, 'ALTER SUBSCRIPTION kafka_relay_up ENABLE');
+catch_up($relay);
+is_deeply([ list_changes('up.public.slots') ], ['{"id":1} c null {"id":1,"s":"{[1,2)}"}'],
+	'a multirange that the source has renamed since is no missing type');
+
 # A table without a key is compared only when the source's open transactions have ended.
 query($source, q(CREATE TABLE notes (note text); ALTER TABLE notes REPLICA IDENTITY FULL;
 	INSERT INTO notes VALUES ('a')));
