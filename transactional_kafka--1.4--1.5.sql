@@ -105,6 +105,20 @@ WHERE pg_catalog.pg_has_role('pg_monitor', 'USAGE');
 COMMENT ON VIEW kafka.relay_progress IS 'how far a relay has copied or compared each table';
 GRANT SELECT ON kafka.relay_progress TO PUBLIC;
 
+ALTER TABLE kafka.relay
+	ADD options jsonb NOT NULL DEFAULT '{}',
+	ADD role name;					-- with which it logs in at the source; NULL: that is the administrator
+
+CREATE FUNCTION kafka.prepare_source_sql(relay name, role name DEFAULT NULL, include text DEFAULT NULL,
+	exclude text DEFAULT NULL, options jsonb DEFAULT NULL) RETURNS text
+AS 'MODULE_PATHNAME', 'tk_prepare_source_sql' LANGUAGE C;
+COMMENT ON FUNCTION kafka.prepare_source_sql(name, name, text, text, jsonb) IS
+'returns the script with which an administrator prepares or updates the source of a relay';
+
+CREATE FUNCTION kafka.clean_source_sql(relay name) RETURNS text AS 'MODULE_PATHNAME', 'tk_clean_source_sql' LANGUAGE C;
+COMMENT ON FUNCTION kafka.clean_source_sql(name) IS
+'returns the statements that remove the objects of a relay from its source, or from a clone of that';
+
 -- Begin of the part that "make schema" generates from src/relay/receiver
 
 CREATE OR REPLACE FUNCTION kafka.relay_add_keys(relid regclass, received jsonb) RETURNS void
@@ -548,8 +562,8 @@ BEGIN
 		hint := kafka.relay_propose_types(jsonb_build_array(type));
 	ELSIF received ? 'foreign_owner' THEN
 		reason := format('role %I may not publish it at the source', received -> 'foreign_owner' ->> 1);
-		hint := format('At the source, run GRANT %I TO %I.', received -> 'foreign_owner' ->> 0,
-			received -> 'foreign_owner' ->> 1);
+		hint := coalesce(received -> 'foreign_owner' ->> 2, format('At the source, run GRANT %I TO %I.',
+			received -> 'foreign_owner' ->> 0, received -> 'foreign_owner' ->> 1));
 	ELSIF received ? 'generated_identity' THEN
 		reason := 'it has a generated column and REPLICA IDENTITY FULL at the source';
 		hint := format('At the source, give the table a primary key and run ALTER TABLE %s REPLICA IDENTITY DEFAULT.',

@@ -1,6 +1,6 @@
 /*
  * calls.c
- *	  kafka.create_relay(), alter_relay(), resync_relay() and drop_relay()
+ *	  kafka.create_relay(), alter_relay(), resync_relay() and drop_relay(), and the functions that print a source's SQL
  *
  * A call takes the relay's lock from the supervisor, does its work, and then lets the supervisor go on.
  */
@@ -32,6 +32,8 @@ PG_FUNCTION_INFO_V1(tk_create_relay);
 PG_FUNCTION_INFO_V1(tk_alter_relay);
 PG_FUNCTION_INFO_V1(tk_resync_relay);
 PG_FUNCTION_INFO_V1(tk_drop_relay);
+PG_FUNCTION_INFO_V1(tk_prepare_source_sql);
+PG_FUNCTION_INFO_V1(tk_clean_source_sql);
 
 /* The names of slots and publications begin with the relay's, and have room for a process id. */
 #define NAME_MAX_LEN 40
@@ -59,16 +61,22 @@ get_text(FunctionCallInfo fcinfo, int argument)
 	return PG_ARGISNULL(argument) ? NULL : text_to_cstring(PG_GETARG_TEXT_PP(argument));
 }
 
+static void
+require_superuser(const char *routine)
+{
+	if (!superuser())
+		ereport(ERROR,
+				(errcode(ERRCODE_INSUFFICIENT_PRIVILEGE),
+				 errmsg("must be superuser to call %s", routine)));
+}
+
 /* The statement may have a password, which neither pg_stat_activity nor the log of an error shall show. */
 static const char *
 begin_call(FunctionCallInfo fcinfo, const char *procedure, bool contacts_source)
 {
 	debug_query_string = NULL;
 	pgstat_report_activity(STATE_RUNNING, psprintf("CALL kafka.%s", procedure));
-	if (!superuser())
-		ereport(ERROR,
-				(errcode(ERRCODE_INSUFFICIENT_PRIVILEGE),
-				 errmsg("must be superuser to call %s", procedure)));
+	require_superuser(procedure);
 	if (contacts_source && tk_mode != TK_MODE_SEND)
 		ereport(ERROR,
 				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
@@ -132,18 +140,36 @@ check_patterns(const TkRelay *relay)
 						  TK_ARGS(relay->include, relay->exclude));
 }
 
+static TkRelay *
+make_named_relay(const char *name)
+{
+	size_t		len = strlen(name);
+
+	if (len == 0 || len > NAME_MAX_LEN || strspn(name, "abcdefghijklmnopqrstuvwxyz0123456789_") != len)
+		ereport(ERROR,
+				(errcode(ERRCODE_INVALID_NAME),
+				 errmsg("invalid name of a relay: \"%s\"", name),
+				 errhint("Use up to %d lower case letters, digits and underscores.", NAME_MAX_LEN)));
+	return tk_make_relay(name);
+}
+
+/* NULL keeps a value, and an empty "exclude" removes that pattern. */
+static void
+change_patterns(TkRelay *relay, const char *include, const char *exclude)
+{
+	if (include != NULL)
+		relay->include = include;
+	if (exclude != NULL)
+		relay->exclude = exclude[0] != '\0' ? exclude : NULL;
+	check_patterns(relay);
+}
+
 static void
 check_new_relay(const TkRelay *relay)
 {
 	const TkRelay *existing = tk_load_relay();
-	size_t		len = strlen(relay->name);
 	TkTextRows	lacks;
 
-	if (len == 0 || len > NAME_MAX_LEN || strspn(relay->name, "abcdefghijklmnopqrstuvwxyz0123456789_") != len)
-		ereport(ERROR,
-				(errcode(ERRCODE_INVALID_NAME),
-				 errmsg("invalid name of a relay: \"%s\"", relay->name),
-				 errhint("Use up to %d lower case letters, digits and underscores.", NAME_MAX_LEN)));
 	if (relay->conninfo == NULL)
 		ereport(ERROR,
 				(errcode(ERRCODE_NULL_VALUE_NOT_ALLOWED),
@@ -153,7 +179,6 @@ check_new_relay(const TkRelay *relay)
 				(errcode(ERRCODE_DUPLICATE_OBJECT),
 				 errmsg("this database already has the relay \"%s\"", existing->name),
 				 errhint("Create another database for another source.")));
-	check_patterns(relay);
 	lacks = tk_relay_query(FIND_OWN_LACKS, TK_NO_ARGS);
 	if (lacks.nrows > 0)
 		ereport(ERROR,
@@ -265,22 +290,22 @@ tk_create_relay(PG_FUNCTION_ARGS)
 {
 	const char *name = begin_call(fcinfo, "create_relay()", true);
 	MemoryContext context = CurrentMemoryContext;
-	TkRelay		relay = {
-		.name = name,.prefix = psprintf(TK_RELAY_PREFIX "%s", name),.conninfo = get_text(fcinfo, 1),
-		.include = get_text(fcinfo, 2),.exclude = get_text(fcinfo, 3)
-	};
+	TkRelay    *relay = make_named_relay(name);
 
-	if (is_repeated_call(&relay))
+	relay->conninfo = get_text(fcinfo, 1);
+	relay->include = get_text(fcinfo, 2);
+	change_patterns(relay, NULL, get_text(fcinfo, 3));
+	if (is_repeated_call(relay))
 	{
 		finish_creation(name, true);
 		SPI_finish();
 		PG_RETURN_VOID();
 	}
 	take_over_from_supervisor();
-	check_new_relay(&relay);
+	check_new_relay(relay);
 	if (!tk_try_lock_relay(TK_RELAY_CREATOR))
 		elog(ERROR, "another session is creating a relay");
-	define_relay(&relay);
+	define_relay(relay);
 	PG_TRY();
 	{
 		build_relay(name);
@@ -295,7 +320,7 @@ tk_create_relay(PG_FUNCTION_ARGS)
 	PG_RETURN_VOID();
 }
 
-/* SQL: CALL kafka.alter_relay(relay name, source text, include text, exclude text).  An empty "exclude" removes it. */
+/* SQL: CALL kafka.alter_relay(relay name, source text, include text, exclude text). */
 Datum
 tk_alter_relay(PG_FUNCTION_ARGS)
 {
@@ -322,14 +347,10 @@ tk_alter_relay(PG_FUNCTION_ARGS)
 	}
 	if (conninfo != NULL && (relay->conninfo == NULL || strcmp(conninfo, relay->conninfo) != 0))
 		tk_store_conninfo(relay, conninfo);
-	has_new_patterns = tk_relay_query("UPDATE kafka.relay r SET include = n.include, exclude = n.exclude "
-									  "FROM (SELECT coalesce($1, include), nullif(coalesce($2, exclude), '') "
-									  "FROM kafka.relay) "
-									  "n (include, exclude) WHERE (r.include, r.exclude) IS DISTINCT FROM (n.include, "
-									  "n.exclude) "
-									  "RETURNING true", TK_ARGS(get_text(fcinfo, 2), get_text(fcinfo, 3))).nrows > 0;
-	relay = tk_require_relay(name);
-	check_patterns(relay);
+	change_patterns(relay, get_text(fcinfo, 2), get_text(fcinfo, 3));
+	has_new_patterns = tk_relay_query("UPDATE kafka.relay SET include = $1, exclude = $2 "
+									  "WHERE (include, exclude) IS DISTINCT FROM ($1, $2) RETURNING true",
+									  TK_ARGS(relay->include, relay->exclude)).nrows > 0;
 	tk_install_at_source(source, relay);
 	if (has_new_patterns)
 		(void) tk_ask_source(source, relay, "SELECT kafka_relay_NAME.unpublish_unmatched()", TK_NO_ARGS);
@@ -374,4 +395,30 @@ tk_drop_relay(PG_FUNCTION_ARGS)
 	TK_SET_RELAY_STATE(yield, true);
 	SPI_finish();
 	PG_RETURN_VOID();
+}
+
+/* SQL: kafka.prepare_source_sql(relay name, role name, include text, exclude text, options jsonb) returns text */
+Datum
+tk_prepare_source_sql(PG_FUNCTION_ARGS)
+{
+	const char *name;
+	TkRelay    *relay;
+
+	require_superuser("prepare_source_sql()");
+	name = tk_required_name(fcinfo, 0, "relay");
+	relay = tk_load_relay();
+	if (relay == NULL || strcmp(relay->name, name) != 0)
+		relay = make_named_relay(name);
+	if (relay->role == NULL || !PG_ARGISNULL(1))
+		relay->role = tk_required_name(fcinfo, 1, "role");
+	change_patterns(relay, get_text(fcinfo, 2), get_text(fcinfo, 3));
+	PG_RETURN_TEXT_P(cstring_to_text(tk_make_source_script(relay)));
+}
+
+/* SQL: kafka.clean_source_sql(relay name) returns text */
+Datum
+tk_clean_source_sql(PG_FUNCTION_ARGS)
+{
+	require_superuser("clean_source_sql()");
+	PG_RETURN_TEXT_P(cstring_to_text(tk_propose_removal(make_named_relay(tk_required_name(fcinfo, 0, "relay")))));
 }

@@ -17,6 +17,22 @@
 #include "server/runtime/process.h"
 
 TkRelay *
+tk_make_relay(const char *name)
+{
+	TkRelay    *relay = palloc0(sizeof(TkRelay));
+	const char *version = tk_text_at(tk_relay_query("SELECT extversion FROM pg_extension "
+													"WHERE extname = 'transactional_kafka'", TK_NO_ARGS), 0, 0);
+
+	relay->name = name;
+	relay->prefix = psprintf(TK_RELAY_PREFIX "%s", name);
+	relay->include = ".*";
+	relay->options = TK_RELAY_DEFAULT_OPTIONS;
+	relay->version = strverscmp(version, TK_VERSION) < 0 ? version : TK_VERSION;
+	return relay;
+}
+
+/* A catalog of version 1.4 lacks the options and the role. */
+TkRelay *
 tk_load_relay(void)
 {
 	TkTextRows	rows;
@@ -27,15 +43,13 @@ tk_load_relay(void)
 	rows = tk_relay_query("SELECT r.name, r.id, r.include, r.exclude, r.created, s.oid, s.subconninfo, s.subenabled, "
 						  "EXISTS (SELECT FROM pg_subscription_rel "
 						  "WHERE srsubid = s.oid AND srrelid = to_regclass($1 || r.name || '.message')), "
-						  "(SELECT extversion FROM pg_extension WHERE extname = 'transactional_kafka') "
+						  "$2::jsonb || coalesce(to_jsonb(r) -> 'options', '{}'), to_jsonb(r) ->> 'role' "
 						  "FROM kafka.relay r LEFT JOIN pg_subscription s ON s.subname = $1 || r.name "
 						  "AND s.subdbid = (SELECT oid FROM pg_database WHERE datname = current_database())",
-						  TK_ARGS(TK_RELAY_PREFIX));
+						  TK_ARGS(TK_RELAY_PREFIX, TK_RELAY_DEFAULT_OPTIONS));
 	if (rows.nrows == 0)
 		return NULL;
-	relay = palloc0(sizeof(TkRelay));
-	relay->name = tk_text_at(rows, 0, 0);
-	relay->prefix = psprintf(TK_RELAY_PREFIX "%s", relay->name);
+	relay = tk_make_relay(tk_text_at(rows, 0, 0));
 	relay->id = tk_text_at(rows, 0, 1);
 	relay->include = tk_text_at(rows, 0, 2);
 	relay->exclude = tk_text_at(rows, 0, 3);
@@ -44,7 +58,8 @@ tk_load_relay(void)
 	relay->conninfo = tk_text_at(rows, 0, 6);
 	relay->enabled = tk_bool_at(rows, 0, 7);
 	relay->attached = tk_bool_at(rows, 0, 8);
-	relay->version = strverscmp(tk_text_at(rows, 0, 9), TK_VERSION) < 0 ? tk_text_at(rows, 0, 9) : TK_VERSION;
+	relay->options = tk_text_at(rows, 0, 9);
+	relay->role = tk_text_at(rows, 0, 10);
 	return relay;
 }
 

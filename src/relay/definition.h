@@ -7,6 +7,8 @@
 
 #include "postgres.h"
 
+#define TK_RELAY_DEFAULT_OPTIONS "{}"
+
 typedef struct TkRelay
 {
 	const char *name;
@@ -14,6 +16,8 @@ typedef struct TkRelay
 	const char *id;
 	const char *include;
 	const char *exclude;		/* or NULL */
+	const char *options;		/* JSON, with the defaults */
+	const char *role;			/* with which it logs in at the source; NULL: that is the administrator */
 	const char *version;		/* for its objects at the source: the catalog's, unless the library is older */
 	bool		created;
 	Oid			subscription;	/* Invalid: somebody has dropped it */
@@ -30,6 +34,9 @@ typedef enum TkRelayLock
 
 /* Returns NULL if the database has no relay.  Needs a transaction. */
 extern TkRelay *tk_load_relay(void);
+
+/* Returns a relay that isn't stored, with the defaults. */
+extern TkRelay *tk_make_relay(const char *name);
 
 /* Raises an error unless the database has a relay of this name. */
 extern TkRelay *tk_require_relay(const char *name);

@@ -5,6 +5,7 @@
 #include "postgres.h"
 
 #include "lib/stringinfo.h"
+#include "utils/builtins.h"
 
 #include "relay/readiness.h"
 #include "relay/releases.h"
@@ -28,9 +29,10 @@
 	"format('Set max_replication_slots = %s, and restart the source.', used_slots + 2)), " \
 	"(senders < used_senders + 2, 'It has fewer than two free WAL senders.', " \
 	"format('Set max_wal_senders = %s, and restart the source.', used_senders + 2)), " \
-	"(NOT has_database_privilege(current_database(), 'CREATE'), " \
+	"(NOT has_database_privilege(current_database(), 'CREATE') AND to_regnamespace('kafka_relay_NAME') IS NULL, " \
 	"format('Role %I may not create schemas and publications.', current_user), " \
-	"format('Run GRANT CREATE ON DATABASE %I TO %I.', current_database(), current_user))" \
+	"format('If that role is the administrator, run GRANT CREATE ON DATABASE %I TO %I.', current_database(), " \
+	"current_user))" \
 	") c (lacks, reason, hint) WHERE lacks"
 
 /*
@@ -66,6 +68,10 @@
 	"'the slot of the standby') || '.')" \
 	") c (lacks, reason, hint) WHERE lacks AND EXISTS (TABLE standbys)"
 
+#define FIND_SLOT \
+	"SELECT active OR database <> current_database() FROM pg_replication_slots WHERE slot_name = 'kafka_relay_NAME' " \
+	"UNION ALL "
+
 /* One step of the check, which may raise an error */
 typedef struct Trial
 {
@@ -93,14 +99,17 @@ try_event_trigger(void *arg)
 	return true;
 }
 
-static void
+/* Returns whether the administrator has prepared the source, and no relay has claimed the objects yet. */
+static bool
 check_name_is_free(TkSource *source, const TkRelay *relay)
 {
-	TkTextRows	found = tk_ask_source(source, relay, "SELECT active OR database <> current_database() "
-									  "FROM pg_replication_slots WHERE slot_name = 'kafka_relay_NAME' UNION ALL "
-									  "SELECT false FROM pg_namespace WHERE nspname = 'kafka_relay_NAME' UNION ALL "
-									  "SELECT false FROM pg_publication WHERE pubname ~ " TK_PUBLICATION_NAMES
-									  " ORDER BY 1 DESC", TK_NO_ARGS);
+	bool		is_prepared = tk_has_source_function(source, relay, "reader") &&
+	tk_ask_source(source, relay, "SELECT WHERE kafka_relay_NAME.reader() IS NOT NULL", TK_NO_ARGS).nrows > 0;
+	TkTextRows	found = tk_ask_source(source, relay, is_prepared ?
+									  FIND_SLOT "SELECT false FROM kafka_relay_NAME.heartbeat ORDER BY 1 DESC" :
+									  FIND_SLOT "SELECT false FROM pg_namespace WHERE nspname = 'kafka_relay_NAME' "
+									  "UNION ALL SELECT false FROM pg_publication "
+									  "WHERE pubname ~ " TK_PUBLICATION_NAMES " ORDER BY 1 DESC", TK_NO_ARGS);
 
 	if (found.nrows > 0)
 		ereport(ERROR,
@@ -109,7 +118,8 @@ check_name_is_free(TkSource *source, const TkRelay *relay)
 				 errdetail("It has a replication slot, a schema or publications named \"%s\".", relay->prefix),
 				 tk_bool_at(found, 0, 0) ? errhint("Choose another name.") :
 				 errhint("Choose another name. If that relay is gone for good, run this in its database at the source: "
-						 "%s", tk_propose_removal(relay))));
+						 "%s", is_prepared ? tk_propose_release(relay) : tk_propose_removal(relay))));
+	return is_prepared;
 }
 
 static void
@@ -152,13 +162,17 @@ void
 tk_check_source(const TkRelay *relay)
 {
 	Trial		trial = {relay, tk_connect_source(relay->conninfo, false, NULL)};
-	TkTextRows	lacks = tk_source_query(trial.source, FIND_LACKS, TK_NO_ARGS);
-	const char *role = tk_text_at(tk_source_query(trial.source, "SELECT quote_ident(current_user)", TK_NO_ARGS), 0, 0);
+	TkTextRows	lacks = tk_ask_source(trial.source, relay, FIND_LACKS, TK_NO_ARGS);
+	const char *user = tk_text_at(tk_source_query(trial.source, "SELECT current_user", TK_NO_ARGS), 0, 0);
+	const char *role = quote_identifier(user);
+	bool		is_limited = tk_find_limited_role(trial.source, relay) != NULL;
+	bool		is_prepared = check_name_is_free(trial.source, relay);
 	StringInfo	reasons = makeStringInfo();
 	StringInfo	hints = makeStringInfo();
 	const ErrorData *error;
 
-	check_name_is_free(trial.source, relay);
+	if (is_prepared && is_limited)
+		tk_require_prepared_source(trial.source, relay, user);
 	check_other_subscribers(trial.source, relay);
 	if (lacks.nrows == 0)
 		warn_of_risks(trial.source, relay);
@@ -173,12 +187,11 @@ tk_check_source(const TkRelay *relay)
 		appendStringInfo(hints, "\nRun ALTER ROLE %s REPLICATION, or at Amazon GRANT rds_replication TO %s.", role,
 						 role);
 	}
-	if ((error = tk_try_subtransaction(try_event_trigger, &trial)) != NULL)
-	{
+	error = is_prepared ? NULL : tk_try_subtransaction(try_event_trigger, &trial);
+	if (error != NULL)
 		appendStringInfo(reasons, "\nRole %s can't create an event trigger: %s.", role, error->message);
-		appendStringInfoString(hints, "\nConnect as a superuser, or as the provider's administrator. If the provider "
-							   "allows no event triggers, see \"A relay made by hand\" in managed.md.");
-	}
+	if (error != NULL || (is_limited && !is_prepared))
+		appendStringInfo(hints, "\n%s", tk_propose_script(relay, user));
 	tk_close_source(trial.source);
 	if (reasons->len > 0)
 		ereport(ERROR,

@@ -4,6 +4,8 @@
  *
  * The objects are created in one transaction, together with the relay's id, and the slot after them.  They are removed
  * in the opposite order.  So a slot of this name is the relay's if the id is there, whatever was interrupted.
+ *
+ * A relay whose role doesn't own the objects only stores and removes its id.  The administrator runs the rest.
  */
 #include "postgres.h"
 
@@ -22,6 +24,8 @@
 
 #define DROP_SLOT "SELECT pg_drop_replication_slot(slot_name) FROM pg_replication_slots " \
 	"WHERE slot_name = 'kafka_relay_NAME' AND database = current_database()"
+#define RELEASE "SELECT kafka_relay_NAME.release()"
+#define ENABLE_TRIGGERS "SELECT kafka_relay_NAME.enable_triggers();\n"
 #define DROP_TRIGGERS "DROP EVENT TRIGGER IF EXISTS kafka_relay_NAME_ddl; " \
 	"DROP EVENT TRIGGER IF EXISTS kafka_relay_NAME_sql"
 #define PUBLICATIONS_OF(kind) "kafka_relay_NAME_" kind "0, kafka_relay_NAME_" kind "1, kafka_relay_NAME_" kind "2, " \
@@ -45,16 +49,28 @@
 /*
  * Any role that may create schemas can make one of this name, whose functions would run with the relay's rights.  So
  * its owner must have those rights anyway, or an administrator must have made the event trigger on its function.
+ * at_source/settings.sql asks the same.
  */
 #define FIND_OWNER \
-	"SELECT pg_has_role(nspowner, current_user, 'USAGE') OR EXISTS (SELECT FROM pg_event_trigger " \
+	"SELECT pg_has_role(nspowner, current_user, 'MEMBER') OR EXISTS (SELECT FROM pg_event_trigger " \
 	"WHERE evtname = 'kafka_relay_NAME_ddl' AND (SELECT pronamespace FROM pg_proc WHERE oid = evtfoid) = n.oid), " \
 	"nspowner::regrole FROM pg_namespace n WHERE nspname = 'kafka_relay_NAME'"
 
-#define FIND_FOREIGN_PUBLICATION \
-	"SELECT pubname, pubowner::regrole FROM pg_publication, pg_namespace WHERE nspname = 'kafka_relay_NAME' " \
-	"AND pubname ~ " TK_PUBLICATION_NAMES " AND NOT pg_has_role(pubowner, nspowner, 'USAGE') " \
-	"AND NOT pg_has_role(pubowner, current_user, 'USAGE')"
+/* Returns the role's name if it isn't the administrator. */
+#define FIND_LIMITED_ROLE \
+	"SELECT current_user WHERE NOT coalesce((SELECT pg_has_role(nspowner, 'USAGE') FROM pg_namespace " \
+	"WHERE nspname = 'kafka_relay_NAME'), has_database_privilege(current_database(), 'CREATE'))"
+
+#define IS_PREPARED \
+	"SELECT FROM pg_proc WHERE oid = to_regproc('kafka_relay_NAME.claim') AND prosecdef " \
+	"AND has_function_privilege(oid, 'EXECUTE')"
+
+#define SETTINGS "jsonb_build_object('include', $1::text, 'exclude', nullif($2, '')) || $3::jsonb"
+
+#define SCRIPT_HEAD \
+	"-- Prepares a source for the relay \"%s\" of transactional_kafka.  Run it in the source's database, as the\n" \
+	"-- administrator.  It creates the schema %s, and publications and event triggers that begin with that name.\n" \
+	"BEGIN;\nSET LOCAL kafka_relay.settings = %s;\n\n%s"
 
 /* The Makefile turns each line of at_source/ into a string. */
 static const char *const script[] = {
@@ -106,6 +122,12 @@ tk_propose_removal(const TkRelay *relay)
 	return tk_fill_in_prefix(relay, DROP_SLOT "; " DROP_TRIGGERS "; " DROP_REST ";");
 }
 
+char *
+tk_propose_release(const TkRelay *relay)
+{
+	return tk_fill_in_prefix(relay, DROP_SLOT "; " RELEASE ";");
+}
+
 List *
 tk_list_source_publications(const TkRelay *relay)
 {
@@ -125,21 +147,49 @@ belongs_to_other(TkSource *source, const TkRelay *relay)
 					  TK_ARGS(relay->id)).nrows > 0;
 }
 
-/* As with a pipeline's patterns, a pattern is for the whole of "schema.table", and case doesn't matter. */
-static char *
-make_match(const char *pattern)
+bool
+tk_has_source_function(TkSource *source, const TkRelay *relay, const char *name)
 {
-	return pattern == NULL ? "false" : psprintf("name ~* %s", quote_literal_cstr(psprintf("^(?:%s)$", pattern)));
+	return tk_source_query(source, "SELECT WHERE to_regproc($1) IS NOT NULL",
+						   TK_ARGS(psprintf("%s.%s", relay->prefix, name))).nrows > 0;
+}
+
+const char *
+tk_find_limited_role(TkSource *source, const TkRelay *relay)
+{
+	return tk_text_at(tk_ask_source(source, relay, FIND_LIMITED_ROLE, TK_NO_ARGS), 0, 0);
+}
+
+char *
+tk_propose_script(const TkRelay *relay, const char *role)
+{
+	return psprintf("On the relay, SELECT kafka.prepare_source_sql(%s, %s, include => %s, exclude => %s, "
+					"options => %s) prints a script. Let the administrator run it in the source's database.",
+					quote_literal_cstr(relay->name), quote_literal_cstr(role), quote_literal_cstr(relay->include),
+					quote_literal_cstr(relay->exclude != NULL ? relay->exclude : ""),
+					quote_literal_cstr(relay->options));
+}
+
+void
+tk_require_prepared_source(TkSource *source, const TkRelay *relay, const char *role)
+{
+	bool		is_prepared = has_own_schema(source, relay) &&
+	tk_ask_source(source, relay, IS_PREPARED, TK_NO_ARGS).nrows > 0;
+
+	if (!is_prepared || tk_ask_source(source, relay, "SELECT WHERE kafka_relay_NAME.settings() = " SETTINGS,
+									  TK_ARGS(relay->include, relay->exclude, relay->options)).nrows == 0)
+		ereport(ERROR,
+				(errcode(ERRCODE_INSUFFICIENT_PRIVILEGE),
+				 is_prepared ? errmsg("the source is prepared for other patterns or options") :
+				 errmsg("the source is not prepared for relay \"%s\" with role \"%s\"", relay->name, role),
+				 errhint("%s Then repeat this call.", tk_propose_script(relay, role))));
 }
 
 /* Returns less than 0 if the objects are older than relay->version, and more if they are newer. */
 static int
 compare_versions(TkSource *source, const TkRelay *relay)
 {
-	bool		has_version = tk_ask_source(source, relay, "SELECT WHERE to_regproc('kafka_relay_NAME.version') "
-											"IS NOT NULL", TK_NO_ARGS).nrows > 0;
-
-	return strverscmp(!has_version ? "1.4" :
+	return strverscmp(!tk_has_source_function(source, relay, "version") ? "1.4" :
 					  tk_text_at(tk_ask_source(source, relay, "SELECT kafka_relay_NAME.version()", TK_NO_ARGS), 0, 0),
 					  relay->version);
 }
@@ -147,8 +197,6 @@ compare_versions(TkSource *source, const TkRelay *relay)
 static void
 check_installation(TkSource *source, const TkRelay *relay)
 {
-	TkTextRows	foreign = tk_ask_source(source, relay, FIND_FOREIGN_PUBLICATION, TK_NO_ARGS);
-
 	if (belongs_to_other(source, relay))
 		ereport(ERROR,
 				(errcode(ERRCODE_DUPLICATE_OBJECT),
@@ -156,13 +204,6 @@ check_installation(TkSource *source, const TkRelay *relay)
 				 errdetail("Another relay of this name has created it."),
 				 errhint("Check the connection string. Only if the other relay is gone for good, run this at the "
 						 "source: DELETE FROM %s.heartbeat;", relay->prefix)));
-	if (foreign.nrows > 0)
-		ereport(ERROR,
-				(errcode(ERRCODE_DUPLICATE_OBJECT),
-				 errmsg("publication \"%s\" at the source belongs to role %s", tk_text_at(foreign, 0, 0),
-						tk_text_at(foreign, 0, 1)),
-				 errhint("As the relay's role at the source, run ALTER PUBLICATION %s OWNER TO CURRENT_USER.",
-						 tk_text_at(foreign, 0, 0))));
 	if (compare_versions(source, relay) > 0)
 		ereport(ERROR,
 				(errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
@@ -173,38 +214,52 @@ check_installation(TkSource *source, const TkRelay *relay)
 }
 
 /* guard_tables() may lock out the descriptions of DDL, so it comes just before the commit. */
-static void
-install_objects(TkSource *source, const TkRelay *relay, bool with_triggers)
+static char *
+make_script(const TkRelay *relay, const char *role, const char *calls)
 {
+	TkTextRows	settings = tk_relay_query("SELECT jsonb_pretty(" SETTINGS " || "
+										  "jsonb_build_object('version', $4, 'role', $5))",
+										  TK_ARGS(relay->include, relay->exclude, relay->options, relay->version,
+												  role));
 	StringInfo	sql = makeStringInfo();
 
-	(void) tk_ask_source(source, relay, "BEGIN; CREATE SCHEMA IF NOT EXISTS kafka_relay_NAME", TK_NO_ARGS);
-	check_installation(source, relay);
-	(void) tk_source_query(source, psprintf("CREATE OR REPLACE FUNCTION %1$s.version() RETURNS text "
-											"LANGUAGE sql STABLE RETURN %2$s; "
-											"CREATE OR REPLACE FUNCTION %1$s.matches(name text) RETURNS boolean "
-											"LANGUAGE sql IMMUTABLE RETURN %3$s AND NOT %4$s",
-											relay->prefix, quote_literal_cstr(relay->version),
-											make_match(relay->include), make_match(relay->exclude)), TK_NO_ARGS);
 	for (int i = 0; i < (int) lengthof(script); i++)
 		appendStringInfoString(sql, script[i]);
-	appendStringInfo(sql, "INSERT INTO kafka_relay_NAME.heartbeat SELECT %s, 0 "
-					 "WHERE NOT EXISTS (SELECT FROM kafka_relay_NAME.heartbeat);", quote_literal_cstr(relay->id));
-	if (with_triggers)
-		appendStringInfoString(sql, "SELECT kafka_relay_NAME.enable_triggers();");
-	appendStringInfoString(sql, "SELECT kafka_relay_NAME.guard_tables(); COMMIT");
-	(void) tk_ask_source(source, relay, sql->data, TK_NO_ARGS);
+	appendStringInfo(sql, "\n%sSELECT kafka_relay_NAME.guard_tables();\nCOMMIT;", calls);
+	return psprintf(SCRIPT_HEAD, relay->name, relay->prefix, quote_literal_cstr(tk_text_at(settings, 0, 0)),
+					tk_fill_in_prefix(relay, sql->data));
+}
+
+char *
+tk_make_source_script(const TkRelay *relay)
+{
+	return make_script(relay, relay->role, ENABLE_TRIGGERS);
 }
 
 void
 tk_install_at_source(TkSource *source, const TkRelay *relay)
 {
+	const char *role = tk_find_limited_role(source, relay);
+	const char *claim = psprintf("SELECT kafka_relay_NAME.claim(%s);", quote_literal_cstr(relay->id));
+
 	if (tk_bool_at(tk_source_query(source, "SELECT pg_is_in_recovery()", TK_NO_ARGS), 0, 0))
 		ereport(ERROR,
 				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
 				 errmsg("the source of relay \"%s\" is a standby", relay->name),
 				 errhint("Connect to the primary, or promote this standby first.")));
-	install_objects(source, relay, true);
+	check_installation(source, relay);
+	if (role == NULL)
+		(void) tk_source_query(source, make_script(relay, NULL, psprintf("%s" ENABLE_TRIGGERS, claim)), TK_NO_ARGS);
+	else
+	{
+		tk_require_prepared_source(source, relay, role);
+		(void) tk_ask_source(source, relay, claim, TK_NO_ARGS);
+	}
+
+	/* Another relay may have been quicker. */
+	check_installation(source, relay);
+	if (role != NULL || relay->role != NULL)
+		(void) tk_relay_query("UPDATE kafka.relay SET role = $1", TK_ARGS(role));
 }
 
 void
@@ -212,7 +267,12 @@ tk_update_source(TkSource *source, const TkRelay *relay)
 {
 	if (compare_versions(source, relay) >= 0)
 		return;
-	install_objects(source, relay, false);
+	if (relay->role != NULL)
+		ereport(ERROR,
+				(errcode(ERRCODE_INSUFFICIENT_PRIVILEGE),
+				 errmsg("that needs the administrator")));
+	check_installation(source, relay);
+	(void) tk_source_query(source, make_script(relay, NULL, ""), TK_NO_ARGS);
 	ereport(LOG,
 			(errmsg("relay \"%s\" has updated its objects at the source to version %s", relay->name, relay->version)));
 }
@@ -242,6 +302,19 @@ tk_drop_source_slot(TkSource *source, const TkRelay *relay)
 	(void) tk_ask_source(source, relay, DROP_SLOT, TK_NO_ARGS);
 }
 
+/* After a failed creation the objects serve the next attempt. */
+static void
+release_objects(TkSource *source, const TkRelay *relay)
+{
+	(void) tk_ask_source(source, relay, "SET lock_timeout = '10s'; " RELEASE, TK_NO_ARGS);
+	if (relay->created)
+		ereport(WARNING,
+				(errmsg("only the administrator can remove the schema and the event triggers of relay \"%s\"",
+						relay->name),
+				 errdetail("The slot and the publications are dropped, and the other objects do nothing."),
+				 errhint("As the administrator, run this in the source's database: %s", tk_propose_removal(relay))));
+}
+
 /* Once the triggers are gone, no new DDL needs the schema, whose removal may wait for older DDL. */
 void
 tk_remove_from_source(const TkRelay *relay)
@@ -251,8 +324,13 @@ tk_remove_from_source(const TkRelay *relay)
 	if (!belongs_to_other(source, relay))
 	{
 		tk_drop_source_slot(source, relay);
-		(void) tk_ask_source(source, relay, DROP_TRIGGERS, TK_NO_ARGS);
-		(void) tk_ask_source(source, relay, "SET lock_timeout = '10s'; " DROP_REST, TK_NO_ARGS);
+		if (tk_find_limited_role(source, relay) != NULL && has_own_schema(source, relay))
+			release_objects(source, relay);
+		else
+		{
+			(void) tk_ask_source(source, relay, DROP_TRIGGERS, TK_NO_ARGS);
+			(void) tk_ask_source(source, relay, "SET lock_timeout = '10s'; " DROP_REST, TK_NO_ARGS);
+		}
 	}
 	tk_close_source(source);
 }

@@ -30,7 +30,20 @@ extern TkTextRows tk_ask_source(TkSource *source, const TkRelay *relay, const ch
 /* Returns the names (char *) of the relay's publications at the source. */
 extern List *tk_list_source_publications(const TkRelay *relay);
 
-/* Creates or replaces the objects of at_source/, in one transaction. */
+/* Has the relay's schema a function of this name?  The objects of an older version may lack it. */
+extern bool tk_has_source_function(TkSource *source, const TkRelay *relay, const char *name);
+
+/* Returns the session's role, unless that role may install the objects itself. */
+extern const char *tk_find_limited_role(TkSource *source, const TkRelay *relay);
+
+/* Returns the script with which the administrator prepares the source for relay->role, and a hint that asks for it. */
+extern char *tk_make_source_script(const TkRelay *relay);
+extern char *tk_propose_script(const TkRelay *relay, const char *role);
+
+/* Raises an error unless that script has run, with the relay's patterns and options. */
+extern void tk_require_prepared_source(TkSource *source, const TkRelay *relay, const char *role);
+
+/* Creates or replaces the objects of at_source/, in one transaction.  A limited role only claims them. */
 extern void tk_install_at_source(TkSource *source, const TkRelay *relay);
 
 /* The same if the objects are older than relay->version.  An event trigger that was disabled or dropped stays so. */
@@ -42,7 +55,8 @@ extern void tk_drop_source_slot(TkSource *source, const TkRelay *relay);
 /* Removes the slot and all other objects, unless they belong to another relay. */
 extern void tk_remove_from_source(const TkRelay *relay);
 
-/* Returns the statements that do the same by hand. */
+/* Return the statements that do the same by hand, and those that leave the source prepared for a new relay. */
 extern char *tk_propose_removal(const TkRelay *relay);
+extern char *tk_propose_release(const TkRelay *relay);
 
 #endif							/* TK_RELAY_SOURCE_H */

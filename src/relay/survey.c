@@ -108,6 +108,7 @@ compare_catalogs(const TkRelay *relay, Survey *survey)
 	TkTextRows	found = tk_ask_source(tk_control, relay, LIST_OBJECTS, TK_ARGS(survey == &full ? NULL : horizon));
 	const char *objects = tk_text_at(found, 0, 0);
 
+	tk_check_rights();
 	survey->took_ms = (tk_now_us() - begun_us) / 1000;
 	if (survey == &full || strcmp(objects, "[]") != 0)
 		ask_for_descriptions(relay, tk_relay_query(FIND_DIFFERENCES,

@@ -10,6 +10,7 @@
 #include "miscadmin.h"
 #include "utils/builtins.h"
 
+#include "relay/source.h"
 #include "relay/trouble.h"
 #include "server/runtime/process.h"
 #include "sql/tables/copy_selection.h"
@@ -66,7 +67,10 @@ tk_show_supervisor_error(const TkRelay *relay, const ErrorData *error)
 	int			code = error->sqlerrcode;
 
 	if (code == ERRCODE_UNDEFINED_SCHEMA || code == ERRCODE_UNDEFINED_TABLE || code == ERRCODE_UNDEFINED_FUNCTION)
-		tk_show_relay_state(relay, "failed", error->message, tk_propose_installation(relay));
+		tk_show_relay_state(relay, "failed", error->message, relay->role == NULL ? tk_propose_installation(relay) :
+							tk_propose_script(relay, relay->role));
+	else if (code == ERRCODE_INSUFFICIENT_PRIVILEGE && relay->role != NULL)
+		tk_show_relay_state(relay, "retrying", error->message, tk_propose_script(relay, relay->role));
 	else if (code == ERRCODE_DUPLICATE_OBJECT)
 		tk_show_relay_state(relay, "failed", error->message, hint);
 	else if (code == ERRCODE_SQLCLIENT_UNABLE_TO_ESTABLISH_SQLCONNECTION || code == ERRCODE_READ_ONLY_SQL_TRANSACTION)

@@ -73,6 +73,7 @@ static bool has_objects = false;
 static bool has_triggers = false;
 static char awaited[256] = "";
 static char failed_update[256] = "";
+static TkRelayTrouble lost_right;
 
 /* The source's positions at the last two heartbeats that were due, the older one first */
 static XLogRecPtr earlier_positions[2];
@@ -84,7 +85,7 @@ tk_begin_watch(const TkRelay *relay)
 	watched = relay;
 	heartbeat_context = AllocSetContextCreate(CurrentMemoryContext, "relay heartbeat", ALLOCSET_DEFAULT_SIZES);
 	heartbeat_due_us = 0;
-	awaited[0] = failed_update[0] = '\0';
+	awaited[0] = failed_update[0] = lost_right.reason[0] = '\0';
 	earlier_positions[0] = earlier_positions[1] = InvalidXLogRecPtr;
 	tk_control = tk_connect_source(relay->conninfo, false, tk_serve_others);
 }
@@ -99,6 +100,18 @@ void
 tk_show_failed_update(const char *cause)
 {
 	tk_copy_text(failed_update, sizeof(failed_update), cause != NULL ? cause : "");
+}
+
+void
+tk_check_rights(void)
+{
+	TkTextRows	lost = {0};
+
+	if (tk_has_source_function(tk_control, watched, "find_lost_right"))
+		lost = tk_ask_source(tk_control, watched, "SELECT * FROM kafka_relay_NAME.find_lost_right() "
+							 "WHERE reason IS NOT NULL", TK_NO_ARGS);
+	tk_copy_text(lost_right.reason, sizeof(lost_right.reason), lost.nrows > 0 ? tk_text_at(lost, 0, 0) : "");
+	tk_copy_text(lost_right.hint, sizeof(lost_right.hint), lost.nrows > 0 ? tk_text_at(lost, 0, 1) : "");
 }
 
 bool
@@ -204,7 +217,7 @@ propose_triggers(TkTextRows answer)
 	if (disabled != NULL)
 		return psprintf("At the source, run ALTER EVENT TRIGGER %s ENABLE ALWAYS.", disabled);
 	return tk_bool_at(answer, 0, ARE_TRIGGERS_OFF) ? "At the source, set event_triggers = on, and reload." :
-		tk_propose_installation(watched);
+		watched->role != NULL ? tk_propose_script(watched, watched->role) : tk_propose_installation(watched);
 }
 
 /* Shows the weightiest of the things that delay or endanger a stream. */
@@ -223,6 +236,8 @@ show_hindrance(TkTextRows answer, const TkRelayState *state)
 	else if (!has_triggers)
 		tk_show_relay_state(watched, "incomplete", "an event trigger at the source is disabled or missing, "
 							"so migrations arrive late", propose_triggers(answer));
+	else if (lost_right.reason[0] != '\0')
+		tk_show_relay_state(watched, "incomplete", lost_right.reason, lost_right.hint);
 	else if (tk_bool_at(answer, 0, MAY_BE_SYNC))
 		tk_show_relay_state(watched, "running", "commits at the source can wait for the relay, "
 							"because its synchronous_standby_names has *",
@@ -244,6 +259,7 @@ show_hindrance(TkTextRows answer, const TkRelayState *state)
 							"lock.");
 	else if (failed_update[0] != '\0')
 		tk_show_relay_state(watched, NULL, psprintf("it can't update its objects at the source: %s", failed_update),
+							watched->role != NULL ? tk_propose_script(watched, watched->role) :
 							"Correct the cause. The relay tries again by itself.");
 	else
 		tk_show_relay_state(watched, NULL, faulty_release, hint);

@@ -37,6 +37,9 @@ extern bool tk_are_triggers_enabled(void);
 /* Names the transaction that keeps the next comparison from beginning, for the state; NULL: none. */
 extern void tk_show_relay_wait(const char *transaction);
 
+/* Asks the source whether the relay lacks a right that it will need, for the state. */
+extern void tk_check_rights(void);
+
 /* Says in the state why the objects at the source can't be updated; NULL: they are up to date. */
 extern void tk_show_failed_update(const char *cause);
 

@@ -1,9 +1,5 @@
 -- schema.sql
---	  The schema, the tables and the publications that a relay has at its source.
---
--- source.c runs the files of this folder in one transaction, in the Makefile's order.  It replaces kafka_relay_NAME by
--- the relay's prefix, and first creates the schema with the functions version() and matches().  The files may run
--- again, also on the objects of an older version.
+--	  The tables and the publications that a relay has at its source.
 
 COMMENT ON SCHEMA kafka_relay_NAME IS 'describes tables to a relay of transactional_kafka';
 
@@ -30,7 +26,25 @@ BEGIN
 		SELECT format('ALTER TABLE %s REPLICA IDENTITY FULL', oid::regclass)
 		FROM pg_class
 		WHERE relnamespace = 'kafka_relay_NAME'::regnamespace AND relkind = 'r' AND relreplident <> 'f'
-		UNION ALL
+	LOOP
+		EXECUTE command;
+	END LOOP;
+END $$;
+
+CREATE OR REPLACE FUNCTION kafka_relay_NAME.create_publications() RETURNS void LANGUAGE plpgsql AS $$
+DECLARE
+	stranger record;
+	command text;
+BEGIN
+	SELECT pubname, pubowner::regrole INTO stranger FROM pg_publication, pg_namespace
+	WHERE nspname = 'kafka_relay_NAME' AND pubname ~ '^kafka_relay_NAME_(all|inserts)[0-7]$'
+		AND NOT pg_has_role(pubowner, nspowner, 'USAGE') AND NOT pg_has_role(pubowner, current_user, 'USAGE');
+	IF FOUND THEN
+		RAISE 'publication "%" belongs to role %', stranger.pubname, stranger.pubowner
+			USING ERRCODE = 'duplicate_object',
+			HINT = format('Run ALTER PUBLICATION %I OWNER TO %I.', stranger.pubname, current_user);
+	END IF;
+	FOR command IN
 		SELECT format(CASE WHEN p.oid IS NULL THEN 'CREATE PUBLICATION %I WITH' ELSE 'ALTER PUBLICATION %I SET' END
 			|| ' (publish = %L, publish_via_partition_root = false)', 'kafka_relay_NAME_' || kind || n, actions)
 		FROM (VALUES ('all', 'insert, update, delete, truncate'), ('inserts', 'insert, truncate')) k (kind, actions)
@@ -47,6 +61,8 @@ BEGIN
 		ALTER PUBLICATION kafka_relay_NAME_inserts0 ADD TABLE kafka_relay_NAME.message;
 	END IF;
 END $$;
+
+SELECT kafka_relay_NAME.create_publications();
 
 -- Each role that could run pg_dump must still be able to.
 GRANT USAGE ON SCHEMA kafka_relay_NAME TO PUBLIC;

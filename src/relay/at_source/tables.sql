@@ -47,6 +47,7 @@ DECLARE
 		FROM (SELECT DISTINCT c -> 'type' FROM jsonb_array_elements(columns) c ORDER BY 1) c (type));
 	membership oid := CASE WHEN NOT kafka_relay_NAME.is_misplaced(relid)
 		THEN (kafka_relay_NAME.find_membership(relid)).id END;
+	publisher name := CASE WHEN membership IS NULL THEN kafka_relay_NAME.find_publisher() END;
 BEGIN
 	RETURN QUERY SELECT t FROM unnest(types) t WHERE t ->> 'is' = 'type';
 	RETURN QUERY
@@ -67,8 +68,9 @@ BEGIN
 		'membership', membership::bigint,
 		'inserts_only', nullif(c.relkind = 'r' AND kafka_relay_NAME.choose_publication(relid) = 'inserts', false),
 		'generated_identity', nullif(kafka_relay_NAME.has_generated_identity(relid), false),
-		'foreign_owner', CASE WHEN membership IS NULL AND NOT pg_has_role(c.relowner, 'USAGE')
-			THEN jsonb_build_array(pg_get_userbyid(c.relowner), current_user) END)))
+		'foreign_owner', CASE WHEN membership IS NULL AND NOT pg_has_role(publisher, c.relowner, 'USAGE')
+			THEN jsonb_build_array(pg_get_userbyid(c.relowner), publisher,
+				kafka_relay_NAME.propose_membership(c.relowner)) END)))
 		|| CASE WHEN membership IS NULL AND c.relkind = 'r' AND c.relpersistence = 'p'
 			AND kafka_relay_NAME.publishes_inserts(relid) THEN jsonb '{"inserts_published": true}' ELSE '{}' END
 	FROM pg_class c JOIN pg_namespace n ON n.oid = c.relnamespace
@@ -131,6 +133,8 @@ BEGIN
 			marks := marks || '{"written": true}';
 		END IF;
 		items := items || ARRAY(SELECT d || marks FROM kafka_relay_NAME.describe_table(relid) d);
+		PERFORM kafka_relay_NAME.let_read(relid) WHERE former IS NULL AND kafka_relay_NAME.reader() IS NOT NULL
+			AND (kafka_relay_NAME.find_membership(relid)).id IS NOT NULL;
 	END LOOP;
 	IF items <> '{}' THEN
 		PERFORM kafka_relay_NAME.send(jsonb_build_object('descriptions', items, 'late', late));

@@ -150,6 +150,8 @@ BEGIN
 	GET DIAGNOSTICS callers = PG_CONTEXT;
 	IF callers ~ 'kafka_relay_\w+\.swap_identity\(oid' THEN
 		RETURN;
+	ELSIF NOT EXISTS (SELECT FROM pg_publication WHERE pubname ~ '^kafka_relay_NAME_(all|inserts)[0-7]$') THEN
+		RETURN;					-- the relay is gone, and the administrator has yet to remove these objects
 	ELSIF tg_event = 'sql_drop' AND tg_tag = 'ALTER PUBLICATION' THEN
 		PERFORM kafka_relay_NAME.follow_publication();
 	ELSIF tg_event = 'sql_drop' THEN

@@ -35,8 +35,8 @@ BEGIN
 		hint := kafka.relay_propose_types(jsonb_build_array(type));
 	ELSIF received ? 'foreign_owner' THEN
 		reason := format('role %I may not publish it at the source', received -> 'foreign_owner' ->> 1);
-		hint := format('At the source, run GRANT %I TO %I.', received -> 'foreign_owner' ->> 0,
-			received -> 'foreign_owner' ->> 1);
+		hint := coalesce(received -> 'foreign_owner' ->> 2, format('At the source, run GRANT %I TO %I.',
+			received -> 'foreign_owner' ->> 0, received -> 'foreign_owner' ->> 1));
 	ELSIF received ? 'generated_identity' THEN
 		reason := 'it has a generated column and REPLICA IDENTITY FULL at the source';
 		hint := format('At the source, give the table a primary key and run ALTER TABLE %s REPLICA IDENTITY DEFAULT.',

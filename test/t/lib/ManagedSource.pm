@@ -13,7 +13,8 @@ use Test::More ();
 use TransactionalKafka;
 
 our @EXPORT = qw(new_source new_hosted_source new_relay address_of create_relay catch_up relay_becomes has_copies
-  list_leftovers list_changes fold_topic try_sql open_session run_hint stop_applying migrate_unreported);
+  list_leftovers list_changes fold_topic try_sql open_session run_hint stop_applying migrate_unreported prepare_source
+  run_script_hint);
 
 my $json = JSON::XS->new->canonical->allow_nonref;
 
@@ -90,6 +91,24 @@ sub create_relay
 	query($relay, "CALL kafka.create_relay('$name', " . quote(address_of($source))
 		. ($arguments ? ", $arguments)" : ')'));
 	return;
+}
+
+# Runs the script that kafka.prepare_source_sql() prints for these arguments, as the role "admin".
+sub prepare_source
+{
+	my ($relay, $source, $arguments) = @_;
+	my $script = query($relay, "SELECT kafka.prepare_source_sql($arguments)");
+
+	$source->safe_psql('postgres', $script, extra_params => [ '-U', 'admin' ]);
+	return;
+}
+
+sub run_script_hint
+{
+	my ($relay, $source, $hint) = @_;
+
+	return prepare_source($relay, $source,
+		$hint =~ /prepare_source_sql\((.*)\) prints/ ? $1 : die "no script in: $hint");
 }
 
 sub catch_up

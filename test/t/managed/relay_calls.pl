@@ -20,7 +20,7 @@ my $refusal = try_sql($relay, "CALL kafka.create_relay('rc', " . quote("$address
 like($refusal, $_, "the check says: $_")
   foreach qr/wal_level is not logical/, qr/GRANT CREATE ON DATABASE postgres TO plain/,
 	qr/ALTER ROLE plain REPLICATION/,
-  qr/commits could wait for the relay/, qr/can't create an event trigger.*as a superuser.*A relay made by hand/s;
+  qr/commits could wait for the relay/, qr/can't create an event trigger.*prepare_source_sql/s;
 $source->append_conf('postgresql.conf', "wal_level = logical\nsynchronous_standby_names = ''");
 query($source, q(CREATE ROLE guarded LOGIN PASSWORD 'not_to_be_shown'));
 my $rules = $source->data_dir . '/pg_hba.conf';

@@ -4,7 +4,7 @@ use warnings;
 
 use ManagedSource;
 use Manual qw(read_section);
-use PostgreSQL::Test::Utils qw(append_to_file slurp_file);
+use PostgreSQL::Test::Utils qw(append_to_file slurp_file system_or_bail);
 use Test::More;
 use TransactionalKafka;
 
@@ -13,7 +13,10 @@ my $relay    = new_node('relay', "wal_retrieve_retry_interval = 200ms\nlog_state
 my $passfile = $relay->basedir . '/pgpass';
 my $host     = $source->host;
 my $port     = $source->port;
-my $url      = "postgresql://admin\@/shop?host=$host&port=$port&passfile=$passfile";
+my $url      = "postgresql://relay\@/shop?host=$host&port=$port&passfile=$passfile";
+
+local $ENV{RELAY}                   = $relay->connstr('postgres');
+local $ENV{SOURCE_AS_ADMINISTRATOR} = $source->connstr('shop');
 
 # Other tests have a pipeline named "shop" too.
 sub read_examples
@@ -21,12 +24,17 @@ sub read_examples
 	my ($page, $heading) = @_;
 	my $broker = broker();
 
-	return map { s/'shop'/'paged'/gr =~ s/localhost:9092/$broker/r =~ s{postgresql://admin\@db\.example/shop(\?)?}{$url . ($1 ? '&' : '')}er }
-	  read_section($page, $heading) =~ /^```sql\n(.*?)^```/msg;
+	return map {
+		s/'shop'/'paged'/gr =~ s/localhost:9092/$broker/r
+		  =~ s{postgresql://relay\@db\.example/shop(\?)?}{$url . ($1 ? '&' : '')}er
+	} read_section($page, $heading) =~ /^```(?:sql|sh)\n(.*?)^```/msg;
 }
 
+sub run_shell { return system_or_bail('bash', '-e', '-o', 'pipefail', '-c', 'cd ' . $relay->basedir . "\n$_[0]"); }
 sub run_example { return query($relay, (read_examples('managed', $_[0]))[0]); }
 sub at_source { return query($source, $_[0], database => 'shop'); }
+
+sub run_script { return at_source(query($relay, "SELECT kafka.$_[0]")); }
 
 sub list_operations
 {
@@ -39,10 +47,10 @@ sub list_operations
 my ($line) = read_section('managed', 'Keep the password secret') =~ /^    db\.example:5432(:.*)/m;
 append_to_file($passfile, "$host:$port$line\n");
 chmod 0600, $passfile or die "chmod: $!";
-query($source, q(CREATE ROLE admin LOGIN SUPERUSER PASSWORD 'secret'; CREATE DATABASE shop));
+query($source, 'CREATE DATABASE shop');
 my $rules = slurp_file($source->data_dir . '/pg_hba.conf');
 unlink $source->data_dir . '/pg_hba.conf';
-$source->append_conf('pg_hba.conf', "local all admin scram-sha-256\n$rules");
+$source->append_conf('pg_hba.conf', "local all relay scram-sha-256\n$rules");
 $source->reload;
 at_source(<<'SQL');
 CREATE TABLE orders (id int PRIMARY KEY, total int);
@@ -56,7 +64,10 @@ INSERT INTO names VALUES ('Ada');
 INSERT INTO billing.invoices VALUES (1);
 SQL
 
-my ($create, $wait) = read_examples('managed', 'Create a relay');
+my ($role, $install, $prepare, $create, $wait) = read_examples('managed', 'Create a relay');
+at_source($role);
+query($relay, $install);
+run_shell($prepare);
 query($relay, $create);
 at_source('INSERT INTO orders VALUES (2, 20)');
 is(query($relay, $wait), 't', 'the two calls, and the wait');
@@ -82,6 +93,7 @@ at_source('TRUNCATE names');
 is(list_operations('public.names'), 'r', 'the TRUNCATE of a partitioned table gives no record');
 is(query($relay, 'SELECT "table", kind FROM kafka.warnings'), 'names|truncated', '... but a warning');
 
+run_script(q[prepare_source_sql('paged', include => '(public|billing)\..*', exclude => '.*_log')]);
 run_example('Change the password or the patterns');
 is(list_operations('billing.invoices'), 'r', 'new patterns add a table');
 is(query($relay, q(SELECT to_regclass('access_log'))), '', '... and drop a copy');
@@ -91,12 +103,14 @@ query($relay, 'ALTER SUBSCRIPTION kafka_relay_paged DISABLE');
 wait_until { at_source('SELECT count(*) FROM pg_replication_slots WHERE active') eq '0' } 'the slot to be free';
 at_source(q(SELECT pg_drop_replication_slot('kafka_relay_paged')));
 at_source("DROP EVENT TRIGGER kafka_relay_paged_$_") foreach qw(ddl sql);
+run_script(q[prepare_source_sql('paged')]);
 run_example('The slot is lost');
 at_source('ALTER TABLE orders ADD note text; DELETE FROM orders WHERE id = 1');
 like(list_operations('public.orders'), qr/^r[rc]d$/, 'after resync_relay() the stream goes on, and repeats nothing');
 relay_becomes($relay, qr/^running\|/, '... with its event triggers');
 
 run_example('Remove a relay');
+run_script(q[clean_source_sql('paged')]);
 is(at_source(q(SELECT count(*), to_regnamespace('kafka_relay_paged') FROM pg_replication_slots)), '0|', 'the relay is removed');
 is(logged($relay, qr/secret/), 0, 'the log of all statements lacks the password');
 

@@ -1,0 +1,144 @@
+-- rights.sql
+--	  What a relay may do that doesn't log in as the administrator, and which rights a relay has lost.
+--
+-- The relay's role owns nothing here.  It gets SELECT on each table when that is published, and it may call the
+-- functions that the last block names.  These run with the administrator's rights.  They take no SQL and no patterns,
+-- and so do only what the settings ask for.
+
+-- Returns the role with whose rights the relay publishes tables.
+CREATE OR REPLACE FUNCTION kafka_relay_NAME.find_publisher() RETURNS name LANGUAGE plpgsql STABLE AS $$
+BEGIN
+	RETURN (SELECT CASE WHEN prosecdef THEN pg_get_userbyid(proowner) ELSE current_user END FROM pg_proc
+		WHERE oid = 'kafka_relay_NAME.repeat(text, oid)'::regprocedure LIMIT 1);
+END $$;
+
+-- At Amazon a member of rds_iam, even an indirect one, can't log in with a password.  A superuser counts as a member.
+CREATE OR REPLACE FUNCTION kafka_relay_NAME.would_lock_out(granted oid, grantee name) RETURNS boolean
+LANGUAGE sql STABLE AS $$
+	SELECT EXISTS (SELECT FROM pg_roles WHERE rolname = 'rds_iam' AND pg_has_role(granted, oid, 'MEMBER')
+		AND NOT pg_has_role(grantee, oid, 'MEMBER'))
+$$;
+
+-- Returns how the relay gets the right to publish the tables of this owner.
+CREATE OR REPLACE FUNCTION kafka_relay_NAME.propose_membership(owner oid) RETURNS text LANGUAGE sql STABLE AS $$
+	SELECT format(CASE WHEN kafka_relay_NAME.would_lock_out(owner, publisher)
+			THEN 'Role %1$I has rds_iam, so the password of %2$I would stop working if it became a member. At the '
+				'source, run CREATE ROLE %3$I ROLE %1$I, %2$I. Then, as %1$I, run REASSIGN OWNED BY %1$I TO %3$I.'
+			ELSE 'At the source, run GRANT %I TO %I.' END, name, publisher, left(name, 56) || '_tables')
+	FROM pg_get_userbyid(owner) name, kafka_relay_NAME.find_publisher() publisher
+$$;
+
+CREATE OR REPLACE FUNCTION kafka_relay_NAME.list_published() RETURNS SETOF oid LANGUAGE sql STABLE AS $$
+	SELECT r.prrelid FROM pg_publication p JOIN pg_publication_rel r ON r.prpubid = p.oid
+	WHERE p.pubname ~ '^kafka_relay_NAME_(all|inserts)[0-7]$'
+		AND r.prrelid IS DISTINCT FROM to_regclass('kafka_relay_NAME.message')
+$$;
+
+-- The stream goes on without these rights.  But the next migration, comparison or connection needs them.
+CREATE OR REPLACE FUNCTION kafka_relay_NAME.find_lost_right(OUT reason text, OUT hint text) LANGUAGE sql STABLE AS $$
+	SELECT format('role %I may not replicate at the source', current_user), format(
+		'At the source, run ALTER ROLE %1$I REPLICATION, or at Amazon GRANT rds_replication TO %1$I.', current_user)
+	WHERE NOT EXISTS (SELECT FROM pg_roles WHERE rolname = session_user AND (rolreplication OR rolsuper)
+		OR rolname = 'rds_replication' AND pg_has_role(oid, 'MEMBER'))
+	UNION ALL
+	SELECT format(r.reason, c.oid::regclass, current_user, publisher), coalesce(
+		'At the source, run ' || format(r.command, c.oid::regclass, current_user, c.relnamespace::regnamespace) || '.',
+		kafka_relay_NAME.propose_membership(c.relowner))
+	FROM kafka_relay_NAME.find_publisher() publisher, pg_class c, LATERAL (VALUES
+		(NOT pg_has_role(publisher, c.relowner, 'USAGE'), 'role %3$I may no longer publish table %1$s', NULL),
+		(NOT has_schema_privilege(c.relnamespace, 'USAGE'), 'role %2$I may not use the schema of table %1$s',
+			'GRANT USAGE ON SCHEMA %3$s TO %2$I'),
+		(c.relkind = 'r' AND NOT has_table_privilege(c.oid, 'SELECT'), 'role %2$I may not read table %1$s',
+			'GRANT SELECT ON %s TO %I'),
+		(c.relkind = 'r' AND c.relrowsecurity AND row_security_active(c.oid),
+			'row-level security hides rows of table %s from role %I', 'ALTER ROLE %2$I BYPASSRLS')
+	) r (is_lost, reason, command)
+	WHERE c.oid IN (SELECT kafka_relay_NAME.list_published()) AND r.is_lost
+	LIMIT 1
+$$;
+
+-- If a grant fails, find_lost_right() says so.
+CREATE OR REPLACE FUNCTION kafka_relay_NAME.let_read(relid oid) RETURNS void LANGUAGE plpgsql AS $$
+DECLARE
+	reader oid := kafka_relay_NAME.reader();
+	schema oid := (SELECT relnamespace FROM pg_class WHERE oid = relid LIMIT 1);
+BEGIN
+	IF NOT has_table_privilege(reader, relid, 'SELECT') THEN
+		EXECUTE format('GRANT SELECT ON %s TO %s', relid::regclass, reader::regrole);
+	END IF;
+	BEGIN
+		IF NOT has_schema_privilege(reader, schema, 'USAGE') THEN
+			EXECUTE format('GRANT USAGE ON SCHEMA %s TO %s', schema::regnamespace, reader::regrole);
+		END IF;
+	EXCEPTION WHEN OTHERS THEN
+		NULL;					-- another migration is granting the same
+	END;
+EXCEPTION WHEN OTHERS THEN
+	NULL;
+END $$;
+
+-- Makes these objects a relay's, unless another relay has them.
+CREATE OR REPLACE FUNCTION kafka_relay_NAME.claim(relay uuid) RETURNS void LANGUAGE plpgsql AS $$
+BEGIN
+	IF NOT EXISTS (SELECT FROM kafka_relay_NAME.heartbeat) THEN
+		LOCK TABLE kafka_relay_NAME.heartbeat IN SHARE ROW EXCLUSIVE MODE;
+		INSERT INTO kafka_relay_NAME.heartbeat SELECT claim.relay, 0
+		WHERE NOT EXISTS (SELECT FROM kafka_relay_NAME.heartbeat);
+	END IF;
+	PERFORM kafka_relay_NAME.create_publications();
+END $$;
+
+-- Undoes all that concerns the application's tables, so that the other objects can wait for the administrator.
+CREATE OR REPLACE FUNCTION kafka_relay_NAME.release() RETURNS void LANGUAGE plpgsql AS $$
+DECLARE
+	tables oid[] := ARRAY(SELECT kafka_relay_NAME.list_published());
+	publication name;
+BEGIN
+	FOR publication IN SELECT pubname FROM pg_publication WHERE pubname ~ '^kafka_relay_NAME_(all|inserts)[0-7]$' LOOP
+		EXECUTE format('DROP PUBLICATION %I', publication);
+	END LOOP;
+	PERFORM kafka_relay_NAME.publish(t, NULL) FROM unnest(tables) t;
+	DELETE FROM kafka_relay_NAME.heartbeat;
+END $$;
+
+DO $$
+DECLARE
+	reader regrole := kafka_relay_NAME.reader();
+	administrator regrole := (SELECT nspowner FROM pg_namespace WHERE nspname = 'kafka_relay_NAME');
+	entry regprocedure;
+	grantee text;
+BEGIN
+	-- A session keeps a function as its first call has compiled it, with the types of that caller's search_path.
+	FOR entry IN
+		SELECT oid FROM pg_proc
+		WHERE pronamespace = 'kafka_relay_NAME'::regnamespace AND prosqlbody IS NULL AND prosrc <> ''
+	LOOP
+		EXECUTE format('ALTER FUNCTION %s SET search_path = pg_catalog, pg_temp SET standard_conforming_strings = on',
+			entry);
+	END LOOP;
+	IF reader IS NULL THEN
+		RETURN;
+	END IF;
+
+	-- The relay runs only the functions of a role that has its rights anyway.
+	IF kafka_relay_NAME.would_lock_out(reader, pg_get_userbyid(administrator)) THEN
+		RAISE 'role % has rds_iam', reader USING ERRCODE = 'invalid_grant_operation',
+			HINT = 'Give the relay a role that logs in with a password.';
+	ELSIF NOT pg_has_role(administrator, reader, 'MEMBER') THEN
+		EXECUTE format('GRANT %s TO %s', reader, administrator);
+	END IF;
+	PERFORM kafka_relay_NAME.let_read(t) FROM kafka_relay_NAME.list_published() t;
+	FOR entry IN
+		SELECT oid FROM pg_proc WHERE pronamespace = 'kafka_relay_NAME'::regnamespace
+			AND proname IN ('beat', 'claim', 'release', 'repeat', 'unpublish_unmatched')
+	LOOP
+		EXECUTE format('ALTER FUNCTION %1$s OWNER TO %2$s; ALTER FUNCTION %1$s SECURITY DEFINER; '
+			'REVOKE ALL ON FUNCTION %1$s FROM PUBLIC', entry, administrator);
+		FOR grantee IN
+			SELECT a.grantee::regrole FROM pg_proc, aclexplode(proacl) a WHERE oid = entry AND a.grantee <> proowner
+		LOOP
+			EXECUTE format('REVOKE ALL ON FUNCTION %s FROM %s CASCADE', entry, grantee);
+		END LOOP;
+		EXECUTE format('GRANT EXECUTE ON FUNCTION %s TO %s', entry, reader);
+	END LOOP;
+END $$;

@@ -1,0 +1,52 @@
+-- settings.sql
+--	  Creates the relay's schema, and the functions that hold its settings.
+--
+-- The files of this folder run in one transaction, in the Makefile's order, after kafka_relay.settings has been set.
+-- They may run again, also on the objects of an older version.  rights.sql has all that the relay's role may do.
+
+SET LOCAL search_path = pg_catalog, pg_temp;
+SET LOCAL standard_conforming_strings = on;
+SET LOCAL default_tablespace = '';
+SET LOCAL lock_timeout = '1200ms';
+SET LOCAL client_min_messages = error;
+
+DO $$
+DECLARE
+	given jsonb := current_setting('kafka_relay.settings');
+	holder regrole := (SELECT nspowner FROM pg_namespace WHERE nspname = 'kafka_relay_NAME');
+	definition text := 'CREATE OR REPLACE FUNCTION kafka_relay_NAME.%s RETURNS %s LANGUAGE sql %s RETURN %s';
+BEGIN
+	-- Any role that may create schemas can make one of this name, whose functions would run with this role's rights.
+	IF holder IS NULL THEN
+		CREATE SCHEMA kafka_relay_NAME;
+	ELSIF NOT pg_has_role(holder, current_user, 'MEMBER') AND NOT EXISTS (
+		SELECT FROM pg_event_trigger e JOIN pg_proc p ON p.oid = e.evtfoid
+		WHERE e.evtname = 'kafka_relay_NAME_ddl' AND p.pronamespace = 'kafka_relay_NAME'::regnamespace)
+	THEN
+		RAISE 'schema "kafka_relay_NAME" belongs to role %', holder USING ERRCODE = 'duplicate_object',
+			HINT = 'If that role has prepared the source, run the script as that role. Otherwise rename the schema.';
+	ELSIF to_regproc('kafka_relay_NAME.version') IS NOT NULL THEN
+		IF string_to_array(kafka_relay_NAME.version(), '.')::int[] > string_to_array(given ->> 'version', '.')::int[]
+		THEN
+			RAISE 'the objects in schema "kafka_relay_NAME" are newer than this script'
+				USING ERRCODE = 'feature_not_supported', HINT = 'Let the newest version of the relay print the script.';
+		END IF;
+	END IF;
+	EXECUTE format(definition, 'version()', 'text', 'STABLE', quote_literal(given ->> 'version'));
+	EXECUTE format(definition, 'settings()', 'jsonb', 'STABLE',
+		quote_literal(given - 'version' - 'role') || '::jsonb');
+
+	-- As with a pipeline's patterns, a pattern is for the whole of "schema.table", and case doesn't matter.
+	EXECUTE format(definition, 'matches(name text)', 'boolean', 'IMMUTABLE',
+		format('name ~* %L', '^(?:' || (given ->> 'include') || ')$')
+		|| coalesce(' AND name !~* ' || quote_literal('^(?:' || (given ->> 'exclude') || ')$'), ''));
+
+	-- The role with which the relay logs in.  NULL: the relay logs in as the administrator.
+	IF given ->> 'role' IS NOT NULL OR to_regproc('kafka_relay_NAME.reader') IS NULL THEN
+		EXECUTE format(definition, 'reader()', 'regrole', 'STABLE',
+			format('to_regrole(%L)', quote_ident(given ->> 'role')));
+	END IF;
+	IF given ->> 'role' IS NOT NULL THEN
+		PERFORM quote_ident(given ->> 'role')::regrole;
+	END IF;
+END $$;

@@ -1,0 +1,184 @@
+# The administrator runs a script once, and the relay logs in with REPLICATION and what that script grants.
+use strict;
+use warnings;
+
+use ManagedSource;
+use Test::More;
+use TransactionalKafka;
+
+my $source  = new_source('source');
+my $relay   = new_relay('relay');
+my $limited = quote(address_of($source) . ' user=reader');
+my $include = q(include => '(public|shop)\..*');
+my $create  = "CALL kafka.create_relay('rp', $limited, $include)";
+
+sub try_as { return try_sql($source, "SET SESSION AUTHORIZATION $_[0];\n$_[1]"); }
+sub count_copies { return logged($relay, qr/relay "rp" has copied/); }
+
+# Only a superuser can create an event trigger here, so the administrator is one while it runs a script.
+sub as_administrator
+{
+	my ($work) = @_;
+
+	query($source, 'ALTER ROLE admin SUPERUSER');
+	$work->();
+	query($source, 'ALTER ROLE admin NOSUPERUSER');
+	return;
+}
+
+sub follow_hint
+{
+	my ($hint) = @_;
+	return as_administrator(sub { run_script_hint($relay, $source, $hint) });
+}
+
+query($source, <<'SQL');
+CREATE ROLE app LOGIN;
+CREATE ROLE admin LOGIN REPLICATION IN ROLE app;
+CREATE ROLE reader LOGIN REPLICATION;
+GRANT CREATE ON DATABASE postgres TO admin, app;
+GRANT CREATE ON SCHEMA public TO app;
+ALTER DEFAULT PRIVILEGES FOR ROLE admin GRANT ALL ON FUNCTIONS TO app;
+SET ROLE app;
+CREATE TABLE orders (id int PRIMARY KEY, n int);
+INSERT INTO orders VALUES (1, 1);
+CREATE SCHEMA private;
+CREATE TABLE private.secrets (id int PRIMARY KEY);
+CREATE SCHEMA kafka_relay_rp;
+SQL
+
+as_administrator(sub {
+	my $script = query($relay, q(SELECT kafka.prepare_source_sql('rp', 'reader')));
+
+	like(try_as('admin', $script), qr/schema "kafka_relay_rp" belongs to role app/,
+		"the script doesn't take an ordinary role's schema");
+	query($source, 'DROP SCHEMA kafka_relay_rp');
+	like(try_as('admin', $script =~ s/"role": "reader"/"role": "nobody"/r), qr/role "nobody" does not exist/,
+		'... and needs its role');
+});
+like(try_sql($relay, q(SELECT kafka.prepare_source_sql('rp'))), qr/role must not be null/, '... as does the function');
+like(try_sql($relay, q(SELECT kafka.prepare_source_sql('r p', 'reader'))), qr/invalid name/, '... and a valid name');
+follow_hint(try_sql($relay, $create));
+like(try_sql($relay, "CALL kafka.create_relay('rp', $limited)"), qr/prepared for other patterns/,
+	"the relay's role can't choose the tables");
+
+my $writer = open_session($source);
+$writer->('BEGIN; INSERT INTO orders VALUES (2, 2)');
+my $call = background_sql($relay, $create);
+wait_until { query($source, 'SELECT count(*) FROM pg_replication_slots') eq '1' } 'the slot';
+query($relay, q(SELECT pg_cancel_backend(pid) FROM pg_stat_activity WHERE query = 'CALL kafka.create_relay()'));
+$call->{run}->finish;
+$writer->('COMMIT');
+is(query($source, 'SELECT slot_name FROM pg_replication_slots UNION ALL SELECT pubname FROM pg_publication'), '',
+	'a call that is cancelled leaves no slot and no publication');
+query($relay, $create);
+create_pipeline($relay, 'rp', options => { include => '.*', auto_repair => 'all', topic_partitions => 1 });
+has_copies($relay, $source, '... and the next call needs no administrator', '^public');
+
+is(try_as('app', <<'SQL'), '', 'the application migrates');
+CREATE SCHEMA shop;
+CREATE TABLE shop.items AS SELECT 1 AS id;
+ALTER TABLE shop.items ADD PRIMARY KEY (id);
+ALTER TABLE orders DROP CONSTRAINT orders_pkey;
+UPDATE orders SET n = 3;
+ALTER TABLE orders ADD PRIMARY KEY (id), ALTER n TYPE bigint USING n * 2;
+SQL
+migrate_unreported($source, 'SET ROLE app; CREATE TABLE shop.late AS SELECT 1 AS id; RESET ROLE');
+wait_until { query($relay, q(SELECT to_regclass('shop.late'))) } 'the survey';
+has_copies($relay, $source, '... and the relay may read the new tables', '^(public|shop)');
+query($source, 'SET ROLE app; DELETE FROM shop.items');
+catch_up($relay);
+like((list_changes('rp.shop.items'))[1], qr/^\{"id":1\} d /, '... and sends their changes');
+
+my $secrets = query($source, q(SELECT 'private.secrets'::regclass::oid));
+is(try_as('reader', "SELECT kafka_relay_rp.repeat('table', $secrets)"), '', 'the role may ask for any table');
+is(query($source, "SELECT count(*) FROM pg_publication_rel WHERE prrelid = $secrets"), '0',
+	'... but only those of the patterns are published');
+foreach my $statement ('TABLE private.secrets', 'DELETE FROM orders', q(SELECT kafka_relay_rp.send('{}')),
+	"SELECT kafka_relay_rp.add_to_publication($secrets, 'all')", 'CREATE TABLE kafka_relay_rp.mine ()',
+	q(SELECT kafka_relay_rp.swap_identity('orders'::regclass, 'f')), 'SET ROLE admin',
+	'ALTER FUNCTION kafka_relay_rp.matches RENAME TO other')
+{
+	like(try_as('reader', $statement), qr/permission denied|must be owner/, "the role may not run $statement");
+}
+like(try_as('app', "SELECT kafka_relay_rp.$_"), qr/permission denied for function/, "no other role may call $_")
+  foreach 'release()', q(repeat('table', 0)), 'beat(NULL)', 'claim(NULL)', 'unpublish_unmatched()';
+is(try_as('reader', <<'SQL'), '', "a type of the caller's session doesn't get into the functions");
+CREATE FUNCTION pg_temp.is_caller() RETURNS boolean LANGUAGE plpgsql
+	AS $$BEGIN RAISE WARNING 'runs as %', current_user; RETURN true; END$$;
+CREATE DOMAIN pg_temp.jsonb AS pg_catalog.jsonb CHECK (pg_temp.is_caller());
+SELECT kafka_relay_rp.describe_table('orders'::regclass);
+SELECT kafka_relay_rp.repeat('table', 'orders'::regclass);
+SQL
+
+foreach my $case (
+	[ 'REVOKE SELECT ON orders FROM reader',          'reader may not read table public.orders' ],
+	[ 'REVOKE USAGE ON SCHEMA shop FROM reader',      'reader may not use the schema' ],
+	[ 'ALTER TABLE orders ENABLE ROW LEVEL SECURITY', 'row-level security hides' ],
+	[ 'ALTER ROLE reader NOREPLICATION',              'reader may not replicate' ],
+	[ 'CREATE ROLE heir; REASSIGN OWNED BY app TO heir', 'admin may no longer publish' ])
+{
+	query($source, $case->[0]);
+	my $hint = relay_becomes($relay, qr/^incomplete\|[^|]*$case->[1]/, "the relay says: $case->[1]");
+	query($source, $hint =~ /run (.*?)(?:, or |\.$)/);
+	relay_becomes($relay, qr/^running\|/, '... and the hint works');
+}
+
+query($source, 'CREATE ROLE rds_iam; CREATE ROLE iam IN ROLE rds_iam; GRANT CREATE ON SCHEMA public TO iam');
+query($source, 'SET ROLE iam; CREATE TABLE tokens (id int PRIMARY KEY); INSERT INTO tokens VALUES (1)');
+my $hint = relay_becomes($relay, qr/^incomplete\|table public.tokens is not copied/, 'an owner has rds_iam');
+unlike($hint, qr/GRANT/, "... so the hint doesn't make the administrator its member");
+my ($as_admin, $as_owner) = $hint =~ /run (.*?)\.(?: |$)/g;
+query($source, "$as_admin; SET ROLE iam; $as_owner");
+relay_becomes($relay, qr/^running\|/, '... and works');
+has_copies($relay, $source, '... so that the table is copied', 'tokens');
+is(query($source, q(SELECT pg_has_role('admin', 'rds_iam', 'MEMBER'))), 'f', '... and the password still counts');
+
+my $copies = count_copies();
+query($source, q(CREATE OR REPLACE FUNCTION kafka_relay_rp.version() RETURNS text LANGUAGE sql RETURN '1.4'));
+$relay->restart;
+relay_becomes($relay, qr/^running\|it can't update .* needs the administrator/, 'an update shows');
+query($source, 'INSERT INTO orders VALUES (3, 3)');
+has_copies($relay, $source, '... and the relay works meanwhile', 'orders');
+follow_hint(query($relay, 'SELECT hint FROM kafka.relays'));
+relay_becomes($relay, qr/^running\|\|/, '... until the script has run');
+
+my $alter = q(CALL kafka.alter_relay('rp', include => 'public\..*'));
+follow_hint(try_sql($relay, $alter));
+query($relay, $alter);
+catch_up($relay);
+is(query($relay, q(SELECT to_regclass('shop.items'))), '', 'other patterns need the script again');
+
+stop_applying($relay, $source);
+query($source, q(SELECT pg_drop_replication_slot('kafka_relay_rp'); DROP PUBLICATION kafka_relay_rp_all7));
+query($relay,  q(CALL kafka.resync_relay('rp')));
+has_copies($relay, $source, 'a new slot needs no administrator', '^public');
+is(count_copies(), $copies, 'none of these steps has copied a table');
+
+query($relay, 'CREATE DATABASE second');
+query($relay, 'CREATE EXTENSION transactional_kafka', database => 'second');
+like(try_sql($relay, "\\c second\nCALL kafka.create_relay('rp', $limited, include => 'public\\..*')"),
+	qr/source already has a relay "rp"/, "another relay can't take the objects");
+
+query($relay, q(CALL kafka.drop_pipeline('rp')));
+my ($removal) = try_sql($relay, q(CALL kafka.drop_relay('rp'))) =~ /WARNING: +only the administrator.*database: (.*)/s;
+is(list_leftovers($source), "kafka_relay_rp\nkafka_relay_rp_ddl\nkafka_relay_rp_sql",
+	'the role drops the slot and the publications');
+is(try_as('heir', 'CREATE TABLE shop.after (id int PRIMARY KEY)') . logged($source, qr/could not describe \w/), '0',
+	'... and the event triggers do nothing');
+query($source, "SET ROLE admin; $removal");
+is(list_leftovers($source), '', '... until the administrator removes them');
+
+query($source, 'DROP OWNED BY reader');
+as_administrator(sub { query($relay, "CALL kafka.create_relay('rp', $limited)" =~ s/user=reader/user=admin/r) });
+$copies = count_copies();
+$alter  = "CALL kafka.alter_relay('rp', source => $limited)";
+follow_hint(try_sql($relay, $alter));
+query($relay,  $alter);
+query($source, q(ALTER ROLE admin NOLOGIN; INSERT INTO orders VALUES (4, 4)));
+wait_until { query($source, q(SELECT count(*) FROM pg_stat_activity WHERE usename = 'admin')) eq '0' } 'the change';
+has_copies($relay, $source, "a relay with the administrator's password changes to the role");
+relay_becomes($relay, qr/^running\|\|/, '... and is well');
+is(count_copies(), $copies, '... without a copy');
+
+done_testing();
