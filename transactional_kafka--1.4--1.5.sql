@@ -109,6 +109,16 @@ ALTER TABLE kafka.relay
 	ADD options jsonb NOT NULL DEFAULT '{}',
 	ADD role name;					-- with which it logs in at the source; NULL: that is the administrator
 
+CREATE PROCEDURE kafka.create_relay(relay name, source text, options jsonb, include text DEFAULT '.*',
+	exclude text DEFAULT NULL)
+AS 'MODULE_PATHNAME', 'tk_create_relay' LANGUAGE C;
+COMMENT ON PROCEDURE kafka.create_relay(name, text, jsonb, text, text) IS 'creates a relay with options';
+
+CREATE PROCEDURE kafka.alter_relay(relay name, options jsonb, source text DEFAULT NULL, include text DEFAULT NULL,
+	exclude text DEFAULT NULL)
+AS 'MODULE_PATHNAME', 'tk_alter_relay' LANGUAGE C;
+COMMENT ON PROCEDURE kafka.alter_relay(name, jsonb, text, text, text) IS 'also changes the options of a relay';
+
 CREATE FUNCTION kafka.prepare_source_sql(relay name, role name DEFAULT NULL, include text DEFAULT NULL,
 	exclude text DEFAULT NULL, options jsonb DEFAULT NULL) RETURNS text
 AS 'MODULE_PATHNAME', 'tk_prepare_source_sql' LANGUAGE C;

@@ -38,6 +38,9 @@ PG_FUNCTION_INFO_V1(tk_clean_source_sql);
 /* The names of slots and publications begin with the relay's, and have room for a process id. */
 #define NAME_MAX_LEN 40
 
+/* create_relay() and alter_relay() each have a second form. */
+#define NARGS_WITH_OPTIONS 5
+
 /* Each row is something that the relay's own server or database lacks, with its remedy. */
 #define FIND_OWN_LACKS \
 	"SELECT reason, hint FROM (VALUES " \
@@ -164,6 +167,40 @@ change_patterns(TkRelay *relay, const char *include, const char *exclude)
 	check_patterns(relay);
 }
 
+/* A null gives an option its default. */
+static void
+change_options(TkRelay *relay, FunctionCallInfo fcinfo, int argument)
+{
+	const char *given = PG_ARGISNULL(argument) ? "{}" :
+	DatumGetCString(DirectFunctionCall1(jsonb_out, PG_GETARG_DATUM(argument)));
+
+	if (given[0] != '{' || tk_relay_query("SELECT FROM jsonb_each($1::jsonb) WHERE NOT $2::jsonb ? key "
+										  "OR jsonb_typeof(value) NOT IN ('boolean', 'null')",
+										  TK_ARGS(given, TK_RELAY_DEFAULT_OPTIONS)).nrows > 0)
+		ereport(ERROR,
+				(errcode(ERRCODE_INVALID_PARAMETER_VALUE),
+				 errmsg("invalid options of a relay: %s", given),
+				 errhint("Each option is true or false. These are the options with their defaults: %s",
+						 TK_RELAY_DEFAULT_OPTIONS)));
+	relay->options = tk_text_at(tk_relay_query("SELECT $1::jsonb || jsonb_strip_nulls($2::jsonb || $3::jsonb)",
+											   TK_ARGS(TK_RELAY_DEFAULT_OPTIONS, relay->options, given)), 0, 0);
+}
+
+static void
+store_options(const TkRelay *relay)
+{
+	if (strcmp(relay->options, tk_require_relay(relay->name)->options) == 0)
+		return;
+	(void) tk_relay_query("UPDATE kafka.relay SET options = $1::jsonb", TK_ARGS(relay->options));
+	if (!tk_uses_event_triggers(relay))
+		ereport(WARNING,
+				(errmsg("relay \"%s\" has no event triggers, and finds some migrations only after seconds",
+						relay->name),
+				 errdetail("If a table loses its key, its UPDATEs and DELETEs fail until then, or for as long as the "
+						   "relay is down. The first rows of a new table come by a snapshot."),
+				 errhint("Replace a key in one statement.")));
+}
+
 static void
 check_new_relay(const TkRelay *relay)
 {
@@ -194,6 +231,7 @@ define_relay(const TkRelay *relay)
 {
 	(void) tk_relay_query("INSERT INTO kafka.relay (name, include, exclude) VALUES ($1, $2, $3)",
 						  TK_ARGS(relay->name, relay->include, relay->exclude));
+	store_options(relay);
 	if (tk_relay_query("SELECT FROM pg_roles WHERE rolname = 'kafka_relay'", TK_NO_ARGS).nrows == 0)
 		(void) tk_relay_query("CREATE ROLE kafka_relay", TK_NO_ARGS);
 	tk_store_conninfo(relay, relay->conninfo);
@@ -217,7 +255,7 @@ is_repeated_call(const TkRelay *relay)
 	const TkRelay *existing = tk_load_relay();
 
 	return existing != NULL && existing->created && existing->conninfo != NULL && relay->conninfo != NULL &&
-		strcmp(existing->conninfo, relay->conninfo) == 0 &&
+		strcmp(existing->conninfo, relay->conninfo) == 0 && strcmp(existing->options, relay->options) == 0 &&
 		tk_relay_query("SELECT FROM kafka.relay r WHERE to_jsonb(r) -> 'unfinished' = 'true' "
 					   "AND (name, include, exclude) IS NOT DISTINCT FROM ($1, $2, $3)",
 					   TK_ARGS(relay->name, relay->include, relay->exclude)).nrows > 0;
@@ -284,7 +322,7 @@ undo_creation(MemoryContext context)
 	ReThrowError(error);
 }
 
-/* SQL: CALL kafka.create_relay(relay name, source text, include text, exclude text) */
+/* SQL: CALL kafka.create_relay(relay name, source text, [options jsonb,] include text, exclude text) */
 Datum
 tk_create_relay(PG_FUNCTION_ARGS)
 {
@@ -293,8 +331,10 @@ tk_create_relay(PG_FUNCTION_ARGS)
 	TkRelay    *relay = make_named_relay(name);
 
 	relay->conninfo = get_text(fcinfo, 1);
-	relay->include = get_text(fcinfo, 2);
-	change_patterns(relay, NULL, get_text(fcinfo, 3));
+	relay->include = get_text(fcinfo, PG_NARGS() - 2);
+	change_patterns(relay, NULL, get_text(fcinfo, PG_NARGS() - 1));
+	if (PG_NARGS() == NARGS_WITH_OPTIONS)
+		change_options(relay, fcinfo, 2);
 	if (is_repeated_call(relay))
 	{
 		finish_creation(name, true);
@@ -320,12 +360,12 @@ tk_create_relay(PG_FUNCTION_ARGS)
 	PG_RETURN_VOID();
 }
 
-/* SQL: CALL kafka.alter_relay(relay name, source text, include text, exclude text). */
+/* SQL: CALL kafka.alter_relay(relay name, [options jsonb,] source text, include text, exclude text). */
 Datum
 tk_alter_relay(PG_FUNCTION_ARGS)
 {
 	const char *name = begin_call(fcinfo, "alter_relay()", true);
-	const char *conninfo = get_text(fcinfo, 1);
+	const char *conninfo = get_text(fcinfo, PG_NARGS() - 3);
 	TkRelay    *relay;
 	TkSource   *source;
 	bool		has_new_patterns;
@@ -347,7 +387,10 @@ tk_alter_relay(PG_FUNCTION_ARGS)
 	}
 	if (conninfo != NULL && (relay->conninfo == NULL || strcmp(conninfo, relay->conninfo) != 0))
 		tk_store_conninfo(relay, conninfo);
-	change_patterns(relay, get_text(fcinfo, 2), get_text(fcinfo, 3));
+	if (PG_NARGS() == NARGS_WITH_OPTIONS)
+		change_options(relay, fcinfo, 1);
+	store_options(relay);
+	change_patterns(relay, get_text(fcinfo, PG_NARGS() - 2), get_text(fcinfo, PG_NARGS() - 1));
 	has_new_patterns = tk_relay_query("UPDATE kafka.relay SET include = $1, exclude = $2 "
 									  "WHERE (include, exclude) IS DISTINCT FROM ($1, $2) RETURNING true",
 									  TK_ARGS(relay->include, relay->exclude)).nrows > 0;
@@ -412,6 +455,7 @@ tk_prepare_source_sql(PG_FUNCTION_ARGS)
 	if (relay->role == NULL || !PG_ARGISNULL(1))
 		relay->role = tk_required_name(fcinfo, 1, "role");
 	change_patterns(relay, get_text(fcinfo, 2), get_text(fcinfo, 3));
+	change_options(relay, fcinfo, 4);
 	PG_RETURN_TEXT_P(cstring_to_text(tk_make_source_script(relay)));
 }
 

@@ -7,7 +7,10 @@
 
 #include "postgres.h"
 
-#define TK_RELAY_DEFAULT_OPTIONS "{}"
+#define TK_RELAY_DEFAULT_OPTIONS "{\"event_triggers\": true}"
+
+/* The options are always in the form in which jsonb prints them. */
+#define tk_uses_event_triggers(relay) (strstr((relay)->options, "\"event_triggers\": true") != NULL)
 
 typedef struct TkRelay
 {

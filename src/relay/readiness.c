@@ -187,9 +187,13 @@ tk_check_source(const TkRelay *relay)
 		appendStringInfo(hints, "\nRun ALTER ROLE %s REPLICATION, or at Amazon GRANT rds_replication TO %s.", role,
 						 role);
 	}
-	error = is_prepared ? NULL : tk_try_subtransaction(try_event_trigger, &trial);
+	error = is_prepared || !tk_uses_event_triggers(relay) ? NULL : tk_try_subtransaction(try_event_trigger, &trial);
 	if (error != NULL)
+	{
 		appendStringInfo(reasons, "\nRole %s can't create an event trigger: %s.", role, error->message);
+		appendStringInfoString(hints, "\nIf not even the administrator may create event triggers, "
+							   "call this again with options => '{\"event_triggers\": false}'.");
+	}
 	if (error != NULL || (is_limited && !is_prepared))
 		appendStringInfo(hints, "\n%s", tk_propose_script(relay, user));
 	tk_close_source(trial.source);

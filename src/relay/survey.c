@@ -2,9 +2,10 @@
  * survey.c
  *	  Finds the migrations that no event trigger has reported: see survey.h.
  *
- * An event trigger can be disabled, and Supabase skips it for superusers.  So the supervisor compares the digests of
- * the descriptions on both sides, and has the source send those that differ.  A full survey describes every table,
- * which is slow.  So the brief surveys in between describe only the tables and types that have new catalog rows.
+ * A relay may have no event triggers, they can be disabled, and Supabase skips them for superusers.  So the supervisor
+ * compares the digests of the descriptions on both sides, and has the source send those that differ.  A full survey
+ * describes every table, which is slow.  So the brief surveys in between describe only the tables and types that have
+ * new catalog rows.
  */
 #include "postgres.h"
 

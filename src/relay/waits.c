@@ -218,7 +218,7 @@ tk_wait_for_relay(PG_FUNCTION_ARGS)
 	TkRelayState state;
 
 	wait.name = tk_require_relay(tk_required_name(fcinfo, 0, "relay"))->name;
-	if (!await_heartbeat(&wait, false))
+	if (!await_heartbeat(&wait, !tk_uses_event_triggers(tk_require_relay(wait.name))))
 		PG_RETURN_BOOL(false);
 
 	/* That heartbeat has shown this state if an event trigger is disabled.  Then only a survey finds new tables. */

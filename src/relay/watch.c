@@ -269,8 +269,9 @@ static void
 judge_answer(TkTextRows answer, const TkRelayState *state)
 {
 	has_objects = tk_text_at(answer, 0, NUMBER) != NULL && tk_bool_at(answer, 0, HAS_PUBLICATIONS) && watched->attached;
-	has_triggers = tk_bool_at(answer, 0, HAS_TRIGGERS) && tk_text_at(answer, 0, DISABLED_TRIGGER) == NULL &&
-		!tk_bool_at(answer, 0, ARE_TRIGGERS_OFF);
+	has_triggers = !tk_uses_event_triggers(watched) ||
+		(tk_bool_at(answer, 0, HAS_TRIGGERS) && tk_text_at(answer, 0, DISABLED_TRIGGER) == NULL &&
+		 !tk_bool_at(answer, 0, ARE_TRIGGERS_OFF));
 	is_intact = !show_break(answer, state);
 	if (is_intact)
 		show_hindrance(answer, state);

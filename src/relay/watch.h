@@ -28,7 +28,7 @@ extern void tk_send_heartbeat(void);
 
 /*
  * Has the last heartbeat found that the stream can flow?  That the source has this relay's functions and publications?
- * That the source describes its DDL?
+ * That the event triggers work, if the relay has any?
  */
 extern bool tk_is_stream_intact(void);
 extern bool tk_has_source_objects(void);

@@ -165,15 +165,22 @@ EXCEPTION WHEN OTHERS THEN
 	RAISE LOG 'kafka_relay_NAME could not describe %: %', tg_tag, SQLERRM;
 END $$;
 
+-- Creates the event triggers, or drops them if the settings ask for none.
 CREATE OR REPLACE FUNCTION kafka_relay_NAME.enable_triggers() RETURNS void LANGUAGE plpgsql AS $$
 DECLARE
+	name text;
 	event text;
 BEGIN
-	FOREACH event IN ARRAY ARRAY['ddl_command_end', 'sql_drop'] LOOP
-		IF NOT EXISTS (SELECT FROM pg_event_trigger WHERE evtname = 'kafka_relay_NAME_' || left(event, 3)) THEN
-			EXECUTE format('CREATE EVENT TRIGGER %I ON %s EXECUTE FUNCTION kafka_relay_NAME.follow_ddl()',
-				'kafka_relay_NAME_' || left(event, 3), event);
+	FOR name, event IN VALUES ('kafka_relay_NAME_ddl', 'ddl_command_end'), ('kafka_relay_NAME_sql', 'sql_drop') LOOP
+		IF kafka_relay_NAME.settings() -> 'event_triggers' = 'false' THEN
+			EXECUTE format('DROP EVENT TRIGGER IF EXISTS %I', name);
+			CONTINUE;
+		ELSIF NOT EXISTS (SELECT FROM pg_event_trigger WHERE evtname = name) THEN
+			EXECUTE format('CREATE EVENT TRIGGER %I ON %s EXECUTE FUNCTION kafka_relay_NAME.follow_ddl()', name, event);
 		END IF;
-		EXECUTE format('ALTER EVENT TRIGGER %I ENABLE ALWAYS', 'kafka_relay_NAME_' || left(event, 3));
+		EXECUTE format('ALTER EVENT TRIGGER %I ENABLE ALWAYS', name);
 	END LOOP;
+EXCEPTION WHEN insufficient_privilege THEN
+	RAISE insufficient_privilege USING MESSAGE = SQLERRM,
+		HINT = 'If no role may create event triggers here, give the relay the option {"event_triggers": false}.';
 END $$;

@@ -7,14 +7,16 @@ use Manual qw(read_section);
 use Test::More;
 use TransactionalKafka;
 
-my ($publish, $subscribe, $is_copied, $create) = read_section('managed', 'A relay made by hand') =~ /```sql\n(.*?)```/gs;
+my ($subscribe, $is_copied) = read_section('managed', 'A relay made by hand') =~ /```sql\n(.*?)```/gs;
+my $publish = 'CREATE PUBLICATION relay FOR TABLE orders, payments WITH (publish_via_partition_root);';
+my $create  = q(CALL kafka.create_pipeline('relayed', 'kafka', tables => '{orders, payments}'););
 my $source = new_node('source', "shared_preload_libraries = ''\n");
 my $relay  = new_node('relay',  "wal_retrieve_retry_interval = 500ms\n");
 my $address = $source->connstr('postgres') =~ s/'//gr . ' password=not_to_be_shown';
 my $sent = 0;
 
 $subscribe =~ s/host=source dbname=shop/$address/ or die 'no address of the source';
-$create =~ s/'shop'/'relayed'/ or die 'no name of the pipeline';
+$subscribe = "ALTER TABLE orders REPLICA IDENTITY FULL;\n$subscribe";
 
 sub list_warnings { return query($relay, q(SELECT pipeline, "table", kind FROM kafka.warnings ORDER BY "table"::text, kind)); }
 

@@ -1,0 +1,92 @@
+# A source without a superuser and without event triggers.  A relay made by hand moves to such a relay.
+use strict;
+use warnings;
+
+use ManagedSource;
+use Manual qw(read_section);
+use Test::More;
+use TransactionalKafka;
+
+my $source  = new_source('source');
+my $relay   = new_relay('relay');
+my $by_hand = new_relay('by_hand');
+my $options = q(options => '{"event_triggers": false}');
+my $address = address_of($source) . ' user=reader';
+my $create  = "CALL kafka.create_relay('rn', " . quote($address);
+my $notes   = 'CREATE TABLE notes (id int PRIMARY KEY, n int)';
+
+sub migrate { return try_sql($source, "SET ROLE admin; $_[0]"); }
+sub list_operations { return join '', map { /^\S+ (\w) / } list_changes("rn.public.$_[0]"); }
+
+query($source, <<"SQL");
+CREATE ROLE admin LOGIN REPLICATION CREATEROLE;
+GRANT CREATE ON DATABASE postgres TO admin;
+GRANT CREATE ON SCHEMA public TO admin;
+SET ROLE admin;
+CREATE ROLE reader LOGIN;
+$notes;
+INSERT INTO notes VALUES (1, 0), (2, 0), (3, 0);
+ALTER TABLE notes ENABLE ROW LEVEL SECURITY;
+CREATE POLICY shown ON notes USING (id = 1);
+GRANT SELECT ON notes TO reader;
+CREATE PUBLICATION relay FOR TABLE notes;
+RESET ROLE;
+ALTER ROLE reader REPLICATION;
+SQL
+
+my ($subscribe, $is_copied) = read_section('managed', 'A relay made by hand') =~ /```sql\n(.*?)```/gs;
+query($by_hand, "$notes; " . $subscribe =~ s/host=source dbname=shop/$address/r);
+wait_until { logged($by_hand, qr/would be affected by row-level security/) } 'the refusal';
+is(query($by_hand, $is_copied), 'f', "the manual's subscription copies no table whose rows are hidden");
+query($source, 'ALTER ROLE reader BYPASSRLS');
+wait_until { query($by_hand, $is_copied) eq 't' } 'the copy';
+create_pipeline($by_hand, 'rn', options => { include => '.*', topic_partitions => 1 });
+
+like(try_sql($relay, "$create, options => '$_')"), qr/invalid options.*"event_triggers": true/s, "refused: $_")
+  foreach '[]', '{"triggers": false}', '{"event_triggers": "no"}';
+like(try_sql($relay, "CALL kafka.create_relay('rn', " . quote("$address user=admin") . ')'),
+	qr/can't create an event trigger.*\Q$options\E/s, 'the refusal names the option');
+like(migrate(query($relay, q(SELECT kafka.prepare_source_sql('rn', 'reader')))), qr/HINT: .*"event_triggers": false/,
+	'... and so does the script');
+run_script_hint($relay, $source, try_sql($relay, "$create, $options)"));
+like(try_sql($relay, "$create, $options)"), qr/WARNING: .*UPDATEs and DELETEs fail.*by a snapshot/s,
+	"create_relay() says what the relay can't do");
+relay_becomes($relay, qr/^running\|\|/, '... and the relay is running');
+
+query($by_hand, $_) foreach q(CALL kafka.drop_pipeline('rn')), 'DROP SUBSCRIPTION relay';
+$by_hand->stop;
+migrate('DROP PUBLICATION relay; DELETE FROM notes WHERE id = 3');
+catch_up($relay);
+create_pipeline($relay, 'rn', options => { include => '.*', auto_repair => 'all', topic_partitions => 1 });
+query($relay, q(CALL kafka.repair('rn', delete_stale => true)));
+is_deeply(fold_topic('rn.public.notes'), [ '{"id":1,"n":0}', '{"id":2,"n":0}' ], 'a relay made by hand moves');
+
+is(migrate(<<'SQL'), '', 'a key is replaced in one statement');
+ALTER TABLE notes ADD v numeric DEFAULT 0.5, DROP CONSTRAINT notes_pkey, ADD PRIMARY KEY (id, n);
+UPDATE notes SET v = 0.25 WHERE id = 1;
+BEGIN;
+CREATE TABLE later (id int PRIMARY KEY, n int);
+INSERT INTO later VALUES (1, 1);
+COMMIT;
+SQL
+has_copies($relay, $source, 'wait_for_relay() waits for a new table');
+like(join("\n", list_changes('rn.public.notes')), qr/^\{"id":1,"n":0\} u .*"v":"0.25"/m,
+	'the change after a migration has the new key and column');
+migrate('UPDATE later SET n = 2');
+catch_up($relay);
+is(list_operations('later'), 'ru', "a new table's first rows come by a snapshot, and the next as changes");
+
+migrate('ALTER TABLE later DROP CONSTRAINT later_pkey');
+ok(wait_until(sub { migrate('UPDATE later SET n = 3') eq '' }, 'the survey'), 'a table without a key becomes writable');
+migrate('DROP TABLE later');
+has_copies($relay, $source, 'a dropped table loses its copy');
+
+query($source, 'ALTER ROLE admin SUPERUSER');
+query($relay, qq[CALL kafka.alter_relay('rn', options => '{"event_triggers": null}', source => '$address user=admin')]);
+is(query($source, 'SELECT count(*) FROM pg_event_trigger'), '2', 'alter_relay() adds the event triggers');
+query($relay, "CALL kafka.alter_relay('rn', $options)");
+is(query($source, 'SELECT count(*) FROM pg_event_trigger'), '0', '... and drops them');
+query($relay, q(CALL kafka.alter_relay('rn', NULL, '.*')));
+relay_becomes($relay, qr/^running\|\|/, '... and its form without options keeps them');
+
+done_testing();
