@@ -239,6 +239,20 @@ define_relay(const TkRelay *relay)
 	XLogFlush(XactLastCommitEnd);
 }
 
+static void
+warn_of_generated_columns(const char *name)
+{
+	TkTextRows	tables = tk_relay_query("SELECT string_agg(format('%s: %s', \"table\", description ->> 'generated'), "
+										"E'\\n' ORDER BY \"table\"::text) FROM kafka.relay_table "
+										"WHERE description ? 'generated' AND NOT description ? 'bound'", TK_NO_ARGS);
+
+	if (tk_text_at(tables, 0, 0) != NULL)
+		ereport(WARNING,
+				(errmsg("relay \"%s\" does not copy generated columns", name),
+				 errdetail_internal("%s", tk_text_at(tables, 0, 0)),
+				 errhint(TK_GENERATED_HINT)));
+}
+
 /* A catalog of version 1.4 lacks the column, and so its calls can't be repeated. */
 static void
 mark_unfinished(bool is_unfinished)
@@ -281,6 +295,7 @@ finish_creation(const char *name, bool is_repeated)
 	error_context_stack = &context;
 	tk_await_copies(name, is_repeated);
 	error_context_stack = context.previous;
+	warn_of_generated_columns(name);
 	mark_unfinished(false);
 }
 

@@ -7,7 +7,7 @@
 
 #include "postgres.h"
 
-#define TK_RELAY_DEFAULT_OPTIONS "{\"event_triggers\": true}"
+#define TK_RELAY_DEFAULT_OPTIONS "{\"event_triggers\": true, \"set_replica_identity\": false}"
 
 /* The options are always in the form in which jsonb prints them. */
 #define tk_uses_event_triggers(relay) (strstr((relay)->options, "\"event_triggers\": true") != NULL)

@@ -27,21 +27,24 @@
 #define RELEASE "SELECT kafka_relay_NAME.release()"
 #define ENABLE_TRIGGERS "SELECT kafka_relay_NAME.enable_triggers();\n"
 #define DROP_TRIGGERS "DROP EVENT TRIGGER IF EXISTS kafka_relay_NAME_ddl; " \
-	"DROP EVENT TRIGGER IF EXISTS kafka_relay_NAME_sql"
+	"DROP EVENT TRIGGER IF EXISTS kafka_relay_NAME_sql; DROP EVENT TRIGGER IF EXISTS kafka_relay_NAME_pre"
 #define PUBLICATIONS_OF(kind) "kafka_relay_NAME_" kind "0, kafka_relay_NAME_" kind "1, kafka_relay_NAME_" kind "2, " \
 	"kafka_relay_NAME_" kind "3, kafka_relay_NAME_" kind "4, kafka_relay_NAME_" kind "5, kafka_relay_NAME_" kind "6, " \
 	"kafka_relay_NAME_" kind "7"
 #define PUBLICATIONS PUBLICATIONS_OF("all") ", " PUBLICATIONS_OF("inserts")
 
 /*
- * Gives tables their own replica identities back (at_source/publishing.sql).  DROP TABLE waits for the open migrations,
- * whose loans aren't visible yet.  The schema may be a stranger's, so none of its functions is called.
+ * Gives tables their own replica identities back (at_source/publishing.sql, identities.sql).  DROP TABLE waits for the
+ * open migrations, whose loans aren't visible yet.  The schema may be a stranger's, so none of its functions is called.
  */
 #define END_LOANS "DROP TABLE IF EXISTS kafka_relay_NAME.message; DO $$DECLARE command text; BEGIN FOR command IN " \
 	"SELECT 'ALTER TABLE ONLY ' || c.oid::regclass::text || ' REPLICA IDENTITY ' || " \
-	"CASE WHEN proname ~ 'd$' THEN 'DEFAULT' ELSE 'NOTHING' END " \
+	"CASE WHEN proname ~ '^given|d$' THEN 'DEFAULT' ELSE 'NOTHING' END " \
 	"FROM pg_proc JOIN pg_class c ON c.oid::text = split_part(proname::text, '_', 2) " \
-	"WHERE pronamespace = to_regnamespace('kafka_relay_NAME')::oid AND relreplident = 'f' " \
+	"WHERE pronamespace = to_regnamespace('kafka_relay_NAME')::oid AND CASE WHEN proname ~ '^loan' " \
+	"THEN relreplident = 'f' ELSE proname = concat_ws('_', 'given', c.oid, " \
+	"to_regclass('kafka_relay_NAME.heartbeat')::oid, relreplident) " \
+	"AND NOT EXISTS (SELECT FROM pg_publication WHERE pubupdate OR pubdelete) END " \
 	"AND pg_has_role(proowner, relowner, 'USAGE') LOOP EXECUTE command; END LOOP; END$$"
 #define DROP_REST "DROP PUBLICATION IF EXISTS " PUBLICATIONS "; " END_LOANS "; " \
 	"DROP SCHEMA IF EXISTS kafka_relay_NAME CASCADE"

@@ -44,15 +44,15 @@
 	"AND s.digest IS DISTINCT FROM r.digest ORDER BY coalesce(place, CASE kind WHEN 'table' THEN 0 END)"
 
 /*
- * The tables that the source couldn't publish, whose obstacle may have gone, whose missing type has come, or that a
- * Relation message has altered
+ * The tables that the source couldn't publish, whose obstacle may have gone, whose missing type has come, that a
+ * Relation message has altered, or that were too busy to get a replica identity
  */
 #define FIND_WAITING \
 	"SELECT 'table', source_oid FROM kafka.relay_table " \
 	"WHERE doubt IS NOT NULL AND (obstacle IS NOT NULL OR NOT description ? 'membership') " \
 	"OR obstacle_hint IS NOT NULL AND EXISTS (SELECT FROM jsonb_array_elements(description -> 'missing_types') t " \
 	"WHERE kafka.relay_find_type(t) IS NOT NULL) " \
-	"OR NOT description ? 'digest'"
+	"OR NOT description ? 'digest' OR description ? 'awaits_identity'"
 
 #define DESCRIBE_TYPES \
 	"SELECT jsonb_build_object('descriptions', ARRAY(SELECT d || '{\"altered\": true}' " \

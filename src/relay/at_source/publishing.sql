@@ -270,6 +270,6 @@ DECLARE
 	tables oid[] := ARRAY(
 		SELECT oid FROM pg_class WHERE kafka_relay_NAME.is_wanted(oid) AND NOT kafka_relay_NAME.is_wanted(oid, false));
 BEGIN
-	PERFORM kafka_relay_NAME.publish(t, NULL) FROM unnest(tables) t;
+	PERFORM kafka_relay_NAME.publish(t, NULL), kafka_relay_NAME.take_identity_back(t) FROM unnest(tables) t;
 	PERFORM kafka_relay_NAME.announce_drops(tables, '{}');
 END $$;

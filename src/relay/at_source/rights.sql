@@ -97,7 +97,7 @@ BEGIN
 	FOR publication IN SELECT pubname FROM pg_publication WHERE pubname ~ '^kafka_relay_NAME_(all|inserts)[0-7]$' LOOP
 		EXECUTE format('DROP PUBLICATION %I', publication);
 	END LOOP;
-	PERFORM kafka_relay_NAME.publish(t, NULL) FROM unnest(tables) t;
+	PERFORM kafka_relay_NAME.publish(t, NULL), kafka_relay_NAME.take_identity_back(t) FROM unnest(tables) t;
 	DELETE FROM kafka_relay_NAME.heartbeat;
 END $$;
 

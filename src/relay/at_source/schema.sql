@@ -89,4 +89,11 @@ BEGIN
 		EXECUTE format('CREATE OR REPLACE TRIGGER guard BEFORE INSERT OR UPDATE OR DELETE ON %1$s '
 			'EXECUTE FUNCTION kafka_relay_NAME.refuse_stranger(); ALTER TABLE %1$s ENABLE ALWAYS TRIGGER guard', relid);
 	END LOOP;
+	IF kafka_relay_NAME.settings() @> '{"set_replica_identity": true, "event_triggers": true}' AND NOT EXISTS (
+		SELECT FROM pg_trigger WHERE tgrelid = 'kafka_relay_NAME.message'::regclass AND tgname = 'give')
+	THEN
+		CREATE CONSTRAINT TRIGGER give AFTER INSERT ON kafka_relay_NAME.message INITIALLY DEFERRED FOR EACH ROW
+		WHEN (NEW.body @> '{"late": false, "descriptions": [{"awaits_identity": true}]}')
+		EXECUTE FUNCTION kafka_relay_NAME.give_at_commit();
+	END IF;
 END $$;

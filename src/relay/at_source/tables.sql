@@ -55,6 +55,8 @@ BEGIN
 		'is', 'table', 'oid', relid::bigint, 'schema', n.nspname, 'name', c.relname,
 		'logged', c.relpersistence = 'p' AND c.relkind <> 'f', 'file', c.relfilenode::bigint,
 		'last_column', c.relnatts, 'columns', columns,
+		'generated', (SELECT string_agg('"' || attname || '"', ', ' ORDER BY attnum) FROM pg_attribute
+			WHERE attrelid = relid AND attgenerated <> '' AND NOT attisdropped),
 		'named_types', (SELECT jsonb_agg(DISTINCT t - 'is') FROM unnest(types) t WHERE t ->> 'is' = 'named'),
 		'identity', kafka_relay_NAME.find_own_identity(relid, c.relreplident),
 		'primary_key', kafka_relay_NAME.describe_index(relid, true),
@@ -67,6 +69,7 @@ BEGIN
 			FROM pg_inherits WHERE inhparent = relid) END,
 		'membership', membership::bigint,
 		'inserts_only', nullif(c.relkind = 'r' AND kafka_relay_NAME.choose_publication(relid) = 'inserts', false),
+		'awaits_identity', nullif(kafka_relay_NAME.choose_identity(relid) IS NOT NULL, false),
 		'generated_identity', nullif(kafka_relay_NAME.has_generated_identity(relid), false),
 		'foreign_owner', CASE WHEN membership IS NULL AND NOT pg_has_role(publisher, c.relowner, 'USAGE')
 			THEN jsonb_build_array(pg_get_userbyid(c.relowner), publisher,
@@ -118,6 +121,7 @@ BEGIN
 		SELECT t FROM (SELECT DISTINCT unnest(tables)) u (t) WHERE kafka_relay_NAME.is_wanted(t)
 		ORDER BY kafka_relay_NAME.count_ancestors(t), t
 	LOOP
+		PERFORM kafka_relay_NAME.give_identity(relid) WHERE late OR kafka_relay_NAME.has_given_identity(relid);
 		former := (kafka_relay_NAME.find_membership(relid)).kind;
 		PERFORM kafka_relay_NAME.publish(relid, kafka_relay_NAME.choose_publication(relid));
 		marks := CASE WHEN relid = ANY (created) AND pg_relation_size(relid) = 0 THEN '{"empty": true}' ELSE '{}' END;

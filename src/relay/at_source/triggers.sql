@@ -21,21 +21,67 @@ BEGIN
 			OR kafka_relay_NAME.is_misplaced(b.relid));
 END $$;
 
--- REPLICA IDENTITY FULL changes no catalog row of a table that was lent it, so only the command's text tells.  If the
--- text sets the table's identity several times, the last one counts.
-CREATE OR REPLACE FUNCTION kafka_relay_NAME.asks_for_full_identity(relid oid) RETURNS boolean LANGUAGE plpgsql AS $$
+-- Returns the statements that are running, without comments.
+CREATE OR REPLACE FUNCTION kafka_relay_NAME.read_commands() RETURNS text LANGUAGE plpgsql AS $$
+DECLARE
+	callers text;
+BEGIN
+	GET DIAGNOSTICS callers = PG_CONTEXT;
+	RETURN regexp_replace(concat(current_query(), E'\n;', callers), '--[^\n]*|/\*([^*]|\*+[^*/])*\*+/', ' ', 'g');
+END $$;
+
+-- Finds the last ALTER TABLE of this table that has a clause, and returns the first group of that pattern.
+CREATE OR REPLACE FUNCTION kafka_relay_NAME.find_clause(commands text, relid oid, clause text) RETURNS text
+LANGUAGE plpgsql AS $$
 DECLARE
 	names text[] := (pg_identify_object_as_address('pg_class'::regclass, relid, 0)).object_names;
-	pattern text := format(
-		'\malter\s+table\s+(?:if\s+exists\s+)?(?:only\s+)?(?:"?%s"?\s*\.\s*)?"?%s["\s][^;]*'
-		|| '\mreplica\s+identity\s+(\w+)',
+	pattern text := format('\malter\s+table\s+(?:if\s+exists\s+)?(?:only\s+)?(?:"?%s"?\s*\.\s*)?"?%s["\s][^;]*',
 		VARIADIC ARRAY(SELECT regexp_replace(replace(n, '"', '""'), '\W', '.', 'g') FROM unnest(names) n));
-	commands text;
 BEGIN
-	GET DIAGNOSTICS commands = PG_CONTEXT;
-	commands := regexp_replace(concat(current_query(), E'\n;', commands), '--[^\n]*|/\*([^*]|\*+[^*/])*\*+/', ' ', 'g');
-	RETURN (SELECT lower(word[1]) = 'full' FROM regexp_matches(commands, pattern, 'gi') WITH ORDINALITY m (word, place)
+	RETURN (SELECT lower(word[1]) FROM regexp_matches(commands, pattern || clause, 'gi') WITH ORDINALITY m (word, place)
 		ORDER BY place DESC LIMIT 1);
+END $$;
+
+-- A command changes no catalog row if it sets the identity that the relay has lent or given, so only its text tells.
+CREATE OR REPLACE FUNCTION kafka_relay_NAME.find_asked_identity(relid oid) RETURNS text LANGUAGE sql
+RETURN kafka_relay_NAME.find_clause(kafka_relay_NAME.read_commands(), relid, '\mreplica\s+identity\s+(\w+)');
+
+-- Returns the tables with a given identity for which the running statements have DROP NOT NULL, also by an ancestor.
+-- With "of_index" only the columns of the identity's index count.
+CREATE OR REPLACE FUNCTION kafka_relay_NAME.list_loosened(of_index boolean) RETURNS SETOF oid LANGUAGE plpgsql AS $$
+DECLARE
+	commands text := kafka_relay_NAME.read_commands();
+BEGIN
+	IF commands !~* '\mdrop\s+not\s+null' THEN
+		RETURN;
+	END IF;
+	RETURN QUERY
+	WITH RECURSIVE line (relid, named) AS (
+		SELECT c.oid, c.oid FROM pg_proc JOIN pg_class c ON c.oid = substring(proname FROM '^given_(\d+)')::oid
+		WHERE pronamespace = 'kafka_relay_NAME'::regnamespace AND pg_has_role(session_user, c.relowner, 'MEMBER')
+		UNION
+		SELECT relid, inhparent FROM line JOIN pg_inherits ON inhrelid = named)
+	SELECT DISTINCT relid FROM line
+	WHERE kafka_relay_NAME.has_given_identity(relid) AND kafka_relay_NAME.find_clause(commands, named,
+		CASE WHEN of_index THEN (
+			SELECT '(?:' || string_agg(regexp_replace(replace(attname, '"', '""'), '\W', '.', 'g'), '|') || ')"?\s+'
+			FROM pg_index JOIN pg_attribute ON attrelid = indrelid AND attnum = ANY (indkey)
+			WHERE indrelid = relid AND indisreplident) ELSE '' END || '(drop)\s+not\s+null') IS NOT NULL;
+END $$;
+
+-- PostgreSQL refuses DROP NOT NULL for a column of the replica identity's index.  So a given index gives way to FULL
+-- before the command, which needs the same lock.  The copy must do the same.  follow_command() chooses again.
+CREATE OR REPLACE FUNCTION kafka_relay_NAME.release_indexes() RETURNS void
+LANGUAGE plpgsql SET lock_timeout = '800ms' AS $$
+DECLARE
+	relid oid;
+BEGIN
+	FOR relid IN SELECT t FROM kafka_relay_NAME.list_loosened(true) t WHERE NOT kafka_relay_NAME.is_narrowed(t) LOOP
+		PERFORM kafka_relay_NAME.set_identity(relid, 'FULL');
+		PERFORM kafka_relay_NAME.send(
+			jsonb_build_object('descriptions', ARRAY(SELECT kafka_relay_NAME.describe_table(relid))))
+		WHERE kafka_relay_NAME.is_wanted(relid);
+	END LOOP;
 END $$;
 
 CREATE OR REPLACE FUNCTION kafka_relay_NAME.follow_command() RETURNS void LANGUAGE plpgsql AS $$
@@ -45,8 +91,9 @@ DECLARE
 	types oid[];
 	composites oid[];
 	schemas oid[];
+	gives boolean := EXISTS (SELECT FROM pg_event_trigger WHERE evtname = 'kafka_relay_NAME_pre');
 BEGIN
-	SELECT array_agg(objid) FILTER (WHERE classid = 'pg_class'::regclass AND command_tag <> 'CREATE INDEX'),
+	SELECT array_agg(objid) FILTER (WHERE classid = 'pg_class'::regclass AND (gives OR command_tag <> 'CREATE INDEX')),
 		array_agg(objid) FILTER (WHERE command_tag IN ('CREATE TABLE', 'CREATE TABLE AS', 'SELECT INTO')),
 		array_agg(objid) FILTER (WHERE classid = 'pg_type'::regclass AND command_tag LIKE 'ALTER %'),
 		array_agg(objid) FILTER (WHERE command_tag = 'ALTER SCHEMA')
@@ -63,7 +110,13 @@ BEGIN
 
 	PERFORM kafka_relay_NAME.forget_loans(r) FROM unnest(relations) r
 	WHERE CASE WHEN EXISTS (SELECT FROM kafka_relay_NAME.list_loans(r))
-		THEN kafka_relay_NAME.asks_for_full_identity(r) END;
+		THEN kafka_relay_NAME.find_asked_identity(r) = 'full' END;
+	IF gives THEN
+		PERFORM kafka_relay_NAME.forget_identity(r) FROM unnest(relations) r
+		WHERE CASE WHEN kafka_relay_NAME.has_given_identity(r)
+			THEN kafka_relay_NAME.find_asked_identity(r) IS NOT NULL ELSE true END;
+		relations := relations || ARRAY(SELECT kafka_relay_NAME.list_loosened(false));
+	END IF;
 
 	-- ALTER TYPE reports a composite type as a relation, and not the tables OF that type, which CASCADE alters too.
 	composites := ARRAY(SELECT reltype FROM pg_class WHERE oid = ANY (relations) AND relkind = 'c');
@@ -101,7 +154,7 @@ BEGIN
 				AND EXISTS (SELECT FROM pg_class c WHERE c.oid = l.relation AND c.relkind = 'r' AND c.relreplident = 'i'
 					AND NOT EXISTS (SELECT FROM pg_index WHERE indrelid = c.oid AND indisreplident) OFFSET 0));
 	END IF;
-	PERFORM kafka_relay_NAME.forget_loans(t) FROM unnest(tables) t;
+	PERFORM kafka_relay_NAME.forget_loans(t), kafka_relay_NAME.forget_identity(t) FROM unnest(tables) t;
 	PERFORM kafka_relay_NAME.announce_drops(tables, '{}');
 	PERFORM kafka_relay_NAME.announce(altered,
 		ARRAY(SELECT reltype FROM pg_class WHERE oid = ANY (altered) AND relkind = 'c'));
@@ -148,10 +201,14 @@ DECLARE
 	callers text;
 BEGIN
 	GET DIAGNOSTICS callers = PG_CONTEXT;
-	IF callers ~ 'kafka_relay_\w+\.swap_identity\(oid' THEN
+	IF callers ~ 'kafka_relay_\w+\.swap_identity\(oid'
+		OR callers ~ 'kafka_relay_NAME\.set_identity\(oid.*kafka_relay_NAME\.(announce|release_indexes)\('
+	THEN
 		RETURN;
 	ELSIF NOT EXISTS (SELECT FROM pg_publication WHERE pubname ~ '^kafka_relay_NAME_(all|inserts)[0-7]$') THEN
 		RETURN;					-- the relay is gone, and the administrator has yet to remove these objects
+	ELSIF tg_event = 'ddl_command_start' THEN
+		PERFORM kafka_relay_NAME.release_indexes();
 	ELSIF tg_event = 'sql_drop' AND tg_tag = 'ALTER PUBLICATION' THEN
 		PERFORM kafka_relay_NAME.follow_publication();
 	ELSIF tg_event = 'sql_drop' THEN
@@ -165,13 +222,20 @@ EXCEPTION WHEN OTHERS THEN
 	RAISE LOG 'kafka_relay_NAME could not describe %: %', tg_tag, SQLERRM;
 END $$;
 
--- Creates the event triggers, or drops them if the settings ask for none.
+-- Creates the event triggers, or drops them if the settings ask for none.  Given identities outlast their option, and
+-- so does their trigger.
 CREATE OR REPLACE FUNCTION kafka_relay_NAME.enable_triggers() RETURNS void LANGUAGE plpgsql AS $$
 DECLARE
 	name text;
 	event text;
 BEGIN
-	FOR name, event IN VALUES ('kafka_relay_NAME_ddl', 'ddl_command_end'), ('kafka_relay_NAME_sql', 'sql_drop') LOOP
+	FOR name, event IN
+		VALUES ('kafka_relay_NAME_ddl', 'ddl_command_end'), ('kafka_relay_NAME_sql', 'sql_drop')
+		UNION ALL
+		SELECT 'kafka_relay_NAME_pre', 'ddl_command_start WHEN TAG IN (''ALTER TABLE'')'
+		WHERE kafka_relay_NAME.settings() @> '{"set_replica_identity": true}'
+			OR EXISTS (SELECT FROM pg_event_trigger WHERE evtname = 'kafka_relay_NAME_pre')
+	LOOP
 		IF kafka_relay_NAME.settings() -> 'event_triggers' = 'false' THEN
 			EXECUTE format('DROP EVENT TRIGGER IF EXISTS %I', name);
 			CONTINUE;

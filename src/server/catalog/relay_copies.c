@@ -9,6 +9,7 @@
 #include "catalog/pg_type.h"
 #include "utils/array.h"
 #include "utils/builtins.h"
+#include "utils/jsonb.h"
 #include "utils/lsyscache.h"
 #include "utils/syscache.h"
 
@@ -129,6 +130,17 @@ tk_find_copy_obstacle(Oid relid, const char **hint)
 	*hint = tk_is_null(copy, "obstacle") ? "Correct the cause. The relay tries again by itself." :
 		tk_get_text(copy, "obstacle_hint");
 	return tk_get_text(copy, tk_is_null(copy, "obstacle") ? "failure" : "obstacle");
+}
+
+const char *
+tk_list_uncopied_columns(Oid relid)
+{
+	const TkRow *copy = find_copy(relid);
+	const JsonbValue *names = copy == NULL || tk_is_null(copy, "description") ? NULL :
+	getKeyJsonValueFromContainer(&DatumGetJsonbP(tk_get_value(copy, "description"))->root, "generated",
+								 strlen("generated"), NULL);
+
+	return names != NULL && names->type == jbvString ? pnstrdup(names->val.string.val, names->val.string.len) : NULL;
 }
 
 bool

@@ -53,6 +53,11 @@ extern bool tk_must_snapshot_await_relay(int32 pipeline_id, Oid relid);
 /* Returns why the relay can't copy the table, and sets *hint.  NULL: it can, or the table is no copy. */
 extern const char *tk_find_copy_obstacle(Oid relid, const char **hint);
 
+/* Names the generated columns of a copy's table, which the copy lacks.  NULL: it has none, or is no copy. */
+extern const char *tk_list_uncopied_columns(Oid relid);
+
+#define TK_GENERATED_HINT "Let consumers compute these values, or use ordinary columns at the source."
+
 /* Has the column the domain that stands for a type which the relay lacks?  Records omit it.  Works in decoding too. */
 extern bool tk_has_missing_type(Oid relid, int number);
 

@@ -534,8 +534,13 @@ static void
 report_findings(const TkPlannedPipeline *pipeline, const TkPlannedTable *table, const List *problems)
 {
 	const TkTableEntry *entry = table->sent->entry;
+	const char *generated = tk_list_uncopied_columns(entry->relid);
 	const ListCell *lc;
 
+	if (generated != NULL)
+		(void) tk_report_row(pipeline->report, "generated columns", TK_CHECK_OK,
+							 psprintf("the relay does not copy these columns of table %s: %s",
+									  tk_qualified_name(entry->relid), generated), TK_GENERATED_HINT);
 	foreach(lc, tk_list_findings(table->sent))
 		tk_report_table_warning(pipeline, table, ((TkWarning *) lfirst(lc))->reason, ((TkWarning *) lfirst(lc))->hint);
 	foreach(lc, problems)

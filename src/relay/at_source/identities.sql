@@ -1,0 +1,119 @@
+-- identities.sql
+--	  The option set_replica_identity: gives a replica identity to the tables that lack one.
+--
+-- A migration often adds the key after the table, and records that FULL has left without a key would stay in the topic.
+-- So a table gets its first identity when the migration commits, or else from the survey.  An identity that the relay
+-- has given is corrected right after each command.  It is noted as an empty function, like a loan (publishing.sql).
+
+-- A restore gives the tables other OIDs.  So a note also has the OID of one of our tables, and then no longer counts.
+CREATE OR REPLACE FUNCTION kafka_relay_NAME.name_note(relid oid, identity text) RETURNS name LANGUAGE sql STABLE
+RETURN concat_ws('_', 'given', relid, to_regclass('kafka_relay_NAME.heartbeat')::oid, identity);
+
+CREATE OR REPLACE FUNCTION kafka_relay_NAME.has_given_identity(relid oid) RETURNS boolean LANGUAGE plpgsql STABLE AS $$
+BEGIN
+	RETURN EXISTS (SELECT FROM pg_class WHERE oid = relid AND relreplident IN ('f', 'i')
+		AND to_regproc('kafka_relay_NAME.' || kafka_relay_NAME.name_note(relid, relreplident::text)) IS NOT NULL);
+END $$;
+
+CREATE OR REPLACE FUNCTION kafka_relay_NAME.forget_identity(relid oid) RETURNS void LANGUAGE plpgsql AS $$
+DECLARE
+	note regproc;
+BEGIN
+	FOR note IN
+		SELECT to_regproc('kafka_relay_NAME.' || kafka_relay_NAME.name_note(relid, i)) FROM unnest('{f, i}'::text[]) i
+	LOOP
+		CONTINUE WHEN note IS NULL;
+		EXECUTE format('DROP FUNCTION %s', note);
+	END LOOP;
+END $$;
+
+-- With a row filter or a column list in somebody's publication, another identity could make the table's UPDATEs fail.
+CREATE OR REPLACE FUNCTION kafka_relay_NAME.is_narrowed(relid oid) RETURNS boolean LANGUAGE plpgsql STABLE AS $$
+BEGIN
+	RETURN EXISTS (SELECT FROM pg_publication_rel r
+		WHERE prrelid = ANY (relid || ARRAY(SELECT pg_partition_ancestors(relid)::oid))
+			AND jsonb_strip_nulls(to_jsonb(r)) ?| '{prqual, prattrs}');
+END $$;
+
+-- Returns the end of ALTER TABLE ... REPLICA IDENTITY, or NULL if the table shall stay as it is.  NOTHING opts out.
+-- The present index is preferred, so that keys stay the same, and then one that all partitions have.  Without event
+-- triggers nothing could release an index for DROP NOT NULL.
+CREATE OR REPLACE FUNCTION kafka_relay_NAME.choose_identity(relid oid) RETURNS text LANGUAGE plpgsql STABLE AS $$
+DECLARE
+	present "char" := (SELECT relreplident FROM pg_class WHERE oid = relid AND relkind = 'r' AND relpersistence = 'p'
+		LIMIT 1);
+	is_given boolean := present IN ('f', 'i') AND kafka_relay_NAME.has_given_identity(relid);
+	best record;
+BEGIN
+	IF (is_given OR present IN ('d', 'i') AND kafka_relay_NAME.settings() @> '{"set_replica_identity": true}'
+			AND NOT EXISTS (SELECT FROM pg_index WHERE indrelid = relid AND indisvalid AND indimmediate
+				AND CASE present WHEN 'd' THEN indisprimary ELSE indisreplident END)) IS NOT TRUE
+	THEN
+		RETURN NULL;
+	ELSIF kafka_relay_NAME.is_narrowed(relid) THEN
+		RETURN NULL;
+	END IF;
+	SELECT c.relname, i.indisprimary, i.indisreplident INTO best
+	FROM pg_index i JOIN pg_class c ON c.oid = i.indexrelid
+	WHERE i.indrelid = relid AND i.indisunique AND i.indisvalid AND i.indimmediate AND NOT i.indisexclusion
+		AND i.indpred IS NULL AND i.indexprs IS NULL
+		AND (i.indisprimary OR i.indisreplident OR kafka_relay_NAME.settings() @> '{"event_triggers": true}')
+		AND i.indkey[:i.indnkeyatts - 1] <@ ARRAY(SELECT number FROM jsonb_to_recordset(
+			kafka_relay_NAME.describe_columns(relid)) a (number smallint, not_null boolean) WHERE not_null)
+	ORDER BY NOT i.indisprimary, NOT i.indisreplident, NOT c.relispartition, i.indnkeyatts, c.oid
+	LIMIT 1;
+	IF FOUND THEN
+		RETURN CASE WHEN best.indisprimary THEN 'DEFAULT'
+			WHEN NOT best.indisreplident THEN format('USING INDEX %I', best.relname) END;
+	ELSIF current_setting('server_version_num')::integer >= 180000
+		AND EXISTS (SELECT FROM pg_attribute WHERE attrelid = relid AND attgenerated <> '' AND NOT attisdropped)
+	THEN
+		RETURN CASE WHEN is_given THEN 'DEFAULT' END;
+	END IF;
+	RETURN CASE WHEN present <> 'f' THEN 'FULL' END;
+END $$;
+
+-- follow_ddl() knows this function by its name.
+CREATE OR REPLACE FUNCTION kafka_relay_NAME.set_identity(relid oid, identity text) RETURNS void LANGUAGE plpgsql AS $$
+BEGIN
+	EXECUTE format('ALTER TABLE ONLY %s REPLICA IDENTITY %s', relid::regclass, identity);
+	PERFORM kafka_relay_NAME.forget_identity(relid);
+	IF identity <> 'DEFAULT' THEN
+		EXECUTE format('CREATE FUNCTION kafka_relay_NAME.%I() RETURNS void LANGUAGE sql AS %L',
+			kafka_relay_NAME.name_note(relid, CASE identity WHEN 'FULL' THEN 'f' ELSE 'i' END), '');
+	END IF;
+END $$;
+
+-- The application's statements queue behind this lock, so the wait is short.
+CREATE OR REPLACE FUNCTION kafka_relay_NAME.give_identity(relid oid) RETURNS void
+LANGUAGE plpgsql SET lock_timeout = '10ms' AS $$
+BEGIN
+	IF kafka_relay_NAME.choose_identity(relid) IS NOT NULL THEN
+		BEGIN
+			EXECUTE format('LOCK TABLE ONLY %s IN ACCESS EXCLUSIVE MODE', relid::regclass);
+			PERFORM kafka_relay_NAME.set_identity(relid, chosen) FROM kafka_relay_NAME.choose_identity(relid) chosen
+			WHERE chosen IS NOT NULL;
+		EXCEPTION WHEN OTHERS THEN
+			NULL;				-- the description has "awaits_identity", so the relay tries again
+		END;
+	END IF;
+END $$;
+
+-- A deferred trigger of the table "message".  The event trigger describes what it does.
+CREATE OR REPLACE FUNCTION kafka_relay_NAME.give_at_commit() RETURNS trigger
+LANGUAGE plpgsql SECURITY DEFINER SET exit_on_error = off SET plpgsql.extra_errors = none AS $$
+BEGIN
+	IF tg_relid = 'kafka_relay_NAME.message'::regclass THEN
+		PERFORM kafka_relay_NAME.give_identity((d ->> 'oid')::oid)
+		FROM jsonb_array_elements(NEW.body -> 'descriptions') d WHERE d ? 'awaits_identity';
+	END IF;
+	RETURN NULL;
+END $$;
+
+-- For a table that is no longer published.  Another publication may have come to depend on the identity.
+CREATE OR REPLACE FUNCTION kafka_relay_NAME.take_identity_back(relid oid) RETURNS void LANGUAGE sql AS $$
+	SELECT kafka_relay_NAME.set_identity(relid, 'DEFAULT')
+	WHERE kafka_relay_NAME.has_given_identity(relid) AND (kafka_relay_NAME.find_membership(relid)).id IS NULL
+		AND NOT EXISTS (SELECT FROM pg_publication
+			WHERE (pubupdate OR pubdelete) AND pubname !~ '^kafka_relay_NAME_all[0-7]$')
+$$;

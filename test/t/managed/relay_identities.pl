@@ -1,0 +1,115 @@
+# The relay's option set_replica_identity sends tables without a key, and no migration fails because of it.
+use strict;
+use warnings;
+
+use ManagedSource;
+use Test::More;
+use TransactionalKafka;
+
+my $source  = new_source('source');
+my $relay   = new_relay('relay');
+my $options = q(options => '{"set_replica_identity": true}');
+my $create  = "CALL kafka.create_relay('ri', " . quote(address_of($source) . ' user=reader');
+
+sub migrate { return try_sql($source, "SET SESSION AUTHORIZATION app; $_[0]"); }
+
+sub list_identities
+{
+	return query($source, <<"SQL");
+SELECT string_agg(concat(relname, ':', relreplident), ' ' ORDER BY relname) FROM pg_class
+WHERE relnamespace = 'public'::regnamespace AND relkind = 'r' AND relname ~ '^($_[0])\$'
+SQL
+}
+
+sub list_keys
+{
+	catch_up($relay);
+	return join ' ', map { /^(\S+ [rcud]) / } map { s/"//gr } list_changes("ri.public.$_[0]");
+}
+
+query($source, <<'SQL');
+CREATE ROLE admin LOGIN SUPERUSER;
+CREATE ROLE reader LOGIN REPLICATION;
+CREATE ROLE app;
+GRANT CREATE ON SCHEMA public TO app;
+SET ROLE app;
+CREATE TABLE link (a int NOT NULL, b int NOT NULL, c int UNIQUE, UNIQUE (a, b));
+CREATE UNIQUE INDEX ON link (a) WHERE b < 0;
+CREATE TABLE clicks (url text);
+CREATE TABLE busy (n int);
+CREATE TABLE opted (n int);
+ALTER TABLE opted REPLICA IDENTITY NOTHING;
+CREATE TABLE tree (id int NOT NULL UNIQUE) PARTITION BY LIST (id);
+CREATE TABLE leaf PARTITION OF tree DEFAULT;
+CREATE TABLE totals (id int PRIMARY KEY, twice int GENERATED ALWAYS AS (2 * id) STORED);
+INSERT INTO link VALUES (1, 1), (1, 2);
+INSERT INTO clicks VALUES ('a');
+SQL
+my $reader = open_session($source);
+$reader->('BEGIN; TABLE busy');
+prepare_source($relay, $source, "'ri', 'reader', $options");
+like(try_sql($relay, "$create, $options)"), qr/does not copy generated columns\nDETAIL: +public.totals: "twice"\n/,
+	'create_relay() names the generated columns');
+is(query($relay, q(SELECT state, found FROM kafka.check('kafka', 'ri', '{totals}') WHERE item = 'generated columns')),
+	'ok|the relay does not copy these columns of table public.totals: "twice"', '... and so does check()');
+is(list_identities('.*'), 'busy:d clicks:f leaf:i link:i opted:n totals:d', 'tables get an index, or else FULL');
+$reader->('COMMIT');
+ok(wait_until(sub { list_identities('busy') eq 'busy:f' }, 'the retry'), '... and a busy one gets it later');
+
+create_pipeline($relay, 'ri', options => { include => '.*', topic_partitions => 1 });
+migrate(q(DELETE FROM link WHERE b = 2; UPDATE clicks SET url = 'b'));
+is(list_keys('link'),   '{a:1,b:1} r {a:1,b:2} r {a:1,b:2} d', 'the index is the key, and deletes are sent');
+is(list_keys('clicks'), 'null r null u',                       'with FULL updates are sent');
+
+is(migrate(<<'SQL'), '', 'migrations add keys after their tables');
+BEGIN;
+CREATE TABLE pairs (a int NOT NULL);
+CREATE UNIQUE INDEX pairs_a ON pairs (a);
+CREATE TABLE filled AS SELECT 1 AS id;
+ALTER TABLE filled ADD PRIMARY KEY (id);
+COMMIT;
+INSERT INTO pairs VALUES (1);
+DELETE FROM pairs;
+CREATE TABLE stepwise (id int NOT NULL, n int);
+CREATE UNIQUE INDEX ON stepwise (id);
+INSERT INTO stepwise VALUES (1, 1);
+SQL
+is(list_keys('pairs') . ', ' . list_keys('filled') . ', ' . list_keys('stepwise'),
+	'{a:1} c {a:1} d, {id:1} r, {id:1} c', '... and each record has the key');
+
+foreach my $case (
+	[ 'ALTER TABLE stepwise ADD PRIMARY KEY (id)',                                      'stepwise:d' ],
+	[ 'ALTER TABLE stepwise DROP CONSTRAINT stepwise_pkey; UPDATE stepwise SET n = 2',  'stepwise:i' ],
+	[ 'BEGIN; DROP INDEX pairs_a; UPDATE pairs SET a = 2; COMMIT',                      'pairs:f' ],
+	[ 'ALTER TABLE pairs REPLICA IDENTITY FULL; ALTER TABLE pairs ADD PRIMARY KEY (a)', 'pairs:f' ],
+	[ 'ALTER TABLE link ALTER c SET NOT NULL, ALTER a TYPE bigint',                     'link:i' ],
+	[ 'ALTER TABLE "link" ALTER COLUMN "b" DROP NOT NULL',                              'link:i' ],
+	[ 'ALTER TABLE link ALTER c DROP NOT NULL; UPDATE link SET c = NULL',               'link:f' ],
+	[ 'ALTER TABLE tree ALTER id DROP NOT NULL',                                        'leaf:f' ],
+	[ 'BEGIN; SET CONSTRAINTS ALL IMMEDIATE; CREATE TABLE early (n int); COMMIT',       'early:f' ],
+	[ 'BEGIN; CREATE TABLE brief (n int); DROP TABLE brief; DROP TABLE busy; COMMIT',   'clicks:f' ])
+{
+	my ($sql, $identity) = @$case;
+
+	migrate('UPDATE link SET c = 1') if $sql =~ /SET NOT NULL/;
+	is(migrate($sql) . list_identities($identity =~ s/:.*//r), $identity, $sql);
+}
+wait_until { query($relay, q(SELECT count(*) FROM kafka.relay_table WHERE description ? 'awaits_identity')) eq '0' }
+'the survey';
+has_copies($relay, $source, 'the copies follow', 'link|clicks|pairs|stepwise|early');
+is(logged($source, qr/could not describe \w/), 0, '... and no event trigger has failed');
+
+query($relay, "CALL kafka.$_('ri')") foreach qw(drop_pipeline drop_relay);
+my $own = 'clicks:d early:d filled:d leaf:d link:d opted:n pairs:f stepwise:d totals:d';
+is(list_identities('.*'), $own, 'drop_relay() takes back only the identities that the relay has given');
+query($source, query($relay, q(SELECT kafka.clean_source_sql('ri'))));
+
+create_relay($relay, 'ri', $source);
+is(list_identities('.*'), $own, 'the option is off by default');
+query($relay, "CALL kafka.alter_relay('ri', $options)");
+catch_up($relay);
+is(list_identities('clicks|stepwise'), 'clicks:f stepwise:i', 'alter_relay() turns it on');
+query($relay, q(CALL kafka.drop_relay('ri')));
+is(list_identities('.*') . list_leftovers($source), $own, "... and the administrator's removal takes them back too");
+
+done_testing();
