@@ -1,4 +1,5 @@
-# Runs the statements of doc/managed.md in their order, with the password in a file, and checks what the page says of them.
+# Runs the statements of doc/managed.md in their order, with TLS and the password in a file, and checks what the page
+# says of them.
 use strict;
 use warnings;
 
@@ -11,9 +12,10 @@ use TransactionalKafka;
 my $source   = new_source('source');
 my $relay    = new_node('relay', "wal_retrieve_retry_interval = 200ms\nlog_statement = all\n");
 my $passfile = $relay->basedir . '/pgpass';
-my $host     = $source->host;
+my $keys     = $source->basedir;
 my $port     = $source->port;
-my $url      = "postgresql://relay\@/shop?host=$host&port=$port&passfile=$passfile";
+my $files    = "passfile=$passfile&sslrootcert=$keys/ca.crt";
+my $url      = "postgresql://relay\@localhost:$port/shop?hostaddr=127.0.0.1&$files";
 
 local $ENV{RELAY}                   = $relay->connstr('postgres');
 local $ENV{SOURCE_AS_ADMINISTRATOR} = $source->connstr('shop');
@@ -36,6 +38,24 @@ sub at_source { return query($source, $_[0], database => 'shop'); }
 
 sub run_script { return at_source(query($relay, "SELECT kafka.$_[0]")); }
 
+sub make_certificate
+{
+	my ($name, $subject, @issuer) = @_;
+
+	return system_or_bail(qw(openssl req -x509 -nodes -newkey ec -pkeyopt ec_paramgen_curve:P-256 -subj), $subject,
+		'-keyout', "$keys/$name.key", '-out', "$keys/$name.crt", @issuer);
+}
+
+# Returns the errors of a migration that fails in a publication without its event triggers, and the relay's objects.
+sub migrate_clone
+{
+	my ($database) = @_;
+
+	return try_sql($source, "\\c $database\nALTER TABLE orders DROP CONSTRAINT orders_pkey; UPDATE orders SET total = 0")
+	  . query($source, q(SELECT pubname FROM pg_publication UNION SELECT evtname FROM pg_event_trigger
+		UNION SELECT nspname FROM pg_namespace WHERE nspname ~ 'relay'), database => $database);
+}
+
 sub list_operations
 {
 	my ($table) = @_;
@@ -45,14 +65,21 @@ sub list_operations
 }
 
 my ($line) = read_section('managed', 'Keep the password secret') =~ /^    db\.example:5432(:.*)/m;
-append_to_file($passfile, "$host:$port$line\n");
-chmod 0600, $passfile or die "chmod: $!";
-query($source, 'CREATE DATABASE shop');
+append_to_file($passfile, "localhost:$port$line\n");
+make_certificate($_, "/CN=$_") foreach qw(ca stranger);
+make_certificate('server', '/CN=localhost', '-CA', "$keys/ca.crt", '-CAkey', "$keys/ca.key");
+chmod 0600, "$keys/server.key", $passfile or die "chmod: $!";
+query($source, 'CREATE ROLE app LOGIN');
+query($source, "CREATE DATABASE $_ OWNER app") foreach qw(shop staging structure whole);
+query($source, 'ALTER SCHEMA public OWNER TO app', database => $_) foreach qw(shop staging structure whole);
 my $rules = slurp_file($source->data_dir . '/pg_hba.conf');
 unlink $source->data_dir . '/pg_hba.conf';
-$source->append_conf('pg_hba.conf', "local all relay scram-sha-256\n$rules");
-$source->reload;
+$source->append_conf('pg_hba.conf', "hostssl all relay 127.0.0.1/32 scram-sha-256\nhost all all all reject\n$rules");
+$source->append_conf('postgresql.conf',
+	"listen_addresses = '127.0.0.1'\nssl = on\nssl_cert_file = '$keys/server.crt'\nssl_key_file = '$keys/server.key'");
+$source->restart;
 at_source(<<'SQL');
+SET ROLE app;
 CREATE TABLE orders (id int PRIMARY KEY, total int);
 CREATE TABLE names (name text PRIMARY KEY) PARTITION BY RANGE (name);
 CREATE TABLE names_all PARTITION OF names DEFAULT;
@@ -68,6 +95,8 @@ my ($role, $install, $prepare, $create, $wait) = read_examples('managed', 'Creat
 at_source($role);
 query($relay, $install);
 run_shell($prepare);
+like(try_sql($relay, $create =~ s/ca\.crt/stranger.crt/r), qr/certificate verify failed/, 'another CA is refused');
+like(try_sql($relay, $create =~ s/\@localhost/\@db.invalid/r), qr/does not match host name/, '... and another name');
 query($relay, $create);
 at_source('INSERT INTO orders VALUES (2, 20)');
 is(query($relay, $wait), 't', 'the two calls, and the wait');
@@ -83,6 +112,25 @@ SELECT name FROM (
 WHERE name ~ 'relay' ORDER BY 1
 SQL
 
+my ($restore, $structure) = read_examples('managed', 'Restore a dump as an ordinary role');
+my ($clean) = read_examples('managed', 'Clean a clone');
+local @ENV{qw(SOURCE STAGING CLONE)} = map { $source->connstr($_) . ' user=app' } qw(shop staging whole);
+run_shell($restore);
+is(query($source, 'SELECT count(*) FROM orders', database => 'staging'), '2', 'an ordinary role restores a dump');
+is(migrate_clone('staging'), '', '... which has nothing of the relay');
+run_shell($structure . 'psql "$STAGING dbname=structure" -X -v ON_ERROR_STOP=1 -f structure.sql');
+is(migrate_clone('structure'), '', '... nor has structure.sql');
+run_shell('! pg_restore --no-owner --no-acl -d "$CLONE" shop.dump');
+isnt(query($source, 'SELECT count(*) FROM pg_publication', database => 'whole'), '0', 'a whole dump has publications');
+run_shell($clean);
+is(migrate_clone('whole'), '', '... which the ordinary role removes');
+query($source, read_section('managed', 'Use the source as a template') =~ /^```sql\n(.*?)^```/ms);
+{
+	local $ENV{CLONE} = $source->connstr('clone');
+	run_shell($clean);
+}
+is(migrate_clone('clone'), '', 'the source serves as a template, and the clone is cleaned');
+
 like((list_changes('paged.public.names'))[0], qr/^\{"name":"Ada"\} r /, 'a range of strings has the key of its partition');
 query($relay, q(CALL kafka.verify('paged', 'names')));
 is(query($relay, 'SELECT result FROM kafka.verifications'), 'equal', '... and verify() has a verdict');
@@ -93,8 +141,9 @@ at_source('TRUNCATE names');
 is(list_operations('public.names'), 'r', 'the TRUNCATE of a partitioned table gives no record');
 is(query($relay, 'SELECT "table", kind FROM kafka.warnings'), 'names|truncated', '... but a warning');
 
-run_script(q[prepare_source_sql('paged', include => '(public|billing)\..*', exclude => '.*_log')]);
 run_example('Change the password or the patterns');
+run_script(q[prepare_source_sql('paged', include => '(public|billing)\..*', exclude => '.*_log')]);
+query($relay, (read_examples('managed', 'Change the password or the patterns'))[1]);
 is(list_operations('billing.invoices'), 'r', 'new patterns add a table');
 is(query($relay, q(SELECT to_regclass('access_log'))), '', '... and drop a copy');
 
