@@ -14,6 +14,8 @@
 -- - The owner makes the function SECURITY INVOKER.  Its body, which the owner can't replace, checks who runs it.
 -- - The table's name comes to mean a view, because its schema is renamed.  The query passes the parser only if it reads
 --   rows of the witness's type, which is an array of the table's rows.
+--
+-- The relay's role may lack the owner's rights.  So check_read() sees to it that this role gains none by the function.
 
 -- Returns the columns of a unique index that has each row, and whose equality is that of their types.  The result names
 -- no index, so it outlasts REINDEX.  NULL: there is no such index.  The replica identity comes first, because a DELETE
@@ -72,6 +74,28 @@ BEGIN
 	ORDER BY k.place;
 END $$;
 
+-- Runs as the table's owner.  The caller must be able to read the rows by itself, and must choose no operator or cast.
+-- The owner's code could mistake a temporary view or type of the caller for one of its own.
+CREATE OR REPLACE FUNCTION kafka_relay_NAME.check_read(relid oid, key jsonb) RETURNS void LANGUAGE plpgsql STABLE AS $$
+DECLARE
+	caller name := coalesce(nullif(current_setting('role'), 'none'), session_user);
+BEGIN
+	IF NOT EXISTS (SELECT FROM pg_class WHERE oid = relid AND relkind = 'r' AND pg_get_userbyid(relowner) = current_user)
+		OR (kafka_relay_NAME.find_range_key(relid, key) = key) IS NOT TRUE
+	THEN
+		RAISE 'the table has changed its key or its owner' USING ERRCODE = 'serialization_failure';
+	ELSIF NOT EXISTS (SELECT FROM pg_class c, pg_roles r WHERE c.oid = relid AND r.rolname = caller
+		AND has_table_privilege(caller, relid, 'SELECT')
+		AND (NOT c.relrowsecurity OR r.rolbypassrls OR pg_has_role(caller, c.relowner, 'USAGE')))
+	THEN
+		RAISE 'role % may not read all rows of table %', caller, relid::regclass USING ERRCODE = 'insufficient_privilege';
+	ELSIF EXISTS (SELECT FROM pg_depend WHERE refclassid = 'pg_namespace'::regclass AND refobjid = pg_my_temp_schema()
+		AND classid <> 'pg_proc'::regclass)
+	THEN
+		RAISE 'the session has temporary tables or types' USING ERRCODE = 'insufficient_privilege';
+	END IF;
+END $$;
+
 -- Returns the query for a request.  A row that was asked for by its key is followed by that key, and has only nulls if
 -- it doesn't exist.  A range is read in one part for each column of the key, because a comparison of rows has only one
 -- operator and direction.
@@ -96,6 +120,7 @@ BEGIN
 	THEN
 		RAISE 'the table has changed its name' USING ERRCODE = 'serialization_failure';
 	END IF;
+	PERFORM kafka_relay_NAME.check_read(relid, request -> 'key');
 	FOR c IN SELECT * FROM kafka_relay_NAME.list_key_columns(relid, request -> 'key') LOOP
 		key := key || format('concat(t.%I)', c.name);
 		asked := asked || format('k%s', c.place);
@@ -132,6 +157,7 @@ CREATE OR REPLACE FUNCTION kafka_relay_NAME.lend_reader(relid oid) RETURNS text 
 DECLARE
 	owner oid := (SELECT relowner FROM pg_class
 		WHERE oid = relid AND has_table_privilege(relowner, relid, 'SELECT')
+			AND (kafka_relay_NAME.find_membership(relid)).id IS NOT NULL
 			AND has_schema_privilege(relowner, relnamespace, 'USAGE') AND NOT (relrowsecurity AND relforcerowsecurity));
 	name text := 'pg_temp.read_as_' || owner;
 	signature text := name || '(oid, jsonb, anyarray)';
@@ -139,7 +165,8 @@ BEGIN
 	IF owner IS NULL OR to_regprocedure(signature) IS NOT NULL THEN
 		RETURN name;
 	END IF;
-	EXECUTE format('CREATE FUNCTION %s RETURNS SETOF record LANGUAGE plpgsql STABLE SECURITY DEFINER AS %L', signature,
+	EXECUTE format('CREATE FUNCTION %s RETURNS SETOF record LANGUAGE plpgsql STABLE SECURITY DEFINER '
+		'SET search_path = pg_catalog, pg_temp SET standard_conforming_strings = on AS %L', signature,
 		format($body$BEGIN
 			IF pg_catalog.textne(pg_catalog.concat_ws(' ', CURRENT_USER, SESSION_USER,
 				pg_catalog.current_setting('role')), %L)
@@ -153,6 +180,9 @@ BEGIN
 	EXECUTE format('REVOKE ALL ON FUNCTION %s FROM PUBLIC%s', signature, (
 		SELECT string_agg(', ' || grantee::regrole, '') FROM pg_proc, aclexplode(proacl)
 		WHERE oid = signature::regprocedure AND grantee NOT IN (0, owner)));
+	IF NOT has_function_privilege(kafka_relay_NAME.reader(), signature, 'EXECUTE') THEN
+		EXECUTE format('GRANT EXECUTE ON FUNCTION %s TO %s', signature, kafka_relay_NAME.reader());
+	END IF;
 	RETURN name;
 EXCEPTION WHEN insufficient_privilege OR raise_exception THEN
 	RETURN NULL;

@@ -6,7 +6,7 @@ use ManagedSource;
 use Test::More;
 use TransactionalKafka;
 
-my $source  = new_source('source');
+my $source  = new_source('source', "log_statement = all\n");
 my $relay   = new_relay('relay');
 my $limited = quote(address_of($source) . ' user=reader');
 my $include = q(include => '(public|shop)\..*');
@@ -102,7 +102,7 @@ foreach my $statement ('TABLE private.secrets', 'DELETE FROM orders', q(SELECT k
 	like(try_as('reader', $statement), qr/permission denied|must be owner/, "the role may not run $statement");
 }
 like(try_as('app', "SELECT kafka_relay_rp.$_"), qr/permission denied for function/, "no other role may call $_")
-  foreach 'release()', q(repeat('table', 0)), 'beat(NULL)', 'claim(NULL)', 'unpublish_unmatched()';
+  foreach 'release()', q(repeat('table', 0)), 'beat(NULL)', 'claim(NULL)', 'lend_reader(0)', 'unpublish_unmatched()';
 is(try_as('reader', <<'SQL'), '', "a type of the caller's session doesn't get into the functions");
 CREATE FUNCTION pg_temp.is_caller() RETURNS boolean LANGUAGE plpgsql
 	AS $$BEGIN RAISE WARNING 'runs as %', current_user; RETURN true; END$$;
@@ -110,6 +110,31 @@ CREATE DOMAIN pg_temp.jsonb AS pg_catalog.jsonb CHECK (pg_temp.is_caller());
 SELECT kafka_relay_rp.describe_table('orders'::regclass);
 SELECT kafka_relay_rp.repeat('table', 'orders'::regclass);
 SQL
+
+my $read = <<'SQL';
+SELECT kafka_relay_rp.lend_reader('orders'::regclass) AS function \gset
+SELECT jsonb_build_object('limit', 9, 'key', kafka_relay_rp.find_range_key('orders'::regclass, NULL)) AS request \gset
+CHANGE;
+SELECT count FROM :function('public.orders'::regclass, :'request', NULL::public.orders[])
+	r (count bigint, bytes bigint, keys text[], hashes bigint[]);
+SQL
+query($source, q(CREATE SCHEMA own AUTHORIZATION reader;
+	CREATE FUNCTION own.concat(int) RETURNS text LANGUAGE sql RETURN (SELECT 1 / (count(*) - count(*)) FROM orders)));
+is(logged($source, qr/COPY public\.orders/), 0, 'the role reads by ranges, in a function of the owner');
+is($source->safe_psql('postgres', $read =~ s/CHANGE/SET search_path = own/r, extra_params => [ '-U', 'reader' ]),
+	'2', "... which ignores the caller's search_path");
+like(try_as('reader', $read =~ s/CHANGE/CREATE TEMPORARY VIEW v AS SELECT/r), qr/has temporary tables/,
+	'... and refuses temporary objects');
+like(try_as('reader', $read =~ s/CHANGE//r =~ s/public\.orders/private.secrets/gr), qr/permission denied/,
+	'... and other tables');
+like(try_as('reader', $read =~ s/CHANGE//r =~ s/:'request'/'{"limit": 9, "key": []}'/r), qr/changed its key/,
+	'... and another key');
+foreach my $change ('REVOKE SELECT ON orders FROM reader', 'ALTER TABLE orders ENABLE ROW LEVEL SECURITY')
+{
+	like(try_sql($source, "BEGIN; $change; SET SESSION AUTHORIZATION reader;\n" . $read =~ s/CHANGE//r),
+		qr/may not read all rows/, "... and rows that the role can't read after $change");
+}
+query($source, 'DROP SCHEMA own CASCADE');
 
 foreach my $case (
 	[ 'REVOKE SELECT ON orders FROM reader',          'reader may not read table public.orders' ],
