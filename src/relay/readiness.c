@@ -68,9 +68,10 @@
 	"'the slot of the standby') || '.')" \
 	") c (lacks, reason, hint) WHERE lacks AND EXISTS (TABLE standbys)"
 
-#define FIND_SLOT \
+#define FIND_NAMESAKES(more) \
 	"SELECT active OR database <> current_database() FROM pg_replication_slots WHERE slot_name = 'kafka_relay_NAME' " \
-	"UNION ALL "
+	"UNION ALL SELECT false FROM pg_publication WHERE pubname ~ " TK_PUBLICATION_NAMES \
+	" UNION ALL SELECT false FROM " more " ORDER BY 1 DESC"
 
 /* One step of the check, which may raise an error */
 typedef struct Trial
@@ -105,11 +106,8 @@ check_name_is_free(TkSource *source, const TkRelay *relay)
 {
 	bool		is_prepared = tk_has_source_function(source, relay, "reader") &&
 	tk_ask_source(source, relay, "SELECT WHERE kafka_relay_NAME.reader() IS NOT NULL", TK_NO_ARGS).nrows > 0;
-	TkTextRows	found = tk_ask_source(source, relay, is_prepared ?
-									  FIND_SLOT "SELECT false FROM kafka_relay_NAME.heartbeat ORDER BY 1 DESC" :
-									  FIND_SLOT "SELECT false FROM pg_namespace WHERE nspname = 'kafka_relay_NAME' "
-									  "UNION ALL SELECT false FROM pg_publication "
-									  "WHERE pubname ~ " TK_PUBLICATION_NAMES " ORDER BY 1 DESC", TK_NO_ARGS);
+	TkTextRows	found = tk_ask_source(source, relay, is_prepared ? FIND_NAMESAKES("kafka_relay_NAME.heartbeat") :
+									  FIND_NAMESAKES("pg_namespace WHERE nspname = 'kafka_relay_NAME'"), TK_NO_ARGS);
 
 	if (found.nrows > 0)
 		ereport(ERROR,

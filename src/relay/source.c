@@ -72,7 +72,7 @@
 
 #define SCRIPT_HEAD \
 	"-- Prepares a source for the relay \"%s\" of transactional_kafka.  Run it in the source's database, as the\n" \
-	"-- administrator.  It creates the schema %s, and publications and event triggers that begin with that name.\n" \
+	"-- administrator.  It creates the schema %s and event triggers.  The relay adds publications and a slot.\n" \
 	"BEGIN;\nSET LOCAL kafka_relay.settings = %s;\n\n%s"
 
 /* The Makefile turns each line of at_source/ into a string. */

@@ -88,7 +88,8 @@ BEGIN
 		AND has_table_privilege(caller, relid, 'SELECT')
 		AND (NOT c.relrowsecurity OR r.rolbypassrls OR pg_has_role(caller, c.relowner, 'USAGE')))
 	THEN
-		RAISE 'role % may not read all rows of table %', caller, relid::regclass USING ERRCODE = 'insufficient_privilege';
+		RAISE 'role % may not read all rows of table %', caller, relid::regclass
+			USING ERRCODE = 'insufficient_privilege';
 	ELSIF EXISTS (SELECT FROM pg_depend WHERE refclassid = 'pg_namespace'::regclass AND refobjid = pg_my_temp_schema()
 		AND classid <> 'pg_proc'::regclass)
 	THEN

@@ -62,7 +62,8 @@ BEGIN
 	END IF;
 END $$;
 
-SELECT kafka_relay_NAME.create_publications();
+-- Until a relay has claimed these objects there is no publication, and so the event triggers do nothing.
+SELECT kafka_relay_NAME.create_publications() FROM kafka_relay_NAME.heartbeat;
 
 -- Each role that could run pg_dump must still be able to.
 GRANT USAGE ON SCHEMA kafka_relay_NAME TO PUBLIC;

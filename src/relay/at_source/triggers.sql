@@ -206,7 +206,7 @@ BEGIN
 	THEN
 		RETURN;
 	ELSIF NOT EXISTS (SELECT FROM pg_publication WHERE pubname ~ '^kafka_relay_NAME_(all|inserts)[0-7]$') THEN
-		RETURN;					-- the relay is gone, and the administrator has yet to remove these objects
+		RETURN;					-- the relay isn't created yet, or is gone
 	ELSIF tg_event = 'ddl_command_start' THEN
 		PERFORM kafka_relay_NAME.release_indexes();
 	ELSIF tg_event = 'sql_drop' AND tg_tag = 'ALTER PUBLICATION' THEN

@@ -61,6 +61,8 @@ like(try_sql($relay, q(SELECT kafka.prepare_source_sql('r p', 'reader'))), qr/in
 follow_hint(try_sql($relay, $create));
 like(try_sql($relay, "CALL kafka.create_relay('rp', $limited)"), qr/prepared for other patterns/,
 	"the relay's role can't choose the tables");
+query($source, 'SET ROLE app; ALTER TABLE orders ALTER n SET DEFAULT 0');
+is(query($source, q(SELECT pg_relation_size('kafka_relay_rp.message'))), '0', 'the objects do nothing without a relay');
 
 my $writer = open_session($source);
 $writer->('BEGIN; INSERT INTO orders VALUES (2, 2)');
@@ -180,11 +182,6 @@ query($relay,  q(CALL kafka.resync_relay('rp')));
 has_copies($relay, $source, 'a new slot needs no administrator', '^public');
 is(count_copies(), $copies, 'none of these steps has copied a table');
 
-query($relay, 'CREATE DATABASE second');
-query($relay, 'CREATE EXTENSION transactional_kafka', database => 'second');
-like(try_sql($relay, "\\c second\nCALL kafka.create_relay('rp', $limited, include => 'public\\..*')"),
-	qr/source already has a relay "rp"/, "another relay can't take the objects");
-
 query($relay, q(CALL kafka.drop_pipeline('rp')));
 my ($removal) = try_sql($relay, q(CALL kafka.drop_relay('rp'))) =~ /WARNING: +only the administrator.*database: (.*)/s;
 is(list_leftovers($source), "kafka_relay_rp\nkafka_relay_rp_ddl\nkafka_relay_rp_sql",
@@ -205,5 +202,15 @@ wait_until { query($source, q(SELECT count(*) FROM pg_stat_activity WHERE usenam
 has_copies($relay, $source, "a relay with the administrator's password changes to the role");
 relay_becomes($relay, qr/^running\|\|/, '... and is well');
 is(count_copies(), $copies, '... without a copy');
+
+query($relay, 'CREATE DATABASE second');
+query($relay, 'CREATE EXTENSION transactional_kafka', database => 'second');
+stop_applying($relay, $source);
+$create = "CALL kafka.create_relay('rp', $limited)";
+($removal) = try_sql($relay, "\\c second\n$create") =~ /source already has a relay "rp".*at the source: (.*)/s;
+ok($removal, "another relay can't take the objects");
+is(try_as('reader', $removal), '', '... until the role has followed the hint for a relay that is gone');
+query($relay, $create, database => 'second');
+is(query($relay, 'SELECT count(*) FROM orders', database => 'second'), '4', '... which needs no administrator');
 
 done_testing();
