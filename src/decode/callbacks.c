@@ -28,6 +28,7 @@
 #include "protocol/pipeline.h"
 #include "records/message.h"
 #include "server/catalog/catalog.h"
+#include "server/catalog/takeover.h"
 #include "server/failpoint.h"
 #include "server/oids.h"
 #include "server/pg_compat.h"
@@ -44,6 +45,7 @@
 
 static TkChangeId transaction;
 static int64 changes;			/* of that transaction so far */
+static bool is_sent_already;	/* by the connector of a relay's source */
 
 static inline TkChangeId
 assign_id(char op, XLogRecPtr lsn)
@@ -91,6 +93,19 @@ name_origin(RepOriginId origin)
 	return converted;
 }
 
+/*
+ * A relayed transaction has the end of the source's commit as its origin_lsn.  The source's positions can go back
+ * later, as after a restore, so the relay's own position counts too.
+ */
+static inline bool
+precedes_offset(const ReorderBufferTXN * txn)
+{
+	const TkTakeover *takeover = tk_pipeline->takeover;
+
+	return unlikely(takeover != NULL) && takeover->is_relayed && txn->final_lsn < takeover->created_lsn &&
+		!XLogRecPtrIsInvalid(txn->origin_lsn) && txn->origin_lsn <= takeover->sent.lsn;
+}
+
 static void
 begin_transaction(LogicalDecodingContext *ctx, ReorderBufferTXN * txn)
 {
@@ -98,6 +113,7 @@ begin_transaction(LogicalDecodingContext *ctx, ReorderBufferTXN * txn)
 	transaction.commit_lsn = transaction.lsn = txn->final_lsn;
 	transaction.xid = txn->xid;
 	changes = 0;
+	is_sent_already = precedes_offset(txn);
 	tk_begin_changes(transaction, tk_commit_time(txn));
 	tk_emit_origin(name_origin(txn->origin_id), txn->origin_lsn);
 	tk_pgoutput_begin(txn);
@@ -152,6 +168,8 @@ change_row(LogicalDecodingContext *ctx, ReorderBufferTXN * txn, Relation relatio
 		has_origin(txn, change))
 		tuples.unknown = tk_noted_unknown_values;
 	tk_noted_unknown_values = NULL;
+	if (unlikely(is_sent_already))
+		return;
 	if (tuples.left_out)
 		tk_doubt_key_holders(&tuples);
 	if (updates || !tuples.left_out)
@@ -191,6 +209,8 @@ truncate_tables(LogicalDecodingContext *ctx, ReorderBufferTXN * txn, int nrelati
 		return;
 	if (has_origin(txn, change) && !tk_is_skipped(&id))
 		warn_of_replicated_truncation(relations, nrelations);
+	if (is_sent_already)
+		return;
 	for (int i = 0; i < nrelations; i++)
 		truncated = lappend_oid(truncated, RelationGetRelid(relations[i]));
 	truncated = tk_make_oid_set(truncated);

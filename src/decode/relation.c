@@ -210,7 +210,7 @@ describe_root(TkTable *table, Relation root, const TkPublished *published)
 	foreach(lc, types.composites)
 		find_entry(lfirst_oid(lc))->is_type = true;
 	tk_describe_masks(relation, root);
-	tk_apply_value_modes(relation, root, modes);
+	tk_apply_value_modes(relation, root, tk_pipeline->options);
 	domains = tk_apply_domains(relation, root, tk_pipeline->options->layout.like_debezium);
 	foreach(lc, domains)
 		watch_domain(lfirst_oid(lc));

@@ -24,7 +24,8 @@ tk_encoding_init(void)
 
 	encode_options = tk_make_encode_options(options);
 	encode_options.pipeline = tk_pipeline->definition->routing.naming.prefix;
-	encode_options.database = tk_to_utf8(get_database_name(MyDatabaseId));
+	encode_options.database = tk_to_utf8(options->source_database != NULL ? options->source_database :
+										 get_database_name(MyDatabaseId));
 	encode_options.version = TK_VERSION;
 	if (options->layout.context_headers)
 		encode_options.run_id = DatumGetCString(DirectFunctionCall1(uuid_out, DirectFunctionCall1(gen_random_uuid, 0)));

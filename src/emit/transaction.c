@@ -77,8 +77,8 @@ init_metadata(void)
 void
 tk_emit_init(void)
 {
-	/* Sinks order the records of a key by this position, so it must not go back after a restart. */
-	if (tk_current_checkpoint->id > 1)
+	/* Sinks order the records of a key by this position, so it must not go back after a restart or a takeover. */
+	if (tk_current_checkpoint->id > 1 || tk_pipeline->options->source_database != NULL)
 		last_commit_end = tk_current_checkpoint->start_lsn;
 	tk_schemas_init();
 	tk_topics_init();
@@ -203,7 +203,8 @@ reset_transaction(XLogRecPtr commit_lsn)
 	memset(&transaction, 0, sizeof(transaction));
 	transaction.commit_lsn = commit_lsn;
 	transaction.id_has_position = tk_encode_options->layout.like_debezium;
-	transaction.previous_commit_lsn = last_commit_end;
+	transaction.lsn_shift = tk_pipeline->options->lsn_shift;
+	transaction.previous_commit_lsn = last_commit_end != 0 ? tk_shift_lsn(&transaction, last_commit_end) : 0;
 	transaction.processing_us = GetCurrentTimestamp() + EPOCH_OFFSET_US;
 }
 

@@ -45,6 +45,7 @@ typedef struct TkPipeline
 	int			watermark_interval; /* ms; 0: there are none */
 	const char *watermark_topic;	/* NULL: likewise */
 	const char *source;			/* names the pipeline in them */
+	uint64_t	lsn_shift;		/* their positions are shifted like those of other records */
 
 	/* After how many records they are sent, waited for, and delivery reports are served: see append.c */
 	int			send_records;

@@ -272,7 +272,7 @@ tk_plan_watermark(bool stopping)
 	marks.stage = STAGE_PLANNED;
 	marks.behind = false;
 	marks.due_us = tk_deadline_in(tk_pipeline->watermark_interval);
-	marks.next.lsn = tk_wal_position();
+	marks.next.lsn = tk_wal_position() + tk_pipeline->lsn_shift;
 	marks.next.commit_us = marks.read_us;
 	marks.next.unfinished_snapshots = tk_has_unfinished_snapshots();
 	return true;

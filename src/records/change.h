@@ -240,7 +240,7 @@ typedef struct TkTransaction
 	bool		copied;			/* it is none: existing rows of a table are copied; xid is the row's */
 	uint32_t	xid;
 	uint64_t	commit_lsn;		/* where its commit record begins */
-	uint64_t	previous_commit_lsn;	/* where the commit record of the previous transaction ended; 0 = unknown */
+	uint64_t	previous_commit_lsn;	/* the end of the previous commit record, shifted; 0 = unknown */
 	const char *origin;			/* the replication origin that has applied it, in UTF-8; NULL: none */
 	uint64_t	origin_lsn;		/* where it has committed there */
 	int64_t		commit_us;		/* commit time, µs since the Unix epoch */
@@ -249,14 +249,22 @@ typedef struct TkTransaction
 	uint64_t	total_order;	/* number of the latest event; the first has 1 */
 	uint64_t	position;		/* of the change in work; for the record END, where the commit record ends */
 	bool		id_has_position;	/* its id has that position, as in Debezium, and not commit_lsn */
+	uint64_t	lsn_shift;		/* of the option continue_source */
 	TkRepeated	repeated;
 } TkTransaction;
+
+/* Returns the number that records have for a position in this server's WAL. */
+static inline uint64_t
+tk_shift_lsn(const TkTransaction *transaction, uint64_t lsn)
+{
+	return lsn + transaction->lsn_shift;
+}
 
 /* Returns the number that follows the xid in the transaction's id. */
 static inline uint64_t
 tk_transaction_id_lsn(const TkTransaction *transaction)
 {
-	return transaction->id_has_position ? transaction->position : transaction->commit_lsn;
+	return tk_shift_lsn(transaction, transaction->id_has_position ? transaction->position : transaction->commit_lsn);
 }
 
 #endif							/* TK_CHANGE_H */

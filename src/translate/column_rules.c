@@ -399,8 +399,9 @@ add_column_options(TkConnector *c, TkCapturedTable *table)
 
 	/* In the pipeline's own publications the option is a column list of PostgreSQL. */
 	if (c->publication == NULL && (!TK_CAN_SELECT || table->identity == REPLICA_IDENTITY_FULL))
-		tk_refuse_setting(c, table->listed_by, "to keep later columns of table %s out, create the connector's "
-						  "publication first", table->qualified);
+		tk_refuse_setting(c, table->listed_by, "to keep later columns of table %s out, %s", table->qualified,
+						  c->source != NULL ? "a relay needs PostgreSQL 15, and another replica identity than FULL" :
+						  "create the connector's publication first");
 	if (sent == NIL)
 		tk_refuse_setting(c, table->listed_by, "it leaves no column of table %s", table->qualified);
 	else

@@ -11,6 +11,8 @@
 
 #include "postgres.h"
 
+#include "utils/jsonb.h"
+
 #include "translate/config.h"
 #include "translate/java_regex.h"
 
@@ -70,6 +72,7 @@ typedef struct TkConnector
 	const char *publication;	/* the connector's; NULL: the pipeline makes its own */
 	const char *slot;			/* the connector's; NULL: the pipeline takes nothing over */
 	bool		lacks_slot;		/* the connector's does not exist */
+	Jsonb	   *source;			/* on a relay: what relay/inspection.c has found; otherwise NULL */
 	bool		via_root;		/* without a publication: partitions are sent as their root */
 	TkConverter key;
 	TkConverter value;

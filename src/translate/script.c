@@ -22,6 +22,11 @@
 	"transactions, and Java's consumers by default also read aborted ones, whose records then come twice. A sink of " \
 	"Kafka Connect needs consumer.override.isolation.level=read_committed."
 
+#define RELAY_STEPS \
+	"Run this WHILE THE CONNECTOR RUNS, with ON_ERROR_STOP. The pipeline then waits, and kafka.check(%s, %s) " \
+	"compares its keys with the topics. When the connector has sent a later change, stop it, and give its " \
+	"offsets to kafka.alter_pipeline() as the option start_offset."
+
 /* Returns a copy that is one line. */
 static char *
 remove_controls(const char *string)
@@ -173,9 +178,12 @@ write_arguments(const TkConnector *c)
 	List	   *tables = NIL;
 	ListCell   *lc;
 
+	if (c->source != NULL)
+		options = lcons(tk_write_member("continue_source", "true"), options);
+	else if (c->slot != NULL)
+		options = lcons(tk_write_member("start_offset", "null"), options);
 	if (c->slot != NULL)
-		options = list_concat(list_make2(tk_write_member("start_slot", tk_write_string(c->slot)),
-										 tk_write_member("start_offset", "null")), options);
+		options = lcons(tk_write_member("start_slot", tk_write_string(c->slot)), options);
 	foreach(lc, c->tables)
 	{
 		const TkCapturedTable *table = (const TkCapturedTable *) lfirst(lc);
@@ -227,6 +235,11 @@ tk_write_script(const TkConnector *c, const char *server)
 													"copy of the keys that this deletes.", pipeline), NIL));
 	else if (c->slot == NULL)
 		rows = lappend(rows, write_comment("The pipeline takes over no slot. It begins when it is created.", NIL));
+	else if (c->source != NULL)
+	{
+		rows = lappend(rows, write_comment(psprintf(RELAY_STEPS, quote_literal_cstr(server), pipeline), NIL));
+		rows = lappend(rows, write_check(server, pipeline, arguments));
+	}
 	else
 	{
 		rows = lappend(rows, write_comment("The pipeline takes over from the connector's slot. Stop the connector, and "

@@ -10,6 +10,7 @@
 #include "catalog/dependency.h"
 #include "catalog/pg_constraint.h"
 #include "catalog/pg_type.h"
+#include "utils/fmgrprotos.h"
 
 #include "server/catalog/members.h"
 #include "server/catalog/statement.h"
@@ -18,6 +19,7 @@
 #include "sql/tables/checks.h"
 #include "translate/json_text.h"
 #include "translate/steps.h"
+#include "translate/wrappers.h"
 
 #define AUTOSET "replica.identity.autoset.values"
 
@@ -222,6 +224,34 @@ check_exclusions(TkConnector *c, const NameFilter *schemas, const NameFilter *ta
 	report_idle_exclusions(c, tables, table_names, "table");
 }
 
+/* On a relay: refuses what the connector's publication keeps out of a table, and tables without a copy. */
+static void
+check_source_publication(TkConnector *c, const NameFilter *schemas, const NameFilter *tables)
+{
+	const JsonbValue *operations = tk_find_option(c->source, "operations");
+	Datum		source = JsonbPGetDatum(c->source);
+	Oid			type = JSONBOID;
+	SPITupleTable *rows;
+	List	   *problems = NIL;
+
+	if (SPI_execute_with_args("SELECT * FROM kafka.relay_list_unfit_tables($1)", 1, &type, &source, NULL, true, 0) < 0)
+		elog(ERROR, "could not list the source's tables");
+	rows = SPI_tuptable;
+	if (operations != NULL && operations->type == jbvNumeric &&
+		(c->operations & ~DatumGetInt32(DirectFunctionCall1(numeric_int4, NumericGetDatum(operations->val.numeric)))))
+		tk_refuse_setting(c, "skipped.operations", "it must name the operations that the publication leaves out");
+	for (uint64 i = 0; i < rows->numvals; i++)
+	{
+		const char *name = SPI_getvalue(rows->vals[i], rows->tupdesc, 2);
+
+		if (passes_filter(schemas, SPI_getvalue(rows->vals[i], rows->tupdesc, 1)) && passes_filter(tables, name))
+			problems = lappend(problems, psprintf("the connector captures the table %s, but %s", name,
+												  SPI_getvalue(rows->vals[i], rows->tupdesc, 3)));
+	}
+	if (problems != NIL)
+		tk_refuse_setting(c, tables->setting, "%s", tk_join(problems, "; "));
+}
+
 static void
 find_tables(TkConnector *c, const NameFilter *tables)
 {
@@ -230,9 +260,12 @@ find_tables(TkConnector *c, const NameFilter *tables)
 	TkPatterns	ours = {
 		c->include != NIL ? tk_join_patterns(c->include) : NULL, c->exclude != NIL ? tk_join_patterns(c->exclude) : NULL
 	};
+	JsonbContainer *published = c->source != NULL ? tk_find_object(&c->source->root, "tables") : NULL;
 	ListCell   *lc;
 
 	check_exclusions(c, &schemas, tables);
+	if (published != NULL)
+		check_source_publication(c, &schemas, tables);
 	foreach(lc, list_published_tables(c))
 	{
 		TkCapturedTable *table = name_table(lfirst_oid(lc));
@@ -244,6 +277,7 @@ find_tables(TkConnector *c, const NameFilter *tables)
 			continue;
 		captured = passes_filter(&schemas, table->schema) &&
 			passes_filter(tables, psprintf("%s.%s", table->schema, table->table)) &&
+			(published == NULL || tk_find_object(published, psprintf("%s.%s", table->schema, table->table)) != NULL) &&
 			(builtin || pg_strcasecmp(table->table, "spatial_ref_sys") != 0);
 		sent = tk_selects_name(&ours, table->schema, table->table) &&
 			(c->publication != NULL || !OidIsValid(getExtensionOfObject(RelationRelationId, table->relid)));
@@ -299,9 +333,12 @@ set_identities(TkConnector *c, const char *entry)
 	{
 		TkCapturedTable *table = (TkCapturedTable *) lfirst(lc);
 
-		if ((table->identity == identity && identity != REPLICA_IDENTITY_INDEX) ||
+		if ((table->identity == identity && (identity != REPLICA_IDENTITY_INDEX || c->source != NULL)) ||
 			!tk_match_name(regex->pattern, psprintf("%s.%s", table->schema, table->table)))
 			continue;
+		if (c->source != NULL)
+			tk_refuse_setting(c, AUTOSET, "at the source, first run ALTER TABLE %s REPLICA IDENTITY %s",
+							  table->qualified, clause);
 		table->identity = identity;
 		c->preparations = lappend(c->preparations,
 								  psprintf("ALTER TABLE %s REPLICA IDENTITY %s;", table->qualified, clause));
@@ -359,6 +396,7 @@ limit_to_inserts(TkConnector *c)
 static void
 list_present_tables(TkConnector *c)
 {
+	const TkSetting *cause = tk_find_setting(c, c->listed_by);
 	ListCell   *lc;
 
 	if (c->tables == NIL)
@@ -371,7 +409,7 @@ list_present_tables(TkConnector *c)
 	tk_add_note(c, psprintf("Because of %s, only the tables that exist now are sent. A later table or partition "
 							"that the connector would capture gives the warning not_sent. Add it to the option "
 							"include, together with its options.",
-							tk_show_setting(tk_find_setting(c, c->listed_by))));
+							cause != NULL ? tk_show_setting(cause) : c->listed_by));
 }
 
 /* The connector's settings hold for a name, so a table that replaces another one must get its options. */

@@ -3,13 +3,16 @@
  *	  Where the pipeline begins: the connector's database, slot, publication and snapshot.
  *
  * If the connector's publication exists, the pipeline uses it, because it may keep tables, columns and rows out of
- * Kafka that the configuration doesn't mention.
+ * Kafka that the configuration doesn't mention.  On a relay that publication is at the source, so the pipeline's
+ * options must keep the same out (selection.c).
  */
 #include "postgres.h"
 
 #include "commands/dbcommands.h"
 
+#include "server/options/options.h"
 #include "server/pg_compat.h"
+#include "sql/takeover/relayed_start.h"
 #include "translate/json_text.h"
 #include "translate/steps.h"
 
@@ -17,18 +20,31 @@
 #define PLUGINS "decoderbufs pgoutput wal2json wal2json_rds wal2json_streaming wal2json_rds_streaming"
 #define SLOT_CHARACTERS "abcdefghijklmnopqrstuvwxyz0123456789_"
 
+/* Returns a string or a Boolean of a relay's source as text; NULL if it has none. */
+static const char *
+get_fact(const TkConnector *c, const char *name)
+{
+	const JsonbValue *value = tk_find_option(c->source, name);
+
+	if (value != NULL && value->type == jbvBool)
+		return tk_write_bool(value->val.boolean);
+	return value != NULL && value->type == jbvString ? pnstrdup(value->val.string.val, value->val.string.len) : NULL;
+}
+
 static void
 check_connector(TkConnector *c)
 {
 	TkSetting  *database = tk_find_setting(c, "database.dbname");
+	const char *ours = c->source != NULL ? get_fact(c, "database") : get_database_name(MyDatabaseId);
 
 	if (tk_find_setting(c, "connector.class") == NULL)
 		tk_refuse_setting(c, "connector.class", "it is missing");
 	else if (!tk_is_among(tk_take(c, "connector.class", ""), CONNECTOR_CLASSES))
 		tk_refuse_setting(c, "connector.class", "it must be io.debezium.connector.postgresql.PostgresConnector");
-	if (database != NULL && strchr(database->value, '$') == NULL &&
-		strcmp(database->value, get_database_name(MyDatabaseId)) != 0)
-		tk_refuse_setting(c, "database.dbname", "it is not the current database");
+	if (database != NULL && strchr(database->value, '$') == NULL && ours != NULL &&
+		strcmp(database->value, ours) != 0)
+		tk_refuse_setting(c, "database.dbname",
+						  c->source != NULL ? "it is not the relay's source" : "it is not the current database");
 }
 
 /* Returns the plugin of a logical slot of this database, or NULL if there is no such slot. */
@@ -55,7 +71,13 @@ find_publication(TkConnector *c)
 	c->via_root = tk_take_bool(c, "publish.via.partition.root", false);
 	if (strlen(name) >= NAMEDATALEN || strstr(name, "${") != NULL)
 		tk_refuse_setting(c, "publication.name", "it is not the name of a publication");
-	else if (OidIsValid(get_publication_oid(name, true)))
+	else if (c->source != NULL && get_fact(c, "via_root") != NULL)
+	{
+		c->via_root = strcmp(get_fact(c, "via_root"), "true") == 0;
+		if (tk_find_option(c->source, "some_tables") != NULL && strcmp(mode, "filtered") != 0)
+			c->listed_by = "publication.name";
+	}
+	else if (c->source == NULL && OidIsValid(get_publication_oid(name, true)))
 		c->publication = name;
 	else if (tk_is_among(mode, "disabled no_tables"))
 		tk_refuse_setting(c, "publication.name", "the publication, which says what is sent, does not exist");
@@ -68,7 +90,7 @@ static void
 find_slot_and_publication(TkConnector *c)
 {
 	const char *slot = tk_take(c, "slot.name", "debezium");
-	const char *slot_plugin = find_slot_plugin(slot);
+	const char *slot_plugin = c->source != NULL ? get_fact(c, "plugin") : find_slot_plugin(slot);
 	const char *plugin = tk_take_word(c, "plugin.name", PLUGINS);
 
 	if (strlen(slot) >= NAMEDATALEN || slot[strspn(slot, SLOT_CHARACTERS)] != '\0')
@@ -77,7 +99,7 @@ find_slot_and_publication(TkConnector *c)
 		find_publication(c);
 
 	c->lacks_slot = slot_plugin == NULL;
-	if (slot_plugin != NULL && c->publication != NULL)
+	if (slot_plugin != NULL && (c->publication != NULL || c->source != NULL))
 		c->slot = slot;
 	else if (slot_plugin != NULL)
 		tk_add_note(c, "The connector has a slot but no publication, so the pipeline cannot begin at its position. "
@@ -112,6 +134,10 @@ translate_snapshot(TkConnector *c)
 void
 tk_translate_source(TkConnector *c)
 {
+	if (tk_can_ask_source())
+		c->source = tk_run_relayed_step("SELECT kafka.relay_inspect_source($1, $2)",
+										tk_take(c, "slot.name", "debezium"),
+										tk_take(c, "publication.name", "dbz_publication"), NULL);
 	check_connector(c);
 	find_slot_and_publication(c);
 	translate_snapshot(c);

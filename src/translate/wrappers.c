@@ -12,6 +12,7 @@
 #include "utils/json.h"
 #include "utils/lsyscache.h"
 
+#include "server/catalog/relay_copies.h"
 #include "translate/wrappers.h"
 
 typedef struct Listed
@@ -101,7 +102,7 @@ may_read_our_database(JsonbContainer * connector)
 	const char *database = find_text(config, "database.dbname", "$");
 
 	return (strstr(class, "PostgresConnector") != NULL || strcmp(class, "Postgres") == 0) &&
-		(strchr(database, '$') != NULL || strcmp(database, get_database_name(MyDatabaseId)) == 0);
+		(strchr(database, '$') != NULL || tk_has_relay() || strcmp(database, get_database_name(MyDatabaseId)) == 0);
 }
 
 static JsonbContainer *

@@ -35,7 +35,8 @@ tk_load_first_offsets(TkComparison *c)
 	ArrayType  *offsets;
 	Size		size;
 
-	c->takeover_lsn = takeover != NULL ? DatumGetLSN(tk_get_value(takeover, "created_lsn")) : 0;
+	c->takeover_lsn = takeover == NULL ? 0 :
+		DatumGetLSN(tk_get_value(takeover, tk_is_null(takeover, "source_end") ? "created_lsn" : "source_end"));
 	c->keeps_all_keys = row == NULL &&
 		tk_find_written_topic(tk_pipeline->definition, tk_pipeline->progress_topic) != NULL;
 	if (row == NULL || tk_is_null(row, "first_offsets"))

@@ -124,7 +124,7 @@ fill_batch(TkComparison *c, Batch *batch, const TkItem *item)
 		key->partition = tk_item_partition(item);
 		key->bytes = memcpy(MemoryContextAlloc(batch->context, bytes.len), bytes.data, bytes.len);
 		key->len = bytes.len;
-		key->last_lsn = item->stamp.position[0];
+		key->last_lsn = item->stamp.position[0] - Min(item->stamp.position[0], tk_pipeline->lsn_shift);
 		key->json_len = (item->flags & TK_ITEM_FORMER_KEY) == 0 && is_hashed_where_masked(c, &json) ? json.len : 0;
 		key->json = memcpy(MemoryContextAlloc(batch->context, key->json_len), json.data, key->json_len);
 		memcpy(batch->hashes[batch->n++], item->key, sizeof(item->key));

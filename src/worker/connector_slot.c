@@ -12,6 +12,7 @@
 #include "server/catalog/takeover.h"
 #include "server/runtime/slot.h"
 #include "worker/connector_slot.h"
+#include "worker/trouble.h"
 
 /* Returns what is wrong with the connector's slot; NULL: the pipeline's slot is made and acquired. */
 static const char *
@@ -31,7 +32,9 @@ try_copy(void)
 bool
 tk_is_taking_over(void)
 {
-	return tk_pipeline->takeover != NULL && !tk_pipeline->slot_created && !tk_pipeline->accepting;
+	const TkPipeline *p = tk_pipeline;
+
+	return p->takeover != NULL && !p->takeover->is_relayed && !p->slot_created && !p->accepting;
 }
 
 XLogRecPtr
@@ -58,10 +61,32 @@ tk_restore_connector_slot(void)
 	const TkPipeline *p = tk_pipeline;
 	XLogRecPtr	confirmed;
 
-	if (p->takeover == NULL || !p->slot_created || p->accepting || p->settled_lsn != p->takeover->sent.lsn ||
-		tk_slot_state(p->slot_name, &confirmed) != TK_SLOT_MISSING || try_copy() != NULL)
+	if (p->takeover == NULL || p->takeover->is_relayed || !p->slot_created || p->accepting ||
+		p->settled_lsn != p->takeover->sent.lsn || tk_slot_state(p->slot_name, &confirmed) != TK_SLOT_MISSING ||
+		try_copy() != NULL)
 		return;
 	ereport(LOG,
 			(errmsg("pipeline \"%s\" had no replication slot on this server, and has copied \"%s\" again",
 					p->name, p->takeover->slot)));
+}
+
+/* Nothing is decoded, and no snapshot or repair is sent, because the connector still writes to the topics. */
+bool
+tk_wait_for_offset(void)
+{
+	const TkTakeover *takeover = tk_pipeline->takeover;
+
+	if (takeover == NULL || !XLogRecPtrIsInvalid(takeover->sent.lsn))
+		return false;
+	tk_show_wait("waits for the connector's offset, and sends nothing",
+				 "Stop the connector, and SELECT kafka.alter_pipeline('{\"start_offset\": <its offsets>}').");
+	tk_show_running();
+	while (!tk_stop_wanted())
+	{
+		tk_sleep_briefly(1000);
+		tk_check_interrupts();
+		tk_follow_reload();
+		tk_forward_logs();
+	}
+	return true;
 }

@@ -21,4 +21,7 @@ extern XLogRecPtr tk_copy_connector_slot(void);
 /* Replaces a missing slot by a new copy, if that is still possible.  To be called before recovery. */
 extern void tk_restore_connector_slot(void);
 
+/* If a relay's pipeline lacks the connector's offset, waits until the process is to end, and returns true. */
+extern bool tk_wait_for_offset(void);
+
 #endif							/* TK_CONNECTOR_SLOT_H */

@@ -50,7 +50,16 @@ load_planned_pipeline(TkKeyCheck *request)
 
 	entry->name = request->name;
 	entry->wanted = true;
+	entry->pipeline_id = request->pipeline_id;
 	tk_pipeline_attach(entry);
+	if (entry->pipeline_id != 0)
+	{
+		if (!tk_pipeline_load_for_reading())
+			ereport(ERROR,
+					(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
+					 errmsg("the pipeline is not running")));
+		return;
+	}
 	d->name = NameStr(entry->name);
 	d->owner = request->owner;
 	d->server = request->server;

@@ -151,6 +151,7 @@ load_options(const TkPipelineOptions *options, const TkState *state)
 	if (options->watermark_interval > 0)
 		pipeline.watermark_topic = tk_own_topic(&pipeline.definition->routing.naming, "watermark");
 	pipeline.source = options->source_name != NULL ? options->source_name : pipeline.definition->routing.naming.prefix;
+	pipeline.lsn_shift = options->lsn_shift;
 	pipeline.send_records = SEND_RECORDS;
 	pipeline.hold_records = HOLD_RECORDS;
 	pipeline.poll_records = POLL_RECORDS;

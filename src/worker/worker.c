@@ -442,7 +442,8 @@ tk_pipeline_main(Datum arg)
 			tk_churn_start();
 			tk_restore_connector_slot();
 			tk_recover();
-			tk_run();
+			if (!tk_wait_for_offset())
+				tk_run();
 			explain_end();
 		}
 	}

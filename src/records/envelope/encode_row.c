@@ -719,7 +719,8 @@ tk_record_add_metadata(TkRecord *record, char op, const TkEncodeOptions *options
 	*w = op;
 	w = add_written_header(record, "pg.op", w + 1, out);
 	w = add_written_header(record, "pg.xid", tk_write_repeated(w, &last->xid, transaction->xid), out);
-	w = add_written_header(record, "pg.lsn", tk_write_repeated(w, &last->commit_lsn, transaction->commit_lsn), out);
+	w = tk_write_repeated(w, &last->commit_lsn, tk_shift_lsn(transaction, transaction->commit_lsn));
+	w = add_written_header(record, "pg.lsn", w, out);
 	w = add_written_header(record, "pg.seq", tk_write_unsigned(w, transaction->sequence), out);
 	(void) add_written_header(record, "pg.ts", tk_write_repeated_signed(w, &last->commit_us, transaction->commit_us), out);
 	if (options->source_name == NULL)

@@ -154,7 +154,7 @@ tk_event_field_value(int field, const TkEncodeOptions *options, const TkEvent *e
 		case FIELD_XID:
 			return make_integer(transaction->xid);
 		case FIELD_LSN:
-			return make_integer((int64_t) event->change->lsn);
+			return make_integer((int64_t) tk_shift_lsn(transaction, event->change->lsn));
 		case FIELD_XMIN:
 			break;
 		case FIELD_ORIGIN:

@@ -181,7 +181,7 @@ tk_write_sequence(char sequence[TK_ID_MAX], TkTransaction *transaction, const Tk
 		w = tk_write_repeated(w, &transaction->repeated.previous_commit_lsn, transaction->previous_commit_lsn);
 		w = write_literal(w, "\",\"");
 	}
-	w = tk_write_unsigned(w, change->lsn);
+	w = tk_write_unsigned(w, tk_shift_lsn(transaction, change->lsn));
 	return (size_t) (write_literal(w, "\"]") - sequence);
 }
 

@@ -283,7 +283,7 @@ append_source(const TkEventPlan *plan, TkTransaction *transaction, const TkChang
 	append_us_and_ns(out, transaction->commit_us);
 	tk_append_piece(out, &plan->row, plan->to_xid);
 	tk_avro_long(out, transaction->xid);
-	append_optional_long(out, (int64_t) change->lsn);
+	append_optional_long(out, (int64_t) tk_shift_lsn(transaction, change->lsn));
 	if (transaction->origin == NULL)
 	{
 		tk_append_piece(out, &plan->row, plan->to_transaction);

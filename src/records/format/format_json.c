@@ -158,14 +158,14 @@ write_source(char *w, const TkEventPlan *plan, TkTransaction *transaction, const
 		w = tk_write_repeated(w, &last->previous_commit_lsn, transaction->previous_commit_lsn);
 		w = write_literal(w, "\\\",\\\"");
 	}
-	w = tk_write_repeated(w, &lsn, change->lsn);
+	w = tk_write_repeated(w, &lsn, tk_shift_lsn(transaction, change->lsn));
 	w = write_literal(w, "\\\"");
 	w = tk_write_piece(w, &plan->row, plan->to_ts_us);
 	w = write_us_and_ns(w, &last->commit_us, transaction->commit_us);
 	w = tk_write_piece(w, &plan->row, plan->to_xid);
 	w = tk_write_repeated(w, &last->xid, transaction->xid);
 	w = write_literal(w, ",\"lsn\":");
-	w = tk_write_repeated(w, &lsn, change->lsn);
+	w = tk_write_repeated(w, &lsn, tk_shift_lsn(transaction, change->lsn));
 	return w;
 }
 

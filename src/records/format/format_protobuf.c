@@ -271,7 +271,7 @@ append_source(const TkEventPlan *plan, TkTransaction *transaction, const TkChang
 	tk_protobuf_number(out, 9, tk_to_ns(transaction->commit_us));
 	tk_append_piece(out, &plan->row, plan->to_xid);
 	tk_protobuf_number(out, 12, transaction->xid);
-	tk_protobuf_number(out, 13, (int64_t) change->lsn);
+	tk_protobuf_number(out, 13, (int64_t) tk_shift_lsn(transaction, change->lsn));
 	if (transaction->origin == NULL)
 		return;
 	append_string(out, 15, transaction->origin);

@@ -36,6 +36,18 @@ BEGIN
 		GROUP BY p.partstrat);
 END $$;
 
+-- Returns the defaults that are no constants, by the numbers of their columns.  A sequence's name is left out, because
+-- no description follows its renaming.  A relay with the catalog of 1.4 would take the defaults without applying them.
+CREATE OR REPLACE FUNCTION kafka_relay_NAME.describe_expressions(relid oid, columns jsonb) RETURNS jsonb
+LANGUAGE plpgsql STABLE AS $$
+BEGIN
+	RETURN (
+		SELECT jsonb_object_agg(d.adnum,
+			regexp_replace(pg_get_expr(d.adbin, 0), $r$'([^']|'')*'::regclass$r$, $r$''$r$, 'g'))
+		FROM jsonb_array_elements(columns) c JOIN pg_attrdef d ON d.adrelid = relid AND d.adnum = (c -> 'number')::int
+		WHERE NOT c ? 'default' AND kafka_relay_NAME.version() <> '1.4');
+END $$;
+
 -- Returns the descriptions of the table's types, and then that of the table.  A new "file" or "membership" tells the
 -- relay that rows may have changed outside the stream.  A table that isn't in the right publication has no
 -- "membership", and then "inserts_published" says that the stream has its inserts nevertheless.
@@ -57,6 +69,7 @@ BEGIN
 		'last_column', c.relnatts, 'columns', columns,
 		'generated', (SELECT string_agg('"' || attname || '"', ', ' ORDER BY attnum) FROM pg_attribute
 			WHERE attrelid = relid AND attgenerated <> '' AND NOT attisdropped),
+		'expressions', kafka_relay_NAME.describe_expressions(relid, columns),
 		'named_types', (SELECT jsonb_agg(DISTINCT t - 'is') FROM unnest(types) t WHERE t ->> 'is' = 'named'),
 		'identity', kafka_relay_NAME.find_own_identity(relid, c.relreplident),
 		'primary_key', kafka_relay_NAME.describe_index(relid, true),

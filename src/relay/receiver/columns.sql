@@ -70,6 +70,18 @@ BEGIN
 END $$;
 COMMENT ON FUNCTION kafka.relay_check_unlisted(regclass, smallint) IS 'internal: whether a column of a copy may change';
 
+-- Returns the columns of a table's description, with the "expression" of each default that is no constant.  Schemas of
+-- records have defaults only for PostgreSQL's own types.
+CREATE FUNCTION kafka.relay_add_expressions(description jsonb) RETURNS jsonb
+LANGUAGE sql IMMUTABLE SET search_path = pg_catalog, pg_temp AS $$
+	SELECT coalesce(jsonb_agg(CASE WHEN description -> 'expressions' ? (c ->> 'number')
+			AND c -> 'type' ->> 'schema' = 'pg_catalog' AND NOT c -> 'type' ? 'array'
+		THEN c || jsonb_build_object('expression', description -> 'expressions' -> (c ->> 'number')) ELSE c END
+		ORDER BY place), description -> 'columns')
+	FROM jsonb_array_elements(description -> 'columns') WITH ORDINALITY a (c, place)
+$$;
+COMMENT ON FUNCTION kafka.relay_add_expressions(jsonb) IS 'internal: the columns of a description, with all defaults';
+
 -- Columns are known by their numbers at the source, and without an earlier description by their names.  The commands on
 -- a parent add, drop, rename and retype the columns that are inherited.  A child's NOT NULL and defaults follow its own
 -- description, because the source's command may have had ONLY.  A cast stands for any USING: a rewritten table is
@@ -118,7 +130,8 @@ BEGIN
 		SELECT n.new, n.new ->> 'name' AS name, t.type, a.attnum, a.atthasdef,
 			a.attnotnull IS TRUE AS not_null,
 			a.attinhcount = 0 AND t.type <> format_type(a.atttypid, a.atttypmod) AS retyped,
-			n.new -> 'default' IS DISTINCT FROM o.old -> 'default' AS has_new_default
+			(n.new -> 'default', n.new -> 'expression') IS DISTINCT FROM (o.old -> 'default', o.old -> 'expression')
+				AS has_new_default
 		FROM jsonb_array_elements(columns) WITH ORDINALITY n (new, place)
 			CROSS JOIN kafka.relay_format_type(n.new) t (type)
 			LEFT JOIN jsonb_array_elements(earlier) o (old) ON o.old -> 'number' = n.new -> 'number'
@@ -166,13 +179,16 @@ BEGIN
 			EXECUTE CASE WHEN kind = 'r' AND (c.not_null OR current_setting('server_version_num')::integer < 180000)
 				THEN format(alter_only, c.name, step) ELSE format(command, 'ALTER', c.name, step) END;
 		END IF;
-		IF c.new ? 'default' AND (c.has_new_default OR c.retyped OR NOT has_default) THEN
+		IF c.new ?| '{default, expression}' AND (c.has_new_default OR c.retyped OR NOT has_default) THEN
 			BEGIN
-				EXECUTE format(alter_only, c.name, 'SET DEFAULT ' || quote_literal(c.new ->> 'default'));
+				-- An expression becomes a string in a default that is null.  server/table/value_modes.c reads it.
+				EXECUTE format(alter_only, c.name, 'SET DEFAULT ' || coalesce(quote_literal(c.new ->> 'default'),
+					format('(CASE WHEN false THEN %L END)::%s', 'at the source: ' || (c.new ->> 'expression'),
+						c.type)));
 			EXCEPTION WHEN data_exception OR unsafe_new_enum_value_usage THEN
 				NULL;			-- such as 1.5 for an integer, or a label of this transaction; no row depends on it
 			END;
-		ELSIF NOT c.new ? 'default' AND has_default THEN
+		ELSIF NOT c.new ?| '{default, expression}' AND has_default THEN
 			EXECUTE format(alter_only, c.name, 'DROP DEFAULT');
 		END IF;
 	END LOOP;

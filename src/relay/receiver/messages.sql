@@ -56,7 +56,9 @@ BEGIN
 			-- A table whose type an older version couldn't create must not begin to be sent by an update alone.
 			CONTINUE WHEN message @> '{"late": true}' AND EXISTS (SELECT FROM kafka.relay_table
 				WHERE source_oid = (message #>> '{descriptions, -1, oid}')::oid AND obstacle ~ 'can''t have its type'
-					AND description -> 'digest' = message #> '{descriptions, -1, digest}');
+					AND (description -> 'digest' = message #> '{descriptions, -1, digest}'
+						OR (NOT description ? 'expressions' AND message #> '{descriptions, -1}' ? 'expressions'
+							AND description -> 'columns' = message #> '{descriptions, -1, columns}')));
 			PERFORM kafka.relay_follow_type(received);
 		ELSE
 			PERFORM kafka.relay_follow_table(received, message @> '{"late": true}');

@@ -36,7 +36,8 @@ BEGIN
 		EXECUTE command;
 	END LOOP;
 
-	PERFORM kafka.relay_follow_columns(relid, earlier -> 'columns', received -> 'columns');
+	PERFORM kafka.relay_follow_columns(relid, kafka.relay_add_expressions(earlier),
+		kafka.relay_add_expressions(received));
 	PERFORM kafka.relay_add_keys(relid, received);
 	IF (SELECT relkind = 'r' AND (relpersistence = 'p') <> (received ->> 'logged')::boolean
 		FROM pg_class WHERE oid = relid)

@@ -173,10 +173,16 @@ tk_is_relay_mending(void)
 	return OidIsValid(tk_own_table("relay_table")) && tk_execute(&find, NULL, NULL, false) > 0;
 }
 
+bool
+tk_has_relay(void)
+{
+	return OidIsValid(tk_own_table("relay")) && tk_find_row("relay", NULL) != NULL;
+}
+
 void
 tk_refuse_on_relay(const char *option, const char *what, const char *detail)
 {
-	if (OidIsValid(tk_own_table("relay")) && tk_find_row("relay", NULL) != NULL)
+	if (tk_has_relay())
 		ereport(ERROR,
 				(errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
 				 errmsg("option \"%s\" of %s cannot have this value in the database of a relay", option, what),

@@ -21,6 +21,8 @@ extern void (*tk_relay_verify_hook) (Oid table);
 /* Is any copy about to be compared or to get new rows?  Only this function needs SPI. */
 extern bool tk_is_relay_mending(void);
 
+extern bool tk_has_relay(void);
+
 /* Raises an error about a value of this option if the database has a relay.  "what" names the pipeline. */
 extern void tk_refuse_on_relay(const char *option, const char *what, const char *detail);
 

@@ -19,6 +19,7 @@
 #include "utils/syscache.h"
 
 #include "server/catalog/members.h"
+#include "server/catalog/rows.h"
 #include "server/catalog/statement.h"
 #include "server/catalog/takeover.h"
 
@@ -26,7 +27,7 @@
 
 static struct
 {
-	int32		pipeline_id;	/* 0: no takeover is loaded */
+	int32		pipeline_id;	/* 0: no change is older than the loaded pipeline */
 	Oid			table;
 	List	   *first;			/* of TkFirstOptions */
 }			loaded;
@@ -108,9 +109,19 @@ tk_load_takeover(int32 pipeline_id)
 	takeover->sent.change_lsn = DatumGetLSN(get_value(0, 4));
 	takeover->sent.changes = DatumGetInt64(get_value(0, 5));
 	takeover->created_lsn = DatumGetLSN(get_value(0, 6));
-	loaded.pipeline_id = pipeline_id;
+	takeover->is_relayed = !tk_is_null(tk_find_row("takeover", TK_CELLS(TK_OF_PIPELINE(pipeline_id))), "source_end");
+	loaded.pipeline_id = takeover->is_relayed ? 0 : pipeline_id;
 	loaded.first = load_first_options(pipeline_id, caller);
 	return takeover;
+}
+
+bool
+tk_awaits_offset(int32 pipeline_id)
+{
+	const TkRow *row = OidIsValid(tk_own_table("takeover")) ?
+	tk_find_row("takeover", TK_CELLS(TK_OF_PIPELINE(pipeline_id))) : NULL;
+
+	return row != NULL && XLogRecPtrIsInvalid(DatumGetLSN(tk_get_value(row, "start_lsn")));
 }
 
 /* The index isn't used, because decoding can't follow it into a new file. */

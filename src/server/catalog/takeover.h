@@ -2,8 +2,9 @@
  * takeover.h
  *	  Where a pipeline begins that takes over from a connector: the table kafka.takeover.
  *
- * The row is written with the definition and never changes.  It is replicated, so a promoted standby knows it.  It is
- * no part of a dump, and a clone loses it with its state, so both begin as any new pipeline does.
+ * The row is written with the definition, and changes only when a relay's pipeline gets its offset.  It is replicated,
+ * so a promoted standby knows it.  It is no part of a dump, and a clone loses it with its state, so both begin as any
+ * new pipeline does.
  */
 #ifndef TK_TAKEOVER_H
 #define TK_TAKEOVER_H
@@ -28,6 +29,8 @@ typedef struct TkTakeover
 	char	   *slot;			/* the connector's */
 	TkConnectorOffset sent;
 	XLogRecPtr	created_lsn;	/* the end of the WAL when the pipeline was created */
+	bool		is_relayed;		/* see sql/takeover/relayed_start.c.  "sent" has only the source's position, and
+								 * is empty while the pipeline waits.  created_lsn is as of the end of that wait */
 } TkTakeover;
 
 /* The options that a table had when the pipeline was created */
@@ -43,6 +46,9 @@ extern void tk_store_takeover(int32 pipeline_id, const TkTakeover *takeover);
 
 /* For a worker's own pipeline.  The result is allocated in the current context; NULL: it has taken nothing over. */
 extern const TkTakeover *tk_load_takeover(int32 pipeline_id);
+
+/* Does this pipeline of a relay wait for the connector's offset?  Needs no SPI. */
+extern bool tk_awaits_offset(int32 pipeline_id);
 
 /*
  * Is a change being decoded that is older than the loaded pipeline?  Then the catalog of its time has no options of

@@ -453,6 +453,12 @@ read_value(const OptionSpec *spec, const JsonbValue *value, char *target, const 
 		case OPTION_MASKS:
 			return read_masks(value, field, what, misreadings) ? NULL :
 				"an object that says for each column \"hash\", \"omit\", {\"truncate\": 3} or {\"replace\": \"...\"}";
+		case OPTION_OBJECT:
+			if (!is_object(value))
+				return spec->expected;
+			tk_refuse_misreadings(tk_read_options(spec->members, value->val.binary.data, target,
+												  psprintf("\"%s\" of %s", spec->name, what)));
+			return NULL;
 		case OPTION_OUTBOX:
 			return read_outbox(spec->members, value, field, what) ? NULL :
 				"an object such as {\"topic\": \"events.{value}\"}";

@@ -32,6 +32,7 @@ typedef enum OptionKind
 	OPTION_TOPIC_RULES,			/* List of TkTopicRule */
 	OPTION_WARNINGS,			/* uint64, bits */
 	OPTION_MASKS,				/* List of TkMask */
+	OPTION_OBJECT,				/* no field: its members have theirs in the same struct */
 	OPTION_OUTBOX,				/* TkOutboxOptions * */
 	OPTION_OUTBOX_PARTS			/* List of TkOutboxPart */
 } OptionKind;
@@ -53,9 +54,9 @@ typedef struct OptionSpec
 	OptionWord	words[8];		/* in the order in which messages list them; the last one stays empty */
 	int64		min;			/* of a number */
 	int64		max;			/* of a number, or of the length of a prefix or of additions */
-	const char *expected;		/* OPTION_FLAGS and OPTION_LIST: what the value must be, for messages */
+	const char *expected;		/* of flags, lists and objects: what the value must be, for messages */
 	size_t		second_offset;
-	const struct OptionSpec *members;	/* of OPTION_OUTBOX */
+	const struct OptionSpec *members;	/* of OPTION_OBJECT and OPTION_OUTBOX */
 } OptionSpec;
 
 /* Gives a zeroed struct the defaults of its table. */

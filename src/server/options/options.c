@@ -35,6 +35,12 @@ const char *const tk_operation_names[TK_OPERATIONS] = {"insert", "update", "dele
 	{{"raw", TK_OUTBOX_RAW}, {"string", TK_OUTBOX_STRING}, {"json", TK_OUTBOX_JSON}, \
 	 {"json_with_schema", TK_OUTBOX_JSON_WITH_SCHEMA}}
 
+static const OptionSpec source_specs[] = {
+	{"database", OPTION_STRING, PIPELINE(source_database)},
+	{"lsn_shift", OPTION_SIZE, PIPELINE(lsn_shift), 0, RANGE(0, INT64CONST(1) << 53)},
+	{0}
+};
+
 static const OptionSpec pipeline_specs[] = {
 	{"checkpoint_interval", OPTION_DURATION, PIPELINE(checkpoint_interval), -1, RANGE(0, INT_MAX)},
 	{"checkpoint_timeout", OPTION_DURATION, PIPELINE(checkpoint_timeout), 10 * 60 * 1000, RANGE(1000, INT_MAX)},
@@ -91,6 +97,8 @@ static const OptionSpec pipeline_specs[] = {
 	{"register_schemas", OPTION_BOOL, PIPELINE(register_schemas), true},
 	{"confluent_decimal", OPTION_BOOL, PIPELINE(confluent_decimal), false},
 	{"source_name", OPTION_PREFIX, PIPELINE(source_name), AT_MOST(TK_PREFIX_MAX)},
+	{"continue_source", OPTION_OBJECT,.members = source_specs,
+	EXPECTED("an object such as {\"database\": \"shop\", \"lsn_shift\": 26734520}, or on a relay true")},
 	{"metadata_headers", OPTION_BOOL, PIPELINE(metadata_headers)},
 	{"transaction_metadata", OPTION_BOOL, PIPELINE(transaction_metadata), false},
 	{"watermark_interval", OPTION_DURATION, PIPELINE(watermark_interval), 0, RANGE(10, INT_MAX)},

@@ -110,6 +110,8 @@ typedef struct TkPipelineOptions
 	bool		register_schemas;	/* false: only look for their ids */
 	bool		confluent_decimal;	/* format protobuf: decimals are confluent.type.Decimal */
 	char	   *source_name;	/* NULL: the pipeline's name */
+	char	   *source_database;	/* continue_source: the name in records; NULL: that of this database */
+	int64		lsn_shift;		/* continue_source: records have their WAL positions plus this */
 	bool		metadata_headers;
 	bool		transaction_metadata;
 	TkLayout	layout;			/* names in UTF-8 */

@@ -22,8 +22,10 @@ typedef struct TkCheckRow
 /* Lies in a segment of dynamic shared memory.  The session reads it only when the process has ended. */
 typedef struct TkKeyCheck
 {
-	/* The pipeline as create_pipeline() would define it */
 	Oid			database;
+	int32		pipeline_id;	/* of one that waits for its offset; 0: it is planned */
+
+	/* The pipeline as create_pipeline() would define it */
 	Oid			owner;
 	Oid			server;
 	Oid			publication;

@@ -17,6 +17,9 @@
 #include "server/table/types.h"
 #include "server/table/value_modes.h"
 
+/* A relay's copy has the source's expression as a string that follows this (relay/receiver/columns.sql). */
+#define SOURCE_DEFAULT "WHEN false THEN 'at the source: "
+
 /* Debezium goes by the name of the column's own type.  So a domain has no default, nor have citext and inet. */
 static bool
 can_have_default(const TkColumn *column, Form_pg_attribute attribute)
@@ -48,10 +51,25 @@ print_default(const TkColumn *column, Relation table)
 	return NULL;
 }
 
-static const TkValue *
-find_default(const TkColumn *column, Relation table)
+/* Only a pipeline that continues the source uses its expression.  The keys of other pipelines must keep their bytes. */
+static const char *
+unwrap_default(char *expression, bool continues_source)
 {
-	const char *expression = print_default(column, table);
+	const char *from = expression != NULL ? strstr(expression, SOURCE_DEFAULT) : NULL;
+	char	   *to = expression;
+
+	if (from == NULL)
+		return expression;
+	for (from += strlen(SOURCE_DEFAULT); *from != '\0' && (*from != '\'' || *++from == '\''); from++)
+		*to++ = *from;
+	*to = '\0';
+	return continues_source ? expression : NULL;
+}
+
+static const TkValue *
+find_default(const TkColumn *column, Relation table, bool continues_source)
+{
+	const char *expression = unwrap_default(print_default(column, table), continues_source);
 	TkBuffer	text = {0};
 	TkValue    *value = NULL;
 	bool		found = expression != NULL && tk_parse_default(&text, &column->type, expression);
@@ -74,15 +92,17 @@ find_default(const TkColumn *column, Relation table)
 }
 
 void
-tk_apply_value_modes(TkRelation *relation, Relation table, const TkValueModes *modes)
+tk_apply_value_modes(TkRelation *relation, Relation table, const TkPipelineOptions *options)
 {
+	const TkValueModes *modes = &options->modes;
+
 	for (int i = 0; i < relation->ncolumns; i++)
 	{
 		TkColumn   *column = &relation->columns[i];
 
 		tk_choose_form(&column->type, modes);
 		if (modes->defaults != TK_DEFAULTS_NONE)
-			column->default_value = find_default(column, table);
+			column->default_value = find_default(column, table, options->source_database != NULL);
 		column->replaces_null = modes->defaults == TK_DEFAULTS_REPLACE_NULL && column->default_value != NULL;
 	}
 }

@@ -12,12 +12,13 @@
 
 #include "records/envelope/encode.h"
 #include "records/value/value_form.h"
+#include "server/options/options.h"
 
 /*
  * Gives the columns their forms and defaults, in the current memory context.  They must have their masks already,
  * because a masked column gets neither.
  */
-extern void tk_apply_value_modes(TkRelation *relation, Relation table, const TkValueModes *modes);
+extern void tk_apply_value_modes(TkRelation *relation, Relation table, const TkPipelineOptions *options);
 
 /*
  * Marks the columns whose domains are NOT NULL.  If "required", they count as NOT NULL, as in Debezium.  Returns the

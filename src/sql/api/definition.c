@@ -875,6 +875,7 @@ tk_alter_pipeline(PG_FUNCTION_ARGS)
 	const TkDefinition *old;
 	const TkPipelineOptions *before;
 	TkPipelineOptions *after;
+	Jsonb	   *change;
 	Jsonb	   *merged;
 	List	   *described;
 	Privileged	saved;
@@ -890,13 +891,13 @@ tk_alter_pipeline(PG_FUNCTION_ARGS)
 				(errcode(ERRCODE_NULL_VALUE_NOT_ALLOWED),
 				 errmsg("options must not be null")));
 	what = psprintf("pipeline \"%s\"", name);
-	tk_refuse_start_point(PG_GETARG_JSONB_P(1), name);
+	change = tk_take_start_offset(PG_GETARG_JSONB_P(1), name);
 
 	/* Check the names in the change itself, because null for an unknown option is a mistake too. */
-	tk_check_pipeline_options(PG_GETARG_JSONB_P(1), what);
-	tk_check_version_of_options(PG_GETARG_JSONB_P(1));
-	d = lock_with_affected_tables(name, PG_GETARG_JSONB_P(1));
-	merged = tk_merge_options(d->raw_options, PG_GETARG_JSONB_P(1));
+	tk_check_pipeline_options(change, what);
+	tk_check_version_of_options(change);
+	d = lock_with_affected_tables(name, change);
+	merged = tk_merge_options(d->raw_options, change);
 	before = tk_options_of(d);
 	after = tk_parse_pipeline_options(merged, what);
 	tell_of_timeouts(after, d->name);
@@ -932,20 +933,20 @@ tk_alter_pipeline(PG_FUNCTION_ARGS)
 	old = d;
 	d = tk_with_options(old, merged);
 	tk_check_routing(d, after);
-	if (changes_patterns(PG_GETARG_JSONB_P(1)) || after->follow_name != before->follow_name ||
+	if (changes_patterns(change) || after->follow_name != before->follow_name ||
 		(after->operations != before->operations && (after->include != NIL || after->follow_name)))
 		tk_note_redefinition(old, d);
-	if (tk_has_option(PG_GETARG_JSONB_P(1), "follow"))
+	if (tk_has_option(change, "follow"))
 		tk_follow_waiting_tables(d);
-	if (changes_patterns(PG_GETARG_JSONB_P(1)))
+	if (changes_patterns(change))
 		tk_apply_patterns(old, d);
-	if (after->operations != before->operations || changes_patterns(PG_GETARG_JSONB_P(1)))
+	if (after->operations != before->operations || changes_patterns(change))
 		tk_check_snapshot_suffices(d, InvalidOid);
-	if (tk_has_routing_option(PG_GETARG_JSONB_P(1)))
+	if (tk_has_routing_option(change))
 		follow_routing(old, d);
 	else if (tk_options_of_keys(before).format != tk_options_of_keys(after).format)
 		tk_check_key_fields(d);
-	if (d->publication == NULL && tk_has_option(PG_GETARG_JSONB_P(1), "generated_columns"))
+	if (d->publication == NULL && tk_has_option(change, "generated_columns"))
 		tk_publish_generated(d->pipeline_id, after->generated_columns);
 	if (before->generated_columns && !after->generated_columns)
 		tk_check_default_keys(d, InvalidOid);

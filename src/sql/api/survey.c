@@ -824,29 +824,43 @@ look_at_start_point(Survey *s, const char *item)
 	foreach(lc, s->start->missed)
 		add_row(s, "DDL since the starting point", TK_CHECK_WARNING, ((const TkWarning *) lfirst(lc))->reason,
 				tk_make_warning_hint(&s->plan.d, lfirst(lc)));
-	if (s->start->slot.active)
+	if (s->start->takeover.is_relayed)
+		add_row(s, item, TK_CHECK_OK, "the pipeline would wait for the connector's offset", NULL);
+	else if (s->start->slot.active)
 		add_row(s, item, TK_CHECK_WARNING, "it is active", "Stop the connector before create_pipeline(), and read its offset afterwards.");
 	else
 		add_row(s, item, TK_CHECK_OK, psprintf("the pipeline would begin at " TK_LSN, LSN_FORMAT_ARGS(s->start->takeover.sent.lsn)),
 				NULL);
 }
 
-/* Keys are shown, so they are compared only for a caller who may have them sent. */
 static void
-look_at_takeover(Survey *s)
+look_at_keys(Survey *s, const TkDefinition *d, const List *choices)
 {
-	char	   *item = psprintf("slot %s", quote_identifier(s->start->takeover.slot));
 	ListCell   *lc;
 
-	if (!OidIsValid(s->plan.d.publication_oid) || !passes(s, item, check_start_rights))
-		return;
-	look_at_start_point(s, item);
-	foreach(lc, s->brokers > 0 ? tk_compare_planned_keys(&s->plan.d, s->plan.choices) : NIL)
+	foreach(lc, s->brokers > 0 ? tk_compare_planned_keys(d, choices) : NIL)
 	{
 		const TkCheckRow *row = (const TkCheckRow *) lfirst(lc);
 
 		add_row(s, row->item, row->state, row->found, row->hint[0] != '\0' ? row->hint : NULL);
 	}
+}
+
+/*
+ * Keys are shown, so they are compared only for a caller who may have them sent.  A relay's pipeline must exist for
+ * that, because it needs its publications.
+ */
+static void
+look_at_takeover(Survey *s)
+{
+	char	   *item = psprintf("slot %s", quote_identifier(s->start->takeover.slot));
+
+	if (s->start->takeover.is_relayed)
+		look_at_start_point(s, item);
+	if (!OidIsValid(s->plan.d.publication_oid) || !passes(s, item, check_start_rights))
+		return;
+	look_at_start_point(s, item);
+	look_at_keys(s, &s->plan.d, s->plan.choices);
 }
 
 static void
@@ -945,6 +959,8 @@ tk_check(PG_FUNCTION_ARGS)
 		look_at_pipeline(s);
 		if (s->start != NULL)
 			look_at_takeover(s);
+		else if (s->plan.existing != NULL && tk_awaits_offset(s->plan.existing->pipeline_id))
+			look_at_keys(s, s->plan.existing, NIL);
 	}
 	return_rows(s);
 	SPI_finish();

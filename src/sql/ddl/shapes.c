@@ -68,7 +68,7 @@ describe_columns(const TkSentTable *table, Relation rel, TkRelation *shape)
 
 		apply_mask(table, &shape->columns[i], name == NULL || tk_is_unlisted(table->d, table->entry, name));
 	}
-	tk_apply_value_modes(shape, rel, &table->options->modes);
+	tk_apply_value_modes(shape, rel, table->options);
 	(void) tk_apply_domains(shape, rel, table->options->layout.like_debezium);
 	tk_fit_types(shape, table->options->format, table->options->scalars);
 }

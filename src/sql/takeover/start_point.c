@@ -9,12 +9,14 @@
 #include "utils/fmgroids.h"
 
 #include "server/catalog/members.h"
+#include "server/catalog/relay_copies.h"
 #include "server/catalog/warnings.h"
 #include "server/runtime/wal_reader.h"
 #include "sql/tables/checks.h"
 #include "sql/takeover/connector_offset.h"
 #include "sql/takeover/history.h"
 #include "sql/takeover/missed_ddl.h"
+#include "sql/takeover/relayed_start.h"
 #include "sql/takeover/start_point.h"
 
 /* Returns "" if the value is no string. */
@@ -38,7 +40,7 @@ check_other_options(const JsonbValue *snapshot, const char *pipeline, bool has_p
 				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
 				 errmsg("option \"start_slot\" needs version 1.2 of the extension"),
 				 errhint("ALTER EXTENSION transactional_kafka UPDATE.")));
-	if (!has_publication)
+	if (!has_publication && !tk_has_relay())
 		ereport(ERROR,
 				(errcode(ERRCODE_INVALID_PARAMETER_VALUE),
 				 errmsg("option \"start_slot\" of pipeline \"%s\" needs a publication", pipeline),
@@ -88,6 +90,7 @@ tk_take_start_point(Jsonb **options, const char *pipeline, bool has_publication)
 	if (JB_ROOT_IS_OBJECT(*options) && (tk_has_option(*options, "start_slot") || tk_has_option(*options,
 																							   "start_offset")))
 		change_options(options, "{\"start_slot\": null, \"start_offset\": null}");
+	*options = tk_resolve_source(*options, pipeline, slot != NULL && !has_publication && tk_has_relay());
 	if (slot == NULL && offset == NULL)
 		return NULL;
 	if (slot == NULL)
@@ -105,21 +108,48 @@ tk_take_start_point(Jsonb **options, const char *pipeline, bool has_publication)
 	check_other_options(snapshot, pipeline, has_publication);
 	if (snapshot == NULL)
 		change_options(options, "{\"snapshot\": \"none\"}");
+	point->takeover.is_relayed = !has_publication;
 	point->has_offset = offset != NULL;
+	if (point->has_offset && point->takeover.is_relayed)
+		ereport(ERROR,
+				(errcode(ERRCODE_INVALID_PARAMETER_VALUE),
+				 errmsg("pipeline \"%s\" of a relay must be created before the connector stops", pipeline),
+				 errdetail("The relay has kept no changes since that offset."),
+				 errhint("Let the connector run, and leave start_offset out. The pipeline then waits for it.")));
 	if (point->has_offset)
 		point->takeover.sent = tk_parse_connector_offset(offset, pipeline, &server);
 	check_server(server, *options, pipeline);
 	return point;
 }
 
-void
-tk_refuse_start_point(Jsonb *change, const char *pipeline)
+/* The word "slot" stands for the position of the connector's slot. */
+static Jsonb *
+give_offset(JsonbValue *offset, const char *pipeline, Jsonb *change)
 {
+	const char *server = "";
+	XLogRecPtr	sent = InvalidXLogRecPtr;
+
+	if (strcmp(get_string(offset), "slot") != 0)
+		sent = tk_parse_connector_offset(offset, pipeline, &server).lsn;
+	check_server(server, tk_owned_definition(pipeline)->raw_options, pipeline);
+	return tk_run_relayed_step("SELECT kafka.relay_finish_takeover($1, $2::pg_lsn, $3)", pipeline,
+							   psprintf(TK_LSN, LSN_FORMAT_ARGS(sent)), change);
+}
+
+Jsonb *
+tk_take_start_offset(Jsonb *change, const char *pipeline)
+{
+	JsonbValue *offset = tk_find_option(change, "start_offset");
+
+	if (offset != NULL && !tk_has_option(change, "start_slot") &&
+		tk_awaits_offset(tk_owned_definition(pipeline)->pipeline_id))
+		return give_offset(offset, pipeline, change);
 	if (JB_ROOT_IS_OBJECT(change) && (tk_has_option(change, "start_slot") || tk_has_option(change, "start_offset")))
 		ereport(ERROR,
 				(errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
 				 errmsg("the starting point of pipeline \"%s\" can't be changed", pipeline),
 				 errdetail("Only kafka.create_pipeline() has the options start_slot and start_offset.")));
+	return tk_resolve_source(change, pipeline, false);
 }
 
 /*
@@ -174,6 +204,11 @@ tk_check_start_point(TkStartPoint *point, const TkDefinition *d, const List *cho
 	TkTakeover *takeover = &point->takeover;
 	const char *problem;
 
+	if (takeover->is_relayed)
+	{
+		(void) tk_run_relayed_step("SELECT kafka.relay_check_slot($1)", takeover->slot, "", NULL);
+		return;
+	}
 	problem = tk_find_source_slot(takeover->slot, &point->slot);
 	if (problem != NULL)
 		ereport(ERROR,
@@ -198,6 +233,11 @@ tk_set_start_point(TkStartPoint *point, const TkDefinition *d, const List *choic
 	Privileged	saved;
 	ListCell   *lc;
 
+	if (point->takeover.is_relayed)
+	{
+		(void) tk_run_relayed_step("SELECT kafka.relay_begin_takeover($1, $2)", d->name, point->takeover.slot, NULL);
+		return;
+	}
 	tk_check_start_rights(point);
 	tk_check_start_point(point, d, choices);
 	if (point->slot.active)
@@ -219,6 +259,11 @@ tk_tell_of_start_point(const TkStartPoint *point, const char *pipeline)
 {
 	const TkTakeover *takeover = &point->takeover;
 
+	if (takeover->is_relayed)
+	{
+		(void) tk_run_relayed_step("SELECT kafka.relay_note_start($1)", pipeline, "", NULL);
+		return;
+	}
 	ereport(NOTICE,
 			(errmsg("pipeline \"%s\" begins at " TK_LSN ", and replication slot \"%s\" retains WAL until you drop it",
 					pipeline, LSN_FORMAT_ARGS(takeover->sent.lsn), takeover->slot),

@@ -25,8 +25,11 @@ typedef struct TkStartPoint
 /* Takes both out of a new pipeline's options, and turns the snapshot off.  Returns NULL if there is no start_slot. */
 extern TkStartPoint *tk_take_start_point(Jsonb **options, const char *pipeline, bool has_publication);
 
-/* Raises an error if a change of an existing pipeline's options has one of them. */
-extern void tk_refuse_start_point(Jsonb *change, const char *pipeline);
+/*
+ * Returns a change of an existing pipeline's options without start_offset, which it gives to a pipeline that waits for
+ * it.  Otherwise raises an error if the change has one of the two options.
+ */
+extern Jsonb *tk_take_start_offset(Jsonb *change, const char *pipeline);
 
 extern void tk_check_start_rights(const TkStartPoint *point);
 

@@ -1,0 +1,59 @@
+/*
+ * relayed_start.c
+ *	  Calls the steps of a takeover through a relay.  They are in relay/receiver/takeover.sql, which has the argument.
+ */
+#include "postgres.h"
+
+#include "catalog/pg_type.h"
+#include "executor/spi.h"
+#include "miscadmin.h"
+#include "utils/builtins.h"
+#include "utils/lsyscache.h"
+
+#include "server/catalog/members.h"
+#include "server/catalog/relay_copies.h"
+#include "server/catalog/statement.h"
+#include "server/options/options.h"
+#include "sql/takeover/relayed_start.h"
+
+bool
+tk_can_ask_source(void)
+{
+	return tk_has_relay() && get_attnum(tk_own_table("takeover"), "source_end") != InvalidAttrNumber;
+}
+
+Jsonb *
+tk_run_relayed_step(const char *sql, const char *first, const char *second, Jsonb *third)
+{
+	Oid			types[] = {TEXTOID, TEXTOID, JSONBOID};
+	Datum		values[] = {CStringGetTextDatum(first), CStringGetTextDatum(second), PointerGetDatum(third)};
+	Privileged	saved;
+	Datum		result;
+	bool		isnull;
+
+	if (!tk_can_ask_source())
+		ereport(ERROR,
+				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
+				 errmsg("a pipeline needs version 1.5 of the extension to continue a relay's source"),
+				 errhint("ALTER EXTENSION transactional_kafka UPDATE.")));
+	if (!superuser())
+		ereport(ERROR,
+				(errcode(ERRCODE_INSUFFICIENT_PRIVILEGE),
+				 errmsg("must be superuser to ask a relay's source")));
+	tk_begin_privileged(&saved);
+	if (SPI_execute_with_args(sql, third != NULL ? 3 : 2, types, values, NULL, false, 0) != SPI_OK_SELECT)
+		elog(ERROR, "could not execute \"%s\"", sql);
+	result = SPI_getbinval(SPI_tuptable->vals[0], SPI_tuptable->tupdesc, 1, &isnull);
+	tk_end_privileged(&saved);
+	return SPI_gettypeid(SPI_tuptable->tupdesc, 1) == JSONBOID && !isnull ? DatumGetJsonbPCopy(result) : NULL;
+}
+
+Jsonb *
+tk_resolve_source(Jsonb *options, const char *pipeline, bool anyway)
+{
+	const JsonbValue *value = tk_find_option(options, "continue_source");
+
+	if (value == NULL ? !anyway : value->type != jbvBool || !value->val.boolean || !tk_has_relay())
+		return options;
+	return tk_run_relayed_step("SELECT kafka.relay_continue_source($1, $3)", pipeline, "", options);
+}
