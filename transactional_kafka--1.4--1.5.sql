@@ -131,6 +131,17 @@ COMMENT ON FUNCTION kafka.clean_source_sql(name) IS
 
 -- Begin of the part that "make schema" generates from src/relay/receiver
 
+CREATE FUNCTION kafka.relay_add_expressions(description jsonb) RETURNS jsonb
+LANGUAGE sql IMMUTABLE SET search_path = pg_catalog, pg_temp AS $$
+	SELECT coalesce(jsonb_agg(CASE WHEN description -> 'expressions' ? (c ->> 'number')
+			AND c -> 'type' ->> 'schema' = 'pg_catalog' AND NOT c -> 'type' ? 'array'
+		THEN c || jsonb_build_object('expression', description -> 'expressions' -> (c ->> 'number')) ELSE c END
+		ORDER BY place), description -> 'columns')
+	FROM jsonb_array_elements(description -> 'columns') WITH ORDINALITY a (c, place)
+$$;
+COMMENT ON FUNCTION kafka.relay_add_expressions(jsonb) IS 'internal: the columns of a description, with all defaults';
+REVOKE ALL ON FUNCTION kafka.relay_add_expressions(jsonb) FROM PUBLIC;
+
 CREATE OR REPLACE FUNCTION kafka.relay_add_keys(relid regclass, received jsonb) RETURNS void
 LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
 DECLARE
@@ -164,6 +175,85 @@ BEGIN
 END $$;
 COMMENT ON FUNCTION kafka.relay_add_keys(regclass, jsonb) IS 'internal: adds the keys of a copy';
 
+CREATE OR REPLACE FUNCTION kafka.relay_alter_table(relid regclass, earlier jsonb, received jsonb) RETURNS void
+LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
+DECLARE
+	parents regclass[] := kafka.relay_list_parents(received);
+	identity text := CASE received ->> 'identity' WHEN 'd' THEN 'DEFAULT' WHEN 'f' THEN 'FULL' ELSE 'NOTHING' END;
+	command text;
+	parent regclass;
+BEGIN
+	FOR command IN
+		SELECT CASE WHEN c.relispartition
+			THEN format('ALTER TABLE %s DETACH PARTITION %s', i.inhparent::regclass, relid)
+			ELSE format('ALTER TABLE %s NO INHERIT %s', relid, i.inhparent::regclass) END
+		FROM pg_inherits i JOIN pg_class c ON c.oid = i.inhrelid
+		WHERE i.inhrelid = relid
+			AND (i.inhparent <> ALL (parents::oid[]) OR earlier -> 'bound' <> received -> 'bound')
+		UNION ALL
+		SELECT format('ALTER TABLE %s DETACH PARTITION %s', relid, t."table")
+		FROM pg_inherits i JOIN kafka.relay_table t ON t."table" = i.inhrelid
+		WHERE i.inhparent = relid AND received ? 'partitions'
+			AND t.source_oid NOT IN (SELECT jsonb_array_elements_text(received -> 'partitions')::oid)
+		UNION ALL
+		-- A key whose column is renamed stays, because it is found among the columns under its old name.
+		SELECT format('ALTER TABLE %s DROP CONSTRAINT %I', relid, k.name)
+		FROM kafka.relay_list_keys(relid) k
+		WHERE NOT k.inherited AND received -> k.part IS DISTINCT FROM jsonb_set(k.index, '{columns}', (
+			SELECT jsonb_agg(CASE WHEN o IS NULL THEN c.name ELSE n -> 'name' END ORDER BY c.place)
+			FROM jsonb_array_elements(k.index -> 'columns') WITH ORDINALITY c (name, place)
+				LEFT JOIN jsonb_array_elements(earlier -> 'columns') o ON o -> 'name' = c.name
+				LEFT JOIN jsonb_array_elements(received -> 'columns') n ON n -> 'number' = o -> 'number'))
+			AND received -> k.part IS DISTINCT FROM k.index
+	LOOP
+		EXECUTE command;
+	END LOOP;
+
+	PERFORM kafka.relay_follow_columns(relid, kafka.relay_add_expressions(earlier),
+		kafka.relay_add_expressions(received));
+	PERFORM kafka.relay_add_keys(relid, received);
+	IF (SELECT relkind = 'r' AND (relpersistence = 'p') <> (received ->> 'logged')::boolean
+		FROM pg_class WHERE oid = relid)
+	THEN
+		EXECUTE format('ALTER TABLE %s SET %s', relid,
+			CASE received -> 'logged' WHEN 'true' THEN 'LOGGED' ELSE 'UNLOGGED' END);
+	END IF;
+	IF NOT EXISTS (SELECT FROM kafka.relay_list_keys(relid) WHERE part = 'identity_index' AND index = received -> part)
+		AND (SELECT relreplident::text FROM pg_class WHERE oid = relid) <> lower(left(identity, 1))
+		AND (received -> 'identity' IS DISTINCT FROM earlier -> 'identity' OR identity = 'NOTHING')
+	THEN
+		EXECUTE format('ALTER TABLE %s REPLICA IDENTITY %s', relid, identity);
+	END IF;
+
+	FOREACH parent IN ARRAY parents LOOP
+		CONTINUE WHEN EXISTS (SELECT FROM pg_inherits WHERE inhrelid = relid AND inhparent = parent);
+		IF received ? 'bound' THEN
+			PERFORM kafka.relay_attach(parent, relid, received);
+		ELSE
+			EXECUTE format('ALTER TABLE %s INHERIT %s', relid, parent);
+		END IF;
+	END LOOP;
+END $$;
+COMMENT ON FUNCTION kafka.relay_alter_table(regclass, jsonb, jsonb) IS 'internal: alters a copy';
+
+CREATE FUNCTION kafka.relay_await_offset(sent pg_lsn) RETURNS void
+LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
+DECLARE
+	give_up timestamptz := clock_timestamp() + '1 min';
+	origin text := (SELECT 'pg_' || s.oid FROM kafka.relay r, pg_subscription s JOIN pg_database d ON d.oid = subdbid
+		WHERE subname = 'kafka_relay_' || r.name AND datname = current_database());
+BEGIN
+	WHILE coalesce(pg_replication_origin_progress(origin, false) < sent, true) LOOP
+		IF clock_timestamp() > give_up THEN
+			RAISE 'the relay has not reached the offset, at %', sent USING ERRCODE = 'object_not_in_prerequisite_state',
+				HINT = 'Repeat the call when kafka.relays shows no lag. The connector can stay stopped.';
+		END IF;
+		PERFORM pg_sleep(0.05);
+	END LOOP;
+END $$;
+COMMENT ON FUNCTION kafka.relay_await_offset(pg_lsn) IS 'internal: waits until the relay has a position of the source';
+REVOKE ALL ON FUNCTION kafka.relay_await_offset(pg_lsn) FROM PUBLIC;
+
 CREATE FUNCTION kafka.relay_begin_ranges(copy regclass, plan jsonb) RETURNS void
 LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp SET plan_cache_mode = force_generic_plan AS $$
 DECLARE
@@ -193,6 +283,27 @@ BEGIN
 END $$;
 COMMENT ON FUNCTION kafka.relay_begin_ranges(regclass, jsonb) IS 'internal: begins a copy or comparison by ranges';
 REVOKE ALL ON FUNCTION kafka.relay_begin_ranges(regclass, jsonb) FROM PUBLIC;
+
+CREATE FUNCTION kafka.relay_begin_takeover(pipeline text, slot text) RETURNS void
+LANGUAGE sql SET search_path = pg_catalog, pg_temp AS $$
+	SELECT kafka.relay_check_slot($2);
+	INSERT INTO kafka.takeover (pipeline_id, slot, start_lsn, xid, change_lsn, changes, created_lsn, tables, source_end)
+	SELECT pipeline_id, $2, '0/0', '0', '0/0', 0, '0/0', '{}', 'FFFFFFFF/FFFFFFFF' FROM kafka.pipeline WHERE name = $1
+$$;
+COMMENT ON FUNCTION kafka.relay_begin_takeover(text, text) IS 'internal: lets a new pipeline wait for an offset';
+REVOKE ALL ON FUNCTION kafka.relay_begin_takeover(text, text) FROM PUBLIC;
+
+CREATE FUNCTION kafka.relay_check_slot(slot text) RETURNS void
+LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
+BEGIN
+	IF slot ^@ 'kafka_relay_' OR NOT kafka.relay_inspect_source(slot, '') ? 'plugin' THEN
+		RAISE 'the source''s database has no replication slot "%" of a connector', slot
+			USING ERRCODE = 'undefined_object', HINT = 'Give the connector''s slot.name as the option start_slot. '
+				'Without that option the pipeline begins now, and sends all rows.';
+	END IF;
+END $$;
+COMMENT ON FUNCTION kafka.relay_check_slot(text) IS 'internal: whether the source has a connector''s slot';
+REVOKE ALL ON FUNCTION kafka.relay_check_slot(text) FROM PUBLIC;
 
 CREATE FUNCTION kafka.relay_check_unlisted(copy regclass, number smallint) RETURNS void
 LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
@@ -454,6 +565,20 @@ COMMENT ON FUNCTION kafka.relay_conclude_read(regclass, jsonb, text[], text[], t
 'internal: stores the result of a step of a copy by ranges';
 REVOKE ALL ON FUNCTION kafka.relay_conclude_read(regclass, jsonb, text[], text[], text[]) FROM PUBLIC;
 
+CREATE FUNCTION kafka.relay_continue_source(pipeline text, options jsonb) RETURNS jsonb
+LANGUAGE sql SET search_path = pg_catalog, pg_temp AS $$
+	SELECT $2 || jsonb_build_object('continue_source', jsonb_build_object(
+		'database', coalesce(p.options #> '{continue_source, database}', source -> 'database'),
+		'lsn_shift', greatest(0, pg_size_bytes(p.options #>> '{continue_source, lsn_shift}'),
+			(source ->> 'wal_end')::pg_lsn - coalesce(s.restart_lsn, pg_current_wal_insert_lsn()) + 1)))
+	FROM kafka.relay_inspect_source('', '') source
+		LEFT JOIN kafka.pipeline p ON p.name = $1
+		LEFT JOIN pg_replication_slots s
+			ON s.database = current_database() AND s.slot_name ~ ('^tk_\d+_' || p.pipeline_id || '$')
+$$;
+COMMENT ON FUNCTION kafka.relay_continue_source(text, jsonb) IS 'internal: the value of the option continue_source';
+REVOKE ALL ON FUNCTION kafka.relay_continue_source(text, jsonb) FROM PUBLIC;
+
 CREATE FUNCTION kafka.relay_create_extension(extension name) RETURNS void
 LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
 DECLARE
@@ -606,6 +731,54 @@ BEGIN RETURN (
 ); END $$;
 COMMENT ON FUNCTION kafka.relay_find_type(jsonb) IS 'internal: the relay''s type for one of the source';
 
+CREATE FUNCTION kafka.relay_finish_takeover(pipeline text, sent pg_lsn, change jsonb) RETURNS jsonb
+LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
+DECLARE
+	t kafka.takeover;
+	source record;
+BEGIN
+	SELECT o.* INTO STRICT t FROM kafka.takeover o JOIN kafka.pipeline p USING (pipeline_id)
+	WHERE p.name = pipeline AND o.start_lsn = '0/0' FOR UPDATE OF o;
+	SELECT * INTO source
+	FROM jsonb_to_record(kafka.relay_inspect_source(t.slot, '')) s (wal_end pg_lsn, active boolean, confirmed pg_lsn);
+	sent := coalesce(nullif(sent, '0/0'), source.confirmed);
+	IF sent IS NULL THEN
+		RAISE 'the source''s database has no replication slot "%" any more', t.slot
+			USING ERRCODE = 'undefined_object', HINT = 'Give the connector''s offsets as the option start_offset.';
+	ELSIF source.active THEN
+		RAISE 'replication slot "%" is active at the source', t.slot USING ERRCODE = 'object_in_use',
+			DETAIL = format('The connector and pipeline "%s" would both send the changes.', pipeline),
+			HINT = 'Stop the connector, and read its offset afterwards. A paused connector still uses its slot.';
+	ELSIF t.source_end = 'FFFFFFFF/FFFFFFFF' THEN
+		RAISE 'the creation of pipeline "%" was interrupted', pipeline
+			USING ERRCODE = 'object_not_in_prerequisite_state',
+			HINT = 'Start the connector again. Then drop the pipeline, and create it anew.';
+	ELSIF greatest(sent, source.confirmed) < t.source_end THEN
+		RAISE 'the offset, at %, is before pipeline "%" began to keep changes, at %', sent, pipeline, t.source_end
+			USING ERRCODE = 'object_not_in_prerequisite_state',
+			DETAIL = 'What the source has committed in between would be lost.',
+			HINT = 'Start the connector again, and stop it when it has sent a later change.';
+	ELSIF sent > source.wal_end THEN
+		RAISE 'the offset, at %, is beyond the end of the source''s WAL, at %', sent, source.wal_end
+			USING ERRCODE = 'object_not_in_prerequisite_state',
+			DETAIL = 'The connector has read from another server, or from one whose last transactions this one lacks.';
+	ELSIF sent < source.confirmed THEN
+		RAISE 'the offset, at %, is before replication slot "%", at %', sent, t.slot, source.confirmed
+			USING ERRCODE = 'object_not_in_prerequisite_state',
+			HINT = 'Read the offset after the connector has stopped. If it is the latest one, give "start_offset": '
+				'"slot" to begin at the slot, and verify the topics afterwards.';
+	END IF;
+	PERFORM kafka.relay_await_offset(sent);
+	UPDATE kafka.takeover SET start_lsn = sent, created_lsn = pg_current_wal_insert_lsn(), source_end = source.wal_end
+	WHERE pipeline_id = t.pipeline_id;
+	RAISE NOTICE 'pipeline "%" sends what the source has committed after %', pipeline, sent
+		USING DETAIL = format('Replication slot "%s" retains the source''s WAL until you drop it.', t.slot),
+		HINT = format('Delete the connector. Then at the source, SELECT pg_drop_replication_slot(%L).', t.slot);
+	RETURN kafka.relay_continue_source(pipeline, change - 'start_offset');
+END $$;
+COMMENT ON FUNCTION kafka.relay_finish_takeover(text, pg_lsn, jsonb) IS 'internal: gives a pipeline its offset';
+REVOKE ALL ON FUNCTION kafka.relay_finish_takeover(text, pg_lsn, jsonb) FROM PUBLIC;
+
 CREATE FUNCTION kafka.relay_fits_read(copy regclass, digests jsonb) RETURNS boolean
 LANGUAGE plpgsql STABLE SET search_path = pg_catalog, pg_temp SET plan_cache_mode = force_generic_plan AS $$
 BEGIN
@@ -646,7 +819,9 @@ BEGIN
 			-- A table whose type an older version couldn't create must not begin to be sent by an update alone.
 			CONTINUE WHEN message @> '{"late": true}' AND EXISTS (SELECT FROM kafka.relay_table
 				WHERE source_oid = (message #>> '{descriptions, -1, oid}')::oid AND obstacle ~ 'can''t have its type'
-					AND description -> 'digest' = message #> '{descriptions, -1, digest}');
+					AND (description -> 'digest' = message #> '{descriptions, -1, digest}'
+						OR (NOT description ? 'expressions' AND message #> '{descriptions, -1}' ? 'expressions'
+							AND description -> 'columns' = message #> '{descriptions, -1, columns}')));
 			PERFORM kafka.relay_follow_type(received);
 		ELSE
 			PERFORM kafka.relay_follow_table(received, message @> '{"late": true}');
@@ -709,7 +884,8 @@ BEGIN
 		SELECT n.new, n.new ->> 'name' AS name, t.type, a.attnum, a.atthasdef,
 			a.attnotnull IS TRUE AS not_null,
 			a.attinhcount = 0 AND t.type <> format_type(a.atttypid, a.atttypmod) AS retyped,
-			n.new -> 'default' IS DISTINCT FROM o.old -> 'default' AS has_new_default
+			(n.new -> 'default', n.new -> 'expression') IS DISTINCT FROM (o.old -> 'default', o.old -> 'expression')
+				AS has_new_default
 		FROM jsonb_array_elements(columns) WITH ORDINALITY n (new, place)
 			CROSS JOIN kafka.relay_format_type(n.new) t (type)
 			LEFT JOIN jsonb_array_elements(earlier) o (old) ON o.old -> 'number' = n.new -> 'number'
@@ -757,13 +933,16 @@ BEGIN
 			EXECUTE CASE WHEN kind = 'r' AND (c.not_null OR current_setting('server_version_num')::integer < 180000)
 				THEN format(alter_only, c.name, step) ELSE format(command, 'ALTER', c.name, step) END;
 		END IF;
-		IF c.new ? 'default' AND (c.has_new_default OR c.retyped OR NOT has_default) THEN
+		IF c.new ?| '{default, expression}' AND (c.has_new_default OR c.retyped OR NOT has_default) THEN
 			BEGIN
-				EXECUTE format(alter_only, c.name, 'SET DEFAULT ' || quote_literal(c.new ->> 'default'));
+				-- An expression becomes a string in a default that is null.  server/table/value_modes.c reads it.
+				EXECUTE format(alter_only, c.name, 'SET DEFAULT ' || coalesce(quote_literal(c.new ->> 'default'),
+					format('(CASE WHEN false THEN %L END)::%s', 'at the source: ' || (c.new ->> 'expression'),
+						c.type)));
 			EXCEPTION WHEN data_exception OR unsafe_new_enum_value_usage THEN
 				NULL;			-- such as 1.5 for an integer, or a label of this transaction; no row depends on it
 			END;
-		ELSIF NOT c.new ? 'default' AND has_default THEN
+		ELSIF NOT c.new ?| '{default, expression}' AND has_default THEN
 			EXECUTE format(alter_only, c.name, 'DROP DEFAULT');
 		END IF;
 	END LOOP;
@@ -1446,6 +1625,19 @@ COMMENT ON FUNCTION kafka.relay_list_uncertain(text[], integer[], jsonb, jsonb, 
 'internal: the columns of a Relation message that may be hidden ones';
 REVOKE ALL ON FUNCTION kafka.relay_list_uncertain(text[], integer[], jsonb, jsonb, text[]) FROM PUBLIC;
 
+CREATE FUNCTION kafka.relay_list_unfit_tables(source jsonb, OUT schema text, OUT name text, OUT problem text)
+RETURNS SETOF record LANGUAGE sql STABLE SET search_path = pg_catalog, pg_temp AS $$
+	SELECT t.value ->> 'schema', t.key, CASE WHEN c.state IS NULL OR c.state = 'not_copied'
+		THEN 'the relay has no copy of it' ELSE 'its publication has a column list or a row filter for it' END
+	FROM jsonb_each(source -> 'tables') t LEFT JOIN kafka.relay_tables c
+		ON c."table" = to_regclass(format('%I.%I', t.value ->> 'schema', t.value ->> 'name'))
+	WHERE (c.state IS NULL OR c.state = 'not_copied' OR t.value -> 'narrowed' = 'true')
+		AND t.value ->> 'schema' !~ '^kafka_relay_' AND t.value ->> 'name' <> 'spatial_ref_sys'
+	ORDER BY t.key
+$$;
+COMMENT ON FUNCTION kafka.relay_list_unfit_tables(jsonb) IS 'internal: the tables that hinder a takeover';
+REVOKE ALL ON FUNCTION kafka.relay_list_unfit_tables(jsonb) FROM PUBLIC;
+
 CREATE FUNCTION kafka.relay_note_difference(copy regclass, known integer) RETURNS boolean
 LANGUAGE sql SET search_path = pg_catalog, pg_temp AS $$
 	UPDATE kafka.relay_table
@@ -1455,6 +1647,21 @@ LANGUAGE sql SET search_path = pg_catalog, pg_temp AS $$
 $$;
 COMMENT ON FUNCTION kafka.relay_note_difference(regclass, integer) IS 'internal: notes what differs in a copy';
 REVOKE ALL ON FUNCTION kafka.relay_note_difference(regclass, integer) FROM PUBLIC;
+
+CREATE FUNCTION kafka.relay_note_start(pipeline text) RETURNS void
+LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
+BEGIN
+	UPDATE kafka.takeover t SET source_end = (kafka.relay_inspect_source('', '') ->> 'wal_end')::pg_lsn
+	FROM kafka.pipeline p JOIN kafka.pipeline_state s USING (pipeline_id)
+	WHERE p.name = pipeline AND t.pipeline_id = p.pipeline_id AND s.slot_created AND t.source_end = 'FFFFFFFF/FFFFFFFF';
+	IF FOUND THEN
+		RAISE NOTICE 'pipeline "%" keeps the changes from now on, and waits for the connector''s offset', pipeline
+			USING HINT = format('When the connector has sent a later change, stop it, and '
+				'SELECT kafka.alter_pipeline(%L, ''{"start_offset": <its offsets>}'').', pipeline);
+	END IF;
+END $$;
+COMMENT ON FUNCTION kafka.relay_note_start(text) IS 'internal: notes the earliest offset that a pipeline can take';
+REVOKE ALL ON FUNCTION kafka.relay_note_start(text) FROM PUBLIC;
 
 CREATE FUNCTION kafka.relay_number_columns(names text[], earlier jsonb, later jsonb) RETURNS integer[]
 LANGUAGE plpgsql IMMUTABLE SET search_path = pg_catalog, pg_temp AS $$
