@@ -18,6 +18,8 @@ SET client_min_messages = warning;
 \set options `printenv RELAY_OPTIONS`
 \set properties `printenv RELAY_KAFKA_PROPERTIES`
 \set secrets `printenv RELAY_KAFKA_SECRETS`
+\set connector `printenv RELAY_CONNECTOR`
+\set offset `printenv RELAY_CONNECTOR_OFFSET`
 
 -- The parser's message would quote the text.
 CREATE FUNCTION pg_temp.parse_object(variable text, value text) RETURNS jsonb LANGUAGE plpgsql AS $$
@@ -37,6 +39,14 @@ $$;
 CREATE FUNCTION pg_temp.make_resets(object jsonb) RETURNS jsonb LANGUAGE sql AS $$
 	SELECT coalesce(jsonb_object_agg(key, NULL), '{}') FROM jsonb_object_keys(object) key
 $$;
+
+-- Objects are merged member by member, so that a mask in RELAY_OPTIONS doesn't replace those of the connector.
+CREATE FUNCTION pg_temp.merge(base jsonb, over jsonb) RETURNS jsonb LANGUAGE plpgsql AS $$
+BEGIN
+	RETURN base || (SELECT coalesce(jsonb_object_agg(key, CASE
+		WHEN jsonb_typeof(value) = 'object' AND jsonb_typeof(base -> key) = 'object'
+		THEN pg_temp.drop_nulls(pg_temp.merge(base -> key, value)) ELSE value END), '{}') FROM jsonb_each(over));
+END $$;
 
 -- A name without a schema means a table in "public", which can't be in search_path because others may write there.
 CREATE FUNCTION pg_temp.qualify_tables(options jsonb) RETURNS jsonb LANGUAGE plpgsql AS $$
@@ -98,10 +108,11 @@ END $$;
 CREATE TEMPORARY TABLE wanted AS
 SELECT coalesce(nullif(:'name', ''), 'relay') AS name, :'source' AS source,
 	:'include' AS include, :'exclude' AS exclude,
-	pg_temp.drop_nulls(
-		jsonb_build_object('include', :'include', 'exclude', nullif(:'exclude', ''))
-		|| '{"follow": "name", "auto_repair": "all", "snapshot": "initial"}'
-		|| pg_temp.qualify_tables(pg_temp.parse_object('RELAY_OPTIONS', :'options'))) AS options,
+	jsonb_build_object('include', :'include', 'exclude', nullif(:'exclude', ''))
+		|| '{"follow": "name", "auto_repair": "all", "snapshot": "initial"}' AS defaults,
+	pg_temp.qualify_tables(pg_temp.parse_object('RELAY_OPTIONS', :'options')) AS given,
+	:'connector' AS connector, :'offset' AS start_offset,
+	NULL::jsonb AS options, jsonb '{}' AS first_options,
 	pg_temp.parse_object('RELAY_KAFKA_PROPERTIES', :'properties')
 		|| jsonb_build_object('bootstrap.servers', :'brokers') AS properties,
 	pg_temp.parse_object('RELAY_KAFKA_SECRETS', :'secrets') AS secrets;
@@ -147,8 +158,39 @@ BEGIN
 END $$;
 
 RESET client_min_messages;
-SELECT NOT EXISTS (SELECT FROM kafka.relay) AS lacks_relay,
-	NOT EXISTS (SELECT FROM kafka.pipelines WHERE pipeline = :'name') AS lacks_pipeline \gset
+SELECT NOT EXISTS (SELECT FROM kafka.relay) AS lacks_relay, connector <> '' AS has_connector,
+	NOT EXISTS (SELECT FROM kafka.pipelines WHERE pipeline = :'name') AS lacks_pipeline FROM wanted \gset
+
+-- A connector is translated once, because the result depends on its slot and tables.  The pipeline keeps that result
+-- when the variable is removed.
+CREATE PROCEDURE pg_temp.choose_options() LANGUAGE sql AS $$
+	UPDATE wanted SET options = pg_temp.drop_nulls(
+		pg_temp.merge(defaults, pg_temp.merge(coalesce(pg_temp.recall() -> 'RELAY_CONNECTOR', '{}'), given)))
+$$;
+
+CREATE PROCEDURE pg_temp.check_pipeline(name name, options jsonb, items text) LANGUAGE plpgsql AS $$
+DECLARE
+	lacks text;
+BEGIN
+	SELECT string_agg(concat_ws(E'\n', item || ': ' || c.found, hint), E'\n') INTO lacks
+	FROM kafka.check('events', name, options => options) c WHERE state = 'missing' AND item ~ items;
+	IF lacks IS NOT NULL THEN
+		RAISE 'pipeline "%" could not start', name USING DETAIL = lacks;
+	END IF;
+END $$;
+
+\if :lacks_pipeline
+	DO $$ BEGIN EXECUTE format('COMMENT ON SERVER events IS %L', pg_temp.recall() - 'RELAY_CONNECTOR'); END $$;
+\elif :has_connector
+	DO $$
+	BEGIN
+		IF NOT pg_temp.recall() ? 'RELAY_CONNECTOR' THEN
+			RAISE 'pipeline "%" was created without RELAY_CONNECTOR', (SELECT name FROM wanted)
+				USING ERRCODE = 'object_not_in_prerequisite_state', HINT = 'Remove the variable, or drop the pipeline.';
+		END IF;
+	END $$;
+\endif
+CALL pg_temp.choose_options();
 
 -- The patterns would give all copies to the pipeline of another role.
 DO $$
@@ -166,13 +208,10 @@ END $$;
 	DO $$
 	DECLARE
 		w wanted := (SELECT wanted FROM wanted);
-		lacks text;
 	BEGIN
-		SELECT string_agg(concat_ws(E'\n', item || ': ' || c.found, hint), E'\n') INTO lacks
-		FROM kafka.check('events', w.name, options => w.options - 'tables') c WHERE state = 'missing';
-		IF lacks IS NOT NULL THEN
-			RAISE 'pipeline "%" could not start', w.name USING DETAIL = lacks;
-		END IF;
+		-- RELAY_OPTIONS alone need not make sense if it changes those of a connector.
+		CALL pg_temp.check_pipeline(w.name,
+			CASE w.connector WHEN '' THEN w.options - 'tables' - 'continue_source' ELSE '{}' END, '');
 		CALL pg_temp.remember('RELAY_OPTIONS', w.options);
 	END $$;
 \endif
@@ -202,7 +241,26 @@ CREATE FUNCTION pg_temp.get_wanted() RETURNS wanted LANGUAGE sql STABLE AS 'SELE
 \endif
 
 \if :lacks_pipeline
-	CALL kafka.create_pipeline(:'name', 'events', options => (pg_temp.get_wanted()).options);
+	\if :has_connector
+		DO $$
+		DECLARE
+			w wanted := (SELECT wanted FROM wanted);
+			script text[] := ARRAY(SELECT kafka.from_debezium(w.connector, 'events'));
+			translated jsonb := (regexp_match(script[cardinality(script)], '(\$json\d*\$)(.*)\1\);$'))[2];
+			lasting jsonb := translated - 'start_slot' - 'continue_source';
+		BEGIN
+			RAISE NOTICE E'RELAY_CONNECTOR is translated.\n%\n%',
+				(SELECT string_agg(s, E'\n') FROM unnest(script) s WHERE s ^@ '--'), translated;
+			CALL pg_temp.remember('RELAY_CONNECTOR', lasting);
+			CALL pg_temp.choose_options();
+			UPDATE wanted SET first_options = translated - ARRAY(SELECT jsonb_object_keys(lasting))
+			RETURNING wanted.* INTO w;
+			CALL pg_temp.check_pipeline(w.name, w.first_options || w.options, '');
+			CALL pg_temp.remember('RELAY_OPTIONS', w.options);
+		END $$;
+	\endif
+	CALL kafka.create_pipeline(:'name', 'events',
+		options => (pg_temp.get_wanted()).first_options || (pg_temp.get_wanted()).options);
 \endif
 
 -- The pipeline has the patterns too, and gets them in one transaction with the options of tables.  So a table that a
@@ -239,6 +297,20 @@ SELECT state = 'failed' AS has_failed FROM kafka.pipelines WHERE pipeline = :'na
 \if :has_failed
 	CALL kafka.resume(:'name');
 \endif
+
+-- The start that has created the pipeline may have ended before it has noted the earliest offset.
+DO $$
+DECLARE
+	w wanted := (SELECT wanted FROM wanted);
+BEGIN
+	PERFORM kafka.relay_note_start(w.name);
+	IF w.start_offset <> '' AND EXISTS (SELECT FROM kafka.takeover JOIN kafka.pipeline p USING (pipeline_id)
+		WHERE p.name = w.name AND start_lsn = '0/0')
+	THEN
+		CALL pg_temp.check_pipeline(w.name, '{}', '^keys');
+		PERFORM kafka.alter_pipeline(w.name, jsonb_build_object('start_offset', w.start_offset));
+	END IF;
+END $$;
 
 -- health.sql looks for this.
 CALL pg_temp.remember('applied_for_start', to_jsonb(extract(epoch FROM pg_postmaster_start_time())));

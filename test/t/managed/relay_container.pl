@@ -3,20 +3,15 @@
 use strict;
 use warnings;
 
-use Cwd qw(abs_path);
-use File::Basename qw(dirname);
-use IPC::Run ();
+use Container;
 use ManagedSource;
 use PostgreSQL::Test::Utils qw(append_to_file slurp_file);
 use Test::More;
 use TransactionalKafka;
 
-my $top    = abs_path(dirname(__FILE__) . '/../../..');
 my $folder = PostgreSQL::Test::Utils::tempdir();
 my $source = new_source('source');
-my $relay  = PostgreSQL::Test::Cluster->new('relay');
 my $secret = q(not_to_be_shown 'a' \b :c `d` $e);
-my ($container, $log_start);
 
 query($source, <<'SQL');
 CREATE TABLE orders (id int PRIMARY KEY, card text);
@@ -26,7 +21,6 @@ INSERT INTO orders VALUES (1, '4111');
 INSERT INTO users VALUES (1, 'a@example.com');
 SQL
 append_to_file("$folder/source", address_of($source) . "\n");
-append_to_file($relay->logfile, '');
 
 my %variables = (
 	RELAY_NAME             => 'boxed',
@@ -38,79 +32,10 @@ my %variables = (
 	  . '"tables": {"orders": {"mask": {"card": "omit"}}}}',
 	RELAY_KAFKA_PROPERTIES => '{"compression.type": "lz4", "linger.ms": 5}',
 	RELAY_KAFKA_SECRETS    => JSON::PP->new->encode({ mask_key => $secret, 'sasl.password' => $secret }));
-my %server = (
-	PATH                 => "$folder:$top/test/images:$ENV{PATH}",
-	PGDATA               => $relay->data_dir,
-	PGHOST               => $relay->host,
-	PGPORT               => $relay->port,
-	POSTGRES_INITDB_ARGS => '--no-sync --auth=trust');
-my @settings = map { ('-c', s/ = /=/r =~ s/'//gr) } 'listen_addresses = ', 'unix_socket_directories = ' . $relay->host,
-  qw(wal_level=logical shared_preload_libraries=transactional_kafka fsync=off shared_buffers=16MB log_statement=all
-  log_min_duration_statement=0 wal_retrieve_retry_interval=200ms), "transactional_kafka.test_speedup=$ENV{TK_SPEEDUP}",
-  split /\n/, slurp_file("$ENV{TK_STAGE}.conf");
+my $container = Container->new('relay', \%variables);
+my $relay     = $container->{node};
 
-# Returns the exit status and the output, as "0: text".
-sub run_script
-{
-	my ($arguments, %changes) = @_;
-	local %ENV = (%ENV, %server, %variables, %changes);
-
-	IPC::Run::run([ "$top/docker/kafka-relay", @$arguments ], '<', \undef, '>&', \my $output);
-	my $status = $? >> 8;
-	append_to_file("$folder/outputs", $output);
-	return "$status: $output";
-}
-
-# The script and the server get a process group, as they would get a container.
-sub spawn_container
-{
-	local %ENV = (%ENV, %server, %variables);
-
-	$log_start = -s $relay->logfile;
-	$container = IPC::Run::start([ 'setsid', "$top/docker/kafka-relay", 'start', @settings ],
-		'<', '/dev/null', '>>', $relay->logfile, '2>&1');
-	return;
-}
-
-sub log_shows
-{
-	my ($pattern, $name) = @_;
-
-	wait_until { slurp_file($relay->logfile, $log_start) =~ $pattern } $name;
-	return pass($name);
-}
-
-sub start_container
-{
-	spawn_container();
-	wait_until { slurp_file($relay->logfile, $log_start) =~ /statement: SET log_min_messages/ } 'the server';
-	$relay->_update_pid(1);
-	return;
-}
-
-sub kill_container
-{
-	kill 'KILL', -$container->{KIDS}[0]{PID} if $container && !$relay->{_pid};
-	if (my $group = $relay->{_pid})
-	{
-		crash($relay);
-		kill 'KILL', -$group;
-	}
-	$container->finish if $container;
-	undef $container;
-	return;
-}
-
-END { local $? = $?; kill_container() }
-
-sub health_becomes
-{
-	my ($pattern, $name, %changes) = @_;
-	my $shown;
-
-	wait_until { ($shown = run_script(['health'], %changes)) =~ $pattern } sub { "\"$name\"; the check says $shown" };
-	return pass($name);
-}
+sub run_script { return $container->run_script(@_); }
 
 my %unset = map { $_ => '' } keys %variables;
 is(run_script([qw(start echo as before)], %unset), "0: as before\n", 'without the variables a command runs');
@@ -126,18 +51,18 @@ foreach my $case (
 # Each of these programs kills the container when it has done its work.
 foreach my $program (qw(initdb sync))
 {
-	append_to_file("$folder/$program", qq(#!/bin/sh\nrm "\$0"\n$program "\$@"\nkill -KILL 0\n));
-	chmod 0755, "$folder/$program";
-	spawn_container();
-	$container->finish;
-	undef $container;
-	ok(!-e "$folder/$program" && !-e $relay->data_dir . '/PG_VERSION',
+	append_to_file("$container->{folder}/$program", qq(#!/bin/sh\nrm "\$0"\n$program "\$@"\nkill -KILL 0\n));
+	chmod 0755, "$container->{folder}/$program";
+	$container->spawn;
+	$container->await_end;
+	ok(!-e "$container->{folder}/$program" && !-e $relay->data_dir . '/PG_VERSION',
 		"a start that is killed after $program leaves no database");
 }
 
 $source->stop;
-start_container();
-log_shows(qr/ERROR:  could not connect to the source.*\n.*Trying again/, 'the log says that the source is down');
+$container->start;
+$container->log_shows(qr/ERROR:  could not connect to the source.*\n.*Trying again/,
+	'the log says that the source is down');
 like(run_script(['health']), qr/^1: unhealthy\nthe variables are not applied yet/,
 	'... and the container is unhealthy');
 
@@ -150,14 +75,15 @@ my @family = map { ($_, TransactionalKafka::children($_)) } TransactionalKafka::
 my $arguments = join "\n", map { slurp_file("/proc/$_/cmdline") } grep { -e "/proc/$_" } @family;
 like($arguments, qr/psql/, 'the container tries again by itself');
 unlike($arguments, qr/not_to_be_shown/, 'no process has a password in its arguments');
-kill_container();
+$container->kill_all;
 $writer->('COMMIT');
 
 $source->stop;
-start_container();
-log_shows(qr/an earlier start was interrupted/, 'the next start waits until the source is clean');
+$container->start;
+$container->log_shows(qr/an earlier start was interrupted/, 'the next start waits until the source is clean');
 $source->start;
-health_becomes(qr/^0: healthy\nrelay "boxed": running\npipeline "boxed": running/, '... and then succeeds');
+$container->health_becomes(qr/^0: healthy\nrelay "boxed": running\npipeline "boxed": running/,
+	'... and then succeeds');
 catch_up($relay);
 is_deeply(fold_topic('boxed.public.orders'), [ '{"id":1}', '{"id":2}' ], 'the topic has the rows, with their mask');
 is(query($relay, 'SELECT "table" FROM kafka.relay_tables'), 'orders', 'RELAY_EXCLUDE applies');
@@ -240,7 +166,7 @@ SQL
 
 	like(run_script(['apply'], @owned), qr/^0: .*agree with the variables/s, 'its code and settings have no effect')
 	  or return;
-	health_becomes(qr/^0: healthy/, '... nor on the check', @owned);
+	$container->health_becomes(qr/^0: healthy/, '... nor on the check', @owned);
 	is_deeply([ map { value($_)->{after} } consume_until('boxed_owned.public.orders', 2, settle => 0) ],
 		[ { id => 1 }, { id => 2 } ], 'a name without a schema has given the copy its mask');
 
@@ -254,13 +180,13 @@ SQL
 };
 
 query($relay, q(SELECT kafka.alter_pipeline('boxed', '{"retained_checkpoints": 7}')));
-kill_container();
+$container->kill_all;
 query($source, q(INSERT INTO orders VALUES (3, '4333')));
 @variables{qw(RELAY_EXCLUDE RELAY_OPTIONS RELAY_KAFKA_PROPERTIES RELAY_KAFKA_SECRETS)} =
   ('', '{"tables": {"users": {"mask": {"email": "omit"}}}}', '{"linger.ms": 6}',
 	'{"sasl.password": "not_to_be_shown"}');
-start_container();
-health_becomes(qr/^0: healthy/, 'a later start with other variables');
+$container->start;
+$container->health_becomes(qr/^0: healthy/, 'a later start with other variables');
 is(query($relay, $list_options), '{"follow": "name", "auto_repair": "all", "retained_checkpoints": 7}',
 	'removed options are reset, and those of SQL stay');
 is(query($relay, $list_properties), 'linger.ms=6 sasl.password=not_to_be_shown', 'so are properties and secrets');
@@ -281,12 +207,12 @@ like(run_script(['apply']), qr/^0: .*agree with the variables/,
 	'a start with the same source and patterns needs no source');
 is(query($relay, q(SELECT options ->> 'snapshot' FROM kafka.pipelines)), 'initial',
 	'snapshots are back without "none"');
-health_becomes(qr/^1: unhealthy\nrelay "boxed": retrying: .*\npipeline "boxed": stopped/,
+$container->health_becomes(qr/^1: unhealthy\nrelay "boxed": retrying: .*\npipeline "boxed": stopped/,
 	'the check shows both states');
 
 unlike(slurp_file($_), qr/not_to_be_shown/, 'no password is in ' . s{.*/}{}r)
-  foreach "$folder/outputs", $source->logfile;
-kill_container();
+  foreach "$container->{folder}/outputs", $source->logfile;
+$container->kill_all;
 unlike(slurp_file($relay->logfile), qr/not_to_be_shown/, "... nor in the container's log, which has all statements");
 
 done_testing();

@@ -1,0 +1,125 @@
+# Runs the image's entrypoint (docker/) as a server of the tests, with the stand-ins of test/images for the official
+# scripts.
+package Container;
+
+use strict;
+use warnings;
+
+use Cwd qw(abs_path);
+use File::Basename qw(dirname);
+use IPC::Run ();
+use PostgreSQL::Test::Utils qw(append_to_file slurp_file);
+use Test::More ();
+use TransactionalKafka;
+
+my $top = abs_path(dirname(__FILE__) . '/../../..');
+my @containers;
+
+# The caller may change the hash of variables later. Programs in the folder come first in PATH.
+sub new
+{
+	my ($class, $name, $variables) = @_;
+	my $node   = PostgreSQL::Test::Cluster->new($name);
+	my $folder = PostgreSQL::Test::Utils::tempdir();
+	my %server = (
+		PATH                 => "$folder:$top/test/images:$ENV{PATH}",
+		PGDATA               => $node->data_dir,
+		PGHOST               => $node->host,
+		PGPORT               => $node->port,
+		POSTGRES_INITDB_ARGS => '--no-sync --auth=trust');
+
+	append_to_file($node->logfile, '');
+	push @containers, bless { node => $node, folder => $folder, variables => $variables, server => \%server }, $class;
+	return $containers[-1];
+}
+
+# Returns the exit status and the output, as "0: text". The file "outputs" in the folder collects all outputs.
+sub run_script
+{
+	my ($self, $arguments, %changes) = @_;
+	local %ENV = (%ENV, %{ $self->{server} }, %{ $self->{variables} }, %changes);
+
+	IPC::Run::run([ "$top/docker/kafka-relay", @$arguments ], '<', \undef, '>&', \my $output);
+	my $status = $? >> 8;
+	append_to_file("$self->{folder}/outputs", $output);
+	return "$status: $output";
+}
+
+# The script and the server get a process group, as they would get a container.
+sub spawn
+{
+	my ($self) = @_;
+	my $node = $self->{node};
+	my @settings = map { ('-c', s/ = /=/r =~ s/'//gr) } 'listen_addresses = ',
+	  'unix_socket_directories = ' . $node->host,
+	  qw(wal_level=logical shared_preload_libraries=transactional_kafka fsync=off shared_buffers=16MB log_statement=all
+	  log_min_duration_statement=0 wal_retrieve_retry_interval=200ms),
+	  "transactional_kafka.test_speedup=$ENV{TK_SPEEDUP}", split /\n/, slurp_file("$ENV{TK_STAGE}.conf");
+	local %ENV = (%ENV, %{ $self->{server} }, %{ $self->{variables} });
+
+	$self->{log_start} = -s $node->logfile;
+	$self->{run} = IPC::Run::start([ 'setsid', "$top/docker/kafka-relay", 'start', @settings ],
+		'<', '/dev/null', '>>', $node->logfile, '2>&1');
+	return;
+}
+
+sub await_end
+{
+	my ($self) = @_;
+
+	(delete $self->{run} // return)->finish;
+	return;
+}
+
+sub read_log
+{
+	my ($self) = @_;
+
+	return slurp_file($self->{node}->logfile, $self->{log_start});
+}
+
+sub start
+{
+	my ($self) = @_;
+
+	$self->spawn;
+	wait_until { $self->read_log =~ /statement: SET log_min_messages/ } 'the server';
+	$self->{node}->_update_pid(1);
+	return;
+}
+
+sub kill_all
+{
+	my ($self) = @_;
+	my $group = $self->{node}{_pid};
+
+	crash($self->{node}) if $group;
+	$group ||= $self->{run} && $self->{run}{KIDS}[0]{PID};
+	kill 'KILL', -$group if $group;
+	$self->await_end;
+	return;
+}
+
+sub log_shows
+{
+	my ($self, $pattern, $name) = @_;
+
+	wait_until { $self->read_log =~ $pattern } $name;
+	local $Test::Builder::Level = $Test::Builder::Level + 1;
+	return Test::More::pass($name);
+}
+
+sub health_becomes
+{
+	my ($self, $pattern, $name, %changes) = @_;
+	my $shown;
+
+	wait_until { ($shown = $self->run_script(['health'], %changes)) =~ $pattern }
+	sub { "\"$name\"; the check says $shown" };
+	local $Test::Builder::Level = $Test::Builder::Level + 1;
+	return Test::More::pass($name);
+}
+
+END { local $? = $?; $_->kill_all foreach @containers }
+
+1;
