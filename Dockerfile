@@ -9,7 +9,8 @@ ARG BASE=postgres:17-trixie
 FROM $BASE AS libraries
 # librdkafka brings libcurl and OpenSSL. The base image has no CAs, without which no hosted Kafka would be trusted.
 RUN apt-get update && \
-    apt-get install -y --no-install-recommends ca-certificates kcat libcjson1 librdkafka1 && \
+    apt-get install -y --no-install-recommends ca-certificates kcat libcjson1 librdkafka1 \
+      prometheus-postgres-exporter && \
     rm -rf /var/lib/apt/lists/*
 
 # Debian 12's librdkafka fails both checks. kcat reports on the library that the server will load.
@@ -30,7 +31,7 @@ COPY src src
 RUN make -s -j"$(nproc)"
 COPY . .
 RUN make -s install DESTDIR=/installed && \
-    install -D -m 644 -t /installed/usr/local/lib/kafka-relay docker/*.sql && \
+    install -D -m 644 -t /installed/usr/local/lib/kafka-relay docker/*.sql doc/metrics_queries.yaml && \
     install docker/kafka-relay /installed/usr/local/lib/kafka-relay/
 
 FROM libraries

@@ -12,6 +12,7 @@ SET client_min_messages = warning;
 
 \set name `printenv RELAY_NAME`
 \set source `printenv RELAY_SOURCE`
+\set has_password `[ -n "$RELAY_SOURCE_PASSWORD" ] && echo true || echo false`
 \set brokers `printenv RELAY_BROKERS`
 \set include `printenv RELAY_INCLUDE`
 \set exclude `printenv RELAY_EXCLUDE`
@@ -106,7 +107,10 @@ END $$;
 -- set_replica_identity would change only the copy, while the source still published only inserts.  A compacted topic
 -- would stop the pipeline at a table without a key.  auto_delete would delete rows that only the topic has.
 CREATE TEMPORARY TABLE wanted AS
-SELECT coalesce(nullif(:'name', ''), 'relay') AS name, :'source' AS source,
+SELECT coalesce(nullif(:'name', ''), 'relay') AS name,
+	:'source' || CASE WHEN NOT :has_password THEN ''
+		WHEN :'source' !~ '^postgres(ql)?://' THEN ' passfile=kafka-relay.pgpass'
+		ELSE CASE WHEN :'source' ~ '\?' THEN '&' ELSE '?' END || 'passfile=kafka-relay.pgpass' END AS source,
 	:'include' AS include, :'exclude' AS exclude,
 	jsonb_build_object('include', :'include', 'exclude', nullif(:'exclude', ''))
 		|| '{"follow": "name", "auto_repair": "all", "snapshot": "initial"}' AS defaults,

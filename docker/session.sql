@@ -1,4 +1,4 @@
--- Precedes apply.sql and health.sql.  They run as a superuser, but the owner of the database can give it settings.
+-- Precedes the other scripts.  They run as a superuser, but the owner of the database can give it settings.
 -- "kafka-relay" pins those settings that could already harm this file, above all search_path.
 
 -- A server refuses a connection with a setting that it doesn't know, so these two can't be pinned in that way.

@@ -34,6 +34,7 @@ services:
       RELAY_SOURCE: postgresql://postgres:postgres@source/postgres
       RELAY_BROKERS: kafka:19092
       RELAY_INCLUDE: public\..*
+      RELAY_METRICS: 9187
     volumes:
       - relay:/var/lib/postgresql/data
     # The relay would wait for both by itself, but with errors in its log.
