@@ -184,7 +184,8 @@ patroni:
 	@test/install patroni && TK_PATRONI=1 TK_TEST_LIMIT=3000 test/check tap failover/patroni.pl manual/patroni_steps.pl
 
 monitoring:
-	@test/install monitoring && TK_MONITORING=1 test/check tap monitoring/prometheus.pl
+	@test/install monitoring && TK_MONITORING=1 test/check tap monitoring/prometheus.pl \
+		managed/relay_container_watched.pl
 
 recipes:
 	@test/install recipes && TK_SINK=1 TK_MIRROR=1 test/check tap manual/recipes.pl manual/mirror_maker.pl
