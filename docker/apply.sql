@@ -19,6 +19,7 @@ SET client_min_messages = warning;
 \set options `printenv RELAY_OPTIONS`
 \set properties `printenv RELAY_KAFKA_PROPERTIES`
 \set secrets `printenv RELAY_KAFKA_SECRETS`
+\set relay_options `printenv OPTIONS_OF_RELAY`
 \set connector `printenv RELAY_CONNECTOR`
 \set offset `printenv RELAY_CONNECTOR_OFFSET`
 
@@ -224,23 +225,31 @@ END $$;
 CREATE FUNCTION pg_temp.get_wanted() RETURNS wanted LANGUAGE sql STABLE AS 'SELECT * FROM wanted';
 
 \if :lacks_relay
-	CALL kafka.create_relay(:'name', (pg_temp.get_wanted()).source, :'include', nullif(:'exclude', ''));
+	CALL pg_temp.remember('options_of_relay', :'relay_options');
+	CALL kafka.create_relay(:'name', (pg_temp.get_wanted()).source, options => :'relay_options',
+		include => :'include', exclude => nullif(:'exclude', ''));
 \else
 	-- A start that changes nothing here doesn't need the source.
 	SELECT (s.subconninfo, r.include, coalesce(r.exclude, '')) IS DISTINCT FROM (w.source, w.include, w.exclude)
-		AS differs
-	FROM wanted w, kafka.relays r LEFT JOIN pg_subscription s
+		OR NOT usual || (SELECT options FROM kafka.relay) @> change AS differs, change
+	FROM wanted w, CAST('{"event_triggers": true, "set_replica_identity": false}' AS jsonb) usual,
+		LATERAL (SELECT coalesce(jsonb_object_agg(key, usual -> key), '{}') || :'relay_options'
+			FROM jsonb_object_keys(pg_temp.recall() -> 'options_of_relay') key) c (change),
+		kafka.relays r LEFT JOIN pg_subscription s
 		ON s.subname = r.slot_name
 			AND s.subdbid = (SELECT oid FROM pg_database WHERE datname = current_database()) \gset
 	\if :differs
-		CALL kafka.alter_relay(:'name', (pg_temp.get_wanted()).source, :'include', :'exclude');
+		CALL kafka.alter_relay(:'name', options => :'change', source => (pg_temp.get_wanted()).source,
+			include => :'include', exclude => :'exclude');
 		SELECT FROM kafka.wait_for_relay(:'name', '30s') \gset
 	\endif
+	CALL pg_temp.remember('options_of_relay', :'relay_options');
 
 	-- A restart has interrupted the first copy, and the same call waits for its end.
 	SELECT unfinished FROM kafka.relay \gset
 	\if :unfinished
-		CALL kafka.create_relay(:'name', (pg_temp.get_wanted()).source, :'include', nullif(:'exclude', ''));
+		CALL kafka.create_relay(:'name', (pg_temp.get_wanted()).source, options => :'relay_options',
+			include => :'include', exclude => nullif(:'exclude', ''));
 	\endif
 \endif
 

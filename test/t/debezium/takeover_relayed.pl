@@ -73,7 +73,9 @@ await_transactions(5);
 my $early = $worker->stop;
 $worker->start($source, \%connector, broker => broker(), database => 'shop', offset => $early);
 
-query($relay, "CALL kafka.create_relay('relayed', " . quote(address_of($source, 'shop')) . ')');
+query($source, 'CREATE ROLE reader LOGIN REPLICATION');
+$source->safe_psql('shop', query($relay, "SELECT kafka.prepare_source_sql('relayed', 'reader')"));
+query($relay, "CALL kafka.create_relay('relayed', " . quote(address_of($source, 'shop') . ' user=reader') . ')');
 my $config = JSON::PP::encode_json({
 	%connector, 'connector.class' => 'io.debezium.connector.postgresql.PostgresConnector',
 	'plugin.name' => 'pgoutput', 'database.dbname' => 'shop' });

@@ -45,6 +45,12 @@ sub run_script
 	return "$status: $output";
 }
 
+# Returns the arguments with which a server finds the extension that is being tested.
+sub list_stage_settings
+{
+	return map { ('-c', s/ = /=/r =~ s/'//gr) } split /\n/, slurp_file("$ENV{TK_STAGE}.conf");
+}
+
 # The script and the server get a process group, as they would get a container.
 sub spawn
 {
@@ -54,11 +60,12 @@ sub spawn
 	  'unix_socket_directories = ' . $node->host,
 	  qw(wal_level=logical shared_preload_libraries=transactional_kafka fsync=off shared_buffers=16MB log_statement=all
 	  log_min_duration_statement=0 wal_retrieve_retry_interval=200ms),
-	  "transactional_kafka.test_speedup=$ENV{TK_SPEEDUP}", split /\n/, slurp_file("$ENV{TK_STAGE}.conf");
+	  "transactional_kafka.test_speedup=$ENV{TK_SPEEDUP}";
 	local %ENV = (%ENV, %{ $self->{server} }, %{ $self->{variables} });
 
 	$self->{log_start} = -s $node->logfile;
-	$self->{run} = IPC::Run::start([ 'setsid', "$top/docker/kafka-relay", 'start', @settings ],
+	$self->{run} = IPC::Run::start(
+		[ 'setsid', "$top/docker/kafka-relay", 'start', @settings, list_stage_settings() ],
 		'<', '/dev/null', '>>', $node->logfile, '2>&1');
 	return;
 }

@@ -1,0 +1,61 @@
+# "kafka-relay prepare" prints the administrator's script, and the image then runs with a role that has only
+# REPLICATION. Variables set the relay's options.
+use strict;
+use warnings;
+
+use Container;
+use ManagedSource;
+use Test::More;
+use TransactionalKafka;
+
+my $source = new_source('source');
+
+query($source, 'CREATE ROLE reader LOGIN REPLICATION; CREATE TABLE notes (id int, body text)');
+my %variables = (
+	RELAY_NAME                 => 'modest',
+	RELAY_SOURCE               => address_of($source) . ' user=reader',
+	RELAY_BROKERS              => broker(),
+	RELAY_INCLUDE              => 'public\..*',
+	RELAY_OPTIONS              => '{"topic_partitions": 1}',
+	RELAY_EVENT_TRIGGERS       => 'false',
+	RELAY_SET_REPLICA_IDENTITY => 'true');
+my $container = Container->new('relay', \%variables);
+my $relay     = $container->{node};
+
+sub prepare
+{
+	return $container->run_script([ qw(prepare reader), Container::list_stage_settings() ],
+		RELAY_SOURCE => '', RELAY_BROKERS => '', @_);
+}
+
+sub run_preparation
+{
+	my $output = prepare(@_);
+
+	$source->safe_psql('postgres', $output =~ /^0: (.*)/s ? $1 : die $output);
+	return;
+}
+
+sub count_triggers { return query($source, 'SELECT count(*) FROM pg_event_trigger'); }
+
+like(prepare(RELAY_INCLUDE        => ''),   qr/^1: .*RELAY_INCLUDE is not set/, 'the command needs the patterns');
+like(prepare(RELAY_EVENT_TRIGGERS => 'no'), qr/^1: .*must be true or false/,    '... and refuses a bad option');
+run_preparation();
+$container->start;
+$container->health_becomes(qr/^0: healthy/, 'the image runs with the role of the script');
+is(count_triggers(), 0, 'RELAY_EVENT_TRIGGERS applies');
+catch_up($relay);
+query($source, q(INSERT INTO notes VALUES (1); UPDATE notes SET body = 'b'));
+catch_up($relay);
+is(join(' ', map { value($_)->{op} } consume('modest.public.notes')), 'c u', 'RELAY_SET_REPLICA_IDENTITY applies');
+
+like($container->run_script(['apply'], RELAY_EVENT_TRIGGERS => ''), qr/^3: .*prepare_source_sql/s,
+	'without a variable its option is reset, which needs the administrator');
+run_preparation(RELAY_EVENT_TRIGGERS => '');
+like($container->run_script(['apply'], RELAY_EVENT_TRIGGERS => ''), qr/^0: /, '... and works after the new script');
+is(count_triggers(), 3, '... with event triggers, of which one is for replica identities');
+$source->stop;
+like($container->run_script(['apply'], RELAY_EVENT_TRIGGERS => ''), qr/^0: /, 'the same variables need no source');
+
+$container->kill_all;
+done_testing();
