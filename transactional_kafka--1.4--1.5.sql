@@ -129,6 +129,15 @@ CREATE FUNCTION kafka.clean_source_sql(relay name) RETURNS text AS 'MODULE_PATHN
 COMMENT ON FUNCTION kafka.clean_source_sql(name) IS
 'returns the statements that remove the objects of a relay from its source, or from a clone of that';
 
+-- Not null: the connector reads a relay's source. Then this and start_lsn are positions of the source.
+ALTER TABLE kafka.takeover ADD COLUMN source_end pg_lsn;
+
+CREATE FUNCTION kafka.relay_inspect_source(slot text, publication text) RETURNS jsonb
+AS 'MODULE_PATHNAME', 'tk_relay_inspect_source' LANGUAGE C STRICT;
+COMMENT ON FUNCTION kafka.relay_inspect_source(text, text) IS
+'internal: the name and position of a relay''s source, and what a connector has there';
+REVOKE ALL ON FUNCTION kafka.relay_inspect_source(text, text) FROM PUBLIC;
+
 -- Begin of the part that "make schema" generates from src/relay/receiver
 
 CREATE FUNCTION kafka.relay_add_expressions(description jsonb) RETURNS jsonb
