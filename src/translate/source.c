@@ -9,6 +9,7 @@
 #include "postgres.h"
 
 #include "commands/dbcommands.h"
+#include "miscadmin.h"
 
 #include "server/options/options.h"
 #include "server/pg_compat.h"
@@ -131,13 +132,28 @@ translate_snapshot(TkConnector *c)
 				"the first snapshot has finished.");
 }
 
+/*
+ * Only a superuser may use the relay's login.  For other roles, and for a connector that names only the relay's own
+ * database, the copies stand for the connector's tables.
+ */
+static void
+ask_source(TkConnector *c)
+{
+	const TkSetting *database = tk_find_setting(c, "database.dbname");
+
+	if (!tk_can_ask_source() || !superuser())
+		return;
+	c->source = tk_run_relayed_step("SELECT kafka.relay_inspect_source($1, $2)", tk_take(c, "slot.name", "debezium"),
+									tk_take(c, "publication.name", "dbz_publication"), NULL);
+	if (database != NULL && strcmp(database->value, get_database_name(MyDatabaseId)) == 0 &&
+		strcmp(database->value, get_fact(c, "database")) != 0)
+		c->source = NULL;
+}
+
 void
 tk_translate_source(TkConnector *c)
 {
-	if (tk_can_ask_source())
-		c->source = tk_run_relayed_step("SELECT kafka.relay_inspect_source($1, $2)",
-										tk_take(c, "slot.name", "debezium"),
-										tk_take(c, "publication.name", "dbz_publication"), NULL);
+	ask_source(c);
 	check_connector(c);
 	find_slot_and_publication(c);
 	translate_snapshot(c);

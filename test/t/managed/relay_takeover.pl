@@ -79,8 +79,10 @@ like(create('heir', start_slot => 'debezium', start_offset => { lsn => 1 }),
 like(create('heir', continue_source => { lsn_shift => -1 }), qr/invalid value for option "lsn_shift"/, 'a bad shift');
 create('heir_dropped', start_slot => 'debezium');
 query($relay, q(CREATE ROLE deputy REPLICATION; GRANT USAGE ON FOREIGN SERVER kafka TO deputy));
-like(try_sql($relay, q(SET ROLE deputy; SELECT kafka.from_debezium('{"a": "b"}', 'kafka'))),
-	qr/must be superuser to ask a relay's source/, "only a superuser uses the relay's login");
+my $plain = query($relay, q(SET ROLE deputy; SELECT kafka.from_debezium('{"topic.prefix": "plain",
+	"connector.class": "io.debezium.connector.postgresql.PostgresConnector", "plugin.name": "pgoutput"}', 'kafka')));
+like($plain, qr/create_pipeline/, 'another role than a superuser gets a translation for the copies');
+unlike($plain, qr/start_slot|continue_source/, "... which has not used the relay's login");
 query($relay, q(CALL kafka.drop_pipeline('heir_dropped')));
 is(query($relay, 'SELECT count(*) FROM pg_replication_slots'), 0, 'a pipeline that waits can be dropped');
 query($source, 'INSERT INTO orders VALUES (2)');
