@@ -80,7 +80,8 @@ CREATE OR REPLACE FUNCTION kafka_relay_NAME.check_read(relid oid, key jsonb) RET
 DECLARE
 	caller name := coalesce(nullif(current_setting('role'), 'none'), session_user);
 BEGIN
-	IF NOT EXISTS (SELECT FROM pg_class WHERE oid = relid AND relkind = 'r' AND pg_get_userbyid(relowner) = current_user)
+	IF NOT EXISTS (SELECT FROM pg_class WHERE oid = relid AND relkind = 'r'
+		AND pg_get_userbyid(relowner) = current_user)
 		OR (kafka_relay_NAME.find_range_key(relid, key) = key) IS NOT TRUE
 	THEN
 		RAISE 'the table has changed its key or its owner' USING ERRCODE = 'serialization_failure';

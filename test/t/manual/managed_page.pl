@@ -51,7 +51,8 @@ sub migrate_clone
 {
 	my ($database) = @_;
 
-	return try_sql($source, "\\c $database\nALTER TABLE orders DROP CONSTRAINT orders_pkey; UPDATE orders SET total = 0")
+	return try_sql($source,
+		"\\c $database\nALTER TABLE orders DROP CONSTRAINT orders_pkey; UPDATE orders SET total = 0")
 	  . query($source, q(SELECT pubname FROM pg_publication UNION SELECT evtname FROM pg_event_trigger
 		UNION SELECT nspname FROM pg_namespace WHERE nspname ~ 'relay'), database => $database);
 }
