@@ -1755,11 +1755,11 @@ REVOKE ALL ON FUNCTION kafka.relay_queue_keys(regclass, "char", text[]) FROM PUB
 
 CREATE FUNCTION kafka.relay_recall_names(types jsonb, catalog jsonb) RETURNS jsonb
 LANGUAGE sql STABLE SET search_path = pg_catalog, pg_temp AS $$
-	SELECT coalesce(jsonb_agg(type || coalesce((
+	SELECT coalesce(jsonb_agg(reference || coalesce((
 		SELECT t.description -> 'multirange'
 		FROM jsonb_array_elements(catalog -> 'types') r JOIN kafka.relay_type t ON t.source_oid = (r ->> 'oid')::oid
-		WHERE type @> (r -> 'multirange') LIMIT 1), '{}') ORDER BY place), '[]')
-	FROM jsonb_array_elements(types) WITH ORDINALITY a (type, place)
+		WHERE reference @> (r -> 'multirange') LIMIT 1), '{}') ORDER BY place), '[]')
+	FROM jsonb_array_elements(types) WITH ORDINALITY a (reference, place)
 $$;
 COMMENT ON FUNCTION kafka.relay_recall_names(jsonb, jsonb) IS 'internal: gives types the names that the stream has';
 REVOKE ALL ON FUNCTION kafka.relay_recall_names(jsonb, jsonb) FROM PUBLIC;
