@@ -361,7 +361,7 @@ metrics:
     values:
       - rows_done
     query_ref: transactional_kafka_relay_progress
-  - metric_name: transactional_kafka_relay_progress_rows_total
+  - metric_name: transactional_kafka_relay_progress_rows_estimated
     type: gauge
     help: Rows of the table, as the source estimates
     key_labels:
@@ -370,7 +370,7 @@ metrics:
       - table
       - phase
     values:
-      - rows_total
+      - rows_estimated
     query_ref: transactional_kafka_relay_progress
   - metric_name: transactional_kafka_relay_progress_rows_per_second
     type: gauge
@@ -456,4 +456,5 @@ queries:
       FROM (SELECT query_to_xml('TABLE kafka.relay_progress', false, false, '')
           WHERE to_regclass('kafka.relay_progress') IS NOT NULL) v (doc),
         xmltable('/table/row[phase != "done"]' PASSING v.doc COLUMNS relay text, "table" text, phase text,
-          rows_done bigint, rows_total bigint, rows_per_second double precision, remaining_seconds double precision) r
+          rows_done bigint, rows_estimated bigint PATH 'rows_total', rows_per_second double precision,
+          remaining_seconds double precision) r

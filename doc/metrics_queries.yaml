@@ -260,7 +260,8 @@ transactional_kafka_relay_progress:
     FROM (SELECT query_to_xml('TABLE kafka.relay_progress', false, false, '')
         WHERE to_regclass('kafka.relay_progress') IS NOT NULL) v (doc),
       xmltable('/table/row[phase != "done"]' PASSING v.doc COLUMNS relay text, "table" text, phase text,
-        rows_done bigint, rows_total bigint, rows_per_second double precision, remaining_seconds double precision) r
+        rows_done bigint, rows_estimated bigint PATH 'rows_total', rows_per_second double precision,
+        remaining_seconds double precision) r
   metrics:
     - datname:
         usage: LABEL
@@ -277,7 +278,7 @@ transactional_kafka_relay_progress:
     - rows_done:
         usage: GAUGE
         description: Rows of the table that the relay has read
-    - rows_total:
+    - rows_estimated:
         usage: GAUGE
         description: Rows of the table, as the source estimates
     - rows_per_second:

@@ -220,7 +220,8 @@ DECLARE
 BEGIN
 	RETURN jsonb_strip_nulls(jsonb_build_object('key', CASE WHEN reader IS NOT NULL THEN key END, 'reader', reader,
 		'horizon', pg_current_xact_id(), 'encoding', getdatabaseencoding(),
-		'rows', (SELECT greatest(reltuples::bigint, pg_stat_get_live_tuples(relid)) FROM pg_class WHERE oid = relid),
+		'rows', (SELECT CASE WHEN reltuples > 0 THEN reltuples::bigint ELSE pg_stat_get_live_tuples(relid) END
+			FROM pg_class WHERE oid = relid),
 		'writer', kafka_relay_NAME.find_old_writer(relid,
 			greatest(published, CASE WHEN current_setting('synchronous_standby_names') <> '' THEN forgotten END))));
 END $$;

@@ -73,6 +73,9 @@ subtest 'the queries for exporters' => sub {
 	my %comments = map { split /\t/ } split /\n/, query($node, <<'SQL');
 SELECT attname || E'\t' || col_description(attrelid, attnum) FROM pg_attribute WHERE attrelid = 'kafka.metrics'::regclass AND attnum > 0
 SQL
+
+	# A copy that is done has no metrics.
+	query($node, q(UPDATE kafka.relay_table SET doubt = 'a test says so', retry_at = 'infinity'));
 	foreach my $query (exporter_queries())
 	{
 		my $name = $query->{name};
@@ -91,6 +94,7 @@ SQL
 			  if $column->{usage} ne 'LABEL';
 		}
 	}
+	query($node, 'UPDATE kafka.relay_table SET doubt = NULL, retry_at = NULL');
 	my ($all) = grep { $_->{name} eq 'transactional_kafka' } exporter_queries();
 	is_deeply([ sort map { $_->{name} } @{ $all->{columns} } ], [ sort grep { !/^(state|reason|hint)$/ } keys %comments ], 'no number of the view is left out');
 
