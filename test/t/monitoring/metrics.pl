@@ -20,6 +20,7 @@ sub metrics { return query($node, "SELECT $_[0] FROM kafka.metrics WHERE pipelin
 create_server($node, options => { 'message.max.bytes' => 60_000 });
 query($node, 'CREATE ROLE watcher LOGIN IN ROLE pg_monitor; CREATE ROLE somebody; CREATE DATABASE other');
 my $source = new_source('source', "max_slot_wal_keep_size = 10GB\n");
+query($source, 'CREATE TABLE copied (id int PRIMARY KEY)');
 create_relay($node, 'metered', $source);
 query($node, 'CREATE TABLE counted (id int PRIMARY KEY, v text)');
 create_pipeline($node, 'counted', tables => ['counted'], options => { undeliverable => 'dead_letter' });
