@@ -1,8 +1,12 @@
 -- identities.sql
 --	  The option set_replica_identity: gives a replica identity to the tables that lack one.
 --
--- A migration often adds the key after the table, and records that FULL has left without a key would stay in the topic.
--- So a table gets its first identity when the migration commits, or else from the survey.  An identity that the relay
+-- A new table gets an identity at once, so that the stream has all changes of its migration.  But a migration often
+-- adds the key after the rows, and records that FULL has left without a key would stay in the topic.  So that identity
+-- is a provisional FULL, which the copy doesn't take, and pipelines wait for the choice at the commit.  A partition or
+-- child gets its real identity at once, because its rows are sent with those of its parent.
+--
+-- An older table gets its identity when a migration of it commits, or else from the survey.  An identity that the relay
 -- has given is corrected right after each command.  It is noted as an empty function, like a loan (publishing.sql).
 
 -- A restore gives the tables other OIDs.  So a note also has the OID of one of our tables, and then no longer counts.
@@ -15,12 +19,22 @@ BEGIN
 		AND to_regproc('kafka_relay_NAME.' || kafka_relay_NAME.name_note(relid, relreplident::text)) IS NOT NULL);
 END $$;
 
+CREATE OR REPLACE FUNCTION kafka_relay_NAME.is_provisional(relid oid) RETURNS boolean LANGUAGE sql STABLE
+RETURN to_regproc('kafka_relay_NAME.' || kafka_relay_NAME.name_note(relid, 'p')) IS NOT NULL
+	AND kafka_relay_NAME.has_given_identity(relid);
+
+CREATE OR REPLACE FUNCTION kafka_relay_NAME.add_note(relid oid, identity text) RETURNS void LANGUAGE plpgsql AS $$
+BEGIN
+	EXECUTE format('CREATE FUNCTION kafka_relay_NAME.%I() RETURNS void LANGUAGE sql AS %L',
+		kafka_relay_NAME.name_note(relid, identity), '');
+END $$;
+
 CREATE OR REPLACE FUNCTION kafka_relay_NAME.forget_identity(relid oid) RETURNS void LANGUAGE plpgsql AS $$
 DECLARE
 	note regproc;
 BEGIN
 	FOR note IN
-		SELECT to_regproc('kafka_relay_NAME.' || kafka_relay_NAME.name_note(relid, i)) FROM unnest('{f, i}'::text[]) i
+		SELECT to_regproc('kafka_relay_NAME.' || kafka_relay_NAME.name_note(relid, i)) FROM unnest('{f,i,p}'::text[]) i
 	LOOP
 		CONTINUE WHEN note IS NULL;
 		EXECUTE format('DROP FUNCTION %s', note);
@@ -51,7 +65,7 @@ BEGIN
 	THEN
 		RETURN NULL;
 	ELSIF kafka_relay_NAME.is_narrowed(relid) THEN
-		RETURN NULL;
+		RETURN CASE WHEN kafka_relay_NAME.is_provisional(relid) THEN 'DEFAULT' END;
 	END IF;
 	SELECT c.relname, i.indisprimary, i.indisreplident INTO best
 	FROM pg_index i JOIN pg_class c ON c.oid = i.indexrelid
@@ -70,7 +84,7 @@ BEGIN
 	THEN
 		RETURN CASE WHEN is_given THEN 'DEFAULT' END;
 	END IF;
-	RETURN CASE WHEN present <> 'f' THEN 'FULL' END;
+	RETURN CASE WHEN present <> 'f' OR kafka_relay_NAME.is_provisional(relid) THEN 'FULL' END;
 END $$;
 
 -- follow_ddl() knows this function by its name.
@@ -78,24 +92,40 @@ CREATE OR REPLACE FUNCTION kafka_relay_NAME.set_identity(relid oid, identity tex
 BEGIN
 	EXECUTE format('ALTER TABLE ONLY %s REPLICA IDENTITY %s', relid::regclass, identity);
 	PERFORM kafka_relay_NAME.forget_identity(relid);
-	IF identity <> 'DEFAULT' THEN
-		EXECUTE format('CREATE FUNCTION kafka_relay_NAME.%I() RETURNS void LANGUAGE sql AS %L',
-			kafka_relay_NAME.name_note(relid, CASE identity WHEN 'FULL' THEN 'f' ELSE 'i' END), '');
-	END IF;
+	PERFORM kafka_relay_NAME.add_note(relid, CASE identity WHEN 'FULL' THEN 'f' ELSE 'i' END)
+	WHERE identity <> 'DEFAULT';
 END $$;
 
 -- The application's statements queue behind this lock, so the wait is short.
-CREATE OR REPLACE FUNCTION kafka_relay_NAME.give_identity(relid oid) RETURNS void
+CREATE OR REPLACE FUNCTION kafka_relay_NAME.give_identity(relid oid, provisional boolean DEFAULT false) RETURNS void
 LANGUAGE plpgsql SET lock_timeout = '10ms' AS $$
 BEGIN
 	IF kafka_relay_NAME.choose_identity(relid) IS NOT NULL THEN
 		BEGIN
 			EXECUTE format('LOCK TABLE ONLY %s IN ACCESS EXCLUSIVE MODE', relid::regclass);
-			PERFORM kafka_relay_NAME.set_identity(relid, chosen) FROM kafka_relay_NAME.choose_identity(relid) chosen
-			WHERE chosen IS NOT NULL;
+			PERFORM kafka_relay_NAME.set_identity(relid, CASE WHEN provisional THEN 'FULL' ELSE chosen END)
+			FROM kafka_relay_NAME.choose_identity(relid) chosen WHERE chosen IS NOT NULL;
+			PERFORM kafka_relay_NAME.add_note(relid, 'p') WHERE provisional;
 		EXCEPTION WHEN OTHERS THEN
 			NULL;				-- the description has "awaits_identity", so the relay tries again
 		END;
+	END IF;
+END $$;
+
+-- Gives or corrects an identity after a command.  A provisional one lasts until the table has a primary key or a
+-- parent, or can't keep FULL.
+CREATE OR REPLACE FUNCTION kafka_relay_NAME.follow_identity(relid oid, is_new boolean) RETURNS void
+LANGUAGE plpgsql AS $$
+DECLARE
+	has_parent boolean := EXISTS (SELECT FROM pg_inherits WHERE inhrelid = relid);
+BEGIN
+	IF kafka_relay_NAME.is_provisional(relid) THEN
+		PERFORM kafka_relay_NAME.give_identity(relid)
+		WHERE has_parent OR kafka_relay_NAME.choose_identity(relid) = 'DEFAULT';
+	ELSIF kafka_relay_NAME.has_given_identity(relid) THEN
+		PERFORM kafka_relay_NAME.give_identity(relid);
+	ELSIF is_new THEN
+		PERFORM kafka_relay_NAME.give_identity(relid, provisional => NOT has_parent);
 	END IF;
 END $$;
 

@@ -83,6 +83,7 @@ BEGIN
 		'membership', membership::bigint,
 		'inserts_only', nullif(c.relkind = 'r' AND kafka_relay_NAME.choose_publication(relid) = 'inserts', false),
 		'awaits_identity', nullif(kafka_relay_NAME.choose_identity(relid) IS NOT NULL, false),
+		'provisional', nullif(kafka_relay_NAME.is_provisional(relid), false),
 		'generated_identity', nullif(kafka_relay_NAME.has_generated_identity(relid), false),
 		'foreign_owner', CASE WHEN membership IS NULL AND NOT pg_has_role(publisher, c.relowner, 'USAGE')
 			THEN jsonb_build_array(pg_get_userbyid(c.relowner), publisher,
@@ -134,7 +135,8 @@ BEGIN
 		SELECT t FROM (SELECT DISTINCT unnest(tables)) u (t) WHERE kafka_relay_NAME.is_wanted(t)
 		ORDER BY kafka_relay_NAME.count_ancestors(t), t
 	LOOP
-		PERFORM kafka_relay_NAME.give_identity(relid) WHERE late OR kafka_relay_NAME.has_given_identity(relid);
+		PERFORM kafka_relay_NAME.give_identity(relid) WHERE late;
+		PERFORM kafka_relay_NAME.follow_identity(relid, relid = ANY (created)) WHERE NOT late;
 		former := (kafka_relay_NAME.find_membership(relid)).kind;
 		PERFORM kafka_relay_NAME.publish(relid, kafka_relay_NAME.choose_publication(relid));
 		marks := CASE WHEN relid = ANY (created) AND pg_relation_size(relid) = 0 THEN '{"empty": true}' ELSE '{}' END;

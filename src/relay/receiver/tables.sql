@@ -45,9 +45,19 @@ BEGIN
 		EXECUTE format('ALTER TABLE %s SET %s', relid,
 			CASE received -> 'logged' WHEN 'true' THEN 'LOGGED' ELSE 'UNLOGGED' END);
 	END IF;
-	IF NOT EXISTS (SELECT FROM kafka.relay_list_keys(relid) WHERE part = 'identity_index' AND index = received -> part)
+
+	-- Pipelines shall wait for the table's real identity.  But if a publication has all tables of the database or of
+	-- the schema, the copy's rows are sent in any case, and its UPDATEs would fail without an identity.
+	IF received ? 'provisional' AND NOT EXISTS (SELECT FROM pg_publication WHERE puballtables)
+		AND NOT EXISTS (SELECT FROM pg_depend JOIN pg_class c ON c.oid = relid AND refobjid = c.relnamespace
+			WHERE refclassid = 'pg_namespace'::regclass AND classid = to_regclass('pg_publication_namespace'))
+	THEN
+		NULL;
+	ELSIF NOT EXISTS (SELECT FROM kafka.relay_list_keys(relid)
+			WHERE part = 'identity_index' AND index = received -> part)
 		AND (SELECT relreplident::text FROM pg_class WHERE oid = relid) <> lower(left(identity, 1))
-		AND (received -> 'identity' IS DISTINCT FROM earlier -> 'identity' OR identity = 'NOTHING')
+		AND (received -> 'identity' IS DISTINCT FROM earlier -> 'identity' OR identity = 'NOTHING'
+			OR earlier ? 'provisional')
 	THEN
 		EXECUTE format('ALTER TABLE %s REPLICA IDENTITY %s', relid, identity);
 	END IF;

@@ -10,6 +10,7 @@ my $source  = new_source('source');
 my $relay   = new_relay('relay');
 my $options = q(options => '{"set_replica_identity": true}');
 my $create  = "CALL kafka.create_relay('ri', " . quote(address_of($source) . ' user=reader');
+my $warnings = q(SELECT "table", kind FROM kafka.warnings WHERE kind <> 'no_key' AND "table"::text <> 'opted');
 
 sub migrate { return try_sql($source, "SET SESSION AUTHORIZATION app; $_[0]"); }
 
@@ -76,6 +77,35 @@ INSERT INTO stepwise VALUES (1, 1);
 SQL
 is(list_keys('pairs') . ', ' . list_keys('filled') . ', ' . list_keys('stepwise'),
 	'{a:1} c {a:1} d, {id:1} r, {id:1} c', '... and each record has the key');
+
+is(migrate(<<'SQL'), '', 'a migration changes the rows of its new tables');
+CREATE TABLE logs (a int, b int) PARTITION BY LIST (a);
+CREATE TABLE logs_1 PARTITION OF logs FOR VALUES IN (1);
+BEGIN;
+CREATE TABLE logs_2 PARTITION OF logs FOR VALUES IN (2);
+CREATE TABLE seeded (a int, b int);
+CREATE TABLE keyed (a int, b int);
+INSERT INTO logs VALUES (2, 1), (2, 2);
+INSERT INTO seeded VALUES (1, 1), (2, 2);
+INSERT INTO keyed VALUES (1, 1), (2, 2);
+ALTER TABLE seeded ADD c int;
+UPDATE logs SET b = 3 WHERE b = 1;
+UPDATE seeded SET b = 3 WHERE b = 1;
+UPDATE keyed SET b = 3 WHERE b = 1;
+DELETE FROM logs WHERE b = 2;
+DELETE FROM seeded WHERE b = 2;
+DELETE FROM keyed WHERE b = 2;
+ALTER TABLE keyed ADD PRIMARY KEY (a);
+COMMIT;
+SQL
+is(list_keys('logs'), 'null c null c null u null d', '... and all changes of a partition are sent');
+is(list_keys('seeded') . ', ' . list_keys('keyed'), 'null r, {a:1} r', '... and the rows of a table, with its key');
+is(join(' ', map { value($_)->{after}{b} } map { consume("ri.public.$_") } qw(seeded keyed)),
+	'3 3', '... and their last values');
+is(list_identities('keyed|logs_2|seeded'), 'keyed:d logs_2:f seeded:f', '... and a primary key ends FULL');
+is(query($relay, $warnings), '', '... without a warning');
+
+migrate('DROP TABLE keyed, logs, seeded');
 
 foreach my $case (
 	[ 'ALTER TABLE stepwise ADD PRIMARY KEY (id)',                                      'stepwise:d' ],
