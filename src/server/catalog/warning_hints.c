@@ -15,6 +15,8 @@
 #include "server/catalog/proposals.h"
 #include "server/catalog/warning_hints.h"
 #include "server/table/hypertables.h"
+#include "server/table/leaves.h"
+#include "server/table/relatives.h"
 #include "server/table/table_key.h"
 #include "server/table/table_topic.h"
 
@@ -47,25 +49,36 @@ tk_lacks_events(const TkDefinition *d, TkWarningKind kind, Oid table)
 	return entry != NULL && entry->outbox;
 }
 
-/* A table whose key has just gone is about to get another, and partitions may have keys of their own. */
-static Subject
-describe_subject(const TkDefinition *d, TkWarningKind kind, Oid table)
+static bool
+has_own_key(const TkDefinition *d, Oid table)
 {
+	Relation	relation = RelationIdGetRelation(table);
+	bool		has_key = RelationIsValid(relation) && tk_own_key(relation, d->routing.primary_key) != NIL;
+
+	if (RelationIsValid(relation))
+		RelationClose(relation);
+	return has_key;
+}
+
+/* A repair needs a key in the table or in each of its partitions.  The first step of key_changed gives it one. */
+static Subject
+describe_subject(const TkDefinition *d, const TkWarning *warning)
+{
+	TkWarningKind kind = warning->kind;
+	Oid			table = warning->table;
 	const TkTableEntry *entry = tk_load_table_entry(d, table);
 	const TkTopicName *names = tk_names_of_table(d, table, entry);
 	Subject		subject = {
 		.kind = kind,.name = tk_qualified_name(table),.arguments = tk_quote_arguments(d, table),
-		.dismissal = tk_propose_dismissal(d, kind, table),.is_outbox = entry != NULL && entry->outbox
+		.dismissal = tk_propose_dismissal(d, kind, table),.is_outbox = entry != NULL && entry->outbox,
+		.is_compressed = tk_test_relation(table, tk_has_compression)
 	};
-	Relation	relation = RelationIdGetRelation(table);
-	bool		has_key = kind == TK_WARNING_KEY_CHANGED || (entry != NULL && entry->settings.nkeys > 0);
+	bool		has_key = (kind == TK_WARNING_KEY_CHANGED && warning->hint != NULL) ||
+	(entry != NULL && entry->settings.nkeys > 0) || has_own_key(d, table);
+	List	   *leaves = has_key ? NIL : tk_leaves_of(table);
 
-	if (RelationIsValid(relation))
-	{
-		has_key = has_key || relation->rd_rel->relhassubclass || tk_own_key(relation, d->routing.primary_key) != NIL;
-		subject.is_compressed = tk_has_compression(relation);
-		RelationClose(relation);
-	}
+	for (int i = 0; i < list_length(leaves) && (i == 0 || has_key); i++)
+		has_key = has_own_key(d, list_nth_oid(leaves, i));
 	subject.is_comparable = has_key && !subject.is_outbox &&
 		(!names->chosen || names->key_tag.field != NULL || tk_given_topic(entry) != NULL);
 	return subject;
@@ -163,7 +176,7 @@ tk_make_warning_hint(const TkDefinition *d, const TkWarning *warning)
 		return tk_make_nameless_hint(d, warning->kind, warning->reason);
 	if (warning->needs_new_topic && (hint = propose_move(d, warning)) != NULL)
 		return hint;
-	subject = describe_subject(d, warning->kind, warning->table);
+	subject = describe_subject(d, warning);
 	hint = propose_remedy(&subject);
 	return warning->hint != NULL ? psprintf("%s Then %s", warning->hint, hint) : hint;
 }

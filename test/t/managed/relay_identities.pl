@@ -2,6 +2,7 @@
 use strict;
 use warnings;
 
+use Hints qw(follow_warning_hint);
 use ManagedSource;
 use Test::More;
 use TransactionalKafka;
@@ -105,6 +106,11 @@ is(join(' ', map { value($_)->{after}{b} } map { consume("ri.public.$_") } qw(se
 is(list_identities('keyed|logs_2|seeded'), 'keyed:d logs_2:f seeded:f', '... and a primary key ends FULL');
 is(query($relay, $warnings), '', '... without a warning');
 
+migrate('ALTER TABLE keyed DROP CONSTRAINT keyed_pkey; DROP TABLE logs_2');
+catch_up($relay);
+unlike(query($relay, 'SELECT hint FROM kafka.warnings'), qr/kafka\.repair/, 'no hint repairs a table without a key');
+follow_warning_hint($relay, @$_, [qr/dismiss/]) foreach [qw(keyed key_changed)], [qw(logs partition_removed)];
+is(query($relay, $warnings), '', '... and the hints work');
 migrate('DROP TABLE keyed, logs, seeded');
 
 foreach my $case (
