@@ -111,7 +111,24 @@ catch_up($relay);
 unlike(query($relay, 'SELECT hint FROM kafka.warnings'), qr/kafka\.repair/, 'no hint repairs a table without a key');
 follow_warning_hint($relay, @$_, [qr/dismiss/]) foreach [qw(keyed key_changed)], [qw(logs partition_removed)];
 is(query($relay, $warnings), '', '... and the hints work');
-migrate('DROP TABLE keyed, logs, seeded');
+
+query($relay, 'CREATE PUBLICATION everything FOR ALL TABLES');
+is(migrate(<<'SQL') . list_identities('logs_3|own'), 'logs_3:d own:f', "the application's own identities win");
+BEGIN;
+CREATE TABLE logs_3 PARTITION OF logs FOR VALUES IN (3);
+CREATE TABLE own (n int);
+INSERT INTO own VALUES (1);
+UPDATE own SET n = 2;
+ALTER TABLE own REPLICA IDENTITY FULL;
+ALTER TABLE own ADD PRIMARY KEY (n);
+ALTER TABLE logs ADD PRIMARY KEY (a);
+INSERT INTO logs VALUES (3, 1);
+COMMIT;
+SQL
+like(list_keys('logs'), qr/ \{a:3\} c$/, '... and give the key');
+is(query($relay, 'TABLE own'), '2', '... and a publication of all copies does not stop the relay');
+query($relay, 'DROP PUBLICATION everything');
+migrate('DROP TABLE keyed, logs, own, seeded');
 
 foreach my $case (
 	[ 'ALTER TABLE stepwise ADD PRIMARY KEY (id)',                                      'stepwise:d' ],
@@ -130,6 +147,7 @@ foreach my $case (
 	migrate('UPDATE link SET c = 1') if $sql =~ /SET NOT NULL/;
 	is(migrate($sql) . list_identities($identity =~ s/:.*//r), $identity, $sql);
 }
+catch_up($relay);
 wait_until { query($relay, q(SELECT count(*) FROM kafka.relay_table WHERE description ? 'awaits_identity')) eq '0' }
 'the survey';
 has_copies($relay, $source, 'the copies follow', 'link|clicks|pairs|stepwise|early');
