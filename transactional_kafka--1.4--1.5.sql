@@ -1174,7 +1174,8 @@ BEGIN
 	THEN
 		PERFORM kafka.relay_doubt(ARRAY[known."table"], CASE WHEN received ? 'membership'
 			THEN 'it has rows that the stream lacks' ELSE 'the source could not publish it at once' END,
-			CASE WHEN hindrance.reason IS NULL AND has_inserts AND (received ? 'bound' OR NOT (is_new AND is_late))
+			CASE WHEN hindrance.reason IS NULL AND has_inserts
+				AND (received ? 'bound' OR NOT (is_new AND is_late AND NOT received ? 'unwanted_before'))
 				THEN 2 ELSE 3 END);
 	ELSIF received ? 'inserts_published' OR known.description ? 'inserts_published'
 		OR (NOT is_late AND received ? 'inserts_only' <> known.description ? 'inserts_only')

@@ -15,6 +15,7 @@ DECLARE
 	given jsonb := current_setting('kafka_relay.settings');
 	holder regrole := (SELECT nspowner FROM pg_namespace WHERE nspname = 'kafka_relay_NAME');
 	definition text := 'CREATE OR REPLACE FUNCTION kafka_relay_NAME.%s RETURNS %s LANGUAGE sql %s RETURN %s';
+	earlier jsonb;
 BEGIN
 	-- Any role that may create schemas can make one of this name, whose functions would run with this role's rights.
 	IF holder IS NULL THEN
@@ -32,14 +33,20 @@ BEGIN
 				USING ERRCODE = 'feature_not_supported', HINT = 'Let the newest version of the relay print the script.';
 		END IF;
 	END IF;
+	IF to_regproc('kafka_relay_NAME.settings') IS NOT NULL AND to_regproc('kafka_relay_NAME.matches') IS NOT NULL THEN
+		earlier := kafka_relay_NAME.settings();
+	END IF;
 	EXECUTE format(definition, 'version()', 'text', 'STABLE', quote_literal(given ->> 'version'));
 	EXECUTE format(definition, 'settings()', 'jsonb', 'STABLE',
 		quote_literal(given - 'version' - 'role') || '::jsonb');
 
-	-- As with a pipeline's patterns, a pattern is for the whole of "schema.table", and case doesn't matter.
-	EXECUTE format(definition, 'matches(name text)', 'boolean', 'IMMUTABLE',
-		format('name ~* %L', '^(?:' || (given ->> 'include') || ')$')
-		|| coalesce(' AND name !~* ' || quote_literal('^(?:' || (given ->> 'exclude') || ')$'), ''));
+	-- As with a pipeline's patterns, a pattern is for the whole of "schema.table", and case doesn't matter.  The age of
+	-- this function tells announce() since when the patterns hold.
+	IF (earlier ->> 'include', earlier ->> 'exclude') IS DISTINCT FROM (given ->> 'include', given ->> 'exclude') THEN
+		EXECUTE format(definition, 'matches(name text)', 'boolean', 'IMMUTABLE',
+			format('name ~* %L', '^(?:' || (given ->> 'include') || ')$')
+			|| coalesce(' AND name !~* ' || quote_literal('^(?:' || (given ->> 'exclude') || ')$'), ''));
+	END IF;
 
 	-- The role with which the relay logs in.  NULL: the relay logs in as the administrator.
 	IF given ->> 'role' IS NOT NULL OR to_regproc('kafka_relay_NAME.reader') IS NULL THEN

@@ -64,8 +64,13 @@ CREATE OR REPLACE FUNCTION kafka_relay_NAME.describe_named(error text) RETURNS S
 	ORDER BY kafka_relay_NAME.count_ancestors(line.id)
 $$;
 
--- Describes an object outside DDL.  The lock keeps this description from committing after a newer one.
+-- Describes an object outside DDL.  The lock keeps this description from committing after a newer one.  A table
+-- comes with its ancestors, whose last descriptions may lack a column that it has inherited since.  Until the relay has
+-- its slot, nobody reads descriptions.
 CREATE OR REPLACE FUNCTION kafka_relay_NAME.repeat(kind text, id oid) RETURNS void LANGUAGE plpgsql AS $$
+DECLARE
+	tables oid[];
+	locked regclass;
 BEGIN
 	IF kind = 'type' AND EXISTS (SELECT FROM pg_type WHERE oid = id) THEN
 		PERFORM kafka_relay_NAME.announce('{}', ARRAY[id]);
@@ -74,12 +79,20 @@ BEGIN
 	ELSIF NOT kafka_relay_NAME.is_wanted(id) THEN
 		PERFORM kafka_relay_NAME.announce_drops(ARRAY[id], '{}');
 	ELSE
-		IF has_table_privilege(id, 'SELECT') AND (SELECT relkind <> 'f' AND has_schema_privilege(relnamespace, 'USAGE')
-			FROM pg_class WHERE oid = id)
-		THEN
-			EXECUTE format('LOCK TABLE ONLY %s IN ACCESS SHARE MODE NOWAIT', id::regclass);
-		END IF;
-		PERFORM kafka_relay_NAME.announce(ARRAY[id], '{}', late => true);
+		WITH RECURSIVE line (relid) AS (
+			SELECT id
+			UNION
+			SELECT inhparent FROM line JOIN pg_inherits ON inhrelid = relid
+			WHERE EXISTS (SELECT FROM pg_replication_slots WHERE slot_name = 'kafka_relay_NAME'))
+		SELECT array_agg(relid) INTO tables FROM line;
+		FOR locked IN
+			SELECT oid FROM pg_class
+			WHERE oid = ANY (tables) AND relkind <> 'f' AND has_table_privilege(oid, 'SELECT')
+				AND has_schema_privilege(relnamespace, 'USAGE')
+		LOOP
+			EXECUTE format('LOCK TABLE ONLY %s IN ACCESS SHARE MODE NOWAIT', locked);
+		END LOOP;
+		PERFORM kafka_relay_NAME.announce(tables, '{}', late => true);
 	END IF;
 EXCEPTION WHEN lock_not_available OR undefined_table THEN
 	NULL;						-- the relay asks again

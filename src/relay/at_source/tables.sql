@@ -145,11 +145,11 @@ BEGIN
 		END IF;
 
 		-- If a table is older than the patterns, its earlier changes were not wanted.
-		IF former IS DISTINCT FROM (kafka_relay_NAME.find_membership(relid)).kind AND pg_relation_size(relid) > 0
-			AND (SELECT age(c.xmin) < age(p.xmin) FROM pg_class c, pg_proc p
-				WHERE c.oid = relid AND p.oid = 'kafka_relay_NAME.matches'::regproc)
-		THEN
-			marks := marks || '{"written": true}';
+		IF former IS DISTINCT FROM (kafka_relay_NAME.find_membership(relid)).kind THEN
+			marks := marks || (
+				SELECT CASE WHEN age(c.xmin) >= age(p.xmin) THEN '{"unwanted_before": true}'
+					WHEN pg_relation_size(relid) > 0 THEN '{"written": true}' ELSE '{}' END::jsonb
+				FROM pg_class c, pg_proc p WHERE c.oid = relid AND p.oid = 'kafka_relay_NAME.matches'::regproc LIMIT 1);
 		END IF;
 		items := items || ARRAY(SELECT d || marks FROM kafka_relay_NAME.describe_table(relid) d);
 		PERFORM kafka_relay_NAME.let_read(relid) WHERE former IS NULL AND kafka_relay_NAME.reader() IS NOT NULL

@@ -14,12 +14,15 @@ my $relay  = new_relay('relay');
 my $script = PostgreSQL::Test::Utils::tempdir() . '/load.sql';
 my $rows   = by_tier(1000, 20000);
 
+# A build without ICU may have no other order than the relay's.
+my $collation = query($source, q(SELECT coalesce(to_regcollation('"en-x-icu"'), '"C"')));
+
 # Each table has the columns n, version and doc. This is the rest, how n gives its key, and what completes the table.
 # The relay sorts all text by its own collation.
 my %tables = (
 	numbers => [ 'k bigint PRIMARY KEY', 'k', '%s' ],
 	uuids   => [ 'k uuid PRIMARY KEY',   'k', 'md5(%s::text)::uuid' ],
-	words   => [ 'k text COLLATE "en-x-icu" PRIMARY KEY', 'k', q(translate(md5(%s::text), 'ace012', 'ACE"\{')) ],
+	words   => [ "k text COLLATE $collation PRIMARY KEY", 'k', q(translate(md5(%s::text), 'ace012', 'ACE"\{')) ],
 	pairs   => [ 'k int, l citext, PRIMARY KEY (k, l)',   '(k, l)', q(%1$s %% 3, 'L' || %1$s) ],
 	full_rows => [ 'k int NOT NULL', 'k', '%s', 'CREATE UNIQUE INDEX ON full_rows (k DESC);
 		ALTER TABLE full_rows REPLICA IDENTITY FULL' ],

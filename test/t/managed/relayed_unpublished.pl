@@ -118,4 +118,29 @@ catch_up($relay);
 is_deeply([ grep { !/ r / } list_changes('up.public.spare') ], ['{"id":2} c null {"id":2,"v":2}'],
 	'... and loses no change');
 
+# The survey asks for one description after the other, so a migration can come between those of a parent and its child.
+query($relay, q(SELECT kafka.alter_pipeline('up', '{"exclude": "public.junior"}')));
+query($source, 'CREATE TABLE elder (id int PRIMARY KEY); CREATE TABLE junior (PRIMARY KEY (id)) INHERITS (elder)');
+catch_up($relay);
+query($relay, q(SELECT kafka.set_table('up', 'elder', '{"children": true}')));
+migrate_unreported($source, q(ALTER TABLE elder ADD v int; SELECT kafka_relay_up.repeat('table', 'junior'::regclass);
+	INSERT INTO junior VALUES (1, 7)));
+catch_up($relay);
+is_deeply([ list_changes('up.public.elder') ], ['{"id":1} c null {"id":1,"v":7}'],
+	"a child that is described first has its parent's new column");
+
+query($source, q(CREATE TABLE unsent_events (id int PRIMARY KEY, aggregatetype text, aggregateid text, payload jsonb)));
+query($relay, q(CALL kafka.alter_relay('up', exclude => '.*_events')));
+query($source, q(INSERT INTO unsent_events VALUES (1, 'up', 'k', '1')));
+catch_up($relay);
+query($relay, q(SELECT kafka.alter_pipeline('up', '{"exclude": "public.junior,.*_events"}')));
+set_failpoint($relay, 'relay-ranges-read:wait');
+query($relay, q(CALL kafka.alter_relay('up', exclude => '')));
+wait_until { query($relay, q(SELECT to_regclass('unsent_events'))) } 'the copy';
+query($relay, q(SELECT kafka.alter_pipeline('up', '{"exclude": "public.junior"}');
+	SELECT kafka.set_table('up', 'unsent_events', '{"route": "outbox"}')));
+set_failpoint($relay, '');
+unlike(list_warnings(), qr/unsent_events=skipped/, 'an outbox that joins by new patterns is not said to lack events');
+is(join(' ', map { $_->{payload} } consume('outbox.event.up')), '1', '... and sends its older event');
+
 done_testing();

@@ -270,6 +270,10 @@ subtest 'copies in each state' => sub {
 	# Comparisons and copies need a slot, whose creation waits for this transaction.
 	my $session = open_session($source);
 	$session->('BEGIN; SELECT txid_current()');
+
+	# No event trigger reports VACUUM, and a supervisor that waits for its slot surveys nothing.
+	query($source, 'VACUUM FULL equal');
+	states_become('changed streaming, equal comparing, lapsed streaming', '1.4 has found the new file');
 	query($source, <<'SQL');
 CREATE EXTENSION hstore;
 CREATE TABLE unsent (id int PRIMARY KEY, tags hstore);
@@ -277,7 +281,6 @@ INSERT INTO unsent VALUES (1);
 ALTER TABLE lapsed ADD tags hstore;
 UPDATE lapsed SET v = 2;
 ALTER TABLE changed ALTER v TYPE int USING -v;
-VACUUM FULL equal;
 BEGIN;
 CREATE TABLE filled AS SELECT 1 AS id, 1 AS v;
 ALTER TABLE filled ADD PRIMARY KEY (id);
