@@ -6,6 +6,32 @@
 -- Refuses a schema in which another role has created objects. A script that creates objects calls it again after them.
 SELECT kafka.secure_schema();
 
+-- Workers and sessions read the tables that this script alters in any order.  So that the script can't deadlock with
+-- them, it waits for one of these tables only while it holds none of the others.
+DO $$
+DECLARE
+	tables CONSTANT text[] := '{relay, relay_table, takeover}';
+	busy text := tables[1];
+	has_first boolean;
+BEGIN
+	LOOP
+		has_first := false;
+		BEGIN
+			EXECUTE pg_catalog.format('LOCK TABLE kafka.%I', busy);
+			has_first := true;
+			FOREACH busy IN ARRAY tables LOOP
+				EXECUTE pg_catalog.format('LOCK TABLE kafka.%I NOWAIT', busy);
+			END LOOP;
+			RETURN;
+		EXCEPTION WHEN lock_not_available THEN
+			IF NOT has_first THEN
+				RAISE;			-- the caller's lock_timeout
+			END IF;
+		END;
+	END LOOP;
+END
+$$;
+
 CREATE FUNCTION kafka.relay_list_hidden(copy regclass) RETURNS text[]
 AS 'MODULE_PATHNAME', 'tk_relay_list_hidden' LANGUAGE C STRICT;
 COMMENT ON FUNCTION kafka.relay_list_hidden(regclass) IS 'internal: the columns of a copy that a pipeline hides';

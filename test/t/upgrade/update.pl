@@ -9,6 +9,7 @@ use ExtensionObjects;
 use File::Basename qw(dirname);
 use File::Copy qw(copy);
 use IPC::Run ();
+use ManagedSource qw(open_session);
 use Test::More;
 use TransactionalKafka;
 
@@ -184,6 +185,33 @@ foreach my $database (@databases)
 {
 	query($standby, "CALL kafka.resume('$database')", database => $database);
 	is_deeply([ values_of('after.id', consume_until("$database.public.t", 1)) ], [1], "$database: the backlog is sent");
+}
+
+#
+# The update beside a transaction that reads two of the altered tables, as a relay's workers do
+#
+my $busy = new_node('busy');
+my $reader = open_session($busy);
+my $update = 'ALTER EXTENSION transactional_kafka UPDATE';
+
+query($busy, q(CREATE EXTENSION transactional_kafka VERSION '1.4'));
+foreach my $order ([qw(relay_table relay)], [qw(relay relay_table)], [qw(takeover relay)])
+{
+	my ($first, $second) = @$order;
+
+	$reader->('BEGIN');
+	$reader->("SELECT FROM kafka.$first");
+	like(($busy->psql('postgres', "SET lock_timeout = 10; $update"))[2], qr/due to lock timeout/,
+		"the wait for $first obeys lock_timeout");
+
+	my $updater = background_sql($busy, "BEGIN; $update; ROLLBACK");
+
+	wait_until { query($busy, "SELECT count(*) FROM pg_locks WHERE relation = 'kafka.$first'::regclass AND NOT granted") }
+	"the update to wait for $first";
+	$reader->("SELECT FROM kafka.$second");
+	$reader->('COMMIT');
+	$updater->{run}->finish;
+	is($updater->{errors}, '', "the update lets a reader of $first go on to $second");
 }
 
 done_testing();
