@@ -24,8 +24,8 @@
 
 #define RELAY_STEPS \
 	"Run this WHILE THE CONNECTOR RUNS, with ON_ERROR_STOP. The pipeline then waits, and kafka.check(%s, %s) " \
-	"compares its keys with the topics. When the connector has sent a later change, stop it, and give its " \
-	"offsets to kafka.alter_pipeline() as the option start_offset."
+	"compares its keys with the topics. When the connector has sent a later change, stop it. Then " \
+	"SELECT kafka.alter_pipeline(%s, '{\"start_offset\": <the offsets of the connector>}')."
 
 /* Returns a copy that is one line. */
 static char *
@@ -237,7 +237,7 @@ tk_write_script(const TkConnector *c, const char *server)
 		rows = lappend(rows, write_comment("The pipeline takes over no slot. It begins when it is created.", NIL));
 	else if (c->source != NULL)
 	{
-		rows = lappend(rows, write_comment(psprintf(RELAY_STEPS, quote_literal_cstr(server), pipeline), NIL));
+		rows = lappend(rows, write_comment(psprintf(RELAY_STEPS, quote_literal_cstr(server), pipeline, pipeline), NIL));
 		rows = lappend(rows, write_check(server, pipeline, arguments));
 	}
 	else

@@ -206,7 +206,8 @@ foreach my $order ([qw(relay_table relay)], [qw(relay relay_table)], [qw(takeove
 
 	my $updater = background_sql($busy, "BEGIN; $update; ROLLBACK");
 
-	wait_until { query($busy, "SELECT count(*) FROM pg_locks WHERE relation = 'kafka.$first'::regclass AND NOT granted") }
+	wait_until { query($busy, "SELECT count(*) FROM pg_locks WHERE relation = 'kafka.$first'::regclass
+		AND NOT granted") }
 	"the update to wait for $first";
 	$reader->("SELECT FROM kafka.$second");
 	$reader->('COMMIT');
