@@ -78,6 +78,11 @@ my %values = (
 	regclass => sub { one_of(q('fuzz_t'::regclass), q('pg_class'::regclass), '0::regclass', '4294967295::oid::regclass', q('kafka.pipelines'::regclass)) },
 	'regclass[]' => sub { one_of(q('{}'), q('{fuzz_t}'), q('{NULL}'), q('{fuzz_t,fuzz_t}'), q('{{fuzz_t},{pg_class}}')) },
 	'text[]' => sub { one_of(q('{}'), q('{a=b}'), q('{NULL}')) },
+	smallint => sub { one_of(map { "($_)::smallint" } 0, -1, 1, 32767) },
+	'smallint[]' => sub { one_of(map { "'$_'::smallint[]" } '{}', '{1}', '{NULL}', '{0,-1,32767}', '{{1},{2}}') },
+	'bigint[]' => sub { one_of(map { "'$_'::bigint[]" } '{}', '{1}', '{NULL}') },
+	'integer[]' => sub { one_of(map { "'$_'::integer[]" } '{}', '{1}', '{NULL}', '{0,-1,2147483647}') },
+	'"char"' => sub { one_of(map { qq('$_'::"char") } '', 'f', 'x') },
 	oid => sub { one_of('0', '1417', '1418', '4294967295') },
 	cstring => sub { "'" . random_json(0) . "'" });
 
