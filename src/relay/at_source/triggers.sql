@@ -69,6 +69,13 @@ BEGIN
 			WHERE indrelid = relid AND indisreplident) ELSE '' END || '(drop)\s+not\s+null') IS NOT NULL;
 END $$;
 
+CREATE OR REPLACE FUNCTION kafka_relay_NAME.send_description(relid oid) RETURNS void LANGUAGE plpgsql AS $$
+BEGIN
+	PERFORM kafka_relay_NAME.send(
+		jsonb_build_object('descriptions', ARRAY(SELECT kafka_relay_NAME.describe_table(relid))))
+	WHERE kafka_relay_NAME.is_wanted(relid);
+END $$;
+
 -- PostgreSQL refuses DROP NOT NULL for a column of the replica identity's index.  So a given index gives way to FULL
 -- before the command, which needs the same lock.  The copy must do the same.  follow_command() chooses again.
 CREATE OR REPLACE FUNCTION kafka_relay_NAME.release_indexes() RETURNS void
@@ -78,9 +85,7 @@ DECLARE
 BEGIN
 	FOR relid IN SELECT t FROM kafka_relay_NAME.list_loosened(true) t WHERE NOT kafka_relay_NAME.is_narrowed(t) LOOP
 		PERFORM kafka_relay_NAME.set_identity(relid, 'FULL');
-		PERFORM kafka_relay_NAME.send(
-			jsonb_build_object('descriptions', ARRAY(SELECT kafka_relay_NAME.describe_table(relid))))
-		WHERE kafka_relay_NAME.is_wanted(relid);
+		PERFORM kafka_relay_NAME.send_description(relid);
 	END LOOP;
 END $$;
 
@@ -173,9 +178,7 @@ BEGIN
 		WHERE object_type = 'publication relation' AND address_args[1] ~ '^kafka_relay_NAME_(all|inserts)[0-7]$'
 			AND callers !~ 'drop_from_publication'
 	LOOP
-		PERFORM kafka_relay_NAME.send(
-			jsonb_build_object('descriptions', ARRAY(SELECT kafka_relay_NAME.describe_table(relid))))
-		WHERE kafka_relay_NAME.is_wanted(relid);
+		PERFORM kafka_relay_NAME.send_description(relid);
 	END LOOP;
 END $$;
 
