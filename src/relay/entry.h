@@ -44,7 +44,7 @@ typedef struct TkApplyError
 /* Positions and the time "committed_at" are the source's. */
 typedef struct TkRelayState
 {
-	/* The gate: see tap/gate.c */
+	/* The gate: see tap/apply_limit.c */
 	XLogRecPtr	limit;			/* the apply worker begins the transactions that commit before this position */
 	XLogRecPtr	passed;			/* the commit of the last one that it has begun */
 	XLogRecPtr	waiting;		/* the commit of the one before which it waits; Invalid: none */

@@ -14,7 +14,7 @@
 #include "relay/entry.h"
 #include "relay/meeting.h"
 #include "relay/source.h"
-#include "relay/tap/gate.h"
+#include "relay/tap/apply_limit.h"
 #include "relay/watch.h"
 #include "server/failpoint.h"
 #include "server/pg_compat.h"

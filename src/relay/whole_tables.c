@@ -20,7 +20,7 @@
 #include "relay/first_rows.h"
 #include "relay/meeting.h"
 #include "relay/source.h"
-#include "relay/tap/gate.h"
+#include "relay/tap/apply_limit.h"
 #include "relay/watch.h"
 #include "relay/whole_tables.h"
 #include "server/catalog/relay_copies.h"

@@ -70,17 +70,29 @@ find_class_writer(Oid relid, Oid *file)
 }
 
 /*
- * Rewriting a table gives all rows the id of the transaction that does it, and the stream sends none of them.  So that
- * transaction must be in the set, or the table joins once more.  The file of a table that has joined was noted then:
- * all that had written it is in the set.  For other tables the row in pg_class tells, which has the file's name.  Its
- * last writer isn't older than the file in the order of commits, which such a set goes by.  A table that is rewritten
- * later is found to be another, and begun again.
+ * Chooses a snapshot's set: the transactions whose rows it sends.  No row is lost if the stream sends the rows of all
+ * other transactions.  The set depends on the snapshot's state:
  *
- * If it is doubtful whether the stream has sent all since the table joined, the set has what committed until now, too.
+ * - REQUESTED: the table was published already, so the set has what committed before the reader's position.
+ * - JOINING: the set has the transactions that began before the table was found to be published.  But old minor
+ *   releases may also leave later ones out of the stream (tk_publishes_late), so there the set is as for REQUESTED.
+ * - MOVED: the set also gets what committed before the reader's position, which was sent under the old options.
  *
- * A table also joins once more if something else publishes it than when its snapshot was asked for, or since a moment
- * after the set: the stream lacks what was written before.  And a resync does if the reader is before DDL that has
- * caused a warning: the stream will send the rows until then in their old form.
+ * In four cases the stream doesn't send all other rows, or not in their present form.  Then the table joins again,
+ * which gives it a later set.  In the order of the code:
+ *
+ * 1. The table has another file than the one noted for the snapshot, so it was rewritten.  A rewrite can give all rows
+ *    the id of its own transaction, which the set may lack, and the stream sends none of these rows.
+ * 2. Other catalog rows publish the table than when the snapshot was asked for.  So the table may have been unpublished
+ *    in between, and the stream lacks the changes of that time.
+ * 3. The set lacks a transaction that has published the table, and the stream lacks what was written before that one.
+ *    Or the set lacks a rewrite.  A REQUESTED snapshot has no noted file for case 1, so we test the last writer of the
+ *    table's row in pg_class.  Each rewrite updates that row, and this set goes by the order of commits.  So if the set
+ *    has the last writer, it has every rewrite.
+ * 4. The snapshot is a resync, and the set lacks DDL that has caused a warning.  The stream would send the rows written
+ *    between the set and that DDL in their old form, which the resync is meant to replace.
+ *
+ * The file is stored with the set, so a later rewrite is noticed too, and lets the snapshot begin again.
  */
 static void
 prepare_snapshot(TkSnapshot *snapshot, Committed *committed)

@@ -22,8 +22,8 @@
 #include "utils/snapmgr.h"
 
 #include "relay/copy_rows.h"
+#include "relay/tap/apply_limit.h"
 #include "relay/tap/fit.h"
-#include "relay/tap/gate.h"
 #include "relay/tap/relations.h"
 #include "server/failpoint.h"
 #include "server/pg_compat.h"

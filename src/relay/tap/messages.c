@@ -18,8 +18,8 @@
 #include "utils/fmgrprotos.h"
 #include "utils/memutils.h"
 
+#include "relay/tap/apply_limit.h"
 #include "relay/tap/fit.h"
-#include "relay/tap/gate.h"
 #include "relay/tap/history.h"
 #include "relay/tap/keyless.h"
 #include "relay/tap/messages.h"

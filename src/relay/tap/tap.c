@@ -13,7 +13,7 @@
 
 #include "relay/ranges/applied.h"
 #include "relay/subscription.h"
-#include "relay/tap/gate.h"
+#include "relay/tap/apply_limit.h"
 #include "relay/tap/messages.h"
 #include "relay/tap/reports.h"
 #include "relay/tap/start.h"

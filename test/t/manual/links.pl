@@ -1,4 +1,4 @@
-# The documents' links and anchors resolve, and README.md, src/README and test/README omit nothing. Needs no server.
+# The documents' links and anchors resolve, and the READMEs omit no page and no file. Needs no server.
 use strict;
 use warnings;
 
@@ -40,7 +40,7 @@ foreach my $page (glob '*.md doc/*.md')
 }
 
 my @named = map { read_file($_) =~ m{\b(doc/\w+\.md|src/(?:\w+/)?README)\b}g }
-  glob 'Makefile doc/*.yaml src/README src/*/README src/*/*.[ch] src/*/*/*.[ch]';
+  glob 'Makefile test/goals.mk doc/*.yaml src/README src/*/README src/*/*.[ch] src/*/*/*.[ch]';
 is(join(' ', grep { !-e } @named), '', 'the pages that the sources name exist');
 
 my $readme = read_file('README.md');
@@ -54,9 +54,9 @@ is(join('|', grep { index($sources, s/^ | $//gr) < 0 } @quoted), '', 'the messag
 my %summaries = read_file('doc/metrics_alerts.yaml') =~ s/\{\{.*?\}\}/…/gr =~ /- alert: (\w+).*?summary: (\N*)/gs;
 is_deeply({ read_file('doc/runbook.md') =~ /^\| `(Kafka\w+)` \| (.*?) \|/mg }, \%summaries, 'it has all alerts');
 
-my $map = read_file('src/README');
 foreach my $layer (map { s{^src/}{}r } grep { -d } glob 'src/* src/*/*')
 {
+	my $map = read_file('src/' . ($layer =~ s{/.*}{}r) . '/README');
 	my ($files) = $map =~ /^$layer\n((?: .*\n)+)/m;
 	my %listed = map { $_ => 1 } ($files // '') =~ /\w+/g;
 	my @names = map { m{(\w+)\.c$} } glob "src/$layer/*.c";
@@ -66,7 +66,7 @@ foreach my $layer (map { s{^src/}{}r } grep { -d } glob 'src/* src/*/*')
 }
 
 is_deeply(
-	[ sort 'README', read_file('test/README') =~ /^  (\w+)  /mg ],
+	[ sort 'README', read_file('test/README') =~ /^  ([\w.]+)  /mg ],
 	[ sort map { s{^test/}{}r } glob 'test/*' ],
 	'test/README explains each entry of test');
 is(join(' ', grep { !-e "test/t/$_" } read_file('test/long') =~ /^([^#\s]+)$/mg), '', 'the files of test/long exist');

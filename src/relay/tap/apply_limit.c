@@ -1,6 +1,6 @@
 /*
- * gate.c
- *	  Holds the apply worker between two transactions.
+ * apply_limit.c
+ *	  The gate, which holds the apply worker between two transactions.
  *
  * The worker applies one transaction after the other, in the order of their commits at the source.  So while it waits
  * before the first one that commits after some position, the copies have exactly the transactions before that position,
@@ -13,7 +13,7 @@
 #include "utils/wait_event.h"
 
 #include "relay/entry.h"
-#include "relay/tap/gate.h"
+#include "relay/tap/apply_limit.h"
 #include "server/runtime/clock.h"
 #include "server/runtime/permit.h"
 

@@ -1,9 +1,9 @@
 /*
- * gate.h
+ * apply_limit.h
  *	  Lets the supervisor hold a relay's apply worker at an exact position of the source's WAL.
  */
-#ifndef TK_RELAY_TAP_GATE_H
-#define TK_RELAY_TAP_GATE_H
+#ifndef TK_RELAY_TAP_APPLY_LIMIT_H
+#define TK_RELAY_TAP_APPLY_LIMIT_H
 
 #include "postgres.h"
 
@@ -21,4 +21,4 @@ extern void tk_await_mode(void);
 /* For the apply worker.  Returns false after a short wait, if the transaction with this commit may not begin yet. */
 extern bool tk_pass_gate(XLogRecPtr commit);
 
-#endif							/* TK_RELAY_TAP_GATE_H */
+#endif							/* TK_RELAY_TAP_APPLY_LIMIT_H */
