@@ -69,6 +69,13 @@ sub rejected
 	return query($node, "SELECT rejected_messages FROM kafka.stat_pipelines WHERE pipeline = '$pipeline'", %parameters);
 }
 
+# Both pipelines write to one topic, so only their counters tell which one has sent a record.
+sub count_records
+{
+	return split /\n/, query($node,
+		q(SELECT records FROM kafka.stat_pipelines WHERE pipeline IN ('forged', 'forged_other') ORDER BY pipeline));
+}
+
 sub payloads
 {
 	return [ map { $_->{payload} } consume(@_) ];
@@ -148,7 +155,8 @@ is(rejected('forged'), $rejected, 'a rollback to a savepoint leaves nothing to r
 #
 in_a_transaction(sub { emit(message($key, %m, pipeline_id => pipeline_id('forged_other'), xid => $_[0], value => 'other')) });
 is_deeply(payloads('forged'), [ 'from a thief with the key', 'whole', 'once', 'in front', 'number 5', 'number 6', 'kept', 'other' ],
-	'a message is sent by the pipeline that it is signed for, and no other');
+	'each genuine message is sent once');
+is_deeply([ count_records() ], [ 7, 1 ], '… by the pipeline that it is signed for, and no other');
 is(rejected('forged'), $rejected, '… nobody counts it');
 is(rejected('forged_other'), $shapeless + 2, '… the other pipeline counts only messages that name no pipeline: incomplete or not transactional');
 

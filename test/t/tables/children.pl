@@ -72,7 +72,8 @@ ALTER TABLE adopted INHERIT events;
 SQL
 my @records = becomes('heirs.public.events', join(' ', map { "email=x,id=$_" } 1, 4 .. 7), 'changes, new and adopted children');
 is(join(' ', sort split / /, operations_of(@records)), 'c5 c6 d2 d3 r1 r2 r3 r4 r7', '... each once');
-is_deeply([ grep { $_ ne 'events' } grep { defined } values_of('source.table', @records) ], [], '... under the name of the parent');
+is_deeply([ values_of('source.table', grep { defined $_->{payload} } @records) ], [ ('events') x 9 ],
+	'... under the name of the parent');
 is(tables_of($node, 'heirs'), 'events', 'the pipeline still has one table');
 fails_with($node, q(SELECT kafka.add_table('heirs', 'late')), qr/is sent as table public.events/, 'a child has no topic of its own');
 
