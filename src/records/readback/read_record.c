@@ -122,11 +122,11 @@ tk_create_record_reader(const TkEncodeOptions *options, const TkEncoder *envelop
 	return reader;
 }
 
+/* A verifier keeps its reader until it exits.  Unit tests free theirs, so that the sanitizer can find leaks. */
+#ifdef TK_UNIT_TEST
 void
 tk_free_record_reader(TkRecordReader *reader)
 {
-	if (reader == NULL)
-		return;
 	tk_forget_schemas(&reader->payloads);
 	tk_buffer_free(&reader->payloads.decoder.json);
 	tk_buffer_free(&reader->payloads.decoder.fields);
@@ -137,6 +137,7 @@ tk_free_record_reader(TkRecordReader *reader)
 	tk_schema_free(&reader->pool);
 	free(reader);
 }
+#endif
 
 bool
 tk_record_reader_failed(TkRecordReader *reader)

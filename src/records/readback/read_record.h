@@ -45,7 +45,9 @@ typedef struct TkRecordReader TkRecordReader;
 /* Creates a reader for the records of one envelope.  Returns NULL if there is no memory. */
 extern TkRecordReader *tk_create_record_reader(const TkEncodeOptions *options, const TkEncoder *envelope, uint64_t seed,
 											   const TkReaderHooks *hooks);
+#ifdef TK_UNIT_TEST
 extern void tk_free_record_reader(TkRecordReader *reader);
+#endif
 
 /* Has memory run out?  Then results since the last call mean nothing. */
 extern bool tk_record_reader_failed(TkRecordReader *reader);
