@@ -29,7 +29,8 @@
 /* A subscription has stopped if so many looks have missed its worker. */
 #define MISSES_WHEN_STOPPED 2
 
-#define GAP_HINT "Copy the tables again, as managed.md describes, unless this server has lost none of its transactions."
+#define GAP_HINT \
+	"Copy the tables again, as relay_by_hand.md describes, unless this server has lost none of its transactions."
 
 typedef struct SubscriptionLook
 {
@@ -188,7 +189,7 @@ list_problems(const List *subscriptions)
 			copying = lappend(copying,
 							  make_problem(s, TK_WARNING_SUBSCRIPTION_COPYING, "has no tables, so it applies no changes",
 										   "If it was restored from a dump, copy its tables again, "
-										   "as managed.md describes."));
+										   "as relay_by_hand.md describes."));
 		else if (!s->enabled)
 			stopped = lappend(stopped,
 							  make_problem(s, TK_WARNING_SUBSCRIPTION_STOPPED, "is disabled, so no changes arrive",

@@ -34,7 +34,7 @@ RESET ROLE;
 ALTER ROLE reader REPLICATION;
 SQL
 
-my ($subscribe, $is_copied) = read_section('managed', 'A relay made by hand') =~ /```sql\n(.*?)```/gs;
+my ($subscribe, $is_copied) = read_section('relay_by_hand', 'Copy the tables again') =~ /```sql\n(.*?)```/gs;
 query($by_hand, "$notes; " . $subscribe =~ s/host=source dbname=shop/$address/r);
 wait_until { logged($by_hand, qr/would be affected by row-level security/) } 'the refusal';
 is(query($by_hand, $is_copied), 'f', "the manual's subscription copies no table whose rows are hidden");

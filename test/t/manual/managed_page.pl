@@ -75,7 +75,8 @@ query($source, "CREATE DATABASE $_ OWNER app") foreach qw(shop staging structure
 query($source, 'ALTER SCHEMA public OWNER TO app', database => $_) foreach qw(shop staging structure whole);
 my $rules = slurp_file($source->data_dir . '/pg_hba.conf');
 unlink $source->data_dir . '/pg_hba.conf';
-$source->append_conf('pg_hba.conf', "hostssl all relay 127.0.0.1/32 scram-sha-256\nhost all all all reject\n$rules");
+$source->append_conf('pg_hba.conf',
+	"hostssl all relay,manager 127.0.0.1/32 scram-sha-256\nhost all all all reject\n$rules");
 $source->append_conf('postgresql.conf',
 	"listen_addresses = '127.0.0.1'\nssl = on\nssl_cert_file = '$keys/server.crt'\nssl_key_file = '$keys/server.key'");
 $source->restart;
@@ -162,6 +163,15 @@ relay_becomes($relay, qr/^running\|/, '... with its event triggers');
 run_example('Remove a relay');
 run_script(q[clean_source_sql('paged')]);
 is(at_source(q(SELECT count(*), to_regnamespace('kafka_relay_paged') FROM pg_replication_slots)), '0|', 'the relay is removed');
+
+query($source, q(CREATE ROLE manager SUPERUSER LOGIN PASSWORD 'secret'));
+append_to_file($passfile, "localhost:$port:shop:manager:secret\n");
+my ($trial) = read_examples('managed', 'Send a first record');
+my $administrator = $url =~ s/relay\@/manager\@/r;
+$trial = $trial =~ s/'paged'/'tried'/gr =~ s{postgresql://admin\@db\.example/shop\?}{$administrator&}r;
+query($relay, 'CREATE DATABASE trial');
+is(query($relay, $trial, database => 'trial'), 't', "the first screen's statements, as the administrator");
+is_deeply(fold_topic('tried.public.orders'), ['{"id":2,"note":null,"total":20}'], '... bring the rows to Kafka');
 is(logged($relay, qr/secret/), 0, 'the log of all statements lacks the password');
 
 done_testing();

@@ -1,5 +1,5 @@
-# doc/managed.md: a server without the extension publishes, and a relay subscribes and runs the pipeline. Kills lose, repeat
-# and split nothing, and the subscription's health shows. TK_RELAY_KILLS is the number of kills.
+# doc/relay_by_hand.md: a server without the extension publishes, and a relay subscribes and runs the pipeline. Kills
+# lose, repeat and split nothing, and the subscription's health shows. TK_RELAY_KILLS is the number of kills.
 use strict;
 use warnings;
 
@@ -7,7 +7,7 @@ use Manual qw(read_section);
 use Test::More;
 use TransactionalKafka;
 
-my ($subscribe, $is_copied) = read_section('managed', 'A relay made by hand') =~ /```sql\n(.*?)```/gs;
+my ($subscribe, $is_copied) = read_section('relay_by_hand', 'Copy the tables again') =~ /```sql\n(.*?)```/gs;
 my $publish = 'CREATE PUBLICATION relay FOR TABLE orders, payments WITH (publish_via_partition_root);';
 my $create  = q(CALL kafka.create_pipeline('relayed', 'kafka', tables => '{orders, payments}'););
 my $source = new_node('source', "shared_preload_libraries = ''\n");
