@@ -164,6 +164,31 @@ COMMENT ON FUNCTION kafka.relay_inspect_source(text, text) IS
 'internal: the name and position of a relay''s source, and what a connector has there';
 REVOKE ALL ON FUNCTION kafka.relay_inspect_source(text, text) FROM PUBLIC;
 
+-- A copy of the option column_rules, which decoding reads as a catalog.  The parts together are JSON.
+CREATE TABLE kafka.dated_rules (
+	pipeline_id integer,
+	start integer,
+	part bytea NOT NULL,
+	PRIMARY KEY (pipeline_id, start)
+) WITH (user_catalog_table = true);
+ALTER TABLE kafka.dated_rules ENABLE ROW LEVEL SECURITY, ALTER part SET STORAGE PLAIN;
+
+CREATE FUNCTION kafka.unmask(pipeline name, "table" regclass, columns text[]) RETURNS void
+AS 'MODULE_PATHNAME', 'tk_unmask' LANGUAGE C;
+COMMENT ON FUNCTION kafka.unmask(name, regclass, text[]) IS 'takes columns out of the option mask of a table';
+
+CREATE FUNCTION kafka.published_masks(OUT pipeline name, OUT "table" regclass, OUT "column" name, OUT sent_as text,
+	OUT mask jsonb, OUT decided_by text, OUT rule integer, OUT pattern text) RETURNS SETOF record
+AS 'MODULE_PATHNAME', 'tk_published_masks' LANGUAGE C;
+COMMENT ON FUNCTION kafka.published_masks() IS 'internal: the rows of the view kafka.pipeline_columns';
+
+CREATE VIEW kafka.pipeline_columns WITH (security_barrier) AS SELECT * FROM kafka.published_masks();
+COMMENT ON VIEW kafka.pipeline_columns IS 'how each pipeline sends each column of its tables, and why';
+COMMENT ON COLUMN kafka.pipeline_columns.sent_as IS 'clear, hash, truncate, replace or omit';
+COMMENT ON COLUMN kafka.pipeline_columns.decided_by IS 'the option that decides, or default, publication or missing_type';
+COMMENT ON COLUMN kafka.pipeline_columns.rule IS 'the number of the rule in the option column_rules, from 1';
+GRANT SELECT ON kafka.pipeline_columns TO PUBLIC;
+
 -- Begin of the part that "make schema" generates from src/relay/receiver
 
 CREATE FUNCTION kafka.relay_add_expressions(description jsonb) RETURNS jsonb

@@ -168,6 +168,13 @@ emit_contested_event(const TkTuples *tuples, const TkTable *table, const TkChang
 	tk_note_sent_event(table, tuples);
 }
 
+static inline void
+note_if_unkeyed(const TkTable *table, const TkTuples *tuples)
+{
+	if (unlikely(table->unkeyed != 0) && (table->unkeyed & tk_operation_bit(tuples->operation)) != 0)
+		tk_note_unkeyed_change(table->relation->relid, tuples->new == NULL || tuples->old != NULL);
+}
+
 /* Both readers end here. */
 static inline void
 emit_change(const TkTuples *tuples, const TkTable *table, const TkChange *change)
@@ -192,7 +199,11 @@ emit_change(const TkTuples *tuples, const TkTable *table, const TkChange *change
 			mask_and_emit(tuples, change);
 		if (unlikely(table->key_risks != NULL))
 			guard_key(tuples, table, change);
+		if (unlikely(table->remasked) && tuples->new != NULL)
+			tk_note_remasked_row(table->relation, table->serial);
 	}
+	else
+		note_if_unkeyed(table, tuples);
 	tk_error_scope.emitting = false;
 }
 
@@ -236,6 +247,7 @@ decode_row(TkTuples *tuples)
 	bool		sent;
 	TkChange	change;
 
+	note_if_unkeyed(table, tuples);
 	if (tuples->operation == TK_UPDATE && unlikely(replaces_snapshot(table, tuples)))
 	{
 		tuples->operation = TK_INSERT;

@@ -12,6 +12,7 @@
  * what had committed before, because personal data may have been removed in between.
  * So kafka.pipeline_table is marked as a catalog, and decoding reads it as it was when
  * the row was written.  A row that is older than the pipeline has the masks of its creation.
+ * The same holds for the option column_rules, and kafka.dated_rules.
  */
 #include "postgres.h"
 
@@ -19,11 +20,8 @@
 #include "access/htup_details.h"
 #include "access/table.h"
 #include "catalog/catalog.h"
-#include "catalog/indexing.h"
-#include "catalog/pg_inherits.h"
 #include "common/hmac.h"
 #include "common/sha2.h"
-#include "utils/fmgroids.h"
 #include "utils/hsearch.h"
 #include "utils/lsyscache.h"
 #include "utils/memutils.h"
@@ -33,10 +31,11 @@
 #include "protocol/pipeline.h"
 #include "records/value/mask.h"
 #include "server/catalog/catalog.h"
+#include "server/catalog/dated_rules.h"
 #include "server/catalog/members.h"
-#include "server/catalog/relay_copies.h"
 #include "server/catalog/takeover.h"
-#include "server/table/generated_columns.h"
+#include "server/table/column_masks.h"
+#include "server/table/relatives.h"
 
 typedef struct MaskedTable
 {
@@ -57,6 +56,7 @@ typedef struct Ancestor
 typedef struct MaskSet
 {
 	MemoryContext context;
+	const List *rules;			/* of TkColumnRule */
 	HTAB	   *tables;			/* of MaskedTable; NULL: there is none */
 	MemoryContext ancestors_context;
 	HTAB	   *ancestors;		/* of Ancestor: the tables above them */
@@ -68,6 +68,7 @@ static MaskSet past;			/* at the time of the change */
 static bool has_seen_masks = false;
 
 static Oid	definitions;
+static Oid	dated_rules;
 static uint64 table_changes = 1;	/* counts all invalidations */
 static uint64 definition_changes = 1;	/* counts those that concern "definitions" */
 static uint64 past_read = 0;	/* "definition_changes" when "past" was read */
@@ -99,6 +100,9 @@ void
 tk_masks_init(void)
 {
 	definitions = tk_require_own_table("pipeline_table");
+	dated_rules = tk_own_table("dated_rules");
+	present.rules = tk_pipeline->options->column_rules;
+	has_seen_masks |= present.rules != NIL;
 	init_set(&present);
 	init_set(&past);
 	tk_take_loaded_masks();
@@ -138,6 +142,8 @@ add_past_table(Oid relid, Jsonb *options)
 	bool		chooses_columns = tk_pipeline->options->generated_columns ||
 	tk_pipeline->definition->publication != NULL;
 
+	if (!OidIsValid(relid))
+		past.rules = tk_parse_column_rules(options);
 	has_seen_masks |= tk_has_option(options, "mask");
 	if (tk_has_option(options, "mask") || (chooses_columns && tk_has_option(options, "columns")))
 		add_table(&past, relid, options, NIL);
@@ -180,6 +186,7 @@ read_past(void)
 	const List *first;
 	const ListCell *lc;
 
+	past.rules = NIL;
 	past.tables = NULL;
 	past.ancestors_read = 0;
 	MemoryContextReset(past.context);
@@ -189,7 +196,11 @@ read_past(void)
 			add_past_table(((const TkFirstOptions *) lfirst(lc))->relid, ((const TkFirstOptions *) lfirst(lc))->options);
 	}
 	else
+	{
 		read_definitions();
+		past.rules = tk_read_dated_rules(dated_rules, tk_pipeline->definition->pipeline_id);
+	}
+	has_seen_masks |= past.rules != NIL;
 	MemoryContextSwitchTo(caller);
 	past_read = seen;
 }
@@ -221,23 +232,7 @@ tk_has_masks(void)
 static List *
 list_ancestors(Oid relid)
 {
-	Relation	catalog = table_open(InheritsRelationId, AccessShareLock);
-	List	   *found = list_make1_oid(relid);
-
-	for (int i = 0; i < list_length(found); i++)
-	{
-		ScanKeyData key;
-		SysScanDesc scan;
-		HeapTuple	row;
-
-		ScanKeyInit(&key, Anum_pg_inherits_inhrelid, BTEqualStrategyNumber, F_OIDEQ, ObjectIdGetDatum(list_nth_oid(found, i)));
-		scan = systable_beginscan(catalog, InheritsRelidSeqnoIndexId, true, NULL, 1, &key);
-		while (HeapTupleIsValid(row = systable_getnext(scan)))
-			found = list_append_unique_oid(found, ((Form_pg_inherits) GETSTRUCT(row))->inhparent);
-		systable_endscan(scan);
-	}
-	table_close(catalog, AccessShareLock);
-	return list_delete_first(found);
+	return list_delete_oid(tk_tables_above(list_make1_oid(relid)), relid);
 }
 
 /* Returns the tables of the set that stand below this one.  One walk upwards from each of them serves all ancestors. */
@@ -321,60 +316,68 @@ find_masks(MaskSet *set, Relation relation)
 	return masks;
 }
 
-/* A truncation that is set now may show what the mask at the time of the change has hidden. */
-static const TkMask *
-choose_mask(const TkMask *now, const TkMask *then)
+bool
+tk_has_rules(void)
 {
-	if (now == NULL || (then != NULL && now->kind == TK_MASK_TRUNCATE &&
-						(then->kind != TK_MASK_TRUNCATE || then->length < now->length)))
-		return then;
-	return now;
+	return present.rules != NIL || past.rules != NIL;
 }
 
-/* The description may outlive "past". */
-static const TkMask *
-copy_mask(const TkMask *mask, const char *column)
+/* Returns a TkColumnMask for each column of the root. */
+static List *
+decide_masks(MaskSet *set, Relation root, const TkTableEntry *listing)
 {
-	TkMask	   *copy = palloc(sizeof(TkMask));
+	Oid			relid = RelationGetRelid(root);
+	const TkTableEntry *entry = tk_find_table_entry(tk_pipeline->tables, relid);
+	TkMaskSources sources = {tk_pipeline->definition, relid, listing, find_masks(set, root), NIL, NIL};
 
-	*copy = *mask;
-	copy->column = column;
-	if (mask->text != NULL)
-		copy->text = pstrdup(mask->text);
-
-	/* The start has found no secret, but no hash in today's masks either: this one was taken off with its secret. */
-	if (mask->kind == TK_MASK_HASH && tk_pipeline->mask_key == NULL)
-		copy->kind = TK_MASK_OMIT;
-	return copy;
+	if (set->rules != NIL && (entry == NULL || !entry->outbox))
+	{
+		sources.rules = set->rules;
+		sources.names = tk_list_ruled_names(tk_tables_above(list_make1_oid(relid)));
+	}
+	return tk_decide_masks(&sources, tk_list_columns(relid));
 }
 
-void
+bool
 tk_describe_masks(TkRelation *relation, Relation root)
 {
-	static const TkMask omit = {.kind = TK_MASK_OMIT};
+	MemoryContext work = AllocSetContextCreate(CurrentMemoryContext, "transactional_kafka column masks",
+											   ALLOCSET_DEFAULT_SIZES);
+	MemoryContext caller = MemoryContextSwitchTo(work);
 	const TkTableEntry *entry = tk_past_entry(relation->relid);
-	List	   *now;
-	List	   *then;
+	bool		changed = false;
+	List	   *today;
+	List	   *earlier;
 
 	/* The option "columns" follows a column's name, so the one of the change's time counts, if there was one. */
 	if (entry == NULL || entry->columns == NIL)
 		entry = tk_find_table_entry(tk_pipeline->tables, relation->relid);
-	now = find_masks(&present, root);
-	then = find_masks(&past, root);
+	today = decide_masks(&present, root, entry);
+	earlier = decide_masks(&past, root, entry);
+	MemoryContextSwitchTo(caller);
 	for (int i = 0; i < relation->ncolumns; i++)
 	{
 		TkColumn   *column = &relation->columns[i];
-		const TkMask *mask = choose_mask(tk_find_mask(now, column->name), tk_find_mask(then, column->name));
+		const TkMask *now = tk_column_by_number(today, column->number)->mask;
+		const TkMask *then = tk_column_by_number(earlier, column->number)->mask;
+		TkMask	   *mask;
 
-		if (tk_has_missing_type(relation->relid, column->number) ||
-			tk_is_unlisted(tk_pipeline->definition, entry,
-						   NameStr(TupleDescAttr(RelationGetDescr(root), column->number - 1)->attname)))
-			mask = &omit;
-		if (mask == NULL)
+		if (now == NULL && then == NULL)
 			continue;
-		tk_mask_column(column, copy_mask(mask, column->name));
+		mask = tk_copy_mask(tk_reveals(then, now) ? then : now, column->name);
+		changed |= !tk_masks_alike(now, then);
+
+		/*
+		 * The start has found no secret, but no hash in today's masks either: this one was taken off with its
+		 * secret.
+		 */
+		if (mask->kind == TK_MASK_HASH && tk_pipeline->mask_key == NULL)
+			mask->kind = TK_MASK_OMIT;
+		tk_mask_column(column, mask);
 		relation->masked = true;
 	}
+	MemoryContextDelete(work);
+	return changed && tk_has_rules();
 }
 
 bool

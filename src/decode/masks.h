@@ -24,8 +24,14 @@ extern bool tk_invalidate_masks(Oid relid);
 /* Reads the masks of the time of the change.  To be called before anything can fail that may quote one of its values. */
 extern void tk_refresh_masks(void);
 
-/* Gives the columns of a new description their masks, in the current memory context. */
-extern void tk_describe_masks(TkRelation *relation, Relation root);
+/* Has the pipeline the option column_rules, or had it at the time of the change? */
+extern bool tk_has_rules(void);
+
+/*
+ * Gives the columns of a new description their masks, in the current memory context.  Returns true if the pipeline has
+ * rules, and the masks have changed since the time of the change.
+ */
+extern bool tk_describe_masks(TkRelation *relation, Relation root);
 
 /* Does a mask hold for the partition that the description of its root doesn't have? */
 extern bool tk_lacks_masks_of(const TkRelation *relation, Relation partition);

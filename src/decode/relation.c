@@ -35,6 +35,7 @@
 #include "server/pg_compat.h"
 #include "server/table/generated_columns.h"
 #include "server/table/hypertables.h"
+#include "server/table/table_key.h"
 #include "server/table/table_shape.h"
 #include "server/table/value_modes.h"
 
@@ -209,7 +210,7 @@ describe_root(TkTable *table, Relation root, const TkPublished *published)
 	has_labels |= types.enums != NIL;
 	foreach(lc, types.composites)
 		find_entry(lfirst_oid(lc))->is_type = true;
-	tk_describe_masks(relation, root);
+	table->remasked = tk_describe_masks(relation, root);
 	tk_apply_value_modes(relation, root, tk_pipeline->options);
 	domains = tk_apply_domains(relation, root, tk_pipeline->options->layout.like_debezium);
 	foreach(lc, domains)
@@ -310,6 +311,7 @@ describe_partition(Description *description, Relation partition, Relation root)
 	table->relation = find_variant(shared, root, partition, find_keyed_operations(table, shared->table.relation));
 	table->readers = shared->table.readers;
 	table->added = shared->table.added;
+	table->remasked = shared->table.remasked;
 	table->filtered = shared->table.filtered;
 	table->filter_hash = shared->table.filter_hash;
 	table->serial = shared->table.serial;
@@ -317,6 +319,20 @@ describe_partition(Description *description, Relation partition, Relation root)
 	for (int i = 0; i < table->relation->ncolumns; i++)
 		table->attributes[i] = map->attnums[shared->table.attributes[i]] - 1;
 	free_attrmap(map);
+}
+
+/* Does a mask hide a column of the key, or omit one of the option partition_by? */
+static bool
+has_hidden_key(const TkRelation *relation)
+{
+	const TkTableEntry *entry = tk_date_entry(tk_table_entry(relation->relid), CurrentMemoryContext);
+
+	for (int i = 0; relation->partition_by.incomplete && i < relation->ncolumns; i++)
+	{
+		if (tk_is_omitted(&relation->columns[i]) && tk_has_column(entry->partition_by, tk_from_utf8(relation->columns[i].name)))
+			return true;
+	}
+	return relation->masked_key != NULL;
 }
 
 /* Batches lie in the schema of their chunk. */
@@ -363,6 +379,11 @@ build_description(Relation relation, int choice)
 		else
 			describe_partition(description, relation, root);
 		table->sent = published.operations & find_wanted(table->relation);
+		if (tk_has_rules() && has_hidden_key(table->relation))
+		{
+			table->unkeyed = table->sent;
+			table->sent = 0;
+		}
 		if (relation->rd_rel->relkind == RELKIND_RELATION)
 			table->key_risks = tk_find_key_risks(table->relation, root, relation, table->sent);
 		RelationClose(root);

@@ -20,12 +20,14 @@ typedef struct TkTable
 	int			choice;			/* the publications that were asked: see publication.h */
 	int			published;		/* TK_OP_* bits that the publications have */
 	int			sent;			/* those of them that the pipeline sends */
+	int			unkeyed;		/* those that it leaves out instead, because it has rules and the key is hidden */
 	bool		holds_batches;	/* it may have the compressed rows of a chunk that is sent: see compression.h */
 
 	/* The rest is the root's, and is missing if no row can come from this table. */
 	TkRelation *relation;		/* columns, key, masks and plan */
 	TkDatumReader *readers;		/* one for each column of "relation" */
 	const Bitmapset *added;		/* numbers of the generated columns that are sent though they aren't published */
+	bool		remasked;		/* the result of tk_describe_masks() */
 	bool		filtered;		/* there is a row filter, which only pgoutput evaluates */
 	uint32		filter_hash;	/* this hash tells one row filter from another */
 	int		   *attributes;		/* for each column of "relation", its index in this table's tuples */

@@ -24,6 +24,7 @@
 #include "server/oids.h"
 #include "server/runtime/clock.h"
 #include "server/runtime/process.h"
+#include "server/table/column_masks.h"
 #include "server/table/leaves.h"
 #include "server/table/relatives.h"
 #include "sql/ddl/eventless.h"
@@ -37,10 +38,20 @@ typedef struct NotedKey
 	TkWarningKind kind;
 } NotedKey;
 
+/* What the option column_rules has kept from a table's topic */
+typedef struct Concealed
+{
+	bool		rows;
+	bool		deletes;
+	uint64		serial;			/* of the latest description whose columns are listed */
+	List	   *columns;		/* of TkColumnMask, with only number and mask */
+} Concealed;
+
 typedef struct Noted
 {
 	NotedKey	key;
 	TkWarning  *warning;		/* in noted_context; NULL: it is stored */
+	Concealed	concealed;		/* only with the kind not_sent, which has no "warning" */
 }			Noted;
 
 typedef struct NamedTable
@@ -54,6 +65,7 @@ typedef struct NamedTable
 static HTAB *known = NULL;
 static MemoryContext noted_context = NULL;
 static List *unstored = NIL;	/* of Noted */
+static List *concealing = NIL;	/* of Noted */
 static List *emptied = NIL;		/* OIDs of tables whose stored warning value_missing is settled */
 static List *truncations = NIL; /* for each TRUNCATE the set of its tables */
 static List *named = NIL;		/* of NamedTable, for the transaction that is being decoded */
@@ -76,15 +88,13 @@ tk_is_warning_noted(TkWarningKind kind, Oid member)
 	return noted != NULL && noted->warning != NULL;
 }
 
-static TkWarning *
-note_warning(TkWarningKind kind, Oid member, const char *reason, const char *hint)
+static Noted *
+enter_noted(TkWarningKind kind, Oid member)
 {
 	NotedKey	key = {member, kind};
-	MemoryContext caller;
 	Noted	   *noted;
 	bool		found;
 
-	Assert(tk_warning_remedy(kind) != TK_REMEDY_DEFINITION);
 	if (known == NULL)
 	{
 		HASHCTL		control = {.keysize = sizeof(NotedKey),.entrysize = sizeof(Noted)};
@@ -92,10 +102,24 @@ note_warning(TkWarningKind kind, Oid member, const char *reason, const char *hin
 		known = hash_create("transactional_kafka warnings", 16, &control, HASH_ELEM | HASH_BLOBS);
 	}
 	noted = hash_search(known, &key, HASH_ENTER, &found);
-	if (found && noted->warning != NULL)
-		return noted->warning;
 	if (!found)
+	{
+		memset(noted, 0, sizeof(Noted));
+		noted->key = key;
 		due_us = 0;
+	}
+	return noted;
+}
+
+static TkWarning *
+note_warning(TkWarningKind kind, Oid member, const char *reason, const char *hint)
+{
+	Noted	   *noted = enter_noted(kind, member);
+	MemoryContext caller;
+
+	Assert(tk_warning_remedy(kind) != TK_REMEDY_DEFINITION);
+	if (noted->warning != NULL)
+		return noted->warning;
 	caller = switch_to_noted();
 	noted->warning = palloc0(sizeof(TkWarning));
 	noted->warning->kind = kind;
@@ -119,6 +143,73 @@ tk_warn_of_left_out(Oid member, bool removes_key, const char *why)
 
 	if (!tk_is_warning_noted(kind, member))
 		tk_warn_later(kind, member, psprintf("a change of table %s is not in its topic: %s", tk_qualified_name(member), why), NULL);
+}
+
+static Concealed *
+note_concealed(Oid relid)
+{
+	Noted	   *noted = enter_noted(TK_WARNING_NOT_SENT, relid);
+	MemoryContext caller = switch_to_noted();
+
+	if (!noted->concealed.rows && noted->concealed.serial == 0)
+		concealing = lappend(concealing, noted);
+	MemoryContextSwitchTo(caller);
+	return &noted->concealed;
+}
+
+void
+tk_note_unkeyed_change(Oid relid, bool removes_key)
+{
+	Concealed  *concealed = note_concealed(relid);
+
+	concealed->rows = true;
+	concealed->deletes |= removes_key;
+}
+
+void
+tk_note_remasked_row(const TkRelation *relation, uint64 serial)
+{
+	Concealed  *concealed = note_concealed(relation->relid);
+	MemoryContext caller = switch_to_noted();
+
+	for (int i = 0; concealed->serial != serial && i < relation->ncolumns; i++)
+	{
+		TkColumnMask *column;
+
+		if (relation->columns[i].mask == NULL)
+			continue;
+		column = palloc0(sizeof(TkColumnMask));
+		column->number = (AttrNumber) relation->columns[i].number;
+		column->mask = tk_copy_mask(relation->columns[i].mask, "");
+		concealed->columns = lappend(concealed->columns, column);
+	}
+	concealed->serial = serial;
+	MemoryContextSwitchTo(caller);
+}
+
+/*
+ * The session that allows a column warns only of the rows that it can see.  While a table has the warning of a hidden
+ * key, the end of that warning will have the table sent anew (sql/warnings/hidden_key.c).
+ */
+static void
+judge_concealed(Oid relid, const Concealed *concealed)
+{
+	const TkDefinition *d = tk_pipeline->definition;
+	const List *today = tk_find_column_masks(d, relid, tk_load_table_entry(d, relid));
+	const ListCell *lc;
+
+	if (concealed->rows && !tk_has_hidden_key_warning(d, relid))
+		tk_warn_of_left_out(relid, concealed->deletes, "its key was hidden then");
+	foreach(lc, concealed->columns)
+	{
+		const TkColumnMask *sent = (const TkColumnMask *) lfirst(lc);
+		const TkColumnMask *column = tk_column_by_number(today, sent->number);
+
+		if (column->number != 0 && tk_shows_more(sent->mask, column->mask))
+			tk_warn_later(TK_WARNING_ROWS_MISSING, relid,
+						  psprintf("column \"%s\" of table %s is sent now, but was hidden in earlier changes",
+								   column->name, tk_qualified_name(relid)), NULL);
+	}
 }
 
 /*
@@ -284,7 +375,7 @@ tk_store_noted_warnings(void)
 	MemoryContext caller = CurrentMemoryContext;
 	ListCell   *lc;
 
-	if (likely(unstored == NIL && emptied == NIL && truncations == NIL) || tk_now_us() < due_us)
+	if (likely(unstored == NIL && concealing == NIL && emptied == NIL && truncations == NIL) || tk_now_us() < due_us)
 		return;
 	tk_transaction_begin();
 	foreach(lc, emptied != NIL ? tk_tables_above(emptied) : NIL)
@@ -292,6 +383,13 @@ tk_store_noted_warnings(void)
 							 emptied);
 	foreach(lc, truncations)
 		store_truncation((const List *) lfirst(lc));
+	foreach(lc, concealing)
+	{
+		Noted	   *noted = (Noted *) lfirst(lc);
+
+		judge_concealed(noted->key.member, &noted->concealed);
+		memset(&noted->concealed, 0, sizeof(Concealed));
+	}
 	foreach(lc, unstored)
 	{
 		Noted	   *noted = (Noted *) lfirst(lc);
@@ -302,7 +400,7 @@ tk_store_noted_warnings(void)
 	tk_store_passed_skips();
 	tk_transaction_commit();
 	MemoryContextSwitchTo(caller);
-	unstored = emptied = truncations = NIL;
+	unstored = concealing = emptied = truncations = NIL;
 	MemoryContextReset(noted_context);
 	due_us = tk_now_us() + REPEAT_US;
 }

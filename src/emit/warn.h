@@ -19,6 +19,13 @@ extern void tk_warn_later(TkWarningKind kind, Oid member, const char *reason, co
 /* A change of the table is skipped, or becomes a dead letter.  removes_key: it may be the end of a key. */
 extern void tk_warn_of_left_out(Oid member, bool removes_key, const char *why);
 
+/*
+ * A change is left out because its key is hidden, or a row has got masks that have changed since its write.  That gives
+ * a warning only if the table's present definition hides less.  serial: that of the table's description.
+ */
+extern void tk_note_unkeyed_change(Oid relid, bool removes_key);
+extern void tk_note_remasked_row(const TkRelation *relation, uint64 serial);
+
 /* A value of this column, an index into the relation's, is sent as null. */
 extern void tk_warn_of_nulled(const TkRelation *relation, int column);
 

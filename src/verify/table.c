@@ -86,7 +86,7 @@ find_obstacle(const TkTable *table, bool holds_rows)
 
 	if (relation->outbox.routed || relation->missing_outbox != NULL)
 		return "the table is an outbox, whose rows are events";
-	if ((table->sent & TK_OP_INSERT) == 0)
+	if (((table->sent | table->unkeyed) & TK_OP_INSERT) == 0)
 		return "the pipeline sends no inserts of the table, and so none of its rows";
 	if (relation->topic[0] == '\0')
 		return "the table has no valid topic";

@@ -26,6 +26,7 @@
 #include "server/runtime/slot.h"
 #include "sql/produce/allowed.h"
 #include "sql/produce/produce.h"
+#include "sql/tables/masked.h"
 #include "worker/load.h"
 #include "worker/trouble.h"
 
@@ -212,22 +213,23 @@ has_hash(const TkTableEntry *entry)
 static void
 require_mask_key(const TkDefinition *d)
 {
+	bool		hashes = tk_has_hashing_rule(d);
 	ListCell   *lc;
 
-	foreach(lc, pipeline.mask_key == NULL ? pipeline.tables : NIL)
-	{
-		const TkTableEntry *entry = (const TkTableEntry *) lfirst(lc);
+	if (pipeline.mask_key != NULL)
+		return;
 
-		/* A table that has left keeps its masks for ever.  Without the secret masks.c omits these columns. */
-		if (!entry->removed && has_hash(entry))
-			tk_stop_sticky(TK_STATE_FAILED,
-						   psprintf("ALTER USER MAPPING FOR %s SERVER %s OPTIONS (ADD mask_key '<the former secret>'), "
-									"or CREATE USER MAPPING if there is none; then CALL kafka.resume().",
-									tk_to_utf8(quote_identifier(GetUserNameFromId(d->owner, false))),
-									tk_to_utf8(quote_identifier(d->server_name))),
-						   "masked columns can't be hashed, because the user mapping of the pipeline's owner for server \"%s\" has no option mask_key",
-						   tk_to_utf8(d->server_name));
-	}
+	/* A table that has left keeps its masks for ever.  Without the secret masks.c omits these columns. */
+	foreach(lc, pipeline.tables)
+		hashes |= !((const TkTableEntry *) lfirst(lc))->removed && has_hash(lfirst(lc));
+	if (hashes)
+		tk_stop_sticky(TK_STATE_FAILED,
+					   psprintf("ALTER USER MAPPING FOR %s SERVER %s OPTIONS (ADD mask_key '<the former secret>'), "
+								"or CREATE USER MAPPING if there is none; then CALL kafka.resume().",
+								tk_to_utf8(quote_identifier(GetUserNameFromId(d->owner, false))),
+								tk_to_utf8(quote_identifier(d->server_name))),
+					   "masked columns can't be hashed, because the user mapping of the pipeline's owner for server \"%s\" has no option mask_key",
+					   tk_to_utf8(d->server_name));
 }
 
 static void

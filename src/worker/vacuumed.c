@@ -118,7 +118,7 @@ note_removed(Search *search, const Catalog *catalog, TransactionId removed)
  * Decoding reads kafka.pipeline_table, too, from the update to version 1.1 on.  That update has also given the column
  * "options" its storage, so the column's row in pg_attribute tells the transaction.  After a wraparound its id may seem
  * to be in the future.  Likewise the column "field" tells which update has created kafka.field_name and
- * kafka.former_field, and "slot" does so for kafka.takeover.
+ * kafka.former_field, and "slot" and "part" do so for kafka.takeover and kafka.dated_rules.
  */
 static void
 look_at_catalogs(Search *search)
@@ -126,13 +126,15 @@ look_at_catalogs(Search *search)
 	static TkStatement statement = {
 		"SELECT c.oid, pg_catalog.pg_relation_filenode(c.oid), c.relfrozenxid, "
 		"CASE WHEN pg_catalog.age(a.xmin) > 0 THEN a.xmin ELSE '0' END, "
-		"c.oid IN ($1, $2, $3, $4) AND ('user_catalog_table=true' = ANY (c.reloptions)) IS TRUE FROM pg_catalog.pg_class c "
+		"c.oid IN ($1, $2, $3, $4, $5) AND ('user_catalog_table=true' = ANY (c.reloptions)) IS TRUE "
+		"FROM pg_catalog.pg_class c "
 		"LEFT JOIN pg_catalog.pg_attribute a ON a.attrelid = c.oid "
 		"AND (a.attrelid = $1 AND a.attname = 'options' OR a.attrelid IN ($2, $3) AND a.attname = 'field' "
-		"OR a.attrelid = $4 AND a.attname = 'slot') WHERE NOT c.relisshared", 4, {OIDOID, OIDOID, OIDOID, OIDOID}, NULL
+		"OR a.attrelid = $4 AND a.attname = 'slot' OR a.attrelid = $5 AND a.attname = 'part') WHERE NOT c.relisshared",
+		5, {OIDOID, OIDOID, OIDOID, OIDOID, OIDOID}, NULL
 	};
 	MemoryContext caller = CurrentMemoryContext;
-	Datum		own[4];
+	Datum		own[5];
 	uint64		n;
 
 	tk_transaction_begin();
@@ -140,6 +142,7 @@ look_at_catalogs(Search *search)
 	own[1] = ObjectIdGetDatum(tk_own_table("field_name"));
 	own[2] = ObjectIdGetDatum(tk_own_table("former_field"));
 	own[3] = ObjectIdGetDatum(tk_own_table("takeover"));
+	own[4] = ObjectIdGetDatum(tk_own_table("dated_rules"));
 	n = tk_execute(&statement, own, NULL, true);
 	MemoryContextSwitchTo(caller);
 	for (uint64 row = 0; row < n; row++)

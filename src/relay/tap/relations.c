@@ -132,45 +132,24 @@ tk_follow_relation(StringInfoData message, const Bitmapset *nullable)
 	TK_FAILPOINT(RELAY_RELATION_FOLLOWED);
 }
 
-/* A table that is not sent at present may keep masks. */
-static bool
-is_hidden(const List *masked, const List *sent, char *column)
-{
-	const ListCell *lc;
-
-	foreach(lc, sent)
-	{
-		const TkSentTable *table = lfirst(lc);
-
-		if (tk_is_left_out(table->d, table->relid, column))
-			return true;
-	}
-	return list_member(masked, makeString(column));
-}
-
 /* SQL: kafka.relay_list_hidden(copy regclass) returns text[] */
 Datum
 tk_relay_list_hidden(PG_FUNCTION_ARGS)
 {
 	Oid			relid = PG_GETARG_OID(0);
 	ArrayBuildState *names = initArrayResult(TEXTOID, CurrentMemoryContext, false);
-	TkTextRows	columns = tk_relay_query("SELECT attname FROM pg_attribute WHERE attrelid = $1::oid AND attnum > 0 "
-										 "AND NOT attisdropped", TK_ARGS(psprintf("%u", relid)));
-	List	   *masked = NIL;
-	List	   *sent;
+	List	   *hidden = NIL;
 	Privileged	saved;
 	ListCell   *lc;
 
+	/* A table that is not sent at present may keep masks, and a partition is sent with the columns of its root. */
 	tk_begin_section(&saved);
-	sent = tk_find_sent_by_any(tk_tables_above(list_make1_oid(relid)));
 	foreach(lc, tk_all_definitions())
-		masked = list_concat(masked, tk_masked_columns(lfirst(lc), relid));
-	for (int i = 0; i < columns.nrows; i++)
-	{
-		if (is_hidden(masked, sent, tk_text_at(columns, i, 0)))
-			(void) accumArrayResult(names, CStringGetTextDatum(tk_text_at(columns, i, 0)), false, TEXTOID,
-									names->mcontext);
-	}
+		hidden = list_concat(hidden, tk_hidden_columns(lfirst(lc), relid));
+	foreach(lc, tk_find_sent_by_any(list_delete_oid(tk_tables_above(list_make1_oid(relid)), relid)))
+		hidden = list_concat(hidden, tk_hidden_columns(((TkSentTable *) lfirst(lc))->d, ((TkSentTable *) lfirst(lc))->relid));
+	foreach(lc, hidden)
+		(void) accumArrayResult(names, CStringGetTextDatum(lfirst(lc)), false, TEXTOID, names->mcontext);
 	tk_end_section(&saved);
 	PG_RETURN_DATUM(makeArrayResult(names, CurrentMemoryContext));
 }

@@ -491,6 +491,12 @@ tk_to_utf8(const char *text)
 	return converted == text ? pstrdup(text) : converted;
 }
 
+char *
+tk_from_utf8(const char *text)
+{
+	return pstrdup(GetDatabaseEncoding() == PG_SQL_ASCII ? text : pg_any_to_server(text, strlen(text), PG_UTF8));
+}
+
 TkTableEntry *
 tk_make_table_entry(Oid relid, Jsonb *options, const char *pipeline)
 {

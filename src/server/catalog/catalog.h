@@ -148,6 +148,9 @@ extern void tk_state_sticky(const TkDefinition *definition, const char *state, c
 /* Converts text from the database's encoding to UTF-8, for Kafka.  The result is a copy. */
 extern char *tk_to_utf8(const char *text);
 
+/* Converts such a result back.  The result is a copy too. */
+extern char *tk_from_utf8(const char *text);
+
 /* Returns the default of the option transactional_id_prefix for a new pipeline. */
 extern char *tk_default_prefix(void);
 

@@ -74,6 +74,35 @@ tk_propose_pattern(const TkDefinition *d, const char *option, Oid table)
 }
 
 char *
+tk_propose_allowing(const TkDefinition *d, Oid table, const List *columns)
+{
+	char	   *pattern = make_pattern(psprintf("%s.%s.", get_namespace_name(get_rel_namespace(table)), get_rel_name(table)));
+	StringInfoData json;
+	const ListCell *lc;
+
+	foreach(lc, columns)
+		pattern = psprintf("%s%c%s", pattern, lc == list_head(columns) ? '(' : '|', make_pattern(lfirst(lc)));
+	initStringInfo(&json);
+	escape_json(&json, psprintf("%s)", pattern));
+	return psprintf("SELECT kafka.alter_pipeline(pipeline, jsonb_build_object('column_rules', "
+					"%s || (options -> 'column_rules'))) FROM kafka.pipelines WHERE pipeline = %s",
+					quote_literal_cstr(psprintf("[{\"pattern\": %s, \"mask\": \"none\"}]", json.data)),
+					quote_literal_cstr(d->name));
+}
+
+char *
+tk_propose_unmasking(const TkDefinition *d, Oid table, const List *columns)
+{
+	StringInfoData names;
+	const ListCell *lc;
+
+	initStringInfo(&names);
+	foreach(lc, columns)
+		appendStringInfo(&names, "%s%s", names.len > 0 ? ", " : "", quote_literal_cstr(lfirst(lc)));
+	return psprintf("SELECT kafka.unmask(%s, ARRAY[%s])", tk_quote_arguments(d, table), names.data);
+}
+
+char *
 tk_format_omission(const List *columns)
 {
 	StringInfoData json;

@@ -27,6 +27,10 @@ extern char *tk_propose_pipeline_options(const TkDefinition *d, const char *opti
 /* Adds the table's name to the patterns of the pipeline's option include or exclude. */
 extern char *tk_propose_pattern(const TkDefinition *d, const char *option, Oid table);
 
+/* These let columns (char *) be sent: by a new first rule of the option column_rules, and by kafka.unmask(). */
+extern char *tk_propose_allowing(const TkDefinition *d, Oid table, const List *columns);
+extern char *tk_propose_unmasking(const TkDefinition *d, Oid table, const List *columns);
+
 /* Returns a value for the option mask that omits these columns. */
 extern char *tk_format_omission(const List *columns);
 

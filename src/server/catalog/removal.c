@@ -27,7 +27,7 @@ delete_rows(const char *const *tables, int n, int32 pipeline_id)
 void
 tk_delete_definition_rows(int32 pipeline_id)
 {
-	static const char *const tables[] = {"field_name", "pipeline", "pipeline_table"};
+	static const char *const tables[] = {"field_name", "pipeline", "pipeline_table", "dated_rules"};
 
 	(void) tk_require_own_table("pipeline");
 	(void) tk_require_own_table("pipeline_table");

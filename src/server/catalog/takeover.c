@@ -38,7 +38,9 @@ tk_store_takeover(int32 pipeline_id, const TkTakeover *takeover)
 	static TkStatement insert = {
 		"INSERT INTO kafka.takeover (pipeline_id, slot, start_lsn, xid, change_lsn, changes, created_lsn, tables) "
 		"SELECT $1, $2, $3, $4, $5, $6, $7, coalesce(pg_catalog.jsonb_object_agg(\"table\"::oid, options), '{}') "
-		"FROM kafka.pipeline_table WHERE pipeline_id = $1",
+		"FROM (SELECT \"table\"::oid, options FROM kafka.pipeline_table WHERE pipeline_id = $1 UNION ALL "
+		"SELECT 0, pg_catalog.jsonb_build_object('column_rules', options -> 'column_rules') FROM kafka.pipeline "
+		"WHERE pipeline_id = $1 AND options ? 'column_rules') first",
 		7, {INT4OID, TEXTOID, LSNOID, XIDOID, LSNOID, INT8OID, LSNOID}, NULL
 	};
 	const TkConnectorOffset *sent = &takeover->sent;

@@ -37,7 +37,7 @@ typedef struct TkTakeover
 typedef struct TkFirstOptions
 {
 	int32		pipeline_id;
-	Oid			relid;
+	Oid			relid;			/* InvalidOid: the options have the pipeline's column_rules */
 	Jsonb	   *options;
 } TkFirstOptions;
 

@@ -40,6 +40,7 @@ typedef enum TkRemedy
 	X(COLUMN_ADDED, "column_added", TK_REMEDY_RESYNC) \
 	X(LABEL_RENAMED, "label_renamed", TK_REMEDY_RESYNC) \
 	X(UNMASKED_COPY, "unmasked_copy", TK_REMEDY_DISMISS) \
+	X(KEPT_HIDDEN, "kept_hidden", TK_REMEDY_DISMISS) \
 	X(TOPIC_SHARED, "topic_shared", TK_REMEDY_DISMISS) \
 	X(TOPIC_EXPIRES, "topic_expires", TK_REMEDY_DISMISS) \
 	X(METADATA_LOST, "metadata_lost", TK_REMEDY_DISMISS) \

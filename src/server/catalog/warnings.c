@@ -388,6 +388,26 @@ tk_find_warned_tables(const TkDefinition *d, uint64 kinds)
 	return tk_result_oids();
 }
 
+static bool
+is_of_hidden_key(const TkRow *row)
+{
+	return has_kind(row, TK_WARNING_BIT(TK_WARNING_NOT_SENT)) &&
+		strncmp(tk_get_text(row, "reason"), TK_HIDDEN_KEY, strlen(TK_HIDDEN_KEY)) == 0;
+}
+
+bool
+tk_has_hidden_key_warning(const TkDefinition *d, Oid table)
+{
+	ListCell   *lc;
+
+	foreach(lc, tk_find_warnings(d->pipeline_id, table, TK_WARNING_NOT_SENT))
+	{
+		if (is_of_hidden_key(lfirst(lc)))
+			return true;
+	}
+	return false;
+}
+
 void
 tk_withdraw_warnings(const TkDefinition *d, Oid table, uint64 kinds, const List *members)
 {
@@ -398,7 +418,8 @@ tk_withdraw_warnings(const TkDefinition *d, Oid table, uint64 kinds, const List 
 		rows = list_concat(rows, tk_list_warnings(d, "member", lfirst_oid(lc), kinds));
 	foreach(lc, rows)
 	{
-		if (DatumGetObjectId(tk_get_value(lfirst(lc), "table")) == table)
+		if (DatumGetObjectId(tk_get_value(lfirst(lc), "table")) == table &&
+			(members != NIL || !is_of_hidden_key(lfirst(lc))))
 			remove_row(lfirst(lc));
 	}
 }
@@ -554,7 +575,9 @@ outlasts_table(const TkDefinition *d, const TkRow *row)
 
 	if (is_still_unlogged(row))
 		return true;
-	if (has_kind(row, TK_WARNING_BIT(TK_WARNING_NOT_SENT)))
+	if (has_kind(row, TK_WARNING_BIT(TK_WARNING_KEPT_HIDDEN)))
+		return SearchSysCacheExists1(RELOID, member);
+	if (has_kind(row, TK_WARNING_BIT(TK_WARNING_NOT_SENT)) && !is_of_hidden_key(row))
 		return SearchSysCacheExists1(RELOID, member) && !OidIsValid(tk_find_sending(d, DatumGetObjectId(member)).root);
 	return has_kind(row, TK_WARNING_BIT(TK_WARNING_TABLE_GONE) | TK_WARNING_BIT(TK_WARNING_UNMASKED_COPY));
 }

@@ -74,6 +74,13 @@ extern List *tk_list_warnings(const TkDefinition *d, const char *column, Oid rel
 extern bool tk_has_warnings(const TkDefinition *d, Oid table);
 extern bool tk_has_stale_keys(const TkDefinition *d, Oid table);
 
+/*
+ * A warning not_sent whose reason begins with these words is about a table of the pipeline, and not about one that waits
+ * to join.  Only a review withdraws it, because its end has consequences: see sql/warnings/hidden_key.c.
+ */
+#define TK_HIDDEN_KEY "the key of table "
+extern bool tk_has_hidden_key_warning(const TkDefinition *d, Oid table);
+
 /* Has this table, partition or child caused a warning of one of these kinds? */
 extern bool tk_has_caused_warning(const TkDefinition *d, Oid member, uint64 kinds);
 

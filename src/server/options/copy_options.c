@@ -15,7 +15,6 @@
 #include "access/htup_details.h"
 #include "access/table.h"
 #include "catalog/pg_attribute.h"
-#include "mb/pg_wchar.h"
 #include "utils/builtins.h"
 #include "utils/fmgroids.h"
 #include "utils/hsearch.h"
@@ -94,12 +93,6 @@ tk_list_committed_columns(Oid relid)
 	return names;
 }
 
-static char *
-convert_from_utf8(const char *name)
-{
-	return pg_any_to_server(name, (int) strlen(name), PG_UTF8);
-}
-
 /* Returns the columns (char *) that an option names, for an outbox also by default. */
 static List *
 list_named_columns(const TkTableOptions *table, const char *option)
@@ -111,7 +104,7 @@ list_named_columns(const TkTableOptions *table, const char *option)
 	for (int i = 0; table->layout != NULL && i < table->layout->nparts; i++)
 	{
 		if (table->layout->parts[i].column != NULL)
-			names = lappend(names, convert_from_utf8(table->layout->parts[i].column));
+			names = lappend(names, tk_from_utf8(table->layout->parts[i].column));
 	}
 	return names;
 }
@@ -164,7 +157,7 @@ name_outbox_columns(const TkTableEntry *entry, const List *names)
 			outbox = tk_set_option(outbox, members[part->role], column);
 		else
 			outbox = append_to_option(outbox, members[part->role],
-									  tk_set_option(tk_no_options(), convert_from_utf8(part->name), column));
+									  tk_set_option(tk_no_options(), tk_from_utf8(part->name), column));
 	}
 	return outbox;
 }

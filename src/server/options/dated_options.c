@@ -10,6 +10,7 @@
 
 #include "access/htup_details.h"
 #include "access/table.h"
+#include "access/xact.h"
 #include "catalog/catalog.h"
 #include "utils/inval.h"
 #include "utils/lsyscache.h"
@@ -54,6 +55,15 @@ count_invalidation(Oid relid)
 {
 	if (!OidIsValid(relid) || !OidIsValid(catalog) || relid == catalog)
 		invalidations++;
+}
+
+/* CommandCounterIncrement() carries out invalidations only if the command counts as one that has written. */
+void
+tk_invalidate_dated_options(void)
+{
+	CacheInvalidateRelcacheByRelid(tk_require_own_table("pipeline_table"));
+	(void) GetCurrentCommandId(true);
+	CommandCounterIncrement();
 }
 
 /* options: NULL if they are stored apart, where decoding can't read them */

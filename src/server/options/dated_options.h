@@ -12,6 +12,9 @@
 #include "nodes/pg_list.h"
 #include "utils/jsonb.h"
 
+/* Stored options have changed.  This session reads them again at once, and decoding does before the next change. */
+extern void tk_invalidate_dated_options(void);
+
 /* Has the table the option "children"?  With InvalidOid: has any table of the pipeline? */
 extern bool tk_sends_children(int32 pipeline_id, Oid relid);
 

@@ -22,6 +22,7 @@
 #include "server/options/misreading.h"
 #include "server/options/option_reader.h"
 #include "server/options/outbox_options.h"
+#include "server/options/patterns.h"
 #include "server/options/topic_naming.h"
 
 #define PREFIX_CHARACTERS "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789._-"
@@ -275,6 +276,37 @@ read_masks(const JsonbValue *value, List **masks, const char *what, List **misre
 }
 
 static bool
+read_rule_mask(const JsonbValue *value, TkMask **mask, const char *what, List **misreadings)
+{
+	if (value->type == jbvString && strcmp(read_scalar(value), "none") == 0)
+		return true;
+	*mask = palloc0(sizeof(TkMask));
+	if (!read_mask(value, *mask, what, misreadings))
+		return false;
+	if ((*mask)->text != NULL)
+		(*mask)->text = convert_name((*mask)->text);
+	return true;
+}
+
+static bool
+read_column_rules(const OptionSpec *specs, const JsonbValue *value, List **rules, const char *what)
+{
+	for (uint32 i = 0; is_array(value) && i < JsonContainerSize(value->val.binary.data); i++)
+	{
+		const JsonbValue *element = getIthJsonbValueFromContainer(value->val.binary.data, i);
+		TkColumnRule *rule = palloc0(sizeof(TkColumnRule));
+
+		if (is_object(element))
+			tk_refuse_misreadings(tk_read_options(specs, element->val.binary.data, rule,
+												  psprintf("column rule %u of %s", i + 1, what)));
+		if (rule->pattern == NULL || rule->given_mask == NULL)
+			return false;
+		*rules = lappend(*rules, rule);
+	}
+	return is_array(value);
+}
+
+static bool
 read_outbox_parts(const JsonbValue *value, List **parts)
 {
 	if (!is_array(value))
@@ -453,6 +485,14 @@ read_value(const OptionSpec *spec, const JsonbValue *value, char *target, const 
 		case OPTION_MASKS:
 			return read_masks(value, field, what, misreadings) ? NULL :
 				"an object that says for each column \"hash\", \"omit\", {\"truncate\": 3} or {\"replace\": \"...\"}";
+		case OPTION_COLUMN_RULES:
+			return read_column_rules(spec->members, value, field, what) ? NULL :
+				"an array of rules that each have a pattern and a mask, such as "
+				"[{\"pattern\": \".*[.]email\", \"mask\": \"omit\"}]";
+		case OPTION_RULE_MASK:
+			*(Jsonb **) second = JsonbValueToJsonb(unconstify(JsonbValue *, value));
+			return read_rule_mask(value, field, what, misreadings) ? NULL :
+				"\"none\", \"hash\", \"omit\", {\"truncate\": 3} or {\"replace\": \"...\"}";
 		case OPTION_OBJECT:
 			if (!is_object(value))
 				return spec->expected;

@@ -32,6 +32,8 @@ typedef enum OptionKind
 	OPTION_TOPIC_RULES,			/* List of TkTopicRule */
 	OPTION_WARNINGS,			/* uint64, bits */
 	OPTION_MASKS,				/* List of TkMask */
+	OPTION_COLUMN_RULES,		/* List of TkColumnRule */
+	OPTION_RULE_MASK,			/* TkMask *, or NULL for "none"; the second field is the value as Jsonb */
 	OPTION_OBJECT,				/* no field: its members have theirs in the same struct */
 	OPTION_OUTBOX,				/* TkOutboxOptions * */
 	OPTION_OUTBOX_PARTS			/* List of TkOutboxPart */
@@ -56,7 +58,7 @@ typedef struct OptionSpec
 	int64		max;			/* of a number, or of the length of a prefix or of additions */
 	const char *expected;		/* of flags, lists and objects: what the value must be, for messages */
 	size_t		second_offset;
-	const struct OptionSpec *members;	/* of OPTION_OBJECT and OPTION_OUTBOX */
+	const struct OptionSpec *members;	/* of OPTION_OBJECT, OPTION_OUTBOX and OPTION_COLUMN_RULES */
 } OptionSpec;
 
 /* Gives a zeroed struct the defaults of its table. */

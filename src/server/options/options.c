@@ -41,6 +41,12 @@ static const OptionSpec source_specs[] = {
 	{0}
 };
 
+static const OptionSpec rule_specs[] = {
+	{"pattern", OPTION_STRING, FIELD(TkColumnRule, pattern)},
+	{"mask", OPTION_RULE_MASK, FIELD(TkColumnRule, mask),.second_offset = offsetof(TkColumnRule, given_mask)},
+	{0}
+};
+
 static const OptionSpec pipeline_specs[] = {
 	{"checkpoint_interval", OPTION_DURATION, PIPELINE(checkpoint_interval), -1, RANGE(0, INT_MAX)},
 	{"checkpoint_timeout", OPTION_DURATION, PIPELINE(checkpoint_timeout), 10 * 60 * 1000, RANGE(1000, INT_MAX)},
@@ -116,6 +122,7 @@ static const OptionSpec pipeline_specs[] = {
 	{"include", OPTION_LIST, PIPELINE(include), PATTERNS},
 	{"exclude", OPTION_LIST, PIPELINE(exclude), PATTERNS},
 	{"expect", OPTION_LIST, PIPELINE(expect), PATTERNS},
+	{"column_rules", OPTION_COLUMN_RULES, PIPELINE(column_rules),.members = rule_specs},
 	{"hosts", OPTION_LIST, PIPELINE(hosts), EXPECTED("a list of the names of hosts")},
 	{"toast", OPTION_WORD, PIPELINE(toast), TK_TOAST_DEFAULT,
 	{{"fetch", TK_TOAST_FETCH}, {"placeholder", TK_TOAST_PLACEHOLDER}}},
@@ -268,11 +275,14 @@ void
 tk_check_pipeline_options(Jsonb *options, const char *what)
 {
 	TkPipelineOptions alone = {.any_origin = true};
+	ListCell   *lc;
 
 	tk_refuse_misreadings(tk_read_options(pipeline_specs, &options->root, &alone, what));
 	tk_check_patterns(alone.include, "include", what);
 	tk_check_patterns(alone.exclude, "exclude", what);
 	tk_check_patterns(alone.expect, "expect", what);
+	foreach(lc, alone.column_rules)
+		tk_check_patterns(list_make1(((TkColumnRule *) lfirst(lc))->pattern), "column_rules", what);
 	tk_check_topic_rules(alone.routing.naming.rules, what);
 	tk_check_hosts(alone.hosts, what);
 	if (!alone.any_origin)
@@ -303,6 +313,18 @@ List *
 tk_parse_hosts(Jsonb *options)
 {
 	return parse_list_option(options, "hosts");
+}
+
+List *
+tk_parse_column_rules(Jsonb *options)
+{
+	static const OptionSpec spec = {"column_rules", OPTION_COLUMN_RULES,.members = rule_specs};
+	const JsonbValue *value = tk_find_option(options, spec.name);
+	List	   *rules = NIL;
+
+	if (value != NULL)
+		(void) tk_read_option(&spec, value, (void *) &rules, "a pipeline");
+	return rules;
 }
 
 static text *

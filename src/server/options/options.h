@@ -131,6 +131,7 @@ typedef struct TkPipelineOptions
 	List	   *include;		/* of char *: patterns for tables; NIL: not set */
 	List	   *exclude;
 	List	   *expect;			/* … for those that give a warning if they are not sent */
+	List	   *column_rules;	/* of TkColumnRule */
 	List	   *hosts;			/* of char *: the servers on which it may run; NIL: all */
 	TkToastMode toast;
 	bool		generated_columns;	/* stored generated columns are sent */
@@ -184,8 +185,9 @@ extern TkTableOptions *tk_parse_table_options(Jsonb *options, const char *what);
 /* Returns only the options include and exclude of a pipeline, which were checked before. */
 extern TkPatterns tk_parse_patterns(Jsonb *options);
 
-/* The same for the option hosts. */
+/* The same for the options hosts and column_rules. */
 extern List *tk_parse_hosts(Jsonb *options);
+extern List *tk_parse_column_rules(Jsonb *options);
 
 /* Likewise returns only the options of TkRouting, with their defaults. */
 extern TkRouting tk_parse_routing(Jsonb *options, char *pipeline);

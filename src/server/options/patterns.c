@@ -1,6 +1,6 @@
 /*
  * patterns.c
- *	  The options "include" and "exclude": see patterns.h.
+ *	  The options "include", "exclude" and "column_rules": see patterns.h.
  *
  * A list may name thousands of tables, and PostgreSQL keeps only 32 compiled expressions.  So the patterns of an option
  * are joined into one.  The collation "C" gives the same answers on every server.
@@ -18,6 +18,7 @@
 #include "server/options/patterns.h"
 
 #define REPACK_SCHEMA "repack"
+#define PLAIN_CHARACTERS "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789_"
 
 text *
 tk_join_patterns(const List *patterns)
@@ -136,4 +137,47 @@ tk_selects_table(const TkPatterns *patterns, Oid relid)
 	char	   *schema = table != NULL ? get_namespace_name(get_rel_namespace(relid)) : NULL;
 
 	return schema != NULL ? tk_selects_name(patterns, schema, table) : patterns->include == NULL;
+}
+
+/*
+ * Rules can't be joined, because the first match decides, and there may be one for each table.  Most of those begin with
+ * their table's name, as public\.orders\.(id|total) does.  This compares such a beginning without compiling the pattern.
+ */
+bool
+tk_rule_may_match(const TkColumnRule *rule, const char *table)
+{
+	const char *rest = rule->pattern;
+	bool		differs = false;
+	bool		last_differs = false;	/* a quantifier may follow, so the last character doesn't count */
+
+	for (;;)
+	{
+		int			dot = strncmp(rest, "\\.", 2) == 0 ? 2 : strncmp(rest, "[.]", 3) == 0 ? 3 : 0;
+
+		if (dot == 0 && (*rest == '\0' || strchr(PLAIN_CHARACTERS, *rest) == NULL))
+			break;
+		differs |= last_differs;
+		last_differs = *table != '\0' && pg_ascii_tolower(*table++) != pg_ascii_tolower(dot > 0 ? '.' : *rest);
+		rest += Max(dot, 1);
+	}
+
+	/* An alternative may begin differently, unless it is one of the words in a group. */
+	if (*rest == '(')
+		rest += 1 + strspn(rest + 1, PLAIN_CHARACTERS "|");
+	return !differs || strchr(rest, '|') != NULL;
+}
+
+bool
+tk_rule_matches(const TkColumnRule *rule, const char *table, const char *column)
+{
+	char	   *anchored = psprintf("^(?:%s)$", rule->pattern);
+	text	   *expression = cstring_to_text(anchored);
+	char		name[3 * NAMEDATALEN];
+	bool		matches;
+
+	snprintf(name, sizeof(name), "%s.%s", table, column);
+	matches = execute(expression, name);
+	pfree(expression);
+	pfree(anchored);
+	return matches;
 }

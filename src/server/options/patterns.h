@@ -1,6 +1,6 @@
 /*
  * patterns.h
- *	  The options "include" and "exclude": which tables they select.
+ *	  The options "include" and "exclude": which tables they select.  The same for columns and "column_rules".
  *
  * A pattern is a regular expression that must match the whole of "schema.table", without quotes and regardless of the
  * case of ASCII letters.  No function here reads anything but the catalog caches, so decoding can call them.
@@ -11,6 +11,9 @@
 #include "postgres.h"
 
 #include "nodes/pg_list.h"
+#include "utils/jsonb.h"
+
+#include "records/value/mask.h"
 
 /* Each option as one regular expression; NULL: it isn't set. */
 typedef struct TkPatterns
@@ -18,6 +21,14 @@ typedef struct TkPatterns
 	text	   *include;
 	text	   *exclude;
 } TkPatterns;
+
+/* An element of the option column_rules */
+typedef struct TkColumnRule
+{
+	char	   *pattern;
+	const TkMask *mask;			/* NULL: "none".  Its text is in UTF-8, and it has no column. */
+	Jsonb	   *given_mask;		/* the same as JSON */
+} TkColumnRule;
 
 /* Returns one expression that matches what any of these (char *) does. */
 extern text * tk_join_patterns(const List *patterns);
@@ -39,5 +50,9 @@ extern bool tk_table_matches(text * expression, Oid relid);
 /* Does the table pass both options?  Without "include" all tables pass that one.  Those of pg_repack never pass. */
 extern bool tk_selects_name(const TkPatterns *patterns, const char *schema, const char *table);
 extern bool tk_selects_table(const TkPatterns *patterns, Oid relid);
+
+/* Does the rule match the column of a table, given as "schema.table"?  The first function is a cheap filter. */
+extern bool tk_rule_may_match(const TkColumnRule *rule, const char *table);
+extern bool tk_rule_matches(const TkColumnRule *rule, const char *table, const char *column);
 
 #endif							/* TK_PATTERNS_H */

@@ -25,6 +25,7 @@
 #include "utils/lsyscache.h"
 #include "utils/syscache.h"
 
+#include "server/catalog/dated_rules.h"
 #include "server/catalog/members.h"
 #include "server/catalog/proposals.h"
 #include "server/catalog/removal.h"
@@ -409,6 +410,8 @@ insert_definition(const char *name, Oid owner, const char *server_name, Oid serv
 	if (publication == NULL && tk_sends_generated(d))
 		tk_publish_generated(d->pipeline_id, true);
 	tk_check_routing(d, tk_parse_pipeline_options(options, psprintf("pipeline \"%s\"", name)));
+	tk_check_column_rules(d);
+	tk_store_dated_rules(d);
 	include_tables(d, chosen_tables(d, tables, choices), choices, owner);
 	tk_apply_patterns(NULL, d);
 	if (d->patterns.include != NULL && tk_published_oids(d) == NIL && tk_tables_wanted_by_patterns(d) == NIL)
@@ -696,6 +699,7 @@ tk_adopt_definition(const TkDefinition *d)
 	tk_state_create(d->pipeline_id);
 	adopted = tk_definition_by_id(d->pipeline_id);
 	tk_store_time_of_restore(adopted);
+	tk_store_dated_rules(adopted);
 	tk_check_restored_options(adopted);
 	tk_match_restored(adopted);
 	if (adopted->patterns.include != NULL)
@@ -814,6 +818,12 @@ lock_with_affected_tables(const char *name, Jsonb *change)
 {
 	Locking		locking = {.name = name,.change = change,.tables = find_affected_tables(name, change)};
 
+	if (tk_has_option(change, "column_rules"))
+	{
+		const TkDefinition *d = tk_owned_definition(name);
+
+		tk_lock_newly_hidden(d, tk_with_options(d, tk_merge_options(d->raw_options, change)));
+	}
 	while (!tk_run_subtransaction(lock_known_tables, &locking))
 		CHECK_FOR_INTERRUPTS();
 	return locking.d;
@@ -860,6 +870,22 @@ follow_routing(const TkDefinition *old, const TkDefinition *d)
 			tk_check_sent_key(d, entry->relid, tk_parse_table_options(entry->options, d->name), ERROR);
 	}
 	tk_compare_masked_topics(d);
+}
+
+/* Without any rule a hidden key would stop the pipeline, so the last rule can't go while a table's mask hides one. */
+static void
+follow_column_rules(const TkDefinition *d)
+{
+	ListCell   *lc;
+
+	tk_check_column_rules(d);
+	tk_store_dated_rules(d);
+	foreach(lc, tk_find_sent_tables(d, tk_find_warned_tables(d, TK_WARNING_BIT(TK_WARNING_NOT_SENT))))
+	{
+		const TkSentTable *table = (const TkSentTable *) lfirst(lc);
+
+		tk_check_sent_key(d, table->relid, tk_parse_table_options(table->entry->options, d->name), ERROR);
+	}
 }
 
 /* SQL: kafka.alter_pipeline(pipeline name, options jsonb) → void */
@@ -933,6 +959,8 @@ tk_alter_pipeline(PG_FUNCTION_ARGS)
 	old = d;
 	d = tk_with_options(old, merged);
 	tk_check_routing(d, after);
+	if (tk_has_option(change, "column_rules"))
+		follow_column_rules(d);
 	if (changes_patterns(change) || after->follow_name != before->follow_name ||
 		(after->operations != before->operations && (after->include != NIL || after->follow_name)))
 		tk_note_redefinition(old, d);

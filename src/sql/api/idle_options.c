@@ -20,6 +20,7 @@
 #include "server/options/option_values.h"
 #include "server/pg_compat.h"
 #include "server/runtime/process.h"
+#include "server/table/column_masks.h"
 #include "server/table/hypertables.h"
 #include "server/table/identity.h"
 #include "server/table/leaves.h"
@@ -533,6 +534,51 @@ advise_on_patterns(const TkPlannedPipeline *pipeline, const char *option, const 
 	}
 }
 
+/* Returns the numbers of those of these rules that are the first to match some column. */
+static Bitmapset *
+find_used_rules(const TkPlannedPipeline *pipeline, const List *rules)
+{
+	Bitmapset  *used = NULL;
+	ListCell   *each;
+	ListCell   *lc;
+
+	foreach(each, pipeline->tables)
+	{
+		const TkSentTable *table = ((const TkPlannedTable *) lfirst(each))->sent;
+		TkMaskSources sources = {.d = table->d,.relid = table->relid,.rules = table->entry->outbox ? NIL : rules};
+
+		sources.names = tk_list_ruled_names(tk_tables_above(list_make1_oid(table->relid)));
+		foreach(lc, tk_decide_masks(&sources, tk_list_columns(table->relid)))
+			used = bms_add_member(used, ((const TkColumnMask *) lfirst(lc))->rule_number);
+	}
+	return used;
+}
+
+/* A mistake in a rule's pattern or place sends a column that was to be hidden.  The rule ".*" is for future columns. */
+static void
+advise_on_column_rules(const TkPlannedPipeline *pipeline)
+{
+	const List *rules = pipeline->options->column_rules;
+	const Bitmapset *used = rules != NIL ? find_used_rules(pipeline, rules) : NULL;
+
+	for (int number = 1; number <= list_length(rules); number++)
+	{
+		TkColumnRule *rule = list_nth(rules, number - 1);
+		bool		shadowed;
+
+		if (bms_is_member(number, used) || strcmp(rule->pattern, ".*") == 0)
+			continue;
+		shadowed = bms_is_member(1, find_used_rules(pipeline, list_make1(rule)));
+		(void) tk_report_row(pipeline->report, "option column_rules", TK_CHECK_OK,
+							 psprintf("the pattern \"%s\" of rule %d matches %s", rule->pattern, number,
+									  shadowed ? "only columns that earlier rules match" : "no column of a sent table"),
+							 shadowed ? "The first match decides, so move the rule up, unless it is for future columns." :
+							 "Correct it, unless it is for future columns. It is a regular expression for the whole of "
+							 "schema.table.column, such as \".*\\\\.email\" in JSON. A partition counts by the name "
+							 "of the table that has the topic.");
+	}
+}
+
 /* The masks of a child hold for its parent too. */
 static void
 advise_on_children(const TkPlannedPipeline *pipeline)
@@ -566,6 +612,7 @@ tk_advise_on_idle_options(const TkPlannedPipeline *pipeline)
 	advise_on_patterns(pipeline, "include", pipeline->options->include);
 	advise_on_patterns(pipeline, "exclude", pipeline->options->exclude);
 	advise_on_patterns(pipeline, "expect", pipeline->options->expect);
+	advise_on_column_rules(pipeline);
 	foreach(lc, pipeline->tables)
 	{
 		use.table = ((const TkPlannedTable *) lfirst(lc))->sent;

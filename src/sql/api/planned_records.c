@@ -114,22 +114,7 @@ list_keys(RecordTrial *trial)
 	return keys;
 }
 
-static bool
-hides_key_column(const List *masks, const char *column)
-{
-	const ListCell *lc;
-
-	foreach(lc, masks)
-	{
-		const TkMask *mask = (const TkMask *) lfirst(lc);
-
-		if (mask->kind != TK_MASK_HASH && strcmp(mask->column, column) == 0)
-			return true;
-	}
-	return false;
-}
-
-/* The masks of a table hold for those above and below it too. */
+/* The catalog lacks the masks that the table's relatives are planned to get. */
 static List *
 list_masks(const RecordTrial *trial)
 {
@@ -151,19 +136,20 @@ list_masks(const RecordTrial *trial)
 }
 
 static const char *
-find_unusable_column(const TkRelation *shape, const List *key, const List *masks)
+find_unusable_column(const TkRelation *shape, const List *key, const List *columns)
 {
 	const ListCell *lc;
 
 	foreach(lc, key)
 	{
 		const char *name = strVal(lfirst(lc));
+		const TkColumnMask *column = tk_column_by_name(columns, tk_from_utf8(name));
 		bool		published = false;
 
 		for (int i = 0; i < shape->ncolumns; i++)
 			published |= strcmp(shape->columns[i].name, name) == 0 &&
 				(shape->columns[i].mask == NULL || shape->columns[i].mask->kind != TK_MASK_OMIT);
-		if (hides_key_column(masks, name))
+		if (column->origin == TK_BY_MASK && tk_spoils_key(column->mask))
 			return psprintf("its key column \"%s\" is masked, and not by a hash", tk_shown(name));
 		if (!published)
 			return psprintf("its key column \"%s\" is not among the published columns", tk_shown(name));
@@ -192,11 +178,13 @@ try_key(RecordTrial *trial, const List *key, const List *masks)
 	shape = tk_describe_shape(&keyed);
 	if (shape == NULL)
 		return;
-	trial->problem = find_unusable_column(shape, key, masks);
+	tk_describe_shape_key(&keyed, shape, NIL);
+	if (shape->masked_key != NULL && tk_rules_of(table->d) != NIL)
+		return;					/* the table gets the warning not_sent, and stops nothing */
+	trial->problem = find_unusable_column(shape, key, tk_find_column_masks(table->d, table->relid, &entry));
 	trial->hint = tk_propose_option(trial->pipeline, table->relid, "key", "[\"<column>\"]");
 	if (trial->problem != NULL)
 		return;
-	tk_describe_shape_key(&keyed, shape, NIL);
 	if (tk_has_field_names(table->options->format))
 		tk_set_field_names(table->d->pipeline_id, shape);
 	plan = tk_plan_sent_shape(&keyed, shape);

@@ -1,7 +1,7 @@
 /*
  * published.c
- *	  What pipelines send of which table: the function behind the view
- *	  kafka.pipeline_tables.
+ *	  What pipelines send of which table: the functions behind the views
+ *	  kafka.pipeline_tables and kafka.pipeline_columns.
  *
  * It shows what the publications say now, and not what somebody once asked for:
  * a user's publication, and also the pipeline's own ones, may have been changed by
@@ -17,20 +17,27 @@
 #include "mb/pg_wchar.h"
 #include "utils/array.h"
 #include "utils/builtins.h"
+#include "utils/json.h"
 #include "utils/lsyscache.h"
 #include "utils/rel.h"
 #include "utils/relcache.h"
 
 #include "server/pg_compat.h"
+#include "server/table/column_masks.h"
 #include "server/table/generated_columns.h"
+#include "server/table/table_key.h"
 #include "server/table/table_topic.h"
 #include "sql/api/functions.h"
 #include "sql/tables/checks.h"
 #include "sql/tables/sent.h"
 
 PG_FUNCTION_INFO_V1(tk_published);
+PG_FUNCTION_INFO_V1(tk_published_masks);
 
 #define COLUMNS 7
+#define MASK_COLUMNS 8
+
+typedef void (*AddRows) (const TkDefinition *d, const TkTableName *table, const TkTableEntry *entry, ReturnSetInfo *set);
 
 /* A List of char * as text[]; null if it is empty. */
 static Datum
@@ -113,8 +120,83 @@ add_table(const TkDefinition *d, const TkTableName *table, const TkTableEntry *e
 	RelationClose(rel);
 }
 
+static const char *const mask_names[] = {
+	[TK_MASK_OMIT] = "omit",[TK_MASK_HASH] = "hash",[TK_MASK_REPLACE] = "replace",[TK_MASK_TRUNCATE] = "truncate"
+};
+
+/* Returns the mask as the options spell it. */
+static Datum
+format_mask(const TkMask *mask)
+{
+	StringInfoData json;
+
+	initStringInfo(&json);
+	if (mask->kind == TK_MASK_TRUNCATE)
+		appendStringInfo(&json, "{\"truncate\": %u}", mask->length);
+	else if (mask->kind == TK_MASK_REPLACE)
+	{
+		appendStringInfoString(&json, "{\"replace\": ");
+		escape_json(&json, tk_from_utf8(mask->text));
+		appendStringInfoChar(&json, '}');
+	}
+	else
+		escape_json(&json, mask_names[mask->kind]);
+	return DirectFunctionCall1(jsonb_in, CStringGetDatum(json.data));
+}
+
+/* Returns what keeps a column out of the records before any mask applies, or NULL. */
+static const char *
+find_omitter(const TkTableEntry *entry, Relation rel, const TkColumnMask *column, bool published)
+{
+	bool		used = entry == NULL || !entry->outbox;
+
+	for (int i = 0; !used && i < entry->layout->nparts; i++)
+		used = entry->layout->parts[i].column != NULL && strcmp(tk_from_utf8(entry->layout->parts[i].column), column->name) == 0;
+	if (published)
+		return used ? NULL : "outbox";
+	if (entry != NULL && entry->columns != NIL && tk_has_column(entry->columns, column->name) == entry->except)
+		return "columns";
+	return TupleDescAttr(RelationGetDescr(rel), column->number - 1)->attgenerated ? "generated_columns" : "publication";
+}
+
 static void
-add_tables(TkDefinition *d, ReturnSetInfo *set)
+add_columns(const TkDefinition *d, const TkTableName *table, const TkTableEntry *entry, ReturnSetInfo *set)
+{
+	const char *const origins[] = {
+		[TK_BY_MISSING_TYPE] = "missing_type",[TK_BY_COLUMNS] = "columns",[TK_BY_MASK] = "mask",
+		[TK_BY_RULE] = "column_rules",[TK_BY_DEFAULT] = entry != NULL && entry->outbox ? "outbox" : "default"
+	};
+	Oid			publication = tk_publication_of_table(d, table->relid);
+	List	   *columns = tk_find_column_masks(d, table->relid, entry);
+	Relation	rel = RelationIdGetRelation(table->relid);
+	Bitmapset  *published;
+	ListCell   *lc;
+
+	if (!RelationIsValid(rel))
+		return;
+	published = tk_sent_columns(d, rel, tk_publication(publication), tk_column_list(table->relid, publication));
+	foreach(lc, columns)
+	{
+		const TkColumnMask *column = (const TkColumnMask *) lfirst(lc);
+		const char *omitter = find_omitter(entry, rel, column, bms_is_member(column->number, published));
+		const TkMask *mask = omitter == NULL ? column->mask : NULL;
+		bool		ruled = omitter == NULL && column->origin == TK_BY_RULE;
+		Datum		values[MASK_COLUMNS] = {
+			tk_make_name(d->name), ObjectIdGetDatum(table->relid), tk_make_name(column->name),
+			CStringGetTextDatum(omitter != NULL ? "omit" : mask != NULL ? mask_names[mask->kind] : "clear"),
+			mask != NULL ? format_mask(mask) : (Datum) 0,
+			CStringGetTextDatum(omitter != NULL ? omitter : origins[column->origin]),
+			Int32GetDatum(column->rule_number), ruled ? CStringGetTextDatum(column->rule->pattern) : (Datum) 0
+		};
+		bool		nulls[MASK_COLUMNS] = {[4] = mask == NULL,[6] = !ruled,[7] = !ruled};
+
+		tuplestore_putvalues(set->setResult, set->setDesc, values, nulls);
+	}
+	RelationClose(rel);
+}
+
+static void
+add_tables(TkDefinition *d, AddRows add_rows, ReturnSetInfo *set)
 {
 	List	   *entries = tk_table_entries(d);
 	ListCell   *lc;
@@ -126,13 +208,13 @@ add_tables(TkDefinition *d, ReturnSetInfo *set)
 	{
 		const TkTableName *table = (const TkTableName *) lfirst(lc);
 
-		add_table(d, table, tk_find_table_entry(entries, table->relid), set);
+		add_rows(d, table, tk_find_table_entry(entries, table->relid), set);
 	}
 }
 
-/* SQL: kafka.published() → SETOF record; of the pipelines that the caller may see */
-Datum
-tk_published(PG_FUNCTION_ARGS)
+/* Returns the rows of the pipelines that the caller may see. */
+static Datum
+list_tables(FunctionCallInfo fcinfo, AddRows add_rows)
 {
 	ReturnSetInfo *set = (ReturnSetInfo *) fcinfo->resultinfo;
 	Privileged	saved;
@@ -150,9 +232,23 @@ tk_published(PG_FUNCTION_ARGS)
 		visible = tk_may_see(d->owner);
 		tk_begin_privileged(&saved);
 		if (visible && !d->dropping)
-			add_tables(d, set);
+			add_tables(d, add_rows, set);
 	}
 	tk_end_privileged(&saved);
 	SPI_finish();
 	return (Datum) 0;
+}
+
+/* SQL: kafka.published() → SETOF record */
+Datum
+tk_published(PG_FUNCTION_ARGS)
+{
+	return list_tables(fcinfo, add_table);
+}
+
+/* SQL: kafka.published_masks() → SETOF record */
+Datum
+tk_published_masks(PG_FUNCTION_ARGS)
+{
+	return list_tables(fcinfo, add_columns);
 }

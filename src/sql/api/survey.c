@@ -53,6 +53,7 @@
 #include "sql/auto_join/vacated.h"
 #include "sql/auto_join/wanted.h"
 #include "sql/tables/checks.h"
+#include "sql/tables/masked.h"
 #include "sql/tables/tables.h"
 #include "sql/takeover/start_point.h"
 #include "sql/warnings/compaction.h"
@@ -309,6 +310,7 @@ check_routing(Survey *s)
 
 	tk_begin_privileged(&saved);
 	tk_check_routing(&s->plan.d, s->options);
+	tk_check_column_rules(&s->plan.d);
 	tk_end_privileged(&saved);
 }
 

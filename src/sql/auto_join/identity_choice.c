@@ -23,6 +23,7 @@
 #include "server/catalog/gate.h"
 #include "server/options/option_values.h"
 #include "server/pg_compat.h"
+#include "server/table/column_masks.h"
 #include "server/table/hypertables.h"
 #include "server/table/identity.h"
 #include "server/table/relatives.h"
@@ -148,28 +149,18 @@ add_publications(Needs *needs, Oid relid)
 	}
 }
 
-/*
- * The index becomes the records' key, where only a hash may mask a column.  Masks of the table's relatives count too.
- */
+/* The index becomes the records' key, where only a hash may mask a column. */
 static void
 add_masks(Needs *needs, const TkSentTable *table)
 {
-	List	   *hashed = NIL;
 	ListCell   *lc;
 
-	foreach(lc, table->entry->masks)
+	foreach(lc, tk_find_column_masks(table->d, table->relid, table->entry))
 	{
-		const TkMask *mask = (const TkMask *) lfirst(lc);
+		const TkColumnMask *column = (const TkColumnMask *) lfirst(lc);
 
-		if (mask->kind == TK_MASK_HASH)
-			hashed = lappend(hashed, convert_name(mask->column));
-		else
-			needs->hidden = lappend(needs->hidden, convert_name(mask->column));
-	}
-	foreach(lc, tk_masked_columns(table->d, table->relid))
-	{
-		if (!tk_has_column(hashed, strVal(lfirst(lc))))
-			needs->hidden = lappend(needs->hidden, strVal(lfirst(lc)));
+		if (tk_spoils_key(column->mask))
+			needs->hidden = lappend(needs->hidden, column->name);
 	}
 }
 

@@ -19,7 +19,9 @@
 #include "sql/auto_join/inherited.h"
 #include "sql/auto_join/touched.h"
 #include "sql/tables/filter_text.h"
+#include "sql/tables/masked.h"
 #include "sql/tables/selection.h"
+#include "sql/warnings/kept_hidden.h"
 
 bool
 tk_hides_anything(const TkVacated *vacated)
@@ -80,13 +82,23 @@ load_masks(const TkDefinition *d, Oid relid)
 	return entry != NULL ? tk_get_option(entry->options, "mask") : tk_no_options();
 }
 
-/* Uses the old table's present masks too, because it may have got more since it vacated the name. */
+/*
+ * Uses the old table's present masks too, because it may have got more since it vacated the name.  It may also have got
+ * the masks of the rules for that name, which hold for the new table anyway.
+ */
 static Jsonb *
 gather_masks(const TkDefinition *d, Oid relid, const TkVacated *vacated)
 {
 	Jsonb	   *masks = tk_merge_options(load_masks(d, relid), tk_get_option(vacated->options, "mask"));
+	Jsonb	   *later = load_masks(d, vacated->relid);
+	ListCell   *lc;
 
-	return tk_merge_options(masks, load_masks(d, vacated->relid));
+	foreach(lc, tk_list_option_names(later))
+	{
+		if (tk_is_kept_hidden(d, vacated->relid, lfirst(lc)) && tk_find_rule_mask(d, relid, lfirst(lc)) != NULL)
+			later = tk_remove_option(later, lfirst(lc));
+	}
+	return tk_merge_options(masks, later);
 }
 
 /*

@@ -165,7 +165,7 @@ void
 tk_hold_back_restored(const TkDefinition *d)
 {
 	Oid			publication = tk_find_owned_publication(d->pipeline_id, 0);
-	bool		has_masks = tk_tables_with_masks(d->pipeline_id) != NIL;
+	bool		has_masks = tk_tables_with_masks(d->pipeline_id) != NIL || tk_options_of(d)->column_rules != NIL;
 	ListCell   *lc;
 
 	foreach(lc, find_joining(d))

@@ -47,6 +47,7 @@
 #include "sql/auto_join/wanted.h"
 #include "sql/auto_join/withheld.h"
 #include "sql/ddl/retyped.h"
+#include "sql/ddl/ruled_names.h"
 #include "sql/ddl/rules.h"
 #include "sql/tables/joining.h"
 #include "sql/tables/resync.h"
@@ -636,6 +637,7 @@ hold_up_renamed(const TkDefinition *d, const List *touched)
 static void
 follow_pipeline(const TkDefinition *d, const List *touched)
 {
+	const List *renamed = tk_list_renamed_tables(d, touched);
 	bool		dropped = false;
 	const ListCell *lc;
 
@@ -667,6 +669,7 @@ follow_pipeline(const TkDefinition *d, const List *touched)
 			tk_follow_joining_tables(d, list_make1_oid(table->relid));
 		}
 	}
+	tk_keep_renamed_tables_hidden(d, renamed);
 	if (dropped && d->publication != NULL)
 		tk_forget_old_names(d);
 }

@@ -22,6 +22,7 @@
 #include "utils/lsyscache.h"
 #include "utils/timestamp.h"
 
+#include "server/catalog/dated_rules.h"
 #include "server/catalog/kept_keys.h"
 #include "server/catalog/members.h"
 #include "server/oids.h"
@@ -56,7 +57,8 @@ tk_check_version_of_options(Jsonb *options)
 		{"expect", "1.2", tk_remembers_names},
 		{"children", "1.2", tk_remembers_names},
 		{"auto_repair", "1.3", tk_remembers_kept_keys},
-		{"set_replica_identity", "1.3", tk_remembers_identities}
+		{"set_replica_identity", "1.3", tk_remembers_identities},
+		{"column_rules", "1.5", tk_remembers_rules}
 	};
 
 	for (int i = 0; i < (int) lengthof(needs); i++)

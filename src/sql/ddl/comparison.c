@@ -31,6 +31,7 @@
 #include "sql/ddl/comparison.h"
 #include "sql/ddl/moved_fields.h"
 #include "sql/ddl/outdated_columns.h"
+#include "sql/ddl/ruled_names.h"
 #include "sql/ddl/undone_options.h"
 #include "sql/tables/column_lists.h"
 #include "sql/tables/copy_selection.h"
@@ -356,6 +357,8 @@ compare_after_command(const TkDescription *before, const TkCommand *command)
 	diff = tk_diff(before, after, command);
 	if (diff.bits == TK_DIFF_LEFT && (command == NULL || !command->reroutes))
 		tk_note_departure(after->table, false);
+	else if (diff.bits == TK_DIFF_LEFT)
+		tk_keep_rerouted_hidden(d, before->relid);
 	if (command == NULL)
 		diff.bits = diff.bits == TK_DIFF_LEFT ? TK_DIFF_UNPUBLISHED : 0;
 	if (before->shape != NULL && after->shape != NULL)

@@ -14,7 +14,6 @@
 #include "postgres.h"
 
 #include "catalog/pg_class.h"
-#include "mb/pg_wchar.h"
 #include "utils/builtins.h"
 #include "utils/lsyscache.h"
 #include "utils/memutils.h"
@@ -24,6 +23,7 @@
 #include "records/value/mask.h"
 #include "server/catalog/proposals.h"
 #include "server/pg_compat.h"
+#include "server/table/column_masks.h"
 #include "server/table/field_names.h"
 #include "server/table/former_fields.h"
 #include "server/table/table_topic.h"
@@ -35,22 +35,24 @@
 #include "sql/ddl/shapes.h"
 
 static bool
-is_hashed(const TkSentTable *table, const TkColumn *column)
+is_hashed(const TkColumn *column)
 {
-	const TkMask *mask = tk_find_mask(table->entry->masks, column->name);
+	return column->mask != NULL && column->mask->kind == TK_MASK_HASH;
+}
 
-	return mask != NULL && mask->kind == TK_MASK_HASH && !tk_is_omitted(column);
+static bool
+has_hidden_key(const TkSentTable *table, const TkRelation *shape)
+{
+	return shape->masked_key != NULL && tk_rules_of(table->d) != NIL;
 }
 
 static uint64
 digest_unmasked(const TkSentTable *table)
 {
-	TkTableEntry entry = *table->entry;
 	TkSentTable unmasked = *table;
 	TkRelation *shape;
 
-	entry.masks = NIL;
-	unmasked.entry = &entry;
+	unmasked.unmasked = true;
 	shape = tk_describe_shape(&unmasked);
 	return shape != NULL ? tk_digest_planned_values(&unmasked, shape) : 0;
 }
@@ -61,7 +63,7 @@ describe_fields(TkDescription *description, const TkRelation *shape)
 	for (int i = 0; i < shape->ncolumns; i++)
 	{
 		const TkColumn *column = &shape->columns[i];
-		const TkMask *mask = tk_find_mask(description->table->entry->masks, column->name);
+		const TkMask *mask = column->mask;
 
 		if (!tk_has_field(description->table, column))
 			continue;
@@ -87,15 +89,16 @@ describe_records(TkDescription *description, TkRelation *shape)
 	description->has_children = table->entry->children && get_rel_relkind(table->relid) == RELKIND_RELATION &&
 		list_delete_oid(tk_sent_leaves(table), table->relid) != NIL;
 	description->values = tk_digest_planned_values(table, shape);
-	description->unmasked_values = table->entry->masks != NIL ? digest_unmasked(table) : description->values;
+	description->unmasked_values = shape->masked ? digest_unmasked(table) : description->values;
 	tk_describe_shape_key(table, shape, NIL);
+	description->hidden_key = has_hidden_key(table, shape);
 	shape->schema_prefix = name->schemas;
 	shape->key_tag = name->key_tag;
 	description->key = tk_digest_planned_key(table, shape);
 	for (int i = 0; i < shape->nkeys; i++)
-		description->hashed_key |= is_hashed(table, &shape->columns[shape->keys[i]]);
+		description->hashed_key |= is_hashed(&shape->columns[shape->keys[i]]);
 	for (int i = 0; i < shape->ncolumns; i++)
-		hashed |= is_hashed(table, &shape->columns[i]);
+		hashed |= is_hashed(&shape->columns[i]);
 	return hashed;
 }
 
@@ -151,10 +154,19 @@ describe_options(TkDescription *description)
 											   ALLOCSET_DEFAULT_SIZES);
 	MemoryContext caller = MemoryContextSwitchTo(work);
 	TkRelation *shape = tk_describe_shape(table);
-	bool		hashed;
+	List	   *columns = tk_find_column_masks(table->d, table->relid, table->entry);
+	bool		hashed = shape != NULL && describe_records(description, shape);
+	ListCell   *lc;
 
-	hashed = shape != NULL && describe_records(description, shape);
 	MemoryContextSwitchTo(caller);
+	foreach(lc, columns)
+	{
+		const TkColumnMask *column = (const TkColumnMask *) lfirst(lc);
+
+		if (column->mask != NULL && (column->origin == TK_BY_MASK || column->origin == TK_BY_RULE))
+			description->column_masks = lappend(description->column_masks,
+												tk_copy_mask(column->mask, tk_copy_name(column->name)));
+	}
 	description->topic = shape != NULL ? pstrdup(shape->topic) : "";
 	description->sent = bms_copy(description->sent);
 	description->filter = describe_filter(table);
@@ -177,6 +189,7 @@ describe_columns(TkDescription *description, const TkCommand *command)
 	if (description->shape == NULL)
 		return;
 	tk_describe_shape_key(table, description->shape, command->altered);
+	description->hidden_key = has_hidden_key(table, description->shape);
 	if (!tk_has_field_names(table->options->format))
 		return;
 	if (command->rename == NULL)
@@ -210,21 +223,9 @@ tk_describe(const TkSentTable *table, TkAspect aspect, const TkCommand *command)
 static bool
 has_masked_field(const TkDescription *description, const TkMask *mask)
 {
-	const char *name = mask->column;
-	AttrNumber	number;
+	AttrNumber	number = get_attnum(description->relid, tk_from_utf8(mask->column));
 
-	if (GetDatabaseEncoding() != PG_SQL_ASCII)
-		name = pg_any_to_server(name, (int) strlen(name), PG_UTF8);
-	number = get_attnum(description->relid, name);
 	return number > 0 && bms_is_member(number, description->sent);
-}
-
-/* Does the new mask show something that the old one has hidden?  NULL stands for no mask. */
-static bool
-shows_more(const TkMask *old, const TkMask *new)
-{
-	return new == NULL || (new->kind != old->kind && new->kind != TK_MASK_REPLACE) ||
-		(new->kind == TK_MASK_TRUNCATE && new->length > old->length);
 }
 
 /* Does a mask omit a column that had a field? */
@@ -233,7 +234,7 @@ omits_field(const TkDescription *before, const TkDescription *after)
 {
 	ListCell   *lc;
 
-	foreach(lc, after->table->entry->masks)
+	foreach(lc, after->column_masks)
 	{
 		const TkMask *new = (const TkMask *) lfirst(lc);
 
@@ -249,11 +250,11 @@ diff_masks(const TkDescription *before, const TkDescription *after)
 {
 	ListCell   *lc;
 
-	foreach(lc, before->table->entry->masks)
+	foreach(lc, before->column_masks)
 	{
 		const TkMask *old = (const TkMask *) lfirst(lc);
 
-		if (has_masked_field(after, old) && shows_more(old, tk_find_mask(after->table->entry->masks, old->column)))
+		if (has_masked_field(after, old) && tk_shows_more(old, tk_find_mask(after->column_masks, old->column)))
 			return TK_DIFF_MASKS | TK_DIFF_MASK_LIFTED;
 	}
 	return before->masks != after->masks || omits_field(before, after) ? TK_DIFF_MASKS : 0;
@@ -342,20 +343,22 @@ tk_check_field_types(const TkDescription *old, const TkDescription *new)
 static int
 diff_options(const TkDescription *before, const TkDescription *after)
 {
-	const TkTableEntry *old = before->table->entry;
 	const TkTableEntry *new = after->table->entry;
 	bool		rehashed = before->secret != NULL && after->secret != NULL && strcmp(before->secret, after->secret) != 0;
 	int			bits = diff_masks(before, after);
 
 	if (strcmp(before->topic, after->topic) != 0)
 		return TK_DIFF_TOPIC;
-	if (after->topic[0] == '\0')
+
+	/* When a hidden key is allowed, the whole table is sent anew (warnings/hidden_key.c). */
+	if (after->topic[0] == '\0' || before->hidden_key || after->hidden_key)
 		return 0;
 	if (rehashed || (bits != 0 ? before->unmasked_values != after->unmasked_values : before->values != after->values))
 		bits |= TK_DIFF_VALUE_FORM;
 	if (before->key != after->key || (rehashed && after->hashed_key))
 		bits |= TK_DIFF_KEY_BYTES;
-	if (tk_options_move_rows(old, new, rehashed))
+	if (tk_options_move_rows(before->table->entry->partition_by, before->column_masks, new->partition_by,
+							 after->column_masks, rehashed))
 		bits |= TK_DIFF_PARTITIONS;
 	if (!before->table->options->generated_columns && after->table->options->generated_columns &&
 		!bms_is_subset(after->sent, before->sent))
@@ -392,7 +395,7 @@ tk_diff(const TkDescription *before, const TkDescription *after, const TkCommand
 		diff.bits = after->present ? TK_DIFF_JOINED : TK_DIFF_LEFT;
 	if (before->aspect == TK_ASPECT_OPTIONS)
 		diff.bits = diff_options(before, after);
-	if (before->shape != NULL && after->shape != NULL)
+	if (before->shape != NULL && after->shape != NULL && !before->hidden_key && !after->hidden_key)
 		diff_columns(before, after, command, &diff);
 	return diff;
 }

@@ -25,6 +25,7 @@ typedef struct TkDescription
 	int32		pipeline_id;
 	Oid			relid;
 	const TkSentTable *table;	/* table->d lasts only until the end of the transaction */
+	bool		hidden_key;		/* so no row is sent; not set for TK_ASPECT_PRESENCE */
 
 	/* TK_ASPECT_PRESENCE */
 	bool		present;
@@ -38,6 +39,7 @@ typedef struct TkDescription
 	uint64		key;			/* digests of how keys and values are written */
 	uint64		values;
 	uint64		unmasked_values;	/* the same without the table's masks */
+	List	   *column_masks;	/* of TkMask, from the options mask and column_rules */
 	uint64		masks;			/* digest of the masks of the columns that have fields */
 	uint64		selection;		/* digest of the options that apply at a row's write, not when it is sent */
 	uint64		records;		/* digest of all that tk_diff() compares */

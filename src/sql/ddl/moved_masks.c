@@ -17,6 +17,7 @@
 
 #include "catalog/namespace.h"
 #include "catalog/pg_class.h"
+#include "miscadmin.h"
 #include "nodes/parsenodes.h"
 #include "utils/lsyscache.h"
 #include "utils/syscache.h"
@@ -25,9 +26,11 @@
 #include "server/oids.h"
 #include "server/options/option_values.h"
 #include "server/pg_compat.h"
+#include "server/table/column_masks.h"
 #include "server/table/relatives.h"
 #include "server/table/sending.h"
 #include "sql/ddl/moved_masks.h"
+#include "sql/ddl/ruled_names.h"
 #include "sql/tables/masked.h"
 #include "sql/tables/selection.h"
 #include "sql/tables/tables.h"
@@ -37,6 +40,21 @@ static List *
 list_pipelines(void)
 {
 	return list_concat(tk_load_definitions(true), tk_load_definitions(false));
+}
+
+/* Returns the pipelines that have the option column_rules.  pg_upgrade attaches partitions, but changes nothing. */
+static List *
+list_ruled_pipelines(void)
+{
+	List	   *ruled = NIL;
+	ListCell   *lc;
+
+	foreach(lc, list_pipelines())
+	{
+		if (!IsBinaryUpgrade && tk_rules_of(lfirst(lc)) != NIL)
+			ruled = lappend(ruled, lfirst(lc));
+	}
+	return ruled;
 }
 
 /*
@@ -87,6 +105,14 @@ follow_column(const RenameStmt * stmt)
 			if (entry->removed && tk_oid_set_has(below, entry->relid))
 				tk_follow_column_name(lfirst(each), entry, stmt->subname, stmt->newname);
 		}
+	}
+	foreach(lc, list_ruled_pipelines())
+	{
+		Privileged	saved;
+
+		tk_begin_section(&saved);
+		tk_keep_renamed_column_hidden(lfirst(lc), linitial_oid(table), stmt->subname, stmt->newname);
+		tk_end_section(&saved);
 	}
 }
 
@@ -194,6 +220,26 @@ was_sent_with_root(const TkDefinition *d, Oid relid, Oid parent)
 		((publication != NULL && publication->pubviaroot) || (entry != NULL && entry->removed));
 }
 
+/* keep: one of the functions of ruled_names.h */
+static void
+follow_rules(void (*keep) (const TkDefinition *, Oid, Oid), const RangeVar * table, const RangeVar * parent)
+{
+	Oid			relid = RangeVarGetRelid(table, NoLock, true);
+	Oid			parent_relid = RangeVarGetRelid(parent, NoLock, true);
+	ListCell   *lc;
+
+	if (!OidIsValid(relid) || !OidIsValid(parent_relid))
+		return;
+	foreach(lc, list_ruled_pipelines())
+	{
+		Privileged	saved;
+
+		tk_begin_section(&saved);
+		keep(lfirst(lc), relid, parent_relid);
+		tk_end_section(&saved);
+	}
+}
+
 /*
  * After DETACH PARTITION or NO INHERIT a table keeps the masks of its former ancestors, because the pipeline may send
  * it or one of its descendants, now or later.
@@ -222,6 +268,7 @@ keep_masks(const RangeVar * table, const RangeVar * former_parent)
 						 was_sent_with_root(d, relid, parent) ? collect_masks(d, above, false) : tk_no_options());
 		keep_selection(d, relid, above);
 	}
+	follow_rules(tk_keep_detached_hidden, table, former_parent);
 }
 
 /*
@@ -229,12 +276,13 @@ keep_masks(const RangeVar * table, const RangeVar * former_parent)
  * pgoutput sends their Relation messages again, and decoding looks up their masks anew.
  */
 static void
-follow_arrival(const RangeVar * table)
+follow_arrival(const RangeVar * table, const RangeVar * parent)
 {
 	Oid			relid = RangeVarGetRelid(table, NoLock, true);
 
 	if (OidIsValid(relid))
 		tk_masks_change(relid);
+	follow_rules(tk_keep_attached_hidden, table, parent);
 }
 
 static void
@@ -251,7 +299,9 @@ follow_relatives(const AlterTableStmt * stmt)
 		else if (command->subtype == AT_DropInherit)
 			keep_masks(stmt->relation, castNode(RangeVar, command->def));
 		else if (command->subtype == AT_AddInherit)
-			follow_arrival(stmt->relation);
+			follow_arrival(stmt->relation, castNode(RangeVar, command->def));
+		else if (command->subtype == AT_AttachPartition && stmt->objtype != OBJECT_INDEX)
+			follow_rules(tk_keep_attached_hidden, castNode(PartitionCmd, command->def)->name, stmt->relation);
 	}
 }
 

@@ -10,31 +10,24 @@
  */
 #include "postgres.h"
 
+#include "server/table/column_masks.h"
 #include "server/table/table_key.h"
 #include "server/table/types.h"
 #include "sql/ddl/moved_rows.h"
 #include "sql/ddl/shapes.h"
 
-static bool
-mask_alike(const TkMask *a, const TkMask *b, bool rehashed)
-{
-	if (a == NULL || b == NULL)
-		return a == b;
-	return a->kind == b->kind && a->length == b->length && (a->kind != TK_MASK_HASH || !rehashed) &&
-		(a->kind != TK_MASK_REPLACE || strcmp(a->text, b->text) == 0);
-}
-
 bool
-tk_options_move_rows(const TkTableEntry *before, const TkTableEntry *after, bool rehashed)
+tk_options_move_rows(const List *before, const List *old_masks, const List *after, const List *new_masks, bool rehashed)
 {
-	if (list_length(before->partition_by) != list_length(after->partition_by))
+	if (list_length(before) != list_length(after))
 		return true;
-	for (int i = 0; i < list_length(after->partition_by); i++)
+	for (int i = 0; i < list_length(after); i++)
 	{
-		const char *column = tk_copy_name(list_nth(after->partition_by, i));
+		const char *column = tk_copy_name(list_nth(after, i));
+		const TkMask *mask = tk_find_mask(new_masks, column);
 
-		if (strcmp(list_nth(before->partition_by, i), list_nth(after->partition_by, i)) != 0 ||
-			!mask_alike(tk_find_mask(before->masks, column), tk_find_mask(after->masks, column), rehashed))
+		if (strcmp(list_nth(before, i), list_nth(after, i)) != 0 || !tk_masks_alike(tk_find_mask(old_masks, column), mask) ||
+			(rehashed && mask != NULL && mask->kind == TK_MASK_HASH))
 			return true;
 	}
 	return false;

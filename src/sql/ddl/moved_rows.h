@@ -9,8 +9,9 @@
 
 #include "sql/ddl/changed_keys.h"
 
-/* rehashed: the secret of the masks has changed. */
-extern bool tk_options_move_rows(const TkTableEntry *before, const TkTableEntry *after, bool rehashed);
+/* before, after: the values of that option.  rehashed: the secret of the masks has changed. */
+extern bool tk_options_move_rows(const List *before, const List *old_masks, const List *after, const List *new_masks,
+								 bool rehashed);
 
 extern bool tk_command_moves_rows(const TkSentTable *table, const TkKeyChange *change);
 

@@ -22,6 +22,7 @@
 #include "server/catalog/relay_copies.h"
 #include "server/oids.h"
 #include "server/pg_compat.h"
+#include "server/table/column_masks.h"
 #include "server/table/generated_columns.h"
 #include "server/table/table_key.h"
 #include "server/table/table_shape.h"
@@ -34,21 +35,25 @@
  * Descriptions
  */
 
-/* For the shape it only matters whether a mask omits the column or makes it a string. */
 static void
-apply_mask(const TkSentTable *table, TkColumn *column, bool unlisted)
+apply_masks(const TkSentTable *table, TkRelation *shape)
 {
-	static const TkMask omit = {.kind = TK_MASK_OMIT};
-	static const TkMask hide = {.kind = TK_MASK_HASH};
-	TkType		own = column->type;
-	const TkMask *mask = tk_find_mask(table->entry->masks, column->name);
+	TkMaskSources sources = tk_load_mask_sources(table->d, table->relid, table->entry);
+	const List *decided;
 
-	if (mask != NULL)
-		tk_mask_column(column, mask->kind == TK_MASK_OMIT ? &omit : &hide);
-	if (unlisted || tk_has_missing_type(table->relid, column->number))
-		tk_mask_column(column, &omit);
-	if (column->mask != NULL)
-		column->hidden_type = memcpy(palloc(sizeof(TkType)), &own, sizeof(TkType));
+	if (table->unmasked)
+		sources.masks = sources.rules = NIL;
+	decided = tk_decide_masks(&sources, tk_list_columns(table->relid));
+	for (TkColumn *column = shape->columns; column < shape->columns + shape->ncolumns; column++)
+	{
+		const TkMask *mask = tk_column_by_number(decided, column->number)->mask;
+
+		if (mask == NULL)
+			continue;
+		column->hidden_type = memcpy(palloc(sizeof(TkType)), &column->type, sizeof(TkType));
+		tk_mask_column(column, tk_copy_mask(mask, column->name));
+		shape->masked = true;
+	}
 }
 
 static void
@@ -62,12 +67,7 @@ describe_columns(const TkSentTable *table, Relation rel, TkRelation *shape)
 	if (table->options->generated_columns)
 		published = bms_union(published, tk_added_columns(rel, published, table->entry));
 	tk_describe_columns(shape, rel, published, &types);
-	for (int i = 0; i < shape->ncolumns; i++)
-	{
-		const char *name = get_attname(table->relid, (AttrNumber) shape->columns[i].number, true);
-
-		apply_mask(table, &shape->columns[i], name == NULL || tk_is_unlisted(table->d, table->entry, name));
-	}
+	apply_masks(table, shape);
 	tk_apply_value_modes(shape, rel, table->options);
 	(void) tk_apply_domains(shape, rel, table->options->layout.like_debezium);
 	tk_fit_types(shape, table->options->format, table->options->scalars);

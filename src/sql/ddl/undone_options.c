@@ -16,6 +16,7 @@
 #include "utils/datum.h"
 #include "utils/memutils.h"
 
+#include "server/table/column_masks.h"
 #include "sql/ddl/revisions.h"
 #include "sql/ddl/undone_options.h"
 
@@ -50,6 +51,7 @@ keep_description(const TkDescription *description)
 {
 	MemoryContext caller = MemoryContextSwitchTo(CurTransactionContext);
 	KeptDescription *kept = palloc(sizeof(KeptDescription));
+	ListCell   *lc;
 
 	kept->description = *description;
 	kept->description.table = NULL;
@@ -57,6 +59,9 @@ keep_description(const TkDescription *description)
 	kept->description.secret = copy_text(description->secret);
 	kept->description.filter = copy_text(description->filter);
 	kept->description.sent = bms_copy(description->sent);
+	kept->description.column_masks = list_copy(description->column_masks);
+	foreach(lc, kept->description.column_masks)
+		lfirst(lc) = tk_copy_mask(lfirst(lc), ((const TkMask *) lfirst(lc))->column);
 	kept->pipeline_options = copy_options(description->table->d->raw_options);
 	kept->table_options = copy_options(description->table->entry->options);
 	MemoryContextSwitchTo(caller);

@@ -11,6 +11,7 @@
  */
 #include "postgres.h"
 
+#include "catalog/pg_type.h"
 #include "miscadmin.h"
 #include "storage/lmgr.h"
 #include "utils/builtins.h"
@@ -22,9 +23,11 @@
 #include "server/catalog/members.h"
 #include "server/catalog/proposals.h"
 #include "server/locks.h"
+#include "server/options/dated_options.h"
 #include "server/options/option_values.h"
 #include "server/pg_compat.h"
 #include "server/runtime/registry.h"
+#include "server/table/column_masks.h"
 #include "server/table/leaves.h"
 #include "server/table/relatives.h"
 #include "server/table/table_key.h"
@@ -46,12 +49,12 @@ propose_secret(const TkDefinition *d)
 }
 
 static void
-check_secret(const TkDefinition *d, const char *column, Oid relid)
+check_secret(const TkDefinition *d, const char *what)
 {
 	if (tk_mask_key(d) == NULL)
 		ereport(ERROR,
 				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
-				 errmsg("column \"%s\" of table %s can't be hashed without a secret", column, tk_qualified_name(relid)),
+				 errmsg("%s can't be hashed without a secret", what),
 				 errdetail("Neither the user mapping of role \"%s\" for server \"%s\" nor that for PUBLIC has the option mask_key.",
 						   GetUserNameFromId(d->owner, false), d->server_name),
 				 errhint("Use %s.", propose_secret(d))));
@@ -72,8 +75,70 @@ tk_check_masks(const TkDefinition *d, Oid relid, const TkTableOptions *table)
 					 errmsg("column \"%s\" of table %s does not exist", mask->column, tk_qualified_name(relid)),
 					 errdetail("The option mask of the table in pipeline \"%s\" names it.", d->name)));
 		if (mask->kind == TK_MASK_HASH)
-			check_secret(d, mask->column, relid);
+			check_secret(d, psprintf("column \"%s\" of table %s", mask->column, tk_qualified_name(relid)));
 	}
+}
+
+bool
+tk_has_hashing_rule(const TkDefinition *d)
+{
+	const ListCell *lc;
+
+	foreach(lc, tk_rules_of(d))
+	{
+		const TkMask *mask = ((const TkColumnRule *) lfirst(lc))->mask;
+
+		if (mask != NULL && mask->kind == TK_MASK_HASH)
+			return true;
+	}
+	return false;
+}
+
+void
+tk_check_column_rules(const TkDefinition *d)
+{
+	if (tk_has_hashing_rule(d))
+		check_secret(d, psprintf("the columns of pipeline \"%s\"", d->name));
+}
+
+/* DDL that renames a column doesn't see rules that have not committed yet, so it has to wait for them. */
+void
+tk_lock_newly_hidden(const TkDefinition *before, const TkDefinition *after)
+{
+	ListCell   *each;
+	ListCell   *lc;
+
+	foreach(each, tk_published_oids(before))
+	{
+		Oid			relid = lfirst_oid(each);
+		const TkTableEntry *entry = tk_load_table_entry(before, relid);
+		const List *old = tk_find_column_masks(before, relid, entry);
+		bool		hides = false;
+
+		foreach(lc, tk_find_column_masks(after, relid, entry))
+		{
+			const TkColumnMask *column = (const TkColumnMask *) lfirst(lc);
+
+			hides |= tk_reveals(column->mask, tk_column_by_number(old, column->number)->mask);
+		}
+		if (hides && tk_is_table_of(relid, before->owner))
+			LockRelationOid(relid, AccessShareLock);
+	}
+}
+
+const TkMask *
+tk_find_rule_mask(const TkDefinition *d, Oid relid, const char *name)
+{
+	TkColumnMask column = {.number = get_attnum(relid, name),.name = pstrdup(name)};
+	TkMaskSources sources;
+
+	if (tk_rules_of(d) == NIL)
+		return NULL;
+	sources = tk_load_mask_sources(d, relid, tk_load_table_entry(d, relid));
+	sources.masks = NIL;
+	sources.listing = NULL;
+	(void) tk_decide_masks(&sources, list_make1(&column));
+	return column.origin == TK_BY_RULE ? column.mask : NULL;
 }
 
 void
@@ -97,7 +162,9 @@ tk_check_sent_key(const TkDefinition *d, Oid relid, const TkTableOptions *table,
 					 errmsg("pipeline \"%s\" can't leave out column \"%s\" of table %s", d->name, column,
 							tk_qualified_name(relid)),
 					 errdetail("It is part of the records' key.")));
-		if (mask != NULL && mask->kind != TK_MASK_HASH)
+
+		/* With rules DDL may have set the mask, and the table gets the warning not_sent instead. */
+		if (tk_spoils_key(mask) && tk_rules_of(d) == NIL)
 			ereport(elevel,
 					(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
 					 errmsg("column \"%s\" of table %s can only be masked by a hash", column, tk_qualified_name(relid)),
@@ -132,12 +199,12 @@ tk_masks_change(Oid relid)
 {
 	ListCell   *lc;
 
-	CacheInvalidateRelcacheByRelid(tk_require_own_table("pipeline_table"));
 	foreach(lc, tk_tables_below(list_make1_oid(relid)))
 	{
 		if (SearchSysCacheExists1(RELOID, ObjectIdGetDatum(lfirst_oid(lc))))
 			CacheInvalidateRelcacheByRelid(lfirst_oid(lc));
 	}
+	tk_invalidate_dated_options();
 }
 
 Oid
@@ -158,6 +225,8 @@ tk_find_masking_relative(const TkDefinition *d, Oid relid, const char *column)
 void
 tk_warn_of_clear_column(const TkDefinition *d, Oid relid, const char *column, const char *detail)
 {
+	if (tk_find_rule_mask(d, relid, column) != NULL)
+		return;
 	ereport(WARNING,
 			(errmsg(TK_IN_CLEAR, d->name, column, tk_qualified_name(relid)),
 			 errdetail("%s", detail),
@@ -177,7 +246,8 @@ tk_tell_of_unmasked(const TkDefinition *d, Oid relid, Jsonb *before, Jsonb *afte
 		const char *column = ((const TkMask *) lfirst(lc))->column;
 		Oid			relative;
 
-		if (tk_find_mask(new->masks, column) != NULL || get_attnum(relid, column) <= 0)
+		if (tk_find_mask(new->masks, column) != NULL || get_attnum(relid, column) <= 0 ||
+			tk_find_rule_mask(d, relid, column) != NULL)
 			continue;
 		relative = tk_find_masking_relative(d, relid, column);
 		if (OidIsValid(relative))
@@ -247,8 +317,34 @@ tk_add_masks(const TkDefinition *d, Oid relid, Jsonb *others, Jsonb *new)
 	add_options(d, relid, row, tk_set_option(tk_no_options(), "mask", tk_merge_options(masks, new)),
 				row == NULL && d->publication == NULL && tk_published_operations(d, relid) == 0);
 	tk_check_stored_masks(d->pipeline_id, relid);
-	CacheInvalidateRelcacheByRelid(tk_require_own_table("pipeline_table"));
+	tk_invalidate_dated_options();
 	tk_definition_follows(d->pipeline_id);
+}
+
+Jsonb *
+tk_take_off_masks(const TkDefinition *d, Oid relid, ArrayType *columns)
+{
+	const TkTableEntry *entry = tk_load_table_entry(d, relid);
+	Jsonb	   *before = entry != NULL ? tk_get_option(entry->options, "mask") : tk_no_options();
+	Jsonb	   *masks = before;
+	JsonbValue	none = {.type = jbvNull};
+	Datum	   *names;
+	int			n;
+
+	deconstruct_array(columns, TEXTOID, -1, false, TYPALIGN_INT, &names, NULL, &n);
+	for (int i = 0; i < n; i++)
+	{
+		const char *name = TextDatumGetCString(names[i]);
+
+		if (!tk_has_option(before, name))
+			ereport(ERROR,
+					(errcode(ERRCODE_UNDEFINED_OBJECT),
+					 errmsg("the option mask of table %s in pipeline \"%s\" has no column \"%s\"",
+							tk_qualified_name(relid), d->name, name),
+					 errhint("The view kafka.pipeline_columns shows which rule or option hides a column.")));
+		masks = tk_remove_option(masks, name);
+	}
+	return tk_set_option(tk_no_options(), "mask", JB_ROOT_COUNT(masks) > 0 ? masks : JsonbValueToJsonb(&none));
 }
 
 void

@@ -11,7 +11,7 @@
 
 #define TK_IN_CLEAR "pipeline \"%s\" sends column \"%s\" of table %s in clear from now on"
 
-/* Gives the WARNING TK_IN_CLEAR with this detail, and a hint that hides the column again. */
+/* Gives the WARNING TK_IN_CLEAR with this detail, and a hint that hides the column again, unless a rule hides it. */
 extern void tk_warn_of_clear_column(const TkDefinition *d, Oid relid, const char *column, const char *detail);
 
 /*
@@ -19,6 +19,16 @@ extern void tk_warn_of_clear_column(const TkDefinition *d, Oid relid, const char
  * Later, columns may have other names, and if the secret is gone the pipeline stops.
  */
 extern void tk_check_masks(const TkDefinition *d, Oid relid, const TkTableOptions *table);
+
+/* For the option column_rules: has a rule the mask "hash"?  The second function then checks that there is a secret. */
+extern bool tk_has_hashing_rule(const TkDefinition *d);
+extern void tk_check_column_rules(const TkDefinition *d);
+
+/* Locks the tables in which new rules hide more than the old ones, against DDL.  Call it before the pipeline is locked. */
+extern void tk_lock_newly_hidden(const TkDefinition *before, const TkDefinition *after);
+
+/* Returns the mask that the rules would give a column without a mask of its own, or NULL. */
+extern const TkMask *tk_find_rule_mask(const TkDefinition *d, Oid relid, const char *name);
 
 /* Checks that rows with different keys still have them in their records.  elevel: ERROR or WARNING. */
 extern void tk_check_sent_key(const TkDefinition *d, Oid relid, const TkTableOptions *table, int elevel);
@@ -49,6 +59,9 @@ extern Oid	tk_find_masking_relative(const TkDefinition *d, Oid relid, const char
 
 /* Adds masks to those that the table has: "others" only for columns that have none, "new" for any. */
 extern void tk_add_masks(const TkDefinition *d, Oid relid, Jsonb *others, Jsonb *new);
+
+/* Returns the change of options that takes off the masks of these columns, a text[], and keeps the others. */
+extern Jsonb *tk_take_off_masks(const TkDefinition *d, Oid relid, ArrayType *columns);
 
 /* Adds options to a table that is no part of the pipeline, so that it is held back (selection.h). */
 extern void tk_store_selection_of_parent(const TkDefinition *d, Oid relid, Jsonb *selection);

@@ -10,6 +10,7 @@
 #include "utils/lsyscache.h"
 
 #include "server/pg_compat.h"
+#include "server/table/column_masks.h"
 #include "server/table/generated_columns.h"
 #include "server/table/table_key.h"
 #include "sql/tables/checks.h"
@@ -66,7 +67,7 @@ find_remedy(const TkDefinition *d, Oid relid, const TkTableOptions *table, const
 {
 	const TkMask *mask = tk_find_mask(table->masks, column);
 
-	if (mask != NULL && mask->kind == TK_MASK_OMIT)
+	if (mask != NULL && mask->kind == TK_MASK_OMIT && tk_rules_of(d) == NIL)
 		return "Give it another mask than \"omit\", such as \"hash\".";
 	if (table->columns != NIL && tk_has_column(table->columns, column) == table->except)
 		return "Let the option columns keep it.";

@@ -22,11 +22,11 @@
 #include "server/catalog/journal.h"
 #include "server/catalog/warnings.h"
 #include "server/oids.h"
-#include "server/options/dated_options.h"
 #include "server/options/option_values.h"
 #include "server/pg_compat.h"
 #include "server/subtransaction.h"
 #include "server/table/children.h"
+#include "server/table/column_masks.h"
 #include "server/table/generated_columns.h"
 #include "server/table/hypertables.h"
 #include "server/table/leaves.h"
@@ -36,9 +36,6 @@
 
 /* A larger table is taken to have rows, because DDL must not read all that VACUUM hasn't truncated. */
 #define SEARCHED_BLOCKS 1024
-
-/* Up to so many relatives are looked up one by one.  For more, a scan of all tables' options is cheaper. */
-#define LOOKED_UP_RELATIVES 100
 
 int
 tk_operations_of_publication(const TkDefinition *d)
@@ -294,22 +291,34 @@ tk_is_left_out(const TkDefinition *d, Oid relid, const char *column)
 List *
 tk_masked_columns(const TkDefinition *d, Oid relid)
 {
-	List	   *relatives = tk_tables_above_and_below(list_make1_oid(relid));
 	List	   *names = NIL;
-	ListCell   *each;
+	const ListCell *lc;
+
+	foreach(lc, tk_load_mask_sources(d, relid, tk_load_table_entry(d, relid)).masks)
+	{
+		char	   *name = tk_from_utf8(((const TkMask *) lfirst(lc))->column);
+
+		truncate_identifier(name, (int) strlen(name), false);
+		names = list_append_unique(names, makeString(name));
+	}
+	return names;
+}
+
+/* A column list leaves out generated columns without anybody having chosen that. */
+List *
+tk_hidden_columns(const TkDefinition *d, Oid relid)
+{
+	bool		listed = tk_column_list(relid, tk_publication_of_table(d, relid)) != NULL;
+	List	   *names = NIL;
 	ListCell   *lc;
 
-	if (list_length(relatives) > LOOKED_UP_RELATIVES)
-		relatives = tk_oids_in_set(relatives, tk_tables_with_masks(d->pipeline_id));
-	foreach(each, d->pipeline_id != 0 ? tk_load_table_entries(d, relatives) : NIL)
+	foreach(lc, tk_find_column_masks(d, relid, tk_load_table_entry(d, relid)))
 	{
-		foreach(lc, tk_parse_table_options(((const TkTableEntry *) lfirst(each))->options, "a table")->masks)
-		{
-			char	   *name = pstrdup(((const TkMask *) lfirst(lc))->column);
+		const TkColumnMask *column = (const TkColumnMask *) lfirst(lc);
 
-			truncate_identifier(name, (int) strlen(name), false);
-			names = list_append_unique(names, makeString(name));
-		}
+		if (column->mask != NULL ||
+			(listed && tk_is_left_out(d, relid, column->name) && get_attgenerated(relid, column->number) == '\0'))
+			names = lappend(names, column->name);
 	}
 	return names;
 }

@@ -19,6 +19,7 @@ typedef struct TkSentTable
 	Oid			relid;			/* it has the topic */
 	const TkTableEntry *entry;	/* its options; never NULL */
 	int			operations;		/* TK_OP_* bits that are published and sent */
+	bool		unmasked;		/* its shape is described as if there were neither masks nor rules */
 	List	   *planned;		/* for kafka.check(): the set of the other tables that the pipeline would get */
 	Node	   *planned_filter; /* for kafka.check(): the row filter that its own publications would get */
 	bool		planned_by_pattern; /* for kafka.check(): the table would join only by the option include */
@@ -72,8 +73,11 @@ extern bool tk_has_sent_rows(Oid relid);
 /* Has the table a column list without this column? */
 extern bool tk_is_left_out(const TkDefinition *d, Oid relid, const char *column);
 
-/* Returns the names (String) of the columns that the table, its ancestors or its descendants mask. */
+/* Returns the names (String) in the option mask of the table and its relatives, also those that no column has now. */
 extern List *tk_masked_columns(const TkDefinition *d, Oid relid);
+
+/* Returns the names (char *) of the columns that the pipeline doesn't send in clear, or wouldn't, for any reason. */
+extern List *tk_hidden_columns(const TkDefinition *d, Oid relid);
 
 /* Deleted rows count too, until VACUUM has removed their blocks.  So does a file that TRUNCATE may have replaced. */
 extern bool tk_has_had_rows(Oid relid);

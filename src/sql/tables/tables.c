@@ -73,6 +73,7 @@
 #include "sql/auto_join/wanted.h"
 #include "sql/auto_join/withheld.h"
 #include "sql/ddl/comparison.h"
+#include "sql/ddl/ruled_names.h"
 #include "sql/tables/checks.h"
 #include "sql/tables/column_lists.h"
 #include "sql/tables/filter.h"
@@ -83,6 +84,7 @@
 #include "sql/tables/selection.h"
 #include "sql/tables/tables.h"
 #include "sql/warnings/compaction.h"
+#include "sql/warnings/kept_hidden.h"
 #include "sql/warnings/masked_topics.h"
 #include "sql/warnings/review.h"
 #include "sql/warnings/topic_history.h"
@@ -90,6 +92,7 @@
 PG_FUNCTION_INFO_V1(tk_add_table);
 PG_FUNCTION_INFO_V1(tk_remove_table);
 PG_FUNCTION_INFO_V1(tk_set_table);
+PG_FUNCTION_INFO_V1(tk_unmask);
 
 /* How often it is tried to lock several tables at the same time */
 #define LOCK_ATTEMPTS 2000
@@ -843,8 +846,9 @@ tk_follow_column_name(const TkDefinition *d, const TkTableEntry *entry, const ch
 		return;
 
 	/*
-	 * A name that is left out remains so: often another column gets it soon.  The list of a removed table may have
-	 * the new name from a dropped column, which must not reveal this one.  An empty list would mean all columns.
+	 * A name that is left out remains so: often another column gets it soon.  The list of a removed table may
+	 * have the new name from a dropped column, which must not reveal this one.  An empty list would mean all
+	 * columns.
 	 */
 	foreach(lc, entry->columns)
 	{
@@ -1052,6 +1056,7 @@ end_call(const TkDefinition *d, Oid relid, const Privileged *saved)
 	if (!tk_is_developing())
 		tk_warn_of_shared_topics(d, list_make1_oid(relid));
 	tk_compare_masked_tables(d, list_make1_oid(relid));
+	tk_warn_of_kept_hidden(d, relid, NIL);
 	tk_review_tables(d, list_make1_oid(relid));
 	(void) tk_update_definition(d->pipeline_id, "enabled = enabled", false);
 	tk_end_privileged(saved);
@@ -1231,10 +1236,10 @@ change_masks(const TkDefinition *d, Oid relid, Jsonb *before, Jsonb *after)
 	Jsonb	   *masks = tk_get_option(after, "mask");
 	ListCell   *lc;
 
-	/* Hints repeat a copy's masks, which include the former names of its columns. */
+	/* Hints repeat a table's masks, which include the former names of its columns. */
 	foreach(lc, tk_list_option_names(tk_get_option(before, "mask")))
 	{
-		if (get_attnum(relid, lfirst(lc)) <= 0 && tk_is_relay_copy(relid))
+		if (get_attnum(relid, lfirst(lc)) <= 0)
 			masks = tk_remove_option(masks, lfirst(lc));
 	}
 	if (JB_ROOT_COUNT(masks) > 0)
@@ -1286,6 +1291,7 @@ copy_children(const TkDefinition *d, Oid relid)
 	CommandCounterIncrement();
 	foreach(lc, tk_tables_below(list_make1_oid(relid)))
 	{
+		tk_keep_rerouted_hidden(d, lfirst_oid(lc));
 		if (lfirst_oid(lc) != relid && tk_publishes_leaf(d, lfirst_oid(lc)))
 			tk_copy_joined(d, lfirst_oid(lc));
 		else if (lfirst_oid(lc) != relid)
@@ -1293,13 +1299,10 @@ copy_children(const TkDefinition *d, Oid relid)
 	}
 }
 
-/* SQL: kafka.set_table(pipeline name, table regclass, options jsonb) → void */
-Datum
-tk_set_table(PG_FUNCTION_ARGS)
+/* Ends the call too. */
+static void
+set_table(TkDefinition *d, Oid relid, Jsonb *change)
 {
-	TkDefinition *d = begin_call(fcinfo, "set_table()");
-	Oid			relid = PG_GETARG_OID(1);
-	Jsonb	   *change = PG_GETARG_JSONB_P(2);
 	bool		owned = tk_is_table_of(relid, GetUserId());
 	Privileged	saved;
 	Jsonb	   *before;
@@ -1308,7 +1311,6 @@ tk_set_table(PG_FUNCTION_ARGS)
 	bool		other_records;
 	char	   *what;
 
-	tk_check_repeated_names(fcinfo, 2);
 	if (owned || needs_owner(change))
 		tk_check_table(d->name, relid);
 	else
@@ -1330,7 +1332,7 @@ tk_set_table(PG_FUNCTION_ARGS)
 	if (before == NULL && owned && change_kept_options(d, relid, change))
 	{
 		end_call(d, relid, &saved);
-		PG_RETURN_VOID();
+		return;
 	}
 	if (before == NULL && owned && tk_masks_partitions(d, relid, change))
 		before = tk_no_options();
@@ -1371,5 +1373,44 @@ tk_set_table(PG_FUNCTION_ARGS)
 	if (tk_has_option(before, "topic") && tk_has_option(change, "topic"))
 		tk_compare_masked_tables(d, tk_tables_with_given_topic(d->pipeline_id, described->table->entry->settings.topic));
 	end_call(d, relid, &saved);
+}
+
+/* SQL: kafka.set_table(pipeline name, table regclass, options jsonb) → void */
+Datum
+tk_set_table(PG_FUNCTION_ARGS)
+{
+	TkDefinition *d = begin_call(fcinfo, "set_table()");
+
+	tk_check_repeated_names(fcinfo, 2);
+	set_table(d, PG_GETARG_OID(1), PG_GETARG_JSONB_P(2));
+	PG_RETURN_VOID();
+}
+
+/* SQL: kafka.unmask(pipeline name, table regclass, columns text[]) → void */
+Datum
+tk_unmask(PG_FUNCTION_ARGS)
+{
+	TkDefinition *d = begin_call(fcinfo, "unmask()");
+	Oid			relid = PG_GETARG_OID(1);
+	List	   *relatives;
+	Privileged	saved;
+	ListCell   *lc;
+
+	tk_check_table(d->name, relid);
+	d = lock_against_ddl(d->name, relid, true);
+
+	/* The masks have also held for the relatives that are sent under their own names. */
+	tk_begin_privileged(&saved);
+	relatives = tk_find_sent_tables(d, list_delete_oid(tk_tables_above_and_below(list_make1_oid(relid)), relid));
+	foreach(lc, relatives)
+		lfirst(lc) = tk_describe(lfirst(lc), TK_ASPECT_OPTIONS, NULL);
+	tk_end_privileged(&saved);
+	SPI_connect();
+	set_table(d, relid, tk_take_off_masks(d, relid, PG_GETARG_ARRAYTYPE_P(2)));
+	tk_begin_privileged(&saved);
+	foreach(lc, tk_compare_pipeline(d, relatives))
+		tk_follow_options(d, lfirst_oid(lc), false);
+	tk_end_privileged(&saved);
+	SPI_finish();
 	PG_RETURN_VOID();
 }

@@ -27,7 +27,9 @@
 
 #include "server/oids.h"
 #include "server/runtime/wal_reader.h"
+#include "server/table/column_masks.h"
 #include "server/table/sending.h"
+#include "sql/tables/sent.h"
 #include "sql/tables/tables.h"
 #include "sql/takeover/history.h"
 
@@ -239,11 +241,35 @@ suspect_lost_tables(History *history, const TkDefinition *d)
 	}
 }
 
+/* The rules are written for today's names, but an earlier change is judged by the names of its time. */
+static bool
+suspect_ruled_names(History *history, const TkDefinition *d, Oid relid)
+{
+	ScanKeyData key;
+	ListCell   *lc;
+
+	if (tk_hidden_columns(d, relid) == NIL)
+		return false;
+	suspect_lost_columns(history, relid);
+	ScanKeyInit(&key, Anum_pg_class_oid, BTEqualStrategyNumber, F_OIDEQ, ObjectIdGetDatum(relid));
+	foreach(lc, tk_list_versions(RelationRelationId, ClassOidIndexId, 1, &key))
+	{
+		Form_pg_class then = (Form_pg_class) GETSTRUCT((HeapTuple) lfirst(lc));
+		TransactionId xid = find_replacer(history, lfirst(lc));
+
+		if (TransactionIdIsValid(xid) && get_relname_relid(NameStr(then->relname), then->relnamespace) != relid)
+			add_suspect(history, xid, psprintf("Table %s was renamed since.", tk_qualified_name(relid)));
+	}
+	return true;
+}
+
 /* choices: of TkTableChoice */
 static void
 suspect_migrations(History *history, const TkDefinition *d, const List *choices)
 {
+	const List *ruled = tk_rules_of(d) != NIL ? tk_published_oids(d) : NIL;
 	bool		hides = false;
+	bool		names_count = choices != NIL;
 	const ListCell *lc;
 
 	foreach(lc, choices)
@@ -256,7 +282,9 @@ suspect_migrations(History *history, const TkDefinition *d, const List *choices)
 		suspect_lost_columns(history, choice->relid);
 		hides = true;
 	}
-	if (choices != NIL)
+	foreach(lc, ruled)
+		names_count |= suspect_ruled_names(history, d, lfirst_oid(lc));
+	if (names_count)
 		suspect_renamed_schemas(history);
 	if (hides)
 		suspect_lost_tables(history, d);

@@ -1,6 +1,6 @@
 /*
  * masked_copies.c
- *	  Warns when a new table or column evidently copies a masked column, and is sent in clear.
+ *	  Warns when a new table or column evidently copies a hidden column, and is sent in clear.
  *
  *	CREATE TABLE users_new (LIKE users);
  *	ALTER TABLE users ADD COLUMN email_new text;
@@ -10,7 +10,8 @@
  *
  * The command that makes the copy gets the WARNING at once.  The row in kafka.warning is stored only at commit, because
  * the same transaction may still set a mask.  It may also attach the empty table as a partition.  That stores no row
- * either, if the table is then no longer sent under its own name (store_copy).
+ * either, if the table is then no longer sent under its own name (store_copy).  But if the transaction has written to
+ * the table, it doesn't help that the copy is renamed or dropped by then: those rows are sent by the names of their time.
  */
 #include "postgres.h"
 
@@ -28,9 +29,13 @@
 #include "server/catalog/journal.h"
 #include "server/catalog/members.h"
 #include "server/catalog/proposals.h"
+#include "server/catalog/warning_hints.h"
 #include "server/catalog/warnings.h"
+#include "server/oids.h"
+#include "server/table/column_masks.h"
+#include "server/table/relatives.h"
 #include "server/table/sending.h"
-#include "sql/auto_join/touched.h"
+#include "server/table/table_key.h"
 #include "sql/auto_join/wanted.h"
 #include "sql/tables/sent.h"
 #include "sql/warnings/masked_copies.h"
@@ -40,6 +45,8 @@ typedef struct ClearCopy
 	int32		pipeline_id;
 	Oid			relid;
 	AttrNumber	column;
+	char	   *first_name;		/* of the column */
+	List	   *first_names;	/* of the table, as TkRuledName */
 	char	   *reason;
 } ClearCopy;
 
@@ -73,22 +80,47 @@ may_be_sent(const TkDefinition *d, Oid relid)
  * cover the rows from before the ATTACH.
  */
 static bool
-is_hidden(const TkDefinition *d, Oid relid, const char *column)
+is_masked(const TkDefinition *d, const ClearCopy *copy, char *name, const List *table_names)
 {
-	const TkTableEntry *entry = tk_load_table_entry(d, relid);
+	const TkTableEntry *entry = tk_load_table_entry(d, copy->relid);
+	TkMaskSources sources = tk_load_mask_sources(d, copy->relid, entry);
+	TkColumnMask column = {.number = copy->column,.name = name};
 
-	return (entry != NULL && tk_find_mask(entry->masks, tk_to_utf8(column)) != NULL) ||
-		tk_is_left_out(d, relid, column);
+	sources.masks = entry != NULL ? entry->masks : NIL;
+	sources.names = table_names != NIL ? table_names : sources.names;
+	(void) tk_decide_masks(&sources, list_make1(&column));
+	return column.mask != NULL;
 }
 
-/* Returns the name of the copy's column, or NULL if that column is masked, left out or dropped by now. */
+/* Returns the present name of the copy's column, or NULL if it was dropped. */
+static char *
+name_column(const ClearCopy *copy)
+{
+	return OidIsValid(get_atttype(copy->relid, copy->column)) ? get_attname(copy->relid, copy->column, true) : NULL;
+}
+
+/* The same, and NULL too if the column is hidden by now */
 static char *
 name_clear_column(const TkDefinition *d, const ClearCopy *copy)
 {
-	char	   *column = get_attname(copy->relid, copy->column, true);
-	bool		exists = OidIsValid(get_atttype(copy->relid, copy->column));	/* false if it was dropped */
+	char	   *column = name_column(copy);
 
-	return exists && !is_hidden(d, copy->relid, column) ? column : NULL;
+	return column != NULL && !is_masked(d, copy, column, NIL) && !tk_is_left_out(d, copy->relid, column) ? column : NULL;
+}
+
+/* May the transaction have written values that are sent under the copy's first names? */
+static bool
+was_filled_in_clear(const TkDefinition *d, const ClearCopy *copy)
+{
+	const TkTableEntry *entry = tk_load_table_entry(d, copy->relid);
+
+	if (is_masked(d, copy, copy->first_name, copy->first_names) ||
+		(entry != NULL && entry->except && tk_has_column(entry->columns, copy->first_name)) ||
+		(get_attnum(copy->relid, copy->first_name) == copy->column && tk_is_left_out(d, copy->relid, copy->first_name)))
+		return false;
+	if (!SearchSysCacheExists1(RELOID, ObjectIdGetDatum(copy->relid)))
+		return tk_has_stale_keys(d, copy->relid);
+	return tk_any_oid(tk_tables_below(list_make1_oid(copy->relid)), tk_is_written_here);
 }
 
 /* A table has only one warning unmasked_copy, so the hint must hide all its columns that are in the list "all". */
@@ -100,8 +132,8 @@ store_copy(const ClearCopy *copy, const List *all)
 	List	   *columns = NIL;
 	const ListCell *lc;
 
-	if (d == NULL || d->dropping || name_clear_column(d, copy) == NULL ||
-		(!may_be_sent(d, copy->relid) && !tk_sends_any_rows(d, copy->relid)))
+	if (d == NULL || d->dropping || (name_clear_column(d, copy) == NULL && !was_filled_in_clear(d, copy)) ||
+		(!may_be_sent(d, copy->relid) && !tk_sends_any_rows(d, copy->relid) && !tk_has_stale_keys(d, copy->relid)))
 		return;
 	foreach(lc, all)
 	{
@@ -110,8 +142,17 @@ store_copy(const ClearCopy *copy, const List *all)
 		if (other->pipeline_id == copy->pipeline_id && other->relid == copy->relid && name_clear_column(d, other))
 			columns = lappend(columns, name_clear_column(d, other));
 	}
-	warning.hint = psprintf("Hide it: %s. Values that are sent already stay in its topic.",
-							tk_propose_omission(d, copy->relid, columns, NULL));
+	if (columns != NIL)
+		warning.hint = psprintf("Hide it: %s. Values that are sent already stay in its topic.",
+								tk_propose_omission(d, copy->relid, columns, NULL));
+	else if (SearchSysCacheExists1(RELOID, ObjectIdGetDatum(copy->relid)))
+		warning.hint = psprintf("The values that were written to the copy stay in the topic. To be rid of them, %s, "
+								"and delete the old topic.", tk_propose_new_topic(d, copy->relid));
+	else
+	{
+		warning.hint = tk_make_nameless_hint(d, warning.kind, warning.reason);
+		warning.has_whole_hint = true;
+	}
 	(void) tk_store_warning(d, &warning);
 }
 
@@ -153,6 +194,8 @@ warn_of_copy(const TkDefinition *d, Oid relid, const char *column, Oid source, c
 	copy->pipeline_id = d->pipeline_id;
 	copy->relid = relid;
 	copy->column = get_attnum(relid, column);
+	copy->first_name = pstrdup(column);
+	copy->first_names = tk_list_ruled_names(tk_tables_above(list_make1_oid(relid)));
 	copy->reason = psprintf("column \"%s\" of table %s seems to copy the hidden column \"%s\" of table %s, "
 							"and is sent in clear",
 							column, tk_qualified_name(relid), original, tk_qualified_name(source));
@@ -167,7 +210,7 @@ warn_of_copy(const TkDefinition *d, Oid relid, const char *column, Oid source, c
 void
 tk_warn_of_copied_table(const TkDefinition *d, Oid relid, const List *sources, const List *remembered)
 {
-	List	   *passed = list_concat(tk_masked_columns(d, relid), remembered);
+	List	   *hidden = tk_hidden_columns(d, relid);
 	const ListCell *each;
 	ListCell   *lc;
 
@@ -178,13 +221,16 @@ tk_warn_of_copied_table(const TkDefinition *d, Oid relid, const List *sources, c
 		Oid			source = lfirst_oid(each);
 		List	   *masked = tk_masked_columns(d, source);
 
-		foreach(lc, tk_column_names(source))
+		/* A last rule for everything also matches templates and other tables that nobody has meant to hide. */
+		bool		ruled = may_be_sent(d, source) || tk_publishes_leaf(d, source);
+
+		foreach(lc, tk_hidden_columns(d, source))
 		{
 			char	   *name = (char *) lfirst(lc);
 
-			if (get_attnum(relid, name) > 0 && !list_member(passed, makeString(name)) &&
-				(list_member(masked, makeString(name)) ||
-				 (get_attgenerated(source, get_attnum(source, name)) == '\0' && tk_is_left_out(d, source, name))))
+			if (get_attnum(relid, name) > 0 && !tk_has_column(hidden, name) &&
+				!list_member(remembered, makeString(name)) &&
+				(ruled || list_member(masked, makeString(name)) || tk_is_left_out(d, source, name)))
 				warn_of_copy(d, relid, name, source, name);
 		}
 	}
@@ -219,7 +265,6 @@ find_category(Oid relid, const char *name)
 void
 tk_warn_of_copied_columns(const TkDefinition *d, const AlterTableStmt * stmt, Oid relid)
 {
-	List	   *masked = tk_masked_columns(d, relid);
 	const ListCell *each;
 	ListCell   *lc;
 
@@ -227,13 +272,15 @@ tk_warn_of_copied_columns(const TkDefinition *d, const AlterTableStmt * stmt, Oi
 	{
 		const		AlterTableCmd *command = lfirst_node(AlterTableCmd, each);
 		char	   *column = command->subtype == AT_AddColumn ? castNode(ColumnDef, command->def)->colname : NULL;
+		List	   *hidden = column != NULL ? tk_hidden_columns(d, relid) : NIL;
 		const char *original = NULL;
 
-		if (column == NULL || list_member(masked, makeString(column)) || find_category(relid, column) == '\0')
+		if (hidden == NIL || tk_has_column(hidden, column) || find_category(relid, column) == '\0' ||
+			!tk_is_at_home(d->pipeline_id) || (!may_be_sent(d, relid) && tk_masked_columns(d, relid) == NIL))
 			continue;
-		foreach(lc, masked)
+		foreach(lc, hidden)
 		{
-			const char *name = strVal(lfirst(lc));
+			const char *name = (const char *) lfirst(lc);
 
 			if (is_named_after(column, name) && find_category(relid, name) == find_category(relid, column) &&
 				(original == NULL || strcmp(name, original) < 0))

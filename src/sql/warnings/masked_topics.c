@@ -548,7 +548,7 @@ tk_follow_masked_topics(Node *stmt, const List *sources)
 		}
 		else if (any)
 			tk_compare_masked_topics(d);
-		else if (is_masking(d))
+		else if (!d->dropping)
 		{
 			if (OidIsValid(altered))
 				tk_warn_of_copied_columns(d, alter, altered);

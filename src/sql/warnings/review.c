@@ -133,6 +133,14 @@ tk_add_finding(TkReview *review, TkWarningKind kind, const char *reason, const c
 	warning->parts = lappend(warning->parts, memcpy(palloc(sizeof(TkWarning)), &part, sizeof(TkWarning)));
 }
 
+const TkColumnMask *
+tk_reviewed_column(TkReview *review, const char *name)
+{
+	if (review->masks == NIL)
+		review->masks = tk_find_column_masks(review->table->d, review->table->relid, review->table->entry);
+	return tk_column_by_name(review->masks, name);
+}
+
 /* Runs all reviewers, and skips tables that were just dropped.  The members of each finding are an OID set. */
 static List *
 review_members(const TkSentTable *table, const List *members)
@@ -186,6 +194,7 @@ static void
 review_table(const TkSentTable *table, const List *members, const List *warned)
 {
 	List	   *findings = review_members(table, members);
+	bool		had_hidden_key = tk_oid_set_has(warned, table->relid) && tk_has_hidden_key_warning(table->d, table->relid);
 	ListCell   *lc;
 
 	foreach(lc, findings)
@@ -196,6 +205,8 @@ review_table(const TkSentTable *table, const List *members, const List *warned)
 	tk_warn_of_overruled_selections(table, members);
 	if (tk_oid_set_has(warned, table->relid))
 		withdraw_vanished(table, members, findings);
+	if (had_hidden_key && !tk_has_hidden_key_warning(table->d, table->relid))
+		tk_follow_allowed_key(table);
 }
 
 /* Returns those of the changed tables that are the table "sent" or its descendants. */

@@ -10,6 +10,7 @@
 #include "utils/relcache.h"
 
 #include "server/catalog/warnings.h"
+#include "server/table/column_masks.h"
 #include "server/table/hypertables.h"
 #include "sql/tables/sent.h"
 
@@ -18,6 +19,7 @@ typedef struct TkReview
 	const TkSentTable *table;
 	Relation	root;			/* the table that has the topic */
 	Relation	member;			/* the root, or a partition or child at any depth, sent or not */
+	List	   *masks;			/* the cache of tk_reviewed_column() */
 	List	   *findings;		/* of TkWarning */
 } TkReview;
 
@@ -29,6 +31,13 @@ typedef struct TkReview
  * caches.  It must not use SPI or raise an error.
  */
 extern void tk_add_finding(TkReview *review, TkWarningKind kind, const char *reason, const char *hint);
+
+/* Returns the mask of one of the root's columns. */
+extern const TkColumnMask *tk_reviewed_column(TkReview *review, const char *name);
+
+/* In hidden_key.c: these find a member that isn't sent because its key is hidden, and act on the end of that. */
+extern void tk_review_hidden_key(TkReview *review, const List *key);
+extern void tk_follow_allowed_key(const TkSentTable *table);
 
 /* The reviewers in review_children.c, review_key.c, review_outbox.c and review_partition_by.c */
 extern void tk_review_children(TkReview *review);

@@ -139,12 +139,6 @@ loses_in_debezium(Oid type, bool element)
 }
 
 /* A masked key column is exact whatever its type, because its hash is made from PostgreSQL's text of the value. */
-static bool
-is_masked(const TkTableEntry *entry, const char *column)
-{
-	return tk_find_mask(entry->masks, tk_to_utf8(column)) != NULL;
-}
-
 static void
 review_types(TkReview *review, const List *key)
 {
@@ -157,7 +151,7 @@ review_types(TkReview *review, const List *key)
 		/* With "intervals": "string" an interval loses nothing. */
 		if (review->table->options->modes.string_intervals && getBaseType(type) == INTERVALOID)
 			continue;
-		if (loses_in_debezium(type, false) && !is_masked(review->table->entry, lfirst(lc)))
+		if (loses_in_debezium(type, false) && tk_reviewed_column(review, lfirst(lc))->mask == NULL)
 			tk_add_finding(review, TK_WARNING_KEY_INEXACT,
 						   psprintf("different rows of table %s can have the same key: "
 									"Debezium's scalars don't tell all values of column \"%s\" apart",
@@ -326,6 +320,7 @@ tk_review_key(TkReview *review)
 	if (review->member->rd_rel->relkind != RELKIND_RELATION || !tk_sends_rows_of(review->table, member))
 		return;
 	key = find_key(review);
+	tk_review_hidden_key(review, key);
 	if (old_rows && review_identity(review, key == NIL ? TK_WARNING_NO_KEY : TK_WARNING_KEY_NOT_LOGGED))
 		return;
 	if (review->table->entry->outbox)

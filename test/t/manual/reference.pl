@@ -105,6 +105,7 @@ subtest 'a role without privileges can call only what anybody may' => sub {
 		value            => q('1'),
 		schema           => q('1'),
 		lsn              => q('0/1'),
+		columns          => q('{}'),
 		config           => q('{}'),
 		headers          => q('{}'),
 		condition        => q('true'),

@@ -24,7 +24,8 @@ my %covered;
 
 # These need another server or extension, so the test that has one follows their hints.
 my %elsewhere = (upgraded => 'upgrade/pg_upgrade.pl', compressed_chunks => 'neighbours/timescaledb.pl',
-	metadata_lost => 'formats/lost_schemas.pl', topic_expires => 'brokers/changed_settings.pl');
+	metadata_lost => 'formats/lost_schemas.pl', topic_expires => 'brokers/changed_settings.pl',
+	kept_hidden => 'security/column_rules.pl');
 
 my ($pipeline, %in);    # the pipeline in work, and its database
 

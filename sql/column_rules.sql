@@ -1,0 +1,105 @@
+--
+-- The option column_rules: bad values, precedence, the view kafka.pipeline_columns, check(), and copies of columns.
+-- test/t/security/column_rules.pl has the migrations.
+--
+\set include `echo "${PG_ABS_SRCDIR:-.}/sql/include"`
+\i :include/records.sql
+SET client_min_messages = warning;
+CREATE EXTENSION transactional_kafka;
+CREATE SERVER kafka FOREIGN DATA WRAPPER transactional_kafka OPTIONS ("bootstrap.servers" :'broker');
+CREATE TABLE users (id int PRIMARY KEY, "Email" text, name text, city text, pin text, note text,
+	twice int GENERATED ALWAYS AS (2 * id) STORED);
+CREATE TABLE calls (id int PRIMARY KEY, phone text, note text) PARTITION BY LIST (id);
+CREATE TABLE calls_1 PARTITION OF calls DEFAULT;
+CREATE TABLE outbox (id int PRIMARY KEY, aggregatetype text, aggregateid text, payload text, note text);
+CREATE PUBLICATION ruled FOR TABLE users, calls, outbox;
+CALL kafka.create_pipeline('regress_rules', 'kafka', publication => 'ruled',
+	options => '{"envelope": "plain", "metadata_headers": false, "topic_partitions": 1, "tables": {
+		"outbox": {"route": "outbox"},
+		"users": {"mask": {"city": {"truncate": 2}}, "columns": ["id", "Email", "name", "city", "pin"]}}}');
+CREATE FUNCTION set_rules(rules jsonb) RETURNS void
+RETURN kafka.alter_pipeline('regress_rules', jsonb_build_object('column_rules', rules));
+
+-- Bad values
+SELECT set_rules('{"pattern": ".*", "mask": "omit"}');
+SELECT set_rules('[{"pattern": ".*"}]');
+SELECT set_rules('[{"pattern": ".*", "mask": null}]');
+SELECT set_rules('[{"pattern": "a", "mask": "none"}, {"pattern": ".*", "mask": "hide"}]');
+SELECT set_rules('[{"patern": ".*", "mask": "omit"}]');
+SELECT set_rules('[{"pattern": "*.email", "mask": "omit"}]');
+SELECT set_rules('[{"pattern": "a)|(b", "mask": "omit"}]');
+\set VERBOSITY terse
+SELECT set_rules('[{"pattern": ".*", "mask": "hash"}]');
+\set VERBOSITY default
+SELECT kafka.unmask('regress_rules', 'users', '{pin}');
+
+-- Each of these patterns matches users.pin, however it begins.
+CREATE FUNCTION hides_pin(pattern text) RETURNS boolean LANGUAGE sql AS $$
+	SELECT set_rules(jsonb_build_array(jsonb_build_object('pattern', pattern, 'mask', 'omit')));
+	SELECT sent_as = 'omit' FROM kafka.pipeline_columns WHERE "column" = 'pin'
+$$;
+SELECT bool_and(hides_pin(p)) FROM unnest(ARRAY['PUBLIC[.]Users\.pin', 'publicx?\.users\.pin', 'other\.t\.(a|b)|.*pin',
+	'other|public.users.pin', 'pubx{0}lic\.users\.(puk|pin)', 'public\.\.*users\.pin', 'other(a)|.*\.pin']) p;
+SELECT bool_or(hides_pin(p)) FROM unnest(ARRAY['pin', 'users\.pin', 'public\.users', 'public\.user\.(pin|puk)']) p;
+
+-- The first match decides, after the options columns and mask. A partition has the names of its ancestors too.
+SELECT set_rules('[{"pattern": ".*\\.email|public\\.calls\\.phone", "mask": {"replace": "-"}},
+	{"pattern": ".*\\.(id|email|name|city|note)", "mask": "none"}, {"pattern": ".*\\.name", "mask": "omit"},
+	{"pattern": "iban", "mask": "omit"}, {"pattern": ".*", "mask": "omit"}]');
+SELECT "table", "column", sent_as, mask, decided_by, rule, left(pattern, 12) FROM kafka.pipeline_columns;
+SELECT state, found FROM kafka.check('kafka', 'regress_rules') WHERE item = 'option column_rules';
+INSERT INTO users VALUES (1, 'a@example.org', 'Ann', 'Berlin', '1234', 'unlisted');
+INSERT INTO calls VALUES (1, '555', 'open');
+INSERT INTO outbox VALUES (1, 'regress_rules', 'a', 'untouched');
+SELECT * FROM records('regress_rules.public.users');
+SELECT * FROM records('regress_rules.public.calls_1');
+SELECT DISTINCT value FROM records('outbox.event.regress_rules');
+
+-- Other roles see nothing.
+CREATE ROLE regress_stranger;
+SET ROLE regress_stranger;
+SELECT count(*) FROM kafka.pipeline_columns;
+RESET ROLE;
+DROP ROLE regress_stranger;
+
+-- check() predicts a hidden key.
+SELECT state, found FROM kafka.check('kafka', 'regress_planned', '{users}',
+	options => '{"column_rules": [{"pattern": ".*", "mask": {"truncate": 1}}]}') WHERE item ^@ 'table';
+
+-- A rule for a partition stays in force when its rows come to be sent as the root's.
+\set VERBOSITY terse
+SELECT set_rules('[{"pattern": "public\\.calls_1\\.phone|.*\\.(email|pin)", "mask": "omit"}]');
+ALTER PUBLICATION ruled SET (publish_via_partition_root = true);
+SELECT * FROM records('regress_rules.public.calls');
+CALL kafka.drop_pipeline('regress_rules');
+DROP PUBLICATION ruled;
+
+-- A copy of a column gives a warning however the column is hidden, also if the transaction renames or drops the copy.
+CREATE TABLE by_mask (id int PRIMARY KEY, pin text);
+CREATE TABLE by_rule (LIKE by_mask INCLUDING ALL);
+CREATE TABLE unfilled (LIKE by_mask INCLUDING ALL);
+INSERT INTO by_mask VALUES (1, '1234');
+INSERT INTO by_rule VALUES (1, '1234');
+CALL kafka.create_pipeline('regress_copies', 'kafka', options => '{"include": "public\\.(by_.*|unfilled)",
+	"column_rules": [{"pattern": ".*\\.(by_rule|unfilled)\\.pin", "mask": "omit"}],
+	"tables": {"by_mask": {"mask": {"pin": "omit"}}}}');
+BEGIN;
+CREATE TABLE by_backup (LIKE by_rule INCLUDING ALL);
+ALTER TABLE by_mask ADD pin_new text;
+UPDATE by_mask SET pin_new = pin;
+ALTER TABLE by_mask DROP pin;
+ALTER TABLE by_mask RENAME pin_new TO pin;
+ALTER TABLE by_rule ADD pin2 text;
+UPDATE by_rule SET pin2 = pin;
+ALTER TABLE by_rule DROP pin2;
+ALTER TABLE unfilled ADD pin2 text;
+ALTER TABLE unfilled DROP pin2;
+COMMIT;
+SELECT "table" FROM kafka.warnings WHERE kind = 'unmasked_copy' ORDER BY 1;
+
+CALL kafka.drop_pipeline('regress_copies');
+DROP FUNCTION hides_pin, set_rules;
+DROP TABLE users, calls, outbox, by_mask, by_rule, by_backup, unfilled;
+DROP SERVER kafka;
+DROP EXTENSION transactional_kafka;
+DROP SCHEMA kafka;

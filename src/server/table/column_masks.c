@@ -1,0 +1,249 @@
+/*
+ * column_masks.c
+ *	  Decides the mask of each column of a table, for the worker and for sessions.
+ *
+ * tk_decide_masks() is the only function that knows the precedence of the options columns, mask and column_rules.  It
+ * runs when a table is described, and never for a row.  Its callers differ only in their sources: sessions take today's
+ * catalog, decode/masks.c also that of a change's time, and sql/ddl/ruled_names.c the names from before a command.
+ *
+ * A publication decides whether the rows of a partition come under its own name or under that of its root.  A rule for
+ * public.users.email must hold in both cases, so rules know a table by the names of its ancestors too.
+ */
+#include "postgres.h"
+
+#include "utils/lsyscache.h"
+#include "utils/rel.h"
+
+#include "server/catalog/relay_copies.h"
+#include "server/oids.h"
+#include "server/options/dated_options.h"
+#include "server/table/column_masks.h"
+#include "server/table/generated_columns.h"
+#include "server/table/relatives.h"
+#include "server/table/types.h"
+
+static const TkColumnMask no_column = {.origin = TK_BY_DEFAULT};
+
+List *
+tk_list_columns(Oid relid)
+{
+	Relation	rel = RelationIdGetRelation(relid);
+	List	   *columns = NIL;
+
+	if (!RelationIsValid(rel))
+		return NIL;
+	for (int i = 0; i < RelationGetNumberOfAttributes(rel); i++)
+	{
+		Form_pg_attribute attribute = TupleDescAttr(RelationGetDescr(rel), i);
+		TkColumnMask *column;
+
+		if (attribute->attisdropped)
+			continue;
+		column = palloc0(sizeof(TkColumnMask));
+		column->number = attribute->attnum;
+		column->name = pstrdup(NameStr(attribute->attname));
+		columns = lappend(columns, column);
+	}
+	RelationClose(rel);
+	return columns;
+}
+
+static void
+apply_table_options(const TkMaskSources *sources, TkColumnMask *column)
+{
+	static const TkMask omit = {.kind = TK_MASK_OMIT};
+
+	column->mask = &omit;
+	if (tk_has_missing_type(sources->relid, column->number))
+		column->origin = TK_BY_MISSING_TYPE;
+	else if (tk_is_unlisted(sources->d, sources->listing, column->name))
+		column->origin = TK_BY_COLUMNS;
+	else
+	{
+		column->mask = sources->masks != NIL ? tk_find_mask(sources->masks, tk_copy_name(column->name)) : NULL;
+		column->origin = column->mask != NULL ? TK_BY_MASK : TK_BY_DEFAULT;
+	}
+}
+
+/* A rule that allows all columns of a parent doesn't allow those that only its child has. */
+static bool
+has_column(Oid ancestor, Oid relid, const TkColumnMask *column)
+{
+	const char *name;
+
+	if (ancestor == relid)
+		return true;
+	name = get_attname(relid, column->number, true);
+	return name != NULL && get_attnum(ancestor, name) > 0;
+}
+
+static void
+apply_rule(const TkMaskSources *sources, int index, const TkRuledName *name, List *columns)
+{
+	const TkColumnRule *rule = list_nth(sources->rules, index);
+	ListCell   *lc;
+
+	if (!tk_rule_may_match(rule, name->qualified))
+		return;
+	foreach(lc, columns)
+	{
+		TkColumnMask *column = (TkColumnMask *) lfirst(lc);
+
+		if (column->origin != TK_BY_DEFAULT || !tk_rule_matches(rule, name->qualified, column->name) ||
+			(rule->mask == NULL && !has_column(name->relid, sources->relid, column)))
+			continue;
+		column->mask = rule->mask;
+		column->origin = TK_BY_RULE;
+		column->rule = rule;
+		column->rule_number = index + 1;
+	}
+}
+
+/* The rules are the outer loop, because PostgreSQL keeps only 32 compiled expressions. */
+List *
+tk_decide_masks(const TkMaskSources *sources, List *columns)
+{
+	const ListCell *lc;
+
+	foreach(lc, columns)
+		apply_table_options(sources, lfirst(lc));
+	for (int i = 0; i < list_length(sources->rules); i++)
+	{
+		foreach(lc, sources->names)
+			apply_rule(sources, i, lfirst(lc), columns);
+	}
+	return columns;
+}
+
+List *
+tk_list_ruled_names(const List *relids)
+{
+	List	   *names = NIL;
+	const ListCell *lc;
+
+	foreach(lc, relids)
+	{
+		TkRuledName *name = palloc(sizeof(TkRuledName));
+		const char *table = get_rel_name(lfirst_oid(lc));
+
+		name->relid = lfirst_oid(lc);
+		name->schema = get_namespace_name(get_rel_namespace(name->relid));
+		if (table == NULL || name->schema == NULL)
+			continue;
+		name->qualified = psprintf("%s.%s", name->schema, table);
+		names = lappend(names, name);
+	}
+	return names;
+}
+
+const List *
+tk_rules_of(const TkDefinition *d)
+{
+	return tk_has_option(d->raw_options, "column_rules") ? tk_options_of(d)->column_rules : NIL;
+}
+
+List *
+tk_load_masks(const TkDefinition *d, const List *relids)
+{
+	List	   *masks = NIL;
+	ListCell   *lc;
+
+	if (relids == NIL || d->pipeline_id == 0)
+		return NIL;
+	foreach(lc, tk_load_table_entries(d, tk_oids_in_set(relids, tk_tables_with_masks(d->pipeline_id))))
+		masks = list_concat(masks, ((const TkTableEntry *) lfirst(lc))->masks);
+	return masks;
+}
+
+/* A table may have thousands of partitions, so these are listed only if any other table has masks. */
+static bool
+may_have_masked_descendants(const TkDefinition *d, Oid relid)
+{
+	FormData_pg_class form;
+
+	return tk_read_class(relid, &form) && form.relhassubclass &&
+		list_delete_oid(tk_tables_with_masks(d->pipeline_id), relid) != NIL;
+}
+
+TkMaskSources
+tk_load_mask_sources(const TkDefinition *d, Oid relid, const TkTableEntry *entry)
+{
+	TkMaskSources sources = {.d = d,.relid = relid,.listing = entry};
+	List	   *relatives = tk_tables_above(list_make1_oid(relid));
+
+	if (entry == NULL || !entry->outbox)
+		sources.rules = tk_rules_of(d);
+	if (sources.rules != NIL)
+		sources.names = tk_list_ruled_names(relatives);
+	if (may_have_masked_descendants(d, relid))
+		relatives = tk_tables_above_and_below(list_make1_oid(relid));
+	sources.masks = list_concat_copy(entry != NULL ? entry->masks : NIL,
+									 tk_load_masks(d, list_delete_oid(relatives, relid)));
+	return sources;
+}
+
+List *
+tk_find_column_masks(const TkDefinition *d, Oid relid, const TkTableEntry *entry)
+{
+	TkMaskSources sources = tk_load_mask_sources(d, relid, entry);
+
+	return tk_decide_masks(&sources, tk_list_columns(relid));
+}
+
+const TkColumnMask *
+tk_column_by_name(const List *columns, const char *name)
+{
+	const ListCell *lc;
+
+	foreach(lc, columns)
+	{
+		if (strcmp(((const TkColumnMask *) lfirst(lc))->name, name) == 0)
+			return lfirst(lc);
+	}
+	return &no_column;
+}
+
+/* The list is in the order of the numbers, and lacks only dropped columns. */
+const TkColumnMask *
+tk_column_by_number(const List *columns, int number)
+{
+	for (int i = Min(number, list_length(columns)) - 1; i >= 0; i--)
+	{
+		if (((const TkColumnMask *) list_nth(columns, i))->number == number)
+			return list_nth(columns, i);
+	}
+	return &no_column;
+}
+
+TkMask *
+tk_copy_mask(const TkMask *mask, const char *column)
+{
+	TkMask	   *copy = palloc(sizeof(TkMask));
+
+	*copy = *mask;
+	copy->column = pstrdup(column);
+	if (mask->text != NULL)
+		copy->text = pstrdup(mask->text);
+	return copy;
+}
+
+bool
+tk_masks_alike(const TkMask *a, const TkMask *b)
+{
+	if (a == NULL || b == NULL)
+		return a == b;
+	return a->kind == b->kind && a->length == b->length && (a->kind != TK_MASK_REPLACE || strcmp(a->text, b->text) == 0);
+}
+
+bool
+tk_shows_more(const TkMask *old, const TkMask *new)
+{
+	return tk_reveals(old, new) || (tk_spoils_key(old) && new != NULL && new->kind == TK_MASK_HASH);
+}
+
+bool
+tk_reveals(const TkMask *old, const TkMask *new)
+{
+	return old != NULL &&
+		(new == NULL || (new->kind == TK_MASK_TRUNCATE && (old->kind != TK_MASK_TRUNCATE || old->length < new->length)));
+}

@@ -1,0 +1,92 @@
+/*
+ * column_masks.h
+ *	  Decides the mask of each column of a table, for the worker and for sessions.
+ */
+#ifndef TK_COLUMN_MASKS_H
+#define TK_COLUMN_MASKS_H
+
+#include "postgres.h"
+
+#include "server/catalog/catalog.h"
+
+/* What has decided on a column, in the order of precedence */
+typedef enum TkMaskOrigin
+{
+	TK_BY_MISSING_TYPE,			/* a relay lacks its type */
+	TK_BY_COLUMNS,				/* the option columns, where no column list of a publication applies it */
+	TK_BY_MASK,					/* the option mask of the table or of a relative */
+	TK_BY_RULE,
+	TK_BY_DEFAULT
+} TkMaskOrigin;
+
+typedef struct TkColumnMask
+{
+	AttrNumber	number;
+	char	   *name;			/* in the database's encoding */
+	const TkMask *mask;			/* NULL: the column is sent in clear */
+	TkMaskOrigin origin;
+	const TkColumnRule *rule;	/* these two are set for TK_BY_RULE */
+	int			rule_number;	/* from 1 */
+} TkColumnMask;
+
+/* A name by which rules know a table */
+typedef struct TkRuledName
+{
+	Oid			relid;
+	char	   *schema;
+	char	   *qualified;		/* "schema.table", without quotes */
+} TkRuledName;
+
+/* All that the decision depends on, as of today or of an earlier time */
+typedef struct TkMaskSources
+{
+	const TkDefinition *d;
+	Oid			relid;
+	const TkTableEntry *listing;	/* the options with "columns"; or NULL */
+	const List *masks;			/* of TkMask: the table's own, and then those of its relatives */
+	const List *rules;			/* of TkColumnRule; NIL for an outbox */
+	const List *names;			/* of TkRuledName: the table and its ancestors; only needed with rules */
+} TkMaskSources;
+
+/* Returns an undecided TkColumnMask for each column.  Give one a former name to learn what held under that name. */
+extern List *tk_list_columns(Oid relid);
+
+/* Decides on these columns, and returns them.  It reads only the catalog caches, so decoding can call it. */
+extern List *tk_decide_masks(const TkMaskSources *sources, List *columns);
+
+/* Returns the TkRuledNames of those tables that still exist. */
+extern List *tk_list_ruled_names(const List *relids);
+
+/* Returns the pipeline's TkColumnRules. */
+extern const List *tk_rules_of(const TkDefinition *d);
+
+/* Returns the TkMasks that the stored options of these tables have. */
+extern List *tk_load_masks(const TkDefinition *d, const List *relids);
+
+/* These go by today's catalog, for a table with these options (NULL: none).  They are not for use amid decoding. */
+extern TkMaskSources tk_load_mask_sources(const TkDefinition *d, Oid relid, const TkTableEntry *entry);
+extern List *tk_find_column_masks(const TkDefinition *d, Oid relid, const TkTableEntry *entry);
+
+/* Return a column of such a list.  For one that it lacks the result has no mask, and the number 0. */
+extern const TkColumnMask *tk_column_by_name(const List *columns, const char *name);
+extern const TkColumnMask *tk_column_by_number(const List *columns, int number);
+
+/* Returns a copy that lasts as long as the current memory context.  column: its name, in UTF-8. */
+extern TkMask *tk_copy_mask(const TkMask *mask, const char *column);
+
+/*
+ * These compare two masks, where NULL stands for none.  Do the records have the same values?  Do they tell consumers
+ * more, if only by a hash?  Do they have characters of a value that the old mask has hidden?
+ */
+extern bool tk_masks_alike(const TkMask *a, const TkMask *b);
+extern bool tk_shows_more(const TkMask *old, const TkMask *new);
+extern bool tk_reveals(const TkMask *old, const TkMask *new);
+
+/* Would different rows get the same key if a column of the key had this mask? */
+static inline bool
+tk_spoils_key(const TkMask *mask)
+{
+	return mask != NULL && mask->kind != TK_MASK_HASH;
+}
+
+#endif							/* TK_COLUMN_MASKS_H */

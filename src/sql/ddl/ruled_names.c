@@ -1,0 +1,324 @@
+/*
+ * ruled_names.c
+ *	  Keeps a column hidden when it loses the name by which a rule has hidden it.
+ *
+ *	ALTER TABLE users RENAME email TO contact;			-- with a rule for public\.users\.email
+ *	ALTER TABLE users RENAME TO users_old;
+ *	ALTER TABLE users DETACH PARTITION users_eu;
+ *
+ * After such a command the masks are decided twice, by the former names and by the present ones.  If the present ones
+ * reveal a column, the rule's mask is stored in the table's option mask, which comes before the rules.  It commits with
+ * the command, and from then on it follows the column as any mask does (moved_masks.c).  A table that isn't sent is
+ * followed too, because it may join later.
+ *
+ * Migrations build a table under a name that nobody has allowed, and then put it into the place of a sent one, by a
+ * swap or by ATTACH.  Keeping all its columns hidden would empty the records of the sent table.  So in these cases a
+ * rule that doesn't tell columns apart may lapse.  A rule that singles out a column never does.
+ */
+#include "postgres.h"
+
+#include "utils/lsyscache.h"
+#include "utils/rel.h"
+
+#include "server/catalog/warning_kinds.h"
+#include "server/oids.h"
+#include "server/options/dated_options.h"
+#include "server/options/option_values.h"
+#include "server/table/column_masks.h"
+#include "server/table/relatives.h"
+#include "server/table/sending.h"
+#include "sql/auto_join/touched.h"
+#include "sql/auto_join/vacated.h"
+#include "sql/ddl/ruled_names.h"
+#include "sql/tables/masked.h"
+#include "sql/tables/sent.h"
+#include "sql/warnings/kept_hidden.h"
+#include "sql/warnings/review.h"
+#include "sql/warnings/topic_history.h"
+
+/* A pattern that matches this name of a table or column is taken to match any. */
+#define ANY_NAME "zqxj"
+
+/* Which of the former rules may lapse */
+typedef enum Lapse
+{
+	LAPSE_NONE,
+	LAPSE_CATCH_ALL,			/* those for all columns of all tables in the schema */
+	LAPSE_WHOLE_TABLE			/* those for all columns of the table */
+} Lapse;
+
+/* How things were for a table before the command */
+typedef struct Former
+{
+	TkMaskSources sources;
+	List	   *columns;		/* from tk_list_columns() */
+	Lapse		lapse;
+	Jsonb	   *lasting;		/* masks whose columns no rule lapses for; or NULL */
+	bool		quiet;
+} Former;
+
+typedef struct Renamed
+{
+	const TkTouched *table;
+	const TkVacated *taken;		/* its new name is that of a sent table; or NULL */
+} Renamed;
+
+/* The option columns may be taken off later, so it doesn't count. */
+static TkMaskSources
+load_sources(const TkDefinition *d, Oid relid)
+{
+	TkMaskSources sources = tk_load_mask_sources(d, relid, tk_load_table_entry(d, relid));
+
+	sources.listing = NULL;
+	return sources;
+}
+
+/* Returns the present state, for the caller to take back what the command has done. */
+static Former
+begin_former(const TkDefinition *d, Oid relid)
+{
+	Former		former = {.sources = load_sources(d, relid),.columns = tk_list_columns(relid)};
+
+	return former;
+}
+
+/* Returns the table whose name and masks count for the rows of this one. */
+static Oid
+find_judged_table(const TkDefinition *d, Oid relid)
+{
+	Oid			root = tk_find_sending(d, relid).root;
+
+	return OidIsValid(root) ? root : relid;
+}
+
+static bool
+is_judged_itself(const TkDefinition *d, Oid relid)
+{
+	char		kind = get_rel_relkind(relid);
+
+	return (kind == RELKIND_RELATION || kind == RELKIND_PARTITIONED_TABLE) &&
+		get_rel_persistence(relid) != RELPERSISTENCE_TEMP && find_judged_table(d, relid) == relid;
+}
+
+/* Returns those among a table and its descendants.  The table comes first, because its new masks hold for the others. */
+static List *
+list_judged_tables(const TkDefinition *d, Oid top)
+{
+	return tk_filter_tables(d, lcons_oid(top, list_delete_oid(tk_tables_below(list_make1_oid(top)), top)),
+							is_judged_itself);
+}
+
+static bool
+lapses(const Former *former, const TkColumnMask *column)
+{
+	const ListCell *lc;
+
+	if (former->lapse == LAPSE_NONE || (former->lasting != NULL && tk_has_option(former->lasting, column->name)))
+		return false;
+	foreach(lc, former->sources.names)
+	{
+		const TkRuledName *name = (const TkRuledName *) lfirst(lc);
+
+		if (tk_rule_matches(column->rule, former->lapse == LAPSE_CATCH_ALL ? psprintf("%s." ANY_NAME, name->schema) :
+							name->qualified, ANY_NAME))
+			return true;
+	}
+	return false;
+}
+
+static void
+keep_hidden(const Former *former)
+{
+	const TkDefinition *d = former->sources.d;
+	Oid			relid = find_judged_table(d, former->sources.relid);
+	TkMaskSources sources = load_sources(d, relid);
+	const List *present = tk_decide_masks(&sources, tk_list_columns(relid));
+	Jsonb	   *masks = tk_no_options();
+	ListCell   *lc;
+
+	if (sources.rules == NIL)
+		return;					/* an outbox */
+	foreach(lc, tk_decide_masks(&former->sources, former->columns))
+	{
+		const TkColumnMask *then = (const TkColumnMask *) lfirst(lc);
+		const char *name = get_attname(former->sources.relid, then->number, true);
+		const TkColumnMask *now = tk_column_by_name(present, name != NULL ? name : "");
+
+		if (then->origin == TK_BY_RULE && now->number != 0 && tk_reveals(then->mask, now->mask) && !lapses(former, then))
+			masks = tk_set_option(masks, now->name, then->rule->given_mask);
+	}
+	if (JB_ROOT_COUNT(masks) > 0)
+	{
+		tk_add_masks(d, relid, tk_no_options(), masks);
+		tk_masks_change(relid);
+		if (tk_is_at_home(d->pipeline_id) && relid != former->sources.relid)
+			tk_review_tables(d, list_make1_oid(relid));
+	}
+	tk_warn_of_kept_hidden(d, relid, former->quiet ? NIL : tk_list_option_names(masks));
+}
+
+void
+tk_keep_renamed_column_hidden(const TkDefinition *d, Oid relid, const char *from, const char *to)
+{
+	ListCell   *each;
+	ListCell   *lc;
+
+	foreach(each, list_judged_tables(d, relid))
+	{
+		Former		former = begin_former(d, lfirst_oid(each));
+
+		if (tk_is_kept_hidden(d, lfirst_oid(each), from))
+			tk_warn_of_kept_hidden(d, lfirst_oid(each), list_make1(pstrdup(to)));
+		foreach(lc, former.columns)
+		{
+			if (strcmp(((TkColumnMask *) lfirst(lc))->name, to) == 0)
+				((TkColumnMask *) lfirst(lc))->name = pstrdup(from);
+		}
+		keep_hidden(&former);
+	}
+}
+
+List *
+tk_list_renamed_tables(const TkDefinition *d, const List *touched)
+{
+	List	   *result = NIL;
+	const ListCell *lc;
+
+	if (tk_rules_of(d) == NIL)
+		return NIL;
+	foreach(lc, touched)
+	{
+		Renamed		renamed = {.table = lfirst(lc)};
+
+		if (renamed.table->created || renamed.table->dropped || tk_has_kept_name(renamed.table))
+			continue;
+		renamed.taken = tk_find_vacated(d, renamed.table->relid);
+		result = lappend(result, memcpy(palloc(sizeof(Renamed)), &renamed, sizeof(Renamed)));
+	}
+	return result;
+}
+
+/*
+ * The name users_old is vacated too, if an earlier swap has used it.  Its former table has kept columns hidden, and so
+ * must the next one.
+ */
+static void
+take_back_rename(Former *former, const Renamed *renamed)
+{
+	const ListCell *lc;
+
+	foreach(lc, former->sources.names)
+	{
+		TkRuledName *name = (TkRuledName *) lfirst(lc);
+
+		if (name->relid != renamed->table->relid)
+			continue;
+		name->schema = renamed->table->schema;
+		name->qualified = psprintf("%s.%s", name->schema, renamed->table->name);
+		if (renamed->taken == NULL)
+			continue;
+		former->lapse = LAPSE_WHOLE_TABLE;
+		former->lasting = tk_get_option(renamed->taken->options, "mask");
+	}
+}
+
+void
+tk_keep_renamed_tables_hidden(const TkDefinition *d, const List *renamed)
+{
+	List	   *judged = NIL;
+	const ListCell *each;
+	const ListCell *lc;
+
+	foreach(lc, renamed)
+		judged = list_concat(judged, list_judged_tables(d, ((const Renamed *) lfirst(lc))->table->relid));
+	foreach(each, judged)
+	{
+		Former		former = begin_former(d, lfirst_oid(each));
+
+		foreach(lc, renamed)
+			take_back_rename(&former, lfirst(lc));
+		keep_hidden(&former);
+	}
+
+	/* The new names may hide a key, and nothing else reviews the tables of a renamed schema. */
+	if (judged != NIL && tk_is_at_home(d->pipeline_id))
+		tk_review_tables(d, judged);
+}
+
+/* A partition has no options yet, so it is its former root's ignore_warnings that can silence the warning. */
+void
+tk_keep_detached_hidden(const TkDefinition *d, Oid relid, Oid parent)
+{
+	Oid			root = tk_find_sending(d, parent).root;
+	bool		was_sent_with_root = OidIsValid(root) &&
+	(get_rel_relkind(parent) == RELKIND_PARTITIONED_TABLE || tk_sends_children(d->pipeline_id, root));
+	const TkTableEntry *entry = tk_load_table_entry(d, was_sent_with_root ? root : parent);
+	ListCell   *lc;
+
+	if (was_sent_with_root && entry != NULL && entry->outbox)
+		return;
+	foreach(lc, list_judged_tables(d, relid))
+	{
+		Former		former = begin_former(d, lfirst_oid(lc));
+
+		former.sources.names = tk_list_ruled_names(tk_tables_above(was_sent_with_root ? list_make1_oid(root) :
+																   list_make2_oid(parent, lfirst_oid(lc))));
+		former.quiet = entry != NULL && (entry->ignored_warnings & TK_WARNING_BIT(TK_WARNING_KEPT_HIDDEN)) != 0;
+		keep_hidden(&former);
+	}
+}
+
+static bool
+is_new(Relation relation)
+{
+	return relation->rd_createSubid != InvalidSubTransactionId;
+}
+
+/* Did the table have a topic of its own before this transaction?  It has just got a parent. */
+static bool
+was_sent_alone(const TkDefinition *d, Oid relid)
+{
+	TkScope		scope = tk_load_scope(d);
+	TkTableFacts *facts = tk_read_table_facts(&scope, relid);
+
+	if (facts == NULL || tk_has_just_joined(d, relid) || tk_test_relation(relid, is_new))
+		return false;
+	facts->parent = NULL;
+	facts->sending_parent = InvalidOid;
+	return tk_judge_table(&scope, facts).root == relid;
+}
+
+/* An empty table has nothing to reveal, and one that wasn't sent is like rows that are inserted into the parent. */
+void
+tk_keep_attached_hidden(const TkDefinition *d, Oid relid, Oid parent)
+{
+	List	   *new_ancestors = tk_tables_above(list_make1_oid(parent));
+	ListCell   *lc;
+
+	if (get_rel_persistence(relid) == RELPERSISTENCE_TEMP)
+		return;
+	foreach(lc, lcons_oid(relid, list_delete_oid(list_judged_tables(d, relid), relid)))
+	{
+		List	   *own = list_make1_oid(lfirst_oid(lc));
+		Former		former = begin_former(d, lfirst_oid(lc));
+
+		former.sources.names = tk_list_ruled_names(tk_oids_not_in_set(tk_tables_above(own), new_ancestors));
+		former.sources.masks = tk_load_masks(d, tk_oids_not_in_set(tk_tables_above_and_below(own), new_ancestors));
+		if (!tk_any_oid(tk_tables_below(own), tk_has_rows))
+			former.lapse = LAPSE_WHOLE_TABLE;
+		else if (!was_sent_alone(d, lfirst_oid(lc)))
+			former.lapse = LAPSE_CATCH_ALL;
+		keep_hidden(&former);
+	}
+}
+
+void
+tk_keep_rerouted_hidden(const TkDefinition *d, Oid relid)
+{
+	if (tk_rules_of(d) != NIL)
+	{
+		Former		former = begin_former(d, relid);
+
+		keep_hidden(&former);
+	}
+}

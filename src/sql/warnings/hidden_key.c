@@ -1,0 +1,74 @@
+/*
+ * hidden_key.c
+ *	  Finds the tables that a pipeline with column_rules doesn't send because their key is hidden.
+ *
+ *	CREATE TABLE coupons (code text PRIMARY KEY);	-- no rule allows the column code
+ *
+ * Nobody has chosen a mask for such a table, so it must neither fail the migration nor stop the other tables.  The table
+ * stays in the publications, which may be the user's, and the worker leaves out its changes (decode/relation.c).  When
+ * the condition ends, by whatever call or command, the table is treated like one that returns to the pipeline.
+ */
+#include "postgres.h"
+
+#include "server/catalog/proposals.h"
+#include "server/table/table_key.h"
+#include "server/table/table_topic.h"
+#include "sql/tables/resync.h"
+#include "sql/warnings/review.h"
+#include "sql/warnings/topic_history.h"
+
+/* A column that only chooses the partition may be truncated or replaced. */
+static bool
+is_unfit(const TkColumnMask *column, const List *key)
+{
+	return tk_spoils_key(column->mask) && (column->mask->kind == TK_MASK_OMIT || tk_has_column(key, column->name));
+}
+
+void
+tk_review_hidden_key(TkReview *review, const List *key)
+{
+	const TkSentTable *table = review->table;
+	List	   *ruled = NIL;
+	List	   *masked = NIL;
+	const char *remedy = NULL;
+	ListCell   *lc;
+
+	if (tk_rules_of(table->d) == NIL || table->entry->outbox)
+		return;
+	foreach(lc, list_concat_copy(key, table->entry->partition_by))
+	{
+		const TkColumnMask *column = tk_reviewed_column(review, lfirst(lc));
+
+		if (is_unfit(column, key) && column->origin == TK_BY_RULE)
+			ruled = list_append_unique_ptr(ruled, column->name);
+		else if (is_unfit(column, key) && column->origin == TK_BY_MASK)
+			masked = list_append_unique_ptr(masked, column->name);
+	}
+	if (ruled != NIL)
+		remedy = tk_propose_allowing(table->d, table->relid, ruled);
+	if (masked != NIL)
+		remedy = psprintf("%s%s", remedy != NULL ? psprintf("%s. Then ", remedy) : "",
+						  tk_propose_unmasking(table->d, table->relid, masked));
+	if (remedy != NULL)
+		tk_add_finding(review, TK_WARNING_NOT_SENT,
+					   psprintf(TK_HIDDEN_KEY "%s needs column \"%s\", which the option %s hides, so the table is not sent",
+								tk_qualified_name(table->relid), (char *) linitial(ruled != NIL ? ruled : masked),
+								ruled != NIL ? "column_rules" : "mask"),
+					   psprintf("A key can have the mask \"hash\". If it may be sent in clear, %s.", remedy));
+}
+
+void
+tk_follow_allowed_key(const TkSentTable *table)
+{
+	const TkDefinition *d = table->d;
+	TkWarning	warning = {.kind = TK_WARNING_ROWS_MISSING,.table = table->relid};
+
+	tk_copy_returned(d, table->relid);
+	warning.reason = psprintf("table %s is sent from now on, but its topic lacks the changes from when its key was hidden",
+							  tk_qualified_name(table->relid));
+	if (tk_find_written_topic(d, tk_topic_of_table(d, table->relid, table->entry)) != NULL)
+		warning.kind = TK_WARNING_REDEFINED;
+	else if (table->options->snapshot || !tk_sends_any_rows(d, table->relid))
+		return;
+	tk_warn(d, &warning);
+}

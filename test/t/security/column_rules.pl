@@ -1,0 +1,242 @@
+# The option column_rules keeps personal data hidden through migrations, beside a pipeline and behind a relay.
+# Each value that must stay hidden has the word "private". sql/column_rules.sql has the errors, the view and check().
+use strict;
+use warnings;
+
+use Digest::SHA qw(hmac_sha256_hex);
+use Hints qw(follow_hint);
+use JSON::PP qw(encode_json);
+use ManagedSource;
+use Manual qw(read_section);
+use PostgreSQL::Test::Utils qw(slurp_file system_or_bail);
+use Swaps qw(kinds_of);
+use Test::More;
+use TransactionalKafka;
+
+my $source    = new_source('source');
+my $node      = new_relay('relay');
+my $secret    = 'a secret that is long enough for a hash';
+my $hash      = hmac_sha256_hex('private', $secret);
+my @databases = qw(direct postgres);
+my ($example) = read_section('tables', 'Hide personal data by rules') =~ /"column_rules": (\[.*?\])\}'/s;
+
+query($node, $_) foreach 'ALTER ROLE ALL SET log_statement = none', 'CREATE DATABASE direct';
+create_server($node, database => 'direct');
+
+sub migrate
+{
+	my ($sql) = @_;
+
+	query($source, $sql);
+	query($node, $sql, database => 'direct');
+	catch_up($node);
+	return;
+}
+
+sub in_both
+{
+	my ($sql) = @_;
+
+	query($node, $sql =~ s/%p/'ruled_$_'/gr, database => $_) foreach @databases;
+	return;
+}
+
+# Returns the call that sets these patterns and masks.
+sub rules
+{
+	my (@pairs) = @_;
+	my @rules;
+
+	push @rules, { pattern => shift @pairs, mask => shift @pairs } while @pairs;
+	return 'SELECT kafka.alter_pipeline(%p, ' . quote(encode_json({ column_rules => @rules ? \@rules : undef })) . ')';
+}
+
+# Checks the topic's last record, and that none has a hidden value.
+sub last_is
+{
+	my ($table, $expected, $what) = @_;
+
+	local $Test::Builder::Level = $Test::Builder::Level + 1;
+	foreach my $database (@databases)
+	{
+		settle($node, "ruled_$database", database => $database);
+		my @records = consume("ruled_$database." . ($table =~ /\./ ? $table : "public.$table"));
+
+		is_deeply([ @records ? value($records[-1]) : undef, grep { /private/ } map { encode_json($_) } @records ],
+			[$expected], "$database: $what");
+	}
+	return;
+}
+
+sub kinds_are
+{
+	my ($table, $expected) = @_;
+
+	local $Test::Builder::Level = $Test::Builder::Level + 1;
+	is(kinds_of($node, "ruled_$_", $table, $_), $expected, "$_: the warnings of $table") foreach @databases;
+	return;
+}
+
+sub follow
+{
+	my ($table, $kind) = @_;
+	my $hint = "SELECT hint FROM kafka.warnings WHERE \"table\" = '$table'::regclass AND kind = '$kind'";
+
+	follow_hint($node, query($node, $hint, database => $_), [qr/./], database => $_) foreach @databases;
+	return;
+}
+
+# Each subtest has its own tables, which the rules of the next one would reveal.
+sub drop { return migrate('DROP TABLE ' . join ', ', @_); }
+
+migrate('CREATE TABLE users (id int PRIMARY KEY, email text); CREATE TABLE orders (id int PRIMARY KEY, total int)');
+create_relay($node, 'ruled', $source);
+in_both("CREATE USER MAPPING FOR CURRENT_USER SERVER kafka OPTIONS (mask_key '$secret')");
+create_pipeline($node, "ruled_$_", database => $_, options => {
+	include => '.*', exclude => '.*_unsent', follow => 'name', envelope => 'plain', topic_partitions => 1,
+	column_rules => JSON::PP::decode_json($example)
+}) foreach @databases;
+
+subtest "the manual's rules hide whatever is new" => sub {
+	migrate(q(INSERT INTO users VALUES (1, 'private'); CREATE TABLE backup (LIKE users INCLUDING ALL);
+		INSERT INTO backup TABLE users));
+	last_is('backup', { id => 1, email => $hash }, 'a backup table');
+	migrate(q(ALTER TABLE users ADD recovery text; UPDATE users SET recovery = email;
+		BEGIN; ALTER TABLE users ADD e2 text; UPDATE users SET e2 = email; ALTER TABLE users DROP email;
+		ALTER TABLE users RENAME e2 TO email; COMMIT; INSERT INTO users VALUES (2, 'private', 'private')));
+	last_is('users', { id => 2, email => $hash }, 'a new column; add, fill, drop and rename');
+	drop(qw(users backup));
+};
+
+subtest 'a hidden key' => sub {
+	migrate(q(CREATE TABLE coupons (code text PRIMARY KEY, owner text); INSERT INTO coupons VALUES ('a', 'private');
+		INSERT INTO orders VALUES (1, 10)));
+	last_is('coupons', undef, 'the table is not sent');
+	last_is('orders', { id => 1, total => 10 }, '... and the others go on');
+	kinds_are('coupons', 'not_sent');
+	follow('coupons', 'not_sent');
+	last_is('coupons', { code => 'a' }, 'the hint sends its rows');
+	kinds_are('coupons', '');
+
+	migrate(q(ALTER TABLE coupons RENAME code TO token; DELETE FROM coupons; INSERT INTO coupons VALUES ('b')));
+	last_is('coupons', { code => 'a' }, 'a migration hides the key');
+	follow('coupons', 'not_sent');
+	last_is('coupons', { token => 'b' }, 'it is allowed again');
+	like(kinds_of($node, "ruled_$_", 'coupons', $_), qr/redefined/, '... with a warning of the lost delete')
+	  foreach @databases;
+	drop('coupons');
+};
+
+subtest 'a swap and new partitions, where only allowed columns are sent' => sub {
+	my $like = 'LIKE orders INCLUDING ALL';
+
+	migrate("CREATE TABLE orders_new ($like, note text) PARTITION BY LIST (id);
+		CREATE TABLE part_1 PARTITION OF orders_new FOR VALUES IN (1); INSERT INTO orders_new VALUES (1, 11, 'private');
+		BEGIN; DROP TABLE orders; ALTER TABLE orders_new RENAME TO orders; COMMIT");
+	last_is('orders', { id => 1, total => 11 }, 'the new table is judged by the name that it takes');
+	migrate("CREATE TABLE part_2 ($like); ALTER TABLE orders ATTACH PARTITION part_2 FOR VALUES IN (2);
+		CREATE TABLE part_unsent ($like); INSERT INTO part_unsent VALUES (3, 13, 'private');
+		ALTER TABLE orders ATTACH PARTITION part_unsent FOR VALUES IN (3)");
+	last_is('orders', { id => 3, total => 13 }, 'an empty table and one that was not sent hide nothing in their parent');
+	migrate("CREATE TABLE part_4 ($like); INSERT INTO part_4 VALUES (4, 14, 'private')");
+	migrate('ALTER TABLE orders ATTACH PARTITION part_4 FOR VALUES IN (4)');
+	last_is('orders', { id => 4 }, 'a table that was sent without a column does');
+	follow('orders', 'kept_hidden');
+	migrate('UPDATE orders SET total = 15 WHERE id = 4');
+	last_is('orders', { id => 4, total => 15 }, '... until the hint is followed');
+	drop('orders');
+};
+
+subtest 'renames and DETACH' => sub {
+	in_both(rules('\w+\.(cards|people|calls)\.(pin|puk)|old\.keys\.pin' => { replace => '*' }));
+	migrate(q(CREATE TABLE cards (id int PRIMARY KEY, pin text, puk text); CREATE SCHEMA old;
+		CREATE TABLE old.keys (id int PRIMARY KEY, pin text); CREATE TABLE people (LIKE old.keys INCLUDING ALL);
+		CREATE TABLE calls (LIKE old.keys INCLUDING ALL) PARTITION BY LIST (id);
+		CREATE TABLE calls_1 PARTITION OF calls DEFAULT; INSERT INTO calls VALUES (1, 'private')));
+	migrate(q(BEGIN; ALTER TABLE cards RENAME pin TO x; ALTER TABLE cards RENAME puk TO b; ALTER TABLE cards RENAME x TO a;
+		INSERT INTO cards VALUES (1, 'private', 'private');
+		ALTER SCHEMA old RENAME TO new; INSERT INTO new.keys VALUES (1, 'private');
+		ALTER TABLE calls DETACH PARTITION calls_1; COMMIT));
+	last_is('cards', { id => 1, a => '*', b => '*' }, 'renamed columns');
+	last_is($_, { id => 1, pin => '*' }, "$_ has had another name") foreach qw(new.keys calls_1);
+	kinds_are($_, 'kept_hidden') foreach qw(cards calls_1);
+
+	migrate(q(UPDATE cards SET a = 'open', b = 'too'));
+	follow('cards', 'kept_hidden');
+	kinds_are('cards', 'rows_missing');
+	follow('cards', 'rows_missing');
+	last_is('cards', { id => 1, a => 'open', b => 'too' }, 'the hints reveal both columns');
+
+	foreach my $id (1, 2)
+	{
+		migrate("DROP TABLE IF EXISTS people_old; CREATE TABLE people_unsent (LIKE people INCLUDING ALL);
+			ALTER TABLE people RENAME TO people_old; ALTER TABLE people_unsent RENAME TO people;
+			INSERT INTO people VALUES ($id, 'private'); INSERT INTO people_old VALUES (-$id, 'private')");
+		last_is('people', { id => $id, pin => '*' }, "swap $id");
+		migrate("UPDATE people_old SET pin = pin WHERE id = -$id");
+		last_is('people_old', { id => -$id, pin => '*' }, '... and the old table');
+	}
+	is(query($node, q(SELECT decided_by FROM kafka.pipeline_columns WHERE "table"::text = 'people' AND "column" = 'pin'),
+			database => $_), 'column_rules', 'the new table has not inherited a mask') foreach @databases;
+	drop(qw(cards people people_old calls new.keys));
+};
+
+subtest 'a removed rule holds for earlier commits' => sub {
+	in_both(rules((map { ("public\\.table_$_\\.secret" => 'omit') } 1 .. 300), '.*\.note' => 'omit'));
+	migrate('CREATE TABLE notes (id int PRIMARY KEY, note text)');
+	last_is('notes', undef, 'an empty table');
+	in_both('CALL kafka.pause(%p)');
+	query($_->[0], q(INSERT INTO notes VALUES (1, 'private'); UPDATE notes SET note = 'cleaned'), database => $_->[1])
+	  foreach [ $source, 'postgres' ], [ $node, 'direct' ];
+	wait_until { query($node, 'SELECT note FROM notes') eq 'cleaned' } 'the copy';
+	in_both(rules() . '; SELECT kafka.dismiss_warnings(%p)');
+	$node->restart;
+	in_both('CALL kafka.resume(%p)');
+	last_is('notes', { id => 1 }, 'the rule is read as of the change');
+	kinds_are('notes', 'rows_missing');
+	in_both(q(SELECT kafka.alter_pipeline(%p, '{"auto_repair": "rows"}')));
+	wait_until { kinds_of($node, "ruled_$_", 'notes', $_) eq '' } 'auto_repair' foreach @databases;
+	last_is('notes', { id => 1, note => 'cleaned' }, 'auto_repair sends the allowed column');
+};
+
+@databases = ('direct');
+
+subtest 'errors and dead letters' => sub {
+	plan skip_all => 'the option where needs PostgreSQL 15' if $node->pg_version < 15;
+	in_both(rules('.*\.note' => 'omit') . q(; SELECT kafka.alter_pipeline(%p, '{"undeliverable": "dead_letter"}');
+		CREATE TABLE failing (id int PRIMARY KEY, note text);
+		SELECT kafka.set_table(%p, 'failing', '{"operations": "insert", "where": "note::int > 0"}');
+		INSERT INTO failing VALUES (1, 'private'), (2, '2')));
+	last_is('failing', { id => 2 }, 'a condition fails');
+	my ($letter) = consume('ruled_direct.dead_letter');
+
+	like($letter->{payload}, qr/^(?!.*private).*error 22P02/s, 'the dead letter has only the SQLSTATE');
+};
+
+subtest 'a copy of a column that the option columns leaves out' => sub {
+	plan skip_all => 'the option columns needs PostgreSQL 15' if $node->pg_version < 15;
+	in_both(q(CREATE TABLE listed (id int PRIMARY KEY, pin text); INSERT INTO listed VALUES (1);
+		SELECT kafka.set_table(%p, 'listed', '{"columns": {"except": ["pin"]}}');
+		BEGIN; ALTER TABLE listed ADD pin_new text; UPDATE listed SET pin_new = pin; ALTER TABLE listed DROP pin;
+		ALTER TABLE listed RENAME pin_new TO pin; COMMIT));
+	like(kinds_of($node, 'ruled_direct', 'listed', 'direct'), qr/unmasked_copy/, 'the warning outlives the transaction');
+};
+
+subtest 'a restore' => sub {
+	my $dump = $node->basedir . '/dump';
+
+	in_both(rules('.*\.note' => 'omit'));
+	system_or_bail('pg_dump', '-Fc', '-f', $dump, $node->connstr('direct'));
+	in_both('CALL kafka.drop_pipeline(%p)');
+	query($node, $_) foreach 'DROP DATABASE direct (FORCE)', 'CREATE DATABASE direct';
+	system_or_bail('pg_restore', '-d', $node->connstr('direct'), $dump);
+	in_both(q(CALL kafka.resume(%p); SELECT kafka.wait_for_snapshots(%p); CALL kafka.pause(%p);
+		INSERT INTO notes VALUES (2, 'private'); DELETE FROM notes; INSERT INTO calls_1 VALUES (2, 'private');)
+		  . rules() . q(; INSERT INTO notes VALUES (3, 'open'); CALL kafka.resume(%p)));
+	last_is('notes', { id => 3, note => 'open' }, 'the rules hold, also as of the change');
+	last_is('calls_1', { id => 2, pin => '*' }, 'a mask that was kept holds');
+};
+
+unlike(slurp_file($node->logfile) =~ s/STATEMENT: .*(?:\n\t.*)*//gr, qr/private/, 'the log has no hidden value');
+
+done_testing();
