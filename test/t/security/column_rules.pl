@@ -205,12 +205,12 @@ subtest 'errors and dead letters' => sub {
 	plan skip_all => 'the option where needs PostgreSQL 15' if $node->pg_version < 15;
 	in_both(rules('.*\.note' => 'omit') . q(; SELECT kafka.alter_pipeline(%p, '{"undeliverable": "dead_letter"}');
 		CREATE TABLE failing (id int PRIMARY KEY, note text);
-		SELECT kafka.set_table(%p, 'failing', '{"operations": "insert", "where": "note::int > 0"}');
-		INSERT INTO failing VALUES (1, 'private'), (2, '2')));
+		SELECT kafka.set_table(%p, 'failing', '{"operations": "insert", "where": "date_part(note, interval ''1 day'') > 0"}');
+		INSERT INTO failing VALUES (1, 'private'), (2, 'day')));
 	last_is('failing', { id => 2 }, 'a condition fails');
 	my ($letter) = consume('ruled_direct.dead_letter');
 
-	like($letter->{payload}, qr/^(?!.*private).*error 22P02/s, 'the dead letter has only the SQLSTATE');
+	like($letter->{payload}, qr/^(?!.*private).*error 22023/s, 'the dead letter has only the SQLSTATE');
 };
 
 subtest 'a copy of a column that the option columns leaves out' => sub {
