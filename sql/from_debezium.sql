@@ -149,9 +149,7 @@ SELECT pg_temp.script(line) FROM unnest(ARRAY['column.exclude.list="shop.people.
 	'column.exclude.list=shop.people.name,shop.people.pin # secret', 'column.mask.with.3.chars=''shop.people.pin''',
 	'table.exclude.list="shop.people"', 'schema.blacklist=audit // internal']) line;
 SET client_min_messages = warning;
--- Such a pattern may match later columns, and only a column list keeps these out, which version 14 lacks.
-SELECT pg_temp.script(line) ~ CASE WHEN line ~ '^column' AND :SERVER_VERSION_NUM < 150000 THEN 'to keep later columns'
-	ELSE 'CALL kafka.create_pipeline' END
+SELECT pg_temp.script(line) ~ 'CALL kafka.create_pipeline'
 FROM unnest(ARRAY[
 	'column.exclude.list=shop.people.name,people.pin', 'column.truncate.to.3.chars=shop.people.nam',
 	'table.exclude.list=audit.log,people', 'schema.exclude.list=audit']) line;
@@ -287,6 +285,19 @@ SELECT pg_temp.options(lines) FROM unnest(ARRAY['column.exclude.list=shop.people
 	:'schemaless' || 'column.mask.with.4.chars=shop.people.pin',
 	:'schemaless' || 'column.truncate.to.1.chars=shop.orders.note']) lines;
 
+-- The list comes first, then truncations from the shortest on, then masks.
+SELECT pg_temp.options(:'schemaless' || $$column.mask.with.4.chars=shop.people.name,.*_iban
+column.truncate.to.10.chars=.*_text
+column.truncate.to.2.chars=shop.people.(name|pin),.*[.]name
+column.exclude.list=.*[.]pin,.*_hint$$);
+CREATE TABLE shop.codes (code text NOT NULL UNIQUE, n int);
+SELECT pg_temp.options(:'schemaless' || lines) FROM unnest(ARRAY['column.exclude.list=.*code',
+	'column.truncate.to.1.chars=.*total', 'column.truncate.to.0.chars=.*name', 'column.include.list=',
+	E'column.truncate.to.1.chars=.*name\ncolumn.truncate.to.2.chars=.*name',
+	E'column.include.list=.*\ncolumn.exclude.list=.*name']) lines;
+DROP TABLE shop.codes;
+SELECT pg_temp.options(:'chain' || 'column.exclude.list=.*trace');
+
 -- No name escapes from a comment or a literal.
 CREATE TABLE audit.U&"x\000ADROP TABLE shop.orders; --$json$'" ();
 SELECT kafka.from_debezium(pg_temp.config(E'schema.include.list=audit\ndatabase.x\\nDROP\\ TABLE\\ shop.orders;=1'),
@@ -297,20 +308,23 @@ CALL kafka.drop_pipeline('regress_dbz');
 
 SELECT pg_temp.script('publication.autocreate.mode=disabled');
 
--- A pattern that could match later columns gives lists of today's.
+-- Patterns hold for later tables and columns.
 CREATE PUBLICATION dbz_publication FOR ALL TABLES;
 SELECT pg_temp.options(E'table.include.list=shop.p.*\ncolumn.blacklist=.*\\\\.pin.*');
 SELECT pg_temp.options(E'table.include.list=shop.(orders|people)\n'
 	'column.include.list=shop.orders.*,shop.people.(id|name)');
 
--- Later columns are sent only if it is certain that the connector would send them. All of these take today's.
-SELECT pattern, pg_temp.script(E'table.include.list=audit.log\ncolumn.include.list=' || replace(pattern, '\', '\\'))
-	~ '"columns": \["line"\]' AS listed
-FROM unnest(ARRAY['.*', 'audit\.log\..+', '(shop|audit)\.[^.]+\.(.*)$', 'x,\Qaudit.log.\E.*',
-	'audit\.log\.(?!secret).*', '(?!.*secret).*', 'audit\.log\.[^s].*', 'audit\.log\.[^s]*', '.*(?<!secret)',
-	'audit\.log\..?.?.?.?', 'audit\.log\.[^s]*|x.*', 'audit\.log\.[^s]*\.*', 'audit\.log\.(line|$).*']) pattern;
-SELECT pg_temp.script(E'table.include.list=shop.people\ncolumn.exclude.list=' || pattern) ~ '"columns"' AS listed
-FROM unnest(ARRAY['shop.people.pin', 'shop.people.pi.']) pattern;
+-- A very long list would be a slow rule.
+SELECT pg_temp.options(E'table.include.list=shop.people\ncolumn.include.list=shop.people.id,'
+	|| (SELECT string_agg('shop.people.column_' || i, ',') FROM generate_series(1, 3000) i));
+
+-- The columns that an include list leaves
+SELECT java, string_agg(name, ' ') FROM unnest(ARRAY['.*', '^AUDIT.log.line$,\Qaudit.log.\El(at|ow)er',
+		'audit\.log\.(?!secret).*', '.*(?<!secret)', 'audit.log.line|x', '.*?line']) WITH ORDINALITY p(java, n),
+	pg_temp.script(E'table.include.list=audit.log\ncolumn.include.list=' || replace(java, '\', '\\')) script,
+	unnest('{line,line2,later,secret}'::text[]) name
+WHERE 'audit.log.' || name !~* format('^(?:%s)$', split_part(script, '$json$', 2)::jsonb #>> '{column_rules,0,pattern}')
+GROUP BY n, java ORDER BY n;
 
 -- The connector's publication has all tables, and the pipeline sends only those of the list.
 SELECT slot_name FROM pg_create_logical_replication_slot('regress_dbz', 'pgoutput');
@@ -327,6 +341,14 @@ CREATE TABLE shop.parts (id int PRIMARY KEY) PARTITION BY RANGE (id);
 CREATE TABLE shop.parts_1 PARTITION OF shop.parts DEFAULT;
 SELECT pg_temp.script('table.include.list=shop.' || name) ~ 'partitioned table shop.parts is not published'
 FROM unnest('{parts,parts_1}'::text[]) name;
+
+-- A rule for a parent would hold for its partitions, so there are rules only if that hides no further column.
+ALTER TABLE shop.parts ADD pan text;
+SELECT line, pg_temp.options(E'table.include.list=shop.parts_.*\n' || line) FROM unnest(ARRAY[
+	'column.include.list=shop.parts.*.id', 'column.include.list=shop.parts.*.id,shop.parts.pan',
+	'column.exclude.list=shop.parts.pan,shop.parts_1.pan', 'column.include.list=shop.parts_.*.id']) line;
+SELECT substring(pg_temp.script(E'table.include.list=shop.parts_.*\ncolumn.exclude.list=shop.parts.pan')
+	from 'The script names.*again');
 
 -- Differences that depend on the tables
 CREATE TABLE shop.days (day date PRIMARY KEY);
@@ -350,6 +372,27 @@ GRANT USAGE ON FOREIGN SERVER kafka TO regress_translator;
 SET ROLE regress_translator;
 SELECT count(*) FROM kafka.from_debezium(:'config', 'kafka');
 RESET ROLE;
+
+-- A catalog without column_rules gets masks, or lists of today's columns if a pattern could match later ones.
+DROP EXTENSION transactional_kafka CASCADE;
+DROP TABLE shop.parts, shop.pairs;
+CREATE EXTENSION transactional_kafka VERSION '1.4';
+CREATE SERVER kafka FOREIGN DATA WRAPPER transactional_kafka OPTIONS ("bootstrap.servers" :'broker');
+SELECT substring(pg_temp.script('column.exclude.list=shop.people.pin') from 'The script names.*again');
+SELECT pg_temp.options(:'schemaless'
+	|| E'column.exclude.list=shop.people.pin\ncolumn.truncate.to.1.chars=shop.people.name');
+SELECT pg_temp.options(E'table.include.list=shop.p.*\ncolumn.blacklist=.*\\\\.pin.*');
+SELECT pg_temp.options(E'table.include.list=shop.(orders|people)\n'
+	'column.include.list=shop.orders.*,shop.people.(id|name)');
+
+-- Later columns are sent only if it is certain that the connector would send them. All of these take today's.
+SELECT pattern, pg_temp.script(E'table.include.list=audit.log\ncolumn.include.list=' || replace(pattern, '\', '\\'))
+	~ '"columns": \["line"\]' AS listed
+FROM unnest(ARRAY['.*', 'audit\.log\..+', '(shop|audit)\.[^.]+\.(.*)$', 'x,\Qaudit.log.\E.*',
+	'audit\.log\.(?!secret).*', '(?!.*secret).*', 'audit\.log\.[^s].*', 'audit\.log\.[^s]*', '.*(?<!secret)',
+	'audit\.log\..?.?.?.?', 'audit\.log\.[^s]*|x.*', 'audit\.log\.[^s]*\.*', 'audit\.log\.(line|$).*']) pattern;
+SELECT pg_temp.script(E'table.include.list=shop.people\ncolumn.exclude.list=' || pattern) ~ '"columns"' AS listed
+FROM unnest(ARRAY['shop.people.pin', 'shop.people.pi.']) pattern;
 
 DROP PUBLICATION dbz_publication;
 DROP SCHEMA shop, audit CASCADE;

@@ -2,16 +2,23 @@
  * column_rules.c
  *	  The settings with patterns for columns: keys, lists of columns, and masks.
  *
- * The connector applies a pattern to later tables and columns too, but our options name columns.  So if a pattern that
- * hides columns could match a later one, the pipeline gets lists of the tables and columns that exist now.
+ * Each setting that hides columns becomes one rule of the option column_rules, in the order in which the connector
+ * applies them.  An include list becomes a rule that omits all other columns.  So no rule lets a column pass: masks
+ * still apply to the included columns, and a parent's name can't reveal a column of its child.
+ *
+ * An old catalog lacks that option, a very long rule is slow, and a rule also goes by the names of a table's ancestors.
+ * Where that matters, the rules are resolved into options of today's tables, which keep later columns out.
  */
 #include "postgres.h"
 
 #include "access/relation.h"
 #include "catalog/pg_type.h"
 
+#include "server/catalog/dated_rules.h"
 #include "server/options/options.h"
 #include "server/pg_compat.h"
+#include "server/table/column_masks.h"
+#include "server/table/relatives.h"
 #include "server/table/table_key.h"
 #include "translate/json_text.h"
 #include "translate/steps.h"
@@ -23,17 +30,26 @@
 /* More characters than a mask of ours may have */
 #define MASK_LENGTH_MAX 1000
 
+/* The time to compile a pattern grows with the square of its length.  At this length a session's DDL waits 0.1 s. */
+#define PATTERN_LENGTH_MAX 10000
+
+/* A setting that hides columns */
+typedef struct Rule
+{
+	const char *setting;
+	const char *pattern;
+	TkMaskKind	kind;
+	const char *mask;			/* JSON */
+	List	   *included;		/* of TkRegex: the patterns of an include list */
+	bool		open;			/* it could match a column that doesn't exist yet */
+	List	   *hidden;			/* of ColumnMatch: today's columns that it matches */
+} Rule;
+
 typedef struct ColumnMatch
 {
 	TkCapturedTable *table;
 	TkCapturedColumn *column;
 } ColumnMatch;
-
-static bool
-matches(const TkRegex *regex, const TkCapturedTable *table, const char *column)
-{
-	return tk_match_name(regex->pattern, psprintf("%s.%s.%s", table->schema, table->table, column));
-}
 
 /* A dot matches any character.  But if there are only two, they must match those between schema, table and column. */
 static bool
@@ -46,9 +62,9 @@ is_one_name(const TkRegex *regex)
 	return regex->literal && dots == 2;
 }
 
-/* Returns a List of ColumnMatch.  Sets *open if the pattern could match a column that doesn't exist yet. */
+/* Returns a List of ColumnMatch. */
 static List *
-find_matches(const TkConnector *c, const TkRegex *regex, bool *open)
+find_matches(const TkConnector *c, const char *pattern)
 {
 	List	   *found = NIL;
 	ListCell   *t;
@@ -63,11 +79,10 @@ find_matches(const TkConnector *c, const TkRegex *regex, bool *open)
 		{
 			ColumnMatch match = {table, lfirst(lc)};
 
-			if (matches(regex, table, match.column->name))
+			if (tk_match_name(pattern, psprintf("%s.%s.%s", table->schema, table->table, match.column->name)))
 				found = lappend(found, memcpy(palloc(sizeof(match)), &match, sizeof(match)));
 		}
 	}
-	*open = !is_one_name(regex) || found == NIL;
 	return found;
 }
 
@@ -75,23 +90,20 @@ static void
 add_key_columns(TkConnector *c, const char *java)
 {
 	TkRegex    *regex = tk_take_regex(c, KEY_COLUMNS, java, TK_REGEX_NAME);
-	bool		open;
+	List	   *found = regex != NULL ? find_matches(c, regex->pattern) : NIL;
 	ListCell   *lc;
 
-	if (regex == NULL)
-		return;
-	foreach(lc, find_matches(c, regex, &open))
+	foreach(lc, found)
 	{
 		const ColumnMatch *match = (const ColumnMatch *) lfirst(lc);
 
 		match->table->key = lappend(match->table->chosen_key ? match->table->key : NIL, match->column->name);
 		match->table->chosen_key = true;
 	}
-	if (open)
+	if (found == NIL || !is_one_name(regex))
 		c->listed_by = KEY_COLUMNS;
 }
 
-/* The value is "table:column,column;table:column".  The key has the columns in this order. */
 /* Java's text of these values is not their JSON. */
 static void
 note_key_headers(TkConnector *c, const TkCapturedTable *table)
@@ -113,6 +125,7 @@ note_key_headers(TkConnector *c, const TkCapturedTable *table)
 	}
 }
 
+/* The value is "table:column,column;table:column".  The key has the columns in this order. */
 void
 tk_choose_keys(TkConnector *c)
 {
@@ -135,112 +148,95 @@ tk_choose_keys(TkConnector *c)
 		note_key_headers(c, lfirst(lc));
 }
 
-/* The same as find_matches(), for all patterns of a setting that hides what they match. */
+/* Returns the rules with that of this setting, if it has patterns. */
 static List *
-find_hidden(TkConnector *c, const char *setting)
+add_rule(TkConnector *c, List *rules, const char *setting, TkMaskKind kind, const char *mask)
 {
-	List	   *found = NIL;
-	ListCell   *r;
+	List	   *regexes = tk_take_regexes(c, setting, TK_REGEX_NAME);
+	bool		includes = strcmp(setting, INCLUDE_LIST) == 0;
+	Rule		rule = {setting, NULL, kind, mask, includes ? regexes : NIL, includes, NIL};
+	List	   *patterns = NIL;
 	ListCell   *lc;
 
-	foreach(r, tk_take_regexes(c, setting, TK_REGEX_NAME))
+	foreach(lc, regexes)
 	{
-		const TkRegex *regex = (const TkRegex *) lfirst(r);
-		bool		open;
-		List	   *hidden = find_matches(c, regex, &open);
+		const TkRegex *regex = (const TkRegex *) lfirst(lc);
+		List	   *found = find_matches(c, regex->pattern);
 
-		if (hidden == NIL)
-			tk_report_idle_pattern(c, setting, regex->pattern, foreach_current_index(r) + 1,
+		if (found == NIL && !includes)
+			tk_report_idle_pattern(c, setting, regex->pattern, foreach_current_index(lc) + 1,
 								   "column of a captured table");
-		found = list_concat(found, hidden);
-		if (!open)
-			continue;
-		c->listed_by = setting;
-		foreach(lc, c->tables)
-			((TkCapturedTable *) lfirst(lc))->listed_by = setting;
+		rule.open |= found == NIL || !is_one_name(regex);
+		patterns = lappend(patterns, regex->pattern);
+		for (int i = 0; i < list_length(found); i++)
+			((ColumnMatch *) list_nth(found, i))->column->named_by = setting;
 	}
-	return found;
-}
-
-static bool
-can_hide(TkConnector *c, const char *setting, const TkCapturedTable *table, const TkCapturedColumn *column)
-{
-	if (table->outbox)
-		tk_refuse_setting(c, setting, "it hides the column \"%s\" of the outbox %s", column->name, table->qualified);
-	else if (tk_has_column(table->key, column->name))
-		tk_refuse_setting(c, setting, "it hides the column \"%s\" of table %s in values, but not in keys", column->name,
-						  table->qualified);
-	else
-		return true;
-	return false;
-}
-
-static bool
-any_matches(const List *regexes, const TkCapturedTable *table, const char *column)
-{
-	const ListCell *lc;
-
-	foreach(lc, regexes)
-		if (matches(lfirst(lc), table, column))
-		return true;
-	return false;
-}
-
-/* Is it certain that one of the patterns matches any column that the table may get? */
-static bool
-takes_all_columns(const List *regexes, const TkCapturedTable *table)
-{
-	const ListCell *lc;
-
-	foreach(lc, regexes)
+	foreach(lc, find_matches(c, ".*"))
 	{
-		const char *stem = ((const TkRegex *) lfirst(lc))->stem;
-
-		if (stem != NULL && tk_match_name(psprintf("%s.*", stem), psprintf("%s.%s.", table->schema, table->table)))
-			return true;
+		if ((((ColumnMatch *) lfirst(lc))->column->named_by == setting) != includes)
+			rule.hidden = lappend(rule.hidden, lfirst(lc));
 	}
-	return false;
+	rule.pattern = psprintf(includes ? "(?!(?:%s)$).*" : "%s", tk_join(patterns, "|"));
+	return includes || patterns != NIL ? lappend(rules, memcpy(palloc(sizeof(rule)), &rule, sizeof(rule))) : rules;
 }
 
-static void
-apply_include_list(TkConnector *c)
+/* The connector has no defined order among masks of one kind, so the shortest comes first. */
+static List *
+add_mask_rules(TkConnector *c, List *rules, const char *prefix, TkMaskKind kind)
 {
-	List	   *regexes = tk_take_regexes(c, INCLUDE_LIST, TK_REGEX_NAME);
-	ListCell   *t;
 	ListCell   *lc;
+	List	   *settings = tk_find_settings(c, prefix);
 
-	if (tk_take(c, EXCLUDE_LIST, NULL) != NULL)
-		tk_refuse_setting(c, EXCLUDE_LIST, "the connector does not take it together with " INCLUDE_LIST);
-	c->listed_by = INCLUDE_LIST;
-	foreach(t, c->tables)
+	for (int length = 1; length <= MASK_LENGTH_MAX; length++)
 	{
-		TkCapturedTable *table = (TkCapturedTable *) lfirst(t);
-
-		if (!takes_all_columns(regexes, table))
-			table->listed_by = INCLUDE_LIST;
-		foreach(lc, table->columns)
+		foreach(lc, settings)
 		{
-			TkCapturedColumn *column = (TkCapturedColumn *) lfirst(lc);
+			const char *setting = ((TkSetting *) lfirst(lc))->name;
+			char	   *end;
 
-			if (any_matches(regexes, table, column->name))
+			if (strtol(setting + strlen(prefix), &end, 10) != length || strcmp(end, ".chars") != 0)
 				continue;
-			column->hidden = can_hide(c, INCLUDE_LIST, table, column);
-			table->listed_by = INCLUDE_LIST;
+			rules = add_rule(c, rules, setting, kind, kind == TK_MASK_TRUNCATE ?
+							 psprintf("{\"truncate\": %d}", length) :
+							 psprintf("{\"replace\": \"%s\"}", (char *) memset(palloc0(length + 1), '*', length)));
+			settings = foreach_delete_current(settings, lc);
 		}
 	}
+	foreach(lc, settings)
+		tk_refuse_setting(c, ((TkSetting *) lfirst(lc))->name, "its name must have a length from 1 to %d",
+						  MASK_LENGTH_MAX);
+	return rules;
 }
 
-static void
-apply_exclude_list(TkConnector *c)
+/* Returns a List of Rule. */
+static List *
+read_rules(TkConnector *c)
 {
+	bool		includes = tk_find_setting(c, INCLUDE_LIST) != NULL;
+	List	   *rules = add_rule(c, NIL, includes ? INCLUDE_LIST : EXCLUDE_LIST, TK_MASK_OMIT, "\"omit\"");
 	ListCell   *lc;
 
-	foreach(lc, find_hidden(c, EXCLUDE_LIST))
-	{
-		const ColumnMatch *match = (const ColumnMatch *) lfirst(lc);
+	if (includes && tk_take(c, EXCLUDE_LIST, NULL) != NULL)
+		tk_refuse_setting(c, EXCLUDE_LIST, "the connector does not take it together with " INCLUDE_LIST);
+	foreach(lc, tk_find_settings(c, "column.mask.hash."))
+		tk_refuse_setting(c, ((TkSetting *) lfirst(lc))->name, "the pipeline's mask \"hash\" gives other values");
+	rules = add_mask_rules(c, rules, "column.truncate.to.", TK_MASK_TRUNCATE);
+	return add_mask_rules(c, rules, "column.mask.with.", TK_MASK_REPLACE);
+}
 
-		match->column->hidden = can_hide(c, EXCLUDE_LIST, match->table, match->column);
+/* A table without a primary key takes its key from a unique index. */
+static bool
+is_in_key(const ColumnMatch *match)
+{
+	List	   *key = match->table->key;
+	Relation	relation = key == NIL ? try_relation_open(match->table->relid, AccessShareLock) : NULL;
+
+	if (relation != NULL)
+	{
+		key = tk_own_key(relation, true);
+		relation_close(relation, AccessShareLock);
 	}
+	return tk_has_column(key, match->column->name);
 }
 
 /* Returns why our mask would give other records than the connector's, or NULL. */
@@ -251,6 +247,8 @@ find_mask_difference(const TkConnector *c, const ColumnMatch *match, bool replac
 	Oid			type = column->type;
 	bool		unlogged = c->old_rows && match->table->identity != REPLICA_IDENTITY_FULL;
 
+	if (column->mask != NULL)
+		return "has another mask too";
 	if (type != TEXTOID && type != VARCHAROID && type != BPCHAROID)
 		return "is not a string";
 	if (c->value.schemas)
@@ -264,57 +262,105 @@ find_mask_difference(const TkConnector *c, const ColumnMatch *match, bool replac
 	return NULL;
 }
 
-/* Returns the number in a name that ends with "3.chars", or -1. */
-static int
-read_mask_length(const char *rest)
-{
-	char	   *end;
-	long		length = strtol(rest, &end, 10);
-
-	return end > rest && strcmp(end, ".chars") == 0 && length > 0 && length <= MASK_LENGTH_MAX ? (int) length : -1;
-}
-
+/* Gives the rule's mask to today's columns, and refuses its setting if their records would differ. */
 static void
-apply_mask(TkConnector *c, const char *setting, int length, bool replaces)
+apply_rule(TkConnector *c, const Rule *rule)
 {
-	char	   *stars = memset(palloc0(length + 1), '*', length);
 	ListCell   *lc;
 
-	foreach(lc, find_hidden(c, setting))
+	foreach(lc, rule->hidden)
 	{
 		const ColumnMatch *match = (const ColumnMatch *) lfirst(lc);
 		TkCapturedColumn *column = match->column;
-		const char *difference = find_mask_difference(c, match, replaces);
+		const char *table = match->table->qualified;
+		const char *difference = find_mask_difference(c, match, rule->kind == TK_MASK_REPLACE);
 
-		if (column->hidden || !can_hide(c, setting, match->table, column))
+		if (column->mask != NULL && column->mask_kind != rule->kind)
 			continue;
-		if (difference == NULL && column->mask != NULL)
-			difference = "has another mask too";
-		if (difference != NULL)
-			tk_refuse_setting(c, setting, "the column \"%s\" of table %s %s", column->name, match->table->qualified,
-							  difference);
-		column->mask = replaces ? psprintf("{\"replace\": \"%s\"}", stars) : psprintf("{\"truncate\": %d}", length);
+		if (match->table->outbox)
+			tk_refuse_setting(c, rule->setting, "it hides the column \"%s\" of the outbox %s", column->name, table);
+		else if (is_in_key(match))
+			tk_refuse_setting(c, rule->setting, "it hides the column \"%s\" of table %s in values, but not in keys",
+							  column->name, table);
+		else if (rule->kind != TK_MASK_OMIT && difference != NULL)
+			tk_refuse_setting(c, rule->setting, "the column \"%s\" of table %s %s", column->name, table, difference);
+		column->mask = rule->mask;
+		column->mask_kind = rule->kind;
 	}
-	if (!replaces)
+	if (rule->kind == TK_MASK_TRUNCATE)
 		tk_add_note(c, "A truncation counts characters, where Java counts those beyond U+FFFF twice. "
 					"It does not cut the placeholder of a TOASTed value.");
 }
 
-static void
-apply_masks(TkConnector *c, const char *prefix, bool replaces)
+/* Does this name match an earlier rule than the column's own name does? */
+static bool
+overrules(const List *rules, const char *name, const TkCapturedColumn *column)
 {
-	ListCell   *lc;
+	const ListCell *lc;
 
-	foreach(lc, tk_find_settings(c, prefix))
+	foreach(lc, rules)
 	{
-		const char *setting = ((TkSetting *) lfirst(lc))->name;
-		int			length = read_mask_length(setting + strlen(prefix));
+		const Rule *rule = (const Rule *) lfirst(lc);
 
-		if (length < 0)
-			tk_refuse_setting(c, setting, "its name must have a length from 1 to %d", MASK_LENGTH_MAX);
-		else
-			apply_mask(c, setting, length, replaces);
+		if (rule->mask == column->mask)
+			break;
+		if (tk_match_name(rule->pattern, name))
+			return true;
 	}
+	return false;
+}
+
+/* Returns why the pipeline can't have these rules, with the remedy, or NULL. */
+static const char *
+find_obstacle(const TkConnector *c, const List *rules)
+{
+	const ListCell *lc;
+	ListCell   *ancestor;
+
+	if (!tk_remembers_rules())
+		return "That option needs version 1.5 of the extension. Run ALTER EXTENSION transactional_kafka UPDATE";
+	foreach(lc, rules)
+	{
+		if (strlen(((const Rule *) lfirst(lc))->pattern) > PATTERN_LENGTH_MAX)
+			return psprintf("A rule would have more than %d bytes. Shorten %s", PATTERN_LENGTH_MAX,
+							((const Rule *) lfirst(lc))->setting);
+	}
+	foreach(lc, find_matches(c, ".*"))
+	{
+		const ColumnMatch *match = (const ColumnMatch *) lfirst(lc);
+
+		foreach(ancestor, tk_list_ruled_names(tk_tables_above(list_make1_oid(match->table->relid))))
+		{
+			const char *name = psprintf("%s.%s", ((TkRuledName *) lfirst(ancestor))->qualified, match->column->name);
+
+			if (overrules(rules, name, match->column))
+				return psprintf("A rule that hides %s would also hold for table %s. Let the patterns treat both "
+								"tables alike", name, match->table->qualified);
+		}
+	}
+	return NULL;
+}
+
+static void
+add_rules_option(TkConnector *c, const List *rules)
+{
+	List	   *objects = NIL;
+	const ListCell *lc;
+
+	foreach(lc, rules)
+	{
+		const Rule *rule = (const Rule *) lfirst(lc);
+
+		objects = lappend(objects,
+						  psprintf("{\"pattern\": %s, \"mask\": %s}", tk_write_string(rule->pattern), rule->mask));
+		if (rule->kind != TK_MASK_OMIT)
+			tk_add_note(c, "A later column that a mask matches becomes a string whatever its type is, and its NULL "
+						"stays null.");
+	}
+	tk_add_option(c, ((const Rule *) linitial(rules))->setting, "column_rules",
+				  psprintf("[\n    %s\n  ]", tk_join(objects, ",\n    ")));
+	tk_add_note(c, "A later table whose key column_rules hide gives the warning not_sent, where the connector sends "
+				"the key in clear. A hidden column stays hidden when it is renamed.");
 }
 
 /* Returns the first column of the key that the WAL won't have of old rows, or NULL. */
@@ -374,36 +420,59 @@ note_default_key(TkConnector *c, const TkCapturedTable *table)
 								table->qualified));
 }
 
-static void
-add_column_options(TkConnector *c, TkCapturedTable *table)
+/* Is it certain that one of the patterns matches any column that the table may get? */
+static bool
+takes_all_columns(const List *regexes, const TkCapturedTable *table)
 {
+	const ListCell *lc;
+
+	foreach(lc, regexes)
+	{
+		const char *stem = ((const TkRegex *) lfirst(lc))->stem;
+
+		if (stem != NULL && tk_match_name(psprintf("%s.*", stem), psprintf("%s.%s.", table->schema, table->table)))
+			return true;
+	}
+	return false;
+}
+
+static void
+resolve_rules(TkConnector *c, const List *rules, TkCapturedTable *table)
+{
+	const char *listed_by = NULL;	/* the setting for which only today's columns may be sent */
 	List	   *sent = NIL;
 	List	   *masks = NIL;
-	ListCell   *lc;
+	const ListCell *lc;
 
+	foreach(lc, rules)
+	{
+		const Rule *rule = (const Rule *) lfirst(lc);
+
+		if (rule->open && !takes_all_columns(rule->included, table))
+			listed_by = rule->setting;
+	}
 	foreach(lc, table->columns)
 	{
 		const TkCapturedColumn *column = (const TkCapturedColumn *) lfirst(lc);
 
-		if (!column->hidden)
-			sent = lappend(sent, column->name);
-		if (column->hidden && table->listed_by == NULL)
-			masks = lappend(masks, tk_write_member(column->name, tk_write_string("omit")));
-		else if (!column->hidden && column->mask != NULL)
+		if (listed_by != NULL && column->mask != NULL && column->mask_kind == TK_MASK_OMIT)
+			continue;
+		sent = lappend(sent, column->name);
+		if (column->mask != NULL)
 			masks = lappend(masks, tk_write_member(column->name, column->mask));
 	}
 	if (masks != NIL)
 		table->options = lappend(table->options, tk_write_member("mask", tk_write_object(masks)));
-	if (table->listed_by == NULL)
+	if (listed_by == NULL)
 		return;
 
 	/* In the pipeline's own publications the option is a column list of PostgreSQL. */
 	if (c->publication == NULL && (!TK_CAN_SELECT || table->identity == REPLICA_IDENTITY_FULL))
-		tk_refuse_setting(c, table->listed_by, "to keep later columns of table %s out, %s", table->qualified,
+		tk_refuse_setting(c, listed_by, "to keep later columns of table %s out, %s", table->qualified,
 						  c->source != NULL ? "a relay needs PostgreSQL 15, and another replica identity than FULL" :
 						  "create the connector's publication first");
 	if (sent == NIL)
-		tk_refuse_setting(c, table->listed_by, "it leaves no column of table %s", table->qualified);
+		tk_refuse_setting(c, listed_by, "it leaves no column of table %s", table->qualified);
 	else
 		table->options = lappend(table->options, tk_write_member("columns", tk_write_strings(sent)));
 	tk_add_note(c, "The option columns of a table lists today's columns, so add later ones to it. "
@@ -413,16 +482,23 @@ add_column_options(TkConnector *c, TkCapturedTable *table)
 void
 tk_translate_columns(TkConnector *c)
 {
+	List	   *rules = read_rules(c);
+	const char *obstacle;
 	ListCell   *lc;
 
-	if (tk_find_setting(c, INCLUDE_LIST) != NULL)
-		apply_include_list(c);
-	else
-		apply_exclude_list(c);
-	apply_masks(c, "column.truncate.to.", false);
-	apply_masks(c, "column.mask.with.", true);
-	foreach(lc, tk_find_settings(c, "column.mask.hash."))
-		tk_refuse_setting(c, ((TkSetting *) lfirst(lc))->name, "the pipeline's mask \"hash\" gives other values");
+	foreach(lc, rules)
+		apply_rule(c, lfirst(lc));
+	obstacle = rules != NIL ? find_obstacle(c, rules) : NULL;
+	if (obstacle != NULL)
+		tk_add_note(c, psprintf("The script names today's columns and has no column_rules. %s, and translate again.",
+								obstacle));
+	else if (rules != NIL)
+		add_rules_option(c, rules);
+	foreach(lc, rules)
+	{
+		if (obstacle != NULL && ((const Rule *) lfirst(lc))->open)
+			c->listed_by = ((const Rule *) lfirst(lc))->setting;
+	}
 
 	foreach(lc, c->tables)
 	{
@@ -434,6 +510,7 @@ tk_translate_columns(TkConnector *c)
 			add_key_option(c, table);
 		else
 			note_default_key(c, table);
-		add_column_options(c, table);
+		if (obstacle != NULL)
+			resolve_rules(c, rules, table);
 	}
 }

@@ -13,6 +13,7 @@
 
 #include "utils/jsonb.h"
 
+#include "records/value/mask.h"
 #include "translate/config.h"
 #include "translate/java_regex.h"
 
@@ -40,8 +41,9 @@ typedef struct TkCapturedColumn
 	Oid			type;
 	bool		not_null;
 	bool		has_default;
-	bool		hidden;			/* values don't have it */
-	const char *mask;			/* JSON; NULL: it has none */
+	const char *named_by;		/* the last setting that was read of those with a pattern for it */
+	const char *mask;			/* JSON; NULL: it is sent in clear */
+	TkMaskKind	mask_kind;
 } TkCapturedColumn;
 
 typedef struct TkCapturedTable
@@ -56,7 +58,6 @@ typedef struct TkCapturedTable
 	char		identity;		/* REPLICA_IDENTITY_*, once the script has run */
 	bool		toasts;			/* it has a TOAST table */
 	bool		outbox;
-	const char *listed_by;		/* the setting for which only today's columns may be sent; NULL: later ones too */
 	List	   *options;		/* of char *: members of a JSON object */
 } TkCapturedTable;
 

@@ -9,6 +9,7 @@ use TransactionalKafka;
 
 my $node = new_node('main');
 my $columns = '(id int PRIMARY KEY, pan text, n text)';
+query($node, q(CREATE EXTENSION transactional_kafka VERSION '1.4'));
 create_server($node);
 
 sub script_of
@@ -50,10 +51,12 @@ CREATE TABLE pay_1 PARTITION OF pay FOR VALUES FROM (0) TO (10);
 CREATE PUBLICATION dbz_publication FOR ALL TABLES;
 SQL
 
-# A list of names becomes masks, and a pattern becomes the option columns.
+# Before version 1.5 a list of names becomes masks, and a pattern becomes the option columns.
 translate('moved_mask', 'table.include.list=.*[.]t', 'column.exclude.list=' . join ',', map { "$_.t.pan" } @schemas);
 translate('moved_list', 'table.include.list=.*[.]t', 'column.exclude.list=.*[.]pan');
-is( query($node, <<'SQL'), "moved_list|columns|5\nmoved_mask|mask|5", 'the scripts hide the column in both ways');
+query($node, 'ALTER EXTENSION transactional_kafka UPDATE');
+translate('moved_rule', 'table.include.list=.*[.]t', 'column.exclude.list=.*[.]pan');
+is( query($node, <<'SQL'), "moved_list|columns|5\nmoved_mask|mask|5", 'only the old scripts give options to tables');
 SELECT name, option, count(*) FROM kafka.pipeline JOIN kafka.pipeline_table t USING (pipeline_id),
 	jsonb_object_keys(t.options) option GROUP BY 1, 2 ORDER BY 1
 SQL
@@ -77,11 +80,47 @@ SQL
 		$schema =~ /^(renames|drop_)/ ? 'moved_bare' : '',
 		"$schema: only a pipeline that doesn't follow names warns of a column in clear");
 }
-foreach my $topic (map { ("moved_mask.$_.t", "moved_list.$_.t") } @schemas)
+foreach my $topic (map { ("moved_mask.$_.t", "moved_list.$_.t", "moved_rule.$_.t") } @schemas)
 {
 	my @records = becomes($topic, 'id=1,n=a id=2,n=b id=3,n=c', "$topic has the rows of both tables");
 
 	is(scalar(grep { ($_->{payload} // '') =~ /secret/ } @records), 0, '... and no hidden value');
+}
+
+#
+# Patterns of columns hold for later columns, tables and partitions.
+#
+query($node, <<'SQL');
+CREATE SCHEMA app;
+CREATE TABLE app.logins (id int PRIMARY KEY, api_token text);
+CREATE TABLE app.items (id int PRIMARY KEY);
+ALTER TABLE app.logins REPLICA IDENTITY FULL;
+SQL
+my @masks = ('schema.include.list=app', 'column.truncate.to.2.chars=.*name.*', 'column.mask.with.3.chars=.*pin');
+
+translate('moved_exclude', @masks, 'column.exclude.list=.*_token', 'publication.name=missing');
+translate('moved_include', @masks, 'column.include.list=.*[.]id,app.items.colour,.*[.](name|pin|name_pin)');
+query($node, <<'SQL');
+ALTER TABLE app.items ADD colour text, ADD new_token text;
+INSERT INTO app.items VALUES (1, 'green', 'secret');
+ALTER TABLE app.items RENAME colour TO colour_token;
+INSERT INTO app.items VALUES (2, 'secret', 'secret');
+INSERT INTO app.logins VALUES (1, 'secret');
+ALTER TABLE app.logins RENAME api_token TO name;
+INSERT INTO app.logins VALUES (2, 'secret');
+CREATE TABLE app.sessions (id_token text PRIMARY KEY);
+INSERT INTO app.sessions VALUES ('secret');
+CREATE TABLE app.users (id int PRIMARY KEY, name text, name_pin text, name_token text, pin int) PARTITION BY LIST (id);
+CREATE TABLE app.users_1 PARTITION OF app.users DEFAULT;
+INSERT INTO app.users VALUES (1, 'Ada', 'Bob', 'secret', 1234);
+SQL
+foreach my $name (qw(moved_exclude moved_include))
+{
+	becomes("$name.app.items",   'colour=green,id=1 id=2',           "$name: new columns go by their names");
+	becomes("$name.app.users_1", 'id=1,name=Ad,name_pin=Bo,pin=***', '... also those of a new table');
+	becomes("$name.app.logins",  'id=1 id=2',                        '... but a hidden column stays hidden');
+	like(kinds_of($node, $name, 'app.logins'),   qr/kept_hidden/, '... with a warning');
+	like(kinds_of($node, $name, 'app.sessions'), qr/not_sent/,    '... as has a table with a hidden key');
 }
 
 #
@@ -124,11 +163,13 @@ is(kinds('pay_2'), '||', 'the options include, exclude and expect each settle th
 # The check of a takeover stops the script.
 #
 query($node, q(SELECT pg_create_logical_replication_slot('debezium', 'pgoutput')));
-my $takeover = script_of('moved_over', 'table.include.list=public.other');
+query($node, q(INSERT INTO other VALUES (1, 'secret', 'a')));
+my $takeover = script_of('moved_over', 'table.include.list=public.other', 'column.exclude.list=.*[.]pan');
 my (undef, undef, $errors) = $node->psql('postgres', $takeover =~ s/"start_slot": "debezium"/"start_slot": "lost"/r);
 like($errors, qr/WARNING:  missing: .*lost.*ERROR:  something is missing/s, 'a check that finds something missing fails');
 is(query($node, "SELECT count(*) FROM kafka.pipeline WHERE name = 'moved_over'"), '0', '... before the pipeline is created');
 query($node, $takeover);
 is(query($node, "SELECT count(*) FROM kafka.pipeline WHERE name = 'moved_over'"), '1', 'otherwise the script goes on');
+becomes('moved_over.public.other', 'id=1,n=a', '... and its rules hold for changes that are older than the pipeline');
 
 done_testing();

@@ -398,6 +398,22 @@ sub write_definition
 		(map { write_statement($table, $_) } @setup, @{ $shape->{rows} || [] }));
 }
 
+# Returns statements that give the tables columns which the translation has not seen, and a row with them.
+sub write_migrations
+{
+	my (@tables) = @_;
+	my @columns = qw(later later_secret);
+	my @statements;
+
+	foreach my $table (grep { !$_->{router} } @tables)
+	{
+		push @statements, map { write_statement($table, $_) } 'TRUNCATE @',
+		  (map { "ALTER TABLE @ ADD $_ text" } @columns),
+		  { %{ $table->{shape}->{rows}->[0] }, map { $_ => q('later text') } @columns };
+	}
+	return @statements;
+}
+
 # Returns two SQL scripts for properties with today's names: tables with their first rows, and changes.
 sub plan_tables
 {
@@ -425,6 +441,7 @@ sub plan_tables
 		push @further, 'TRUNCATE @' if !$table->{router} || ($properties->{'skipped.operations'} // 't') =~ /t/;
 		push @changes, map { write_statement($table, $_) } @further, $table->{shape}->{rows}->[0];
 	}
+	push @changes, write_migrations(@changed) if any { /^column\./ } keys %$properties;
 	return map { join "\n", @$_, '' } \@setup, \@changes;
 }
 
