@@ -34,7 +34,7 @@ tk_pin_source_session(void)
 
 /*
  * Only its timeout makes the walsender of a dead connection release the slot.  A walsender that has nothing to send
- * speaks after half of that time, which must be before the apply worker gives up.
+ * answers after half of that time, which must be before the apply worker gives up.
  */
 char *
 tk_pin_walsender(int receiver_timeout_ms)

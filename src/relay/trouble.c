@@ -75,7 +75,8 @@ tk_show_supervisor_error(const TkRelay *relay, const ErrorData *error)
 		tk_show_relay_state(relay, "failed", error->message, hint);
 	else if (code == ERRCODE_SQLCLIENT_UNABLE_TO_ESTABLISH_SQLCONNECTION || code == ERRCODE_READ_ONLY_SQL_TRANSACTION)
 		tk_show_relay_state(relay, "retrying", error->message,
-							psprintf("%s If the source has another address or password, "
+							psprintf("%s If the password has changed and is in a file, edit that file. "
+									 "For another address or password in the connection string, "
 									 "CALL kafka.alter_relay(%s, source => '<connection string>').",
 									 hint, quote_literal_cstr(relay->name)));
 	else
@@ -104,7 +105,7 @@ tk_study_apply_error(const TkApplyError *error)
 
 /* The next worker may get past the change, so only a repetition tells an error that lasts. */
 void
-tk_show_apply_error(const TkRelay *relay, const TkApplyError *error, const char *slot_user)
+tk_show_apply_error(const TkRelay *relay, const TkApplyError *error, const char *slot_user, bool awaits_source)
 {
 	const char *reason = psprintf("its subscription fails: %s", error->message);
 	bool		is_of_walsender = error->sqlerrcode == ERRCODE_PROTOCOL_VIOLATION;
@@ -112,7 +113,11 @@ tk_show_apply_error(const TkRelay *relay, const TkApplyError *error, const char 
 	(tk_is_passing_error(error->sqlerrcode) && (error->is_at_start || !is_of_walsender)) ||
 	ERRCODE_TO_CATEGORY(error->sqlerrcode) == ERRCODE_INSUFFICIENT_RESOURCES;
 
-	if (error->is_at_start && is_of_walsender && slot_user != NULL && strstr(error->message, slot_user) != NULL)
+	if (passes && awaits_source && tk_is_passing_error(error->sqlerrcode))
+		tk_show_relay_state(relay, "retrying", "it has connected again, and waits for the source's next transaction",
+							"The relay goes on by itself. The source first reads the WAL that the slot retains, "
+							"which can take minutes after a large migration.");
+	else if (error->is_at_start && is_of_walsender && slot_user != NULL && strstr(error->message, slot_user) != NULL)
 		tk_show_relay_state(relay, "retrying", psprintf("process %s at the source still uses its slot", slot_user),
 							"The source ends the process of a lost connection after wal_sender_timeout. If this "
 							"lasts, look for a clone of the relay in the source's pg_stat_replication.");

@@ -15,7 +15,8 @@ extern void tk_show_relay_state(const TkRelay *relay, const char *state, const c
 
 /* The same for an error of the supervisor, and of the apply worker.  slot_user: the slot's active_pid, or NULL. */
 extern void tk_show_supervisor_error(const TkRelay *relay, const ErrorData *error);
-extern void tk_show_apply_error(const TkRelay *relay, const TkApplyError *error, const char *slot_user);
+extern void tk_show_apply_error(const TkRelay *relay, const TkApplyError *error, const char *slot_user,
+								bool awaits_source);
 
 /* Looks up what the hint for a new error needs.  Only this function needs a transaction. */
 extern void tk_study_apply_error(const TkApplyError *error);

@@ -13,10 +13,12 @@
 #include "postmaster/interrupt.h"
 #include "replication/worker_internal.h"
 #include "storage/lwlock.h"
+#include "storage/proc.h"
 #include "utils/builtins.h"
 #include "utils/guc.h"
 #include "utils/memutils.h"
 #include "utils/timestamp.h"
+#include "utils/wait_event.h"
 
 #include "relay/entry.h"
 #include "relay/releases.h"
@@ -30,7 +32,7 @@
 #include "server/runtime/process.h"
 #include "server/runtime/registry.h"
 
-/* The state says so if the apply worker has been missing for this time, or has taken it for one message. */
+/* The state says so if the apply worker has been missing for this time, or has got no further message. */
 #define MISSING_MS 60000
 #define BUSY_MS TK_PAUSE(15000)
 
@@ -162,10 +164,29 @@ tk_serve_others(void)
 				 errmsg("the relay's definition changes")));
 }
 
+/* Returns when the apply worker has taken its last message, or 0 if there is no worker. */
+static TimestampTz
+find_last_receipt(bool *awaits_source)
+{
+	const LogicalRepWorker *worker;
+	TimestampTz receipt;
+
+	LWLockAcquire(LogicalRepWorkerLock, LW_SHARED);
+	worker = tk_find_apply_worker(watched->subscription);
+	receipt = worker != NULL ? worker->last_recv_time : 0;
+	*awaits_source = worker != NULL && worker->proc != NULL &&
+		worker->proc->wait_event_info == WAIT_EVENT_LOGICAL_APPLY_MAIN;
+	LWLockRelease(LogicalRepWorkerLock);
+	return receipt;
+}
+
 /* Returns whether the stream can't flow, and then shows why. */
 static bool
 show_break(TkTextRows answer, const TkRelayState *state)
 {
+	bool		awaits_source;
+
+	(void) find_last_receipt(&awaits_source);
 	if (!tk_bool_at(answer, 0, HAS_SLOT))
 		tk_show_relay_state(watched, "slot_lost",
 							psprintf("its replication slot \"%s\" at the source was dropped or invalidated",
@@ -189,24 +210,10 @@ show_break(TkTextRows answer, const TkRelayState *state)
 							"Start that standby. If it is gone for good, remove its slot from "
 							"synchronized_standby_slots at the source, and reload.");
 	else if (state->error.sqlerrcode != 0)
-		tk_show_apply_error(watched, &state->error, tk_text_at(answer, 0, SLOT_USER));
+		tk_show_apply_error(watched, &state->error, tk_text_at(answer, 0, SLOT_USER), awaits_source);
 	else
 		return false;
 	return true;
-}
-
-/* Returns when the apply worker has taken its last message.  0: there is no worker. */
-static TimestampTz
-find_last_receipt(void)
-{
-	const LogicalRepWorker *worker;
-	TimestampTz receipt;
-
-	LWLockAcquire(LogicalRepWorkerLock, LW_SHARED);
-	worker = tk_find_apply_worker(watched->subscription);
-	receipt = worker != NULL ? worker->last_recv_time : 0;
-	LWLockRelease(LogicalRepWorkerLock);
-	return receipt;
 }
 
 static const char *
@@ -225,7 +232,8 @@ static void
 show_hindrance(TkTextRows answer, const TkRelayState *state)
 {
 	TimestampTz now = GetCurrentTimestamp();
-	TimestampTz receipt = find_last_receipt();
+	bool		awaits_source;
+	TimestampTz receipt = find_last_receipt(&awaits_source);
 	const char *hint = NULL;
 	const char *faulty_release = tk_find_faulty_release(tk_source_version(tk_control), &hint);
 
@@ -250,6 +258,10 @@ show_hindrance(TkTextRows answer, const TkRelayState *state)
 							psprintf("its slot waits for a standby of the source, which lags with the slot \"%s\"",
 									 tk_text_at(answer, 0, AWAITED_STANDBY)),
 							"The relay gets each change when that standby has it.");
+	else if (awaits_source && TimestampDifferenceExceeds(receipt, now, BUSY_MS + TK_HEARTBEAT_MS))
+		tk_show_relay_state(watched, "running", "its source sends nothing, as while it decodes a large migration",
+							"The relay goes on by itself. Don't restart it, because the source would decode that "
+							"transaction again.");
 	else if (receipt != 0 && TimestampDifferenceExceeds(state->changing_since != 0 ? state->changing_since : receipt,
 														now, BUSY_MS + TK_HEARTBEAT_MS))
 		tk_show_relay_state(watched, "running", state->changing_since != 0 ?

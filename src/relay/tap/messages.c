@@ -17,6 +17,7 @@
 #include "replication/worker_internal.h"
 #include "utils/fmgrprotos.h"
 #include "utils/memutils.h"
+#include "utils/timestamp.h"
 
 #include "relay/tap/apply_limit.h"
 #include "relay/tap/fit.h"
@@ -34,6 +35,10 @@
 /* The worker's feedback has 'r', the positions that it has received, flushed and applied, a time, and a request. */
 #define FEEDBACK_LEN 34
 #define FLUSHED_AT 9
+#define REQUEST_AT 33
+
+/* This is longer than the time between two heartbeats. */
+#define SILENCE_MS 3000
 
 static TkStreamMessage held;	/* a Begin that waits at the gate */
 static bool is_careful = true;
@@ -223,6 +228,18 @@ tk_receive_message(WalReceiverConn *conn, char **buffer, pgsocket *socket)
 	return message.len;
 }
 
+/*
+ * A walsender that decodes a long rewrite reads feedback only once in half of its timeout, and speaks only if asked.
+ * PostgreSQL's worker asks after half of its own timeout.  So the answer would come just as the worker gives up, and
+ * the next walsender would decode the rewrite again.
+ */
+static bool
+needs_answer(void)
+{
+	return TimestampDifferenceExceeds(MyLogicalRepWorker->last_recv_time, GetCurrentTimestamp(),
+									  Min(wal_receiver_timeout / 4, SILENCE_MS));
+}
+
 /* A transaction that was read ahead must commit even if the connection has ended meanwhile. */
 void
 tk_send_feedback(WalReceiverConn *conn, const char *buffer, int len)
@@ -238,6 +255,8 @@ tk_send_feedback(WalReceiverConn *conn, const char *buffer, int len)
 		memcpy(&flushed, feedback + FLUSHED_AT, sizeof(flushed));
 		flushed = pg_hton64(tk_limit_confirmation(pg_ntoh64(flushed), is_asked));
 		memcpy(feedback + FLUSHED_AT, &flushed, sizeof(flushed));
+		if (needs_answer())
+			feedback[REQUEST_AT] = true;
 		is_asked = false;
 	}
 	(tk_receiver->walrcv_send) (conn, buffer, len);

@@ -59,7 +59,25 @@ $source->start;
 pay();
 has_payments('... and the stream goes on');
 
+# A suspended walsender stands for one that decodes a long rewrite. By itself PostgreSQL would ask it after 30 minutes.
+query($relay, q(ALTER SYSTEM SET wal_receiver_timeout = '1h'));
+query($source, 'ALTER DATABASE postgres SET log_min_messages = debug2');
+$relay->restart;
+catch_up($relay);
+query($source, 'ALTER DATABASE postgres RESET log_min_messages');
 my $walsender = find_walsender();
+freeze($walsender);
+my $log = -s $source->logfile;
+relay_becomes($relay, qr/^running\|its source sends nothing/, 'a silent source is not taken for a busy apply worker');
+wait_until { query($relay, q(SELECT 1 FROM pg_stat_subscription WHERE now() - last_msg_receipt_time > '7s')) }
+'a longer silence';
+kill 'CONT', $walsender;
+ok((wait_until { logged($source, qr/\(reply requested\)/, $log) } 'the request'), '... and is soon asked for a reply');
+query($relay, 'ALTER SYSTEM RESET wal_receiver_timeout');
+$relay->restart;
+catch_up($relay);
+
+$walsender = find_walsender();
 freeze($walsender);
 query($relay, 'SELECT pg_terminate_backend(pid) FROM pg_stat_subscription');
 pay();
@@ -68,6 +86,19 @@ relay_becomes($relay, qr/^retrying\|process $walsender at the source still uses/
 	'a slot that is in use is no failure');
 kill 'CONT', $walsender;
 has_payments('... and loses no change');
+
+# A walsender looks up the name of a transaction's origin. So the lock stands for much WAL that it must read again.
+my ($writer, $catalog) = map { open_session($source) } 1 .. 2;
+$writer->("SELECT pg_replication_origin_$_('slow')") foreach qw(create session_setup);
+$catalog->('BEGIN; LOCK pg_replication_origin');
+$writer->('INSERT INTO slow VALUES (1)');
+wait_until {
+	query($source, q(SELECT pg_terminate_backend(pid) FROM pg_stat_activity
+		WHERE backend_type = 'walsender' AND wait_event = 'relation'))
+} 'the walsender to wait';
+relay_becomes($relay, qr/^retrying\|it has connected again/, "a new stream doesn't show the error of the last one");
+$catalog->('COMMIT');
+catch_up($relay);
 
 # A process that is suspended amid its work would count as busy.
 my $control;
