@@ -42,10 +42,20 @@ CREATE FUNCTION pg_temp.make_resets(object jsonb) RETURNS jsonb LANGUAGE sql AS 
 	SELECT coalesce(jsonb_object_agg(key, NULL), '{}') FROM jsonb_object_keys(object) key
 $$;
 
+-- The first match decides.  So a mask in RELAY_OPTIONS comes before the connector's rules, and "none" after them.
+CREATE FUNCTION pg_temp.merge_rules(base jsonb, added jsonb) RETURNS jsonb LANGUAGE sql AS $$
+	SELECT coalesce(jsonb_agg(rule ORDER BY n) FILTER (WHERE early), '[]') || base
+		|| coalesce(jsonb_agg(rule ORDER BY n) FILTER (WHERE NOT early), '[]')
+	FROM (SELECT rule, n, bool_and(rule -> 'mask' IS DISTINCT FROM '"none"') OVER (ORDER BY n) AS early
+		FROM jsonb_array_elements(added) WITH ORDINALITY a (rule, n)) r
+$$;
+
 -- Objects are merged member by member, so that a mask in RELAY_OPTIONS doesn't replace those of the connector.
 CREATE FUNCTION pg_temp.merge(base jsonb, over jsonb) RETURNS jsonb LANGUAGE plpgsql AS $$
 BEGIN
 	RETURN base || (SELECT coalesce(jsonb_object_agg(key, CASE
+		WHEN key = 'column_rules' AND jsonb_typeof(value) = 'array' AND base ? key
+		THEN pg_temp.merge_rules(base -> key, value)
 		WHEN jsonb_typeof(value) = 'object' AND jsonb_typeof(base -> key) = 'object'
 		THEN pg_temp.drop_nulls(pg_temp.merge(base -> key, value)) ELSE value END), '{}') FROM jsonb_each(over));
 END $$;

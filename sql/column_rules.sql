@@ -71,8 +71,83 @@ SELECT state, found FROM kafka.check('kafka', 'regress_planned', '{users}',
 SELECT set_rules('[{"pattern": "public\\.calls_1\\.phone|.*\\.(email|pin)", "mask": "omit"}]');
 ALTER PUBLICATION ruled SET (publish_via_partition_root = true);
 SELECT * FROM records('regress_rules.public.calls');
+
+-- A table that keeps its topic under another name may lose values there.
+SELECT set_rules('[{"pattern": "public\\.away\\.(?!id).*", "mask": "omit"}]'),
+	kafka.set_table('regress_rules', 'users', '{"topic": "regress_rules.public.users"}');
+ALTER TABLE users RENAME TO away;
+UPDATE away SET name = 'Bea';
+SELECT * FROM records('regress_rules.public.users');
+SELECT FROM kafka.dismiss_warnings('regress_rules');
+ALTER TABLE away RENAME TO users;
 CALL kafka.drop_pipeline('regress_rules');
 DROP PUBLICATION ruled;
+
+-- Columns pass through names that nobody has allowed.
+SET client_min_messages = error;
+CREATE SCHEMA passing;
+SET search_path = passing, public;
+CREATE TABLE orders (id int PRIMARY KEY, state text, email text);
+CREATE TABLE open (LIKE orders INCLUDING ALL) PARTITION BY LIST (id);
+INSERT INTO orders VALUES (1);
+CALL kafka.create_pipeline('regress_rules', 'kafka', options => '{"include": "passing\\..*", "follow": "name",
+	"column_rules": [{"pattern": ".*\\.(id|open\\..*|orders\\.(state|total))", "mask": "none"},
+		{"pattern": ".*\\.card", "mask": {"truncate": 4}}, {"pattern": ".*", "mask": "omit"}]}');
+CREATE VIEW kept AS SELECT "table", mask, w.kind FROM kafka.pipeline_tables
+	LEFT JOIN (SELECT * FROM kafka.warnings WHERE kind = 'kept_hidden') w USING ("table")
+	WHERE mask IS NOT NULL OR w.kind IS NOT NULL ORDER BY 1;
+-- A rename that is taken back leaves no mask. Nor does a detour without writes.
+BEGIN;
+ALTER TABLE orders RENAME email TO total;
+ALTER TABLE orders RENAME total TO email;
+ALTER TABLE orders RENAME state TO tmp;
+ALTER TABLE orders RENAME tmp TO state;
+TABLE kept;
+-- With a write it does, and new masks for other columns leave that one alone.
+ALTER TABLE orders RENAME state TO tmp;
+UPDATE orders SET tmp = email;
+ALTER TABLE orders RENAME tmp TO state;
+SELECT FROM kafka.set_table('regress_rules', 'orders', '{"mask": {"email": {"truncate": 1}}}');
+TABLE kept;
+ROLLBACK;
+-- A table that gets its own name back is no swap.
+BEGIN;
+ALTER TABLE orders RENAME TO away;
+ALTER TABLE away RENAME email TO total;
+ALTER TABLE away RENAME TO orders;
+TABLE kept;
+ROLLBACK;
+-- A kept mask gives way to a stricter rule.
+BEGIN;
+ALTER TABLE orders ADD card text;
+ALTER TABLE orders RENAME card TO total;
+TABLE kept;
+SELECT FROM set_rules('[{"pattern": ".*\\.total", "mask": "omit"}]');
+TABLE kept;
+ROLLBACK;
+-- Of the masks of two children the stricter one holds for their parent.
+BEGIN;
+CREATE TABLE first_child (PRIMARY KEY (id)) INHERITS (orders);
+CREATE TABLE second_child (PRIMARY KEY (id)) INHERITS (orders);
+SELECT FROM kafka.set_table('regress_rules', 'first_child', '{"mask": {"state": {"truncate": 9}}}');
+SELECT FROM kafka.set_table('regress_rules', 'second_child', '{"mask": {"state": {"truncate": 2}}}');
+SELECT "table", mask FROM kafka.pipeline_columns WHERE "column" = 'state';
+ROLLBACK;
+-- A table becomes the partition of its successor, and then moves to a table that sends more.
+BEGIN;
+ALTER TABLE orders RENAME TO legacy;
+CREATE TABLE orders (LIKE legacy INCLUDING ALL) PARTITION BY LIST (id);
+ALTER TABLE orders ATTACH PARTITION legacy DEFAULT;
+COMMIT;
+BEGIN;
+ALTER TABLE orders DETACH PARTITION legacy;
+ALTER TABLE open ATTACH PARTITION legacy DEFAULT;
+COMMIT;
+TABLE kept;
+CALL kafka.drop_pipeline('regress_rules');
+DROP SCHEMA passing CASCADE;
+RESET search_path;
+SET client_min_messages = warning;
 
 -- A copy of a column gives a warning however the column is hidden, also if the transaction renames or drops the copy.
 CREATE TABLE by_mask (id int PRIMARY KEY, pin text);

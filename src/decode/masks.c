@@ -328,8 +328,10 @@ decide_masks(MaskSet *set, Relation root, const TkTableEntry *listing)
 {
 	Oid			relid = RelationGetRelid(root);
 	const TkTableEntry *entry = tk_find_table_entry(tk_pipeline->tables, relid);
-	TkMaskSources sources = {tk_pipeline->definition, relid, listing, find_masks(set, root), NIL, NIL};
+	TkMaskSources sources = {.d = tk_pipeline->definition,.relid = relid,.listing = listing,.masks = find_masks(set, root)};
+	const MaskedTable *own = set->tables != NULL ? hash_search(set->tables, &relid, HASH_FIND, NULL) : NULL;
 
+	sources.own_masks = own != NULL ? list_length(own->masks) : 0;
 	if (set->rules != NIL && (entry == NULL || !entry->outbox))
 	{
 		sources.rules = set->rules;

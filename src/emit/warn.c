@@ -174,14 +174,10 @@ tk_note_remasked_row(const TkRelation *relation, uint64 serial)
 
 	for (int i = 0; concealed->serial != serial && i < relation->ncolumns; i++)
 	{
-		TkColumnMask *column;
+		const TkColumn *column = &relation->columns[i];
 
-		if (relation->columns[i].mask == NULL)
-			continue;
-		column = palloc0(sizeof(TkColumnMask));
-		column->number = (AttrNumber) relation->columns[i].number;
-		column->mask = tk_copy_mask(relation->columns[i].mask, "");
-		concealed->columns = lappend(concealed->columns, column);
+		if (column->mask != NULL)
+			concealed->columns = lappend(concealed->columns, tk_make_column_mask(column->number, column->mask));
 	}
 	concealed->serial = serial;
 	MemoryContextSwitchTo(caller);

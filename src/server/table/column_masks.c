@@ -48,6 +48,30 @@ tk_list_columns(Oid relid)
 	return columns;
 }
 
+/*
+ * The first mask counts.  With rules, DDL gives masks to relatives, and a new one must not reveal what another one has
+ * hidden.  So then the strictest of the relatives' masks counts.
+ */
+static const TkMask *
+find_given_mask(const TkMaskSources *sources, const char *name)
+{
+	const TkMask *found = NULL;
+	const ListCell *lc;
+
+	foreach(lc, sources->masks)
+	{
+		const TkMask *mask = (const TkMask *) lfirst(lc);
+
+		if (strcmp(mask->column, name) != 0)
+			continue;
+		if (sources->rules == NIL || foreach_current_index(lc) < sources->own_masks || mask->kind == TK_MASK_OMIT)
+			return mask;
+		if (found == NULL || tk_reveals(mask, found) || (found->kind == TK_MASK_HASH && mask->kind == TK_MASK_REPLACE))
+			found = mask;
+	}
+	return found;
+}
+
 static void
 apply_table_options(const TkMaskSources *sources, TkColumnMask *column)
 {
@@ -60,7 +84,7 @@ apply_table_options(const TkMaskSources *sources, TkColumnMask *column)
 		column->origin = TK_BY_COLUMNS;
 	else
 	{
-		column->mask = sources->masks != NIL ? tk_find_mask(sources->masks, tk_copy_name(column->name)) : NULL;
+		column->mask = sources->masks != NIL ? find_given_mask(sources, tk_copy_name(column->name)) : NULL;
 		column->origin = column->mask != NULL ? TK_BY_MASK : TK_BY_DEFAULT;
 	}
 }
@@ -177,6 +201,7 @@ tk_load_mask_sources(const TkDefinition *d, Oid relid, const TkTableEntry *entry
 		sources.names = tk_list_ruled_names(relatives);
 	if (may_have_masked_descendants(d, relid))
 		relatives = tk_tables_above_and_below(list_make1_oid(relid));
+	sources.own_masks = entry != NULL ? list_length(entry->masks) : 0;
 	sources.masks = list_concat_copy(entry != NULL ? entry->masks : NIL,
 									 tk_load_masks(d, list_delete_oid(relatives, relid)));
 	return sources;
@@ -213,6 +238,16 @@ tk_column_by_number(const List *columns, int number)
 			return list_nth(columns, i);
 	}
 	return &no_column;
+}
+
+TkColumnMask *
+tk_make_column_mask(int number, const TkMask *mask)
+{
+	TkColumnMask *column = palloc0(sizeof(TkColumnMask));
+
+	column->number = (AttrNumber) number;
+	column->mask = mask != NULL ? tk_copy_mask(mask, "") : NULL;
+	return column;
 }
 
 TkMask *

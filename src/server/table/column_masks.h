@@ -44,6 +44,7 @@ typedef struct TkMaskSources
 	Oid			relid;
 	const TkTableEntry *listing;	/* the options with "columns"; or NULL */
 	const List *masks;			/* of TkMask: the table's own, and then those of its relatives */
+	int			own_masks;		/* so many of them are its own */
 	const List *rules;			/* of TkColumnRule; NIL for an outbox */
 	const List *names;			/* of TkRuledName: the table and its ancestors; only needed with rules */
 } TkMaskSources;
@@ -70,6 +71,9 @@ extern List *tk_find_column_masks(const TkDefinition *d, Oid relid, const TkTabl
 /* Return a column of such a list.  For one that it lacks the result has no mask, and the number 0. */
 extern const TkColumnMask *tk_column_by_name(const List *columns, const char *name);
 extern const TkColumnMask *tk_column_by_number(const List *columns, int number);
+
+/* Returns a column with only a number and a copy of this mask, which may be NULL. */
+extern TkColumnMask *tk_make_column_mask(int number, const TkMask *mask);
 
 /* Returns a copy that lasts as long as the current memory context.  column: its name, in UTF-8. */
 extern TkMask *tk_copy_mask(const TkMask *mask, const char *column);

@@ -59,6 +59,7 @@
 #include "sql/tables/tables.h"
 #include "sql/takeover/start_point.h"
 #include "sql/warnings/compaction.h"
+#include "sql/warnings/kept_hidden.h"
 #include "sql/warnings/masked_topics.h"
 #include "sql/warnings/review.h"
 #include "sql/warnings/topic_history.h"
@@ -880,6 +881,7 @@ follow_column_rules(const TkDefinition *d)
 
 	tk_check_column_rules(d);
 	tk_store_dated_rules(d);
+	tk_tighten_kept_masks(d);
 	foreach(lc, tk_find_sent_tables(d, tk_find_warned_tables(d, TK_WARNING_BIT(TK_WARNING_NOT_SENT))))
 	{
 		const TkSentTable *table = (const TkSentTable *) lfirst(lc);

@@ -536,7 +536,7 @@ advise_on_patterns(const TkPlannedPipeline *pipeline, const char *option, const 
 
 /* Returns the numbers of those of these rules that are the first to match some column. */
 static Bitmapset *
-find_used_rules(const TkPlannedPipeline *pipeline, const List *rules)
+find_used_rules(const TkPlannedPipeline *pipeline, const List *rules, bool with_masks)
 {
 	Bitmapset  *used = NULL;
 	ListCell   *each;
@@ -547,6 +547,7 @@ find_used_rules(const TkPlannedPipeline *pipeline, const List *rules)
 		const TkSentTable *table = ((const TkPlannedTable *) lfirst(each))->sent;
 		TkMaskSources sources = {.d = table->d,.relid = table->relid,.rules = table->entry->outbox ? NIL : rules};
 
+		sources.masks = with_masks ? table->entry->masks : NIL;
 		sources.names = tk_list_ruled_names(tk_tables_above(list_make1_oid(table->relid)));
 		foreach(lc, tk_decide_masks(&sources, tk_list_columns(table->relid)))
 			used = bms_add_member(used, ((const TkColumnMask *) lfirst(lc))->rule_number);
@@ -559,7 +560,7 @@ static void
 advise_on_column_rules(const TkPlannedPipeline *pipeline)
 {
 	const List *rules = pipeline->options->column_rules;
-	const Bitmapset *used = rules != NIL ? find_used_rules(pipeline, rules) : NULL;
+	const Bitmapset *used = rules != NIL ? find_used_rules(pipeline, rules, true) : NULL;
 
 	for (int number = 1; number <= list_length(rules); number++)
 	{
@@ -568,11 +569,11 @@ advise_on_column_rules(const TkPlannedPipeline *pipeline)
 
 		if (bms_is_member(number, used) || strcmp(rule->pattern, ".*") == 0)
 			continue;
-		shadowed = bms_is_member(1, find_used_rules(pipeline, list_make1(rule)));
+		shadowed = bms_is_member(1, find_used_rules(pipeline, list_make1(rule), false));
 		(void) tk_report_row(pipeline->report, "option column_rules", TK_CHECK_OK,
 							 psprintf("the pattern \"%s\" of rule %d matches %s", rule->pattern, number,
-									  shadowed ? "only columns that earlier rules match" : "no column of a sent table"),
-							 shadowed ? "The first match decides, so move the rule up, unless it is for future columns." :
+									  shadowed ? "only columns that have an earlier rule or a mask" : "no column of a sent table"),
+							 shadowed ? "Move the rule up, or take the masks off, unless it is for future columns." :
 							 "Correct it, unless it is for future columns. It is a regular expression for the whole of "
 							 "schema.table.column, such as \".*\\\\.email\" in JSON. A partition counts by the name "
 							 "of the table that has the topic.");

@@ -95,7 +95,7 @@ gather_masks(const TkDefinition *d, Oid relid, const TkVacated *vacated)
 
 	foreach(lc, tk_list_option_names(later))
 	{
-		if (tk_is_kept_hidden(d, vacated->relid, lfirst(lc)) && tk_find_rule_mask(d, relid, lfirst(lc)) != NULL)
+		if (tk_is_kept_hidden(d, vacated->relid, lfirst(lc)) && tk_find_hiding_rule(d, relid, lfirst(lc)) != NULL)
 			later = tk_remove_option(later, lfirst(lc));
 	}
 	return tk_merge_options(masks, later);

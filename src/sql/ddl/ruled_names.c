@@ -14,12 +14,18 @@
  * Migrations build a table under a name that nobody has allowed, and then put it into the place of a sent one, by a
  * swap or by ATTACH.  Keeping all its columns hidden would empty the records of the sent table.  So in these cases a
  * rule that doesn't tell columns apart may lapse.  A rule that singles out a column never does.
+ *
+ * A transaction may also lead an allowed column through a name that nobody has allowed, as when it exchanges two names.
+ * If it writes no rows to the table, the column is judged by the mask that it had at first.
  */
 #include "postgres.h"
 
+#include "access/xact.h"
 #include "utils/lsyscache.h"
+#include "utils/memutils.h"
 #include "utils/rel.h"
 
+#include "server/catalog/journal.h"
 #include "server/catalog/warning_kinds.h"
 #include "server/oids.h"
 #include "server/options/dated_options.h"
@@ -27,9 +33,12 @@
 #include "server/table/column_masks.h"
 #include "server/table/relatives.h"
 #include "server/table/sending.h"
+#include "server/table/table_key.h"
+#include "server/table/table_topic.h"
 #include "sql/auto_join/touched.h"
 #include "sql/auto_join/vacated.h"
 #include "sql/ddl/ruled_names.h"
+#include "sql/ddl/rules.h"
 #include "sql/tables/masked.h"
 #include "sql/tables/sent.h"
 #include "sql/warnings/kept_hidden.h"
@@ -53,14 +62,25 @@ typedef struct Former
 	TkMaskSources sources;
 	List	   *columns;		/* from tk_list_columns() */
 	Lapse		lapse;
-	Jsonb	   *lasting;		/* masks whose columns no rule lapses for; or NULL */
+	List	   *lasting;		/* the names of the columns for which no rule lapses */
+	bool		detached;		/* its rows were sent as those of a former ancestor */
 	bool		quiet;
+	const char *topic;			/* set if nothing else compares the table's records */
 } Former;
+
+/* How things were before the first such command of the transaction */
+typedef struct FirstMasks
+{
+	Jsonb	   *options;		/* of the pipeline */
+	List	   *columns;		/* of TkColumnMask, with only number and mask */
+	bool		detached;
+} FirstMasks;
 
 typedef struct Renamed
 {
 	const TkTouched *table;
 	const TkVacated *taken;		/* its new name is that of a sent table; or NULL */
+	const char *topic;			/* the former one */
 } Renamed;
 
 /* The option columns may be taken off later, so it doesn't count. */
@@ -113,7 +133,7 @@ lapses(const Former *former, const TkColumnMask *column)
 {
 	const ListCell *lc;
 
-	if (former->lapse == LAPSE_NONE || (former->lasting != NULL && tk_has_option(former->lasting, column->name)))
+	if (former->lapse == LAPSE_NONE || tk_has_column(former->lasting, column->name))
 		return false;
 	foreach(lc, former->sources.names)
 	{
@@ -126,6 +146,47 @@ lapses(const Former *former, const TkColumnMask *column)
 	return false;
 }
 
+/* The former columns must be decided.  New options void an earlier note. */
+static const FirstMasks *
+note_first_masks(const Former *former)
+{
+	const TkDefinition *d = former->sources.d;
+	const TkNote *note = tk_find_note(TK_NOTE_FIRST_MASKS, former->sources.relid, (Oid) d->pipeline_id);
+	FirstMasks *first = note != NULL ? note->payload : NULL;
+	MemoryContext caller;
+	ListCell   *lc;
+
+	if (first != NULL && compareJsonbContainers(&first->options->root, &d->raw_options->root) == 0)
+		return first;
+	caller = MemoryContextSwitchTo(CurTransactionContext);
+	first = palloc0(sizeof(FirstMasks));
+	first->options = DatumGetJsonbPCopy(JsonbPGetDatum(d->raw_options));
+	first->detached = former->detached;
+	foreach(lc, former->columns)
+	{
+		const TkColumnMask *column = (const TkColumnMask *) lfirst(lc);
+
+		first->columns = lappend(first->columns, tk_make_column_mask(column->number, column->mask));
+	}
+	MemoryContextSwitchTo(caller);
+	tk_note(TK_NOTE_FIRST_MASKS, former->sources.relid, (Oid) d->pipeline_id, first);
+	return first;
+}
+
+static bool
+must_keep_mask(const Former *former, const FirstMasks *first, const TkColumnMask *then, const TkMask *now)
+{
+	const TkColumnMask *at_first = tk_column_by_number(first->columns, then->number);
+	bool		returns = at_first->number != 0 && !tk_reveals(at_first->mask, now);
+
+	if (then->origin != TK_BY_RULE || !tk_reveals(then->mask, now) ||
+		(returns && !tk_any_oid(tk_tables_below(list_make1_oid(former->sources.relid)), tk_is_written_here)))
+		return false;
+
+	/* A partition that moves from one table to another was sent, although not under its own name. */
+	return (first->detached && !returns && former->lapse == LAPSE_CATCH_ALL) || !lapses(former, then);
+}
+
 static void
 keep_hidden(const Former *former)
 {
@@ -134,27 +195,37 @@ keep_hidden(const Former *former)
 	TkMaskSources sources = load_sources(d, relid);
 	const List *present = tk_decide_masks(&sources, tk_list_columns(relid));
 	Jsonb	   *masks = tk_no_options();
+	bool		shows_more = false;
+	const FirstMasks *first;
 	ListCell   *lc;
 
 	if (sources.rules == NIL)
 		return;					/* an outbox */
-	foreach(lc, tk_decide_masks(&former->sources, former->columns))
+	(void) tk_decide_masks(&former->sources, former->columns);
+	first = note_first_masks(former);
+	foreach(lc, former->columns)
 	{
 		const TkColumnMask *then = (const TkColumnMask *) lfirst(lc);
 		const char *name = get_attname(former->sources.relid, then->number, true);
 		const TkColumnMask *now = tk_column_by_name(present, name != NULL ? name : "");
 
-		if (then->origin == TK_BY_RULE && now->number != 0 && tk_reveals(then->mask, now->mask) && !lapses(former, then))
+		if (now->number != 0 && must_keep_mask(former, first, then, now->mask))
 			masks = tk_set_option(masks, now->name, then->rule->given_mask);
+		else
+			shows_more |= tk_shows_more(then->mask, now->mask);
 	}
+	if (shows_more && former->topic != NULL && tk_publishes_table(d, relid) &&
+		strcmp(former->topic, tk_topic_of_table(d, relid, tk_load_table_entry(d, relid))) == 0)
+		tk_apply_bits(tk_load_sent_table(d, relid), TK_DIFF_MASK_LIFTED);
 	if (JB_ROOT_COUNT(masks) > 0)
 	{
 		tk_add_masks(d, relid, tk_no_options(), masks);
 		tk_masks_change(relid);
+		if (!former->quiet)
+			tk_warn_of_kept_hidden(d, relid, tk_list_option_names(masks));
 		if (tk_is_at_home(d->pipeline_id) && relid != former->sources.relid)
 			tk_review_tables(d, list_make1_oid(relid));
 	}
-	tk_warn_of_kept_hidden(d, relid, former->quiet ? NIL : tk_list_option_names(masks));
 }
 
 void
@@ -167,8 +238,7 @@ tk_keep_renamed_column_hidden(const TkDefinition *d, Oid relid, const char *from
 	{
 		Former		former = begin_former(d, lfirst_oid(each));
 
-		if (tk_is_kept_hidden(d, lfirst_oid(each), from))
-			tk_warn_of_kept_hidden(d, lfirst_oid(each), list_make1(pstrdup(to)));
+		tk_rename_kept_hidden(d, lfirst_oid(each), from, to);
 		foreach(lc, former.columns)
 		{
 			if (strcmp(((TkColumnMask *) lfirst(lc))->name, to) == 0)
@@ -193,6 +263,8 @@ tk_list_renamed_tables(const TkDefinition *d, const List *touched)
 		if (renamed.table->created || renamed.table->dropped || tk_has_kept_name(renamed.table))
 			continue;
 		renamed.taken = tk_find_vacated(d, renamed.table->relid);
+		renamed.topic = tk_names_of_former_table(d, renamed.table->schema, renamed.table->name,
+												 tk_given_topic(tk_load_table_entry(d, renamed.table->relid)))->topic;
 		result = lappend(result, memcpy(palloc(sizeof(Renamed)), &renamed, sizeof(Renamed)));
 	}
 	return result;
@@ -200,8 +272,27 @@ tk_list_renamed_tables(const TkDefinition *d, const List *touched)
 
 /*
  * The name users_old is vacated too, if an earlier swap has used it.  Its former table has kept columns hidden, and so
- * must the next one.
+ * must the next one.  A table that gets its own name back is no new one, so its columns must be the same as before.
  */
+static List *
+list_lasting_columns(const Renamed *renamed)
+{
+	const TkVacated *taken = renamed->taken;
+	List	   *lasting = tk_list_option_names(tk_get_option(taken->options, "mask"));
+	List	   *names = tk_column_names(renamed->table->relid);
+
+	if (taken->relid != renamed->table->relid)
+		return lasting;
+	if (list_length(names) < list_length(taken->columns))
+		return names;
+	for (int i = 0; i < list_length(taken->columns); i++)
+	{
+		if (strcmp(list_nth(names, i), list_nth(taken->columns, i)) != 0)
+			lasting = lappend(lasting, list_nth(names, i));
+	}
+	return lasting;
+}
+
 static void
 take_back_rename(Former *former, const Renamed *renamed)
 {
@@ -215,10 +306,11 @@ take_back_rename(Former *former, const Renamed *renamed)
 			continue;
 		name->schema = renamed->table->schema;
 		name->qualified = psprintf("%s.%s", name->schema, renamed->table->name);
+		former->topic = renamed->topic;
 		if (renamed->taken == NULL)
 			continue;
 		former->lapse = LAPSE_WHOLE_TABLE;
-		former->lasting = tk_get_option(renamed->taken->options, "mask");
+		former->lasting = list_lasting_columns(renamed);
 	}
 }
 
@@ -263,6 +355,7 @@ tk_keep_detached_hidden(const TkDefinition *d, Oid relid, Oid parent)
 
 		former.sources.names = tk_list_ruled_names(tk_tables_above(was_sent_with_root ? list_make1_oid(root) :
 																   list_make2_oid(parent, lfirst_oid(lc))));
+		former.detached = was_sent_with_root;
 		former.quiet = entry != NULL && (entry->ignored_warnings & TK_WARNING_BIT(TK_WARNING_KEPT_HIDDEN)) != 0;
 		keep_hidden(&former);
 	}
@@ -303,6 +396,7 @@ tk_keep_attached_hidden(const TkDefinition *d, Oid relid, Oid parent)
 		Former		former = begin_former(d, lfirst_oid(lc));
 
 		former.sources.names = tk_list_ruled_names(tk_oids_not_in_set(tk_tables_above(own), new_ancestors));
+		former.sources.own_masks = 0;
 		former.sources.masks = tk_load_masks(d, tk_oids_not_in_set(tk_tables_above_and_below(own), new_ancestors));
 		if (!tk_any_oid(tk_tables_below(own), tk_has_rows))
 			former.lapse = LAPSE_WHOLE_TABLE;

@@ -126,8 +126,8 @@ tk_lock_newly_hidden(const TkDefinition *before, const TkDefinition *after)
 	}
 }
 
-const TkMask *
-tk_find_rule_mask(const TkDefinition *d, Oid relid, const char *name)
+const TkColumnRule *
+tk_find_hiding_rule(const TkDefinition *d, Oid relid, const char *name)
 {
 	TkColumnMask column = {.number = get_attnum(relid, name),.name = pstrdup(name)};
 	TkMaskSources sources;
@@ -138,7 +138,7 @@ tk_find_rule_mask(const TkDefinition *d, Oid relid, const char *name)
 	sources.masks = NIL;
 	sources.listing = NULL;
 	(void) tk_decide_masks(&sources, list_make1(&column));
-	return column.origin == TK_BY_RULE ? column.mask : NULL;
+	return column.mask != NULL ? column.rule : NULL;
 }
 
 void
@@ -225,7 +225,7 @@ tk_find_masking_relative(const TkDefinition *d, Oid relid, const char *column)
 void
 tk_warn_of_clear_column(const TkDefinition *d, Oid relid, const char *column, const char *detail)
 {
-	if (tk_find_rule_mask(d, relid, column) != NULL)
+	if (tk_find_hiding_rule(d, relid, column) != NULL)
 		return;
 	ereport(WARNING,
 			(errmsg(TK_IN_CLEAR, d->name, column, tk_qualified_name(relid)),
@@ -247,7 +247,7 @@ tk_tell_of_unmasked(const TkDefinition *d, Oid relid, Jsonb *before, Jsonb *afte
 		Oid			relative;
 
 		if (tk_find_mask(new->masks, column) != NULL || get_attnum(relid, column) <= 0 ||
-			tk_find_rule_mask(d, relid, column) != NULL)
+			tk_find_hiding_rule(d, relid, column) != NULL)
 			continue;
 		relative = tk_find_masking_relative(d, relid, column);
 		if (OidIsValid(relative))
@@ -322,12 +322,19 @@ tk_add_masks(const TkDefinition *d, Oid relid, Jsonb *others, Jsonb *new)
 }
 
 Jsonb *
+tk_make_mask_option(Jsonb *masks)
+{
+	JsonbValue	none = {.type = jbvNull};
+
+	return tk_set_option(tk_no_options(), "mask", JB_ROOT_COUNT(masks) > 0 ? masks : JsonbValueToJsonb(&none));
+}
+
+Jsonb *
 tk_take_off_masks(const TkDefinition *d, Oid relid, ArrayType *columns)
 {
 	const TkTableEntry *entry = tk_load_table_entry(d, relid);
 	Jsonb	   *before = entry != NULL ? tk_get_option(entry->options, "mask") : tk_no_options();
 	Jsonb	   *masks = before;
-	JsonbValue	none = {.type = jbvNull};
 	Datum	   *names;
 	int			n;
 
@@ -344,7 +351,7 @@ tk_take_off_masks(const TkDefinition *d, Oid relid, ArrayType *columns)
 					 errhint("The view kafka.pipeline_columns shows which rule or option hides a column.")));
 		masks = tk_remove_option(masks, name);
 	}
-	return tk_set_option(tk_no_options(), "mask", JB_ROOT_COUNT(masks) > 0 ? masks : JsonbValueToJsonb(&none));
+	return tk_make_mask_option(masks);
 }
 
 void

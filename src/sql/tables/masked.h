@@ -27,8 +27,8 @@ extern void tk_check_column_rules(const TkDefinition *d);
 /* Locks the tables in which new rules hide more than the old ones, against DDL.  Call it before the pipeline is locked. */
 extern void tk_lock_newly_hidden(const TkDefinition *before, const TkDefinition *after);
 
-/* Returns the mask that the rules would give a column without a mask of its own, or NULL. */
-extern const TkMask *tk_find_rule_mask(const TkDefinition *d, Oid relid, const char *name);
+/* Returns the rule that would hide a column if it had no mask of its own, or NULL. */
+extern const TkColumnRule *tk_find_hiding_rule(const TkDefinition *d, Oid relid, const char *name);
 
 /* Checks that rows with different keys still have them in their records.  elevel: ERROR or WARNING. */
 extern void tk_check_sent_key(const TkDefinition *d, Oid relid, const TkTableOptions *table, int elevel);
@@ -59,6 +59,9 @@ extern Oid	tk_find_masking_relative(const TkDefinition *d, Oid relid, const char
 
 /* Adds masks to those that the table has: "others" only for columns that have none, "new" for any. */
 extern void tk_add_masks(const TkDefinition *d, Oid relid, Jsonb *others, Jsonb *new);
+
+/* Returns the change of options that sets exactly these masks, which may be none. */
+extern Jsonb *tk_make_mask_option(Jsonb *masks);
 
 /* Returns the change of options that takes off the masks of these columns, a text[], and keeps the others. */
 extern Jsonb *tk_take_off_masks(const TkDefinition *d, Oid relid, ArrayType *columns);

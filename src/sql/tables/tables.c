@@ -1044,7 +1044,8 @@ begin_call(FunctionCallInfo fcinfo, const char *function)
 		if (PG_ARGISNULL(i))
 			ereport(ERROR,
 					(errcode(ERRCODE_NULL_VALUE_NOT_ALLOWED),
-					 PG_NARGS() > 2 ? errmsg("table and options must not be null") : errmsg("table must not be null")));
+					 PG_NARGS() > 2 ? errmsg("table and %s must not be null", strcmp(function, "unmask()") == 0 ? "columns" : "options") :
+					 errmsg("table must not be null")));
 	return tk_owned_definition(name);
 }
 
@@ -1299,9 +1300,9 @@ copy_children(const TkDefinition *d, Oid relid)
 	}
 }
 
-/* Ends the call too. */
+/* Ends the call too.  unmasks: the caller means to take off masks that DDL has kept. */
 static void
-set_table(TkDefinition *d, Oid relid, Jsonb *change)
+set_table(TkDefinition *d, Oid relid, Jsonb *change, bool unmasks)
 {
 	bool		owned = tk_is_table_of(relid, GetUserId());
 	Privileged	saved;
@@ -1328,6 +1329,8 @@ set_table(TkDefinition *d, Oid relid, Jsonb *change)
 
 	tk_begin_privileged(&saved);
 	tk_find_restored_publication(d);
+	if (!unmasks)
+		change = tk_spare_kept_masks(d, relid, change);
 	before = load_options(d, relid, false);
 	if (before == NULL && owned && change_kept_options(d, relid, change))
 	{
@@ -1382,7 +1385,7 @@ tk_set_table(PG_FUNCTION_ARGS)
 	TkDefinition *d = begin_call(fcinfo, "set_table()");
 
 	tk_check_repeated_names(fcinfo, 2);
-	set_table(d, PG_GETARG_OID(1), PG_GETARG_JSONB_P(2));
+	set_table(d, PG_GETARG_OID(1), PG_GETARG_JSONB_P(2), false);
 	PG_RETURN_VOID();
 }
 
@@ -1406,7 +1409,7 @@ tk_unmask(PG_FUNCTION_ARGS)
 		lfirst(lc) = tk_describe(lfirst(lc), TK_ASPECT_OPTIONS, NULL);
 	tk_end_privileged(&saved);
 	SPI_connect();
-	set_table(d, relid, tk_take_off_masks(d, relid, PG_GETARG_ARRAYTYPE_P(2)));
+	set_table(d, relid, tk_take_off_masks(d, relid, PG_GETARG_ARRAYTYPE_P(2)), true);
 	tk_begin_privileged(&saved);
 	foreach(lc, tk_compare_pipeline(d, relatives))
 		tk_follow_options(d, lfirst_oid(lc), false);

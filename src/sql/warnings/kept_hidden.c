@@ -7,10 +7,12 @@
  */
 #include "postgres.h"
 
+#include "catalog/pg_inherits.h"
 #include "utils/builtins.h"
 
 #include "server/catalog/proposals.h"
 #include "server/catalog/warnings.h"
+#include "server/options/option_values.h"
 #include "server/table/column_masks.h"
 #include "server/table/table_key.h"
 #include "sql/tables/masked.h"
@@ -33,27 +35,47 @@ tk_is_kept_hidden(const TkDefinition *d, Oid relid, const char *column)
 	return false;
 }
 
+static Jsonb *
+load_masks(const TkDefinition *d, Oid relid)
+{
+	const TkTableEntry *entry = tk_load_table_entry(d, relid);
+
+	return entry != NULL ? tk_get_option(entry->options, "mask") : tk_no_options();
+}
+
+/* A name counts even if no column has it now, because it would hide the next one. */
+static List *
+list_kept_names(const TkDefinition *d, Oid relid, const List *added)
+{
+	List	   *names = NIL;
+	ListCell   *lc;
+
+	foreach(lc, tk_list_option_names(load_masks(d, relid)))
+	{
+		if (tk_has_column(added, lfirst(lc)) || tk_is_kept_hidden(d, relid, lfirst(lc)))
+			names = lappend(names, lfirst(lc));
+	}
+	return names;
+}
+
+/* Returns the rule for a masked column if that rule hides at least as much as the mask.  Otherwise NULL. */
+static const TkColumnRule *
+find_covering_rule(const TkDefinition *d, Oid relid, const char *name)
+{
+	const TkColumnRule *rule = tk_find_hiding_rule(d, relid, name);
+	const TkTableEntry *entry = tk_load_table_entry(d, relid);
+
+	if (rule == NULL || entry == NULL || tk_shows_more(tk_find_mask(entry->masks, tk_to_utf8(name)), rule->mask))
+		return NULL;
+	return rule;
+}
+
 void
 tk_warn_of_kept_hidden(const TkDefinition *d, Oid relid, const List *added)
 {
 	TkWarning	warning = {.kind = TK_WARNING_KEPT_HIDDEN,.table = relid,.has_whole_hint = true};
-	List	   *names = NIL;
-	TkMaskSources sources;
-	ListCell   *lc;
+	List	   *names = list_kept_names(d, relid, added);
 
-	if (added == NIL && !tk_has_caused_warning(d, relid, KEPT_HIDDEN))
-		return;
-	sources = tk_load_mask_sources(d, relid, tk_load_table_entry(d, relid));
-	sources.listing = NULL;
-	foreach(lc, tk_decide_masks(&sources, tk_list_columns(relid)))
-	{
-		const TkColumnMask *column = (const TkColumnMask *) lfirst(lc);
-
-		if (column->origin == TK_BY_MASK &&
-			(tk_has_column(added, column->name) || tk_is_kept_hidden(d, relid, column->name)) &&
-			tk_shows_more(column->mask, tk_find_rule_mask(d, relid, column->name)))
-			names = lappend(names, column->name);
-	}
 	if (names == NIL)
 	{
 		tk_withdraw_warnings(d, relid, KEPT_HIDDEN, NIL);
@@ -68,4 +90,49 @@ tk_warn_of_kept_hidden(const TkDefinition *d, Oid relid, const List *added)
 		tk_warn(d, &warning);
 	else
 		(void) tk_store_warning(d, &warning);
+}
+
+/* A migration that is rolled back leaves no mask, unless descendants may need it. */
+void
+tk_rename_kept_hidden(const TkDefinition *d, Oid relid, const char *from, const char *to)
+{
+	if (!tk_is_kept_hidden(d, relid, from))
+		return;
+	if (find_covering_rule(d, relid, to) != NULL && !has_subclass(relid))
+		tk_follow_with_options(d, relid,
+							   tk_make_mask_option(tk_remove_option(tk_remove_option(load_masks(d, relid), from), to)));
+	tk_warn_of_kept_hidden(d, relid, list_make1(pstrdup(to)));
+}
+
+void
+tk_tighten_kept_masks(const TkDefinition *d)
+{
+	ListCell   *table;
+	ListCell   *lc;
+
+	foreach(table, tk_find_warned_tables(d, KEPT_HIDDEN))
+	{
+		foreach(lc, list_kept_names(d, lfirst_oid(table), NIL))
+		{
+			const TkColumnRule *rule = find_covering_rule(d, lfirst_oid(table), lfirst(lc));
+
+			if (rule != NULL)
+				tk_add_masks(d, lfirst_oid(table), tk_no_options(),
+							 tk_set_option(tk_no_options(), lfirst(lc), rule->given_mask));
+		}
+	}
+}
+
+Jsonb *
+tk_spare_kept_masks(const TkDefinition *d, Oid relid, Jsonb *change)
+{
+	Jsonb	   *masks;
+	ListCell   *lc;
+
+	if (tk_find_option(change, "mask") == NULL)
+		return change;
+	masks = tk_get_option(change, "mask");
+	foreach(lc, list_kept_names(d, relid, NIL))
+		masks = tk_merge_options(tk_pick_option(load_masks(d, relid), lfirst(lc), lfirst(lc)), masks);
+	return tk_set_option(change, "mask", masks);
 }

@@ -12,7 +12,16 @@
 /* Does the table's warning name this column? */
 extern bool tk_is_kept_hidden(const TkDefinition *d, Oid relid, const char *column);
 
-/* Adds columns (char *) to the table's warning, and takes out those that no longer need it.  "added" may be NIL. */
+/* Adds columns (char *) to the table's warning, and takes out those that have no mask any more.  "added" may be NIL. */
 extern void tk_warn_of_kept_hidden(const TkDefinition *d, Oid relid, const List *added);
+
+/* A column was renamed, and its mask was copied to the new name. */
+extern void tk_rename_kept_hidden(const TkDefinition *d, Oid relid, const char *from, const char *to);
+
+/* The rules have changed.  Nobody has chosen a kept mask, so it gives way to a stricter rule. */
+extern void tk_tighten_kept_masks(const TkDefinition *d);
+
+/* Adds the kept masks to new masks in a change of options, whose author may not know of them. */
+extern Jsonb *tk_spare_kept_masks(const TkDefinition *d, Oid relid, Jsonb *change);
 
 #endif							/* TK_KEPT_HIDDEN_H */

@@ -60,7 +60,8 @@ my $offset = JSON::PP::encode_json((grep { $_->{messageType} eq 'COMMIT' } list_
 query($source, 'INSERT INTO orders DEFAULT VALUES');
 like(
 	$container->run_script(['apply'], RELAY_CONNECTOR_OFFSET => $offset,
-		RELAY_OPTIONS => '{"bare_key": true, "tables": {"orders": {"mask": {"email": "omit"}}}}'),
+		RELAY_OPTIONS => '{"bare_key": true, "column_rules": '
+		  . '[{"pattern": ".*email", "mask": "omit"}, {"pattern": ".*", "mask": "none"}]}'),
 	qr/^3: .*keys of topic $topic: 1 of 1 keys would have other bytes/s, 'other keys prevent the takeover');
 like($container->run_script(['apply'], RELAY_CONNECTOR_OFFSET => $offset),
 	qr/^0: .*sends what the source has committed after/s, 'the offset is taken');

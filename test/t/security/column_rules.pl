@@ -77,7 +77,7 @@ sub kinds_are
 	return;
 }
 
-sub follow
+sub follow_each_hint
 {
 	my ($table, $kind) = @_;
 	my $hint = "SELECT hint FROM kafka.warnings WHERE \"table\" = '$table'::regclass AND kind = '$kind'";
@@ -114,13 +114,13 @@ subtest 'a hidden key' => sub {
 	last_is('coupons', undef, 'the table is not sent');
 	last_is('orders', { id => 1, total => 10 }, '... and the others go on');
 	kinds_are('coupons', 'not_sent');
-	follow('coupons', 'not_sent');
+	follow_each_hint('coupons', 'not_sent');
 	last_is('coupons', { code => 'a' }, 'the hint sends its rows');
 	kinds_are('coupons', '');
 
 	migrate(q(ALTER TABLE coupons RENAME code TO token; DELETE FROM coupons; INSERT INTO coupons VALUES ('b')));
 	last_is('coupons', { code => 'a' }, 'a migration hides the key');
-	follow('coupons', 'not_sent');
+	follow_each_hint('coupons', 'not_sent');
 	last_is('coupons', { token => 'b' }, 'it is allowed again');
 	like(kinds_of($node, "ruled_$_", 'coupons', $_), qr/redefined/, '... with a warning of the lost delete')
 	  foreach @databases;
@@ -141,7 +141,7 @@ subtest 'a swap and new partitions, where only allowed columns are sent' => sub 
 	migrate("CREATE TABLE part_4 ($like); INSERT INTO part_4 VALUES (4, 14, 'private')");
 	migrate('ALTER TABLE orders ATTACH PARTITION part_4 FOR VALUES IN (4)');
 	last_is('orders', { id => 4 }, 'a table that was sent without a column does');
-	follow('orders', 'kept_hidden');
+	follow_each_hint('orders', 'kept_hidden');
 	migrate('UPDATE orders SET total = 15 WHERE id = 4');
 	last_is('orders', { id => 4, total => 15 }, '... until the hint is followed');
 	drop('orders');
@@ -162,9 +162,9 @@ subtest 'renames and DETACH' => sub {
 	kinds_are($_, 'kept_hidden') foreach qw(cards calls_1);
 
 	migrate(q(UPDATE cards SET a = 'open', b = 'too'));
-	follow('cards', 'kept_hidden');
+	follow_each_hint('cards', 'kept_hidden');
 	kinds_are('cards', 'rows_missing');
-	follow('cards', 'rows_missing');
+	follow_each_hint('cards', 'rows_missing');
 	last_is('cards', { id => 1, a => 'open', b => 'too' }, 'the hints reveal both columns');
 
 	foreach my $id (1, 2)
