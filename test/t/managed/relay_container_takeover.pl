@@ -17,7 +17,8 @@ my $source = new_source('source');
 my $topic  = 'crated.public.orders';
 
 query($source, <<'SQL');
-CREATE TABLE orders (id serial PRIMARY KEY, card text DEFAULT '4111', email text DEFAULT 'a@example.com');
+CREATE TABLE orders (id serial PRIMARY KEY, card text DEFAULT '4111', email text DEFAULT 'a@example.com',
+	pin text DEFAULT '1234');
 CREATE PUBLICATION dbz FOR ALL TABLES;
 SELECT pg_create_logical_replication_slot('debezium', 'pgoutput');
 INSERT INTO orders DEFAULT VALUES;
@@ -39,12 +40,14 @@ END
 create_topic($topic, { partitions => 1 });
 kcat_write(broker(), $topic, qq({"id":1}|{"op":"c","after":{"id":1}}\n), '-K|');
 
+my $masks = '"tables": {"orders": {"mask": {"email": "omit"}}}, '
+  . '"column_rules": [{"pattern": ".*pin", "mask": "omit"}, {"pattern": ".*", "mask": "none"}]';
 my %variables = (
 	RELAY_SOURCE         => address_of($source),
 	RELAY_BROKERS        => broker(),
 	RELAY_INCLUDE        => 'public\..*',
 	RELAY_CONNECTOR_FILE => "$folder/connector",
-	RELAY_OPTIONS        => '{"tables": {"orders": {"mask": {"email": "omit"}}}}');
+	RELAY_OPTIONS        => "{$masks}");
 my $container = Container->new('relay', \%variables);
 my $relay     = $container->{node};
 
@@ -60,8 +63,7 @@ my $offset = JSON::PP::encode_json((grep { $_->{messageType} eq 'COMMIT' } list_
 query($source, 'INSERT INTO orders DEFAULT VALUES');
 like(
 	$container->run_script(['apply'], RELAY_CONNECTOR_OFFSET => $offset,
-		RELAY_OPTIONS => '{"bare_key": true, "column_rules": '
-		  . '[{"pattern": ".*email", "mask": "omit"}, {"pattern": ".*", "mask": "none"}]}'),
+		RELAY_OPTIONS => qq({"bare_key": true, $masks})),
 	qr/^3: .*keys of topic $topic: 1 of 1 keys would have other bytes/s, 'other keys prevent the takeover');
 like($container->run_script(['apply'], RELAY_CONNECTOR_OFFSET => $offset),
 	qr/^0: .*sends what the source has committed after/s, 'the offset is taken');

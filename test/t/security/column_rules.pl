@@ -4,7 +4,7 @@ use strict;
 use warnings;
 
 use Digest::SHA qw(hmac_sha256_hex);
-use Hints qw(follow_hint);
+use Hints qw(follow_warning_hint);
 use JSON::PP qw(encode_json);
 use ManagedSource;
 use Manual qw(read_section);
@@ -80,9 +80,8 @@ sub kinds_are
 sub follow_each_hint
 {
 	my ($table, $kind) = @_;
-	my $hint = "SELECT hint FROM kafka.warnings WHERE \"table\" = '$table'::regclass AND kind = '$kind'";
 
-	follow_hint($node, query($node, $hint, database => $_), [qr/./], database => $_) foreach @databases;
+	follow_warning_hint($node, $table, $kind, [qr/./], database => $_) foreach @databases;
 	return;
 }
 
