@@ -144,6 +144,15 @@ ALTER TABLE orders DETACH PARTITION legacy;
 ALTER TABLE open ATTACH PARTITION legacy DEFAULT;
 COMMIT;
 TABLE kept;
+-- A mask that a table has only from one partition holds for another one that leaves.
+SELECT FROM set_rules('[{"pattern": "passing\\.orders\\.email", "mask": "omit"}]');
+CREATE TABLE part_1 PARTITION OF orders FOR VALUES IN (1);
+CREATE TABLE part_2 PARTITION OF orders FOR VALUES IN (2);
+ALTER TABLE orders DETACH PARTITION part_1;
+ALTER TABLE orders ATTACH PARTITION part_1 FOR VALUES IN (1);
+ALTER TABLE orders RENAME email TO mail;
+ALTER TABLE orders DETACH PARTITION part_2;
+SELECT "table", sent_as FROM kafka.pipeline_columns WHERE "column" = 'mail';
 CALL kafka.drop_pipeline('regress_rules');
 DROP SCHEMA passing CASCADE;
 RESET search_path;

@@ -11,12 +11,15 @@
  */
 #include "postgres.h"
 
+#include "utils/builtins.h"
+#include "utils/json.h"
 #include "utils/lsyscache.h"
 #include "utils/rel.h"
 
 #include "server/catalog/relay_copies.h"
 #include "server/oids.h"
 #include "server/options/dated_options.h"
+#include "server/pg_compat.h"
 #include "server/table/column_masks.h"
 #include "server/table/generated_columns.h"
 #include "server/table/relatives.h"
@@ -248,6 +251,25 @@ tk_make_column_mask(int number, const TkMask *mask)
 	column->number = (AttrNumber) number;
 	column->mask = mask != NULL ? tk_copy_mask(mask, "") : NULL;
 	return column;
+}
+
+Jsonb *
+tk_format_mask(const TkMask *mask)
+{
+	StringInfoData json;
+
+	initStringInfo(&json);
+	if (mask->kind == TK_MASK_TRUNCATE)
+		appendStringInfo(&json, "{\"truncate\": %u}", mask->length);
+	else if (mask->kind == TK_MASK_REPLACE)
+	{
+		appendStringInfoString(&json, "{\"replace\": ");
+		escape_json(&json, tk_from_utf8(mask->text));
+		appendStringInfoChar(&json, '}');
+	}
+	else
+		escape_json(&json, mask->kind == TK_MASK_HASH ? "hash" : "omit");
+	return DatumGetJsonbP(DirectFunctionCall1(jsonb_in, CStringGetDatum(json.data)));
 }
 
 TkMask *

@@ -75,6 +75,9 @@ extern const TkColumnMask *tk_column_by_number(const List *columns, int number);
 /* Returns a column with only a number and a copy of this mask, which may be NULL. */
 extern TkColumnMask *tk_make_column_mask(int number, const TkMask *mask);
 
+/* Returns the mask as the options spell it. */
+extern Jsonb *tk_format_mask(const TkMask *mask);
+
 /* Returns a copy that lasts as long as the current memory context.  column: its name, in UTF-8. */
 extern TkMask *tk_copy_mask(const TkMask *mask, const char *column);
 

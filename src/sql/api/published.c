@@ -17,7 +17,6 @@
 #include "mb/pg_wchar.h"
 #include "utils/array.h"
 #include "utils/builtins.h"
-#include "utils/json.h"
 #include "utils/lsyscache.h"
 #include "utils/rel.h"
 #include "utils/relcache.h"
@@ -124,26 +123,6 @@ static const char *const mask_names[] = {
 	[TK_MASK_OMIT] = "omit",[TK_MASK_HASH] = "hash",[TK_MASK_REPLACE] = "replace",[TK_MASK_TRUNCATE] = "truncate"
 };
 
-/* Returns the mask as the options spell it. */
-static Datum
-format_mask(const TkMask *mask)
-{
-	StringInfoData json;
-
-	initStringInfo(&json);
-	if (mask->kind == TK_MASK_TRUNCATE)
-		appendStringInfo(&json, "{\"truncate\": %u}", mask->length);
-	else if (mask->kind == TK_MASK_REPLACE)
-	{
-		appendStringInfoString(&json, "{\"replace\": ");
-		escape_json(&json, tk_from_utf8(mask->text));
-		appendStringInfoChar(&json, '}');
-	}
-	else
-		escape_json(&json, mask_names[mask->kind]);
-	return DirectFunctionCall1(jsonb_in, CStringGetDatum(json.data));
-}
-
 /* Returns what keeps a column out of the records before any mask applies, or NULL. */
 static const char *
 find_omitter(const TkTableEntry *entry, Relation rel, const TkColumnMask *column, bool published)
@@ -184,7 +163,7 @@ add_columns(const TkDefinition *d, const TkTableName *table, const TkTableEntry 
 		Datum		values[MASK_COLUMNS] = {
 			tk_make_name(d->name), ObjectIdGetDatum(table->relid), tk_make_name(column->name),
 			CStringGetTextDatum(omitter != NULL ? "omit" : mask != NULL ? mask_names[mask->kind] : "clear"),
-			mask != NULL ? format_mask(mask) : (Datum) 0,
+			mask != NULL ? JsonbPGetDatum(tk_format_mask(mask)) : (Datum) 0,
 			CStringGetTextDatum(omitter != NULL ? omitter : origins[column->origin]),
 			Int32GetDatum(column->rule_number), ruled ? CStringGetTextDatum(column->rule->pattern) : (Datum) 0
 		};

@@ -119,7 +119,8 @@ follow_column(const RenameStmt * stmt)
 /*
  * The table "relid" loses a mask that it had from a descendant.  A sent partitioned table gets the mask as its own,
  * because a job that drops old partitions reads no warnings.  An inheritance parent only gets a WARNING, because a mask
- * of its own would also change the records of its other children.
+ * of its own would also change the records of its other children.  With rules it gets the mask too, which may stand
+ * for a rule under a former name.
  */
 static void
 leave_mask_behind(const TkDefinition *d, Oid relid, const char *column, Jsonb *masks)
@@ -129,14 +130,15 @@ leave_mask_behind(const TkDefinition *d, Oid relid, const char *column, Jsonb *m
 		return;
 	if (!tk_publishes_table(d, relid))
 		tk_warn_at_return(d, relid, column);
-	else if (get_rel_relkind(relid) == RELKIND_PARTITIONED_TABLE)
+	else if (get_rel_relkind(relid) == RELKIND_PARTITIONED_TABLE || tk_rules_of(d) != NIL)
 	{
 		tk_add_masks(d, relid, tk_pick_option(masks, column, column), tk_no_options());
 		tk_masks_change(relid);
 		ereport(NOTICE,
 				(errmsg("pipeline \"%s\" still masks column \"%s\" of table %s", d->name, column,
 						tk_qualified_name(relid)),
-				 errdetail("The table keeps the mask of its former partition.")));
+				 errdetail("The table keeps the mask of its former %s.",
+						   get_rel_relkind(relid) == RELKIND_PARTITIONED_TABLE ? "partition" : "child")));
 	}
 	else
 		tk_warn_of_clear_column(d, relid, column, "The mask has left with a table that inherited from it.");

@@ -133,7 +133,7 @@ lapses(const Former *former, const TkColumnMask *column)
 {
 	const ListCell *lc;
 
-	if (former->lapse == LAPSE_NONE || tk_has_column(former->lasting, column->name))
+	if (former->lapse == LAPSE_NONE || column->origin != TK_BY_RULE || tk_has_column(former->lasting, column->name))
 		return false;
 	foreach(lc, former->sources.names)
 	{
@@ -179,7 +179,7 @@ must_keep_mask(const Former *former, const FirstMasks *first, const TkColumnMask
 	const TkColumnMask *at_first = tk_column_by_number(first->columns, then->number);
 	bool		returns = at_first->number != 0 && !tk_reveals(at_first->mask, now);
 
-	if (then->origin != TK_BY_RULE || !tk_reveals(then->mask, now) ||
+	if (!tk_reveals(then->mask, now) ||
 		(returns && !tk_any_oid(tk_tables_below(list_make1_oid(former->sources.relid)), tk_is_written_here)))
 		return false;
 
@@ -210,7 +210,7 @@ keep_hidden(const Former *former)
 		const TkColumnMask *now = tk_column_by_name(present, name != NULL ? name : "");
 
 		if (now->number != 0 && must_keep_mask(former, first, then, now->mask))
-			masks = tk_set_option(masks, now->name, then->rule->given_mask);
+			masks = tk_set_option(masks, now->name, tk_format_mask(then->mask));
 		else
 			shows_more |= tk_shows_more(then->mask, now->mask);
 	}
@@ -353,8 +353,12 @@ tk_keep_detached_hidden(const TkDefinition *d, Oid relid, Oid parent)
 	{
 		Former		former = begin_former(d, lfirst_oid(lc));
 
-		former.sources.names = tk_list_ruled_names(tk_tables_above(was_sent_with_root ? list_make1_oid(root) :
-																   list_make2_oid(parent, lfirst_oid(lc))));
+		/* The root may have a mask only from another partition. */
+		if (was_sent_with_root)
+			former.sources = load_sources(d, root);
+		else
+			former.sources.names = tk_list_ruled_names(tk_tables_above(list_make2_oid(parent, lfirst_oid(lc))));
+		former.sources.relid = lfirst_oid(lc);
 		former.detached = was_sent_with_root;
 		former.quiet = entry != NULL && (entry->ignored_warnings & TK_WARNING_BIT(TK_WARNING_KEPT_HIDDEN)) != 0;
 		keep_hidden(&former);
@@ -393,11 +397,11 @@ tk_keep_attached_hidden(const TkDefinition *d, Oid relid, Oid parent)
 	foreach(lc, lcons_oid(relid, list_delete_oid(list_judged_tables(d, relid), relid)))
 	{
 		List	   *own = list_make1_oid(lfirst_oid(lc));
+		List	   *relatives = tk_oids_not_in_set(tk_tables_above_and_below(own), new_ancestors);
 		Former		former = begin_former(d, lfirst_oid(lc));
 
 		former.sources.names = tk_list_ruled_names(tk_oids_not_in_set(tk_tables_above(own), new_ancestors));
-		former.sources.own_masks = 0;
-		former.sources.masks = tk_load_masks(d, tk_oids_not_in_set(tk_tables_above_and_below(own), new_ancestors));
+		former.sources.masks = list_concat(tk_load_masks(d, own), tk_load_masks(d, relatives));
 		if (!tk_any_oid(tk_tables_below(own), tk_has_rows))
 			former.lapse = LAPSE_WHOLE_TABLE;
 		else if (!was_sent_alone(d, lfirst_oid(lc)))
