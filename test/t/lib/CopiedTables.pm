@@ -119,7 +119,7 @@ sub start_load
 			'--random-seed', $self->{seed}++,
 			$self->{node}->connstr('postgres')
 		],
-		'<', \undef, '>&', \$output, init => sub { @ENV{qw(PGOPTIONS PGAPPNAME)} = ($o{settings} || '', 'pgbench') });
+		'<', \undef, '>&', \$output, init => sub { $ENV{PGOPTIONS} = $o{settings} || '' });
 	return;
 }
 

@@ -44,6 +44,9 @@ $ENV{RES_OPTIONS}               = 'attempts:0';
 $ENV{AWS_EC2_METADATA_DISABLED} = 'true';
 $ENV{$_} = 'http://127.0.0.1:1' foreach qw(AWS_EC2_METADATA_SERVICE_ENDPOINT AWS_ENDPOINT_URL_STS);
 
+# PostgreSQL's modules give all clients the test's name. Tests wait for the sessions of pgbench by its own one.
+delete $ENV{PGAPPNAME};
+
 # A test that hangs ends after this time, and the other tests run.
 my $limit = $ENV{TK_TEST_LIMIT} || by_tier(600, 1800);
 $SIG{ALRM} = sub { die "the test ran for more than $limit s\n" };

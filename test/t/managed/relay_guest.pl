@@ -177,13 +177,13 @@ sub count_catalog_rows
 }
 
 query($relay, 'ALTER SUBSCRIPTION kafka_relay_rg DISABLE');
-my $others    = by_tier(150, 3000);
+my $others    = by_tier(300, 3000);
 my $among_few = count_catalog_rows();
 query($source, join '', 'SET ROLE app;', map { "CREATE TABLE other_$_ (id int PRIMARY KEY);" } 1 .. $others);
 my $among_many = count_catalog_rows();
 
-# Dead catalog rows make the count vary by some dozens. A scan of a catalog would add one row for each table.
-cmp_ok($among_many->{$_}, '<', $among_few->{$_} + 100, "$_ reads no more of the catalog among many tables")
+# Dead catalog rows make the count vary by about a hundred. A scan of a catalog would add one row for each table.
+cmp_ok($among_many->{$_}, '<', $among_few->{$_} + 200, "$_ reads no more of the catalog among many tables")
   foreach sort keys %$among_few;
 note explain $among_few, $among_many;
 
