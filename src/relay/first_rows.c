@@ -22,6 +22,7 @@
 #include "server/catalog/members.h"
 #include "server/catalog/rows.h"
 #include "server/catalog/snapshot_request.h"
+#include "server/catalog/warnings.h"
 #include "server/pg_compat.h"
 #include "server/subtransaction.h"
 #include "sql/tables/joining.h"
@@ -100,7 +101,10 @@ has_noted_rows(Oid relid)
 	return has_ranges;
 }
 
-/* With the user's own publication a table can join unnoticed. */
+/*
+ * With the user's own publication a table can join unnoticed.  A snapshot settles warnings such as field_moved, so after
+ * one of these it must also send the rows that the stream has sent.
+ */
 void
 tk_request_first_rows(const TkDefinition *d, Oid relid, bool is_outbox)
 {
@@ -112,6 +116,7 @@ tk_request_first_rows(const TkDefinition *d, Oid relid, bool is_outbox)
 		LockRelationOid(relid, ShareLock);
 	}
 	if (owes_unknown_rows(d, relid, has_noted_rows(relid)) ||
+		(!is_outbox && tk_has_caused_warning(d, relid, tk_kinds_with_remedy(TK_REMEDY_RESYNC))) ||
 		(d->publication != NULL && tk_load_snapshot(d, relid)->state != TK_SNAPSHOT_DONE) ||
 		tk_request_locked_joins(d, tables, TK_REPEAT_AWAY) != NIL)
 		tk_request_later(d, tables, TK_REQUEST_COPY, TK_REPEAT_AWAY);

@@ -124,6 +124,12 @@ has_changes('lacking', [ 'c null {id:1,v:1}', 'c null {id:2,v:2}', 'd {id:1} nul
 has_changes('surplus', [ 'c null {id:1,v:0}', 'c null {id:1,v:1}' ], '... nor does one that is in the way');
 is(logged($relay, qr/conflict=\w+_missing/), 0, '... and the log has no values of such rows');
 
+# The first snapshot settles the warning field_moved, so it must also send the row that the stream has sent.
+query($source, 'CREATE TABLE moved AS SELECT 1 AS id, 1 AS v; ALTER TABLE moved ADD PRIMARY KEY (id)');
+await_stream();
+query($source, 'INSERT INTO moved VALUES (2, 2); ALTER TABLE moved RENAME v TO w');
+await_stream();
+
 set_failpoint($relay, '');
 has_copies($relay, $source, 'the copies are mended');
 is(join(' ', sort map { $_->{payload} } consume('outbox.event.rd')), '10 11 12 13', '... and no event is repeated');
@@ -133,7 +139,7 @@ wait_until { query($relay, q(SELECT count(*) FROM kafka.warnings
 	WHERE "table"::text ~ 'emptied|stale|shifted')) eq '0' }
 'the repairs';
 catch_up($relay);
-foreach my $table (qw(emptied stale shifted swapped filled))
+foreach my $table (qw(emptied stale shifted swapped filled moved))
 {
 	is_deeply(fold_topic("rd.public.$table"), [ sort split /\n/, query($source, "SELECT (SELECT replace(
 		json_object_agg(key, value ORDER BY key)::text, ' ', '') FROM json_each(to_json(t))) FROM $table t") ],
