@@ -10,7 +10,7 @@ SELECT kafka.secure_schema();
 -- them, it waits for one of these tables only while it holds none of the others.
 DO $$
 DECLARE
-	tables CONSTANT text[] := '{relay, relay_table, takeover}';
+	tables CONSTANT text[] := '{relay, relay_table, takeover, vacated_name}';
 	busy text := tables[1];
 	has_first boolean;
 BEGIN
@@ -172,6 +172,10 @@ CREATE TABLE kafka.dated_rules (
 	PRIMARY KEY (pipeline_id, start)
 ) WITH (user_catalog_table = true);
 ALTER TABLE kafka.dated_rules ENABLE ROW LEVEL SECURITY, ALTER part SET STORAGE PLAIN;
+
+ALTER TABLE kafka.vacated_name
+	ADD numbers text[],				-- the attnum of each column
+	ADD kept_hidden text[];				-- the columns of the table's warning of that name
 
 CREATE FUNCTION kafka.unmask(pipeline name, "table" regclass, columns text[]) RETURNS void
 AS 'MODULE_PATHNAME', 'tk_unmask' LANGUAGE C;

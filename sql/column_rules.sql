@@ -113,14 +113,26 @@ ROLLBACK;
 -- A table that gets its own name back is no swap.
 BEGIN;
 ALTER TABLE orders RENAME TO away;
-ALTER TABLE away RENAME email TO total;
+ALTER TABLE away DROP state;
+ALTER TABLE away RENAME email TO state;
+ALTER TABLE away ADD email text;
 ALTER TABLE away RENAME TO orders;
 TABLE kept;
 ROLLBACK;
--- A kept mask gives way to a stricter rule.
+BEGIN;
+ALTER TABLE orders RENAME TO away;
+UPDATE away SET email = NULL;
+ALTER TABLE away DROP email;
+ALTER TABLE away RENAME TO orders;
+TABLE kept;
+ROLLBACK;
+-- A kept mask passes to the new table of a swap, and gives way to a stricter rule.
 BEGIN;
 ALTER TABLE orders ADD card text;
 ALTER TABLE orders RENAME card TO total;
+CREATE TABLE orders_new (LIKE orders INCLUDING ALL);
+DROP TABLE orders;
+ALTER TABLE orders_new RENAME TO orders;
 TABLE kept;
 SELECT FROM set_rules('[{"pattern": ".*\\.total", "mask": "omit"}]');
 TABLE kept;

@@ -114,6 +114,10 @@ report_error(ErrorData *error)
 	if (ERRCODE_TO_CATEGORY(error->sqlerrcode) == ERRCODE_INTEGRITY_CONSTRAINT_VIOLATION)
 		error->detail = NULL;
 
+	/* The context of a migration's warning has its statement, with the value that a new column has in all rows. */
+	if (error->elevel < ERROR)
+		error->hide_ctx = true;
+
 	/* From version 18 on PostgreSQL logs a row that it misses, with its values.  The tap passes that change on. */
 	if (error->elevel == LOG && error->funcname != NULL && strcmp(error->funcname, "ReportApplyConflict") == 0)
 		error->output_to_server = false;

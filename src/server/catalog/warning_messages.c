@@ -31,7 +31,7 @@ typedef struct Message
 	bool		own_remedy;		/* not the usual one of its kind, so that hint can't stand for it */
 } Message;
 
-/* messages: of one pipeline and kind, and of different tables */
+/* messages: of one pipeline and kind, and of different tables.  On a relay the context could have a hidden default. */
 static void
 send_together(const List *messages)
 {
@@ -47,7 +47,8 @@ send_together(const List *messages)
 			 more > 0 ? errdetail_plural("The view kafka.warnings has this kind for %d more table:%s%s",
 										 "The view kafka.warnings has this kind for %d more tables:%s%s",
 										 more, more, others.data, more > LISTED_TABLES ? "\n..." : "") : 0,
-			 errhint("%s", first->hint)));
+			 errhint("%s", first->hint),
+			 errhidecontext(MyBackendType == B_BG_WORKER)));
 }
 
 void

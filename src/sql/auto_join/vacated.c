@@ -28,10 +28,12 @@
 #include "server/oids.h"
 #include "server/options/option_values.h"
 #include "server/pg_compat.h"
+#include "server/table/column_masks.h"
 #include "server/table/table_topic.h"
 #include "sql/auto_join/own_identity.h"
 #include "sql/auto_join/vacated.h"
 #include "sql/tables/selection.h"
+#include "sql/warnings/kept_hidden.h"
 
 /* A name without options is forgotten after this time. */
 #define MEMORY_USECS (30 * USECS_PER_DAY)
@@ -78,6 +80,8 @@ read_text_array(Datum array)
 	Datum	   *elements;
 	int			n;
 
+	if (array == (Datum) 0)
+		return NIL;
 	deconstruct_array(DatumGetArrayTypeP(array), TEXTOID, -1, false, TYPALIGN_INT, &elements, NULL, &n);
 	for (int i = 0; i < n; i++)
 		texts = lappend(texts, TextDatumGetCString(elements[i]));
@@ -151,6 +155,12 @@ find_last_options(const TkDefinition *d, Oid relid)
 void
 tk_vacate_name(const TkDefinition *d, const char *schema, const char *name, const TkVacated *vacated)
 {
+	List	   *kept = tk_list_kept_names(d, vacated->relid, NIL);
+	List	   *numbers = tk_list_columns(vacated->relid);
+	ListCell   *lc;
+
+	foreach(lc, numbers)
+		lfirst(lc) = psprintf("%d", ((const TkColumnMask *) lfirst(lc))->number);
 	(void) delete_rows(find_name(d, schema, name));
 	tk_insert_row("vacated_name",
 				  TK_CELLS(TK_OF_PIPELINE(d->pipeline_id), TK_CELL("schema", tk_make_name(schema)),
@@ -158,6 +168,8 @@ tk_vacate_name(const TkDefinition *d, const char *schema, const char *name, cons
 						   TK_CELL("options", JsonbPGetDatum(find_last_options(d, vacated->relid))),
 						   TK_CELL("columns", PointerGetDatum(strlist_to_textarray(vacated->columns))),
 						   TK_CELL("types", PointerGetDatum(strlist_to_textarray(vacated->types))),
+						   TK_CELL("numbers", PointerGetDatum(strlist_to_textarray(numbers))),
+						   TK_CELL("kept_hidden", PointerGetDatum(strlist_to_textarray(kept))),
 						   TK_CELL("had_rows", BoolGetDatum(vacated->had_rows)),
 						   TK_CELL("since", TimestampTzGetDatum(GetCurrentTimestamp()))));
 }
@@ -203,6 +215,8 @@ tk_find_vacated(const TkDefinition *d, Oid relid)
 	vacated->columns = read_text_array(tk_get_value(row, "columns"));
 	vacated->had_rows = DatumGetBool(tk_get_value(row, "had_rows"));
 	vacated->types = read_text_array(tk_get_value(row, "types"));
+	vacated->numbers = read_text_array(tk_get_value(row, "numbers"));
+	vacated->kept_hidden = read_text_array(tk_get_value(row, "kept_hidden"));
 	if (vacated->relid == relid)
 		vacated->options = update_own_options(d, relid, vacated->options);
 	return vacated;
@@ -236,6 +250,8 @@ tk_occupy_name(const TkDefinition *d, Oid relid)
 	if (vacated == NULL)
 		return;
 	tk_inherit_kept_keys(d, relid);
+	if (vacated->kept_hidden != NIL && vacated->relid != relid)
+		tk_warn_of_kept_hidden(d, relid, vacated->kept_hidden);
 	if (!delete_rows(find_name_of(d, relid)))
 		return;
 	foreach(lc, find_names_left_by(d, relid))

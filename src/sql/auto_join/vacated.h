@@ -18,6 +18,8 @@ typedef struct TkVacated
 	Jsonb	   *options;		/* its options then, with the masks of its ancestors and descendants */
 	List	   *columns;		/* of char *: its columns then */
 	List	   *types;			/* by tk_column_types() */
+	List	   *numbers;		/* of char *: their attnums; NIL if the table was dropped, or before version 1.5 */
+	List	   *kept_hidden;	/* of char *: see sql/warnings/kept_hidden.h */
 	bool		had_rows;
 } TkVacated;
 
@@ -27,7 +29,7 @@ extern bool tk_remembers_names(void);
 /* Raises an error if an option needs a later version of the catalog. */
 extern void tk_check_version_of_options(Jsonb *options);
 
-/* Stores that the table has given up this name.  vacated->options is ignored. */
+/* Stores that the table has given up this name.  It finds options, numbers and kept_hidden by itself. */
 extern void tk_vacate_name(const TkDefinition *d, const char *schema, const char *name, const TkVacated *vacated);
 
 /* If another table has vacated the name that this table has now, returns what is known of that; otherwise NULL. */

@@ -21,6 +21,7 @@
 #include "postgres.h"
 
 #include "access/xact.h"
+#include "utils/builtins.h"
 #include "utils/lsyscache.h"
 #include "utils/memutils.h"
 #include "utils/rel.h"
@@ -272,23 +273,24 @@ tk_list_renamed_tables(const TkDefinition *d, const List *touched)
 
 /*
  * The name users_old is vacated too, if an earlier swap has used it.  Its former table has kept columns hidden, and so
- * must the next one.  A table that gets its own name back is no new one, so its columns must be the same as before.
+ * must the next one.  A table that gets its own name back is no new one, so no rule lapses for its renamed columns.
  */
 static List *
 list_lasting_columns(const Renamed *renamed)
 {
 	const TkVacated *taken = renamed->taken;
 	List	   *lasting = tk_list_option_names(tk_get_option(taken->options, "mask"));
-	List	   *names = tk_column_names(renamed->table->relid);
+	ListCell   *name;
+	ListCell   *number;
 
 	if (taken->relid != renamed->table->relid)
 		return lasting;
-	if (list_length(names) < list_length(taken->columns))
-		return names;
-	for (int i = 0; i < list_length(taken->columns); i++)
+	forboth(name, taken->columns, number, taken->numbers)
 	{
-		if (strcmp(list_nth(names, i), list_nth(taken->columns, i)) != 0)
-			lasting = lappend(lasting, list_nth(names, i));
+		char	   *present = get_attname(taken->relid, pg_strtoint16(lfirst(number)), true);
+
+		if (present != NULL && strcmp(present, lfirst(name)) != 0)
+			lasting = lappend(lasting, present);
 	}
 	return lasting;
 }

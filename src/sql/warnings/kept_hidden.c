@@ -44,8 +44,8 @@ load_masks(const TkDefinition *d, Oid relid)
 }
 
 /* A name counts even if no column has it now, because it would hide the next one. */
-static List *
-list_kept_names(const TkDefinition *d, Oid relid, const List *added)
+List *
+tk_list_kept_names(const TkDefinition *d, Oid relid, const List *added)
 {
 	List	   *names = NIL;
 	ListCell   *lc;
@@ -74,7 +74,7 @@ void
 tk_warn_of_kept_hidden(const TkDefinition *d, Oid relid, const List *added)
 {
 	TkWarning	warning = {.kind = TK_WARNING_KEPT_HIDDEN,.table = relid,.has_whole_hint = true};
-	List	   *names = list_kept_names(d, relid, added);
+	List	   *names = tk_list_kept_names(d, relid, added);
 
 	if (names == NIL)
 	{
@@ -112,7 +112,7 @@ tk_tighten_kept_masks(const TkDefinition *d)
 
 	foreach(table, tk_find_warned_tables(d, KEPT_HIDDEN))
 	{
-		foreach(lc, list_kept_names(d, lfirst_oid(table), NIL))
+		foreach(lc, tk_list_kept_names(d, lfirst_oid(table), NIL))
 		{
 			const TkColumnRule *rule = find_covering_rule(d, lfirst_oid(table), lfirst(lc));
 
@@ -132,7 +132,7 @@ tk_spare_kept_masks(const TkDefinition *d, Oid relid, Jsonb *change)
 	if (tk_find_option(change, "mask") == NULL)
 		return change;
 	masks = tk_get_option(change, "mask");
-	foreach(lc, list_kept_names(d, relid, NIL))
+	foreach(lc, tk_list_kept_names(d, relid, NIL))
 		masks = tk_merge_options(tk_pick_option(load_masks(d, relid), lfirst(lc), lfirst(lc)), masks);
 	return tk_set_option(change, "mask", masks);
 }

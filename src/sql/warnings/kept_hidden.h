@@ -12,6 +12,9 @@
 /* Does the table's warning name this column? */
 extern bool tk_is_kept_hidden(const TkDefinition *d, Oid relid, const char *column);
 
+/* Returns the names (char *) in the table's option mask that its warning names, or that are among "added". */
+extern List *tk_list_kept_names(const TkDefinition *d, Oid relid, const List *added);
+
 /* Adds columns (char *) to the table's warning, and takes out those that have no mask any more.  "added" may be NIL. */
 extern void tk_warn_of_kept_hidden(const TkDefinition *d, Oid relid, const List *added);
 
