@@ -137,6 +137,19 @@ TABLE kept;
 SELECT FROM set_rules('[{"pattern": ".*\\.total", "mask": "omit"}]');
 TABLE kept;
 ROLLBACK;
+-- Rules that stay the same change no kept mask. A mask that was taken off doesn't return by a swap.
+BEGIN;
+ALTER TABLE orders ADD card text;
+ALTER TABLE orders RENAME card TO total;
+ALTER TABLE orders RENAME TO sales;
+SELECT set_rules(options -> 'column_rules') FROM kafka.pipelines;
+TABLE kept;
+SELECT kafka.unmask('regress_rules', 'sales', '{total}');
+CREATE TABLE sales_new (LIKE sales INCLUDING ALL);
+DROP TABLE sales;
+ALTER TABLE sales_new RENAME TO sales;
+TABLE kept;
+ROLLBACK;
 -- Of the masks of two children the stricter one holds for their parent.
 BEGIN;
 CREATE TABLE first_child (PRIMARY KEY (id)) INHERITS (orders);

@@ -875,13 +875,13 @@ follow_routing(const TkDefinition *old, const TkDefinition *d)
 
 /* Without any rule a hidden key would stop the pipeline, so the last rule can't go while a table's mask hides one. */
 static void
-follow_column_rules(const TkDefinition *d)
+follow_column_rules(const TkDefinition *old, const TkDefinition *d)
 {
 	ListCell   *lc;
 
 	tk_check_column_rules(d);
 	tk_store_dated_rules(d);
-	tk_tighten_kept_masks(d);
+	tk_tighten_kept_masks(old, d);
 	foreach(lc, tk_find_sent_tables(d, tk_find_warned_tables(d, TK_WARNING_BIT(TK_WARNING_NOT_SENT))))
 	{
 		const TkSentTable *table = (const TkSentTable *) lfirst(lc);
@@ -962,7 +962,7 @@ tk_alter_pipeline(PG_FUNCTION_ARGS)
 	d = tk_with_options(old, merged);
 	tk_check_routing(d, after);
 	if (tk_has_option(change, "column_rules"))
-		follow_column_rules(d);
+		follow_column_rules(old, d);
 	if (changes_patterns(change) || after->follow_name != before->follow_name ||
 		(after->operations != before->operations && (after->include != NIL || after->follow_name)))
 		tk_note_redefinition(old, d);

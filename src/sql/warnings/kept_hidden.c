@@ -105,7 +105,7 @@ tk_rename_kept_hidden(const TkDefinition *d, Oid relid, const char *from, const 
 }
 
 void
-tk_tighten_kept_masks(const TkDefinition *d)
+tk_tighten_kept_masks(const TkDefinition *before, const TkDefinition *d)
 {
 	ListCell   *table;
 	ListCell   *lc;
@@ -115,8 +115,9 @@ tk_tighten_kept_masks(const TkDefinition *d)
 		foreach(lc, tk_list_kept_names(d, lfirst_oid(table), NIL))
 		{
 			const TkColumnRule *rule = find_covering_rule(d, lfirst_oid(table), lfirst(lc));
+			const TkColumnRule *former = tk_find_hiding_rule(before, lfirst_oid(table), lfirst(lc));
 
-			if (rule != NULL)
+			if (rule != NULL && (former == NULL || !tk_masks_alike(former->mask, rule->mask)))
 				tk_add_masks(d, lfirst_oid(table), tk_no_options(),
 							 tk_set_option(tk_no_options(), lfirst(lc), rule->given_mask));
 		}

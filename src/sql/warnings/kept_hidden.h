@@ -21,8 +21,8 @@ extern void tk_warn_of_kept_hidden(const TkDefinition *d, Oid relid, const List 
 /* A column was renamed, and its mask was copied to the new name. */
 extern void tk_rename_kept_hidden(const TkDefinition *d, Oid relid, const char *from, const char *to);
 
-/* The rules have changed.  Nobody has chosen a kept mask, so it gives way to a stricter rule. */
-extern void tk_tighten_kept_masks(const TkDefinition *d);
+/* The rules have changed.  Nobody has chosen a kept mask, so it gives way to a new rule that is stricter. */
+extern void tk_tighten_kept_masks(const TkDefinition *before, const TkDefinition *d);
 
 /* Adds the kept masks to new masks in a change of options, whose author may not know of them. */
 extern Jsonb *tk_spare_kept_masks(const TkDefinition *d, Oid relid, Jsonb *change);

@@ -108,7 +108,7 @@ compare_column(const TkDefinition *d, const List *tables, char *column)
 {
 	List	   *rows = find_remembered(d, ((const Sender *) linitial(tables))->topic, column);
 	List	   *masking = NIL;
-	bool		lost = false;
+	List	   *clear = NIL;
 	const ListCell *lc;
 
 	foreach(lc, rows)
@@ -119,7 +119,7 @@ compare_column(const TkDefinition *d, const List *tables, char *column)
 
 		if (!has_in_clear(table, column) || tk_is_left_out(d, table->relid, column))
 			continue;
-		lost = true;
+		clear = lappend_oid(clear, table->relid);
 
 		/* If this very table has lost the mask, sql/tables/masked.c has warned already. */
 		if (!list_member_oid(masking, table->relid))
@@ -127,10 +127,14 @@ compare_column(const TkDefinition *d, const List *tables, char *column)
 									psprintf("Until now this column was masked or left out in topic \"%s\".",
 											 table->topic));
 	}
-	if (!lost)
+	if (clear == NIL)
 		return;
 	foreach(lc, rows)
 		(void) tk_delete_row(lfirst(lc));
+
+	/* The rows of a table's former topics must not give the mask to its successor (auto_join/vacated.c). */
+	foreach(lc, clear)
+		tk_warn_at_return(d, lfirst_oid(lc), column);
 }
 
 /* Remembers a mask, unless another table of the same topic sends the column in clear anyway. */
