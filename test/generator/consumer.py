@@ -21,10 +21,10 @@ class Record:
 
 
 class Topics:
-    def __init__(self, broker):
+    def __init__(self, broker, isolation="read_committed"):
         self.consumer = Consumer({
             "bootstrap.servers": broker, "group.id": "generator", "enable.auto.commit": False,
-            "isolation.level": "read_committed", "enable.partition.eof": True, "auto.offset.reset": "error",
+            "isolation.level": isolation, "enable.partition.eof": True, "auto.offset.reset": "error",
             "fetch.wait.max.ms": 20, "fetch.error.backoff.ms": 20, "log_level": 3})
         self.admin = AdminClient({"bootstrap.servers": broker, "log_level": 3})
         self.prefixes = None

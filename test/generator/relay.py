@@ -88,6 +88,7 @@ class LaneWithRelay(Lane):
 
 class RoundWithRelay(Round):
     """self.relay is the same round as seen in the relay's database, with that pipeline and a session there."""
+    notes_updates = True
 
     def __init__(self, number, lane, automatic):
         """The plain envelope lacks the position of a change, which tells whether PostgreSQL has published it."""
@@ -130,7 +131,7 @@ class RoundWithRelay(Round):
             survey = "SELECT public.survey('$schema'); " * (self.turn > 0 and not self.has_event_triggers)
             relayed = literal(self.translate(scenario.expand(sql, self.relay.pipeline)))
             sql += f"; {survey}INSERT INTO public.calls VALUES (DEFAULT, '$schema', {relayed})"
-        if witness.is_update(scenario, sql):
+        if self.notes_updates and witness.is_update(scenario, sql):
             witness.run_update(scenario, session, sql)
         else:
             super().execute(scenario, session, sql)

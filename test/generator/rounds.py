@@ -70,6 +70,7 @@ class Lane:
         self.registry = Registry()
         self.broker = broker
         self.topics = Topics(broker)
+        self.uncommitted = Topics(broker, "read_uncommitted")
         self.create_template(None, values.DEFINITIONS)
 
     def make_round(self, number, automatic):
@@ -92,6 +93,7 @@ class Lane:
 class Round:
     """Round None has default options and no faults."""
     turns = 6
+    memberships = {"tables": 3, "publication": 1, "all_tables": 1, "patterns": 1}
     port = None  # that of PGPORT
     has_short_transactions = False  # none outlasts its turn
     has_event_triggers = True  # those of a relay
@@ -103,7 +105,7 @@ class Round:
         self.features = set()
         self.random = random.Random(f"round {number}")
         dice = Dice(self.random, self.features, set() if number is None else ENABLED)
-        self.membership = dice.pick({"tables": 3, "publication": 1, "all_tables": 1, "patterns": 1})
+        self.membership = dice.pick(self.memberships)
         self.takes_new_tables = self.membership in ("all_tables", "patterns")
         self.has_publication = self.membership in ("publication", "all_tables")
         self.choose_options(dice)

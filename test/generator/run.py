@@ -15,6 +15,9 @@ from dataclasses import dataclass, field
 import features
 import planted
 import planted_changes
+import planted_leaks
+import rule_rounds
+import rule_story
 import story
 from reduce import reduce_scenario
 from relay import LaneWithRelay
@@ -30,6 +33,9 @@ LONG_ROUNDS, LONG_SEEDS, FRESH_ROUNDS = range(12), 20, 10
 SHORT_REPAIRED_ROUNDS, FRESH_REPAIRED_ROUNDS = (0, 4), 4
 # With a relay a round costs twice as much, so the tiers have fewer.
 SHORT_RELAYED_ROUND, FRESH_RELAYED_ROUNDS = 1, 4
+# After the fixed rounds each fourth has column_rules. "make check" has a deny list with a restore, and with
+# a relay an allow list.
+RULES_EVERY, SHORT_RULED_ROUND, SHORT_RULED_SEEDS = 4, 33 if features.HAS_RELAY else 17, 4
 SHOWN_RECORDS = 200
 TARGET = "relayed-scenarios" if features.HAS_RELAY else "scenarios"
 
@@ -40,6 +46,7 @@ lane = None
 class Result:
     name: str
     automatic: bool
+    has_rules: bool
     failures: list = field(default_factory=list)  # texts
     failed_seeds: list = field(default_factory=list)
     counts: collections.Counter = field(default_factory=collections.Counter)
@@ -53,16 +60,23 @@ def open_lane(ports):
     lane = (LaneWithRelay if relay else Lane)("generated" + os.environ["PGPORT"], os.environ["BROKER"], *relay)
 
 
+def has_rules(number):
+    if "TK_RULES" in os.environ:
+        return os.environ["TK_RULES"] == "on"
+    return number not in LONG_ROUNDS and number % RULES_EVERY == 1
+
+
 def play(number, automatic, stories):
     """A scenario that stops the pipeline has failed, and the round is played again without it."""
     stopped = {}
     while True:
-        round_ = lane.make_round(number, automatic)
+        round_ = (rule_rounds.make_round(number, lane, automatic) if has_rules(number)
+                  else lane.make_round(number, automatic))
         try:
             round_.play([(seed, None if slot in stopped else tell) for slot, (seed, tell) in enumerate(stories)])
             return [stopped.get(slot, scenario) for slot, scenario in enumerate(round_.scenarios)]
         except PipelineStopped as error:
-            named = re.search(r"\bs(\d+)\b", str(error))
+            named = re.search(r"\bs(\d+)(\b|_)", str(error))
             if named is None or int(named[1]) in stopped:
                 raise
             stopped[int(named[1])] = round_.scenarios[int(named[1])]
@@ -74,7 +88,7 @@ def replay(number, automatic, seed, lists):
 
 
 def describe_failure(scenario):
-    settings = "".join(f"{name}={os.environ[name]} " for name in ("TK_WITHOUT", "TK_VERIFY_EVERY")
+    settings = "".join(f"{name}={os.environ[name]} " for name in ("TK_WITHOUT", "TK_VERIFY_EVERY", "TK_RULES")
                        if name in os.environ) + f"TK_AUTO_REPAIR={'on' if scenario.round.auto_repair else 'off'} "
     first = {kind: text for kind, text in reversed(scenario.failures)}
     return "\n".join([
@@ -99,11 +113,30 @@ def describe_records(scenario):
         yield f"-- {event.op} v={version} {event.key} {event.position} {event.before!s:.150} {event.after!s:.200}"
 
 
+def play_with_rules(result, number, seeds):
+    """The last scenario of each such round has the planted leaks."""
+    *scenarios, leaky = play(number, result.automatic,
+                             [(seed, rule_story.tell) for seed in seeds] + [(seeds[0], planted_leaks.tell)])
+    if wrong := set(dict(leaky.failures)) ^ planted_leaks.EXPECTED:
+        result.failures.append(f"the planted leaks differ in {sorted(wrong)}: {describe_failure(leaky)}")
+    for writer in leaky.round.writers[:-1]:
+        result.counts.update(writer.counts)
+    for scenario in scenarios:
+        result.counts.update(scenarios=1, statements=len(scenario.steps), restored="restore" in scenario.round.features)
+        if scenario.failures:
+            result.failures.append(describe_failure(scenario))
+            result.failed_seeds.append(scenario.seed)
+    return result
+
+
 def run_round(job):
     seeds, automatic = job
     number = seeds[0] // SEEDS_IN_ROUND
-    result = Result(f"round {number}, seeds {seeds[0]} to {seeds[-1]}" + ", with auto_repair" * automatic, automatic)
+    result = Result(f"round {number}, seeds {seeds[0]} to {seeds[-1]}" + ", with auto_repair" * automatic
+                    + ", with column_rules" * has_rules(number), automatic, has_rules(number))
     try:
+        if result.has_rules:
+            return play_with_rules(result, number, seeds)
         scenarios = play(number, automatic, [(seed, story.tell) for seed in seeds])
         result.damages = (planted_changes if features.HAS_RELAY else planted).damage_records(scenarios)
     except Exception:  # whatever it is, the other rounds must still be played
@@ -178,7 +211,8 @@ def choose_seeds(automatic):
     if "TK_ROUND" in os.environ:
         return [list_seeds(int(number), SEEDS_IN_ROUND) for number in os.environ["TK_ROUND"].split(",")]
     if "TK_SEEDS" not in os.environ:
-        return choose_tier_seeds(automatic)
+        is_short = not automatic and not os.environ.get("TK_ALL")
+        return choose_tier_seeds(automatic) + [list_seeds(SHORT_RULED_ROUND, SHORT_RULED_SEEDS)] * is_short
     first, count = int(os.environ.get("TK_FIRST_SEED", 0)), int(os.environ["TK_SEEDS"])
     rounds = collections.defaultdict(list)
     for seed in range(first, first + count):
@@ -231,20 +265,34 @@ def check_relayed(results, counts, is_sample):
             report(counts[name] > 0, f"the comparison has had {name}: {counts[name]}")
 
 
+def check_hiding(counts):
+    """A model that releases each value, or a pipeline that sends nothing, would pass too."""
+    report(counts["secret values"] > counts["marked values"] / 2, "most marked values must stay secret",
+           ", ".join(f"{name}: {count}" for name, count in counts.items()) * (counts["scenarios"] > SHORT_SEEDS))
+    kinds = ["clear values", "masked values", "kept masks"]
+    for name in kinds + ["dead letters", "released values in topics"] * (counts["scenarios"] >= SEEDS_IN_ROUND):
+        report(counts[name] > 0, f"the scenarios with column_rules have had {name}: {counts[name]}")
+
+
 def check_stories(pool, automatic):
     for name, expected, kinds in pool.apply(run_planted, [automatic]):
         report(kinds == expected, f"{name}: {', '.join(expected) or 'no failure'}", " ".join(kinds - expected))
 
 
 def check_results(results, pool):
-    """The results are those of all rounds with auto_repair, or of all without it."""
-    automatic, rounds = results[0].automatic, choose_seeds(results[0].automatic)
+    """The results are those of all rounds with auto_repair, or of all without it; likewise for column_rules."""
+    automatic, ruled = results[0].automatic, results[0].has_rules
+    rounds = [seeds for seeds in choose_seeds(automatic) if has_rules(seeds[0] // SEEDS_IN_ROUND) == ruled]
     is_sample = sum(map(len, rounds)) >= len(LONG_ROUNDS) * LONG_SEEDS and "TK_ROUND" not in os.environ
     if failed := sorted(seed for result in results for seed in result.failed_seeds):
         print(f"# {len(failed)} of {sum(map(len, rounds))} seeds have failed{' with auto_repair' * automatic}: "
               + ",".join(map(str, failed)))
     counts = sum((result.counts for result in results), collections.Counter())
-    is_tier = rounds == choose_tier_seeds(automatic)
+    is_tier = not os.environ.keys() & {"TK_SEED", "TK_ROUND", "TK_SEEDS"}
+    if ruled:
+        if "TK_SEED" not in os.environ:
+            check_hiding(counts)
+        return
     if features.HAS_RELAY:
         if "TK_SEED" not in os.environ:
             check_relayed(results, counts, is_sample)
@@ -268,7 +316,7 @@ def main():
     with multiprocessing.Pool(len(sys.argv) - 1, open_lane, [ports]) as pool:
         for result in pool.imap_unordered(run_round, jobs):
             report(not result.failures, result.name, "\n".join(result.failures))
-            results[result.automatic].append(result)
+            results[result.automatic, result.has_rules].append(result)
         for each in results.values():
             check_results(each, pool)
 
