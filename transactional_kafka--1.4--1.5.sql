@@ -189,7 +189,8 @@ COMMENT ON FUNCTION kafka.published_masks() IS 'internal: the rows of the view k
 CREATE VIEW kafka.pipeline_columns WITH (security_barrier) AS SELECT * FROM kafka.published_masks();
 COMMENT ON VIEW kafka.pipeline_columns IS 'how each pipeline sends each column of its tables, and why';
 COMMENT ON COLUMN kafka.pipeline_columns.sent_as IS 'clear, hash, truncate, replace or omit';
-COMMENT ON COLUMN kafka.pipeline_columns.decided_by IS 'the option that decides, or default, publication or missing_type';
+COMMENT ON COLUMN kafka.pipeline_columns.decided_by IS
+'the option that decides, or default, publication or missing_type';
 COMMENT ON COLUMN kafka.pipeline_columns.rule IS 'the number of the rule in the option column_rules, from 1';
 GRANT SELECT ON kafka.pipeline_columns TO PUBLIC;
 

@@ -328,9 +328,10 @@ decide_masks(MaskSet *set, Relation root, const TkTableEntry *listing)
 {
 	Oid			relid = RelationGetRelid(root);
 	const TkTableEntry *entry = tk_find_table_entry(tk_pipeline->tables, relid);
-	TkMaskSources sources = {.d = tk_pipeline->definition,.relid = relid,.listing = listing,.masks = find_masks(set, root)};
+	TkMaskSources sources = {.d = tk_pipeline->definition,.relid = relid,.listing = listing};
 	const MaskedTable *own = set->tables != NULL ? hash_search(set->tables, &relid, HASH_FIND, NULL) : NULL;
 
+	sources.masks = find_masks(set, root);
 	sources.own_masks = own != NULL ? list_length(own->masks) : 0;
 	if (set->rules != NIL && (entry == NULL || !entry->outbox))
 	{

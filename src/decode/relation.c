@@ -329,7 +329,8 @@ has_hidden_key(const TkRelation *relation)
 
 	for (int i = 0; relation->partition_by.incomplete && i < relation->ncolumns; i++)
 	{
-		if (tk_is_omitted(&relation->columns[i]) && tk_has_column(entry->partition_by, tk_from_utf8(relation->columns[i].name)))
+		if (tk_is_omitted(&relation->columns[i]) &&
+			tk_has_column(entry->partition_by, tk_from_utf8(relation->columns[i].name)))
 			return true;
 	}
 	return relation->masked_key != NULL;

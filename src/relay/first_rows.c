@@ -102,8 +102,8 @@ has_noted_rows(Oid relid)
 }
 
 /*
- * With the user's own publication a table can join unnoticed.  A snapshot settles warnings such as field_moved, so after
- * one of these it must also send the rows that the stream has sent.
+ * With the user's own publication a table can join unnoticed.  A snapshot settles warnings such as field_moved, so
+ * after one of these it must also send the rows that the stream has sent.
  */
 void
 tk_request_first_rows(const TkDefinition *d, Oid relid, bool is_outbox)

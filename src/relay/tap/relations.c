@@ -147,7 +147,11 @@ tk_relay_list_hidden(PG_FUNCTION_ARGS)
 	foreach(lc, tk_all_definitions())
 		hidden = list_concat(hidden, tk_hidden_columns(lfirst(lc), relid));
 	foreach(lc, tk_find_sent_by_any(list_delete_oid(tk_tables_above(list_make1_oid(relid)), relid)))
-		hidden = list_concat(hidden, tk_hidden_columns(((TkSentTable *) lfirst(lc))->d, ((TkSentTable *) lfirst(lc))->relid));
+	{
+		const TkSentTable *root = lfirst(lc);
+
+		hidden = list_concat(hidden, tk_hidden_columns(root->d, root->relid));
+	}
 	foreach(lc, hidden)
 		(void) accumArrayResult(names, CStringGetTextDatum(lfirst(lc)), false, TEXTOID, names->mcontext);
 	tk_end_section(&saved);

@@ -76,7 +76,8 @@ tk_propose_pattern(const TkDefinition *d, const char *option, Oid table)
 char *
 tk_propose_allowing(const TkDefinition *d, Oid table, const List *columns)
 {
-	char	   *pattern = make_pattern(psprintf("%s.%s.", get_namespace_name(get_rel_namespace(table)), get_rel_name(table)));
+	char	   *pattern = make_pattern(psprintf("%s.%s.", get_namespace_name(get_rel_namespace(table)),
+												get_rel_name(table)));
 	StringInfoData json;
 	const ListCell *lc;
 

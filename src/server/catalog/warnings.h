@@ -75,7 +75,7 @@ extern bool tk_has_warnings(const TkDefinition *d, Oid table);
 extern bool tk_has_stale_keys(const TkDefinition *d, Oid table);
 
 /*
- * A warning not_sent whose reason begins with these words is about a table of the pipeline, and not about one that waits
+ * A warning not_sent whose reason begins with these words is about a table of the pipeline, and not one that waits
  * to join.  Only a review withdraws it, because its end has consequences: see sql/warnings/hidden_key.c.
  */
 #define TK_HIDDEN_KEY "the key of table "

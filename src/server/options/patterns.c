@@ -140,8 +140,8 @@ tk_selects_table(const TkPatterns *patterns, Oid relid)
 }
 
 /*
- * Rules can't be joined, because the first match decides, and there may be one for each table.  Most of those begin with
- * their table's name, as public\.orders\.(id|total) does.  This compares such a beginning without compiling the pattern.
+ * Rules can't be joined, because the first match decides, and there may be one for each table.  Most begin with
+ * their table's name, as public\.orders\.(id|total) does.  This compares such a beginning without compiling.
  */
 bool
 tk_rule_may_match(const TkColumnRule *rule, const char *table)

@@ -289,7 +289,8 @@ tk_masks_alike(const TkMask *a, const TkMask *b)
 {
 	if (a == NULL || b == NULL)
 		return a == b;
-	return a->kind == b->kind && a->length == b->length && (a->kind != TK_MASK_REPLACE || strcmp(a->text, b->text) == 0);
+	return a->kind == b->kind && a->length == b->length &&
+		(a->kind != TK_MASK_REPLACE || strcmp(a->text, b->text) == 0);
 }
 
 bool
@@ -302,5 +303,6 @@ bool
 tk_reveals(const TkMask *old, const TkMask *new)
 {
 	return old != NULL &&
-		(new == NULL || (new->kind == TK_MASK_TRUNCATE && (old->kind != TK_MASK_TRUNCATE || old->length < new->length)));
+		(new == NULL ||
+		 (new->kind == TK_MASK_TRUNCATE && (old->kind != TK_MASK_TRUNCATE || old->length < new->length)));
 }

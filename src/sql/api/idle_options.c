@@ -572,7 +572,8 @@ advise_on_column_rules(const TkPlannedPipeline *pipeline)
 		shadowed = bms_is_member(1, find_used_rules(pipeline, list_make1(rule), false));
 		(void) tk_report_row(pipeline->report, "option column_rules", TK_CHECK_OK,
 							 psprintf("the pattern \"%s\" of rule %d matches %s", rule->pattern, number,
-									  shadowed ? "only columns that have an earlier rule or a mask" : "no column of a sent table"),
+									  shadowed ? "only columns that have an earlier rule or a mask" :
+									  "no column of a sent table"),
 							 shadowed ? "Move the rule up, or take the masks off, unless it is for future columns." :
 							 "Correct it, unless it is for future columns. It is a regular expression for the whole of "
 							 "schema.table.column, such as \".*\\\\.email\" in JSON. A partition counts by the name "

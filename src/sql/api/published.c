@@ -36,7 +36,8 @@ PG_FUNCTION_INFO_V1(tk_published_masks);
 #define COLUMNS 7
 #define MASK_COLUMNS 8
 
-typedef void (*AddRows) (const TkDefinition *d, const TkTableName *table, const TkTableEntry *entry, ReturnSetInfo *set);
+typedef void (*AddRows) (const TkDefinition *d, const TkTableName *table, const TkTableEntry *entry,
+						 ReturnSetInfo *set);
 
 /* A List of char * as text[]; null if it is empty. */
 static Datum
@@ -130,7 +131,8 @@ find_omitter(const TkTableEntry *entry, Relation rel, const TkColumnMask *column
 	bool		used = entry == NULL || !entry->outbox;
 
 	for (int i = 0; !used && i < entry->layout->nparts; i++)
-		used = entry->layout->parts[i].column != NULL && strcmp(tk_from_utf8(entry->layout->parts[i].column), column->name) == 0;
+		used = entry->layout->parts[i].column != NULL &&
+			strcmp(tk_from_utf8(entry->layout->parts[i].column), column->name) == 0;
 	if (published)
 		return used ? NULL : "outbox";
 	if (entry != NULL && entry->columns != NIL && tk_has_column(entry->columns, column->name) == entry->except)

@@ -74,14 +74,6 @@ omit_unknown_columns(const TkDefinition *d, Oid relid, const TkVacated *vacated,
 	return masks;
 }
 
-static Jsonb *
-load_masks(const TkDefinition *d, Oid relid)
-{
-	const TkTableEntry *entry = OidIsValid(relid) ? tk_load_table_entry(d, relid) : NULL;
-
-	return entry != NULL ? tk_get_option(entry->options, "mask") : tk_no_options();
-}
-
 /*
  * Uses the old table's present masks too, because it may have got more since it vacated the name.  It may also have got
  * the masks of the rules for that name, which hold for the new table anyway.
@@ -89,8 +81,8 @@ load_masks(const TkDefinition *d, Oid relid)
 static Jsonb *
 gather_masks(const TkDefinition *d, Oid relid, const TkVacated *vacated)
 {
-	Jsonb	   *masks = tk_merge_options(load_masks(d, relid), tk_get_option(vacated->options, "mask"));
-	Jsonb	   *later = load_masks(d, vacated->relid);
+	Jsonb	   *masks = tk_merge_options(tk_load_mask_option(d, relid), tk_get_option(vacated->options, "mask"));
+	Jsonb	   *later = tk_load_mask_option(d, vacated->relid);
 	ListCell   *lc;
 
 	foreach(lc, tk_list_option_names(later))
@@ -161,7 +153,7 @@ tk_find_kept_options(const TkDefinition *d, Oid relid, const TkVacated *vacated)
 	const TkTableEntry *entry = tk_load_table_entry(d, relid);
 	Jsonb	   *inherited = vacated != NULL ? vacated->options : tk_no_options();
 	Jsonb	   *own = tk_find_selection(d, relid);
-	Jsonb	   *own_masks = load_masks(d, relid);
+	Jsonb	   *own_masks = tk_load_mask_option(d, relid);
 	Jsonb	   *options = tk_merge_options(own, tk_add_selection(inherited, own));
 	List	   *own_names = list_concat(tk_list_option_names(own_masks), entry != NULL ? entry->columns : NIL);
 	List	   *spared = NIL;

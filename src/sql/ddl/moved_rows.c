@@ -26,7 +26,8 @@ tk_options_move_rows(const List *before, const List *old_masks, const List *afte
 		const char *column = tk_copy_name(list_nth(after, i));
 		const TkMask *mask = tk_find_mask(new_masks, column);
 
-		if (strcmp(list_nth(before, i), list_nth(after, i)) != 0 || !tk_masks_alike(tk_find_mask(old_masks, column), mask) ||
+		if (strcmp(list_nth(before, i), list_nth(after, i)) != 0 ||
+			!tk_masks_alike(tk_find_mask(old_masks, column), mask) ||
 			(rehashed && mask != NULL && mask->kind == TK_MASK_HASH))
 			return true;
 	}

@@ -121,7 +121,7 @@ is_judged_itself(const TkDefinition *d, Oid relid)
 		get_rel_persistence(relid) != RELPERSISTENCE_TEMP && find_judged_table(d, relid) == relid;
 }
 
-/* Returns those among a table and its descendants.  The table comes first, because its new masks hold for the others. */
+/* Returns those among a table and its descendants.  The table comes first, because its masks hold for the others. */
 static List *
 list_judged_tables(const TkDefinition *d, Oid top)
 {

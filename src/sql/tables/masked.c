@@ -322,6 +322,14 @@ tk_add_masks(const TkDefinition *d, Oid relid, Jsonb *others, Jsonb *new)
 }
 
 Jsonb *
+tk_load_mask_option(const TkDefinition *d, Oid relid)
+{
+	const TkTableEntry *entry = tk_load_table_entry(d, relid);
+
+	return entry != NULL ? tk_get_option(entry->options, "mask") : tk_no_options();
+}
+
+Jsonb *
 tk_make_mask_option(Jsonb *masks)
 {
 	JsonbValue	none = {.type = jbvNull};
@@ -332,8 +340,7 @@ tk_make_mask_option(Jsonb *masks)
 Jsonb *
 tk_take_off_masks(const TkDefinition *d, Oid relid, ArrayType *columns)
 {
-	const TkTableEntry *entry = tk_load_table_entry(d, relid);
-	Jsonb	   *before = entry != NULL ? tk_get_option(entry->options, "mask") : tk_no_options();
+	Jsonb	   *before = tk_load_mask_option(d, relid);
 	Jsonb	   *masks = before;
 	Datum	   *names;
 	int			n;

@@ -24,7 +24,7 @@ extern void tk_check_masks(const TkDefinition *d, Oid relid, const TkTableOption
 extern bool tk_has_hashing_rule(const TkDefinition *d);
 extern void tk_check_column_rules(const TkDefinition *d);
 
-/* Locks the tables in which new rules hide more than the old ones, against DDL.  Call it before the pipeline is locked. */
+/* Locks the tables in which new rules hide more, against DDL.  Call it before the pipeline is locked. */
 extern void tk_lock_newly_hidden(const TkDefinition *before, const TkDefinition *after);
 
 /* Returns the rule that would hide a column if it had no mask of its own, or NULL. */
@@ -59,6 +59,9 @@ extern Oid	tk_find_masking_relative(const TkDefinition *d, Oid relid, const char
 
 /* Adds masks to those that the table has: "others" only for columns that have none, "new" for any. */
 extern void tk_add_masks(const TkDefinition *d, Oid relid, Jsonb *others, Jsonb *new);
+
+/* Returns the value of the table's option mask, or an empty object. */
+extern Jsonb *tk_load_mask_option(const TkDefinition *d, Oid relid);
 
 /* Returns the change of options that sets exactly these masks, which may be none. */
 extern Jsonb *tk_make_mask_option(Jsonb *masks);

@@ -1044,7 +1044,8 @@ begin_call(FunctionCallInfo fcinfo, const char *function)
 		if (PG_ARGISNULL(i))
 			ereport(ERROR,
 					(errcode(ERRCODE_NULL_VALUE_NOT_ALLOWED),
-					 PG_NARGS() > 2 ? errmsg("table and %s must not be null", strcmp(function, "unmask()") == 0 ? "columns" : "options") :
+					 PG_NARGS() > 2 ? errmsg("table and %s must not be null",
+											 strcmp(function, "unmask()") == 0 ? "columns" : "options") :
 					 errmsg("table must not be null")));
 	return tk_owned_definition(name);
 }

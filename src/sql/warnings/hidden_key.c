@@ -4,7 +4,7 @@
  *
  *	CREATE TABLE coupons (code text PRIMARY KEY);	-- no rule allows the column code
  *
- * Nobody has chosen a mask for such a table, so it must neither fail the migration nor stop the other tables.  The table
+ * Nobody has chosen a mask for such a table, so it must neither fail the migration nor stop the others.  The table
  * stays in the publications, which may be the user's, and the worker leaves out its changes (decode/relation.c).  When
  * the condition ends, by whatever call or command, the table is treated like one that returns to the pipeline.
  */
@@ -51,7 +51,8 @@ tk_review_hidden_key(TkReview *review, const List *key)
 						  tk_propose_unmasking(table->d, table->relid, masked));
 	if (remedy != NULL)
 		tk_add_finding(review, TK_WARNING_NOT_SENT,
-					   psprintf(TK_HIDDEN_KEY "%s needs column \"%s\", which the option %s hides, so the table is not sent",
+					   psprintf(TK_HIDDEN_KEY "%s needs column \"%s\", which the option %s hides, "
+								"so the table is not sent",
 								tk_qualified_name(table->relid), (char *) linitial(ruled != NIL ? ruled : masked),
 								ruled != NIL ? "column_rules" : "mask"),
 					   psprintf("A key can have the mask \"hash\". If it may be sent in clear, %s.", remedy));
@@ -64,7 +65,8 @@ tk_follow_allowed_key(const TkSentTable *table)
 	TkWarning	warning = {.kind = TK_WARNING_ROWS_MISSING,.table = table->relid};
 
 	tk_copy_returned(d, table->relid);
-	warning.reason = psprintf("table %s is sent from now on, but its topic lacks the changes from when its key was hidden",
+	warning.reason = psprintf("table %s is sent from now on, "
+							  "but its topic lacks the changes from when its key was hidden",
 							  tk_qualified_name(table->relid));
 	if (tk_find_written_topic(d, tk_topic_of_table(d, table->relid, table->entry)) != NULL)
 		warning.kind = TK_WARNING_REDEFINED;

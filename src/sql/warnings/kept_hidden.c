@@ -35,14 +35,6 @@ tk_is_kept_hidden(const TkDefinition *d, Oid relid, const char *column)
 	return false;
 }
 
-static Jsonb *
-load_masks(const TkDefinition *d, Oid relid)
-{
-	const TkTableEntry *entry = tk_load_table_entry(d, relid);
-
-	return entry != NULL ? tk_get_option(entry->options, "mask") : tk_no_options();
-}
-
 /* A name counts even if no column has it now, because it would hide the next one. */
 List *
 tk_list_kept_names(const TkDefinition *d, Oid relid, const List *added)
@@ -50,7 +42,7 @@ tk_list_kept_names(const TkDefinition *d, Oid relid, const List *added)
 	List	   *names = NIL;
 	ListCell   *lc;
 
-	foreach(lc, tk_list_option_names(load_masks(d, relid)))
+	foreach(lc, tk_list_option_names(tk_load_mask_option(d, relid)))
 	{
 		if (tk_has_column(added, lfirst(lc)) || tk_is_kept_hidden(d, relid, lfirst(lc)))
 			names = lappend(names, lfirst(lc));
@@ -99,8 +91,11 @@ tk_rename_kept_hidden(const TkDefinition *d, Oid relid, const char *from, const 
 	if (!tk_is_kept_hidden(d, relid, from))
 		return;
 	if (find_covering_rule(d, relid, to) != NULL && !has_subclass(relid))
-		tk_follow_with_options(d, relid,
-							   tk_make_mask_option(tk_remove_option(tk_remove_option(load_masks(d, relid), from), to)));
+	{
+		Jsonb	   *masks = tk_remove_option(tk_remove_option(tk_load_mask_option(d, relid), from), to);
+
+		tk_follow_with_options(d, relid, tk_make_mask_option(masks));
+	}
 	tk_warn_of_kept_hidden(d, relid, list_make1(pstrdup(to)));
 }
 
@@ -134,6 +129,6 @@ tk_spare_kept_masks(const TkDefinition *d, Oid relid, Jsonb *change)
 		return change;
 	masks = tk_get_option(change, "mask");
 	foreach(lc, tk_list_kept_names(d, relid, NIL))
-		masks = tk_merge_options(tk_pick_option(load_masks(d, relid), lfirst(lc), lfirst(lc)), masks);
+		masks = tk_merge_options(tk_pick_option(tk_load_mask_option(d, relid), lfirst(lc), lfirst(lc)), masks);
 	return tk_set_option(change, "mask", masks);
 }

@@ -11,7 +11,7 @@
  * The command that makes the copy gets the WARNING at once.  The row in kafka.warning is stored only at commit, because
  * the same transaction may still set a mask.  It may also attach the empty table as a partition.  That stores no row
  * either, if the table is then no longer sent under its own name (store_copy).  But if the transaction has written to
- * the table, it doesn't help that the copy is renamed or dropped by then: those rows are sent by the names of their time.
+ * the table, it doesn't help that the copy is renamed or dropped by then: those rows are sent by their former names.
  */
 #include "postgres.h"
 
@@ -105,7 +105,9 @@ name_clear_column(const TkDefinition *d, const ClearCopy *copy)
 {
 	char	   *column = name_column(copy);
 
-	return column != NULL && !is_masked(d, copy, column, NIL) && !tk_is_left_out(d, copy->relid, column) ? column : NULL;
+	if (column == NULL || is_masked(d, copy, column, NIL) || tk_is_left_out(d, copy->relid, column))
+		return NULL;
+	return column;
 }
 
 /* May the transaction have written values that are sent under the copy's first names? */

@@ -194,7 +194,8 @@ static void
 review_table(const TkSentTable *table, const List *members, const List *warned)
 {
 	List	   *findings = review_members(table, members);
-	bool		had_hidden_key = tk_oid_set_has(warned, table->relid) && tk_has_hidden_key_warning(table->d, table->relid);
+	bool		had_hidden_key = tk_oid_set_has(warned, table->relid) &&
+	tk_has_hidden_key_warning(table->d, table->relid);
 	ListCell   *lc;
 
 	foreach(lc, findings)

@@ -136,7 +136,7 @@ subtest 'a swap and new partitions, where only allowed columns are sent' => sub 
 	migrate("CREATE TABLE part_2 ($like); ALTER TABLE orders ATTACH PARTITION part_2 FOR VALUES IN (2);
 		CREATE TABLE part_unsent ($like); INSERT INTO part_unsent VALUES (3, 13, 'private');
 		ALTER TABLE orders ATTACH PARTITION part_unsent FOR VALUES IN (3)");
-	last_is('orders', { id => 3, total => 13 }, 'an empty table and one that was not sent hide nothing in their parent');
+	last_is('orders', { id => 3, total => 13 }, 'an empty table and one that was not sent hide nothing');
 	migrate("CREATE TABLE part_4 ($like); INSERT INTO part_4 VALUES (4, 14, 'private')");
 	migrate('ALTER TABLE orders ATTACH PARTITION part_4 FOR VALUES IN (4)');
 	last_is('orders', { id => 4 }, 'a table that was sent without a column does');
@@ -152,7 +152,8 @@ subtest 'renames and DETACH' => sub {
 		CREATE TABLE old.keys (id int PRIMARY KEY, pin text); CREATE TABLE people (LIKE old.keys INCLUDING ALL);
 		CREATE TABLE calls (LIKE old.keys INCLUDING ALL) PARTITION BY LIST (id);
 		CREATE TABLE calls_1 PARTITION OF calls DEFAULT; INSERT INTO calls VALUES (1, 'private')));
-	migrate(q(BEGIN; ALTER TABLE cards RENAME pin TO x; ALTER TABLE cards RENAME puk TO b; ALTER TABLE cards RENAME x TO a;
+	migrate(q(BEGIN; ALTER TABLE cards RENAME pin TO x; ALTER TABLE cards RENAME puk TO b;
+		ALTER TABLE cards RENAME x TO a;
 		INSERT INTO cards VALUES (1, 'private', 'private');
 		ALTER SCHEMA old RENAME TO new; INSERT INTO new.keys VALUES (1, 'private');
 		ALTER TABLE calls DETACH PARTITION calls_1; COMMIT));
@@ -175,7 +176,8 @@ subtest 'renames and DETACH' => sub {
 		migrate("UPDATE people_old SET pin = pin WHERE id = -$id");
 		last_is('people_old', { id => -$id, pin => '*' }, '... and the old table');
 	}
-	is(query($node, q(SELECT decided_by FROM kafka.pipeline_columns WHERE "table"::text = 'people' AND "column" = 'pin'),
+	is(query($node, q(SELECT decided_by FROM kafka.pipeline_columns
+		WHERE "table"::text = 'people' AND "column" = 'pin'),
 			database => $_), 'column_rules', 'the new table has not inherited a mask') foreach @databases;
 	drop(qw(cards people people_old calls new.keys));
 };
@@ -204,7 +206,8 @@ subtest 'errors and dead letters' => sub {
 	plan skip_all => 'the option where needs PostgreSQL 15' if $node->pg_version < 15;
 	in_both(rules('.*\.note' => 'omit') . q(; SELECT kafka.alter_pipeline(%p, '{"undeliverable": "dead_letter"}');
 		CREATE TABLE failing (id int PRIMARY KEY, note text);
-		SELECT kafka.set_table(%p, 'failing', '{"operations": "insert", "where": "date_part(note, interval ''1 day'') > 0"}');
+		SELECT kafka.set_table(%p, 'failing',
+			'{"operations": "insert", "where": "date_part(note, interval ''1 day'') > 0"}');
 		INSERT INTO failing VALUES (1, 'private'), (2, 'day')));
 	last_is('failing', { id => 2 }, 'a condition fails');
 	my ($letter) = consume('ruled_direct.dead_letter');
@@ -218,7 +221,7 @@ subtest 'a copy of a column that the option columns leaves out' => sub {
 		SELECT kafka.set_table(%p, 'listed', '{"columns": {"except": ["pin"]}}');
 		BEGIN; ALTER TABLE listed ADD pin_new text; UPDATE listed SET pin_new = pin; ALTER TABLE listed DROP pin;
 		ALTER TABLE listed RENAME pin_new TO pin; COMMIT));
-	like(kinds_of($node, 'ruled_direct', 'listed', 'direct'), qr/unmasked_copy/, 'the warning outlives the transaction');
+	like(kinds_of($node, 'ruled_direct', 'listed', 'direct'), qr/unmasked_copy/, 'the warning stays');
 };
 
 subtest 'a restore' => sub {
