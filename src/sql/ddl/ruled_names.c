@@ -217,7 +217,7 @@ keep_hidden(const Former *former)
 	}
 	if (shows_more && former->topic != NULL && tk_publishes_table(d, relid) &&
 		strcmp(former->topic, tk_topic_of_table(d, relid, tk_load_table_entry(d, relid))) == 0)
-		tk_apply_bits(tk_load_sent_table(d, relid), TK_DIFF_MASK_LIFTED);
+		tk_apply_bits(tk_load_sent_table(d, relid), TK_DIFF_MASK_LIFTED | TK_DIFF_COLUMN_ALLOWED);
 	if (JB_ROOT_COUNT(masks) > 0)
 	{
 		tk_add_masks(d, relid, tk_no_options(), masks);

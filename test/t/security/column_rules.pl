@@ -202,6 +202,16 @@ subtest 'a removed rule holds for earlier commits' => sub {
 
 @databases = ('direct');
 
+subtest 'a column of a new table is allowed at once' => sub {
+	in_both(rules('.*\.note' => 'omit') . q(; CALL kafka.pause(%p); CREATE TABLE fresh (id int PRIMARY KEY, note text);
+		INSERT INTO fresh VALUES (1, 'open');) . rules());
+	kinds_are('fresh', 'rows_missing');
+	in_both('CALL kafka.resume(%p)');
+	wait_until { kinds_of($node, 'ruled_direct', 'fresh', 'direct') eq '' } 'auto_repair';
+	consume_until('ruled_direct.public.fresh', sub { @_ && value($_[-1])->{note} });
+	last_is('fresh', { id => 1, note => 'open' }, 'the value arrives');
+};
+
 subtest 'errors and dead letters' => sub {
 	plan skip_all => 'the option where needs PostgreSQL 15' if $node->pg_version < 15;
 	in_both(rules('.*\.note' => 'omit') . q(; SELECT kafka.alter_pipeline(%p, '{"undeliverable": "dead_letter"}');
