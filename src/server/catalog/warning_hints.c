@@ -144,7 +144,7 @@ tk_make_nameless_hint(const TkDefinition *d, TkWarningKind kind, const char *rea
 
 	return psprintf("%s SELECT kafka.dismiss_warnings(pipeline, \"table\", kind) FROM kafka.warnings "
 					"WHERE pipeline = %s AND kind = '%s' AND starts_with(reason, %s).",
-					kind == TK_WARNING_UNMASKED_COPY ? "Delete the topic, which may have these values. Then" :
+					kind == TK_WARNING_UNMASKED_COPY ? "The topic may have these values in clear. To accept that," :
 					"The topic may have the only copy of these rows. To accept that they stay,",
 					quote_literal_cstr(d->name), tk_warning_name(kind),
 					quote_literal_cstr(but != NULL ? pnstrdup(reason, but - reason) : reason));
