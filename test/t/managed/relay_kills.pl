@@ -105,7 +105,8 @@ is_deeply(
 		$decoded
 	],
 	'each transaction has arrived once, in the order of the commits');
-wait_until { query($relay, 'SELECT count(*) FROM kafka.warnings') eq '0' } 'the repair';
+wait_until { query($relay, 'SELECT count(*) FROM kafka.warnings') eq '0' }
+sub { 'the repair of ' . query($relay, 'TABLE kafka.warning') };
 catch_up($relay);
 is_deeply(
 	fold_topic('rk.public.accounts'),
