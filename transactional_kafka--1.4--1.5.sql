@@ -210,15 +210,20 @@ REVOKE ALL ON FUNCTION kafka.relay_add_expressions(jsonb) FROM PUBLIC;
 CREATE OR REPLACE FUNCTION kafka.relay_add_keys(relid regclass, received jsonb) RETURNS void
 LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
 DECLARE
+	-- The source's command may have had ONLY, and then the children keep their nulls.
+	target text := concat((SELECT 'ONLY ' FROM pg_class WHERE oid = relid AND relkind = 'r'), relid);
 	command text;
+	key name[];
 BEGIN
-	FOR command IN
-		SELECT format('ALTER TABLE %s ADD %s', relid, kafka.relay_format_key(kind, received -> p.part))
+	FOR command, key IN
+		SELECT format('ALTER TABLE %s ADD %s', target, kafka.relay_format_key(kind, received -> p.part)),
+			ARRAY(SELECT jsonb_array_elements_text(received -> p.part -> 'columns') WHERE p.part = 'primary_key')
 		FROM (VALUES ('primary_key', 'PRIMARY KEY'), ('identity_index', 'UNIQUE')) p (part, kind)
 		WHERE received ? p.part AND NOT EXISTS (SELECT FROM kafka.relay_list_keys(relid) k
 			WHERE k.part = p.part AND k.index = received -> p.part)
 	LOOP
 		EXIT WHEN kafka.relay_forbids_keys(relid);
+		PERFORM kafka.relay_hand_down_not_null(relid, key);
 		EXECUTE command;
 	END LOOP;
 	FOR command IN
@@ -303,8 +308,13 @@ BEGIN
 	FOREACH parent IN ARRAY parents LOOP
 		CONTINUE WHEN EXISTS (SELECT FROM pg_inherits WHERE inhrelid = relid AND inhparent = parent);
 		IF received ? 'bound' THEN
+			PERFORM kafka.relay_hand_down_not_null(relid, NULL);
 			PERFORM kafka.relay_attach(parent, relid, received);
 		ELSE
+			PERFORM kafka.relay_hand_down_not_null(relid, ARRAY(
+				SELECT a.attname
+				FROM pg_constraint k JOIN pg_attribute a ON a.attrelid = parent AND k.conkey = ARRAY[a.attnum]
+				WHERE k.conrelid = parent AND k.contype = 'n' AND NOT k.connoinherit));
 			EXECUTE format('ALTER TABLE %s INHERIT %s', relid, parent);
 		END IF;
 	END LOOP;
@@ -1002,11 +1012,10 @@ BEGIN
 			LOOP
 				EXECUTE step;
 			END LOOP;
-			-- A partitioned table refuses ONLY.  From version 18 on, SET with ONLY makes the constraint NO INHERIT,
-			-- which would hinder a later primary key.
+			-- A partitioned table refuses ONLY.
 			step := CASE WHEN c.not_null THEN 'DROP NOT NULL' ELSE 'SET NOT NULL' END;
-			EXECUTE CASE WHEN kind = 'r' AND (c.not_null OR current_setting('server_version_num')::integer < 180000)
-				THEN format(alter_only, c.name, step) ELSE format(command, 'ALTER', c.name, step) END;
+			EXECUTE CASE kind WHEN 'r' THEN format(alter_only, c.name, step)
+				ELSE format(command, 'ALTER', c.name, step) END;
 		END IF;
 		IF c.new ?| '{default, expression}' AND (c.has_new_default OR c.retyped OR NOT has_default) THEN
 			BEGIN
@@ -1395,6 +1404,32 @@ LANGUAGE sql SET search_path = pg_catalog, pg_temp AS $$
 $$;
 COMMENT ON FUNCTION kafka.relay_goes_on(regclass, jsonb) IS 'internal: whether a table is sent despite a missing type';
 REVOKE ALL ON FUNCTION kafka.relay_goes_on(regclass, jsonb) FROM PUBLIC;
+
+CREATE FUNCTION kafka.relay_hand_down_not_null(relid regclass, columns name[]) RETURNS void
+LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
+DECLARE
+	command text;
+BEGIN
+	IF current_setting('server_version_num')::integer < 180000 THEN
+		RETURN;
+	END IF;
+	FOR command IN
+		WITH RECURSIVE tree (id, level) AS (
+			SELECT relid::oid, 0
+			UNION
+			SELECT inhrelid, level + 1 FROM tree JOIN pg_inherits ON inhparent = id)
+		SELECT format('ALTER TABLE %s ALTER CONSTRAINT %I INHERIT', id::regclass, k.conname)
+		FROM tree JOIN pg_constraint k ON k.conrelid = id
+			JOIN pg_attribute a ON a.attrelid = id AND k.conkey = ARRAY[a.attnum]
+		WHERE k.contype = 'n' AND k.connoinherit AND (columns IS NULL OR a.attname = ANY (columns))
+		GROUP BY id, k.conname ORDER BY max(level) DESC
+	LOOP
+		EXECUTE command;
+	END LOOP;
+END $$;
+COMMENT ON FUNCTION kafka.relay_hand_down_not_null(regclass, name[]) IS
+'internal: lets children inherit the NOT NULL of these columns; NULL means all';
+REVOKE ALL ON FUNCTION kafka.relay_hand_down_not_null(regclass, name[]) FROM PUBLIC;
 
 CREATE FUNCTION kafka.relay_has_identity(description jsonb, relation jsonb) RETURNS boolean
 LANGUAGE sql IMMUTABLE SET search_path = pg_catalog, pg_temp AS $$

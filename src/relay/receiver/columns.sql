@@ -82,6 +82,33 @@ LANGUAGE sql IMMUTABLE SET search_path = pg_catalog, pg_temp AS $$
 $$;
 COMMENT ON FUNCTION kafka.relay_add_expressions(jsonb) IS 'internal: the columns of a description, with all defaults';
 
+-- From version 18 on, SET NOT NULL with ONLY gives a parent a constraint that is NO INHERIT.  A primary key refuses
+-- such a constraint, and so does a new parent with NOT NULL.  For the same reason the descendants come first.
+CREATE FUNCTION kafka.relay_hand_down_not_null(relid regclass, columns name[]) RETURNS void
+LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
+DECLARE
+	command text;
+BEGIN
+	IF current_setting('server_version_num')::integer < 180000 THEN
+		RETURN;
+	END IF;
+	FOR command IN
+		WITH RECURSIVE tree (id, level) AS (
+			SELECT relid::oid, 0
+			UNION
+			SELECT inhrelid, level + 1 FROM tree JOIN pg_inherits ON inhparent = id)
+		SELECT format('ALTER TABLE %s ALTER CONSTRAINT %I INHERIT', id::regclass, k.conname)
+		FROM tree JOIN pg_constraint k ON k.conrelid = id
+			JOIN pg_attribute a ON a.attrelid = id AND k.conkey = ARRAY[a.attnum]
+		WHERE k.contype = 'n' AND k.connoinherit AND (columns IS NULL OR a.attname = ANY (columns))
+		GROUP BY id, k.conname ORDER BY max(level) DESC
+	LOOP
+		EXECUTE command;
+	END LOOP;
+END $$;
+COMMENT ON FUNCTION kafka.relay_hand_down_not_null(regclass, name[]) IS
+'internal: lets children inherit the NOT NULL of these columns; NULL means all';
+
 -- Columns are known by their numbers at the source, and without an earlier description by their names.  The commands on
 -- a parent add, drop, rename and retype the columns that are inherited.  A child's NOT NULL and defaults follow its own
 -- description, because the source's command may have had ONLY.  A cast stands for any USING: a rewritten table is
@@ -173,11 +200,10 @@ BEGIN
 			LOOP
 				EXECUTE step;
 			END LOOP;
-			-- A partitioned table refuses ONLY.  From version 18 on, SET with ONLY makes the constraint NO INHERIT,
-			-- which would hinder a later primary key.
+			-- A partitioned table refuses ONLY.
 			step := CASE WHEN c.not_null THEN 'DROP NOT NULL' ELSE 'SET NOT NULL' END;
-			EXECUTE CASE WHEN kind = 'r' AND (c.not_null OR current_setting('server_version_num')::integer < 180000)
-				THEN format(alter_only, c.name, step) ELSE format(command, 'ALTER', c.name, step) END;
+			EXECUTE CASE kind WHEN 'r' THEN format(alter_only, c.name, step)
+				ELSE format(command, 'ALTER', c.name, step) END;
 		END IF;
 		IF c.new ?| '{default, expression}' AND (c.has_new_default OR c.retyped OR NOT has_default) THEN
 			BEGIN

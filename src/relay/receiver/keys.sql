@@ -103,15 +103,20 @@ COMMENT ON FUNCTION kafka.relay_hash_rows(regclass) IS 'internal: indexes a copy
 CREATE FUNCTION kafka.relay_add_keys(relid regclass, received jsonb) RETURNS void
 LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
 DECLARE
+	-- The source's command may have had ONLY, and then the children keep their nulls.
+	target text := concat((SELECT 'ONLY ' FROM pg_class WHERE oid = relid AND relkind = 'r'), relid);
 	command text;
+	key name[];
 BEGIN
-	FOR command IN
-		SELECT format('ALTER TABLE %s ADD %s', relid, kafka.relay_format_key(kind, received -> p.part))
+	FOR command, key IN
+		SELECT format('ALTER TABLE %s ADD %s', target, kafka.relay_format_key(kind, received -> p.part)),
+			ARRAY(SELECT jsonb_array_elements_text(received -> p.part -> 'columns') WHERE p.part = 'primary_key')
 		FROM (VALUES ('primary_key', 'PRIMARY KEY'), ('identity_index', 'UNIQUE')) p (part, kind)
 		WHERE received ? p.part AND NOT EXISTS (SELECT FROM kafka.relay_list_keys(relid) k
 			WHERE k.part = p.part AND k.index = received -> p.part)
 	LOOP
 		EXIT WHEN kafka.relay_forbids_keys(relid);
+		PERFORM kafka.relay_hand_down_not_null(relid, key);
 		EXECUTE command;
 	END LOOP;
 	FOR command IN

@@ -65,8 +65,13 @@ BEGIN
 	FOREACH parent IN ARRAY parents LOOP
 		CONTINUE WHEN EXISTS (SELECT FROM pg_inherits WHERE inhrelid = relid AND inhparent = parent);
 		IF received ? 'bound' THEN
+			PERFORM kafka.relay_hand_down_not_null(relid, NULL);
 			PERFORM kafka.relay_attach(parent, relid, received);
 		ELSE
+			PERFORM kafka.relay_hand_down_not_null(relid, ARRAY(
+				SELECT a.attname
+				FROM pg_constraint k JOIN pg_attribute a ON a.attrelid = parent AND k.conkey = ARRAY[a.attnum]
+				WHERE k.conrelid = parent AND k.contype = 'n' AND NOT k.connoinherit));
 			EXECUTE format('ALTER TABLE %s INHERIT %s', relid, parent);
 		END IF;
 	END LOOP;

@@ -312,7 +312,7 @@ WHERE table_name IN ('elder', 'younger') ORDER BY 1, 2
 SQL
 for my $migration (
 	'ALTER TABLE ONLY elder ALTER v SET NOT NULL; INSERT INTO younger VALUES (2, NULL, 1, 1)',
-	$relay->pg_version < 18 ? 'ALTER TABLE ONLY elder ALTER x SET NOT NULL' : (),    # see src/relay/README
+	'ALTER TABLE ONLY elder ALTER x SET NOT NULL',
 	'ALTER TABLE elder ALTER w SET NOT NULL',
 	'ALTER TABLE ONLY elder ALTER w DROP NOT NULL, ALTER w SET DEFAULT 2, ALTER v DROP DEFAULT',
 	'ALTER TABLE elder ALTER w TYPE bigint',
@@ -322,6 +322,28 @@ for my $migration (
 	query($source, $migration);
 	has_copies($relay, $source, "a child is as at the source after $migration", 'elder|younger');
 	is(query($relay, $defaults), query($source, $defaults), 'and so are the defaults');
+}
+
+# From version 18 on a primary key and a new parent need a NOT NULL that children inherit.
+query($source, <<'SQL');
+CREATE TABLE line_1 (id int, a int, b int, c int);
+CREATE TABLE line_2 () INHERITS (line_1);
+CREATE TABLE line_3 () INHERITS (line_2);
+CREATE TABLE line_0 (a int NOT NULL);
+CREATE TABLE line_parts (id int NOT NULL, a int NOT NULL, b int NOT NULL, c int) PARTITION BY LIST (id);
+INSERT INTO line_3 VALUES (1, 1, 1, NULL);
+SQL
+for my $migration (
+	'ALTER TABLE line_1 ALTER id SET NOT NULL, ALTER a SET NOT NULL, ALTER b SET NOT NULL',
+	'ALTER TABLE line_1 ADD PRIMARY KEY (id)',
+	'ALTER TABLE line_1 INHERIT line_0',
+	'ALTER TABLE line_3 NO INHERIT line_2; ALTER TABLE line_2 NO INHERIT line_1',
+	'ALTER TABLE line_parts ATTACH PARTITION line_2 DEFAULT',
+	$source->pg_version < 18 && $relay->pg_version < 18
+	? 'ALTER TABLE line_3 INHERIT line_1; ALTER TABLE ONLY line_1 DROP CONSTRAINT line_1_pkey, ADD PRIMARY KEY (c)' : ())
+{
+	query($source, $migration);
+	has_copies($relay, $source, "a line of children follows $migration", 'line_.*');
 }
 
 # From version 18 on PostgreSQL refuses this UPDATE while the table's updates are published.
