@@ -10,7 +10,7 @@ SELECT kafka.secure_schema();
 -- them, it waits for one of these tables only while it holds none of the others.
 DO $$
 DECLARE
-	tables CONSTANT text[] := '{relay, relay_table, takeover, vacated_name}';
+	tables CONSTANT text[] := '{pipeline_table, relay, relay_table, takeover, unrestored, vacated_name}';
 	busy text := tables[1];
 	has_first boolean;
 BEGIN
@@ -175,7 +175,21 @@ ALTER TABLE kafka.dated_rules ENABLE ROW LEVEL SECURITY, ALTER part SET STORAGE 
 
 ALTER TABLE kafka.vacated_name
 	ADD numbers text[],				-- the attnum of each column
-	ADD kept_hidden text[];				-- the columns of the table's warning of that name
+	ADD kept_hidden jsonb;				-- as in kafka.pipeline_table
+
+-- The masks of the table's options that DDL has taken from rules, each with whether the warning kept_hidden names it.
+ALTER TABLE kafka.pipeline_table ADD kept_hidden jsonb;
+ALTER TABLE kafka.unrestored ADD kept_hidden jsonb;
+
+-- A dump has the masks of a table that is no part of its pipeline if they hold for a table that is.  It also has them
+-- if DDL has kept one, because the table may join later under a name that no rule hides.
+SELECT pg_catalog.pg_extension_config_dump('kafka.pipeline_table', $$WHERE (dropped_at IS NULL OR options ? 'mask')
+AND "table" IN (SELECT oid FROM pg_catalog.pg_class) AND (pipeline_id, "table"::oid) IN (WITH RECURSIVE
+	sent(id, oid) AS (SELECT pipeline_id, t."table"::oid FROM kafka.pipeline_table t JOIN kafka.pipeline p
+		USING (pipeline_id) WHERE (t.dropped_at IS NULL OR t.kept_hidden IS NOT NULL) AND NOT p.dropping),
+	above AS (TABLE sent UNION SELECT id, inhparent FROM above JOIN pg_catalog.pg_inherits ON inhrelid = oid),
+	below AS (TABLE sent UNION SELECT id, inhrelid FROM below JOIN pg_catalog.pg_inherits ON inhparent = oid)
+	TABLE above UNION TABLE below)$$);
 
 CREATE FUNCTION kafka.unmask(pipeline name, "table" regclass, columns text[]) RETURNS void
 AS 'MODULE_PATHNAME', 'tk_unmask' LANGUAGE C;

@@ -110,6 +110,48 @@ ALTER TABLE orders RENAME tmp TO state;
 SELECT FROM kafka.set_table('regress_rules', 'orders', '{"mask": {"email": {"truncate": 1}}}');
 TABLE kept;
 ROLLBACK;
+-- A dismissal leaves a mask a kept one, and the hint of a later warning doesn't reveal that column.
+BEGIN;
+ALTER TABLE orders ADD card text;
+ALTER TABLE orders RENAME card TO total;
+SELECT kafka.dismiss_warnings('regress_rules', kind => 'kept_hidden');
+SELECT FROM kafka.set_table('regress_rules', 'orders', '{"mask": {"email": {"truncate": 1}}}');
+TABLE kept;
+ALTER TABLE orders DROP state;
+ALTER TABLE orders ADD note text;
+ALTER TABLE orders RENAME note TO state;
+CREATE TABLE orders_new (LIKE orders INCLUDING ALL);
+DROP TABLE orders;
+ALTER TABLE orders_new RENAME TO orders;
+SELECT hint FROM kafka.warnings WHERE kind = 'kept_hidden';
+SELECT FROM set_rules('[{"pattern": ".*\\.total", "mask": {"truncate": 3}}]');
+TABLE kept;
+-- A mask that the user sets for such a column is an ordinary one.
+SELECT FROM kafka.set_table('regress_rules', 'orders', '{"mask": {"state": {"truncate": 2}}}');
+SELECT FROM set_rules('[{"pattern": ".*\\.(state|total)", "mask": "omit"}]');
+TABLE kept;
+ROLLBACK;
+-- Neither ignore_warnings nor remove_table() and add_table() end a kept mask.
+BEGIN;
+CREATE TABLE public.orders (id int PRIMARY KEY, email text);
+SELECT FROM kafka.add_table('regress_rules', 'public.orders', '{"ignore_warnings": ["kept_hidden"]}');
+ALTER TABLE public.orders RENAME email TO state;
+SELECT FROM kafka.remove_table('regress_rules', 'public.orders');
+SELECT FROM kafka.add_table('regress_rules', 'public.orders');
+TABLE kept;
+ROLLBACK;
+-- The names of many kept masks don't count for the size of the options.
+BEGIN;
+SELECT format('CREATE TABLE wide (id int PRIMARY KEY, %s)', string_agg('c' || left(md5(g::text), 20) || ' int', ', '))
+	AS creation FROM generate_series(1, 250) g \gset
+:creation;
+CREATE SCHEMA passing_open;
+SELECT FROM kafka.alter_pipeline('regress_rules', '{"include": "passing.*",
+	"column_rules": [{"pattern": "passing\\.wide\\.c.*", "mask": "omit"}]}');
+ALTER TABLE wide SET SCHEMA passing_open;
+SELECT sent_as, decided_by, count(*) FROM kafka.pipeline_columns WHERE "table" = 'passing_open.wide'::regclass
+GROUP BY 1, 2 ORDER BY 1;
+ROLLBACK;
 -- A table that gets its own name back is no swap.
 BEGIN;
 ALTER TABLE orders RENAME TO away;

@@ -45,7 +45,7 @@ class Table:
     parent: "Table | None" = None
     p: int = 0  # the value of this column in its rows
     masks: dict = field(default_factory=dict)  # its option
-    kept: set = field(default_factory=set)  # the names in that option for which it has the warning kept_hidden
+    kept: set = field(default_factory=set)  # the names in that option whose masks DDL has taken from rules
     has_had_children: bool = False
     former_masks: dict = field(default_factory=dict)  # v -> the masks of all columns, before each migration
     is_member: bool = True

@@ -86,14 +86,11 @@ class RoundWithRules(Round):
             super().begin_fault(fault)
 
     def restore(self):
-        """The restored database replaces the original. A dump has no warnings."""
+        """The restored database replaces the original."""
         dump = subprocess.run(["pg_dump", "--format=custom", DATABASE], stdout=subprocess.PIPE, check=True).stdout
         self.tear_down()
         administer(f"CREATE DATABASE {DATABASE} TEMPLATE template0 ENCODING 'UTF8' LOCALE 'C'")
         subprocess.run(["pg_restore", "--exit-on-error", "--dbname", DATABASE], input=dump, check=True)
-        for writer in self.writers:
-            for table in writer.model.tables:
-                table.kept.clear()
         self.connect()
         self.main.query(f"CALL kafka.resume('{self.pipeline}')")
 
@@ -132,7 +129,7 @@ class RoundWithRules(Round):
     def await_repairs(self):
         """A table that is still waiting at the deadline fails by its differences."""
         self.main.query(f"SELECT kafka.dismiss_warnings('{self.pipeline}', kind => 'unmasked_copy')")
-        is_due = "auto_repair IS NULL OR auto_repair ~ 'unmasked_copy' OR retry_at IS NOT NULL"
+        is_due = "auto_repair IS NULL OR auto_repair ~ 'unmasked_copy|until the relay' OR retry_at IS NOT NULL"
         deadline = time.monotonic() + repairs.PATIENCE
         while self.list_warned(self.list_warnings(is_due)) and time.monotonic() < deadline:
             self.look_after_pipeline()

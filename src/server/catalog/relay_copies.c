@@ -6,6 +6,7 @@
 
 #include "access/transam.h"
 #include "catalog/namespace.h"
+#include "catalog/pg_class.h"
 #include "catalog/pg_type.h"
 #include "utils/array.h"
 #include "utils/builtins.h"
@@ -92,6 +93,15 @@ tk_has_doubted_copy(const List *relids)
 			return true;
 	}
 	return false;
+}
+
+/* A new copy gets its doubt only after the commands that create it. */
+bool
+tk_may_lack_source_rows(Oid relid)
+{
+	const TkRow *copy = get_rel_relkind(relid) == RELKIND_RELATION ? find_copy(relid) : NULL;
+
+	return copy != NULL && (!tk_is_null(copy, "doubt") || !DatumGetBool(tk_get_value(copy, "filled")));
 }
 
 bool

@@ -103,7 +103,7 @@ make_scan_keys(Relation rel, const TkCell *cells, ScanKey keys)
 
 /* Returns the index that begins with the most of the first keys, and sets their number. */
 static Oid
-choose_index(Relation rel, const ScanKeyData * keys, int nkeys, int *indexed)
+choose_index(Relation rel, const ScanKeyData *keys, int nkeys, int *indexed)
 {
 	List	   *indexes = nkeys > 0 ? RelationGetIndexList(rel) : NIL;
 	Oid			best = InvalidOid;
@@ -170,7 +170,14 @@ copy_row(Relation rel, TupleDesc columns, HeapTuple tuple)
 
 	row->relid = RelationGetRelid(rel);
 	row->columns = columns;
-	row->toasted = toasted;
+	for (int i = 0; toasted && i < columns->natts; i++)
+	{
+		bool		isnull;
+		Datum		stored = heap_getattr(tuple, i + 1, RelationGetDescr(rel), &isnull);
+
+		if (!isnull && TupleDescAttr(columns, i)->attlen == -1 && VARATT_IS_EXTERNAL(DatumGetPointer(stored)))
+			row->toasted = bms_add_member(row->toasted, i);
+	}
 	return row;
 }
 
@@ -246,6 +253,14 @@ tk_get_text(const TkRow *row, const char *column)
 		return NULL;
 	getTypeOutputInfo(TupleDescAttr(row->columns, place)->atttypid, &output, &varlena);
 	return OidOutputFunctionCall(output, row->values[place]);
+}
+
+bool
+tk_is_toasted(const TkRow *row, const char *column)
+{
+	int			place = find_column(row->columns, column);
+
+	return place >= 0 && bms_is_member(place, row->toasted);
 }
 
 Datum

@@ -13,6 +13,7 @@
 #include "access/genam.h"
 #include "access/htup.h"
 #include "access/tupdesc.h"
+#include "nodes/bitmapset.h"
 #include "nodes/lockoptions.h"
 #include "nodes/pg_list.h"
 #include "utils/snapshot.h"
@@ -34,7 +35,7 @@ typedef struct TkRow
 	Oid			relid;
 	TupleDesc	columns;
 	HeapTuple	tuple;
-	bool		toasted;		/* a value is stored apart */
+	Bitmapset  *toasted;		/* the places of the values that are stored apart */
 	Datum	   *values;
 	bool	   *nulls;
 } TkRow;
@@ -53,6 +54,9 @@ extern TkRow *tk_make_row(HeapTuple tuple, TupleDesc columns);
 extern bool tk_is_null(const TkRow *row, const char *column);
 extern Datum tk_get_value(const TkRow *row, const char *column);
 extern char *tk_get_text(const TkRow *row, const char *column);
+
+/* Is the value stored apart from its row, where decoding can't read it? */
+extern bool tk_is_toasted(const TkRow *row, const char *column);
 
 /* Returns a value for a column of the type name. */
 extern Datum tk_make_name(const char *name);

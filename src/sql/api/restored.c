@@ -77,15 +77,18 @@ tk_divert_restored_options(const PlannedStmt * command)
 void
 tk_store_restored_options(void)
 {
-	/* For the catalog of version 1.2, and for today's */
-	static TkStatement move[2] = {
-		{MOVE("options, dropped_at"), 0, {0}, NULL}, {MOVE("options, dropped_at, named"), 0, {0}, NULL}
+	/* For the catalog of version 1.2, for those of 1.3 and 1.4, and for today's */
+	static TkStatement move[3] = {
+		{MOVE("options, dropped_at"), 0, {0}, NULL}, {MOVE("options, dropped_at, named"), 0, {0}, NULL},
+		{MOVE("options, dropped_at, named, kept_hidden"), 0, {0}, NULL}
 	};
+	Oid			unrestored = tk_own_table("unrestored");
+	int			added = (get_attnum(unrestored, "named") > 0) + (get_attnum(unrestored, "kept_hidden") > 0);
 	Privileged	saved;
 
 	SPI_connect();
 	tk_begin_privileged(&saved);
-	(void) tk_execute(&move[get_attnum(tk_own_table("unrestored"), "named") != InvalidAttrNumber], NULL, NULL, false);
+	(void) tk_execute(&move[added], NULL, NULL, false);
 	tk_end_privileged(&saved);
 	SPI_finish();
 }

@@ -85,9 +85,9 @@ gather_masks(const TkDefinition *d, Oid relid, const TkVacated *vacated)
 	Jsonb	   *later = tk_load_mask_option(d, vacated->relid);
 	ListCell   *lc;
 
-	foreach(lc, tk_list_option_names(later))
+	foreach(lc, tk_list_option_names(tk_load_kept_names(d, vacated->relid)))
 	{
-		if (tk_is_kept_hidden(d, vacated->relid, lfirst(lc)) && tk_find_hiding_rule(d, relid, lfirst(lc)) != NULL)
+		if (tk_find_hiding_rule(d, relid, lfirst(lc)) != NULL)
 			later = tk_remove_option(later, lfirst(lc));
 	}
 	return tk_merge_options(masks, later);

@@ -31,6 +31,7 @@
 #include "server/catalog/journal.h"
 #include "server/oids.h"
 #include "server/pg_compat.h"
+#include "server/table/column_masks.h"
 #include "server/table/relatives.h"
 #include "sql/auto_join/touched.h"
 #include "sql/tables/sent.h"
@@ -87,19 +88,11 @@ note_created(Oid relid)
 List *
 tk_column_names(Oid relid)
 {
-	Relation	rel = RelationIdGetRelation(relid);
-	List	   *names = NIL;
+	List	   *names = tk_list_columns(relid);
+	ListCell   *lc;
 
-	if (!RelationIsValid(rel))
-		return NIL;
-	for (int i = 0; i < RelationGetNumberOfAttributes(rel); i++)
-	{
-		Form_pg_attribute attribute = TupleDescAttr(RelationGetDescr(rel), i);
-
-		if (!attribute->attisdropped)
-			names = lappend(names, pstrdup(NameStr(attribute->attname)));
-	}
-	RelationClose(rel);
+	foreach(lc, names)
+		lfirst(lc) = ((TkColumnMask *) lfirst(lc))->name;
 	return names;
 }
 

@@ -155,7 +155,6 @@ find_last_options(const TkDefinition *d, Oid relid)
 void
 tk_vacate_name(const TkDefinition *d, const char *schema, const char *name, const TkVacated *vacated)
 {
-	List	   *kept = tk_list_kept_names(d, vacated->relid, NIL);
 	List	   *numbers = tk_list_columns(vacated->relid);
 	ListCell   *lc;
 
@@ -169,7 +168,7 @@ tk_vacate_name(const TkDefinition *d, const char *schema, const char *name, cons
 						   TK_CELL("columns", PointerGetDatum(strlist_to_textarray(vacated->columns))),
 						   TK_CELL("types", PointerGetDatum(strlist_to_textarray(vacated->types))),
 						   TK_CELL("numbers", PointerGetDatum(strlist_to_textarray(numbers))),
-						   TK_CELL("kept_hidden", PointerGetDatum(strlist_to_textarray(kept))),
+						   TK_CELL("kept_hidden", JsonbPGetDatum(tk_load_kept_names(d, vacated->relid))),
 						   TK_CELL("had_rows", BoolGetDatum(vacated->had_rows)),
 						   TK_CELL("since", TimestampTzGetDatum(GetCurrentTimestamp()))));
 }
@@ -216,7 +215,7 @@ tk_find_vacated(const TkDefinition *d, Oid relid)
 	vacated->had_rows = DatumGetBool(tk_get_value(row, "had_rows"));
 	vacated->types = read_text_array(tk_get_value(row, "types"));
 	vacated->numbers = read_text_array(tk_get_value(row, "numbers"));
-	vacated->kept_hidden = read_text_array(tk_get_value(row, "kept_hidden"));
+	vacated->kept_hidden = tk_is_null(row, "kept_hidden") ? NULL : DatumGetJsonbP(tk_get_value(row, "kept_hidden"));
 	if (vacated->relid == relid)
 		vacated->options = update_own_options(d, relid, vacated->options);
 	return vacated;
@@ -250,8 +249,8 @@ tk_occupy_name(const TkDefinition *d, Oid relid)
 	if (vacated == NULL)
 		return;
 	tk_inherit_kept_keys(d, relid);
-	if (vacated->kept_hidden != NIL && vacated->relid != relid)
-		tk_warn_of_kept_hidden(d, relid, vacated->kept_hidden);
+	if (vacated->kept_hidden != NULL && vacated->relid != relid)
+		tk_inherit_kept_masks(d, relid, vacated->kept_hidden);
 	if (!delete_rows(find_name_of(d, relid)))
 		return;
 	foreach(lc, find_names_left_by(d, relid))

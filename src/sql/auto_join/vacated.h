@@ -19,7 +19,7 @@ typedef struct TkVacated
 	List	   *columns;		/* of char *: its columns then */
 	List	   *types;			/* by tk_column_types() */
 	List	   *numbers;		/* of char *: their attnums; NIL if the table was dropped, or before version 1.5 */
-	List	   *kept_hidden;	/* of char *: see sql/warnings/kept_hidden.h */
+	Jsonb	   *kept_hidden;	/* from tk_load_kept_names(); NULL before version 1.5 */
 	bool		had_rows;
 } TkVacated;
 

@@ -27,6 +27,7 @@
 #include "utils/rel.h"
 
 #include "server/catalog/journal.h"
+#include "server/catalog/relay_copies.h"
 #include "server/catalog/warning_kinds.h"
 #include "server/oids.h"
 #include "server/options/dated_options.h"
@@ -217,13 +218,12 @@ keep_hidden(const Former *former)
 	}
 	if (shows_more && former->topic != NULL && tk_publishes_table(d, relid) &&
 		strcmp(former->topic, tk_topic_of_table(d, relid, tk_load_table_entry(d, relid))) == 0)
-		tk_apply_bits(tk_load_sent_table(d, relid), TK_DIFF_MASK_LIFTED | TK_DIFF_COLUMN_ALLOWED);
+		tk_apply_bits(tk_load_sent_table(d, relid), TK_DIFF_MASK_LIFTED);
 	if (JB_ROOT_COUNT(masks) > 0)
 	{
 		tk_add_masks(d, relid, tk_no_options(), masks);
 		tk_masks_change(relid);
-		if (!former->quiet)
-			tk_warn_of_kept_hidden(d, relid, tk_list_option_names(masks));
+		tk_mark_kept_masks(d, relid, tk_list_option_names(masks), !former->quiet);
 		if (tk_is_at_home(d->pipeline_id) && relid != former->sources.relid)
 			tk_review_tables(d, list_make1_oid(relid));
 	}
@@ -387,6 +387,12 @@ was_sent_alone(const TkDefinition *d, Oid relid)
 	return tk_judge_table(&scope, facts).root == relid;
 }
 
+static bool
+may_have_rows(Oid relid)
+{
+	return tk_has_rows(relid) || tk_may_lack_source_rows(relid);
+}
+
 /* An empty table has nothing to reveal, and one that wasn't sent is like rows that are inserted into the parent. */
 void
 tk_keep_attached_hidden(const TkDefinition *d, Oid relid, Oid parent)
@@ -404,7 +410,7 @@ tk_keep_attached_hidden(const TkDefinition *d, Oid relid, Oid parent)
 
 		former.sources.names = tk_list_ruled_names(tk_oids_not_in_set(tk_tables_above(own), new_ancestors));
 		former.sources.masks = list_concat(tk_load_masks(d, own), tk_load_masks(d, relatives));
-		if (!tk_any_oid(tk_tables_below(own), tk_has_rows))
+		if (!tk_any_oid(tk_tables_below(own), may_have_rows))
 			former.lapse = LAPSE_WHOLE_TABLE;
 		else if (!was_sent_alone(d, lfirst_oid(lc)))
 			former.lapse = LAPSE_CATCH_ALL;

@@ -184,9 +184,12 @@ void
 tk_check_stored_masks(int32 pipeline_id, Oid relid)
 {
 	const TkRow *row = tk_find_table_row(pipeline_id, relid);
-	Jsonb	   *options = row != NULL && row->toasted ? DatumGetJsonbP(tk_get_value(row, "options")) : NULL;
+	Jsonb	   *options;
 
-	if (options != NULL && (tk_has_option(options, "mask") || tk_has_option(options, "children")))
+	if (row == NULL || !tk_is_toasted(row, "options"))
+		return;
+	options = DatumGetJsonbP(tk_get_value(row, "options"));
+	if (tk_has_option(options, "mask") || tk_has_option(options, "children"))
 		ereport(ERROR,
 				(errcode(ERRCODE_PROGRAM_LIMIT_EXCEEDED),
 				 errmsg("the options of table %s are too long", tk_qualified_name(relid)),

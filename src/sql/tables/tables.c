@@ -1058,7 +1058,7 @@ end_call(const TkDefinition *d, Oid relid, const Privileged *saved)
 	if (!tk_is_developing())
 		tk_warn_of_shared_topics(d, list_make1_oid(relid));
 	tk_compare_masked_tables(d, list_make1_oid(relid));
-	tk_warn_of_kept_hidden(d, relid, NIL);
+	tk_tend_kept_masks(d, relid);
 	tk_review_tables(d, list_make1_oid(relid));
 	(void) tk_update_definition(d->pipeline_id, "enabled = enabled", false);
 	tk_end_privileged(saved);
@@ -1133,6 +1133,7 @@ tk_add_table(PG_FUNCTION_ARGS)
 	bool		compacted;
 	const TkTableEntry *entry;
 	Jsonb	   *before;
+	Jsonb	   *lasting;
 	Privileged	saved;
 
 	tk_check_repeated_names(fcinfo, 2);
@@ -1151,13 +1152,18 @@ tk_add_table(PG_FUNCTION_ARGS)
 				 errhint("To change its options, %s.", tk_propose_table_options(d, relid, "<options>"))));
 	before = load_options(d, relid, true);
 	detached = tk_was_never_sent(d, relid);
+
+	/* The caller may not know of the masks that DDL has given the table. */
+	tk_note_chosen_masks(d, relid, options);
+	lasting = unmasked ? nothing : detached ? tk_get_option(before, "mask") : tk_load_kept_masks(d, relid);
 	tk_include_table(d, relid, options, saved.user);
-	if (detached && !unmasked && tk_has_option(before, "mask"))
+	if (JB_ROOT_COUNT(lasting) > 0)
 	{
-		tk_add_masks(d, relid, tk_get_option(before, "mask"), tk_no_options());
-		check_options(d, relid, load_options(d, relid, false), true);
+		tk_add_masks(d, relid, lasting, tk_no_options());
+		options = load_options(d, relid, false);
+		check_options(d, relid, options, true);
 	}
-	else if (before != NULL)
+	if (before != NULL)
 		tk_tell_of_unmasked(d, relid, before, options, WARNING);
 	tk_check_topics(d, relid);
 	tk_check_default_keys(d, relid);

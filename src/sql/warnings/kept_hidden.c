@@ -1,9 +1,12 @@
 /*
  * kept_hidden.c
- *	  The warning kept_hidden: DDL has turned the mask of a rule into a mask of the table.
+ *	  Kept masks: DDL has turned the mask of a rule into a mask of the table.  The warning kept_hidden reports them.
  *
- * A table has one such warning for all its columns.  The masks are ordinary ones (sql/ddl/ruled_names.c), so only the
- * stored hint tells them from those that a user has set.
+ * Decoding takes a kept mask for an ordinary one (sql/ddl/ruled_names.c).  The column kafka.pipeline_table.kept_hidden
+ * tells it from those that a user has set, also after a dismissal of the warning or a restore.
+ *
+ * A table has one warning for all its columns.  A user who dismisses the warning wants these columns to stay hidden, so
+ * the hint of a later warning must not reveal them.
  */
 #include "postgres.h"
 
@@ -12,42 +15,151 @@
 
 #include "server/catalog/proposals.h"
 #include "server/catalog/warnings.h"
+#include "server/options/dated_options.h"
 #include "server/options/option_values.h"
 #include "server/table/column_masks.h"
-#include "server/table/table_key.h"
 #include "sql/tables/masked.h"
 #include "sql/warnings/kept_hidden.h"
 
 #define KEPT_HIDDEN TK_WARNING_BIT(TK_WARNING_KEPT_HIDDEN)
 
-bool
-tk_is_kept_hidden(const TkDefinition *d, Oid relid, const char *column)
+static Jsonb *
+set_name(Jsonb *kept, const char *name, bool is_warned)
 {
-	ListCell   *lc;
+	JsonbValue	value = {.type = jbvBool,.val.boolean = is_warned};
 
-	foreach(lc, tk_list_warnings(d, "member", relid, KEPT_HIDDEN))
-	{
-		const char *columns = strstr(tk_get_text(lfirst(lc), "hint"), ", ARRAY[");
+	return tk_set_option(kept, name, JsonbValueToJsonb(&value));
+}
 
-		if (columns != NULL && strstr(columns, quote_literal_cstr(column)) != NULL)
-			return true;
-	}
-	return false;
+static bool
+is_warned(Jsonb *kept, const char *name)
+{
+	const JsonbValue *value = tk_find_option(kept, name);
+
+	return value != NULL && value->type == jbvBool && value->val.boolean;
+}
+
+static bool
+are_equal(Jsonb *a, Jsonb *b)
+{
+	return compareJsonbContainers(&a->root, &b->root) == 0;
+}
+
+/* row: that of kafka.pipeline_table, or NULL */
+static Jsonb *
+get_stored_names(const TkRow *row)
+{
+	if (row == NULL || tk_is_null(row, "kept_hidden"))
+		return tk_no_options();
+	return DatumGetJsonbP(tk_get_value(row, "kept_hidden"));
+}
+
+static void
+store_names(const TkDefinition *d, Oid relid, Jsonb *kept)
+{
+	TkCell		cell = {"kept_hidden", JsonbPGetDatum(kept), JB_ROOT_COUNT(kept) == 0};
+	const TkRow *row;
+
+	if (are_equal(kept, get_stored_names(tk_find_table_row(d->pipeline_id, relid))))
+		return;
+	row = tk_lock_table_row(d->pipeline_id, relid);
+	if (row != NULL)
+		(void) tk_update_row(row, TK_CELLS(cell));
 }
 
 /* A name counts even if no column has it now, because it would hide the next one. */
-List *
-tk_list_kept_names(const TkDefinition *d, Oid relid, const List *added)
+Jsonb *
+tk_load_kept_names(const TkDefinition *d, Oid relid)
 {
+	Jsonb	   *kept = get_stored_names(tk_find_table_row(d->pipeline_id, relid));
+	Jsonb	   *masks;
+	bool		has_warning;
+	ListCell   *lc;
+
+	if (JB_ROOT_COUNT(kept) == 0)
+		return kept;
+	masks = tk_load_mask_option(d, relid);
+	has_warning = tk_has_caused_warning(d, relid, KEPT_HIDDEN);
+	foreach(lc, tk_list_option_names(kept))
+	{
+		if (!tk_has_option(masks, lfirst(lc)))
+			kept = tk_remove_option(kept, lfirst(lc));
+		else if (!has_warning)
+			kept = set_name(kept, lfirst(lc), false);
+	}
+	return kept;
+}
+
+Jsonb *
+tk_load_kept_masks(const TkDefinition *d, Oid relid)
+{
+	Jsonb	   *kept = tk_load_kept_names(d, relid);
+	Jsonb	   *masks = tk_load_mask_option(d, relid);
+	ListCell   *lc;
+
+	foreach(lc, tk_list_option_names(masks))
+	{
+		if (!tk_has_option(kept, lfirst(lc)))
+			masks = tk_remove_option(masks, lfirst(lc));
+	}
+	return masks;
+}
+
+/* Stores those names that the table's option mask has, and makes the warning match.  reports: tell the client too. */
+static void
+store_and_warn(const TkDefinition *d, Oid relid, Jsonb *kept, bool reports)
+{
+	TkWarning	warning = {.kind = TK_WARNING_KEPT_HIDDEN,.table = relid,.has_whole_hint = true};
+	Jsonb	   *masks = tk_load_mask_option(d, relid);
 	List	   *names = NIL;
 	ListCell   *lc;
 
-	foreach(lc, tk_list_option_names(tk_load_mask_option(d, relid)))
+	foreach(lc, tk_list_option_names(kept))
 	{
-		if (tk_has_column(added, lfirst(lc)) || tk_is_kept_hidden(d, relid, lfirst(lc)))
+		if (!tk_has_option(masks, lfirst(lc)))
+			kept = tk_remove_option(kept, lfirst(lc));
+		else if (is_warned(kept, lfirst(lc)))
 			names = lappend(names, lfirst(lc));
 	}
-	return names;
+	store_names(d, relid, kept);
+	if (names == NIL)
+	{
+		tk_withdraw_warnings(d, relid, KEPT_HIDDEN, NIL);
+		return;
+	}
+	warning.reason = psprintf("table %s keeps the mask that a rule gave column \"%s\"%s under a former name",
+							  tk_qualified_name(relid), (char *) linitial(names),
+							  list_length(names) > 1 ? psprintf(" and %d more", list_length(names) - 1) : "");
+	warning.hint = psprintf("Dismiss this warning if the values are to stay hidden. To reveal them, %s.",
+							tk_propose_unmasking(d, relid, names));
+	if (reports)
+		tk_warn(d, &warning);
+	else
+		(void) tk_store_warning(d, &warning);
+}
+
+void
+tk_mark_kept_masks(const TkDefinition *d, Oid relid, const List *names, bool warns)
+{
+	Jsonb	   *kept = tk_load_kept_names(d, relid);
+	const ListCell *lc;
+
+	foreach(lc, names)
+		kept = set_name(kept, lfirst(lc), warns);
+	store_and_warn(d, relid, kept, warns);
+}
+
+void
+tk_inherit_kept_masks(const TkDefinition *d, Oid relid, Jsonb *kept)
+{
+	if (JB_ROOT_COUNT(kept) > 0)
+		store_and_warn(d, relid, tk_merge_options(tk_load_kept_names(d, relid), kept), true);
+}
+
+void
+tk_tend_kept_masks(const TkDefinition *d, Oid relid)
+{
+	store_and_warn(d, relid, tk_load_kept_names(d, relid), false);
 }
 
 /* Returns the rule for a masked column if that rule hides at least as much as the mask.  Otherwise NULL. */
@@ -62,33 +174,13 @@ find_covering_rule(const TkDefinition *d, Oid relid, const char *name)
 	return rule;
 }
 
-void
-tk_warn_of_kept_hidden(const TkDefinition *d, Oid relid, const List *added)
-{
-	TkWarning	warning = {.kind = TK_WARNING_KEPT_HIDDEN,.table = relid,.has_whole_hint = true};
-	List	   *names = tk_list_kept_names(d, relid, added);
-
-	if (names == NIL)
-	{
-		tk_withdraw_warnings(d, relid, KEPT_HIDDEN, NIL);
-		return;
-	}
-	warning.reason = psprintf("table %s keeps the mask that a rule gave column \"%s\"%s under a former name",
-							  tk_qualified_name(relid), (char *) linitial(names),
-							  list_length(names) > 1 ? psprintf(" and %d more", list_length(names) - 1) : "");
-	warning.hint = psprintf("Dismiss this warning if the values are to stay hidden. To reveal them, %s.",
-							tk_propose_unmasking(d, relid, names));
-	if (added != NIL)
-		tk_warn(d, &warning);
-	else
-		(void) tk_store_warning(d, &warning);
-}
-
 /* A migration that is rolled back leaves no mask, unless descendants may need it. */
 void
 tk_rename_kept_hidden(const TkDefinition *d, Oid relid, const char *from, const char *to)
 {
-	if (!tk_is_kept_hidden(d, relid, from))
+	Jsonb	   *kept = tk_load_kept_names(d, relid);
+
+	if (!tk_has_option(kept, from))
 		return;
 	if (find_covering_rule(d, relid, to) != NULL && !has_subclass(relid))
 	{
@@ -96,7 +188,7 @@ tk_rename_kept_hidden(const TkDefinition *d, Oid relid, const char *from, const 
 
 		tk_follow_with_options(d, relid, tk_make_mask_option(masks));
 	}
-	tk_warn_of_kept_hidden(d, relid, list_make1(pstrdup(to)));
+	tk_mark_kept_masks(d, relid, list_make1(pstrdup(to)), is_warned(kept, from));
 }
 
 void
@@ -105,9 +197,9 @@ tk_tighten_kept_masks(const TkDefinition *before, const TkDefinition *d)
 	ListCell   *table;
 	ListCell   *lc;
 
-	foreach(table, tk_find_warned_tables(d, KEPT_HIDDEN))
+	foreach(table, tk_tables_with_masks(d->pipeline_id))
 	{
-		foreach(lc, tk_list_kept_names(d, lfirst_oid(table), NIL))
+		foreach(lc, tk_list_option_names(tk_load_kept_names(d, lfirst_oid(table))))
 		{
 			const TkColumnRule *rule = find_covering_rule(d, lfirst_oid(table), lfirst(lc));
 			const TkColumnRule *former = tk_find_hiding_rule(before, lfirst_oid(table), lfirst(lc));
@@ -119,16 +211,34 @@ tk_tighten_kept_masks(const TkDefinition *before, const TkDefinition *d)
 	}
 }
 
+/* Hints repeat all masks of a table, so the same mask remains a kept one. */
+void
+tk_note_chosen_masks(const TkDefinition *d, Oid relid, Jsonb *options)
+{
+	Jsonb	   *kept = tk_load_kept_names(d, relid);
+	Jsonb	   *before = tk_load_mask_option(d, relid);
+	Jsonb	   *chosen = tk_get_option(options, "mask");
+	ListCell   *lc;
+
+	foreach(lc, tk_list_option_names(kept))
+	{
+		if (tk_has_option(chosen, lfirst(lc)) &&
+			!are_equal(tk_get_option(before, lfirst(lc)), tk_get_option(chosen, lfirst(lc))))
+			kept = tk_remove_option(kept, lfirst(lc));
+	}
+	store_names(d, relid, kept);
+}
+
 Jsonb *
 tk_spare_kept_masks(const TkDefinition *d, Oid relid, Jsonb *change)
 {
-	Jsonb	   *masks;
-	ListCell   *lc;
+	Jsonb	   *kept;
 
 	if (tk_find_option(change, "mask") == NULL)
 		return change;
-	masks = tk_get_option(change, "mask");
-	foreach(lc, tk_list_kept_names(d, relid, NIL))
-		masks = tk_merge_options(tk_pick_option(tk_load_mask_option(d, relid), lfirst(lc), lfirst(lc)), masks);
-	return tk_set_option(change, "mask", masks);
+	tk_note_chosen_masks(d, relid, change);
+	kept = tk_load_kept_masks(d, relid);
+	if (JB_ROOT_COUNT(kept) == 0)
+		return change;
+	return tk_set_option(change, "mask", tk_merge_options(kept, tk_get_option(change, "mask")));
 }

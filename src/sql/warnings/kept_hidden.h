@@ -1,6 +1,6 @@
 /*
  * kept_hidden.h
- *	  The warning kept_hidden: DDL has turned the mask of a rule into a mask of the table.
+ *	  Kept masks: DDL has turned the mask of a rule into a mask of the table.  The warning kept_hidden reports them.
  */
 #ifndef TK_KEPT_HIDDEN_H
 #define TK_KEPT_HIDDEN_H
@@ -9,14 +9,23 @@
 
 #include "server/catalog/catalog.h"
 
-/* Does the table's warning name this column? */
-extern bool tk_is_kept_hidden(const TkDefinition *d, Oid relid, const char *column);
+/*
+ * Returns an object with a key for each kept mask of the table.  The value is true if the table's warning names that
+ * column, and false if the warning was dismissed or ignored.
+ */
+extern Jsonb *tk_load_kept_names(const TkDefinition *d, Oid relid);
 
-/* Returns the names (char *) in the table's option mask that its warning names, or that are among "added". */
-extern List *tk_list_kept_names(const TkDefinition *d, Oid relid, const List *added);
+/* Returns the part of the table's option mask that has the kept masks. */
+extern Jsonb *tk_load_kept_masks(const TkDefinition *d, Oid relid);
 
-/* Adds columns (char *) to the table's warning, and takes out those that have no mask any more.  "added" may be NIL. */
-extern void tk_warn_of_kept_hidden(const TkDefinition *d, Oid relid, const List *added);
+/* Marks these masks of the table's option as kept.  warns: the warning shall name them. */
+extern void tk_mark_kept_masks(const TkDefinition *d, Oid relid, const List *names, bool warns);
+
+/* The table has inherited the masks of its predecessor, for which tk_load_kept_names() has returned "kept". */
+extern void tk_inherit_kept_masks(const TkDefinition *d, Oid relid, Jsonb *kept);
+
+/* The table's options have changed.  Takes the columns that have no mask any more out of its mark and its warning. */
+extern void tk_tend_kept_masks(const TkDefinition *d, Oid relid);
 
 /* A column was renamed, and its mask was copied to the new name. */
 extern void tk_rename_kept_hidden(const TkDefinition *d, Oid relid, const char *from, const char *to);
@@ -24,7 +33,10 @@ extern void tk_rename_kept_hidden(const TkDefinition *d, Oid relid, const char *
 /* The rules have changed.  Nobody has chosen a kept mask, so it gives way to a new rule that is stricter. */
 extern void tk_tighten_kept_masks(const TkDefinition *before, const TkDefinition *d);
 
-/* Adds the kept masks to new masks in a change of options, whose author may not know of them. */
+/* A user is about to set these options.  If they have another mask for a column, its mask is no longer a kept one. */
+extern void tk_note_chosen_masks(const TkDefinition *d, Oid relid, Jsonb *options);
+
+/* Does the same, and adds the other kept masks to the new masks in a change, whose author may not know of them. */
 extern Jsonb *tk_spare_kept_masks(const TkDefinition *d, Oid relid, Jsonb *change);
 
 #endif							/* TK_KEPT_HIDDEN_H */
