@@ -380,7 +380,7 @@ tk_describe_masks(TkRelation *relation, Relation root)
 		relation->masked = true;
 	}
 	MemoryContextDelete(work);
-	return changed && tk_has_rules();
+	return changed;
 }
 
 bool

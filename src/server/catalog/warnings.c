@@ -242,7 +242,7 @@ tk_store_warning(const TkDefinition *d, const TkWarning *warning)
 				since = Min(since, DatumGetTimestampTz(tk_get_value(lfirst(lc), "since")));
 		}
 	}
-	dismissed = known != NULL ? tk_get_value(known, "dismissed") : BoolGetDatum(false);
+	dismissed = BoolGetDatum(warning->is_ignored || (known != NULL && DatumGetBool(tk_get_value(known, "dismissed"))));
 	topic = warning->topic != NULL ? CStringGetTextDatum(warning->topic) : make_topic_text(d, warning->table);
 	reason = CStringGetTextDatum(warning->reason);
 	hint = CStringGetTextDatum(tk_make_warning_hint(d, warning));
@@ -388,11 +388,16 @@ tk_find_warned_tables(const TkDefinition *d, uint64 kinds)
 	return tk_result_oids();
 }
 
+bool
+tk_tells_of_hidden_key(TkWarningKind kind, const char *reason)
+{
+	return kind == TK_WARNING_NOT_SENT && strncmp(reason, TK_HIDDEN_KEY, strlen(TK_HIDDEN_KEY)) == 0;
+}
+
 static bool
 is_of_hidden_key(const TkRow *row)
 {
-	return has_kind(row, TK_WARNING_BIT(TK_WARNING_NOT_SENT)) &&
-		strncmp(tk_get_text(row, "reason"), TK_HIDDEN_KEY, strlen(TK_HIDDEN_KEY)) == 0;
+	return tk_tells_of_hidden_key(tk_find_warning_kind(tk_get_text(row, "kind")), tk_get_text(row, "reason"));
 }
 
 bool

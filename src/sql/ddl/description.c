@@ -355,9 +355,6 @@ diff_options(const TkDescription *before, const TkDescription *after)
 		return 0;
 	if (rehashed || (bits != 0 ? before->unmasked_values != after->unmasked_values : before->values != after->values))
 		bits |= TK_DIFF_VALUE_FORM;
-	if ((bits & TK_DIFF_MASK_LIFTED) != 0 &&
-		(tk_rules_of(before->table->d) != NIL || tk_rules_of(after->table->d) != NIL))
-		bits |= TK_DIFF_COLUMN_ALLOWED;
 	if (before->key != after->key || (rehashed && after->hashed_key))
 		bits |= TK_DIFF_KEY_BYTES;
 	if (tk_options_move_rows(before->table->entry->partition_by, before->column_masks, new->partition_by,

@@ -76,9 +76,11 @@ static const Rule rules[] = {
 	"table %t has its generated columns sent from now on, but the rows in its topic lack them", NULL},
 	{TK_DIFF_VALUE_FORM, TK_DIFF_KEY_BYTES | TK_DIFF_GENERATED, 0, HAS_SENT_ROWS, TK_WARNING_ROWS_MISSING,
 	"table %t has other fields or values sent from now on, but its topic keeps the old ones", NULL},
-	{TK_DIFF_COLUMN_ALLOWED, 0, 0, HAD_TOPIC, TK_WARNING_ROWS_MISSING,
+
+	/* The table may be so new that the catalog doesn't show yet that the worker has sent its rows. */
+	{TK_DIFF_MASK_LIFTED, 0, 0, HAD_TOPIC, TK_WARNING_ROWS_MISSING,
 	"table %t has other columns or rows sent from now on, but its topic keeps what it has", NULL},
-	{TK_DIFF_FILTER_LIFTED | TK_DIFF_MASK_LIFTED, TK_DIFF_COLUMN_ALLOWED, 0, HAS_SENT_ROWS, TK_WARNING_ROWS_MISSING,
+	{TK_DIFF_FILTER_LIFTED, TK_DIFF_MASK_LIFTED, 0, HAS_SENT_ROWS, TK_WARNING_ROWS_MISSING,
 	"table %t has other columns or rows sent from now on, but its topic keeps what it has", NULL},
 	{TK_DIFF_MORE_DELETES, 0, 0, HAS_RECORDS, TK_WARNING_REDEFINED,
 	"table %t has its deletes sent from now on, but its topic lacks the earlier ones", NULL},

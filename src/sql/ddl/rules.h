@@ -55,13 +55,7 @@ typedef enum TkDifference
 	 * With TK_DIFF_KEY_COLUMNS: the keys keep their names and values, and only their schema is new.  No repair
 	 * deletes the old bytes of such a key, because a consumer would delete the live row for that.
 	 */
-	TK_DIFF_KEY_SCHEMA = 1 << 27,
-
-	/*
-	 * With TK_DIFF_MASK_LIFTED: the pipeline has or had column_rules.  A table may then be so new that the
-	 * catalog doesn't show yet that the worker has sent its rows.
-	 */
-	TK_DIFF_COLUMN_ALLOWED = 1 << 28
+	TK_DIFF_KEY_SCHEMA = 1 << 27
 } TkDifference;
 
 /* What a warning needs to know of a difference.  Any field but the first may be unset. */

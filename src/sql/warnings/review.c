@@ -89,12 +89,13 @@ review_missing_types(TkReview *review)
 	}
 }
 
+/* A member has only the first finding of each kind, so a hidden key comes before a column that isn't sent. */
 static void (*const reviewers[]) (TkReview *review) =
 {
 	review_partition,
 		review_copy,
-		review_missing_types,
 		tk_review_key,
+		review_missing_types,
 		tk_review_partition_by,
 		tk_review_children,
 		tk_review_outbox,
@@ -113,7 +114,8 @@ tk_add_finding(TkReview *review, TkWarningKind kind, const char *reason, const c
 	ListCell   *lc;
 
 	Assert(tk_warning_remedy(kind) == TK_REMEDY_DEFINITION && hint != NULL);
-	if ((review->table->entry->ignored_warnings & TK_WARNING_BIT(kind)) != 0)
+	part.is_ignored = (review->table->entry->ignored_warnings & TK_WARNING_BIT(kind)) != 0;
+	if (part.is_ignored && !tk_tells_of_hidden_key(kind, reason))
 		return;
 	if (kind != TK_WARNING_NOT_SENT && strstr(hint, "ALTER TABLE") != NULL)
 		part.hint = tk_direct_hint_to_source(RelationGetRelid(review->member), hint);
@@ -166,7 +168,15 @@ review_members(const TkSentTable *table, const List *members)
 List *
 tk_list_findings(const TkSentTable *table)
 {
-	return review_members(table, tk_tables_below(list_make1_oid(table->relid)));
+	List	   *findings = review_members(table, tk_tables_below(list_make1_oid(table->relid)));
+	ListCell   *lc;
+
+	foreach(lc, findings)
+	{
+		if (((const TkWarning *) lfirst(lc))->is_ignored)
+			findings = foreach_delete_current(findings, lc);
+	}
+	return findings;
 }
 
 /* Removes the stored conditions of these members that weren't found again. */

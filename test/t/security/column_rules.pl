@@ -146,6 +146,27 @@ subtest 'a swap and new partitions, where only allowed columns are sent' => sub 
 	drop('orders');
 };
 
+subtest 'ATTACH of a table whose copy awaits its rows' => sub {
+	migrate('CREATE TABLE orders (id int PRIMARY KEY, state text) PARTITION BY LIST (id)');
+	migrate(q(CREATE TABLE late (id int PRIMARY KEY, state text); INSERT INTO late VALUES (1, 'private')));
+
+	# No cast gives these values, so the relay empties the copy. It can't fetch them while its supervisor waits.
+	set_failpoint($node, 'relay-ranges-read:wait');
+	foreach my $sql ('ALTER TABLE late ALTER state TYPE int USING 7',
+		q(ALTER TABLE late ALTER state TYPE text USING 'private'), 'ALTER TABLE orders ATTACH PARTITION late DEFAULT')
+	{
+		query($source, $sql);
+		query($node, $sql, database => 'direct');
+	}
+	wait_until { query($node, q(SELECT relispartition FROM pg_class WHERE relname = 'late')) eq 't' } 'the ATTACH';
+	set_failpoint($node, '');
+	catch_up($node);
+	settle($node, "ruled_$_", database => $_) foreach @databases;
+	migrate(q(INSERT INTO orders VALUES (2, 'private')));
+	last_is('orders', { id => 2 }, 'the column stays hidden');
+	drop('orders');
+};
+
 subtest 'renames and DETACH' => sub {
 	in_both(rules('\w+\.(cards|people|calls)\.(pin|puk)|old\.keys\.pin' => { replace => '*' }));
 	migrate(q(CREATE TABLE cards (id int PRIMARY KEY, pin text, puk text); CREATE SCHEMA old;
@@ -212,6 +233,28 @@ subtest 'a column of a new table is allowed at once' => sub {
 	last_is('fresh', { id => 1, note => 'open' }, 'the value arrives');
 };
 
+subtest "a mask is taken off before its table's snapshot has ended" => sub {
+	in_both(rules() . q(; CALL kafka.pause(%p); CREATE TABLE masked_unsent (id int PRIMARY KEY, note text);
+		INSERT INTO masked_unsent VALUES (1, 'old'); BEGIN; ALTER TABLE masked_unsent RENAME TO masked;
+		SELECT kafka.set_table(%p, 'masked', '{"mask": {"note": "omit"}}'); COMMIT;
+		INSERT INTO masked VALUES (2, 'new'); SELECT kafka.unmask(%p, 'masked', '{note}'); CALL kafka.resume(%p)));
+	settle($node, 'ruled_direct', database => 'direct');
+	wait_until { kinds_of($node, 'ruled_direct', 'masked', 'direct') eq '' } 'auto_repair';
+	settle($node, 'ruled_direct', database => 'direct');
+	is_deeply({ map { @{ value($_) }{qw(id note)} } consume('ruled_direct.public.masked') }, { 1 => 'old', 2 => 'new' },
+		'the values arrive');
+};
+
+subtest 'a hidden key whose warning is ignored' => sub {
+	in_both(rules('.*\.code' => 'omit') . q(; BEGIN; CREATE TABLE quiet (code text PRIMARY KEY);
+		SELECT kafka.set_table(%p, 'quiet', '{"ignore_warnings": ["not_sent"]}');
+		INSERT INTO quiet VALUES ('a'); COMMIT));
+	last_is('quiet', undef, 'the table is not sent');
+	kinds_are('quiet', '');
+	in_both(rules());
+	last_is('quiet', { code => 'a' }, 'its rows are sent when the key is allowed');
+};
+
 subtest 'errors and dead letters' => sub {
 	plan skip_all => 'the option where needs PostgreSQL 15' if $node->pg_version < 15;
 	in_both(rules('.*\.note' => 'omit') . q(; SELECT kafka.alter_pipeline(%p, '{"undeliverable": "dead_letter"}');
@@ -237,7 +280,8 @@ subtest 'a copy of a column that the option columns leaves out' => sub {
 subtest 'a restore' => sub {
 	my $dump = $node->basedir . '/dump';
 
-	in_both(rules('.*\.note' => 'omit'));
+	in_both(rules('.*\.note' => 'omit') . q(; CREATE TABLE far_unsent (id int PRIMARY KEY, note text);
+		INSERT INTO far_unsent VALUES (1, 'private'); ALTER TABLE far_unsent RENAME note TO remark));
 	system_or_bail('pg_dump', '-Fc', '-f', $dump, $node->connstr('direct'));
 	in_both('CALL kafka.drop_pipeline(%p)');
 	query($node, $_) foreach 'DROP DATABASE direct (FORCE)', 'CREATE DATABASE direct';
@@ -247,6 +291,10 @@ subtest 'a restore' => sub {
 		  . rules() . q(; INSERT INTO notes VALUES (3, 'open'); CALL kafka.resume(%p)));
 	last_is('notes', { id => 3, note => 'open' }, 'the rules hold, also as of the change');
 	last_is('calls_1', { id => 2, pin => '*' }, 'a mask that was kept holds');
+	in_both(q(SELECT kafka.set_table(%p, 'calls_1', '{"mask": {"id": "hash"}}');
+		INSERT INTO calls_1 VALUES (3, 'private'); ALTER TABLE far_unsent RENAME TO far));
+	last_is('calls_1', { id => hmac_sha256_hex(3, $secret), pin => '*' }, '... also beside a new mask');
+	last_is('far', { id => 1 }, '... and for a table that was not sent');
 };
 
 unlike(slurp_file($node->logfile) =~ s/STATEMENT: .*(?:\n\t.*)*//gr, qr/private/, 'the log has no hidden value');
