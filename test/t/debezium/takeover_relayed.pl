@@ -13,13 +13,13 @@ use Test::More;
 use TransactionalKafka;
 use Verify qw(verify);
 
-my $topic  = 'relayed.public.orders';
+my $topic  = 'relieved.public.orders';
 my $worker = ConnectWorker->new;
 my $source = new_source('source', "listen_addresses = '127.0.0.1'\n");
 my $relay  = new_relay('relay');
 my $script = PostgreSQL::Test::Utils::tempdir() . '/load.sql';
 my %connector = (
-	name => 'relayed', 'topic.prefix' => 'relayed', 'publication.name' => 'dbz',
+	name => 'relieved', 'topic.prefix' => 'relieved', 'publication.name' => 'dbz',
 	'table.include.list' => 'public.orders', 'column.exclude.list' => 'public.orders.card');
 
 sub at_source { return query($source, $_[0], database => 'shop'); }
@@ -37,7 +37,7 @@ sub give_offset
 {
 	my ($offset) = @_;
 
-	return try_sql($relay, qq(SELECT kafka.alter_pipeline('relayed', '{"start_offset": $offset}')));
+	return try_sql($relay, qq(SELECT kafka.alter_pipeline('relieved', '{"start_offset": $offset}')));
 }
 
 create_topic($topic, { partitions => 4 });
@@ -74,16 +74,16 @@ my $early = $worker->stop;
 $worker->start($source, \%connector, broker => broker(), database => 'shop', offset => $early);
 
 query($source, 'CREATE ROLE reader LOGIN REPLICATION');
-$source->safe_psql('shop', query($relay, "SELECT kafka.prepare_source_sql('relayed', 'reader')"));
-query($relay, "CALL kafka.create_relay('relayed', " . quote(address_of($source, 'shop') . ' user=reader') . ')');
+$source->safe_psql('shop', query($relay, "SELECT kafka.prepare_source_sql('relieved', 'reader')"));
+query($relay, "CALL kafka.create_relay('relieved', " . quote(address_of($source, 'shop') . ' user=reader') . ')');
 my $config = JSON::PP::encode_json({
 	%connector, 'connector.class' => 'io.debezium.connector.postgresql.PostgresConnector',
 	'plugin.name' => 'pgoutput', 'database.dbname' => 'shop' });
 my $translation = query($relay, 'SELECT kafka.from_debezium(' . quote($config) . ", 'kafka')");
 like(try_sql($relay, $translation), qr/waits for the connector's offset/, 'the translated pipeline waits');
-like(query($relay, q(SELECT state, found FROM kafka.check('kafka', 'relayed') WHERE item ~ '^keys')),
+like(query($relay, q(SELECT state, found FROM kafka.check('kafka', 'relieved') WHERE item ~ '^keys')),
 	qr/^ok\|\d+ of its newest keys were compared/, 'beside the connector check() finds the same keys');
-is(query($relay, q(SELECT item, found FROM kafka.check('kafka', 'relayed') WHERE state = 'missing')), '',
+is(query($relay, q(SELECT item, found FROM kafka.check('kafka', 'relieved') WHERE state = 'missing')), '',
 	'... and misses nothing');
 like(give_offset($early), qr/slot "debezium" is active at the source/, 'the connector must be stopped');
 
@@ -98,7 +98,7 @@ note "offset: $offset";
 like(give_offset($early), qr/is before replication slot "debezium"/, 'an older offset is refused');
 await_transactions(10);
 my %of_connector = map { ("$_->{partition} $_->{offset}" => 1) } consume($topic);
-like(give_offset($offset), qr/^\N*NOTICE:  pipeline "relayed" sends what the source has committed after/,
+like(give_offset($offset), qr/^\N*NOTICE:  pipeline "relieved" sends what the source has committed after/,
 	'the latest offset is taken');
 at_source(q(SELECT pg_drop_replication_slot('debezium')));
 await_transactions(20);
@@ -156,7 +156,7 @@ my ($highest) = sort { $b <=> $a } @{ $positions{connector} };
 my ($lowest)  = sort { $a <=> $b } @{ $positions{relay} };
 cmp_ok($lowest, '>', $highest, "the relay's positions follow the connector's");
 cmp_ok(query($relay, q(SELECT pg_current_wal_lsn() - '0/0')), '<', $highest, "... although its own are lower");
-is(verify($relay, 'relayed', 'orders'), 'equal: ' . at_source('SELECT count(*) FROM orders') . ' matching',
+is(verify($relay, 'relieved', 'orders'), 'equal: ' . at_source('SELECT count(*) FROM orders') . ' matching',
 	'the topic equals the table');
 
 $relay->stop;
