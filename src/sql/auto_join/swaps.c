@@ -25,7 +25,6 @@
 #include "server/catalog/journal.h"
 #include "server/catalog/kept_keys.h"
 #include "server/catalog/proposals.h"
-#include "server/catalog/relay_copies.h"
 #include "server/catalog/snapshot_request.h"
 #include "server/catalog/warning_hints.h"
 #include "server/catalog/warnings.h"
@@ -396,28 +395,6 @@ count_as_repetition(const TkDefinition *d, Oid relid)
 }
 
 /*
- * The snapshot of a new outbox sends each row as an event.  It can't leave out those that the predecessor has sent,
- * because nothing tells them from events that only the successor has got.  An empty predecessor proves nothing, since
- * its rows may have been moved.  Nor does a relay's empty copy that is new or in doubt: its rows may come later.
- */
-static void
-warn_of_repeated_events(const TkDefinition *d, Oid relid, bool created)
-{
-	const TkTableEntry *entry = tk_load_table_entry(d, relid);
-	TkWarning	warning = {.kind = TK_WARNING_REPLACED,.table = relid,.has_whole_hint = true,.loses_no_rows = true};
-
-	if (entry == NULL || !entry->outbox || !tk_options_of(d)->snapshot)
-		return;
-	if (!tk_sends_any_rows(d, relid) && !(created ? tk_has_relay() : tk_has_doubted_copy(tk_sent_leaves_of(d, relid))))
-		return;
-	warning.reason = psprintf("Kafka may get events of outbox %s twice, because all its rows are sent after a swap",
-							  tk_qualified_name(relid));
-	warning.hint = psprintf("Let consumers skip the events whose ids they know. Then %s.",
-							tk_propose_dismissal(d, warning.kind, relid));
-	tk_warn(d, &warning);
-}
-
-/*
  * Gives the successor the topic and options of its predecessor.  A user's publication may send the table even if that
  * fails.  So the options that hide columns are stored first, even if they name columns that the table lacks.
  */
@@ -476,7 +453,7 @@ take_over(const TkDefinition *d, Oid relid, const TkVacated *stored, bool create
 						tk_qualified_name(relid), hiding != own ? "masks and the option columns" : "masks", d->name,
 						refusal->message)));
 	warn_of_replacement(d, relid, vacated, refusal != NULL);
-	warn_of_repeated_events(d, relid, created);
+	tk_warn_of_repeated_events(d, relid, created);
 	if (!created && (!join.copy || refusal != NULL))
 		tk_copy_attached(d, relid);
 	if (tk_options_of(d)->snapshot && vacated->had_rows && (!created || (join.copy && refusal == NULL)))

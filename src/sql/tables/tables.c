@@ -1173,6 +1173,8 @@ tk_add_table(PG_FUNCTION_ARGS)
 		tk_warn_of_return(d, entry);
 	else
 		tk_warn_of_used_topic(d, relid);
+	if (tk_remembers_names() && tk_find_vacated(d, relid) != NULL)
+		tk_warn_of_repeated_events(d, relid, false);
 	tk_occupy_name(d, relid);
 	tk_copy_joined(d, relid);	/* now, while nobody else can write to it: who begins later is sent by the stream */
 	end_call(d, relid, &saved);

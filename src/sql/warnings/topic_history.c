@@ -26,11 +26,14 @@
 #include "server/catalog/journal.h"
 #include "server/catalog/kept_keys.h"
 #include "server/catalog/members.h"
+#include "server/catalog/relay_copies.h"
+#include "server/catalog/warning_hints.h"
 #include "server/catalog/warning_messages.h"
 #include "server/catalog/warnings.h"
 #include "server/oids.h"
 #include "server/options/dated_options.h"
 #include "server/table/field_names.h"
+#include "server/table/leaves.h"
 #include "server/table/relatives.h"
 #include "server/table/table_topic.h"
 #include "sql/auto_join/vacated.h"
@@ -336,6 +339,28 @@ tk_warn_of_used_topic(const TkDefinition *d, Oid relid)
 
 	if (table != NULL)
 		judge_arrival(table, false);
+}
+
+/*
+ * The snapshot of a new outbox sends each row as an event.  It can't leave out those that the predecessor has sent,
+ * because nothing tells them from events that only the successor has got.  An empty predecessor proves nothing, since
+ * its rows may have been moved.  Nor does a relay's empty copy that is new or in doubt: its rows may come later.
+ */
+void
+tk_warn_of_repeated_events(const TkDefinition *d, Oid relid, bool created)
+{
+	const TkTableEntry *entry = tk_load_table_entry(d, relid);
+	TkWarning	warning = {.kind = TK_WARNING_REPLACED,.table = relid,.has_whole_hint = true,.loses_no_rows = true};
+
+	if (entry == NULL || !entry->outbox || !tk_options_of(d)->snapshot)
+		return;
+	if (!tk_sends_any_rows(d, relid) && !(created ? tk_has_relay() : tk_has_doubted_copy(tk_sent_leaves_of(d, relid))))
+		return;
+	warning.reason = psprintf("Kafka may get events of outbox %s twice, because all its rows are sent after a swap",
+							  tk_qualified_name(relid));
+	warning.hint = psprintf("Let consumers skip the events whose ids they know. Then %s.",
+							tk_propose_dismissal(d, warning.kind, relid));
+	tk_warn(d, &warning);
 }
 
 void

@@ -19,6 +19,9 @@
  */
 extern void tk_warn_of_used_topic(const TkDefinition *d, Oid relid);
 
+/* The table is sent under a vacated name from now on.  Warns if it is an outbox.  created: by the present command. */
+extern void tk_warn_of_repeated_events(const TkDefinition *d, Oid relid, bool created);
+
 /* What Kafka has told of a topic */
 typedef enum TkTopicUse
 {

@@ -74,4 +74,22 @@ check_events('1 2 2 2 3 3', 'replaced', 'the events were moved');
 swap('uncopied', 'INSERT INTO uncopied SELECT * FROM outbox WHERE id = 3');
 check_events('1 2 2 2 3 3 3', 'replaced', 'the relay gets the rows only after the swap');
 
+sub call_in_both
+{
+	my ($call) = @_;
+
+	catch_up($relay);
+	query($relay, 'SELECT kafka.' . $call =~ s/%p/'swapped_$_'/r, database => $_) foreach qw(direct postgres);
+	return;
+}
+
+migrate('DELETE FROM outbox');
+call_in_both(q(alter_pipeline(%p, '{"follow": null, "include": null}')));
+call_in_both(q(add_table(%p, 'outbox', '{"route": "outbox"}')));
+migrate(insert('outbox', 4));
+swap('fresh', 'INSERT INTO fresh TABLE outbox');
+call_in_both(q(dismiss_warnings(%p, kind => 'table_gone')));
+call_in_both(q(add_table(%p, 'outbox', '{"route": "outbox"}')));
+check_events('1 2 2 2 3 3 3 4 4', 'replaced', 'add_table() adds the successor');
+
 done_testing();
