@@ -140,6 +140,37 @@ SELECT FROM kafka.remove_table('regress_rules', 'public.orders');
 SELECT FROM kafka.add_table('regress_rules', 'public.orders');
 TABLE kept;
 ROLLBACK;
+-- The kept masks of an attached table move to its root, and their copies are kept ones too.
+BEGIN;
+CREATE TABLE open_1 (id int PRIMARY KEY, note text, email text);
+SELECT FROM set_rules('[{"pattern": ".*\\.note", "mask": "omit"}]');
+ALTER TABLE open_1 RENAME note TO state;
+SELECT FROM kafka.dismiss_warnings('regress_rules');
+ALTER TABLE open ATTACH PARTITION open_1 DEFAULT;
+TABLE kept;
+SAVEPOINT attached;
+SELECT FROM kafka.unmask('regress_rules', 'open', '{state}');
+SELECT sent_as FROM kafka.pipeline_columns WHERE "table" = 'open'::regclass AND "column" = 'state';
+ROLLBACK TO attached;
+ALTER TABLE open DETACH PARTITION open_1;
+SELECT FROM kafka.set_table('regress_rules', 'open_1', '{"mask": {"email": "omit"}}');
+TABLE kept;
+ROLLBACK;
+-- So are the mask that a parent has from a dropped child, and the masks of columns that a swap may have renamed.
+BEGIN;
+CREATE TABLE child (id int PRIMARY KEY, note text, email text);
+SELECT FROM set_rules('[{"pattern": ".*\\.note", "mask": "omit"}]');
+ALTER TABLE child RENAME note TO state;
+ALTER TABLE child INHERIT orders;
+DROP TABLE child;
+SELECT FROM kafka.set_table('regress_rules', 'orders', '{"mask": {"email": "omit"}}');
+TABLE kept;
+CREATE TABLE orders_new (id int PRIMARY KEY, total text, email text);
+DROP TABLE orders;
+ALTER TABLE orders_new RENAME TO orders;
+SELECT FROM kafka.set_table('regress_rules', 'orders', '{"mask": {"email": {"truncate": 1}}}');
+TABLE kept;
+ROLLBACK;
 -- The names of many kept masks don't count for the size of the options.
 BEGIN;
 SELECT format('CREATE TABLE wide (id int PRIMARY KEY, %s)', string_agg('c' || left(md5(g::text), 20) || ' int', ', '))

@@ -55,6 +55,11 @@ class Table:
     def sql(self):
         return f"{self.schema}.{identifier(self.name)}"
 
+    def copy_masks(self, other: "Table", masks: dict) -> None:
+        """The copy of a kept mask is a kept one."""
+        self.kept = self.kept | {name for name in other.kept if masks.get(name) != self.masks.get(name)}
+        self.masks = masks
+
     def unmask(self, *names):
         self.masks = {name: mask for name, mask in self.masks.items() if name not in names}
         self.kept -= set(names)
@@ -144,6 +149,15 @@ class Model:
         parent = table.parent
         with self.keeping_hidden([table]):
             is_sent_with_root, table.parent = self.find_sender(table) is parent, None
-            parent.masks |= {column: mask for column, mask in table.masks.items()
-                             if column in parent.columns and not self.find_own_mask(parent, column)}
-            table.masks = table.masks | parent.masks if is_sent_with_root else parent.masks | table.masks
+            parent.copy_masks(table, parent.masks | {
+                column: mask for column, mask in table.masks.items()
+                if column in parent.columns and not self.find_own_mask(parent, column)})
+            table.copy_masks(parent, table.masks | parent.masks if is_sent_with_root else parent.masks | table.masks)
+
+    def move_kept_masks(self, part: Table) -> None:
+        """The kept masks of a table that was attached go to the table that has its topic."""
+        root = self.find_sender(part)
+        if root is not part:
+            moved = {name: self.find_mask(root, name) for name in part.kept & root.columns.keys() - root.masks.keys()}
+            root.masks, root.kept = root.masks | moved, root.kept | moved.keys()
+            part.unmask(*part.kept)

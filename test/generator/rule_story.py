@@ -290,6 +290,7 @@ def link(writer, table, part, is_new):
                else f"ALTER TABLE {part.sql} INHERIT {table.sql}")
     with writer.model.keeping_hidden([part], forgets_catch_all=is_empty or is_new):
         part.parent = table
+    writer.model.move_kept_masks(part)
 
 
 def attach(writer, table):

@@ -21,6 +21,7 @@
  */
 #include "postgres.h"
 
+#include "catalog/namespace.h"
 #include "catalog/pg_type.h"
 #include "commands/trigger.h"
 #include "executor/spi.h"
@@ -30,11 +31,16 @@
 #include "utils/builtins.h"
 #include "utils/lsyscache.h"
 #include "utils/rel.h"
+#include "utils/varlena.h"
 
 #include "server/catalog/members.h"
 #include "server/oids.h"
+#include "server/options/option_values.h"
 #include "server/table/sending.h"
 #include "sql/api/restored.h"
+#include "sql/auto_join/inherited.h"
+#include "sql/tables/masked.h"
+#include "sql/warnings/kept_hidden.h"
 
 PG_FUNCTION_INFO_V1(tk_note_restore);
 
@@ -74,6 +80,21 @@ tk_divert_restored_options(const PlannedStmt * command)
 	"INSERT INTO kafka.pipeline_table (pipeline_id, \"table\", " columns ") " \
 	"SELECT pipeline_id, \"table\"::pg_catalog.regclass, " columns " FROM found"
 
+/* Returns the name in a row of kafka.unrestored if that row has options which hide anything.  Otherwise NULL. */
+static RangeVar *
+name_hiding_table(const TkRow *row)
+{
+	TkVacated	table = {0};
+	RangeVar   *name;
+
+	if (tk_is_null(row, "table") || tk_is_null(row, "options"))
+		return NULL;
+	table.options = DatumGetJsonbP(tk_get_value(row, "options"));
+	name = makeRangeVarFromNameList(textToQualifiedNameList(DatumGetTextPP(tk_get_value(row, "table"))));
+	return name->schemaname != NULL && tk_hides_anything(&table) ? name : NULL;
+}
+
+/* A missing table may be loaded later, from a dump of its own.  It is then the successor of a dropped table. */
 void
 tk_store_restored_options(void)
 {
@@ -85,10 +106,18 @@ tk_store_restored_options(void)
 	Oid			unrestored = tk_own_table("unrestored");
 	int			added = (get_attnum(unrestored, "named") > 0) + (get_attnum(unrestored, "kept_hidden") > 0);
 	Privileged	saved;
+	ListCell   *lc;
 
 	SPI_connect();
 	tk_begin_privileged(&saved);
 	(void) tk_execute(&move[added], NULL, NULL, false);
+	foreach(lc, tk_find_rows("unrestored", NULL))
+	{
+		const		RangeVar *name = name_hiding_table(lfirst(lc));
+
+		if (name != NULL)
+			tk_vacate_unrestored_name(lfirst(lc), name);
+	}
 	tk_end_privileged(&saved);
 	SPI_finish();
 }
@@ -203,6 +232,28 @@ check_options_loaded(const TkDefinition *d)
 						 ACCEPT_LOSS, quote_literal_cstr(d->name))));
 }
 
+/* Gives their masks back to the tables that were loaded after the options, and before this call of resume(). */
+static void
+return_masks(const TkDefinition *d)
+{
+	ListCell   *lc;
+
+	foreach(lc, tk_find_rows("unrestored", TK_CELLS(TK_OF_PIPELINE(d->pipeline_id))))
+	{
+		const TkRow *row = (const TkRow *) lfirst(lc);
+		const		RangeVar *name = name_hiding_table(row);
+		Oid			relid = name != NULL ? RangeVarGetRelid(name, NoLock, true) : InvalidOid;
+		Jsonb	   *options = OidIsValid(relid) ? DatumGetJsonbP(tk_get_value(row, "options")) : tk_no_options();
+
+		if (!tk_has_option(options, "mask"))
+			continue;
+		tk_add_masks(d, relid, tk_get_option(options, "mask"), tk_no_options());
+		if (!tk_is_null(row, "kept_hidden"))
+			tk_mark_kept_masks(d, relid, tk_list_option_names(DatumGetJsonbP(tk_get_value(row, "kept_hidden"))), false);
+		(void) tk_update_row(row, TK_CELLS(TK_CELL("options", JsonbPGetDatum(tk_remove_option(options, "mask")))));
+	}
+}
+
 /*
  * A mask also holds for the tables above and below its table.  Nothing tells any more which ones these were, so every
  * column with the same name may have lost it.
@@ -268,6 +319,7 @@ tk_check_restored_options(const TkDefinition *d)
 	if (!has_catalog())
 		return;
 	check_options_loaded(d);
+	return_masks(d);
 	check_lost_masks(d, tables);
 	warn_of_missing_tables(d);
 	tk_forget_restore(d->pipeline_id);

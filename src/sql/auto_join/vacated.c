@@ -173,6 +173,21 @@ tk_vacate_name(const TkDefinition *d, const char *schema, const char *name, cons
 						   TK_CELL("since", TimestampTzGetDatum(GetCurrentTimestamp()))));
 }
 
+void
+tk_vacate_unrestored_name(const TkRow *row, const RangeVar * name)
+{
+	Datum		nothing = PointerGetDatum(strlist_to_textarray(NIL));
+	TkCell		kept = {"kept_hidden", tk_get_value(row, "kept_hidden"), tk_is_null(row, "kept_hidden")};
+
+	tk_insert_row("vacated_name",
+				  TK_CELLS(TK_CELL("pipeline_id", tk_get_value(row, "pipeline_id")),
+						   TK_CELL("schema", tk_make_name(name->schemaname)), TK_CELL("name", tk_make_name(name->relname)),
+						   TK_CELL("table", ObjectIdGetDatum(InvalidOid)), TK_CELL("options", tk_get_value(row, "options")),
+						   TK_CELL("columns", nothing), TK_CELL("types", nothing), kept,
+						   TK_CELL("had_rows", BoolGetDatum(false)),
+						   TK_CELL("since", TimestampTzGetDatum(GetCurrentTimestamp()))));
+}
+
 static TimestampTz
 get_since(const TkRow *row)
 {
@@ -250,7 +265,7 @@ tk_occupy_name(const TkDefinition *d, Oid relid)
 		return;
 	tk_inherit_kept_keys(d, relid);
 	if (vacated->kept_hidden != NULL && vacated->relid != relid)
-		tk_inherit_kept_masks(d, relid, vacated->kept_hidden);
+		tk_inherit_kept_masks(d, relid, vacated->kept_hidden, vacated->columns);
 	if (!delete_rows(find_name_of(d, relid)))
 		return;
 	foreach(lc, find_names_left_by(d, relid))

@@ -14,7 +14,7 @@
 typedef struct TkVacated
 {
 	Oid			relid;			/* the table that had the name, perhaps dropped; InvalidOid if it has taken over
-								 * another vacated name since */
+								 * another vacated name since, or was not restored */
 	Jsonb	   *options;		/* its options then, with the masks of its ancestors and descendants */
 	List	   *columns;		/* of char *: its columns then */
 	List	   *types;			/* by tk_column_types() */
@@ -31,6 +31,9 @@ extern void tk_check_version_of_options(Jsonb *options);
 
 /* Stores that the table has given up this name.  It finds options, numbers and kept_hidden by itself. */
 extern void tk_vacate_name(const TkDefinition *d, const char *schema, const char *name, const TkVacated *vacated);
+
+/* The same for a table that a dump lacks.  row: its row of kafka.unrestored. */
+extern void tk_vacate_unrestored_name(const TkRow *row, const RangeVar * name);
 
 /* If another table has vacated the name that this table has now, returns what is known of that; otherwise NULL. */
 extern TkVacated *tk_find_vacated(const TkDefinition *d, Oid relid);

@@ -34,6 +34,7 @@
 #include "sql/tables/masked.h"
 #include "sql/tables/selection.h"
 #include "sql/tables/tables.h"
+#include "sql/warnings/kept_hidden.h"
 #include "sql/warnings/masked_topics.h"
 
 static List *
@@ -123,7 +124,7 @@ follow_column(const RenameStmt * stmt)
  * for a rule under a former name.
  */
 static void
-leave_mask_behind(const TkDefinition *d, Oid relid, const char *column, Jsonb *masks)
+leave_mask_behind(const TkDefinition *d, Oid relid, const char *column, Jsonb *masks, const List *departed)
 {
 	if (get_attnum(relid, column) <= 0 || tk_has_option(collect_masks(d, list_make1_oid(relid), true), column) ||
 		OidIsValid(tk_find_masking_relative(d, relid, column)))
@@ -132,7 +133,7 @@ leave_mask_behind(const TkDefinition *d, Oid relid, const char *column, Jsonb *m
 		tk_warn_at_return(d, relid, column);
 	else if (get_rel_relkind(relid) == RELKIND_PARTITIONED_TABLE || tk_rules_of(d) != NIL)
 	{
-		tk_add_masks(d, relid, tk_pick_option(masks, column, column), tk_no_options());
+		tk_copy_masks(d, relid, tk_pick_option(masks, column, column), tk_no_options(), departed);
 		tk_masks_change(relid);
 		ereport(NOTICE,
 				(errmsg("pipeline \"%s\" still masks column \"%s\" of table %s", d->name, column,
@@ -148,14 +149,15 @@ leave_mask_behind(const TkDefinition *d, Oid relid, const char *column, Jsonb *m
 static void
 leave_masks_behind(const TkDefinition *d, Oid relid, Oid parent)
 {
-	Jsonb	   *masks = collect_masks(d, tk_tables_below(list_make1_oid(relid)), true);
+	List	   *departed = tk_tables_below(list_make1_oid(relid));
+	Jsonb	   *masks = collect_masks(d, departed, true);
 	ListCell   *above;
 	ListCell   *lc;
 
 	foreach(above, JB_ROOT_COUNT(masks) > 0 ? tk_tables_above(list_make1_oid(parent)) : NIL)
 	{
 		foreach(lc, tk_list_option_names(masks))
-			leave_mask_behind(d, lfirst_oid(above), lfirst(lc), masks);
+			leave_mask_behind(d, lfirst_oid(above), lfirst(lc), masks, departed);
 	}
 }
 
@@ -266,8 +268,8 @@ keep_masks(const RangeVar * table, const RangeVar * former_parent)
 		leave_masks_behind(d, relid, parent);
 		masks = collect_masks(d, above, true);
 		if (JB_ROOT_COUNT(masks) > 0)
-			tk_add_masks(d, relid, masks,
-						 was_sent_with_root(d, relid, parent) ? collect_masks(d, above, false) : tk_no_options());
+			tk_copy_masks(d, relid, masks,
+						  was_sent_with_root(d, relid, parent) ? collect_masks(d, above, false) : tk_no_options(), above);
 		keep_selection(d, relid, above);
 	}
 	follow_rules(tk_keep_detached_hidden, table, former_parent);

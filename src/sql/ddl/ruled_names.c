@@ -416,6 +416,11 @@ tk_keep_attached_hidden(const TkDefinition *d, Oid relid, Oid parent)
 			former.lapse = LAPSE_CATCH_ALL;
 		keep_hidden(&former);
 	}
+	foreach(lc, tk_oids_in_set(tk_tables_below(list_make1_oid(relid)), tk_tables_with_masks(d->pipeline_id)))
+	{
+		if (find_judged_table(d, lfirst_oid(lc)) != lfirst_oid(lc))
+			tk_move_kept_masks(d, lfirst_oid(lc), find_judged_table(d, lfirst_oid(lc)));
+	}
 }
 
 void

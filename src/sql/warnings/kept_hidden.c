@@ -12,12 +12,14 @@
 
 #include "catalog/pg_inherits.h"
 #include "utils/builtins.h"
+#include "utils/lsyscache.h"
 
 #include "server/catalog/proposals.h"
 #include "server/catalog/warnings.h"
 #include "server/options/dated_options.h"
 #include "server/options/option_values.h"
 #include "server/table/column_masks.h"
+#include "server/table/table_key.h"
 #include "sql/tables/masked.h"
 #include "sql/warnings/kept_hidden.h"
 
@@ -149,11 +151,80 @@ tk_mark_kept_masks(const TkDefinition *d, Oid relid, const List *names, bool war
 	store_and_warn(d, relid, kept, warns);
 }
 
+/* If the table lacks such a column, all its new columns are omitted in its place (auto_join/inherited.c). */
 void
-tk_inherit_kept_masks(const TkDefinition *d, Oid relid, Jsonb *kept)
+tk_inherit_kept_masks(const TkDefinition *d, Oid relid, Jsonb *kept, const List *former_columns)
 {
-	if (JB_ROOT_COUNT(kept) > 0)
-		store_and_warn(d, relid, tk_merge_options(tk_load_kept_names(d, relid), kept), true);
+	bool		lacks_column = false;
+	const ListCell *lc;
+
+	if (JB_ROOT_COUNT(kept) == 0)
+		return;
+	foreach(lc, former_columns)
+		lacks_column |= tk_has_option(kept, lfirst(lc)) && get_attnum(relid, lfirst(lc)) <= 0;
+	foreach(lc, tk_list_columns(relid))
+	{
+		const char *name = ((const TkColumnMask *) lfirst(lc))->name;
+
+		if (lacks_column && !tk_has_column(former_columns, name))
+			kept = set_name(kept, name, true);
+	}
+	store_and_warn(d, relid, tk_merge_options(tk_load_kept_names(d, relid), kept), true);
+}
+
+void
+tk_copy_masks(const TkDefinition *d, Oid relid, Jsonb *others, Jsonb *new, const List *from)
+{
+	Jsonb	   *before = tk_load_mask_option(d, relid);
+	Jsonb	   *after;
+	List	   *names = NIL;
+	const ListCell *table;
+	ListCell   *lc;
+
+	tk_add_masks(d, relid, others, new);
+	after = tk_load_mask_option(d, relid);
+	foreach(table, from)
+	{
+		foreach(lc, tk_list_option_names(tk_load_kept_names(d, lfirst_oid(table))))
+		{
+			if (!are_equal(tk_get_option(before, lfirst(lc)), tk_get_option(after, lfirst(lc))))
+				names = lappend(names, lfirst(lc));
+		}
+	}
+	if (names != NIL)
+		tk_mark_kept_masks(d, relid, names, false);
+}
+
+/* The root gets the mask that is in force, because its own would come before the stricter one of another partition. */
+void
+tk_move_kept_masks(const TkDefinition *d, Oid relid, Oid root)
+{
+	List	   *kept = tk_list_option_names(tk_load_kept_names(d, relid));
+	const List *columns = kept != NIL ? tk_find_column_masks(d, root, tk_load_table_entry(d, root)) : NIL;
+	Jsonb	   *moved = tk_no_options();
+	Jsonb	   *left = tk_load_mask_option(d, relid);
+	ListCell   *lc;
+
+	if (kept == NIL)
+		return;
+	foreach(lc, kept)
+	{
+		const TkColumnMask *column = tk_column_by_name(columns, lfirst(lc));
+
+		/* A child may have more columns than its parent. */
+		if (column->number == 0 && get_attnum(relid, lfirst(lc)) > 0)
+			continue;
+		if (column->mask != NULL && !tk_has_option(tk_load_mask_option(d, root), lfirst(lc)))
+			moved = tk_set_option(moved, lfirst(lc), tk_format_mask(column->mask));
+		left = tk_remove_option(left, lfirst(lc));
+	}
+	if (JB_ROOT_COUNT(moved) > 0)
+	{
+		tk_add_masks(d, root, moved, tk_no_options());
+		tk_mark_kept_masks(d, root, tk_list_option_names(moved), true);
+	}
+	tk_follow_with_options(d, relid, tk_make_mask_option(left));
+	tk_tend_kept_masks(d, relid);
 }
 
 void

@@ -21,8 +21,17 @@ extern Jsonb *tk_load_kept_masks(const TkDefinition *d, Oid relid);
 /* Marks these masks of the table's option as kept.  warns: the warning shall name them. */
 extern void tk_mark_kept_masks(const TkDefinition *d, Oid relid, const List *names, bool warns);
 
-/* The table has inherited the masks of its predecessor, for which tk_load_kept_names() has returned "kept". */
-extern void tk_inherit_kept_masks(const TkDefinition *d, Oid relid, Jsonb *kept);
+/*
+ * The table has inherited the masks of its predecessor, for which tk_load_kept_names() has returned "kept".
+ * former_columns: the predecessor's (char *), or NIL if they are unknown.
+ */
+extern void tk_inherit_kept_masks(const TkDefinition *d, Oid relid, Jsonb *kept, const List *former_columns);
+
+/* Like tk_add_masks(), for masks of the tables "from".  The copy of a kept mask is a kept one, without a warning. */
+extern void tk_copy_masks(const TkDefinition *d, Oid relid, Jsonb *others, Jsonb *new, const List *from);
+
+/* The table's rows are now sent as those of "root".  Moves its kept masks there, so that one hint reveals a column. */
+extern void tk_move_kept_masks(const TkDefinition *d, Oid relid, Oid root);
 
 /* The table's options have changed.  Takes the columns that have no mask any more out of its mark and its warning. */
 extern void tk_tend_kept_masks(const TkDefinition *d, Oid relid);

@@ -282,10 +282,13 @@ subtest 'a restore' => sub {
 
 	in_both(rules('.*\.note' => 'omit') . q(; CREATE TABLE far_unsent (id int PRIMARY KEY, note text);
 		INSERT INTO far_unsent VALUES (1, 'private'); ALTER TABLE far_unsent RENAME note TO remark));
-	system_or_bail('pg_dump', '-Fc', '-f', $dump, $node->connstr('direct'));
+	in_both("CREATE TABLE $_ (id int PRIMARY KEY, note text); ALTER TABLE $_ RENAME note TO remark")
+	  foreach qw(apart_early apart_late);
+	system_or_bail('pg_dump', '-Fc', '-f', $dump, '-T', 'apart_*', $node->connstr('direct'));
+	system_or_bail('pg_dump', '-Fc', '-f', "$dump.$_", '-t', "apart_$_", $node->connstr('direct')) foreach qw(early late);
 	in_both('CALL kafka.drop_pipeline(%p)');
 	query($node, $_) foreach 'DROP DATABASE direct (FORCE)', 'CREATE DATABASE direct';
-	system_or_bail('pg_restore', '-d', $node->connstr('direct'), $dump);
+	system_or_bail('pg_restore', '-d', $node->connstr('direct'), $_) foreach $dump, "$dump.early";
 	in_both(q(CALL kafka.resume(%p); SELECT kafka.wait_for_snapshots(%p); CALL kafka.pause(%p);
 		INSERT INTO notes VALUES (2, 'private'); DELETE FROM notes; INSERT INTO calls_1 VALUES (2, 'private');)
 		  . rules() . q(; INSERT INTO notes VALUES (3, 'open'); CALL kafka.resume(%p)));
@@ -295,6 +298,9 @@ subtest 'a restore' => sub {
 		INSERT INTO calls_1 VALUES (3, 'private'); ALTER TABLE far_unsent RENAME TO far));
 	last_is('calls_1', { id => hmac_sha256_hex(3, $secret), pin => '*' }, '... also beside a new mask');
 	last_is('far', { id => 1 }, '... and for a table that was not sent');
+	system_or_bail('pg_restore', '-d', $node->connstr('direct'), "$dump.late");
+	in_both("INSERT INTO apart_$_ VALUES (1, 'private')") foreach qw(early late);
+	last_is("apart_$_", { id => 1 }, "... and for a table that is loaded apart, $_") foreach qw(early late);
 };
 
 unlike(slurp_file($node->logfile) =~ s/STATEMENT: .*(?:\n\t.*)*//gr, qr/private/, 'the log has no hidden value');
