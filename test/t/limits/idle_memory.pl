@@ -21,6 +21,15 @@ sub memory_of
 	return wait_until { slurp_file($node->logfile, $log) =~ /; \Q$context\E: .* (\d+) used/ ? $1 : 0 } 'the process to log its memory';
 }
 
+# The same, but not in the middle of a look, which needs more memory for a moment
+sub lasting_memory_of
+{
+	my ($context) = @_;
+	my $size = 0;
+
+	return wait_until { my $last = $size; ($size = memory_of($context)) == $last && $size } 'a steady size';
+}
+
 # The pipeline notes each new table when it has looked.
 sub await_looks
 {
@@ -45,9 +54,10 @@ query($node, q(CREATE PUBLICATION everything FOR ALL TABLES WITH (publish = 'ins
 create_pipeline($node, 'idle_memory', publication => 'everything', database => 'idle', options => { snapshot => 'initial', topic_partitions => 1 });
 wait_until { query($node, 'SELECT count(finished_at) FROM kafka.snapshot', database => 'idle') == 100 } 'the copies';
 await_looks(2);
-my $before = memory_of('transactional_kafka pipeline');
+my $before = lasting_memory_of('transactional_kafka pipeline');
 await_looks(by_tier(2, 4));
-is(memory_of('transactional_kafka pipeline'), $before, 'a look for tables leaves nothing in the memory that lasts');
+is(lasting_memory_of('transactional_kafka pipeline'), $before,
+	'a look for tables leaves nothing in the memory that lasts');
 
 # From here on a pipeline has its own publications, because the copy of a user's publication waits for all open transactions,
 # also for the one that locks a table.
