@@ -183,6 +183,12 @@ ALTER TABLE wide SET SCHEMA passing_open;
 SELECT sent_as, decided_by, count(*) FROM kafka.pipeline_columns WHERE "table" = 'passing_open.wide'::regclass
 GROUP BY 1, 2 ORDER BY 1;
 ROLLBACK;
+-- A replaced value tells more than an omitted one, namely whether it is null.
+BEGIN;
+SELECT FROM kafka.dismiss_warnings('regress_rules');
+SELECT FROM kafka.set_table('regress_rules', 'orders', '{"mask": {"email": {"replace": "*"}}}');
+SELECT "table", kind FROM kafka.warnings WHERE pipeline = 'regress_rules';
+ROLLBACK;
 -- A table that gets its own name back is no swap.
 BEGIN;
 ALTER TABLE orders RENAME TO away;

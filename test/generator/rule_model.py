@@ -127,7 +127,8 @@ class Model:
     def is_covered(self, table, column):
         """Does a rule hide at least as much as the column's own mask?"""
         own, ruled = table.masks[column], self.find_rule(table, column)[1]
-        return count_shown(ruled) <= count_shown(own) and (ruled != "hash" or own == "hash")
+        return (count_shown(ruled) <= count_shown(own) and (ruled != "hash" or own == "hash")
+                and (own != "omit" or ruled == "omit"))
 
     def rename_mask(self, table, old, new):
         """Both names have the mask, unless it was only kept and a rule now takes its place."""

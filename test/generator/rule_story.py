@@ -230,13 +230,14 @@ def add_table(writer, table):
 
 
 def back_up(writer, table, name=None):
+    """DETACH CONCURRENTLY leaves a check of the column p, which the new rows of the copy would fail."""
     backup = writer.design_copy(table, name or writer.new_name("backup"))
     if writer.random.random() < 0.3:
         writer.run(f"CREATE TABLE {backup.sql} AS TABLE {table.sql}")
         writer.run(f"ALTER TABLE {backup.sql} ADD PRIMARY KEY ({identifier(table.key)}, p)")
         writer.adopt(backup)
     else:
-        writer.run(f"CREATE TABLE {backup.sql} (LIKE {table.sql} INCLUDING ALL)")
+        writer.run(f"CREATE TABLE {backup.sql} (LIKE {table.sql} INCLUDING ALL EXCLUDING CONSTRAINTS)")
         writer.adopt(backup)
         writer.run(f"INSERT INTO {backup.sql} SELECT * FROM {table.sql}")
     writer.release()

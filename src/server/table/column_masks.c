@@ -296,7 +296,10 @@ tk_masks_alike(const TkMask *a, const TkMask *b)
 bool
 tk_shows_more(const TkMask *old, const TkMask *new)
 {
-	return tk_reveals(old, new) || (tk_spoils_key(old) && new != NULL && new->kind == TK_MASK_HASH);
+	if (old == NULL || new == NULL)
+		return old != NULL;
+	return tk_reveals(old, new) || (tk_spoils_key(old) && new->kind == TK_MASK_HASH) ||
+		(old->kind == TK_MASK_OMIT && new->kind == TK_MASK_REPLACE);
 }
 
 bool

@@ -83,7 +83,7 @@ extern TkMask *tk_copy_mask(const TkMask *mask, const char *column);
 
 /*
  * These compare two masks, where NULL stands for none.  Do the records have the same values?  Do they tell consumers
- * more, if only by a hash?  Do they have characters of a value that the old mask has hidden?
+ * more, if only a hash or whether the value is null?  Do they have characters of a value that the old mask has hidden?
  */
 extern bool tk_masks_alike(const TkMask *a, const TkMask *b);
 extern bool tk_shows_more(const TkMask *old, const TkMask *new);
