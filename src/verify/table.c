@@ -332,6 +332,21 @@ note_topic(TkComparison *c)
 		(tk_pipeline->options->toast == TK_TOAST_FETCH || may_be_compacted(c->topic));
 }
 
+/*
+ * Checks the plan of auto_repair after the snapshot was taken, so the check sees all DDL that the snapshot sees.  If a
+ * partition was dropped since the plan, the attempt ends before the partition's keys are found stale.  If a relay's
+ * copy has come into doubt, the attempt is postponed, and doesn't count as one that was futile.
+ */
+static void
+check_automatic_repair(const TkComparison *c)
+{
+	if (!c->request->automatic)
+		return;
+	SPI_connect();
+	tk_check_attempt();
+	SPI_finish();
+}
+
 void
 tk_describe_compared_table(TkComparison *c)
 {
@@ -342,19 +357,10 @@ tk_describe_compared_table(TkComparison *c)
 	tk_tell_absent_from_null(tk_reader, (c->warned_kinds & REUSED_AND_MOVED) == REUSED_AND_MOVED);
 	if (describe_table(c) != NIL)
 		note_topic(c);
+	PushActiveSnapshot(GetTransactionSnapshot());
+	check_automatic_repair(c);
+	PopActiveSnapshot();
 	end_step();
-}
-
-/*
- * Checks the plan of auto_repair after the snapshot was taken, so the check sees all DDL that the snapshot sees.  If a
- * partition was dropped since the plan, the attempt ends before the partition's keys are found stale.
- */
-static void
-check_automatic_repair(void)
-{
-	SPI_connect();
-	tk_check_attempt();
-	SPI_finish();
 }
 
 static void
@@ -381,8 +387,7 @@ tk_read_compared_table(TkComparison *c)
 	 * Lock first, then take the snapshot: a rewriting ALTER TABLE makes a table look empty to older snapshots.
 	 */
 	PushActiveSnapshot(GetTransactionSnapshot());
-	if (c->request->automatic)
-		check_automatic_repair();
+	check_automatic_repair(c);
 	if (members != NIL && c->request->automatic && c->request->delete_stale)
 		load_protections(c);
 	TK_FAILPOINT(VERIFY_TABLE_LOCKED);

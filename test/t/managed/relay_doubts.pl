@@ -146,6 +146,21 @@ foreach my $table (qw(emptied stale shifted swapped filled moved))
 		"the topic of $table has all values");
 }
 
+# The copy comes into doubt after auto_repair has planned its repair, which waits for the copy's lock.
+my $holder  = open_session($relay);
+my $attempt = q(SELECT failures, auto_repair FROM kafka.warning WHERE "table" = 'filled'::regclass AND kind = 'skipped');
+
+set_failpoint($relay, 'relay-ranges-read:wait');
+$holder->('BEGIN; LOCK filled');
+query($relay, q(SELECT kafka.relay_warn_unpublished('filled')));
+wait_until { query($relay, q(SELECT count(*) FROM pg_locks WHERE relation = 'filled'::regclass AND NOT granted)) }
+'the repair to begin';
+$holder->(q(SELECT kafka.relay_doubt('{filled}', 'the source has rewritten it'); COMMIT));
+like((wait_until { query($relay, "$attempt AND auto_repair <> 'a repair has begun'") } 'the end of the attempt'),
+	qr/^0\|/, "a repair that meets a copy in doubt doesn't count as futile");
+set_failpoint($relay, '');
+catch_up($relay);
+
 # A relay before version 17 would refuse that by itself.
 if (query($source, 'SHOW server_version_num') >= 170000)
 {
