@@ -77,6 +77,7 @@ my %values = (
 	pg_lsn => sub { one_of(map { "'$_'::pg_lsn" } '0/0', '0/1', 'FFFFFFFF/FFFFFFFF', '1/0') },
 	regclass => sub { one_of(q('fuzz_t'::regclass), q('pg_class'::regclass), '0::regclass', '4294967295::oid::regclass', q('kafka.pipelines'::regclass)) },
 	'regclass[]' => sub { one_of(q('{}'), q('{fuzz_t}'), q('{NULL}'), q('{fuzz_t,fuzz_t}'), q('{{fuzz_t},{pg_class}}')) },
+	'name[]' => sub { one_of(q('{}'), q('{id}'), q('{NULL}')) },
 	'text[]' => sub { one_of(q('{}'), q('{a=b}'), q('{NULL}')) },
 	smallint => sub { one_of(map { "($_)::smallint" } 0, -1, 1, 32767) },
 	'smallint[]' => sub { one_of(map { "'$_'::smallint[]" } '{}', '{1}', '{NULL}', '{0,-1,32767}', '{{1},{2}}') },
