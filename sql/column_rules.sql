@@ -189,6 +189,16 @@ SELECT FROM kafka.dismiss_warnings('regress_rules');
 SELECT FROM kafka.set_table('regress_rules', 'orders', '{"mask": {"email": {"replace": "*"}}}');
 SELECT "table", kind FROM kafka.warnings WHERE pipeline = 'regress_rules';
 ROLLBACK;
+-- So a child has to be sent again if the rules of its new parent show more.
+BEGIN;
+SELECT FROM set_rules('[{"pattern": ".*\\.id", "mask": "none"},
+	{"pattern": ".*\\.orders\\.email", "mask": {"replace": "*"}}, {"pattern": ".*", "mask": "omit"}]');
+CREATE TABLE child (LIKE orders INCLUDING ALL);
+INSERT INTO child VALUES (2);
+SELECT FROM kafka.dismiss_warnings('regress_rules');
+ALTER TABLE child INHERIT orders;
+SELECT kind FROM kafka.warnings WHERE "table" = 'child'::regclass;
+ROLLBACK;
 -- A table that gets its own name back is no swap.
 BEGIN;
 ALTER TABLE orders RENAME TO away;

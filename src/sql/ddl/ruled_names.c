@@ -339,6 +339,13 @@ tk_keep_renamed_tables_hidden(const TkDefinition *d, const List *renamed)
 		tk_review_tables(d, judged);
 }
 
+/* Returns NULL if the table isn't sent under its own name. */
+static const char *
+find_own_topic(const TkDefinition *d, Oid relid)
+{
+	return tk_publishes_table(d, relid) ? tk_topic_of_table(d, relid, tk_load_table_entry(d, relid)) : NULL;
+}
+
 /* A partition has no options yet, so it is its former root's ignore_warnings that can silence the warning. */
 void
 tk_keep_detached_hidden(const TkDefinition *d, Oid relid, Oid parent)
@@ -362,6 +369,7 @@ tk_keep_detached_hidden(const TkDefinition *d, Oid relid, Oid parent)
 			former.sources.names = tk_list_ruled_names(tk_tables_above(list_make2_oid(parent, lfirst_oid(lc))));
 		former.sources.relid = lfirst_oid(lc);
 		former.detached = was_sent_with_root;
+		former.topic = was_sent_with_root ? NULL : find_own_topic(d, lfirst_oid(lc));
 		former.quiet = entry != NULL && (entry->ignored_warnings & TK_WARNING_BIT(TK_WARNING_KEPT_HIDDEN)) != 0;
 		keep_hidden(&former);
 	}
@@ -410,6 +418,7 @@ tk_keep_attached_hidden(const TkDefinition *d, Oid relid, Oid parent)
 
 		former.sources.names = tk_list_ruled_names(tk_oids_not_in_set(tk_tables_above(own), new_ancestors));
 		former.sources.masks = list_concat(tk_load_masks(d, own), tk_load_masks(d, relatives));
+		former.topic = find_own_topic(d, lfirst_oid(lc));
 		if (!tk_any_oid(tk_tables_below(own), may_have_rows))
 			former.lapse = LAPSE_WHOLE_TABLE;
 		else if (!was_sent_alone(d, lfirst_oid(lc)))
