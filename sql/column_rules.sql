@@ -161,7 +161,9 @@ BEGIN;
 CREATE TABLE child (id int PRIMARY KEY, note text, email text);
 SELECT FROM set_rules('[{"pattern": ".*\\.note", "mask": "omit"}]');
 ALTER TABLE child RENAME note TO state;
+SELECT FROM kafka.dismiss_warnings('regress_rules');
 ALTER TABLE child INHERIT orders;
+SELECT reason FROM kafka.warnings WHERE kind = 'kept_hidden';
 DROP TABLE child;
 SELECT FROM kafka.set_table('regress_rules', 'orders', '{"mask": {"email": "omit"}}');
 TABLE kept;
@@ -169,6 +171,15 @@ CREATE TABLE orders_new (id int PRIMARY KEY, total text, email text);
 DROP TABLE orders;
 ALTER TABLE orders_new RENAME TO orders;
 SELECT FROM kafka.set_table('regress_rules', 'orders', '{"mask": {"email": {"truncate": 1}}}');
+TABLE kept;
+ROLLBACK;
+-- A table that takes a name gets its kept masks without the option follow too.
+BEGIN;
+SELECT FROM kafka.alter_pipeline('regress_rules', '{"follow": null}');
+ALTER TABLE orders RENAME email TO total;
+DROP TABLE orders;
+CREATE TABLE orders (id int PRIMARY KEY, total text);
+SELECT FROM kafka.add_table('regress_rules', 'orders');
 TABLE kept;
 ROLLBACK;
 -- The names of many kept masks don't count for the size of the options.

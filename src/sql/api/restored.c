@@ -305,8 +305,7 @@ warn_of_missing_tables(const TkDefinition *d)
 		ereport(WARNING,
 				(errmsg("table %s was not restored, so pipeline \"%s\" forgets its options",
 						SPI_getvalue(SPI_tuptable->vals[row], SPI_tuptable->tupdesc, 1), d->name),
-				 errdetail("They were %s. A new table with this name has none.",
-						   SPI_getvalue(SPI_tuptable->vals[row], SPI_tuptable->tupdesc, 2))));
+				 errdetail("They were %s.", SPI_getvalue(SPI_tuptable->vals[row], SPI_tuptable->tupdesc, 2))));
 }
 
 void

@@ -265,7 +265,8 @@ tk_occupy_name(const TkDefinition *d, Oid relid)
 		return;
 	tk_inherit_kept_keys(d, relid);
 	if (vacated->kept_hidden != NULL && vacated->relid != relid)
-		tk_inherit_kept_masks(d, relid, vacated->kept_hidden, vacated->columns);
+		tk_inherit_kept_masks(d, relid, tk_get_option(vacated->options, "mask"), vacated->kept_hidden,
+							  vacated->columns);
 	if (!delete_rows(find_name_of(d, relid)))
 		return;
 	foreach(lc, find_names_left_by(d, relid))

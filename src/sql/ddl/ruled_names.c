@@ -427,8 +427,12 @@ tk_keep_attached_hidden(const TkDefinition *d, Oid relid, Oid parent)
 	}
 	foreach(lc, tk_oids_in_set(tk_tables_below(list_make1_oid(relid)), tk_tables_with_masks(d->pipeline_id)))
 	{
-		if (find_judged_table(d, lfirst_oid(lc)) != lfirst_oid(lc))
-			tk_move_kept_masks(d, lfirst_oid(lc), find_judged_table(d, lfirst_oid(lc)));
+		Oid			judged = find_judged_table(d, lfirst_oid(lc));
+
+		if (judged != lfirst_oid(lc))
+			tk_move_kept_masks(d, lfirst_oid(lc), judged);
+		else if (tk_publishes_table(d, parent))
+			tk_renew_kept_warning(d, judged, parent);
 	}
 }
 

@@ -14,6 +14,7 @@
 #include "utils/builtins.h"
 #include "utils/lsyscache.h"
 
+#include "server/catalog/members.h"
 #include "server/catalog/proposals.h"
 #include "server/catalog/warnings.h"
 #include "server/options/dated_options.h"
@@ -129,9 +130,11 @@ store_and_warn(const TkDefinition *d, Oid relid, Jsonb *kept, bool reports)
 		tk_withdraw_warnings(d, relid, KEPT_HIDDEN, NIL);
 		return;
 	}
-	warning.reason = psprintf("table %s keeps the mask that a rule gave column \"%s\"%s under a former name",
+	warning.reason = psprintf("table %s keeps the mask that a rule gave column \"%s\"%s under a former name%s",
 							  tk_qualified_name(relid), (char *) linitial(names),
-							  list_length(names) > 1 ? psprintf(" and %d more", list_length(names) - 1) : "");
+							  list_length(names) > 1 ? psprintf(" and %d more", list_length(names) - 1) : "",
+							  has_superclass(relid) && !get_rel_relispartition(relid) ?
+							  ", and that mask holds for its parents too" : "");
 	warning.hint = psprintf("Dismiss this warning if the values are to stay hidden. To reveal them, %s.",
 							tk_propose_unmasking(d, relid, names));
 	if (reports)
@@ -151,15 +154,27 @@ tk_mark_kept_masks(const TkDefinition *d, Oid relid, const List *names, bool war
 	store_and_warn(d, relid, kept, warns);
 }
 
-/* If the table lacks such a column, all its new columns are omitted in its place (auto_join/inherited.c). */
+/* If the table lacks such a column, a swap omits all its new columns in that one's place (auto_join/inherited.c). */
 void
-tk_inherit_kept_masks(const TkDefinition *d, Oid relid, Jsonb *kept, const List *former_columns)
+tk_inherit_kept_masks(const TkDefinition *d, Oid relid, Jsonb *masks, Jsonb *kept, const List *former_columns)
 {
+	Jsonb	   *own = tk_load_mask_option(d, relid);
+	Jsonb	   *lacking = tk_no_options();
 	bool		lacks_column = false;
 	const ListCell *lc;
 
 	if (JB_ROOT_COUNT(kept) == 0)
 		return;
+	foreach(lc, tk_list_option_names(kept))
+	{
+		if (!tk_has_option(own, lfirst(lc)) && get_attnum(relid, lfirst(lc)) > 0)
+			lacking = tk_merge_options(lacking, tk_pick_option(masks, lfirst(lc), lfirst(lc)));
+	}
+	if (JB_ROOT_COUNT(lacking) > 0)
+	{
+		tk_add_masks(d, relid, lacking, tk_no_options());
+		tk_masks_change(relid);
+	}
 	foreach(lc, former_columns)
 		lacks_column |= tk_has_option(kept, lfirst(lc)) && get_attnum(relid, lfirst(lc)) <= 0;
 	foreach(lc, tk_list_columns(relid))
@@ -177,22 +192,41 @@ tk_copy_masks(const TkDefinition *d, Oid relid, Jsonb *others, Jsonb *new, const
 {
 	Jsonb	   *before = tk_load_mask_option(d, relid);
 	Jsonb	   *after;
-	List	   *names = NIL;
-	const ListCell *table;
-	ListCell   *lc;
+	Jsonb	   *copied = tk_no_options();
+	const ListCell *lc;
 
 	tk_add_masks(d, relid, others, new);
 	after = tk_load_mask_option(d, relid);
-	foreach(table, from)
+	foreach(lc, from)
+		copied = tk_merge_options(copied, tk_load_kept_names(d, lfirst_oid(lc)));
+	foreach(lc, tk_list_option_names(copied))
 	{
-		foreach(lc, tk_list_option_names(tk_load_kept_names(d, lfirst_oid(table))))
-		{
-			if (!are_equal(tk_get_option(before, lfirst(lc)), tk_get_option(after, lfirst(lc))))
-				names = lappend(names, lfirst(lc));
-		}
+		if (are_equal(tk_get_option(before, lfirst(lc)), tk_get_option(after, lfirst(lc))))
+			copied = tk_remove_option(copied, lfirst(lc));
+	}
+	if (JB_ROOT_COUNT(copied) > 0)
+	{
+		Privileged	saved;
+
+		tk_begin_section(&saved);
+		store_and_warn(d, relid, tk_merge_options(tk_load_kept_names(d, relid), copied), true);
+		tk_end_section(&saved);
+	}
+}
+
+void
+tk_renew_kept_warning(const TkDefinition *d, Oid relid, Oid parent)
+{
+	List	   *names = tk_list_option_names(tk_load_kept_names(d, relid));
+	ListCell   *lc;
+
+	foreach(lc, names)
+	{
+		if (get_attnum(parent, lfirst(lc)) <= 0)
+			names = foreach_delete_current(names, lc);
 	}
 	if (names != NIL)
-		tk_mark_kept_masks(d, relid, names, false);
+		tk_mark_kept_masks(d, relid, names, true);
 }
 
 /* The root gets the mask that is in force, because its own would come before the stricter one of another partition. */

@@ -22,13 +22,17 @@ extern Jsonb *tk_load_kept_masks(const TkDefinition *d, Oid relid);
 extern void tk_mark_kept_masks(const TkDefinition *d, Oid relid, const List *names, bool warns);
 
 /*
- * The table has inherited the masks of its predecessor, for which tk_load_kept_names() has returned "kept".
- * former_columns: the predecessor's (char *), or NIL if they are unknown.
+ * The table has taken a vacated name, and gets the kept masks of its predecessor even if it gets no other option.  The
+ * predecessor had this option mask, this result of tk_load_kept_names(), and these columns (char *; NIL if unknown).
  */
-extern void tk_inherit_kept_masks(const TkDefinition *d, Oid relid, Jsonb *kept, const List *former_columns);
+extern void tk_inherit_kept_masks(const TkDefinition *d, Oid relid, Jsonb *masks, Jsonb *kept,
+								  const List *former_columns);
 
-/* Like tk_add_masks(), for masks of the tables "from".  The copy of a kept mask is a kept one, without a warning. */
+/* Like tk_add_masks(), for masks of the tables "from".  The copy of a kept mask is a kept one. */
 extern void tk_copy_masks(const TkDefinition *d, Oid relid, Jsonb *others, Jsonb *new, const List *from);
+
+/* The table's kept masks now hide the columns of a new parent too.  Warns of them even after a dismissal. */
+extern void tk_renew_kept_warning(const TkDefinition *d, Oid relid, Oid parent);
 
 /* The table's rows are now sent as those of "root".  Moves its kept masks there, so that one hint reveals a column. */
 extern void tk_move_kept_masks(const TkDefinition *d, Oid relid, Oid root);

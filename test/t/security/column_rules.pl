@@ -8,7 +8,7 @@ use Hints qw(follow_warning_hint);
 use JSON::PP qw(encode_json);
 use ManagedSource;
 use Manual qw(read_section);
-use PostgreSQL::Test::Utils qw(slurp_file system_or_bail);
+use PostgreSQL::Test::Utils qw(slurp_file system_log system_or_bail);
 use Swaps qw(kinds_of);
 use Test::More;
 use TransactionalKafka;
@@ -288,7 +288,10 @@ subtest 'a restore' => sub {
 	system_or_bail('pg_dump', '-Fc', '-f', "$dump.$_", '-t', "apart_$_", $node->connstr('direct')) foreach qw(early late);
 	in_both('CALL kafka.drop_pipeline(%p)');
 	query($node, $_) foreach 'DROP DATABASE direct (FORCE)', 'CREATE DATABASE direct';
-	system_or_bail('pg_restore', '-d', $node->connstr('direct'), $_) foreach $dump, "$dump.early";
+
+	# From version 18 on the dump adds the excluded tables to their publications, and these statements fail.
+	system_log('pg_restore', '-d', $node->connstr('direct'), $dump);
+	system_or_bail('pg_restore', '-d', $node->connstr('direct'), "$dump.early");
 	in_both(q(CALL kafka.resume(%p); SELECT kafka.wait_for_snapshots(%p); CALL kafka.pause(%p);
 		INSERT INTO notes VALUES (2, 'private'); DELETE FROM notes; INSERT INTO calls_1 VALUES (2, 'private');)
 		  . rules() . q(; INSERT INTO notes VALUES (3, 'open'); CALL kafka.resume(%p)));
@@ -301,6 +304,25 @@ subtest 'a restore' => sub {
 	system_or_bail('pg_restore', '-d', $node->connstr('direct'), "$dump.late");
 	in_both("INSERT INTO apart_$_ VALUES (1, 'private')") foreach qw(early late);
 	last_is("apart_$_", { id => 1 }, "... and for a table that is loaded apart, $_") foreach qw(early late);
+};
+
+subtest 'a table is loaded after a restore, into a publication FOR ALL TABLES' => sub {
+	my $dump = $node->basedir . '/all';
+
+	@databases = ('everything');
+	query($node, 'CREATE DATABASE everything');
+	create_server($node, database => 'everything');
+	in_both('CREATE TABLE late (id int PRIMARY KEY, note text); CREATE PUBLICATION everything FOR ALL TABLES');
+	create_pipeline($node, 'ruled_everything', database => 'everything', publication => 'everything',
+		options => { envelope => 'plain', column_rules => [ { pattern => '.*\.note', mask => 'omit' } ] });
+	in_both(q(ALTER TABLE late RENAME note TO remark; CALL kafka.pause(%p); INSERT INTO late VALUES (1, 'private')));
+	system_or_bail('pg_dump', '-Fc', '-f', "$dump$_", $_, 'late', $node->connstr('everything')) foreach qw(-T -t);
+	in_both('CALL kafka.drop_pipeline(%p)');
+	query($node, $_) foreach 'DROP DATABASE everything (FORCE)', 'CREATE DATABASE everything';
+	system_or_bail('pg_restore', '-d', $node->connstr('everything'), "$dump-T");
+	in_both('CALL kafka.resume(%p)');
+	system_or_bail('pg_restore', '-d', $node->connstr('everything'), "$dump-t");
+	last_is('late', { id => 1 }, 'it has its kept mask');
 };
 
 unlike(slurp_file($node->logfile) =~ s/STATEMENT: .*(?:\n\t.*)*//gr, qr/private/, 'the log has no hidden value');
