@@ -1201,6 +1201,12 @@ BEGIN
 	IF NOT is_new THEN
 		PERFORM kafka.relay_follow_name('TABLE', (SELECT reltype FROM pg_class WHERE oid = known."table"), received);
 	END IF;
+
+	-- Rules for columns ask at the ATTACH whether the table has rows, which a copy in doubt can't tell.
+	IF NOT is_new AND received @> '{"attached_empty": true}' THEN
+		UPDATE kafka.relay_table SET description = description || '{"attached_empty": true}'
+		WHERE "table" = known."table";
+	END IF;
 	LOOP
 		BEGIN
 			IF is_new THEN
@@ -1276,7 +1282,7 @@ BEGIN
 		PERFORM kafka.relay_doubt(ARRAY[known."table"], 'no event trigger has reported a migration');
 	END IF;
 	UPDATE kafka.relay_table t
-	SET description = received - '{missing_types, moved_empty, succeeds, written}'::text[]
+	SET description = received - '{attached_empty, missing_types, moved_empty, succeeds, written}'::text[]
 			|| jsonb_strip_nulls(jsonb_build_object('missing_types', missing)),
 		obstacle = hindrance.reason, obstacle_hint = hindrance.hint,
 		inserts_only = received ? 'inserts_only',

@@ -144,6 +144,11 @@ BEGIN
 			marks := marks || jsonb_build_object('moved_empty', kafka_relay_NAME.stays_empty(relid));
 		END IF;
 
+		-- Only a table that this transaction has attached is sure to be locked, so that its size needs no wait.
+		IF NOT late AND EXISTS (SELECT FROM pg_inherits WHERE inhrelid = relid AND age(xmin) <= 0) THEN
+			marks := marks || jsonb_build_object('attached_empty', pg_relation_size(relid) = 0);
+		END IF;
+
 		-- If a table is older than the patterns, its earlier changes were not wanted.
 		IF former IS DISTINCT FROM (kafka_relay_NAME.find_membership(relid)).kind THEN
 			marks := marks || (

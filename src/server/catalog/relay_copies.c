@@ -95,13 +95,24 @@ tk_has_doubted_copy(const List *relids)
 	return false;
 }
 
+/* Returns a member of the copy's description, or NULL.  copy: may be NULL. */
+static const JsonbValue *
+find_described(const TkRow *copy, const char *key)
+{
+	if (copy == NULL || tk_is_null(copy, "description"))
+		return NULL;
+	return getKeyJsonValueFromContainer(&DatumGetJsonbP(tk_get_value(copy, "description"))->root, key,
+										(int) strlen(key), NULL);
+}
+
 /* A new copy gets its doubt only after the commands that create it. */
 bool
 tk_may_lack_source_rows(Oid relid)
 {
 	const TkRow *copy = get_rel_relkind(relid) == RELKIND_RELATION ? find_copy(relid) : NULL;
 
-	return copy != NULL && (!tk_is_null(copy, "doubt") || !DatumGetBool(tk_get_value(copy, "filled")));
+	return copy != NULL && (!tk_is_null(copy, "doubt") || !DatumGetBool(tk_get_value(copy, "filled"))) &&
+		find_described(copy, "attached_empty") == NULL;
 }
 
 bool
@@ -145,10 +156,7 @@ tk_find_copy_obstacle(Oid relid, const char **hint)
 const char *
 tk_list_uncopied_columns(Oid relid)
 {
-	const TkRow *copy = find_copy(relid);
-	const JsonbValue *names = copy == NULL || tk_is_null(copy, "description") ? NULL :
-	getKeyJsonValueFromContainer(&DatumGetJsonbP(tk_get_value(copy, "description"))->root, "generated",
-								 strlen("generated"), NULL);
+	const JsonbValue *names = find_described(find_copy(relid), "generated");
 
 	return names != NULL && names->type == jbvString ? pnstrdup(names->val.string.val, names->val.string.len) : NULL;
 }

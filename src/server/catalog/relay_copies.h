@@ -43,7 +43,7 @@ extern bool tk_is_unique_at_source(Oid relid, const List *columns);
 /* Is one of these tables a copy that awaits a comparison or new rows?  Then it may lack rows that the source has. */
 extern bool tk_has_doubted_copy(const List *relids);
 
-/* Is it a copy that may be empty although its table at the source has rows? */
+/* For ATTACH and INHERIT: is it a copy that may be empty although its table at the source has rows? */
 extern bool tk_may_lack_source_rows(Oid relid);
 
 /* Have ranges written to the copy since it was last right?  Then it may have rows that are newer than the stream. */

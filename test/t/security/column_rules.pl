@@ -148,10 +148,17 @@ subtest 'a swap and new partitions, where only allowed columns are sent' => sub 
 
 subtest 'ATTACH of a table whose copy awaits its rows' => sub {
 	migrate('CREATE TABLE orders (id int PRIMARY KEY, state text) PARTITION BY LIST (id)');
-	migrate(q(CREATE TABLE late (id int PRIMARY KEY, state text); INSERT INTO late VALUES (1, 'private')));
+	migrate(q(CREATE TABLE late (LIKE orders INCLUDING ALL); INSERT INTO late VALUES (1, 'private');
+		CREATE TABLE blank (LIKE orders INCLUDING ALL)));
 
 	# No cast gives these values, so the relay empties the copy. It can't fetch them while its supervisor waits.
 	set_failpoint($node, 'relay-ranges-read:wait');
+	query($node, q(SELECT kafka.relay_doubt('{blank}', 'the source has rewritten it')));
+	query($source, 'ALTER TABLE orders ATTACH PARTITION blank FOR VALUES IN (0)');
+	wait_until { query($node, q(SELECT relispartition FROM pg_class WHERE relname = 'blank')) eq 't' } 'the ATTACH';
+	is(query($node, q(SELECT mask FROM kafka.pipeline_tables WHERE "table" = 'orders'::regclass)), '',
+		'a table that is empty at the source hides nothing');
+	query($node, 'ALTER TABLE orders ATTACH PARTITION blank FOR VALUES IN (0)', database => 'direct');
 	foreach my $sql ('ALTER TABLE late ALTER state TYPE int USING 7',
 		q(ALTER TABLE late ALTER state TYPE text USING 'private'), 'ALTER TABLE orders ATTACH PARTITION late DEFAULT')
 	{
