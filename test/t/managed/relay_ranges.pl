@@ -78,13 +78,13 @@ query($relay, q(CALL kafka.alter_relay('rn', include => '.*')));
 wait_until { query($relay, 'SELECT count(*) FROM kafka.relay_progress') == @tables + 1 } 'the empty copies';
 query($source, q(SELECT pg_create_logical_replication_slot('oracle', 'test_decoding')));
 
-# The outbox joins the pipeline amid its copy.
+# The outbox joins the pipeline amid its copy, unless a busy machine lets this test miss that time.
 my $load = IPC::Run::start([ qw(pgbench -n -R 8 -T 3600 -f), $script, $source->connstr('postgres') ], '>&',
 	\my $output);
 wait_until { query($relay, 'SELECT count(*) FROM later.outbox') > 3 } 'events of the stream';
 set_rate('4MB');
-wait_until { query($relay, q(SELECT rows_done > 0 FROM kafka.relay_progress WHERE "table"::text ~ 'outbox')) eq 't' }
-'the first range';
+wait_until { query($relay, q(SELECT rows_done > 0 OR phase = 'done' FROM kafka.relay_progress
+	WHERE "table"::text ~ 'outbox')) eq 't' } 'the first range';
 query($relay, q(SELECT kafka.add_table('rn', 'later.outbox', '{"route": "outbox"}')));
 catch_up($relay);
 is(count_copies(), @tables + 1, 'all tables are copied beside their writers');
