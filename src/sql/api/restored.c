@@ -113,7 +113,7 @@ tk_store_restored_options(void)
 	(void) tk_execute(&move[added], NULL, NULL, false);
 	foreach(lc, tk_find_rows("unrestored", NULL))
 	{
-		const		RangeVar *name = name_hiding_table(lfirst(lc));
+		RangeVar   *name = name_hiding_table(lfirst(lc));
 
 		if (name != NULL)
 			tk_vacate_unrestored_name(lfirst(lc), name);
@@ -241,7 +241,7 @@ return_masks(const TkDefinition *d)
 	foreach(lc, tk_find_rows("unrestored", TK_CELLS(TK_OF_PIPELINE(d->pipeline_id))))
 	{
 		const TkRow *row = (const TkRow *) lfirst(lc);
-		const		RangeVar *name = name_hiding_table(row);
+		RangeVar   *name = name_hiding_table(row);
 		Oid			relid = name != NULL ? RangeVarGetRelid(name, NoLock, true) : InvalidOid;
 		Jsonb	   *options = OidIsValid(relid) ? DatumGetJsonbP(tk_get_value(row, "options")) : tk_no_options();
 
