@@ -165,7 +165,6 @@ DECLARE
 BEGIN
 	SELECT * INTO known FROM kafka.relay_table WHERE source_oid = (received ->> 'oid')::oid FOR UPDATE;
 	is_new := NOT FOUND;
-	PERFORM kafka.relay_restore_columns(kafka.relay_list_parents(received)) WHERE received ? 'parents';
 	goes_on := missing IS NOT NULL AND (received ? 'succeeds' OR kafka.relay_goes_on(known."table", received));
 	IF goes_on THEN
 		-- A hint without an obstacle is that of the warning about the omitted columns.
@@ -175,6 +174,9 @@ BEGIN
 	ELSE
 		hindrance := kafka.relay_find_obstacle(received);
 	END IF;
+
+	-- A type may be created at any moment.  If the steps above have found it, this one finds it too.
+	PERFORM kafka.relay_restore_columns(kafka.relay_list_parents(received)) WHERE received ? 'parents';
 	IF NOT is_new THEN
 		PERFORM kafka.relay_follow_name('TABLE', (SELECT reltype FROM pg_class WHERE oid = known."table"), received);
 	END IF;
