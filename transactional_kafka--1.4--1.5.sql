@@ -211,7 +211,7 @@ GRANT SELECT ON kafka.pipeline_columns TO PUBLIC;
 -- Begin of the part that "make schema" generates from src/relay/receiver
 
 CREATE FUNCTION kafka.relay_add_expressions(description jsonb) RETURNS jsonb
-LANGUAGE sql IMMUTABLE SET search_path = pg_catalog, pg_temp AS $$
+LANGUAGE sql IMMUTABLE PARALLEL SAFE SET search_path = pg_catalog, pg_temp AS $$
 	SELECT coalesce(jsonb_agg(CASE WHEN description -> 'expressions' ? (c ->> 'number')
 			AND c -> 'type' ->> 'schema' = 'pg_catalog' AND NOT c -> 'type' ? 'array'
 		THEN c || jsonb_build_object('expression', description -> 'expressions' -> (c ->> 'number')) ELSE c END
@@ -776,7 +776,7 @@ COMMENT ON FUNCTION kafka.relay_drop_range_indexes(regclass[], name) IS 'interna
 REVOKE ALL ON FUNCTION kafka.relay_drop_range_indexes(regclass[], name) FROM PUBLIC;
 
 CREATE FUNCTION kafka.relay_find_column(description jsonb, field text, value jsonb) RETURNS jsonb
-LANGUAGE sql IMMUTABLE SET search_path = pg_catalog, pg_temp AS $$
+LANGUAGE sql IMMUTABLE PARALLEL SAFE SET search_path = pg_catalog, pg_temp AS $$
 	SELECT c FROM jsonb_array_elements(description -> 'columns') c WHERE c -> field = $3
 $$;
 COMMENT ON FUNCTION kafka.relay_find_column(jsonb, text, jsonb) IS 'internal: a column of a description';
@@ -1454,7 +1454,7 @@ COMMENT ON FUNCTION kafka.relay_hand_down_not_null(regclass, name[]) IS
 REVOKE ALL ON FUNCTION kafka.relay_hand_down_not_null(regclass, name[]) FROM PUBLIC;
 
 CREATE FUNCTION kafka.relay_has_identity(description jsonb, relation jsonb) RETURNS boolean
-LANGUAGE sql IMMUTABLE SET search_path = pg_catalog, pg_temp AS $$
+LANGUAGE sql IMMUTABLE PARALLEL SAFE SET search_path = pg_catalog, pg_temp AS $$
 	SELECT description ? 'inserts_only' OR (description -> 'identity' = relation -> 'identity'
 		AND kafka.relay_list_identity(description) = kafka.relay_list_identity(relation))
 $$;
@@ -1616,7 +1616,7 @@ REVOKE ALL ON FUNCTION kafka.relay_is_reserved(name) FROM PUBLIC;
 
 CREATE FUNCTION kafka.relay_list_candidates(earlier jsonb, later jsonb, width integer, OUT number integer,
 	OUT old_name text, OUT new_name text, OUT first_place bigint, OUT last_place bigint)
-RETURNS SETOF record LANGUAGE sql IMMUTABLE SET search_path = pg_catalog, pg_temp AS $$
+RETURNS SETOF record LANGUAGE sql IMMUTABLE PARALLEL SAFE SET search_path = pg_catalog, pg_temp AS $$
 	SELECT number, o.name, n.name,
 		greatest(count(o.name || n.name) OVER before + 1, width - count(*) OVER after),
 		least(count(*) OVER before + 1, width - count(o.name || n.name) OVER after)
@@ -1632,7 +1632,7 @@ COMMENT ON FUNCTION kafka.relay_list_candidates(jsonb, jsonb, integer) IS
 REVOKE ALL ON FUNCTION kafka.relay_list_candidates(jsonb, jsonb, integer) FROM PUBLIC;
 
 CREATE FUNCTION kafka.relay_list_columns(description jsonb) RETURNS text[]
-LANGUAGE sql IMMUTABLE SET search_path = pg_catalog, pg_temp AS $$
+LANGUAGE sql IMMUTABLE PARALLEL SAFE SET search_path = pg_catalog, pg_temp AS $$
 	SELECT ARRAY(SELECT c ->> 'name' FROM jsonb_array_elements(description -> 'columns') c)
 $$;
 COMMENT ON FUNCTION kafka.relay_list_columns(jsonb) IS 'internal: the names of the columns of a description';
@@ -1661,7 +1661,7 @@ COMMENT ON FUNCTION kafka.relay_list_hashes(regclass[]) IS 'internal: the indexe
 REVOKE ALL ON FUNCTION kafka.relay_list_hashes(regclass[]) FROM PUBLIC;
 
 CREATE FUNCTION kafka.relay_list_identity(shape jsonb) RETURNS text[]
-LANGUAGE sql IMMUTABLE SET search_path = pg_catalog, pg_temp AS $$
+LANGUAGE sql IMMUTABLE PARALLEL SAFE SET search_path = pg_catalog, pg_temp AS $$
 	SELECT ARRAY(
 		SELECT c ->> 'name' FROM jsonb_array_elements(shape -> 'columns') c
 		WHERE shape ->> 'identity' IN ('d', 'i') AND (c -> 'key' = 'true'
@@ -1740,7 +1740,7 @@ COMMENT ON FUNCTION kafka.relay_list_streamed_rows(regclass, bigint) IS
 REVOKE ALL ON FUNCTION kafka.relay_list_streamed_rows(regclass, bigint) FROM PUBLIC;
 
 CREATE FUNCTION kafka.relay_list_uncertain(names text[], numbers integer[], earlier jsonb, later jsonb, hidden text[])
-RETURNS integer[] LANGUAGE sql IMMUTABLE SET search_path = pg_catalog, pg_temp AS $$
+RETURNS integer[] LANGUAGE sql IMMUTABLE PARALLEL SAFE SET search_path = pg_catalog, pg_temp AS $$
 	WITH candidates AS (
 		SELECT *, array_position(numbers, number) AS place,
 			old_name = ANY (hidden) OR (old_name IS NOT NULL AND new_name = ANY (hidden)) AS may_be_hidden,
@@ -1797,7 +1797,7 @@ COMMENT ON FUNCTION kafka.relay_note_start(text) IS 'internal: notes the earlies
 REVOKE ALL ON FUNCTION kafka.relay_note_start(text) FROM PUBLIC;
 
 CREATE FUNCTION kafka.relay_number_columns(names text[], earlier jsonb, later jsonb) RETURNS integer[]
-LANGUAGE plpgsql IMMUTABLE SET search_path = pg_catalog, pg_temp AS $$
+LANGUAGE plpgsql IMMUTABLE PARALLEL SAFE SET search_path = pg_catalog, pg_temp AS $$
 DECLARE
 	same jsonb := CASE names WHEN kafka.relay_list_columns(earlier) THEN earlier
 		WHEN kafka.relay_list_columns(later) THEN later END;
@@ -1905,7 +1905,7 @@ COMMENT ON FUNCTION kafka.relay_release_type(regtype) IS 'internal: takes a comp
 REVOKE ALL ON FUNCTION kafka.relay_release_type(regtype) FROM PUBLIC;
 
 CREATE FUNCTION kafka.relay_replace_columns(description jsonb, columns jsonb) RETURNS jsonb
-LANGUAGE sql IMMUTABLE SET search_path = pg_catalog, pg_temp AS $$
+LANGUAGE sql IMMUTABLE PARALLEL SAFE SET search_path = pg_catalog, pg_temp AS $$
 	SELECT description - '{primary_key, identity_index}'::text[]
 		|| jsonb_build_object('columns', columns, 'last_column', greatest((description -> 'last_column')::integer,
 			(SELECT max(number) FROM jsonb_to_recordset(columns) c (number integer) WHERE number <= 1600)))

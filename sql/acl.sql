@@ -50,6 +50,8 @@ UNION ALL SELECT proname FROM pg_proc WHERE pronamespace = 'kafka'::regnamespace
 SELECT oid::regprocedure FROM pg_proc WHERE pronamespace = 'kafka'::regnamespace AND prosecdef;
 SELECT oid::regprocedure, proparallel FROM pg_proc
 WHERE pronamespace = 'kafka'::regnamespace AND proparallel <> 'u' ORDER BY 1::text COLLATE "C";
+-- PostgreSQL's own test opr_sanity demands that immutable functions are parallel safe.
+SELECT proname FROM pg_proc WHERE pronamespace = 'kafka'::regnamespace AND provolatile = 'i' AND proparallel = 'u';
 -- A view that hides rows must filter them before it calls functions of the user.
 SELECT oid::regclass FROM pg_class WHERE relnamespace = 'kafka'::regnamespace AND relkind = 'v'
 	AND NOT coalesce('security_barrier=true' = ANY (reloptions) OR 'security_barrier' = ANY (reloptions), false) ORDER BY 1::text COLLATE "C";

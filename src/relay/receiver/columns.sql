@@ -73,7 +73,7 @@ COMMENT ON FUNCTION kafka.relay_check_unlisted(regclass, smallint) IS 'internal:
 -- Returns the columns of a table's description, with the "expression" of each default that is no constant.  Schemas of
 -- records have defaults only for PostgreSQL's own types.
 CREATE FUNCTION kafka.relay_add_expressions(description jsonb) RETURNS jsonb
-LANGUAGE sql IMMUTABLE SET search_path = pg_catalog, pg_temp AS $$
+LANGUAGE sql IMMUTABLE PARALLEL SAFE SET search_path = pg_catalog, pg_temp AS $$
 	SELECT coalesce(jsonb_agg(CASE WHEN description -> 'expressions' ? (c ->> 'number')
 			AND c -> 'type' ->> 'schema' = 'pg_catalog' AND NOT c -> 'type' ? 'array'
 		THEN c || jsonb_build_object('expression', description -> 'expressions' -> (c ->> 'number')) ELSE c END

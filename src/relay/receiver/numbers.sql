@@ -6,13 +6,13 @@
 -- and others added.  Then names decide, and a column that may be a hidden one is "uncertain": its values aren't sent.
 
 CREATE FUNCTION kafka.relay_list_columns(description jsonb) RETURNS text[]
-LANGUAGE sql IMMUTABLE SET search_path = pg_catalog, pg_temp AS $$
+LANGUAGE sql IMMUTABLE PARALLEL SAFE SET search_path = pg_catalog, pg_temp AS $$
 	SELECT ARRAY(SELECT c ->> 'name' FROM jsonb_array_elements(description -> 'columns') c)
 $$;
 COMMENT ON FUNCTION kafka.relay_list_columns(jsonb) IS 'internal: the names of the columns of a description';
 
 CREATE FUNCTION kafka.relay_find_column(description jsonb, field text, value jsonb) RETURNS jsonb
-LANGUAGE sql IMMUTABLE SET search_path = pg_catalog, pg_temp AS $$
+LANGUAGE sql IMMUTABLE PARALLEL SAFE SET search_path = pg_catalog, pg_temp AS $$
 	SELECT c FROM jsonb_array_elements(description -> 'columns') c WHERE c -> field = $3
 $$;
 COMMENT ON FUNCTION kafka.relay_find_column(jsonb, text, jsonb) IS 'internal: a column of a description';
@@ -20,7 +20,7 @@ COMMENT ON FUNCTION kafka.relay_find_column(jsonb, text, jsonb) IS 'internal: a 
 -- Lists the columns that a message with so many may have, each with its first and last possible place there.
 CREATE FUNCTION kafka.relay_list_candidates(earlier jsonb, later jsonb, width integer, OUT number integer,
 	OUT old_name text, OUT new_name text, OUT first_place bigint, OUT last_place bigint)
-RETURNS SETOF record LANGUAGE sql IMMUTABLE SET search_path = pg_catalog, pg_temp AS $$
+RETURNS SETOF record LANGUAGE sql IMMUTABLE PARALLEL SAFE SET search_path = pg_catalog, pg_temp AS $$
 	SELECT number, o.name, n.name,
 		greatest(count(o.name || n.name) OVER before + 1, width - count(*) OVER after),
 		least(count(*) OVER before + 1, width - count(o.name || n.name) OVER after)
@@ -36,7 +36,7 @@ COMMENT ON FUNCTION kafka.relay_list_candidates(jsonb, jsonb, integer) IS
 
 -- Numbers above 1600 are no column's, so the next description replaces such a column.
 CREATE FUNCTION kafka.relay_number_columns(names text[], earlier jsonb, later jsonb) RETURNS integer[]
-LANGUAGE plpgsql IMMUTABLE SET search_path = pg_catalog, pg_temp AS $$
+LANGUAGE plpgsql IMMUTABLE PARALLEL SAFE SET search_path = pg_catalog, pg_temp AS $$
 DECLARE
 	same jsonb := CASE names WHEN kafka.relay_list_columns(earlier) THEN earlier
 		WHEN kafka.relay_list_columns(later) THEN later END;
@@ -64,7 +64,7 @@ COMMENT ON FUNCTION kafka.relay_number_columns(text[], jsonb, jsonb) IS
 -- Returns those of the chosen numbers at whose places a hidden column could stand as well.  A column whose name is the
 -- same all three times is taken for itself.  A message with the earlier names is doubted only if a name has been reused.
 CREATE FUNCTION kafka.relay_list_uncertain(names text[], numbers integer[], earlier jsonb, later jsonb, hidden text[])
-RETURNS integer[] LANGUAGE sql IMMUTABLE SET search_path = pg_catalog, pg_temp AS $$
+RETURNS integer[] LANGUAGE sql IMMUTABLE PARALLEL SAFE SET search_path = pg_catalog, pg_temp AS $$
 	WITH candidates AS (
 		SELECT *, array_position(numbers, number) AS place,
 			old_name = ANY (hidden) OR (old_name IS NOT NULL AND new_name = ANY (hidden)) AS may_be_hidden,

@@ -7,7 +7,7 @@
 
 -- Returns the columns of the replica identity, of a description or of a Relation message.  None for FULL.
 CREATE FUNCTION kafka.relay_list_identity(shape jsonb) RETURNS text[]
-LANGUAGE sql IMMUTABLE SET search_path = pg_catalog, pg_temp AS $$
+LANGUAGE sql IMMUTABLE PARALLEL SAFE SET search_path = pg_catalog, pg_temp AS $$
 	SELECT ARRAY(
 		SELECT c ->> 'name' FROM jsonb_array_elements(shape -> 'columns') c
 		WHERE shape ->> 'identity' IN ('d', 'i') AND (c -> 'key' = 'true'
@@ -17,7 +17,7 @@ $$;
 COMMENT ON FUNCTION kafka.relay_list_identity(jsonb) IS 'internal: the columns of a replica identity';
 
 CREATE FUNCTION kafka.relay_has_identity(description jsonb, relation jsonb) RETURNS boolean
-LANGUAGE sql IMMUTABLE SET search_path = pg_catalog, pg_temp AS $$
+LANGUAGE sql IMMUTABLE PARALLEL SAFE SET search_path = pg_catalog, pg_temp AS $$
 	SELECT description ? 'inserts_only' OR (description -> 'identity' = relation -> 'identity'
 		AND kafka.relay_list_identity(description) = kafka.relay_list_identity(relation))
 $$;
@@ -46,7 +46,7 @@ COMMENT ON FUNCTION kafka.relay_trusts_relation(jsonb) IS 'internal: whether a R
 
 -- Returns a description with other columns.  Its keys follow their columns, or go with them.
 CREATE FUNCTION kafka.relay_replace_columns(description jsonb, columns jsonb) RETURNS jsonb
-LANGUAGE sql IMMUTABLE SET search_path = pg_catalog, pg_temp AS $$
+LANGUAGE sql IMMUTABLE PARALLEL SAFE SET search_path = pg_catalog, pg_temp AS $$
 	SELECT description - '{primary_key, identity_index}'::text[]
 		|| jsonb_build_object('columns', columns, 'last_column', greatest((description -> 'last_column')::integer,
 			(SELECT max(number) FROM jsonb_to_recordset(columns) c (number integer) WHERE number <= 1600)))

@@ -19,8 +19,8 @@ my %known = (
 	# These list catalogs, which have our objects too.
 	(map { $_ => qr/$layout|^>.*(?:kafka|tk_1_)|^> +$/ } qw(event_trigger foreign_data opr_sanity publication)),
 
-	# Two of our columns have another storage than their type.
-	type_sanity => qr/$layout|^> +\d+ \| (?:options|hashes) /,
+	# Three of our columns have another storage than their type.
+	type_sanity => qr/$layout|^> +\d+ \| (?:options|hashes|keys) /,
 
 	# It lists its locks. We read our own tables, and the key of the altered one.
 	alter_table => qr/$layout|^>  (?:pipeline|warning|replica_identity|relay_table|alterlock_pkey)\w* +\| AccessShareLock$/,
