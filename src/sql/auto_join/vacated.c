@@ -181,8 +181,9 @@ tk_vacate_unrestored_name(const TkRow *row, const RangeVar * name)
 
 	tk_insert_row("vacated_name",
 				  TK_CELLS(TK_CELL("pipeline_id", tk_get_value(row, "pipeline_id")),
-						   TK_CELL("schema", tk_make_name(name->schemaname)), TK_CELL("name", tk_make_name(name->relname)),
-						   TK_CELL("table", ObjectIdGetDatum(InvalidOid)), TK_CELL("options", tk_get_value(row, "options")),
+						   TK_CELL("schema", tk_make_name(name->schemaname)),
+						   TK_CELL("name", tk_make_name(name->relname)), TK_CELL("table", ObjectIdGetDatum(InvalidOid)),
+						   TK_CELL("options", tk_get_value(row, "options")),
 						   TK_CELL("columns", nothing), TK_CELL("types", nothing), kept,
 						   TK_CELL("had_rows", BoolGetDatum(false)),
 						   TK_CELL("since", TimestampTzGetDatum(GetCurrentTimestamp()))));

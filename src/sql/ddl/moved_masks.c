@@ -269,7 +269,8 @@ keep_masks(const RangeVar * table, const RangeVar * former_parent)
 		masks = collect_masks(d, above, true);
 		if (JB_ROOT_COUNT(masks) > 0)
 			tk_copy_masks(d, relid, masks,
-						  was_sent_with_root(d, relid, parent) ? collect_masks(d, above, false) : tk_no_options(), above);
+						  was_sent_with_root(d, relid, parent) ? collect_masks(d, above, false) : tk_no_options(),
+						  above);
 		keep_selection(d, relid, above);
 	}
 	follow_rules(tk_keep_detached_hidden, table, former_parent);

@@ -148,7 +148,8 @@ foreach my $table (qw(emptied stale shifted swapped filled moved))
 
 # The copy comes into doubt after auto_repair has planned its repair, which waits for the copy's lock.
 my $holder  = open_session($relay);
-my $attempt = q(SELECT failures, auto_repair FROM kafka.warning WHERE "table" = 'filled'::regclass AND kind = 'skipped');
+my $attempt = q(SELECT failures, auto_repair FROM kafka.warning
+	WHERE "table" = 'filled'::regclass AND kind = 'skipped');
 
 set_failpoint($relay, 'relay-ranges-read:wait');
 $holder->('BEGIN; LOCK filled');

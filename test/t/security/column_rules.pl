@@ -292,7 +292,8 @@ subtest 'a restore' => sub {
 	in_both("CREATE TABLE $_ (id int PRIMARY KEY, note text); ALTER TABLE $_ RENAME note TO remark")
 	  foreach qw(apart_early apart_late);
 	system_or_bail('pg_dump', '-Fc', '-f', $dump, '-T', 'apart_*', $node->connstr('direct'));
-	system_or_bail('pg_dump', '-Fc', '-f', "$dump.$_", '-t', "apart_$_", $node->connstr('direct')) foreach qw(early late);
+	system_or_bail('pg_dump', '-Fc', '-f', "$dump.$_", '-t', "apart_$_", $node->connstr('direct'))
+	  foreach qw(early late);
 	in_both('CALL kafka.drop_pipeline(%p)');
 	query($node, $_) foreach 'DROP DATABASE direct (FORCE)', 'CREATE DATABASE direct';
 
