@@ -102,15 +102,25 @@ BEGIN
 		FROM pg_inherits WHERE inhrelid = relid);
 END $$;
 
+-- Has the table no blocks?  If another transaction has locked it, the answer is no: a wait would hold the application's
+-- command up, and a timeout would leave that command without a description.
+CREATE OR REPLACE FUNCTION kafka_relay_NAME.is_empty(relid oid) RETURNS boolean
+LANGUAGE plpgsql SET lock_timeout = '1ms' AS $$
+BEGIN
+	RETURN pg_relation_size(relid) = 0;
+EXCEPTION WHEN lock_not_available THEN
+	RETURN false;
+END $$;
+
 -- Is the table empty, and will nobody else write to it before this transaction ends?  A command that changes its
 -- replica identity has such a lock already.  Asking pg_locks would take quadratic time in a large migration.
 CREATE OR REPLACE FUNCTION kafka_relay_NAME.stays_empty(relid oid) RETURNS boolean LANGUAGE plpgsql AS $$
 BEGIN
-	IF pg_relation_size(relid) > 0 THEN
+	IF NOT kafka_relay_NAME.is_empty(relid) THEN
 		RETURN false;
 	END IF;
 	EXECUTE format('LOCK TABLE ONLY %s IN SHARE MODE NOWAIT', relid::regclass);
-	RETURN pg_relation_size(relid) = 0;
+	RETURN kafka_relay_NAME.is_empty(relid);
 EXCEPTION WHEN lock_not_available OR insufficient_privilege THEN
 	RETURN false;
 END $$;
@@ -139,21 +149,22 @@ BEGIN
 		PERFORM kafka_relay_NAME.follow_identity(relid, relid = ANY (created)) WHERE NOT late;
 		former := (kafka_relay_NAME.find_membership(relid)).kind;
 		PERFORM kafka_relay_NAME.publish(relid, kafka_relay_NAME.choose_publication(relid));
-		marks := CASE WHEN relid = ANY (created) AND pg_relation_size(relid) = 0 THEN '{"empty": true}' ELSE '{}' END;
+		marks := CASE WHEN (relid = ANY (created)) IS TRUE AND kafka_relay_NAME.is_empty(relid)
+			THEN '{"empty": true}' ELSE '{}' END;
 		IF former <> (kafka_relay_NAME.find_membership(relid)).kind AND NOT late THEN
 			marks := marks || jsonb_build_object('moved_empty', kafka_relay_NAME.stays_empty(relid));
 		END IF;
 
-		-- Only a table that this transaction has attached is sure to be locked, so that its size needs no wait.
+		-- PostgreSQL doesn't report the attached table.  This test also finds those of younger transactions.
 		IF NOT late AND EXISTS (SELECT FROM pg_inherits WHERE inhrelid = relid AND age(xmin) <= 0) THEN
-			marks := marks || jsonb_build_object('attached_empty', pg_relation_size(relid) = 0);
+			marks := marks || jsonb_build_object('attached_empty', kafka_relay_NAME.is_empty(relid));
 		END IF;
 
 		-- If a table is older than the patterns, its earlier changes were not wanted.
 		IF former IS DISTINCT FROM (kafka_relay_NAME.find_membership(relid)).kind THEN
 			marks := marks || (
 				SELECT CASE WHEN age(c.xmin) >= age(p.xmin) THEN '{"unwanted_before": true}'
-					WHEN pg_relation_size(relid) > 0 THEN '{"written": true}' ELSE '{}' END::jsonb
+					WHEN NOT kafka_relay_NAME.is_empty(relid) THEN '{"written": true}' ELSE '{}' END::jsonb
 				FROM pg_class c, pg_proc p WHERE c.oid = relid AND p.oid = 'kafka_relay_NAME.matches'::regproc LIMIT 1);
 		END IF;
 		items := items || ARRAY(SELECT d || marks FROM kafka_relay_NAME.describe_table(relid) d);

@@ -86,6 +86,19 @@ has_copies($relay, $source, 'migrations at SERIALIZABLE neither wait nor conflic
 is_deeply([ map { list_changes("rg.public.serial_$_") } 0, 1 ], [ ('{"id":1} c null {"id":1,"v":1}') x 2 ],
 	'... and both are in the stream from the start');
 
+# The triggers can't tell a partition that a younger transaction has attached from one that the command has attached.
+query($source, 'SET ROLE app; CREATE TABLE ledger (id int PRIMARY KEY) PARTITION BY LIST (id)');
+$sessions[0]->('BEGIN; CREATE TABLE ledger_2 (LIKE ledger INCLUDING ALL)');
+query($source, 'SET ROLE app; CREATE TABLE ledger_1 (id int PRIMARY KEY);
+	ALTER TABLE ledger ATTACH PARTITION ledger_1 FOR VALUES IN (1)');
+$sessions[1]->('BEGIN; LOCK ledger_1');
+$sessions[0]->('ALTER TABLE ledger ATTACH PARTITION ledger_2 FOR VALUES IN (2); INSERT INTO ledger VALUES (2); COMMIT');
+$sessions[1]->('COMMIT');
+is(logged($source, qr/could not describe \w/), 0, "ATTACH doesn't wait for another partition that is locked");
+catch_up($relay);
+is_deeply([ grep { / c / } list_changes('rg.public.ledger') ], ['{"id":2} c null {"id":2}'],
+	"... and the new partition's first row goes to the topic of its root");
+
 query($source, 'SET ROLE stranger; CREATE TABLE theirs (id int PRIMARY KEY); INSERT INTO theirs VALUES (1)');
 my $hint = relay_becomes($relay, qr/^incomplete\|table public.theirs is not copied/,
 	'a table that the relay may not publish shows');
