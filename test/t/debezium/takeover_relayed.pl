@@ -6,7 +6,7 @@ use warnings;
 
 use ConnectWorker;
 use IPC::Run ();
-use JSON::PP ();
+use JSON::XS ();
 use ManagedSource;
 use PostgreSQL::Test::Utils qw(append_to_file);
 use Test::More;
@@ -76,7 +76,7 @@ $worker->start($source, \%connector, broker => broker(), database => 'shop', off
 query($source, 'CREATE ROLE reader LOGIN REPLICATION');
 $source->safe_psql('shop', query($relay, "SELECT kafka.prepare_source_sql('relieved', 'reader')"));
 query($relay, "CALL kafka.create_relay('relieved', " . quote(address_of($source, 'shop') . ' user=reader') . ')');
-my $config = JSON::PP::encode_json({
+my $config = JSON::XS::encode_json({
 	%connector, 'connector.class' => 'io.debezium.connector.postgresql.PostgresConnector',
 	'plugin.name' => 'pgoutput', 'database.dbname' => 'shop' });
 my $translation = query($relay, 'SELECT kafka.from_debezium(' . quote($config) . ", 'kafka')");
@@ -125,14 +125,14 @@ SQL
 my (%sent, %places, %schemas, %databases, %positions);
 foreach my $record (consume($topic))
 {
-	my $id = JSON::PP::decode_json($record->{key})->{payload}{id};
+	my $id = JSON::XS::decode_json($record->{key})->{payload}{id};
 	my $by = $of_connector{"$record->{partition} $record->{offset}"} ? 'connector' : 'relay';
 	my $value = defined $record->{payload} ? value($record) : undef;
 
 	push @{ $sent{$by}{$id} }, $value ? $value->{payload}{op} : 't';
 	$places{$id}{"$record->{partition} $record->{key}"} = 1;
 	next unless $value;
-	$schemas{ JSON::PP->new->canonical->encode($value->{schema}) } = 1;
+	$schemas{ JSON::XS->new->canonical->encode($value->{schema}) } = 1;
 	$databases{ $value->{payload}{source}{db} } = 1;
 	push @{ $positions{$by} }, $value->{payload}{source}{lsn};
 }
@@ -146,7 +146,7 @@ foreach my $id (keys %expected)
 }
 is_deeply(\%found, \%expected, 'no change is lost, and those of each key are in order');
 is_deeply([ grep { !$expected{$_} } keys %places ], [], 'there are no other records');
-my $last = JSON::PP::decode_json($offset)->{txId};
+my $last = JSON::XS::decode_json($offset)->{txId};
 is_deeply([ grep { $_ != $last } keys %repeated ], [], 'only the transaction of the offset is repeated');
 note 'repeated transactions: ' . keys %repeated;
 is_deeply([ grep { keys %{ $places{$_} } > 1 } keys %places ], [], 'each key keeps its bytes and its partition');

@@ -88,4 +88,10 @@ is_deeply(
 	{ AWS_EC2_METADATA_DISABLED => 'true', map { $_ => 'http://127.0.0.1:1' } qw(AWS_EC2_METADATA_SERVICE_ENDPOINT AWS_ENDPOINT_URL_STS) },
 	"servers inherit no AWS credentials and no proxy, and AWS's endpoints are on this machine");
 
+foreach my $number (qw(0.12345678901234567890123 123456789012345678901))
+{
+	is('' . value({ payload => qq({"a":"\\"","b":"\\\\","n":$number,"c":""}) })->{n}, $number,
+		"value() keeps all digits of $number, also after escapes");
+}
+
 done_testing();

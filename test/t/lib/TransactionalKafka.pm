@@ -652,14 +652,15 @@ my $exact_json = JSON::PP->new->allow_nonref->allow_bignum;
 my $fast_json = JSON::XS->new->allow_nonref;
 
 # Returns a record's payload as data; undef for a tombstone. The fast parser would round fractions, and integers of 2^63
-# and more.
+# and more. The exact parser is a hundred times slower, so a string such as "10:25:32.6" must not pass for a fraction.
 sub value
 {
 	my ($record) = @_;
 	my $payload = $record->{payload};
 
 	return undef unless defined $payload;
-	return ($payload =~ /(?:^|[:,\[])\s*-?(?:\d+[.eE]|\d{20}|9\d{18})/ ? $exact_json : $fast_json)->decode($payload);
+	my $unquoted = $payload =~ s/\\.//gr =~ s/"[^"]*"//gr;
+	return ($unquoted =~ /[0-9][.eE]|[0-9]{20}|9[0-9]{18}/ ? $exact_json : $fast_json)->decode($payload);
 }
 
 # Returns one field of each record's payload: values_of('after.id', @records). Dots lead into nested objects.
