@@ -197,22 +197,26 @@ describe_root(TkTable *table, Relation root, const TkPublished *published)
 	Bitmapset  *added = find_added(root, published->columns);
 	TkRelation *relation = palloc0(sizeof(TkRelation));
 	char	   *schema = get_namespace_name(RelationGetNamespace(root));
+	TupleDesc	descriptor = RelationGetDescr(root);
 	bool		as_text;
 	List	   *domains;
 	ListCell   *lc;
 
 	if (schema == NULL)
 		elog(ERROR, "cache lookup failed for namespace %u", RelationGetNamespace(root));
+	PinTupleDesc(descriptor);
+	relation->relid = RelationGetRelid(root);
 	relation->schema = tk_copy_name(schema);
 	relation->table = tk_copy_name(RelationGetRelationName(root));
-	tk_describe_columns(relation, root, bms_union(published->columns, added), &types);
+	tk_describe_columns(relation, descriptor, bms_union(published->columns, added), &types);
 	tk_describe_identity(relation, root);
 	has_labels |= types.enums != NIL;
 	foreach(lc, types.composites)
 		find_entry(lfirst_oid(lc))->is_type = true;
 	table->remasked = tk_describe_masks(relation, root);
-	tk_apply_value_modes(relation, root, tk_pipeline->options);
-	domains = tk_apply_domains(relation, root, tk_pipeline->options->layout.like_debezium);
+	tk_apply_value_modes(relation, descriptor, tk_pipeline->options);
+	domains = tk_apply_domains(relation, descriptor, tk_pipeline->options->layout.like_debezium);
+	ReleaseTupleDesc(descriptor);
 	foreach(lc, domains)
 		watch_domain(lfirst_oid(lc));
 	tk_choose_key(relation, tk_pipeline->definition,

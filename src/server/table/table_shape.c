@@ -43,13 +43,8 @@ tk_published_columns(Relation relation, const Publication *publication, const in
 }
 
 void
-tk_describe_columns(TkRelation *shape, Relation root, const Bitmapset *columns, TkTypeContext *types)
+tk_describe_columns(TkRelation *shape, TupleDesc descriptor, const Bitmapset *columns, TkTypeContext *types)
 {
-	TupleDesc	descriptor = RelationGetDescr(root);
-
-	/* Without a lock, reading a catalog can replace the relation's descriptor. */
-	PinTupleDesc(descriptor);
-	shape->relid = RelationGetRelid(root);
 	shape->columns = palloc0((bms_num_members(columns) + 1) * sizeof(TkColumn));
 	for (int i = 0; i < descriptor->natts; i++)
 	{
@@ -66,7 +61,6 @@ tk_describe_columns(TkRelation *shape, Relation root, const Bitmapset *columns, 
 		tk_describe_type(types, &column->type, attribute->atttypid, attribute->atttypmod);
 		shape->ncolumns++;
 	}
-	ReleaseTupleDesc(descriptor);
 }
 
 void

@@ -24,8 +24,12 @@ extern int	tk_publication_operations(const Publication *publication);
 /* Returns the numbers of the published columns.  list: the table's column list.  Both it and "publication" may be NULL. */
 extern Bitmapset *tk_published_columns(Relation relation, const Publication *publication, const int2vector * list);
 
-/* Gives an empty description the columns with these numbers, without masks. */
-extern void tk_describe_columns(TkRelation *shape, Relation root, const Bitmapset *columns, TkTypeContext *types);
+/*
+ * Gives an empty description the columns with these numbers, without masks.  The caller pins the descriptor: without a
+ * lock on the table, each read of a catalog can replace and free it.
+ */
+extern void tk_describe_columns(TkRelation *shape, TupleDesc descriptor, const Bitmapset *columns,
+								TkTypeContext *types);
 
 /*
  * Gives a description, which has its masks, the key of this leaf.  entry: the root's options, or NULL.  operations: the

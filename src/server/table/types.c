@@ -212,7 +212,7 @@ describe_labels(TkTypeContext *context, Oid oid)
 
 static void describe_type(TkTypeContext *context, TkType *type, Oid oid, int32 typmod, int depth);
 
-/* Describes a composite type's attributes.  No lock is needed, because decoding sees the catalog of the past. */
+/* Describes a composite type's attributes.  The type isn't locked, so its descriptor needs a pin. */
 static void
 describe_composite(TkTypeContext *context, TkType *type, Oid relid, int depth)
 {
@@ -231,6 +231,7 @@ describe_composite(TkTypeContext *context, TkType *type, Oid relid, int depth)
 	}
 	type->kind = TK_KIND_COMPOSITE;
 	type->attributes = palloc0(Max(descriptor->natts, 1) * sizeof(TkAttribute));
+	PinTupleDesc(descriptor);
 	for (int i = 0; i < descriptor->natts; i++)
 	{
 		Form_pg_attribute attribute = TupleDescAttr(descriptor, i);
@@ -243,6 +244,7 @@ describe_composite(TkTypeContext *context, TkType *type, Oid relid, int depth)
 		describe_type(context, &described->type, attribute->atttypid, attribute->atttypmod, depth + 1);
 		type->nattributes++;
 	}
+	ReleaseTupleDesc(descriptor);
 	RelationClose(rel);
 }
 

@@ -10,7 +10,6 @@
 #include "access/htup_details.h"
 #include "catalog/pg_type.h"
 #include "utils/builtins.h"
-#include "utils/rel.h"
 #include "utils/syscache.h"
 
 #include "records/schema/column_default.h"
@@ -33,10 +32,8 @@ can_have_default(const TkColumn *column, Form_pg_attribute attribute)
 
 /* Returns the column's DEFAULT as SQL in UTF-8; NULL: its schema can have none. */
 static char *
-print_default(const TkColumn *column, Relation table)
+print_default(const TkColumn *column, TupleDesc descriptor)
 {
-	TupleDesc	descriptor = RelationGetDescr(table);
-
 	if (descriptor->constr == NULL || !can_have_default(column, TupleDescAttr(descriptor, column->number - 1)))
 		return NULL;
 	for (int i = 0; i < descriptor->constr->num_defval; i++)
@@ -67,9 +64,9 @@ unwrap_default(char *expression, bool continues_source)
 }
 
 static const TkValue *
-find_default(const TkColumn *column, Relation table, bool continues_source)
+find_default(const TkColumn *column, TupleDesc descriptor, bool continues_source)
 {
-	const char *expression = unwrap_default(print_default(column, table), continues_source);
+	const char *expression = unwrap_default(print_default(column, descriptor), continues_source);
 	TkBuffer	text = {0};
 	TkValue    *value = NULL;
 	bool		found = expression != NULL && tk_parse_default(&text, &column->type, expression);
@@ -92,7 +89,7 @@ find_default(const TkColumn *column, Relation table, bool continues_source)
 }
 
 void
-tk_apply_value_modes(TkRelation *relation, Relation table, const TkPipelineOptions *options)
+tk_apply_value_modes(TkRelation *relation, TupleDesc descriptor, const TkPipelineOptions *options)
 {
 	const TkValueModes *modes = &options->modes;
 
@@ -102,21 +99,21 @@ tk_apply_value_modes(TkRelation *relation, Relation table, const TkPipelineOptio
 
 		tk_choose_form(&column->type, modes);
 		if (modes->defaults != TK_DEFAULTS_NONE)
-			column->default_value = find_default(column, table, options->source_database != NULL);
+			column->default_value = find_default(column, descriptor, options->source_database != NULL);
 		column->replaces_null = modes->defaults == TK_DEFAULTS_REPLACE_NULL && column->default_value != NULL;
 	}
 }
 
 /* Like the JDBC driver, this looks only at the column's own type, and not at a domain below that. */
 List *
-tk_apply_domains(TkRelation *relation, Relation table, bool required)
+tk_apply_domains(TkRelation *relation, TupleDesc descriptor, bool required)
 {
 	List	   *domains = NIL;
 
 	for (int i = 0; i < relation->ncolumns; i++)
 	{
 		TkColumn   *column = &relation->columns[i];
-		Oid			type = TupleDescAttr(RelationGetDescr(table), column->number - 1)->atttypid;
+		Oid			type = TupleDescAttr(descriptor, column->number - 1)->atttypid;
 		HeapTuple	tuple;
 		Form_pg_type form;
 

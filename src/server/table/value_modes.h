@@ -7,8 +7,8 @@
 
 #include "postgres.h"
 
+#include "access/tupdesc.h"
 #include "nodes/pg_list.h"
-#include "utils/relcache.h"
 
 #include "records/envelope/encode.h"
 #include "records/value/value_form.h"
@@ -18,12 +18,12 @@
  * Gives the columns their forms and defaults, in the current memory context.  They must have their masks already,
  * because a masked column gets neither.
  */
-extern void tk_apply_value_modes(TkRelation *relation, Relation table, const TkPipelineOptions *options);
+extern void tk_apply_value_modes(TkRelation *relation, TupleDesc descriptor, const TkPipelineOptions *options);
 
 /*
  * Marks the columns whose domains are NOT NULL.  If "required", they count as NOT NULL, as in Debezium.  Returns the
  * OIDs of the domains that the description then depends on.
  */
-extern List *tk_apply_domains(TkRelation *relation, Relation table, bool required);
+extern List *tk_apply_domains(TkRelation *relation, TupleDesc descriptor, bool required);
 
 #endif							/* TK_VALUE_MODES_H */

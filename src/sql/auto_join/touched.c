@@ -104,12 +104,11 @@ tk_column_types(Oid relid, const List *names)
 
 	foreach(lc, names)
 	{
-		Oid			type;
-		int32		typmod;
-		Oid			collation;
+		HeapTuple	tuple = SearchSysCacheCopyAttName(relid, lfirst(lc));
+		Form_pg_attribute column = HeapTupleIsValid(tuple) ? (Form_pg_attribute) GETSTRUCT(tuple) : NULL;
 
-		get_atttypetypmodcoll(relid, get_attnum(relid, lfirst(lc)), &type, &typmod, &collation);
-		types = lappend(types, psprintf("%u %d", type, typmod));
+		/* ALTER SCHEMA doesn't lock its tables, so another session may have dropped the column. */
+		types = lappend(types, column != NULL ? psprintf("%u %d", column->atttypid, column->atttypmod) : "0 -1");
 	}
 	return types;
 }

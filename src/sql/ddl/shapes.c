@@ -63,13 +63,17 @@ describe_columns(const TkSentTable *table, Relation rel, TkRelation *shape)
 	Bitmapset  *published = tk_published_columns(rel, tk_publication(publication),
 												 tk_column_list(table->relid, publication));
 	TkTypeContext types = {.wants_labels = true};
+	TupleDesc	descriptor = RelationGetDescr(rel);
 
+	PinTupleDesc(descriptor);
 	if (table->options->generated_columns)
 		published = bms_union(published, tk_added_columns(rel, published, table->entry));
-	tk_describe_columns(shape, rel, published, &types);
+	shape->relid = table->relid;
+	tk_describe_columns(shape, descriptor, published, &types);
 	apply_masks(table, shape);
-	tk_apply_value_modes(shape, rel, table->options);
-	(void) tk_apply_domains(shape, rel, table->options->layout.like_debezium);
+	tk_apply_value_modes(shape, descriptor, table->options);
+	(void) tk_apply_domains(shape, descriptor, table->options->layout.like_debezium);
+	ReleaseTupleDesc(descriptor);
 	tk_fit_types(shape, table->options->format, table->options->scalars);
 }
 

@@ -149,6 +149,7 @@ choose_columns(const TkDefinition *d, Relation rel, const TkTableEntry *entry)
 	TupleDesc	descriptor = RelationGetDescr(rel);
 	List	   *result = NIL;
 
+	PinTupleDesc(descriptor);
 	for (int i = 0; entry->columns != NIL && i < descriptor->natts; i++)
 	{
 		Form_pg_attribute attribute = TupleDescAttr(descriptor, i);
@@ -158,6 +159,7 @@ choose_columns(const TkDefinition *d, Relation rel, const TkTableEntry *entry)
 			(attribute->attgenerated == '\0' || lists_generated(d, rel, attribute, entry)))
 			result = lappend(result, pstrdup(NameStr(attribute->attname)));
 	}
+	ReleaseTupleDesc(descriptor);
 	return result;
 }
 

@@ -148,6 +148,10 @@ review_types(TkReview *review, const List *key)
 	{
 		Oid			type = get_atttype(review->table->relid, get_attnum(review->table->relid, lfirst(lc)));
 
+		/* The table isn't locked, so another session may have dropped the column. */
+		if (!OidIsValid(type))
+			continue;
+
 		/* With "intervals": "string" an interval loses nothing. */
 		if (review->table->options->modes.string_intervals && getBaseType(type) == INTERVALOID)
 			continue;

@@ -1,0 +1,44 @@
+# Calls and DDL describe tables and types without locking them, so a migration can commit amid such a description.
+use strict;
+use warnings;
+
+use Test::More;
+use TransactionalKafka;
+
+# The C library overwrites freed memory. PostgreSQL gives it a descriptor at once only if that has many columns.
+local $ENV{MALLOC_PERTURB_} = 1;
+my $filler = join ', ', map { "c$_ int" } 1 .. 200;
+my $node   = new_node('main');
+
+create_server($node);
+query($node, <<"SQL");
+CREATE TYPE mood AS ENUM ('calm');
+CREATE TYPE form AS (mood mood, $filler);
+CREATE TABLE plain (id int PRIMARY KEY, mood mood, extra int DEFAULT 1, $filler);
+CREATE TABLE nested (id int PRIMARY KEY, form form);
+SQL
+
+# The lock stops the call where it reads the labels of "mood", after it has opened the table and the composite type.
+foreach my $case ([ plain => 'ALTER TABLE plain DROP extra' ], [ nested => 'ALTER TYPE form DROP ATTRIBUTE c1' ])
+{
+	my ($table, $migration) = @$case;
+	my $session = $node->background_psql('postgres');
+
+	create_pipeline($node, "unlocked_$table", tables => [$table]);
+	$session->query_safe("BEGIN; SET client_min_messages = error; $migration; LOCK pg_enum");
+	my $call = background_sql($node, qq(SELECT kafka.alter_pipeline('unlocked_$table', '{"envelope": "plain"}')));
+	wait_until {
+		query($node, q(SELECT count(*) FROM pg_locks JOIN pg_stat_activity USING (pid)
+			WHERE relation = 'pg_enum'::regclass AND NOT granted AND query ~ 'alter_pipeline'))
+	} 'the call to read the labels';
+	$session->query_safe('COMMIT');
+	$session->quit;
+	$call->{run}->finish;
+	is($call->{errors}, '', "alter_pipeline() outlasts $migration");
+
+	settle($node, "unlocked_$table");
+	query($node, "INSERT INTO $table VALUES (1)");
+	is_deeply([ values_of('id', consume_until("unlocked_$table.public.$table", 1)) ], [1], '... and its option holds');
+}
+
+done_testing();
