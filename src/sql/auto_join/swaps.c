@@ -436,7 +436,11 @@ take_over(const TkDefinition *d, Oid relid, const TkVacated *stored, bool create
 		else
 			warn_of_stranger(d, relid, vacated);
 		if (d->publication != NULL && get_rel_persistence(relid) == RELPERSISTENCE_PERMANENT)
+		{
+			if (vacated->had_rows)
+				tk_note_filled_predecessor(d, relid);
 			tk_occupy_name(d, relid);
+		}
 		return;
 	}
 	tk_occupy_name(d, relid);

@@ -304,6 +304,16 @@ tk_note_departure(const TkSentTable *table, bool is_new)
 	tk_store_departure(table->d, table->relid, awaits_rows ? UNKNOWN_POSITION : GetXLogInsertRecPtr());
 }
 
+/* The vacated name is gone by then, and kafka.written_topic has the topic only when the pipeline has caught up. */
+void
+tk_note_filled_predecessor(const TkDefinition *d, Oid relid)
+{
+	const TkSentTable *table = tk_load_sent_table(d, relid);
+
+	if (!table->entry->outbox && !has_written_records(table, tk_names_of_table(d, relid, table->entry)))
+		tk_store_departure(d, relid, UNKNOWN_POSITION);
+}
+
 /*
  * Warns a table that has got its topic: for certain if unsent changes may still reach the topic, and as TK_PRESUMED_USE
  * if only the catalog says that it has records.  is_back: the table returns to this topic, and the pipeline may not

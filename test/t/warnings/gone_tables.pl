@@ -140,4 +140,16 @@ foreach my $pipeline (qw(gone_listed gone_named))
 	is(kinds_of($node, $pipeline, 'month_2'), 'not_sent', '... unless that is not sent either');
 }
 
+# The paused pipeline hasn't written these topics yet, so only the vacated names tell whether they will have keys.
+query($node, 'CREATE TABLE filled (id int PRIMARY KEY); CREATE TABLE blank (id int PRIMARY KEY);
+	CREATE PUBLICATION swapped FOR TABLE filled, blank');
+create_pipeline($node, 'gone_late', publication => 'swapped', options => { follow => 'name' });
+query($node, q(CALL kafka.pause('gone_late'); INSERT INTO filled VALUES (1)));
+query($node, "DROP TABLE $_; CREATE TABLE $_ (id int PRIMARY KEY); ALTER PUBLICATION swapped ADD TABLE $_")
+  foreach qw(filled blank);
+query($node, q(CALL kafka.resume('gone_late')));
+is_deeply([ values_of('after.id', consume_until('gone_late.public.filled', 1)) ], [1], "a predecessor's row comes late");
+is(kinds_of($node, 'gone_late', 'filled'), 'replaced', '... and its successor has a warning of that key');
+is(kinds_of($node, 'gone_late', 'blank'), '', '... unlike the successor of an empty table');
+
 done_testing();
