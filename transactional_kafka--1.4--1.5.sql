@@ -275,10 +275,13 @@ BEGIN
 		WHERE i.inhrelid = relid
 			AND (i.inhparent <> ALL (parents::oid[]) OR earlier -> 'bound' <> received -> 'bound')
 		UNION ALL
+		-- The list of partitions says nothing of a table whose ATTACH its snapshot hasn't seen.
 		SELECT format('ALTER TABLE %s DETACH PARTITION %s', relid, t."table")
 		FROM pg_inherits i JOIN kafka.relay_table t ON t."table" = i.inhrelid
 		WHERE i.inhparent = relid AND received ? 'partitions'
 			AND t.source_oid NOT IN (SELECT jsonb_array_elements_text(received -> 'partitions')::oid)
+			AND (t.description -> 'attached_by' = received -> 'xid' OR pg_visible_in_snapshot(
+				(t.description ->> 'attached_by')::xid8, (received ->> 'snapshot')::pg_snapshot) IS NOT FALSE)
 		UNION ALL
 		-- A key whose column is renamed stays, because it is found among the columns under its old name.
 		SELECT format('ALTER TABLE %s DROP CONSTRAINT %I', relid, k.name)
@@ -1181,6 +1184,7 @@ DECLARE
 	has_inserts boolean := received ?| '{membership, inserts_published}';
 	is_new boolean;
 	are_both_empty boolean := false;
+	attached_by jsonb := CASE WHEN received ? 'bound' THEN received -> 'xid' END;
 	named_schema text;
 	named_table text;
 	misfits regclass[];
@@ -1202,6 +1206,14 @@ BEGIN
 	PERFORM kafka.relay_restore_columns(kafka.relay_list_parents(received)) WHERE received ? 'parents';
 	IF NOT is_new THEN
 		PERFORM kafka.relay_follow_name('TABLE', (SELECT reltype FROM pg_class WHERE oid = known."table"), received);
+	END IF;
+
+	-- A partition keeps the id of the transaction that has attached it.  The descriptions of a new slot have no ids,
+	-- and so remove those of a source that has been restored.
+	IF attached_by IS NOT NULL AND EXISTS (SELECT FROM pg_inherits
+		WHERE inhrelid = known."table" AND inhparent = ANY (kafka.relay_list_parents(received)::oid[]))
+	THEN
+		attached_by := known.description -> 'attached_by';
 	END IF;
 
 	-- Rules for columns ask at the ATTACH whether the table has rows, which a copy in doubt can't tell.
@@ -1284,8 +1296,8 @@ BEGIN
 		PERFORM kafka.relay_doubt(ARRAY[known."table"], 'no event trigger has reported a migration');
 	END IF;
 	UPDATE kafka.relay_table t
-	SET description = received - '{attached_empty, missing_types, moved_empty, succeeds, written}'::text[]
-			|| jsonb_strip_nulls(jsonb_build_object('missing_types', missing)),
+	SET description = received - '{attached_empty, missing_types, moved_empty, snapshot, succeeds, written, xid}'::text[]
+			|| jsonb_strip_nulls(jsonb_build_object('attached_by', attached_by, 'missing_types', missing)),
 		obstacle = hindrance.reason, obstacle_hint = hindrance.hint,
 		inserts_only = received ? 'inserts_only',
 		primary_key = nullif(ARRAY(SELECT jsonb_array_elements_text(received -> 'primary_key' -> 'columns')), '{}'),
@@ -1302,7 +1314,7 @@ BEGIN
 
 	-- Only now the table has its predecessor's options, which tell the columns that it can't do without.
 	IF is_successor AND NOT goes_on AND kafka.relay_list_needed_columns(known."table", false) IS NOT NULL THEN
-		PERFORM kafka.relay_follow_table(description || '{"succeeds": true}', is_late) FROM (
+		PERFORM kafka.relay_follow_table(description - 'partitions' || '{"succeeds": true}', is_late) FROM (
 			SELECT t.description
 			FROM kafka.relay_table t LEFT JOIN pg_partition_tree(known."table") p ON p.relid = t."table"
 			WHERE t."table" = known."table" OR p.level > 0 ORDER BY p.level) tree;

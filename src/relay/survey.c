@@ -32,13 +32,17 @@
 
 /*
  * The objects whose descriptions differ or are missing on either side: dropped tables first, and dropped types last.
- * $2: whether the source has listed all its objects.
+ * $2: whether the source has listed all its objects.  A parent's description can detach a copy, which then differs from
+ * its own description.
  */
 #define FIND_DIFFERENCES \
 	"SELECT kind, id FROM ROWS FROM (jsonb_to_recordset($1::jsonb) AS (kind text, id oid, digest text, " \
 	"misplaced boolean)) " \
 	"WITH ORDINALITY s (kind, id, digest, misplaced, place) FULL JOIN (" \
-	"SELECT 'table', source_oid, description ->> 'digest' FROM kafka.relay_table UNION ALL " \
+	"SELECT 'table', t.source_oid, CASE WHEN p.source_oid IS NULL OR i.inhrelid IS NOT NULL " \
+	"THEN t.description ->> 'digest' END FROM kafka.relay_table t " \
+	"LEFT JOIN kafka.relay_table p ON p.source_oid = (t.description #>> '{parents, 0}')::oid " \
+	"LEFT JOIN pg_inherits i ON i.inhrelid = t.\"table\" AND i.inhparent = p.\"table\" UNION ALL " \
 	"SELECT 'type', source_oid, description ->> 'digest' FROM kafka.relay_type) r (kind, id, digest) " \
 	"USING (kind, id) WHERE (kind = 'table' OR r.id IS NOT NULL) AND (place IS NOT NULL OR $2::boolean) " \
 	"AND s.digest IS DISTINCT FROM r.digest ORDER BY coalesce(place, CASE kind WHEN 'table' THEN 0 END)"

@@ -7,14 +7,15 @@ LANGUAGE plpgsql STABLE AS $$
 BEGIN
 	RETURN (
 		SELECT jsonb_build_object('columns', jsonb_agg(a.attname ORDER BY k.place), 'deferrable', NOT i.indimmediate)
-		FROM pg_index i
-			CROSS JOIN unnest(i.indkey) WITH ORDINALITY k (number, place)
-			JOIN pg_attribute a ON a.attrelid = relid AND a.attnum = k.number
-		WHERE i.indrelid = relid AND CASE WHEN is_primary THEN i.indisprimary ELSE i.indisreplident END
-			AND i.indisvalid AND NOT i.indisexclusion AND k.place <= i.indnkeyatts
+		FROM (SELECT * FROM pg_index
+				WHERE indrelid = relid AND CASE WHEN is_primary THEN indisprimary ELSE indisreplident END AND indisvalid
+				ORDER BY age(xmin) LIMIT 1) i,
+			unnest(i.indkey) WITH ORDINALITY k (number, place),
+			LATERAL (SELECT attname, attgenerated FROM pg_attribute WHERE attrelid = relid AND attnum = k.number
+				ORDER BY age(xmin) LIMIT 1) a
+		WHERE NOT i.indisexclusion AND k.place <= i.indnkeyatts
 		GROUP BY i.indimmediate
-		HAVING bool_and(a.attgenerated = '')
-		LIMIT 1);
+		HAVING bool_and(a.attgenerated = ''));
 END $$;
 
 -- Bounds mean the same on another server only for plain columns, and neither for a range of strings, which depends on
@@ -30,8 +31,9 @@ BEGIN
 			CROSS JOIN unnest(p.partattrs, p.partclass, p.partcollation)
 				WITH ORDINALITY k (number, class, "collation", place)
 			JOIN pg_opclass o ON o.oid = k.class
-			LEFT JOIN pg_attribute a ON a.attrelid = relid AND a.attnum =
+			LEFT JOIN LATERAL (SELECT attname, atttypid FROM pg_attribute WHERE attrelid = relid AND attnum =
 				CASE k.number WHEN 0 THEN substring(p.partexprs::text FROM ':varattno (\d+)')::integer ELSE k.number END
+				ORDER BY age(xmin) LIMIT 1) a ON true
 		WHERE p.partrelid = relid
 		GROUP BY p.partstrat);
 END $$;
@@ -125,6 +127,21 @@ EXCEPTION WHEN lock_not_available OR insufficient_privilege THEN
 	RETURN false;
 END $$;
 
+-- A parent's list of partitions may commit after an ATTACH that it lacks: the survey doesn't lock ATTACH out, and at
+-- REPEATABLE READ a command has an older snapshot.  The relay tells that from a DETACH by these marks.
+CREATE OR REPLACE FUNCTION kafka_relay_NAME.date_description(description jsonb) RETURNS jsonb LANGUAGE sql STABLE
+RETURN jsonb_strip_nulls(jsonb_build_object(
+	'xid', CASE WHEN description ?| '{bound, partitions}' THEN pg_current_xact_id() END,
+	'snapshot', CASE WHEN description ? 'partitions' THEN pg_current_snapshot() END));
+
+-- Was the table attached after this snapshot?  Then its description would detach the copy, and is left to the survey.
+-- pg_partition_ancestors() reads the latest catalog at every isolation level.
+CREATE OR REPLACE FUNCTION kafka_relay_NAME.has_unseen_parent(relid oid) RETURNS boolean LANGUAGE plpgsql STABLE AS $$
+BEGIN
+	RETURN EXISTS (SELECT FROM pg_partition_ancestors(relid) WITH ORDINALITY a (parent, place)
+		WHERE place = 2 AND NOT EXISTS (SELECT FROM pg_inherits WHERE inhrelid = relid AND inhparent = parent));
+END $$;
+
 -- Publishes and describes the wanted ones of these tables, parents first.  created: those that the command has created,
 -- so that nobody else can have written to them.  The description of a type alters its copy only with "altered": a table
 -- doesn't lock its types, so its command may commit after one that it hasn't seen.  late: rows may have passed the
@@ -167,7 +184,9 @@ BEGIN
 					WHEN NOT kafka_relay_NAME.is_empty(relid) THEN '{"written": true}' ELSE '{}' END::jsonb
 				FROM pg_class c, pg_proc p WHERE c.oid = relid AND p.oid = 'kafka_relay_NAME.matches'::regproc LIMIT 1);
 		END IF;
-		items := items || ARRAY(SELECT d || marks FROM kafka_relay_NAME.describe_table(relid) d);
+		items := items || ARRAY(
+			SELECT d || marks || kafka_relay_NAME.date_description(d) FROM kafka_relay_NAME.describe_table(relid) d
+			WHERE NOT kafka_relay_NAME.has_unseen_parent(relid));
 		PERFORM kafka_relay_NAME.let_read(relid) WHERE former IS NULL AND kafka_relay_NAME.reader() IS NOT NULL
 			AND (kafka_relay_NAME.find_membership(relid)).id IS NOT NULL;
 	END LOOP;

@@ -5,7 +5,8 @@
 -- for a lock, and raise no error.
 
 -- PostgreSQL reports only the table that a command names.  Of the tables below it, a command has reached those with
--- catalog rows that are as young as this transaction, and those that it has made wanted.
+-- catalog rows that are as young as this transaction, and those that it has made wanted or left without a key.
+-- is_misplaced() is slow, and ATTACH comes by all partitions, so those with a published primary key are spared.
 CREATE OR REPLACE FUNCTION kafka_relay_NAME.add_descendants(tables oid[]) RETURNS oid[] LANGUAGE plpgsql STABLE AS $$
 BEGIN
 	RETURN tables || ARRAY(
@@ -18,7 +19,11 @@ BEGIN
 		WHERE least(age(b.linked_by::xid), (SELECT min(age(xmin)) FROM pg_class WHERE oid = b.relid),
 				(SELECT min(age(xmin)) FROM pg_attribute WHERE attrelid = b.relid),
 				(SELECT min(age(xmin)) FROM pg_index WHERE indrelid = b.relid)) <= 0
-			OR kafka_relay_NAME.is_misplaced(b.relid));
+			OR CASE WHEN (SELECT min(relreplident::text) FROM pg_class WHERE oid = b.relid) = 'd'
+					AND (SELECT bool_or(indisprimary) FROM pg_index WHERE indrelid = b.relid)
+					AND ARRAY(SELECT prpubid FROM pg_publication_rel WHERE prrelid = b.relid)
+						&& ARRAY(SELECT oid FROM pg_publication WHERE pubname ~ '^kafka_relay_NAME_all[0-7]$')
+				THEN false ELSE kafka_relay_NAME.is_misplaced(b.relid) END);
 END $$;
 
 -- Returns the statements that are running, without comments.

@@ -1,5 +1,8 @@
 -- types.sql
 --	  Describes types and columns.  A description has facts from the catalogs, and never the text of a command.
+--
+-- At REPEATABLE READ a command sees a catalog row twice if another transaction has changed it since the snapshot, and
+-- the command has changed it again.  The version with the least age(xmin) is the command's own.
 
 CREATE OR REPLACE FUNCTION kafka_relay_NAME.add_digest(description jsonb) RETURNS jsonb LANGUAGE sql STABLE AS $$
 	SELECT description ||
@@ -39,7 +42,7 @@ DECLARE
 			SELECT relid
 			UNION ALL
 			SELECT i.* FROM tree, LATERAL (SELECT inhrelid FROM pg_inherits WHERE inhparent = id ORDER BY 1) i)
-		SELECT id FROM tree WHERE (SELECT relkind FROM pg_class WHERE oid = id) IN ('r', 'c') LIMIT 1);
+		SELECT id FROM tree WHERE (SELECT relkind FROM pg_class WHERE oid = id LIMIT 1) IN ('r', 'c') LIMIT 1);
 BEGIN
 	RETURN (
 		SELECT coalesce(jsonb_agg(jsonb_strip_nulls(jsonb_build_object(
@@ -48,13 +51,15 @@ BEGIN
 			'not_null', a.attnotnull AND NOT EXISTS (SELECT FROM pg_constraint
 				WHERE conrelid = relid AND contype = 'n' AND NOT convalidated AND conkey = ARRAY[a.attnum]),
 			'missing', (SELECT array_to_string(h.attmissingval, '') FROM pg_attribute h
-				WHERE h.attrelid = holder AND h.attname = a.attname AND h.atthasmissing),
+				WHERE h.attrelid = holder AND h.attname = a.attname AND h.atthasmissing ORDER BY age(h.xmin) LIMIT 1),
 			'default', (SELECT coalesce(substring(e FROM '^([0-9.]+|true|false)$'),
 					replace(substring(e FROM $r$^'((?:[^']|'')*)'::[^']*\Z$r$), '''''', ''''))
-				FROM pg_attrdef d, pg_get_expr(d.adbin, 0) e WHERE d.adrelid = relid AND d.adnum = a.attnum)))
+				FROM pg_attrdef d, pg_get_expr(d.adbin, 0) e WHERE d.adrelid = relid AND d.adnum = a.attnum
+				ORDER BY age(d.xmin) LIMIT 1)))
 			ORDER BY a.attnum), '[]')
-		FROM pg_attribute a
-		WHERE a.attrelid = relid AND a.attnum > 0 AND NOT a.attisdropped AND a.attgenerated = '');
+		FROM (SELECT DISTINCT ON (attnum) attnum, attname, atttypid, atttypmod, attnotnull, attisdropped, attgenerated
+			FROM pg_attribute WHERE attrelid = relid AND attnum > 0 ORDER BY attnum, age(xmin)) a
+		WHERE NOT a.attisdropped AND a.attgenerated = '');
 END $$;
 
 -- Returns the descriptions of a type and of the types that it is made of, those first.

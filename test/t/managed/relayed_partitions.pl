@@ -1,0 +1,57 @@
+# A table's description can commit after DDL that its snapshot hasn't seen, such as an ATTACH. The changes of each
+# partition must still go to the topic of its root.
+use strict;
+use warnings;
+
+use ManagedSource;
+use Test::More;
+use TransactionalKafka;
+
+my $source = new_source('source');
+my $relay  = new_relay('relay');
+my $older  = open_session($source);
+my $repeatable = 'BEGIN ISOLATION LEVEL REPEATABLE READ; SELECT';
+my $attach     = 'ALTER TABLE @ ATTACH PARTITION @_1 FOR VALUES IN (1)';
+my $detach     = 'ALTER TABLE @ DETACH PARTITION @_0';
+my $replace    = "$detach; ALTER TABLE @ ATTACH PARTITION \@_1 FOR VALUES IN (0, 1)";
+
+# A case has the beginning of the older transaction, what another one commits meanwhile, and the older one's end.
+my %cases = (
+	sibling => [ $repeatable, 'CREATE TABLE @_2 PARTITION OF @ FOR VALUES IN (1)',
+		'ALTER TABLE @ ATTACH PARTITION @_1 FOR VALUES IN (2)' ],
+	altered  => [ $repeatable, $attach, 'ALTER TABLE @_1 ALTER id SET STATISTICS 10' ],
+	doubled  => [ $repeatable, 'ALTER TABLE @_1 ALTER id SET DEFAULT 5, CLUSTER ON @_1_pkey',
+		"ALTER TABLE \@_1 ALTER id SET DEFAULT 6, SET WITHOUT CLUSTER; $attach" ],
+	surveyed => [ q(BEGIN; SELECT kafka_relay_rq.repeat('table', '@_0'::regclass)), $attach, '' ],
+	returned => [ "$attach; ALTER TABLE @ DETACH PARTITION \@_1; COMMIT; $repeatable", $attach, $detach ],
+	replaced => [ $repeatable, q(SELECT kafka_relay_rq.repeat('table', '@_0'::regclass)), $replace ],
+	undone   => [ $repeatable, 'SELECT', "$detach; ALTER TABLE @ ATTACH PARTITION \@_0 FOR VALUES IN (1); $replace" ]);
+
+query($source, <<'SQL' =~ s/@/$_/gr) foreach sort keys %cases;
+CREATE TABLE @ (id int PRIMARY KEY) PARTITION BY LIST (id);
+CREATE TABLE @_0 PARTITION OF @ FOR VALUES IN (0);
+CREATE TABLE @_1 (id int PRIMARY KEY);
+SQL
+create_relay($relay, 'rq', $source);
+create_pipeline($relay, 'rq', options => { include => 'public\.[a-z]+', topic_partitions => 1 });
+
+# The INSERT and the DELETE leave no row, so only the stream can bring them.
+foreach my $table (sort keys %cases)
+{
+	my ($begin, $other, $end) = map { s/@/$table/gr } @{ $cases{$table} };
+
+	$older->($begin);
+	query($source, $other);
+	$older->("$end; INSERT INTO $table VALUES (1); DELETE FROM $table; COMMIT");
+	has_copies($relay, $source, "$table: the copies have the source's partitions", $table);
+	is_deeply([ map { / ([cd]) / } list_changes("rq.public.$table") ], [qw(c d)], '... and each change is sent');
+}
+
+# Version 1.4 could leave a copy like this.
+query($relay, 'ALTER TABLE sibling DETACH PARTITION sibling_2');
+query($source, 'INSERT INTO sibling VALUES (1)');
+wait_until { query($relay, 'SELECT count(*) FROM sibling') } 'the survey';
+catch_up($relay);
+is_deeply(fold_topic('rq.public.sibling'), ['{"id":1}'], 'a copy that was wrongly detached returns with its rows');
+
+done_testing();
