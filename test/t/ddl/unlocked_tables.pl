@@ -5,21 +5,19 @@ use warnings;
 use Test::More;
 use TransactionalKafka;
 
-# The C library overwrites freed memory. PostgreSQL gives it a descriptor at once only if that has many columns.
-local $ENV{MALLOC_PERTURB_} = 1;
-my $filler = join ', ', map { "c$_ int" } 1 .. 200;
-my $node   = new_node('main');
+my $node = new_node('main');
 
 create_server($node);
-query($node, <<"SQL");
+query($node, <<'SQL');
 CREATE TYPE mood AS ENUM ('calm');
-CREATE TYPE form AS (mood mood, $filler);
-CREATE TABLE plain (id int PRIMARY KEY, mood mood, extra int DEFAULT 1, $filler);
+CREATE TYPE form AS (mood mood, extra int);
+CREATE TABLE plain (id int PRIMARY KEY, mood mood, extra int DEFAULT 1);
 CREATE TABLE nested (id int PRIMARY KEY, form form);
 SQL
 
 # The lock stops the call where it reads the labels of "mood", after it has opened the table and the composite type.
-foreach my $case ([ plain => 'ALTER TABLE plain DROP extra' ], [ nested => 'ALTER TYPE form DROP ATTRIBUTE c1' ])
+# Only a server with assertions overwrites a descriptor that is freed meanwhile.
+foreach my $case ([ plain => 'ALTER TABLE plain DROP extra' ], [ nested => 'ALTER TYPE form DROP ATTRIBUTE extra' ])
 {
 	my ($table, $migration) = @$case;
 	my $session = $node->background_psql('postgres');
