@@ -266,7 +266,21 @@ DECLARE
 	identity text := CASE received ->> 'identity' WHEN 'd' THEN 'DEFAULT' WHEN 'f' THEN 'FULL' ELSE 'NOTHING' END;
 	command text;
 	parent regclass;
+	detached regclass[];
 BEGIN
+	-- The list of partitions says nothing of a table whose ATTACH its snapshot hasn't seen.  A detached table's own
+	-- description must lose its parent, because a Relation message builds on that description.
+	IF received ? 'partitions' THEN
+		WITH unlisted AS (
+			UPDATE kafka.relay_table t SET description = description - '{parents, bound, digest}'::text[]
+			FROM pg_inherits i
+			WHERE t."table" = i.inhrelid AND i.inhparent = relid
+				AND t.source_oid NOT IN (SELECT jsonb_array_elements_text(received -> 'partitions')::oid)
+				AND (kafka.relay_has_seen(received, t.description ->> 'attached_by')
+					OR received -> 'unattached' @> to_jsonb(t.source_oid::bigint))
+			RETURNING t."table")
+		SELECT array_agg("table") INTO detached FROM unlisted;
+	END IF;
 	FOR command IN
 		SELECT CASE WHEN c.relispartition
 			THEN format('ALTER TABLE %s DETACH PARTITION %s', i.inhparent::regclass, relid)
@@ -275,13 +289,7 @@ BEGIN
 		WHERE i.inhrelid = relid
 			AND (i.inhparent <> ALL (parents::oid[]) OR earlier -> 'bound' <> received -> 'bound')
 		UNION ALL
-		-- The list of partitions says nothing of a table whose ATTACH its snapshot hasn't seen.
-		SELECT format('ALTER TABLE %s DETACH PARTITION %s', relid, t."table")
-		FROM pg_inherits i JOIN kafka.relay_table t ON t."table" = i.inhrelid
-		WHERE i.inhparent = relid AND received ? 'partitions'
-			AND t.source_oid NOT IN (SELECT jsonb_array_elements_text(received -> 'partitions')::oid)
-			AND (t.description -> 'attached_by' = received -> 'xid' OR pg_visible_in_snapshot(
-				(t.description ->> 'attached_by')::xid8, (received ->> 'snapshot')::pg_snapshot) IS NOT FALSE)
+		SELECT format('ALTER TABLE %s DETACH PARTITION %s', relid, t) FROM unnest(detached) t
 		UNION ALL
 		-- A key whose column is renamed stays, because it is found among the columns under its old name.
 		SELECT format('ALTER TABLE %s DROP CONSTRAINT %I', relid, k.name)
@@ -709,6 +717,24 @@ END $$;
 COMMENT ON FUNCTION kafka.relay_create_extension(name) IS 'internal: creates a trusted extension';
 REVOKE ALL ON FUNCTION kafka.relay_create_extension(name) FROM PUBLIC;
 
+CREATE FUNCTION kafka.relay_date_table(copy regclass, earlier jsonb, received jsonb) RETURNS jsonb
+LANGUAGE plpgsql STABLE SET search_path = pg_catalog, pg_temp AS $$
+BEGIN
+	IF NOT received ? 'xid' THEN
+		RETURN '{}';
+	END IF;
+	RETURN jsonb_strip_nulls(jsonb_build_object(
+		'altered_by', CASE WHEN EXISTS (
+				SELECT FROM unnest('{schema, name, columns, primary_key, identity, identity_index}'::text[]) part
+				WHERE earlier -> part IS DISTINCT FROM received -> part)
+			THEN received -> 'xid' ELSE earlier -> 'altered_by' END,
+		'attached_by', CASE WHEN received ? 'bound' AND NOT EXISTS (SELECT FROM pg_inherits
+				WHERE inhrelid = copy AND inhparent = ANY (kafka.relay_list_parents(received)::oid[]))
+			THEN received -> 'xid' ELSE earlier -> 'attached_by' END));
+END $$;
+COMMENT ON FUNCTION kafka.relay_date_table(regclass, jsonb, jsonb) IS 'internal: who has altered and attached a table';
+REVOKE ALL ON FUNCTION kafka.relay_date_table(regclass, jsonb, jsonb) FROM PUBLIC;
+
 CREATE FUNCTION kafka.relay_describe_progress() RETURNS text LANGUAGE sql SET search_path = pg_catalog, pg_temp AS $$
 	SELECT string_agg(line, E'\n') FROM (
 		SELECT format('Table %s: %s, %s of about %s rows, %s rows a second, %s left.', "table", phase, rows_done,
@@ -901,6 +927,7 @@ SET exit_on_error = off SET plpgsql.extra_errors = none AS $$
 DECLARE
 	version text := coalesce(message ->> 'version', '1.4');
 	received jsonb;
+	is_outdated boolean;
 BEGIN
 	IF (SELECT CASE WHEN version !~ '^\d{1,4}(\.\d{1,4})+$' THEN true
 			ELSE string_to_array(version, '.')::integer[] > string_to_array(extversion, '.')::integer[] END
@@ -916,6 +943,7 @@ BEGIN
 		RETURN;
 	END IF;
 	PERFORM kafka.relay_follow_extensions(message -> 'descriptions');
+	is_outdated := kafka.relay_is_outdated(message);
 	FOR received IN SELECT jsonb_array_elements(message -> 'descriptions') LOOP
 		IF received ->> 'is' = 'type' THEN
 			-- A table whose type an older version couldn't create must not begin to be sent by an update alone.
@@ -926,7 +954,10 @@ BEGIN
 							AND description -> 'columns' = message #> '{descriptions, -1, columns}')));
 			PERFORM kafka.relay_follow_type(received);
 		ELSE
-			PERFORM kafka.relay_follow_table(received, message @> '{"late": true}');
+			IF received ? 'repeatable' THEN
+				received := kafka.relay_take_reliable(received, is_outdated);
+			END IF;
+			PERFORM kafka.relay_follow_table(received, message @> '{"late": true}') WHERE received IS NOT NULL;
 		END IF;
 	END LOOP;
 	IF NOT message ? 'descriptions' THEN
@@ -1184,7 +1215,7 @@ DECLARE
 	has_inserts boolean := received ?| '{membership, inserts_published}';
 	is_new boolean;
 	are_both_empty boolean := false;
-	attached_by jsonb := CASE WHEN received ? 'bound' THEN received -> 'xid' END;
+	dates jsonb;
 	named_schema text;
 	named_table text;
 	misfits regclass[];
@@ -1192,6 +1223,7 @@ DECLARE
 BEGIN
 	SELECT * INTO known FROM kafka.relay_table WHERE source_oid = (received ->> 'oid')::oid FOR UPDATE;
 	is_new := NOT FOUND;
+	dates := kafka.relay_date_table(known."table", known.description, received);
 	goes_on := missing IS NOT NULL AND (received ? 'succeeds' OR kafka.relay_goes_on(known."table", received));
 	IF goes_on THEN
 		-- A hint without an obstacle is that of the warning about the omitted columns.
@@ -1206,14 +1238,6 @@ BEGIN
 	PERFORM kafka.relay_restore_columns(kafka.relay_list_parents(received)) WHERE received ? 'parents';
 	IF NOT is_new THEN
 		PERFORM kafka.relay_follow_name('TABLE', (SELECT reltype FROM pg_class WHERE oid = known."table"), received);
-	END IF;
-
-	-- A partition keeps the id of the transaction that has attached it.  The descriptions of a new slot have no ids,
-	-- and so remove those of a source that has been restored.
-	IF attached_by IS NOT NULL AND EXISTS (SELECT FROM pg_inherits
-		WHERE inhrelid = known."table" AND inhparent = ANY (kafka.relay_list_parents(received)::oid[]))
-	THEN
-		attached_by := known.description -> 'attached_by';
 	END IF;
 
 	-- Rules for columns ask at the ATTACH whether the table has rows, which a copy in doubt can't tell.
@@ -1296,8 +1320,9 @@ BEGIN
 		PERFORM kafka.relay_doubt(ARRAY[known."table"], 'no event trigger has reported a migration');
 	END IF;
 	UPDATE kafka.relay_table t
-	SET description = received - '{attached_empty, missing_types, moved_empty, snapshot, succeeds, written, xid}'::text[]
-			|| jsonb_strip_nulls(jsonb_build_object('attached_by', attached_by, 'missing_types', missing)),
+	SET description = received - '{attached_empty, missing_types, moved_empty, succeeds, written}'::text[]
+			- '{repeatable, snapshot, unattached, xid}'::text[]
+			|| dates || jsonb_strip_nulls(jsonb_build_object('missing_types', missing)),
 		obstacle = hindrance.reason, obstacle_hint = hindrance.hint,
 		inserts_only = received ? 'inserts_only',
 		primary_key = nullif(ARRAY(SELECT jsonb_array_elements_text(received -> 'primary_key' -> 'columns')), '{}'),
@@ -1473,6 +1498,14 @@ $$;
 COMMENT ON FUNCTION kafka.relay_has_identity(jsonb, jsonb) IS 'internal: compares replica identities';
 REVOKE ALL ON FUNCTION kafka.relay_has_identity(jsonb, jsonb) FROM PUBLIC;
 
+CREATE FUNCTION kafka.relay_has_seen(received jsonb, xid text) RETURNS boolean
+LANGUAGE sql IMMUTABLE PARALLEL SAFE SET search_path = pg_catalog, pg_temp AS $$
+	SELECT (xid = received ->> 'xid' OR pg_visible_in_snapshot(xid::xid8, (received ->> 'snapshot')::pg_snapshot))
+		IS NOT FALSE
+$$;
+COMMENT ON FUNCTION kafka.relay_has_seen(jsonb, text) IS 'internal: whether a description knows of a transaction';
+REVOKE ALL ON FUNCTION kafka.relay_has_seen(jsonb, text) FROM PUBLIC;
+
 CREATE FUNCTION kafka.relay_hash_rows(relid regclass) RETURNS void
 LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
 DECLARE
@@ -1597,6 +1630,15 @@ END $$;
 COMMENT ON FUNCTION kafka.relay_infer_table(jsonb, jsonb, jsonb, jsonb, text[]) IS
 'internal: the description of the table of a Relation message';
 REVOKE ALL ON FUNCTION kafka.relay_infer_table(jsonb, jsonb, jsonb, jsonb, text[]) FROM PUBLIC;
+
+CREATE FUNCTION kafka.relay_is_outdated(message jsonb) RETURNS boolean
+LANGUAGE sql STABLE SET search_path = pg_catalog, pg_temp AS $$
+	SELECT EXISTS (SELECT FROM jsonb_array_elements(message -> 'descriptions') d
+		WHERE d ? 'repeatable' AND NOT kafka.relay_has_seen(d,
+			(SELECT description ->> 'altered_by' FROM kafka.relay_table WHERE source_oid = (d ->> 'oid')::oid)))
+$$;
+COMMENT ON FUNCTION kafka.relay_is_outdated(jsonb) IS 'internal: whether a message would undo other DDL';
+REVOKE ALL ON FUNCTION kafka.relay_is_outdated(jsonb) FROM PUBLIC;
 
 CREATE FUNCTION kafka.relay_is_published_late(copy regclass, earlier jsonb, received jsonb, is_late boolean)
 RETURNS boolean LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
@@ -1950,6 +1992,28 @@ BEGIN
 END $$;
 COMMENT ON FUNCTION kafka.relay_restore_columns(regclass[]) IS 'internal: ends the omission of inherited columns';
 REVOKE ALL ON FUNCTION kafka.relay_restore_columns(regclass[]) FROM PUBLIC;
+
+CREATE FUNCTION kafka.relay_take_reliable(received jsonb, is_outdated boolean) RETURNS jsonb
+LANGUAGE plpgsql STABLE SET search_path = pg_catalog, pg_temp AS $$
+DECLARE
+	links CONSTANT text[] := '{parents, bound, attached_empty, partitions, unattached, snapshot, xid}';
+	earlier jsonb := (SELECT description FROM kafka.relay_table WHERE source_oid = (received ->> 'oid')::oid);
+	parent jsonb := (SELECT description FROM kafka.relay_table WHERE source_oid = (received #>> '{parents, 0}')::oid);
+BEGIN
+	IF is_outdated AND earlier IS NOT NULL THEN
+		received := earlier - links - '{digest, empty}'::text[]
+			|| (SELECT jsonb_object_agg(key, value) FROM jsonb_each(received) WHERE key = ANY (links));
+	END IF;
+	IF received ? 'bound' AND parent IS NOT NULL AND EXISTS (
+		SELECT FROM jsonb_array_elements((received -> 'columns') || (parent -> 'columns')) c
+		GROUP BY c -> 'name', c -> 'type', c -> 'typmod' HAVING count(*) = 1)
+	THEN
+		RETURN NULL;
+	END IF;
+	RETURN received;
+END $$;
+COMMENT ON FUNCTION kafka.relay_take_reliable(jsonb, boolean) IS 'internal: the part of a description that holds';
+REVOKE ALL ON FUNCTION kafka.relay_take_reliable(jsonb, boolean) FROM PUBLIC;
 
 CREATE FUNCTION kafka.relay_takes_sent_name(received jsonb) RETURNS boolean
 LANGUAGE sql SET search_path = pg_catalog, pg_temp AS $$

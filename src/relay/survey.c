@@ -32,8 +32,8 @@
 
 /*
  * The objects whose descriptions differ or are missing on either side: dropped tables first, and dropped types last.
- * $2: whether the source has listed all its objects.  A parent's description can detach a copy, which then differs from
- * its own description.
+ * $2: whether the source has listed all its objects.  Version 1.4 could detach a copy wrongly, so a copy also differs
+ * if it lacks the parent of its description.
  */
 #define FIND_DIFFERENCES \
 	"SELECT kind, id FROM ROWS FROM (jsonb_to_recordset($1::jsonb) AS (kind text, id oid, digest text, " \

@@ -54,8 +54,8 @@ END $$;
 -- triggers nothing could release an index for DROP NOT NULL.
 CREATE OR REPLACE FUNCTION kafka_relay_NAME.choose_identity(relid oid) RETURNS text LANGUAGE plpgsql STABLE AS $$
 DECLARE
-	present "char" := (SELECT relreplident FROM pg_class WHERE oid = relid AND relkind = 'r' AND relpersistence = 'p'
-		LIMIT 1);
+	present "char" := (SELECT relreplident FROM kafka_relay_NAME.read_class(relid)
+		WHERE relkind = 'r' AND relpersistence = 'p');
 	is_given boolean := present IN ('f', 'i') AND kafka_relay_NAME.has_given_identity(relid);
 	best record;
 BEGIN

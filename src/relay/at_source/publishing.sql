@@ -74,7 +74,7 @@ LANGUAGE plpgsql STABLE AS $$
 BEGIN
 	RETURN current_setting('server_version_num')::integer >= 180000
 		AND (SELECT kafka_relay_NAME.find_own_identity(relid, relreplident) = 'f' AND relkind = 'r'
-			FROM pg_class WHERE oid = relid)
+			FROM kafka_relay_NAME.read_class(relid))
 		AND EXISTS (SELECT FROM pg_attribute WHERE attrelid = relid AND attgenerated <> '' AND NOT attisdropped);
 END $$;
 
@@ -88,8 +88,7 @@ BEGIN
 				WHEN 'i' THEN kafka_relay_NAME.describe_index(relid, false) IS NOT NULL
 				WHEN 'f' THEN NOT kafka_relay_NAME.has_generated_identity(relid) END
 			THEN 'all' ELSE 'inserts' END
-		FROM pg_class WHERE oid = relid AND relkind <> 'f' AND relpersistence = 'p'
-		LIMIT 1);
+		FROM kafka_relay_NAME.read_class(relid) WHERE relkind <> 'f' AND relpersistence = 'p');
 END $$;
 
 CREATE OR REPLACE FUNCTION kafka_relay_NAME.is_misplaced(relid oid) RETURNS boolean LANGUAGE plpgsql STABLE AS $$
@@ -132,8 +131,9 @@ BEGIN
 		publications := publications || ARRAY(SELECT pnpubid FROM pg_publication_namespace
 			WHERE pnnspid IN (SELECT relnamespace FROM pg_class WHERE oid = ANY (line)));
 	END IF;
-	RETURN EXISTS (SELECT FROM pg_class c, kafka_relay_NAME.find_own_identity(relid, c.relreplident) own
-			WHERE c.oid = relid AND c.relkind = 'r' AND own <> 'f' AND pg_has_role(c.relowner, 'USAGE')
+	RETURN EXISTS (SELECT FROM kafka_relay_NAME.read_class(relid) c,
+				kafka_relay_NAME.find_own_identity(relid, c.relreplident) own
+			WHERE c.relkind = 'r' AND own <> 'f' AND pg_has_role(c.relowner, 'USAGE')
 				AND NOT EXISTS (SELECT FROM pg_index WHERE indrelid = relid AND indisvalid AND indimmediate
 					AND CASE own WHEN 'd' THEN indisprimary ELSE indisreplident END))
 		AND NOT EXISTS (SELECT FROM pg_attribute
@@ -166,7 +166,8 @@ CREATE OR REPLACE FUNCTION kafka_relay_NAME.lend_identity(relid oid) RETURNS voi
 BEGIN
 	IF NOT EXISTS (SELECT FROM kafka_relay_NAME.list_loans(relid) WHERE is_ours) THEN
 		EXECUTE format('CREATE FUNCTION kafka_relay_NAME.loan_%s_%s() RETURNS void LANGUAGE sql AS %L', relid,
-			(SELECT kafka_relay_NAME.find_own_identity(relid, relreplident) FROM pg_class WHERE oid = relid), '');
+			(SELECT kafka_relay_NAME.find_own_identity(relid, relreplident) FROM kafka_relay_NAME.read_class(relid)),
+			'');
 		PERFORM kafka_relay_NAME.swap_identity(relid, 'f');
 	END IF;
 END $$;
@@ -230,7 +231,7 @@ END $$;
 -- Moves a table, and begins or ends its loan.  Half a move would lose inserts, so a loan is better.
 CREATE OR REPLACE FUNCTION kafka_relay_NAME.publish(relid oid, chosen text) RETURNS void LANGUAGE plpgsql AS $$
 BEGIN
-	PERFORM kafka_relay_NAME.forget_loans(relid) FROM pg_class WHERE oid = relid AND relreplident <> 'f';
+	PERFORM kafka_relay_NAME.forget_loans(relid) FROM kafka_relay_NAME.read_class(relid) WHERE relreplident <> 'f';
 	IF chosen = 'inserts' AND (kafka_relay_NAME.find_membership(relid)).kind = 'all'
 		AND kafka_relay_NAME.can_borrow(relid)
 	THEN

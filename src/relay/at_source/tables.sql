@@ -76,7 +76,8 @@ BEGIN
 		'identity', kafka_relay_NAME.find_own_identity(relid, c.relreplident),
 		'primary_key', kafka_relay_NAME.describe_index(relid, true),
 		'identity_index', CASE c.relreplident WHEN 'i' THEN kafka_relay_NAME.describe_index(relid, false) END,
-		'parents', (SELECT jsonb_agg(inhparent::bigint ORDER BY inhseqno) FROM pg_inherits WHERE inhrelid = relid),
+		'parents', (SELECT jsonb_agg(inhparent::bigint ORDER BY inhseqno)
+			FROM (SELECT DISTINCT inhparent, inhseqno FROM pg_inherits WHERE inhrelid = relid) i),
 		'bound', pg_get_expr(c.relpartbound, 0),
 		'partitioning', CASE c.relkind WHEN 'p' THEN kafka_relay_NAME.describe_partitioning(relid) END,
 		'partitions', CASE c.relkind WHEN 'p' THEN (
@@ -92,9 +93,7 @@ BEGIN
 				kafka_relay_NAME.propose_membership(c.relowner)) END)))
 		|| CASE WHEN membership IS NULL AND c.relkind = 'r' AND c.relpersistence = 'p'
 			AND kafka_relay_NAME.publishes_inserts(relid) THEN jsonb '{"inserts_published": true}' ELSE '{}' END
-	FROM pg_class c JOIN pg_namespace n ON n.oid = c.relnamespace
-	WHERE c.oid = relid
-	ORDER BY age(c.xmin)
+	FROM kafka_relay_NAME.read_class(relid) c JOIN pg_namespace n ON n.oid = c.relnamespace
 	LIMIT 1;
 END $$;
 
@@ -127,19 +126,31 @@ EXCEPTION WHEN lock_not_available OR insufficient_privilege THEN
 	RETURN false;
 END $$;
 
--- A parent's list of partitions may commit after an ATTACH that it lacks: the survey doesn't lock ATTACH out, and at
--- REPEATABLE READ a command has an older snapshot.  The relay tells that from a DETACH by these marks.
-CREATE OR REPLACE FUNCTION kafka_relay_NAME.date_description(description jsonb) RETURNS jsonb LANGUAGE sql STABLE
-RETURN jsonb_strip_nulls(jsonb_build_object(
-	'xid', CASE WHEN description ?| '{bound, partitions}' THEN pg_current_xact_id() END,
-	'snapshot', CASE WHEN description ? 'partitions' THEN pg_current_snapshot() END));
-
--- Was the table attached after this snapshot?  Then its description would detach the copy, and is left to the survey.
--- pg_partition_ancestors() reads the latest catalog at every isolation level.
-CREATE OR REPLACE FUNCTION kafka_relay_NAME.has_unseen_parent(relid oid) RETURNS boolean LANGUAGE plpgsql STABLE AS $$
+-- Returns the marks by which the relay notices that a table's description lacks other DDL (receiver/outdated.sql).  At
+-- READ COMMITTED only a list of partitions can, because the survey doesn't lock ATTACH out.  "unattached" includes the
+-- tables that this transaction has detached, even if its snapshot has never had them as partitions.
+CREATE OR REPLACE FUNCTION kafka_relay_NAME.date_description(description jsonb) RETURNS jsonb
+LANGUAGE plpgsql STABLE AS $$
+DECLARE
+	is_repeatable boolean := current_setting('transaction_isolation') IN ('repeatable read', 'serializable');
 BEGIN
-	RETURN EXISTS (SELECT FROM pg_partition_ancestors(relid) WITH ORDINALITY a (parent, place)
-		WHERE place = 2 AND NOT EXISTS (SELECT FROM pg_inherits WHERE inhrelid = relid AND inhparent = parent));
+	IF description ->> 'is' <> 'table' THEN
+		RETURN '{}';
+	END IF;
+	RETURN jsonb_strip_nulls(jsonb_build_object('xid', pg_current_xact_id(), 'repeatable', nullif(is_repeatable, false),
+		'snapshot', CASE WHEN is_repeatable OR description ? 'partitions' THEN pg_current_snapshot() END,
+		'unattached', CASE WHEN is_repeatable AND description ? 'partitions' THEN ARRAY(
+			SELECT oid::bigint FROM pg_class
+			WHERE age(xmin) <= 0 AND relkind IN ('r', 'p', 'f') AND NOT relispartition) END));
+END $$;
+
+-- Has another transaction attached or detached the table since this snapshot?  Then its description would undo that,
+-- and is left to the survey.  pg_partition_ancestors() reads the latest catalog at every isolation level.
+CREATE OR REPLACE FUNCTION kafka_relay_NAME.has_moved_unseen(relid oid) RETURNS boolean LANGUAGE plpgsql STABLE AS $$
+BEGIN
+	RETURN ARRAY(SELECT parent::oid FROM pg_partition_ancestors(relid) a (parent) OFFSET 1 LIMIT 1)
+		<> ARRAY(SELECT DISTINCT inhparent FROM pg_inherits WHERE inhrelid = relid AND NOT inhdetachpending
+			AND EXISTS (SELECT FROM pg_partitioned_table WHERE partrelid = inhparent));
 END $$;
 
 -- Publishes and describes the wanted ones of these tables, parents first.  created: those that the command has created,
@@ -186,7 +197,7 @@ BEGIN
 		END IF;
 		items := items || ARRAY(
 			SELECT d || marks || kafka_relay_NAME.date_description(d) FROM kafka_relay_NAME.describe_table(relid) d
-			WHERE NOT kafka_relay_NAME.has_unseen_parent(relid));
+			WHERE NOT kafka_relay_NAME.has_moved_unseen(relid));
 		PERFORM kafka_relay_NAME.let_read(relid) WHERE former IS NULL AND kafka_relay_NAME.reader() IS NOT NULL
 			AND (kafka_relay_NAME.find_membership(relid)).id IS NOT NULL;
 	END LOOP;

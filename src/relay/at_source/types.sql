@@ -4,6 +4,19 @@
 -- At REPEATABLE READ a command sees a catalog row twice if another transaction has changed it since the snapshot, and
 -- the command has changed it again.  The version with the least age(xmin) is the command's own.
 
+-- Returns the newest version of a table's row.  An index scan would end at the older version in a HOT chain.
+CREATE OR REPLACE FUNCTION kafka_relay_NAME.read_class(relid oid) RETURNS SETOF pg_catalog.pg_class
+LANGUAGE plpgsql STABLE ROWS 1 AS $$
+BEGIN
+	IF current_setting('transaction_isolation') = 'read committed'
+		OR NOT EXISTS (SELECT FROM pg_class WHERE oid = relid AND xmax <> 0)
+	THEN
+		RETURN QUERY SELECT * FROM pg_class WHERE oid = relid;
+	ELSE
+		RETURN QUERY SELECT * FROM pg_class WHERE oid::bigint = relid::bigint ORDER BY age(xmin) LIMIT 1;
+	END IF;
+END $$;
+
 CREATE OR REPLACE FUNCTION kafka_relay_NAME.add_digest(description jsonb) RETURNS jsonb LANGUAGE sql STABLE AS $$
 	SELECT description ||
 		jsonb_build_object('digest', encode(substr(sha256(convert_to(description::text, 'UTF8')), 1, 12), 'hex'))

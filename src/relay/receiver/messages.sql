@@ -36,6 +36,7 @@ SET exit_on_error = off SET plpgsql.extra_errors = none AS $$
 DECLARE
 	version text := coalesce(message ->> 'version', '1.4');
 	received jsonb;
+	is_outdated boolean;
 BEGIN
 	IF (SELECT CASE WHEN version !~ '^\d{1,4}(\.\d{1,4})+$' THEN true
 			ELSE string_to_array(version, '.')::integer[] > string_to_array(extversion, '.')::integer[] END
@@ -51,6 +52,7 @@ BEGIN
 		RETURN;
 	END IF;
 	PERFORM kafka.relay_follow_extensions(message -> 'descriptions');
+	is_outdated := kafka.relay_is_outdated(message);
 	FOR received IN SELECT jsonb_array_elements(message -> 'descriptions') LOOP
 		IF received ->> 'is' = 'type' THEN
 			-- A table whose type an older version couldn't create must not begin to be sent by an update alone.
@@ -61,7 +63,10 @@ BEGIN
 							AND description -> 'columns' = message #> '{descriptions, -1, columns}')));
 			PERFORM kafka.relay_follow_type(received);
 		ELSE
-			PERFORM kafka.relay_follow_table(received, message @> '{"late": true}');
+			IF received ? 'repeatable' THEN
+				received := kafka.relay_take_reliable(received, is_outdated);
+			END IF;
+			PERFORM kafka.relay_follow_table(received, message @> '{"late": true}') WHERE received IS NOT NULL;
 		END IF;
 	END LOOP;
 	IF NOT message ? 'descriptions' THEN

@@ -9,7 +9,21 @@ DECLARE
 	identity text := CASE received ->> 'identity' WHEN 'd' THEN 'DEFAULT' WHEN 'f' THEN 'FULL' ELSE 'NOTHING' END;
 	command text;
 	parent regclass;
+	detached regclass[];
 BEGIN
+	-- The list of partitions says nothing of a table whose ATTACH its snapshot hasn't seen.  A detached table's own
+	-- description must lose its parent, because a Relation message builds on that description.
+	IF received ? 'partitions' THEN
+		WITH unlisted AS (
+			UPDATE kafka.relay_table t SET description = description - '{parents, bound, digest}'::text[]
+			FROM pg_inherits i
+			WHERE t."table" = i.inhrelid AND i.inhparent = relid
+				AND t.source_oid NOT IN (SELECT jsonb_array_elements_text(received -> 'partitions')::oid)
+				AND (kafka.relay_has_seen(received, t.description ->> 'attached_by')
+					OR received -> 'unattached' @> to_jsonb(t.source_oid::bigint))
+			RETURNING t."table")
+		SELECT array_agg("table") INTO detached FROM unlisted;
+	END IF;
 	FOR command IN
 		SELECT CASE WHEN c.relispartition
 			THEN format('ALTER TABLE %s DETACH PARTITION %s', i.inhparent::regclass, relid)
@@ -18,13 +32,7 @@ BEGIN
 		WHERE i.inhrelid = relid
 			AND (i.inhparent <> ALL (parents::oid[]) OR earlier -> 'bound' <> received -> 'bound')
 		UNION ALL
-		-- The list of partitions says nothing of a table whose ATTACH its snapshot hasn't seen.
-		SELECT format('ALTER TABLE %s DETACH PARTITION %s', relid, t."table")
-		FROM pg_inherits i JOIN kafka.relay_table t ON t."table" = i.inhrelid
-		WHERE i.inhparent = relid AND received ? 'partitions'
-			AND t.source_oid NOT IN (SELECT jsonb_array_elements_text(received -> 'partitions')::oid)
-			AND (t.description -> 'attached_by' = received -> 'xid' OR pg_visible_in_snapshot(
-				(t.description ->> 'attached_by')::xid8, (received ->> 'snapshot')::pg_snapshot) IS NOT FALSE)
+		SELECT format('ALTER TABLE %s DETACH PARTITION %s', relid, t) FROM unnest(detached) t
 		UNION ALL
 		-- A key whose column is renamed stays, because it is found among the columns under its old name.
 		SELECT format('ALTER TABLE %s DROP CONSTRAINT %I', relid, k.name)
@@ -161,7 +169,7 @@ DECLARE
 	has_inserts boolean := received ?| '{membership, inserts_published}';
 	is_new boolean;
 	are_both_empty boolean := false;
-	attached_by jsonb := CASE WHEN received ? 'bound' THEN received -> 'xid' END;
+	dates jsonb;
 	named_schema text;
 	named_table text;
 	misfits regclass[];
@@ -169,6 +177,7 @@ DECLARE
 BEGIN
 	SELECT * INTO known FROM kafka.relay_table WHERE source_oid = (received ->> 'oid')::oid FOR UPDATE;
 	is_new := NOT FOUND;
+	dates := kafka.relay_date_table(known."table", known.description, received);
 	goes_on := missing IS NOT NULL AND (received ? 'succeeds' OR kafka.relay_goes_on(known."table", received));
 	IF goes_on THEN
 		-- A hint without an obstacle is that of the warning about the omitted columns.
@@ -183,14 +192,6 @@ BEGIN
 	PERFORM kafka.relay_restore_columns(kafka.relay_list_parents(received)) WHERE received ? 'parents';
 	IF NOT is_new THEN
 		PERFORM kafka.relay_follow_name('TABLE', (SELECT reltype FROM pg_class WHERE oid = known."table"), received);
-	END IF;
-
-	-- A partition keeps the id of the transaction that has attached it.  The descriptions of a new slot have no ids,
-	-- and so remove those of a source that has been restored.
-	IF attached_by IS NOT NULL AND EXISTS (SELECT FROM pg_inherits
-		WHERE inhrelid = known."table" AND inhparent = ANY (kafka.relay_list_parents(received)::oid[]))
-	THEN
-		attached_by := known.description -> 'attached_by';
 	END IF;
 
 	-- Rules for columns ask at the ATTACH whether the table has rows, which a copy in doubt can't tell.
@@ -273,8 +274,9 @@ BEGIN
 		PERFORM kafka.relay_doubt(ARRAY[known."table"], 'no event trigger has reported a migration');
 	END IF;
 	UPDATE kafka.relay_table t
-	SET description = received - '{attached_empty, missing_types, moved_empty, snapshot, succeeds, written, xid}'::text[]
-			|| jsonb_strip_nulls(jsonb_build_object('attached_by', attached_by, 'missing_types', missing)),
+	SET description = received - '{attached_empty, missing_types, moved_empty, succeeds, written}'::text[]
+			- '{repeatable, snapshot, unattached, xid}'::text[]
+			|| dates || jsonb_strip_nulls(jsonb_build_object('missing_types', missing)),
 		obstacle = hindrance.reason, obstacle_hint = hindrance.hint,
 		inserts_only = received ? 'inserts_only',
 		primary_key = nullif(ARRAY(SELECT jsonb_array_elements_text(received -> 'primary_key' -> 'columns')), '{}'),

@@ -22,6 +22,10 @@ my %cases = (
 	altered  => [ $repeatable, $attach, 'ALTER TABLE @_1 ALTER id SET STATISTICS 10' ],
 	doubled  => [ $repeatable, 'ALTER TABLE @_1 ALTER id SET DEFAULT 5, CLUSTER ON @_1_pkey',
 		"ALTER TABLE \@_1 ALTER id SET DEFAULT 6, SET WITHOUT CLUSTER; $attach" ],
+	widened  => [ $repeatable, 'ALTER TABLE @ ADD k int; ALTER TABLE @_1 ADD k int', $replace ],
+	archived => [ $repeatable, $replace, 'ALTER TABLE @_0 RENAME TO @_9; INSERT INTO @_9 VALUES (0)' ],
+	evicted  => [ $repeatable, 'CREATE TABLE @_2 PARTITION OF @ FOR VALUES IN (1)',
+		"ALTER TABLE @ DETACH PARTITION \@_2; $attach" ],
 	surveyed => [ q(BEGIN; SELECT kafka_relay_rq.repeat('table', '@_0'::regclass)), $attach, '' ],
 	returned => [ "$attach; ALTER TABLE @ DETACH PARTITION \@_1; COMMIT; $repeatable", $attach, $detach ],
 	replaced => [ $repeatable, q(SELECT kafka_relay_rq.repeat('table', '@_0'::regclass)), $replace ],
@@ -33,7 +37,8 @@ CREATE TABLE @_0 PARTITION OF @ FOR VALUES IN (0);
 CREATE TABLE @_1 (id int PRIMARY KEY);
 SQL
 create_relay($relay, 'rq', $source);
-create_pipeline($relay, 'rq', options => { include => 'public\.[a-z]+', topic_partitions => 1 });
+create_pipeline($relay, 'rq', options => { include => 'public\.[a-z]+', topic_partitions => 1,
+	column_rules => [ { pattern => '.*\.email', mask => 'omit' } ] });
 
 # The INSERT and the DELETE leave no row, so only the stream can bring them.
 foreach my $table (sort keys %cases)
@@ -46,6 +51,21 @@ foreach my $table (sort keys %cases)
 	has_copies($relay, $source, "$table: the copies have the source's partitions", $table);
 	is_deeply([ map { / ([cd]) / } list_changes("rq.public.$table") ], [qw(c d)], '... and each change is sent');
 }
+
+query($source, 'CREATE TABLE users (id int PRIMARY KEY)');
+$older->($repeatable);
+query($source, q(ALTER TABLE users ADD email text; INSERT INTO users VALUES (1, 'private')));
+$older->('ALTER TABLE users ADD age int; ALTER TABLE users RENAME email TO note; COMMIT');
+query($source, 'UPDATE users SET age = 7');
+catch_up($relay);
+is_deeply([ grep { !/ r / || /private/ } list_changes('rq.public.users') ],
+	[ '{"id":1} c null {"id":1}', '{"id":1} u null {"age":7,"id":1}' ],
+	'a hidden column that the older transaction renames unseen stays hidden');
+
+$older->($repeatable);
+query($source, 'ALTER TABLE users ADD k int');
+is($older->('ALTER TABLE users REPLICA IDENTITY NOTHING', 'UPDATE users SET age = 8 RETURNING age', 'COMMIT'), '8',
+	'a table that loses its replica identity in the older transaction stays writable');
 
 # Version 1.4 could leave a copy like this.
 query($relay, 'ALTER TABLE sibling DETACH PARTITION sibling_2');

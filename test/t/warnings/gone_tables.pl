@@ -148,7 +148,8 @@ query($node, q(CALL kafka.pause('gone_late'); INSERT INTO filled VALUES (1)));
 query($node, "DROP TABLE $_; CREATE TABLE $_ (id int PRIMARY KEY); ALTER PUBLICATION swapped ADD TABLE $_")
   foreach qw(filled blank);
 query($node, q(CALL kafka.resume('gone_late')));
-is_deeply([ values_of('after.id', consume_until('gone_late.public.filled', 1)) ], [1], "a predecessor's row comes late");
+is_deeply([ values_of('after.id', consume_until('gone_late.public.filled', 1)) ], [1],
+	"a predecessor's row comes late");
 is(kinds_of($node, 'gone_late', 'filled'), 'replaced', '... and its successor has a warning of that key');
 is(kinds_of($node, 'gone_late', 'blank'), '', '... unlike the successor of an empty table');
 

@@ -1,0 +1,70 @@
+-- outdated.sql
+--	  Keeps a description from undoing DDL that its snapshot hasn't seen.
+--
+--	A: BEGIN ISOLATION LEVEL REPEATABLE READ; SELECT 1;
+--	B: ALTER TABLE users ADD email text;
+--	A: ALTER TABLE users ADD age int; COMMIT;
+--
+-- A's description lacks the column email, and SQL can't read the catalogs by a newer snapshot.  So the stored
+-- description has the ids of the transactions that have last altered and attached the table.  If A's snapshot doesn't
+-- see B, the relay takes only ATTACH and DETACH from A's message.  The rest is then like a migration that no event
+-- trigger has reported (relations.sql).
+
+-- A description without a snapshot, and a table without a stored id, count as up to date.
+CREATE FUNCTION kafka.relay_has_seen(received jsonb, xid text) RETURNS boolean
+LANGUAGE sql IMMUTABLE PARALLEL SAFE SET search_path = pg_catalog, pg_temp AS $$
+	SELECT (xid = received ->> 'xid' OR pg_visible_in_snapshot(xid::xid8, (received ->> 'snapshot')::pg_snapshot))
+		IS NOT FALSE
+$$;
+COMMENT ON FUNCTION kafka.relay_has_seen(jsonb, text) IS 'internal: whether a description knows of a transaction';
+
+-- Returns the ids to store with a description.  The copy must not have followed it yet.  The descriptions of a new slot
+-- have no ids, and so remove those of a source that has been restored.
+CREATE FUNCTION kafka.relay_date_table(copy regclass, earlier jsonb, received jsonb) RETURNS jsonb
+LANGUAGE plpgsql STABLE SET search_path = pg_catalog, pg_temp AS $$
+BEGIN
+	IF NOT received ? 'xid' THEN
+		RETURN '{}';
+	END IF;
+	RETURN jsonb_strip_nulls(jsonb_build_object(
+		'altered_by', CASE WHEN EXISTS (
+				SELECT FROM unnest('{schema, name, columns, primary_key, identity, identity_index}'::text[]) part
+				WHERE earlier -> part IS DISTINCT FROM received -> part)
+			THEN received -> 'xid' ELSE earlier -> 'altered_by' END,
+		'attached_by', CASE WHEN received ? 'bound' AND NOT EXISTS (SELECT FROM pg_inherits
+				WHERE inhrelid = copy AND inhparent = ANY (kafka.relay_list_parents(received)::oid[]))
+			THEN received -> 'xid' ELSE earlier -> 'attached_by' END));
+END $$;
+COMMENT ON FUNCTION kafka.relay_date_table(regclass, jsonb, jsonb) IS 'internal: who has altered and attached a table';
+
+-- A command alters a table and its partitions together, so one outdated description counts for its whole message.
+CREATE FUNCTION kafka.relay_is_outdated(message jsonb) RETURNS boolean
+LANGUAGE sql STABLE SET search_path = pg_catalog, pg_temp AS $$
+	SELECT EXISTS (SELECT FROM jsonb_array_elements(message -> 'descriptions') d
+		WHERE d ? 'repeatable' AND NOT kafka.relay_has_seen(d,
+			(SELECT description ->> 'altered_by' FROM kafka.relay_table WHERE source_oid = (d ->> 'oid')::oid)))
+$$;
+COMMENT ON FUNCTION kafka.relay_is_outdated(jsonb) IS 'internal: whether a message would undo other DDL';
+
+-- Returns what a copy can follow of a description that was made at REPEATABLE READ.  Without a digest the supervisor
+-- asks for a new description.  NULL: the table is a partition, and its parent's copy has other columns so far.
+CREATE FUNCTION kafka.relay_take_reliable(received jsonb, is_outdated boolean) RETURNS jsonb
+LANGUAGE plpgsql STABLE SET search_path = pg_catalog, pg_temp AS $$
+DECLARE
+	links CONSTANT text[] := '{parents, bound, attached_empty, partitions, unattached, snapshot, xid}';
+	earlier jsonb := (SELECT description FROM kafka.relay_table WHERE source_oid = (received ->> 'oid')::oid);
+	parent jsonb := (SELECT description FROM kafka.relay_table WHERE source_oid = (received #>> '{parents, 0}')::oid);
+BEGIN
+	IF is_outdated AND earlier IS NOT NULL THEN
+		received := earlier - links - '{digest, empty}'::text[]
+			|| (SELECT jsonb_object_agg(key, value) FROM jsonb_each(received) WHERE key = ANY (links));
+	END IF;
+	IF received ? 'bound' AND parent IS NOT NULL AND EXISTS (
+		SELECT FROM jsonb_array_elements((received -> 'columns') || (parent -> 'columns')) c
+		GROUP BY c -> 'name', c -> 'type', c -> 'typmod' HAVING count(*) = 1)
+	THEN
+		RETURN NULL;
+	END IF;
+	RETURN received;
+END $$;
+COMMENT ON FUNCTION kafka.relay_take_reliable(jsonb, boolean) IS 'internal: the part of a description that holds';
