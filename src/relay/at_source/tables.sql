@@ -127,8 +127,8 @@ EXCEPTION WHEN lock_not_available OR insufficient_privilege THEN
 END $$;
 
 -- Returns the marks by which the relay notices that a table's description lacks other DDL (receiver/outdated.sql).  At
--- READ COMMITTED only a list of partitions can, because the survey doesn't lock ATTACH out.  "unattached" includes the
--- tables that this transaction has detached, even if its snapshot has never had them as partitions.
+-- READ COMMITTED only a list of partitions gets a snapshot, because the survey doesn't lock ATTACH out.  "unattached"
+-- includes the tables that this transaction has detached, even if its snapshot has never had them as partitions.
 CREATE OR REPLACE FUNCTION kafka_relay_NAME.date_description(description jsonb) RETURNS jsonb
 LANGUAGE plpgsql STABLE AS $$
 DECLARE

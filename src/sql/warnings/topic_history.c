@@ -304,7 +304,7 @@ tk_note_departure(const TkSentTable *table, bool is_new)
 	tk_store_departure(table->d, table->relid, awaits_rows ? UNKNOWN_POSITION : GetXLogInsertRecPtr());
 }
 
-/* The vacated name is gone by then, and kafka.written_topic has the topic only when the pipeline has caught up. */
+/* At ALTER PUBLICATION the vacated name is gone, and a pipeline that lags has not noted the topic as written. */
 void
 tk_note_filled_predecessor(const TkDefinition *d, Oid relid)
 {

@@ -89,7 +89,7 @@ extern void tk_keep_keys_of_members(const TkDefinition *d, Oid relid, const TkTa
  */
 extern void tk_note_departure(const TkSentTable *table, bool is_new);
 
-/* The table has taken the name of one with rows, and waits for ALTER PUBLICATION.  It shall then get a warning. */
+/* Records that an unpublished table has replaced a table with rows, so that ALTER PUBLICATION warns of their keys. */
 extern void tk_note_filled_predecessor(const TkDefinition *d, Oid relid);
 
 #endif							/* TK_TOPIC_HISTORY_H */

@@ -652,7 +652,7 @@ my $exact_json = JSON::PP->new->allow_nonref->allow_bignum;
 my $fast_json = JSON::XS->new->allow_nonref;
 
 # Returns a record's payload as data; undef for a tombstone. The fast parser would round fractions, and integers of 2^63
-# and more. The exact parser is a hundred times slower, so a string such as "10:25:32.6" must not pass for a fraction.
+# and more. The exact parser is much slower, so a string such as "10:25:32.6" must not pass for a fraction.
 sub value
 {
 	my ($record) = @_;
