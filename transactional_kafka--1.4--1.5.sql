@@ -954,6 +954,9 @@ BEGIN
 							AND description -> 'columns' = message #> '{descriptions, -1, columns}')));
 			PERFORM kafka.relay_follow_type(received);
 		ELSE
+			IF message ? 'unlocked' THEN
+				received := kafka.relay_take_schema(received, is_outdated);
+			END IF;
 			IF received ? 'repeatable' THEN
 				received := kafka.relay_take_reliable(received, is_outdated);
 			END IF;
@@ -1634,7 +1637,7 @@ REVOKE ALL ON FUNCTION kafka.relay_infer_table(jsonb, jsonb, jsonb, jsonb, text[
 CREATE FUNCTION kafka.relay_is_outdated(message jsonb) RETURNS boolean
 LANGUAGE sql STABLE SET search_path = pg_catalog, pg_temp AS $$
 	SELECT EXISTS (SELECT FROM jsonb_array_elements(message -> 'descriptions') d
-		WHERE d ? 'repeatable' AND NOT kafka.relay_has_seen(d,
+		WHERE (d ? 'repeatable' OR message ? 'unlocked') AND NOT kafka.relay_has_seen(d,
 			(SELECT description ->> 'altered_by' FROM kafka.relay_table WHERE source_oid = (d ->> 'oid')::oid)))
 $$;
 COMMENT ON FUNCTION kafka.relay_is_outdated(jsonb) IS 'internal: whether a message would undo other DDL';
@@ -1997,10 +2000,15 @@ CREATE FUNCTION kafka.relay_take_reliable(received jsonb, is_outdated boolean) R
 LANGUAGE plpgsql STABLE SET search_path = pg_catalog, pg_temp AS $$
 DECLARE
 	links CONSTANT text[] := '{parents, bound, attached_empty, partitions, unattached, snapshot, xid}';
+	published CONSTANT text[] := '{membership, inserts_published}';
 	earlier jsonb := (SELECT description FROM kafka.relay_table WHERE source_oid = (received ->> 'oid')::oid);
 	parent jsonb := (SELECT description FROM kafka.relay_table WHERE source_oid = (received #>> '{parents, 0}')::oid);
 BEGIN
 	IF is_outdated AND earlier IS NOT NULL THEN
+		-- A table that has left its publication may lose changes, whatever its columns are.
+		IF NOT received ?| published THEN
+			earlier := earlier - published;
+		END IF;
 		received := earlier - links - '{digest, empty}'::text[]
 			|| (SELECT jsonb_object_agg(key, value) FROM jsonb_each(received) WHERE key = ANY (links));
 	END IF;
@@ -2014,6 +2022,19 @@ BEGIN
 END $$;
 COMMENT ON FUNCTION kafka.relay_take_reliable(jsonb, boolean) IS 'internal: the part of a description that holds';
 REVOKE ALL ON FUNCTION kafka.relay_take_reliable(jsonb, boolean) FROM PUBLIC;
+
+CREATE FUNCTION kafka.relay_take_schema(received jsonb, is_outdated boolean) RETURNS jsonb
+LANGUAGE sql STABLE SET search_path = pg_catalog, pg_temp AS $$
+	SELECT coalesce((
+		SELECT description - '{digest, empty, partitions}'::text[]
+			|| jsonb_build_object('schema', received -> 'schema', 'xid', received -> 'xid')
+		FROM kafka.relay_table
+		WHERE source_oid = (received ->> 'oid')::oid AND (is_outdated
+			OR (description -> 'parents', description -> 'bound')
+				IS DISTINCT FROM (received -> 'parents', received -> 'bound'))), received)
+$$;
+COMMENT ON FUNCTION kafka.relay_take_schema(jsonb, boolean) IS 'internal: what ALTER SCHEMA says of a table';
+REVOKE ALL ON FUNCTION kafka.relay_take_schema(jsonb, boolean) FROM PUBLIC;
 
 CREATE FUNCTION kafka.relay_takes_sent_name(received jsonb) RETURNS boolean
 LANGUAGE sql SET search_path = pg_catalog, pg_temp AS $$

@@ -41,7 +41,7 @@ BEGIN
 		quote_literal(given - 'version' - 'role') || '::jsonb');
 
 	-- As with a pipeline's patterns, a pattern is for the whole of "schema.table", and case doesn't matter.  The age of
-	-- this function tells announce() since when the patterns hold.
+	-- this function tells prepare_message() since when the patterns hold.
 	IF (earlier ->> 'include', earlier ->> 'exclude') IS DISTINCT FROM (given ->> 'include', given ->> 'exclude') THEN
 		EXECUTE format(definition, 'matches(name text)', 'boolean', 'IMMUTABLE',
 			format('name ~* %L', '^(?:' || (given ->> 'include') || ')$')

@@ -126,9 +126,9 @@ EXCEPTION WHEN lock_not_available OR insufficient_privilege THEN
 	RETURN false;
 END $$;
 
--- Returns the marks by which the relay notices that a table's description lacks other DDL (receiver/outdated.sql).  At
--- READ COMMITTED only a list of partitions gets a snapshot, because the survey doesn't lock ATTACH out.  "unattached"
--- includes the tables that this transaction has detached, even if its snapshot has never had them as partitions.
+-- Returns the marks by which the relay notices that a table's description lacks other DDL (receiver/outdated.sql).
+-- "unattached" includes the tables that this transaction has detached, even if its snapshot has never had them as
+-- partitions.
 CREATE OR REPLACE FUNCTION kafka_relay_NAME.date_description(description jsonb) RETURNS jsonb
 LANGUAGE plpgsql STABLE AS $$
 DECLARE
@@ -138,7 +138,7 @@ BEGIN
 		RETURN '{}';
 	END IF;
 	RETURN jsonb_strip_nulls(jsonb_build_object('xid', pg_current_xact_id(), 'repeatable', nullif(is_repeatable, false),
-		'snapshot', CASE WHEN is_repeatable OR description ? 'partitions' THEN pg_current_snapshot() END,
+		'snapshot', pg_current_snapshot(),
 		'unattached', CASE WHEN is_repeatable AND description ? 'partitions' THEN ARRAY(
 			SELECT oid::bigint FROM pg_class
 			WHERE age(xmin) <= 0 AND relkind IN ('r', 'p', 'f') AND NOT relispartition) END));
@@ -153,13 +153,20 @@ BEGIN
 			AND EXISTS (SELECT FROM pg_partitioned_table WHERE partrelid = inhparent));
 END $$;
 
+-- Returns the descriptions of a table as a message in the stream must have them.
+CREATE OR REPLACE FUNCTION kafka_relay_NAME.describe_for_stream(relid oid) RETURNS SETOF jsonb
+LANGUAGE plpgsql STABLE AS $$
+BEGIN
+	RETURN QUERY SELECT d || kafka_relay_NAME.date_description(d) FROM kafka_relay_NAME.describe_table(relid) d
+	WHERE NOT kafka_relay_NAME.has_moved_unseen(relid);
+END $$;
+
 -- Publishes and describes the wanted ones of these tables, parents first.  created: those that the command has created,
 -- so that nobody else can have written to them.  The description of a type alters its copy only with "altered": a table
 -- doesn't lock its types, so its command may commit after one that it hasn't seen.  late: rows may have passed the
 -- stream between a migration and these descriptions.
-CREATE OR REPLACE FUNCTION kafka_relay_NAME.announce(tables oid[], types oid[], created oid[] DEFAULT '{}',
-	late boolean DEFAULT false)
-RETURNS void LANGUAGE plpgsql AS $$
+CREATE OR REPLACE FUNCTION kafka_relay_NAME.prepare_message(tables oid[], types oid[], created oid[], late boolean)
+RETURNS SETOF jsonb LANGUAGE plpgsql AS $$
 DECLARE
 	items jsonb[] := ARRAY(
 		SELECT d || jsonb_build_object('altered', d -> 'oid' = r -> 'oid' OR d -> 'multirange' = r)
@@ -195,15 +202,20 @@ BEGIN
 					WHEN NOT kafka_relay_NAME.is_empty(relid) THEN '{"written": true}' ELSE '{}' END::jsonb
 				FROM pg_class c, pg_proc p WHERE c.oid = relid AND p.oid = 'kafka_relay_NAME.matches'::regproc LIMIT 1);
 		END IF;
-		items := items || ARRAY(
-			SELECT d || marks || kafka_relay_NAME.date_description(d) FROM kafka_relay_NAME.describe_table(relid) d
-			WHERE NOT kafka_relay_NAME.has_moved_unseen(relid));
+		items := items || ARRAY(SELECT d || marks FROM kafka_relay_NAME.describe_for_stream(relid) d);
 		PERFORM kafka_relay_NAME.let_read(relid) WHERE former IS NULL AND kafka_relay_NAME.reader() IS NOT NULL
 			AND (kafka_relay_NAME.find_membership(relid)).id IS NOT NULL;
 	END LOOP;
 	IF items <> '{}' THEN
-		PERFORM kafka_relay_NAME.send(jsonb_build_object('descriptions', items, 'late', late));
+		RETURN NEXT jsonb_build_object('descriptions', items, 'late', late);
 	END IF;
+END $$;
+
+CREATE OR REPLACE FUNCTION kafka_relay_NAME.announce(tables oid[], types oid[], created oid[] DEFAULT '{}',
+	late boolean DEFAULT false)
+RETURNS void LANGUAGE plpgsql AS $$
+BEGIN
+	PERFORM kafka_relay_NAME.send(m) FROM kafka_relay_NAME.prepare_message(tables, types, created, late) m;
 END $$;
 
 CREATE OR REPLACE FUNCTION kafka_relay_NAME.announce_drops(tables oid[], types oid[]) RETURNS void LANGUAGE sql AS $$

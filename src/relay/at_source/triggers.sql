@@ -77,7 +77,7 @@ END $$;
 CREATE OR REPLACE FUNCTION kafka_relay_NAME.send_description(relid oid) RETURNS void LANGUAGE plpgsql AS $$
 BEGIN
 	PERFORM kafka_relay_NAME.send(
-		jsonb_build_object('descriptions', ARRAY(SELECT kafka_relay_NAME.describe_table(relid))))
+		jsonb_build_object('descriptions', ARRAY(SELECT kafka_relay_NAME.describe_for_stream(relid))))
 	WHERE kafka_relay_NAME.is_wanted(relid);
 END $$;
 
@@ -135,11 +135,12 @@ BEGIN
 		WHERE refclassid = 'pg_type'::regclass AND refobjid = ANY (composites) AND classid = 'pg_class'::regclass
 			AND objsubid = 0);
 
-	-- ALTER INDEX ... ATTACH PARTITION completes a primary key.
-	PERFORM kafka_relay_NAME.announce(
+	-- ALTER INDEX ... ATTACH PARTITION completes a primary key.  ALTER SCHEMA locks none of its tables.
+	PERFORM kafka_relay_NAME.send(CASE WHEN schemas IS NULL THEN m ELSE m || '{"unlocked": true}' END)
+	FROM kafka_relay_NAME.prepare_message(
 		kafka_relay_NAME.add_descendants(
 			relations || ARRAY(SELECT indrelid FROM pg_index WHERE indexrelid = ANY (relations))),
-		types || composites, created);
+		types || composites, created, late => false) m;
 END $$;
 
 -- A dropped index doesn't name its table, but this session has locked that table.
@@ -210,7 +211,7 @@ DECLARE
 BEGIN
 	GET DIAGNOSTICS callers = PG_CONTEXT;
 	IF callers ~ 'kafka_relay_\w+\.swap_identity\(oid'
-		OR callers ~ 'kafka_relay_NAME\.set_identity\(oid.*kafka_relay_NAME\.(announce|release_indexes)\('
+		OR callers ~ 'kafka_relay_NAME\.set_identity\(oid.*kafka_relay_NAME\.(prepare_message|release_indexes)\('
 	THEN
 		RETURN;
 	ELSIF NOT EXISTS (SELECT FROM pg_publication WHERE pubname ~ '^kafka_relay_NAME_(all|inserts)[0-7]$') THEN

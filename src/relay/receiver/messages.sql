@@ -63,6 +63,9 @@ BEGIN
 							AND description -> 'columns' = message #> '{descriptions, -1, columns}')));
 			PERFORM kafka.relay_follow_type(received);
 		ELSE
+			IF message ? 'unlocked' THEN
+				received := kafka.relay_take_schema(received, is_outdated);
+			END IF;
 			IF received ? 'repeatable' THEN
 				received := kafka.relay_take_reliable(received, is_outdated);
 			END IF;

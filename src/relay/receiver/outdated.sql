@@ -9,6 +9,8 @@
 -- description has the ids of the transactions that have last altered and attached the table.  If A's snapshot doesn't
 -- see B, the relay takes only ATTACH and DETACH from A's message.  The rest is then like a migration that no event
 -- trigger has reported (relations.sql).
+--
+-- ALTER SCHEMA locks no table, so B can commit between that command and its COMMIT, at every isolation level.
 
 -- A description without a snapshot, and a table without a stored id, count as up to date.
 CREATE FUNCTION kafka.relay_has_seen(received jsonb, xid text) RETURNS boolean
@@ -41,10 +43,24 @@ COMMENT ON FUNCTION kafka.relay_date_table(regclass, jsonb, jsonb) IS 'internal:
 CREATE FUNCTION kafka.relay_is_outdated(message jsonb) RETURNS boolean
 LANGUAGE sql STABLE SET search_path = pg_catalog, pg_temp AS $$
 	SELECT EXISTS (SELECT FROM jsonb_array_elements(message -> 'descriptions') d
-		WHERE d ? 'repeatable' AND NOT kafka.relay_has_seen(d,
+		WHERE (d ? 'repeatable' OR message ? 'unlocked') AND NOT kafka.relay_has_seen(d,
 			(SELECT description ->> 'altered_by' FROM kafka.relay_table WHERE source_oid = (d ->> 'oid')::oid)))
 $$;
 COMMENT ON FUNCTION kafka.relay_is_outdated(jsonb) IS 'internal: whether a message would undo other DDL';
+
+-- Returns what a copy can follow of a description that ALTER SCHEMA has made.  That command changes no table's parents,
+-- so a difference in them is unseen DDL too.
+CREATE FUNCTION kafka.relay_take_schema(received jsonb, is_outdated boolean) RETURNS jsonb
+LANGUAGE sql STABLE SET search_path = pg_catalog, pg_temp AS $$
+	SELECT coalesce((
+		SELECT description - '{digest, empty, partitions}'::text[]
+			|| jsonb_build_object('schema', received -> 'schema', 'xid', received -> 'xid')
+		FROM kafka.relay_table
+		WHERE source_oid = (received ->> 'oid')::oid AND (is_outdated
+			OR (description -> 'parents', description -> 'bound')
+				IS DISTINCT FROM (received -> 'parents', received -> 'bound'))), received)
+$$;
+COMMENT ON FUNCTION kafka.relay_take_schema(jsonb, boolean) IS 'internal: what ALTER SCHEMA says of a table';
 
 -- Returns what a copy can follow of a description that was made at REPEATABLE READ.  Without a digest the supervisor
 -- asks for a new description.  NULL: the table is a partition, and its parent's copy has other columns so far.
@@ -52,10 +68,15 @@ CREATE FUNCTION kafka.relay_take_reliable(received jsonb, is_outdated boolean) R
 LANGUAGE plpgsql STABLE SET search_path = pg_catalog, pg_temp AS $$
 DECLARE
 	links CONSTANT text[] := '{parents, bound, attached_empty, partitions, unattached, snapshot, xid}';
+	published CONSTANT text[] := '{membership, inserts_published}';
 	earlier jsonb := (SELECT description FROM kafka.relay_table WHERE source_oid = (received ->> 'oid')::oid);
 	parent jsonb := (SELECT description FROM kafka.relay_table WHERE source_oid = (received #>> '{parents, 0}')::oid);
 BEGIN
 	IF is_outdated AND earlier IS NOT NULL THEN
+		-- A table that has left its publication may lose changes, whatever its columns are.
+		IF NOT received ?| published THEN
+			earlier := earlier - published;
+		END IF;
 		received := earlier - links - '{digest, empty}'::text[]
 			|| (SELECT jsonb_object_agg(key, value) FROM jsonb_each(received) WHERE key = ANY (links));
 	END IF;

@@ -3,6 +3,7 @@
 use strict;
 use warnings;
 
+use List::Util qw(uniq);
 use ManagedSource;
 use Test::More;
 use TransactionalKafka;
@@ -26,6 +27,7 @@ my %cases = (
 	archived => [ $repeatable, $replace, 'ALTER TABLE @_0 RENAME TO @_9; INSERT INTO @_9 VALUES (0)' ],
 	evicted  => [ $repeatable, 'CREATE TABLE @_2 PARTITION OF @ FOR VALUES IN (1)',
 		"ALTER TABLE @ DETACH PARTITION \@_2; $attach" ],
+	owned    => [ 'BEGIN; ALTER SCHEMA public OWNER TO CURRENT_USER', $replace, '' ],
 	surveyed => [ q(BEGIN; SELECT kafka_relay_rq.repeat('table', '@_0'::regclass)), $attach, '' ],
 	returned => [ "$attach; ALTER TABLE @ DETACH PARTITION \@_1; COMMIT; $repeatable", $attach, $detach ],
 	replaced => [ $repeatable, q(SELECT kafka_relay_rq.repeat('table', '@_0'::regclass)), $replace ],
@@ -37,7 +39,7 @@ CREATE TABLE @_0 PARTITION OF @ FOR VALUES IN (0);
 CREATE TABLE @_1 (id int PRIMARY KEY);
 SQL
 create_relay($relay, 'rq', $source);
-create_pipeline($relay, 'rq', options => { include => 'public\.[a-z]+', topic_partitions => 1,
+create_pipeline($relay, 'rq', options => { include => '\w+\.[a-z]+', topic_partitions => 1,
 	column_rules => [ { pattern => '.*\.email', mask => 'omit' } ] });
 
 # The INSERT and the DELETE leave no row, so only the stream can bring them.
@@ -66,6 +68,41 @@ $older->($repeatable);
 query($source, 'ALTER TABLE users ADD k int');
 is($older->('ALTER TABLE users REPLICA IDENTITY NOTHING', 'UPDATE users SET age = 8 RETURNING age', 'COMMIT'), '8',
 	'a table that loses its replica identity in the older transaction stays writable');
+
+# ALTER SCHEMA locks no table, so it can miss DDL at READ COMMITTED too.
+query($source, 'CREATE SCHEMA shop CREATE TABLE buyers (id int PRIMARY KEY) CREATE TABLE carts (id int PRIMARY KEY)');
+$older->('BEGIN; ALTER SCHEMA shop RENAME TO store');
+query($source, 'ALTER TABLE shop.buyers ADD email text');
+$older->('ALTER TABLE store.buyers RENAME email TO note; COMMIT');
+$older->(q(BEGIN; INSERT INTO store.buyers VALUES (1, 'private'); INSERT INTO store.carts VALUES (1);
+	DELETE FROM store.buyers; DELETE FROM store.carts; COMMIT));
+catch_up($relay);
+is_deeply([ grep { / [crud] / } list_changes("rq.store.$_") ],
+	[ '{"id":1} c null {"id":1}', '{"id":1} d {"id":1} null' ],
+	"a schema is renamed beside a migration: $_ has each change and nothing hidden")
+  foreach qw(buyers carts);
+
+# These commands describe a table apart from its other DDL.
+query($relay, q(CALL kafka.alter_relay('rq', options => '{"set_replica_identity": true}')));
+foreach my $case (
+	[ loosened    => 'ALTER TABLE loosened ALTER id DROP NOT NULL', '' ],
+	[ unpublished => 'ALTER PUBLICATION @ DROP TABLE unpublished',  'skipped' ])
+{
+	my ($table, $command, $loss) = @$case;
+
+	query($source, "CREATE TABLE $table (id int NOT NULL UNIQUE); INSERT INTO $table VALUES (1)");
+	catch_up($relay);
+	my $publication = query($source, "SELECT pubname FROM pg_publication_tables WHERE tablename = '$table'");
+	$older->($repeatable);
+	query($source, "ALTER TABLE $table ADD email text; INSERT INTO $table VALUES (2, 'private')");
+	$older->($command =~ s/@/$publication/r, "ALTER TABLE $table RENAME email TO note", 'COMMIT');
+	query($source, "INSERT INTO $table VALUES (3, 'private')");
+	has_copies($relay, $source, "$table in the older transaction: the copy follows", $table);
+	is_deeply([ uniq sort map { / [cru] \S+ (.*)/ } list_changes("rq.public.$table") ], [ map { qq({"id":$_}) } 1 .. 3 ],
+		'... and the unseen column stays hidden');
+	is(query($relay, qq(SELECT kind FROM kafka.warnings WHERE "table" = '$table'::regclass AND kind = 'skipped')),
+		$loss, '... with a warning if changes may be missing');
+}
 
 # Version 1.4 could leave a copy like this.
 query($relay, 'ALTER TABLE sibling DETACH PARTITION sibling_2');
