@@ -1324,7 +1324,7 @@ BEGIN
 	END IF;
 	UPDATE kafka.relay_table t
 	SET description = received - '{attached_empty, missing_types, moved_empty, succeeds, written}'::text[]
-			- '{repeatable, snapshot, unattached, xid}'::text[]
+			- '{published_before, repeatable, snapshot, unattached, xid}'::text[]
 			|| dates || jsonb_strip_nulls(jsonb_build_object('missing_types', missing)),
 		obstacle = hindrance.reason, obstacle_hint = hindrance.hint,
 		inserts_only = received ? 'inserts_only',
@@ -1437,7 +1437,7 @@ BEGIN
 		EXECUTE format('CREATE SCHEMA %I', schema);
 	END IF;
 	FOR holder IN
-		SELECT t.oid, t.typrelid IN (SELECT "table" FROM kafka.relay_table) AS is_table
+		SELECT t.oid, t.typrelid, t.typrelid IN (SELECT "table" FROM kafka.relay_table) AS is_table
 		FROM pg_type t
 		WHERE t.typname = name AND t.typnamespace = quote_ident(schema)::regnamespace AND t.oid IS DISTINCT FROM own
 			AND t.typarray <> 0 AND (t.typowner = 'kafka_relay'::regrole
@@ -1445,6 +1445,7 @@ BEGIN
 	LOOP
 		EXECUTE format('ALTER %s %I.%I RENAME TO %I',
 			CASE WHEN holder.is_table THEN 'TABLE' ELSE 'TYPE' END, schema, name, 'displaced_' || holder.oid);
+		UPDATE kafka.relay_table SET description = description - 'digest' WHERE "table" = holder.typrelid;
 	END LOOP;
 END $$;
 COMMENT ON FUNCTION kafka.relay_free_name(name, name, regtype) IS 'internal: makes room for a copy';
@@ -2024,15 +2025,20 @@ COMMENT ON FUNCTION kafka.relay_take_reliable(jsonb, boolean) IS 'internal: the 
 REVOKE ALL ON FUNCTION kafka.relay_take_reliable(jsonb, boolean) FROM PUBLIC;
 
 CREATE FUNCTION kafka.relay_take_schema(received jsonb, is_outdated boolean) RETURNS jsonb
-LANGUAGE sql STABLE SET search_path = pg_catalog, pg_temp AS $$
-	SELECT coalesce((
-		SELECT description - '{digest, empty, partitions}'::text[]
-			|| jsonb_build_object('schema', received -> 'schema', 'xid', received -> 'xid')
-		FROM kafka.relay_table
-		WHERE source_oid = (received ->> 'oid')::oid AND (is_outdated
-			OR (description -> 'parents', description -> 'bound')
-				IS DISTINCT FROM (received -> 'parents', received -> 'bound'))), received)
-$$;
+LANGUAGE plpgsql STABLE SET search_path = pg_catalog, pg_temp AS $$
+DECLARE
+	earlier jsonb := (SELECT description FROM kafka.relay_table WHERE source_oid = (received ->> 'oid')::oid);
+BEGIN
+	IF earlier IS NULL THEN
+		RETURN CASE WHEN NOT received ? 'published_before' THEN received END;
+	ELSIF is_outdated
+		OR (earlier -> 'parents', earlier -> 'bound') IS DISTINCT FROM (received -> 'parents', received -> 'bound')
+	THEN
+		RETURN earlier - '{digest, empty, partitions}'::text[]
+			|| jsonb_build_object('schema', received -> 'schema', 'xid', earlier -> 'altered_by');
+	END IF;
+	RETURN received;
+END $$;
 COMMENT ON FUNCTION kafka.relay_take_schema(jsonb, boolean) IS 'internal: what ALTER SCHEMA says of a table';
 REVOKE ALL ON FUNCTION kafka.relay_take_schema(jsonb, boolean) FROM PUBLIC;
 

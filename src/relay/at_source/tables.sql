@@ -186,6 +186,9 @@ BEGIN
 		PERFORM kafka_relay_NAME.publish(relid, kafka_relay_NAME.choose_publication(relid));
 		marks := CASE WHEN (relid = ANY (created)) IS TRUE AND kafka_relay_NAME.is_empty(relid)
 			THEN '{"empty": true}' ELSE '{}' END;
+		IF former IS NOT NULL THEN
+			marks := marks || '{"published_before": true}';
+		END IF;
 		IF former <> (kafka_relay_NAME.find_membership(relid)).kind AND NOT late THEN
 			marks := marks || jsonb_build_object('moved_empty', kafka_relay_NAME.stays_empty(relid));
 		END IF;

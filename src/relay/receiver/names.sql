@@ -15,7 +15,7 @@ $$;
 COMMENT ON FUNCTION kafka.relay_is_reserved(name) IS 'internal: whether a schema must have no copies';
 
 -- Frees a name for the table or type whose row type is "own".  Another copy has the name only if descriptions were
--- missed, and its own description then renames or drops it.
+-- missed, and its own description then renames or drops it.  Without a digest the supervisor asks for that description.
 CREATE FUNCTION kafka.relay_free_name(schema name, name name, own regtype) RETURNS void
 LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
 DECLARE
@@ -27,7 +27,7 @@ BEGIN
 		EXECUTE format('CREATE SCHEMA %I', schema);
 	END IF;
 	FOR holder IN
-		SELECT t.oid, t.typrelid IN (SELECT "table" FROM kafka.relay_table) AS is_table
+		SELECT t.oid, t.typrelid, t.typrelid IN (SELECT "table" FROM kafka.relay_table) AS is_table
 		FROM pg_type t
 		WHERE t.typname = name AND t.typnamespace = quote_ident(schema)::regnamespace AND t.oid IS DISTINCT FROM own
 			AND t.typarray <> 0 AND (t.typowner = 'kafka_relay'::regrole
@@ -35,6 +35,7 @@ BEGIN
 	LOOP
 		EXECUTE format('ALTER %s %I.%I RENAME TO %I',
 			CASE WHEN holder.is_table THEN 'TABLE' ELSE 'TYPE' END, schema, name, 'displaced_' || holder.oid);
+		UPDATE kafka.relay_table SET description = description - 'digest' WHERE "table" = holder.typrelid;
 	END LOOP;
 END $$;
 COMMENT ON FUNCTION kafka.relay_free_name(name, name, regtype) IS 'internal: makes room for a copy';

@@ -49,17 +49,23 @@ $$;
 COMMENT ON FUNCTION kafka.relay_is_outdated(jsonb) IS 'internal: whether a message would undo other DDL';
 
 -- Returns what a copy can follow of a description that ALTER SCHEMA has made.  That command changes no table's parents,
--- so a difference in them is unseen DDL too.
+-- so a difference in them is unseen DDL too.  The id of the unseen DDL stays, because the transaction's next
+-- description may lack that DDL as well.  NULL: the table has been dropped meanwhile.
 CREATE FUNCTION kafka.relay_take_schema(received jsonb, is_outdated boolean) RETURNS jsonb
-LANGUAGE sql STABLE SET search_path = pg_catalog, pg_temp AS $$
-	SELECT coalesce((
-		SELECT description - '{digest, empty, partitions}'::text[]
-			|| jsonb_build_object('schema', received -> 'schema', 'xid', received -> 'xid')
-		FROM kafka.relay_table
-		WHERE source_oid = (received ->> 'oid')::oid AND (is_outdated
-			OR (description -> 'parents', description -> 'bound')
-				IS DISTINCT FROM (received -> 'parents', received -> 'bound'))), received)
-$$;
+LANGUAGE plpgsql STABLE SET search_path = pg_catalog, pg_temp AS $$
+DECLARE
+	earlier jsonb := (SELECT description FROM kafka.relay_table WHERE source_oid = (received ->> 'oid')::oid);
+BEGIN
+	IF earlier IS NULL THEN
+		RETURN CASE WHEN NOT received ? 'published_before' THEN received END;
+	ELSIF is_outdated
+		OR (earlier -> 'parents', earlier -> 'bound') IS DISTINCT FROM (received -> 'parents', received -> 'bound')
+	THEN
+		RETURN earlier - '{digest, empty, partitions}'::text[]
+			|| jsonb_build_object('schema', received -> 'schema', 'xid', earlier -> 'altered_by');
+	END IF;
+	RETURN received;
+END $$;
 COMMENT ON FUNCTION kafka.relay_take_schema(jsonb, boolean) IS 'internal: what ALTER SCHEMA says of a table';
 
 -- Returns what a copy can follow of a description that was made at REPEATABLE READ.  Without a digest the supervisor

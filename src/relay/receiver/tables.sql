@@ -275,7 +275,7 @@ BEGIN
 	END IF;
 	UPDATE kafka.relay_table t
 	SET description = received - '{attached_empty, missing_types, moved_empty, succeeds, written}'::text[]
-			- '{repeatable, snapshot, unattached, xid}'::text[]
+			- '{published_before, repeatable, snapshot, unattached, xid}'::text[]
 			|| dates || jsonb_strip_nulls(jsonb_build_object('missing_types', missing)),
 		obstacle = hindrance.reason, obstacle_hint = hindrance.hint,
 		inserts_only = received ? 'inserts_only',

@@ -12,6 +12,7 @@ my $source = new_source('source');
 my $relay  = new_relay('relay');
 my $older  = open_session($source);
 my $repeatable = 'BEGIN ISOLATION LEVEL REPEATABLE READ; SELECT';
+my $unlocked   = 'BEGIN; ALTER SCHEMA public OWNER TO CURRENT_USER';
 my $attach     = 'ALTER TABLE @ ATTACH PARTITION @_1 FOR VALUES IN (1)';
 my $detach     = 'ALTER TABLE @ DETACH PARTITION @_0';
 my $replace    = "$detach; ALTER TABLE @ ATTACH PARTITION \@_1 FOR VALUES IN (0, 1)";
@@ -27,7 +28,9 @@ my %cases = (
 	archived => [ $repeatable, $replace, 'ALTER TABLE @_0 RENAME TO @_9; INSERT INTO @_9 VALUES (0)' ],
 	evicted  => [ $repeatable, 'CREATE TABLE @_2 PARTITION OF @ FOR VALUES IN (1)',
 		"ALTER TABLE @ DETACH PARTITION \@_2; $attach" ],
-	owned    => [ 'BEGIN; ALTER SCHEMA public OWNER TO CURRENT_USER', $replace, '' ],
+	owned    => [ $unlocked, $replace, '' ],
+	rotated  => [ $unlocked, 'DROP TABLE @_0; CREATE TABLE @_2 PARTITION OF @ FOR VALUES IN (0, 1)', '' ],
+	swapped  => [ $unlocked, 'DROP TABLE @; ALTER TABLE @_1 RENAME TO @', '' ],
 	surveyed => [ q(BEGIN; SELECT kafka_relay_rq.repeat('table', '@_0'::regclass)), $attach, '' ],
 	returned => [ "$attach; ALTER TABLE @ DETACH PARTITION \@_1; COMMIT; $repeatable", $attach, $detach ],
 	replaced => [ $repeatable, q(SELECT kafka_relay_rq.repeat('table', '@_0'::regclass)), $replace ],
@@ -71,7 +74,7 @@ is($older->('ALTER TABLE users REPLICA IDENTITY NOTHING', 'UPDATE users SET age 
 
 # ALTER SCHEMA locks no table, so it can miss DDL at READ COMMITTED too.
 query($source, 'CREATE SCHEMA shop CREATE TABLE buyers (id int PRIMARY KEY) CREATE TABLE carts (id int PRIMARY KEY)');
-$older->('BEGIN; ALTER SCHEMA shop RENAME TO store');
+$older->('BEGIN; ALTER SCHEMA shop RENAME TO store; ALTER SCHEMA store OWNER TO CURRENT_USER');
 query($source, 'ALTER TABLE shop.buyers ADD email text');
 $older->('ALTER TABLE store.buyers RENAME email TO note; COMMIT');
 $older->(q(BEGIN; INSERT INTO store.buyers VALUES (1, 'private'); INSERT INTO store.carts VALUES (1);
@@ -104,9 +107,10 @@ foreach my $case (
 		$loss, '... with a warning if changes may be missing');
 }
 
-# Version 1.4 could leave a copy like this.
+# Version 1.4 could leave a copy like this. A start begins with a full survey, which otherwise pauses for long.
 query($relay, 'ALTER TABLE sibling DETACH PARTITION sibling_2');
 query($source, 'INSERT INTO sibling VALUES (1)');
+$relay->restart;
 wait_until { query($relay, 'SELECT count(*) FROM sibling') } 'the survey';
 catch_up($relay);
 is_deeply(fold_topic('rq.public.sibling'), ['{"id":1}'], 'a copy that was wrongly detached returns with its rows');
