@@ -204,11 +204,14 @@ query($node, <<'SQL');
 CREATE TABLE lines (id int PRIMARY KEY, a int NOT NULL, twice int GENERATED ALWAYS AS (2 * id) STORED);
 CREATE TABLE outbox (id uuid PRIMARY KEY, aggregatetype text, aggregateid text, payload jsonb);
 SQL
+
+# From version 18 on, FULL would make the UPDATEs of a table with a generated column fail.
+my $identity = $node->pg_version < 18 ? 'FULL' : 'USING INDEX';
 foreach my $case (
 	[ '"partition_by": []', qr/invalid value for option "partition_by".*a list of column names/s ],
 	[ '"partition_by": ["ctid"]', qr/column "ctid" of table public.lines does not exist.*partition_by/s ],
 	[ '"partition_by": ["id", "id"]', qr/column "id" appears twice in the option partition_by/ ],
-	[ '"partition_by": ["a"]', qr/column "a" .* is not in its replica identity.*HINT: .*IDENTITY FULL/s ],
+	[ '"partition_by": ["a"]', qr/column "a" .* is not in its replica identity.*HINT: .*IDENTITY $identity/s ],
 	[ '"partition_by": ["a"], "operations": "insert", "mask": {"a": "omit"}', qr/leave out column "a".*another mask/s ],
 	[ '"partition_by": ["twice"], "operations": "insert"', qr/leave out column "twice".*generated_columns/s ],
 	$can_filter ? [ '"partition_by": ["a"], "operations": "insert", "columns": ["id"]', qr/leave out column "a"/ ] : ())
