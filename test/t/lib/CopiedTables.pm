@@ -3,7 +3,7 @@
 #
 #   my $tables = CopiedTables->new($node, $prefix, rows => 20000);   # <prefix>_k has a key, <prefix>_n none
 #                                                                    # partitions => 4: <prefix>_k has <prefix>_k1 to _k4, and _new
-#   $tables->start_load(clients => 8, rate => 1500);
+#   $tables->start_load(clients => 8, rate => 1500, seconds => 600);
 #   $tables->stop_load;
 #   $tables->check($pipeline);
 package CopiedTables;
@@ -115,7 +115,8 @@ sub start_load
 
 	$self->{output} = \$output;
 	$self->{load} = IPC::Run::start([
-			'pgbench', '-n', '-c', $o{clients} || 8, '-j', 1, '-T', 600, '-R', $o{rate} || by_tier(600, 1500), '-f', $self->{script},
+			'pgbench', '-n', '-c', $o{clients} || 8, '-j', 1, '-T', $o{seconds} || 600,
+			'-R', $o{rate} || by_tier(600, 1500), '-f', $self->{script},
 			'--random-seed', $self->{seed}++,
 			$self->{node}->connstr('postgres')
 		],

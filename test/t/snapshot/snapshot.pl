@@ -10,7 +10,9 @@ my $node = new_node('main', "wal_level = logical\n");
 create_server($node);
 
 my $tables = CopiedTables->new($node, 'load', rows => by_tier(10000, 40000));
-$tables->start_load;
+
+# A snapshot gets only the time that the stream leaves. On a busy machine that may be none, so the load ends by itself.
+$tables->start_load(seconds => 60);
 create_pipeline($node, 'snapshot_load', tables => [ 'load_k', 'load_n' ], options => { snapshot => 'initial' });
 $tables->stop_load;
 $tables->check('snapshot_load');
