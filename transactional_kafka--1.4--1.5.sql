@@ -1040,11 +1040,7 @@ BEGIN
 			PERFORM kafka.relay_drop_hashes(kafka.relay_list_misfits(relid, NULL, NULL));
 			EXECUTE format(command, 'ALTER', c.name, 'DROP DEFAULT');
 			PERFORM kafka.relay_drop_range_indexes(kafka.relay_list_misfits(relid, NULL, NULL), c.name);
-			BEGIN
-				EXECUTE format(command, 'ALTER', c.name, format('TYPE %s USING %I::%1$s', c.type, c.name));
-			EXCEPTION WHEN cannot_coerce THEN
-				EXECUTE format(command, 'ALTER', c.name, format('TYPE %s USING %I::text::%1$s', c.type, c.name));
-			END;
+			PERFORM kafka.relay_retype_column(relid, c.name, c.type);
 		END IF;
 		CONTINUE WHEN NOT is_table;
 		IF c.not_null <> (c.new ->> 'not_null')::boolean THEN
@@ -1996,6 +1992,38 @@ BEGIN
 END $$;
 COMMENT ON FUNCTION kafka.relay_restore_columns(regclass[]) IS 'internal: ends the omission of inherited columns';
 REVOKE ALL ON FUNCTION kafka.relay_restore_columns(regclass[]) FROM PUBLIC;
+
+CREATE FUNCTION kafka.relay_retype_column(relid regclass, name name, type text) RETURNS void
+LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
+DECLARE
+	command text := format('ALTER TABLE %s ALTER COLUMN %I TYPE %s USING %2$I::', relid, name, type);
+	children oid[] := ARRAY(
+		WITH RECURSIVE tree (id) AS (
+			SELECT relid::oid
+			UNION
+			SELECT inhrelid FROM tree JOIN pg_inherits ON inhparent = id)
+		SELECT id FROM tree JOIN kafka.relay_table t ON t."table" = id
+			JOIN pg_attribute a ON a.attrelid = id AND a.attname = name
+			JOIN pg_constraint k ON k.conrelid = id AND k.conkey = ARRAY[a.attnum]
+		WHERE k.contype = 'n' AND k.conislocal AND k.coninhcount > 0);
+	set_local CONSTANT text := $q$UPDATE pg_constraint SET conislocal = $1 FROM pg_attribute
+		WHERE conrelid = ANY ($2) AND contype = 'n' AND attrelid = conrelid AND attname = $3 AND conkey[1] = attnum$q$;
+BEGIN
+	IF children <> '{}' THEN
+		EXECUTE format('LOCK TABLE %s', relid);
+		EXECUTE set_local USING false, children, name;
+	END IF;
+	BEGIN
+		EXECUTE command || type;
+	EXCEPTION WHEN cannot_coerce THEN
+		EXECUTE command || 'text::' || type;
+	END;
+	IF children <> '{}' THEN
+		EXECUTE set_local USING true, children, name;
+	END IF;
+END $$;
+COMMENT ON FUNCTION kafka.relay_retype_column(regclass, name, text) IS 'internal: changes the type of a column';
+REVOKE ALL ON FUNCTION kafka.relay_retype_column(regclass, name, text) FROM PUBLIC;
 
 CREATE FUNCTION kafka.relay_take_reliable(received jsonb, is_outdated boolean) RETURNS jsonb
 LANGUAGE plpgsql STABLE SET search_path = pg_catalog, pg_temp AS $$

@@ -346,6 +346,24 @@ for my $migration (
 	has_copies($relay, $source, "a line of children follows $migration", 'line_.*');
 }
 
+# These children only inherit their NOT NULL, but their copies also have it of their own.
+query($source, <<'SQL');
+CREATE TABLE heir_1 (id int PRIMARY KEY, v int NOT NULL);
+CREATE TABLE heir_2 () INHERITS (heir_1);
+CREATE TABLE heir_3 () INHERITS (heir_2);
+ALTER TABLE heir_3 ADD PRIMARY KEY (id);
+CREATE TABLE heir_parts (id int, v int NOT NULL, t text) PARTITION BY LIST (id);
+CREATE TABLE heir_part PARTITION OF heir_parts DEFAULT PARTITION BY RANGE (t);
+CREATE TABLE heir_leaf PARTITION OF heir_part DEFAULT;
+INSERT INTO heir_3 VALUES (1, 1);
+INSERT INTO heir_parts VALUES (1, 1, 'a');
+ALTER TABLE heir_1 ALTER id TYPE bigint, ALTER v TYPE bigint;
+ALTER TABLE heir_parts ALTER v TYPE bigint;
+ALTER TABLE heir_1 ALTER v TYPE numeric, ALTER v DROP NOT NULL;
+INSERT INTO heir_3 VALUES (5000000000, NULL);
+SQL
+has_copies($relay, $source, 'an inherited column with NOT NULL gets another type', 'heir_.*');
+
 # From version 18 on PostgreSQL refuses this UPDATE while the table's updates are published.
 query($source, <<'SQL');
 CREATE TABLE derived (id int PRIMARY KEY, v int, twice int GENERATED ALWAYS AS (v * 2) STORED);
