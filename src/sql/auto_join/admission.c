@@ -202,9 +202,9 @@ rehearse_join(void *arg)
 	const TkJoin *join = ((const Joining *) arg)->join;
 
 	tk_admit_table(d, join->relid, join->options);
+	tk_check_default_keys(d, join->relid);
 	if (!join->one_of_many && !OidIsValid(join->predecessor))
 		tk_check_topics(d, join->relid);
-	tk_check_default_keys(d, join->relid);
 	return false;
 }
 
@@ -233,9 +233,9 @@ join_table(void *arg)
 	if (OidIsValid(join->predecessor))
 		retire_predecessor(d, join);
 	tk_admit_table(d, join->relid, join->options);
+	tk_check_default_keys(d, join->relid);
 	if (!join->one_of_many)
 		tk_check_topics(d, join->relid);
-	tk_check_default_keys(d, join->relid);
 	if (join->copy && first)
 		tk_copy_attached(d, join->relid);
 	else if (join->copy)

@@ -16,6 +16,9 @@ push @short, 169187877, 169187836, 169187844;
 
 # This seed has a child whose deletes would have no key, but don't pass the parent's row filter.
 push @short, 195379816;
+
+# This seed has a table that can have neither its key nor its topic. Its warning must name the same reason as check().
+push @short, 20384733;
 my $first = $ENV{TK_FIRST_SEED} // (seed() % 1_000_000) * 200;
 my @seeds = uniq(@short, $first .. $first + by_tier(0, 200) - 1);
 my $chosen = $ENV{TK_SEEDS} || defined $ENV{TK_SEED};
