@@ -78,15 +78,20 @@ class Model:
         return [each for each in self.tables if each.parent is table]
 
     def list_family(self, table):
-        return [table, *filter(None, [table.parent]), *self.list_children(table)]
+        parents = [table.parent] if table.parent and self.has_records(table.parent) else []
+        return [table, *parents, *self.list_children(table)]
 
     def find_sender(self, table):
         """Returns the table whose topic has this one's rows."""
         return table.parent if table.parent and table.parent.is_partitioned and not self.sends_leaves else table
 
+    def has_records(self, table: Table) -> bool:
+        """The root of sent leaves has none. So it keeps no mask because of one leaf, which would change the others."""
+        return not (table.is_partitioned and self.sends_leaves)
+
     def list_sent(self):
         return [each for each in self.tables if each.is_member and self.find_sender(each) is each
-                and not (each.is_partitioned and self.sends_leaves)]
+                and self.has_records(each)]
 
     def find_own_mask(self, table, column):
         """The table's option comes first, then its parent's, and then the strictest of its children's."""
@@ -117,7 +122,7 @@ class Model:
                   if not forgets_catch_all or self.find_own_mask(table, column)
                   or self.find_rule(table, column)[0] != ".*"]
         yield
-        for table, old, mask in before:
+        for table, old, mask in before * 2:  # A kept "truncate" can reveal a column of an earlier table.
             column = (renamed or {}).get(old, old)
             if count_shown(self.find_mask(table, column)) > count_shown(mask):
                 self.find_sender(table).masks[column] = mask
@@ -150,9 +155,10 @@ class Model:
         parent = table.parent
         with self.keeping_hidden([table]):
             is_sent_with_root, table.parent = self.find_sender(table) is parent, None
-            parent.copy_masks(table, parent.masks | {
-                column: mask for column, mask in table.masks.items()
-                if column in parent.columns and not self.find_own_mask(parent, column)})
+            if self.has_records(parent):
+                parent.copy_masks(table, parent.masks | {
+                    column: mask for column, mask in table.masks.items()
+                    if column in parent.columns and not self.find_own_mask(parent, column)})
             table.copy_masks(parent, table.masks | parent.masks if is_sent_with_root else parent.masks | table.masks)
 
     def move_kept_masks(self, part: Table) -> None:

@@ -289,7 +289,8 @@ def link(writer, table, part, is_new):
     writer.note_masks()
     writer.run(f"ALTER TABLE {table.sql} ATTACH PARTITION {part.sql} FOR VALUES IN ({part.p})" if table.is_partitioned
                else f"ALTER TABLE {part.sql} INHERIT {table.sql}")
-    with writer.model.keeping_hidden([part], forgets_catch_all=is_empty or is_new):
+    with (writer.model.keeping_hidden([table] * writer.model.has_records(table)),
+          writer.model.keeping_hidden([part], forgets_catch_all=is_empty or is_new)):
         part.parent = table
     writer.model.move_kept_masks(part)
 
