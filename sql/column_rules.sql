@@ -258,6 +258,37 @@ SELECT FROM kafka.set_table('regress_rules', 'first_child', '{"mask": {"state": 
 SELECT FROM kafka.set_table('regress_rules', 'second_child', '{"mask": {"state": {"truncate": 2}}}');
 SELECT "table", mask FROM kafka.pipeline_columns WHERE "column" = 'state';
 ROLLBACK;
+-- A kept truncate holds for relatives too, but must not show what their own rules omit.
+BEGIN;
+SET LOCAL client_min_messages = error;
+SELECT FROM set_rules('[{"pattern": ".*\\.lower\\.a", "mask": "omit"},
+	{"pattern": ".*\\.(lower\\.b|upper\\.a)", "mask": {"truncate": 2}}, {"pattern": ".*\\.upper\\.b", "mask": "omit"}]');
+CREATE TABLE upper (id int PRIMARY KEY, a text, b text);
+CREATE TABLE lower (PRIMARY KEY (id)) INHERITS (upper);
+CREATE VIEW omitted AS SELECT string_agg("table" || '.' || "column", ' ' ORDER BY "column") AS columns
+FROM kafka.pipeline_columns WHERE "table"::text ~ 'upper|lower' AND sent_as = 'omit';
+SAVEPOINT s;
+ALTER TABLE upper RENAME TO upper2;
+TABLE omitted;
+ROLLBACK TO s;
+ALTER TABLE lower RENAME TO lower2;
+TABLE omitted;
+ROLLBACK TO s;
+ALTER TABLE upper RENAME a TO a2;
+TABLE omitted;
+ROLLBACK TO s;
+ALTER TABLE lower NO INHERIT upper;
+ALTER TABLE lower RENAME TO lower2;
+ALTER TABLE lower2 INHERIT upper;
+TABLE omitted;
+ROLLBACK TO s;
+ALTER TABLE lower NO INHERIT upper;
+ALTER TABLE lower RENAME TO lower2;
+DROP TABLE upper;
+CREATE TABLE upper (id int PRIMARY KEY, a text, b text) PARTITION BY LIST (id);
+ALTER TABLE upper ATTACH PARTITION lower2 DEFAULT;
+TABLE omitted;
+ROLLBACK;
 -- A table becomes the partition of its successor, and then moves to a table that sends more.
 BEGIN;
 ALTER TABLE orders RENAME TO legacy;

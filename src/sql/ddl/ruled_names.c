@@ -189,7 +189,8 @@ must_keep_mask(const Former *former, const FirstMasks *first, const TkColumnMask
 	return (first->detached && !returns && former->lapse == LAPSE_CATCH_ALL) || !lapses(former, then);
 }
 
-static void
+/* Returns whether it has stored a mask that shows a part of the values. */
+static bool
 keep_hidden(const Former *former)
 {
 	const TkDefinition *d = former->sources.d;
@@ -198,11 +199,12 @@ keep_hidden(const Former *former)
 	const List *present = tk_decide_masks(&sources, tk_list_columns(relid));
 	Jsonb	   *masks = tk_no_options();
 	bool		shows_more = false;
+	bool		truncates = false;
 	const FirstMasks *first;
 	ListCell   *lc;
 
 	if (sources.rules == NIL)
-		return;					/* an outbox */
+		return false;			/* an outbox */
 	(void) tk_decide_masks(&former->sources, former->columns);
 	first = note_first_masks(former);
 	foreach(lc, former->columns)
@@ -212,7 +214,10 @@ keep_hidden(const Former *former)
 		const TkColumnMask *now = tk_column_by_name(present, name != NULL ? name : "");
 
 		if (now->number != 0 && must_keep_mask(former, first, then, now->mask))
+		{
 			masks = tk_set_option(masks, now->name, tk_format_mask(then->mask));
+			truncates |= then->mask->kind == TK_MASK_TRUNCATE;
+		}
 		else
 			shows_more |= tk_shows_more(then->mask, now->mask);
 	}
@@ -227,26 +232,67 @@ keep_hidden(const Former *former)
 		if (tk_is_at_home(d->pipeline_id) && relid != former->sources.relid)
 			tk_review_tables(d, list_make1_oid(relid));
 	}
+	return truncates;
+}
+
+/* A table's mask holds for its relatives too, so all former states are read before any mask is stored. */
+static List *
+begin_formers(const TkDefinition *d, const List *relids)
+{
+	List	   *formers = NIL;
+	const ListCell *lc;
+
+	foreach(lc, relids)
+	{
+		Former	   *former = palloc(sizeof(Former));
+
+		*former = begin_former(d, lfirst_oid(lc));
+		formers = lappend(formers, former);
+	}
+	return formers;
+}
+
+/* A kept "truncate" can reveal what a relative's rule omits.  The relative then keeps its mask in the second pass. */
+static void
+keep_all_hidden(const List *formers)
+{
+	bool		truncates = false;
+	const ListCell *lc;
+
+	foreach(lc, formers)
+		truncates |= keep_hidden(lfirst(lc));
+	foreach(lc, truncates ? formers : NIL)
+		(void) keep_hidden(lfirst(lc));
+}
+
+/* Returns the ancestors whose records can change by the table's masks.  A root of sent leaves has no records. */
+static List *
+list_judged_ancestors(const TkDefinition *d, Oid relid)
+{
+	if (get_rel_relispartition(relid) && find_judged_table(d, relid) == relid)
+		return NIL;
+	return tk_filter_tables(d, list_delete_oid(tk_tables_above(list_make1_oid(relid)), relid), is_judged_itself);
 }
 
 void
 tk_keep_renamed_column_hidden(const TkDefinition *d, Oid relid, const char *from, const char *to)
 {
+	List	   *formers = begin_formers(d, list_judged_tables(d, relid));
 	ListCell   *each;
 	ListCell   *lc;
 
-	foreach(each, list_judged_tables(d, relid))
+	foreach(each, formers)
 	{
-		Former		former = begin_former(d, lfirst_oid(each));
+		const Former *former = (const Former *) lfirst(each);
 
-		tk_rename_kept_hidden(d, lfirst_oid(each), from, to);
-		foreach(lc, former.columns)
+		tk_rename_kept_hidden(d, former->sources.relid, from, to);
+		foreach(lc, former->columns)
 		{
 			if (strcmp(((TkColumnMask *) lfirst(lc))->name, to) == 0)
 				((TkColumnMask *) lfirst(lc))->name = pstrdup(from);
 		}
-		keep_hidden(&former);
 	}
+	keep_all_hidden(formers);
 }
 
 List *
@@ -320,19 +366,25 @@ void
 tk_keep_renamed_tables_hidden(const TkDefinition *d, const List *renamed)
 {
 	List	   *judged = NIL;
+	List	   *ancestors = NIL;
+	List	   *formers;
 	const ListCell *each;
 	const ListCell *lc;
 
 	foreach(lc, renamed)
-		judged = list_concat(judged, list_judged_tables(d, ((const Renamed *) lfirst(lc))->table->relid));
-	foreach(each, judged)
 	{
-		Former		former = begin_former(d, lfirst_oid(each));
+		Oid			relid = ((const Renamed *) lfirst(lc))->table->relid;
 
-		foreach(lc, renamed)
-			take_back_rename(&former, lfirst(lc));
-		keep_hidden(&former);
+		judged = list_concat(judged, list_judged_tables(d, relid));
+		ancestors = list_concat_unique_oid(ancestors, list_judged_ancestors(d, relid));
 	}
+	formers = begin_formers(d, list_union_oid(judged, ancestors));
+	foreach(each, formers)
+	{
+		foreach(lc, renamed)
+			take_back_rename(lfirst(each), lfirst(lc));
+	}
+	keep_all_hidden(formers);
 
 	/* The new names may hide a key, and nothing else reviews the tables of a renamed schema. */
 	if (judged != NIL && tk_is_at_home(d->pipeline_id))
@@ -371,7 +423,7 @@ tk_keep_detached_hidden(const TkDefinition *d, Oid relid, Oid parent)
 		former.detached = was_sent_with_root;
 		former.topic = was_sent_with_root ? NULL : find_own_topic(d, lfirst_oid(lc));
 		former.quiet = entry != NULL && (entry->ignored_warnings & TK_WARNING_BIT(TK_WARNING_KEPT_HIDDEN)) != 0;
-		keep_hidden(&former);
+		(void) keep_hidden(&former);
 	}
 }
 
@@ -401,6 +453,24 @@ may_have_rows(Oid relid)
 	return tk_has_rows(relid) || tk_may_lack_source_rows(relid);
 }
 
+/* The masks of a new child come before the rules for its ancestors, which may have hidden more. */
+static void
+keep_ancestors_hidden(const TkDefinition *d, Oid relid)
+{
+	List	   *arrived = tk_tables_below(list_make1_oid(relid));
+	ListCell   *lc;
+
+	foreach(lc, tk_load_masks(d, arrived) != NIL ? list_judged_ancestors(d, relid) : NIL)
+	{
+		List	   *own = list_make1_oid(lfirst_oid(lc));
+		List	   *relatives = tk_oids_not_in_set(tk_tables_above_and_below(own), arrived);
+		Former		former = begin_former(d, lfirst_oid(lc));
+
+		former.sources.masks = list_concat(tk_load_masks(d, own), tk_load_masks(d, relatives));
+		(void) keep_hidden(&former);
+	}
+}
+
 /* An empty table has nothing to reveal, and one that wasn't sent is like rows that are inserted into the parent. */
 void
 tk_keep_attached_hidden(const TkDefinition *d, Oid relid, Oid parent)
@@ -423,8 +493,9 @@ tk_keep_attached_hidden(const TkDefinition *d, Oid relid, Oid parent)
 			former.lapse = LAPSE_WHOLE_TABLE;
 		else if (!was_sent_alone(d, lfirst_oid(lc)))
 			former.lapse = LAPSE_CATCH_ALL;
-		keep_hidden(&former);
+		(void) keep_hidden(&former);
 	}
+	keep_ancestors_hidden(d, relid);
 	foreach(lc, tk_oids_in_set(tk_tables_below(list_make1_oid(relid)), tk_tables_with_masks(d->pipeline_id)))
 	{
 		Oid			judged = find_judged_table(d, lfirst_oid(lc));
@@ -443,6 +514,6 @@ tk_keep_rerouted_hidden(const TkDefinition *d, Oid relid)
 	{
 		Former		former = begin_former(d, relid);
 
-		keep_hidden(&former);
+		(void) keep_hidden(&former);
 	}
 }
