@@ -35,7 +35,7 @@ class RoundWithRules(Round):
             "topic_config": None, "topic_partitions": None, "undeliverable": "dead_letter",
             "include": r"s\d+.*" if self.takes_new_tables else None,
             "exclude": rf".*\.{UNSENT}\d+" if self.takes_new_tables else None,
-            "partitions": "leaf" if self.random.random() < 0.25 and not self.has_publication else None,
+            "partitions": "leaf" if self.random.random() < 0.25 and self.membership == "patterns" else None,
             "column_defaults": "schema" if self.debezium_scalars else None}
         self.options = {name: value for name, value in options.items() if value is not None}
         paused, restored = self.random.sample(range(2, self.turns + 1), 2)
