@@ -262,7 +262,8 @@ ROLLBACK;
 BEGIN;
 SET LOCAL client_min_messages = error;
 SELECT FROM set_rules('[{"pattern": ".*\\.lower\\.a", "mask": "omit"},
-	{"pattern": ".*\\.(lower\\.b|upper\\.a)", "mask": {"truncate": 2}}, {"pattern": ".*\\.upper\\.b", "mask": "omit"}]');
+	{"pattern": ".*\\.(lower\\.b|upper\\.a)", "mask": {"truncate": 2}},
+	{"pattern": ".*\\.upper\\.b", "mask": "omit"}]');
 CREATE TABLE upper (id int PRIMARY KEY, a text, b text);
 CREATE TABLE lower (PRIMARY KEY (id)) INHERITS (upper);
 CREATE VIEW omitted AS SELECT string_agg("table" || '.' || "column", ' ' ORDER BY "column") AS columns

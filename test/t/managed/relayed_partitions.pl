@@ -101,8 +101,8 @@ foreach my $case (
 	$older->($command =~ s/@/$publication/r, "ALTER TABLE $table RENAME email TO note", 'COMMIT');
 	query($source, "INSERT INTO $table VALUES (3, 'private')");
 	has_copies($relay, $source, "$table in the older transaction: the copy follows", $table);
-	is_deeply([ uniq sort map { / [cru] \S+ (.*)/ } list_changes("rq.public.$table") ], [ map { qq({"id":$_}) } 1 .. 3 ],
-		'... and the unseen column stays hidden');
+	is_deeply([ uniq sort map { / [cru] \S+ (.*)/ } list_changes("rq.public.$table") ],
+		[ map { qq({"id":$_}) } 1 .. 3 ], '... and the unseen column stays hidden');
 	is(query($relay, qq(SELECT kind FROM kafka.warnings WHERE "table" = '$table'::regclass AND kind = 'skipped')),
 		$loss, '... with a warning if changes may be missing');
 }
