@@ -135,7 +135,7 @@ SQL
 	$run->("SET ROLE app; ALTER DATABASE owned SET $_")
 	  foreach 'search_path = mine, public, pg_catalog', 'role = app', 'default_transaction_read_only = on',
 	  'default_transaction_isolation = serializable', 'statement_timeout = 1', 'idle_session_timeout = 1',
-	  ('standard_conforming_strings = off') x ($relay->pg_version < 19),    # Version 19 refuses this value.
+	  ('standard_conforming_strings = off') x (query($relay, 'SHOW server_version_num') < 190000),    # 19 refuses it
 	  'client_min_messages = log', 'debug_print_parse = on',
 	  'local_preload_libraries = absent', 'default_tablespace = pg_global', 'exit_on_error = on';
 	$run->('ALTER ROLE CURRENT_USER IN DATABASE owned SET quote_all_identifiers = on');
