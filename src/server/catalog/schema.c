@@ -179,7 +179,7 @@ take_back_default_privileges(List *before)
 
 /* Marks a table, or a TOAST table. */
 static void
-hide_table(Oid relid, bool wait)
+hide_table(Oid relid)
 {
 	Relation	catalog;
 	HeapTuple	tuple = SearchSysCache1(RELOID, ObjectIdGetDatum(relid));
@@ -193,10 +193,7 @@ hide_table(Oid relid, bool wait)
 		return;
 
 	/* VACUUM, ANALYZE and CREATE INDEX change the same row in place.  This update could overwrite their change. */
-	if (wait)
-		LockRelationOid(relid, ShareUpdateExclusiveLock);
-	else if (!ConditionalLockRelationOid(relid, ShareUpdateExclusiveLock))
-		return;
+	LockRelationOid(relid, ShareUpdateExclusiveLock);
 	catalog = table_open(RelationRelationId, RowExclusiveLock);
 	tuple = SearchSysCacheCopy1(RELOID, ObjectIdGetDatum(relid));
 	if (HeapTupleIsValid(tuple))
@@ -229,7 +226,7 @@ hide_table(Oid relid, bool wait)
  * can exclude tables.
  */
 void
-tk_hide_own_tables(bool wait)
+tk_hide_own_tables(void)
 {
 	ListCell   *lc;
 
@@ -246,9 +243,9 @@ tk_hide_own_tables(bool wait)
 			toast = ((Form_pg_class) GETSTRUCT(tuple))->reltoastrelid;
 			ReleaseSysCache(tuple);
 		}
-		hide_table(relid, wait);
+		hide_table(relid);
 		if (OidIsValid(toast))
-			hide_table(toast, wait);
+			hide_table(toast);
 	}
 	CommandCounterIncrement();
 }
@@ -286,7 +283,7 @@ tk_secure_schema(PG_FUNCTION_ARGS)
 		before = list_delete_oid(before, fcinfo->flinfo->fn_oid);	/* the script may just have created this
 																	 * function */
 	MemoryContextSwitchTo(caller);
-	tk_hide_own_tables(true);
+	tk_hide_own_tables();
 
 	/* Running workers must use what the script adds. */
 	tk_all_definitions_change();

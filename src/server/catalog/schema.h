@@ -8,10 +8,10 @@
 #include "postgres.h"
 
 /*
- * Hides the extension's tables from logical decoding, from the end of the
- * transaction on.  With "wait", waits for VACUUM and other commands that lock
- * a table.  Otherwise such a table is skipped until the next call.
+ * Hides the extension's tables from logical decoding: this transaction's later
+ * changes, and those of other transactions after the commit.  If a table isn't
+ * hidden yet, this function waits for VACUUM and other commands that lock it.
  */
-extern void tk_hide_own_tables(bool wait);
+extern void tk_hide_own_tables(void);
 
 #endif							/* TK_SERVER_SCHEMA_H */

@@ -21,7 +21,6 @@
 #include "utils/wait_event.h"
 
 #include "server/catalog/members.h"
-#include "server/catalog/schema.h"
 #include "server/catalog/scout.h"
 #include "server/locks.h"
 #include "server/pg_compat.h"
@@ -176,8 +175,6 @@ tk_catalog_scout(void)
 			tk_transaction_commit();
 			return;
 		}
-		if (!RecoveryInProgress())
-			tk_hide_own_tables(false);
 		tk_lock_scouting(false);
 		definitions = tk_all_definitions();
 	}

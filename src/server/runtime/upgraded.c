@@ -8,6 +8,7 @@
  *
  *	  the system identifier, by which a pipeline knows that it is at home
  *	  the OIDs of foreign servers and publications
+ *	  the marks that hide our tables from logical decoding
  *	  the owners' dependencies, and the transactions that have attached partitions
  *	  the slot's position.  From version 17 on pg_upgrade creates the slots anew.
  *	  Before that the new server has none.
@@ -29,6 +30,7 @@
 #include "utils/pg_lsn.h"
 
 #include "server/catalog/members.h"
+#include "server/catalog/schema.h"
 #include "server/catalog/snapshot_state.h"
 #include "server/runtime/slot.h"
 #include "server/runtime/upgraded.h"
@@ -131,6 +133,9 @@ tk_take_over_upgraded(int elevel)
 
 	if (!OidIsValid(tk_lock_catalog()))
 		return;
+
+	/* This comes before any write, because a single row of ours stops a subscriber to a publication FOR ALL TABLES. */
+	tk_hide_own_tables();
 	n = tk_execute(&find, values, NULL, false);
 	if (n > 0 && !has_column())
 	{

@@ -11,7 +11,8 @@
  * Lets this server take over the pipelines that pg_upgrade has brought, and
  * stops them in the state "upgraded".  There may be none.  To be called in a
  * transaction with SPI, as superuser.  elevel: for the message that this is not
- * possible yet.
+ * possible yet.  Each call hides the extension's tables from logical decoding,
+ * so a scout calls this function before it writes anything.
  */
 extern void tk_take_over_upgraded(int elevel);
 

@@ -156,14 +156,18 @@ subscriber_goes_on('after maintenance');
 stream_is_clean('after maintenance');
 $node->restart;
 wait_until { visible_tables() eq '' } 'a scout to hide what VACUUM FULL has shown';
-query($node, "CALL kafka.pause('$_')") foreach qw(neighbour all_tables);
+
+# No process of the extension runs during pg_upgrade. The first scout afterwards has rows to update: here drained_in.
+$node->append_conf('postgresql.auto.conf', q(shared_preload_libraries = ''));
+$node->restart;
+query($node, 'UPDATE kafka.pipeline_state SET drained_in = system_identifier');
 query($node, q(UPDATE pg_class SET relrewrite = 0 WHERE relnamespace = 'kafka'::regnamespace AND relkind = 'r'));
 isnt(visible_tables(), '', 'tables as pg_upgrade makes them can be seen');
+query($node, 'ALTER SYSTEM RESET shared_preload_libraries');
 $node->restart;
 wait_until { visible_tables() eq '' } 'a scout to hide them';
-query($node, "CALL kafka.resume('$_')") foreach qw(neighbour all_tables);
 wait_for_state($node, $_, 'running') foreach qw(neighbour all_tables);
-query($node, q(SELECT pg_logical_slot_get_binary_changes('other', NULL, NULL)));
+is(query($node, 'SELECT count(drained_in) FROM kafka.pipeline_state'), 0, 'the scout has written to a table of ours');
 subscriber_goes_on('after a restart');
 stream_is_clean('after a restart');
 
