@@ -249,6 +249,15 @@ find_waiting_entry(const TkDefinition *d, Oid relid)
 	return tk_make_table_entry(relid, tk_pick_option(tk_find_selection(d, relid), "columns", "columns"), d->name);
 }
 
+/* Will the table be sent as the given one?  The option children that causes this may not be stored yet. */
+static bool
+is_child_of_given(const TkIdentityCase *given, Oid relid)
+{
+	return OidIsValid(given->relid) && relid != given->relid && !get_rel_relispartition(relid) &&
+		list_member_oid(tk_tables_above(list_make1_oid(relid)), given->relid) &&
+		tk_make_table_entry(given->relid, given->options, given->d->name)->children;
+}
+
 static void
 add_pipeline(Needs *needs, const TkDefinition *d, Oid relid, const TkIdentityCase *given)
 {
@@ -258,6 +267,8 @@ add_pipeline(Needs *needs, const TkDefinition *d, Oid relid, const TkIdentityCas
 	const TkTableEntry *entry;
 	const TkSentTable *table;
 
+	if (d == given->d && is_child_of_given(given, relid))
+		return;
 	if (is_given)
 		entry = tk_make_table_entry(relid, given->options, d->name);
 	else

@@ -19,6 +19,9 @@ push @short, 195379816;
 
 # This seed has a table that can have neither its key nor its topic. Its warning must name the same reason as check().
 push @short, 20384733;
+
+# This seed has a published child that is sent as a parent of another owner, and so gets no identity.
+push @short, 130555631;
 my $first = $ENV{TK_FIRST_SEED} // (seed() % 1_000_000) * 200;
 my @seeds = uniq(@short, $first .. $first + by_tier(0, 200) - 1);
 my $chosen = $ENV{TK_SEEDS} || defined $ENV{TK_SEED};
