@@ -290,6 +290,18 @@ CREATE TABLE upper (id int PRIMARY KEY, a text, b text) PARTITION BY LIST (id);
 ALTER TABLE upper ATTACH PARTITION lower2 DEFAULT;
 TABLE omitted;
 ROLLBACK;
+-- The parent keeps its truncate because of one child. That mask must not show what the rule of another child omits.
+BEGIN;
+SET LOCAL client_min_messages = error;
+SELECT FROM set_rules('[{"pattern": ".*\\.sister\\.a", "mask": "omit"},
+	{"pattern": ".*\\.brother\\.a", "mask": {"truncate": 5}}, {"pattern": ".*\\.mother\\.a", "mask": {"truncate": 2}}]');
+CREATE TABLE mother (id int PRIMARY KEY, a text);
+CREATE TABLE sister (PRIMARY KEY (id)) INHERITS (mother);
+CREATE TABLE brother (id int PRIMARY KEY, a text);
+ALTER TABLE brother RENAME TO brother2;
+ALTER TABLE brother2 INHERIT mother;
+SELECT "table", mask FROM kafka.pipeline_columns WHERE "column" = 'a' ORDER BY "table"::text;
+ROLLBACK;
 -- A table becomes the partition of its successor, and then moves to a table that sends more.
 BEGIN;
 ALTER TABLE orders RENAME TO legacy;

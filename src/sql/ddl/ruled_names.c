@@ -21,6 +21,7 @@
 #include "postgres.h"
 
 #include "access/xact.h"
+#include "miscadmin.h"
 #include "utils/builtins.h"
 #include "utils/lsyscache.h"
 #include "utils/memutils.h"
@@ -104,6 +105,23 @@ begin_former(const TkDefinition *d, Oid relid)
 	return former;
 }
 
+/* A table's mask holds for its relatives too, so all former states are read before any mask is stored. */
+static List *
+begin_formers(const TkDefinition *d, const List *relids)
+{
+	List	   *formers = NIL;
+	const ListCell *lc;
+
+	foreach(lc, relids)
+	{
+		Former	   *former = palloc(sizeof(Former));
+
+		*former = begin_former(d, lfirst_oid(lc));
+		formers = lappend(formers, former);
+	}
+	return formers;
+}
+
 /* Returns the table whose name and masks count for the rows of this one. */
 static Oid
 find_judged_table(const TkDefinition *d, Oid relid)
@@ -128,6 +146,15 @@ list_judged_tables(const TkDefinition *d, Oid top)
 {
 	return tk_filter_tables(d, lcons_oid(top, list_delete_oid(tk_tables_below(list_make1_oid(top)), top)),
 							is_judged_itself);
+}
+
+/* Returns the ancestors whose records can change by the table's masks.  A root of sent leaves has no records. */
+static List *
+list_judged_ancestors(const TkDefinition *d, Oid relid)
+{
+	if (get_rel_relispartition(relid) && find_judged_table(d, relid) == relid)
+		return NIL;
+	return tk_filter_tables(d, list_delete_oid(tk_tables_above(list_make1_oid(relid)), relid), is_judged_itself);
 }
 
 static bool
@@ -189,22 +216,72 @@ must_keep_mask(const Former *former, const FirstMasks *first, const TkColumnMask
 	return (first->detached && !returns && former->lapse == LAPSE_CATCH_ALL) || !lapses(former, then);
 }
 
-/* Returns whether it has stored a mask that shows a part of the values. */
-static bool
+/* Returns the columns, with their former masks, of which the table's present masks reveal more. */
+static List *
+list_revealed_columns(const Former *former)
+{
+	TkMaskSources sources = load_sources(former->sources.d, former->sources.relid);
+	const List *present = tk_decide_masks(&sources, tk_list_columns(sources.relid));
+	List	   *revealed = NIL;
+	ListCell   *lc;
+
+	foreach(lc, tk_decide_masks(&former->sources, former->columns))
+	{
+		TkColumnMask *then = (TkColumnMask *) lfirst(lc);
+		const TkColumnMask *now = tk_column_by_number(present, then->number);
+
+		if (now->number != 0 && tk_reveals(then->mask, now->mask))
+			revealed = lappend(revealed, then);
+	}
+	return revealed;
+}
+
+/*
+ * Stores the masks of these columns in the table's options.  There they hold for the table's relatives too, and come
+ * before the relatives' rules.  So if a parent keeps "truncate", a child whose rule omits the column must keep "omit".
+ */
+static void
+keep_masks(const TkDefinition *d, Oid relid, const List *columns, bool warns)
+{
+	Jsonb	   *masks = tk_no_options();
+	bool		truncates = false;
+	List	   *relatives = NIL;
+	const ListCell *lc;
+
+	if (columns == NIL)
+		return;
+	check_stack_depth();
+	foreach(lc, columns)
+	{
+		const TkColumnMask *column = (const TkColumnMask *) lfirst(lc);
+
+		masks = tk_set_option(masks, column->name, tk_format_mask(column->mask));
+		truncates |= column->mask->kind == TK_MASK_TRUNCATE;
+	}
+	if (truncates)
+		relatives = begin_formers(d, list_concat(list_judged_ancestors(d, relid),
+												 list_delete_oid(list_judged_tables(d, relid), relid)));
+	tk_add_masks(d, relid, tk_no_options(), masks);
+	tk_masks_change(relid);
+	tk_mark_kept_masks(d, relid, tk_list_option_names(masks), warns);
+	foreach(lc, relatives)
+		keep_masks(d, ((const Former *) lfirst(lc))->sources.relid, list_revealed_columns(lfirst(lc)), warns);
+}
+
+static void
 keep_hidden(const Former *former)
 {
 	const TkDefinition *d = former->sources.d;
 	Oid			relid = find_judged_table(d, former->sources.relid);
 	TkMaskSources sources = load_sources(d, relid);
 	const List *present = tk_decide_masks(&sources, tk_list_columns(relid));
-	Jsonb	   *masks = tk_no_options();
+	List	   *kept = NIL;
 	bool		shows_more = false;
-	bool		truncates = false;
 	const FirstMasks *first;
 	ListCell   *lc;
 
 	if (sources.rules == NIL)
-		return false;			/* an outbox */
+		return;					/* an outbox */
 	(void) tk_decide_masks(&former->sources, former->columns);
 	first = note_first_masks(former);
 	foreach(lc, former->columns)
@@ -215,8 +292,10 @@ keep_hidden(const Former *former)
 
 		if (now->number != 0 && must_keep_mask(former, first, then, now->mask))
 		{
-			masks = tk_set_option(masks, now->name, tk_format_mask(then->mask));
-			truncates |= then->mask->kind == TK_MASK_TRUNCATE;
+			TkColumnMask *column = tk_make_column_mask(now->number, then->mask);
+
+			column->name = now->name;
+			kept = lappend(kept, column);
 		}
 		else
 			shows_more |= tk_shows_more(then->mask, now->mask);
@@ -224,54 +303,9 @@ keep_hidden(const Former *former)
 	if (shows_more && former->topic != NULL && tk_publishes_table(d, relid) &&
 		strcmp(former->topic, tk_topic_of_table(d, relid, tk_load_table_entry(d, relid))) == 0)
 		tk_apply_bits(tk_load_sent_table(d, relid), TK_DIFF_MASK_LIFTED);
-	if (JB_ROOT_COUNT(masks) > 0)
-	{
-		tk_add_masks(d, relid, tk_no_options(), masks);
-		tk_masks_change(relid);
-		tk_mark_kept_masks(d, relid, tk_list_option_names(masks), !former->quiet);
-		if (tk_is_at_home(d->pipeline_id) && relid != former->sources.relid)
-			tk_review_tables(d, list_make1_oid(relid));
-	}
-	return truncates;
-}
-
-/* A table's mask holds for its relatives too, so all former states are read before any mask is stored. */
-static List *
-begin_formers(const TkDefinition *d, const List *relids)
-{
-	List	   *formers = NIL;
-	const ListCell *lc;
-
-	foreach(lc, relids)
-	{
-		Former	   *former = palloc(sizeof(Former));
-
-		*former = begin_former(d, lfirst_oid(lc));
-		formers = lappend(formers, former);
-	}
-	return formers;
-}
-
-/* A kept "truncate" can reveal what a relative's rule omits.  The relative then keeps its mask in the second pass. */
-static void
-keep_all_hidden(const List *formers)
-{
-	bool		truncates = false;
-	const ListCell *lc;
-
-	foreach(lc, formers)
-		truncates |= keep_hidden(lfirst(lc));
-	foreach(lc, truncates ? formers : NIL)
-		(void) keep_hidden(lfirst(lc));
-}
-
-/* Returns the ancestors whose records can change by the table's masks.  A root of sent leaves has no records. */
-static List *
-list_judged_ancestors(const TkDefinition *d, Oid relid)
-{
-	if (get_rel_relispartition(relid) && find_judged_table(d, relid) == relid)
-		return NIL;
-	return tk_filter_tables(d, list_delete_oid(tk_tables_above(list_make1_oid(relid)), relid), is_judged_itself);
+	keep_masks(d, relid, kept, !former->quiet);
+	if (kept != NIL && tk_is_at_home(d->pipeline_id) && relid != former->sources.relid)
+		tk_review_tables(d, list_make1_oid(relid));
 }
 
 void
@@ -292,7 +326,8 @@ tk_keep_renamed_column_hidden(const TkDefinition *d, Oid relid, const char *from
 				((TkColumnMask *) lfirst(lc))->name = pstrdup(from);
 		}
 	}
-	keep_all_hidden(formers);
+	foreach(each, formers)
+		keep_hidden(lfirst(each));
 }
 
 List *
@@ -366,25 +401,17 @@ void
 tk_keep_renamed_tables_hidden(const TkDefinition *d, const List *renamed)
 {
 	List	   *judged = NIL;
-	List	   *ancestors = NIL;
-	List	   *formers;
 	const ListCell *each;
 	const ListCell *lc;
 
 	foreach(lc, renamed)
-	{
-		Oid			relid = ((const Renamed *) lfirst(lc))->table->relid;
-
-		judged = list_concat(judged, list_judged_tables(d, relid));
-		ancestors = list_concat_unique_oid(ancestors, list_judged_ancestors(d, relid));
-	}
-	formers = begin_formers(d, list_union_oid(judged, ancestors));
-	foreach(each, formers)
+		judged = list_concat(judged, list_judged_tables(d, ((const Renamed *) lfirst(lc))->table->relid));
+	foreach(each, begin_formers(d, judged))
 	{
 		foreach(lc, renamed)
 			take_back_rename(lfirst(each), lfirst(lc));
+		keep_hidden(lfirst(each));
 	}
-	keep_all_hidden(formers);
 
 	/* The new names may hide a key, and nothing else reviews the tables of a renamed schema. */
 	if (judged != NIL && tk_is_at_home(d->pipeline_id))
@@ -423,7 +450,7 @@ tk_keep_detached_hidden(const TkDefinition *d, Oid relid, Oid parent)
 		former.detached = was_sent_with_root;
 		former.topic = was_sent_with_root ? NULL : find_own_topic(d, lfirst_oid(lc));
 		former.quiet = entry != NULL && (entry->ignored_warnings & TK_WARNING_BIT(TK_WARNING_KEPT_HIDDEN)) != 0;
-		(void) keep_hidden(&former);
+		keep_hidden(&former);
 	}
 }
 
@@ -453,6 +480,19 @@ may_have_rows(Oid relid)
 	return tk_has_rows(relid) || tk_may_lack_source_rows(relid);
 }
 
+/* Returns how things were before the table got these relatives. */
+static Former
+begin_former_without(const TkDefinition *d, Oid relid, const List *new_relatives)
+{
+	List	   *own = list_make1_oid(relid);
+	List	   *relatives = tk_oids_not_in_set(tk_tables_above_and_below(own), new_relatives);
+	Former		former = begin_former(d, relid);
+
+	former.sources.names = tk_list_ruled_names(tk_oids_not_in_set(tk_tables_above(own), new_relatives));
+	former.sources.masks = list_concat(tk_load_masks(d, own), tk_load_masks(d, relatives));
+	return former;
+}
+
 /* The masks of a new child come before the rules for its ancestors, which may have hidden more. */
 static void
 keep_ancestors_hidden(const TkDefinition *d, Oid relid)
@@ -462,12 +502,9 @@ keep_ancestors_hidden(const TkDefinition *d, Oid relid)
 
 	foreach(lc, tk_load_masks(d, arrived) != NIL ? list_judged_ancestors(d, relid) : NIL)
 	{
-		List	   *own = list_make1_oid(lfirst_oid(lc));
-		List	   *relatives = tk_oids_not_in_set(tk_tables_above_and_below(own), arrived);
-		Former		former = begin_former(d, lfirst_oid(lc));
+		Former		former = begin_former_without(d, lfirst_oid(lc), arrived);
 
-		former.sources.masks = list_concat(tk_load_masks(d, own), tk_load_masks(d, relatives));
-		(void) keep_hidden(&former);
+		keep_hidden(&former);
 	}
 }
 
@@ -482,18 +519,14 @@ tk_keep_attached_hidden(const TkDefinition *d, Oid relid, Oid parent)
 		return;
 	foreach(lc, lcons_oid(relid, list_delete_oid(list_judged_tables(d, relid), relid)))
 	{
-		List	   *own = list_make1_oid(lfirst_oid(lc));
-		List	   *relatives = tk_oids_not_in_set(tk_tables_above_and_below(own), new_ancestors);
-		Former		former = begin_former(d, lfirst_oid(lc));
+		Former		former = begin_former_without(d, lfirst_oid(lc), new_ancestors);
 
-		former.sources.names = tk_list_ruled_names(tk_oids_not_in_set(tk_tables_above(own), new_ancestors));
-		former.sources.masks = list_concat(tk_load_masks(d, own), tk_load_masks(d, relatives));
 		former.topic = find_own_topic(d, lfirst_oid(lc));
-		if (!tk_any_oid(tk_tables_below(own), may_have_rows))
+		if (!tk_any_oid(tk_tables_below(list_make1_oid(lfirst_oid(lc))), may_have_rows))
 			former.lapse = LAPSE_WHOLE_TABLE;
 		else if (!was_sent_alone(d, lfirst_oid(lc)))
 			former.lapse = LAPSE_CATCH_ALL;
-		(void) keep_hidden(&former);
+		keep_hidden(&former);
 	}
 	keep_ancestors_hidden(d, relid);
 	foreach(lc, tk_oids_in_set(tk_tables_below(list_make1_oid(relid)), tk_tables_with_masks(d->pipeline_id)))
@@ -514,6 +547,6 @@ tk_keep_rerouted_hidden(const TkDefinition *d, Oid relid)
 	{
 		Former		former = begin_former(d, relid);
 
-		(void) keep_hidden(&former);
+		keep_hidden(&former);
 	}
 }
