@@ -86,7 +86,7 @@ class Model:
         return table.parent if table.parent and table.parent.is_partitioned and not self.sends_leaves else table
 
     def has_records(self, table: Table) -> bool:
-        """The root of sent leaves has none. So it keeps no mask because of one leaf, which would change the others."""
+        """The root of sent leaves has no records. A mask that the root kept for one leaf would change all leaves."""
         return not (table.is_partitioned and self.sends_leaves)
 
     def list_sent(self):
