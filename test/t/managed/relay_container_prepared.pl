@@ -24,7 +24,7 @@ my $relay     = $container->{node};
 
 sub prepare
 {
-	return $container->run_script([ qw(prepare reader -c), "cluster_name=it's up", Container::list_stage_settings() ],
+	return $container->run_script([ qw(prepare reader -c), "cluster_name=it's\tup", Container::list_stage_settings() ],
 		RELAY_SOURCE => '', RELAY_BROKERS => '', @_);
 }
 
