@@ -8,7 +8,7 @@
  *
  *	  the system identifier, by which a pipeline knows that it is at home
  *	  the OIDs of foreign servers and publications
- *	  the marks that hide our tables from logical decoding
+ *	  the marks that hide our tables from logical decoding, unless pg_upgrade ran with this library
  *	  the owners' dependencies, and the transactions that have attached partitions
  *	  the slot's position.  From version 17 on pg_upgrade creates the slots anew.
  *	  Before that the new server has none.

@@ -21,6 +21,7 @@
 
 #include "access/xact.h"
 #include "catalog/objectaccess.h"
+#include "catalog/pg_extension.h"
 #include "catalog/pg_proc.h"
 #include "catalog/pg_type.h"
 #include "executor/spi.h"
@@ -32,6 +33,7 @@
 #include "records/message.h"
 #include "server/catalog/catalog.h"
 #include "server/catalog/members.h"
+#include "server/catalog/schema.h"
 #include "server/pg_compat.h"
 #include "server/runtime/slot.h"
 #include "server/table/leaves.h"
@@ -204,13 +206,21 @@ object_access(ObjectAccessType access, Oid classId, Oid objectId, int subId, voi
 		previous_access_hook(access, classId, objectId, subId, arg);
 	if (access == OAT_FUNCTION_EXECUTE && objectId == TK_CAUGHT_UP_FUNCTION && moved == NIL)
 		prepare_slots();
+
+	/*
+	 * pg_upgrade creates each of our tables anew, and adds it by ALTER EXTENSION.  The slots of other consumers
+	 * come along too, and a session may write to the table before the first scout could hide it from them.
+	 */
+	if (access == OAT_POST_ALTER && classId == ExtensionRelationId && objectId == tk_extension_oid())
+	{
+		CommandCounterIncrement();
+		tk_hide_own_tables();
+	}
 }
 
 void
 tk_upgrade_init(void)
 {
-	if (!OidIsValid(TK_CAUGHT_UP_FUNCTION))
-		return;
 	previous_access_hook = object_access_hook;
 	object_access_hook = object_access;
 }
