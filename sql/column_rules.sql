@@ -295,12 +295,73 @@ BEGIN;
 SET LOCAL client_min_messages = error;
 SELECT FROM set_rules('[{"pattern": ".*\\.sister\\.a", "mask": "omit"},
 	{"pattern": ".*\\.brother\\.a", "mask": {"truncate": 5}}, {"pattern": ".*\\.mother\\.a", "mask": {"truncate": 2}}]');
+CREATE VIEW masks_of_a AS SELECT "table", mask FROM kafka.pipeline_columns WHERE "column" = 'a' ORDER BY "table"::text;
 CREATE TABLE mother (id int PRIMARY KEY, a text);
 CREATE TABLE sister (PRIMARY KEY (id)) INHERITS (mother);
 CREATE TABLE brother (id int PRIMARY KEY, a text);
 ALTER TABLE brother RENAME TO brother2;
 ALTER TABLE brother2 INHERIT mother;
-SELECT "table", mask FROM kafka.pipeline_columns WHERE "column" = 'a' ORDER BY "table"::text;
+TABLE masks_of_a;
+-- Nor may it show what the rule of a later child omits, or what a later rule omits.
+DROP TABLE sister;
+CREATE TABLE sister (PRIMARY KEY (id)) INHERITS (mother);
+CREATE TABLE baby (PRIMARY KEY (id)) INHERITS (mother);
+TABLE masks_of_a;
+SELECT FROM set_rules('[{"pattern": ".*\\.(sister|baby)\\.a", "mask": "omit"}]');
+TABLE masks_of_a;
+-- A child that leaves gives its truncate to the parent. The other child still omits the column.
+DROP TABLE mother CASCADE;
+CREATE TABLE father (id int PRIMARY KEY, a text);
+CREATE TABLE son (PRIMARY KEY (id)) INHERITS (father);
+CREATE TABLE daughter (PRIMARY KEY (id)) INHERITS (father);
+SELECT FROM set_rules('[{"pattern": ".*\\.daughter\\.a", "mask": "omit"}]');
+SELECT FROM kafka.set_table('regress_rules', 'son', '{"mask": {"a": {"truncate": 5}}}');
+SAVEPOINT s;
+ALTER TABLE son NO INHERIT father;
+TABLE masks_of_a;
+ROLLBACK TO s;
+DROP TABLE son;
+TABLE masks_of_a;
+ROLLBACK;
+-- A table with several parents: heir.a is omitted by the rule for "closed", and stays so.
+BEGIN;
+SET LOCAL client_min_messages = error;
+SELECT FROM set_rules('[{"pattern": ".*\\.open\\d\\.a", "mask": "none"}, {"pattern": ".*\\.closed\\.a", "mask": "omit"},
+	{"pattern": ".*\\.cut\\.a", "mask": {"truncate": 5}}]');
+CREATE TABLE cut (id int PRIMARY KEY, a text);
+CREATE TABLE closed (PRIMARY KEY (id)) INHERITS (cut);
+CREATE TABLE heir (PRIMARY KEY (id)) INHERITS (closed, cut);
+CREATE TABLE open1 (PRIMARY KEY (id)) INHERITS (closed);
+CREATE TABLE open2 (id int PRIMARY KEY, a text);
+CREATE VIEW mask_of_heir AS SELECT mask FROM kafka.pipeline_columns WHERE "table"::text = 'heir' AND "column" = 'a';
+SAVEPOINT s;
+ALTER TABLE heir INHERIT open1;
+TABLE mask_of_heir;
+ROLLBACK TO s;
+ALTER TABLE heir INHERIT open1, INHERIT open2;
+TABLE mask_of_heir;
+ROLLBACK TO s;
+ALTER TABLE heir NO INHERIT closed, INHERIT open2;
+TABLE mask_of_heir;
+ROLLBACK TO s;
+ALTER TABLE cut RENAME TO cut2;
+SAVEPOINT s;
+ALTER TABLE heir NO INHERIT cut2;
+TABLE mask_of_heir;
+ROLLBACK TO s;
+ALTER TABLE heir NO INHERIT closed;
+TABLE mask_of_heir;
+-- A table leaves two parents at once. The truncate of the first parent doesn't pass to the second.
+SELECT FROM set_rules('[{"pattern": ".*\\.one\\.b", "mask": {"truncate": 5}}, {"pattern": ".*\\.two\\.b", "mask": "omit"}]');
+CREATE TABLE one (id int PRIMARY KEY, b text);
+CREATE TABLE two (id int PRIMARY KEY, b text);
+CREATE TABLE leaver (PRIMARY KEY (id)) INHERITS (one, two);
+ALTER TABLE leaver NO INHERIT one, NO INHERIT two;
+SELECT "table", mask FROM kafka.pipeline_columns WHERE "column" = 'b' ORDER BY "table"::text;
+-- The parent's name doesn't matter if the table is missing, even if the role may not use that schema.
+CREATE ROLE regress_rules_stranger;
+SET LOCAL ROLE regress_rules_stranger;
+ALTER TABLE IF EXISTS missing INHERIT pg_toast.other;
 ROLLBACK;
 -- A table becomes the partition of its successor, and then moves to a table that sends more.
 BEGIN;

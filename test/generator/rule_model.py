@@ -122,12 +122,21 @@ class Model:
                   if not forgets_catch_all or self.find_own_mask(table, column)
                   or self.find_rule(table, column)[0] != ".*"]
         yield
-        for table, old, mask in before * 2:  # A kept "truncate" can reveal a column of an earlier table.
-            column = (renamed or {}).get(old, old)
-            if count_shown(self.find_mask(table, column)) > count_shown(mask):
-                self.find_sender(table).masks[column] = mask
-                self.find_sender(table).kept.add(column)
-                self.kept += 1
+        for table, old, mask in before:
+            self.keep_mask(table, (renamed or {}).get(old, old), mask)
+
+    def keep_mask(self, table: Table, column: str, mask: object) -> None:
+        """Keeps the mask if the column would show more. A kept "truncate" in turn reveals nothing of a relative."""
+        if count_shown(self.find_mask(table, column)) <= count_shown(mask):
+            return
+        sender = self.find_sender(table)
+        relatives = [(each, self.find_mask(each, column)) for each in self.list_family(sender)[1:]
+                     if column in each.columns]
+        sender.masks[column] = mask
+        sender.kept.add(column)
+        self.kept += 1
+        for each, former in relatives:
+            self.keep_mask(each, column, former)
 
     def is_covered(self, table, column):
         """Does a rule hide at least as much as the column's own mask?"""
@@ -146,14 +155,27 @@ class Model:
     def replace_rules(self, rules):
         """A kept mask gives way to a new rule that is at least as strict."""
         before = [(table, name, self.find_rule(table, name)[1]) for table in self.tables for name in table.kept]
+        ruled = [(table, {name: self.find_rule(table, name)[1] for name in table.columns}) for table in self.tables]
         self.own_rules = rules
         for table, name, former in before:
             if (mask := self.find_rule(table, name)[1]) != former and self.is_covered(table, name):
                 table.masks[name] = mask
+        for table, former in ruled:
+            self.prefer_stricter_rules(table, former)
+
+    def prefer_stricter_rules(self, table: Table, former: dict) -> None:
+        """A new rule that hides more than a relative's kept mask wins. former: the rules' earlier masks by column."""
+        if self.find_sender(table) is not table or not self.has_records(table):
+            return
+        relatives = [*filter(None, [table.parent]), *self.list_children(table)]
+        for column in table.columns.keys() - table.masks.keys():
+            ruled = self.find_rule(table, column)[1]
+            if ruled != former.get(column) and not any(column in each.masks.keys() - each.kept for each in relatives):
+                self.keep_mask(table, column, ruled)
 
     def detach(self, table):
         parent = table.parent
-        with self.keeping_hidden([table]):
+        with self.keeping_hidden([table, *(self.list_family(parent) if self.has_records(parent) else [])]):
             is_sent_with_root, table.parent = self.find_sender(table) is parent, None
             if self.has_records(parent):
                 parent.copy_masks(table, parent.masks | {

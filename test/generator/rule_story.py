@@ -280,6 +280,7 @@ def add_part(writer, table):
     writer.run(f"CREATE TABLE {part.sql} " + (
         f"PARTITION OF {table.sql} FOR VALUES IN ({part.p})" if table.is_partitioned else
         f"(PRIMARY KEY ({list_names([table.key, 'p'])})) INHERITS ({table.sql})"))
+    writer.model.prefer_stricter_rules(part, {})
     writer.adopt(part)
 
 

@@ -31,12 +31,14 @@
 #include "server/catalog/removal.h"
 #include "server/catalog/scout.h"
 #include "server/oids.h"
+#include "server/options/dated_options.h"
 #include "server/options/option_values.h"
 #include "server/pg_compat.h"
 #include "server/runtime/permit.h"
 #include "server/runtime/shared_topics.h"
 #include "server/subtransaction.h"
 #include "server/table/generated_columns.h"
+#include "server/table/relatives.h"
 #include "server/table/sending.h"
 #include "sql/api/deferred.h"
 #include "sql/api/development.h"
@@ -52,6 +54,7 @@
 #include "sql/auto_join/withheld.h"
 #include "sql/ddl/comparison.h"
 #include "sql/ddl/eventless.h"
+#include "sql/ddl/masked_relatives.h"
 #include "sql/tables/checks.h"
 #include "sql/tables/masked.h"
 #include "sql/tables/publications.h"
@@ -882,6 +885,7 @@ follow_column_rules(const TkDefinition *old, const TkDefinition *d)
 	tk_check_column_rules(d);
 	tk_store_dated_rules(d);
 	tk_tighten_kept_masks(old, d);
+	tk_prefer_stricter_rules(d, tk_tables_above_and_below(tk_tables_with_masks(d->pipeline_id)), tk_rules_of(old));
 	foreach(lc, tk_find_sent_tables(d, tk_find_warned_tables(d, TK_WARNING_BIT(TK_WARNING_NOT_SENT))))
 	{
 		const TkSentTable *table = (const TkSentTable *) lfirst(lc);

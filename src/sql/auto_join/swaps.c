@@ -641,6 +641,8 @@ follow_pipeline(const TkDefinition *d, const List *touched)
 			follow_arrival(d, table, !tk_has_kept_name(table) || has_become_logged(table));
 			tk_check_expected(d, list_make1_oid(table->relid));
 		}
+		if (table->created && !table->dropped)
+			tk_prefer_stricter_rules(d, list_make1_oid(table->relid), NIL);
 		if (has_become_logged(table))
 			tk_warn_of_uncopied(d, table->relid);
 		if (is_born_below(table))

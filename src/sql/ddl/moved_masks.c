@@ -180,20 +180,51 @@ tk_note_dropped_table(Oid relid)
 	note_ancestors(relid, relid);
 }
 
+/* This function and the next one enclose the copying of masks: see tk_list_exposed_relatives(). */
+static List *
+list_exposed(const List *ruled_pipelines, const TkRelinking *change)
+{
+	List	   *exposed = NIL;
+	const ListCell *lc;
+
+	foreach(lc, ruled_pipelines)
+		exposed = list_concat(exposed, tk_list_exposed_relatives(lfirst(lc), change));
+	return exposed;
+}
+
+static void
+guard_exposed(const List *exposed)
+{
+	Privileged	saved;
+
+	if (exposed == NIL)
+		return;
+	tk_begin_section(&saved);
+	tk_guard_relatives(exposed, true);
+	tk_end_section(&saved);
+}
+
 static void
 follow_drops(void)
 {
 	List	   *notes = tk_take_notes(TK_NOTE_DROPPED_BELOW);
 	List	   *pipelines = notes != NIL && OidIsValid(tk_catalog_oid()) ? list_pipelines() : NIL;
+	List	   *ruled = pipelines != NIL ? list_ruled_pipelines() : NIL;
 	ListCell   *each;
 	ListCell   *lc;
 
 	foreach(lc, notes)
 	{
 		const TkNote *note = (const TkNote *) lfirst(lc);
+		TkRelinking change = {.relid = note->relid,.lost = list_make1_oid(note->other)};
+		List	   *exposed;
 
-		foreach(each, SearchSysCacheExists1(RELOID, ObjectIdGetDatum(note->other)) ? pipelines : NIL)
+		if (!SearchSysCacheExists1(RELOID, ObjectIdGetDatum(note->other)))
+			continue;
+		exposed = list_exposed(ruled, &change);
+		foreach(each, pipelines)
 			leave_masks_behind(lfirst(each), note->relid, note->other);
+		guard_exposed(exposed);
 	}
 }
 
@@ -226,20 +257,16 @@ was_sent_with_root(const TkDefinition *d, Oid relid, Oid parent)
 
 /* keep: one of the functions of ruled_names.h */
 static void
-follow_rules(void (*keep) (const TkDefinition *, Oid, Oid), const RangeVar * table, const RangeVar * parent)
+follow_rules(void (*keep) (const TkDefinition *, const TkRelinking *, Oid), const TkRelinking *change, Oid parent)
 {
-	Oid			relid = RangeVarGetRelid(table, NoLock, true);
-	Oid			parent_relid = RangeVarGetRelid(parent, NoLock, true);
 	ListCell   *lc;
 
-	if (!OidIsValid(relid) || !OidIsValid(parent_relid))
-		return;
 	foreach(lc, list_ruled_pipelines())
 	{
 		Privileged	saved;
 
 		tk_begin_section(&saved);
-		keep(lfirst(lc), relid, parent_relid);
+		keep(lfirst(lc), change, parent);
 		tk_end_section(&saved);
 	}
 }
@@ -253,61 +280,94 @@ follow_rules(void (*keep) (const TkDefinition *, Oid, Oid), const RangeVar * tab
  * other columns.  If it was sent under its own name, it keeps all its masks, and the ancestors' only fill the gaps.
  */
 static void
-keep_masks(const RangeVar * table, const RangeVar * former_parent)
+keep_masks(const TkRelinking *change, Oid parent)
 {
-	Oid			relid = RangeVarGetRelid(table, NoLock, true);
-	Oid			parent = RangeVarGetRelid(former_parent, NoLock, true);
+	Oid			relid = change->relid;
 	List	   *above = tk_tables_above(list_make1_oid(parent));
 	ListCell   *lc;
 
-	foreach(lc, OidIsValid(relid) ? list_pipelines() : NIL)
+	foreach(lc, list_pipelines())
 	{
 		const TkDefinition *d = (const TkDefinition *) lfirst(lc);
-		Jsonb	   *masks;
+		Jsonb	   *masks = collect_masks(d, above, true);
 
-		leave_masks_behind(d, relid, parent);
-		masks = collect_masks(d, above, true);
 		if (JB_ROOT_COUNT(masks) > 0)
 			tk_copy_masks(d, relid, masks,
 						  was_sent_with_root(d, relid, parent) ? collect_masks(d, above, false) : tk_no_options(),
 						  above);
 		keep_selection(d, relid, above);
 	}
-	follow_rules(tk_keep_detached_hidden, table, former_parent);
-}
-
-/*
- * After INHERIT the new parent's masks also hold for the table's descendants.  Invalidate the descendants, so that
- * pgoutput sends their Relation messages again, and decoding looks up their masks anew.
- */
-static void
-follow_arrival(const RangeVar * table, const RangeVar * parent)
-{
-	Oid			relid = RangeVarGetRelid(table, NoLock, true);
-
-	if (OidIsValid(relid))
-		tk_masks_change(relid);
-	follow_rules(tk_keep_attached_hidden, table, parent);
+	follow_rules(tk_keep_detached_hidden, change, parent);
 }
 
 static void
-follow_relatives(const AlterTableStmt * stmt)
+add_link(TkRelinking *change, List **parents, const AlterTableStmt * stmt, Node *named)
 {
+	Oid			altered = RangeVarGetRelid(stmt->relation, NoLock, true);
+	bool		is_parent = IsA(named, PartitionCmd);
+	Oid			other;
+
+	/* After ALTER TABLE IF EXISTS of a missing table, nobody has checked that the user may look up the other name. */
+	if (!OidIsValid(altered))
+		return;
+	other = RangeVarGetRelid(is_parent ? castNode(PartitionCmd, named)->name : castNode(RangeVar, named), NoLock, true);
+	if (!OidIsValid(other))
+		return;
+	change->relid = is_parent ? other : altered;
+	*parents = lappend_oid(*parents, is_parent ? altered : other);
+}
+
+/* One command can exchange the parents, as in ALTER TABLE admins NO INHERIT users, INHERIT staff. */
+static TkRelinking
+read_relinking(const AlterTableStmt * stmt)
+{
+	TkRelinking change = {0};
 	ListCell   *lc;
 
 	foreach(lc, stmt->cmds)
 	{
 		const		AlterTableCmd *command = lfirst_node(AlterTableCmd, lc);
 
-		if (command->subtype == AT_DetachPartition || command->subtype == AT_DetachPartitionFinalize)
-			keep_masks(castNode(PartitionCmd, command->def)->name, stmt->relation);
-		else if (command->subtype == AT_DropInherit)
-			keep_masks(stmt->relation, castNode(RangeVar, command->def));
-		else if (command->subtype == AT_AddInherit)
-			follow_arrival(stmt->relation, castNode(RangeVar, command->def));
-		else if (command->subtype == AT_AttachPartition && stmt->objtype != OBJECT_INDEX)
-			follow_rules(tk_keep_attached_hidden, castNode(PartitionCmd, command->def)->name, stmt->relation);
+		if (command->subtype == AT_DetachPartition || command->subtype == AT_DetachPartitionFinalize ||
+			command->subtype == AT_DropInherit)
+			add_link(&change, &change.lost, stmt, command->def);
+		else if (command->subtype == AT_AddInherit ||
+				 (command->subtype == AT_AttachPartition && stmt->objtype != OBJECT_INDEX))
+			add_link(&change, &change.gained, stmt, command->def);
 	}
+	return change;
+}
+
+static void
+follow_relatives(const AlterTableStmt * stmt)
+{
+	TkRelinking change = read_relinking(stmt);
+	List	   *exposed;
+	ListCell   *each;
+	ListCell   *lc;
+
+	if (change.gained == NIL && change.lost == NIL)
+		return;
+	exposed = list_exposed(list_ruled_pipelines(), &change);
+
+	/* The former parents come first, or the masks of one parent would pass through the table to the next parent. */
+	foreach(each, change.lost != NIL ? list_pipelines() : NIL)
+	{
+		foreach(lc, change.lost)
+			leave_masks_behind(lfirst(each), change.relid, lfirst_oid(lc));
+	}
+	foreach(lc, change.lost)
+		keep_masks(&change, lfirst_oid(lc));
+
+	/*
+	 * After INHERIT the new parent's masks also hold for the table's descendants.  Invalidate the descendants, so
+	 * that pgoutput sends their Relation messages again, and decoding looks up their masks anew.
+	 */
+	if (change.gained != NIL && !get_rel_relispartition(change.relid))
+		tk_masks_change(change.relid);
+	foreach(lc, change.gained)
+		follow_rules(tk_keep_attached_hidden, &change, lfirst_oid(lc));
+	guard_exposed(exposed);
 }
 
 void

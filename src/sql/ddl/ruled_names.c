@@ -21,7 +21,6 @@
 #include "postgres.h"
 
 #include "access/xact.h"
-#include "miscadmin.h"
 #include "utils/builtins.h"
 #include "utils/lsyscache.h"
 #include "utils/memutils.h"
@@ -86,21 +85,11 @@ typedef struct Renamed
 	const char *topic;			/* the former one */
 } Renamed;
 
-/* The option columns may be taken off later, so it doesn't count. */
-static TkMaskSources
-load_sources(const TkDefinition *d, Oid relid)
-{
-	TkMaskSources sources = tk_load_mask_sources(d, relid, tk_load_table_entry(d, relid));
-
-	sources.listing = NULL;
-	return sources;
-}
-
 /* Returns the present state, for the caller to take back what the command has done. */
 static Former
 begin_former(const TkDefinition *d, Oid relid)
 {
-	Former		former = {.sources = load_sources(d, relid),.columns = tk_list_columns(relid)};
+	Former		former = {.sources = tk_load_lasting_sources(d, relid),.columns = tk_list_columns(relid)};
 
 	return former;
 }
@@ -120,41 +109,6 @@ begin_formers(const TkDefinition *d, const List *relids)
 		formers = lappend(formers, former);
 	}
 	return formers;
-}
-
-/* Returns the table whose name and masks count for the rows of this one. */
-static Oid
-find_judged_table(const TkDefinition *d, Oid relid)
-{
-	Oid			root = tk_find_sending(d, relid).root;
-
-	return OidIsValid(root) ? root : relid;
-}
-
-static bool
-is_judged_itself(const TkDefinition *d, Oid relid)
-{
-	char		kind = get_rel_relkind(relid);
-
-	return (kind == RELKIND_RELATION || kind == RELKIND_PARTITIONED_TABLE) &&
-		get_rel_persistence(relid) != RELPERSISTENCE_TEMP && find_judged_table(d, relid) == relid;
-}
-
-/* Returns those among a table and its descendants.  The table comes first, because its masks hold for the others. */
-static List *
-list_judged_tables(const TkDefinition *d, Oid top)
-{
-	return tk_filter_tables(d, lcons_oid(top, list_delete_oid(tk_tables_below(list_make1_oid(top)), top)),
-							is_judged_itself);
-}
-
-/* Returns the ancestors whose records can change by the table's masks.  A root of sent leaves has no records. */
-static List *
-list_judged_ancestors(const TkDefinition *d, Oid relid)
-{
-	if (get_rel_relispartition(relid) && find_judged_table(d, relid) == relid)
-		return NIL;
-	return tk_filter_tables(d, list_delete_oid(tk_tables_above(list_make1_oid(relid)), relid), is_judged_itself);
 }
 
 static bool
@@ -216,64 +170,12 @@ must_keep_mask(const Former *former, const FirstMasks *first, const TkColumnMask
 	return (first->detached && !returns && former->lapse == LAPSE_CATCH_ALL) || !lapses(former, then);
 }
 
-/* Returns the columns, with their former masks, of which the table's present masks reveal more. */
-static List *
-list_revealed_columns(const Former *former)
-{
-	TkMaskSources sources = load_sources(former->sources.d, former->sources.relid);
-	const List *present = tk_decide_masks(&sources, tk_list_columns(sources.relid));
-	List	   *revealed = NIL;
-	ListCell   *lc;
-
-	foreach(lc, tk_decide_masks(&former->sources, former->columns))
-	{
-		TkColumnMask *then = (TkColumnMask *) lfirst(lc);
-		const TkColumnMask *now = tk_column_by_number(present, then->number);
-
-		if (now->number != 0 && tk_reveals(then->mask, now->mask))
-			revealed = lappend(revealed, then);
-	}
-	return revealed;
-}
-
-/*
- * Stores the masks of these columns in the table's options.  There they hold for the table's relatives too, and come
- * before the relatives' rules.  So if a parent keeps "truncate", a child whose rule omits the column must keep "omit".
- */
-static void
-keep_masks(const TkDefinition *d, Oid relid, const List *columns, bool warns)
-{
-	Jsonb	   *masks = tk_no_options();
-	bool		truncates = false;
-	List	   *relatives = NIL;
-	const ListCell *lc;
-
-	if (columns == NIL)
-		return;
-	check_stack_depth();
-	foreach(lc, columns)
-	{
-		const TkColumnMask *column = (const TkColumnMask *) lfirst(lc);
-
-		masks = tk_set_option(masks, column->name, tk_format_mask(column->mask));
-		truncates |= column->mask->kind == TK_MASK_TRUNCATE;
-	}
-	if (truncates)
-		relatives = begin_formers(d, list_concat(list_judged_ancestors(d, relid),
-												 list_delete_oid(list_judged_tables(d, relid), relid)));
-	tk_add_masks(d, relid, tk_no_options(), masks);
-	tk_masks_change(relid);
-	tk_mark_kept_masks(d, relid, tk_list_option_names(masks), warns);
-	foreach(lc, relatives)
-		keep_masks(d, ((const Former *) lfirst(lc))->sources.relid, list_revealed_columns(lfirst(lc)), warns);
-}
-
 static void
 keep_hidden(const Former *former)
 {
 	const TkDefinition *d = former->sources.d;
-	Oid			relid = find_judged_table(d, former->sources.relid);
-	TkMaskSources sources = load_sources(d, relid);
+	Oid			relid = tk_find_judged_table(d, former->sources.relid);
+	TkMaskSources sources = tk_load_lasting_sources(d, relid);
 	const List *present = tk_decide_masks(&sources, tk_list_columns(relid));
 	List	   *kept = NIL;
 	bool		shows_more = false;
@@ -303,7 +205,7 @@ keep_hidden(const Former *former)
 	if (shows_more && former->topic != NULL && tk_publishes_table(d, relid) &&
 		strcmp(former->topic, tk_topic_of_table(d, relid, tk_load_table_entry(d, relid))) == 0)
 		tk_apply_bits(tk_load_sent_table(d, relid), TK_DIFF_MASK_LIFTED);
-	keep_masks(d, relid, kept, !former->quiet);
+	tk_keep_masks(d, relid, kept, !former->quiet);
 	if (kept != NIL && tk_is_at_home(d->pipeline_id) && relid != former->sources.relid)
 		tk_review_tables(d, list_make1_oid(relid));
 }
@@ -311,7 +213,7 @@ keep_hidden(const Former *former)
 void
 tk_keep_renamed_column_hidden(const TkDefinition *d, Oid relid, const char *from, const char *to)
 {
-	List	   *formers = begin_formers(d, list_judged_tables(d, relid));
+	List	   *formers = begin_formers(d, tk_list_judged_tables(d, relid));
 	ListCell   *each;
 	ListCell   *lc;
 
@@ -405,7 +307,7 @@ tk_keep_renamed_tables_hidden(const TkDefinition *d, const List *renamed)
 	const ListCell *lc;
 
 	foreach(lc, renamed)
-		judged = list_concat(judged, list_judged_tables(d, ((const Renamed *) lfirst(lc))->table->relid));
+		judged = list_concat(judged, tk_list_judged_tables(d, ((const Renamed *) lfirst(lc))->table->relid));
 	foreach(each, begin_formers(d, judged))
 	{
 		foreach(lc, renamed)
@@ -427,25 +329,25 @@ find_own_topic(const TkDefinition *d, Oid relid)
 
 /* A partition has no options yet, so it is its former root's ignore_warnings that can silence the warning. */
 void
-tk_keep_detached_hidden(const TkDefinition *d, Oid relid, Oid parent)
+tk_keep_detached_hidden(const TkDefinition *d, const TkRelinking *change, Oid parent)
 {
-	Oid			root = tk_find_sending(d, parent).root;
-	bool		was_sent_with_root = OidIsValid(root) &&
-	(get_rel_relkind(parent) == RELKIND_PARTITIONED_TABLE || tk_sends_children(d->pipeline_id, root));
+	Oid			relid = change->relid;
+	Oid			root = tk_find_former_root(d, parent);
+	bool		was_sent_with_root = OidIsValid(root);
 	const TkTableEntry *entry = tk_load_table_entry(d, was_sent_with_root ? root : parent);
 	ListCell   *lc;
 
 	if (was_sent_with_root && entry != NULL && entry->outbox)
 		return;
-	foreach(lc, list_judged_tables(d, relid))
+	foreach(lc, tk_list_judged_tables(d, relid))
 	{
-		Former		former = begin_former(d, lfirst_oid(lc));
+		Former		former = {.columns = tk_list_columns(lfirst_oid(lc))};
 
 		/* The root may have a mask only from another partition. */
 		if (was_sent_with_root)
-			former.sources = load_sources(d, root);
+			former.sources = tk_load_lasting_sources(d, root);
 		else
-			former.sources.names = tk_list_ruled_names(tk_tables_above(list_make2_oid(parent, lfirst_oid(lc))));
+			former.sources = tk_load_former_sources(d, lfirst_oid(lc), change);
 		former.sources.relid = lfirst_oid(lc);
 		former.detached = was_sent_with_root;
 		former.topic = was_sent_with_root ? NULL : find_own_topic(d, lfirst_oid(lc));
@@ -480,47 +382,20 @@ may_have_rows(Oid relid)
 	return tk_has_rows(relid) || tk_may_lack_source_rows(relid);
 }
 
-/* Returns how things were before the table got these relatives. */
-static Former
-begin_former_without(const TkDefinition *d, Oid relid, const List *new_relatives)
-{
-	List	   *own = list_make1_oid(relid);
-	List	   *relatives = tk_oids_not_in_set(tk_tables_above_and_below(own), new_relatives);
-	Former		former = begin_former(d, relid);
-
-	former.sources.names = tk_list_ruled_names(tk_oids_not_in_set(tk_tables_above(own), new_relatives));
-	former.sources.masks = list_concat(tk_load_masks(d, own), tk_load_masks(d, relatives));
-	return former;
-}
-
-/* The masks of a new child come before the rules for its ancestors, which may have hidden more. */
-static void
-keep_ancestors_hidden(const TkDefinition *d, Oid relid)
-{
-	List	   *arrived = tk_tables_below(list_make1_oid(relid));
-	ListCell   *lc;
-
-	foreach(lc, tk_load_masks(d, arrived) != NIL ? list_judged_ancestors(d, relid) : NIL)
-	{
-		Former		former = begin_former_without(d, lfirst_oid(lc), arrived);
-
-		keep_hidden(&former);
-	}
-}
-
 /* An empty table has nothing to reveal, and one that wasn't sent is like rows that are inserted into the parent. */
 void
-tk_keep_attached_hidden(const TkDefinition *d, Oid relid, Oid parent)
+tk_keep_attached_hidden(const TkDefinition *d, const TkRelinking *change, Oid parent)
 {
-	List	   *new_ancestors = tk_tables_above(list_make1_oid(parent));
+	Oid			relid = change->relid;
 	ListCell   *lc;
 
 	if (get_rel_persistence(relid) == RELPERSISTENCE_TEMP)
 		return;
-	foreach(lc, lcons_oid(relid, list_delete_oid(list_judged_tables(d, relid), relid)))
+	foreach(lc, lcons_oid(relid, list_delete_oid(tk_list_judged_tables(d, relid), relid)))
 	{
-		Former		former = begin_former_without(d, lfirst_oid(lc), new_ancestors);
+		Former		former = {.columns = tk_list_columns(lfirst_oid(lc))};
 
+		former.sources = tk_load_former_sources(d, lfirst_oid(lc), change);
 		former.topic = find_own_topic(d, lfirst_oid(lc));
 		if (!tk_any_oid(tk_tables_below(list_make1_oid(lfirst_oid(lc))), may_have_rows))
 			former.lapse = LAPSE_WHOLE_TABLE;
@@ -528,10 +403,9 @@ tk_keep_attached_hidden(const TkDefinition *d, Oid relid, Oid parent)
 			former.lapse = LAPSE_CATCH_ALL;
 		keep_hidden(&former);
 	}
-	keep_ancestors_hidden(d, relid);
 	foreach(lc, tk_oids_in_set(tk_tables_below(list_make1_oid(relid)), tk_tables_with_masks(d->pipeline_id)))
 	{
-		Oid			judged = find_judged_table(d, lfirst_oid(lc));
+		Oid			judged = tk_find_judged_table(d, lfirst_oid(lc));
 
 		if (judged != lfirst_oid(lc))
 			tk_move_kept_masks(d, lfirst_oid(lc), judged);

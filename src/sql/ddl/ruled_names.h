@@ -9,7 +9,7 @@
 
 #include "postgres.h"
 
-#include "server/catalog/catalog.h"
+#include "sql/ddl/masked_relatives.h"
 
 /* A column of this table or composite type was renamed. */
 extern void tk_keep_renamed_column_hidden(const TkDefinition *d, Oid relid, const char *from, const char *to);
@@ -21,9 +21,9 @@ extern void tk_keep_renamed_column_hidden(const TkDefinition *d, Oid relid, cons
 extern List *tk_list_renamed_tables(const TkDefinition *d, const List *touched);
 extern void tk_keep_renamed_tables_hidden(const TkDefinition *d, const List *renamed);
 
-/* The table has lost or got this parent. */
-extern void tk_keep_detached_hidden(const TkDefinition *d, Oid relid, Oid parent);
-extern void tk_keep_attached_hidden(const TkDefinition *d, Oid relid, Oid parent);
+/* The table of the change has lost or got this parent. */
+extern void tk_keep_detached_hidden(const TkDefinition *d, const TkRelinking *change, Oid parent);
+extern void tk_keep_attached_hidden(const TkDefinition *d, const TkRelinking *change, Oid parent);
 
 /* The table has kept its parents, but a publication or an option has its rows sent as theirs from now on. */
 extern void tk_keep_rerouted_hidden(const TkDefinition *d, Oid relid);
