@@ -30,7 +30,11 @@ def judge(scenario, differences, warnings):
     """Returns the failures. warnings: pairs of a kind and a reason."""
     excused = set().union(*(EXCUSES.get(kind, ()) for kind, _ in warnings))
     # With resync_after_rewrite a snapshot takes the place of the warning about values, until it is cancelled.
-    if "resync_after_rewrite" in scenario.round.options and any("was cancelled" in reason for _, reason in warnings):
+    # So does the snapshot of a table that comes back, because the table has left without its warnings.
+    has_lost_warning = "rejoin" in scenario.features and any(
+        "value" in EXCUSES[kind] for kind in SETTLED_BY_RESYNC.intersection(scenario["warns"]))
+    if (("resync_after_rewrite" in scenario.round.options or has_lost_warning)
+            and any("was cancelled" in reason for _, reason in warnings)):
         excused.add("value")
     # A relay has this reason where a rewrite has made other values than its cast.
     if any("may lack rows or values" in reason for _, reason in warnings):
