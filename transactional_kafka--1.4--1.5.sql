@@ -1756,11 +1756,9 @@ BEGIN
 		SELECT * INTO root FROM kafka.relay_list_line(later -> 'parents' -> 0, catalog) LIMIT 1;
 		earlier := later - 'membership' || '{"inserts_published": true}';
 		IF later ? 'bound' AND root.earlier -> 'columns' <> root.later -> 'columns' THEN
-			earlier := earlier - '{primary_key, identity_index}'::text[] || jsonb_strip_nulls(jsonb_build_object(
-				'primary_key', root.earlier -> 'primary_key',
-				'last_column', jsonb_array_length(root.earlier -> 'columns'),
-				'columns', ARRAY(SELECT c || jsonb_build_object('number', place)
-					FROM jsonb_array_elements(root.earlier -> 'columns') WITH ORDINALITY a (c, place))));
+			earlier := earlier - '{primary_key, identity_index}'::text[]
+				|| jsonb_strip_nulls(jsonb_build_object('primary_key', root.earlier -> 'primary_key'))
+				|| kafka.relay_number_partition(root.earlier, root.later, later);
 		END IF;
 	END IF;
 	RETURN NEXT;
@@ -1876,6 +1874,32 @@ END $$;
 COMMENT ON FUNCTION kafka.relay_number_columns(text[], jsonb, jsonb) IS
 'internal: the likeliest numbers of the columns of a Relation message';
 REVOKE ALL ON FUNCTION kafka.relay_number_columns(text[], jsonb, jsonb) FROM PUBLIC;
+
+CREATE FUNCTION kafka.relay_number_partition(earlier_root jsonb, later_root jsonb, later jsonb) RETURNS jsonb
+LANGUAGE plpgsql IMMUTABLE PARALLEL SAFE SET search_path = pg_catalog, pg_temp AS $$
+DECLARE
+	numbers integer[] := ARRAY(
+		SELECT (kafka.relay_find_column(later, 'name',
+			kafka.relay_find_column(later_root, 'number', c -> 'number') -> 'name') -> 'number')::integer
+		FROM jsonb_array_elements(earlier_root -> 'columns') c);
+	is_reordered boolean := kafka.relay_list_columns(later) <> kafka.relay_list_columns(later_root);
+	gone integer;
+BEGIN
+	FOREACH gone IN ARRAY array_positions(numbers, NULL) LOOP
+		numbers[gone] := (
+			SELECT min(n) FROM generate_series(1, (later -> 'last_column')::integer) n
+			WHERE kafka.relay_find_column(later, 'number', to_jsonb(n)) IS NULL AND array_position(numbers, n) IS NULL
+				AND (is_reordered OR (n > ALL (numbers[:gone]) AND n < ALL (numbers[gone:])) IS NOT FALSE));
+	END LOOP;
+	RETURN (
+		SELECT jsonb_build_object('last_column', coalesce(max(number), 0),
+			'columns', coalesce(jsonb_agg(c || jsonb_build_object('number', number) ORDER BY number), '[]'))
+		FROM ROWS FROM (jsonb_array_elements(earlier_root -> 'columns'), unnest(numbers)) a (c, number)
+		WHERE number IS NOT NULL);
+END $$;
+COMMENT ON FUNCTION kafka.relay_number_partition(jsonb, jsonb, jsonb) IS
+'internal: the earlier columns of a new partition';
+REVOKE ALL ON FUNCTION kafka.relay_number_partition(jsonb, jsonb, jsonb) FROM PUBLIC;
 
 CREATE FUNCTION kafka.relay_omit_columns(copy regclass, earlier jsonb, received jsonb) RETURNS jsonb
 LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$

@@ -17,6 +17,35 @@ LANGUAGE sql IMMUTABLE PARALLEL SAFE SET search_path = pg_catalog, pg_temp AS $$
 $$;
 COMMENT ON FUNCTION kafka.relay_find_column(jsonb, text, jsonb) IS 'internal: a column of a description';
 
+-- Returns "columns" and "last_column" for a new partition: the earlier columns of its root, with the partition's own
+-- numbers.  The later descriptions tell those numbers, because root and partition have the same names.  A column that
+-- was dropped since gets an unused number between its neighbours, or any unused one if the partition has another order.
+-- If there is none, the column was dropped before the partition was created.
+CREATE FUNCTION kafka.relay_number_partition(earlier_root jsonb, later_root jsonb, later jsonb) RETURNS jsonb
+LANGUAGE plpgsql IMMUTABLE PARALLEL SAFE SET search_path = pg_catalog, pg_temp AS $$
+DECLARE
+	numbers integer[] := ARRAY(
+		SELECT (kafka.relay_find_column(later, 'name',
+			kafka.relay_find_column(later_root, 'number', c -> 'number') -> 'name') -> 'number')::integer
+		FROM jsonb_array_elements(earlier_root -> 'columns') c);
+	is_reordered boolean := kafka.relay_list_columns(later) <> kafka.relay_list_columns(later_root);
+	gone integer;
+BEGIN
+	FOREACH gone IN ARRAY array_positions(numbers, NULL) LOOP
+		numbers[gone] := (
+			SELECT min(n) FROM generate_series(1, (later -> 'last_column')::integer) n
+			WHERE kafka.relay_find_column(later, 'number', to_jsonb(n)) IS NULL AND array_position(numbers, n) IS NULL
+				AND (is_reordered OR (n > ALL (numbers[:gone]) AND n < ALL (numbers[gone:])) IS NOT FALSE));
+	END LOOP;
+	RETURN (
+		SELECT jsonb_build_object('last_column', coalesce(max(number), 0),
+			'columns', coalesce(jsonb_agg(c || jsonb_build_object('number', number) ORDER BY number), '[]'))
+		FROM ROWS FROM (jsonb_array_elements(earlier_root -> 'columns'), unnest(numbers)) a (c, number)
+		WHERE number IS NOT NULL);
+END $$;
+COMMENT ON FUNCTION kafka.relay_number_partition(jsonb, jsonb, jsonb) IS
+'internal: the earlier columns of a new partition';
+
 -- Lists the columns that a message with so many may have, each with its first and last possible place there.
 CREATE FUNCTION kafka.relay_list_candidates(earlier jsonb, later jsonb, width integer, OUT number integer,
 	OUT old_name text, OUT new_name text, OUT first_place bigint, OUT last_place bigint)

@@ -187,11 +187,9 @@ BEGIN
 		SELECT * INTO root FROM kafka.relay_list_line(later -> 'parents' -> 0, catalog) LIMIT 1;
 		earlier := later - 'membership' || '{"inserts_published": true}';
 		IF later ? 'bound' AND root.earlier -> 'columns' <> root.later -> 'columns' THEN
-			earlier := earlier - '{primary_key, identity_index}'::text[] || jsonb_strip_nulls(jsonb_build_object(
-				'primary_key', root.earlier -> 'primary_key',
-				'last_column', jsonb_array_length(root.earlier -> 'columns'),
-				'columns', ARRAY(SELECT c || jsonb_build_object('number', place)
-					FROM jsonb_array_elements(root.earlier -> 'columns') WITH ORDINALITY a (c, place))));
+			earlier := earlier - '{primary_key, identity_index}'::text[]
+				|| jsonb_strip_nulls(jsonb_build_object('primary_key', root.earlier -> 'primary_key'))
+				|| kafka.relay_number_partition(root.earlier, root.later, later);
 		END IF;
 	END IF;
 	RETURN NEXT;

@@ -52,6 +52,17 @@ my %cases = (
 			q(CREATE TABLE T_3 PARTITION OF T FOR VALUES IN (3); INSERT INTO T VALUES (3, 'n', 'secret', 3)),
 			'ALTER TABLE T DROP note; ALTER TABLE T RENAME mail TO note' ],
 		'c {id:2,note:n,v:2} c {id:1,note:n,v:1} c {id:3,note:n,v:3}' ],
+	# A new partition has other numbers for its columns than its root.
+	after_generated => [ "(g int GENERATED ALWAYS AS (1) STORED, email text, id int PRIMARY KEY) $tree", $hide,
+		[ 'CREATE TABLE T_2 PARTITION OF T FOR VALUES IN (2); ALTER TABLE T ADD v text',
+			q(INSERT INTO T VALUES (DEFAULT, 'secret', 2, 'v')), 'ALTER TABLE T ADD w int' ], 'c {id:2,v:v}' ],
+	after_dropped => [ "(a int, note text, email text, id int PRIMARY KEY) $tree", $hide,
+		[ 'ALTER TABLE T DROP a; CREATE TABLE T_2 PARTITION OF T FOR VALUES IN (2); ALTER TABLE T RENAME email TO mail',
+			q(INSERT INTO T VALUES ('n', 'secret', 2)), 'ALTER TABLE T ADD w int' ], 'c {id:2,note:n}' ],
+	reordered => [ "(id int PRIMARY KEY, a int, note text, email text) $tree", $hide,
+		[ 'CREATE TABLE T_2 (email text, note text, id int NOT NULL, a int);
+			ALTER TABLE T ATTACH PARTITION T_2 FOR VALUES IN (2); ALTER TABLE T RENAME email TO mail',
+			q(INSERT INTO T VALUES (2, 7, 'n', 'secret')), 'ALTER TABLE T DROP a' ], 'c {a:7,id:2,note:n}' ],
 	rebound => [ "(id int PRIMARY KEY) $tree", {},
 		['ALTER TABLE T DETACH PARTITION T_1; ALTER TABLE T ATTACH PARTITION T_1 FOR VALUES IN (1, 2);
 			INSERT INTO T VALUES (2)'], 'c {id:2}' ],
