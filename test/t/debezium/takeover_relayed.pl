@@ -33,6 +33,19 @@ sub await_transactions
 	return;
 }
 
+# A change of the key makes three records with one position. If Debezium is restarted after the first, it leaves out the
+# other two. So the clients wait during each stop after which the connector itself goes on.
+sub stop_between_transactions
+{
+	my $session = open_session($source, 'shop');
+
+	$session->('BEGIN; LOCK orders IN EXCLUSIVE MODE');
+	$worker->catch_up;
+	my $offset = $worker->stop;
+	$session->('COMMIT');
+	return $offset;
+}
+
 sub give_offset
 {
 	my ($offset) = @_;
@@ -70,7 +83,7 @@ my $load = IPC::Run::start(
 	'<', \undef, '>&', \my $output);
 END { $load->kill_kill if $load }
 await_transactions(5);
-my $early = $worker->stop;
+my $early = stop_between_transactions();
 $worker->start($source, \%connector, broker => broker(), database => 'shop', offset => $early);
 
 query($source, 'CREATE ROLE reader LOGIN REPLICATION');
@@ -87,10 +100,9 @@ is(query($relay, q(SELECT item, found FROM kafka.check('kafka', 'relieved') WHER
 	'... and misses nothing');
 like(give_offset($early), qr/slot "debezium" is active at the source/, 'the connector must be stopped');
 
-# A transaction has 14 records, so the connector stops inside one, unless it has begun inside one.
+# A transaction has 14 records, so the connector stops inside one.
 await_transactions(20);
-$worker->catch_up;
-my $offset = $worker->stop;
+my $offset = stop_between_transactions();
 $worker->start($source, \%connector, broker => broker(), database => 'shop', offset => $offset, limit => 10 * 14 + 5);
 $worker->await_records(10 * 14 + 5);
 $offset = $worker->stop;

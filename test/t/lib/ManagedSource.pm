@@ -73,8 +73,8 @@ sub try_sql
 # Returns a function that runs SQL in a session of its own, which lasts.
 sub open_session
 {
-	my ($node) = @_;
-	my $session = Session->new($node, 'postgres');
+	my ($node, $database) = @_;
+	my $session = Session->new($node, $database // 'postgres');
 
 	return sub {
 		my ($rows, $error) = $session->run(@_);
