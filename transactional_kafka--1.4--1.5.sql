@@ -1162,6 +1162,7 @@ DECLARE
 	leaf record;
 	inferred jsonb;
 	hidden text[];
+	gone jsonb[];
 	was_dropped boolean;
 	descriptions jsonb[];
 BEGIN
@@ -1186,6 +1187,16 @@ BEGIN
 		'types', kafka.relay_recall_names(catalog -> 'types', catalog));
 	hidden := ARRAY(SELECT unnest(kafka.relay_list_hidden(copy))
 		FROM kafka.relay_list_line(relation -> 'oid', catalog));
+	IF leaf.copy IS NULL AND leaf.later ? 'bound' THEN
+		gone := ARRAY(
+			SELECT c FROM (SELECT * FROM kafka.relay_list_line(relation -> 'oid', catalog) LIMIT 1) root,
+				jsonb_array_elements(root.earlier -> 'columns') c
+			WHERE root.later IS NOT NULL AND kafka.relay_find_column(root.later, 'number', c -> 'number') IS NULL);
+	END IF;
+	IF gone <> '{}' THEN
+		leaf.earlier := kafka.relay_place_dropped(kafka.relay_list_columns(relation), gone, leaf.earlier, leaf.later,
+			hidden);
+	END IF;
 	inferred := kafka.relay_infer_table(relation, catalog, leaf.earlier, leaf.later, hidden);
 	IF inferred = leaf.earlier AND leaf.copy IS NOT NULL THEN
 		RETURN false;
@@ -1577,7 +1588,9 @@ RETURNS jsonb LANGUAGE sql STABLE SET search_path = pg_catalog, pg_temp AS $$
 		|| jsonb_build_object('number', number, 'name', r -> 'name', 'type', t.type, 'typmod', t.typmod,
 			'not_null', r -> 'nullable' = 'false' AND (r ->> 'name' = ANY (identity)
 				OR coalesce(old -> 'not_null' = 'true', known ? 'missing' AND known -> 'not_null' = 'true', false)))
-		|| CASE WHEN number = ANY (uncertain) THEN '{"uncertain": true}' ELSE '{}' END::jsonb ORDER BY place), '[]')
+		|| CASE WHEN number = ANY (uncertain)
+				OR (earlier -> 'doubted' ? (r ->> 'name') AND r ->> 'name' <> ALL (identity))
+			THEN '{"uncertain": true}' ELSE '{}' END::jsonb ORDER BY place), '[]')
 	FROM kafka.relay_list_identity(relation) identity, kafka.relay_list_columns(relation) names,
 		kafka.relay_number_columns(names, earlier, later) numbers,
 		kafka.relay_list_uncertain(names, numbers, earlier, later, hidden) uncertain,
@@ -1608,7 +1621,7 @@ BEGIN
 	later := coalesce(later, jsonb_build_object('last_column', (earlier -> 'last_column')::integer + cardinality(names),
 		'columns', ARRAY(SELECT c FROM jsonb_array_elements(earlier -> 'columns') c
 			WHERE c ->> 'name' = ANY (CASE WHEN hidden <@ names THEN names ELSE key END))));
-	inferred := kafka.relay_replace_columns(earlier,
+	inferred := kafka.relay_replace_columns(earlier - 'doubted',
 		kafka.relay_infer_columns(relation, catalog -> 'references', earlier, later, hidden));
 
 	-- ALTER SCHEMA doesn't wait for writers, whose messages then have the old name.
@@ -1876,27 +1889,14 @@ COMMENT ON FUNCTION kafka.relay_number_columns(text[], jsonb, jsonb) IS
 REVOKE ALL ON FUNCTION kafka.relay_number_columns(text[], jsonb, jsonb) FROM PUBLIC;
 
 CREATE FUNCTION kafka.relay_number_partition(earlier_root jsonb, later_root jsonb, later jsonb) RETURNS jsonb
-LANGUAGE plpgsql IMMUTABLE PARALLEL SAFE SET search_path = pg_catalog, pg_temp AS $$
-DECLARE
-	numbers integer[] := ARRAY(
-		SELECT (kafka.relay_find_column(later, 'name',
-			kafka.relay_find_column(later_root, 'number', c -> 'number') -> 'name') -> 'number')::integer
-		FROM jsonb_array_elements(earlier_root -> 'columns') c);
-	is_reordered boolean := kafka.relay_list_columns(later) <> kafka.relay_list_columns(later_root);
-	gone integer;
-BEGIN
-	FOREACH gone IN ARRAY array_positions(numbers, NULL) LOOP
-		numbers[gone] := (
-			SELECT min(n) FROM generate_series(1, (later -> 'last_column')::integer) n
-			WHERE kafka.relay_find_column(later, 'number', to_jsonb(n)) IS NULL AND array_position(numbers, n) IS NULL
-				AND (is_reordered OR (n > ALL (numbers[:gone]) AND n < ALL (numbers[gone:])) IS NOT FALSE));
-	END LOOP;
-	RETURN (
-		SELECT jsonb_build_object('last_column', coalesce(max(number), 0),
-			'columns', coalesce(jsonb_agg(c || jsonb_build_object('number', number) ORDER BY number), '[]'))
-		FROM ROWS FROM (jsonb_array_elements(earlier_root -> 'columns'), unnest(numbers)) a (c, number)
-		WHERE number IS NOT NULL);
-END $$;
+LANGUAGE sql IMMUTABLE PARALLEL SAFE SET search_path = pg_catalog, pg_temp AS $$
+	SELECT jsonb_build_object('last_column', coalesce(max((own -> 'number')::integer), 0), 'columns',
+		coalesce(jsonb_agg(c || jsonb_build_object('number', own -> 'number') ORDER BY own -> 'number'), '[]'))
+	FROM jsonb_array_elements(earlier_root -> 'columns') c,
+		kafka.relay_find_column(later, 'name',
+			kafka.relay_find_column(later_root, 'number', c -> 'number') -> 'name') own
+	WHERE own IS NOT NULL
+$$;
 COMMENT ON FUNCTION kafka.relay_number_partition(jsonb, jsonb, jsonb) IS
 'internal: the earlier columns of a new partition';
 REVOKE ALL ON FUNCTION kafka.relay_number_partition(jsonb, jsonb, jsonb) FROM PUBLIC;
@@ -1934,6 +1934,45 @@ BEGIN
 END $$;
 COMMENT ON FUNCTION kafka.relay_omit_columns(regclass, jsonb, jsonb) IS 'internal: marks columns that records lack';
 REVOKE ALL ON FUNCTION kafka.relay_omit_columns(regclass, jsonb, jsonb) FROM PUBLIC;
+
+CREATE FUNCTION kafka.relay_place_dropped(names text[], gone jsonb[], earlier jsonb, later jsonb, hidden text[])
+RETURNS jsonb LANGUAGE sql IMMUTABLE PARALLEL SAFE SET search_path = pg_catalog, pg_temp AS $$
+	WITH sent AS (
+		SELECT name, number, kafka.relay_find_column(earlier, 'number', to_jsonb(number)) ->> 'name' AS old_name,
+			kafka.relay_find_column(later, 'number', to_jsonb(number)) ->> 'name' AS new_name
+		FROM unnest(names, kafka.relay_number_columns(names, earlier || '{"last_column": 0}', later)) s (name, number)
+	), vanished AS (
+		SELECT name, number FROM sent WHERE new_name IS NULL AND number <= 1600
+	), dropped AS (
+		SELECT c, c ->> 'name' AS name, place FROM unnest(gone) WITH ORDINALITY g (c, place)
+	), unknown AS (
+		SELECT number, row_number() OVER (ORDER BY number) AS rank
+		FROM vanished WHERE name NOT IN (SELECT name FROM dropped)
+	), unnamed AS (
+		SELECT c, row_number() OVER (ORDER BY place) AS rank FROM (
+			SELECT * FROM dropped WHERE name NOT IN (SELECT name FROM vanished)
+			ORDER BY name = ANY (hidden) DESC, place LIMIT (SELECT count(*) FROM unknown)) likeliest
+	), placed (c, number) AS (
+		SELECT c, (c -> 'number')::integer FROM jsonb_array_elements(earlier -> 'columns') c
+		UNION ALL
+		SELECT c, number FROM dropped JOIN vanished USING (name)
+		UNION ALL
+		SELECT c, number FROM unnamed JOIN unknown USING (rank))
+	SELECT earlier || jsonb_build_object('last_column', coalesce(max(number), 0),
+		'columns', coalesce(jsonb_agg(c || jsonb_build_object('number', number) ORDER BY number), '[]'),
+		'doubted', ARRAY(
+			SELECT name FROM sent
+			WHERE (name = old_name AND name = new_name) IS NOT TRUE
+				AND (later -> 'last_column')::integer > jsonb_array_length(later -> 'columns')
+				AND hidden && ARRAY(SELECT name FROM dropped)
+				AND ARRAY(SELECT name FROM vanished ORDER BY number) <> ARRAY(
+					SELECT name FROM dropped WHERE name = ANY (hidden) OR name IN (SELECT name FROM vanished)
+					ORDER BY place)))
+	FROM placed
+$$;
+COMMENT ON FUNCTION kafka.relay_place_dropped(text[], jsonb[], jsonb, jsonb, text[]) IS
+'internal: the dropped columns of a new partition';
+REVOKE ALL ON FUNCTION kafka.relay_place_dropped(text[], jsonb[], jsonb, jsonb, text[]) FROM PUBLIC;
 
 CREATE FUNCTION kafka.relay_propose_types(missing jsonb) RETURNS text
 LANGUAGE sql STABLE STRICT SET search_path = pg_catalog, pg_temp AS $$

@@ -17,35 +17,6 @@ LANGUAGE sql IMMUTABLE PARALLEL SAFE SET search_path = pg_catalog, pg_temp AS $$
 $$;
 COMMENT ON FUNCTION kafka.relay_find_column(jsonb, text, jsonb) IS 'internal: a column of a description';
 
--- Returns "columns" and "last_column" for a new partition: the earlier columns of its root, with the partition's own
--- numbers.  The later descriptions tell those numbers, because root and partition have the same names.  A column that
--- was dropped since gets an unused number between its neighbours, or any unused one if the partition has another order.
--- If there is none, the column was dropped before the partition was created.
-CREATE FUNCTION kafka.relay_number_partition(earlier_root jsonb, later_root jsonb, later jsonb) RETURNS jsonb
-LANGUAGE plpgsql IMMUTABLE PARALLEL SAFE SET search_path = pg_catalog, pg_temp AS $$
-DECLARE
-	numbers integer[] := ARRAY(
-		SELECT (kafka.relay_find_column(later, 'name',
-			kafka.relay_find_column(later_root, 'number', c -> 'number') -> 'name') -> 'number')::integer
-		FROM jsonb_array_elements(earlier_root -> 'columns') c);
-	is_reordered boolean := kafka.relay_list_columns(later) <> kafka.relay_list_columns(later_root);
-	gone integer;
-BEGIN
-	FOREACH gone IN ARRAY array_positions(numbers, NULL) LOOP
-		numbers[gone] := (
-			SELECT min(n) FROM generate_series(1, (later -> 'last_column')::integer) n
-			WHERE kafka.relay_find_column(later, 'number', to_jsonb(n)) IS NULL AND array_position(numbers, n) IS NULL
-				AND (is_reordered OR (n > ALL (numbers[:gone]) AND n < ALL (numbers[gone:])) IS NOT FALSE));
-	END LOOP;
-	RETURN (
-		SELECT jsonb_build_object('last_column', coalesce(max(number), 0),
-			'columns', coalesce(jsonb_agg(c || jsonb_build_object('number', number) ORDER BY number), '[]'))
-		FROM ROWS FROM (jsonb_array_elements(earlier_root -> 'columns'), unnest(numbers)) a (c, number)
-		WHERE number IS NOT NULL);
-END $$;
-COMMENT ON FUNCTION kafka.relay_number_partition(jsonb, jsonb, jsonb) IS
-'internal: the earlier columns of a new partition';
-
 -- Lists the columns that a message with so many may have, each with its first and last possible place there.
 CREATE FUNCTION kafka.relay_list_candidates(earlier jsonb, later jsonb, width integer, OUT number integer,
 	OUT old_name text, OUT new_name text, OUT first_place bigint, OUT last_place bigint)
@@ -109,3 +80,59 @@ RETURNS integer[] LANGUAGE sql IMMUTABLE PARALLEL SAFE SET search_path = pg_cata
 $$;
 COMMENT ON FUNCTION kafka.relay_list_uncertain(text[], integer[], jsonb, jsonb, text[]) IS
 'internal: the columns of a Relation message that may be hidden ones';
+
+-- Returns "columns" and "last_column" for a new partition: the earlier columns of its root that still exist, with the
+-- partition's own numbers.  The later descriptions tell those numbers, because root and partition have the same names.
+CREATE FUNCTION kafka.relay_number_partition(earlier_root jsonb, later_root jsonb, later jsonb) RETURNS jsonb
+LANGUAGE sql IMMUTABLE PARALLEL SAFE SET search_path = pg_catalog, pg_temp AS $$
+	SELECT jsonb_build_object('last_column', coalesce(max((own -> 'number')::integer), 0), 'columns',
+		coalesce(jsonb_agg(c || jsonb_build_object('number', own -> 'number') ORDER BY own -> 'number'), '[]'))
+	FROM jsonb_array_elements(earlier_root -> 'columns') c,
+		kafka.relay_find_column(later, 'name',
+			kafka.relay_find_column(later_root, 'number', c -> 'number') -> 'name') own
+	WHERE own IS NOT NULL
+$$;
+COMMENT ON FUNCTION kafka.relay_number_partition(jsonb, jsonb, jsonb) IS
+'internal: the earlier columns of a new partition';
+
+-- Adds to such a description the columns that the root has dropped since ("gone"), as far as the partition's first
+-- message has columns that no longer exist.  No catalog has their numbers, so they are paired by their names, and
+-- otherwise in their order, with hidden columns preferred.  If the names don't settle where each hidden column is,
+-- "doubted" lists the message's columns that may be one: all but those whose name has never changed.
+CREATE FUNCTION kafka.relay_place_dropped(names text[], gone jsonb[], earlier jsonb, later jsonb, hidden text[])
+RETURNS jsonb LANGUAGE sql IMMUTABLE PARALLEL SAFE SET search_path = pg_catalog, pg_temp AS $$
+	WITH sent AS (
+		SELECT name, number, kafka.relay_find_column(earlier, 'number', to_jsonb(number)) ->> 'name' AS old_name,
+			kafka.relay_find_column(later, 'number', to_jsonb(number)) ->> 'name' AS new_name
+		FROM unnest(names, kafka.relay_number_columns(names, earlier || '{"last_column": 0}', later)) s (name, number)
+	), vanished AS (
+		SELECT name, number FROM sent WHERE new_name IS NULL AND number <= 1600
+	), dropped AS (
+		SELECT c, c ->> 'name' AS name, place FROM unnest(gone) WITH ORDINALITY g (c, place)
+	), unknown AS (
+		SELECT number, row_number() OVER (ORDER BY number) AS rank
+		FROM vanished WHERE name NOT IN (SELECT name FROM dropped)
+	), unnamed AS (
+		SELECT c, row_number() OVER (ORDER BY place) AS rank FROM (
+			SELECT * FROM dropped WHERE name NOT IN (SELECT name FROM vanished)
+			ORDER BY name = ANY (hidden) DESC, place LIMIT (SELECT count(*) FROM unknown)) likeliest
+	), placed (c, number) AS (
+		SELECT c, (c -> 'number')::integer FROM jsonb_array_elements(earlier -> 'columns') c
+		UNION ALL
+		SELECT c, number FROM dropped JOIN vanished USING (name)
+		UNION ALL
+		SELECT c, number FROM unnamed JOIN unknown USING (rank))
+	SELECT earlier || jsonb_build_object('last_column', coalesce(max(number), 0),
+		'columns', coalesce(jsonb_agg(c || jsonb_build_object('number', number) ORDER BY number), '[]'),
+		'doubted', ARRAY(
+			SELECT name FROM sent
+			WHERE (name = old_name AND name = new_name) IS NOT TRUE
+				AND (later -> 'last_column')::integer > jsonb_array_length(later -> 'columns')
+				AND hidden && ARRAY(SELECT name FROM dropped)
+				AND ARRAY(SELECT name FROM vanished ORDER BY number) <> ARRAY(
+					SELECT name FROM dropped WHERE name = ANY (hidden) OR name IN (SELECT name FROM vanished)
+					ORDER BY place)))
+	FROM placed
+$$;
+COMMENT ON FUNCTION kafka.relay_place_dropped(text[], jsonb[], jsonb, jsonb, text[]) IS
+'internal: the dropped columns of a new partition';

@@ -81,7 +81,9 @@ RETURNS jsonb LANGUAGE sql STABLE SET search_path = pg_catalog, pg_temp AS $$
 		|| jsonb_build_object('number', number, 'name', r -> 'name', 'type', t.type, 'typmod', t.typmod,
 			'not_null', r -> 'nullable' = 'false' AND (r ->> 'name' = ANY (identity)
 				OR coalesce(old -> 'not_null' = 'true', known ? 'missing' AND known -> 'not_null' = 'true', false)))
-		|| CASE WHEN number = ANY (uncertain) THEN '{"uncertain": true}' ELSE '{}' END::jsonb ORDER BY place), '[]')
+		|| CASE WHEN number = ANY (uncertain)
+				OR (earlier -> 'doubted' ? (r ->> 'name') AND r ->> 'name' <> ALL (identity))
+			THEN '{"uncertain": true}' ELSE '{}' END::jsonb ORDER BY place), '[]')
 	FROM kafka.relay_list_identity(relation) identity, kafka.relay_list_columns(relation) names,
 		kafka.relay_number_columns(names, earlier, later) numbers,
 		kafka.relay_list_uncertain(names, numbers, earlier, later, hidden) uncertain,
@@ -113,7 +115,7 @@ BEGIN
 	later := coalesce(later, jsonb_build_object('last_column', (earlier -> 'last_column')::integer + cardinality(names),
 		'columns', ARRAY(SELECT c FROM jsonb_array_elements(earlier -> 'columns') c
 			WHERE c ->> 'name' = ANY (CASE WHEN hidden <@ names THEN names ELSE key END))));
-	inferred := kafka.relay_replace_columns(earlier,
+	inferred := kafka.relay_replace_columns(earlier - 'doubted',
 		kafka.relay_infer_columns(relation, catalog -> 'references', earlier, later, hidden));
 
 	-- ALTER SCHEMA doesn't wait for writers, whose messages then have the old name.
@@ -204,6 +206,7 @@ DECLARE
 	leaf record;
 	inferred jsonb;
 	hidden text[];
+	gone jsonb[];
 	was_dropped boolean;
 	descriptions jsonb[];
 BEGIN
@@ -228,6 +231,16 @@ BEGIN
 		'types', kafka.relay_recall_names(catalog -> 'types', catalog));
 	hidden := ARRAY(SELECT unnest(kafka.relay_list_hidden(copy))
 		FROM kafka.relay_list_line(relation -> 'oid', catalog));
+	IF leaf.copy IS NULL AND leaf.later ? 'bound' THEN
+		gone := ARRAY(
+			SELECT c FROM (SELECT * FROM kafka.relay_list_line(relation -> 'oid', catalog) LIMIT 1) root,
+				jsonb_array_elements(root.earlier -> 'columns') c
+			WHERE root.later IS NOT NULL AND kafka.relay_find_column(root.later, 'number', c -> 'number') IS NULL);
+	END IF;
+	IF gone <> '{}' THEN
+		leaf.earlier := kafka.relay_place_dropped(kafka.relay_list_columns(relation), gone, leaf.earlier, leaf.later,
+			hidden);
+	END IF;
 	inferred := kafka.relay_infer_table(relation, catalog, leaf.earlier, leaf.later, hidden);
 	IF inferred = leaf.earlier AND leaf.copy IS NOT NULL THEN
 		RETURN false;

@@ -63,6 +63,18 @@ my %cases = (
 		[ 'CREATE TABLE T_2 (email text, note text, id int NOT NULL, a int);
 			ALTER TABLE T ATTACH PARTITION T_2 FOR VALUES IN (2); ALTER TABLE T RENAME email TO mail',
 			q(INSERT INTO T VALUES (2, 7, 'n', 'secret')), 'ALTER TABLE T DROP a' ], 'c {a:7,id:2,note:n}' ],
+	hidden_dropped => [ "$users $tree", $hide,
+		[ 'ALTER TABLE T DROP note; CREATE TABLE T_2 PARTITION OF T FOR VALUES IN (2); ALTER TABLE T RENAME email TO n',
+			q(INSERT INTO T VALUES (2, 'secret'), (1, 'secret')), 'ALTER TABLE T DROP n' ], 'c {id:2} c {id:1}' ],
+	hidden_unknown => [ "$users $tree", $hide,
+		[ 'CREATE TABLE T_2 (id int NOT NULL, email text, note text);
+			ALTER TABLE T ATTACH PARTITION T_2 FOR VALUES IN (2)',
+			'ALTER TABLE T RENAME email TO x; ALTER TABLE T RENAME note TO y',
+			q(INSERT INTO T VALUES (2, 'n', 'secret')), 'ALTER TABLE T DROP x, DROP y' ], 'c {id:2,x:UNKNOWN}' ],
+	with_gap => [ "$users $tree", $hide,
+		[ 'CREATE TABLE T_2 (z int, note text, email text, id int NOT NULL); ALTER TABLE T_2 DROP z;
+			ALTER TABLE T ATTACH PARTITION T_2 FOR VALUES IN (2)',
+			q(INSERT INTO T VALUES (2, 'n', 'secret')), 'ALTER TABLE T DROP email, ADD c text' ], 'c {id:2,note:n}' ],
 	rebound => [ "(id int PRIMARY KEY) $tree", {},
 		['ALTER TABLE T DETACH PARTITION T_1; ALTER TABLE T ATTACH PARTITION T_1 FOR VALUES IN (1, 2);
 			INSERT INTO T VALUES (2)'], 'c {id:2}' ],
