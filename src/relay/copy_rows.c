@@ -14,6 +14,7 @@
 #include "executor/executor.h"
 #include "executor/spi.h"
 #include "replication/origin.h"
+#include "storage/ipc.h"
 #include "storage/lmgr.h"
 #include "utils/array.h"
 #include "utils/builtins.h"
@@ -116,20 +117,26 @@ tk_find_holder(Relation copy, Oid index_oid, HeapTuple row)
 	return holder;
 }
 
-/* The supervisor has no origin of its own, and PostgreSQL would crash if it aborted a transaction under this one. */
+static void
+restore_origin(int code, Datum origin)
+{
+	tk_write_origin = DatumGetUInt16(origin);
+}
+
+/*
+ * The supervisor has no origin of its own, and PostgreSQL would crash if it aborted a transaction under the quiet one.
+ * A shutdown aborts the transaction too, by FATAL, which PG_FINALLY() wouldn't see.
+ */
 #define QUIETLY(write) \
 	do { \
-		RepOriginId origin_ = tk_write_origin; \
-		tk_write_origin = TK_QUIET_ORIGIN; \
-		PG_TRY(); \
+		Datum		origin_ = UInt16GetDatum(tk_write_origin); \
+		PG_ENSURE_ERROR_CLEANUP(restore_origin, origin_); \
 		{ \
+			tk_write_origin = TK_QUIET_ORIGIN; \
 			write; \
 		} \
-		PG_FINALLY(); \
-		{ \
-			tk_write_origin = origin_; \
-		} \
-		PG_END_TRY(); \
+		PG_END_ENSURE_ERROR_CLEANUP(restore_origin, origin_); \
+		restore_origin(0, origin_); \
 	} while (0)
 
 void
