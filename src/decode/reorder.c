@@ -11,6 +11,7 @@
  */
 #include "postgres.h"
 
+#include "access/xact.h"
 #include "replication/decode.h"
 #include "utils/memutils.h"
 #include "utils/timestamp.h"
@@ -64,6 +65,8 @@ static bool may_filter;
 static Size memory_limit;
 static ReorderBufferBeginCB core_begin;
 static ReorderBufferMessageCB core_message;
+static ReorderBufferCommitCB core_commit;
+static ReorderBufferTXN * unfinished = NULL;	/* its replay has begun, and has not come to the commit */
 
 /* What the statistics haven't counted yet */
 static int64 unreported_spilled = 0;
@@ -373,9 +376,34 @@ spill(LogicalDecodingContext *ctx, Size limit)
  * ----------------------------------------------------------------
  */
 
+/*
+ * After an error in a replay, PostgreSQL aborts its transaction, frees the replayed subtransactions, and then frees the
+ * TOAST chunks of the current row.  Each chunk is subtracted from its subtransaction, and so from freed memory.  So the
+ * subtransactions are left allocated.  The error ends this process anyway, which then removes their files.
+ */
+static void
+spare_subtransactions(XactEvent event, void *arg)
+{
+	if (event == XACT_EVENT_ABORT && unfinished != NULL)
+	{
+		dlist_init(&unfinished->subtxns);
+		unfinished = NULL;
+	}
+}
+
+static void
+commit_replay(ReorderBuffer * reorder, ReorderBufferTXN * txn, XLogRecPtr commit_lsn)
+{
+	unfinished = NULL;
+	core_commit(reorder, txn, commit_lsn);
+}
+
 static void
 begin_replay(ReorderBuffer * reorder, ReorderBufferTXN * txn)
 {
+	/* Within a transaction of ours, PostgreSQL would abort only a subtransaction before it frees "txn". */
+	unfinished = IsSubTransaction() ? NULL : txn;
+
 	/* PostgreSQL spills the rest of a spilled transaction before it reads the files. */
 	if (rbtxn_is_serialized(txn))
 		tk_check_spill_space(txn->total_size);
@@ -437,8 +465,11 @@ tk_reorder_init(LogicalDecodingContext *ctx, bool other_plugin)
 		memory_limit = TEST_MEMORY_LIMIT;
 	core_begin = ctx->reorder->begin;
 	core_message = ctx->reorder->message;
+	core_commit = ctx->reorder->commit;
 	ctx->reorder->begin = begin_replay;
 	ctx->reorder->message = replay_message;
+	ctx->reorder->commit = commit_replay;
+	RegisterXactCallback(spare_subtransactions, NULL);
 }
 
 /* May this record end a transaction?  RUNNING_XACTS ends those that a crash has cut off. */
