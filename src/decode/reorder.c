@@ -11,7 +11,6 @@
  */
 #include "postgres.h"
 
-#include "access/xact.h"
 #include "replication/decode.h"
 #include "utils/memutils.h"
 #include "utils/timestamp.h"
@@ -382,9 +381,9 @@ spill(LogicalDecodingContext *ctx, Size limit)
  * subtransactions are left allocated.  The error ends this process anyway, which then removes their files.
  */
 static void
-spare_subtransactions(XactEvent event, void *arg)
+spare_subtransactions(void *arg)
 {
-	if (event == XACT_EVENT_ABORT && unfinished != NULL)
+	if (unfinished != NULL)
 	{
 		dlist_init(&unfinished->subtxns);
 		unfinished = NULL;
@@ -401,8 +400,14 @@ commit_replay(ReorderBuffer * reorder, ReorderBufferTXN * txn, XLogRecPtr commit
 static void
 begin_replay(ReorderBuffer * reorder, ReorderBufferTXN * txn)
 {
-	/* Within a transaction of ours, PostgreSQL would abort only a subtransaction before it frees "txn". */
-	unfinished = IsSubTransaction() ? NULL : txn;
+	if (txn->nsubtxns > 0)
+	{
+		MemoryContextCallback *at_abort = MemoryContextAllocZero(CurTransactionContext, sizeof(MemoryContextCallback));
+
+		at_abort->func = spare_subtransactions;
+		MemoryContextRegisterResetCallback(CurTransactionContext, at_abort);
+		unfinished = txn;
+	}
 
 	/* PostgreSQL spills the rest of a spilled transaction before it reads the files. */
 	if (rbtxn_is_serialized(txn))
@@ -469,7 +474,6 @@ tk_reorder_init(LogicalDecodingContext *ctx, bool other_plugin)
 	ctx->reorder->begin = begin_replay;
 	ctx->reorder->message = replay_message;
 	ctx->reorder->commit = commit_replay;
-	RegisterXactCallback(spare_subtransactions, NULL);
 }
 
 /* May this record end a transaction?  RUNNING_XACTS ends those that a crash has cut off. */
