@@ -262,12 +262,13 @@ static void
 add_pipeline(Needs *needs, const TkDefinition *d, Oid relid, const TkIdentityCase *given)
 {
 	const TkPipelineOptions *options = tk_options_of(d);
-	bool		is_given = given->d != NULL && d == given->d && relid == given->relid;
+	bool		is_given_pipeline = given->d != NULL && d == given->d;
+	bool		is_given = is_given_pipeline && relid == given->relid;
 	bool		sent = tk_publishes_table(d, relid);
 	const TkTableEntry *entry;
 	const TkSentTable *table;
 
-	if (d == given->d && is_child_of_given(given, relid))
+	if (is_given_pipeline && is_child_of_given(given, relid))
 		return;
 	if (is_given)
 		entry = tk_make_table_entry(relid, given->options, d->name);
@@ -287,7 +288,7 @@ add_pipeline(Needs *needs, const TkDefinition *d, Oid relid, const TkIdentityCas
 		return;
 	add_old_rows(needs, table, is_given || !sent,
 				 (is_given && given->named) || (sent && !tk_may_withhold(d, relid, table->operations)));
-	needs->wanted |= (d == given->d && given->advice) ||
+	needs->wanted |= (is_given_pipeline && given->advice) ||
 		(options->set_replica_identity && tk_is_table_of(relid, d->owner) &&
 		 tk_is_table_of(RelationGetRelid(needs->leaf), d->owner));
 }
