@@ -321,7 +321,7 @@ def rejoin(author):
     scenario = author.scenario
     leave = (f"ALTER PUBLICATION generated DROP TABLE ONLY {scenario.table}" if author.round.has_publication else
              f"SELECT kafka.remove_table('$pipeline', {literal(scenario.table)})")
-    if author.run(leave, warns=["replaced"], **AWAY):
+    if author.run(leave, warns=["replaced"], left_with=sorted(scenario["warns"]), **AWAY):
         author.run(statements.insert(author))
         author.run(statements.choose_statement(author))
         tables.join(author, scenario["options"])

@@ -31,8 +31,7 @@ def judge(scenario, differences, warnings):
     excused = set().union(*(EXCUSES.get(kind, ()) for kind, _ in warnings))
     # With resync_after_rewrite a snapshot takes the place of the warning about values, until it is cancelled.
     # So does the snapshot of a table that comes back, because the table has left without its warnings.
-    has_lost_warning = "rejoin" in scenario.features and any(
-        "value" in EXCUSES[kind] for kind in SETTLED_BY_RESYNC.intersection(scenario["warns"]))
+    has_lost_warning = any("value" in EXCUSES[kind] for kind in SETTLED_BY_RESYNC.intersection(scenario["left_with"]))
     if (("resync_after_rewrite" in scenario.round.options or has_lost_warning)
             and any("was cancelled" in reason for _, reason in warnings)):
         excused.add("value")
