@@ -307,7 +307,7 @@ tk_keep_renamed_tables_hidden(const TkDefinition *d, const List *renamed)
 	const ListCell *lc;
 
 	foreach(lc, renamed)
-		judged = list_concat(judged, tk_list_judged_tables(d, ((const Renamed *) lfirst(lc))->table->relid));
+		judged = list_concat_unique_oid(judged, tk_list_judged_tables(d, ((const Renamed *) lfirst(lc))->table->relid));
 	foreach(each, begin_formers(d, judged))
 	{
 		foreach(lc, renamed)
