@@ -376,9 +376,10 @@ spill(LogicalDecodingContext *ctx, Size limit)
  */
 
 /*
- * After an error in a replay, PostgreSQL aborts its transaction, frees the replayed subtransactions, and then frees the
- * TOAST chunks of the current row.  Each chunk is subtracted from its subtransaction, and so from freed memory.  So the
- * subtransactions are left allocated.  The error ends this process anyway, which then removes their files.
+ * After an error in a replay, PostgreSQL aborts the local transaction, frees the replayed subtransactions, and then
+ * frees the TOAST chunks of the current row.  Freeing a chunk updates the size of the chunk's subtransaction, which is
+ * freed memory by then.  This callback runs at the abort, and unlinks the subtransactions so that they stay allocated.
+ * The error ends the worker anyway, and the worker removes the spilled files when it exits.
  */
 static void
 spare_subtransactions(void *arg)

@@ -124,8 +124,9 @@ restore_origin(int code, Datum origin)
 }
 
 /*
- * The supervisor has no origin of its own, and PostgreSQL would crash if it aborted a transaction under the quiet one.
- * A shutdown aborts the transaction too, by FATAL, which PG_FINALLY() wouldn't see.
+ * Runs "write" under the quiet origin, and restores the former origin before any abort.  An abort under the quiet origin
+ * would crash the supervisor, which has set up no origin for its session.  A shutdown aborts by FATAL, which
+ * PG_FINALLY() wouldn't see.
  */
 #define QUIETLY(write) \
 	do { \

@@ -95,10 +95,11 @@ $$;
 COMMENT ON FUNCTION kafka.relay_number_partition(jsonb, jsonb, jsonb) IS
 'internal: the earlier columns of a new partition';
 
--- Adds to such a description the columns that the root has dropped since ("gone"), as far as the partition's first
--- message has columns that no longer exist.  No catalog has their numbers, so they are paired by their names, and
--- otherwise in their order, with hidden columns preferred.  If the names don't settle where each hidden column is,
--- "doubted" lists the message's columns that may be one: all but those whose name has never changed.
+-- Completes the earlier description of a new partition with the columns that the root has dropped since ("gone").  The
+-- partition's first message ("names") can still have such columns, but no catalog has their numbers.  So a dropped
+-- column is paired with a column of the message by name, or else by order, where hidden columns are preferred.
+-- For example, the root had (id, email), has dropped email, and the message has (id, contact): contact is email.
+-- If the names don't settle where a hidden column is, "doubted" lists the message's new and renamed columns.
 CREATE FUNCTION kafka.relay_place_dropped(names text[], gone jsonb[], earlier jsonb, later jsonb, hidden text[])
 RETURNS jsonb LANGUAGE sql IMMUTABLE PARALLEL SAFE SET search_path = pg_catalog, pg_temp AS $$
 	WITH sent AS (
