@@ -19,8 +19,8 @@ import org.apache.kafka.connect.storage.OffsetStorageReader;
 
 /** The task of Debezium's PostgreSQL connector in a thread.  Its records are kept, and may be sent to a broker. */
 class RunningConnector implements SourceTaskContext, OffsetStorageReader {
-	/** The prefix of the logical messages by which ConnectWorker.pm learns how far the task has read */
-	private static final String MARKER = "connect_worker";
+	/** Logical messages with this prefix and a number tell ConnectWorker.pm how far the task has read. */
+	private static final String MARKER = "connect_worker_";
 
 	private final PostgresConnectorTask task = new PostgresConnectorTask();
 	private final Thread thread = new Thread(this::run);
@@ -33,7 +33,7 @@ class RunningConnector implements SourceTaskContext, OffsetStorageReader {
 	private List<Object> records = new ArrayList<>();
 	private Map<String, Object> lastOffset;
 	private long taken;
-	private long markers;
+	private long lastMarker;
 	private volatile Map<String, Object> storedOffset;
 	private volatile Throwable failure;
 	private volatile boolean stopping;
@@ -73,8 +73,8 @@ class RunningConnector implements SourceTaskContext, OffsetStorageReader {
 	}
 
 	private synchronized void handleRecord(SourceRecord source) {
-		if (MARKER.equals(getField(source.key(), "prefix"))) {
-			markers++;
+		if (getField(source.key(), "prefix") instanceof String prefix && prefix.startsWith(MARKER)) {
+			lastMarker = Long.parseLong(prefix.substring(MARKER.length()));
 			return;
 		}
 
@@ -110,7 +110,7 @@ class RunningConnector implements SourceTaskContext, OffsetStorageReader {
 
 	synchronized Map<String, Long> progress() throws Exception {
 		checkFailure();
-		return Map.of("records", taken, "markers", markers);
+		return Map.of("records", taken, "marker", lastMarker);
 	}
 
 	synchronized List<Object> takeRecords() throws Exception {

@@ -18,6 +18,9 @@ use TransactionalKafka;
 my $json = JSON::XS->new->utf8;
 my @workers;
 
+# Markers are numbered, because a restarted connector reads the markers after its offset again.
+my $last_marker = 0;
+
 sub new
 {
 	my ($class) = @_;
@@ -67,7 +70,6 @@ sub start
 
 	$self->{node} = $node;
 	$self->{database} = delete $options{database} // 'postgres';
-	$self->{markers} = 0;
 	my %properties = (
 		'slot.name'        => 'debezium',
 		'poll.interval.ms' => 20,
@@ -112,12 +114,12 @@ sub await_records
 sub catch_up
 {
 	my ($self) = @_;
+	my $marker = ++$last_marker;
 
 	# The transaction id makes the commit flush the message.
-	query($self->{node}, q(SELECT pg_logical_emit_message(false, 'connect_worker', ''), pg_current_xact_id()),
+	query($self->{node}, "SELECT pg_logical_emit_message(false, 'connect_worker_$marker', ''), pg_current_xact_id()",
 		database => $self->{database});
-	$self->{markers}++;
-	wait_until { $self->call('progress')->{markers} >= $self->{markers} } 'the connector to catch up';
+	wait_until { $self->call('progress')->{marker} == $marker } 'the connector to catch up';
 	return @{ $self->call('take') };
 }
 
