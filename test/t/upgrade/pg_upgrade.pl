@@ -149,6 +149,20 @@ $old->stop;
 ok((pg_upgrade($old, $new, '--check'))[0], 'pg_upgrade accepts pipelines that have sent everything, also if one is paused')
   if $keeps_slots || is_check_all();    # without slots the rehearsal checks the same
 
+# Another consumer's slot passes the check if the consumer reads it while the pipelines are off.
+my $read_other = q(SELECT string_agg(substring(data FROM '^table (\S+):'), ' ')
+	FROM pg_logical_slot_get_changes('other', NULL, NULL));
+if ($keeps_slots)
+{
+	$old->start;
+	query($old, q(SELECT pg_create_logical_replication_slot('other', 'test_decoding')));
+	all_sent($old, $_) foreach qw(sold chosen);
+	query($old, 'ALTER SYSTEM SET transactional_kafka.mode = off');
+	$old->restart;
+	query($old, "ALTER SYSTEM RESET transactional_kafka.mode; $read_other");
+	$old->stop;
+}
+
 #
 # A rehearsal on a copy, while the old server goes on
 #
@@ -157,6 +171,7 @@ my $rehearsal = new_node('rehearsal', undef, install_path => $new_install, @init
 PostgreSQL::Test::RecursiveCopy::copypath($old->data_dir, $copy->data_dir);
 chmod 0700, $copy->data_dir;
 $old->start;
+query($old, q(SELECT pg_drop_replication_slot('other'))) if $keeps_slots;
 my ($accepted) = pg_upgrade($copy, $rehearsal);
 ok($accepted, 'pg_upgrade of a copy');
 $rehearsal->start;
@@ -171,6 +186,9 @@ fails_with($rehearsal, q(SELECT kafka.end_transaction(max(transactional_id), fal
 	qr/may be another instance's.*HINT:  CALL kafka\.resume\('sold'\)/s, "end_transaction() leaves alone what may be the old server's");
 wait_for_state($old, $_, 'running') foreach qw(sold chosen);
 resume_stops($rehearsal, 'sold', 'fenced', 'the server from which pg_upgrade has made this one still runs the pipeline');
+is(query($rehearsal, "INSERT INTO unpublished VALUES (2); $read_other"), 'public.unpublished',
+	"another consumer's slot goes on, and has no row of ours")
+  if $keeps_slots && query($rehearsal, 'SHOW server_version_num') < 190000;
 $rehearsal->stop;
 resume($old, 'rested');
 all_sent($old, 'rested');
