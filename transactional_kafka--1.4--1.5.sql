@@ -1580,7 +1580,7 @@ COMMENT ON FUNCTION kafka.relay_infer_ancestor(jsonb, jsonb, jsonb, jsonb, jsonb
 'internal: the description of an ancestor of the table of a Relation message';
 REVOKE ALL ON FUNCTION kafka.relay_infer_ancestor(jsonb, jsonb, jsonb, jsonb, jsonb) FROM PUBLIC;
 
-CREATE FUNCTION kafka.relay_infer_columns(relation jsonb, types jsonb, earlier jsonb, later jsonb, hidden text[])
+CREATE FUNCTION kafka.relay_infer_columns(relation jsonb, catalog jsonb, earlier jsonb, later jsonb, hidden text[])
 RETURNS jsonb LANGUAGE sql STABLE SET search_path = pg_catalog, pg_temp AS $$
 	SELECT coalesce(jsonb_agg(
 		CASE WHEN (known -> 'type', known -> 'typmod') = (t.type, t.typmod) THEN known
@@ -1593,9 +1593,10 @@ RETURNS jsonb LANGUAGE sql STABLE SET search_path = pg_catalog, pg_temp AS $$
 			THEN '{"uncertain": true}' ELSE '{}' END::jsonb ORDER BY place), '[]')
 	FROM kafka.relay_list_identity(relation) identity, kafka.relay_list_columns(relation) names,
 		kafka.relay_number_columns(names, earlier, later) numbers,
-		kafka.relay_list_uncertain(names, numbers, earlier, later, hidden) uncertain,
-		ROWS FROM (jsonb_array_elements(relation -> 'columns'), jsonb_array_elements(types), unnest(numbers))
-			WITH ORDINALITY c (r, reference, number, place),
+		kafka.relay_list_uncertain(names, numbers, earlier, later, hidden,
+			CASE WHEN catalog -> 'has_triggers' = 'true' THEN names ELSE identity END) uncertain,
+		ROWS FROM (jsonb_array_elements(relation -> 'columns'), jsonb_array_elements(catalog -> 'references'),
+			unnest(numbers)) WITH ORDINALITY c (r, reference, number, place),
 		kafka.relay_find_column(earlier, 'number', to_jsonb(number)) o (old),
 		coalesce(old, kafka.relay_find_column(later, 'number', to_jsonb(number))) known,
 		LATERAL (
@@ -1622,7 +1623,7 @@ BEGIN
 		'columns', ARRAY(SELECT c FROM jsonb_array_elements(earlier -> 'columns') c
 			WHERE c ->> 'name' = ANY (CASE WHEN hidden <@ names THEN names ELSE key END))));
 	inferred := kafka.relay_replace_columns(earlier - 'doubted',
-		kafka.relay_infer_columns(relation, catalog -> 'references', earlier, later, hidden));
+		kafka.relay_infer_columns(relation, catalog, earlier, later, hidden));
 
 	-- ALTER SCHEMA doesn't wait for writers, whose messages then have the old name.
 	inferred := inferred || jsonb_build_object('name', relation -> 'name', 'schema',
@@ -1804,7 +1805,8 @@ COMMENT ON FUNCTION kafka.relay_list_streamed_rows(regclass, bigint) IS
 'internal: the rows of a first copy that have been sent';
 REVOKE ALL ON FUNCTION kafka.relay_list_streamed_rows(regclass, bigint) FROM PUBLIC;
 
-CREATE FUNCTION kafka.relay_list_uncertain(names text[], numbers integer[], earlier jsonb, later jsonb, hidden text[])
+CREATE FUNCTION kafka.relay_list_uncertain(names text[], numbers integer[], earlier jsonb, later jsonb, hidden text[],
+	trusted text[])
 RETURNS integer[] LANGUAGE sql IMMUTABLE PARALLEL SAFE SET search_path = pg_catalog, pg_temp AS $$
 	WITH candidates AS (
 		SELECT *, array_position(numbers, number) AS place,
@@ -1816,12 +1818,12 @@ RETURNS integer[] LANGUAGE sql IMMUTABLE PARALLEL SAFE SET search_path = pg_cata
 		FROM candidates c JOIN candidates h ON h.number <> c.number AND c.place BETWEEN h.first_place AND h.last_place
 		WHERE h.may_be_hidden AND h.is_steady IS NOT TRUE AND c.is_steady IS NOT TRUE
 			AND (names <> kafka.relay_list_columns(earlier)
-				OR EXISTS (SELECT FROM candidates WHERE new_name = c.old_name AND number <> c.number)
-					AND c.old_name <> ALL (hidden)))
+				OR c.old_name <> ALL (hidden) AND (c.old_name <> ALL (trusted)
+					OR EXISTS (SELECT FROM candidates WHERE new_name = c.old_name AND number <> c.number))))
 $$;
-COMMENT ON FUNCTION kafka.relay_list_uncertain(text[], integer[], jsonb, jsonb, text[]) IS
+COMMENT ON FUNCTION kafka.relay_list_uncertain(text[], integer[], jsonb, jsonb, text[], text[]) IS
 'internal: the columns of a Relation message that may be hidden ones';
-REVOKE ALL ON FUNCTION kafka.relay_list_uncertain(text[], integer[], jsonb, jsonb, text[]) FROM PUBLIC;
+REVOKE ALL ON FUNCTION kafka.relay_list_uncertain(text[], integer[], jsonb, jsonb, text[], text[]) FROM PUBLIC;
 
 CREATE FUNCTION kafka.relay_list_unfit_tables(source jsonb, OUT schema text, OUT name text, OUT problem text)
 RETURNS SETOF record LANGUAGE sql STABLE SET search_path = pg_catalog, pg_temp AS $$

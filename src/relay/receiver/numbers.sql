@@ -62,8 +62,10 @@ COMMENT ON FUNCTION kafka.relay_number_columns(text[], jsonb, jsonb) IS
 'internal: the likeliest numbers of the columns of a Relation message';
 
 -- Returns those of the chosen numbers at whose places a hidden column could stand as well.  A column whose name is the
--- same all three times is taken for itself.  A message with the earlier names is doubted only if a name has been reused.
-CREATE FUNCTION kafka.relay_list_uncertain(names text[], numbers integer[], earlier jsonb, later jsonb, hidden text[])
+-- same all three times is taken for itself.  So is a "trusted" column of a message with the earlier names, unless the
+-- later description shows that another column has taken that name.
+CREATE FUNCTION kafka.relay_list_uncertain(names text[], numbers integer[], earlier jsonb, later jsonb, hidden text[],
+	trusted text[])
 RETURNS integer[] LANGUAGE sql IMMUTABLE PARALLEL SAFE SET search_path = pg_catalog, pg_temp AS $$
 	WITH candidates AS (
 		SELECT *, array_position(numbers, number) AS place,
@@ -75,10 +77,10 @@ RETURNS integer[] LANGUAGE sql IMMUTABLE PARALLEL SAFE SET search_path = pg_cata
 		FROM candidates c JOIN candidates h ON h.number <> c.number AND c.place BETWEEN h.first_place AND h.last_place
 		WHERE h.may_be_hidden AND h.is_steady IS NOT TRUE AND c.is_steady IS NOT TRUE
 			AND (names <> kafka.relay_list_columns(earlier)
-				OR EXISTS (SELECT FROM candidates WHERE new_name = c.old_name AND number <> c.number)
-					AND c.old_name <> ALL (hidden)))
+				OR c.old_name <> ALL (hidden) AND (c.old_name <> ALL (trusted)
+					OR EXISTS (SELECT FROM candidates WHERE new_name = c.old_name AND number <> c.number))))
 $$;
-COMMENT ON FUNCTION kafka.relay_list_uncertain(text[], integer[], jsonb, jsonb, text[]) IS
+COMMENT ON FUNCTION kafka.relay_list_uncertain(text[], integer[], jsonb, jsonb, text[], text[]) IS
 'internal: the columns of a Relation message that may be hidden ones';
 
 -- Returns "columns" and "last_column" for a new partition: the earlier columns of its root that still exist, with the

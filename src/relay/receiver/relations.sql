@@ -72,8 +72,9 @@ $$;
 COMMENT ON FUNCTION kafka.relay_recall_names(jsonb, jsonb) IS 'internal: gives types the names that the stream has';
 
 -- A type that the source has dropped since has the reference {}.  A new column without a value for the older rows may
--- have got NOT NULL only later.
-CREATE FUNCTION kafka.relay_infer_columns(relation jsonb, types jsonb, earlier jsonb, later jsonb, hidden text[])
+-- have got NOT NULL only later.  Unchanged names mean unchanged columns only if an event trigger would have reported a
+-- change.
+CREATE FUNCTION kafka.relay_infer_columns(relation jsonb, catalog jsonb, earlier jsonb, later jsonb, hidden text[])
 RETURNS jsonb LANGUAGE sql STABLE SET search_path = pg_catalog, pg_temp AS $$
 	SELECT coalesce(jsonb_agg(
 		CASE WHEN (known -> 'type', known -> 'typmod') = (t.type, t.typmod) THEN known
@@ -86,9 +87,10 @@ RETURNS jsonb LANGUAGE sql STABLE SET search_path = pg_catalog, pg_temp AS $$
 			THEN '{"uncertain": true}' ELSE '{}' END::jsonb ORDER BY place), '[]')
 	FROM kafka.relay_list_identity(relation) identity, kafka.relay_list_columns(relation) names,
 		kafka.relay_number_columns(names, earlier, later) numbers,
-		kafka.relay_list_uncertain(names, numbers, earlier, later, hidden) uncertain,
-		ROWS FROM (jsonb_array_elements(relation -> 'columns'), jsonb_array_elements(types), unnest(numbers))
-			WITH ORDINALITY c (r, reference, number, place),
+		kafka.relay_list_uncertain(names, numbers, earlier, later, hidden,
+			CASE WHEN catalog -> 'has_triggers' = 'true' THEN names ELSE identity END) uncertain,
+		ROWS FROM (jsonb_array_elements(relation -> 'columns'), jsonb_array_elements(catalog -> 'references'),
+			unnest(numbers)) WITH ORDINALITY c (r, reference, number, place),
 		kafka.relay_find_column(earlier, 'number', to_jsonb(number)) o (old),
 		coalesce(old, kafka.relay_find_column(later, 'number', to_jsonb(number))) known,
 		LATERAL (
@@ -116,7 +118,7 @@ BEGIN
 		'columns', ARRAY(SELECT c FROM jsonb_array_elements(earlier -> 'columns') c
 			WHERE c ->> 'name' = ANY (CASE WHEN hidden <@ names THEN names ELSE key END))));
 	inferred := kafka.relay_replace_columns(earlier - 'doubted',
-		kafka.relay_infer_columns(relation, catalog -> 'references', earlier, later, hidden));
+		kafka.relay_infer_columns(relation, catalog, earlier, later, hidden));
 
 	-- ALTER SCHEMA doesn't wait for writers, whose messages then have the old name.
 	inferred := inferred || jsonb_build_object('name', relation -> 'name', 'schema',

@@ -49,6 +49,8 @@ PG_FUNCTION_INFO_V1(tk_relay_list_hidden);
 	"'types', ARRAY(SELECT kafka_relay_NAME.describe_type(reference) FROM types WHERE reference <> '{}'), " \
 	"'tables', ARRAY(SELECT d FROM line, kafka_relay_NAME.describe_table(id) d WHERE d ->> 'is' = 'table' " \
 	"ORDER BY kafka_relay_NAME.count_ancestors(id)), " \
+	"'has_triggers', current_setting('event_triggers', true) IS DISTINCT FROM 'off' " \
+	"AND EXISTS (SELECT FROM pg_event_trigger WHERE evtname = 'kafka_relay_NAME_ddl' AND evtenabled = 'A'), " \
 	"'wanted', ARRAY(SELECT id::bigint FROM line WHERE kafka_relay_NAME.is_wanted(id)))"
 
 static MemoryContext connection_context = NULL;

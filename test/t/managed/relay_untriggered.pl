@@ -81,6 +81,26 @@ ok(wait_until(sub { migrate('UPDATE later SET n = 3') eq '' }, 'the survey'), 'a
 migrate('DROP TABLE later');
 has_copies($relay, $source, 'a dropped table loses its copy');
 
+# The row has the former names, and the later catalog no longer shows that "note" was the hidden column.
+my %endings = (dropped => 'DROP note', both_dropped => 'DROP note, DROP email', renamed => 'RENAME note TO other');
+migrate("CREATE TABLE $_ (id int PRIMARY KEY, note text, email text)") foreach keys %endings;
+catch_up($relay);
+foreach my $table (sort keys %endings)
+{
+	query($relay, qq(SELECT kafka.set_table('rn', '$table', '{"mask": {"email": "omit"}}')));
+	migrate("BEGIN; ALTER TABLE $table DROP note; ALTER TABLE $table RENAME email TO note;
+		ALTER TABLE $table ADD email text; INSERT INTO $table VALUES (1, 'secret', 'e');
+		ALTER TABLE $table $endings{$table}; COMMIT");
+}
+has_copies($relay, $source, 'the copies follow migrations that reuse all names');
+foreach my $table (sort keys %endings)
+{
+	my $changes = join "\n", list_changes("rn.public.$table");
+
+	like($changes, qr/ c null \{"id":1,"note":"__debezium_unavailable_value"\}/, "$table: the row has a placeholder");
+	unlike($changes, qr/secret/, '... and no record has the hidden value');
+}
+
 query($source, 'ALTER ROLE admin SUPERUSER');
 query($relay, qq[CALL kafka.alter_relay('rn', options => '{"event_triggers": null}', source => '$address user=admin')]);
 is(query($source, 'SELECT count(*) FROM pg_event_trigger'), '2', 'alter_relay() adds the event triggers');
