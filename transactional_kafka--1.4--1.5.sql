@@ -1588,17 +1588,22 @@ RETURNS jsonb LANGUAGE sql STABLE SET search_path = pg_catalog, pg_temp AS $$
 		|| jsonb_build_object('number', number, 'name', r -> 'name', 'type', t.type, 'typmod', t.typmod,
 			'not_null', r -> 'nullable' = 'false' AND (r ->> 'name' = ANY (identity)
 				OR coalesce(old -> 'not_null' = 'true', known ? 'missing' AND known -> 'not_null' = 'true', false)))
-		|| CASE WHEN number = ANY (uncertain)
+		|| CASE WHEN (number = ANY (uncertain) AND (r ->> 'name' = ANY (identity)
+					AND old ->> 'name' = ANY (kafka.relay_list_identity(earlier))
+					AND new ->> 'name' = ANY (kafka.relay_list_identity(later))) IS NOT TRUE)
 				OR (earlier -> 'doubted' ? (r ->> 'name') AND r ->> 'name' <> ALL (identity))
 			THEN '{"uncertain": true}' ELSE '{}' END::jsonb ORDER BY place), '[]')
 	FROM kafka.relay_list_identity(relation) identity, kafka.relay_list_columns(relation) names,
 		kafka.relay_number_columns(names, earlier, later) numbers,
 		kafka.relay_list_uncertain(names, numbers, earlier, later, hidden,
-			CASE WHEN catalog -> 'has_triggers' = 'true' THEN names ELSE identity END) uncertain,
+			CASE WHEN catalog -> 'has_triggers' = 'true' THEN names
+				ELSE identity || ARRAY(SELECT jsonb_array_elements_text(earlier -> 'primary_key' -> 'columns')) END
+		) uncertain,
 		ROWS FROM (jsonb_array_elements(relation -> 'columns'), jsonb_array_elements(catalog -> 'references'),
 			unnest(numbers)) WITH ORDINALITY c (r, reference, number, place),
 		kafka.relay_find_column(earlier, 'number', to_jsonb(number)) o (old),
-		coalesce(old, kafka.relay_find_column(later, 'number', to_jsonb(number))) known,
+		kafka.relay_find_column(later, 'number', to_jsonb(number)) n (new),
+		coalesce(old, new) known,
 		LATERAL (
 			SELECT reference, r -> 'typmod' WHERE reference <> '{}'
 			UNION ALL

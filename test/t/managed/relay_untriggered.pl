@@ -101,6 +101,27 @@ foreach my $table (sort keys %endings)
 	unlike($changes, qr/secret/, '... and no record has the hidden value');
 }
 
+# A renamed key stands where the hidden column could stand. The rows come before or after the migration.
+my %keyed = (
+	rows_before => [ 'id', '(a int, id int PRIMARY KEY, email text); ALTER TABLE T REPLICA IDENTITY FULL',
+		'INSERT INTO T VALUES (0, 1); DELETE FROM T;
+		ALTER TABLE T DROP a, ADD c int; ALTER TABLE T RENAME email TO mail; ALTER TABLE T RENAME id TO pk' ],
+	rows_after => [ 'pk', '(email text, id int PRIMARY KEY)',
+		'ALTER TABLE T DROP email, ADD c int; ALTER TABLE T RENAME id TO pk;
+		INSERT INTO T VALUES (1); DELETE FROM T' ]);
+foreach my $table (sort keys %keyed)
+{
+	my ($key, $definition, $migration) = map { s/\bT\b/$table/gr } @{ $keyed{$table} };
+
+	migrate("CREATE TABLE $table $definition");
+	catch_up($relay);
+	query($relay, qq(SELECT kafka.set_table('rn', '$table', '{"mask": {"email": "omit"}}')));
+	migrate("BEGIN; $migration; COMMIT");
+	catch_up($relay);
+	is(join(' ', map { /^(\S+ [cd]) / } list_changes("rn.public.$table")), qq({"$key":1} c {"$key":1} d),
+		"$table: the changes have their key");
+}
+
 query($source, 'ALTER ROLE admin SUPERUSER');
 query($relay, qq[CALL kafka.alter_relay('rn', options => '{"event_triggers": null}', source => '$address user=admin')]);
 is(query($source, 'SELECT count(*) FROM pg_event_trigger'), '2', 'alter_relay() adds the event triggers');
