@@ -67,6 +67,7 @@ my %values = (
 	'regtype[]' => sub { one_of("'{}'::regtype[]", "'{text,NULL}'::regtype[]") },
 	bytea => sub { one_of(q('\x'::bytea), q('\x00ff'::bytea), q(decode(repeat('00', 5000), 'hex')), q('abc'::bytea)) },
 	jsonb => sub { "'" . random_json(0) . "'::jsonb" },
+	'jsonb[]' => sub { one_of(q('{}'), q('{NULL}'), "ARRAY['" . random_json(0) . "']") . '::jsonb[]' },
 	'kafka.headers' => sub { "'" . random_json(0) . "'" . one_of('', '', '::kafka.headers', '::json', '::jsonb') },
 	# Only partitions are integers. A partition that doesn't exist would stop the pipeline, and the number of partitions
 	# depends on who creates the topic first.
