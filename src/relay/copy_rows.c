@@ -124,8 +124,8 @@ restore_origin(int code, Datum origin)
 }
 
 /*
- * Runs "write" under the quiet origin, and restores the former origin before any abort.  An abort under the quiet origin
- * would crash the supervisor, which has set up no origin for its session.  A shutdown aborts by FATAL, which
+ * Runs "write" under the quiet origin, and restores the former origin before any abort.  An abort under the quiet
+ * origin would crash the supervisor, which has set up no origin for its session.  A shutdown aborts by FATAL, which
  * PG_FINALLY() wouldn't see.
  */
 #define QUIETLY(write) \
