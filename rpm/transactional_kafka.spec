@@ -54,7 +54,7 @@ cp --parents src/README src/*/README documents
 %{pginstdir}/share/extension/%{sname}--*.sql
 
 %changelog
-* Thu Dec 31 2026 transactional_kafka developers <developers@transactional-kafka.invalid> - 1.5.0-1
+* Fri Jan 01 2027 transactional_kafka developers <developers@transactional-kafka.invalid> - 1.5.0-1
 - Version 1.5 of the extension.
 
 * Thu Dec 31 2026 transactional_kafka developers <developers@transactional-kafka.invalid> - 1.4.0-1
