@@ -1589,12 +1589,12 @@ RETURNS jsonb LANGUAGE sql STABLE SET search_path = pg_catalog, pg_temp AS $$
 			'not_null', r -> 'nullable' = 'false' AND (r ->> 'name' = ANY (identity)
 				OR coalesce(old -> 'not_null' = 'true', known ? 'missing' AND known -> 'not_null' = 'true', false)))
 		|| CASE WHEN (number = ANY (uncertain) AND (r ->> 'name' = ANY (identity)
-					AND old ->> 'name' = ANY (kafka.relay_list_identity(earlier))
+					AND old ->> 'name' = ANY (old_identity) AND NOT hidden && old_identity
 					AND new ->> 'name' = ANY (kafka.relay_list_identity(later))) IS NOT TRUE)
 				OR (earlier -> 'doubted' ? (r ->> 'name') AND r ->> 'name' <> ALL (identity))
 			THEN '{"uncertain": true}' ELSE '{}' END::jsonb ORDER BY place), '[]')
 	FROM kafka.relay_list_identity(relation) identity, kafka.relay_list_columns(relation) names,
-		kafka.relay_number_columns(names, earlier, later) numbers,
+		kafka.relay_list_identity(earlier) old_identity, kafka.relay_number_columns(names, earlier, later) numbers,
 		kafka.relay_list_uncertain(names, numbers, earlier, later, hidden,
 			CASE WHEN catalog -> 'has_triggers' = 'true' THEN names
 				ELSE identity || ARRAY(SELECT jsonb_array_elements_text(earlier -> 'primary_key' -> 'columns')) END

@@ -73,7 +73,8 @@ COMMENT ON FUNCTION kafka.relay_recall_names(jsonb, jsonb) IS 'internal: gives t
 
 -- A type that the source has dropped since has the reference {}.  A new column without a value for the older rows may
 -- have got NOT NULL only later.  Unchanged names mean unchanged columns only if an event trigger would have reported a
--- change.  A column that is in the replica identity all three times is never uncertain.
+-- change.  A column is certain if the message and both descriptions have it in the replica identity, unless a hidden
+-- column was in that identity too.
 CREATE FUNCTION kafka.relay_infer_columns(relation jsonb, catalog jsonb, earlier jsonb, later jsonb, hidden text[])
 RETURNS jsonb LANGUAGE sql STABLE SET search_path = pg_catalog, pg_temp AS $$
 	SELECT coalesce(jsonb_agg(
@@ -83,12 +84,12 @@ RETURNS jsonb LANGUAGE sql STABLE SET search_path = pg_catalog, pg_temp AS $$
 			'not_null', r -> 'nullable' = 'false' AND (r ->> 'name' = ANY (identity)
 				OR coalesce(old -> 'not_null' = 'true', known ? 'missing' AND known -> 'not_null' = 'true', false)))
 		|| CASE WHEN (number = ANY (uncertain) AND (r ->> 'name' = ANY (identity)
-					AND old ->> 'name' = ANY (kafka.relay_list_identity(earlier))
+					AND old ->> 'name' = ANY (old_identity) AND NOT hidden && old_identity
 					AND new ->> 'name' = ANY (kafka.relay_list_identity(later))) IS NOT TRUE)
 				OR (earlier -> 'doubted' ? (r ->> 'name') AND r ->> 'name' <> ALL (identity))
 			THEN '{"uncertain": true}' ELSE '{}' END::jsonb ORDER BY place), '[]')
 	FROM kafka.relay_list_identity(relation) identity, kafka.relay_list_columns(relation) names,
-		kafka.relay_number_columns(names, earlier, later) numbers,
+		kafka.relay_list_identity(earlier) old_identity, kafka.relay_number_columns(names, earlier, later) numbers,
 		kafka.relay_list_uncertain(names, numbers, earlier, later, hidden,
 			CASE WHEN catalog -> 'has_triggers' = 'true' THEN names
 				ELSE identity || ARRAY(SELECT jsonb_array_elements_text(earlier -> 'primary_key' -> 'columns')) END

@@ -122,6 +122,22 @@ foreach my $table (sort keys %keyed)
 		"$table: the changes have their key");
 }
 
+# The hidden column is in the key too, so the row's key can't tell the two columns apart.
+migrate('CREATE TABLE hidden_key (email text, id text, PRIMARY KEY (email, id))');
+catch_up($relay);
+query($relay, q(SELECT kafka.set_table('rn', 'hidden_key', '{"key": ["id"], "mask": {"email": "omit"}}')));
+migrate(<<'SQL');
+BEGIN;
+ALTER TABLE hidden_key RENAME email TO code;
+INSERT INTO hidden_key VALUES ('secret', '1');
+ALTER TABLE hidden_key DROP code, ADD PRIMARY KEY (id), ADD c text;
+ALTER TABLE hidden_key RENAME id TO code;
+COMMIT;
+SQL
+catch_up($relay);
+like(join(' ', list_changes('rn.public.hidden_key')), qr/^(?!.*secret).* c null /,
+	'a hidden part of the key stays hidden');
+
 query($source, 'ALTER ROLE admin SUPERUSER');
 query($relay, qq[CALL kafka.alter_relay('rn', options => '{"event_triggers": null}', source => '$address user=admin')]);
 is(query($source, 'SELECT count(*) FROM pg_event_trigger'), '2', 'alter_relay() adds the event triggers');
