@@ -18,8 +18,8 @@ metadata = {
   versions = {
     trixie = {
       "18" = {
-        package = "1.5.0-1"
-        sql     = "1.5"
+        package = "1.6.0-1"
+        sql     = "1.6"
       }
     }
   }
