@@ -64,6 +64,10 @@
 	"SELECT current_user WHERE NOT coalesce((SELECT pg_has_role(nspowner, 'USAGE') FROM pg_namespace " \
 	"WHERE nspname = 'kafka_relay_NAME'), has_database_privilege(current_database(), 'CREATE'))"
 
+#define FIND_FUNCTION \
+	"SELECT has_schema_privilege(pronamespace, 'USAGE') AND has_function_privilege(oid, 'EXECUTE'), current_user " \
+	"FROM pg_proc WHERE pronamespace = to_regnamespace($1) AND proname = $2"
+
 #define IS_PREPARED \
 	"SELECT FROM pg_proc WHERE oid = to_regproc('kafka_relay_NAME.claim') AND prosecdef " \
 	"AND has_function_privilege(oid, 'EXECUTE')"
@@ -153,8 +157,15 @@ belongs_to_other(TkSource *source, const TkRelay *relay)
 bool
 tk_has_source_function(TkSource *source, const TkRelay *relay, const char *name)
 {
-	return tk_source_query(source, "SELECT WHERE to_regproc($1) IS NOT NULL",
-						   TK_ARGS(psprintf("%s.%s", relay->prefix, name))).nrows > 0;
+	TkTextRows	found = tk_source_query(source, FIND_FUNCTION, TK_ARGS(relay->prefix, name));
+
+	if (found.nrows > 0 && !tk_bool_at(found, 0, 0) && has_own_schema(source, relay))
+		ereport(ERROR,
+				(errcode(ERRCODE_INSUFFICIENT_PRIVILEGE),
+				 errmsg("role \"%s\" may not call the functions of schema \"%s\" at the source",
+						tk_text_at(found, 0, 1), relay->prefix),
+				 errhint("%s", tk_propose_script(relay, tk_text_at(found, 0, 1)))));
+	return found.nrows > 0;
 }
 
 const char *

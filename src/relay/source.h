@@ -30,7 +30,7 @@ extern TkTextRows tk_ask_source(TkSource *source, const TkRelay *relay, const ch
 /* Returns the names (char *) of the relay's publications at the source. */
 extern List *tk_list_source_publications(const TkRelay *relay);
 
-/* Has the relay's schema a function of this name?  The objects of an older version may lack it. */
+/* Has the relay's schema this function?  Older objects may lack it.  Raises an error if the role may not call it. */
 extern bool tk_has_source_function(TkSource *source, const TkRelay *relay, const char *name);
 
 /* Returns the session's role, unless that role may install the objects itself. */

@@ -45,15 +45,20 @@ BEGIN
 END $$;
 
 -- Returns how a query names, types and compares each column of a key.  A type of an extension has its operators outside
--- the search_path.  The type is no domain, so that no constraint refuses a key that the relay asks for.
+-- the search_path.  The type is no domain, so that no constraint refuses a key that the relay asks for.  "term" is NULL
+-- if the table's owner may not use the column's type, collation or operators.
 CREATE OR REPLACE FUNCTION kafka_relay_NAME.list_key_columns(relid oid, key jsonb, OUT place bigint, OUT name name,
 	OUT term text, OUT type text, OUT equals text, OUT follows text, OUT direction text)
 RETURNS SETOF record LANGUAGE plpgsql STABLE AS $$
+DECLARE
+	owner oid := (SELECT relowner FROM pg_class WHERE oid = relid);
 BEGIN
 	RETURN QUERY
 	SELECT k.place, a.attname,
-		concat(format('t.%I::%s', a.attname, t.name), ' COLLATE ' || nullif(k.collation, 0)::regcollation), t.name,
-		p.operators ->> '3', p.operators ->> CASE k."order" & 1 WHEN 0 THEN '5' ELSE '1' END,
+		CASE WHEN p.are_usable AND has_schema_privilege(owner, t.schema, 'USAGE') AND NOT EXISTS (SELECT FROM pg_collation
+				WHERE oid = k.collation AND NOT has_schema_privilege(owner, collnamespace, 'USAGE'))
+			THEN concat(format('t.%I::%s', a.attname, t.name), ' COLLATE ' || nullif(k.collation, 0)::regcollation) END,
+		t.name, p.operators ->> '3', p.operators ->> CASE k."order" & 1 WHEN 0 THEN '5' ELSE '1' END,
 		(ARRAY['', 'DESC NULLS LAST', 'NULLS FIRST', 'DESC'])[k."order" + 1]
 	FROM ROWS FROM (jsonb_to_recordset(key) AS (number smallint, class oid, "collation" oid, "order" integer))
 			WITH ORDINALITY k (number, class, "collation", "order", place)
@@ -66,12 +71,31 @@ BEGIN
 					WHERE oid = o.opcintype)
 				UNION ALL
 				SELECT base, (SELECT typbasetype FROM pg_type WHERE oid = base) FROM line WHERE base <> 0)
-			SELECT format_type(id, -1) FROM line WHERE base = 0) t (name),
+			SELECT format_type(id, -1), (SELECT typnamespace FROM pg_type WHERE oid = id)
+			FROM line WHERE base = 0) t (name, schema),
 		LATERAL (
-			SELECT jsonb_object_agg(amopstrategy, format('OPERATOR(%s.%s)', oprnamespace::regnamespace, oprname))
+			SELECT jsonb_object_agg(amopstrategy, format('OPERATOR(%s.%s)', oprnamespace::regnamespace, oprname)),
+				bool_and(has_schema_privilege(owner, oprnamespace, 'USAGE')
+					AND has_function_privilege(owner, oprcode, 'EXECUTE'))
 			FROM pg_amop JOIN pg_operator r ON r.oid = amopopr
-			WHERE amopfamily = o.opcfamily AND amoplefttype = o.opcintype AND amoprighttype = o.opcintype) p (operators)
+			WHERE amopfamily = o.opcfamily AND amoplefttype = o.opcintype AND amoprighttype = o.opcintype
+		) p (operators, are_usable)
 	ORDER BY k.place;
+END $$;
+
+-- Returns how a row has each column.  The caller must name the types, and may have no right on their schemas.  So other
+-- types than those of pg_catalog come as their text.
+CREATE OR REPLACE FUNCTION kafka_relay_NAME.list_read_columns(relid oid, OUT number smallint, OUT term text,
+	OUT type text)
+RETURNS SETOF record LANGUAGE plpgsql STABLE AS $$
+BEGIN
+	RETURN QUERY
+	SELECT attnum,
+		format(CASE WHEN t.oid IS NULL THEN 'CASE num_nulls(t.%1$I) WHEN 0 THEN concat(t.%1$I) END' ELSE 't.%I' END,
+			attname),
+		coalesce(format_type(t.oid, -1), 'text')
+	FROM pg_attribute LEFT JOIN pg_type t ON t.oid = atttypid AND t.typnamespace = 'pg_catalog'::regnamespace
+	WHERE attrelid = relid AND attnum > 0 AND NOT attisdropped AND attgenerated = '';
 END $$;
 
 -- Runs as the table's owner.  The caller must be able to read the rows by itself, and must choose no operator or cast.
@@ -124,6 +148,9 @@ BEGIN
 	END IF;
 	PERFORM kafka_relay_NAME.check_read(relid, request -> 'key');
 	FOR c IN SELECT * FROM kafka_relay_NAME.list_key_columns(relid, request -> 'key') LOOP
+		IF c.term IS NULL THEN
+			RAISE 'the table''s owner has lost a right' USING ERRCODE = 'serialization_failure';
+		END IF;
 		key := key || format('concat(t.%I)', c.name);
 		asked := asked || format('k%s', c.place);
 		slices := slices || format('($2::text[])[:][%s:%1$s]', c.place);
@@ -144,12 +171,32 @@ BEGIN
 		FROM unnest(CASE WHEN request ? 'after' THEN parts ELSE '{""}' END) WITH ORDINALITY p (part, place);
 	END IF;
 	IF request ? 'rows' THEN
-		RETURN format('SELECT t.* %s FROM %s LIMIT %L', CASE WHEN request ? 'keys' THEN ', a.*' END, selection, size);
+		RETURN format('SELECT %s %s FROM %s LIMIT %L',
+			(SELECT string_agg(term, ', ' ORDER BY number) FROM kafka_relay_NAME.list_read_columns(relid)),
+			CASE WHEN request ? 'keys' THEN ', a.*' END, selection, size);
 	END IF;
 	RETURN format('SELECT count(*), sum(octet_length(r)), array_agg(k), array_agg(hashtextextended(r COLLATE "C", 0)) '
 		'FROM (SELECT ARRAY[%s], %s FROM %s LIMIT %L OFFSET 0) s (k, r)', array_to_string(key, ', '),
 		format(CASE WHEN request ? 'in_utf8' THEN 'encode(convert_to(ROW(%s)::text, ''UTF8''), ''hex'')'
 			ELSE 'ROW(%s)::text' END, columns), selection, size);
+END $$;
+
+-- Returns the functions that a table's owner calls in a read.  rights.sql grants them to PUBLIC, because a grant to the
+-- owner would hinder DROP ROLE.
+CREATE OR REPLACE FUNCTION kafka_relay_NAME.list_owners_functions() RETURNS SETOF oid LANGUAGE plpgsql STABLE AS $$
+BEGIN
+	RETURN QUERY SELECT oid FROM pg_proc WHERE pronamespace = 'kafka_relay_NAME'::regnamespace
+		AND proname IN ('check_read', 'compose_read', 'find_range_key', 'list_key_columns', 'list_read_columns');
+END $$;
+
+-- May the table's owner use all that a read by this key names?  Otherwise the table is read in one piece.
+CREATE OR REPLACE FUNCTION kafka_relay_NAME.may_owner_read(relid oid, key jsonb) RETURNS boolean
+LANGUAGE plpgsql STABLE STRICT AS $$
+BEGIN
+	RETURN (SELECT bool_and(term IS NOT NULL) FROM kafka_relay_NAME.list_key_columns(relid, key))
+		AND (SELECT bool_and(has_function_privilege(relowner, f, 'EXECUTE')
+				AND has_schema_privilege(relowner, 'kafka_relay_NAME', 'USAGE'))
+			FROM pg_class, kafka_relay_NAME.list_owners_functions() f WHERE oid = relid);
 END $$;
 
 -- Returns the name of this session's function that reads the table as its owner.  NULL: the owner can't read all rows,
@@ -216,7 +263,7 @@ CREATE OR REPLACE FUNCTION kafka_relay_NAME.plan_read(relid oid, preferred jsonb
 RETURNS jsonb LANGUAGE plpgsql AS $$
 DECLARE
 	key jsonb := kafka_relay_NAME.find_range_key(relid, preferred);
-	reader text := CASE WHEN key IS NOT NULL THEN kafka_relay_NAME.lend_reader(relid) END;
+	reader text := CASE WHEN kafka_relay_NAME.may_owner_read(relid, key) THEN kafka_relay_NAME.lend_reader(relid) END;
 BEGIN
 	RETURN jsonb_strip_nulls(jsonb_build_object('key', CASE WHEN reader IS NOT NULL THEN key END, 'reader', reader,
 		'horizon', pg_current_xact_id(), 'encoding', getdatabaseencoding(),
@@ -244,8 +291,8 @@ BEGIN
 	call := format('%s(%s, ', reader, relid);
 	rest := format(', NULL::%s[]) r (%s)', relid::regclass, CASE WHEN NOT request ? 'rows'
 		THEN 'count bigint, bytes bigint, keys text[], hashes bigint[]'
-		ELSE concat((SELECT string_agg(format('c%s %s', attnum, format_type(atttypid, -1)), ', ' ORDER BY attnum)
-				FROM pg_attribute WHERE attrelid = relid AND attnum > 0 AND NOT attisdropped AND attgenerated = ''),
+		ELSE concat((SELECT string_agg(format('c%s %s', number, type), ', ' ORDER BY number)
+				FROM kafka_relay_NAME.list_read_columns(relid)),
 			(SELECT string_agg(format(', k%s text', n), '')
 				FROM generate_series(1, jsonb_array_length(request -> 'key')) n WHERE request ? 'keys')) END);
 END $$;

@@ -116,9 +116,20 @@ BEGIN
 		EXECUTE format('ALTER FUNCTION %s SET search_path = pg_catalog, pg_temp SET standard_conforming_strings = on',
 			entry);
 	END LOOP;
+
+	-- The source may give PUBLIC no right on new functions, or revoke its rights later.  These functions have only
+	-- their caller's rights.
+	EXECUTE format('GRANT EXECUTE ON FUNCTION %s TO %s', (
+		SELECT string_agg(oid::regprocedure::text, ', ') FROM pg_proc
+		WHERE pronamespace = 'kafka_relay_NAME'::regnamespace AND NOT prosecdef
+			AND (prosqlbody IS NOT NULL OR prosrc <> '')), concat_ws(', ', administrator, reader));
+	EXECUTE format('GRANT EXECUTE ON FUNCTION kafka_relay_NAME.version, kafka_relay_NAME.reader, %s TO PUBLIC',
+		(SELECT string_agg(f::regprocedure::text, ', ') FROM kafka_relay_NAME.list_owners_functions() f));
 	IF reader IS NULL THEN
 		RETURN;
 	END IF;
+	EXECUTE format('GRANT USAGE ON SCHEMA kafka_relay_NAME TO %1$s; GRANT SELECT ON kafka_relay_NAME.heartbeat TO %1$s',
+		reader);
 
 	-- The relay runs only the functions of a role that has its rights anyway.
 	IF kafka_relay_NAME.would_lock_out(reader, pg_get_userbyid(administrator)) THEN

@@ -39,6 +39,8 @@ CREATE ROLE reader LOGIN REPLICATION;
 GRANT CREATE ON DATABASE postgres TO admin, app;
 GRANT CREATE ON SCHEMA public TO app;
 ALTER DEFAULT PRIVILEGES FOR ROLE admin GRANT ALL ON FUNCTIONS TO app;
+ALTER DEFAULT PRIVILEGES FOR ROLE admin, app, CURRENT_USER REVOKE ALL ON FUNCTIONS FROM PUBLIC;
+ALTER DEFAULT PRIVILEGES FOR ROLE admin, app, CURRENT_USER REVOKE ALL ON TYPES FROM PUBLIC;
 SET ROLE app;
 CREATE TABLE orders (id int PRIMARY KEY, n int);
 INSERT INTO orders VALUES (1, 1);
@@ -91,6 +93,30 @@ has_copies($relay, $source, '... and the relay may read the new tables', '^(publ
 query($source, 'SET ROLE app; DELETE FROM shop.items');
 catch_up($relay);
 like((list_changes('rp.shop.items'))[1], qr/^\{"id":1\} d /, '... and sends their changes');
+
+query($_, 'CREATE EXTENSION citext') foreach $source, $relay;
+query($source, <<'SQL');
+CREATE ROLE plain ROLE admin;
+GRANT USAGE ON SCHEMA shop TO plain;
+CREATE TYPE private.mood AS ENUM ('', 'good');
+CREATE TYPE private.pair AS (a int, b bool);
+CREATE DOMAIN private.code AS char(3);
+CREATE COLLATION private.bytes FROM "C";
+BEGIN;
+CREATE TABLE shop.typed AS
+SELECT id, m::private.mood, p::private.pair, ARRAY[m::private.mood] AS ms, c::private.code
+FROM (VALUES (1, '', '(,)', 'a'), (2, NULL, NULL, NULL), (3, 'good', '(1,t)', E'\\N')) v (id, m, p, c);
+CREATE TABLE shop.by_type AS SELECT 'good'::private.mood AS id;
+CREATE TABLE shop.by_collation AS SELECT 'a' COLLATE private.bytes AS id;
+CREATE TABLE shop.by_operator AS SELECT 'a'::citext AS id;
+SELECT format('ALTER TABLE shop.%s ADD PRIMARY KEY (id), OWNER TO plain', t)
+FROM unnest('{typed, by_type, by_collation, by_operator}'::text[]) t \gexec
+COMMIT;
+SQL
+has_copies($relay, $source, "neither the role nor a table's owner needs a right on the table's types", '^shop');
+is(logged($source, qr/COPY shop\.typed/), 0, '... and a table is read by ranges if its owner can compare the key');
+is(logged($relay, qr/can't be copied/), 0, '... without a failed attempt');
+query($source, 'DROP TABLE shop.by_type, shop.by_collation, shop.by_operator');
 
 my $secrets = query($source, q(SELECT 'private.secrets'::regclass::oid));
 is(try_as('reader', "SELECT kafka_relay_rp.repeat('table', $secrets)"), '', 'the role may ask for any table');
