@@ -9,7 +9,7 @@
 
 #include "commands/copy.h"
 
-/* What differs between a copy and its table, as in kafka.relay_table.difference */
+/* What differs between a copy and its table, as in kafka.relay_table.difference and kafka.relay_difference() */
 typedef enum TkCopyDifference
 {
 	TK_COPY_SAME,
@@ -17,9 +17,6 @@ typedef enum TkCopyDifference
 	TK_COPY_KEYS,				/* it has got all inserts, but has lost its older rows */
 	TK_COPY_CHANGES				/* it may have missed any change */
 } TkCopyDifference;
-
-/* The doubt that kafka.verify() raises.  kafka.relay_doubt() lets any other one replace it. */
-#define TK_VERIFICATION_DOUBT "a verification has compared it with the source"
 
 /* Loads these columns (String) from COPY's text format, and returns the number of rows.  read: NULL for no rows. */
 extern uint64 tk_replace_rows(Oid relid, List *columns, copy_data_source_cb read);

@@ -1,10 +1,13 @@
 /*
  * doubts.c
- *	  Reads and settles the doubts of kafka.relay_table, for ranges and for meetings.
+ *	  Raises, reads and settles the doubts of kafka.relay_table, for ranges and for meetings.
  */
 #include "postgres.h"
 
 #include "nodes/value.h"
+#include "utils/builtins.h"
+#include "utils/fmgroids.h"
+#include "utils/lsyscache.h"
 #include "utils/varlena.h"
 
 #include "relay/doubts.h"
@@ -23,9 +26,46 @@
 	"SELECT \"table\"::oid, source_oid, format('%%I.%%I', description ->> 'schema', description ->> 'name'), doubts, " \
 	"doubt, difference, NOT filled, lost, retry_at IS NOT NULL, " \
 	"jsonb_build_array(description -> 'columns', description -> 'membership'), " TK_COLUMN_NAMES ", " \
-	"kafka.relay_list_names(coalesce(description -> 'identity_index', description -> 'primary_key') -> 'columns') " \
-	"FROM kafka.relay_table t WHERE doubt IS NOT NULL AND obstacle IS NULL AND description ? 'membership' " \
+	"kafka.relay_list_names(coalesce(description -> 'identity_index', description -> 'primary_key') -> 'columns'), " \
+	"%s FROM kafka.relay_table t WHERE doubt IS NOT NULL AND obstacle IS NULL AND description ? 'membership' " \
 	"AND coalesce(retry_at <= clock_timestamp(), true) AND %s"
+
+/* A catalog before 1.6 has no kinds, and tells a verification by this text. */
+#define VERIFICATION_REASON "a verification has compared it with the source"
+
+static bool
+has_kinds(void)
+{
+	return get_attnum(tk_own_table("relay_table"), "doubt_kind") != InvalidAttrNumber;
+}
+
+static void
+raise_doubt(Oid copy, const char *why, TkCopyDifference difference, const char *kind)
+{
+	(void) tk_relay_query(psprintf("SELECT kafka.relay_doubt(nullif(ARRAY[$1::oid], '{0}'), $2, $3::integer%s)",
+								   kind != NULL ? psprintf(", kind => %s", quote_literal_cstr(kind)) : ""),
+						  TK_ARGS(psprintf("%u", copy), why, psprintf("%d", difference)));
+}
+
+void
+tk_raise_verification(Oid copy)
+{
+	raise_doubt(copy, VERIFICATION_REASON, TK_COPY_SAME, has_kinds() ? "verification" : NULL);
+}
+
+bool
+tk_is_verification(const TkRow *copy)
+{
+	if (tk_is_null(copy, "doubt_kind"))
+		return strcmp(tk_get_text(copy, "doubt"), VERIFICATION_REASON) == 0;
+	return strcmp(OidOutputFunctionCall(F_ENUM_OUT, tk_get_value(copy, "doubt_kind")), "verification") == 0;
+}
+
+void
+tk_confirm_doubt(const TkDoubt *doubt)
+{
+	raise_doubt(doubt->table.copy, doubt->why, doubt->difference, doubt->kind);
+}
 
 List *
 tk_split_names(char *quoted)
@@ -43,7 +83,8 @@ tk_split_names(char *quoted)
 List *
 tk_list_doubts(const TkRelay *relay, const char *condition)
 {
-	TkTextRows	rows = tk_relay_query(psprintf(LIST_DOUBTED, condition), TK_NO_ARGS);
+	TkTextRows	rows = tk_relay_query(psprintf(LIST_DOUBTED, has_kinds() ? "doubt_kind" : "NULL", condition),
+									  TK_NO_ARGS);
 	List	   *doubts = NIL;
 
 	for (int i = 0; i < rows.nrows; i++)
@@ -55,7 +96,7 @@ tk_list_doubts(const TkRelay *relay, const char *condition)
 			.relay = relay,.copy_oid = tk_text_at(rows, i, 0),.source_oid = tk_text_at(rows, i, 1),
 				.name = tk_text_at(rows, i, 2),.count = tk_text_at(rows, i, 3),.why = tk_text_at(rows, i, 4),
 				.difference = tk_int_at(rows, i, 5),.first = tk_bool_at(rows, i, 6),.lost = tk_bool_at(rows, i, 7),
-				.was_postponed = tk_bool_at(rows, i, 8),.shape = tk_text_at(rows, i, 9)
+				.was_postponed = tk_bool_at(rows, i, 8),.shape = tk_text_at(rows, i, 9),.kind = tk_text_at(rows, i, 12)
 		};
 		doubt->table.copy = (Oid) tk_int_at(rows, i, 0);
 		doubt->table.columns = tk_split_names(tk_text_at(rows, i, 10));
@@ -79,8 +120,8 @@ tk_settle_doubt(const TkDoubt *doubt, const char *file, int64 rows)
 {
 	Oid			relid = doubt->table.copy;
 
-	if (tk_relay_query("UPDATE kafka.relay_table SET doubt = NULL, difference = 0, filled = true, lost = false, "
-					   "failure = NULL, retry_at = NULL, "
+	if (tk_relay_query("UPDATE kafka.relay_table SET doubt = NULL, difference = DEFAULT, filled = true, "
+					   "lost = false, failure = NULL, retry_at = NULL, "
 					   "description = jsonb_set(description, '{file}', coalesce($3::jsonb, description -> 'file')) "
 					   "WHERE \"table\" = $1::oid AND doubts = $2::bigint RETURNING true",
 					   TK_ARGS(doubt->copy_oid, doubt->count, file)).nrows == 0)

@@ -10,6 +10,7 @@
 #include "relay/checksum.h"
 #include "relay/copies.h"
 #include "relay/definition.h"
+#include "server/catalog/rows.h"
 #include "server/pg_compat.h"
 
 /* For a query on kafka.relay_table: the names of the columns, for tk_split_names() */
@@ -24,6 +25,7 @@ typedef struct TkDoubt
 	const char *name;			/* at the source, quoted */
 	const char *count;			/* of its doubts so far */
 	const char *why;
+	const char *kind;			/* a kafka.relay_doubt_kind; NULL on a catalog before 1.6 */
 	TkCopyDifference difference;
 	bool		first;
 	bool		lost;
@@ -39,6 +41,15 @@ typedef struct TkDoubt
 
 /* Returns the doubts (TkDoubt) that are due and meet a condition on kafka.relay_table t, which may end in ORDER BY. */
 extern List *tk_list_doubts(const TkRelay *relay, const char *condition);
+
+/* Has a copy compared although nothing speaks against it.  InvalidOid: all copies. */
+extern void tk_raise_verification(Oid copy);
+
+/* Takes a row of kafka.relay_table that has a doubt. */
+extern bool tk_is_verification(const TkRow *copy);
+
+/* Raises a doubt again, with the difference that a meeting has found. */
+extern void tk_confirm_doubt(const TkDoubt *doubt);
 
 /* Returns a List of String. */
 extern List *tk_split_names(char *quoted);

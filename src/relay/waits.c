@@ -17,7 +17,7 @@
 #include "utils/snapmgr.h"
 #include "utils/timestamp.h"
 
-#include "relay/copies.h"
+#include "relay/doubts.h"
 #include "relay/entry.h"
 #include "relay/waits.h"
 #include "relay/watch.h"
@@ -200,8 +200,7 @@ tk_compare_with_source(Oid table)
 	(void) await_heartbeat(&wait, true);
 	foreach(lc, tk_tables_below(list_make1_oid(table)))
 	{
-		(void) tk_relay_query("SELECT kafka.relay_doubt(CASE WHEN $1 <> '0' THEN ARRAY[$1::oid] END, $2)",
-							  TK_ARGS(psprintf("%u", lfirst_oid(lc)), TK_VERIFICATION_DOUBT));
+		tk_raise_verification(lfirst_oid(lc));
 		tk_relay_commit();
 	}
 	(void) await_heartbeat(&wait, false);

@@ -60,8 +60,9 @@ static const Attempt *copied;	/* the table whose rows are being read */
 static List *
 list_attempts(const TkRelay *relay, bool has_ranges, bool differing)
 {
-	List	   *doubts = tk_list_doubts(relay, psprintf("difference %s 0 AND %s ORDER BY retry_at NULLS FIRST, 1",
-														differing ? ">" : "=", has_ranges ? HAS_NO_RANGES : "true"));
+	List	   *doubts = tk_list_doubts(relay, psprintf("difference %s %d AND %s ORDER BY retry_at NULLS FIRST, 1",
+														differing ? ">" : "=", TK_COPY_SAME,
+														has_ranges ? HAS_NO_RANGES : "true"));
 	ListCell   *lc;
 
 	foreach(lc, doubts)
@@ -242,8 +243,7 @@ compare_tables(const List *attempts)
 		else if (doubt->difference == TK_COPY_SAME)
 			(void) tk_settle_doubt(doubt, attempt->file, 0);
 		else
-			(void) tk_relay_query("SELECT kafka.relay_doubt(ARRAY[$1::oid], $2, $3::integer)",
-								  TK_ARGS(doubt->copy_oid, doubt->why, psprintf("%d", doubt->difference)));
+			tk_confirm_doubt(doubt);
 		tk_relay_commit();
 	}
 }

@@ -125,8 +125,9 @@ BEGIN
 	differing := found.differing || CASE WHEN is_asked THEN found.unmatched END;
 	suspects := CASE WHEN NOT is_asked THEN found.unmatched END;
 	verdict := verdict || jsonb_strip_nulls(jsonb_build_object(
-		'difference', CASE WHEN found.lacks OR found.has_twins OR is_asked AND found.unmatched IS NOT NULL THEN 3
-			WHEN found.has_other_values THEN 1 END,
+		'difference', kafka.relay_difference(CASE
+			WHEN found.lacks OR found.has_twins OR is_asked AND found.unmatched IS NOT NULL THEN 'changes'
+			WHEN found.has_other_values THEN 'values' END),
 		'had_wrong_rows', found.has_other_values OR is_asked AND found.unmatched IS NOT NULL,
 		'swept_to', CASE WHEN NOT is_asked THEN found.swept_to END, 'is_swept', NOT is_asked AND found.is_swept));
 END $$;

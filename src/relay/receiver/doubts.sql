@@ -1,25 +1,119 @@
 -- doubts.sql
 --	  Notes that a copy may differ from its table, or that a table can't be copied.
 
--- known: what is known to differ, as in kafka.relay_table.difference.  While the only reason is the mild one, the
--- stream has had all inserts, whatever a comparison finds.  So an outbox has lost no event.  While it is a verification,
--- the tap trusts the copy.  Any other reason lets ranges begin anew.
-CREATE FUNCTION kafka.relay_doubt(copies regclass[], why text, known integer DEFAULT 0, has_lost boolean DEFAULT false)
+-- Returns the number that kafka.relay_table.difference and TkCopyDifference have for a name.  See the README.
+CREATE FUNCTION kafka.relay_difference(name text) RETURNS integer
+LANGUAGE plpgsql IMMUTABLE STRICT PARALLEL SAFE SET search_path = pg_catalog, pg_temp AS $$
+BEGIN
+	CASE name
+		WHEN 'same' THEN RETURN 0;
+		WHEN 'values' THEN RETURN 1;
+		WHEN 'keys' THEN RETURN 2;
+		WHEN 'changes' THEN RETURN 3;
+	END CASE;
+END $$;
+COMMENT ON FUNCTION kafka.relay_difference(text) IS 'internal: the number of a difference';
+
+-- known: the difference, as far as it is known.  A copy keeps the first reason of its gravest kind of doubt.  Any doubt
+-- but a verification lets ranges begin anew.
+CREATE FUNCTION kafka.relay_doubt(copies regclass[], why text, known integer DEFAULT 0, has_lost boolean DEFAULT false,
+	kind kafka.relay_doubt_kind DEFAULT 'general')
 RETURNS void LANGUAGE sql SET search_path = pg_catalog, pg_temp AS $$
 	UPDATE kafka.relay_table t
-	SET doubt = coalesce(CASE why WHEN verification THEN t.doubt ELSE nullif(nullif(t.doubt, mild), verification) END, why),
-		doubts = t.doubts + (why <> verification OR t.doubt IS NULL)::integer,
+	SET doubt = CASE WHEN t.doubt IS NULL OR kind > t.doubt_kind THEN why ELSE t.doubt END,
+		doubt_kind = CASE WHEN t.doubt IS NULL THEN kind ELSE greatest(kind, t.doubt_kind) END,
+		doubts = t.doubts + (t.doubt IS NULL OR kind <> 'verification')::integer,
 		trusted_membership = CASE WHEN t.doubt IS NULL THEN (t.description ->> 'membership')::oid
 			ELSE t.trusted_membership END,
-		difference = greatest(t.difference, least(known, CASE WHEN why = mild AND t.doubt = mild THEN 2 END)),
+		difference = greatest(t.difference, least(known,
+			CASE WHEN t.doubt IS NOT NULL AND t.doubt_kind = 'only_inserts' AND kind = 'only_inserts'
+				THEN kafka.relay_difference('keys') END)),
 		lost = t.lost OR has_lost, retry_at = NULL
-	FROM pg_class c, (VALUES ('the source has published only its inserts',
-		'a verification has compared it with the source')) m (mild, verification)
+	FROM pg_class c
 	WHERE (copies IS NULL OR t."table" = ANY (copies))
 		AND c.oid = t."table" AND c.relkind = 'r' AND c.relpersistence = 'p'
 $$;
-COMMENT ON FUNCTION kafka.relay_doubt(regclass[], text, integer, boolean) IS
+COMMENT ON FUNCTION kafka.relay_doubt(regclass[], text, integer, boolean, kafka.relay_doubt_kind) IS
 'internal: has copies compared with the source; NULL means all';
+
+-- Decides which doubt a description raises, from its arguments alone.  "why" is null if there is none.  is_filled and
+-- is_doubted: the copy's state before the description.
+CREATE FUNCTION kafka.relay_choose_doubt(earlier jsonb, received jsonb, is_late boolean, is_new boolean,
+	is_filled boolean, is_doubted boolean, has_obstacle boolean, are_both_empty boolean,
+	OUT why text, OUT difference text, OUT kind kafka.relay_doubt_kind)
+LANGUAGE plpgsql IMMUTABLE PARALLEL SAFE SET search_path = pg_catalog, pg_temp AS $$
+DECLARE
+	gets_inserts boolean := received ?| '{membership, inserts_published}' AND NOT has_obstacle;
+	has_new_membership boolean := received -> 'membership' IS DISTINCT FROM earlier -> 'membership';
+
+	-- A description that says nothing new must not let the ranges of a first copy begin anew.
+	begins_first_copy boolean := NOT is_filled AND (NOT is_doubted OR has_new_membership);
+
+	-- The inserts into a new partition are published with its root.
+	was_overlooked boolean := is_new AND is_late AND NOT received ?| '{bound, unwanted_before}';
+BEGIN
+	difference := 'same';
+	kind := 'general';
+	IF begins_first_copy OR NOT gets_inserts THEN
+		why := CASE WHEN received ? 'membership' THEN 'it has rows that the stream lacks'
+			ELSE 'the source could not publish it at once' END;
+		difference := CASE WHEN gets_inserts AND NOT was_overlooked THEN 'keys' ELSE 'changes' END;
+	ELSIF received ? 'inserts_published' OR earlier ? 'inserts_published'
+		OR (NOT is_late AND received ? 'inserts_only' <> earlier ? 'inserts_only')
+	THEN
+		why := CASE WHEN NOT are_both_empty THEN 'the source has published only its inserts' END;
+		kind := 'only_inserts';
+	ELSIF has_new_membership AND earlier IS NOT NULL THEN
+		why := 'the source may not have published all its changes';
+	ELSIF received -> 'file' <> earlier -> 'file' OR EXISTS (
+		-- DROP EXPRESSION makes an old column appear.
+		SELECT FROM jsonb_array_elements(received -> 'columns') c
+		WHERE c -> 'number' <= earlier -> 'last_column'
+			AND NOT earlier -> 'columns' @> jsonb_build_array(jsonb_build_object('number', c -> 'number')))
+	THEN
+		why := 'the source has rewritten it';
+	ELSIF is_late AND received -> 'columns' <> earlier -> 'columns' THEN
+		why := 'no event trigger has reported a migration';
+	END IF;
+END $$;
+COMMENT ON FUNCTION kafka.relay_choose_doubt(jsonb, jsonb, boolean, boolean, boolean, boolean, boolean, boolean) IS
+'internal: the doubt that a description raises';
+
+-- A table often gets its key just after its creation.  A doubt would cost its first UPDATEs their TOASTed values.
+CREATE FUNCTION kafka.relay_are_both_empty(copy regclass, received jsonb) RETURNS boolean
+LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
+DECLARE
+	is_empty boolean := false;
+BEGIN
+	IF received @> '{"moved_empty": true}' AND received ? 'membership' THEN
+		EXECUTE format('SELECT NOT EXISTS (SELECT FROM ONLY %s)', copy) INTO is_empty;
+	END IF;
+	RETURN is_empty;
+END $$;
+COMMENT ON FUNCTION kafka.relay_are_both_empty(regclass, jsonb) IS
+'internal: whether a table has changed its publication while it and its copy were empty';
+
+-- Has a table come into the right publication after the source may have changed its rows?  A table that gets its
+-- replica identity by a reported command had nothing but inserts to send before.
+CREATE FUNCTION kafka.relay_is_published_late(copy regclass, earlier jsonb, received jsonb, is_late boolean)
+RETURNS boolean LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
+DECLARE
+	has_rows boolean;
+BEGIN
+	IF received ? 'partitioning' OR NOT received ? 'membership' OR NOT (CASE
+		WHEN earlier IS NULL THEN is_late
+		WHEN NOT earlier ?| '{membership, inserts_published}' THEN true
+		WHEN received ? 'inserts_only' THEN false
+		WHEN earlier ? 'inserts_only' THEN is_late
+		ELSE NOT earlier ? 'membership' END)
+	THEN
+		RETURN false;
+	END IF;
+	EXECUTE format('SELECT EXISTS (SELECT FROM ONLY %s)', copy) INTO has_rows;
+	RETURN has_rows OR received ? 'written' OR received -> 'file' <> earlier -> 'file';
+END $$;
+COMMENT ON FUNCTION kafka.relay_is_published_late(regclass, jsonb, jsonb, boolean) IS
+'internal: whether the stream may lack changes of a table';
 
 CREATE FUNCTION kafka.relay_find_obstacle(received jsonb, OUT reason text, OUT hint text)
 LANGUAGE plpgsql STABLE SET search_path = pg_catalog, pg_temp AS $$

@@ -111,6 +111,34 @@ LANGUAGE sql SET search_path = pg_catalog, pg_temp AS $$
 $$;
 COMMENT ON FUNCTION kafka.relay_takes_sent_name(jsonb) IS 'internal: whether a table may be the new one of a swap';
 
+-- Only with its new name such a table has its predecessor's options, which tell the columns that it can't do without.
+CREATE FUNCTION kafka.relay_follow_successor(copy regclass, is_late boolean) RETURNS void
+LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
+BEGIN
+	IF kafka.relay_list_needed_columns(copy, false) IS NOT NULL THEN
+		PERFORM kafka.relay_follow_table(description - 'partitions' || '{"succeeds": true}', is_late) FROM (
+			SELECT t.description
+			FROM kafka.relay_table t LEFT JOIN pg_partition_tree(copy) p ON p.relid = t."table"
+			WHERE t."table" = copy OR p.level > 0 ORDER BY p.level) tree;
+	END IF;
+END $$;
+COMMENT ON FUNCTION kafka.relay_follow_successor(regclass, boolean) IS 'internal: lets the new table of a swap go on';
+
+-- A table whose type an older version couldn't create must not begin to be sent by an update alone.  Version 1.4 has
+-- stored no "missing_types", so only the text of its obstacle tells.
+CREATE FUNCTION kafka.relay_is_held_back(received jsonb) RETURNS boolean
+LANGUAGE plpgsql STABLE SET search_path = pg_catalog, pg_temp AS $$
+BEGIN
+	RETURN EXISTS (SELECT FROM kafka.relay_table
+		WHERE source_oid = (received ->> 'oid')::oid AND obstacle IS NOT NULL
+			AND coalesce(NOT description #> '{missing_types, 0}' ? 'extension', obstacle ~ 'can''t have its type')
+			AND NOT EXISTS (SELECT FROM pg_attribute
+				WHERE attrelid = "table" AND atttypid = 'kafka.missing_type'::regtype)
+			AND (description -> 'digest' = received -> 'digest' OR (NOT description ? 'expressions'
+				AND received ? 'expressions' AND description -> 'columns' = received -> 'columns')));
+END $$;
+COMMENT ON FUNCTION kafka.relay_is_held_back(jsonb) IS 'internal: whether the types of a table are left uncreated';
+
 -- Marks the columns whose types are missing as "omitted", or stops the relay if records can't do without one.  Options
 -- still have the earlier name of a column that the same description renames.
 CREATE FUNCTION kafka.relay_omit_columns(copy regclass, earlier jsonb, received jsonb) RETURNS jsonb

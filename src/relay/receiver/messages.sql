@@ -21,7 +21,7 @@ BEGIN
 	UPDATE kafka.relay SET heartbeat = present;
 	IF why IS NOT NULL THEN
 		RAISE WARNING 'relay "%" compares all tables with the source, because %', (SELECT name FROM kafka.relay), why;
-		PERFORM kafka.relay_doubt(NULL, why, 0, true);
+		PERFORM kafka.relay_doubt(NULL, why, has_lost => true);
 	END IF;
 	PERFORM kafka.relay_note((present ->> 'heartbeat')::bigint);
 END $$;
@@ -55,12 +55,7 @@ BEGIN
 	is_outdated := kafka.relay_is_outdated(message);
 	FOR received IN SELECT jsonb_array_elements(message -> 'descriptions') LOOP
 		IF received ->> 'is' = 'type' THEN
-			-- A table whose type an older version couldn't create must not begin to be sent by an update alone.
-			CONTINUE WHEN message @> '{"late": true}' AND EXISTS (SELECT FROM kafka.relay_table
-				WHERE source_oid = (message #>> '{descriptions, -1, oid}')::oid AND obstacle ~ 'can''t have its type'
-					AND (description -> 'digest' = message #> '{descriptions, -1, digest}'
-						OR (NOT description ? 'expressions' AND message #> '{descriptions, -1}' ? 'expressions'
-							AND description -> 'columns' = message #> '{descriptions, -1, columns}')));
+			CONTINUE WHEN message @> '{"late": true}' AND kafka.relay_is_held_back(message #> '{descriptions, -1}');
 			PERFORM kafka.relay_follow_type(received);
 		ELSE
 			IF message ? 'unlocked' THEN

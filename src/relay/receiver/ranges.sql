@@ -59,7 +59,7 @@ LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp SET plan_cache_mode = for
 DECLARE
 	t kafka.relay_table := (SELECT t FROM kafka.relay_table t WHERE "table" = copy);
 	size bigint := pg_relation_size(copy);
-	fills boolean := t.difference >= 2 AND size <= 8 * 1024 * 1024;
+	fills boolean := t.difference >= kafka.relay_difference('keys') AND size <= 8 * 1024 * 1024;
 	has_only_sent_rows boolean;
 	list text;
 BEGIN
@@ -158,8 +158,8 @@ COMMENT ON FUNCTION kafka.relay_fits_read(regclass, jsonb) IS 'internal: whether
 CREATE FUNCTION kafka.relay_note_difference(copy regclass, known integer) RETURNS boolean
 LANGUAGE sql SET search_path = pg_catalog, pg_temp AS $$
 	UPDATE kafka.relay_table
-	SET difference = least(known, CASE doubt WHEN 'the source has published only its inserts' THEN 2 END)
-	WHERE "table" = copy AND doubt IS NOT NULL AND difference < least(known, 2)
+	SET difference = least(known, CASE doubt_kind WHEN 'only_inserts' THEN kafka.relay_difference('keys') END)
+	WHERE "table" = copy AND doubt IS NOT NULL AND difference < least(known, kafka.relay_difference('keys'))
 	RETURNING true
 $$;
 COMMENT ON FUNCTION kafka.relay_note_difference(regclass, integer) IS 'internal: notes what differs in a copy';

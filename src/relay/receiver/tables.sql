@@ -133,63 +133,45 @@ LANGUAGE sql STABLE SET search_path = pg_catalog, pg_temp AS $$
 $$;
 COMMENT ON FUNCTION kafka.relay_list_misfits(regclass, text, text) IS 'internal: the copies that hinder a command';
 
--- Has a table come into the right publication after the source may have changed its rows?  A table that gets its
--- replica identity by a reported command had nothing but inserts to send before.
-CREATE FUNCTION kafka.relay_is_published_late(copy regclass, earlier jsonb, received jsonb, is_late boolean)
-RETURNS boolean LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
-DECLARE
-	has_rows boolean;
+-- Decides what becomes of a table with these missing types.  goes_on: it is sent without their columns.  shape: the
+-- description for the copy.  applies: whether the subscription applies its changes; NULL leaves that as it is.
+CREATE FUNCTION kafka.relay_plan_copy(copy regclass, earlier jsonb, received jsonb, missing jsonb, OUT goes_on boolean,
+	OUT shape jsonb, OUT obstacle text, OUT hint text, OUT applies boolean)
+LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
 BEGIN
-	IF received ? 'partitioning' OR NOT received ? 'membership' OR NOT (CASE
-		WHEN earlier IS NULL THEN is_late
-		WHEN NOT earlier ?| '{membership, inserts_published}' THEN true
-		WHEN received ? 'inserts_only' THEN false
-		WHEN earlier ? 'inserts_only' THEN is_late
-		ELSE NOT earlier ? 'membership' END)
-	THEN
-		RETURN false;
+	goes_on := missing IS NOT NULL AND (received ? 'succeeds' OR kafka.relay_goes_on(copy, received));
+	IF goes_on THEN
+		-- A hint without an obstacle is that of the warning about the omitted columns.
+		shape := kafka.relay_omit_columns(copy, earlier, received);
+		SELECT * INTO obstacle, hint FROM kafka.relay_find_obstacle(received - 'named_types');
+		hint := coalesce(hint, kafka.relay_propose_types(missing));
+	ELSE
+		shape := received;
+		SELECT * INTO obstacle, hint FROM kafka.relay_find_obstacle(received);
 	END IF;
-	EXECUTE format('SELECT EXISTS (SELECT FROM ONLY %s)', copy) INTO has_rows;
-	RETURN has_rows OR received ? 'written' OR received -> 'file' <> earlier -> 'file';
-END $$;
-COMMENT ON FUNCTION kafka.relay_is_published_late(regclass, jsonb, jsonb, boolean) IS
-'internal: whether the stream may lack changes of a table';
 
+	-- Only a missing type keeps changes from being passed on.  But a table with another obstacle doesn't begin to be
+	-- sent, unless it is a new partition of a published table.
+	IF missing IS NOT NULL AND NOT goes_on THEN
+		applies := false;
+	ELSIF obstacle IS NULL OR received ?& '{empty, inserts_published}' THEN
+		applies := NOT received ? 'partitioning';
+	END IF;
+END $$;
+COMMENT ON FUNCTION kafka.relay_plan_copy(regclass, jsonb, jsonb, jsonb) IS 'internal: whether a table is copied';
+
+-- Renames and alters a copy, or creates it if "known" is null.  Returns its row, without the new description.
 -- If rows don't fit the description, the source has changed them outside the stream, and they must go.  A cast may
 -- refuse a value with any SQLSTATE, so all errors count but those that pass by themselves.
-CREATE FUNCTION kafka.relay_follow_table(received jsonb, is_late boolean) RETURNS void
-LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
+CREATE FUNCTION kafka.relay_shape_copy(known kafka.relay_table, received jsonb, has_obstacle boolean)
+RETURNS kafka.relay_table LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
 DECLARE
-	known kafka.relay_table;
-	missing jsonb := kafka.relay_list_missing_types(received);
-	goes_on boolean;
-	is_successor boolean := missing IS NOT NULL AND kafka.relay_takes_sent_name(received);
-	shape jsonb := received;
-	hindrance record;
-	has_inserts boolean := received ?| '{membership, inserts_published}';
-	is_new boolean;
-	are_both_empty boolean := false;
-	dates jsonb;
+	is_new boolean := known."table" IS NULL;
 	named_schema text;
 	named_table text;
 	misfits regclass[];
 	emptied regclass[] := '{}';
 BEGIN
-	SELECT * INTO known FROM kafka.relay_table WHERE source_oid = (received ->> 'oid')::oid FOR UPDATE;
-	is_new := NOT FOUND;
-	dates := kafka.relay_date_table(known."table", known.description, received);
-	goes_on := missing IS NOT NULL AND (received ? 'succeeds' OR kafka.relay_goes_on(known."table", received));
-	IF goes_on THEN
-		-- A hint without an obstacle is that of the warning about the omitted columns.
-		shape := kafka.relay_omit_columns(known."table", known.description, received);
-		hindrance := kafka.relay_find_obstacle(received - 'named_types');
-		hindrance.hint := coalesce(hindrance.hint, kafka.relay_propose_types(missing));
-	ELSE
-		hindrance := kafka.relay_find_obstacle(received);
-	END IF;
-
-	-- A type may be created at any moment.  If the steps above have found it, this one finds it too.
-	PERFORM kafka.relay_restore_columns(kafka.relay_list_parents(received)) WHERE received ? 'parents';
 	IF NOT is_new THEN
 		PERFORM kafka.relay_follow_name('TABLE', (SELECT reltype FROM pg_class WHERE oid = known."table"), received);
 	END IF;
@@ -203,11 +185,11 @@ BEGIN
 		BEGIN
 			IF is_new THEN
 				INSERT INTO kafka.relay_table ("table", source_oid, filled)
-				VALUES (kafka.relay_create_table(shape), (received ->> 'oid')::oid,
-					received ? 'empty' AND has_inserts AND hindrance.reason IS NULL)
+				VALUES (kafka.relay_create_table(received), (received ->> 'oid')::oid,
+					received ? 'empty' AND received ?| '{membership, inserts_published}' AND NOT has_obstacle)
 				RETURNING * INTO known;
 			END IF;
-			PERFORM kafka.relay_alter_table(known."table", known.description, shape);
+			PERFORM kafka.relay_alter_table(known."table", known.description, received);
 			EXIT;
 		EXCEPTION WHEN transaction_rollback OR insufficient_resources OR lock_not_available OR system_error
 			OR dependent_objects_still_exist
@@ -221,83 +203,70 @@ BEGIN
 			END IF;
 		END;
 		PERFORM kafka.relay_empty(m) FROM unnest(misfits) m;
-		PERFORM kafka.relay_doubt(misfits, 'a migration has changed its rows', 2);
+		PERFORM kafka.relay_doubt(misfits, 'a migration has changed its rows', kafka.relay_difference('keys'));
 		emptied := emptied || misfits;
 	END LOOP;
-	IF received ->> 'identity' = 'f' AND NOT received @> '{"primary_key": {"deferrable": false}}' THEN
-		PERFORM kafka.relay_give_equality(t.oid)
-		FROM jsonb_array_elements(received -> 'named_types') n JOIN pg_type t ON t.oid = kafka.relay_find_type(n)
-		WHERE t.typtype = 'b';
-	END IF;
+	RETURN known;
+END $$;
+COMMENT ON FUNCTION kafka.relay_shape_copy(kafka.relay_table, jsonb, boolean) IS
+'internal: creates or alters a copy, and empties it if need be';
 
-	-- Only a missing type keeps changes from being passed on.  But a table with another obstacle doesn't begin to be
-	-- sent, unless it is a new partition of a published table.
-	IF missing IS NOT NULL AND NOT goes_on THEN
-		PERFORM kafka.relay_subscribe(known."table", false);
-	ELSIF hindrance.reason IS NULL OR received ?& '{empty, inserts_published}' THEN
-		PERFORM kafka.relay_subscribe(known."table", NOT received ? 'partitioning');
-	END IF;
-
-	PERFORM kafka.relay_warn_unpublished(known."table")
-	WHERE kafka.relay_is_published_late(known."table", known.description, received, is_late);
-
-	-- A table often gets its key just after its creation.  A doubt would cost its first UPDATEs their TOASTed values.
-	IF received @> '{"moved_empty": true}' AND received ? 'membership' THEN
-		EXECUTE format('SELECT NOT EXISTS (SELECT FROM ONLY %s)', known."table") INTO are_both_empty;
-	END IF;
-	-- A description that says nothing new must not let the ranges of a first copy begin anew.
-	IF hindrance.reason IS NOT NULL OR NOT has_inserts OR (NOT known.filled
-		AND (known.doubt IS NULL OR known.description -> 'membership' IS DISTINCT FROM received -> 'membership'))
-	THEN
-		PERFORM kafka.relay_doubt(ARRAY[known."table"], CASE WHEN received ? 'membership'
-			THEN 'it has rows that the stream lacks' ELSE 'the source could not publish it at once' END,
-			CASE WHEN hindrance.reason IS NULL AND has_inserts
-				AND (received ? 'bound' OR NOT (is_new AND is_late AND NOT received ? 'unwanted_before'))
-				THEN 2 ELSE 3 END);
-	ELSIF received ? 'inserts_published' OR known.description ? 'inserts_published'
-		OR (NOT is_late AND received ? 'inserts_only' <> known.description ? 'inserts_only')
-	THEN
-		PERFORM kafka.relay_doubt(ARRAY[known."table"], 'the source has published only its inserts')
-		WHERE NOT are_both_empty;
-	ELSIF received -> 'membership' IS DISTINCT FROM known.description -> 'membership'
-		AND known.description IS NOT NULL
-	THEN
-		PERFORM kafka.relay_doubt(ARRAY[known."table"], 'the source may not have published all its changes');
-	ELSIF received -> 'file' <> known.description -> 'file' OR EXISTS (
-		-- DROP EXPRESSION makes an old column appear.
-		SELECT FROM jsonb_array_elements(received -> 'columns') c
-		WHERE c -> 'number' <= known.description -> 'last_column'
-			AND NOT known.description -> 'columns' @> jsonb_build_array(jsonb_build_object('number', c -> 'number')))
-	THEN
-		PERFORM kafka.relay_doubt(ARRAY[known."table"], 'the source has rewritten it');
-	ELSIF is_late AND received -> 'columns' <> known.description -> 'columns' THEN
-		PERFORM kafka.relay_doubt(ARRAY[known."table"], 'no event trigger has reported a migration');
-	END IF;
+-- Stores a description with the relay's own notes, and has the copy's warnings reviewed if they may have changed.
+CREATE FUNCTION kafka.relay_store_description(known kafka.relay_table, received jsonb, notes jsonb, reason text,
+	hint text)
+RETURNS void LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
+BEGIN
 	UPDATE kafka.relay_table t
 	SET description = received - '{attached_empty, missing_types, moved_empty, succeeds, written}'::text[]
 			- '{published_before, repeatable, snapshot, unattached, xid}'::text[]
-			|| dates || jsonb_strip_nulls(jsonb_build_object('missing_types', missing)),
-		obstacle = hindrance.reason, obstacle_hint = hindrance.hint,
+			|| notes,
+		obstacle = reason, obstacle_hint = hint,
 		inserts_only = received ? 'inserts_only',
 		primary_key = nullif(ARRAY(SELECT jsonb_array_elements_text(received -> 'primary_key' -> 'columns')), '{}'),
 		identity_index =
 			nullif(ARRAY(SELECT jsonb_array_elements_text(received -> 'identity_index' -> 'columns')), '{}')
 	WHERE t."table" = known."table";
-	IF (hindrance.reason, hindrance.hint) IS DISTINCT FROM (known.obstacle, known.obstacle_hint)
+	IF (reason, hint) IS DISTINCT FROM (known.obstacle, known.obstacle_hint)
 		OR received ? 'inserts_only' <> known.inserts_only
 		OR (received ? 'partitioning' AND (received -> 'primary_key', received -> 'identity_index')
 			IS DISTINCT FROM (known.description -> 'primary_key', known.description -> 'identity_index'))
 	THEN
 		PERFORM kafka.relay_review(known."table");
 	END IF;
+END $$;
+COMMENT ON FUNCTION kafka.relay_store_description(kafka.relay_table, jsonb, jsonb, text, text) IS
+'internal: stores the description and the obstacle of a copy';
 
-	-- Only now the table has its predecessor's options, which tell the columns that it can't do without.
-	IF is_successor AND NOT goes_on AND kafka.relay_list_needed_columns(known."table", false) IS NOT NULL THEN
-		PERFORM kafka.relay_follow_table(description - 'partitions' || '{"succeeds": true}', is_late) FROM (
-			SELECT t.description
-			FROM kafka.relay_table t LEFT JOIN pg_partition_tree(known."table") p ON p.relid = t."table"
-			WHERE t."table" = known."table" OR p.level > 0 ORDER BY p.level) tree;
-	END IF;
+-- "known" keeps the earlier description and doubt throughout.
+CREATE FUNCTION kafka.relay_follow_table(received jsonb, is_late boolean) RETURNS void
+LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
+DECLARE
+	missing jsonb := kafka.relay_list_missing_types(received);
+	is_successor boolean := missing IS NOT NULL AND kafka.relay_takes_sent_name(received);
+	known kafka.relay_table;
+	is_new boolean;
+	notes jsonb;
+	plan record;
+BEGIN
+	SELECT * INTO known FROM kafka.relay_table WHERE source_oid = (received ->> 'oid')::oid FOR UPDATE;
+	is_new := NOT FOUND;
+	notes := kafka.relay_date_table(known."table", known.description, received)
+		|| jsonb_strip_nulls(jsonb_build_object('missing_types', missing));
+	plan := kafka.relay_plan_copy(known."table", known.description, received, missing);
+
+	-- A type may be created at any moment.  If the steps above have found it, this one finds it too.
+	PERFORM kafka.relay_restore_columns(kafka.relay_list_parents(received)) WHERE received ? 'parents';
+	known := kafka.relay_shape_copy(known, plan.shape, plan.obstacle IS NOT NULL);
+	PERFORM kafka.relay_give_equalities(received);
+	PERFORM kafka.relay_subscribe(known."table", plan.applies) WHERE plan.applies IS NOT NULL;
+	PERFORM kafka.relay_warn_unpublished(known."table")
+	WHERE kafka.relay_is_published_late(known."table", known.description, received, is_late);
+	PERFORM kafka.relay_doubt(ARRAY[known."table"], d.why, kafka.relay_difference(d.difference), kind => d.kind)
+	FROM kafka.relay_choose_doubt(known.description, received, is_late, is_new, known.filled, known.doubt IS NOT NULL,
+		plan.obstacle IS NOT NULL, kafka.relay_are_both_empty(known."table", received)) d
+	WHERE d.why IS NOT NULL;
+	PERFORM kafka.relay_store_description(known, received, notes, plan.obstacle, plan.hint);
+	PERFORM kafka.relay_follow_successor(known."table", is_late) WHERE is_successor AND NOT plan.goes_on;
 END $$;
 COMMENT ON FUNCTION kafka.relay_follow_table(jsonb, boolean) IS 'internal: creates or alters the copy of a table';
 

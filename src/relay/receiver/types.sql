@@ -145,3 +145,14 @@ EXCEPTION WHEN undefined_function THEN
 		(SELECT 'kafka_relay_' || name FROM kafka.relay), type, 'text_ops_' || type::oid);
 END $$;
 COMMENT ON FUNCTION kafka.relay_give_equality(regtype) IS 'internal: lets the subscription compare values of a type';
+
+CREATE FUNCTION kafka.relay_give_equalities(received jsonb) RETURNS void
+LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
+BEGIN
+	IF received ->> 'identity' = 'f' AND NOT received @> '{"primary_key": {"deferrable": false}}' THEN
+		PERFORM kafka.relay_give_equality(t.oid)
+		FROM jsonb_array_elements(received -> 'named_types') n JOIN pg_type t ON t.oid = kafka.relay_find_type(n)
+		WHERE t.typtype = 'b';
+	END IF;
+END $$;
+COMMENT ON FUNCTION kafka.relay_give_equalities(jsonb) IS 'internal: lets the subscription compare rows without a key';

@@ -71,7 +71,7 @@ doubt_all_copies(const char *why)
 	ereport(WARNING,
 			(errmsg("relay \"%s\" compares all tables with the source, because %s", tk_tapped_relay->name, why)));
 	(void) tk_relay_query("UPDATE kafka.relay SET heartbeat = heartbeat - 'heartbeat'", TK_NO_ARGS);
-	(void) tk_relay_query("SELECT kafka.relay_doubt(NULL, $1, 0, true)", TK_ARGS(why));
+	(void) tk_relay_query("SELECT kafka.relay_doubt(NULL, $1, has_lost => true)", TK_ARGS(why));
 }
 
 /*

@@ -16,6 +16,7 @@
 #include "utils/lsyscache.h"
 #include "utils/memutils.h"
 
+#include "relay/doubts.h"
 #include "relay/tap/relations.h"
 #include "relay/tap/streamed.h"
 #include "relay/tap/upstream.h"
@@ -79,19 +80,17 @@ static void
 read_state(TkStreamedTable *table)
 {
 	const TkRow *row;
-	const char *doubt;
 	XLogRecPtr	ignored;
 
 	tk_join_transaction();
 	row = tk_find_row("relay_table", TK_CELLS(TK_CELL("source_oid", ObjectIdGetDatum(table->id))));
-	doubt = row != NULL ? tk_get_text(row, "doubt") : NULL;
 	table->read_in = tk_streamed_xid;
 	table->copy = row != NULL ? DatumGetObjectId(tk_get_value(row, "table")) : InvalidOid;
 	table->inserts_only = row != NULL && DatumGetBool(tk_get_value(row, "inserts_only"));
 	table->is_unfilled = row != NULL && !DatumGetBool(tk_get_value(row, "filled"));
 	table->differs = row != NULL && DatumGetInt32(tk_get_value(row, "difference")) >= TK_COPY_KEYS;
-	table->is_doubted = doubt != NULL &&
-		(strcmp(doubt, TK_VERIFICATION_DOUBT) != 0 || DatumGetInt32(tk_get_value(row, "difference")) != TK_COPY_SAME);
+	table->is_doubted = row != NULL && !tk_is_null(row, "doubt") &&
+		(!tk_is_verification(row) || DatumGetInt32(tk_get_value(row, "difference")) != TK_COPY_SAME);
 
 	/* PostgreSQL raises an error for a copy that is missing, and the next worker or the supervisor creates it. */
 	table->is_ignored = row == NULL ? tk_follows_relations() : get_rel_name(table->copy) != NULL &&
