@@ -15,7 +15,7 @@
 #include "mb/pg_wchar.h"
 #include "miscadmin.h"
 #include "storage/latch.h"
-#include "utils/fmgrprotos.h"
+#include "utils/builtins.h"
 #include "utils/pg_lsn.h"
 #include "utils/wait_event.h"
 
@@ -274,7 +274,10 @@ tk_connect_source(const char *conninfo, bool replication, TkTick tick)
 						PQstatus(source->conn) == CONNECTION_BAD ? describe_connection(source) : "no answer"),
 				 PQconnectionNeedsPassword(source->conn) ?
 				 errhint("Put the password into ~/.pgpass of the system user that runs the relay's server, "
-						 "and give that file the mode 0600.") : 0));
+						 "and give that file the mode 0600.") :
+				 strstr(PQerrorMessage(source->conn), "CONNECT privilege") != NULL ?
+				 errhint("At the source, run GRANT CONNECT ON DATABASE %s TO %s.", quote_identifier(PQdb(source->conn)),
+						 quote_identifier(PQuser(source->conn))) : 0));
 	strlcpy(source->process, tk_text_at(tk_source_query(source, NAME_OWN_PROCESS, TK_NO_ARGS), 0, 0), PROCESS_NAME_LEN);
 	if (!replication)
 		end_abandoned_processes(source);

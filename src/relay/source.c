@@ -108,6 +108,8 @@ has_own_schema(TkSource *source, const TkRelay *relay)
 				(errcode(ERRCODE_DUPLICATE_OBJECT),
 				 errmsg("schema \"%s\" at the source does not belong to this relay, but to role %s", relay->prefix,
 						tk_text_at(owner, 0, 1)),
+				 relay->role != NULL ? errhint("If that role is the administrator, only its event triggers are "
+											   "missing. %s", tk_propose_script(relay, relay->role)) :
 				 errhint("At the source, run ALTER SCHEMA %1$s RENAME TO %1$s_old. Then CALL kafka.alter_relay(%2$s).",
 						 relay->prefix, quote_literal_cstr(relay->name))));
 	return owner.nrows > 0;

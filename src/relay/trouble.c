@@ -34,6 +34,14 @@ tk_propose_resync(const TkRelay *relay)
 					quote_literal_cstr(relay->name));
 }
 
+char *
+tk_propose_grants(const TkRelay *relay, const char *grantee)
+{
+	return psprintf("At the source, grant the denied right to %s. For an object in schema %s do this instead: %s",
+					grantee, relay->prefix,
+					relay->role != NULL ? tk_propose_script(relay, relay->role) : tk_propose_installation(relay));
+}
+
 void
 tk_show_relay_state(const TkRelay *relay, const char *state, const char *reason, const char *hint)
 {
@@ -69,8 +77,8 @@ tk_show_supervisor_error(const TkRelay *relay, const ErrorData *error)
 	if (code == ERRCODE_UNDEFINED_SCHEMA || code == ERRCODE_UNDEFINED_TABLE || code == ERRCODE_UNDEFINED_FUNCTION)
 		tk_show_relay_state(relay, "failed", error->message, relay->role == NULL ? tk_propose_installation(relay) :
 							tk_propose_script(relay, relay->role));
-	else if (code == ERRCODE_INSUFFICIENT_PRIVILEGE && relay->role != NULL)
-		tk_show_relay_state(relay, "retrying", error->message, tk_propose_script(relay, relay->role));
+	else if (code == ERRCODE_INSUFFICIENT_PRIVILEGE && error->hint == NULL)
+		tk_show_relay_state(relay, "retrying", error->message, tk_propose_grants(relay, "the relay's role"));
 	else if (code == ERRCODE_DUPLICATE_OBJECT)
 		tk_show_relay_state(relay, "failed", error->message, hint);
 	else if (code == ERRCODE_SQLCLIENT_UNABLE_TO_ESTABLISH_SQLCONNECTION || code == ERRCODE_READ_ONLY_SQL_TRANSACTION)
@@ -127,6 +135,9 @@ tk_show_apply_error(const TkRelay *relay, const TkApplyError *error, const char 
 		tk_show_relay_state(relay, unfit_hint[0] != '\0' ? "failed" : "retrying", reason, unfit_hint);
 	else if (error->hint[0] != '\0')
 		tk_show_relay_state(relay, "failed", reason, error->hint);
+	else if (error->sqlerrcode == ERRCODE_INSUFFICIENT_PRIVILEGE)
+		tk_show_relay_state(relay, "failed", reason, "On the relay, grant the denied right to role kafka_relay, and "
+							"see that a superuser owns the subscription. The source keeps all changes meanwhile.");
 	else if (lacks_publication(relay, error))
 		tk_show_relay_state(relay, "failed", reason, tk_propose_resync(relay));
 	else

@@ -28,4 +28,7 @@ extern bool tk_is_passing_error(int sqlerrcode);
 extern char *tk_propose_installation(const TkRelay *relay);
 extern char *tk_propose_resync(const TkRelay *relay);
 
+/* Returns a hint for a right that the source has denied, and that rights.sql doesn't know. */
+extern char *tk_propose_grants(const TkRelay *relay, const char *grantee);
+
 #endif							/* TK_RELAY_TROUBLE_H */

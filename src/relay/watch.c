@@ -116,6 +116,18 @@ tk_check_rights(void)
 	tk_copy_text(lost_right.hint, sizeof(lost_right.hint), lost.nrows > 0 ? tk_text_at(lost, 0, 1) : "");
 }
 
+const char *
+tk_propose_read_right(const char *source_oid)
+{
+	TkTextRows	missing = {0};
+
+	if (tk_has_source_function(tk_control, watched, "find_missing_right"))
+		missing = tk_ask_source(tk_control, watched, "SELECT hint FROM kafka_relay_NAME.find_missing_right("
+								"ARRAY[$1::oid])", TK_ARGS(source_oid));
+	return missing.nrows > 0 ? tk_text_at(missing, 0, 0) :
+		tk_propose_grants(watched, "the table's owner and to the relay's role");
+}
+
 bool
 tk_is_stream_intact(void)
 {
@@ -209,6 +221,8 @@ show_break(TkTextRows answer, const TkRelayState *state)
 									 tk_text_at(answer, 0, AWAITED_STANDBY)),
 							"Start that standby. If it is gone for good, remove its slot from "
 							"synchronized_standby_slots at the source, and reload.");
+	else if (state->error.sqlerrcode != 0 && strstr(lost_right.reason, " may not replicate ") != NULL)
+		tk_show_relay_state(watched, "retrying", lost_right.reason, lost_right.hint);
 	else if (state->error.sqlerrcode != 0)
 		tk_show_apply_error(watched, &state->error, tk_text_at(answer, 0, SLOT_USER), awaits_source);
 	else
@@ -272,7 +286,8 @@ show_hindrance(TkTextRows answer, const TkRelayState *state)
 	else if (failed_update[0] != '\0')
 		tk_show_relay_state(watched, NULL, psprintf("it can't update its objects at the source: %s", failed_update),
 							watched->role != NULL ? tk_propose_script(watched, watched->role) :
-							"Correct the cause. The relay tries again by itself.");
+							psprintf("The relay tries again by itself. If its role lacks a right, make that role the "
+									 "owner of schema %s and of all objects in it.", watched->prefix));
 	else
 		tk_show_relay_state(watched, NULL, faulty_release, hint);
 }

@@ -40,6 +40,9 @@ extern void tk_show_relay_wait(const char *transaction);
 /* Asks the source whether the relay lacks a right that it will need, for the state. */
 extern void tk_check_rights(void);
 
+/* Returns the hint for a table whose read has failed for lack of a right. */
+extern const char *tk_propose_read_right(const char *source_oid);
+
 /* Says in the state why the objects at the source can't be updated; NULL: they are up to date. */
 extern void tk_show_failed_update(const char *cause);
 

@@ -13,25 +13,88 @@ BEGIN
 END $$;
 
 -- At Amazon a member of rds_iam, even an indirect one, can't log in with a password.  A superuser counts as a member.
+-- From version 16 on, a member that doesn't inherit may still use its password, as a role's creator does.
 CREATE OR REPLACE FUNCTION kafka_relay_NAME.would_lock_out(granted oid, grantee name) RETURNS boolean
 LANGUAGE sql STABLE AS $$
 	SELECT EXISTS (SELECT FROM pg_roles WHERE rolname = 'rds_iam' AND pg_has_role(granted, oid, 'MEMBER')
-		AND NOT pg_has_role(grantee, oid, 'MEMBER'))
+		AND NOT pg_has_role(grantee, oid,
+			CASE WHEN current_setting('server_version_num')::integer < 160000 THEN 'MEMBER' ELSE 'USAGE' END))
 $$;
 
--- Returns how the relay gets the right to publish the tables of this owner.
+-- Returns the command that gives a role the rights of another one.  A plain GRANT may leave them uninherited.
+CREATE OR REPLACE FUNCTION kafka_relay_NAME.compose_grant(granted oid, grantee name) RETURNS text
+LANGUAGE sql STABLE AS $$
+	SELECT format('GRANT %s TO %I' || CASE WHEN rolinherit AND NOT pg_has_role(oid, granted, 'MEMBER') THEN ''
+		WHEN current_setting('server_version_num')::integer >= 160000 THEN ' WITH INHERIT TRUE'
+		WHEN rolinherit THEN '' ELSE '; ALTER ROLE %2$I INHERIT' END, granted::regrole, grantee)
+	FROM pg_roles WHERE rolname = grantee
+$$;
+
+-- Returns how the relay gets the right to publish the tables of this owner.  From version 16 on, CREATEROLE doesn't
+-- suffice to grant a role, except with some providers.
 CREATE OR REPLACE FUNCTION kafka_relay_NAME.propose_membership(owner oid) RETURNS text LANGUAGE sql STABLE AS $$
-	SELECT format(CASE WHEN kafka_relay_NAME.would_lock_out(owner, publisher)
+	SELECT format(CASE WHEN kafka_relay_NAME.would_lock_out(owner, rolname)
 			THEN 'Role %1$I has rds_iam, so the password of %2$I would stop working if it became a member. At the '
-				'source, run CREATE ROLE %3$I ROLE %1$I, %2$I. Then, as %1$I, run REASSIGN OWNED BY %1$I TO %3$I.'
-			ELSE 'At the source, run GRANT %I TO %I.' END, name, publisher, left(name, 56) || '_tables')
-	FROM pg_get_userbyid(owner) name, kafka_relay_NAME.find_publisher() publisher
+				'source, %4$s'
+			WHEN current_setting('server_version_num')::integer >= 160000 AND rolcreaterole
+				AND NOT pg_has_role(oid, owner, 'MEMBER WITH ADMIN OPTION')
+			THEN 'At the source, run %3$s. If that is denied, %4$s'
+			ELSE 'At the source, run %3$s.' END, name, rolname, kafka_relay_NAME.compose_grant(owner, rolname),
+		format('run CREATE ROLE %3$I ROLE %1$I, %2$I. Then, as %1$I, run REASSIGN OWNED BY %1$I TO %3$I.', name,
+			rolname, left(name, 56) || '_tables'))
+	FROM pg_get_userbyid(owner) name, pg_roles WHERE rolname = kafka_relay_NAME.find_publisher()
+$$;
+
+-- For a table whose owner's rights or whose schema the publisher lacks
+CREATE OR REPLACE FUNCTION kafka_relay_NAME.propose_publishing(owner oid, schema oid) RETURNS text
+LANGUAGE sql STABLE AS $$
+	SELECT CASE WHEN pg_has_role(publisher, owner, 'USAGE')
+		THEN format('At the source, run GRANT USAGE ON SCHEMA %s TO %I.', schema::regnamespace, publisher)
+		ELSE kafka_relay_NAME.propose_membership(owner) END
+	FROM kafka_relay_NAME.find_publisher() publisher
+$$;
+
+-- Not every administrator can give BYPASSRLS.  Policies don't apply to the owner's members, unless they are forced.
+CREATE OR REPLACE FUNCTION kafka_relay_NAME.propose_bypass(owner oid, is_forced boolean) RETURNS text
+LANGUAGE sql STABLE AS $$
+	SELECT format('At the source, run ALTER ROLE %I BYPASSRLS, or if the provider refuses that, %s.', current_user, CASE
+		WHEN is_forced THEN 'leave the table out by the argument "exclude" of kafka.alter_relay()'
+		WHEN pg_has_role(owner, current_user, 'MEMBER') OR kafka_relay_NAME.would_lock_out(owner, current_user)
+		THEN format('let the relay log in as %I, by the argument "source" of kafka.alter_relay()',
+			kafka_relay_NAME.find_publisher())
+		ELSE 'give the role all rights of the table''s owner by ' || kafka_relay_NAME.compose_grant(owner, current_user)
+		END)
 $$;
 
 CREATE OR REPLACE FUNCTION kafka_relay_NAME.list_published() RETURNS SETOF oid LANGUAGE sql STABLE AS $$
 	SELECT r.prrelid FROM pg_publication p JOIN pg_publication_rel r ON r.prpubid = p.oid
 	WHERE p.pubname ~ '^kafka_relay_NAME_(all|inserts)[0-7]$'
 		AND r.prrelid IS DISTINCT FROM to_regclass('kafka_relay_NAME.message')
+$$;
+
+-- Returns one right that the relay lacks on one of these tables, or no row.
+CREATE OR REPLACE FUNCTION kafka_relay_NAME.find_missing_right(tables oid[], OUT reason text, OUT hint text)
+RETURNS SETOF record LANGUAGE sql STABLE AS $$
+	SELECT format(r.reason, c.oid::regclass, current_user, publisher), r.hint
+	FROM kafka_relay_NAME.find_publisher() publisher, pg_class c, LATERAL (
+		SELECT 'role %3$I may no longer publish table %1$s',
+			kafka_relay_NAME.propose_publishing(c.relowner, c.relnamespace)
+		WHERE NOT pg_has_role(publisher, c.relowner, 'USAGE')
+			OR NOT has_schema_privilege(publisher, c.relnamespace, 'USAGE')
+		UNION ALL
+		SELECT 'role %2$I may not use the schema of table %1$s',
+			format('At the source, run GRANT USAGE ON SCHEMA %s TO %I.', c.relnamespace::regnamespace, current_user)
+		WHERE NOT has_schema_privilege(c.relnamespace, 'USAGE')
+		UNION ALL
+		SELECT 'role %2$I may not read table %1$s',
+			format('At the source, run GRANT SELECT ON %s TO %I.', c.oid::regclass, current_user)
+		WHERE c.relkind = 'r' AND NOT has_table_privilege(c.oid, 'SELECT')
+		UNION ALL
+		SELECT 'row-level security hides rows of table %s from role %I',
+			kafka_relay_NAME.propose_bypass(c.relowner, c.relforcerowsecurity)
+		WHERE c.relkind = 'r' AND c.relrowsecurity AND row_security_active(c.oid)) r (reason, hint)
+	WHERE c.oid IN (SELECT unnest(tables))
+	LIMIT 1
 $$;
 
 -- The stream goes on without these rights.  But the next migration, comparison or connection needs them.
@@ -41,19 +104,7 @@ CREATE OR REPLACE FUNCTION kafka_relay_NAME.find_lost_right(OUT reason text, OUT
 	WHERE NOT EXISTS (SELECT FROM pg_roles WHERE rolname = session_user AND (rolreplication OR rolsuper)
 		OR rolname = 'rds_replication' AND pg_has_role(oid, 'MEMBER'))
 	UNION ALL
-	SELECT format(r.reason, c.oid::regclass, current_user, publisher), coalesce(
-		'At the source, run ' || format(r.command, c.oid::regclass, current_user, c.relnamespace::regnamespace) || '.',
-		kafka_relay_NAME.propose_membership(c.relowner))
-	FROM kafka_relay_NAME.find_publisher() publisher, pg_class c, LATERAL (VALUES
-		(NOT pg_has_role(publisher, c.relowner, 'USAGE'), 'role %3$I may no longer publish table %1$s', NULL),
-		(NOT has_schema_privilege(c.relnamespace, 'USAGE'), 'role %2$I may not use the schema of table %1$s',
-			'GRANT USAGE ON SCHEMA %3$s TO %2$I'),
-		(c.relkind = 'r' AND NOT has_table_privilege(c.oid, 'SELECT'), 'role %2$I may not read table %1$s',
-			'GRANT SELECT ON %s TO %I'),
-		(c.relkind = 'r' AND c.relrowsecurity AND row_security_active(c.oid),
-			'row-level security hides rows of table %s from role %I', 'ALTER ROLE %2$I BYPASSRLS')
-	) r (is_lost, reason, command)
-	WHERE c.oid IN (SELECT kafka_relay_NAME.list_published()) AND r.is_lost
+	SELECT * FROM kafka_relay_NAME.find_missing_right(ARRAY(SELECT kafka_relay_NAME.list_published()))
 	LIMIT 1
 $$;
 
@@ -101,6 +152,27 @@ BEGIN
 	DELETE FROM kafka_relay_NAME.heartbeat;
 END $$;
 
+-- The relay runs only the functions of a role that has its rights anyway, or that has made the event triggers
+-- (source.c).  A membership is the better proof, because it lasts while the triggers are dropped for an upgrade.
+DO $$
+DECLARE
+	reader regrole := kafka_relay_NAME.reader();
+	administrator name := (SELECT pg_get_userbyid(nspowner) FROM pg_namespace WHERE nspname = 'kafka_relay_NAME');
+BEGIN
+	IF reader IS NULL OR pg_has_role(administrator, reader, 'MEMBER') THEN
+		RETURN;
+	ELSIF kafka_relay_NAME.would_lock_out(reader, administrator) THEN
+		RAISE 'role % has rds_iam', reader USING ERRCODE = 'invalid_grant_operation';
+	END IF;
+	EXECUTE format('GRANT %s TO %I', reader, administrator);
+EXCEPTION WHEN insufficient_privilege OR invalid_grant_operation THEN
+	IF kafka_relay_NAME.settings() -> 'event_triggers' = 'false' THEN
+		RAISE USING MESSAGE = SQLERRM, ERRCODE = SQLSTATE,
+			DETAIL = format('Without event triggers, %I must become a member of the relay''s role.', administrator),
+			HINT = format('Give the relay a role that logs in with a password and that %I has created.', administrator);
+	END IF;
+END $$;
+
 DO $$
 DECLARE
 	reader regrole := kafka_relay_NAME.reader();
@@ -130,14 +202,6 @@ BEGIN
 	END IF;
 	EXECUTE format('GRANT USAGE ON SCHEMA kafka_relay_NAME TO %1$s; GRANT SELECT ON kafka_relay_NAME.heartbeat TO %1$s',
 		reader);
-
-	-- The relay runs only the functions of a role that has its rights anyway.
-	IF kafka_relay_NAME.would_lock_out(reader, pg_get_userbyid(administrator)) THEN
-		RAISE 'role % has rds_iam', reader USING ERRCODE = 'invalid_grant_operation',
-			HINT = 'Give the relay a role that logs in with a password.';
-	ELSIF NOT pg_has_role(administrator, reader, 'MEMBER') THEN
-		EXECUTE format('GRANT %s TO %s', reader, administrator);
-	END IF;
 	PERFORM kafka_relay_NAME.let_read(t) FROM kafka_relay_NAME.list_published() t;
 	FOR entry IN
 		SELECT oid FROM pg_proc WHERE pronamespace = 'kafka_relay_NAME'::regnamespace

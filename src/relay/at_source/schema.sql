@@ -60,6 +60,12 @@ BEGIN
 	THEN
 		ALTER PUBLICATION kafka_relay_NAME_inserts0 ADD TABLE kafka_relay_NAME.message;
 	END IF;
+EXCEPTION WHEN insufficient_privilege THEN
+	IF has_database_privilege(current_database(), 'CREATE') THEN
+		RAISE;
+	END IF;
+	RAISE insufficient_privilege USING MESSAGE = SQLERRM,
+		HINT = format('At the source, run GRANT CREATE ON DATABASE %I TO %I.', current_database(), current_user);
 END $$;
 
 -- Until a relay has claimed these objects there is no publication, and so the event triggers do nothing.

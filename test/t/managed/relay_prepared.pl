@@ -164,6 +164,11 @@ foreach my $change ('REVOKE SELECT ON orders FROM reader', 'ALTER TABLE orders E
 }
 query($source, 'DROP SCHEMA own CASCADE');
 
+query($source, 'ALTER TABLE shop.typed ENABLE ROW LEVEL SECURITY');
+query($source, relay_becomes($relay, qr/^incomplete\|row-level/, 'a table has policies') =~ /refuses.* (GRANT .*)\./);
+relay_becomes($relay, qr/^running\|/, '... and the hint has a remedy without BYPASSRLS');
+query($source, 'DROP TABLE shop.typed; REVOKE plain FROM reader');
+
 foreach my $case (
 	[ 'REVOKE SELECT ON orders FROM reader',          'reader may not read table public.orders' ],
 	[ 'REVOKE USAGE ON SCHEMA shop FROM reader',      'reader may not use the schema' ],
@@ -178,6 +183,8 @@ foreach my $case (
 }
 
 query($source, 'CREATE ROLE rds_iam; CREATE ROLE iam IN ROLE rds_iam; GRANT CREATE ON SCHEMA public TO iam');
+my $is_16 = query($source, 'SHOW server_version_num') >= 160000;
+query($source, 'GRANT iam TO admin WITH ADMIN TRUE, INHERIT FALSE, SET FALSE') if $is_16;    # as for its creator
 query($source, 'SET ROLE iam; CREATE TABLE tokens (id int PRIMARY KEY); INSERT INTO tokens VALUES (1)');
 my $hint = relay_becomes($relay, qr/^incomplete\|table public.tokens is not copied/, 'an owner has rds_iam');
 unlike($hint, qr/GRANT/, "... so the hint doesn't make the administrator its member");
@@ -185,7 +192,39 @@ my ($as_admin, $as_owner) = $hint =~ /run (.*?)\.(?: |$)/g;
 query($source, "$as_admin; SET ROLE iam; $as_owner");
 relay_becomes($relay, qr/^running\|/, '... and works');
 has_copies($relay, $source, '... so that the table is copied', 'tokens');
+query($source, 'REVOKE iam FROM admin') if $is_16;
 is(query($source, q(SELECT pg_has_role('admin', 'rds_iam', 'MEMBER'))), 'f', '... and the password still counts');
+
+# The event triggers are there, so the administrator needs no superuser. It may not grant the role.
+my $script = query($relay, q(SELECT kafka.prepare_source_sql('rp')));
+is(try_as('admin', $script), '', "the script runs although the administrator can't grant the relay's role");
+like(try_as('admin', $script =~ s/"event_triggers": true/"event_triggers": false/r), qr/HINT: .*admin has created/,
+	'... but only with event triggers');
+query($source, 'ALTER ROLE admin CREATEROLE; GRANT rds_iam TO reader');
+is(try_as('admin', $script) . query($source, q(SELECT pg_has_role('admin', 'rds_iam', 'MEMBER'))), 'f',
+	"the relay's role may have rds_iam, and the administrator doesn't get that");
+query($source, 'ALTER ROLE admin NOCREATEROLE; REVOKE rds_iam FROM reader; DROP EVENT TRIGGER kafka_relay_rp_ddl');
+relay_becomes($relay, qr/^failed\|.*but to role admin/, 'only the event trigger has proved the schema');
+follow_hint(query($relay, 'SELECT hint FROM kafka.relays'));
+relay_becomes($relay, qr/^running\|\|/, '... and the hint brings it back');
+
+query($source, <<'SQL');
+REVOKE ALL ON DATABASE postgres FROM PUBLIC;
+GRANT CONNECT ON DATABASE postgres TO admin;
+ALTER ROLE reader NOREPLICATION;
+SELECT pg_terminate_backend(pid) FROM pg_stat_activity WHERE usename = 'reader';
+SQL
+query($source, relay_becomes($relay, qr/^retrying\|[^|]*$_.*\|At the source/, "a new connection fails: $_")
+	=~ /run (.*?)[,.]/)
+  foreach 'permission denied for database', 'may not replicate';
+query($source, <<'SQL');
+REVOKE ALL ON SCHEMA kafka_relay_rp FROM PUBLIC;
+REVOKE ALL ON ALL TABLES IN SCHEMA kafka_relay_rp FROM PUBLIC;
+REVOKE ALL ON ALL FUNCTIONS IN SCHEMA kafka_relay_rp FROM PUBLIC;
+GRANT CONNECT, TEMPORARY ON DATABASE postgres TO PUBLIC;
+ALTER TABLE tokens ALTER id TYPE bigint USING id + 1;
+SQL
+has_copies($relay, $source, "the hints work, and PUBLIC needs no right on the relay's own objects", 'tokens');
 
 my $copies = count_copies();
 query($source, q(CREATE OR REPLACE FUNCTION kafka_relay_rp.version() RETURNS text LANGUAGE sql RETURN '1.4'));
