@@ -209,6 +209,40 @@ COMMENT ON FUNCTION kafka.relay_doubt(regclass[], text, integer, boolean, kafka.
 'internal: has copies compared with the source; NULL means all';
 REVOKE ALL ON FUNCTION kafka.relay_doubt(regclass[], text, integer, boolean, kafka.relay_doubt_kind) FROM PUBLIC;
 
+CREATE FUNCTION kafka.relay_find_twin(copy regclass) RETURNS regtype
+LANGUAGE plpgsql STABLE STRICT SET search_path = pg_catalog, pg_temp AS $$
+DECLARE
+	twin regclass := to_regclass(kafka.relay_name_twin(copy));
+BEGIN
+	RETURN (SELECT reltype FROM pg_class WHERE oid = twin AND relkind = 'c' AND relowner = 'kafka_relay'::regrole);
+END $$;
+COMMENT ON FUNCTION kafka.relay_find_twin(regclass) IS 'internal: the type for the rows of a table, if it has one';
+REVOKE ALL ON FUNCTION kafka.relay_find_twin(regclass) FROM PUBLIC;
+
+CREATE OR REPLACE FUNCTION kafka.relay_find_type(reference jsonb) RETURNS regtype
+LANGUAGE plpgsql STABLE SET search_path = pg_catalog, pg_temp SET plan_cache_mode = force_generic_plan AS $$
+BEGIN RETURN (
+	SELECT CASE WHEN reference ? 'array' THEN nullif(t.typarray, 0) ELSE t.oid END::regtype
+	FROM pg_type t
+	WHERE t.oid = coalesce((SELECT type FROM kafka.relay_type WHERE source_oid = (reference ->> 'oid')::oid), (
+		SELECT coalesce(kafka.relay_find_twin(nullif(n.typrelid, 0)), n.oid)
+		FROM pg_type n JOIN pg_namespace s ON s.oid = n.typnamespace
+		WHERE n.typname = (reference ->> 'name')::name AND n.typtype <> 'p'
+			AND (SELECT rolsuper OR rolname = 'kafka_relay' FROM pg_roles WHERE oid = n.typowner)
+			AND NOT (s.nspname = 'pg_catalog' AND n.typname ~ '^(reg|aclitem$|pg_)'
+				AND n.typname !~ '^pg_(lsn|snapshot)$')
+			AND CASE WHEN reference ? 'extension'
+				THEN EXISTS (SELECT FROM pg_depend d JOIN pg_extension e ON e.oid = d.refobjid
+					WHERE d.classid = 'pg_type'::regclass AND d.objid = n.oid AND d.deptype = 'e'
+						AND e.extname = reference ->> 'extension')
+				ELSE s.nspname = reference ->> 'schema' END), (
+		SELECT n.oid FROM pg_type n
+		WHERE n.typname = (reference ->> 'name')::name AND n.typtype = 'd' AND NOT reference ? 'extension'
+			AND n.typnamespace = (SELECT to_regnamespace('kafka_relay_' || name) FROM kafka.relay)
+			AND (SELECT rolsuper FROM pg_roles WHERE oid = n.typowner)))
+); END $$;
+COMMENT ON FUNCTION kafka.relay_find_type(jsonb) IS 'internal: the relay''s type for one of the source';
+
 CREATE OR REPLACE FUNCTION kafka.relay_follow(message jsonb) RETURNS void LANGUAGE plpgsql
 SET search_path = pg_catalog, pg_temp SET DateStyle = ISO SET IntervalStyle = postgres SET TimeZone = UTC
 SET lc_monetary = 'C' SET standard_conforming_strings = on SET jit = off SET plan_cache_mode = force_generic_plan
@@ -261,6 +295,163 @@ BEGIN
 END $$;
 COMMENT ON FUNCTION kafka.relay_follow(jsonb) IS 'internal: acts on a message of the source';
 
+CREATE OR REPLACE FUNCTION kafka.relay_follow_columns(relid regclass, earlier jsonb, columns jsonb) RETURNS void
+LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
+DECLARE
+	kind "char" := (SELECT relkind FROM pg_class WHERE oid = relid);
+	is_table boolean := kind <> 'c';
+	command text := replace(format('ALTER %s %s', CASE WHEN is_table THEN 'TABLE' ELSE 'TYPE' END, relid), '%', '%%')
+		|| CASE WHEN is_table THEN ' %s COLUMN %I %s' ELSE ' %s ATTRIBUTE %I %s' END;
+	alter_only text := replace(format('ALTER TABLE ONLY %s', relid), '%', '%%') || ' ALTER COLUMN %I %s';
+	c record;
+	holder smallint;
+	old_name name;
+	has_default boolean;
+	step text;
+BEGIN
+	FOR c IN
+		SELECT a.attnum, n.new ->> 'name' AS name
+		FROM pg_attribute a
+			LEFT JOIN jsonb_array_elements(earlier) o (old) ON o.old ->> 'name' = a.attname
+			LEFT JOIN jsonb_array_elements(columns) n (new)
+				ON CASE WHEN o.old IS NULL THEN n.new ->> 'name' = a.attname
+					ELSE n.new -> 'number' = o.old -> 'number' END
+		WHERE a.attrelid = relid AND a.attnum > 0 AND NOT a.attisdropped AND a.attinhcount = 0
+			AND n.new ->> 'name' IS DISTINCT FROM a.attname
+		ORDER BY n.new IS NOT NULL, a.attnum
+	LOOP
+		SELECT attnum INTO holder FROM pg_attribute WHERE attrelid = relid AND attname = c.name::name;
+		IF FOUND THEN
+			EXECUTE format(command, 'RENAME', c.name, 'TO displaced_' || holder);
+		END IF;
+		old_name := (SELECT attname FROM pg_attribute WHERE attrelid = relid AND attnum = c.attnum);
+		PERFORM kafka.relay_check_unlisted(relid, c.attnum) WHERE c.name IS NULL;
+		IF c.name IS NULL AND kind = 'r' THEN
+			PERFORM kafka.relay_drop_column(relid, old_name,
+				columns @> jsonb_build_array(jsonb_build_object('name', old_name)));
+		ELSE
+			EXECUTE format(command, CASE WHEN c.name IS NULL THEN 'DROP' ELSE 'RENAME' END, old_name,
+				'TO ' || quote_ident(c.name));
+		END IF;
+	END LOOP;
+
+	FOR c IN
+		SELECT n.new, n.new ->> 'name' AS name, t.type, a.attnum, a.atthasdef,
+			a.attnotnull IS TRUE AS not_null,
+			a.attinhcount = 0 AND t.type <> format_type(a.atttypid, a.atttypmod) AS retyped,
+			(n.new -> 'default', n.new -> 'expression') IS DISTINCT FROM (o.old -> 'default', o.old -> 'expression')
+				AS has_new_default
+		FROM jsonb_array_elements(columns) WITH ORDINALITY n (new, place)
+			CROSS JOIN kafka.relay_format_type(n.new) t (type)
+			LEFT JOIN jsonb_array_elements(earlier) o (old) ON o.old -> 'number' = n.new -> 'number'
+			LEFT JOIN pg_attribute a ON a.attrelid = relid AND a.attname = (n.new ->> 'name')::name
+		ORDER BY n.place
+	LOOP
+		has_default := c.atthasdef;
+		IF c.attnum IS NULL THEN
+			has_default := c.new ? 'missing';
+			PERFORM kafka.relay_release_rows(relid) WHERE has_default;
+			EXECUTE format(command, 'ADD', c.name, concat(c.type, ' DEFAULT ' || quote_literal(c.new ->> 'missing')));
+		ELSIF c.retyped AND NOT is_table THEN
+			PERFORM kafka.relay_release_type((SELECT reltype FROM pg_class WHERE oid = relid));
+			EXECUTE format(command, 'ALTER', c.name, 'TYPE ' || c.type);
+		ELSIF c.retyped THEN
+			PERFORM kafka.relay_check_unlisted(relid, c.attnum);
+			PERFORM kafka.relay_release_rows(relid);
+			PERFORM kafka.relay_drop_hashes(kafka.relay_list_misfits(relid, NULL, NULL));
+			EXECUTE format(command, 'ALTER', c.name, 'DROP DEFAULT');
+			PERFORM kafka.relay_drop_range_indexes(kafka.relay_list_misfits(relid, NULL, NULL), c.name);
+			PERFORM kafka.relay_retype_column(relid, c.name, c.type);
+		END IF;
+		CONTINUE WHEN NOT is_table;
+		IF c.not_null <> (c.new ->> 'not_null')::boolean THEN
+			-- From version 18 on a child can't drop a NOT NULL constraint while its ancestors hand that down.
+			FOR step IN
+				WITH RECURSIVE line (id, level, constraint_name) AS (
+					SELECT relid::oid, 0, NULL::name WHERE c.not_null
+					UNION
+					SELECT i.inhparent, l.level + 1, k.conname
+					FROM line l JOIN pg_inherits i ON i.inhrelid = l.id
+						JOIN pg_attribute a ON a.attrelid = i.inhparent AND a.attname = c.name::name
+						JOIN pg_constraint k ON k.conrelid = i.inhparent AND k.conkey = ARRAY[a.attnum]
+					WHERE k.contype = 'n' AND NOT k.connoinherit)
+				SELECT format('ALTER TABLE %s ALTER CONSTRAINT %I NO INHERIT', id::regclass, constraint_name)
+				FROM line WHERE level > 0 ORDER BY level DESC
+			LOOP
+				EXECUTE step;
+			END LOOP;
+			-- A partitioned table refuses ONLY.
+			step := CASE WHEN c.not_null THEN 'DROP NOT NULL' ELSE 'SET NOT NULL' END;
+			EXECUTE CASE kind WHEN 'r' THEN format(alter_only, c.name, step)
+				ELSE format(command, 'ALTER', c.name, step) END;
+		END IF;
+		IF c.new ?| '{default, expression}' AND (c.has_new_default OR c.retyped OR NOT has_default) THEN
+			BEGIN
+				-- An expression becomes a string in a default that is null.  server/table/value_modes.c reads it.
+				EXECUTE format(alter_only, c.name, 'SET DEFAULT ' || coalesce(quote_literal(c.new ->> 'default'),
+					format('(CASE WHEN false THEN %L END)::%s', 'at the source: ' || (c.new ->> 'expression'),
+						c.type)));
+			EXCEPTION WHEN data_exception OR unsafe_new_enum_value_usage THEN
+				NULL;			-- such as 1.5 for an integer, or a label of this transaction; no row depends on it
+			END;
+		ELSIF NOT c.new ?| '{default, expression}' AND has_default THEN
+			EXECUTE format(alter_only, c.name, 'DROP DEFAULT');
+		END IF;
+	END LOOP;
+END $$;
+COMMENT ON FUNCTION kafka.relay_follow_columns(regclass, jsonb, jsonb) IS 'internal: alters the columns of a copy';
+
+CREATE OR REPLACE FUNCTION kafka.relay_follow_drops(tables regclass[], types regtype[]) RETURNS void
+LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
+DECLARE
+	command text;
+BEGIN
+	types := types || array_remove(ARRAY(SELECT kafka.relay_find_twin(unnest(tables))), NULL);
+	FOR command IN
+		SELECT CASE WHEN c.relispartition
+			THEN format('ALTER TABLE %s DETACH PARTITION %s', i.inhparent::regclass, c.oid::regclass)
+			ELSE format('ALTER TABLE %s NO INHERIT %s', c.oid::regclass, i.inhparent::regclass) END
+		FROM pg_inherits i JOIN pg_class c ON c.oid = i.inhrelid
+		WHERE i.inhparent = ANY (tables::oid[]) AND i.inhrelid <> ALL (tables::oid[])
+		UNION ALL
+		SELECT 'DROP TABLE ' || string_agg(oid::regclass::text, ', ') || ' CASCADE'
+		FROM pg_class WHERE oid = ANY (tables::oid[]) HAVING count(*) > 0
+		UNION ALL
+		SELECT 'DROP TYPE ' || string_agg(oid::regtype::text, ', ') || ' CASCADE'
+		FROM pg_type WHERE oid = ANY (types::oid[]) HAVING count(*) > 0
+	LOOP
+		EXECUTE command;
+	END LOOP;
+	DELETE FROM kafka.relay_table WHERE "table" = ANY (tables);
+	IF types <> '{}' THEN
+		DELETE FROM kafka.relay_type WHERE NOT EXISTS (SELECT FROM pg_type t WHERE t.oid = type);
+	END IF;
+END $$;
+COMMENT ON FUNCTION kafka.relay_follow_drops(regclass[], regtype[]) IS 'internal: drops copies';
+
+CREATE FUNCTION kafka.relay_follow_fields(copy regclass, earlier jsonb, fields jsonb) RETURNS void
+LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
+DECLARE
+	twin text := kafka.relay_name_twin(copy);
+BEGIN
+	IF kafka.relay_find_twin(copy) IS NULL THEN
+		IF jsonb_path_query_array(fields, '$.name') = to_jsonb(ARRAY(
+			SELECT attname FROM pg_attribute WHERE attrelid = copy AND attnum > 0 AND NOT attisdropped ORDER BY attnum))
+		THEN
+			RETURN;
+		END IF;
+		EXECUTE format('CREATE TYPE %s AS (); ALTER TYPE %1$s OWNER TO kafka_relay', twin);
+		PERFORM kafka.relay_follow_columns(twin::regclass, NULL, coalesce(earlier, fields));
+		PERFORM kafka.relay_replace_row_types(ARRAY(SELECT reltype FROM pg_class WHERE oid = copy), '{}');
+	END IF;
+	PERFORM kafka.relay_doubt_values(twin::regtype, jsonb_build_object('columns', earlier),
+		jsonb_build_object('columns', fields));
+	PERFORM kafka.relay_follow_columns(twin::regclass, earlier, fields);
+	UPDATE kafka.relay_table SET description = description || jsonb_build_object('twin', fields) WHERE "table" = copy;
+END $$;
+COMMENT ON FUNCTION kafka.relay_follow_fields(regclass, jsonb, jsonb) IS 'internal: creates or alters a twin';
+REVOKE ALL ON FUNCTION kafka.relay_follow_fields(regclass, jsonb, jsonb) FROM PUBLIC;
+
 CREATE OR REPLACE FUNCTION kafka.relay_follow_heartbeat(received jsonb) RETURNS void
 LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
 DECLARE
@@ -280,6 +471,34 @@ BEGIN
 	PERFORM kafka.relay_note((present ->> 'heartbeat')::bigint);
 END $$;
 COMMENT ON FUNCTION kafka.relay_follow_heartbeat(jsonb) IS 'internal: notices lost transactions';
+
+CREATE FUNCTION kafka.relay_follow_own_row(copy regclass, earlier jsonb, received jsonb) RETURNS void
+LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
+BEGIN
+	IF earlier IS NULL AND kafka.relay_find_twin(copy) IS NOT NULL OR earlier ? 'twin' OR kafka.relay_is_row_used(copy)
+	THEN
+		PERFORM kafka.relay_follow_fields(copy, coalesce(earlier -> 'twin', before), fields)
+		FROM kafka.relay_list_fields(earlier) before, kafka.relay_list_fields(received) fields
+		WHERE fields <> coalesce(before, 'null');
+	END IF;
+END $$;
+COMMENT ON FUNCTION kafka.relay_follow_own_row(regclass, jsonb, jsonb) IS 'internal: lets a row type follow its table';
+REVOKE ALL ON FUNCTION kafka.relay_follow_own_row(regclass, jsonb, jsonb) FROM PUBLIC;
+
+CREATE FUNCTION kafka.relay_follow_row_type(received jsonb) RETURNS void
+LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
+DECLARE
+	t kafka.relay_table := (SELECT t FROM kafka.relay_table t WHERE source_oid = (received ->> 'row_of')::oid);
+	known jsonb := coalesce(t.description -> 'twin', kafka.relay_list_fields(t.description));
+BEGIN
+	IF t."table" IS NOT NULL AND (received @> '{"altered": true}' OR known IS NULL) THEN
+		PERFORM kafka.relay_follow_fields(t."table", known, kafka.relay_list_fields(received));
+	ELSIF NOT t.description ? 'twin' THEN
+		PERFORM kafka.relay_follow_fields(t."table", known, known);
+	END IF;
+END $$;
+COMMENT ON FUNCTION kafka.relay_follow_row_type(jsonb) IS 'internal: prepares the type for the rows of a table';
+REVOKE ALL ON FUNCTION kafka.relay_follow_row_type(jsonb) FROM PUBLIC;
 
 CREATE FUNCTION kafka.relay_follow_successor(copy regclass, is_late boolean) RETURNS void
 LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
@@ -307,7 +526,7 @@ BEGIN
 	SELECT * INTO known FROM kafka.relay_table WHERE source_oid = (received ->> 'oid')::oid FOR UPDATE;
 	is_new := NOT FOUND;
 	notes := kafka.relay_date_table(known."table", known.description, received)
-		|| jsonb_strip_nulls(jsonb_build_object('missing_types', missing));
+		|| jsonb_strip_nulls(jsonb_build_object('missing_types', missing, 'twin', known.description -> 'twin'));
 	plan := kafka.relay_plan_copy(known."table", known.description, received, missing);
 
 	-- A type may be created at any moment.  If the steps above have found it, this one finds it too.
@@ -322,9 +541,75 @@ BEGIN
 		plan.obstacle IS NOT NULL, kafka.relay_are_both_empty(known."table", received)) d
 	WHERE d.why IS NOT NULL;
 	PERFORM kafka.relay_store_description(known, received, notes, plan.obstacle, plan.hint);
+	PERFORM kafka.relay_follow_own_row(known."table", known.description, received);
 	PERFORM kafka.relay_follow_successor(known."table", is_late) WHERE is_successor AND NOT plan.goes_on;
 END $$;
 COMMENT ON FUNCTION kafka.relay_follow_table(jsonb, boolean) IS 'internal: creates or alters the copy of a table';
+
+CREATE OR REPLACE FUNCTION kafka.relay_follow_type(received jsonb) RETURNS void
+LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
+DECLARE
+	known kafka.relay_type;
+	name text;
+	base regtype := kafka.relay_find_type(received -> 'of');
+BEGIN
+	IF received ? 'row_of' THEN
+		PERFORM kafka.relay_follow_row_type(received);
+		RETURN;
+	END IF;
+	SELECT * INTO known FROM kafka.relay_type WHERE source_oid = (received ->> 'oid')::oid;
+	IF FOUND AND NOT received @> '{"altered": true}' THEN
+		RETURN;
+	ELSIF FOUND THEN
+		PERFORM kafka.relay_follow_name('TYPE', known.type, received);
+		PERFORM kafka.relay_doubt_values(known.type, known.description, received);
+	ELSIF kafka.relay_is_reserved(received ->> 'schema')
+		OR (received ? 'of' AND base IS NULL)
+		OR EXISTS (SELECT FROM jsonb_array_elements(received -> 'columns') c
+			WHERE kafka.relay_find_type(c -> 'type') IS NULL)
+	THEN
+		RETURN;
+	ELSE
+		name := format('%I.%I', received ->> 'schema',
+			CASE WHEN received ? 'multirange' THEN 'range_' || gen_random_uuid() ELSE received ->> 'name' END);
+		PERFORM kafka.relay_free_name(received ->> 'schema', received ->> 'name', NULL);
+		EXECUTE CASE received ->> 'kind'
+			WHEN 'd' THEN format('CREATE DOMAIN %s AS %s', name, format_type(base, (received ->> 'typmod')::integer))
+			WHEN 'r' THEN format('CREATE TYPE %s AS RANGE (subtype = %s)', name, base)
+			WHEN 'c' THEN format('CREATE TYPE %s AS ()', name)
+			WHEN 'e' THEN format('CREATE TYPE %s AS ENUM (%s)', name, (
+				SELECT string_agg(quote_literal(l ->> 'label'), ', ' ORDER BY place)
+				FROM jsonb_array_elements(received -> 'labels') WITH ORDINALITY a (l, place)))
+			END;
+		EXECUTE format('ALTER TYPE %s OWNER TO kafka_relay', name);
+		INSERT INTO kafka.relay_type VALUES (name::regtype, (received ->> 'oid')::oid) RETURNING * INTO known;
+		PERFORM kafka.relay_follow_name('TYPE', known.type, received);
+	END IF;
+	IF received ->> 'kind' = 'e' THEN
+		PERFORM kafka.relay_follow_labels(known.type, known.description -> 'labels', received -> 'labels');
+	ELSIF received ->> 'kind' = 'c' THEN
+		PERFORM kafka.relay_follow_columns((SELECT typrelid FROM pg_type WHERE oid = known.type),
+			known.description -> 'columns', received -> 'columns');
+	ELSIF received ? 'multirange' THEN
+		PERFORM kafka.relay_follow_name('TYPE', (SELECT rngmultitypid FROM pg_range WHERE rngtypid = known.type),
+			received -> 'multirange');
+	END IF;
+	UPDATE kafka.relay_type t SET description = received WHERE t.type = known.type;
+END $$;
+COMMENT ON FUNCTION kafka.relay_follow_type(jsonb) IS 'internal: creates or alters the copy of a type';
+
+CREATE FUNCTION kafka.relay_follow_unwanted(message jsonb) RETURNS void
+LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
+DECLARE
+	leaving regclass[] := ARRAY(SELECT "table" FROM kafka.relay_table
+		WHERE source_oid = ANY (ARRAY(SELECT jsonb_array_elements_text(message -> 'dropped_tables')::oid)));
+BEGIN
+	PERFORM kafka.relay_replace_row_types(array_agg(coalesce(twin, c.reltype)), leaving)
+	FROM pg_class c, kafka.relay_find_twin(c.oid) twin
+	WHERE c.oid = ANY (leaving::oid[]) AND (twin IS NOT NULL OR kafka.relay_is_row_used(c.oid)) HAVING count(*) > 0;
+END $$;
+COMMENT ON FUNCTION kafka.relay_follow_unwanted(jsonb) IS 'internal: drops copies whose row types are in use';
+REVOKE ALL ON FUNCTION kafka.relay_follow_unwanted(jsonb) FROM PUBLIC;
 
 CREATE FUNCTION kafka.relay_give_equalities(received jsonb) RETURNS void
 LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
@@ -346,11 +631,43 @@ BEGIN
 			AND coalesce(NOT description #> '{missing_types, 0}' ? 'extension', obstacle ~ 'can''t have its type')
 			AND NOT EXISTS (SELECT FROM pg_attribute
 				WHERE attrelid = "table" AND atttypid = 'kafka.missing_type'::regtype)
-			AND (description -> 'digest' = received -> 'digest' OR (NOT description ? 'expressions'
-				AND received ? 'expressions' AND description -> 'columns' = received -> 'columns')));
+			AND kafka.relay_list_missing_types(received) IS NOT NULL
+			AND (description -> 'digest' = received -> 'digest' OR description -> 'columns' = received -> 'columns'
+				AND EXISTS (SELECT FROM unnest('{expressions, generated_columns}'::text[]) newer
+					WHERE received ? newer AND NOT description ? newer)));
 END $$;
 COMMENT ON FUNCTION kafka.relay_is_held_back(jsonb) IS 'internal: whether the types of a table are left uncreated';
 REVOKE ALL ON FUNCTION kafka.relay_is_held_back(jsonb) FROM PUBLIC;
+
+CREATE FUNCTION kafka.relay_is_row_used(copy regclass) RETURNS boolean
+LANGUAGE plpgsql STABLE SET search_path = pg_catalog, pg_temp AS $$
+BEGIN
+	RETURN EXISTS (SELECT FROM pg_depend
+		WHERE refclassid = 'pg_type'::regclass AND deptype = 'n' AND refobjid = ANY ((
+			SELECT ARRAY[oid, typarray] FROM pg_type WHERE oid = (SELECT reltype FROM pg_class WHERE oid = copy))::oid[]));
+END $$;
+COMMENT ON FUNCTION kafka.relay_is_row_used(regclass) IS 'internal: whether anything has the row type of a copy';
+REVOKE ALL ON FUNCTION kafka.relay_is_row_used(regclass) FROM PUBLIC;
+
+CREATE FUNCTION kafka.relay_list_fields(description jsonb) RETURNS jsonb
+LANGUAGE sql IMMUTABLE STRICT PARALLEL SAFE SET search_path = pg_catalog, pg_temp AS $$
+	SELECT coalesce(jsonb_agg(to_jsonb(f) ORDER BY number), '[]') FROM (
+		SELECT DISTINCT ON (name) *
+		FROM jsonb_to_recordset((description -> 'columns') || coalesce(description -> 'generated_columns', '[]'))
+			c (number integer, name text, type jsonb, typmod integer)
+		ORDER BY name, number DESC) f
+	HAVING description ? 'generated_columns' OR NOT description ? 'generated'
+$$;
+COMMENT ON FUNCTION kafka.relay_list_fields(jsonb) IS 'internal: the fields of the rows of a table';
+REVOKE ALL ON FUNCTION kafka.relay_list_fields(jsonb) FROM PUBLIC;
+
+CREATE FUNCTION kafka.relay_name_twin(copy regclass) RETURNS text
+LANGUAGE plpgsql STABLE STRICT SET search_path = pg_catalog, pg_temp AS $$
+BEGIN
+	RETURN (SELECT format('%I.row_%s', 'kafka_relay_' || name, copy::oid) FROM kafka.relay);
+END $$;
+COMMENT ON FUNCTION kafka.relay_name_twin(regclass) IS 'internal: the name of the type for the rows of a table';
+REVOKE ALL ON FUNCTION kafka.relay_name_twin(regclass) FROM PUBLIC;
 
 CREATE OR REPLACE FUNCTION kafka.relay_note_difference(copy regclass, known integer) RETURNS boolean
 LANGUAGE sql SET search_path = pg_catalog, pg_temp AS $$
@@ -386,6 +703,54 @@ BEGIN
 END $$;
 COMMENT ON FUNCTION kafka.relay_plan_copy(regclass, jsonb, jsonb, jsonb) IS 'internal: whether a table is copied';
 REVOKE ALL ON FUNCTION kafka.relay_plan_copy(regclass, jsonb, jsonb, jsonb) FROM PUBLIC;
+
+CREATE FUNCTION kafka.relay_release_rows(copy regclass) RETURNS void
+LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
+BEGIN
+	PERFORM kafka.relay_release_type(reltype) FROM pg_class WHERE oid = copy AND kafka.relay_is_row_used(copy);
+	PERFORM kafka.relay_release_rows(inhrelid) FROM pg_inherits WHERE inhparent = copy;
+END $$;
+COMMENT ON FUNCTION kafka.relay_release_rows(regclass) IS 'internal: takes the row types of a tree out of the copies';
+REVOKE ALL ON FUNCTION kafka.relay_release_rows(regclass) FROM PUBLIC;
+
+CREATE OR REPLACE FUNCTION kafka.relay_release_type(released regtype) RETURNS void
+LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
+DECLARE
+	copy regclass;
+	name name;
+BEGIN
+	FOR copy, name IN
+		SELECT t."table", a.attname
+		FROM kafka.relay_table t JOIN pg_attribute a ON a.attrelid = t."table"
+		WHERE a.atttypid IN (SELECT kafka.relay_list_containers(released)) AND a.attinhcount = 0
+	LOOP
+		PERFORM kafka.relay_release_rows(copy);
+		EXECUTE format('ALTER TABLE %s ALTER %I DROP DEFAULT, ALTER %2$I TYPE text', copy, name);
+		UPDATE kafka.relay_table SET description = description - 'digest' WHERE "table" = copy;
+	END LOOP;
+END $$;
+COMMENT ON FUNCTION kafka.relay_release_type(regtype) IS 'internal: takes a composite type out of the copies';
+
+CREATE FUNCTION kafka.relay_replace_row_types(types regtype[], leaving regclass[]) RETURNS void
+LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
+DECLARE
+	containers oid[] := ARRAY(SELECT kafka.relay_list_containers(t) FROM unnest(types) t);
+	made kafka.relay_type[] := ARRAY(SELECT t FROM kafka.relay_type t WHERE type = ANY (containers)
+		ORDER BY (SELECT count(*) FROM kafka.relay_list_containers(type)) DESC);
+	users jsonb[] := ARRAY(
+		SELECT description - '{digest, empty, partitions}'::text[] || jsonb_strip_nulls(jsonb_build_object(
+			'xid', description -> 'altered_by', 'succeeds', nullif(NOT description ? 'missing_types', false)))
+		FROM kafka.relay_table
+		WHERE description IS NOT NULL AND "table" <> ALL (leaving) AND EXISTS (SELECT FROM pg_attribute
+			WHERE attrelid = "table" AND atttypid = ANY (containers) AND attinhcount = 0));
+BEGIN
+	PERFORM kafka.relay_release_type(t) FROM unnest(types) t;
+	PERFORM kafka.relay_follow_drops(leaving, ARRAY(SELECT type FROM unnest(made)));
+	PERFORM kafka.relay_follow_type(description) FROM unnest(made) WHERE description IS NOT NULL;
+	PERFORM kafka.relay_follow_table(u, false) FROM unnest(users) u;
+END $$;
+COMMENT ON FUNCTION kafka.relay_replace_row_types(regtype[], regclass[]) IS 'internal: ends the use of row types';
+REVOKE ALL ON FUNCTION kafka.relay_replace_row_types(regtype[], regclass[]) FROM PUBLIC;
 
 CREATE FUNCTION kafka.relay_shape_copy(known kafka.relay_table, received jsonb, has_obstacle boolean)
 RETURNS kafka.relay_table LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$

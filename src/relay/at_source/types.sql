@@ -75,18 +75,55 @@ BEGIN
 		WHERE NOT a.attisdropped AND a.attgenerated = '');
 END $$;
 
+-- A value of a table's row type has the generated columns too.
+CREATE OR REPLACE FUNCTION kafka_relay_NAME.describe_generated(relid oid) RETURNS jsonb LANGUAGE plpgsql STABLE AS $$
+BEGIN
+	RETURN (
+		SELECT jsonb_agg(jsonb_build_object('number', attnum, 'name', attname,
+			'type', kafka_relay_NAME.refer_to_type(atttypid), 'typmod', atttypmod) ORDER BY attnum)
+		FROM (SELECT DISTINCT ON (attnum) attnum, attname, atttypid, atttypmod, attisdropped, attgenerated
+			FROM pg_attribute WHERE attrelid = relid AND attnum > 0 ORDER BY attnum, age(xmin)) a
+		WHERE NOT attisdropped AND attgenerated <> '');
+END $$;
+
+-- Describes the row type of a wanted table, after the types of its fields (receiver/row_types.sql).  The survey comes
+-- by the row types of all tables, so unused ones are left out.  An older receiver would take it for a composite type.
+CREATE OR REPLACE FUNCTION kafka_relay_NAME.describe_row_type(type jsonb) RETURNS SETOF jsonb
+LANGUAGE plpgsql STABLE AS $$
+DECLARE
+	relid oid := (
+		SELECT t.typrelid FROM pg_type t
+		WHERE t.typname = (type ->> 'name')::name AND t.typtype = 'c'
+			AND t.typnamespace = to_regnamespace(quote_ident(type ->> 'schema'))
+			AND EXISTS (SELECT FROM pg_depend
+				WHERE refclassid = 'pg_type'::regclass AND refobjid = ANY (ARRAY[t.oid, t.typarray]) AND deptype = 'n'
+				OFFSET 0)
+		LIMIT 1);
+	fields jsonb;
+BEGIN
+	IF relid IS NULL OR kafka_relay_NAME.version() IN ('1.4', '1.5') OR NOT kafka_relay_NAME.is_wanted(relid) THEN
+		RETURN;
+	END IF;
+	fields := kafka_relay_NAME.describe_columns(relid) || coalesce(kafka_relay_NAME.describe_generated(relid), '[]');
+	RETURN QUERY SELECT part FROM jsonb_array_elements(fields) c, kafka_relay_NAME.describe_type(c -> 'type') part
+		WHERE part ->> 'is' = 'type';
+	RETURN NEXT jsonb_build_object('is', 'type', 'row_of', relid::bigint, 'columns', fields);
+END $$;
+
 -- Returns the descriptions of a type and of the types that it is made of, those first.
 CREATE OR REPLACE FUNCTION kafka_relay_NAME.describe_type(type jsonb) RETURNS SETOF jsonb LANGUAGE plpgsql STABLE AS $$
 DECLARE
 	description jsonb;
 BEGIN
 	IF NOT type ? 'oid' THEN
-		-- The relay gets a multirange by creating its range.
-		RETURN QUERY SELECT part
-			FROM pg_type m JOIN pg_namespace n ON n.oid = m.typnamespace JOIN pg_range r ON r.rngmultitypid = m.oid,
-				kafka_relay_NAME.describe_type(kafka_relay_NAME.refer_to_type(r.rngtypid)) part
-			WHERE type ->> 'schema' <> 'pg_catalog' AND NOT type ? 'extension'
-				AND m.typname = (type ->> 'name')::name AND n.nspname = type ->> 'schema';
+		IF type ->> 'schema' <> 'pg_catalog' AND NOT type ? 'extension' THEN
+			-- The relay gets a multirange by creating its range.
+			RETURN QUERY SELECT part
+				FROM pg_type m JOIN pg_namespace n ON n.oid = m.typnamespace JOIN pg_range r ON r.rngmultitypid = m.oid,
+					kafka_relay_NAME.describe_type(kafka_relay_NAME.refer_to_type(r.rngtypid)) part
+				WHERE m.typname = (type ->> 'name')::name AND n.nspname = type ->> 'schema';
+			RETURN QUERY SELECT kafka_relay_NAME.describe_row_type(type);
+		END IF;
 		RETURN NEXT (type - 'array') || '{"is": "named"}';
 		RETURN;
 	END IF;

@@ -38,17 +38,29 @@ COMMENT ON FUNCTION kafka.relay_list_containers(regtype) IS 'internal: the types
 CREATE FUNCTION kafka.relay_release_type(released regtype) RETURNS void
 LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
 DECLARE
-	command text;
+	copy regclass;
+	name name;
 BEGIN
-	FOR command IN
-		SELECT format('ALTER TABLE %s ALTER %I DROP DEFAULT, ALTER %2$I TYPE text', t."table", a.attname)
+	FOR copy, name IN
+		SELECT t."table", a.attname
 		FROM kafka.relay_table t JOIN pg_attribute a ON a.attrelid = t."table"
 		WHERE a.atttypid IN (SELECT kafka.relay_list_containers(released)) AND a.attinhcount = 0
 	LOOP
-		EXECUTE command;
+		PERFORM kafka.relay_release_rows(copy);
+		EXECUTE format('ALTER TABLE %s ALTER %I DROP DEFAULT, ALTER %2$I TYPE text', copy, name);
+		UPDATE kafka.relay_table SET description = description - 'digest' WHERE "table" = copy;
 	END LOOP;
 END $$;
 COMMENT ON FUNCTION kafka.relay_release_type(regtype) IS 'internal: takes a composite type out of the copies';
+
+-- Nor does PostgreSQL retype a column, or add one with a default, while another table has the row type.
+CREATE FUNCTION kafka.relay_release_rows(copy regclass) RETURNS void
+LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
+BEGIN
+	PERFORM kafka.relay_release_type(reltype) FROM pg_class WHERE oid = copy AND kafka.relay_is_row_used(copy);
+	PERFORM kafka.relay_release_rows(inhrelid) FROM pg_inherits WHERE inhparent = copy;
+END $$;
+COMMENT ON FUNCTION kafka.relay_release_rows(regclass) IS 'internal: takes the row types of a tree out of the copies';
 
 -- The extension alters no publication of a user.  PostgreSQL's own error would not tell how the relay can go on.
 CREATE FUNCTION kafka.relay_check_unlisted(copy regclass, number smallint) RETURNS void
@@ -202,12 +214,14 @@ BEGIN
 		has_default := c.atthasdef;
 		IF c.attnum IS NULL THEN
 			has_default := c.new ? 'missing';
+			PERFORM kafka.relay_release_rows(relid) WHERE has_default;
 			EXECUTE format(command, 'ADD', c.name, concat(c.type, ' DEFAULT ' || quote_literal(c.new ->> 'missing')));
 		ELSIF c.retyped AND NOT is_table THEN
 			PERFORM kafka.relay_release_type((SELECT reltype FROM pg_class WHERE oid = relid));
 			EXECUTE format(command, 'ALTER', c.name, 'TYPE ' || c.type);
 		ELSIF c.retyped THEN
 			PERFORM kafka.relay_check_unlisted(relid, c.attnum);
+			PERFORM kafka.relay_release_rows(relid);
 			PERFORM kafka.relay_drop_hashes(kafka.relay_list_misfits(relid, NULL, NULL));
 			EXECUTE format(command, 'ALTER', c.name, 'DROP DEFAULT');
 			PERFORM kafka.relay_drop_range_indexes(kafka.relay_list_misfits(relid, NULL, NULL), c.name);

@@ -134,8 +134,10 @@ BEGIN
 			AND coalesce(NOT description #> '{missing_types, 0}' ? 'extension', obstacle ~ 'can''t have its type')
 			AND NOT EXISTS (SELECT FROM pg_attribute
 				WHERE attrelid = "table" AND atttypid = 'kafka.missing_type'::regtype)
-			AND (description -> 'digest' = received -> 'digest' OR (NOT description ? 'expressions'
-				AND received ? 'expressions' AND description -> 'columns' = received -> 'columns')));
+			AND kafka.relay_list_missing_types(received) IS NOT NULL
+			AND (description -> 'digest' = received -> 'digest' OR description -> 'columns' = received -> 'columns'
+				AND EXISTS (SELECT FROM unnest('{expressions, generated_columns}'::text[]) newer
+					WHERE received ? newer AND NOT description ? newer)));
 END $$;
 COMMENT ON FUNCTION kafka.relay_is_held_back(jsonb) IS 'internal: whether the types of a table are left uncreated';
 

@@ -251,7 +251,7 @@ BEGIN
 	SELECT * INTO known FROM kafka.relay_table WHERE source_oid = (received ->> 'oid')::oid FOR UPDATE;
 	is_new := NOT FOUND;
 	notes := kafka.relay_date_table(known."table", known.description, received)
-		|| jsonb_strip_nulls(jsonb_build_object('missing_types', missing));
+		|| jsonb_strip_nulls(jsonb_build_object('missing_types', missing, 'twin', known.description -> 'twin'));
 	plan := kafka.relay_plan_copy(known."table", known.description, received, missing);
 
 	-- A type may be created at any moment.  If the steps above have found it, this one finds it too.
@@ -266,6 +266,7 @@ BEGIN
 		plan.obstacle IS NOT NULL, kafka.relay_are_both_empty(known."table", received)) d
 	WHERE d.why IS NOT NULL;
 	PERFORM kafka.relay_store_description(known, received, notes, plan.obstacle, plan.hint);
+	PERFORM kafka.relay_follow_own_row(known."table", known.description, received);
 	PERFORM kafka.relay_follow_successor(known."table", is_late) WHERE is_successor AND NOT plan.goes_on;
 END $$;
 COMMENT ON FUNCTION kafka.relay_follow_table(jsonb, boolean) IS 'internal: creates or alters the copy of a table';
@@ -276,6 +277,7 @@ LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
 DECLARE
 	command text;
 BEGIN
+	types := types || array_remove(ARRAY(SELECT kafka.relay_find_twin(unnest(tables))), NULL);
 	FOR command IN
 		SELECT CASE WHEN c.relispartition
 			THEN format('ALTER TABLE %s DETACH PARTITION %s', i.inhparent::regclass, c.oid::regclass)

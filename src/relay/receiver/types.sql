@@ -10,7 +10,8 @@ BEGIN RETURN (
 	SELECT CASE WHEN reference ? 'array' THEN nullif(t.typarray, 0) ELSE t.oid END::regtype
 	FROM pg_type t
 	WHERE t.oid = coalesce((SELECT type FROM kafka.relay_type WHERE source_oid = (reference ->> 'oid')::oid), (
-		SELECT n.oid FROM pg_type n JOIN pg_namespace s ON s.oid = n.typnamespace
+		SELECT coalesce(kafka.relay_find_twin(nullif(n.typrelid, 0)), n.oid)
+		FROM pg_type n JOIN pg_namespace s ON s.oid = n.typnamespace
 		WHERE n.typname = (reference ->> 'name')::name AND n.typtype <> 'p'
 			AND (SELECT rolsuper OR rolname = 'kafka_relay' FROM pg_roles WHERE oid = n.typowner)
 			AND NOT (s.nspname = 'pg_catalog' AND n.typname ~ '^(reg|aclitem$|pg_)'
@@ -85,10 +86,13 @@ CREATE FUNCTION kafka.relay_follow_type(received jsonb) RETURNS void
 LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
 DECLARE
 	known kafka.relay_type;
-	name text := format('%I.%I', received ->> 'schema',
-		CASE WHEN received ? 'multirange' THEN 'range_' || gen_random_uuid() ELSE received ->> 'name' END);
+	name text;
 	base regtype := kafka.relay_find_type(received -> 'of');
 BEGIN
+	IF received ? 'row_of' THEN
+		PERFORM kafka.relay_follow_row_type(received);
+		RETURN;
+	END IF;
 	SELECT * INTO known FROM kafka.relay_type WHERE source_oid = (received ->> 'oid')::oid;
 	IF FOUND AND NOT received @> '{"altered": true}' THEN
 		RETURN;
@@ -102,6 +106,8 @@ BEGIN
 	THEN
 		RETURN;
 	ELSE
+		name := format('%I.%I', received ->> 'schema',
+			CASE WHEN received ? 'multirange' THEN 'range_' || gen_random_uuid() ELSE received ->> 'name' END);
 		PERFORM kafka.relay_free_name(received ->> 'schema', received ->> 'name', NULL);
 		EXECUTE CASE received ->> 'kind'
 			WHEN 'd' THEN format('CREATE DOMAIN %s AS %s', name, format_type(base, (received ->> 'typmod')::integer))
