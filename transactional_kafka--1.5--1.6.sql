@@ -17,6 +17,22 @@ UPDATE kafka.relay_table SET doubt_kind = 'only_inserts' WHERE doubt = 'the sour
 
 DROP FUNCTION kafka.relay_doubt(regclass[], text, integer, boolean);
 
+DROP FUNCTION kafka.relay_format_partitioning(jsonb);
+
+CREATE FUNCTION kafka.relay_add_inherited(received jsonb) RETURNS jsonb
+LANGUAGE plpgsql STABLE SET search_path = pg_catalog, pg_temp AS $$
+BEGIN
+	IF NOT received ?& '{parents, generated_columns}' THEN
+		RETURN received;
+	END IF;
+	RETURN jsonb_set(received, '{columns}', received -> 'columns' || to_jsonb(ARRAY(
+		SELECT c || '{"not_null": false}' FROM jsonb_array_elements(received -> 'generated_columns') c
+		WHERE c ->> 'name' <> ALL (kafka.relay_list_columns(received)) AND EXISTS (SELECT FROM pg_attribute
+			WHERE attrelid = ANY (kafka.relay_list_parents(received)::oid[]) AND attname = (c ->> 'name')::name))));
+END $$;
+COMMENT ON FUNCTION kafka.relay_add_inherited(jsonb) IS 'internal: a description with all columns of its parents';
+REVOKE ALL ON FUNCTION kafka.relay_add_inherited(jsonb) FROM PUBLIC;
+
 CREATE FUNCTION kafka.relay_are_both_empty(copy regclass, received jsonb) RETURNS boolean
 LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
 DECLARE
@@ -175,6 +191,31 @@ END $$;
 COMMENT ON FUNCTION kafka.relay_compare_rows(regclass, jsonb, text[], bigint[]) IS
 'internal: compares rows of a copy with those of the source';
 
+CREATE OR REPLACE FUNCTION kafka.relay_create_table(received jsonb) RETURNS regclass
+LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
+DECLARE
+	name text := format('%I.%I', received ->> 'schema', received ->> 'name');
+	partitioning jsonb := kafka.relay_fit_partitioning(received);
+	forbids_keys boolean := partitioning @> '{"portable": false}' IS TRUE;
+	parents regclass[] := CASE WHEN forbids_keys THEN '{}' ELSE kafka.relay_list_parents(received) END;
+BEGIN
+	PERFORM kafka.relay_free_name(received ->> 'schema', received ->> 'name', NULL);
+	EXECUTE format('CREATE %s TABLE %s %s %s',
+		CASE WHEN received -> 'logged' = 'false' AND NOT received ? 'partitioning' THEN 'UNLOGGED' END, name,
+		CASE WHEN received ? 'bound' AND parents <> '{}'
+			THEN format('PARTITION OF %s %s', parents[1], kafka.relay_format_bound(parents[1], received))
+			ELSE format('(%s) %s', concat_ws(', ', (
+					SELECT string_agg(format('%I %s %s', c ->> 'name', kafka.relay_format_type(c),
+						CASE WHEN c -> 'not_null' = 'true' THEN 'NOT NULL' END), ', ' ORDER BY place)
+					FROM jsonb_array_elements(received -> 'columns') WITH ORDINALITY a (c, place)),
+				CASE WHEN NOT forbids_keys THEN kafka.relay_format_key('PRIMARY KEY', received -> 'primary_key') END),
+				'INHERITS (' || nullif(array_to_string(parents, ', '), '') || ')') END,
+		kafka.relay_format_partitioning(partitioning, received ->> 'name'));
+	EXECUTE format('ALTER TABLE %s OWNER TO kafka_relay', name);
+	RETURN name::regclass;
+END $$;
+COMMENT ON FUNCTION kafka.relay_create_table(jsonb) IS 'internal: creates a copy';
+
 CREATE FUNCTION kafka.relay_difference(name text) RETURNS integer
 LANGUAGE plpgsql IMMUTABLE STRICT PARALLEL SAFE SET search_path = pg_catalog, pg_temp AS $$
 BEGIN
@@ -209,6 +250,30 @@ COMMENT ON FUNCTION kafka.relay_doubt(regclass[], text, integer, boolean, kafka.
 'internal: has copies compared with the source; NULL means all';
 REVOKE ALL ON FUNCTION kafka.relay_doubt(regclass[], text, integer, boolean, kafka.relay_doubt_kind) FROM PUBLIC;
 
+CREATE FUNCTION kafka.relay_drop_repeats(received jsonb) RETURNS jsonb
+LANGUAGE plpgsql IMMUTABLE PARALLEL SAFE SET search_path = pg_catalog, pg_temp AS $$
+BEGIN
+	IF NOT received ? 'identity_index' THEN
+		RETURN received;
+	END IF;
+	RETURN jsonb_set(received, '{identity_index, columns}', to_jsonb(ARRAY(
+		SELECT name FROM jsonb_array_elements(received #> '{identity_index, columns}') WITH ORDINALITY k (name, place)
+		GROUP BY name ORDER BY min(place))));
+END $$;
+COMMENT ON FUNCTION kafka.relay_drop_repeats(jsonb) IS 'internal: a description whose keys have each column once';
+REVOKE ALL ON FUNCTION kafka.relay_drop_repeats(jsonb) FROM PUBLIC;
+
+CREATE FUNCTION kafka.relay_find_collation(locale text) RETURNS text
+LANGUAGE sql STABLE STRICT SET search_path = pg_catalog, pg_temp AS $$
+	SELECT found::text
+	FROM unnest(ARRAY[locale, split_part(locale, '.', 1),
+			replace(regexp_replace(locale, '(\.|@|-u-|-x-icu).*', ''), '_', '-') || '-x-icu'])
+		WITH ORDINALITY n (name, place), to_regcollation('pg_catalog.' || quote_ident(name)) found
+	WHERE found IS NOT NULL ORDER BY place LIMIT 1
+$$;
+COMMENT ON FUNCTION kafka.relay_find_collation(text) IS 'internal: the collation of a range of strings';
+REVOKE ALL ON FUNCTION kafka.relay_find_collation(text) FROM PUBLIC;
+
 CREATE FUNCTION kafka.relay_find_twin(copy regclass) RETURNS regtype
 LANGUAGE plpgsql STABLE STRICT SET search_path = pg_catalog, pg_temp AS $$
 DECLARE
@@ -242,6 +307,29 @@ BEGIN RETURN (
 			AND (SELECT rolsuper FROM pg_roles WHERE oid = n.typowner)))
 ); END $$;
 COMMENT ON FUNCTION kafka.relay_find_type(jsonb) IS 'internal: the relay''s type for one of the source';
+
+CREATE FUNCTION kafka.relay_fit_partitioning(received jsonb) RETURNS jsonb
+LANGUAGE plpgsql STABLE SET search_path = pg_catalog, pg_temp AS $$
+DECLARE
+	key jsonb := received -> 'partitioning';
+BEGIN
+	IF key IS NULL THEN
+		RETURN NULL;
+	ELSIF EXISTS (
+		SELECT FROM jsonb_array_elements(received -> 'columns') c,
+			kafka.relay_list_parts(kafka.relay_find_type(c -> 'type')) p
+		WHERE key -> 'columns' ? (c ->> 'name') AND (p.type IS NULL
+			OR key @> '{"portable": true}' AND key ->> 'strategy' <> 'l'
+				AND p.typtype = 'd' AND kafka.relay_is_reserved(p.typnamespace::regnamespace::name)
+			OR key @> '{"portable": true, "strategy": "r"}'
+				AND (p.type = 'jsonb'::regtype OR (SELECT typcollation <> 0 FROM pg_type WHERE oid = p.type))))
+	THEN
+		RETURN '{"portable": false, "columns": [null]}';
+	END IF;
+	RETURN key;
+END $$;
+COMMENT ON FUNCTION kafka.relay_fit_partitioning(jsonb) IS 'internal: the partition key that a copy can have';
+REVOKE ALL ON FUNCTION kafka.relay_fit_partitioning(jsonb) FROM PUBLIC;
 
 CREATE OR REPLACE FUNCTION kafka.relay_follow(message jsonb) RETURNS void LANGUAGE plpgsql
 SET search_path = pg_catalog, pg_temp SET DateStyle = ISO SET IntervalStyle = postgres SET TimeZone = UTC
@@ -525,13 +613,14 @@ DECLARE
 BEGIN
 	SELECT * INTO known FROM kafka.relay_table WHERE source_oid = (received ->> 'oid')::oid FOR UPDATE;
 	is_new := NOT FOUND;
+	received := kafka.relay_drop_repeats(received);
 	notes := kafka.relay_date_table(known."table", known.description, received)
 		|| jsonb_strip_nulls(jsonb_build_object('missing_types', missing, 'twin', known.description -> 'twin'));
 	plan := kafka.relay_plan_copy(known."table", known.description, received, missing);
 
 	-- A type may be created at any moment.  If the steps above have found it, this one finds it too.
 	PERFORM kafka.relay_restore_columns(kafka.relay_list_parents(received)) WHERE received ? 'parents';
-	known := kafka.relay_shape_copy(known, plan.shape, plan.obstacle IS NOT NULL);
+	known := kafka.relay_shape_copy(known, kafka.relay_add_inherited(plan.shape), plan.obstacle IS NOT NULL);
 	PERFORM kafka.relay_give_equalities(received);
 	PERFORM kafka.relay_subscribe(known."table", plan.applies) WHERE plan.applies IS NOT NULL;
 	PERFORM kafka.relay_warn_unpublished(known."table")
@@ -575,7 +664,8 @@ BEGIN
 		PERFORM kafka.relay_free_name(received ->> 'schema', received ->> 'name', NULL);
 		EXECUTE CASE received ->> 'kind'
 			WHEN 'd' THEN format('CREATE DOMAIN %s AS %s', name, format_type(base, (received ->> 'typmod')::integer))
-			WHEN 'r' THEN format('CREATE TYPE %s AS RANGE (subtype = %s)', name, base)
+			WHEN 'r' THEN format('CREATE TYPE %s AS RANGE (subtype = %s%s)', name, base,
+				', collation = ' || kafka.relay_find_collation(received ->> 'collation'))
 			WHEN 'c' THEN format('CREATE TYPE %s AS ()', name)
 			WHEN 'e' THEN format('CREATE TYPE %s AS ENUM (%s)', name, (
 				SELECT string_agg(quote_literal(l ->> 'label'), ', ' ORDER BY place)
@@ -610,6 +700,44 @@ BEGIN
 END $$;
 COMMENT ON FUNCTION kafka.relay_follow_unwanted(jsonb) IS 'internal: drops copies whose row types are in use';
 REVOKE ALL ON FUNCTION kafka.relay_follow_unwanted(jsonb) FROM PUBLIC;
+
+CREATE OR REPLACE FUNCTION kafka.relay_format_hashed(relid regclass, name name, type regtype) RETURNS text
+LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
+DECLARE
+	form text;
+BEGIN
+	IF EXISTS (SELECT FROM kafka.relay_list_parts(type) WHERE typtype = 'c') THEN
+		RETURN NULL;
+	END IF;
+	FOR form IN
+		SELECT quote_ident(name)
+		UNION ALL
+		SELECT format('textin(%s(%I))', t.typoutput, name)
+		FROM pg_type t JOIN pg_proc p ON p.oid = t.typoutput WHERE t.oid = type AND p.provolatile = 'i'
+	LOOP
+		BEGIN
+			EXECUTE format('SELECT hash_record_extended(ROW(%s), 0) FROM (SELECT (NULL::%s).%I) t', form, relid, name);
+			RETURN form;
+		EXCEPTION WHEN undefined_function THEN
+			CONTINUE;
+		END;
+	END LOOP;
+	RETURN NULL;
+END $$;
+COMMENT ON FUNCTION kafka.relay_format_hashed(regclass, name, regtype) IS 'internal: a column in the hash of a row';
+
+CREATE FUNCTION kafka.relay_format_partitioning(partitioning jsonb, table_name text) RETURNS text
+LANGUAGE sql STABLE STRICT SET search_path = pg_catalog, pg_temp AS $$
+	SELECT CASE WHEN partitioning -> 'portable' = 'true'
+		THEN format('PARTITION BY %s (%s)',
+			CASE partitioning ->> 'strategy' WHEN 'r' THEN 'RANGE' WHEN 'l' THEN 'LIST' ELSE 'HASH' END,
+			kafka.relay_list_names(partitioning -> 'columns'))
+		ELSE format('PARTITION BY LIST (num_nulls(%s) %I.any_row_ops)',
+			coalesce(quote_ident(partitioning -> 'columns' ->> 0), format('%I.*', table_name)),
+			(SELECT 'kafka_relay_' || name FROM kafka.relay)) END
+$$;
+COMMENT ON FUNCTION kafka.relay_format_partitioning(jsonb, text) IS 'internal: the partition key of a copy';
+REVOKE ALL ON FUNCTION kafka.relay_format_partitioning(jsonb, text) FROM PUBLIC;
 
 CREATE FUNCTION kafka.relay_give_equalities(received jsonb) RETURNS void
 LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
@@ -660,6 +788,24 @@ LANGUAGE sql IMMUTABLE STRICT PARALLEL SAFE SET search_path = pg_catalog, pg_tem
 $$;
 COMMENT ON FUNCTION kafka.relay_list_fields(jsonb) IS 'internal: the fields of the rows of a table';
 REVOKE ALL ON FUNCTION kafka.relay_list_fields(jsonb) FROM PUBLIC;
+
+CREATE FUNCTION kafka.relay_list_parts(whole regtype) RETURNS TABLE (type regtype, typtype "char", typnamespace oid)
+LANGUAGE plpgsql STABLE SET search_path = pg_catalog, pg_temp AS $$
+DECLARE
+	t pg_type := (SELECT p FROM pg_type p WHERE oid = whole);
+BEGIN
+	RETURN QUERY
+	SELECT whole, t.typtype, t.typnamespace
+	UNION ALL
+	SELECT p.* FROM (
+		SELECT t.typbasetype WHERE t.typtype = 'd'
+		UNION SELECT oid FROM pg_type WHERE oid = t.typelem AND typarray = whole
+		UNION SELECT rngsubtype FROM pg_range WHERE whole::oid IN (rngtypid, rngmultitypid)
+		UNION SELECT atttypid FROM pg_attribute WHERE attrelid = t.typrelid AND attnum > 0 AND NOT attisdropped
+	) inner_types (id), kafka.relay_list_parts(id) p;
+END $$;
+COMMENT ON FUNCTION kafka.relay_list_parts(regtype) IS 'internal: the types that a type is made of';
+REVOKE ALL ON FUNCTION kafka.relay_list_parts(regtype) FROM PUBLIC;
 
 CREATE FUNCTION kafka.relay_name_twin(copy regclass) RETURNS text
 LANGUAGE plpgsql STABLE STRICT SET search_path = pg_catalog, pg_temp AS $$

@@ -75,6 +75,20 @@ BEGIN
 		WHERE NOT a.attisdropped AND a.attgenerated = '');
 END $$;
 
+-- Returns the name under which initdb creates a collation with the same order.  The catalogs' columns for a locale
+-- differ between versions.
+CREATE OR REPLACE FUNCTION kafka_relay_NAME.name_locale(id oid) RETURNS text LANGUAGE plpgsql STABLE AS $$
+BEGIN
+	RETURN (
+		SELECT CASE coalesce(r ->> 'collprovider', r ->> 'datlocprovider')
+			WHEN 'b' THEN 'C' WHEN 'i' THEN locale || '-x-icu' ELSE locale END
+		FROM pg_collation c, pg_database d,
+			LATERAL (SELECT CASE c.collprovider WHEN 'd' THEN to_jsonb(d) ELSE to_jsonb(c) END) j (r),
+			coalesce(r ->> 'colllocale', r ->> 'colliculocale', r ->> 'collcollate',
+				r ->> 'datlocale', r ->> 'daticulocale', r ->> 'datcollate') locale
+		WHERE c.oid = id AND d.datname = current_database() LIMIT 1);
+END $$;
+
 -- A value of a table's row type has the generated columns too.
 CREATE OR REPLACE FUNCTION kafka_relay_NAME.describe_generated(relid oid) RETURNS jsonb LANGUAGE plpgsql STABLE AS $$
 BEGIN
@@ -138,6 +152,7 @@ BEGIN
 			WHEN 'r' THEN (
 				SELECT jsonb_build_object('of', kafka_relay_NAME.refer_to_type(rngsubtype),
 					'multirange', kafka_relay_NAME.refer_to_type(rngmultitypid))
+					|| jsonb_strip_nulls(jsonb_build_object('collation', kafka_relay_NAME.name_locale(rngcollation)))
 				FROM pg_range WHERE rngtypid = t.oid)
 			ELSE jsonb_build_object('columns', kafka_relay_NAME.describe_columns(t.typrelid))
 		END

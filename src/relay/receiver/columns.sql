@@ -94,6 +94,21 @@ LANGUAGE sql IMMUTABLE PARALLEL SAFE SET search_path = pg_catalog, pg_temp AS $$
 $$;
 COMMENT ON FUNCTION kafka.relay_add_expressions(jsonb) IS 'internal: the columns of a description, with all defaults';
 
+-- Up to version 15 a child can generate a column that is an ordinary one in its parent.  Its copy needs that column,
+-- and has nulls there.
+CREATE FUNCTION kafka.relay_add_inherited(received jsonb) RETURNS jsonb
+LANGUAGE plpgsql STABLE SET search_path = pg_catalog, pg_temp AS $$
+BEGIN
+	IF NOT received ?& '{parents, generated_columns}' THEN
+		RETURN received;
+	END IF;
+	RETURN jsonb_set(received, '{columns}', received -> 'columns' || to_jsonb(ARRAY(
+		SELECT c || '{"not_null": false}' FROM jsonb_array_elements(received -> 'generated_columns') c
+		WHERE c ->> 'name' <> ALL (kafka.relay_list_columns(received)) AND EXISTS (SELECT FROM pg_attribute
+			WHERE attrelid = ANY (kafka.relay_list_parents(received)::oid[]) AND attname = (c ->> 'name')::name))));
+END $$;
+COMMENT ON FUNCTION kafka.relay_add_inherited(jsonb) IS 'internal: a description with all columns of its parents';
+
 -- From version 18 on, SET NOT NULL with ONLY gives a parent a constraint that is NO INHERIT.  A primary key refuses
 -- such a constraint, and so does a new parent with NOT NULL.  For the same reason the descendants come first.
 CREATE FUNCTION kafka.relay_hand_down_not_null(relid regclass, columns name[]) RETURNS void

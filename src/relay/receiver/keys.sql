@@ -9,6 +9,19 @@ LANGUAGE sql STRICT SET search_path = pg_catalog, pg_temp AS $$
 $$;
 COMMENT ON FUNCTION kafka.relay_format_key(text, jsonb) IS 'internal: a key of a copy';
 
+-- An index can have a column twice, but a constraint can't.
+CREATE FUNCTION kafka.relay_drop_repeats(received jsonb) RETURNS jsonb
+LANGUAGE plpgsql IMMUTABLE PARALLEL SAFE SET search_path = pg_catalog, pg_temp AS $$
+BEGIN
+	IF NOT received ? 'identity_index' THEN
+		RETURN received;
+	END IF;
+	RETURN jsonb_set(received, '{identity_index, columns}', to_jsonb(ARRAY(
+		SELECT name FROM jsonb_array_elements(received #> '{identity_index, columns}') WITH ORDINALITY k (name, place)
+		GROUP BY name ORDER BY min(place))));
+END $$;
+COMMENT ON FUNCTION kafka.relay_drop_repeats(jsonb) IS 'internal: a description whose keys have each column once';
+
 -- Returns the copy's constraints that a description's primary key and replica identity correspond to, in their form.
 CREATE FUNCTION kafka.relay_list_keys(relid regclass, OUT name name, OUT part text, OUT inherited boolean,
 	OUT index jsonb)
@@ -29,22 +42,26 @@ COMMENT ON FUNCTION kafka.relay_list_keys(regclass) IS 'internal: the keys of a 
 -- composite value without rebuilding the index.
 CREATE FUNCTION kafka.relay_format_hashed(relid regclass, name name, type regtype) RETURNS text
 LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
+DECLARE
+	form text;
 BEGIN
-	IF EXISTS (
-		WITH RECURSIVE parts (id) AS (
-			SELECT type::oid
-			UNION
-			SELECT refobjid FROM parts JOIN pg_depend ON classid = 'pg_type'::regclass AND objid = id
-			WHERE refclassid = classid)
-		SELECT FROM parts JOIN pg_type t ON t.oid = id WHERE t.typtype = 'c')
-	THEN
+	IF EXISTS (SELECT FROM kafka.relay_list_parts(type) WHERE typtype = 'c') THEN
 		RETURN NULL;
 	END IF;
-	EXECUTE format('SELECT hash_record_extended(ROW((NULL::%s).%I), 0)', relid, name);
-	RETURN quote_ident(name);
-EXCEPTION WHEN undefined_function THEN
-	RETURN (SELECT format('textin(%s(%I))', t.typoutput, name)
-		FROM pg_type t JOIN pg_proc p ON p.oid = t.typoutput WHERE t.oid = type AND p.provolatile = 'i');
+	FOR form IN
+		SELECT quote_ident(name)
+		UNION ALL
+		SELECT format('textin(%s(%I))', t.typoutput, name)
+		FROM pg_type t JOIN pg_proc p ON p.oid = t.typoutput WHERE t.oid = type AND p.provolatile = 'i'
+	LOOP
+		BEGIN
+			EXECUTE format('SELECT hash_record_extended(ROW(%s), 0) FROM (SELECT (NULL::%s).%I) t', form, relid, name);
+			RETURN form;
+		EXCEPTION WHEN undefined_function THEN
+			CONTINUE;
+		END;
+	END LOOP;
+	RETURN NULL;
 END $$;
 COMMENT ON FUNCTION kafka.relay_format_hashed(regclass, name, regtype) IS 'internal: a column in the hash of a row';
 

@@ -1,18 +1,44 @@
 -- partitions.sql
 --	  Mirrors the source's partitioning and inheritance.
 
+-- Returns a table's partition key as its copy can have it.  The source doesn't know that the relay keeps a missing type
+-- as text, and overlooks the strings inside other types.  The key is then the whole row, as a null column says, so that
+-- a column can get its type later.
+CREATE FUNCTION kafka.relay_fit_partitioning(received jsonb) RETURNS jsonb
+LANGUAGE plpgsql STABLE SET search_path = pg_catalog, pg_temp AS $$
+DECLARE
+	key jsonb := received -> 'partitioning';
+BEGIN
+	IF key IS NULL THEN
+		RETURN NULL;
+	ELSIF EXISTS (
+		SELECT FROM jsonb_array_elements(received -> 'columns') c,
+			kafka.relay_list_parts(kafka.relay_find_type(c -> 'type')) p
+		WHERE key -> 'columns' ? (c ->> 'name') AND (p.type IS NULL
+			OR key @> '{"portable": true}' AND key ->> 'strategy' <> 'l'
+				AND p.typtype = 'd' AND kafka.relay_is_reserved(p.typnamespace::regnamespace::name)
+			OR key @> '{"portable": true, "strategy": "r"}'
+				AND (p.type = 'jsonb'::regtype OR (SELECT typcollation <> 0 FROM pg_type WHERE oid = p.type))))
+	THEN
+		RETURN '{"portable": false, "columns": [null]}';
+	END IF;
+	RETURN key;
+END $$;
+COMMENT ON FUNCTION kafka.relay_fit_partitioning(jsonb) IS 'internal: the partition key that a copy can have';
+
 -- The subscription writes to each partition directly, and PostgreSQL only checks the bound.  Where bounds aren't
 -- portable, the key's operator class calls all values equal, so that each partition takes any row.
-CREATE FUNCTION kafka.relay_format_partitioning(partitioning jsonb) RETURNS text
+CREATE FUNCTION kafka.relay_format_partitioning(partitioning jsonb, table_name text) RETURNS text
 LANGUAGE sql STABLE STRICT SET search_path = pg_catalog, pg_temp AS $$
 	SELECT CASE WHEN partitioning -> 'portable' = 'true'
 		THEN format('PARTITION BY %s (%s)',
 			CASE partitioning ->> 'strategy' WHEN 'r' THEN 'RANGE' WHEN 'l' THEN 'LIST' ELSE 'HASH' END,
 			kafka.relay_list_names(partitioning -> 'columns'))
-		ELSE format('PARTITION BY LIST (num_nulls(%I) %I.any_row_ops)', partitioning -> 'columns' ->> 0,
+		ELSE format('PARTITION BY LIST (num_nulls(%s) %I.any_row_ops)',
+			coalesce(quote_ident(partitioning -> 'columns' ->> 0), format('%I.*', table_name)),
 			(SELECT 'kafka_relay_' || name FROM kafka.relay)) END
 $$;
-COMMENT ON FUNCTION kafka.relay_format_partitioning(jsonb) IS 'internal: the partition key of a copy';
+COMMENT ON FUNCTION kafka.relay_format_partitioning(jsonb, text) IS 'internal: the partition key of a copy';
 
 CREATE FUNCTION kafka.relay_format_bound(parent regclass, received jsonb) RETURNS text
 LANGUAGE plpgsql STABLE SET search_path = pg_catalog, pg_temp AS $$

@@ -95,7 +95,8 @@ CREATE FUNCTION kafka.relay_create_table(received jsonb) RETURNS regclass
 LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
 DECLARE
 	name text := format('%I.%I', received ->> 'schema', received ->> 'name');
-	forbids_keys boolean := received @> '{"partitioning": {"portable": false}}';
+	partitioning jsonb := kafka.relay_fit_partitioning(received);
+	forbids_keys boolean := partitioning @> '{"portable": false}' IS TRUE;
 	parents regclass[] := CASE WHEN forbids_keys THEN '{}' ELSE kafka.relay_list_parents(received) END;
 BEGIN
 	PERFORM kafka.relay_free_name(received ->> 'schema', received ->> 'name', NULL);
@@ -109,7 +110,7 @@ BEGIN
 					FROM jsonb_array_elements(received -> 'columns') WITH ORDINALITY a (c, place)),
 				CASE WHEN NOT forbids_keys THEN kafka.relay_format_key('PRIMARY KEY', received -> 'primary_key') END),
 				'INHERITS (' || nullif(array_to_string(parents, ', '), '') || ')') END,
-		kafka.relay_format_partitioning(received -> 'partitioning'));
+		kafka.relay_format_partitioning(partitioning, received ->> 'name'));
 	EXECUTE format('ALTER TABLE %s OWNER TO kafka_relay', name);
 	RETURN name::regclass;
 END $$;
@@ -250,13 +251,14 @@ DECLARE
 BEGIN
 	SELECT * INTO known FROM kafka.relay_table WHERE source_oid = (received ->> 'oid')::oid FOR UPDATE;
 	is_new := NOT FOUND;
+	received := kafka.relay_drop_repeats(received);
 	notes := kafka.relay_date_table(known."table", known.description, received)
 		|| jsonb_strip_nulls(jsonb_build_object('missing_types', missing, 'twin', known.description -> 'twin'));
 	plan := kafka.relay_plan_copy(known."table", known.description, received, missing);
 
 	-- A type may be created at any moment.  If the steps above have found it, this one finds it too.
 	PERFORM kafka.relay_restore_columns(kafka.relay_list_parents(received)) WHERE received ? 'parents';
-	known := kafka.relay_shape_copy(known, plan.shape, plan.obstacle IS NOT NULL);
+	known := kafka.relay_shape_copy(known, kafka.relay_add_inherited(plan.shape), plan.obstacle IS NOT NULL);
 	PERFORM kafka.relay_give_equalities(received);
 	PERFORM kafka.relay_subscribe(known."table", plan.applies) WHERE plan.applies IS NOT NULL;
 	PERFORM kafka.relay_warn_unpublished(known."table")

@@ -37,6 +37,24 @@ LANGUAGE sql STABLE SET search_path = pg_catalog, pg_temp AS $$
 $$;
 COMMENT ON FUNCTION kafka.relay_format_type(jsonb) IS 'internal: the type of a copy''s column';
 
+-- Returns a type, and the types of its elements, bounds and attributes.
+CREATE FUNCTION kafka.relay_list_parts(whole regtype) RETURNS TABLE (type regtype, typtype "char", typnamespace oid)
+LANGUAGE plpgsql STABLE SET search_path = pg_catalog, pg_temp AS $$
+DECLARE
+	t pg_type := (SELECT p FROM pg_type p WHERE oid = whole);
+BEGIN
+	RETURN QUERY
+	SELECT whole, t.typtype, t.typnamespace
+	UNION ALL
+	SELECT p.* FROM (
+		SELECT t.typbasetype WHERE t.typtype = 'd'
+		UNION SELECT oid FROM pg_type WHERE oid = t.typelem AND typarray = whole
+		UNION SELECT rngsubtype FROM pg_range WHERE whole::oid IN (rngtypid, rngmultitypid)
+		UNION SELECT atttypid FROM pg_attribute WHERE attrelid = t.typrelid AND attnum > 0 AND NOT attisdropped
+	) inner_types (id), kafka.relay_list_parts(id) p;
+END $$;
+COMMENT ON FUNCTION kafka.relay_list_parts(regtype) IS 'internal: the types that a type is made of';
+
 CREATE FUNCTION kafka.relay_follow_labels(enum regtype, earlier jsonb, labels jsonb) RETURNS void
 LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
 DECLARE
@@ -80,6 +98,17 @@ LANGUAGE sql SET search_path = pg_catalog, pg_temp AS $$
 $$;
 COMMENT ON FUNCTION kafka.relay_doubt_values(regtype, jsonb, jsonb) IS 'internal: has the users of a type compared';
 
+-- A range refuses bounds that are out of order.  If the relay lacks the source's locale, ICU's is the nearest one.
+CREATE FUNCTION kafka.relay_find_collation(locale text) RETURNS text
+LANGUAGE sql STABLE STRICT SET search_path = pg_catalog, pg_temp AS $$
+	SELECT found::text
+	FROM unnest(ARRAY[locale, split_part(locale, '.', 1),
+			replace(regexp_replace(locale, '(\.|@|-u-|-x-icu).*', ''), '_', '-') || '-x-icu'])
+		WITH ORDINALITY n (name, place), to_regcollation('pg_catalog.' || quote_ident(name)) found
+	WHERE found IS NOT NULL ORDER BY place LIMIT 1
+$$;
+COMMENT ON FUNCTION kafka.relay_find_collation(text) IS 'internal: the collation of a range of strings';
+
 -- A type that is made of a missing one isn't created.  The description of each table that needs it brings it again.
 -- A range is created under a random name, because its functions keep that name and could be in the way of a later one.
 CREATE FUNCTION kafka.relay_follow_type(received jsonb) RETURNS void
@@ -111,7 +140,8 @@ BEGIN
 		PERFORM kafka.relay_free_name(received ->> 'schema', received ->> 'name', NULL);
 		EXECUTE CASE received ->> 'kind'
 			WHEN 'd' THEN format('CREATE DOMAIN %s AS %s', name, format_type(base, (received ->> 'typmod')::integer))
-			WHEN 'r' THEN format('CREATE TYPE %s AS RANGE (subtype = %s)', name, base)
+			WHEN 'r' THEN format('CREATE TYPE %s AS RANGE (subtype = %s%s)', name, base,
+				', collation = ' || kafka.relay_find_collation(received ->> 'collation'))
 			WHEN 'c' THEN format('CREATE TYPE %s AS ()', name)
 			WHEN 'e' THEN format('CREATE TYPE %s AS ENUM (%s)', name, (
 				SELECT string_agg(quote_literal(l ->> 'label'), ', ' ORDER BY place)
