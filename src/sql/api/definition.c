@@ -28,6 +28,7 @@
 #include "server/catalog/dated_rules.h"
 #include "server/catalog/members.h"
 #include "server/catalog/proposals.h"
+#include "server/catalog/relay_copies.h"
 #include "server/catalog/removal.h"
 #include "server/catalog/scout.h"
 #include "server/oids.h"
@@ -121,6 +122,7 @@ warn_of_publication(const TkDefinition *d)
 		ereport(WARNING,
 				(errmsg("publication \"%s\" has tables without a replica identity: %s", d->publication, names.data),
 				 errdetail("PostgreSQL refuses their UPDATEs and DELETEs while it publishes them."),
+				 tk_has_relay() ? errhint("Give them a primary key or REPLICA IDENTITY FULL at the source.") :
 				 errhint("If they can't get a primary key, %s gives them another replica identity.",
 						 tk_propose_pipeline_options(d, "{\"set_replica_identity\": true}"))));
 }

@@ -30,7 +30,6 @@
 #include "records/envelope/encode_row.h"
 #include "records/route.h"
 #include "server/catalog/members.h"
-#include "server/catalog/relay_copies.h"
 #include "server/locks.h"
 #include "server/oids.h"
 #include "server/pg_compat.h"
@@ -244,7 +243,7 @@ tk_check_replica_identity(const char *pipeline, Oid relid, int operations)
 						tk_qualified_name(lacking), pipeline),
 				 errdetail("PostgreSQL would refuse every UPDATE and DELETE of the table."),
 				 errhint("If it can't get a primary key, use %s%s.",
-						 tk_propose_wider_identity(lacking), tk_is_relay_copy(lacking) ? " at the source" : "")));
+						 tk_propose_wider_identity(lacking), tk_where_to_alter(lacking))));
 }
 
 bool
@@ -698,7 +697,8 @@ check_default_key(const TkDefinition *d, const Publication *publication, Oid rel
 				 errdetail("PostgreSQL doesn't publish generated columns, and columns that a column list leaves out."),
 				 get_attgenerated(relid, get_attnum(relid, column)) == ATTRIBUTE_GENERATED_STORED ?
 				 errhint("Set the pipeline's option generated_columns to true.") :
-				 errhint("Use ALTER TABLE %s REPLICA IDENTITY USING INDEX <an index of published columns>.", tk_qualified_name(relid))));
+				 errhint("Use ALTER TABLE %s REPLICA IDENTITY USING INDEX <an index of published columns>%s.",
+						 tk_qualified_name(relid), tk_where_to_alter(relid))));
 }
 
 /* Only the encoder knows what a format makes of names, so it plans the table's keys. */
@@ -834,7 +834,7 @@ tk_check_key(const TkDefinition *d, Oid relid, List *keys, int operations, int e
 					(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
 					 errmsg("key column \"%s\" of table %s is not in its replica identity", name, tk_qualified_name(relid)),
 					 errdetail("PostgreSQL doesn't log it for a DELETE, so the record would have no key."),
-					 errhint("Use %s.", tk_propose_wider_identity(relid))));
+					 errhint("Use %s%s.", tk_propose_wider_identity(relid), tk_where_to_alter(relid))));
 	}
 	relation_close(rel, AccessShareLock);
 }

@@ -20,6 +20,7 @@
 #include "utils/syscache.h"
 
 #include "server/catalog/catalog.h"
+#include "server/catalog/relay_copies.h"
 #include "server/catalog/statement.h"
 #include "server/pg_compat.h"
 #include "server/table/identity.h"
@@ -184,6 +185,12 @@ bool
 tk_may_get_full_identity(Oid leaf)
 {
 	return !TK_PUBLISHES_GENERATED || !tk_test_relation(leaf, has_generated_column);
+}
+
+const char *
+tk_where_to_alter(Oid relid)
+{
+	return tk_is_relay_copy(relid) ? " at the source" : "";
 }
 
 char *

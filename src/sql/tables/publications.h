@@ -57,4 +57,7 @@ extern bool tk_may_get_full_identity(Oid leaf);
 /* For a hint: returns the ALTER TABLE that lets the replica identity log more columns, and keeps the table writable. */
 extern char *tk_propose_wider_identity(Oid leaf);
 
+/* Returns the words that follow such a statement in a hint: none, or for a relay's copy where to run it. */
+extern const char *tk_where_to_alter(Oid relid);
+
 #endif							/* TK_PUBLICATIONS_H */

@@ -350,9 +350,9 @@ check_identity_of(const TkDefinition *d, Oid published, Relation rel, List *colu
 				 errmsg("pipeline \"%s\" can't select rows by column \"%s\" of table %s, which is not in its replica identity",
 						d->name, name, tk_qualified_name(relid)),
 				 errdetail(WOULD_REFUSE),
-				 errhint("Use ALTER TABLE %s REPLICA IDENTITY %s.", tk_qualified_name(relid),
+				 errhint("Use ALTER TABLE %s REPLICA IDENTITY %s%s.", tk_qualified_name(relid),
 						 columns == NIL && tk_may_get_full_identity(relid) ? "FULL" :
-						 "USING INDEX <an index that has the column>")));
+						 "USING INDEX <an index that has the column>", tk_where_to_alter(relid))));
 		return false;
 	}
 	return true;

@@ -16,6 +16,7 @@
 
 #include "kafka/wire/kafka_survey.h"
 #include "server/catalog/members.h"
+#include "server/catalog/relay_copies.h"
 #include "server/runtime/entries.h"
 #include "server/runtime/permit.h"
 #include "server/table/leaves.h"
@@ -142,5 +143,5 @@ tk_warn_of_compaction(const TkDefinition *d, Oid relid)
 				 table->options->undeliverable == TK_UNDELIVERABLE_DEAD_LETTER ?
 				 errdetail(TK_KEYLESS_DETAIL " Each becomes a dead letter.") :
 				 errdetail(TK_KEYLESS_DETAIL " The first one stops pipeline \"%s\".", d->name),
-				 errhint(TK_KEYLESS_HINT)));
+				 errhint("%s", tk_direct_hint_to_source(relid, TK_KEYLESS_HINT))));
 }

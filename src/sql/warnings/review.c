@@ -29,6 +29,12 @@
 #include "sql/tables/selection.h"
 #include "sql/warnings/review.h"
 
+const char *
+tk_suggest_altering(Oid relid, const char *clause)
+{
+	return tk_direct_hint_to_source(relid, psprintf("Use ALTER TABLE %s %s.", tk_qualified_name(relid), clause));
+}
+
 /* The WAL has the rows of neither foreign nor unlogged partitions. */
 static void
 review_partition(TkReview *review)
@@ -44,7 +50,7 @@ review_partition(TkReview *review)
 					   foreign ? psprintf("Send them from the server that stores them. Then %s.",
 										  tk_propose_dismissal(review->table->d, TK_WARNING_PARTITION_NOT_SENT,
 															   review->table->relid)) :
-					   psprintf("Use ALTER TABLE %s SET LOGGED.", tk_qualified_name(RelationGetRelid(review->member))));
+					   tk_suggest_altering(RelationGetRelid(review->member), "SET LOGGED"));
 }
 
 /*
@@ -66,7 +72,7 @@ review_copy(TkReview *review)
 		tk_add_finding(review, TK_WARNING_NO_KEY,
 					   psprintf("table %s has no replica identity at the source, so its updates and deletes "
 								"are not sent", tk_qualified_name(relid)),
-					   psprintf("Use ALTER TABLE %s ADD PRIMARY KEY (<columns>).", tk_qualified_name(relid)));
+					   tk_suggest_altering(relid, TK_ADD_PRIMARY_KEY));
 }
 
 /* The events of an outbox lack nothing, because the relay stops if they need such a column. */
@@ -117,8 +123,6 @@ tk_add_finding(TkReview *review, TkWarningKind kind, const char *reason, const c
 	part.is_ignored = (review->table->entry->ignored_warnings & TK_WARNING_BIT(kind)) != 0;
 	if (part.is_ignored && !tk_tells_of_hidden_key(kind, reason))
 		return;
-	if (kind != TK_WARNING_NOT_SENT && strstr(hint, "ALTER TABLE") != NULL)
-		part.hint = tk_direct_hint_to_source(RelationGetRelid(review->member), hint);
 	foreach(lc, review->findings)
 	{
 		if (((TkWarning *) lfirst(lc))->kind == kind)

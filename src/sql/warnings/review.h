@@ -67,4 +67,9 @@ extern const char *tk_suggest_full_identity(const TkReview *review, const char *
 /* Does the child's replica identity include all columns of the parent's row filter? */
 extern bool tk_logs_filtered_columns(const TkSentTable *parent, Relation child);
 
+/* Returns a hint to alter the table, which for a relay's copy sends the user to the source. */
+extern const char *tk_suggest_altering(Oid relid, const char *clause);
+
+#define TK_ADD_PRIMARY_KEY "ADD PRIMARY KEY (<columns>)"
+
 #endif							/* TK_REVIEW_H */

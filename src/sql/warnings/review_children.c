@@ -76,7 +76,7 @@ review_identity(TkReview *review)
 		tk_add_finding(review, TK_WARNING_CHILD_IDENTITY,
 					   psprintf("%s %s, so its deletes don't reach the topic of table %s", name, problem,
 								tk_qualified_name(review->table->relid)),
-					   psprintf("Use ALTER TABLE %s REPLICA IDENTITY FULL.", name));
+					   tk_suggest_altering(RelationGetRelid(child), "REPLICA IDENTITY FULL"));
 }
 
 /*

@@ -68,7 +68,7 @@ suggest_wider_key(const TkReview *review)
 	const TkSentTable *table = review->table;
 
 	if (review->member->rd_rel->relispartition && table->entry->settings.nkeys == 0)
-		return psprintf("Use ALTER TABLE %s ADD PRIMARY KEY (<columns>).", tk_qualified_name(table->relid));
+		return tk_suggest_altering(table->relid, TK_ADD_PRIMARY_KEY);
 	return psprintf("No index spans these tables. If the application keeps the key unique, %s.",
 					tk_propose_dismissal(table->d, TK_WARNING_KEY_NOT_UNIQUE, table->relid));
 }
@@ -90,12 +90,19 @@ review_uniqueness(TkReview *review, const List *key)
 	if (uniqueness == TK_UNIQUE_UNLESS_NULL)
 	{
 		cause = "its unique index takes any number of rows with a null";
-		remedy = psprintf("Use ALTER TABLE %s %s.", member, format_key(key, "ALTER ", " SET NOT NULL"));
+		remedy = tk_suggest_altering(RelationGetRelid(review->member), format_key(key, "ALTER ", " SET NOT NULL"));
 	}
 	else if (uniqueness == TK_UNIQUE_IN_LEAF)
 	{
 		cause = psprintf("it is unique only within %s", member);
 		remedy = suggest_wider_key(review);
+	}
+	else if (tk_is_relay_copy(RelationGetRelid(review->member)))
+	{
+		/* An index on the copy would refuse rows that the source has, and the source's other indexes aren't copied. */
+		cause = "neither its primary key nor its replica identity covers it";
+		remedy = psprintf("If a unique index at the source keeps the key unique, %s. Create no index on the relay.",
+						  tk_propose_dismissal(review->table->d, TK_WARNING_KEY_NOT_UNIQUE, review->table->relid));
 	}
 	else
 	{
@@ -165,12 +172,6 @@ review_types(TkReview *review, const List *key)
 	}
 }
 
-static char *
-suggest_primary_key(Oid relid)
-{
-	return psprintf("Use ALTER TABLE %s ADD PRIMARY KEY (<columns>).", tk_qualified_name(relid));
-}
-
 /*
  * Returns the hint for a missing or unfit replica identity.  FULL is proposed only where it helps: PostgreSQL refuses
  * it with a column list, and it gives no key to a table that has none.
@@ -182,7 +183,7 @@ suggest_identity(Relation member, const TkMembership *membership)
 	const char *key = "Add a primary key";
 
 	if (membership->columns == NIL && by_default && tk_primary_key(member) == NIL)
-		return suggest_primary_key(RelationGetRelid(member));
+		return psprintf("Use ALTER TABLE %s " TK_ADD_PRIMARY_KEY ".", tk_qualified_name(RelationGetRelid(member)));
 	if (membership->columns == NIL)
 		return psprintf("Use %s.", tk_propose_wider_identity(RelationGetRelid(member)));
 	if (!by_default)
@@ -262,7 +263,7 @@ review_identity(TkReview *review, TkWarningKind kind)
 			cause = "it has no replica identity";
 		hint = lacking || withheld ? NULL : suggest_columns(review, membership);
 		if (hint == NULL)
-			hint = suggest_identity(review->member, membership);
+			hint = tk_direct_hint_to_source(member, suggest_identity(review->member, membership));
 	}
 	else if (withheld && !tk_is_table_of(table->relid, table->d->owner))
 	{
@@ -285,10 +286,11 @@ const char *
 tk_suggest_full_identity(const TkReview *review, const char *otherwise)
 {
 	const TkSentTable *table = review->table;
+	Oid			member = RelationGetRelid(review->member);
 
 	if (tk_column_list(table->relid, tk_publication_of_table(table->d, table->relid)) != NULL)
-		return otherwise;
-	return psprintf("Use %s.", tk_propose_wider_identity(RelationGetRelid(review->member)));
+		return tk_direct_hint_to_source(member, otherwise);
+	return tk_direct_hint_to_source(member, psprintf("Use %s.", tk_propose_wider_identity(member)));
 }
 
 /*
@@ -339,7 +341,7 @@ tk_review_key(TkReview *review)
 			tk_add_finding(review, TK_WARNING_NO_KEY,
 						   psprintf("updates and deletes of table %s are sent without a key",
 									tk_qualified_name(member)),
-						   suggest_primary_key(member));
+						   tk_suggest_altering(member, TK_ADD_PRIMARY_KEY));
 		return;
 	}
 	if (unlogged != NULL)
