@@ -161,7 +161,8 @@ kerberos:
 	@test/install kerberos && TK_KERBEROS=1 test/check tap login/locked_kerberos.pl
 
 patroni:
-	@test/install patroni && TK_PATRONI=1 TK_TEST_LIMIT=3000 test/check tap failover/patroni.pl manual/patroni_steps.pl
+	@test/install patroni && TK_PATRONI=1 TK_TEST_LIMIT=3000 test/check tap failover/patroni.pl \
+		manual/patroni_steps.pl managed/relay_patroni.pl
 
 monitoring:
 	@test/install monitoring && TK_MONITORING=1 test/check tap monitoring/prometheus.pl \

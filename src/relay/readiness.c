@@ -49,24 +49,28 @@
 
 /*
  * Each row is a reason why the slot would not survive a failover.  A standby shows by its slot or by its walsender, and
- * its settings by their effects.
+ * its settings by their effects.  Neon's storage has two physical slots and a walsender.
  */
 #define FIND_FAILOVER_RISKS \
 	"WITH standbys AS (SELECT s.* FROM pg_replication_slots s FULL JOIN pg_stat_replication w ON w.pid = active_pid " \
 	"WHERE coalesce(slot_type = 'physical' AND NOT temporary, " \
 	"(SELECT datid IS NULL FROM pg_stat_get_activity(w.pid))) " \
-	"AND coalesce(application_name, '') !~ '^(pg_basebackup|pg_receivewal|barman)') " \
+	"AND coalesce(application_name, '') !~ '^(pg_basebackup|pg_receivewal|barman|walproposer)' " \
+	"AND coalesce(slot_name, '') NOT IN ('wal_proposer_slot', 'wal_retention_slot')) " \
 	"SELECT reason, hint FROM current_setting('synchronized_standby_slots', true) awaited, LATERAL (VALUES " \
 	"(awaited IS NULL, 'Before version 17, PostgreSQL does not copy slots to standbys.', " \
 	"'Upgrade the source, unless its provider, Patroni or pg_failover_slots copies the slot.'), " \
 	"(awaited IS NOT NULL AND NOT EXISTS (SELECT FROM pg_stat_activity WHERE application_name ~ 'slotsync worker$'), " \
 	"'No standby synchronizes slots.', 'On the standby, set sync_replication_slots = on, hot_standby_feedback = on " \
-	"and primary_slot_name, and put a dbname into primary_conninfo.'), " \
+	"and primary_slot_name, and put a dbname into primary_conninfo (rds.logical_slot_sync_dbname at Amazon).'), " \
 	"(awaited = '', 'The relay can get ahead of the standby.', " \
 	"'At the source, set synchronized_standby_slots to ' || " \
 	"coalesce((SELECT quote_literal(string_agg(slot_name, ', ')) FROM standbys WHERE active), " \
-	"'the slot of the standby') || '.')" \
+	"'the slot of the standby') || '. Name only standbys that you would promote, because the relay waits for each.')" \
 	") c (lacks, reason, hint) WHERE lacks AND EXISTS (TABLE standbys)"
+
+/* Every role can see the names of Patroni's sessions.  Its configuration is not in the database. */
+#define FIND_PATRONI "SELECT FROM pg_stat_activity WHERE application_name ~ '^Patroni( |$)'"
 
 #define FIND_NAMESAKES(more) \
 	"SELECT active OR database <> current_database() FROM pg_replication_slots WHERE slot_name = 'kafka_relay_NAME' " \
@@ -152,6 +156,13 @@ warn_of_risks(TkSource *source, const TkRelay *relay)
 						relay->name),
 				 errdetail_internal("%s", tk_text_at(risks, i, 0)),
 				 errhint("%s", tk_text_at(risks, i, 1))));
+	if (tk_source_query(source, FIND_PATRONI, TK_NO_ARGS).nrows > 0)
+		ereport(WARNING,
+				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
+				 errmsg("Patroni manages the source, and may drop the slot of relay \"%s\"", relay->name),
+				 errdetail("Patroni drops inactive slots that its configuration lacks, so a restart can lose changes."),
+				 errhint("Unless that configuration covers the slot, add {name: %s} to ignore_slots with "
+						 "patronictl edit-config.", relay->prefix)));
 	if (fault != NULL)
 		ereport(WARNING, (errmsg("relay \"%s\": %s", relay->name, fault), errhint("%s", hint)));
 }
