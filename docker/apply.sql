@@ -183,12 +183,19 @@ CREATE PROCEDURE pg_temp.choose_options() LANGUAGE sql AS $$
 		pg_temp.merge(defaults, pg_temp.merge(coalesce(pg_temp.recall() -> 'RELAY_CONNECTOR', '{}'), given)))
 $$;
 
+-- Fails for the missing items that match a pattern, and logs that the messages of a connector would end.
 CREATE PROCEDURE pg_temp.check_pipeline(name name, options jsonb, items text) LANGUAGE plpgsql AS $$
 DECLARE
 	lacks text;
+	messages text;
 BEGIN
-	SELECT string_agg(concat_ws(E'\n', item || ': ' || c.found, hint), E'\n') INTO lacks
-	FROM kafka.check('events', name, options => options) c WHERE state = 'missing' AND item ~ items;
+	SELECT string_agg(shown, E'\n') FILTER (WHERE state = 'missing' AND item ~ items),
+		min(shown) FILTER (WHERE item ^@ 'messages in topic ')
+	INTO lacks, messages
+	FROM kafka.check('events', name, options => options) c, concat_ws(E'\n', item || ': ' || c.found, hint) shown;
+	IF messages IS NOT NULL THEN
+		RAISE WARNING '%', messages;
+	END IF;
 	IF lacks IS NOT NULL THEN
 		RAISE 'pipeline "%" could not start', name USING DETAIL = lacks;
 	END IF;
@@ -327,9 +334,13 @@ DECLARE
 	w wanted := (SELECT wanted FROM wanted);
 BEGIN
 	PERFORM kafka.relay_note_start(w.name);
-	IF w.start_offset <> '' AND EXISTS (SELECT FROM kafka.takeover JOIN kafka.pipeline p USING (pipeline_id)
+	IF NOT EXISTS (SELECT FROM kafka.takeover JOIN kafka.pipeline p USING (pipeline_id)
 		WHERE p.name = w.name AND start_lsn = '0/0')
 	THEN
+		RETURN;
+	ELSIF w.start_offset = '' THEN
+		CALL pg_temp.check_pipeline(w.name, '{}', NULL);
+	ELSE
 		CALL pg_temp.check_pipeline(w.name, '{}', '^keys');
 		PERFORM kafka.alter_pipeline(w.name, jsonb_build_object('start_offset', w.start_offset));
 	END IF;

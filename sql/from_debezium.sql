@@ -373,6 +373,13 @@ SET ROLE regress_translator;
 SELECT count(*) FROM kafka.from_debezium(:'config', 'kafka');
 RESET ROLE;
 
+-- The script names the topic of messages, unless the connector sends none.
+SELECT coalesce(substring(regexp_replace(pg_temp.script(lines), '\n--\s+', ' ', 'g')
+	from 'emit_message\(\) to the topic (\S+)\.'), 'none')
+FROM unnest(ARRAY['topic.delimiter=_', 'message.prefix.exclude.list=beat', 'message.prefix.exclude.list=.*',
+	E'transforms=r\ntransforms.r.type=org.apache.kafka.connect.transforms.RegexRouter\n'
+	'transforms.r.regex=regress_dbz(.*)\ntransforms.r.replacement=regress_routed$1']) lines;
+
 -- A catalog without column_rules gets masks, or lists of today's columns if a pattern could match later ones.
 DROP EXTENSION transactional_kafka CASCADE;
 DROP TABLE shop.parts, shop.pairs;

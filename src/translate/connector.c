@@ -143,6 +143,8 @@ tk_report_idle_pattern(TkConnector *c, const char *name, const char *pattern, in
 		ereport(WARNING,
 				(errmsg("pattern %d of %s matches no %s, so it hides nothing", number,
 						tk_show_setting(tk_find_setting(c, name)), what),
+				 c->source != NULL ?
+				 errdetail("The relay knows only its copies and the tables of the connector's publication.") : 0,
 				 errhint("Check its spelling before you run the script. A pattern must match the whole name.")));
 }
 

@@ -72,6 +72,7 @@ typedef struct TkConnector
 	bool		transaction_metadata;
 	const char *publication;	/* the connector's; NULL: the pipeline makes its own */
 	const char *slot;			/* the connector's; NULL: the pipeline takes nothing over */
+	bool		uses_pgoutput;
 	bool		lacks_slot;		/* the connector's does not exist */
 	Jsonb	   *source;			/* on a relay: what relay/inspection.c has found; otherwise NULL */
 	bool		via_root;		/* without a publication: partitions are sent as their root */

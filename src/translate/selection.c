@@ -13,6 +13,7 @@
 #include "utils/fmgrprotos.h"
 
 #include "server/catalog/members.h"
+#include "server/catalog/relay_copies.h"
 #include "server/catalog/statement.h"
 #include "server/options/options.h"
 #include "server/pg_compat.h"
@@ -202,6 +203,29 @@ report_idle_exclusions(TkConnector *c, const NameFilter *filter, const List *nam
 	}
 }
 
+/* The source also has tables without a copy: the relay's own two, and others in the connector's publication. */
+static void
+add_names_at_source(const TkConnector *c, List **schema_names, List **table_names)
+{
+	static TkStatement statement = {
+		"SELECT value ->> 'schema', key FROM jsonb_each($1 -> 'tables') UNION ALL "
+		"SELECT s, s || t FROM kafka.relay, concat('" TK_RELAY_PREFIX "', name) s, "
+		"unnest(ARRAY['.heartbeat', '.message']) t", 1, {JSONBOID}, NULL
+	};
+	Datum		source = JsonbPGetDatum(c->source);
+	Privileged	saved;
+	uint64		n;
+
+	tk_begin_privileged(&saved);
+	n = tk_execute(&statement, &source, NULL, true);
+	for (uint64 i = 0; i < n; i++)
+	{
+		*schema_names = lappend(*schema_names, SPI_getvalue(SPI_tuptable->vals[i], SPI_tuptable->tupdesc, 1));
+		*table_names = lappend(*table_names, SPI_getvalue(SPI_tuptable->vals[i], SPI_tuptable->tupdesc, 2));
+	}
+	tk_end_privileged(&saved);
+}
+
 /* A table that the publication lacks counts too, because a connector may have made it by these lists. */
 static void
 check_exclusions(TkConnector *c, const NameFilter *schemas, const NameFilter *tables)
@@ -220,6 +244,8 @@ check_exclusions(TkConnector *c, const NameFilter *schemas, const NameFilter *ta
 		schema_names = lappend(schema_names, table->schema);
 		table_names = lappend(table_names, psprintf("%s.%s", table->schema, table->table));
 	}
+	if (c->source != NULL)
+		add_names_at_source(c, &schema_names, &table_names);
 	report_idle_exclusions(c, schemas, schema_names, "schema with tables");
 	report_idle_exclusions(c, tables, table_names, "table");
 }
@@ -449,6 +475,9 @@ tk_translate_selection(TkConnector *c)
 	follow_names(c);
 	if (c->listed_by != NULL)
 		list_present_tables(c);
+	if (c->source != NULL)
+		tk_add_note(c, "A later table is sent only if the relay copies it. No warning names a table that the relay's "
+					"patterns leave out, so let them match all that the connector would capture.");
 	if (c->publication == NULL)
 		limit_to_inserts(c);
 	if (c->include != NIL)

@@ -96,7 +96,8 @@ find_slot_and_publication(TkConnector *c)
 
 	if (strlen(slot) >= NAMEDATALEN || slot[strspn(slot, SLOT_CHARACTERS)] != '\0')
 		tk_refuse_setting(c, "slot.name", "it is not the name of a replication slot");
-	if (strcmp(slot_plugin != NULL ? slot_plugin : plugin, "pgoutput") == 0)
+	c->uses_pgoutput = strcmp(slot_plugin != NULL ? slot_plugin : plugin, "pgoutput") == 0;
+	if (c->uses_pgoutput)
 		find_publication(c);
 
 	c->lacks_slot = slot_plugin == NULL;
@@ -157,6 +158,7 @@ tk_translate_source(TkConnector *c)
 	check_connector(c);
 	find_slot_and_publication(c);
 	translate_snapshot(c);
+	tk_add_note(c, "The connector's status and JMX metrics end. Move their alerts to the view kafka.pipelines.");
 	if (c->publication == NULL)
 		tk_add_option(c, NULL, "partitions", tk_write_string(c->via_root ? "root" : "leaf"));
 }

@@ -158,6 +158,21 @@ find_misorder(const TkTransform *transform, int before)
 	return NULL;
 }
 
+static bool
+passes_predicate(const TkTransform *transform, const char *topic)
+{
+	return transform->predicate == NULL || (tk_match_topic(transform->predicate, topic) != NIL) != transform->negated;
+}
+
+/* Returns the new name of a topic, or NULL unless the transformation is a router that matches it. */
+static const char *
+route_topic(const TkTransform *transform, const char *topic)
+{
+	List	   *groups = transform->replacement != NULL ? tk_match_topic(transform->regex, topic) : NIL;
+
+	return groups != NIL ? tk_fill_replacement(transform->replacement, groups) : NULL;
+}
+
 /* Notes which transformations apply to the records of a topic.  table: NULL for the topic of transactions. */
 static void
 follow_chain(TkConnector *c, const List *chain, const char *topic, TkCapturedTable *table)
@@ -170,11 +185,10 @@ follow_chain(TkConnector *c, const List *chain, const char *topic, TkCapturedTab
 	{
 		TkTransform *transform = (TkTransform *) lfirst(lc);
 		const char *misorder = table != NULL ? find_misorder(transform, before) : NULL;
-		List	   *groups;
+		const char *routed;
 
 		/* After EventRouter the topic depends on the row, so no predicate can be decided. */
-		if (transform->predicate != NULL && (table == NULL || !table->outbox) &&
-			(tk_match_topic(transform->predicate, topic) != NIL) == transform->negated)
+		if ((table == NULL || !table->outbox) && !passes_predicate(transform, topic))
 			continue;
 		if (misorder != NULL)
 			tk_refuse_setting(c, tk_setting_of(transform, "type"), "%s for table %s", misorder, table->qualified);
@@ -186,10 +200,10 @@ follow_chain(TkConnector *c, const List *chain, const char *topic, TkCapturedTab
 			transform->tables = lappend(transform->tables, table);
 			table->outbox |= transform->kind == TK_TRANSFORM_OUTBOX;
 		}
-		groups = transform->replacement != NULL ? tk_match_topic(transform->regex, topic) : NIL;
-		if (groups == NIL)
+		routed = route_topic(transform, topic);
+		if (routed == NULL)
 			continue;
-		topic = tk_fill_replacement(transform->replacement, groups);
+		topic = routed;
 		if (transform->key_members != NIL && (table == NULL || has_key_field))
 			tk_refuse_setting(c, tk_setting_of(transform, UNIQUENESS), "%s",
 							  table == NULL ? "the keys of the records BEGIN and END would lack the field" :
@@ -281,6 +295,28 @@ follow_transactions(TkConnector *c, const List *chain)
 	return strcmp(topic, usual) != 0 ? list_make1(tk_write_object(tk_write_rule(tk_quote_regex(usual), topic))) : NIL;
 }
 
+/* With pgoutput the connector sends messages without any setting.  It ignores topic.delimiter for their topic. */
+static void
+note_messages(TkConnector *c, const List *chain)
+{
+	const TkSetting *excluded = tk_find_setting(c, "message.prefix.exclude.list");
+	const char *topic = psprintf("%s.message", c->prefix);
+	const ListCell *lc;
+
+	if (!c->uses_pgoutput || (excluded != NULL && strcmp(excluded->value, ".*") == 0))
+		return;
+	foreach(lc, chain)
+	{
+		const char *routed = route_topic(lfirst(lc), topic);
+
+		if (routed != NULL && passes_predicate(lfirst(lc), topic))
+			topic = routed;
+	}
+	tk_add_note(c, psprintf("The connector sends the messages of pg_logical_emit_message() to the topic %s. THE "
+							"PIPELINE DOES NOT SEND THEM. If consumers need them, write them to an outbox table%s.",
+							topic, c->source != NULL ? " at the source" : ", or call kafka.produce()"));
+}
+
 /* For a transformation that becomes options of the pipeline.  Returns whether it applies to the tables of changes. */
 static bool
 applies_to_all(TkConnector *c, const TkTransform *transform)
@@ -368,6 +404,7 @@ tk_translate_transforms(TkConnector *c)
 	foreach(lc, c->tables)
 		follow_chain(c, chain, name_topic(c, lfirst(lc)), lfirst(lc));
 	rules = list_concat(rules, collect_rules(chain));
+	note_messages(c, chain);
 
 	c->old_rows = true;
 	foreach(lc, chain)

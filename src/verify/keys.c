@@ -35,6 +35,7 @@
 #include "server/runtime/process.h"
 #include "server/table/leaves.h"
 #include "verify/keys.h"
+#include "verify/message_topic.h"
 #include "verify/reading.h"
 
 #define SAMPLED_RECORDS 1000
@@ -597,9 +598,17 @@ bool
 tk_compare_keys(TkKeyCheck *request)
 {
 	int64		until_us = tk_deadline_in(TK_KEY_CHECK_MS);
+	List	   *topics = list_topics(request);
+	List	   *names = NIL;
 	ListCell   *lc;
 
-	foreach(lc, list_topics(request))
+	StartTransactionCommand();
+	foreach(lc, topics)
+		names = lappend(names, ((KeyedTopic *) lfirst(lc))->name);
+	tk_check_message_topic(request, names);
+	CommitTransactionCommand();
+
+	foreach(lc, topics)
 	{
 		bool		answers;
 

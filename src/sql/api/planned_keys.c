@@ -31,7 +31,7 @@ make_request(const TkDefinition *d, const List *choices)
 	int			leaves = list_length(tk_published_leaves(d));
 	TkKeyCheck	request = {
 		.database = MyDatabaseId,.owner = d->owner,.server = d->server,.publication = d->publication_oid,
-		.pipeline_id = d->pipeline_id,.ntables = list_length(choices),.max_rows = Min(leaves + 2, ROWS_MAX)
+		.pipeline_id = d->pipeline_id,.ntables = list_length(choices),.max_rows = Min(leaves + 3, ROWS_MAX)
 	};
 	StringInfoData options;
 	dsm_segment *segment;

@@ -21,6 +21,7 @@ my %options = (
 	column_defaults => 'replace_null');
 
 create_topic($topic, { partitions => 4 });
+create_topic('moved.message', { partitions => 1 });
 query($node, <<'SQL');
 CREATE TABLE orders (id serial PRIMARY KEY, version int NOT NULL DEFAULT 0);
 CREATE TABLE audit (id serial PRIMARY KEY);
@@ -40,17 +41,19 @@ COMMIT;
 SQL
 
 # A transaction has 14 records. So after the snapshot and 40 transactions the connector stops amid the rows of a COPY.
+# One more record is a message.
 my $limit = 50 + 40 * 14 + 5;
 $worker->start(
 	$node,
 	{ name => 'moved', 'topic.prefix' => 'moved', 'publication.name' => 'dbz',
 		'table.include.list' => 'public.orders' },
-	broker => broker(), limit => $limit);
+	broker => broker(), limit => $limit + 1);
 $worker->await_streaming;
+query($node, q(SELECT pg_logical_emit_message(true, 'app', 'an event')));
 my $load = IPC::Run::start(
 	[ qw(pgbench -n -c 3 -T 600 -R), by_tier(15, 60), '-f', $script, $node->connstr('postgres') ],
 	'<', \undef, '>&', \my $output);
-$worker->await_records($limit);
+$worker->await_records($limit + 1);
 
 create_server($node);
 wait_until { consume($topic) == $limit } 'the records of the connector';
@@ -60,6 +63,8 @@ like(check_takeover($node, 'moved', '^(slot|keys)', %options),
 like(check_takeover($node, 'moved', '^keys', %options, column_defaults => 'none'),
 	qr/^missing: (\d+) of \1 keys would have other bytes; the topic has .*"default":0.*, and the pipeline would write/,
 	'... and other ones if their schema lacks the default');
+like(check_takeover($node, 'moved', '^messages', %options), qr/^warning: /,
+	'it also finds the message, which the connector has sent without any setting');
 
 my $offset = $worker->stop;
 note "offset: $offset";

@@ -108,6 +108,21 @@ is(keys_of('kc_json', 'days'),
 	'missing: 1 of its newest 11 records are in another partition than the pipeline would choose',
 	'another partitioner');
 
+sub check_messages { return check_takeover($node, 'kc_json', '^messages', include => ['public.log'], @_); }
+
+sub route { return (topic_rules => [ { pattern => $_[0], topic => $_[1] } ]); }
+
+is(check_messages(), '', 'without a topic of messages there is no row about them');
+create_topic('kc_json.message', { partitions => 1 });
+is(check_messages(), '', '... nor with an empty one');
+plant('kc_json.message', { key => '{"prefix":"app"}', value => '{"op":"m"}' });
+like(check_messages(topic_delimiter => '_'), qr/^warning: .*pg_logical_emit_message/,
+	'a message gets a warning, whatever the delimiter');
+like(check_messages(topic_prefix => 'kc_routed', route('kc_routed(.*)', 'kc_json\1')), qr/^warning: /,
+	'... also after a router');
+like(check_messages(route('.*log', 'kc_json.message')), qr/^ok: .*other records/,
+	"... but a table's records are not taken for messages");
+
 my $session = $node->background_psql('postgres');
 $session->query_safe('BEGIN; LOCK TABLE parts_1');
 like(keys_of('kc_json', 'parts'), qr/^warning: they can't be compared: .*lock timeout/,

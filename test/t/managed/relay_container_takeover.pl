@@ -39,6 +39,8 @@ value.converter.schemas.enable=false
 END
 create_topic($topic, { partitions => 1 });
 kcat_write(broker(), $topic, qq({"id":1}|{"op":"c","after":{"id":1}}\n), '-K|');
+create_topic('crated.message', { partitions => 1 });
+kcat_write(broker(), 'crated.message', qq({"op":"m"}\n));
 
 my $masks = '"tables": {"orders": {"mask": {"email": "omit"}}}, '
   . '"column_rules": [{"pattern": ".*pin", "mask": "omit"}, {"pattern": ".*", "mask": "none"}]';
@@ -57,6 +59,7 @@ $container->start;
 $container->health_becomes(qr/^0: healthy\n.*pipeline "relay": running: waits for the connector's offset/s,
 	'the pipeline waits');
 like($container->read_log, qr/RELAY_CONNECTOR is translated.*isolation.level=read_committed/s, 'the log has the notes');
+like($container->read_log, qr/WARNING: +messages in topic crated.message: .*has records/, '... and warns of messages');
 
 query($source, 'INSERT INTO orders DEFAULT VALUES') foreach 2 .. 3;
 my $offset = JSON::PP::encode_json((grep { $_->{messageType} eq 'COMMIT' } list_offsets($source))[-1]);

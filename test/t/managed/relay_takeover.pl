@@ -26,7 +26,9 @@ CREATE PUBLICATION inserts FOR TABLE orders WITH (publish = 'insert');
 SELECT pg_create_logical_replication_slot('debezium', 'pgoutput');
 INSERT INTO orders VALUES (1);
 SQL
-create_relay($relay, 'heir', $source, q(exclude => 'public\.uncopied'));
+query($source, "SELECT pg_create_physical_replication_slot('wal_${_}_slot')") foreach qw(proposer retention);
+unlike(try_sql($relay, "CALL kafka.create_relay('heir', " . quote(address_of($source)) . ", exclude => '.*uncopied')"),
+	qr/ERROR|standby|Patroni/, "Neon's own slots are not taken for standbys");
 
 sub translate
 {
@@ -35,7 +37,7 @@ sub translate
 		'topic.prefix' => 'heir', 'publication.name' => 'dbz', 'database.dbname' => 'postgres', @_ });
 	my (undef, $script, $error) = $relay->psql('postgres', "SELECT kafka.from_debezium('$config', 'kafka')");
 
-	return $script || $error;
+	return $error . $script;
 }
 
 sub create
@@ -64,6 +66,15 @@ like(translate('publication.name' => 'wide'), qr/table public.uncopied, but the 
 	'... a table without a copy');
 like(translate('publication.name' => 'wide', 'table.exclude.list' => 'public.uncopied'), qr/CALL kafka.create_pipeline/,
 	"... unless the connector doesn't capture it");
+unlike(translate('publication.name' => 'wide', 'schema.exclude.list' => 'kafka_relay_.*',
+		'table.exclude.list' => 'public.uncopied,kafka_relay_heir.heartbeat'),
+	qr/WARNING: |ERROR: /, 'patterns may exclude tables that only the source has');
+like(translate('schema.exclude.list' => 'kafka_rely_.*'), qr/WARNING: .*matches no schema/,
+	'... but a misspelt one gets a warning');
+like(translate() =~ s/\n--\s+/ /gr, qr/to the topic heir\.message\..* to an outbox table at the source/,
+	'the translation says that messages end');
+like(translate('publication.name' => 'none'), qr/A later table is sent only if the relay/,
+	"... and that the relay's patterns limit the connector's");
 like(translate('publication.name' => 'inserts'), qr/skipped.operations: it must name/, '... unpublished operations');
 like(translate('replica.identity.autoset.values' => 'public.orders:FULL'),
 	qr/at the source, first run ALTER TABLE public.orders REPLICA IDENTITY FULL/, '... another replica identity');
@@ -106,6 +117,10 @@ wait_until { query($relay, 'SELECT reason FROM kafka.pipelines') =~ /waits for t
 query($relay, q(CALL kafka.pause('heir')));
 query($relay, q(CALL kafka.resume('heir')));
 is(changes_in('heir.public.orders'), '', 'the pipeline sends nothing while it waits, also after restarts');
+create_topic('heir.message', { partitions => 1 });
+kcat_write(broker(), 'heir.message', qq({"op":"m"}\n));
+is(query($relay, q(SELECT item, state FROM kafka.check('kafka', 'heir') WHERE item ~ '^messages')),
+	'messages in topic heir.message|warning', "check() finds the connector's messages");
 
 like(alter('heir', start_offset => $offsets[1]), qr/is before pipeline "heir" began/, 'refused: an offset with a gap');
 like(alter('heir', start_offset => 'slot'), qr/is before pipeline "heir" began/, '... such a slot');

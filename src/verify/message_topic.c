@@ -1,0 +1,72 @@
+/*
+ * message_topic.c
+ *	  Tells kafka.check() whether a connector has sent messages of pg_logical_emit_message().
+ *
+ * Debezium sends them without any setting, and a pipeline never does, so only their topic shows that a takeover would
+ * end them.  Scripts fail on the state "warning", so the row is mere advice unless the topic has such records.
+ */
+#include "postgres.h"
+
+#include "emit/tail.h"
+#include "protocol/pipeline.h"
+#include "server/catalog/catalog.h"
+#include "server/runtime/process.h"
+#include "verify/message_topic.h"
+
+#define TOPIC_MS 5000
+
+static void
+add_row(TkKeyCheck *request, const char *topic, const char *state, const char *finding)
+{
+	TkCheckRow *row = &request->rows[request->nrows];
+
+	Assert(request->nrows < request->max_rows);
+	snprintf(row->item, sizeof(row->item), "messages in topic %s", topic);
+	strlcpy(row->state, state, sizeof(row->state));
+	snprintf(row->found, sizeof(row->found), "the connector sends the messages of pg_logical_emit_message() there, "
+			 "and a pipeline does not; %s", finding);
+	strlcpy(row->hint, "If consumers need such messages, write them to an outbox table instead, or keep a connector "
+			"for them.", sizeof(row->hint));
+	request->nrows++;
+}
+
+/* A router may give tables or transactions the same topic as messages. */
+static bool
+is_shared(const TkNaming *naming, const char *topic, const List *table_topics)
+{
+	TkTopicName transactions;
+	const ListCell *lc;
+
+	foreach(lc, table_topics)
+	{
+		if (strcmp(lfirst(lc), topic) == 0)
+			return true;
+	}
+	return tk_name_transaction_topic(naming, &transactions) == NULL && strcmp(transactions.topic, topic) == 0;
+}
+
+void
+tk_check_message_topic(TkKeyCheck *request, const List *table_topics)
+{
+	const TkNaming *naming = &tk_pipeline->definition->routing.naming;
+	TkTopicName name = {0};
+	TkTail		tail = {.topic = name.topic,.wanted = 1,.until_us = tk_deadline_in(TOPIC_MS)};
+	TkKafkaError error;
+
+	/* Debezium ignores topic.delimiter for this topic. */
+	snprintf(name.topic, sizeof(name.topic), "%s.message", naming->prefix);
+	if (tk_apply_topic_rules(naming->rules, &name) != NULL)
+		return;
+	if (is_shared(naming, name.topic, table_topics))
+		add_row(request, name.topic, "ok", "the topic is not searched for them, because it gets other records too");
+	else if (!tk_read_tail(&tail, &error))
+	{
+		/* The ACL Describe shows the offsets, and an empty topic isn't read.  So only records need the ACL Read. */
+		if (tail.partitions > 0 && error.cause == TK_CAUSE_AUTHORIZATION)
+			add_row(request, name.topic, "warning", "the topic is not empty");
+		else
+			add_row(request, name.topic, "ok", psprintf("the topic can't be read: %s", tk_shown(error.message)));
+	}
+	else if (tail.records != NIL)
+		add_row(request, name.topic, "warning", "the topic has records");
+}
