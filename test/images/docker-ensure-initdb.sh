@@ -7,6 +7,11 @@ shopt -s nullglob
 [ "$(id -u)" != 0 ] || exec gosu postgres "$0" "$@"
 [ ! -s "$PGDATA/PG_VERSION" ] || exit 0
 
+# shellcheck source=test/images/docker-entrypoint.sh
+. docker-entrypoint.sh
+docker_setup_env
+docker_error_old_databases
+
 read -ra arguments <<<"${POSTGRES_INITDB_ARGS:-}"
 initdb --username=postgres --pwfile=<(echo "${POSTGRES_PASSWORD:?}") "${arguments[@]}"
 echo 'host all all all scram-sha-256' >>"$PGDATA/pg_hba.conf"

@@ -1,19 +1,19 @@
-# The image follows changed files with the source's password without a restart, and serves the metrics. "make
-# monitoring" installs the exporter; without it that part is skipped.
+# The image verifies the source's certificate, follows changed files with its password without a restart, and serves the
+# metrics. "make monitoring" installs the exporter; without it that part is skipped.
 use strict;
 use warnings;
 
 use Container;
 use HTTP::Tiny ();
 use ManagedSource;
-use PostgreSQL::Test::Utils qw(append_to_file slurp_file);
+use PostgreSQL::Test::Utils qw(append_to_file slurp_file system_or_bail);
 use Takeover qw(changes_in);
 use Test::More;
 use TransactionalKafka;
 
 my $folder  = PostgreSQL::Test::Utils::tempdir();
 my $source  = new_source('source', "listen_addresses = '127.0.0.1'\n");
-my $url     = 'postgresql://admin@127.0.0.1:' . $source->port . '/postgres';
+my $url     = 'postgresql://admin@127.0.0.1:' . $source->port . '/postgres?sslmode=verify-full';
 my $address = '127.0.0.1:' . PostgreSQL::Test::Cluster::get_free_port();
 my $id      = 0;
 
@@ -29,7 +29,14 @@ sub replace_file
 sub set_password { return query($source, 'ALTER ROLE admin PASSWORD ' . quote($_[0])); }
 
 replace_file($source->data_dir . '/pg_hba.conf', "local all all trust\nhost all admin 127.0.0.1/32 scram-sha-256\n");
-$source->reload;
+my $files = $source->data_dir . '/server';
+system_or_bail(qw(openssl req -x509 -nodes -newkey rsa:2048 -subj /CN=127.0.0.1),
+	'-keyout', "$files.key", '-out', "$files.crt");
+$source->append_conf('postgresql.conf', 'ssl = on');
+$source->restart;
+
+# A bundle that is too large for a process's environment
+replace_file("$folder/ca", slurp_file("$files.crt") x 150);
 query($source, 'CREATE ROLE admin LOGIN SUPERUSER; CREATE TABLE orders (id int PRIMARY KEY)');
 set_password('not_to_be_shown');
 replace_file("$folder/password", "not_to_be_shown\n");
@@ -68,6 +75,12 @@ symlink "$ENV{TK_MONITORING}/prometheus-postgres-exporter", "$container->{folder
   if $ENV{TK_MONITORING};
 like($container->run_script([qw(start postgres)], RELAY_METRICS => 'yes'), qr/^1: .*RELAY_METRICS must be a port/,
 	'a bad port is refused');
+like($container->run_script([qw(start postgres)], RELAY_SOURCE_CA => "$folder/ca"), qr/^1: .*set RELAY_SOURCE_CA_FILE/,
+	'... and a path in place of certificates');
+$container->start;
+$container->log_shows(qr/root certificate file .* does not exist|certificate verify failed/, 'verify-full needs a CA');
+$container->kill_all;
+$variables{RELAY_SOURCE_CA_FILE} = "$folder/ca";
 $container->start;
 $container->health_becomes(qr/^0: healthy/, 'the password comes from a file of its own');
 catch_up($relay);
@@ -81,7 +94,7 @@ is(query($relay, 'SELECT pg_postmaster_start_time()'), $started, 'the server has
 
 SKIP:
 {
-	skip 'make monitoring installs the exporter', 6 unless $ENV{TK_MONITORING};
+	skip 'make monitoring installs the exporter', 7 unless $ENV{TK_MONITORING};
 	my $metrics;
 
 	wait_until { ($metrics = scrape()) =~ /^transactional_kafka_records_total\{.*pipeline="rotated".*\} 2$/m }
@@ -89,6 +102,7 @@ SKIP:
 	like($metrics, qr/^transactional_kafka_relay_state_info\{.*relay="rotated",.*state="running"\} 1$/m,
 		'the port has the metrics of the pipeline and of the relay');
 	like($metrics, qr/^pg_exporter_last_scrape_error 0$/m, 'no query fails');
+	unlike($metrics, qr/^pg_settings_/m, "the server's settings are left out");
 	is(query($relay, <<'SQL'), 'f|pg_monitor', "the exporter's role has only pg_monitor");
 SELECT DISTINCT rolsuper, roleid::regrole FROM pg_stat_activity JOIN pg_roles r ON r.oid = usesysid
 	JOIN pg_auth_members ON member = r.oid
