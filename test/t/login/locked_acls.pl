@@ -263,4 +263,13 @@ is_deeply([ map { value($_)->{error} } (consume('shop.dead_letter', broker => $a
 is(query($node, q(SELECT string_agg(number::text, ' ' ORDER BY commit_lsn) FROM kafka.skipped WHERE skipped_by IS NULL AND reason ~ 'compacted')), '50 1',
 	'... and so does kafka.skipped');
 
+# Before a takeover, check() warns of a connector's messages only if it knows of them.
+query($node, $_) foreach q(SELECT kafka.produce('shop.message', 'an event')),
+  q(SELECT kafka.wait_for(timeout => '5min')), 'CREATE PUBLICATION dbz',
+  q(SELECT pg_create_logical_replication_slot('debezium', 'pgoutput'));
+my $messages = q(SELECT state, found FROM kafka.check('events', 'heir', publication => 'dbz',
+	options => '{"start_slot": "debezium", "topic_prefix": "%s"}') WHERE item ~ '^messages');
+like(query($node, sprintf $messages, 'shop'), qr/^warning.*is not empty/, 'messages are noticed without the ACL Read');
+like(query($node, sprintf $messages, 'closed'), qr/^ok.*can't be read/, '... and without any ACL the row is advice');
+
 done_testing();
