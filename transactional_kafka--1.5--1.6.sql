@@ -850,6 +850,22 @@ END $$;
 COMMENT ON FUNCTION kafka.relay_plan_copy(regclass, jsonb, jsonb, jsonb) IS 'internal: whether a table is copied';
 REVOKE ALL ON FUNCTION kafka.relay_plan_copy(regclass, jsonb, jsonb, jsonb) FROM PUBLIC;
 
+CREATE OR REPLACE FUNCTION kafka.relay_recall_names(types jsonb, catalog jsonb) RETURNS jsonb
+LANGUAGE sql STABLE SET search_path = pg_catalog, pg_temp AS $$
+	SELECT coalesce(jsonb_agg(reference || coalesce((
+		SELECT t.description -> 'multirange'
+		FROM jsonb_array_elements(catalog -> 'types') r JOIN kafka.relay_type t ON t.source_oid = (r ->> 'oid')::oid
+		WHERE reference @> (r -> 'multirange')
+		UNION ALL
+		SELECT jsonb_build_object('schema', t.description -> 'schema', 'name', t.description -> 'name')
+		FROM jsonb_array_elements(catalog -> 'types') r
+			JOIN kafka.relay_table t ON t.source_oid = (r ->> 'row_of')::oid
+		WHERE (reference -> 'schema', reference -> 'name') = (r -> 'schema', r -> 'name')
+		LIMIT 1), '{}') ORDER BY place), '[]')
+	FROM jsonb_array_elements(types) WITH ORDINALITY a (reference, place)
+$$;
+COMMENT ON FUNCTION kafka.relay_recall_names(jsonb, jsonb) IS 'internal: gives types the names that the stream has';
+
 CREATE FUNCTION kafka.relay_release_rows(copy regclass) RETURNS void
 LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
 BEGIN

@@ -105,23 +105,24 @@ END $$;
 CREATE OR REPLACE FUNCTION kafka_relay_NAME.describe_row_type(type jsonb) RETURNS SETOF jsonb
 LANGUAGE plpgsql STABLE AS $$
 DECLARE
-	relid oid := (
-		SELECT t.typrelid FROM pg_type t
-		WHERE t.typname = (type ->> 'name')::name AND t.typtype = 'c'
-			AND t.typnamespace = to_regnamespace(quote_ident(type ->> 'schema'))
-			AND EXISTS (SELECT FROM pg_depend
-				WHERE refclassid = 'pg_type'::regclass AND refobjid = ANY (ARRAY[t.oid, t.typarray]) AND deptype = 'n'
-				OFFSET 0)
-		LIMIT 1);
+	id oid;
+	relid oid;
 	fields jsonb;
 BEGIN
+	SELECT t.oid, t.typrelid INTO id, relid FROM pg_type t
+	WHERE t.typname = (type ->> 'name')::name AND t.typtype = 'c'
+		AND t.typnamespace = to_regnamespace(quote_ident(type ->> 'schema'))
+		AND EXISTS (SELECT FROM pg_depend
+			WHERE refclassid = 'pg_type'::regclass AND refobjid = ANY (ARRAY[t.oid, t.typarray]) AND deptype = 'n'
+			OFFSET 0);
 	IF relid IS NULL OR kafka_relay_NAME.version() IN ('1.4', '1.5') OR NOT kafka_relay_NAME.is_wanted(relid) THEN
 		RETURN;
 	END IF;
 	fields := kafka_relay_NAME.describe_columns(relid) || coalesce(kafka_relay_NAME.describe_generated(relid), '[]');
 	RETURN QUERY SELECT part FROM jsonb_array_elements(fields) c, kafka_relay_NAME.describe_type(c -> 'type') part
 		WHERE part ->> 'is' = 'type';
-	RETURN NEXT jsonb_build_object('is', 'type', 'row_of', relid::bigint, 'columns', fields);
+	RETURN NEXT type - 'array'
+		|| jsonb_build_object('is', 'type', 'oid', id::bigint, 'row_of', relid::bigint, 'columns', fields);
 END $$;
 
 -- Returns the descriptions of a type and of the types that it is made of, those first.

@@ -60,13 +60,20 @@ LANGUAGE sql IMMUTABLE PARALLEL SAFE SET search_path = pg_catalog, pg_temp AS $$
 $$;
 COMMENT ON FUNCTION kafka.relay_replace_columns(jsonb, jsonb) IS 'internal: a description with other columns';
 
--- A multirange is known by its name, which may be newer in the catalog than in the stream.  Its range has an OID.
+-- A multirange or a row type is known by its name, which may be newer in the catalog than in the stream.  Its range or
+-- its table has an OID.
 CREATE FUNCTION kafka.relay_recall_names(types jsonb, catalog jsonb) RETURNS jsonb
 LANGUAGE sql STABLE SET search_path = pg_catalog, pg_temp AS $$
 	SELECT coalesce(jsonb_agg(reference || coalesce((
 		SELECT t.description -> 'multirange'
 		FROM jsonb_array_elements(catalog -> 'types') r JOIN kafka.relay_type t ON t.source_oid = (r ->> 'oid')::oid
-		WHERE reference @> (r -> 'multirange') LIMIT 1), '{}') ORDER BY place), '[]')
+		WHERE reference @> (r -> 'multirange')
+		UNION ALL
+		SELECT jsonb_build_object('schema', t.description -> 'schema', 'name', t.description -> 'name')
+		FROM jsonb_array_elements(catalog -> 'types') r
+			JOIN kafka.relay_table t ON t.source_oid = (r ->> 'row_of')::oid
+		WHERE (reference -> 'schema', reference -> 'name') = (r -> 'schema', r -> 'name')
+		LIMIT 1), '{}') ORDER BY place), '[]')
 	FROM jsonb_array_elements(types) WITH ORDINALITY a (reference, place)
 $$;
 COMMENT ON FUNCTION kafka.relay_recall_names(jsonb, jsonb) IS 'internal: gives types the names that the stream has';
