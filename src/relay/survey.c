@@ -6,8 +6,14 @@
  * compares the digests of the descriptions on both sides, and has the source send those that differ.  A full survey
  * describes every table, which is slow.  So the brief surveys in between describe only the tables and types that have
  * new catalog rows.
+ *
+ * After a migration of many partitions all their digests differ until the relay has followed it.  Asking for each of
+ * them would take quadratic time, because each comes with its parent's list of partitions.  So if many objects differ,
+ * the stream must pass the survey first, and only the objects that it hasn't described are asked for.
  */
 #include "postgres.h"
+
+#include "utils/memutils.h"
 
 #include "relay/source.h"
 #include "relay/survey.h"
@@ -25,27 +31,41 @@
 #define BRIEF_SURVEY_MS TK_PAUSE(1000)
 #define RETRY_MS TK_PAUSE(2000)
 
+#define MANY_DIFFERENCES 30
+
 /* The second column is the oldest transaction whose catalog rows this survey may not see. */
 #define LIST_OBJECTS \
-	"SELECT coalesce(json_agg(o), '[]'), pg_snapshot_xmin(pg_current_snapshot())::xid " \
+	"SELECT coalesce(json_agg(o), '[]'), pg_snapshot_xmin(pg_current_snapshot())::xid, pg_current_wal_lsn() " \
 	"FROM kafka_relay_NAME.list_objects($1) o"
 
-/*
- * The objects whose descriptions differ or are missing on either side: dropped tables first, and dropped types last.
- * $2: whether the source has listed all its objects.  Version 1.4 could detach a copy wrongly, so a copy also differs
- * if it lacks the parent of its description.
- */
-#define FIND_DIFFERENCES \
-	"SELECT kind, id FROM ROWS FROM (jsonb_to_recordset($1::jsonb) AS (kind text, id oid, digest text, " \
-	"misplaced boolean)) " \
-	"WITH ORDINALITY s (kind, id, digest, misplaced, place) FULL JOIN (" \
-	"SELECT 'table', t.source_oid, CASE WHEN p.source_oid IS NULL OR i.inhrelid IS NOT NULL " \
+/* Version 1.4 could detach a copy wrongly, so a copy has no digest here if it lacks the parent of its description. */
+#define OWN_DIGESTS \
+	"(SELECT 'table', t.source_oid, CASE WHEN p.source_oid IS NULL OR i.inhrelid IS NOT NULL " \
 	"THEN t.description ->> 'digest' END FROM kafka.relay_table t " \
 	"LEFT JOIN kafka.relay_table p ON p.source_oid = (t.description #>> '{parents, 0}')::oid " \
 	"LEFT JOIN pg_inherits i ON i.inhrelid = t.\"table\" AND i.inhparent = p.\"table\" UNION ALL " \
-	"SELECT 'type', source_oid, description ->> 'digest' FROM kafka.relay_type) r (kind, id, digest) " \
+	"SELECT 'type', source_oid, description ->> 'digest' FROM kafka.relay_type) r (kind, id, digest) "
+
+#define GIVEN_OBJECTS \
+	"ROWS FROM (jsonb_to_recordset($1::jsonb) AS (kind text, id oid, digest text, misplaced boolean)) " \
+	"WITH ORDINALITY s (kind, id, digest, misplaced, place) "
+
+/*
+ * The objects whose descriptions differ or are missing on either side: dropped tables first, and dropped types last.
+ * $2: whether the source has listed all its objects.
+ */
+#define FIND_DIFFERENCES \
+	"SELECT kind, id, r.digest, misplaced FROM " GIVEN_OBJECTS "FULL JOIN " OWN_DIGESTS \
 	"USING (kind, id) WHERE (kind = 'table' OR r.id IS NOT NULL) AND (place IS NOT NULL OR $2::boolean) " \
 	"AND s.digest IS DISTINCT FROM r.digest ORDER BY coalesce(place, CASE kind WHEN 'table' THEN 0 END)"
+
+#define DIFFERENCES_AS_JSON "SELECT coalesce(json_agg(d), '[]') FROM (" FIND_DIFFERENCES ") d"
+
+/* These two take the differences as JSON.  A misplaced table can't wait, because its changes may fail or be lost. */
+#define FIND_MISPLACED "SELECT kind, id FROM " GIVEN_OBJECTS "WHERE misplaced ORDER BY place"
+#define FIND_UNDESCRIBED \
+	"SELECT kind, id FROM " GIVEN_OBJECTS "LEFT JOIN " OWN_DIGESTS "USING (kind, id) " \
+	"WHERE misplaced IS NOT TRUE AND s.digest IS NOT DISTINCT FROM r.digest ORDER BY place"
 
 /*
  * The tables that the source couldn't publish, whose obstacle may have gone, whose missing type has come, that a
@@ -90,10 +110,13 @@ typedef struct Survey
 {
 	int64		ended_us;
 	int64		took_ms;
+	char	   *postponed;		/* differences as JSON, or NULL */
+	XLogRecPtr	position;		/* ... which wait until the stream is here */
 } Survey;
 
 static Survey full;
 static Survey brief;
+static XLogRecPtr wal_end;		/* of the source, at the last survey */
 static char horizon[16] = "";	/* a transaction id of the source; all older DDL has been surveyed */
 
 /* The new descriptions come through the stream, so one that was on its way already does no harm. */
@@ -107,18 +130,56 @@ ask_for_descriptions(const TkRelay *relay, TkTextRows objects)
 }
 
 static void
-compare_catalogs(const TkRelay *relay, Survey *survey)
+postpone_differences(const TkRelay *relay, Survey *survey, const char *objects)
+{
+	const char *differences = tk_text_at(tk_relay_query(DIFFERENCES_AS_JSON,
+														TK_ARGS(objects, survey == &full ? "true" : "false")), 0, 0);
+
+	if (survey->postponed == NULL)
+	{
+		survey->postponed = MemoryContextStrdup(TopMemoryContext, differences);
+		survey->position = wal_end;
+	}
+	ask_for_descriptions(relay, tk_relay_query(FIND_MISPLACED, TK_ARGS(differences)));
+}
+
+/* After a failover or an upgrade the source may not come to the position for long, and its WAL then ends earlier. */
+static void
+resume_differences(const TkRelay *relay, Survey *survey)
+{
+	TkRelayState state;
+	TkTextRows	undescribed;
+
+	(void) tk_read_relay_state(&state);
+	if (survey->postponed == NULL || (state.heartbeat <= survey->position && survey->position <= wal_end))
+		return;
+	undescribed = tk_relay_query(FIND_UNDESCRIBED, TK_ARGS(survey->postponed));
+	pfree(survey->postponed);
+	survey->postponed = NULL;
+	ask_for_descriptions(relay, undescribed);
+}
+
+/* The horizon stays while differences are postponed, because the stream may bring only some of a table's DDL. */
+static void
+compare_catalogs(const TkRelay *relay, Survey *survey, bool may_postpone)
 {
 	int64		begun_us = tk_now_us();
 	TkTextRows	found = tk_ask_source(tk_control, relay, LIST_OBJECTS, TK_ARGS(survey == &full ? NULL : horizon));
 	const char *objects = tk_text_at(found, 0, 0);
+	TkTextRows	differences = {0};
 
 	tk_check_rights();
 	survey->took_ms = (tk_now_us() - begun_us) / 1000;
+	wal_end = tk_parse_lsn(tk_text_at(found, 0, 2));
 	if (survey == &full || strcmp(objects, "[]") != 0)
-		ask_for_descriptions(relay, tk_relay_query(FIND_DIFFERENCES,
-												   TK_ARGS(objects, survey == &full ? "true" : "false")));
-	strlcpy(horizon, tk_text_at(found, 0, 1), sizeof(horizon));
+		differences = tk_relay_query(FIND_DIFFERENCES, TK_ARGS(objects, survey == &full ? "true" : "false"));
+	if (may_postpone && differences.nrows >= MANY_DIFFERENCES)
+		postpone_differences(relay, survey, objects);
+	else
+	{
+		ask_for_descriptions(relay, differences);
+		strlcpy(horizon, tk_text_at(found, 0, 1), sizeof(horizon));
+	}
 	survey->ended_us = tk_now_us();
 }
 
@@ -147,10 +208,12 @@ tk_survey_source(const TkRelay *relay, bool is_asked, bool is_current)
 	if (is_asked || horizon[0] == '\0' || (is_current && is_full_survey_due()))
 	{
 		TK_SET_RELAY_STATE(survey, false);
-		compare_catalogs(relay, &full);
+		compare_catalogs(relay, &full, !is_asked && horizon[0] != '\0');
 	}
 	else if (is_due(&brief, BRIEF_SURVEY_MS, 50))
-		compare_catalogs(relay, &brief);
+		compare_catalogs(relay, &brief, true);
+	resume_differences(relay, &full);
+	resume_differences(relay, &brief);
 	if (is_current && tk_now_us() >= retry_us)
 	{
 		int64		begun_us = tk_now_us();
