@@ -5,15 +5,21 @@
  * The source sends such a message before a table's first row, and again after any DDL on it.  It has no numbers of
  * columns, so it doesn't tell a dropped column from a renamed one.  Hence the catalog is asked if the message differs
  * from the copy's description, and always if a pipeline hides a column of the table.
+ *
+ * Before version 18 the source also repeats the messages of all tables whenever a new table is published.  So if a
+ * message has shown nothing new, a hash of all that this finding depends on is kept.  While that hash stays the same,
+ * one short query replaces the table's description.
  */
 #include "postgres.h"
 
 #include "catalog/pg_type.h"
+#include "common/hashfn.h"
 #include "fmgr.h"
 #include "libpq/pqformat.h"
 #include "nodes/value.h"
 #include "utils/array.h"
 #include "utils/builtins.h"
+#include "utils/hsearch.h"
 #include "utils/json.h"
 #include "utils/memutils.h"
 #include "utils/rel.h"
@@ -40,6 +46,10 @@ PG_FUNCTION_INFO_V1(tk_relay_list_hidden);
 	"current_setting('synchronous_standby_names') ~ '[*]|kafka_relay_NAME')) GROUP BY virtualtransaction " \
 	"HAVING bool_or(transactionid = $1 AND mode = 'ExclusiveLock') AND bool_or(mode = 'AccessExclusiveLock')"
 
+#define HAS_TRIGGERS \
+	"current_setting('event_triggers', true) IS DISTINCT FROM 'off' " \
+	"AND EXISTS (SELECT FROM pg_event_trigger WHERE evtname = 'kafka_relay_NAME_ddl' AND evtenabled = 'A')"
+
 #define READ_CATALOG \
 	"WITH RECURSIVE line (id) AS (SELECT ($1::jsonb ->> 'oid')::oid " \
 	"UNION SELECT inhparent FROM line JOIN pg_inherits ON inhrelid = id), " \
@@ -49,9 +59,26 @@ PG_FUNCTION_INFO_V1(tk_relay_list_hidden);
 	"'types', ARRAY(SELECT kafka_relay_NAME.describe_type(reference) FROM types WHERE reference <> '{}'), " \
 	"'tables', ARRAY(SELECT d FROM line, kafka_relay_NAME.describe_table(id) d WHERE d ->> 'is' = 'table' " \
 	"ORDER BY kafka_relay_NAME.count_ancestors(id)), " \
-	"'has_triggers', current_setting('event_triggers', true) IS DISTINCT FROM 'off' " \
-	"AND EXISTS (SELECT FROM pg_event_trigger WHERE evtname = 'kafka_relay_NAME_ddl' AND evtenabled = 'A'), " \
+	"'has_triggers', " HAS_TRIGGERS ", " \
 	"'wanted', ARRAY(SELECT id::bigint FROM line WHERE kafka_relay_NAME.is_wanted(id)))"
+
+/* The transactions that have written the table's catalog rows.  No row: the query doesn't see transaction $2 yet. */
+#define READ_WRITERS \
+	"SELECT concat(xmin, ARRAY(SELECT a.xmin FROM pg_attribute a WHERE attrelid = c.oid ORDER BY attnum), " \
+	HAS_TRIGGERS ") FROM pg_class c, pg_current_snapshot() s WHERE oid = $1 " \
+	"AND age($2::xid) > age(pg_snapshot_xmax(s)::xid) " \
+	"AND NOT EXISTS (SELECT FROM pg_snapshot_xip(s) x WHERE x::xid = $2)"
+
+#define READ_COPIES \
+	"SELECT string_agg(concat(copy, earlier - '{partitions, digest}'::text[], kafka.relay_list_hidden(copy)), '') " \
+	"FROM kafka.relay_list_line($1::jsonb, '{}') WHERE EXISTS (SELECT FROM pg_class WHERE oid = copy OFFSET 0)"
+
+/* A table whose last message has shown nothing new */
+typedef struct Unchanged
+{
+	Oid			id;				/* at the source */
+	uint64		hash;
+} Unchanged;
 
 static MemoryContext connection_context = NULL;
 static TkSource *source = NULL;
@@ -64,8 +91,8 @@ tk_close_catalog_connection(void)
 	source = NULL;
 }
 
-static const char *
-read_catalog(const char *relation)
+static TkTextRows
+ask_source(const char *sql, int nargs, const char *const *args)
 {
 	if (source == NULL)
 	{
@@ -76,9 +103,47 @@ read_catalog(const char *relation)
 		source = tk_connect_source(tk_tapped_relay->conninfo, false, NULL);
 		MemoryContextSwitchTo(caller);
 	}
-	while (tk_ask_source(source, tk_tapped_relay, FIND_UNSEEN_DDL, TK_ARGS(psprintf("%u", tk_streamed_xid))).nrows > 0)
+	return tk_ask_source(source, tk_tapped_relay, sql, nargs, args);
+}
+
+static const char *
+read_catalog(const char *relation)
+{
+	while (ask_source(FIND_UNSEEN_DDL, TK_ARGS(psprintf("%u", tk_streamed_xid))).nrows > 0)
 		tk_relay_nap(TK_TICK_MS / 2);
-	return tk_text_at(tk_ask_source(source, tk_tapped_relay, READ_CATALOG, TK_ARGS(relation)), 0, 0);
+	return tk_text_at(ask_source(READ_CATALOG, TK_ARGS(relation)), 0, 0);
+}
+
+/* Returns a hash of the message, and of what both servers know of its table.  0: one of them can't tell. */
+static uint64
+hash_table_state(Oid id, const char *relation)
+{
+	const char *table = psprintf("%u", id);
+	const char *copies = tk_text_at(tk_relay_query(READ_COPIES, TK_ARGS(table)), 0, 0);
+	const char *writers = tk_text_at(ask_source(READ_WRITERS, TK_ARGS(table, psprintf("%u", tk_streamed_xid))), 0, 0);
+	const char *state;
+
+	if (copies == NULL || writers == NULL)
+		return 0;
+	state = psprintf("%s%s%s", relation, copies, writers);
+	return hash_bytes_extended((const unsigned char *) state, (int) strlen(state), 0);
+}
+
+static Unchanged *
+find_unchanged(StringInfoData message)
+{
+	static HTAB *tables = NULL;
+	HASHCTL		control = {.keysize = sizeof(Oid),.entrysize = sizeof(Unchanged)};
+	Oid			id = pq_getmsgint(&message, 4);
+	Unchanged  *table;
+	bool		found;
+
+	if (tables == NULL)
+		tables = hash_create("relay unchanged tables", 64, &control, HASH_ELEM | HASH_BLOBS);
+	table = hash_search(tables, &id, HASH_ENTER, &found);
+	if (!found)
+		table->hash = 0;
+	return table;
 }
 
 /* logicalrep_read_rel() would skip the modifiers of the types. */
@@ -120,16 +185,24 @@ tk_follows_relations(void)
 void
 tk_follow_relation(StringInfoData message, const Bitmapset *nullable)
 {
+	Unchanged  *unchanged = find_unchanged(message);
 	const char *relation = convert_to_json(&message, nullable);
 	const char *catalog;
+	uint64		hash;
 
 	if (!tk_follows_relations() ||
 		tk_relay_query("SELECT WHERE kafka.relay_trusts_relation($1::jsonb)", TK_ARGS(relation)).nrows > 0)
 		return;
+	hash = hash_table_state(unchanged->id, relation);
+	if (hash != 0 && hash == unchanged->hash)
+		return;
 	catalog = read_catalog(relation);
 	if (tk_relay_query("SELECT WHERE kafka.relay_follow_relation($1::jsonb, $2::jsonb)",
 					   TK_ARGS(relation, catalog)).nrows == 0)
+	{
+		unchanged->hash = hash;
 		return;
+	}
 	tk_close_catalog_connection();
 	TK_FAILPOINT(RELAY_RELATION_FOLLOWED);
 }
