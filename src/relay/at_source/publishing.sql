@@ -15,12 +15,15 @@ CREATE OR REPLACE FUNCTION kafka_relay_NAME.find_membership(relid oid, OUT id oi
 LANGUAGE plpgsql STABLE AS $$
 BEGIN
 	SELECT r.oid, p.pubname, CASE WHEN jsonb_strip_nulls(to_jsonb(r)) ?| '{prqual, prattrs}' THEN 'narrowed'
-		ELSE substring(p.pubname FROM '_([a-z]+).$') END
+		ELSE left(split_part(p.pubname, '_', -1), -1) END
 	INTO id, publication, kind
-	FROM pg_publication_rel r JOIN pg_publication p ON p.oid = r.prpubid
+	FROM pg_publication_rel r, LATERAL (SELECT pubname FROM pg_publication WHERE oid = r.prpubid OFFSET 0) p
 	WHERE r.prrelid = relid AND p.pubname ~ '^kafka_relay_NAME_(all|inserts)[0-7]$'
 	ORDER BY p.pubname;
 END $$;
+
+CREATE OR REPLACE FUNCTION kafka_relay_NAME.is_reserved(schema name) RETURNS boolean LANGUAGE sql IMMUTABLE
+RETURN schema ~ '^(pg_|kafka_relay_|(kafka|information_schema|repack)$)';
 
 -- A partition counts by its root.  With "sticky" a table also counts if it is published, as after a rename.
 CREATE OR REPLACE FUNCTION kafka_relay_NAME.is_wanted(relid oid, sticky boolean DEFAULT true) RETURNS boolean
@@ -31,7 +34,7 @@ BEGIN
 	SELECT n.nspname, c.relname, c.relkind, c.relpersistence, c.relispartition INTO t
 	FROM pg_class c JOIN pg_namespace n ON n.oid = c.relnamespace
 	WHERE c.oid = relid AND c.relkind IN ('r', 'p', 'f') AND c.relpersistence <> 't'
-		AND n.nspname !~ '^(pg_|kafka_relay_|(kafka|information_schema|repack)$)';
+		AND NOT kafka_relay_NAME.is_reserved(n.nspname);
 	IF NOT FOUND THEN
 		RETURN false;
 	ELSIF sticky AND (kafka_relay_NAME.find_membership(relid)).id IS NOT NULL THEN

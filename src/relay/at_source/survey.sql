@@ -36,17 +36,25 @@ RETURNS SETOF record LANGUAGE sql STABLE AS $$
 	), types AS MATERIALIZED (
 		SELECT oid FROM pg_type WHERE oid IN (TABLE chosen) AND oid >= 16384 AND typtype IN ('e', 'd', 'r', 'c')
 	), tables AS MATERIALIZED (
-		SELECT oid FROM pg_class WHERE oid IN (TABLE chosen) AND relkind IN ('r', 'p', 'f'))
+		SELECT oid FROM pg_class WHERE oid IN (TABLE chosen) AND relkind IN ('r', 'p', 'f')
+	), models AS MATERIALIZED (
+		SELECT model, siblings, kafka_relay_NAME.is_misplaced(model), kafka_relay_NAME.count_ancestors(model) AS level,
+			(SELECT d FROM kafka_relay_NAME.describe_table(model) d WHERE d ->> 'is' = 'table')
+		FROM (
+			SELECT * FROM kafka_relay_NAME.list_models(ARRAY(TABLE tables)) WHERE since IS NOT NULL
+			UNION ALL
+			SELECT oid, NULL FROM tables WHERE since IS NULL AND kafka_relay_NAME.is_wanted(oid)) m)
 	SELECT 'type', t.oid, d ->> 'digest', false
 	FROM types t, kafka_relay_NAME.refer_to_type(t.oid) r, kafka_relay_NAME.describe_type(r) d
 	WHERE d -> 'oid' = r -> 'oid'
 	UNION ALL
-	(SELECT 'table', c.oid,
-		(SELECT d ->> 'digest' FROM kafka_relay_NAME.describe_table(c.oid) d WHERE d ->> 'is' = 'table'),
-		kafka_relay_NAME.is_misplaced(c.oid)
-	FROM tables c
-	WHERE kafka_relay_NAME.is_wanted(c.oid)
-	ORDER BY kafka_relay_NAME.count_ancestors(c.oid), c.oid)
+	(SELECT 'table', t.*, is_misplaced
+	FROM models, LATERAL (
+		SELECT model, d ->> 'digest'
+		UNION ALL
+		SELECT (own ->> 'oid')::oid, kafka_relay_NAME.add_digest(d - 'digest' || jsonb_strip_nulls(own)) ->> 'digest'
+		FROM jsonb_array_elements(siblings) own) t
+	ORDER BY level, t.model)
 $$;
 
 -- Returns messages for the table that an error of the apply worker names, and before it for its ancestors.

@@ -38,6 +38,11 @@ BEGIN
 		GROUP BY p.partstrat);
 END $$;
 
+CREATE OR REPLACE FUNCTION kafka_relay_NAME.list_partitions(relid oid) RETURNS jsonb LANGUAGE plpgsql STABLE AS $$
+BEGIN
+	RETURN to_jsonb(ARRAY(SELECT inhrelid::bigint FROM pg_inherits WHERE inhparent = relid ORDER BY 1));
+END $$;
+
 -- Returns the defaults that are no constants, by the numbers of their columns.  A sequence's name is left out, because
 -- no description follows its renaming.  A relay with the catalog of 1.4 would take the defaults without applying them.
 CREATE OR REPLACE FUNCTION kafka_relay_NAME.describe_expressions(relid oid, columns jsonb) RETURNS jsonb
@@ -52,7 +57,8 @@ END $$;
 
 -- Returns the descriptions of the table's types, and then that of the table.  A new "file" or "membership" tells the
 -- relay that rows may have changed outside the stream.  A table that isn't in the right publication has no
--- "membership", and then "inserts_published" says that the stream has its inserts nevertheless.
+-- "membership", and then "inserts_published" says that the stream has its inserts nevertheless.  siblings.sql must know
+-- each catalog column that a description depends on.
 CREATE OR REPLACE FUNCTION kafka_relay_NAME.describe_table(relid oid) RETURNS SETOF jsonb LANGUAGE plpgsql STABLE AS $$
 DECLARE
 	columns jsonb := kafka_relay_NAME.describe_columns(relid);
@@ -80,17 +86,16 @@ BEGIN
 			FROM (SELECT DISTINCT inhparent, inhseqno FROM pg_inherits WHERE inhrelid = relid) i),
 		'bound', pg_get_expr(c.relpartbound, 0),
 		'partitioning', CASE c.relkind WHEN 'p' THEN kafka_relay_NAME.describe_partitioning(relid) END,
-		'partitions', CASE c.relkind WHEN 'p' THEN (
-			SELECT coalesce(jsonb_agg(inhrelid::bigint ORDER BY inhrelid), '[]')
-			FROM pg_inherits WHERE inhparent = relid) END,
+		'partitions', CASE c.relkind WHEN 'p' THEN kafka_relay_NAME.list_partitions(relid) END,
 		'membership', membership::bigint,
 		'inserts_only', nullif(c.relkind = 'r' AND kafka_relay_NAME.choose_publication(relid) = 'inserts', false),
 		'awaits_identity', nullif(kafka_relay_NAME.choose_identity(relid) IS NOT NULL, false),
 		'provisional', nullif(kafka_relay_NAME.is_provisional(relid), false),
 		'generated_identity', nullif(kafka_relay_NAME.has_generated_identity(relid), false),
-		'foreign_owner', CASE WHEN membership IS NULL AND NOT pg_has_role(publisher, c.relowner, 'USAGE')
+		'foreign_owner', CASE WHEN membership IS NULL AND NOT (pg_has_role(publisher, c.relowner, 'USAGE')
+				AND has_schema_privilege(publisher, c.relnamespace, 'USAGE'))
 			THEN jsonb_build_array(pg_get_userbyid(c.relowner), publisher,
-				kafka_relay_NAME.propose_membership(c.relowner)) END)))
+				kafka_relay_NAME.propose_publishing(c.relowner, c.relnamespace)) END)))
 		|| CASE WHEN membership IS NULL AND c.relkind = 'r' AND c.relpersistence = 'p'
 			AND kafka_relay_NAME.publishes_inserts(relid) THEN jsonb '{"inserts_published": true}' ELSE '{}' END
 	FROM kafka_relay_NAME.read_class(relid) c JOIN pg_namespace n ON n.oid = c.relnamespace
@@ -175,10 +180,11 @@ DECLARE
 	relid oid;
 	former text;
 	marks jsonb;
+	siblings jsonb;
+	item jsonb;
 BEGIN
-	FOR relid IN
-		SELECT t FROM (SELECT DISTINCT unnest(tables)) u (t) WHERE kafka_relay_NAME.is_wanted(t)
-		ORDER BY kafka_relay_NAME.count_ancestors(t), t
+	FOR relid, siblings IN
+		SELECT * FROM kafka_relay_NAME.list_models(tables) ORDER BY kafka_relay_NAME.count_ancestors(model), model
 	LOOP
 		PERFORM kafka_relay_NAME.give_identity(relid) WHERE late;
 		PERFORM kafka_relay_NAME.follow_identity(relid, relid = ANY (created)) WHERE NOT late;
@@ -205,8 +211,16 @@ BEGIN
 					WHEN NOT kafka_relay_NAME.is_empty(relid) THEN '{"written": true}' ELSE '{}' END::jsonb
 				FROM pg_class c, pg_proc p WHERE c.oid = relid AND p.oid = 'kafka_relay_NAME.matches'::regproc LIMIT 1);
 		END IF;
-		items := items || ARRAY(SELECT d || marks FROM kafka_relay_NAME.describe_for_stream(relid) d);
-		PERFORM kafka_relay_NAME.let_read(relid) WHERE former IS NULL AND kafka_relay_NAME.reader() IS NOT NULL
+		FOR item IN SELECT d || marks FROM kafka_relay_NAME.describe_for_stream(relid) d LOOP
+			IF siblings IS NOT NULL AND item ->> 'is' = 'table' THEN
+				item := item || jsonb_build_object('siblings', siblings,
+					'marks', ARRAY(SELECT jsonb_object_keys(marks || kafka_relay_NAME.date_description(item))));
+			END IF;
+			items := array_append(items, item);
+		END LOOP;
+		PERFORM kafka_relay_NAME.let_read(relid) WHERE kafka_relay_NAME.reader() IS NOT NULL
+			AND (former IS NULL OR EXISTS (SELECT FROM pg_class
+				WHERE oid = relid AND NOT has_schema_privilege(kafka_relay_NAME.reader()::oid, relnamespace, 'USAGE')))
 			AND (kafka_relay_NAME.find_membership(relid)).id IS NOT NULL;
 	END LOOP;
 	IF items <> '{}' THEN

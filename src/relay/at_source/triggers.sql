@@ -4,74 +4,52 @@
 -- The triggers run in the application's transactions.  So they read no table but the catalogs, wait less than a second
 -- for a lock, and raise no error.
 
+-- Returns the tables below these that a command may have reached.  A command locks the tables that it alters, so ATTACH
+-- needn't look at all other partitions.  But RENAME can make a whole tree wanted.  A large migration has many locks, so
+-- pg_locks is asked only for a large tree.
+CREATE OR REPLACE FUNCTION kafka_relay_NAME.list_reachable(tables oid[]) RETURNS oid[] LANGUAGE plpgsql STABLE AS $$
+DECLARE
+	below oid[] := '{}';
+	parents oid[] := tables;
+	children oid[];
+	locked oid[];
+BEGIN
+	LOOP
+		children := ARRAY(SELECT inhrelid FROM pg_inherits WHERE inhparent = ANY (parents));
+		EXIT WHEN children = '{}';
+		IF cardinality(children) > 30 AND NOT EXISTS (SELECT FROM unnest(tables) t
+			WHERE CASE WHEN EXISTS (SELECT FROM pg_inherits WHERE inhparent = t OFFSET 0)
+				THEN (kafka_relay_NAME.find_membership(t)).id IS NULL AND kafka_relay_NAME.is_wanted(t) END)
+		THEN
+			locked := coalesce(locked, ARRAY(SELECT relation FROM pg_locks
+				WHERE pid = pg_backend_pid() AND mode NOT IN ('AccessShareLock', 'RowShareLock', 'RowExclusiveLock')));
+			children := ARRAY(SELECT unnest(children) INTERSECT SELECT unnest(locked));
+		END IF;
+		below := below || children;
+		parents := children;
+	END LOOP;
+	RETURN below;
+END $$;
+
 -- PostgreSQL reports only the table that a command names.  Of the tables below it, a command has reached those with
 -- catalog rows that are as young as this transaction, and those that it has made wanted or left without a key.
--- is_misplaced() is slow, and ATTACH comes by all partitions, so those with a published primary key are spared.
 CREATE OR REPLACE FUNCTION kafka_relay_NAME.add_descendants(tables oid[]) RETURNS oid[] LANGUAGE plpgsql STABLE AS $$
-BEGIN
-	RETURN tables || ARRAY(
-		WITH RECURSIVE below (relid, linked_by) AS (
-			SELECT inhrelid, xmin::text FROM pg_inherits WHERE inhparent = ANY (tables)
-			UNION ALL
-			SELECT i.* FROM below b,
-				LATERAL (SELECT inhrelid, xmin::text FROM pg_inherits WHERE inhparent = b.relid OFFSET 0) i)
-		SELECT b.relid FROM below b
-		WHERE least(age(b.linked_by::xid), (SELECT min(age(xmin)) FROM pg_class WHERE oid = b.relid),
-				(SELECT min(age(xmin)) FROM pg_attribute WHERE attrelid = b.relid),
-				(SELECT min(age(xmin)) FROM pg_index WHERE indrelid = b.relid)) <= 0
-			OR CASE WHEN (SELECT min(relreplident::text) FROM pg_class WHERE oid = b.relid) = 'd'
-					AND (SELECT bool_or(indisprimary) FROM pg_index WHERE indrelid = b.relid)
-					AND ARRAY(SELECT prpubid FROM pg_publication_rel WHERE prrelid = b.relid)
-						&& ARRAY(SELECT oid FROM pg_publication WHERE pubname ~ '^kafka_relay_NAME_all[0-7]$')
-				THEN false ELSE kafka_relay_NAME.is_misplaced(b.relid) END);
-END $$;
-
--- Returns the statements that are running, without comments.
-CREATE OR REPLACE FUNCTION kafka_relay_NAME.read_commands() RETURNS text LANGUAGE plpgsql AS $$
 DECLARE
-	callers text;
+	below oid[] := kafka_relay_NAME.list_reachable(tables);
+	altered oid[];
+	others oid[];
 BEGIN
-	GET DIAGNOSTICS callers = PG_CONTEXT;
-	RETURN regexp_replace(concat(current_query(), E'\n;', callers), '--[^\n]*|/\*([^*]|\*+[^*/])*\*+/', ' ', 'g');
-END $$;
-
--- Finds the last ALTER TABLE of this table that has a clause, and returns the first group of that pattern.
-CREATE OR REPLACE FUNCTION kafka_relay_NAME.find_clause(commands text, relid oid, clause text) RETURNS text
-LANGUAGE plpgsql AS $$
-DECLARE
-	names text[] := (pg_identify_object_as_address('pg_class'::regclass, relid, 0)).object_names;
-	pattern text := format('\malter\s+table\s+(?:if\s+exists\s+)?(?:only\s+)?(?:"?%s"?\s*\.\s*)?"?%s["\s][^;]*',
-		VARIADIC ARRAY(SELECT regexp_replace(replace(n, '"', '""'), '\W', '.', 'g') FROM unnest(names) n));
-BEGIN
-	RETURN (SELECT lower(word[1]) FROM regexp_matches(commands, pattern || clause, 'gi') WITH ORDINALITY m (word, place)
-		ORDER BY place DESC LIMIT 1);
-END $$;
-
--- A command changes no catalog row if it sets the identity that the relay has lent or given, so only its text tells.
-CREATE OR REPLACE FUNCTION kafka_relay_NAME.find_asked_identity(relid oid) RETURNS text LANGUAGE sql
-RETURN kafka_relay_NAME.find_clause(kafka_relay_NAME.read_commands(), relid, '\mreplica\s+identity\s+(\w+)');
-
--- Returns the tables with a given identity for which the running statements have DROP NOT NULL, also by an ancestor.
--- With "of_index" only the columns of the identity's index count.
-CREATE OR REPLACE FUNCTION kafka_relay_NAME.list_loosened(of_index boolean) RETURNS SETOF oid LANGUAGE plpgsql AS $$
-DECLARE
-	commands text := kafka_relay_NAME.read_commands();
-BEGIN
-	IF commands !~* '\mdrop\s+not\s+null' THEN
-		RETURN;
+	IF below = '{}' THEN
+		RETURN tables;
 	END IF;
-	RETURN QUERY
-	WITH RECURSIVE line (relid, named) AS (
-		SELECT c.oid, c.oid FROM pg_proc JOIN pg_class c ON c.oid = substring(proname FROM '^given_(\d+)')::oid
-		WHERE pronamespace = 'kafka_relay_NAME'::regnamespace AND pg_has_role(session_user, c.relowner, 'MEMBER')
-		UNION
-		SELECT relid, inhparent FROM line JOIN pg_inherits ON inhrelid = named)
-	SELECT DISTINCT relid FROM line
-	WHERE kafka_relay_NAME.has_given_identity(relid) AND kafka_relay_NAME.find_clause(commands, named,
-		CASE WHEN of_index THEN (
-			SELECT '(?:' || string_agg(regexp_replace(replace(attname, '"', '""'), '\W', '.', 'g'), '|') || ')"?\s+'
-			FROM pg_index JOIN pg_attribute ON attrelid = indrelid AND attnum = ANY (indkey)
-			WHERE indrelid = relid AND indisreplident) ELSE '' END || '(drop)\s+not\s+null') IS NOT NULL;
+	SELECT array_agg(t) FILTER (WHERE is_young), array_agg(t) FILTER (WHERE NOT is_young) INTO altered, others FROM (
+		SELECT t, EXISTS (SELECT FROM pg_class WHERE oid = t AND age(xmin) <= 0 OFFSET 0)
+			OR EXISTS (SELECT FROM pg_attribute WHERE attrelid = t AND attnum > 0 AND age(xmin) <= 0 OFFSET 0)
+			OR EXISTS (SELECT FROM pg_inherits WHERE inhrelid = t AND age(xmin) <= 0 OFFSET 0)
+			OR EXISTS (SELECT FROM pg_index WHERE indrelid = t AND indisunique AND age(xmin) <= 0 OFFSET 0)
+		FROM unnest(below) t OFFSET 0) b (t, is_young);
+	RETURN tables || altered
+		|| ARRAY(SELECT model FROM kafka_relay_NAME.list_models(others) WHERE kafka_relay_NAME.is_misplaced(model));
 END $$;
 
 CREATE OR REPLACE FUNCTION kafka_relay_NAME.send_description(relid oid) RETURNS void LANGUAGE plpgsql AS $$
@@ -82,19 +60,25 @@ BEGIN
 END $$;
 
 -- PostgreSQL refuses DROP NOT NULL for a column of the replica identity's index.  So a given index gives way to FULL
--- before the command, which needs the same lock.  The copy must do the same.  follow_command() chooses again.
-CREATE OR REPLACE FUNCTION kafka_relay_NAME.release_indexes() RETURNS void
+-- before the command, which needs the same lock.  The copy must do the same.  follow_command() chooses again.  An error
+-- must not take the count of commands back.
+CREATE OR REPLACE FUNCTION kafka_relay_NAME.release_indexes(callers text) RETURNS void
 LANGUAGE plpgsql SET lock_timeout = '800ms' AS $$
 DECLARE
 	relid oid;
 BEGIN
-	FOR relid IN SELECT t FROM kafka_relay_NAME.list_loosened(true) t WHERE NOT kafka_relay_NAME.is_narrowed(t) LOOP
+	FOR relid IN
+		SELECT t FROM kafka_relay_NAME.list_loosened(callers, true) t WHERE NOT kafka_relay_NAME.is_narrowed(t)
+	LOOP
 		PERFORM kafka_relay_NAME.set_identity(relid, 'FULL');
 		PERFORM kafka_relay_NAME.send_description(relid);
 	END LOOP;
+EXCEPTION WHEN OTHERS THEN
+	RAISE LOG 'kafka_relay_NAME could not describe %: %', 'ALTER TABLE', SQLERRM;
 END $$;
 
-CREATE OR REPLACE FUNCTION kafka_relay_NAME.follow_command() RETURNS void LANGUAGE plpgsql AS $$
+-- "callers" is NULL unless the command is ALTER TABLE.
+CREATE OR REPLACE FUNCTION kafka_relay_NAME.follow_command(callers text) RETURNS void LANGUAGE plpgsql AS $$
 DECLARE
 	relations oid[];
 	created oid[];
@@ -120,12 +104,12 @@ BEGIN
 
 	PERFORM kafka_relay_NAME.forget_loans(r) FROM unnest(relations) r
 	WHERE CASE WHEN EXISTS (SELECT FROM kafka_relay_NAME.list_loans(r))
-		THEN kafka_relay_NAME.find_asked_identity(r) = 'full' END;
+		THEN kafka_relay_NAME.find_asked_identity(callers, r) = 'full' END;
 	IF gives THEN
 		PERFORM kafka_relay_NAME.forget_identity(r) FROM unnest(relations) r
 		WHERE CASE WHEN kafka_relay_NAME.has_given_identity(r)
-			THEN kafka_relay_NAME.find_asked_identity(r) IS NOT NULL ELSE true END;
-		relations := relations || ARRAY(SELECT kafka_relay_NAME.list_loosened(false));
+			THEN kafka_relay_NAME.find_asked_identity(callers, r) IS NOT NULL ELSE true END;
+		relations := relations || ARRAY(SELECT kafka_relay_NAME.list_loosened(callers, false));
 	END IF;
 
 	-- ALTER TYPE reports a composite type as a relation, and not the tables OF that type, which CASCADE alters too.
@@ -217,19 +201,25 @@ BEGIN
 	ELSIF NOT EXISTS (SELECT FROM pg_publication WHERE pubname ~ '^kafka_relay_NAME_(all|inserts)[0-7]$') THEN
 		RETURN;					-- the relay isn't created yet, or is gone
 	ELSIF tg_event = 'ddl_command_start' THEN
-		PERFORM kafka_relay_NAME.release_indexes();
+		PERFORM kafka_relay_NAME.count_command(callers);
+		PERFORM kafka_relay_NAME.release_indexes(callers);
 	ELSIF tg_event = 'sql_drop' AND tg_tag = 'ALTER PUBLICATION' THEN
 		PERFORM kafka_relay_NAME.follow_publication();
 	ELSIF tg_event = 'sql_drop' THEN
 		PERFORM kafka_relay_NAME.follow_drops();
 	ELSIF tg_tag <> 'ALTER PUBLICATION' THEN
-		PERFORM kafka_relay_NAME.follow_command();
+		PERFORM kafka_relay_NAME.follow_command(CASE tg_tag WHEN 'ALTER TABLE' THEN callers END);
 	ELSE
 		PERFORM kafka_relay_NAME.follow_operations();
 	END IF;
 EXCEPTION WHEN OTHERS THEN
 	RAISE LOG 'kafka_relay_NAME could not describe %: %', tg_tag, SQLERRM;
 END $$;
+
+-- Only the follow_ddl() of older versions calls these functions.
+DROP FUNCTION IF EXISTS kafka_relay_NAME.follow_command(), kafka_relay_NAME.release_indexes(),
+	kafka_relay_NAME.list_loosened(boolean), kafka_relay_NAME.find_asked_identity(oid),
+	kafka_relay_NAME.read_commands();
 
 -- Creates the event triggers, or drops them if the settings ask for none.  Given identities outlast their option, and
 -- so does their trigger.

@@ -130,6 +130,45 @@ is(query($relay, 'TABLE own'), '2', '... and a publication of all copies does no
 query($relay, 'DROP PUBLICATION everything');
 migrate('DROP TABLE keyed, logs, own, seeded');
 
+# Returns the error of a script that the source gets as one string.
+sub migrate_at_once
+{
+	my ($script) = @_;
+
+	return migrate("SELECT \$script\$$script\$script\$ \\gexec");
+}
+
+my $indexes  = q(SELECT array_agg(indexrelid) FROM pg_index WHERE indrelid = 'scripted'::regclass);
+my $unlocked = q(ASSERT NOT EXISTS (SELECT FROM pg_locks
+	WHERE relation = 'scripted'::regclass AND mode = 'AccessExclusiveLock'));
+my $loosen = 'ALTER TABLE scripted ALTER id DROP NOT NULL';
+my $other  = 'ALTER TABLE totals ALTER id SET STATISTICS 5';
+migrate('CREATE TABLE scripted (id int NOT NULL UNIQUE, user_id int NOT NULL)');
+catch_up($relay);
+my $built = query($relay, $indexes);
+migrate_at_once("$other; COMMENT ON TABLE totals IS '; $loosen'; ALTER TABLE scripted ALTER user_id DROP NOT NULL");
+has_copies($relay, $source, 'a script loosens a column outside the identity', 'scripted');
+is(query($relay, $indexes), $built, '... and the copy keeps its index');
+foreach my $case (
+	[ 'is not locked early' => "$other; DO \$\$ BEGIN $unlocked; END \$\$; $other; $loosen; $other" ],
+	[ 'is not locked early in a block' => "DO \$\$ BEGIN $other; $unlocked; $loosen; END \$\$" ],
+	[ 'is not locked early after a commit' =>
+		  "BEGIN; $other; COMMIT; $other; DO \$x\$ BEGIN $other; $unlocked; END\$x\$; $loosen" ],
+	[ 'follows quoted commands' => qq($other; SELECT '--; $other', \$a\$ \$\$'; $other \$a\$ AS "; $other", 1 AS a\$\$;
+		/* ; $other */ -- '; $other\n$loosen; SELECT 1 AS b\$\$) ],
+	[ 'follows an escaped quote' => "$other; SELECT E'\\'; $other; \\''; $loosen" ],
+	[ 'follows nested comments'  => "$other; /* /* */ ; $other; */ $loosen" ],
+	[ 'follows a rollback'       => "BEGIN; $other; SAVEPOINT s; $other; ROLLBACK TO s; $loosen; COMMIT" ],
+	[ 'follows RESET ALL'        => "$other; RESET ALL; $loosen" ])
+{
+	my ($name, $script) = @$case;
+
+	is(migrate_at_once($script) . list_identities('scripted'), 'scripted:f', "a loosened table in a script $name");
+	is(migrate('ALTER TABLE scripted ALTER id SET NOT NULL') . list_identities('scripted'),
+		'scripted:i', '... and gets its index back');
+}
+migrate('DROP TABLE scripted');
+
 foreach my $case (
 	[ 'ALTER TABLE stepwise ADD PRIMARY KEY (id)',                                      'stepwise:d' ],
 	[ 'ALTER TABLE stepwise DROP CONSTRAINT stepwise_pkey; UPDATE stepwise SET n = 2',  'stepwise:i' ],

@@ -85,6 +85,77 @@ is_deeply([ grep { / [crud] / } list_changes("rq.store.$_") ],
 	"a schema is renamed beside a migration: $_ has each change and nothing hidden")
   foreach qw(buyers carts);
 
+# The source repeats the Relation messages of all tables when it publishes a new one.
+query($source, q(ALTER SYSTEM SET log_statement = 'all'; SELECT pg_reload_conf()));
+my @reads = map {
+	query($source, "CREATE TABLE new_$_ (id int PRIMARY KEY); UPDATE users SET age = $_");
+	catch_up($relay);
+	scalar logged($source, qr/'has_triggers'/);
+} 1 .. 3;
+query($source, q(ALTER SYSTEM RESET log_statement; SELECT pg_reload_conf()));
+is($reads[2], $reads[0], 'a new table does not have one with hidden columns described again');
+
+# One description stands for the partitions that are alike. Each of the first partitions differs in one respect.
+query($source, <<'SQL');
+CREATE SCHEMA far;
+CREATE TABLE t_days (day int, k int, n int, at date DEFAULT now(), PRIMARY KEY (day, k)) PARTITION BY LIST (day);
+SELECT format('CREATE TABLE t_days_%s PARTITION OF t_days FOR VALUES IN (%1$s) %s', i,
+	CASE WHEN i > 30 THEN 'PARTITION BY LIST (k)' WHEN i = 30 THEN 'PARTITION BY RANGE (k)' END)
+FROM generate_series(1, 33) i \gexec
+SELECT format('CREATE TABLE t_days_%s_k PARTITION OF t_days_%1$s DEFAULT', i) FROM generate_series(30, 33) i \gexec
+ALTER TABLE t_days ADD old int DEFAULT 1;
+VACUUM FULL t_days_2, t_days_33_k;
+ALTER TABLE t_days_3 ALTER n SET DEFAULT 3;
+ALTER TABLE t_days_4 ALTER n SET NOT NULL;
+ALTER TABLE t_days_5 REPLICA IDENTITY FULL;
+ALTER TABLE t_days_6 REPLICA IDENTITY USING INDEX t_days_6_pkey;
+ALTER TABLE t_days_7 SET SCHEMA far;
+CREATE TABLE t_days_0 (old int, at date DEFAULT now(), n int, k int, day int, PRIMARY KEY (day, k));
+CREATE TABLE t_base (id int);
+SELECT format('CREATE TABLE t_base_%s (%s) INHERITS (t_base)', i, CASE WHEN i > 2 THEN 'PRIMARY KEY (id)' END)
+FROM generate_series(1, 4) i \gexec
+SQL
+catch_up($relay);
+
+# A survey would mend a wrong digest, so the relay expands the command's own message.
+query($source, <<'SQL');
+CREATE FUNCTION keep() RETURNS trigger LANGUAGE plpgsql AS
+$$ BEGIN PERFORM set_config('test.message', NEW.body::text, false); RETURN NULL; END $$;
+CREATE TRIGGER keep AFTER INSERT ON kafka_relay_rq.message FOR EACH ROW EXECUTE FUNCTION keep();
+SQL
+foreach my $case (
+	[ 'ALTER TABLE t_days ATTACH PARTITION t_days_0 FOR VALUES IN (0)',     't_days(_0)?', 2 ],
+	[ q(ALTER TABLE t_days ADD note text DEFAULT 'x'),                      't_days.*',    13 ],
+	[ "$repeatable 1 WHERE false; ALTER TABLE t_days RENAME note TO said; COMMIT", 't_days.*', 13 ],
+	[ 'ALTER TABLE t_base ADD n int',                                       't_base.*',    3 ])
+{
+	my ($command, $tables, $models) = @$case;
+	my $message = quote(query($source, "$command; SHOW test.message"));
+
+	is( query($relay, "SELECT d -> 'oid', d ->> 'digest'
+			FROM jsonb_array_elements(kafka.relay_expand_siblings($message) -> 'descriptions') d ORDER BY 1"),
+		query($source, "SELECT oid, kafka_relay_rq.describe_table(oid) ->> 'digest' FROM pg_class
+			WHERE relkind IN ('r', 'p') AND relname ~ '^$tables\$' ORDER BY 1"),
+		"each table gets its own description: $command");
+	is(query($relay, "SELECT jsonb_array_length(${message}::jsonb -> 'descriptions')"), $models, '... from few models');
+}
+query($source, 'DROP FUNCTION keep CASCADE; INSERT INTO t_days SELECT i, i, i FROM generate_series(0, 33) i');
+has_copies($relay, $source, '... and the copies follow', 't_days.*|t_base.*');
+is(query($source, q(SELECT kafka_relay_rq.list_objects('3') EXCEPT SELECT kafka_relay_rq.list_objects())),
+	'', 'a brief survey has the digests of a full one');
+query($source, <<'SQL');
+BEGIN;
+ALTER EVENT TRIGGER kafka_relay_rq_ddl DISABLE;
+ALTER TABLE t_days ADD unreported int;
+ALTER EVENT TRIGGER kafka_relay_rq_ddl ENABLE ALWAYS;
+COMMIT;
+SQL
+my $surveyed = q(SELECT count(*) FROM kafka.relay_table WHERE description @> '{"columns": [{"name": "unreported"}]}');
+ok(wait_until(sub { query($relay, $surveyed) == 39 }, 'the survey'), '... and finds a migration of many partitions');
+is(try_sql($source, 'BEGIN; ALTER TABLE t_days DROP CONSTRAINT t_days_pkey; DELETE FROM t_days; ROLLBACK'),
+	'', 'many partitions stay writable without their key');
+query($source, 'DROP TABLE t_days, t_base CASCADE');
+
 # These commands describe a table apart from its other DDL.
 query($relay, q(CALL kafka.alter_relay('rq', options => '{"set_replica_identity": true}')));
 foreach my $case (
