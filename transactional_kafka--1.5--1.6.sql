@@ -263,6 +263,30 @@ END $$;
 COMMENT ON FUNCTION kafka.relay_drop_repeats(jsonb) IS 'internal: a description whose keys have each column once';
 REVOKE ALL ON FUNCTION kafka.relay_drop_repeats(jsonb) FROM PUBLIC;
 
+CREATE FUNCTION kafka.relay_expand_siblings(message jsonb) RETURNS jsonb
+LANGUAGE plpgsql STABLE SET search_path = pg_catalog, pg_temp SET jit = off AS $$
+BEGIN
+	IF NOT message @? '$.descriptions.siblings' THEN
+		RETURN message;
+	END IF;
+	RETURN message || jsonb_build_object('descriptions', ARRAY(
+		SELECT expanded
+		FROM jsonb_array_elements(message -> 'descriptions') WITH ORDINALITY a (d, place),
+			LATERAL (SELECT d - '{siblings, marks}'::text[], ARRAY(SELECT jsonb_array_elements_text(d -> 'marks'))
+				OFFSET 0) m (model, marks),
+			LATERAL (
+				SELECT model, 0
+				UNION ALL
+				SELECT sibling || jsonb_build_object('digest',
+						encode(substr(sha256(convert_to((sibling - marks - 'digest')::text, 'UTF8')), 1, 12), 'hex')),
+					(own -> 'oid')::bigint
+				FROM jsonb_array_elements(d -> 'siblings') own, jsonb_concat(model, jsonb_strip_nulls(own)) sibling
+			) e (expanded, id)
+		ORDER BY place, id));
+END $$;
+COMMENT ON FUNCTION kafka.relay_expand_siblings(jsonb) IS 'internal: a message with a description for each table';
+REVOKE ALL ON FUNCTION kafka.relay_expand_siblings(jsonb) FROM PUBLIC;
+
 CREATE FUNCTION kafka.relay_find_collation(locale text) RETURNS text
 LANGUAGE sql STABLE STRICT SET search_path = pg_catalog, pg_temp AS $$
 	SELECT found::text
@@ -865,6 +889,13 @@ LANGUAGE sql STABLE SET search_path = pg_catalog, pg_temp AS $$
 	FROM jsonb_array_elements(types) WITH ORDINALITY a (reference, place)
 $$;
 COMMENT ON FUNCTION kafka.relay_recall_names(jsonb, jsonb) IS 'internal: gives types the names that the stream has';
+
+CREATE OR REPLACE FUNCTION kafka.relay_receive() RETURNS trigger LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
+BEGIN
+	PERFORM kafka.relay_follow(kafka.relay_expand_siblings(NEW.body));
+	RETURN NULL;
+END $$;
+COMMENT ON FUNCTION kafka.relay_receive() IS 'internal: the trigger on the copy of the source''s table of messages';
 
 CREATE FUNCTION kafka.relay_release_rows(copy regclass) RETURNS void
 LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
