@@ -31,6 +31,7 @@
 #include "server/catalog/takeover.h"
 #include "server/failpoint.h"
 #include "server/oids.h"
+#include "server/passed_rows.h"
 #include "server/pg_compat.h"
 #include "server/table/children.h"
 
@@ -168,6 +169,8 @@ change_row(LogicalDecodingContext *ctx, ReorderBufferTXN * txn, Relation relatio
 		has_origin(txn, change))
 		tuples.unknown = tk_noted_unknown_values;
 	tk_noted_unknown_values = NULL;
+	if (change->origin_id == TK_PASSED_ORIGIN)
+		tuples.unknown = tk_find_passed_note(tuples.new != NULL ? tuples.new : tuples.old);
 	if (unlikely(is_sent_already))
 		return;
 	if (tuples.left_out)

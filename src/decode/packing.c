@@ -294,8 +294,8 @@ tk_pack_dropped(ReorderBuffer * reorder, ReorderBufferTXN * top, const ReorderBu
 	return true;
 }
 
-static inline TkTupleBuf
-restore_row(ReorderBuffer * reorder, const char *bytes, uint32 length)
+TkTupleBuf
+tk_restore_row(ReorderBuffer * reorder, const char *bytes, uint32 length)
 {
 	TkTupleBuf	buffer;
 	HeapTuple	row;
@@ -362,8 +362,8 @@ restore_change(ReorderBuffer * reorder, const Entry *entry)
 			Assert(tk_is_row_change(change));
 			tk_set_changed_file(change, MyDatabaseId, entry->of.file);
 			change->data.tp.clear_toast_afterwards = (entry->flags & CLEARS_TOAST) != 0;
-			change->data.tp.oldtuple = restore_row(reorder, bytes, lengths[0]);
-			change->data.tp.newtuple = restore_row(reorder, bytes + lengths[0], lengths[1]);
+			change->data.tp.oldtuple = tk_restore_row(reorder, bytes, lengths[0]);
+			change->data.tp.newtuple = tk_restore_row(reorder, bytes + lengths[0], lengths[1]);
 			break;
 	}
 	return change;

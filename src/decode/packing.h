@@ -49,4 +49,7 @@ extern bool tk_pack_dropped(ReorderBuffer * reorder, ReorderBufferTXN * top, con
  */
 extern void tk_unpack(ReorderBuffer * reorder, const char *pack, Size size);
 
+/* Returns a change's row with these bytes, or NULL for the length 0. */
+extern TkTupleBuf tk_restore_row(ReorderBuffer * reorder, const char *bytes, uint32 length);
+
 #endif							/* TK_PACKING_H */

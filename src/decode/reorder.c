@@ -18,6 +18,7 @@
 #include "decode/callbacks.h"
 #include "decode/compression.h"
 #include "decode/packing.h"
+#include "decode/passed_changes.h"
 #include "decode/reorder.h"
 #include "decode/unknown_values.h"
 #include "decode/wal_filter.h"
@@ -506,14 +507,20 @@ tk_reorder_record(LogicalDecodingContext *ctx)
 	ReorderBuffer *reorder = ctx->reorder;
 	Size		before = reorder->size;
 	int			pinned = logical_decoding_work_mem;
+	bool		is_message = XLogRecGetRmid(ctx->reader) == RM_LOGICALMSG_ID;
+	TkPassedHead head;
+	StringInfoData rest;
+	bool		is_passed = is_message && tk_open_passed_rows(ctx->reader, &head, &rest);
 	Size		limit;
 
-	if (XLogRecGetRmid(ctx->reader) == RM_LOGICALMSG_ID && !tk_is_marker(ctx->reader) &&
-		!tk_is_unknown_values_note(ctx->reader) && tk_pass_foreign_message(ctx->reader, reorder))
+	if (is_message && !is_passed && !tk_is_marker(ctx->reader) && !tk_is_unknown_values_note(ctx->reader) &&
+		tk_pass_foreign_message(ctx->reader, reorder))
 		return;
 	logical_decoding_work_mem = MAX_KILOBYTES;
 	LogicalDecodingProcessRecord(ctx, ctx->reader);
-	if (XLogRecGetRmid(ctx->reader) == RM_LOGICALMSG_ID && reorder->size > before)
+	if (is_passed && reorder->size > before)
+		tk_queue_passed_change(ctx, &head, &rest);
+	else if (is_message && reorder->size > before)
 		move_new_message(reorder->by_txn_last_txn);
 	else if (unlikely(tk_is_moving_delete(ctx->reader)) && reorder->size > before)
 		tk_mark_moving_delete(dlist_tail_element(ReorderBufferChange, node, &reorder->by_txn_last_txn->changes));

@@ -89,7 +89,7 @@ tk_mark_unknown_values(const TkTable *table, const TkTuples *tuples, const TkCha
 {
 	TkChange   *marked = memcpy(palloc(sizeof(TkChange)), change, sizeof(TkChange));
 
-	if (change->old_kind == 'O' && tuples->unknown->lacks_old_row)
+	if (change->old_kind == 'O' && (tuples->unknown->flags & TK_LACKS_OLD_ROW) != 0)
 	{
 		marked->old_kind = 'K';
 		marked->old = keep_only_key(change->relation, change->old);

@@ -18,6 +18,7 @@
 #include "storage/lmgr.h"
 #include "utils/array.h"
 #include "utils/builtins.h"
+#include "utils/datum.h"
 #include "utils/lsyscache.h"
 #include "utils/pg_lsn.h"
 #include "utils/rel.h"
@@ -84,7 +85,6 @@ tk_find_ranges(Relation copy)
 		return NULL;
 	ranges = make_ranges(copy, DatumGetArrayTypeP(tk_get_value(row, "key")));
 	ranges->ahead_until = DatumGetLSN(tk_get_value(row, "ahead_until"));
-	ranges->is_through = DatumGetBool(tk_get_value(row, "is_read")) && DatumGetBool(tk_get_value(row, "is_swept"));
 	return ranges;
 }
 
@@ -141,10 +141,18 @@ restore_origin(int code, Datum origin)
 	} while (0)
 
 void
-tk_write_quietly(Relation copy, HeapTuple inserted, ItemPointer deleted)
+tk_end_command_of(HeapTuple row)
 {
-	QUIETLY(inserted != NULL ? simple_heap_insert(copy, inserted) : simple_heap_delete(copy, deleted));
-	CommandCounterIncrement();
+	if (TransactionIdIsCurrentTransactionId(HeapTupleHeaderGetXmin(row->t_data)) &&
+		HeapTupleHeaderGetCmin(row->t_data) == GetCurrentCommandId(false))
+		CommandCounterIncrement();
+}
+
+void
+tk_delete_quietly(Relation copy, HeapTuple row)
+{
+	tk_end_command_of(row);
+	QUIETLY(simple_heap_delete(copy, &row->t_self));
 }
 
 static void
@@ -180,32 +188,58 @@ tk_insert_quietly(Relation copy, TupleTableSlot **rows, int nrows)
 	}
 	ExecCloseIndices(target);
 	FreeExecutorState(estate);
-	CommandCounterIncrement();
 }
 
-/* A key that is TOASTed may be unknown, and then nothing can be noted. */
-void
-tk_note_key(Relation copy, const TkRanges *ranges, HeapTuple row, char kind)
+/* Adds the texts of the row's key.  Returns false if one is unknown, as that of a TOASTed key can be. */
+static bool
+print_key(Relation copy, const TkRanges *ranges, HeapTuple row, Datum *texts)
 {
-	Datum		texts[INDEX_MAX_KEYS];
-	int			bounds[] = {1, 1};
-	int			sizes[] = {1, ranges->nkeys};
-	ArrayType  *keys;
-
 	for (int i = 0; i < ranges->nkeys; i++)
 	{
 		const char *text = SPI_getvalue(row, RelationGetDescr(copy), ranges->key[i]);
 
 		if (text == NULL)
-			return;
+			return false;
 		texts[i] = CStringGetTextDatum(text);
 	}
-	keys = construct_md_array(texts, NULL, 2, sizes, bounds, TEXTOID, -1, false, TYPALIGN_INT);
-	tk_insert_row("relay_key",
-				  TK_CELLS(TK_CELL("table", ObjectIdGetDatum(RelationGetRelid(copy))),
-						   TK_CELL("kind", CharGetDatum(kind)), TK_CELL("count", Int32GetDatum(1)),
-						   TK_CELL("keys", PointerGetDatum(keys)),
-						   TK_CELL("writer", FullTransactionIdGetDatum(GetTopFullTransactionId()))));
+	return true;
+}
+
+static void
+store_keys(Relation copy, const TkRanges *ranges, char kind, Datum *texts, int count)
+{
+	int			bounds[] = {1, 1};
+	int			sizes[] = {count, ranges->nkeys};
+	ArrayType  *keys = construct_md_array(texts, NULL, 2, sizes, bounds, TEXTOID, -1, false, TYPALIGN_INT);
+
+	tk_insert_unseen_row("relay_key",
+						 TK_CELLS(TK_CELL("table", ObjectIdGetDatum(RelationGetRelid(copy))),
+								  TK_CELL("kind", CharGetDatum(kind)), TK_CELL("count", Int32GetDatum(count)),
+								  TK_CELL("keys", PointerGetDatum(keys)),
+								  TK_CELL("writer", FullTransactionIdGetDatum(GetTopFullTransactionId()))));
+}
+
+void
+tk_note_key(Relation copy, const TkRanges *ranges, HeapTuple row, char kind)
+{
+	Datum		texts[INDEX_MAX_KEYS];
+
+	if (print_key(copy, ranges, row, texts))
+		store_keys(copy, ranges, kind, texts, 1);
+}
+
+void
+tk_note_move(Relation copy, const TkRanges *ranges, HeapTuple old, HeapTuple new)
+{
+	Datum		texts[2 * INDEX_MAX_KEYS];
+	bool		has_moved = false;
+
+	if (!print_key(copy, ranges, old, texts) || !print_key(copy, ranges, new, texts + ranges->nkeys))
+		return;
+	for (int i = 0; i < ranges->nkeys; i++)
+		has_moved |= !datumIsEqual(texts[i], texts[ranges->nkeys + i], false, -1);
+	if (has_moved)
+		store_keys(copy, ranges, TK_KEY_MOVED, texts, 2);
 }
 
 /* The index of the ranges need not be unique on the relay.  So each index is asked until it has no other row. */
@@ -228,7 +262,7 @@ tk_make_room(Relation copy, const TkRanges *ranges, HeapTuple row, HeapTuple own
 			if (i > 0 && ranges != NULL)
 				tk_note_key(copy, ranges, holder, TK_KEY_FETCH);
 			found |= i > 0 ? TK_HELD_OTHER_INDEX : TK_HELD_KEY;
-			tk_write_quietly(copy, NULL, &holder->t_self);
+			tk_delete_quietly(copy, holder);
 		}
 	}
 	return found;

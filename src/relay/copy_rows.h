@@ -25,7 +25,6 @@ typedef struct TkRanges
 	AttrNumber	key[INDEX_MAX_KEYS];
 	Oid			index;			/* on those columns; Invalid: a migration has just dropped it */
 	XLogRecPtr	ahead_until;
-	bool		is_through;		/* all ranges have been read */
 } TkRanges;
 
 /* What was in the way of a row */
@@ -44,8 +43,13 @@ extern TkRanges *tk_find_ranges(Relation copy);
 /* Returns a row that has the same values as "row" in this index.  NULL: there is none. */
 extern HeapTuple tk_find_holder(Relation copy, Oid index, HeapTuple row);
 
-/* Writes a row without index entries, or deletes one. */
-extern void tk_write_quietly(Relation copy, HeapTuple inserted, ItemPointer deleted);
+/*
+ * Writes to a copy don't end their command (tap/direct.c says why).  A row that the present command has written can be
+ * changed only after this call.
+ */
+extern void tk_end_command_of(HeapTuple row);
+
+extern void tk_delete_quietly(Relation copy, HeapTuple row);
 
 /* Inserts rows with their index entries.  Their keys must be free. */
 extern void tk_insert_quietly(Relation copy, TupleTableSlot **rows, int nrows);
@@ -58,5 +62,8 @@ extern int	tk_make_room(Relation copy, const TkRanges *ranges, HeapTuple row, He
 
 /* Adds the row's key to kafka.relay_key. */
 extern void tk_note_key(Relation copy, const TkRanges *ranges, HeapTuple row, char kind);
+
+/* Adds the old and the new key as one note, if they differ. */
+extern void tk_note_move(Relation copy, const TkRanges *ranges, HeapTuple old, HeapTuple new);
 
 #endif							/* TK_RELAY_COPY_ROWS_H */

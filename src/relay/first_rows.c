@@ -145,8 +145,7 @@ write_again(void *arg)
 		place = (ItemPointer) DatumGetPointer(DirectFunctionCall1(tidin, CStringGetDatum(text)));
 		if (table_tuple_fetch_row_version(copy, place, SnapshotSelf, row))
 		{
-			ExecMaterializeSlot(row);
-			tk_write_quietly(copy, NULL, place);
+			tk_delete_quietly(copy, ExecFetchSlotHeapTuple(row, true, NULL));
 			tk_insert_quietly(copy, &row, 1);
 		}
 		MemoryContextReset(context);

@@ -57,7 +57,7 @@
 	X(VERIFY_TABLE_LOCKED, "verify-table-locked") \
 	X(AMID_REPAIR, "amid-repair") \
 	X(RELAY_READ_AHEAD, "relay-read-ahead") \
-	X(RELAY_STAND_IN_WRITTEN, "relay-stand-in-written") \
+	X(RELAY_CHANGE_PASSED, "relay-change-passed") \
 	X(RELAY_RELATION_FOLLOWED, "relay-relation-followed") \
 	X(RELAY_POSITION_STORED, "relay-position-stored") \
 	X(RELAY_RANGE_FETCHED, "relay-range-fetched") \

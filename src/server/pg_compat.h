@@ -1181,13 +1181,6 @@ tk_has_custom_decoder(void)
 #define TK_CONNECT_FLAGS(type) type logical
 #endif
 
-/* Updates a row, and none of its indexes. */
-#if PG_VERSION_NUM >= 160000
-#define tk_update_heap_row(rel, place, row) simple_heap_update(rel, place, row, &(TU_UpdateIndexes) {TU_None})
-#else
-#define tk_update_heap_row(rel, place, row) simple_heap_update(rel, place, row)
-#endif
-
 /* The commit that ALTER SUBSCRIPTION ... SKIP has named */
 #if PG_VERSION_NUM >= 150000
 #define tk_skipped_commit() (MySubscription->skiplsn)

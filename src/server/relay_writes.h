@@ -1,6 +1,6 @@
 /*
  * relay_writes.h
- *	  What a relay's writes to its copies tell decoding.  Both are stored in the WAL, so neither may change.
+ *	  What a relay's writes to its copies tell decoding.  All of it is stored in the WAL, so none may change.
  */
 #ifndef TK_RELAY_WRITES_H
 #define TK_RELAY_WRITES_H
@@ -15,13 +15,21 @@
  */
 #define TK_QUIET_ORIGIN (PG_UINT16_MAX - 1)
 
-/* A transactional message says that some nulls of the next change stand for values which the relay doesn't know. */
+/* The origin of passed rows (passed_rows.h).  No catalog has it either, so no SQL can write a record with it. */
+#define TK_PASSED_ORIGIN (PG_UINT16_MAX - 2)
+
+/*
+ * A note says that some nulls of a change stand for values which the relay doesn't know.  A passed row contains its
+ * note.  Version 1.5 wrote the note as a transactional message with this prefix, before the change.
+ */
 #define TK_UNKNOWN_VALUES_PREFIX "transactional_kafka unknown values"
+
+#define TK_LACKS_OLD_ROW 1		/* the source has sent at most the old key */
 
 typedef struct TkUnknownValues
 {
 	Oid			relid;
-	int16		lacks_old_row;	/* not 0: the source has sent at most its key */
+	int16		flags;
 	int16		ncolumns;
 	AttrNumber	columns[FLEXIBLE_ARRAY_MEMBER];
 } TkUnknownValues;

@@ -176,7 +176,7 @@ store_row(Fetch *fetch, char **fields, int ncolumns, bool by_keys)
 
 		fill_slot(fetch, slot, fields + ncolumns, fetch->key_fields, fetch->ranges->nkeys);
 		while ((holder = tk_find_holder(fetch->copy, fetch->ranges->index, ExecCopySlotHeapTuple(slot))) != NULL)
-			tk_write_quietly(fetch->copy, NULL, &holder->t_self);
+			tk_delete_quietly(fetch->copy, holder);
 	}
 	if (fields[fetch->key_fields[0]] != NULL)
 	{

@@ -20,9 +20,9 @@
 #include "utils/timestamp.h"
 
 #include "relay/tap/apply_limit.h"
+#include "relay/tap/direct.h"
 #include "relay/tap/fit.h"
 #include "relay/tap/history.h"
-#include "relay/tap/keyless.h"
 #include "relay/tap/messages.h"
 #include "relay/tap/relations.h"
 #include "relay/tap/reports.h"
@@ -105,11 +105,9 @@ pass_change(TkStreamMessage message, char kind, StringInfoData body)
 		return TK_APPLY_NOT;
 	if (table->is_doubted || is_careful)
 		applying = tk_fit_change(table, kind, body);
-	if (kind == LOGICAL_REP_MSG_INSERT || applying == TK_APPLY_NOT)
-		return applying;
-	if (tk_apply_keyless(table, kind, body, applying == TK_APPLY_QUIETLY))
+	if (applying == TK_APPLY_NOT || tk_apply_directly(table, kind, body, applying == TK_APPLY_QUIETLY))
 		return TK_APPLY_NOT;
-	if (applying == TK_APPLY)
+	if (applying == TK_APPLY && kind != LOGICAL_REP_MSG_INSERT)
 	{
 		unchecked.table = table;
 		unchecked.kind = kind;
@@ -223,6 +221,8 @@ tk_receive_message(WalReceiverConn *conn, char **buffer, pgsocket *socket)
 	MemoryContextReset(context);
 	if (applying == TK_APPLY_NOT)
 		message = tk_make_keepalive(held.len > 0);
+	else if (message.len > 0 && message.data[0] == 'w' && IsTransactionState())
+		CommandCounterIncrement();	/* PostgreSQL must see what the tap has written */
 	tk_write_origin = applying == TK_APPLY_QUIETLY ? TK_QUIET_ORIGIN : own_origin;
 	*buffer = message.data;
 	return message.len;

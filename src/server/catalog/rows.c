@@ -296,7 +296,7 @@ form_row(Relation rel, const TkRow *old, const TkCell *cells)
 
 /* Writing TOASTed values needs an active snapshot, and a procedure has none after its COMMIT. */
 void
-tk_insert_row(const char *table, const TkCell *cells)
+tk_insert_unseen_row(const char *table, const TkCell *cells)
 {
 	Relation	rel = table_open(tk_require_own_table(table), RowExclusiveLock);
 
@@ -304,6 +304,12 @@ tk_insert_row(const char *table, const TkCell *cells)
 	CatalogTupleInsert(rel, form_row(rel, NULL, cells));
 	PopActiveSnapshot();
 	table_close(rel, NoLock);
+}
+
+void
+tk_insert_row(const char *table, const TkCell *cells)
+{
+	tk_insert_unseen_row(table, cells);
 	CommandCounterIncrement();
 }
 

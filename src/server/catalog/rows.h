@@ -64,6 +64,9 @@ extern Datum tk_make_name(const char *name);
 /* Columns that aren't given are null.  No trigger fires. */
 extern void tk_insert_row(const char *table, const TkCell *cells);
 
+/* The same without ending the command, so that this transaction sees the row only later */
+extern void tk_insert_unseen_row(const char *table, const TkCell *cells);
+
 /* These return false if another transaction has locked or changed the row. */
 extern bool tk_update_row(const TkRow *row, const TkCell *cells);
 extern bool tk_delete_row(const TkRow *row);

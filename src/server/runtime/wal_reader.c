@@ -4,8 +4,8 @@
  *
  * Every role may write logical messages of up to 1 GB, in any database, and up to
  * version 15 PostgreSQL can't read the largest that it writes.  Decoding would keep
- * each message until its transaction ends.  So it gets only those of produce(), and
- * other large ones are not even read.
+ * each message until its transaction ends.  So it gets only those of produce() and of
+ * a relay, and other large ones are not even read.
  */
 #include "postgres.h"
 
@@ -16,6 +16,7 @@
 
 #include "records/message.h"
 #include "server/pg_compat.h"
+#include "server/relay_writes.h"
 #include "server/runtime/wal_reader.h"
 
 /* If a large record makes the reader's buffer grow beyond this, its memory is given back. */
@@ -158,6 +159,7 @@ tk_skip_large_messages(XLogReaderState *reader, ReorderBuffer * reorder, XLogRec
 		XLogRecPtr	end;
 		uint32		len;
 		XLogRecord	header;
+		RepOriginId origin = 0;
 		TransactionId top = InvalidTransactionId;
 		char		bytes[SizeOfXLogRecord + 16 + SizeOfLogicalMessage + sizeof(TK_MESSAGE_PREFIX)];
 		const char *data = bytes + SizeOfXLogRecord;
@@ -180,7 +182,10 @@ tk_skip_large_messages(XLogReaderState *reader, ReorderBuffer * reorder, XLogRec
 
 		/* These fields may stand before the message; see xlogrecord.h. */
 		if ((uint8) *data == XLR_BLOCK_ID_ORIGIN)
-			data += 1 + sizeof(RepOriginId);
+		{
+			memcpy(&origin, data + 1, sizeof(origin));
+			data += 1 + sizeof(origin);
+		}
 		if ((uint8) *data == XLR_BLOCK_ID_TOPLEVEL_XID)
 		{
 			memcpy(&top, data + 1, sizeof(top));
@@ -189,7 +194,8 @@ tk_skip_large_messages(XLogReaderState *reader, ReorderBuffer * reorder, XLogRec
 		if ((uint8) *data != XLR_BLOCK_ID_DATA_LONG)
 			return TK_WAL_RECORD;
 		memcpy(message.bytes, data + 1 + sizeof(uint32), sizeof(message.bytes));
-		if (is_ours(&message.fields) && message.fields.message_size <= TK_PRODUCED_MAX)
+		if ((is_ours(&message.fields) && message.fields.message_size <= TK_PRODUCED_MAX) ||
+			(origin == TK_PASSED_ORIGIN && message.fields.dbId == MyDatabaseId))
 			return TK_WAL_RECORD;
 
 		end = find_end(reader, at, len);

@@ -79,7 +79,7 @@ foreach my $point (@points)
 	query($source, 'ALTER TABLE accounts ALTER balance TYPE int USING -balance');
 	query($source, 'ALTER TABLE heap ALTER v TYPE int USING -v');
 	migrate_unreported($source, 'ALTER TABLE accounts ADD gone int; UPDATE accounts SET gone = 1 WHERE id = 1;
-		ALTER TABLE accounts DROP gone; UPDATE accounts SET id = id WHERE id = 1') if $point =~ /relation|stand-in/;
+		ALTER TABLE accounts DROP gone; UPDATE accounts SET id = id WHERE id = 1') if $point =~ /relation|change-passed/;
 	wait_until { logged($relay, qr/fail-point "$point" waits/) } "the relay to reach $point";
 	crash($relay);
 	clear_failpoint($relay);

@@ -1,10 +1,14 @@
 /*
- * keyless.c
- *	  Updates and deletes the rows of a copy that has no key, without scanning it.
+ * direct.c
+ *	  Applies a change to its copy in PostgreSQL's place, where PostgreSQL would need too much time or memory.
  *
- * Under REPLICA IDENTITY FULL, PostgreSQL scans such a copy for each change.  From version 16 on it could use an index,
- * but only one of plain columns, which refuses a wide value.  So the copy has an index on a hash of its columns
- * (../receiver/keys.sql), and the tap finds and changes the row.
+ * Under REPLICA IDENTITY FULL, PostgreSQL scans a copy without a key for each change.  From version 16 on it could use
+ * an index, but only one of plain columns, which refuses a wide value.  So such a copy has an index on a hash of its
+ * columns (../receiver/keys.sql), and the tap finds and changes the row.
+ *
+ * PostgreSQL makes each change a command of its own.  A row that its transaction has written and then changes needs a
+ * "combo command id" for the two commands, which takes memory until the commit.  After ALTER COLUMN ... TYPE that holds
+ * for all rows.  So the tap applies the changes of a large transaction, and ends a command only when it must.
  *
  * A change whose row the index doesn't find is left to PostgreSQL.  If that misses it too, the copy is in doubt, and
  * from then on a missing row costs no scan.
@@ -29,7 +33,8 @@
 #include "utils/rel.h"
 #include "utils/snapmgr.h"
 
-#include "relay/tap/keyless.h"
+#include "relay/copy_rows.h"
+#include "relay/tap/direct.h"
 #include "relay/tap/relations.h"
 #include "relay/tap/upstream.h"
 #include "server/pg_compat.h"
@@ -37,10 +42,19 @@
 
 #define INDEX_PREFIX "hash_"
 #define NO_INDEX (-1)
-#define NEEDS_NONE (-2)
+
+/* A transaction is large from this number of commands on. */
+#define LARGE_COMMANDS 1000
 
 /* If searches have met so many other rows, the index may lack the columns that were added since it was built. */
 #define STRANGERS_MAX 10000
+
+typedef enum Outcome
+{
+	APPLIED,
+	LEFT_ALONE,
+	LACKS_INDEX
+} Outcome;
 
 static int	strangers = 0;
 
@@ -64,7 +78,23 @@ is_plain_copy(const LogicalRepRelMapEntry *map)
 	return map->localrel->rd_rel->relkind == RELKIND_RELATION;
 }
 
-/* Returns the place of the hash among the copy's indexes, or NO_INDEX.  A copy with a key NEEDS_NONE. */
+/* Returns the index by which PostgreSQL would find a row.  Invalid: there is none. */
+static Oid
+find_key_index(const ResultRelInfo *copy)
+{
+	Oid			key = RelationGetReplicaIndex(copy->ri_RelationDesc);
+
+	for (int i = 0; i < copy->ri_NumIndices && !OidIsValid(key); i++)
+	{
+		Form_pg_index index = copy->ri_IndexRelationDescs[i]->rd_index;
+
+		if (index->indimmediate && index->indisprimary)
+			key = index->indexrelid;
+	}
+	return key;
+}
+
+/* Returns the place of the hash among the copy's indexes, or NO_INDEX. */
 static int
 find_hash_index(const ResultRelInfo *copy)
 {
@@ -74,8 +104,6 @@ find_hash_index(const ResultRelInfo *copy)
 	{
 		Relation	index = copy->ri_IndexRelationDescs[i];
 
-		if (index->rd_index->indimmediate && (index->rd_index->indisprimary || index->rd_index->indisreplident))
-			return NEEDS_NONE;
 		if (strncmp(RelationGetRelationName(index), INDEX_PREFIX, strlen(INDEX_PREFIX)) == 0 &&
 			index->rd_index->indisvalid && index->rd_index->indkey.values[0] == 0 &&
 			index->rd_opfamily[0] == INTEGER_BTREE_FAM_OID && index->rd_opcintype[0] == INT8OID)
@@ -141,7 +169,7 @@ are_same_rows(const TupleTableSlot *a, const TupleTableSlot *b)
 
 /* Returns a row of the copy that is the same as "old".  NULL: there is none. */
 static TupleTableSlot *
-find_row(EState *estate, const ResultRelInfo *copy, int index, TupleTableSlot *old)
+find_by_hash(EState *estate, const ResultRelInfo *copy, int index, TupleTableSlot *old)
 {
 	TupleTableSlot *row = ExecInitExtraTupleSlot(estate, old->tts_tupleDescriptor, &TTSOpsHeapTuple);
 	MemoryContext caller = CurrentMemoryContext;
@@ -175,80 +203,128 @@ find_row(EState *estate, const ResultRelInfo *copy, int index, TupleTableSlot *o
 	return found != NULL ? row : NULL;
 }
 
-/* Returns whether the copy has had the row.  Its indexes and constraints are evaluated as its owner. */
-static bool
-change_row(EState *estate, ResultRelInfo *copy, int index, const LogicalRepRelMapEntry *map, char kind,
-		   StringInfoData body)
+static TupleTableSlot *
+find_by_key(EState *estate, const ResultRelInfo *copy, Oid index, TupleTableSlot *old)
 {
+	TupleTableSlot *row = ExecInitExtraTupleSlot(estate, old->tts_tupleDescriptor, &TTSOpsHeapTuple);
+	HeapTuple	found = tk_find_holder(copy->ri_RelationDesc, index, ExecCopySlotHeapTuple(old));
+
+	if (found == NULL)
+		return NULL;
+	slot_getallattrs(ExecStoreHeapTuple(found, row, true));
+	return row;
+}
+
+/* Returns false if the copy lacks the row. */
+static bool
+change_row(EState *estate, ResultRelInfo *copy, const LogicalRepRelMapEntry *map, char kind, StringInfoData body)
+{
+	Oid			key = find_key_index(copy);
 	LogicalRepTupleData old_data;
 	LogicalRepTupleData new_data;
 	TupleTableSlot *row;
-	bool		has_old;
-	Oid			user;
-	int			context;
-	int			level = NewGUCNestLevel();
+	bool		has_old = true;
 
+	if (kind == LOGICAL_REP_MSG_INSERT)
+	{
+		(void) logicalrep_read_insert(&body, &new_data);
+		ExecSimpleRelationInsert(copy, estate, read_row(estate, map, &new_data, NULL));
+		return true;
+	}
 	if (kind == LOGICAL_REP_MSG_UPDATE)
 		(void) logicalrep_read_update(&body, &has_old, &old_data, &new_data);
 	else
 		(void) logicalrep_read_delete(&body, &old_data);
-	GetUserIdAndSecContext(&user, &context);
-	SetUserIdAndSecContext(map->localrel->rd_rel->relowner, context | SECURITY_RESTRICTED_OPERATION);
-	row = find_row(estate, copy, index, read_row(estate, map, &old_data, NULL));
-	if (row != NULL && kind == LOGICAL_REP_MSG_UPDATE)
+	row = read_row(estate, map, has_old ? &old_data : &new_data, NULL);
+	row = OidIsValid(key) ? find_by_key(estate, copy, key, row) : find_by_hash(estate, copy, find_hash_index(copy), row);
+	if (row == NULL)
+		return false;
+	tk_end_command_of(ExecFetchSlotHeapTuple(row, false, NULL));
+	if (kind == LOGICAL_REP_MSG_UPDATE)
 		ExecSimpleRelationUpdate(copy, estate, NULL, row, read_row(estate, map, &new_data, row));
-	else if (row != NULL)
+	else
 		ExecSimpleRelationDelete(copy, estate, NULL, row);
-	AtEOXact_GUC(false, level);
-	SetUserIdAndSecContext(user, context);
-	CommandCounterIncrement();
-	return row != NULL;
+	return true;
 }
 
-/* Returns false, and does nothing, if the copy needs the index and lacks it. */
+/* The copy's indexes and constraints are evaluated as its owner. */
 static bool
-try_change(const TkStreamedTable *table, char kind, StringInfoData body, bool is_quiet, bool *is_done)
+change_as_owner(EState *estate, ResultRelInfo *copy, const LogicalRepRelMapEntry *map, char kind, StringInfoData body)
+{
+	int			level = NewGUCNestLevel();
+	Oid			user;
+	int			context;
+	bool		is_done;
+
+	GetUserIdAndSecContext(&user, &context);
+	SetUserIdAndSecContext(map->localrel->rd_rel->relowner, context | SECURITY_RESTRICTED_OPERATION);
+	is_done = change_row(estate, copy, map, kind, body);
+	AtEOXact_GUC(false, level);
+	SetUserIdAndSecContext(user, context);
+	return is_done;
+}
+
+/* After the table's id, this byte announces a whole old row. */
+static bool
+has_whole_old_row(StringInfoData body)
+{
+	return body.len > body.cursor + 4 && body.data[body.cursor + 4] == 'O';
+}
+
+static bool
+is_large_transaction(void)
+{
+	return IsTransactionState() && GetCurrentCommandId(false) >= LARGE_COMMANDS;
+}
+
+static Outcome
+try_change(const TkStreamedTable *table, char kind, StringInfoData body, bool is_quiet)
 {
 	LogicalRepRelMapEntry *map = logicalrep_rel_open(table->id, RowExclusiveLock);
 	EState	   *estate = CreateExecutorState();
 	ResultRelInfo *copy = makeNode(ResultRelInfo);
 	RepOriginId origin = tk_write_origin;
-	int			index;
+	Outcome		outcome = LEFT_ALONE;
+	bool		needs_hash;
 
 	InitResultRelInfo(copy, map->localrel, 0, NULL, 0);
 	copy->ri_TrigDesc = NULL;
 	ExecOpenIndices(copy, false);
-	index = is_plain_copy(map) ? find_hash_index(copy) : NEEDS_NONE;
+	needs_hash = kind != LOGICAL_REP_MSG_INSERT && !OidIsValid(find_key_index(copy));
 	tk_write_origin = is_quiet ? TK_QUIET_ORIGIN : origin;
-	*is_done = index >= 0 && (change_row(estate, copy, index, map, kind, body) || is_quiet);
+	if (is_plain_copy(map) && (needs_hash ? has_whole_old_row(body) : is_large_transaction()))
+	{
+		if (needs_hash && find_hash_index(copy) == NO_INDEX)
+			outcome = LACKS_INDEX;
+		else if (change_as_owner(estate, copy, map, kind, body) || is_quiet)
+			outcome = APPLIED;
+	}
 	tk_write_origin = origin;
 	ExecCloseIndices(copy);
 	ExecResetTupleTable(estate->es_tupleTable, false);
 	FreeExecutorState(estate);
 	logicalrep_rel_close(map, NoLock);
-	return index != NO_INDEX;
+	return outcome;
 }
 
-/* The index is built here if a migration has dropped it, or if the copy had rows when it lost its key. */
+/* The index on the hash is built here if a migration has dropped it, or if the copy had rows when it lost its key. */
 bool
-tk_apply_keyless(const TkStreamedTable *table, char kind, StringInfoData body, bool is_quiet)
+tk_apply_directly(const TkStreamedTable *table, char kind, StringInfoData body, bool is_quiet)
 {
-	bool		is_done;
-	bool		has_index;
+	Outcome		outcome;
 
-	/* After the table's id, this byte announces a whole old row. */
-	if (body.len <= body.cursor + 4 || body.data[body.cursor + 4] != 'O')
+	if (!has_whole_old_row(body) && !is_large_transaction())
 		return false;
 	tk_join_transaction();
 	PushActiveSnapshot(GetTransactionSnapshot());
-	has_index = try_change(table, kind, body, is_quiet, &is_done);
-	if ((!has_index || strangers > STRANGERS_MAX) && tk_follows_relations())
+	outcome = try_change(table, kind, body, is_quiet);
+	if ((outcome == LACKS_INDEX || strangers > STRANGERS_MAX) && tk_follows_relations())
 	{
 		(void) tk_relay_query("SELECT kafka.relay_hash_rows($1::oid)", TK_ARGS(psprintf("%u", table->copy)));
 		strangers = 0;
-		if (!has_index)
-			(void) try_change(table, kind, body, is_quiet, &is_done);
+		if (outcome == LACKS_INDEX)
+			outcome = try_change(table, kind, body, is_quiet);
 	}
 	PopActiveSnapshot();
-	return is_done;
+	return outcome == APPLIED;
 }

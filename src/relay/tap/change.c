@@ -1,0 +1,197 @@
+/*
+ * change.c
+ *	  Builds the rows of a change from its message alone, and passes them to the pipelines.
+ *
+ * The passed rows are those that PostgreSQL would log for the same change of the copy.  So pipelines make the same
+ * records of them, whatever rows the copy has.
+ */
+#include "postgres.h"
+
+#include "access/heaptoast.h"
+#include "access/htup_details.h"
+#include "executor/executor.h"
+#include "utils/datum.h"
+#include "utils/lsyscache.h"
+#include "utils/rel.h"
+#include "utils/snapmgr.h"
+
+#include "relay/tap/change.h"
+#include "relay/tap/relations.h"
+#include "relay/tap/upstream.h"
+#include "server/failpoint.h"
+#include "server/passed_rows.h"
+
+static void
+read_message(TkStreamedChange *change, StringInfo body)
+{
+	change->has_old = change->kind == LOGICAL_REP_MSG_DELETE;
+	if (change->kind == LOGICAL_REP_MSG_INSERT)
+		(void) logicalrep_read_insert(body, &change->new_data);
+	else if (change->kind == LOGICAL_REP_MSG_UPDATE)
+		(void) logicalrep_read_update(body, &change->has_old, &change->old_data, &change->new_data);
+	else
+		(void) logicalrep_read_delete(body, &change->old_data);
+}
+
+static char
+get_status(const LogicalRepTupleData *data, int place)
+{
+	return place >= 0 && place < data->ncols ? data->colstatus[place] : 0;
+}
+
+/* A Relation message doesn't show DROP NOT NULL, but the first null does. */
+static void
+open_copy(TkStreamedChange *change)
+{
+	Bitmapset  *nullable = NULL;
+
+	change->map = logicalrep_rel_open(change->table->id, RowExclusiveLock);
+	for (int i = 0; i < change->map->attrmap->maplen; i++)
+	{
+		int			place = change->map->attrmap->attnums[i];
+
+		if (TupleDescAttr(RelationGetDescr(change->map->localrel), i)->attnotnull &&
+			get_status(&change->new_data, place) == LOGICALREP_COLUMN_NULL)
+			nullable = bms_add_member(nullable, place);
+	}
+	if (nullable != NULL)
+	{
+		logicalrep_rel_close(change->map, NoLock);
+		tk_follow_relation(change->table->relation, nullable);
+		tk_outdate_streamed_tables();
+		change->map = logicalrep_rel_open(tk_get_streamed_table(change->table->id)->id, RowExclusiveLock);
+	}
+	change->copy = change->map->localrel;
+}
+
+static void
+name_column(void *arg)
+{
+	const TkStreamedChange *change = (const TkStreamedChange *) arg;
+
+	errcontext("column \"%s\" of table \"%s.%s\"",
+			   NameStr(TupleDescAttr(RelationGetDescr(change->copy), change->column)->attname),
+			   change->map->remoterel.nspname, change->map->remoterel.relname);
+}
+
+/* A TOASTed value that an UPDATE has left alone is in the message only if the old row has it. */
+static HeapTuple
+build_row(TkStreamedChange *change, const LogicalRepTupleData *data, bool only_identity)
+{
+	TupleDesc	columns = RelationGetDescr(change->copy);
+	Datum	   *values = palloc0(columns->natts * sizeof(Datum));
+	bool	   *nulls = palloc(columns->natts * sizeof(bool));
+	ErrorContextCallback context = {error_context_stack, name_column, change};
+
+	error_context_stack = &context;
+	for (int i = 0; i < columns->natts; i++)
+	{
+		int			place = change->map->attrmap->attnums[i];
+		bool		is_unchanged = get_status(data, place) == LOGICALREP_COLUMN_UNCHANGED;
+		const LogicalRepTupleData *holder = is_unchanged ? &change->old_data : data;
+		bool		is_uncertain = bms_is_member(i + 1, change->table->uncertain);
+		Oid			input;
+		Oid			parameter;
+
+		nulls[i] = is_uncertain || get_status(holder, place) != LOGICALREP_COLUMN_TEXT;
+		if (nulls[i] && (is_unchanged || is_uncertain))
+			change->unknown = bms_add_member(change->unknown, i + 1);
+		nulls[i] = nulls[i] || (only_identity && !bms_is_member(place, change->map->remoterel.attkeys));
+		if (nulls[i])
+			continue;
+		change->column = i;
+		getTypeInputInfo(TupleDescAttr(columns, i)->atttypid, &input, &parameter);
+		values[i] = OidInputFunctionCall(input, holder->colvalues[place].data, parameter,
+										 TupleDescAttr(columns, i)->atttypmod);
+	}
+	error_context_stack = context.previous;
+	return heap_form_tuple(columns, values, nulls);
+}
+
+TkStreamedChange *
+tk_open_change(TkStreamedTable *table, char kind, StringInfoData body)
+{
+	TkStreamedChange *change = palloc0(sizeof(TkStreamedChange));
+
+	change->table = table;
+	change->kind = kind;
+	read_message(change, &body);
+	tk_join_transaction();
+	PushActiveSnapshot(GetTransactionSnapshot());
+	open_copy(change);
+	if (kind != LOGICAL_REP_MSG_INSERT)
+		change->old = build_row(change, change->has_old ? &change->old_data : &change->new_data, !change->has_old);
+	if (kind != LOGICAL_REP_MSG_DELETE)
+		change->new = build_row(change, &change->new_data, false);
+	return change;
+}
+
+void
+tk_close_change(TkStreamedChange *change)
+{
+	logicalrep_rel_close(change->map, NoLock);
+	PopActiveSnapshot();
+}
+
+/* The user may have given a copy REPLICA IDENTITY FULL for the sake of a row filter. */
+static bool
+logs_more_than_source(const TkStreamedChange *change)
+{
+	return change->copy->rd_rel->relreplident == REPLICA_IDENTITY_FULL &&
+		change->map->remoterel.replident != REPLICA_IDENTITY_FULL;
+}
+
+/* An UPDATE logs the old key if the key has changed, or if the source has logged it because it is TOASTed. */
+static HeapTuple
+extract_old_key(const TkStreamedChange *change)
+{
+	TupleDesc	columns = RelationGetDescr(change->copy);
+	Bitmapset  *key = RelationGetIndexAttrBitmap(change->copy, INDEX_ATTR_BITMAP_IDENTITY_KEY);
+	Datum	   *values = palloc(columns->natts * sizeof(Datum));
+	bool	   *nulls = palloc(columns->natts * sizeof(bool));
+	bool		is_logged = change->new == NULL;
+
+	heap_deform_tuple(change->old, columns, values, nulls);
+	for (int i = 0; i < columns->natts; i++)
+	{
+		Form_pg_attribute column = TupleDescAttr(columns, i);
+		Datum		new;
+
+		nulls[i] |= !bms_is_member(i + 1 - FirstLowInvalidHeapAttributeNumber, key);
+		if (nulls[i] || is_logged)
+			continue;
+		new = heap_getattr(change->new, i + 1, columns, &is_logged);
+		is_logged = is_logged || !datumIsEqual(values[i], new, column->attbyval, column->attlen) ||
+			get_status(&change->new_data, change->map->attrmap->attnums[i]) == LOGICALREP_COLUMN_UNCHANGED;
+	}
+	return is_logged && key != NULL ? heap_form_tuple(columns, values, nulls) : NULL;
+}
+
+/* A filter on columns that the source doesn't log gets the copy's old row, which is what the topic has. */
+static HeapTuple
+choose_old_row(const TkStreamedChange *change, HeapTuple own)
+{
+	if (own != NULL && logs_more_than_source(change))
+		return toast_flatten_tuple(own, RelationGetDescr(change->copy));
+	if (change->copy->rd_rel->relreplident == REPLICA_IDENTITY_FULL)
+		return change->old;
+	return change->has_old ? extract_old_key(change) : NULL;
+}
+
+void
+tk_pass_change(const TkStreamedChange *change, HeapTuple own)
+{
+	StringInfo	message = tk_begin_passed_rows(change->copy, change->kind, tk_streamed_xid);
+	Bitmapset  *unknown = bms_copy(change->unknown);
+	HeapTuple	old = tk_shrink_passed_row(change->copy, choose_old_row(change, own), &unknown);
+	HeapTuple	new = tk_shrink_passed_row(change->copy, change->new, &unknown);
+	const TkUnknownValues *note = tk_make_passed_note(change->copy, unknown,
+													  logs_more_than_source(change) ? TK_LACKS_OLD_ROW : 0);
+
+	if (change->old != NULL)
+		CheckCmdReplicaIdentity(change->copy, new != NULL ? CMD_UPDATE : CMD_DELETE);
+	tk_append_passed_row(message, old, new == NULL ? note : NULL);
+	tk_append_passed_row(message, new, note);
+	tk_write_passed_rows(message);
+	TK_FAILPOINT(RELAY_CHANGE_PASSED);
+}

@@ -1,0 +1,161 @@
+/*
+ * passed_rows.c
+ *	  Writes and reads the messages in which a relay passes rows to its pipelines.
+ *
+ * A forged tuple could crash the process that reads it.  So a message counts only with an origin that SQL can't set.
+ *
+ * A row's note stands after its last value, and t_ctid has the note's offset.  So the note stays with the row wherever
+ * the reorder buffer takes that.
+ */
+#include "postgres.h"
+
+#include "access/htup_details.h"
+#include "access/xact.h"
+#include "libpq/pqformat.h"
+#include "miscadmin.h"
+#include "replication/message.h"
+#include "replication/origin.h"
+#include "utils/rel.h"
+
+#include "server/passed_rows.h"
+#include "server/pg_compat.h"
+
+/* Old and new row must fit into one WAL record of 1 GB. */
+#define ROW_MAX ((Size) 400 * 1024 * 1024)
+
+HeapTuple
+tk_shrink_passed_row(Relation copy, HeapTuple row, Bitmapset **unknown)
+{
+	TupleDesc	columns = RelationGetDescr(copy);
+	Size		size = 0;
+	Datum	   *values;
+	bool	   *nulls;
+
+	if (row == NULL || row->t_len <= ROW_MAX)
+		return row;
+	values = palloc(columns->natts * sizeof(Datum));
+	nulls = palloc(columns->natts * sizeof(bool));
+	heap_deform_tuple(row, columns, values, nulls);
+	for (int i = 0; i < columns->natts; i++)
+	{
+		Size		len = nulls[i] || TupleDescAttr(columns, i)->attlen != -1 ? 0 : VARSIZE_ANY(DatumGetPointer(values[i]));
+
+		if (len > BLCKSZ && size + len > ROW_MAX)
+		{
+			nulls[i] = true;
+			*unknown = bms_add_member(*unknown, i + 1);
+		}
+		else
+			size += len;
+	}
+	return heap_form_tuple(columns, values, nulls);
+}
+
+TkUnknownValues *
+tk_make_passed_note(Relation copy, const Bitmapset *unknown, int flags)
+{
+	TkUnknownValues *note;
+
+	if (unknown == NULL && flags == 0)
+		return NULL;
+	note = palloc0(TK_UNKNOWN_VALUES_SIZE(bms_num_members(unknown)));
+	note->relid = RelationGetRelid(copy);
+	note->flags = (int16) flags;
+	for (int number = -1; (number = bms_next_member(unknown, number)) >= 0;)
+		note->columns[note->ncolumns++] = (AttrNumber) number;
+	return note;
+}
+
+StringInfo
+tk_begin_passed_rows(Relation copy, char kind, TransactionId source_xid)
+{
+	Oid			tablespace = OidIsValid(copy->rd_rel->reltablespace) ? copy->rd_rel->reltablespace : MyDatabaseTableSpace;
+	TkPassedHead head = {TK_PASSED_VERSION, (uint16) kind, tablespace, copy->rd_rel->relfilenode, source_xid};
+	StringInfo	message = makeStringInfo();
+
+	appendBinaryStringInfo(message, (const char *) &head, sizeof(head));
+	return message;
+}
+
+/* The tuple gets the header of a decoded one, and not that of a composite value. */
+void
+tk_append_passed_row(StringInfo message, HeapTuple row, const TkUnknownValues *note)
+{
+	HeapTupleHeaderData header = {0};
+	uint32		len = row != NULL ? row->t_len : 0;
+
+	if (row != NULL && note != NULL)
+	{
+		ItemPointerSetBlockNumber(&header.t_ctid, INTALIGN(len));
+		len = INTALIGN(len) + TK_UNKNOWN_VALUES_SIZE(note->ncolumns);
+	}
+	pq_sendint32(message, len);
+	if (row == NULL)
+		return;
+	Assert(!HeapTupleHasExternal(row));
+	header.t_infomask = row->t_data->t_infomask & ~HEAP_XACT_MASK;
+	header.t_infomask2 = row->t_data->t_infomask2 & ~HEAP2_XACT_MASK;
+	header.t_hoff = row->t_data->t_hoff;
+	appendBinaryStringInfo(message, (const char *) &header, SizeofHeapTupleHeader);
+	appendBinaryStringInfo(message, (const char *) row->t_data + SizeofHeapTupleHeader,
+						   (int) (row->t_len - SizeofHeapTupleHeader));
+	if (note == NULL)
+		return;
+	appendStringInfoSpaces(message, (int) (INTALIGN(row->t_len) - row->t_len));
+	appendBinaryStringInfo(message, (const char *) note, (int) TK_UNKNOWN_VALUES_SIZE(note->ncolumns));
+}
+
+/* No error may be raised under the origin, so the transaction gets its id first. */
+void
+tk_write_passed_rows(StringInfo message)
+{
+	RepOriginId origin = tk_write_origin;
+
+	(void) GetCurrentTransactionId();
+	tk_write_origin = TK_PASSED_ORIGIN;
+	tk_log_message(TK_PASSED_PREFIX, message->data, message->len);
+	tk_write_origin = origin;
+}
+
+bool
+tk_open_passed_rows(XLogReaderState *record, TkPassedHead *head, StringInfo rest)
+{
+	xl_logical_message *message = (xl_logical_message *) XLogRecGetData(record);
+
+	if (XLogRecGetOrigin(record) != TK_PASSED_ORIGIN || XLogRecGetRmid(record) != RM_LOGICALMSG_ID ||
+		message->dbId != MyDatabaseId)
+		return false;
+	rest->data = message->message + message->prefix_size;
+	rest->len = rest->maxlen = (int) message->message_size;
+	rest->cursor = 0;
+	pq_copymsgbytes(rest, (char *) head, sizeof(TkPassedHead));
+	if (head->version != TK_PASSED_VERSION)
+		ereport(ERROR,
+				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
+				 errmsg("the WAL has rows of a relay in format %d, which this library does not know", head->version),
+				 errhint("Install the version of transactional_kafka that has written these rows, or a later one.")));
+	return true;
+}
+
+const char *
+tk_next_passed_row(StringInfo rest, uint32 *len)
+{
+	*len = pq_getmsgint(rest, 4);
+	if (*len > 0 && *len < SizeofHeapTupleHeader)
+		elog(ERROR, "a passed row is shorter than its header");
+	return pq_getmsgbytes(rest, (int) *len);
+}
+
+const TkUnknownValues *
+tk_find_passed_note(HeapTuple row)
+{
+	Size		offset = row != NULL ? ItemPointerGetBlockNumberNoCheck(&row->t_data->t_ctid) : 0;
+	const TkUnknownValues *note;
+
+	if (offset == 0)
+		return NULL;
+	note = (const TkUnknownValues *) ((const char *) row->t_data + offset);
+	if (offset + TK_UNKNOWN_VALUES_SIZE(0) > row->t_len || offset + TK_UNKNOWN_VALUES_SIZE(note->ncolumns) != row->t_len)
+		elog(ERROR, "the note of a passed row has a wrong length");
+	return note;
+}

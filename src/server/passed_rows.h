@@ -1,0 +1,53 @@
+/*
+ * passed_rows.h
+ *	  The form in which a relay passes rows to its pipelines without writing them to a table.
+ *
+ * A transactional logical message has a head, and then heap tuples of the copy, each after its length.
+ */
+#ifndef TK_SERVER_PASSED_ROWS_H
+#define TK_SERVER_PASSED_ROWS_H
+
+#include "postgres.h"
+
+#include "access/htup.h"
+#include "access/xlogreader.h"
+#include "lib/stringinfo.h"
+#include "utils/relcache.h"
+
+#include "server/relay_writes.h"
+
+#define TK_PASSED_PREFIX "tk"
+
+/* The WAL stores the head, so another layout needs another version. */
+#define TK_PASSED_VERSION 1
+
+typedef struct TkPassedHead
+{
+	uint16		version;
+	uint16		kind;			/* the letter of pgoutput's Insert, Update or Delete; the old and the new row follow */
+	Oid			tablespace;		/* of the copy */
+	Oid			file;
+	TransactionId source_xid;
+} TkPassedHead;
+
+/* Returns the row without the values that make it too large for a message, and adds their columns to *unknown. */
+extern HeapTuple tk_shrink_passed_row(Relation copy, HeapTuple row, Bitmapset **unknown);
+
+/* Returns NULL if there is nothing to note. */
+extern TkUnknownValues *tk_make_passed_note(Relation copy, const Bitmapset *unknown, int flags);
+
+/* These three write a message.  row and note may be NULL.  A row must have no TOAST pointer. */
+extern StringInfo tk_begin_passed_rows(Relation copy, char kind, TransactionId source_xid);
+extern void tk_append_passed_row(StringInfo message, HeapTuple row, const TkUnknownValues *note);
+extern void tk_write_passed_rows(StringInfo message);
+
+/* Is the record such a message of this database?  Then this sets *head, and *rest to what follows the head. */
+extern bool tk_open_passed_rows(XLogReaderState *record, TkPassedHead *head, StringInfo rest);
+
+/* Returns the bytes of the next row, which aren't aligned.  *len is 0 if the row was NULL. */
+extern const char *tk_next_passed_row(StringInfo rest, uint32 *len);
+
+/* Returns the note in an aligned copy of these bytes, or NULL.  row may be NULL. */
+extern const TkUnknownValues *tk_find_passed_note(HeapTuple row);
+
+#endif							/* TK_SERVER_PASSED_ROWS_H */
