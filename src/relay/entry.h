@@ -34,6 +34,7 @@ typedef struct TkApplyError
 	int64		count;
 	int			repeats;		/* errors of this kind in a row */
 	int			cut_streams;	/* streams whose connection has failed since that commit */
+	int			failed_starts;	/* since this error; see tap/reports.c */
 	bool		is_at_start;	/* the stream had not begun */
 	Oid			table;			/* at the source: that of the row, or Invalid */
 	char		label[400];		/* of an enum that lacks it, as in public.mood: "sad"; a mask may hide it */
@@ -55,6 +56,7 @@ typedef struct TkRelayState
 	TimestampTz applied_at;
 	int64		messages;
 	XLogRecPtr	heartbeat;		/* the end of the last one */
+	int64		heartbeat_number;
 	TkApplyError error;
 
 	/* The apply worker's present transaction */

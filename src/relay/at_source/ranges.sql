@@ -5,6 +5,10 @@
 -- It selects either the rows with the "keys" of a two-dimensional array, or at most "limit" rows "after" a key.  A key
 -- has the text of each column.
 --
+-- The stream brings the rows that are inserted meanwhile, so ranges must not chase them.  "until" has a bound or null for
+-- each column of the key, which holds for the rows that agree with "after" in the earlier columns.  With the key (tenant,
+-- id), these are the last tenant and the present tenant's last id.  "bounds" asks for "until" without its nulls.
+--
 -- To plan a query, PostgreSQL evaluates functions in the table's indexes, constraints and statistics.  CREATE INDEX
 -- doesn't wait for a reader's lock, so no check of the catalog excludes such functions.  They can undo SET ROLE, but
 -- they can't leave a SECURITY DEFINER function.  So the query runs in such a function of the table's owner.  That
@@ -137,6 +141,9 @@ DECLARE
 	asked text[];
 	slices text[];
 	ordering text[];
+	reversed text[];
+	bound text;
+	bounds text[];
 	prefix text := '';
 	parts text[];
 	selection text;
@@ -155,12 +162,21 @@ BEGIN
 		asked := asked || format('k%s', c.place);
 		slices := slices || format('($2::text[])[:][%s:%1$s]', c.place);
 		ordering := ordering || format('%s %s', c.term, c.direction);
+		reversed := reversed || format('%s %s', c.term, CASE c.direction WHEN '' THEN 'DESC' WHEN 'DESC' THEN ''
+			WHEN 'NULLS FIRST' THEN 'DESC NULLS LAST' ELSE 'NULLS FIRST' END);
+		bound := request -> 'until' ->> c.place::integer - 1;
+		bounds := bounds || format('coalesce(%L, (SELECT concat(t.%I) FROM (%s %s ORDER BY %s LIMIT 1) t))', bound,
+			c.name, scan, prefix, array_to_string(reversed, ', '));
 		parts := format('%s AND %s %s %L::%s', prefix, c.term, c.follows, request -> 'after' ->> c.place::integer - 1,
-			c.type) || parts;
+				c.type)
+			|| CASE WHEN bound IS NULL THEN '' ELSE format(' AND NOT %s %s %L::%s', c.term, c.follows, bound, c.type) END
+			|| parts;
 		prefix := format('%s AND %s %s %s::%s', prefix, c.term, c.equals, CASE WHEN request ? 'keys'
 			THEN 'a.k' || c.place ELSE quote_nullable(request -> 'after' ->> c.place::integer - 1) END, c.type);
 	END LOOP;
-	IF request ? 'keys' THEN
+	IF request ? 'bounds' THEN
+		RETURN format('SELECT ARRAY[%s]', array_to_string(bounds, ', '));
+	ELSIF request ? 'keys' THEN
 		selection := format('unnest(%s) a (%s) %s JOIN LATERAL (%s %s OFFSET 0) t ON true',
 			array_to_string(slices, ', '), array_to_string(asked, ', '),
 			CASE WHEN request ? 'rows' THEN 'LEFT' END, scan, prefix);
@@ -266,7 +282,8 @@ DECLARE
 	reader text := CASE WHEN kafka_relay_NAME.may_owner_read(relid, key) THEN kafka_relay_NAME.lend_reader(relid) END;
 BEGIN
 	RETURN jsonb_strip_nulls(jsonb_build_object('key', CASE WHEN reader IS NOT NULL THEN key END, 'reader', reader,
-		'horizon', pg_current_xact_id(), 'encoding', getdatabaseencoding(),
+		'horizon', pg_current_xact_id(), 'encoding', getdatabaseencoding(), 'has_bounds', true,
+		'bytes', (SELECT relpages FROM pg_class WHERE oid = relid) * current_setting('block_size')::bigint,
 		'rows', (SELECT CASE WHEN reltuples > 0 THEN reltuples::bigint ELSE pg_stat_get_live_tuples(relid) END
 			FROM pg_class WHERE oid = relid),
 		'writer', kafka_relay_NAME.find_old_writer(relid,
@@ -274,7 +291,8 @@ BEGIN
 END $$;
 
 -- For a transaction that has locked the table.  "digests" are those of the table and of its types.  "call" is a FROM
--- clause, to be completed by the request's literal between its two parts.
+-- clause, to be completed by the request's literal between its two parts.  Nothing reads "position", but a function
+-- that is replaced must keep its columns.
 CREATE OR REPLACE FUNCTION kafka_relay_NAME.begin_read(relid oid, reader text, request jsonb, OUT snapshot pg_snapshot,
 	OUT "position" pg_lsn, OUT digests jsonb, OUT call text, OUT rest text)
 LANGUAGE plpgsql STABLE AS $$
@@ -285,7 +303,7 @@ BEGIN
 		RAISE 'the table has changed its key or its owner' USING ERRCODE = 'serialization_failure';
 	END IF;
 	snapshot := pg_current_snapshot();
-	"position" := pg_current_wal_insert_lsn();
+	"position" := pg_current_wal_lsn();
 	digests := (SELECT jsonb_object_agg(concat(d ->> 'is', d ->> 'oid'), d -> 'digest')
 		FROM kafka_relay_NAME.describe_table(relid) d);
 	call := format('%s(%s, ', reader, relid);

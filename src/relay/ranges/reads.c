@@ -34,14 +34,18 @@
 	"SET LOCAL idle_in_transaction_session_timeout = '10s'; SET LOCAL enable_seqscan = off; " \
 	"SET LOCAL enable_bitmapscan = off; SET LOCAL enable_sort = off; SET LOCAL work_mem = '32MB'; " \
 	"LOCK TABLE ONLY %s IN ACCESS SHARE MODE NOWAIT; " \
-	"SELECT b.*, set_config('statement_timeout', CASE q ->> 'limit' WHEN '1' THEN '0' ELSE '750' END, true) " \
+	"SELECT b.snapshot, b.digests, b.call, b.rest, q -> 'until' @> 'null', " \
+	"set_config('statement_timeout', CASE q ->> 'limit' WHEN '1' THEN '0' ELSE '750' END, true) " \
 	"FROM (VALUES (%s::jsonb)) v (q), %s.begin_read(%s, %s::jsonb ->> 'reader', q) b"
 
 /* The columns of that statement */
 enum
 {
-	SNAPSHOT, POSITION, DIGESTS, CALL, REST_OF_CALL
+	SNAPSHOT, DIGESTS, CALL, REST_OF_CALL, LACKS_BOUNDS
 };
+
+/* Until the stream has passed a fetch, the copy may be ahead of any transaction. */
+#define AHEAD_OF_ALL "FFFFFFFF/FFFFFFFF"
 
 static TkRead *fetching;
 
@@ -50,6 +54,16 @@ tk_watch_reads(void)
 {
 	(void) tk_collect_applied();
 	tk_keep_watch();
+}
+
+/* Completes "until" in the request, for the next ranges. */
+static void
+find_bounds(TkRead *read, const char *call)
+{
+	const char *sql = psprintf("SELECT $1::jsonb || to_jsonb(r) FROM %s$1::jsonb || '{\"bounds\": true}', NULL::%s[]) "
+							   "r (until text[])", call, read->doubt->name);
+
+	read->request = tk_text_at(tk_source_query(read->source, sql, TK_ARGS(read->request)), 0, 0);
 }
 
 /* Returns the answer of begin_read(), in a transaction that sees the first "applied" transactions of the relay. */
@@ -75,6 +89,8 @@ begin_read(TkRead *read, int applied)
 		if (tk_sees_applied(read->seen, applied))
 		{
 			patience_ms = LEAST_PATIENCE_MS;
+			if (tk_bool_at(begun, 0, LACKS_BOUNDS))
+				find_bounds(read, tk_text_at(begun, 0, CALL));
 			return begun;
 		}
 		(void) tk_source_query(read->source, "ROLLBACK", TK_NO_ARGS);
@@ -146,7 +162,7 @@ tk_fetch_rows(TkRead *read)
 						   "'difference', CASE WHEN $5::boolean THEN 2 END)), "
 						   "$6::text[] || array_remove(ARRAY[kafka.relay_queue_keys(\"table\", 'f', $7::text[])], "
 						   "NULL)",
-						   TK_ARGS(read->doubt->copy_oid, tk_text_at(begun, 0, POSITION),
+						   TK_ARGS(read->doubt->copy_oid, AHEAD_OF_ALL,
 								   psprintf(INT64_FORMAT, fetched.rows), fetched.last,
 								   fetched.has_displaced ? "true" : "false", read->notes, fetched.keys));
 	read->verdict = tk_text_at(begun, 0, 0);

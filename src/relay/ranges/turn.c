@@ -121,17 +121,23 @@ open_reader(const TkRelay *relay)
 	MemoryContextSwitchTo(caller);
 }
 
-/* The heartbeat commits after all that the source has done so far. */
+/*
+ * The heartbeat commits after all that the source has done so far.  Its number can go back at the source, so its
+ * position counts too.  The source's insert position would do alone, but on Aurora it need not be one of the stream.
+ */
 static bool
-await_stream(void)
+await_stream(const TkRelay *relay)
 {
-	XLogRecPtr	position = tk_parse_lsn(tk_text_at(tk_source_query(tk_control, "SELECT pg_current_wal_insert_lsn()",
-																   TK_NO_ARGS), 0, 0));
+	TkTextRows	sent = tk_ask_source(tk_control, relay, "SELECT kafka_relay_NAME.beat($1), pg_current_wal_lsn()",
+									 TK_ARGS(relay->id));
+	int64		number = tk_int_at(sent, 0, 0);
+	XLogRecPtr	position = tk_parse_lsn(tk_text_at(sent, 0, 1));
 	int64		deadline = tk_deadline_in(STREAM_PATIENCE_MS);
 	TkRelayState state;
 
-	tk_send_heartbeat();
-	while (tk_read_relay_state(&state) && state.heartbeat <= position)
+	if (number == 0)
+		return false;
+	while (tk_read_relay_state(&state) && (state.heartbeat <= position || state.heartbeat_number < number))
 	{
 		if (!tk_is_stream_intact() || tk_ms_until(deadline) == 0)
 			return false;
@@ -250,6 +256,7 @@ compare_hashes(void *arg)
 	return false;
 }
 
+/* The stream has passed all fetches of the table, so the copy is no longer ahead of any transaction. */
 static bool
 conclude_read(void *arg)
 {
@@ -262,6 +269,8 @@ conclude_read(void *arg)
 								  TK_ARGS(read->doubt->copy_oid, read->request, read->verdict, more, read->notes,
 										  read->differing, read->suspects)), 0, 0))
 		is_tap_informed = false;
+	(void) tk_relay_query("UPDATE kafka.relay_range SET ahead_until = '0/1' "
+						  "WHERE \"table\" = $1::oid AND ahead_until > '0/1'", TK_ARGS(read->doubt->copy_oid));
 	choose_step(read);
 	return true;
 }
@@ -382,7 +391,7 @@ tk_take_turn(const TkRelay *relay)
 		return -1;
 	}
 	tk_relay_commit();
-	if (tk_await_read_rate() > 0 || (!is_tap_informed && !await_stream()))
+	if (tk_await_read_rate() > 0 || (!is_tap_informed && !await_stream(relay)))
 		return Max(Min(tk_await_read_rate(), TK_TICK_MS), 1);
 	tk_show_relay_wait(NULL);
 	open_reader(relay);
@@ -400,7 +409,7 @@ tk_take_turn(const TkRelay *relay)
 			break;
 	}
 	TK_FAILPOINT(RELAY_RANGES_READ);
-	is_tap_informed = has_passed = await_stream();
+	is_tap_informed = has_passed = await_stream(relay);
 	foreach(lc, reads)
 	{
 		TkRead	   *read = lfirst(lc);

@@ -25,6 +25,9 @@ PG_FUNCTION_INFO_V1(tk_relay_note);
 /* A transaction that is so late can wait for the supervisor's next tick. */
 #define BACKLOG_MS 1000
 
+/* So many starts may fail because of an earlier error. */
+#define AFTERMATH_STARTS 3
+
 Oid			tk_changed_table = InvalidOid;
 
 static emit_log_hook_type previous_log_hook = NULL;
@@ -32,7 +35,7 @@ static bool has_stream = false;
 
 /* What the present transaction has brought */
 static bool has_message = false;
-static bool has_heartbeat = false;
+static int64 heartbeat = 0;		/* its number; 0: none */
 
 /*
  * The commit is asynchronous.  The supervisor flushes it together with those that follow meanwhile, and then wakes the
@@ -55,14 +58,19 @@ report_commit(XactEvent event, void *arg)
 		entry->state.committed_at = tk_origin_commit_time();
 		entry->state.applied_at = now;
 		entry->state.messages += has_message;
-		entry->state.heartbeat = has_heartbeat ? reported : entry->state.heartbeat;
+		if (heartbeat != 0)
+		{
+			entry->state.heartbeat = reported;
+			entry->state.heartbeat_number = heartbeat;
+		}
 		entry->state.error.sqlerrcode = entry->state.error.cut_streams = 0;
 		if (has_message ||
 			!TimestampDifferenceExceeds(entry->state.committed_at - entry->state.clock_offset, now, BACKLOG_MS))
 			SetLatch(entry->supervisor);
 		tk_unlock_relay_entry();
 	}
-	has_message = has_heartbeat = false;
+	has_message = false;
+	heartbeat = 0;
 }
 
 /* The message of a data exception may quote a value, which a mask should hide.  Its context names table and column. */
@@ -80,6 +88,38 @@ describe_error(const ErrorData *error)
 	return error->message;
 }
 
+/*
+ * A worker can start while its failed predecessor still has the origin or the slot.  That error must not hide the first
+ * one, unless it keeps coming.
+ */
+static bool
+is_aftermath(TkApplyError *last, const ErrorData *error)
+{
+	bool		finds_in_use = error->sqlerrcode == ERRCODE_OBJECT_IN_USE || error->sqlerrcode == ERRCODE_PROTOCOL_VIOLATION;
+
+	if (has_stream || !finds_in_use || last->sqlerrcode == 0 || last->is_at_start)
+		return false;
+	return ++last->failed_starts <= AFTERMATH_STARTS;
+}
+
+static void
+store_error(TkApplyError *last, const ErrorData *error)
+{
+	bool		lacks_label = error->message != NULL && strncmp(error->message, NO_LABEL, strlen(NO_LABEL)) == 0;
+	bool		is_same = last->sqlerrcode == error->sqlerrcode && last->is_at_start != has_stream;
+
+	last->repeats = is_same ? last->repeats + 1 : 1;
+	last->cut_streams += has_stream && error->sqlerrcode == ERRCODE_CONNECTION_FAILURE;
+	last->is_at_start = !has_stream;
+	last->sqlerrcode = error->sqlerrcode;
+	last->count++;
+	last->table = tk_changed_table;
+	tk_copy_text(last->label, sizeof(last->label), lacks_label ? error->message + strlen(NO_LABEL) : "");
+	tk_copy_text(last->message, sizeof(last->message), describe_error(error));
+	tk_copy_text(last->hint, sizeof(last->hint), error->hint != NULL ? error->hint : "");
+	last->failed_starts = 0;
+}
+
 /* An error ends the apply worker. */
 static void
 report_error(ErrorData *error)
@@ -88,19 +128,8 @@ report_error(ErrorData *error)
 
 	if (entry != NULL)
 	{
-		TkApplyError *last = &entry->state.error;
-		bool		lacks_label = error->message != NULL && strncmp(error->message, NO_LABEL, strlen(NO_LABEL)) == 0;
-		bool		is_same = last->sqlerrcode == error->sqlerrcode && last->is_at_start != has_stream;
-
-		last->repeats = is_same ? last->repeats + 1 : 1;
-		last->cut_streams += has_stream && error->sqlerrcode == ERRCODE_CONNECTION_FAILURE;
-		last->is_at_start = !has_stream;
-		last->sqlerrcode = error->sqlerrcode;
-		last->count++;
-		last->table = tk_changed_table;
-		tk_copy_text(last->label, sizeof(last->label), lacks_label ? error->message + strlen(NO_LABEL) : "");
-		tk_copy_text(last->message, sizeof(last->message), describe_error(error));
-		tk_copy_text(last->hint, sizeof(last->hint), error->hint != NULL ? error->hint : "");
+		if (!is_aftermath(&entry->state.error, error))
+			store_error(&entry->state.error, error);
 		SetLatch(entry->supervisor);
 		tk_unlock_relay_entry();
 	}
@@ -168,6 +197,6 @@ Datum
 tk_relay_note(PG_FUNCTION_ARGS)
 {
 	has_message = true;
-	has_heartbeat = PG_GETARG_INT64(0) != 0;
+	heartbeat = PG_GETARG_INT64(0);
 	PG_RETURN_VOID();
 }
