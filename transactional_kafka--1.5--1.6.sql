@@ -6,12 +6,44 @@
 -- Refuses a schema in which another role has created objects. A script that creates objects calls it again after them.
 SELECT kafka.secure_schema();
 
+-- Workers and sessions read the tables that this script alters in any order.  So that the script can't deadlock with
+-- them, it waits for one of these tables only while it holds none of the others.
+DO $$
+DECLARE
+	tables CONSTANT text[] := '{relay_range, relay_table}';
+	busy text := tables[1];
+	has_first boolean;
+BEGIN
+	LOOP
+		has_first := false;
+		BEGIN
+			EXECUTE pg_catalog.format('LOCK TABLE kafka.%I', busy);
+			has_first := true;
+			FOREACH busy IN ARRAY tables LOOP
+				EXECUTE pg_catalog.format('LOCK TABLE kafka.%I NOWAIT', busy);
+			END LOOP;
+			RETURN;
+		EXCEPTION WHEN lock_not_available THEN
+			IF NOT has_first THEN
+				RAISE;			-- the caller's lock_timeout
+			END IF;
+		END;
+	END LOOP;
+END
+$$;
+
 -- The kinds of a relay's doubts, the mildest first.  The column counts only while "doubt" is set.
 CREATE TYPE kafka.relay_doubt_kind AS ENUM ('verification', 'only_inserts', 'general');
 COMMENT ON TYPE kafka.relay_doubt_kind IS 'internal: how far a relay trusts a copy that is in doubt';
 ALTER TABLE kafka.relay_table ADD doubt_kind kafka.relay_doubt_kind NOT NULL DEFAULT 'general';
 UPDATE kafka.relay_table SET doubt_kind = 'verification' WHERE doubt = 'a verification has compared it with the source';
 UPDATE kafka.relay_table SET doubt_kind = 'only_inserts' WHERE doubt = 'the source has published only its inserts';
+
+ALTER TABLE kafka.relay_range
+	ADD read_until text[],				-- for each column of the key, its bound in the source's order
+	ADD begun_by xid8,				-- the rows of later transactions have come from the source,
+	ADD begun_in oid,				-- as long as the copy has this file
+	ADD has_right_moves boolean NOT NULL DEFAULT false;	-- the keys of the kind m need no comparison any more
 
 -- Begin of the part that "make schema" generates from src/relay/receiver
 

@@ -397,7 +397,7 @@ tk_alter_relay(PG_FUNCTION_ARGS)
 	if (!tk_bool_at(tk_ask_source(source, relay, "SELECT " TK_HAS_PUBLICATIONS, TK_NO_ARGS), 0, 0))
 	{
 		(void) tk_relay_query("SELECT kafka.relay_doubt(NULL, 'the publications at the source were dropped or "
-							  "altered', 0, true)", TK_NO_ARGS);
+							  "altered', has_lost => true)", TK_NO_ARGS);
 		tk_relay_commit();
 	}
 	if (conninfo != NULL && (relay->conninfo == NULL || strcmp(conninfo, relay->conninfo) != 0))

@@ -159,12 +159,13 @@ tk_fetch_rows(TkRead *read)
 	TK_FAILPOINT(RELAY_RANGE_FETCHED);
 	begun = tk_relay_query("UPDATE kafka.relay_range SET ahead_until = $2::pg_lsn WHERE \"table\" = $1::oid RETURNING "
 						   "jsonb_strip_nulls(jsonb_build_object('rows', $3::bigint, 'last', $4::text[], "
-						   "'difference', CASE WHEN $5::boolean THEN 2 END)), "
+						   "'difference', $5::integer)), "
 						   "$6::text[] || array_remove(ARRAY[kafka.relay_queue_keys(\"table\", 'f', $7::text[])], "
 						   "NULL)",
 						   TK_ARGS(read->doubt->copy_oid, AHEAD_OF_ALL,
 								   psprintf(INT64_FORMAT, fetched.rows), fetched.last,
-								   fetched.has_displaced ? "true" : "false", read->notes, fetched.keys));
+								   fetched.has_displaced ? psprintf("%d", TK_COPY_KEYS) : NULL, read->notes,
+								   fetched.keys));
 	read->verdict = tk_text_at(begun, 0, 0);
 	read->notes = tk_text_at(begun, 0, 1);
 	read->took_ms += (tk_now_us() - begun_us) / 1000;

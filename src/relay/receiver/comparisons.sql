@@ -50,12 +50,39 @@ BEGIN
 END $$;
 COMMENT ON FUNCTION kafka.relay_compose_key(regclass, text[]) IS 'internal: parts of queries by a copy''s key';
 
+-- Returns a query for the copy's next rows that meet a condition.  Its parameter $5 limits them.
+CREATE FUNCTION kafka.relay_compose_sweep(copy regclass, beyond text[], ordering text, condition text) RETURNS text
+LANGUAGE plpgsql STABLE SET search_path = pg_catalog, pg_temp AS $$
+BEGIN
+	RETURN (
+		SELECT format('SELECT * FROM (%s) t LIMIT $5', string_agg(format('(SELECT ctid, t.* FROM ONLY %s t '
+			'WHERE %s AND %s ORDER BY %s LIMIT $5)', copy, part, condition, ordering), ' UNION ALL ' ORDER BY place))
+		FROM unnest(beyond) WITH ORDINALITY p (part, place));
+END $$;
+COMMENT ON FUNCTION kafka.relay_compose_sweep(regclass, text[], text, text) IS 'internal: a query by a copy''s key';
+
+-- Has a row moved from one of these keys to another key?  The note of a move has the old key and the new one.
+--
+-- Once all ranges are read and all rows fetched, only a row that has moved can be wrong.  If a comparison has all such
+-- keys, and no row has escaped it by moving on, then the whole copy is right, and later moves keep it so.
+CREATE FUNCTION kafka.relay_has_escaped_row(copy regclass, asked text[]) RETURNS boolean
+LANGUAGE plpgsql STABLE SET search_path = pg_catalog, pg_temp AS $$
+BEGIN
+	RETURN EXISTS (
+		WITH compared AS MATERIALIZED (SELECT jsonb_array_elements(to_jsonb(asked)))
+		SELECT FROM kafka.relay_key
+		WHERE "table" = copy AND kind = 'm' AND count = 2
+			AND (to_jsonb(keys) -> 0 IN (TABLE compared)) > (to_jsonb(keys) -> 1 IN (TABLE compared)));
+END $$;
+COMMENT ON FUNCTION kafka.relay_has_escaped_row(regclass, text[]) IS 'internal: whether a comparison misses a moved row';
+
 -- The caller's snapshot has exactly the transactions that the source's read has seen, so each difference is proven.
 --
 -- The source's order may be another than the relay's, so a range doesn't tell which of the copy's rows the source
 -- lacks.  Hence a second cursor sweeps the copy in its own order, up to the last row that the range has matched.  The
 -- rows on its way that the range has not matched are "suspects", for which the source is then asked by their keys.
--- With the same order on both sides, these are just the rows that the source lacks.
+-- With the same order on both sides, these are just the rows that the source lacks.  The sweep leaves out the rows that
+-- were written since the ranges began, which the source has had.  Otherwise it would chase the stream's inserts.
 CREATE FUNCTION kafka.relay_compare_rows(copy regclass, request jsonb, keys text[], hashes bigint[],
 	OUT verdict jsonb, OUT differing text[], OUT suspects text[])
 LANGUAGE plpgsql STABLE SET search_path = pg_catalog, pg_temp SET jit = off SET work_mem = '16MB'
@@ -72,15 +99,14 @@ DECLARE
 			SELECT string_agg(format('t.%I', c ->> 'name'), ', ' ORDER BY place)
 			FROM kafka.relay_table, jsonb_array_elements(description -> 'columns') WITH ORDINALITY d (c, place)
 			WHERE "table" = copy));
-	sweep text := (
-		SELECT format('SELECT * FROM (%s) t LIMIT $5', string_agg(format('(SELECT ctid, t.* FROM ONLY %s t WHERE %s '
-			'ORDER BY %s LIMIT $5)', copy, part, key.ordering), ' UNION ALL ' ORDER BY place))
-		FROM unnest(key.beyond) WITH ORDINALITY p (part, place));
+	is_old text := CASE WHEN r.begun_in = pg_relation_filenode(copy)
+		THEN format('age(t.xmin) NOT BETWEEN 0 AND age(%L::xid)', r.begun_by::xid) ELSE 'true' END;
 	candidates text := CASE WHEN is_asked
 		THEN format('SELECT t.* FROM unnest(%s) a (%s), '
 			'LATERAL (SELECT ctid, ARRAY[%s] FROM ONLY %s t WHERE %s OFFSET 0) t',
 			format(key.slices, '$3'), key.asked, key.texts, copy, key.has_asked_key)
-		ELSE format('SELECT ctid, ARRAY[%s] FROM (%s) t', key.texts, sweep) END;
+		ELSE format('SELECT ctid, ARRAY[%s] FROM (%s) t', key.texts,
+			kafka.relay_compose_sweep(copy, key.beyond, key.ordering, is_old)) END;
 	sums record;
 	found record;
 BEGIN
@@ -91,7 +117,8 @@ BEGIN
 		EXECUTE format($sql$
 			SELECT sum(hashtextextended(%s COLLATE "C", 0)) = (SELECT sum(h) FROM unnest($2) h) AS is_equal,
 				(SELECT ARRAY[%s] FROM (%s OFFSET 0) t OFFSET $5 - 1) AS last
-			FROM (%3$s) t $sql$, text_of_row, key.texts, sweep)
+			FROM (%3$s) t $sql$, text_of_row, key.texts,
+			kafka.relay_compose_sweep(copy, key.beyond, key.ordering, 'true'))
 		INTO sums USING 0, hashes, 0, 0, listed;
 		IF sums.is_equal THEN
 			verdict := verdict || jsonb_build_object('swept_to', sums.last);
@@ -128,6 +155,8 @@ BEGIN
 		'difference', kafka.relay_difference(CASE
 			WHEN found.lacks OR found.has_twins OR is_asked AND found.unmatched IS NOT NULL THEN 'changes'
 			WHEN found.has_other_values THEN 'values' END),
+		'has_right_moves', CASE WHEN request ? 'has_all_moves' AND differing IS NULL
+			THEN NOT kafka.relay_has_escaped_row(copy, (request ->> 'keys')::text[]) END,
 		'had_wrong_rows', found.has_other_values OR is_asked AND found.unmatched IS NOT NULL,
 		'swept_to', CASE WHEN NOT is_asked THEN found.swept_to END, 'is_swept', NOT is_asked AND found.is_swept));
 END $$;

@@ -83,7 +83,7 @@ BEGIN
 END $$;
 COMMENT ON FUNCTION kafka.relay_drop_hashes(regclass[]) IS 'internal: drops the indexes on hashes of rows';
 
--- Builds the index by which the tap finds a row without a key (tap/keyless.c), unless it has all columns already.  Its
+-- Builds the index by which the tap finds a row without a key (tap/direct.c), unless it has all columns already.  Its
 -- expression must fit into a row of pg_index, so it has at most the first and the last 50.  The upper half of an entry
 -- is the first integer, so that rows with neighbouring ids share the index's pages.
 CREATE FUNCTION kafka.relay_hash_rows(relid regclass) RETURNS void

@@ -27,11 +27,13 @@ BEGIN
 	DELETE FROM kafka.relay_range WHERE "table" = copy RETURNING * INTO earlier;
 	DELETE FROM kafka.relay_key WHERE "table" = copy AND kind <> 'p'
 		AND (kind <> 's' OR earlier.key IS DISTINCT FROM numbers);
-	INSERT INTO kafka.relay_range ("table", doubts, source_key, key, published, ahead_until, had_wrong_rows, rows_total)
+	INSERT INTO kafka.relay_range ("table", doubts, source_key, key, published, ahead_until, had_wrong_rows, rows_total,
+		begun_by, begun_in)
 	VALUES (copy, t.doubts, plan -> 'key', numbers,
 		CASE WHEN t.trusted_membership IS DISTINCT FROM (t.description ->> 'membership')::oid
 			THEN (plan ->> 'horizon')::xid8 END,
-		earlier.ahead_until, earlier.had_wrong_rows IS TRUE, (plan ->> 'rows')::bigint);
+		earlier.ahead_until, earlier.had_wrong_rows IS TRUE, (plan ->> 'rows')::bigint,
+		pg_current_xact_id(), pg_relation_filenode(copy));
 END $$;
 COMMENT ON FUNCTION kafka.relay_begin_ranges(regclass, jsonb) IS 'internal: begins a copy or comparison by ranges';
 
@@ -85,6 +87,26 @@ $$;
 COMMENT ON FUNCTION kafka.relay_queue_keys(regclass, "char", text[]) IS
 'internal: notes keys for a later step, and returns the name of that note';
 
+-- Returns the part of a request that ends its ranges.  The read asks the source for the bounds that are null.
+CREATE FUNCTION kafka.relay_request_bounds(plan jsonb, known text[]) RETURNS jsonb
+LANGUAGE plpgsql IMMUTABLE SET search_path = pg_catalog, pg_temp AS $$
+BEGIN
+	RETURN CASE WHEN plan ? 'has_bounds' THEN jsonb_build_object('until', coalesce(known, '{NULL}')) ELSE '{}' END;
+END $$;
+COMMENT ON FUNCTION kafka.relay_request_bounds(jsonb, text[]) IS 'internal: where the ranges of a table end';
+
+-- Returns the bounds of a range that hold for the next one too.  A column's bound lapses when the cursor has got another
+-- value in an earlier column.
+CREATE FUNCTION kafka.relay_keep_bounds(outcome jsonb) RETURNS text[]
+LANGUAGE plpgsql IMMUTABLE SET search_path = pg_catalog, pg_temp AS $$
+BEGIN
+	RETURN (
+		SELECT array_agg(CASE WHEN NOT EXISTS (SELECT FROM generate_series(0, place::integer - 2) i
+			WHERE outcome -> 'after' -> i IS DISTINCT FROM outcome -> 'last' -> i) THEN bound END ORDER BY place)
+		FROM jsonb_array_elements_text(outcome -> 'until') WITH ORDINALITY u (bound, place));
+END $$;
+COMMENT ON FUNCTION kafka.relay_keep_bounds(jsonb) IS 'internal: where the next range of a table ends at the latest';
+
 -- Returns the next step: begin, choose, wait, settle, or one of the five reads.  The request for a read is as in
 -- ../at_source/ranges.sql.  Its keys come apart from it, with the names of their notes.  Suspects go first, because a
 -- fill would overwrite their rows.  Other keys wait until a step is worth it.  The keys of rows that have moved are
@@ -108,6 +130,7 @@ BEGIN
 		step := 'choose';
 	ELSE
 		SELECT k.kind INTO queued FROM kafka.relay_key k WHERE "table" = copy AND k.kind IN ('c', 'f', 'm')
+			AND NOT (k.kind = 'm' AND r.has_right_moves)
 		GROUP BY 1 HAVING k.kind = 'c' OR is_through OR sum(count) >= 1000 ORDER BY 1 LIMIT 1;
 		step := CASE WHEN queued = 'c' THEN 'compare keys' WHEN queued = 'f' THEN 'fetch keys'
 			WHEN queued = 'm' THEN 'compare moved keys'
@@ -122,6 +145,7 @@ BEGIN
 		'rows', nullif(step ~ 'fetch', false), 'in_utf8', nullif(plan ->> 'encoding' <> getdatabaseencoding(), false),
 		'after', CASE WHEN step ~ 'range' THEN r.read_to END));
 	IF step ~ 'range' THEN
+		request := request || kafka.relay_request_bounds(plan, r.read_until);
 		RETURN;
 	END IF;
 	FOR note IN
@@ -137,8 +161,14 @@ BEGIN
 		keys := keys || note.keys;
 		notes := notes || note.name;
 		size := size - note.count;
-		EXIT WHEN size <= 0 OR cardinality(notes) >= 2000;
+		IF size <= 0 OR cardinality(notes) >= 2000 THEN
+			request := request || CASE WHEN size <= 0 THEN '{"is_full": true}' ELSE '{}' END::jsonb;
+			RETURN;
+		END IF;
 	END LOOP;
+	IF queued = 'm' AND is_through THEN
+		request := request || '{"has_all_moves": true}';
+	END IF;
 END $$;
 COMMENT ON FUNCTION kafka.relay_choose_step(regclass, jsonb, bigint) IS 'internal: the next step of a copy by ranges';
 
@@ -183,12 +213,14 @@ BEGIN
 	UPDATE kafka.relay_range r
 	SET read_to = CASE WHEN advance > 0 THEN ARRAY(SELECT jsonb_array_elements_text(outcome -> 'last'))
 		ELSE read_to END,
+		read_until = CASE WHEN advance > 0 THEN kafka.relay_keep_bounds(outcome) ELSE read_until END,
+		has_right_moves = outcome @> '{"has_right_moves": true}',
 		is_read = is_read OR step ~ 'range' AND count < size,
 		swept_to = coalesce(nullif(ARRAY(SELECT jsonb_array_elements_text(outcome -> 'swept_to')), '{}'), swept_to),
 		is_swept = is_swept OR outcome @> '{"is_swept": true}',
 		had_wrong_rows = had_wrong_rows OR outcome @> '{"had_wrong_rows": true}',
 		published = NULL,
-		sizes = sizes || CASE WHEN count >= size OR factor < 1
+		sizes = sizes || CASE WHEN count >= size OR outcome ? 'is_full' OR factor < 1
 			THEN jsonb_build_object(step, least(ceil(size * factor), 100000)::integer) ELSE '{}' END,
 		row_bytes = coalesce((outcome ->> 'bytes')::bigint / nullif(count, 0) + 1, row_bytes),
 		rows_done = rows_done + advance,

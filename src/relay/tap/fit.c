@@ -18,6 +18,25 @@
 #include "relay/tap/apply_limit.h"
 #include "relay/tap/change.h"
 #include "relay/tap/fit.h"
+#include "relay/tap/upstream.h"
+
+/* No range writes to the copy until the commit, so its ranges are looked up once.  That lookup ends the command. */
+static const TkRanges *
+lock_ranges(TkStreamedTable *table, Relation copy)
+{
+	if (table->ranges_in != tk_streamed_xid)
+	{
+		const TkRanges *found;
+
+		tk_lock_out_ranges(table->copy, RowExclusiveLock);
+		found = tk_find_ranges(copy);
+		table->ranges.nkeys = 0;
+		if (found != NULL)
+			table->ranges = *found;
+		table->ranges_in = tk_streamed_xid;
+	}
+	return table->ranges.nkeys > 0 ? &table->ranges : NULL;
+}
 
 /* Returns the row that the change is about, if an index finds it.  Here and below, ranges may be NULL. */
 static HeapTuple
@@ -86,16 +105,10 @@ TkApplying
 tk_fit_change(TkStreamedTable *table, char kind, StringInfoData body)
 {
 	TkStreamedChange *change = tk_open_change(table, kind, body);
-	const TkRanges *ranges = NULL;
+	const TkRanges *ranges = table->is_doubted ? lock_ranges(table, change->copy) : NULL;
+	HeapTuple	own = find_own_row(change, ranges);
 	TkApplying	applying;
-	HeapTuple	own;
 
-	if (table->is_doubted)
-	{
-		tk_lock_out_ranges(table->copy, RowExclusiveLock);
-		ranges = tk_find_ranges(change->copy);
-	}
-	own = find_own_row(change, ranges);
 	if (change->new != NULL)
 		make_room(change, ranges, own);
 	if (table->uncertain != NULL)

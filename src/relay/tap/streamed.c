@@ -85,6 +85,7 @@ read_state(TkStreamedTable *table)
 	tk_join_transaction();
 	row = tk_find_row("relay_table", TK_CELLS(TK_CELL("source_oid", ObjectIdGetDatum(table->id))));
 	table->read_in = tk_streamed_xid;
+	table->ranges_in = InvalidTransactionId;
 	table->copy = row != NULL ? DatumGetObjectId(tk_get_value(row, "table")) : InvalidOid;
 	table->inserts_only = row != NULL && DatumGetBool(tk_get_value(row, "inserts_only"));
 	table->is_unfilled = row != NULL && !DatumGetBool(tk_get_value(row, "filled"));

@@ -10,6 +10,7 @@
 #include "replication/logicalproto.h"
 
 #include "relay/copies.h"
+#include "relay/copy_rows.h"
 
 typedef struct TkStreamedTable
 {
@@ -27,6 +28,10 @@ typedef struct TkStreamedTable
 	bool		is_doubted;		/* the copy may have other rows than the table */
 	bool		differs;		/* ... and is known to have other keys */
 	Bitmapset  *uncertain;		/* the copy's columns that may get the values of a hidden column */
+
+	/* For fit.c */
+	TransactionId ranges_in;	/* the source's transaction in which the next field was read */
+	TkRanges	ranges;			/* without keys: there are none */
 } TkStreamedTable;
 
 /* Begins the worker's transaction, unless PostgreSQL has done so.  PostgreSQL commits it in any case. */

@@ -162,6 +162,53 @@ like((wait_until { query($relay, "$attempt AND auto_repair <> 'a repair has begu
 set_failpoint($relay, '');
 catch_up($relay);
 
+# The comparison finds the outdated value, and the lock keeps the fetch from replacing it. Then the row moves twice.
+my $of_stale = q(WHERE "table" = 'stale'::regclass);
+
+set_failpoint($relay, 'relay-ranges-read:wait');
+query($source, q(ALTER TABLE stale ALTER doc TYPE text USING 'new' || doc));
+await_stream();
+$holder->('BEGIN; LOCK stale IN SHARE MODE');
+set_failpoint($relay, '');
+wait_until { query($relay, "SELECT retry_at FROM kafka.relay_table JOIN kafka.relay_key USING (\"table\") $of_stale") }
+'a fetch that gives up';
+$holder->("UPDATE kafka.relay_table SET retry_at = 'infinity' $of_stale; COMMIT");
+query($source, 'UPDATE stale SET id = 2; UPDATE stale SET id = 3');
+await_stream();
+query($relay, "UPDATE kafka.relay_table SET retry_at = NULL $of_stale");
+has_copies($relay, $source, 'a row that moves while it awaits its fetch gets its TOASTed value', 'stale');
+
+# Each pair of commands that has written and changed a row takes memory until the commit.
+query($source, 'CREATE TABLE bulk (id int PRIMARY KEY, n int, doc text)');
+catch_up($relay);
+query($relay, q(SELECT pg_create_logical_replication_slot('subscriber', 'test_decoding')));
+query($source, q(BEGIN; INSERT INTO bulk SELECT generate_series(1, 3000), 0; UPDATE bulk SET n = 1;
+	ALTER TABLE bulk ALTER n TYPE bigint; UPDATE bulk SET n = 2; UPDATE bulk SET doc = repeat('x', 100000) WHERE id = 1;
+	DELETE FROM bulk WHERE id = 1; COMMIT));
+has_copies($relay, $source, 'a large transaction changes its own rows', 'bulk');
+cmp_ok(query($relay, 'SELECT count(DISTINCT cmin::text) FROM bulk'), '<', 10, '... in a few commands');
+my @bulk = grep { $_->{op} ne 'r' } map { value($_) // () } consume('rd.public.bulk');
+is(join('', map { $_->{op} . ($_->{after}{n} // '') } @bulk), 'c0' x 3000 . 'u1' x 3000 . 'u2' x 3001 . 'd',
+	'... and each change has its record');
+is(length $bulk[-2]{after}{doc}, 100000, '... also one of 100 kB');
+is(scalar(grep { $bulk[$_]{source}{lsn} <= $bulk[ $_ - 1 ]{source}{lsn} } 1 .. $#bulk), 0, '... with a later position');
+is(query($relay, q(SELECT string_agg(kind || count, ' ' ORDER BY kind) FROM (
+	SELECT substr(data, 20, 1) AS kind, count(*) FROM pg_logical_slot_peek_changes('subscriber', NULL, NULL)
+	WHERE data ^@ 'table public.bulk:' GROUP BY 1) c)), 'D1 I3000 U6001', "... and reaches the relay's other slots once");
+
+# The same bytes under an origin that SQL can set
+query($relay, <<'SQL');
+CREATE TEMP TABLE forged AS
+SELECT substr(data, position('content:' IN data) + 8) AS content
+FROM pg_logical_slot_get_binary_changes('subscriber', NULL, NULL) WHERE position('prefix: tk,' IN data) > 0 LIMIT 1;
+SELECT pg_drop_replication_slot('subscriber'), pg_replication_origin_create('forger');
+SELECT pg_replication_origin_session_setup('forger');
+SELECT 1 / count(pg_logical_emit_message(true, 'tk', content)) FROM forged;
+SQL
+catch_up($relay);
+is(scalar(grep { $_->{op} ne 'r' } map { value($_) // () } consume('rd.public.bulk')), scalar @bulk,
+	'SQL cannot forge a passed row');
+
 # A relay before version 17 would refuse that by itself.
 if (query($source, 'SHOW server_version_num') >= 170000)
 {

@@ -45,6 +45,10 @@ CREATE TABLE open_later (id int PRIMARY KEY);
 ANALYZE large;
 SQL
 
+# On Aurora this position may be unrelated to those of the stream.
+query($source, q(CREATE OR REPLACE FUNCTION pg_catalog.pg_current_wal_insert_lsn() RETURNS pg_lsn
+	LANGUAGE sql RETURN '100/0'::pg_lsn));
+
 my $call = background_sql($relay, $create);
 wait_until { count_read_rows() > 0 } 'the first range';
 query($relay, q(SELECT pg_cancel_backend(pid) FROM pg_stat_activity WHERE query = 'CALL kafka.create_relay()'));
@@ -92,6 +96,17 @@ my ($written) = PostgreSQL::Test::Utils::slurp_file($relay->logfile) =~ /has cop
 cmp_ok($written, '<', $rows * 1.01, 'all that has repeated only a few rows');
 $open->('COMMIT');
 has_copies($relay, $source, 'an open transaction has held nothing up', 'large|pay');
+
+# The stream brings the rows that come after the present tenant's last one, and after the last tenant.
+my $tenants_read = q(SELECT coalesce(max(rows_done), 0) FROM kafka.relay_progress WHERE "table"::text ~ 'tenants');
+set_rate('1kB');
+query($source, 'BEGIN; CREATE TABLE tenants AS SELECT 1 + g / 5000 AS tenant, g AS id FROM generate_series(1, 5000) g;
+	ALTER TABLE tenants ADD PRIMARY KEY (tenant, id); COMMIT');
+wait_until { query($relay, $tenants_read) > 1 } 'the second range';
+query($source, 'INSERT INTO tenants SELECT 1 + 2 * (g % 2), g FROM generate_series(6001, 8000) g');
+set_rate(0);
+has_copies($relay, $source, 'a table grows during its copy', 'tenants');
+is(logged($relay, qr/has copied table public.tenants.*rows: 5000$/m), 1, '... which reads only the older rows');
 
 # The stream lacks what a transaction has written before its table was published.
 $open->(q(BEGIN; INSERT INTO open_later VALUES (1); PREPARE TRANSACTION 'early'));
