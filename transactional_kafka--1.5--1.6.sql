@@ -79,6 +79,37 @@ COMMENT ON FUNCTION kafka.relay_are_both_empty(regclass, jsonb) IS
 'internal: whether a table has changed its publication while it and its copy were empty';
 REVOKE ALL ON FUNCTION kafka.relay_are_both_empty(regclass, jsonb) FROM PUBLIC;
 
+CREATE OR REPLACE FUNCTION kafka.relay_begin_ranges(copy regclass, plan jsonb) RETURNS void
+LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp SET plan_cache_mode = force_generic_plan AS $$
+DECLARE
+	t kafka.relay_table := (SELECT t FROM kafka.relay_table t WHERE "table" = copy);
+	earlier kafka.relay_range;
+	names jsonb;
+	numbers smallint[];
+BEGIN
+	SELECT jsonb_agg(a.attname ORDER BY place), array_agg(a.attnum ORDER BY place) INTO names, numbers
+	FROM jsonb_array_elements(plan -> 'key') WITH ORDINALITY k (part, place)
+		LEFT JOIN pg_attribute a ON a.attrelid = copy
+			AND a.attname = (kafka.relay_find_column(t.description, 'number', part -> 'number') ->> 'name')::name;
+	IF t.doubt IS NULL OR names @> 'null' THEN
+		RAISE 'the table has changed at the source' USING ERRCODE = 'serialization_failure';
+	ELSIF numbers IS NOT NULL AND kafka.relay_find_key_index(copy, numbers) IS NULL THEN
+		EXECUTE format('CREATE INDEX %I ON %s (%s)', 'range_' || replace(gen_random_uuid()::text, '-', ''), copy,
+			kafka.relay_list_names(names));
+	END IF;
+	DELETE FROM kafka.relay_range WHERE "table" = copy RETURNING * INTO earlier;
+	DELETE FROM kafka.relay_key WHERE "table" = copy AND kind <> 'p'
+		AND (kind <> 's' OR earlier.key IS DISTINCT FROM numbers);
+	INSERT INTO kafka.relay_range ("table", doubts, source_key, key, published, ahead_until, had_wrong_rows, rows_total,
+		begun_by, begun_in)
+	VALUES (copy, t.doubts, plan -> 'key', numbers,
+		CASE WHEN t.trusted_membership IS DISTINCT FROM (t.description ->> 'membership')::oid
+			THEN (plan ->> 'horizon')::xid8 END,
+		earlier.ahead_until, earlier.had_wrong_rows IS TRUE, (plan ->> 'rows')::bigint,
+		pg_current_xact_id(), pg_relation_filenode(copy));
+END $$;
+COMMENT ON FUNCTION kafka.relay_begin_ranges(regclass, jsonb) IS 'internal: begins a copy or comparison by ranges';
+
 CREATE FUNCTION kafka.relay_choose_doubt(earlier jsonb, received jsonb, is_late boolean, is_new boolean,
 	is_filled boolean, is_doubted boolean, has_obstacle boolean, are_both_empty boolean,
 	OUT why text, OUT difference text, OUT kind kafka.relay_doubt_kind)
@@ -145,6 +176,67 @@ BEGIN
 END $$;
 COMMENT ON FUNCTION kafka.relay_choose_fill(regclass) IS 'internal: whether the ranges of a copy are compared';
 
+CREATE OR REPLACE FUNCTION kafka.relay_choose_step(copy regclass, plan jsonb, most_bytes bigint, OUT step text, OUT request jsonb,
+	OUT keys text[], OUT notes text[])
+LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp SET plan_cache_mode = force_generic_plan AS $$
+DECLARE
+	r kafka.relay_range := (SELECT r FROM kafka.relay_range r JOIN kafka.relay_table t USING ("table", doubts)
+		WHERE "table" = copy AND r.source_key = plan -> 'key');
+	is_through boolean := r.is_read AND r.is_swept;
+	queued "char";
+	note record;
+	size integer;
+BEGIN
+	IF r."table" IS NULL OR kafka.relay_find_key_index(copy, r.key) IS NULL THEN
+		step := 'begin';
+	ELSIF plan ? 'writer' THEN
+		step := 'wait';
+	ELSIF r.is_fill IS NULL THEN
+		step := 'choose';
+	ELSE
+		SELECT k.kind INTO queued FROM kafka.relay_key k WHERE "table" = copy AND k.kind IN ('c', 'f', 'm')
+			AND NOT (k.kind = 'm' AND r.has_right_moves)
+		GROUP BY 1 HAVING k.kind = 'c' OR is_through OR sum(count) >= 1000 ORDER BY 1 LIMIT 1;
+		step := CASE WHEN queued = 'c' THEN 'compare keys' WHEN queued = 'f' THEN 'fetch keys'
+			WHEN queued = 'm' THEN 'compare moved keys'
+			WHEN is_through THEN 'settle' WHEN r.is_fill THEN 'fetch range' ELSE 'compare range' END;
+	END IF;
+	IF step !~ ' ' THEN
+		RETURN;
+	END IF;
+
+	size := greatest(least(coalesce((r.sizes ->> step)::integer, 256), most_bytes / coalesce(r.row_bytes, 65536)), 1);
+	request := jsonb_strip_nulls(jsonb_build_object('key', r.source_key, 'limit', size,
+		'rows', nullif(step ~ 'fetch', false), 'in_utf8', nullif(plan ->> 'encoding' <> getdatabaseencoding(), false),
+		'after', CASE WHEN step ~ 'range' THEN r.read_to END));
+	IF step ~ 'range' THEN
+		request := request || kafka.relay_request_bounds(plan, r.read_until);
+		RETURN;
+	END IF;
+	FOR note IN
+		SELECT k.*, k.ctid, concat(k.ctid, k.xmin) AS name FROM kafka.relay_key k
+		WHERE "table" = copy AND kind = queued
+	LOOP
+		IF note.count > size THEN
+			DELETE FROM kafka.relay_key WHERE ctid = note.ctid;
+			PERFORM kafka.relay_queue_keys(copy, note.kind, note.keys[size + 1:]);
+			note.keys := note.keys[:size];
+			note.name := kafka.relay_queue_keys(copy, note.kind, note.keys);
+		END IF;
+		keys := keys || note.keys;
+		notes := notes || note.name;
+		size := size - note.count;
+		IF size <= 0 OR cardinality(notes) >= 2000 THEN
+			request := request || CASE WHEN size <= 0 THEN '{"is_full": true}' ELSE '{}' END::jsonb;
+			RETURN;
+		END IF;
+	END LOOP;
+	IF queued = 'm' AND is_through THEN
+		request := request || '{"has_all_moves": true}';
+	END IF;
+END $$;
+COMMENT ON FUNCTION kafka.relay_choose_step(regclass, jsonb, bigint) IS 'internal: the next step of a copy by ranges';
+
 CREATE OR REPLACE FUNCTION kafka.relay_compare_rows(copy regclass, request jsonb, keys text[], hashes bigint[],
 	OUT verdict jsonb, OUT differing text[], OUT suspects text[])
 LANGUAGE plpgsql STABLE SET search_path = pg_catalog, pg_temp SET jit = off SET work_mem = '16MB'
@@ -161,15 +253,14 @@ DECLARE
 			SELECT string_agg(format('t.%I', c ->> 'name'), ', ' ORDER BY place)
 			FROM kafka.relay_table, jsonb_array_elements(description -> 'columns') WITH ORDINALITY d (c, place)
 			WHERE "table" = copy));
-	sweep text := (
-		SELECT format('SELECT * FROM (%s) t LIMIT $5', string_agg(format('(SELECT ctid, t.* FROM ONLY %s t WHERE %s '
-			'ORDER BY %s LIMIT $5)', copy, part, key.ordering), ' UNION ALL ' ORDER BY place))
-		FROM unnest(key.beyond) WITH ORDINALITY p (part, place));
+	is_old text := CASE WHEN r.begun_in = pg_relation_filenode(copy)
+		THEN format('age(t.xmin) NOT BETWEEN 0 AND age(%L::xid)', r.begun_by::xid) ELSE 'true' END;
 	candidates text := CASE WHEN is_asked
 		THEN format('SELECT t.* FROM unnest(%s) a (%s), '
 			'LATERAL (SELECT ctid, ARRAY[%s] FROM ONLY %s t WHERE %s OFFSET 0) t',
 			format(key.slices, '$3'), key.asked, key.texts, copy, key.has_asked_key)
-		ELSE format('SELECT ctid, ARRAY[%s] FROM (%s) t', key.texts, sweep) END;
+		ELSE format('SELECT ctid, ARRAY[%s] FROM (%s) t', key.texts,
+			kafka.relay_compose_sweep(copy, key.beyond, key.ordering, is_old)) END;
 	sums record;
 	found record;
 BEGIN
@@ -180,7 +271,8 @@ BEGIN
 		EXECUTE format($sql$
 			SELECT sum(hashtextextended(%s COLLATE "C", 0)) = (SELECT sum(h) FROM unnest($2) h) AS is_equal,
 				(SELECT ARRAY[%s] FROM (%s OFFSET 0) t OFFSET $5 - 1) AS last
-			FROM (%3$s) t $sql$, text_of_row, key.texts, sweep)
+			FROM (%3$s) t $sql$, text_of_row, key.texts,
+			kafka.relay_compose_sweep(copy, key.beyond, key.ordering, 'true'))
 		INTO sums USING 0, hashes, 0, 0, listed;
 		IF sums.is_equal THEN
 			verdict := verdict || jsonb_build_object('swept_to', sums.last);
@@ -217,11 +309,62 @@ BEGIN
 		'difference', kafka.relay_difference(CASE
 			WHEN found.lacks OR found.has_twins OR is_asked AND found.unmatched IS NOT NULL THEN 'changes'
 			WHEN found.has_other_values THEN 'values' END),
+		'has_right_moves', CASE WHEN request ? 'has_all_moves' AND differing IS NULL
+			THEN NOT kafka.relay_has_escaped_row(copy, (request ->> 'keys')::text[]) END,
 		'had_wrong_rows', found.has_other_values OR is_asked AND found.unmatched IS NOT NULL,
 		'swept_to', CASE WHEN NOT is_asked THEN found.swept_to END, 'is_swept', NOT is_asked AND found.is_swept));
 END $$;
 COMMENT ON FUNCTION kafka.relay_compare_rows(regclass, jsonb, text[], bigint[]) IS
 'internal: compares rows of a copy with those of the source';
+
+CREATE FUNCTION kafka.relay_compose_sweep(copy regclass, beyond text[], ordering text, condition text) RETURNS text
+LANGUAGE plpgsql STABLE SET search_path = pg_catalog, pg_temp AS $$
+BEGIN
+	RETURN (
+		SELECT format('SELECT * FROM (%s) t LIMIT $5', string_agg(format('(SELECT ctid, t.* FROM ONLY %s t '
+			'WHERE %s AND %s ORDER BY %s LIMIT $5)', copy, part, condition, ordering), ' UNION ALL ' ORDER BY place))
+		FROM unnest(beyond) WITH ORDINALITY p (part, place));
+END $$;
+COMMENT ON FUNCTION kafka.relay_compose_sweep(regclass, text[], text, text) IS 'internal: a query by a copy''s key';
+REVOKE ALL ON FUNCTION kafka.relay_compose_sweep(regclass, text[], text, text) FROM PUBLIC;
+
+CREATE OR REPLACE FUNCTION kafka.relay_conclude_read(copy regclass, outcome jsonb, notes text[], differing text[], suspects text[])
+RETURNS boolean LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp SET plan_cache_mode = force_generic_plan AS $$
+DECLARE
+	step text := outcome ->> 'step';
+	size integer := outcome ->> 'limit';
+	count integer := outcome ->> 'rows';
+	advance integer := CASE WHEN step ~ 'range' THEN count ELSE 0 END;
+	factor float8 := least((outcome ->> 'goal_ms')::float8 / greatest((outcome ->> 'ms')::float8, 1), 8);
+BEGIN
+	-- A row that has moved may have taken the TOASTed values of a newer one, which is no fault of the copy.
+	outcome := outcome - CASE WHEN step ~ 'moved' THEN '{difference, had_wrong_rows}' ELSE '{}' END::text[];
+	DELETE FROM kafka.relay_key WHERE "table" = copy AND kind IN ('c', 'f', 'm') AND concat(ctid, xmin) = ANY (notes);
+	PERFORM kafka.relay_queue_keys(copy, 'f', differing), kafka.relay_queue_keys(copy, 'c', suspects);
+	UPDATE kafka.relay_range r
+	SET read_to = CASE WHEN advance > 0 THEN ARRAY(SELECT jsonb_array_elements_text(outcome -> 'last'))
+		ELSE read_to END,
+		read_until = CASE WHEN advance > 0 THEN kafka.relay_keep_bounds(outcome) ELSE read_until END,
+		has_right_moves = outcome @> '{"has_right_moves": true}',
+		is_read = is_read OR step ~ 'range' AND count < size,
+		swept_to = coalesce(nullif(ARRAY(SELECT jsonb_array_elements_text(outcome -> 'swept_to')), '{}'), swept_to),
+		is_swept = is_swept OR outcome @> '{"is_swept": true}',
+		had_wrong_rows = had_wrong_rows OR outcome @> '{"had_wrong_rows": true}',
+		published = NULL,
+		sizes = sizes || CASE WHEN count >= size OR outcome ? 'is_full' OR factor < 1
+			THEN jsonb_build_object(step, least(ceil(size * factor), 100000)::integer) ELSE '{}' END,
+		row_bytes = coalesce((outcome ->> 'bytes')::bigint / nullif(count, 0) + 1, row_bytes),
+		rows_done = rows_done + advance,
+		rows_written = rows_written + CASE WHEN step ~ 'fetch' THEN count ELSE 0 END,
+		(recent_rows, recent_seconds, stepped_at) = (
+			SELECT recent_rows * weight + advance, recent_seconds * weight + seconds, clock_timestamp()
+			FROM date_part('epoch', clock_timestamp() - stepped_at) seconds, exp(-least(seconds / 60, 50)) weight)
+	WHERE "table" = copy;
+	UPDATE kafka.relay_table SET failure = NULL, retry_at = NULL WHERE "table" = copy AND retry_at IS NOT NULL;
+	RETURN outcome ? 'difference' AND kafka.relay_note_difference(copy, (outcome ->> 'difference')::integer) IS TRUE;
+END $$;
+COMMENT ON FUNCTION kafka.relay_conclude_read(regclass, jsonb, text[], text[], text[]) IS
+'internal: stores the result of a step of a copy by ranges';
 
 CREATE OR REPLACE FUNCTION kafka.relay_create_table(received jsonb) RETURNS regclass
 LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
@@ -807,6 +950,18 @@ END $$;
 COMMENT ON FUNCTION kafka.relay_give_equalities(jsonb) IS 'internal: lets the subscription compare rows without a key';
 REVOKE ALL ON FUNCTION kafka.relay_give_equalities(jsonb) FROM PUBLIC;
 
+CREATE FUNCTION kafka.relay_has_escaped_row(copy regclass, asked text[]) RETURNS boolean
+LANGUAGE plpgsql STABLE SET search_path = pg_catalog, pg_temp AS $$
+BEGIN
+	RETURN EXISTS (
+		WITH compared AS MATERIALIZED (SELECT jsonb_array_elements(to_jsonb(asked)))
+		SELECT FROM kafka.relay_key
+		WHERE "table" = copy AND kind = 'm' AND count = 2
+			AND (to_jsonb(keys) -> 0 IN (TABLE compared)) > (to_jsonb(keys) -> 1 IN (TABLE compared)));
+END $$;
+COMMENT ON FUNCTION kafka.relay_has_escaped_row(regclass, text[]) IS 'internal: whether a comparison misses a moved row';
+REVOKE ALL ON FUNCTION kafka.relay_has_escaped_row(regclass, text[]) FROM PUBLIC;
+
 CREATE FUNCTION kafka.relay_is_held_back(received jsonb) RETURNS boolean
 LANGUAGE plpgsql STABLE SET search_path = pg_catalog, pg_temp AS $$
 BEGIN
@@ -832,6 +987,17 @@ BEGIN
 END $$;
 COMMENT ON FUNCTION kafka.relay_is_row_used(regclass) IS 'internal: whether anything has the row type of a copy';
 REVOKE ALL ON FUNCTION kafka.relay_is_row_used(regclass) FROM PUBLIC;
+
+CREATE FUNCTION kafka.relay_keep_bounds(outcome jsonb) RETURNS text[]
+LANGUAGE plpgsql IMMUTABLE SET search_path = pg_catalog, pg_temp AS $$
+BEGIN
+	RETURN (
+		SELECT array_agg(CASE WHEN NOT EXISTS (SELECT FROM generate_series(0, place::integer - 2) i
+			WHERE outcome -> 'after' -> i IS DISTINCT FROM outcome -> 'last' -> i) THEN bound END ORDER BY place)
+		FROM jsonb_array_elements_text(outcome -> 'until') WITH ORDINALITY u (bound, place));
+END $$;
+COMMENT ON FUNCTION kafka.relay_keep_bounds(jsonb) IS 'internal: where the next range of a table ends at the latest';
+REVOKE ALL ON FUNCTION kafka.relay_keep_bounds(jsonb) FROM PUBLIC;
 
 CREATE FUNCTION kafka.relay_list_fields(description jsonb) RETURNS jsonb
 LANGUAGE sql IMMUTABLE STRICT PARALLEL SAFE SET search_path = pg_catalog, pg_temp AS $$
@@ -976,6 +1142,14 @@ BEGIN
 END $$;
 COMMENT ON FUNCTION kafka.relay_replace_row_types(regtype[], regclass[]) IS 'internal: ends the use of row types';
 REVOKE ALL ON FUNCTION kafka.relay_replace_row_types(regtype[], regclass[]) FROM PUBLIC;
+
+CREATE FUNCTION kafka.relay_request_bounds(plan jsonb, known text[]) RETURNS jsonb
+LANGUAGE plpgsql IMMUTABLE SET search_path = pg_catalog, pg_temp AS $$
+BEGIN
+	RETURN CASE WHEN plan ? 'has_bounds' THEN jsonb_build_object('until', coalesce(known, '{NULL}')) ELSE '{}' END;
+END $$;
+COMMENT ON FUNCTION kafka.relay_request_bounds(jsonb, text[]) IS 'internal: where the ranges of a table end';
+REVOKE ALL ON FUNCTION kafka.relay_request_bounds(jsonb, text[]) FROM PUBLIC;
 
 CREATE FUNCTION kafka.relay_shape_copy(known kafka.relay_table, received jsonb, has_obstacle boolean)
 RETURNS kafka.relay_table LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
