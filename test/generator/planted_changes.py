@@ -124,7 +124,7 @@ def damage_records(scenarios):
 
 def tell_relay(options):
     call = f"SELECT kafka.set_table('relayed_$pipeline', 't', '{options}')"
-    return f"INSERT INTO public.calls VALUES (DEFAULT, '$schema', $${call}$$)", {}
+    return f"INSERT INTO aside.calls VALUES (DEFAULT, '$schema', $${call}$$)", {}
 
 
 def write_unpublished(**facts):

@@ -10,6 +10,7 @@ import re
 import changes
 import compare
 import outbox
+import rights
 import witness
 from database import Session, literal
 from features import ENABLED, Dice
@@ -17,7 +18,7 @@ from relay_faults import CREATE_TENANTS, RelayFaults
 from rounds import DATABASE, TEMPLATE, Lane, PipelineStopped, Round, administer, wait_until
 
 LIST_TABLES = (pathlib.Path(__file__).parent.parent / "t/tools/copies.sql").read_text().replace(
-    ":pattern", r"'^(s\d|public\.tenant)'")
+    ":pattern", r"'^(s\d|aside\.tenant)'")
 RELAYED_ROUTE = {"outbox": {"topic": "outbox.event.relayed_{value}"}} | outbox.ROUTE
 # After these statements a table belongs into another publication of the relay.
 NEEDS_PUBLISHING = re.compile("CREATE TABLE|PRIMARY KEY|REPLICA IDENTITY|ATTACH PARTITION")
@@ -26,18 +27,18 @@ LOGGED_WARNINGS = {"skipped": "may lack (changes|events|rows, values and deletes
 
 # A statement that defines the pipeline is also a row of the table "calls" at the source. The relay runs it when the row
 # arrives, so both pipelines change at the same place among the rows, and in the same transaction.
-CREATE_CALLS = "CREATE TABLE public.calls (number serial PRIMARY KEY, schema text, statement text)"
+CREATE_CALLS = "CREATE TABLE aside.calls (number serial PRIMARY KEY, schema text, statement text)"
 FOLLOW_CALLS = """
-CREATE FUNCTION public.run(c public.calls) RETURNS void LANGUAGE plpgsql SET search_path = public AS $$
+CREATE FUNCTION public.run(c aside.calls) RETURNS void LANGUAGE plpgsql SET search_path = public AS $$
 BEGIN
     PERFORM set_config('search_path', c.schema || ', public', true);
     EXECUTE c.statement;
 END $$;
 CREATE FUNCTION public.follow() RETURNS trigger LANGUAGE plpgsql SECURITY DEFINER
 AS 'BEGIN PERFORM public.run(NEW); RETURN NULL; END';
-CREATE TRIGGER follow AFTER INSERT ON public.calls FOR EACH ROW EXECUTE FUNCTION public.follow();
-ALTER TABLE public.calls ENABLE ALWAYS TRIGGER follow;
-SELECT public.run(calls) FROM public.calls ORDER BY number"""
+CREATE TRIGGER follow AFTER INSERT ON aside.calls FOR EACH ROW EXECUTE FUNCTION public.follow();
+ALTER TABLE aside.calls ENABLE ALWAYS TRIGGER follow;
+SELECT public.run(calls) FROM aside.calls ORDER BY number"""
 
 # Without event triggers a user would wait with such a statement until the relay has found the table. That can't be done
 # inside a transaction, so the statement has the tables described, as the relay's survey would.
@@ -77,6 +78,7 @@ class LaneWithRelay(Lane):
         super().__init__(name, broker)
         self.relay_port = relay_port
         self.relay_log = pathlib.Path(relay_log)
+        rights.harden_template()
         self.create_template(relay_port, "CREATE EXTENSION hstore")
         session = Session(TEMPLATE, relay_port)
         self.relay_failpoints = [name for name, in session.query("SELECT kafka.failpoints()") if name[:6] == "relay-"]
@@ -104,7 +106,10 @@ class RoundWithRelay(Round):
 
     def set_up(self):
         super().set_up()
-        self.main.query(CREATE_CALLS + ";" + CREATE_TENANTS * ("parallel_migrations" in self.features))
+        self.main.query(f"GRANT CREATE ON DATABASE {DATABASE} TO app")
+        self.main.query("".join(f"ALTER SCHEMA {scenario.schema} OWNER TO app;" for scenario in self.scenarios))
+        tenants = CREATE_TENANTS * ("parallel_migrations" in self.features)
+        self.main.query(rights.as_owner(f"CREATE SCHEMA aside; {tenants}{CREATE_CALLS}"))
         self.create_database(self.lane.relay_port)
         self.relay = copy.copy(self)
         self.relay.pipeline = "relayed_" + self.pipeline
@@ -130,15 +135,18 @@ class RoundWithRelay(Round):
         if self.is_relaying and sql.startswith(("SELECT kafka.", "ALTER PUBLICATION")):
             survey = "SELECT public.survey('$schema'); " * (self.turn > 0 and not self.has_event_triggers)
             relayed = literal(self.translate(scenario.expand(sql, self.relay.pipeline)))
-            sql += f"; {survey}INSERT INTO public.calls VALUES (DEFAULT, '$schema', {relayed})"
+            sql += f"; {survey}INSERT INTO aside.calls VALUES (DEFAULT, '$schema', {relayed})"
         if self.notes_updates and witness.is_update(scenario, sql):
             witness.run_update(scenario, session, sql)
+        elif sql.startswith(("CREATE TABLE", "CREATE SCHEMA")):
+            rights.create_as_owner(scenario, session, sql)
         else:
             super().execute(scenario, session, sql)
 
     def create_pipeline(self):
         """The first snapshots meet no change, so their reads must be the same too."""
-        source = f"host={os.environ['PGHOST']} port={os.environ['PGPORT']} dbname={DATABASE}"
+        source = f"host={os.environ['PGHOST']} port={os.environ['PGPORT']} dbname={DATABASE} user=relay"
+        rights.prepare_source(self.main, self.relay.main)
         self.relay.main.query(f"CALL kafka.create_relay('generated', {literal(source)})")
         self.relay.main.query(FOLLOW_CALLS)
         self.log_start = self.lane.relay_log.stat().st_size

@@ -7,14 +7,14 @@ from database import SqlError
 from rounds import wait_until
 
 TENANTS = 12
-CREATE_TENANTS = "".join(f"CREATE TABLE public.tenant_{n} (id int CONSTRAINT tenant_{n}_key PRIMARY KEY, v int);"
+CREATE_TENANTS = "".join(f"CREATE TABLE aside.tenant_{n} (id int CONSTRAINT tenant_{n}_key PRIMARY KEY, v int);"
                          for n in range(TENANTS))
 REPLACE_KEY = """BEGIN;
-ALTER TABLE public.tenant_{0} DROP CONSTRAINT tenant_{0}_key;
-UPDATE public.tenant_{0} SET v = v + 1;
-INSERT INTO public.tenant_{0} VALUES ({1}, 0);
-ALTER TABLE public.tenant_{0} ADD CONSTRAINT tenant_{0}_key PRIMARY KEY (id);
-UPDATE public.tenant_{0} SET v = v + 1;
+ALTER TABLE aside.tenant_{0} DROP CONSTRAINT tenant_{0}_key;
+UPDATE aside.tenant_{0} SET v = v + 1;
+INSERT INTO aside.tenant_{0} VALUES ({1}, 0);
+ALTER TABLE aside.tenant_{0} ADD CONSTRAINT tenant_{0}_key PRIMARY KEY (id);
+UPDATE aside.tenant_{0} SET v = v + 1;
 PREPARE TRANSACTION 'tenant_{0}'"""
 
 
