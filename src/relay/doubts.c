@@ -13,6 +13,7 @@
 #include "relay/doubts.h"
 #include "relay/first_rows.h"
 #include "relay/trouble.h"
+#include "relay/watch.h"
 #include "server/catalog/catalog.h"
 #include "server/catalog/members.h"
 #include "server/failpoint.h"
@@ -155,6 +156,13 @@ tk_postpone_doubt(const TkDoubt *doubt, bool is_busy)
 
 	ereport(failure != NULL ? LOG : DEBUG1,
 			(errmsg("relay \"%s\": %s", doubt->relay->name, failure != NULL ? failure : cause)));
+	if (failure != NULL && get_attnum(tk_own_table("relay_table"), "failure_hint") != InvalidAttrNumber)
+	{
+		const char *hint = code == ERRCODE_INSUFFICIENT_PRIVILEGE ? tk_propose_read_right(doubt->source_oid) : NULL;
+
+		(void) tk_relay_query("UPDATE kafka.relay_table SET failure_hint = $2 WHERE \"table\" = $1::oid",
+							  TK_ARGS(doubt->copy_oid, hint));
+	}
 	(void) tk_relay_query("UPDATE kafka.relay_table SET failure = $2, "
 						  "retry_at = clock_timestamp() + $3::bigint * interval '1ms' WHERE \"table\" = $1::oid",
 						  TK_ARGS(doubt->copy_oid, failure,

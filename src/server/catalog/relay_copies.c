@@ -148,8 +148,9 @@ tk_find_copy_obstacle(Oid relid, const char **hint)
 
 	if (copy == NULL || (tk_is_null(copy, "obstacle") && tk_is_null(copy, "failure")))
 		return NULL;
-	*hint = tk_is_null(copy, "obstacle") ? "Correct the cause. The relay tries again by itself." :
-		tk_get_text(copy, "obstacle_hint");
+	*hint = tk_get_text(copy, tk_is_null(copy, "obstacle") ? "failure_hint" : "obstacle_hint");
+	if (*hint == NULL)
+		*hint = "Correct the cause. The relay tries again by itself.";
 	return tk_get_text(copy, tk_is_null(copy, "obstacle") ? "failure" : "obstacle");
 }
 
