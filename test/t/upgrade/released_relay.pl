@@ -1,5 +1,5 @@
-# Updates relays that the binaries of 1.4 have made. Before and after ALTER EXTENSION UPDATE nothing is lost, repeated,
-# compared or copied again. "make updates" and "test/releases relay" build those binaries and run this file.
+# Updates relays that the binaries of 1.4 and 1.5 have made. Before and after ALTER EXTENSION UPDATE nothing is lost,
+# repeated, compared or copied again. "make updates" and "test/releases relay" build those binaries and run this file.
 use strict;
 use warnings;
 
@@ -15,7 +15,6 @@ use TransactionalKafka;
 
 plan skip_all => 'run by "make updates"' unless $ENV{TK_RELEASES};
 
-my $released    = "$ENV{TK_RELEASES}/1.4";
 my $docker      = abs_path(dirname(__FILE__) . '/../../../docker');
 my $load_script = PostgreSQL::Test::Utils::tempdir() . '/load.sql';
 my $update      = 'ALTER EXTENSION transactional_kafka UPDATE';
@@ -47,13 +46,14 @@ END $$;
 SQL
 append_to_file($load_script, 'SELECT work()');
 
-# Each part sets these: the name of its relay and pipeline, their servers, and the first number after each migration.
-my ($name, $source, $relay, %migrations);
+# Each part sets these: the name of its relay and pipeline, their first version, their servers, and the first number
+# after each migration.
+my ($name, $version, $source, $relay, %migrations);
 
 sub start_servers
 {
-	($name) = @_;
-	local $ENV{TK_STAGE} = $released;
+	($name, $version) = @_;
+	local $ENV{TK_STAGE} = "$ENV{TK_RELEASES}/$version";
 
 	%migrations = ();
 	$source     = new_source("${name}_source");
@@ -89,12 +89,13 @@ sub read_source_version
 
 sub is_still_old
 {
-	return is(extension_version($relay) . '|' . read_source_version(), '1.4|', 'catalog and source are those of 1.4');
+	return is(extension_version($relay) . '|' . read_source_version(), $version eq '1.4' ? '1.4|' : "$version|$version",
+		"catalog and source are those of $version");
 }
 
 sub await_new_source
 {
-	wait_until { read_source_version() !~ /^(1\.4)?$/ } 'the new objects at the source';
+	wait_until { read_source_version() !~ /^(\Q$version\E)?$/ } 'the new objects at the source';
 	return is(read_source_version(), '1.6', 'the source is updated');
 }
 
@@ -179,7 +180,7 @@ sub update_running_relay
 	settle($relay, $name);
 	my $copies = query($relay, $list_copies);
 	migrate('released');
-	my $before = has_each_change_once('under 1.4', $copies);
+	my $before = has_each_change_once("under $version", $copies);
 	$relay->stop;
 	my $rows_read = count_rows_read();
 	cmp_ok($rows_read, '>', 2 * $before, "the source's statistics show the first copy");
@@ -210,7 +211,7 @@ sub update_running_relay
 	migrate('restarted');
 	my $after = has_each_change_once('after a restart', $copies);
 	is_deeply([ (values_of('source.version', consume("$name.public.ledger")))[ $before - 1, $before ] ],
-		[ '1.4', extension_version($relay) ], 'the new library has sent the backlog');
+		[ $version, extension_version($relay) ], 'the new library has sent the backlog');
 	$relay->stop;
 	is(count_rows_read() - $rows_read, 2 * ($after - $before), 'only the application has read rows at the source');
 	is_deeply([ slurp_file($relay->logfile, $log_start) =~ /((?:WARNING: |has copied table).*)/g ], [],
@@ -219,21 +220,44 @@ sub update_running_relay
 }
 
 subtest 'by SQL' => sub {
-	start_servers('updated_sql');
+	start_servers('updated_sql', '1.4');
 	update_running_relay(
 		sub { create_relay($relay, $name, $source); create_pipeline($relay, $name, options => $_[0]) },
 		sub { is(try_sql($relay, $update), '', 'the update has no message') });
 };
 
 subtest "by the image's scripts" => sub {
-	start_servers('updated_image');
+	start_servers('updated_image', '1.4');
 	update_running_relay(
-		sub { run_image_script("$released.docker", 'apply', @_) },
+		sub { run_image_script("$ENV{TK_RELEASES}/$version.docker", 'apply', @_) },
 		sub {
 			run_image_script($docker, 'apply', @_);
 			catch_up($relay);
 			settle($relay, $name);
 			run_image_script($docker, 'health', @_);
+		});
+};
+
+# Returns the call that creates the relay.
+sub prepare_own_role
+{
+	query($source, 'CREATE ROLE admin LOGIN SUPERUSER; CREATE ROLE relay LOGIN REPLICATION');
+	query($source, $_) foreach @_;
+	prepare_source($relay, $source, "'$name', 'relay'");
+	return "CALL kafka.create_relay('$name', " . quote(address_of($source) . ' user=relay') . ')';
+}
+
+subtest 'a relay of 1.5 with a role of its own' => sub {
+	start_servers('updated_role', '1.5');
+	update_running_relay(
+		sub { query($relay, prepare_own_role()); create_pipeline($relay, $name, options => $_[0]) },
+		sub {
+			query($relay, $update);
+			my $hint = relay_becomes($relay, qr/^running\|.*needs the administrator/, 'the relay asks for the script');
+			migrate('old_source');
+			await_progress();
+			run_script_hint($relay, $source, $hint);
+			relay_becomes($relay, qr/^running\|\|/, '... until that has run');
 		});
 };
 
@@ -261,7 +285,7 @@ subtest 'copies in each state' => sub {
 	my $settled  = "changed streaming, equal streaming, filled streaming, $left_out";
 	my $warnings = q(SELECT "table", kind FROM kafka.warnings ORDER BY "table"::text, kind);
 
-	start_servers('updated_states');
+	start_servers('updated_states', '1.4');
 	query($source, "CREATE TABLE $_ (id int PRIMARY KEY, v int); INSERT INTO $_ VALUES (1, 1)")
 	  foreach qw(changed equal lapsed);
 	create_relay($relay, $name, $source);
@@ -318,6 +342,144 @@ SQL
 	$_->stop foreach $relay, $source;
 };
 
+# Lets the supervisor come to a fail-point, and leaves it there.
+sub hold_supervisor
+{
+	my ($point, $cause) = @_;
+	my $waits = logged($relay, qr/fail-point "$point" waits/);
+
+	set_failpoint($relay, "$point:wait");
+	$cause->();
+	wait_until { logged($relay, qr/fail-point "$point" waits/) > $waits } "the supervisor at $point";
+	return;
+}
+
+# The session has locked the table "large". Lets the relay fetch one more range of it.
+sub copy_one_range
+{
+	my ($locker, $test) = @_;
+	my $progress = q(SELECT coalesce(max(rows_done), 0) FROM kafka.relay_progress WHERE "table"::text = 'large');
+	my $before   = query($relay, $progress);
+	my $postponed = q(SELECT retry_at FROM kafka.relay_table WHERE "table"::text = 'large');
+
+	wait_until {
+		hold_supervisor('relay-range-fetched', sub { $locker->('COMMIT') });
+		$locker->('BEGIN; LOCK large');
+		my $earlier = query($relay, $postponed);
+		set_failpoint($relay, '');
+		wait_until { query($relay, $postponed) !~ /^(\Q$earlier\E)?$/ } 'the relay to meet the lock';
+		query($relay, $progress) > $before
+	} 'a range';
+	return is(query($relay, q(SELECT state FROM kafka.relay_tables WHERE "table"::text = 'large')), 'copying', $test);
+}
+
+sub list_streamed
+{
+	my ($pipeline, @tables) = @_;
+	return [ grep { /^\S+ [cud] / } map { list_changes("$pipeline.public.$_") } @tables ];
+}
+
+# Version 1.5 has written each change of a copy in doubt on a stand-in row. One pipeline sends that WAL under 1.5, one
+# on the old catalog, and one after the update. Locks at the source keep "large" and "late" in doubt.
+subtest 'copies that 1.5 leaves in doubt, and their unsent changes' => sub {
+	my @doubted = qw(early whole late);
+	my @tables  = (@doubted, 'large');
+	my $toasted = q((SELECT string_agg(md5(g::text), '') FROM generate_series(1, 200) g));
+	my %options = (include => '.*', auto_repair => 'all', topic_partitions => 1);
+
+	start_servers('updated_doubts', '1.5');
+	query($source, "CREATE TABLE $_ (id int PRIMARY KEY, v int, doc text); "
+		  . "INSERT INTO $_ SELECT generate_series(1, 5), 0, $toasted") foreach @doubted;
+	query($source, 'ALTER TABLE whole REPLICA IDENTITY FULL');
+	query($relay,  prepare_own_role());
+	create_pipeline($relay, $_, options => \%options) foreach $name, "${name}_old", "${name}_new";
+
+	my ($locker, $late_locker) = map { open_session($source) } 1, 2;
+	$locker->("BEGIN; CREATE TABLE large AS SELECT id, 0 AS v, CASE WHEN id % 29990 <= 5 THEN $toasted END AS doc "
+		  . 'FROM generate_series(1, 30000) id; ALTER TABLE large ADD PRIMARY KEY (id)');
+	copy_one_range($locker, '1.5 has begun a copy');
+	query($relay, "CALL kafka.pause('${name}_$_')") foreach qw(old new);
+	hold_supervisor('relay-ranges-read', sub { });
+	$locker->('COMMIT');
+	query($source, "ALTER TABLE $_ ALTER doc TYPE text USING upper(doc)") foreach @doubted;
+	query($source, <<"SQL") foreach @tables;
+UPDATE $_ SET v = 1 WHERE id % 29990 = 1;
+BEGIN;
+UPDATE $_ SET doc = reverse(doc) WHERE id % 29990 = 2;
+DELETE FROM $_ WHERE id % 29990 = 3;
+UPDATE $_ SET id = -id WHERE id % 29990 = 4;
+INSERT INTO $_ VALUES (0, 0, $toasted);
+COMMIT;
+SQL
+	$locker->('BEGIN; LOCK large');
+	$late_locker->('BEGIN; LOCK late');
+	wait_until { grep { /^\{"id":0\} c/ } @{ list_streamed($name, 'large') } } 'the last change';
+	my $sent = list_streamed($name, @tables);
+	is(join('', map { (split)[1] } @$sent), 'uuddcc' x 3 . 'uuuudddcdcc', '1.5 sends each change');
+	isnt(query($relay, "SELECT count(*) FROM kafka.$_"), 0, "kafka.$_ has rows") foreach qw(relay_range relay_key);
+	$relay->stop;
+
+	my $resume = sub {
+		my ($pipeline, $test) = @_;
+
+		query($relay, "CALL kafka.resume('$pipeline')");
+		all_sent($relay, $pipeline);
+		is_deeply(list_streamed($pipeline, @tables), $sent, $test);
+	};
+	start_new_binaries();
+	set_failpoint($relay, '');
+	$resume->("${name}_old", 'the new library makes the same records of that WAL');
+	states_become('early streaming, large copying, late comparing, whole streaming', '... and settles doubts');
+	copy_one_range($locker, '... and goes on with the copy');
+	is_still_old();
+
+	query($relay, $update);
+	$resume->("${name}_new", 'the records are the same after the update');
+	copy_one_range($locker, '... and the copy goes on with the old objects at the source');
+	prepare_source($relay, $source, "'$name'");
+	$_->('COMMIT') foreach $locker, $late_locker;
+	has_copies($relay, $source, '... and ends with the new ones');
+
+	wait_until { !query($relay, 'SELECT count(*) FROM kafka.warnings') }
+	sub { 'the repairs of ' . query($relay, 'SELECT pipeline, "table", kind, auto_repair FROM kafka.warnings') };
+	foreach my $pipeline ($name, "${name}_old", "${name}_new")
+	{
+		settle($relay, $pipeline);
+		is_deeply(fold_topic("$pipeline.public.$_"),
+			[ sort split /\n/, query($source, "SELECT to_json(r) FROM (SELECT doc, id, v FROM $_) r") ],
+			"$pipeline has the rows of $_")
+		  foreach @tables;
+	}
+	$_->stop foreach $relay, $source;
+};
+
+subtest 'a source that gives PUBLIC no right on the functions of 1.5' => sub {
+	my $table  = 'CREATE ROLE app; CREATE TABLE t AS SELECT 1 AS id; ALTER TABLE t ADD PRIMARY KEY (id), OWNER TO app';
+	my $harden = 'ALTER DEFAULT PRIVILEGES FOR ROLE %s REVOKE EXECUTE ON FUNCTIONS FROM PUBLIC';
+
+	start_servers('updated_hardened', '1.5');
+	query($source, sprintf "$table; $harden", 'CURRENT_USER');
+	create_relay($relay, $name, $source);
+	states_become('t not_copied', "1.5 can't copy a table");
+	$relay->stop;
+	start_new_binaries();
+	query($relay, $update);
+	states_become('t streaming', 'the update suffices');
+	has_copies($relay, $source, '... for its rows');
+	$_->stop foreach $relay, $source;
+
+	start_servers('updated_refused', '1.5');
+	my $create = prepare_own_role($table, sprintf $harden, 'admin');
+	like(try_sql($relay, $create), qr/permission denied for function/, "1.5 can't create a relay with its own role");
+	$relay->stop;
+	start_new_binaries();
+	query($relay, $update);
+	run_script_hint($relay, $source, try_sql($relay, $create));
+	query($relay, $create);
+	has_copies($relay, $source, 'after the update the hint helps');
+	$_->stop foreach $relay, $source;
+};
+
 sub use_calls
 {
 	my ($column) = @_;
@@ -335,7 +497,7 @@ sub use_calls
 }
 
 subtest 'the calls of the new library on the catalog of 1.4' => sub {
-	start_servers('updated_calls');
+	start_servers('updated_calls', '1.4');
 	query($source, "CREATE TABLE $_ (id int PRIMARY KEY); INSERT INTO $_ VALUES (1)") foreach qw(one two);
 	create_relay($relay, $name, $source, q('public\.one'));
 	$relay->stop;
