@@ -275,5 +275,6 @@ DECLARE
 		SELECT oid FROM pg_class WHERE kafka_relay_NAME.is_wanted(oid) AND NOT kafka_relay_NAME.is_wanted(oid, false));
 BEGIN
 	PERFORM kafka_relay_NAME.publish(t, NULL), kafka_relay_NAME.take_identity_back(t) FROM unnest(tables) t;
-	PERFORM kafka_relay_NAME.announce_drops(tables, '{}');
+	PERFORM kafka_relay_NAME.send(jsonb_build_object('dropped_tables', tables::bigint[], 'unwanted', true))
+	WHERE tables <> '{}';
 END $$;

@@ -85,7 +85,7 @@ BEGIN
 	ELSIF kind = 'type' THEN
 		PERFORM kafka_relay_NAME.announce_drops('{}', ARRAY[id]);
 	ELSIF NOT kafka_relay_NAME.is_wanted(id) THEN
-		PERFORM kafka_relay_NAME.announce_drops(ARRAY[id], '{}');
+		PERFORM kafka_relay_NAME.send(jsonb_build_object('dropped_tables', ARRAY[id::bigint], 'unwanted', true));
 	ELSE
 		WITH RECURSIVE line (relid) AS (
 			SELECT id

@@ -77,6 +77,7 @@ BEGIN
 		'last_column', c.relnatts, 'columns', columns,
 		'generated', (SELECT string_agg('"' || attname || '"', ', ' ORDER BY attnum) FROM pg_attribute
 			WHERE attrelid = relid AND attgenerated <> '' AND NOT attisdropped),
+		'generated_columns', kafka_relay_NAME.describe_generated(relid),
 		'expressions', kafka_relay_NAME.describe_expressions(relid, columns),
 		'named_types', (SELECT jsonb_agg(DISTINCT t - 'is') FROM unnest(types) t WHERE t ->> 'is' = 'named'),
 		'identity', kafka_relay_NAME.find_own_identity(relid, c.relreplident),

@@ -68,6 +68,7 @@ BEGIN
 		END IF;
 	END LOOP;
 	IF NOT message ? 'descriptions' THEN
+		PERFORM kafka.relay_follow_unwanted(message) WHERE message ? 'unwanted';
 		PERFORM kafka.relay_follow_drops(
 			ARRAY(SELECT "table" FROM kafka.relay_table
 				WHERE source_oid = ANY (ARRAY(
