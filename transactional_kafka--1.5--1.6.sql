@@ -45,6 +45,48 @@ ALTER TABLE kafka.relay_range
 	ADD begun_in oid,				-- as long as the copy has this file
 	ADD has_right_moves boolean NOT NULL DEFAULT false;	-- the keys of the kind m need no comparison any more
 
+-- The source doesn't know this option, so it is not among the others.
+ALTER TABLE kafka.relay ADD store jsonb NOT NULL DEFAULT 'true';	-- a pattern, or whether all tables or none are stored
+
+-- A table that isn't stored has "is_supplied" without "keeps_rows".  It has both while its copy is filled again.
+ALTER TABLE kafka.relay_table
+	ADD keeps_rows boolean NOT NULL DEFAULT true,	-- the stream and ranges write to the copy
+	ADD is_supplied boolean NOT NULL DEFAULT false,	-- pipelines get existing rows from the source, and not from the copy
+	ADD is_empty boolean NOT NULL DEFAULT false;	-- a supplied table has no rows, as of the stream's position
+
+-- How far the supervisor has read a supplied table for a pipeline
+CREATE TABLE kafka.relay_supply (
+	pipeline_id integer NOT NULL,
+	"table" regclass NOT NULL,
+	by_keys boolean NOT NULL,			-- for kafka.relay_wanted; otherwise for the table's snapshot
+	source_key jsonb,				-- this column and the next two are as in kafka.relay_range
+	read_to text[],
+	read_until text[],
+	size integer NOT NULL DEFAULT 256,		-- the rows of the next read
+	row_bytes bigint NOT NULL DEFAULT 65536,
+	rows_done bigint NOT NULL DEFAULT 0,
+	rows_total bigint,				-- the source's estimates
+	bytes_total bigint,
+	is_read boolean NOT NULL DEFAULT false,
+	ended_at pg_lsn,				-- the last rows have committed before this position of the relay
+	is_refused boolean NOT NULL DEFAULT false,	-- the table has rows, and no ranges
+	PRIMARY KEY (pipeline_id, "table", by_keys)
+);
+
+-- The keys of the rows that a pipeline wants from the source
+CREATE TABLE kafka.relay_wanted (
+	pipeline_id integer NOT NULL,
+	"table" regclass NOT NULL,
+	noted_at pg_lsn NOT NULL,
+	key smallint[] NOT NULL,			-- columns of the copy
+	keys text[] NOT NULL				-- for each row the text of an array with the texts of these columns
+);
+CREATE INDEX ON kafka.relay_wanted (pipeline_id, "table", noted_at);
+
+-- ANALYZE must not keep keys in pg_statistic.
+ALTER TABLE kafka.relay_supply ENABLE ROW LEVEL SECURITY, ALTER read_to SET STATISTICS 0, ALTER read_until SET STATISTICS 0;
+ALTER TABLE kafka.relay_wanted REPLICA IDENTITY FULL, ENABLE ROW LEVEL SECURITY, ALTER keys SET STATISTICS 0;
+
 -- Begin of the part that "make schema" generates from src/relay/receiver
 
 DROP FUNCTION kafka.relay_doubt(regclass[], text, integer, boolean);

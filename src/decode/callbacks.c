@@ -19,6 +19,7 @@
 #include "decode/compression.h"
 #include "decode/key_holders.h"
 #include "decode/pgoutput_reader.h"
+#include "decode/supplied_rows.h"
 #include "decode/unknown_values.h"
 #include "emit/message.h"
 #include "emit/skips.h"
@@ -234,6 +235,15 @@ receive_message(LogicalDecodingContext *ctx, ReorderBufferTXN * txn, XLogRecPtr 
 				Size size, const char *content)
 {
 	bool		has_our_prefix = strcmp(prefix, TK_MESSAGE_PREFIX) == 0;
+
+	/* reorder.c has queued no other message with this prefix than one with supplied rows. */
+	if (strcmp(prefix, TK_PASSED_PREFIX) == 0)
+	{
+		tk_end_changes(txn->end_lsn);
+		tk_send_supplied_rows(txn, content, size);
+		tk_begin_changes(transaction, tk_commit_time(txn));
+		return;
+	}
 
 	/* A marker gets no number, because stored skips rely on the numbers of releases that didn't decode markers. */
 	if (!has_our_prefix && (tk_pass_marker(prefix) || tk_note_unknown_values(prefix, content, size)))

@@ -30,6 +30,7 @@
 #include "decode/toasted.h"
 #include "decode/unchanged.h"
 #include "decode/unknown_values.h"
+#include "decode/wanted_rows.h"
 #include "emit/message.h"
 #include "emit/row.h"
 #include "emit/skips.h"
@@ -97,7 +98,7 @@ tk_begin_block(TkChangeId id)
 	if (tk_is_skipped(&id))
 	{
 		if (tk_pass_skipped(&id))
-			tk_warn_of_left_out(tk_copies_current()->relid, false, "a block of existing rows was skipped");
+			tk_warn_of_left_out(tk_copies_in_work()->relid, false, "a block of existing rows was skipped");
 		return false;
 	}
 	begin_whole(&id);
@@ -218,6 +219,17 @@ replaces_snapshot(const TkTable *table, const TkTuples *tuples)
 		tk_copies_has(table->relid);
 }
 
+/*
+ * Such a row must be whole.  A supplied snapshot has updated rows too, unless they have moved to a range that was read.
+ * Only its snapshot knows which events an outbox has sent.
+ */
+static pg_noinline void
+leave_to_supply(const TkTable *table, const TkTuples *tuples)
+{
+	if (tuples->old != NULL && (table->relation->outbox.routed || !tk_note_wanted_row(tuples)))
+		(void) tk_copies_repeat(table->relid);
+}
+
 static void
 read_by_pgoutput(const TkTable *table, const TkTuples *tuples)
 {
@@ -250,6 +262,11 @@ decode_row(TkTuples *tuples)
 	note_if_unkeyed(table, tuples);
 	if (tuples->operation == TK_UPDATE && unlikely(replaces_snapshot(table, tuples)))
 	{
+		if (tk_can_be_supplied(tuples))
+		{
+			leave_to_supply(table, tuples);
+			return;
+		}
 		tuples->operation = TK_INSERT;
 		tuples->as_snapshot = true;
 		tuples->old = NULL;

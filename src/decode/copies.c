@@ -25,6 +25,7 @@ typedef struct Pending
 static List *tables = NIL;
 static int64 lists = 0;			/* "tables" was replaced so often */
 static int	first_open = 0;		/* the tables before this one are done */
+static TkCopiedTable *supplied = NULL;	/* its rows are being decoded */
 static HTAB *pending = NULL;	/* NULL: there is none */
 static List *repeated = NIL;	/* OIDs of tables whose copy has to begin again, which the catalog doesn't know
 								 * yet */
@@ -86,6 +87,7 @@ tk_copies_set(List *list)
 		table->doubted = before->doubted;
 		table->horizon = before->horizon;
 		table->repeat = before->repeat;
+		table->is_supplied = before->is_supplied;
 	}
 	tables = list;
 	lists++;
@@ -124,6 +126,33 @@ tk_copies_current(void)
 	while (first_open < list_length(tables) && is_done(list_nth(tables, first_open)))
 		first_open++;
 	return first_open < list_length(tables) ? list_nth(tables, first_open) : NULL;
+}
+
+TkCopiedTable *
+tk_copies_begin_supply(Oid relid)
+{
+	TkCopiedTable *table = find_table(relid);
+
+	supplied = table != NULL && !is_done(table) ? table : NULL;
+	return supplied;
+}
+
+void
+tk_copies_end_supply(void)
+{
+	supplied = NULL;
+}
+
+TkCopiedTable *
+tk_copies_in_work(void)
+{
+	return supplied != NULL ? supplied : tk_copies_current();
+}
+
+bool
+tk_copies_is_supplying(void)
+{
+	return supplied != NULL;
 }
 
 bool

@@ -25,6 +25,7 @@ typedef struct TkCopiedTable
 	int64		rows;			/* that this process has copied */
 	XLogRecPtr	horizon;		/* the last ones were read when the WAL ended here */
 	bool		repeat;			/* the copy has to begin again */
+	bool		is_supplied;	/* its rows were found to come through the WAL */
 } TkCopiedTable;
 
 /* Replaces the list of tables (TkCopiedTable, in their order).  The old one is freed. */
@@ -35,6 +36,15 @@ extern int64 tk_copies_count_lists(void);
 
 /* Returns the table whose turn it is; NULL if there is none. */
 extern TkCopiedTable *tk_copies_current(void);
+
+/*
+ * A relay can supply a table's rows before that table's turn.  They are sent between the first two calls, unless the
+ * first one returns NULL.  The third function returns the table whose existing rows are being sent, in either way.
+ */
+extern TkCopiedTable *tk_copies_begin_supply(Oid relid);
+extern void tk_copies_end_supply(void);
+extern TkCopiedTable *tk_copies_in_work(void);
+extern bool tk_copies_is_supplying(void);
 
 /* Are there other tables to be copied? */
 extern bool tk_copies_has_others(const TkCopiedTable *table);

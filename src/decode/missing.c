@@ -9,6 +9,8 @@
  * An extra never keeps a record from being sent.  It is left out if the record would be too large with it, if the
  * format has no form for it, or if it can't be decoded.
  *
+ * A relay that doesn't store the table has no such value.  Then the whole row follows later (wanted_rows.c).
+ *
  * All this happens after either reader, so it costs nothing for a row that a filter leaves out, and before the masks.
  */
 #include "postgres.h"
@@ -24,6 +26,7 @@
 #include "decode/retry.h"
 #include "decode/toasted.h"
 #include "decode/unknown_values.h"
+#include "decode/wanted_rows.h"
 #include "emit/topics.h"
 #include "emit/trial.h"
 #include "emit/warn.h"
@@ -329,6 +332,11 @@ tk_add_missing_values(const TkTable *table, const TkTuples *tuples, TkChange *ch
 	gaps = find_gaps(table, tuples, change);
 	if (gaps == NIL)
 		return;
+	if (tk_can_be_supplied(tuples) && tk_note_wanted_row(tuples))
+	{
+		tk_stats_toast(list_length(gaps), 0);
+		return;
+	}
 	if (needed)
 		check_needed_size(tuples, gaps);
 	else

@@ -260,7 +260,7 @@ tk_pgoutput_prepare_write(LogicalDecodingContext *ctx, XLogRecPtr lsn, Transacti
 {
 	resetStringInfo(ctx->out);
 	Assert(describing == NULL);
-	if (current != NULL && current->id.op == 'r' && !last_write)
+	if (current != NULL && current->id.op == 'r' && !current->is_supplied && !last_write)
 		begin_description();
 }
 

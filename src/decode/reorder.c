@@ -20,6 +20,7 @@
 #include "decode/packing.h"
 #include "decode/passed_changes.h"
 #include "decode/reorder.h"
+#include "decode/supplied_rows.h"
 #include "decode/unknown_values.h"
 #include "decode/wal_filter.h"
 #include "decode/wal_guess.h"
@@ -510,7 +511,8 @@ tk_reorder_record(LogicalDecodingContext *ctx)
 	bool		is_message = XLogRecGetRmid(ctx->reader) == RM_LOGICALMSG_ID;
 	TkPassedHead head;
 	StringInfoData rest;
-	bool		is_passed = is_message && tk_open_passed_rows(ctx->reader, &head, &rest);
+	bool		is_passed = is_message && tk_open_passed_rows(ctx->reader, &head, &rest) &&
+	!tk_is_supply_of_others(&head, rest);
 	Size		limit;
 
 	if (is_message && !is_passed && !tk_is_marker(ctx->reader) && !tk_is_unknown_values_note(ctx->reader) &&
@@ -518,7 +520,7 @@ tk_reorder_record(LogicalDecodingContext *ctx)
 		return;
 	logical_decoding_work_mem = MAX_KILOBYTES;
 	LogicalDecodingProcessRecord(ctx, ctx->reader);
-	if (is_passed && reorder->size > before)
+	if (is_passed && head.kind != TK_PASSED_SUPPLY && reorder->size > before)
 		tk_queue_passed_change(ctx, &head, &rest);
 	else if (is_message && reorder->size > before)
 		move_new_message(reorder->by_txn_last_txn);

@@ -28,6 +28,9 @@
 /* The hashes of a process take 64 MB with this many. */
 #define EVENTS_MAX 3700000
 
+/* A supplied snapshot also reads rows that the stream has inserted, so it leaves room for their hashes. */
+#define SUPPLIED_EVENTS_MAX (EVENTS_MAX - 700000)
+
 typedef struct EventHash
 {
 	uint32		words[3];
@@ -185,7 +188,7 @@ tk_note_sent_event(const TkTable *table, const TkTuples *tuples)
 	TkEventBatch *batch;
 	EventHash	hash;
 
-	if (nevents >= EVENTS_MAX || !hash_event(outbox, table, tuples, &hash))
+	if (nevents >= (tuples->is_supplied ? SUPPLIED_EVENTS_MAX : EVENTS_MAX) || !hash_event(outbox, table, tuples, &hash))
 	{
 		if (!outbox->overflowed)
 			tk_count_repetition(RelationGetRelationName(tuples->relation), "events that it can't remember");
@@ -195,7 +198,9 @@ tk_note_sent_event(const TkTable *table, const TkTuples *tuples)
 	add_event(outbox, hash);
 	batch = open_batch(outbox);
 	appendBinaryStringInfo(&batch->hashes, (const char *) &hash, sizeof(hash));
-	if (tuples->id.op == 'r')
+	if (tuples->is_supplied)
+		batch->commit_lsn = tuples->lsn + 1;
+	else if (tuples->id.op == 'r')
 	{
 		batch->copied.number = tk_copies_current()->number;
 		batch->copied.block = TK_BLOCK_OF(&tuples->id);

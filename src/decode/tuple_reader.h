@@ -23,6 +23,7 @@ typedef struct TkTuples
 	bool		as_snapshot;	/* see TkRowChange */
 	bool		left_out;		/* the option "origin" leaves it out, unless it replaces a row of a snapshot */
 	bool		may_move;		/* TimescaleDB may only be moving the row: see compression.h */
+	bool		is_supplied;	/* an existing row that comes through the WAL: see supplied_rows.h */
 	XLogRecPtr	lsn;			/* the position that its records name */
 	HeapTuple	old;			/* NULL: the WAL has none */
 	HeapTuple	new;			/* NULL: a DELETE */

@@ -229,12 +229,17 @@ has_old_definition(TransactionId xid)
 	return announced || entry->altered || (entry->table_edits != tk_pipeline->table_edits && tk_stop_wanted());
 }
 
-void
-tk_emit_begin(TransactionId xid, XLogRecPtr commit_lsn, TimestampTz commit_time)
+static inline void
+check_definition(TransactionId xid)
 {
 	if (unlikely(has_old_definition(xid)))
 		tk_restart_silently(psprintf("the definition of pipeline \"%s\" has changed", NameStr(tk_pipeline->entry->name)));
+}
 
+void
+tk_emit_begin(TransactionId xid, XLogRecPtr commit_lsn, TimestampTz commit_time)
+{
+	check_definition(xid);
 	Assert(touched == NIL);
 	reset_transaction(commit_lsn);
 	transaction.xid = xid;
@@ -283,4 +288,19 @@ tk_emit_begin_snapshot(XLogRecPtr position)
 	transaction.copied = true;
 	transaction.commit_us = transaction.processing_us;
 	transaction.sequence = sequence;
+}
+
+void
+tk_emit_begin_supply(TransactionId xid, XLogRecPtr commit_lsn)
+{
+	check_definition(xid);
+	tk_emit_begin_snapshot(commit_lsn);
+	has_records = false;
+}
+
+void
+tk_emit_end_supply(XLogRecPtr commit_lsn, XLogRecPtr end_lsn)
+{
+	if (has_records)
+		tk_append_commit(commit_lsn, end_lsn, transaction.commit_us);
 }

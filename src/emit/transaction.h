@@ -27,6 +27,10 @@ extern bool tk_emit_commit(XLogRecPtr end_lsn);
 /* Rows of snapshots come until the next transaction begins.  position: the stream has sent what committed up to there. */
 extern void tk_emit_begin_snapshot(XLogRecPtr position);
 
+/* Such rows come as a transaction of the WAL, which a relay has written. */
+extern void tk_emit_begin_supply(TransactionId xid, XLogRecPtr commit_lsn);
+extern void tk_emit_end_supply(XLogRecPtr commit_lsn, XLogRecPtr end_lsn);
+
 /*
  * The rest is for the files of this layer.  The records of each change stand between tk_begin_event() and tk_end_event().
  * relation: whose event it is; NULL: it doesn't count as an event of a table.

@@ -174,6 +174,13 @@ change_options(TkRelay *relay, FunctionCallInfo fcinfo, int argument)
 	const char *given = PG_ARGISNULL(argument) ? "{}" :
 	DatumGetCString(DirectFunctionCall1(jsonb_out, PG_GETARG_DATUM(argument)));
 
+	if (given[0] == '{')
+	{
+		TkTextRows	parts = tk_relay_query("SELECT $1::jsonb -> 'store', $1::jsonb - 'store'", TK_ARGS(given));
+
+		relay->store = tk_text_at(parts, 0, 0);
+		given = tk_text_at(parts, 0, 1);
+	}
 	if (given[0] != '{' || tk_relay_query("SELECT FROM jsonb_each($1::jsonb) WHERE NOT $2::jsonb ? key "
 										  "OR jsonb_typeof(value) NOT IN ('boolean', 'null')",
 										  TK_ARGS(given, TK_RELAY_DEFAULT_OPTIONS)).nrows > 0)
@@ -189,6 +196,8 @@ change_options(TkRelay *relay, FunctionCallInfo fcinfo, int argument)
 static void
 store_options(const TkRelay *relay)
 {
+	if (relay->store != NULL)
+		(void) tk_relay_query("UPDATE kafka.relay SET store = $1::jsonb", TK_ARGS(relay->store));
 	if (strcmp(relay->options, tk_require_relay(relay->name)->options) == 0)
 		return;
 	(void) tk_relay_query("UPDATE kafka.relay SET options = $1::jsonb", TK_ARGS(relay->options));

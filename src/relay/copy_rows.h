@@ -37,6 +37,9 @@ typedef struct TkRanges
  */
 extern void tk_lock_out_ranges(Oid copy, LOCKMODE mode);
 
+/* The same lock for all supplied tables.  In ExclusiveLock it is held between two transactions that change them. */
+#define tk_lock_out_supply(mode) tk_lock_out_ranges(InvalidOid, mode)
+
 /* Returns NULL if the copy is not being read by ranges. */
 extern TkRanges *tk_find_ranges(Relation copy);
 

@@ -20,6 +20,7 @@ typedef struct TkRelay
 	const char *include;
 	const char *exclude;		/* or NULL */
 	const char *options;		/* JSON, with the defaults */
+	const char *store;			/* that option as JSON, if a call has given it */
 	const char *role;			/* with which it logs in at the source; NULL: that is the administrator */
 	const char *version;		/* for its objects at the source: the catalog's, unless the library is older */
 	bool		created;

@@ -23,12 +23,12 @@
 #define FAILURE_RETRY_MS TK_PAUSE(10000)
 
 /* Without an index, all columns identify a row. */
-#define LIST_DOUBTED \
+#define LIST_READABLE \
 	"SELECT \"table\"::oid, source_oid, format('%%I.%%I', description ->> 'schema', description ->> 'name'), doubts, " \
 	"doubt, difference, NOT filled, lost, retry_at IS NOT NULL, " \
 	"jsonb_build_array(description -> 'columns', description -> 'membership'), " TK_COLUMN_NAMES ", " \
 	"kafka.relay_list_names(coalesce(description -> 'identity_index', description -> 'primary_key') -> 'columns'), " \
-	"%s FROM kafka.relay_table t WHERE doubt IS NOT NULL AND obstacle IS NULL AND description ? 'membership' " \
+	"%s FROM kafka.relay_table t WHERE obstacle IS NULL AND description ? 'membership' " \
 	"AND coalesce(retry_at <= clock_timestamp(), true) AND %s"
 
 /* A catalog before 1.6 has no kinds, and tells a verification by this text. */
@@ -82,9 +82,9 @@ tk_split_names(char *quoted)
 }
 
 List *
-tk_list_doubts(const TkRelay *relay, const char *condition)
+tk_list_readable(const TkRelay *relay, const char *condition)
 {
-	TkTextRows	rows = tk_relay_query(psprintf(LIST_DOUBTED, has_kinds() ? "doubt_kind" : "NULL", condition),
+	TkTextRows	rows = tk_relay_query(psprintf(LIST_READABLE, has_kinds() ? "doubt_kind" : "NULL", condition),
 									  TK_NO_ARGS);
 	List	   *doubts = NIL;
 
@@ -105,6 +105,12 @@ tk_list_doubts(const TkRelay *relay, const char *condition)
 		doubts = lappend(doubts, doubt);
 	}
 	return doubts;
+}
+
+List *
+tk_list_doubts(const TkRelay *relay, const char *condition)
+{
+	return tk_list_readable(relay, psprintf("doubt IS NOT NULL AND %s%s", has_kinds() ? "keeps_rows AND " : "", condition));
 }
 
 void

@@ -42,6 +42,9 @@ typedef struct TkDoubt
 /* Returns the doubts (TkDoubt) that are due and meet a condition on kafka.relay_table t, which may end in ORDER BY. */
 extern List *tk_list_doubts(const TkRelay *relay, const char *condition);
 
+/* The same for all copies, also for those that have no doubt or keep no rows */
+extern List *tk_list_readable(const TkRelay *relay, const char *condition);
+
 /* Has a copy compared although nothing speaks against it.  InvalidOid: all copies. */
 extern void tk_raise_verification(Oid copy);
 

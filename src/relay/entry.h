@@ -66,6 +66,7 @@ typedef struct TkRelayState
 	/* Requests of sessions */
 	bool		yield;			/* the supervisor shall release the relay's lock */
 	bool		survey;			/* ... compare the catalogs before it answers */
+	bool		has_demand;		/* ... look for the rows that pipelines wait for */
 	int64		asked;			/* counts the requests for a heartbeat */
 	int64		answered;		/* after so many of them, a heartbeat was sent that ends after "answer" */
 	XLogRecPtr	answer;

@@ -23,11 +23,14 @@
 #include "relay/attach.h"
 #include "relay/entry.h"
 #include "relay/meeting.h"
+#include "relay/ranges/reader.h"
 #include "relay/ranges/turn.h"
 #include "relay/settings.h"
 #include "relay/source.h"
 #include "relay/subscription.h"
 #include "relay/supervisor.h"
+#include "relay/supply/demands.h"
+#include "relay/supply/unstored_doubts.h"
 #include "relay/survey.h"
 #include "relay/tap/tap.h"
 #include "relay/trouble.h"
@@ -35,9 +38,11 @@
 #include "relay/watch.h"
 #include "relay/whole_tables.h"
 #include "server/catalog/relay_copies.h"
+#include "server/catalog/supplied.h"
 #include "server/failpoint.h"
 #include "server/runtime/permit.h"
 #include "server/runtime/process.h"
+#include "server/runtime/read_rate.h"
 #include "server/runtime/registry.h"
 #include "server/subtransaction.h"
 
@@ -80,6 +85,7 @@ tk_relay_init(void)
 	tk_tap_init();
 	tk_subscription_guard_init();
 	tk_relay_scout_hook = tk_start_supervisor;
+	tk_supply_wanted_hook = tk_announce_demand;
 	tk_relay_verify_hook = tk_compare_with_source;
 }
 
@@ -137,13 +143,31 @@ try_update(void)
 	return error->message;
 }
 
+/* Copies and pipelines share max_read_rate, so whoever has had to wait comes first.  The result is as for either. */
+static long
+read_ranges(void)
+{
+	static bool supplies_first = false;
+	bool		may_read = tk_await_read_rate() == 0;
+	long		first_ms = supplies_first ? tk_supply_rows(relay) : tk_take_turn(relay);
+	long		second_ms = supplies_first ? tk_take_turn(relay) : tk_supply_rows(relay);
+
+	supplies_first ^= may_read;
+	if (first_ms < 0 && second_ms < 0)
+		tk_close_reader();
+	return first_ms < 0 || second_ms < 0 ? Max(first_ms, second_ms) : Min(first_ms, second_ms);
+}
+
 /* Returns the milliseconds until there is more to do. */
 static long
 mend_copies(void)
 {
 	bool		has_ranges = tk_has_ranges(relay);
-	long		pause_ms = has_ranges ? tk_take_turn(relay) : -1;
+	long		pause_ms;
 
+	if (tk_has_supplied_tables())
+		tk_settle_unstored_doubts(relay);
+	pause_ms = has_ranges ? read_ranges() : -1;
 	if ((pause_ms != 0 || tk_is_source_calm()) && tk_mend_whole_tables(relay, has_ranges))
 		return pause_ms == 0 ? 0 : TK_TICK_MS;
 	return pause_ms >= 0 ? pause_ms : TK_HEARTBEAT_MS;
@@ -169,7 +193,7 @@ follow_source(void)
 
 		tk_keep_watch();
 		(void) tk_read_relay_state(&state);
-		if (state.messages != seen.messages || state.survey)
+		if (state.messages != seen.messages || state.survey || state.has_demand)
 			look_us = Min(look_us, tk_deadline_in(SETTLE_MS));
 		seen.messages = state.messages;
 		if (tk_now_us() < look_us)
@@ -177,6 +201,7 @@ follow_source(void)
 			tk_relay_nap(Min(TK_TICK_MS, tk_ms_until(look_us) + 1));
 			continue;
 		}
+		TK_SET_RELAY_STATE(has_demand, false);
 		begin_transaction();
 		if (!has_same_subscription())
 			return;

@@ -57,6 +57,9 @@
 	X(VERIFY_TABLE_LOCKED, "verify-table-locked") \
 	X(AMID_REPAIR, "amid-repair") \
 	X(RELAY_READ_AHEAD, "relay-read-ahead") \
+	X(RELAY_SUPPLY_HELD, "relay-supply-held") \
+	X(RELAY_SUPPLY_WRITTEN, "relay-supply-written") \
+	X(RELAY_SUPPLY_COMMITTED, "relay-supply-committed") \
 	X(RELAY_CHANGE_PASSED, "relay-change-passed") \
 	X(RELAY_RELATION_FOLLOWED, "relay-relation-followed") \
 	X(RELAY_POSITION_STORED, "relay-position-stored") \

@@ -146,6 +146,15 @@ tk_next_passed_row(StringInfo rest, uint32 *len)
 	return pq_getmsgbytes(rest, (int) *len);
 }
 
+HeapTuple
+tk_copy_passed_row(StringInfo rest)
+{
+	HeapTupleData row = {0};
+
+	row.t_data = (HeapTupleHeader) tk_next_passed_row(rest, &row.t_len);
+	return row.t_len > 0 ? heap_copytuple(&row) : NULL;
+}
+
 const TkUnknownValues *
 tk_find_passed_note(HeapTuple row)
 {

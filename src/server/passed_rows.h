@@ -24,11 +24,20 @@
 typedef struct TkPassedHead
 {
 	uint16		version;
-	uint16		kind;			/* the letter of pgoutput's Insert, Update or Delete; the old and the new row follow */
+	uint16		kind;			/* TK_PASSED_SUPPLY, or the letter of pgoutput's Insert, Update or Delete */
 	Oid			tablespace;		/* of the copy */
 	Oid			file;
 	TransactionId source_xid;
 } TkPassedHead;
+
+/* The head of a change is followed by the old and the new row.  With this kind, TkSupplyHead and any rows follow. */
+#define TK_PASSED_SUPPLY 'r'
+
+typedef struct TkSupplyHead
+{
+	int32		pipeline_id;
+	int32		snapshot;		/* its number; 0: the rows were wanted by their keys */
+} TkSupplyHead;
 
 /* Returns the row without the values that make it too large for a message, and adds their columns to *unknown. */
 extern HeapTuple tk_shrink_passed_row(Relation copy, HeapTuple row, Bitmapset **unknown);
@@ -47,7 +56,10 @@ extern bool tk_open_passed_rows(XLogReaderState *record, TkPassedHead *head, Str
 /* Returns the bytes of the next row, which aren't aligned.  *len is 0 if the row was NULL. */
 extern const char *tk_next_passed_row(StringInfo rest, uint32 *len);
 
-/* Returns the note in an aligned copy of these bytes, or NULL.  row may be NULL. */
+/* Returns a copy of the next row, or NULL. */
+extern HeapTuple tk_copy_passed_row(StringInfo rest);
+
+/* Returns the note of such a copy, or NULL.  row may be NULL. */
 extern const TkUnknownValues *tk_find_passed_note(HeapTuple row);
 
 #endif							/* TK_SERVER_PASSED_ROWS_H */

@@ -25,6 +25,7 @@
 #define TK_UNKNOWN_VALUES_PREFIX "transactional_kafka unknown values"
 
 #define TK_LACKS_OLD_ROW 1		/* the source has sent at most the old key */
+#define TK_CAN_BE_SUPPLIED 2	/* all are unchanged TOASTed values, and the relay can read the row at its source */
 
 typedef struct TkUnknownValues
 {

@@ -19,6 +19,7 @@
 #include "protocol/control.h"
 #include "protocol/pipeline.h"
 #include "server/catalog/snapshot_request.h"
+#include "server/catalog/supplied.h"
 #include "server/catalog/warnings.h"
 #include "server/oids.h"
 #include "server/pg_compat.h"
@@ -161,6 +162,7 @@ begin_snapshot(TkSnapshot *snapshot, int64 *number)
 	if (!tk_change_snapshot(tk_pipeline->definition, snapshot, &event))
 		return;
 	(*number)++;
+	tk_reset_supply(tk_pipeline->definition->pipeline_id, snapshot->table);
 	if (snapshot->repetition != TK_REPEAT_NONE)
 		tk_count_repetition(tk_qualified_name(snapshot->table), tk_repetition_name(snapshot->repetition));
 }

@@ -36,6 +36,7 @@
 #include "protocol/control.h"
 #include "protocol/pipeline.h"
 #include "server/catalog/catalog.h"
+#include "server/catalog/supplied.h"
 #include "server/pg_compat.h"
 #include "server/runtime/clock.h"
 #include "server/runtime/read_rate.h"
@@ -233,7 +234,9 @@ tk_check_chunk_file(Relation rel, Oid filenode)
 	/* Only what is written to a heap is in the WAL. */
 	if (rel->rd_rel->relkind != RELKIND_RELATION || rel->rd_tableam != GetHeapamTableAmRoutine())
 		return TK_CHUNK_GONE;
-	return rel->rd_rel->relfilenode == filenode ? TK_CHUNK_OK : TK_CHUNK_REWRITTEN;
+	if (rel->rd_rel->relfilenode != filenode)
+		return TK_CHUNK_REWRITTEN;
+	return tk_is_supplied(RelationGetRelid(rel)) ? TK_CHUNK_SUPPLIED : TK_CHUNK_OK;
 }
 
 /* ----------------------------------------------------------------

@@ -29,6 +29,7 @@ typedef enum TkChunkResult
 	TK_CHUNK_REWRITTEN,			/* it has another file now */
 	TK_CHUNK_LOCKED,			/* somebody has locked it */
 	TK_CHUNK_IN_RANGES,			/* a relay is copying it */
+	TK_CHUNK_SUPPLIED,			/* its rows come through the WAL, because a relay doesn't store them */
 	TK_CHUNK_UNSEEN				/* a commit that was sent is not in the commit log yet */
 } TkChunkResult;
 

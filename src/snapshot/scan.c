@@ -31,11 +31,16 @@
 #include "decode/copies.h"
 #include "decode/wal_source.h"
 #include "protocol/append.h"
+#include "protocol/control.h"
 #include "protocol/pipeline.h"
 #include "protocol/snapshot_set.h"
 #include "server/catalog/relay_copies.h"
+#include "server/catalog/supplied.h"
 #include "server/failpoint.h"
+#include "server/runtime/clock.h"
+#include "server/runtime/read_rate.h"
 #include "server/runtime/registry.h"
+#include "server/table/leaves.h"
 #include "snapshot/chunk.h"
 #include "snapshot/ends.h"
 #include "snapshot/positions.h"
@@ -60,6 +65,8 @@ check_table(const TkCopiedTable *table, Relation rel)
 {
 	TkChunkResult result = tk_check_chunk_file(rel, table->filenode);
 
+	if (tk_is_supplied(table->relid))
+		return result;
 	if (tk_must_snapshot_await_relay(tk_pipeline->definition->pipeline_id, table->relid))
 		return TK_CHUNK_IN_RANGES;
 	if (result == TK_CHUNK_OK &&
@@ -216,6 +223,52 @@ report_pause(const TkCopiedTable *table, TkCopyWait wait)
 	report_wait(wait);
 }
 
+/* Clears is_supplied if a chunk has to find out what has happened to the table. */
+static TkSupply
+read_supply(TkCopiedTable *table)
+{
+	TkSupply	supply;
+
+	tk_transaction_begin();
+	table->is_supplied = tk_find_supply(tk_pipeline->definition->pipeline_id, table->relid, &supply) &&
+		tk_file_of_table(table->relid) == table->filenode;
+	tk_transaction_commit();
+	MemoryContextSwitchTo(tk_pipeline->context);
+	return supply;
+}
+
+/*
+ * The stream sends the rows of a supplied table (decode/supplied_rows.c), so its turn only ends when the reader has
+ * passed the last ones.  A table that was empty when it joined needs none.
+ */
+static bool
+follow_supply(TkCopiedTable *table, long *timeout)
+{
+	static int64 due_us = 0;
+	TkSupply	supply;
+
+	*timeout = Min(*timeout, LOCKED_MS);
+	if (tk_now_us() < due_us)
+		return false;
+	supply = read_supply(table);
+	if (!table->is_supplied || (supply.is_refused && tk_snapshot_cancel(table)))
+		return true;
+	if (table->last_row == 0 || (!XLogRecPtrIsInvalid(supply.ended_at) && tk_wal_position() >= supply.ended_at))
+	{
+		leave_table(table, tk_wal_position(), false);
+		return true;
+	}
+	due_us = tk_deadline_in(LOCKED_MS);
+	report_progress(table, (BlockNumber) supply.blocks_done, (BlockNumber) supply.blocks_total);
+	report_wait(supply.is_stalled ? TK_COPY_WAITS_RELAY :
+				tk_await_read_rate() > 0 ? TK_COPY_WAITS_RATE : TK_COPY_WAITS_NOT);
+	if (supply.is_stalled)
+		tk_snapshot_postpone(table);
+	else if (!supply.has_begun)
+		tk_supply_wanted_hook();
+	return false;
+}
+
 bool
 tk_scan_tables(long *timeout)
 {
@@ -234,6 +287,8 @@ tk_scan_tables(long *timeout)
 	table = tk_copies_current();
 	if (table == NULL || table->repeat)
 		return false;
+	if (table->is_supplied)
+		return follow_supply(table, timeout);
 
 	/* Wait here, without a snapshot. */
 	wait = tk_find_chunk_wait(timeout);
@@ -248,6 +303,9 @@ tk_scan_tables(long *timeout)
 	{
 		case TK_CHUNK_OK:
 			TK_FAILPOINT(SNAPSHOT_CHUNK);
+			break;
+		case TK_CHUNK_SUPPLIED:
+			table->is_supplied = true;
 			break;
 		case TK_CHUNK_GONE:
 			leave_table(table, tk_wal_end(), true); /* a failover may take back who has dropped it */

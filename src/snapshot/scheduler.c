@@ -422,6 +422,23 @@ tk_snapshot_postpone(const TkCopiedTable *table)
 	commit_transaction();
 }
 
+bool
+tk_snapshot_cancel(const TkCopiedTable *table)
+{
+	const TkDefinition *d = tk_pipeline->definition;
+	bool		locked;
+
+	tk_transaction_begin();
+	locked = lock_definition();
+	if (locked)
+	{
+		(void) tk_end_snapshot(d, tk_load_snapshot(d, table->relid), TK_ON_CANCEL, tk_published_by(d, table->relid));
+		load_tables();
+	}
+	commit_transaction();
+	return locked;
+}
+
 void
 tk_snapshot_finished(const TkCopiedTable *table)
 {

@@ -55,4 +55,7 @@ extern bool tk_snapshot_begin_again(const TkCopiedTable *table);
 /* Somebody has locked the table.  If that lasts, the tables behind it come first. */
 extern void tk_snapshot_postpone(const TkCopiedTable *table);
 
+/* A relay can't supply the table's rows, and has warned of that.  False: it has to be tried again. */
+extern bool tk_snapshot_cancel(const TkCopiedTable *table);
+
 #endif							/* TK_SCHEDULER_H */

@@ -11,6 +11,7 @@
  */
 #include "postgres.h"
 
+#include "decode/copies.h"
 #include "decode/retry.h"
 #include "decode/wal_source.h"
 #include "protocol/append.h"
@@ -51,7 +52,7 @@ find_read_rows(void)
 	const TkChangeId *id = tk_error_scope.id;
 	TkCopied	rows = tk_current_checkpoint->copied;
 
-	if (id != NULL && id->op == 'r' && !tk_is_mended(id))
+	if (id != NULL && id->op == 'r' && !tk_is_mended(id) && !tk_copies_is_supplying())
 	{
 		rows.number = (int64) id->commit_lsn;
 		rows.block = TK_BLOCK_OF(id) + 1;

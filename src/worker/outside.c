@@ -24,6 +24,7 @@
 
 #include "decode/relation.h"
 #include "decode/wal_source.h"
+#include "decode/wanted_rows.h"
 #include "emit/encoding.h"
 #include "emit/message.h"
 #include "emit/schemas.h"
@@ -315,6 +316,8 @@ store_notes(void)
 	tk_store_claimed_tags();
 	tk_store_used_schemas();
 	tk_store_noted_warnings();
+	if (tk_current_checkpoint->state != TK_CHECKPOINT_OPEN)
+		tk_store_wanted_rows();
 }
 
 /* The main loop comes by tk_serve_server() only when it has read a backlog, which can take hours. */
@@ -542,6 +545,7 @@ tk_catalog_prepare(const TkCheckpoint *checkpoint, const TkKafkaTransaction *tra
 				   int64_t committed_at)
 {
 	tk_store_sent_events(checkpoint->id);
+	tk_store_wanted_rows();
 	tk_write_begin();
 	tk_committable_prepare(pipeline_id(), retained(), checkpoint, transaction, tk_pipeline->remembered.timeline,
 						   triggered_at, committed_at);

@@ -283,6 +283,7 @@ DECLARE
 BEGIN
 	RETURN jsonb_strip_nulls(jsonb_build_object('key', CASE WHEN reader IS NOT NULL THEN key END, 'reader', reader,
 		'horizon', pg_current_xact_id(), 'encoding', getdatabaseencoding(), 'has_bounds', true,
+		'is_empty', CASE WHEN reader IS NULL THEN nullif(coalesce(pg_relation_size(relid), 0) = 0, false) END,
 		'bytes', (SELECT relpages FROM pg_class WHERE oid = relid) * current_setting('block_size')::bigint,
 		'rows', (SELECT CASE WHEN reltuples > 0 THEN reltuples::bigint ELSE pg_stat_get_live_tuples(relid) END
 			FROM pg_class WHERE oid = relid),

@@ -76,8 +76,8 @@ tk_count_applied_gaps(void)
 	return gaps;
 }
 
-static bool
-is_seen(Datum seen, TransactionId xid)
+bool
+tk_sees_transaction(Datum seen, TransactionId xid)
 {
 	uint64		xmax = U64FromFullTransactionId(DatumGetFullTransactionId(DirectFunctionCall1(pg_snapshot_xmax, seen)));
 	FullTransactionId full = FullTransactionIdFromU64(xmax + (int32) (xid - (uint32) xmax));
@@ -90,7 +90,7 @@ tk_sees_applied(Datum seen, int count)
 {
 	for (int i = 0; i < Min(count, nknown); i++)
 	{
-		if (!is_seen(seen, known[i].at_source))
+		if (!tk_sees_transaction(seen, known[i].at_source))
 			return false;
 	}
 	return true;
@@ -103,7 +103,7 @@ tk_forget_applied(Datum seen)
 
 	for (int i = 0; i < nknown; i++)
 	{
-		if (!is_seen(seen, known[i].at_source))
+		if (!tk_sees_transaction(seen, known[i].at_source))
 			known[kept++] = known[i];
 	}
 	nknown = kept;
@@ -122,7 +122,7 @@ tk_translate_snapshot(Datum seen)
 		made->xip[i] = latest->xip[i];
 	for (int i = 0; i < nknown; i++)
 	{
-		if (is_seen(seen, known[i].at_source) || !TransactionIdPrecedes(known[i].own, made->xmax))
+		if (tk_sees_transaction(seen, known[i].at_source) || !TransactionIdPrecedes(known[i].own, made->xmax))
 			continue;
 		made->xip[made->xcnt++] = known[i].own;
 		if (TransactionIdPrecedes(known[i].own, made->xmin))

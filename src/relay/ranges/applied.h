@@ -20,6 +20,8 @@ extern void tk_note_applied(TransactionId source_xid);
 extern int	tk_collect_applied(void);
 extern int64 tk_count_applied_gaps(void);
 
+extern bool tk_sees_transaction(Datum seen, TransactionId source_xid);
+
 /* Does the snapshot see the first "count" of the known transactions? */
 extern bool tk_sees_applied(Datum seen, int count);
 

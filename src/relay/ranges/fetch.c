@@ -1,6 +1,6 @@
 /*
  * fetch.c
- *	  Replaces rows of a copy, quietly and by their keys.
+ *	  Parses the rows of a read, and replaces those of a copy, quietly and by their keys.
  *
  * The source's order may be another than the relay's, so no row is removed for lying between two keys.
  */
@@ -154,7 +154,7 @@ prepare_columns(Fetch *fetch, const List *names)
 		column->attribute = TupleDescAttr(descriptor, SPI_fnumber(descriptor, strVal(lfirst(lc))) - 1);
 		getTypeInputInfo(column->attribute->atttypid, &function, &column->parameter);
 		fmgr_info(function, &column->input);
-		for (int i = 0; i < fetch->ranges->nkeys; i++)
+		for (int i = 0; fetch->ranges != NULL && i < fetch->ranges->nkeys; i++)
 		{
 			if (fetch->ranges->key[i] == column->attribute->attnum)
 				fetch->key_fields[i] = foreach_current_index(lc);
@@ -238,4 +238,32 @@ tk_store_fetched_rows(Oid copy, List *columns, bool by_keys, copy_data_source_cb
 		fetched.keys = psprintf("%s}", keys->data);
 	}
 	return fetched;
+}
+
+void
+tk_parse_fetched_rows(Relation copy, List *columns, copy_data_source_cb read, TkTakeRow take, void *arg)
+{
+	Fetch		fetch = {.copy = copy};
+	CopyFromState input = BeginCopyFrom(NULL, copy, NULL, NULL, false, read, columns, NIL);
+	TupleTableSlot *slot = MakeSingleTupleTableSlot(RelationGetDescr(copy), &TTSOpsVirtual);
+	MemoryContext context = AllocSetContextCreate(CurrentMemoryContext, "relay row", ALLOCSET_DEFAULT_SIZES);
+	char	  **fields;
+	int			nfields;
+
+	prepare_columns(&fetch, columns);
+	while (NextCopyFromRawFields(input, &fields, &nfields))
+	{
+		MemoryContext caller = MemoryContextSwitchTo(context);
+
+		if (nfields < list_length(columns))
+			elog(ERROR, "the source has sent a row that doesn't fit its table");
+		fill_slot(&fetch, slot, fields, NULL, list_length(columns));
+		if (memchr(slot->tts_isnull, false, slot->tts_tupleDescriptor->natts) != NULL)
+			take(ExecCopySlotHeapTuple(slot), arg);
+		MemoryContextSwitchTo(caller);
+		MemoryContextReset(context);
+	}
+	MemoryContextDelete(context);
+	ExecDropSingleTupleTableSlot(slot);
+	EndCopyFrom(input);
 }

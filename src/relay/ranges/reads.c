@@ -12,7 +12,6 @@
 #include "relay/copy_rows.h"
 #include "relay/entry.h"
 #include "relay/ranges/applied.h"
-#include "relay/ranges/fetch.h"
 #include "relay/ranges/reads.h"
 #include "relay/source.h"
 #include "relay/watch.h"
@@ -111,13 +110,13 @@ make_query(const TkRead *read, TkTextRows begun)
 					read->asked != NULL ? quote_literal_cstr(read->asked) : "NULL", tk_text_at(begun, 0, REST_OF_CALL));
 }
 
-/* Returns the copy's columns, if the read has the same.  Until the stream brings a migration, it has others. */
-static List *
-list_fitting_columns(const TkRead *read)
+List *
+tk_list_fitting_columns(const TkRead *read)
 {
 	TkTextRows	found = tk_relay_query("SELECT " TK_COLUMN_NAMES " FROM kafka.relay_table "
-									   "WHERE \"table\" = $1::oid AND kafka.relay_fits_read(\"table\", $2::jsonb)",
-									   TK_ARGS(read->doubt->copy_oid, read->digests));
+									   "WHERE \"table\" = $1::oid AND doubts = $3::bigint "
+									   "AND kafka.relay_fits_read(\"table\", $2::jsonb)",
+									   TK_ARGS(read->doubt->copy_oid, read->digests, read->doubt->count));
 
 	if (found.nrows == 0)
 		tk_raise_changed();
@@ -148,7 +147,7 @@ tk_fetch_rows(TkRead *read)
 	if (!ConditionalLockRelationOid(copy, RowExclusiveLock))
 		tk_raise_changed();
 	begun = begin_read(read, tk_collect_applied());
-	columns = list_fitting_columns(read);
+	columns = tk_list_fitting_columns(read);
 	begun_us = tk_now_us();
 	fetching = read;
 	tk_begin_source_copy(read->source, psprintf("COPY (%s) TO STDOUT; ROLLBACK", make_query(read, begun)));
@@ -168,6 +167,22 @@ tk_fetch_rows(TkRead *read)
 								   fetched.keys));
 	read->verdict = tk_text_at(begun, 0, 0);
 	read->notes = tk_text_at(begun, 0, 1);
+	read->took_ms += (tk_now_us() - begun_us) / 1000;
+}
+
+void
+tk_read_rows(TkRead *read, Relation copy, int applied, TkTakeRow take, void *arg)
+{
+	TkTextRows	begun = begin_read(read, applied);
+	List	   *columns = tk_list_fitting_columns(read);
+	int64		begun_us = tk_now_us();
+
+	fetching = read;
+	tk_begin_source_copy(read->source, psprintf("COPY (%s) TO STDOUT; ROLLBACK", make_query(read, begun)));
+	PushActiveSnapshot(GetTransactionSnapshot());
+	tk_parse_fetched_rows(copy, columns, read_text, take, arg);
+	PopActiveSnapshot();
+	tk_count_read_bytes(read->bytes, begun_us);
 	read->took_ms += (tk_now_us() - begun_us) / 1000;
 }
 
@@ -199,7 +214,7 @@ tk_compare_hashes(TkRead *read)
 	TkTextRows	found;
 
 	LockRelationOid(read->doubt->table.copy, AccessShareLock);
-	(void) list_fitting_columns(read);
+	(void) tk_list_fitting_columns(read);
 	snapshot = tk_translate_snapshot(read->seen);
 	if (read->file != tk_file_of_table(read->doubt->table.copy) || read->gaps != tk_count_applied_gaps())
 		tk_raise_changed();

@@ -9,6 +9,7 @@
 
 #include "relay/connection.h"
 #include "relay/doubts.h"
+#include "relay/ranges/fetch.h"
 
 typedef struct TkRead
 {
@@ -45,6 +46,15 @@ extern void tk_watch_reads(void);
 
 /* Replaces the rows in the copy.  The apply worker can't write to the copy until the caller commits. */
 extern void tk_fetch_rows(TkRead *read);
+
+/* Hands over the rows, as of a snapshot that sees the first "applied" transactions of the relay. */
+extern void tk_read_rows(TkRead *read, Relation copy, int applied, TkTakeRow take, void *arg);
+
+/*
+ * Returns the copy's columns.  Raises an error if the copy has a newer doubt, or if the read has other columns, as it
+ * does until the stream brings a migration.
+ */
+extern List *tk_list_fitting_columns(const TkRead *read);
 
 /*
  * The two halves of a comparison.  In between, the stream must pass the read.  The caller holds one snapshot from

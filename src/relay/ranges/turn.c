@@ -11,15 +11,12 @@
 #include "access/xact.h"
 #include "access/xlog.h"
 #include "utils/fmgrprotos.h"
-#include "utils/guc.h"
-#include "utils/memutils.h"
 #include "utils/snapmgr.h"
 #include "utils/xid8.h"
 
 #include "relay/copy_rows.h"
-#include "relay/entry.h"
 #include "relay/ranges/applied.h"
-#include "relay/ranges/reads.h"
+#include "relay/ranges/reader.h"
 #include "relay/ranges/turn.h"
 #include "relay/source.h"
 #include "relay/watch.h"
@@ -30,12 +27,8 @@
 #include "server/runtime/read_rate.h"
 #include "server/subtransaction.h"
 
-/* A read is sized for this time and these bytes, and no step of another table begins after that time. */
-#define STEP_MS 200
+/* A read is sized for these bytes at most. */
 #define STEP_BYTES (16 * 1024 * 1024)
-
-/* The supervisor has other duties, so it gives up a turn that the stream has not passed after this time. */
-#define STREAM_PATIENCE_MS 90000
 
 #define PROGRESS_MS TK_PAUSE(30000)
 
@@ -52,17 +45,10 @@
 #define FIND_POSTPONED \
 	"SELECT FROM kafka.relay_table WHERE doubt IS NOT NULL AND retry_at IS NOT NULL AND failure IS NULL LIMIT 1"
 
-static MemoryContext round_context;
-static MemoryContext reader_context;
-static TkSource *reader;		/* NULL: none */
 static bool has_functions;
 
 /* Has a heartbeat arrived since the last doubt or difference was noted?  The tap reads them at each heartbeat. */
 static bool is_tap_informed;
-
-/* A horizon at the source from after the last gap in the apply worker's notes */
-static char forgotten[24];
-static int64 known_gaps = -1;
 
 /* The oldest open transaction at the last read, and the next transaction at some earlier read */
 static uint64 oldest_open;
@@ -75,8 +61,7 @@ static int	held_applied;
 void
 tk_begin_ranges(void)
 {
-	round_context = CurrentMemoryContext;
-	reader = NULL;
+	tk_begin_reader();
 	held = NULL;
 	has_functions = is_tap_informed = false;
 }
@@ -100,65 +85,9 @@ tk_is_source_calm(void)
 }
 
 static void
-close_reader(void)
-{
-	if (reader != NULL)
-		MemoryContextDelete(reader_context);
-	reader = NULL;
-}
-
-static void
-open_reader(const TkRelay *relay)
-{
-	MemoryContext caller = CurrentMemoryContext;
-
-	if (tk_is_source_open(reader))
-		return;
-	close_reader();
-	reader_context = AllocSetContextCreate(round_context, "relay reader", ALLOCSET_DEFAULT_SIZES);
-	MemoryContextSwitchTo(reader_context);
-	reader = tk_connect_source(relay->conninfo, false, tk_watch_reads);
-	MemoryContextSwitchTo(caller);
-}
-
-/*
- * The heartbeat commits after all that the source has done so far.  Its number can go back at the source, so its
- * position counts too.  The source's insert position would do alone, but on Aurora it need not be one of the stream.
- */
-static bool
-await_stream(const TkRelay *relay)
-{
-	TkTextRows	sent = tk_ask_source(tk_control, relay, "SELECT kafka_relay_NAME.beat($1), pg_current_wal_lsn()",
-									 TK_ARGS(relay->id));
-	int64		number = tk_int_at(sent, 0, 0);
-	XLogRecPtr	position = tk_parse_lsn(tk_text_at(sent, 0, 1));
-	int64		deadline = tk_deadline_in(STREAM_PATIENCE_MS);
-	TkRelayState state;
-
-	if (number == 0)
-		return false;
-	while (tk_read_relay_state(&state) && (state.heartbeat <= position || state.heartbeat_number < number))
-	{
-		if (!tk_is_stream_intact() || tk_ms_until(deadline) == 0)
-			return false;
-		tk_relay_nap(TK_TICK_MS);
-		tk_watch_reads();
-	}
-	return true;
-}
-
-/* A crash takes back at most a turn, whose end flushes the WAL. */
-static void
-commit_step(void)
-{
-	(void) set_config_option("synchronous_commit", "off", PGC_SUSET, PGC_S_OVERRIDE, GUC_ACTION_LOCAL, true, 0, false);
-	tk_relay_commit();
-}
-
-static void
 choose_step(TkRead *read)
 {
-	int64		bytes = tk_max_read_rate > 0 ? Min(tk_max_read_rate * (int64) STEP_MS / 1000, STEP_BYTES) : STEP_BYTES;
+	int64		bytes = tk_limit_read_bytes(STEP_BYTES);
 	TkTextRows	chosen = tk_relay_query("SELECT * FROM kafka.relay_choose_step($1::oid, $2::jsonb, $3::bigint)",
 										TK_ARGS(read->doubt->copy_oid, read->plan, psprintf(INT64_FORMAT, bytes)));
 
@@ -205,22 +134,12 @@ plan_step(void *arg)
 	TkRead	   *read = (TkRead *) arg;
 	TkTextRows	range = tk_relay_query("SELECT source_key, published FROM kafka.relay_range WHERE \"table\" = $1::oid",
 									   TK_ARGS(read->doubt->copy_oid));
-	TkTextRows	plan;
+	const char *writer = tk_plan_read(read, tk_text_at(range, 0, 0), tk_text_at(range, 0, 1));
 
-	(void) tk_collect_applied();
-	read->gaps = tk_count_applied_gaps();
-	plan = tk_ask_source(reader, read->doubt->relay, "SELECT p, p ->> 'horizon', p ->> 'writer' FROM "
-						 "kafka_relay_NAME.plan_read($1, $2, $3, coalesce($4, pg_current_xact_id())) p",
-						 TK_ARGS(read->doubt->source_oid, tk_text_at(range, 0, 0), tk_text_at(range, 0, 1),
-								 read->gaps == known_gaps ? forgotten : NULL));
-	if (read->gaps != known_gaps)
-		strlcpy(forgotten, tk_text_at(plan, 0, 1), sizeof(forgotten));
-	known_gaps = read->gaps;
-	read->plan = tk_text_at(plan, 0, 0);
 	choose_step(read);
 	if (is_step(read, "wait"))
 	{
-		tk_show_relay_wait(tk_text_at(plan, 0, 2));
+		tk_show_relay_wait(writer);
 		tk_raise_changed();
 	}
 	if (is_step(read, "begin") && held == NULL)
@@ -262,7 +181,7 @@ conclude_read(void *arg)
 {
 	TkRead	   *read = (TkRead *) arg;
 	const char *more = psprintf("{\"step\": \"%s\", \"bytes\": " INT64_FORMAT ", \"ms\": " INT64_FORMAT
-								", \"goal_ms\": %d}", read->step, read->bytes, read->took_ms, STEP_MS);
+								", \"goal_ms\": %d}", read->step, read->bytes, read->took_ms, TK_STEP_MS);
 
 	if (tk_bool_at(tk_relay_query("SELECT kafka.relay_conclude_read($1::oid, $2::jsonb || $3::jsonb || $4::jsonb, "
 								  "$5::text[], $6::text[], $7::text[])",
@@ -275,21 +194,9 @@ conclude_read(void *arg)
 	return true;
 }
 
-/* After an error the table is tried again later, by postpone_step(). */
-static bool
-attempt(bool (*step) (void *arg), TkRead *read)
-{
-	read->doubt->error = tk_try_subtransaction(step, read);
-	if (read->doubt->error != NULL && read->doubt->error->sqlerrcode == ERRCODE_INSUFFICIENT_PRIVILEGE)
-		tk_close_source(reader);	/* the table's owner may have altered the session's function */
-	else if (read->doubt->error != NULL)
-		tk_abort_at_source(reader);
-	return read->doubt->error == NULL;
-}
-
 /*
- * A read may have been too large for its time limit.  A value may have a label that the stream has not brought yet, so
- * only its second failure counts.  Then a cursor may be the cause, and the ranges begin anew.
+ * A read may have been too large for its time limit.  If a value fails for the second time, a cursor may be the cause,
+ * and the ranges begin anew.
  */
 static bool
 postpone_step(void *arg)
@@ -305,8 +212,7 @@ postpone_step(void *arg)
 	if (is_of_value && read->doubt->was_postponed && (read->bytes == 0 || is_step(read, "compare")))
 		(void) tk_relay_query("UPDATE kafka.relay_range SET doubts = -1 WHERE \"table\" = $1::oid",
 							  TK_ARGS(read->doubt->copy_oid));
-	tk_postpone_doubt(read->doubt, (is_of_value && !read->doubt->was_postponed) || code == ERRCODE_UNDEFINED_TABLE ||
-					  code == ERRCODE_UNDEFINED_SCHEMA || code == ERRCODE_UNDEFINED_FUNCTION);
+	tk_postpone_read(read);
 	return true;
 }
 
@@ -314,37 +220,37 @@ postpone_step(void *arg)
 static bool
 begin_step(TkRead *read)
 {
-	if (!attempt(plan_step, read))
+	if (!tk_attempt_read(plan_step, read))
 		return true;
 	if (is_step(read, "compare"))
 	{
 		if (held == NULL)
 		{
-			commit_step();
+			tk_commit_step();
 			held = RegisterSnapshot(GetLatestSnapshot());
 			held_applied = tk_collect_applied();
 		}
-		(void) attempt(list_hashes, read);
+		(void) tk_attempt_read(list_hashes, read);
 		return true;
 	}
 	if (held != NULL)
 		return false;
 	if (is_step(read, "fetch"))
-		(void) attempt(fetch_rows, read);
-	commit_step();
+		(void) tk_attempt_read(fetch_rows, read);
+	tk_commit_step();
 	return true;
 }
 
 static void
 conclude_step(TkRead *read, bool has_passed)
 {
-	if (read->doubt->error == NULL && has_passed && read->verdict != NULL && attempt(conclude_read, read))
-		commit_step();
+	if (read->doubt->error == NULL && has_passed && read->verdict != NULL && tk_attempt_read(conclude_read, read))
+		tk_commit_step();
 	if (read->doubt->error == NULL && has_passed && is_step(read, "settle"))
-		(void) attempt(settle_ranges, read);
+		(void) tk_attempt_read(settle_ranges, read);
 	if (read->doubt->error != NULL)
 		(void) tk_try_subtransaction(postpone_step, read);
-	commit_step();
+	tk_commit_step();
 }
 
 static void
@@ -373,8 +279,9 @@ long
 tk_take_turn(const TkRelay *relay)
 {
 	List	   *doubts = tk_list_doubts(relay, HAS_RANGES);
-	int64		deadline = tk_deadline_in(STEP_MS);
+	int64		deadline = tk_deadline_in(TK_STEP_MS);
 	List	   *reads = NIL;
+	TkSource   *reader;
 	bool		has_passed;
 	ListCell   *lc;
 
@@ -387,14 +294,13 @@ tk_take_turn(const TkRelay *relay)
 		if (waiting.nrows > 0)
 			return 2 * TK_TICK_MS;
 		tk_show_relay_wait(NULL);
-		close_reader();
 		return -1;
 	}
 	tk_relay_commit();
-	if (tk_await_read_rate() > 0 || (!is_tap_informed && !await_stream(relay)))
+	if (tk_await_read_rate() > 0 || (!is_tap_informed && !tk_await_stream(relay)))
 		return Max(Min(tk_await_read_rate(), TK_TICK_MS), 1);
 	tk_show_relay_wait(NULL);
-	open_reader(relay);
+	reader = tk_open_reader(relay);
 	foreach(lc, doubts)
 	{
 		TkRead	   *read = palloc0(sizeof(TkRead));
@@ -409,13 +315,13 @@ tk_take_turn(const TkRelay *relay)
 			break;
 	}
 	TK_FAILPOINT(RELAY_RANGES_READ);
-	is_tap_informed = has_passed = await_stream(relay);
+	is_tap_informed = has_passed = tk_await_stream(relay);
 	foreach(lc, reads)
 	{
 		TkRead	   *read = lfirst(lc);
 
 		if (has_passed && read->doubt->error == NULL && is_step(read, "compare"))
-			(void) attempt(compare_hashes, read);
+			(void) tk_attempt_read(compare_hashes, read);
 	}
 	UnregisterSnapshot(held);
 	held = NULL;

@@ -11,18 +11,14 @@ LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp SET plan_cache_mode = for
 DECLARE
 	t kafka.relay_table := (SELECT t FROM kafka.relay_table t WHERE "table" = copy);
 	earlier kafka.relay_range;
-	names jsonb;
-	numbers smallint[];
+	numbers smallint[] := kafka.relay_map_key(copy, plan -> 'key');
 BEGIN
-	SELECT jsonb_agg(a.attname ORDER BY place), array_agg(a.attnum ORDER BY place) INTO names, numbers
-	FROM jsonb_array_elements(plan -> 'key') WITH ORDINALITY k (part, place)
-		LEFT JOIN pg_attribute a ON a.attrelid = copy
-			AND a.attname = (kafka.relay_find_column(t.description, 'number', part -> 'number') ->> 'name')::name;
-	IF t.doubt IS NULL OR names @> 'null' THEN
+	IF t.doubt IS NULL THEN
 		RAISE 'the table has changed at the source' USING ERRCODE = 'serialization_failure';
 	ELSIF numbers IS NOT NULL AND kafka.relay_find_key_index(copy, numbers) IS NULL THEN
 		EXECUTE format('CREATE INDEX %I ON %s (%s)', 'range_' || replace(gen_random_uuid()::text, '-', ''), copy,
-			kafka.relay_list_names(names));
+			(SELECT string_agg(quote_ident(attname), ', ' ORDER BY array_position(numbers, attnum)) FROM pg_attribute
+				WHERE attrelid = copy AND attnum = ANY (numbers)));
 	END IF;
 	DELETE FROM kafka.relay_range WHERE "table" = copy RETURNING * INTO earlier;
 	DELETE FROM kafka.relay_key WHERE "table" = copy AND kind <> 'p'
@@ -176,7 +172,7 @@ COMMENT ON FUNCTION kafka.relay_choose_step(regclass, jsonb, bigint) IS 'interna
 CREATE FUNCTION kafka.relay_fits_read(copy regclass, digests jsonb) RETURNS boolean
 LANGUAGE plpgsql STABLE SET search_path = pg_catalog, pg_temp SET plan_cache_mode = force_generic_plan AS $$
 BEGIN
-	RETURN EXISTS (SELECT FROM kafka.relay_table t JOIN kafka.relay_range USING ("table", doubts)
+	RETURN EXISTS (SELECT FROM kafka.relay_table t
 			WHERE "table" = copy AND digests -> ('table' || t.source_oid) = t.description -> 'digest')
 		AND NOT EXISTS (SELECT FROM jsonb_each(digests) d
 			JOIN kafka.relay_type t ON t.source_oid = substring(d.key FROM '^type(.*)')::oid

@@ -168,6 +168,7 @@ CREATE FUNCTION kafka.relay_shape_copy(known kafka.relay_table, received jsonb, 
 RETURNS kafka.relay_table LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
 DECLARE
 	is_new boolean := known."table" IS NULL;
+	is_stored boolean := is_new AND kafka.relay_stores_new_table(received);
 	named_schema text;
 	named_table text;
 	misfits regclass[];
@@ -185,9 +186,9 @@ BEGIN
 	LOOP
 		BEGIN
 			IF is_new THEN
-				INSERT INTO kafka.relay_table ("table", source_oid, filled)
-				VALUES (kafka.relay_create_table(received), (received ->> 'oid')::oid,
-					received ? 'empty' AND received ?| '{membership, inserts_published}' AND NOT has_obstacle)
+				INSERT INTO kafka.relay_table ("table", source_oid, keeps_rows, is_supplied, is_empty, filled)
+				VALUES (kafka.relay_create_table(received), (received ->> 'oid')::oid, is_stored, NOT is_stored,
+					received ? 'empty', received ? 'empty' AND received ?| '{membership, inserts_published}' AND NOT has_obstacle)
 				RETURNING * INTO known;
 			END IF;
 			PERFORM kafka.relay_alter_table(known."table", known.description, received);

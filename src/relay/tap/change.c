@@ -15,6 +15,7 @@
 #include "utils/rel.h"
 #include "utils/snapmgr.h"
 
+#include "relay/copy_rows.h"
 #include "relay/tap/change.h"
 #include "relay/tap/relations.h"
 #include "relay/tap/upstream.h"
@@ -119,6 +120,8 @@ tk_open_change(TkStreamedTable *table, char kind, StringInfoData body)
 	tk_join_transaction();
 	PushActiveSnapshot(GetTransactionSnapshot());
 	open_copy(change);
+	if (table->is_supplied)
+		tk_lock_out_supply(RowExclusiveLock);
 	if (kind != LOGICAL_REP_MSG_INSERT)
 		change->old = build_row(change, change->has_old ? &change->old_data : &change->new_data, !change->has_old);
 	if (kind != LOGICAL_REP_MSG_DELETE)
@@ -185,8 +188,10 @@ tk_pass_change(const TkStreamedChange *change, HeapTuple own)
 	Bitmapset  *unknown = bms_copy(change->unknown);
 	HeapTuple	old = tk_shrink_passed_row(change->copy, choose_old_row(change, own), &unknown);
 	HeapTuple	new = tk_shrink_passed_row(change->copy, change->new, &unknown);
-	const TkUnknownValues *note = tk_make_passed_note(change->copy, unknown,
-													  logs_more_than_source(change) ? TK_LACKS_OLD_ROW : 0);
+	bool		can_be_supplied = change->table->is_supplied && unknown != NULL && change->table->uncertain == NULL &&
+	new == change->new;
+	int			flags = (logs_more_than_source(change) ? TK_LACKS_OLD_ROW : 0) | (can_be_supplied ? TK_CAN_BE_SUPPLIED : 0);
+	const TkUnknownValues *note = tk_make_passed_note(change->copy, unknown, flags);
 
 	if (change->old != NULL)
 		CheckCmdReplicaIdentity(change->copy, new != NULL ? CMD_UPDATE : CMD_DELETE);

@@ -114,7 +114,7 @@ tk_fit_change(TkStreamedTable *table, char kind, StringInfoData body)
 	if (table->uncertain != NULL)
 		tk_note_wrong_copy(table, "a column may be a hidden one", TK_COPY_CHANGES);
 	applying = table->uncertain != NULL ? TK_APPLY_NOT :
-		table->is_doubted && kind != LOGICAL_REP_MSG_INSERT ? TK_APPLY_QUIETLY : TK_APPLY;
+		(table->is_doubted || table->is_supplied) && kind != LOGICAL_REP_MSG_INSERT ? TK_APPLY_QUIETLY : TK_APPLY;
 	if (applying != TK_APPLY)
 	{
 		tk_pass_change(change, own);

@@ -20,6 +20,7 @@
 #include "utils/timestamp.h"
 
 #include "relay/tap/apply_limit.h"
+#include "relay/tap/change.h"
 #include "relay/tap/direct.h"
 #include "relay/tap/fit.h"
 #include "relay/tap/history.h"
@@ -87,6 +88,16 @@ pass_own_message(TkStreamMessage message)
 }
 
 static TkApplying
+pass_unstored(TkStreamedTable *table, char kind, StringInfoData body)
+{
+	TkStreamedChange *change = tk_open_change(table, kind, body);
+
+	tk_pass_change(change, NULL);
+	tk_close_change(change);
+	return TK_APPLY_NOT;
+}
+
+static TkApplying
 pass_change(TkStreamMessage message, char kind, StringInfoData body)
 {
 	StringInfoData rest = body;
@@ -103,7 +114,10 @@ pass_change(TkStreamMessage message, char kind, StringInfoData body)
 		tk_note_wrong_copy(table, "a transaction was skipped", TK_COPY_CHANGES);
 	if (is_skipped || table->is_ignored || (table->inserts_only && kind != LOGICAL_REP_MSG_INSERT))
 		return TK_APPLY_NOT;
-	if (table->is_doubted || is_careful)
+	tk_note_emptiness(table, false);
+	if (!table->keeps_rows)
+		return pass_unstored(table, kind, body);
+	if (table->is_doubted || table->is_supplied || is_careful)
 		applying = tk_fit_change(table, kind, body);
 	if (applying == TK_APPLY_NOT || tk_apply_directly(table, kind, body, applying == TK_APPLY_QUIETLY))
 		return TK_APPLY_NOT;
@@ -141,7 +155,7 @@ map_truncated_tables(StringInfo body)
 	foreach(lc, logicalrep_read_truncate(body, &ignored, &ignored))
 	{
 		if (lfirst_oid(lc) != message_table)
-			(void) tk_get_streamed_table(lfirst_oid(lc));
+			tk_note_emptiness(tk_get_streamed_table(lfirst_oid(lc)), !is_skipped);
 	}
 }
 

@@ -88,6 +88,9 @@ read_state(TkStreamedTable *table)
 	table->ranges_in = InvalidTransactionId;
 	table->copy = row != NULL ? DatumGetObjectId(tk_get_value(row, "table")) : InvalidOid;
 	table->inserts_only = row != NULL && DatumGetBool(tk_get_value(row, "inserts_only"));
+	table->is_supplied = row != NULL && DatumGetBool(tk_get_value(row, "is_supplied"));
+	table->keeps_rows = !table->is_supplied || DatumGetBool(tk_get_value(row, "keeps_rows"));
+	table->is_empty = table->is_supplied && DatumGetBool(tk_get_value(row, "is_empty"));
 	table->is_unfilled = row != NULL && !DatumGetBool(tk_get_value(row, "filled"));
 	table->differs = row != NULL && DatumGetInt32(tk_get_value(row, "difference")) >= TK_COPY_KEYS;
 	table->is_doubted = row != NULL && !tk_is_null(row, "doubt") &&
@@ -181,4 +184,15 @@ tk_note_wrong_copy(TkStreamedTable *table, const char *why, TkCopyDifference dif
 	(void) tk_relay_query("SELECT kafka.relay_doubt(ARRAY[$1::oid], $2, $3::integer)",
 						  TK_ARGS(psprintf("%u", table->copy), why, psprintf("%d", difference)));
 	table->is_doubted = table->differs = true;
+}
+
+void
+tk_note_emptiness(TkStreamedTable *table, bool is_empty)
+{
+	if (!table->is_supplied || table->is_empty == is_empty)
+		return;
+	tk_join_transaction();
+	(void) tk_relay_query("UPDATE kafka.relay_table SET is_empty = $2::boolean WHERE \"table\" = $1::oid",
+						  TK_ARGS(psprintf("%u", table->copy), is_empty ? "true" : "false"));
+	table->is_empty = is_empty;
 }

@@ -23,6 +23,9 @@ typedef struct TkStreamedTable
 	Oid			copy;			/* Invalid: there is none */
 	bool		is_ignored;		/* the relay doesn't want the table, or can't copy it */
 	bool		inserts_only;	/* the table has no replica identity of its own */
+	bool		keeps_rows;		/* this field and the next two are as in kafka.relay_table */
+	bool		is_supplied;
+	bool		is_empty;
 	bool		is_unfilled;	/* the copy has never had the table's older rows */
 	bool		has_sent_placeholder;	/* meanwhile */
 	bool		is_doubted;		/* the copy may have other rows than the table */
@@ -56,5 +59,8 @@ extern void tk_note_difference(TkStreamedTable *table, TkCopyDifference differen
  * A record lacks a value.  The snapshot of a first copy must then send all rows, also those that the stream has sent.
  */
 extern void tk_note_placeholder(TkStreamedTable *table);
+
+/* A supplied table is truncated, or gets a row. */
+extern void tk_note_emptiness(TkStreamedTable *table, bool is_empty);
 
 #endif							/* TK_RELAY_TAP_STREAMED_H */

@@ -8,16 +8,20 @@
  */
 #include "postgres.h"
 
+#include "catalog/pg_type.h"
 #include "executor/spi.h"
 #include "fmgr.h"
 #include "miscadmin.h"
 #include "storage/latch.h"
+#include "utils/pg_lsn.h"
 #include "utils/snapmgr.h"
 #include "utils/wait_event.h"
 
+#include "server/catalog/supplied.h"
 #include "server/catalog/unfinished.h"
 #include "server/oids.h"
 #include "server/runtime/clock.h"
+#include "server/runtime/wal_reader.h"
 #include "server/subtransaction.h"
 #include "server/table/leaves.h"
 #include "sql/api/functions.h"
@@ -33,6 +37,7 @@ typedef struct Poll
 {
 	const char *pipeline;
 	Oid			relid;
+	XLogRecPtr	wanted_until;	/* rows that the pipeline wants from a relay's source count up to here */
 	bool		finished;
 } Poll;
 
@@ -66,6 +71,27 @@ are_finished(const TkDefinition *d, Oid relid)
 		found.untold == NIL;
 }
 
+/* Until the pipeline has sent the changes before the call, it isn't known which rows it wants. */
+static bool
+has_wanted_rows(const TkDefinition *d, const Poll *poll)
+{
+	static TkStatement find = {
+		"SELECT FROM kafka.relay_wanted JOIN kafka.relay_table USING (\"table\") WHERE pipeline_id = $1 "
+		"AND noted_at <= $2 AND ($3 = '{}' OR \"table\" = ANY ($3)) AND failure IS NULL AND obstacle IS NULL LIMIT 1",
+		3, {INT4OID, LSNOID, OIDARRAYOID}, NULL
+	};
+	Datum		values[3] = {Int32GetDatum(d->pipeline_id), LSNGetDatum(poll->wanted_until)};
+	bool		found;
+
+	if (!tk_has_supplied_tables())
+		return false;
+	values[2] = tk_make_oid_array(OidIsValid(poll->relid) ? tk_sent_leaves_of(d, poll->relid) : NIL);
+	PushActiveSnapshot(GetLatestSnapshot());
+	found = XLogRecPtrIsInvalid(poll->wanted_until) || tk_execute(&find, values, NULL, true) > 0;
+	PopActiveSnapshot();
+	return found;
+}
+
 static bool
 look_at_snapshots(void *arg)
 {
@@ -77,7 +103,7 @@ look_at_snapshots(void *arg)
 	SPI_connect();
 	d = find_visible_definition(poll->pipeline);
 	tk_begin_privileged(&saved);
-	poll->finished = are_finished(d, poll->relid);
+	poll->finished = are_finished(d, poll->relid) && !has_wanted_rows(d, poll);
 	tk_end_privileged(&saved);
 	SPI_finish();
 	PopActiveSnapshot();
@@ -86,28 +112,30 @@ look_at_snapshots(void *arg)
 
 /* The subtransaction is rolled back, so that the session holds no lock while it waits. */
 static bool
-poll_snapshots(const char *name, Oid relid)
+poll_snapshots(Poll *poll)
 {
-	Poll		poll = {.pipeline = name,.relid = relid};
-
-	(void) tk_run_subtransaction(look_at_snapshots, &poll);
+	(void) tk_run_subtransaction(look_at_snapshots, poll);
 	InvalidateCatalogSnapshot();
-	return poll.finished;
+	return poll->finished;
 }
 
 bool
 tk_await_snapshots(const char *name, Oid relid, int64 give_up)
 {
+	Poll		poll = {.pipeline = name,.relid = relid};
+
 	for (;;)
 	{
 		int64		begun = tk_thread_cpu_us();
-		bool		finished = poll_snapshots(name, relid);
+		bool		finished = poll_snapshots(&poll);
 		int64		ms = Max(POLL_MS, 10 * (tk_thread_cpu_us() - begun) / 1000);
 
 		/* This also fails if the pipeline has stopped.  What it sends meanwhile may ask for another snapshot. */
 		if (!tk_await_all_sent(name, give_up))
 			return false;
-		if (finished && poll_snapshots(name, relid))
+		if (XLogRecPtrIsInvalid(poll.wanted_until))
+			poll.wanted_until = tk_wal_end();
+		if (finished && poll_snapshots(&poll))
 			return true;
 		if (give_up != 0 && (ms = Min(ms, tk_ms_until(give_up))) <= 0)
 			return false;

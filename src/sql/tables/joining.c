@@ -34,6 +34,7 @@
 #include "server/catalog/journal.h"
 #include "server/catalog/snapshot_request.h"
 #include "server/catalog/statement.h"
+#include "server/catalog/supplied.h"
 #include "server/oids.h"
 #include "server/pg_compat.h"
 #include "server/subtransaction.h"
@@ -120,7 +121,7 @@ find_last_row(Relation rel)
 	LastRow		last = {rel, 0};
 
 	if (rel->rd_tableam != GetHeapamTableAmRoutine() || tk_is_compressed(RelationGetRelid(rel)) ||
-		tk_try_subtransaction(read_last_block, &last) != NULL)
+		tk_may_have_supplied_rows(RelationGetRelid(rel)) || tk_try_subtransaction(read_last_block, &last) != NULL)
 		return TK_ALL_ROWS;
 	return last.place;
 }

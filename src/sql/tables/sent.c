@@ -20,6 +20,7 @@
 #include "records/value/mask.h"
 #include "server/catalog/gate.h"
 #include "server/catalog/journal.h"
+#include "server/catalog/supplied.h"
 #include "server/catalog/warnings.h"
 #include "server/oids.h"
 #include "server/options/option_values.h"
@@ -210,7 +211,7 @@ has_visible_row(Relation rel)
 bool
 tk_has_rows(Oid relid)
 {
-	return probe_table(relid, has_visible_row) || tk_is_compressed(relid);
+	return probe_table(relid, has_visible_row) || tk_is_compressed(relid) || tk_may_have_supplied_rows(relid);
 }
 
 /* If VACUUM has cut off all blocks, it has left a free space map. */

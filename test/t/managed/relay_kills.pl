@@ -70,7 +70,7 @@ foreach my $round (1 .. $ENV{TK_RELAY_KILLS} || by_tier(4, 40))
 	catch_up($relay) if $round % 3 == 0;
 	$faults[ $round % @faults ]->();
 }
-my @points = grep { /^relay-/ } split /\n/, query($relay, 'SELECT kafka.failpoints()');
+my @points = grep { /^relay-(?!supply)/ } split /\n/, query($relay, 'SELECT kafka.failpoints()');
 cmp_ok(scalar @points, '>=', 3, 'the library has the fail-points of a relay');
 foreach my $point (@points)
 {

@@ -1,0 +1,115 @@
+/*
+ * supplied_rows.c
+ *	  Sends the existing rows that a relay has read at its source, and written into the WAL.
+ *
+ * The rows are right at their place in the stream (relay/supply/held.c), and their transaction has nothing else to send.
+ * So they reach Kafka once, as that transaction does.  Apart from that they are one block of a snapshot or of a repair.
+ * The transaction's id stands for the block's number, so that kafka.skip() can name a row.
+ */
+#include "postgres.h"
+
+#include "libpq/pqformat.h"
+#include "utils/memutils.h"
+
+#include "decode/change.h"
+#include "decode/copies.h"
+#include "decode/supplied_rows.h"
+#include "emit/transaction.h"
+#include "protocol/control.h"
+#include "protocol/pipeline.h"
+#include "server/catalog/catalog.h"
+#include "server/pg_compat.h"
+#include "server/runtime/mending.h"
+
+#define BATCH_ROWS 256
+
+bool
+tk_is_supply_of_others(const TkPassedHead *head, StringInfoData rest)
+{
+	TkSupplyHead supply;
+
+	if (head->kind != TK_PASSED_SUPPLY)
+		return false;
+	pq_copymsgbytes(&rest, (char *) &supply, sizeof(supply));
+	return supply.pipeline_id != tk_pipeline->definition->pipeline_id;
+}
+
+/* Returns the number of rows.  "row" has what they have in common. */
+static int
+send_rows(TkTuples row, StringInfo rest)
+{
+	MemoryContext context = AllocSetContextCreate(CurrentMemoryContext, "supplied rows", ALLOCSET_DEFAULT_SIZES);
+	MemoryContext caller = MemoryContextSwitchTo(context);
+	TkTuples	batch[BATCH_ROWS];
+
+	while (rest->cursor < rest->len)
+	{
+		int			n = 0;
+
+		while (n < BATCH_ROWS && rest->cursor < rest->len)
+		{
+			row.id.number++;
+			row.new = tk_copy_passed_row(rest);
+			row.unknown = tk_find_passed_note(row.new);
+			batch[n++] = row;
+		}
+		tk_decode_rows(batch, n);
+		MemoryContextReset(context);
+	}
+	MemoryContextSwitchTo(caller);
+	MemoryContextDelete(context);
+	return (int) TK_OFFSET_OF(&row.id);
+}
+
+/* The snapshot may have been cancelled, or wait to begin again. */
+static void
+send_range(TkTuples row, StringInfo rest)
+{
+	TkCopiedTable *table = tk_copies_begin_supply(RelationGetRelid(row.relation));
+
+	if (table != NULL && tk_begin_block(row.id))
+	{
+		table->rows += send_rows(row, rest);
+		tk_end_block();
+	}
+	tk_copies_end_supply();
+}
+
+/* The table may have become an outbox, whose consumers would take the rows for new events. */
+static void
+send_wanted(TkTuples row, StringInfo rest)
+{
+	const TkRelation *relation;
+
+	(void) tk_begin_block(row.id);
+	relation = tk_get_table(row.relation, TK_OP_INSERT)->relation;
+	if (relation != NULL && !relation->outbox.routed)
+		(void) send_rows(row, rest);
+	tk_end_block();
+}
+
+void
+tk_send_supplied_rows(const ReorderBufferTXN * txn, const char *content, Size size)
+{
+	StringInfoData rest = {.data = (char *) content,.len = (int) size};
+	TkTuples	row = {.operation = TK_INSERT,.is_supplied = true,.lsn = txn->final_lsn - 1};
+	TkPassedHead head;
+	TkSupplyHead supply;
+
+	pq_copymsgbytes(&rest, (char *) &head, sizeof(head));
+	pq_copymsgbytes(&rest, (char *) &supply, sizeof(supply));
+	row.relation = RelationIdGetRelation(RelidByRelfilenumber(head.tablespace, head.file));
+	if (!RelationIsValid(row.relation))
+		elog(ERROR, "no table has the file %u of supplied rows", head.file);
+	row.id = supply.snapshot == 0 ? tk_mended_block_id(txn->xid) :
+		tk_snapshot_row_id(supply.snapshot, txn->xid, InvalidOffsetNumber, InvalidTransactionId);
+	row.id.xid = txn->xid;
+	tk_emit_begin_supply(txn->xid, txn->final_lsn);
+	if (supply.snapshot == 0)
+		send_wanted(row, &rest);
+	else
+		send_range(row, &rest);
+	tk_emit_end_supply(txn->final_lsn, txn->end_lsn);
+	RelationClose(row.relation);
+	tk_check_interrupts();
+}

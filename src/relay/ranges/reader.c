@@ -1,0 +1,137 @@
+/*
+ * reader.c
+ *	  The supervisor's connection for reads, and the steps that each of its reads needs.
+ */
+#include "postgres.h"
+
+#include "utils/guc.h"
+#include "utils/memutils.h"
+
+#include "relay/entry.h"
+#include "relay/ranges/applied.h"
+#include "relay/ranges/reader.h"
+#include "relay/source.h"
+#include "relay/watch.h"
+#include "server/runtime/clock.h"
+#include "server/runtime/read_rate.h"
+#include "server/subtransaction.h"
+
+/* The supervisor has other duties, so it gives up a turn that the stream has not passed after this time. */
+#define STREAM_PATIENCE_MS 90000
+
+static MemoryContext round_context;
+static MemoryContext reader_context;
+static TkSource *reader;		/* NULL: none */
+
+/* A horizon at the source from after the last gap in the apply worker's notes */
+static char forgotten[24];
+static int64 known_gaps = -1;
+
+void
+tk_begin_reader(void)
+{
+	round_context = CurrentMemoryContext;
+	reader = NULL;
+}
+
+void
+tk_close_reader(void)
+{
+	if (reader != NULL)
+		MemoryContextDelete(reader_context);
+	reader = NULL;
+}
+
+TkSource *
+tk_open_reader(const TkRelay *relay)
+{
+	MemoryContext caller = CurrentMemoryContext;
+
+	if (tk_is_source_open(reader))
+		return reader;
+	tk_close_reader();
+	reader_context = AllocSetContextCreate(round_context, "relay reader", ALLOCSET_DEFAULT_SIZES);
+	MemoryContextSwitchTo(reader_context);
+	reader = tk_connect_source(relay->conninfo, false, tk_watch_reads);
+	MemoryContextSwitchTo(caller);
+	return reader;
+}
+
+int64
+tk_limit_read_bytes(int64 bytes)
+{
+	return tk_max_read_rate > 0 ? Min(tk_max_read_rate * (int64) TK_STEP_MS / 1000, bytes) : bytes;
+}
+
+const char *
+tk_plan_read(TkRead *read, const char *preferred, const char *published)
+{
+	TkTextRows	plan;
+
+	(void) tk_collect_applied();
+	read->gaps = tk_count_applied_gaps();
+	plan = tk_ask_source(read->source, read->doubt->relay, "SELECT p, p ->> 'horizon', p ->> 'writer' FROM "
+						 "kafka_relay_NAME.plan_read($1, $2, $3, coalesce($4, pg_current_xact_id())) p",
+						 TK_ARGS(read->doubt->source_oid, preferred, published,
+								 read->gaps == known_gaps ? forgotten : NULL));
+	if (read->gaps != known_gaps)
+		strlcpy(forgotten, tk_text_at(plan, 0, 1), sizeof(forgotten));
+	known_gaps = read->gaps;
+	read->plan = tk_text_at(plan, 0, 0);
+	return tk_text_at(plan, 0, 2);
+}
+
+bool
+tk_attempt_read(bool (*step) (void *arg), TkRead *read)
+{
+	read->doubt->error = tk_try_subtransaction(step, read);
+	if (read->doubt->error != NULL && read->doubt->error->sqlerrcode == ERRCODE_INSUFFICIENT_PRIVILEGE)
+		tk_close_source(read->source);	/* the table's owner may have altered the session's function */
+	else if (read->doubt->error != NULL)
+		tk_abort_at_source(read->source);
+	return read->doubt->error == NULL;
+}
+
+/* A value may have a label that the stream has not brought yet, so only its second failure counts. */
+void
+tk_postpone_read(const TkRead *read)
+{
+	int			code = read->doubt->error->sqlerrcode;
+
+	tk_postpone_doubt(read->doubt, (ERRCODE_TO_CATEGORY(code) == ERRCODE_DATA_EXCEPTION && !read->doubt->was_postponed) ||
+					  code == ERRCODE_UNDEFINED_TABLE || code == ERRCODE_UNDEFINED_SCHEMA ||
+					  code == ERRCODE_UNDEFINED_FUNCTION);
+}
+
+/*
+ * The heartbeat commits after all that the source has done so far.  Its number can go back at the source, so its
+ * position counts too.  The source's insert position would do alone, but on Aurora it need not be one of the stream.
+ */
+bool
+tk_await_stream(const TkRelay *relay)
+{
+	TkTextRows	sent = tk_ask_source(tk_control, relay, "SELECT kafka_relay_NAME.beat($1), pg_current_wal_lsn()",
+									 TK_ARGS(relay->id));
+	int64		number = tk_int_at(sent, 0, 0);
+	XLogRecPtr	position = tk_parse_lsn(tk_text_at(sent, 0, 1));
+	int64		deadline = tk_deadline_in(STREAM_PATIENCE_MS);
+	TkRelayState state;
+
+	if (number == 0)
+		return false;
+	while (tk_read_relay_state(&state) && (state.heartbeat <= position || state.heartbeat_number < number))
+	{
+		if (!tk_is_stream_intact() || tk_ms_until(deadline) == 0)
+			return false;
+		tk_relay_nap(TK_TICK_MS);
+		tk_watch_reads();
+	}
+	return true;
+}
+
+void
+tk_commit_step(void)
+{
+	(void) set_config_option("synchronous_commit", "off", PGC_SUSET, PGC_S_OVERRIDE, GUC_ACTION_LOCAL, true, 0, false);
+	tk_relay_commit();
+}

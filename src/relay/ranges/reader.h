@@ -1,0 +1,39 @@
+/*
+ * reader.h
+ *	  The supervisor's connection for reads, and the steps that each of its reads needs.
+ */
+#ifndef TK_RELAY_RANGES_READER_H
+#define TK_RELAY_RANGES_READER_H
+
+#include "postgres.h"
+
+#include "relay/ranges/reads.h"
+
+/* A read is sized for this time, and in one turn no read of another table begins after it. */
+#define TK_STEP_MS 200
+
+/* The connection lasts at most as long as the memory context of the first call. */
+extern void tk_begin_reader(void);
+extern TkSource *tk_open_reader(const TkRelay *relay);
+extern void tk_close_reader(void);
+
+/* Returns at most as many bytes as max_read_rate allows for one read. */
+extern int64 tk_limit_read_bytes(int64 bytes);
+
+/*
+ * Sets read->plan.  Returns the transaction for which the read must wait, or NULL.  The arguments are those of
+ * plan_read() in ../at_source/ranges.sql, and may be NULL.
+ */
+extern const char *tk_plan_read(TkRead *read, const char *preferred, const char *published);
+
+/* Runs a step with the read as its argument.  After an error it returns false, and the second function must follow. */
+extern bool tk_attempt_read(bool (*step) (void *arg), TkRead *read);
+extern void tk_postpone_read(const TkRead *read);
+
+/* Waits until the stream has passed all reads so far.  Returns false if it has stalled. */
+extern bool tk_await_stream(const TkRelay *relay);
+
+/* Commits without a flush.  A crash takes back at most a turn, whose end flushes the WAL. */
+extern void tk_commit_step(void);
+
+#endif							/* TK_RELAY_RANGES_READER_H */

@@ -1,0 +1,290 @@
+/*
+ * demands.c
+ *	  Reads the rows that pipelines need of tables which the relay doesn't store.
+ *
+ * A demand is a snapshot that has begun, or keys in kafka.relay_wanted.  ../receiver/supply.sql lists the demands, and
+ * chooses their reads.  A turn makes some reads, waits until the stream has passed them, and then gives each read one
+ * transaction, which passes its rows and moves its cursor.  So a crash leaves both or neither.
+ */
+#include "postgres.h"
+
+#include "access/xlog.h"
+#include "miscadmin.h"
+#include "storage/standby.h"
+
+#include "relay/entry.h"
+#include "relay/ranges/applied.h"
+#include "relay/ranges/reader.h"
+#include "relay/supply/demands.h"
+#include "relay/supply/held.h"
+#include "relay/watch.h"
+#include "server/catalog/members.h"
+#include "server/catalog/warnings.h"
+#include "server/failpoint.h"
+#include "server/runtime/clock.h"
+#include "server/runtime/entries.h"
+#include "server/runtime/read_rate.h"
+#include "server/runtime/wal_reader.h"
+#include "server/subtransaction.h"
+#include "server/table/relatives.h"
+#include "sql/tables/sent.h"
+
+/* A change waits for the rows before it, so a read is small, and at most two turns are on their way to Kafka. */
+#define STEP_BYTES (4 * 1024 * 1024)
+#define TURNS_AHEAD 2
+
+/* A pipeline gets no rows at all while Kafka lacks so much of the WAL. */
+#define LAG_MAX (UINT64CONST(64) * 1024 * 1024)
+
+/* A slot frees WAL only up to a record of the running transactions, which PostgreSQL writes every 15 seconds. */
+#define FREED_BYTES (UINT64CONST(32) * 1024 * 1024)
+
+/* Each new connection creates a function at the source, so one stays for this time after the last read. */
+#define LINGER_MS TK_PAUSE(30000)
+
+#define BEHIND_MS 10
+
+typedef struct Supply
+{
+	TkRead		read;			/* first, so that a step can cast its argument */
+	TkSupplyHead head;
+	const char *demand;			/* JSON */
+	const char *source_key;		/* of the earlier reads, or NULL */
+	TkHeldRows	held;
+} Supply;
+
+typedef struct Turn
+{
+	const TkRelay *relay;
+	List	   *supplies;
+	long		pause_ms;		/* -1: nothing waits */
+} Turn;
+
+/* Where the WAL ended after the latest turns with ranges, the oldest first */
+static XLogRecPtr turn_ends[TURNS_AHEAD];
+
+void
+tk_announce_demand(void)
+{
+	TK_SET_RELAY_STATE(has_demand, true);
+}
+
+static void
+warn_of_refusal(const Supply *supply, const char *why, const char *hint)
+{
+	Oid			relid = supply->read.doubt->table.copy;
+	bool		by_keys = supply->head.snapshot == 0;
+	Privileged	saved;
+	ListCell   *lc;
+
+	tk_begin_section(&saved);
+	foreach(lc, tk_find_sent_by_any(tk_tables_above(list_make1_oid(relid))))
+	{
+		const TkSentTable *table = lfirst(lc);
+		TkWarning	warning = {.kind = by_keys ? TK_WARNING_VALUE_MISSING : TK_WARNING_ROWS_MISSING,.hint = hint};
+
+		warning.table = table->relid;
+		warning.members = list_make1_oid(relid);
+		warning.reason = psprintf("the topic of table %s lacks %s, because %s", tk_qualified_name(table->relid),
+								  by_keys ? "TOASTed values" : "existing rows", why);
+		if (table->d->pipeline_id == supply->head.pipeline_id && tk_sends_rows_of(table, relid))
+			tk_warn(table->d, &warning);
+	}
+	tk_end_section(&saved);
+}
+
+static bool
+plan_supply(void *arg)
+{
+	Supply	   *supply = (Supply *) arg;
+	TkRead	   *read = &supply->read;
+	TkSupplyKey *key = &supply->held.key;
+	TkTextRows	chosen;
+
+	if (tk_plan_read(read, supply->source_key, NULL) != NULL)
+		tk_raise_changed();
+	chosen = tk_relay_query("SELECT request, keys, state, array_to_string(key, ' '), refusal, hint "
+							"FROM kafka.relay_choose_supply($1::jsonb, $2::jsonb, $3::bigint)",
+							TK_ARGS(supply->demand, read->plan, psprintf(INT64_FORMAT, tk_limit_read_bytes(STEP_BYTES))));
+	read->request = tk_text_at(chosen, 0, 0);
+	read->asked = tk_text_at(chosen, 0, 1);
+	read->notes = tk_text_at(chosen, 0, 2);
+	for (char *next = tk_text_at(chosen, 0, 3); next != NULL && *next != '\0' && key->n < INDEX_MAX_KEYS;)
+		key->columns[key->n++] = (AttrNumber) strtol(next, &next, 10);
+	if (tk_text_at(chosen, 0, 4) != NULL)
+		warn_of_refusal(supply, tk_text_at(chosen, 0, 4), tk_text_at(chosen, 0, 5));
+	return true;
+}
+
+/* Returns false, so that the copy's lock is released. */
+static bool
+hold_rows(void *arg)
+{
+	Supply	   *supply = (Supply *) arg;
+
+	tk_hold_rows(&supply->read, &supply->held);
+	return false;
+}
+
+/* Returns false if the snapshot has begun again meanwhile. */
+static bool
+pass_rows(void *arg)
+{
+	Supply	   *supply = (Supply *) arg;
+	const TkRead *read = &supply->read;
+	const char *outcome = psprintf("{\"rows\": %d, \"bytes\": " INT64_FORMAT ", \"ms\": " INT64_FORMAT ", \"goal_ms\": %d}",
+								   list_length(supply->held.rows), Max(read->bytes, (int64) supply->held.bytes),
+								   read->took_ms, TK_STEP_MS);
+
+	tk_pass_held_rows(read, &supply->held, supply->head);
+	TK_FAILPOINT(RELAY_SUPPLY_WRITTEN);
+	return tk_bool_at(tk_relay_query("SELECT kafka.relay_conclude_supply($1::jsonb || $2::jsonb || $3::jsonb || $4::jsonb, "
+									 "$5::text[])",
+									 TK_ARGS(supply->demand, read->request, read->notes, outcome, supply->held.last)), 0, 0);
+}
+
+/* If the source refuses a value for the second time before any row, a migration has made the cursor or a key invalid. */
+static bool
+postpone_supply(void *arg)
+{
+	const Supply *supply = (const Supply *) arg;
+	const TkRead *read = &supply->read;
+	int			code = read->doubt->error->sqlerrcode;
+
+	if (read->request != NULL && code == ERRCODE_OPERATOR_INTERVENTION)
+		(void) tk_relay_query("SELECT kafka.relay_shrink_supply($1::jsonb || $2::jsonb)",
+							  TK_ARGS(supply->demand, read->request));
+	if (ERRCODE_TO_CATEGORY(code) == ERRCODE_DATA_EXCEPTION && read->doubt->was_postponed && read->bytes == 0)
+		(void) tk_relay_query("SELECT kafka.relay_void_supply($1::jsonb)", TK_ARGS(supply->demand));
+	tk_postpone_read(read);
+	return true;
+}
+
+static void
+shorten_pause(Turn *turn, long ms)
+{
+	turn->pause_ms = turn->pause_ms < 0 ? ms : Min(turn->pause_ms, ms);
+}
+
+/* Makes the read for a row of kafka.relay_list_demands().  Returns the bytes that it holds. */
+static Size
+begin_supply(Turn *turn, int32 pipeline_id, TkTextRows demands, int row)
+{
+	List	   *copies = tk_list_readable(turn->relay, psprintf("\"table\" = %s::oid AND is_supplied AND "
+																"(doubt IS NULL OR keeps_rows)",
+																tk_text_at(demands, row, 0)));
+	Supply	   *supply = palloc0(sizeof(Supply));
+
+	if (copies == NIL)
+		return 0;
+	supply->head.pipeline_id = pipeline_id;
+	supply->head.snapshot = (int32) Min(tk_int_at(demands, row, 1), PG_INT32_MAX);
+	supply->demand = tk_text_at(demands, row, 2);
+	supply->source_key = tk_text_at(demands, row, 3);
+	supply->read.doubt = linitial(copies);
+	supply->read.source = tk_open_reader(turn->relay);
+	turn->supplies = lappend(turn->supplies, supply);
+	(void) tk_attempt_read(plan_supply, &supply->read);
+	tk_commit_step();
+	if (supply->read.doubt->error == NULL && supply->read.request != NULL)
+		(void) tk_attempt_read(hold_rows, &supply->read);
+	return supply->held.bytes;
+}
+
+/* Keys and ranges each get a part of the turn, so that neither can starve the other. */
+static void
+serve_demands(Turn *turn, const TkEntryCopy *pipeline, bool by_keys)
+{
+	TkTextRows	demands = tk_relay_query("SELECT * FROM kafka.relay_list_demands($1::integer, $2::boolean)",
+										 TK_ARGS(psprintf("%d", pipeline->pipeline_id), by_keys ? "true" : "false"));
+	XLogRecPtr	covered = pg_atomic_read_u64(&pipeline->entry->covered_lsn);
+	int64		deadline = tk_deadline_in(TK_STEP_MS);
+	Size		bytes = 0;
+
+	if (demands.nrows == 0)
+		return;
+	shorten_pause(turn, TK_TICK_MS);
+	if (covered + LAG_MAX < tk_wal_end() || (!by_keys && covered < turn_ends[0]))
+	{
+		shorten_pause(turn, pipeline->state == TK_STATE_RUNNING ? BEHIND_MS : TK_TICK_MS);
+		return;
+	}
+	for (int i = 0; i < demands.nrows && tk_bool_at(demands, i, 4); i++)
+	{
+		bytes += begin_supply(turn, pipeline->pipeline_id, demands, i);
+		if (!by_keys || bytes >= STEP_BYTES / 16)
+			turn->pause_ms = 0;
+		if (bytes >= STEP_BYTES / 16 || tk_ms_until(deadline) == 0 || tk_await_read_rate() > 0)
+			return;
+	}
+}
+
+/* The commit is flushed, because a session that sees the wanted keys gone waits only for flushed WAL. */
+static void
+conclude_supply(Supply *supply, bool has_passed)
+{
+	TkRead	   *read = &supply->read;
+
+	if (read->seen != (Datum) 0)
+		tk_forget_applied(read->seen);
+	if (read->doubt->error == NULL && read->request != NULL && has_passed)
+		read->doubt->error = tk_try_subtransaction(pass_rows, supply);
+	if (read->doubt->error != NULL)
+		(void) tk_try_subtransaction(postpone_supply, supply);
+	tk_relay_commit();
+	TK_FAILPOINT(RELAY_SUPPLY_COMMITTED);
+}
+
+static void
+conclude_turn(const Turn *turn)
+{
+	static XLogRecPtr freed = InvalidXLogRecPtr;
+	bool		has_ranges = false;
+	bool		has_passed;
+	ListCell   *lc;
+
+	TK_FAILPOINT(RELAY_SUPPLY_HELD);
+	has_passed = tk_await_stream(turn->relay);
+	foreach(lc, turn->supplies)
+	{
+		conclude_supply(lfirst(lc), has_passed);
+		has_ranges |= ((const Supply *) lfirst(lc))->head.snapshot != 0;
+	}
+	if (has_ranges)
+	{
+		memmove(turn_ends, turn_ends + 1, sizeof(turn_ends) - sizeof(XLogRecPtr));
+		turn_ends[TURNS_AHEAD - 1] = XactLastCommitEnd;
+	}
+	if (tk_wal_end() - freed > FREED_BYTES)
+		freed = LogStandbySnapshot();
+}
+
+long
+tk_supply_rows(const TkRelay *relay)
+{
+	static int64 busy_until_us = 0;
+	Turn		turn = {.relay = relay,.pause_ms = -1};
+	List	   *pipelines = tk_has_supplied_tables() ? tk_copy_entries(MyDatabaseId) : NIL;
+	ListCell   *lc;
+
+	if (pipelines != NIL && tk_await_read_rate() > 0)
+		return Min(tk_await_read_rate() + 1, TK_TICK_MS);
+	foreach(lc, pipelines)
+	{
+		if (((const TkEntryCopy *) lfirst(lc))->pid == 0)
+			continue;
+		serve_demands(&turn, lfirst(lc), true);
+		serve_demands(&turn, lfirst(lc), false);
+	}
+	tk_relay_commit();
+	if (turn.supplies != NIL)
+	{
+		conclude_turn(&turn);
+		busy_until_us = tk_deadline_in(LINGER_MS);
+	}
+	if (OidIsValid(tk_own_table("relay_supply")))
+		(void) tk_relay_query("SELECT kafka.relay_tidy_supply($1::boolean)",
+							  TK_ARGS(tk_now_us() < busy_until_us ? "false" : "true"));
+	tk_relay_commit();
+	return turn.pause_ms < 0 && tk_now_us() < busy_until_us ? TK_HEARTBEAT_MS : turn.pause_ms;
+}

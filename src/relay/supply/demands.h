@@ -1,0 +1,18 @@
+/*
+ * demands.h
+ *	  Reads the rows that pipelines need of tables which the relay doesn't store.
+ */
+#ifndef TK_RELAY_SUPPLY_DEMANDS_H
+#define TK_RELAY_SUPPLY_DEMANDS_H
+
+#include "postgres.h"
+
+#include "relay/definition.h"
+
+/* Works for a fraction of a second, and commits.  Returns the milliseconds until the next turn; -1: nothing is due. */
+extern long tk_supply_rows(const TkRelay *relay);
+
+/* Lets the supervisor look for demands soon.  Any process may call this. */
+extern void tk_announce_demand(void);
+
+#endif							/* TK_RELAY_SUPPLY_DEMANDS_H */

@@ -1,0 +1,302 @@
+/*
+ * held.c
+ *	  Holds rows of the source until the stream has passed their read, and then passes them to a pipeline.
+ *
+ * The read has a snapshot S, which sees each transaction that the relay had applied before.  When the stream has passed
+ * the read, the relay has applied all that S sees, and some later transactions.  Their changes are in the relay's WAL as
+ * passed rows, and are now applied to the held rows.  So these are right at their place in the stream, however often
+ * they are updated: no record has an older version than an earlier record, and none mixes two versions.
+ *
+ * A row that such a change inserts, or moves into the range, is not held.  The pipeline has that change, and asks for
+ * the row if the change lacks a value.  A TRUNCATE, a migration or a new doubt makes the read void.
+ */
+#include "postgres.h"
+
+#include "access/htup_details.h"
+#include "access/table.h"
+#include "access/transam.h"
+#include "access/xlog.h"
+#include "access/xlogutils.h"
+#include "common/hashfn.h"
+#include "storage/lmgr.h"
+#include "utils/memutils.h"
+#include "utils/rel.h"
+
+#include "relay/copy_rows.h"
+#include "relay/ranges/applied.h"
+#include "relay/supply/held.h"
+#include "server/runtime/wal_reader.h"
+#include "server/subtransaction.h"
+
+/* Reads are sized for much less.  If rows are so much larger than the earlier ones, a smaller read follows. */
+#define HELD_BYTES_MAX ((Size) 64 * 1024 * 1024)
+
+typedef struct Place
+{
+	const char *identity;
+	ListCell   *cell;
+	char		status;
+} Place;
+
+#define SH_PREFIX places
+#define SH_ELEMENT_TYPE Place
+#define SH_KEY_TYPE const char *
+#define SH_KEY identity
+#define SH_HASH_KEY(table, key) hash_bytes((const unsigned char *) (key), (int) strlen(key))
+#define SH_EQUAL(table, a, b) (strcmp(a, b) == 0)
+#define SH_SCOPE static inline
+#define SH_DECLARE
+#define SH_DEFINE
+#include "lib/simplehash.h"
+
+/* The state while changes are applied */
+typedef struct Replay
+{
+	TkHeldRows *held;
+	Relation	copy;
+	Datum		seen;
+	TkSupplyKey identity;		/* the columns by which a change names its row */
+	places_hash *places;		/* NULL: there was no change yet */
+} Replay;
+
+/* The apply worker may have locked the copy, and wait for our lock on all supplied tables. */
+static Relation
+open_copy(const TkRead *read)
+{
+	Oid			relid = read->doubt->table.copy;
+	Relation	copy = ConditionalLockRelationOid(relid, AccessShareLock) ? try_table_open(relid, NoLock) : NULL;
+
+	if (copy == NULL)
+		tk_raise_changed();
+	return copy;
+}
+
+/* The cell gets a copy of the row, which may be NULL. */
+static void
+replace_row(TkHeldRows *held, ListCell *cell, HeapTuple row)
+{
+	MemoryContext caller = MemoryContextSwitchTo(held->context);
+	HeapTuple	old = lfirst(cell);
+
+	lfirst(cell) = heap_copytuple(row);
+	MemoryContextSwitchTo(caller);
+	held->bytes += row != NULL ? row->t_len : 0;
+	held->bytes -= old != NULL ? old->t_len : 0;
+	if (old != NULL)
+		heap_freetuple(old);
+	if (held->bytes > HELD_BYTES_MAX && list_length(held->rows) > 1)
+		ereport(ERROR, (errcode(ERRCODE_OPERATOR_INTERVENTION), errmsg("the rows of a read are too large")));
+}
+
+static void
+hold_row(HeapTuple row, void *arg)
+{
+	TkHeldRows *held = (TkHeldRows *) arg;
+	MemoryContext caller = MemoryContextSwitchTo(held->context);
+
+	held->rows = lappend(held->rows, NULL);
+	MemoryContextSwitchTo(caller);
+	replace_row(held, list_tail(held->rows), row);
+}
+
+/* Returns false, so that the lock is released. */
+static bool
+mark_wal(void *since)
+{
+	tk_lock_out_supply(ExclusiveLock);
+	*(XLogRecPtr *) since = tk_wal_end();
+	return false;
+}
+
+void
+tk_hold_rows(TkRead *read, TkHeldRows *held)
+{
+	Relation	copy;
+
+	(void) tk_run_subtransaction(mark_wal, &held->since);
+	copy = open_copy(read);
+	held->context = CurrentMemoryContext;
+	held->file = copy->rd_rel->relfilenode;
+	tk_read_rows(read, copy, tk_collect_applied(), hold_row, held);
+	if (held->rows != NIL)
+		held->last = tk_print_supply_key(copy, &held->key, llast(held->rows));
+	table_close(copy, NoLock);
+}
+
+static const char *
+print_identity(const Replay *replay, HeapTuple row)
+{
+	const char *identity = row != NULL ? tk_print_supply_key(replay->copy, &replay->identity, row) : NULL;
+
+	if (identity == NULL)
+		tk_raise_changed();
+	return identity;
+}
+
+/* Returns the cell of the held row with this identity, which is no longer found then.  NULL: there is none. */
+static ListCell *
+take_place(Replay *replay, const char *identity)
+{
+	const Place *place = places_lookup(replay->places, identity);
+	ListCell   *cell = place != NULL ? place->cell : NULL;
+
+	if (place != NULL)
+	{
+		char	   *stored = (char *) place->identity;
+
+		(void) places_delete(replay->places, identity);
+		pfree(stored);
+	}
+	return cell;
+}
+
+/* Another held row with this identity goes, as when two spellings of one key were asked for.  cell: may be NULL. */
+static void
+give_place(Replay *replay, const char *identity, ListCell *cell)
+{
+	ListCell   *other = take_place(replay, identity);
+	bool		found;
+
+	if (other != NULL)
+		replace_row(replay->held, other, NULL);
+	if (cell != NULL)
+		places_insert(replay->places, MemoryContextStrdup(replay->held->context, identity), &found)->cell = cell;
+}
+
+static void
+index_rows(Replay *replay)
+{
+	ListCell   *lc;
+
+	replay->identity = tk_find_supply_key(replay->copy);
+	if (replay->identity.n == 0)
+		replay->identity = replay->held->key;
+	replay->places = places_create(replay->held->context, list_length(replay->held->rows), NULL);
+	foreach(lc, replay->held->rows)
+		give_place(replay, print_identity(replay, lfirst(lc)), lc);
+}
+
+/* Returns the new row without its note, and with the TOASTed values that the UPDATE has left alone. */
+static HeapTuple
+complete_row(TupleDesc columns, HeapTuple old, HeapTuple new)
+{
+	const TkUnknownValues *note = tk_find_passed_note(new);
+	Datum	   *values = palloc(columns->natts * sizeof(Datum));
+	bool	   *nulls = palloc(columns->natts * sizeof(bool));
+
+	if (note == NULL)
+		return new;
+	if (note->ncolumns > 0 && (note->flags & TK_CAN_BE_SUPPLIED) == 0)
+		tk_raise_changed();
+	heap_deform_tuple(new, columns, values, nulls);
+	for (int i = 0; i < note->ncolumns; i++)
+		values[note->columns[i] - 1] = heap_getattr(old, note->columns[i], columns, &nulls[note->columns[i] - 1]);
+	return heap_form_tuple(columns, values, nulls);
+}
+
+static void
+apply_change(Replay *replay, StringInfo rest)
+{
+	HeapTuple	old = tk_copy_passed_row(rest);
+	HeapTuple	new = tk_copy_passed_row(rest);
+	ListCell   *cell;
+
+	if (replay->places == NULL)
+		index_rows(replay);
+	cell = take_place(replay, print_identity(replay, old != NULL ? old : new));
+	if (cell != NULL)
+		replace_row(replay->held, cell, complete_row(RelationGetDescr(replay->copy), lfirst(cell), new));
+	if (new != NULL)
+		give_place(replay, print_identity(replay, new), cell);
+}
+
+static void
+apply_records(Replay *replay, XLogReaderState *reader, XLogRecPtr end)
+{
+	MemoryContext context = AllocSetContextCreate(CurrentMemoryContext, "relay change", ALLOCSET_DEFAULT_SIZES);
+	TkWalResult next;
+
+	while ((next = tk_skip_large_messages(reader, NULL, end)) != TK_WAL_DRY)
+	{
+		char	   *problem = NULL;
+		TkPassedHead head;
+		StringInfoData rest;
+		MemoryContext caller;
+
+		if (next == TK_WAL_FORGERY)
+			continue;
+		if (XLogReadRecord(reader, &problem) == NULL)
+			elog(ERROR, "could not read the relay's WAL: %s", problem != NULL ? problem : "it ends too early");
+		caller = MemoryContextSwitchTo(context);
+		if (tk_open_passed_rows(reader, &head, &rest) && head.kind != TK_PASSED_SUPPLY &&
+			head.file == replay->held->file && !tk_sees_transaction(replay->seen, head.source_xid) &&
+			TransactionIdDidCommit(XLogRecGetXid(reader)))
+			apply_change(replay, &rest);
+		MemoryContextSwitchTo(caller);
+		MemoryContextReset(context);
+	}
+}
+
+static void
+apply_unseen_changes(Replay *replay)
+{
+	XLogRecPtr	end = tk_wal_end();
+	XLogReaderState *reader = XLogReaderAllocate(wal_segment_size, NULL,
+												 XL_ROUTINE(.page_read = read_local_xlog_page,
+															.segment_open = wal_segment_open,
+															.segment_close = wal_segment_close), NULL);
+
+	if (reader == NULL)
+		ereport(ERROR, (errcode(ERRCODE_OUT_OF_MEMORY), errmsg("out of memory")));
+	PG_TRY();
+	{
+		XLogFlush(end);
+		XLogBeginRead(reader, tk_wal_next_record(replay->held->since));
+		apply_records(replay, reader, end);
+	}
+	PG_FINALLY();
+	{
+		XLogReaderFree(reader);
+	}
+	PG_END_TRY();
+}
+
+static void
+write_rows(Relation copy, const TkHeldRows *held, TkSupplyHead head)
+{
+	StringInfo	message = tk_begin_passed_rows(copy, TK_PASSED_SUPPLY, InvalidTransactionId);
+	const ListCell *lc;
+
+	appendBinaryStringInfo(message, (const char *) &head, sizeof(head));
+	foreach(lc, held->rows)
+	{
+		Bitmapset  *unknown = NULL;
+		HeapTuple	row = tk_shrink_passed_row(copy, lfirst(lc), &unknown);
+
+		if (row != NULL)
+			tk_append_passed_row(message, row, tk_make_passed_note(copy, unknown, 0));
+	}
+	tk_write_passed_rows(message);
+	pfree(message->data);
+}
+
+/* Another apply worker may follow another history of the source. */
+void
+tk_pass_held_rows(const TkRead *read, TkHeldRows *held, TkSupplyHead head)
+{
+	Replay		replay = {.held = held,.seen = read->seen};
+
+	tk_lock_out_supply(ExclusiveLock);
+	replay.copy = open_copy(read);
+	(void) tk_list_fitting_columns(read);
+	(void) tk_collect_applied();
+	if (replay.copy->rd_rel->relfilenode != held->file || read->gaps != tk_count_applied_gaps() ||
+		!tk_is_supplied(RelationGetRelid(replay.copy)))
+		tk_raise_changed();
+	if (held->rows != NIL)
+	{
+		apply_unseen_changes(&replay);
+		write_rows(replay.copy, held, head);
+	}
+	table_close(replay.copy, NoLock);
+}

@@ -1,0 +1,31 @@
+/*
+ * held.h
+ *	  Holds rows of the source until the stream has passed their read, and then passes them to a pipeline.
+ */
+#ifndef TK_RELAY_SUPPLY_HELD_H
+#define TK_RELAY_SUPPLY_HELD_H
+
+#include "postgres.h"
+
+#include "relay/ranges/reads.h"
+#include "server/catalog/supplied.h"
+#include "server/passed_rows.h"
+
+typedef struct TkHeldRows
+{
+	MemoryContext context;
+	XLogRecPtr	since;			/* the read sees all changes that the relay's WAL has before this position */
+	Oid			file;			/* of the copy */
+	TkSupplyKey key;			/* by which the source reads; the caller sets it */
+	List	   *rows;			/* of HeapTuple; NULL: the row was deleted */
+	Size		bytes;
+	char	   *last;			/* the key of the last row that was read, as an array's text; NULL: none */
+} TkHeldRows;
+
+/* Reads the rows.  The locks that this takes should be released before the caller waits for the stream. */
+extern void tk_hold_rows(TkRead *read, TkHeldRows *held);
+
+/* To be called when the stream has passed the read.  The stream then waits until the caller commits. */
+extern void tk_pass_held_rows(const TkRead *read, TkHeldRows *held, TkSupplyHead head);
+
+#endif							/* TK_RELAY_SUPPLY_HELD_H */

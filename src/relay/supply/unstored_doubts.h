@@ -1,0 +1,14 @@
+/*
+ * unstored_doubts.h
+ *	  Settles the doubts of the tables that aren't stored.
+ */
+#ifndef TK_RELAY_SUPPLY_UNSTORED_DOUBTS_H
+#define TK_RELAY_SUPPLY_UNSTORED_DOUBTS_H
+
+#include "postgres.h"
+
+#include "relay/definition.h"
+
+extern void tk_settle_unstored_doubts(const TkRelay *relay);
+
+#endif							/* TK_RELAY_SUPPLY_UNSTORED_DOUBTS_H */

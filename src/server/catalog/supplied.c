@@ -1,0 +1,159 @@
+/*
+ * supplied.c
+ *	  The pipelines' side of the tables kafka.relay_supply and kafka.relay_wanted.  relay/supply has the other side.
+ */
+#include "postgres.h"
+
+#include "access/htup_details.h"
+#include "catalog/pg_type.h"
+#include "executor/spi.h"
+#include "utils/array.h"
+#include "utils/builtins.h"
+#include "utils/pg_lsn.h"
+#include "utils/rel.h"
+#include "utils/syscache.h"
+
+#include "server/catalog/members.h"
+#include "server/catalog/rows.h"
+#include "server/catalog/supplied.h"
+#include "server/runtime/wal_reader.h"
+
+#define OF_TABLE(relid) TK_CELL("table", ObjectIdGetDatum(relid))
+#define OF_SNAPSHOT(pipeline_id, relid) \
+	TK_CELLS(TK_OF_PIPELINE(pipeline_id), OF_TABLE(relid), TK_CELL("by_keys", BoolGetDatum(false)))
+
+void		(*tk_supply_wanted_hook) (void) = NULL;
+
+/* A catalog before version 1.6 stores all tables. */
+static bool
+has_catalog(void)
+{
+	return OidIsValid(tk_own_table("relay_supply"));
+}
+
+static const TkRow *
+find_supplied(Oid relid)
+{
+	const TkRow *copy = has_catalog() ? tk_find_row("relay_table", TK_CELLS(OF_TABLE(relid))) : NULL;
+
+	return copy != NULL && DatumGetBool(tk_get_value(copy, "is_supplied")) ? copy : NULL;
+}
+
+bool
+tk_has_supplied_tables(void)
+{
+	return has_catalog() && tk_find_row("relay_table", TK_CELLS(TK_CELL("is_supplied", BoolGetDatum(true)))) != NULL;
+}
+
+bool
+tk_is_supplied(Oid relid)
+{
+	return find_supplied(relid) != NULL;
+}
+
+bool
+tk_may_have_supplied_rows(Oid relid)
+{
+	const TkRow *copy = find_supplied(relid);
+
+	return copy != NULL && !DatumGetBool(tk_get_value(copy, "is_empty"));
+}
+
+/* A table with an obstacle is not sent, and gets a snapshot or a warning when the obstacle has gone. */
+bool
+tk_find_supply(int32 pipeline_id, Oid relid, TkSupply *supply)
+{
+	const TkRow *copy = find_supplied(relid);
+	const TkRow *row;
+	double		rows;
+
+	memset(supply, 0, sizeof(TkSupply));
+	if (copy == NULL)
+		return false;
+	supply->is_stalled = !tk_is_null(copy, "retry_at") || !tk_is_null(copy, "doubt");
+	if (!tk_is_null(copy, "obstacle"))
+		supply->ended_at = InvalidXLogRecPtr + 1;
+	if ((row = tk_find_row("relay_supply", OF_SNAPSHOT(pipeline_id, relid))) == NULL)
+		return true;
+	rows = (double) DatumGetInt64(tk_get_value(row, "rows_done"));
+	supply->has_begun = true;
+	supply->is_refused = DatumGetBool(tk_get_value(row, "is_refused")) || !tk_is_null(copy, "obstacle");
+	supply->ended_at = DatumGetLSN(tk_get_value(row, "ended_at"));
+	supply->blocks_total = DatumGetInt64(tk_get_value(row, "bytes_total")) / BLCKSZ;
+	supply->blocks_done = (int64) ((double) supply->blocks_total * rows /
+								   Max((double) DatumGetInt64(tk_get_value(row, "rows_total")), rows + 1));
+	return true;
+}
+
+void
+tk_reset_supply(int32 pipeline_id, Oid relid)
+{
+	const TkRow *row = has_catalog() ? tk_lock_row("relay_supply", OF_SNAPSHOT(pipeline_id, relid), LockTupleExclusive) :
+	NULL;
+
+	if (row != NULL)
+		(void) tk_delete_row(row);
+}
+
+TkSupplyKey
+tk_find_supply_key(Relation copy)
+{
+	Oid			index = RelationGetReplicaIndex(copy);
+	HeapTuple	row = SearchSysCache1(INDEXRELID, ObjectIdGetDatum(OidIsValid(index) ? index : copy->rd_pkindex));
+	TkSupplyKey key = {0};
+	Form_pg_index form;
+
+	if (!HeapTupleIsValid(row))
+		return key;
+	form = (Form_pg_index) GETSTRUCT(row);
+	key.n = form->indimmediate ? form->indnkeyatts : 0;
+	memcpy(key.columns, form->indkey.values, key.n * sizeof(AttrNumber));
+	ReleaseSysCache(row);
+	return key;
+}
+
+char *
+tk_print_supply_key(Relation copy, const TkSupplyKey *key, HeapTuple row)
+{
+	StringInfoData text;
+	char	   *printed;
+
+	initStringInfo(&text);
+	for (int i = 0; i < key->n; i++)
+	{
+		const char *value = SPI_getvalue(row, RelationGetDescr(copy), key->columns[i]);
+
+		if (value == NULL)
+			return NULL;
+		appendStringInfoString(&text, i == 0 ? "{\"" : "\",\"");
+		for (; *value != '\0'; value++)
+		{
+			if (*value == '"' || *value == '\\')
+				appendStringInfoCharMacro(&text, '\\');
+			appendStringInfoCharMacro(&text, *value);
+		}
+	}
+	appendStringInfoString(&text, "\"}");
+	printed = key->n > 0 ? pstrdup(text.data) : NULL;
+	pfree(text.data);
+	return printed;
+}
+
+void
+tk_want_rows(int32 pipeline_id, Oid relid, const TkSupplyKey *key, const List *keys)
+{
+	Datum	   *texts = palloc(list_length(keys) * sizeof(Datum));
+	Datum		columns[INDEX_MAX_KEYS];
+	const ListCell *lc;
+
+	for (int i = 0; i < key->n; i++)
+		columns[i] = Int16GetDatum(key->columns[i]);
+	foreach(lc, keys)
+		texts[foreach_current_index(lc)] = CStringGetTextDatum(lfirst(lc));
+	tk_insert_row("relay_wanted",
+				  TK_CELLS(TK_OF_PIPELINE(pipeline_id), OF_TABLE(relid), TK_CELL("noted_at", LSNGetDatum(tk_wal_end())),
+						   TK_CELL("key", PointerGetDatum(construct_array(columns, key->n, INT2OID, sizeof(int16), true,
+																		  TYPALIGN_SHORT))),
+						   TK_CELL("keys", PointerGetDatum(construct_array(texts, list_length(keys), TEXTOID, -1, false,
+																		   TYPALIGN_INT)))));
+}

@@ -1,0 +1,66 @@
+/*
+ * supplied.h
+ *	  Tables whose existing rows a relay supplies through its WAL, because it doesn't store them.
+ *
+ * Whatever rows the copy of such a table has, they say nothing about the table.  No function here needs SPI.
+ */
+#ifndef TK_SERVER_CATALOG_SUPPLIED_H
+#define TK_SERVER_CATALOG_SUPPLIED_H
+
+#include "postgres.h"
+
+#include "access/attnum.h"
+#include "access/htup.h"
+#include "access/xlogdefs.h"
+#include "nodes/pg_list.h"
+#include "utils/relcache.h"
+
+/* How far the rows of a snapshot are in the WAL */
+typedef struct TkSupply
+{
+	bool		has_begun;
+	bool		is_stalled;		/* the relay can't read the table at present */
+	bool		is_refused;		/* the table has no ranges, and so gets no snapshot */
+	XLogRecPtr	ended_at;		/* the last rows have committed before this position; Invalid: more will come */
+	int64		blocks_done;	/* by the source's estimates */
+	int64		blocks_total;
+} TkSupply;
+
+/* The columns by which the rows of a supplied table are asked for */
+typedef struct TkSupplyKey
+{
+	int			n;
+	AttrNumber	columns[INDEX_MAX_KEYS];
+} TkSupplyKey;
+
+/* One call of tk_want_rows() should name at most so many rows. */
+#define TK_WANTED_BATCH 1000
+
+/* Tells the relay that a pipeline waits for rows. */
+extern void (*tk_supply_wanted_hook) (void);
+
+extern bool tk_has_supplied_tables(void);
+extern bool tk_is_supplied(Oid relid);
+
+/* Is the table supplied, and not known to be empty? */
+extern bool tk_may_have_supplied_rows(Oid relid);
+
+/* Returns false if the table isn't supplied. */
+extern bool tk_find_supply(int32 pipeline_id, Oid relid, TkSupply *supply);
+
+/* A snapshot of the table begins, so the relay must begin with the first range. */
+extern void tk_reset_supply(int32 pipeline_id, Oid relid);
+
+/* Returns the replica identity's index, or else the primary key.  Takes no lock, and works in decoding too. */
+extern TkSupplyKey tk_find_supply_key(Relation copy);
+
+/* Returns the text of an array with the texts of the key's columns.  NULL: a column is null, or there is none. */
+extern char *tk_print_supply_key(Relation copy, const TkSupplyKey *key, HeapTuple row);
+
+/*
+ * Has the rows with these keys (char *) sent as "r" once this transaction has committed.  Each row comes as it is at its
+ * place in the stream, and is left out with a warning if it can't be sent.  tk_await_snapshots() waits for them.
+ */
+extern void tk_want_rows(int32 pipeline_id, Oid relid, const TkSupplyKey *key, const List *keys);
+
+#endif							/* TK_SERVER_CATALOG_SUPPLIED_H */
