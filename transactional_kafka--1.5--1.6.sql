@@ -126,18 +126,14 @@ LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp SET plan_cache_mode = for
 DECLARE
 	t kafka.relay_table := (SELECT t FROM kafka.relay_table t WHERE "table" = copy);
 	earlier kafka.relay_range;
-	names jsonb;
-	numbers smallint[];
+	numbers smallint[] := kafka.relay_map_key(copy, plan -> 'key');
 BEGIN
-	SELECT jsonb_agg(a.attname ORDER BY place), array_agg(a.attnum ORDER BY place) INTO names, numbers
-	FROM jsonb_array_elements(plan -> 'key') WITH ORDINALITY k (part, place)
-		LEFT JOIN pg_attribute a ON a.attrelid = copy
-			AND a.attname = (kafka.relay_find_column(t.description, 'number', part -> 'number') ->> 'name')::name;
-	IF t.doubt IS NULL OR names @> 'null' THEN
+	IF t.doubt IS NULL THEN
 		RAISE 'the table has changed at the source' USING ERRCODE = 'serialization_failure';
 	ELSIF numbers IS NOT NULL AND kafka.relay_find_key_index(copy, numbers) IS NULL THEN
 		EXECUTE format('CREATE INDEX %I ON %s (%s)', 'range_' || replace(gen_random_uuid()::text, '-', ''), copy,
-			kafka.relay_list_names(names));
+			(SELECT string_agg(quote_ident(attname), ', ' ORDER BY array_position(numbers, attnum)) FROM pg_attribute
+				WHERE attrelid = copy AND attnum = ANY (numbers)));
 	END IF;
 	DELETE FROM kafka.relay_range WHERE "table" = copy RETURNING * INTO earlier;
 	DELETE FROM kafka.relay_key WHERE "table" = copy AND kind <> 'p'
@@ -279,6 +275,54 @@ BEGIN
 END $$;
 COMMENT ON FUNCTION kafka.relay_choose_step(regclass, jsonb, bigint) IS 'internal: the next step of a copy by ranges';
 
+CREATE FUNCTION kafka.relay_choose_supply(demand jsonb, plan jsonb, most_bytes bigint, OUT request jsonb, OUT keys text,
+	OUT state jsonb, OUT key smallint[], OUT refusal text, OUT hint text)
+LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp SET plan_cache_mode = force_generic_plan AS $$
+DECLARE
+	c kafka.relay_supply;
+	found_row record;
+	wanted record;
+	most integer;
+BEGIN
+	key := kafka.relay_map_key((demand ->> 'copy')::oid, plan -> 'key');
+	INSERT INTO kafka.relay_supply AS s (pipeline_id, "table", by_keys, source_key, rows_total, bytes_total)
+	VALUES ((demand ->> 'pipeline')::integer, (demand ->> 'copy')::oid, (demand ->> 'by_keys')::boolean, plan -> 'key',
+		(plan ->> 'rows')::bigint, (plan ->> 'bytes')::bigint)
+	ON CONFLICT (pipeline_id, "table", by_keys) DO UPDATE
+	SET source_key = excluded.source_key, read_to = CASE s.source_key WHEN excluded.source_key THEN s.read_to END,
+		read_until = CASE s.source_key WHEN excluded.source_key THEN s.read_until END
+	RETURNING s, concat(s.ctid, s.xmin) AS version INTO found_row;
+	c := found_row.s;
+	state := jsonb_build_object('version', found_row.version);
+
+	IF c.by_keys THEN
+		DELETE FROM kafka.relay_wanted w
+		WHERE (w.pipeline_id, w."table") = (c.pipeline_id, c."table") AND w.key IS DISTINCT FROM relay_choose_supply.key;
+	ELSE
+		UPDATE kafka.relay_supply s SET is_read = plan ? 'is_empty', is_refused = NOT plan ? 'is_empty'
+		WHERE (s.pipeline_id, s."table", s.by_keys) = (c.pipeline_id, c."table", false) AND key IS NULL;
+	END IF;
+	IF FOUND AND key IS NOT NULL THEN
+		refusal := 'the key of the table has changed before the relay could read their rows';
+	ELSIF FOUND AND NOT plan ? 'is_empty' THEN
+		refusal := format('the relay does not store %s, and cannot read it by ranges of a unique index', c."table");
+		hint := kafka.relay_propose_storing(c."table");
+	END IF;
+
+	most := greatest(least(c.size, most_bytes / c.row_bytes), 1);
+	request := jsonb_strip_nulls(jsonb_build_object('key', c.source_key, 'limit', most, 'rows', true, 'after', c.read_to));
+	IF c.by_keys THEN
+		wanted := kafka.relay_take_wanted(c, key, most);
+		keys := wanted.keys;
+		state := state || jsonb_build_object('taken', wanted.taken, 'is_full', wanted.is_full);
+		request := CASE WHEN keys IS NOT NULL THEN request END;
+	ELSE
+		request := CASE WHEN key IS NOT NULL THEN request || kafka.relay_request_bounds(plan, c.read_until) END;
+	END IF;
+END $$;
+COMMENT ON FUNCTION kafka.relay_choose_supply(jsonb, jsonb, bigint) IS 'internal: the next read for a pipeline';
+REVOKE ALL ON FUNCTION kafka.relay_choose_supply(jsonb, jsonb, bigint) FROM PUBLIC;
+
 CREATE OR REPLACE FUNCTION kafka.relay_compare_rows(copy regclass, request jsonb, keys text[], hashes bigint[],
 	OUT verdict jsonb, OUT differing text[], OUT suspects text[])
 LANGUAGE plpgsql STABLE SET search_path = pg_catalog, pg_temp SET jit = off SET work_mem = '16MB'
@@ -407,6 +451,40 @@ BEGIN
 END $$;
 COMMENT ON FUNCTION kafka.relay_conclude_read(regclass, jsonb, text[], text[], text[]) IS
 'internal: stores the result of a step of a copy by ranges';
+
+CREATE FUNCTION kafka.relay_conclude_supply(outcome jsonb, last text[]) RETURNS boolean
+LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp SET plan_cache_mode = force_generic_plan AS $$
+DECLARE
+	pipeline integer := outcome ->> 'pipeline';
+	copy oid := outcome ->> 'copy';
+	count integer := outcome ->> 'rows';
+	is_full boolean := count >= (outcome ->> 'limit')::integer OR outcome @> '{"is_full": true}';
+	factor float8 := least((outcome ->> 'goal_ms')::float8 / greatest((outcome ->> 'ms')::float8, 1), 8);
+BEGIN
+	UPDATE kafka.relay_supply s
+	SET read_to = CASE WHEN is_full AND NOT by_keys THEN last END,
+		read_until = CASE WHEN is_full THEN kafka.relay_keep_bounds(outcome || jsonb_build_object('last', last)) END,
+		is_read = NOT by_keys AND NOT is_full,
+		size = CASE WHEN is_full OR factor < 1 THEN least(ceil((outcome ->> 'limit')::integer * factor), 25000)
+			ELSE size END,
+		row_bytes = coalesce((outcome ->> 'bytes')::bigint / nullif(count, 0) + 1, row_bytes),
+		rows_done = rows_done + count
+	WHERE (pipeline_id, "table") = (pipeline, copy) AND concat(s.ctid, s.xmin) = outcome ->> 'version';
+	IF NOT FOUND THEN
+		RETURN false;
+	END IF;
+	WITH served AS (
+		DELETE FROM kafka.relay_wanted w
+		WHERE outcome ? 'taken' AND (pipeline_id, "table") = (pipeline, copy)
+			AND (SELECT outcome -> 'taken') ? concat(w.ctid, w.xmin)
+		RETURNING noted_at, key, keys[((SELECT outcome -> 'taken') ->> concat(w.ctid, w.xmin))::integer + 1:])
+	INSERT INTO kafka.relay_wanted SELECT pipeline, copy, * FROM served WHERE keys <> '{}';
+	UPDATE kafka.relay_table SET failure = NULL, retry_at = NULL WHERE "table" = copy AND retry_at IS NOT NULL;
+	PERFORM kafka.relay_review(copy) WHERE FOUND;
+	RETURN true;
+END $$;
+COMMENT ON FUNCTION kafka.relay_conclude_supply(jsonb, text[]) IS 'internal: stores the result of a read for a pipeline';
+REVOKE ALL ON FUNCTION kafka.relay_conclude_supply(jsonb, text[]) FROM PUBLIC;
 
 CREATE OR REPLACE FUNCTION kafka.relay_create_table(received jsonb) RETURNS regclass
 LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
@@ -571,6 +649,17 @@ BEGIN
 END $$;
 COMMENT ON FUNCTION kafka.relay_fit_partitioning(jsonb) IS 'internal: the partition key that a copy can have';
 REVOKE ALL ON FUNCTION kafka.relay_fit_partitioning(jsonb) FROM PUBLIC;
+
+CREATE OR REPLACE FUNCTION kafka.relay_fits_read(copy regclass, digests jsonb) RETURNS boolean
+LANGUAGE plpgsql STABLE SET search_path = pg_catalog, pg_temp SET plan_cache_mode = force_generic_plan AS $$
+BEGIN
+	RETURN EXISTS (SELECT FROM kafka.relay_table t
+			WHERE "table" = copy AND digests -> ('table' || t.source_oid) = t.description -> 'digest')
+		AND NOT EXISTS (SELECT FROM jsonb_each(digests) d
+			JOIN kafka.relay_type t ON t.source_oid = substring(d.key FROM '^type(.*)')::oid
+			WHERE t.description -> 'digest' IS DISTINCT FROM d.value);
+END $$;
+COMMENT ON FUNCTION kafka.relay_fits_read(regclass, jsonb) IS 'internal: whether a read of the source counts';
 
 CREATE OR REPLACE FUNCTION kafka.relay_follow(message jsonb) RETURNS void LANGUAGE plpgsql
 SET search_path = pg_catalog, pg_temp SET DateStyle = ISO SET IntervalStyle = postgres SET TimeZone = UTC
@@ -1042,6 +1131,31 @@ END $$;
 COMMENT ON FUNCTION kafka.relay_keep_bounds(jsonb) IS 'internal: where the next range of a table ends at the latest';
 REVOKE ALL ON FUNCTION kafka.relay_keep_bounds(jsonb) FROM PUBLIC;
 
+CREATE FUNCTION kafka.relay_list_demands(pipeline integer, of_keys boolean, OUT copy oid, OUT snapshot bigint,
+	OUT demand jsonb, OUT source_key jsonb, OUT is_due boolean)
+RETURNS SETOF record LANGUAGE plpgsql STABLE SET search_path = pg_catalog, pg_temp SET jit = off AS $$
+BEGIN
+	RETURN QUERY
+	SELECT d.relid, d.number, jsonb_build_object('pipeline', pipeline, 'copy', d.relid, 'by_keys', of_keys), c.source_key,
+		(t.doubt IS NULL OR t.keeps_rows) AND coalesce(t.retry_at <= clock_timestamp(), true)
+	FROM (
+		SELECT w."table"::oid, 0, min(w.noted_at) FROM kafka.relay_wanted w WHERE of_keys AND w.pipeline_id = pipeline
+		GROUP BY 1
+		UNION ALL
+		SELECT s."table", s.number, NULL FROM kafka.snapshot s
+		WHERE NOT of_keys AND s.pipeline_id = pipeline AND s.number IS NOT NULL AND s.finished_at IS NULL
+			AND s.last_row IS DISTINCT FROM 0 AND s.filenode = pg_relation_filenode(s."table")
+			AND s."table" NOT IN (SELECT r."table" FROM kafka.copy_request r WHERE r.pipeline_id = pipeline)
+	) d (relid, number, noted_at)
+		JOIN kafka.relay_table t ON t."table" = d.relid
+		LEFT JOIN kafka.relay_supply c ON (c.pipeline_id, c."table", c.by_keys) = (pipeline, d.relid, of_keys)
+	WHERE t.is_supplied AND t.obstacle IS NULL AND (c.is_read OR c.is_refused) IS NOT TRUE
+	ORDER BY 5 DESC, d.number, d.noted_at
+	LIMIT 100;
+END $$;
+COMMENT ON FUNCTION kafka.relay_list_demands(integer, boolean) IS 'internal: the rows that a pipeline waits for';
+REVOKE ALL ON FUNCTION kafka.relay_list_demands(integer, boolean) FROM PUBLIC;
+
 CREATE FUNCTION kafka.relay_list_fields(description jsonb) RETURNS jsonb
 LANGUAGE sql IMMUTABLE STRICT PARALLEL SAFE SET search_path = pg_catalog, pg_temp AS $$
 	SELECT coalesce(jsonb_agg(to_jsonb(f) ORDER BY number), '[]') FROM (
@@ -1071,6 +1185,24 @@ BEGIN
 END $$;
 COMMENT ON FUNCTION kafka.relay_list_parts(regtype) IS 'internal: the types that a type is made of';
 REVOKE ALL ON FUNCTION kafka.relay_list_parts(regtype) FROM PUBLIC;
+
+CREATE FUNCTION kafka.relay_map_key(copy regclass, source_key jsonb) RETURNS smallint[]
+LANGUAGE plpgsql STABLE SET search_path = pg_catalog, pg_temp SET plan_cache_mode = force_generic_plan AS $$
+DECLARE
+	numbers smallint[];
+BEGIN
+	SELECT array_agg(a.attnum ORDER BY place) INTO numbers
+	FROM jsonb_array_elements(source_key) WITH ORDINALITY k (part, place)
+		LEFT JOIN kafka.relay_table t ON t."table" = copy
+		LEFT JOIN pg_attribute a ON a.attrelid = copy
+			AND a.attname = (kafka.relay_find_column(t.description, 'number', part -> 'number') ->> 'name')::name;
+	IF array_position(numbers, NULL) IS NOT NULL THEN
+		RAISE 'the table has changed at the source' USING ERRCODE = 'serialization_failure';
+	END IF;
+	RETURN numbers;
+END $$;
+COMMENT ON FUNCTION kafka.relay_map_key(regclass, jsonb) IS 'internal: the columns by which a table is read';
+REVOKE ALL ON FUNCTION kafka.relay_map_key(regclass, jsonb) FROM PUBLIC;
 
 CREATE FUNCTION kafka.relay_name_twin(copy regclass) RETURNS text
 LANGUAGE plpgsql STABLE STRICT SET search_path = pg_catalog, pg_temp AS $$
@@ -1114,6 +1246,14 @@ BEGIN
 END $$;
 COMMENT ON FUNCTION kafka.relay_plan_copy(regclass, jsonb, jsonb, jsonb) IS 'internal: whether a table is copied';
 REVOKE ALL ON FUNCTION kafka.relay_plan_copy(regclass, jsonb, jsonb, jsonb) FROM PUBLIC;
+
+CREATE FUNCTION kafka.relay_propose_storing(copy regclass) RETURNS text
+LANGUAGE plpgsql STABLE SET search_path = pg_catalog, pg_temp AS $$
+BEGIN
+	RETURN format('Add table %s to the relay''s option "store".', copy);
+END $$;
+COMMENT ON FUNCTION kafka.relay_propose_storing(regclass) IS 'internal: the hint that has a table stored';
+REVOKE ALL ON FUNCTION kafka.relay_propose_storing(regclass) FROM PUBLIC;
 
 CREATE OR REPLACE FUNCTION kafka.relay_recall_names(types jsonb, catalog jsonb) RETURNS jsonb
 LANGUAGE sql STABLE SET search_path = pg_catalog, pg_temp AS $$
@@ -1198,6 +1338,7 @@ CREATE FUNCTION kafka.relay_shape_copy(known kafka.relay_table, received jsonb, 
 RETURNS kafka.relay_table LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
 DECLARE
 	is_new boolean := known."table" IS NULL;
+	is_stored boolean := is_new AND kafka.relay_stores_new_table(received);
 	named_schema text;
 	named_table text;
 	misfits regclass[];
@@ -1215,9 +1356,9 @@ BEGIN
 	LOOP
 		BEGIN
 			IF is_new THEN
-				INSERT INTO kafka.relay_table ("table", source_oid, filled)
-				VALUES (kafka.relay_create_table(received), (received ->> 'oid')::oid,
-					received ? 'empty' AND received ?| '{membership, inserts_published}' AND NOT has_obstacle)
+				INSERT INTO kafka.relay_table ("table", source_oid, keeps_rows, is_supplied, is_empty, filled)
+				VALUES (kafka.relay_create_table(received), (received ->> 'oid')::oid, is_stored, NOT is_stored,
+					received ? 'empty', received ? 'empty' AND received ?| '{membership, inserts_published}' AND NOT has_obstacle)
 				RETURNING * INTO known;
 			END IF;
 			PERFORM kafka.relay_alter_table(known."table", known.description, received);
@@ -1242,6 +1383,14 @@ END $$;
 COMMENT ON FUNCTION kafka.relay_shape_copy(kafka.relay_table, jsonb, boolean) IS
 'internal: creates or alters a copy, and empties it if need be';
 REVOKE ALL ON FUNCTION kafka.relay_shape_copy(kafka.relay_table, jsonb, boolean) FROM PUBLIC;
+
+CREATE FUNCTION kafka.relay_shrink_supply(failed jsonb) RETURNS void LANGUAGE sql SET search_path = pg_catalog, pg_temp
+AS $$
+	UPDATE kafka.relay_supply SET size = (failed ->> 'limit')::integer / 4 + 1
+	WHERE (pipeline_id, "table") = ((failed ->> 'pipeline')::integer, (failed ->> 'copy')::oid)
+$$;
+COMMENT ON FUNCTION kafka.relay_shrink_supply(jsonb) IS 'internal: lets a smaller read follow one that was too large';
+REVOKE ALL ON FUNCTION kafka.relay_shrink_supply(jsonb) FROM PUBLIC;
 
 CREATE FUNCTION kafka.relay_store_description(known kafka.relay_table, received jsonb, notes jsonb, reason text,
 	hint text)
@@ -1268,6 +1417,95 @@ END $$;
 COMMENT ON FUNCTION kafka.relay_store_description(kafka.relay_table, jsonb, jsonb, text, text) IS
 'internal: stores the description and the obstacle of a copy';
 REVOKE ALL ON FUNCTION kafka.relay_store_description(kafka.relay_table, jsonb, jsonb, text, text) FROM PUBLIC;
+
+CREATE FUNCTION kafka.relay_stores_new_table(received jsonb) RETURNS boolean
+LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
+BEGIN
+	RETURN coalesce(
+		(SELECT keeps_rows FROM kafka.relay_table
+			WHERE received ? 'bound' AND source_oid = (received #>> '{parents, 0}')::oid),
+		(SELECT CASE jsonb_typeof(store) WHEN 'boolean' THEN store = 'true'
+			ELSE concat(received ->> 'schema', '.', received ->> 'name') ~ format('^(?:%s)$', store #>> '{}') END
+			FROM kafka.relay));
+END $$;
+COMMENT ON FUNCTION kafka.relay_stores_new_table(jsonb) IS 'internal: whether a new copy keeps rows';
+REVOKE ALL ON FUNCTION kafka.relay_stores_new_table(jsonb) FROM PUBLIC;
+
+CREATE FUNCTION kafka.relay_take_wanted(c kafka.relay_supply, by_key smallint[], size integer, OUT keys text,
+	OUT taken jsonb, OUT is_full boolean)
+LANGUAGE plpgsql STABLE SET search_path = pg_catalog, pg_temp SET plan_cache_mode = force_generic_plan
+SET enable_sort = off SET jit = off AS $$
+BEGIN
+	WITH chosen AS MATERIALIZED (
+		SELECT w.name, unnest(w.keys) AS key
+		FROM (SELECT concat(w.ctid, w.xmin) AS name, w.keys FROM kafka.relay_wanted w
+			WHERE (w.pipeline_id, w."table", w.key) = (c.pipeline_id, c."table", by_key) ORDER BY w.noted_at OFFSET 0) w
+		LIMIT size)
+	SELECT (SELECT '{' || string_agg(key, ',') || '}' FROM (SELECT DISTINCT key FROM chosen) k),
+		jsonb_object_agg(name, count), sum(count) = size
+	INTO keys, taken, is_full
+	FROM (SELECT name, count(*) FROM chosen GROUP BY 1) n;
+END $$;
+COMMENT ON FUNCTION kafka.relay_take_wanted(kafka.relay_supply, smallint[], integer) IS
+'internal: the keys of the next read';
+REVOKE ALL ON FUNCTION kafka.relay_take_wanted(kafka.relay_supply, smallint[], integer) FROM PUBLIC;
+
+CREATE FUNCTION kafka.relay_tidy_supply(is_idle boolean) RETURNS void
+LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp SET jit = off AS $$
+DECLARE
+	copy regclass;
+BEGIN
+	IF pg_relation_size('kafka.relay_supply') + pg_relation_size('kafka.relay_wanted') > 0 THEN
+		UPDATE kafka.relay_supply SET ended_at = pg_current_wal_insert_lsn() WHERE is_read AND ended_at IS NULL;
+		DELETE FROM kafka.relay_wanted
+		WHERE "table" NOT IN (SELECT "table" FROM kafka.relay_table)
+			OR pipeline_id NOT IN (SELECT pipeline_id FROM kafka.pipeline);
+		DELETE FROM kafka.relay_supply WHERE ctid = ANY (ARRAY(
+			SELECT ctid FROM kafka.relay_supply c
+			WHERE CASE WHEN by_keys THEN is_idle OR "table" NOT IN (SELECT "table" FROM kafka.relay_table)
+				ELSE (pipeline_id, "table") NOT IN (
+					SELECT pipeline_id, "table" FROM kafka.snapshot WHERE finished_at IS NULL) END
+			FOR UPDATE SKIP LOCKED));
+		PERFORM kafka.relay_wipe_supply() WHERE is_idle;
+	END IF;
+
+	-- Nobody waits for the read that has failed.
+	FOR copy IN
+		UPDATE kafka.relay_table t SET failure = NULL, retry_at = NULL
+		WHERE is_supplied AND doubt IS NULL AND retry_at IS NOT NULL
+			AND "table" NOT IN (SELECT "table" FROM kafka.relay_wanted)
+			AND "table" NOT IN (SELECT "table" FROM kafka.snapshot WHERE finished_at IS NULL)
+		RETURNING "table"
+	LOOP
+		PERFORM kafka.relay_review(copy);
+	END LOOP;
+END $$;
+COMMENT ON FUNCTION kafka.relay_tidy_supply(boolean) IS 'internal: ends and forgets the reads for pipelines';
+REVOKE ALL ON FUNCTION kafka.relay_tidy_supply(boolean) FROM PUBLIC;
+
+CREATE FUNCTION kafka.relay_void_supply(demand jsonb) RETURNS void LANGUAGE sql SET search_path = pg_catalog, pg_temp AS $$
+	UPDATE kafka.relay_supply SET source_key = NULL
+	WHERE jsonb_build_object('pipeline', pipeline_id, 'copy', "table"::oid, 'by_keys', by_keys) = demand;
+	UPDATE kafka.relay_wanted SET key = '{}'
+	WHERE jsonb_build_object('pipeline', pipeline_id, 'copy', "table"::oid, 'by_keys', true) = demand
+$$;
+COMMENT ON FUNCTION kafka.relay_void_supply(jsonb) IS 'internal: gives up a cursor or keys that the source refuses';
+REVOKE ALL ON FUNCTION kafka.relay_void_supply(jsonb) FROM PUBLIC;
+
+CREATE FUNCTION kafka.relay_wipe_supply() RETURNS void LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
+BEGIN
+	FOR is_locked IN 0..1 LOOP
+		IF EXISTS (SELECT FROM kafka.relay_supply) OR EXISTS (SELECT FROM kafka.relay_wanted) THEN
+			RETURN;
+		END IF;
+		LOCK kafka.relay_supply, kafka.relay_wanted NOWAIT;
+	END LOOP;
+	TRUNCATE kafka.relay_supply, kafka.relay_wanted;
+EXCEPTION WHEN lock_not_available THEN
+	NULL;						-- a later turn tries again
+END $$;
+COMMENT ON FUNCTION kafka.relay_wipe_supply() IS 'internal: empties the files that have had keys';
+REVOKE ALL ON FUNCTION kafka.relay_wipe_supply() FROM PUBLIC;
 
 -- End of the generated part
 
