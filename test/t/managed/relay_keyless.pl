@@ -2,6 +2,7 @@
 use strict;
 use warnings;
 
+use Hints qw(follow_warning_hint);
 use ManagedSource;
 use Test::More;
 use TransactionalKafka;
@@ -46,7 +47,7 @@ sub count_hashes
 }
 
 query($source, <<"SQL");
-CREATE TABLE pay (id int PRIMARY KEY);
+CREATE TABLE pay (id int PRIMARY KEY, n int);
 CREATE TYPE pair AS (a int, b text);
 CREATE VIEW g AS SELECT generate_series(1, 2000) g;
 CREATE FUNCTION noise(int) RETURNS text LANGUAGE sql
@@ -67,7 +68,8 @@ SQL
 query($source, "ALTER TABLE $_ REPLICA IDENTITY FULL")
   foreach qw(k_plain k_text k_json k_wide k_deferred k_parts k_part k_late twins);
 create_relay($relay, 'rk', $source);
-create_pipeline($relay, 'rk', options => { include => 'public.twins', topic_partitions => 1, snapshot => 'none' });
+create_pipeline($relay, 'rk',
+	options => { include => 'public.(twins|links)', topic_partitions => 1, snapshot => 'none' });
 
 reads_few(
 	1400,
@@ -127,6 +129,19 @@ query($relay, 'DELETE FROM twins');
 query($source, 'UPDATE twins SET n = n + 10');
 has_copies($relay, $source, 'a copy that lacks the rows is mended', 'twins');
 is(scalar(grep { /^null u .*"n":"1\d[.0]*"\}$/ } list_changes('rk.public.twins')), 4, '... and each change is sent');
+
+query($source, 'CREATE TABLE links (a int NOT NULL, b int NOT NULL, UNIQUE (a, b)); INSERT INTO links VALUES (1, 1)');
+my $warnings = q(SELECT hint FROM kafka.warnings WHERE "table"::text = 'links' AND kind = );
+my $hint     = wait_until { query($relay, "$warnings 'not_sent'") } 'the warning of a new table without a key';
+query($source, $hint =~ /(ALTER TABLE .*) at the source/ ? $1 : die "no statement for the source in: $hint");
+query($source, 'DELETE FROM links');
+catch_up($relay);
+is_deeply([ list_changes('rk.public.links') ], ['null d {"a":1,"b":1} null'], 'the hint for a new table loses no delete');
+query($relay, q(SELECT kafka.set_table('rk', 'links', '{"key": ["a", "b"]}')));
+follow_warning_hint($relay, 'links', 'key_not_unique', [qr/dismiss/]);
+is(query($relay, "$warnings 'key_not_unique'"), '', 'the hint for a key creates no index on the copy');
+like(try_sql($relay, q(SELECT kafka.add_table('rk', 'pay', '{"key": ["n"]}'))),
+	qr/HINT: .* FULL at the source/, 'a wider replica identity is proposed for the source');
 
 my $holder = open_session($relay);
 $holder->('BEGIN; LOCK k_text');

@@ -1,4 +1,5 @@
 # A migration brings a type that the relay lacks. The relay creates its extension, omits the column, or stops in time.
+# Row types of tables, and other odd types and tables, stop nothing.
 use strict;
 use warnings;
 
@@ -155,6 +156,92 @@ SKIP:
 		qr/^Select the rows without this column/, '... which no condition can use');
 	query($relay, q(SELECT kafka.set_table('ty', 'states', '{"where": "id > 0"}')));
 	is_deeply(list_rows('states'), ['c {"id":1,"state":"a"}'], '... and that hint loses no row');
+}
+
+query($source, <<'SQL');
+BEGIN;
+CREATE TYPE size AS ENUM ('s');
+CREATE TABLE item (id int PRIMARY KEY, gone int, size size GENERATED ALWAYS AS ('s') STORED, n int);
+ALTER TABLE item DROP gone;
+CREATE DOMAIN some_item AS item;
+CREATE TYPE wrapper AS (item some_item);
+CREATE TABLE history (id int PRIMARY KEY, was item, list wrapper[]);
+INSERT INTO item (id, n) VALUES (1, 2);
+INSERT INTO history SELECT 1, item, ARRAY[ROW(item)::wrapper] FROM item;
+CREATE TABLE older AS TABLE history;
+ALTER TABLE older ADD PRIMARY KEY (id);
+ALTER TABLE item RENAME size TO class;
+ALTER TABLE item ALTER class DROP EXPRESSION, ADD m int;
+INSERT INTO history VALUES (2, '(1,s,2,3)');
+ALTER TABLE item RENAME TO article;
+COMMIT;
+SQL
+is_deeply(
+	list_rows('history'),
+	[
+		'c {"id":1,"list":[{"item":{"id":1,"n":2,"size":"s"}}],"was":{"id":1,"n":2,"size":"s"}}',
+		'c {"id":2,"list":null,"was":{"class":"s","id":1,"m":3,"n":2}}'
+	],
+	'a row type has the generated columns of its table, and follows its migrations');
+is(query($relay, 'SELECT was FROM older'), '(1,s,2,)', '... and its values can be copied');
+
+query($source, <<'SQL');
+CREATE TABLE part (a int PRIMARY KEY);
+CREATE DOMAIN parts AS part[];
+CREATE TABLE machine (id int PRIMARY KEY, parts parts);
+INSERT INTO machine VALUES (1, '{(1)}');
+SQL
+migrate_unreported($source, q(ALTER TABLE part ADD b int; INSERT INTO machine VALUES (2, '{"(1,2)"}')));
+wait_until { query($relay, q(SELECT count(*) FROM pg_class WHERE relname ~ '^row_\d')) == 2 } 'the new row type';
+is_deeply([ grep { !/^r/ } @{ list_rows('machine') } ],
+	[ 'c {"id":1,"parts":[{"a":1}]}', 'c {"id":2,"parts":[{"a":1,"b":2}]}' ],
+	'... also those that no event trigger reports');
+
+query($relay, q(SELECT kafka.set_table('ty', 'history', '{"mask": {"was": {"truncate": 2}}}')));
+query($relay, q(CALL kafka.alter_relay('ty', exclude => 'public.(article|older)')));
+query($source, q(INSERT INTO history VALUES (3, '(7,s,2,3)')));
+is(list_rows('history')->[-1], 'c {"id":3}', 'a table goes on when that of its row type leaves the relay');
+create_type(query($relay, q(SELECT hint FROM kafka.warnings WHERE "table" = 'history'::regclass AND kind = 'not_sent')));
+wait_until { list_warnings() !~ /history=not_sent/ } 'the columns of the row type';
+query($source, 'UPDATE history SET list = NULL WHERE id = 3');
+like(list_rows('history')->[-1], qr/\Q{"id":3,"list":null,"was":"(7"}\E$/, '... and the hint keeps the mask');
+
+my $has_icu = !grep { !query($_, q(SELECT to_regcollation('"en-x-icu"'))) } $source, $relay;
+my ($collation, $low, $high) = $has_icu ? qw(en-x-icu a B) : qw(C B a);
+query($source, <<"SQL");
+CREATE TYPE words AS RANGE (subtype = text, collation = "$collation");
+CREATE TYPE word AS (w text COLLATE "$collation");
+CREATE TABLE odd_range (k words PRIMARY KEY);
+CREATE TABLE odd_bound (k word PRIMARY KEY) PARTITION BY RANGE (k);
+CREATE TABLE odd_bound_1 PARTITION OF odd_bound FOR VALUES FROM ('($low)') TO ('($high)');
+CREATE TABLE odd_row (k int) PARTITION BY LIST ((odd_row));
+CREATE TABLE odd_row_1 PARTITION OF odd_row (PRIMARY KEY (k)) DEFAULT;
+CREATE TABLE odd_cursor (k refcursor);
+ALTER TABLE odd_cursor REPLICA IDENTITY FULL;
+CREATE TABLE odd_index (k int NOT NULL);
+CREATE UNIQUE INDEX twice ON odd_index (k, k);
+ALTER TABLE odd_index REPLICA IDENTITY USING INDEX twice;
+CREATE TABLE odd_type (k regoper PRIMARY KEY) PARTITION BY HASH (k);
+CREATE TABLE odd_type_1 PARTITION OF odd_type FOR VALUES WITH (modulus 1, remainder 0);
+SQL
+create_type(relay_becomes($relay, qr/^incomplete\|.*odd_type_1/, 'a partition key can have a missing type'));
+relay_becomes($relay, qr/^running\|/, '... and get it later');
+settle($relay, 'ty');
+my %odd = (range => "[$low,$high]", bound => "($low)", row => 1, cursor => 'c', index => 1, type => '|/');
+query($source, "INSERT INTO odd_$_ VALUES ('$odd{$_}'); DELETE FROM odd_$_") foreach sort keys %odd;
+catch_up($relay);
+is(join('', map { /^\S+ (.) / } list_changes("ty.public.odd_$_")), 'cd', "a table with an odd $_ is sent")
+  foreach sort keys %odd;
+
+SKIP:
+{
+	skip 'from PostgreSQL 16 on a child generates only what its parent does', 1 if $source->pg_version >= 16;
+	query($source, <<'SQL');
+CREATE TABLE parent (id int PRIMARY KEY, g int NOT NULL);
+CREATE TABLE child (id int PRIMARY KEY, g int NOT NULL GENERATED ALWAYS AS (id) STORED) INHERITS (parent);
+INSERT INTO child VALUES (1);
+SQL
+	is_deeply(list_rows('child'), ['c {"g":null,"id":1}'], 'a child can generate an inherited column');
 }
 
 query($relay, 'CREATE ROLE planter; GRANT CREATE ON SCHEMA kafka_relay_ty TO planter');
