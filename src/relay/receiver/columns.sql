@@ -85,13 +85,15 @@ COMMENT ON FUNCTION kafka.relay_check_unlisted(regclass, smallint) IS 'internal:
 -- Returns the columns of a table's description, with the "expression" of each default that is no constant.  Schemas of
 -- records have defaults only for PostgreSQL's own types.
 CREATE FUNCTION kafka.relay_add_expressions(description jsonb) RETURNS jsonb
-LANGUAGE sql IMMUTABLE PARALLEL SAFE SET search_path = pg_catalog, pg_temp AS $$
-	SELECT coalesce(jsonb_agg(CASE WHEN description -> 'expressions' ? (c ->> 'number')
-			AND c -> 'type' ->> 'schema' = 'pg_catalog' AND NOT c -> 'type' ? 'array'
-		THEN c || jsonb_build_object('expression', description -> 'expressions' -> (c ->> 'number')) ELSE c END
-		ORDER BY place), description -> 'columns')
-	FROM jsonb_array_elements(description -> 'columns') WITH ORDINALITY a (c, place)
-$$;
+LANGUAGE plpgsql IMMUTABLE PARALLEL SAFE SET search_path = pg_catalog, pg_temp AS $$
+BEGIN
+	RETURN (
+		SELECT coalesce(jsonb_agg(CASE WHEN description -> 'expressions' ? (c ->> 'number')
+				AND c -> 'type' ->> 'schema' = 'pg_catalog' AND NOT c -> 'type' ? 'array'
+			THEN c || jsonb_build_object('expression', description -> 'expressions' -> (c ->> 'number')) ELSE c END
+			ORDER BY place), description -> 'columns')
+		FROM jsonb_array_elements(description -> 'columns') WITH ORDINALITY a (c, place));
+END $$;
 COMMENT ON FUNCTION kafka.relay_add_expressions(jsonb) IS 'internal: the columns of a description, with all defaults';
 
 -- Up to version 15 a child can generate a column that is an ordinary one in its parent.  Its copy needs that column,

@@ -66,10 +66,12 @@ END $$;
 COMMENT ON FUNCTION kafka.relay_format_hashed(regclass, name, regtype) IS 'internal: a column in the hash of a row';
 
 CREATE FUNCTION kafka.relay_list_hashes(copies regclass[]) RETURNS SETOF regclass
-LANGUAGE sql STABLE SET search_path = pg_catalog, pg_temp AS $$
-	SELECT c.oid::regclass FROM pg_index i JOIN pg_class c ON c.oid = i.indexrelid
-	WHERE i.indrelid = ANY (copies::oid[]) AND c.relname ~ '^hash_[0-9a-f]{32}$'
-$$;
+LANGUAGE plpgsql STABLE SET search_path = pg_catalog, pg_temp AS $$
+BEGIN
+	RETURN QUERY SELECT indexrelid::regclass FROM pg_index
+	WHERE indrelid = ANY (copies::oid[])
+		AND (SELECT relname FROM pg_class WHERE oid = indexrelid) ~ '^hash_[0-9a-f]{32}$';
+END $$;
 COMMENT ON FUNCTION kafka.relay_list_hashes(regclass[]) IS 'internal: the indexes on hashes of rows';
 
 CREATE FUNCTION kafka.relay_drop_hashes(copies regclass[]) RETURNS void

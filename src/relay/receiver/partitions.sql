@@ -58,12 +58,13 @@ END $$;
 COMMENT ON FUNCTION kafka.relay_format_bound(regclass, jsonb) IS 'internal: the bound of a copy''s partition';
 
 CREATE FUNCTION kafka.relay_list_parents(received jsonb) RETURNS regclass[]
-LANGUAGE sql STABLE SET search_path = pg_catalog, pg_temp AS $$
-	SELECT ARRAY(
+LANGUAGE plpgsql STABLE SET search_path = pg_catalog, pg_temp AS $$
+BEGIN
+	RETURN ARRAY(
 		SELECT t."table" FROM jsonb_array_elements_text(received -> 'parents') WITH ORDINALITY p (id, place)
 			JOIN kafka.relay_table t ON t.source_oid = p.id::oid
-		ORDER BY p.place)
-$$;
+		ORDER BY p.place);
+END $$;
 COMMENT ON FUNCTION kafka.relay_list_parents(jsonb) IS 'internal: the copies of a table''s parents';
 
 -- PostgreSQL allows no key on a table that has a partition key with an expression anywhere in its tree.  Copies have

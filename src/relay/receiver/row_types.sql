@@ -27,7 +27,8 @@ LANGUAGE plpgsql STABLE SET search_path = pg_catalog, pg_temp AS $$
 BEGIN
 	RETURN EXISTS (SELECT FROM pg_depend
 		WHERE refclassid = 'pg_type'::regclass AND deptype = 'n' AND refobjid = ANY ((
-			SELECT ARRAY[oid, typarray] FROM pg_type WHERE oid = (SELECT reltype FROM pg_class WHERE oid = copy))::oid[]));
+			SELECT ARRAY[oid, typarray] FROM pg_type
+			WHERE oid = (SELECT reltype FROM pg_class WHERE oid = copy))::oid[]));
 END $$;
 COMMENT ON FUNCTION kafka.relay_is_row_used(regclass) IS 'internal: whether anything has the row type of a copy';
 

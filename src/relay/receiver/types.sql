@@ -31,10 +31,11 @@ COMMENT ON FUNCTION kafka.relay_find_type(jsonb) IS 'internal: the relay''s type
 -- A column whose type is missing is text, so that the subscription can still read the table's changes.  If the
 -- table goes on, a domain tells pipelines to omit the column, which so keeps its values and its mask.
 CREATE FUNCTION kafka.relay_format_type(attribute jsonb) RETURNS text
-LANGUAGE sql STABLE SET search_path = pg_catalog, pg_temp AS $$
-	SELECT coalesce(format_type(kafka.relay_find_type(attribute -> 'type'), (attribute ->> 'typmod')::integer),
-		CASE WHEN attribute ? 'omitted' THEN 'kafka.missing_type' ELSE 'text' END)
-$$;
+LANGUAGE plpgsql STABLE SET search_path = pg_catalog, pg_temp AS $$
+BEGIN
+	RETURN coalesce(format_type(kafka.relay_find_type(attribute -> 'type'), (attribute ->> 'typmod')::integer),
+		CASE WHEN attribute ? 'omitted' THEN 'kafka.missing_type' ELSE 'text' END);
+END $$;
 COMMENT ON FUNCTION kafka.relay_format_type(jsonb) IS 'internal: the type of a copy''s column';
 
 -- Returns a type, and the types of its elements, bounds and attributes.
