@@ -90,9 +90,9 @@ END $$;
 COMMENT ON FUNCTION kafka.relay_alter_table(regclass, jsonb, jsonb) IS 'internal: alters a copy';
 
 -- One command has the columns, the primary key and the parent, as at the source, so that pipelines see the same.  Only
--- a partition that forbids keys is attached afterwards.
+-- a partition that forbids keys is attached afterwards.  By the setting, hints know that the table is a copy.
 CREATE FUNCTION kafka.relay_create_table(received jsonb) RETURNS regclass
-LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
+LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp SET kafka_relay.creates_copy = on AS $$
 DECLARE
 	name text := format('%I.%I', received ->> 'schema', received ->> 'name');
 	partitioning jsonb := kafka.relay_fit_partitioning(received);

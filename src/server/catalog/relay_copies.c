@@ -10,6 +10,7 @@
 #include "catalog/pg_type.h"
 #include "utils/array.h"
 #include "utils/builtins.h"
+#include "utils/guc.h"
 #include "utils/jsonb.h"
 #include "utils/lsyscache.h"
 #include "utils/syscache.h"
@@ -37,10 +38,21 @@ tk_is_relay_copy(Oid relid)
 	return find_copy(relid) != NULL;
 }
 
+/* Pipelines judge a new copy within CREATE TABLE, before it has its row.  kafka.relay_create_table() sets this. */
+bool
+tk_is_altered_at_source(Oid relid)
+{
+	const char *creates = GetConfigOption("kafka_relay.creates_copy", true, false);
+
+	return (creates != NULL && strcmp(creates, "on") == 0) || tk_is_relay_copy(relid);
+}
+
 const char *
 tk_direct_hint_to_source(Oid relid, const char *hint)
 {
-	return tk_is_relay_copy(relid) ? psprintf("%s Alter the table at the source, and not on the relay.", hint) : hint;
+	if (!tk_is_altered_at_source(relid))
+		return hint;
+	return psprintf("%s Alter the table at the source, and not on the relay.", hint);
 }
 
 bool

@@ -31,6 +31,9 @@ extern void tk_refuse_to_drop_relay(void);
 
 extern bool tk_is_relay_copy(Oid relid);
 
+/* Is it a copy, or being created as one?  Only for hints, because any session can make this true. */
+extern bool tk_is_altered_at_source(Oid relid);
+
 /* Returns a hint that alters this table, and adds where to do that if the table is a copy. */
 extern const char *tk_direct_hint_to_source(Oid relid, const char *hint);
 

@@ -282,7 +282,7 @@ propose_after_refusal(const TkDefinition *d, Oid relid, Jsonb *kept, const Error
 	if (OidIsValid(lacking) && tk_has_option(kept, "columns"))
 		return tk_direct_hint_to_source(lacking, psprintf("Use ALTER TABLE %s ADD PRIMARY KEY (<sent columns>).",
 														  tk_qualified_name(lacking)));
-	if (OidIsValid(lacking) && tk_remembers_identities() && !tk_sets_identities(d) && !tk_is_relay_copy(lacking))
+	if (OidIsValid(lacking) && tk_remembers_identities() && !tk_sets_identities(d) && !tk_is_altered_at_source(lacking))
 		return psprintf("If it can't get a primary key, %s gives it and later tables another replica identity.",
 						tk_propose_pipeline_options(d, "{\"set_replica_identity\": true}"));
 

@@ -190,7 +190,7 @@ tk_may_get_full_identity(Oid leaf)
 const char *
 tk_where_to_alter(Oid relid)
 {
-	return tk_is_relay_copy(relid) ? " at the source" : "";
+	return tk_is_altered_at_source(relid) ? " at the source" : "";
 }
 
 char *

@@ -97,7 +97,7 @@ review_uniqueness(TkReview *review, const List *key)
 		cause = psprintf("it is unique only within %s", member);
 		remedy = suggest_wider_key(review);
 	}
-	else if (tk_is_relay_copy(RelationGetRelid(review->member)))
+	else if (tk_is_altered_at_source(RelationGetRelid(review->member)))
 	{
 		/* An index on the copy would refuse rows that the source has, and the source's other indexes aren't copied. */
 		cause = "neither its primary key nor its replica identity covers it";

@@ -136,7 +136,7 @@ my $hint     = wait_until { query($relay, "$warnings 'not_sent'") } 'the warning
 query($source, $hint =~ /(ALTER TABLE .*) at the source/ ? $1 : die "no statement for the source in: $hint");
 query($source, 'DELETE FROM links');
 catch_up($relay);
-is_deeply([ list_changes('rk.public.links') ], ['null d {"a":1,"b":1} null'], 'the hint for a new table loses no delete');
+is_deeply([ list_changes('rk.public.links') ], ['null d {"a":1,"b":1} null'], "a new table's hint loses no delete");
 query($relay, q(SELECT kafka.set_table('rk', 'links', '{"key": ["a", "b"]}')));
 follow_warning_hint($relay, 'links', 'key_not_unique', [qr/dismiss/]);
 is(query($relay, "$warnings 'key_not_unique'"), '', 'the hint for a key creates no index on the copy');

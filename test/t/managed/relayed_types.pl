@@ -201,7 +201,8 @@ query($relay, q(SELECT kafka.set_table('ty', 'history', '{"mask": {"was": {"trun
 query($relay, q(CALL kafka.alter_relay('ty', exclude => 'public.(article|older)')));
 query($source, q(INSERT INTO history VALUES (3, '(7,s,2,3)')));
 is(list_rows('history')->[-1], 'c {"id":3}', 'a table goes on when that of its row type leaves the relay');
-create_type(query($relay, q(SELECT hint FROM kafka.warnings WHERE "table" = 'history'::regclass AND kind = 'not_sent')));
+create_type(
+	query($relay, q(SELECT hint FROM kafka.warnings WHERE "table" = 'history'::regclass AND kind = 'not_sent')));
 wait_until { list_warnings() !~ /history=not_sent/ } 'the columns of the row type';
 query($source, 'UPDATE history SET list = NULL WHERE id = 3');
 like(list_rows('history')->[-1], qr/\Q{"id":3,"list":null,"was":"(7"}\E$/, '... and the hint keeps the mask');
