@@ -93,6 +93,18 @@ DROP FUNCTION kafka.relay_doubt(regclass[], text, integer, boolean);
 
 DROP FUNCTION kafka.relay_format_partitioning(jsonb);
 
+CREATE OR REPLACE FUNCTION kafka.relay_add_expressions(description jsonb) RETURNS jsonb
+LANGUAGE plpgsql IMMUTABLE PARALLEL SAFE SET search_path = pg_catalog, pg_temp AS $$
+BEGIN
+	RETURN (
+		SELECT coalesce(jsonb_agg(CASE WHEN description -> 'expressions' ? (c ->> 'number')
+				AND c -> 'type' ->> 'schema' = 'pg_catalog' AND NOT c -> 'type' ? 'array'
+			THEN c || jsonb_build_object('expression', description -> 'expressions' -> (c ->> 'number')) ELSE c END
+			ORDER BY place), description -> 'columns')
+		FROM jsonb_array_elements(description -> 'columns') WITH ORDINALITY a (c, place));
+END $$;
+COMMENT ON FUNCTION kafka.relay_add_expressions(jsonb) IS 'internal: the columns of a description, with all defaults';
+
 CREATE FUNCTION kafka.relay_add_inherited(received jsonb) RETURNS jsonb
 LANGUAGE plpgsql STABLE SET search_path = pg_catalog, pg_temp AS $$
 BEGIN
@@ -487,7 +499,7 @@ COMMENT ON FUNCTION kafka.relay_conclude_supply(jsonb, text[]) IS 'internal: sto
 REVOKE ALL ON FUNCTION kafka.relay_conclude_supply(jsonb, text[]) FROM PUBLIC;
 
 CREATE OR REPLACE FUNCTION kafka.relay_create_table(received jsonb) RETURNS regclass
-LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
+LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp SET kafka_relay.creates_copy = on AS $$
 DECLARE
 	name text := format('%I.%I', received ->> 'schema', received ->> 'name');
 	partitioning jsonb := kafka.relay_fit_partitioning(received);
@@ -1070,6 +1082,14 @@ $$;
 COMMENT ON FUNCTION kafka.relay_format_partitioning(jsonb, text) IS 'internal: the partition key of a copy';
 REVOKE ALL ON FUNCTION kafka.relay_format_partitioning(jsonb, text) FROM PUBLIC;
 
+CREATE OR REPLACE FUNCTION kafka.relay_format_type(attribute jsonb) RETURNS text
+LANGUAGE plpgsql STABLE SET search_path = pg_catalog, pg_temp AS $$
+BEGIN
+	RETURN coalesce(format_type(kafka.relay_find_type(attribute -> 'type'), (attribute ->> 'typmod')::integer),
+		CASE WHEN attribute ? 'omitted' THEN 'kafka.missing_type' ELSE 'text' END);
+END $$;
+COMMENT ON FUNCTION kafka.relay_format_type(jsonb) IS 'internal: the type of a copy''s column';
+
 CREATE FUNCTION kafka.relay_give_equalities(received jsonb) RETURNS void
 LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
 BEGIN
@@ -1115,7 +1135,8 @@ LANGUAGE plpgsql STABLE SET search_path = pg_catalog, pg_temp AS $$
 BEGIN
 	RETURN EXISTS (SELECT FROM pg_depend
 		WHERE refclassid = 'pg_type'::regclass AND deptype = 'n' AND refobjid = ANY ((
-			SELECT ARRAY[oid, typarray] FROM pg_type WHERE oid = (SELECT reltype FROM pg_class WHERE oid = copy))::oid[]));
+			SELECT ARRAY[oid, typarray] FROM pg_type
+			WHERE oid = (SELECT reltype FROM pg_class WHERE oid = copy))::oid[]));
 END $$;
 COMMENT ON FUNCTION kafka.relay_is_row_used(regclass) IS 'internal: whether anything has the row type of a copy';
 REVOKE ALL ON FUNCTION kafka.relay_is_row_used(regclass) FROM PUBLIC;
@@ -1167,6 +1188,25 @@ LANGUAGE sql IMMUTABLE STRICT PARALLEL SAFE SET search_path = pg_catalog, pg_tem
 $$;
 COMMENT ON FUNCTION kafka.relay_list_fields(jsonb) IS 'internal: the fields of the rows of a table';
 REVOKE ALL ON FUNCTION kafka.relay_list_fields(jsonb) FROM PUBLIC;
+
+CREATE OR REPLACE FUNCTION kafka.relay_list_hashes(copies regclass[]) RETURNS SETOF regclass
+LANGUAGE plpgsql STABLE SET search_path = pg_catalog, pg_temp AS $$
+BEGIN
+	RETURN QUERY SELECT indexrelid::regclass FROM pg_index
+	WHERE indrelid = ANY (copies::oid[])
+		AND (SELECT relname FROM pg_class WHERE oid = indexrelid) ~ '^hash_[0-9a-f]{32}$';
+END $$;
+COMMENT ON FUNCTION kafka.relay_list_hashes(regclass[]) IS 'internal: the indexes on hashes of rows';
+
+CREATE OR REPLACE FUNCTION kafka.relay_list_parents(received jsonb) RETURNS regclass[]
+LANGUAGE plpgsql STABLE SET search_path = pg_catalog, pg_temp AS $$
+BEGIN
+	RETURN ARRAY(
+		SELECT t."table" FROM jsonb_array_elements_text(received -> 'parents') WITH ORDINALITY p (id, place)
+			JOIN kafka.relay_table t ON t.source_oid = p.id::oid
+		ORDER BY p.place);
+END $$;
+COMMENT ON FUNCTION kafka.relay_list_parents(jsonb) IS 'internal: the copies of a table''s parents';
 
 CREATE FUNCTION kafka.relay_list_parts(whole regtype) RETURNS TABLE (type regtype, typtype "char", typnamespace oid)
 LANGUAGE plpgsql STABLE SET search_path = pg_catalog, pg_temp AS $$
