@@ -316,6 +316,41 @@ sub continue_state_of_1_4
 	return;
 }
 
+# Fills kafka.dated_rules and kept_hidden. released_relay.pl has the other tables that are new in 1.5.
+sub leave_state_of_1_5
+{
+	my ($node, $tag) = @_;
+	my @rules = map { +{ pattern => ".*\\.$_", mask => { replace => $_ } } } qw(email phone);
+	my $fewer = JSON::PP::encode_json({ column_rules => [ $rules[0] ] });
+
+	query($node, 'CREATE TABLE ruled (id int PRIMARY KEY, email text, phone text)');
+	create_pipeline($node, "${tag}_ruled", tables => ['ruled'],
+		options => { column_rules => \@rules, topic_partitions => 1 });
+	query($node, <<"SQL");
+SET client_min_messages = error;
+CALL kafka.pause('${tag}_ruled');
+INSERT INTO ruled VALUES (1, 'secret', 'secret');
+ALTER TABLE ruled RENAME email TO contact;
+SELECT kafka.alter_pipeline('${tag}_ruled', '$fewer');
+SQL
+	isnt(query($node, "SELECT count(*) FROM kafka.$_"), 0, "kafka.$_ has rows")
+	  foreach 'dated_rules', 'pipeline_table WHERE kept_hidden IS NOT NULL';
+	return;
+}
+
+sub continue_state_of_1_5
+{
+	my ($node, $tag) = @_;
+
+	query($node, "INSERT INTO ruled VALUES (2, 'secret', 'clear'); CALL kafka.resume('${tag}_ruled')");
+	settle($node, "${tag}_ruled");
+	is_deeply([ values_of('after', consume("${tag}_ruled.public.ruled")) ],
+		[ { id => 1, email => 'email', phone => 'phone' }, { id => 2, contact => 'email', phone => 'clear' } ],
+		'a removed rule holds for the backlog, and a renamed column stays hidden');
+	query($node, "CALL kafka.drop_pipeline('${tag}_ruled')");
+	return;
+}
+
 # $way: "stop" is an orderly shutdown. After "crash" the new library recovers with the old catalog, and after "late" only
 # when the catalog has been updated.
 sub update_from
@@ -343,6 +378,7 @@ sub update_from
 	query($node, "SELECT kafka.produce('$tag', '$_', pipeline => '$backlog')") foreach 1, 2;
 	leave_state_of_1_3($node, $tag) if $version ge '1.3';
 	my $forgetful = $version ge '1.4' && leave_state_of_1_4($node, $tag);
+	leave_state_of_1_5($node, $tag) if $version ge '1.5';
 	if ($version ne '1.0')
 	{
 		query($node, "CREATE TABLE $copied (id int PRIMARY KEY, pad text) WITH (fillfactor = 10); "
@@ -389,6 +425,7 @@ sub update_from
 	}
 	continue_state_of_1_3($node, $tag) if $version ge '1.3';
 	continue_state_of_1_4($node, $tag, $forgetful) if $version ge '1.4';
+	continue_state_of_1_5($node, $tag) if $version ge '1.5';
 	query($node, "SELECT kafka.produce('$tag', '3', pipeline => '$backlog')");
 	send_more($node, $backlog_rows + 2, @pipelines);
 	$node->restart;

@@ -387,6 +387,24 @@ SQL
 	return;
 }
 
+#
+# Version 1.5: its two options, on tables of the earlier versions
+#
+$pipelines{'1.5'} = {
+	column_rules => {
+		tables  => [qw(accounts parcels)],
+		options => {
+			format => 'avro', scalars => 'debezium', column_defaults => 'schema',
+			column_rules => [
+				{ pattern => '.*\.(email|customer)',      mask => 'hash' },
+				{ pattern => '.*\.region',                mask => { truncate => 2 } },
+				{ pattern => 'public\.accounts\.state',   mask => { replace  => '***' } },
+				{ pattern => '.*\.(n|balance)',           mask => 'none' },
+				{ pattern => '.*',                        mask => 'omit' } ] } },
+	continue_source => {
+		tables  => ['notes'],
+		options => { metadata_headers => $true, continue_source => { database => 'shop', lsn_shift => 1000 } } } };
+
 # A binary that stores its records is compared with those of the releases before it.
 my @versions = grep { !$storing || $_ le $storing } sort keys %pipelines;
 my @names = map { sort keys %{ $pipelines{$_} } } @versions;
