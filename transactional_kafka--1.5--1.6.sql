@@ -86,6 +86,18 @@ CREATE INDEX ON kafka.relay_wanted (pipeline_id, "table", noted_at);
 -- ANALYZE must not keep keys in pg_statistic.
 ALTER TABLE kafka.relay_supply ENABLE ROW LEVEL SECURITY, ALTER read_to SET STATISTICS 0, ALTER read_until SET STATISTICS 0;
 ALTER TABLE kafka.relay_wanted REPLICA IDENTITY FULL, ENABLE ROW LEVEL SECURITY, ALTER keys SET STATISTICS 0;
+ALTER TABLE kafka.relay_table ADD failure_hint text;	-- counts only while "failure" is set
+
+CREATE OR REPLACE VIEW kafka.relay_tables WITH (security_barrier) AS
+SELECT r.name AS relay, t."table",
+	CASE WHEN t.obstacle IS NOT NULL OR t.failure IS NOT NULL THEN 'not_copied' WHEN t.doubt IS NULL THEN 'streaming'
+		WHEN t.difference = 0 THEN 'comparing' ELSE 'copying' END AS state,
+	coalesce(t.obstacle, t.failure, t.doubt) AS reason,
+	CASE WHEN t.obstacle IS NOT NULL THEN t.obstacle_hint WHEN t.failure IS NOT NULL
+		THEN coalesce(t.failure_hint, 'Correct the cause. The relay tries again by itself.') END AS hint
+FROM kafka.relay r
+	CROSS JOIN kafka.relay_table t
+WHERE pg_catalog.pg_has_role('pg_monitor', 'USAGE');
 
 -- Begin of the part that "make schema" generates from src/relay/receiver
 

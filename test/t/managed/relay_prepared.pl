@@ -182,6 +182,23 @@ foreach my $case (
 	relay_becomes($relay, qr/^running\|/, '... and the hint works');
 }
 
+query($source, <<'SQL');
+REVOKE USAGE ON SCHEMA public FROM PUBLIC, heir;
+CREATE TABLE unseen (id int PRIMARY KEY);
+ALTER TABLE unseen OWNER TO heir;
+INSERT INTO unseen VALUES (1);
+SQL
+foreach my $role (qw(admin reader))
+{
+	my $grant = "GRANT USAGE ON SCHEMA public TO $role";
+	my $hints = q(SELECT hint FROM kafka.relay_tables WHERE "table"::text = 'unseen');
+
+	wait_until { query($relay, $hints) eq "At the source, run $grant." } sub { "$grant: " . query($relay, $hints) };
+	query($source, $grant);
+}
+relay_becomes($relay, qr/^running\|/, "a table that can't be published or read has the grants in its hints");
+query($source, 'GRANT USAGE ON SCHEMA public TO PUBLIC');
+
 query($source, 'CREATE ROLE rds_iam; CREATE ROLE iam IN ROLE rds_iam; GRANT CREATE ON SCHEMA public TO iam');
 my $is_16 = query($source, 'SHOW server_version_num') >= 160000;
 query($source, 'GRANT iam TO admin WITH ADMIN TRUE, INHERIT FALSE, SET FALSE') if $is_16;    # as for its creator
