@@ -83,6 +83,15 @@ CREATE TABLE kafka.relay_wanted (
 );
 CREATE INDEX ON kafka.relay_wanted (pipeline_id, "table", noted_at);
 
+-- The tables that aren't stored and have got a new file, until the pipeline has compared its topic with the source
+CREATE TABLE kafka.relay_comparison (
+	pipeline_id integer NOT NULL,
+	"table" regclass NOT NULL,
+	attempts integer NOT NULL
+);
+CREATE INDEX ON kafka.relay_comparison (pipeline_id);
+ALTER TABLE kafka.relay_comparison REPLICA IDENTITY FULL, ENABLE ROW LEVEL SECURITY;
+
 -- ANALYZE must not keep keys in pg_statistic.
 ALTER TABLE kafka.relay_supply ENABLE ROW LEVEL SECURITY, ALTER read_to SET STATISTICS 0, ALTER read_until SET STATISTICS 0;
 ALTER TABLE kafka.relay_wanted REPLICA IDENTITY FULL, ENABLE ROW LEVEL SECURITY, ALTER keys SET STATISTICS 0;

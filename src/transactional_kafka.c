@@ -15,6 +15,7 @@
 
 #include "decode/plugin.h"
 #include "relay/supervisor.h"
+#include "relay/supply/scans.h"
 #include "server/failpoint.h"
 #include "server/pg_compat.h"
 #include "server/runtime/launcher.h"
@@ -55,5 +56,6 @@ _PG_init(void)
 	tk_launcher_init();
 	tk_hooks_init();
 	tk_relay_init();
+	tk_source_scans_init();
 	EmitWarningsOnPlaceholders("transactional_kafka");
 }

@@ -22,6 +22,9 @@
 #include "relay/waits.h"
 #include "relay/watch.h"
 #include "server/catalog/members.h"
+#include "server/catalog/relay_copies.h"
+#include "server/catalog/supplied.h"
+#include "server/oids.h"
 #include "server/runtime/clock.h"
 #include "server/runtime/wal_reader.h"
 #include "server/table/relatives.h"
@@ -74,7 +77,7 @@ pause_wait(Wait *wait, const TkRelayState *state, long ms)
 	bool		is_stopped = strcmp(kind, "slot_lost") == 0 || strcmp(kind, "off") == 0 ||
 	(strcmp(kind, "stopped") == 0 && !tk_require_relay(wait->name)->enabled);
 	bool		is_retrying = strcmp(kind, "failed") == 0 ||
-	(wait->is_procedure && !wait->outlasts_outages && (strcmp(kind, "retrying") == 0 || strcmp(kind, "starting") == 0));
+	(!wait->outlasts_outages && (strcmp(kind, "retrying") == 0 || strcmp(kind, "starting") == 0));
 
 	if (!is_retrying)
 		wait->retrying_until_us = 0;
@@ -125,7 +128,8 @@ await_heartbeat(Wait *wait, bool survey)
 
 	do
 	{
-		(void) tk_read_relay_state(&state);
+		if (!tk_read_relay_state(&state) && !tk_has_relay())
+			(void) tk_require_relay(wait->name);
 		if (XLogRecPtrIsInvalid(position) && (ticket == 0 || state.asked < ticket))
 			ticket = ask_for_heartbeat(survey);
 		else if (XLogRecPtrIsInvalid(position) && state.answered >= ticket)
@@ -186,6 +190,39 @@ tk_await_copies(const char *name, bool has_streamed)
 				 errhint("A pattern is a regular expression for the whole of schema.table, such as public\\..*")));
 }
 
+void
+tk_await_applied(bool survey)
+{
+	const TkRelay *relay = tk_load_relay();
+	Wait		wait = {.name = relay != NULL ? relay->name : ""};
+
+	(void) await_heartbeat(&wait, survey);
+}
+
+void
+tk_await_doubts(void)
+{
+	const TkRelay *relay = tk_load_relay();
+	Wait		wait = {.name = relay != NULL ? relay->name : ""};
+
+	(void) await_doubts(&wait);
+}
+
+/* InvalidOid stands for all copies.  The verifier itself reads the source for those that are supplied. */
+static List *
+list_stored_copies(Oid table)
+{
+	List	   *below = tk_tables_below(list_make1_oid(table));
+	List	   *stored = NIL;
+	ListCell   *lc;
+
+	if (!tk_has_supplied_tables())
+		return below;
+	foreach(lc, tk_find_rows("relay_table", TK_CELLS(TK_CELL("is_supplied", BoolGetDatum(false)))))
+		stored = lappend_oid(stored, DatumGetObjectId(tk_get_value(lfirst(lc), "table")));
+	return OidIsValid(table) ? tk_oids_in_set(stored, below) : stored;
+}
+
 /* The survey comes first, so that the copies have the source's columns. */
 void
 tk_compare_with_source(Oid table)
@@ -198,7 +235,7 @@ tk_compare_with_source(Oid table)
 		return;
 	wait = begin_procedure_wait(relay->name);
 	(void) await_heartbeat(&wait, true);
-	foreach(lc, tk_tables_below(list_make1_oid(table)))
+	foreach(lc, list_stored_copies(table))
 	{
 		tk_raise_verification(lfirst_oid(lc));
 		tk_relay_commit();
@@ -208,11 +245,34 @@ tk_compare_with_source(Oid table)
 	XLogFlush(tk_wal_end());
 }
 
+static bool
+has_silent_comparisons(const char *pipeline)
+{
+	return OidIsValid(tk_own_table("relay_comparison")) &&
+		tk_relay_query("SELECT FROM kafka.relay_comparison JOIN kafka.pipeline USING (pipeline_id) WHERE name = $1 LIMIT 1",
+					   TK_ARGS(pipeline)).nrows > 0;
+}
+
+/* A silent comparison may end in a snapshot. */
+static bool
+await_pipeline(Wait *wait, const char *pipeline)
+{
+	TkRelayState state;
+
+	while (has_silent_comparisons(pipeline))
+	{
+		(void) tk_read_relay_state(&state);
+		if (!tk_await_all_sent(pipeline, wait->give_up) || !pause_wait(wait, &state, TK_TICK_MS))
+			return false;
+	}
+	return tk_await_snapshots(pipeline, InvalidOid, wait->give_up);
+}
+
 /* SQL: kafka.wait_for_relay(relay name, timeout interval) returns boolean */
 Datum
 tk_wait_for_relay(PG_FUNCTION_ARGS)
 {
-	Wait		wait = {.give_up = tk_begin_waiting(fcinfo, "wait_for_relay()", 1)};
+	Wait		wait = {.give_up = tk_begin_waiting(fcinfo, "wait_for_relay()", 1),.outlasts_outages = true};
 	TkTextRows	pipelines;
 	TkRelayState state;
 
@@ -228,7 +288,7 @@ tk_wait_for_relay(PG_FUNCTION_ARGS)
 	pipelines = tk_relay_query("SELECT name FROM kafka.pipeline WHERE NOT dropping", TK_NO_ARGS);
 	for (int i = 0; i < pipelines.nrows; i++)
 	{
-		if (!tk_await_snapshots(tk_text_at(pipelines, i, 0), InvalidOid, wait.give_up))
+		if (!await_pipeline(&wait, tk_text_at(pipelines, i, 0)))
 			PG_RETURN_BOOL(false);
 	}
 	PG_RETURN_BOOL(true);

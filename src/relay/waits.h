@@ -16,4 +16,8 @@ extern void tk_await_copies(const char *name, bool has_streamed);
 /* For verify() and repair(): has the copies below a table, or with InvalidOid all, made equal to the source. */
 extern void tk_compare_with_source(Oid table);
 
+/* These commit nothing.  The first one waits until the relay has applied all that the source has committed by now. */
+extern void tk_await_applied(bool survey);
+extern void tk_await_doubts(void);
+
 #endif							/* TK_RELAY_WAITS_H */

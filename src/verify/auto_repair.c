@@ -23,6 +23,7 @@
 #include "verify/attempts.h"
 #include "verify/auto_repair.h"
 #include "verify/give_way.h"
+#include "verify/silent.h"
 #include "verify/tables.h"
 
 /* A table is repaired only when it has had no DDL for so long. */
@@ -65,6 +66,12 @@ list_due_plans(int32 pipeline_id, int64 *next_us)
 			*next_us = Min(*next_us, tk_deadline_in(FAILED_LOOK_MS));
 	}
 	list_sort(due, compare_due_times);
+	foreach(lc, tk_list_silent_comparisons(pipeline_id))
+	{
+		TkRepairPlan plan = {.relid = lfirst_oid(lc),.is_silent = true};
+
+		due = lappend(due, memcpy(palloc(sizeof(plan)), &plan, sizeof(plan)));
+	}
 	return due;
 }
 
@@ -122,10 +129,12 @@ begin_repair(TkVerifyRequest *request, const TkRepairPlan *earlier)
 	bool		begun;
 
 	tk_transaction_begin();
-	plan = tk_plan_repair(request->pipeline_id, earlier->relid);
-	begun = plan.due_at != DT_NOEND && plan.signature == earlier->signature && tk_begin_attempt(&plan);
+	plan = earlier->is_silent ? *earlier : tk_plan_repair(request->pipeline_id, earlier->relid);
+	begun = plan.is_silent ? tk_begin_silent_comparison(plan.relid) :
+		plan.due_at != DT_NOEND && plan.signature == earlier->signature && tk_begin_attempt(&plan);
 	tk_transaction_commit();
 	request->table = plan.relid;
+	request->repair = !plan.is_silent;
 	request->delete_stale = plan.deletes;
 	request->done_until = InvalidOid;
 	return begun;
@@ -150,7 +159,7 @@ tk_make_due_repairs(TkVerifyRequest *request, const List *plans)
 
 		if (!begin_repair(request, (const TkRepairPlan *) lfirst(lc)))
 			continue;
-		tk_progress.repair = true;
+		tk_progress.repair = request->repair;
 		tk_publish_progress();
 		tk_begin_giving_way();
 		redefined = !tk_verify_tables(request);
@@ -177,6 +186,14 @@ tk_note_repair_error(const TkVerifyRequest *request, bool has_given_way)
 	if (has_given_way || is_disturbance(request))
 	{
 		postpone_repair();
+		return;
+	}
+	if (tk_is_silent(request))
+	{
+		tk_transaction_begin();
+		if (ERRCODE_TO_CATEGORY(request->sqlerrcode) != ERRCODE_CONNECTION_EXCEPTION)
+			tk_fail_silent_comparison(request->table, request->message);
+		tk_transaction_commit();
 		return;
 	}
 	if (!OidIsValid(request->table))

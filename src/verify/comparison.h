@@ -6,7 +6,8 @@
  *
  * The files of this folder use these words:
  *
- *	round		one pass over the table and the topic (rounds.c)
+ *	round		one read of the table and the topic (rounds.c)
+ *	pass		a read of all ranges of the leaves that a relay supplies
  *	item		the digests of one row or one record, in a tuplesort (items.h)
  *	suspect		a key that did not match in the previous round
  *	stale key	a key that the topic has and the table lacks
@@ -59,6 +60,8 @@ typedef struct TkFindings
 	bool		protects_former;	/* auto_repair must also keep all former keys (tenants.c) */
 	int64		former_keys;	/* stale former keys that the repair is to delete */
 	List	   *examples;		/* of JSON objects, as text in UTF-8 */
+	int64		suspect_rows;	/* supplied rows that don't match */
+	bool		needs_whole_pass;	/* their keys don't suffice for the next round */
 } TkFindings;
 
 /* What tenants.c knows of a topic whose keys have tags.  Tags are given as digests, like TkKeyDigest.tag. */
@@ -99,6 +102,15 @@ typedef struct TkComparison
 	int64		unkeyed_rows;	/* rows whose key the format can't encode */
 	const char *unsent_child;	/* an inheritance child whose rows no topic gets, or NULL */
 	bool		lacks_rows;		/* there is one despite the option children: its keys may look stale */
+
+	/* Its leaves that a relay supplies (supplied_leaves.c) */
+	List	   *scans;			/* of TkSourceScan */
+	bool		is_filtered;
+	bool		rows_move;		/* a row can get into another range, and keep the key of its records */
+	bool		moves_unseen;	/* the pipeline may send no record of that */
+	bool		is_by_keys;		/* this round reads only suspect_rows */
+	TkItemSort *suspect_rows;	/* in the order in which they were read */
+	int64		rows_of_pass;
 
 	/* The table's warnings before the first round, from tk_find_verifiable_warnings() */
 	uint64		warned_kinds;
@@ -166,6 +178,13 @@ typedef struct TkComparison
  */
 #define TK_SORT_KB(c) ((c)->request->memory_kb / 8 * 3)
 #define TK_SMALL_KB(c) ((c)->request->memory_kb / 20)
+
+/* See silent.c. */
+static inline bool
+tk_is_silent(const TkVerifyRequest *request)
+{
+	return request->automatic && !request->repair;
+}
 
 static inline bool
 tk_may_be_suspect(const TkComparison *c, const TkKeyDigest *key)

@@ -11,6 +11,7 @@
 #include "utils/tuplesort.h"
 
 #include "records/readback/read_record.h"
+#include "server/pg_compat.h"
 #include "server/runtime/mending.h"
 
 typedef enum TkItemKind
@@ -53,12 +54,13 @@ typedef struct TkItem
 	{
 		TkMendRow	row;
 		TkStamp		stamp;
+		int			absences;	/* of a suspect: the passes since its last record that have found no row */
 	};
 	uint8		kind;
 	uint8		flags;
 	uint16		ncolumns;
 	uint32		key_len;
-	uint64		columns[FLEXIBLE_ARRAY_MEMBER]; /* the bytes of the key follow */
+	uint64		columns[FLEXIBLE_ARRAY_MEMBER]; /* the bytes of the key follow, and then the supply key */
 } TkItem;
 
 static inline int32
@@ -81,8 +83,21 @@ tk_item_key(const TkItem *item)
 	return key;
 }
 
+/* Returns the key by which a relay reads the item's row.  It is empty unless the row is supplied. */
+static inline TkBytes
+tk_item_supply_key(const TkItem *item)
+{
+	const char *start = tk_item_key(item).data + item->key_len;
+	TkBytes		key = {start, (const char *) item + VARSIZE(item) - start};
+
+	return key;
+}
+
 /* Returns an item whose partition and offset are unset.  It is valid until the next call. */
 extern TkItem *tk_make_item(TkItemKind kind, const uint32 key[4], TkBytes key_bytes, const uint64_t *columns, int ncolumns);
+
+/* Returns that item with this supply key, maybe at another address. */
+extern TkItem *tk_append_supply_key(TkBytes key);
 
 /*
  * A sort's temporary files belong to the top transaction, so items may be added in subtransactions that are rolled

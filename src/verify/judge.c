@@ -40,6 +40,8 @@
 /* Only a foreign producer can make more forms of one key.  A later comparison finds the rest once these are deleted. */
 #define FORMS_MAX 1024
 
+#define PASSES_FOR_STALE 2
+
 /* A copy of an item.  Its memory is reused for the next key. */
 typedef struct Kept
 {
@@ -63,6 +65,10 @@ typedef struct Key
 	uint8		suspect_flags;
 	Kept		row;
 	bool		was_written;	/* the key has got a record since the previous round began */
+	bool		has_window;		/* ... and since this round began */
+	bool		is_renewed;		/* the last of these is the table's own, and has all values of a row */
+	bool		has_twins;		/* several rows were read */
+	int			absences;
 	bool		was_voided;		/* a record of its row is older than the delete of a former key */
 
 	/* The last record so far in the current partition, with its placeholders filled in from earlier records */
@@ -207,9 +213,21 @@ is_truncated(const TkComparison *c, const Key *key, const TkItem *record)
 	return tk_is_later(&c->truncated, &record->stamp) || (!key->row.is_set && !tk_is_later(&record->stamp, &c->truncated));
 }
 
+static bool
+has_all_values(const TkItem *record)
+{
+	for (int i = 0; i < record->ncolumns; i++)
+	{
+		if ((record->columns[i] & TK_DIGEST_UNKNOWN) != 0)
+			return false;
+	}
+	return record->kind == TK_ITEM_RECORD && (record->flags & (TK_ITEM_OTHER_SOURCE | TK_ITEM_OTHER_SHAPE)) == 0;
+}
+
 /*
  * Applies a key's next record.  Before the window only the last record counts for the match.  Within the window a match
- * is kept once it is found, because later records may be newer than the row that was read.
+ * is kept once it is found, because later records may be newer than the row that was read.  So may the whole row
+ * that a relay supplies after a placeholder.
  */
 static void
 apply_record(const TkComparison *c, Key *key, TkItem *record)
@@ -217,6 +235,7 @@ apply_record(const TkComparison *c, Key *key, TkItem *record)
 	bool		in_window = tk_item_offset(record) >= tk_offset_in(&c->before, tk_item_partition(record));
 
 	key->was_written |= tk_item_offset(record) >= tk_offset_in(&c->earlier, tk_item_partition(record));
+	key->has_window |= in_window;
 	if (c->truncated_in != 0 && is_truncated(c, key, record))
 		return;
 	if (key->row.is_set && c->former_deleted_ms != 0 && record->stamp.timestamp < c->former_deleted_ms)
@@ -227,7 +246,11 @@ apply_record(const TkComparison *c, Key *key, TkItem *record)
 	}
 	if (key->last.is_set && key->last.item->place != record->place)
 		end_partition(c, key);
+	if (in_window && c->scans != NIL && key->last_match == MATCH_BUT_PLACEHOLDERS && has_all_values(record))
+		key->last_match = MATCH_ALL;
 	fill_in_unknown(c, key, record, &key->last);
+	if (in_window && c->rows_move)
+		key->is_renewed = has_all_values(record);
 	key->last_match = improve_match(in_window ? key->last_match : MATCH_NONE, record, &key->row);
 	keep_item(&key->last, record);
 	apply_to_form(key, record, in_window);
@@ -252,6 +275,7 @@ add_suspect(Judging *judging, uint8 flags)
 		judging->next_suspects = bloom_create(judging->comparison->nitems, TK_SMALL_KB(judging->comparison), 0);
 	bloom_add_element(judging->next_suspects, (unsigned char *) key->hash, sizeof(key->hash));
 	suspect->flags = key->suspect_flags | flags;
+	suspect->absences = key->absences;
 	add_to_next_round(judging, suspect);
 	for (int i = 0; i < key->nforms; i++)
 		add_to_next_round(judging, key->forms[i].item);
@@ -343,7 +367,21 @@ classify_key(const TkComparison *c, const Key *key, const TkItem *record)
 		return TK_FOUND_EXPIRED;
 	if (key->was_written || c->truncated_in == c->round)
 		return TK_FOUND_UNSETTLED;
+	if (c->scans != NIL && !key->row.is_set && (key->absences < PASSES_FOR_STALE || c->moves_unseen))
+		return TK_FOUND_UNSETTLED;
 	return !key->row.is_set ? TK_FOUND_STALE : record == NULL ? TK_FOUND_MISSING : TK_FOUND_DIFFERENT;
+}
+
+/* Notes what the next round must read at a relay's source for a key that doesn't match. */
+static void
+plan_next_read(TkComparison *c, Key *key, const TkItem *row)
+{
+	key->absences = row != NULL ? 0 : (key->was_written ? 0 : key->absences) + !c->is_by_keys;
+	c->found.needs_whole_pass |= row == NULL && key->absences < PASSES_FOR_STALE;
+	if (row == NULL || tk_item_supply_key(row).len == 0)
+		return;
+	tk_list_row(c->suspect_rows, &row->row, tk_item_supply_key(row));
+	c->found.suspect_rows++;
 }
 
 static void
@@ -360,6 +398,11 @@ judge_key(Judging *judging)
 	check_for_sharing(c, key);
 	record = row == NULL ? find_stale_form(key) :
 		key->newest.is_set && key->newest.item->kind != TK_ITEM_DELETE ? key->newest.item : NULL;
+	if (row == NULL && record != NULL && key->is_renewed && key->newest.item->kind == TK_ITEM_RECORD)
+	{
+		c->matching++;
+		return;
+	}
 	if (row != NULL ? key->newest_match == MATCH_ALL : record == NULL)
 	{
 		c->matching += row != NULL;
@@ -369,6 +412,7 @@ judge_key(Judging *judging)
 		return;
 	}
 
+	plan_next_read(c, key, row);
 	finding = classify_key(c, key, record);
 	tk_note_finding(c, finding, row, record);
 	if (finding == TK_FOUND_STALE)
@@ -380,7 +424,8 @@ judge_key(Judging *judging)
 			 c->lacking_rows != NULL)
 	{
 		if (row->kind == TK_ITEM_ROW)
-			tk_add_lacking_row(c, &row->row);
+			tk_list_row(c->lacking_rows, &row->row, tk_item_supply_key(row));
+		c->mendable += row->kind == TK_ITEM_ROW;
 		flags = TK_ITEM_WAS_LACKING;
 	}
 	add_suspect(judging, flags);
@@ -393,7 +438,8 @@ begin_key(Key *key, const TkItem *first)
 	key->is_suspect = first->kind == TK_ITEM_SUSPECT;
 	key->suspect_flags = key->is_suspect ? first->flags : 0;
 	key->row.is_set = key->last.is_set = key->newest.is_set = false;
-	key->was_written = key->was_voided = false;
+	key->was_written = key->was_voided = key->has_window = key->is_renewed = key->has_twins = false;
+	key->absences = key->is_suspect ? first->absences : 0;
 	key->last_match = key->newest_match = MATCH_NONE;
 	key->nforms = 0;
 }
@@ -404,7 +450,7 @@ apply_item(TkComparison *c, Key *key, TkItem *item)
 	if (item->kind >= TK_ITEM_RECORD)
 		apply_record(c, key, item);
 	else if (item->kind != TK_ITEM_SUSPECT && key->row.is_set)
-		c->no_verdict = "several rows have the same key";
+		key->has_twins = true;
 	else if (item->kind != TK_ITEM_SUSPECT)
 		keep_item(&key->row, item);
 }
@@ -415,6 +461,8 @@ begin_findings(TkComparison *c)
 	memset(&c->found, 0, sizeof(c->found));
 	tk_end_items(c->lacking_rows);
 	tk_end_items(c->stale_records);
+	tk_end_items(c->suspect_rows);
+	c->suspect_rows = c->scans != NIL ? tk_begin_items(TK_SMALL_KB(c)) : NULL;
 	c->lacking_rows = c->request->repair ? tk_begin_items(TK_SMALL_KB(c)) : NULL;
 	c->stale_records = c->request->delete_stale && (c->operations & TK_OP_DELETE) != 0 && !c->lacks_rows ?
 		tk_begin_items(TK_SMALL_KB(c)) : NULL;
@@ -441,6 +489,8 @@ tk_judge_keys(TkComparison *c)
 			apply_item(c, key, item);
 			item = tk_next_sorted_item(c->items);
 		} while (item != NULL && memcmp(item->key, key->hash, sizeof(key->hash)) == 0);
+		if (key->has_twins && (c->scans == NIL || !key->has_window))
+			c->no_verdict = "several rows have the same key";
 
 		/* The Bloom filter has false positives: keys that have matched in an earlier round. */
 		if (c->round == 1 || key->is_suspect)

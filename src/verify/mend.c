@@ -18,6 +18,7 @@
 #include "verify/mend.h"
 #include "verify/reading.h"
 #include "verify/rounds.h"
+#include "verify/supplied_leaves.h"
 #include "verify/topic.h"
 
 /* A repair gives up after FUTILE_MAX attempts in a row without progress, or after ATTEMPTS_MAX in all. */
@@ -39,7 +40,13 @@ send_rows(TkComparison *c)
 	{
 		int			n = 0;
 
-		for (; item != NULL && n < TK_MEND_ROWS_BATCH; item = tk_next_sorted_item(c->lacking_rows))
+		if (tk_item_supply_key(item).len > 0)
+		{
+			item = tk_send_supplied_batch(c, item);
+			continue;
+		}
+		for (; item != NULL && n < TK_MEND_ROWS_BATCH && tk_item_supply_key(item).len == 0;
+			 item = tk_next_sorted_item(c->lacking_rows))
 			rows[n++] = item->row;
 		sent = tk_mend_rows(tk_verified_entry, rows, n, &tally);
 	}

@@ -14,6 +14,7 @@ typedef struct TkRepairPlan
 	Oid			relid;
 	List	   *warnings;		/* the rows of kafka.warning to act on; NIL: there is nothing to do */
 	bool		compares;		/* a repair can help, and so the table is read */
+	bool		is_silent;		/* the plan has only relid, and is for silent.c */
 	bool		deletes;
 	bool		resends;		/* the repair may send all rows instead of comparing them */
 	const char *limit;			/* why it does less than the warnings ask for (static); or NULL */

@@ -24,6 +24,7 @@
 #include "verify/attempts.h"
 #include "verify/examples.h"
 #include "verify/results.h"
+#include "verify/silent.h"
 #include "verify/topic.h"
 
 /* May consumers still have rows that were sent without a key?  No delete removes those, but a later TRUNCATE does. */
@@ -79,6 +80,9 @@ explain_differences(const TkComparison *c)
 		return "stale keys are deleted only with delete_stale => true";
 	if (keys[TK_FOUND_DIFFERENT] > 0 && (c->operations & TK_OP_UPDATE) == 0)
 		return "the pipeline sends no updates of the table";
+	if (keys[TK_FOUND_UNSETTLED] > 0 && c->moves_unseen)
+		return "no key can be found stale, because its row may have moved between ranges without a record; "
+			"add the table to the relay's option \"store\"";
 	if (keys[TK_FOUND_UNSETTLED] > 0)
 		return "some keys did not match in any round, but have got new records each time";
 	return NULL;
@@ -236,11 +240,9 @@ settle_warnings(const TkComparison *c)
 		replace_hints(c, tk_kinds_with_remedy(TK_REMEDY_DELETE_STALE) & ~kinds, NULL);
 }
 
-void
-tk_store_result(const TkComparison *c)
+static void
+publish_result(const TkComparison *c)
 {
-	PushActiveSnapshot(GetTransactionSnapshot());
-	SPI_connect();
 	if (tk_publishes_table(tk_pipeline->definition, c->relid))
 		replace_row(c);
 	settle_warnings(c);
@@ -248,6 +250,17 @@ tk_store_result(const TkComparison *c)
 		tk_forget_kept_keys(tk_pipeline->definition, c->relid, c->topic, c->seen_kept_keys);
 	if (c->request->automatic)
 		tk_finish_attempt(c, explain_result(c));
+}
+
+void
+tk_store_result(const TkComparison *c)
+{
+	PushActiveSnapshot(GetTransactionSnapshot());
+	SPI_connect();
+	if (tk_is_silent(c->request))
+		tk_end_silent_comparison(c);
+	else
+		publish_result(c);
 	SPI_finish();
 	PopActiveSnapshot();
 }

@@ -18,6 +18,24 @@
  * rows need a snapshot.  So a difference counts only if the next round, which first waits for snapshots, finds it too,
  * and if the key has got no record since the first of the two rounds began.  The other mismatches are "unsettled".
  * Later rounds read the whole table again, but only the new part of the topic.
+ *
+ * The leaves that a relay supplies are read at its source, and each range has a snapshot of its own.  The argument is one
+ * for each key by itself, so it still holds.  Each read sees all that the relay had applied after A was noted.  Before B
+ * the round waits for the relay, for the pipeline, and for the whole rows that follow placeholders.  But a pass is sure to
+ * find a row once only if that row keeps its place in the ranges from A to B.  Otherwise it may find the row twice, or
+ * never, as when the row lies beyond the bound of the pass:
+ *
+ * - If the row is new, has a new key or is in another partition, its key had no row at some moment between A and B.  So
+ *   "no row" is one of the topic's versions.
+ *
+ * - If the ranges go by other columns than the key, an UPDATE has moved the row, and has its record between A and B.  So
+ *   the key is not found stale.  It counts as matching if that record has all values.  If the pipeline may leave such an
+ *   UPDATE out, a key without a row stays unsettled.
+ *
+ * - Two rows with one key are taken for versions of one row if the key has a record between A and B.
+ *
+ * Later rounds read only the suspects' rows, by the keys of their ranges.  A row that is not found so may have moved.
+ * Hence a key is stale only after two whole passes without its row, and without a record since the first one began.
  */
 #include "postgres.h"
 
@@ -36,6 +54,7 @@
 #include "verify/edited.h"
 #include "verify/judge.h"
 #include "verify/rounds.h"
+#include "verify/supplied_leaves.h"
 #include "verify/table.h"
 #include "verify/topic.h"
 
@@ -113,6 +132,7 @@ make_round(TkComparison *c)
 	if (!tk_can_go_on(c))
 		return;
 	await_pipeline();
+	tk_await_wanted_rows(c);
 	tk_enter_phase(TK_PHASE_TOPIC);
 	tk_read_compared_topic(c);
 	if (!tk_can_go_on(c))

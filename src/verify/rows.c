@@ -25,6 +25,7 @@
 #include "protocol/pipeline.h"
 #include "records/envelope/encode_row.h"
 #include "server/pg_compat.h"
+#include "server/runtime/process.h"
 #include "server/runtime/verify_progress.h"
 #include "verify/placement.h"
 #include "verify/reading.h"
@@ -40,9 +41,33 @@ typedef struct RowScan
 	TkTable		table;			/* with "filtered" cleared, because the scan applies the filter */
 	TkEncodeOptions options;
 	TkTransaction transaction;
+	EState	   *executor;
+	ExprState  *filter;
 } RowScan;
 
 static TkBuffer buffer;
+
+const char *
+tk_find_obstacle(const TkTable *table, bool holds_rows)
+{
+	const TkRelation *relation = table->relation;
+
+	if (relation->outbox.routed || relation->missing_outbox != NULL)
+		return "the table is an outbox, whose rows are events";
+	if (((table->sent | table->unkeyed) & TK_OP_INSERT) == 0)
+		return "the pipeline sends no inserts of the table, and so none of its rows";
+	if (relation->topic[0] == '\0')
+		return "the table has no valid topic";
+	if (relation->missing_key != NULL)
+		return psprintf("key column \"%s\" is not sent", tk_shown(relation->missing_key));
+	if (relation->masked_key != NULL)
+		return psprintf("key column \"%s\" is masked, and not by a hash", tk_shown(relation->masked_key));
+	if (relation->misfit != NULL)
+		return psprintf("the table does not fit the options: %s", tk_shown(relation->misfit));
+	if (relation->nkeys == 0 && holds_rows)
+		return "the table has no key";
+	return NULL;
+}
 
 /* Returns the row filter of the published table relid, with the column numbers of this leaf; NULL: there is none. */
 static Expr *
@@ -147,7 +172,7 @@ encode_record(RowScan *scan, const TkTuples *tuples, TkRawRecord *raw)
 
 /* The item is sorted by leaf and TID instead of by key, so that the worker reads each block once. */
 void
-tk_add_lacking_row(TkComparison *c, const TkMendRow *row)
+tk_list_row(TkItemSort *sort, const TkMendRow *row, TkBytes supply_key)
 {
 	uint32		place[4] = {pg_hton32(row->leaf), pg_hton32(ItemPointerGetBlockNumber(&row->tid)),
 	pg_hton32(ItemPointerGetOffsetNumber(&row->tid))};
@@ -155,12 +180,11 @@ tk_add_lacking_row(TkComparison *c, const TkMendRow *row)
 	TkItem	   *item = tk_make_item(TK_ITEM_ROW, place, no_bytes, NULL, 0);
 
 	item->row = *row;
-	tk_add_item(c->lacking_rows, item);
-	c->mendable++;
+	tk_add_item(sort, tk_append_supply_key(supply_key));
 }
 
 static void
-add_row(RowScan *scan, HeapTuple tuple)
+add_row(RowScan *scan, HeapTuple tuple, TkBytes supply_key)
 {
 	TkComparison *c = scan->comparison;
 	TkTuples	tuples = {.id.op = 'r',.relation = scan->leaf,.operation = TK_INSERT,.new = tuple};
@@ -177,7 +201,8 @@ add_row(RowScan *scan, HeapTuple tuple)
 	if (c->round == 0)
 	{
 		c->has_toasted |= HeapTupleHasExternal(tuple);
-		tk_add_lacking_row(c, &version);
+		tk_list_row(c->lacking_rows, &version, supply_key);
+		c->mendable++;
 		return;
 	}
 
@@ -198,49 +223,110 @@ add_row(RowScan *scan, HeapTuple tuple)
 		return;
 	}
 	item->row = version;
-	tk_compare_item(c, item);
+	tk_compare_item(c, tk_append_supply_key(supply_key));
+}
+
+/* Returns false if the comparison is outdated. */
+static bool
+begin_rows(RowScan *scan, TkComparison *c, Relation leaf)
+{
+	RowScan		begun = {c, leaf, *tk_get_table(leaf, TK_OP_INSERT), *tk_encode_options, {.copied = true}, NULL, NULL};
+	Expr	   *condition;
+
+	/* The table is locked, but ALTER PUBLICATION may still have changed how it is sent. */
+	*scan = begun;
+	if (scan->table.relation == NULL || scan->table.relation->relid != c->relid)
+	{
+		c->outdated = true;
+		return false;
+	}
+	tk_make_readable(scan->table.relation);
+	scan->executor = CreateExecutorState();
+	if (scan->table.filtered && (condition = find_filter(c->relid, leaf)) != NULL)
+		scan->filter = ExecPrepareQual(list_make1(condition), scan->executor);
+	scan->table.filtered = false;
+	scan->options.metadata_headers = false;
+	return true;
+}
+
+static void
+filter_row(RowScan *scan, TupleTableSlot *slot, const char *supply_key)
+{
+	ExprContext *row_context = GetPerTupleExprContext(scan->executor);
+	MemoryContext caller = MemoryContextSwitchTo(row_context->ecxt_per_tuple_memory);
+	TkBytes		key = {supply_key, strlen(supply_key)};
+
+	CHECK_FOR_INTERRUPTS();
+	row_context->ecxt_scantuple = slot;
+	if (ExecQual(scan->filter, row_context))
+		add_row(scan, ExecFetchSlotHeapTuple(slot, false, NULL), key);
+	MemoryContextSwitchTo(caller);
+	ResetExprContext(row_context);
+	tk_count_progress(&tk_progress.rows_read);
+}
+
+static void
+end_rows(RowScan *scan, TupleTableSlot *slot)
+{
+	ExecDropSingleTupleTableSlot(slot);
+	FreeExecutorState(scan->executor);
+	tk_check_reader();
 }
 
 void
 tk_read_compared_rows(TkComparison *c, Relation leaf)
 {
-	RowScan		scan = {c, leaf, *tk_get_table(leaf, TK_OP_INSERT), *tk_encode_options, {.copied = true}};
-	EState	   *executor;
-	ExprContext *row_context;
-	ExprState  *filter = NULL;
+	RowScan		scan;
 	TupleTableSlot *slot;
 	TableScanDesc rows;
-	Expr	   *condition;
 
-	/* The table is locked, but ALTER PUBLICATION may still have changed how it is sent. */
-	if (scan.table.relation == NULL || scan.table.relation->relid != c->relid)
-	{
-		c->outdated = true;
+	if (!begin_rows(&scan, c, leaf))
 		return;
-	}
-	tk_make_readable(scan.table.relation);
-	executor = CreateExecutorState();
-	row_context = GetPerTupleExprContext(executor);
-	if (scan.table.filtered && (condition = find_filter(c->relid, leaf)) != NULL)
-		filter = ExecPrepareQual(list_make1(condition), executor);
-	scan.table.filtered = false;
-	scan.options.metadata_headers = false;
-
-	slot = row_context->ecxt_scantuple = table_slot_create(leaf, NULL);
+	slot = table_slot_create(leaf, NULL);
 	rows = tk_begin_table_scan(leaf, GetActiveSnapshot());
 	while (table_scan_getnextslot(rows, ForwardScanDirection, slot))
-	{
-		MemoryContext caller = MemoryContextSwitchTo(row_context->ecxt_per_tuple_memory);
-
-		CHECK_FOR_INTERRUPTS();
-		if (ExecQual(filter, row_context))
-			add_row(&scan, ExecFetchSlotHeapTuple(slot, false, NULL));
-		MemoryContextSwitchTo(caller);
-		ResetExprContext(row_context);
-		tk_count_progress(&tk_progress.rows_read);
-	}
+		filter_row(&scan, slot, "");
 	table_endscan(rows);
-	ExecDropSingleTupleTableSlot(slot);
-	FreeExecutorState(executor);
-	tk_check_reader();
+	end_rows(&scan, slot);
+}
+
+/* Notes whether a row keeps its key when this column of the ranges changes, and whether the topic shows that change. */
+static void
+note_moves(TkComparison *c, const TkTable *table, AttrNumber column)
+{
+	const TkRelation *relation = table->relation;
+	bool		is_shown = !tk_pipeline->options->skip_unchanged || c->request->repair;
+
+	for (int i = 0; i < relation->nkeys; i++)
+	{
+		if (table->attributes[relation->keys[i]] == column - 1)
+			return;
+	}
+	for (int i = 0; i < relation->ncolumns; i++)
+		is_shown |= table->attributes[i] == column - 1 && relation->columns[i].mask == NULL;
+	c->rows_move = true;
+	c->moves_unseen |= !is_shown || (c->operations & TK_OP_UPDATE) == 0;
+}
+
+/* A supplied row's number stands for its place, so that later reads by key keep the order of the source's index. */
+void
+tk_add_supplied_rows(TkComparison *c, Relation leaf, const TkSupplyKey *by, const List *rows, const List *keys)
+{
+	RowScan		scan;
+	TupleTableSlot *slot;
+
+	if (!begin_rows(&scan, c, leaf))
+		return;
+	c->outdated |= tk_find_obstacle(&scan.table, true) != NULL;
+	for (int i = 0; i < by->n && !c->outdated; i++)
+		note_moves(c, &scan.table, by->columns[i]);
+	slot = MakeSingleTupleTableSlot(RelationGetDescr(leaf), &TTSOpsHeapTuple);
+	for (int i = 0; i < list_length(rows) && !c->outdated; i++)
+	{
+		HeapTuple	row = list_nth(rows, i);
+
+		ItemPointerSet(&row->t_self, (BlockNumber) tk_progress.rows_read, FirstOffsetNumber);
+		filter_row(&scan, ExecStoreHeapTuple(row, slot, false), list_nth(keys, i));
+	}
+	end_rows(&scan, slot);
 }

@@ -43,6 +43,7 @@
 #include "verify/give_way.h"
 #include "verify/reading.h"
 #include "verify/rows.h"
+#include "verify/supplied_leaves.h"
 #include "verify/table.h"
 #include "verify/tenants.h"
 
@@ -76,29 +77,6 @@ deny_verdict(TkComparison *c, const char *reason)
 {
 	if (c->no_verdict == NULL)
 		c->no_verdict = MemoryContextStrdup(TopTransactionContext, reason);
-}
-
-/* Returns why the table's records can't be compared by key, or NULL. */
-static const char *
-find_obstacle(const TkTable *table, bool holds_rows)
-{
-	const TkRelation *relation = table->relation;
-
-	if (relation->outbox.routed || relation->missing_outbox != NULL)
-		return "the table is an outbox, whose rows are events";
-	if (((table->sent | table->unkeyed) & TK_OP_INSERT) == 0)
-		return "the pipeline sends no inserts of the table, and so none of its rows";
-	if (relation->topic[0] == '\0')
-		return "the table has no valid topic";
-	if (relation->missing_key != NULL)
-		return psprintf("key column \"%s\" is not sent", tk_shown(relation->missing_key));
-	if (relation->masked_key != NULL)
-		return psprintf("key column \"%s\" is masked, and not by a hash", tk_shown(relation->masked_key));
-	if (relation->misfit != NULL)
-		return psprintf("the table does not fit the options: %s", tk_shown(relation->misfit));
-	if (relation->nkeys == 0 && holds_rows)
-		return "the table has no key";
-	return NULL;
 }
 
 static int
@@ -179,7 +157,7 @@ describe_member(TkComparison *c, Relation member)
 	}
 	if (RelationGetRelid(member) == c->relid && table->relation->topic != NULL && table->relation->topic[0] != '\0')
 		c->topic = MemoryContextStrdup(TopTransactionContext, table->relation->topic);
-	if ((obstacle = find_obstacle(table, member->rd_rel->relkind == RELKIND_RELATION)) != NULL)
+	if ((obstacle = tk_find_obstacle(table, member->rd_rel->relkind == RELKIND_RELATION)) != NULL)
 	{
 		deny_verdict(c, obstacle);
 		return;
@@ -201,6 +179,7 @@ describe_member(TkComparison *c, Relation member)
 		if (tk_has_compression(member))
 			deny_verdict(c, "the hypertable has compression, which hides rows from the pipeline");
 		c->chosen_topic = tk_names_of_table(tk_pipeline->definition, c->relid, entry)->chosen && tag.field == NULL;
+		c->is_filtered = table->filtered;
 		c->by_partition = table->relation->partition_by.n > 0;
 		c->ncolumns = tk_choose_read_columns(tk_reader, table->relation);
 		if (tag.field != NULL && (obstacle = tk_describe_tenants(c, &tag)) != NULL)
@@ -340,7 +319,7 @@ note_topic(TkComparison *c)
 static void
 check_automatic_repair(const TkComparison *c)
 {
-	if (!c->request->automatic)
+	if (!c->request->automatic || tk_is_silent(c->request))
 		return;
 	SPI_connect();
 	tk_check_attempt();
@@ -350,13 +329,16 @@ check_automatic_repair(const TkComparison *c)
 void
 tk_describe_compared_table(TkComparison *c)
 {
+	List	   *members;
+
 	begin_step(c);
 	if (tk_finds_other_plugin())
 		deny_verdict(c, "another library takes the place of pgoutput, and may send rows of other tables as this one's");
 	note_warnings(c);
 	tk_tell_absent_from_null(tk_reader, (c->warned_kinds & REUSED_AND_MOVED) == REUSED_AND_MOVED);
-	if (describe_table(c) != NIL)
+	if ((members = describe_table(c)) != NIL)
 		note_topic(c);
+	(void) tk_set_supplied_apart(c, members);
 	PushActiveSnapshot(GetTransactionSnapshot());
 	check_automatic_repair(c);
 	PopActiveSnapshot();
@@ -374,14 +356,20 @@ load_protections(TkComparison *c)
 	SPI_finish();
 }
 
-void
-tk_read_compared_table(TkComparison *c)
+/*
+ * A copy has its rows only if it is stored both before and after the snapshot is taken.  Without "reads" the table is
+ * only checked.
+ */
+static void
+visit_stored_members(TkComparison *c, bool reads)
 {
 	List	   *members;
+	List	   *stored;
 	ListCell   *lc;
 
 	begin_step(c);
 	members = describe_table(c);
+	stored = reads ? tk_set_supplied_apart(c, members) : NIL;
 
 	/*
 	 * Lock first, then take the snapshot: a rewriting ALTER TABLE makes a table look empty to older snapshots.
@@ -391,7 +379,7 @@ tk_read_compared_table(TkComparison *c)
 	if (members != NIL && c->request->automatic && c->request->delete_stale)
 		load_protections(c);
 	TK_FAILPOINT(VERIFY_TABLE_LOCKED);
-	foreach(lc, members)
+	foreach(lc, tk_set_supplied_apart(c, stored))
 	{
 		Relation	member = table_open(lfirst_oid(lc), NoLock);
 
@@ -403,4 +391,16 @@ tk_read_compared_table(TkComparison *c)
 		find_unsent_child(c, members);
 	PopActiveSnapshot();
 	end_step();
+}
+
+/* The reads at the source may have seen DDL that the relay had not applied, so the checks are repeated after them. */
+void
+tk_read_compared_table(TkComparison *c)
+{
+	visit_stored_members(c, true);
+	c->outdated |= c->round == 0 && c->scans != NIL;
+	if (c->scans == NIL)
+		return;
+	tk_read_supplied_leaves(c);
+	visit_stored_members(c, false);
 }

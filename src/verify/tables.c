@@ -21,6 +21,7 @@
 #include "server/catalog/warnings.h"
 #include "server/runtime/clock.h"
 #include "server/runtime/entries.h"
+#include "server/runtime/source_scan.h"
 #include "server/runtime/verify_progress.h"
 #include "server/table/table_topic.h"
 #include "sql/api/snapshot_wait.h"
@@ -144,7 +145,8 @@ may_lack_rows(const TkComparison *c)
 static bool
 should_resend(TkComparison *c)
 {
-	return c->request->automatic && tk_may_attempt_resend() && c->blocks >= RESEND_BLOCKS &&
+	return c->request->automatic && !tk_is_silent(c->request) && tk_may_attempt_resend() &&
+		c->blocks >= RESEND_BLOCKS && c->scans == NIL &&
 		tk_pipeline->options->any_origin && (awaits_first_record(c) || tk_find_topic_end(c).partitions > 0);
 }
 
@@ -166,6 +168,11 @@ compare_table(TkComparison *c)
 	tk_end_items(c->items);
 	tk_end_items(c->lacking_rows);
 	tk_end_items(c->stale_records);
+	tk_end_items(c->suspect_rows);
+
+	/* The next comparison would have no verdict while a migration at the source keeps the table in doubt. */
+	if (c->outdated && c->scans != NIL && !c->request->automatic)
+		tk_source_scanner->await_doubts();
 }
 
 /*

@@ -56,7 +56,8 @@ tk_collect_applied(void)
 		known = known == NULL ? MemoryContextAlloc(TopMemoryContext, size) : repalloc(known, size);
 		capacity = (int) (size / sizeof(TkAppliedIds));
 	}
-	entry = tk_lock_relay_entry();
+	if ((entry = tk_lock_relay_entry()) == NULL)
+		ereport(ERROR, (errcode(ERRCODE_T_R_SERIALIZATION_FAILURE), errmsg("the relay's supervisor does not run")));
 	if (entry->applied.worker != worker || entry->applied.count - collected > TK_APPLIED_RING)
 	{
 		gaps++;

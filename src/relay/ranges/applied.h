@@ -13,7 +13,7 @@
 extern void tk_note_applied(TransactionId source_xid);
 
 /*
- * The other functions are for the supervisor, and "seen" is a pg_snapshot of the source.  The first one reads the
+ * The other functions are for a process that reads, and "seen" is a pg_snapshot of the source.  The first one reads the
  * worker's notes, and returns how many transactions are known.  The second one counts the times at which notes were
  * lost.
  */

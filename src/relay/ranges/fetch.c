@@ -12,6 +12,8 @@
 #include "access/tableam.h"
 #include "access/xlog.h"
 #include "executor/spi.h"
+#include "mb/pg_wchar.h"
+#include "nodes/makefuncs.h"
 #include "nodes/value.h"
 #include "utils/lsyscache.h"
 #include "utils/memutils.h"
@@ -244,7 +246,8 @@ void
 tk_parse_fetched_rows(Relation copy, List *columns, copy_data_source_cb read, TkTakeRow take, void *arg)
 {
 	Fetch		fetch = {.copy = copy};
-	CopyFromState input = BeginCopyFrom(NULL, copy, NULL, NULL, false, read, columns, NIL);
+	DefElem    *encoding = makeDefElem("encoding", (Node *) makeString(pstrdup(GetDatabaseEncodingName())), -1);
+	CopyFromState input = BeginCopyFrom(NULL, copy, NULL, NULL, false, read, columns, list_make1(encoding));
 	TupleTableSlot *slot = MakeSingleTupleTableSlot(RelationGetDescr(copy), &TTSOpsVirtual);
 	MemoryContext context = AllocSetContextCreate(CurrentMemoryContext, "relay row", ALLOCSET_DEFAULT_SIZES);
 	char	  **fields;

@@ -47,6 +47,7 @@ enum
 #define AHEAD_OF_ALL "FFFFFFFF/FFFFFFFF"
 
 static TkRead *fetching;
+static StringInfo received;
 
 void
 tk_watch_reads(void)
@@ -184,6 +185,42 @@ tk_read_rows(TkRead *read, Relation copy, int applied, TkTakeRow take, void *arg
 	PopActiveSnapshot();
 	tk_count_read_bytes(read->bytes, begun_us);
 	read->took_ms += (tk_now_us() - begun_us) / 1000;
+}
+
+StringInfo
+tk_receive_rows(TkRead *read)
+{
+	TkTextRows	begun = begin_read(read, PG_INT32_MAX);
+	int64		begun_us = tk_now_us();
+	StringInfo	text = makeStringInfo();
+	char		buffer[BLCKSZ];
+	int			len;
+
+	tk_forget_applied(read->seen);
+	tk_begin_source_copy(read->source, psprintf("COPY (%s) TO STDOUT; ROLLBACK", make_query(read, begun)));
+	while ((len = tk_read_source_copy(read->source, buffer, sizeof(buffer))) > 0)
+		appendBinaryStringInfo(text, buffer, len);
+	read->bytes = text->len;
+	tk_count_read_bytes(read->bytes, begun_us);
+	read->took_ms += (tk_now_us() - begun_us) / 1000;
+	return text;
+}
+
+static int
+read_received(void *buffer, int least, int most)
+{
+	int			len = Min(most, received->len - received->cursor);
+
+	memcpy(buffer, received->data + received->cursor, len);
+	received->cursor += len;
+	return len;
+}
+
+void
+tk_parse_received_rows(const TkRead *read, Relation copy, StringInfo text, TkTakeRow take, void *arg)
+{
+	received = text;
+	tk_parse_fetched_rows(copy, tk_list_fitting_columns(read), read_received, take, arg);
 }
 
 void

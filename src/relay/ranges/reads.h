@@ -51,6 +51,13 @@ extern void tk_fetch_rows(TkRead *read);
 extern void tk_read_rows(TkRead *read, Relation copy, int applied, TkTakeRow take, void *arg);
 
 /*
+ * The same in two halves, for another process than the supervisor.  Only the second half needs a lock on the copy.  The
+ * snapshot sees all that the relay had applied at tk_plan_read().
+ */
+extern StringInfo tk_receive_rows(TkRead *read);
+extern void tk_parse_received_rows(const TkRead *read, Relation copy, StringInfo text, TkTakeRow take, void *arg);
+
+/*
  * Returns the copy's columns.  Raises an error if the copy has a newer doubt, or if the read has other columns, as it
  * does until the stream brings a migration.
  */

@@ -13,6 +13,7 @@
 #include "utils/memutils.h"
 #include "utils/wait_event.h"
 
+#include "server/catalog/catalog.h"
 #include "server/failpoint.h"
 #include "server/runtime/clock.h"
 #include "server/runtime/mending.h"
@@ -28,6 +29,8 @@ typedef struct MendHeader
 	int			n;
 	Oid			table;
 	char		topic[TK_TOPIC_MAX + 1];
+	int			nwanted;		/* a request for no rows is followed by so many keys for tk_want_rows() */
+	TkSupplyKey wanted_by;
 } MendHeader;
 
 #define ITEMS_OF(header) ((char *) (header) + MAXALIGN(sizeof(MendHeader)))
@@ -240,6 +243,29 @@ copy_bytes(char *to, const char *from, size_t len)
 	return to + len;
 }
 
+void
+tk_mend_supplied_rows(TkPipelineEntry *entry, Oid leaf, const TkSupplyKey *key, const List *keys)
+{
+	TkMendRequest request = {TK_MEND_ROWS, begin_request(entry), 0};
+	Size		size = 0;
+	dsm_segment *segment;
+	MendHeader *header;
+	char	   *at;
+	const ListCell *lc;
+
+	foreach(lc, keys)
+		size += strlen(lfirst(lc)) + 1;
+	segment = create_segment(request.id, 0, size);
+	header = dsm_segment_address(segment);
+	header->table = leaf;
+	header->nwanted = list_length(keys);
+	header->wanted_by = *key;
+	at = ITEMS_OF(header);
+	foreach(lc, keys)
+		at = copy_bytes(at, lfirst(lc), strlen(lfirst(lc)) + 1);
+	(void) ask_worker(entry, &request, segment);
+}
+
 XLogRecPtr
 tk_mend_keys(TkPipelineEntry *entry, Oid table, const char *topic, const TkMendKey *keys, int n)
 {
@@ -349,9 +375,33 @@ tk_follow_mend_request(TkPipelineEntry *entry)
 	return taken;
 }
 
+static void
+store_wanted_keys(int32 pipeline_id, const MendHeader *header)
+{
+	MemoryContext caller = CurrentMemoryContext;
+	char	   *key = ITEMS_OF(header);
+
+	if (header->nwanted == 0)
+		return;
+	tk_transaction_begin();
+	for (int left = tk_is_supplied(header->table) ? header->nwanted : 0; left > 0; left -= TK_WANTED_BATCH)
+	{
+		List	   *keys = NIL;
+
+		for (; list_length(keys) < Min(left, TK_WANTED_BATCH); key += strlen(key) + 1)
+			keys = lappend(keys, key);
+		tk_want_rows(pipeline_id, header->table, &header->wanted_by, keys);
+	}
+	tk_transaction_commit();
+	MemoryContextSwitchTo(caller);
+	tk_supply_wanted_hook();
+}
+
 void
 tk_post_mend_answer(TkPipelineEntry *entry, XLogRecPtr position, TkMendTally tally)
 {
+	if (load.rows != NULL)
+		store_wanted_keys(entry->pipeline_id, dsm_segment_address(attached));
 	LWLockAcquire(tk_shared->lock, LW_EXCLUSIVE);
 	if (entry->mending.request.id == taken.id)
 	{

@@ -2,7 +2,7 @@
  * mending.h
  *	  The process of kafka.repair() hands rows and stale keys to the pipeline's worker.
  *
- * Only one process at a time may call the first three functions for a pipeline.  It must hold no lock or snapshot,
+ * Only one process at a time may call the first four functions for a pipeline.  It must hold no lock or snapshot,
  * because they wait for the worker while they serve interrupts.  They raise an error if the pipeline is paused, stopped
  * or dropped.  What the worker can't do at once, or loses by a restart, is left out: the caller compares again, and
  * finds it.
@@ -15,6 +15,7 @@
 #include "access/transam.h"
 #include "storage/itemptr.h"
 
+#include "server/catalog/supplied.h"
 #include "server/change_id.h"
 #include "server/runtime/registry.h"
 
@@ -48,6 +49,9 @@ typedef struct TkMendKey
  * to the tally.
  */
 extern XLogRecPtr tk_mend_rows(TkPipelineEntry *entry, const TkMendRow *rows, int n, TkMendTally *tally);
+
+/* Has the worker call tk_want_rows(), for a process that can't commit. */
+extern void tk_mend_supplied_rows(TkPipelineEntry *entry, Oid leaf, const TkSupplyKey *key, const List *keys);
 
 /*
  * Asks the worker to send nothing after some position, and returns that.  The hold ends by tk_mend_keys(), by the end
@@ -101,7 +105,7 @@ extern const TkMendLoad *const tk_mend_load;
 /* Returns what is asked of this process now.  A request that an earlier worker has taken is not. */
 extern TkMendRequest tk_follow_mend_request(TkPipelineEntry *entry);
 
-/* Answers that request, if it is still posted. */
+/* Answers that request, if it is still posted.  To be called outside a transaction. */
 extern void tk_post_mend_answer(TkPipelineEntry *entry, XLogRecPtr position, TkMendTally tally);
 
 #endif							/* TK_MENDING_H */

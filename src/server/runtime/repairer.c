@@ -46,8 +46,8 @@ tk_is_worker_slot_wanted(void)
 	return false;
 }
 
-static void
-start_repairer(const TkPipelineEntry *entry)
+void
+tk_start_repairer(const TkPipelineEntry *entry)
 {
 	static bool lacked_slot = false;
 	Assignment	assignment = {entry->database, entry->catalog, entry->pipeline_id};
@@ -84,7 +84,7 @@ tk_tend_repairer(TkPipelineEntry *entry)
 	LWLockAcquire(tk_shared->lock, LW_EXCLUSIVE);
 	entry->repairer_due_us = 0;
 	LWLockRelease(tk_shared->lock);
-	start_repairer(entry);
+	tk_start_repairer(entry);
 }
 
 static void

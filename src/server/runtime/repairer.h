@@ -12,6 +12,9 @@
 /* For the pipeline's worker: starts a repairer if one may be needed.  It neither waits nor fails. */
 extern void tk_tend_repairer(TkPipelineEntry *entry);
 
+/* Starts a repairer now.  It ends at once if the pipeline has another one. */
+extern void tk_start_repairer(const TkPipelineEntry *entry);
+
 /*
  * Makes this process the only repairer of the pipeline that it was started for, and fills in the request.  Returns
  * false if there is another one, or if the pipeline is gone.

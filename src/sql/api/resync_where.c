@@ -32,6 +32,7 @@
 #include "server/table/leaves.h"
 #include "sql/api/development.h"
 #include "sql/api/functions.h"
+#include "sql/api/resync_supplied.h"
 #include "sql/tables/checks.h"
 #include "sql/tables/filter.h"
 #include "sql/tables/resync.h"
@@ -49,6 +50,7 @@ typedef struct Resync
 	const TkDefinition *d;
 	Oid			relid;
 	List	   *leaves;			/* the set of the tables whose rows may be sent */
+	List	   *supplied;		/* those that a relay doesn't store, which "leaves" then lacks */
 	Tuplestorestate *matches;	/* it outlasts transactions, and so must be ended after an error too */
 	TupleTableSlot *slot;
 } Resync;
@@ -69,6 +71,20 @@ find_leaves(FunctionCallInfo fcinfo, const TkDefinition *d)
 				 errhint("Insert the events again.")));
 	tk_end_privileged(&saved);
 	return leaves;
+}
+
+static void
+set_supplied_apart(Resync *resync)
+{
+	ListCell   *lc;
+
+	foreach(lc, resync->leaves)
+	{
+		if (!tk_is_supplied(lfirst_oid(lc)))
+			continue;
+		resync->supplied = lappend_oid(resync->supplied, lfirst_oid(lc));
+		resync->leaves = foreach_delete_current(resync->leaves, lc);
+	}
 }
 
 /* The position of a syntax error is one in the condition, and not in the CALL. */
@@ -115,8 +131,15 @@ find_matches(Resync *resync, const char *condition)
 
 	SetTuplestoreDestReceiverParams(options.dest, resync->matches, CurrentMemoryContext, false,
 									resync->slot->tts_tupleDescriptor, "the table was replaced during the call");
+	set_supplied_apart(resync);
 	if (SPI_execute_extended(query, &options) < 0)
 		elog(ERROR, "could not run \"%s\"", query);
+	if (!tk_has_supplied_tables())
+		return;
+
+	/* A relay may have stopped to store a leaf just before the query. */
+	set_supplied_apart(resync);
+	tk_refuse_supplied_subqueries(resync->relid, condition);
 }
 
 /* Returns false after the last one.  The query also has the rows of children that aren't sent as this table. */
@@ -196,7 +219,7 @@ claim_pipeline(const Resync *resync)
 }
 
 static void
-send_matches(Resync *resync)
+send_matches(Resync *resync, const char *condition)
 {
 	const TkDefinition *d = resync->d;
 	TkMendRow  *rows = palloc(TK_MEND_BATCH * sizeof(TkMendRow));
@@ -220,6 +243,8 @@ send_matches(Resync *resync)
 		send_batch(d->name, rows, n);
 		count += n;
 	}
+	if (resync->supplied != NIL)
+		count += tk_resync_supplied(d, resync->relid, resync->supplied, condition);
 	ereport(NOTICE,
 			(errmsg("pipeline \"%s\": matching rows of table %s: " INT64_FORMAT, d->name,
 					tk_qualified_name(resync->relid), count)));
@@ -252,19 +277,23 @@ tk_resync_where(PG_FUNCTION_ARGS)
 	check_condition(condition);
 	resync.relid = PG_GETARG_OID(1);
 	LockRelationOid(resync.relid, AccessShareLock);
-	resync.leaves = find_leaves(fcinfo, resync.d);
+	(void) find_leaves(fcinfo, resync.d);
 	resync.slot = MakeSingleTupleTableSlot(describe_matches(), &TTSOpsMinimalTuple);
 	resync.matches = tuplestore_begin_heap(false, true, work_mem);
 	PG_TRY();
 	{
 		bool		sends = !tk_is_development_only();
 
+		/* The claim may wait for a repair, that for a relay's stream, and the stream for our lock. */
+		tk_spi_commit();
 		if (sends)
 			claim_pipeline(&resync);
+		LockRelationOid(resync.relid, AccessShareLock);
+		resync.leaves = find_leaves(fcinfo, resync.d);
 		find_matches(&resync, condition);
 		tk_spi_commit();
 		if (sends)
-			send_matches(&resync);
+			send_matches(&resync, condition);
 	}
 	PG_FINALLY();
 	{

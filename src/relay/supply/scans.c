@@ -1,0 +1,381 @@
+/*
+ * scans.c
+ *	  Reads a supplied table at the source, in a verifier or in a session that calls kafka.resync_where().
+ *
+ * The copy is locked only when the text of a read has arrived.  So a migration in the stream never waits for the source
+ * or for max_read_rate.  One process scans at a time, so callers can't use up the connections of the relay's role.
+ */
+#include "postgres.h"
+
+#include "access/htup_details.h"
+#include "access/table.h"
+#include "catalog/pg_subscription.h"
+#include "miscadmin.h"
+#include "postmaster/interrupt.h"
+#include "storage/lmgr.h"
+#include "storage/proc.h"
+#include "utils/guc.h"
+#include "utils/memutils.h"
+#include "utils/snapmgr.h"
+
+#include "relay/entry.h"
+#include "relay/ranges/applied.h"
+#include "relay/ranges/reader.h"
+#include "relay/supply/scans.h"
+#include "relay/trouble.h"
+#include "relay/waits.h"
+#include "server/catalog/catalog.h"
+#include "server/failpoint.h"
+#include "server/runtime/clock.h"
+#include "server/runtime/read_rate.h"
+#include "server/runtime/source_scan.h"
+#include "server/subtransaction.h"
+
+#define FIRST_ROWS 64
+#define MOST_ROWS 50000
+#define MOST_BYTES (4 * 1024 * 1024)
+
+/* A read that keeps failing is given up after this time.  Without a lock_timeout, locks are awaited for any time. */
+#define PATIENCE_MS 60000
+#define RETRY_MS TK_PAUSE(500)
+
+/* The texts are JSON. */
+typedef struct TkScanCursor
+{
+	char	   *plan;
+	char	   *source_key;
+	char	   *place;			/* "after" and "until" of the next request */
+	int64		gaps;
+	int			limit;
+} TkScanCursor;
+
+typedef struct Step
+{
+	TkSourceScan *scan;
+	TkTakeRows	take;			/* NULL: the step only plans */
+	void	   *arg;
+	const List *asked;			/* NIL: the step reads a range */
+	int			answered;
+	bool		must_plan;
+	bool		is_taking;		/* an error is the caller's own */
+	bool		is_full;
+	MemoryContext context;
+	List	   *rows;
+} Step;
+
+/* A session may have other values, with which it would misread rows or misprint keys. */
+static const char *const pinned[][2] = {
+	{"datestyle", "ISO, YMD"}, {"intervalstyle", "postgres"}, {"extra_float_digits", "3"}, {"lc_monetary", "C"},
+	{"array_nulls", "on"}, {"xmloption", "content"}, {"search_path", "pg_catalog, pg_temp"}
+};
+
+static MemoryContext context;
+static TkSource *source;		/* NULL: none yet */
+static LOCKTAG turn;
+
+static void
+nap(long ms)
+{
+	InvalidateCatalogSnapshot();
+	tk_relay_nap(ms);
+	if (!ConfigReloadPending)
+		return;
+	ConfigReloadPending = false;
+	ProcessConfigFile(PGC_SIGHUP);
+}
+
+static void
+begin_scans(void)
+{
+	SET_LOCKTAG_OBJECT(turn, MyDatabaseId, SubscriptionRelationId, InvalidOid, 0);
+	while (LockAcquire(&turn, ExclusiveLock, true, true) == LOCKACQUIRE_NOT_AVAIL)
+		nap(TK_TICK_MS);
+	context = AllocSetContextCreate(CurrentMemoryContext, "relay scans", ALLOCSET_DEFAULT_SIZES);
+	source = NULL;
+}
+
+static void
+end_scans(void)
+{
+	MemoryContextDelete(context);
+	LockRelease(&turn, ExclusiveLock, true);
+}
+
+static const char *
+check_scan(TkSourceScan *scan)
+{
+	const TkRow *copy = tk_find_row("relay_table", TK_CELLS(TK_CELL("table", ObjectIdGetDatum(scan->leaf))));
+
+	if (copy != NULL && !scan->is_planned)
+		scan->doubts = DatumGetInt64(tk_get_value(copy, "doubts"));
+	scan->is_outdated |= copy == NULL || !DatumGetBool(tk_get_value(copy, "is_supplied")) ||
+		!tk_is_null(copy, "doubt") || !tk_is_null(copy, "obstacle") ||
+		scan->doubts != DatumGetInt64(tk_get_value(copy, "doubts"));
+	return scan->is_outdated ? NULL : tk_get_text(copy, "failure");
+}
+
+static void
+keep_text(char **kept, const char *text)
+{
+	if (*kept != NULL)
+		pfree(*kept);
+	*kept = text != NULL ? MemoryContextStrdup(context, text) : NULL;
+}
+
+static TkRead
+prepare_read(const TkSourceScan *scan)
+{
+	const TkRelay *relay = tk_load_relay();
+	List	   *copies = relay != NULL ? tk_list_readable(relay, psprintf("\"table\" = %u::oid", scan->leaf)) : NIL;
+	TkRead		read = {.plan = scan->cursor->plan,.gaps = scan->cursor->gaps};
+	MemoryContext caller;
+
+	if (copies == NIL || relay->conninfo == NULL)
+		tk_raise_changed();
+	caller = MemoryContextSwitchTo(context);
+	if (!tk_is_source_open(source))
+		source = tk_connect_source(relay->conninfo, false, NULL);
+	MemoryContextSwitchTo(caller);
+	read.doubt = linitial(copies);
+	read.source = source;
+	return read;
+}
+
+/* The cursor holds only for the order of one index. */
+static void
+make_plan(TkSourceScan *scan, TkRead *read)
+{
+	TkScanCursor *cursor = scan->cursor;
+	const char *writer = tk_plan_read(read, cursor->source_key, NULL);
+	TkSupplyKey key = {0};
+	TkTextRows	found;
+
+	if (writer != NULL)
+		ereport(ERROR,
+				(errcode(ERRCODE_LOCK_NOT_AVAILABLE),
+				 errmsg("a read of table %s waits for %s at the source", tk_qualified_name(scan->leaf), writer)));
+	found = tk_relay_query("SELECT array_to_string(kafka.relay_map_key($1::oid, p -> 'key'), ' '), p -> 'key', "
+						   "p -> 'rows', coalesce($3::jsonb, kafka.relay_request_bounds(p, NULL)), "
+						   "coalesce(p -> 'key', 'null') <> $4::jsonb FROM (VALUES ($2::jsonb)) v (p)",
+						   TK_ARGS(read->doubt->copy_oid, read->plan, cursor->place, cursor->source_key));
+	for (char *next = tk_text_at(found, 0, 0); next != NULL && *next != '\0' && key.n < INDEX_MAX_KEYS;)
+		key.columns[key.n++] = (AttrNumber) strtol(next, &next, 10);
+	scan->is_outdated |= tk_bool_at(found, 0, 4) || (scan->is_planned && memcmp(&key, &scan->key, sizeof(key)) != 0);
+	scan->is_planned = true;
+	scan->key = key;
+	scan->rows = tk_int_at(found, 0, 2);
+	keep_text(&cursor->plan, read->plan);
+	keep_text(&cursor->source_key, tk_text_at(found, 0, 1));
+	keep_text(&cursor->place, tk_text_at(found, 0, 3));
+	cursor->gaps = read->gaps;
+}
+
+static void
+make_request(const Step *step, TkRead *read)
+{
+	const TkScanCursor *cursor = step->scan->cursor;
+	StringInfo	keys = makeStringInfo();
+
+	for (int i = step->answered; i < Min(step->answered + cursor->limit, list_length(step->asked)); i++)
+		appendStringInfo(keys, "%c%s", keys->len == 0 ? '{' : ',', (const char *) list_nth(step->asked, i));
+	read->asked = keys->len > 0 ? psprintf("%s}", keys->data) : NULL;
+	read->request = tk_text_at(tk_relay_query("SELECT jsonb_build_object('key', $1::jsonb, 'limit', $2::integer, "
+											  "'rows', true) || $3::jsonb",
+											  TK_ARGS(cursor->source_key, psprintf("%d", cursor->limit),
+													  keys->len > 0 ? "{}" : cursor->place)), 0, 0);
+}
+
+static void
+keep_row(HeapTuple row, void *arg)
+{
+	Step	   *step = (Step *) arg;
+	MemoryContext caller = MemoryContextSwitchTo(step->context);
+
+	step->rows = lappend(step->rows, heap_copytuple(row));
+	MemoryContextSwitchTo(caller);
+}
+
+/* Sets step->rows, and returns their keys. */
+static List *
+parse_rows(Step *step, const TkRead *read, Relation copy, StringInfo text)
+{
+	int			level = NewGUCNestLevel();
+	List	   *keys = NIL;
+	ListCell   *lc;
+
+	for (int i = 0; i < (int) lengthof(pinned); i++)
+		(void) set_config_option(pinned[i][0], pinned[i][1], PGC_USERSET, PGC_S_SESSION, GUC_ACTION_SAVE, true, 0, false);
+	step->rows = NIL;
+	tk_parse_received_rows(read, copy, text, keep_row, step);
+	foreach(lc, step->rows)
+	{
+		keys = lappend(keys, tk_print_supply_key(copy, &step->scan->key, lfirst(lc)));
+		if (llast(keys) == NULL)
+			tk_raise_changed();
+	}
+	AtEOXact_GUC(true, level);
+	return keys;
+}
+
+static void
+move_cursor(Step *step, const TkRead *read, const List *keys)
+{
+	TkScanCursor *cursor = step->scan->cursor;
+	double		factor = Min((double) TK_STEP_MS / (double) Max(read->took_ms, 1),
+							 (double) tk_limit_read_bytes(MOST_BYTES) / (double) Max(read->bytes, 1));
+
+	step->answered += cursor->limit;
+	step->is_full = step->asked != NIL ? step->answered <= list_length(step->asked) : list_length(keys) >= cursor->limit;
+	if (step->is_full || factor < 1)
+		cursor->limit = Min((int) (cursor->limit * Min(factor, 8)) + 1, MOST_ROWS);
+	if (step->is_full && step->asked == NIL)
+		keep_text(&cursor->place,
+				  tk_text_at(tk_relay_query("SELECT jsonb_strip_nulls(jsonb_build_object('after', $2::text[], 'until', "
+											"kafka.relay_keep_bounds($1::jsonb || jsonb_build_object('last', $2::text[]))))",
+											TK_ARGS(read->request, llast(keys))), 0, 0));
+}
+
+/* The locks are not awaited, because a deadlock could end the apply worker. */
+static void
+read_rows(Step *step, TkRead *read)
+{
+	StringInfo	text;
+	Relation	copy;
+	List	   *keys;
+
+	make_request(step, read);
+	InvalidateCatalogSnapshot();
+	text = tk_receive_rows(read);
+	if (!ConditionalLockRelationOid(step->scan->root, AccessShareLock) ||
+		!ConditionalLockRelationOid(step->scan->leaf, AccessShareLock) ||
+		(copy = try_table_open(step->scan->leaf, NoLock)) == NULL)
+		tk_raise_changed();
+	PushActiveSnapshot(GetTransactionSnapshot());
+	keys = parse_rows(step, read, copy, text);
+	step->is_taking = true;
+	if (keys != NIL)
+		step->take(copy, step->rows, keys, step->arg);
+	MemoryContextSwitchTo(step->context);
+	PopActiveSnapshot();
+	table_close(copy, NoLock);
+	move_cursor(step, read, keys);
+}
+
+/* Returns false, so that the locks are released. */
+static bool
+attempt_step(void *arg)
+{
+	Step	   *step = (Step *) arg;
+	TkRead		read;
+
+	(void) check_scan(step->scan);
+	if (step->scan->is_outdated)
+		return false;
+	read = prepare_read(step->scan);
+	if (step->must_plan)
+		make_plan(step->scan, &read);
+	if (step->take != NULL && !step->scan->is_outdated)
+		read_rows(step, &read);
+	return false;
+}
+
+/* The error may quote a value that a mask hides. */
+pg_noreturn static void
+give_up(const Step *step, ErrorData *error)
+{
+	if (step->is_taking || ERRCODE_TO_CATEGORY(error->sqlerrcode) != ERRCODE_DATA_EXCEPTION)
+		ReThrowError(error);
+	ereport(ERROR,
+			(errcode(error->sqlerrcode),
+			 errmsg("a value of table %s at the source does not fit its column", tk_qualified_name(step->scan->leaf))));
+}
+
+/* Any error may come from a migration that the stream has not brought yet, so each gets a second attempt. */
+static void
+prepare_retry(Step *step, ErrorData *error, int failures, int64 deadline)
+{
+	int			code = error->sqlerrcode;
+	bool		is_locked = code == ERRCODE_LOCK_NOT_AVAILABLE;
+
+	if (step->is_taking || (failures > 2 && !is_locked && !tk_is_passing_error(code)) ||
+		(tk_ms_until(deadline) == 0 && (!is_locked || LockTimeout > 0)))
+		give_up(step, error);
+	if (source != NULL && (is_locked || code == ERRCODE_T_R_SERIALIZATION_FAILURE))
+		tk_abort_at_source(source);
+	else if (source != NULL)
+		tk_close_source(source);
+	if (code == ERRCODE_OPERATOR_INTERVENTION)
+		step->scan->cursor->limit = step->scan->cursor->limit / 4 + 1;
+	nap(RETRY_MS);
+	if (!is_locked)
+		tk_await_applied(failures > 1);
+	step->must_plan = true;
+}
+
+static void
+make_step(Step *step)
+{
+	MemoryContext caller = CurrentMemoryContext;
+	ErrorData  *error;
+	int64		deadline;
+	int			failures = 0;
+
+	do
+		nap(Min(tk_await_read_rate(), TK_TICK_MS));
+	while (tk_await_read_rate() > 0);
+	deadline = tk_deadline_in(PATIENCE_MS);
+	step->context = AllocSetContextCreate(context, "relay scan", ALLOCSET_DEFAULT_SIZES);
+	MemoryContextSwitchTo(step->context);
+	while ((error = tk_try_subtransaction(attempt_step, step)) != NULL)
+	{
+		prepare_retry(step, error, ++failures, deadline);
+		MemoryContextReset(step->context);
+	}
+	step->must_plan = step->is_taking = false;
+	MemoryContextSwitchTo(caller);
+	MemoryContextDelete(step->context);
+}
+
+static void
+plan_scan(TkSourceScan *scan)
+{
+	Step		step = {.scan = scan,.must_plan = true};
+
+	scan->cursor = MemoryContextAllocZero(context, sizeof(TkScanCursor));
+	scan->cursor->limit = FIRST_ROWS;
+	make_step(&step);
+}
+
+static bool
+read_range(TkSourceScan *scan, TkTakeRows take, void *arg)
+{
+	Step		step = {.scan = scan,.take = take,.arg = arg};
+
+	make_step(&step);
+	return step.is_full;
+}
+
+static void
+read_keys(TkSourceScan *scan, const List *keys, TkTakeRows take, void *arg)
+{
+	Step		step = {.scan = scan,.take = take,.arg = arg,.asked = keys};
+
+	while (step.answered < list_length(keys) && !scan->is_outdated)
+		make_step(&step);
+}
+
+static void
+await_stream(void)
+{
+	tk_await_applied(false);
+}
+
+void
+tk_source_scans_init(void)
+{
+	static const TkSourceScanner scanner = {
+		begin_scans, end_scans, plan_scan, read_range, read_keys, await_stream, tk_await_doubts, check_scan
+	};
+
+	tk_source_scanner = &scanner;
+}

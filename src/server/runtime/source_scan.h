@@ -1,0 +1,63 @@
+/*
+ * source_scan.h
+ *	  Reads the rows of a supplied table at a relay's source, for the layers below the relay.
+ *
+ * relay/supply/scans.c has the functions.  They need a transaction, and check no privileges.  The caller must not have
+ * locked the table, because they wait for the stream, which may have to alter it.
+ */
+#ifndef TK_SOURCE_SCAN_H
+#define TK_SOURCE_SCAN_H
+
+#include "postgres.h"
+
+#include "server/catalog/supplied.h"
+
+typedef struct TkSourceScan
+{
+	Oid			root;			/* is locked together with the leaf */
+	Oid			leaf;
+
+	/* The first call of plan() sets these. */
+	TkSupplyKey key;			/* without columns if the table has no ranges */
+	int64		rows;			/* the source's estimate */
+	int64		doubts;
+	bool		is_planned;
+
+	/* The table has left, or has got another key, mode or doubt.  Nothing more is read. */
+	bool		is_outdated;
+	struct TkScanCursor *cursor;	/* valid from plan() until disconnect() */
+} TkSourceScan;
+
+/*
+ * Gets the rows (HeapTuple) of a read, and their keys for tk_want_rows().  It runs with an active snapshot, in a
+ * subtransaction that is rolled back, and in memory that is freed.
+ */
+typedef void (*TkTakeRows) (Relation leaf, const List *rows, const List *keys, void *arg);
+
+typedef struct TkSourceScanner
+{
+	/* Waits until no other process scans.  Without disconnect() an error must follow, which frees the current memory. */
+	void		(*connect) (void);
+	void		(*disconnect) (void);
+
+	/* Begins at the first range.  All later reads see each transaction that the relay has applied by now. */
+	void		(*plan) (TkSourceScan *scan);
+
+	/* Returns false after the last range.  Each row comes once, if it exists and keeps its key all the time. */
+	bool		(*read_range) (TkSourceScan *scan, TkTakeRows take, void *arg);
+	void		(*read_keys) (TkSourceScan *scan, const List *keys, TkTakeRows take, void *arg);
+
+	/* The rest needs no connection.  This waits until the relay has applied all that the reads have seen. */
+	void		(*await_stream) (void);
+	void		(*await_doubts) (void);
+
+	/* May set is_outdated.  Returns why the relay fails to supply wanted rows, or NULL. */
+	const char *(*check) (TkSourceScan *scan);
+} TkSourceScanner;
+
+extern const TkSourceScanner *tk_source_scanner;
+
+/* Says why a table without ranges can't be scanned. */
+extern char *tk_explain_lack_of_ranges(Oid leaf);
+
+#endif							/* TK_SOURCE_SCAN_H */

@@ -1,0 +1,214 @@
+/*
+ * silent.c
+ *	  Finds out whether a new file of a table that a relay doesn't store has other rows than the old one.
+ *
+ * The relay can't tell VACUUM FULL from ALTER ... TYPE ... USING with the same type, and only the topic has the old rows.
+ * So the repairer compares the two, also without the option auto_repair.  It sends nothing, and stores no result.  A
+ * request stays in kafka.relay_comparison until the transaction that draws the conclusion.
+ */
+#include "postgres.h"
+
+#include "miscadmin.h"
+
+#include "protocol/pipeline.h"
+#include "server/catalog/members.h"
+#include "server/catalog/relay_copies.h"
+#include "server/catalog/snapshot_request.h"
+#include "server/catalog/warnings.h"
+#include "server/failpoint.h"
+#include "server/oids.h"
+#include "server/runtime/clock.h"
+#include "server/runtime/entries.h"
+#include "server/runtime/repairer.h"
+#include "server/runtime/table_changes.h"
+#include "server/table/leaves.h"
+#include "server/table/relatives.h"
+#include "sql/tables/sent.h"
+#include "verify/comparison.h"
+#include "verify/silent.h"
+
+#define REQUESTS "relay_comparison"
+#define START_MS TK_PAUSE(5000)
+
+/* A comparison that is interrupted so often counts as failed. */
+#define ATTEMPTS_MAX 10
+
+#define LEAF_OF(request) DatumGetObjectId(tk_get_value(request, "table"))
+#define ATTEMPTS_OF(request) DatumGetInt32(tk_get_value(request, "attempts"))
+
+/* Returns the tables (TkSentTable) as which pipelines send the leaf's rows. */
+static List *
+find_senders(Oid leaf)
+{
+	List	   *senders = tk_find_sent_by_any(tk_tables_above(list_make1_oid(leaf)));
+	ListCell   *lc;
+
+	foreach(lc, senders)
+	{
+		if (!tk_sends_rows_of(lfirst(lc), leaf) || ((const TkSentTable *) lfirst(lc))->entry->outbox)
+			senders = foreach_delete_current(senders, lc);
+	}
+	return senders;
+}
+
+void
+tk_request_silent_comparison(Oid relid)
+{
+	Privileged	saved;
+	ListCell   *lc;
+
+	tk_begin_section(&saved);
+	foreach(lc, find_senders(relid))
+		tk_insert_row(REQUESTS, TK_CELLS(TK_OF_PIPELINE(((const TkSentTable *) lfirst(lc))->d->pipeline_id),
+										 TK_CELL("table", ObjectIdGetDatum(relid)), TK_CELL("attempts", Int32GetDatum(0))));
+	tk_end_section(&saved);
+}
+
+void
+tk_start_silent_comparisons(void)
+{
+	static int64 earliest_us = 0;
+	List	   *pipelines = NIL;
+	ListCell   *lc;
+
+	if (tk_now_us() < earliest_us || !OidIsValid(tk_own_table(REQUESTS)))
+		return;
+	foreach(lc, tk_find_rows(REQUESTS, NULL))
+	{
+		int32		id = DatumGetInt32(tk_get_value(lfirst(lc), "pipeline_id"));
+
+		if (list_member_int(pipelines, id) || tk_find_row("pipeline", TK_CELLS(TK_OF_PIPELINE(id))) != NULL)
+			pipelines = list_append_unique_int(pipelines, id);
+		else
+			(void) tk_delete_row(lfirst(lc));
+		earliest_us = tk_deadline_in(START_MS);
+	}
+	foreach(lc, pipelines != NIL ? tk_copy_entries(MyDatabaseId) : NIL)
+	{
+		const TkEntryCopy *pipeline = lfirst(lc);
+
+		if (list_member_int(pipelines, pipeline->pipeline_id) && pipeline->state == TK_STATE_RUNNING &&
+			pipeline->entry->repairer == 0)
+			tk_start_repairer(pipeline->entry);
+	}
+}
+
+static Oid
+find_sent_table(int32 pipeline_id, Oid leaf)
+{
+	ListCell   *lc;
+
+	foreach(lc, find_senders(leaf))
+	{
+		if (((const TkSentTable *) lfirst(lc))->d->pipeline_id == pipeline_id)
+			return ((const TkSentTable *) lfirst(lc))->relid;
+	}
+	return InvalidOid;
+}
+
+static bool
+is_in_doubt(Oid relid)
+{
+	return tk_has_doubted_copy(tk_tables_below(list_make1_oid(relid)));
+}
+
+List *
+tk_list_silent_comparisons(int32 pipeline_id)
+{
+	List	   *tables = NIL;
+	ListCell   *lc;
+
+	if (!OidIsValid(tk_own_table(REQUESTS)))
+		return NIL;
+	foreach(lc, tk_find_rows(REQUESTS, TK_CELLS(TK_OF_PIPELINE(pipeline_id))))
+	{
+		Oid			relid = find_sent_table(pipeline_id, LEAF_OF(lfirst(lc)));
+
+		if (OidIsValid(relid))
+			tables = lappend_oid(tables, relid);
+		else
+			(void) tk_delete_row(lfirst(lc));
+	}
+	return tk_make_oid_set(tables);
+}
+
+static List *
+find_requests(Oid relid)
+{
+	List	   *leaves = tk_tables_below(list_make1_oid(relid));
+	int32		pipeline_id = tk_pipeline->definition->pipeline_id;
+	List	   *requests = tk_find_rows(REQUESTS, TK_CELLS(TK_OF_PIPELINE(pipeline_id)));
+	ListCell   *lc;
+
+	foreach(lc, requests)
+	{
+		if (!tk_oid_set_has(leaves, LEAF_OF(lfirst(lc))) || find_sent_table(pipeline_id, LEAF_OF(lfirst(lc))) != relid)
+			requests = foreach_delete_current(requests, lc);
+	}
+	return requests;
+}
+
+/* Ends the requests from before the comparison.  what: NULL if the topic is right. */
+static void
+conclude(Oid relid, bool has_stale_keys, const char *what)
+{
+	TkWarning	warning = {.kind = has_stale_keys ? TK_WARNING_SKIPPED : TK_WARNING_ROWS_MISSING,.table = relid};
+	bool		resyncs = tk_pipeline->options->resync_after_rewrite;
+	List	   *leaves = NIL;
+	ListCell   *lc;
+
+	foreach(lc, find_requests(relid))
+	{
+		if (ATTEMPTS_OF(lfirst(lc)) > 0 && tk_delete_row(lfirst(lc)))
+			leaves = lappend_oid(leaves, LEAF_OF(lfirst(lc)));
+	}
+	if (what == NULL || (leaves = tk_make_oid_set(leaves)) == NIL)
+		return;
+	warning.loses_no_rows = true;
+	warning.members = has_stale_keys ? NIL : leaves;
+	warning.reason = psprintf("table %s has got a new file at the source, and its topic %s", tk_qualified_name(relid), what);
+	if (resyncs)
+		tk_request_later(tk_pipeline->definition, leaves, TK_REQUEST_COPY, TK_REPEAT_REWRITE);
+	if (has_stale_keys || !resyncs)
+		tk_warn(tk_pipeline->definition, &warning);
+	tk_note_table_change();
+}
+
+void
+tk_fail_silent_comparison(Oid relid, const char *why)
+{
+	conclude(relid, false, psprintf("may lack rows or values, because it could not be compared: %s", why));
+}
+
+bool
+tk_begin_silent_comparison(Oid relid)
+{
+	int			attempts = 0;
+	ListCell   *lc;
+
+	foreach(lc, find_requests(relid))
+	{
+		attempts = Max(attempts, ATTEMPTS_OF(lfirst(lc)) + 1);
+		(void) tk_update_row(lfirst(lc), TK_CELLS(TK_CELL("attempts", Int32GetDatum(attempts))));
+	}
+	if (attempts > ATTEMPTS_MAX)
+		tk_fail_silent_comparison(relid, "each attempt was interrupted, or the relay had doubts about the table");
+	return attempts > 0 && attempts <= ATTEMPTS_MAX;
+}
+
+/* Rows that the pipeline was not to send, and keys that were meant to stay, say nothing about the new file. */
+void
+tk_end_silent_comparison(const TkComparison *c)
+{
+	const int64 *keys = c->found.keys;
+	bool		lacks_rows = keys[TK_FOUND_DIFFERENT] > 0 || (keys[TK_FOUND_MISSING] > 0 && tk_pipeline->options->snapshot);
+
+	if (c->outdated || is_in_doubt(c->relid))
+		return;
+	if (c->no_verdict != NULL)
+		tk_fail_silent_comparison(c->relid, c->no_verdict);
+	else if (keys[TK_FOUND_STALE] > 0 && (c->operations & TK_OP_DELETE) != 0 && (lacks_rows || c->seen_kept_keys == NIL))
+		conclude(c->relid, true, "lacks deletes, and maybe rows or values");
+	else
+		conclude(c->relid, false, lacks_rows ? "lacks rows or values" : NULL);
+}

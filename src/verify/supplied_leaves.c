@@ -1,0 +1,227 @@
+/*
+ * supplied_leaves.c
+ *	  Reads the supplied leaves of a compared table at the relay's source, and names their rows to a repair by key.
+ *
+ * rounds.c says why reads with different snapshots raise no false alarm.
+ */
+#include "postgres.h"
+
+#include "catalog/pg_class.h"
+#include "utils/lsyscache.h"
+#include "utils/memutils.h"
+
+#include "protocol/pipeline.h"
+#include "server/runtime/source_scan.h"
+#include "server/runtime/verify_progress.h"
+#include "sql/api/snapshot_wait.h"
+#include "verify/edited.h"
+#include "verify/rows.h"
+#include "verify/space.h"
+#include "verify/supplied_leaves.h"
+
+/* A repair has at most one such batch of keys in kafka.relay_wanted. */
+#define BATCH_BYTES ((Size) 1024 * 1024)
+
+/* A row costs about so many times as much by its key as in a range. */
+#define KEY_COST 3
+
+/* A guess, for the estimate of the temporary files */
+#define KEY_BYTES 24
+
+typedef struct Reading
+{
+	TkComparison *comparison;
+	TkSourceScan *scan;
+} Reading;
+
+static TkSourceScan *
+find_scan(const TkComparison *c, Oid leaf)
+{
+	ListCell   *lc;
+
+	foreach(lc, c->scans)
+	{
+		if (((const TkSourceScan *) lfirst(lc))->leaf == leaf)
+			return lfirst(lc);
+	}
+	return NULL;
+}
+
+/* A leaf that comes in a later round may have rows for which no earlier round has noted keys. */
+List *
+tk_set_supplied_apart(TkComparison *c, const List *members)
+{
+	MemoryContext caller = MemoryContextSwitchTo(TopTransactionContext);
+	List	   *others = NIL;
+	const ListCell *lc;
+
+	foreach(lc, members)
+	{
+		TkSourceScan scan = {.root = c->relid,.leaf = lfirst_oid(lc)};
+
+		if (find_scan(c, scan.leaf) != NULL)
+			continue;
+		if (get_rel_relkind(scan.leaf) != RELKIND_RELATION || !tk_is_supplied(scan.leaf))
+		{
+			others = lappend_oid(others, scan.leaf);
+			continue;
+		}
+		c->scans = lappend(c->scans, memcpy(palloc(sizeof(scan)), &scan, sizeof(scan)));
+		c->found.needs_whole_pass = true;
+	}
+	MemoryContextSwitchTo(caller);
+	return others;
+}
+
+static bool
+may_go_on(TkComparison *c, TkSourceScan *scan)
+{
+	c->outdated |= scan->is_outdated || tk_has_old_definition(c);
+	return !c->outdated && c->no_verdict == NULL;
+}
+
+static void
+check_scans(TkComparison *c)
+{
+	ListCell   *lc;
+
+	foreach(lc, c->scans)
+	{
+		const char *failure = tk_source_scanner->check(lfirst(lc));
+
+		if (may_go_on(c, lfirst(lc)))
+			c->no_verdict = failure;
+	}
+}
+
+/* Returns the keys of one leaf from *item on, and moves *item behind them. */
+static List *
+take_keys(TkItemSort *sort, const TkItem **item)
+{
+	Oid			leaf = (*item)->row.leaf;
+	List	   *keys = NIL;
+
+	for (Size bytes = 0; *item != NULL && (*item)->row.leaf == leaf && bytes < BATCH_BYTES;
+		 *item = tk_next_sorted_item(sort))
+	{
+		TkBytes		key = tk_item_supply_key(*item);
+
+		keys = lappend(keys, pnstrdup(key.data, key.len));
+		bytes += key.len;
+	}
+	return keys;
+}
+
+static void
+take_rows(Relation leaf, const List *rows, const List *keys, void *arg)
+{
+	const Reading *reading = (const Reading *) arg;
+
+	tk_add_supplied_rows(reading->comparison, leaf, &reading->scan->key, rows, keys);
+}
+
+static void
+read_suspects(TkComparison *c)
+{
+	const TkItem *item = tk_next_sorted_item(c->suspect_rows);
+
+	while (item != NULL && !c->outdated)
+	{
+		Reading		reading = {c, find_scan(c, item->row.leaf)};
+		List	   *keys = take_keys(c->suspect_rows, &item);
+
+		if (reading.scan->cursor == NULL)
+			tk_source_scanner->plan(reading.scan);
+		if (may_go_on(c, reading.scan))
+			tk_source_scanner->read_keys(reading.scan, keys, take_rows, &reading);
+		list_free_deep(keys);
+	}
+}
+
+/*
+ * The estimate is low, so that it refuses nothing that would fit.  Offsets only limit the records, because compaction
+ * leaves gaps, and a row filter may leave out all rows that have no record.
+ */
+static void
+check_estimate(const TkComparison *c, int64 rows)
+{
+	int64		records = 0;
+
+	for (int i = 0; i < c->before.partitions; i++)
+		records = Min(records + c->before.offsets[i], rows);
+	tk_check_estimated_space(((c->is_filtered ? records : rows) + records) *
+							 (int64) (offsetof(TkItem, columns) + c->ncolumns * sizeof(uint64) + KEY_BYTES),
+							 TK_SORT_KB(c));
+}
+
+static void
+read_all_ranges(TkComparison *c)
+{
+	int64		rows = 0;
+	ListCell   *lc;
+
+	foreach(lc, c->scans)
+	{
+		TkSourceScan *scan = lfirst(lc);
+
+		tk_source_scanner->plan(scan);
+		if (may_go_on(c, scan) && scan->key.n == 0)
+			c->no_verdict = tk_explain_lack_of_ranges(scan->leaf);
+		if (!may_go_on(c, scan))
+			return;
+		rows += scan->rows;
+	}
+	if (c->round == 1)
+		check_estimate(c, rows);
+	foreach(lc, c->scans)
+	{
+		Reading		reading = {c, lfirst(lc)};
+
+		while (may_go_on(c, reading.scan) && tk_source_scanner->read_range(reading.scan, take_rows, &reading))
+			tk_publish_progress();
+	}
+	c->rows_of_pass = tk_progress.rows_read;
+}
+
+void
+tk_read_supplied_leaves(TkComparison *c)
+{
+	ListCell   *lc;
+
+	check_scans(c);
+	if (c->outdated || c->no_verdict != NULL)
+		return;
+	c->is_by_keys = !c->found.needs_whole_pass && !c->moves_unseen && c->found.suspect_rows * KEY_COST <= c->rows_of_pass;
+	tk_source_scanner->connect();
+	if (c->is_by_keys)
+		read_suspects(c);
+	else
+		read_all_ranges(c);
+	tk_source_scanner->disconnect();
+	foreach(lc, c->scans)
+		((TkSourceScan *) lfirst(lc))->cursor = NULL;
+	tk_enter_phase(TK_PHASE_PIPELINE);
+	tk_source_scanner->await_stream();
+	check_scans(c);
+}
+
+void
+tk_await_wanted_rows(TkComparison *c)
+{
+	if (c->scans == NIL)
+		return;
+	(void) tk_await_snapshots(tk_pipeline->name, c->relid, 0);
+	check_scans(c);
+}
+
+const TkItem *
+tk_send_supplied_batch(TkComparison *c, const TkItem *item)
+{
+	const TkSourceScan *scan = find_scan(c, item->row.leaf);
+	List	   *keys = take_keys(c->lacking_rows, &item);
+
+	tk_mend_supplied_rows(tk_verified_entry, scan->leaf, &scan->key, keys);
+	list_free_deep(keys);
+	tk_await_wanted_rows(c);
+	return item;
+}

@@ -1,0 +1,27 @@
+/*
+ * supplied_leaves.h
+ *	  The leaves of a compared table whose rows come from a relay's source.
+ */
+#ifndef TK_VERIFY_SUPPLIED_LEAVES_H
+#define TK_VERIFY_SUPPLIED_LEAVES_H
+
+#include "postgres.h"
+
+#include "verify/comparison.h"
+
+/* Adds the supplied ones among these tables to c->scans, and returns the others. */
+extern List *tk_set_supplied_apart(TkComparison *c, const List *members);
+
+/*
+ * The caller of these functions holds no lock on the table.  They may set c->outdated or c->no_verdict.  The first one
+ * adds the rows of this round as items, and waits until the relay has applied all that its reads have seen.
+ */
+extern void tk_read_supplied_leaves(TkComparison *c);
+
+/* Has a batch of c->lacking_rows sent, which begins with "item".  Returns the first item that is left. */
+extern const TkItem *tk_send_supplied_batch(TkComparison *c, const TkItem *item);
+
+/* Waits until the topic has the rows that the pipeline has wanted from the source so far. */
+extern void tk_await_wanted_rows(TkComparison *c);
+
+#endif							/* TK_VERIFY_SUPPLIED_LEAVES_H */
