@@ -132,6 +132,6 @@ tk_await_stream(const TkRelay *relay)
 void
 tk_commit_step(void)
 {
-	(void) set_config_option("synchronous_commit", "off", PGC_SUSET, PGC_S_OVERRIDE, GUC_ACTION_LOCAL, true, 0, false);
+	(void) set_config_option("synchronous_commit", "off", PGC_SUSET, PGC_S_SESSION, GUC_ACTION_LOCAL, true, 0, false);
 	tk_relay_commit();
 }
