@@ -87,13 +87,15 @@ is_deeply([ grep { / [crud] / } list_changes("rq.store.$_") ],
 
 # The source repeats the Relation messages of all tables when it publishes a new one.
 query($source, q(ALTER SYSTEM SET log_statement = 'all'; SELECT pg_reload_conf()));
+query($source, 'CREATE TABLE guests (id int PRIMARY KEY, email text)');
+catch_up($relay);
 my @reads = map {
-	query($source, "CREATE TABLE new_$_ (id int PRIMARY KEY); UPDATE users SET age = $_");
+	query($source, "CREATE TABLE new_$_ (id int PRIMARY KEY); INSERT INTO guests VALUES ($_)");
 	catch_up($relay);
 	scalar logged($source, qr/'has_triggers'/);
 } 1 .. 3;
 query($source, q(ALTER SYSTEM RESET log_statement; SELECT pg_reload_conf()));
-is($reads[2], $reads[0], 'a new table does not have one with hidden columns described again');
+is("@reads", '1 1 1', 'a table with a hidden column is described once, and not again for each new table');
 
 # One description stands for the partitions that are alike. Each of the first partitions differs in one respect.
 query($source, <<'SQL');
