@@ -10,7 +10,7 @@ SELECT kafka.secure_schema();
 -- them, it waits for one of these tables only while it holds none of the others.
 DO $$
 DECLARE
-	tables CONSTANT text[] := '{relay_range, relay_table}';
+	tables CONSTANT text[] := '{relay, relay_range, relay_table}';
 	busy text := tables[1];
 	has_first boolean;
 BEGIN
@@ -33,7 +33,7 @@ END
 $$;
 
 -- The kinds of a relay's doubts, the mildest first.  The column counts only while "doubt" is set.
-CREATE TYPE kafka.relay_doubt_kind AS ENUM ('verification', 'only_inserts', 'general');
+CREATE TYPE kafka.relay_doubt_kind AS ENUM ('verification', 'refill', 'new_file', 'only_inserts', 'general');
 COMMENT ON TYPE kafka.relay_doubt_kind IS 'internal: how far a relay trusts a copy that is in doubt';
 ALTER TABLE kafka.relay_table ADD doubt_kind kafka.relay_doubt_kind NOT NULL DEFAULT 'general';
 UPDATE kafka.relay_table SET doubt_kind = 'verification' WHERE doubt = 'a verification has compared it with the source';
@@ -50,9 +50,27 @@ ALTER TABLE kafka.relay ADD store jsonb NOT NULL DEFAULT 'true';	-- a pattern, o
 
 -- A table that isn't stored has "is_supplied" without "keeps_rows".  It has both while its copy is filled again.
 ALTER TABLE kafka.relay_table
+	ADD is_stored boolean NOT NULL DEFAULT true,	-- what the option "store" wants
 	ADD keeps_rows boolean NOT NULL DEFAULT true,	-- the stream and ranges write to the copy
 	ADD is_supplied boolean NOT NULL DEFAULT false,	-- pipelines get existing rows from the source, and not from the copy
-	ADD is_empty boolean NOT NULL DEFAULT false;	-- a supplied table has no rows, as of the stream's position
+	ADD is_switching boolean NOT NULL DEFAULT false,	-- the copy has yet to be emptied, or to be used again
+	ADD switched_at pg_lsn,				-- for that, the pipelines must pass this position of the relay
+
+	-- These count only for a supplied table.
+	ADD is_empty boolean NOT NULL DEFAULT false,	-- the stream has had no change since its begin or the last TRUNCATE
+	ADD has_unseen_rows boolean NOT NULL DEFAULT false,	-- the table may have rows that the stream has not had
+	ADD has_ranges boolean,				-- NULL: the copy's key tells
+	ADD published xid8,				-- this column and the next are as in kafka.relay_range
+	ADD had_wrong_rows boolean NOT NULL DEFAULT false;
+CREATE INDEX relay_table_switches ON kafka.relay_table ("table") WHERE is_stored <> keeps_rows OR is_switching;
+
+CREATE FUNCTION kafka.relay_request_first_rows(copy regclass) RETURNS void
+AS 'MODULE_PATHNAME', 'tk_relay_request_first_rows' LANGUAGE C STRICT;
+COMMENT ON FUNCTION kafka.relay_request_first_rows(regclass) IS 'internal: asks for the snapshots of a supplied table';
+CREATE FUNCTION kafka.relay_propose_storing(copy regclass) RETURNS text
+AS 'MODULE_PATHNAME', 'tk_relay_propose_storing' LANGUAGE C STABLE STRICT;
+COMMENT ON FUNCTION kafka.relay_propose_storing(regclass) IS 'internal: the hint that has a table stored';
+REVOKE ALL ON FUNCTION kafka.relay_request_first_rows(regclass), kafka.relay_propose_storing(regclass) FROM PUBLIC;
 
 -- How far the supervisor has read a supplied table for a pipeline
 CREATE TABLE kafka.relay_supply (

@@ -33,6 +33,7 @@
 #include "protocol/pipeline.h"
 #include "records/envelope/encode_row.h"
 #include "server/catalog/catalog.h"
+#include "server/passed_rows.h"
 #include "server/runtime/stats.h"
 
 #define MEMORY_MAX ((Size) 64 * 1024 * 1024)
@@ -396,7 +397,7 @@ can_be_version(const TkTuples *tuples, bool frozen)
 {
 	uint16		flags;
 
-	if (tuples->old == NULL || tk_old_kind(tuples) != 'O')
+	if (tuples->old == NULL || tk_old_kind(tuples) != 'O' || tk_is_passed_row(tuples->old))
 		return true;
 	flags = tuples->old->t_data->t_infomask;
 	if ((flags & HEAP_XMIN_COMMITTED) != 0)

@@ -21,6 +21,7 @@
 
 #include "decode/key_probe.h"
 #include "decode/toasted.h"
+#include "server/passed_rows.h"
 
 static bool
 is_key_column(const TkTable *table, AttrNumber number)
@@ -133,7 +134,7 @@ tk_may_have_key(const TkTable *table, const TkTuples *tuples)
 	Relation	relation = tuples->relation;
 	bool		found;
 
-	if (tuples->old == NULL || table->relid != RelationGetRelid(relation) ||
+	if (tuples->old == NULL || tk_is_passed_row(tuples->old) || table->relid != RelationGetRelid(relation) ||
 		!ConditionalLockRelationOid(table->relid, AccessShareLock))
 		return true;
 	found = !tk_has_same_file_today(relation) || probe_index(tuples, find_key_index(table, relation));

@@ -19,6 +19,7 @@
 #include "relay/attach.h"
 #include "relay/source.h"
 #include "server/catalog/members.h"
+#include "server/catalog/supplied.h"
 #include "server/pg_compat.h"
 #include "server/runtime/permit.h"
 #include "server/subtransaction.h"
@@ -203,6 +204,11 @@ follow_catalog(TkSource *source, const TkRelay *relay)
 			tk_relay_commit();
 	}
 	drop_types(gone, TK_ARGS(objects));
+
+	/* The slot's creation has waited for the transactions that are older than these memberships. */
+	if (tk_has_supplied_tables())
+		(void) tk_relay_query("UPDATE kafka.relay_table SET trusted_membership = (description ->> 'membership')::oid "
+							  "WHERE NOT keeps_rows", TK_NO_ARGS);
 }
 
 void
@@ -264,6 +270,9 @@ remove_own_objects(const TkRelay *relay)
 		(void) tk_relay_query(psprintf("DROP SCHEMA %s CASCADE", relay->prefix), TK_NO_ARGS);
 	if (OidIsValid(tk_own_table("relay_range")))
 		(void) tk_relay_query("DELETE FROM kafka.relay_range; DELETE FROM kafka.relay_key", TK_NO_ARGS);
+	if (OidIsValid(tk_own_table("relay_supply")))
+		(void) tk_relay_query("DELETE FROM kafka.relay_supply; DELETE FROM kafka.relay_wanted; "
+							  "SELECT kafka.relay_wipe_supply()", TK_NO_ARGS);
 	(void) tk_relay_query("DELETE FROM kafka.relay", TK_NO_ARGS);
 	tk_relay_commit();
 }

@@ -133,14 +133,20 @@ hand_over_to_supervisor(void)
 }
 
 static void
+check_pattern(const char *pattern)
+{
+	(void) tk_relay_query("SELECT '' ~ $1, '' ~ ('^(?:' || $1 || ')$')", TK_ARGS(pattern));
+}
+
+static void
 check_patterns(const TkRelay *relay)
 {
 	if (relay->include == NULL)
 		ereport(ERROR,
 				(errcode(ERRCODE_NULL_VALUE_NOT_ALLOWED),
 				 errmsg("argument \"include\" must not be null")));
-	(void) tk_relay_query("SELECT '' ~ p, '' ~ ('^(?:' || p || ')$') FROM unnest(ARRAY[$1, $2]) p",
-						  TK_ARGS(relay->include, relay->exclude));
+	check_pattern(relay->include);
+	check_pattern(relay->exclude);
 }
 
 static TkRelay *
@@ -167,6 +173,47 @@ change_patterns(TkRelay *relay, const char *include, const char *exclude)
 	check_patterns(relay);
 }
 
+static void
+name_store(void *arg)
+{
+	errcontext("option \"store\" of a relay");
+}
+
+/*
+ * Returns the other options, which the source knows too.  A mere word, such as "false" in quotes or a name without its
+ * schema, would match no table.
+ */
+static const char *
+take_store(TkRelay *relay, const char *given)
+{
+	ErrorContextCallback context = {error_context_stack, name_store, NULL};
+	TkTextRows	parts = tk_relay_query("SELECT $1::jsonb - 'store', CASE s WHEN 'null' THEN 'true' ELSE s END, "
+									   "jsonb_typeof(s) NOT IN ('boolean', 'null') AND (jsonb_typeof(s) <> 'string' "
+									   "OR s #>> '{}' ~ '^[[:alnum:]_|, ]*$'), s #>> '{}' "
+									   "FROM jsonb_extract_path($1::jsonb, 'store') s", TK_ARGS(given));
+
+	relay->store = tk_text_at(parts, 0, 1);
+	if (tk_bool_at(parts, 0, 2))
+		ereport(ERROR,
+				(errcode(ERRCODE_INVALID_PARAMETER_VALUE),
+				 errmsg("invalid value for option \"store\" of a relay: %s", relay->store),
+				 errhint("Use true or false without quotes, or a regular expression for the whole of schema.table, "
+						 "such as \"public[.](orders|users)\".")));
+	error_context_stack = &context;
+	check_pattern(tk_text_at(parts, 0, 3));
+	error_context_stack = context.previous;
+	if (relay->store != NULL && !OidIsValid(tk_own_table("relay_supply")))
+	{
+		if (strcmp(relay->store, "true") != 0)
+			ereport(ERROR,
+					(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
+					 errmsg("option \"store\" needs version 1.6 of extension transactional_kafka"),
+					 errhint("Run ALTER EXTENSION transactional_kafka UPDATE.")));
+		relay->store = NULL;
+	}
+	return tk_text_at(parts, 0, 0);
+}
+
 /* A null gives an option its default. */
 static void
 change_options(TkRelay *relay, FunctionCallInfo fcinfo, int argument)
@@ -175,20 +222,15 @@ change_options(TkRelay *relay, FunctionCallInfo fcinfo, int argument)
 	DatumGetCString(DirectFunctionCall1(jsonb_out, PG_GETARG_DATUM(argument)));
 
 	if (given[0] == '{')
-	{
-		TkTextRows	parts = tk_relay_query("SELECT $1::jsonb -> 'store', $1::jsonb - 'store'", TK_ARGS(given));
-
-		relay->store = tk_text_at(parts, 0, 0);
-		given = tk_text_at(parts, 0, 1);
-	}
+		given = take_store(relay, given);
 	if (given[0] != '{' || tk_relay_query("SELECT FROM jsonb_each($1::jsonb) WHERE NOT $2::jsonb ? key "
 										  "OR jsonb_typeof(value) NOT IN ('boolean', 'null')",
 										  TK_ARGS(given, TK_RELAY_DEFAULT_OPTIONS)).nrows > 0)
 		ereport(ERROR,
 				(errcode(ERRCODE_INVALID_PARAMETER_VALUE),
 				 errmsg("invalid options of a relay: %s", given),
-				 errhint("Each option is true or false. These are the options with their defaults: %s",
-						 TK_RELAY_DEFAULT_OPTIONS)));
+				 errhint("Each option is true or false, and \"store\" also takes a pattern. These are the other "
+						 "options with their defaults: %s", TK_RELAY_DEFAULT_OPTIONS)));
 	relay->options = tk_text_at(tk_relay_query("SELECT $1::jsonb || jsonb_strip_nulls($2::jsonb || $3::jsonb)",
 											   TK_ARGS(TK_RELAY_DEFAULT_OPTIONS, relay->options, given)), 0, 0);
 }
@@ -197,7 +239,7 @@ static void
 store_options(const TkRelay *relay)
 {
 	if (relay->store != NULL)
-		(void) tk_relay_query("UPDATE kafka.relay SET store = $1::jsonb", TK_ARGS(relay->store));
+		(void) tk_relay_query("SELECT kafka.relay_set_store($1::jsonb)", TK_ARGS(relay->store));
 	if (strcmp(relay->options, tk_require_relay(relay->name)->options) == 0)
 		return;
 	(void) tk_relay_query("UPDATE kafka.relay SET options = $1::jsonb", TK_ARGS(relay->options));
@@ -280,8 +322,9 @@ is_repeated_call(const TkRelay *relay)
 	return existing != NULL && existing->created && existing->conninfo != NULL && relay->conninfo != NULL &&
 		strcmp(existing->conninfo, relay->conninfo) == 0 && strcmp(existing->options, relay->options) == 0 &&
 		tk_relay_query("SELECT FROM kafka.relay r WHERE to_jsonb(r) -> 'unfinished' = 'true' "
-					   "AND (name, include, exclude) IS NOT DISTINCT FROM ($1, $2, $3)",
-					   TK_ARGS(relay->name, relay->include, relay->exclude)).nrows > 0;
+					   "AND (name, include, exclude) IS NOT DISTINCT FROM ($1, $2, $3) "
+					   "AND coalesce(to_jsonb(r) -> 'store', 'true') = coalesce($4::jsonb, 'true')",
+					   TK_ARGS(relay->name, relay->include, relay->exclude, relay->store)).nrows > 0;
 }
 
 static void

@@ -19,10 +19,12 @@
 
 #include "relay/copies.h"
 #include "relay/definition.h"
+#include "relay/doubts.h"
 #include "relay/first_rows.h"
 #include "server/catalog/kept_keys.h"
 #include "server/catalog/relay_copies.h"
 #include "server/catalog/snapshot_request.h"
+#include "server/catalog/supplied.h"
 #include "server/catalog/warnings.h"
 #include "server/pg_compat.h"
 #include "server/runtime/table_changes.h"
@@ -106,7 +108,7 @@ warn_of_copy(const TkSentTable *table, Oid relid, TkWarningKind kind, const char
 static bool
 lacks_fetched_rows(const TkDefinition *d, Oid relid)
 {
-	return tk_has_fetched_ranges(relid) && tk_is_unfinished(d, relid);
+	return !tk_is_supplied(relid) && tk_has_fetched_ranges(relid) && tk_is_unfinished(d, relid);
 }
 
 /*
@@ -150,6 +152,38 @@ tk_report_mended_copy(Oid relid, TkCopyDifference difference, bool first, bool l
 	tk_end_section(&saved);
 
 	/* The option auto_repair has left the table alone meanwhile. */
+	tk_note_table_change();
+}
+
+/*
+ * No snapshot settles the warning "skipped", so one that is under way goes on.  A rewrite may have moved rows behind its
+ * cursor, which for an outbox are events.
+ */
+void
+tk_report_supplied_table(const TkDoubt *doubt, bool is_empty)
+{
+	Oid			relid = doubt->table.copy;
+	Privileged	saved;
+	ListCell   *lc;
+
+	tk_begin_section(&saved);
+	foreach(lc, tk_find_sent_by_any(tk_tables_above(list_make1_oid(relid))))
+	{
+		const TkSentTable *table = lfirst(lc);
+		bool		is_outbox = table->entry->outbox;
+		TkCopyDifference difference = Max(doubt->difference, TK_COPY_KEYS);
+		TkSupply	supply;
+
+		if (!tk_sends_rows_of(table, relid) || (is_empty && !is_outbox))
+			continue;
+		if (tk_find_supply(table->d->pipeline_id, relid, &supply) && supply.has_begun &&
+			XLogRecPtrIsInvalid(supply.ended_at))
+			difference = TK_COPY_CHANGES;
+		report_to_pipeline(table, relid, difference, doubt->first, doubt->lost, doubt->why);
+		if (doubt->first && doubt->had_wrong_rows && !is_outbox)
+			report_to_pipeline(table, relid, difference, false, doubt->lost, doubt->why);
+	}
+	tk_end_section(&saved);
 	tk_note_table_change();
 }
 

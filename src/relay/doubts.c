@@ -16,6 +16,7 @@
 #include "relay/watch.h"
 #include "server/catalog/catalog.h"
 #include "server/catalog/members.h"
+#include "server/catalog/supplied.h"
 #include "server/failpoint.h"
 
 /* A table that DDL has locked or changed is tried again soon, and one that has failed later. */
@@ -107,10 +108,13 @@ tk_list_readable(const TkRelay *relay, const char *condition)
 	return doubts;
 }
 
+/* Any other doubt of a supplied table first gives its warning (supply/unstored_doubts.c). */
 List *
 tk_list_doubts(const TkRelay *relay, const char *condition)
 {
-	return tk_list_readable(relay, psprintf("doubt IS NOT NULL AND %s%s", has_kinds() ? "keeps_rows AND " : "", condition));
+	const char *mode = has_kinds() ? "keeps_rows AND (NOT is_supplied OR doubt_kind <= 'refill')" : "true";
+
+	return tk_list_readable(relay, psprintf("doubt IS NOT NULL AND %s AND %s", mode, condition));
 }
 
 void
@@ -121,19 +125,36 @@ tk_raise_changed(void)
 			 errmsg("the table has changed at the source")));
 }
 
+bool
+tk_clear_doubt(const TkDoubt *doubt, const char *file)
+{
+	return tk_relay_query("UPDATE kafka.relay_table SET doubt = NULL, difference = DEFAULT, filled = true, "
+						  "lost = false, failure = NULL, retry_at = NULL, "
+						  "description = jsonb_set(description, '{file}', coalesce($3::jsonb, description -> 'file')) "
+						  "WHERE \"table\" = $1::oid AND doubts = $2::bigint RETURNING true",
+						  TK_ARGS(doubt->copy_oid, doubt->count, file)).nrows > 0;
+}
+
+/* A meeting fills a copy by a rewrite, which every snapshot notices.  So the pipelines can use that copy at once. */
+static void
+end_supply(const TkDoubt *doubt)
+{
+	(void) tk_relay_query("UPDATE kafka.relay_table SET is_supplied = false, is_switching = false "
+						  "WHERE \"table\" = $1::oid", TK_ARGS(doubt->copy_oid));
+}
+
 /* The first report needs the row in kafka.relay_range.  With that row the second one would ask for another snapshot. */
 bool
 tk_settle_doubt(const TkDoubt *doubt, const char *file, int64 rows)
 {
 	Oid			relid = doubt->table.copy;
 
-	if (tk_relay_query("UPDATE kafka.relay_table SET doubt = NULL, difference = DEFAULT, filled = true, "
-					   "lost = false, failure = NULL, retry_at = NULL, "
-					   "description = jsonb_set(description, '{file}', coalesce($3::jsonb, description -> 'file')) "
-					   "WHERE \"table\" = $1::oid AND doubts = $2::bigint RETURNING true",
-					   TK_ARGS(doubt->copy_oid, doubt->count, file)).nrows == 0)
+	if (!tk_clear_doubt(doubt, file))
 		return false;
-	tk_report_mended_copy(relid, doubt->difference, doubt->first, doubt->lost, doubt->why);
+	if (!tk_is_supplied(relid))
+		tk_report_mended_copy(relid, doubt->difference, doubt->first, doubt->lost, doubt->why);
+	else if (file != NULL)
+		end_supply(doubt);
 	if (doubt->first)
 		tk_spare_noted_rows(relid);
 	if (OidIsValid(tk_own_table("relay_range")))

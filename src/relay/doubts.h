@@ -66,6 +66,9 @@ pg_noreturn extern void tk_raise_changed(void);
  */
 extern bool tk_settle_doubt(const TkDoubt *doubt, const char *file, int64 rows);
 
+/* The same without telling anybody */
+extern bool tk_clear_doubt(const TkDoubt *doubt, const char *file);
+
 /* Notes the attempt's error, and when the next attempt is due.  is_busy: DDL was in the way, whatever the error is. */
 extern void tk_postpone_doubt(const TkDoubt *doubt, bool is_busy);
 

@@ -22,10 +22,15 @@
 #include "server/catalog/members.h"
 #include "server/catalog/rows.h"
 #include "server/catalog/snapshot_request.h"
+#include "server/catalog/supplied.h"
 #include "server/catalog/warnings.h"
 #include "server/pg_compat.h"
 #include "server/subtransaction.h"
+#include "server/table/relatives.h"
 #include "sql/tables/joining.h"
+#include "sql/tables/sent.h"
+
+PG_FUNCTION_INFO_V1(tk_relay_request_first_rows);
 
 /* So many fit into a value of jsonb.  The snapshot repeats the others. */
 #define ROWS_MAX "3000000"
@@ -110,6 +115,14 @@ tk_request_first_rows(const TkDefinition *d, Oid relid, bool is_outbox)
 {
 	List	   *tables = list_make1_oid(relid);
 
+	/* No row of a supplied table is read before its doubt is settled, so an earlier request is as good. */
+	if (tk_is_supplied(relid))
+	{
+		if (!owes_unknown_rows(d, relid, false) ||
+			(!is_outbox && tk_has_caused_warning(d, relid, tk_kinds_with_remedy(TK_REMEDY_RESYNC))))
+			tk_request_later(d, tables, TK_REQUEST_COPY, TK_REPEAT_AWAY);
+		return;
+	}
 	if (!ConditionalLockRelationOid(relid, ShareLock))
 	{
 		(void) tk_relay_query(CANCEL_AUTOVACUUM, TK_ARGS(psprintf("%u", relid), psprintf("%u", MyDatabaseId)));
@@ -122,6 +135,32 @@ tk_request_first_rows(const TkDefinition *d, Oid relid, bool is_outbox)
 		tk_request_later(d, tables, TK_REQUEST_COPY, TK_REPEAT_AWAY);
 	has_request = true;
 	has_outbox |= is_outbox;
+}
+
+/*
+ * SQL: kafka.relay_request_first_rows(copy regclass) returns void
+ *
+ * The request for a supplied table precedes its first change in the WAL.  So a pipeline remembers the events that it sends
+ * from then on (../decode/announced.c), and the snapshot leaves these out.
+ */
+Datum
+tk_relay_request_first_rows(PG_FUNCTION_ARGS)
+{
+	Oid			relid = PG_GETARG_OID(0);
+	Privileged	saved;
+	ListCell   *lc;
+
+	LockRelationOid(relid, ShareLock);
+	tk_begin_section(&saved);
+	foreach(lc, tk_find_sent_by_any(tk_tables_above(list_make1_oid(relid))))
+	{
+		const TkSentTable *table = lfirst(lc);
+
+		if (table->options->snapshot && tk_sends_rows_of(table, relid) && !owes_unknown_rows(table->d, relid, false))
+			(void) tk_request_locked_joins(table->d, list_make1_oid(relid), TK_REPEAT_NONE);
+	}
+	tk_end_section(&saved);
+	PG_RETURN_VOID();
 }
 
 /* The first column has the place of a row or null, and the second one the copy. */

@@ -11,6 +11,7 @@
 #include "tcop/utility.h"
 
 #include "relay/subscription.h"
+#include "relay/supply/old_rows.h"
 #include "server/catalog/members.h"
 #include "server/catalog/relay_copies.h"
 #include "server/catalog/rows.h"
@@ -46,6 +47,8 @@ guard_subscription(PlannedStmt * pstmt, const char *text, bool read_only, Proces
 	const AlterSubscriptionStmt *stmt = (const AlterSubscriptionStmt *) pstmt->utilityStmt;
 	ProcessUtility_hook_type next = previous_hook != NULL ? previous_hook : standard_ProcessUtility;
 
+	if (IsA(stmt, AlterTableStmt))
+		tk_guard_old_rows((const AlterTableStmt *) pstmt->utilityStmt);
 	if (IsA(stmt, AlterSubscriptionStmt) && would_refresh(stmt) && tk_is_own_subscription(stmt->subname))
 		ereport(stmt->publication != NIL ? ERROR : NOTICE,
 				(errcode(ERRCODE_FEATURE_NOT_SUPPORTED),

@@ -30,6 +30,7 @@
 #include "relay/subscription.h"
 #include "relay/supervisor.h"
 #include "relay/supply/demands.h"
+#include "relay/supply/switches.h"
 #include "relay/supply/unstored_doubts.h"
 #include "relay/survey.h"
 #include "relay/tap/tap.h"
@@ -163,14 +164,18 @@ static long
 mend_copies(void)
 {
 	bool		has_ranges = tk_has_ranges(relay);
+	bool		is_busy = false;
 	long		pause_ms;
 
 	if (tk_has_supplied_tables())
-		tk_settle_unstored_doubts(relay);
+	{
+		is_busy = tk_finish_switches(relay);
+		is_busy |= tk_settle_unstored_doubts(relay);
+	}
 	pause_ms = has_ranges ? read_ranges() : -1;
 	if ((pause_ms != 0 || tk_is_source_calm()) && tk_mend_whole_tables(relay, has_ranges))
 		return pause_ms == 0 ? 0 : TK_TICK_MS;
-	return pause_ms >= 0 ? pause_ms : TK_HEARTBEAT_MS;
+	return is_busy ? 0 : pause_ms >= 0 ? pause_ms : TK_HEARTBEAT_MS;
 }
 
 /* Returns when the subscription has changed.  Reads the relay's database after a message, and once a heartbeat. */

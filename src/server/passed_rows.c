@@ -77,6 +77,15 @@ tk_begin_passed_rows(Relation copy, char kind, TransactionId source_xid)
 	return message;
 }
 
+/* Decoding leaves this part of a header zero. */
+#define PASSED_MARK 1
+
+bool
+tk_is_passed_row(HeapTuple decoded)
+{
+	return decoded->t_data->t_ctid.ip_posid == PASSED_MARK;
+}
+
 /* The tuple gets the header of a decoded one, and not that of a composite value. */
 void
 tk_append_passed_row(StringInfo message, HeapTuple row, const TkUnknownValues *note)
@@ -95,6 +104,7 @@ tk_append_passed_row(StringInfo message, HeapTuple row, const TkUnknownValues *n
 	Assert(!HeapTupleHasExternal(row));
 	header.t_infomask = row->t_data->t_infomask & ~HEAP_XACT_MASK;
 	header.t_infomask2 = row->t_data->t_infomask2 & ~HEAP2_XACT_MASK;
+	header.t_ctid.ip_posid = PASSED_MARK;
 	header.t_hoff = row->t_data->t_hoff;
 	appendBinaryStringInfo(message, (const char *) &header, SizeofHeapTupleHeader);
 	appendBinaryStringInfo(message, (const char *) row->t_data + SizeofHeapTupleHeader,

@@ -62,4 +62,7 @@ extern HeapTuple tk_copy_passed_row(StringInfo rest);
 /* Returns the note of such a copy, or NULL.  row may be NULL. */
 extern const TkUnknownValues *tk_find_passed_note(HeapTuple row);
 
+/* Takes a row of a change.  A passed one has no flags of transactions, and the copy may never have had it. */
+extern bool tk_is_passed_row(HeapTuple decoded);
+
 #endif							/* TK_SERVER_PASSED_ROWS_H */

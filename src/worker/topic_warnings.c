@@ -14,6 +14,7 @@
 #include "utils/rel.h"
 #include "utils/syscache.h"
 
+#include "server/catalog/supplied.h"
 #include "server/catalog/warnings.h"
 #include "server/table/leaves.h"
 #include "sql/api/cluster.h"
@@ -89,7 +90,7 @@ may_have_placeholders(Oid leaf)
 		return false;
 	if (!ConditionalLockRelationOid(toast, AccessShareLock) || (relation = try_relation_open(toast, NoLock)) == NULL)
 		return true;
-	used = RelationGetNumberOfBlocks(relation) > 0;
+	used = RelationGetNumberOfBlocks(relation) > 0 || tk_is_supplied(leaf);
 	relation_close(relation, AccessShareLock);
 	return used;
 }

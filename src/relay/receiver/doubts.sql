@@ -15,7 +15,7 @@ END $$;
 COMMENT ON FUNCTION kafka.relay_difference(text) IS 'internal: the number of a difference';
 
 -- known: the difference, as far as it is known.  A copy keeps the first reason of its gravest kind of doubt.  Any doubt
--- but a verification lets ranges begin anew.
+-- but a verification lets ranges begin anew.  A supplied table has no copy to verify.
 CREATE FUNCTION kafka.relay_doubt(copies regclass[], why text, known integer DEFAULT 0, has_lost boolean DEFAULT false,
 	kind kafka.relay_doubt_kind DEFAULT 'general')
 RETURNS void LANGUAGE sql SET search_path = pg_catalog, pg_temp AS $$
@@ -28,9 +28,11 @@ RETURNS void LANGUAGE sql SET search_path = pg_catalog, pg_temp AS $$
 		difference = greatest(t.difference, least(known,
 			CASE WHEN t.doubt IS NOT NULL AND t.doubt_kind = 'only_inserts' AND kind = 'only_inserts'
 				THEN kafka.relay_difference('keys') END)),
-		lost = t.lost OR has_lost, retry_at = NULL
+		had_wrong_rows = t.had_wrong_rows
+			OR (t.is_supplied AND NOT t.filled AND NOT t.is_empty AND kind = 'general' AND known = 0),
+		lost = t.lost OR has_lost, retry_at = NULL, published = NULL, switched_at = NULL
 	FROM pg_class c
-	WHERE (copies IS NULL OR t."table" = ANY (copies))
+	WHERE (copies IS NULL OR t."table" = ANY (copies)) AND NOT (t.is_supplied AND kind = 'verification')
 		AND c.oid = t."table" AND c.relkind = 'r' AND c.relpersistence = 'p'
 $$;
 COMMENT ON FUNCTION kafka.relay_doubt(regclass[], text, integer, boolean, kafka.relay_doubt_kind) IS
@@ -79,16 +81,49 @@ END $$;
 COMMENT ON FUNCTION kafka.relay_choose_doubt(jsonb, jsonb, boolean, boolean, boolean, boolean, boolean, boolean) IS
 'internal: the doubt that a description raises';
 
+-- The same for a supplied table, whose doubt becomes a warning without a comparison.  So a new file counts as a rewrite
+-- only if ALTER TABLE has reported it, and no TRUNCATE explains it.  That of an empty table doesn't count at all.
+CREATE FUNCTION kafka.relay_choose_supplied_doubt(known kafka.relay_table, received jsonb, is_late boolean,
+	is_new boolean, has_obstacle boolean, are_both_empty boolean,
+	OUT why text, OUT difference text, OUT kind kafka.relay_doubt_kind)
+LANGUAGE plpgsql STABLE SET search_path = pg_catalog, pg_temp AS $$
+DECLARE
+	earlier jsonb := known.description;
+BEGIN
+	IF known.is_empty AND NOT known.has_unseen_rows THEN
+		earlier := earlier - 'file';
+	END IF;
+	SELECT * INTO why, difference, kind
+	FROM kafka.relay_choose_doubt(CASE WHEN is_late OR earlier ? 'truncated' THEN earlier - 'file' ELSE earlier END,
+		received, is_late, is_new, known.filled, known.doubt IS NOT NULL, has_obstacle, are_both_empty);
+	IF why IS NULL AND received -> 'file' <> earlier -> 'file' AND NOT (is_late AND earlier ? 'truncated') THEN
+		why := 'it has a new file at the source';
+		kind := 'new_file';
+	ELSIF kind = 'general' AND known.filled AND received -> 'membership' <> earlier -> 'membership' THEN
+		difference := 'changes';
+	END IF;
+END $$;
+COMMENT ON FUNCTION kafka.relay_choose_supplied_doubt(kafka.relay_table, jsonb, boolean, boolean, boolean, boolean) IS
+'internal: the doubt that a description raises for a supplied table';
+
+-- May the topics have rows of the table?
+CREATE FUNCTION kafka.relay_has_rows(copy regclass) RETURNS boolean
+LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
+DECLARE
+	has_rows boolean := (SELECT has_unseen_rows OR NOT is_empty FROM kafka.relay_table WHERE "table" = copy AND is_supplied);
+BEGIN
+	IF has_rows IS NULL THEN
+		EXECUTE format('SELECT EXISTS (SELECT FROM ONLY %s)', copy) INTO has_rows;
+	END IF;
+	RETURN has_rows;
+END $$;
+COMMENT ON FUNCTION kafka.relay_has_rows(regclass) IS 'internal: whether the relay knows of rows of a table';
+
 -- A table often gets its key just after its creation.  A doubt would cost its first UPDATEs their TOASTed values.
 CREATE FUNCTION kafka.relay_are_both_empty(copy regclass, received jsonb) RETURNS boolean
 LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
-DECLARE
-	is_empty boolean := false;
 BEGIN
-	IF received @> '{"moved_empty": true}' AND received ? 'membership' THEN
-		EXECUTE format('SELECT NOT EXISTS (SELECT FROM ONLY %s)', copy) INTO is_empty;
-	END IF;
-	RETURN is_empty;
+	RETURN received @> '{"moved_empty": true}' AND received ? 'membership' AND NOT kafka.relay_has_rows(copy);
 END $$;
 COMMENT ON FUNCTION kafka.relay_are_both_empty(regclass, jsonb) IS
 'internal: whether a table has changed its publication while it and its copy were empty';
@@ -97,8 +132,6 @@ COMMENT ON FUNCTION kafka.relay_are_both_empty(regclass, jsonb) IS
 -- replica identity by a reported command had nothing but inserts to send before.
 CREATE FUNCTION kafka.relay_is_published_late(copy regclass, earlier jsonb, received jsonb, is_late boolean)
 RETURNS boolean LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
-DECLARE
-	has_rows boolean;
 BEGIN
 	IF received ? 'partitioning' OR NOT received ? 'membership' OR NOT (CASE
 		WHEN earlier IS NULL THEN is_late
@@ -109,8 +142,7 @@ BEGIN
 	THEN
 		RETURN false;
 	END IF;
-	EXECUTE format('SELECT EXISTS (SELECT FROM ONLY %s)', copy) INTO has_rows;
-	RETURN has_rows OR received ? 'written' OR received -> 'file' <> earlier -> 'file';
+	RETURN kafka.relay_has_rows(copy) OR received ? 'written' OR received -> 'file' <> earlier -> 'file';
 END $$;
 COMMENT ON FUNCTION kafka.relay_is_published_late(regclass, jsonb, jsonb, boolean) IS
 'internal: whether the stream may lack changes of a table';

@@ -18,6 +18,7 @@ DECLARE
 		WHEN earlier ->> 'proven' IS NULL AND present -> 'history' <> earlier -> 'history'
 			THEN 'the source has failed over or was upgraded' END;
 BEGIN
+	PERFORM kafka.relay_follow_store();
 	UPDATE kafka.relay SET heartbeat = present;
 	IF why IS NOT NULL THEN
 		RAISE WARNING 'relay "%" compares all tables with the source, because %', (SELECT name FROM kafka.relay), why;

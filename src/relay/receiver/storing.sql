@@ -1,22 +1,154 @@
 -- storing.sql
---	  The option "store": which tables a relay stores.
+--	  The option "store": which tables a relay stores, and the steps from one mode to the other.
+--
+-- "is_stored" is what the option wants.  The apply worker lets "keeps_rows" follow at a heartbeat, which is between two
+-- transactions, and after which the tap reads the modes again.  ../supply/switches.c takes the last step.
+
+CREATE FUNCTION kafka.relay_matches_store(store jsonb, description jsonb) RETURNS boolean
+LANGUAGE plpgsql STABLE SET search_path = pg_catalog, pg_temp AS $$
+BEGIN
+	RETURN CASE jsonb_typeof(store) WHEN 'boolean' THEN store = 'true'
+		ELSE concat(description ->> 'schema', '.', description ->> 'name') ~ format('^(?:%s)$', store #>> '{}') END;
+END $$;
+COMMENT ON FUNCTION kafka.relay_matches_store(jsonb, jsonb) IS 'internal: whether the option store names a table';
 
 -- A partition goes by its root.
 CREATE FUNCTION kafka.relay_stores_new_table(received jsonb) RETURNS boolean
 LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
 BEGIN
 	RETURN coalesce(
-		(SELECT keeps_rows FROM kafka.relay_table
+		(SELECT is_stored FROM kafka.relay_table
 			WHERE received ? 'bound' AND source_oid = (received #>> '{parents, 0}')::oid),
-		(SELECT CASE jsonb_typeof(store) WHEN 'boolean' THEN store = 'true'
-			ELSE concat(received ->> 'schema', '.', received ->> 'name') ~ format('^(?:%s)$', store #>> '{}') END
-			FROM kafka.relay));
+		(SELECT kafka.relay_matches_store(store, received) FROM kafka.relay));
 END $$;
 COMMENT ON FUNCTION kafka.relay_stores_new_table(jsonb) IS 'internal: whether a new copy keeps rows';
 
-CREATE FUNCTION kafka.relay_propose_storing(copy regclass) RETURNS text
+-- Has the user given the copy REPLICA IDENTITY FULL, for old values that the source doesn't log?
+CREATE FUNCTION kafka.relay_needs_old_rows(t kafka.relay_table) RETURNS boolean
 LANGUAGE plpgsql STABLE SET search_path = pg_catalog, pg_temp AS $$
 BEGIN
-	RETURN format('Add table %s to the relay''s option "store".', copy);
+	RETURN EXISTS (SELECT FROM pg_class WHERE oid = t."table" AND relkind = 'r' AND relreplident = 'f'
+		AND t.description ->> 'identity' <> 'f' AND NOT t.inserts_only);
 END $$;
-COMMENT ON FUNCTION kafka.relay_propose_storing(regclass) IS 'internal: the hint that has a table stored';
+COMMENT ON FUNCTION kafka.relay_needs_old_rows(kafka.relay_table) IS 'internal: whether a copy logs more than its table';
+
+-- An attached table gets the mode of its parent, unless that would cost it its old rows.
+CREATE FUNCTION kafka.relay_follow_root(known kafka.relay_table, received jsonb) RETURNS void
+LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
+BEGIN
+	IF known.is_stored <> kafka.relay_stores_new_table(received) THEN
+		UPDATE kafka.relay_table t SET is_stored = NOT known.is_stored OR kafka.relay_needs_old_rows(t)
+		WHERE "table" = ANY (ARRAY(SELECT relid FROM pg_partition_tree(known."table")));
+	END IF;
+END $$;
+COMMENT ON FUNCTION kafka.relay_follow_root(kafka.relay_table, jsonb) IS 'internal: gives a partition its root''s mode';
+
+-- Only another value chooses the modes anew, so that a renamed table keeps its mode.  The lock waits for the copies that
+-- the apply worker is creating.
+CREATE FUNCTION kafka.relay_set_store(wanted jsonb) RETURNS void LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
+DECLARE
+	needy regclass;
+BEGIN
+	IF wanted = (SELECT store FROM kafka.relay) THEN
+		RETURN;
+	END IF;
+	LOCK kafka.relay_table IN EXCLUSIVE MODE;
+	UPDATE kafka.relay SET store = wanted;
+	WITH changed AS (
+		UPDATE kafka.relay_table t SET is_stored = NOT t.is_stored
+		FROM kafka.relay_table root
+		WHERE root."table" = coalesce(pg_partition_root(t."table"), t."table")
+			AND t.is_stored <> kafka.relay_matches_store(wanted, root.description)
+		RETURNING t."table", NOT t.is_stored AND kafka.relay_needs_old_rows(t) AS is_needy)
+	SELECT "table" INTO needy FROM changed WHERE is_needy ORDER BY 1;
+	IF FOUND THEN
+		RAISE 'the relay must store table %', needy USING ERRCODE = 'object_not_in_prerequisite_state',
+			DETAIL = 'Its copy has REPLICA IDENTITY FULL, for old values that the source does not log.',
+			HINT = format('Let the option "store" match %s, or run ALTER TABLE %s REPLICA IDENTITY FULL at the source.',
+				coalesce(pg_partition_root(needy), needy), needy);
+	END IF;
+END $$;
+COMMENT ON FUNCTION kafka.relay_set_store(jsonb) IS 'internal: sets the option store';
+
+-- Returns a value for the option that also matches this table, and the stored tables that were renamed.  Hints call this
+-- function, so that one hint doesn't undo another.
+CREATE FUNCTION kafka.relay_extend_store(copy regclass) RETURNS jsonb
+LANGUAGE sql STABLE SET search_path = pg_catalog, pg_temp AS $$
+	SELECT CASE WHEN store = 'true' THEN store ELSE to_jsonb(concat_ws('|', nullif(store, 'false') #>> '{}', (
+		SELECT string_agg(regexp_replace(concat(description ->> 'schema', '.', description ->> 'name'),
+			$r$[][.^$*+?(){}|\\]$r$, $r$\\\&$r$, 'g'), '|' ORDER BY "table")
+		FROM kafka.relay_table
+		WHERE CASE WHEN is_stored THEN NOT description ? 'bound' AND NOT kafka.relay_matches_store(store, description)
+			ELSE "table" = coalesce(pg_partition_root(copy), copy) END))) END
+	FROM kafka.relay
+$$;
+COMMENT ON FUNCTION kafka.relay_extend_store(regclass) IS 'internal: the option store with one more table';
+
+CREATE FUNCTION kafka.relay_has_snapshot(copy regclass) RETURNS boolean
+LANGUAGE plpgsql STABLE SET search_path = pg_catalog, pg_temp AS $$
+BEGIN
+	RETURN EXISTS (SELECT FROM kafka.pipeline p WHERE NOT dropping AND (
+		EXISTS (SELECT FROM kafka.snapshot WHERE (pipeline_id, "table") = (p.pipeline_id, copy) AND finished_at IS NULL)
+		OR EXISTS (SELECT FROM kafka.copy_request WHERE (pipeline_id, "table") = (p.pipeline_id, copy))));
+END $$;
+COMMENT ON FUNCTION kafka.relay_has_snapshot(regclass) IS 'internal: whether a snapshot of a table is unfinished';
+
+-- A stored table first ends its comparison and its snapshots, which would begin again otherwise.  A first copy is given
+-- up, except that of an outbox: only the copy knows which events the stream has sent.
+CREATE FUNCTION kafka.relay_may_switch(t kafka.relay_table) RETURNS boolean
+LANGUAGE plpgsql STABLE SET search_path = pg_catalog, pg_temp AS $$
+BEGIN
+	RETURN CASE WHEN t.is_supplied OR t.obstacle IS NOT NULL THEN true
+		WHEN t.doubt IS NULL THEN NOT kafka.relay_has_snapshot(t."table")
+		WHEN t.filled THEN t.failure IS NOT NULL
+		ELSE NOT EXISTS (SELECT FROM kafka.pipeline_table WHERE options ->> 'route' = 'outbox'
+			AND "table" IN (SELECT t."table" UNION SELECT pg_partition_ancestors(t."table"))) END;
+END $$;
+COMMENT ON FUNCTION kafka.relay_may_switch(kafka.relay_table) IS 'internal: whether a table can change its mode now';
+
+CREATE FUNCTION kafka.relay_refill(copy regclass) RETURNS void LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
+BEGIN
+	PERFORM kafka.relay_doubt(ARRAY[copy], 'the option "store" now includes it', kafka.relay_difference('keys'),
+		kind => 'refill');
+END $$;
+COMMENT ON FUNCTION kafka.relay_refill(regclass) IS 'internal: has a copy filled, unnoticed by pipelines';
+
+-- Runs at each heartbeat.  The new number of doubts makes the reads void that are under way.  A table with a doubt gets
+-- its warning first, and is filled afterwards.
+CREATE FUNCTION kafka.relay_follow_store() RETURNS void LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
+DECLARE
+	t kafka.relay_table;
+BEGIN
+	FOR t IN SELECT * FROM kafka.relay_table WHERE is_stored <> keeps_rows FOR UPDATE SKIP LOCKED LOOP
+		CONTINUE WHEN NOT kafka.relay_may_switch(t);
+		UPDATE kafka.relay_table
+		SET keeps_rows = is_stored, is_supplied = true, is_switching = true, switched_at = NULL, doubts = doubts + 1,
+			is_empty = CASE WHEN is_supplied THEN is_empty ELSE pg_relation_size("table") = 0 IS TRUE END,
+			has_unseen_rows = is_supplied AND has_unseen_rows, failure = NULL, retry_at = NULL
+		WHERE "table" = t."table";
+		PERFORM kafka.relay_refill(t."table") WHERE t.is_stored AND t.doubt IS NULL;
+		PERFORM kafka.relay_review(t."table") WHERE t.failure IS NOT NULL;
+	END LOOP;
+END $$;
+COMMENT ON FUNCTION kafka.relay_follow_store() IS 'internal: lets the stream begin or cease to write to copies';
+
+-- The statistics of a table's ancestors have its values too.  Deleted keys would stay in the files of the ranges.  The
+-- stream waits behind a request for the copy's lock, so that request is short, and cancels autovacuum early.
+CREATE FUNCTION kafka.relay_discard_rows(copy regclass) RETURNS void
+LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp SET lock_timeout = 200 SET deadlock_timeout = 20 AS $$
+BEGIN
+	PERFORM kafka.relay_empty(copy) FROM pg_class WHERE oid = copy AND relkind = 'r';
+	PERFORM kafka.relay_drop_range_indexes(ARRAY[copy], NULL);
+	DELETE FROM pg_statistic WHERE starelid = ANY (ARRAY(
+		WITH RECURSIVE line (id) AS (SELECT copy::oid UNION SELECT inhparent FROM line JOIN pg_inherits ON inhrelid = id)
+		TABLE line UNION SELECT indexrelid FROM pg_index WHERE indrelid = copy));
+	DELETE FROM kafka.relay_range WHERE "table" = copy;
+	DELETE FROM kafka.relay_key WHERE "table" = copy;
+	IF pg_relation_size('kafka.relay_range') > 0 AND NOT EXISTS (SELECT FROM kafka.relay_range) THEN
+		LOCK kafka.relay_range, kafka.relay_key;
+		IF NOT EXISTS (SELECT FROM kafka.relay_key) THEN
+			TRUNCATE kafka.relay_range, kafka.relay_key;
+		END IF;
+	END IF;
+END $$;
+COMMENT ON FUNCTION kafka.relay_discard_rows(regclass) IS 'internal: removes all values of a table that is not stored';

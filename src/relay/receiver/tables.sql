@@ -2,8 +2,9 @@
 --	  Creates, alters and drops copies.
 
 -- Makes a copy agree with its description.  Each step compares with the catalog, so that pipelines see no needless DDL.
+-- The setting is for ../supply/old_rows.c.
 CREATE FUNCTION kafka.relay_alter_table(relid regclass, earlier jsonb, received jsonb) RETURNS void
-LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
+LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp SET kafka_relay.alters_copy = on AS $$
 DECLARE
 	parents regclass[] := kafka.relay_list_parents(received);
 	identity text := CASE received ->> 'identity' WHEN 'd' THEN 'DEFAULT' WHEN 'f' THEN 'FULL' ELSE 'NOTHING' END;
@@ -186,9 +187,9 @@ BEGIN
 	LOOP
 		BEGIN
 			IF is_new THEN
-				INSERT INTO kafka.relay_table ("table", source_oid, keeps_rows, is_supplied, is_empty, filled)
-				VALUES (kafka.relay_create_table(received), (received ->> 'oid')::oid, is_stored, NOT is_stored,
-					received ? 'empty', received ? 'empty' AND received ?| '{membership, inserts_published}' AND NOT has_obstacle)
+				INSERT INTO kafka.relay_table ("table", source_oid, is_stored, keeps_rows, is_supplied, is_empty, filled)
+				VALUES (kafka.relay_create_table(received), (received ->> 'oid')::oid, is_stored, is_stored, NOT is_stored,
+					true, received ? 'empty' AND received ?| '{membership, inserts_published}' AND NOT has_obstacle)
 				RETURNING * INTO known;
 			END IF;
 			PERFORM kafka.relay_alter_table(known."table", known.description, received);
@@ -224,6 +225,8 @@ BEGIN
 			|| notes,
 		obstacle = reason, obstacle_hint = hint,
 		inserts_only = received ? 'inserts_only',
+		has_ranges = CASE WHEN (received -> 'primary_key', received -> 'identity_index')
+			IS NOT DISTINCT FROM (t.description -> 'primary_key', t.description -> 'identity_index') THEN has_ranges END,
 		primary_key = nullif(ARRAY(SELECT jsonb_array_elements_text(received -> 'primary_key' -> 'columns')), '{}'),
 		identity_index =
 			nullif(ARRAY(SELECT jsonb_array_elements_text(received -> 'identity_index' -> 'columns')), '{}')
@@ -249,6 +252,7 @@ DECLARE
 	is_new boolean;
 	notes jsonb;
 	plan record;
+	d record;
 BEGIN
 	SELECT * INTO known FROM kafka.relay_table WHERE source_oid = (received ->> 'oid')::oid FOR UPDATE;
 	is_new := NOT FOUND;
@@ -264,11 +268,19 @@ BEGIN
 	PERFORM kafka.relay_subscribe(known."table", plan.applies) WHERE plan.applies IS NOT NULL;
 	PERFORM kafka.relay_warn_unpublished(known."table")
 	WHERE kafka.relay_is_published_late(known."table", known.description, received, is_late);
+	IF known.is_supplied THEN
+		d := kafka.relay_choose_supplied_doubt(known, received, is_late, is_new, plan.obstacle IS NOT NULL,
+			kafka.relay_are_both_empty(known."table", received));
+	ELSE
+		d := kafka.relay_choose_doubt(known.description, received, is_late, is_new, known.filled,
+			known.doubt IS NOT NULL, plan.obstacle IS NOT NULL, kafka.relay_are_both_empty(known."table", received));
+	END IF;
 	PERFORM kafka.relay_doubt(ARRAY[known."table"], d.why, kafka.relay_difference(d.difference), kind => d.kind)
-	FROM kafka.relay_choose_doubt(known.description, received, is_late, is_new, known.filled, known.doubt IS NOT NULL,
-		plan.obstacle IS NOT NULL, kafka.relay_are_both_empty(known."table", received)) d
 	WHERE d.why IS NOT NULL;
 	PERFORM kafka.relay_store_description(known, received, notes, plan.obstacle, plan.hint);
+	PERFORM kafka.relay_follow_root(known, received) WHERE received ? 'bound' AND NOT is_new;
+	PERFORM kafka.relay_request_first_rows(known."table")
+	WHERE known.is_supplied AND NOT known.filled AND plan.applies AND received -> 'logged' = 'true';
 	PERFORM kafka.relay_follow_own_row(known."table", known.description, received);
 	PERFORM kafka.relay_follow_successor(known."table", is_late) WHERE is_successor AND NOT plan.goes_on;
 END $$;

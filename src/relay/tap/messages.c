@@ -47,6 +47,7 @@ static bool is_skipped = false; /* the transaction, by ALTER SUBSCRIPTION ... SK
 static bool is_asked = false;	/* the source wants feedback */
 static RepOriginId own_origin = 0;
 static LogicalRepRelId message_table = InvalidOid;
+static List *truncated = NIL;	/* the tables (TkStreamedTable) of the last message */
 
 /* The UPDATE or DELETE that PostgreSQL has got last, for a copy that was not in doubt */
 static struct
@@ -92,6 +93,8 @@ pass_unstored(TkStreamedTable *table, char kind, StringInfoData body)
 {
 	TkStreamedChange *change = tk_open_change(table, kind, body);
 
+	if (table->uncertain != NULL)
+		tk_note_wrong_copy(table, "a column may be a hidden one", TK_COPY_CHANGES);
 	tk_pass_change(change, NULL);
 	tk_close_change(change);
 	return TK_APPLY_NOT;
@@ -114,7 +117,8 @@ pass_change(TkStreamMessage message, char kind, StringInfoData body)
 		tk_note_wrong_copy(table, "a transaction was skipped", TK_COPY_CHANGES);
 	if (is_skipped || table->is_ignored || (table->inserts_only && kind != LOGICAL_REP_MSG_INSERT))
 		return TK_APPLY_NOT;
-	tk_note_emptiness(table, false);
+	if (table->is_supplied)
+		tk_note_supplied_change(table, kind);
 	if (!table->keeps_rows)
 		return pass_unstored(table, kind, body);
 	if (table->is_doubted || table->is_supplied || is_careful)
@@ -154,9 +158,26 @@ map_truncated_tables(StringInfo body)
 
 	foreach(lc, logicalrep_read_truncate(body, &ignored, &ignored))
 	{
-		if (lfirst_oid(lc) != message_table)
-			tk_note_emptiness(tk_get_streamed_table(lfirst_oid(lc)), !is_skipped);
+		TkStreamedTable *table = lfirst_oid(lc) != message_table ? tk_get_streamed_table(lfirst_oid(lc)) : NULL;
+
+		if (table != NULL && is_skipped)
+			tk_note_wrong_copy(table, "a transaction was skipped", TK_COPY_CHANGES);
+		else if (table != NULL)
+		{
+			MemoryContext caller = MemoryContextSwitchTo(TopMemoryContext);
+
+			truncated = lappend(truncated, table);
+			MemoryContextSwitchTo(caller);
+		}
 	}
+}
+
+/* This follows the TRUNCATE, whose warnings depend on whether the tables have had rows. */
+static void
+note_truncations(void)
+{
+	for (; truncated != NIL; truncated = list_delete_last(truncated))
+		tk_note_truncation(llast(truncated));
 }
 
 static TkApplying
@@ -229,6 +250,7 @@ tk_receive_message(WalReceiverConn *conn, char **buffer, pgsocket *socket)
 	tk_write_origin = own_origin;
 	caller = MemoryContextSwitchTo(context);
 	check_last_change();
+	note_truncations();
 	message = held.len > 0 ? held : tk_read_stream(conn, socket);
 	applying = pass_message(message);
 	MemoryContextSwitchTo(caller);

@@ -21,6 +21,7 @@
 #include "relay/tap/streamed.h"
 #include "relay/tap/upstream.h"
 #include "server/catalog/rows.h"
+#include "server/table/leaves.h"
 
 /* Another partition's message may have made an inherited column uncertain. */
 #define LIST_UNCERTAIN \
@@ -147,6 +148,7 @@ tk_get_streamed_table(LogicalRepRelId id)
 		read_state(table);
 		read_uncertain_columns(table);
 		map_to_copy(table);
+		table->has_checked_old_rows = false;
 		table->generation = generation;
 	}
 	else if (table->is_doubted && table->read_in != tk_streamed_xid)
@@ -186,13 +188,43 @@ tk_note_wrong_copy(TkStreamedTable *table, const char *why, TkCopyDifference dif
 	table->is_doubted = table->differs = true;
 }
 
-void
-tk_note_emptiness(TkStreamedTable *table, bool is_empty)
+/*
+ * A copy gets REPLICA IDENTITY FULL before it has its rows if that is the way past a migration.  A row filter then lacks
+ * old values.  A doubt would let the ranges begin anew without end.
+ */
+static void
+warn_of_old_rows(TkStreamedTable *table)
 {
-	if (!table->is_supplied || table->is_empty == is_empty)
+	FormData_pg_class form;
+
+	table->has_checked_old_rows = true;
+	tk_join_transaction();
+	if (tk_read_class(table->copy, &form) && form.relreplident == REPLICA_IDENTITY_FULL &&
+		tk_relay_query("SELECT FROM kafka.relay_table t WHERE \"table\" = $1::oid AND kafka.relay_needs_old_rows(t)",
+					   TK_ARGS(psprintf("%u", table->copy))).nrows > 0)
+		tk_report_mended_copy(table->copy, TK_COPY_KEYS, false, false, "the relay has not stored its old rows");
+}
+
+void
+tk_note_supplied_change(TkStreamedTable *table, char kind)
+{
+	if (kind != LOGICAL_REP_MSG_INSERT && !table->has_checked_old_rows && (table->is_doubted || !table->keeps_rows))
+		warn_of_old_rows(table);
+	if (!table->is_empty)
 		return;
 	tk_join_transaction();
-	(void) tk_relay_query("UPDATE kafka.relay_table SET is_empty = $2::boolean WHERE \"table\" = $1::oid",
-						  TK_ARGS(psprintf("%u", table->copy), is_empty ? "true" : "false"));
-	table->is_empty = is_empty;
+	(void) tk_relay_query("UPDATE kafka.relay_table SET is_empty = false WHERE \"table\" = $1::oid",
+						  TK_ARGS(psprintf("%u", table->copy)));
+	table->is_empty = false;
+}
+
+void
+tk_note_truncation(TkStreamedTable *table)
+{
+	if (!table->is_supplied || table->is_ignored)
+		return;
+	(void) tk_relay_query("UPDATE kafka.relay_table SET is_empty = true, has_unseen_rows = false, "
+						  "description = description || '{\"truncated\": true}' WHERE \"table\" = $1::oid",
+						  TK_ARGS(psprintf("%u", table->copy)));
+	table->is_empty = true;
 }

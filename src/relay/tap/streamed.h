@@ -26,6 +26,7 @@ typedef struct TkStreamedTable
 	bool		keeps_rows;		/* this field and the next two are as in kafka.relay_table */
 	bool		is_supplied;
 	bool		is_empty;
+	bool		has_checked_old_rows;	/* in this generation */
 	bool		is_unfilled;	/* the copy has never had the table's older rows */
 	bool		has_sent_placeholder;	/* meanwhile */
 	bool		is_doubted;		/* the copy may have other rows than the table */
@@ -60,7 +61,8 @@ extern void tk_note_difference(TkStreamedTable *table, TkCopyDifference differen
  */
 extern void tk_note_placeholder(TkStreamedTable *table);
 
-/* A supplied table is truncated, or gets a row. */
-extern void tk_note_emptiness(TkStreamedTable *table, bool is_empty);
+/* These two keep track of whether a supplied table has rows. */
+extern void tk_note_supplied_change(TkStreamedTable *table, char kind);
+extern void tk_note_truncation(TkStreamedTable *table);
 
 #endif							/* TK_RELAY_TAP_STREAMED_H */

@@ -9,14 +9,19 @@
 #include "executor/spi.h"
 #include "utils/array.h"
 #include "utils/builtins.h"
+#include "utils/lsyscache.h"
 #include "utils/pg_lsn.h"
 #include "utils/rel.h"
 #include "utils/syscache.h"
 
+#include "server/catalog/catalog.h"
 #include "server/catalog/members.h"
+#include "server/catalog/relay_copies.h"
 #include "server/catalog/rows.h"
 #include "server/catalog/supplied.h"
 #include "server/runtime/wal_reader.h"
+#include "server/table/leaves.h"
+#include "server/table/relatives.h"
 
 #define OF_TABLE(relid) TK_CELL("table", ObjectIdGetDatum(relid))
 #define OF_SNAPSHOT(pipeline_id, relid) \
@@ -56,7 +61,54 @@ tk_may_have_supplied_rows(Oid relid)
 {
 	const TkRow *copy = find_supplied(relid);
 
-	return copy != NULL && !DatumGetBool(tk_get_value(copy, "is_empty"));
+	return copy != NULL && get_rel_relkind(relid) == RELKIND_RELATION &&
+		(!DatumGetBool(tk_get_value(copy, "is_empty")) || DatumGetBool(tk_get_value(copy, "has_unseen_rows")) ||
+		 tk_may_lack_source_rows(relid));
+}
+
+bool
+tk_is_unstored(Oid relid)
+{
+	const TkRow *copy = has_catalog() ? tk_find_row("relay_table", TK_CELLS(OF_TABLE(relid))) : NULL;
+
+	return copy != NULL && !DatumGetBool(tk_get_value(copy, "is_stored"));
+}
+
+static bool
+has_supply_key(Relation copy)
+{
+	return tk_find_supply_key(copy).n > 0;
+}
+
+bool
+tk_lacks_ranges(Oid relid)
+{
+	const TkRow *copy = find_supplied(relid);
+
+	return copy != NULL && !(tk_is_null(copy, "has_ranges") ? tk_test_relation(relid, has_supply_key) :
+							 DatumGetBool(tk_get_value(copy, "has_ranges")));
+}
+
+static const char *
+quote_relay(void)
+{
+	const TkRow *relay = tk_find_row("relay", NULL);
+
+	return quote_literal_cstr(relay != NULL ? NameStr(*DatumGetName(tk_get_value(relay, "name"))) : "<relay>");
+}
+
+char *
+tk_format_storing(Oid relid)
+{
+	return psprintf("CALL kafka.alter_relay(%s, options => jsonb_build_object('store', kafka.relay_extend_store(%s)))",
+					quote_relay(), quote_literal_cstr(tk_qualified_name(relid)));
+}
+
+char *
+tk_propose_storing(Oid relid)
+{
+	return psprintf(TK_STORING_HINT "%s; SELECT kafka.wait_for_relay(%s, '1 day').", tk_format_storing(relid),
+					quote_relay());
 }
 
 /* A table with an obstacle is not sent, and gets a snapshot or a warning when the obstacle has gone. */
@@ -70,7 +122,8 @@ tk_find_supply(int32 pipeline_id, Oid relid, TkSupply *supply)
 	memset(supply, 0, sizeof(TkSupply));
 	if (copy == NULL)
 		return false;
-	supply->is_stalled = !tk_is_null(copy, "retry_at") || !tk_is_null(copy, "doubt");
+	supply->is_stalled = !tk_is_null(copy, "retry_at") ||
+		(!tk_is_null(copy, "doubt") && !DatumGetBool(tk_get_value(copy, "keeps_rows")));
 	if (!tk_is_null(copy, "obstacle"))
 		supply->ended_at = InvalidXLogRecPtr + 1;
 	if ((row = tk_find_row("relay_supply", OF_SNAPSHOT(pipeline_id, relid))) == NULL)

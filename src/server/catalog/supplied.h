@@ -45,6 +45,17 @@ extern bool tk_is_supplied(Oid relid);
 /* Is the table supplied, and not known to be empty? */
 extern bool tk_may_have_supplied_rows(Oid relid);
 
+/* Does the option "store" leave the table out?  Whether it is supplied follows only later. */
+extern bool tk_is_unstored(Oid relid);
+
+/* Is the leaf supplied, and can't be read by ranges, as far as the relay knows? */
+extern bool tk_lacks_ranges(Oid relid);
+
+/* Return the call that has a table stored, and a sentence that also waits for its copy and begins with these words. */
+#define TK_STORING_HINT "Let the relay store the table: "
+extern char *tk_format_storing(Oid relid);
+extern char *tk_propose_storing(Oid relid);
+
 /* Returns false if the table isn't supplied. */
 extern bool tk_find_supply(int32 pipeline_id, Oid relid, TkSupply *supply);
 

@@ -13,7 +13,9 @@
 
 #include "server/catalog/kept_keys.h"
 #include "server/catalog/proposals.h"
+#include "server/catalog/supplied.h"
 #include "server/catalog/warning_hints.h"
+#include "server/oids.h"
 #include "server/table/hypertables.h"
 #include "server/table/leaves.h"
 #include "server/table/relatives.h"
@@ -164,6 +166,15 @@ propose_move(const TkDefinition *d, const TkWarning *warning)
 		psprintf("JSON has a form for such values. Move all tables and their consumers to new topics: %s.", move) : NULL;
 }
 
+/* Snapshots and repairs need the rows of the table, which without ranges only a stored copy has. */
+static const char *
+add_storing(const TkDefinition *d, Oid table, const char *hint)
+{
+	List	   *lacking = tk_has_supplied_tables() ? tk_filter_oids(tk_sent_leaves_of(d, table), tk_lacks_ranges) : NIL;
+
+	return lacking != NIL ? psprintf("%s Then %s", tk_propose_storing(linitial_oid(lacking)), hint) : hint;
+}
+
 const char *
 tk_make_warning_hint(const TkDefinition *d, const TkWarning *warning)
 {
@@ -179,5 +190,7 @@ tk_make_warning_hint(const TkDefinition *d, const TkWarning *warning)
 		return hint;
 	subject = describe_subject(d, warning);
 	hint = propose_remedy(&subject);
+	if (strstr(hint, subject.dismissal) == NULL && (warning->hint == NULL || !strstr(warning->hint, TK_STORING_HINT)))
+		hint = add_storing(d, warning->table, hint);
 	return warning->hint != NULL ? psprintf("%s Then %s", warning->hint, hint) : hint;
 }

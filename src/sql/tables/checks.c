@@ -834,7 +834,7 @@ tk_check_key(const TkDefinition *d, Oid relid, List *keys, int operations, int e
 					(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
 					 errmsg("key column \"%s\" of table %s is not in its replica identity", name, tk_qualified_name(relid)),
 					 errdetail("PostgreSQL doesn't log it for a DELETE, so the record would have no key."),
-					 errhint("Use %s%s.", tk_propose_wider_identity(relid), tk_where_to_alter(relid))));
+					 errhint("Use %s%s.", tk_propose_wider_identity(relid), tk_where_to_widen(relid))));
 	}
 	relation_close(rel, AccessShareLock);
 }

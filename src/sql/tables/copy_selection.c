@@ -20,6 +20,7 @@
 #include "server/catalog/gate.h"
 #include "server/catalog/proposals.h"
 #include "server/catalog/relay_copies.h"
+#include "server/catalog/supplied.h"
 #include "server/options/copy_options.h"
 #include "server/options/option_values.h"
 #include "server/pg_compat.h"
@@ -277,7 +278,8 @@ advise_on_leaf(const TkSentTable *table, Oid leaf)
 	column = tk_find_unlogged(rel, list_filtered_columns(table));
 	relation_close(rel, AccessShareLock);
 	return column == NULL ? NULL :
-		psprintf("The option where needs column \"%s\" in the replica identity. On the relay, run %s.", column,
+		psprintf("The option where needs column \"%s\" in the replica identity. On the relay, run %s%s.", column,
+				 tk_is_unstored(leaf) ? psprintf("%s; ", tk_format_storing(leaf)) : "",
 				 tk_propose_wider_identity(leaf));
 }
 
@@ -301,6 +303,7 @@ tk_advise_on_unfit_copy(void)
 	}
 
 	/* The stopped transaction has the migration too, so the catalog doesn't show it. */
-	return "The table gets a replica identity that doesn't fit its options. Replace its option columns by masks. "
-		"For the option where, run ALTER TABLE <table> REPLICA IDENTITY FULL on the relay.";
+	return psprintf("The table gets a replica identity that doesn't fit its options. Replace its option columns by "
+					"masks. For the option where, %srun ALTER TABLE <table> REPLICA IDENTITY FULL on the relay.",
+					tk_has_supplied_tables() ? "let the relay's option \"store\" match the table, and " : "");
 }

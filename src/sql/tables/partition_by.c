@@ -44,7 +44,7 @@ tk_check_partition_columns(const TkDefinition *d, Oid relid, const TkTableOption
 							   "and a delete would miss the partition of its row.", d->name),
 					 errhint("Use ALTER TABLE %s REPLICA IDENTITY %s%s.", tk_qualified_name(relid),
 							 table->columns == NIL && tk_may_get_full_identity(relid) ? "FULL" :
-							 "USING INDEX <an index that has the column>", tk_where_to_alter(relid))));
+							 "USING INDEX <an index that has the column>", tk_where_to_widen(relid))));
 	}
 	relation_close(relation, AccessShareLock);
 }

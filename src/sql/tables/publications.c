@@ -22,6 +22,7 @@
 #include "server/catalog/catalog.h"
 #include "server/catalog/relay_copies.h"
 #include "server/catalog/statement.h"
+#include "server/catalog/supplied.h"
 #include "server/pg_compat.h"
 #include "server/table/identity.h"
 #include "server/table/relatives.h"
@@ -191,6 +192,14 @@ const char *
 tk_where_to_alter(Oid relid)
 {
 	return tk_is_altered_at_source(relid) ? " at the source" : "";
+}
+
+const char *
+tk_where_to_widen(Oid relid)
+{
+	if (!tk_is_unstored(relid) || tk_gets_only_inserts(relid))
+		return tk_where_to_alter(relid);
+	return psprintf(" at the source. On the relay only a stored table can get FULL: %s", tk_format_storing(relid));
 }
 
 char *

@@ -60,4 +60,7 @@ extern char *tk_propose_wider_identity(Oid leaf);
 /* Returns the words that follow such a statement in a hint: none, or for a relay's copy where to run it. */
 extern const char *tk_where_to_alter(Oid relid);
 
+/* The same for a wider replica identity, which a stored copy can also get on the relay */
+extern const char *tk_where_to_widen(Oid relid);
+
 #endif							/* TK_PUBLICATIONS_H */

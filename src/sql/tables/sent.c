@@ -225,7 +225,7 @@ has_used_file(Relation rel)
 bool
 tk_has_had_rows(Oid relid)
 {
-	return probe_table(relid, has_used_file);
+	return probe_table(relid, has_used_file) || tk_may_have_supplied_rows(relid);
 }
 
 bool

@@ -352,7 +352,7 @@ check_identity_of(const TkDefinition *d, Oid published, Relation rel, List *colu
 				 errdetail(WOULD_REFUSE),
 				 errhint("Use ALTER TABLE %s REPLICA IDENTITY %s%s.", tk_qualified_name(relid),
 						 columns == NIL && tk_may_get_full_identity(relid) ? "FULL" :
-						 "USING INDEX <an index that has the column>", tk_where_to_alter(relid))));
+						 "USING INDEX <an index that has the column>", tk_where_to_widen(relid))));
 		return false;
 	}
 	return true;

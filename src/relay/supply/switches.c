@@ -1,0 +1,88 @@
+/*
+ * switches.c
+ *	  Takes the last step when a table changes its mode.  ../receiver/storing.sql has the earlier ones.
+ *
+ * Both directions wait until each pipeline has passed the switch and ended its snapshots of the table.  Earlier changes
+ * need the TOASTed values of a copy that is to be emptied, and a snapshot begins again if its table gets a new file.  A
+ * copy that was filled again has rows which a snapshot at an earlier position would leave to the stream.
+ */
+#include "postgres.h"
+
+#include "relay/rows.h"
+#include "relay/supply/switches.h"
+#include "server/catalog/catalog.h"
+#include "server/catalog/members.h"
+#include "server/runtime/clock.h"
+#include "server/runtime/entries.h"
+#include "server/subtransaction.h"
+
+#define TURN_MS 200
+
+/* This transaction sees the commit of the switch or of the last rows, so its position is a later one. */
+#define DATE_SWITCHES \
+	"UPDATE kafka.relay_table SET switched_at = pg_current_wal_insert_lsn() WHERE \"table\" = ANY (ARRAY(" \
+	"SELECT \"table\" FROM kafka.relay_table WHERE is_switching AND switched_at IS NULL " \
+	"AND (doubt IS NULL OR NOT keeps_rows) FOR UPDATE SKIP LOCKED))"
+
+/* No record depends on the rows of a first copy. */
+#define LIST_DUE \
+	"SELECT \"table\"::oid, doubts, keeps_rows FROM kafka.relay_table WHERE is_switching AND is_stored = keeps_rows " \
+	"AND (NOT filled AND NOT keeps_rows OR switched_at <= $1::pg_lsn AND NOT kafka.relay_has_snapshot(\"table\")) " \
+	"ORDER BY random()"
+
+/* Kafka has all transactions of all pipelines before this position. */
+static XLogRecPtr
+find_passed_position(void)
+{
+	TkTextRows	pipelines = tk_relay_query("SELECT pipeline_id FROM kafka.pipeline WHERE NOT dropping", TK_NO_ARGS);
+	XLogRecPtr	passed = PG_UINT64_MAX;
+
+	for (int i = 0; i < pipelines.nrows; i++)
+	{
+		TkEntryCopy copy = tk_copy_entry(tk_catalog_oid(), (int32) tk_int_at(pipelines, i, 0));
+		XLogRecPtr	covered = copy.entry != NULL ? pg_atomic_read_u64(&copy.entry->covered_lsn) : InvalidXLogRecPtr;
+
+		passed = tk_refresh_copy(&copy, NULL) ? Min(passed, covered) : InvalidXLogRecPtr;
+	}
+	return passed;
+}
+
+/* Takes a row of LIST_DUE.  Returns false if the table has got a doubt since. */
+static bool
+finish_switch(void *arg)
+{
+	char	  **due = (char **) arg;
+
+	if (due[2][0] == 'f')
+		(void) tk_relay_query("SELECT kafka.relay_discard_rows($1::oid)", TK_ARGS(due[0]));
+	return tk_relay_query("UPDATE kafka.relay_table SET is_switching = false, is_supplied = NOT keeps_rows "
+						  "WHERE \"table\" = $1::oid AND doubts = $2::bigint RETURNING true",
+						  TK_ARGS(due[0], due[1])).nrows > 0;
+}
+
+bool
+tk_finish_switches(const TkRelay *relay)
+{
+	int64		deadline = tk_deadline_in(TURN_MS);
+	bool		has_finished = false;
+	XLogRecPtr	passed;
+	TkTextRows	due;
+
+	if (tk_relay_query("SELECT FROM kafka.relay_table WHERE is_switching LIMIT 1", TK_NO_ARGS).nrows == 0)
+		return false;
+	(void) tk_relay_query(DATE_SWITCHES, TK_NO_ARGS);
+	passed = find_passed_position();
+	due = tk_relay_query(LIST_DUE, TK_ARGS(psprintf("%X/%X", LSN_FORMAT_ARGS(passed))));
+	tk_relay_commit();
+	for (int i = 0; i < due.nrows && (i == 0 || tk_ms_until(deadline) > 0); i++)
+	{
+		const ErrorData *error = tk_try_subtransaction(finish_switch, &due.values[i * due.ncolumns]);
+
+		if (error != NULL)
+			ereport(error->sqlerrcode == ERRCODE_LOCK_NOT_AVAILABLE ? DEBUG1 : LOG,
+					(errmsg("relay \"%s\" cannot change the mode of a table yet: %s", relay->name, error->message)));
+		has_finished |= error == NULL;
+		tk_relay_commit();
+	}
+	return has_finished;
+}

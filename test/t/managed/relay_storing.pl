@@ -1,0 +1,118 @@
+# The option "store": a table without a copy gets the warnings that a comparison would give, and can change its mode while
+# the stream goes on.
+use strict;
+use warnings;
+
+use IPC::Run ();
+use ManagedSource;
+use PostgreSQL::Test::Utils;
+use Test::More;
+use TransactionalKafka;
+
+my $source = new_source('source');
+my $relay  = new_relay('relay');
+
+# Returns the warnings that a migration causes, and dismisses them.
+sub warnings_after
+{
+	query($source, $_) foreach @_;
+	catch_up($relay);
+	my $warnings = query($relay, q(SELECT string_agg(concat_ws(' ', "table", kind), ', ' ORDER BY "table"::text, kind)
+		FROM kafka.warnings WHERE kind <> 'no_key'));
+	query($relay, q(SELECT kafka.dismiss_warnings(name) FROM kafka.pipeline));
+	return $warnings;
+}
+
+sub list_ops
+{
+	return join ' ', map { $_->{op} . (($_->{after} // $_->{before} // {})->{id} // '') }
+	  map { value($_) // () } consume("st.public.$_[0]");
+}
+
+sub set_store
+{
+	return try_sql($relay, qq(CALL kafka.alter_relay('st', options => '{"store": $_[0]}')));
+}
+
+sub await_file
+{
+	my ($table) = @_;
+	my $file = query($source, "SELECT pg_relation_filenode('$table')");
+
+	query($relay, q(CALL kafka.alter_relay('st')));
+	wait_until { query($relay, "SELECT count(*) FROM kafka.relay_table WHERE description ->> 'file' = '$file'") }
+	'the survey';
+	return;
+}
+
+query($source, <<'SQL');
+CREATE TABLE items (id int PRIMARY KEY, v int);
+CREATE TABLE unused (LIKE items INCLUDING ALL);
+CREATE TABLE kept (LIKE items INCLUDING ALL);
+CREATE TABLE ranks (id int PRIMARY KEY DEFERRABLE, v int);
+ALTER TABLE ranks REPLICA IDENTITY FULL;
+INSERT INTO items VALUES (1, 1), (2, 2);
+INSERT INTO kept VALUES (1, 1);
+CREATE TABLE outbox (id int PRIMARY KEY, aggregatetype text DEFAULT 'st', aggregateid text DEFAULT 'k', payload serial)
+	PARTITION BY RANGE (id);
+CREATE SCHEMA aside;
+CREATE TABLE aside.events (LIKE outbox INCLUDING ALL);
+INSERT INTO aside.events VALUES (1), (2);
+CREATE TABLE aside.late (LIKE items INCLUDING ALL);
+SQL
+create_relay($relay, 'st', $source, q(include => 'public\..*', options => '{"store": "public.kept"}'));
+like(set_store($_), qr/ERROR.*option "store"/s, "the value $_ is refused") foreach '"false"', '"items"', '""', '[]', '"a.("';
+create_pipeline($relay, 'st', options => { include => '.*', topic_partitions => 1, toast => 'fetch',
+	tables => { outbox => { route => 'outbox' } } });
+is(warnings_after(), '', 'a new relay has no warnings');
+
+is(warnings_after(<<'SQL'), '', 'nor have tables that come with rows');
+BEGIN;
+ALTER TABLE outbox ATTACH PARTITION aside.events DEFAULT;
+INSERT INTO outbox VALUES (3);
+CREATE TABLE made AS SELECT 1 AS id;
+ALTER TABLE made ADD PRIMARY KEY (id);
+COMMIT;
+INSERT INTO outbox VALUES (4);
+SQL
+is(list_ops('made'), 'r1', '... which get one snapshot');
+is(warnings_after(map { "ALTER TABLE $_ ALTER v TYPE int USING v + 1" } qw(items unused)), 'items skipped',
+	'a rewrite gives a warning if the table has rows');
+is(warnings_after('ALTER TABLE outbox ALTER payload TYPE int USING payload + 0'), '', '... and is no outbox');
+
+is(warnings_after('TRUNCATE made, unused; INSERT INTO made VALUES (2)'), 'made truncated',
+	'a TRUNCATE has the warning of a stored table');
+await_file('made');
+is(warnings_after(), '', '... and its new file has none');
+
+is(warnings_after('INSERT INTO ranks VALUES (1, 1), (2, 2)',
+	'BEGIN; UPDATE ranks SET id = 3 - id; UPDATE ranks SET id = id + 2; COMMIT'), '', 'rows swap deferrable keys');
+is("@{ fold_topic('st.public.ranks') }", '{"id":3,"v":2} {"id":4,"v":1}', '... and the topic has their last versions');
+is(warnings_after('BEGIN; SET CONSTRAINTS ALL DEFERRED; INSERT INTO ranks VALUES (3, 0); '
+	. 'DELETE FROM ranks WHERE v = 0; COMMIT'), 'ranks rows_missing', 'an empty copy does not prove that a key is free');
+
+my $writer = open_session($source);
+$writer->('BEGIN; INSERT INTO aside.late VALUES (1)');
+query($relay, q(CALL kafka.alter_relay('st', include => 'public\..*|aside.late')));
+relay_becomes($relay, qr/late|process/, 'a table that is published beside a writer waits');
+$writer->('COMMIT');
+warnings_after();
+is("@{ fold_topic('st.aside.late') }", '{"id":1,"v":null}', "... and its snapshot has that writer's row");
+
+my $by_value = q(SELECT kafka.set_table('st', 'items', '{"partition_by": ["v"]}'));
+like(try_sql($relay, $by_value), qr/ERROR.*HINT.*'store'/s, 'an option that needs old values is refused');
+like(try_sql($relay, 'ALTER TABLE items REPLICA IDENTITY FULL'), qr/ERROR.*HINT.*'store'/s, '... and so is FULL');
+query($relay, 'ALTER TABLE kept REPLICA IDENTITY FULL');
+like(set_store('false'), qr/must store table public.kept/, 'a copy that logs more than its table stays');
+query($relay, 'ALTER TABLE kept REPLICA IDENTITY DEFAULT');
+warnings_after();
+
+query($relay, q(CALL kafka.resync_relay('st')));
+is(query($relay, q(SELECT count(*) FROM kafka.kept_keys WHERE "table" = 'items'::regclass)), 1,
+	'after a lost slot stale keys stay');
+is(warnings_after(), 'aside.late skipped, items skipped, made skipped, outbox skipped, ranks skipped',
+	'... and the tables with rows have warnings');
+is(join(' ', sort map { $_->{payload} =~ tr/"//dr } consume('outbox.event.st')), '1 2 3 4',
+	'the outbox has sent each event once');
+
+done_testing();
