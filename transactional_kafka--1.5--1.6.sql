@@ -119,7 +119,12 @@ CREATE OR REPLACE VIEW kafka.relay_tables WITH (security_barrier) AS
 SELECT r.name AS relay, t."table",
 	CASE WHEN t.obstacle IS NOT NULL OR t.failure IS NOT NULL THEN 'not_copied' WHEN t.doubt IS NULL THEN 'streaming'
 		WHEN t.difference = 0 THEN 'comparing' ELSE 'copying' END AS state,
-	coalesce(t.obstacle, t.failure, t.doubt) AS reason,
+	coalesce(t.obstacle, t.failure, t.doubt, CASE
+		WHEN t.is_stored AND t.is_supplied THEN 'it is stored, but pipelines still get its rows from the source'
+		WHEN t.is_stored THEN NULL
+		WHEN t.keeps_rows OR t.is_switching
+			THEN 'it is not stored, but keeps its rows until all pipelines have caught up and ended its snapshots'
+		ELSE 'it is not stored' END) AS reason,
 	CASE WHEN t.obstacle IS NOT NULL THEN t.obstacle_hint WHEN t.failure IS NOT NULL
 		THEN coalesce(t.failure_hint, 'Correct the cause. The relay tries again by itself.') END AS hint
 FROM kafka.relay r

@@ -20,6 +20,7 @@ SET client_min_messages = warning;
 \set properties `printenv RELAY_KAFKA_PROPERTIES`
 \set secrets `printenv RELAY_KAFKA_SECRETS`
 \set relay_options `printenv OPTIONS_OF_RELAY`
+\set store `printenv RELAY_STORE`
 \set connector `printenv RELAY_CONNECTOR`
 \set offset `printenv RELAY_CONNECTOR_OFFSET`
 
@@ -241,6 +242,8 @@ END $$;
 -- The argument of a CALL can't be a subquery, and the statement itself shall not have the password.
 CREATE FUNCTION pg_temp.get_wanted() RETURNS wanted LANGUAGE sql STABLE AS 'SELECT * FROM wanted';
 
+SELECT :'relay_options' || jsonb_strip_nulls(jsonb_build_object('store', CASE WHEN :'store' IN ('true', 'false')
+	THEN to_jsonb(:'store' = 'true') ELSE to_jsonb(nullif(:'store', '')) END)) AS relay_options \gset
 \if :lacks_relay
 	CALL pg_temp.remember('options_of_relay', :'relay_options');
 	CALL kafka.create_relay(:'name', (pg_temp.get_wanted()).source, options => :'relay_options',
@@ -248,8 +251,9 @@ CREATE FUNCTION pg_temp.get_wanted() RETURNS wanted LANGUAGE sql STABLE AS 'SELE
 \else
 	-- A start that changes nothing here doesn't need the source.
 	SELECT (s.subconninfo, r.include, coalesce(r.exclude, '')) IS DISTINCT FROM (w.source, w.include, w.exclude)
-		OR NOT usual || (SELECT options FROM kafka.relay) @> change AS differs, change
-	FROM wanted w, CAST('{"event_triggers": true, "set_replica_identity": false}' AS jsonb) usual,
+		OR NOT usual || (SELECT options || jsonb_build_object('store', store) FROM kafka.relay) @> change AS differs,
+		change
+	FROM wanted w, CAST('{"event_triggers": true, "set_replica_identity": false, "store": true}' AS jsonb) usual,
 		LATERAL (SELECT coalesce(jsonb_object_agg(key, usual -> key), '{}') || :'relay_options'
 			FROM jsonb_object_keys(pg_temp.recall() -> 'options_of_relay') key) c (change),
 		kafka.relays r LEFT JOIN pg_subscription s

@@ -30,6 +30,7 @@
 #include "relay/subscription.h"
 #include "relay/supervisor.h"
 #include "relay/supply/demands.h"
+#include "relay/supply/stored_rows.h"
 #include "relay/supply/switches.h"
 #include "relay/supply/unstored_doubts.h"
 #include "relay/survey.h"
@@ -164,12 +165,12 @@ static long
 mend_copies(void)
 {
 	bool		has_ranges = tk_has_ranges(relay);
-	bool		is_busy = false;
+	bool		is_busy = tk_supply_stored_rows();
 	long		pause_ms;
 
 	if (tk_has_supplied_tables())
 	{
-		is_busy = tk_finish_switches(relay);
+		is_busy |= tk_finish_switches(relay);
 		is_busy |= tk_settle_unstored_doubts(relay);
 	}
 	pause_ms = has_ranges ? read_ranges() : -1;

@@ -18,7 +18,7 @@
 #include "server/catalog/catalog.h"
 #include "server/catalog/relay_copies.h"
 #include "server/catalog/supplied.h"
-#include "server/table/leaves.h"
+#include "server/table/relatives.h"
 
 PG_FUNCTION_INFO_V1(tk_relay_propose_storing);
 

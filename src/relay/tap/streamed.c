@@ -21,7 +21,7 @@
 #include "relay/tap/streamed.h"
 #include "relay/tap/upstream.h"
 #include "server/catalog/rows.h"
-#include "server/table/leaves.h"
+#include "server/table/relatives.h"
 
 /* Another partition's message may have made an inherited column uncertain. */
 #define LIST_UNCERTAIN \

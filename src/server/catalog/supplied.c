@@ -51,6 +51,12 @@ tk_has_supplied_tables(void)
 }
 
 bool
+tk_has_wanted_rows(void)
+{
+	return has_catalog() && tk_find_row("relay_wanted", NULL) != NULL;
+}
+
+bool
 tk_is_supplied(Oid relid)
 {
 	return find_supplied(relid) != NULL;

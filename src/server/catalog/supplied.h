@@ -40,6 +40,7 @@ typedef struct TkSupplyKey
 extern void (*tk_supply_wanted_hook) (void);
 
 extern bool tk_has_supplied_tables(void);
+extern bool tk_has_wanted_rows(void);
 extern bool tk_is_supplied(Oid relid);
 
 /* Is the table supplied, and not known to be empty? */

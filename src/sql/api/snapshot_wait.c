@@ -83,7 +83,7 @@ has_wanted_rows(const TkDefinition *d, const Poll *poll)
 	Datum		values[3] = {Int32GetDatum(d->pipeline_id), LSNGetDatum(poll->wanted_until)};
 	bool		found;
 
-	if (!tk_has_supplied_tables())
+	if (!tk_has_supplied_tables() && !tk_has_wanted_rows())
 		return false;
 	values[2] = tk_make_oid_array(OidIsValid(poll->relid) ? tk_sent_leaves_of(d, poll->relid) : NIL);
 	PushActiveSnapshot(GetLatestSnapshot());

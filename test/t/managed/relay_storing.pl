@@ -115,4 +115,96 @@ is(warnings_after(), 'aside.late skipped, items skipped, made skipped, outbox sk
 is(join(' ', sort map { $_->{payload} =~ tr/"//dr } consume('outbox.event.st')), '1 2 3 4',
 	'the outbox has sent each event once');
 
+sub await_stored
+{
+	my ($tables) = @_;
+	my $shown;
+
+	wait_until { ($shown = query($relay, q(SELECT string_agg(concat("table", reason), ' ' ORDER BY "table"::text)
+		FROM kafka.relay_tables WHERE reason IS DISTINCT FROM 'it is not stored'))) eq $tables }
+	sub { "the stored tables to be \"$tables\", and not \"$shown\"" };
+	return;
+}
+
+sub set_rate
+{
+	query($relay, "ALTER SYSTEM SET transactional_kafka.max_read_rate = '$_[0]'");
+	$relay->reload;
+	return;
+}
+
+query($source, <<'SQL');
+ALTER TABLE kept RENAME TO renamed;
+BEGIN;
+CREATE TABLE keyless AS SELECT 1 AS id;
+CREATE TABLE docs AS SELECT g AS id, 0 AS v, 'mailbox' || g % 3 AS email,
+	(SELECT string_agg(md5(g || '.' || i), '') FROM generate_series(1, 100) i) AS doc FROM generate_series(1, 200) g;
+ALTER TABLE docs ADD PRIMARY KEY (id);
+CREATE SEQUENCE versions;
+COMMIT;
+SQL
+catch_up($relay);
+my $hint = query($relay, q(SELECT hint FROM kafka.warnings WHERE kind = 'rows_missing'));
+query($relay, join ';', $hint =~ /(CALL .*)\. Then (SELECT .*\))/);
+is(warnings_after() . list_ops('keyless'), 'r1', 'the hint for a table without ranges has it stored and sent') or diag $hint;
+await_stored('keyless renamed');
+warnings_after('CREATE TABLE tree (LIKE renamed INCLUDING ALL) PARTITION BY LIST (id); '
+	. 'ALTER TABLE tree ATTACH PARTITION renamed DEFAULT');
+await_stored('keyless');
+is(query($relay, q(SELECT pg_relation_size('renamed'))), 0, "an attached table gets its root's mode");
+
+my $script = PostgreSQL::Test::Utils::tempdir() . '/load.sql';
+append_to_file($script, "\\set id random(1, 200)\nUPDATE docs SET v = nextval('versions') WHERE id = :id;\n");
+my $load = IPC::Run::start([ qw(pgbench -n -R 30 -T 600 -f), $script, $source->connstr('postgres') ], '>&', \my $output);
+my $snapshots = query($relay, 'SELECT max(number) FROM kafka.snapshot');
+set_store('"public.docs"');
+await_stored('docs');
+query($relay, q(SELECT kafka.pause_pipeline('st'); ANALYZE docs));
+set_store('false');
+wait_until { query($relay, 'SELECT count(*) FROM kafka.relay_table WHERE is_switching AND switched_at IS NOT NULL') }
+'the switch';
+crash($relay);
+$relay->start;
+is(query($relay, 'SELECT count(*) FROM docs'), 200, 'a copy keeps its rows for a pipeline that is behind');
+query($relay, q(SELECT kafka.resume_pipeline('st')));
+await_stored('');
+is(query($relay, q(SELECT pg_relation_size('docs'), count(*) FROM pg_stats WHERE tablename = 'docs')), '0|0',
+	'... and then loses them, with their statistics');
+set_store('"public.docs"');
+await_stored('docs');
+$load->kill_kill;
+wait_until { query($source, q(SELECT count(*) FROM pg_stat_activity WHERE application_name = 'pgbench')) eq '0' }
+'the end of the writer';
+is(warnings_after(), '', 'the switches give no warning');
+is(query($relay, 'SELECT max(number) FROM kafka.snapshot'), $snapshots, '... and no snapshot');
+my @docs = map { value($_) } consume('st.public.docs');
+is(join(' ', map { $_->{op} eq 'u' ? $_->{after}{v} : () } @docs),
+	join(' ', 1 .. query($source, 'SELECT max(v) FROM docs')), '... and send each change once');
+my %latest = map { $_->{after}{id} => join '|', @{ $_->{after} }{qw(id v doc)} } @docs;
+ok(join("\n", @latest{ 1 .. 200 }) eq query($source, 'SELECT id, v, doc FROM docs ORDER BY id'), '... with all values');
+has_copies($relay, $source, 'the copy is whole again', 'docs');
+
+query($relay, q(INSERT INTO kafka.relay_wanted SELECT pipeline_id, 'docs', '0/1', '{1}', '{"{7}","{0}"}' FROM kafka.pipeline));
+catch_up($relay);
+is_deeply([ map { join '|', @{ value($_)->{after} }{qw(id v doc)} } splice @{ [ consume('st.public.docs') ] }, @docs ],
+	[ $latest{7} ], 'a row that is still wanted comes from the copy');
+
+set_rate(1);
+set_store('"public.(large|docs)"');
+query($source, 'BEGIN; CREATE TABLE large AS SELECT g AS id, 0 AS v FROM generate_series(1, 5000) g; '
+	. 'ALTER TABLE large ADD PRIMARY KEY (id); COMMIT');
+wait_until { query($relay, q(SELECT count(*) FROM kafka.relay_progress WHERE rows_done > 0)) } 'a first copy';
+set_store('false');
+await_stored('');
+set_rate(0);
+is(warnings_after() . list_ops('large'), join(' ', map { "r$_" } 1 .. 5000), 'a first copy is given up for a snapshot');
+
+set_rate(1);
+set_store('"public.large"');
+relay_becomes($relay, qr/^copying.*"store"/, 'a copy is filled again');
+query($source, 'ALTER TABLE large ALTER v TYPE int USING 1');
+set_rate(0);
+is(warnings_after(), 'large skipped', '... and a rewrite meanwhile has its warning');
+has_copies($relay, $source, '... and its rows', 'large');
+
 done_testing();
