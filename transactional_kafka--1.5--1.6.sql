@@ -163,15 +163,97 @@ END $$;
 COMMENT ON FUNCTION kafka.relay_add_inherited(jsonb) IS 'internal: a description with all columns of its parents';
 REVOKE ALL ON FUNCTION kafka.relay_add_inherited(jsonb) FROM PUBLIC;
 
+CREATE OR REPLACE FUNCTION kafka.relay_alter_table(relid regclass, earlier jsonb, received jsonb) RETURNS void
+LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp SET kafka_relay.alters_copy = on AS $$
+DECLARE
+	parents regclass[] := kafka.relay_list_parents(received);
+	identity text := CASE received ->> 'identity' WHEN 'd' THEN 'DEFAULT' WHEN 'f' THEN 'FULL' ELSE 'NOTHING' END;
+	command text;
+	parent regclass;
+	detached regclass[];
+BEGIN
+	-- The list of partitions says nothing of a table whose ATTACH its snapshot hasn't seen.  A detached table's own
+	-- description must lose its parent, because a Relation message builds on that description.
+	IF received ? 'partitions' THEN
+		WITH unlisted AS (
+			UPDATE kafka.relay_table t SET description = description - '{parents, bound, digest}'::text[]
+			FROM pg_inherits i
+			WHERE t."table" = i.inhrelid AND i.inhparent = relid
+				AND t.source_oid NOT IN (SELECT jsonb_array_elements_text(received -> 'partitions')::oid)
+				AND (kafka.relay_has_seen(received, t.description ->> 'attached_by')
+					OR received -> 'unattached' @> to_jsonb(t.source_oid::bigint))
+			RETURNING t."table")
+		SELECT array_agg("table") INTO detached FROM unlisted;
+	END IF;
+	FOR command IN
+		SELECT CASE WHEN c.relispartition
+			THEN format('ALTER TABLE %s DETACH PARTITION %s', i.inhparent::regclass, relid)
+			ELSE format('ALTER TABLE %s NO INHERIT %s', relid, i.inhparent::regclass) END
+		FROM pg_inherits i JOIN pg_class c ON c.oid = i.inhrelid
+		WHERE i.inhrelid = relid
+			AND (i.inhparent <> ALL (parents::oid[]) OR earlier -> 'bound' <> received -> 'bound')
+		UNION ALL
+		SELECT format('ALTER TABLE %s DETACH PARTITION %s', relid, t) FROM unnest(detached) t
+		UNION ALL
+		-- A key whose column is renamed stays, because it is found among the columns under its old name.
+		SELECT format('ALTER TABLE %s DROP CONSTRAINT %I', relid, k.name)
+		FROM kafka.relay_list_keys(relid) k
+		WHERE NOT k.inherited AND received -> k.part IS DISTINCT FROM jsonb_set(k.index, '{columns}', (
+			SELECT jsonb_agg(CASE WHEN o IS NULL THEN c.name ELSE n -> 'name' END ORDER BY c.place)
+			FROM jsonb_array_elements(k.index -> 'columns') WITH ORDINALITY c (name, place)
+				LEFT JOIN jsonb_array_elements(earlier -> 'columns') o ON o -> 'name' = c.name
+				LEFT JOIN jsonb_array_elements(received -> 'columns') n ON n -> 'number' = o -> 'number'))
+			AND received -> k.part IS DISTINCT FROM k.index
+	LOOP
+		EXECUTE command;
+	END LOOP;
+
+	PERFORM kafka.relay_follow_columns(relid, kafka.relay_add_expressions(earlier),
+		kafka.relay_add_expressions(received));
+	PERFORM kafka.relay_add_keys(relid, received);
+	IF (SELECT relkind = 'r' AND (relpersistence = 'p') <> (received ->> 'logged')::boolean
+		FROM pg_class WHERE oid = relid)
+	THEN
+		EXECUTE format('ALTER TABLE %s SET %s', relid,
+			CASE received -> 'logged' WHEN 'true' THEN 'LOGGED' ELSE 'UNLOGGED' END);
+	END IF;
+
+	-- Pipelines shall wait for the table's real identity.  But if a publication has all tables of the database or of
+	-- the schema, the copy's rows are sent in any case, and its UPDATEs would fail without an identity.
+	IF received ? 'provisional' AND NOT EXISTS (SELECT FROM pg_publication WHERE puballtables)
+		AND NOT EXISTS (SELECT FROM pg_depend JOIN pg_class c ON c.oid = relid AND refobjid = c.relnamespace
+			WHERE refclassid = 'pg_namespace'::regclass AND classid = to_regclass('pg_publication_namespace'))
+	THEN
+		NULL;
+	ELSIF NOT EXISTS (SELECT FROM kafka.relay_list_keys(relid)
+			WHERE part = 'identity_index' AND index = received -> part)
+		AND (SELECT relreplident::text FROM pg_class WHERE oid = relid) <> lower(left(identity, 1))
+		AND (received -> 'identity' IS DISTINCT FROM earlier -> 'identity' OR identity = 'NOTHING'
+			OR earlier ? 'provisional')
+	THEN
+		EXECUTE format('ALTER TABLE %s REPLICA IDENTITY %s', relid, identity);
+	END IF;
+
+	FOREACH parent IN ARRAY parents LOOP
+		CONTINUE WHEN EXISTS (SELECT FROM pg_inherits WHERE inhrelid = relid AND inhparent = parent);
+		IF received ? 'bound' THEN
+			PERFORM kafka.relay_hand_down_not_null(relid, NULL);
+			PERFORM kafka.relay_attach(parent, relid, received);
+		ELSE
+			PERFORM kafka.relay_hand_down_not_null(relid, ARRAY(
+				SELECT a.attname
+				FROM pg_constraint k JOIN pg_attribute a ON a.attrelid = parent AND k.conkey = ARRAY[a.attnum]
+				WHERE k.conrelid = parent AND k.contype = 'n' AND NOT k.connoinherit));
+			EXECUTE format('ALTER TABLE %s INHERIT %s', relid, parent);
+		END IF;
+	END LOOP;
+END $$;
+COMMENT ON FUNCTION kafka.relay_alter_table(regclass, jsonb, jsonb) IS 'internal: alters a copy';
+
 CREATE FUNCTION kafka.relay_are_both_empty(copy regclass, received jsonb) RETURNS boolean
 LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
-DECLARE
-	is_empty boolean := false;
 BEGIN
-	IF received @> '{"moved_empty": true}' AND received ? 'membership' THEN
-		EXECUTE format('SELECT NOT EXISTS (SELECT FROM ONLY %s)', copy) INTO is_empty;
-	END IF;
-	RETURN is_empty;
+	RETURN received @> '{"moved_empty": true}' AND received ? 'membership' AND NOT kafka.relay_has_rows(copy);
 END $$;
 COMMENT ON FUNCTION kafka.relay_are_both_empty(regclass, jsonb) IS
 'internal: whether a table has changed its publication while it and its copy were empty';
@@ -330,6 +412,30 @@ BEGIN
 	END IF;
 END $$;
 COMMENT ON FUNCTION kafka.relay_choose_step(regclass, jsonb, bigint) IS 'internal: the next step of a copy by ranges';
+
+CREATE FUNCTION kafka.relay_choose_supplied_doubt(known kafka.relay_table, received jsonb, is_late boolean,
+	is_new boolean, has_obstacle boolean, are_both_empty boolean,
+	OUT why text, OUT difference text, OUT kind kafka.relay_doubt_kind)
+LANGUAGE plpgsql STABLE SET search_path = pg_catalog, pg_temp AS $$
+DECLARE
+	earlier jsonb := known.description;
+BEGIN
+	IF known.is_empty AND NOT known.has_unseen_rows THEN
+		earlier := earlier - 'file';
+	END IF;
+	SELECT * INTO why, difference, kind
+	FROM kafka.relay_choose_doubt(CASE WHEN is_late OR earlier ? 'truncated' THEN earlier - 'file' ELSE earlier END,
+		received, is_late, is_new, known.filled, known.doubt IS NOT NULL, has_obstacle, are_both_empty);
+	IF why IS NULL AND received -> 'file' <> earlier -> 'file' AND NOT (is_late AND earlier ? 'truncated') THEN
+		why := 'it has a new file at the source';
+		kind := 'new_file';
+	ELSIF kind = 'general' AND known.filled AND received -> 'membership' <> earlier -> 'membership' THEN
+		difference := 'changes';
+	END IF;
+END $$;
+COMMENT ON FUNCTION kafka.relay_choose_supplied_doubt(kafka.relay_table, jsonb, boolean, boolean, boolean, boolean) IS
+'internal: the doubt that a description raises for a supplied table';
+REVOKE ALL ON FUNCTION kafka.relay_choose_supplied_doubt(kafka.relay_table, jsonb, boolean, boolean, boolean, boolean) FROM PUBLIC;
 
 CREATE FUNCTION kafka.relay_choose_supply(demand jsonb, plan jsonb, most_bytes bigint, OUT request jsonb, OUT keys text,
 	OUT state jsonb, OUT key smallint[], OUT refusal text, OUT hint text)
@@ -580,6 +686,26 @@ END $$;
 COMMENT ON FUNCTION kafka.relay_difference(text) IS 'internal: the number of a difference';
 REVOKE ALL ON FUNCTION kafka.relay_difference(text) FROM PUBLIC;
 
+CREATE FUNCTION kafka.relay_discard_rows(copy regclass) RETURNS void
+LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp SET lock_timeout = 200 SET deadlock_timeout = 20 AS $$
+BEGIN
+	PERFORM kafka.relay_empty(copy) FROM pg_class WHERE oid = copy AND relkind = 'r';
+	PERFORM kafka.relay_drop_range_indexes(ARRAY[copy], NULL);
+	DELETE FROM pg_statistic WHERE starelid = ANY (ARRAY(
+		WITH RECURSIVE line (id) AS (SELECT copy::oid UNION SELECT inhparent FROM line JOIN pg_inherits ON inhrelid = id)
+		TABLE line UNION SELECT indexrelid FROM pg_index WHERE indrelid = copy));
+	DELETE FROM kafka.relay_range WHERE "table" = copy;
+	DELETE FROM kafka.relay_key WHERE "table" = copy;
+	IF pg_relation_size('kafka.relay_range') > 0 AND NOT EXISTS (SELECT FROM kafka.relay_range) THEN
+		LOCK kafka.relay_range, kafka.relay_key;
+		IF NOT EXISTS (SELECT FROM kafka.relay_key) THEN
+			TRUNCATE kafka.relay_range, kafka.relay_key;
+		END IF;
+	END IF;
+END $$;
+COMMENT ON FUNCTION kafka.relay_discard_rows(regclass) IS 'internal: removes all values of a table that is not stored';
+REVOKE ALL ON FUNCTION kafka.relay_discard_rows(regclass) FROM PUBLIC;
+
 CREATE FUNCTION kafka.relay_doubt(copies regclass[], why text, known integer DEFAULT 0, has_lost boolean DEFAULT false,
 	kind kafka.relay_doubt_kind DEFAULT 'general')
 RETURNS void LANGUAGE sql SET search_path = pg_catalog, pg_temp AS $$
@@ -592,9 +718,11 @@ RETURNS void LANGUAGE sql SET search_path = pg_catalog, pg_temp AS $$
 		difference = greatest(t.difference, least(known,
 			CASE WHEN t.doubt IS NOT NULL AND t.doubt_kind = 'only_inserts' AND kind = 'only_inserts'
 				THEN kafka.relay_difference('keys') END)),
-		lost = t.lost OR has_lost, retry_at = NULL
+		had_wrong_rows = t.had_wrong_rows
+			OR (t.is_supplied AND NOT t.filled AND NOT t.is_empty AND kind = 'general' AND known = 0),
+		lost = t.lost OR has_lost, retry_at = NULL, published = NULL, switched_at = NULL
 	FROM pg_class c
-	WHERE (copies IS NULL OR t."table" = ANY (copies))
+	WHERE (copies IS NULL OR t."table" = ANY (copies)) AND NOT (t.is_supplied AND kind = 'verification')
 		AND c.oid = t."table" AND c.relkind = 'r' AND c.relpersistence = 'p'
 $$;
 COMMENT ON FUNCTION kafka.relay_doubt(regclass[], text, integer, boolean, kafka.relay_doubt_kind) IS
@@ -637,6 +765,19 @@ BEGIN
 END $$;
 COMMENT ON FUNCTION kafka.relay_expand_siblings(jsonb) IS 'internal: a message with a description for each table';
 REVOKE ALL ON FUNCTION kafka.relay_expand_siblings(jsonb) FROM PUBLIC;
+
+CREATE FUNCTION kafka.relay_extend_store(copy regclass) RETURNS jsonb
+LANGUAGE sql STABLE SET search_path = pg_catalog, pg_temp AS $$
+	SELECT CASE WHEN store = 'true' THEN store ELSE to_jsonb(concat_ws('|', nullif(store, 'false') #>> '{}', (
+		SELECT string_agg(regexp_replace(concat(description ->> 'schema', '.', description ->> 'name'),
+			$r$[][^.$*+?(){}|\\]$r$, $r$\\\&$r$, 'g'), '|' ORDER BY "table")
+		FROM kafka.relay_table
+		WHERE CASE WHEN is_stored THEN NOT description ? 'bound' AND NOT kafka.relay_matches_store(store, description)
+			ELSE "table" = coalesce(pg_partition_root(copy), copy) END))) END
+	FROM kafka.relay
+$$;
+COMMENT ON FUNCTION kafka.relay_extend_store(regclass) IS 'internal: the option store with one more table';
+REVOKE ALL ON FUNCTION kafka.relay_extend_store(regclass) FROM PUBLIC;
 
 CREATE FUNCTION kafka.relay_find_collation(locale text) RETURNS text
 LANGUAGE sql STABLE STRICT SET search_path = pg_catalog, pg_temp AS $$
@@ -938,6 +1079,7 @@ DECLARE
 		WHEN earlier ->> 'proven' IS NULL AND present -> 'history' <> earlier -> 'history'
 			THEN 'the source has failed over or was upgraded' END;
 BEGIN
+	PERFORM kafka.relay_follow_store();
 	UPDATE kafka.relay SET heartbeat = present;
 	IF why IS NOT NULL THEN
 		RAISE WARNING 'relay "%" compares all tables with the source, because %', (SELECT name FROM kafka.relay), why;
@@ -960,6 +1102,17 @@ END $$;
 COMMENT ON FUNCTION kafka.relay_follow_own_row(regclass, jsonb, jsonb) IS 'internal: lets a row type follow its table';
 REVOKE ALL ON FUNCTION kafka.relay_follow_own_row(regclass, jsonb, jsonb) FROM PUBLIC;
 
+CREATE FUNCTION kafka.relay_follow_root(known kafka.relay_table, received jsonb) RETURNS void
+LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
+BEGIN
+	IF known.is_stored <> kafka.relay_stores_new_table(received) THEN
+		UPDATE kafka.relay_table t SET is_stored = NOT known.is_stored OR kafka.relay_needs_old_rows(t)
+		WHERE "table" = ANY (ARRAY(SELECT relid FROM pg_partition_tree(known."table")));
+	END IF;
+END $$;
+COMMENT ON FUNCTION kafka.relay_follow_root(kafka.relay_table, jsonb) IS 'internal: gives a partition its root''s mode';
+REVOKE ALL ON FUNCTION kafka.relay_follow_root(kafka.relay_table, jsonb) FROM PUBLIC;
+
 CREATE FUNCTION kafka.relay_follow_row_type(received jsonb) RETURNS void
 LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
 DECLARE
@@ -974,6 +1127,24 @@ BEGIN
 END $$;
 COMMENT ON FUNCTION kafka.relay_follow_row_type(jsonb) IS 'internal: prepares the type for the rows of a table';
 REVOKE ALL ON FUNCTION kafka.relay_follow_row_type(jsonb) FROM PUBLIC;
+
+CREATE FUNCTION kafka.relay_follow_store() RETURNS void LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
+DECLARE
+	t kafka.relay_table;
+BEGIN
+	FOR t IN SELECT * FROM kafka.relay_table WHERE is_stored <> keeps_rows FOR UPDATE SKIP LOCKED LOOP
+		CONTINUE WHEN NOT kafka.relay_may_switch(t);
+		UPDATE kafka.relay_table
+		SET keeps_rows = is_stored, is_supplied = true, is_switching = true, switched_at = NULL, doubts = doubts + 1,
+			is_empty = CASE WHEN is_supplied THEN is_empty ELSE pg_relation_size("table") = 0 IS TRUE END,
+			has_unseen_rows = is_supplied AND has_unseen_rows, failure = NULL, retry_at = NULL
+		WHERE "table" = t."table";
+		PERFORM kafka.relay_refill(t."table") WHERE t.is_stored AND t.doubt IS NULL;
+		PERFORM kafka.relay_review(t."table") WHERE t.failure IS NOT NULL;
+	END LOOP;
+END $$;
+COMMENT ON FUNCTION kafka.relay_follow_store() IS 'internal: lets the stream begin or cease to write to copies';
+REVOKE ALL ON FUNCTION kafka.relay_follow_store() FROM PUBLIC;
 
 CREATE FUNCTION kafka.relay_follow_successor(copy regclass, is_late boolean) RETURNS void
 LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
@@ -997,6 +1168,7 @@ DECLARE
 	is_new boolean;
 	notes jsonb;
 	plan record;
+	d record;
 BEGIN
 	SELECT * INTO known FROM kafka.relay_table WHERE source_oid = (received ->> 'oid')::oid FOR UPDATE;
 	is_new := NOT FOUND;
@@ -1012,11 +1184,19 @@ BEGIN
 	PERFORM kafka.relay_subscribe(known."table", plan.applies) WHERE plan.applies IS NOT NULL;
 	PERFORM kafka.relay_warn_unpublished(known."table")
 	WHERE kafka.relay_is_published_late(known."table", known.description, received, is_late);
+	IF known.is_supplied THEN
+		d := kafka.relay_choose_supplied_doubt(known, received, is_late, is_new, plan.obstacle IS NOT NULL,
+			kafka.relay_are_both_empty(known."table", received));
+	ELSE
+		d := kafka.relay_choose_doubt(known.description, received, is_late, is_new, known.filled,
+			known.doubt IS NOT NULL, plan.obstacle IS NOT NULL, kafka.relay_are_both_empty(known."table", received));
+	END IF;
 	PERFORM kafka.relay_doubt(ARRAY[known."table"], d.why, kafka.relay_difference(d.difference), kind => d.kind)
-	FROM kafka.relay_choose_doubt(known.description, received, is_late, is_new, known.filled, known.doubt IS NOT NULL,
-		plan.obstacle IS NOT NULL, kafka.relay_are_both_empty(known."table", received)) d
 	WHERE d.why IS NOT NULL;
 	PERFORM kafka.relay_store_description(known, received, notes, plan.obstacle, plan.hint);
+	PERFORM kafka.relay_follow_root(known, received) WHERE received ? 'bound' AND NOT is_new;
+	PERFORM kafka.relay_request_first_rows(known."table")
+	WHERE known.is_supplied AND NOT known.filled AND plan.applies AND received -> 'logged' = 'true';
 	PERFORM kafka.relay_follow_own_row(known."table", known.description, received);
 	PERFORM kafka.relay_follow_successor(known."table", is_late) WHERE is_successor AND NOT plan.goes_on;
 END $$;
@@ -1158,6 +1338,29 @@ END $$;
 COMMENT ON FUNCTION kafka.relay_has_escaped_row(regclass, text[]) IS 'internal: whether a comparison misses a moved row';
 REVOKE ALL ON FUNCTION kafka.relay_has_escaped_row(regclass, text[]) FROM PUBLIC;
 
+CREATE FUNCTION kafka.relay_has_rows(copy regclass) RETURNS boolean
+LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
+DECLARE
+	has_rows boolean := (SELECT has_unseen_rows OR NOT is_empty FROM kafka.relay_table WHERE "table" = copy AND is_supplied);
+BEGIN
+	IF has_rows IS NULL THEN
+		EXECUTE format('SELECT EXISTS (SELECT FROM ONLY %s)', copy) INTO has_rows;
+	END IF;
+	RETURN has_rows;
+END $$;
+COMMENT ON FUNCTION kafka.relay_has_rows(regclass) IS 'internal: whether the relay knows of rows of a table';
+REVOKE ALL ON FUNCTION kafka.relay_has_rows(regclass) FROM PUBLIC;
+
+CREATE FUNCTION kafka.relay_has_snapshot(copy regclass) RETURNS boolean
+LANGUAGE plpgsql STABLE SET search_path = pg_catalog, pg_temp AS $$
+BEGIN
+	RETURN EXISTS (SELECT FROM kafka.pipeline p WHERE NOT dropping AND (
+		EXISTS (SELECT FROM kafka.snapshot WHERE (pipeline_id, "table") = (p.pipeline_id, copy) AND finished_at IS NULL)
+		OR EXISTS (SELECT FROM kafka.copy_request WHERE (pipeline_id, "table") = (p.pipeline_id, copy))));
+END $$;
+COMMENT ON FUNCTION kafka.relay_has_snapshot(regclass) IS 'internal: whether a snapshot of a table is unfinished';
+REVOKE ALL ON FUNCTION kafka.relay_has_snapshot(regclass) FROM PUBLIC;
+
 CREATE FUNCTION kafka.relay_is_held_back(received jsonb) RETURNS boolean
 LANGUAGE plpgsql STABLE SET search_path = pg_catalog, pg_temp AS $$
 BEGIN
@@ -1173,6 +1376,23 @@ BEGIN
 END $$;
 COMMENT ON FUNCTION kafka.relay_is_held_back(jsonb) IS 'internal: whether the types of a table are left uncreated';
 REVOKE ALL ON FUNCTION kafka.relay_is_held_back(jsonb) FROM PUBLIC;
+
+CREATE OR REPLACE FUNCTION kafka.relay_is_published_late(copy regclass, earlier jsonb, received jsonb, is_late boolean)
+RETURNS boolean LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
+BEGIN
+	IF received ? 'partitioning' OR NOT received ? 'membership' OR NOT (CASE
+		WHEN earlier IS NULL THEN is_late
+		WHEN NOT earlier ?| '{membership, inserts_published}' THEN true
+		WHEN received ? 'inserts_only' THEN false
+		WHEN earlier ? 'inserts_only' THEN is_late
+		ELSE NOT earlier ? 'membership' END)
+	THEN
+		RETURN false;
+	END IF;
+	RETURN kafka.relay_has_rows(copy) OR received ? 'written' OR received -> 'file' <> earlier -> 'file';
+END $$;
+COMMENT ON FUNCTION kafka.relay_is_published_late(regclass, jsonb, jsonb, boolean) IS
+'internal: whether the stream may lack changes of a table';
 
 CREATE FUNCTION kafka.relay_is_row_used(copy regclass) RETURNS boolean
 LANGUAGE plpgsql STABLE SET search_path = pg_catalog, pg_temp AS $$
@@ -1288,6 +1508,27 @@ END $$;
 COMMENT ON FUNCTION kafka.relay_map_key(regclass, jsonb) IS 'internal: the columns by which a table is read';
 REVOKE ALL ON FUNCTION kafka.relay_map_key(regclass, jsonb) FROM PUBLIC;
 
+CREATE FUNCTION kafka.relay_matches_store(store jsonb, description jsonb) RETURNS boolean
+LANGUAGE plpgsql STABLE SET search_path = pg_catalog, pg_temp AS $$
+BEGIN
+	RETURN CASE jsonb_typeof(store) WHEN 'boolean' THEN store = 'true'
+		ELSE concat(description ->> 'schema', '.', description ->> 'name') ~ format('^(?:%s)$', store #>> '{}') END;
+END $$;
+COMMENT ON FUNCTION kafka.relay_matches_store(jsonb, jsonb) IS 'internal: whether the option store names a table';
+REVOKE ALL ON FUNCTION kafka.relay_matches_store(jsonb, jsonb) FROM PUBLIC;
+
+CREATE FUNCTION kafka.relay_may_switch(t kafka.relay_table) RETURNS boolean
+LANGUAGE plpgsql STABLE SET search_path = pg_catalog, pg_temp AS $$
+BEGIN
+	RETURN CASE WHEN t.is_supplied OR t.obstacle IS NOT NULL THEN true
+		WHEN t.doubt IS NULL THEN NOT kafka.relay_has_snapshot(t."table")
+		WHEN t.filled THEN t.failure IS NOT NULL
+		ELSE NOT EXISTS (SELECT FROM kafka.pipeline_table WHERE options ->> 'route' = 'outbox'
+			AND "table" IN (SELECT t."table" UNION SELECT pg_partition_ancestors(t."table"))) END;
+END $$;
+COMMENT ON FUNCTION kafka.relay_may_switch(kafka.relay_table) IS 'internal: whether a table can change its mode now';
+REVOKE ALL ON FUNCTION kafka.relay_may_switch(kafka.relay_table) FROM PUBLIC;
+
 CREATE FUNCTION kafka.relay_name_twin(copy regclass) RETURNS text
 LANGUAGE plpgsql STABLE STRICT SET search_path = pg_catalog, pg_temp AS $$
 BEGIN
@@ -1295,6 +1536,15 @@ BEGIN
 END $$;
 COMMENT ON FUNCTION kafka.relay_name_twin(regclass) IS 'internal: the name of the type for the rows of a table';
 REVOKE ALL ON FUNCTION kafka.relay_name_twin(regclass) FROM PUBLIC;
+
+CREATE FUNCTION kafka.relay_needs_old_rows(t kafka.relay_table) RETURNS boolean
+LANGUAGE plpgsql STABLE SET search_path = pg_catalog, pg_temp AS $$
+BEGIN
+	RETURN EXISTS (SELECT FROM pg_class WHERE oid = t."table" AND relkind = 'r' AND relreplident = 'f'
+		AND t.description ->> 'identity' <> 'f' AND NOT t.inserts_only);
+END $$;
+COMMENT ON FUNCTION kafka.relay_needs_old_rows(kafka.relay_table) IS 'internal: whether a copy logs more than its table';
+REVOKE ALL ON FUNCTION kafka.relay_needs_old_rows(kafka.relay_table) FROM PUBLIC;
 
 CREATE OR REPLACE FUNCTION kafka.relay_note_difference(copy regclass, known integer) RETURNS boolean
 LANGUAGE sql SET search_path = pg_catalog, pg_temp AS $$
@@ -1331,14 +1581,6 @@ END $$;
 COMMENT ON FUNCTION kafka.relay_plan_copy(regclass, jsonb, jsonb, jsonb) IS 'internal: whether a table is copied';
 REVOKE ALL ON FUNCTION kafka.relay_plan_copy(regclass, jsonb, jsonb, jsonb) FROM PUBLIC;
 
-CREATE FUNCTION kafka.relay_propose_storing(copy regclass) RETURNS text
-LANGUAGE plpgsql STABLE SET search_path = pg_catalog, pg_temp AS $$
-BEGIN
-	RETURN format('Add table %s to the relay''s option "store".', copy);
-END $$;
-COMMENT ON FUNCTION kafka.relay_propose_storing(regclass) IS 'internal: the hint that has a table stored';
-REVOKE ALL ON FUNCTION kafka.relay_propose_storing(regclass) FROM PUBLIC;
-
 CREATE OR REPLACE FUNCTION kafka.relay_recall_names(types jsonb, catalog jsonb) RETURNS jsonb
 LANGUAGE sql STABLE SET search_path = pg_catalog, pg_temp AS $$
 	SELECT coalesce(jsonb_agg(reference || coalesce((
@@ -1361,6 +1603,14 @@ BEGIN
 	RETURN NULL;
 END $$;
 COMMENT ON FUNCTION kafka.relay_receive() IS 'internal: the trigger on the copy of the source''s table of messages';
+
+CREATE FUNCTION kafka.relay_refill(copy regclass) RETURNS void LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
+BEGIN
+	PERFORM kafka.relay_doubt(ARRAY[copy], 'the option "store" now includes it', kafka.relay_difference('keys'),
+		kind => 'refill');
+END $$;
+COMMENT ON FUNCTION kafka.relay_refill(regclass) IS 'internal: has a copy filled, unnoticed by pipelines';
+REVOKE ALL ON FUNCTION kafka.relay_refill(regclass) FROM PUBLIC;
 
 CREATE FUNCTION kafka.relay_release_rows(copy regclass) RETURNS void
 LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
@@ -1418,6 +1668,32 @@ END $$;
 COMMENT ON FUNCTION kafka.relay_request_bounds(jsonb, text[]) IS 'internal: where the ranges of a table end';
 REVOKE ALL ON FUNCTION kafka.relay_request_bounds(jsonb, text[]) FROM PUBLIC;
 
+CREATE FUNCTION kafka.relay_set_store(wanted jsonb) RETURNS void LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
+DECLARE
+	needy regclass;
+BEGIN
+	IF wanted = (SELECT store FROM kafka.relay) THEN
+		RETURN;
+	END IF;
+	LOCK kafka.relay_table IN EXCLUSIVE MODE;
+	UPDATE kafka.relay SET store = wanted;
+	WITH changed AS (
+		UPDATE kafka.relay_table t SET is_stored = NOT t.is_stored
+		FROM kafka.relay_table root
+		WHERE root."table" = coalesce(pg_partition_root(t."table"), t."table")
+			AND t.is_stored <> kafka.relay_matches_store(wanted, root.description)
+		RETURNING t."table", NOT t.is_stored AND kafka.relay_needs_old_rows(t) AS is_needy)
+	SELECT "table" INTO needy FROM changed WHERE is_needy ORDER BY 1;
+	IF FOUND THEN
+		RAISE 'the relay must store table %', needy USING ERRCODE = 'object_not_in_prerequisite_state',
+			DETAIL = 'Its copy has REPLICA IDENTITY FULL, for old values that the source does not log.',
+			HINT = format('Let the option "store" match %s, or run ALTER TABLE %s REPLICA IDENTITY FULL at the source.',
+				coalesce(pg_partition_root(needy), needy), needy);
+	END IF;
+END $$;
+COMMENT ON FUNCTION kafka.relay_set_store(jsonb) IS 'internal: sets the option store';
+REVOKE ALL ON FUNCTION kafka.relay_set_store(jsonb) FROM PUBLIC;
+
 CREATE FUNCTION kafka.relay_shape_copy(known kafka.relay_table, received jsonb, has_obstacle boolean)
 RETURNS kafka.relay_table LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
 DECLARE
@@ -1440,9 +1716,9 @@ BEGIN
 	LOOP
 		BEGIN
 			IF is_new THEN
-				INSERT INTO kafka.relay_table ("table", source_oid, keeps_rows, is_supplied, is_empty, filled)
-				VALUES (kafka.relay_create_table(received), (received ->> 'oid')::oid, is_stored, NOT is_stored,
-					received ? 'empty', received ? 'empty' AND received ?| '{membership, inserts_published}' AND NOT has_obstacle)
+				INSERT INTO kafka.relay_table ("table", source_oid, is_stored, keeps_rows, is_supplied, is_empty, filled)
+				VALUES (kafka.relay_create_table(received), (received ->> 'oid')::oid, is_stored, is_stored, NOT is_stored,
+					true, received ? 'empty' AND received ?| '{membership, inserts_published}' AND NOT has_obstacle)
 				RETURNING * INTO known;
 			END IF;
 			PERFORM kafka.relay_alter_table(known."table", known.description, received);
@@ -1486,6 +1762,8 @@ BEGIN
 			|| notes,
 		obstacle = reason, obstacle_hint = hint,
 		inserts_only = received ? 'inserts_only',
+		has_ranges = CASE WHEN (received -> 'primary_key', received -> 'identity_index')
+			IS NOT DISTINCT FROM (t.description -> 'primary_key', t.description -> 'identity_index') THEN has_ranges END,
 		primary_key = nullif(ARRAY(SELECT jsonb_array_elements_text(received -> 'primary_key' -> 'columns')), '{}'),
 		identity_index =
 			nullif(ARRAY(SELECT jsonb_array_elements_text(received -> 'identity_index' -> 'columns')), '{}')
@@ -1506,11 +1784,9 @@ CREATE FUNCTION kafka.relay_stores_new_table(received jsonb) RETURNS boolean
 LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
 BEGIN
 	RETURN coalesce(
-		(SELECT keeps_rows FROM kafka.relay_table
+		(SELECT is_stored FROM kafka.relay_table
 			WHERE received ? 'bound' AND source_oid = (received #>> '{parents, 0}')::oid),
-		(SELECT CASE jsonb_typeof(store) WHEN 'boolean' THEN store = 'true'
-			ELSE concat(received ->> 'schema', '.', received ->> 'name') ~ format('^(?:%s)$', store #>> '{}') END
-			FROM kafka.relay));
+		(SELECT kafka.relay_matches_store(store, received) FROM kafka.relay));
 END $$;
 COMMENT ON FUNCTION kafka.relay_stores_new_table(jsonb) IS 'internal: whether a new copy keeps rows';
 REVOKE ALL ON FUNCTION kafka.relay_stores_new_table(jsonb) FROM PUBLIC;

@@ -47,6 +47,7 @@
 #include "server/runtime/read_rate.h"
 #include "server/runtime/registry.h"
 #include "server/subtransaction.h"
+#include "verify/silent.h"
 
 /* The pauses between two rounds: after a session has asked for the lock, and otherwise */
 #define YIELD_MS 100
@@ -173,6 +174,7 @@ mend_copies(void)
 		is_busy |= tk_finish_switches(relay);
 		is_busy |= tk_settle_unstored_doubts(relay);
 	}
+	tk_start_silent_comparisons();
 	pause_ms = has_ranges ? read_ranges() : -1;
 	if ((pause_ms != 0 || tk_is_source_calm()) && tk_mend_whole_tables(relay, has_ranges))
 		return pause_ms == 0 ? 0 : TK_TICK_MS;

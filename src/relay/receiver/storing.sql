@@ -76,7 +76,7 @@ CREATE FUNCTION kafka.relay_extend_store(copy regclass) RETURNS jsonb
 LANGUAGE sql STABLE SET search_path = pg_catalog, pg_temp AS $$
 	SELECT CASE WHEN store = 'true' THEN store ELSE to_jsonb(concat_ws('|', nullif(store, 'false') #>> '{}', (
 		SELECT string_agg(regexp_replace(concat(description ->> 'schema', '.', description ->> 'name'),
-			$r$[][.^$*+?(){}|\\]$r$, $r$\\\&$r$, 'g'), '|' ORDER BY "table")
+			$r$[][^.$*+?(){}|\\]$r$, $r$\\\&$r$, 'g'), '|' ORDER BY "table")
 		FROM kafka.relay_table
 		WHERE CASE WHEN is_stored THEN NOT description ? 'bound' AND NOT kafka.relay_matches_store(store, description)
 			ELSE "table" = coalesce(pg_partition_root(copy), copy) END))) END

@@ -14,6 +14,7 @@
 #include "relay/watch.h"
 #include "server/runtime/clock.h"
 #include "server/subtransaction.h"
+#include "verify/silent.h"
 
 /* The tap withholds the values of an uncertain column only while its table is in doubt. */
 #define IS_DUE \
@@ -74,7 +75,7 @@ settle_doubt(void *arg)
 	(void) tk_clear_doubt(doubt, NULL);
 	doubt->had_wrong_rows = tk_bool_at(known, 0, 1);
 	if (strcmp(doubt->kind, "new_file") == 0)
-		 /* SILENT */ ;
+		tk_request_silent_comparison(doubt->table.copy);
 	else if (strcmp(doubt->kind, "refill") != 0)
 		tk_report_supplied_table(doubt, is_empty && was_empty);
 	if (tk_bool_at(known, 0, 2))

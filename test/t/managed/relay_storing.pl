@@ -80,7 +80,11 @@ is(warnings_after(map { "ALTER TABLE $_ ALTER v TYPE int USING v + 1" } qw(items
 	'a rewrite gives a warning if the table has rows');
 is(warnings_after('ALTER TABLE outbox ALTER payload TYPE int USING payload + 0'), '', '... and is no outbox');
 
-is(warnings_after('TRUNCATE made, unused; INSERT INTO made VALUES (2)'), 'made truncated',
+query($source, 'VACUUM FULL made, items');
+await_file($_) foreach qw(made items);
+like(warnings_after(), qr/^items \w+$/, 'a new file alone gives a warning only if the topic differs');
+
+is(warnings_after('TRUNCATE made; INSERT INTO made VALUES (2)'), 'made truncated',
 	'a TRUNCATE has the warning of a stored table');
 await_file('made');
 is(warnings_after(), '', '... and its new file has none');
@@ -133,10 +137,11 @@ sub set_rate
 	return;
 }
 
+warnings_after('ALTER TABLE kept RENAME TO renamed');
 query($source, <<'SQL');
-ALTER TABLE kept RENAME TO renamed;
 BEGIN;
 CREATE TABLE keyless AS SELECT 1 AS id;
+ALTER TABLE keyless REPLICA IDENTITY FULL;
 CREATE TABLE docs AS SELECT g AS id, 0 AS v, 'mailbox' || g % 3 AS email,
 	(SELECT string_agg(md5(g || '.' || i), '') FROM generate_series(1, 100) i) AS doc FROM generate_series(1, 200) g;
 ALTER TABLE docs ADD PRIMARY KEY (id);
@@ -159,14 +164,14 @@ my $load = IPC::Run::start([ qw(pgbench -n -R 30 -T 600 -f), $script, $source->c
 my $snapshots = query($relay, 'SELECT max(number) FROM kafka.snapshot');
 set_store('"public.docs"');
 await_stored('docs');
-query($relay, q(SELECT kafka.pause_pipeline('st'); ANALYZE docs));
+query($relay, q(CALL kafka.pause('st'); ANALYZE docs));
 set_store('false');
 wait_until { query($relay, 'SELECT count(*) FROM kafka.relay_table WHERE is_switching AND switched_at IS NOT NULL') }
 'the switch';
 crash($relay);
 $relay->start;
 is(query($relay, 'SELECT count(*) FROM docs'), 200, 'a copy keeps its rows for a pipeline that is behind');
-query($relay, q(SELECT kafka.resume_pipeline('st')));
+query($relay, q(CALL kafka.resume('st')));
 await_stored('');
 is(query($relay, q(SELECT pg_relation_size('docs'), count(*) FROM pg_stats WHERE tablename = 'docs')), '0|0',
 	'... and then loses them, with their statistics');
