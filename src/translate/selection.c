@@ -15,6 +15,7 @@
 #include "server/catalog/members.h"
 #include "server/catalog/relay_copies.h"
 #include "server/catalog/statement.h"
+#include "server/catalog/supplied.h"
 #include "server/options/options.h"
 #include "server/pg_compat.h"
 #include "sql/tables/checks.h"
@@ -463,7 +464,9 @@ note_toasted_values(TkConnector *c)
 		const TkCapturedTable *table = (const TkCapturedTable *) lfirst(lc);
 
 		if (table->toasts && !table->outbox && table->key != NIL && table->identity != REPLICA_IDENTITY_FULL)
-			tk_add_note(c, "If an update changes a key, the new key's record has the row's TOASTed values, where the "
+			tk_add_note(c, tk_is_unstored(table->relid) ?
+						"If an update changes a key, a record with the row's TOASTed values follows the new key's." :
+						"If an update changes a key, the new key's record has the row's TOASTed values, where the "
 						"connector writes placeholders.");
 	}
 }

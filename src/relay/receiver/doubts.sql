@@ -29,7 +29,7 @@ RETURNS void LANGUAGE sql SET search_path = pg_catalog, pg_temp AS $$
 			CASE WHEN t.doubt IS NOT NULL AND t.doubt_kind = 'only_inserts' AND kind = 'only_inserts'
 				THEN kafka.relay_difference('keys') END)),
 		had_wrong_rows = t.had_wrong_rows
-			OR (t.is_supplied AND NOT t.filled AND NOT t.is_empty AND kind = 'general' AND known = 0),
+			OR (NOT t.filled AND NOT (t.is_supplied AND t.is_empty) AND kind = 'general' AND known = 0),
 		lost = t.lost OR has_lost, retry_at = NULL, published = NULL, switched_at = NULL
 	FROM pg_class c
 	WHERE (copies IS NULL OR t."table" = ANY (copies)) AND NOT (t.is_supplied AND kind = 'verification')

@@ -17,6 +17,7 @@ my %variables = (
 	RELAY_BROKERS              => broker(),
 	RELAY_INCLUDE              => 'public\..*',
 	RELAY_OPTIONS              => '{"topic_partitions": 1}',
+	RELAY_STORE                => 'false',
 	RELAY_EVENT_TRIGGERS       => 'false',
 	RELAY_SET_REPLICA_IDENTITY => 'true');
 my $container = Container->new('relay', \%variables);
@@ -48,6 +49,15 @@ catch_up($relay);
 query($source, q(INSERT INTO notes VALUES (1); UPDATE notes SET body = 'b'));
 catch_up($relay);
 is(join(' ', map { value($_)->{op} } consume('modest.public.notes')), 'c u', 'RELAY_SET_REPLICA_IDENTITY applies');
+
+is(query($relay, 'SELECT DISTINCT reason FROM kafka.relay_tables'), 'it is not stored', 'RELAY_STORE applies');
+foreach my $case ([ 'public\.notes', '"public\\\\.notes"' ], [ '', 'true' ])
+{
+	my $output = $container->run_script(['apply'], RELAY_STORE => $case->[0]);
+
+	is(query($relay, 'SELECT store FROM kafka.relay'), $case->[1], "... and becomes $case->[1] without the administrator")
+	  or diag $output;
+}
 
 like($container->run_script(['apply'], RELAY_EVENT_TRIGGERS => ''), qr/^3: .*prepare_source_sql/s,
 	'without a variable its option is reset, which needs the administrator');

@@ -60,6 +60,12 @@ CREATE TABLE aside.events (LIKE outbox INCLUDING ALL);
 INSERT INTO aside.events VALUES (1), (2);
 CREATE TABLE aside.late (LIKE items INCLUDING ALL);
 SQL
+query($relay, 'CREATE DATABASE older');
+like(($relay->psql('older', q(CREATE EXTENSION transactional_kafka VERSION '1.5';
+	CALL kafka.create_relay('st', '', options => '{"store": false}'))))[2], qr/needs version 1.6/,
+	'an older catalog refuses the option');
+is(query($relay, q(SELECT kafka.prepare_source_sql('st', 'reader', options => '{"store": false}')
+	= kafka.prepare_source_sql('st', 'reader'))), 't', "the source's script does not depend on it");
 create_relay($relay, 'st', $source, q(include => 'public\..*', options => '{"store": "public.kept"}'));
 like(set_store($_), qr/ERROR.*option "store"/s, "the value $_ is refused") foreach '"false"', '"items"', '""', '[]', '"a.("';
 create_pipeline($relay, 'st', options => { include => '.*', topic_partitions => 1, toast => 'fetch',
@@ -105,6 +111,8 @@ is("@{ fold_topic('st.aside.late') }", '{"id":1,"v":null}', "... and its snapsho
 
 my $by_value = q(SELECT kafka.set_table('st', 'items', '{"partition_by": ["v"]}'));
 like(try_sql($relay, $by_value), qr/ERROR.*HINT.*'store'/s, 'an option that needs old values is refused');
+like(query($relay, q(SELECT hint FROM kafka.check('kafka', 'other', '{items}',
+	options => '{"tables": {"items": {"key": ["v"]}}}') WHERE state = 'missing')), qr/'store'/, '... as check() says');
 like(try_sql($relay, 'ALTER TABLE items REPLICA IDENTITY FULL'), qr/ERROR.*HINT.*'store'/s, '... and so is FULL');
 query($relay, 'ALTER TABLE kept REPLICA IDENTITY FULL');
 like(set_store('false'), qr/must store table public.kept/, 'a copy that logs more than its table stays');
@@ -211,5 +219,30 @@ query($source, 'ALTER TABLE large ALTER v TYPE int USING 1');
 set_rate(0);
 is(warnings_after(), 'large skipped', '... and a rewrite meanwhile has its warning');
 has_copies($relay, $source, '... and its rows', 'large');
+
+warnings_after('CREATE TABLE users (id int PRIMARY KEY, secret text, note text)');
+query($relay, q(SELECT kafka.set_table('st', 'users', '{"mask": {"secret": "omit"}}')));
+migrate_unreported($source, q(ALTER TABLE users RENAME secret TO a; ALTER TABLE users DROP note;
+	INSERT INTO users VALUES (1, 'hidden'); ALTER TABLE users DROP a; ALTER TABLE users ADD b text));
+like(warnings_after(), qr/users skipped/, 'a column that may be a hidden one gives a warning');
+unlike(join(' ', list_changes('st.public.users')), qr/hidden|^$/, '... and its row comes without the value');
+
+SKIP:
+{
+	skip 'row filters need PostgreSQL 15', 3 if $relay->pg_version < 15;
+	warnings_after('CREATE TABLE sales (id int, tenant int, PRIMARY KEY (id, tenant))');
+	query($relay, q(SELECT kafka.set_table('st', 'sales', '{"where": "tenant = 1"}')));
+	warnings_after('INSERT INTO sales VALUES (1, 1), (2, 1), (3, 2)',
+		'ALTER TABLE sales DROP CONSTRAINT sales_pkey, ADD PRIMARY KEY (id)');
+	query($source, 'DELETE FROM sales WHERE id = 1');
+	run_hint($relay, relay_becomes($relay, qr/^failed.*'store'/, 'a filter that loses its old values stops the relay'));
+	wait_until { query($relay, 'SELECT state FROM kafka.relays') ne 'failed' } 'the end of the stop';
+	like(warnings_after(), qr/sales skipped/, '... whose hint leaves a warning for the changes without a copy');
+	is(warnings_after('DELETE FROM sales') . list_ops('sales'), 'c1 c2 d2', '... and then the filter works');
+}
+
+query($relay, q(CALL kafka.drop_relay('st')));
+is(query($relay, q(SELECT pg_relation_size('kafka.relay_wanted') + pg_relation_size('kafka.relay_supply'))), 0,
+	'drop_relay leaves no keys');
 
 done_testing();
