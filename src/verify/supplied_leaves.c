@@ -26,7 +26,7 @@
 #define KEY_COST 3
 
 /* A guess, for the estimate of the temporary files */
-#define KEY_BYTES 24
+#define KEY_BYTES 12
 
 typedef struct Reading
 {
