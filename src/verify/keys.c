@@ -7,7 +7,7 @@
  *
  * A key can't be turned back into a row, because its bytes don't say how the values were converted.  So we encode the
  * keys of rows, and search for them among the topic's last records.  Tables are scanned backwards, since recently
- * written rows tend to be at the end.
+ * written rows tend to be at the end.  Of a table that a relay doesn't store, only the first range is read.
  *
  * A key with the same digest as ours (records/readback/read_record.h) but other bytes proves a difference.  A key
  * without a row proves nothing, because its delete may not be sent yet.  If no sampled key has a row, only the "forms"
@@ -33,6 +33,7 @@
 #include "records/json/json_scanner.h"
 #include "server/pg_compat.h"
 #include "server/runtime/process.h"
+#include "server/runtime/source_scan.h"
 #include "server/table/leaves.h"
 #include "verify/keys.h"
 #include "verify/message_topic.h"
@@ -84,6 +85,7 @@ typedef struct KeySample
 	bool		lacks_keys;		/* one of them has none */
 	bool		by_partition;	/* a table has the option partition_by */
 	bool		masked;			/* no key may be shown */
+	bool		is_supplied;	/* a relay doesn't store one of the tables */
 	bool		unregistered;	/* the registry lacks the schema of our keys */
 	bool		same_columns;	/* a sampled key has the columns of a table's key */
 	bool		same_form;		/* a sampled key has the form of a row's key */
@@ -387,10 +389,40 @@ open_leaf(Oid relid, Relation *leaf)
 }
 
 static void
+compare_range(Relation leaf, const List *rows, const List *keys, void *sample)
+{
+	const TkTable *table = tk_get_table(leaf, TK_OP_INSERT);
+	const ListCell *lc;
+
+	if (table->relation == NULL || !has_keyed_topic(table->relation) || table->relation->nkeys == 0 ||
+		!tk_use_registered_key(table->relation))
+		return;
+	((KeySample *) sample)->masked |= hides_values(table, leaf);
+	foreach(lc, rows)
+		compare_row(sample, table, leaf, lfirst(lc));
+}
+
+/* The connection serves all topics, and ends with the process. */
+static void
+compare_first_range(KeySample *sample, TkSourceScan *scan)
+{
+	static bool is_connected = false;
+	MemoryContext caller = MemoryContextSwitchTo(TopMemoryContext);
+
+	is_connected = is_connected || tk_source_scanner->connect(false);
+	MemoryContextSwitchTo(caller);
+	if (is_connected)
+		tk_source_scanner->plan(scan);
+	if (scan->key.n > 0)
+		(void) tk_source_scanner->read_range(scan, compare_range, sample);
+}
+
+static void
 compare_leaf(KeySample *sample, Oid relid, int64 until_us)
 {
 	Relation	leaf;
 	const TkTable *table = open_leaf(relid, &leaf);
+	TkSourceScan scan = {.leaf = relid,.is_sample = true};
 
 	if (table == NULL)
 		return;
@@ -404,10 +436,16 @@ compare_leaf(KeySample *sample, Oid relid, int64 until_us)
 	{
 		sample->same_columns |= has_key(sample->by_columns, tk_key_shape(tk_reader, table->relation));
 		PushActiveSnapshot(GetLatestSnapshot());
-		compare_rows(sample, table, leaf, until_us);
+		if (tk_is_supplied(relid))
+			scan.root = table->relation->relid;
+		else
+			compare_rows(sample, table, leaf, until_us);
 		PopActiveSnapshot();
 	}
 	table_close(leaf, AccessShareLock);
+	sample->is_supplied |= OidIsValid(scan.root);
+	if (OidIsValid(scan.root) && tk_now_us() <= until_us)
+		compare_first_range(sample, &scan);
 }
 
 /* ----------------------------------------------------------------
@@ -495,6 +533,13 @@ report_verdict(TkKeyCheck *request, KeySample *sample)
 						 psprintf("%d of its newest keys were compared, and have the same bytes and partitions",
 								  sample->same),
 						 NULL);
+	else if (sample->is_supplied)
+		tk_add_check_row(request, topic, "warning",
+						 sample->same_form ? "its newest keys have the pipeline's form, but none is among the first rows, "
+						 "which alone are read of a table that the relay does not store" :
+						 "the relay does not store the table, and has got no row from the source",
+						 "Check again after the connector has sent the row with the lowest key, "
+						 "or add the table to the relay's option \"store\".");
 	else
 		tk_add_check_row(request, topic, "warning",
 						 example == NULL || sample->ours.data == NULL ? "none of its newest keys has a row" :

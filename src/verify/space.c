@@ -79,7 +79,7 @@ refuse(const char *need, int64 room)
 			 errdetail("The files need %s. The disk can spare " INT64_FORMAT " MB, beside max_wal_size and a reserve of "
 					   INT64_FORMAT " MB.", need, room / MB, RESERVE / MB),
 			 errhint("Enlarge the disk, or set temp_tablespaces in the relay's configuration to a tablespace on another "
-					 "one. kafka.resync() sends all rows again without such files.")));
+					 "one.")));
 }
 
 void

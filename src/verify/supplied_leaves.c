@@ -192,7 +192,7 @@ tk_read_supplied_leaves(TkComparison *c)
 	if (c->outdated || c->no_verdict != NULL)
 		return;
 	c->is_by_keys = !c->found.needs_whole_pass && !c->moves_unseen && c->found.suspect_rows * KEY_COST <= c->rows_of_pass;
-	tk_source_scanner->connect();
+	(void) tk_source_scanner->connect(true);
 	if (c->is_by_keys)
 		read_suspects(c);
 	else

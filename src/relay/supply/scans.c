@@ -1,6 +1,6 @@
 /*
  * scans.c
- *	  Reads a supplied table at the source, in a verifier or in a session that calls kafka.resync_where().
+ *	  Reads a supplied table at the source, in the process that needs its rows.
  *
  * The copy is locked only when the text of a read has arrived.  So a migration in the stream never waits for the source
  * or for max_read_rate.  One process scans at a time, so callers can't use up the connections of the relay's role.
@@ -84,14 +84,19 @@ nap(long ms)
 	ProcessConfigFile(PGC_SIGHUP);
 }
 
-static void
-begin_scans(void)
+static bool
+begin_scans(bool waits)
 {
 	SET_LOCKTAG_OBJECT(turn, MyDatabaseId, SubscriptionRelationId, InvalidOid, 0);
 	while (LockAcquire(&turn, ExclusiveLock, true, true) == LOCKACQUIRE_NOT_AVAIL)
+	{
+		if (!waits)
+			return false;
 		nap(TK_TICK_MS);
+	}
 	context = AllocSetContextCreate(CurrentMemoryContext, "relay scans", ALLOCSET_DEFAULT_SIZES);
 	source = NULL;
+	return true;
 }
 
 static void
@@ -290,7 +295,7 @@ give_up(const Step *step, ErrorData *error)
 			 errmsg("a value of table %s at the source does not fit its column", tk_qualified_name(step->scan->leaf))));
 }
 
-/* Any error may come from a migration that the stream has not brought yet, so each gets a second attempt. */
+/* Any error may come from a migration that the stream has not brought yet, so it counts only the third time. */
 static void
 prepare_retry(Step *step, ErrorData *error, int failures, int64 deadline)
 {
@@ -304,6 +309,9 @@ prepare_retry(Step *step, ErrorData *error, int failures, int64 deadline)
 		tk_abort_at_source(source);
 	else if (source != NULL)
 		tk_close_source(source);
+	step->scan->is_outdated |= step->scan->is_sample;
+	if (step->scan->is_outdated)
+		return;
 	if (code == ERRCODE_OPERATOR_INTERVENTION)
 		step->scan->cursor->limit = step->scan->cursor->limit / 4 + 1;
 	nap(RETRY_MS);
@@ -320,9 +328,9 @@ make_step(Step *step)
 	int64		deadline;
 	int			failures = 0;
 
-	do
+	nap(0);
+	while (!step->scan->is_sample && tk_await_read_rate() > 0)
 		nap(Min(tk_await_read_rate(), TK_TICK_MS));
-	while (tk_await_read_rate() > 0);
 	deadline = tk_deadline_in(PATIENCE_MS);
 	step->context = AllocSetContextCreate(context, "relay scan", ALLOCSET_DEFAULT_SIZES);
 	MemoryContextSwitchTo(step->context);

@@ -16,6 +16,7 @@ typedef struct TkSourceScan
 {
 	Oid			root;			/* is locked together with the leaf */
 	Oid			leaf;
+	bool		is_sample;		/* a read waits for no rate, and an error only sets is_outdated */
 
 	/* The first call of plan() sets these. */
 	TkSupplyKey key;			/* without columns if the table has no ranges */
@@ -36,8 +37,11 @@ typedef void (*TkTakeRows) (Relation leaf, const List *rows, const List *keys, v
 
 typedef struct TkSourceScanner
 {
-	/* Waits until no other process scans.  Without disconnect() an error must follow, which frees the current memory. */
-	void		(*connect) (void);
+	/*
+	 * Waits, or returns false, while another process scans.  The connection is closed with the current memory
+	 * context at the latest.
+	 */
+	bool		(*connect) (bool waits);
 	void		(*disconnect) (void);
 
 	/* Begins at the first range.  All later reads see each transaction that the relay has applied by now. */

@@ -164,7 +164,7 @@ tk_resync_supplied(const TkDefinition *d, Oid relid, const List *leaves, const c
 	const ListCell *lc;
 
 	check_reader(relid);
-	tk_source_scanner->connect();
+	(void) tk_source_scanner->connect(true);
 	foreach(lc, leaves)
 	{
 		Search		search = {.scan = {.root = relid,.leaf = lfirst_oid(lc)},.condition = condition,.context = context};

@@ -162,6 +162,7 @@ is(verification($relay, 'vy', 'mixed'), 'equal: 21 matching', '... and keeps its
 query($source, 'VACUUM FULL docs');
 damage('moving');
 query($source, 'VACUUM FULL moving');
+verify($relay, 'vy', 'parts');    # Its survey finds the new files.
 catch_up($relay);
 is(join('|', map { warning_kinds($relay, $_) } qw(docs moving)), '|skipped',
 	'after a new file only a topic that differs has a warning, also without auto_repair');
