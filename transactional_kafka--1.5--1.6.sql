@@ -692,7 +692,8 @@ BEGIN
 	PERFORM kafka.relay_empty(copy) FROM pg_class WHERE oid = copy AND relkind = 'r';
 	PERFORM kafka.relay_drop_range_indexes(ARRAY[copy], NULL);
 	DELETE FROM pg_statistic WHERE starelid = ANY (ARRAY(
-		WITH RECURSIVE line (id) AS (SELECT copy::oid UNION SELECT inhparent FROM line JOIN pg_inherits ON inhrelid = id)
+		WITH RECURSIVE line (id) AS (
+			SELECT copy::oid UNION SELECT inhparent FROM line JOIN pg_inherits ON inhrelid = id)
 		TABLE line UNION SELECT indexrelid FROM pg_index WHERE indrelid = copy));
 	DELETE FROM kafka.relay_range WHERE "table" = copy;
 	DELETE FROM kafka.relay_key WHERE "table" = copy;
@@ -1341,7 +1342,8 @@ REVOKE ALL ON FUNCTION kafka.relay_has_escaped_row(regclass, text[]) FROM PUBLIC
 CREATE FUNCTION kafka.relay_has_rows(copy regclass) RETURNS boolean
 LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
 DECLARE
-	has_rows boolean := (SELECT has_unseen_rows OR NOT is_empty FROM kafka.relay_table WHERE "table" = copy AND is_supplied);
+	has_rows boolean := (SELECT has_unseen_rows OR NOT is_empty FROM kafka.relay_table
+		WHERE "table" = copy AND is_supplied);
 BEGIN
 	IF has_rows IS NULL THEN
 		EXECUTE format('SELECT EXISTS (SELECT FROM ONLY %s)', copy) INTO has_rows;
@@ -1543,7 +1545,8 @@ BEGIN
 	RETURN EXISTS (SELECT FROM pg_class WHERE oid = t."table" AND relkind = 'r' AND relreplident = 'f'
 		AND t.description ->> 'identity' <> 'f' AND NOT t.inserts_only);
 END $$;
-COMMENT ON FUNCTION kafka.relay_needs_old_rows(kafka.relay_table) IS 'internal: whether a copy logs more than its table';
+COMMENT ON FUNCTION kafka.relay_needs_old_rows(kafka.relay_table) IS
+'internal: whether a copy logs more than its table';
 REVOKE ALL ON FUNCTION kafka.relay_needs_old_rows(kafka.relay_table) FROM PUBLIC;
 
 CREATE OR REPLACE FUNCTION kafka.relay_note_difference(copy regclass, known integer) RETURNS boolean
@@ -1604,7 +1607,8 @@ BEGIN
 END $$;
 COMMENT ON FUNCTION kafka.relay_receive() IS 'internal: the trigger on the copy of the source''s table of messages';
 
-CREATE FUNCTION kafka.relay_refill(copy regclass) RETURNS void LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
+CREATE FUNCTION kafka.relay_refill(copy regclass) RETURNS void
+LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
 BEGIN
 	PERFORM kafka.relay_doubt(ARRAY[copy], 'the option "store" now includes it', kafka.relay_difference('keys'),
 		kind => 'refill');
@@ -1668,7 +1672,8 @@ END $$;
 COMMENT ON FUNCTION kafka.relay_request_bounds(jsonb, text[]) IS 'internal: where the ranges of a table end';
 REVOKE ALL ON FUNCTION kafka.relay_request_bounds(jsonb, text[]) FROM PUBLIC;
 
-CREATE FUNCTION kafka.relay_set_store(wanted jsonb) RETURNS void LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
+CREATE FUNCTION kafka.relay_set_store(wanted jsonb) RETURNS void
+LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
 DECLARE
 	needy regclass;
 BEGIN
@@ -1716,9 +1721,11 @@ BEGIN
 	LOOP
 		BEGIN
 			IF is_new THEN
-				INSERT INTO kafka.relay_table ("table", source_oid, is_stored, keeps_rows, is_supplied, is_empty, filled)
-				VALUES (kafka.relay_create_table(received), (received ->> 'oid')::oid, is_stored, is_stored, NOT is_stored,
-					true, received ? 'empty' AND received ?| '{membership, inserts_published}' AND NOT has_obstacle)
+				INSERT INTO kafka.relay_table
+					("table", source_oid, is_stored, keeps_rows, is_supplied, is_empty, filled)
+				VALUES (kafka.relay_create_table(received), (received ->> 'oid')::oid,
+					is_stored, is_stored, NOT is_stored, true,
+					received ? 'empty' AND received ?| '{membership, inserts_published}' AND NOT has_obstacle)
 				RETURNING * INTO known;
 			END IF;
 			PERFORM kafka.relay_alter_table(known."table", known.description, received);
@@ -1763,7 +1770,8 @@ BEGIN
 		obstacle = reason, obstacle_hint = hint,
 		inserts_only = received ? 'inserts_only',
 		has_ranges = CASE WHEN (received -> 'primary_key', received -> 'identity_index')
-			IS NOT DISTINCT FROM (t.description -> 'primary_key', t.description -> 'identity_index') THEN has_ranges END,
+			IS NOT DISTINCT FROM (t.description -> 'primary_key', t.description -> 'identity_index')
+			THEN has_ranges END,
 		primary_key = nullif(ARRAY(SELECT jsonb_array_elements_text(received -> 'primary_key' -> 'columns')), '{}'),
 		identity_index =
 			nullif(ARRAY(SELECT jsonb_array_elements_text(received -> 'identity_index' -> 'columns')), '{}')

@@ -156,8 +156,8 @@ tk_report_mended_copy(Oid relid, TkCopyDifference difference, bool first, bool l
 }
 
 /*
- * No snapshot settles the warning "skipped", so one that is under way goes on.  A rewrite may have moved rows behind its
- * cursor, which for an outbox are events.
+ * No snapshot settles the warning "skipped", so one that is under way goes on.  A rewrite may have moved rows behind
+ * its cursor, which for an outbox are events.
  */
 void
 tk_report_supplied_table(const TkDoubt *doubt, bool is_empty)

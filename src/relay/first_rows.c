@@ -140,8 +140,8 @@ tk_request_first_rows(const TkDefinition *d, Oid relid, bool is_outbox)
 /*
  * SQL: kafka.relay_request_first_rows(copy regclass) returns void
  *
- * The request for a supplied table precedes its first change in the WAL.  So a pipeline remembers the events that it sends
- * from then on (../decode/announced.c), and the snapshot leaves these out.
+ * The request for a supplied table precedes its first change in the WAL.  So a pipeline remembers the events that it
+ * sends from then on (../decode/announced.c), and the snapshot leaves these out.
  */
 Datum
 tk_relay_request_first_rows(PG_FUNCTION_ARGS)

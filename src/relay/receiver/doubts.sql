@@ -110,7 +110,8 @@ COMMENT ON FUNCTION kafka.relay_choose_supplied_doubt(kafka.relay_table, jsonb, 
 CREATE FUNCTION kafka.relay_has_rows(copy regclass) RETURNS boolean
 LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
 DECLARE
-	has_rows boolean := (SELECT has_unseen_rows OR NOT is_empty FROM kafka.relay_table WHERE "table" = copy AND is_supplied);
+	has_rows boolean := (SELECT has_unseen_rows OR NOT is_empty FROM kafka.relay_table
+		WHERE "table" = copy AND is_supplied);
 BEGIN
 	IF has_rows IS NULL THEN
 		EXECUTE format('SELECT EXISTS (SELECT FROM ONLY %s)', copy) INTO has_rows;

@@ -30,7 +30,8 @@ BEGIN
 	RETURN EXISTS (SELECT FROM pg_class WHERE oid = t."table" AND relkind = 'r' AND relreplident = 'f'
 		AND t.description ->> 'identity' <> 'f' AND NOT t.inserts_only);
 END $$;
-COMMENT ON FUNCTION kafka.relay_needs_old_rows(kafka.relay_table) IS 'internal: whether a copy logs more than its table';
+COMMENT ON FUNCTION kafka.relay_needs_old_rows(kafka.relay_table) IS
+'internal: whether a copy logs more than its table';
 
 -- An attached table gets the mode of its parent, unless that would cost it its old rows.
 CREATE FUNCTION kafka.relay_follow_root(known kafka.relay_table, received jsonb) RETURNS void
@@ -43,9 +44,10 @@ BEGIN
 END $$;
 COMMENT ON FUNCTION kafka.relay_follow_root(kafka.relay_table, jsonb) IS 'internal: gives a partition its root''s mode';
 
--- Only another value chooses the modes anew, so that a renamed table keeps its mode.  The lock waits for the copies that
--- the apply worker is creating.
-CREATE FUNCTION kafka.relay_set_store(wanted jsonb) RETURNS void LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
+-- Only another value chooses the modes anew, so that a renamed table keeps its mode.  The lock waits for the copies
+-- that the apply worker is creating.
+CREATE FUNCTION kafka.relay_set_store(wanted jsonb) RETURNS void
+LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
 DECLARE
 	needy regclass;
 BEGIN
@@ -70,8 +72,8 @@ BEGIN
 END $$;
 COMMENT ON FUNCTION kafka.relay_set_store(jsonb) IS 'internal: sets the option store';
 
--- Returns a value for the option that also matches this table, and the stored tables that were renamed.  Hints call this
--- function, so that one hint doesn't undo another.
+-- Returns a value for the option that also matches this table, and the stored tables that were renamed.  Hints call
+-- this function, so that one hint doesn't undo another.
 CREATE FUNCTION kafka.relay_extend_store(copy regclass) RETURNS jsonb
 LANGUAGE sql STABLE SET search_path = pg_catalog, pg_temp AS $$
 	SELECT CASE WHEN store = 'true' THEN store ELSE to_jsonb(concat_ws('|', nullif(store, 'false') #>> '{}', (
@@ -106,7 +108,8 @@ BEGIN
 END $$;
 COMMENT ON FUNCTION kafka.relay_may_switch(kafka.relay_table) IS 'internal: whether a table can change its mode now';
 
-CREATE FUNCTION kafka.relay_refill(copy regclass) RETURNS void LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
+CREATE FUNCTION kafka.relay_refill(copy regclass) RETURNS void
+LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
 BEGIN
 	PERFORM kafka.relay_doubt(ARRAY[copy], 'the option "store" now includes it', kafka.relay_difference('keys'),
 		kind => 'refill');
@@ -140,7 +143,8 @@ BEGIN
 	PERFORM kafka.relay_empty(copy) FROM pg_class WHERE oid = copy AND relkind = 'r';
 	PERFORM kafka.relay_drop_range_indexes(ARRAY[copy], NULL);
 	DELETE FROM pg_statistic WHERE starelid = ANY (ARRAY(
-		WITH RECURSIVE line (id) AS (SELECT copy::oid UNION SELECT inhparent FROM line JOIN pg_inherits ON inhrelid = id)
+		WITH RECURSIVE line (id) AS (
+			SELECT copy::oid UNION SELECT inhparent FROM line JOIN pg_inherits ON inhrelid = id)
 		TABLE line UNION SELECT indexrelid FROM pg_index WHERE indrelid = copy));
 	DELETE FROM kafka.relay_range WHERE "table" = copy;
 	DELETE FROM kafka.relay_key WHERE "table" = copy;

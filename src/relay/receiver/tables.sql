@@ -187,9 +187,11 @@ BEGIN
 	LOOP
 		BEGIN
 			IF is_new THEN
-				INSERT INTO kafka.relay_table ("table", source_oid, is_stored, keeps_rows, is_supplied, is_empty, filled)
-				VALUES (kafka.relay_create_table(received), (received ->> 'oid')::oid, is_stored, is_stored, NOT is_stored,
-					true, received ? 'empty' AND received ?| '{membership, inserts_published}' AND NOT has_obstacle)
+				INSERT INTO kafka.relay_table
+					("table", source_oid, is_stored, keeps_rows, is_supplied, is_empty, filled)
+				VALUES (kafka.relay_create_table(received), (received ->> 'oid')::oid,
+					is_stored, is_stored, NOT is_stored, true,
+					received ? 'empty' AND received ?| '{membership, inserts_published}' AND NOT has_obstacle)
 				RETURNING * INTO known;
 			END IF;
 			PERFORM kafka.relay_alter_table(known."table", known.description, received);
@@ -226,7 +228,8 @@ BEGIN
 		obstacle = reason, obstacle_hint = hint,
 		inserts_only = received ? 'inserts_only',
 		has_ranges = CASE WHEN (received -> 'primary_key', received -> 'identity_index')
-			IS NOT DISTINCT FROM (t.description -> 'primary_key', t.description -> 'identity_index') THEN has_ranges END,
+			IS NOT DISTINCT FROM (t.description -> 'primary_key', t.description -> 'identity_index')
+			THEN has_ranges END,
 		primary_key = nullif(ARRAY(SELECT jsonb_array_elements_text(received -> 'primary_key' -> 'columns')), '{}'),
 		identity_index =
 			nullif(ARRAY(SELECT jsonb_array_elements_text(received -> 'identity_index' -> 'columns')), '{}')

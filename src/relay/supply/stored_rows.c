@@ -2,8 +2,8 @@
  * stored_rows.c
  *	  Supplies the wanted rows of a table that is stored again, from its copy.
  *
- * A pipeline wants rows until it has passed the table's last supplied change.  While the apply worker is locked out, the
- * rows of a copy without a doubt are right at that place in the WAL.
+ * A pipeline wants rows until it has passed the table's last supplied change.  While the apply worker is locked out,
+ * the rows of a copy without a doubt are right at that place in the WAL.
  */
 #include "postgres.h"
 
@@ -39,8 +39,8 @@
 	"WITH w AS (DELETE FROM kafka.relay_wanted WHERE ctid = ANY (ARRAY(SELECT ctid FROM " OF_DEMAND \
 	" ORDER BY noted_at LIMIT 20)) RETURNING keys) SELECT DISTINCT unnest(keys) FROM w"
 #define LIST_KEY \
-	"SELECT unnest($3::smallint[]), kafka.relay_find_key_index(\"table\", $3::smallint[])::oid FROM kafka.relay_table " \
-	"WHERE \"table\" = $2::oid AND NOT is_supplied AND doubt IS NULL"
+	"SELECT unnest($3::smallint[]), kafka.relay_find_key_index(\"table\", $3::smallint[])::oid " \
+	"FROM kafka.relay_table WHERE \"table\" = $2::oid AND NOT is_supplied AND doubt IS NULL"
 
 /* key: the result of LIST_KEY */
 static HeapTuple

@@ -2,8 +2,8 @@
  * unstored_doubts.c
  *	  Settles the doubts of supplied tables.  There is no copy to compare, so the pipelines are warned of the worst.
  *
- * No row is read.  The source only tells whether the table has blocks and ranges, and whether a transaction is still open
- * that has written to it before it was published.  A snapshot or a repair would miss the changes of that transaction.
+ * No row is read.  The source only tells whether the table has blocks and ranges, and whether a transaction is still
+ * open that has written to it before it was published.  A snapshot or a repair would miss that transaction.
  */
 #include "postgres.h"
 

@@ -189,8 +189,8 @@ tk_note_wrong_copy(TkStreamedTable *table, const char *why, TkCopyDifference dif
 }
 
 /*
- * A copy gets REPLICA IDENTITY FULL before it has its rows if that is the way past a migration.  A row filter then lacks
- * old values.  A doubt would let the ranges begin anew without end.
+ * A copy gets REPLICA IDENTITY FULL before it has its rows if that is the way past a migration.  A row filter then
+ * lacks old values.  A doubt would let the ranges begin anew without end.
  */
 static void
 warn_of_old_rows(TkStreamedTable *table)

@@ -138,7 +138,8 @@ find_bounds(const TkDefinition *d, Relation rel, bool sent, TkSnapshotEvent *eve
 {
 	int64		last_row = find_last_row(rel);
 	bool		is_new = tk_has_new_file(rel);
-	bool		has_written = last_row != 0 && !tk_is_supplied(RelationGetRelid(rel)) && (is_new || (!sent && is_writer(rel)));
+	bool		has_written = last_row != 0 && !tk_is_supplied(RelationGetRelid(rel)) &&
+	(is_new || (!sent && is_writer(rel)));
 	TkPublishers publishers;
 
 	tk_find_publishers(d, RelationGetRelid(rel), &publishers);

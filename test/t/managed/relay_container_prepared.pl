@@ -55,7 +55,7 @@ foreach my $case ([ 'public\.notes', '"public\\\\.notes"' ], [ '', 'true' ])
 {
 	my $output = $container->run_script(['apply'], RELAY_STORE => $case->[0]);
 
-	is(query($relay, 'SELECT store FROM kafka.relay'), $case->[1], "... and becomes $case->[1] without the administrator")
+	is(query($relay, 'SELECT store FROM kafka.relay'), $case->[1], "... and becomes $case->[1] without a script")
 	  or diag $output;
 }
 

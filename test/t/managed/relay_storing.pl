@@ -1,5 +1,5 @@
-# The option "store": a table without a copy gets the warnings that a comparison would give, and can change its mode while
-# the stream goes on.
+# The option "store": a table without a copy gets the warnings that a comparison would give, and can change its mode
+# while the stream goes on.
 use strict;
 use warnings;
 
@@ -67,7 +67,8 @@ like(($relay->psql('older', q(CREATE EXTENSION transactional_kafka VERSION '1.5'
 is(query($relay, q(SELECT kafka.prepare_source_sql('st', 'reader', options => '{"store": false}')
 	= kafka.prepare_source_sql('st', 'reader'))), 't', "the source's script does not depend on it");
 create_relay($relay, 'st', $source, q(include => 'public\..*', options => '{"store": "public.kept"}'));
-like(set_store($_), qr/ERROR.*option "store"/s, "the value $_ is refused") foreach '"false"', '"items"', '""', '[]', '"a.("';
+like(set_store($_), qr/ERROR.*option "store"/s, "the value $_ is refused")
+  foreach '"false"', '"items"', '""', '[]', '"a.("';
 create_pipeline($relay, 'st', options => { include => '.*', topic_partitions => 1, toast => 'fetch',
 	tables => { outbox => { route => 'outbox' } } });
 is(warnings_after(), '', 'a new relay has no warnings');
@@ -99,7 +100,8 @@ is(warnings_after('INSERT INTO ranks VALUES (1, 1), (2, 2)',
 	'BEGIN; UPDATE ranks SET id = 3 - id; UPDATE ranks SET id = id + 2; COMMIT'), '', 'rows swap deferrable keys');
 is("@{ fold_topic('st.public.ranks') }", '{"id":3,"v":2} {"id":4,"v":1}', '... and the topic has their last versions');
 is(warnings_after('BEGIN; SET CONSTRAINTS ALL DEFERRED; INSERT INTO ranks VALUES (3, 0); '
-	. 'DELETE FROM ranks WHERE v = 0; COMMIT'), 'ranks rows_missing', 'an empty copy does not prove that a key is free');
+	. 'DELETE FROM ranks WHERE v = 0; COMMIT'), 'ranks rows_missing',
+	'an empty copy does not prove that a key is free');
 
 my $writer = open_session($source);
 $writer->('BEGIN; INSERT INTO aside.late VALUES (1)');
@@ -159,7 +161,8 @@ SQL
 catch_up($relay);
 my $hint = query($relay, q(SELECT hint FROM kafka.warnings WHERE kind = 'rows_missing'));
 query($relay, join ';', $hint =~ /(CALL .*)\. Then (SELECT .*\))/);
-is(warnings_after() . list_ops('keyless'), 'r1', 'the hint for a table without ranges has it stored and sent') or diag $hint;
+is(warnings_after() . list_ops('keyless'), 'r1', 'the hint for a table without ranges has it stored and sent')
+  or diag $hint;
 await_stored('keyless renamed');
 warnings_after('CREATE TABLE tree (LIKE renamed INCLUDING ALL) PARTITION BY LIST (id); '
 	. 'ALTER TABLE tree ATTACH PARTITION renamed DEFAULT');
@@ -168,7 +171,8 @@ is(query($relay, q(SELECT pg_relation_size('renamed'))), 0, "an attached table g
 
 my $script = PostgreSQL::Test::Utils::tempdir() . '/load.sql';
 append_to_file($script, "\\set id random(1, 200)\nUPDATE docs SET v = nextval('versions') WHERE id = :id;\n");
-my $load = IPC::Run::start([ qw(pgbench -n -R 30 -T 600 -f), $script, $source->connstr('postgres') ], '>&', \my $output);
+my $load = IPC::Run::start([ qw(pgbench -n -R 30 -T 600 -f), $script, $source->connstr('postgres') ],
+	'>&', \my $output);
 my $snapshots = query($relay, 'SELECT max(number) FROM kafka.snapshot');
 set_store('"public.docs"');
 await_stored('docs');
@@ -197,7 +201,8 @@ my %latest = map { $_->{after}{id} => join '|', @{ $_->{after} }{qw(id v doc)} }
 ok(join("\n", @latest{ 1 .. 200 }) eq query($source, 'SELECT id, v, doc FROM docs ORDER BY id'), '... with all values');
 has_copies($relay, $source, 'the copy is whole again', 'docs');
 
-query($relay, q(INSERT INTO kafka.relay_wanted SELECT pipeline_id, 'docs', '0/1', '{1}', '{"{7}","{0}"}' FROM kafka.pipeline));
+query($relay, q(INSERT INTO kafka.relay_wanted
+	SELECT pipeline_id, 'docs', '0/1', '{1}', '{"{7}","{0}"}' FROM kafka.pipeline));
 catch_up($relay);
 is_deeply([ map { join '|', @{ value($_)->{after} }{qw(id v doc)} } splice @{ [ consume('st.public.docs') ] }, @docs ],
 	[ $latest{7} ], 'a row that is still wanted comes from the copy');
