@@ -19,7 +19,6 @@
 
 #include "relay/copies.h"
 #include "relay/definition.h"
-#include "relay/doubts.h"
 #include "relay/first_rows.h"
 #include "server/catalog/kept_keys.h"
 #include "server/catalog/relay_copies.h"
@@ -115,9 +114,9 @@ lacks_fetched_rows(const TkDefinition *d, Oid relid)
  * The first rows of a copy are sent as those of a table that joins.  An outbox may have deleted events before they were
  * read, so it is warned of even if its rows are equal.
  */
-static void
-report_to_pipeline(const TkSentTable *table, Oid relid, TkCopyDifference difference, bool first, bool lost,
-				   const char *why)
+void
+tk_report_to_pipeline(const TkSentTable *table, Oid relid, TkCopyDifference difference, bool first, bool lost,
+					  const char *why)
 {
 	bool		is_outbox = table->entry->outbox;
 	bool		sends_rows = first ? table->options->snapshot : difference != TK_COPY_SAME &&
@@ -147,43 +146,11 @@ tk_report_mended_copy(Oid relid, TkCopyDifference difference, bool first, bool l
 	foreach(lc, tk_find_sent_by_any(tk_tables_above(list_make1_oid(relid))))
 	{
 		if (tk_sends_rows_of(lfirst(lc), relid))
-			report_to_pipeline(lfirst(lc), relid, difference, first, lost, why);
+			tk_report_to_pipeline(lfirst(lc), relid, difference, first, lost, why);
 	}
 	tk_end_section(&saved);
 
 	/* The option auto_repair has left the table alone meanwhile. */
-	tk_note_table_change();
-}
-
-/*
- * No snapshot settles the warning "skipped", so one that is under way goes on.  A rewrite may have moved rows behind
- * its cursor, which for an outbox are events.
- */
-void
-tk_report_supplied_table(const TkDoubt *doubt, bool is_empty)
-{
-	Oid			relid = doubt->table.copy;
-	Privileged	saved;
-	ListCell   *lc;
-
-	tk_begin_section(&saved);
-	foreach(lc, tk_find_sent_by_any(tk_tables_above(list_make1_oid(relid))))
-	{
-		const TkSentTable *table = lfirst(lc);
-		bool		is_outbox = table->entry->outbox;
-		TkCopyDifference difference = Max(doubt->difference, TK_COPY_KEYS);
-		TkSupply	supply;
-
-		if (!tk_sends_rows_of(table, relid) || (is_empty && !is_outbox))
-			continue;
-		if (tk_find_supply(table->d->pipeline_id, relid, &supply) && supply.has_begun &&
-			XLogRecPtrIsInvalid(supply.ended_at))
-			difference = TK_COPY_CHANGES;
-		report_to_pipeline(table, relid, difference, doubt->first, doubt->lost, doubt->why);
-		if (doubt->first && doubt->had_wrong_rows && !is_outbox)
-			report_to_pipeline(table, relid, difference, false, doubt->lost, doubt->why);
-	}
-	tk_end_section(&saved);
 	tk_note_table_change();
 }
 

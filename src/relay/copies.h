@@ -29,9 +29,10 @@ extern void tk_subscribe_to_copy(Oid subscription, Oid relid, bool applies);
  */
 extern void tk_report_mended_copy(Oid relid, TkCopyDifference difference, bool first, bool lost, const char *why);
 
-/* The same for a supplied table, which nobody has compared.  is_empty: it has had no rows before, and has none now. */
-struct TkDoubt;
-extern void tk_report_supplied_table(const struct TkDoubt *doubt, bool is_empty);
+/* The same for one pipeline, in a privileged section */
+struct TkSentTable;
+extern void tk_report_to_pipeline(const struct TkSentTable *table, Oid relid, TkCopyDifference difference, bool first,
+								  bool lost, const char *why);
 
 /* Brings the lasting warnings about a copy up to date. */
 extern void tk_review_copy(Oid relid);

@@ -12,8 +12,12 @@
 #include "relay/source.h"
 #include "relay/supply/unstored_doubts.h"
 #include "relay/watch.h"
+#include "server/catalog/supplied.h"
 #include "server/runtime/clock.h"
+#include "server/runtime/table_changes.h"
 #include "server/subtransaction.h"
+#include "server/table/relatives.h"
+#include "sql/tables/sent.h"
 #include "verify/silent.h"
 
 /* The tap withholds the values of an uncertain column only while its table is in doubt. */
@@ -57,6 +61,38 @@ probe_source(TkRead *read)
 								 TK_ARGS(read->doubt->source_oid)), 0, 0);
 }
 
+/*
+ * No snapshot settles the warning "skipped", so one that is under way goes on.  A rewrite may have moved rows behind
+ * its cursor, which for an outbox are events.  is_empty: the table has had no rows before, and has none now.
+ */
+static void
+warn_pipelines(const TkDoubt *doubt, bool is_empty)
+{
+	Oid			relid = doubt->table.copy;
+	Privileged	saved;
+	ListCell   *lc;
+
+	tk_begin_section(&saved);
+	foreach(lc, tk_find_sent_by_any(tk_tables_above(list_make1_oid(relid))))
+	{
+		const TkSentTable *table = lfirst(lc);
+		bool		is_outbox = table->entry->outbox;
+		TkCopyDifference difference = Max(doubt->difference, TK_COPY_KEYS);
+		TkSupply	supply;
+
+		if (!tk_sends_rows_of(table, relid) || (is_empty && !is_outbox))
+			continue;
+		if (tk_find_supply(table->d->pipeline_id, relid, &supply) && supply.has_begun &&
+			XLogRecPtrIsInvalid(supply.ended_at))
+			difference = TK_COPY_CHANGES;
+		tk_report_to_pipeline(table, relid, difference, doubt->first, doubt->lost, doubt->why);
+		if (doubt->first && doubt->had_wrong_rows && !is_outbox)
+			tk_report_to_pipeline(table, relid, difference, false, doubt->lost, doubt->why);
+	}
+	tk_end_section(&saved);
+	tk_note_table_change();
+}
+
 static bool
 settle_doubt(void *arg)
 {
@@ -77,7 +113,7 @@ settle_doubt(void *arg)
 	if (strcmp(doubt->kind, "new_file") == 0)
 		tk_request_silent_comparison(doubt->table.copy);
 	else if (strcmp(doubt->kind, "refill") != 0)
-		tk_report_supplied_table(doubt, is_empty && was_empty);
+		warn_pipelines(doubt, is_empty && was_empty);
 	if (tk_bool_at(known, 0, 2))
 		(void) tk_relay_query("SELECT kafka.relay_refill($1::oid)", TK_ARGS(doubt->copy_oid));
 	tk_review_copy(doubt->table.copy);
