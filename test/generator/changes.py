@@ -160,6 +160,9 @@ class Comparison:
                 self.fail("other value", f"{image} of {ours.op} {ours.key} {(ours.after or ours.before or {}).get('v')}"
                           + "".join(f", {name} is {found.get(name)!s:.100} instead of {expected.get(name)!s:.100}"
                                     for name in names) + ", has another order of fields" * (not names))
+        for name in our_gaps.keys() - their_gaps.keys():
+            if theirs.before and name in theirs.before and theirs.before[name] == theirs.after.get(name):
+                self.fail("needless placeholder", f"the source has logged {name} of version {ours.after['v']}")
         for name, numbers in (their_gaps | our_gaps).items():
             self.check_toasted(ours.after["v"], name, numbers, our_row)
 

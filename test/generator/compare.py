@@ -86,8 +86,8 @@ def read_table(scenario, only=False):
     masks = options.get("mask", {})
     columns = list_sent(scenario.columns, options, scenario.round.sends_generated)
     selected = ", ".join(select_column(column, masks) for column in columns)
-    rows = scenario.round.main.query(f"SELECT v / 1000, {selected} FROM {'ONLY ' * only}{scenario.schema}."
-                                     f"{scenario.table} WHERE {options.get('where', 'true')}")
+    rows = scenario.round.read_rows(f"SELECT v / 1000, {selected} FROM {'ONLY ' * only}{scenario.schema}."
+                                    f"{scenario.table} WHERE {options.get('where', 'true')}")
     return {int(number): {column.number: parse_column(column, masks, text)
                           for column, text in zip(columns, texts, strict=True)} for number, *texts in rows}
 
@@ -169,6 +169,10 @@ class Consumer:
         except (ArithmeticError, KeyError, TypeError, ValueError):
             return f"(no {column.type_name}: {abridge(value)})"
 
+    def apply_all(self, events: list[Event]) -> None:
+        for event in events:
+            self.apply(event)
+
     def apply(self, event):
         if event.op == "t":
             self.rows.clear()
@@ -215,15 +219,19 @@ class Consumer:
                         f" at op {event.op}")
         self.positions[event.place] = position
 
+    def may_read_again(self, number: int) -> bool:
+        return bool(self.scenario["repeats"])
+
     def check_version(self, event, place):
         version = event.after["v"]
+        repeats = self.may_read_again(version // 1000)
         previous = self.newest.get((place, version // 1000))
         # A row is sent again as an update if another row has left the key that it has by now.
-        may_repeat = (event.op == "r" and self.scenario["repeats"] or "once" not in ENABLED
+        may_repeat = (event.op == "r" and repeats or "once" not in ENABLED
                       or event.op == "u" and self.scenario["identity"] == "deferrable_key" and place not in self.rows)
         # Partitions have no common order, so a snapshot's record in another one may be the repetition.
         earlier = [op for partition, op in self.versions.setdefault(version, [])
-                   if not (op == "r" and self.scenario["repeats"] and partition != event.place[0])]
+                   if not (op == "r" and repeats and partition != event.place[0])]
         if earlier and not may_repeat:
             self.differ("twice", f"version {version} comes again, with op {event.op}")
         elif previous is not None and version < previous:
@@ -285,8 +293,7 @@ class Consumer:
 
 def find_differences(scenario, events, table):
     """Returns pairs of a kind and a text."""
-    consumer = Consumer(scenario)
-    for event in events:
-        consumer.apply(event)
+    consumer = scenario.round.consumer(scenario)
+    consumer.apply_all(events)
     consumer.compare(table)
     return consumer.differences

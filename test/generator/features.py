@@ -8,7 +8,7 @@ CHECKS = {"once", "order", "before", "field_names"}
 ONLY_WITH_RELAY = {
     "parallel_migrations", "no_event_triggers", "short_transactions", "held_stream", "await_relay", "terminate_apply",
     "relay_failpoint", "relay_crash", "partition_by", "outbox_deletes", "outbox_migrations", "add_volatile_column",
-    "rewrite_key", "replace_key", "rename_hidden", "retype_masked"}
+    "rewrite_key", "replace_key", "rename_hidden", "retype_masked", "move_compared_rows"}
 FEATURES = CHECKS | ONLY_WITH_RELAY | {
     # rounds
     "plain_envelope", "debezium_scalars", "connect_schemas", "avro", "backward", "protobuf", "json_schema",

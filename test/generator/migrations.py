@@ -14,6 +14,10 @@ REWRITE_WARNINGS = ["rewritten", "value_missing", "field_moved"]
 # After these migrations the topic may have the only copy of a key, for this cause.
 LOSSES = {"drop_partition": "partition_removed", "detach_partition": "partition_removed", "swap": "replaced",
           "rejoin": "replaced"}
+# These statements are cues for relay_faults.py.
+READ_SLOWLY = "SELECT 'the relay reads slowly'"
+AWAIT_DIFFERENCE = "SELECT 'the relay has found rows that differ'"
+READ_FREELY = "SELECT 'the relay reads at any rate'"
 
 
 def alter(author, action, **facts):
@@ -117,6 +121,20 @@ def retype(author):
         change = REWRITTEN.get(column.type_name) or f"text USING {column.sql}::text || '!'"
         alter(author, f"ALTER {column.sql} TYPE {change}", warns=REWRITE_WARNINGS, repeats=True,
               new_values=author.scenario["new_values"] or "USING" in change)
+
+
+def move_compared_rows(author: tables.Author) -> None:
+    """Rows get new keys while a relay's copy has their outdated TOASTed values, which these UPDATEs don't bring."""
+    scenario, column = author.scenario, identifier(author.new_name())
+    alter(author, f"ADD {column} text")
+    author.run(f"UPDATE {scenario.table} SET v = v + 1, {column} = noise(1, 4000)")
+    author.run(READ_SLOWLY)
+    alter(author, f"ALTER {column} TYPE text USING '!' || {column}", warns=REWRITE_WARNINGS, repeats=True,
+          new_values=True)
+    author.run(AWAIT_DIFFERENCE)
+    for version in sorted(repairs.read_versions(scenario)):
+        author.run(statements.assign(author, statements.list_key(author), f" WHERE v = {version}", author.new_key()))
+    author.run(READ_FREELY)
 
 
 def rename_label(author):
@@ -377,6 +395,7 @@ def weigh_migrations(author):
         "cancel_snapshot": harmful / 2,
         "add_volatile_column": 2 * harmful,
         "rewrite_key": 2 * harmful * (free_key and may_rebuild_key),
+        "move_compared_rows": 6 * harmful * (author.toasted and alone and identity in ("default", "identity_index")),
         "replace_key": 4 * (identity == "default" and (single or partitioned)),
         "rename_hidden": 3 * harmful * bool(list_hidden(author)),
         "retype_masked": 2 * harmful * ("mask" in options)}
@@ -397,4 +416,4 @@ MIGRATIONS = {function.__name__: function for function in (
     rename_key, change_key, change_identity, vacuum, vacuum_full, truncate, add_partition, attach_partition,
     truncate_partition, drop_partition, detach_partition, tables.add_child, rename_table, swap, unlogged, resync,
     new_topic, rejoin, rename_label, cancel_snapshot, unlogged_partition, add_volatile_column, rewrite_key, replace_key,
-    rename_hidden, retype_masked)}
+    rename_hidden, retype_masked, move_compared_rows)}

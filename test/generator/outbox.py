@@ -45,7 +45,7 @@ def migrate(author):
 
 
 def find_differences(scenario, records):
-    due = dict(scenario.round.main.query(
+    due = dict(scenario.round.read_rows(
         f"SELECT v, due OR v IN (SELECT (payload->'v')::int FROM {scenario.schema}.t) FROM {scenario.schema}.events"))
     counts = collections.Counter(str(json.loads(record.value)["v"]) for record in records if record.value)
     return ([("value", "an event has no payload") for record in records if not record.value]

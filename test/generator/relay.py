@@ -11,11 +11,13 @@ import changes
 import compare
 import outbox
 import rights
+import supplied
 import witness
 from database import Session, literal
 from features import ENABLED, Dice
 from relay_faults import CREATE_TENANTS, RelayFaults
 from rounds import DATABASE, TEMPLATE, Lane, PipelineStopped, Round, administer, wait_until
+from scenario import json_literal
 
 LIST_TABLES = (pathlib.Path(__file__).parent.parent / "t/tools/copies.sql").read_text().replace(
     ":pattern", r"'^(s\d|aside\.tenant)'")
@@ -97,6 +99,7 @@ class RoundWithRelay(Round):
         super().__init__(number, lane, automatic)
         dice = Dice(self.random, self.features, set() if number is None else ENABLED)
         self.options["metadata_headers"] = True
+        self.stores = lane.stores
         self.has_event_triggers = not dice.maybe("no_event_triggers", 0.35 * (not self.plain))
         self.has_short_transactions = dice.maybe("short_transactions", 0.6)
         self.relay_faults = RelayFaults(self, dice)
@@ -114,6 +117,8 @@ class RoundWithRelay(Round):
         self.relay = copy.copy(self)
         self.relay.pipeline = "relayed_" + self.pipeline
         self.relay.is_relaying = False
+        if not self.stores:
+            self.relay.source, self.relay.consumer = self, supplied.Consumer
         self.relay.port, self.relay.sessions = self.lane.relay_port, []
         self.relay.connect()
         if self.has_publication:
@@ -142,12 +147,14 @@ class RoundWithRelay(Round):
             rights.create_as_owner(scenario, session, sql)
         else:
             super().execute(scenario, session, sql)
+        self.relay_faults.follow_cue(scenario, sql)
 
     def create_pipeline(self):
         """The first snapshots meet no change, so their reads must be the same too."""
         source = f"host={os.environ['PGHOST']} port={os.environ['PGPORT']} dbname={DATABASE} user=relay"
         rights.prepare_source(self.main, self.relay.main)
-        self.relay.main.query(f"CALL kafka.create_relay('generated', {literal(source)})")
+        options = json_literal({} if self.stores else {"store": r"aside\.calls"})
+        self.relay.main.query(f"CALL kafka.create_relay('generated', {literal(source)}, options => {options})")
         self.relay.main.query(FOLLOW_CALLS)
         self.log_start = self.lane.relay_log.stat().st_size
         self.relay.start_pipeline(self.translate(self.relay.write_creation(self.scenarios)))
@@ -215,6 +222,8 @@ class RoundWithRelay(Round):
     def compare_copies(self):
         self.main.set("search_path", "public")
         tables, copies = ({row[0]: row for row in each.main.query(LIST_TABLES)} for each in (self, self.relay))
+        if not self.stores:
+            tables = {name: [*row[:-1], row[-1] and "0"] for name, row in tables.items()}
         owners = {scenario.schema: scenario for scenario in self.scenarios}
         for name in sorted(tables | copies):
             if copies.get(name) != tables.get(name):
@@ -236,6 +245,8 @@ class RoundWithRelay(Round):
 
     def compare_first_rows(self, scenario):
         theirs, ours = (self.list_first_rows(each, scenario) for each in (self, self.relay))
+        if not self.stores and supplied.lacks_ranges(scenario):
+            theirs = []
         if theirs != ours:
             scenario.failures.append(("other first rows", f"{ours!s:.600} instead of {theirs!s:.600}"))
 
@@ -261,6 +272,7 @@ class RoundWithRelay(Round):
             due = {int(v) for v, in self.main.query(f"SELECT v FROM {scenario.schema}.events WHERE due")}
             theirs, ours = ([change for change in each if change.event.after["v"] in due] for each in (theirs, ours))
         scenario.comparison = changes.Comparison(scenario, theirs, ours, publishing, warned)
+        scenario.comparison.counts["moves during comparisons"] = self.relay_faults.moves[scenario]
         scenario.failures += scenario.comparison.failures
 
     def check_commit_order(self, scenarios):
@@ -285,6 +297,8 @@ class RoundWithRelay(Round):
         mirror.facts = scenario.facts | {"warns": scenario["warns"] | list_relay_warnings(scenario),
                                          "repeats": scenario["repeats"] or scenario.is_copied_again,
                                          "gaps": scenario["gaps"] or scenario.comparison.counts["unpublished"] > 0}
+        if not self.stores:
+            mirror.facts |= supplied.list_facts(scenario, mirror["warns"])
         return mirror
 
     def tear_down(self):
@@ -292,7 +306,7 @@ class RoundWithRelay(Round):
         self.roll_back_prepared()
         if self.relay:
             self.relay.connect()
-            self.relay.configure(failpoints="")
+            self.relay.configure(failpoints="", max_read_rate="0")
             self.relay.drop_pipelines()
             for name, in self.relay.main.query("SELECT relay FROM kafka.relays"):
                 self.relay.main.query(f"CALL kafka.drop_relay({literal(name)})")

@@ -16,7 +16,8 @@ OF_KEYS_ONLY = {"truncated", "partition_removed"}
 OF_KEYS = OF_KEYS_ONLY | {"key_changed", "redefined", "unlogged", "replaced", "skipped"}
 TAKEN_UP = OF_KEYS | {"rewritten", "column_added", "label_renamed", "renamed", "field_moved", "field_reused",
                       "rows_missing", "value_missing"}
-OBSTACLES = {"no key": "has no key", "an unlogged partition": "the WAL lacks", "rows with the same key": "the same key"}
+OBSTACLES = {"no key": "has no key", "an unlogged partition": "the WAL lacks", "rows with the same key": "the same key",
+             "no ranges": "store"}
 AUTO_DELETE = ([], ["partition_removed"], ["partition_removed", "replaced"], ["partition_removed", "replaced"])
 
 

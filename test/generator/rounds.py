@@ -63,6 +63,7 @@ def try_connect(database, port=None):
 
 class Lane:
     """What the rounds on one server share."""
+    stores = True  # whether the relay of its next rounds stores rows
 
     def __init__(self, name, broker):
         self.name = name
@@ -97,6 +98,8 @@ class Round:
     port = None  # that of PGPORT
     has_short_transactions = False  # none outlasts its turn
     has_event_triggers = True  # those of a relay
+    source = None  # the round that has the rows, if this one is a relay that stores none
+    consumer = compare.Consumer
 
     def __init__(self, number, lane, automatic=False):
         self.number = number
@@ -176,6 +179,9 @@ class Round:
         self.main = wait_until("the server", lambda: try_connect(DATABASE, self.port))
         self.main.query(DESCRIBE)
         self.sessions, self.idle = [self.main], []
+
+    def read_rows(self, sql: str) -> list[list[str]]:
+        return (self.source or self).main.query(sql)
 
     def lend_session(self):
         if not self.idle:
@@ -419,7 +425,7 @@ class Round:
         if scenarios:
             self.judge(scenarios, again=True)
         for scenario in scenarios:
-            scenario.failures += verdict.judge_resync(scenario.remaining_warnings)
+            scenario.failures += verdict.judge_resync(scenario, scenario.remaining_warnings)
 
     def drop_pipelines(self):
         for name, in self.main.query("SELECT pipeline FROM kafka.pipelines"):

@@ -16,6 +16,7 @@ import features
 import planted
 import planted_changes
 import planted_leaks
+import planted_reads
 import rule_rounds
 import rule_story
 import story
@@ -31,8 +32,8 @@ SHORT_ROUNDS, SHORT_SEEDS = (0, 4, 9), 10
 LONG_ROUNDS, LONG_SEEDS, FRESH_ROUNDS = range(12), 20, 10
 # Fewer rounds are played again with auto_repair, because they need new topics.
 SHORT_REPAIRED_ROUNDS, FRESH_REPAIRED_ROUNDS = (0, 4), 4
-# With a relay a round costs twice as much, so the tiers have fewer.
-SHORT_RELAYED_ROUND, FRESH_RELAYED_ROUNDS = 1, 4
+# With a relay a round costs twice as much, and is played in both modes, so the tiers have fewer.
+SHORT_RELAYED_ROUND, SHORT_RELAYED_SEEDS, FRESH_RELAYED_ROUNDS = 1, 5, 4
 # After the fixed rounds each fourth has column_rules. "make check" has a deny list with a restore, and with
 # a relay an allow list.
 RULES_EVERY, SHORT_RULED_ROUND, SHORT_RULED_SEEDS = 4, 33 if features.HAS_RELAY else 17, 4
@@ -47,6 +48,7 @@ class Result:
     name: str
     automatic: bool
     has_rules: bool
+    stores: bool
     failures: list = field(default_factory=list)  # texts
     failed_seeds: list = field(default_factory=list)
     counts: collections.Counter = field(default_factory=collections.Counter)
@@ -90,6 +92,7 @@ def replay(number, automatic, seed, lists):
 def describe_failure(scenario):
     settings = "".join(f"{name}={os.environ[name]} " for name in ("TK_WITHOUT", "TK_VERIFY_EVERY", "TK_RULES")
                        if name in os.environ) + f"TK_AUTO_REPAIR={'on' if scenario.round.auto_repair else 'off'} "
+    settings += f"TK_STORE={'on' if lane.stores else 'off'} " * features.HAS_RELAY
     first = {kind: text for kind, text in reversed(scenario.failures)}
     return "\n".join([
         f"seed {scenario.seed}: " + "; ".join(f"{kind}: {text}" for kind, text in first.items()),
@@ -130,15 +133,17 @@ def play_with_rules(result, number, seeds):
 
 
 def run_round(job):
-    seeds, automatic = job
+    seeds, automatic, lane.stores = job
     number = seeds[0] // SEEDS_IN_ROUND
     result = Result(f"round {number}, seeds {seeds[0]} to {seeds[-1]}" + ", with auto_repair" * automatic
-                    + ", with column_rules" * has_rules(number), automatic, has_rules(number))
+                    + ", with column_rules" * has_rules(number) + ", not stored" * (not lane.stores),
+                    automatic, has_rules(number), lane.stores)
     try:
         if result.has_rules:
             return play_with_rules(result, number, seeds)
         scenarios = play(number, automatic, [(seed, story.tell) for seed in seeds])
         result.damages = (planted_changes if features.HAS_RELAY else planted).damage_records(scenarios)
+        result.damages |= {} if lane.stores else planted_reads.damage_records(scenarios)
     except Exception:  # whatever it is, the other rounds must still be played
         result.failures.append(f"round {number}: {traceback.format_exc()}repeat it: TK_ROUND={number} make {TARGET}")
         result.failed_seeds += seeds
@@ -170,6 +175,7 @@ def play_stories(round_, stories):
 
 def run_planted(automatic):
     if features.HAS_RELAY:
+        lane.stores = True
         return play_stories(lane.make_round(None, automatic), planted_changes.STORIES)
     if automatic:
         return play_stories(Round(None, lane, automatic), planted.REPAIRED_STORIES)
@@ -190,7 +196,7 @@ def choose_fresh_rounds(count: int) -> range:
 def choose_relayed_seeds(automatic: bool) -> list[range]:
     if os.environ.get("TK_ALL"):
         return [list_seeds(number, LONG_SEEDS) for number in choose_fresh_rounds(FRESH_RELAYED_ROUNDS)]
-    return [] if automatic else [list_seeds(SHORT_RELAYED_ROUND, SHORT_SEEDS)]
+    return [] if automatic else [list_seeds(SHORT_RELAYED_ROUND, SHORT_RELAYED_SEEDS)]
 
 
 def choose_tier_seeds(automatic: bool) -> list[range]:
@@ -218,6 +224,16 @@ def choose_seeds(automatic):
     for seed in range(first, first + count):
         rounds[seed // SEEDS_IN_ROUND].append(seed)
     return list(rounds.values())
+
+
+def list_jobs() -> list[tuple[list[int], bool, bool]]:
+    """Returns the seeds of each round, whether it has auto_repair, and whether its relay stores rows."""
+    modes = {"on": [True], "off": [False], "": [True, False]}[os.environ.get("TK_STORE", "")]
+    if not features.HAS_RELAY:
+        modes = [True]
+    is_short = not (os.environ.keys() & {"TK_SEED", "TK_ROUND", "TK_SEEDS"} or os.environ.get("TK_ALL"))
+    return [(seeds, automatic, stores) for stores in modes for automatic in (False, True)
+            for seeds in choose_seeds(automatic) if stores or not (is_short and has_rules(seeds[0] // SEEDS_IN_ROUND))]
 
 
 def report(passed, name, details=""):
@@ -259,9 +275,10 @@ def check_relayed(results, counts, is_sample):
     report(found and all(is_found for _, is_found in found), f"{len(found)} planted damages are found",
            " ".join(name for name, is_found in found if not is_found))
     if is_sample:
-        report(len(dict(found)) == len(planted_changes.DAMAGES), "each damage was planted")
+        report(all(damage.__name__ in dict(found) for damage in planted_changes.DAMAGES), "each damage was planted")
         report(counts["excused"] < counts["compared"] / 50, "few changes are excused")
-        for name in ("copied again", "moved", "of outboxes", "TOASTed values"):
+        of_copies = ["copied again", "moves during comparisons"] * results[0].stores
+        for name in (*of_copies, "moved", "of outboxes", "TOASTed values"):
             report(counts[name] > 0, f"the comparison has had {name}: {counts[name]}")
 
 
@@ -280,13 +297,13 @@ def check_stories(pool, automatic):
 
 
 def check_results(results, pool):
-    """The results are those of all rounds with auto_repair, or of all without it; likewise for column_rules."""
+    """The results are those of all rounds with auto_repair, or of all without it; likewise for rules and "store"."""
     automatic, ruled = results[0].automatic, results[0].has_rules
     rounds = [seeds for seeds in choose_seeds(automatic) if has_rules(seeds[0] // SEEDS_IN_ROUND) == ruled]
     is_sample = sum(map(len, rounds)) >= len(LONG_ROUNDS) * LONG_SEEDS and "TK_ROUND" not in os.environ
     if failed := sorted(seed for result in results for seed in result.failed_seeds):
-        print(f"# {len(failed)} of {sum(map(len, rounds))} seeds have failed{' with auto_repair' * automatic}: "
-              + ",".join(map(str, failed)))
+        print(f"# {len(failed)} of {sum(map(len, rounds))} seeds have failed{' with auto_repair' * automatic}"
+              + ", not stored" * (not results[0].stores) + ": " + ",".join(map(str, failed)))
     counts = sum((result.counts for result in results), collections.Counter())
     is_tier = not os.environ.keys() & {"TK_SEED", "TK_ROUND", "TK_SEEDS"}
     if ruled:
@@ -296,7 +313,7 @@ def check_results(results, pool):
     if features.HAS_RELAY:
         if "TK_SEED" not in os.environ:
             check_relayed(results, counts, is_sample)
-        if not automatic and (is_sample or "TK_ALL" in os.environ):
+        if not automatic and results[0].stores and (is_sample or "TK_ALL" in os.environ):
             check_stories(pool, automatic)
         return
     if is_sample or is_tier:
@@ -310,13 +327,12 @@ def check_results(results, pool):
 
 def main():
     ports, results = multiprocessing.Queue(), collections.defaultdict(list)
-    jobs = [(seeds, automatic) for automatic in (False, True) for seeds in choose_seeds(automatic)]
     for port in sys.argv[1:]:
         ports.put(port)
     with multiprocessing.Pool(len(sys.argv) - 1, open_lane, [ports]) as pool:
-        for result in pool.imap_unordered(run_round, jobs):
+        for result in pool.imap_unordered(run_round, list_jobs()):
             report(not result.failures, result.name, "\n".join(result.failures))
-            results[result.automatic, result.has_rules].append(result)
+            results[result.automatic, result.has_rules, result.stores].append(result)
         for each in results.values():
             check_results(each, pool)
 

@@ -28,7 +28,11 @@ SETTLED_BY_RESYNC = {"rewritten", "column_added", "label_renamed", "renamed", "f
 
 def judge(scenario, differences, warnings):
     """Returns the failures. warnings: pairs of a kind and a reason."""
-    excused = set().union(*(EXCUSES.get(kind, ()) for kind, _ in warnings))
+    kinds = {kind for kind, _ in warnings}
+    # A relay without a copy warns of the worst. That excuses only what the statements can have caused.
+    if scenario["only_doubted"] and "skipped" in kinds:
+        kinds = (kinds | scenario["warns"]) - {"skipped"}
+    excused = set().union(*(EXCUSES.get(kind, ()) for kind in kinds))
     # With resync_after_rewrite a snapshot takes the place of the warning about values, until it is cancelled.
     # So does the snapshot of a table that comes back, because the table has left without its warnings.
     has_lost_warning = any("value" in EXCUSES[kind] for kind in SETTLED_BY_RESYNC.intersection(scenario["left_with"]))
@@ -44,8 +48,8 @@ def judge(scenario, differences, warnings):
             + [("needless warning", f"{kind}: {reason}") for kind, reason in warnings if kind not in caused])
 
 
-def judge_resync(warnings):
-    """Returns the failures, from the warnings that a resync has left. It can't copy what isn't sent."""
-    if any(kind in ("not_sent", "partition_not_sent") for kind, _ in warnings):
+def judge_resync(scenario, warnings):
+    """Returns the failures, from the warnings that a resync has left. It can't copy what isn't sent or read."""
+    if scenario["lacks_ranges"] or any(kind in ("not_sent", "partition_not_sent") for kind, _ in warnings):
         return []
     return [("unsettled warning", f"{kind}: {reason}") for kind, reason in warnings if kind in SETTLED_BY_RESYNC]

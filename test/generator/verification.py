@@ -26,6 +26,8 @@ def find_obstacle(scenario, table):
     key = list_key(scenario)
     if not key:
         return "no key"
+    if scenario["lacks_ranges"]:
+        return "no ranges"
     if "partition_not_sent" in dict(scenario.warnings):
         return "an unlogged partition"
     if len({tuple(row[number] for number in key) for row in table.values()}) < len(table):
@@ -54,7 +56,7 @@ def count_keys(scenario, table):
 def has_rows_in_children(scenario):
     name = f"{scenario.schema}.{scenario.table}"
     comparison = f"SELECT (SELECT count(*) FROM {name}) > (SELECT count(*) FROM ONLY {name})"
-    return scenario.round.main.value(comparison) == "t"
+    return scenario.round.read_rows(comparison) == [["t"]]
 
 
 def find_fault(scenario, found):
