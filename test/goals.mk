@@ -55,7 +55,8 @@
 ##   make frameworks         migrations and test databases of Django and Alembic, and Django's tests and all functions
 ##                           through PgBouncer (doc/applications.md)
 ##   make applications       the migrations of Airflow, Wagtail and Synapse, after which topics must equal their tables,
-##                           also those of a relay; APPLICATIONS=wagtail chooses some
+##                           also those of a relay that stores rows, and of one that doesn't (TK_STORE=on or off);
+##                           APPLICATIONS=wagtail chooses some
 ##   make neighbours         the real TimescaleDB, PostGIS, pgvector, pg_repack and pg_partman (see test/install)
 ##   make citus              the real Citus on three servers; CITUS=DIR builds it from this source tree
 ##
@@ -180,7 +181,9 @@ frameworks:
 applications: APPLICATIONS ?= airflow wagtail synapse
 applications:
 	@test/install applications $(APPLICATIONS)
-	@TK_APPLICATIONS=1 TK_TEST_LIMIT=1800 test/check tap $(APPLICATIONS:%=neighbours/%.pl)
+	@for store in $(or $(TK_STORE),on off); do \
+		TK_STORE=$$store TK_APPLICATIONS=1 TK_TEST_LIMIT=1800 test/check tap $(APPLICATIONS:%=neighbours/%.pl) || exit; \
+	done
 
 neighbours: export TK_NEIGHBOURS = $(or $(NEIGHBOURS),build/neighbours)
 neighbours:

@@ -20,7 +20,7 @@ my $relay  = new_relay('relay');
 my $script = PostgreSQL::Test::Utils::tempdir() . '/load.sql';
 my %connector = (
 	name => 'relieved', 'topic.prefix' => 'relieved', 'publication.name' => 'dbz',
-	'table.include.list' => 'public.orders', 'column.exclude.list' => 'public.orders.card');
+	'table.include.list' => 'public.orders,public.history', 'column.exclude.list' => 'public.orders.card');
 
 sub at_source { return query($source, $_[0], database => 'shop'); }
 
@@ -54,6 +54,7 @@ sub give_offset
 }
 
 create_topic($topic, { partitions => 4 });
+create_topic('relieved.public.history');
 query($source, 'CREATE DATABASE shop');
 
 # The source's positions are far above the relay's, as after years.
@@ -62,6 +63,8 @@ at_source(<<'SQL');
 CREATE TABLE orders (id serial PRIMARY KEY, version int NOT NULL DEFAULT 0, card text DEFAULT '4111',
 	made timestamptz DEFAULT now(), code text DEFAULT 'it''s ' || random());
 CREATE TABLE audit (id serial PRIMARY KEY);
+CREATE TABLE history (id int PRIMARY KEY);
+INSERT INTO history SELECT generate_series(1, 1000);
 INSERT INTO orders SELECT FROM generate_series(1, 50);
 SELECT pg_create_logical_replication_slot('witness', 'test_decoding');
 SQL
@@ -86,15 +89,17 @@ await_transactions(5);
 my $early = stop_between_transactions();
 $worker->start($source, \%connector, broker => broker(), database => 'shop', offset => $early);
 
+my $scanned = wait_until { count_scanned($source, 'history', database => 'shop') } "the connector's snapshot";
 query($source, 'CREATE ROLE reader LOGIN REPLICATION');
 $source->safe_psql('shop', query($relay, "SELECT kafka.prepare_source_sql('relieved', 'reader')"));
-query($relay, "CALL kafka.create_relay('relieved', " . quote(address_of($source, 'shop') . ' user=reader') . ')');
+query($relay, "CALL kafka.create_relay('relieved', " . quote(address_of($source, 'shop') . ' user=reader')
+	  . store_argument() . ')');
 my $config = JSON::XS::encode_json({
 	%connector, 'connector.class' => 'io.debezium.connector.postgresql.PostgresConnector',
 	'plugin.name' => 'pgoutput', 'database.dbname' => 'shop' });
 my $translation = query($relay, 'SELECT kafka.from_debezium(' . quote($config) . ", 'kafka')");
 like(try_sql($relay, $translation), qr/waits for the connector's offset/, 'the translated pipeline waits');
-like(query($relay, q(SELECT state, found FROM kafka.check('kafka', 'relieved') WHERE item ~ '^keys')),
+like(query($relay, q(SELECT state, found FROM kafka.check('kafka', 'relieved') WHERE item ~ '^keys.*orders')),
 	qr/^ok\|\d+ of its newest keys were compared/, 'beside the connector check() finds the same keys');
 is(query($relay, q(SELECT item, found FROM kafka.check('kafka', 'relieved') WHERE state = 'missing')), '',
 	'... and misses nothing');
@@ -170,7 +175,10 @@ cmp_ok($lowest, '>', $highest, "the relay's positions follow the connector's");
 cmp_ok(query($relay, q(SELECT pg_current_wal_lsn() - '0/0')), '<', $highest, "... although its own are lower");
 is(verify($relay, 'relieved', 'orders'), 'equal: ' . at_source('SELECT count(*) FROM orders') . ' matching',
 	'the topic equals the table');
+is(scalar(() = consume('relieved.public.history')), 1000, 'no existing row comes again');
 
 $relay->stop;
+cmp_ok(count_scanned($source, 'history', database => 'shop') - $scanned, stores_rows() ? '>' : '<', 10,
+	'only a relay that stores a table scans it');
 $source->stop;
 done_testing();

@@ -55,9 +55,10 @@ sub prepare_relay
 	my $exclude = $app->{unlogged} ? quote(join '|', map { "public\\.$_" } @{ $app->{unlogged} }) : 'NULL';
 
 	query($relay, "CALL kafka.create_relay('app', " . quote(address_of($app->{node}, $app->{database}))
-		  . ', include => ' . quote($options{include}) . ", exclude => $exclude)");
+		  . ', include => ' . quote($options{include}) . ", exclude => $exclude" . store_argument() . ')');
 	create_pipeline($relay, "$app->{name}_relayed", options => { %options, set_replica_identity => \0 });
-	return { node => $relay, database => 'postgres', name => "$app->{name}_relayed", swapped => $app->{swapped} };
+	return { node => $relay, database => 'postgres', name => "$app->{name}_relayed", swapped => $app->{swapped},
+		source => $app };
 }
 
 # The option set_replica_identity fires no event trigger, as an administrator's ALTER TABLE at a managed source would.
@@ -157,7 +158,8 @@ sub compare_tables
 	my @tables = list_tables($app);
 	my @keyed = grep { $_->{has_key} } @tables;
 	my %warned = map { $_->{name} => $_->{kinds} } @keyed;
-	my %consumed = map { $_->{name} => compare_with_topic(@$app{qw(node database)}, $_) } grep { $_->{topic} } @keyed;
+	my @source = @{ $app->{source} // $app }{qw(node database)};
+	my %consumed = map { $_->{name} => compare_with_topic(@source, $_) } grep { $_->{topic} } @keyed;
 	my %verified = verify_tables($app);
 
 	# Without the option auto_delete, the keys that only the former table of a name had stay, with a warning.

@@ -6,6 +6,7 @@ use warnings;
 
 use Exporter qw(import);
 use File::Basename qw(dirname);
+use File::Spec ();
 use JSON::XS ();
 use PostgreSQL::Test::Utils qw(slurp_file);
 use Session ();
@@ -14,9 +15,24 @@ use TransactionalKafka;
 
 our @EXPORT = qw(new_source new_hosted_source new_relay address_of create_relay catch_up relay_becomes has_copies
   list_leftovers list_changes fold_topic try_sql open_session run_hint stop_applying migrate_unreported prepare_source
-  run_script_hint);
+  run_script_hint stores_rows store_argument repeat_unstored count_scanned);
 
 my $json = JSON::XS->new->canonical->allow_nonref;
+
+# With TK_STORE=off a relay stores no rows, unless the test gives it options.
+sub stores_rows { return ($ENV{TK_STORE} // '') ne 'off'; }
+sub store_argument { return stores_rows() ? '' : q(, options => '{"store": false}'); }
+
+# Runs another file of the test's folder in that mode. Its topics have the same names, so it gets another broker.
+sub repeat_unstored
+{
+	my ($file) = @_;
+
+	local $ENV{TK_STORE} = 'off';
+	local $ENV{BROKER} = start_broker('unstored')->address;
+	do(File::Spec->rel2abs($file, dirname($0))) // die "$file: " . ($@ || $!);
+	return;
+}
 
 # TK_SOURCE_INSTALL names the folder of another PostgreSQL, to run the sources that don't need the extension.
 sub new_source
@@ -89,7 +105,7 @@ sub create_relay
 	my ($relay, $name, $source, $arguments) = @_;
 
 	query($relay, "CALL kafka.create_relay('$name', " . quote(address_of($source))
-		. ($arguments ? ", $arguments)" : ')'));
+		. (($arguments // '') =~ /options/ ? '' : store_argument()) . ($arguments ? ", $arguments)" : ')'));
 	return;
 }
 
@@ -173,7 +189,7 @@ sub list_tables
 }
 
 # Checks by plain queries that the relay has the source's tables, or those that match a pattern. The source's database
-# may follow, as for query().
+# may follow, as for query(). Copies that aren't stored must be empty.
 sub has_copies
 {
 	my ($relay, $source, $name, $pattern, @database) = @_;
@@ -181,7 +197,20 @@ sub has_copies
 	catch_up($relay);
 	local $Test::Builder::Level = $Test::Builder::Level + 1;
 	return Test::More::is_deeply([ split /\n/, list_tables($relay, $pattern // '') ],
-		[ split /\n/, list_tables($source, $pattern // '', @database) ], $name);
+		[ map { stores_rows() ? $_ : s/\|\d+ \w+$/|0/r } split /\n/, list_tables($source, $pattern // '', @database) ],
+		$name);
+}
+
+# Returns how many of a table's rows were read. A session has reported its counts when it has ended.
+sub count_scanned
+{
+	my ($source, $table, @database) = @_;
+
+	wait_until { !query($source, q(SELECT count(*) FROM pg_stat_activity
+		WHERE application_name ~ '^(transactional_)?kafka.relay')) } "the end of the relay's sessions";
+	return query($source,
+		"SELECT seq_tup_read + (SELECT sum(idx_tup_read) FROM pg_stat_user_indexes WHERE relid = t.relid)
+		FROM pg_stat_user_tables t WHERE relname = '$table'", @database);
 }
 
 sub list_leftovers

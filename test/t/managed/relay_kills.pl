@@ -34,9 +34,13 @@ sub start_load
 
 sub await_progress
 {
-	my $before = query($source, 'SELECT coalesce(max(id), 0) FROM ledger');
+	my $newest = 'SELECT coalesce(max(id), 0) FROM ledger';
+	my $before = query($source, $newest);
 
-	wait_until { query($relay, 'SELECT coalesce(max(id), 0) FROM ledger') > $before + 10 } 'new rows at the relay';
+	wait_until { query($source, $newest) > $before + 10 } 'new rows';
+	my $position = query($source, 'SELECT pg_current_wal_lsn()');
+	wait_until { query($relay, "SELECT count(*) FROM pg_replication_origin_status WHERE remote_lsn > '$position'") }
+	'new rows at the relay';
 	return;
 }
 
@@ -70,7 +74,8 @@ foreach my $round (1 .. $ENV{TK_RELAY_KILLS} || by_tier(4, 40))
 	catch_up($relay) if $round % 3 == 0;
 	$faults[ $round % @faults ]->();
 }
-my @points = grep { /^relay-(?!supply)/ } split /\n/, query($relay, 'SELECT kafka.failpoints()');
+my $unreached = stores_rows() ? qr/supply/ : qr/range|rows|compared/;
+my @points = grep { /^relay-(?!$unreached)/ } split /\n/, query($relay, 'SELECT kafka.failpoints()');
 cmp_ok(scalar @points, '>=', 3, 'the library has the fail-points of a relay');
 foreach my $point (@points)
 {
@@ -80,6 +85,7 @@ foreach my $point (@points)
 	query($source, 'ALTER TABLE heap ALTER v TYPE int USING -v');
 	migrate_unreported($source, 'ALTER TABLE accounts ADD gone int; UPDATE accounts SET gone = 1 WHERE id = 1;
 		ALTER TABLE accounts DROP gone; UPDATE accounts SET id = id WHERE id = 1') if $point =~ /relation|change-passed/;
+	query($relay, q(SELECT kafka.resync('rk', 'accounts'))) if $point =~ /supply/;
 	wait_until { logged($relay, qr/fail-point "$point" waits/) } "the relay to reach $point";
 	crash($relay);
 	clear_failpoint($relay);
@@ -90,7 +96,7 @@ query($relay, q(CALL kafka.verify('rk', 'ledger'))) foreach 1 .. by_tier(2, 20);
 $load->kill_kill;
 
 has_copies($relay, $source, 'the copies equal their tables');
-is(logged($relay, qr/relay "rk" has copied table public.ledger/), 1,
+is(logged($relay, qr/relay "rk" has copied table public.ledger/), stores_rows() ? 1 : 0,
 	'... and no comparison has found a false difference');
 my $decoded = query($source, q(SELECT data FROM pg_logical_slot_get_changes('oracle', NULL, NULL)));
 is_deeply(

@@ -51,7 +51,8 @@ sub stops_relay
 	query($source, $migration);
 	local $Test::Builder::Level = $Test::Builder::Level + 1;
 	relay_becomes($relay, qr/^failed\|.*$pattern/, $name);
-	follow_hint($relay, query($relay, 'SELECT hint FROM kafka.relays'), [$step]);
+	follow_hint($relay, query($relay, 'SELECT hint FROM kafka.relays'),
+		[ !stores_rows() && $step =~ /ALTER TABLE/ ? qr/alter_relay/ : (), $step ]);
 	wait_until { query($relay, 'SELECT state FROM kafka.relays') ne 'failed' } 'the end of the stop';
 	catch_up($relay);
 	return;
@@ -223,7 +224,10 @@ SQL
 		qr/"sales".*"tenant"/, qr/ALTER TABLE/, 'its column leaves the replica identity');
 	stops_relay('ALTER TABLE sales DROP tenant; INSERT INTO sales VALUES (3), (4)',
 		qr/"tenant" of table public.sales is dropped/, [ qr/set_table/, \'id = 3' ], 'its column is dropped');
-	has_records('sales', [ 'c id:1,tenant:1 id:1,tenant:1', 'd id:1', 'c id:3 id:3' ], 'only selected rows are sent');
+	has_records('sales', [ 'c id:1,tenant:1 id:1,tenant:1', stores_rows() ? 'd id:1' : (), 'c id:3 id:3' ],
+		'only selected rows are sent');
+	is(logged($relay, qr/public.sales may lack .* deletes, because .* not stored its old rows/), stores_rows() ? 0 : 1,
+		'... and a DELETE whose old row nobody has gives a warning');
 
 	query($relay, 'CREATE PUBLICATION own FOR TABLE rekeyed (id, n)');
 	stops_relay('ALTER TABLE rekeyed DROP id', qr/"id" of table public.rekeyed, which publication "own" names/,
@@ -277,8 +281,9 @@ SQL
 query($relay, q(CALL kafka.resync_relay('ro')));
 query($source, q(INSERT INTO typed VALUES (4, '{(four)}')));
 catch_up($relay);
-is(query($relay, 'SELECT string_agg(p[1].y, $$,$$ ORDER BY id) FROM typed'), '1,2,four',
+is(query($relay, 'SELECT string_agg(p[1].y, $$,$$ ORDER BY id) FROM typed'), stores_rows() ? '1,2,four' : '',
 	'an attribute is retyped although a copy uses its type');
+like((list_changes('ro.public.typed'))[-1], qr/"y":"four"/, '... and its values are sent');
 is(show_option('keyed', 'key'), '["k"]', 'options also follow a migration that no event trigger has reported');
 
 done_testing();

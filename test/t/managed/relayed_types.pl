@@ -108,7 +108,7 @@ INSERT INTO outbox VALUES (2, 'ty', 'public', 'paid', 'second');
 DELETE FROM outbox;
 SQL
 my $hint = relay_becomes($relay, qr/^failed\|.*column "id" of table public.keyed/, 'the relay stops for a key');
-is(query($relay, 'TABLE keyed'), 'text', '... and the copy keeps its rows');
+is(query($relay, 'TABLE keyed'), stores_rows() ? 'text' : '', '... and the copy keeps its rows');
 create_type($hint);
 create_type(relay_becomes($relay, qr/^failed\|.*"aggregateid" of table public.outbox/, 'it stops for an outbox'));
 is_deeply(list_rows('keyed'), [ 'c {"id":"text"}', 'c {"id":"uuid"}' ], 'the hints lose no row');
@@ -183,7 +183,7 @@ is_deeply(
 		'c {"id":2,"list":null,"was":{"class":"s","id":1,"m":3,"n":2}}'
 	],
 	'a row type has the generated columns of its table, and follows its migrations');
-is(query($relay, 'SELECT was FROM older'), '(1,s,2,)', '... and its values can be copied');
+is(query($relay, 'SELECT was FROM older'), stores_rows() ? '(1,s,2,)' : '', '... and its values can be copied');
 
 query($source, <<'SQL');
 CREATE TABLE part (a int PRIMARY KEY);

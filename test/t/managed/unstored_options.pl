@@ -1,0 +1,7 @@
+# The tests of relayed_options.pl, with a relay that stores no rows.
+use strict;
+use warnings;
+
+use ManagedSource;
+
+repeat_unstored('relayed_options.pl');
