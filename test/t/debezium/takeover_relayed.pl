@@ -177,8 +177,9 @@ is(verify($relay, 'relieved', 'orders'), 'equal: ' . at_source('SELECT count(*) 
 	'the topic equals the table');
 is(scalar(() = consume('relieved.public.history')), 1000, 'no existing row comes again');
 
+# Each check() reads a few rows, to compare their keys.
 $relay->stop;
-cmp_ok(count_scanned($source, 'history', database => 'shop') - $scanned, stores_rows() ? '>' : '<', 10,
+cmp_ok(count_scanned($source, 'history', database => 'shop') - $scanned, stores_rows() ? '>' : '<', 500,
 	'only a relay that stores a table scans it');
 $source->stop;
 done_testing();
