@@ -138,7 +138,7 @@ class Debezium(JavaPeer):
         wait_until("Kafka Connect has started", self.is_ready, pause=0.5)
 
     @contextlib.contextmanager
-    def send(self, name, table, publication, for_latency):
+    def send(self, name, table, publication, for_latency, snapshot="no_data"):
         if self.jvm is None:
             self.start_worker("connect_" + name)
         # A transaction for each poll has the lower latency, and one a second the higher throughput.
@@ -147,7 +147,7 @@ class Debezium(JavaPeer):
                   **prefixed("database.", {"hostname": "127.0.0.1", "port": os.environ["PGPORT"], "password": "unused",
                                            "user": os.environ["PGUSER"], "dbname": os.environ["PGDATABASE"]}),
                   "slot.name": name, "topic.prefix": name, "table.include.list": "public." + table,
-                  "snapshot.mode": "no_data", "exactly.once.support": "required",
+                  "snapshot.mode": snapshot, "exactly.once.support": "required",
                   **prefixed("transaction.boundary", boundary), **tuned_source(publication, for_latency),
                   **prefixed("producer.override.", tuned_producer(for_latency))}
         self.request("PUT", f"/connectors/{name}/config", {key: str(value) for key, value in config.items()})
