@@ -332,7 +332,7 @@ tk_add_missing_values(const TkTable *table, const TkTuples *tuples, TkChange *ch
 	gaps = find_gaps(table, tuples, change);
 	if (gaps == NIL)
 		return;
-	if (tk_can_be_supplied(tuples) && tk_note_wanted_row(tuples))
+	if (tk_can_be_supplied(tuples) && (table->sent & TK_OP_INSERT) != 0 && tk_note_wanted_row(tuples))
 	{
 		tk_stats_toast(list_length(gaps), 0);
 		return;

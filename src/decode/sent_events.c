@@ -148,10 +148,11 @@ bool
 tk_was_event_sent(const TkTable *table, const TkTuples *tuples)
 {
 	SentOutbox *outbox = find_outbox(table->relid, false);
+	bool		has_unique_id = tuples->unique_column == table->attributes[table->relation->outbox.id] + 1;
 	EventHash	hash;
 
 	return outbox != NULL && hash_event(outbox, table, tuples, &hash) &&
-		(tuples->as_snapshot || (tuples->id.op == 'r' && outbox->nkeys > 0)) &&
+		(tuples->as_snapshot || (tuples->id.op == 'r' && (outbox->nkeys > 0 || has_unique_id))) &&
 		events_lookup(outbox->events, hash) != NULL;
 }
 

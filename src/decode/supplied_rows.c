@@ -104,6 +104,7 @@ tk_send_supplied_rows(const ReorderBufferTXN * txn, const char *content, Size si
 	row.id = supply.snapshot == 0 ? tk_mended_block_id(txn->xid) :
 		tk_snapshot_row_id(supply.snapshot, txn->xid, InvalidOffsetNumber, InvalidTransactionId);
 	row.id.xid = txn->xid;
+	row.unique_column = (AttrNumber) supply.unique_column;
 	tk_emit_begin_supply(txn->xid, txn->final_lsn);
 	if (supply.snapshot == 0)
 		send_wanted(row, &rest);

@@ -24,6 +24,7 @@ typedef struct TkTuples
 	bool		left_out;		/* the option "origin" leaves it out, unless it replaces a row of a snapshot */
 	bool		may_move;		/* TimescaleDB may only be moving the row: see compression.h */
 	bool		is_supplied;	/* an existing row that comes through the WAL: see supplied_rows.h */
+	AttrNumber	unique_column;	/* of such a row, as in TkSupplyHead */
 	XLogRecPtr	lsn;			/* the position that its records name */
 	HeapTuple	old;			/* NULL: the WAL has none */
 	HeapTuple	new;			/* NULL: a DELETE */

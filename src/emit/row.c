@@ -8,6 +8,7 @@
 #include "postgres.h"
 
 #include "utils/memutils.h"
+#include "utils/snapmgr.h"
 
 #include "emit/dead_letter.h"
 #include "emit/encoding.h"
@@ -220,7 +221,10 @@ encode_row(const TkRowChange *row, TkRecord *records)
 static void
 leave_out_mended(Oid relid, bool removes_key, const char *reason)
 {
-	tk_warn_of_left_out(relid, removes_key, psprintf("kafka.repair() can't send it: %s", tk_shown(reason)));
+	const char *what = HistoricSnapshotActive() ? "the row that the relay has read at its source can't be sent" :
+	"kafka.repair() can't send it";
+
+	tk_warn_of_left_out(relid, removes_key, psprintf("%s: %s", what, tk_shown(reason)));
 }
 
 /* Returns false if the table has no route.  Otherwise the delivery has it. */

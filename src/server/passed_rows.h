@@ -37,6 +37,7 @@ typedef struct TkSupplyHead
 {
 	int32		pipeline_id;
 	int32		snapshot;		/* its number; 0: the rows were wanted by their keys */
+	int32		unique_column;	/* of the copy, which may lack the source's index on it; 0: none is known */
 } TkSupplyHead;
 
 /* Returns the row without the values that make it too large for a message, and adds their columns to *unknown. */

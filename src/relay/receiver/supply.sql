@@ -167,7 +167,6 @@ $$;
 COMMENT ON FUNCTION kafka.relay_void_supply(jsonb) IS 'internal: gives up a cursor or keys that the source refuses';
 
 -- A pipeline's reader must pass the commit of a snapshot's last rows, so only this later transaction knows their end.
--- Deleted keys would stay in the tables' files, so an idle relay truncates these.
 CREATE FUNCTION kafka.relay_tidy_supply(is_idle boolean) RETURNS void
 LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp SET jit = off AS $$
 DECLARE
@@ -184,7 +183,6 @@ BEGIN
 				ELSE (pipeline_id, "table") NOT IN (
 					SELECT pipeline_id, "table" FROM kafka.snapshot WHERE finished_at IS NULL) END
 			FOR UPDATE SKIP LOCKED));
-		PERFORM kafka.relay_wipe_supply() WHERE is_idle;
 	END IF;
 
 	-- Nobody waits for the read that has failed.
@@ -199,17 +197,3 @@ BEGIN
 	END LOOP;
 END $$;
 COMMENT ON FUNCTION kafka.relay_tidy_supply(boolean) IS 'internal: ends and forgets the reads for pipelines';
-
-CREATE FUNCTION kafka.relay_wipe_supply() RETURNS void LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
-BEGIN
-	FOR is_locked IN 0..1 LOOP
-		IF EXISTS (SELECT FROM kafka.relay_supply) OR EXISTS (SELECT FROM kafka.relay_wanted) THEN
-			RETURN;
-		END IF;
-		LOCK kafka.relay_supply, kafka.relay_wanted NOWAIT;
-	END LOOP;
-	TRUNCATE kafka.relay_supply, kafka.relay_wanted;
-EXCEPTION WHEN lock_not_available THEN
-	NULL;						-- a later turn tries again
-END $$;
-COMMENT ON FUNCTION kafka.relay_wipe_supply() IS 'internal: empties the files that have had keys';

@@ -8,9 +8,16 @@
  */
 #include "postgres.h"
 
+#include "access/multixact.h"
+#include "access/table.h"
+#include "access/xact.h"
 #include "access/xlog.h"
 #include "miscadmin.h"
+#include "storage/bufmgr.h"
+#include "storage/lmgr.h"
 #include "storage/standby.h"
+#include "utils/rel.h"
+#include "utils/snapmgr.h"
 
 #include "relay/entry.h"
 #include "relay/ranges/applied.h"
@@ -19,6 +26,7 @@
 #include "relay/supply/held.h"
 #include "relay/watch.h"
 #include "server/catalog/members.h"
+#include "server/catalog/schema.h"
 #include "server/catalog/warnings.h"
 #include "server/failpoint.h"
 #include "server/runtime/clock.h"
@@ -28,6 +36,8 @@
 #include "server/subtransaction.h"
 #include "server/table/relatives.h"
 #include "sql/tables/sent.h"
+
+#include TK_REWRITE_HEADER
 
 /* A change waits for the rows before it, so a read is small, and at most two turns are on their way to Kafka. */
 #define STEP_BYTES (4 * 1024 * 1024)
@@ -206,7 +216,7 @@ serve_demands(Turn *turn, const TkEntryCopy *pipeline, bool by_keys)
 	shorten_pause(turn, TK_TICK_MS);
 	if (covered + LAG_MAX < tk_wal_end() || (!by_keys && covered < turn_ends[0]))
 	{
-		shorten_pause(turn, pipeline->state == TK_STATE_RUNNING ? BEHIND_MS : TK_TICK_MS);
+		shorten_pause(turn, BEHIND_MS);
 		return;
 	}
 	for (int i = 0; i < demands.nrows && tk_bool_at(demands, i, 4); i++)
@@ -259,12 +269,48 @@ conclude_turn(const Turn *turn)
 		freed = LogStandbySnapshot();
 }
 
+/* Deleted keys would stay in the table's file.  TRUNCATE won't do, because a publication of all tables would send it. */
+static void
+wipe_if_empty(const char *table)
+{
+	Oid			relid = tk_own_table(table);
+	Relation	rel = table_open(relid, AccessShareLock);
+	Oid			heap = InvalidOid;
+
+	PushActiveSnapshot(GetTransactionSnapshot());
+	if (RelationGetNumberOfBlocks(rel) > 0 && tk_find_row(table, NULL) == NULL &&
+		ConditionalLockRelationOid(relid, AccessExclusiveLock) && tk_find_row(table, NULL) == NULL)
+		heap = tk_make_new_heap(rel);
+	table_close(rel, NoLock);
+	if (OidIsValid(heap))
+	{
+		tk_swap_heaps(relid, heap, RELPERSISTENCE_PERMANENT);
+		CommandCounterIncrement();
+		tk_hide_own_tables();
+	}
+	PopActiveSnapshot();
+	tk_relay_commit();
+}
+
+static void
+tidy_up(bool is_idle)
+{
+	(void) tk_relay_query("SELECT kafka.relay_tidy_supply($1::boolean)", TK_ARGS(is_idle ? "true" : "false"));
+	tk_relay_commit();
+	if (!is_idle)
+		return;
+	wipe_if_empty("relay_supply");
+	wipe_if_empty("relay_wanted");
+}
+
+/* A pipeline or a table may keep a demand waiting for hours, so the pause grows with the time since the last read. */
 long
 tk_supply_rows(const TkRelay *relay)
 {
-	static int64 busy_until_us = 0;
+	static int64 read_us = PG_INT64_MIN / 2;
 	Turn		turn = {.relay = relay,.pause_ms = -1};
 	List	   *pipelines = tk_has_supplied_tables() ? tk_copy_entries(MyDatabaseId) : NIL;
+	int64		idle_ms;
 	ListCell   *lc;
 
 	if (pipelines != NIL && tk_await_read_rate() > 0)
@@ -280,11 +326,12 @@ tk_supply_rows(const TkRelay *relay)
 	if (turn.supplies != NIL)
 	{
 		conclude_turn(&turn);
-		busy_until_us = tk_deadline_in(LINGER_MS);
+		read_us = tk_now_us();
 	}
+	idle_ms = (tk_now_us() - read_us) / 1000;
 	if (OidIsValid(tk_own_table("relay_supply")))
-		(void) tk_relay_query("SELECT kafka.relay_tidy_supply($1::boolean)",
-							  TK_ARGS(tk_now_us() < busy_until_us ? "false" : "true"));
-	tk_relay_commit();
-	return turn.pause_ms < 0 && tk_now_us() < busy_until_us ? TK_HEARTBEAT_MS : turn.pause_ms;
+		tidy_up(idle_ms >= LINGER_MS);
+	if (turn.pause_ms < 0)
+		return idle_ms < LINGER_MS ? TK_HEARTBEAT_MS : -1;
+	return turn.pause_ms + Min(idle_ms / 10, TK_HEARTBEAT_MS / 4);
 }

@@ -267,6 +267,7 @@ write_rows(Relation copy, const TkHeldRows *held, TkSupplyHead head)
 	StringInfo	message = tk_begin_passed_rows(copy, TK_PASSED_SUPPLY, InvalidTransactionId);
 	const ListCell *lc;
 
+	head.unique_column = held->key.n == 1 ? held->key.columns[0] : 0;
 	appendBinaryStringInfo(message, (const char *) &head, sizeof(head));
 	foreach(lc, held->rows)
 	{
@@ -291,7 +292,7 @@ tk_pass_held_rows(const TkRead *read, TkHeldRows *held, TkSupplyHead head)
 	(void) tk_list_fitting_columns(read);
 	(void) tk_collect_applied();
 	if (replay.copy->rd_rel->relfilenode != held->file || read->gaps != tk_count_applied_gaps() ||
-		!tk_is_supplied(RelationGetRelid(replay.copy)))
+		!tk_is_supplied(RelationGetRelid(replay.copy)) || held->since / wal_segment_size <= XLogGetLastRemovedSegno())
 		tk_raise_changed();
 	if (held->rows != NIL)
 	{

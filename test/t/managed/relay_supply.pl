@@ -52,6 +52,11 @@ ALTER TABLE quiet ADD PRIMARY KEY (id);
 CREATE TABLE outbox (id uuid PRIMARY KEY DEFAULT gen_random_uuid(), aggregatetype text DEFAULT 'sy',
 	aggregateid text DEFAULT 'k', payload serial);
 INSERT INTO outbox SELECT FROM generate_series(1, 5 * $rows);
+CREATE TABLE events (id int NOT NULL UNIQUE, aggregatetype text DEFAULT 'sy_held', aggregateid text DEFAULT 'k',
+	payload serial);
+INSERT INTO events VALUES (1), (3);
+CREATE TABLE deferred (id int PRIMARY KEY DEFERRABLE, v int, doc text);
+ALTER TABLE deferred REPLICA IDENTITY FULL;
 CREATE TABLE keyless AS SELECT 1 AS v;
 ALTER TABLE keyless REPLICA IDENTITY FULL;
 ANALYZE;
@@ -70,10 +75,26 @@ catch_up($relay);
 is(list_held('sy_held.public.held'), 'c 3 3 new, r 1 2 doc1, r 4 0 doc4', 'a snapshot has no outdated row');
 query($relay, q(CALL kafka.drop_pipeline('sy_held')));
 
-create_pipeline($relay, 'sy_new', options => { include => 'public.held', topic_partitions => 1, snapshot => 'none',
-	toast => 'placeholder' });
-query($source, 'UPDATE held SET v = 5 WHERE id = 4');
+# Only the source knows that the ids are unique.
+hold_at('relay-supply-held', sub {
+	set_rate(1);
+	create_pipeline($relay, 'sy_events', settle => 0, options => { include => 'public.events',
+		tables => { events => { route => 'outbox' } } });
+});
+query($source, 'INSERT INTO events VALUES (2)');
+set_rate(0);
+set_failpoint($relay, '');
 catch_up($relay);
+is(join(' ', sort map { $_->{payload} =~ tr/"//dr } consume('outbox.event.sy_held')), '1 2 3',
+	'the snapshot of an outbox without a primary key leaves out a streamed event');
+query($relay, q(CALL kafka.drop_pipeline('sy_events')));
+
+create_pipeline($relay, 'sy_new', options => { include => 'public.(held|deferred)', topic_partitions => 1,
+	snapshot => 'none', toast => 'placeholder' });
+query($source, 'UPDATE held SET v = 5 WHERE id = 4');
+query($source, q(BEGIN; INSERT INTO deferred VALUES (1, 0, 'x'); UPDATE deferred SET id = 2; COMMIT));
+catch_up($relay);
+is(list_held('sy_new.public.deferred'), 'c 1 0 x, c 2 0 x', 'a row that leaves a deferrable key is not sent there again');
 hold_at('relay-supply-held', sub { query($source, 'UPDATE held SET id = 7 WHERE id = 1') });
 query($source, 'UPDATE held SET v = 8 WHERE id = 7');
 set_failpoint($relay, '');
@@ -146,9 +167,24 @@ is(join(' ', sort { $a <=> $b } map { $_->{payload} =~ tr/"//dr } consume('outbo
 is(query($relay, q(SELECT "table", kind, hint ~ 'store' FROM kafka.warnings WHERE kind <> 'no_key')),
 	'keyless|rows_missing|t', 'only the table without ranges has a warning');
 
+# The keys of this transaction don't fit into the pipeline's memory for them.
+query($source, q(CREATE TABLE wide (id text PRIMARY KEY, v int, doc text);
+	ALTER TABLE wide ALTER id SET STORAGE PLAIN, ALTER doc SET STORAGE EXTERNAL;
+	INSERT INTO wide SELECT lpad(g::text, 1500, '0'), 0, repeat('d', 1000) FROM generate_series(1, 3000) g));
+catch_up($relay);
+create_pipeline($relay, 'sy_wide', options => { include => 'public.wide', snapshot => 'none', toast => 'fetch' });
+query($relay, q(SELECT pg_create_logical_replication_slot('subscriber', 'test_decoding')));
+query($source, 'UPDATE wide SET v = 1');
+catch_up($relay);
+is(join(' ', sort { $a <=> $b } map { $_->{op} eq 'r' ? $_->{after}{id} + 0 : () } map { value($_) }
+	consume('sy_wide.public.wide')), join(' ', 1 .. 3000), 'each row of a large UPDATE follows once');
+
 wait_until { query($relay, q(SELECT pg_relation_size('kafka.relay_wanted'))) eq '0' } 'the end of the wanted keys';
 query($relay, 'CHECKPOINT');
 is(join(' ', grep { slurp_file($_) =~ /mailbox\d|doc1doc1|t\\"\d/ } glob $relay->data_dir . '/base/*/*'), '',
 	"no table's file has a value of the source");
+is(query($relay, q(SELECT count(*) FROM pg_logical_slot_get_binary_changes('subscriber', NULL, NULL)
+	WHERE substr(data, 1, 5) = 'table')), '0', '... and other slots get no change of these tables')
+  if $relay->pg_version < 19;
 
 done_testing();
