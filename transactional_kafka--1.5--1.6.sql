@@ -1834,7 +1834,6 @@ BEGIN
 				ELSE (pipeline_id, "table") NOT IN (
 					SELECT pipeline_id, "table" FROM kafka.snapshot WHERE finished_at IS NULL) END
 			FOR UPDATE SKIP LOCKED));
-		PERFORM kafka.relay_wipe_supply() WHERE is_idle;
 	END IF;
 
 	-- Nobody waits for the read that has failed.
@@ -1859,21 +1858,6 @@ CREATE FUNCTION kafka.relay_void_supply(demand jsonb) RETURNS void LANGUAGE sql 
 $$;
 COMMENT ON FUNCTION kafka.relay_void_supply(jsonb) IS 'internal: gives up a cursor or keys that the source refuses';
 REVOKE ALL ON FUNCTION kafka.relay_void_supply(jsonb) FROM PUBLIC;
-
-CREATE FUNCTION kafka.relay_wipe_supply() RETURNS void LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
-BEGIN
-	FOR is_locked IN 0..1 LOOP
-		IF EXISTS (SELECT FROM kafka.relay_supply) OR EXISTS (SELECT FROM kafka.relay_wanted) THEN
-			RETURN;
-		END IF;
-		LOCK kafka.relay_supply, kafka.relay_wanted NOWAIT;
-	END LOOP;
-	TRUNCATE kafka.relay_supply, kafka.relay_wanted;
-EXCEPTION WHEN lock_not_available THEN
-	NULL;						-- a later turn tries again
-END $$;
-COMMENT ON FUNCTION kafka.relay_wipe_supply() IS 'internal: empties the files that have had keys';
-REVOKE ALL ON FUNCTION kafka.relay_wipe_supply() FROM PUBLIC;
 
 -- End of the generated part
 
