@@ -123,7 +123,7 @@ detach_copies(const TkRelay *relay)
 						  "WHERE oid = \"table\"); "
 						  "DELETE FROM kafka.relay_type WHERE NOT EXISTS (SELECT FROM pg_type t WHERE t.oid = type); "
 						  "UPDATE kafka.relay SET heartbeat = NULL; "
-						  "SELECT kafka.relay_doubt(NULL, 'the relay has a new slot', 0, true)", TK_NO_ARGS);
+						  "SELECT kafka.relay_doubt(NULL, 'the relay has a new slot', has_lost => true)", TK_NO_ARGS);
 	tk_relay_commit();
 }
 

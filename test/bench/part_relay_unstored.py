@@ -1,4 +1,4 @@
-"""A relay that stores no rows: its start, its snapshot beside Debezium's, a verification, a large UPDATE and a rewrite.
+"""A relay that stores no rows: its start, its snapshot beside Debezium's, verify(), a large UPDATE and a rewrite.
 
 A session inserts a tick ten times a second. Its delay counts until a read_committed consumer has its record. The
 records of a snapshot are checked afterwards, so that no consumer takes a core meanwhile.
@@ -9,7 +9,7 @@ import pathlib
 import subprocess
 import threading
 import time
-from collections.abc import Callable, Iterator
+from collections.abc import Iterator
 from typing import Any
 
 from part_relay_copy import FILL, SEED_ROWS, SIZES, TABLES, TICK_S, Call, Ticker, read_time
@@ -127,13 +127,9 @@ def measure_relay(receiver: Receiver, name: str, rows: int) -> Run:
     with receiver.awaiting_relay(), contextlib.closing(Ticks(name)) as ticks:
         with receiver.connected("relay"):
             create_server("kafka", os.environ["BROKER"], **{"compression.type": BULK_CODEC})
-        steps: list[Callable[[], Run]] = [
-            lambda: measure_snapshot(receiver, name, rows, ticks), lambda: measure_verification(receiver, name),
-            lambda: measure_update(receiver, rows), lambda: measure_rewrite(ticks)]
-        found: Run = {}
-        for step in steps:
-            found |= step()
-            note(str(found))
+        found = measure_snapshot(receiver, name, rows, ticks)
+        note(f"the snapshot has taken {found['seconds']:.0f} s")
+        found |= measure_verification(receiver, name) | measure_update(receiver, rows) | measure_rewrite(ticks)
         receiver.sql("relay", f"CALL kafka.drop_pipeline('{name}')")
     kafka("delete", name + ".")
     return found
@@ -162,8 +158,10 @@ def add_goals(results: Results, rounds: list[dict[str, Run]], small: str, large:
                                    ("disk during a snapshot, without WAL", "disk_mb", 200, " MB"),
                                    (f"WAL with max_wal_size = {MAX_WAL_MB} MB", "wal_mb", MAX_WAL_MB + 512, " MB")):
         results.at_most(f"{what}, at either size", max(found[small][key], found[large][key]), bound, unit)
-    results.at_least(f"a snapshot's rate / Debezium's, {small}", median_ratio(rounds, (small, "rate"), (peer, "rate")), 2)
-    results.at_most(f"verify() / the snapshot, {large}", median_ratio(rounds, (large, "verify_s"), (large, "seconds")), 2)
+    results.at_least(f"a snapshot's rate / Debezium's, {small}",
+                     median_ratio(rounds, (small, "rate"), (peer, "rate")), 2)
+    results.at_most(f"verify() / the snapshot, {large}",
+                    median_ratio(rounds, (large, "verify_s"), (large, "seconds")), 2)
     for key, what, most in ("verify_s", "verify()'s time", 12), ("private_mb", "memory for a transaction", 1.1):
         results.at_most(f"{what} for 10 times the rows", median_ratio(rounds, (large, key), (small, key)), most)
 
