@@ -160,6 +160,11 @@ at_source('ALTER TABLE orders ADD note text; DELETE FROM orders WHERE id = 1');
 like(list_operations('public.orders'), qr/^r[rc]d$/, 'after resync_relay() the stream goes on, and repeats nothing');
 relay_becomes($relay, qr/^running\|/, '... with its event triggers');
 
+run_example('Send tables without storing them');
+wait_until { query($relay, 'SELECT count(*) FROM orders') eq '0' } 'the copy to be emptied';
+at_source('UPDATE orders SET total = total');
+like(list_operations('public.orders'), qr/^r[rc]du$/, 'a table that is no longer stored goes on');
+
 run_example('Remove a relay');
 run_script(q[clean_source_sql('paged')]);
 is(at_source(q(SELECT count(*), to_regnamespace('kafka_relay_paged') FROM pg_replication_slots)), '0|', 'the relay is removed');
