@@ -395,7 +395,8 @@ def weigh_migrations(author):
         "cancel_snapshot": harmful / 2,
         "add_volatile_column": 2 * harmful,
         "rewrite_key": 2 * harmful * (free_key and may_rebuild_key),
-        "move_compared_rows": 6 * harmful * (author.toasted and alone and identity in ("default", "identity_index")),
+        "move_compared_rows": 6 * harmful * (author.toasted and alone and identity in ("default", "identity_index"))
+        * round_.has_event_triggers,
         "replace_key": 4 * (identity == "default" and (single or partitioned)),
         "rename_hidden": 3 * harmful * bool(list_hidden(author)),
         "retype_masked": 2 * harmful * ("mask" in options)}
