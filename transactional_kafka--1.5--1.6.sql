@@ -459,7 +459,8 @@ BEGIN
 
 	IF c.by_keys THEN
 		DELETE FROM kafka.relay_wanted w
-		WHERE (w.pipeline_id, w."table") = (c.pipeline_id, c."table") AND w.key IS DISTINCT FROM relay_choose_supply.key;
+		WHERE (w.pipeline_id, w."table") = (c.pipeline_id, c."table")
+			AND w.key IS DISTINCT FROM relay_choose_supply.key;
 	ELSE
 		UPDATE kafka.relay_supply s SET is_read = plan ? 'is_empty', is_refused = NOT plan ? 'is_empty'
 		WHERE (s.pipeline_id, s."table", s.by_keys) = (c.pipeline_id, c."table", false) AND key IS NULL;
@@ -472,7 +473,8 @@ BEGIN
 	END IF;
 
 	most := greatest(least(c.size, most_bytes / c.row_bytes), 1);
-	request := jsonb_strip_nulls(jsonb_build_object('key', c.source_key, 'limit', most, 'rows', true, 'after', c.read_to));
+	request := jsonb_strip_nulls(jsonb_build_object('key', c.source_key, 'limit', most, 'rows', true,
+		'after', c.read_to));
 	IF c.by_keys THEN
 		wanted := kafka.relay_take_wanted(c, key, most);
 		keys := wanted.keys;
@@ -645,7 +647,8 @@ BEGIN
 	PERFORM kafka.relay_review(copy) WHERE FOUND;
 	RETURN true;
 END $$;
-COMMENT ON FUNCTION kafka.relay_conclude_supply(jsonb, text[]) IS 'internal: stores the result of a read for a pipeline';
+COMMENT ON FUNCTION kafka.relay_conclude_supply(jsonb, text[]) IS
+'internal: stores the result of a read for a pipeline';
 REVOKE ALL ON FUNCTION kafka.relay_conclude_supply(jsonb, text[]) FROM PUBLIC;
 
 CREATE OR REPLACE FUNCTION kafka.relay_create_table(received jsonb) RETURNS regclass
@@ -1336,7 +1339,8 @@ BEGIN
 		WHERE "table" = copy AND kind = 'm' AND count = 2
 			AND (to_jsonb(keys) -> 0 IN (TABLE compared)) > (to_jsonb(keys) -> 1 IN (TABLE compared)));
 END $$;
-COMMENT ON FUNCTION kafka.relay_has_escaped_row(regclass, text[]) IS 'internal: whether a comparison misses a moved row';
+COMMENT ON FUNCTION kafka.relay_has_escaped_row(regclass, text[]) IS
+'internal: whether a comparison misses a moved row';
 REVOKE ALL ON FUNCTION kafka.relay_has_escaped_row(regclass, text[]) FROM PUBLIC;
 
 CREATE FUNCTION kafka.relay_has_rows(copy regclass) RETURNS boolean
@@ -1408,7 +1412,7 @@ COMMENT ON FUNCTION kafka.relay_is_row_used(regclass) IS 'internal: whether anyt
 REVOKE ALL ON FUNCTION kafka.relay_is_row_used(regclass) FROM PUBLIC;
 
 CREATE FUNCTION kafka.relay_keep_bounds(outcome jsonb) RETURNS text[]
-LANGUAGE plpgsql IMMUTABLE SET search_path = pg_catalog, pg_temp AS $$
+LANGUAGE plpgsql STABLE SET search_path = pg_catalog, pg_temp AS $$
 BEGIN
 	RETURN (
 		SELECT array_agg(CASE WHEN NOT EXISTS (SELECT FROM generate_series(0, place::integer - 2) i
@@ -1423,7 +1427,8 @@ CREATE FUNCTION kafka.relay_list_demands(pipeline integer, of_keys boolean, OUT 
 RETURNS SETOF record LANGUAGE plpgsql STABLE SET search_path = pg_catalog, pg_temp SET jit = off AS $$
 BEGIN
 	RETURN QUERY
-	SELECT d.relid, d.number, jsonb_build_object('pipeline', pipeline, 'copy', d.relid, 'by_keys', of_keys), c.source_key,
+	SELECT d.relid, d.number, jsonb_build_object('pipeline', pipeline, 'copy', d.relid, 'by_keys', of_keys),
+		c.source_key,
 		(t.doubt IS NULL OR t.keeps_rows) AND coalesce(t.retry_at <= clock_timestamp(), true)
 	FROM (
 		SELECT w."table"::oid, 0, min(w.noted_at) FROM kafka.relay_wanted w WHERE of_keys AND w.pipeline_id = pipeline
@@ -1665,7 +1670,7 @@ COMMENT ON FUNCTION kafka.relay_replace_row_types(regtype[], regclass[]) IS 'int
 REVOKE ALL ON FUNCTION kafka.relay_replace_row_types(regtype[], regclass[]) FROM PUBLIC;
 
 CREATE FUNCTION kafka.relay_request_bounds(plan jsonb, known text[]) RETURNS jsonb
-LANGUAGE plpgsql IMMUTABLE SET search_path = pg_catalog, pg_temp AS $$
+LANGUAGE plpgsql STABLE SET search_path = pg_catalog, pg_temp AS $$
 BEGIN
 	RETURN CASE WHEN plan ? 'has_bounds' THEN jsonb_build_object('until', coalesce(known, '{NULL}')) ELSE '{}' END;
 END $$;
@@ -1850,7 +1855,8 @@ END $$;
 COMMENT ON FUNCTION kafka.relay_tidy_supply(boolean) IS 'internal: ends and forgets the reads for pipelines';
 REVOKE ALL ON FUNCTION kafka.relay_tidy_supply(boolean) FROM PUBLIC;
 
-CREATE FUNCTION kafka.relay_void_supply(demand jsonb) RETURNS void LANGUAGE sql SET search_path = pg_catalog, pg_temp AS $$
+CREATE FUNCTION kafka.relay_void_supply(demand jsonb) RETURNS void
+LANGUAGE sql SET search_path = pg_catalog, pg_temp AS $$
 	UPDATE kafka.relay_supply SET source_key = NULL
 	WHERE jsonb_build_object('pipeline', pipeline_id, 'copy', "table"::oid, 'by_keys', by_keys) = demand;
 	UPDATE kafka.relay_wanted SET key = '{}'

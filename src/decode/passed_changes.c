@@ -2,8 +2,8 @@
  * passed_changes.c
  *	  Turns a message with a passed change into the change that a write to the copy would have queued.
  *
- * From there on nothing tells the two apart.  So a passed change gets its number, is packed, and is dropped if its table
- * isn't sent, like any other change.
+ * From there on nothing tells the two apart.  So a passed change gets its number, is packed, and is dropped if its
+ * table isn't sent, like any other change.
  */
 #include "postgres.h"
 

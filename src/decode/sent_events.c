@@ -189,7 +189,8 @@ tk_note_sent_event(const TkTable *table, const TkTuples *tuples)
 	TkEventBatch *batch;
 	EventHash	hash;
 
-	if (nevents >= (tuples->is_supplied ? SUPPLIED_EVENTS_MAX : EVENTS_MAX) || !hash_event(outbox, table, tuples, &hash))
+	if (nevents >= (tuples->is_supplied ? SUPPLIED_EVENTS_MAX : EVENTS_MAX) ||
+		!hash_event(outbox, table, tuples, &hash))
 	{
 		if (!outbox->overflowed)
 			tk_count_repetition(RelationGetRelationName(tuples->relation), "events that it can't remember");

@@ -2,9 +2,9 @@
  * supplied_rows.c
  *	  Sends the existing rows that a relay has read at its source, and written into the WAL.
  *
- * The rows are right at their place in the stream (relay/supply/held.c), and their transaction has nothing else to send.
- * So they reach Kafka once, as that transaction does.  Apart from that they are one block of a snapshot or of a repair.
- * The transaction's id stands for the block's number, so that kafka.skip() can name a row.
+ * The rows are right at their place in the stream (relay/supply/held.c), and their transaction has nothing else to
+ * send.  So they reach Kafka once, as that transaction does.  Apart from that they are one block of a snapshot or of a
+ * repair.  The transaction's id stands for the block's number, so that kafka.skip() can name a row.
  */
 #include "postgres.h"
 

@@ -3,8 +3,8 @@
  *	  Asks a relay for the whole rows of changes that have lacked TOASTed values.
  *
  * Only the pipeline knows whether it sends such a value, but it can't write to a table while it decodes.  So the keys
- * gather in batches, and those of a large transaction go to a temporary file.  They are stored before the checkpoint with
- * their changes is prepared.  If a crash follows, they are stored once more, which at worst sends a row twice.
+ * gather in batches, and those of a large transaction go to a temporary file.  They are stored before the checkpoint
+ * with their changes is prepared.  If a crash follows, they are stored once more, which at worst sends a row twice.
  */
 #include "postgres.h"
 

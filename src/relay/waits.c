@@ -249,7 +249,8 @@ static bool
 has_silent_comparisons(const char *pipeline)
 {
 	return OidIsValid(tk_own_table("relay_comparison")) &&
-		tk_relay_query("SELECT FROM kafka.relay_comparison JOIN kafka.pipeline USING (pipeline_id) WHERE name = $1 LIMIT 1",
+		tk_relay_query("SELECT FROM kafka.relay_comparison JOIN kafka.pipeline USING (pipeline_id) "
+					   "WHERE name = $1 LIMIT 1",
 					   TK_ARGS(pipeline)).nrows > 0;
 }
 

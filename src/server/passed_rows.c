@@ -38,7 +38,8 @@ tk_shrink_passed_row(Relation copy, HeapTuple row, Bitmapset **unknown)
 	heap_deform_tuple(row, columns, values, nulls);
 	for (int i = 0; i < columns->natts; i++)
 	{
-		Size		len = nulls[i] || TupleDescAttr(columns, i)->attlen != -1 ? 0 : VARSIZE_ANY(DatumGetPointer(values[i]));
+		Size		len = nulls[i] || TupleDescAttr(columns, i)->attlen != -1 ? 0 :
+			VARSIZE_ANY(DatumGetPointer(values[i]));
 
 		if (len > BLCKSZ && size + len > ROW_MAX)
 		{
@@ -69,7 +70,8 @@ tk_make_passed_note(Relation copy, const Bitmapset *unknown, int flags)
 StringInfo
 tk_begin_passed_rows(Relation copy, char kind, TransactionId source_xid)
 {
-	Oid			tablespace = OidIsValid(copy->rd_rel->reltablespace) ? copy->rd_rel->reltablespace : MyDatabaseTableSpace;
+	Oid			tablespace = OidIsValid(copy->rd_rel->reltablespace) ? copy->rd_rel->reltablespace :
+	MyDatabaseTableSpace;
 	TkPassedHead head = {TK_PASSED_VERSION, (uint16) kind, tablespace, copy->rd_rel->relfilenode, source_xid};
 	StringInfo	message = makeStringInfo();
 
@@ -174,7 +176,8 @@ tk_find_passed_note(HeapTuple row)
 	if (offset == 0)
 		return NULL;
 	note = (const TkUnknownValues *) ((const char *) row->t_data + offset);
-	if (offset + TK_UNKNOWN_VALUES_SIZE(0) > row->t_len || offset + TK_UNKNOWN_VALUES_SIZE(note->ncolumns) != row->t_len)
+	if (offset + TK_UNKNOWN_VALUES_SIZE(0) > row->t_len ||
+		offset + TK_UNKNOWN_VALUES_SIZE(note->ncolumns) != row->t_len)
 		elog(ERROR, "the note of a passed row has a wrong length");
 	return note;
 }

@@ -535,8 +535,8 @@ report_verdict(TkKeyCheck *request, KeySample *sample)
 						 NULL);
 	else if (sample->is_supplied)
 		tk_add_check_row(request, topic, "warning",
-						 sample->same_form ? "its newest keys have the pipeline's form, but none is among the first rows, "
-						 "which alone are read of a table that the relay does not store" :
+						 sample->same_form ? "its newest keys have the pipeline's form, but none is among the first "
+						 "rows, which alone are read of a table that the relay does not store" :
 						 "the relay does not store the table, and has got no row from the source",
 						 "Check again after the connector has sent the row with the lowest key, "
 						 "or add the table to the relay's option \"store\".");

@@ -19,18 +19,18 @@
  * and if the key has got no record since the first of the two rounds began.  The other mismatches are "unsettled".
  * Later rounds read the whole table again, but only the new part of the topic.
  *
- * The leaves that a relay supplies are read at its source, and each range has a snapshot of its own.  The argument is one
- * for each key by itself, so it still holds.  Each read sees all that the relay had applied after A was noted.  Before B
- * the round waits for the relay, for the pipeline, and for the whole rows that follow placeholders.  But a pass is sure to
- * find a row once only if that row keeps its place in the ranges from A to B.  Otherwise it may find the row twice, or
- * never, as when the row lies beyond the bound of the pass:
+ * The leaves that a relay supplies are read at its source, and each range has a snapshot of its own.  The argument is
+ * one for each key by itself, so it still holds.  Each read sees all that the relay had applied after A was noted.
+ * Before B the round waits for the relay, for the pipeline, and for the whole rows that follow placeholders.  But a
+ * pass is sure to find a row once only if that row keeps its place in the ranges from A to B.  Otherwise it may find
+ * the row twice, or never, as when the row lies beyond the bound of the pass:
  *
  * - If the row is new, has a new key or is in another partition, its key had no row at some moment between A and B.  So
  *   "no row" is one of the topic's versions.
  *
- * - If the ranges go by other columns than the key, an UPDATE has moved the row, and has its record between A and B.  So
- *   the key is not found stale.  It counts as matching if that record has all values.  If the pipeline may leave such an
- *   UPDATE out, a key without a row stays unsettled.
+ * - If the ranges go by other columns than the key, an UPDATE has moved the row, and has its record between A and B.
+ *   So the key is not found stale.  It counts as matching if that record has all values.  If the pipeline may leave
+ *   such an UPDATE out, a key without a row stays unsettled.
  *
  * - Two rows with one key are taken for versions of one row if the key has a record between A and B.
  *

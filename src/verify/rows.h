@@ -19,7 +19,8 @@ extern const char *tk_find_obstacle(const TkTable *table, bool holds_rows);
 extern void tk_read_compared_rows(TkComparison *c, Relation leaf);
 
 /* The same for rows (HeapTuple) of a relay's source, with their keys (char *) in the columns "by" */
-extern void tk_add_supplied_rows(TkComparison *c, Relation leaf, const TkSupplyKey *by, const List *rows, const List *keys);
+extern void tk_add_supplied_rows(TkComparison *c, Relation leaf, const TkSupplyKey *by, const List *rows,
+								 const List *keys);
 
 /* Notes a row that is to be sent, or to be read again. */
 extern void tk_list_row(TkItemSort *sort, const TkMendRow *row, TkBytes supply_key);

@@ -2,9 +2,9 @@
  * silent.c
  *	  Finds out whether a new file of a table that a relay doesn't store has other rows than the old one.
  *
- * The relay can't tell VACUUM FULL from ALTER ... TYPE ... USING with the same type, and only the topic has the old rows.
- * So the repairer compares the two, also without the option auto_repair.  It sends nothing, and stores no result.  A
- * request stays in kafka.relay_comparison until the transaction that draws the conclusion.
+ * The relay can't tell VACUUM FULL from ALTER ... TYPE ... USING with the same type, and only the topic has the old
+ * rows.  So the repairer compares the two, also without the option auto_repair.  It sends nothing, and stores no
+ * result.  A request stays in kafka.relay_comparison until the transaction that draws the conclusion.
  */
 #include "postgres.h"
 
@@ -60,7 +60,8 @@ tk_request_silent_comparison(Oid relid)
 	tk_begin_section(&saved);
 	foreach(lc, find_senders(relid))
 		tk_insert_row(REQUESTS, TK_CELLS(TK_OF_PIPELINE(((const TkSentTable *) lfirst(lc))->d->pipeline_id),
-										 TK_CELL("table", ObjectIdGetDatum(relid)), TK_CELL("attempts", Int32GetDatum(0))));
+										 TK_CELL("table", ObjectIdGetDatum(relid)),
+										 TK_CELL("attempts", Int32GetDatum(0))));
 	tk_end_section(&saved);
 }
 
@@ -166,7 +167,8 @@ conclude(Oid relid, bool has_stale_keys, const char *what)
 		return;
 	warning.loses_no_rows = true;
 	warning.members = has_stale_keys ? NIL : leaves;
-	warning.reason = psprintf("table %s has got a new file at the source, and its topic %s", tk_qualified_name(relid), what);
+	warning.reason = psprintf("table %s has got a new file at the source, and its topic %s", tk_qualified_name(relid),
+							  what);
 	if (resyncs)
 		tk_request_later(tk_pipeline->definition, leaves, TK_REQUEST_COPY, TK_REPEAT_REWRITE);
 	if (has_stale_keys || !resyncs)
@@ -201,13 +203,15 @@ void
 tk_end_silent_comparison(const TkComparison *c)
 {
 	const int64 *keys = c->found.keys;
-	bool		lacks_rows = keys[TK_FOUND_DIFFERENT] > 0 || (keys[TK_FOUND_MISSING] > 0 && tk_pipeline->options->snapshot);
+	bool		lacks_rows = keys[TK_FOUND_DIFFERENT] > 0 ||
+	(keys[TK_FOUND_MISSING] > 0 && tk_pipeline->options->snapshot);
 
 	if (c->outdated || is_in_doubt(c->relid))
 		return;
 	if (c->no_verdict != NULL)
 		tk_fail_silent_comparison(c->relid, c->no_verdict);
-	else if (keys[TK_FOUND_STALE] > 0 && (c->operations & TK_OP_DELETE) != 0 && (lacks_rows || c->seen_kept_keys == NIL))
+	else if (keys[TK_FOUND_STALE] > 0 && (c->operations & TK_OP_DELETE) != 0 &&
+			 (lacks_rows || c->seen_kept_keys == NIL))
 		conclude(c->relid, true, "lacks deletes, and maybe rows or values");
 	else
 		conclude(c->relid, false, lacks_rows ? "lacks rows or values" : NULL);

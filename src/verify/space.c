@@ -76,10 +76,10 @@ refuse(const char *need, int64 room)
 	ereport(ERROR,
 			(errcode(ERRCODE_DISK_FULL),
 			 errmsg("the relay's disk has no room for the temporary files of the comparison"),
-			 errdetail("The files need %s. The disk can spare " INT64_FORMAT " MB, beside max_wal_size and a reserve of "
-					   INT64_FORMAT " MB.", need, room / MB, RESERVE / MB),
-			 errhint("Enlarge the disk, or set temp_tablespaces in the relay's configuration to a tablespace on another "
-					 "one.")));
+			 errdetail("The files need %s. The disk can spare " INT64_FORMAT " MB, beside max_wal_size and a reserve "
+					   "of " INT64_FORMAT " MB.", need, room / MB, RESERVE / MB),
+			 errhint("Enlarge the disk, or set temp_tablespaces in the relay's configuration to a tablespace on "
+					 "another one.")));
 }
 
 void

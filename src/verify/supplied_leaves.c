@@ -191,7 +191,8 @@ tk_read_supplied_leaves(TkComparison *c)
 	check_scans(c);
 	if (c->outdated || c->no_verdict != NULL)
 		return;
-	c->is_by_keys = !c->found.needs_whole_pass && !c->moves_unseen && c->found.suspect_rows * KEY_COST <= c->rows_of_pass;
+	c->is_by_keys = !c->found.needs_whole_pass && !c->moves_unseen &&
+		c->found.suspect_rows * KEY_COST <= c->rows_of_pass;
 	(void) tk_source_scanner->connect(true);
 	if (c->is_by_keys)
 		read_suspects(c);

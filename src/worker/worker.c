@@ -219,8 +219,10 @@ describe_unreadable(const TkChangeId *id, const char *message, const char **whol
 {
 	if (id->op == 'r')
 	{
-		*whole = psprintf("block " INT64_FORMAT " of table %s, with its existing rows", TK_BLOCK_OF(id), tk_copies_in_work()->name);
-		*reason = psprintf("block " INT64_FORMAT " of table %s can't be read: %s", TK_BLOCK_OF(id), tk_copies_in_work()->name, message);
+		*whole = psprintf("block " INT64_FORMAT " of table %s, with its existing rows", TK_BLOCK_OF(id),
+						  tk_copies_in_work()->name);
+		*reason = psprintf("block " INT64_FORMAT " of table %s can't be read: %s", TK_BLOCK_OF(id),
+						   tk_copies_in_work()->name, message);
 		*hint = "CALL kafka.skip() goes on without the existing rows of this block.";
 		return;
 	}
@@ -254,7 +256,8 @@ handle_error(void)
 	TkChangeId	id = tk_last_stop()->id;
 	const char *change = tk_last_stop()->description;
 	const TkChangeId *decoded = tk_error_scope.id;
-	const char *copied = decoded != NULL && decoded->op == 'r' && !tk_is_mended(decoded) && tk_copies_in_work() != NULL ?
+	const char *copied = decoded != NULL && decoded->op == 'r' && !tk_is_mended(decoded) &&
+	tk_copies_in_work() != NULL ?
 	tk_copies_in_work()->name : NULL;
 	ErrorData  *error;
 	bool		told;

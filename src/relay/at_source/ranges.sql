@@ -5,9 +5,10 @@
 -- It selects either the rows with the "keys" of a two-dimensional array, or at most "limit" rows "after" a key.  A key
 -- has the text of each column.
 --
--- The stream brings the rows that are inserted meanwhile, so ranges must not chase them.  "until" has a bound or null for
--- each column of the key, which holds for the rows that agree with "after" in the earlier columns.  With the key (tenant,
--- id), these are the last tenant and the present tenant's last id.  "bounds" asks for "until" without its nulls.
+-- The stream brings the rows that are inserted meanwhile, so ranges must not chase them.  "until" has a bound or null
+-- for each column of the key, which holds for the rows that agree with "after" in the earlier columns.  With the key
+-- (tenant, id), these are the last tenant and the present tenant's last id.  "bounds" asks for "until" without its
+-- nulls.
 --
 -- To plan a query, PostgreSQL evaluates functions in the table's indexes, constraints and statistics.  CREATE INDEX
 -- doesn't wait for a reader's lock, so no check of the catalog excludes such functions.  They can undo SET ROLE, but
@@ -59,7 +60,8 @@ DECLARE
 BEGIN
 	RETURN QUERY
 	SELECT k.place, a.attname,
-		CASE WHEN p.are_usable AND has_schema_privilege(owner, t.schema, 'USAGE') AND NOT EXISTS (SELECT FROM pg_collation
+		CASE WHEN p.are_usable AND has_schema_privilege(owner, t.schema, 'USAGE')
+			AND NOT EXISTS (SELECT FROM pg_collation
 				WHERE oid = k.collation AND NOT has_schema_privilege(owner, collnamespace, 'USAGE'))
 			THEN concat(format('t.%I::%s', a.attname, t.name), ' COLLATE ' || nullif(k.collation, 0)::regcollation) END,
 		t.name, p.operators ->> '3', p.operators ->> CASE k."order" & 1 WHEN 0 THEN '5' ELSE '1' END,
@@ -169,7 +171,8 @@ BEGIN
 			c.name, scan, prefix, array_to_string(reversed, ', '));
 		parts := format('%s AND %s %s %L::%s', prefix, c.term, c.follows, request -> 'after' ->> c.place::integer - 1,
 				c.type)
-			|| CASE WHEN bound IS NULL THEN '' ELSE format(' AND NOT %s %s %L::%s', c.term, c.follows, bound, c.type) END
+			|| CASE WHEN bound IS NULL THEN ''
+				ELSE format(' AND NOT %s %s %L::%s', c.term, c.follows, bound, c.type) END
 			|| parts;
 		prefix := format('%s AND %s %s %s::%s', prefix, c.term, c.equals, CASE WHEN request ? 'keys'
 			THEN 'a.k' || c.place ELSE quote_nullable(request -> 'after' ->> c.place::integer - 1) END, c.type);

@@ -98,7 +98,8 @@ tk_postpone_read(const TkRead *read)
 {
 	int			code = read->doubt->error->sqlerrcode;
 
-	tk_postpone_doubt(read->doubt, (ERRCODE_TO_CATEGORY(code) == ERRCODE_DATA_EXCEPTION && !read->doubt->was_postponed) ||
+	tk_postpone_doubt(read->doubt,
+					  (ERRCODE_TO_CATEGORY(code) == ERRCODE_DATA_EXCEPTION && !read->doubt->was_postponed) ||
 					  code == ERRCODE_UNDEFINED_TABLE || code == ERRCODE_UNDEFINED_SCHEMA ||
 					  code == ERRCODE_UNDEFINED_FUNCTION);
 }

@@ -74,7 +74,8 @@ BEGIN
 		WHERE "table" = copy AND kind = 'm' AND count = 2
 			AND (to_jsonb(keys) -> 0 IN (TABLE compared)) > (to_jsonb(keys) -> 1 IN (TABLE compared)));
 END $$;
-COMMENT ON FUNCTION kafka.relay_has_escaped_row(regclass, text[]) IS 'internal: whether a comparison misses a moved row';
+COMMENT ON FUNCTION kafka.relay_has_escaped_row(regclass, text[]) IS
+'internal: whether a comparison misses a moved row';
 
 -- The caller's snapshot has exactly the transactions that the source's read has seen, so each difference is proven.
 --

@@ -85,16 +85,16 @@ COMMENT ON FUNCTION kafka.relay_queue_keys(regclass, "char", text[]) IS
 
 -- Returns the part of a request that ends its ranges.  The read asks the source for the bounds that are null.
 CREATE FUNCTION kafka.relay_request_bounds(plan jsonb, known text[]) RETURNS jsonb
-LANGUAGE plpgsql IMMUTABLE SET search_path = pg_catalog, pg_temp AS $$
+LANGUAGE plpgsql STABLE SET search_path = pg_catalog, pg_temp AS $$
 BEGIN
 	RETURN CASE WHEN plan ? 'has_bounds' THEN jsonb_build_object('until', coalesce(known, '{NULL}')) ELSE '{}' END;
 END $$;
 COMMENT ON FUNCTION kafka.relay_request_bounds(jsonb, text[]) IS 'internal: where the ranges of a table end';
 
--- Returns the bounds of a range that hold for the next one too.  A column's bound lapses when the cursor has got another
--- value in an earlier column.
+-- Returns the bounds of a range that hold for the next one too.  A column's bound lapses when the cursor has got
+-- another value in an earlier column.
 CREATE FUNCTION kafka.relay_keep_bounds(outcome jsonb) RETURNS text[]
-LANGUAGE plpgsql IMMUTABLE SET search_path = pg_catalog, pg_temp AS $$
+LANGUAGE plpgsql STABLE SET search_path = pg_catalog, pg_temp AS $$
 BEGIN
 	RETURN (
 		SELECT array_agg(CASE WHEN NOT EXISTS (SELECT FROM generate_series(0, place::integer - 2) i

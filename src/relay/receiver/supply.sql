@@ -10,7 +10,8 @@ CREATE FUNCTION kafka.relay_list_demands(pipeline integer, of_keys boolean, OUT 
 RETURNS SETOF record LANGUAGE plpgsql STABLE SET search_path = pg_catalog, pg_temp SET jit = off AS $$
 BEGIN
 	RETURN QUERY
-	SELECT d.relid, d.number, jsonb_build_object('pipeline', pipeline, 'copy', d.relid, 'by_keys', of_keys), c.source_key,
+	SELECT d.relid, d.number, jsonb_build_object('pipeline', pipeline, 'copy', d.relid, 'by_keys', of_keys),
+		c.source_key,
 		(t.doubt IS NULL OR t.keeps_rows) AND coalesce(t.retry_at <= clock_timestamp(), true)
 	FROM (
 		SELECT w."table"::oid, 0, min(w.noted_at) FROM kafka.relay_wanted w WHERE of_keys AND w.pipeline_id = pipeline
@@ -66,8 +67,9 @@ END $$;
 COMMENT ON FUNCTION kafka.relay_take_wanted(kafka.relay_supply, smallint[], integer) IS
 'internal: the keys of the next read';
 
--- Returns the request for the next read, if there is one.  "state" is for kafka.relay_conclude_supply().  "refusal" says
--- why the pipeline won't get some of its rows.  If the source reads by another key, a snapshot begins at its first row.
+-- Returns the request for the next read, if there is one.  "state" is for kafka.relay_conclude_supply().  "refusal"
+-- says why the pipeline won't get some of its rows.  If the source reads by another key, a snapshot begins at its first
+-- row.
 CREATE FUNCTION kafka.relay_choose_supply(demand jsonb, plan jsonb, most_bytes bigint, OUT request jsonb, OUT keys text,
 	OUT state jsonb, OUT key smallint[], OUT refusal text, OUT hint text)
 LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp SET plan_cache_mode = force_generic_plan AS $$
@@ -90,7 +92,8 @@ BEGIN
 
 	IF c.by_keys THEN
 		DELETE FROM kafka.relay_wanted w
-		WHERE (w.pipeline_id, w."table") = (c.pipeline_id, c."table") AND w.key IS DISTINCT FROM relay_choose_supply.key;
+		WHERE (w.pipeline_id, w."table") = (c.pipeline_id, c."table")
+			AND w.key IS DISTINCT FROM relay_choose_supply.key;
 	ELSE
 		UPDATE kafka.relay_supply s SET is_read = plan ? 'is_empty', is_refused = NOT plan ? 'is_empty'
 		WHERE (s.pipeline_id, s."table", s.by_keys) = (c.pipeline_id, c."table", false) AND key IS NULL;
@@ -103,7 +106,8 @@ BEGIN
 	END IF;
 
 	most := greatest(least(c.size, most_bytes / c.row_bytes), 1);
-	request := jsonb_strip_nulls(jsonb_build_object('key', c.source_key, 'limit', most, 'rows', true, 'after', c.read_to));
+	request := jsonb_strip_nulls(jsonb_build_object('key', c.source_key, 'limit', most, 'rows', true,
+		'after', c.read_to));
 	IF c.by_keys THEN
 		wanted := kafka.relay_take_wanted(c, key, most);
 		keys := wanted.keys;
@@ -115,8 +119,8 @@ BEGIN
 END $$;
 COMMENT ON FUNCTION kafka.relay_choose_supply(jsonb, jsonb, bigint) IS 'internal: the next read for a pipeline';
 
--- Runs in the transaction that passes the rows.  Returns false if the pipeline has let the snapshot begin again.  The id
--- of a change has room for 65,535 rows of a read.
+-- Runs in the transaction that passes the rows.  Returns false if the pipeline has let the snapshot begin again.  The
+-- id of a change has room for 65,535 rows of a read.
 CREATE FUNCTION kafka.relay_conclude_supply(outcome jsonb, last text[]) RETURNS boolean
 LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp SET plan_cache_mode = force_generic_plan AS $$
 DECLARE
@@ -148,7 +152,8 @@ BEGIN
 	PERFORM kafka.relay_review(copy) WHERE FOUND;
 	RETURN true;
 END $$;
-COMMENT ON FUNCTION kafka.relay_conclude_supply(jsonb, text[]) IS 'internal: stores the result of a read for a pipeline';
+COMMENT ON FUNCTION kafka.relay_conclude_supply(jsonb, text[]) IS
+'internal: stores the result of a read for a pipeline';
 
 CREATE FUNCTION kafka.relay_shrink_supply(failed jsonb) RETURNS void LANGUAGE sql SET search_path = pg_catalog, pg_temp
 AS $$
@@ -158,7 +163,8 @@ $$;
 COMMENT ON FUNCTION kafka.relay_shrink_supply(jsonb) IS 'internal: lets a smaller read follow one that was too large';
 
 -- The next read finds that the source reads by another key.
-CREATE FUNCTION kafka.relay_void_supply(demand jsonb) RETURNS void LANGUAGE sql SET search_path = pg_catalog, pg_temp AS $$
+CREATE FUNCTION kafka.relay_void_supply(demand jsonb) RETURNS void
+LANGUAGE sql SET search_path = pg_catalog, pg_temp AS $$
 	UPDATE kafka.relay_supply SET source_key = NULL
 	WHERE jsonb_build_object('pipeline', pipeline_id, 'copy', "table"::oid, 'by_keys', by_keys) = demand;
 	UPDATE kafka.relay_wanted SET key = '{}'

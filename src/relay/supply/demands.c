@@ -115,7 +115,8 @@ plan_supply(void *arg)
 		tk_raise_changed();
 	chosen = tk_relay_query("SELECT request, keys, state, array_to_string(key, ' '), refusal, hint "
 							"FROM kafka.relay_choose_supply($1::jsonb, $2::jsonb, $3::bigint)",
-							TK_ARGS(supply->demand, read->plan, psprintf(INT64_FORMAT, tk_limit_read_bytes(STEP_BYTES))));
+							TK_ARGS(supply->demand, read->plan,
+									psprintf(INT64_FORMAT, tk_limit_read_bytes(STEP_BYTES))));
 	read->request = tk_text_at(chosen, 0, 0);
 	read->asked = tk_text_at(chosen, 0, 1);
 	read->notes = tk_text_at(chosen, 0, 2);
@@ -142,18 +143,22 @@ pass_rows(void *arg)
 {
 	Supply	   *supply = (Supply *) arg;
 	const TkRead *read = &supply->read;
-	const char *outcome = psprintf("{\"rows\": %d, \"bytes\": " INT64_FORMAT ", \"ms\": " INT64_FORMAT ", \"goal_ms\": %d}",
+	const char *outcome = psprintf("{\"rows\": %d, \"bytes\": " INT64_FORMAT ", \"ms\": " INT64_FORMAT
+								   ", \"goal_ms\": %d}",
 								   list_length(supply->held.rows), Max(read->bytes, (int64) supply->held.bytes),
 								   read->took_ms, TK_STEP_MS);
 
 	tk_pass_held_rows(read, &supply->held, supply->head);
 	TK_FAILPOINT(RELAY_SUPPLY_WRITTEN);
-	return tk_bool_at(tk_relay_query("SELECT kafka.relay_conclude_supply($1::jsonb || $2::jsonb || $3::jsonb || $4::jsonb, "
-									 "$5::text[])",
-									 TK_ARGS(supply->demand, read->request, read->notes, outcome, supply->held.last)), 0, 0);
+	return tk_bool_at(tk_relay_query("SELECT kafka.relay_conclude_supply($1::jsonb || $2::jsonb || $3::jsonb || "
+									 "$4::jsonb, $5::text[])",
+									 TK_ARGS(supply->demand, read->request, read->notes, outcome, supply->held.last)),
+					  0, 0);
 }
 
-/* If the source refuses a value for the second time before any row, a migration has made the cursor or a key invalid. */
+/*
+ * If the source refuses a value for the second time before any row, a migration has made the cursor or a key invalid.
+ */
 static bool
 postpone_supply(void *arg)
 {
@@ -269,7 +274,9 @@ conclude_turn(const Turn *turn)
 		freed = LogStandbySnapshot();
 }
 
-/* Deleted keys would stay in the table's file.  TRUNCATE won't do, because a publication of all tables would send it. */
+/*
+ * Deleted keys would stay in the table's file.  TRUNCATE won't do, because a publication of all tables would send it.
+ */
 static void
 wipe_if_empty(const char *table)
 {

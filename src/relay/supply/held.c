@@ -3,8 +3,8 @@
  *	  Holds rows of the source until the stream has passed their read, and then passes them to a pipeline.
  *
  * The read has a snapshot S, which sees each transaction that the relay had applied before.  When the stream has passed
- * the read, the relay has applied all that S sees, and some later transactions.  Their changes are in the relay's WAL as
- * passed rows, and are now applied to the held rows.  So these are right at their place in the stream, however often
+ * the read, the relay has applied all that S sees, and some later transactions.  Their changes are in the relay's WAL
+ * as passed rows, and are now applied to the held rows.  So these are right at their place in the stream, however often
  * they are updated: no record has an older version than an earlier record, and none mixes two versions.
  *
  * A row that such a change inserts, or moves into the range, is not held.  The pipeline has that change, and asks for

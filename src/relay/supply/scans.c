@@ -209,7 +209,8 @@ parse_rows(Step *step, const TkRead *read, Relation copy, StringInfo text)
 	ListCell   *lc;
 
 	for (int i = 0; i < (int) lengthof(pinned); i++)
-		(void) set_config_option(pinned[i][0], pinned[i][1], PGC_USERSET, PGC_S_SESSION, GUC_ACTION_SAVE, true, 0, false);
+		(void) set_config_option(pinned[i][0], pinned[i][1], PGC_USERSET, PGC_S_SESSION, GUC_ACTION_SAVE, true, 0,
+								 false);
 	step->rows = NIL;
 	tk_parse_received_rows(read, copy, text, keep_row, step);
 	foreach(lc, step->rows)
@@ -230,13 +231,15 @@ move_cursor(Step *step, const TkRead *read, const List *keys)
 							 (double) tk_limit_read_bytes(MOST_BYTES) / (double) Max(read->bytes, 1));
 
 	step->answered += cursor->limit;
-	step->is_full = step->asked != NIL ? step->answered <= list_length(step->asked) : list_length(keys) >= cursor->limit;
+	step->is_full = step->asked != NIL ? step->answered <= list_length(step->asked) :
+		list_length(keys) >= cursor->limit;
 	if (step->is_full || factor < 1)
 		cursor->limit = Min((int) (cursor->limit * Min(factor, 8)) + 1, MOST_ROWS);
 	if (step->is_full && step->asked == NIL)
 		keep_text(&cursor->place,
 				  tk_text_at(tk_relay_query("SELECT jsonb_strip_nulls(jsonb_build_object('after', $2::text[], 'until', "
-											"kafka.relay_keep_bounds($1::jsonb || jsonb_build_object('last', $2::text[]))))",
+											"kafka.relay_keep_bounds($1::jsonb || "
+											"jsonb_build_object('last', $2::text[]))))",
 											TK_ARGS(read->request, llast(keys))), 0, 0));
 }
 

@@ -190,7 +190,8 @@ tk_pass_change(const TkStreamedChange *change, HeapTuple own)
 	HeapTuple	new = tk_shrink_passed_row(change->copy, change->new, &unknown);
 	bool		can_be_supplied = change->table->is_supplied && unknown != NULL && change->table->uncertain == NULL &&
 	new == change->new;
-	int			flags = (logs_more_than_source(change) ? TK_LACKS_OLD_ROW : 0) | (can_be_supplied ? TK_CAN_BE_SUPPLIED : 0);
+	int			flags = (logs_more_than_source(change) ? TK_LACKS_OLD_ROW : 0) |
+	(can_be_supplied ? TK_CAN_BE_SUPPLIED : 0);
 	const TkUnknownValues *note = tk_make_passed_note(change->copy, unknown, flags);
 
 	if (change->old != NULL)

@@ -236,7 +236,8 @@ change_row(EState *estate, ResultRelInfo *copy, const LogicalRepRelMapEntry *map
 	else
 		(void) logicalrep_read_delete(&body, &old_data);
 	row = read_row(estate, map, has_old ? &old_data : &new_data, NULL);
-	row = OidIsValid(key) ? find_by_key(estate, copy, key, row) : find_by_hash(estate, copy, find_hash_index(copy), row);
+	row = OidIsValid(key) ? find_by_key(estate, copy, key, row) :
+		find_by_hash(estate, copy, find_hash_index(copy), row);
 	if (row == NULL)
 		return false;
 	tk_end_command_of(ExecFetchSlotHeapTuple(row, false, NULL));

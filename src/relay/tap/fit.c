@@ -71,9 +71,9 @@ make_room(const TkStreamedChange *change, const TkRanges *ranges, HeapTuple own)
 
 /*
  * A range that has been read is not read again, so an UPDATE must leave its new row there, or have that row fetched.
- * A row that moves takes the copy's TOASTed values along, and a step that would correct them under the old key no longer
- * finds the row.  Returns whether the change still has to be applied, which PostgreSQL can't do if it compares all
- * columns with those of a newer row.
+ * A row that moves takes the copy's TOASTed values along, and a step that would correct them under the old key no
+ * longer finds the row.  Returns whether the change still has to be applied, which PostgreSQL can't do if it compares
+ * all columns with those of a newer row.
  */
 static bool
 keep_ranges_right(const TkStreamedChange *change, const TkRanges *ranges, HeapTuple own)

@@ -95,7 +95,8 @@ describe_error(const ErrorData *error)
 static bool
 is_aftermath(TkApplyError *last, const ErrorData *error)
 {
-	bool		finds_in_use = error->sqlerrcode == ERRCODE_OBJECT_IN_USE || error->sqlerrcode == ERRCODE_PROTOCOL_VIOLATION;
+	bool		finds_in_use = error->sqlerrcode == ERRCODE_OBJECT_IN_USE ||
+	error->sqlerrcode == ERRCODE_PROTOCOL_VIOLATION;
 
 	if (has_stream || !finds_in_use || last->sqlerrcode == 0 || last->is_at_start)
 		return false;

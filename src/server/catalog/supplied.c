@@ -147,8 +147,8 @@ tk_find_supply(int32 pipeline_id, Oid relid, TkSupply *supply)
 void
 tk_reset_supply(int32 pipeline_id, Oid relid)
 {
-	const TkRow *row = has_catalog() ? tk_lock_row("relay_supply", OF_SNAPSHOT(pipeline_id, relid), LockTupleExclusive) :
-	NULL;
+	const TkRow *row = has_catalog() ?
+	tk_lock_row("relay_supply", OF_SNAPSHOT(pipeline_id, relid), LockTupleExclusive) : NULL;
 
 	if (row != NULL)
 		(void) tk_delete_row(row);

@@ -70,8 +70,8 @@ extern TkSupplyKey tk_find_supply_key(Relation copy);
 extern char *tk_print_supply_key(Relation copy, const TkSupplyKey *key, HeapTuple row);
 
 /*
- * Has the rows with these keys (char *) sent as "r" once this transaction has committed.  Each row comes as it is at its
- * place in the stream, and is left out with a warning if it can't be sent.  tk_await_snapshots() waits for them.
+ * Has the rows with these keys (char *) sent as "r" once this transaction has committed.  Each row comes as it is at
+ * its place in the stream, and is left out with a warning if it can't be sent.  tk_await_snapshots() waits for them.
  */
 extern void tk_want_rows(int32 pipeline_id, Oid relid, const TkSupplyKey *key, const List *keys);
 

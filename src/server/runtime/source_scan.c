@@ -12,6 +12,7 @@ const TkSourceScanner *tk_source_scanner = NULL;
 char *
 tk_explain_lack_of_ranges(Oid leaf)
 {
-	return psprintf("the relay cannot read %s by ranges of a unique index, and its option \"store\" leaves that table out",
+	return psprintf("the relay cannot read %s by ranges of a unique index, "
+					"and its option \"store\" leaves that table out",
 					tk_qualified_name(leaf));
 }

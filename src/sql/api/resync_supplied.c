@@ -3,8 +3,8 @@
  *	  The part of kafka.resync_where() for the leaves that a relay doesn't store.
  *
  * The relay's role at the source has more rights than the caller, so the condition never goes there.  The session reads
- * all ranges, and runs a query of the caller over the rows of each.  Column privileges and policies don't apply to those
- * rows, so the caller must be allowed to read the whole table.
+ * all ranges, and runs a query of the caller over the rows of each.  Column privileges and policies don't apply to
+ * those rows, so the caller must be allowed to read the whole table.
  */
 #include "postgres.h"
 
@@ -49,7 +49,8 @@ check_reader(Oid relid)
 		ereport(ERROR,
 				(errcode(ERRCODE_INSUFFICIENT_PRIVILEGE),
 				 errmsg("permission denied to search table %s at the source", tk_qualified_name(relid)),
-				 errdetail("The relay does not store the table, so the caller must be able to read all its rows and columns."),
+				 errdetail("The relay does not store the table, "
+						   "so the caller must be able to read all its rows and columns."),
 				 errhint(STORE_HINT)));
 }
 
@@ -57,7 +58,8 @@ check_reader(Oid relid)
 void
 tk_refuse_supplied_subqueries(Oid relid, const char *condition)
 {
-	SPIPlanPtr	plan = SPI_prepare(psprintf("SELECT FROM %s WHERE (%s\n)", tk_qualified_name(relid), condition), 0, NULL);
+	SPIPlanPtr	plan = SPI_prepare(psprintf("SELECT FROM %s WHERE (%s\n)", tk_qualified_name(relid), condition), 0,
+								   NULL);
 	const CachedPlanSource *source = linitial(SPI_plan_get_plan_sources(plan));
 	ListCell   *lc;
 
@@ -66,7 +68,8 @@ tk_refuse_supplied_subqueries(Oid relid, const char *condition)
 		if (tk_is_supplied(lfirst_oid(lc)))
 			ereport(ERROR,
 					(errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
-					 errmsg("the condition reads table %s, which the relay does not store", tk_qualified_name(lfirst_oid(lc))),
+					 errmsg("the condition reads table %s, which the relay does not store",
+							tk_qualified_name(lfirst_oid(lc))),
 					 errhint(STORE_HINT)));
 	}
 	SPI_freeplan(plan);
@@ -84,7 +87,8 @@ make_row_array(Relation root, Relation leaf, const List *rows)
 		values[foreach_current_index(lc)] =
 			heap_copy_tuple_as_datum(map != NULL ? execute_attr_map_tuple(lfirst(lc), map) : lfirst(lc),
 									 RelationGetDescr(root));
-	return PointerGetDatum(construct_array(values, list_length(rows), root->rd_rel->reltype, -1, false, TYPALIGN_DOUBLE));
+	return PointerGetDatum(construct_array(values, list_length(rows), root->rd_rel->reltype, -1, false,
+										   TYPALIGN_DOUBLE));
 }
 
 static void
