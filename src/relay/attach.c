@@ -17,7 +17,9 @@
 #include "utils/snapmgr.h"
 
 #include "relay/attach.h"
+#include "relay/readiness.h"
 #include "relay/source.h"
+#include "relay/supply/demands.h"
 #include "server/catalog/members.h"
 #include "server/catalog/supplied.h"
 #include "server/pg_compat.h"
@@ -223,6 +225,7 @@ tk_attach_relay(const TkRelay *relay)
 	stop_subscription(relay);
 	tk_drop_source_slot(source, relay);
 	publish_tables(source, relay);
+	tk_check_table_owners(source, relay);
 	tk_close_source(source);
 	start = tk_create_source_slot(creator, relay->prefix, false);
 	follow_catalog(creator, relay);
@@ -271,8 +274,10 @@ remove_own_objects(const TkRelay *relay)
 	if (OidIsValid(tk_own_table("relay_range")))
 		(void) tk_relay_query("DELETE FROM kafka.relay_range; DELETE FROM kafka.relay_key", TK_NO_ARGS);
 	if (OidIsValid(tk_own_table("relay_supply")))
-		(void) tk_relay_query("DELETE FROM kafka.relay_supply; DELETE FROM kafka.relay_wanted; "
-							  "SELECT kafka.relay_wipe_supply()", TK_NO_ARGS);
+	{
+		(void) tk_relay_query("DELETE FROM kafka.relay_supply; DELETE FROM kafka.relay_wanted", TK_NO_ARGS);
+		tk_wipe_supply();
+	}
 	(void) tk_relay_query("DELETE FROM kafka.relay", TK_NO_ARGS);
 	tk_relay_commit();
 }

@@ -213,3 +213,21 @@ tk_check_source(const TkRelay *relay)
 				 errdetail_internal("%s", reasons->data + 1),
 				 errhint("%s", hints->data + 1)));
 }
+
+void
+tk_check_table_owners(TkSource *source, const TkRelay *relay)
+{
+	const char *grant = NULL;
+
+	if (tk_has_source_function(source, relay, "propose_temporary"))
+		grant = tk_text_at(tk_ask_source(source, relay, "SELECT kafka_relay_NAME.propose_temporary("
+										 "ARRAY(SELECT kafka_relay_NAME.list_published()))", TK_NO_ARGS), 0, 0);
+	if (grant != NULL)
+		ereport(WARNING,
+				(errcode(ERRCODE_INSUFFICIENT_PRIVILEGE),
+				 errmsg("relay \"%s\" cannot read tables by ranges, because their owners may not create temporary "
+						"objects", relay->name),
+				 errdetail("All changes wait while such a table is copied, and one that is not stored gets no "
+						   "snapshot."),
+				 errhint("At the source, run %s.", grant)));
+}

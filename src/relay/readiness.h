@@ -7,9 +7,13 @@
 
 #include "postgres.h"
 
+#include "relay/connection.h"
 #include "relay/definition.h"
 
 /* Raises an error that names all that the source lacks for a new relay.  Changes nothing. */
 extern void tk_check_source(const TkRelay *relay);
+
+/* Warns if the owners of the published tables lack a right that ranges need. */
+extern void tk_check_table_owners(TkSource *source, const TkRelay *relay);
 
 #endif							/* TK_RELAY_READINESS_H */

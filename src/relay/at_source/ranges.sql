@@ -256,6 +256,17 @@ EXCEPTION WHEN insufficient_privilege OR raise_exception THEN
 	RETURN NULL;
 END $$;
 
+-- Returns the GRANT without which lend_reader() fails for some of these tables, or NULL.
+CREATE OR REPLACE FUNCTION kafka_relay_NAME.propose_temporary(tables oid[]) RETURNS text LANGUAGE plpgsql STABLE AS $$
+BEGIN
+	RETURN (
+		SELECT format('GRANT TEMPORARY ON DATABASE %I TO ', current_database())
+			|| string_agg(DISTINCT relowner::regrole::text, ', ')
+		FROM pg_class
+		WHERE oid IN (SELECT unnest(tables)) AND NOT has_database_privilege(relowner, current_database(), 'TEMPORARY')
+			AND NOT (SELECT rolsuper FROM pg_roles WHERE rolname = kafka_relay_NAME.find_publisher()));
+END $$;
+
 -- Names an open transaction that has an older id than the horizon, and may have written to the table.
 CREATE OR REPLACE FUNCTION kafka_relay_NAME.find_old_writer(relid oid, horizon xid8) RETURNS text
 LANGUAGE plpgsql STRICT AS $$
@@ -286,6 +297,7 @@ DECLARE
 BEGIN
 	RETURN jsonb_strip_nulls(jsonb_build_object('key', CASE WHEN reader IS NOT NULL THEN key END, 'reader', reader,
 		'horizon', pg_current_xact_id(), 'encoding', getdatabaseencoding(), 'has_bounds', true,
+		'grant', CASE WHEN reader IS NULL AND key IS NOT NULL THEN kafka_relay_NAME.propose_temporary(ARRAY[relid]) END,
 		'is_empty', CASE WHEN reader IS NULL THEN nullif(coalesce(pg_relation_size(relid), 0) = 0, false) END,
 		'bytes', (SELECT relpages FROM pg_class WHERE oid = relid) * current_setting('block_size')::bigint,
 		'rows', (SELECT CASE WHEN reltuples > 0 THEN reltuples::bigint ELSE pg_stat_get_live_tuples(relid) END

@@ -101,7 +101,8 @@ BEGIN
 	IF FOUND AND key IS NOT NULL THEN
 		refusal := 'the key of the table has changed before the relay could read their rows';
 	ELSIF FOUND AND NOT plan ? 'is_empty' THEN
-		refusal := format('the relay does not store %s, and cannot read it by ranges of a unique index', c."table");
+		refusal := format('the relay does not store %s, and cannot read it by ranges of a unique index', c."table")
+			|| coalesce(' without ' || (plan ->> 'grant') || ' at the source', '');
 		hint := kafka.relay_propose_storing(c."table");
 	END IF;
 

@@ -296,7 +296,13 @@ wipe_if_empty(const char *table)
 		tk_hide_own_tables();
 	}
 	PopActiveSnapshot();
-	tk_relay_commit();
+}
+
+void
+tk_wipe_supply(void)
+{
+	wipe_if_empty("relay_supply");
+	wipe_if_empty("relay_wanted");
 }
 
 static void
@@ -306,8 +312,8 @@ tidy_up(bool is_idle)
 	tk_relay_commit();
 	if (!is_idle)
 		return;
-	wipe_if_empty("relay_supply");
-	wipe_if_empty("relay_wanted");
+	tk_wipe_supply();
+	tk_relay_commit();
 }
 
 /* A pipeline or a table may keep a demand waiting for hours, so the pause grows with the time since the last read. */

@@ -29,7 +29,10 @@
 
 #define OF_DOUBT " WHERE \"table\" = $1::oid AND doubts = $2::bigint "
 
-/* The horizon is stored, because a busy table always has a writer that is older than the present. */
+/*
+ * The horizon is stored, because a busy table always has a writer that is older than the present.  A lack of ranges is
+ * not stored if a GRANT would end it, because no description reports that GRANT.
+ */
 static bool
 note_horizon(void *arg)
 {
@@ -37,7 +40,8 @@ note_horizon(void *arg)
 	const TkDoubt *doubt = read->doubt;
 
 	(void) tk_plan_read(read, NULL, NULL);
-	read->notes = tk_text_at(tk_relay_query("UPDATE kafka.relay_table SET has_ranges = $3::jsonb ? 'key', published = "
+	read->notes = tk_text_at(tk_relay_query("UPDATE kafka.relay_table SET has_ranges = "
+											"CASE WHEN NOT $3::jsonb ? 'grant' THEN $3::jsonb ? 'key' END, published = "
 											"CASE WHEN trusted_membership IS DISTINCT FROM (description ->> "
 											"'membership')::oid THEN coalesce(published, ($3::jsonb ->> "
 											"'horizon')::xid8) END" OF_DOUBT "RETURNING published",

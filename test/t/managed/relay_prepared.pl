@@ -292,7 +292,13 @@ $create = "CALL kafka.create_relay('rp', $limited)";
 ($removal) = try_sql($relay, "\\c second\n$create") =~ /source already has a relay "rp".*at the source: (.*)/s;
 ok($removal, "another relay can't take the objects");
 is(try_as('reader', $removal), '', '... until the role has followed the hint for a relay that is gone');
-query($relay, $create, database => 'second');
+query($source, 'REVOKE TEMPORARY ON DATABASE postgres FROM PUBLIC');
+my ($grant) = try_sql($relay, "\\c second\n$create") =~ /WARNING: .*cannot read tables by ranges.*, run (GRANT .*?)\./s;
 is(query($relay, 'SELECT count(*) FROM orders', database => 'second'), '4', '... which needs no administrator');
+
+my $plan = q(SET SESSION AUTHORIZATION reader;
+	SELECT p ? 'key', p ? 'grant' FROM kafka_relay_rp.plan_read('orders'::regclass, NULL, NULL, NULL) p);
+is(query($source, $plan),            'f|t', 'an owner without TEMPORARY has no ranges');
+is(query($source, "$grant; $plan"), 't|f', "... until the GRANT of create_relay's warning");
 
 done_testing();
