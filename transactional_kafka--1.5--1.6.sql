@@ -703,9 +703,6 @@ BEGIN
 	DELETE FROM kafka.relay_key WHERE "table" = copy;
 	IF pg_relation_size('kafka.relay_range') > 0 AND NOT EXISTS (SELECT FROM kafka.relay_range) THEN
 		LOCK kafka.relay_range, kafka.relay_key;
-		IF NOT EXISTS (SELECT FROM kafka.relay_key) THEN
-			TRUNCATE kafka.relay_range, kafka.relay_key;
-		END IF;
 	END IF;
 END $$;
 COMMENT ON FUNCTION kafka.relay_discard_rows(regclass) IS 'internal: removes all values of a table that is not stored';
@@ -1687,6 +1684,15 @@ BEGIN
 		RETURN;
 	END IF;
 	LOCK kafka.relay_table IN EXCLUSIVE MODE;
+	IF jsonb_typeof(wanted) = 'string' AND (
+		SELECT bool_or(is_stored) AND NOT bool_or(kafka.relay_matches_store(wanted, description))
+		FROM kafka.relay_table WHERE NOT description ? 'bound')
+	THEN
+		RAISE 'option "store" matches no table of the relay: %', wanted USING ERRCODE = 'invalid_parameter_value',
+			DETAIL = 'The relay would empty all its copies.',
+			HINT = 'Use one regular expression for the whole of schema.table, such as "public[.](orders|users)". '
+				'To empty all copies, first set the option to false.';
+	END IF;
 	UPDATE kafka.relay SET store = wanted;
 	WITH changed AS (
 		UPDATE kafka.relay_table t SET is_stored = NOT t.is_stored

@@ -19,7 +19,7 @@
 #include "relay/attach.h"
 #include "relay/readiness.h"
 #include "relay/source.h"
-#include "relay/supply/demands.h"
+#include "relay/supply/wipe.h"
 #include "server/catalog/members.h"
 #include "server/catalog/supplied.h"
 #include "server/pg_compat.h"
@@ -276,7 +276,8 @@ remove_own_objects(const TkRelay *relay)
 	if (OidIsValid(tk_own_table("relay_supply")))
 	{
 		(void) tk_relay_query("DELETE FROM kafka.relay_supply; DELETE FROM kafka.relay_wanted", TK_NO_ARGS);
-		tk_wipe_supply();
+		tk_wipe_if_empty("relay_supply");
+		tk_wipe_if_empty("relay_wanted");
 	}
 	(void) tk_relay_query("DELETE FROM kafka.relay", TK_NO_ARGS);
 	tk_relay_commit();

@@ -23,6 +23,7 @@
 #include "relay/waits.h"
 #include "server/catalog/members.h"
 #include "server/catalog/relay_copies.h"
+#include "server/catalog/supplied.h"
 #include "server/pg_compat.h"
 #include "server/runtime/permit.h"
 #include "server/runtime/registry.h"
@@ -304,6 +305,18 @@ warn_of_generated_columns(const char *name)
 				 errhint(TK_GENERATED_HINT)));
 }
 
+static void
+warn_of_unmatched_store(const char *name)
+{
+	if (tk_has_supplied_tables() &&
+		tk_relay_query("SELECT FROM kafka.relay WHERE jsonb_typeof(store) = 'string' "
+					   "AND NOT EXISTS (SELECT FROM kafka.relay_table WHERE is_stored)", TK_NO_ARGS).nrows > 0)
+		ereport(WARNING,
+				(errmsg("relay \"%s\": no table matches option \"store\" yet", name),
+				 errhint("A pattern is a regular expression for the whole of schema.table, such as "
+						 "public[.](orders|users)")));
+}
+
 /* A catalog of version 1.4 lacks the column, and so its calls can't be repeated. */
 static void
 mark_unfinished(bool is_unfinished)
@@ -348,6 +361,7 @@ finish_creation(const char *name, bool is_repeated)
 	tk_await_copies(name, is_repeated);
 	error_context_stack = context.previous;
 	warn_of_generated_columns(name);
+	warn_of_unmatched_store(name);
 	mark_unfinished(false);
 }
 
@@ -457,6 +471,8 @@ tk_alter_relay(PG_FUNCTION_ARGS)
 	if (PG_NARGS() == NARGS_WITH_OPTIONS)
 		change_options(relay, fcinfo, 1);
 	store_options(relay);
+	if (relay->store != NULL)
+		warn_of_unmatched_store(name);
 	change_patterns(relay, get_text(fcinfo, PG_NARGS() - 2), get_text(fcinfo, PG_NARGS() - 1));
 	has_new_patterns = tk_relay_query("UPDATE kafka.relay SET include = $1, exclude = $2 "
 									  "WHERE (include, exclude) IS DISTINCT FROM ($1, $2) RETURNING true",

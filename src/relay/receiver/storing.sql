@@ -55,6 +55,15 @@ BEGIN
 		RETURN;
 	END IF;
 	LOCK kafka.relay_table IN EXCLUSIVE MODE;
+	IF jsonb_typeof(wanted) = 'string' AND (
+		SELECT bool_or(is_stored) AND NOT bool_or(kafka.relay_matches_store(wanted, description))
+		FROM kafka.relay_table WHERE NOT description ? 'bound')
+	THEN
+		RAISE 'option "store" matches no table of the relay: %', wanted USING ERRCODE = 'invalid_parameter_value',
+			DETAIL = 'The relay would empty all its copies.',
+			HINT = 'Use one regular expression for the whole of schema.table, such as "public[.](orders|users)". '
+				'To empty all copies, first set the option to false.';
+	END IF;
 	UPDATE kafka.relay SET store = wanted;
 	WITH changed AS (
 		UPDATE kafka.relay_table t SET is_stored = NOT t.is_stored
@@ -135,7 +144,7 @@ BEGIN
 END $$;
 COMMENT ON FUNCTION kafka.relay_follow_store() IS 'internal: lets the stream begin or cease to write to copies';
 
--- The statistics of a table's ancestors have its values too.  Deleted keys would stay in the files of the ranges.  The
+-- The statistics of a table's ancestors have its values too.  The tables of the ranges are locked for a wipe.  The
 -- stream waits behind a request for the copy's lock, so that request is short, and cancels autovacuum early.
 CREATE FUNCTION kafka.relay_discard_rows(copy regclass) RETURNS void
 LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp SET lock_timeout = 200 SET deadlock_timeout = 20 AS $$
@@ -150,9 +159,6 @@ BEGIN
 	DELETE FROM kafka.relay_key WHERE "table" = copy;
 	IF pg_relation_size('kafka.relay_range') > 0 AND NOT EXISTS (SELECT FROM kafka.relay_range) THEN
 		LOCK kafka.relay_range, kafka.relay_key;
-		IF NOT EXISTS (SELECT FROM kafka.relay_key) THEN
-			TRUNCATE kafka.relay_range, kafka.relay_key;
-		END IF;
 	END IF;
 END $$;
 COMMENT ON FUNCTION kafka.relay_discard_rows(regclass) IS 'internal: removes all values of a table that is not stored';

@@ -8,25 +8,19 @@
  */
 #include "postgres.h"
 
-#include "access/multixact.h"
-#include "access/table.h"
 #include "access/xact.h"
 #include "access/xlog.h"
 #include "miscadmin.h"
-#include "storage/bufmgr.h"
-#include "storage/lmgr.h"
 #include "storage/standby.h"
-#include "utils/rel.h"
-#include "utils/snapmgr.h"
 
 #include "relay/entry.h"
 #include "relay/ranges/applied.h"
 #include "relay/ranges/reader.h"
 #include "relay/supply/demands.h"
 #include "relay/supply/held.h"
+#include "relay/supply/wipe.h"
 #include "relay/watch.h"
 #include "server/catalog/members.h"
-#include "server/catalog/schema.h"
 #include "server/catalog/warnings.h"
 #include "server/failpoint.h"
 #include "server/runtime/clock.h"
@@ -36,8 +30,6 @@
 #include "server/subtransaction.h"
 #include "server/table/relatives.h"
 #include "sql/tables/sent.h"
-
-#include TK_REWRITE_HEADER
 
 /* A change waits for the rows before it, so a read is small, and at most two turns are on their way to Kafka. */
 #define STEP_BYTES (4 * 1024 * 1024)
@@ -274,37 +266,6 @@ conclude_turn(const Turn *turn)
 		freed = LogStandbySnapshot();
 }
 
-/*
- * Deleted keys would stay in the table's file.  TRUNCATE won't do, because a publication of all tables would send it.
- */
-static void
-wipe_if_empty(const char *table)
-{
-	Oid			relid = tk_own_table(table);
-	Relation	rel = table_open(relid, AccessShareLock);
-	Oid			heap = InvalidOid;
-
-	PushActiveSnapshot(GetTransactionSnapshot());
-	if (RelationGetNumberOfBlocks(rel) > 0 && tk_find_row(table, NULL) == NULL &&
-		ConditionalLockRelationOid(relid, AccessExclusiveLock) && tk_find_row(table, NULL) == NULL)
-		heap = tk_make_new_heap(rel);
-	table_close(rel, NoLock);
-	if (OidIsValid(heap))
-	{
-		tk_swap_heaps(relid, heap, RELPERSISTENCE_PERMANENT);
-		CommandCounterIncrement();
-		tk_hide_own_tables();
-	}
-	PopActiveSnapshot();
-}
-
-void
-tk_wipe_supply(void)
-{
-	wipe_if_empty("relay_supply");
-	wipe_if_empty("relay_wanted");
-}
-
 static void
 tidy_up(bool is_idle)
 {
@@ -312,7 +273,8 @@ tidy_up(bool is_idle)
 	tk_relay_commit();
 	if (!is_idle)
 		return;
-	tk_wipe_supply();
+	tk_wipe_if_empty("relay_supply");
+	tk_wipe_if_empty("relay_wanted");
 	tk_relay_commit();
 }
 

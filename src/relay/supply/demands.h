@@ -15,7 +15,4 @@ extern long tk_supply_rows(const TkRelay *relay);
 /* Lets the supervisor look for demands soon.  Any process may call this. */
 extern void tk_announce_demand(void);
 
-/* Removes deleted cursors and keys from the disk, if no others are left. */
-extern void tk_wipe_supply(void);
-
 #endif							/* TK_RELAY_SUPPLY_DEMANDS_H */

@@ -10,6 +10,7 @@
 
 #include "relay/rows.h"
 #include "relay/supply/switches.h"
+#include "relay/supply/wipe.h"
 #include "server/catalog/catalog.h"
 #include "server/catalog/members.h"
 #include "server/runtime/clock.h"
@@ -54,7 +55,11 @@ finish_switch(void *arg)
 	char	  **due = (char **) arg;
 
 	if (due[2][0] == 'f')
+	{
 		(void) tk_relay_query("SELECT kafka.relay_discard_rows($1::oid)", TK_ARGS(due[0]));
+		tk_wipe_if_empty("relay_range");
+		tk_wipe_if_empty("relay_key");
+	}
 	return tk_relay_query("UPDATE kafka.relay_table SET is_switching = false, is_supplied = NOT keeps_rows "
 						  "WHERE \"table\" = $1::oid AND doubts = $2::bigint RETURNING true",
 						  TK_ARGS(due[0], due[1])).nrows > 0;

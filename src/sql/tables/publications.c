@@ -199,7 +199,7 @@ tk_where_to_widen(Oid relid)
 {
 	if (!tk_is_unstored(relid) || tk_gets_only_inserts(relid))
 		return tk_where_to_alter(relid);
-	return psprintf(" at the source. On the relay only a stored table can get FULL: %s", tk_format_storing(relid));
+	return psprintf(" at the source, or on the relay once it stores the table: %s", tk_format_storing(relid));
 }
 
 char *

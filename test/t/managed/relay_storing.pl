@@ -67,6 +67,7 @@ like(($relay->psql('older', q(CREATE EXTENSION transactional_kafka VERSION '1.5'
 is(query($relay, q(SELECT kafka.prepare_source_sql('st', 'reader', options => '{"store": false}')
 	= kafka.prepare_source_sql('st', 'reader'))), 't', "the source's script does not depend on it");
 create_relay($relay, 'st', $source, q(include => 'public\..*', options => '{"store": "public.kept"}'));
+like(set_store('"public.kept,public.items"'), qr/ERROR.*matches no table/, 'a slip in the pattern empties no copy');
 like(set_store($_), qr/ERROR.*option "store"/s, "the value $_ is refused")
   foreach '"false"', '"items"', '""', '[]', '"a.("';
 create_pipeline($relay, 'st', options => { include => '.*', topic_partitions => 1, toast => 'fetch',
@@ -178,6 +179,7 @@ set_store('"public.docs"');
 await_stored('docs');
 query($relay, q(CALL kafka.pause('st'); ANALYZE docs));
 set_store('false');
+like(set_store('"public.dogs"'), qr/WARNING.*no table matches/, 'a pattern that stores nothing gets a warning');
 wait_until { query($relay, 'SELECT count(*) FROM kafka.relay_table WHERE is_switching AND switched_at IS NOT NULL') }
 'the switch';
 crash($relay);

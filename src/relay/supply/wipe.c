@@ -1,0 +1,45 @@
+/*
+ * wipe.c
+ *	  Removes deleted keys from the files of the extension's own tables.
+ *
+ * TRUNCATE won't do, because a publication of all tables would send it.
+ */
+#include "postgres.h"
+
+#include "access/multixact.h"
+#include "access/table.h"
+#include "access/xact.h"
+#include "storage/bufmgr.h"
+#include "storage/lmgr.h"
+#include "utils/rel.h"
+#include "utils/snapmgr.h"
+
+#include "relay/supply/wipe.h"
+#include "server/catalog/catalog.h"
+#include "server/catalog/members.h"
+#include "server/catalog/rows.h"
+#include "server/catalog/schema.h"
+#include "server/pg_compat.h"
+
+#include TK_REWRITE_HEADER
+
+void
+tk_wipe_if_empty(const char *table)
+{
+	Oid			relid = tk_own_table(table);
+	Relation	rel = table_open(relid, AccessShareLock);
+	Oid			heap = InvalidOid;
+
+	PushActiveSnapshot(GetTransactionSnapshot());
+	if (RelationGetNumberOfBlocks(rel) > 0 && tk_find_row(table, NULL) == NULL &&
+		ConditionalLockRelationOid(relid, AccessExclusiveLock) && tk_find_row(table, NULL) == NULL)
+		heap = tk_make_new_heap(rel);
+	table_close(rel, NoLock);
+	if (OidIsValid(heap))
+	{
+		tk_swap_heaps(relid, heap, RELPERSISTENCE_PERMANENT);
+		CommandCounterIncrement();
+		tk_hide_own_tables();
+	}
+	PopActiveSnapshot();
+}

@@ -1,0 +1,13 @@
+/*
+ * wipe.h
+ *	  Removes deleted keys from the files of the extension's own tables.
+ */
+#ifndef TK_RELAY_SUPPLY_WIPE_H
+#define TK_RELAY_SUPPLY_WIPE_H
+
+#include "postgres.h"
+
+/* Gives kafka.<table> a new file, unless the table has rows or another process has locked it. */
+extern void tk_wipe_if_empty(const char *table);
+
+#endif							/* TK_RELAY_SUPPLY_WIPE_H */
