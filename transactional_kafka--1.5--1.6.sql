@@ -81,6 +81,7 @@ CREATE TABLE kafka.relay_supply (
 	read_to text[],
 	read_until text[],
 	size integer NOT NULL DEFAULT 256,		-- the rows of the next read
+	small_reads integer NOT NULL DEFAULT 0,		-- so many reads follow before the size may grow
 	row_bytes bigint NOT NULL DEFAULT 65536,
 	rows_done bigint NOT NULL DEFAULT 0,
 	rows_total bigint,				-- the source's estimates
@@ -111,7 +112,8 @@ CREATE INDEX ON kafka.relay_comparison (pipeline_id);
 ALTER TABLE kafka.relay_comparison REPLICA IDENTITY FULL, ENABLE ROW LEVEL SECURITY;
 
 -- ANALYZE must not keep keys in pg_statistic.
-ALTER TABLE kafka.relay_supply ENABLE ROW LEVEL SECURITY, ALTER read_to SET STATISTICS 0, ALTER read_until SET STATISTICS 0;
+ALTER TABLE kafka.relay_supply ENABLE ROW LEVEL SECURITY, ALTER read_to SET STATISTICS 0,
+	ALTER read_until SET STATISTICS 0;
 ALTER TABLE kafka.relay_wanted REPLICA IDENTITY FULL, ENABLE ROW LEVEL SECURITY, ALTER keys SET STATISTICS 0;
 ALTER TABLE kafka.relay_table ADD failure_hint text;	-- counts only while "failure" is set
 
@@ -630,8 +632,9 @@ BEGIN
 	SET read_to = CASE WHEN is_full AND NOT by_keys THEN last END,
 		read_until = CASE WHEN is_full THEN kafka.relay_keep_bounds(outcome || jsonb_build_object('last', last)) END,
 		is_read = NOT by_keys AND NOT is_full,
-		size = CASE WHEN is_full OR factor < 1 THEN least(ceil((outcome ->> 'limit')::integer * factor), 25000)
-			ELSE size END,
+		size = CASE WHEN is_full AND small_reads = 0 OR factor < 1
+			THEN least(ceil((outcome ->> 'limit')::integer * factor), 25000) ELSE size END,
+		small_reads = greatest(small_reads - 1, 0),
 		row_bytes = coalesce((outcome ->> 'bytes')::bigint / nullif(count, 0) + 1, row_bytes),
 		rows_done = rows_done + count
 	WHERE (pipeline_id, "table") = (pipeline, copy) AND concat(s.ctid, s.xmin) = outcome ->> 'version';
@@ -1765,7 +1768,7 @@ REVOKE ALL ON FUNCTION kafka.relay_shape_copy(kafka.relay_table, jsonb, boolean)
 
 CREATE FUNCTION kafka.relay_shrink_supply(failed jsonb) RETURNS void LANGUAGE sql SET search_path = pg_catalog, pg_temp
 AS $$
-	UPDATE kafka.relay_supply SET size = (failed ->> 'limit')::integer / 4 + 1
+	UPDATE kafka.relay_supply SET size = (failed ->> 'limit')::integer / 8 + 1, small_reads = 8
 	WHERE (pipeline_id, "table") = ((failed ->> 'pipeline')::integer, (failed ->> 'copy')::oid)
 $$;
 COMMENT ON FUNCTION kafka.relay_shrink_supply(jsonb) IS 'internal: lets a smaller read follow one that was too large';

@@ -135,8 +135,9 @@ BEGIN
 	SET read_to = CASE WHEN is_full AND NOT by_keys THEN last END,
 		read_until = CASE WHEN is_full THEN kafka.relay_keep_bounds(outcome || jsonb_build_object('last', last)) END,
 		is_read = NOT by_keys AND NOT is_full,
-		size = CASE WHEN is_full OR factor < 1 THEN least(ceil((outcome ->> 'limit')::integer * factor), 25000)
-			ELSE size END,
+		size = CASE WHEN is_full AND small_reads = 0 OR factor < 1
+			THEN least(ceil((outcome ->> 'limit')::integer * factor), 25000) ELSE size END,
+		small_reads = greatest(small_reads - 1, 0),
 		row_bytes = coalesce((outcome ->> 'bytes')::bigint / nullif(count, 0) + 1, row_bytes),
 		rows_done = rows_done + count
 	WHERE (pipeline_id, "table") = (pipeline, copy) AND concat(s.ctid, s.xmin) = outcome ->> 'version';
@@ -156,9 +157,10 @@ END $$;
 COMMENT ON FUNCTION kafka.relay_conclude_supply(jsonb, text[]) IS
 'internal: stores the result of a read for a pipeline';
 
+-- The wide rows may be at the end of the failed read, so the size doesn't grow until the cursor has passed that end.
 CREATE FUNCTION kafka.relay_shrink_supply(failed jsonb) RETURNS void LANGUAGE sql SET search_path = pg_catalog, pg_temp
 AS $$
-	UPDATE kafka.relay_supply SET size = (failed ->> 'limit')::integer / 4 + 1
+	UPDATE kafka.relay_supply SET size = (failed ->> 'limit')::integer / 8 + 1, small_reads = 8
 	WHERE (pipeline_id, "table") = ((failed ->> 'pipeline')::integer, (failed ->> 'copy')::oid)
 $$;
 COMMENT ON FUNCTION kafka.relay_shrink_supply(jsonb) IS 'internal: lets a smaller read follow one that was too large';
