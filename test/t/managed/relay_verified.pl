@@ -91,7 +91,7 @@ UPDATE docs SET doc = repeat(md5(random()::text), 80) WHERE id = :c;
 UPDATE moving SET place = -place WHERE id = :a % 3 + 190;
 SQL
 my $load = IPC::Run::start([ qw(pgbench -n -R 30 -T 3600 -f), $script, $source->connstr('postgres') ], '>&', \my $output);
-foreach my $table (qw(docs moving parts mixed))
+foreach my $table ('docs', is_check_all() ? qw(moving parts mixed) : ())
 {
 	my $planted = damage($table);
 
@@ -115,32 +115,40 @@ amid_pass(q(repair('vy', 'moving', true)), sub {
 });
 is(verification($relay, 'vy', 'moving'), 'equal: 200 matching', 'a row that a pass finds twice or never is no difference');
 
-amid_pass(q(verify('vy', 'moving')), sub {
-	query($source, 'ALTER TABLE moving ADD note text');
-	catch_up($relay);
-});
-is(verification($relay, 'vy', 'moving'), 'equal: 200 matching', 'a migration passes a comparison, which begins again');
+if (is_check_all())
+{
+	amid_pass(q(verify('vy', 'moving')), sub {
+		query($source, 'ALTER TABLE moving ADD note text');
+		catch_up($relay);
+	});
+	is(verification($relay, 'vy', 'moving'), 'equal: 200 matching',
+		'a migration passes a comparison, which begins again');
 
-amid_pass(q(verify('vy', 'moving')), sub {
-	query($source, q(SELECT pg_terminate_backend(pid) FROM pg_stat_activity WHERE query ~ '^COPY'));
-});
-is(verification($relay, 'vy', 'moving'), 'equal: 200 matching', 'a pass outlasts its connection');
+	amid_pass(q(verify('vy', 'moving')), sub {
+		query($source, q(SELECT pg_terminate_backend(pid) FROM pg_stat_activity WHERE query ~ '^COPY'));
+	});
+	is(verification($relay, 'vy', 'moving'), 'equal: 200 matching', 'a pass outlasts its connection');
 
-amid_pass(q(repair('vy', 'moving', true)), sub {
-	query($source, 'ALTER TABLE moving ALTER place TYPE int USING -place');
-	wait_until { query($relay, q(SELECT count(*) FROM kafka.warnings WHERE "table" = 'moving'::regclass)) } 'the warning';
-});
-is(verification($relay, 'vy', 'moving'), 'equal: 200 matching, 199 repaired',
-	'a rewrite that moves all rows behind the cursor costs no key');
+	amid_pass(q(repair('vy', 'moving', true)), sub {
+		query($source, 'ALTER TABLE moving ALTER place TYPE int USING -place');
+		wait_until { query($relay, q(SELECT count(*) FROM kafka.warnings WHERE "table" = 'moving'::regclass)) }
+		'the warning';
+	});
+	is(verification($relay, 'vy', 'moving'), 'equal: 200 matching, 199 repaired',
+		'a rewrite that moves all rows behind the cursor costs no key');
 
-my $switch;
-amid_pass(q(repair('vy', 'moving', true)), sub {
-	$switch = background_sql($relay, q(CALL kafka.alter_relay('vy', options => '{"store": "public.(mixed|moving)"}')));
-	wait_until { query($relay, q(SELECT keeps_rows FROM kafka.relay_table WHERE "table" = 'moving'::regclass)) eq 't' }
-	'the switch';
-});
-is(verification($relay, 'vy', 'moving'), 'equal: 200 matching', '... and neither does a copy that is filled meanwhile');
-$switch->{run}->finish or die $switch->{errors};
+	my $switch;
+	amid_pass(q(repair('vy', 'moving', true)), sub {
+		$switch = background_sql($relay,
+			q(CALL kafka.alter_relay('vy', options => '{"store": "public.(mixed|moving)"}')));
+		wait_until { query($relay, q(SELECT keeps_rows FROM kafka.relay_table
+			WHERE "table" = 'moving'::regclass)) eq 't' }
+		'the switch';
+	});
+	is(verification($relay, 'vy', 'moving'), 'equal: 200 matching',
+		'... and neither does a copy that is filled meanwhile');
+	$switch->{run}->finish or die $switch->{errors};
+}
 query($relay, q(CALL kafka.alter_relay('vy', options => '{"store": false}')));
 
 # A commit that waits for a standby is in the topic, and no query at the source sees it.
