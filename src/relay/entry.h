@@ -74,6 +74,7 @@ typedef struct TkRelayState
 	/* What the supervisor knows */
 	TkRelayTrouble trouble;
 	int64		answered_us;	/* when the source has last answered a heartbeat, by tk_now_us() */
+	TimestampTz sender_worked_at;	/* when a heartbeat has last found the walsender at work */
 	bool		has_contact;	/* the next three fields are known */
 	int64		clock_offset;	/* the source's clock minus ours */
 	int64		retained_wal;	/* -1: none */

@@ -52,7 +52,9 @@
 	"pg_current_wal_lsn(), s.wal_status <> 'lost' AND to_jsonb(s) ->> 'invalidation_reason' IS NULL, s.active_pid, " \
 	"coalesce(pg_current_wal_lsn() - s.restart_lsn, -1), coalesce(s.safe_wal_size, -1), " TK_HAS_PUBLICATIONS ", " \
 	"current_setting('synchronous_standby_names') ~ '[*]', t.present = 2, t.disabled, " \
-	"current_setting('event_triggers', true) = 'off', standby.* " \
+	"current_setting('event_triggers', true) = 'off', standby.*, " \
+	"EXISTS (SELECT FROM pg_stat_get_activity(coalesce(s.active_pid, 0)) WHERE backend_start IS NOT NULL " \
+	"AND coalesce(wait_event_type, '') NOT IN ('Client', 'Activity')) " \
 	"FROM (SELECT count(*), min(evtname) FILTER (WHERE evtenabled <> 'A') FROM pg_event_trigger " \
 	"WHERE evtname IN ('kafka_relay_NAME_ddl', 'kafka_relay_NAME_sql')) t (present, disabled) " \
 	"LEFT JOIN pg_replication_slots s ON s.slot_name = 'kafka_relay_NAME' AND s.database = current_database() " \
@@ -62,7 +64,7 @@
 enum
 {
 	NUMBER, CLOCK, POSITION, HAS_SLOT, SLOT_USER, RETAINED_WAL, WAL_UNTIL_LOST, HAS_PUBLICATIONS, MAY_BE_SYNC,
-	HAS_TRIGGERS, DISABLED_TRIGGER, ARE_TRIGGERS_OFF, AWAITED_STANDBY, IS_STANDBY_ACTIVE
+	HAS_TRIGGERS, DISABLED_TRIGGER, ARE_TRIGGERS_OFF, AWAITED_STANDBY, IS_STANDBY_ACTIVE, SENDER_WORKS
 };
 
 TkSource   *tk_control = NULL;
@@ -329,6 +331,8 @@ tk_send_heartbeat(void)
 
 	entry = tk_lock_relay_entry();
 	entry->state.answered_us = tk_now_us();
+	if (tk_bool_at(answer, 0, SENDER_WORKS))
+		entry->state.sender_worked_at = asked_at;
 	entry->state.has_contact = true;
 	entry->state.clock_offset = offset;
 	entry->state.retained_wal = tk_int_at(answer, 0, RETAINED_WAL);

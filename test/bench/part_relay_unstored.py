@@ -162,6 +162,8 @@ def add_goals(results: Results, rounds: list[dict[str, Run]], small: str, large:
                      median_ratio(rounds, (small, "rate"), (peer, "rate")), 2)
     results.at_most(f"verify() / the snapshot, {large}",
                     median_ratio(rounds, (large, "verify_s"), (large, "seconds")), 2)
+    results.at_most(f"delay after a rewrite / pg_recvlogical's, {large}",
+                    median_ratio(rounds, (large, "rewrite_s"), (large, "decoding_s")), 1.1)
     for key, what, most in ("verify_s", "verify()'s time", 12), ("private_mb", "memory for a transaction", 1.1):
         results.at_most(f"{what} for 10 times the rows", median_ratio(rounds, (large, key), (small, key)), most)
 

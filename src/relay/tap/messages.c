@@ -252,6 +252,8 @@ tk_receive_message(WalReceiverConn *conn, char **buffer, pgsocket *socket)
 	check_last_change();
 	note_truncations();
 	message = held.len > 0 ? held : tk_read_stream(conn, socket);
+	if (message.len == 0)
+		tk_bear_silence();
 	applying = pass_message(message);
 	MemoryContextSwitchTo(caller);
 	MemoryContextReset(context);

@@ -30,17 +30,37 @@
 #define MOST_DOUBLINGS 8
 
 static int	timeout_ms;
+static int	doublings;
 
 static void
-set_receiver_timeout(int ms)
+set_receiver_timeout(int64 extra_ms)
 {
-	SetConfigOption("wal_receiver_timeout", psprintf("%d", ms), PGC_SIGHUP, PGC_S_OVERRIDE);
+	static int	pinned_ms = 0;
+	int			ms = (int) Min(((int64) timeout_ms << doublings) + extra_ms, PG_INT32_MAX);
+
+	if (ms != pinned_ms)
+		SetConfigOption("wal_receiver_timeout", psprintf("%d", ms), PGC_SIGHUP, PGC_S_OVERRIDE);
+	pinned_ms = ms;
 }
 
 /*
- * Before version 16 a walsender is silent while it decodes the rewrite of a table, however long that takes.  So the
- * timeout doubles with each stream that has ended without a commit.
+ * Before version 16 a walsender is silent while it decodes the rewrite of a table, however long that takes, and a new
+ * walsender would begin again.  So the timeout counts from when the supervisor has last seen the walsender at work.
  */
+void
+tk_bear_silence(void)
+{
+	TkRelayEntry *entry = tk_lock_relay_entry();
+	TimestampTz worked_at;
+
+	if (entry == NULL)
+		return;
+	worked_at = entry->state.sender_worked_at;
+	tk_unlock_relay_entry();
+	set_receiver_timeout(Max(worked_at - MyLogicalRepWorker->last_recv_time, 0) / 1000);
+}
+
+/* The supervisor may not see the walsender, so the timeout doubles with each stream that has ended without a commit. */
 static void
 begin_patience(void)
 {
@@ -49,13 +69,15 @@ begin_patience(void)
 	(void) tk_read_relay_state(&state);
 	timeout_ms = wal_receiver_timeout == 0 ? USUAL_TIMEOUT_MS :
 		Min(Max(wal_receiver_timeout, LEAST_TIMEOUT_MS), MOST_TIMEOUT_MS);
-	set_receiver_timeout(timeout_ms << Min(state.error.cut_streams, MOST_DOUBLINGS));
+	doublings = Min(state.error.cut_streams, MOST_DOUBLINGS);
+	set_receiver_timeout(0);
 }
 
 void
 tk_end_patience(void)
 {
-	set_receiver_timeout(timeout_ms);
+	doublings = 0;
+	set_receiver_timeout(0);
 }
 
 /* PostgreSQL would wait for ever for a host that accepts the connection and doesn't answer. */

@@ -18,4 +18,7 @@ extern bool tk_start_stream(WalReceiverConn *conn, const WalRcvStreamOptions *op
 /* The stream has brought a whole transaction, so the worker needs no more patience than usual. */
 extern void tk_end_patience(void);
 
+/* The stream has no message.  Keeps the worker from timing out while its walsender works. */
+extern void tk_bear_silence(void);
+
 #endif							/* TK_RELAY_TAP_START_H */

@@ -73,6 +73,25 @@ wait_until { query($relay, q(SELECT 1 FROM pg_stat_subscription WHERE now() - la
 'a longer silence';
 kill 'CONT', $walsender;
 ok((wait_until { logged($source, qr/\(reply requested\)/, $log) } 'the request'), '... and is soon asked for a reply');
+
+# The walsender looks up the name of a transaction's origin, so this lock keeps it silent amid its work.
+if (is_check_all())
+{
+	my ($writer, $locker) = map { open_session($source) } 1 .. 2;
+
+	query($relay, q(ALTER SYSTEM SET wal_receiver_timeout = '15s'));
+	$relay->restart;
+	catch_up($relay);
+	$walsender = find_walsender();
+	$writer->("SELECT pg_replication_origin_$_('elsewhere')") foreach qw(create session_setup);
+	$locker->('BEGIN; LOCK pg_replication_origin');
+	$writer->('INSERT INTO slow VALUES (-1)');
+	wait_until { query($relay, q(SELECT 1 FROM pg_stat_subscription WHERE now() - last_msg_receipt_time > '20s')) }
+	'a silence beyond the timeout';
+	$locker->('COMMIT');
+	catch_up($relay);
+	is(find_walsender(), $walsender, 'the relay waits for a walsender that works');
+}
 query($relay, 'ALTER SYSTEM RESET wal_receiver_timeout');
 $relay->restart;
 catch_up($relay);
