@@ -118,6 +118,7 @@ typedef struct TkPipelineOptions
 	TkRenames	renames;		/* likewise */
 	TkUndeliverable undeliverable;
 	TkUndeliverable oversize;	/* the name of "undeliverable" in version 1.0; if both are set, it has no effect */
+	bool		cut_large_values;	/* a record that is too large gets placeholders for its largest values */
 	int			standby_confirms;	/* only WAL that so many standbys have flushed is sent */
 	bool		snapshot;		/* existing rows are copied */
 	bool		snapshot_metadata;	/* a record tells of each snapshot's end */
