@@ -47,6 +47,7 @@ typedef enum TkRemedy
 	X(VALUE_NULLED, "value_nulled", TK_REMEDY_RESYNC) \
 	X(INVALID_BYTES, "invalid_bytes", TK_REMEDY_RESYNC) \
 	X(VALUE_MISSING, "value_missing", TK_REMEDY_RESYNC) \
+	X(OLD_VALUE_CUT, "old_value_cut", TK_REMEDY_DISMISS) \
 	X(NOT_SENT, "not_sent", TK_REMEDY_DEFINITION) \
 	X(CHILDREN_NOT_SENT, "children_not_sent", TK_REMEDY_DEFINITION) \
 	X(CHILD_IDENTITY, "child_identity", TK_REMEDY_DEFINITION) \
