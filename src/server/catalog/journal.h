@@ -48,6 +48,7 @@ typedef enum TkNoteKind
 	TK_NOTE_RELABELLED,			/* a label is renamed; relid is the enum */
 	TK_NOTE_CLEAR_COPY,			/* a table gets a copy of a masked column */
 	TK_NOTE_FIRST_MASKS,		/* its names change under the rules of the pipeline "other" */
+	TK_NOTE_SENT_COLUMNS,		/* its columns may come to be sent otherwise there */
 	TK_NOTE_WARNING,			/* a table has got a warning, of which the client has not heard */
 	TK_NOTE_SPARED,				/* it has left the pipeline "other", and has kept a warning for now */
 	TK_NOTE_PRODUCTION,			/* produce() was called for it; relid is that of kafka.pipeline */

@@ -41,6 +41,8 @@ typedef enum TkRemedy
 	X(LABEL_RENAMED, "label_renamed", TK_REMEDY_RESYNC) \
 	X(UNMASKED_COPY, "unmasked_copy", TK_REMEDY_DISMISS) \
 	X(KEPT_HIDDEN, "kept_hidden", TK_REMEDY_DISMISS) \
+	X(RULE_LOST, "rule_lost", TK_REMEDY_DISMISS) \
+	X(SENT_OTHERWISE, "sent_otherwise", TK_REMEDY_DISMISS) \
 	X(TOPIC_SHARED, "topic_shared", TK_REMEDY_DISMISS) \
 	X(TOPIC_EXPIRES, "topic_expires", TK_REMEDY_DISMISS) \
 	X(METADATA_LOST, "metadata_lost", TK_REMEDY_DISMISS) \

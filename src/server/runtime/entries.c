@@ -172,6 +172,14 @@ tk_publish_gone(const TkEntryCopy *copy)
 }
 
 void
+tk_publish_left_out(TkPipelineEntry *entry, const TkBlockage *text)
+{
+	LWLockAcquire(tk_shared->lock, LW_EXCLUSIVE);
+	entry->left_out = *text;
+	LWLockRelease(tk_shared->lock);
+}
+
+void
 tk_publish_verified(TkPipelineEntry *entry, int64 differences, TimestampTz verified_at)
 {
 	LWLockAcquire(tk_shared->lock, LW_EXCLUSIVE);

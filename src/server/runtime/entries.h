@@ -69,6 +69,7 @@ extern void tk_reset_entry_stats(const TkEntryCopy *copy);
 
 /* Publishes that the pipeline was dropped. */
 extern void tk_publish_gone(const TkEntryCopy *copy);
+extern void tk_publish_left_out(TkPipelineEntry *entry, const TkBlockage *text);
 extern void tk_publish_verified(TkPipelineEntry *entry, int64 differences, TimestampTz verified_at);
 
 /* Asks the workers of a database to end and start again. */

@@ -206,6 +206,7 @@ typedef struct TkPipelineEntry
 	TkFailure	failure;
 	TkOpenTransaction oldest_open;	/* the slot can't pass its first record */
 	TkBlockage	blockage;
+	TkBlockage	left_out;		/* names the tables whose changes are left out; see catalog/scout.c */
 	TkCaution	caution;
 	TkRefusal	refusal;
 	char		redrive_off[TK_HINT_MAX];	/* why the coordinator can't be asked; "" = it can */
