@@ -294,12 +294,15 @@ read_column_rules(const OptionSpec *specs, const JsonbValue *value, List **rules
 	for (uint32 i = 0; is_array(value) && i < JsonContainerSize(value->val.binary.data); i++)
 	{
 		const JsonbValue *element = getIthJsonbValueFromContainer(value->val.binary.data, i);
+		JsonbValue	mask = {.type = jbvNull};
 		TkColumnRule *rule = palloc0(sizeof(TkColumnRule));
 
 		if (is_object(element))
 			tk_refuse_misreadings(tk_read_options(specs, element->val.binary.data, rule,
 												  psprintf("column rule %u of %s", i + 1, what)));
-		if (rule->pattern == NULL || rule->given_mask == NULL)
+		if (rule->pattern != NULL)
+			(void) getKeyJsonValueFromContainer(element->val.binary.data, "mask", strlen("mask"), &mask);
+		if (mask.type == jbvNull)
 			return false;
 		*rules = lappend(*rules, rule);
 	}
@@ -490,7 +493,6 @@ read_value(const OptionSpec *spec, const JsonbValue *value, char *target, const 
 				"an array of rules that each have a pattern and a mask, such as "
 				"[{\"pattern\": \".*[.]email\", \"mask\": \"omit\"}]";
 		case OPTION_RULE_MASK:
-			*(Jsonb **) second = JsonbValueToJsonb(unconstify(JsonbValue *, value));
 			return read_rule_mask(value, field, what, misreadings) ? NULL :
 				"\"none\", \"hash\", \"omit\", {\"truncate\": 3} or {\"replace\": \"...\"}";
 		case OPTION_OBJECT:

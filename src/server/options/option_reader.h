@@ -33,7 +33,7 @@ typedef enum OptionKind
 	OPTION_WARNINGS,			/* uint64, bits */
 	OPTION_MASKS,				/* List of TkMask */
 	OPTION_COLUMN_RULES,		/* List of TkColumnRule */
-	OPTION_RULE_MASK,			/* TkMask *, or NULL for "none"; the second field is the value as Jsonb */
+	OPTION_RULE_MASK,			/* TkMask *, or NULL for "none" */
 	OPTION_OBJECT,				/* no field: its members have theirs in the same struct */
 	OPTION_OUTBOX,				/* TkOutboxOptions * */
 	OPTION_OUTBOX_PARTS			/* List of TkOutboxPart */

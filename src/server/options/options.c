@@ -43,7 +43,7 @@ static const OptionSpec source_specs[] = {
 
 static const OptionSpec rule_specs[] = {
 	{"pattern", OPTION_STRING, FIELD(TkColumnRule, pattern)},
-	{"mask", OPTION_RULE_MASK, FIELD(TkColumnRule, mask),.second_offset = offsetof(TkColumnRule, given_mask)},
+	{"mask", OPTION_RULE_MASK, FIELD(TkColumnRule, mask)},
 	{0}
 };
 

@@ -27,7 +27,6 @@ typedef struct TkColumnRule
 {
 	char	   *pattern;
 	const TkMask *mask;			/* NULL: "none".  Its text is in UTF-8, and it has no column. */
-	Jsonb	   *given_mask;		/* the same as JSON */
 } TkColumnRule;
 
 /* Returns one expression that matches what any of these (char *) does. */

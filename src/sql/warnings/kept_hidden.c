@@ -311,7 +311,7 @@ tk_tighten_kept_masks(const TkDefinition *before, const TkDefinition *d)
 
 			if (rule != NULL && (former == NULL || !tk_masks_alike(former->mask, rule->mask)))
 				tk_add_masks(d, lfirst_oid(table), tk_no_options(),
-							 tk_set_option(tk_no_options(), lfirst(lc), rule->given_mask));
+							 tk_set_option(tk_no_options(), lfirst(lc), tk_format_mask(rule->mask)));
 		}
 	}
 }
