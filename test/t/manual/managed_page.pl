@@ -1,5 +1,5 @@
-# Runs the statements of doc/managed.md in their order, with TLS and the password in a file, and checks what the page
-# says of them.
+# Runs the statements of doc/managed.md and doc/relay.md, with TLS and the password in a file, and checks what the pages
+# say of them.
 use strict;
 use warnings;
 
@@ -33,7 +33,7 @@ sub read_examples
 }
 
 sub run_shell { return system_or_bail('bash', '-e', '-o', 'pipefail', '-c', 'cd ' . $relay->basedir . "\n$_[0]"); }
-sub run_example { return query($relay, (read_examples('managed', $_[0]))[0]); }
+sub run_example { return query($relay, (read_examples($_[1] // 'relay', $_[0]))[0]); }
 sub at_source { return query($source, $_[0], database => 'shop'); }
 
 sub run_script { return at_source(query($relay, "SELECT kafka.$_[0]")); }
@@ -65,7 +65,7 @@ sub list_operations
 	return join '', map { / (\w) / } list_changes("paged.$table");
 }
 
-my ($line) = read_section('managed', 'Keep the password secret') =~ /^    db\.example:5432(:.*)/m;
+my ($line) = read_section('relay', 'Keep the password secret') =~ /^    db\.example:5432(:.*)/m;
 append_to_file($passfile, "localhost:$port$line\n");
 make_certificate($_, "/CN=$_") foreach qw(ca stranger);
 make_certificate('server', '/CN=localhost', '-CA', "$keys/ca.crt", '-CAkey', "$keys/ca.key");
@@ -93,9 +93,11 @@ INSERT INTO names VALUES ('Ada');
 INSERT INTO billing.invoices VALUES (1);
 SQL
 
-my ($role, $install, $prepare, $create, $wait) = read_examples('managed', 'Create a relay');
+my ($trial) = read_examples('managed', 'Send a first record');
+my ($role, $prepare, $create) = read_examples('managed', 'Create a relay');
+my (undef, $wait) = read_examples('relay', 'Watch a relay');
 at_source($role);
-query($relay, $install);
+query($relay, $trial =~ s/^CALL .*//msr);
 run_shell($prepare);
 like(try_sql($relay, $create =~ s/ca\.crt/stranger.crt/r), qr/certificate verify failed/, 'another CA is refused');
 like(try_sql($relay, $create =~ s/\@localhost/\@db.invalid/r), qr/does not match host name/, '... and another name');
@@ -106,7 +108,7 @@ is_deeply(fold_topic('paged.public.orders'), [ '{"id":1,"total":10}', '{"id":2,"
 like(run_example('Watch a relay'), qr/^paged\|running\|\|\|[\d.e-]+\|\d+\z/, 'the views show a relay that is well');
 like(query($relay, read_examples('runbook', 'A relay is behind')), qr/^running\|/, "... and so does the runbook's query");
 
-my @named = read_section('managed', 'What the relay creates there') =~ /`kafka_relay_shop(\w*)`/g;
+my @named = read_section('reference', "Objects at a relay's source") =~ /`kafka_relay_shop(\w*)`/g;
 is_deeply([ grep { !/[1-7]$/ } split /\n/, at_source(<<'SQL') ], [ sort map { "kafka_relay_paged$_" } @named ], 'the objects at the source');
 SELECT name FROM (
 	SELECT slot_name FROM pg_replication_slots UNION ALL SELECT nspname FROM pg_namespace UNION ALL
@@ -114,8 +116,8 @@ SELECT name FROM (
 WHERE name ~ 'relay' ORDER BY 1
 SQL
 
-my ($restore, $structure) = read_examples('managed', 'Restore a dump as an ordinary role');
-my ($clean) = read_examples('managed', 'Clean a clone');
+my ($restore, $structure) = read_examples('relay', 'Restore a dump as an ordinary role');
+my ($clean) = read_examples('relay', 'Clean a clone');
 local @ENV{qw(SOURCE STAGING CLONE)} = map { $source->connstr($_) . ' user=app' } qw(shop staging whole);
 run_shell($restore);
 is(query($source, 'SELECT count(*) FROM orders', database => 'staging'), '2', 'an ordinary role restores a dump');
@@ -126,7 +128,7 @@ run_shell('! pg_restore --no-owner --no-acl -d "$CLONE" shop.dump');
 isnt(query($source, 'SELECT count(*) FROM pg_publication', database => 'whole'), '0', 'a whole dump has publications');
 run_shell($clean);
 is(migrate_clone('whole'), '', '... which the ordinary role removes');
-query($source, read_section('managed', 'Use the source as a template') =~ /^```sql\n(.*?)^```/ms);
+query($source, read_section('relay', 'Use the source as a template') =~ /^```sql\n(.*?)^```/ms);
 {
 	local $ENV{CLONE} = $source->connstr('clone');
 	run_shell($clean);
@@ -145,9 +147,13 @@ is(query($relay, 'SELECT "table", kind FROM kafka.warnings'), 'names|truncated',
 
 run_example('Change the password or the patterns');
 run_script(q[prepare_source_sql('paged', include => '(public|billing)\..*', exclude => '.*_log')]);
-query($relay, (read_examples('managed', 'Change the password or the patterns'))[1]);
+query($relay, (read_examples('relay', 'Change the password or the patterns'))[1]);
 is(list_operations('billing.invoices'), 'r', 'new patterns add a table');
 is(query($relay, q(SELECT to_regclass('access_log'))), '', '... and drop a copy');
+
+query($relay, q(CALL kafka.alter_relay('paged', options => '{"store": true}')));
+wait_until { query($relay, 'SELECT count(*) FROM orders') eq '2' } 'the rows to be stored';
+my $sent = list_operations('public.orders');
 
 # The steps for a provider that upgrades only without slots and event triggers
 query($relay, 'ALTER SUBSCRIPTION kafka_relay_paged DISABLE');
@@ -155,15 +161,15 @@ wait_until { at_source('SELECT count(*) FROM pg_replication_slots WHERE active')
 at_source(q(SELECT pg_drop_replication_slot('kafka_relay_paged')));
 at_source("DROP EVENT TRIGGER kafka_relay_paged_$_") foreach qw(ddl sql);
 run_script(q[prepare_source_sql('paged')]);
-run_example('The slot is lost');
+run_example('The slot is lost', 'runbook');
 at_source('ALTER TABLE orders ADD note text; DELETE FROM orders WHERE id = 1');
-like(list_operations('public.orders'), qr/^r[rc]d$/, 'after resync_relay() the stream goes on, and repeats nothing');
+is(list_operations('public.orders'), "${sent}d", 'after resync_relay() the stream goes on, and repeats nothing');
 relay_becomes($relay, qr/^running\|/, '... with its event triggers');
 
 run_example('Send tables without storing them');
 wait_until { query($relay, 'SELECT count(*) FROM orders') eq '0' } 'the copy to be emptied';
 at_source('UPDATE orders SET total = total');
-like(list_operations('public.orders'), qr/^r[rc]du$/, 'a table that is no longer stored goes on');
+is(list_operations('public.orders'), "${sent}du", 'a table that is no longer stored goes on');
 
 run_example('Remove a relay');
 run_script(q[clean_source_sql('paged')]);
@@ -171,7 +177,6 @@ is(at_source(q(SELECT count(*), to_regnamespace('kafka_relay_paged') FROM pg_rep
 
 query($source, q(CREATE ROLE manager SUPERUSER LOGIN PASSWORD 'secret'));
 append_to_file($passfile, "localhost:$port:shop:manager:secret\n");
-my ($trial) = read_examples('managed', 'Send a first record');
 my $administrator = $url =~ s/relay\@/manager\@/r;
 $trial = $trial =~ s/'paged'/'tried'/gr =~ s{postgresql://admin\@db\.example/shop\?}{$administrator&}r;
 query($relay, 'CREATE DATABASE trial');
