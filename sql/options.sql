@@ -107,6 +107,7 @@ SELECT options FROM kafka.pipelines;
 
 -- An option is checked together with the stored ones: 950 s would be too long with the default transaction_timeout.
 BEGIN;
+SET LOCAL client_min_messages = error;	-- the broker's limit gives a warning only if the broker answers in time
 SELECT kafka.alter_pipeline('regress_opt', '{"transaction_timeout": "1000s"}');
 SELECT kafka.alter_pipeline('regress_opt', '{"checkpoint_interval": "950s"}');
 SELECT options->>'checkpoint_interval' AS interval, options->>'transaction_timeout' AS timeout FROM kafka.pipelines;

@@ -674,6 +674,7 @@ tk_survey_replicas(TkRpc *rpc, TkTopicSurvey *topics, int n, const TkKafkaWait *
 		int			index = tk_find_listed_topic(&names, topics[i].topic, strlen(topics[i].topic));
 		int			replicas = m.topics[index].replicas;
 
+		topics[i].partitions = m.topics[index].partitions;
 		if (replicas > 0 && (topics[i].replicas == 0 || replicas < topics[i].replicas))
 			topics[i].replicas = replicas;
 	}
@@ -721,6 +722,7 @@ read_creations(TkAnswer *answer, void *asked)
 		TkTopicSurvey *topic = find_topic(asked, name, len);
 		int			code;
 		const char *why;
+		int			partitions = -1;
 		int			replicas = -1;
 		int			min_insync = 0;
 
@@ -730,7 +732,7 @@ read_creations(TkAnswer *answer, void *asked)
 		why = tk_get_string(answer, &len);
 		if (answer->dialect.version >= 5)
 		{
-			(void) tk_get_i32(answer);	/* partitions */
+			partitions = tk_get_i32(answer);
 			replicas = tk_get_i16(answer);	/* -1 without the ACL DescribeConfigs */
 			min_insync = read_new_configs(answer);
 		}
@@ -742,13 +744,19 @@ read_creations(TkAnswer *answer, void *asked)
 		if (code == 0 && replicas > 0)
 			topic->replicas = replicas;
 		if (code == 0)
+		{
+			topic->partitions = partitions > 0 ? partitions : topic->spec.partitions;
 			topic->min_insync = min_insync;
+		}
 		topic->may_create = !is_denied(code);
 		topic->refusal[0] = '\0';
 		topic->refusal_code = 0;
 		if (code == 0 || is_denied(code) || code == RD_KAFKA_RESP_ERR_TOPIC_ALREADY_EXISTS)
 			continue;
 		topic->refusal_code = code;
+		topic->refused = code == RD_KAFKA_RESP_ERR_INVALID_REPLICATION_FACTOR ? "topic_replication_factor" :
+			code == RD_KAFKA_RESP_ERR_INVALID_PARTITIONS ? "topic_partitions" :
+			code == RD_KAFKA_RESP_ERR_INVALID_CONFIG ? "topic_config" : NULL;
 		if (why != NULL && len > 0)
 			tk_printable(topic->refusal, sizeof(topic->refusal), why, len);
 		else

@@ -90,8 +90,10 @@ typedef struct TkTopicSurvey
 	size_t		max_batch;		/* its max.message.bytes; 0 = not known */
 	char		refusal[256];	/* why it can't be created, if that isn't a permission; "" = it can */
 	int			refusal_code;
+	const char *refused;		/* with a refusal: the pipeline's option that has caused it, or NULL */
 	int			replicas;		/* the fewest that a partition has, or would have; 0 = not known */
 	int			min_insync;		/* its min.insync.replicas, likewise */
+	int			partitions;		/* that it has or would have; 0 or less = not known */
 } TkTopicSurvey;
 
 /* Each of these fills some fields of all topics: exists and may_write, may_create and refusal, ... */

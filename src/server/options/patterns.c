@@ -54,16 +54,50 @@ tk_has_back_reference(const char *pattern)
 	return false;
 }
 
+/* Returns the regular expression for a list with a shell's wildcards, such as "*.email, *.phone", as JSON spells it. */
+static char *
+translate_wildcards(const char *pattern)
+{
+	StringInfo	result = makeStringInfo();
+
+	for (const char *c = pattern; *c != '\0'; c++)
+	{
+		const char *last = c > pattern ? c - 1 : "|";
+
+		if (*c == '*' && strchr(".)]", *last) == NULL)
+			appendStringInfoString(result, ".*");
+		else if (*c == '.' && *last != '[' && c[1] != '*')
+			appendStringInfoString(result, "[.]");
+		else if (*c == '\\')
+			appendStringInfoString(result, c[1] == '.' ? "" : "\\\\");
+		else if (*c == ',' || *c == ';')
+			appendStringInfoChar(result, '|');
+		else if (strchr(" \t\r\n\"", *c) == NULL)
+			appendStringInfoChar(result, *c);
+	}
+	return result->data;
+}
+
+typedef struct PatternPlace
+{
+	const char *description;
+	const char *pattern;
+} PatternPlace;
+
 static void
 describe_pattern(void *arg)
 {
-	errcontext("%s", *(const char **) arg);
+	const PatternPlace *place = (const PatternPlace *) arg;
+
+	errcontext("%s", place->description);
+	if (place->pattern[0] == '*' || strstr(place->pattern, "|*") != NULL || strstr(place->pattern, "(*") != NULL)
+		errhint("Perhaps you meant \"%s\".", translate_wildcards(place->pattern));
 }
 
 void
 tk_check_patterns(const List *patterns, const char *option, const char *what)
 {
-	const char *place = NULL;
+	PatternPlace place = {"", ""};
 	ErrorContextCallback callback = {error_context_stack, describe_pattern, (void *) &place};
 	char		nothing[] = "";
 	const ListCell *lc;
@@ -75,7 +109,8 @@ tk_check_patterns(const List *patterns, const char *option, const char *what)
 	{
 		char	   *pattern = (char *) lfirst(lc);
 
-		place = psprintf("pattern \"%s\" in option \"%s\" of %s", pattern, option, what);
+		place.pattern = pattern;
+		place.description = psprintf("pattern \"%s\" in option \"%s\" of %s", pattern, option, what);
 
 		/* In the joined expression its number would mean a group of another pattern. */
 		if (tk_has_back_reference(pattern))
@@ -87,7 +122,7 @@ tk_check_patterns(const List *patterns, const char *option, const char *what)
 		(void) execute(cstring_to_text(pattern), nothing);
 		(void) execute(tk_join_patterns(list_make1(pattern)), nothing);
 	}
-	place = psprintf("option \"%s\" of %s", option, what);
+	place.description = psprintf("option \"%s\" of %s", option, what);
 	(void) execute(tk_join_patterns(patterns), nothing);
 	error_context_stack = callback.previous;
 }

@@ -193,9 +193,8 @@ advise_on_hosts(const TkPlannedPipeline *pipeline)
 								tk_propose_option(pipeline, InvalidOid, "hosts", psprintf("[%s]", quoted.data))));
 }
 
-/* Returns the first column of a statement's rows, as a List of char *. */
-static List *
-fetch_names(TkStatement *statement)
+List *
+tk_fetch_names(TkStatement *statement)
 {
 	List	   *names = NIL;
 	Privileged	saved;
@@ -227,9 +226,9 @@ advise_on_standbys(const TkPlannedPipeline *pipeline)
 		"pg_catalog.regexp_split_to_array(pg_catalog.current_setting('synchronized_standby_slots', true), '[ ,\"]+')"
 		")) IS NOT TRUE ORDER BY 1", 0, {0}, NULL
 	};
-	List	   *all = fetch_names(&select_all);
-	List	   *slotless = fetch_names(&select_slotless);
-	List	   *asynchronous = fetch_names(&select_asynchronous);
+	List	   *all = tk_fetch_names(&select_all);
+	List	   *slotless = tk_fetch_names(&select_slotless);
+	List	   *asynchronous = tk_fetch_names(&select_asynchronous);
 	int			confirms = pipeline->options->standby_confirms;
 	List	   *advice;
 
@@ -273,7 +272,7 @@ advise_on_subscribers(const char *own_publication)
 		"SELECT p.pubname FROM pg_catalog.pg_publication p WHERE p.puballtables "
 		"AND NOT EXISTS (SELECT FROM pg_catalog.pg_publication_rel r WHERE r.prpubid = p.oid) ORDER BY 1", 0, {0}, NULL
 	};
-	List	   *publications = fetch_names(&statement);
+	List	   *publications = tk_fetch_names(&statement);
 	ListCell   *lc;
 
 	foreach(lc, publications)

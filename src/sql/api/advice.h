@@ -32,6 +32,9 @@ extern const char *tk_propose_option(const TkPlannedPipeline *pipeline, Oid tabl
 /* Returns a hint that changes a setting of the server, by ALTER SYSTEM if that works here.  Needs SPI. */
 extern const char *tk_propose_setting(const char *setting, const char *value, bool needs_restart);
 
+/* Returns the first column of a statement's rows, as a List of char *.  Needs SPI. */
+extern List *tk_fetch_names(TkStatement *statement);
+
 /* Joins the first few of these names (char *), and says how many more there are. */
 extern char *tk_join_first_names(const List *names);
 

@@ -31,3 +31,20 @@ tk_report_error(TkCheckReport *report, const char *item, const ErrorData *error)
 						 error->hint);
 	return false;
 }
+
+void
+tk_warn_of_rows(const TkCheckReport *report, const char *kind, const char *name)
+{
+	ListCell   *lc;
+
+	foreach(lc, report->rows)
+	{
+		const TkReportRow *row = (const TkReportRow *) lfirst(lc);
+
+		if (row->hint != NULL)
+			ereport(WARNING,
+					(errcode(ERRCODE_INVALID_PARAMETER_VALUE),
+					 errmsg("%s \"%s\", %s: %s", kind, name, row->item, row->found),
+					 errhint("%s", row->hint)));
+	}
+}

@@ -34,4 +34,7 @@ extern TkReportRow *tk_report_row(TkCheckReport *report, const char *item, const
 /* Adds the row "missing" for an error.  Returns true if there is none, because the error is NULL. */
 extern bool tk_report_error(TkCheckReport *report, const char *item, const ErrorData *error);
 
+/* For a call: raises a WARNING for each row that has a hint.  kind: "pipeline" or "relay". */
+extern void tk_warn_of_rows(const TkCheckReport *report, const char *kind, const char *name);
+
 #endif							/* TK_CHECK_REPORT_H */

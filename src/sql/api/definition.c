@@ -44,6 +44,7 @@
 #include "sql/api/deferred.h"
 #include "sql/api/development.h"
 #include "sql/api/functions.h"
+#include "sql/api/idle_options.h"
 #include "sql/api/literal.h"
 #include "sql/api/restored.h"
 #include "sql/auto_join/concurrent.h"
@@ -587,12 +588,13 @@ create_pipeline(FunctionCallInfo fcinfo)
 	TkDefinition *d;
 	MemoryContext context = CurrentMemoryContext;
 	Oid			owner = GetUserId();
+	TkDefinition planned = {.owner = owner};
 
-	name = tk_required_name(fcinfo, 0, "pipeline");
-	server_name = tk_required_name(fcinfo, 1, "server");
+	name = planned.name = tk_required_name(fcinfo, 0, "pipeline");
+	server_name = planned.server_name = tk_required_name(fcinfo, 1, "server");
 	tk_check_pipeline_name(name);
 	tk_check_may_have_slot();
-	server = tk_check_kafka_server(server_name);
+	server = planned.server = tk_check_kafka_server(server_name);
 	tk_check_repeated_names(fcinfo, 4);
 	raw_options = PG_ARGISNULL(4) ? tk_no_options() : PG_GETARG_JSONB_P(4);
 	choices = tk_take_table_choices(&raw_options, name);
@@ -614,6 +616,7 @@ create_pipeline(FunctionCallInfo fcinfo)
 	tk_check_patterns_have_tables(options, publication != NULL || !PG_ARGISNULL(2), name);
 	if (!PG_ARGISNULL(2))
 		tables = tk_list_given_tables(name, PG_GETARG_ARRAYTYPE_P(2));
+	tk_warn_of_refused_options(&planned, raw_options);
 	lock_given_tables(name, tables);
 
 	tk_begin_privileged(&saved);
@@ -623,6 +626,7 @@ create_pipeline(FunctionCallInfo fcinfo)
 		tk_note_redefinition(NULL, d);
 	if (publication != NULL)
 		warn_of_publication(d);
+	tk_warn_of_unmatched_options(d, raw_options);
 	tell_of_other_pipeline(d);
 	if (!tk_is_developing())
 		tk_warn_of_shared_topics(d, NIL);
@@ -930,6 +934,7 @@ tk_alter_pipeline(PG_FUNCTION_ARGS)
 	/* Check the names in the change itself, because null for an unknown option is a mistake too. */
 	tk_check_pipeline_options(change, what);
 	tk_check_version_of_options(change);
+	tk_warn_of_refused_options(tk_owned_definition(name), change);
 	d = lock_with_affected_tables(name, change);
 	merged = tk_merge_options(d->raw_options, change);
 	before = tk_options_of(d);
@@ -991,6 +996,7 @@ tk_alter_pipeline(PG_FUNCTION_ARGS)
 	foreach(lc, tk_compare_pipeline(d, described))
 		tk_follow_options(d, lfirst_oid(lc), false);
 	tk_review_pipeline(d);
+	tk_warn_of_unmatched_options(d, change);
 	tk_end_privileged(&saved);
 	tk_definition_changes(d->pipeline_id);
 	SPI_finish();

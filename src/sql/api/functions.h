@@ -99,4 +99,7 @@ extern TkDefinition *tk_try_locked_definition(const char *name);
 /* Waits until no other session has locked it. */
 extern void tk_await_definition(const char *name);
 
+/* survey.c: warns if Kafka will refuse the options that a call gives.  Call it before taking locks.  Needs SPI. */
+extern void tk_warn_of_refused_options(const TkDefinition *d, Jsonb *given);
+
 #endif							/* TK_FUNCTIONS_H */

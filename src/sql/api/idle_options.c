@@ -1,6 +1,6 @@
 /*
  * idle_options.c
- *	  Tells kafka.check() which options can have no effect as things stand.
+ *	  Tells kafka.check() which options can have no effect as things stand.  Calls warn of those that match nothing.
  *
  * Such an option isn't refused, because a later table or option may give it one.  But usually the user expects
  * something that won't happen.  Options that never go together are refused instead (server/options/options.c).
@@ -10,21 +10,26 @@
  */
 #include "postgres.h"
 
-#include "access/transam.h"
 #include "catalog/pg_class.h"
+#include "catalog/pg_type.h"
+#include "executor/spi.h"
 #include "utils/builtins.h"
 #include "utils/lsyscache.h"
 #include "utils/rel.h"
 
+#include "server/catalog/members.h"
 #include "server/catalog/relay_copies.h"
+#include "server/oids.h"
 #include "server/options/option_values.h"
 #include "server/pg_compat.h"
 #include "server/runtime/process.h"
+#include "server/subtransaction.h"
 #include "server/table/column_masks.h"
 #include "server/table/hypertables.h"
 #include "server/table/identity.h"
 #include "server/table/leaves.h"
 #include "server/table/relatives.h"
+#include "server/table/sending.h"
 #include "server/table/table_key.h"
 #include "server/table/table_topic.h"
 #include "sql/api/advice.h"
@@ -406,7 +411,6 @@ static const IdleRule pipeline_rules[] = {
 	{"oversize", NO_EFFECT("the option undeliverable is set"),.applies = has_undeliverable},
 	{"envelope", ONLY_OUTBOXES},
 	{"deletes", NO_OLD_ROWS},
-	{"rename", NO_EFFECT("no table that takes it has such a column"),.needs = takes_renames},
 	{"tombstones", NO_EFFECT("deletes have no record of their own that a tombstone could follow"),
 	.applies = has_no_delete_records},
 	{"tombstones", NO_OLD_ROWS},
@@ -415,7 +419,6 @@ static const IdleRule pipeline_rules[] = {
 	{"subject_strategy", NO_REGISTRY},
 	{"register_schemas", NO_REGISTRY},
 	{"confluent_decimal", NO_EFFECT("the format is not protobuf"),.applies = is_not_protobuf},
-	{"topic_rules", NO_EFFECT("no rule changes the topic of a table"),.needs = takes_topic_rules},
 	{"schema_names", NO_EFFECT("records have no schemas"),.applies = has_no_schemas},
 	{"topic_partitions", NO_CREATION},
 	{"topic_replication_factor", NO_CREATION},
@@ -424,6 +427,13 @@ static const IdleRule pipeline_rules[] = {
 	.propose = propose_compaction},
 	{"checkpoint_timeout", NO_EFFECT("Kafka aborts a checkpoint earlier, after transaction_timeout"),
 	.applies = is_aborted_earlier},
+	{0}
+};
+
+/* These options have names or patterns, which may be mistyped. */
+static const IdleRule name_rules[] = {
+	{"rename", NO_EFFECT("no table that takes it has such a column"),.needs = takes_renames},
+	{"topic_rules", NO_EFFECT("no rule changes the topic of a table"),.needs = takes_topic_rules},
 	{0}
 };
 
@@ -503,35 +513,61 @@ apply_rules(const IdleRule *rules, const OptionUse *use, Jsonb *given)
  * ----------------------------------------------------------------
  */
 
-static bool
-matches_any(const char *pattern, const List *relids)
+/* A table of version 1.6 proves that the function is ours.  On an older catalog only whole patterns are tried. */
+void
+tk_review_patterns(TkCheckReport *report, const char *item, List *patterns, List *names)
 {
-	text	   *expression = tk_join_patterns(list_make1(unconstify(char *, pattern)));
-	const ListCell *lc;
+	const char *sql = OidIsValid(tk_own_table("relay_supply")) ?
+	"SELECT * FROM kafka.review_patterns($1, $2 COLLATE \"C\", $3)" :
+	"SELECT format('the pattern \"%s\" matches nothing', p), 'Correct it, unless it is for future names.' "
+	"FROM unnest($2) p WHERE p <> '.*' AND NOT EXISTS (SELECT FROM unnest($3) n WHERE n ~* ('^(?:' || p || ')$'))";
+	Oid			types[3] = {TEXTOID, TEXTARRAYOID, TEXTARRAYOID};
+	Datum		values[3] = {CStringGetTextDatum(item), PointerGetDatum(strlist_to_textarray(patterns)),
+	PointerGetDatum(strlist_to_textarray(names))};
+	Privileged	saved;
+	MemoryContext caller = CurrentMemoryContext;
 
-	foreach(lc, relids)
-	{
-		if (lfirst_oid(lc) >= FirstNormalObjectId && tk_table_matches(expression, lfirst_oid(lc)))
-			return true;
-	}
-	return false;
+	tk_begin_privileged(&saved);
+	(void) SPI_execute_with_args(sql, lengthof(types), types, values, NULL, false, 0);
+	MemoryContextSwitchTo(caller);
+	for (uint64 row = 0; row < SPI_processed; row++)
+		(void) tk_report_row(report, item, TK_CHECK_OK, SPI_getvalue(SPI_tuptable->vals[row], SPI_tuptable->tupdesc, 1),
+							 SPI_getvalue(SPI_tuptable->vals[row], SPI_tuptable->tupdesc, 2));
+	tk_end_privileged(&saved);
 }
 
 /* A mistake in a pattern of exclude sends a table that was to be left out. */
 static void
-advise_on_patterns(const TkPlannedPipeline *pipeline, const char *option, const List *patterns)
+advise_on_patterns(const TkPlannedPipeline *pipeline, const char *option, List *patterns)
 {
-	List	   *tables = patterns != NIL ? tk_list_all_tables() : NIL;
-	const ListCell *lc;
+	static TkStatement tables = {TK_SELECT_TABLE_NAMES, 0, {0}, NULL};
 
-	foreach(lc, patterns)
+	if (patterns != NIL && tk_has_option(pipeline->given, option))
+		tk_review_patterns(pipeline->report, psprintf("option %s", option), patterns, tk_fetch_names(&tables));
+}
+
+/* Returns each schema.table.column that rules are tried on. */
+static List *
+list_ruled_columns(const TkPlannedPipeline *pipeline)
+{
+	List	   *names = NIL;
+	ListCell   *each;
+	ListCell   *above;
+	ListCell   *lc;
+
+	foreach(each, pipeline->tables)
 	{
-		if (!matches_any(lfirst(lc), tables))
-			(void) tk_report_row(pipeline->report, psprintf("option %s", option), TK_CHECK_OK,
-								 psprintf("the pattern \"%s\" matches no table", (const char *) lfirst(lc)),
-								 "Correct it, unless it is for future tables. It is a regular expression for the whole "
-								 "of schema.table, such as \"public\\\\.audit_.*\" in JSON.");
+		const TkSentTable *table = ((const TkPlannedTable *) lfirst(each))->sent;
+		List	   *columns = table->entry->outbox ? NIL : tk_list_columns(table->relid);
+
+		foreach(above, tk_list_ruled_names(tk_tables_above(list_make1_oid(table->relid))))
+		{
+			foreach(lc, columns)
+				names = lappend(names, psprintf("%s.%s", ((const TkRuledName *) lfirst(above))->qualified,
+												((const TkColumnMask *) lfirst(lc))->name));
+		}
 	}
+	return names;
 }
 
 /* Returns the numbers of those of these rules that are the first to match some column. */
@@ -560,25 +596,70 @@ static void
 advise_on_column_rules(const TkPlannedPipeline *pipeline)
 {
 	const List *rules = pipeline->options->column_rules;
-	const Bitmapset *used = rules != NIL ? find_used_rules(pipeline, rules, true) : NULL;
+	const Bitmapset *used = find_used_rules(pipeline, rules, true);
+	List	   *patterns = NIL;
 
 	for (int number = 1; number <= list_length(rules); number++)
 	{
 		TkColumnRule *rule = list_nth(rules, number - 1);
-		bool		shadowed;
 
-		if (bms_is_member(number, used) || strcmp(rule->pattern, ".*") == 0)
-			continue;
-		shadowed = bms_is_member(1, find_used_rules(pipeline, list_make1(rule), false));
-		(void) tk_report_row(pipeline->report, "option column_rules", TK_CHECK_OK,
-							 psprintf("the pattern \"%s\" of rule %d matches %s", rule->pattern, number,
-									  shadowed ? "only columns that have an earlier rule or a mask" :
-									  "no column of a sent table"),
-							 shadowed ? "Move the rule up, or take the masks off, unless it is for future columns." :
-							 "Correct it, unless it is for future columns. It is a regular expression for the whole of "
-							 "schema.table.column, such as \".*\\\\.email\" in JSON. A partition counts by the name "
-							 "of the table that has the topic.");
+		patterns = lappend(patterns, rule->pattern);
+		if (!bms_is_member(number, used) && strcmp(rule->pattern, ".*") != 0 &&
+			bms_is_member(1, find_used_rules(pipeline, list_make1(rule), false)))
+			(void) tk_report_row(pipeline->report, "option column_rules", TK_CHECK_OK,
+								 psprintf("the pattern \"%s\" of rule %d matches only columns that have an earlier "
+										  "rule or a mask", rule->pattern, number),
+								 "Move the rule up, or take the masks off, unless it is for future columns.");
 	}
+	tk_review_patterns(pipeline->report, "option column_rules", patterns, list_ruled_columns(pipeline));
+}
+
+static void
+advise_on_names(const TkPlannedPipeline *pipeline)
+{
+	OptionUse	use = {pipeline, pipeline->options, NULL};
+
+	apply_rules(name_rules, &use, pipeline->given);
+	advise_on_patterns(pipeline, "include", pipeline->options->include);
+	advise_on_patterns(pipeline, "exclude", pipeline->options->exclude);
+	advise_on_patterns(pipeline, "expect", pipeline->options->expect);
+	if (pipeline->options->column_rules != NIL && tk_has_option(pipeline->given, "column_rules"))
+		advise_on_column_rules(pipeline);
+}
+
+/* A table that the patterns want may join only later, as when it is busy. */
+static bool
+review_call(void *arg)
+{
+	TkPlannedPipeline *pipeline = (TkPlannedPipeline *) arg;
+	const TkDefinition *d = pipeline->existing;
+	List	   *relids = NIL;
+	ListCell   *lc;
+
+	if (tk_has_option(pipeline->given, "column_rules") || tk_has_option(pipeline->given, "topic_rules") ||
+		tk_has_option(pipeline->given, "rename"))
+		relids = tk_make_oid_set(list_concat_copy(tk_published_oids(d), tk_tables_wanted_by_patterns(d)));
+	foreach(lc, relids)
+	{
+		TkPlannedTable *table = palloc0(sizeof(TkPlannedTable));
+
+		table->sent = tk_load_sent_table(d, lfirst_oid(lc));
+		pipeline->tables = lappend(pipeline->tables, table);
+	}
+	advise_on_names(pipeline);
+	return false;				/* releases the locks on the extension's tables */
+}
+
+/* The tables aren't locked, so reading them can fail.  Advice must not make the call fail. */
+void
+tk_warn_of_unmatched_options(const TkDefinition *d, Jsonb *given)
+{
+	TkCheckReport report = {NIL};
+	TkPlannedPipeline pipeline = {.report = &report,.d = *d,.options = tk_options_of(d),.existing = d};
+
+	pipeline.given = tk_merge_options(tk_no_options(), given);
+	(void) tk_try_subtransaction(review_call, &pipeline);
+	tk_warn_of_rows(&report, "pipeline", d->name);
 }
 
 /* The masks of a child hold for its parent too. */
@@ -611,10 +692,7 @@ tk_advise_on_idle_options(const TkPlannedPipeline *pipeline)
 	apply_rules(pipeline_rules, &use, pipeline->d.raw_options);
 	if (pipeline->existing == NULL && pipeline->d.routing.leaves)
 		apply_rules(creation_rules, &use, pipeline->d.raw_options);
-	advise_on_patterns(pipeline, "include", pipeline->options->include);
-	advise_on_patterns(pipeline, "exclude", pipeline->options->exclude);
-	advise_on_patterns(pipeline, "expect", pipeline->options->expect);
-	advise_on_column_rules(pipeline);
+	advise_on_names(pipeline);
 	foreach(lc, pipeline->tables)
 	{
 		use.table = ((const TkPlannedTable *) lfirst(lc))->sent;

@@ -16,8 +16,9 @@ typedef struct TkPlannedTopic
 {
 	char		name[TK_TOPIC_MAX + 1];
 	const TkTableEntry *first;	/* of the first of these tables */
-	bool		exists;			/* these two are what Kafka has answered */
+	bool		exists;			/* these three are what Kafka has answered */
 	TkCleanup	cleanup;
+	int			partitions;		/* that it has or would get; 0 or less: not known */
 } TkPlannedTopic;
 
 /* A table that the pipeline would send under its own name */
@@ -32,7 +33,8 @@ typedef struct TkPlannedPipeline
 {
 	TkCheckReport *report;
 	TkDefinition d;				/* as create_pipeline() would define it; its pipeline_id is 0 */
-	TkPipelineOptions *options;
+	const TkPipelineOptions *options;
+	Jsonb	   *given;			/* the options to judge: all for kafka.check(), and for a call its own */
 	List	   *choices;		/* of TkTableChoice */
 	const TkDefinition *existing;	/* the options are this pipeline's; NULL: they are the caller's */
 	bool		keeps_tables;	/* the tables of the existing pipeline are judged too */

@@ -252,6 +252,7 @@ report_unsendable_rows(const TkPlannedPipeline *pipeline, const TkPlannedTable *
 void
 tk_plan_records_of_tables(const TkPlannedPipeline *pipeline)
 {
+	List	   *spread = NIL;
 	ListCell   *lc;
 
 	foreach(lc, pipeline->tables)
@@ -267,5 +268,14 @@ tk_plan_records_of_tables(const TkPlannedPipeline *pipeline)
 									"its TRUNCATEs can't be sent, "
 									"because a compacted topic takes no record without a key",
 									psprintf("Use DELETE FROM %s instead.", tk_qualified_name(table->sent->relid)));
+		else if ((table->sent->operations & TK_OP_TRUNCATE) != 0 && table->topic != NULL &&
+				 table->topic->partitions > 1 && pipeline->options->envelope != &tk_encoder_unwrapped)
+			spread = lappend(spread, tk_qualified_name(table->sent->relid));
 	}
+	if (spread != NIL)
+		(void) tk_report_row(pipeline->report, "TRUNCATE", TK_CHECK_OK,
+							 psprintf("a TRUNCATE reaches only one partition of a topic, and the topics of these "
+									  "tables have several: %s", tk_join_first_names(spread)),
+							 "Use DELETE instead. Or take \"truncate\" out of the option operations, and set "
+							 "\"auto_repair\": \"all\", which sends a delete for each key.");
 }

@@ -300,6 +300,7 @@ check_topic(void *arg)
 		topic = hash_search(table->planning->topics, name, HASH_ENTER, NULL);
 		topic->first = table->entry;
 		topic->exists = false;
+		topic->partitions = 0;
 		topic->cleanup = TK_CLEANUP_UNKNOWN;
 		pipeline->topics = lappend(pipeline->topics, topic);
 	}

@@ -10,7 +10,7 @@
  * changing anything there (kafka_survey.h).
  *
  * The cluster has some seconds for each answer.  After the first that doesn't come,
- * nothing more is asked.
+ * nothing more is asked.  create_pipeline() and alter_pipeline() ask the same questions about their own options.
  */
 #include "postgres.h"
 
@@ -25,6 +25,7 @@
 #include "utils/array.h"
 #include "utils/builtins.h"
 #include "utils/guc.h"
+#include "utils/rel.h"
 
 #include "kafka/client/progress_topic.h"
 #include "kafka/schemas/schema_registry.h"
@@ -39,6 +40,7 @@
 #include "server/runtime/entries.h"
 #include "server/runtime/permit.h"
 #include "server/subtransaction.h"
+#include "server/table/relatives.h"
 #include "server/table/sending.h"
 #include "server/table/table_key.h"
 #include "sql/api/advice.h"
@@ -69,16 +71,19 @@ PG_FUNCTION_INFO_V1(tk_check);
 /* More brokers than this are not asked one by one. */
 #define MAX_BROKERS 100
 
+#define CHANGE_TOPIC_OPTION \
+	"Change the option that Kafka objects to: topic_partitions, topic_replication_factor or topic_config."
+
 typedef struct Survey
 {
 	TkCheckReport report;
-	FunctionCallInfo fcinfo;
+	FunctionCallInfo fcinfo;	/* NULL: another call than kafka.check() asks */
 	const char *server;
 	const char *pipeline;		/* NULL: the caller has named none */
 	ArrayType  *tables;			/* likewise */
 	List	   *given;			/* their OIDs */
 	Jsonb	   *raw_options;
-	TkPipelineOptions *options;
+	const TkPipelineOptions *options;
 	TkPlannedPipeline plan;
 	const TkDefinition *namesake;	/* the pipeline that has this name already, or NULL */
 	TkState		state;			/* of plan.existing */
@@ -288,6 +293,7 @@ check_options(Survey *s)
 	if (s->plan.existing == NULL)
 		check_new_options(s);
 	s->options = s->plan.options = tk_parse_pipeline_options(s->raw_options, psprintf("pipeline \"%s\"", d->name));
+	s->plan.given = s->raw_options;
 	*d = *tk_with_options(d, s->raw_options);
 }
 
@@ -478,7 +484,8 @@ look_at_timeout(Survey *s)
 	ASK(s, status, tk_survey_broker_config(c->rpc, "transaction.max.timeout.ms", &wait, value, sizeof(value), &error));
 	if (status != TK_KAFKA_OK && (status == TK_KAFKA_RETRY || !tk_is_answer(error.code)))
 	{
-		add_failure(s, "transaction.max.timeout.ms", &error);
+		if (s->fcinfo != NULL)
+			add_failure(s, "transaction.max.timeout.ms", &error);
 		return false;
 	}
 
@@ -540,6 +547,43 @@ need_acl(StringInfo names, StringInfo command, const char *operation)
 	appendStringInfo(command, " --operation %s", operation);
 }
 
+static TkTopicSpec
+make_topic_spec(const TkPipelineOptions *options)
+{
+	TkTopicSpec spec = {
+		.partitions = options->topic_partitions,.replication_factor = options->topic_replication_factor,
+		.nconfigs = options->ntopic_configs,.configs = options->topic_configs
+	};
+
+	return spec;
+}
+
+/* Would Kafka create the topic of a future table?  The request only validates.  A failure gives no row. */
+static void
+look_at_topic_options(Survey *s)
+{
+	TkTopicSurvey topic = {
+		.topic = tk_own_topic(&s->plan.d.routing.naming, "public.future-table"),.spec = make_topic_spec(s->options)
+	};
+	TkKafkaStatus status;
+	TkKafkaError error;
+
+	ASK(s, status, tk_survey_creating(s->cluster.rpc, &topic, 1, &wait, &error));
+	if (status == TK_KAFKA_OK && topic.refusal_code != 0)
+		add_row(s, "new topics", TK_CHECK_OK, psprintf("Kafka would not create them: %s", topic.refusal),
+				topic.refused == NULL ? CHANGE_TOPIC_OPTION :
+				psprintf("Correct the option %s, or go by the brokers' default: %s", topic.refused,
+						 tk_propose_option(&s->plan, InvalidOid, topic.refused, "null")));
+}
+
+static bool
+gives_topic_options(const Survey *s)
+{
+	return creates_topics(s) &&
+		(tk_has_option(s->plan.given, "topic_partitions") || tk_has_option(s->plan.given, "topic_config") ||
+		 tk_has_option(s->plan.given, "topic_replication_factor"));
+}
+
 /* ids: the beginning of the pipeline's transactional ids, and of its progress topic's name */
 static void
 look_at_topic(const Survey *s, const TkTopicSurvey *t, const char *ids, bool progress)
@@ -589,7 +633,7 @@ look_at_topic(const Survey *s, const TkTopicSurvey *t, const char *ids, bool pro
 				s->options->topic_replication_factor > s->brokers ?
 				psprintf("Set the option \"topic_replication_factor\": %d, or add brokers.", s->brokers) :
 				progress ? "Create a topic with one partition and cleanup.policy=compact, and name it in the option progress_topic." :
-				"Change the option that Kafka objects to: topic_partitions, topic_replication_factor or topic_config.");
+				CHANGE_TOPIC_OPTION);
 	else
 		add_row(s, item, TK_CHECK_OK, t->exists ? "it exists" : "it will be created", NULL);
 }
@@ -684,10 +728,7 @@ look_at_topics(Survey *s, const char *prefix)
 	foreach(lc, names)
 	{
 		topics[i].topic = (const char *) lfirst(lc);
-		topics[i].spec.partitions = s->options->topic_partitions;
-		topics[i].spec.replication_factor = s->options->topic_replication_factor;
-		topics[i].spec.nconfigs = s->options->ntopic_configs;
-		topics[i++].spec.configs = s->options->topic_configs;
+		topics[i++].spec = make_topic_spec(s->options);
 	}
 
 	ASK(s, status, tk_survey_writing(c->rpc, topics, n, &wait, &error));
@@ -713,6 +754,7 @@ look_at_topics(Survey *s, const char *prefix)
 	{
 		((TkPlannedTopic *) lfirst(lc))->exists = topics[foreach_current_index(lc) + 1].exists;
 		((TkPlannedTopic *) lfirst(lc))->cleanup = topics[foreach_current_index(lc) + 1].cleanup;
+		((TkPlannedTopic *) lfirst(lc))->partitions = topics[foreach_current_index(lc) + 1].partitions;
 	}
 	look_at_replicas(s, topics, n);
 	look_at_retention(s);
@@ -722,6 +764,8 @@ look_at_topics(Survey *s, const char *prefix)
 	ASK(s, status, tk_survey_min_insync(c->rpc, topics, n, &wait, &error));
 	if (status == TK_KAFKA_OK)
 		add_advice(s, tk_advise_on_min_insync(s->cluster.server, topics, n));
+	if (status == TK_KAFKA_OK && topics[n - 1].refusal_code == 0 && gives_topic_options(s))
+		look_at_topic_options(s);
 }
 
 static void
@@ -897,6 +941,85 @@ look_at_pipeline(Survey *s)
 	}
 	PG_END_TRY();
 	end_survey(s);
+}
+
+static bool
+is_new_table(Relation relation)
+{
+	return relation->rd_createSubid != InvalidSubTransactionId;
+}
+
+/* Waiting for Kafka must neither hold up others by the transaction's locks, nor let the call run into a timeout. */
+static bool
+may_wait_for_kafka(void)
+{
+	static TkStatement locked = {
+		"SELECT relation FROM pg_locks WHERE pid = pg_backend_pid() AND relation >= 16384 AND NOT EXISTS ("
+		"SELECT FROM pg_class WHERE oid = relation AND (relkind NOT IN ('r', 'p') OR relpersistence = 't' "
+		"OR relnamespace = to_regnamespace('kafka')))", 0, {0}, NULL
+	};
+	static TkStatement short_timeouts = {
+		"SELECT name FROM unnest('{statement_timeout, transaction_timeout}'::text[]) name "
+		"WHERE current_setting(name, true)::interval BETWEEN '1ms' AND '10s'", 0, {0}, NULL
+	};
+	ListCell   *lc;
+
+	foreach(lc, tk_fetch_names(&locked))
+	{
+		if (!tk_test_relation(atooid(lfirst(lc)), is_new_table))
+			return false;
+	}
+	return tk_fetch_names(&short_timeouts) == NIL;
+}
+
+/* Both questions together have the time of one answer. */
+static bool
+ask_about_options(void *survey)
+{
+	Survey	   *s = (Survey *) survey;
+	TkKafkaError error;
+
+	PG_TRY();
+	{
+		if (tk_cluster_open(&s->cluster, &error) &&
+			(!tk_has_option(s->plan.given, "transaction_timeout") || look_at_timeout(s)) && gives_topic_options(s))
+			look_at_topic_options(s);
+	}
+	PG_CATCH();
+	{
+		end_survey(s);
+		PG_RE_THROW();
+	}
+	PG_END_TRY();
+	end_survey(s);
+	return true;
+}
+
+void
+tk_warn_of_refused_options(const TkDefinition *d, Jsonb *given)
+{
+	Survey		s = {.cluster = {.server = d->server,.user = d->owner},.plan.existing = d->pipeline_id != 0 ? d : NULL};
+
+	s.plan.report = &s.report;
+	s.plan.given = tk_merge_options(tk_no_options(), given);
+	s.plan.d = *tk_with_options(d, d->pipeline_id != 0 ? tk_merge_options(d->raw_options, given) : given);
+	s.options = tk_options_of(&s.plan.d);
+	if (!tk_has_option(s.plan.given, "transaction_timeout") && !gives_topic_options(&s))
+		return;
+
+	/* A copy of a server or of a database must not contact the original's Kafka. */
+	if (tk_mode != TK_MODE_SEND || tk_describe_other_host(s.options->hosts) != NULL ||
+		(d->pipeline_id != 0 && !tk_is_at_home(d->pipeline_id)))
+		return;
+	if (may_wait_for_kafka())
+		(void) tk_try_subtransaction(ask_about_options, &s);
+	else
+		ereport(NOTICE,
+				(errmsg("Kafka is not asked whether it accepts the options of pipeline \"%s\"", d->name),
+				 errdetail("This transaction has locked tables, or has a short timeout."),
+				 errhint("After the commit, run SELECT * FROM kafka.check(%s, %s).",
+						 quote_literal_cstr(d->server_name), quote_literal_cstr(d->name))));
+	tk_warn_of_rows(&s.report, "pipeline", d->name);
 }
 
 static void

@@ -33,10 +33,12 @@
 #include "parser/parse_node.h"
 #include "parser/parse_relation.h"
 #include "parser/parser.h"
+#include "utils/builtins.h"
 #include "utils/guc.h"
 #include "utils/lsyscache.h"
 
 #include "server/catalog/catalog.h"
+#include "server/catalog/relay_copies.h"
 #include "sql/tables/filter.h"
 
 typedef struct Source
@@ -192,6 +194,28 @@ check_node(Node *node, void *arg)
 	return expression_tree_walker(node, check_node, arg);
 }
 
+/* People try a cast next, which check_node() would refuse without naming the cause. */
+static void
+refuse_enums(Node *filter, const Source *source)
+{
+	Oid			relid = RelationGetRelid(source->rel);
+	ListCell   *lc;
+
+	foreach(lc, pull_var_clause(filter, 0))
+	{
+		const Var  *column = lfirst_node(Var, lc);
+
+		if (type_is_enum(getBaseType(column->vartype)))
+			ereport(ERROR,
+					(errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
+					 errmsg("a publication can't select rows by \"%s\"", source->condition),
+					 errdetail("PostgreSQL allows no enum in a row filter, not even with a cast."),
+					 errhint("Let consumers skip the rows, or use another column. Or rewrite the table%s: "
+							 "ALTER TABLE %s ALTER %s TYPE text;", tk_has_relay() ? " at the source" : "",
+							 tk_qualified_name(relid), quote_identifier(get_attname(relid, column->varattno, false)))));
+	}
+}
+
 static Node *
 analyse_filter(Source *source)
 {
@@ -204,6 +228,7 @@ analyse_filter(Source *source)
 	addNSItemToQuery(pstate, table, false, true, true);
 	filter = transformWhereClause(pstate, tk_parse_expression(source->condition), EXPR_KIND_WHERE, "WHERE");
 	assign_expr_collations(pstate, filter);
+	refuse_enums(filter, source);
 	(void) check_node(filter, source);
 	free_parsestate(pstate);
 	return filter;

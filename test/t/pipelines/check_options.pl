@@ -1,8 +1,12 @@
 # kafka.check() advises of options that can have no effect, and takes the stored options of a pipeline that exists.
+# Calls warn of their own patterns that match nothing, and of settings that Kafka refuses.
 use strict;
 use warnings;
 
+use IO::Select ();
+use IO::Socket::INET ();
 use JSON::PP ();
+use ManagedSource qw(try_sql);
 use Test::More;
 use TransactionalKafka;
 
@@ -158,6 +162,128 @@ ROWS
 	is(scalar @hints, 3, 'three stored options are idle');
 	query($node, 'SET client_min_messages = error; ' . s/^Do this for .*?: //r) foreach @hints;
 	is($rows->(q(item ~ '^option ')), '', '... and none after the statements of the hints');
+};
+
+query($node, <<'SQL');
+CREATE TYPE standing AS ENUM ('new', 'paid');
+CREATE TABLE members (id int PRIMARY KEY, email text, phone text, "Standing" standing DEFAULT 'new');
+CREATE SCHEMA audit CREATE TABLE log_2026 (id int PRIMARY KEY);
+SQL
+create_pipeline($node, 'slips', tables => ['members'], options => { topic_partitions => 3 });
+
+sub alter_sql { return "SELECT kafka.alter_pipeline('slips', " . quote(JSON::PP->new->ascii->encode({@_})) . ')'; }
+sub omitting { return (column_rules => [ { pattern => $_[0], mask => 'omit' } ]); }
+
+# Returns the messages of a call that is rolled back.
+sub said_by { return try_sql($node, "BEGIN; $_[0]; ROLLBACK"); }
+
+sub meant { return $_[0] =~ /^HINT:  Perhaps you meant (".*")\.$/m ? JSON::PP->new->decode("[$1]")->[0] : $_[0]; }
+
+subtest 'patterns that match nothing' => sub {
+	my %typed = (
+		phone => [ 'phone', 'members.phone', '*.phone', '%.phone', '^phone$', '.*\\\\.phone', '.*\.phnoe', 'phones',
+			'public."members"."phone"', "public.members.phone\r\n", 'postgres.public.members.phone', '/phone/' ],
+		'email phone' => [ 'public.members.email,public.members.phone', '.*[.]email|phone', '*.email, *.phone',
+			'email; phone', '.*\.(email, phone)', '.*\.email | .*\.phone', '["email", "phone"]' ]);
+
+	foreach my $columns (sort keys %typed)
+	{
+		foreach my $pattern (@{ $typed{$columns} })
+		{
+			my $call = alter_sql(omitting(meant(said_by(alter_sql(omitting($pattern))))));
+
+			is(query($node, qq(BEGIN; $call; SELECT string_agg("column", ' ' ORDER BY "column")
+				FROM kafka.pipeline_columns WHERE pipeline = 'slips' AND sent_as = 'omit'; ROLLBACK)) =~ s/^\n//r,
+				$columns, 'the hint corrects ' . $pattern =~ s/\s+$//r);
+		}
+	}
+	unlike(said_by(alter_sql(omitting('.*\.(email|fax)|.*[.|]PHONE|.*\|?[[:alpha:]|]{1,2}one'))), qr/matches|ERROR/,
+		'only top-level alternatives must match');
+	like(said_by(alter_sql(omitting('.*[.]email|.*[.]iban'))),
+		qr/WARNING: .* "\Q.*[.]iban\E" in the pattern .* of rule 1 matches no column.*\nHINT:  Correct it/,
+		'an alternative that resembles no name');
+	is(meant(said_by(alter_sql(@$_[ 0, 1 ]))), $_->[2], "$_->[0]: $_->[1]")
+	  foreach [ exclude => 'audit', 'audit[.].*' ], [ include => 'audit.log_*', 'audit[.]log_.*' ],
+	  [ expect => 'public.member', 'public[.]members' ];
+	like(said_by(alter_sql(topic_rules => [ { pattern => 'members', topic => 'slips_all' } ])),
+		qr/WARNING: .*no rule changes the topic/, 'topic_rules');
+
+	my $arguments = q('{members}', options => '{"column_rules": [{"pattern": "phone", "mask": "omit"}]}');
+	my $row = query($node, "SELECT format(E'%s: %s\\nHINT:  %s', item, found, hint) "
+		  . "FROM kafka.check('kafka', 'slips_new', $arguments) WHERE item = 'option column_rules'");
+	like(said_by("CALL kafka.create_pipeline('slips_new', 'kafka', $arguments)"),
+		qr/WARNING:  pipeline "slips_new", \Q$row\E$/m, 'create_pipeline says what check() says');
+	query($node, alter_sql(omitting('iban'), exclude => 'future'));
+	is(said_by(alter_sql(retained_checkpoints => 7)), '', 'a call is silent about the options that it does not give');
+};
+
+subtest 'settings that Kafka refuses' => sub {
+	foreach my $case (
+		[ transaction_timeout => '20d', qr/the broker's limit is/ ],
+		[ topic_replication_factor => 9, qr/would not create them: .*replication factor/i ],
+		[ topic_config => { 'retension.ms' => '1' }, qr/would not create them: .*retension/ ])
+	{
+		my $call = alter_sql(@$case[ 0, 1 ]);
+		my $said;
+
+		# A call is silent if the broker answers late.
+		wait_until { $said = said_by($call) } 'a warning';
+		like($said, qr/WARNING: .*$case->[2]/, $case->[0]);
+		my ($hint) = $said =~ /^HINT: .*(SELECT .*)/m;
+		my $check = q(SELECT found FROM kafka.check('kafka', 'slips'); ROLLBACK);
+		wait_until { query($node, "BEGIN; $call; $check") =~ $case->[2] } 'the same row of check()';
+		unlike(query($node, "BEGIN; $call; $hint $check"), $case->[2], '... whose hint works');
+	}
+	like(said_by("$_; " . alter_sql(topic_replication_factor => 9)), qr/\A.*NOTICE:  Kafka is not asked.*\n.*\n.*\z/,
+		"no question after $_")
+	  foreach 'LOCK plain', 'DROP TABLE whole';
+
+	my $create = q(CALL kafka.create_pipeline('slips_new', '%s', '{%s}', options => '{"topic_replication_factor": 9}'));
+	wait_until {
+		said_by('CREATE TABLE fresh (id int PRIMARY KEY); ' . sprintf $create, 'kafka', 'fresh') =~ /would not create/
+	} 'the warning of a migration that has locked only its new table';
+
+	my $mute = IO::Socket::INET->new(Listen => 20, LocalAddr => '127.0.0.1') or die "no socket: $!";
+	query($node, 'CREATE SERVER mute FOREIGN DATA WRAPPER transactional_kafka '
+		  . qq[OPTIONS ("bootstrap.servers" '127.0.0.1:${\ $mute->sockport}')]);
+	$create = sprintf $create, 'mute', 'whole';
+	like(said_by("SET statement_timeout = '10s'; $create"), qr/Kafka is not asked/, 'nor with a short timeout');
+
+	my ($holder, $caller) = map { $node->background_psql('postgres') } 1, 2;
+	$holder->query_safe('BEGIN; LOCK whole');
+	$caller->query_until(qr/begun/, "SET client_min_messages = error; BEGIN;\n\\echo begun\n$create;\n");
+	wait_until { scalar IO::Select->new($mute)->can_read(0) } 'the question, which comes before the lock on the table';
+	$holder->quit;
+	is($caller->query_safe(q(SELECT count(*) FROM kafka.pipeline WHERE name = 'slips_new')), 1,
+		'a call succeeds if the broker never answers');
+	$caller->quit;
+};
+
+subtest 'TRUNCATE in a topic with several partitions' => sub {
+	my $found = sub { query($node, "SELECT state, found FROM kafka.check('kafka', $_[0]) WHERE item = 'TRUNCATE'") };
+	my $new = qq('slips_new', '{members}', options => '{$truncate, "topic_partitions": %d}');
+
+	like($found->(sprintf $new, 2), qr/^ok\|.*only one partition.*: public.members$/, 'a new topic');
+	is($found->(sprintf $new, 1), '', '... but not with one partition');
+	query($node, alter_sql(operations => [qw(insert update delete truncate)], topic_partitions => 1));
+	like($found->("'slips'"), qr/only one partition/, 'a topic that exists counts with its own partitions');
+	query($node, alter_sql(operations => [qw(insert update delete)], auto_repair => 'all'));
+	is($found->("'slips'"), '', 'the hint ends the advice');
+	query($node, $_) foreach 'INSERT INTO members SELECT generate_series(1, 9)', 'TRUNCATE members';
+	wait_until { 9 == grep { $_->{op} eq 'd' } map { value($_) // () } consume('slips.public.members') }
+	'a delete for each key';
+};
+
+subtest 'an enum in the option where' => sub {
+	plan skip_all => 'needs row filters' if $node->pg_version < 15;
+	foreach my $condition (q("Standing" = 'paid'), q("Standing"::text IN ('paid')))
+	{
+		my $options = quote(JSON::PP->new->encode({ operations => 'insert', where => $condition }));
+		my $call = "SELECT kafka.set_table('slips', 'members', $options)";
+		my ($hint) = said_by($call) =~ /allows no enum.*\nHINT: .*(ALTER TABLE .*)/;
+
+		unlike(said_by(($hint // 'no hint;') . $call), qr/ERROR/, "the hint lets $condition pass");
+	}
 };
 
 $node->stop;
