@@ -21,7 +21,6 @@
 #include "decode/sent_events.h"
 #include "emit/repetition.h"
 #include "protocol/append.h"
-#include "protocol/control.h"
 #include "server/oids.h"
 #include "server/table/table_key.h"
 

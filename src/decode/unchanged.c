@@ -14,7 +14,6 @@
 #include "protocol/pipeline.h"
 #include "records/envelope/encode_row.h"
 #include "records/value/value.h"
-#include "server/runtime/registry.h"
 
 /* Compares either the columns with masks, or the others.  A value that has stayed in TOAST is the old one. */
 static bool

@@ -36,7 +36,6 @@
 #include "protocol/pipeline.h"
 #include "records/envelope/encode_row.h"
 #include "records/schema/evolution.h"
-#include "server/catalog/catalog.h"
 #include "server/options/options.h"
 #include "server/runtime/clock.h"
 #include "server/runtime/process.h"

@@ -35,7 +35,6 @@
 #include "protocol/closing.h"
 #include "protocol/control.h"
 #include "protocol/pipeline.h"
-#include "server/catalog/catalog.h"
 #include "server/catalog/supplied.h"
 #include "server/pg_compat.h"
 #include "server/runtime/clock.h"

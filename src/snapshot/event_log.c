@@ -15,7 +15,6 @@
 
 #include "decode/sent_events.h"
 #include "protocol/append.h"
-#include "protocol/control.h"
 #include "protocol/pipeline.h"
 #include "server/catalog/catalog.h"
 #include "server/catalog/members.h"

@@ -22,7 +22,6 @@
 #include "protocol/pipeline.h"
 #include "server/catalog/catalog.h"
 #include "server/runtime/mending.h"
-#include "server/table/leaves.h"
 #include "snapshot/chunk.h"
 #include "snapshot/positions.h"
 #include "snapshot/xids.h"

@@ -21,7 +21,6 @@
 #include "server/oids.h"
 #include "server/pg_compat.h"
 #include "server/runtime/clock.h"
-#include "server/runtime/registry.h"
 #include "server/runtime/table_changes.h"
 #include "server/table/leaves.h"
 #include "server/table/relatives.h"

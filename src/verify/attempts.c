@@ -17,8 +17,6 @@
 
 #include "protocol/pipeline.h"
 #include "server/failpoint.h"
-#include "server/runtime/entries.h"
-#include "server/runtime/verify_progress.h"
 #include "verify/attempts.h"
 
 /* The delay after the first failure.  Each further failure makes it four times as long. */

@@ -17,7 +17,6 @@
 #include "utils/pg_lsn.h"
 
 #include "protocol/pipeline.h"
-#include "server/catalog/catalog.h"
 #include "server/catalog/rows.h"
 #include "sql/warnings/topic_history.h"
 #include "verify/earlier_keys.h"

@@ -14,7 +14,6 @@
 
 #include "protocol/pipeline.h"
 #include "server/catalog/warnings.h"
-#include "server/options/options.h"
 #include "verify/former_keys.h"
 #include "verify/reading.h"
 

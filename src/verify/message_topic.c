@@ -11,6 +11,7 @@
 #include "protocol/pipeline.h"
 #include "server/catalog/catalog.h"
 #include "server/runtime/process.h"
+#include "server/table/table_key.h"
 #include "verify/message_topic.h"
 
 #define TOPIC_MS 5000
@@ -35,13 +36,9 @@ static bool
 is_shared(const TkNaming *naming, const char *topic, const List *table_topics)
 {
 	TkTopicName transactions;
-	const ListCell *lc;
 
-	foreach(lc, table_topics)
-	{
-		if (strcmp(lfirst(lc), topic) == 0)
-			return true;
-	}
+	if (tk_has_column(table_topics, topic))
+		return true;
 	return tk_name_transaction_topic(naming, &transactions) == NULL && strcmp(transactions.topic, topic) == 0;
 }
 

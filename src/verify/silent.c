@@ -21,7 +21,6 @@
 #include "server/runtime/entries.h"
 #include "server/runtime/repairer.h"
 #include "server/runtime/table_changes.h"
-#include "server/table/leaves.h"
 #include "server/table/relatives.h"
 #include "sql/tables/sent.h"
 #include "verify/comparison.h"

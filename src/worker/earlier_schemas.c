@@ -19,7 +19,6 @@
 #include "server/catalog/statement.h"
 #include "server/failpoint.h"
 #include "server/runtime/clock.h"
-#include "server/table/leaves.h"
 #include "server/table/table_topic.h"
 #include "sql/tables/sent.h"
 #include "sql/warnings/topic_history.h"

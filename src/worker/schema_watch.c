@@ -25,7 +25,6 @@
 #include "server/runtime/clock.h"
 #include "server/runtime/entries.h"
 #include "server/runtime/process.h"
-#include "server/table/leaves.h"
 #include "server/table/table_topic.h"
 #include "sql/tables/sent.h"
 #include "worker/blockages.h"

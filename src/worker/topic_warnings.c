@@ -16,7 +16,6 @@
 
 #include "server/catalog/supplied.h"
 #include "server/catalog/warnings.h"
-#include "server/table/leaves.h"
 #include "sql/api/cluster.h"
 #include "sql/ddl/shapes.h"
 #include "worker/topic_warnings.h"

@@ -20,10 +20,8 @@
 
 #include "decode/masks.h"
 #include "decode/relation.h"
-#include "emit/encoding.h"
 #include "emit/schemas.h"
 #include "protocol/pipeline.h"
-#include "server/catalog/catalog.h"
 #include "server/runtime/process.h"
 #include "server/runtime/repairer.h"
 #include "server/runtime/verify_progress.h"

@@ -6,7 +6,6 @@
  */
 #include "records/format/binary.h"
 #include "records/readback/digest.h"
-#include "records/text.h"
 #include "records/value/value.h"
 
 /* Each kind of value has another seed. */

@@ -20,7 +20,6 @@
 #include "server/catalog/rows.h"
 #include "server/catalog/supplied.h"
 #include "server/runtime/wal_reader.h"
-#include "server/table/leaves.h"
 #include "server/table/relatives.h"
 
 #define OF_TABLE(relid) TK_CELL("table", ObjectIdGetDatum(relid))

@@ -17,6 +17,7 @@
 #include "records/json/json.h"
 #include "server/catalog/catalog.h"
 #include "server/runtime/process.h"
+#include "server/table/table_key.h"
 #include "sql/api/literal.h"
 
 /* Returns the content of '...', or NULL if it has no end. */
@@ -88,15 +89,11 @@ find_repeated_name(TkJson object, bool all)
 	{
 		char	   *text = pnstrdup(name.at, name.end - name.at);
 		char	   *repeated;
-		ListCell   *lc;
 
 		if (!all && !tk_json_equals(name, "tables") && !tk_json_equals(name, "mask"))
 			continue;
-		foreach(lc, seen)
-		{
-			if (strcmp(lfirst(lc), text) == 0)
-				return text;
-		}
+		if (tk_has_column(seen, text))
+			return text;
 		seen = lappend(seen, text);
 		repeated = find_repeated_name(value, !all);
 		if (repeated != NULL)

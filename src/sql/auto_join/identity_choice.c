@@ -19,7 +19,6 @@
 #include "utils/lsyscache.h"
 #include "utils/rel.h"
 
-#include "records/value/mask.h"
 #include "server/catalog/gate.h"
 #include "server/options/option_values.h"
 #include "server/pg_compat.h"

@@ -22,7 +22,6 @@
 #include "utils/memutils.h"
 
 #include "server/catalog/members.h"
-#include "server/catalog/rows.h"
 #include "server/catalog/saved_rows.h"
 #include "server/catalog/warnings.h"
 #include "server/table/leaves.h"

@@ -26,7 +26,6 @@
 #include "server/pg_compat.h"
 #include "server/subtransaction.h"
 #include "server/table/leaves.h"
-#include "server/table/relatives.h"
 #include "server/table/table_key.h"
 #include "sql/auto_join/touched.h"
 #include "sql/auto_join/vacated.h"
