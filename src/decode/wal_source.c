@@ -235,34 +235,12 @@ tk_wal_look_through(XLogRecPtr end, void (*visit) (XLogReaderState *record, void
 void
 tk_wal_read_apart(XLogRecPtr from, XLogRecPtr to, bool (*visit) (XLogReaderState *record, void *arg), void *arg)
 {
-	XLogReaderState *reader = XLogReaderAllocate(wal_segment_size, NULL,
-												 XL_ROUTINE(.page_read = read_page,
-															.segment_open = wal_segment_open,
-															.segment_close = wal_segment_close), NULL);
-	char	   *problem = NULL;
-	TkWalResult result;
-
-	if (reader == NULL)
-		ereport(ERROR,
-				(errcode(ERRCODE_OUT_OF_MEMORY),
-				 errmsg("out of memory")));
-	read_limit = to;
-
 	/* The start position needn't be that of a record. */
-	XLogBeginRead(reader, decoding != NULL && !tk_wal_has_reached_start() ? MyReplicationSlot->data.restart_lsn :
-				  tk_wal_next_record(from));
-	while ((result = tk_skip_large_messages(reader, NULL, to)) != TK_WAL_DRY)
-	{
-		CHECK_FOR_INTERRUPTS();
-		if (result != TK_WAL_FORGERY &&
-			(XLogReadRecord(reader, &problem) == NULL || (reader->ReadRecPtr >= from && !visit(reader, arg))))
-			break;
-	}
-	if (problem != NULL)
-		ereport(ERROR,
-				(errcode(ERRCODE_DATA_CORRUPTED),
-				 errmsg("could not read WAL at " TK_LSN ": %s", LSN_FORMAT_ARGS(reader->EndRecPtr), problem)));
-	XLogReaderFree(reader);
+	bool		is_at_start = decoding != NULL && !tk_wal_has_reached_start();
+
+	read_limit = to;
+	tk_scan_wal(read_page, is_at_start ? MyReplicationSlot->data.restart_lsn : tk_wal_next_record(from), from, to,
+				visit, arg);
 }
 
 typedef struct CommitVisitor

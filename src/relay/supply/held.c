@@ -16,7 +16,6 @@
 #include "access/table.h"
 #include "access/transam.h"
 #include "access/xlog.h"
-#include "access/xlogutils.h"
 #include "common/hashfn.h"
 #include "storage/lmgr.h"
 #include "utils/memutils.h"
@@ -57,6 +56,7 @@ typedef struct Replay
 	Datum		seen;
 	TkSupplyKey identity;		/* the columns by which a change names its row */
 	places_hash *places;		/* NULL: there was no change yet */
+	MemoryContext context;		/* of one change */
 } Replay;
 
 /* The apply worker may have locked the copy, and wait for our lock on all supplied tables. */
@@ -210,55 +210,21 @@ apply_change(Replay *replay, StringInfo rest)
 		give_place(replay, print_identity(replay, new), cell);
 }
 
-static void
-apply_records(Replay *replay, XLogReaderState *reader, XLogRecPtr end)
+static bool
+apply_if_unseen(XLogReaderState *record, void *arg)
 {
-	MemoryContext context = AllocSetContextCreate(CurrentMemoryContext, "relay change", ALLOCSET_DEFAULT_SIZES);
-	TkWalResult next;
+	Replay	   *replay = (Replay *) arg;
+	MemoryContext caller = MemoryContextSwitchTo(replay->context);
+	TkPassedHead head;
+	StringInfoData rest;
 
-	while ((next = tk_skip_large_messages(reader, NULL, end)) != TK_WAL_DRY)
-	{
-		char	   *problem = NULL;
-		TkPassedHead head;
-		StringInfoData rest;
-		MemoryContext caller;
-
-		if (next == TK_WAL_FORGERY)
-			continue;
-		if (XLogReadRecord(reader, &problem) == NULL)
-			elog(ERROR, "could not read the relay's WAL: %s", problem != NULL ? problem : "it ends too early");
-		caller = MemoryContextSwitchTo(context);
-		if (tk_open_passed_rows(reader, &head, &rest) && head.kind != TK_PASSED_SUPPLY &&
-			head.file == replay->held->file && !tk_sees_transaction(replay->seen, head.source_xid) &&
-			TransactionIdDidCommit(XLogRecGetXid(reader)))
-			apply_change(replay, &rest);
-		MemoryContextSwitchTo(caller);
-		MemoryContextReset(context);
-	}
-}
-
-static void
-apply_unseen_changes(Replay *replay)
-{
-	XLogRecPtr	end = tk_wal_end();
-	XLogReaderState *reader = XLogReaderAllocate(wal_segment_size, NULL,
-												 XL_ROUTINE(.page_read = read_local_xlog_page,
-															.segment_open = wal_segment_open,
-															.segment_close = wal_segment_close), NULL);
-
-	if (reader == NULL)
-		ereport(ERROR, (errcode(ERRCODE_OUT_OF_MEMORY), errmsg("out of memory")));
-	PG_TRY();
-	{
-		XLogFlush(end);
-		XLogBeginRead(reader, tk_wal_next_record(replay->held->since));
-		apply_records(replay, reader, end);
-	}
-	PG_FINALLY();
-	{
-		XLogReaderFree(reader);
-	}
-	PG_END_TRY();
+	if (tk_open_passed_rows(record, &head, &rest) && head.kind != TK_PASSED_SUPPLY &&
+		head.file == replay->held->file && !tk_sees_transaction(replay->seen, head.source_xid) &&
+		TransactionIdDidCommit(XLogRecGetXid(record)))
+		apply_change(replay, &rest);
+	MemoryContextSwitchTo(caller);
+	MemoryContextReset(replay->context);
+	return true;
 }
 
 static void
@@ -296,7 +262,8 @@ tk_pass_held_rows(const TkRead *read, TkHeldRows *held, TkSupplyHead head)
 		tk_raise_changed();
 	if (held->rows != NIL)
 	{
-		apply_unseen_changes(&replay);
+		replay.context = AllocSetContextCreate(CurrentMemoryContext, "relay change", ALLOCSET_DEFAULT_SIZES);
+		tk_scan_wal_to_end(tk_wal_next_record(held->since), held->since, apply_if_unseen, &replay);
 		write_rows(replay.copy, held, head);
 	}
 	table_close(replay.copy, NoLock);

@@ -10,6 +10,7 @@
 #include "postgres.h"
 
 #include "access/xlog_internal.h"
+#include "access/xlogutils.h"
 #include "miscadmin.h"
 #include "replication/message.h"
 #include "utils/memutils.h"
@@ -207,6 +208,63 @@ tk_skip_large_messages(XLogReaderState *reader, ReorderBuffer * reorder, XLogRec
 		if (is_ours(&message.fields))
 			return TK_WAL_FORGERY;
 	}
+}
+
+/* PostgreSQL's function for pages waits for the WAL.  Another one may end the reading amid a record. */
+static void
+visit_records(XLogReaderState *reader, XLogRecPtr from, XLogRecPtr to, TkVisitRecord visit, void *arg)
+{
+	TkWalResult next;
+
+	while ((next = tk_skip_large_messages(reader, NULL, to)) != TK_WAL_DRY)
+	{
+		char	   *problem = NULL;
+		bool		is_read;
+
+		CHECK_FOR_INTERRUPTS();
+		if (next == TK_WAL_FORGERY)
+			continue;
+		is_read = XLogReadRecord(reader, &problem) != NULL;
+		if (!is_read && (problem != NULL || reader->routine.page_read == read_local_xlog_page))
+			ereport(ERROR,
+					(errcode(ERRCODE_DATA_CORRUPTED),
+					 errmsg("could not read WAL at " TK_LSN ": %s", LSN_FORMAT_ARGS(reader->EndRecPtr),
+							problem != NULL ? problem : "it ends early")));
+		if (!is_read || (reader->ReadRecPtr >= from && !visit(reader, arg)))
+			return;
+	}
+}
+
+void
+tk_scan_wal(XLogPageReadCB read_page, XLogRecPtr first, XLogRecPtr from, XLogRecPtr to, TkVisitRecord visit, void *arg)
+{
+	XLogReaderState *reader = XLogReaderAllocate(wal_segment_size, NULL,
+												 XL_ROUTINE(.page_read = read_page,.segment_open = wal_segment_open,
+															.segment_close = wal_segment_close), NULL);
+
+	if (reader == NULL)
+		ereport(ERROR, (errcode(ERRCODE_OUT_OF_MEMORY), errmsg("out of memory")));
+	XLogBeginRead(reader, first);
+
+	/* Nobody else would close the reader's file. */
+	PG_TRY();
+	{
+		visit_records(reader, from, to, visit, arg);
+	}
+	PG_FINALLY();
+	{
+		XLogReaderFree(reader);
+	}
+	PG_END_TRY();
+}
+
+void
+tk_scan_wal_to_end(XLogRecPtr first, XLogRecPtr from, TkVisitRecord visit, void *arg)
+{
+	XLogRecPtr	end = tk_wal_end();
+
+	XLogFlush(end);
+	tk_scan_wal(read_local_xlog_page, first, from, end, visit, arg);
 }
 
 bool

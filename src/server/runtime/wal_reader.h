@@ -32,6 +32,17 @@ extern XLogRecPtr tk_wal_next_record(XLogRecPtr end);
  */
 extern TkWalResult tk_skip_large_messages(XLogReaderState *reader, ReorderBuffer * reorder, XLogRecPtr limit);
 
+/* Returns false to end the reading. */
+typedef bool (*TkVisitRecord) (XLogReaderState *record, void *arg);
+
+/*
+ * Visit the records from "from" on, without the large messages of other programs.  A reader of their own begins with
+ * the record at "first".  The second function flushes a primary's WAL, and reads up to its present end.
+ */
+extern void tk_scan_wal(XLogPageReadCB read_page, XLogRecPtr first, XLogRecPtr from, XLogRecPtr to,
+						TkVisitRecord visit, void *arg);
+extern void tk_scan_wal_to_end(XLogRecPtr first, XLogRecPtr from, TkVisitRecord visit, void *arg);
+
 /* Returns true if the record that was read last is another program's message, which decoding shall not get. */
 extern bool tk_pass_foreign_message(XLogReaderState *reader, ReorderBuffer * reorder);
 

@@ -15,7 +15,6 @@
 #include "access/htup_details.h"
 #include "access/table.h"
 #include "access/xact.h"
-#include "access/xlogutils.h"
 #include "catalog/indexing.h"
 #include "catalog/pg_namespace.h"
 #include "catalog/pg_publication_rel.h"
@@ -46,6 +45,7 @@ typedef struct History
 	XLogRecPtr	start;
 	List	   *suspects;
 	List	   *late;			/* the set of their ids that have committed after "start", as OIDs */
+	List	   *sought;			/* the set of all their ids */
 } History;
 
 List *
@@ -301,16 +301,18 @@ list_suspected_xids(const History *history)
 	return tk_make_oid_set(xids);
 }
 
-/* xids: the set of the suspects' ids.  NIL stands for all that have changed a catalog, and so have invalidations. */
-static void
-note_commit(History *history, XLogReaderState *record, const List *xids)
+/* Without suspects all transactions count that have changed a catalog, and so have invalidations. */
+static bool
+note_commit(XLogReaderState *record, void *arg)
 {
+	History    *history = (History *) arg;
+	const List *xids = history->sought;
 	uint8		info = XLogRecGetInfo(record) & XLOG_XACT_OPMASK;
 	xl_xact_parsed_commit commit;
 	TransactionId top;
 
 	if (XLogRecGetRmid(record) != RM_XACT_ID || (info != XLOG_XACT_COMMIT && info != XLOG_XACT_COMMIT_PREPARED))
-		return;
+		return true;
 	ParseCommitRecord(XLogRecGetInfo(record), (xl_xact_commit *) XLogRecGetData(record), &commit);
 	top = info == XLOG_XACT_COMMIT_PREPARED ? commit.twophase_xid : XLogRecGetXid(record);
 	for (int i = -1; i < commit.nsubxacts; i++)
@@ -320,60 +322,22 @@ note_commit(History *history, XLogReaderState *record, const List *xids)
 		if (xids != NIL ? tk_oid_set_has(xids, xid) : commit.nmsgs > 0)
 			history->late = lappend_oid(history->late, xid);
 	}
+	return xids == NIL || list_length(history->late) < list_length(xids);
 }
 
 /* "start" needn't be the position of a record, so the WAL is read from the slot's beginning. */
 static void
 find_late_commits(History *history)
 {
-	XLogRecPtr	end = tk_wal_end();
-	XLogReaderState *reader = XLogReaderAllocate(wal_segment_size, NULL,
-												 XL_ROUTINE(.page_read = read_local_xlog_page,
-															.segment_open = wal_segment_open,
-															.segment_close = wal_segment_close), NULL);
-	List	   *xids = list_suspected_xids(history);
-
-	if (reader == NULL)
-		ereport(ERROR,
-				(errcode(ERRCODE_OUT_OF_MEMORY),
-				 errmsg("out of memory")));
-	XLogFlush(end);
-	XLogBeginRead(reader, history->slot->restart);
-
-	/* Nobody else would close the reader's file. */
-	PG_TRY();
-	{
-		TkWalResult next;
-
-		while ((xids == NIL || list_length(history->late) < list_length(xids)) &&
-			   (next = tk_skip_large_messages(reader, NULL, end)) != TK_WAL_DRY)
-		{
-			char	   *problem = NULL;
-
-			CHECK_FOR_INTERRUPTS();
-			if (next == TK_WAL_FORGERY)
-				continue;
-			if (XLogReadRecord(reader, &problem) == NULL)
-				ereport(ERROR,
-						(errcode(ERRCODE_DATA_CORRUPTED),
-						 errmsg("could not read WAL at " TK_LSN ": %s", LSN_FORMAT_ARGS(reader->EndRecPtr),
-								problem != NULL ? problem : "it ends early")));
-			if (reader->ReadRecPtr >= history->start)
-				note_commit(history, reader, xids);
-		}
-	}
-	PG_FINALLY();
-	{
-		XLogReaderFree(reader);
-	}
-	PG_END_TRY();
+	history->sought = list_suspected_xids(history);
+	tk_scan_wal_to_end(history->slot->restart, history->start, note_commit, history);
 	history->late = tk_make_oid_set(history->late);
 }
 
 bool
 tk_commits_after_slot(const TkSourceSlot *slot, TransactionId xid)
 {
-	History		history = {slot, slot->confirmed, NIL, NIL};
+	History		history = {slot, slot->confirmed, NIL, NIL, NIL};
 
 	if (is_early(&history, xid))
 		return false;
@@ -385,7 +349,7 @@ tk_commits_after_slot(const TkSourceSlot *slot, TransactionId xid)
 List *
 tk_list_late_ddl(const TkSourceSlot *slot, XLogRecPtr start)
 {
-	History		history = {slot, start, NIL, NIL};
+	History		history = {slot, start, NIL, NIL, NIL};
 
 	find_late_commits(&history);
 	return history.late;
@@ -394,7 +358,7 @@ tk_list_late_ddl(const TkSourceSlot *slot, XLogRecPtr start)
 void
 tk_check_history(const TkDefinition *d, const List *choices, const TkSourceSlot *slot, XLogRecPtr start)
 {
-	History		history = {slot, start, NIL, NIL};
+	History		history = {slot, start, NIL, NIL, NIL};
 	bool		published = suspect_publishers(&history, d);
 	Privileged	saved;
 	ListCell   *lc;
