@@ -18,6 +18,7 @@
 #include "protocol/append.h"
 #include "protocol/control.h"
 #include "protocol/pipeline.h"
+#include "server/catalog/relay_copies.h"
 #include "server/catalog/snapshot_request.h"
 #include "server/catalog/supplied.h"
 #include "server/catalog/warnings.h"
@@ -79,7 +80,7 @@ find_class_writer(Oid relid, Oid *file)
  *   releases may also leave later ones out of the stream (tk_publishes_late), so there the set is as for REQUESTED.
  * - MOVED: the set also gets what committed before the reader's position, which was sent under the old options.
  *
- * In four cases the stream doesn't send all other rows, or not in their present form.  Then the table joins again,
+ * In five cases the stream doesn't send all other rows, or not in their present form.  Then the table joins again,
  * which gives it a later set.  In the order of the code:
  *
  * 1. The table has another file than the one noted for the snapshot, so it was rewritten.  A rewrite can give all rows
@@ -92,6 +93,8 @@ find_class_writer(Oid relid, Oid *file)
  *    has the last writer, it has every rewrite.
  * 4. The snapshot is a resync, and the set lacks DDL that has caused a warning.  The stream would send the rows written
  *    between the set and that DDL in their old form, which the resync is meant to replace.
+ * 5. The table is a relay's copy, and the set lacks the end of its last doubt.  The stream doesn't send the rows that
+ *    the relay has written quietly until then.
  *
  * The file is stored with the set, so a later rewrite is noticed too, and lets the snapshot begin again.
  */
@@ -130,6 +133,8 @@ prepare_snapshot(TkSnapshot *snapshot, Committed *committed)
 	else if (requested && snapshot->repetition != TK_REPEAT_NONE &&
 			 tk_has_later_warning(d, snapshot->table, event.bounds.set))
 		tk_request_joined(d, snapshot->table, snapshot->repetition);
+	else if (requested && !tk_set_has_writers(event.bounds.set, tk_find_copy_writer(snapshot->table), publishers.sent))
+		tk_request_joined(d, snapshot->table, TK_REPEAT_WRITERS);
 	else
 		(void) tk_change_snapshot(d, snapshot, &event);
 }

@@ -4,6 +4,7 @@
  */
 #include "postgres.h"
 
+#include "access/htup_details.h"
 #include "access/transam.h"
 #include "catalog/namespace.h"
 #include "catalog/pg_class.h"
@@ -19,6 +20,7 @@
 #include "server/catalog/relay_copies.h"
 #include "server/catalog/rows.h"
 #include "server/catalog/statement.h"
+#include "server/catalog/supplied.h"
 
 bool		(*tk_relay_scout_hook) (void) = NULL;
 void		(*tk_relay_verify_hook) (Oid table) = NULL;
@@ -151,6 +153,14 @@ tk_must_snapshot_await_relay(int32 pipeline_id, Oid relid)
 
 	return copy != NULL &&
 		(may_have_wrong_rows(copy) || tk_has_fetched_ranges(relid) || tk_find_row("copy_request", request) != NULL);
+}
+
+TransactionId
+tk_find_copy_writer(Oid relid)
+{
+	const TkRow *copy = find_copy(relid);
+
+	return copy != NULL && !tk_is_supplied(relid) ? HeapTupleHeaderGetXmin(copy->tuple->t_data) : InvalidTransactionId;
 }
 
 const char *

@@ -58,6 +58,9 @@ extern bool tk_has_fetched_ranges(Oid relid);
  */
 extern bool tk_must_snapshot_await_relay(int32 pipeline_id, Oid relid);
 
+/* Returns a transaction that has committed after the quiet writes of all settled doubts.  Invalid: no stored copy. */
+extern TransactionId tk_find_copy_writer(Oid relid);
+
 /* Returns why the relay can't copy the table, and sets *hint.  NULL: it can, or the table is no copy. */
 extern const char *tk_find_copy_obstacle(Oid relid, const char **hint);
 

@@ -3,11 +3,12 @@ use strict;
 use warnings;
 
 use ManagedSource;
+use PlayedStandby;
 use Test::More;
 use TransactionalKafka;
 
 my $source = new_source('source');
-my $relay  = new_relay('relay');
+my $relay  = new_relay('relay', "wal_sender_timeout = 0\n");
 my $large  = q((SELECT string_agg(md5(g::text), '') FROM generate_series(1, 200) g));
 my $ticks  = 0;
 
@@ -130,7 +131,23 @@ await_stream();
 query($source, 'INSERT INTO moved VALUES (2, 2); ALTER TABLE moved RENAME v TO w');
 await_stream();
 
+# A standby keeps the pipeline's reader before the quiet writes, while the pipeline takes the requests for snapshots.
+my $standby = PlayedStandby->new($relay);
+my $worker  = worker_pid($relay, 'rd') // 0;
+
+query($relay, q(SELECT kafka.alter_pipeline('rd', '{"standby_confirms": 1}')));
+wait_until { (worker_pid($relay, 'rd') // $worker) != $worker } 'the next worker';
+query($source, 'INSERT INTO ticks VALUES (' . ++$ticks . ')');
+wait_until {
+	$standby->confirm(query($relay, q(SELECT pg_current_wal_flush_lsn() - '0/0')));
+	consume('rd.public.ticks') == $ticks;
+} 'its first change';
 set_failpoint($relay, '');
+wait_until { !query($relay, q(SELECT 1 FROM kafka.relay_table WHERE doubt IS NOT NULL
+	UNION SELECT 1 FROM kafka.copy_request
+	UNION SELECT 1 FROM kafka.snapshot WHERE num_nonnulls(number, joined, finished_at) = 0)) } 'the snapshots';
+query($relay, q(SELECT kafka.alter_pipeline('rd', '{"standby_confirms": 0}')));
+$standby->disconnect;
 has_copies($relay, $source, 'the copies are mended');
 is(join(' ', sort map { $_->{payload} } consume('outbox.event.rd')), '10 11 12 13', '... and no event is repeated');
 is(query($relay, q(SELECT count(*) FROM kafka.warnings WHERE "table" = 'outbox'::regclass)), '0',
