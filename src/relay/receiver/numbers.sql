@@ -61,26 +61,36 @@ END $$;
 COMMENT ON FUNCTION kafka.relay_number_columns(text[], jsonb, jsonb) IS
 'internal: the likeliest numbers of the columns of a Relation message';
 
--- Returns those of the chosen numbers at whose places a hidden column could stand as well.  A column whose name is the
--- same all three times is taken for itself.  So is a "trusted" column of a message with the earlier names, unless the
--- later description shows that another column has taken that name.
-CREATE FUNCTION kafka.relay_list_uncertain(names text[], numbers integer[], earlier jsonb, later jsonb, hidden text[],
-	trusted text[])
+-- Returns those of the chosen numbers at whose places a hidden column could stand as well.  The first case that fits a
+-- column decides.  A column is "steady" if it has the same name in the message and in both descriptions.
+CREATE FUNCTION kafka.relay_list_uncertain(relation jsonb, numbers integer[], earlier jsonb, later jsonb, hidden text[],
+	has_triggers boolean)
 RETURNS integer[] LANGUAGE sql IMMUTABLE PARALLEL SAFE SET search_path = pg_catalog, pg_temp AS $$
 	WITH candidates AS (
-		SELECT *, array_position(numbers, number) AS place,
-			old_name = ANY (hidden) OR (old_name IS NOT NULL AND new_name = ANY (hidden)) AS may_be_hidden,
-			old_name = new_name AND old_name = names[array_position(numbers, number)] AS is_steady
-		FROM kafka.relay_list_candidates(earlier, later, cardinality(names)))
+		SELECT *, (old_name = new_name AND old_name = name) IS TRUE AS is_steady,
+			old_name = ANY (hidden) OR (old_name IS NOT NULL AND new_name = ANY (hidden)) AS may_be_hidden
+		FROM unnest(kafka.relay_list_columns(relation), numbers) WITH ORDINALITY s (name, number, place)
+			FULL JOIN kafka.relay_list_candidates(earlier, later, cardinality(numbers)) USING (number))
 	SELECT ARRAY(
-		SELECT c.number
-		FROM candidates c JOIN candidates h ON h.number <> c.number AND c.place BETWEEN h.first_place AND h.last_place
-		WHERE h.may_be_hidden AND h.is_steady IS NOT TRUE AND c.is_steady IS NOT TRUE
-			AND (names <> kafka.relay_list_columns(earlier)
-				OR c.old_name <> ALL (hidden) AND (c.old_name <> ALL (trusted)
-					OR EXISTS (SELECT FROM candidates WHERE new_name = c.old_name AND number <> c.number))))
+		SELECT number
+		FROM candidates c, kafka.relay_list_identity(relation) key, kafka.relay_list_identity(earlier) old_key
+		WHERE CASE
+			WHEN earlier -> 'doubted' ? name AND name <> ALL (key) THEN true
+			WHEN is_steady OR first_place IS NULL OR NOT EXISTS (SELECT FROM candidates h WHERE h.number <> c.number
+				AND h.may_be_hidden AND NOT h.is_steady AND c.place BETWEEN h.first_place AND h.last_place) THEN false
+
+			-- The replica identity has had this column all three times, and no hidden one.
+			WHEN name = ANY (key) AND old_name = ANY (old_key) AND new_name = ANY (kafka.relay_list_identity(later))
+				AND NOT hidden && old_key THEN false
+			WHEN kafka.relay_list_columns(relation) <> kafka.relay_list_columns(earlier) THEN true
+
+			-- The message has the earlier names.  These count if an event trigger would have reported a change, and
+			-- otherwise only in a key.
+			WHEN name = ANY (hidden) THEN false
+			WHEN EXISTS (SELECT FROM candidates o WHERE o.new_name = c.name AND o.number <> c.number) THEN true
+			ELSE (has_triggers OR name = ANY (key) OR earlier -> 'primary_key' -> 'columns' ? name) IS NOT TRUE END)
 $$;
-COMMENT ON FUNCTION kafka.relay_list_uncertain(text[], integer[], jsonb, jsonb, text[], text[]) IS
+COMMENT ON FUNCTION kafka.relay_list_uncertain(jsonb, integer[], jsonb, jsonb, text[], boolean) IS
 'internal: the columns of a Relation message that may be hidden ones';
 
 -- Returns "columns" and "last_column" for a new partition: the earlier columns of its root that still exist, with the

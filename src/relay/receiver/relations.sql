@@ -79,9 +79,7 @@ $$;
 COMMENT ON FUNCTION kafka.relay_recall_names(jsonb, jsonb) IS 'internal: gives types the names that the stream has';
 
 -- A type that the source has dropped since has the reference {}.  A new column without a value for the older rows may
--- have got NOT NULL only later.  Unchanged names mean unchanged columns only if an event trigger would have reported a
--- change.  A column is certain if the message and both descriptions have it in the replica identity, unless a hidden
--- column was in that identity too.
+-- have got NOT NULL only later.
 CREATE FUNCTION kafka.relay_infer_columns(relation jsonb, catalog jsonb, earlier jsonb, later jsonb, hidden text[])
 RETURNS jsonb LANGUAGE sql STABLE SET search_path = pg_catalog, pg_temp AS $$
 	SELECT coalesce(jsonb_agg(
@@ -90,17 +88,11 @@ RETURNS jsonb LANGUAGE sql STABLE SET search_path = pg_catalog, pg_temp AS $$
 		|| jsonb_build_object('number', number, 'name', r -> 'name', 'type', t.type, 'typmod', t.typmod,
 			'not_null', r -> 'nullable' = 'false' AND (r ->> 'name' = ANY (identity)
 				OR coalesce(old -> 'not_null' = 'true', known ? 'missing' AND known -> 'not_null' = 'true', false)))
-		|| CASE WHEN (number = ANY (uncertain) AND (r ->> 'name' = ANY (identity)
-					AND old ->> 'name' = ANY (old_identity) AND NOT hidden && old_identity
-					AND new ->> 'name' = ANY (kafka.relay_list_identity(later))) IS NOT TRUE)
-				OR (earlier -> 'doubted' ? (r ->> 'name') AND r ->> 'name' <> ALL (identity))
-			THEN '{"uncertain": true}' ELSE '{}' END::jsonb ORDER BY place), '[]')
-	FROM kafka.relay_list_identity(relation) identity, kafka.relay_list_columns(relation) names,
-		kafka.relay_list_identity(earlier) old_identity, kafka.relay_number_columns(names, earlier, later) numbers,
-		kafka.relay_list_uncertain(names, numbers, earlier, later, hidden,
-			CASE WHEN catalog -> 'has_triggers' = 'true' THEN names
-				ELSE identity || ARRAY(SELECT jsonb_array_elements_text(earlier -> 'primary_key' -> 'columns')) END
-		) uncertain,
+		|| CASE WHEN number = ANY (uncertain) THEN '{"uncertain": true}' ELSE '{}' END::jsonb ORDER BY place), '[]')
+	FROM kafka.relay_list_identity(relation) identity,
+		kafka.relay_number_columns(kafka.relay_list_columns(relation), earlier, later) numbers,
+		kafka.relay_list_uncertain(relation, numbers, earlier, later, hidden, catalog -> 'has_triggers' = 'true')
+			uncertain,
 		ROWS FROM (jsonb_array_elements(relation -> 'columns'), jsonb_array_elements(catalog -> 'references'),
 			unnest(numbers)) WITH ORDINALITY c (r, reference, number, place),
 		kafka.relay_find_column(earlier, 'number', to_jsonb(number)) o (old),
@@ -218,6 +210,7 @@ COMMENT ON FUNCTION kafka.relay_list_line(jsonb, jsonb) IS 'internal: the descri
 CREATE FUNCTION kafka.relay_follow_relation(relation jsonb, catalog jsonb) RETURNS boolean
 LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
 DECLARE
+	line record;
 	leaf record;
 	inferred jsonb;
 	hidden text[];
@@ -228,7 +221,10 @@ BEGIN
 	DELETE FROM kafka.relay_table
 	WHERE source_oid = (relation ->> 'oid')::oid AND NOT EXISTS (SELECT FROM pg_class WHERE oid = "table");
 	was_dropped := FOUND;
-	SELECT * INTO leaf FROM kafka.relay_list_line(relation -> 'oid', catalog) WHERE earlier -> 'oid' = relation -> 'oid';
+	SELECT array_agg(copy) AS copies, array_agg(earlier) AS earlier, array_agg(later) AS later INTO line
+	FROM kafka.relay_list_line(relation -> 'oid', catalog);
+	SELECT * INTO leaf FROM unnest(line.copies, line.earlier, line.later) l (copy, earlier, later)
+	WHERE earlier -> 'oid' = relation -> 'oid';
 	IF leaf.copy IS NULL AND NOT was_dropped AND catalog -> 'tables' -> -1 -> 'bound' IS NULL AND EXISTS (
 		SELECT FROM kafka.relay_table
 		WHERE description ? 'partitioning' AND kafka.relay_list_columns(description) <@ kafka.relay_list_columns(relation))
@@ -244,13 +240,10 @@ BEGIN
 
 	catalog := catalog || jsonb_build_object('references', kafka.relay_recall_names(catalog -> 'references', catalog),
 		'types', kafka.relay_recall_names(catalog -> 'types', catalog));
-	hidden := ARRAY(SELECT unnest(kafka.relay_list_hidden(copy))
-		FROM kafka.relay_list_line(relation -> 'oid', catalog));
-	IF leaf.copy IS NULL AND leaf.later ? 'bound' THEN
-		gone := ARRAY(
-			SELECT c FROM (SELECT * FROM kafka.relay_list_line(relation -> 'oid', catalog) LIMIT 1) root,
-				jsonb_array_elements(root.earlier -> 'columns') c
-			WHERE root.later IS NOT NULL AND kafka.relay_find_column(root.later, 'number', c -> 'number') IS NULL);
+	hidden := ARRAY(SELECT unnest(kafka.relay_list_hidden(copy)) FROM unnest(line.copies) copy);
+	IF leaf.copy IS NULL AND leaf.later ? 'bound' AND line.later[1] IS NOT NULL THEN
+		gone := ARRAY(SELECT c FROM jsonb_array_elements(line.earlier[1] -> 'columns') c
+			WHERE kafka.relay_find_column(line.later[1], 'number', c -> 'number') IS NULL);
 	END IF;
 	IF gone <> '{}' THEN
 		leaf.earlier := kafka.relay_place_dropped(kafka.relay_list_columns(relation), gone, leaf.earlier, leaf.later,
@@ -262,7 +255,7 @@ BEGIN
 	END IF;
 	descriptions := ARRAY(SELECT t FROM jsonb_array_elements(catalog -> 'types') t WHERE t ->> 'is' = 'type') || ARRAY(
 		SELECT d - '{digest, empty, partitions}'::text[]
-		FROM kafka.relay_list_line(relation -> 'oid', catalog) l,
+		FROM unnest(line.copies, line.earlier, line.later) l (copy, earlier, later),
 			kafka.relay_infer_ancestor(l.earlier, l.later, inferred, leaf.earlier, leaf.later) d
 		WHERE d -> 'oid' <> relation -> 'oid' AND (d <> l.earlier OR l.copy IS NULL));
 	PERFORM kafka.relay_follow(jsonb_build_object('late', true,
