@@ -40,6 +40,7 @@ UPDATE kafka.relay_table SET doubt_kind = 'verification' WHERE doubt = 'a verifi
 UPDATE kafka.relay_table SET doubt_kind = 'only_inserts' WHERE doubt = 'the source has published only its inserts';
 
 ALTER TABLE kafka.relay_range
+	DROP row_bytes,					-- it is a part of "sizes"
 	ADD read_until text[],				-- for each column of the key, its bound in the source's order
 	ADD begun_by xid8,				-- the rows of later transactions have come from the source,
 	ADD begun_in oid,				-- as long as the copy has this file
@@ -77,12 +78,10 @@ CREATE TABLE kafka.relay_supply (
 	pipeline_id integer NOT NULL,
 	"table" regclass NOT NULL,
 	by_keys boolean NOT NULL,			-- for kafka.relay_wanted; otherwise for the table's snapshot
-	source_key jsonb,				-- this column and the next two are as in kafka.relay_range
+	source_key jsonb,				-- this column and the next three are as in kafka.relay_range
 	read_to text[],
 	read_until text[],
-	size integer NOT NULL DEFAULT 256,		-- the rows of the next read
-	small_reads integer NOT NULL DEFAULT 0,		-- so many reads follow before the size may grow
-	row_bytes bigint NOT NULL DEFAULT 65536,
+	sizes jsonb NOT NULL DEFAULT '{}',
 	rows_done bigint NOT NULL DEFAULT 0,
 	rows_total bigint,				-- the source's estimates
 	bytes_total bigint,

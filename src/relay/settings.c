@@ -10,13 +10,21 @@
 #include "relay/settings.h"
 #include "server/runtime/process.h"
 
-/* Values are printed as the relay reads and compares them.  A setting that the source's version lacks is left out. */
+/* With these settings values are printed as the relay reads and compares them. */
+#define FORMATS(X) \
+	X("DateStyle", "ISO, YMD") X("IntervalStyle", "postgres") X("TimeZone", "UTC") X("extra_float_digits", "3") \
+	X("bytea_output", "hex") X("lc_monetary", "C") X("array_nulls", "on") X("xmloption", "content") \
+	X("search_path", "pg_catalog, pg_temp")
+#define AS_ROW(name, value) "('" name "', '" value "'), "
+#define AS_CALL(name, value) \
+	(void) set_config_option(name, value, PGC_USERSET, PGC_S_SESSION, GUC_ACTION_SAVE, true, 0, false);
+
+/* A setting that the source's version lacks is left out. */
 #define PIN_AT_SOURCE(more) \
 	"SET statement_timeout = 0; SET work_mem = '16MB'; SET search_path = pg_catalog, pg_temp; " \
 	"SELECT count(set_config(name, value, false))::text FROM (VALUES " \
 	"('transaction_timeout', '0'), ('idle_in_transaction_session_timeout', '0'), ('idle_session_timeout', '0'), " \
-	"('DateStyle', 'ISO, YMD'), ('IntervalStyle', 'postgres'), ('TimeZone', 'UTC'), ('extra_float_digits', '3'), " \
-	"('bytea_output', 'hex'), ('lc_monetary', 'C'), ('standard_conforming_strings', 'on'), ('row_security', 'off'), " \
+	FORMATS(AS_ROW) "('standard_conforming_strings', 'on'), ('row_security', 'off'), " \
 	"('quote_all_identifiers', 'off'), ('default_transaction_isolation', 'read committed'), " \
 	"('default_transaction_read_only', 'off'), ('synchronous_commit', 'local'), ('exit_on_error', 'off'), " \
 	"('default_tablespace', ''), ('default_table_access_method', 'heap'), ('plpgsql.extra_errors', 'none'), " \
@@ -42,6 +50,15 @@ tk_pin_walsender(int receiver_timeout_ms)
 	return psprintf(PIN_AT_SOURCE("('lock_timeout', '0'), ('tcp_user_timeout', '0'), ('wal_sender_timeout', "
 								  "(SELECT greatest(least(nullif(setting::integer, 0), %d), 5000)::text "
 								  "FROM pg_settings WHERE name = 'wal_sender_timeout'))"), receiver_timeout_ms);
+}
+
+int
+tk_pin_formats(void)
+{
+	int			level = NewGUCNestLevel();
+
+	FORMATS(AS_CALL);
+	return level;
 }
 
 void

@@ -11,6 +11,9 @@
 extern char *tk_pin_source_session(void);
 extern char *tk_pin_walsender(int receiver_timeout_ms);
 
+/* For a session that reads the source's rows.  Returns the level with which AtEOXact_GUC() restores its settings. */
+extern int	tk_pin_formats(void);
+
 /* For the supervisor and for the apply worker, once they have their database */
 extern void tk_pin_relay_process(void);
 extern void tk_pin_apply_worker(void);

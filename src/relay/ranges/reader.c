@@ -63,6 +63,25 @@ tk_limit_read_bytes(int64 bytes)
 	return tk_max_read_rate > 0 ? Min(tk_max_read_rate * (int64) TK_STEP_MS / 1000, bytes) : bytes;
 }
 
+char *
+tk_describe_cost(const TkRead *read)
+{
+	return psprintf("{\"step\": \"%s\", \"bytes\": " INT64_FORMAT ", \"ms\": " INT64_FORMAT ", \"goal_ms\": %d}",
+					read->step, read->bytes, read->took_ms, TK_STEP_MS);
+}
+
+TkSupplyKey
+tk_map_planned_key(const TkRead *read)
+{
+	TkTextRows	columns = tk_relay_query("SELECT unnest(kafka.relay_map_key($1::oid, $2::jsonb -> 'key'))",
+										 TK_ARGS(read->doubt->copy_oid, read->plan));
+	TkSupplyKey key = {.n = Min(columns.nrows, INDEX_MAX_KEYS)};
+
+	for (int i = 0; i < key.n; i++)
+		key.columns[i] = (AttrNumber) tk_int_at(columns, i, 0);
+	return key;
+}
+
 const char *
 tk_plan_read(TkRead *read, const char *preferred, const char *published)
 {

@@ -8,9 +8,16 @@
 #include "postgres.h"
 
 #include "relay/ranges/reads.h"
+#include "server/catalog/supplied.h"
 
 /* A read is sized for this time, and in one turn no read of another table begins after it. */
 #define TK_STEP_MS 200
+
+/*
+ * What the sizes (../receiver/sizes.sql) get if the step $1 with the request $2 was too large.  The wide rows may be at
+ * its end, so reads stay small until they have passed that end.  A catalog of version 1.5 needs this too.
+ */
+#define TK_SHRUNK_SIZES "jsonb_build_object($1, ($2::jsonb ->> 'limit')::integer / 8 + 1, 'small ' || $1, 8)"
 
 /* The connection lasts at most as long as the memory context of the first call. */
 extern void tk_begin_reader(void);
@@ -19,6 +26,12 @@ extern void tk_close_reader(void);
 
 /* Returns at most as many bytes as max_read_rate allows for one read. */
 extern int64 tk_limit_read_bytes(int64 bytes);
+
+/* Returns the JSON that kafka.relay_adapt_sizes() needs beside the request and "rows". */
+extern char *tk_describe_cost(const TkRead *read);
+
+/* Returns the copy's columns for the key in read->plan. */
+extern TkSupplyKey tk_map_planned_key(const TkRead *read);
 
 /*
  * Sets read->plan.  Returns the transaction for which the read must wait, or NULL.  The arguments are those of

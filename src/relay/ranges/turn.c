@@ -180,13 +180,11 @@ static bool
 conclude_read(void *arg)
 {
 	TkRead	   *read = (TkRead *) arg;
-	const char *more = psprintf("{\"step\": \"%s\", \"bytes\": " INT64_FORMAT ", \"ms\": " INT64_FORMAT
-								", \"goal_ms\": %d}", read->step, read->bytes, read->took_ms, TK_STEP_MS);
 
 	if (tk_bool_at(tk_relay_query("SELECT kafka.relay_conclude_read($1::oid, $2::jsonb || $3::jsonb || $4::jsonb, "
 								  "$5::text[], $6::text[], $7::text[])",
-								  TK_ARGS(read->doubt->copy_oid, read->request, read->verdict, more, read->notes,
-										  read->differing, read->suspects)), 0, 0))
+								  TK_ARGS(read->doubt->copy_oid, read->request, read->verdict, tk_describe_cost(read),
+										  read->notes, read->differing, read->suspects)), 0, 0))
 		is_tap_informed = false;
 	(void) tk_relay_query("UPDATE kafka.relay_range SET ahead_until = '0/1' "
 						  "WHERE \"table\" = $1::oid AND ahead_until > '0/1'", TK_ARGS(read->doubt->copy_oid));
@@ -206,9 +204,8 @@ postpone_step(void *arg)
 	bool		is_of_value = ERRCODE_TO_CATEGORY(code) == ERRCODE_DATA_EXCEPTION;
 
 	if (code == ERRCODE_OPERATOR_INTERVENTION && read->request != NULL)
-		(void) tk_relay_query("UPDATE kafka.relay_range SET sizes = sizes || jsonb_build_object($2, "
-							  "($3::jsonb ->> 'limit')::integer / 4 + 1) WHERE \"table\" = $1::oid",
-							  TK_ARGS(read->doubt->copy_oid, read->step, read->request));
+		(void) tk_relay_query("UPDATE kafka.relay_range SET sizes = sizes || " TK_SHRUNK_SIZES
+							  " WHERE \"table\" = $3::oid", TK_ARGS(read->step, read->request, read->doubt->copy_oid));
 	if (is_of_value && read->doubt->was_postponed && (read->bytes == 0 || is_step(read, "compare")))
 		(void) tk_relay_query("UPDATE kafka.relay_range SET doubts = -1 WHERE \"table\" = $1::oid",
 							  TK_ARGS(read->doubt->copy_oid));

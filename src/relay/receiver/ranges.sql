@@ -136,7 +136,7 @@ BEGIN
 		RETURN;
 	END IF;
 
-	size := greatest(least(coalesce((r.sizes ->> step)::integer, 256), most_bytes / coalesce(r.row_bytes, 65536)), 1);
+	size := kafka.relay_choose_size(r.sizes, step, 100000, most_bytes);
 	request := jsonb_strip_nulls(jsonb_build_object('key', r.source_key, 'limit', size,
 		'rows', nullif(step ~ 'fetch', false), 'in_utf8', nullif(plan ->> 'encoding' <> getdatabaseencoding(), false),
 		'after', CASE WHEN step ~ 'range' THEN r.read_to END));
@@ -191,7 +191,7 @@ $$;
 COMMENT ON FUNCTION kafka.relay_note_difference(regclass, integer) IS 'internal: notes what differs in a copy';
 
 -- Runs when the stream has passed a read.  Until then a failover could take back what the read has seen, so its cursor
--- and its notes stay.  The next read of that kind is sized for "goal_ms".  The rate forgets what is a minute old.
+-- and its notes stay.  The rate forgets what is a minute old.
 -- Returns whether the tap must learn of a difference before the next step.
 CREATE FUNCTION kafka.relay_conclude_read(copy regclass, outcome jsonb, notes text[], differing text[], suspects text[])
 RETURNS boolean LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp SET plan_cache_mode = force_generic_plan AS $$
@@ -200,7 +200,6 @@ DECLARE
 	size integer := outcome ->> 'limit';
 	count integer := outcome ->> 'rows';
 	advance integer := CASE WHEN step ~ 'range' THEN count ELSE 0 END;
-	factor float8 := least((outcome ->> 'goal_ms')::float8 / greatest((outcome ->> 'ms')::float8, 1), 8);
 BEGIN
 	-- A row that has moved may have taken the TOASTed values of a newer one, which is no fault of the copy.
 	outcome := outcome - CASE WHEN step ~ 'moved' THEN '{difference, had_wrong_rows}' ELSE '{}' END::text[];
@@ -216,9 +215,7 @@ BEGIN
 		is_swept = is_swept OR outcome @> '{"is_swept": true}',
 		had_wrong_rows = had_wrong_rows OR outcome @> '{"had_wrong_rows": true}',
 		published = NULL,
-		sizes = sizes || CASE WHEN count >= size OR outcome ? 'is_full' OR factor < 1
-			THEN jsonb_build_object(step, least(ceil(size * factor), 100000)::integer) ELSE '{}' END,
-		row_bytes = coalesce((outcome ->> 'bytes')::bigint / nullif(count, 0) + 1, row_bytes),
+		sizes = kafka.relay_adapt_sizes(sizes, outcome),
 		rows_done = rows_done + advance,
 		rows_written = rows_written + CASE WHEN step ~ 'fetch' THEN count ELSE 0 END,
 		(recent_rows, recent_seconds, stepped_at) = (

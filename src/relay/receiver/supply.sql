@@ -106,7 +106,8 @@ BEGIN
 		hint := kafka.relay_propose_storing(c."table");
 	END IF;
 
-	most := greatest(least(c.size, most_bytes / c.row_bytes), 1);
+	-- The id of a change has room for 65,535 rows of a read.
+	most := kafka.relay_choose_size(c.sizes, 'read', 25000, most_bytes);
 	request := jsonb_strip_nulls(jsonb_build_object('key', c.source_key, 'limit', most, 'rows', true,
 		'after', c.read_to));
 	IF c.by_keys THEN
@@ -120,8 +121,7 @@ BEGIN
 END $$;
 COMMENT ON FUNCTION kafka.relay_choose_supply(jsonb, jsonb, bigint) IS 'internal: the next read for a pipeline';
 
--- Runs in the transaction that passes the rows.  Returns false if the pipeline has let the snapshot begin again.  The
--- id of a change has room for 65,535 rows of a read.
+-- Runs in the transaction that passes the rows.  Returns false if the pipeline has let the snapshot begin again.
 CREATE FUNCTION kafka.relay_conclude_supply(outcome jsonb, last text[]) RETURNS boolean
 LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp SET plan_cache_mode = force_generic_plan AS $$
 DECLARE
@@ -129,16 +129,12 @@ DECLARE
 	copy oid := outcome ->> 'copy';
 	count integer := outcome ->> 'rows';
 	is_full boolean := count >= (outcome ->> 'limit')::integer OR outcome @> '{"is_full": true}';
-	factor float8 := least((outcome ->> 'goal_ms')::float8 / greatest((outcome ->> 'ms')::float8, 1), 8);
 BEGIN
 	UPDATE kafka.relay_supply s
 	SET read_to = CASE WHEN is_full AND NOT by_keys THEN last END,
 		read_until = CASE WHEN is_full THEN kafka.relay_keep_bounds(outcome || jsonb_build_object('last', last)) END,
 		is_read = NOT by_keys AND NOT is_full,
-		size = CASE WHEN is_full AND small_reads = 0 OR factor < 1
-			THEN least(ceil((outcome ->> 'limit')::integer * factor), 25000) ELSE size END,
-		small_reads = greatest(small_reads - 1, 0),
-		row_bytes = coalesce((outcome ->> 'bytes')::bigint / nullif(count, 0) + 1, row_bytes),
+		sizes = kafka.relay_adapt_sizes(sizes, outcome),
 		rows_done = rows_done + count
 	WHERE (pipeline_id, "table") = (pipeline, copy) AND concat(s.ctid, s.xmin) = outcome ->> 'version';
 	IF NOT FOUND THEN
@@ -156,14 +152,6 @@ BEGIN
 END $$;
 COMMENT ON FUNCTION kafka.relay_conclude_supply(jsonb, text[]) IS
 'internal: stores the result of a read for a pipeline';
-
--- The wide rows may be at the end of the failed read, so the size doesn't grow until the cursor has passed that end.
-CREATE FUNCTION kafka.relay_shrink_supply(failed jsonb) RETURNS void LANGUAGE sql SET search_path = pg_catalog, pg_temp
-AS $$
-	UPDATE kafka.relay_supply SET size = (failed ->> 'limit')::integer / 8 + 1, small_reads = 8
-	WHERE (pipeline_id, "table") = ((failed ->> 'pipeline')::integer, (failed ->> 'copy')::oid)
-$$;
-COMMENT ON FUNCTION kafka.relay_shrink_supply(jsonb) IS 'internal: lets a smaller read follow one that was too large';
 
 -- The next read finds that the source reads by another key.
 CREATE FUNCTION kafka.relay_void_supply(demand jsonb) RETURNS void

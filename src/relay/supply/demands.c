@@ -100,22 +100,20 @@ plan_supply(void *arg)
 {
 	Supply	   *supply = (Supply *) arg;
 	TkRead	   *read = &supply->read;
-	TkSupplyKey *key = &supply->held.key;
 	TkTextRows	chosen;
 
 	if (tk_plan_read(read, supply->source_key, NULL) != NULL)
 		tk_raise_changed();
-	chosen = tk_relay_query("SELECT request, keys, state, array_to_string(key, ' '), refusal, hint "
+	chosen = tk_relay_query("SELECT request, keys, state, refusal, hint "
 							"FROM kafka.relay_choose_supply($1::jsonb, $2::jsonb, $3::bigint)",
 							TK_ARGS(supply->demand, read->plan,
 									psprintf(INT64_FORMAT, tk_limit_read_bytes(STEP_BYTES))));
 	read->request = tk_text_at(chosen, 0, 0);
 	read->asked = tk_text_at(chosen, 0, 1);
 	read->notes = tk_text_at(chosen, 0, 2);
-	for (char *next = tk_text_at(chosen, 0, 3); next != NULL && *next != '\0' && key->n < INDEX_MAX_KEYS;)
-		key->columns[key->n++] = (AttrNumber) strtol(next, &next, 10);
-	if (tk_text_at(chosen, 0, 4) != NULL)
-		warn_of_refusal(supply, tk_text_at(chosen, 0, 4), tk_text_at(chosen, 0, 5));
+	supply->held.key = tk_map_planned_key(read);
+	if (tk_text_at(chosen, 0, 3) != NULL)
+		warn_of_refusal(supply, tk_text_at(chosen, 0, 3), tk_text_at(chosen, 0, 4));
 	return true;
 }
 
@@ -134,18 +132,15 @@ static bool
 pass_rows(void *arg)
 {
 	Supply	   *supply = (Supply *) arg;
-	const TkRead *read = &supply->read;
-	const char *outcome = psprintf("{\"rows\": %d, \"bytes\": " INT64_FORMAT ", \"ms\": " INT64_FORMAT
-								   ", \"goal_ms\": %d}",
-								   list_length(supply->held.rows), Max(read->bytes, (int64) supply->held.bytes),
-								   read->took_ms, TK_STEP_MS);
+	TkRead	   *read = &supply->read;
 
+	read->bytes = Max(read->bytes, (int64) supply->held.bytes);
 	tk_pass_held_rows(read, &supply->held, supply->head);
 	TK_FAILPOINT(RELAY_SUPPLY_WRITTEN);
 	return tk_bool_at(tk_relay_query("SELECT kafka.relay_conclude_supply($1::jsonb || $2::jsonb || $3::jsonb || "
-									 "$4::jsonb, $5::text[])",
-									 TK_ARGS(supply->demand, read->request, read->notes, outcome, supply->held.last)),
-					  0, 0);
+									 "$4::jsonb || jsonb_build_object('rows', $5::integer), $6::text[])",
+									 TK_ARGS(supply->demand, read->request, read->notes, tk_describe_cost(read),
+											 psprintf("%d", list_length(supply->held.rows)), supply->held.last)), 0, 0);
 }
 
 /*
@@ -159,8 +154,9 @@ postpone_supply(void *arg)
 	int			code = read->doubt->error->sqlerrcode;
 
 	if (read->request != NULL && code == ERRCODE_OPERATOR_INTERVENTION)
-		(void) tk_relay_query("SELECT kafka.relay_shrink_supply($1::jsonb || $2::jsonb)",
-							  TK_ARGS(supply->demand, read->request));
+		(void) tk_relay_query("UPDATE kafka.relay_supply SET sizes = sizes || " TK_SHRUNK_SIZES
+							  " WHERE \"table\" = $3::oid AND pipeline_id = ($4::jsonb ->> 'pipeline')::integer",
+							  TK_ARGS(read->step, read->request, read->doubt->copy_oid, supply->demand));
 	if (ERRCODE_TO_CATEGORY(code) == ERRCODE_DATA_EXCEPTION && read->doubt->was_postponed && read->bytes == 0)
 		(void) tk_relay_query("SELECT kafka.relay_void_supply($1::jsonb)", TK_ARGS(supply->demand));
 	tk_postpone_read(read);
@@ -188,6 +184,7 @@ begin_supply(Turn *turn, int32 pipeline_id, TkTextRows demands, int row)
 	supply->head.snapshot = (int32) Min(tk_int_at(demands, row, 1), PG_INT32_MAX);
 	supply->demand = tk_text_at(demands, row, 2);
 	supply->source_key = tk_text_at(demands, row, 3);
+	supply->read.step = "read";
 	supply->read.doubt = linitial(copies);
 	supply->read.source = tk_open_reader(turn->relay);
 	turn->supplies = lappend(turn->supplies, supply);
@@ -284,10 +281,13 @@ tk_supply_rows(const TkRelay *relay)
 {
 	static int64 read_us = PG_INT64_MIN / 2;
 	Turn		turn = {.relay = relay,.pause_ms = -1};
-	List	   *pipelines = tk_has_supplied_tables() ? tk_copy_entries(MyDatabaseId) : NIL;
+	bool		has_tables = tk_has_supplied_tables();
+	List	   *pipelines = has_tables ? tk_copy_entries(MyDatabaseId) : NIL;
 	int64		idle_ms;
 	ListCell   *lc;
 
+	if (!has_tables && tk_is_wiped("relay_supply") && tk_is_wiped("relay_wanted"))
+		return -1;
 	if (pipelines != NIL && tk_await_read_rate() > 0)
 		return Min(tk_await_read_rate() + 1, TK_TICK_MS);
 	foreach(lc, pipelines)
@@ -304,8 +304,7 @@ tk_supply_rows(const TkRelay *relay)
 		read_us = tk_now_us();
 	}
 	idle_ms = (tk_now_us() - read_us) / 1000;
-	if (OidIsValid(tk_own_table("relay_supply")))
-		tidy_up(idle_ms >= LINGER_MS);
+	tidy_up(idle_ms >= LINGER_MS);
 	if (turn.pause_ms < 0)
 		return idle_ms < LINGER_MS ? TK_HEARTBEAT_MS : -1;
 	return turn.pause_ms + Min(idle_ms / 10, TK_HEARTBEAT_MS / 4);

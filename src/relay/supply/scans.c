@@ -21,6 +21,7 @@
 #include "relay/entry.h"
 #include "relay/ranges/applied.h"
 #include "relay/ranges/reader.h"
+#include "relay/settings.h"
 #include "relay/supply/scans.h"
 #include "relay/trouble.h"
 #include "relay/waits.h"
@@ -31,8 +32,6 @@
 #include "server/runtime/source_scan.h"
 #include "server/subtransaction.h"
 
-#define FIRST_ROWS 64
-#define MOST_ROWS 50000
 #define MOST_BYTES (4 * 1024 * 1024)
 
 /* A read that keeps failing is given up after this time.  Without a lock_timeout, locks are awaited for any time. */
@@ -45,8 +44,8 @@ typedef struct TkScanCursor
 	char	   *plan;
 	char	   *source_key;
 	char	   *place;			/* "after" and "until" of the next request */
+	char	   *sizes;			/* see ../receiver/sizes.sql */
 	int64		gaps;
-	int			limit;
 } TkScanCursor;
 
 typedef struct Step
@@ -56,18 +55,14 @@ typedef struct Step
 	void	   *arg;
 	const List *asked;			/* NIL: the step reads a range */
 	int			answered;
+	TkRead		read;
+	int			limit;			/* of that read */
 	bool		must_plan;
 	bool		is_taking;		/* an error is the caller's own */
 	bool		is_full;
 	MemoryContext context;
 	List	   *rows;
 } Step;
-
-/* A session may have other values, with which it would misread rows or misprint keys. */
-static const char *const pinned[][2] = {
-	{"datestyle", "ISO, YMD"}, {"intervalstyle", "postgres"}, {"extra_float_digits", "3"}, {"lc_monetary", "C"},
-	{"array_nulls", "on"}, {"xmloption", "content"}, {"search_path", "pg_catalog, pg_temp"}
-};
 
 static MemoryContext context;
 static TkSource *source;		/* NULL: none yet */
@@ -132,7 +127,7 @@ prepare_read(const TkSourceScan *scan)
 {
 	const TkRelay *relay = tk_load_relay();
 	List	   *copies = relay != NULL ? tk_list_readable(relay, psprintf("\"table\" = %u::oid", scan->leaf)) : NIL;
-	TkRead		read = {.plan = scan->cursor->plan,.gaps = scan->cursor->gaps};
+	TkRead		read = {.step = "read",.plan = scan->cursor->plan,.gaps = scan->cursor->gaps};
 	MemoryContext caller;
 
 	if (copies == NIL || relay->conninfo == NULL)
@@ -152,42 +147,44 @@ make_plan(TkSourceScan *scan, TkRead *read)
 {
 	TkScanCursor *cursor = scan->cursor;
 	const char *writer = tk_plan_read(read, cursor->source_key, NULL);
-	TkSupplyKey key = {0};
+	TkSupplyKey key;
 	TkTextRows	found;
 
 	if (writer != NULL)
 		ereport(ERROR,
 				(errcode(ERRCODE_LOCK_NOT_AVAILABLE),
 				 errmsg("a read of table %s waits for %s at the source", tk_qualified_name(scan->leaf), writer)));
-	found = tk_relay_query("SELECT array_to_string(kafka.relay_map_key($1::oid, p -> 'key'), ' '), p -> 'key', "
-						   "p -> 'rows', coalesce($3::jsonb, kafka.relay_request_bounds(p, NULL)), "
-						   "coalesce(p -> 'key', 'null') <> $4::jsonb FROM (VALUES ($2::jsonb)) v (p)",
-						   TK_ARGS(read->doubt->copy_oid, read->plan, cursor->place, cursor->source_key));
-	for (char *next = tk_text_at(found, 0, 0); next != NULL && *next != '\0' && key.n < INDEX_MAX_KEYS;)
-		key.columns[key.n++] = (AttrNumber) strtol(next, &next, 10);
-	scan->is_outdated |= tk_bool_at(found, 0, 4) || (scan->is_planned && memcmp(&key, &scan->key, sizeof(key)) != 0);
+	key = tk_map_planned_key(read);
+	found = tk_relay_query("SELECT p -> 'key', p -> 'rows', coalesce($2::jsonb, kafka.relay_request_bounds(p, NULL)), "
+						   "coalesce(p -> 'key', 'null') <> $3::jsonb FROM (VALUES ($1::jsonb)) v (p)",
+						   TK_ARGS(read->plan, cursor->place, cursor->source_key));
+	scan->is_outdated |= tk_bool_at(found, 0, 3) || (scan->is_planned && memcmp(&key, &scan->key, sizeof(key)) != 0);
 	scan->is_planned = true;
 	scan->key = key;
-	scan->rows = tk_int_at(found, 0, 2);
+	scan->rows = tk_int_at(found, 0, 1);
 	keep_text(&cursor->plan, read->plan);
-	keep_text(&cursor->source_key, tk_text_at(found, 0, 1));
-	keep_text(&cursor->place, tk_text_at(found, 0, 3));
+	keep_text(&cursor->source_key, tk_text_at(found, 0, 0));
+	keep_text(&cursor->place, tk_text_at(found, 0, 2));
 	cursor->gaps = read->gaps;
 }
 
+/* The first read is not sized by max_read_rate, because a sample has no other one. */
 static void
-make_request(const Step *step, TkRead *read)
+make_request(Step *step, TkRead *read)
 {
 	const TkScanCursor *cursor = step->scan->cursor;
+	int64		bytes = strcmp(cursor->sizes, "{}") == 0 ? MOST_BYTES : tk_limit_read_bytes(MOST_BYTES);
+	TkTextRows	made = tk_relay_query("SELECT jsonb_build_object('key', $1::jsonb, 'limit', n, 'rows', true) || "
+									  "$2::jsonb, n FROM kafka.relay_choose_size($3::jsonb, $4, 50000, $5::bigint) n",
+									  TK_ARGS(cursor->source_key, step->asked != NIL ? "{}" : cursor->place,
+											  cursor->sizes, read->step, psprintf(INT64_FORMAT, bytes)));
 	StringInfo	keys = makeStringInfo();
 
-	for (int i = step->answered; i < Min(step->answered + cursor->limit, list_length(step->asked)); i++)
+	read->request = tk_text_at(made, 0, 0);
+	step->limit = (int) tk_int_at(made, 0, 1);
+	for (int i = step->answered; i < Min(step->answered + step->limit, list_length(step->asked)); i++)
 		appendStringInfo(keys, "%c%s", keys->len == 0 ? '{' : ',', (const char *) list_nth(step->asked, i));
 	read->asked = keys->len > 0 ? psprintf("%s}", keys->data) : NULL;
-	read->request = tk_text_at(tk_relay_query("SELECT jsonb_build_object('key', $1::jsonb, 'limit', $2::integer, "
-											  "'rows', true) || $3::jsonb",
-											  TK_ARGS(cursor->source_key, psprintf("%d", cursor->limit),
-													  keys->len > 0 ? "{}" : cursor->place)), 0, 0);
 }
 
 static void
@@ -204,13 +201,10 @@ keep_row(HeapTuple row, void *arg)
 static List *
 parse_rows(Step *step, const TkRead *read, Relation copy, StringInfo text)
 {
-	int			level = NewGUCNestLevel();
+	int			level = tk_pin_formats();
 	List	   *keys = NIL;
 	ListCell   *lc;
 
-	for (int i = 0; i < (int) lengthof(pinned); i++)
-		(void) set_config_option(pinned[i][0], pinned[i][1], PGC_USERSET, PGC_S_SESSION, GUC_ACTION_SAVE, true, 0,
-								 false);
 	step->rows = NIL;
 	tk_parse_received_rows(read, copy, text, keep_row, step);
 	foreach(lc, step->rows)
@@ -227,20 +221,20 @@ static void
 move_cursor(Step *step, const TkRead *read, const List *keys)
 {
 	TkScanCursor *cursor = step->scan->cursor;
-	double		factor = Min((double) TK_STEP_MS / (double) Max(read->took_ms, 1),
-							 (double) tk_limit_read_bytes(MOST_BYTES) / (double) Max(read->bytes, 1));
+	TkTextRows	next;
 
-	step->answered += cursor->limit;
-	step->is_full = step->asked != NIL ? step->answered <= list_length(step->asked) :
-		list_length(keys) >= cursor->limit;
-	if (step->is_full || factor < 1)
-		cursor->limit = Min((int) (cursor->limit * Min(factor, 8)) + 1, MOST_ROWS);
+	step->answered += step->limit;
+	step->is_full = step->asked != NIL ? step->answered <= list_length(step->asked) : list_length(keys) >= step->limit;
+	next = tk_relay_query("SELECT kafka.relay_adapt_sizes($1::jsonb, o), jsonb_strip_nulls(jsonb_build_object("
+						  "'after', o -> 'last', 'until', kafka.relay_keep_bounds(o))) FROM (SELECT $2::jsonb || "
+						  "$3::jsonb || jsonb_build_object('rows', $4::int, 'is_full', $5::bool, 'last', $6::text[])) "
+						  "v (o)",
+						  TK_ARGS(cursor->sizes, read->request, tk_describe_cost(read),
+								  psprintf("%d", list_length(keys)), step->is_full ? "true" : "false",
+								  keys != NIL ? llast(keys) : NULL));
+	keep_text(&cursor->sizes, tk_text_at(next, 0, 0));
 	if (step->is_full && step->asked == NIL)
-		keep_text(&cursor->place,
-				  tk_text_at(tk_relay_query("SELECT jsonb_strip_nulls(jsonb_build_object('after', $2::text[], 'until', "
-											"kafka.relay_keep_bounds($1::jsonb || "
-											"jsonb_build_object('last', $2::text[]))))",
-											TK_ARGS(read->request, llast(keys))), 0, 0));
+		keep_text(&cursor->place, tk_text_at(next, 0, 1));
 }
 
 /* The locks are not awaited, because a deadlock could end the apply worker. */
@@ -274,16 +268,16 @@ static bool
 attempt_step(void *arg)
 {
 	Step	   *step = (Step *) arg;
-	TkRead		read;
 
+	step->read.request = NULL;
 	(void) check_scan(step->scan);
 	if (step->scan->is_outdated)
 		return false;
-	read = prepare_read(step->scan);
+	step->read = prepare_read(step->scan);
 	if (step->must_plan)
-		make_plan(step->scan, &read);
+		make_plan(step->scan, &step->read);
 	if (step->take != NULL && !step->scan->is_outdated)
-		read_rows(step, &read);
+		read_rows(step, &step->read);
 	return false;
 }
 
@@ -302,6 +296,7 @@ give_up(const Step *step, ErrorData *error)
 static void
 prepare_retry(Step *step, ErrorData *error, int failures, int64 deadline)
 {
+	TkScanCursor *cursor = step->scan->cursor;
 	int			code = error->sqlerrcode;
 	bool		is_locked = code == ERRCODE_LOCK_NOT_AVAILABLE;
 
@@ -315,8 +310,10 @@ prepare_retry(Step *step, ErrorData *error, int failures, int64 deadline)
 	step->scan->is_outdated |= step->scan->is_sample;
 	if (step->scan->is_outdated)
 		return;
-	if (code == ERRCODE_OPERATOR_INTERVENTION)
-		step->scan->cursor->limit = step->scan->cursor->limit / 4 + 1;
+	if (code == ERRCODE_OPERATOR_INTERVENTION && step->read.request != NULL)
+		keep_text(&cursor->sizes,
+				  tk_text_at(tk_relay_query("SELECT $3::jsonb || " TK_SHRUNK_SIZES,
+											TK_ARGS(step->read.step, step->read.request, cursor->sizes)), 0, 0));
 	nap(RETRY_MS);
 	if (!is_locked)
 		tk_await_applied(failures > 1);
@@ -353,7 +350,7 @@ plan_scan(TkSourceScan *scan)
 	Step		step = {.scan = scan,.must_plan = true};
 
 	scan->cursor = MemoryContextAllocZero(context, sizeof(TkScanCursor));
-	scan->cursor->limit = FIRST_ROWS;
+	keep_text(&scan->cursor->sizes, "{}");
 	make_step(&step);
 }
 

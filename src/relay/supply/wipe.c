@@ -11,6 +11,7 @@
 #include "access/xact.h"
 #include "storage/bufmgr.h"
 #include "storage/lmgr.h"
+#include "utils/builtins.h"
 #include "utils/rel.h"
 #include "utils/snapmgr.h"
 
@@ -22,6 +23,15 @@
 #include "server/pg_compat.h"
 
 #include TK_REWRITE_HEADER
+
+bool
+tk_is_wiped(const char *table)
+{
+	Oid			relid = tk_own_table(table);
+
+	return !OidIsValid(relid) ||
+		DatumGetInt64(DirectFunctionCall2(pg_relation_size, ObjectIdGetDatum(relid), CStringGetTextDatum("main"))) == 0;
+}
 
 void
 tk_wipe_if_empty(const char *table)

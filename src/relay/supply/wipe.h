@@ -7,6 +7,9 @@
 
 #include "postgres.h"
 
+/* Has kafka.<table> an empty file, or does the catalog lack that table? */
+extern bool tk_is_wiped(const char *table);
+
 /* Gives kafka.<table> a new file, unless the table has rows or another process has locked it. */
 extern void tk_wipe_if_empty(const char *table);
 
