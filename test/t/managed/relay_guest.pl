@@ -2,6 +2,7 @@
 use strict;
 use warnings;
 
+use List::Util qw(min);
 use ManagedSource;
 use Test::More;
 use TransactionalKafka;
@@ -171,20 +172,26 @@ has_copies($relay, $source, '... and columns that swap their names during a copy
 is(join('', map { / (\w) / } list_changes('rg.public.large')), 'u' . 'r' x 300,
 	'... and the update and each row are sent once');
 
-# Returns how many catalog rows each command reads at the source, in a session that has run such commands before.
+my $timed = 0;
+
+# Returns how many catalog rows each command reads at the source. The least count has no refill of the caches, and a new
+# name meets no dead rows of earlier tables.
 sub count_catalog_rows
 {
 	my $session = open_session($source);
 	my $count   = 'SELECT sum(pg_stat_get_xact_tuples_returned(catalog)) FROM generate_series(1, 9999) catalog';
 	my %rows;
 
-	foreach my $command (('CREATE TABLE timed (id int PRIMARY KEY, v text)', 'ALTER TABLE timed ADD w int',
-		'ALTER TABLE timed RENAME w TO x', 'ALTER TABLE timed DROP CONSTRAINT timed_pkey', 'DROP TABLE timed') x 2)
+	foreach my $table (map { 'timed_' . ++$timed } 1 .. 3)
 	{
-		my $before = $session->("BEGIN; SET ROLE app; $count");
+		foreach my $command ('CREATE TABLE timed (id int PRIMARY KEY, v text)', 'ALTER TABLE timed ADD w int',
+			'ALTER TABLE timed RENAME w TO x', 'ALTER TABLE timed DROP CONSTRAINT timed_pkey', 'DROP TABLE timed')
+		{
+			my $before = $session->("BEGIN; SET ROLE app; $count");
 
-		$rows{$command} = $session->("$command; $count") - $before;
-		$session->('COMMIT');
+			$rows{$command} = min($session->("$command; $count" =~ s/timed/$table/gr) - $before, $rows{$command} // ());
+			$session->('COMMIT');
+		}
 	}
 	return \%rows;
 }

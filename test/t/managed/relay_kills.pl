@@ -6,6 +6,7 @@ use warnings;
 
 use IPC::Run ();
 use ManagedSource;
+use Pace qw(stop_writers);
 use PostgreSQL::Test::Utils;
 use Test::More;
 use TransactionalKafka;
@@ -93,7 +94,7 @@ foreach my $point (@points)
 }
 await_progress();
 query($relay, q(CALL kafka.verify('rk', 'ledger'))) foreach 1 .. by_tier(2, 20);
-$load->kill_kill;
+stop_writers($source, $load);
 
 has_copies($relay, $source, 'the copies equal their tables');
 is(logged($relay, qr/relay "rk" has copied table public.ledger/), stores_rows() ? 1 : 0,

@@ -5,6 +5,7 @@ use warnings;
 
 use IPC::Run ();
 use ManagedSource;
+use Pace qw(set_read_rate stop_writers);
 use PostgreSQL::Test::Utils;
 use Test::More;
 use TransactionalKafka;
@@ -31,13 +32,6 @@ my %tables = (
 my @tables = sort keys %tables;
 
 sub key_of { return sprintf $tables{ $_[0] }[2], "($_[1])" }
-
-sub set_rate
-{
-	query($relay, "ALTER SYSTEM SET transactional_kafka.max_read_rate = '$_[0]'");
-	$relay->reload;
-	return;
-}
 
 sub count_copies { return logged($relay, qr/relay "rn" has copied table/) }
 
@@ -73,7 +67,7 @@ SQL
 query($relay, 'CREATE EXTENSION citext');
 create_relay($relay, 'rn', $source, q(include => 'nothing'));
 create_pipeline($relay, 'rn', options => { include => 'public\..*', auto_repair => 'all', topic_partitions => 1 });
-set_rate(1);
+set_read_rate($relay, 1);
 query($relay, q(CALL kafka.alter_relay('rn', include => '.*')));
 wait_until { query($relay, 'SELECT count(*) FROM kafka.relay_progress') == @tables + 1 } 'the empty copies';
 query($source, q(SELECT pg_create_logical_replication_slot('oracle', 'test_decoding')));
@@ -82,7 +76,7 @@ query($source, q(SELECT pg_create_logical_replication_slot('oracle', 'test_decod
 my $load = IPC::Run::start([ qw(pgbench -n -R 8 -T 3600 -f), $script, $source->connstr('postgres') ], '>&',
 	\my $output);
 wait_until { query($relay, 'SELECT count(*) FROM later.outbox') > 3 } 'events of the stream';
-set_rate('4MB');
+set_read_rate($relay, '4MB');
 wait_until { query($relay, q(SELECT rows_done > 0 OR phase = 'done' FROM kafka.relay_progress
 	WHERE "table"::text ~ 'outbox')) eq 't' } 'the first range';
 query($relay, q(SELECT kafka.add_table('rn', 'later.outbox', '{"route": "outbox"}')));
@@ -91,14 +85,12 @@ is(count_copies(), @tables + 1, 'all tables are copied beside their writers');
 
 query($relay, q(SELECT kafka.relay_doubt(NULL, 'a test says so')));
 catch_up($relay);
-set_rate(0);
+set_read_rate($relay, 0);
 query($relay, q(CALL kafka.verify('rn', 'numbers')));
 is(count_copies(), @tables + 1, '... and comparisons beside them find no difference');
 is(logged($relay, qr/may lack rows|can't be copied/), 0, '... and no rows are said to be lost');
 ok($load->pumpable, 'the writers have run all the time') or diag $output;
-$load->kill_kill;
-wait_until { query($source, q(SELECT count(*) FROM pg_stat_activity WHERE application_name = 'pgbench')) eq '0' }
-'the end of the writers';
+stop_writers($source, $load);
 
 has_copies($relay, $source, 'the copies equal their tables');
 wait_until { query($relay, q(SELECT count(*) FROM kafka.warnings WHERE kind = 'value_missing')) eq '0' }

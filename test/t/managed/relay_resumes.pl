@@ -4,6 +4,7 @@ use strict;
 use warnings;
 
 use ManagedSource;
+use Pace qw(set_read_rate);
 use Test::More;
 use TransactionalKafka;
 
@@ -11,13 +12,6 @@ my $source = new_source('source', "max_prepared_transactions = 1\n");
 my $relay  = new_relay('relay', "transactional_kafka.max_read_rate = 4kB\n");
 my $create = "CALL kafka.create_relay('ru', " . quote(address_of($source)) . ", exclude => '.*_later')";
 my $rows   = 50000;
-
-sub set_rate
-{
-	query($relay, "ALTER SYSTEM SET transactional_kafka.max_read_rate = '$_[0]'");
-	$relay->reload;
-	return;
-}
 
 sub count_read_rows
 {
@@ -89,7 +83,7 @@ goes_on('after a crash amid a range', sub {
 # A meeting would wait for this transaction.
 my $open = open_session($source);
 $open->('BEGIN; UPDATE large SET w = 8 WHERE number = 45000');
-set_rate(0);
+set_read_rate($relay, 0);
 like(try_sql($relay, $create), qr/^\S*\s*NOTICE: .*exists from an interrupted call/, 'the same call waits for the end');
 like(try_sql($relay, $create), qr/already has the relay/, '... but only once');
 my ($written) = PostgreSQL::Test::Utils::slurp_file($relay->logfile) =~ /has copied table public.large.*rows: (\d+)/;
@@ -99,12 +93,12 @@ has_copies($relay, $source, 'an open transaction has held nothing up', 'large|pa
 
 # The stream brings the rows that come after the present tenant's last one, and after the last tenant.
 my $tenants_read = q(SELECT coalesce(max(rows_done), 0) FROM kafka.relay_progress WHERE "table"::text ~ 'tenants');
-set_rate('1kB');
+set_read_rate($relay, '1kB');
 query($source, 'BEGIN; CREATE TABLE tenants AS SELECT 1 + g / 5000 AS tenant, g AS id FROM generate_series(1, 5000) g;
 	ALTER TABLE tenants ADD PRIMARY KEY (tenant, id); COMMIT');
 wait_until { query($relay, $tenants_read) > 1 } 'the second range';
 query($source, 'INSERT INTO tenants SELECT 1 + 2 * (g % 2), g FROM generate_series(6001, 8000) g');
-set_rate(0);
+set_read_rate($relay, 0);
 has_copies($relay, $source, 'a table grows during its copy', 'tenants');
 is(logged($relay, qr/has copied table public.tenants.*rows: 5000$/m), 1, '... which reads only the older rows');
 
@@ -142,12 +136,12 @@ $source->reload;
 $writer->{run}->finish;
 has_copies($relay, $source, '... and is repeated when the commit is visible');
 
-set_rate(1);
+set_read_rate($relay, 1);
 create_pipeline($relay, 'ru', options => { include => 'public.large' }, settle => 0);
 wait_until { query($relay, 'SELECT waits_for FROM kafka.stat_progress_snapshots') eq 'max_read_rate' } 'the snapshot';
 cmp_ok(query($relay, 'SELECT blocks_done FROM kafka.stat_progress_snapshots'), '<=', 1,
 	'the setting also slows a snapshot');
-set_rate(0);
+set_read_rate($relay, 0);
 catch_up($relay);
 is(scalar consume('ru.public.large'), $rows, '... until a reload ends that');
 

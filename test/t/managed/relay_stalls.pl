@@ -4,10 +4,11 @@ use warnings;
 
 use IO::Socket::INET;
 use ManagedSource;
+use PostgreSQL::Test::Utils qw(slurp_file);
 use Test::More;
 use TransactionalKafka;
 
-my $source = new_source('source', "wal_sender_timeout = 3s\n");
+my $source = new_source('source', "wal_sender_timeout = 0\n");
 my $relay  = new_relay('relay');
 my $paid   = 0;
 
@@ -34,6 +35,20 @@ sub find_walsender
 	return query($source, q(SELECT active_pid FROM pg_replication_slots WHERE slot_name = 'kafka_relay_rs'));
 }
 
+# A process that is suspended amid its work would count as busy, and might hold a lock.
+sub freeze_idle
+{
+	my ($condition) = @_;
+	my $idle = "SELECT pid FROM pg_stat_activity WHERE wait_event_type IN ('Client', 'Activity') AND $condition";
+	my $pid;
+
+	wait_until {
+		kill 'CONT', $pid if $pid;
+		($pid = query($source, "$idle LIMIT 1")) && freeze($pid) && query($source, "$idle AND pid = $pid");
+	} "an idle process with $condition";
+	return $pid;
+}
+
 query($source, <<'SQL');
 CREATE TABLE pay (id int PRIMARY KEY);
 CREATE TABLE slow (id int PRIMARY KEY);
@@ -48,13 +63,14 @@ my $holder = open_session($relay);
 my $fill   = q(INSERT INTO bulk SELECT g, repeat('x', 100000) FROM generate_series(1, 200) g);
 $holder->('BEGIN; LOCK slow');
 query($source, "BEGIN; ALTER TABLE slow ALTER id TYPE bigint; $fill; COMMIT");
-wait_until { find_walsender() eq '' } 'the timeout of the walsender';
+wait_until { query($relay, q(SELECT 1 FROM pg_locks JOIN pg_stat_subscription USING (pid)
+	WHERE relation = 'slow'::regclass AND NOT granted)) } 'the migration';
+query($source, 'SELECT pg_terminate_backend(active_pid) FROM pg_replication_slots');
 relay_becomes($relay, qr/^running\|its apply worker is busy/, 'a busy apply worker is not taken for missing');
 $source->stop;
 $holder->('COMMIT');
 ok((wait_until { query($relay, 'SELECT count(*) FROM bulk') eq '200' } 'the rows'),
 	'a migration that outlasts its connection is committed');
-$source->append_conf('postgresql.conf', 'wal_sender_timeout = 0');
 $source->start;
 pay();
 has_payments('... and the stream goes on');
@@ -65,8 +81,7 @@ query($source, 'ALTER DATABASE postgres SET log_min_messages = debug2');
 $relay->restart;
 catch_up($relay);
 query($source, 'ALTER DATABASE postgres RESET log_min_messages');
-my $walsender = find_walsender();
-freeze($walsender);
+my $walsender = freeze_idle('pid = ' . find_walsender());
 my $log = -s $source->logfile;
 relay_becomes($relay, qr/^running\|its source sends nothing/, 'a silent source is not taken for a busy apply worker');
 wait_until { query($relay, q(SELECT 1 FROM pg_stat_subscription WHERE now() - last_msg_receipt_time > '7s')) }
@@ -96,8 +111,7 @@ query($relay, 'ALTER SYSTEM RESET wal_receiver_timeout');
 $relay->restart;
 catch_up($relay);
 
-$walsender = find_walsender();
-freeze($walsender);
+$walsender = freeze_idle('pid = ' . find_walsender());
 query($relay, 'SELECT pg_terminate_backend(pid) FROM pg_stat_subscription');
 pay();
 wait_until { logged($relay, qr/is active for PID/) > 5 } 'several attempts';
@@ -119,15 +133,7 @@ relay_becomes($relay, qr/^retrying\|it has connected again/, "a new stream doesn
 $catalog->('COMMIT');
 catch_up($relay);
 
-# A process that is suspended amid its work would count as busy.
-my $control;
-wait_until {
-	my $idle = q(SELECT pid FROM pg_stat_activity
-		WHERE application_name = 'transactional_kafka relay' AND wait_event = 'ClientRead' AND state = 'idle');
-
-	kill 'CONT', $control if $control;
-	($control = query($source, "$idle LIMIT 1")) && freeze($control) && query($source, "$idle AND pid = $control");
-} "the supervisor's connection to be idle";
+my $control = freeze_idle(q(application_name = 'transactional_kafka relay' AND state = 'idle'));
 pay();
 has_payments('a connection that has gone silent is replaced');
 kill 'CONT', $control;
@@ -217,6 +223,21 @@ is(query($relay, 'SELECT octet_length(accents::text) FROM accents'), "4\n4", 'cl
 query($source, q(CREATE OR REPLACE FUNCTION kafka_relay_rs.version() RETURNS text LANGUAGE sql RETURN '1.10'));
 like(relay_becomes($relay, qr/^failed\|.*message of version 1\.10/, 'a newer message is refused, whatever is logged'),
 	qr/ALTER EXTENSION/, '... with a hint');
+
+# This session stands for a failed worker that still has the origin. The log has each new reason after its error.
+my $origin = open_session($relay);
+my $in_use = qr/replication origin .* is already active/;
+
+$origin->('SET log_min_messages = fatal');
+$log = -s $relay->logfile;
+query($relay, 'ALTER ROLE odd RESET ALL');
+query($relay, q(ALTER SYSTEM SET wal_retrieve_retry_interval = '1500ms'; SELECT pg_reload_conf()));
+wait_until { eval { $origin->('SELECT 1 FROM pg_replication_origin, pg_replication_origin_session_setup(roname)') } }
+'the origin';
+wait_until { logged($relay, qr/its subscription fails: $in_use/, $log) } 'the reason';
+my ($until_shown) = slurp_file($relay->logfile) =~ /.*ERROR: \N*version 1\.10(.*?)its subscription fails: $in_use/s;
+cmp_ok(scalar(() = $until_shown =~ /\] ERROR:  $in_use/g), '>=', 3, 'an origin in use hides that only if it lasts');
+$origin->('SELECT pg_replication_origin_session_reset()');
 like(try_sql($relay, q(CALL kafka.resync_relay('rs'))), qr/are newer than/, '... and no call replaces newer objects');
 
 done_testing();

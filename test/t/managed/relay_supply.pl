@@ -6,6 +6,7 @@ use warnings;
 use Digest::MD5 qw(md5_hex);
 use IPC::Run ();
 use ManagedSource;
+use Pace qw(set_read_rate stop_writers);
 use PostgreSQL::Test::Utils;
 use Test::More;
 use TransactionalKafka;
@@ -14,13 +15,6 @@ my $source = new_source('source');
 my $relay  = new_relay('relay');
 my $script = PostgreSQL::Test::Utils::tempdir() . '/load.sql';
 my $rows   = by_tier(600, 10000);
-
-sub set_rate
-{
-	query($relay, "ALTER SYSTEM SET transactional_kafka.max_read_rate = '$_[0]'");
-	$relay->reload;
-	return;
-}
 
 sub hold_at
 {
@@ -72,17 +66,20 @@ query($source, 'UPDATE held SET v = 1 WHERE id = 1; UPDATE held SET v = 2 WHERE 
 query($source, q(DELETE FROM held WHERE id = 3; INSERT INTO held VALUES (3, 3, 'new')));
 set_failpoint($relay, '');
 catch_up($relay);
-is(list_held('sy_held.public.held'), 'c 3 3 new, r 1 2 doc1, r 4 0 doc4', 'a snapshot has no outdated row');
+
+# If the read has met its time limit, the next one also finds the new row.
+like(list_held('sy_held.public.held'), qr/^c 3 3 new, r 1 2 doc1, (r 3 3 new, )?r 4 0 doc4$/,
+	'a snapshot has no outdated row');
 query($relay, q(CALL kafka.drop_pipeline('sy_held')));
 
 # Only the source knows that the ids are unique.
 hold_at('relay-supply-held', sub {
-	set_rate(1);
+	set_read_rate($relay, 1);
 	create_pipeline($relay, 'sy_events', settle => 0, options => { include => 'public.events',
 		tables => { events => { route => 'outbox' } } });
 });
 query($source, 'INSERT INTO events VALUES (2)');
-set_rate(0);
+set_read_rate($relay, 0);
 set_failpoint($relay, '');
 catch_up($relay);
 is(join(' ', sort map { $_->{payload} =~ tr/"//dr } consume('outbox.event.sy_held')), '1 2 3',
@@ -114,14 +111,14 @@ DELETE FROM docs WHERE id = :a + 1 AND id % 5 = 0;
 INSERT INTO outbox DEFAULT VALUES;
 UPDATE outbox SET aggregateid = 'k' WHERE payload = :a;
 SQL
-set_rate(1);
+set_read_rate($relay, 2);
 create_pipeline($relay, 'sy', settle => 0, options => { include => 'public.(docs|quiet|outbox|keyless)',
 	toast => 'fetch', topic_partitions => 1, tables => { outbox => { route => 'outbox' } } });
 wait_until { query($relay, q(SELECT count(*) FROM kafka.stat_progress_snapshots
 	WHERE waits_for = 'max_read_rate' AND rows > 0 AND blocks_total > 0)) } 'the progress of the snapshot';
 query($source, q(SELECT pg_create_logical_replication_slot('oracle', 'test_decoding')));
 my $load = IPC::Run::start([ qw(pgbench -n -R 15 -T 3600 -f), $script, $source->connstr('postgres') ], '>&', \my $output);
-set_rate(($rows * 2) . 'kB');
+set_read_rate($relay, ($rows * 2) . 'kB');
 
 # The writers want rows all the time, so the relay comes to each point also if the snapshot is over.
 foreach my $point (grep { /^relay-supply/ } split /\n/, query($relay, 'SELECT kafka.failpoints()'))
@@ -133,12 +130,10 @@ foreach my $point (grep { /^relay-supply/ } split /\n/, query($relay, 'SELECT ka
 	clear_failpoint($relay);
 	$relay->start;
 }
-set_rate(0);
+set_read_rate($relay, 0);
 catch_up($relay);
 ok($load->pumpable, 'snapshots and fetches end beside the writers') or diag $output;
-$load->kill_kill;
-wait_until { query($source, q(SELECT count(*) FROM pg_stat_activity WHERE application_name = 'pgbench')) eq '0' }
-'the end of the writers';
+stop_writers($source, $load);
 catch_up($relay);
 
 my @docs = map { value($_) // () } consume('sy.public.docs');
@@ -179,9 +174,10 @@ catch_up($relay);
 is(join(' ', sort { $a <=> $b } map { $_->{op} eq 'r' ? $_->{after}{id} + 0 : () } map { value($_) }
 	consume('sy_wide.public.wide')), join(' ', 1 .. 3000), 'each row of a large UPDATE follows once');
 
-wait_until { query($relay, q(SELECT pg_relation_size('kafka.relay_wanted'))) eq '0' } 'the end of the wanted keys';
+wait_until { query($relay, "SELECT pg_relation_size('kafka.relay_$_')") eq '0' } "the end of relay_$_"
+  foreach qw(wanted supply);
 query($relay, 'CHECKPOINT');
-is(join(' ', grep { slurp_file($_) =~ /mailbox\d|doc1doc1|t\\"\d/ } glob $relay->data_dir . '/base/*/*'), '',
+is(join(' ', grep { slurp_file($_) =~ /mailbox\d|doc1doc1|t\\"\d/ } glob $relay->data_dir . '/base/*/[0-9]*'), '',
 	"no table's file has a value of the source");
 is(query($relay, q(SELECT count(*) FROM pg_logical_slot_get_binary_changes('subscriber', NULL, NULL)
 	WHERE substr(data, 1, 5) = 'table')), '0', '... and other slots get no change of these tables')

@@ -5,6 +5,7 @@ use warnings;
 use Digest::MD5 qw(md5_hex);
 use IPC::Run ();
 use ManagedSource;
+use Pace qw(set_read_rate stop_writers);
 use PostgreSQL::Test::Utils;
 use Test::More;
 use TransactionalKafka;
@@ -38,16 +39,16 @@ sub damage
 
 my $rate = 0;    # What was read at the same rate would still count.
 
-# Runs a function when the call has read its first range, which has 64 rows, and waits for max_read_rate.
+# Runs a function when the call has read its first range, which has up to 64 rows, and waits for max_read_rate.
 sub amid_pass
 {
 	my ($call, $meanwhile) = @_;
 
-	configure('transactional_kafka.max_read_rate', ++$rate);
+	set_read_rate($relay, ++$rate);
 	my $session = background_sql($relay, "CALL kafka.$call");
-	wait_until { query($relay, 'SELECT rows_read FROM kafka.stat_progress_verify') eq '64' } 'the first range';
+	wait_until { query($relay, 'SELECT rows_read FROM kafka.stat_progress_verify') } 'the first range';
 	$meanwhile->();
-	configure('transactional_kafka.max_read_rate', 0);
+	set_read_rate($relay, 0);
 	$session->{run}->finish or die $session->{errors};
 	return;
 }
@@ -71,6 +72,8 @@ INSERT INTO mixed VALUES (1, 0);
 INSERT INTO mixed_child SELECT g, 0 FROM generate_series(2, 20) g;
 CREATE TABLE large (id int PRIMARY KEY) WITH (autovacuum_enabled = off);
 INSERT INTO large SELECT generate_series(1, 20000);
+CREATE TABLE kept_rows (id int PRIMARY KEY);
+INSERT INTO kept_rows SELECT generate_series(1, 100);
 CREATE TABLE rangeless AS SELECT 1 AS id;
 ALTER TABLE rangeless REPLICA IDENTITY FULL;
 ANALYZE;
@@ -100,9 +103,7 @@ foreach my $table ('docs', is_check_all() ? qw(moving parts mixed) : ())
 		'... and repair mends it');
 }
 ok($load->pumpable, 'the application has written meanwhile') or diag $output;
-$load->kill_kill;
-wait_until { query($source, q(SELECT count(*) FROM pg_stat_activity WHERE application_name = 'pgbench')) eq '0' }
-'the end of the writers';
+stop_writers($source, $load);
 catch_up($relay);
 my %latest = map { $_->{key} => (value($_) // {})->{after} } consume('vy.public.docs');
 is_deeply([ sort map { $_ ? "$_->{tenant}|$_->{id}|$_->{v}|" . md5_hex($_->{doc}) : () } values %latest ],
@@ -150,6 +151,8 @@ if (is_check_all())
 	$switch->{run}->finish or die $switch->{errors};
 }
 query($relay, q(CALL kafka.alter_relay('vy', options => '{"store": false}')));
+wait_until { !query($relay, q(SELECT 1 FROM kafka.relay_tables WHERE reason IS DISTINCT FROM 'it is not stored')) }
+'the switch';
 
 # A commit that waits for a standby is in the topic, and no query at the source sees it.
 query($source, q(ALTER SYSTEM SET synchronous_standby_names = 'absent'));
@@ -224,7 +227,37 @@ query($relay, q(ALTER TABLE large DISABLE ROW LEVEL SECURITY; CALL kafka.drop_pi
 query($relay, q(SELECT kafka.alter_pipeline('vy', options => '{"auto_repair": "all"}')));
 query($source, 'ALTER TABLE parts ALTER v TYPE bigint USING v + 1');
 catch_up($relay);
-wait_until { warning_kinds($relay, 'parts') eq '' } 'the automatic repair';
+wait_until { warning_kinds($relay, 'parts') eq '' && verification($relay, 'vy', 'parts') =~ /repaired/ }
+'the automatic repair';
 is(verification($relay, 'vy', 'parts'), 'equal: 200 matching, 200 repaired', 'auto_repair settles a rewrite');
+
+query($relay, q(CALL kafka.alter_relay('vy', options => '{"store": "public.kept_rows"}')));
+catch_up($relay);
+
+# This function stands for wide rows: a read of many rows runs into the time limit.
+query($source, <<'SQL');
+ALTER FUNCTION kafka_relay_vy.begin_read RENAME TO begin_narrow_read;
+CREATE FUNCTION kafka_relay_vy.begin_read(relid oid, reader text, request jsonb)
+RETURNS TABLE (snapshot pg_snapshot, "position" pg_lsn, digests jsonb, call text, rest text) LANGUAGE plpgsql AS $$
+BEGIN
+	IF relid::regclass::text ~ 'parts_0|kept_rows' THEN
+		RAISE LOG 'a read of % rows', request -> 'limit';
+		IF (request -> 'limit')::integer > 40 THEN
+			RAISE query_canceled;
+		END IF;
+	END IF;
+	RETURN QUERY SELECT * FROM kafka_relay_vy.begin_narrow_read(relid, reader, request);
+END $$;
+SQL
+foreach my $call (q(CALL kafka.verify('vy', 'parts')), q(SELECT kafka.resync('vy', 'parts')),
+	q(SELECT kafka.relay_doubt('{kept_rows}', 'a test says so')))
+{
+	my $log = -s $source->logfile;
+
+	query($relay, $call);
+	catch_up($relay);
+	my ($failed, @next) = slurp_file($source->logfile, $log) =~ /LOG:  a read of (\d+) rows/g;
+	ok(@next >= 3 && !grep({ $_ > $failed / 8 + 1 } splice @next, 0, 8), "reads stay small after a timeout: $call");
+}
 
 done_testing();

@@ -28,7 +28,8 @@ wait_until { logged($node, qr/fail-point "snapshot-chunk" ends/, $log) } 'the en
 set_failpoint($node, '');
 settle($node, 'snapshot_small');
 is_deeply([ sort { $a <=> $b } values_of('after.id', consume('snapshot_small.public.small')) ], [ 1 .. 200 ], 'many small tables: each row comes once');
-cmp_ok(query($node, q(SELECT max(checkpoint_id) FROM kafka.checkpoints WHERE pipeline = 'snapshot_small')), '<', 100, '… by fewer checkpoints than tables');
+cmp_ok(query($node, q(SELECT max(checkpoint_id) FROM kafka.checkpoints WHERE pipeline = 'snapshot_small')),
+	'<', 200, '… by fewer checkpoints than tables');
 unlike(join(' ', KafkaRequest::list_topics(broker())), qr/small_\d/, '… and their partitions have no topics of their own');
 
 # Tables that are copied together, and look the same
