@@ -300,6 +300,26 @@ DROP FUNCTION kafka.relay_doubt(regclass[], text, integer, boolean);
 
 DROP FUNCTION kafka.relay_format_partitioning(jsonb);
 
+DROP FUNCTION kafka.relay_list_uncertain(text[], integer[], jsonb, jsonb, text[], text[]);
+
+CREATE FUNCTION kafka.relay_adapt_sizes(sizes jsonb, outcome jsonb) RETURNS jsonb
+LANGUAGE plpgsql STABLE PARALLEL SAFE SET search_path = pg_catalog, pg_temp AS $$
+DECLARE
+	step text := outcome ->> 'step';
+	size integer := outcome ->> 'limit';
+	count integer := outcome ->> 'rows';
+	small_reads integer := coalesce(sizes ->> ('small ' || step), '0');
+	may_grow boolean := small_reads = 0 AND (count >= size OR outcome @> '{"is_full": true}');
+	factor float8 := least((outcome ->> 'goal_ms')::float8 / greatest((outcome ->> 'ms')::float8, 1), 8);
+BEGIN
+	RETURN sizes || jsonb_strip_nulls(jsonb_build_object(
+		'row_bytes', (outcome ->> 'bytes')::bigint / nullif(count, 0) + 1,
+		step, CASE WHEN may_grow OR factor < 1 THEN ceil(size * factor)::integer END,
+		'small ' || step, greatest(small_reads - 1, 0)));
+END $$;
+COMMENT ON FUNCTION kafka.relay_adapt_sizes(jsonb, jsonb) IS 'internal: what a read shows about the size of the next';
+REVOKE ALL ON FUNCTION kafka.relay_adapt_sizes(jsonb, jsonb) FROM PUBLIC;
+
 CREATE OR REPLACE FUNCTION kafka.relay_add_expressions(description jsonb) RETURNS jsonb
 LANGUAGE plpgsql IMMUTABLE PARALLEL SAFE SET search_path = pg_catalog, pg_temp AS $$
 BEGIN
@@ -515,6 +535,15 @@ BEGIN
 END $$;
 COMMENT ON FUNCTION kafka.relay_choose_fill(regclass) IS 'internal: whether the ranges of a copy are compared';
 
+CREATE FUNCTION kafka.relay_choose_size(sizes jsonb, step text, most_rows integer, most_bytes bigint) RETURNS integer
+LANGUAGE plpgsql IMMUTABLE PARALLEL SAFE SET search_path = pg_catalog, pg_temp AS $$
+BEGIN
+	RETURN greatest(least(coalesce((sizes ->> step)::integer, 256), most_rows,
+		most_bytes / coalesce((sizes ->> 'row_bytes')::bigint, 65536)), 1);
+END $$;
+COMMENT ON FUNCTION kafka.relay_choose_size(jsonb, text, integer, bigint) IS 'internal: the rows of the next read';
+REVOKE ALL ON FUNCTION kafka.relay_choose_size(jsonb, text, integer, bigint) FROM PUBLIC;
+
 CREATE OR REPLACE FUNCTION kafka.relay_choose_step(copy regclass, plan jsonb, most_bytes bigint, OUT step text, OUT request jsonb,
 	OUT keys text[], OUT notes text[])
 LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp SET plan_cache_mode = force_generic_plan AS $$
@@ -544,7 +573,7 @@ BEGIN
 		RETURN;
 	END IF;
 
-	size := greatest(least(coalesce((r.sizes ->> step)::integer, 256), most_bytes / coalesce(r.row_bytes, 65536)), 1);
+	size := kafka.relay_choose_size(r.sizes, step, 100000, most_bytes);
 	request := jsonb_strip_nulls(jsonb_build_object('key', r.source_key, 'limit', size,
 		'rows', nullif(step ~ 'fetch', false), 'in_utf8', nullif(plan ->> 'encoding' <> getdatabaseencoding(), false),
 		'after', CASE WHEN step ~ 'range' THEN r.read_to END));
@@ -636,7 +665,8 @@ BEGIN
 		hint := kafka.relay_propose_storing(c."table");
 	END IF;
 
-	most := greatest(least(c.size, most_bytes / c.row_bytes), 1);
+	-- The id of a change has room for 65,535 rows of a read.
+	most := kafka.relay_choose_size(c.sizes, 'read', 25000, most_bytes);
 	request := jsonb_strip_nulls(jsonb_build_object('key', c.source_key, 'limit', most, 'rows', true,
 		'after', c.read_to));
 	IF c.by_keys THEN
@@ -749,7 +779,6 @@ DECLARE
 	size integer := outcome ->> 'limit';
 	count integer := outcome ->> 'rows';
 	advance integer := CASE WHEN step ~ 'range' THEN count ELSE 0 END;
-	factor float8 := least((outcome ->> 'goal_ms')::float8 / greatest((outcome ->> 'ms')::float8, 1), 8);
 BEGIN
 	-- A row that has moved may have taken the TOASTed values of a newer one, which is no fault of the copy.
 	outcome := outcome - CASE WHEN step ~ 'moved' THEN '{difference, had_wrong_rows}' ELSE '{}' END::text[];
@@ -765,9 +794,7 @@ BEGIN
 		is_swept = is_swept OR outcome @> '{"is_swept": true}',
 		had_wrong_rows = had_wrong_rows OR outcome @> '{"had_wrong_rows": true}',
 		published = NULL,
-		sizes = sizes || CASE WHEN count >= size OR outcome ? 'is_full' OR factor < 1
-			THEN jsonb_build_object(step, least(ceil(size * factor), 100000)::integer) ELSE '{}' END,
-		row_bytes = coalesce((outcome ->> 'bytes')::bigint / nullif(count, 0) + 1, row_bytes),
+		sizes = kafka.relay_adapt_sizes(sizes, outcome),
 		rows_done = rows_done + advance,
 		rows_written = rows_written + CASE WHEN step ~ 'fetch' THEN count ELSE 0 END,
 		(recent_rows, recent_seconds, stepped_at) = (
@@ -787,16 +814,12 @@ DECLARE
 	copy oid := outcome ->> 'copy';
 	count integer := outcome ->> 'rows';
 	is_full boolean := count >= (outcome ->> 'limit')::integer OR outcome @> '{"is_full": true}';
-	factor float8 := least((outcome ->> 'goal_ms')::float8 / greatest((outcome ->> 'ms')::float8, 1), 8);
 BEGIN
 	UPDATE kafka.relay_supply s
 	SET read_to = CASE WHEN is_full AND NOT by_keys THEN last END,
 		read_until = CASE WHEN is_full THEN kafka.relay_keep_bounds(outcome || jsonb_build_object('last', last)) END,
 		is_read = NOT by_keys AND NOT is_full,
-		size = CASE WHEN is_full AND small_reads = 0 OR factor < 1
-			THEN least(ceil((outcome ->> 'limit')::integer * factor), 25000) ELSE size END,
-		small_reads = greatest(small_reads - 1, 0),
-		row_bytes = coalesce((outcome ->> 'bytes')::bigint / nullif(count, 0) + 1, row_bytes),
+		sizes = kafka.relay_adapt_sizes(sizes, outcome),
 		rows_done = rows_done + count
 	WHERE (pipeline_id, "table") = (pipeline, copy) AND concat(s.ctid, s.xmin) = outcome ->> 'version';
 	IF NOT FOUND THEN
@@ -1268,6 +1291,63 @@ END $$;
 COMMENT ON FUNCTION kafka.relay_follow_own_row(regclass, jsonb, jsonb) IS 'internal: lets a row type follow its table';
 REVOKE ALL ON FUNCTION kafka.relay_follow_own_row(regclass, jsonb, jsonb) FROM PUBLIC;
 
+CREATE OR REPLACE FUNCTION kafka.relay_follow_relation(relation jsonb, catalog jsonb) RETURNS boolean
+LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
+DECLARE
+	line record;
+	leaf record;
+	inferred jsonb;
+	hidden text[];
+	gone jsonb[];
+	was_dropped boolean;
+	descriptions jsonb[];
+BEGIN
+	DELETE FROM kafka.relay_table
+	WHERE source_oid = (relation ->> 'oid')::oid AND NOT EXISTS (SELECT FROM pg_class WHERE oid = "table");
+	was_dropped := FOUND;
+	SELECT array_agg(copy) AS copies, array_agg(earlier) AS earlier, array_agg(later) AS later INTO line
+	FROM kafka.relay_list_line(relation -> 'oid', catalog);
+	SELECT * INTO leaf FROM unnest(line.copies, line.earlier, line.later) l (copy, earlier, later)
+	WHERE earlier -> 'oid' = relation -> 'oid';
+	IF leaf.copy IS NULL AND NOT was_dropped AND catalog -> 'tables' -> -1 -> 'bound' IS NULL AND EXISTS (
+		SELECT FROM kafka.relay_table
+		WHERE description ? 'partitioning' AND kafka.relay_list_columns(description) <@ kafka.relay_list_columns(relation))
+	THEN
+		RAISE 'nothing tells any more of which table %.% was a partition', relation ->> 'schema', relation ->> 'name'
+			USING ERRCODE = 'object_not_in_prerequisite_state',
+			DETAIL = 'No event trigger has reported the partition, and the source has detached or dropped it since.',
+			HINT = format('If the source still has the table, attach it again. Otherwise CALL kafka.resync_relay(%L) '
+				'goes on with a new slot, and leaves out all changes since.', (SELECT name FROM kafka.relay));
+	ELSIF leaf.earlier IS NULL THEN
+		RETURN false;
+	END IF;
+
+	catalog := catalog || jsonb_build_object('references', kafka.relay_recall_names(catalog -> 'references', catalog),
+		'types', kafka.relay_recall_names(catalog -> 'types', catalog));
+	hidden := ARRAY(SELECT unnest(kafka.relay_list_hidden(copy)) FROM unnest(line.copies) copy);
+	IF leaf.copy IS NULL AND leaf.later ? 'bound' AND line.later[1] IS NOT NULL THEN
+		gone := ARRAY(SELECT c FROM jsonb_array_elements(line.earlier[1] -> 'columns') c
+			WHERE kafka.relay_find_column(line.later[1], 'number', c -> 'number') IS NULL);
+	END IF;
+	IF gone <> '{}' THEN
+		leaf.earlier := kafka.relay_place_dropped(kafka.relay_list_columns(relation), gone, leaf.earlier, leaf.later,
+			hidden);
+	END IF;
+	inferred := kafka.relay_infer_table(relation, catalog, leaf.earlier, leaf.later, hidden);
+	IF inferred = leaf.earlier AND leaf.copy IS NOT NULL THEN
+		RETURN false;
+	END IF;
+	descriptions := ARRAY(SELECT t FROM jsonb_array_elements(catalog -> 'types') t WHERE t ->> 'is' = 'type') || ARRAY(
+		SELECT d - '{digest, empty, partitions}'::text[]
+		FROM unnest(line.copies, line.earlier, line.later) l (copy, earlier, later),
+			kafka.relay_infer_ancestor(l.earlier, l.later, inferred, leaf.earlier, leaf.later) d
+		WHERE d -> 'oid' <> relation -> 'oid' AND (d <> l.earlier OR l.copy IS NULL));
+	PERFORM kafka.relay_follow(jsonb_build_object('late', true,
+		'descriptions', descriptions || (inferred - '{digest, empty}'::text[])));
+	RETURN true;
+END $$;
+COMMENT ON FUNCTION kafka.relay_follow_relation(jsonb, jsonb) IS 'internal: alters a copy by a Relation message';
+
 CREATE FUNCTION kafka.relay_follow_root(known kafka.relay_table, received jsonb) RETURNS void
 LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
 BEGIN
@@ -1529,6 +1609,35 @@ END $$;
 COMMENT ON FUNCTION kafka.relay_has_snapshot(regclass) IS 'internal: whether a snapshot of a table is unfinished';
 REVOKE ALL ON FUNCTION kafka.relay_has_snapshot(regclass) FROM PUBLIC;
 
+CREATE OR REPLACE FUNCTION kafka.relay_infer_columns(relation jsonb, catalog jsonb, earlier jsonb, later jsonb, hidden text[])
+RETURNS jsonb LANGUAGE sql STABLE SET search_path = pg_catalog, pg_temp AS $$
+	SELECT coalesce(jsonb_agg(
+		CASE WHEN (known -> 'type', known -> 'typmod') = (t.type, t.typmod) THEN known
+			ELSE coalesce(known - '{missing, default}'::text[], '{}') END
+		|| jsonb_build_object('number', number, 'name', r -> 'name', 'type', t.type, 'typmod', t.typmod,
+			'not_null', r -> 'nullable' = 'false' AND (r ->> 'name' = ANY (identity)
+				OR coalesce(old -> 'not_null' = 'true', known ? 'missing' AND known -> 'not_null' = 'true', false)))
+		|| CASE WHEN number = ANY (uncertain) THEN '{"uncertain": true}' ELSE '{}' END::jsonb ORDER BY place), '[]')
+	FROM kafka.relay_list_identity(relation) identity,
+		kafka.relay_number_columns(kafka.relay_list_columns(relation), earlier, later) numbers,
+		kafka.relay_list_uncertain(relation, numbers, earlier, later, hidden, catalog -> 'has_triggers' = 'true')
+			uncertain,
+		ROWS FROM (jsonb_array_elements(relation -> 'columns'), jsonb_array_elements(catalog -> 'references'),
+			unnest(numbers)) WITH ORDINALITY c (r, reference, number, place),
+		kafka.relay_find_column(earlier, 'number', to_jsonb(number)) o (old),
+		kafka.relay_find_column(later, 'number', to_jsonb(number)) n (new),
+		coalesce(old, new) known,
+		LATERAL (
+			SELECT reference, r -> 'typmod' WHERE reference <> '{}'
+			UNION ALL
+			SELECT old -> 'type', r -> 'typmod' WHERE NOT old @> '{"type": {"schema": "pg_catalog"}}'
+			UNION ALL
+			SELECT '{"schema": "pg_catalog", "name": "text"}', '-1'
+			LIMIT 1) t (type, typmod)
+$$;
+COMMENT ON FUNCTION kafka.relay_infer_columns(jsonb, jsonb, jsonb, jsonb, text[]) IS
+'internal: the columns of a Relation message, as in a description';
+
 CREATE FUNCTION kafka.relay_is_held_back(received jsonb) RETURNS boolean
 LANGUAGE plpgsql STABLE SET search_path = pg_catalog, pg_temp AS $$
 BEGIN
@@ -1658,6 +1767,37 @@ BEGIN
 END $$;
 COMMENT ON FUNCTION kafka.relay_list_parts(regtype) IS 'internal: the types that a type is made of';
 REVOKE ALL ON FUNCTION kafka.relay_list_parts(regtype) FROM PUBLIC;
+
+CREATE FUNCTION kafka.relay_list_uncertain(relation jsonb, numbers integer[], earlier jsonb, later jsonb, hidden text[],
+	has_triggers boolean)
+RETURNS integer[] LANGUAGE sql IMMUTABLE PARALLEL SAFE SET search_path = pg_catalog, pg_temp AS $$
+	WITH candidates AS (
+		SELECT *, (old_name = new_name AND old_name = name) IS TRUE AS is_steady,
+			old_name = ANY (hidden) OR (old_name IS NOT NULL AND new_name = ANY (hidden)) AS may_be_hidden
+		FROM unnest(kafka.relay_list_columns(relation), numbers) WITH ORDINALITY s (name, number, place)
+			FULL JOIN kafka.relay_list_candidates(earlier, later, cardinality(numbers)) USING (number))
+	SELECT ARRAY(
+		SELECT number
+		FROM candidates c, kafka.relay_list_identity(relation) key, kafka.relay_list_identity(earlier) old_key
+		WHERE CASE
+			WHEN earlier -> 'doubted' ? name AND name <> ALL (key) THEN true
+			WHEN is_steady OR first_place IS NULL OR NOT EXISTS (SELECT FROM candidates h WHERE h.number <> c.number
+				AND h.may_be_hidden AND NOT h.is_steady AND c.place BETWEEN h.first_place AND h.last_place) THEN false
+
+			-- The replica identity has had this column all three times, and no hidden one.
+			WHEN name = ANY (key) AND old_name = ANY (old_key) AND new_name = ANY (kafka.relay_list_identity(later))
+				AND NOT hidden && old_key THEN false
+			WHEN kafka.relay_list_columns(relation) <> kafka.relay_list_columns(earlier) THEN true
+
+			-- The message has the earlier names.  These count if an event trigger would have reported a change, and
+			-- otherwise only in a key.
+			WHEN name = ANY (hidden) THEN false
+			WHEN EXISTS (SELECT FROM candidates o WHERE o.new_name = c.name AND o.number <> c.number) THEN true
+			ELSE (has_triggers OR name = ANY (key) OR earlier -> 'primary_key' -> 'columns' ? name) IS NOT TRUE END)
+$$;
+COMMENT ON FUNCTION kafka.relay_list_uncertain(jsonb, integer[], jsonb, jsonb, text[], boolean) IS
+'internal: the columns of a Relation message that may be hidden ones';
+REVOKE ALL ON FUNCTION kafka.relay_list_uncertain(jsonb, integer[], jsonb, jsonb, text[], boolean) FROM PUBLIC;
 
 CREATE FUNCTION kafka.relay_map_key(copy regclass, source_key jsonb) RETURNS smallint[]
 LANGUAGE plpgsql STABLE SET search_path = pg_catalog, pg_temp SET plan_cache_mode = force_generic_plan AS $$
@@ -1926,14 +2066,6 @@ END $$;
 COMMENT ON FUNCTION kafka.relay_shape_copy(kafka.relay_table, jsonb, boolean) IS
 'internal: creates or alters a copy, and empties it if need be';
 REVOKE ALL ON FUNCTION kafka.relay_shape_copy(kafka.relay_table, jsonb, boolean) FROM PUBLIC;
-
-CREATE FUNCTION kafka.relay_shrink_supply(failed jsonb) RETURNS void LANGUAGE sql SET search_path = pg_catalog, pg_temp
-AS $$
-	UPDATE kafka.relay_supply SET size = (failed ->> 'limit')::integer / 8 + 1, small_reads = 8
-	WHERE (pipeline_id, "table") = ((failed ->> 'pipeline')::integer, (failed ->> 'copy')::oid)
-$$;
-COMMENT ON FUNCTION kafka.relay_shrink_supply(jsonb) IS 'internal: lets a smaller read follow one that was too large';
-REVOKE ALL ON FUNCTION kafka.relay_shrink_supply(jsonb) FROM PUBLIC;
 
 CREATE FUNCTION kafka.relay_store_description(known kafka.relay_table, received jsonb, notes jsonb, reason text,
 	hint text)
