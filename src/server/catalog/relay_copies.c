@@ -20,7 +20,6 @@
 #include "server/catalog/relay_copies.h"
 #include "server/catalog/rows.h"
 #include "server/catalog/statement.h"
-#include "server/catalog/supplied.h"
 
 bool		(*tk_relay_scout_hook) (void) = NULL;
 void		(*tk_relay_verify_hook) (Oid table) = NULL;
@@ -160,7 +159,9 @@ tk_find_copy_writer(Oid relid)
 {
 	const TkRow *copy = find_copy(relid);
 
-	return copy != NULL && !tk_is_supplied(relid) ? HeapTupleHeaderGetXmin(copy->tuple->t_data) : InvalidTransactionId;
+	if (copy == NULL || (!tk_is_null(copy, "is_supplied") && DatumGetBool(tk_get_value(copy, "is_supplied"))))
+		return InvalidTransactionId;
+	return HeapTupleHeaderGetXmin(copy->tuple->t_data);
 }
 
 const char *
