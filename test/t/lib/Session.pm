@@ -18,6 +18,10 @@ my %variables = (
 	PGDATESTYLE      => 'datestyle',
 	PGUSER           => 'user');
 
+# This is DISCARD ALL without DISCARD PLANS.
+my $reset = 'CLOSE ALL; SET SESSION AUTHORIZATION DEFAULT; RESET ALL; DEALLOCATE ALL; UNLISTEN *; '
+  . 'SELECT pg_catalog.pg_advisory_unlock_all(); DISCARD TEMP; DISCARD SEQUENCES';
+
 my $needs_psql = qr/\\|\bCOPY\b|[^\x01-\xff]/i;
 my $quoted = qr/'[^']*'|"[^"]*"|(?<tag>\$(?!\d)\w*\$).*?\k<tag>/as;
 my $word = qr/[A-Za-z_\x80-\xff][\w\$\x80-\xff]*/a;
@@ -81,7 +85,7 @@ sub new
 sub renew
 {
 	my ($self, $node, $database) = @_;
-	return $self->{kind} eq kind($node, $database) && !defined(($self->run('DISCARD ALL'))[1]);
+	return $self->{kind} eq kind($node, $database) && !defined(($self->run($reset))[1]);
 }
 
 # Runs statements until one fails. Returns the rows as "psql -At" prints them, and the error or undef. Notices go to the
@@ -97,6 +101,7 @@ sub run
 		$self->put('Q', shift(@statements) . "\0");
 		while (my ($type, $body) = $self->get)
 		{
+			$self->{status} = $body if $type eq 'Z';
 			next STATEMENT          if $type eq 'Z';
 			$rows .= row($body)     if $type eq 'D';
 			$error = message($body) if $type eq 'E';
@@ -106,6 +111,9 @@ sub run
 	}
 	return ($rows =~ s/\n\z//r, $error);
 }
+
+# Has the last statement left no transaction open?
+sub is_idle { my ($self) = @_; return ($self->{status} // '') eq 'I'; }
 
 # Returns when the backend has ended: it never closes its socket before that.
 sub finish

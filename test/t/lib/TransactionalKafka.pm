@@ -226,6 +226,7 @@ sub new_node
 	my @install = map { defined ? (install_path => $_) : () } delete $parameters{install_path};
 	my $node    = PostgreSQL::Test::Cluster->new($name, @install);
 
+	$node->{shares_sessions} = $name =~ /^(?:source|relay)$/;    # see KeptSession.pm
 	InitdbTemplate::init($node, allows_streaming => 'logical', %parameters);
 
 	# The module of version 18 writes this setting for an older server too.

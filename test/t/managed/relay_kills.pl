@@ -28,8 +28,8 @@ SQL
 
 sub start_load
 {
-	$load = IPC::Run::start([ qw(pgbench -n -c 4 -R 100 -T 3600 -f), $script, $source->connstr('postgres') ],
-		'>&', \my $output);
+	$load = IPC::Run::start([ qw(pgbench -n -c 4 -T 3600 -R), by_tier(40, 100), '-f', $script,
+		$source->connstr('postgres') ], '>&', \my $output);
 	return;
 }
 
