@@ -15,11 +15,23 @@
  */
 extern Jsonb *tk_load_kept_names(const TkDefinition *d, Oid relid);
 
+/* These work on such objects.  Storing leaves the table's warning alone.  Adding renews and reports it. */
+extern Jsonb *tk_set_kept_name(Jsonb *kept, const char *name, bool is_warned);
+extern bool tk_is_kept_name_warned(Jsonb *kept, const char *name);
+extern bool tk_is_same_json(Jsonb *a, Jsonb *b);
+extern void tk_store_kept_names(const TkDefinition *d, Oid relid, Jsonb *kept);
+extern void tk_add_kept_names(const TkDefinition *d, Oid relid, Jsonb *names);
+
 /* Returns the part of the table's option mask that has the kept masks. */
 extern Jsonb *tk_load_kept_masks(const TkDefinition *d, Oid relid);
 
 /* Marks these masks of the table's option as kept.  warns: the warning shall name them. */
 extern void tk_mark_kept_masks(const TkDefinition *d, Oid relid, const List *names, bool warns);
+
+/* The table's options have changed.  Takes the columns that have no mask any more out of its mark and its warning. */
+extern void tk_tend_kept_masks(const TkDefinition *d, Oid relid);
+
+/* In kept_passed.c */
 
 /*
  * The table has taken a vacated name, and gets the kept masks of its predecessor even if it gets no other option.  The
@@ -37,8 +49,7 @@ extern void tk_renew_kept_warning(const TkDefinition *d, Oid relid, Oid parent);
 /* The table's rows are now sent as those of "root".  Moves its kept masks there, so that one hint reveals a column. */
 extern void tk_move_kept_masks(const TkDefinition *d, Oid relid, Oid root);
 
-/* The table's options have changed.  Takes the columns that have no mask any more out of its mark and its warning. */
-extern void tk_tend_kept_masks(const TkDefinition *d, Oid relid);
+/* In kept_replaced.c */
 
 /* A column was renamed, and its mask was copied to the new name. */
 extern void tk_rename_kept_hidden(const TkDefinition *d, Oid relid, const char *from, const char *to);

@@ -1,0 +1,122 @@
+/*
+ * kept_passed.c
+ *	  Passes kept masks to a table's successor, to its former relatives and to its new root.
+ *
+ * Nobody has chosen the mask of the receiving table either, so that mask is a kept one too.
+ */
+#include "postgres.h"
+
+#include "utils/lsyscache.h"
+
+#include "server/options/option_values.h"
+#include "server/table/column_masks.h"
+#include "server/table/table_key.h"
+#include "sql/tables/masked.h"
+#include "sql/warnings/kept_hidden.h"
+
+/* If the table lacks such a column, a swap omits all its new columns in that one's place (auto_join/inherited.c). */
+void
+tk_inherit_kept_masks(const TkDefinition *d, Oid relid, Jsonb *masks, Jsonb *kept, const List *former_columns)
+{
+	Jsonb	   *own = tk_load_mask_option(d, relid);
+	Jsonb	   *lacking = tk_no_options();
+	bool		lacks_column = false;
+	const ListCell *lc;
+
+	if (JB_ROOT_COUNT(kept) == 0)
+		return;
+	foreach(lc, tk_list_option_names(kept))
+	{
+		if (!tk_has_option(own, lfirst(lc)) && get_attnum(relid, lfirst(lc)) > 0)
+			lacking = tk_merge_options(lacking, tk_pick_option(masks, lfirst(lc), lfirst(lc)));
+	}
+	if (JB_ROOT_COUNT(lacking) > 0)
+	{
+		tk_add_masks(d, relid, lacking, tk_no_options());
+		tk_masks_change(relid);
+	}
+	foreach(lc, former_columns)
+		lacks_column |= tk_has_option(kept, lfirst(lc)) && get_attnum(relid, lfirst(lc)) <= 0;
+	foreach(lc, tk_list_columns(relid))
+	{
+		const char *name = ((const TkColumnMask *) lfirst(lc))->name;
+
+		if (lacks_column && !tk_has_column(former_columns, name))
+			kept = tk_set_kept_name(kept, name, true);
+	}
+	tk_add_kept_names(d, relid, kept);
+}
+
+void
+tk_copy_masks(const TkDefinition *d, Oid relid, Jsonb *others, Jsonb *new, const List *from)
+{
+	Jsonb	   *before = tk_load_mask_option(d, relid);
+	Jsonb	   *after;
+	Jsonb	   *copied = tk_no_options();
+	const ListCell *lc;
+
+	tk_add_masks(d, relid, others, new);
+	after = tk_load_mask_option(d, relid);
+	foreach(lc, from)
+		copied = tk_merge_options(copied, tk_load_kept_names(d, lfirst_oid(lc)));
+	foreach(lc, tk_list_option_names(copied))
+	{
+		if (tk_is_same_json(tk_get_option(before, lfirst(lc)), tk_get_option(after, lfirst(lc))))
+			copied = tk_remove_option(copied, lfirst(lc));
+	}
+	if (JB_ROOT_COUNT(copied) > 0)
+	{
+		Privileged	saved;
+
+		tk_begin_section(&saved);
+		tk_add_kept_names(d, relid, copied);
+		tk_end_section(&saved);
+	}
+}
+
+void
+tk_renew_kept_warning(const TkDefinition *d, Oid relid, Oid parent)
+{
+	List	   *names = tk_list_option_names(tk_load_kept_names(d, relid));
+	ListCell   *lc;
+
+	foreach(lc, names)
+	{
+		if (get_attnum(parent, lfirst(lc)) <= 0)
+			names = foreach_delete_current(names, lc);
+	}
+	if (names != NIL)
+		tk_mark_kept_masks(d, relid, names, true);
+}
+
+/* The root gets the mask that is in force, because its own would come before the stricter one of another partition. */
+void
+tk_move_kept_masks(const TkDefinition *d, Oid relid, Oid root)
+{
+	List	   *kept = tk_list_option_names(tk_load_kept_names(d, relid));
+	const List *columns = kept != NIL ? tk_find_column_masks(d, root, tk_load_table_entry(d, root)) : NIL;
+	Jsonb	   *moved = tk_no_options();
+	Jsonb	   *left = tk_load_mask_option(d, relid);
+	ListCell   *lc;
+
+	if (kept == NIL)
+		return;
+	foreach(lc, kept)
+	{
+		const TkColumnMask *column = tk_column_by_name(columns, lfirst(lc));
+
+		/* A child may have more columns than its parent. */
+		if (column->number == 0 && get_attnum(relid, lfirst(lc)) > 0)
+			continue;
+		if (column->mask != NULL && !tk_has_option(tk_load_mask_option(d, root), lfirst(lc)))
+			moved = tk_set_option(moved, lfirst(lc), tk_format_mask(column->mask));
+		left = tk_remove_option(left, lfirst(lc));
+	}
+	if (JB_ROOT_COUNT(moved) > 0)
+	{
+		tk_add_masks(d, root, moved, tk_no_options());
+		tk_mark_kept_masks(d, root, tk_list_option_names(moved), true);
+	}
+	tk_follow_with_options(d, relid, tk_make_mask_option(left));
+	tk_tend_kept_masks(d, relid);
+}
