@@ -37,25 +37,26 @@
 #include "sql/warnings/kept_hidden.h"
 #include "sql/warnings/masked_topics.h"
 
-static List *
-list_pipelines(void)
+/* Lists of TkDefinition */
+typedef struct Pipelines
 {
-	return list_concat(tk_load_definitions(true), tk_load_definitions(false));
-}
+	List	   *all;
+	List	   *ruled;			/* those with the option column_rules */
+} Pipelines;
 
-/* Returns the pipelines that have the option column_rules.  pg_upgrade attaches partitions, but changes nothing. */
-static List *
-list_ruled_pipelines(void)
+/* pg_upgrade attaches partitions, but changes nothing, so no rules count there. */
+static Pipelines
+load_pipelines(void)
 {
-	List	   *ruled = NIL;
+	Pipelines	pipelines = {.all = list_concat(tk_load_definitions(true), tk_load_definitions(false))};
 	ListCell   *lc;
 
-	foreach(lc, list_pipelines())
+	foreach(lc, pipelines.all)
 	{
 		if (!IsBinaryUpgrade && tk_rules_of(lfirst(lc)) != NIL)
-			ruled = lappend(ruled, lfirst(lc));
+			pipelines.ruled = lappend(pipelines.ruled, lfirst(lc));
 	}
-	return ruled;
+	return pipelines;
 }
 
 /*
@@ -88,10 +89,11 @@ follow_column(const RenameStmt * stmt)
 	List	   *table = list_make1_oid(RangeVarGetRelid(stmt->relation, NoLock, true));
 	List	   *below = tk_tables_below(table);
 	List	   *related = tk_make_oid_set(list_concat(tk_tables_above(table), below));
+	Pipelines	pipelines = load_pipelines();
 	ListCell   *each;
 	ListCell   *lc;
 
-	foreach(each, list_pipelines())
+	foreach(each, pipelines.all)
 	{
 		foreach(lc, tk_load_table_entries(lfirst(each), related))
 		{
@@ -107,7 +109,7 @@ follow_column(const RenameStmt * stmt)
 				tk_follow_column_name(lfirst(each), entry, stmt->subname, stmt->newname);
 		}
 	}
-	foreach(lc, list_ruled_pipelines())
+	foreach(lc, pipelines.ruled)
 	{
 		Privileged	saved;
 
@@ -208,11 +210,13 @@ static void
 follow_drops(void)
 {
 	List	   *notes = tk_take_notes(TK_NOTE_DROPPED_BELOW);
-	List	   *pipelines = notes != NIL && OidIsValid(tk_catalog_oid()) ? list_pipelines() : NIL;
-	List	   *ruled = pipelines != NIL ? list_ruled_pipelines() : NIL;
+	Pipelines	pipelines;
 	ListCell   *each;
 	ListCell   *lc;
 
+	if (notes == NIL || !OidIsValid(tk_catalog_oid()))
+		return;
+	pipelines = load_pipelines();
 	foreach(lc, notes)
 	{
 		const TkNote *note = (const TkNote *) lfirst(lc);
@@ -221,8 +225,8 @@ follow_drops(void)
 
 		if (!SearchSysCacheExists1(RELOID, ObjectIdGetDatum(note->other)))
 			continue;
-		exposed = list_exposed(ruled, &change);
-		foreach(each, pipelines)
+		exposed = list_exposed(pipelines.ruled, &change);
+		foreach(each, pipelines.all)
 			leave_masks_behind(lfirst(each), note->relid, note->other);
 		guard_exposed(exposed);
 	}
@@ -257,11 +261,12 @@ was_sent_with_root(const TkDefinition *d, Oid relid, Oid parent)
 
 /* keep: one of the functions of ruled_names.h */
 static void
-follow_rules(void (*keep) (const TkDefinition *, const TkRelinking *, Oid), const TkRelinking *change, Oid parent)
+follow_rules(const Pipelines *pipelines, void (*keep) (const TkDefinition *, const TkRelinking *, Oid),
+			 const TkRelinking *change, Oid parent)
 {
 	ListCell   *lc;
 
-	foreach(lc, list_ruled_pipelines())
+	foreach(lc, pipelines->ruled)
 	{
 		Privileged	saved;
 
@@ -280,13 +285,13 @@ follow_rules(void (*keep) (const TkDefinition *, const TkRelinking *, Oid), cons
  * other columns.  If it was sent under its own name, it keeps all its masks, and the ancestors' only fill the gaps.
  */
 static void
-keep_masks(const TkRelinking *change, Oid parent)
+keep_masks(const Pipelines *pipelines, const TkRelinking *change, Oid parent)
 {
 	Oid			relid = change->relid;
 	List	   *above = tk_tables_above(list_make1_oid(parent));
 	ListCell   *lc;
 
-	foreach(lc, list_pipelines())
+	foreach(lc, pipelines->all)
 	{
 		const TkDefinition *d = (const TkDefinition *) lfirst(lc);
 		Jsonb	   *masks = collect_masks(d, above, true);
@@ -297,7 +302,7 @@ keep_masks(const TkRelinking *change, Oid parent)
 						  above);
 		keep_selection(d, relid, above);
 	}
-	follow_rules(tk_keep_detached_hidden, change, parent);
+	follow_rules(pipelines, tk_keep_detached_hidden, change, parent);
 }
 
 static void
@@ -342,22 +347,24 @@ static void
 follow_relatives(const AlterTableStmt * stmt)
 {
 	TkRelinking change = read_relinking(stmt);
+	Pipelines	pipelines;
 	List	   *exposed;
 	ListCell   *each;
 	ListCell   *lc;
 
 	if (change.gained == NIL && change.lost == NIL)
 		return;
-	exposed = list_exposed(list_ruled_pipelines(), &change);
+	pipelines = load_pipelines();
+	exposed = list_exposed(pipelines.ruled, &change);
 
 	/* The former parents come first, or the masks of one parent would pass through the table to the next parent. */
-	foreach(each, change.lost != NIL ? list_pipelines() : NIL)
+	foreach(each, pipelines.all)
 	{
 		foreach(lc, change.lost)
 			leave_masks_behind(lfirst(each), change.relid, lfirst_oid(lc));
 	}
 	foreach(lc, change.lost)
-		keep_masks(&change, lfirst_oid(lc));
+		keep_masks(&pipelines, &change, lfirst_oid(lc));
 
 	/*
 	 * After INHERIT the new parent's masks also hold for the table's descendants.  Invalidate the descendants, so
@@ -366,7 +373,7 @@ follow_relatives(const AlterTableStmt * stmt)
 	if (change.gained != NIL && !get_rel_relispartition(change.relid))
 		tk_masks_change(change.relid);
 	foreach(lc, change.gained)
-		follow_rules(tk_keep_attached_hidden, &change, lfirst_oid(lc));
+		follow_rules(&pipelines, tk_keep_attached_hidden, &change, lfirst_oid(lc));
 	guard_exposed(exposed);
 }
 
