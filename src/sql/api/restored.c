@@ -113,10 +113,15 @@ tk_store_restored_options(void)
 	(void) tk_execute(&move[added], NULL, NULL, false);
 	foreach(lc, tk_find_rows("unrestored", NULL))
 	{
-		RangeVar   *name = name_hiding_table(lfirst(lc));
+		const TkRow *row = (const TkRow *) lfirst(lc);
+		RangeVar   *name = name_hiding_table(row);
+		TkVacated	table = {0};
 
-		if (name != NULL)
-			tk_vacate_unrestored_name(lfirst(lc), name);
+		if (name == NULL)
+			continue;
+		table.options = DatumGetJsonbP(tk_get_value(row, "options"));
+		table.kept_hidden = tk_is_null(row, "kept_hidden") ? NULL : DatumGetJsonbP(tk_get_value(row, "kept_hidden"));
+		tk_store_vacated(DatumGetInt32(tk_get_value(row, "pipeline_id")), name->schemaname, name->relname, &table);
 	}
 	tk_end_privileged(&saved);
 	SPI_finish();

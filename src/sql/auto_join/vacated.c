@@ -153,40 +153,32 @@ find_last_options(const TkDefinition *d, Oid relid)
 }
 
 void
-tk_vacate_name(const TkDefinition *d, const char *schema, const char *name, const TkVacated *vacated)
+tk_store_vacated(int32 pipeline_id, const char *schema, const char *name, const TkVacated *vacated)
 {
-	List	   *numbers = tk_list_columns(vacated->relid);
-	ListCell   *lc;
+	TkCell		kept = {"kept_hidden", PointerGetDatum(vacated->kept_hidden), vacated->kept_hidden == NULL};
 
-	foreach(lc, numbers)
-		lfirst(lc) = psprintf("%d", ((const TkColumnMask *) lfirst(lc))->number);
-	(void) delete_rows(find_name(d, schema, name));
 	tk_insert_row("vacated_name",
-				  TK_CELLS(TK_OF_PIPELINE(d->pipeline_id), TK_CELL("schema", tk_make_name(schema)),
+				  TK_CELLS(TK_OF_PIPELINE(pipeline_id), TK_CELL("schema", tk_make_name(schema)),
 						   TK_CELL("name", tk_make_name(name)), TK_CELL("table", ObjectIdGetDatum(vacated->relid)),
-						   TK_CELL("options", JsonbPGetDatum(find_last_options(d, vacated->relid))),
+						   TK_CELL("options", JsonbPGetDatum(vacated->options)), kept,
 						   TK_CELL("columns", PointerGetDatum(strlist_to_textarray(vacated->columns))),
 						   TK_CELL("types", PointerGetDatum(strlist_to_textarray(vacated->types))),
-						   TK_CELL("numbers", PointerGetDatum(strlist_to_textarray(numbers))),
-						   TK_CELL("kept_hidden", JsonbPGetDatum(tk_load_kept_names(d, vacated->relid))),
+						   TK_CELL("numbers", PointerGetDatum(strlist_to_textarray(vacated->numbers))),
 						   TK_CELL("had_rows", BoolGetDatum(vacated->had_rows)),
 						   TK_CELL("since", TimestampTzGetDatum(GetCurrentTimestamp()))));
 }
 
 void
-tk_vacate_unrestored_name(const TkRow *row, const RangeVar * name)
+tk_vacate_name(const TkDefinition *d, const char *schema, const char *name, TkVacated *vacated)
 {
-	Datum		nothing = PointerGetDatum(strlist_to_textarray(NIL));
-	TkCell		kept = {"kept_hidden", tk_get_value(row, "kept_hidden"), tk_is_null(row, "kept_hidden")};
+	ListCell   *lc;
 
-	tk_insert_row("vacated_name",
-				  TK_CELLS(TK_CELL("pipeline_id", tk_get_value(row, "pipeline_id")),
-						   TK_CELL("schema", tk_make_name(name->schemaname)),
-						   TK_CELL("name", tk_make_name(name->relname)), TK_CELL("table", ObjectIdGetDatum(InvalidOid)),
-						   TK_CELL("options", tk_get_value(row, "options")),
-						   TK_CELL("columns", nothing), TK_CELL("types", nothing), kept,
-						   TK_CELL("had_rows", BoolGetDatum(false)),
-						   TK_CELL("since", TimestampTzGetDatum(GetCurrentTimestamp()))));
+	foreach(lc, tk_list_columns(vacated->relid))
+		vacated->numbers = lappend(vacated->numbers, psprintf("%d", ((const TkColumnMask *) lfirst(lc))->number));
+	vacated->options = find_last_options(d, vacated->relid);
+	vacated->kept_hidden = tk_load_kept_names(d, vacated->relid);
+	(void) delete_rows(find_name(d, schema, name));
+	tk_store_vacated(d->pipeline_id, schema, name, vacated);
 }
 
 static TimestampTz

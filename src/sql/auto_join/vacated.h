@@ -29,11 +29,11 @@ extern bool tk_remembers_names(void);
 /* Raises an error if an option needs a later version of the catalog. */
 extern void tk_check_version_of_options(Jsonb *options);
 
-/* Stores that the table has given up this name.  It finds options, numbers and kept_hidden by itself. */
-extern void tk_vacate_name(const TkDefinition *d, const char *schema, const char *name, const TkVacated *vacated);
+/* Stores that the table has given up this name.  It fills in options, numbers and kept_hidden. */
+extern void tk_vacate_name(const TkDefinition *d, const char *schema, const char *name, TkVacated *vacated);
 
-/* The same for a table that a dump lacks.  row: its row of kafka.unrestored. */
-extern void tk_vacate_unrestored_name(const TkRow *row, const RangeVar * name);
+/* Stores the name with just these facts, as for a table that a dump lacks. */
+extern void tk_store_vacated(int32 pipeline_id, const char *schema, const char *name, const TkVacated *vacated);
 
 /* If another table has vacated the name that this table has now, returns what is known of that; otherwise NULL. */
 extern TkVacated *tk_find_vacated(const TkDefinition *d, Oid relid);
