@@ -110,6 +110,16 @@ CREATE TABLE kafka.relay_comparison (
 CREATE INDEX ON kafka.relay_comparison (pipeline_id);
 ALTER TABLE kafka.relay_comparison REPLICA IDENTITY FULL, ENABLE ROW LEVEL SECURITY;
 
+-- What later transactions must know of a column
+CREATE TABLE kafka.column_event (
+	pipeline_id integer NOT NULL,
+	"table" oid NOT NULL,
+	event text COLLATE "C" NOT NULL,
+	"column" text COLLATE "C" NOT NULL		-- for left_key its name, and for lost_rule its number
+);
+CREATE INDEX ON kafka.column_event (pipeline_id, "table");
+ALTER TABLE kafka.column_event REPLICA IDENTITY FULL, ENABLE ROW LEVEL SECURITY;
+
 -- ANALYZE must not keep keys in pg_statistic.
 ALTER TABLE kafka.relay_supply ENABLE ROW LEVEL SECURITY, ALTER read_to SET STATISTICS 0,
 	ALTER read_until SET STATISTICS 0;

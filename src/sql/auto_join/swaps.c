@@ -45,6 +45,7 @@
 #include "sql/auto_join/vacated.h"
 #include "sql/auto_join/wanted.h"
 #include "sql/auto_join/withheld.h"
+#include "sql/ddl/column_events.h"
 #include "sql/ddl/retyped.h"
 #include "sql/ddl/ruled_names.h"
 #include "sql/ddl/rules.h"
@@ -257,7 +258,9 @@ follow_departure(const TkDefinition *d, const TkTouched *table)
 	bool		renamed = !tk_has_kept_name(table);
 	bool		had_rows = renamed && vacate(d, table);
 
-	if (!table->dropped && renamed)
+	if (table->dropped)
+		(void) tk_take_column_events(d, table->relid, NULL);
+	else if (renamed)
 		tk_withdraw_warnings(d, table->relid, TK_WARNING_BIT(TK_WARNING_NOT_SENT), NIL);
 	if (renamed)
 		tk_rename_in_hints(d, table->relid, quote_qualified_identifier(table->schema, table->name));

@@ -362,7 +362,10 @@ compare_after_command(const TkDescription *before, const TkCommand *command)
 	if (command == NULL)
 		diff.bits = diff.bits == TK_DIFF_LEFT ? TK_DIFF_UNPUBLISHED : 0;
 	if (before->shape != NULL && after->shape != NULL)
+	{
+		tk_remember_former_key(d, before->shape, after->shape);
 		tk_follow_fields(after->table, before->shape, after->shape, &diff);
+	}
 	act_on_diff(before, after, &diff);
 	if (command != NULL && diff.bits == TK_DIFF_JOINED)
 		follow_join(after->table, command);

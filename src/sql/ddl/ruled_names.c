@@ -13,7 +13,8 @@
  *
  * Migrations build a table under a name that nobody has allowed, and then put it into the place of a sent one, by a
  * swap or by ATTACH.  Keeping all its columns hidden would empty the records of the sent table.  So in these cases a
- * rule that doesn't tell columns apart may lapse.  A rule that singles out a column never does.
+ * rule that doesn't tell columns apart may lapse.  A rule that singles out a column never does.  The same holds when
+ * a migration widens a key through a new column, because a table with a hidden key would lose all its changes.
  *
  * A transaction may also lead an allowed column through a name that nobody has allowed, as when it exchanges two names.
  * If it writes no rows to the table, the column is judged by the mask that it had at first.
@@ -21,6 +22,7 @@
 #include "postgres.h"
 
 #include "access/xact.h"
+#include "catalog/pg_type.h"
 #include "utils/builtins.h"
 #include "utils/lsyscache.h"
 #include "utils/memutils.h"
@@ -37,8 +39,10 @@
 #include "server/table/sending.h"
 #include "server/table/table_key.h"
 #include "server/table/table_topic.h"
+#include "server/table/types.h"
 #include "sql/auto_join/touched.h"
 #include "sql/auto_join/vacated.h"
+#include "sql/ddl/column_events.h"
 #include "sql/ddl/ruled_names.h"
 #include "sql/ddl/rules.h"
 #include "sql/tables/masked.h"
@@ -75,7 +79,7 @@ typedef struct FirstMasks
 {
 	Jsonb	   *options;		/* of the pipeline */
 	List	   *columns;		/* of TkColumnMask, with only number and mask */
-	bool		detached;
+	Bitmapset  *singled_out;	/* if it was detached: the columns that no rule for all tables has decided */
 } FirstMasks;
 
 typedef struct Renamed
@@ -112,17 +116,17 @@ begin_formers(const TkDefinition *d, const List *relids)
 }
 
 static bool
-lapses(const Former *former, const TkColumnMask *column)
+lapses(const Former *former, Lapse lapse, const TkColumnMask *column)
 {
 	const ListCell *lc;
 
-	if (former->lapse == LAPSE_NONE || column->origin != TK_BY_RULE || tk_has_column(former->lasting, column->name))
+	if (lapse == LAPSE_NONE || column->origin != TK_BY_RULE || tk_has_column(former->lasting, column->name))
 		return false;
 	foreach(lc, former->sources.names)
 	{
 		const TkRuledName *name = (const TkRuledName *) lfirst(lc);
 
-		if (tk_rule_matches(column->rule, former->lapse == LAPSE_CATCH_ALL ? psprintf("%s." ANY_NAME, name->schema) :
+		if (tk_rule_matches(column->rule, lapse == LAPSE_CATCH_ALL ? psprintf("%s." ANY_NAME, name->schema) :
 							name->qualified, ANY_NAME))
 			return true;
 	}
@@ -144,12 +148,13 @@ note_first_masks(const Former *former)
 	caller = MemoryContextSwitchTo(CurTransactionContext);
 	first = palloc0(sizeof(FirstMasks));
 	first->options = DatumGetJsonbPCopy(JsonbPGetDatum(d->raw_options));
-	first->detached = former->detached;
 	foreach(lc, former->columns)
 	{
 		const TkColumnMask *column = (const TkColumnMask *) lfirst(lc);
 
 		first->columns = lappend(first->columns, tk_make_column_mask(column->number, column->mask));
+		if (former->detached && !lapses(former, LAPSE_CATCH_ALL, column))
+			first->singled_out = bms_add_member(first->singled_out, column->number);
 	}
 	MemoryContextSwitchTo(caller);
 	tk_note(TK_NOTE_FIRST_MASKS, former->sources.relid, (Oid) d->pipeline_id, first);
@@ -166,8 +171,9 @@ must_keep_mask(const Former *former, const FirstMasks *first, const TkColumnMask
 		(returns && !tk_any_oid(tk_tables_below(list_make1_oid(former->sources.relid)), tk_is_written_here)))
 		return false;
 
-	/* A partition that moves from one table to another was sent, although not under its own name. */
-	return (first->detached && !returns && former->lapse == LAPSE_CATCH_ALL) || !lapses(former, then);
+	/* A partition that moves from one table to another was also hidden by the rules of the first one. */
+	return (bms_is_member(then->number, first->singled_out) && !returns && former->lapse == LAPSE_CATCH_ALL) ||
+		!lapses(former, former->lapse, then);
 }
 
 static void
@@ -211,9 +217,37 @@ keep_hidden(const Former *former)
 }
 
 void
+tk_remember_former_key(const TkDefinition *d, const TkRelation *before, const TkRelation *after)
+{
+	if (tk_rules_of(d) == NIL)
+		return;
+	for (int i = 0; i < before->nkeys; i++)
+	{
+		const TkColumn *column = &before->columns[before->keys[i]];
+
+		if (column->mask == NULL && (i >= after->nkeys || strcmp(column->name, after->columns[after->keys[i]].name) != 0))
+			tk_store_column_event(d, before->relid, TK_LEFT_KEY, tk_from_utf8(column->name));
+	}
+}
+
+/* The column needn't be in the key yet, because many migrations rename it first. */
+static bool
+replaces_key_column(const TkDefinition *d, Oid relid, const char *name)
+{
+	Oid			type = get_atttype(relid, get_attnum(relid, name));
+
+	if (!OidIsValid(type) || !tk_has_column_event(d, relid, TK_LEFT_KEY, name))
+		return false;
+	type = getBaseType(type);
+	return type == INT2OID || type == INT4OID || type == INT8OID || type == UUIDOID;
+}
+
+/* The root of sent leaves has no key of its own, but its mask would hide theirs.  So a rule lapses for all or none. */
+void
 tk_keep_renamed_column_hidden(const TkDefinition *d, Oid relid, const char *from, const char *to)
 {
 	List	   *formers = begin_formers(d, tk_list_judged_tables(d, relid));
+	bool		replaces_key = false;
 	ListCell   *each;
 	ListCell   *lc;
 
@@ -221,6 +255,7 @@ tk_keep_renamed_column_hidden(const TkDefinition *d, Oid relid, const char *from
 	{
 		const Former *former = (const Former *) lfirst(each);
 
+		replaces_key = replaces_key || replaces_key_column(d, former->sources.relid, to);
 		tk_rename_kept_hidden(d, former->sources.relid, from, to);
 		foreach(lc, former->columns)
 		{
@@ -229,7 +264,10 @@ tk_keep_renamed_column_hidden(const TkDefinition *d, Oid relid, const char *from
 		}
 	}
 	foreach(each, formers)
+	{
+		((Former *) lfirst(each))->lapse = replaces_key ? LAPSE_WHOLE_TABLE : LAPSE_NONE;
 		keep_hidden(lfirst(each));
+	}
 }
 
 List *
@@ -382,7 +420,7 @@ may_have_rows(Oid relid)
 	return tk_has_rows(relid) || tk_may_lack_source_rows(relid);
 }
 
-/* An empty table has nothing to reveal, and one that wasn't sent is like rows that are inserted into the parent. */
+/* An empty table has nothing to reveal, and a partition or an unsent child is like rows inserted into the parent. */
 void
 tk_keep_attached_hidden(const TkDefinition *d, const TkRelinking *change, Oid parent)
 {
@@ -399,7 +437,7 @@ tk_keep_attached_hidden(const TkDefinition *d, const TkRelinking *change, Oid pa
 		former.topic = find_own_topic(d, lfirst_oid(lc));
 		if (!tk_any_oid(tk_tables_below(list_make1_oid(lfirst_oid(lc))), may_have_rows))
 			former.lapse = LAPSE_WHOLE_TABLE;
-		else if (!was_sent_alone(d, lfirst_oid(lc)))
+		else if (get_rel_relispartition(relid) || !was_sent_alone(d, lfirst_oid(lc)))
 			former.lapse = LAPSE_CATCH_ALL;
 		keep_hidden(&former);
 	}

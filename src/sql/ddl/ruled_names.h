@@ -9,7 +9,11 @@
 
 #include "postgres.h"
 
+#include "records/change.h"
 #include "sql/ddl/masked_relatives.h"
+
+/* DDL has changed a table's shape.  Stores the allowed names that its key has lost, which new columns may take. */
+extern void tk_remember_former_key(const TkDefinition *d, const TkRelation *before, const TkRelation *after);
 
 /* A column of this table or composite type was renamed. */
 extern void tk_keep_renamed_column_hidden(const TkDefinition *d, Oid relid, const char *from, const char *to);

@@ -1,0 +1,45 @@
+/*
+ * column_events.c
+ *	  The table kafka.column_event.  The application's DDL writes here, so it has no key on which that DDL could wait.
+ */
+#include "postgres.h"
+
+#include "utils/builtins.h"
+
+#include "server/catalog/members.h"
+#include "sql/ddl/column_events.h"
+
+#define EVENTS "column_event"
+
+/* The list of cells ends at the first text that is NULL. */
+#define TEXT_CELL(name, text) TK_CELL((text) ? (name) : NULL, CStringGetTextDatum((text) ? (text) : ""))
+#define CELLS(d, relid, event, name) \
+	TK_CELLS(TK_OF_PIPELINE((d)->pipeline_id), TK_CELL("table", ObjectIdGetDatum(relid)), \
+			 TEXT_CELL("event", event), TEXT_CELL("column", name))
+
+bool
+tk_has_column_event(const TkDefinition *d, Oid relid, const char *event, const char *column)
+{
+	return OidIsValid(tk_own_table(EVENTS)) && tk_find_row(EVENTS, CELLS(d, relid, event, column)) != NULL;
+}
+
+void
+tk_store_column_event(const TkDefinition *d, Oid relid, const char *event, const char *column)
+{
+	if (OidIsValid(tk_own_table(EVENTS)) && !tk_has_column_event(d, relid, event, column))
+		tk_insert_row(EVENTS, CELLS(d, relid, event, column));
+}
+
+List *
+tk_take_column_events(const TkDefinition *d, Oid relid, const char *event)
+{
+	List	   *rows = OidIsValid(tk_own_table(EVENTS)) ? tk_find_rows(EVENTS, CELLS(d, relid, event, NULL)) : NIL;
+	ListCell   *lc;
+
+	foreach(lc, rows)
+	{
+		(void) tk_delete_row(lfirst(lc));
+		lfirst(lc) = tk_get_text(lfirst(lc), "column");
+	}
+	return rows;
+}
