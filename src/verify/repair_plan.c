@@ -147,6 +147,8 @@ find_ban(const Facts *facts)
 {
 	if ((facts->all_kinds & KIND(UNMASKED_COPY)) != 0)
 		return "the table is skipped while it has the warning unmasked_copy";
+	if ((facts->all_kinds & KIND(RULE_LOST)) != 0)
+		return "the table is skipped while it has the warning rule_lost";
 	if ((facts->all_kinds & KIND(SUBSCRIPTION_GAP)) != 0)
 		return "the table is skipped while it has the warning subscription_gap";
 	if (tk_has_doubted_copy(tk_tables_below(list_make1_oid(facts->relid))))

@@ -27,6 +27,7 @@ typedef struct TkColumnMask
 	TkMaskOrigin origin;
 	const TkColumnRule *rule;	/* these two are set for TK_BY_RULE */
 	int			rule_number;	/* from 1 */
+	const char *omitter;		/* only from tk_decide_sent_columns(): what leaves it out before any mask */
 } TkColumnMask;
 
 /* A name by which rules know a table */

@@ -27,6 +27,7 @@
 #include "server/table/table_key.h"
 #include "server/table/table_topic.h"
 #include "sql/api/functions.h"
+#include "sql/ddl/sent_columns.h"
 #include "sql/tables/checks.h"
 #include "sql/tables/sent.h"
 
@@ -124,22 +125,6 @@ static const char *const mask_names[] = {
 	[TK_MASK_OMIT] = "omit",[TK_MASK_HASH] = "hash",[TK_MASK_REPLACE] = "replace",[TK_MASK_TRUNCATE] = "truncate"
 };
 
-/* Returns what keeps a column out of the records before any mask applies, or NULL. */
-static const char *
-find_omitter(const TkTableEntry *entry, Relation rel, const TkColumnMask *column, bool published)
-{
-	bool		used = entry == NULL || !entry->outbox;
-
-	for (int i = 0; !used && i < entry->layout->nparts; i++)
-		used = entry->layout->parts[i].column != NULL &&
-			strcmp(tk_from_utf8(entry->layout->parts[i].column), column->name) == 0;
-	if (published)
-		return used ? NULL : "outbox";
-	if (entry != NULL && entry->columns != NIL && tk_has_column(entry->columns, column->name) == entry->except)
-		return "columns";
-	return TupleDescAttr(RelationGetDescr(rel), column->number - 1)->attgenerated ? "generated_columns" : "publication";
-}
-
 static void
 add_columns(const TkDefinition *d, const TkTableName *table, const TkTableEntry *entry, ReturnSetInfo *set)
 {
@@ -147,19 +132,12 @@ add_columns(const TkDefinition *d, const TkTableName *table, const TkTableEntry 
 		[TK_BY_MISSING_TYPE] = "missing_type",[TK_BY_COLUMNS] = "columns",[TK_BY_MASK] = "mask",
 		[TK_BY_RULE] = "column_rules",[TK_BY_DEFAULT] = entry != NULL && entry->outbox ? "outbox" : "default"
 	};
-	Oid			publication = tk_publication_of_table(d, table->relid);
-	List	   *columns = tk_find_column_masks(d, table->relid, entry);
-	Relation	rel = RelationIdGetRelation(table->relid);
-	Bitmapset  *published;
 	ListCell   *lc;
 
-	if (!RelationIsValid(rel))
-		return;
-	published = tk_sent_columns(d, rel, tk_publication(publication), tk_column_list(table->relid, publication));
-	foreach(lc, columns)
+	foreach(lc, tk_decide_sent_columns(d, table->relid, entry))
 	{
 		const TkColumnMask *column = (const TkColumnMask *) lfirst(lc);
-		const char *omitter = find_omitter(entry, rel, column, bms_is_member(column->number, published));
+		const char *omitter = column->omitter;
 		const TkMask *mask = omitter == NULL ? column->mask : NULL;
 		bool		ruled = omitter == NULL && column->origin == TK_BY_RULE;
 		Datum		values[MASK_COLUMNS] = {
@@ -173,7 +151,6 @@ add_columns(const TkDefinition *d, const TkTableName *table, const TkTableEntry 
 
 		tuplestore_putvalues(set->setResult, set->setDesc, values, nulls);
 	}
-	RelationClose(rel);
 }
 
 static void

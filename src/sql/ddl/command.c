@@ -14,6 +14,7 @@
 #include "catalog/index.h"
 #include "catalog/namespace.h"
 #include "catalog/objectaddress.h"
+#include "catalog/pg_namespace.h"
 #include "catalog/pg_type.h"
 #include "commands/tablecmds.h"
 #include "miscadmin.h"
@@ -94,10 +95,12 @@ classify_subcommand(const AlterTableStmt * stmt, const AlterTableCmd * part, TkC
 		case AT_AttachPartition:
 		case AT_DetachPartition:
 			command->moved = castNode(PartitionCmd, part->def)->name;
+			command->parents = list_make1(stmt->relation);
 			break;
 		case AT_AddInherit:
 		case AT_DropInherit:
 			command->moved = stmt->relation;
+			command->parents = lappend(command->parents, part->def);
 			break;
 		default:
 			break;
@@ -113,6 +116,7 @@ classify_rename(const RenameStmt * stmt, TkCommand *command)
 		command->rename = stmt;
 	command->reshapes = command->rename != NULL || type == OBJECT_INDEX || type == OBJECT_TABLE ||
 		type == OBJECT_TABCONSTRAINT;
+	command->remasks = command->rename != NULL || type == OBJECT_TABLE || type == OBJECT_SCHEMA;
 	command->unlocked = type == OBJECT_SCHEMA || type == OBJECT_ATTRIBUTE;
 }
 
@@ -130,6 +134,10 @@ tk_classify(Node *stmt, TkCommand *command)
 			command->unlocked = ((AlterTableStmt *) stmt)->objtype == OBJECT_TYPE;
 			foreach(lc, ((AlterTableStmt *) stmt)->cmds)
 				classify_subcommand((AlterTableStmt *) stmt, lfirst_node(AlterTableCmd, lc), command);
+			command->remasks = command->moved != NULL;
+			break;
+		case T_AlterObjectSchemaStmt:
+			command->remasks = ((AlterObjectSchemaStmt *) stmt)->objectType == OBJECT_TABLE;
 			break;
 		case T_RenameStmt:
 			classify_rename((RenameStmt *) stmt, command);
@@ -138,6 +146,7 @@ tk_classify(Node *stmt, TkCommand *command)
 			command->reshapes = ((IndexStmt *) stmt)->unique && !((IndexStmt *) stmt)->isconstraint;
 			break;
 		case T_DropStmt:
+			command->remasks = ((DropStmt *) stmt)->removeType == OBJECT_TABLE;
 			command->reshapes = ((DropStmt *) stmt)->removeType == OBJECT_INDEX;
 			command->cascades = ((DropStmt *) stmt)->behavior == DROP_CASCADE && !command->reshapes;
 			break;
@@ -307,6 +316,51 @@ tk_find_altered(const TkCommand *command)
 	else
 		return find_reindexed(stmt);
 	return OidIsValid(relid) ? list_make1_oid(relid) : NIL;
+}
+
+static bool
+add_member_of_schema(const ObjectAddress * dependent, char kind, void *relids)
+{
+	if (dependent->classId == RelationRelationId)
+		*(List **) relids = lappend_oid(*(List **) relids, dependent->objectId);
+	return false;
+}
+
+static List *
+add_named(List *relids, const RangeVar * name)
+{
+	Oid			relid = RangeVarGetRelid(name, NoLock, true);
+
+	return OidIsValid(relid) ? lappend_oid(relids, relid) : relids;
+}
+
+/* The other partitions of a parent are not concerned, and there may be thousands. */
+List *
+tk_find_remasked(const TkCommand *command)
+{
+	Node	   *stmt = command->stmt;
+	List	   *tables = NIL;
+	List	   *parents = NIL;
+	ListCell   *lc;
+
+	foreach(lc, command->parents)
+		parents = add_named(parents, lfirst(lc));
+	if (command->moved != NULL)
+		tables = add_named(NIL, command->moved);
+	else if (IsA(stmt, DropStmt))
+	{
+		foreach(lc, ((DropStmt *) stmt)->objects)
+			parents = list_concat(parents,
+								  tk_parents_of(RangeVarGetRelid(makeRangeVarFromNameList(lfirst(lc)), NoLock, true)));
+	}
+	else if (IsA(stmt, AlterObjectSchemaStmt))
+		tables = add_named(NIL, ((AlterObjectSchemaStmt *) stmt)->relation);
+	else if (((RenameStmt *) stmt)->renameType == OBJECT_SCHEMA)
+		(void) tk_find_dependent(NamespaceRelationId, get_namespace_oid(((RenameStmt *) stmt)->subname, false),
+								 add_member_of_schema, &tables);
+	else
+		tables = add_named(NIL, ((RenameStmt *) stmt)->relation);
+	return tk_make_oid_set(list_concat(tk_tables_above_and_below(tables), tk_tables_above(parents)));
 }
 
 List *

@@ -17,9 +17,11 @@ typedef struct TkCommand
 	bool		reshapes;		/* it may change columns or keys */
 	bool		cascades;		/* DROP ... CASCADE, which may drop columns too */
 	bool		relabels;		/* a label of an enum is renamed */
+	bool		remasks;		/* it may change the names or relatives by which columns are masked */
 	bool		rekeys;			/* it changes a user mapping, which holds the secret mask_key */
 	bool		reroutes;		/* it sets the options of a publication, such as publish_via_partition_root */
 	const		RangeVar *moved;	/* the table that gets or loses a parent; or NULL */
+	List	   *parents;		/* of RangeVar: those parents */
 	const		RenameStmt *rename; /* set if it renames a column */
 	List	   *retyped;		/* UTF-8 names of the columns in ALTER COLUMN ... TYPE */
 	List	   *computed;		/* those of them that USING gives new values, if there is a rewrite */
@@ -41,6 +43,9 @@ extern List *tk_find_users_of_type(Oid type);
 
 /* Returns the set of tables whose records may change with these relations: ancestors, and users of their row types. */
 extern List *tk_find_concerned(const List *altered);
+
+/* For a command that "remasks": returns the set of tables whose masks may change. */
+extern List *tk_find_remasked(const TkCommand *command);
 
 /* Returns the set of tables that ALTER PUBLICATION adds or drops, with descendants; NIL if it may concern any table. */
 extern List *tk_find_republished(const Node *stmt);

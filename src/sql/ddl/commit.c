@@ -19,6 +19,7 @@
 #include "server/catalog/warnings.h"
 #include "server/runtime/registry.h"
 #include "server/runtime/table_changes.h"
+#include "server/subtransaction.h"
 #include "sql/api/deferred.h"
 #include "sql/auto_join/concurrent.h"
 #include "sql/auto_join/identities.h"
@@ -28,10 +29,31 @@
 #include "sql/ddl/commit.h"
 #include "sql/ddl/databases.h"
 #include "sql/ddl/ddl_notes.h"
+#include "sql/ddl/sent_columns.h"
 #include "sql/produce/producers.h"
 #include "sql/tables/joining.h"
 #include "sql/warnings/masked_copies.h"
 #include "sql/warnings/review.h"
+
+static bool
+compare_sent_columns(void *arg)
+{
+	tk_compare_sent_columns();
+	return true;
+}
+
+/* Others may drop the tables meanwhile, and no message is worth the failure of a migration. */
+static void
+report_sent_columns(void)
+{
+	const ErrorData *error = tk_try_subtransaction(compare_sent_columns, NULL);
+
+	if (error != NULL)
+		ereport(WARNING,
+				(errcode(error->sqlerrcode),
+				 errmsg("could not compare how pipelines send the columns of altered tables: %s", error->message),
+				 errhint("The view kafka.pipeline_columns shows how they are sent now.")));
+}
 
 /*
  * The phases write to our tables, although SET TRANSACTION READ ONLY may have followed the DDL.  After an error
@@ -60,6 +82,8 @@ work_off_journal(bool preparing)
 	tk_store_clear_copies();
 	tk_catch_up_with_others();
 	tk_review_departed_tables();
+	if (tk_list_notes(TK_NOTE_SENT_COLUMNS) != NIL)
+		report_sent_columns();
 	tk_send_warning_messages();
 	tk_check_productions(preparing);
 	XactReadOnly = read_only;

@@ -26,12 +26,14 @@
 #include "server/catalog/relay_copies.h"
 #include "server/catalog/warnings.h"
 #include "server/oids.h"
+#include "server/subtransaction.h"
 #include "server/table/leaves.h"
 #include "server/table/relatives.h"
 #include "sql/ddl/comparison.h"
 #include "sql/ddl/moved_fields.h"
 #include "sql/ddl/outdated_columns.h"
 #include "sql/ddl/ruled_names.h"
+#include "sql/ddl/sent_columns.h"
 #include "sql/ddl/undone_options.h"
 #include "sql/tables/column_lists.h"
 #include "sql/tables/copy_selection.h"
@@ -85,9 +87,11 @@ List *
 tk_describe_pipeline(const TkDefinition *d)
 {
 	List	   *descriptions = NIL;
+	List	   *published = tk_published_oids(d);
 	ListCell   *lc;
 
-	foreach(lc, tk_find_sent_tables(d, tk_published_oids(d)))
+	tk_note_sent_columns(d, published, false);
+	foreach(lc, tk_find_sent_tables(d, published))
 		descriptions = lappend(descriptions, tk_describe((const TkSentTable *) lfirst(lc), TK_ASPECT_OPTIONS, NULL));
 	return descriptions;
 }
@@ -150,6 +154,20 @@ create_comparison(MemoryContext parent, const TkCommand *command)
 	return comparison;
 }
 
+static bool
+note_remasked(void *command)
+{
+	List	   *relids = tk_find_remasked(command);
+	Privileged	saved;
+	const ListCell *lc;
+
+	tk_begin_section(&saved);
+	foreach(lc, tk_definitions_at_home())
+		tk_note_sent_columns(lfirst(lc), relids, true);
+	tk_end_section(&saved);
+	return true;
+}
+
 TkComparison *
 tk_begin_comparison(const TkCommand *command)
 {
@@ -157,6 +175,10 @@ tk_begin_comparison(const TkCommand *command)
 	Oid			moved = command->moved != NULL ? RangeVarGetRelid(command->moved, NoLock, true) : InvalidOid;
 	TkComparison *comparison;
 	Privileged	saved;
+
+	/* The command itself reports a name that the caller may not look up, or a table that was just dropped. */
+	if (command->remasks && tk_compares_tables())
+		(void) tk_try_subtransaction(note_remasked, unconstify(TkCommand *, command));
 
 	/*
 	 * Which tables CASCADE reaches shows only as it goes, so drops.c adds their descriptions.  What an event
@@ -331,6 +353,7 @@ tk_compare_pipeline(const TkDefinition *d, const List *before)
 		if (tk_publishes_table(d, old->relid) && tk_compare_table(d, old))
 			changed = lappend_oid(changed, old->relid);
 	}
+	tk_compare_sent_columns();
 	return changed;
 }
 

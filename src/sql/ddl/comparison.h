@@ -33,7 +33,8 @@ extern void tk_describe_unpublished(Oid relid, Oid publication);
 /*
  * For functions that change options; these need SPI, in a privileged section.  tk_compare_table() gives the warnings,
  * and returns whether an unfinished snapshot must begin again.  tk_compare_pipeline() does that for the result of
- * tk_describe_pipeline(), and returns the set of tables whose snapshots must begin again.
+ * tk_describe_pipeline(), names the columns that are sent otherwise, and returns the set of tables whose snapshots
+ * must begin again.
  */
 extern bool tk_compare_table(const TkDefinition *d, const TkDescription *before);
 extern List *tk_describe_pipeline(const TkDefinition *d);

@@ -31,6 +31,7 @@
 #include "server/table/sending.h"
 #include "sql/ddl/moved_masks.h"
 #include "sql/ddl/ruled_names.h"
+#include "sql/ddl/sent_columns.h"
 #include "sql/tables/masked.h"
 #include "sql/tables/selection.h"
 #include "sql/tables/tables.h"
@@ -135,6 +136,7 @@ leave_mask_behind(const TkDefinition *d, Oid relid, const char *column, Jsonb *m
 		tk_warn_at_return(d, relid, column);
 	else if (get_rel_relkind(relid) == RELKIND_PARTITIONED_TABLE || tk_rules_of(d) != NIL)
 	{
+		tk_note_sent_columns(d, list_delete_oid(tk_tables_below(list_make1_oid(relid)), relid), true);
 		tk_copy_masks(d, relid, tk_pick_option(masks, column, column), tk_no_options(), departed);
 		tk_masks_change(relid);
 		ereport(NOTICE,

@@ -30,6 +30,7 @@
 #include "server/table/sending.h"
 #include "sql/ddl/description.h"
 #include "sql/ddl/republished.h"
+#include "sql/ddl/sent_columns.h"
 #include "sql/warnings/topic_history.h"
 
 /* What a user's publication had before the transaction first altered it.  Tables are added as commands concern them. */
@@ -86,6 +87,7 @@ note_publishing(const TkDefinition *d, const List *concerned)
 	publishing->known = tk_make_oid_set(list_concat(publishing->known, concerned));
 	publishing->complete |= concerned == NIL;
 	MemoryContextSwitchTo(caller);
+	tk_note_sent_columns(d, publishing->present, false);
 }
 
 static bool

@@ -394,8 +394,8 @@ tk_keep_detached_hidden(const TkDefinition *d, const TkRelinking *change, Oid pa
 	}
 }
 
-static bool
-is_new(Relation relation)
+bool
+tk_is_new_relation(Relation relation)
 {
 	return relation->rd_createSubid != InvalidSubTransactionId;
 }
@@ -407,7 +407,7 @@ was_sent_alone(const TkDefinition *d, Oid relid)
 	TkScope		scope = tk_load_scope(d);
 	TkTableFacts *facts = tk_read_table_facts(&scope, relid);
 
-	if (facts == NULL || tk_has_just_joined(d, relid) || tk_test_relation(relid, is_new))
+	if (facts == NULL || tk_has_just_joined(d, relid) || tk_test_relation(relid, tk_is_new_relation))
 		return false;
 	facts->parent = NULL;
 	facts->sending_parent = InvalidOid;
@@ -418,6 +418,12 @@ static bool
 may_have_rows(Oid relid)
 {
 	return tk_has_rows(relid) || tk_may_lack_source_rows(relid);
+}
+
+bool
+tk_may_have_rows_below(Oid relid)
+{
+	return tk_any_oid(tk_tables_below(list_make1_oid(relid)), may_have_rows);
 }
 
 /* An empty table has nothing to reveal, and a partition or an unsent child is like rows inserted into the parent. */
@@ -435,7 +441,7 @@ tk_keep_attached_hidden(const TkDefinition *d, const TkRelinking *change, Oid pa
 
 		former.sources = tk_load_former_sources(d, lfirst_oid(lc), change);
 		former.topic = find_own_topic(d, lfirst_oid(lc));
-		if (!tk_any_oid(tk_tables_below(list_make1_oid(lfirst_oid(lc))), may_have_rows))
+		if (!tk_may_have_rows_below(lfirst_oid(lc)))
 			former.lapse = LAPSE_WHOLE_TABLE;
 		else if (get_rel_relispartition(relid) || !was_sent_alone(d, lfirst_oid(lc)))
 			former.lapse = LAPSE_CATCH_ALL;

@@ -238,7 +238,7 @@ tk_warn_of_clear_column(const TkDefinition *d, Oid relid, const char *column, co
 }
 
 void
-tk_tell_of_unmasked(const TkDefinition *d, Oid relid, Jsonb *before, Jsonb *after, int elevel)
+tk_tell_of_unmasked(const TkDefinition *d, Oid relid, Jsonb *before, Jsonb *after, bool returns)
 {
 	const TkTableOptions *old = tk_parse_table_options(before, d->name);
 	const TkTableOptions *new = tk_parse_table_options(after, d->name);
@@ -258,9 +258,7 @@ tk_tell_of_unmasked(const TkDefinition *d, Oid relid, Jsonb *before, Jsonb *afte
 					(errmsg("pipeline \"%s\" still masks column \"%s\" of table %s", d->name, column,
 							tk_qualified_name(relid)),
 					 errdetail("The mask of table %s holds for it too.", tk_qualified_name(relative))));
-		else if (elevel == NOTICE)
-			ereport(NOTICE, (errmsg(TK_IN_CLEAR, d->name, column, tk_qualified_name(relid))));
-		else
+		else if (returns)
 			tk_warn_of_clear_column(d, relid, column, psprintf("The table's last options in this pipeline were %s.",
 															   tk_format_options(before)));
 	}

@@ -46,10 +46,10 @@ extern void tk_check_stored_masks(int32 pipeline_id, Oid relid);
 extern void tk_masks_change(Oid relid);
 
 /*
- * Says which columns lose their masks when the table's options change like this.  elevel: NOTICE if the caller knows
- * the masks, WARNING if the table had left the pipeline.
+ * Says which columns stay masked by a relative when the table's options change like this.  If the table returns to the
+ * pipeline, ddl/sent_columns.c has nothing to compare, so this also warns of the columns that lose their masks.
  */
-extern void tk_tell_of_unmasked(const TkDefinition *d, Oid relid, Jsonb *before, Jsonb *after, int elevel);
+extern void tk_tell_of_unmasked(const TkDefinition *d, Oid relid, Jsonb *before, Jsonb *after, bool returns);
 
 /* Has the table options only because it has left a parent or is held back, and not from a time in the pipeline? */
 extern bool tk_was_never_sent(const TkDefinition *d, Oid relid);

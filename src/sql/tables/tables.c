@@ -74,6 +74,7 @@
 #include "sql/auto_join/withheld.h"
 #include "sql/ddl/comparison.h"
 #include "sql/ddl/ruled_names.h"
+#include "sql/ddl/sent_columns.h"
 #include "sql/tables/checks.h"
 #include "sql/tables/column_lists.h"
 #include "sql/tables/filter.h"
@@ -1061,6 +1062,7 @@ end_call(const TkDefinition *d, Oid relid, const Privileged *saved)
 		tk_warn_of_shared_topics(d, list_make1_oid(relid));
 	tk_compare_masked_tables(d, list_make1_oid(relid));
 	tk_tend_kept_masks(d, relid);
+	tk_compare_sent_columns();
 	tk_review_tables(d, list_make1_oid(relid));
 	(void) tk_update_definition(d->pipeline_id, "enabled = enabled", false);
 	tk_end_privileged(saved);
@@ -1154,6 +1156,7 @@ tk_add_table(PG_FUNCTION_ARGS)
 				 errhint("To change its options, %s.", tk_propose_table_options(d, relid, "<options>"))));
 	before = load_options(d, relid, true);
 	detached = tk_was_never_sent(d, relid);
+	tk_note_sent_columns(d, tk_tables_above_and_below(list_make1_oid(relid)), false);
 
 	/* The caller may not know of the masks that DDL has given the table. */
 	tk_note_chosen_masks(d, relid, options);
@@ -1166,7 +1169,7 @@ tk_add_table(PG_FUNCTION_ARGS)
 		check_options(d, relid, options, true);
 	}
 	if (before != NULL)
-		tk_tell_of_unmasked(d, relid, before, options, WARNING);
+		tk_tell_of_unmasked(d, relid, before, options, true);
 	tk_check_topics(d, relid);
 	tk_check_default_keys(d, relid);
 	if (compacted)
@@ -1256,7 +1259,7 @@ change_masks(const TkDefinition *d, Oid relid, Jsonb *before, Jsonb *after)
 	}
 	if (JB_ROOT_COUNT(masks) > 0)
 		tk_check_masks(d, relid, tk_parse_table_options(tk_set_option(after, "mask", masks), d->name));
-	tk_tell_of_unmasked(d, relid, before, after, NOTICE);
+	tk_tell_of_unmasked(d, relid, before, after, false);
 }
 
 /* A table that is no part of the pipeline may have kept options.  Returns false if the change isn't about these. */
@@ -1340,6 +1343,7 @@ set_table(TkDefinition *d, Oid relid, Jsonb *change, bool unmasks)
 
 	tk_begin_privileged(&saved);
 	tk_find_restored_publication(d);
+	tk_note_sent_columns(d, tk_tables_above_and_below(list_make1_oid(relid)), false);
 	if (!unmasks)
 		change = tk_spare_kept_masks(d, relid, change);
 	before = load_options(d, relid, false);

@@ -1,0 +1,283 @@
+/*
+ * sent_columns.c
+ *	  Says which existing columns a call or a migration reveals or hides.
+ *
+ *	SELECT kafka.alter_pipeline('shop', '{"column_rules": [...]}');		-- the list lacks a former rule
+ *	ALTER TABLE orders RENAME total TO amount;							-- no rule allows the new name
+ *
+ * The rows of kafka.pipeline_columns are compared before and after, for the tables that the change concerns.  Nobody
+ * reads the messages of a relay's apply worker, so that process stores them as the warning sent_otherwise.
+ *
+ * A column that is revealed only because no rule matches it is more often a slip than a decision.  It gives the warning
+ * rule_lost in the same transaction, and so auto_repair never sees the new rules without that warning.
+ */
+#include "postgres.h"
+
+#include "mb/pg_wchar.h"
+#include "miscadmin.h"
+#include "utils/lsyscache.h"
+#include "utils/memutils.h"
+#include "utils/rel.h"
+
+#include "server/catalog/journal.h"
+#include "server/catalog/proposals.h"
+#include "server/catalog/warning_hints.h"
+#include "server/catalog/warnings.h"
+#include "server/pg_compat.h"
+#include "server/table/column_masks.h"
+#include "server/table/generated_columns.h"
+#include "server/table/relatives.h"
+#include "server/table/sending.h"
+#include "server/table/table_key.h"
+#include "server/table/table_topic.h"
+#include "sql/ddl/column_events.h"
+#include "sql/ddl/ruled_names.h"
+#include "sql/ddl/sent_columns.h"
+#include "sql/warnings/topic_history.h"
+
+#define RULE_LOST TK_WARNING_BIT(TK_WARNING_RULE_LOST)
+
+/* The warning sent_otherwise repeats so many bytes of the reason that it replaces. */
+#define EARLIER_MAX 4000
+
+typedef struct NotedTable
+{
+	Oid			relid;
+	const char *topic;
+	bool		is_migration;
+	List	   *columns;		/* of TkColumnMask, with only number, mask and origin */
+} NotedTable;
+
+/* Returns what keeps a column out of the records before any mask applies, or NULL. */
+static const char *
+find_omitter(const TkTableEntry *entry, Relation rel, const TkColumnMask *column, bool published)
+{
+	bool		used = entry == NULL || !entry->outbox;
+
+	for (int i = 0; !used && i < entry->layout->nparts; i++)
+		used = entry->layout->parts[i].column != NULL &&
+			strcmp(tk_from_utf8(entry->layout->parts[i].column), column->name) == 0;
+	if (published)
+		return used ? NULL : "outbox";
+	if (entry != NULL && entry->columns != NIL && tk_has_column(entry->columns, column->name) == entry->except)
+		return "columns";
+	return TupleDescAttr(RelationGetDescr(rel), column->number - 1)->attgenerated ? "generated_columns" : "publication";
+}
+
+List *
+tk_decide_sent_columns(const TkDefinition *d, Oid relid, const TkTableEntry *entry)
+{
+	static const TkMask omit = {.kind = TK_MASK_OMIT};
+	Oid			publication = tk_publication_of_table(d, relid);
+	List	   *columns = tk_find_column_masks(d, relid, entry);
+	Relation	rel = RelationIdGetRelation(relid);
+	Bitmapset  *published;
+	ListCell   *lc;
+
+	if (!RelationIsValid(rel))
+		return NIL;
+	published = tk_sent_columns(d, rel, tk_publication(publication), tk_column_list(relid, publication));
+	foreach(lc, columns)
+	{
+		TkColumnMask *column = (TkColumnMask *) lfirst(lc);
+
+		column->omitter = find_omitter(entry, rel, column, bms_is_member(column->number, published));
+		if (column->omitter != NULL)
+			column->mask = &omit;
+	}
+	RelationClose(rel);
+	return columns;
+}
+
+static void
+note_table(const TkDefinition *d, Oid relid, bool is_migration)
+{
+	const TkTableEntry *entry = tk_load_table_entry(d, relid);
+	const List *columns = tk_decide_sent_columns(d, relid, entry);
+	const char *topic = tk_topic_of_table(d, relid, entry);
+	MemoryContext caller = MemoryContextSwitchTo(TopTransactionContext);
+	NotedTable	noted = {relid, pstrdup(topic), is_migration, NIL};
+	const ListCell *lc;
+
+	foreach(lc, columns)
+	{
+		const TkColumnMask *column = (const TkColumnMask *) lfirst(lc);
+		TkColumnMask *copy = tk_make_column_mask(column->number, column->mask);
+
+		copy->origin = column->omitter != NULL ? TK_BY_COLUMNS : column->origin;
+		noted.columns = lappend(noted.columns, copy);
+	}
+	tk_note(TK_NOTE_SENT_COLUMNS, relid, (Oid) d->pipeline_id, memcpy(palloc(sizeof(noted)), &noted, sizeof(noted)));
+	MemoryContextSwitchTo(caller);
+}
+
+void
+tk_note_sent_columns(const TkDefinition *d, const List *relids, bool is_migration)
+{
+	bool		is_first = tk_list_notes(TK_NOTE_SENT_COLUMNS) == NIL;
+	ListCell   *lc;
+
+	foreach(lc, tk_published_among(d, relids))
+	{
+		/* A table that the migration has created has no existing columns. */
+		if (is_migration && tk_test_relation(lfirst_oid(lc), tk_is_new_relation))
+			continue;
+		if (is_first || tk_find_note(TK_NOTE_SENT_COLUMNS, lfirst_oid(lc), (Oid) d->pipeline_id) == NULL)
+			note_table(d, lfirst_oid(lc), is_migration);
+	}
+}
+
+static const char *
+describe_mask(const TkMask *mask)
+{
+	if (mask == NULL)
+		return "in clear";
+	if (mask->kind == TK_MASK_TRUNCATE)
+		return psprintf("truncated to %u", mask->length);
+	if (mask->kind == TK_MASK_REPLACE)
+		return psprintf("replaced by \"%s\"", tk_from_utf8(mask->text));
+	return mask->kind == TK_MASK_HASH ? "hashed" : "omitted";
+}
+
+static void
+append_name(StringInfo names, const TkColumnMask *column)
+{
+	appendStringInfo(names, "%s\"%s\"", names->len > 0 ? ", " : "", column->name);
+}
+
+/* Makes the warning rule_lost name the columns that have lost their rules, and on which nothing has decided since. */
+static void
+follow_lost_rules(const TkDefinition *d, const NotedTable *before, const List *columns)
+{
+	TkWarning	warning = {.kind = TK_WARNING_RULE_LOST,.table = before->relid,.has_whole_hint = true};
+	const List *earlier = tk_take_column_events(d, before->relid, TK_LOST_RULE);
+	bool		is_warned = earlier != NIL && tk_has_caused_warning(d, before->relid, RULE_LOST);
+	bool		is_news = false;
+	StringInfo	names = makeStringInfo();
+	const ListCell *lc;
+
+	foreach(lc, columns)
+	{
+		const TkColumnMask *now = (const TkColumnMask *) lfirst(lc);
+		const TkColumnMask *then = tk_column_by_number(before->columns, now->number);
+		bool		was_ruled = then->origin == TK_BY_RULE && then->mask != NULL;
+
+		if (now->mask != NULL || now->origin != TK_BY_DEFAULT ||
+			!(was_ruled || (is_warned && tk_has_column(earlier, psprintf("%d", now->number)))))
+			continue;
+		tk_store_column_event(d, before->relid, TK_LOST_RULE, psprintf("%d", now->number));
+		append_name(names, now);
+		is_news |= was_ruled;
+	}
+	if (names->len == 0)
+	{
+		if (is_warned)
+			tk_withdraw_warnings(d, before->relid, RULE_LOST, NIL);
+		return;
+	}
+	warning.reason = psprintf("no rule matches these columns of table %s any more, so they are sent in clear: %s",
+							  tk_qualified_name(before->relid), names->data);
+	warning.hint = psprintf("A new value of column_rules replaces all rules. If one is missing, set the whole list "
+							"at once. Otherwise %s lets auto_repair send the old values.",
+							tk_propose_dismissal(d, warning.kind, before->relid));
+	if (is_news)
+		tk_warn(d, &warning);
+	else
+		(void) tk_store_warning(d, &warning);
+}
+
+/* A table has one warning of each kind, and the next migration must not hide what the last one has revealed. */
+static void
+store_message(const TkDefinition *d, TkWarning *warning)
+{
+	const List *rows = tk_list_warnings(d, "member", warning->table, TK_WARNING_BIT(warning->kind));
+	const char *earlier = rows != NIL ? tk_get_text(linitial(rows), "reason") : NULL;
+
+	if (earlier != NULL)
+		warning->reason = psprintf("%s; before that, %.*s", warning->reason,
+								   pg_mbcliplen(earlier, (int) strlen(earlier), EARLIER_MAX), earlier);
+	tk_warn(d, warning);
+}
+
+/* table: the one whose topic has the rows now.  After ATTACH that is the root, which has other column numbers. */
+static void
+report_differences(const TkSentTable *table, const NotedTable *before, const List *columns)
+{
+	const TkDefinition *d = table->d;
+	TkWarning	warning = {.kind = TK_WARNING_SENT_OTHERWISE,.table = table->relid};
+	StringInfo	changes = makeStringInfo();
+	StringInfo	hidden = makeStringInfo();
+	const ListCell *lc;
+
+	foreach(lc, columns)
+	{
+		const TkColumnMask *now = (const TkColumnMask *) lfirst(lc);
+		const TkColumnMask *then = tk_column_by_number(before->columns, get_attnum(before->relid, now->name));
+
+		if (then->number == 0 || tk_masks_alike(then->mask, now->mask))
+			continue;
+		append_name(changes, now);
+		appendStringInfo(changes, " %s instead of %s", describe_mask(now->mask), describe_mask(then->mask));
+		if (tk_reveals(now->mask, then->mask))
+			append_name(hidden, now);
+	}
+	if (changes->len == 0 || (table->entry->ignored_warnings & TK_WARNING_BIT(warning.kind)) != 0)
+		return;
+	warning.hint = "If that is a mistake, correct the rules or options that kafka.pipeline_columns shows.";
+	if (hidden->len > 0 && tk_find_written_topic(d, before->topic) != NULL)
+	{
+		appendStringInfo(changes, "; topic \"%s\" keeps the values that it has of %s", before->topic, hidden->data);
+		if (strcmp(before->topic, tk_topic_of_table(d, table->relid, table->entry)) == 0)
+			warning.hint = psprintf("%s To be rid of the sent values, %s, and delete the old topic.", warning.hint,
+									tk_propose_new_topic(d, table->relid));
+	}
+	warning.reason = psprintf("table %s is now sent with %s", tk_qualified_name(before->relid), changes->data);
+	if (MyBackendType == B_BG_WORKER)
+		store_message(d, &warning);
+	else
+		ereport(before->is_migration ? WARNING : NOTICE,
+				(errmsg("pipeline \"%s\": %s", d->name, warning.reason),
+				 errhint("%s", warning.hint)));
+}
+
+/* Jobs attach empty partitions every day, and that reveals nothing. */
+static void
+compare_table(const TkDefinition *d, const NotedTable *before)
+{
+	Oid			root = tk_find_sending(d, before->relid).root;
+	const TkSentTable *table;
+	const List *columns;
+
+	if (!OidIsValid(root) || (root != before->relid && !tk_may_have_rows_below(before->relid)))
+		return;
+	table = tk_load_sent_table(d, root);
+	columns = tk_decide_sent_columns(d, root, table->entry);
+	report_differences(table, before, columns);
+	if (root == before->relid)
+		follow_lost_rules(d, before, columns);
+}
+
+void
+tk_compare_sent_columns(void)
+{
+	List	   *notes = tk_take_notes(TK_NOTE_SENT_COLUMNS);
+	ListCell   *each;
+	ListCell   *lc;
+
+	if (notes == NIL || !OidIsValid(tk_catalog_oid()))
+		return;
+	foreach(each, list_concat(tk_load_definitions(true), tk_load_definitions(false)))
+	{
+		foreach(lc, notes)
+		{
+			const TkNote *note = (const TkNote *) lfirst(lc);
+			Privileged	saved;
+
+			if (note->other != (Oid) ((const TkDefinition *) lfirst(each))->pipeline_id)
+				continue;
+			tk_begin_section(&saved);
+			compare_table(lfirst(each), note->payload);
+			tk_end_section(&saved);
+		}
+	}
+}
