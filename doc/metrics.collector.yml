@@ -273,6 +273,16 @@ metrics:
     values:
       - blocked
     query_ref: transactional_kafka_consumers
+  - metric_name: transactional_kafka_changes_left_out
+    type: gauge
+    help: 1 if the pipeline runs, but leaves out changes of tables that it should send
+    key_labels:
+      - datname
+      - pipeline
+      - tables
+    values:
+      - left_out
+    query_ref: transactional_kafka_changes
   - metric_name: transactional_kafka_failover_unsafe
     type: gauge
     help: Always 1; without a problem there is no series
@@ -415,6 +425,10 @@ queries:
       SELECT datname, pipeline,
         coalesce(reason LIKE '%consumers may be blocked, because%', false)::integer AS blocked
       FROM kafka.metrics
+  - query_name: transactional_kafka_changes
+    query: |
+      SELECT datname, pipeline, coalesce(tables, '') AS tables, (tables IS NOT NULL)::integer AS left_out
+      FROM kafka.metrics, substring(reason FROM 'changes of these tables are left out: (.*)') tables
   - query_name: transactional_kafka_failover
     query: |
       SELECT DISTINCT current_database() AS datname, coalesce(pipeline::text, '') AS pipeline, coalesce(standby, '') AS standby,

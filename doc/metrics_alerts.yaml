@@ -49,6 +49,17 @@ groups:
             On {{ $labels.instance }}, SELECT reason, hint FROM kafka.metrics
             WHERE pipeline = '{{ $labels.pipeline }}' says which, and what to do.
 
+      - alert: KafkaChangesLeftOut
+        expr: transactional_kafka_changes_left_out == 1
+        for: 1m
+        labels:
+          severity: critical
+        annotations:
+          summary: Pipeline {{ $labels.pipeline }} leaves out changes of {{ $labels.tables }}
+          description: >-
+            In database {{ $labels.datname }} of {{ $labels.instance }}, SELECT * FROM kafka.warnings WHERE
+            pipeline = '{{ $labels.pipeline }}' says why, and what to do.
+
       # The lag doesn't show this, because it is measured on this server.
       - alert: KafkaSubscriptionStopped
         expr: transactional_kafka_pipeline_info{state="subscription_stopped"} == 1

@@ -136,6 +136,24 @@ transactional_kafka_consumers:
         usage: GAUGE
         description: 1 if the pipeline runs, but Kafka, the schema registry or another producer blocks consumers
 
+transactional_kafka_changes:
+  query: |
+    SELECT datname, pipeline, coalesce(tables, '') AS tables, (tables IS NOT NULL)::integer AS left_out
+    FROM kafka.metrics, substring(reason FROM 'changes of these tables are left out: (.*)') tables
+  metrics:
+    - datname:
+        usage: LABEL
+        description: Database of the pipeline
+    - pipeline:
+        usage: LABEL
+        description: Name of the pipeline
+    - tables:
+        usage: LABEL
+        description: The first of these tables
+    - left_out:
+        usage: GAUGE
+        description: 1 if the pipeline runs, but leaves out changes of tables that it should send
+
 # Each series is something that a failover would lack. A server without standbys has one, which says so.
 transactional_kafka_failover:
   query: |

@@ -22,11 +22,14 @@
 
 #include "server/catalog/members.h"
 #include "server/catalog/scout.h"
+#include "server/catalog/warnings.h"
 #include "server/locks.h"
+#include "server/oids.h"
 #include "server/pg_compat.h"
 #include "server/runtime/entries.h"
 #include "server/runtime/process.h"
 #include "server/runtime/slot.h"
+#include "server/table/sending.h"
 
 /* How long a session waits for a scout.  A scout that couldn't get a lock is repeated after 2 s and more. */
 #define SCOUT_PATIENCE_MS 10000
@@ -58,6 +61,36 @@ count_warnings(const TkDefinition *d)
 	Datum		value = Int32GetDatum(d->pipeline_id);
 
 	return OidIsValid(tk_own_table("warning")) ? (uint32) tk_execute(&find, &value, NULL, false) : 0;
+}
+
+/*
+ * Names the sent tables whose changes are left out, for the pipeline's reason.  doc/metrics_queries.yaml looks for its
+ * words.  A dismissal accepts that some changes are missing, but a table with a hidden key sends none at all.
+ */
+static void
+publish_left_out(const TkDefinition *d, TkPipelineEntry *entry)
+{
+	static TkStatement find = {
+		"SELECT DISTINCT \"table\" FROM kafka.warning WHERE pipeline_id = $1 AND CASE kind "
+		"WHEN 'not_sent' THEN reason LIKE '" TK_HIDDEN_KEY "%' OR NOT (dismissed OR reason LIKE 'column %') "
+		"WHEN 'partition_not_sent' THEN NOT dismissed "
+		"ELSE NOT dismissed AND reason LIKE '%updates and deletes %are not sent%' END", 1, {INT4OID}, NULL
+	};
+	Datum		value = Int32GetDatum(d->pipeline_id);
+	TkBlockage	text = {"", "The view kafka.warnings says why changes are left out, unless the warning was dismissed."};
+	bool		any = OidIsValid(tk_own_table("warning")) && tk_execute(&find, &value, NULL, false) > 0;
+	List	   *tables = any ? tk_published_among(d, tk_result_oids()) : NIL;
+	int			named = 0;
+
+	/* Half of the room suffices for any name. */
+	for (; named < list_length(tables) && strlen(text.reason) < TK_REASON_MAX / 2; named++)
+	{
+		strlcat(text.reason, named == 0 ? "changes of these tables are left out: " : ", ", TK_REASON_MAX);
+		strlcat(text.reason, tk_qualified_name(list_nth_oid(tables, named)), TK_REASON_MAX);
+	}
+	if (named < list_length(tables))
+		strlcat(text.reason, psprintf(" and %d more", list_length(tables) - named), TK_REASON_MAX);
+	tk_publish_left_out(entry, &text);
 }
 
 /* Sums up the pipeline's rows in the view kafka.verifications. */
@@ -126,8 +159,10 @@ publish_definition(const TkDefinition *d)
 		tk_report_registry_full(RecoveryInProgress() ? DEBUG1 : LOG, d->name);
 	else
 		pg_atomic_write_u32(&entry->warnings, state.exists ? count_warnings(d) : 0);
-	if (entry != NULL && state.exists)
-		publish_verifications(d, entry);
+	if (entry == NULL || !state.exists)
+		return;
+	publish_left_out(d, entry);
+	publish_verifications(d, entry);
 }
 
 void

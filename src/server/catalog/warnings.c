@@ -45,7 +45,7 @@
 /* The condition that the set of a snapshot has the DDL of a warning; null if the warning has none */
 #define IS_IN_SET(set) "pg_catalog.pg_visible_in_snapshot(changed_by, " set "::pg_catalog.pg_snapshot)"
 
-/* This transaction may have changed the number of warnings. */
+/* This transaction may have changed the number of warnings, or the tables whose changes are left out. */
 static bool count_changes = false;
 
 /* A scout counts them for kafka.metrics, which shows all databases, and paused pipelines too. */
@@ -271,7 +271,7 @@ tk_store_warning(const TkDefinition *d, const TkWarning *warning)
 							   inherit_attempt(known, "retry_at"), inherit_attempt(known, "auto_repair")));
 	}
 	wake_auto_repair(d);
-	count_changes |= known == NULL;
+	count_changes |= known == NULL || tk_warning_remedy(warning->kind) == TK_REMEDY_DEFINITION;
 	return known == NULL;
 }
 

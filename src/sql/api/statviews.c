@@ -163,11 +163,11 @@ explain_state(const TkPipelineEntry *e, const TkStats *stats)
 	return found.reason != NULL ? found : flawless ? subscription : own;
 }
 
-/* One alert looks for the words of a blockage, and the others need their reasons too. */
+/* Two alerts look for the words of these additions, and the others need their reasons too. */
 static TkHoldup
-add_blockage(const TkPipelineEntry *e, TkHoldup text)
+add_blockage(const TkPipelineEntry *e, TkHoldup text, const TkBlockage *added)
 {
-	TkHoldup	blockage = {e->blockage.reason, e->blockage.hint};
+	TkHoldup	blockage = {added->reason, added->hint};
 
 	if (e->state != TK_STATE_RUNNING || blockage.reason[0] == '\0')
 		return text;
@@ -186,7 +186,7 @@ put_live(Row *row, const TkPipelineEntry *entry, const TkStats *stats)
 																 * accept const */
 	TkStats    *s = unconstify(TkStats *, stats);
 	bool		unfed = e->state == TK_STATE_RUNNING && e->reason[0] == '\0' && e->subscriptions.stopped;
-	TkHoldup	text = add_blockage(entry, explain_state(entry, stats));
+	TkHoldup	text = add_blockage(e, add_blockage(e, explain_state(e, stats), &e->blockage), &e->left_out);
 	double		transactions;
 	double		records;
 	double		bytes;

@@ -62,6 +62,21 @@ tests:
                 open. On db1, SELECT reason, hint FROM kafka.metrics WHERE pipeline = 'shop' says which, and what to do.
       - { eval_time: 3m, alertname: KafkaConsumersBlocked }
 
+  # A migration hides a key.
+  - interval: 1m
+    input_series:
+      - series: transactional_kafka_changes_left_out{datname="app", pipeline="shop", instance="db1", tables="public.t"}
+        values: 1 1
+    alert_rule_test:
+      - eval_time: 1m
+        alertname: KafkaChangesLeftOut
+        exp_alerts:
+          - exp_labels: { severity: critical, datname: app, pipeline: shop, instance: db1, tables: public.t }
+            exp_annotations:
+              summary: Pipeline shop leaves out changes of public.t
+              description: >-
+                In database app of db1, SELECT * FROM kafka.warnings WHERE pipeline = 'shop' says why, and what to do.
+
   # A standby has no lag, and an exporter says NaN or nothing.
   - interval: 5m
     input_series:
