@@ -49,12 +49,10 @@ has_hidden_key(const TkSentTable *table, const TkRelation *shape)
 static uint64
 digest_unmasked(const TkSentTable *table)
 {
-	TkSentTable unmasked = *table;
-	TkRelation *shape;
+	TkMaskSources sources = {.d = table->d,.relid = table->relid,.listing = table->entry};
+	TkRelation *shape = tk_describe_masked_shape(table, tk_decide_masks(&sources, tk_list_columns(table->relid)));
 
-	unmasked.unmasked = true;
-	shape = tk_describe_shape(&unmasked);
-	return shape != NULL ? tk_digest_planned_values(&unmasked, shape) : 0;
+	return shape != NULL ? tk_digest_planned_values(table, shape) : 0;
 }
 
 static void
@@ -153,8 +151,8 @@ describe_options(TkDescription *description)
 	MemoryContext work = AllocSetContextCreate(CurrentMemoryContext, "transactional_kafka description",
 											   ALLOCSET_DEFAULT_SIZES);
 	MemoryContext caller = MemoryContextSwitchTo(work);
-	TkRelation *shape = tk_describe_shape(table);
 	List	   *columns = tk_find_column_masks(table->d, table->relid, table->entry);
+	TkRelation *shape = tk_describe_masked_shape(table, columns);
 	bool		hashed = shape != NULL && describe_records(description, shape);
 	ListCell   *lc;
 

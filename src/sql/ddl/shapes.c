@@ -36,14 +36,8 @@
  */
 
 static void
-apply_masks(const TkSentTable *table, TkRelation *shape)
+apply_masks(const List *decided, TkRelation *shape)
 {
-	TkMaskSources sources = tk_load_mask_sources(table->d, table->relid, table->entry);
-	const List *decided;
-
-	if (table->unmasked)
-		sources.masks = sources.rules = NIL;
-	decided = tk_decide_masks(&sources, tk_list_columns(table->relid));
 	for (TkColumn *column = shape->columns; column < shape->columns + shape->ncolumns; column++)
 	{
 		const TkMask *mask = tk_column_by_number(decided, column->number)->mask;
@@ -57,7 +51,7 @@ apply_masks(const TkSentTable *table, TkRelation *shape)
 }
 
 static void
-describe_columns(const TkSentTable *table, Relation rel, TkRelation *shape)
+describe_columns(const TkSentTable *table, Relation rel, const List *decided, TkRelation *shape)
 {
 	Oid			publication = tk_publication_of_table(table->d, table->relid);
 	Bitmapset  *published = tk_published_columns(rel, tk_publication(publication),
@@ -70,7 +64,7 @@ describe_columns(const TkSentTable *table, Relation rel, TkRelation *shape)
 		published = bms_union(published, tk_added_columns(rel, published, table->entry));
 	shape->relid = table->relid;
 	tk_describe_columns(shape, descriptor, published, &types);
-	apply_masks(table, shape);
+	apply_masks(decided, shape);
 	tk_apply_value_modes(shape, descriptor, table->options);
 	(void) tk_apply_domains(shape, descriptor, table->options->layout.like_debezium);
 	ReleaseTupleDesc(descriptor);
@@ -80,6 +74,12 @@ describe_columns(const TkSentTable *table, Relation rel, TkRelation *shape)
 TkRelation *
 tk_describe_shape(const TkSentTable *table)
 {
+	return tk_describe_masked_shape(table, tk_find_column_masks(table->d, table->relid, table->entry));
+}
+
+TkRelation *
+tk_describe_masked_shape(const TkSentTable *table, const List *decided)
+{
 	Relation	rel = RelationIdGetRelation(table->relid);
 	TkRelation *shape = palloc0(sizeof(TkRelation));
 
@@ -87,7 +87,7 @@ tk_describe_shape(const TkSentTable *table)
 		return NULL;
 	shape->topic = tk_topic_of_table(table->d, table->relid, table->entry);
 	if (shape->topic[0] != '\0')
-		describe_columns(table, rel, shape);
+		describe_columns(table, rel, decided, shape);
 	RelationClose(rel);
 	return shape->topic[0] != '\0' ? shape : NULL;
 }

@@ -16,6 +16,9 @@
  */
 extern TkRelation *tk_describe_shape(const TkSentTable *table);
 
+/* The same with this result of tk_decide_masks() */
+extern TkRelation *tk_describe_masked_shape(const TkSentTable *table, const List *decided);
+
 /* Adds the key.  If only partitions have keys, that of a partition in the set "altered" is preferred. */
 extern void tk_describe_shape_key(const TkSentTable *table, TkRelation *shape, const List *altered);
 

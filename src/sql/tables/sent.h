@@ -19,7 +19,6 @@ typedef struct TkSentTable
 	Oid			relid;			/* it has the topic */
 	const TkTableEntry *entry;	/* its options; never NULL */
 	int			operations;		/* TK_OP_* bits that are published and sent */
-	bool		unmasked;		/* its shape is described as if there were neither masks nor rules */
 	List	   *planned;		/* for kafka.check(): the set of the other tables that the pipeline would get */
 	Node	   *planned_filter; /* for kafka.check(): the row filter that its own publications would get */
 	bool		planned_by_pattern; /* for kafka.check(): the table would join only by the option include */

@@ -1136,7 +1136,6 @@ tk_add_table(PG_FUNCTION_ARGS)
 	bool		detached;
 	bool		compacted;
 	const TkTableEntry *entry;
-	Jsonb	   *before;
 	Jsonb	   *lasting;
 	Privileged	saved;
 
@@ -1154,13 +1153,12 @@ tk_add_table(PG_FUNCTION_ARGS)
 				(errcode(ERRCODE_DUPLICATE_OBJECT),
 				 errmsg("table %s is part of pipeline \"%s\" already", tk_qualified_name(relid), d->name),
 				 errhint("To change its options, %s.", tk_propose_table_options(d, relid, "<options>"))));
-	before = load_options(d, relid, true);
-	detached = tk_was_never_sent(d, relid);
+	detached = entry != NULL && tk_was_never_sent(d, relid);
 	tk_note_sent_columns(d, tk_tables_above_and_below(list_make1_oid(relid)), false);
 
 	/* The caller may not know of the masks that DDL has given the table. */
 	tk_note_chosen_masks(d, relid, options);
-	lasting = unmasked ? nothing : detached ? tk_get_option(before, "mask") : tk_load_kept_masks(d, relid);
+	lasting = unmasked ? nothing : detached ? tk_get_option(entry->options, "mask") : tk_load_kept_masks(d, relid);
 	tk_include_table(d, relid, options, saved.user);
 	if (JB_ROOT_COUNT(lasting) > 0)
 	{
@@ -1168,8 +1166,8 @@ tk_add_table(PG_FUNCTION_ARGS)
 		options = load_options(d, relid, false);
 		check_options(d, relid, options, true);
 	}
-	if (before != NULL)
-		tk_tell_of_unmasked(d, relid, before, options, true);
+	if (entry != NULL)
+		tk_tell_of_unmasked(d, relid, entry->options, options, true);
 	tk_check_topics(d, relid);
 	tk_check_default_keys(d, relid);
 	if (compacted)

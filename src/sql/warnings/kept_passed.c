@@ -51,12 +51,11 @@ void
 tk_copy_masks(const TkDefinition *d, Oid relid, Jsonb *others, Jsonb *new, const List *from)
 {
 	Jsonb	   *before = tk_load_mask_option(d, relid);
-	Jsonb	   *after;
+	Jsonb	   *after = tk_merge_options(tk_merge_options(others, before), new);
 	Jsonb	   *copied = tk_no_options();
 	const ListCell *lc;
 
 	tk_add_masks(d, relid, others, new);
-	after = tk_load_mask_option(d, relid);
 	foreach(lc, from)
 		copied = tk_merge_options(copied, tk_load_kept_names(d, lfirst_oid(lc)));
 	foreach(lc, tk_list_option_names(copied))
