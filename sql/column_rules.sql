@@ -374,6 +374,14 @@ ALTER TABLE orders DETACH PARTITION legacy;
 ALTER TABLE open ATTACH PARTITION legacy DEFAULT;
 COMMIT;
 TABLE kept;
+-- It keeps a mask only if a rule of its former root has singled out the column.
+BEGIN;
+SELECT FROM set_rules('[{"pattern": ".*\\.open\\.state", "mask": "omit"},
+	{"pattern": ".*\\.(id|orders\\..*)", "mask": "none"}, {"pattern": ".*", "mask": "omit"}]');
+ALTER TABLE open DETACH PARTITION legacy;
+ALTER TABLE orders ATTACH PARTITION legacy DEFAULT;
+TABLE kept;
+ROLLBACK;
 -- A mask that a table has only from one partition holds for another one that leaves.
 SELECT FROM set_rules('[{"pattern": "passing\\.orders\\.email", "mask": "omit"}]');
 CREATE TABLE part_1 PARTITION OF orders FOR VALUES IN (1);
@@ -388,6 +396,55 @@ DROP SCHEMA passing CASCADE;
 RESET search_path;
 SET client_min_messages = warning;
 
+-- Calls and migrations say what they reveal or hide.
+CREATE ROLE regress_migrator;
+CREATE SCHEMA told AUTHORIZATION regress_migrator
+	CREATE TABLE t (id int PRIMARY KEY, email text, city text, ssn bigint, wide uuid, n int);
+CALL kafka.create_pipeline('regress_rules', 'kafka', options => '{"include": "told.*", "partitions": "leaf",
+	"column_rules": [{"pattern": ".*\\.(email|city)", "mask": "omit"}]}');
+CREATE VIEW told.lost AS SELECT reason FROM kafka.warnings WHERE kind = 'rule_lost';
+BEGIN;
+SET LOCAL client_min_messages = notice;
+SELECT FROM set_rules('[{"pattern": ".*\\.ssn", "mask": {"truncate": 2}}]');
+TABLE told.lost;
+-- The warning lasts until something has decided on each of its columns, under whatever name.
+ALTER TABLE told.t RENAME email TO mail;
+SELECT FROM set_rules('[{"pattern": ".*\\.(ssn|city)", "mask": "none"}]');
+TABLE told.lost;
+SELECT FROM kafka.set_table('regress_rules', 'told.t', '{"mask": {"mail": {"replace": "*"}}}');
+SELECT FROM kafka.unmask('regress_rules', 'told.t', '{mail}');
+TABLE told.lost;
+ROLLBACK;
+-- Only an integer or uuid that no rule singles out can replace a column, and only a column of the key.
+SELECT FROM set_rules('[{"pattern": ".*\\.id|told\\.t\\.(city|n)", "mask": "none"},
+	{"pattern": ".*\\.ssn", "mask": "omit"}, {"pattern": ".*", "mask": "omit"}]');
+CREATE FUNCTION told.replace(t regclass, old name, new name) RETURNS text LANGUAGE plpgsql AS $$
+BEGIN
+	EXECUTE format('ALTER TABLE %s RENAME %I TO former; ALTER TABLE %1$s RENAME %3$I TO %2$I', t, old, new);
+	RAISE '%', (SELECT sent_as FROM kafka.pipeline_columns WHERE "table" = 'told.t'::regclass AND "column" = old);
+EXCEPTION WHEN raise_exception THEN
+	RETURN SQLERRM;
+END $$;
+SELECT old, new, told.replace('told.t', old, new)
+FROM (VALUES ('id', 'wide'), ('id', 'email'), ('id', 'ssn'), ('n', 'wide')) v (old, new);
+CREATE TABLE told.root (LIKE told.t INCLUDING ALL) PARTITION BY LIST (id);
+ALTER TABLE told.root ATTACH PARTITION told.t DEFAULT;
+SELECT told.replace('told.root', 'id', 'wide');
+ALTER TABLE told.root DETACH PARTITION told.t;
+-- A role without rights on the pipeline is told too, of the net effect. Its own errors stay PostgreSQL's.
+SET ROLE regress_migrator;
+BEGIN;
+ALTER TABLE told.t RENAME n TO tmp;
+ALTER TABLE told.t RENAME tmp TO n;
+ALTER TABLE told.t RENAME city TO town;
+COMMIT;
+ALTER TABLE pg_toast.other RENAME TO another;
+RESET ROLE;
+ALTER SCHEMA told RENAME TO told_2;
+CALL kafka.drop_pipeline('regress_rules');
+DROP SCHEMA told_2 CASCADE;
+DROP ROLE regress_migrator;
+
 -- A copy of a column gives a warning however the column is hidden, also if the transaction renames or drops the copy.
 CREATE TABLE by_mask (id int PRIMARY KEY, pin text);
 CREATE TABLE by_rule (LIKE by_mask INCLUDING ALL);
@@ -397,6 +454,7 @@ INSERT INTO by_rule VALUES (1, '1234');
 CALL kafka.create_pipeline('regress_copies', 'kafka', options => '{"include": "public\\.(by_.*|unfilled)",
 	"column_rules": [{"pattern": ".*\\.(by_rule|unfilled)\\.pin", "mask": "omit"}],
 	"tables": {"by_mask": {"mask": {"pin": "omit"}}}}');
+SELECT kafka.wait_for_snapshots('regress_copies');
 BEGIN;
 CREATE TABLE by_backup (LIKE by_rule INCLUDING ALL);
 ALTER TABLE by_mask ADD pin_new text;

@@ -128,8 +128,9 @@ class RoundWithRules(Round):
 
     def await_repairs(self):
         """A table that is still waiting at the deadline fails by its differences."""
-        self.main.query(f"SELECT kafka.dismiss_warnings('{self.pipeline}', kind => 'unmasked_copy')")
-        is_due = "auto_repair IS NULL OR auto_repair ~ 'unmasked_copy|until the relay' OR retry_at IS NOT NULL"
+        for kind in ("unmasked_copy", "rule_lost"):
+            self.main.query(f"SELECT kafka.dismiss_warnings('{self.pipeline}', kind => '{kind}')")
+        is_due = "auto_repair IS NULL OR auto_repair ~ 'unmasked|rule_lost|until the relay' OR retry_at IS NOT NULL"
         deadline = time.monotonic() + repairs.PATIENCE
         while self.list_warned(self.list_warnings(is_due)) and time.monotonic() < deadline:
             self.look_after_pipeline()

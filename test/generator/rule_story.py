@@ -291,7 +291,7 @@ def link(writer, table, part, is_new):
     writer.run(f"ALTER TABLE {table.sql} ATTACH PARTITION {part.sql} FOR VALUES IN ({part.p})" if table.is_partitioned
                else f"ALTER TABLE {part.sql} INHERIT {table.sql}")
     with (writer.model.keeping_hidden([table] * writer.model.has_records(table)),
-          writer.model.keeping_hidden([part], forgets_catch_all=is_empty or is_new)):
+          writer.model.keeping_hidden([part], forgets_catch_all=is_empty or is_new or table.is_partitioned)):
         part.parent = table
     writer.model.move_kept_masks(part)
 

@@ -43,7 +43,7 @@ def judge(scenario, differences, warnings):
     if any("may lack rows or values" in reason for _, reason in warnings):
         excused.add("value")
     hides = scenario["options"].keys() & {"mask", "columns"}
-    caused = {*scenario["warns"], *["unmasked_copy"] * bool(hides)}
+    caused = {*scenario["warns"], *["unmasked_copy", "sent_otherwise"] * bool(hides)}
     return ([(kind, text) for kind, text in differences if kind not in excused]
             + [("needless warning", f"{kind}: {reason}") for kind, reason in warnings if kind not in caused])
 

@@ -225,7 +225,8 @@ tk_remember_former_key(const TkDefinition *d, const TkRelation *before, const Tk
 	{
 		const TkColumn *column = &before->columns[before->keys[i]];
 
-		if (column->mask == NULL && (i >= after->nkeys || strcmp(column->name, after->columns[after->keys[i]].name) != 0))
+		if (column->mask == NULL &&
+			(i >= after->nkeys || strcmp(column->name, after->columns[after->keys[i]].name) != 0))
 			tk_store_column_event(d, before->relid, TK_LEFT_KEY, tk_from_utf8(column->name));
 	}
 }

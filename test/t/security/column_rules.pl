@@ -8,8 +8,9 @@ use Hints qw(follow_warning_hint);
 use JSON::PP qw(encode_json);
 use ManagedSource;
 use Manual qw(read_section);
+use Metrics;
 use PostgreSQL::Test::Utils qw(slurp_file system_log system_or_bail);
-use Swaps qw(kinds_of);
+use Swaps qw(kinds_of warnings_of);
 use Test::More;
 use TransactionalKafka;
 
@@ -17,20 +18,22 @@ my $source    = new_source('source');
 my $node      = new_relay('relay');
 my $secret    = 'a secret that is long enough for a hash';
 my $hash      = hmac_sha256_hex('private', $secret);
+my $is_unstored = ($ENV{TK_STORE} // '') eq 'off';
 my @databases = qw(direct postgres);
 my ($example) = read_section('tables', 'Hide personal data by rules') =~ /"column_rules": (\[.*?\])\}'/s;
 
 query($node, $_) foreach 'ALTER ROLE ALL SET log_statement = none', 'CREATE DATABASE direct';
 create_server($node, database => 'direct');
 
+# Returns the WARNINGs of the session beside the pipeline.
 sub migrate
 {
 	my ($sql) = @_;
+	my $said = warnings_of($node, $sql, 'direct');
 
 	query($source, $sql);
-	query($node, $sql, database => 'direct');
 	catch_up($node);
-	return;
+	return $said;
 }
 
 sub in_both
@@ -85,6 +88,25 @@ sub follow_each_hint
 	return;
 }
 
+# Waits until the metric of the alert KafkaChangesLeftOut has these tables, which it takes from the pipeline's reason.
+sub left_out_are
+{
+	my ($tables) = @_;
+	my ($metric) = map { $_->{query} } grep { $_->{name} eq 'transactional_kafka_changes' } exporter_queries();
+
+	wait_until { query($node, "SELECT DISTINCT left_out, tables FROM ($metric) m") eq ($tables ? "1|$tables" : '0|') }
+	"the reason to name '$tables'";
+	return pass("changes are left out of '$tables'");
+}
+
+sub read_warning
+{
+	my ($database, $table, $kind, $column) = @_;
+
+	return query($node, "SELECT $column FROM kafka.warnings WHERE \"table\" = '$table'::regclass AND kind = '$kind'",
+		database => $database);
+}
+
 # Each subtest has its own tables, which the rules of the next one would reveal.
 sub drop { return migrate('DROP TABLE ' . join ', ', @_); }
 
@@ -113,9 +135,11 @@ subtest 'a hidden key' => sub {
 	last_is('coupons', undef, 'the table is not sent');
 	last_is('orders', { id => 1, total => 10 }, '... and the others go on');
 	kinds_are('coupons', 'not_sent');
+	left_out_are('public.coupons');
 	follow_each_hint('coupons', 'not_sent');
 	last_is('coupons', { code => 'a' }, 'the hint sends its rows');
 	kinds_are('coupons', '');
+	left_out_are('');
 
 	migrate(q(ALTER TABLE coupons RENAME code TO token; DELETE FROM coupons; INSERT INTO coupons VALUES ('b')));
 	last_is('coupons', { code => 'a' }, 'a migration hides the key');
@@ -124,6 +148,48 @@ subtest 'a hidden key' => sub {
 	like(kinds_of($node, "ruled_$_", 'coupons', $_), qr/redefined/, '... with a warning of the lost delete')
 	  foreach @databases;
 	drop('coupons');
+};
+
+subtest 'a table whose updates and deletes are withheld' => sub {
+	migrate('CREATE TABLE logs (id int PRIMARY KEY)');
+	migrate('ALTER TABLE logs DROP CONSTRAINT logs_pkey');
+	left_out_are('public.logs');
+	migrate('ALTER TABLE logs REPLICA IDENTITY FULL');
+	left_out_are('');
+	drop('logs');
+};
+
+subtest 'a migration says what it hides' => sub {
+	my $hidden = qr/orders is now sent with "amount" omitted instead of in clear; topic \S+ keeps .* of "amount"/;
+
+	like(migrate('ALTER TABLE orders RENAME total TO amount'), $hidden, 'the session is told');
+	is(read_warning(qw(direct orders sent_otherwise reason)), '', '... so nothing is stored');
+	migrate('ALTER TABLE orders RENAME amount TO phone');
+	like(read_warning(qw(postgres orders sent_otherwise reason)), qr/"phone" hashed instead of omitted; .*$hidden/,
+		'a relay stores the messages of both migrations');
+	follow_warning_hint($node, 'orders', 'sent_otherwise', [qr/dismiss/]);
+	migrate('ALTER TABLE orders DROP phone, ADD total int');
+	is(read_warning(qw(postgres orders sent_otherwise reason)), '', 'a new column is no existing one');
+};
+
+subtest 'a key is widened through a new column' => sub {
+	my %ways = (
+		at_once => 'BEGIN; @ DROP id, ADD PRIMARY KEY (wide); @ RENAME wide TO id; COMMIT',
+		by_steps => '@ DROP CONSTRAINT by_steps_pkey; @ DROP id; @ RENAME wide TO id; @ ADD PRIMARY KEY (id)',
+		exchanged => 'BEGIN; @ RENAME id TO x; @ RENAME wide TO id; @ RENAME x TO wide;
+			@ DROP CONSTRAINT exchanged_pkey, ADD PRIMARY KEY (id); @ ALTER wide DROP NOT NULL; COMMIT');
+	my $for_all = sub {
+		my ($sql) = @_;
+
+		return migrate(join ';', map { ($sql // $ways{$_}) =~ s/@/ALTER TABLE %/gr =~ s/%/$_/gr } sort keys %ways);
+	};
+
+	$for_all->('CREATE TABLE % (id int PRIMARY KEY); INSERT INTO % VALUES (1); @ ADD wide int8; UPDATE % SET wide = id');
+	like($for_all->(), qr/at_once is now sent with "id" in clear instead of omitted/, 'the session is told');
+	settle($node, "ruled_$_", database => $_) foreach @databases;
+	$for_all->('INSERT INTO % (id) VALUES (7)');
+	last_is($_, { id => 7 }, "$_: its changes are sent") foreach sort keys %ways;
+	drop(keys %ways);
 };
 
 subtest 'a swap and new partitions, where only allowed columns are sent' => sub {
@@ -138,15 +204,23 @@ subtest 'a swap and new partitions, where only allowed columns are sent' => sub 
 		ALTER TABLE orders ATTACH PARTITION part_unsent FOR VALUES IN (3)");
 	last_is('orders', { id => 3, total => 13 }, 'an empty table and one that was not sent hide nothing');
 	migrate("CREATE TABLE part_4 ($like); INSERT INTO part_4 VALUES (4, 14, 'private')");
-	migrate('ALTER TABLE orders ATTACH PARTITION part_4 FOR VALUES IN (4)');
-	last_is('orders', { id => 4 }, 'a table that was sent without a column does');
-	follow_each_hint('orders', 'kept_hidden');
-	migrate('UPDATE orders SET total = 15 WHERE id = 4');
-	last_is('orders', { id => 4, total => 15 }, '... until the hint is followed');
+	like($_, qr/part_4 is now sent with "total" in clear instead of omitted/, 'ATTACH says what it reveals')
+	  foreach migrate('ALTER TABLE orders ATTACH PARTITION part_4 FOR VALUES IN (4)'),
+	  read_warning(qw(postgres orders sent_otherwise reason));
+	last_is('orders', { id => 4, total => 14 }, "the root's rules decide");
+	drop('orders');
+
+	migrate(q(CREATE TABLE orders (state text PRIMARY KEY, note text) PARTITION BY LIST (state);
+		CREATE TABLE paid (LIKE orders INCLUDING ALL); INSERT INTO paid VALUES ('paid', 'private')));
+	migrate('ALTER TABLE orders ATTACH PARTITION paid DEFAULT');
+	last_is('orders', { state => 'paid' }, '... also for a key that was hidden');
+	left_out_are('');
 	drop('orders');
 };
 
 subtest 'ATTACH of a table whose copy awaits its rows' => sub {
+	plan skip_all => 'the relay stores no rows' if $is_unstored;
+	in_both(rules('public\.(late|blank)\.(?!id).*' => 'omit'));
 	migrate('CREATE TABLE orders (id int PRIMARY KEY, state text) PARTITION BY LIST (id)');
 	migrate(q(CREATE TABLE late (LIKE orders INCLUDING ALL); INSERT INTO late VALUES (1, 'private');
 		CREATE TABLE blank (LIKE orders INCLUDING ALL)));
@@ -210,6 +284,35 @@ subtest 'renames and DETACH' => sub {
 	drop(qw(cards people people_old calls new.keys));
 };
 
+subtest 'a second call lacks a rule' => sub {
+	my @phone = ('.*\.phone' => 'omit');
+
+	in_both(rules('.*\.(email|city)' => 'omit') . q(; SELECT kafka.alter_pipeline(%p, '{"auto_repair": "all"}')));
+	migrate(q(CREATE TABLE members (id int PRIMARY KEY, email text, city text, phone text);
+		INSERT INTO members VALUES (1, 'private', 'Rome', '555')));
+	last_is('members', { id => 1, phone => '555' }, 'the first rule');
+	in_both(rules(@phone));
+	foreach my $database (@databases)
+	{
+		like(read_warning($database, qw(members rule_lost reason)), qr/in clear: "email", "city"$/, 'the warning');
+		wait_until { read_warning($database, qw(members rows_missing auto_repair)) =~ /rule_lost/ } 'auto_repair';
+	}
+	last_is('members', { id => 1, phone => '555' }, 'auto_repair sends nothing');
+	in_both(rules(@phone, '.*\.email' => 'omit'));
+	follow_each_hint('members', 'rule_lost');
+	wait_until { kinds_of($node, "ruled_$_", 'members', $_) eq '' } 'auto_repair' foreach @databases;
+	last_is('members', { id => 1, city => 'Rome' }, '... until the user acts');
+	in_both(q(SELECT kafka.alter_pipeline(%p, '{"auto_repair": null}')));
+	drop('members');
+};
+
+# The remaining cases read the relay's copy, or need no relay.
+if ($is_unstored)
+{
+	done_testing();
+	exit;
+}
+
 subtest 'a removed rule holds for earlier commits' => sub {
 	in_both(rules((map { ("public\\.table_$_\\.secret" => 'omit') } 1 .. 300), '.*\.note' => 'omit'));
 	migrate('CREATE TABLE notes (id int PRIMARY KEY, note text)');
@@ -232,7 +335,7 @@ subtest 'a removed rule holds for earlier commits' => sub {
 
 subtest 'a column of a new table is allowed at once' => sub {
 	in_both(rules('.*\.note' => 'omit') . q(; CALL kafka.pause(%p); CREATE TABLE fresh (id int PRIMARY KEY, note text);
-		INSERT INTO fresh VALUES (1, 'open');) . rules());
+		INSERT INTO fresh VALUES (1, 'open');) . rules('.*\.note' => 'none'));
 	kinds_are('fresh', 'rows_missing');
 	in_both('CALL kafka.resume(%p)');
 	wait_until { kinds_of($node, 'ruled_direct', 'fresh', 'direct') eq '' } 'auto_repair';

@@ -290,7 +290,7 @@ query($node, q(INSERT INTO accounts VALUES (12, 'Geheim12', '1MB', 'open')));
 query($node, q(INSERT INTO customers VALUES (12, 'Geheim12')));
 query($node, q(SELECT kafka.set_table('masks_own', 'customers', '{"mask": {"email": {"truncate": 100}}}')));
 my ($status, undef, $notices) = $node->psql('postgres', q(SELECT kafka.set_table('masks_own', 'accounts', '{"mask": {"note": "omit"}}')));
-like($notices, qr/pipeline "masks_own" sends column "person" of table public.accounts in clear from now on/, 'who takes a mask off is told so');
+like($notices, qr/accounts is now sent with .*"person" in clear instead of/, 'who takes a mask off is told so');
 query($node, q(SELECT kafka.remove_table('masks_own', 'elders')));
 (undef, undef, $notices) = $node->psql('postgres', q(SELECT kafka.add_table('masks_own', 'elders')));
 like($notices, qr/WARNING:  pipeline "masks_own" sends column "word" of table public.elders in clear from now on/,
