@@ -303,6 +303,58 @@ BEGIN
 END $$;
 COMMENT ON FUNCTION kafka.review_patterns(text, text[], text[]) IS 'internal: the patterns that match nothing';
 REVOKE ALL ON FUNCTION kafka.review_patterns(text, text[], text[]) FROM PUBLIC;
+-- A new relay can continue a lost one: see src/relay/README.
+ALTER TABLE kafka.relay
+	ADD confirm text NOT NULL DEFAULT 'disk',
+	ADD adoption jsonb;				-- the source's positions, until the adopted slot's backlog is passed
+ALTER TABLE kafka.relay_table ADD adopted_shape jsonb;	-- what a Relation message of that backlog must have
+
+-- What the lost relay has left at the source
+CREATE TABLE kafka.relay_lost_note (
+	note jsonb NOT NULL,
+	is_current boolean NOT NULL
+);
+COMMENT ON TABLE kafka.relay_lost_note IS 'internal: the notes of a lost relay';
+
+CREATE TABLE kafka.relay_heir (
+	name name,					-- NULL: any pipeline
+	pipeline_id integer,				-- NULL: it has not been created yet
+	is_accepted boolean NOT NULL DEFAULT false,	-- the user wants it to differ from the lost pipeline
+	sent_lsn pg_lsn,				-- of the source; NULL: the progress record has not been read yet
+	lsn_shift bigint NOT NULL DEFAULT 0
+);
+COMMENT ON TABLE kafka.relay_heir IS 'internal: the pipelines that continue those of a lost relay';
+ALTER TABLE kafka.relay_lost_note REPLICA IDENTITY FULL, ENABLE ROW LEVEL SECURITY;
+ALTER TABLE kafka.relay_heir REPLICA IDENTITY FULL, ENABLE ROW LEVEL SECURITY;
+
+CREATE FUNCTION kafka.relay_warn(pipeline_id integer, copy regclass, kind text, why text, members regclass[])
+RETURNS void AS 'MODULE_PATHNAME', 'tk_relay_warn' LANGUAGE C STRICT;
+COMMENT ON FUNCTION kafka.relay_warn(integer, regclass, text, text, regclass[]) IS 'internal: warns of a copy';
+CREATE FUNCTION kafka.relay_keep_masks(pipeline_id integer, root regclass, masks jsonb) RETURNS void
+AS 'MODULE_PATHNAME', 'tk_relay_keep_masks' LANGUAGE C STRICT;
+COMMENT ON FUNCTION kafka.relay_keep_masks(integer, regclass, jsonb) IS 'internal: marks masks as kept ones';
+CREATE FUNCTION kafka.relay_set_snapshot(pipeline_id integer, leaf regclass, is_owed boolean) RETURNS void
+AS 'MODULE_PATHNAME', 'tk_relay_set_snapshot' LANGUAGE C STRICT;
+COMMENT ON FUNCTION kafka.relay_set_snapshot(integer, regclass, boolean) IS 'internal: begins or omits a snapshot';
+
+CREATE FUNCTION kafka.forget_lost_pipeline(pipeline name) RETURNS void
+LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
+BEGIN
+	UPDATE kafka.relay_heir SET is_accepted = true WHERE name = pipeline AND sent_lsn IS NULL;
+	IF NOT FOUND THEN
+		RAISE 'the relay does not wait for a pipeline "%"', pipeline USING ERRCODE = 'undefined_object',
+			HINT = 'The view kafka.relays says what the relay waits for.';
+	END IF;
+	PERFORM kafka.alter_pipeline(p.name, '{}') FROM kafka.pipeline p WHERE p.name = pipeline;
+	IF NOT FOUND THEN
+		DELETE FROM kafka.relay_heir WHERE name = pipeline;
+	END IF;
+END $$;
+COMMENT ON FUNCTION kafka.forget_lost_pipeline(name) IS
+'lets a new relay go on without a pipeline of the lost one, or with other tables and options for it';
+REVOKE ALL ON FUNCTION kafka.relay_warn(integer, regclass, text, text, regclass[]),
+	kafka.relay_keep_masks(integer, regclass, jsonb), kafka.relay_set_snapshot(integer, regclass, boolean),
+	kafka.forget_lost_pipeline(name) FROM PUBLIC;
 
 -- Begin of the part that "make schema" generates from src/relay/receiver
 

@@ -16,11 +16,13 @@
 
 #include "decode/callbacks.h"
 #include "decode/change.h"
+#include "decode/committed.h"
 #include "decode/compression.h"
 #include "decode/key_holders.h"
 #include "decode/pgoutput_reader.h"
 #include "decode/supplied_rows.h"
 #include "decode/unknown_values.h"
+#include "decode/wanted_rows.h"
 #include "emit/message.h"
 #include "emit/skips.h"
 #include "emit/transaction.h"
@@ -29,7 +31,6 @@
 #include "protocol/pipeline.h"
 #include "records/message.h"
 #include "server/catalog/catalog.h"
-#include "server/catalog/takeover.h"
 #include "server/failpoint.h"
 #include "server/oids.h"
 #include "server/passed_rows.h"
@@ -47,7 +48,7 @@
 
 static TkChangeId transaction;
 static int64 changes;			/* of that transaction so far */
-static bool is_sent_already;	/* by the connector of a relay's source */
+static bool is_sent_already;	/* by the connector of a relay's source, or by a lost pipeline */
 
 static inline TkChangeId
 assign_id(char op, XLogRecPtr lsn)
@@ -95,19 +96,6 @@ name_origin(RepOriginId origin)
 	return converted;
 }
 
-/*
- * A relayed transaction has the end of the source's commit as its origin_lsn.  The source's positions can go back
- * later, as after a restore, so the relay's own position counts too.
- */
-static inline bool
-precedes_offset(const ReorderBufferTXN * txn)
-{
-	const TkTakeover *takeover = tk_pipeline->takeover;
-
-	return unlikely(takeover != NULL) && takeover->is_relayed && txn->final_lsn < takeover->created_lsn &&
-		!XLogRecPtrIsInvalid(txn->origin_lsn) && txn->origin_lsn <= takeover->sent.lsn;
-}
-
 static void
 begin_transaction(LogicalDecodingContext *ctx, ReorderBufferTXN * txn)
 {
@@ -115,7 +103,7 @@ begin_transaction(LogicalDecodingContext *ctx, ReorderBufferTXN * txn)
 	transaction.commit_lsn = transaction.lsn = txn->final_lsn;
 	transaction.xid = txn->xid;
 	changes = 0;
-	is_sent_already = precedes_offset(txn);
+	is_sent_already = !XLogRecPtrIsInvalid(txn->origin_lsn) && txn->origin_lsn <= tk_find_sent_position(txn->final_lsn);
 	tk_begin_changes(transaction, tk_commit_time(txn));
 	tk_emit_origin(name_origin(txn->origin_id), txn->origin_lsn);
 	tk_pgoutput_begin(txn);
@@ -159,6 +147,7 @@ change_row(LogicalDecodingContext *ctx, ReorderBufferTXN * txn, Relation relatio
 		.relation = relation,
 		.operation = inserts ? TK_INSERT : updates ? TK_UPDATE : TK_DELETE,
 		.left_out = has_unwanted_origin(txn, change),
+		.is_sent = is_sent_already,
 		.may_move = tk_may_be_move(change),
 		.lsn = change->lsn,
 		.old = tk_unwrap_tuple(change->data.tp.oldtuple),
@@ -172,7 +161,7 @@ change_row(LogicalDecodingContext *ctx, ReorderBufferTXN * txn, Relation relatio
 	tk_noted_unknown_values = NULL;
 	if (change->origin_id == TK_PASSED_ORIGIN)
 		tuples.unknown = tk_find_passed_note(tuples.new != NULL ? tuples.new : tuples.old);
-	if (unlikely(is_sent_already))
+	if (unlikely(is_sent_already) && (tk_pipeline->takeover != NULL || !tk_can_be_supplied(&tuples)))
 		return;
 	if (tuples.left_out)
 		tk_doubt_key_holders(&tuples);

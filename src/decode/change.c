@@ -196,7 +196,7 @@ emit_change(const TkTuples *tuples, const TkTable *table, const TkChange *change
 		}
 		if (unlikely(is_contested_event(table, tuples)))
 			emit_contested_event(tuples, table, change);
-		else if (!unchanged)
+		else if (!unchanged && !tuples->is_sent)
 			mask_and_emit(tuples, change);
 		if (unlikely(table->key_risks != NULL))
 			guard_key(tuples, table, change);

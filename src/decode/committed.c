@@ -17,6 +17,9 @@
 #include "utils/memutils.h"
 
 #include "decode/committed.h"
+#include "protocol/append.h"
+#include "protocol/pipeline.h"
+#include "server/catalog/takeover.h"
 
 /* The commits among the latest two million transaction ids take 512 kB. */
 #define GROUP_XIDS 32
@@ -49,15 +52,33 @@ note_commit(TransactionId xid)
 	group->bits |= 1U << xid % GROUP_XIDS;
 }
 
+/* The source's positions can go back later, as after a restore, so for a connector the relay's own position counts too. */
+XLogRecPtr
+tk_find_sent_position(XLogRecPtr commit)
+{
+	const TkTakeover *takeover = tk_pipeline->takeover;
+
+	if (unlikely(takeover != NULL) && takeover->is_relayed && commit < takeover->created_lsn)
+		return takeover->sent.lsn;
+	return tk_pipeline->relayed != NULL ? tk_pipeline->relayed->sent_lsn : InvalidXLogRecPtr;
+}
+
 static void
 note_commit_record(XLogReaderState *record, bool prepared)
 {
+	TkRelayed  *relayed = tk_pipeline->relayed;
 	xl_xact_parsed_commit commit;
 
 	ParseCommitRecord(XLogRecGetInfo(record), (xl_xact_commit *) XLogRecGetData(record), &commit);
 	note_commit(prepared ? commit.twophase_xid : XLogRecGetXid(record));
 	for (int i = 0; i < commit.nsubxacts; i++)
 		note_commit(commit.subxacts[i]);
+	if (relayed != NULL && XLogRecGetOrigin(record) == relayed->origin && !XLogRecPtrIsInvalid(commit.origin_lsn) &&
+		record->ReadRecPtr >= tk_current_checkpoint->start_lsn)
+	{
+		relayed->source_lsn = Max(commit.origin_lsn, tk_find_sent_position(record->ReadRecPtr));
+		relayed->commit_end = record->EndRecPtr;
+	}
 }
 
 static void

@@ -22,4 +22,10 @@ extern bool tk_had_ended(TransactionId xid);
 /* Has the commit invalidated the cached descriptions of this table? */
 extern bool tk_invalidates_table(const xl_xact_parsed_commit * commit, Oid relid);
 
+/*
+ * A relayed transaction has the end of the source's commit as its origin_lsn.  Returns up to which such position a
+ * connector or a lost pipeline has sent the transactions, for one that commits here.
+ */
+extern XLogRecPtr tk_find_sent_position(XLogRecPtr commit);
+
 #endif							/* TK_COMMITTED_H */

@@ -22,6 +22,7 @@ typedef struct TkTuples
 	TkOperation operation;
 	bool		as_snapshot;	/* see TkRowChange */
 	bool		left_out;		/* the option "origin" leaves it out, unless it replaces a row of a snapshot */
+	bool		is_sent;		/* by a lost pipeline, which may not have got to the row's missing values */
 	bool		may_move;		/* TimescaleDB may only be moving the row: see compression.h */
 	bool		is_supplied;	/* an existing row that comes through the WAL: see supplied_rows.h */
 	AttrNumber	unique_column;	/* of such a row, as in TkSupplyHead */

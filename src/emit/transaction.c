@@ -203,7 +203,7 @@ reset_transaction(XLogRecPtr commit_lsn)
 	memset(&transaction, 0, sizeof(transaction));
 	transaction.commit_lsn = commit_lsn;
 	transaction.id_has_position = tk_encode_options->layout.like_debezium;
-	transaction.lsn_shift = tk_pipeline->options->lsn_shift;
+	transaction.lsn_shift = tk_pipeline->lsn_shift;
 	transaction.previous_commit_lsn = last_commit_end != 0 ? tk_shift_lsn(&transaction, last_commit_end) : 0;
 	transaction.processing_us = GetCurrentTimestamp() + EPOCH_OFFSET_US;
 }

@@ -564,10 +564,18 @@ tk_append_progress(int64_t checkpoint_id, bool start)
 	progress.start = start;
 	progress.snapshot_number = checkpoint.copied.number;
 	progress.snapshot_block = checkpoint.copied.block;
+	if (p->relayed != NULL)
+	{
+		if (p->relayed->highest_lsn < checkpoint.end_lsn + p->lsn_shift)
+			p->relayed->highest_lsn = checkpoint.end_lsn + p->lsn_shift;
+		progress.source_lsn = p->relayed->source_lsn;
+		progress.highest_lsn = p->relayed->highest_lsn;
+	}
 	len = tk_progress_format(&progress, value, sizeof(value));
 	if (len == 0)
 		tk_impossible("the progress record of pipeline \"%s\" can't be written", p->name);
 	tk_await_markers(tk_pool->current);
+	tk_open_transaction();		/* a checkpoint may have no other record */
 	tk_send_own_record(tk_current_producer(), tk_pool->progress_topics[tk_pool->current], TK_PROGRESS_KEY,
 					   strlen(TK_PROGRESS_KEY), value, len);
 }

@@ -13,6 +13,18 @@
 #include "protocol/checkpoint.h"
 #include "protocol/recovery.h"
 
+/* What a relay's pipeline knows of the source: see worker/relayed.c.  The first three fields change as it runs. */
+typedef struct TkRelayed
+{
+	uint64_t	source_lsn;		/* this field and the next are as in TkProgress, for the WAL that was read */
+	uint64_t	highest_lsn;
+	uint64_t	commit_end;		/* of the last relayed transaction in that WAL */
+	uint32_t	origin;			/* of such transactions */
+	uint64_t	sent_lsn;		/* a lost pipeline has sent the source's transactions up to here */
+	bool		inherits;		/* that position has yet to be stored */
+	bool		confirms;		/* the relay has "confirm": "kafka" */
+} TkRelayed;
+
 typedef struct TkPipeline
 {
 	/* What this server remembers; recovery adds what the rows of its checkpoints say. */
@@ -27,6 +39,8 @@ typedef struct TkPipeline
 	bool		accepting;
 	uint64_t	accept_lsn;
 	bool		accepted_elsewhere; /* it was called on the old primary, which may have carried it out */
+
+	TkRelayed  *relayed;		/* NULL: no new relay could continue the pipeline */
 
 	/* How checkpoints are taken */
 	TkCheckpointPolicy policy;

@@ -580,6 +580,11 @@ decide(void)
 
 		tk_append_copied(&copied, 0);
 	}
+	if (found != NULL && tk_pipeline->relayed != NULL)
+	{
+		tk_pipeline->relayed->source_lsn = found->source_lsn;
+		tk_pipeline->relayed->highest_lsn = found->highest_lsn != 0 ? found->highest_lsn : found->end_lsn;
+	}
 	tk_publish_held(held);
 	report_outcome(prepared, sent_again);
 	TK_FAILPOINT(AFTER_DECIDE);

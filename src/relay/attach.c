@@ -23,7 +23,9 @@
 #include "server/catalog/members.h"
 #include "server/catalog/supplied.h"
 #include "server/pg_compat.h"
+#include "server/runtime/entries.h"
 #include "server/runtime/permit.h"
+#include "server/runtime/process.h"
 #include "server/subtransaction.h"
 
 /* relay_format_partitioning() uses the operator class.  Nothing is stored in the table, and no pipeline sends it. */
@@ -213,6 +215,88 @@ follow_catalog(TkSource *source, const TkRelay *relay)
 							  "WHERE NOT keeps_rows", TK_NO_ARGS);
 }
 
+/* After a failover or a restore, the source's WAL may end before the last position that was applied. */
+static void
+begin_stream_at(const TkRelay *relay, XLogRecPtr start)
+{
+	(void) tk_relay_query("SELECT pg_replication_origin_advance('pg_' || $1, $2::pg_lsn)",
+						  TK_ARGS(psprintf("%u", relay->subscription), psprintf(TK_LSN, LSN_FORMAT_ARGS(start))));
+	subscribe_to_messages(relay, true);
+}
+
+/* The workers also learn the subscription's origin anew. */
+void
+tk_forget_later_positions(const TkRelay *relay, XLogRecPtr position)
+{
+	if (relay->keeps_notes)
+		(void) tk_relay_query("WITH heirs AS (UPDATE kafka.relay_heir SET sent_lsn = $1::pg_lsn "
+							  "WHERE sent_lsn > $1::pg_lsn) UPDATE kafka.relay SET adoption = adoption || "
+							  "jsonb_build_object('confirmed', $1, 'described', $1, 'trusted', "
+							  "least((adoption ->> 'trusted')::pg_lsn, $1::pg_lsn))",
+							  TK_ARGS(psprintf(TK_LSN, LSN_FORMAT_ARGS(position))));
+	tk_relay_commit();
+	tk_restart_workers(MyDatabaseId);
+}
+
+typedef struct Timelines
+{
+	TkSource   *source;
+	const char *present;
+	const char *file;			/* NULL: the source doesn't tell */
+} Timelines;
+
+static bool
+read_timelines(void *arg)
+{
+	Timelines  *timelines = (Timelines *) arg;
+
+	timelines->file = tk_text_at(tk_source_query(timelines->source, psprintf("TIMELINE_HISTORY %s", timelines->present),
+												 TK_NO_ARGS), 0, 1);
+	return true;
+}
+
+/*
+ * A temporary slot gives the copies the descriptions of one position.  The supervisor enables the subscription when the
+ * pipelines exist.  A slot that is lost, or whose publications are, is made anew.
+ */
+void
+tk_adopt_relay(const TkRelay *relay)
+{
+	TkSource   *source = tk_connect_source(relay->conninfo, false, NULL);
+	TkSource   *creator = tk_connect_source(relay->conninfo, true, NULL);
+	TkTextRows	system = tk_source_query(creator, "IDENTIFY_SYSTEM", TK_NO_ARGS);
+	Timelines	timelines = {creator, tk_text_at(system, 0, 1), NULL};
+	bool		has_slot = tk_bool_at(tk_ask_source(source, relay, "SELECT " TK_HAS_PUBLICATIONS, TK_NO_ARGS), 0, 0);
+	TkTextRows	lost;
+	TkTextRows	shapes;
+	XLogRecPtr	described;
+	XLogRecPtr	start;
+
+	if (strcmp(timelines.present, "1") != 0)
+		(void) tk_try_subtransaction(read_timelines, &timelines);
+	tk_install_at_source(source, relay);
+	detach_copies(relay);
+	lost = tk_ask_source(source, relay, "SELECT * FROM kafka_relay_NAME.adopt($1)", TK_ARGS(relay->id));
+	has_slot = has_slot && tk_text_at(lost, 0, 0) != NULL;
+	if (!has_slot)
+	{
+		tk_drop_source_slot(source, relay);
+		publish_tables(source, relay);
+	}
+	tk_close_source(source);
+	described = tk_create_source_slot(creator, has_slot ? psprintf("%s_%d", relay->prefix, tk_source_pid(creator)) :
+									  relay->prefix, has_slot);
+	start = has_slot ? tk_parse_lsn(tk_text_at(lost, 0, 0)) : described;
+	shapes = tk_ask_source(creator, relay, "SELECT kafka_relay_NAME.list_shapes(array_agg(id)) FROM " WANTED_TABLES,
+						   TK_NO_ARGS);
+	follow_catalog(creator, relay);
+	(void) tk_relay_query("SELECT kafka.relay_adopt($1::jsonb, $2::jsonb, $3::pg_lsn, $4::pg_lsn, $5 || '.' || $6, $7)",
+						  TK_ARGS(tk_text_at(lost, 0, 1), tk_text_at(shapes, 0, 0),
+								  psprintf(TK_LSN, LSN_FORMAT_ARGS(start)), psprintf(TK_LSN, LSN_FORMAT_ARGS(described)),
+								  tk_text_at(system, 0, 0), timelines.present, timelines.file));
+	begin_stream_at(relay, start);
+}
+
 void
 tk_attach_relay(const TkRelay *relay)
 {
@@ -229,11 +313,8 @@ tk_attach_relay(const TkRelay *relay)
 	tk_close_source(source);
 	start = tk_create_source_slot(creator, relay->prefix, false);
 	follow_catalog(creator, relay);
-
-	/* After a failover or a restore, the source's WAL may end before the last position that was applied. */
-	(void) tk_relay_query("SELECT pg_replication_origin_advance('pg_' || $1, $2::pg_lsn)",
-						  TK_ARGS(psprintf("%u", relay->subscription), psprintf(TK_LSN, LSN_FORMAT_ARGS(start))));
-	subscribe_to_messages(relay, true);
+	tk_forget_later_positions(relay, start);
+	begin_stream_at(relay, start);
 	(void) tk_relay_query(psprintf("ALTER SUBSCRIPTION %s ENABLE", relay->prefix), TK_NO_ARGS);
 	tk_hasten_apply_worker(relay->subscription);
 	tk_relay_commit();
@@ -258,7 +339,9 @@ leave_source(const TkRelay *relay)
 {
 	if (OidIsValid(relay->subscription))
 		stop_subscription(relay);
-	return tk_try_subtransaction(remove_from_source, (void *) relay);
+
+	/* After an adoption that has failed, the slot is needed for the next attempt. */
+	return relay->adopts && !relay->created ? NULL : tk_try_subtransaction(remove_from_source, (void *) relay);
 }
 
 static void
@@ -275,7 +358,9 @@ remove_own_objects(const TkRelay *relay)
 		(void) tk_relay_query("DELETE FROM kafka.relay_range; DELETE FROM kafka.relay_key", TK_NO_ARGS);
 	if (OidIsValid(tk_own_table("relay_supply")))
 	{
-		(void) tk_relay_query("DELETE FROM kafka.relay_supply; DELETE FROM kafka.relay_wanted", TK_NO_ARGS);
+		(void) tk_relay_query("DELETE FROM kafka.relay_supply; DELETE FROM kafka.relay_wanted; "
+							  "DELETE FROM kafka.relay_lost_note; DELETE FROM kafka.relay_heir WHERE sent_lsn IS NULL "
+							  "OR pipeline_id NOT IN (SELECT pipeline_id FROM kafka.pipeline)", TK_NO_ARGS);
 		tk_wipe_if_empty("relay_supply");
 		tk_wipe_if_empty("relay_wanted");
 	}

@@ -23,4 +23,10 @@ extern void tk_remove_relay(const TkRelay *relay);
 /* The same for a relay whose creation has failed.  If the source's part fails, returns the error, and keeps it. */
 extern const ErrorData *tk_try_remove_relay(const TkRelay *relay);
 
+/* Gives a new relay the objects and the slot of a lost one, and makes its copies.  The caller commits. */
+extern void tk_adopt_relay(const TkRelay *relay);
+
+/* The stream begins anew at this position of the source, so no heir may pass over later transactions.  Commits. */
+extern void tk_forget_later_positions(const TkRelay *relay, XLogRecPtr position);
+
 #endif							/* TK_RELAY_ATTACH_H */

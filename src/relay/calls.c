@@ -21,6 +21,7 @@
 #include "relay/source.h"
 #include "relay/supervisor.h"
 #include "relay/waits.h"
+#include "server/catalog/handover.h"
 #include "server/catalog/members.h"
 #include "server/catalog/relay_copies.h"
 #include "server/catalog/supplied.h"
@@ -127,6 +128,7 @@ hand_over_to_supervisor(void)
 			.state = "starting"
 		};
 		entry->state.survey = entry->state.yield = true;
+		entry->state.is_replaced = false;
 		tk_unlock_relay_entry();
 	}
 	tk_unlock_relay(TK_RELAY_WORK);
@@ -175,6 +177,16 @@ change_patterns(TkRelay *relay, const char *include, const char *exclude)
 }
 
 static void
+require_version(const TkRelay *relay, const char *option)
+{
+	if (!relay->keeps_notes)
+		ereport(ERROR,
+				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
+				 errmsg("option \"%s\" needs version 1.6 of extension transactional_kafka", option),
+				 errhint("Run ALTER EXTENSION transactional_kafka UPDATE.")));
+}
+
+static void
 name_store(void *arg)
 {
 	errcontext("option \"store\" of a relay");
@@ -206,12 +218,32 @@ take_store(TkRelay *relay, const char *given)
 	if (relay->store != NULL && !OidIsValid(tk_own_table("relay_supply")))
 	{
 		if (strcmp(relay->store, "true") != 0)
-			ereport(ERROR,
-					(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
-					 errmsg("option \"store\" needs version 1.6 of extension transactional_kafka"),
-					 errhint("Run ALTER EXTENSION transactional_kafka UPDATE.")));
+			require_version(relay, "store");
 		relay->store = NULL;
 	}
+	return tk_text_at(parts, 0, 0);
+}
+
+/* Returns the other options. */
+static const char *
+take_handover(TkRelay *relay, const char *given)
+{
+	TkTextRows	parts = tk_relay_query("SELECT o - 'confirm' - 'adopt', o -> 'confirm' = '\"kafka\"', o -> 'adopt', "
+									   "CASE WHEN o ->> 'confirm' NOT IN ('disk', 'kafka') THEN 'confirm' "
+									   "WHEN jsonb_typeof(o -> 'adopt') NOT IN ('boolean', 'null') THEN 'adopt' END "
+									   "FROM CAST($1 AS jsonb) o", TK_ARGS(given));
+
+	if (tk_text_at(parts, 0, 3) != NULL)
+		ereport(ERROR,
+				(errcode(ERRCODE_INVALID_PARAMETER_VALUE),
+				 errmsg("invalid value for option \"%s\" of a relay", tk_text_at(parts, 0, 3)),
+				 errhint("Write \"confirm\": \"kafka\" or \"disk\", and \"adopt\": true or false.")));
+	if (tk_text_at(parts, 0, 1) != NULL)
+		relay->confirms_kafka = tk_bool_at(parts, 0, 1);
+	if (relay->id == NULL)
+		relay->adopts = tk_bool_at(parts, 0, 2);
+	if (relay->confirms_kafka || relay->adopts)
+		require_version(relay, relay->adopts ? "adopt" : "confirm");
 	return tk_text_at(parts, 0, 0);
 }
 
@@ -223,15 +255,15 @@ change_options(TkRelay *relay, FunctionCallInfo fcinfo, int argument)
 	DatumGetCString(DirectFunctionCall1(jsonb_out, PG_GETARG_DATUM(argument)));
 
 	if (given[0] == '{')
-		given = take_store(relay, given);
+		given = take_handover(relay, take_store(relay, given));
 	if (given[0] != '{' || tk_relay_query("SELECT FROM jsonb_each($1::jsonb) WHERE NOT $2::jsonb ? key "
 										  "OR jsonb_typeof(value) NOT IN ('boolean', 'null')",
 										  TK_ARGS(given, TK_RELAY_DEFAULT_OPTIONS)).nrows > 0)
 		ereport(ERROR,
 				(errcode(ERRCODE_INVALID_PARAMETER_VALUE),
 				 errmsg("invalid options of a relay: %s", given),
-				 errhint("Each option is true or false, and \"store\" also takes a pattern. These are the other "
-						 "options with their defaults: %s", TK_RELAY_DEFAULT_OPTIONS)));
+				 errhint("Besides \"store\", \"confirm\" and \"adopt\" there are these options, each true or false, "
+						 "with their defaults: %s", TK_RELAY_DEFAULT_OPTIONS)));
 	relay->options = tk_text_at(tk_relay_query("SELECT $1::jsonb || jsonb_strip_nulls($2::jsonb || $3::jsonb)",
 											   TK_ARGS(TK_RELAY_DEFAULT_OPTIONS, relay->options, given)), 0, 0);
 }
@@ -241,6 +273,11 @@ store_options(const TkRelay *relay)
 {
 	if (relay->store != NULL)
 		(void) tk_relay_query("SELECT kafka.relay_set_store($1::jsonb)", TK_ARGS(relay->store));
+	if (relay->confirms_kafka != tk_confirms_kafka())
+	{
+		(void) tk_relay_query("UPDATE kafka.relay SET confirm = $1", TK_ARGS(relay->confirms_kafka ? "kafka" : "disk"));
+		tk_all_definitions_change();
+	}
 	if (strcmp(relay->options, tk_require_relay(relay->name)->options) == 0)
 		return;
 	(void) tk_relay_query("UPDATE kafka.relay SET options = $1::jsonb", TK_ARGS(relay->options));
@@ -254,7 +291,7 @@ store_options(const TkRelay *relay)
 }
 
 static void
-check_new_relay(const TkRelay *relay)
+check_new_relay(TkRelay *relay)
 {
 	const TkRelay *existing = tk_load_relay();
 	TkTextRows	lacks;
@@ -284,6 +321,8 @@ define_relay(const TkRelay *relay)
 	(void) tk_relay_query("INSERT INTO kafka.relay (name, include, exclude) VALUES ($1, $2, $3)",
 						  TK_ARGS(relay->name, relay->include, relay->exclude));
 	store_options(relay);
+	if (relay->adopts)
+		(void) tk_relay_query("UPDATE kafka.relay SET adoption = '{}'", TK_NO_ARGS);
 	if (tk_relay_query("SELECT FROM pg_roles WHERE rolname = 'kafka_relay'", TK_NO_ARGS).nrows == 0)
 		(void) tk_relay_query("CREATE ROLE kafka_relay", TK_NO_ARGS);
 	tk_store_conninfo(relay, relay->conninfo);
@@ -365,18 +404,37 @@ finish_creation(const char *name, bool is_repeated)
 	mark_unfinished(false);
 }
 
+static void
+tell_of_heirs(const char *name)
+{
+	const char *heirs = tk_text_at(tk_relay_query("SELECT string_agg(name, ', ' ORDER BY name) FROM kafka.relay_heir",
+												  TK_NO_ARGS), 0, 0);
+
+	ereport(NOTICE,
+			(errmsg("relay \"%s\" has adopted the slot of the lost relay", name),
+			 heirs != NULL ? errhint("It waits until you create these pipelines with their former options: %s", heirs) : 0));
+}
+
 /* The supervisor runs from the start, so that it can clean up if this session is ended. */
 static void
 build_relay(const char *name)
 {
+	const TkRelay *relay = tk_require_relay(name);
+
 	require_supervisor();
-	tk_attach_relay(tk_require_relay(name));
+	if (relay->adopts)
+		tk_adopt_relay(relay);
+	else
+		tk_attach_relay(relay);
 
 	/* From here on the relay outlasts this session.  The supervisor reads the row under the lock that we have. */
 	(void) tk_relay_query("UPDATE kafka.relay SET created = true", TK_NO_ARGS);
-	mark_unfinished(true);
+	mark_unfinished(!relay->adopts);
 	hand_over_to_supervisor();
-	finish_creation(name, false);
+	if (relay->adopts)
+		tell_of_heirs(name);
+	else
+		finish_creation(name, false);
 }
 
 /* The rollback releases the locks, so the supervisor may remove the relay first. */

@@ -9,6 +9,7 @@
 #include "miscadmin.h"
 #include "storage/lock.h"
 
+#include "relay/connection.h"
 #include "relay/definition.h"
 #include "relay/rows.h"
 #include "server/catalog/members.h"
@@ -27,11 +28,12 @@ tk_make_relay(const char *name)
 	relay->prefix = psprintf(TK_RELAY_PREFIX "%s", name);
 	relay->include = ".*";
 	relay->options = TK_RELAY_DEFAULT_OPTIONS;
+	relay->keeps_notes = OidIsValid(tk_own_table("relay_heir"));
 	relay->version = strverscmp(version, TK_VERSION) < 0 ? version : TK_VERSION;
 	return relay;
 }
 
-/* A catalog of version 1.4 lacks the options and the role. */
+/* Older catalogs lack the columns that are read by to_jsonb(). */
 TkRelay *
 tk_load_relay(void)
 {
@@ -43,7 +45,9 @@ tk_load_relay(void)
 	rows = tk_relay_query("SELECT r.name, r.id, r.include, r.exclude, r.created, s.oid, s.subconninfo, s.subenabled, "
 						  "EXISTS (SELECT FROM pg_subscription_rel "
 						  "WHERE srsubid = s.oid AND srrelid = to_regclass($1 || r.name || '.message')), "
-						  "$2::jsonb || coalesce(to_jsonb(r) -> 'options', '{}'), to_jsonb(r) ->> 'role' "
+						  "$2::jsonb || coalesce(to_jsonb(r) -> 'options', '{}'), to_jsonb(r) ->> 'role', "
+						  "to_jsonb(r) ->> 'confirm' = 'kafka', nullif(to_jsonb(r) -> 'adoption', 'null') ? 'streams', "
+						  "to_jsonb(r) #>> '{adoption, described}' "
 						  "FROM kafka.relay r LEFT JOIN pg_subscription s ON s.subname = $1 || r.name "
 						  "AND s.subdbid = (SELECT oid FROM pg_database WHERE datname = current_database())",
 						  TK_ARGS(TK_RELAY_PREFIX, TK_RELAY_DEFAULT_OPTIONS));
@@ -60,6 +64,10 @@ tk_load_relay(void)
 	relay->attached = tk_bool_at(rows, 0, 8);
 	relay->options = tk_text_at(rows, 0, 9);
 	relay->role = tk_text_at(rows, 0, 10);
+	relay->confirms_kafka = tk_bool_at(rows, 0, 11);
+	relay->adopts = tk_text_at(rows, 0, 12) != NULL;
+	relay->awaits_heirs = relay->adopts && !tk_bool_at(rows, 0, 12);
+	relay->backlog_end = tk_parse_lsn(tk_text_at(rows, 0, 13));
 	return relay;
 }
 

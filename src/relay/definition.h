@@ -7,6 +7,8 @@
 
 #include "postgres.h"
 
+#include "access/xlogdefs.h"
+
 #define TK_RELAY_DEFAULT_OPTIONS "{\"event_triggers\": true, \"set_replica_identity\": false}"
 
 /* The options are always in the form in which jsonb prints them. */
@@ -24,6 +26,11 @@ typedef struct TkRelay
 	const char *role;			/* with which it logs in at the source; NULL: that is the administrator */
 	const char *version;		/* for its objects at the source: the catalog's, unless the library is older */
 	bool		created;
+	bool		keeps_notes;	/* the catalog has version 1.6 or later */
+	bool		confirms_kafka;
+	bool		adopts;			/* it takes the slot of a lost relay, and has not passed that slot's backlog yet */
+	bool		awaits_heirs;	/* ... and its stream must not begin yet */
+	XLogRecPtr	backlog_end;
 	Oid			subscription;	/* Invalid: somebody has dropped it */
 	const char *conninfo;
 	bool		enabled;

@@ -42,6 +42,13 @@ typedef struct TkApplyError
 	char		hint[TK_RELAY_TEXT_MAX];
 } TkApplyError;
 
+/* The relay's WAL up to "own" has the source's transactions up to "at_source". */
+typedef struct TkAppliedPosition
+{
+	XLogRecPtr	at_source;
+	XLogRecPtr	own;
+} TkAppliedPosition;
+
 /* Positions and the time "committed_at" are the source's. */
 typedef struct TkRelayState
 {
@@ -79,6 +86,13 @@ typedef struct TkRelayState
 	int64		clock_offset;	/* the source's clock minus ours */
 	int64		retained_wal;	/* -1: none */
 	int64		wal_until_lost;
+
+	/* See handover.c and tap/confirmation.c.  The times are those of tk_now_us(). */
+	int64		notes_wanted_us;
+	int64		noted_us;
+	TkAppliedPosition in_kafka;
+	int64		awaits_standbys_us; /* since when the slot waits for the relay's standbys; 0: it doesn't */
+	bool		is_replaced;	/* the objects at the source belong to another relay */
 } TkRelayState;
 
 typedef struct TkAppliedIds

@@ -15,7 +15,8 @@
 /* Each row is something that the source lacks, with its remedy. */
 #define FIND_LACKS \
 	"SELECT reason, hint FROM (SELECT current_setting('max_replication_slots')::int, " \
-	"(SELECT count(*) FROM pg_replication_slots), current_setting('max_wal_senders')::int, " \
+	"(SELECT count(*) FROM pg_replication_slots WHERE slot_name <> 'kafka_relay_NAME'), " \
+	"current_setting('max_wal_senders')::int, " \
 	"(SELECT count(*) FROM pg_stat_replication)) n (slots, used_slots, senders, used_senders), LATERAL (VALUES " \
 	"(current_setting('server_version_num')::int < 140000, 'Its version is older than 14.', 'Upgrade the source.'), " \
 	"(pg_is_in_recovery(), 'It is a standby.', 'Connect to the primary.'), " \
@@ -104,24 +105,53 @@ try_event_trigger(void *arg)
 	return true;
 }
 
-/* Returns whether the administrator has prepared the source, and no relay has claimed the objects yet. */
+/* Has a relay claimed the objects at the source?  Raises an error if that relay can't be adopted. */
 static bool
-check_name_is_free(TkSource *source, const TkRelay *relay)
+has_lost_relay(TkSource *source, const TkRelay *relay)
+{
+	TkTextRows	user = tk_ask_source(source, relay, "SELECT active_pid FROM pg_replication_slots "
+									 "WHERE slot_name = 'kafka_relay_NAME' AND active", TK_NO_ARGS);
+
+	if (!tk_has_source_function(source, relay, "beat") ||
+		tk_ask_source(source, relay, "SELECT FROM kafka_relay_NAME.heartbeat", TK_NO_ARGS).nrows == 0)
+		return false;
+	if (user.nrows > 0)
+		ereport(ERROR,
+				(errcode(ERRCODE_OBJECT_IN_USE),
+				 errmsg("cannot adopt relay \"%s\", because process %s at the source uses its slot", relay->name,
+						tk_text_at(user, 0, 0)),
+				 errdetail("The source ends the process of a lost connection after wal_sender_timeout."),
+				 errhint("Stop the other relay, and repeat the call.")));
+	if (tk_relay_query("SELECT FROM kafka.pipeline", TK_NO_ARGS).nrows > 0)
+		ereport(ERROR,
+				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
+				 errmsg("cannot adopt relay \"%s\", because this database has pipelines", relay->name),
+				 errhint("Create the relay in an empty database, and its pipelines afterwards.")));
+	tk_require_same_settings(source, relay);
+	return true;
+}
+
+/* Returns whether the source has objects for this relay: from the administrator's script, or those of a lost relay. */
+static bool
+check_name_is_free(TkSource *source, TkRelay *relay)
 {
 	bool		is_prepared = tk_has_source_function(source, relay, "reader") &&
 	tk_ask_source(source, relay, "SELECT WHERE kafka_relay_NAME.reader() IS NOT NULL", TK_NO_ARGS).nrows > 0;
 	TkTextRows	found = tk_ask_source(source, relay, is_prepared ? FIND_NAMESAKES("kafka_relay_NAME.heartbeat") :
 									  FIND_NAMESAKES("pg_namespace WHERE nspname = 'kafka_relay_NAME'"), TK_NO_ARGS);
 
-	if (found.nrows > 0)
+	relay->adopts = relay->adopts && has_lost_relay(source, relay);
+	if (found.nrows > 0 && !relay->adopts)
 		ereport(ERROR,
 				(errcode(ERRCODE_DUPLICATE_OBJECT),
 				 errmsg("the source already has a relay \"%s\"", relay->name),
 				 errdetail("It has a replication slot, a schema or publications named \"%s\".", relay->prefix),
 				 tk_bool_at(found, 0, 0) ? errhint("Choose another name.") :
-				 errhint("Choose another name. If that relay is gone for good, run this in its database at the source: "
-						 "%s", is_prepared ? tk_propose_release(relay) : tk_propose_removal(relay))));
-	return is_prepared;
+				 errhint("If that relay is lost, add \"adopt\": true to the options, and this one goes on from its "
+						 "slot. Otherwise choose another name. To give up the changes that the slot has, run this in "
+						 "its database at the source: %s",
+						 is_prepared ? tk_propose_release(relay) : tk_propose_removal(relay))));
+	return is_prepared || relay->adopts;
 }
 
 static void
@@ -168,7 +198,7 @@ warn_of_risks(TkSource *source, const TkRelay *relay)
 }
 
 void
-tk_check_source(const TkRelay *relay)
+tk_check_source(TkRelay *relay)
 {
 	Trial		trial = {relay, tk_connect_source(relay->conninfo, false, NULL)};
 	TkTextRows	lacks = tk_ask_source(trial.source, relay, FIND_LACKS, TK_NO_ARGS);
@@ -182,7 +212,8 @@ tk_check_source(const TkRelay *relay)
 
 	if (is_prepared && is_limited)
 		tk_require_prepared_source(trial.source, relay, user);
-	check_other_subscribers(trial.source, relay);
+	if (!relay->adopts)
+		check_other_subscribers(trial.source, relay);
 	if (lacks.nrows == 0)
 		warn_of_risks(trial.source, relay);
 	for (int i = 0; i < lacks.nrows; i++)

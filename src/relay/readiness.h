@@ -11,7 +11,7 @@
 #include "relay/definition.h"
 
 /* Raises an error that names all that the source lacks for a new relay.  Changes nothing. */
-extern void tk_check_source(const TkRelay *relay);
+extern void tk_check_source(TkRelay *relay);	/* clears "adopts" if there is nothing to adopt */
 
 /* Warns if the owners of the published tables lack a right that ranges need. */
 extern void tk_check_table_owners(TkSource *source, const TkRelay *relay);

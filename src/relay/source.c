@@ -49,16 +49,6 @@
 #define DROP_REST "DROP PUBLICATION IF EXISTS " PUBLICATIONS "; " END_LOANS "; " \
 	"DROP SCHEMA IF EXISTS kafka_relay_NAME CASCADE"
 
-/*
- * Any role that may create schemas can make one of this name, whose functions would run with the relay's rights.  So
- * its owner must have those rights anyway, or an administrator must have made the event trigger on its function.
- * at_source/settings.sql asks the same.
- */
-#define FIND_OWNER \
-	"SELECT pg_has_role(nspowner, current_user, 'MEMBER') OR EXISTS (SELECT FROM pg_event_trigger " \
-	"WHERE evtname = 'kafka_relay_NAME_ddl' AND (SELECT pronamespace FROM pg_proc WHERE oid = evtfoid) = n.oid), " \
-	"nspowner::regrole FROM pg_namespace n WHERE nspname = 'kafka_relay_NAME'"
-
 /* Returns the role's name if it isn't the administrator. */
 #define FIND_LIMITED_ROLE \
 	"SELECT current_user WHERE NOT coalesce((SELECT pg_has_role(nspowner, 'USAGE') FROM pg_namespace " \
@@ -101,7 +91,7 @@ tk_fill_in_prefix(const TkRelay *relay, const char *sql)
 static bool
 has_own_schema(TkSource *source, const TkRelay *relay)
 {
-	TkTextRows	owner = tk_source_query(source, tk_fill_in_prefix(relay, FIND_OWNER), TK_NO_ARGS);
+	TkTextRows	owner = tk_source_query(source, tk_fill_in_prefix(relay, TK_FIND_OWNER), TK_NO_ARGS);
 
 	if (owner.nrows > 0 && !tk_bool_at(owner, 0, 0))
 		ereport(ERROR,
@@ -190,7 +180,8 @@ void
 tk_require_prepared_source(TkSource *source, const TkRelay *relay, const char *role)
 {
 	bool		is_prepared = has_own_schema(source, relay) &&
-	tk_ask_source(source, relay, IS_PREPARED, TK_NO_ARGS).nrows > 0;
+	tk_ask_source(source, relay, IS_PREPARED, TK_NO_ARGS).nrows > 0 &&
+	(!relay->adopts || tk_has_source_function(source, relay, "adopt"));
 
 	if (!is_prepared || tk_ask_source(source, relay, "SELECT WHERE kafka_relay_NAME.settings() = " SETTINGS,
 									  TK_ARGS(relay->include, relay->exclude, relay->options)).nrows == 0)
@@ -210,16 +201,40 @@ compare_versions(TkSource *source, const TkRelay *relay)
 					  relay->version);
 }
 
+void
+tk_raise_replaced(const TkRelay *relay)
+{
+	ereport(ERROR,
+			(errcode(ERRCODE_DUPLICATE_OBJECT),
+			 errmsg("schema \"%s\" at the source does not belong to this relay", relay->prefix),
+			 errdetail("Another relay of this name has created or adopted it."),
+			 errhint("Check the connection string. Only if the other relay is gone for good, run this at the "
+					 "source: DELETE FROM %s.heartbeat;", relay->prefix)));
+}
+
+/* Other patterns would send tables that the lost relay has left out, or lose changes that the slot has. */
+void
+tk_require_same_settings(TkSource *source, const TkRelay *relay)
+{
+	TkTextRows	other = {0};
+
+	if (tk_has_source_function(source, relay, "settings"))
+		other = tk_ask_source(source, relay, "SELECT format('include => %L, exclude => %L', s ->> 'include', "
+							  "s ->> 'exclude'), s - 'include' - 'exclude' FROM kafka_relay_NAME.settings() s "
+							  "WHERE s <> " SETTINGS, TK_ARGS(relay->include, relay->exclude, relay->options));
+	if (other.nrows > 0)
+		ereport(ERROR,
+				(errcode(ERRCODE_INVALID_PARAMETER_VALUE),
+				 errmsg("the lost relay \"%s\" had other patterns or options", relay->name),
+				 errhint("Repeat the call with %s, and with %s among the options. kafka.alter_relay() can change them "
+						 "afterwards.", tk_text_at(other, 0, 0), tk_text_at(other, 0, 1))));
+}
+
 static void
 check_installation(TkSource *source, const TkRelay *relay)
 {
-	if (belongs_to_other(source, relay))
-		ereport(ERROR,
-				(errcode(ERRCODE_DUPLICATE_OBJECT),
-				 errmsg("schema \"%s\" at the source does not belong to this relay", relay->prefix),
-				 errdetail("Another relay of this name has created it."),
-				 errhint("Check the connection string. Only if the other relay is gone for good, run this at the "
-						 "source: DELETE FROM %s.heartbeat;", relay->prefix)));
+	if ((relay->created || !relay->adopts) && belongs_to_other(source, relay))
+		tk_raise_replaced(relay);
 	if (compare_versions(source, relay) > 0)
 		ereport(ERROR,
 				(errcode(ERRCODE_FEATURE_NOT_SUPPORTED),

@@ -20,6 +20,16 @@
 	"FROM pg_publication p WHERE pubname ~ " TK_PUBLICATION_NAMES \
 	" AND pubinsert AND pubtruncate AND NOT pubviaroot AND (pubupdate AND pubdelete OR pubname !~ '_all.$'))"
 
+/*
+ * Any role that may create schemas can make one of this name, whose functions would run with the relay's rights.  So
+ * its owner must have those rights anyway, or an administrator must have made the event trigger on its function.
+ * at_source/settings.sql asks the same.
+ */
+#define TK_FIND_OWNER \
+	"SELECT pg_has_role(nspowner, current_user, 'MEMBER') OR EXISTS (SELECT FROM pg_event_trigger " \
+	"WHERE evtname = 'kafka_relay_NAME_ddl' AND (SELECT pronamespace FROM pg_proc WHERE oid = evtfoid) = n.oid), " \
+	"nspowner::regrole FROM pg_namespace n WHERE nspname = 'kafka_relay_NAME'"
+
 /* Replaces kafka_relay_NAME by the relay's prefix. */
 extern char *tk_fill_in_prefix(const TkRelay *relay, const char *sql);
 
@@ -42,6 +52,12 @@ extern char *tk_propose_script(const TkRelay *relay, const char *role);
 
 /* Raises an error unless that script has run, with the relay's patterns and options. */
 extern void tk_require_prepared_source(TkSource *source, const TkRelay *relay, const char *role);
+
+/* Raises an error unless the relay that is to be adopted has had the same patterns and options. */
+extern void tk_require_same_settings(TkSource *source, const TkRelay *relay);
+
+/* Raises the error that the objects belong to another relay. */
+extern void tk_raise_replaced(const TkRelay *relay);
 
 /* Creates or replaces the objects of at_source/, in one transaction.  A limited role only claims them. */
 extern void tk_install_at_source(TkSource *source, const TkRelay *relay);

@@ -22,6 +22,7 @@
 
 #include "relay/attach.h"
 #include "relay/entry.h"
+#include "relay/handover.h"
 #include "relay/meeting.h"
 #include "relay/ranges/reader.h"
 #include "relay/ranges/turn.h"
@@ -59,6 +60,9 @@
 /* An update of the objects at the source fails beside an open migration, and is then repeated. */
 #define UPDATE_RETRY_MS TK_PAUSE(20000)
 
+/* Copies are mended only after an adoption, for whose next step the supervisor looks so often. */
+#define ADOPTION_MS 500
+
 /* With more lag, a meeting would keep its snapshot at the source for too long, and ranges would slow the stream. */
 #define MEETING_LAG_MS 60000
 
@@ -89,6 +93,7 @@ tk_relay_init(void)
 	tk_subscription_guard_init();
 	tk_relay_scout_hook = tk_start_supervisor;
 	tk_supply_wanted_hook = tk_announce_demand;
+	tk_relay_notes_hook = tk_ask_for_notes;
 	tk_relay_verify_hook = tk_compare_with_source;
 }
 
@@ -124,7 +129,7 @@ has_same_subscription(void)
 
 	return present != NULL && present->subscription == relay->subscription && present->enabled == relay->enabled &&
 		present->attached == relay->attached && strcmp(present->conninfo, relay->conninfo) == 0 &&
-		strcmp(present->version, relay->version) == 0;
+		strcmp(present->version, relay->version) == 0 && present->adopts == relay->adopts;
 }
 
 static bool
@@ -193,6 +198,7 @@ follow_source(void)
 	tk_begin_watch(relay);
 	tk_end_earlier_meetings(relay);
 	tk_begin_ranges();
+	tk_begin_handover();
 	end_transaction();
 	MemoryContextSwitchTo(step);
 	for (;;)
@@ -220,7 +226,7 @@ follow_source(void)
 			tk_show_failed_update(failure);
 			update_us = failure != NULL ? tk_deadline_in(UPDATE_RETRY_MS) : PG_INT64_MAX;
 		}
-		if (state.error.count != seen.error.count)
+		if (state.error.count != seen.error.count && !relay->adopts)
 		{
 			tk_study_apply_error(&state.error);
 			tk_follow_failed_table(relay, &state.error);
@@ -229,7 +235,10 @@ follow_source(void)
 		if (state.survey || tk_has_source_objects())
 			tk_survey_source(relay, state.survey, tk_is_stream_intact() && is_near_source(&state));
 		tk_relay_commit();
-		look_us = tk_deadline_in(tk_is_stream_intact() && is_near_source(&state) ? mend_copies() : TK_HEARTBEAT_MS);
+		tk_tend_handover(relay, &state);
+		tk_relay_commit();
+		look_us = tk_deadline_in(relay->adopts ? ADOPTION_MS :
+								 tk_is_stream_intact() && is_near_source(&state) ? mend_copies() : TK_HEARTBEAT_MS);
 		end_transaction();
 		MemoryContextReset(step);
 	}
@@ -368,7 +377,7 @@ tk_supervisor_main(Datum arg)
 		PG_TRY();
 		{
 			run_round();
-			pause_ms = relay == NULL ? YIELD_MS : RETRY_MS;
+			pause_ms = relay == NULL || (relay->adopts && relay->created) ? YIELD_MS : RETRY_MS;
 		}
 		PG_CATCH();
 		{

@@ -35,6 +35,7 @@
 /* The state says so if the apply worker has been missing for this time, or has got no further message. */
 #define MISSING_MS 60000
 #define BUSY_MS TK_PAUSE(15000)
+#define STANDBYS_LATE_US ((int64) (BUSY_MS + 2 * TK_HEARTBEAT_MS) * 1000)
 
 /*
  * A failover slot delivers only what the standbys of synchronized_standby_slots have.  One that lacks position $2 is
@@ -54,7 +55,8 @@
 	"current_setting('synchronous_standby_names') ~ '[*]', t.present = 2, t.disabled, " \
 	"current_setting('event_triggers', true) = 'off', standby.*, " \
 	"EXISTS (SELECT FROM pg_stat_get_activity(coalesce(s.active_pid, 0)) WHERE backend_start IS NOT NULL " \
-	"AND coalesce(wait_event_type, '') NOT IN ('Client', 'Activity')) " \
+	"AND coalesce(wait_event_type, '') NOT IN ('Client', 'Activity')), " \
+	"EXISTS (SELECT FROM kafka_relay_NAME.heartbeat WHERE relay <> $1) " \
 	"FROM (SELECT count(*), min(evtname) FILTER (WHERE evtenabled <> 'A') FROM pg_event_trigger " \
 	"WHERE evtname IN ('kafka_relay_NAME_ddl', 'kafka_relay_NAME_sql')) t (present, disabled) " \
 	"LEFT JOIN pg_replication_slots s ON s.slot_name = 'kafka_relay_NAME' AND s.database = current_database() " \
@@ -64,7 +66,7 @@
 enum
 {
 	NUMBER, CLOCK, POSITION, HAS_SLOT, SLOT_USER, RETAINED_WAL, WAL_UNTIL_LOST, HAS_PUBLICATIONS, MAY_BE_SYNC,
-	HAS_TRIGGERS, DISABLED_TRIGGER, ARE_TRIGGERS_OFF, AWAITED_STANDBY, IS_STANDBY_ACTIVE, SENDER_WORKS
+	HAS_TRIGGERS, DISABLED_TRIGGER, ARE_TRIGGERS_OFF, AWAITED_STANDBY, IS_STANDBY_ACTIVE, SENDER_WORKS, IS_REPLACED
 };
 
 TkSource   *tk_control = NULL;
@@ -78,6 +80,7 @@ static bool has_triggers = false;
 static char awaited[256] = "";
 static char failed_update[256] = "";
 static TkRelayTrouble lost_right;
+static TkRelayTrouble held_slot;
 
 /* The source's positions at the last two heartbeats that were due, the older one first */
 static XLogRecPtr earlier_positions[2];
@@ -89,7 +92,7 @@ tk_begin_watch(const TkRelay *relay)
 	watched = relay;
 	heartbeat_context = AllocSetContextCreate(CurrentMemoryContext, "relay heartbeat", ALLOCSET_DEFAULT_SIZES);
 	heartbeat_due_us = 0;
-	awaited[0] = failed_update[0] = lost_right.reason[0] = '\0';
+	awaited[0] = failed_update[0] = lost_right.reason[0] = held_slot.reason[0] = '\0';
 	earlier_positions[0] = earlier_positions[1] = InvalidXLogRecPtr;
 	tk_control = tk_connect_source(relay->conninfo, false, tk_serve_others);
 }
@@ -104,6 +107,13 @@ void
 tk_show_failed_update(const char *cause)
 {
 	tk_copy_text(failed_update, sizeof(failed_update), cause != NULL ? cause : "");
+}
+
+void
+tk_show_held_slot(const char *reason, const char *hint)
+{
+	tk_copy_text(held_slot.reason, sizeof(held_slot.reason), reason != NULL ? reason : "");
+	tk_copy_text(held_slot.hint, sizeof(held_slot.hint), hint != NULL ? hint : "");
 }
 
 void
@@ -207,6 +217,9 @@ show_break(TkTextRows answer, const TkRelayState *state)
 									 watched->prefix), tk_propose_resync(watched));
 	else if (tk_text_at(answer, 0, NUMBER) == NULL)
 		tk_show_relay_state(watched, "failed", "its objects at the source belong to another relay, or to none",
+							tk_bool_at(answer, 0, IS_REPLACED) ? psprintf("If a new relay has adopted the slot, shut "
+																		  "this server down. Otherwise %s",
+																		  tk_propose_installation(watched)) :
 							tk_propose_installation(watched));
 	else if (!watched->attached)
 		tk_show_relay_state(watched, "failed", "its subscription has no tables, as after pg_upgrade or an interrupted "
@@ -214,6 +227,8 @@ show_break(TkTextRows answer, const TkRelayState *state)
 	else if (!tk_bool_at(answer, 0, HAS_PUBLICATIONS))
 		tk_show_relay_state(watched, "failed", "its publications at the source were dropped or altered",
 							tk_propose_installation(watched));
+	else if (watched->awaits_heirs)
+		tk_show_relay_state(watched, "starting", held_slot.reason[0] != '\0' ? held_slot.reason : NULL, held_slot.hint);
 	else if (!watched->enabled)
 		tk_show_relay_state(watched, "stopped", "its subscription is disabled, and the source keeps all WAL meanwhile",
 							psprintf("ALTER SUBSCRIPTION %s ENABLE.", watched->prefix));
@@ -285,6 +300,11 @@ show_hindrance(TkTextRows answer, const TkRelayState *state)
 							"its apply worker is busy, as with the migration of a large table",
 							"The relay goes on by itself. Its pg_stat_activity shows whether the worker waits for a "
 							"lock.");
+	else if (held_slot.reason[0] != '\0')
+		tk_show_relay_state(watched, "running", held_slot.reason, held_slot.hint);
+	else if (state->awaits_standbys_us != 0 && tk_now_us() - state->awaits_standbys_us > STANDBYS_LATE_US)
+		tk_show_relay_state(watched, "running", "the source keeps its WAL until the relay's standbys have the changes",
+							"The view kafka.pipelines says which standbys are awaited.");
 	else if (failed_update[0] != '\0')
 		tk_show_relay_state(watched, NULL, psprintf("it can't update its objects at the source: %s", failed_update),
 							watched->role != NULL ? tk_propose_script(watched, watched->role) :
@@ -334,6 +354,7 @@ tk_send_heartbeat(void)
 	if (tk_bool_at(answer, 0, SENDER_WORKS))
 		entry->state.sender_worked_at = asked_at;
 	entry->state.has_contact = true;
+	entry->state.is_replaced = tk_bool_at(answer, 0, IS_REPLACED);
 	entry->state.clock_offset = offset;
 	entry->state.retained_wal = tk_int_at(answer, 0, RETAINED_WAL);
 	entry->state.wal_until_lost = tk_int_at(answer, 0, WAL_UNTIL_LOST);

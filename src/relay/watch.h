@@ -46,4 +46,7 @@ extern const char *tk_propose_read_right(const char *source_oid);
 /* Says in the state why the objects at the source can't be updated; NULL: they are up to date. */
 extern void tk_show_failed_update(const char *cause);
 
+/* Says in the state why the slot doesn't move, or (NULL) no longer. */
+extern void tk_show_held_slot(const char *reason, const char *hint);
+
 #endif							/* TK_RELAY_WATCH_H */

@@ -13,11 +13,15 @@
 #include "utils/builtins.h"
 #include "utils/lsyscache.h"
 #include "utils/memutils.h"
+#include "utils/pg_lsn.h"
 
 #include "decode/prepared_ddl.h"
 #include "protocol/committable.h"
 #include "protocol/control.h"
 #include "server/catalog/catalog.h"
+#include "server/catalog/handover.h"
+#include "server/catalog/members.h"
+#include "server/catalog/rows.h"
 #include "server/catalog/takeover.h"
 #include "server/options/copy_options.h"
 #include "server/options/properties.h"
@@ -196,6 +200,31 @@ load_accepted(const TkDefinition *d, const TkState *state)
 	pipeline.accepted_resumes = Max(d->accept_resumes, state->accepted_resumes);
 }
 
+/* An heir's first start goes on from the lost pipeline's progress record, as one after accept_position() does. */
+static void
+load_relayed(const TkDefinition *d, const TkState *state)
+{
+	static TkRelayed relayed;
+	const TkRow *heir = OidIsValid(tk_own_table("relay_heir")) ?
+	tk_find_row("relay_heir", TK_CELLS(TK_OF_PIPELINE(d->pipeline_id))) : NULL;
+
+	pipeline.relayed = tk_is_replaceable() ? &relayed : NULL;
+	relayed.confirms = tk_confirms_kafka();
+	if (heir == NULL)
+		return;
+	if (pipeline.options->transactional_id_prefix == NULL && state->prefix != NULL)
+		pipeline.prefix = state->prefix;
+	pipeline.lsn_shift = Max(pipeline.lsn_shift, (uint64) DatumGetInt64(tk_get_value(heir, "lsn_shift")));
+	relayed.inherits = tk_is_null(heir, "sent_lsn");
+	if (!relayed.inherits)
+		relayed.sent_lsn = DatumGetLSN(tk_get_value(heir, "sent_lsn"));
+	else if (!state->started)
+	{
+		pipeline.accepting = true;
+		pipeline.accept_lsn = state->slot_created ? state->settled_lsn : GetXLogInsertRecPtr();
+	}
+}
+
 static bool
 has_hash(const TkTableEntry *entry)
 {
@@ -279,6 +308,7 @@ tk_pipeline_load_for_reading(void)
 		pipeline.progress_topic = pipeline.options->progress_topic ? pipeline.options->progress_topic :
 			default_progress_topic(&state);
 	load_accepted(d, &state);
+	load_relayed(d, &state);
 	pipeline.conf = tk_server_conf(d);
 	if (pipeline.conf == NULL)
 		tk_stop_sticky(TK_STATE_FAILED, RECREATE_HINT,

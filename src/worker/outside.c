@@ -57,6 +57,7 @@
 #include "worker/failures.h"
 #include "worker/identity_retry.h"
 #include "worker/lastcall.h"
+#include "worker/relayed.h"
 #include "worker/restarts.h"
 #include "worker/schema_watch.h"
 #include "worker/standbys.h"
@@ -836,6 +837,8 @@ tk_serve_server(bool dry)
 		tk_tend_repairer(entry);
 	tk_check_recovery(NULL);
 	publish_oldest_open();
-	if (dry)
-		(void) pgstat_report_stat(false);	/* autovacuum goes by it */
+	if (!dry)
+		return;
+	tk_commit_idle_position();
+	(void) pgstat_report_stat(false);	/* autovacuum goes by it */
 }

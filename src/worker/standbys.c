@@ -141,14 +141,12 @@ report_wait(StandbyRule rule, XLogRecPtr limit)
 }
 
 /*
- * Returns the part of the WAL below "limit" that as many standbys have flushed as the
- * pipeline's option says.
+ * Returns the part of the WAL below "limit" that n standbys have flushed.
  */
 static XLogRecPtr
-confirmed_limit(XLogRecPtr limit)
+confirmed_limit(XLogRecPtr limit, int n)
 {
 	static XLogRecPtr reached = InvalidXLogRecPtr;	/* stays confirmed when a standby goes */
-	int			n = tk_pipeline->options->standby_confirms;
 	int			connected;
 
 	if (n == 0)
@@ -250,8 +248,8 @@ standbys_limit(XLogRecPtr end)
  * the one up to which waiting commits return (syncrep.c).  SyncRepRequested() can't
  * be used, because it goes by this process's own synchronous_commit.
  */
-XLogRecPtr
-tk_find_read_limit(void)
+static XLogRecPtr
+find_limit(int confirms, StandbyRule *rule)
 {
 	XLogRecPtr	end = tk_flush_position(NULL);
 	XLogRecPtr	synchronous = end;
@@ -264,9 +262,27 @@ tk_find_read_limit(void)
 		synchronous = Min(end, WalSndCtl->lsn[SYNC_REP_WAIT_FLUSH]);
 		LWLockRelease(SyncRepLock);
 	}
-	confirmed = confirmed_limit(synchronous);
+	confirmed = confirmed_limit(synchronous, confirms);
 	limit = standbys_limit(confirmed);
-	report_wait(limit < confirmed ? RULE_SLOTS : confirmed < synchronous ? RULE_CONFIRMS :
-				synchronous < end ? RULE_SYNCHRONOUS : RULE_NONE, limit);
+	*rule = limit < confirmed ? RULE_SLOTS : confirmed < synchronous ? RULE_CONFIRMS :
+		synchronous < end ? RULE_SYNCHRONOUS : RULE_NONE;
 	return limit;
+}
+
+XLogRecPtr
+tk_find_read_limit(void)
+{
+	StandbyRule rule;
+	XLogRecPtr	limit = find_limit(tk_pipeline->options->standby_confirms, &rule);
+
+	report_wait(rule, limit);
+	return limit;
+}
+
+XLogRecPtr
+tk_find_standbys_position(int confirms)
+{
+	StandbyRule ignored;
+
+	return find_limit(confirms, &ignored);
 }

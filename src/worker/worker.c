@@ -52,6 +52,7 @@
 #include "worker/failures.h"
 #include "worker/keeper.h"
 #include "worker/load.h"
+#include "worker/relayed.h"
 #include "worker/restarts.h"
 #include "worker/trouble.h"
 
@@ -444,7 +445,9 @@ tk_pipeline_main(Datum arg)
 		{
 			tk_churn_start();
 			tk_restore_connector_slot();
+			tk_await_notes();
 			tk_recover();
+			tk_begin_relayed();
 			if (!tk_wait_for_offset())
 				tk_run();
 			explain_end();

@@ -193,8 +193,8 @@ an_edited_record_is_refused(void)
 
 	CHECK(!parses("", why, sizeof(why)));
 	CHECK(!parses("{}", why, sizeof(why)));
-	CHECK(!parses("{\"version\":3,\"uuid\":\"x\"}", why, sizeof(why)));
-	CHECK_STR(why, "the progress record has format version 3, this build knows 2");
+	CHECK(!parses("{\"version\":4,\"uuid\":\"x\"}", why, sizeof(why)));
+	CHECK_STR(why, "the progress record has format version 4, this build knows 3");
 }
 
 int

@@ -66,23 +66,28 @@ is_valid_prefix(const char *prefix, size_t len)
 size_t
 tk_progress_format(const TkProgress *progress, char *value, size_t size)
 {
+	int			version = progress->highest_lsn != 0 ? 3 : progress->snapshot_number != 0 ? 2 : 1;
 	int			len;
-
 	char		copied[80] = "";
+	char		relayed[96] = "";
 
 	if (!is_valid_prefix(progress->prefix, strlen(progress->prefix)))
 		return 0;
-	if (progress->snapshot_number != 0)
+	if (version > 1)
 		snprintf(copied, sizeof(copied), ",\"snapshot\":{\"number\":%" PRId64 ",\"block\":%" PRId64 "}",
 				 progress->snapshot_number, progress->snapshot_block);
+	if (version > 2)
+		snprintf(relayed, sizeof(relayed), ",\"source_lsn\":\"%X/%X\",\"highest_lsn\":\"%X/%X\"",
+				 (unsigned) (progress->source_lsn >> 32), (unsigned) progress->source_lsn,
+				 (unsigned) (progress->highest_lsn >> 32), (unsigned) progress->highest_lsn);
 	len = snprintf(value, size,
 				   "{\"version\":%d,\"uuid\":\"%s\",\"system_identifier\":\"%" PRIu64 "\",\"database\":%" PRIu32
 				   ",\"timeline\":%" PRIu32 ",\"instance\":\"%" PRIu64 "\",\"checkpoint\":%" PRId64
-				   ",\"end_lsn\":\"%X/%X\",\"prefix\":\"%s\",\"pool_size\":%d,\"start\":%s%s}",
-				   progress->snapshot_number != 0 ? TK_PROGRESS_VERSION : 1, progress->uuid, progress->system_identifier, progress->database,
+				   ",\"end_lsn\":\"%X/%X\",\"prefix\":\"%s\",\"pool_size\":%d,\"start\":%s%s%s}",
+				   version, progress->uuid, progress->system_identifier, progress->database,
 				   progress->timeline, progress->instance, progress->checkpoint,
 				   (unsigned) (progress->end_lsn >> 32), (unsigned) progress->end_lsn, progress->prefix,
-				   progress->pool_size, progress->start ? "true" : "false", copied);
+				   progress->pool_size, progress->start ? "true" : "false", copied, relayed);
 	return len > 0 && (size_t) len < size ? (size_t) len : 0;
 }
 
@@ -140,6 +145,17 @@ scan_number(Scanner *s, unsigned base, uint64_t max, const char *what)
 	return n;
 }
 
+static uint64_t
+scan_lsn(Scanner *s, const char *before)
+{
+	uint64_t	high;
+
+	scan(s, before);
+	high = scan_number(s, 16, UINT32_MAX, "an LSN");
+	scan(s, "/");
+	return high << 32 | scan_number(s, 16, UINT32_MAX, "an LSN");
+}
+
 /* Copies the text up to the next quote. */
 static void
 scan_text(Scanner *s, char *text, size_t size, const char *what)
@@ -186,7 +202,6 @@ tk_progress_parse(const char *value, size_t len, TkProgress *progress, char *why
 {
 	Scanner		s = {value, value + len, NULL};
 	uint64_t	version;
-	uint64_t	high;
 	char		again[VALUE_MAX];
 
 	memset(progress, 0, sizeof(*progress));
@@ -212,10 +227,7 @@ tk_progress_parse(const char *value, size_t len, TkProgress *progress, char *why
 	progress->instance = scan_number(&s, 10, UINT64_MAX, "an instance");
 	scan(&s, "\",\"checkpoint\":");
 	progress->checkpoint = (int64_t) scan_number(&s, 10, INT64_MAX, "a checkpoint id");
-	scan(&s, ",\"end_lsn\":\"");
-	high = scan_number(&s, 16, UINT32_MAX, "an LSN");
-	scan(&s, "/");
-	progress->end_lsn = high << 32 | scan_number(&s, 16, UINT32_MAX, "an LSN");
+	progress->end_lsn = scan_lsn(&s, ",\"end_lsn\":\"");
 	scan(&s, "\",\"prefix\":\"");
 	scan_text(&s, progress->prefix, sizeof(progress->prefix), "a prefix");
 	if (s.expected == NULL && !is_valid_prefix(progress->prefix, strlen(progress->prefix)))
@@ -232,6 +244,12 @@ tk_progress_parse(const char *value, size_t len, TkProgress *progress, char *why
 		scan(&s, ",\"block\":");
 		progress->snapshot_block = (int64_t) scan_number(&s, 10, INT64_MAX, "a block");
 		scan(&s, "}");
+	}
+	if (version > 2)
+	{
+		progress->source_lsn = scan_lsn(&s, ",\"source_lsn\":\"");
+		progress->highest_lsn = scan_lsn(&s, "\",\"highest_lsn\":\"");
+		scan(&s, "\"");
 	}
 	scan(&s, "}");
 	if (s.expected)

@@ -14,7 +14,7 @@
 #include "kafka/kafka_result.h"
 #include "kafka/kafka_wait.h"
 
-#define TK_PROGRESS_VERSION		2	/* with how far rows have been copied; 1: none were */
+#define TK_PROGRESS_VERSION		3	/* with a relay's positions; 2: only with a snapshot's; 1: with neither */
 #define TK_PROGRESS_KEY			"progress"	/* a single key, so that compaction keeps the newest record */
 #define TK_PREFIX_MAX			180 /* longest transactional_id_prefix, in bytes */
 #define TK_POOL_MAX				1000	/* most transactional ids of a pipeline; a start fences all of them */
@@ -33,6 +33,8 @@ typedef struct TkProgress
 	bool		start;			/* this is a start record, which repeats the position of the previous record */
 	int64_t		snapshot_number;	/* of the table that is being copied, or comes next; 0 = none was ever copied */
 	int64_t		snapshot_block; /* its blocks before this one are in Kafka */
+	uint64_t	source_lsn;		/* Kafka has all transactions of a relay's source up to here; 0 = not known */
+	uint64_t	highest_lsn;	/* no record has a higher position; 0 = the pipeline is not a relay's */
 } TkProgress;
 
 /*

@@ -150,6 +150,7 @@ BEGIN
 	END LOOP;
 	PERFORM kafka_relay_NAME.publish(t, NULL), kafka_relay_NAME.take_identity_back(t) FROM unnest(tables) t;
 	DELETE FROM kafka_relay_NAME.heartbeat;
+	DELETE FROM kafka_relay_NAME.message;
 END $$;
 
 -- The relay runs only the functions of a role that has its rights anyway, or that has made the event triggers
@@ -205,7 +206,7 @@ BEGIN
 	PERFORM kafka_relay_NAME.let_read(t) FROM kafka_relay_NAME.list_published() t;
 	FOR entry IN
 		SELECT oid FROM pg_proc WHERE pronamespace = 'kafka_relay_NAME'::regnamespace
-			AND proname IN ('beat', 'claim', 'lend_reader', 'release', 'repeat', 'unpublish_unmatched')
+			AND proname IN ('adopt', 'beat', 'claim', 'keep_notes', 'lend_reader', 'release', 'repeat', 'unpublish_unmatched')
 	LOOP
 		EXECUTE format('ALTER FUNCTION %1$s OWNER TO %2$s; ALTER FUNCTION %1$s SECURITY DEFINER; '
 			'REVOKE ALL ON FUNCTION %1$s FROM PUBLIC', entry, administrator);

@@ -84,7 +84,7 @@ COMMENT ON FUNCTION kafka.relay_follow(jsonb) IS 'internal: acts on a message of
 
 CREATE FUNCTION kafka.relay_receive() RETURNS trigger LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
 BEGIN
-	PERFORM kafka.relay_follow(kafka.relay_expand_siblings(NEW.body));
+	PERFORM kafka.relay_follow(kafka.relay_expand_siblings(NEW.body)) WHERE NOT NEW.body ? 'note';
 	RETURN NULL;
 END $$;
 COMMENT ON FUNCTION kafka.relay_receive() IS 'internal: the trigger on the copy of the source''s table of messages';

@@ -19,8 +19,10 @@
 #include "storage/ipc.h"
 #include "utils/timestamp.h"
 
+#include "relay/attach.h"
 #include "relay/entry.h"
 #include "relay/source.h"
+#include "relay/tap/confirmation.h"
 #include "relay/tap/history.h"
 #include "relay/tap/upstream.h"
 #include "relay/trouble.h"
@@ -49,7 +51,6 @@ typedef struct Fork
 static const char *history = NULL;
 static const char *gap = NULL;	/* why the stream may lack transactions */
 static XLogRecPtr slot_position = InvalidXLogRecPtr;
-static XLogRecPtr durable = InvalidXLogRecPtr;
 
 /* Each line of the file has an ancestor's timeline, a tab, and the position of its end. */
 static bool
@@ -82,7 +83,7 @@ pg_noreturn static void
 go_back_to(XLogRecPtr position)
 {
 	doubt_all_copies("a failover of the source has taken back transactions");
-	tk_relay_commit();
+	tk_forget_later_positions(tk_tapped_relay, position);
 	(void) tk_relay_query(psprintf("SELECT pg_replication_origin_session_reset(); "
 								   "SELECT pg_replication_origin_advance('pg_%u', '" TK_LSN "')",
 								   tk_tapped_relay->subscription, LSN_FORMAT_ARGS(position)), TK_NO_ARGS);
@@ -155,19 +156,22 @@ tk_adopt_history(void)
 	if (slot_position > replorigin_session_get_progress(false))
 		store_position(slot_position);
 	tk_relay_commit();
-	durable = replorigin_session_get_progress(true);
 	tk_pin_setting("kafka_relay.history", history);
 }
 
-/* PostgreSQL also confirms WAL that has brought no change.  A walsender's shutdown waits for that. */
+/*
+ * PostgreSQL also confirms WAL that has brought no change.  A walsender's shutdown asks until it gets that position as
+ * flushed.  If it gets no flushed position at all, it goes by the received one, and leaves the slot where it is.
+ */
 XLogRecPtr
 tk_limit_confirmation(XLogRecPtr position, bool is_urgent)
 {
+	static XLogRecPtr confirmable = InvalidXLogRecPtr;
 	static int64 due_us = 0;
 	MemoryContext caller = CurrentMemoryContext;
 
-	if (position <= durable || (!is_urgent && tk_now_us() < due_us))
-		return Min(position, durable);
+	if (position <= confirmable || (!is_urgent && tk_now_us() < due_us))
+		return Min(position, confirmable);
 	if (!in_remote_transaction && !IsTransactionState() && position > replorigin_session_get_progress(false))
 	{
 		StartTransactionCommand();
@@ -175,8 +179,8 @@ tk_limit_confirmation(XLogRecPtr position, bool is_urgent)
 		CommitTransactionCommand();
 		MemoryContextSwitchTo(caller);
 	}
-	durable = replorigin_session_get_progress(true);
+	confirmable = tk_find_confirmable(replorigin_session_get_progress(true));
 	TK_FAILPOINT(RELAY_POSITION_STORED);
 	due_us = tk_deadline_in(CONFIRMATION_MS);
-	return Min(position, durable);
+	return is_urgent && confirmable < position ? InvalidXLogRecPtr : Min(position, confirmable);
 }

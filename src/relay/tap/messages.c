@@ -20,6 +20,7 @@
 #include "utils/timestamp.h"
 
 #include "relay/tap/apply_limit.h"
+#include "relay/tap/backlog.h"
 #include "relay/tap/change.h"
 #include "relay/tap/direct.h"
 #include "relay/tap/fit.h"
@@ -109,12 +110,14 @@ pass_change(TkStreamMessage message, char kind, StringInfoData body)
 	TkApplying	applying = TK_APPLY;
 
 	if (id == message_table)
-		return pass_own_message(message);
+		return tk_is_backlog ? TK_APPLY_NOT : pass_own_message(message);
 	tk_changed_table = id;
 	table = tk_get_streamed_table(id);
 	tk_report_table(table);
 	if (is_skipped)
 		tk_note_wrong_copy(table, "a transaction was skipped", TK_COPY_CHANGES);
+	else if (tk_is_backlog)
+		return tk_admit_from_backlog(table, kind, body) ? pass_unstored(table, kind, body) : TK_APPLY_NOT;
 	if (is_skipped || table->is_ignored || (table->inserts_only && kind != LOGICAL_REP_MSG_INSERT))
 		return TK_APPLY_NOT;
 	if (table->is_supplied)
@@ -162,7 +165,7 @@ map_truncated_tables(StringInfo body)
 
 		if (table != NULL && is_skipped)
 			tk_note_wrong_copy(table, "a transaction was skipped", TK_COPY_CHANGES);
-		else if (table != NULL)
+		else if (table != NULL && !tk_is_backlog)
 		{
 			MemoryContext caller = MemoryContextSwitchTo(TopMemoryContext);
 
@@ -193,6 +196,9 @@ pass_begin(TkStreamMessage message, StringInfo body)
 		return TK_APPLY_NOT;
 	held.len = 0;
 	tk_streamed_xid = begin.xid;
+	if (tk_is_backlog && begin.final_lsn >= tk_tapped_relay->backlog_end)
+		tk_outdate_streamed_tables();
+	tk_is_backlog = begin.final_lsn < tk_tapped_relay->backlog_end;
 	is_skipped = tk_skipped_commit() == begin.final_lsn;
 	return TK_APPLY;
 }

@@ -147,9 +147,10 @@ find_unchanged(StringInfoData message)
 }
 
 /* logicalrep_read_rel() would skip the modifiers of the types. */
-static const char *
-convert_to_json(StringInfo message, const Bitmapset *nullable)
+const char *
+tk_relation_as_json(StringInfoData body, const Bitmapset *nullable)
 {
+	StringInfo	message = &body;
 	StringInfo	json = makeStringInfo();
 	int			ncolumns;
 
@@ -186,7 +187,7 @@ void
 tk_follow_relation(StringInfoData message, const Bitmapset *nullable)
 {
 	Unchanged  *unchanged = find_unchanged(message);
-	const char *relation = convert_to_json(&message, nullable);
+	const char *relation = tk_relation_as_json(message, nullable);
 	const char *catalog;
 	uint64		hash;
 

@@ -22,4 +22,7 @@ extern bool tk_follows_relations(void);
 /* That function may have connected to the source. */
 extern void tk_close_catalog_connection(void);
 
+/* Returns the message as the receiver takes it. */
+extern const char *tk_relation_as_json(StringInfoData body, const Bitmapset *nullable);
+
 #endif							/* TK_RELAY_TAP_RELATIONS_H */

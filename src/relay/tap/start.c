@@ -7,6 +7,7 @@
 #include "access/xact.h"
 #include "nodes/value.h"
 #include "replication/worker_internal.h"
+#include "utils/builtins.h"
 #include "utils/guc.h"
 #include "utils/memutils.h"
 #include "utils/timeout.h"
@@ -120,6 +121,19 @@ make_failover_slot(void *conn)
 	return true;
 }
 
+/* The schema may be missing, or a stranger's.  Neither keeps the stream from flowing. */
+static bool
+check_relay_id(void *conn)
+{
+	const char *find = psprintf("SELECT relay FROM %s.heartbeat WHERE relay <> %s", tk_tapped_relay->prefix,
+								quote_literal_cstr(tk_tapped_relay->id));
+
+	if (tk_bool_at(tk_ask_walsender(conn, tk_fill_in_prefix(tk_tapped_relay, TK_FIND_OWNER), 2), 0, 0) &&
+		tk_ask_walsender(conn, find, 1).nrows > 0)
+		tk_raise_replaced(tk_tapped_relay);
+	return true;
+}
+
 /* Whatever ALTER SUBSCRIPTION has chosen, transactions of all origins come whole, at their commits, and as text. */
 static WalRcvStreamOptions
 choose_options(const WalRcvStreamOptions *options)
@@ -144,7 +158,7 @@ tk_start_stream(WalReceiverConn *conn, const WalRcvStreamOptions *options)
 {
 	MemoryContext caller = CurrentMemoryContext;
 	WalRcvStreamOptions chosen;
-	const ErrorData *error;
+	ErrorData  *error;
 	bool		has_begun;
 
 	begin_patience();
@@ -156,8 +170,14 @@ tk_start_stream(WalReceiverConn *conn, const WalRcvStreamOptions *options)
 				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
 				 errmsg("the subscription of relay \"%s\" has no tables, and would discard all changes",
 						tk_tapped_relay->name)));
+	if (tk_tapped_relay->awaits_heirs)
+		ereport(ERROR,
+				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
+				 errmsg("relay \"%s\" waits for the pipelines of the lost relay", tk_tapped_relay->name)));
 	chosen = choose_options(options);
 	(void) tk_ask_walsender(conn, tk_pin_walsender(timeout_ms), 1);
+	if ((error = tk_try_subtransaction(check_relay_id, conn)) != NULL && error->sqlerrcode == ERRCODE_DUPLICATE_OBJECT)
+		ReThrowError(error);
 	if ((error = tk_try_subtransaction(make_failover_slot, conn)) != NULL)
 		ereport(WARNING,
 				(errmsg("relay \"%s\" could not make its slot a failover slot: %s", tk_tapped_relay->name,

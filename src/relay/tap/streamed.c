@@ -73,7 +73,11 @@ tk_note_relation(StringInfo body)
 	table->relation.data = memcpy(MemoryContextAllocZero(TopMemoryContext, body->len + 1), body->data, body->len);
 	table->generation = 0;
 	tk_join_transaction();
-	tk_follow_relation(*body, NULL);
+	if (tk_is_backlog)
+		table->fits_backlog = tk_bool_at(tk_relay_query("SELECT kafka.relay_fits_backlog($1::jsonb)",
+														TK_ARGS(tk_relation_as_json(*body, NULL))), 0, 0);
+	else
+		tk_follow_relation(*body, NULL);
 }
 
 /* A verification compares copies against which nothing speaks, so their TOASTed values count as right. */
@@ -131,6 +135,14 @@ map_to_copy(const TkStreamedTable *table)
 		relation->nspname = get_namespace_name(get_rel_namespace(table->copy));
 		relation->relname = name;
 	}
+	else if (tk_is_backlog)
+	{
+		/* The TRUNCATE of a dropped table must neither fail nor empty a namesake.  This table has no rows. */
+		relation->nspname = pstrdup(tk_tapped_relay->prefix);
+		relation->relname = "message";
+	}
+	if (tk_is_backlog && !table->fits_backlog)
+		relation->natts = 0;
 	logicalrep_relmap_update(relation);
 }
 

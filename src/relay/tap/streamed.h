@@ -33,6 +33,10 @@ typedef struct TkStreamedTable
 	bool		differs;		/* ... and is known to have other keys */
 	Bitmapset  *uncertain;		/* the copy's columns that may get the values of a hidden column */
 
+	/* For backlog.c */
+	bool		fits_backlog;	/* the Relation message fits today's description */
+	XLogRecPtr	warned_until;	/* leaving out a change from before this position needs no further warning */
+
 	/* For fit.c */
 	TransactionId ranges_in;	/* the source's transaction in which the next field was read */
 	TkRanges	ranges;			/* without keys: there are none */

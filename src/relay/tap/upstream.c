@@ -27,6 +27,7 @@
 
 WalReceiverFunctionsType *tk_receiver = NULL;
 const TkRelay *tk_tapped_relay = NULL;
+bool		tk_is_backlog = false;
 TransactionId tk_streamed_xid = InvalidTransactionId;
 
 static BufFile *ahead = NULL;	/* messages, each after its length */

@@ -29,6 +29,9 @@ extern const TkRelay *tk_tapped_relay;
 /* The source's id of the transaction that the worker applies */
 extern TransactionId tk_streamed_xid;
 
+/* That transaction comes from an adopted slot, and is older than the copies' descriptions. */
+extern bool tk_is_backlog;
+
 /* Returns the kind of pgoutput's message, and in *body what follows it.  0: it is none, but a keepalive, say. */
 extern char tk_open_message(TkStreamMessage message, StringInfo body);
 

@@ -26,6 +26,7 @@
 #include "utils/syscache.h"
 
 #include "server/catalog/dated_rules.h"
+#include "server/catalog/handover.h"
 #include "server/catalog/members.h"
 #include "server/catalog/proposals.h"
 #include "server/catalog/relay_copies.h"
@@ -627,6 +628,11 @@ create_pipeline(FunctionCallInfo fcinfo)
 	if (publication != NULL)
 		warn_of_publication(d);
 	tk_warn_of_unmatched_options(d, raw_options);
+	if (tk_begin_heir(d->pipeline_id))
+	{
+		d = tk_definition_by_id(d->pipeline_id);
+		start = NULL;			/* the lost pipeline has taken over from the connector */
+	}
 	tell_of_other_pipeline(d);
 	if (!tk_is_developing())
 		tk_warn_of_shared_topics(d, NIL);

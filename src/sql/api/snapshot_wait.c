@@ -17,6 +17,7 @@
 #include "utils/snapmgr.h"
 #include "utils/wait_event.h"
 
+#include "server/catalog/handover.h"
 #include "server/catalog/supplied.h"
 #include "server/catalog/unfinished.h"
 #include "server/oids.h"
@@ -123,6 +124,7 @@ bool
 tk_await_snapshots(const char *name, Oid relid, int64 give_up)
 {
 	Poll		poll = {.pipeline = name,.relid = relid};
+	int64		finished_us = 0;
 
 	for (;;)
 	{
@@ -135,7 +137,11 @@ tk_await_snapshots(const char *name, Oid relid, int64 give_up)
 			return false;
 		if (XLogRecPtrIsInvalid(poll.wanted_until))
 			poll.wanted_until = tk_wal_end();
-		if (finished && poll_snapshots(&poll))
+		if (finished_us == 0 && finished && poll_snapshots(&poll))
+			finished_us = tk_now_us();
+
+		/* A new relay repeats a snapshot unless the notes at the source have its end. */
+		if (finished_us != 0 && (!tk_confirms_kafka() || tk_relay_notes_hook(finished_us) != TK_NOTES_PENDING))
 			return true;
 		if (give_up != 0 && (ms = Min(ms, tk_ms_until(give_up))) <= 0)
 			return false;

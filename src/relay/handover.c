@@ -1,0 +1,147 @@
+/*
+ * handover.c
+ *	  The supervisor's part in replacing a relay: it keeps the notes at the source, tells the apply worker what Kafka
+ *	  has, and ends an adoption.
+ *
+ * A position of the source may be confirmed after two rounds of checkpoints.  After the first round the pipelines have
+ * stored the warnings and wanted keys of its changes, so the notes have these.  After the second one Kafka also has the
+ * rows that were supplied before the notes were made.
+ */
+#include "postgres.h"
+
+#include "utils/builtins.h"
+
+#include "relay/entry.h"
+#include "relay/handover.h"
+#include "relay/source.h"
+#include "relay/watch.h"
+#include "server/failpoint.h"
+#include "server/pg_compat.h"
+#include "server/runtime/clock.h"
+#include "server/runtime/process.h"
+#include "server/runtime/wal_reader.h"
+#include "server/subtransaction.h"
+
+/* Unless somebody waits for the notes, they take at most this part of the supervisor's time. */
+#define NOTES_SHARE 20
+#define NOTES_MS 500
+
+/* The state says after this time why the slot doesn't move. */
+#define LATE_MS (TK_PAUSE(10000) + 3 * TK_HEARTBEAT_MS)
+
+#define FIND_LATE_PIPELINE \
+	"SELECT name FROM kafka.pipeline p WHERE NOT dropping AND NOT EXISTS (SELECT FROM kafka.checkpoint c " \
+	"WHERE c.pipeline_id = p.pipeline_id AND state = 'committed' AND end_lsn >= $1::pg_lsn) ORDER BY 1"
+
+static char stamp[40];			/* of the notes that the source has */
+static int64 due_us;
+static TkAppliedPosition in_round[2];
+static int64 late_us;
+
+void
+tk_begin_handover(void)
+{
+	stamp[0] = '\0';
+	due_us = 0;
+	late_us = tk_deadline_in(LATE_MS);
+}
+
+static const char *
+find_applied(const TkRelay *relay)
+{
+	return tk_text_at(tk_relay_query("SELECT pg_replication_origin_progress('pg_' || $1, false)",
+									 TK_ARGS(psprintf("%u", relay->subscription))), 0, 0);
+}
+
+/* The source may still have the objects of an older version. */
+static bool
+write_notes(void *arg)
+{
+	const TkRelay *relay = (const TkRelay *) arg;
+	const char *present = tk_text_at(tk_relay_query("SELECT kafka.relay_stamp_notes()", TK_NO_ARGS), 0, 0);
+	const char *notes;
+
+	if (strcmp(present, stamp) == 0 || !tk_has_source_function(tk_control, relay, "keep_notes"))
+		return true;
+	notes = tk_text_at(tk_relay_query("SELECT json_agg(n) FROM kafka.relay_list_notes() n", TK_NO_ARGS), 0, 0);
+	if (!tk_bool_at(tk_ask_source(tk_control, relay, "SELECT kafka_relay_NAME.keep_notes($1, $2)",
+								  TK_ARGS(relay->id, notes)), 0, 0))
+		tk_raise_replaced(relay);
+	strlcpy(stamp, present, sizeof(stamp));
+	return true;
+}
+
+/* The pipelines are looked at first, so that the notes are newer than their checkpoints. */
+static void
+pass_round(const TkRelay *relay)
+{
+	int64		began_us = tk_now_us();
+	const char *late = !relay->confirms_kafka ? NULL :
+	tk_text_at(tk_relay_query(FIND_LATE_PIPELINE, TK_ARGS(psprintf(TK_LSN, LSN_FORMAT_ARGS(in_round[0].own)))), 0, 0);
+	const ErrorData *error = tk_try_subtransaction(write_notes, (void *) relay);
+
+	due_us = began_us + Max(NOTES_SHARE * (tk_now_us() - began_us), NOTES_MS * 1000);
+	if (error == NULL)
+		TK_SET_RELAY_STATE(noted_us, began_us);
+	if (error == NULL && late == NULL)
+	{
+		late_us = due_us + (int64) LATE_MS * 1000;
+		tk_show_held_slot(NULL, NULL);
+		if (!relay->confirms_kafka)
+			return;
+		TK_SET_RELAY_STATE(in_kafka, in_round[1]);
+		in_round[1] = in_round[0];
+		in_round[0].at_source = tk_parse_lsn(find_applied(relay));
+		in_round[0].own = tk_wal_end();
+	}
+	else if (began_us > late_us && error != NULL)
+		tk_show_held_slot(psprintf("it can't keep its notes for a successor at the source: %s", error->message),
+						  error->hint != NULL ? error->hint : "The relay tries again by itself.");
+	else if (began_us > late_us)
+		tk_show_held_slot(psprintf("the source keeps its WAL until pipeline \"%s\" has committed it in Kafka", late),
+						  psprintf("The view kafka.pipelines says what that pipeline waits for. To let the relay's "
+								   "disk keep the changes instead, CALL kafka.alter_relay(%s, options => "
+								   "'{\"confirm\": \"disk\"}').", quote_literal_cstr(relay->name)));
+}
+
+/* Until all heirs have their positions, the source keeps the notes of the lost relay. */
+void
+tk_tend_handover(const TkRelay *relay, const TkRelayState *state)
+{
+	TkTextRows	wait = {0};
+
+	if (!relay->keeps_notes || !tk_has_source_objects())
+		return;
+	if (relay->adopts)
+		wait = tk_relay_query("SELECT * FROM kafka.relay_tend_adoption($1::pg_lsn) WHERE reason IS NOT NULL",
+							  TK_ARGS(find_applied(relay)));
+	if (wait.nrows > 0)
+	{
+		tk_show_held_slot(tk_text_at(wait, 0, 0), tk_text_at(wait, 0, 1));
+		if (state->notes_wanted_us > state->noted_us)
+			tk_send_heartbeat();	/* tells whether another relay has adopted the slot */
+		TK_SET_RELAY_STATE(noted_us, state->notes_wanted_us);
+	}
+	else if (tk_now_us() >= due_us || state->notes_wanted_us > state->noted_us)
+		pass_round(relay);
+}
+
+TkNotesState
+tk_ask_for_notes(int64 since_us)
+{
+	TkRelayEntry *entry = tk_lock_relay_entry();
+	TkNotesState result;
+
+	if (entry == NULL)
+		return TK_NOTES_PENDING;
+	result = entry->state.is_replaced ? TK_NOTES_OF_SUCCESSOR :
+		entry->state.noted_us >= since_us ? TK_NOTES_WRITTEN : TK_NOTES_PENDING;
+	if (entry->state.notes_wanted_us < since_us)
+	{
+		entry->state.notes_wanted_us = since_us;
+		entry->state.has_demand = true;
+		SetLatch(entry->supervisor);
+	}
+	tk_unlock_relay_entry();
+	return result;
+}

@@ -1,0 +1,21 @@
+/*
+ * handover.h
+ *	  The supervisor's part in replacing a relay.
+ */
+#ifndef TK_RELAY_HANDOVER_H
+#define TK_RELAY_HANDOVER_H
+
+#include "postgres.h"
+
+#include "relay/definition.h"
+#include "relay/entry.h"
+#include "server/catalog/handover.h"
+
+/* For each round of the supervisor, and each of its steps.  A step needs a transaction. */
+extern void tk_begin_handover(void);
+extern void tk_tend_handover(const TkRelay *relay, const TkRelayState *state);
+
+/* Implements tk_relay_notes_hook. */
+extern TkNotesState tk_ask_for_notes(int64 since_us);
+
+#endif							/* TK_RELAY_HANDOVER_H */

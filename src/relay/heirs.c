@@ -1,0 +1,92 @@
+/*
+ * heirs.c
+ *	  Gives receiver/heirs.sql access to the warnings, kept masks and snapshots of a pipeline.
+ */
+#include "postgres.h"
+
+#include "fmgr.h"
+#include "utils/builtins.h"
+
+#include "server/catalog/snapshot_request.h"
+#include "server/catalog/warnings.h"
+#include "server/options/option_values.h"
+#include "server/table/leaves.h"
+#include "server/table/relatives.h"
+#include "sql/api/functions.h"
+#include "sql/tables/sent.h"
+#include "sql/warnings/kept_hidden.h"
+
+PG_FUNCTION_INFO_V1(tk_relay_warn);
+PG_FUNCTION_INFO_V1(tk_relay_keep_masks);
+PG_FUNCTION_INFO_V1(tk_relay_set_snapshot);
+
+/* The first argument of each function is a pipeline, and the second one a table. */
+static const TkDefinition *
+begin_call(FunctionCallInfo fcinfo, Privileged *saved)
+{
+	const TkDefinition *d;
+
+	tk_begin_section(saved);
+	if ((d = tk_definition_by_id(PG_GETARG_INT32(0))) == NULL)
+		elog(ERROR, "pipeline %d does not exist", PG_GETARG_INT32(0));
+	return d;
+}
+
+/*
+ * SQL: kafka.relay_warn(pipeline_id integer, copy regclass, kind text, why text, members regclass[]) returns void
+ *
+ * A review finds the lasting conditions by itself.
+ */
+Datum
+tk_relay_warn(PG_FUNCTION_ARGS)
+{
+	Privileged	saved;
+	const TkDefinition *d = begin_call(fcinfo, &saved);
+	Oid			copy = PG_GETARG_OID(1);
+	TkWarning	warning = {.kind = tk_find_warning_kind(text_to_cstring(PG_GETARG_TEXT_PP(2)))};
+	TkRemedy	remedy = tk_warning_remedy(warning.kind);
+	ListCell   *lc;
+
+	warning.members = tk_list_given_tables(d->name, PG_GETARG_ARRAYTYPE_P(4));
+	foreach(lc, tk_find_sent_tables(d, tk_tables_above(list_make1_oid(copy))))
+	{
+		warning.table = ((const TkSentTable *) lfirst(lc))->relid;
+		warning.reason = psprintf("table %s may differ from what Kafka has, because %s",
+								  tk_qualified_name(warning.table), text_to_cstring(PG_GETARG_TEXT_PP(3)));
+		if (remedy != TK_REMEDY_DEFINITION && remedy != TK_REMEDY_SUBSCRIPTION &&
+			(warning.table == copy || tk_sends_rows_of(lfirst(lc), copy)))
+			tk_warn(d, &warning);
+	}
+	tk_end_section(&saved);
+	PG_RETURN_VOID();
+}
+
+/* SQL: kafka.relay_keep_masks(pipeline_id integer, root regclass, masks jsonb) returns void */
+Datum
+tk_relay_keep_masks(PG_FUNCTION_ARGS)
+{
+	Privileged	saved;
+	const TkDefinition *d = begin_call(fcinfo, &saved);
+
+	tk_mark_kept_masks(d, PG_GETARG_OID(1), tk_list_option_names(PG_GETARG_JSONB_P(2)), true);
+	tk_end_section(&saved);
+	PG_RETURN_VOID();
+}
+
+/* SQL: kafka.relay_set_snapshot(pipeline_id integer, leaf regclass, is_owed boolean) returns void */
+Datum
+tk_relay_set_snapshot(PG_FUNCTION_ARGS)
+{
+	Privileged	saved;
+	const TkDefinition *d = begin_call(fcinfo, &saved);
+	Oid			leaf = PG_GETARG_OID(1);
+
+	tk_withdraw_requests(d, leaf);
+	tk_forget_snapshot(d, tk_load_snapshot(d, leaf));
+	if (PG_GETARG_BOOL(2))
+		tk_request_copy(d, leaf, TK_REPEAT_GAP);
+	else if (tk_options_of(d)->snapshot)
+		(void) tk_end_snapshot(d, tk_load_snapshot(d, leaf), TK_ON_BORN, tk_published_by(d, leaf));
+	tk_end_section(&saved);
+	PG_RETURN_VOID();
+}

@@ -1,0 +1,109 @@
+-- adoption.sql
+--	  The steps by which a new relay takes the slot of a lost one.  heirs.sql has those of its pipelines.
+
+-- Returns up to where the source's present history is the one in which the lost relay has counted its positions.
+-- "timelines" is the source's history file: each line has an ancestor's timeline, a tab, and the position of its end.
+CREATE FUNCTION kafka.relay_find_trusted(history text, timelines text, wal_end pg_lsn) RETURNS pg_lsn
+LANGUAGE sql STABLE SET search_path = pg_catalog, pg_temp AS $$
+	SELECT least(wal_end, min(CASE WHEN split_part(lost, '.', 1) <> split_part(history, '.', 1) THEN '0/0'
+		ELSE coalesce(substring(timelines FROM '(?n)^' || split_part(lost, '.', 2) || E'\\t(\\S+)'), '0/0') END::pg_lsn))
+	FROM kafka.relay_lost_note, jsonb_extract_path_text(note, 'history') lost WHERE lost <> history
+$$;
+COMMENT ON FUNCTION kafka.relay_find_trusted(text, text, pg_lsn) IS 'internal: where a failover has left a history';
+
+-- The copies have the descriptions of the position "described", and the stream begins at "confirmed".  Nothing speaks
+-- against the topics, so a stored table is supplied until its copy is filled, as after a change of the option "store".
+-- Only a relay with "confirm": "kafka" notes each pipeline before that sends.  Otherwise the first new one is an heir.
+CREATE FUNCTION kafka.relay_adopt(notes jsonb, shapes jsonb, confirmed pg_lsn, described pg_lsn, history text,
+	timelines text)
+RETURNS void LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
+BEGIN
+	INSERT INTO kafka.relay_lost_note SELECT n -> 'note', NOT n ? 'until' FROM jsonb_array_elements(notes) n;
+	INSERT INTO kafka.relay_heir (name)
+	SELECT note ->> 'pipeline' FROM kafka.relay_lost_note WHERE is_current AND note ->> 'is' = 'pipeline';
+	IF NOT FOUND AND NOT notes @> '[{"note": {"confirm": "kafka"}}]' THEN
+		INSERT INTO kafka.relay_heir DEFAULT VALUES;
+		RAISE WARNING 'the lost relay has left no notes on its pipelines'
+			USING DETAIL = 'The first new pipeline sends all that the slot has, and hides only what its options say.',
+			HINT = 'Give that pipeline all masks and filters, also for the columns that were renamed.';
+	END IF;
+	UPDATE kafka.relay SET heartbeat = jsonb_build_object('proven', history), adoption = jsonb_build_object(
+		'confirmed', confirmed, 'described', described, 'trusted', kafka.relay_find_trusted(history, timelines, described));
+	UPDATE kafka.relay_table
+	SET adopted_shape = shapes -> source_oid::text, is_supplied = true, is_switching = is_stored, is_empty = false,
+		has_unseen_rows = true;
+	UPDATE kafka.relay_table
+	SET filled = true, doubt = 'the relay has replaced a lost one', doubt_kind = 'refill', had_wrong_rows = false,
+		trusted_membership = (description ->> 'membership')::oid
+	WHERE doubt IS NOT NULL AND obstacle IS NULL AND description ? 'membership';
+END $$;
+COMMENT ON FUNCTION kafka.relay_adopt(jsonb, jsonb, pg_lsn, pg_lsn, text, text) IS 'internal: begins an adoption';
+
+-- Starts the stream when all heirs have their positions, and ends the adoption when the stream has reached the copies'
+-- descriptions.  "reason" says what the stream waits for.
+CREATE FUNCTION kafka.relay_tend_adoption(applied pg_lsn, OUT reason text, OUT hint text)
+LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
+DECLARE
+	r kafka.relay := (SELECT relay FROM kafka.relay);
+BEGIN
+	SELECT coalesce('it waits for pipeline "' || h.name || '" of the lost relay', 'it waits for a pipeline')
+			|| ', and the source keeps all WAL meanwhile',
+		CASE WHEN p.name IS NOT NULL THEN 'The view kafka.pipelines says what that pipeline waits for.'
+			ELSE 'Create the pipeline with its former options.' || coalesce(' To go on without it, '
+				'SELECT kafka.forget_lost_pipeline(' || quote_literal(h.name) || ').', '') END
+	INTO reason, hint
+	FROM kafka.relay_heir h LEFT JOIN kafka.pipeline p USING (pipeline_id) WHERE sent_lsn IS NULL ORDER BY h.name;
+	IF FOUND THEN
+		RETURN;
+	ELSIF NOT r.adoption ? 'streams' THEN
+		UPDATE kafka.relay SET adoption = adoption || '{"streams": true}';
+		EXECUTE format('ALTER SUBSCRIPTION %I ENABLE', 'kafka_relay_' || r.name);
+	ELSIF applied >= (r.adoption ->> 'described')::pg_lsn THEN
+		UPDATE kafka.relay SET adoption = NULL;
+		DELETE FROM kafka.relay_lost_note;
+	END IF;
+END $$;
+COMMENT ON FUNCTION kafka.relay_tend_adoption(pg_lsn) IS 'internal: takes the next step of an adoption';
+
+-- Can the changes after this Relation message be read by today's description, without revealing a hidden column?
+CREATE FUNCTION kafka.relay_fits_backlog(relation jsonb) RETURNS boolean
+LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
+DECLARE
+	t kafka.relay_table := (SELECT r FROM kafka.relay_table r WHERE source_oid = (relation ->> 'oid')::oid);
+BEGIN
+	IF (kafka.relay_has_identity(t.description, relation) AND t.adopted_shape -> 'columns' = to_jsonb(ARRAY(
+		SELECT c - 'key' - 'nullable' FROM jsonb_array_elements(relation -> 'columns') c))) IS NOT TRUE
+	THEN
+		RETURN false;
+	ELSIF t.adopted_shape -> 'replaced' <> 'true' THEN
+		RETURN true;
+	END IF;
+	RETURN kafka.relay_list_hidden(t."table") = '{}' AND NOT EXISTS (
+		SELECT FROM kafka.relay_lost_note WHERE note ? 'hidden'
+			AND note -> 'oid' IN (SELECT note -> 'root' FROM kafka.relay_lost_note WHERE note -> 'oid' = relation -> 'oid'));
+END $$;
+COMMENT ON FUNCTION kafka.relay_fits_backlog(jsonb) IS 'internal: whether old changes fit today''s description';
+
+-- A change of the transaction that commits at "commit_lsn" is left out.  Warns the heirs that lack this transaction, and
+-- returns from where on a further heir would lack one.  A dropped table may have had a successor or a parent.
+CREATE FUNCTION kafka.relay_warn_of_backlog(relation jsonb, commit_lsn pg_lsn) RETURNS pg_lsn
+LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
+DECLARE
+	qualified text := format('%I.%I', relation ->> 'schema', relation ->> 'name');
+	copies regclass[] := ARRAY(SELECT "table" FROM kafka.relay_table WHERE source_oid = (relation ->> 'oid')::oid);
+BEGIN
+	IF copies = '{}' AND commit_lsn >= (SELECT min(sent_lsn) FROM kafka.relay_heir) THEN
+		RAISE WARNING 'the relay leaves out changes of table %, which the source has dropped since', qualified;
+		copies := ARRAY(
+			SELECT "table" FROM kafka.relay_table JOIN pg_class c ON c.oid = "table"
+			WHERE c.oid = to_regclass(qualified) OR ((relkind = 'p' OR relhassubclass)
+					AND kafka.relay_list_columns(description) <@ kafka.relay_list_columns(relation))
+				OR source_oid IN (
+					SELECT (note ->> 'root')::oid FROM kafka.relay_lost_note WHERE note -> 'oid' = relation -> 'oid'));
+	END IF;
+	PERFORM kafka.relay_warn(pipeline_id, copy, 'skipped',
+		'a new relay has left out changes from before a migration of ' || qualified, '{}')
+	FROM kafka.relay_heir JOIN kafka.pipeline USING (pipeline_id), unnest(copies) copy WHERE sent_lsn <= commit_lsn;
+	RETURN (SELECT coalesce(min(sent_lsn), 'FFFFFFFF/FFFFFFFF') FROM kafka.relay_heir WHERE sent_lsn > commit_lsn);
+END $$;
+COMMENT ON FUNCTION kafka.relay_warn_of_backlog(jsonb, pg_lsn) IS 'internal: warns of old changes that are left out';

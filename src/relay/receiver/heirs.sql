@@ -1,0 +1,216 @@
+-- heirs.sql
+--	  Lets a new pipeline continue the one of its name on a lost relay.  ../README has the steps in their order.
+
+-- Returns the lost pipeline's notes of one kind.  Those that aren't current have held for some of the slot's changes.
+CREATE FUNCTION kafka.relay_list_lost(pipeline name, kind text, OUT note jsonb, OUT id oid, OUT is_current boolean)
+RETURNS SETOF record LANGUAGE sql STABLE SET search_path = pg_catalog, pg_temp AS $$
+	SELECT note, (note ->> 'oid')::oid, is_current FROM kafka.relay_lost_note
+	WHERE note ->> 'pipeline' = pipeline AND note ->> 'is' = kind
+$$;
+COMMENT ON FUNCTION kafka.relay_list_lost(name, text) IS 'internal: the notes on a lost pipeline';
+
+-- Pairs each sent table with the notes on the tables that it continues: by its name, or by the rows that it sends.
+CREATE FUNCTION kafka.relay_pair_tables(p kafka.pipeline, OUT root regclass, OUT own jsonb, OUT lost jsonb,
+	OUT is_current boolean)
+RETURNS SETOF record LANGUAGE sql STABLE SET search_path = pg_catalog, pg_temp SET enable_nestloop = off SET jit = off AS $$
+	WITH pairs (root, id) AS (
+		SELECT DISTINCT root, (note ->> 'root')::oid
+		FROM kafka.relay_list_roots(p.pipeline_id) JOIN kafka.relay_table ON "table" = copy
+			JOIN kafka.relay_list_lost(p.name, 'copy') ON id = source_oid
+		UNION
+		SELECT to_regclass(note ->> 'name'), id FROM kafka.relay_list_lost(p.name, 'table'))
+	SELECT root, own, note, is_current
+	FROM pairs JOIN kafka.relay_list_lost(p.name, 'table') USING (id)
+		JOIN kafka.relay_note_tables(p) own ON own ->> 'name' = root::text
+$$;
+COMMENT ON FUNCTION kafka.relay_pair_tables(kafka.pipeline) IS 'internal: the lost tables that sent tables continue';
+
+-- A mask with a higher rank shows more.
+CREATE FUNCTION kafka.relay_rank_mask(mask jsonb) RETURNS numeric
+LANGUAGE sql IMMUTABLE PARALLEL SAFE SET search_path = pg_catalog, pg_temp AS $$
+	SELECT CASE WHEN mask ? 'omit' THEN -3 WHEN mask ? 'replace' THEN -2 WHEN mask ? 'hash' THEN -1
+		ELSE coalesce((mask -> 'truncate')::numeric, 'Infinity') END
+$$;
+COMMENT ON FUNCTION kafka.relay_rank_mask(jsonb) IS 'internal: how much a mask shows';
+
+-- Returns the masks that tables need in order to show no more than the lost pipeline did.
+CREATE FUNCTION kafka.relay_list_lost_masks(p kafka.pipeline, OUT root regclass, OUT masks jsonb) RETURNS SETOF record
+LANGUAGE sql STABLE SET search_path = pg_catalog, pg_temp SET jit = off AS $$
+	SELECT root, jsonb_object_agg(c.name, h.mask ORDER BY kafka.relay_rank_mask(h.mask) DESC)
+	FROM kafka.relay_pair_tables(p) JOIN kafka.relay_table t ON "table" = root,
+		jsonb_to_recordset(lost -> 'hidden') h (number integer, name text, mask jsonb),
+		jsonb_to_recordset(t.description -> 'columns') c (number integer, name text)
+	WHERE (c.name = h.name OR (c.number, own -> 'oid') = (h.number, lost -> 'oid')) AND kafka.relay_rank_mask(h.mask)
+		< kafka.relay_rank_mask((SELECT o -> 'mask' FROM jsonb_array_elements(own -> 'hidden') o WHERE o ->> 'name' = c.name))
+	GROUP BY root
+$$;
+COMMENT ON FUNCTION kafka.relay_list_lost_masks(kafka.pipeline) IS 'internal: the masks that only the lost pipeline had';
+
+-- A mask that set_table() refuses remains a difference, for which the pipeline waits.
+CREATE FUNCTION kafka.relay_inherit_masks(p kafka.pipeline) RETURNS void
+LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
+DECLARE
+	t record;
+BEGIN
+	FOR t IN
+		SELECT root, masks, coalesce(options -> 'mask', '{}') AS own FROM kafka.relay_list_lost_masks(p)
+			LEFT JOIN kafka.pipeline_table ON pipeline_id = p.pipeline_id AND "table" = root
+	LOOP
+		BEGIN
+			PERFORM kafka.set_table(p.name, t.root, jsonb_build_object('mask', t.own || t.masks));
+			PERFORM kafka.relay_keep_masks(p.pipeline_id, t.root, t.masks);
+		EXCEPTION WHEN OTHERS THEN
+			RAISE WARNING 'table % cannot get the masks of the lost pipeline', t.root USING DETAIL = SQLERRM;
+		END;
+	END LOOP;
+END $$;
+COMMENT ON FUNCTION kafka.relay_inherit_masks(kafka.pipeline) IS 'internal: hides what the lost pipeline has hidden';
+
+-- Returns in what a pipeline differs from the lost one, so that it might reveal rows or lose changes.
+CREATE FUNCTION kafka.relay_list_differences(p kafka.pipeline) RETURNS SETOF text
+LANGUAGE sql STABLE SET search_path = pg_catalog, pg_temp SET enable_nestloop = off SET jit = off AS $$
+	SELECT 'had other column_rules' FROM kafka.relay_list_lost(p.name, 'pipeline')
+	WHERE is_current AND note ->> 'column_rules' <> md5(concat(p.options ->> 'column_rules'))
+	UNION
+	SELECT format('had the masks %s for table %s', masks, root) FROM kafka.relay_list_lost_masks(p)
+	UNION
+	SELECT CASE WHEN option = 'topic' THEN format('sent table %s to topic %s', root, lost -> option)
+		ELSE format('had %s option "%s" for table %s', CASE WHEN own ? option THEN 'another' ELSE 'the' END,
+			CASE WHEN option = 'outbox' AND NOT own ? option THEN 'route' ELSE option END, root) END
+	FROM kafka.relay_pair_tables(p), unnest('{where, columns, outbox, topic}'::text[]) option
+	WHERE lost ? option AND own -> option IS DISTINCT FROM lost -> option
+		AND (is_current OR option = 'where') AND (option <> 'topic' OR own -> 'name' = lost -> 'name')
+	UNION
+	SELECT CASE WHEN root IS NULL THEN format('sent table %s', copy) ELSE format('did not send table %s', copy) END
+	FROM kafka.relay_list_roots(p.pipeline_id) JOIN kafka.relay_table ON "table" = copy
+		JOIN kafka.relay_list_lost(p.name, 'copy') ON id = source_oid AND is_current
+	WHERE CASE WHEN root IS NULL THEN note -> 'root' = note -> 'oid'
+			AND coalesce(to_regclass(note ->> 'name'), copy) = copy
+		ELSE root = copy AND NOT note ? 'root' AND note ->> 'name' = copy::text END
+	ORDER BY 1
+$$;
+COMMENT ON FUNCTION kafka.relay_list_differences(kafka.pipeline) IS 'internal: how a pipeline differs from the lost one';
+
+-- "reason" is null if the pipeline need not wait for the user.
+CREATE FUNCTION kafka.relay_check_heir(p kafka.pipeline, OUT reason text, OUT hint text)
+LANGUAGE sql STABLE SET search_path = pg_catalog, pg_temp AS $$
+	SELECT 'sends nothing yet, because the lost pipeline ' || nullif(array_to_string(found[:3], ', and '), '')
+			|| CASE WHEN cardinality(found) > 3 THEN format(' (%s more differences)', cardinality(found) - 3) ELSE '' END,
+		format('Give the pipeline the same tables and options, and it goes on. To go on with its present ones, '
+			'SELECT kafka.forget_lost_pipeline(%L).', p.name)
+	FROM (SELECT ARRAY(SELECT kafka.relay_list_differences(p)) OFFSET 0) d (found)
+	WHERE NOT (SELECT is_accepted FROM kafka.relay_heir WHERE pipeline_id = p.pipeline_id)
+$$;
+COMMENT ON FUNCTION kafka.relay_check_heir(kafka.pipeline) IS 'internal: why a pipeline waits for the user';
+
+-- Runs in the transaction of create_pipeline().  Returns whether the new pipeline continues a lost one.  With the same
+-- transactional ids each of the two fences the other.
+CREATE FUNCTION kafka.relay_begin_heir(id integer) RETURNS boolean LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
+DECLARE
+	p kafka.pipeline := (SELECT r FROM kafka.pipeline r WHERE pipeline_id = id);
+	lost jsonb := (SELECT note FROM kafka.relay_list_lost(p.name, 'pipeline') WHERE is_current);
+	catalog name;
+	wait record;
+BEGIN
+	UPDATE kafka.relay_heir SET pipeline_id = id, name = p.name, is_accepted = false
+	WHERE coalesce(name, p.name) = p.name AND sent_lsn IS NULL;
+	IF NOT FOUND THEN
+		RETURN false;
+	ELSIF NOT pg_has_role(p.owner, 'kafka_relay', 'USAGE') THEN
+		RAISE 'permission denied to continue pipeline "%" of the lost relay', p.name
+			USING ERRCODE = 'insufficient_privilege', HINT = 'Create it as a superuser, or as a member of kafka_relay.';
+	END IF;
+	PERFORM kafka.relay_inherit_masks(p);
+	UPDATE kafka.pipeline SET options = jsonb_build_object('continue_source', lost -> 'continue_source') || options
+	WHERE pipeline_id = id AND lost ? 'continue_source';
+	UPDATE kafka.pipeline_state
+	SET progress_topic = lost ->> 'progress_topic', prefix = lost ->> 'prefix', pool_size = (lost -> 'pool_size')::integer
+	WHERE pipeline_id = id AND lost IS NOT NULL;
+	FOREACH catalog IN ARRAY '{written_topic, field_name, former_field, kept_keys}'::name[] LOOP
+		EXECUTE format('DELETE FROM kafka.%1$I WHERE pipeline_id = $1 AND topic IN (SELECT r ->> ''topic'' FROM unnest($2) r); '
+			'INSERT INTO kafka.%1$I SELECT n.* FROM unnest($2) r, jsonb_populate_record(NULL::kafka.%1$I, r) n', catalog)
+		USING id, ARRAY(SELECT note -> 'row' || jsonb_build_object('pipeline_id', p.pipeline_id)
+			FROM kafka.relay_list_lost(p.name, 'row') WHERE is_current AND note ->> 'of' = catalog);
+	END LOOP;
+	wait := kafka.relay_check_heir(p);
+	IF wait.reason IS NOT NULL THEN
+		RAISE WARNING 'pipeline "%" %', p.name, wait.reason USING HINT = wait.hint;
+	END IF;
+	RETURN true;
+END $$;
+COMMENT ON FUNCTION kafka.relay_begin_heir(integer) IS 'internal: lets a new pipeline continue a lost one';
+
+-- Returns what a pipeline owes for each copy that it sends.  "note" is null unless the lost pipeline has sent the copy.
+CREATE FUNCTION kafka.relay_list_debts(p kafka.pipeline, OUT copy regclass, OUT root regclass, OUT note jsonb,
+	OUT is_outbox boolean, OUT is_leaf boolean, OUT owes_rows boolean, OUT has_migrated boolean)
+RETURNS SETOF record LANGUAGE sql STABLE SET search_path = pg_catalog, pg_temp AS $$
+	SELECT copy, root, note, o.options ->> 'route' = 'outbox' IS TRUE, is_leaf,
+		is_leaf AND coalesce(note ? 'unfinished', p.options ->> 'snapshot' = 'initial', false),
+		note ->> 'shape' <> kafka.relay_digest_shape(t.description)
+	FROM kafka.relay_list_roots(p.pipeline_id) JOIN kafka.relay_table t ON t."table" = copy
+		LEFT JOIN kafka.relay_list_lost(p.name, 'copy') ON id = t.source_oid AND is_current AND note ? 'root'
+		LEFT JOIN kafka.pipeline_table o ON o.pipeline_id = p.pipeline_id AND o."table" = root,
+		LATERAL (SELECT NOT t.description ? 'partitioning' AND t.description -> 'logged' = 'true') l (is_leaf)
+	WHERE root IS NOT NULL
+$$;
+COMMENT ON FUNCTION kafka.relay_list_debts(kafka.pipeline) IS 'internal: the work that a lost pipeline has left';
+
+-- Returns the warnings with which a pipeline begins, the gravest cause of each kind first.  gap: why changes of all
+-- tables may be missing, or null.  The last branch finds the partitions that are gone, and the tables that were replaced.
+CREATE FUNCTION kafka.relay_list_first_warnings(p kafka.pipeline, gap text, OUT root regclass, OUT kind text,
+	OUT why text, OUT members regclass[])
+RETURNS SETOF record LANGUAGE sql STABLE SET search_path = pg_catalog, pg_temp AS $$
+	WITH debts AS MATERIALIZED (SELECT * FROM kafka.relay_list_debts(p)), lost AS (
+		SELECT c.*, coalesce(r."table", to_regclass(t.note ->> 'name')) AS root
+		FROM kafka.relay_list_lost(p.name, 'copy') c
+			JOIN kafka.relay_list_lost(p.name, 'table') t ON t.is_current AND t.id = (c.note ->> 'root')::oid
+			LEFT JOIN kafka.relay_table r ON r.source_oid = t.id AND r."table" IN (SELECT root FROM debts)
+	), causes (rank, root, kind, why, member) AS (
+		SELECT 1, root, 'skipped', gap, NULL::regclass FROM debts WHERE gap IS NOT NULL
+		UNION ALL
+		SELECT 2, root, kind, 'it had this warning when its relay was lost', NULL
+		FROM debts, jsonb_array_elements_text(note -> 'warnings') kind
+		UNION ALL
+		SELECT 3, root, CASE WHEN is_outbox THEN 'skipped' ELSE 'rows_missing' END,
+			'its snapshot had not ended when its relay was lost', CASE WHEN NOT is_outbox THEN copy END
+		FROM debts WHERE owes_rows AND (is_outbox OR note IS NOT NULL)
+		UNION ALL
+		SELECT 4, root, 'skipped', 'its relay was lost amid a comparison', NULL FROM debts WHERE note ? 'doubted'
+		UNION ALL
+		SELECT 5, root, 'value_missing', 'its relay was lost before it had fetched some rows', NULL
+		FROM lost WHERE note ? 'wanted'
+		UNION ALL
+		SELECT 6, root, 'skipped', 'it was migrated while its relay was lost', NULL FROM debts WHERE has_migrated
+		UNION ALL
+		SELECT 6, root, 'skipped', 'it was migrated while its relay was lost', NULL FROM lost
+		WHERE is_current AND NOT EXISTS (SELECT FROM debts d WHERE d.root = lost.root AND d.note = lost.note))
+	SELECT root, kind, (array_agg(why ORDER BY rank))[1],
+		CASE WHEN bool_and(member IS NOT NULL) THEN array_agg(member) ELSE '{}' END
+	FROM causes WHERE root IN (SELECT root FROM debts) GROUP BY 1, 2 ORDER BY 1, 2
+$$;
+COMMENT ON FUNCTION kafka.relay_list_first_warnings(kafka.pipeline, text) IS 'internal: the warnings of an heir';
+
+-- The worker calls this when it has fenced the lost pipeline.  sent: the source's position in the progress record, or
+-- 0/0.  shift: lifts the pipeline's positions above those of the lost one.
+CREATE FUNCTION kafka.relay_finish_heir(id integer, sent pg_lsn, shift bigint) RETURNS void
+LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp SET enable_nestloop = off SET jit = off AS $$
+DECLARE
+	p kafka.pipeline := (SELECT r FROM kafka.pipeline r WHERE pipeline_id = id);
+	adoption jsonb := (SELECT adoption FROM kafka.relay);
+	gap text := CASE
+		WHEN sent = '0/0' THEN 'nothing tells how far the lost relay had sent it'
+		WHEN sent > (adoption ->> 'trusted')::pg_lsn THEN 'the source has lost transactions that the lost relay had sent'
+		WHEN sent < (adoption ->> 'confirmed')::pg_lsn
+			THEN 'the lost relay had taken transactions from its slot that Kafka may lack' END;
+BEGIN
+	-- Calls of set_table() have only restored the options.
+	DELETE FROM kafka.warning WHERE pipeline_id = id AND kind IN ('redefined', 'column_added', 'sent_otherwise');
+	PERFORM kafka.relay_warn(id, root, kind, why, members) FROM kafka.relay_list_first_warnings(p, gap);
+	PERFORM kafka.relay_set_snapshot(id, copy, owes_rows AND NOT is_outbox) FROM kafka.relay_list_debts(p) WHERE is_leaf;
+	INSERT INTO kafka.snapshot_end
+	SELECT id, root FROM kafka.relay_list_debts(p) WHERE p.options @> '{"snapshot_metadata": true}'
+	GROUP BY root HAVING NOT bool_or(owes_rows);
+	UPDATE kafka.relay_heir SET sent_lsn = least(sent, (adoption ->> 'trusted')::pg_lsn), lsn_shift = shift
+	WHERE pipeline_id = id;
+END $$;
+COMMENT ON FUNCTION kafka.relay_finish_heir(integer, pg_lsn, bigint) IS 'internal: gives a pipeline its position';

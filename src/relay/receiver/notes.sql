@@ -1,0 +1,119 @@
+-- notes.sql
+--	  Makes the notes from which a new relay continues this one's pipelines.  The README lists their fields.
+--
+-- Each role at the source can read the notes.  So they have no value of a row, and of a filter only a digest.
+
+-- Returns each copy with the table under whose name a pipeline sends its rows.  "root" is null if there is none.
+CREATE FUNCTION kafka.relay_list_roots(id integer, OUT copy regclass, OUT root regclass) RETURNS SETOF record
+LANGUAGE sql STABLE SET search_path = pg_catalog, pg_temp AS $$
+	WITH RECURSIVE sent AS MATERIALIZED (
+		SELECT "table"::oid, o.options @> '{"children": true}' AS has_children
+		FROM kafka.published() LEFT JOIN kafka.pipeline_table o USING (pipeline_id, "table") WHERE pipeline_id = id
+	), tree (relid, root, has_children) AS (
+		SELECT "table", "table", has_children FROM sent
+		UNION
+		SELECT inhrelid, root, has_children
+		FROM tree JOIN pg_inherits ON inhparent = relid JOIN pg_class c ON c.oid = inhrelid
+		WHERE (c.relispartition OR has_children) AND inhrelid NOT IN (SELECT "table" FROM sent))
+	SELECT "table", root::regclass FROM kafka.relay_table LEFT JOIN tree ON relid = "table"
+$$;
+COMMENT ON FUNCTION kafka.relay_list_roots(integer) IS 'internal: as which table a pipeline sends each copy';
+
+CREATE FUNCTION kafka.relay_note_tables(p kafka.pipeline) RETURNS SETOF jsonb
+LANGUAGE sql STABLE SET search_path = pg_catalog, pg_temp AS $$
+	WITH hidden AS (
+		SELECT "table", jsonb_object_agg("column", coalesce(mask, '"omit"')) AS masks FROM kafka.published_masks()
+		WHERE pipeline = p.name AND sent_as <> 'clear' AND decided_by NOT IN ('outbox', 'missing_type') GROUP BY 1)
+	SELECT jsonb_strip_nulls(jsonb_build_object('is', 'table', 'oid', t.source_oid::bigint, 'name', "table"::text,
+		'topic', s.topic, 'where', md5(coalesce(pg_get_expr(s.filter, "table"), o.options ->> 'where')),
+		'columns', nullif(jsonb_typeof(o.options -> 'columns') = 'array', false),
+		'outbox', CASE o.options ->> 'route' WHEN 'outbox' THEN md5(concat(o.options -> 'outbox')) END,
+		'hidden', (
+			SELECT jsonb_agg(jsonb_build_object('number', number, 'name', name, 'mask', masks -> name))
+			FROM jsonb_to_recordset(t.description -> 'columns') c (number integer, name text)
+			WHERE masks IS NOT NULL AND masks ? name)))
+	FROM kafka.published() s JOIN kafka.relay_table t USING ("table") LEFT JOIN hidden USING ("table")
+		LEFT JOIN kafka.pipeline_table o USING (pipeline_id, "table")
+	WHERE pipeline_id = p.pipeline_id
+$$;
+COMMENT ON FUNCTION kafka.relay_note_tables(kafka.pipeline) IS 'internal: the notes on what a pipeline hides';
+
+-- Returns a digest that changes with each migration after which a topic may differ from its table.
+CREATE FUNCTION kafka.relay_digest_shape(d jsonb) RETURNS text
+LANGUAGE sql STABLE SET search_path = pg_catalog, pg_temp AS $$
+	SELECT md5(concat(d -> 'schema', d -> 'name', d -> 'file', d -> 'columns', d -> 'primary_key', d -> 'identity_index',
+		d -> 'parents', d -> 'membership', ARRAY(
+			SELECT (SELECT description -> 'digest' FROM kafka.relay_type WHERE source_oid = id::bigint::oid)
+			FROM jsonb_path_query(d, '$.columns.type.oid') id)))
+$$;
+COMMENT ON FUNCTION kafka.relay_digest_shape(jsonb) IS 'internal: the digest by which a successor finds migrations';
+
+CREATE FUNCTION kafka.relay_note_copies(p kafka.pipeline) RETURNS SETOF jsonb
+LANGUAGE sql STABLE SET search_path = pg_catalog, pg_temp AS $$
+	SELECT jsonb_strip_nulls(jsonb_build_object('is', 'copy', 'oid', t.source_oid::bigint, 'name', copy::text,
+		'root', r.source_oid::bigint, 'shape', kafka.relay_digest_shape(t.description),
+		'unfinished', nullif(root IS NOT NULL AND NOT t.description ? 'partitioning' AND t.description -> 'logged' = 'true'
+			AND ((p.options ->> 'snapshot' = 'initial' AND (NOT t.filled OR s."table" IS NULL))
+				OR (s."table" IS NOT NULL AND s.finished_at IS NULL AND s.last_row IS DISTINCT FROM 0)
+				OR copy IN (SELECT "table" FROM kafka.copy_request WHERE pipeline_id = p.pipeline_id)), false),
+		'doubted', nullif((t.doubt IS NOT NULL AND t.doubt_kind > 'refill'
+				AND (t.filled OR t.lost OR t.difference = kafka.relay_difference('changes')))
+			OR copy IN (SELECT "table" FROM kafka.relay_comparison WHERE pipeline_id = p.pipeline_id), false),
+		'wanted', nullif(copy IN (SELECT "table" FROM kafka.relay_wanted WHERE pipeline_id = p.pipeline_id), false),
+		'warnings', w.kinds))
+	FROM kafka.relay_list_roots(p.pipeline_id) JOIN kafka.relay_table t ON t."table" = copy
+		LEFT JOIN kafka.relay_table r ON r."table" = root
+		LEFT JOIN kafka.snapshot s ON s.pipeline_id = p.pipeline_id AND s."table" = copy
+		LEFT JOIN (SELECT "table", jsonb_agg(DISTINCT kind) AS kinds FROM kafka.warning
+			WHERE pipeline_id = p.pipeline_id AND NOT dismissed AND kind <> 'kept_hidden' GROUP BY 1) w ON w."table" = copy
+$$;
+COMMENT ON FUNCTION kafka.relay_note_copies(kafka.pipeline) IS 'internal: the notes on what a pipeline still owes';
+
+-- These rows belong to topics, and so hold on each relay.  Only the OIDs below 10000 are the same there.
+CREATE FUNCTION kafka.relay_note_topics(id integer) RETURNS SETOF jsonb
+LANGUAGE sql STABLE SET search_path = pg_catalog, pg_temp AS $$
+	SELECT jsonb_build_object('is', 'row', 'of', name, 'row', stored - '{pipeline_id, table, lsn}'::text[]) FROM (
+		SELECT 'written_topic', to_jsonb(r) FROM kafka.written_topic r WHERE pipeline_id = $1
+		UNION ALL
+		SELECT 'field_name', to_jsonb(r) FROM kafka.field_name r WHERE pipeline_id = $1
+		UNION ALL
+		SELECT 'former_field', to_jsonb(r) FROM kafka.former_field r WHERE pipeline_id = $1 AND type < 10000
+		UNION ALL
+		SELECT 'kept_keys', to_jsonb(r) FROM kafka.kept_keys r WHERE pipeline_id = $1 AND causes <> 0) r (name, stored)
+$$;
+COMMENT ON FUNCTION kafka.relay_note_topics(integer) IS 'internal: the notes on the topics of a pipeline';
+
+-- A pipeline that waits for a connector's offset has sent nothing.
+CREATE FUNCTION kafka.relay_list_notes() RETURNS SETOF jsonb
+LANGUAGE sql STABLE SET search_path = pg_catalog, pg_temp SET enable_nestloop = off SET jit = off AS $$
+	SELECT jsonb_build_object('is', 'relay', 'history', heartbeat -> 'proven', 'confirm', confirm) FROM kafka.relay
+	UNION ALL
+	SELECT note || jsonb_build_object('pipeline', p.name)
+	FROM kafka.pipeline p JOIN kafka.pipeline_state s USING (pipeline_id), LATERAL (
+		SELECT jsonb_strip_nulls(jsonb_build_object('is', 'pipeline', 'progress_topic', s.progress_topic,
+			'prefix', s.prefix, 'pool_size', s.pool_size, 'column_rules', md5(p.options ->> 'column_rules'),
+			'continue_source', p.options -> 'continue_source'))
+		UNION ALL SELECT kafka.relay_note_tables(p)
+		UNION ALL SELECT kafka.relay_note_copies(p)
+		UNION ALL SELECT kafka.relay_note_topics(p.pipeline_id)) n (note)
+	WHERE s.started AND NOT p.dropping
+		AND p.pipeline_id NOT IN (SELECT pipeline_id FROM kafka.takeover WHERE start_lsn = '0/0')
+$$;
+COMMENT ON FUNCTION kafka.relay_list_notes() IS 'internal: what a successor must know of the pipelines';
+
+-- Returns a text that changes whenever the notes may change, at a fraction of their cost.
+CREATE FUNCTION kafka.relay_stamp_notes() RETURNS text LANGUAGE plpgsql STABLE SET search_path = pg_catalog, pg_temp AS $$
+BEGIN
+	RETURN md5(concat(
+		(SELECT (heartbeat -> 'proven', confirm) FROM kafka.relay),
+		ARRAY(SELECT (pipeline_id, started, prefix, pool_size) FROM kafka.pipeline_state ORDER BY 1),
+		ARRAY(SELECT DISTINCT (pipeline_id, "table") FROM kafka.relay_wanted ORDER BY 1),
+		(SELECT sum(hashtextextended(xmin::text, 0)) FROM (
+			SELECT xmin FROM kafka.pipeline UNION ALL SELECT xmin FROM kafka.pipeline_table
+			UNION ALL SELECT xmin FROM kafka.relay_table UNION ALL SELECT xmin FROM kafka.relay_type
+			UNION ALL SELECT xmin FROM kafka.snapshot UNION ALL SELECT xmin FROM kafka.copy_request
+			UNION ALL SELECT xmin FROM kafka.warning UNION ALL SELECT xmin FROM kafka.relay_comparison
+			UNION ALL SELECT xmin FROM kafka.written_topic UNION ALL SELECT xmin FROM kafka.kept_keys
+			UNION ALL SELECT xmin FROM kafka.field_name UNION ALL SELECT xmin FROM pg_publication_rel) r)));
+END $$;
+COMMENT ON FUNCTION kafka.relay_stamp_notes() IS 'internal: tells whether the notes are outdated';

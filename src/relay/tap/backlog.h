@@ -1,0 +1,15 @@
+/*
+ * backlog.h
+ *	  The changes that an adopted slot has from before the copies' descriptions.
+ */
+#ifndef TK_RELAY_TAP_BACKLOG_H
+#define TK_RELAY_TAP_BACKLOG_H
+
+#include "postgres.h"
+
+#include "relay/tap/streamed.h"
+
+/* Returns whether the change fits today's copy.  Otherwise the pipelines that lack it are warned. */
+extern bool tk_admit_from_backlog(TkStreamedTable *table, char kind, StringInfoData body);
+
+#endif							/* TK_RELAY_TAP_BACKLOG_H */

@@ -1,0 +1,28 @@
+/*
+ * handover.h
+ *	  What pipelines know of the replacement of a relay by a new one.
+ */
+#ifndef TK_SERVER_CATALOG_HANDOVER_H
+#define TK_SERVER_CATALOG_HANDOVER_H
+
+#include "postgres.h"
+
+/* The notes at the source, from which a new relay would continue the pipelines */
+typedef enum TkNotesState
+{
+	TK_NOTES_PENDING,
+	TK_NOTES_WRITTEN,
+	TK_NOTES_OF_SUCCESSOR		/* another relay has adopted the slot */
+} TkNotesState;
+
+/* Asks the supervisor for notes that are no older than this time of tk_now_us().  Doesn't wait. */
+extern TkNotesState (*tk_relay_notes_hook) (int64 since_us);
+
+/* Has the database a relay, with a catalog of version 1.6 or later?  Has that relay "confirm": "kafka"? */
+extern bool tk_is_replaceable(void);
+extern bool tk_confirms_kafka(void);
+
+/* Returns whether this new pipeline continues a lost one, which changes its definition.  Needs a privileged section. */
+extern bool tk_begin_heir(int32 pipeline_id);
+
+#endif							/* TK_SERVER_CATALOG_HANDOVER_H */

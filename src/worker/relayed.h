@@ -1,0 +1,19 @@
+/*
+ * relayed.h
+ *	  What a relay's pipeline does so that a new relay can continue it.  Other pipelines do nothing here.
+ */
+#ifndef TK_WORKER_RELAYED_H
+#define TK_WORKER_RELAYED_H
+
+#include "postgres.h"
+
+/* Before recovery: stops the pipeline if its relay has been replaced. */
+extern void tk_await_notes(void);
+
+/* After recovery: continues a lost pipeline, and has the source's notes brought up to date. */
+extern void tk_begin_relayed(void);
+
+/* When all WAL is read: opens a checkpoint if the relay waits for Kafka to get the source's position. */
+extern void tk_commit_idle_position(void);
+
+#endif							/* TK_WORKER_RELAYED_H */
