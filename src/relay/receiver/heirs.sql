@@ -37,10 +37,10 @@ COMMENT ON FUNCTION kafka.relay_rank_mask(jsonb) IS 'internal: how much a mask s
 CREATE FUNCTION kafka.relay_list_lost_masks(p kafka.pipeline, OUT root regclass, OUT masks jsonb) RETURNS SETOF record
 LANGUAGE sql STABLE SET search_path = pg_catalog, pg_temp SET jit = off AS $$
 	SELECT root, jsonb_object_agg(c.name, h.mask ORDER BY kafka.relay_rank_mask(h.mask) DESC)
-	FROM kafka.relay_pair_tables(p) JOIN kafka.relay_table t ON "table" = root,
-		jsonb_to_recordset(lost -> 'hidden') h (number integer, name text, mask jsonb),
+	FROM kafka.relay_pair_tables(p) pair JOIN kafka.relay_table t ON "table" = root,
+		jsonb_to_recordset(pair.lost -> 'hidden') h (number integer, name text, mask jsonb),
 		jsonb_to_recordset(t.description -> 'columns') c (number integer, name text)
-	WHERE (c.name = h.name OR (c.number, own -> 'oid') = (h.number, lost -> 'oid')) AND kafka.relay_rank_mask(h.mask)
+	WHERE (c.name = h.name OR (c.number, own -> 'oid') = (h.number, pair.lost -> 'oid')) AND kafka.relay_rank_mask(h.mask)
 		< kafka.relay_rank_mask((SELECT o -> 'mask' FROM jsonb_array_elements(own -> 'hidden') o WHERE o ->> 'name' = c.name))
 	GROUP BY root
 $$;
@@ -66,20 +66,30 @@ BEGIN
 END $$;
 COMMENT ON FUNCTION kafka.relay_inherit_masks(kafka.pipeline) IS 'internal: hides what the lost pipeline has hidden';
 
--- Returns in what a pipeline differs from the lost one, so that it might reveal rows or lose changes.
+CREATE FUNCTION kafka.relay_compare_options(lost jsonb, own jsonb) RETURNS SETOF text
+LANGUAGE sql STABLE SET search_path = pg_catalog, pg_temp AS $$
+	SELECT format('had %s option "%s"', CASE WHEN NOT lost ? name THEN 'no' WHEN own ? name THEN 'another' ELSE 'the' END,
+		name)
+	FROM jsonb_object_keys(lost || own) name WHERE lost -> name IS DISTINCT FROM own -> name
+$$;
+COMMENT ON FUNCTION kafka.relay_compare_options(jsonb, jsonb) IS 'internal: names the options that differ';
+
+-- Returns in what a pipeline differs from the lost one, so that it might reveal rows, lose changes or write other records.
 CREATE FUNCTION kafka.relay_list_differences(p kafka.pipeline) RETURNS SETOF text
 LANGUAGE sql STABLE SET search_path = pg_catalog, pg_temp SET enable_nestloop = off SET jit = off AS $$
-	SELECT 'had other column_rules' FROM kafka.relay_list_lost(p.name, 'pipeline')
-	WHERE is_current AND note ->> 'column_rules' <> md5(concat(p.options ->> 'column_rules'))
+	SELECT kafka.relay_compare_options(note -> 'options', kafka.relay_digest_options(p.options))
+	FROM kafka.relay_list_lost(p.name, 'pipeline') WHERE is_current
 	UNION
 	SELECT format('had the masks %s for table %s', masks, root) FROM kafka.relay_list_lost_masks(p)
 	UNION
-	SELECT CASE WHEN option = 'topic' THEN format('sent table %s to topic %s', root, lost -> option)
-		ELSE format('had %s option "%s" for table %s', CASE WHEN own ? option THEN 'another' ELSE 'the' END,
-			CASE WHEN option = 'outbox' AND NOT own ? option THEN 'route' ELSE option END, root) END
-	FROM kafka.relay_pair_tables(p), unnest('{where, columns, outbox, topic}'::text[]) option
-	WHERE lost ? option AND own -> option IS DISTINCT FROM lost -> option
-		AND (is_current OR option = 'where') AND (option <> 'topic' OR own -> 'name' = lost -> 'name')
+	SELECT format('%s for table %s', difference, root) FROM kafka.relay_pair_tables(p), LATERAL (
+		SELECT format('had %s option "%s"', CASE WHEN own ? option THEN 'another' ELSE 'the' END, option)
+		FROM unnest('{where, columns}'::text[]) option WHERE lost ? option AND own -> option IS DISTINCT FROM lost -> option
+		UNION ALL
+		SELECT kafka.relay_compare_options(lost -> 'options', own -> 'options') WHERE is_current
+		UNION ALL
+		SELECT format('had the topic %s', lost -> 'topic')
+		WHERE is_current AND own -> 'name' = lost -> 'name' AND own -> 'topic' <> lost -> 'topic') d (difference)
 	UNION
 	SELECT CASE WHEN root IS NULL THEN format('sent table %s', copy) ELSE format('did not send table %s', copy) END
 	FROM kafka.relay_list_roots(p.pipeline_id) JOIN kafka.relay_table ON "table" = copy
@@ -109,7 +119,6 @@ CREATE FUNCTION kafka.relay_begin_heir(id integer) RETURNS boolean LANGUAGE plpg
 DECLARE
 	p kafka.pipeline := (SELECT r FROM kafka.pipeline r WHERE pipeline_id = id);
 	lost jsonb := (SELECT note FROM kafka.relay_list_lost(p.name, 'pipeline') WHERE is_current);
-	catalog name;
 	wait record;
 BEGIN
 	UPDATE kafka.relay_heir SET pipeline_id = id, name = p.name, is_accepted = false
@@ -126,12 +135,6 @@ BEGIN
 	UPDATE kafka.pipeline_state
 	SET progress_topic = lost ->> 'progress_topic', prefix = lost ->> 'prefix', pool_size = (lost -> 'pool_size')::integer
 	WHERE pipeline_id = id AND lost IS NOT NULL;
-	FOREACH catalog IN ARRAY '{written_topic, field_name, former_field, kept_keys}'::name[] LOOP
-		EXECUTE format('DELETE FROM kafka.%1$I WHERE pipeline_id = $1 AND topic IN (SELECT r ->> ''topic'' FROM unnest($2) r); '
-			'INSERT INTO kafka.%1$I SELECT n.* FROM unnest($2) r, jsonb_populate_record(NULL::kafka.%1$I, r) n', catalog)
-		USING id, ARRAY(SELECT note -> 'row' || jsonb_build_object('pipeline_id', p.pipeline_id)
-			FROM kafka.relay_list_lost(p.name, 'row') WHERE is_current AND note ->> 'of' = catalog);
-	END LOOP;
 	wait := kafka.relay_check_heir(p);
 	IF wait.reason IS NOT NULL THEN
 		RAISE WARNING 'pipeline "%" %', p.name, wait.reason USING HINT = wait.hint;
@@ -139,6 +142,22 @@ BEGIN
 	RETURN true;
 END $$;
 COMMENT ON FUNCTION kafka.relay_begin_heir(integer) IS 'internal: lets a new pipeline continue a lost one';
+
+-- The worker calls this before its first recovery.  In create_pipeline() the topics would look like those of other tables.
+CREATE FUNCTION kafka.relay_inherit_topics(id integer) RETURNS void
+LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
+DECLARE
+	p kafka.pipeline := (SELECT r FROM kafka.pipeline r WHERE pipeline_id = id);
+	catalog name;
+BEGIN
+	FOREACH catalog IN ARRAY '{written_topic, field_name, former_field, kept_keys}'::name[] LOOP
+		EXECUTE format('DELETE FROM kafka.%1$I WHERE pipeline_id = $1 AND topic IN (SELECT r ->> ''topic'' FROM unnest($2) r); '
+			'INSERT INTO kafka.%1$I SELECT n.* FROM unnest($2) r, jsonb_populate_record(NULL::kafka.%1$I, r) n', catalog)
+		USING id, ARRAY(SELECT note -> 'row' || jsonb_build_object('pipeline_id', p.pipeline_id)
+			FROM kafka.relay_list_lost(p.name, 'row') WHERE is_current AND note ->> 'of' = catalog);
+	END LOOP;
+END $$;
+COMMENT ON FUNCTION kafka.relay_inherit_topics(integer) IS 'internal: gives a pipeline the lost one''s rows on topics';
 
 -- Returns what a pipeline owes for each copy that it sends.  "note" is null unless the lost pipeline has sent the copy.
 CREATE FUNCTION kafka.relay_list_debts(p kafka.pipeline, OUT copy regclass, OUT root regclass, OUT note jsonb,
@@ -196,15 +215,16 @@ CREATE FUNCTION kafka.relay_finish_heir(id integer, sent pg_lsn, shift bigint) R
 LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp SET enable_nestloop = off SET jit = off AS $$
 DECLARE
 	p kafka.pipeline := (SELECT r FROM kafka.pipeline r WHERE pipeline_id = id);
-	adoption jsonb := (SELECT adoption FROM kafka.relay);
+	adoption jsonb := (SELECT r.adoption FROM kafka.relay r);
 	gap text := CASE
 		WHEN sent = '0/0' THEN 'nothing tells how far the lost relay had sent it'
 		WHEN sent > (adoption ->> 'trusted')::pg_lsn THEN 'the source has lost transactions that the lost relay had sent'
 		WHEN sent < (adoption ->> 'confirmed')::pg_lsn
 			THEN 'the lost relay had taken transactions from its slot that Kafka may lack' END;
 BEGIN
-	-- Calls of set_table() have only restored the options.
-	DELETE FROM kafka.warning WHERE pipeline_id = id AND kind IN ('redefined', 'column_added', 'sent_otherwise');
+	-- Calls such as set_table() have only restored the lost pipeline's definition.
+	DELETE FROM kafka.warning WHERE pipeline_id = id AND kind IN ('redefined', 'replaced', 'sent_otherwise')
+		AND NOT (SELECT is_accepted FROM kafka.relay_heir WHERE pipeline_id = id);
 	PERFORM kafka.relay_warn(id, root, kind, why, members) FROM kafka.relay_list_first_warnings(p, gap);
 	PERFORM kafka.relay_set_snapshot(id, copy, owes_rows AND NOT is_outbox) FROM kafka.relay_list_debts(p) WHERE is_leaf;
 	INSERT INTO kafka.snapshot_end

@@ -19,6 +19,17 @@ LANGUAGE sql STABLE SET search_path = pg_catalog, pg_temp AS $$
 $$;
 COMMENT ON FUNCTION kafka.relay_list_roots(integer) IS 'internal: as which table a pipeline sends each copy';
 
+-- Returns a digest for each option of a pipeline or table that chooses rows or shapes records.
+CREATE FUNCTION kafka.relay_digest_options(options jsonb) RETURNS jsonb
+LANGUAGE sql IMMUTABLE PARALLEL SAFE SET search_path = pg_catalog, pg_temp AS $$
+	SELECT coalesce(jsonb_object_agg(key, md5(value)), '{}') FROM jsonb_each_text(options)
+	WHERE key = ANY ('{add_fields, add_headers, bare_key, bigints, binaries, column_defaults, column_rules, conventions,
+		decimals, default_key, deletes, envelope, format, hstores, intervals, json, key, key_format, key_schemas,
+		operations, outbox, partition_by, rename, route, scalars, schemas, source_name, subject_strategy, times,
+		tombstones, unknown_types}')
+$$;
+COMMENT ON FUNCTION kafka.relay_digest_options(jsonb) IS 'internal: the options that a successor must have too';
+
 CREATE FUNCTION kafka.relay_note_tables(p kafka.pipeline) RETURNS SETOF jsonb
 LANGUAGE sql STABLE SET search_path = pg_catalog, pg_temp AS $$
 	WITH hidden AS (
@@ -27,7 +38,7 @@ LANGUAGE sql STABLE SET search_path = pg_catalog, pg_temp AS $$
 	SELECT jsonb_strip_nulls(jsonb_build_object('is', 'table', 'oid', t.source_oid::bigint, 'name', "table"::text,
 		'topic', s.topic, 'where', md5(coalesce(pg_get_expr(s.filter, "table"), o.options ->> 'where')),
 		'columns', nullif(jsonb_typeof(o.options -> 'columns') = 'array', false),
-		'outbox', CASE o.options ->> 'route' WHEN 'outbox' THEN md5(concat(o.options -> 'outbox')) END,
+		'options', kafka.relay_digest_options(o.options),
 		'hidden', (
 			SELECT jsonb_agg(jsonb_build_object('number', number, 'name', name, 'mask', masks -> name))
 			FROM jsonb_to_recordset(t.description -> 'columns') c (number integer, name text)
@@ -91,7 +102,7 @@ LANGUAGE sql STABLE SET search_path = pg_catalog, pg_temp SET enable_nestloop = 
 	SELECT note || jsonb_build_object('pipeline', p.name)
 	FROM kafka.pipeline p JOIN kafka.pipeline_state s USING (pipeline_id), LATERAL (
 		SELECT jsonb_strip_nulls(jsonb_build_object('is', 'pipeline', 'progress_topic', s.progress_topic,
-			'prefix', s.prefix, 'pool_size', s.pool_size, 'column_rules', md5(p.options ->> 'column_rules'),
+			'prefix', s.prefix, 'pool_size', s.pool_size, 'options', kafka.relay_digest_options(p.options),
 			'continue_source', p.options -> 'continue_source'))
 		UNION ALL SELECT kafka.relay_note_tables(p)
 		UNION ALL SELECT kafka.relay_note_copies(p)

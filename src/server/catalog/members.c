@@ -173,7 +173,9 @@ tk_check_named_tables(const char *sql)
 		at += strlen("kafka.");
 		len = strspn(at, "abcdefghijklmnopqrstuvwxyz_");
 		strlcpy(name, at, Min(len + 1, sizeof(name)));
-		(void) tk_require_own_table(name);
+
+		/* If a table is the extension's, so is its schema, in which only superusers can create a function. */
+		(void) tk_require_own_table(at[len] == '(' ? "pipeline" : name);
 	}
 }
 

@@ -6,6 +6,7 @@ use warnings;
 
 use Exporter qw(import);
 use File::Basename qw(dirname);
+use File::Path ();
 use File::Spec ();
 use JSON::XS ();
 use PostgreSQL::Test::Utils qw(slurp_file);
@@ -15,7 +16,7 @@ use TransactionalKafka;
 
 our @EXPORT = qw(new_source new_hosted_source new_relay address_of create_relay catch_up relay_becomes has_copies
   list_leftovers list_changes fold_topic try_sql open_session run_hint stop_applying migrate_unreported prepare_source
-  run_script_hint stores_rows store_argument repeat_unstored count_scanned);
+  run_script_hint stores_rows store_argument repeat_unstored count_scanned lose_relay);
 
 my $json = JSON::XS->new->canonical->allow_nonref;
 
@@ -166,6 +167,18 @@ sub stop_applying
 	query($relay, "ALTER SUBSCRIPTION $slot DISABLE");
 	wait_until { query($source, "SELECT active FROM pg_replication_slots WHERE slot_name = '$slot'") ne 't' }
 	'the slot to be free';
+	return;
+}
+
+# Kills the relay, and deletes its data directory unless the test wants the relay to come back.
+sub lose_relay
+{
+	my ($relay, $source, %o) = @_;
+
+	crash($relay);
+	File::Path::remove_tree($relay->data_dir) unless $o{comes_back};
+	wait_until { !query($source, q(SELECT count(*) FROM pg_stat_activity WHERE application_name ~ 'kafka.relay')) }
+	"the end of the relay's sessions";
 	return;
 }
 
