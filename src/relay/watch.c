@@ -81,6 +81,7 @@ static char awaited[256] = "";
 static char failed_update[256] = "";
 static TkRelayTrouble lost_right;
 static TkRelayTrouble held_slot;
+static bool lacks_replication = false;	/* that is the lost right */
 
 /* The source's positions at the last two heartbeats that were due, the older one first */
 static XLogRecPtr earlier_positions[2];
@@ -93,6 +94,8 @@ tk_begin_watch(const TkRelay *relay)
 	heartbeat_context = AllocSetContextCreate(CurrentMemoryContext, "relay heartbeat", ALLOCSET_DEFAULT_SIZES);
 	heartbeat_due_us = 0;
 	awaited[0] = failed_update[0] = lost_right.reason[0] = held_slot.reason[0] = '\0';
+	lacks_replication = false;
+	awaited[0] = failed_update[0] = lost_right.reason[0] = '\0';
 	earlier_positions[0] = earlier_positions[1] = InvalidXLogRecPtr;
 	tk_control = tk_connect_source(relay->conninfo, false, tk_serve_others);
 }
@@ -124,6 +127,8 @@ tk_check_rights(void)
 	if (tk_has_source_function(tk_control, watched, "find_lost_right"))
 		lost = tk_ask_source(tk_control, watched, "SELECT * FROM kafka_relay_NAME.find_lost_right() "
 							 "WHERE reason IS NOT NULL", TK_NO_ARGS);
+	lacks_replication = lost.nrows > 0 && tk_has_source_function(tk_control, watched, "may_replicate") &&
+		tk_ask_source(tk_control, watched, "SELECT WHERE NOT kafka_relay_NAME.may_replicate()", TK_NO_ARGS).nrows > 0;
 	tk_copy_text(lost_right.reason, sizeof(lost_right.reason), lost.nrows > 0 ? tk_text_at(lost, 0, 0) : "");
 	tk_copy_text(lost_right.hint, sizeof(lost_right.hint), lost.nrows > 0 ? tk_text_at(lost, 0, 1) : "");
 }
@@ -238,7 +243,7 @@ show_break(TkTextRows answer, const TkRelayState *state)
 									 tk_text_at(answer, 0, AWAITED_STANDBY)),
 							"Start that standby. If it is gone for good, remove its slot from "
 							"synchronized_standby_slots at the source, and reload.");
-	else if (state->error.sqlerrcode != 0 && strstr(lost_right.reason, " may not replicate ") != NULL)
+	else if (state->error.sqlerrcode != 0 && lacks_replication)
 		tk_show_relay_state(watched, "retrying", lost_right.reason, lost_right.hint);
 	else if (state->error.sqlerrcode != 0)
 		tk_show_apply_error(watched, &state->error, tk_text_at(answer, 0, SLOT_USER), awaits_source);

@@ -97,12 +97,16 @@ RETURNS SETOF record LANGUAGE sql STABLE AS $$
 	LIMIT 1
 $$;
 
+CREATE OR REPLACE FUNCTION kafka_relay_NAME.may_replicate() RETURNS boolean LANGUAGE sql STABLE AS $$
+	SELECT EXISTS (SELECT FROM pg_roles WHERE rolname = session_user AND (rolreplication OR rolsuper)
+		OR rolname = 'rds_replication' AND pg_has_role(oid, 'MEMBER'))
+$$;
+
 -- The stream goes on without these rights.  But the next migration, comparison or connection needs them.
 CREATE OR REPLACE FUNCTION kafka_relay_NAME.find_lost_right(OUT reason text, OUT hint text) LANGUAGE sql STABLE AS $$
 	SELECT format('role %I may not replicate at the source', current_user), format(
 		'At the source, run ALTER ROLE %1$I REPLICATION, or at Amazon GRANT rds_replication TO %1$I.', current_user)
-	WHERE NOT EXISTS (SELECT FROM pg_roles WHERE rolname = session_user AND (rolreplication OR rolsuper)
-		OR rolname = 'rds_replication' AND pg_has_role(oid, 'MEMBER'))
+	WHERE NOT kafka_relay_NAME.may_replicate()
 	UNION ALL
 	SELECT * FROM kafka_relay_NAME.find_missing_right(ARRAY(SELECT kafka_relay_NAME.list_published()))
 	LIMIT 1
