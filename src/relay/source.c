@@ -226,7 +226,7 @@ tk_require_same_settings(TkSource *source, const TkRelay *relay)
 		ereport(ERROR,
 				(errcode(ERRCODE_INVALID_PARAMETER_VALUE),
 				 errmsg("the lost relay \"%s\" had other patterns or options", relay->name),
-				 errhint("Repeat the call with %s, and with %s among the options. kafka.alter_relay() can change them "
+				 errhint("Repeat the call with %s, and with %s among the options. You can change them "
 						 "afterwards.", tk_text_at(other, 0, 0), tk_text_at(other, 0, 1))));
 }
 

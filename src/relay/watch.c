@@ -95,7 +95,6 @@ tk_begin_watch(const TkRelay *relay)
 	heartbeat_due_us = 0;
 	awaited[0] = failed_update[0] = lost_right.reason[0] = held_slot.reason[0] = '\0';
 	lacks_replication = false;
-	awaited[0] = failed_update[0] = lost_right.reason[0] = '\0';
 	earlier_positions[0] = earlier_positions[1] = InvalidXLogRecPtr;
 	tk_control = tk_connect_source(relay->conninfo, false, tk_serve_others);
 }

@@ -16,7 +16,9 @@ local $ENV{BROKER} = $broker->address;
 my $source = new_source('source');
 my $script = PostgreSQL::Test::Utils::tempdir() . '/load.sql';
 my $losses = 0;
-my $relay;
+my $create = q(CALL kafka.create_pipeline('rl', 'kafka',
+	options => '{"include": "public.*", "topic_partitions": 1, "tables": {"outbox": {"route": "outbox"}}}'));
+my ($relay, $creation);
 
 append_to_file($script, <<'SQL');
 \set a random(1, 100)
@@ -40,7 +42,7 @@ INSERT INTO stored_large SELECT g, 0 FROM generate_series(1, 5000) g;
 INSERT INTO passed_large TABLE stored_large;
 SQL
 
-# The pipeline starts after the commit, so that the call returns whatever the worker waits for.
+# The call runs in the background, because it doesn't return while the worker waits at a fail-point or for Kafka.
 sub start_relay
 {
 	my ($failpoint) = @_;
@@ -48,8 +50,8 @@ sub start_relay
 	$relay = new_relay("relay$losses");
 	create_relay($relay, 'rl', $source, q(options => '{"confirm": "kafka", "adopt": true, "store": "public.stored.*"}'));
 	set_failpoint($relay, "$failpoint:wait") if $failpoint;
-	query($relay, q(BEGIN; CALL kafka.create_pipeline('rl', 'kafka', options => '{"include": "public.*",
-		"topic_partitions": 1, "tables": {"outbox": {"route": "outbox"}}}'); COMMIT));
+	$creation = IPC::Run::start([ qw(psql -X -c), $create, $relay->connstr('postgres') ], '>&', \my $messages);
+	wait_until { query($relay, 'SELECT count(*) FROM kafka.pipeline_state WHERE slot_created') } 'the pipeline';
 	return;
 }
 
@@ -58,6 +60,7 @@ sub replace_relay
 	my ($failpoint) = @_;
 
 	lose_relay($relay, $source);
+	$creation->finish;
 	$losses++;
 	return start_relay($failpoint);
 }
