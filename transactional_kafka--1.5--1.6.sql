@@ -408,6 +408,32 @@ END $$;
 COMMENT ON FUNCTION kafka.relay_add_inherited(jsonb) IS 'internal: a description with all columns of its parents';
 REVOKE ALL ON FUNCTION kafka.relay_add_inherited(jsonb) FROM PUBLIC;
 
+CREATE FUNCTION kafka.relay_adopt(notes jsonb, shapes jsonb, confirmed pg_lsn, described pg_lsn, history text,
+	timelines text)
+RETURNS void LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
+BEGIN
+	INSERT INTO kafka.relay_lost_note SELECT n -> 'note', NOT n ? 'until' FROM jsonb_array_elements(notes) n;
+	INSERT INTO kafka.relay_heir (name)
+	SELECT note ->> 'pipeline' FROM kafka.relay_lost_note WHERE is_current AND note ->> 'is' = 'pipeline';
+	IF NOT FOUND AND NOT notes @> '[{"note": {"confirm": "kafka"}}]' THEN
+		INSERT INTO kafka.relay_heir DEFAULT VALUES;
+		RAISE WARNING 'the lost relay has left no notes on its pipelines'
+			USING DETAIL = 'The first new pipeline sends all that the slot has, and hides only what its options say.',
+			HINT = 'Give that pipeline all masks and filters, also for the columns that were renamed.';
+	END IF;
+	UPDATE kafka.relay SET heartbeat = jsonb_build_object('proven', history), adoption = jsonb_build_object(
+		'confirmed', confirmed, 'described', described, 'trusted', kafka.relay_find_trusted(history, timelines, described));
+	UPDATE kafka.relay_table
+	SET adopted_shape = shapes -> source_oid::text, is_supplied = true, is_switching = is_stored, is_empty = false,
+		has_unseen_rows = true;
+	UPDATE kafka.relay_table
+	SET filled = true, doubt = 'the relay has replaced a lost one', doubt_kind = 'refill', had_wrong_rows = false,
+		trusted_membership = (description ->> 'membership')::oid
+	WHERE doubt IS NOT NULL AND obstacle IS NULL AND description ? 'membership';
+END $$;
+COMMENT ON FUNCTION kafka.relay_adopt(jsonb, jsonb, pg_lsn, pg_lsn, text, text) IS 'internal: begins an adoption';
+REVOKE ALL ON FUNCTION kafka.relay_adopt(jsonb, jsonb, pg_lsn, pg_lsn, text, text) FROM PUBLIC;
+
 CREATE OR REPLACE FUNCTION kafka.relay_alter_table(relid regclass, earlier jsonb, received jsonb) RETURNS void
 LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp SET kafka_relay.alters_copy = on AS $$
 DECLARE
@@ -504,6 +530,35 @@ COMMENT ON FUNCTION kafka.relay_are_both_empty(regclass, jsonb) IS
 'internal: whether a table has changed its publication while it and its copy were empty';
 REVOKE ALL ON FUNCTION kafka.relay_are_both_empty(regclass, jsonb) FROM PUBLIC;
 
+CREATE FUNCTION kafka.relay_begin_heir(id integer) RETURNS boolean LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
+DECLARE
+	p kafka.pipeline := (SELECT r FROM kafka.pipeline r WHERE pipeline_id = id);
+	lost jsonb := (SELECT note FROM kafka.relay_list_lost(p.name, 'pipeline') WHERE is_current);
+	wait record;
+BEGIN
+	UPDATE kafka.relay_heir SET pipeline_id = id, name = p.name, is_accepted = false
+	WHERE coalesce(name, p.name) = p.name AND sent_lsn IS NULL;
+	IF NOT FOUND THEN
+		RETURN false;
+	ELSIF NOT pg_has_role(p.owner, 'kafka_relay', 'USAGE') THEN
+		RAISE 'permission denied to continue pipeline "%" of the lost relay', p.name
+			USING ERRCODE = 'insufficient_privilege', HINT = 'Create it as a superuser, or as a member of kafka_relay.';
+	END IF;
+	PERFORM kafka.relay_inherit_masks(p);
+	UPDATE kafka.pipeline SET options = jsonb_build_object('continue_source', lost -> 'continue_source') || options
+	WHERE pipeline_id = id AND lost ? 'continue_source';
+	UPDATE kafka.pipeline_state
+	SET progress_topic = lost ->> 'progress_topic', prefix = lost ->> 'prefix', pool_size = (lost -> 'pool_size')::integer
+	WHERE pipeline_id = id AND lost IS NOT NULL;
+	wait := kafka.relay_check_heir(p);
+	IF wait.reason IS NOT NULL THEN
+		RAISE WARNING 'pipeline "%" %', p.name, wait.reason USING HINT = wait.hint;
+	END IF;
+	RETURN true;
+END $$;
+COMMENT ON FUNCTION kafka.relay_begin_heir(integer) IS 'internal: lets a new pipeline continue a lost one';
+REVOKE ALL ON FUNCTION kafka.relay_begin_heir(integer) FROM PUBLIC;
+
 CREATE OR REPLACE FUNCTION kafka.relay_begin_ranges(copy regclass, plan jsonb) RETURNS void
 LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp SET plan_cache_mode = force_generic_plan AS $$
 DECLARE
@@ -530,6 +585,18 @@ BEGIN
 		pg_current_xact_id(), pg_relation_filenode(copy));
 END $$;
 COMMENT ON FUNCTION kafka.relay_begin_ranges(regclass, jsonb) IS 'internal: begins a copy or comparison by ranges';
+
+CREATE FUNCTION kafka.relay_check_heir(p kafka.pipeline, OUT reason text, OUT hint text)
+LANGUAGE sql STABLE SET search_path = pg_catalog, pg_temp AS $$
+	SELECT 'sends nothing yet, because the lost pipeline ' || nullif(array_to_string(found[:3], ', and '), '')
+			|| CASE WHEN cardinality(found) > 3 THEN format(' (%s more differences)', cardinality(found) - 3) ELSE '' END,
+		format('Give the pipeline the same tables and options, and it goes on. To go on with its present ones, '
+			'SELECT kafka.forget_lost_pipeline(%L).', p.name)
+	FROM (SELECT ARRAY(SELECT kafka.relay_list_differences(p)) OFFSET 0) d (found)
+	WHERE NOT (SELECT is_accepted FROM kafka.relay_heir WHERE pipeline_id = p.pipeline_id)
+$$;
+COMMENT ON FUNCTION kafka.relay_check_heir(kafka.pipeline) IS 'internal: why a pipeline waits for the user';
+REVOKE ALL ON FUNCTION kafka.relay_check_heir(kafka.pipeline) FROM PUBLIC;
 
 CREATE FUNCTION kafka.relay_choose_doubt(earlier jsonb, received jsonb, is_late boolean, is_new boolean,
 	is_filled boolean, is_doubted boolean, has_obstacle boolean, are_both_empty boolean,
@@ -743,6 +810,15 @@ END $$;
 COMMENT ON FUNCTION kafka.relay_choose_supply(jsonb, jsonb, bigint) IS 'internal: the next read for a pipeline';
 REVOKE ALL ON FUNCTION kafka.relay_choose_supply(jsonb, jsonb, bigint) FROM PUBLIC;
 
+CREATE FUNCTION kafka.relay_compare_options(lost jsonb, own jsonb) RETURNS SETOF text
+LANGUAGE sql STABLE SET search_path = pg_catalog, pg_temp AS $$
+	SELECT format('had %s option "%s"', CASE WHEN NOT lost ? name THEN 'no' WHEN own ? name THEN 'another' ELSE 'the' END,
+		name)
+	FROM jsonb_object_keys(lost || own) name WHERE lost -> name IS DISTINCT FROM own -> name
+$$;
+COMMENT ON FUNCTION kafka.relay_compare_options(jsonb, jsonb) IS 'internal: names the options that differ';
+REVOKE ALL ON FUNCTION kafka.relay_compare_options(jsonb, jsonb) FROM PUBLIC;
+
 CREATE OR REPLACE FUNCTION kafka.relay_compare_rows(copy regclass, request jsonb, keys text[], hashes bigint[],
 	OUT verdict jsonb, OUT differing text[], OUT suspects text[])
 LANGUAGE plpgsql STABLE SET search_path = pg_catalog, pg_temp SET jit = off SET work_mem = '16MB'
@@ -939,6 +1015,27 @@ END $$;
 COMMENT ON FUNCTION kafka.relay_difference(text) IS 'internal: the number of a difference';
 REVOKE ALL ON FUNCTION kafka.relay_difference(text) FROM PUBLIC;
 
+CREATE FUNCTION kafka.relay_digest_options(options jsonb) RETURNS jsonb
+LANGUAGE sql IMMUTABLE PARALLEL SAFE SET search_path = pg_catalog, pg_temp AS $$
+	SELECT coalesce(jsonb_object_agg(key, md5(value)), '{}') FROM jsonb_each_text(options)
+	WHERE key = ANY ('{add_fields, add_headers, bare_key, bigints, binaries, column_defaults, column_rules, conventions,
+		decimals, default_key, deletes, envelope, format, hstores, intervals, json, key, key_format, key_schemas,
+		operations, outbox, partition_by, rename, route, scalars, schemas, source_name, subject_strategy, times,
+		tombstones, unknown_types}')
+$$;
+COMMENT ON FUNCTION kafka.relay_digest_options(jsonb) IS 'internal: the options that a successor must have too';
+REVOKE ALL ON FUNCTION kafka.relay_digest_options(jsonb) FROM PUBLIC;
+
+CREATE FUNCTION kafka.relay_digest_shape(d jsonb) RETURNS text
+LANGUAGE sql STABLE SET search_path = pg_catalog, pg_temp AS $$
+	SELECT md5(concat(d -> 'schema', d -> 'name', d -> 'file', d -> 'columns', d -> 'primary_key', d -> 'identity_index',
+		d -> 'parents', d -> 'membership', ARRAY(
+			SELECT (SELECT description -> 'digest' FROM kafka.relay_type WHERE source_oid = id::bigint::oid)
+			FROM jsonb_path_query(d, '$.columns.type.oid') id)))
+$$;
+COMMENT ON FUNCTION kafka.relay_digest_shape(jsonb) IS 'internal: the digest by which a successor finds migrations';
+REVOKE ALL ON FUNCTION kafka.relay_digest_shape(jsonb) FROM PUBLIC;
+
 CREATE FUNCTION kafka.relay_discard_rows(copy regclass) RETURNS void
 LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp SET lock_timeout = 200 SET deadlock_timeout = 20 AS $$
 BEGIN
@@ -1041,6 +1138,15 @@ $$;
 COMMENT ON FUNCTION kafka.relay_find_collation(text) IS 'internal: the collation of a range of strings';
 REVOKE ALL ON FUNCTION kafka.relay_find_collation(text) FROM PUBLIC;
 
+CREATE FUNCTION kafka.relay_find_trusted(history text, timelines text, wal_end pg_lsn) RETURNS pg_lsn
+LANGUAGE sql STABLE SET search_path = pg_catalog, pg_temp AS $$
+	SELECT least(wal_end, min(CASE WHEN split_part(lost, '.', 1) <> split_part(history, '.', 1) THEN '0/0'
+		ELSE coalesce(substring(timelines FROM '(?n)^' || split_part(lost, '.', 2) || E'\\t(\\S+)'), '0/0') END::pg_lsn))
+	FROM kafka.relay_lost_note, jsonb_extract_path_text(note, 'history') lost WHERE lost <> history
+$$;
+COMMENT ON FUNCTION kafka.relay_find_trusted(text, text, pg_lsn) IS 'internal: where a failover has left a history';
+REVOKE ALL ON FUNCTION kafka.relay_find_trusted(text, text, pg_lsn) FROM PUBLIC;
+
 CREATE FUNCTION kafka.relay_find_twin(copy regclass) RETURNS regtype
 LANGUAGE plpgsql STABLE STRICT SET search_path = pg_catalog, pg_temp AS $$
 DECLARE
@@ -1075,6 +1181,31 @@ BEGIN RETURN (
 ); END $$;
 COMMENT ON FUNCTION kafka.relay_find_type(jsonb) IS 'internal: the relay''s type for one of the source';
 
+CREATE FUNCTION kafka.relay_finish_heir(id integer, sent pg_lsn, shift bigint) RETURNS void
+LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp SET enable_nestloop = off SET jit = off AS $$
+DECLARE
+	p kafka.pipeline := (SELECT r FROM kafka.pipeline r WHERE pipeline_id = id);
+	adoption jsonb := (SELECT r.adoption FROM kafka.relay r);
+	gap text := CASE
+		WHEN sent = '0/0' THEN 'nothing tells how far the lost relay had sent it'
+		WHEN sent > (adoption ->> 'trusted')::pg_lsn THEN 'the source has lost transactions that the lost relay had sent'
+		WHEN sent < (adoption ->> 'confirmed')::pg_lsn
+			THEN 'the lost relay had taken transactions from its slot that Kafka may lack' END;
+BEGIN
+	-- Calls such as set_table() have only restored the lost pipeline's definition.
+	DELETE FROM kafka.warning WHERE pipeline_id = id AND kind IN ('redefined', 'replaced', 'sent_otherwise')
+		AND NOT (SELECT is_accepted FROM kafka.relay_heir WHERE pipeline_id = id);
+	PERFORM kafka.relay_warn(id, root, kind, why, members) FROM kafka.relay_list_first_warnings(p, gap);
+	PERFORM kafka.relay_set_snapshot(id, copy, owes_rows AND NOT is_outbox) FROM kafka.relay_list_debts(p) WHERE is_leaf;
+	INSERT INTO kafka.snapshot_end
+	SELECT id, root FROM kafka.relay_list_debts(p) WHERE p.options @> '{"snapshot_metadata": true}'
+	GROUP BY root HAVING NOT bool_or(owes_rows);
+	UPDATE kafka.relay_heir SET sent_lsn = least(sent, (adoption ->> 'trusted')::pg_lsn), lsn_shift = shift
+	WHERE pipeline_id = id;
+END $$;
+COMMENT ON FUNCTION kafka.relay_finish_heir(integer, pg_lsn, bigint) IS 'internal: gives a pipeline its position';
+REVOKE ALL ON FUNCTION kafka.relay_finish_heir(integer, pg_lsn, bigint) FROM PUBLIC;
+
 CREATE FUNCTION kafka.relay_fit_partitioning(received jsonb) RETURNS jsonb
 LANGUAGE plpgsql STABLE SET search_path = pg_catalog, pg_temp AS $$
 DECLARE
@@ -1097,6 +1228,25 @@ BEGIN
 END $$;
 COMMENT ON FUNCTION kafka.relay_fit_partitioning(jsonb) IS 'internal: the partition key that a copy can have';
 REVOKE ALL ON FUNCTION kafka.relay_fit_partitioning(jsonb) FROM PUBLIC;
+
+CREATE FUNCTION kafka.relay_fits_backlog(relation jsonb) RETURNS boolean
+LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
+DECLARE
+	t kafka.relay_table := (SELECT r FROM kafka.relay_table r WHERE source_oid = (relation ->> 'oid')::oid);
+BEGIN
+	IF (kafka.relay_has_identity(t.description, relation) AND t.adopted_shape -> 'columns' = to_jsonb(ARRAY(
+		SELECT c - 'key' - 'nullable' FROM jsonb_array_elements(relation -> 'columns') c))) IS NOT TRUE
+	THEN
+		RETURN false;
+	ELSIF t.adopted_shape -> 'replaced' <> 'true' THEN
+		RETURN true;
+	END IF;
+	RETURN kafka.relay_list_hidden(t."table") = '{}' AND NOT EXISTS (
+		SELECT FROM kafka.relay_lost_note WHERE note ? 'hidden'
+			AND note -> 'oid' IN (SELECT note -> 'root' FROM kafka.relay_lost_note WHERE note -> 'oid' = relation -> 'oid'));
+END $$;
+COMMENT ON FUNCTION kafka.relay_fits_backlog(jsonb) IS 'internal: whether old changes fit today''s description';
+REVOKE ALL ON FUNCTION kafka.relay_fits_backlog(jsonb) FROM PUBLIC;
 
 CREATE OR REPLACE FUNCTION kafka.relay_fits_read(copy regclass, digests jsonb) RETURNS boolean
 LANGUAGE plpgsql STABLE SET search_path = pg_catalog, pg_temp SET plan_cache_mode = force_generic_plan AS $$
@@ -1700,6 +1850,42 @@ $$;
 COMMENT ON FUNCTION kafka.relay_infer_columns(jsonb, jsonb, jsonb, jsonb, text[]) IS
 'internal: the columns of a Relation message, as in a description';
 
+CREATE FUNCTION kafka.relay_inherit_masks(p kafka.pipeline) RETURNS void
+LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
+DECLARE
+	t record;
+BEGIN
+	FOR t IN
+		SELECT root, masks, coalesce(options -> 'mask', '{}') AS own FROM kafka.relay_list_lost_masks(p)
+			LEFT JOIN kafka.pipeline_table ON pipeline_id = p.pipeline_id AND "table" = root
+	LOOP
+		BEGIN
+			PERFORM kafka.set_table(p.name, t.root, jsonb_build_object('mask', t.own || t.masks));
+			PERFORM kafka.relay_keep_masks(p.pipeline_id, t.root, t.masks);
+		EXCEPTION WHEN OTHERS THEN
+			RAISE WARNING 'table % cannot get the masks of the lost pipeline', t.root USING DETAIL = SQLERRM;
+		END;
+	END LOOP;
+END $$;
+COMMENT ON FUNCTION kafka.relay_inherit_masks(kafka.pipeline) IS 'internal: hides what the lost pipeline has hidden';
+REVOKE ALL ON FUNCTION kafka.relay_inherit_masks(kafka.pipeline) FROM PUBLIC;
+
+CREATE FUNCTION kafka.relay_inherit_topics(id integer) RETURNS void
+LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
+DECLARE
+	p kafka.pipeline := (SELECT r FROM kafka.pipeline r WHERE pipeline_id = id);
+	catalog name;
+BEGIN
+	FOREACH catalog IN ARRAY '{written_topic, field_name, former_field, kept_keys}'::name[] LOOP
+		EXECUTE format('DELETE FROM kafka.%1$I WHERE pipeline_id = $1 AND topic IN (SELECT r ->> ''topic'' FROM unnest($2) r); '
+			'INSERT INTO kafka.%1$I SELECT n.* FROM unnest($2) r, jsonb_populate_record(NULL::kafka.%1$I, r) n', catalog)
+		USING id, ARRAY(SELECT note -> 'row' || jsonb_build_object('pipeline_id', p.pipeline_id)
+			FROM kafka.relay_list_lost(p.name, 'row') WHERE is_current AND note ->> 'of' = catalog);
+	END LOOP;
+END $$;
+COMMENT ON FUNCTION kafka.relay_inherit_topics(integer) IS 'internal: gives a pipeline the lost one''s rows on topics';
+REVOKE ALL ON FUNCTION kafka.relay_inherit_topics(integer) FROM PUBLIC;
+
 CREATE FUNCTION kafka.relay_is_held_back(received jsonb) RETURNS boolean
 LANGUAGE plpgsql STABLE SET search_path = pg_catalog, pg_temp AS $$
 BEGIN
@@ -1755,6 +1941,21 @@ END $$;
 COMMENT ON FUNCTION kafka.relay_keep_bounds(jsonb) IS 'internal: where the next range of a table ends at the latest';
 REVOKE ALL ON FUNCTION kafka.relay_keep_bounds(jsonb) FROM PUBLIC;
 
+CREATE FUNCTION kafka.relay_list_debts(p kafka.pipeline, OUT copy regclass, OUT root regclass, OUT note jsonb,
+	OUT is_outbox boolean, OUT is_leaf boolean, OUT owes_rows boolean, OUT has_migrated boolean)
+RETURNS SETOF record LANGUAGE sql STABLE SET search_path = pg_catalog, pg_temp AS $$
+	SELECT copy, root, note, o.options ->> 'route' = 'outbox' IS TRUE, is_leaf,
+		is_leaf AND coalesce(note ? 'unfinished', p.options ->> 'snapshot' = 'initial', false),
+		note ->> 'shape' <> kafka.relay_digest_shape(t.description)
+	FROM kafka.relay_list_roots(p.pipeline_id) JOIN kafka.relay_table t ON t."table" = copy
+		LEFT JOIN kafka.relay_list_lost(p.name, 'copy') ON id = t.source_oid AND is_current AND note ? 'root'
+		LEFT JOIN kafka.pipeline_table o ON o.pipeline_id = p.pipeline_id AND o."table" = root,
+		LATERAL (SELECT NOT t.description ? 'partitioning' AND t.description -> 'logged' = 'true') l (is_leaf)
+	WHERE root IS NOT NULL
+$$;
+COMMENT ON FUNCTION kafka.relay_list_debts(kafka.pipeline) IS 'internal: the work that a lost pipeline has left';
+REVOKE ALL ON FUNCTION kafka.relay_list_debts(kafka.pipeline) FROM PUBLIC;
+
 CREATE FUNCTION kafka.relay_list_demands(pipeline integer, of_keys boolean, OUT copy oid, OUT snapshot bigint,
 	OUT demand jsonb, OUT source_key jsonb, OUT is_due boolean)
 RETURNS SETOF record LANGUAGE plpgsql STABLE SET search_path = pg_catalog, pg_temp SET jit = off AS $$
@@ -1781,6 +1982,33 @@ END $$;
 COMMENT ON FUNCTION kafka.relay_list_demands(integer, boolean) IS 'internal: the rows that a pipeline waits for';
 REVOKE ALL ON FUNCTION kafka.relay_list_demands(integer, boolean) FROM PUBLIC;
 
+CREATE FUNCTION kafka.relay_list_differences(p kafka.pipeline) RETURNS SETOF text
+LANGUAGE sql STABLE SET search_path = pg_catalog, pg_temp SET enable_nestloop = off SET jit = off AS $$
+	SELECT kafka.relay_compare_options(note -> 'options', kafka.relay_digest_options(p.options))
+	FROM kafka.relay_list_lost(p.name, 'pipeline') WHERE is_current
+	UNION
+	SELECT format('had the masks %s for table %s', masks, root) FROM kafka.relay_list_lost_masks(p)
+	UNION
+	SELECT format('%s for table %s', difference, root) FROM kafka.relay_pair_tables(p), LATERAL (
+		SELECT format('had %s option "%s"', CASE WHEN own ? option THEN 'another' ELSE 'the' END, option)
+		FROM unnest('{where, columns}'::text[]) option WHERE lost ? option AND own -> option IS DISTINCT FROM lost -> option
+		UNION ALL
+		SELECT kafka.relay_compare_options(lost -> 'options', own -> 'options') WHERE is_current
+		UNION ALL
+		SELECT format('had the topic %s', lost -> 'topic')
+		WHERE is_current AND own -> 'name' = lost -> 'name' AND own -> 'topic' <> lost -> 'topic') d (difference)
+	UNION
+	SELECT CASE WHEN root IS NULL THEN format('sent table %s', copy) ELSE format('did not send table %s', copy) END
+	FROM kafka.relay_list_roots(p.pipeline_id) JOIN kafka.relay_table ON "table" = copy
+		JOIN kafka.relay_list_lost(p.name, 'copy') ON id = source_oid AND is_current
+	WHERE CASE WHEN root IS NULL THEN note -> 'root' = note -> 'oid'
+			AND coalesce(to_regclass(note ->> 'name'), copy) = copy
+		ELSE root = copy AND NOT note ? 'root' AND note ->> 'name' = copy::text END
+	ORDER BY 1
+$$;
+COMMENT ON FUNCTION kafka.relay_list_differences(kafka.pipeline) IS 'internal: how a pipeline differs from the lost one';
+REVOKE ALL ON FUNCTION kafka.relay_list_differences(kafka.pipeline) FROM PUBLIC;
+
 CREATE FUNCTION kafka.relay_list_fields(description jsonb) RETURNS jsonb
 LANGUAGE sql IMMUTABLE STRICT PARALLEL SAFE SET search_path = pg_catalog, pg_temp AS $$
 	SELECT coalesce(jsonb_agg(to_jsonb(f) ORDER BY number), '[]') FROM (
@@ -1793,6 +2021,40 @@ $$;
 COMMENT ON FUNCTION kafka.relay_list_fields(jsonb) IS 'internal: the fields of the rows of a table';
 REVOKE ALL ON FUNCTION kafka.relay_list_fields(jsonb) FROM PUBLIC;
 
+CREATE FUNCTION kafka.relay_list_first_warnings(p kafka.pipeline, gap text, OUT root regclass, OUT kind text,
+	OUT why text, OUT members regclass[])
+RETURNS SETOF record LANGUAGE sql STABLE SET search_path = pg_catalog, pg_temp AS $$
+	WITH debts AS MATERIALIZED (SELECT * FROM kafka.relay_list_debts(p)), lost AS (
+		SELECT c.*, coalesce(r."table", to_regclass(t.note ->> 'name')) AS root
+		FROM kafka.relay_list_lost(p.name, 'copy') c
+			JOIN kafka.relay_list_lost(p.name, 'table') t ON t.is_current AND t.id = (c.note ->> 'root')::oid
+			LEFT JOIN kafka.relay_table r ON r.source_oid = t.id AND r."table" IN (SELECT root FROM debts)
+	), causes (rank, root, kind, why, member) AS (
+		SELECT 1, root, 'skipped', gap, NULL::regclass FROM debts WHERE gap IS NOT NULL
+		UNION ALL
+		SELECT 2, root, kind, 'it had this warning when its relay was lost', NULL
+		FROM debts, jsonb_array_elements_text(note -> 'warnings') kind
+		UNION ALL
+		SELECT 3, root, CASE WHEN is_outbox THEN 'skipped' ELSE 'rows_missing' END,
+			'its snapshot had not ended when its relay was lost', CASE WHEN NOT is_outbox THEN copy END
+		FROM debts WHERE owes_rows AND (is_outbox OR note IS NOT NULL)
+		UNION ALL
+		SELECT 4, root, 'skipped', 'its relay was lost amid a comparison', NULL FROM debts WHERE note ? 'doubted'
+		UNION ALL
+		SELECT 5, root, 'value_missing', 'its relay was lost before it had fetched some rows', NULL
+		FROM lost WHERE note ? 'wanted'
+		UNION ALL
+		SELECT 6, root, 'skipped', 'it was migrated while its relay was lost', NULL FROM debts WHERE has_migrated
+		UNION ALL
+		SELECT 6, root, 'skipped', 'it was migrated while its relay was lost', NULL FROM lost
+		WHERE is_current AND NOT EXISTS (SELECT FROM debts d WHERE d.root = lost.root AND d.note = lost.note))
+	SELECT root, kind, (array_agg(why ORDER BY rank))[1],
+		CASE WHEN bool_and(member IS NOT NULL) THEN array_agg(member) ELSE '{}' END
+	FROM causes WHERE root IN (SELECT root FROM debts) GROUP BY 1, 2 ORDER BY 1, 2
+$$;
+COMMENT ON FUNCTION kafka.relay_list_first_warnings(kafka.pipeline, text) IS 'internal: the warnings of an heir';
+REVOKE ALL ON FUNCTION kafka.relay_list_first_warnings(kafka.pipeline, text) FROM PUBLIC;
+
 CREATE OR REPLACE FUNCTION kafka.relay_list_hashes(copies regclass[]) RETURNS SETOF regclass
 LANGUAGE plpgsql STABLE SET search_path = pg_catalog, pg_temp AS $$
 BEGIN
@@ -1801,6 +2063,45 @@ BEGIN
 		AND (SELECT relname FROM pg_class WHERE oid = indexrelid) ~ '^hash_[0-9a-f]{32}$';
 END $$;
 COMMENT ON FUNCTION kafka.relay_list_hashes(regclass[]) IS 'internal: the indexes on hashes of rows';
+
+CREATE FUNCTION kafka.relay_list_lost(pipeline name, kind text, OUT note jsonb, OUT id oid, OUT is_current boolean)
+RETURNS SETOF record LANGUAGE sql STABLE SET search_path = pg_catalog, pg_temp AS $$
+	SELECT note, (note ->> 'oid')::oid, is_current FROM kafka.relay_lost_note
+	WHERE note ->> 'pipeline' = pipeline AND note ->> 'is' = kind
+$$;
+COMMENT ON FUNCTION kafka.relay_list_lost(name, text) IS 'internal: the notes on a lost pipeline';
+REVOKE ALL ON FUNCTION kafka.relay_list_lost(name, text) FROM PUBLIC;
+
+CREATE FUNCTION kafka.relay_list_lost_masks(p kafka.pipeline, OUT root regclass, OUT masks jsonb) RETURNS SETOF record
+LANGUAGE sql STABLE SET search_path = pg_catalog, pg_temp SET jit = off AS $$
+	SELECT root, jsonb_object_agg(c.name, h.mask ORDER BY kafka.relay_rank_mask(h.mask) DESC)
+	FROM kafka.relay_pair_tables(p) pair JOIN kafka.relay_table t ON "table" = root,
+		jsonb_to_recordset(pair.lost -> 'hidden') h (number integer, name text, mask jsonb),
+		jsonb_to_recordset(t.description -> 'columns') c (number integer, name text)
+	WHERE (c.name = h.name OR (c.number, own -> 'oid') = (h.number, pair.lost -> 'oid')) AND kafka.relay_rank_mask(h.mask)
+		< kafka.relay_rank_mask((SELECT o -> 'mask' FROM jsonb_array_elements(own -> 'hidden') o WHERE o ->> 'name' = c.name))
+	GROUP BY root
+$$;
+COMMENT ON FUNCTION kafka.relay_list_lost_masks(kafka.pipeline) IS 'internal: the masks that only the lost pipeline had';
+REVOKE ALL ON FUNCTION kafka.relay_list_lost_masks(kafka.pipeline) FROM PUBLIC;
+
+CREATE FUNCTION kafka.relay_list_notes() RETURNS SETOF jsonb
+LANGUAGE sql STABLE SET search_path = pg_catalog, pg_temp SET enable_nestloop = off SET jit = off AS $$
+	SELECT jsonb_build_object('is', 'relay', 'history', heartbeat -> 'proven', 'confirm', confirm) FROM kafka.relay
+	UNION ALL
+	SELECT note || jsonb_build_object('pipeline', p.name)
+	FROM kafka.pipeline p JOIN kafka.pipeline_state s USING (pipeline_id), LATERAL (
+		SELECT jsonb_strip_nulls(jsonb_build_object('is', 'pipeline', 'progress_topic', s.progress_topic,
+			'prefix', s.prefix, 'pool_size', s.pool_size, 'options', kafka.relay_digest_options(p.options),
+			'continue_source', p.options -> 'continue_source'))
+		UNION ALL SELECT kafka.relay_note_tables(p)
+		UNION ALL SELECT kafka.relay_note_copies(p)
+		UNION ALL SELECT kafka.relay_note_topics(p.pipeline_id)) n (note)
+	WHERE s.started AND NOT p.dropping
+		AND p.pipeline_id NOT IN (SELECT pipeline_id FROM kafka.takeover WHERE start_lsn = '0/0')
+$$;
+COMMENT ON FUNCTION kafka.relay_list_notes() IS 'internal: what a successor must know of the pipelines';
+REVOKE ALL ON FUNCTION kafka.relay_list_notes() FROM PUBLIC;
 
 CREATE OR REPLACE FUNCTION kafka.relay_list_parents(received jsonb) RETURNS regclass[]
 LANGUAGE plpgsql STABLE SET search_path = pg_catalog, pg_temp AS $$
@@ -1829,6 +2130,22 @@ BEGIN
 END $$;
 COMMENT ON FUNCTION kafka.relay_list_parts(regtype) IS 'internal: the types that a type is made of';
 REVOKE ALL ON FUNCTION kafka.relay_list_parts(regtype) FROM PUBLIC;
+
+CREATE FUNCTION kafka.relay_list_roots(id integer, OUT copy regclass, OUT root regclass) RETURNS SETOF record
+LANGUAGE sql STABLE SET search_path = pg_catalog, pg_temp AS $$
+	WITH RECURSIVE sent AS MATERIALIZED (
+		SELECT "table"::oid, o.options @> '{"children": true}' AS has_children
+		FROM kafka.published() LEFT JOIN kafka.pipeline_table o USING (pipeline_id, "table") WHERE pipeline_id = id
+	), tree (relid, root, has_children) AS (
+		SELECT "table", "table", has_children FROM sent
+		UNION
+		SELECT inhrelid, root, has_children
+		FROM tree JOIN pg_inherits ON inhparent = relid JOIN pg_class c ON c.oid = inhrelid
+		WHERE (c.relispartition OR has_children) AND inhrelid NOT IN (SELECT "table" FROM sent))
+	SELECT "table", root::regclass FROM kafka.relay_table LEFT JOIN tree ON relid = "table"
+$$;
+COMMENT ON FUNCTION kafka.relay_list_roots(integer) IS 'internal: as which table a pipeline sends each copy';
+REVOKE ALL ON FUNCTION kafka.relay_list_roots(integer) FROM PUBLIC;
 
 CREATE FUNCTION kafka.relay_list_uncertain(relation jsonb, numbers integer[], earlier jsonb, later jsonb, hidden text[],
 	has_triggers boolean)
@@ -1918,6 +2235,28 @@ COMMENT ON FUNCTION kafka.relay_needs_old_rows(kafka.relay_table) IS
 'internal: whether a copy logs more than its table';
 REVOKE ALL ON FUNCTION kafka.relay_needs_old_rows(kafka.relay_table) FROM PUBLIC;
 
+CREATE FUNCTION kafka.relay_note_copies(p kafka.pipeline) RETURNS SETOF jsonb
+LANGUAGE sql STABLE SET search_path = pg_catalog, pg_temp AS $$
+	SELECT jsonb_strip_nulls(jsonb_build_object('is', 'copy', 'oid', t.source_oid::bigint, 'name', copy::text,
+		'root', r.source_oid::bigint, 'shape', kafka.relay_digest_shape(t.description),
+		'unfinished', nullif(root IS NOT NULL AND NOT t.description ? 'partitioning' AND t.description -> 'logged' = 'true'
+			AND ((p.options ->> 'snapshot' = 'initial' AND (NOT t.filled OR s."table" IS NULL))
+				OR (s."table" IS NOT NULL AND s.finished_at IS NULL AND s.last_row IS DISTINCT FROM 0)
+				OR copy IN (SELECT "table" FROM kafka.copy_request WHERE pipeline_id = p.pipeline_id)), false),
+		'doubted', nullif((t.doubt IS NOT NULL AND t.doubt_kind > 'refill'
+				AND (t.filled OR t.lost OR t.difference = kafka.relay_difference('changes')))
+			OR copy IN (SELECT "table" FROM kafka.relay_comparison WHERE pipeline_id = p.pipeline_id), false),
+		'wanted', nullif(copy IN (SELECT "table" FROM kafka.relay_wanted WHERE pipeline_id = p.pipeline_id), false),
+		'warnings', w.kinds))
+	FROM kafka.relay_list_roots(p.pipeline_id) JOIN kafka.relay_table t ON t."table" = copy
+		LEFT JOIN kafka.relay_table r ON r."table" = root
+		LEFT JOIN kafka.snapshot s ON s.pipeline_id = p.pipeline_id AND s."table" = copy
+		LEFT JOIN (SELECT "table", jsonb_agg(DISTINCT kind) AS kinds FROM kafka.warning
+			WHERE pipeline_id = p.pipeline_id AND NOT dismissed AND kind <> 'kept_hidden' GROUP BY 1) w ON w."table" = copy
+$$;
+COMMENT ON FUNCTION kafka.relay_note_copies(kafka.pipeline) IS 'internal: the notes on what a pipeline still owes';
+REVOKE ALL ON FUNCTION kafka.relay_note_copies(kafka.pipeline) FROM PUBLIC;
+
 CREATE OR REPLACE FUNCTION kafka.relay_note_difference(copy regclass, known integer) RETURNS boolean
 LANGUAGE sql SET search_path = pg_catalog, pg_temp AS $$
 	UPDATE kafka.relay_table
@@ -1926,6 +2265,56 @@ LANGUAGE sql SET search_path = pg_catalog, pg_temp AS $$
 	RETURNING true
 $$;
 COMMENT ON FUNCTION kafka.relay_note_difference(regclass, integer) IS 'internal: notes what differs in a copy';
+
+CREATE FUNCTION kafka.relay_note_tables(p kafka.pipeline) RETURNS SETOF jsonb
+LANGUAGE sql STABLE SET search_path = pg_catalog, pg_temp AS $$
+	WITH hidden AS (
+		SELECT "table", jsonb_object_agg("column", coalesce(mask, '"omit"')) AS masks FROM kafka.published_masks()
+		WHERE pipeline = p.name AND sent_as <> 'clear' AND decided_by NOT IN ('outbox', 'missing_type') GROUP BY 1)
+	SELECT jsonb_strip_nulls(jsonb_build_object('is', 'table', 'oid', t.source_oid::bigint, 'name', "table"::text,
+		'topic', s.topic, 'where', md5(coalesce(pg_get_expr(s.filter, "table"), o.options ->> 'where')),
+		'columns', nullif(jsonb_typeof(o.options -> 'columns') = 'array', false),
+		'options', kafka.relay_digest_options(o.options),
+		'hidden', (
+			SELECT jsonb_agg(jsonb_build_object('number', number, 'name', name, 'mask', masks -> name))
+			FROM jsonb_to_recordset(t.description -> 'columns') c (number integer, name text)
+			WHERE masks IS NOT NULL AND masks ? name)))
+	FROM kafka.published() s JOIN kafka.relay_table t USING ("table") LEFT JOIN hidden USING ("table")
+		LEFT JOIN kafka.pipeline_table o USING (pipeline_id, "table")
+	WHERE pipeline_id = p.pipeline_id
+$$;
+COMMENT ON FUNCTION kafka.relay_note_tables(kafka.pipeline) IS 'internal: the notes on what a pipeline hides';
+REVOKE ALL ON FUNCTION kafka.relay_note_tables(kafka.pipeline) FROM PUBLIC;
+
+CREATE FUNCTION kafka.relay_note_topics(id integer) RETURNS SETOF jsonb
+LANGUAGE sql STABLE SET search_path = pg_catalog, pg_temp AS $$
+	SELECT jsonb_build_object('is', 'row', 'of', name, 'row', stored - '{pipeline_id, table, lsn}'::text[]) FROM (
+		SELECT 'written_topic', to_jsonb(r) FROM kafka.written_topic r WHERE pipeline_id = $1
+		UNION ALL
+		SELECT 'field_name', to_jsonb(r) FROM kafka.field_name r WHERE pipeline_id = $1
+		UNION ALL
+		SELECT 'former_field', to_jsonb(r) FROM kafka.former_field r WHERE pipeline_id = $1 AND type < 10000
+		UNION ALL
+		SELECT 'kept_keys', to_jsonb(r) FROM kafka.kept_keys r WHERE pipeline_id = $1 AND causes <> 0) r (name, stored)
+$$;
+COMMENT ON FUNCTION kafka.relay_note_topics(integer) IS 'internal: the notes on the topics of a pipeline';
+REVOKE ALL ON FUNCTION kafka.relay_note_topics(integer) FROM PUBLIC;
+
+CREATE FUNCTION kafka.relay_pair_tables(p kafka.pipeline, OUT root regclass, OUT own jsonb, OUT lost jsonb,
+	OUT is_current boolean)
+RETURNS SETOF record LANGUAGE sql STABLE SET search_path = pg_catalog, pg_temp SET enable_nestloop = off SET jit = off AS $$
+	WITH pairs (root, id) AS (
+		SELECT DISTINCT root, (note ->> 'root')::oid
+		FROM kafka.relay_list_roots(p.pipeline_id) JOIN kafka.relay_table ON "table" = copy
+			JOIN kafka.relay_list_lost(p.name, 'copy') ON id = source_oid
+		UNION
+		SELECT to_regclass(note ->> 'name'), id FROM kafka.relay_list_lost(p.name, 'table'))
+	SELECT root, own, note, is_current
+	FROM pairs JOIN kafka.relay_list_lost(p.name, 'table') USING (id)
+		JOIN kafka.relay_note_tables(p) own ON own ->> 'name' = root::text
+$$;
+COMMENT ON FUNCTION kafka.relay_pair_tables(kafka.pipeline) IS 'internal: the lost tables that sent tables continue';
+REVOKE ALL ON FUNCTION kafka.relay_pair_tables(kafka.pipeline) FROM PUBLIC;
 
 CREATE FUNCTION kafka.relay_plan_copy(copy regclass, earlier jsonb, received jsonb, missing jsonb, OUT goes_on boolean,
 	OUT shape jsonb, OUT obstacle text, OUT hint text, OUT applies boolean)
@@ -1953,6 +2342,14 @@ END $$;
 COMMENT ON FUNCTION kafka.relay_plan_copy(regclass, jsonb, jsonb, jsonb) IS 'internal: whether a table is copied';
 REVOKE ALL ON FUNCTION kafka.relay_plan_copy(regclass, jsonb, jsonb, jsonb) FROM PUBLIC;
 
+CREATE FUNCTION kafka.relay_rank_mask(mask jsonb) RETURNS numeric
+LANGUAGE sql IMMUTABLE PARALLEL SAFE SET search_path = pg_catalog, pg_temp AS $$
+	SELECT CASE WHEN mask ? 'omit' THEN -3 WHEN mask ? 'replace' THEN -2 WHEN mask ? 'hash' THEN -1
+		ELSE coalesce((mask -> 'truncate')::numeric, 'Infinity') END
+$$;
+COMMENT ON FUNCTION kafka.relay_rank_mask(jsonb) IS 'internal: how much a mask shows';
+REVOKE ALL ON FUNCTION kafka.relay_rank_mask(jsonb) FROM PUBLIC;
+
 CREATE OR REPLACE FUNCTION kafka.relay_recall_names(types jsonb, catalog jsonb) RETURNS jsonb
 LANGUAGE sql STABLE SET search_path = pg_catalog, pg_temp AS $$
 	SELECT coalesce(jsonb_agg(reference || coalesce((
@@ -1971,7 +2368,7 @@ COMMENT ON FUNCTION kafka.relay_recall_names(jsonb, jsonb) IS 'internal: gives t
 
 CREATE OR REPLACE FUNCTION kafka.relay_receive() RETURNS trigger LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
 BEGIN
-	PERFORM kafka.relay_follow(kafka.relay_expand_siblings(NEW.body));
+	PERFORM kafka.relay_follow(kafka.relay_expand_siblings(NEW.body)) WHERE NOT NEW.body ? 'note';
 	RETURN NULL;
 END $$;
 COMMENT ON FUNCTION kafka.relay_receive() IS 'internal: the trigger on the copy of the source''s table of messages';
@@ -2129,6 +2526,23 @@ COMMENT ON FUNCTION kafka.relay_shape_copy(kafka.relay_table, jsonb, boolean) IS
 'internal: creates or alters a copy, and empties it if need be';
 REVOKE ALL ON FUNCTION kafka.relay_shape_copy(kafka.relay_table, jsonb, boolean) FROM PUBLIC;
 
+CREATE FUNCTION kafka.relay_stamp_notes() RETURNS text LANGUAGE plpgsql STABLE SET search_path = pg_catalog, pg_temp AS $$
+BEGIN
+	RETURN md5(concat(
+		(SELECT (heartbeat -> 'proven', confirm) FROM kafka.relay),
+		ARRAY(SELECT (pipeline_id, started, prefix, pool_size) FROM kafka.pipeline_state ORDER BY 1),
+		ARRAY(SELECT DISTINCT (pipeline_id, "table") FROM kafka.relay_wanted ORDER BY 1),
+		(SELECT sum(hashtextextended(xmin::text, 0)) FROM (
+			SELECT xmin FROM kafka.pipeline UNION ALL SELECT xmin FROM kafka.pipeline_table
+			UNION ALL SELECT xmin FROM kafka.relay_table UNION ALL SELECT xmin FROM kafka.relay_type
+			UNION ALL SELECT xmin FROM kafka.snapshot UNION ALL SELECT xmin FROM kafka.copy_request
+			UNION ALL SELECT xmin FROM kafka.warning UNION ALL SELECT xmin FROM kafka.relay_comparison
+			UNION ALL SELECT xmin FROM kafka.written_topic UNION ALL SELECT xmin FROM kafka.kept_keys
+			UNION ALL SELECT xmin FROM kafka.field_name UNION ALL SELECT xmin FROM pg_publication_rel) r)));
+END $$;
+COMMENT ON FUNCTION kafka.relay_stamp_notes() IS 'internal: tells whether the notes are outdated';
+REVOKE ALL ON FUNCTION kafka.relay_stamp_notes() FROM PUBLIC;
+
 CREATE FUNCTION kafka.relay_store_description(known kafka.relay_table, received jsonb, notes jsonb, reason text,
 	hint text)
 RETURNS void LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
@@ -2188,6 +2602,31 @@ COMMENT ON FUNCTION kafka.relay_take_wanted(kafka.relay_supply, smallint[], inte
 'internal: the keys of the next read';
 REVOKE ALL ON FUNCTION kafka.relay_take_wanted(kafka.relay_supply, smallint[], integer) FROM PUBLIC;
 
+CREATE FUNCTION kafka.relay_tend_adoption(applied pg_lsn, OUT reason text, OUT hint text)
+LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
+DECLARE
+	r kafka.relay := (SELECT relay FROM kafka.relay);
+BEGIN
+	SELECT coalesce('it waits for pipeline "' || h.name || '" of the lost relay', 'it waits for a pipeline')
+			|| ', and the source keeps all WAL meanwhile',
+		CASE WHEN p.name IS NOT NULL THEN 'The view kafka.pipelines says what that pipeline waits for.'
+			ELSE 'Create the pipeline with its former options.' || coalesce(' To go on without it, '
+				'SELECT kafka.forget_lost_pipeline(' || quote_literal(h.name) || ').', '') END
+	INTO reason, hint
+	FROM kafka.relay_heir h LEFT JOIN kafka.pipeline p USING (pipeline_id) WHERE sent_lsn IS NULL ORDER BY h.name;
+	IF FOUND THEN
+		RETURN;
+	ELSIF NOT r.adoption ? 'streams' THEN
+		UPDATE kafka.relay SET adoption = adoption || '{"streams": true}';
+		EXECUTE format('ALTER SUBSCRIPTION %I ENABLE', 'kafka_relay_' || r.name);
+	ELSIF applied >= (r.adoption ->> 'described')::pg_lsn THEN
+		UPDATE kafka.relay SET adoption = NULL;
+		DELETE FROM kafka.relay_lost_note;
+	END IF;
+END $$;
+COMMENT ON FUNCTION kafka.relay_tend_adoption(pg_lsn) IS 'internal: takes the next step of an adoption';
+REVOKE ALL ON FUNCTION kafka.relay_tend_adoption(pg_lsn) FROM PUBLIC;
+
 CREATE FUNCTION kafka.relay_tidy_supply(is_idle boolean) RETURNS void
 LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp SET jit = off AS $$
 DECLARE
@@ -2229,6 +2668,29 @@ LANGUAGE sql SET search_path = pg_catalog, pg_temp AS $$
 $$;
 COMMENT ON FUNCTION kafka.relay_void_supply(jsonb) IS 'internal: gives up a cursor or keys that the source refuses';
 REVOKE ALL ON FUNCTION kafka.relay_void_supply(jsonb) FROM PUBLIC;
+
+CREATE FUNCTION kafka.relay_warn_of_backlog(relation jsonb, commit_lsn pg_lsn) RETURNS pg_lsn
+LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
+DECLARE
+	qualified text := format('%I.%I', relation ->> 'schema', relation ->> 'name');
+	copies regclass[] := ARRAY(SELECT "table" FROM kafka.relay_table WHERE source_oid = (relation ->> 'oid')::oid);
+BEGIN
+	IF copies = '{}' AND commit_lsn >= (SELECT min(sent_lsn) FROM kafka.relay_heir) THEN
+		RAISE WARNING 'the relay leaves out changes of table %, which the source has dropped since', qualified;
+		copies := ARRAY(
+			SELECT "table" FROM kafka.relay_table JOIN pg_class c ON c.oid = "table"
+			WHERE c.oid = to_regclass(qualified) OR ((relkind = 'p' OR relhassubclass)
+					AND kafka.relay_list_columns(description) <@ kafka.relay_list_columns(relation))
+				OR source_oid IN (
+					SELECT (note ->> 'root')::oid FROM kafka.relay_lost_note WHERE note -> 'oid' = relation -> 'oid'));
+	END IF;
+	PERFORM kafka.relay_warn(pipeline_id, copy, 'skipped',
+		'a new relay has left out changes from before a migration of ' || qualified, '{}')
+	FROM kafka.relay_heir JOIN kafka.pipeline USING (pipeline_id), unnest(copies) copy WHERE sent_lsn <= commit_lsn;
+	RETURN (SELECT coalesce(min(sent_lsn), 'FFFFFFFF/FFFFFFFF') FROM kafka.relay_heir WHERE sent_lsn > commit_lsn);
+END $$;
+COMMENT ON FUNCTION kafka.relay_warn_of_backlog(jsonb, pg_lsn) IS 'internal: warns of old changes that are left out';
+REVOKE ALL ON FUNCTION kafka.relay_warn_of_backlog(jsonb, pg_lsn) FROM PUBLIC;
 
 -- End of the generated part
 
