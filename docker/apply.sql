@@ -21,6 +21,8 @@ SET client_min_messages = warning;
 \set secrets `printenv RELAY_KAFKA_SECRETS`
 \set relay_options `printenv OPTIONS_OF_RELAY`
 \set store `printenv RELAY_STORE`
+\set confirm `printenv RELAY_CONFIRM`
+\set adopt `printenv RELAY_ADOPT`
 \set connector `printenv RELAY_CONNECTOR`
 \set offset `printenv RELAY_CONNECTOR_OFFSET`
 
@@ -243,17 +245,23 @@ END $$;
 CREATE FUNCTION pg_temp.get_wanted() RETURNS wanted LANGUAGE sql STABLE AS 'SELECT * FROM wanted';
 
 SELECT :'relay_options' || jsonb_strip_nulls(jsonb_build_object('store', CASE WHEN :'store' IN ('true', 'false')
-	THEN to_jsonb(:'store' = 'true') ELSE to_jsonb(nullif(:'store', '')) END)) AS relay_options \gset
+	THEN to_jsonb(:'store' = 'true') ELSE to_jsonb(nullif(:'store', '')) END,
+	'confirm', nullif(:'confirm', ''))) AS relay_options \gset
+
+-- Only create_relay() takes "adopt".
+SELECT :'relay_options' || CASE :'adopt' WHEN 'true' THEN jsonb '{"adopt": true}' ELSE '{}' END AS create_options \gset
 \if :lacks_relay
 	CALL pg_temp.remember('options_of_relay', :'relay_options');
-	CALL kafka.create_relay(:'name', (pg_temp.get_wanted()).source, options => :'relay_options',
+	CALL kafka.create_relay(:'name', (pg_temp.get_wanted()).source, options => :'create_options',
 		include => :'include', exclude => nullif(:'exclude', ''));
 \else
 	-- A start that changes nothing here doesn't need the source.
 	SELECT (s.subconninfo, r.include, coalesce(r.exclude, '')) IS DISTINCT FROM (w.source, w.include, w.exclude)
-		OR NOT usual || (SELECT options || jsonb_build_object('store', store) FROM kafka.relay) @> change AS differs,
+		OR NOT usual || (SELECT options || jsonb_build_object('store', store, 'confirm', confirm) FROM kafka.relay)
+			@> change AS differs,
 		change
-	FROM wanted w, CAST('{"event_triggers": true, "set_replica_identity": false, "store": true}' AS jsonb) usual,
+	FROM wanted w,
+		CAST('{"event_triggers": true, "set_replica_identity": false, "store": true, "confirm": "disk"}' AS jsonb) usual,
 		LATERAL (SELECT coalesce(jsonb_object_agg(key, usual -> key), '{}') || :'relay_options'
 			FROM jsonb_object_keys(pg_temp.recall() -> 'options_of_relay') key) c (change),
 		kafka.relays r LEFT JOIN pg_subscription s
@@ -269,7 +277,7 @@ SELECT :'relay_options' || jsonb_strip_nulls(jsonb_build_object('store', CASE WH
 	-- A restart has interrupted the first copy, and the same call waits for its end.
 	SELECT unfinished FROM kafka.relay \gset
 	\if :unfinished
-		CALL kafka.create_relay(:'name', (pg_temp.get_wanted()).source, options => :'relay_options',
+		CALL kafka.create_relay(:'name', (pg_temp.get_wanted()).source, options => :'create_options',
 			include => :'include', exclude => nullif(:'exclude', ''));
 	\endif
 \endif
@@ -283,6 +291,15 @@ SELECT :'relay_options' || jsonb_strip_nulls(jsonb_build_object('store', CASE WH
 			translated jsonb := (regexp_match(script[cardinality(script)], '(\$json\d*\$)(.*)\1\);$'))[2];
 			lasting jsonb := translated - 'start_slot' - 'continue_source';
 		BEGIN
+			-- A lost pipeline has taken over already, and the new one inherits its position.  The connector's slot may
+			-- be gone by now, which would make the translation ask for snapshots.
+			IF EXISTS (
+				SELECT FROM kafka.relay_list_lost(w.name, 'pipeline') WHERE is_current AND note ? 'continue_source')
+				AND (translated ? 'start_slot' OR NOT w.given ? 'continue_source')
+			THEN
+				lasting := lasting || '{"snapshot": "none"}';
+				translated := lasting;
+			END IF;
 			RAISE NOTICE E'RELAY_CONNECTOR is translated.\n%\n%',
 				(SELECT string_agg(s, E'\n') FROM unnest(script) s WHERE s ^@ '--'), translated;
 			CALL pg_temp.remember('RELAY_CONNECTOR', lasting);

@@ -34,6 +34,9 @@ services:
       RELAY_SOURCE: postgresql://postgres:postgres@source/postgres
       RELAY_BROKERS: kafka:19092
       RELAY_INCLUDE: public\..*
+      RELAY_STORE: 'false'
+      RELAY_CONFIRM: kafka
+      RELAY_ADOPT: 'true'
       RELAY_METRICS: 9187
     volumes:
       - relay:/var/lib/postgresql/data

@@ -7,6 +7,7 @@ use warnings;
 
 use Cwd qw(abs_path);
 use File::Basename qw(dirname);
+use File::Path qw(remove_tree);
 use IPC::Run ();
 use PostgreSQL::Test::Utils qw(append_to_file slurp_file);
 use Test::More ();
@@ -104,6 +105,15 @@ sub kill_all
 	$group ||= $self->{run} && $self->{run}{KIDS}[0]{PID};
 	kill 'KILL', -$group if $group;
 	$self->await_end;
+	return;
+}
+
+sub lose_volume
+{
+	my ($self) = @_;
+
+	$self->kill_all;
+	remove_tree($self->{node}->data_dir);
 	return;
 }
 

@@ -1,5 +1,6 @@
 # The image's entrypoint and health check (docker/), with the stand-ins of test/images for the official scripts: a first
-# start succeeds after kills and outages, later ones apply what has changed, and no log has a password.
+# start succeeds after kills and outages, also with the slot of a lost volume. Later starts apply what has changed, and
+# no log has a password.
 use strict;
 use warnings;
 
@@ -42,6 +43,8 @@ is(run_script([qw(start echo as before)], %unset), "0: as before\n", 'without th
 is(run_script(['health'], %unset), '0: ', '... and is healthy');
 foreach my $case (
 	[ { RELAY_BROKERS     => '' },      qr/RELAY_BROKERS is not set/ ],
+	[ { RELAY_CONFIRM     => 'true' },  qr/RELAY_CONFIRM must be disk or kafka/ ],
+	[ { RELAY_ADOPT       => 'yes' },   qr/RELAY_ADOPT must be true or false/ ],
 	[ { RELAY_SOURCE      => $secret }, qr/both RELAY_SOURCE and RELAY_SOURCE_FILE are set/ ],
 	[ { RELAY_SOURCE_FILE => $secret }, qr/the file that RELAY_SOURCE_FILE names can't be read/ ])
 {
@@ -201,10 +204,72 @@ is(fold_topic('boxed.public.orders')->[0], '{"card":"4111","id":1}',
 is_deeply([ map { value($_)->{after} } consume_until('boxed.public.users', 1, settle => 0) ], [ { id => 1 } ],
 	'a new table is never sent without its mask');
 
+subtest 'a container with an empty volume goes on where the lost one has stopped' => sub {
+	my $kafka    = start_broker('own');
+	my %settings = (
+		RELAY_NAME    => 'reboxed',
+		RELAY_SOURCE  => address_of($source),
+		RELAY_BROKERS => $kafka->address,
+		RELAY_INCLUDE => 'web\..*',
+		RELAY_STORE   => 'false',
+		RELAY_ADOPT   => 'true',
+		RELAY_OPTIONS => '{"topic_partitions": 1, "tables": {"web.visits": {"mask": {"address": "omit"}}}}');
+	my $box   = Container->new('adopter', \%settings);
+	my $visit = sub { query($source, 'INSERT INTO web.visits DEFAULT VALUES; DELETE FROM web.visits WHERE id > 1') };
+	my $list  = sub {
+		catch_up($box->{node});
+		return join ' ', map { join '', $_->{op}, $_->{after} ? values %{ $_->{after} } : $_->{before}{id} }
+		  map { value($_) // () } consume('reboxed.web.visits', broker => $kafka->address);
+	};
+
+	query($source, q(CREATE SCHEMA web CREATE TABLE visits (id serial PRIMARY KEY, address text DEFAULT 'hidden')));
+	$visit->();
+	$box->start;
+	$box->health_becomes(qr/^0: healthy/, 'the first container has nothing to adopt');
+	$settings{RELAY_CONFIRM} = 'kafka';
+	like($box->run_script(['apply']), qr/^0: /, 'a later start takes RELAY_CONFIRM');
+	is($list->(), 'r1', 'the snapshot is sent');
+
+	# Only the relay's disk and the slot have this visit. The source doesn't notice the end of the connection.
+	$kafka->kill9;
+	$visit->();
+	my $position = query($source, 'SELECT pg_current_wal_lsn()');
+	wait_until { query($box->{node}, "SELECT 1 FROM pg_replication_origin_status WHERE remote_lsn > '$position'") }
+	'the visit at the relay';
+	my $sender = query($source, q(SELECT active_pid FROM pg_replication_slots WHERE slot_name ~ 'reboxed$'));
+	freeze($sender);
+	$box->lose_volume;
+	$visit->();
+
+	$box->start;
+	$box->log_shows(qr/could not start.*Trying again/s, 'the new container waits for Kafka');
+	$kafka->start;
+	$box->log_shows(qr/ERROR: [^\n]*uses its slot.*Trying again/s, "... and for the lost relay's connection");
+	kill 'CONT', $sender;
+	$box->health_becomes(qr/^0: healthy/, '... and then becomes healthy by itself');
+	is($list->(), 'r1 c2 d2 c3 d3', 'each change is sent once, and the snapshot is not repeated');
+
+	# A wrong table stops these starts between the relay and its pipeline.
+	foreach (1 .. 2)
+	{
+		local $settings{RELAY_OPTIONS} = '{"tables": {"absent": {}}}';
+		$box->lose_volume;
+		$box->start;
+		$box->log_shows(qr/ERROR: [^\n]*absent/, 'a start adopts the slot, and gets no pipeline');
+		$visit->();
+	}
+	$box->kill_all;
+	$box->start;
+	$box->health_becomes(qr/^0: healthy/, 'the next start completes it');
+	is($list->(), 'r1 c2 d2 c3 d3 c4 d4 c5 d5', '... and has lost nothing');
+	is(query($box->{node}, 'SELECT reason FROM kafka.warnings'), '', '... so it has no warning');
+	$box->kill_all;
+};
+
 run_script(['apply'], RELAY_OPTIONS => '{"snapshot": "none"}') =~ /^0:/ or die 'the option is refused';
 query($relay, q(CALL kafka.pause('boxed')));
 $source->stop;
-like(run_script(['apply']), qr/^0: .*agree with the variables/,
+like(run_script(['apply']), qr/^0: .*agree with the variables/s,
 	'a start with the same source and patterns needs no source');
 is(query($relay, q(SELECT options ->> 'snapshot' FROM kafka.pipelines)), 'initial',
 	'snapshots are back without "none"');

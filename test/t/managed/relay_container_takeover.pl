@@ -49,6 +49,8 @@ my %variables = (
 	RELAY_BROKERS        => broker(),
 	RELAY_INCLUDE        => 'public\..*',
 	RELAY_CONNECTOR_FILE => "$folder/connector",
+	RELAY_CONFIRM        => 'kafka',
+	RELAY_ADOPT          => 'true',
 	RELAY_OPTIONS        => "{$masks}");
 my $container = Container->new('relay', \%variables);
 my $relay     = $container->{node};
@@ -84,6 +86,15 @@ is(query($relay, 'SELECT options FROM kafka.pipelines'), $options, 'the pipeline
 query($source, 'INSERT INTO orders DEFAULT VALUES');
 catch_up($relay);
 is_deeply(list_rows(), [ { id => 1 }, { id => 4 }, { id => 5 } ], '... and its masks');
+
+$container->lose_volume;
+query($source, 'DROP PUBLICATION dbz; INSERT INTO orders DEFAULT VALUES');
+@variables{qw(RELAY_CONNECTOR_FILE RELAY_CONNECTOR_OFFSET)} = ("$folder/connector", $offset);
+$container->start;
+$container->health_becomes(qr/^0: healthy\n.*pipeline "relay": running$/s, "an empty volume needs no connector's slot");
+catch_up($relay);
+is_deeply(list_rows(), [ map { { id => $_ } } 1, 4, 5, 6 ], '... and continues the lost pipeline');
+is(query($relay, 'SELECT options FROM kafka.pipelines'), $options, '... with the same options');
 
 $container->kill_all;
 unlike(slurp_file($_), qr/not_to_be_shown/, 'no password is in ' . s{.*/}{}r)
