@@ -6,7 +6,7 @@
 ##   make dist               the archive of the last commit, for PGXN and for rpm/transactional_kafka.spec, in
 ##                           build/dist
 ##   make demo               shows what the extension does, on servers of its own
-##   make demo-relay         shows a relay: its source is migrated under load, and the relay is killed
+##   make demo-relay         shows a relay that stores no rows: it loses its disk, and its source is migrated under load
 ##
 ## Everyday tests
 ##   make quick              the fastest and most telling tests, in two minutes
@@ -42,12 +42,12 @@
 ##   make old-libcurl        the unit tests of HTTP with the oldest supported libcurl, that of EL9 (with micromamba)
 ##   make packages           Debian packages built, installed, updated and removed in clean Debians (as root; slow at
 ##                           first)
-##   make container          Dockerfile and both compose files on podman, with stand-ins for the official images (as
-##                           root)
+##   make container          Dockerfile, both compose files and the example for Kubernetes on podman, with stand-ins
+##                           for the official images (as root)
 ##
 ## With other programs
 ##   make kerberos           a pipeline that authenticates by Kerberos
-##   make patroni            switchovers and failovers by Patroni, with three servers under load (7 minutes)
+##   make patroni            switchovers and failovers by Patroni, under load, also of a relay (10 minutes)
 ##   make monitoring         Prometheus collects the metrics, and answers every query of the dashboard and the alerts
 ##   make recipes            the manual's recipes, also those that need Debezium's JDBC sink and MirrorMaker
 ##   make connectors         each configuration in the folder CONNECTORS in Debezium, compared with its generated
@@ -163,7 +163,7 @@ kerberos:
 
 patroni:
 	@test/install patroni && TK_PATRONI=1 TK_TEST_LIMIT=3000 test/check tap failover/patroni.pl \
-		manual/patroni_steps.pl managed/relay_patroni.pl
+		manual/patroni_steps.pl managed/relay_patroni.pl managed/relay_promoted.pl
 
 monitoring:
 	@test/install monitoring && TK_MONITORING=1 test/check tap monitoring/prometheus.pl \
