@@ -18,17 +18,18 @@ concurrency:
 
 jobs:
   check:
-    name: PostgreSQL ${{ matrix.postgresql }}
+    name: PostgreSQL ${{ matrix.postgresql }} on ${{ matrix.runner }}
     strategy:
       fail-fast: false
       matrix:
         include:
-          - {postgresql: 15, image: 'debian:12'}
-          - {postgresql: 18, image: 'debian:forky'}
+          - {postgresql: 15, image: 'debian:12', runner: ubuntu-latest, linters: true}
+          - {postgresql: 15, image: 'debian:12', runner: ubuntu-24.04-arm}
+          - {postgresql: 18, image: 'debian:forky', runner: ubuntu-latest}
     env:
       PG_MAJOR: ${{ matrix.postgresql }}
       ALL: ${{ github.event_name == 'schedule' || github.event_name == 'workflow_dispatch' }}
-    runs-on: ubuntu-latest
+    runs-on: ${{ matrix.runner }}
     timeout-minutes: ${{ (github.event_name == 'push' || github.event_name == 'pull_request') && 60 || 240 }}
     container:
       image: ${{ matrix.image }}
@@ -40,18 +41,58 @@ jobs:
       - uses: actions/checkout@v5
         with:
           persist-credentials: false
-      - if: matrix.postgresql == 15 && env.ALL == 'false'
+      - if: matrix.linters && env.ALL == 'false'
         run: .ci/run
-      - if: matrix.postgresql == 15 && env.ALL == 'true'
+      - if: matrix.linters && env.ALL == 'true'
         run: make check-all
-      # The same tests without the linters, whose findings depend on their versions
-      - if: matrix.postgresql != 15
+      # The same tests without the linters, whose findings depend on their versions and on the architecture
+      - if: ${{ !matrix.linters }}
         run: test/check ${{ env.ALL == 'true' && 'all' || '' }}
       - name: Keep the logs
         if: failure()
         uses: actions/upload-artifact@v4
         with:
-          name: logs-${{ matrix.postgresql }}
+          name: logs-${{ matrix.postgresql }}-${{ matrix.runner }}
           path: |
             build/ci.log
             build/check
+
+  # "make container" has only podman and stand-ins. This job has Docker and the official images.
+  docker:
+    name: Docker with ${{ matrix.file }}
+    strategy:
+      fail-fast: false
+      matrix:
+        include:
+          - {file: compose.yaml, database: postgres}
+          - {file: examples/compose_relay.yaml, database: source}
+    env:
+      COMPOSE_FILE: ${{ matrix.file }}
+      DATABASE: ${{ matrix.database }}
+    runs-on: ubuntu-latest
+    timeout-minutes: 45
+    steps:
+      - uses: actions/checkout@v5
+        with:
+          persist-credentials: false
+      - name: Start, and wait for the first record
+        timeout-minutes: 20
+        run: |
+          docker compose up --build --detach
+          until docker compose logs consumer | grep -F '"after":{"id":1,'; do sleep 1; done
+      - name: Lose the relay with its volume
+        if: matrix.database == 'source'
+        run: |
+          docker compose exec -T relay psql -U postgres -Atc "SELECT kafka.wait_for_relay('shop', '3min')" | grep -x t
+          docker compose kill relay
+          docker compose rm --force relay
+          docker volume rm transactional-kafka-relay_relay
+      - name: Insert a row, and find each row once
+        timeout-minutes: 10
+        run: |
+          docker compose exec -T "$DATABASE" psql -U postgres -c "INSERT INTO orders VALUES (2, 'paid')"
+          docker compose up --detach --no-recreate
+          until docker compose logs consumer | grep '"after":{"id":2,.*"op":"c"'; do sleep 1; done
+          test "$(docker compose logs consumer | grep -c '"after"')" = 2
+      - if: failure()
+        run: docker compose logs
