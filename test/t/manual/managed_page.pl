@@ -9,8 +9,9 @@ use PostgreSQL::Test::Utils qw(append_to_file slurp_file system_or_bail);
 use Test::More;
 use TransactionalKafka;
 
+my $settings = "wal_retrieve_retry_interval = 200ms\nlog_statement = all\n";
 my $source   = new_source('source');
-my $relay    = new_node('relay', "wal_retrieve_retry_interval = 200ms\nlog_statement = all\n");
+my $relay    = new_node('relay', $settings);
 my $passfile = $relay->basedir . '/pgpass';
 my $keys     = $source->basedir;
 my $port     = $source->port;
@@ -94,10 +95,11 @@ INSERT INTO billing.invoices VALUES (1);
 SQL
 
 my ($trial) = read_examples('managed', 'Send a first record');
+my $install = $trial =~ s/^CALL .*//msr;
 my ($role, $prepare, $create) = read_examples('managed', 'Create a relay');
 my (undef, $wait) = read_examples('relay', 'Watch a relay');
 at_source($role);
-query($relay, $trial =~ s/^CALL .*//msr);
+query($relay, $install);
 run_shell($prepare);
 like(try_sql($relay, $create =~ s/ca\.crt/stranger.crt/r), qr/certificate verify failed/, 'another CA is refused');
 like(try_sql($relay, $create =~ s/\@localhost/\@db.invalid/r), qr/does not match host name/, '... and another name');
@@ -107,6 +109,17 @@ is(query($relay, $wait), 't', 'the two calls, and the wait');
 is_deeply(fold_topic('paged.public.orders'), [ '{"id":1,"total":10}', '{"id":2,"total":20}' ], '... after which Kafka has the rows');
 like(run_example('Watch a relay'), qr/^paged\|running\|\|\|[\d.e-]+\|\d+\z/, 'the views show a relay that is well');
 like(query($relay, read_examples('runbook', 'A relay is behind')), qr/^running\|/, "... and so does the runbook's query");
+
+run_example("Survive the loss of the relay's disk");
+crash($relay);
+at_source('INSERT INTO access_log VALUES (1); DELETE FROM access_log');
+my $lost = $relay;
+$relay = new_node('successor', $settings);
+local $ENV{RELAY} = $relay->connstr('postgres');
+query($relay, $install);
+wait_until { at_source('SELECT count(*) FROM pg_replication_slots WHERE active') eq '0' } 'the slot to be free';
+run_example("The relay's disk is lost", 'runbook');
+is(list_operations('public.access_log'), 'cd', 'a new relay sends what the lost one has missed');
 
 my @named = read_section('reference', "Objects at a relay's source") =~ /`kafka_relay_shop(\w*)`/g;
 is_deeply([ grep { !/[1-7]$/ } split /\n/, at_source(<<'SQL') ], [ sort map { "kafka_relay_paged$_" } @named ], 'the objects at the source');
@@ -182,6 +195,6 @@ $trial = $trial =~ s/'paged'/'tried'/gr =~ s{postgresql://admin\@db\.example/sho
 query($relay, 'CREATE DATABASE trial');
 is(query($relay, $trial, database => 'trial'), 't', "the first screen's statements, as the administrator");
 is_deeply(fold_topic('tried.public.orders'), ['{"id":2,"note":null,"total":20}'], '... bring the rows to Kafka');
-is(logged($relay, qr/secret/), 0, 'the log of all statements lacks the password');
+is(logged($_, qr/secret/), 0, 'the log of all statements lacks the password') foreach $lost, $relay;
 
 done_testing();
