@@ -24,7 +24,7 @@
 #include "server/catalog/handover.h"
 #include "server/catalog/members.h"
 #include "server/catalog/relay_copies.h"
-#include "server/catalog/supplied.h"
+#include "server/options/patterns.h"
 #include "server/pg_compat.h"
 #include "server/runtime/permit.h"
 #include "server/runtime/registry.h"
@@ -135,9 +135,12 @@ hand_over_to_supervisor(void)
 	require_supervisor();
 }
 
+/* Unlike a pipeline's patterns, these aren't joined with others, and so may have back references. */
 static void
-check_pattern(const char *pattern)
+check_pattern(const char *pattern, const char *option)
 {
+	if (pattern != NULL && !tk_has_back_reference(pattern))
+		tk_check_patterns(list_make1(pstrdup(pattern)), option, "a relay");
 	(void) tk_relay_query("SELECT '' ~ $1, '' ~ ('^(?:' || $1 || ')$')", TK_ARGS(pattern));
 }
 
@@ -148,8 +151,8 @@ check_patterns(const TkRelay *relay)
 		ereport(ERROR,
 				(errcode(ERRCODE_NULL_VALUE_NOT_ALLOWED),
 				 errmsg("argument \"include\" must not be null")));
-	check_pattern(relay->include);
-	check_pattern(relay->exclude);
+	check_pattern(relay->include, "include");
+	check_pattern(relay->exclude, "exclude");
 }
 
 static TkRelay *
@@ -186,12 +189,6 @@ require_version(const TkRelay *relay, const char *option)
 				 errhint("Run ALTER EXTENSION transactional_kafka UPDATE.")));
 }
 
-static void
-name_store(void *arg)
-{
-	errcontext("option \"store\" of a relay");
-}
-
 /*
  * Returns the other options, which the source knows too.  A mere word, such as "false" in quotes or a name without its
  * schema, would match no table.
@@ -199,7 +196,6 @@ name_store(void *arg)
 static const char *
 take_store(TkRelay *relay, const char *given)
 {
-	ErrorContextCallback context = {error_context_stack, name_store, NULL};
 	TkTextRows	parts = tk_relay_query("SELECT $1::jsonb - 'store', CASE s WHEN 'null' THEN 'true' ELSE s END, "
 									   "jsonb_typeof(s) NOT IN ('boolean', 'null') AND (jsonb_typeof(s) <> 'string' "
 									   "OR s #>> '{}' ~ '^[[:alnum:]_|, ]*$'), s #>> '{}' "
@@ -212,9 +208,7 @@ take_store(TkRelay *relay, const char *given)
 				 errmsg("invalid value for option \"store\" of a relay: %s", relay->store),
 				 errhint("Use true or false without quotes, or a regular expression for the whole of schema.table, "
 						 "such as \"public[.](orders|users)\".")));
-	error_context_stack = &context;
-	check_pattern(tk_text_at(parts, 0, 3));
-	error_context_stack = context.previous;
+	check_pattern(tk_text_at(parts, 0, 3), "store");
 	if (relay->store != NULL && !OidIsValid(tk_own_table("relay_supply")))
 	{
 		if (strcmp(relay->store, "true") != 0)
@@ -344,18 +338,6 @@ warn_of_generated_columns(const char *name)
 				 errhint(TK_GENERATED_HINT)));
 }
 
-static void
-warn_of_unmatched_store(const char *name)
-{
-	if (tk_has_supplied_tables() &&
-		tk_relay_query("SELECT FROM kafka.relay WHERE jsonb_typeof(store) = 'string' "
-					   "AND NOT EXISTS (SELECT FROM kafka.relay_table WHERE is_stored)", TK_NO_ARGS).nrows > 0)
-		ereport(WARNING,
-				(errmsg("relay \"%s\": no table matches option \"store\" yet", name),
-				 errhint("A pattern is a regular expression for the whole of schema.table, such as "
-						 "public[.](orders|users)")));
-}
-
 /* A catalog of version 1.4 lacks the column, and so its calls can't be repeated. */
 static void
 mark_unfinished(bool is_unfinished)
@@ -400,7 +382,6 @@ finish_creation(const char *name, bool is_repeated)
 	tk_await_copies(name, is_repeated);
 	error_context_stack = context.previous;
 	warn_of_generated_columns(name);
-	warn_of_unmatched_store(name);
 	mark_unfinished(false);
 }
 
@@ -528,10 +509,9 @@ tk_alter_relay(PG_FUNCTION_ARGS)
 		tk_store_conninfo(relay, conninfo);
 	if (PG_NARGS() == NARGS_WITH_OPTIONS)
 		change_options(relay, fcinfo, 1);
-	store_options(relay);
-	if (relay->store != NULL)
-		warn_of_unmatched_store(name);
 	change_patterns(relay, get_text(fcinfo, PG_NARGS() - 2), get_text(fcinfo, PG_NARGS() - 1));
+	tk_review_relay_patterns(source, relay, !PG_ARGISNULL(PG_NARGS() - 2), !PG_ARGISNULL(PG_NARGS() - 1));
+	store_options(relay);
 	has_new_patterns = tk_relay_query("UPDATE kafka.relay SET include = $1, exclude = $2 "
 									  "WHERE (include, exclude) IS DISTINCT FROM ($1, $2) RETURNING true",
 									  TK_ARGS(relay->include, relay->exclude)).nrows > 0;

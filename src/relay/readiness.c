@@ -11,6 +11,7 @@
 #include "relay/releases.h"
 #include "relay/source.h"
 #include "server/subtransaction.h"
+#include "sql/api/idle_options.h"
 
 /* Each row is something that the source lacks, with its remedy. */
 #define FIND_LACKS \
@@ -83,6 +84,7 @@ typedef struct Trial
 {
 	const TkRelay *relay;
 	TkSource   *source;
+	List	   *tables;			/* the names (char *) that patterns can match */
 } Trial;
 
 static bool
@@ -197,10 +199,41 @@ warn_of_risks(TkSource *source, const TkRelay *relay)
 		ereport(WARNING, (errmsg("relay \"%s\": %s", relay->name, fault), errhint("%s", hint)));
 }
 
+/* This fails if the relay's encoding lacks a character of some name. */
+static bool
+try_listing_tables(void *arg)
+{
+	Trial	   *trial = (Trial *) arg;
+	TkTextRows	names = tk_source_query(trial->source, TK_SELECT_TABLE_NAMES " AND NOT relispartition", TK_NO_ARGS);
+
+	for (int i = 0; i < names.nrows; i++)
+		trial->tables = lappend(trial->tables, tk_text_at(names, i, 0));
+	return true;
+}
+
+void
+tk_review_relay_patterns(TkSource *source, const TkRelay *relay, bool has_include, bool has_exclude)
+{
+	TkTextRows	store = tk_relay_query("SELECT $1::jsonb #>> '{}' WHERE jsonb_typeof($1::jsonb) = 'string'",
+									   TK_ARGS(relay->store));
+	Trial		trial = {relay, source, NIL};
+	TkCheckReport report = {NIL};
+
+	if (tk_try_subtransaction(try_listing_tables, &trial) != NULL)
+		return;
+	if (has_include)
+		tk_review_patterns(&report, "argument include", list_make1(pstrdup(relay->include)), trial.tables);
+	if (has_exclude && relay->exclude != NULL)
+		tk_review_patterns(&report, "argument exclude", list_make1(pstrdup(relay->exclude)), trial.tables);
+	if (store.nrows > 0)
+		tk_review_patterns(&report, "option store", list_make1(tk_text_at(store, 0, 0)), trial.tables);
+	tk_warn_of_rows(&report, "relay", relay->name);
+}
+
 void
 tk_check_source(TkRelay *relay)
 {
-	Trial		trial = {relay, tk_connect_source(relay->conninfo, false, NULL)};
+	Trial		trial = {relay, tk_connect_source(relay->conninfo, false, NULL), NIL};
 	TkTextRows	lacks = tk_ask_source(trial.source, relay, FIND_LACKS, TK_NO_ARGS);
 	const char *user = tk_text_at(tk_source_query(trial.source, "SELECT current_user", TK_NO_ARGS), 0, 0);
 	const char *role = quote_identifier(user);
@@ -214,6 +247,7 @@ tk_check_source(TkRelay *relay)
 		tk_require_prepared_source(trial.source, relay, user);
 	if (!relay->adopts)
 		check_other_subscribers(trial.source, relay);
+	tk_review_relay_patterns(trial.source, relay, true, true);
 	if (lacks.nrows == 0)
 		warn_of_risks(trial.source, relay);
 	for (int i = 0; i < lacks.nrows; i++)

@@ -68,6 +68,14 @@ is(query($relay, q(SELECT kafka.prepare_source_sql('st', 'reader', options => '{
 	= kafka.prepare_source_sql('st', 'reader'))), 't', "the source's script does not depend on it");
 create_relay($relay, 'st', $source, q(include => 'public\..*', options => '{"store": "public.kept"}'));
 like(set_store('"public.kept,public.items"'), qr/ERROR.*matches no table/, 'a slip in the pattern empties no copy');
+like(set_store('"public.Kept"'), qr/Perhaps you meant "public\[\.\]kept"/, '... and gets the likely spelling');
+like(try_sql($relay, q(CALL kafka.alter_relay('st', exclude => '*.late'))), qr/ERROR.*\n.*meant "\Q.*[.]late"/,
+	'so does a wildcard');
+like(try_sql($relay, q(CALL kafka.alter_relay('st', exclude => 'late'))),
+	qr/WARNING:  relay "st", argument exclude: .* matches no table\nHINT:  Perhaps you meant '\Q.*[.]late'/,
+	'... and a bare name of a table that only the source has');
+is(try_sql($relay, qq(CALL kafka.alter_relay('st', exclude => '$_'))), '', "no warning for '$_'")
+  foreach '.*[.]late', '';
 like(set_store($_), qr/ERROR.*option "store"/s, "the value $_ is refused")
   foreach '"false"', '"items"', '""', '[]', '"a.("';
 create_pipeline($relay, 'st', options => { include => '.*', topic_partitions => 1, toast => 'fetch',
@@ -179,7 +187,7 @@ set_store('"public.docs"');
 await_stored('docs');
 query($relay, q(CALL kafka.pause('st'); ANALYZE docs));
 set_store('false');
-like(set_store('"public.dogs"'), qr/WARNING.*no table matches/, 'a pattern that stores nothing gets a warning');
+like(set_store('"public.dogs"'), qr/WARNING.*matches no table/, 'a pattern that stores nothing gets a warning');
 wait_until { query($relay, 'SELECT count(*) FROM kafka.relay_table WHERE is_switching AND switched_at IS NOT NULL') }
 'the switch';
 crash($relay);
